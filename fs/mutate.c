@@ -60,6 +60,18 @@ static void publish_name(struct fs *fs, uint64_t parent, const char *name)
 	fold_publish_name(fs, &key);
 }
 
+/* If it is a directory: what was made in it here keeps it from going. */
+static void publish_below(struct fs *fs, uint64_t parent, const char *name)
+{
+	struct inode dir;
+	int rv =
+		store_lookup(fs->store, NULL, parent, name, strlen(name), &dir);
+
+	if (rv == 0 && S_ISDIR(dir.mode)) {
+		fold_publish_in(fs, dir.ino);
+	}
+}
+
 /* A request about one name, or NULL: it was refused. */
 static struct request *name_request(fuse_req_t req, uint64_t parent,
 				    const char *name, enum verb verb,
@@ -188,7 +200,6 @@ void fs_op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 void fs_op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	struct request *r;
-	struct inode dir;
 
 	if (control_is_join(parent)) {
 		fs_leave(req, parent, name);
@@ -196,11 +207,7 @@ void fs_op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 	}
 	r = name_request(req, parent, name, VERB_RMDIR, COMMAND_RMDIR);
 	if (r != NULL) {
-		/* What was made in it here, if only provisionally, counts. */
-		if (store_lookup(r->fs->store, NULL, parent, name, strlen(name),
-				 &dir) == 0) {
-			fold_publish_in(r->fs, dir.ino);
-		}
+		publish_below(r->fs, parent, name);
 		r->believed = dead_believed(&r->fs->dead, r->tid, parent, name);
 		propose_removal(r, rmdir_done);
 	}
@@ -241,6 +248,9 @@ void fs_op_rename(fuse_req_t req, fuse_ino_t parent, const char *name,
 		return;
 	}
 	publish_name(r->fs, new_parent, new_name);
+	if (flags == 0) { /* Else nothing is replaced. */
+		publish_below(r->fs, new_parent, new_name);
+	}
 	c = &r->proposal.command;
 	c->new_parent = new_parent;
 	c->new_name_len = (uint16_t)strlen(new_name);

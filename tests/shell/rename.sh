@@ -78,6 +78,9 @@ check "with all that is in it" holds "$MNT/empty/x/y/f" deep
 check "a directory over one that is not empty" limit mkdir "$MNT/other"
 check "is refused" \
 	fails_with "Directory not empty" limit mv -T "$MNT/other" "$MNT/empty"
+check "also if its only file has not been written to yet" \
+	fails_with "Directory not empty" in_shell sh \
+	'cd "$1" && mkdir job && exec 3>job/log && mv -T other job' "$MNT"
 check "a file over a directory is refused" \
 	fails_with "directory" limit mv -T "$MNT/c" "$MNT/other"
 check "mv -n" write "$MNT/n" n

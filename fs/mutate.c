@@ -29,9 +29,6 @@
 enum {
 	/* Two names, or one and where it leads, ended. */
 	NAMES_ROOM = COMMAND_NAME_MAX + 1 + COMMAND_TARGET_MAX + 1,
-	SET_TIMES = FUSE_SET_ATTR_ATIME | FUSE_SET_ATTR_MTIME |
-		    FUSE_SET_ATTR_ATIME_NOW | FUSE_SET_ATTR_MTIME_NOW,
-	SET_CONTENTS = FUSE_SET_ATTR_SIZE | SET_TIMES,
 };
 
 static void removal_done(struct request *r, int status);
@@ -39,6 +36,7 @@ static void rmdir_done(struct request *r, int status);
 static void rename_done(struct request *r, int status);
 static void link_start(struct request *r, int status);
 static void setattr_start(struct request *r, int status);
+static void setattr_propose(struct request *r, int status);
 static void setattr_done(struct request *r, int status);
 
 int fs_check_name(uint64_t parent, const char *name)
@@ -445,12 +443,18 @@ static bool sets_special_bits(const struct command *c)
 	       (c->mode & (S_ISUID | S_ISGID)) != 0;
 }
 
-static void setattr_start(struct request *r, int status)
+static bool sets_contents(const struct command *c)
 {
-	struct command *c = &r->proposal.command;
 	const uint32_t owner_bits =
 		COMMAND_SET_MODE | COMMAND_SET_UID | COMMAND_SET_GID;
-	bool contents = (c->set & ~owner_bits) != 0;
+
+	return (c->set & ~owner_bits) != 0;
+}
+
+static void setattr_start(struct request *r, int status)
+{
+	const struct command *c = &r->proposal.command;
+	bool contents = sets_contents(c);
 
 	if (status != 0) {
 		if (r->handle != NULL) {
@@ -469,11 +473,22 @@ static void setattr_start(struct request *r, int status)
 			r, setattr_start)) {
 		return;
 	}
-	/*
-	 * What is made in a directory comes first: it changes its times, and
-	 * takes its group.
-	 */
-	if (fold_settle_in(r->fs, r->ino, r, setattr_start)) {
+	setattr_propose(r, 0);
+}
+
+/*
+ * What is made in a directory comes first: it changes its times, and takes its
+ * group. That it was refused is no error of this call.
+ */
+static void setattr_propose(struct request *r, int status)
+{
+	struct command *c = &r->proposal.command;
+
+	if (status == -EINTR || status == -EROFS || status == -ETIMEDOUT) {
+		request_reply(r, status); /* It has waited long enough. */
+		return;
+	}
+	if (status == 0 && fold_settle_in(r->fs, r->ino, r, setattr_propose)) {
 		return;
 	}
 	c->ino = files_real(r->fs, r->ino);
@@ -482,7 +497,7 @@ static void setattr_start(struct request *r, int status)
 		request_reply(r, request_ino_status(status));
 		return;
 	}
-	if (contents && r->handle != NULL) {
+	if (sets_contents(c) && r->handle != NULL) {
 		r->proposal.fence = handle_fence(r->fs, r->handle, 0);
 	}
 	request_propose(r, setattr_done);

@@ -76,6 +76,8 @@ check_limits() {
 		fails_with "No space left on device" limit mkdir "$dir/more"
 	check "so is a file" \
 		fails_with "No space left on device" limit touch "$dir/more"
+	check "its directory can be changed all the same" in_shell sh \
+		'exec 3>"$1/more" && chmod 755 "$1" && ! echo v >&3' "$dir"
 	check "another name is not" limit ln "$dir/i1" "$dir/i1b"
 	check "after rm" limit rm "$dir/i1" "$dir/i1b" "$dir/i2"
 	check "there is room" poll limit mkdir "$dir/more"

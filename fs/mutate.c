@@ -15,6 +15,7 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/capability.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -23,6 +24,7 @@
 #include "fs/fold.h"
 #include "fs/fs_i.h"
 #include "fs/locker.h"
+#include "fs/process.h"
 #include "fs/request.h"
 #include "store/base/check.h"
 
@@ -418,22 +420,24 @@ void fs_op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr,
 }
 
 /*
- * The kernel takes a file that was created here for the caller's, and lets them
- * change what only its owner may; but somebody else may have made it first.
+ * Whether the caller has to own the file, which the store then looks at. The
+ * kernel goes by the owner that it was told last: another node may have given
+ * the file away since, or have made it first.
  */
-static int check_owner(const struct request *r)
+static bool must_own(const struct request *r)
 {
 	const struct command *c = &r->proposal.command;
-	const uint32_t all_may = COMMAND_SET_SIZE | COMMAND_SET_ATIME_NOW |
-				 COMMAND_SET_MTIME_NOW;
+	bool is_chown = (c->set & (COMMAND_SET_UID | COMMAND_SET_GID)) != 0;
 	struct inode inode;
-	int rv;
 
-	if (c->ino == r->ino || r->uid == 0 || (c->set & ~all_may) == 0) {
-		return 0;
+	if (r->uid == 0 ||
+	    ((c->set & COMMAND_SET_UID) != 0 && c->uid != r->uid)) {
+		return false; /* No mere owner may: the kernel knows more. */
 	}
-	rv = store_getattr(r->fs->store, NULL, c->ino, &inode);
-	return rv == 0 && inode.uid != r->uid ? -EPERM : rv;
+	return store_getattr(r->fs->store, NULL, c->ino, &inode) != 0 ||
+	       inode.uid == r->uid ||
+	       process_lacks(r->tid, is_chown ? CAP_CHOWN : CAP_FOWNER,
+			     inode.uid);
 }
 
 /* A truncation clears these bits: one that came before must not do it later. */
@@ -492,10 +496,9 @@ static void setattr_propose(struct request *r, int status)
 		return;
 	}
 	c->ino = files_real(r->fs, r->ino);
-	status = check_owner(r);
-	if (status != 0) {
-		request_reply(r, request_ino_status(status));
-		return;
+	if (must_own(r)) {
+		c->flags |= COMMAND_BY_USER;
+		c->uid = r->uid;
 	}
 	if (sets_contents(c) && r->handle != NULL) {
 		r->proposal.fence = handle_fence(r->fs, r->handle, 0);

@@ -140,18 +140,51 @@ static bool is_in_our_user_namespace(pid_t tid)
 	       stat(path, &its) == 0 && its.st_ino == ours.st_ino;
 }
 
+/* Of another user namespace: lines of "inside ours count". */
+static bool maps_user(pid_t tid, uid_t uid)
+{
+	char path[PROC_PATH_MAX];
+	char text[PROC_TEXT_MAX];
+	unsigned long first;
+	unsigned long count;
+	char *at = text;
+
+	(void)snprintf(path, sizeof(path), "/proc/%d/uid_map", (int)tid);
+	(void)read_text(AT_FDCWD, path, text); /* Else it is empty. */
+	do {
+		(void)strtoul(at, &at, 10);
+		first = strtoul(at, &at, 10);
+		count = strtoul(at, &at, 10);
+	} while (count != 0 && (uid < first || uid - first >= count));
+	return count != 0;
+}
+
+static bool has_capability(const char *status, unsigned capability)
+{
+	const char *value = find_line(status, "CapEff:");
+
+	return value != NULL &&
+	       (strtoull(value, NULL, 16) & 1ULL << capability) != 0;
+}
+
 bool process_is_admin(pid_t tid)
 {
 	char text[PROC_TEXT_MAX];
-	const char *value;
 
-	if (tid <= 0 || read_status(tid, text) != 0 ||
-	    !is_in_our_user_namespace(tid)) {
+	return tid > 0 && read_status(tid, text) == 0 &&
+	       has_capability(text, CAP_SYS_ADMIN) &&
+	       is_in_our_user_namespace(tid);
+}
+
+bool process_lacks(pid_t tid, unsigned capability, uid_t owner)
+{
+	char text[PROC_TEXT_MAX];
+
+	if (tid <= 0 || read_status(tid, text) != 0) {
 		return false;
 	}
-	value = find_line(text, "CapEff:");
-	return value != NULL &&
-	       (strtoull(value, NULL, 16) & 1ULL << CAP_SYS_ADMIN) != 0;
+	return !has_capability(text, capability) ||
+	       !(is_in_our_user_namespace(tid) || maps_user(tid, owner));
 }
 
 bool process_is_dying(pid_t tid)

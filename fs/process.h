@@ -35,6 +35,12 @@ void process_line_of(pid_t tid, struct process_line *out);
  */
 bool process_is_admin(pid_t tid);
 
+/*
+ * True if it does not have a capability over the files of `owner`: not at all,
+ * or in a user namespace without that user. False if that is not visible.
+ */
+bool process_lacks(pid_t tid, unsigned capability, uid_t owner);
+
 /* True if a fatal signal is pending, or the thread is gone. */
 bool process_is_dying(pid_t tid);
 

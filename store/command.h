@@ -56,8 +56,9 @@ enum command_type {
 	 */
 	COMMAND_WRITE = 6,
 	/*
-	 * ino, set (which of:) mode, uid, gid, size, atime_ns, mtime_ns; flag
-	 * GROW (of a change of size).
+	 * ino, set (which of:) mode, uid, gid, size, atime_ns, mtime_ns; flags
+	 * GROW (of a change of size), BY_USER (-EPERM unless uid is the owner,
+	 * or a write would change as much).
 	 */
 	COMMAND_SETATTR = 7,
 	/* parent, name, mode, uid, gid. */
@@ -115,8 +116,9 @@ enum command_flag {
 	COMMAND_LOCK_WAIT = 1 << 8, /* It may wait for its turn. */
 	/* Of an unlock: the owner is no more, what it waits for goes too. */
 	COMMAND_LOCK_GONE = 1 << 9,
-	COMMAND_WITHIN = 1 << 20, /* A page of a mapping. */
-	COMMAND_GROW = 1 << 21,   /* Set the size only if it is larger. */
+	COMMAND_WITHIN = 1 << 20,  /* A page of a mapping. */
+	COMMAND_GROW = 1 << 21,    /* Set the size only if it is larger. */
+	COMMAND_BY_USER = 1 << 22, /* uid asks, who has no privilege. */
 };
 
 enum command_set {

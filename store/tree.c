@@ -522,6 +522,19 @@ static void set_times(const struct txn *txn, const struct command *cmd,
 	attr->ctime_ns = txn->time_ns;
 }
 
+/* No more than a write changes: the size, times to now, fewer set-id bits. */
+static bool is_as_writing(const struct command *cmd, const struct inode *attr)
+{
+	uint32_t may = COMMAND_SET_SIZE | COMMAND_SET_ATIME_NOW |
+		       COMMAND_SET_MTIME_NOW;
+	uint32_t changed = (cmd->mode ^ attr->mode) & MODE_BITS;
+
+	if ((changed & ~(attr->mode & (S_ISUID | S_ISGID))) == 0) {
+		may |= COMMAND_SET_MODE;
+	}
+	return (cmd->set & ~may) == 0;
+}
+
 int tree_setattr(struct txn *txn, const struct command *cmd,
 		 struct command_result *out)
 {
@@ -530,6 +543,10 @@ int tree_setattr(struct txn *txn, const struct command *cmd,
 
 	if (rv != 0) {
 		return rv == -ENOENT ? refuse(out, -ENOENT) : rv;
+	}
+	if ((cmd->flags & COMMAND_BY_USER) != 0 && cmd->uid != inode.attr.uid &&
+	    !is_as_writing(cmd, &inode.attr)) {
+		return refuse(out, -EPERM);
 	}
 	if ((cmd->set & COMMAND_SET_SIZE) != 0) {
 		rv = set_size(txn, cmd, &inode, out);

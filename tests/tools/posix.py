@@ -19,6 +19,7 @@ import signal
 import socket
 import stat
 import struct
+import subprocess
 import sys
 import threading
 import time
@@ -1214,6 +1215,65 @@ def attributes_are_for_owners(p):
     fails(errno.EPERM, as_user, os.chown, p.b("f"), -1, OTHER_GROUP)
     as_user(os.chown, p.b("f"), -1, OTHER_GROUP, groups=(OTHER_GROUP,))
     same(os.stat(p.c("f")).st_gid, OTHER_GROUP)
+
+
+@check("users")
+def who_owned_an_open_file_has_no_say_any_more(p):
+    changes = {
+        "mode": lambda fd: os.fchmod(fd, 0o666),
+        "owner": lambda fd: os.fchown(fd, USER, -1),
+        "group": lambda fd: os.fchown(fd, -1, GROUP),
+        "times": lambda fd: os.utime(fd, (1, 2)),
+    }
+    for name, change in changes.items():
+        write(p.a(name), mode=0o600)
+        os.chown(p.a(name), USER, GROUP)
+        fd = os.open(p.b(name), os.O_RDWR)
+        os.chown(p.a(name), 0, 0)
+        before = facts(p.a(name))
+        fails(errno.EPERM, as_user, change, fd)
+        same(facts(p.a(name)), before, name)
+        as_user(os.ftruncate, fd, 0)  # It is open for writing still.
+        os.close(fd)
+
+
+@check("users")
+def a_capability_is_as_good_as_owning(p):
+    def run_with(capability, *command):
+        user = [f"--reuid={USER}", f"--regid={GROUP}", "--clear-groups"]
+        may = [f"--inh-caps=+{capability}", f"--ambient-caps=+{capability}"]
+        subprocess.run(["setpriv", *user, *may, *command, p.b("f")], check=True)
+
+    write(p.a("f"))
+    run_with("fowner", "chmod", "604")
+    run_with("chown", "chown", "7:8")
+    run_with("chown", "chown", str(USER))
+    st = os.stat(p.c("f"))
+    same((stat.S_IMODE(st.st_mode), st.st_uid, st.st_gid), (0o604, USER, 8))
+
+
+@check("users")
+def root_of_a_container_has_a_say_over_its_users_only(p):
+    def change_in_container(fd):
+        script = f"import os; print(flush=True); input(); os.fchmod({fd}, 0o604)"
+        with subprocess.Popen(
+            ["unshare", "--user", "--keep-caps", "/usr/bin/python3", "-c", script],
+            user=USER, group=GROUP, pass_fds=[fd], text=True,
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+        ) as child:
+            child.stdout.readline()
+            for name in ("uid_map", "gid_map"):
+                write(f"/proc/{child.pid}/{name}", b"0 %d 1\n1 1000 10\n" % USER)
+            return child.communicate("\n")[1]
+
+    write(p.a("f"), mode=0o600)
+    for owner, mode in ((1010, 0o600), (1009, 0o604)):
+        os.chown(p.a("f"), USER, GROUP)
+        fd = os.open(p.b("f"), os.O_RDONLY)
+        os.chown(p.a("f"), owner, -1)
+        said = change_in_container(fd)
+        os.close(fd)
+        same(stat.S_IMODE(os.stat(p.c("f")).st_mode), mode, said)
 
 
 @check("users")

@@ -512,6 +512,42 @@ static void a_file_can_be_made_longer_only(void **state)
 	fixture_assert_contents(f, ino, "abc\0\0", 5);
 }
 
+static void a_user_changes_of_anothers_file_what_a_write_would(void **state)
+{
+	static const struct {
+		uint32_t uid;
+		uint32_t set;
+		uint32_t mode;
+		int verdict;
+	} steps[] = {
+		{5, COMMAND_SET_MODE, 04755, 0},
+		{6, COMMAND_SET_MODE, 04757, -EPERM},
+		{6, COMMAND_SET_MODE, 06755, -EPERM},
+		{6, COMMAND_SET_UID, 0, -EPERM},
+		{6, COMMAND_SET_GID, 0, -EPERM},
+		{6, COMMAND_SET_MTIME, 0, -EPERM},
+		{6, COMMAND_SET_SIZE | COMMAND_SET_MTIME_NOW, 0, 0},
+		{6, COMMAND_SET_MODE, 0755, 0},
+		{6, COMMAND_SET_MODE, 04755, -EPERM},
+	};
+	struct store_fixture *f = *state;
+	struct command cmd = {.type = COMMAND_SETATTR,
+			      .ino = fixture_create(f, ROOT, "k", "abc"),
+			      .set = COMMAND_SET_UID,
+			      .uid = 5};
+
+	assert_int_equal(fixture_run(f, cmd), 0);
+	cmd.flags = COMMAND_BY_USER;
+	for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
+		cmd.uid = steps[i].uid;
+		cmd.set = steps[i].set;
+		cmd.mode = steps[i].mode;
+		assert_int_equal(fixture_run(f, cmd), steps[i].verdict);
+	}
+	assert_int_equal(fixture_getattr(f, cmd.ino).mode, S_IFREG | 0755);
+	assert_int_equal(fixture_getattr(f, cmd.ino).uid, 5);
+}
+
 /* ---- Limits --------------------------------------------------------- */
 
 static void files_grow_up_to_the_quota(void **state)
@@ -649,6 +685,7 @@ int main(void)
 		TEST(a_file_is_emptied_unless_it_was_written_since),
 		TEST(the_size_that_it_has_changes_the_times),
 		TEST(a_file_can_be_made_longer_only),
+		TEST(a_user_changes_of_anothers_file_what_a_write_would),
 		TEST(files_grow_up_to_the_quota),
 		TEST(what_is_above_the_quota_can_shrink),
 		TEST(inodes_have_a_limit),

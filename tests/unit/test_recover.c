@@ -686,15 +686,16 @@ static void live_until_power_goes(struct log_fixture *f, unsigned number,
 	tempdir_remove(f->log_dir);
 }
 
+static const struct log_io cached = {
+	.pwrite = cached_pwrite,
+	.fdatasync = cached_fdatasync,
+	.fallocate = cached_fallocate,
+	.rename = cached_rename,
+	.unlink = cached_unlink,
+};
+
 static void what_was_found_outlasts_a_power_cut(void **state)
 {
-	static const struct log_io cached = {
-		.pwrite = cached_pwrite,
-		.fdatasync = cached_fdatasync,
-		.fallocate = cached_fallocate,
-		.rename = cached_rename,
-		.unlink = cached_unlink,
-	};
 	struct log_fixture *f = *state;
 	unsigned number;
 
@@ -705,6 +706,46 @@ static void what_was_found_outlasts_a_power_cut(void **state)
 		live_until_power_goes(f, number, KILLED, 1);
 		live_until_power_goes(f, number, SYNC_FAILS, 0);
 		live_until_power_goes(f, number, SYNC_FAILS, 1);
+	}
+	mutex_fini(&cache.lock);
+}
+
+/* The power goes at this sync, while forgotten segments are written again. */
+static void recycle_until_power_goes(struct log_fixture *f, unsigned number)
+{
+	enum { AT_ONCE = 20 };
+	uint64_t durable;
+
+	assert_on_loop();
+	f->job = 0;
+	f->last = 0;
+	logs_open(f);
+	logs_put(f, 1, number, AT_ONCE, 1000);
+	logs_wait_spare(f);
+	mutex_lock(&cache.lock);
+	end_at(number, KILLED);
+	mutex_unlock(&cache.lock);
+	do {
+		durable = f->last;
+		log_forget(f->log, durable - 1);
+		logs_append(f, durable + 1, number, AT_ONCE, 1000);
+	} while (logs_wait_durable(f));
+	cut_power(f);
+	logs_open(f);
+	assert_true(log_last(f->log) >= durable);
+	logs_assert_holds(f, durable, log_last(f->log));
+	cut_power(f);
+	tempdir_remove(f->log_dir);
+}
+
+static void recycling_outlasts_a_power_cut(void **state)
+{
+	struct log_fixture *f = *state;
+
+	mutex_init(&cache.lock);
+	f->config.io = &cached;
+	for (unsigned number = 1; number < 64; number++) {
+		recycle_until_power_goes(f, number);
 	}
 	mutex_fini(&cache.lock);
 }
@@ -727,6 +768,7 @@ int main(void)
 		TEST(one_flipped_bit_in_a_recycled_segment_is_damage),
 		TEST(a_recycled_segment_may_have_its_header_only),
 		TEST(what_was_found_outlasts_a_power_cut),
+		TEST(recycling_outlasts_a_power_cut),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -149,12 +149,12 @@ static void reclaim_work(uv_work_t *work)
 	uint64_t left_alone = compaction->reclaims_full
 				      ? COMPACTION_RECLAIM_BYTES_MIN
 				      : COMPACTION_REMOVED_BYTES_MIN;
-	struct store_usage usage;
+	bool is_wanted = compaction->removed ||
+			 store_reclaimable(store) >
+				 left_alone + store_disk_bytes(store) / 4;
 
-	store_usage(store, &usage);
-	if (compaction->removed ||
-	    store_reclaimable(store) > left_alone + usage.bytes / 4) {
-		store_reclaim(store);
+	if (is_wanted && store_reclaim(store)) {
+		compaction->removed = false;
 	}
 }
 
@@ -166,7 +166,10 @@ static void reclaim_done_cb(uv_work_t *work, int status)
 	assert_on_loop();
 	compaction->reclaiming = false;
 	if (!compaction->reclaim_due) {
-		wait_for(compaction, COMPACTION_RECLAIM_MS);
+		compaction->reclaim_due = compaction->removed;
+		wait_for(compaction, compaction->removed
+					     ? COMPACTION_RETRY_MS
+					     : COMPACTION_RECLAIM_MS);
 	}
 }
 

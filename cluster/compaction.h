@@ -20,11 +20,11 @@ enum {
 	 * about twice as much: one interval is trailing, for members that lag.
 	 */
 	COMPACTION_INTERVAL_BYTES = 32 * 1024 * 1024,
-	/* On a full disk: before a flush that found no room is tried again. */
+	/* On a full disk: before what could not be done is tried again. */
 	COMPACTION_RETRY_MS = 1000,
 	/* Before what was removed is looked at again. */
 	COMPACTION_RECLAIM_MS = 10 * 1000,
-	/* Less than this, and a quarter of what is in use, is left alone: */
+	/* Less than this, and a quarter of the database, is left alone: */
 	COMPACTION_REMOVED_BYTES_MIN = 256 * 1024 * 1024,
 	COMPACTION_RECLAIM_BYTES_MIN = 16 * 1024 * 1024, /* on a full disk. */
 };
@@ -74,7 +74,7 @@ struct compaction {
 	int rv;
 	/* The same while `reclaiming`: */
 	bool reclaims_full; /* It was begun on a full disk; */
-	bool removed;       /* and something was removed just before. */
+	bool removed;       /* what was removed there is not back yet. */
 	/* The same while `telling`: the database compacts by itself. */
 	bool itself;
 };

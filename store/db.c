@@ -39,6 +39,7 @@ enum {
 	READ_AHEAD_BYTES = 2 * 1024 * 1024,
 	/* With less free space it does not try a flush again. */
 	ROOM_BYTES = 1024 * 1024,
+	BOTTOM_FORCE_OPTIMIZED = 3, /* The C API has no name for it. */
 };
 
 struct db {
@@ -661,12 +662,26 @@ uint64_t db_disk_bytes_of(struct db *db, uint8_t first)
 	return bytes;
 }
 
+uint64_t db_sequence(struct db *db)
+{
+	return rocksdb_get_latest_sequence_number(db->db);
+}
+
+bool db_has_snapshot_before(struct db *db, uint64_t sequence)
+{
+	uint64_t oldest = 0;
+
+	(void)rocksdb_property_int(db->db, "rocksdb.oldest-snapshot-sequence",
+				   &oldest); /* 0: there is none. */
+	return oldest != 0 && oldest < sequence;
+}
+
 /*
  * Deletions of whole ranges weigh nothing for RocksDB when it chooses what to
  * compact, and when nothing is written it does not choose: without this the
  * room would come back only after so many writes, and on a full disk never.
  */
-void db_compact(struct db *db, uint8_t first)
+void db_compact(struct db *db, uint8_t first, enum db_compact what)
 {
 	const uint8_t after = first + 1;
 	rocksdb_compactoptions_t *options = rocksdb_compactoptions_create();
@@ -674,6 +689,10 @@ void db_compact(struct db *db, uint8_t first)
 	CHECK(first < UINT8_MAX);
 	/* Else it would wait for what RocksDB compacts itself, and stop it. */
 	rocksdb_compactoptions_set_exclusive_manual_compaction(options, 0);
+	if (what == DB_COMPACT_ALL) {
+		rocksdb_compactoptions_set_bottommost_level_compaction(
+			options, BOTTOM_FORCE_OPTIMIZED);
+	}
 	rocksdb_compact_range_opt(db->db, options, (const char *)&first, 1,
 				  (const char *)&after, 1);
 	rocksdb_compactoptions_destroy(options);

@@ -147,10 +147,21 @@ uint64_t db_disk_bytes(struct db *db);
 uint64_t db_disk_bytes_of(struct db *db, uint8_t first);
 
 /*
+ * A number that grows with each write; and whether a snapshot is open that was
+ * made before it had come so far.
+ */
+uint64_t db_sequence(struct db *db);
+bool db_has_snapshot_before(struct db *db, uint64_t sequence);
+
+/*
  * Gives back the room of what was deleted or replaced below keys that begin
  * with `first`. Takes as long as there is some, and some room meanwhile.
  */
-void db_compact(struct db *db, uint8_t first);
+enum db_compact {
+	DB_COMPACT_NEW, /* Not what a snapshot kept from an earlier one. */
+	DB_COMPACT_ALL, /* That, too: all is written anew. */
+};
+void db_compact(struct db *db, uint8_t first, enum db_compact what);
 /* Ends that early, and those that come. */
 void db_compact_stop(struct db *db);
 

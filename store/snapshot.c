@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "store/base/disk.h"
@@ -107,29 +108,63 @@ int store_flush(struct store *store, uint64_t *index)
 	return rv;
 }
 
-void store_reclaim(struct store *store)
+/*
+ * What a view keeps from going is costly to get at later: see db_compact().
+ * While there is room, removals and readers may come without a pause; so then
+ * only those views count that were in the way at the first attempt.
+ */
+static bool waits_for_view(struct store *store, struct database *database)
 {
-	struct database *database = database_ref(store);
-
-	/* After one that fails RocksDB asks for more. */
-	if (has_room(store, database, RECLAIM_BYTES, MARGIN_BYTES)) {
-		db_compact(database->db, FAMILY_DATA);
+	mutex_lock(&store->compact_lock);
+	if (database->awaited == 0 || !database->compacts) {
+		database->awaited = atomic_load(&database->dropped_at);
 	}
-	database_unref(store, database);
+	mutex_unlock(&store->compact_lock);
+	if (!db_has_snapshot_before(database->db, database->awaited)) {
+		database->awaited = 0;
+	}
+	return database->awaited != 0;
 }
 
+/* Of so many bytes on disk, at least: holes and what compresses hide some. */
+static uint64_t unused_of(struct store *store, uint64_t files)
+{
+	struct store_usage usage;
+
+	store_usage(store, &usage);
+	return files - MIN(files, usage.bytes + usage.nameless_bytes);
+}
+
+bool store_reclaim(struct store *store)
+{
+	struct database *database = database_ref(store);
+	/* After one that fails RocksDB asks for more. */
+	bool can = has_room(store, database, RECLAIM_BYTES, MARGIN_BYTES) &&
+		   !waits_for_view(store, database);
+	uint64_t files;
+
+	if (can) {
+		atomic_store(&database->dropped, 0);
+		db_compact(database->db, FAMILY_DATA, DB_COMPACT_NEW);
+		files = db_disk_bytes_of(database->db, FAMILY_DATA);
+		if (unused_of(store, files) > files / 4) {
+			db_compact(database->db, FAMILY_DATA, DB_COMPACT_ALL);
+		}
+	}
+	database_unref(store, database);
+	return can;
+}
+
+/* The greater of two guesses: one knows nothing of before the last start. */
 uint64_t store_reclaimable(struct store *store)
 {
 	struct database *database = database_ref(store);
-	struct store_usage usage;
-	uint64_t files;
-	uint64_t used;
+	uint64_t files = db_disk_bytes_of(database->db, FAMILY_DATA);
+	uint64_t dropped = atomic_load(&database->dropped) * BLOCK_SIZE;
+	uint64_t unused = unused_of(store, files);
 
-	store_usage(store, &usage);
-	used = usage.bytes + usage.nameless_bytes;
-	files = db_disk_bytes_of(database->db, FAMILY_DATA);
 	database_unref(store, database);
-	return files > used ? files - used : 0;
+	return MAX(unused, MIN(files, dropped));
 }
 
 void store_reclaim_stop(struct store *store)

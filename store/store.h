@@ -265,17 +265,17 @@ int store_membership(struct store *store, uint64_t *index, void **buf,
 int store_flush(struct store *store, uint64_t *index) OFF_LOOP;
 
 /*
- * Gives the disk the room back that removed content takes, as far as views
- * that are open do not need it: it compacts the content, which takes as long
- * as there is content that was not compacted, and for that long some room;
- * without that it does nothing.
+ * Gives the disk the room back that removed content takes: it compacts the
+ * content, which takes as long as there is content that was not compacted, and
+ * for that long some room. False: not now, for want of that room, or while a
+ * view is open that has the content.
  * Thread: as store_flush(), but beside it.
  */
-void store_reclaim(struct store *store) OFF_LOOP;
+bool store_reclaim(struct store *store) OFF_LOOP;
 
 /*
- * About how many bytes of files it would give back; less if content is
- * compressed. Thread: as store_reclaim(): RocksDB's lock is taken.
+ * About how many bytes of files it would give back.
+ * Thread: as store_reclaim(): RocksDB's lock is taken.
  */
 uint64_t store_reclaimable(struct store *store) OFF_LOOP;
 

@@ -48,6 +48,10 @@ struct database {
 	unsigned refs; /* Under store->database_lock. */
 	bool obsolete; /* The directory is to be removed in the end. */
 	bool compacts; /* By itself. Under store->compact_lock. */
+	/* Blocks, or holes, deleted since it was opened or reclaimed; */
+	atomic_uint_fast64_t dropped;
+	atomic_uint_fast64_t dropped_at; /* db_sequence() after the last. */
+	uint64_t awaited; /* store_reclaim() waits for older views; or 0. */
 };
 
 /* What is read, and as of when. */

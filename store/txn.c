@@ -540,9 +540,11 @@ static int write_batch(struct store *store, const struct db_batch *batch)
 
 int txn_commit(struct txn *txn)
 {
+	struct database *database = txn->store->newest.database;
 	struct db_batch *batch = db_batch_new();
 	const struct txn_item *item;
 	uint8_t state[RECORD_STATE_LEN];
+	uint64_t dropped = 0;
 	struct key key;
 	int rv;
 
@@ -552,6 +554,7 @@ int txn_commit(struct txn *txn)
 	for (item = txn->items; item != NULL; item = item->hh.next) {
 		if (item->kind == ITEM_DROPPED) {
 			batch_drop(batch, item);
+			dropped += item->drop_end - item->drop_first;
 		}
 	}
 	for (item = txn->items; item != NULL; item = item->hh.next) {
@@ -564,5 +567,9 @@ int txn_commit(struct txn *txn)
 	}
 	rv = write_batch(txn->store, batch);
 	db_batch_free(batch);
+	if (rv == 0 && dropped > 0) {
+		atomic_store(&database->dropped_at, db_sequence(database->db));
+		(void)atomic_fetch_add(&database->dropped, dropped);
+	}
 	return rv;
 }

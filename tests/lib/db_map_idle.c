@@ -10,10 +10,24 @@ uint64_t db_unflushed_bytes(struct db *db)
 	return 0;
 }
 
-void db_compact(struct db *db, uint8_t first)
+uint64_t db_sequence(struct db *db)
+{
+	(void)db;
+	return 0;
+}
+
+bool db_has_snapshot_before(struct db *db, uint64_t sequence)
+{
+	(void)db;
+	(void)sequence;
+	return false;
+}
+
+void db_compact(struct db *db, uint8_t first, enum db_compact what)
 {
 	(void)db;
 	(void)first;
+	(void)what;
 }
 
 void db_compact_stop(struct db *db)

@@ -280,6 +280,7 @@ unit_wrapped = {
     'consensus_compact',
     'log_forget',
     'store_applied_index',
+    'store_disk_bytes',
     'store_flush',
     'store_reclaim',
     'store_reclaimable',

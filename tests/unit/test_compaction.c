@@ -33,6 +33,7 @@ struct fixture {
 	int compact_rv;
 	uint64_t held;
 	uint64_t used;
+	bool cannot_reclaim;
 
 	/* What they were asked. */
 	atomic_uint flushes;
@@ -54,7 +55,8 @@ static struct fixture *now;
 uint64_t __wrap_store_applied_index(struct store *store);
 int __wrap_store_flush(struct store *store, uint64_t *index);
 void __wrap_store_usage(struct store *store, struct store_usage *out);
-void __wrap_store_reclaim(struct store *store);
+uint64_t __wrap_store_disk_bytes(struct store *store);
+bool __wrap_store_reclaim(struct store *store);
 void __wrap_store_reclaim_stop(struct store *store);
 void __wrap_store_compact_itself(struct store *store, bool wanted);
 uint64_t __wrap_store_reclaimable(struct store *store);
@@ -85,10 +87,17 @@ void __wrap_store_usage(struct store *store, struct store_usage *out)
 	*out = (struct store_usage){.bytes = now->used};
 }
 
-void __wrap_store_reclaim(struct store *store)
+uint64_t __wrap_store_disk_bytes(struct store *store)
+{
+	(void)store;
+	return now->used;
+}
+
+bool __wrap_store_reclaim(struct store *store)
 {
 	(void)store;
 	now->reclaims++;
+	return !now->cannot_reclaim;
 }
 
 uint64_t __wrap_store_reclaimable(struct store *store)
@@ -383,6 +392,24 @@ static void what_is_removed_from_a_full_disk_is_reclaimed(void **state)
 	assert_int_equal(f->reclaim_stops, 0);
 }
 
+static void a_removal_stays_due_until_it_is_reclaimed(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_on_loop();
+	f->cannot_reclaim = true;
+	full_with(f, 1000);
+	full_with(f, 999);
+	full_with(f, 999);
+	assert_int_equal(f->reclaims, 1);
+	f->cannot_reclaim = false;
+	for (int i = 0; i < 2; i++) {
+		f->compaction.wait_until_ms = 0;
+		full_with(f, 999);
+		assert_int_equal(f->reclaims, 2);
+	}
+}
+
 /* It takes room first, and the flush would find none. */
 static void a_full_disk_is_not_flushed_while_it_is_reclaimed(void **state)
 {
@@ -567,6 +594,7 @@ int main(void)
 		TEST(after_another_database_was_installed_it_counts_anew),
 		TEST(what_becomes_full_is_flushed),
 		TEST(what_is_removed_from_a_full_disk_is_reclaimed),
+		TEST(a_removal_stays_due_until_it_is_reclaimed),
 		TEST(a_full_disk_is_not_flushed_while_it_is_reclaimed),
 		TEST(a_flush_that_found_no_room_is_tried_again),
 		TEST(the_database_compacts_by_itself_while_there_is_room),

@@ -358,6 +358,73 @@ static void reclaiming_without_room_is_not_begun(void **state)
 	assert_in_range(store_disk_bytes(f->store), 3000000, 4000000);
 }
 
+/* A file of 3 MB is on disk, and then emptied; `view` is opened in between. */
+static void remove_large(struct store_fixture *f, struct store_view **view)
+{
+	uint64_t ino = make_large(f, "a");
+	uint64_t index;
+
+	/* So long that its blocks are deleted as one range. */
+	assert_int_equal(fixture_resize(f, ino, 100 << 20), 0);
+	assert_int_equal(store_flush(f->store, &index), 0);
+	if (view != NULL) {
+		*view = store_view_open(f->store);
+	}
+	assert_int_equal(fixture_resize(f, ino, 0), 0);
+	assert_int_equal(store_flush(f->store, &index), 0);
+}
+
+static void holes_do_not_hide_what_was_removed(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t holes;
+
+	open_with_session(f);
+	holes = fixture_create(f, STORE_ROOT_INO, "holes", "");
+	assert_int_equal(fixture_resize(f, holes, 100 << 20), 0);
+	remove_large(f, NULL);
+	assert_in_range(store_reclaimable(f->store), 2900000, 3100000);
+	store_reclaim(f->store);
+	assert_int_equal(store_reclaimable(f->store), 0);
+	assert_true(store_disk_bytes(f->store) < 1 << 20);
+}
+
+static void what_a_view_kept_is_reclaimed_after_it(void **state)
+{
+	struct store_fixture *f = *state;
+	struct store_view *older;
+	struct store_view *newer;
+
+	open_with_session(f);
+	remove_large(f, &older);
+	store_reclaim(f->store);
+	newer = store_view_open(f->store);
+	store_view_close(f->store, older);
+	store_reclaim(f->store);
+	store_view_close(f->store, newer);
+	assert_true(store_disk_bytes(f->store) < 1 << 20);
+}
+
+static void readers_without_a_pause_do_not_put_it_off(void **state)
+{
+	struct store_fixture *f = *state;
+	struct store_view *older;
+	struct store_view *newer;
+
+	open_with_session(f);
+	store_compact_itself(f->store, true);
+	remove_large(f, &older);
+	assert_false(store_reclaim(f->store));
+	remove_large(f, &newer);
+	store_view_close(f->store, older);
+	assert_true(store_reclaim(f->store));
+	assert_in_range(store_disk_bytes(f->store), 3000000, 4000000);
+	store_compact_itself(f->store, false);
+	store_view_close(f->store, newer);
+	assert_true(store_reclaim(f->store));
+	assert_true(store_disk_bytes(f->store) < 1 << 20);
+}
+
 /* One that finds no room would keep those from running that give some back. */
 static void it_compacts_by_itself_while_there_is_room(void **state)
 {
@@ -440,6 +507,9 @@ int main(int argc, char **argv)
 		TEST(what_was_removed_needs_no_room),
 		TEST(what_lost_its_name_needs_room_still),
 		TEST(reclaiming_without_room_is_not_begun),
+		TEST(holes_do_not_hide_what_was_removed),
+		TEST(what_a_view_kept_is_reclaimed_after_it),
+		TEST(readers_without_a_pause_do_not_put_it_off),
 		TEST(it_compacts_by_itself_while_there_is_room),
 		TEST(a_leftover_of_a_checkpoint_is_removed),
 		TEST(a_dump_that_cannot_be_written_says_so),

@@ -23,7 +23,15 @@ test(
   timeout: 900,
 )
 
-# Slow, and so in a suite of its own: meson test --suite tidy.
+test(
+  'tidy_new',
+  files('tidy.sh'),
+  args: [meson.project_build_root(), 'new'],
+  suite: 'lint',
+  timeout: 1200,
+)
+
+# Of all sources it is slow, and so in a suite of its own: meson test --suite tidy.
 test(
   'tidy',
   files('tidy.sh'),

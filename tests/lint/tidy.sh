@@ -1,13 +1,26 @@
 #!/bin/sh
 #
-# clang-tidy: mistakes, names, sizes of functions. Usage: tidy.sh BUILD
-# BUILD has been configured with clang.
+# clang-tidy: mistakes, names, sizes of functions.
+#
+# Usage: tidy.sh BUILD [new]
+#   new  only the sources that differ from main; on main, those of its last commit
 
 build=$(cd "${1:?a build directory}" && pwd)
 # shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
 
+# Nothing is new in a release without its history.
+new_files() {
+	for base in main origin/main HEAD^; do
+		base=$(git merge-base "$base" HEAD 2>/dev/null) || continue
+		[ "$base" != "$(git rev-parse HEAD)" ] || continue
+		git diff --name-only --relative --diff-filter=d "$base" -- '*.c'
+		return
+	done
+}
+
 files=$(list '*.c')
+[ "${2:-}" != new ] || files=$(new_files)
 database=$build/compile_commands.json
 for file in $files; do
 	grep -qF "/${file#./}\"" "$database" ||
@@ -17,6 +30,6 @@ done
 # gcc's own flags mean nothing to clang-tidy.
 # shellcheck disable=SC2086 # No name has a blank.
 echo $files | tr ' ' '\n' |
-	xargs -P "$(nproc)" -n 1 clang-tidy --quiet -p "$build" \
+	xargs -r -P "$(nproc)" -n 1 clang-tidy --quiet -p "$build" \
 		--extra-arg=-Wno-unknown-warning-option || failed=1
 exit "$failed"

@@ -91,29 +91,30 @@ check "all is the same there" same 1 4
 
 # ---- Killed on the way ------------------------------------------------
 
+has_logged() {
+	new_log | grep -q "$1"
+}
+
+# kill_on_the_way RECEIVER VICTIM: starts the one, and kills the other before the
+# checkpoint is installed.
+kill_on_the_way() {
+	select_node "$1"
+	mark_log
+	launch_node "$1"
+	poll has_logged checkpoint-arrives && kill_node_of "$2" &&
+		not has_logged checkpoint-installed
+}
+
 check "the fourth is killed" kill_node_of 4
 check "more is written" fill "$M1/more" "$SIZE"
-launch_node 4
-arrives() {
-	grep -q 'checkpoint-arrives' "$WORK/n4.log.new"
-}
-tail -n 0 -f "$WORK/n4.log" >"$WORK/n4.log.new" &
-note_pid "$!"
-check "a checkpoint arrives" poll arrives
-check "it is killed meanwhile" kill_node_of 4
+check "it is killed while a checkpoint arrives" kill_on_the_way 4 4
 launch_node 4
 check "it starts again, and catches up" catches_up 4
 check "all is the same again" same 1 4
 check "the third is killed" kill_node_of 3
 check "still more" fill "$M1/third" "$SIZE"
 leader=$(leader_number 1 2)
-launch_node 3
-begun() {
-	[ "$(grep -c 'checkpoint-begun' "$WORK/n$leader.log")" -gt "$BEGUN" ]
-}
-BEGUN=$(grep -c 'checkpoint-begun' "$WORK/n$leader.log")
-check "it is sent a checkpoint" poll begun
-check "the sender is killed" kill_node_of "$leader"
+check "the sender of its checkpoint is killed" kill_on_the_way 3 "$leader"
 launch_node "$leader"
 check "which comes back" node_serves "$leader"
 check "the third catches up all the same" catches_up 3

@@ -71,6 +71,7 @@ long_stories_alone = {
   'chaos_pause': ['chaos', ['pause', '10'], 400],
   'chaos_stop': ['chaos', ['stop', '20'], 400],
   'compaction': ['compaction', [], 300],
+  'compaction_million': ['compaction', ['1000000', '640', '3'], 1200],
   'compaction_three': ['compaction', ['', '', '3'], 600],
   'compare_three': ['compare', ['300', '250', '1', '397', '3'], 700],
   'crash_seeds': ['crash', ['10'], 300],

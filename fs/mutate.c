@@ -430,11 +430,15 @@ static bool must_own(const struct request *r)
 	bool is_chown = (c->set & (COMMAND_SET_UID | COMMAND_SET_GID)) != 0;
 	struct inode inode;
 
+	if ((c->set & ~(uint32_t)COMMAND_SET_BY_WRITERS) == 0) {
+		return false;
+	}
 	if (r->uid == 0 ||
 	    ((c->set & COMMAND_SET_UID) != 0 && c->uid != r->uid)) {
 		return false; /* No mere owner may: the kernel knows more. */
 	}
-	return store_getattr(r->fs->store, NULL, c->ino, &inode) != 0 ||
+	return c->ino != r->ino ||
+	       store_getattr(r->fs->store, NULL, c->ino, &inode) != 0 ||
 	       inode.uid == r->uid ||
 	       process_lacks(r->tid, is_chown ? CAP_CHOWN : CAP_FOWNER,
 			     inode.uid);

@@ -180,7 +180,9 @@ bool process_lacks(pid_t tid, unsigned capability, uid_t owner)
 {
 	char text[PROC_TEXT_MAX];
 
-	if (tid <= 0 || read_status(tid, text) != 0) {
+	/* Hundreds of groups push that line out of the text. */
+	if (tid <= 0 || read_status(tid, text) != 0 ||
+	    find_line(text, "CapEff:") == NULL) {
 		return false;
 	}
 	return !has_capability(text, capability) ||

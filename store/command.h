@@ -130,6 +130,9 @@ enum command_set {
 	COMMAND_SET_MTIME = 1 << 5,
 	COMMAND_SET_ATIME_NOW = 1 << 6, /* The entry's time. */
 	COMMAND_SET_MTIME_NOW = 1 << 7,
+	/* What one need not own the file for. */
+	COMMAND_SET_BY_WRITERS = COMMAND_SET_SIZE | COMMAND_SET_ATIME_NOW |
+				 COMMAND_SET_MTIME_NOW,
 };
 
 /* These numbers are on disk and on the wire. */

@@ -525,11 +525,11 @@ static void set_times(const struct txn *txn, const struct command *cmd,
 /* No more than a write changes: the size, times to now, fewer set-id bits. */
 static bool is_as_writing(const struct command *cmd, const struct inode *attr)
 {
-	uint32_t may = COMMAND_SET_SIZE | COMMAND_SET_ATIME_NOW |
-		       COMMAND_SET_MTIME_NOW;
+	uint32_t may = COMMAND_SET_BY_WRITERS;
 	uint32_t changed = (cmd->mode ^ attr->mode) & MODE_BITS;
 
-	if ((changed & ~(attr->mode & (S_ISUID | S_ISGID))) == 0) {
+	if (!S_ISDIR(attr->mode) &&
+	    (changed & ~(attr->mode & (S_ISUID | S_ISGID))) == 0) {
 		may |= COMMAND_SET_MODE;
 	}
 	return (cmd->set & ~may) == 0;

@@ -12,7 +12,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/fsuid.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -367,10 +366,8 @@ static void a_file_made_elsewhere_keeps_its_owner(void **state)
 	fuse_req_t req = fuse_fake_request(f);
 
 	req->ctx.uid = 5;
-	(void)setfsuid(5); /* Root loses its capabilities over files so. */
 	fs_op_setattr(req, alias, &st, FUSE_SET_ATTR_MODE, &fi);
 	assert_int_equal(fuse_fake_wait(f), EPERM);
-	(void)setfsuid(geteuid());
 	req = fuse_fake_request(f);
 	req->ctx.uid = 5;
 	fs_op_setattr(req, alias, &st, FUSE_SET_ATTR_SIZE, &fi);

@@ -110,16 +110,15 @@ int store_flush(struct store *store, uint64_t *index)
 
 /*
  * What a view keeps from going is costly to get at later: see db_compact().
- * While there is room, removals and readers may come without a pause; so then
- * only those views count that were in the way at the first attempt.
+ * Removals and readers may come without a pause, so only the views count that
+ * were open at the first attempt.
  */
-static bool waits_for_view(struct store *store, struct database *database)
+static bool waits_for_view(struct database *database)
 {
-	mutex_lock(&store->compact_lock);
-	if (database->awaited == 0 || !database->compacts) {
-		database->awaited = atomic_load(&database->dropped_at);
+	if (database->awaited == 0) {
+		database->awaited = db_sequence(database->db);
+		database->due = atomic_load(&database->dropped);
 	}
-	mutex_unlock(&store->compact_lock);
 	if (!db_has_snapshot_before(database->db, database->awaited)) {
 		database->awaited = 0;
 	}
@@ -135,24 +134,43 @@ static uint64_t unused_of(struct store *store, uint64_t files)
 	return files - MIN(files, usage.bytes + usage.nameless_bytes);
 }
 
+/* After one that fails RocksDB asks for more. */
+static bool has_reclaim_room(struct store *store,
+			     const struct database *database)
+{
+	return has_room(store, database, RECLAIM_BYTES, MARGIN_BYTES);
+}
+
+/* False: a newer view may have kept what was removed during the wait. */
+static bool reclaim(struct store *store, struct database *database)
+{
+	struct db *db = database->db;
+	uint64_t dropped = atomic_load(&database->dropped);
+	bool keeps = dropped > database->due &&
+		     db_has_snapshot_before(db, db_sequence(db));
+	uint64_t files;
+
+	(void)atomic_fetch_sub(&database->dropped,
+			       keeps ? database->due : dropped);
+	db_compact(db, FAMILY_DATA, DB_COMPACT_NEW);
+	files = db_disk_bytes_of(db, FAMILY_DATA);
+	if ((database->kept ||
+	     (!keeps && unused_of(store, files) > files / 4)) &&
+	    has_reclaim_room(store, database)) {
+		db_compact(db, FAMILY_DATA, DB_COMPACT_ALL);
+	}
+	database->kept = keeps;
+	return !keeps;
+}
+
 bool store_reclaim(struct store *store)
 {
 	struct database *database = database_ref(store);
-	/* After one that fails RocksDB asks for more. */
-	bool can = has_room(store, database, RECLAIM_BYTES, MARGIN_BYTES) &&
-		   !waits_for_view(store, database);
-	uint64_t files;
+	bool is_done = has_reclaim_room(store, database) &&
+		       !waits_for_view(database) && reclaim(store, database);
 
-	if (can) {
-		atomic_store(&database->dropped, 0);
-		db_compact(database->db, FAMILY_DATA, DB_COMPACT_NEW);
-		files = db_disk_bytes_of(database->db, FAMILY_DATA);
-		if (unused_of(store, files) > files / 4) {
-			db_compact(database->db, FAMILY_DATA, DB_COMPACT_ALL);
-		}
-	}
 	database_unref(store, database);
-	return can;
+	return is_done;
 }
 
 /* The greater of two guesses: one knows nothing of before the last start. */

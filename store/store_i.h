@@ -48,10 +48,13 @@ struct database {
 	unsigned refs; /* Under store->database_lock. */
 	bool obsolete; /* The directory is to be removed in the end. */
 	bool compacts; /* By itself. Under store->compact_lock. */
-	/* Blocks, or holes, deleted since it was opened or reclaimed; */
+	/* Blocks, or holes, deleted since it was opened and not reclaimed. */
 	atomic_uint_fast64_t dropped;
-	atomic_uint_fast64_t dropped_at; /* db_sequence() after the last. */
-	uint64_t awaited; /* store_reclaim() waits for older views; or 0. */
+
+	/* Of whoever calls store_reclaim(). */
+	uint64_t awaited; /* db_sequence() when it began to wait, or 0; */
+	uint64_t due;     /* `dropped` at that time. */
+	bool kept;        /* A view kept something from the last one. */
 };
 
 /* What is read, and as of when. */

@@ -567,8 +567,7 @@ int txn_commit(struct txn *txn)
 	}
 	rv = write_batch(txn->store, batch);
 	db_batch_free(batch);
-	if (rv == 0 && dropped > 0) {
-		atomic_store(&database->dropped_at, db_sequence(database->db));
+	if (rv == 0) {
 		(void)atomic_fetch_add(&database->dropped, dropped);
 	}
 	return rv;

@@ -374,14 +374,20 @@ static void remove_large(struct store_fixture *f, struct store_view **view)
 	assert_int_equal(store_flush(f->store, &index), 0);
 }
 
+static void open_with_holes(struct store_fixture *f)
+{
+	uint64_t ino;
+
+	open_with_session(f);
+	ino = fixture_create(f, STORE_ROOT_INO, "holes", "");
+	assert_int_equal(fixture_resize(f, ino, 100 << 20), 0);
+}
+
 static void holes_do_not_hide_what_was_removed(void **state)
 {
 	struct store_fixture *f = *state;
-	uint64_t holes;
 
-	open_with_session(f);
-	holes = fixture_create(f, STORE_ROOT_INO, "holes", "");
-	assert_int_equal(fixture_resize(f, holes, 100 << 20), 0);
+	open_with_holes(f);
 	remove_large(f, NULL);
 	assert_in_range(store_reclaimable(f->store), 2900000, 3100000);
 	store_reclaim(f->store);
@@ -405,24 +411,42 @@ static void what_a_view_kept_is_reclaimed_after_it(void **state)
 	assert_true(store_disk_bytes(f->store) < 1 << 20);
 }
 
-static void readers_without_a_pause_do_not_put_it_off(void **state)
+/* Of two files one is reclaimed; a view keeps the other, and is closed. */
+static void reclaim_beside_readers(struct store_fixture *f)
 {
-	struct store_fixture *f = *state;
 	struct store_view *older;
 	struct store_view *newer;
 
-	open_with_session(f);
-	store_compact_itself(f->store, true);
 	remove_large(f, &older);
 	assert_false(store_reclaim(f->store));
 	remove_large(f, &newer);
 	store_view_close(f->store, older);
-	assert_true(store_reclaim(f->store));
+	assert_false(store_reclaim(f->store));
 	assert_in_range(store_disk_bytes(f->store), 3000000, 4000000);
-	store_compact_itself(f->store, false);
 	store_view_close(f->store, newer);
+}
+
+static void assert_reclaims_all(struct store_fixture *f)
+{
+	assert_in_range(store_reclaimable(f->store), 2900000, 3100000);
 	assert_true(store_reclaim(f->store));
 	assert_true(store_disk_bytes(f->store) < 1 << 20);
+}
+
+static void readers_without_a_pause_do_not_put_it_off(void **state)
+{
+	open_with_holes(*state);
+	reclaim_beside_readers(*state);
+	assert_reclaims_all(*state);
+}
+
+static void what_a_view_kept_is_found_after_a_restart(void **state)
+{
+	open_with_session(*state);
+	reclaim_beside_readers(*state);
+	fixture_close(*state);
+	fixture_open(*state);
+	assert_reclaims_all(*state);
 }
 
 /* One that finds no room would keep those from running that give some back. */
@@ -510,6 +534,7 @@ int main(int argc, char **argv)
 		TEST(holes_do_not_hide_what_was_removed),
 		TEST(what_a_view_kept_is_reclaimed_after_it),
 		TEST(readers_without_a_pause_do_not_put_it_off),
+		TEST(what_a_view_kept_is_found_after_a_restart),
 		TEST(it_compacts_by_itself_while_there_is_room),
 		TEST(a_leftover_of_a_checkpoint_is_removed),
 		TEST(a_dump_that_cannot_be_written_says_so),

@@ -16,6 +16,7 @@
 
 #include <cmocka.h>
 
+#include "cluster/log_i.h"
 #include "store/base/check.h"
 
 /* ---- A disk that fails -------------------------------------------------- */
@@ -350,15 +351,17 @@ void logs_wait_full(struct log_fixture *f, bool full)
 	assert_int_equal(rv, 0);
 }
 
+/* Its file is there a moment before the writer knows of it. */
 void logs_wait_spare(struct log_fixture *f)
 {
 	uint64_t deadline_ms = clock_ms() + LOGS_DEADLINE_MS;
-	char path[SEGMENT_PATH_MAX];
-	struct stat st;
+	struct log *log = f->log;
+	int rv = 0;
 
-	(void)snprintf(path, sizeof(path), "%s/spare", f->log_dir);
-	while (stat(path, &st) != 0) {
-		assert_true(clock_ms() < deadline_ms);
-		(void)usleep(1000);
+	mutex_lock(&log->lock);
+	while (rv == 0 && (log->spare_fd < 0 || log->preparing)) {
+		rv = cond_wait_until(&log->spare_cond, &log->lock, deadline_ms);
 	}
+	mutex_unlock(&log->lock);
+	assert_int_equal(rv, 0);
 }

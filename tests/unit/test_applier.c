@@ -327,7 +327,9 @@ static void who_helps_deletes_nothing(void **state)
 	assert_int_equal(w->last_index, entry->index);
 	entry_unref(entry);
 	wait_until_deleted(w);
+	mutex_lock(&w->lock);
 	assert_false(pthread_equal(w->deletes, pthread_self()));
+	mutex_unlock(&w->lock);
 }
 
 static void *push_and_close(void *arg)

@@ -4,6 +4,7 @@
  */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -506,7 +507,7 @@ static struct {
 	unsigned syncs;
 	unsigned end_at; /* The sync with this number; 0: none. */
 	enum end end;
-	bool ended; /* Nothing is done any more. */
+	atomic_bool ended; /* Nothing is done any more. */
 } cache;
 
 static ino_t inode_of_fd(int fd)
@@ -638,8 +639,10 @@ static void cut_power(struct log_fixture *f)
 {
 	struct unsynced *w;
 
+	mutex_lock(&cache.lock);
 	cache.end = KILLED;
 	cache.ended = true;
+	mutex_unlock(&cache.lock);
 	logs_close(f);
 	while ((w = cache.newest) != NULL) {
 		cache.newest = w->next;

@@ -51,9 +51,10 @@ has_grown() {
 	[ "$(wc -l <"$WORK/acknowledged")" -gt "$1" ]
 }
 
-# The time from the kill until a line was acknowledged that was begun after it.
+# gap_ms KILLED DEAD: from just before the kill until a line was acknowledged that
+# was begun when the leader was dead.
 gap_ms() {
-	awk -v killed="$1" '$1 >= killed { print $2 - killed; exit }' \
+	awk -v killed="$1" -v dead="$2" '$1 >= dead { print $2 - killed; exit }' \
 		"$WORK/times"
 }
 
@@ -90,11 +91,13 @@ while [ "$ROUND" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	check "round $ROUND: lines are appended at n$follower" goes_on
 	killed=$(now_ms)
 	check "round $ROUND: the leader n$leader is killed" kill_node_of "$leader"
+	dead=$(now_ms)
 	check "round $ROUND: it goes on" goes_on
+	check "round $ROUND: with a line that was begun since" goes_on
 	: >"$WORK/stop"
 	wait "$appender"
 	forget_pid "$appender"
-	gap_ms "$killed" >>"$WORK/gaps"
+	gap_ms "$killed" "$dead" >>"$WORK/gaps"
 	echo "# after $(tail -n 1 "$WORK/gaps") ms"
 	launch_node "$leader"
 	check "round $ROUND: the killed one comes back" node_serves "$leader"

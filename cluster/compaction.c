@@ -166,8 +166,9 @@ static void reclaim_done_cb(uv_work_t *work, int status)
 	assert_on_loop();
 	compaction->reclaiming = false;
 	if (!compaction->reclaim_due) {
-		compaction->reclaim_due = compaction->removed;
-		wait_for(compaction, compaction->removed
+		compaction->reclaim_due =
+			compaction->removed && compaction->full;
+		wait_for(compaction, compaction->reclaim_due
 					     ? COMPACTION_RETRY_MS
 					     : COMPACTION_RECLAIM_MS);
 	}

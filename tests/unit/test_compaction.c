@@ -410,6 +410,23 @@ static void a_removal_stays_due_until_it_is_reclaimed(void **state)
 	}
 }
 
+/* Beside readers some may be left each time: it would never end. */
+static void or_until_the_disk_has_room(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_on_loop();
+	f->cannot_reclaim = true;
+	full_with(f, 1000);
+	full_with(f, 999);
+	for (int i = 0; i < 2; i++) {
+		f->compaction.wait_until_ms = 0;
+		compaction_disk_full(&f->compaction, false);
+		assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
+		assert_int_equal(f->reclaims, 1);
+	}
+}
+
 /* It takes room first, and the flush would find none. */
 static void a_full_disk_is_not_flushed_while_it_is_reclaimed(void **state)
 {
@@ -595,6 +612,7 @@ int main(void)
 		TEST(what_becomes_full_is_flushed),
 		TEST(what_is_removed_from_a_full_disk_is_reclaimed),
 		TEST(a_removal_stays_due_until_it_is_reclaimed),
+		TEST(or_until_the_disk_has_room),
 		TEST(a_full_disk_is_not_flushed_while_it_is_reclaimed),
 		TEST(a_flush_that_found_no_room_is_tried_again),
 		TEST(the_database_compacts_by_itself_while_there_is_room),

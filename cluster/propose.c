@@ -4,7 +4,9 @@
  * At the leader: while PROPOSE_ENTRIES_MAX entries are on their way to the disk
  * everything else waits in `queue` and `forwarded`, and becomes one entry
  * together: the busier the node, the larger its batches. Elsewhere what waits
- * at the end of a loop iteration goes to the leader in one message.
+ * at the end of a loop iteration goes to the leader in one message. When an
+ * entry cannot hold it all, the leader's own commands and those of others take
+ * turns.
  *
  * Sequence numbers are given when a command is sent off, so `submitted` is in
  * their order and its head is the lowest number without an answer.
@@ -239,11 +241,20 @@ struct taken {
 	struct command_reader rest;  /* What is left of that one. */
 };
 
+/* What this node sends again lies first in `forwarded`, and is not overtaken.
+ */
+static bool queue_goes_first(const struct propose *propose)
+{
+	return propose->passed_over && propose->forwarded != NULL &&
+	       propose->forwarded->peer != 0;
+}
+
 static struct entry *make_entry(struct propose *propose, int64_t time_ns,
 				struct taken *taken, uint32_t *n_queued)
 {
 	size_t size = measure_waiting(propose);
 	struct entry *entry = entry_new(ENTRY_COMMAND, (uint32_t)size);
+	bool is_first = queue_goes_first(propose);
 	struct command_batch batch;
 	struct forwarded *f;
 
@@ -251,6 +262,9 @@ static struct entry *make_entry(struct propose *propose, int64_t time_ns,
 	*n_queued = 0;
 	command_batch_begin(&batch, entry->data, size);
 	batch.limits = propose->limits;
+	if (is_first) {
+		*n_queued = add_queued(propose, &batch);
+	}
 	for (f = propose->forwarded; f != NULL; f = f->next) {
 		taken->rest = f->reader;
 		if (!add_forwarded(&batch, &taken->rest)) {
@@ -258,7 +272,7 @@ static struct entry *make_entry(struct propose *propose, int64_t time_ns,
 		}
 	}
 	taken->whole_end = f;
-	if (f == NULL) {
+	if (f == NULL && !is_first) {
 		*n_queued = add_queued(propose, &batch);
 	}
 	entry->len = (uint32_t)command_batch_end(&batch, time_ns);
@@ -309,6 +323,7 @@ static void offer_entries(struct propose *propose, int64_t time_ns)
 		 */
 		take(propose, &taken);
 		mark_submitted(propose, n_queued);
+		propose->passed_over = n_queued == 0 && propose->queue != NULL;
 		propose->offered[propose->offered_n++] = index;
 	}
 }

@@ -140,6 +140,7 @@ struct propose {
 	struct proposal *queue;      /* Oldest first; not sent off yet. */
 	struct forwarded *forwarded; /* Oldest first; HERE only. */
 	size_t forwarded_bytes;
+	bool passed_over; /* The queue, by the last entry. */
 	uint64_t next_seq;
 	unsigned offered_n; /* Entries offered and not committed. */
 	uint64_t offered[PROPOSE_ENTRIES_MAX]; /* Their indexes. */

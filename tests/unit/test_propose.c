@@ -423,6 +423,63 @@ static void commands_of_others_go_into_the_entry(void **state)
 	propose_close(&f->propose);
 }
 
+/* Commits entries as they come, until there are n. */
+static void offer(struct propose_fixture *f, unsigned n) ON_LOOP;
+
+static void offer(struct propose_fixture *f, unsigned n)
+{
+	for (unsigned i = 0; i < n; i++) {
+		propose_flush(&f->propose, 42);
+		propose_committed(&f->propose, f->n_offered);
+	}
+	assert_int_equal(f->n_offered, n);
+}
+
+/* Neither waits until the other has nothing left: that may be never. */
+static void the_leader_and_the_others_take_turns(void **state)
+{
+	static const uint64_t seqs[] = {1, 2, 1, 3, 1, 4};
+	struct propose_fixture *f = *state;
+	struct asked a[3];
+
+	thread_become_loop();
+	propose_set_target(&f->propose, PROPOSE_THERE, 2, 9, 1);
+	ask_large(f, &a[0], 1000);
+	propose_flush(&f->propose, 42); /* Number 1 stands for the others'. */
+	propose_expire(&f->propose, 1000 + TIMEOUT_MS);
+	propose_set_target(&f->propose, PROPOSE_HERE, 3, 1, 0);
+	for (unsigned i = 0; i < ARRAY_SIZE(a); i++) {
+		assert_int_equal(propose_forwarded(&f->propose, PEER,
+						   f->sent[0], f->sent_len[0]),
+				 0);
+		ask_large(f, &a[i], 2000);
+	}
+	offer(f, ARRAY_SIZE(seqs));
+	propose_close(&f->propose);
+	for (unsigned i = 0; i < ARRAY_SIZE(seqs); i++) {
+		assert_int_equal(propose_fixture_command(f, i, 0).seq, seqs[i]);
+	}
+}
+
+static void what_a_new_leader_sends_again_is_not_overtaken(void **state)
+{
+	struct propose_fixture *f = *state;
+	struct asked a[3];
+
+	thread_become_loop();
+	propose_set_target(&f->propose, PROPOSE_THERE, 2, 9, 1);
+	ask_large(f, &a[0], 1000);
+	ask_large(f, &a[1], 1000);
+	propose_flush(&f->propose, 42);
+	propose_set_target(&f->propose, PROPOSE_HERE, 3, 1, 0);
+	ask_large(f, &a[2], 1000);
+	offer(f, ARRAY_SIZE(a));
+	propose_close(&f->propose);
+	for (unsigned i = 0; i < ARRAY_SIZE(a); i++) {
+		assert_int_equal(propose_fixture_command(f, i, 0).seq, i + 1);
+	}
+}
+
 static void a_full_leader_refuses_what_needs_room(void **state)
 {
 	struct propose_fixture *f = *state;
@@ -469,6 +526,8 @@ int main(void)
 		PROPOSE_TEST(what_cannot_be_sent_waits_and_was_not_applied),
 		PROPOSE_TEST(a_new_leader_is_sent_what_is_not_answered),
 		PROPOSE_TEST(commands_of_others_go_into_the_entry),
+		PROPOSE_TEST(the_leader_and_the_others_take_turns),
+		PROPOSE_TEST(what_a_new_leader_sends_again_is_not_overtaken),
 		PROPOSE_TEST(a_full_leader_refuses_what_needs_room),
 	};
 

@@ -73,12 +73,30 @@ static const char *find_line(const char *text, const char *key)
 	return NULL;
 }
 
+/* Without its groups: there may be thousands, before what is looked for. */
 static int read_status(pid_t tid, char text[PROC_TEXT_MAX])
 {
 	char path[PROC_PATH_MAX];
+	char *line = NULL;
+	size_t size = 0;
+	size_t len = 0;
+	FILE *f;
 
 	(void)snprintf(path, sizeof(path), "/proc/%d/status", (int)tid);
-	return read_text(AT_FDCWD, path, text);
+	text[0] = '\0';
+	f = fopen(path, "re");
+	if (f == NULL) {
+		return -errno;
+	}
+	while (len < PROC_TEXT_MAX && getline(&line, &size, f) > 0) {
+		if (find_line(line, "Groups:") == NULL) {
+			len += (size_t)snprintf(text + len, PROC_TEXT_MAX - len,
+						"%s", line);
+		}
+	}
+	free(line);
+	(void)fclose(f); /* Nothing was written. */
+	return len == 0 ? -EIO : 0;
 }
 
 pid_t process_of(pid_t tid)
@@ -180,9 +198,7 @@ bool process_lacks(pid_t tid, unsigned capability, uid_t owner)
 {
 	char text[PROC_TEXT_MAX];
 
-	/* Hundreds of groups push that line out of the text. */
-	if (tid <= 0 || read_status(tid, text) != 0 ||
-	    find_line(text, "CapEff:") == NULL) {
+	if (tid <= 0 || read_status(tid, text) != 0) {
 		return false;
 	}
 	return !has_capability(text, capability) ||

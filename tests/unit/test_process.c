@@ -11,6 +11,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <grp.h>
 #include <linux/capability.h>
 #include <pthread.h>
 #include <signal.h>
@@ -131,6 +132,29 @@ static void an_administrator_has_the_capability(void **state)
 	}
 	assert_true(pid > 0);
 	assert_int_equal(waitpid(pid, &status, 0), pid);
+	assert_int_equal(status, 0);
+}
+
+/* They are listed before its signals and its capabilities. */
+static void many_groups_hide_nothing(void **state)
+{
+	enum { GROUPS = 5000, USER = 1000 };
+	static const gid_t groups[GROUPS];
+	pid_t pid = fork();
+	int status;
+
+	(void)state;
+	if (pid == 0) {
+		if (setgroups(GROUPS, groups) != 0 || setuid(USER) != 0) {
+			_exit(2);
+		}
+		_exit(!process_lacks(getpid(), CAP_FOWNER, 0));
+	}
+	assert_true(pid > 0);
+	assert_int_equal(waitpid(pid, &status, 0), pid);
+	if (WEXITSTATUS(status) == 2) {
+		skip(); /* It takes root. */
+	}
 	assert_int_equal(status, 0);
 }
 
@@ -290,6 +314,7 @@ int main(void)
 		cmocka_unit_test(a_process_that_is_gone_is_dying),
 		cmocka_unit_test(a_signal_is_told_from_an_exit),
 		cmocka_unit_test(an_administrator_has_the_capability),
+		cmocka_unit_test(many_groups_hide_nothing),
 		cmocka_unit_test(a_file_that_nobody_has_is_not_held),
 		cmocka_unit_test(a_descriptor_that_cannot_write_does_not_hold),
 		cmocka_unit_test(mounts_are_found_by_path),

@@ -151,6 +151,16 @@ start_cluster() {
 	all_connected $(seq "$voters")
 }
 
+# start_nodes N: for a story that is told of one node, and of several. lib.sh's
+# functions are about the last; $ELSEWHERE is the mount of the one before it, if
+# there is one.
+start_nodes() {
+	start_cluster "$1" || return 1
+	ELSEWHERE=$WORK/m$(($1 > 1 ? $1 - 1 : 1))
+	NODE_PID=$(pid_of "$1")
+	rm "$WORK/n$1.pid"
+}
+
 # Stops what still runs; each must end well.
 stop_cluster() {
 	for file in "$WORK"/n*.pid; do

@@ -3,17 +3,22 @@
 # Mounting and unmounting, again and again, in each of the ways that there are:
 # no mount and no process stays behind, and the data directory does not grow.
 #
-# Usage: cycles.sh [CYCLES] (at least 8)
+# Usage: cycles.sh [CYCLES [NODES]]: at least 8 of them, of the last node
 
 # shellcheck source=tests/shell/lib.sh
 . "$(dirname "$0")/lib.sh"
+# shellcheck source=tests/shell/cluster_lib.sh
+. "$(dirname "$0")/cluster_lib.sh"
 
 need_fuse
 CYCLES=${1:-20}
+NODES=${2:-1}
 
 # cycle N: one more key, and another way to end it.
 cycle() {
-	start_node || return 1
+	# shellcheck disable=SC2086 # They are options.
+	launch --name "n$NODES" $NODE_OPTIONS
+	node_serves "$NODES" || return 1
 	in_shell sh 'echo "$2" >"$1/key-$2" && cat "$1/key-$2"' "$MNT" "$1" &&
 		[ "$(limit ls "$MNT" | wc -l)" = "$1" ] || return 1
 	case $(($1 % 4)) in
@@ -30,6 +35,8 @@ files() {
 	find "$DATA" -type f | wc -l
 }
 
+check "the nodes start" start_nodes "$NODES"
+check "the last one stops" stop_node
 n=0
 while [ "$n" -lt "$CYCLES" ] && [ "$FAILED" = 0 ]; do
 	n=$((n + 1))
@@ -44,4 +51,5 @@ has_not_grown() {
 check "the data directory has not grown" has_not_grown
 check "there is nobody" not pgrep -f -- "--data-dir $DATA"
 
+check "the other nodes stop" stop_cluster
 finish

@@ -14,6 +14,8 @@ fi
 
 # shellcheck source=tests/shell/lib.sh
 . "$(dirname "$0")/lib.sh"
+# shellcheck source=tests/shell/cluster_lib.sh
+. "$(dirname "$0")/cluster_lib.sh"
 
 need_fuse
 [ "$NAMESPACE" = own ] || skip_all "no mount namespace may be made"
@@ -188,4 +190,20 @@ check "the old descriptor is of the old mount" \
 exec 5<&-
 check "umount" unmounts
 
+# ---- One of three ------------------------------------------------------
+
+check "two other nodes" start_cluster 2
+select_node 3
+note_mount "$MNT"
+BASE="data-dir=$DATA,listen=$ADDRESS,log-file=$NODE_LOG"
+line "_netdev,conf=$CONF,join=$(address_of 2),$BASE"
+for start in first second; do
+	check "a value at another node" \
+		in_shell sh 'echo "$2" >"$1"' "$WORK/m1/key" "$start"
+	check "$start mount of a line that joins" mounts -T "$FSTAB" "$MNT"
+	check "it is one of three" all_connected 1 2 3
+	check "the value is there" holds "$MNT/key" "$start"
+	check "umount" unmounts
+done
+check "the other nodes stop" stop_cluster
 finish

@@ -75,14 +75,19 @@ long_stories_alone = {
   'compaction_three': ['compaction', ['', '', '3'], 600],
   'compare_three': ['compare', ['300', '250', '1', '397', '3'], 700],
   'crash_seeds': ['crash', ['10'], 300],
+  'cycles_three': ['cycles', ['100', '3'], 400],
   'failover_gaps': ['failover', ['20'], 600],
   'full_flush_long': ['full_flush', ['35'], 150],
   'hung_disk': ['hung_disk', [], 150],
   'interrupts_three': ['interrupts', ['3'], 120],
+  'mmap_one': ['mmap', ['1'], 300],
   'rolling_defaults': ['rolling', ['5'], 120],
+  'snapshot_read_three': ['snapshot_read', ['3'], 120],
+  'storm_one': ['storm', ['12', '1', '1'], 180],
   'tools_long': ['tools', ['3', 'long'], 1200],
   'tools_one': ['tools', ['1'], 300],
   'write_forms_three': ['write_forms', ['3'], 600],
+  'xattr_cost_three': ['xattr_cost', ['3'], 180],
 }
 
 sanitizer = get_option('b_sanitize').split(',')[0]

@@ -3,6 +3,8 @@
 # Files are mapped: private and shared, read and written, on one node and on
 # two; and with that, programs run from the mount, SQLite in both of its modes,
 # and git.
+#
+# Usage: mmap.sh [NODES]: 3, or 1, which is "the other node", too.
 
 # shellcheck source=tests/shell/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -10,18 +12,20 @@
 . "$(dirname "$0")/cluster_lib.sh"
 
 need_fuse
-M1=$WORK/m1 M2=$WORK/m2
+NODES=${1:-3}
+M1=$WORK/m1 M2=$WORK/m$((NODES > 1 ? 2 : 1))
 MAPPINGS=$(dirname "$0")/mappings.py
 
 # rule NAME: of mappings.py, on one mount and on two.
 rule() {
 	text=$(echo "$1" | tr _ ' ')
 	check "$text" limit python3 "$MAPPINGS" "$1" "$M1" "$M1"
+	[ "$NODES" != 1 ] || return 0
 	check "$text: two mounts" limit python3 "$MAPPINGS" "$1" "$M1" "$M2"
 	check "$text: the other way" limit python3 "$MAPPINGS" "$1" "$M2" "$M1"
 }
 
-check "three nodes" start_cluster 3
+check "the nodes start" start_cluster "$NODES"
 can_map "$M1" || skip_all "this kernel maps nothing shared that is read past its cache"
 rules=$(sed -n 's/^def \([a-z]*_[a-z_]*\)(a, b).*/\1/p' "$MAPPINGS")
 [ -n "$rules" ] || echo "Bail out! no rules"
@@ -174,7 +178,8 @@ os.kill(int(sys.argv[2]), 9)' "$M1/crash" "$(pid_of 1)"
 NODE_PID=$(pid_of 1)
 check "of the node they were made on" ends_with 137
 rm -f "$WORK/n1.pid"
-check "on the others" poll is value in_shell sh \
+[ "$NODES" != 1 ] || launch_node 1
+check "they are there" poll is value in_shell sh \
 	'tail -c +15001 "$1" | head -c 5' "$M2/crash"
 
 check "the nodes stop" stop_cluster

@@ -3,9 +3,13 @@
 # A program that reads slowly reads one version, forwards or backwards, however
 # often the value is replaced meanwhile; one that begins again, or reads here and
 # there, reads the new one.
+#
+# Usage: snapshot_read.sh [NODES]: of several, one is read and another written to.
 
 # shellcheck source=tests/shell/lib.sh
 . "$(dirname "$0")/lib.sh"
+# shellcheck source=tests/shell/cluster_lib.sh
+. "$(dirname "$0")/cluster_lib.sh"
 
 need_fuse
 
@@ -16,7 +20,7 @@ version() {
 }
 
 put() {
-	limit cp "$WORK/$1" "$MNT/key"
+	limit cp "$WORK/$1" "$ELSEWHERE/key"
 }
 
 begin_reading() {
@@ -69,7 +73,7 @@ key, size, order = sys.argv[1], int(sys.argv[2]), sys.argv[3]
 block = 65536
 
 def replace(letter):
-    fd = os.open(key, os.O_WRONLY | os.O_TRUNC)
+    fd = os.open(sys.argv[4], os.O_WRONLY | os.O_TRUNC)
     assert os.write(fd, letter * size) == size
     os.close(fd)
 
@@ -88,7 +92,7 @@ for offset in size - 1, 0, 5, 4, 9:
     for letter in b"xy":
         replace(bytes([letter]))
         assert os.pread(fd, 1, offset)[0] == letter, "still the old value"' \
-		"$MNT/key" "$SIZE" "$1"
+		"$MNT/key" "$SIZE" "$1" "$ELSEWHERE/key"
 }
 
 # bash reads a block for each line, and goes back to where the line ends.
@@ -97,29 +101,37 @@ lines_are_of_one_version() {
 	# shellcheck disable=SC2016 # For the other shell.
 	limit bash -c 'while read -r line; do
 		echo "$line"
-		echo "another value" >"$1"
-	done <"$1"' bash "$MNT/key" >"$WORK/read"
+		echo "another value" >"$2"
+	done <"$1"' bash "$MNT/key" "$ELSEWHERE/key" >"$WORK/read"
 	seq 100 | cmp - "$WORK/read"
+}
+
+work_list() {
+	in_shell bash 'echo 1 >"$1"
+		while read -r n; do
+			printf %s "$n"
+			[ "$n" = 5 ] || echo $((n + 1)) >>"$2"
+		done <>"$1"' "$MNT/list" "$ELSEWHERE/list"
 }
 
 version a "$SIZE"
 version b "$SIZE"
 version c 100
-check "the node starts" start_node
+check "the nodes start" start_nodes "${1:-1}"
 check "a large value" put a
 check "a reader begins" begin_reading
 check "it is replaced by another" put b
 check "the reader goes on" read_on
 check "it is replaced by a short one" put c
 check "the reader goes on" read_on
-check "it is removed" limit rm "$MNT/key"
+check "it is removed" limit rm "$ELSEWHERE/key"
 check "the reader comes to the end" read_rest
 check "it has read the first version" read_is a
 
 check "a value" put b
 check "a reader begins" begin_reading
-check "lines are added" in_shell sh 'echo added >>"$1"' "$MNT/key"
-check "the value is made shorter" limit truncate -s 10 "$MNT/key"
+check "lines are added" in_shell sh 'echo added >>"$1"' "$ELSEWHERE/key"
+check "the value is made shorter" limit truncate -s 10 "$ELSEWHERE/key"
 check "the reader comes to the end" read_rest
 check "it has read the version before" read_is b
 
@@ -128,7 +140,7 @@ exec 3<"$MNT/key"
 : >"$WORK/read"
 check "is read to its end" limit dd bs=65536 count=2 status=none of="$WORK/read" <&3
 check "is read" read_is c
-check "a line is added" in_shell sh 'echo added >>"$1"' "$MNT/key"
+check "a line is added" in_shell sh 'echo added >>"$1"' "$ELSEWHERE/key"
 check "whoever reads on, as tail -f does" is added limit cat <&3
 exec 3<&-
 
@@ -138,7 +150,7 @@ tail=$!
 note_pid "$tail"
 check "tail -f shows what is there" poll grep -q 'added$' "$WORK/read"
 for line in one two three; do
-	check "a line is added" in_shell sh "echo $line >>\"\$1\"" "$MNT/key"
+	check "a line is added" in_shell sh "echo $line >>\"\$1\"" "$ELSEWHERE/key"
 	check "tail -f shows it" poll grep -qx "$line" "$WORK/read"
 done
 kill "$tail"
@@ -150,9 +162,12 @@ for order in forwards backwards; do
 		reading_on_is_of_one_version "$order"
 done
 check "so are lines that bash reads" lines_are_of_one_version
+check "a loop that has its list open for both reads what it adds" \
+	is 12345 work_list
 version a "$SIZE"
 version b "$SIZE"
 check "a value" put a
 check "readers and a writer: only whole versions" many_readers
 
+check "the other nodes stop" stop_cluster
 finish

@@ -1,9 +1,9 @@
 #!/bin/sh
 #
-# Many processes on three mounts at once: what they read is what a model says,
+# Many processes on all mounts at once: what they read is what a model says,
 # and what they leave fits together, on all nodes alike.
 #
-# Usage: storm.sh [SECONDS [SEED]]    STORM_SECONDS does the same
+# Usage: storm.sh [SECONDS [SEED [NODES]]]    STORM_SECONDS does the same
 
 # shellcheck source=tests/shell/lib.sh
 STORM_SECONDS=${1:-${STORM_SECONDS:-12}}
@@ -14,13 +14,14 @@ STORY_LIMIT=${STORY_LIMIT:-$((STORM_SECONDS * 2 + 200))}
 
 need_fuse
 SEED=${2:-1}
+NODES=${3:-3}
 CALL_LIMIT=$((STORM_SECONDS + 80))
 
 # storms KIND DIR
 storms() {
 	mkdir "$WORK/m1/$2" &&
 		limit "$TOOLS/storm" "$1" -j 9 -t "$STORM_SECONDS" -S "$SEED" \
-			"$WORK/m1/$2" "$WORK/m2/$2" "$WORK/m3/$2"
+			"$WORK"/m[0-9]/"$2"
 }
 
 # tree_of I: to $WORK/tree.I.
@@ -29,8 +30,7 @@ tree_of() {
 }
 
 same_trees() {
-	[ -s "$WORK/tree.1" ] && diff "$WORK/tree.1" "$WORK/tree.2" &&
-		diff "$WORK/tree.1" "$WORK/tree.3"
+	[ -s "$WORK/tree.1" ] && diff --from-file "$WORK/tree.1" "$WORK"/tree.*
 }
 
 # A node has no inodes but those of the tree: no file lives on without a name.
@@ -40,11 +40,11 @@ has_inodes() {
 all_have_names() {
 	# A FIFO or socket that was removed elsewhere lives on as long as a
 	# kernel remembers its name, since that alone knows whether it is open.
-	for number in 1 2 3; do
+	for number in $(seq "$NODES"); do
 		mount -i -o remount "$WORK/m$number" || return 1
 	done
 	inodes=$(tail -n 1 "$WORK/tree.1" | cut -d ' ' -f 1)
-	for number in 1 2 3; do
+	for number in $(seq "$NODES"); do
 		poll has_inodes "$number" "$inodes" || {
 			df -i "$WORK/m$number"
 			return 1
@@ -62,27 +62,27 @@ dump_of() {
 		grep -vE '^(meta|session) ' >"$WORK/dump.$1"
 }
 same_dumps() {
-	for number in 1 2 3; do
+	for number in $(seq "$NODES"); do
 		dump_of "$number" || return 1
 	done
-	[ -s "$WORK/dump.1" ] && cmp "$WORK/dump.1" "$WORK/dump.2" &&
-		cmp "$WORK/dump.1" "$WORK/dump.3"
+	[ -s "$WORK/dump.1" ] &&
+		diff -q --from-file "$WORK/dump.1" "$WORK"/dump.*
 }
 
-check "three nodes" start_cluster 3
+check "the nodes start" start_cluster "$NODES"
 [ "$FAILED" = 0 ] || finish
 check "what is read is what was written" storms model model
 sed 's/^/# /' "$OUTPUT"
 check "names are made, moved and removed by all" storms names names
 sed 's/^/# /' "$OUTPUT"
-for i in 1 2 3; do
+for i in $(seq "$NODES"); do
 	check "the tree fits together on node $i" tree_of "$i"
 done
 check "it is the same on all" same_trees
 # Only root can make the kernel forget.
 [ "$(id -u)" != 0 ] || check "no file without a name is left" all_have_names
 check "all stop" stop_cluster
-for i in 1 2 3; do
+for i in $(seq "$NODES"); do
 	check "nothing is wrong in the database of node $i" checks "$i"
 done
 check "they are the same" same_dumps

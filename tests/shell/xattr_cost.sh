@@ -3,9 +3,13 @@
 # Attributes that do not exist here are asked for all the time, by tools and by
 # the kernel. What that costs is counted in requests: reading and writing cost
 # none, ls -l one or two for the whole directory.
+#
+# Usage: xattr_cost.sh [NODES]
 
 # shellcheck source=tests/shell/lib.sh
 . "$(dirname "$0")/lib.sh"
+# shellcheck source=tests/shell/cluster_lib.sh
+. "$(dirname "$0")/cluster_lib.sh"
 
 need_fuse
 
@@ -55,7 +59,7 @@ local_files() {
 		done
 }
 
-check "the node starts" start_node
+check "the nodes start" start_nodes "${1:-1}"
 check "files elsewhere" local_files
 check "cp -r" limit cp -r "$WORK/local" "$MNT/files"
 check "requests are counted" counts "$FILES" "$WRITE" \
@@ -84,4 +88,5 @@ check "cp -a from the node asks once a file" costs $((FILES + 4)) "$GETXATTR" \
 check "and for its attributes twice" costs $((FILES * 2 + 4)) "$LISTXATTR" \
 	limit cp -a "$MNT/files" "$WORK/from2"
 
+check "the other nodes stop" stop_cluster
 finish

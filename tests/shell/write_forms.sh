@@ -415,6 +415,11 @@ for shell in bash dash; do
 		killed_before_it_writes "$shell"
 done
 
+check "> k 2>&1 keeps both" is ab in_shell sh \
+	'{ printf a; printf b >&2; } >"$1" 2>&1; cat "$2"' "$K" "$SEEN"
+check "> k 2> k: the first write of each replaces" is b in_shell sh \
+	'{ printf aaa; printf b >&2; } >"$1" 2>"$1"; cat "$2"' "$K" "$SEEN"
+
 remove_key() {
 	rm -f "$K"
 }

@@ -1238,6 +1238,17 @@ def who_owned_an_open_file_has_no_say_any_more(p):
 
 
 @check("users")
+def who_is_given_an_open_file_has_a_say_after_fstat(p):
+    write(p.a("f"), mode=0o600)
+    fd = os.open(p.b("f"), os.O_RDONLY)
+    os.chown(p.a("f"), USER, GROUP)
+    os.fstat(fd)
+    as_user(os.fchmod, fd, 0o604)
+    os.close(fd)
+    same(stat.S_IMODE(os.stat(p.c("f")).st_mode), 0o604)
+
+
+@check("users")
 def a_capability_is_as_good_as_owning(p):
     def run_with(capability, *command):
         user = [f"--reuid={USER}", f"--regid={GROUP}", "--clear-groups"]

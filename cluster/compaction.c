@@ -9,6 +9,10 @@
  * a moment still finds in the log what it lacks. A flush that finds no room is
  * tried again after the next interval; nothing is forgotten meanwhile.
  *
+ * A byte goes to the disk three times: into the log, by a flush, and when the
+ * database compacts by itself. The third is not needed for it to be durable, so
+ * during a burst the store is asked to put it off.
+ *
  * When the disk becomes full it is flushed, while there is room for that still.
  * From then on the entries that removed something are too few to make an
  * interval, so it is flushed after any that made the content less; when that is
@@ -48,6 +52,7 @@ void compaction_init(struct compaction *compaction,
 }
 
 static void forget(struct compaction *compaction) ON_LOOP;
+static void tell_itself(struct compaction *compaction) ON_LOOP;
 
 static void flush_work(uv_work_t *work)
 {
@@ -132,10 +137,24 @@ static void flush(struct compaction *compaction)
 			    flush_work, flush_done_cb) == 0);
 }
 
+static void note_interval(struct compaction *compaction) ON_LOOP;
+
+static void note_interval(struct compaction *compaction)
+{
+	uint64_t now_ms = uv_now(&compaction->config.loop->uv);
+
+	compaction->bursts = now_ms < compaction->burst_until_ms;
+	compaction->burst_until_ms = now_ms + COMPACTION_BURST_MS;
+	if (compaction->bursts) {
+		tell_itself(compaction);
+	}
+}
+
 void compaction_note(struct compaction *compaction, size_t bytes)
 {
 	compaction->bytes += bytes;
 	if (compaction->bytes >= compaction->config.interval_bytes) {
+		note_interval(compaction);
 		flush(compaction);
 	}
 }
@@ -212,8 +231,6 @@ static void itself_work(uv_work_t *work)
 	store_compact_itself(compaction->config.store, compaction->itself);
 }
 
-static void tell_itself(struct compaction *compaction) ON_LOOP;
-
 static void itself_told_cb(uv_work_t *work, int status)
 {
 	struct compaction *compaction = work->data;
@@ -226,11 +243,19 @@ static void itself_told_cb(uv_work_t *work, int status)
 
 static void tell_itself(struct compaction *compaction)
 {
+	enum store_compacting wanted = STORE_COMPACT_NOW;
+
+	if (compaction->full) {
+		wanted = STORE_COMPACT_NOT;
+	} else if (compaction->bursts && uv_now(&compaction->config.loop->uv) <
+						 compaction->burst_until_ms) {
+		wanted = STORE_COMPACT_LATER;
+	}
 	if (compaction->telling || compaction->closing ||
-	    (compaction->told && compaction->itself == !compaction->full)) {
+	    (compaction->told && compaction->itself == wanted)) {
 		return;
 	}
-	compaction->itself = !compaction->full;
+	compaction->itself = wanted;
 	compaction->told = true;
 	compaction->telling = true;
 	CHECK(uv_queue_work(&compaction->config.loop->uv,
@@ -249,6 +274,10 @@ void compaction_disk_full(struct compaction *compaction, bool full)
 	} else if (compaction->full) {
 		compaction->full = false;
 		compaction->told_no_room = false;
+	}
+	if (compaction->itself == STORE_COMPACT_NOW &&
+	    store_pace(compaction->config.store) != 0) {
+		compaction->told = false; /* It may have caught up. */
 	}
 	tell_itself(compaction);
 	if (compaction->running || compaction->closing ||

@@ -20,6 +20,8 @@ enum {
 	 * about twice as much: one interval is trailing, for members that lag.
 	 */
 	COMPACTION_INTERVAL_BYTES = 32 * 1024 * 1024,
+	/* Intervals that follow each other within this time are a burst. */
+	COMPACTION_BURST_MS = 2000,
 	/* On a full disk: before what could not be done is tried again. */
 	COMPACTION_RETRY_MS = 1000,
 	/* Before what was removed is looked at again. */
@@ -56,6 +58,8 @@ struct compaction {
 	bool closing;
 	uint64_t bytes;          /* Committed since the last flush began. */
 	uint64_t previous_index; /* So far the core has compacted. */
+	uint64_t burst_until_ms; /* The next interval is of a burst; */
+	bool bursts;             /* the last one was. */
 	uv_work_t reclaim_work;
 	uv_work_t reclaim_stop_work;
 	uv_work_t itself_work;
@@ -76,7 +80,7 @@ struct compaction {
 	bool reclaims_full; /* It was begun on a full disk; */
 	bool removed;       /* what was removed there is not back yet. */
 	/* The same while `telling`: the database compacts by itself. */
-	bool itself;
+	enum store_compacting itself;
 };
 
 void compaction_init(struct compaction *compaction,
@@ -87,7 +91,7 @@ void compaction_note(struct compaction *compaction, size_t bytes) ON_LOOP;
 
 /*
  * The disk is full, or it is not. To be told again and again: what was removed
- * since is reclaimed. Thread: loop.
+ * since is reclaimed, and the end of a burst is noticed. Thread: loop.
  */
 void compaction_disk_full(struct compaction *compaction, bool full) ON_LOOP;
 

@@ -621,7 +621,8 @@ static void news_cb(void *ctx, struct wire_news *news)
 	_Static_assert((int)CONSENSUS_MEMBERS_MAX <= (int)WIRE_MATCHES_MAX,
 		       "all members fit");
 	news->disk_full = node->log_full || node->space.full;
-	node->role_changed = true; /* What .join says grows old. */
+	/* What .join says grows old; and it is compaction's clock. */
+	node->role_changed = true;
 	if (node->consensus == NULL) {
 		return;
 	}

@@ -39,6 +39,9 @@ enum {
 	READ_AHEAD_BYTES = 2 * 1024 * 1024,
 	/* With less free space it does not try a flush again. */
 	ROOM_BYTES = 1024 * 1024,
+	/* So many new files after writes were slowed, they stop. */
+	STOP_FILES = 16,
+	SETTINGS_MAX = 3,
 	BOTTOM_FORCE_OPTIMIZED = 3, /* The C API has no name for it. */
 };
 
@@ -204,12 +207,26 @@ static int check_current(const struct db *db, struct err *err)
 	return 0;
 }
 
-/* Of an open database. It is set, if not written down. */
-static void change_option(struct db *db, const char *name, const char *value)
+struct setting {
+	const char *name;
+	size_t value;
+};
+
+/* Of an open database. They are set, if not written down. */
+static void change_options(struct db *db, const struct setting *all, int n)
 {
+	char texts[SETTINGS_MAX][24];
+	const char *names[SETTINGS_MAX];
+	const char *values[SETTINGS_MAX];
 	char *message = NULL;
 
-	rocksdb_set_options(db->db, 1, &name, &value, &message);
+	CHECK(n <= SETTINGS_MAX);
+	for (int i = 0; i < n; i++) {
+		(void)snprintf(texts[i], sizeof(texts[i]), "%zu", all[i].value);
+		names[i] = all[i].name;
+		values[i] = texts[i];
+	}
+	rocksdb_set_options(db->db, n, names, values, &message);
 	rocksdb_free(message);
 }
 
@@ -224,7 +241,7 @@ static void set_options(struct db *db, const struct db_config *config)
 	/*
 	 * Not as large as it is to be: RocksDB takes what this is while it
 	 * opens for what must be free before it tries a failed flush again,
-	 * however little there is to flush. See set_buffer().
+	 * however little there is to flush. See db_open().
 	 */
 	rocksdb_options_set_write_buffer_size(
 		o, config->buffer_bytes < room ? config->buffer_bytes : room);
@@ -234,7 +251,7 @@ static void set_options(struct db *db, const struct db_config *config)
 	rocksdb_options_set_target_file_size_base(o, TABLE_BYTES);
 	rocksdb_options_set_max_bytes_for_level_base(o, LEVEL_BYTES);
 	rocksdb_options_set_max_compaction_bytes(o, COMPACTION_BYTES);
-	/* As RocksDB 7 has it: db_compaction_bytes() counts on it. */
+	/* As RocksDB 7 has it: db_backlog() counts on it. */
 	rocksdb_options_set_level_compaction_dynamic_level_bytes(o, 0);
 	rocksdb_options_set_max_manifest_file_size(o, MANIFEST_BYTES);
 	/*
@@ -272,14 +289,6 @@ static void set_table_options(struct db *db, const struct db_config *config)
 	rocksdb_block_based_options_set_filter_policy(
 		t, rocksdb_filterpolicy_create_bloom_full(BLOOM_BITS));
 	rocksdb_options_set_block_based_table_factory(db->options, t);
-}
-
-static void set_buffer(struct db *db, size_t bytes)
-{
-	char value[24];
-
-	(void)snprintf(value, sizeof(value), "%zu", bytes);
-	change_option(db, "write_buffer_size", value);
 }
 
 static char *open_rocksdb(struct db *db)
@@ -390,7 +399,10 @@ int db_open(struct db **out, const struct db_config *config, struct err *err)
 		return rv;
 	}
 	if (config->use == DB_CHANGE) {
-		set_buffer(db, config->buffer_bytes);
+		const struct setting buffer = {"write_buffer_size",
+					       config->buffer_bytes};
+
+		change_options(db, &buffer, 1);
 	}
 	*out = db;
 	return 0;
@@ -703,17 +715,24 @@ void db_compact_stop(struct db *db)
 	rocksdb_disable_manual_compaction(db->db);
 }
 
-void db_compact_itself(struct db *db, bool wanted)
+void db_compact_itself(struct db *db, enum db_itself how)
 {
-	change_option(db, "disable_auto_compactions",
-		      wanted ? "false" : "true");
+	const size_t files =
+		how == DB_ITSELF_LENIENT ? DB_LENIENT_FILES : DB_STRICT_FILES;
+	const struct setting all[] = {
+		{"disable_auto_compactions", how == DB_ITSELF_NOT},
+		{"level0_slowdown_writes_trigger", files},
+		{"level0_stop_writes_trigger", files + STOP_FILES},
+	};
+
+	change_options(db, all, ARRAY_SIZE(all));
 }
 
-uint64_t db_compaction_bytes(struct db *db)
+struct db_backlog db_backlog(struct db *db)
 {
 	const rocksdb_livefiles_t *files = rocksdb_livefiles(db->db);
 	int count = rocksdb_livefiles_count(files);
-	uint64_t bytes = 0;
+	struct db_backlog backlog = {0};
 	int i;
 
 	/*
@@ -721,10 +740,13 @@ uint64_t db_compaction_bytes(struct db *db)
 	 * set_options(), and less.
 	 */
 	for (i = 0; i < count; i++) {
-		if (rocksdb_livefiles_level(files, i) <= 1) {
-			bytes += rocksdb_livefiles_size(files, i);
+		int level = rocksdb_livefiles_level(files, i);
+
+		if (level <= 1) {
+			backlog.bytes += rocksdb_livefiles_size(files, i);
+			backlog.files += level == 0;
 		}
 	}
 	rocksdb_livefiles_destroy(files);
-	return bytes;
+	return backlog;
 }

@@ -170,7 +170,19 @@ void db_compact_stop(struct db *db);
  * that finds no room keeps all others from running for as long as less is free
  * than they might take.
  */
-void db_compact_itself(struct db *db, bool wanted);
+enum db_itself {
+	DB_ITSELF_NOT,
+	/* Writes get slower with each flush from DB_STRICT_FILES on; */
+	DB_ITSELF_STRICT,
+	DB_ITSELF_LENIENT, /* from DB_LENIENT_FILES on. */
+};
+void db_compact_itself(struct db *db, enum db_itself how);
 
-/* About what the next one that it begins by itself takes, at most. */
-uint64_t db_compaction_bytes(struct db *db);
+/* What waits for the next one that it begins by itself. */
+struct db_backlog {
+	uint64_t bytes; /* About the room that it takes, at most. */
+	unsigned files; /* One a flush; a read looks at each. */
+};
+struct db_backlog db_backlog(struct db *db);
+
+enum { DB_STRICT_FILES = 20, DB_LENIENT_FILES = 160 };

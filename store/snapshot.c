@@ -20,6 +20,16 @@ enum {
 	RECLAIM_BYTES = 64 * 1024 * 1024,
 	/* What is written beside one: the log, a flush. */
 	BESIDE_BYTES = 64 * 1024 * 1024,
+	/* What may wait for one: a whole value, and what was there. */
+	BACKLOG_BYTES = STORE_VALUE_BYTES + STORE_VALUE_BYTES / 8,
+	/* With less waiting the database has caught up. */
+	BEHIND_BYTES = 256 * 1024 * 1024,
+	/* GiB that are free, for a backlog to be borne; to be made. */
+	LENIENT_GIB = 4,
+	LATER_GIB = 8,
+	/* Bytes a millisecond for each file that it may still fall behind. */
+	PACE_PER_FILE = 256,
+	PACE_MIN = 4096,
 };
 
 /* ---- Durable -------------------------------------------------------- */
@@ -61,18 +71,56 @@ static int find_flush_room(struct store *store, struct database *database)
 	return store_failed(store, -ENOSPC, &err);
 }
 
+/* What was put off is worked off before anything is put off again. */
+static bool may_wait(const struct database *database, struct db_backlog backlog)
+{
+	if (database->compacts != DB_ITSELF_NOT) {
+		return backlog.bytes < BEHIND_BYTES &&
+		       backlog.files < DB_STRICT_FILES;
+	}
+	return backlog.bytes < BACKLOG_BYTES &&
+	       backlog.files < DB_LENIENT_FILES / 2;
+}
+
+/*
+ * RocksDB's own brake is each node's, so that they drift apart, and in a long
+ * compaction it brings writes to a halt. This one is the leader's, and steady.
+ */
+static unsigned pace_of(enum db_itself compacts, struct db_backlog backlog)
+{
+	unsigned left = DB_LENIENT_FILES - MIN(backlog.files, DB_LENIENT_FILES);
+
+	if (compacts == DB_ITSELF_NOT || backlog.files < DB_STRICT_FILES) {
+		return 0;
+	}
+	return MAX(left * PACE_PER_FILE, PACE_MIN);
+}
+
 /*
  * A compaction that finds no room makes RocksDB refuse others, those that would
- * give some back, too.
+ * give some back, too. It takes the room of all that waits a second time.
  */
 static void choose_compacting(struct store *store, struct database *database)
 {
-	bool compacts;
+	enum db_itself compacts = DB_ITSELF_NOT;
+	struct db_backlog backlog;
+	uint64_t free_bytes;
+	uint64_t free_gib = disk_free_bytes(database->dir, &free_bytes) == 0
+				    ? free_bytes >> 30
+				    : 0;
 
 	mutex_lock(&store->compact_lock);
-	compacts = store->compact_wanted &&
-		   has_room(store, database, db_compaction_bytes(database->db),
-			    BESIDE_BYTES);
+	backlog = db_backlog(database->db);
+	if (store->compact_wanted == STORE_COMPACT_LATER &&
+	    (free_gib < LATER_GIB || !may_wait(database, backlog))) {
+		store->compact_wanted = STORE_COMPACT_NOW;
+	}
+	if (store->compact_wanted == STORE_COMPACT_NOW &&
+	    has_room(store, database, backlog.bytes, BESIDE_BYTES)) {
+		compacts = free_gib < LENIENT_GIB ? DB_ITSELF_STRICT
+						  : DB_ITSELF_LENIENT;
+	}
+	atomic_store(&store->pace, pace_of(compacts, backlog));
 	if (compacts != database->compacts) {
 		database->compacts = compacts;
 		db_compact_itself(database->db, compacts);
@@ -193,7 +241,7 @@ void store_reclaim_stop(struct store *store)
 	database_unref(store, database);
 }
 
-void store_compact_itself(struct store *store, bool wanted)
+void store_compact_itself(struct store *store, enum store_compacting wanted)
 {
 	struct database *database = database_ref(store);
 
@@ -202,6 +250,11 @@ void store_compact_itself(struct store *store, bool wanted)
 	mutex_unlock(&store->compact_lock);
 	choose_compacting(store, database);
 	database_unref(store, database);
+}
+
+unsigned store_pace(struct store *store)
+{
+	return atomic_load(&store->pace);
 }
 
 /* ---- Copies --------------------------------------------------------- */

@@ -287,7 +287,23 @@ void store_reclaim_stop(struct store *store) OFF_LOOP;
  * installation, too. It does so while the disk has room for what that takes,
  * which store_flush() looks at. Thread: as store_reclaim().
  */
-void store_compact_itself(struct store *store, bool wanted) OFF_LOOP;
+enum store_compacting {
+	STORE_COMPACT_NOT,
+	STORE_COMPACT_NOW,
+	/*
+	 * The disk is left to writers. It becomes STORE_COMPACT_NOW when a
+	 * little more than 1 GiB waits, or the disk has not room in plenty.
+	 */
+	STORE_COMPACT_LATER,
+};
+void store_compact_itself(struct store *store,
+			  enum store_compacting wanted) OFF_LOOP;
+
+/*
+ * Bytes a millisecond that writers should keep to, for compacting to catch up;
+ * 0: any. As of the last store_flush() or store_compact_itself(). Thread: any.
+ */
+unsigned store_pace(struct store *store);
 
 /*
  * Makes a copy of the database in a directory of its own, whose files are links

@@ -47,7 +47,7 @@ struct database {
 	char *dir;
 	unsigned refs; /* Under store->database_lock. */
 	bool obsolete; /* The directory is to be removed in the end. */
-	bool compacts; /* By itself. Under store->compact_lock. */
+	enum db_itself compacts; /* Under store->compact_lock. */
 	/* Blocks, or holes, deleted since it was opened and not reclaimed. */
 	atomic_uint_fast64_t dropped;
 
@@ -105,7 +105,8 @@ struct store {
 	struct database *database GUARDED_BY(database_lock);
 
 	struct mutex compact_lock;
-	bool compact_wanted GUARDED_BY(compact_lock);
+	enum store_compacting compact_wanted GUARDED_BY(compact_lock);
+	atomic_uint pace; /* Written under it. */
 
 	/* Of whoever calls store_flush(), one at a time. */
 	atomic_uint_fast64_t flushed_index;

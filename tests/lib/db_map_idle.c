@@ -35,14 +35,14 @@ void db_compact_stop(struct db *db)
 	(void)db;
 }
 
-void db_compact_itself(struct db *db, bool wanted)
+void db_compact_itself(struct db *db, enum db_itself how)
 {
 	(void)db;
-	(void)wanted;
+	(void)how;
 }
 
-uint64_t db_compaction_bytes(struct db *db)
+struct db_backlog db_backlog(struct db *db)
 {
 	(void)db;
-	return 0;
+	return (struct db_backlog){0};
 }

@@ -282,6 +282,7 @@ unit_wrapped = {
     'store_applied_index',
     'store_disk_bytes',
     'store_flush',
+    'store_pace',
     'store_reclaim',
     'store_reclaimable',
     'store_reclaim_stop',
@@ -345,7 +346,7 @@ unit_wrapped = {
   'readdir': ['store_dir_next'],
   'repair': ['notes_save_members'],
   'request': requests_wrapped,
-  'snapshot': ['db_compact_itself', 'disk_free_bytes'],
+  'snapshot': ['db_backlog', 'db_compact_itself', 'disk_free_bytes'],
   'space': ['ballast_give', 'ballast_take'],
   'traffic': traffic_wrapped,
   'transfer': [

@@ -34,13 +34,14 @@ struct fixture {
 	uint64_t held;
 	uint64_t used;
 	bool cannot_reclaim;
+	unsigned pace;
 
 	/* What they were asked. */
 	atomic_uint flushes;
 	atomic_uint reclaims;
 	atomic_uint reclaim_stops;
 	atomic_uint tellings;
-	atomic_bool itself;
+	_Atomic enum store_compacting itself;
 	uint64_t reclaimable;
 	unsigned compactions;
 	uint64_t compact_index;
@@ -56,9 +57,11 @@ uint64_t __wrap_store_applied_index(struct store *store);
 int __wrap_store_flush(struct store *store, uint64_t *index);
 void __wrap_store_usage(struct store *store, struct store_usage *out);
 uint64_t __wrap_store_disk_bytes(struct store *store);
+unsigned __wrap_store_pace(struct store *store);
 bool __wrap_store_reclaim(struct store *store);
 void __wrap_store_reclaim_stop(struct store *store);
-void __wrap_store_compact_itself(struct store *store, bool wanted);
+void __wrap_store_compact_itself(struct store *store,
+				 enum store_compacting wanted);
 uint64_t __wrap_store_reclaimable(struct store *store);
 int __wrap_consensus_compact(struct consensus *c, uint64_t index,
 			     unsigned trailing, uint64_t *forget,
@@ -93,6 +96,12 @@ uint64_t __wrap_store_disk_bytes(struct store *store)
 	return now->used;
 }
 
+unsigned __wrap_store_pace(struct store *store)
+{
+	(void)store;
+	return now->pace;
+}
+
 bool __wrap_store_reclaim(struct store *store)
 {
 	(void)store;
@@ -112,7 +121,8 @@ void __wrap_store_reclaim_stop(struct store *store)
 	now->reclaim_stops++;
 }
 
-void __wrap_store_compact_itself(struct store *store, bool wanted)
+void __wrap_store_compact_itself(struct store *store,
+				 enum store_compacting wanted)
 {
 	(void)store;
 	now->tellings++;
@@ -481,17 +491,60 @@ static void the_database_compacts_by_itself_while_there_is_room(void **state)
 	compaction_disk_full(&f->compaction, true); /* Before it was told. */
 	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
 	assert_int_equal(f->tellings, 2);
-	assert_false(f->itself);
+	assert_int_equal(f->itself, STORE_COMPACT_NOT);
 	compaction_disk_full(&f->compaction, false);
 	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
-	assert_true(f->itself);
+	assert_int_equal(f->itself, STORE_COMPACT_NOW);
 	compaction_disk_full(&f->compaction, false);
 	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
 	assert_int_equal(f->tellings, 3);
 	compaction_installed(&f->compaction, 100); /* Another database. */
 	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
 	assert_int_equal(f->tellings, 4);
-	assert_true(f->itself);
+	assert_int_equal(f->itself, STORE_COMPACT_NOW);
+}
+
+/* The disk has room, and what that began has ended. */
+static void has_room(struct fixture *f) ON_LOOP;
+
+static void has_room(struct fixture *f)
+{
+	compaction_disk_full(&f->compaction, false);
+	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
+}
+
+static void that_is_put_off_until_a_burst_ends(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_on_loop();
+	commit(f, 110, INTERVAL);
+	has_room(f);
+	assert_int_equal(f->itself, STORE_COMPACT_NOW);
+	compaction_note(&f->compaction, INTERVAL);
+	compaction_note(&f->compaction, INTERVAL);
+	f->compaction.burst_until_ms = UINT64_MAX; /* However slow this is. */
+	has_room(f);
+	assert_int_equal(f->itself, STORE_COMPACT_LATER);
+	full_with(f, 1000);
+	assert_int_equal(f->itself, STORE_COMPACT_NOT);
+	f->compaction.burst_until_ms = uv_now(&f->loop.uv);
+	has_room(f);
+	assert_int_equal(f->itself, STORE_COMPACT_NOW);
+}
+
+/* Else the next writer would be held back for what is long done. */
+static void a_store_that_is_behind_is_told_again(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_on_loop();
+	f->pace = 1;
+	has_room(f);
+	has_room(f);
+	f->pace = 0;
+	has_room(f);
+	assert_int_equal(f->tellings, 2);
 }
 
 /* It may be tried for hours. */
@@ -616,6 +669,8 @@ int main(void)
 		TEST(a_full_disk_is_not_flushed_while_it_is_reclaimed),
 		TEST(a_flush_that_found_no_room_is_tried_again),
 		TEST(the_database_compacts_by_itself_while_there_is_room),
+		TEST(that_is_put_off_until_a_burst_ends),
+		TEST(a_store_that_is_behind_is_told_again),
 		TEST(that_there_is_no_room_is_logged_once),
 		TEST(much_that_was_removed_is_reclaimed_from_any_disk),
 		TEST(what_was_not_reclaimed_is_tried_again),

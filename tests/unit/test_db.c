@@ -9,6 +9,7 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -107,6 +108,38 @@ static void what_fits_into_the_buffer_stays_there(void **state)
 	tempdir_remove(dir);
 }
 
+static void a_backlog_is_counted_and_worked_off(void **state)
+{
+	static const char value[64 * 1024];
+	char dir[TEMPDIR_MAX];
+	struct db_config config = {.dir = dir, .buffer_bytes = 8 << 20};
+	struct db_batch *batch = db_batch_new();
+	struct db *db;
+	struct err err;
+
+	(void)state;
+	tempdir_create(dir);
+	assert_int_equal(db_open(&db, &config, &err), 0);
+	db_compact_itself(db, DB_ITSELF_STRICT);
+	db_compact_itself(db, DB_ITSELF_NOT);
+	db_batch_put(batch, "k", 1, value, sizeof(value));
+	for (int i = 0; i < DB_LENIENT_FILES / 2; i++) {
+		assert_int_equal(db_write(db, batch, &err), 0);
+		assert_int_equal(db_flush(db, &err), 0);
+	}
+	assert_int_equal(db_backlog(db).files, DB_LENIENT_FILES / 2);
+	assert_int_equal(db_backlog(db).bytes, db_disk_bytes(db));
+	db_compact_itself(db, DB_ITSELF_LENIENT);
+	assert_int_equal(db_write(db, batch, &err), 0);
+	for (int ms = 0; db_backlog(db).files > 0; ms++) {
+		assert_true(ms < 60 * 1000);
+		(void)usleep(1000);
+	}
+	db_batch_free(batch);
+	db_close(db);
+	tempdir_remove(dir);
+}
+
 /* As versions before this one made them. */
 static void several_column_families_are_refused(void **state)
 {
@@ -139,6 +172,7 @@ int main(void)
 	const struct CMUnitTest more[DB_CONTRACT_MORE] = {
 		cmocka_unit_test(what_rocksdb_says_is_translated),
 		cmocka_unit_test(what_fits_into_the_buffer_stays_there),
+		cmocka_unit_test(a_backlog_is_counted_and_worked_off),
 		cmocka_unit_test(several_column_families_are_refused),
 	};
 

@@ -46,18 +46,29 @@ int __wrap_disk_free_bytes(const char *path, uint64_t *out)
 
 static int compacts = -1; /* As the database was told last. */
 
-void __wrap_db_compact_itself(struct db *db, bool wanted);
+void __wrap_db_compact_itself(struct db *db, enum db_itself how);
 
-void __wrap_db_compact_itself(struct db *db, bool wanted)
+void __wrap_db_compact_itself(struct db *db, enum db_itself how)
 {
 	(void)db;
-	compacts = wanted;
+	compacts = (int)how;
+}
+
+static const struct db_backlog *backlog; /* NULL: the real one. */
+
+struct db_backlog __wrap_db_backlog(struct db *db);
+struct db_backlog __real_db_backlog(struct db *db);
+
+struct db_backlog __wrap_db_backlog(struct db *db)
+{
+	return backlog != NULL ? *backlog : __real_db_backlog(db);
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
 static int set_up(void **state)
 {
 	free_bytes = UINT64_MAX;
+	backlog = NULL;
 	*state = fixture_new_closed();
 	return 0;
 }
@@ -461,21 +472,64 @@ static void it_compacts_by_itself_while_there_is_room(void **state)
 	assert_int_equal(store_flush(f->store, &index), 0);
 	compacts = -1;
 	free_bytes = (64 << 20) + 2000000;
-	store_compact_itself(f->store, true);
+	store_compact_itself(f->store, STORE_COMPACT_NOW);
 	assert_int_equal(compacts, -1);
 	free_bytes = (64 << 20) + 4000000;
 	assert_int_equal(fixture_write(f, ino, 0, "a", 1, 0), 0);
 	assert_int_equal(store_flush(f->store, &index), 0);
-	assert_int_equal(compacts, true);
+	assert_int_equal(compacts, DB_ITSELF_STRICT);
 	free_bytes = (64 << 20) + 2000000;
 	assert_int_equal(fixture_write(f, ino, 0, "b", 1, 0), 0);
 	assert_int_equal(store_flush(f->store, &index), 0);
-	assert_int_equal(compacts, false);
+	assert_int_equal(compacts, DB_ITSELF_NOT);
 	assert_int_equal(fixture_resize(f, ino, 0), 0);
 	assert_int_equal(store_flush(f->store, &index), 0);
-	assert_int_equal(compacts, true);
-	store_compact_itself(f->store, false);
-	assert_int_equal(compacts, false);
+	assert_int_equal(compacts, DB_ITSELF_STRICT);
+	store_compact_itself(f->store, STORE_COMPACT_NOT);
+	assert_int_equal(compacts, DB_ITSELF_NOT);
+}
+
+static void compacting_is_put_off_within_bounds(void **state)
+{
+	enum { MIB = 1 << 20 };
+	static const struct {
+		struct db_backlog backlog;
+		unsigned free_gib;
+		bool is_asked; /* To put it off; else only flushed. */
+		enum db_itself then;
+		unsigned pace;
+	} steps[] = {
+		{{0, 0}, 7, true, DB_ITSELF_LENIENT, 0},
+		{{0, 0}, 8, true, DB_ITSELF_NOT, 0},
+		{{1100ULL * MIB, 79}, 8, false, DB_ITSELF_NOT, 0},
+		{{1200ULL * MIB, 60}, 8, false, DB_ITSELF_LENIENT, 25600},
+		{{500ULL * MIB, 3}, 8, true, DB_ITSELF_LENIENT, 0},
+		{{MIB, 3}, 8, false, DB_ITSELF_LENIENT, 0},
+		{{MIB, 20}, 8, true, DB_ITSELF_LENIENT, 35840},
+		{{MIB, 3}, 8, true, DB_ITSELF_NOT, 0},
+		{{MIB, 80}, 8, false, DB_ITSELF_LENIENT, 20480},
+		{{MIB, 170}, 8, false, DB_ITSELF_LENIENT, 4096},
+		{{MIB, 3}, 8, true, DB_ITSELF_NOT, 0},
+		{{MIB, 60}, 4, false, DB_ITSELF_LENIENT, 25600},
+		{{MIB, 3}, 3, false, DB_ITSELF_STRICT, 0},
+	};
+	struct store_fixture *f = *state;
+	uint64_t index;
+	uint64_t ino;
+
+	open_with_session(f);
+	ino = make_large(f, "a");
+	for (size_t i = 0; i < ARRAY_SIZE(steps); i++) {
+		backlog = &steps[i].backlog;
+		free_bytes = (uint64_t)steps[i].free_gib << 30;
+		if (steps[i].is_asked) {
+			store_compact_itself(f->store, STORE_COMPACT_LATER);
+		}
+		assert_int_equal(fixture_write(f, ino, 0, "a", 1, 0), 0);
+		assert_int_equal(store_flush(f->store, &index), 0);
+		assert_int_equal(compacts, steps[i].then);
+		assert_int_equal(store_pace(f->store), steps[i].pace);
+	}
 }
 
 /* A crash in the middle of a checkpoint leaves its directory there. */
@@ -536,6 +590,7 @@ int main(int argc, char **argv)
 		TEST(readers_without_a_pause_do_not_put_it_off),
 		TEST(what_a_view_kept_is_found_after_a_restart),
 		TEST(it_compacts_by_itself_while_there_is_room),
+		TEST(compacting_is_put_off_within_bounds),
 		TEST(a_leftover_of_a_checkpoint_is_removed),
 		TEST(a_dump_that_cannot_be_written_says_so),
 	};

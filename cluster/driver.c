@@ -241,13 +241,31 @@ const struct consensus_io driver_io_template = {
 	.changed = io_changed,
 };
 
+static void keep_pace(struct node *node, const struct entry *entry) ON_LOOP;
+
+static void keep_pace(struct node *node, const struct entry *entry)
+{
+	struct pace_facts facts = {
+		.log_first = log_first(node->log),
+		.store_pace = store_pace(node->store),
+	};
+
+	consensus_view(node->consensus, &facts.view);
+	pace_offered(&node->pace, entry, &facts, uv_now(&node->loop.uv));
+}
+
 int driver_submit(void *ctx, struct entry *entry)
 {
 	struct node *node = ctx;
+	int rv;
 
 	assert_on_loop();
-	return consensus_submit(node->consensus, &entry, 1,
-				uv_now(&node->loop.uv));
+	rv = consensus_submit(node->consensus, &entry, 1,
+			      uv_now(&node->loop.uv));
+	if (rv == 0 && entry->len >= PACE_ENTRY_BYTES) {
+		keep_pace(node, entry);
+	}
+	return rv;
 }
 
 /* ---- News from the log writer and the apply thread ------------------ */
@@ -481,18 +499,17 @@ void driver_catch_up(struct node *node)
 }
 
 /* driver_idle() does what there is to do. */
-static void tell_cb(uv_timer_t *timer)
+static void soon_cb(uv_timer_t *timer)
 {
 	(void)timer;
 }
 
-static void tell_commit(struct node *node) ON_LOOP;
+static void come_back_soon(struct node *node) ON_LOOP;
 
-static void tell_commit(struct node *node)
+static void come_back_soon(struct node *node)
 {
-	if (consensus_flush(node->consensus, uv_now(&node->loop.uv)) &&
-	    !uv_is_active((uv_handle_t *)&node->tell_timer)) {
-		CHECK(uv_timer_start(&node->tell_timer, tell_cb, 1, 0) == 0);
+	if (!uv_is_active((uv_handle_t *)&node->soon_timer)) {
+		CHECK(uv_timer_start(&node->soon_timer, soon_cb, 1, 0) == 0);
 	}
 }
 
@@ -515,11 +532,16 @@ void driver_idle(void *ctx)
 		return;
 	}
 	driver_catch_up(node);
-	if (applier_queued_bytes(node->applier) < APPLIER_QUEUE_BYTES_MAX &&
-	    !atomic_load(&node->faulted)) {
+	if (uv_now(&node->loop.uv) < node->pace.next_ms) {
+		come_back_soon(node);
+	} else if (applier_queued_bytes(node->applier) <
+			   APPLIER_QUEUE_BYTES_MAX &&
+		   !atomic_load(&node->faulted)) {
 		propose_flush(&node->propose, clock_realtime_ns());
 	}
-	tell_commit(node);
+	if (consensus_flush(node->consensus, uv_now(&node->loop.uv))) {
+		come_back_soon(node);
+	}
 	readindex_flush(&node->readindex, consensus_commit(node->consensus),
 			store_applied_index(node->store));
 	/* A leader comes by with every heartbeat. */

@@ -39,6 +39,7 @@ cluster_lib = static_library(
   'node.c',
   'open.c',
   'outbox.c',
+  'pace.c',
   'peer.c',
   'propose.c',
   'publish.c',

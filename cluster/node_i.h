@@ -18,6 +18,7 @@
 #include "cluster/member.h"
 #include "cluster/node.h"
 #include "cluster/notes.h"
+#include "cluster/pace.h"
 #include "cluster/peer.h"
 #include "cluster/propose.h"
 #include "cluster/readindex.h"
@@ -105,8 +106,9 @@ struct node {
 	struct space space;
 	uv_timer_t raft_timer;
 	uv_timer_t expire_timer;
-	uv_timer_t tell_timer; /* Of a commit. */
-	uint64_t fresh_at;     /* Applied index from which reads are fresh. */
+	uv_timer_t soon_timer; /* To tell of a commit, or for the pace. */
+	struct pace pace;
+	uint64_t fresh_at; /* Applied index from which reads are fresh. */
 	bool log_full;
 	uint64_t log_job; /* Of the last append. */
 	uint64_t fit_job; /* Shows that the log fits, see fit.c; 0: it does. */

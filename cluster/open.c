@@ -161,7 +161,7 @@ static void init_loop_side(void *arg)
 	assert_on_loop();
 	CHECK(uv_timer_init(&node->loop.uv, &node->raft_timer) == 0);
 	CHECK(uv_timer_init(&node->loop.uv, &node->expire_timer) == 0);
-	CHECK(uv_timer_init(&node->loop.uv, &node->tell_timer) == 0);
+	CHECK(uv_timer_init(&node->loop.uv, &node->soon_timer) == 0);
 	node->raft_timer.data = node;
 	node->expire_timer.data = node;
 	init_membership(node);
@@ -657,7 +657,7 @@ static void refuse_all(void *arg)
 	readindex_refuse(&node->readindex, -ETIMEDOUT);
 	uv_close((uv_handle_t *)&node->raft_timer, NULL);
 	uv_close((uv_handle_t *)&node->expire_timer, NULL);
-	uv_close((uv_handle_t *)&node->tell_timer, NULL);
+	uv_close((uv_handle_t *)&node->soon_timer, NULL);
 }
 
 /* ---- Handing over ------------------------------------------------------ */

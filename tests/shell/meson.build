@@ -75,6 +75,7 @@ long_stories_alone = {
   'compaction_three': ['compaction', ['', '', '3'], 600],
   'compare_three': ['compare', ['300', '250', '1', '397', '3'], 700],
   'crash_seeds': ['crash', ['10'], 300],
+  'crowd': ['crowd', [], 400],
   'cycles_three': ['cycles', ['100', '3'], 400],
   'failover_gaps': ['failover', ['20'], 600],
   'full_flush_long': ['full_flush', ['35'], 150],

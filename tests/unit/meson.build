@@ -188,6 +188,7 @@ unit_tests = {
   'file': [cluster_dep],
   'fit': [huffleraft_dep],
   'hold': [cluster_dep],
+  'pace': [cluster_dep],
   'install': [cluster_dep],
   'invite': [fixture_deps['peer']],
   'joining': [fixture_deps['traffic']],

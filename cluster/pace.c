@@ -1,0 +1,50 @@
+/*
+ * Pace: an entry that was offered is paid for with time before the next one.
+ *
+ * Thread: loop.
+ */
+#include <string.h>
+#include <sys/param.h>
+
+#include "cluster/pace.h"
+
+static void mark(struct pace *pace, const struct entry *entry)
+{
+	pace->bytes += entry->len;
+	if (pace->bytes >= PACE_MARK_BYTES) {
+		pace->bytes = 0;
+		memmove(pace->marks, pace->marks + 1,
+			sizeof(pace->marks) - sizeof(pace->marks[0]));
+		pace->marks[PACE_MARKS - 1] = entry->index;
+	}
+}
+
+/* Not one whom the log no longer reaches: it may be gone for good. */
+static bool voter_lags(const struct pace *pace, const struct pace_facts *facts)
+{
+	const struct consensus_view *view = &facts->view;
+
+	for (unsigned i = 0; i < view->n_members; i++) {
+		const struct consensus_member *m = &view->members[i];
+
+		if (m->voter && m->id != view->leader &&
+		    m->match < pace->marks[0] &&
+		    m->match + 1 >= facts->log_first) {
+			return true;
+		}
+	}
+	return false;
+}
+
+void pace_offered(struct pace *pace, const struct entry *entry,
+		  const struct pace_facts *facts, uint64_t now_ms)
+{
+	unsigned ms =
+		facts->store_pace == 0 ? 0 : entry->len / facts->store_pace;
+
+	mark(pace, entry);
+	if (voter_lags(pace, facts)) {
+		ms = MAX(ms, entry->len / PACE_LAGGING);
+	}
+	pace->next_ms = MAX(pace->next_ms, now_ms) + ms;
+}

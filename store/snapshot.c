@@ -34,24 +34,27 @@ enum {
 
 /* ---- Durable -------------------------------------------------------- */
 
+/* A disk that does not tell is taken to have room. */
+static uint64_t free_of(const struct database *database)
+{
+	uint64_t bytes;
+
+	return disk_free_bytes(database->dir, &bytes) == 0 ? bytes : UINT64_MAX;
+}
+
 /*
- * Whether the disk has room for something that writes `bytes` anew, and for
- * `others` beside it. What was removed is not written: so after enough of that
- * there is room.
+ * The room for something that writes `bytes` anew. What was removed is not
+ * written: so after enough of that there is room.
  */
-static bool has_room(struct store *store, const struct database *database,
-		     uint64_t bytes, uint64_t others)
+static uint64_t room_for(struct store *store, uint64_t bytes)
 {
 	struct store_usage usage;
-	uint64_t free_bytes;
 	uint64_t in_use;
 
 	store_usage(store, &usage);
 	in_use = usage.bytes + usage.nameless_bytes +
 		 (usage.inodes + usage.nameless_inodes) * INODE_BYTES;
-	bytes = in_use < bytes ? in_use : bytes;
-	return disk_free_bytes(database->dir, &free_bytes) != 0 ||
-	       free_bytes >= bytes + others;
+	return MIN(in_use, bytes);
 }
 
 /*
@@ -62,8 +65,8 @@ static int find_flush_room(struct store *store, struct database *database)
 {
 	struct err err;
 
-	if (has_room(store, database, db_unflushed_bytes(database->db),
-		     MARGIN_BYTES)) {
+	if (free_of(database) >=
+	    room_for(store, db_unflushed_bytes(database->db)) + MARGIN_BYTES) {
 		return 0;
 	}
 	err_set(&err, ERR_EXIT_FAILURE, "%s: %s", database->dir,
@@ -104,10 +107,8 @@ static void choose_compacting(struct store *store, struct database *database)
 {
 	enum db_itself compacts = DB_ITSELF_NOT;
 	struct db_backlog backlog;
-	uint64_t free_bytes;
-	uint64_t free_gib = disk_free_bytes(database->dir, &free_bytes) == 0
-				    ? free_bytes >> 30
-				    : 0;
+	uint64_t free_bytes = free_of(database);
+	uint64_t free_gib = free_bytes >> 30;
 
 	mutex_lock(&store->compact_lock);
 	backlog = db_backlog(database->db);
@@ -116,7 +117,7 @@ static void choose_compacting(struct store *store, struct database *database)
 		store->compact_wanted = STORE_COMPACT_NOW;
 	}
 	if (store->compact_wanted == STORE_COMPACT_NOW &&
-	    has_room(store, database, backlog.bytes, BESIDE_BYTES)) {
+	    free_bytes >= room_for(store, backlog.bytes) + BESIDE_BYTES) {
 		compacts = free_gib < LENIENT_GIB ? DB_ITSELF_STRICT
 						  : DB_ITSELF_LENIENT;
 	}
@@ -186,7 +187,8 @@ static uint64_t unused_of(struct store *store, uint64_t files)
 static bool has_reclaim_room(struct store *store,
 			     const struct database *database)
 {
-	return has_room(store, database, RECLAIM_BYTES, MARGIN_BYTES);
+	return free_of(database) >=
+	       room_for(store, RECLAIM_BYTES) + MARGIN_BYTES;
 }
 
 /* False: a newer view may have kept what was removed during the wait. */

@@ -85,6 +85,14 @@ static bool may_wait(const struct database *database, struct db_backlog backlog)
 	       backlog.files < DB_LENIENT_FILES / 2;
 }
 
+/* A limit that is passed already would halt writes for a whole compaction. */
+static bool may_be_strict(const struct database *database,
+			  struct db_backlog backlog)
+{
+	return database->compacts == DB_ITSELF_STRICT ||
+	       backlog.files < DB_STRICT_FILES;
+}
+
 /*
  * RocksDB's own brake is each node's, so that they drift apart, and in a long
  * compaction it brings writes to a halt. This one is the leader's, and steady.
@@ -118,8 +126,10 @@ static void choose_compacting(struct store *store, struct database *database)
 	}
 	if (store->compact_wanted == STORE_COMPACT_NOW &&
 	    free_bytes >= room_for(store, backlog.bytes) + BESIDE_BYTES) {
-		compacts = free_gib < LENIENT_GIB ? DB_ITSELF_STRICT
-						  : DB_ITSELF_LENIENT;
+		compacts = free_gib < LENIENT_GIB &&
+					   may_be_strict(database, backlog)
+				   ? DB_ITSELF_STRICT
+				   : DB_ITSELF_LENIENT;
 	}
 	atomic_store(&store->pace, pace_of(compacts, backlog));
 	if (compacts != database->compacts) {

@@ -511,7 +511,9 @@ static void compacting_is_put_off_within_bounds(void **state)
 		{{MIB, 170}, 8, false, DB_ITSELF_LENIENT, 4096},
 		{{MIB, 3}, 8, true, DB_ITSELF_NOT, 0},
 		{{MIB, 60}, 4, false, DB_ITSELF_LENIENT, 25600},
+		{{MIB, 60}, 3, false, DB_ITSELF_LENIENT, 25600},
 		{{MIB, 3}, 3, false, DB_ITSELF_STRICT, 0},
+		{{MIB, 20}, 3, false, DB_ITSELF_STRICT, 35840},
 	};
 	struct store_fixture *f = *state;
 	uint64_t index;

@@ -193,12 +193,18 @@ static uint64_t unused_of(struct store *store, uint64_t files)
 	return files - MIN(files, usage.bytes + usage.nameless_bytes);
 }
 
-/* After one that fails RocksDB asks for more. */
+/*
+ * It writes the backlog anew in one piece; at best all that was removed lay in
+ * that. After one that fails RocksDB asks for more.
+ */
 static bool has_reclaim_room(struct store *store,
 			     const struct database *database)
 {
-	return free_of(database) >=
-	       room_for(store, RECLAIM_BYTES) + MARGIN_BYTES;
+	uint64_t backlog = db_backlog(database->db).bytes;
+	uint64_t removed = store_reclaimable(store);
+	uint64_t bytes = MAX(backlog - MIN(backlog, removed), RECLAIM_BYTES);
+
+	return free_of(database) >= room_for(store, bytes) + MARGIN_BYTES;
 }
 
 /* False: a newer view may have kept what was removed during the wait. */

@@ -489,6 +489,27 @@ static void it_compacts_by_itself_while_there_is_room(void **state)
 	assert_int_equal(compacts, DB_ITSELF_NOT);
 }
 
+/* RocksDB would refuse the next one, too, however much is removed by then. */
+static void no_reclaiming_begins_that_a_backlog_dooms(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t inos[30];
+	uint64_t index;
+
+	open_with_session(f);
+	for (unsigned i = 0; i < ARRAY_SIZE(inos); i++) {
+		inos[i] = make_large(f, (char[]){(char)('A' + i), '\0'});
+	}
+	assert_int_equal(store_flush(f->store, &index), 0);
+	free_bytes = 87000000;
+	for (unsigned i = 0; i < 2; i++) {
+		assert_false(store_reclaim(f->store));
+		assert_int_equal(fixture_resize(f, inos[i], 0), 0);
+	}
+	assert_true(store_reclaim(f->store));
+	assert_in_range(store_disk_bytes(f->store), 84000000, 85000000);
+}
+
 static void compacting_is_put_off_within_bounds(void **state)
 {
 	enum { MIB = 1 << 20 };
@@ -592,6 +613,7 @@ int main(int argc, char **argv)
 		TEST(readers_without_a_pause_do_not_put_it_off),
 		TEST(what_a_view_kept_is_found_after_a_restart),
 		TEST(it_compacts_by_itself_while_there_is_room),
+		TEST(no_reclaiming_begins_that_a_backlog_dooms),
 		TEST(compacting_is_put_off_within_bounds),
 		TEST(a_leftover_of_a_checkpoint_is_removed),
 		TEST(a_dump_that_cannot_be_written_says_so),

@@ -81,6 +81,7 @@ static int read_status(pid_t tid, char text[PROC_TEXT_MAX])
 	size_t size = 0;
 	size_t len = 0;
 	FILE *f;
+	int rv;
 
 	(void)snprintf(path, sizeof(path), "/proc/%d/status", (int)tid);
 	text[0] = '\0';
@@ -94,9 +95,10 @@ static int read_status(pid_t tid, char text[PROC_TEXT_MAX])
 						"%s", line);
 		}
 	}
+	rv = len == 0 || ferror(f) ? -EIO : 0;
 	free(line);
 	(void)fclose(f); /* Nothing was written. */
-	return len == 0 ? -EIO : 0;
+	return rv;
 }
 
 pid_t process_of(pid_t tid)

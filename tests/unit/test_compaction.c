@@ -359,6 +359,15 @@ static void full_with(struct fixture *f, uint64_t used)
 	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
 }
 
+/* The disk has room, and what that began has ended. */
+static void has_room(struct fixture *f) ON_LOOP;
+
+static void has_room(struct fixture *f)
+{
+	compaction_disk_full(&f->compaction, false);
+	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
+}
+
 /* While there is room for it still. */
 static void what_becomes_full_is_flushed(void **state)
 {
@@ -431,8 +440,7 @@ static void or_until_the_disk_has_room(void **state)
 	full_with(f, 999);
 	for (int i = 0; i < 2; i++) {
 		f->compaction.wait_until_ms = 0;
-		compaction_disk_full(&f->compaction, false);
-		assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
+		has_room(f);
 		assert_int_equal(f->reclaims, 1);
 	}
 }
@@ -492,25 +500,14 @@ static void the_database_compacts_by_itself_while_there_is_room(void **state)
 	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
 	assert_int_equal(f->tellings, 2);
 	assert_int_equal(f->itself, STORE_COMPACT_NOT);
-	compaction_disk_full(&f->compaction, false);
-	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
+	has_room(f);
 	assert_int_equal(f->itself, STORE_COMPACT_NOW);
-	compaction_disk_full(&f->compaction, false);
-	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
+	has_room(f);
 	assert_int_equal(f->tellings, 3);
 	compaction_installed(&f->compaction, 100); /* Another database. */
 	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
 	assert_int_equal(f->tellings, 4);
 	assert_int_equal(f->itself, STORE_COMPACT_NOW);
-}
-
-/* The disk has room, and what that began has ended. */
-static void has_room(struct fixture *f) ON_LOOP;
-
-static void has_room(struct fixture *f)
-{
-	compaction_disk_full(&f->compaction, false);
-	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
 }
 
 static void that_is_put_off_until_a_burst_ends(void **state)
@@ -581,16 +578,13 @@ static void much_that_was_removed_is_reclaimed_from_any_disk(void **state)
 	assert_on_loop();
 	f->used = 1000;
 	f->reclaimable = COMPACTION_REMOVED_BYTES_MIN + 250;
-	compaction_disk_full(&f->compaction, false);
-	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
+	has_room(f);
 	assert_int_equal(f->reclaims, 0);
 	f->reclaimable++;
-	compaction_disk_full(&f->compaction, false); /* Not at once. */
-	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
+	has_room(f); /* Not at once. */
 	assert_int_equal(f->reclaims, 0);
 	f->compaction.wait_until_ms = 0;
-	compaction_disk_full(&f->compaction, false);
-	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
+	has_room(f);
 	assert_int_equal(f->reclaims, 1);
 	assert_int_equal(f->flushes, 0);
 }

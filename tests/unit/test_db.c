@@ -3,6 +3,7 @@
  * are damaged is for test_store.c.
  */
 #include <errno.h>
+#include <glob.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -108,6 +109,24 @@ static void what_fits_into_the_buffer_stays_there(void **state)
 	tempdir_remove(dir);
 }
 
+/* RocksDB has written this line into the newest file of its options. */
+static void assert_option(const char *dir, const char *line)
+{
+	char text[TEMPDIR_MAX + 64];
+	glob_t found;
+	FILE *f;
+
+	(void)snprintf(text, sizeof(text), "%s/OPTIONS-*", dir);
+	assert_int_equal(glob(text, 0, NULL, &found), 0);
+	f = fopen(found.gl_pathv[found.gl_pathc - 1], "re");
+	assert_non_null(f);
+	do {
+		assert_non_null(fgets(text, sizeof(text), f));
+	} while (strstr(text, line) == NULL);
+	(void)fclose(f);
+	globfree(&found);
+}
+
 static void a_backlog_is_counted_and_worked_off(void **state)
 {
 	static const char value[64 * 1024];
@@ -121,6 +140,7 @@ static void a_backlog_is_counted_and_worked_off(void **state)
 	tempdir_create(dir);
 	assert_int_equal(db_open(&db, &config, &err), 0);
 	db_compact_itself(db, DB_ITSELF_STRICT);
+	assert_option(dir, "level0_stop_writes_trigger=36\n");
 	db_compact_itself(db, DB_ITSELF_NOT);
 	db_batch_put(batch, "k", 1, value, sizeof(value));
 	for (int i = 0; i < DB_LENIENT_FILES / 2; i++) {
@@ -130,6 +150,8 @@ static void a_backlog_is_counted_and_worked_off(void **state)
 	assert_int_equal(db_backlog(db).files, DB_LENIENT_FILES / 2);
 	assert_int_equal(db_backlog(db).bytes, db_disk_bytes(db));
 	db_compact_itself(db, DB_ITSELF_LENIENT);
+	assert_option(dir, "level0_slowdown_writes_trigger=160\n");
+	assert_option(dir, "level0_stop_writes_trigger=176\n");
 	assert_int_equal(db_write(db, batch, &err), 0);
 	for (int ms = 0; db_backlog(db).files > 0; ms++) {
 		assert_true(ms < 60 * 1000);

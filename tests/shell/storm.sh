@@ -78,13 +78,13 @@ sed 's/^/# /' "$OUTPUT"
 for i in $(seq "$NODES"); do
 	check "the tree fits together on node $i" tree_of "$i"
 done
-check "it is the same on all" same_trees
+[ "$NODES" = 1 ] || check "it is the same on all" same_trees
 # Only root can make the kernel forget.
 [ "$(id -u)" != 0 ] || check "no file without a name is left" all_have_names
 check "all stop" stop_cluster
 for i in $(seq "$NODES"); do
 	check "nothing is wrong in the database of node $i" checks "$i"
 done
-check "they are the same" same_dumps
+[ "$NODES" = 1 ] || check "they are the same" same_dumps
 
 finish

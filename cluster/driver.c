@@ -241,17 +241,19 @@ const struct consensus_io driver_io_template = {
 	.changed = io_changed,
 };
 
-static void keep_pace(struct node *node, const struct entry *entry) ON_LOOP;
+static void keep_pace(struct node *node) ON_LOOP;
 
-static void keep_pace(struct node *node, const struct entry *entry)
+static void keep_pace(struct node *node)
 {
 	struct pace_facts facts = {
 		.log_first = log_first(node->log),
 		.store_pace = store_pace(node->store),
+		.waiting = propose_waiting(&node->propose, SIZE_MAX),
+		.timeout_ms = node->config.request_timeout_ms,
 	};
 
 	consensus_view(node->consensus, &facts.view);
-	pace_offered(&node->pace, entry, &facts, uv_now(&node->loop.uv));
+	pace_pay(&node->pace, &facts);
 }
 
 int driver_submit(void *ctx, struct entry *entry)
@@ -262,8 +264,9 @@ int driver_submit(void *ctx, struct entry *entry)
 	assert_on_loop();
 	rv = consensus_submit(node->consensus, &entry, 1,
 			      uv_now(&node->loop.uv));
-	if (rv == 0 && entry->len >= PACE_ENTRY_BYTES) {
-		keep_pace(node, entry);
+	if (rv == 0 &&
+	    pace_offered(&node->pace, entry, uv_now(&node->loop.uv))) {
+		keep_pace(node);
 	}
 	return rv;
 }

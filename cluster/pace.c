@@ -8,6 +8,9 @@
 
 #include "cluster/pace.h"
 
+/* What waits passes within this part of the time-out. */
+enum { TIMEOUT_PARTS = 4 };
+
 static void mark(struct pace *pace, const struct entry *entry)
 {
 	pace->bytes += entry->len;
@@ -36,15 +39,26 @@ static bool voter_lags(const struct pace *pace, const struct pace_facts *facts)
 	return false;
 }
 
-void pace_offered(struct pace *pace, const struct entry *entry,
-		  const struct pace_facts *facts, uint64_t now_ms)
+bool pace_offered(struct pace *pace, const struct entry *entry, uint64_t now_ms)
 {
-	unsigned ms =
-		facts->store_pace == 0 ? 0 : entry->len / facts->store_pace;
-
 	mark(pace, entry);
-	if (voter_lags(pace, facts)) {
-		ms = MAX(ms, entry->len / PACE_LAGGING);
+	if (pace->unpaid == 0) {
+		pace->since_ms = now_ms;
 	}
-	pace->next_ms = MAX(pace->next_ms, now_ms) + ms;
+	pace->unpaid += entry->len;
+	return pace->unpaid >= PACE_DUE_BYTES;
+}
+
+void pace_pay(struct pace *pace, const struct pace_facts *facts)
+{
+	uint64_t bytes = pace->unpaid;
+	uint64_t ms = facts->store_pace == 0 ? 0 : bytes / facts->store_pace;
+	uint64_t most_ms = facts->timeout_ms / TIMEOUT_PARTS * bytes /
+			   MAX(facts->waiting, bytes);
+
+	if (voter_lags(pace, facts)) {
+		ms = MAX(ms, bytes / PACE_LAGGING);
+	}
+	pace->next_ms = MAX(pace->next_ms, pace->since_ms) + MIN(ms, most_ms);
+	pace->unpaid = 0;
 }

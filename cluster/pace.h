@@ -5,18 +5,21 @@
  * voter that is a little slower would soon need a checkpoint, and the calls at
  * its mount would fail meanwhile. So while one lags the leader goes slowly; it
  * never stops, and who cannot follow even then is left behind after all.
+ * Small changes stand in the same line, so the longer that is the faster it
+ * moves: nobody is to time out for the pace.
  *
  * Thread: loop.
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "cluster/consensus.h"
 
 enum {
-	/* A smaller entry costs no time. */
-	PACE_ENTRY_BYTES = 16 * 1024,
+	/* Smaller entries are paid for together. */
+	PACE_DUE_BYTES = 256 * 1024,
 	/* Who lacks the oldest mark lags: by 16 to 24 MiB. */
 	PACE_MARKS = 3,
 	PACE_MARK_BYTES = 8 * 1024 * 1024,
@@ -24,11 +27,13 @@ enum {
 	PACE_LAGGING = 16 * 1024,
 };
 
-/* All zero to begin with. */
+/* All zero when a node begins to lead. */
 struct pace {
 	uint64_t marks[PACE_MARKS]; /* Indexes, the oldest first. */
 	uint64_t bytes;             /* Since the newest. */
-	uint64_t next_ms;           /* No entry is to be offered before. */
+	uint64_t unpaid;            /* Bytes that have cost no time yet; */
+	uint64_t since_ms;          /* when the first of them were offered. */
+	uint64_t next_ms;           /* No propose_flush() before. */
 };
 
 /* What the pace depends on. */
@@ -36,8 +41,13 @@ struct pace_facts {
 	struct consensus_view view;
 	uint64_t log_first;
 	unsigned store_pace; /* See store_pace(). */
+	uint64_t waiting;    /* Bytes that are not offered yet; */
+	unsigned timeout_ms; /* how long they may wait. */
 };
 
-/* This node has offered an entry of PACE_ENTRY_BYTES or more. */
-void pace_offered(struct pace *pace, const struct entry *entry,
-		  const struct pace_facts *facts, uint64_t now_ms);
+/* This node has offered an entry. True: pace_pay() is due. */
+bool pace_offered(struct pace *pace, const struct entry *entry,
+		  uint64_t now_ms);
+
+/* Moves `next_ms` on for what was offered. */
+void pace_pay(struct pace *pace, const struct pace_facts *facts);

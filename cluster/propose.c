@@ -201,19 +201,18 @@ static bool add_forwarded(struct command_batch *batch,
 	return true;
 }
 
-/* Bytes that a batch of everything that waits would take. */
-static size_t measure_waiting(const struct propose *propose)
+size_t propose_waiting(const struct propose *propose, size_t max)
 {
 	size_t len = COMMAND_HEADER + propose->forwarded_bytes;
 	const struct proposal *p;
 
 	DL_FOREACH (propose->queue, p) {
-		if (len >= ENTRY_LEN_MAX) {
+		if (len >= max) {
 			break;
 		}
 		len += command_size(&p->command);
 	}
-	return len < ENTRY_LEN_MAX ? len : ENTRY_LEN_MAX;
+	return len < max ? len : max;
 }
 
 /* Moves the first n of the queue behind the submitted ones. */
@@ -241,8 +240,7 @@ struct taken {
 	struct command_reader rest;  /* What is left of that one. */
 };
 
-/* What this node sends again lies first in `forwarded`, and is not overtaken.
- */
+/* What this node sends again is first in `forwarded`, and stays first. */
 static bool queue_goes_first(const struct propose *propose)
 {
 	return propose->passed_over && propose->forwarded != NULL &&
@@ -252,7 +250,7 @@ static bool queue_goes_first(const struct propose *propose)
 static struct entry *make_entry(struct propose *propose, int64_t time_ns,
 				struct taken *taken, uint32_t *n_queued)
 {
-	size_t size = measure_waiting(propose);
+	size_t size = propose_waiting(propose, ENTRY_LEN_MAX);
 	struct entry *entry = entry_new(ENTRY_COMMAND, (uint32_t)size);
 	bool is_first = queue_goes_first(propose);
 	struct command_batch batch;
@@ -338,7 +336,7 @@ static void forward_queued(struct propose *propose)
 
 	while (sent && propose->queue != NULL &&
 	       atomic_load(&propose->flight_bytes) < PROPOSE_FLIGHT_BYTES_MAX) {
-		size = measure_waiting(propose);
+		size = propose_waiting(propose, ENTRY_LEN_MAX);
 		buf = check_malloc(size);
 		command_batch_begin(&batch, buf, size);
 		n = add_queued(propose, &batch);

@@ -173,6 +173,9 @@ static void set_leader(struct node *node, const struct consensus_view *view)
 		propose_set_target(&node->propose, PROPOSE_NOWHERE, view->term,
 				   0, 0);
 	}
+	if (view->role != CONSENSUS_LEADER) {
+		node->pace = (struct pace){0};
+	}
 	reading.id = leader;
 	reading.epoch = epoch;
 	readindex_set_leader(&node->readindex, &reading, voters, n_voters);

@@ -33,6 +33,7 @@ struct waiting {
 static bool queue_is_full;                 /* Of what is to be applied. */
 static int queued_first;                   /* The type of the command. */
 static const struct consensus_view *shown; /* In the place of the true one. */
+static unsigned pace;                      /* Of the store. */
 
 /* The linker puts it in the place of the real one (--wrap). */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
@@ -58,6 +59,14 @@ void __wrap_consensus_view(const struct consensus *c,
 	} else {
 		__real_consensus_view(c, out);
 	}
+}
+
+unsigned __wrap_store_pace(struct store *store);
+
+unsigned __wrap_store_pace(struct store *store)
+{
+	(void)store;
+	return pace;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
@@ -268,6 +277,47 @@ static void reads_get_fresh_though_the_queue_was_full(void **state)
 
 	loop_call(&f->node->loop, wait_for_two, f->node);
 	assert_int_equal(pass_gate(f), 0);
+}
+
+/* ---- Pace ------------------------------------------------------------- */
+
+enum { DEBT_MS = 256 };
+
+/* The next entry costs DEBT_MS, from now. */
+static void owe(void *arg)
+{
+	struct node *node = arg;
+
+	assert_on_loop();
+	uv_update_time(&node->loop.uv);
+	pace = PACE_DUE_BYTES / DEBT_MS;
+	node->pace.unpaid = PACE_DUE_BYTES - 1;
+	node->pace.since_ms = uv_now(&node->loop.uv);
+}
+
+static void follow(void *arg)
+{
+	const struct consensus_view view = {.role = CONSENSUS_FOLLOWER};
+	struct node *node = arg;
+
+	assert_on_loop();
+	pace = 0;
+	shown = &view;
+	driver_publish(node);
+	shown = NULL;
+	assert_int_equal(node->pace.next_ms, 0);
+}
+
+static void the_pace_of_the_store_is_kept_while_it_leads(void **state)
+{
+	struct node_fixture *f = *state;
+	uint64_t begun_ms = clock_ms();
+
+	loop_call(&f->node->loop, owe, f->node);
+	assert_int_equal(change(f, "pays"), 0);
+	assert_int_equal(change(f, "waits"), 0);
+	assert_true(clock_ms() - begun_ms > DEBT_MS / 2);
+	loop_call(&f->node->loop, follow, f->node);
 }
 
 /* ---- Members ---------------------------------------------------------- */
@@ -493,6 +543,7 @@ int main(void)
 		TEST(a_round_that_nobody_answers_is_asked_again),
 		TEST(without_a_core_a_read_is_given_up_in_time),
 		TEST(reads_get_fresh_though_the_queue_was_full),
+		TEST(the_pace_of_the_store_is_kept_while_it_leads),
 		TEST(who_reads_of_its_removal_is_not_removed),
 		TEST(who_is_no_member_yet_has_no_quorum),
 		TEST(damage_ends_all_and_is_told_once),

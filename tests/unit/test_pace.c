@@ -15,13 +15,21 @@ static struct pace_facts facts;
 static struct consensus_member *const other = &facts.view.members[1];
 static uint64_t last;
 
+static void offer_at(uint64_t now_ms, uint32_t len)
+{
+	const struct entry entry = {.index = ++last, .len = len};
+
+	if (pace_offered(&pace, &entry, now_ms)) {
+		pace_pay(&pace, &facts);
+	}
+}
+
 /* Offers 1 MiB as soon as it may; returns the time that it costs. */
 static uint64_t offer(void)
 {
-	const struct entry entry = {.index = ++last, .len = MIB};
 	uint64_t now_ms = pace.next_ms;
 
-	pace_offered(&pace, &entry, &facts, now_ms);
+	offer_at(now_ms, MIB);
 	return pace.next_ms - now_ms;
 }
 
@@ -36,6 +44,7 @@ static int set_up(void **state)
 			 .members = {{.id = 1, .voter = true},
 				     {.id = 2, .voter = true}}},
 		.log_first = 1,
+		.timeout_ms = 10000,
 	};
 	last = 0;
 	while (last < 23) {
@@ -81,12 +90,37 @@ static void the_slower_of_voter_and_database_counts(void **state)
 
 static void debts_add_up_and_rest_earns_nothing(void **state)
 {
-	const struct entry entry = {.index = ++last, .len = MIB};
-
 	(void)state;
-	pace_offered(&pace, &entry, &facts, 5000);
-	pace_offered(&pace, &entry, &facts, 5000);
+	offer_at(5000, MIB);
+	offer_at(5000, MIB);
 	assert_int_equal(pace.next_ms, 5000 + 2 * SLOW_MS);
+}
+
+static void small_entries_cost_as_much(void **state)
+{
+	(void)state;
+	for (int i = 0; i < 1024; i++) {
+		offer_at(5000, 1024);
+	}
+	assert_int_equal(pace.next_ms, 5000 + SLOW_MS);
+}
+
+static void but_nothing_when_they_come_slowly(void **state)
+{
+	(void)state;
+	for (uint64_t now_ms = 5000; now_ms < 6000; now_ms++) {
+		offer_at(now_ms, PACE_LAGGING / 2);
+		assert_true(pace.next_ms <= now_ms);
+	}
+}
+
+static void a_long_line_passes_in_a_quarter_of_the_timeout(void **state)
+{
+	(void)state;
+	facts.waiting = 32ULL * MIB;
+	assert_int_equal(offer(), SLOW_MS);
+	facts.waiting = 100ULL * MIB;
+	assert_int_equal(100 * offer(), facts.timeout_ms / 4);
 }
 
 #define TEST(name) cmocka_unit_test_setup(name, set_up)
@@ -99,6 +133,9 @@ int main(void)
 		TEST(a_standby_is_not_waited_for),
 		TEST(the_slower_of_voter_and_database_counts),
 		TEST(debts_add_up_and_rest_earns_nothing),
+		TEST(small_entries_cost_as_much),
+		TEST(but_nothing_when_they_come_slowly),
+		TEST(a_long_line_passes_in_a_quarter_of_the_timeout),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -248,7 +248,7 @@ static void keep_pace(struct node *node)
 	struct pace_facts facts = {
 		.log_first = log_first(node->log),
 		.store_pace = store_pace(node->store),
-		.waiting = propose_waiting(&node->propose, SIZE_MAX),
+		.waiting = propose_waiting(&node->propose),
 		.timeout_ms = node->config.request_timeout_ms,
 	};
 

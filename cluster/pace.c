@@ -8,7 +8,7 @@
 
 #include "cluster/pace.h"
 
-/* What waits passes within this part of the time-out. */
+/* A line that keeps its length takes this part of the time-out at most. */
 enum { TIMEOUT_PARTS = 4 };
 
 static void mark(struct pace *pace, const struct entry *entry)

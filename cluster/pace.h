@@ -1,12 +1,12 @@
 /*
- * Pace: the leader holds large writes back, so that nobody is left behind.
+ * Pace: the leader holds writes back, so that nobody is left behind.
  *
  * A majority commits, and the log is kept for a moment only. At full speed a
  * voter that is a little slower would soon need a checkpoint, and the calls at
  * its mount would fail meanwhile. So while one lags the leader goes slowly; it
  * never stops, and who cannot follow even then is left behind after all.
  * Small changes stand in the same line, so the longer that is the faster it
- * moves: nobody is to time out for the pace.
+ * moves. What a follower has not forwarded yet is not seen.
  *
  * Thread: loop.
  */
@@ -41,7 +41,7 @@ struct pace_facts {
 	struct consensus_view view;
 	uint64_t log_first;
 	unsigned store_pace; /* See store_pace(). */
-	uint64_t waiting;    /* Bytes that are not offered yet; */
+	uint64_t waiting;    /* Bytes in line at the leader; */
 	unsigned timeout_ms; /* how long they may wait. */
 };
 

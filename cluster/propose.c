@@ -109,6 +109,11 @@ static uint64_t waiting_bytes(const struct propose *propose)
 	return all > flight ? all - flight : 0;
 }
 
+uint64_t propose_waiting(const struct propose *propose)
+{
+	return waiting_bytes(propose) + propose->forwarded_bytes;
+}
+
 void propose_add(struct propose *propose, struct proposal *p, uint64_t now_ms)
 {
 	size_t size = command_size(&p->command);
@@ -201,18 +206,19 @@ static bool add_forwarded(struct command_batch *batch,
 	return true;
 }
 
-size_t propose_waiting(const struct propose *propose, size_t max)
+/* Bytes that a batch of everything that waits would take. */
+static size_t measure_waiting(const struct propose *propose)
 {
 	size_t len = COMMAND_HEADER + propose->forwarded_bytes;
 	const struct proposal *p;
 
 	DL_FOREACH (propose->queue, p) {
-		if (len >= max) {
+		if (len >= ENTRY_LEN_MAX) {
 			break;
 		}
 		len += command_size(&p->command);
 	}
-	return len < max ? len : max;
+	return len < ENTRY_LEN_MAX ? len : ENTRY_LEN_MAX;
 }
 
 /* Moves the first n of the queue behind the submitted ones. */
@@ -250,7 +256,7 @@ static bool queue_goes_first(const struct propose *propose)
 static struct entry *make_entry(struct propose *propose, int64_t time_ns,
 				struct taken *taken, uint32_t *n_queued)
 {
-	size_t size = propose_waiting(propose, ENTRY_LEN_MAX);
+	size_t size = measure_waiting(propose);
 	struct entry *entry = entry_new(ENTRY_COMMAND, (uint32_t)size);
 	bool is_first = queue_goes_first(propose);
 	struct command_batch batch;
@@ -336,7 +342,7 @@ static void forward_queued(struct propose *propose)
 
 	while (sent && propose->queue != NULL &&
 	       atomic_load(&propose->flight_bytes) < PROPOSE_FLIGHT_BYTES_MAX) {
-		size = propose_waiting(propose, ENTRY_LEN_MAX);
+		size = measure_waiting(propose);
 		buf = check_malloc(size);
 		command_batch_begin(&batch, buf, size);
 		n = add_queued(propose, &batch);

@@ -217,8 +217,8 @@ void propose_new_session(struct propose *propose, uint64_t session) ON_LOOP;
  */
 void propose_flush(struct propose *propose, int64_t time_ns) ON_LOOP;
 
-/* Bytes of a batch of everything that waits, `max` at most. Thread: loop. */
-size_t propose_waiting(const struct propose *propose, size_t max);
+/* Bytes that wait for that, those of others, too. Thread: loop. */
+uint64_t propose_waiting(const struct propose *propose) ON_LOOP;
 
 /* The entry with this index is committed, whoever offered it. Thread: loop. */
 void propose_committed(struct propose *propose, uint64_t index) ON_LOOP;

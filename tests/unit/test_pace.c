@@ -114,7 +114,7 @@ static void but_nothing_when_they_come_slowly(void **state)
 	}
 }
 
-static void a_long_line_passes_in_a_quarter_of_the_timeout(void **state)
+static void a_long_line_moves_faster(void **state)
 {
 	(void)state;
 	facts.waiting = 32ULL * MIB;
@@ -135,7 +135,7 @@ int main(void)
 		TEST(debts_add_up_and_rest_earns_nothing),
 		TEST(small_entries_cost_as_much),
 		TEST(but_nothing_when_they_come_slowly),
-		TEST(a_long_line_passes_in_a_quarter_of_the_timeout),
+		TEST(a_long_line_moves_faster),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -744,7 +744,10 @@ struct db_backlog db_backlog(struct db *db)
 
 		if (level <= 1) {
 			backlog.bytes += rocksdb_livefiles_size(files, i);
-			backlog.files += level == 0;
+		}
+		if (level == 0) {
+			backlog.files++;
+			backlog.files_bytes += rocksdb_livefiles_size(files, i);
 		}
 	}
 	rocksdb_livefiles_destroy(files);

@@ -180,8 +180,9 @@ void db_compact_itself(struct db *db, enum db_itself how);
 
 /* What waits for the next one that it begins by itself. */
 struct db_backlog {
-	uint64_t bytes; /* About the room that it takes, at most. */
-	unsigned files; /* One a flush; a read looks at each. */
+	uint64_t bytes;       /* About the room that it takes, at most. */
+	unsigned files;       /* One a flush; a read looks at each. */
+	uint64_t files_bytes; /* They are compacted in one piece. */
 };
 struct db_backlog db_backlog(struct db *db);
 

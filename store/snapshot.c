@@ -124,6 +124,9 @@ static void choose_compacting(struct store *store, struct database *database)
 	    (free_gib < LATER_GIB || !may_wait(database, backlog))) {
 		store->compact_wanted = STORE_COMPACT_NOW;
 	}
+	if (store->compact_wanted == STORE_COMPACT_LATER) {
+		atomic_store(&database->put_off, true);
+	}
 	if (store->compact_wanted == STORE_COMPACT_NOW &&
 	    free_bytes >= room_for(store, backlog.bytes) + BESIDE_BYTES) {
 		compacts = free_gib < LENIENT_GIB &&
@@ -194,13 +197,17 @@ static uint64_t unused_of(struct store *store, uint64_t files)
 }
 
 /*
- * It writes the backlog anew in one piece; at best all that was removed lay in
- * that. After one that fails RocksDB asks for more.
+ * After one that fails RocksDB asks for more, until it is opened again. What
+ * was put off is written anew in one piece; at best all that was removed lay in
+ * it. Of a backlog from before the start nobody knows what is left: that is
+ * tried.
  */
 static bool has_reclaim_room(struct store *store,
 			     const struct database *database)
 {
-	uint64_t backlog = db_backlog(database->db).bytes;
+	uint64_t backlog = atomic_load(&database->put_off)
+				   ? db_backlog(database->db).files_bytes
+				   : 0;
 	uint64_t removed = store_reclaimable(store);
 	uint64_t bytes = MAX(backlog - MIN(backlog, removed), RECLAIM_BYTES);
 

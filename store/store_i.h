@@ -48,6 +48,7 @@ struct database {
 	unsigned refs; /* Under store->database_lock. */
 	bool obsolete; /* The directory is to be removed in the end. */
 	enum db_itself compacts; /* Under store->compact_lock. */
+	atomic_bool put_off;     /* That was, since it was opened. */
 	/* Blocks, or holes, deleted since it was opened and not reclaimed. */
 	atomic_uint_fast64_t dropped;
 

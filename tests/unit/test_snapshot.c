@@ -497,6 +497,8 @@ static void no_reclaiming_begins_that_a_backlog_dooms(void **state)
 	uint64_t index;
 
 	open_with_session(f);
+	free_bytes = 8ULL << 30;
+	store_compact_itself(f->store, STORE_COMPACT_LATER);
 	for (unsigned i = 0; i < ARRAY_SIZE(inos); i++) {
 		inos[i] = make_large(f, (char[]){(char)('A' + i), '\0'});
 	}
@@ -508,6 +510,8 @@ static void no_reclaiming_begins_that_a_backlog_dooms(void **state)
 	}
 	assert_true(store_reclaim(f->store));
 	assert_in_range(store_disk_bytes(f->store), 84000000, 85000000);
+	free_bytes = 70000000; /* What is compacted is no backlog. */
+	assert_true(store_reclaim(f->store));
 }
 
 static void compacting_is_put_off_within_bounds(void **state)
@@ -520,21 +524,21 @@ static void compacting_is_put_off_within_bounds(void **state)
 		enum db_itself then;
 		unsigned pace;
 	} steps[] = {
-		{{0, 0}, 7, true, DB_ITSELF_LENIENT, 0},
-		{{0, 0}, 8, true, DB_ITSELF_NOT, 0},
-		{{1100ULL * MIB, 79}, 8, false, DB_ITSELF_NOT, 0},
-		{{1200ULL * MIB, 60}, 8, false, DB_ITSELF_LENIENT, 25600},
-		{{500ULL * MIB, 3}, 8, true, DB_ITSELF_LENIENT, 0},
-		{{MIB, 3}, 8, false, DB_ITSELF_LENIENT, 0},
-		{{MIB, 20}, 8, true, DB_ITSELF_LENIENT, 35840},
-		{{MIB, 3}, 8, true, DB_ITSELF_NOT, 0},
-		{{MIB, 80}, 8, false, DB_ITSELF_LENIENT, 20480},
-		{{MIB, 170}, 8, false, DB_ITSELF_LENIENT, 4096},
-		{{MIB, 3}, 8, true, DB_ITSELF_NOT, 0},
-		{{MIB, 60}, 4, false, DB_ITSELF_LENIENT, 25600},
-		{{MIB, 60}, 3, false, DB_ITSELF_LENIENT, 25600},
-		{{MIB, 3}, 3, false, DB_ITSELF_STRICT, 0},
-		{{MIB, 20}, 3, false, DB_ITSELF_STRICT, 35840},
+		{{0, 0, 0}, 7, true, DB_ITSELF_LENIENT, 0},
+		{{0, 0, 0}, 8, true, DB_ITSELF_NOT, 0},
+		{{1100ULL * MIB, 79, 0}, 8, false, DB_ITSELF_NOT, 0},
+		{{1200ULL * MIB, 60, 0}, 8, false, DB_ITSELF_LENIENT, 25600},
+		{{500ULL * MIB, 3, 0}, 8, true, DB_ITSELF_LENIENT, 0},
+		{{MIB, 3, 0}, 8, false, DB_ITSELF_LENIENT, 0},
+		{{MIB, 20, 0}, 8, true, DB_ITSELF_LENIENT, 35840},
+		{{MIB, 3, 0}, 8, true, DB_ITSELF_NOT, 0},
+		{{MIB, 80, 0}, 8, false, DB_ITSELF_LENIENT, 20480},
+		{{MIB, 170, 0}, 8, false, DB_ITSELF_LENIENT, 4096},
+		{{MIB, 3, 0}, 8, true, DB_ITSELF_NOT, 0},
+		{{MIB, 60, 0}, 4, false, DB_ITSELF_LENIENT, 25600},
+		{{MIB, 60, 0}, 3, false, DB_ITSELF_LENIENT, 25600},
+		{{MIB, 3, 0}, 3, false, DB_ITSELF_STRICT, 0},
+		{{MIB, 20, 0}, 3, false, DB_ITSELF_STRICT, 35840},
 	};
 	struct store_fixture *f = *state;
 	uint64_t index;

@@ -374,7 +374,7 @@ static void what_becomes_full_is_flushed(void **state)
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	compaction_disk_full(&f->compaction, false);
+	has_room(f);
 	assert_int_equal(f->flushes, 0);
 	f->applied = 150;
 	full_with(f, 1000);
@@ -382,7 +382,7 @@ static void what_becomes_full_is_flushed(void **state)
 	assert_int_equal(f->compact_index, 150);
 	full_with(f, 1000);
 	assert_int_equal(f->flushes, 1);
-	compaction_disk_full(&f->compaction, false);
+	has_room(f);
 	full_with(f, 5000); /* There was room for more in between. */
 	assert_int_equal(f->flushes, 2);
 	full_with(f, 5000);

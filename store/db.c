@@ -20,7 +20,7 @@
 #include <rocksdb/c.h>
 
 #include "store/base/check.h"
-#include "store/db.h"
+#include "store/db_i.h"
 
 enum {
 	BLOOM_BITS = 10,
@@ -39,21 +39,7 @@ enum {
 	READ_AHEAD_BYTES = 2 * 1024 * 1024,
 	/* With less free space it does not try a flush again. */
 	ROOM_BYTES = 1024 * 1024,
-	/* So many new files after writes were slowed, they stop. */
-	STOP_FILES = 16,
 	SETTINGS_MAX = 3,
-	BOTTOM_FORCE_OPTIMIZED = 3, /* The C API has no name for it. */
-};
-
-struct db {
-	char *dir;
-	enum db_use use;
-	rocksdb_t *db;
-	rocksdb_options_t *options;
-	rocksdb_block_based_table_options_t *table_options;
-	rocksdb_cache_t *cache;
-	rocksdb_readoptions_t *newest;
-	rocksdb_writeoptions_t *no_wal;
 };
 
 struct db_snapshot {
@@ -207,13 +193,7 @@ static int check_current(const struct db *db, struct err *err)
 	return 0;
 }
 
-struct setting {
-	const char *name;
-	size_t value;
-};
-
-/* Of an open database. They are set, if not written down. */
-static void change_options(struct db *db, const struct setting *all, int n)
+void db_change_options(struct db *db, const struct db_setting *all, int n)
 {
 	char texts[SETTINGS_MAX][24];
 	const char *names[SETTINGS_MAX];
@@ -399,10 +379,10 @@ int db_open(struct db **out, const struct db_config *config, struct err *err)
 		return rv;
 	}
 	if (config->use == DB_CHANGE) {
-		const struct setting buffer = {"write_buffer_size",
-					       config->buffer_bytes};
+		const struct db_setting buffer = {"write_buffer_size",
+						  config->buffer_bytes};
 
-		change_options(db, &buffer, 1);
+		db_change_options(db, &buffer, 1);
 	}
 	*out = db;
 	return 0;
@@ -686,70 +666,4 @@ bool db_has_snapshot_before(struct db *db, uint64_t sequence)
 	(void)rocksdb_property_int(db->db, "rocksdb.oldest-snapshot-sequence",
 				   &oldest); /* 0: there is none. */
 	return oldest != 0 && oldest < sequence;
-}
-
-/*
- * Deletions of whole ranges weigh nothing for RocksDB when it chooses what to
- * compact, and when nothing is written it does not choose: without this the
- * room would come back only after so many writes, and on a full disk never.
- */
-void db_compact(struct db *db, uint8_t first, enum db_compact what)
-{
-	const uint8_t after = first + 1;
-	rocksdb_compactoptions_t *options = rocksdb_compactoptions_create();
-
-	CHECK(first < UINT8_MAX);
-	/* Else it would wait for what RocksDB compacts itself, and stop it. */
-	rocksdb_compactoptions_set_exclusive_manual_compaction(options, 0);
-	if (what == DB_COMPACT_ALL) {
-		rocksdb_compactoptions_set_bottommost_level_compaction(
-			options, BOTTOM_FORCE_OPTIMIZED);
-	}
-	rocksdb_compact_range_opt(db->db, options, (const char *)&first, 1,
-				  (const char *)&after, 1);
-	rocksdb_compactoptions_destroy(options);
-}
-
-void db_compact_stop(struct db *db)
-{
-	rocksdb_disable_manual_compaction(db->db);
-}
-
-void db_compact_itself(struct db *db, enum db_itself how)
-{
-	const size_t files =
-		how == DB_ITSELF_LENIENT ? DB_LENIENT_FILES : DB_STRICT_FILES;
-	const struct setting all[] = {
-		{"disable_auto_compactions", how == DB_ITSELF_NOT},
-		{"level0_slowdown_writes_trigger", files},
-		{"level0_stop_writes_trigger", files + STOP_FILES},
-	};
-
-	change_options(db, all, ARRAY_SIZE(all));
-}
-
-struct db_backlog db_backlog(struct db *db)
-{
-	const rocksdb_livefiles_t *files = rocksdb_livefiles(db->db);
-	int count = rocksdb_livefiles_count(files);
-	struct db_backlog backlog = {0};
-	int i;
-
-	/*
-	 * All new files, with what they overlap. Deeper down it is bounded by
-	 * set_options(), and less.
-	 */
-	for (i = 0; i < count; i++) {
-		int level = rocksdb_livefiles_level(files, i);
-
-		if (level <= 1) {
-			backlog.bytes += rocksdb_livefiles_size(files, i);
-		}
-		if (level == 0) {
-			backlog.files++;
-			backlog.files_bytes += rocksdb_livefiles_size(files, i);
-		}
-	}
-	rocksdb_livefiles_destroy(files);
-	return backlog;
 }

@@ -12,7 +12,7 @@
  * database's own: after a crash it is as it was after some batch, that of the
  * last flush or a later one.
  *
- * db.c is the only file that knows RocksDB. The simulator has a map of its own
+ * Only db.c and db_compact.c know RocksDB. The simulator has a map of its own
  * behind this header (tests/lib/db_map.c), since nobody outside can say when
  * RocksDB's threads do what.
  *

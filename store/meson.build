@@ -16,6 +16,7 @@ store_lib = static_library(
   'command.c',
   'content.c',
   'db.c',
+  'db_compact.c',
   'entry.c',
   'key.c',
   'links.c',

@@ -1,7 +1,7 @@
 #!/bin/sh
 #
 # Layers: fs -> cluster -> store, and fs -> store; nothing points up. Only fs
-# knows FUSE, only cluster libuv and raft, only store/db.c and its test RocksDB.
+# knows FUSE, only cluster libuv and raft, only store/db and its test RocksDB.
 # huffctl and the wire know each other, libc, store/base, and what an entry is;
 # huffctl also the files of a node that is stopped. Private headers (*_i.h) stay
 # in their folder.
@@ -14,9 +14,10 @@ judge() {
 	folder=${1%%/*}
 	included=$2
 	case $1:$included in
-	store/db.c:rocksdb/* | tests/unit/test_db.c:rocksdb/*) return ;;
+	store/db.c:rocksdb/* | store/db_*:rocksdb/*) return ;;
+	tests/unit/test_db.c:rocksdb/*) return ;;
 	*:rocksdb/*)
-		echo "$1: includes <$included>, which only store/db.c may"
+		echo "$1: includes <$included>, which only store/db may"
 		return ;;
 	esac
 	case $folder in

@@ -109,7 +109,7 @@ names_dep = declare_dependency(
   dependencies: cc.find_library('dl', required: false),
 )
 
-# What stands in for store/db.c.
+# What stands in for store/db.
 db_map_lib = static_library(
   'db_map',
   '../lib/db_file.c',

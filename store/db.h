@@ -154,22 +154,26 @@ uint64_t db_sequence(struct db *db);
 bool db_has_snapshot_before(struct db *db, uint64_t sequence);
 
 /*
+ * Before db_compact(), by the same thread. False: one has failed, and it takes
+ * some seconds more until another can run. It may flush, and delete keys that
+ * begin with 0xff: those are its own.
+ */
+bool db_compact_prepare(struct db *db);
+
+/*
  * Gives back the room of what was deleted or replaced below keys that begin
  * with `first`. Takes as long as there is some, and some room meanwhile.
+ * False: it failed, or something beside it did.
  */
 enum db_compact {
 	DB_COMPACT_NEW, /* Not what a snapshot kept from an earlier one. */
 	DB_COMPACT_ALL, /* That, too: all is written anew. */
 };
-void db_compact(struct db *db, uint8_t first, enum db_compact what);
+bool db_compact(struct db *db, uint8_t first, enum db_compact what);
 /* Ends that early, and those that come. */
 void db_compact_stop(struct db *db);
 
-/*
- * Whether it does so by itself when enough was written; it begins without. One
- * that finds no room keeps all others from running for as long as less is free
- * than they might take.
- */
+/* Whether it does so by itself when enough was written; it begins without. */
 enum db_itself {
 	DB_ITSELF_NOT,
 	/* Writes get slower with each flush from DB_STRICT_FILES on; */

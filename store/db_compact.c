@@ -1,25 +1,76 @@
 /*
  * RocksDB's compactions: those that are asked for, and its own.
  *
+ * Failure modes: after one that found no room RocksDB refuses those whose input
+ * does not fit twice, though they might write nothing at all. Every 5 s it
+ * looks whether the input of the last one that it began would fit, and only
+ * then relents: on a full disk never. The C API cannot tell it to, so it is
+ * given a last one that is tiny.
+ *
  * Thread: any.
  */
 #include <rocksdb/c.h>
 
+#include "store/base/bytes.h"
 #include "store/base/check.h"
+#include "store/base/thread.h"
 #include "store/db_i.h"
 
 enum {
 	/* So many new files after writes were slowed, they stop. */
 	STOP_FILES = 16,
 	BOTTOM_FORCE_OPTIMIZED = 3, /* The C API has no name for it. */
+	RELENT_MS = 7000,           /* It has looked by then. */
 };
+
+/* Of flushes and compactions, refused ones too, since it was opened. */
+static uint64_t failures_of(struct db *db)
+{
+	uint64_t failures = 0;
+
+	(void)rocksdb_property_int(db->db, "rocksdb.background-errors",
+				   &failures); /* Else it stays 0. */
+	return failures;
+}
+
+/*
+ * Of a file that holds only the deletion of a key behind all others. If a write
+ * gets into that file, too, this is one more failure; the next key lies further
+ * behind.
+ */
+static void compact_nothing(struct db *db)
+{
+	uint8_t bytes[1 + sizeof(uint64_t)] = {UINT8_MAX};
+	const char *key = (const char *)bytes;
+	char *message = NULL;
+
+	if (db_flush(db, NULL) != 0) {
+		return; /* It relents when it gets over that. */
+	}
+	bytes_put_be64(bytes + 1, db_sequence(db));
+	rocksdb_delete(db->db, db->no_wal, key, sizeof(bytes), &message);
+	rocksdb_free(message); /* As of the flush. */
+	rocksdb_compact_range(db->db, key, sizeof(bytes), key, sizeof(bytes));
+}
+
+bool db_compact_prepare(struct db *db)
+{
+	uint64_t failures = failures_of(db);
+
+	if (failures != db->failures) {
+		db->failures = failures;
+		compact_nothing(db);
+		db->relents_ms = clock_ms() + RELENT_MS;
+	}
+	return clock_ms() >= db->relents_ms;
+}
 
 /*
  * Deletions of whole ranges weigh nothing for RocksDB when it chooses what to
  * compact, and when nothing is written it does not choose: without this the
  * room would come back only after so many writes, and on a full disk never.
  */
-void db_compact(struct db *db, uint8_t first, enum db_compact what)
+bool db_compact(struct db *db, uint8_t first, enum db_compact what)
 {
 	const uint8_t after = first + 1;
 	rocksdb_compactoptions_t *options = rocksdb_compactoptions_create();
@@ -34,6 +85,7 @@ void db_compact(struct db *db, uint8_t first, enum db_compact what)
 	rocksdb_compact_range_opt(db->db, options, (const char *)&first, 1,
 				  (const char *)&after, 1);
 	rocksdb_compactoptions_destroy(options);
+	return failures_of(db) == db->failures;
 }
 
 void db_compact_stop(struct db *db)

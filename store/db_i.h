@@ -16,6 +16,10 @@ struct db {
 	rocksdb_cache_t *cache;
 	rocksdb_readoptions_t *newest;
 	rocksdb_writeoptions_t *no_wal;
+
+	/* Of whoever calls db_compact_prepare(). */
+	uint64_t failures;   /* So many were seen to; */
+	uint64_t relents_ms; /* by then that has worked. */
 };
 
 struct db_setting {

@@ -18,6 +18,8 @@ enum {
 	MARGIN_BYTES = 1024 * 1024, /* For the manifest, and others. */
 	/* What most compactions take before they give anything back. */
 	RECLAIM_BYTES = 64 * 1024 * 1024,
+	/* Removed or made free, for one that failed to be tried again. */
+	RETRY_BYTES = 16 * 1024 * 1024,
 	/* What is written beside one: the log, a flush. */
 	BESIDE_BYTES = 64 * 1024 * 1024,
 	/* What may wait for one: a whole value, and what was there. */
@@ -57,6 +59,12 @@ static uint64_t room_for(struct store *store, uint64_t bytes)
 	return MIN(in_use, bytes);
 }
 
+static bool has_room(struct store *store, const struct database *database,
+		     uint64_t bytes)
+{
+	return free_of(database) >= room_for(store, bytes) + MARGIN_BYTES;
+}
+
 /*
  * A flush that finds no room makes RocksDB refuse all writes, those that remove
  * something, too.
@@ -65,8 +73,7 @@ static int find_flush_room(struct store *store, struct database *database)
 {
 	struct err err;
 
-	if (free_of(database) >=
-	    room_for(store, db_unflushed_bytes(database->db)) + MARGIN_BYTES) {
+	if (has_room(store, database, db_unflushed_bytes(database->db))) {
 		return 0;
 	}
 	err_set(&err, ERR_EXIT_FAILURE, "%s: %s", database->dir,
@@ -107,10 +114,7 @@ static unsigned pace_of(enum db_itself compacts, struct db_backlog backlog)
 	return MAX(left * PACE_PER_FILE, PACE_MIN);
 }
 
-/*
- * A compaction that finds no room makes RocksDB refuse others, those that would
- * give some back, too. It takes the room of all that waits a second time.
- */
+/* A compaction takes the room of all that waits a second time. */
 static void choose_compacting(struct store *store, struct database *database)
 {
 	enum db_itself compacts = DB_ITSELF_NOT;
@@ -197,24 +201,49 @@ static uint64_t unused_of(struct store *store, uint64_t files)
 }
 
 /*
- * After one that fails RocksDB asks for more, until it is opened again. What
- * was put off is written anew in one piece; at best all that was removed lay in
- * it. Of a backlog from before the start nobody knows what is left: that is
- * tried.
+ * What was put off is written anew in one piece; at best all that was removed
+ * lay in it. Of a backlog from before the start nobody knows what is left: that
+ * is tried.
  */
 static bool has_reclaim_room(struct store *store,
 			     const struct database *database)
 {
-	uint64_t backlog = atomic_load(&database->put_off)
-				   ? db_backlog(database->db).files_bytes
-				   : 0;
-	uint64_t removed = store_reclaimable(store);
-	uint64_t bytes = MAX(backlog - MIN(backlog, removed), RECLAIM_BYTES);
+	uint64_t bytes = RECLAIM_BYTES;
 
-	return free_of(database) >= room_for(store, bytes) + MARGIN_BYTES;
+	if (atomic_load(&database->put_off)) {
+		uint64_t backlog = db_backlog(database->db).files_bytes;
+		uint64_t removed = store_reclaimable(store);
+
+		bytes = MAX(bytes, backlog - MIN(backlog, removed));
+	}
+	return has_room(store, database, bytes);
 }
 
-/* False: a newer view may have kept what was removed during the wait. */
+/* One that fails takes the last byte of the disk for a moment. */
+static bool would_fail_again(struct store *store,
+			     const struct database *database)
+{
+	uint64_t free_bytes;
+	uint64_t removed;
+
+	if (!database->failed || has_room(store, database, UINT64_MAX)) {
+		return false;
+	}
+	free_bytes = free_of(database);
+	removed = atomic_load(&database->dropped) - database->tried_dropped;
+	return free_bytes < database->tried_free + RETRY_BYTES &&
+	       removed * BLOCK_SIZE < RETRY_BYTES;
+}
+
+static bool compact(struct database *database, enum db_compact what)
+{
+	database->tried_free = free_of(database);
+	database->tried_dropped = atomic_load(&database->dropped);
+	database->failed = !db_compact(database->db, FAMILY_DATA, what);
+	return !database->failed;
+}
+
+/* False also if a newer view may have kept what was removed during the wait. */
 static bool reclaim(struct store *store, struct database *database)
 {
 	struct db *db = database->db;
@@ -223,15 +252,18 @@ static bool reclaim(struct store *store, struct database *database)
 		     db_has_snapshot_before(db, db_sequence(db));
 	uint64_t files;
 
-	(void)atomic_fetch_sub(&database->dropped,
-			       keeps ? database->due : dropped);
-	db_compact(db, FAMILY_DATA, DB_COMPACT_NEW);
+	if (!compact(database, DB_COMPACT_NEW)) {
+		return false;
+	}
 	files = db_disk_bytes_of(db, FAMILY_DATA);
 	if ((database->kept ||
 	     (!keeps && unused_of(store, files) > files / 4)) &&
-	    has_reclaim_room(store, database)) {
-		db_compact(db, FAMILY_DATA, DB_COMPACT_ALL);
+	    has_reclaim_room(store, database) &&
+	    !compact(database, DB_COMPACT_ALL)) {
+		return false;
 	}
+	(void)atomic_fetch_sub(&database->dropped,
+			       keeps ? database->due : dropped);
 	database->kept = keeps;
 	return !keeps;
 }
@@ -240,6 +272,8 @@ bool store_reclaim(struct store *store)
 {
 	struct database *database = database_ref(store);
 	bool is_done = has_reclaim_room(store, database) &&
+		       !would_fail_again(store, database) &&
+		       db_compact_prepare(database->db) &&
 		       !waits_for_view(database) && reclaim(store, database);
 
 	database_unref(store, database);

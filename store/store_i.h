@@ -53,9 +53,12 @@ struct database {
 	atomic_uint_fast64_t dropped;
 
 	/* Of whoever calls store_reclaim(). */
-	uint64_t awaited; /* db_sequence() when it began to wait, or 0; */
-	uint64_t due;     /* `dropped` at that time. */
-	bool kept;        /* A view kept something from the last one. */
+	uint64_t awaited;       /* db_sequence() when it began to wait, or 0; */
+	uint64_t due;           /* `dropped` at that time. */
+	bool kept;              /* A view kept something from the last one. */
+	bool failed;            /* The last one did; it began */
+	uint64_t tried_free;    /* with so many bytes free, */
+	uint64_t tried_dropped; /* and this `dropped`. */
 };
 
 /* What is read, and as of when. */

@@ -23,11 +23,18 @@ bool db_has_snapshot_before(struct db *db, uint64_t sequence)
 	return false;
 }
 
-void db_compact(struct db *db, uint8_t first, enum db_compact what)
+bool db_compact_prepare(struct db *db)
+{
+	(void)db;
+	return true;
+}
+
+bool db_compact(struct db *db, uint8_t first, enum db_compact what)
 {
 	(void)db;
 	(void)first;
 	(void)what;
+	return true;
 }
 
 void db_compact_stop(struct db *db)

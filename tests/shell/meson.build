@@ -78,6 +78,7 @@ long_stories_alone = {
   'crowd': ['crowd', [], 400],
   'cycles_three': ['cycles', ['100', '3'], 400],
   'failover_gaps': ['failover', ['20'], 600],
+  'full_backlog': ['full_backlog', [], 300],
   'full_flush_long': ['full_flush', ['35'], 150],
   'hung_disk': ['hung_disk', [], 150],
   'interrupts_three': ['interrupts', ['3'], 120],

@@ -347,7 +347,12 @@ unit_wrapped = {
   'readdir': ['store_dir_next'],
   'repair': ['notes_save_members'],
   'request': requests_wrapped,
-  'snapshot': ['db_backlog', 'db_compact_itself', 'disk_free_bytes'],
+  'snapshot': [
+    'db_backlog',
+    'db_compact',
+    'db_compact_itself',
+    'disk_free_bytes',
+  ],
   'space': ['ballast_give', 'ballast_take'],
   'traffic': traffic_wrapped,
   'transfer': [

@@ -63,6 +63,20 @@ struct db_backlog __wrap_db_backlog(struct db *db)
 {
 	return backlog != NULL ? *backlog : __real_db_backlog(db);
 }
+
+static unsigned failures_left; /* Of compactions. */
+
+bool __wrap_db_compact(struct db *db, uint8_t first, enum db_compact what);
+bool __real_db_compact(struct db *db, uint8_t first, enum db_compact what);
+
+bool __wrap_db_compact(struct db *db, uint8_t first, enum db_compact what)
+{
+	if (failures_left == 0) {
+		return __real_db_compact(db, first, what);
+	}
+	failures_left--;
+	return false;
+}
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
 static int set_up(void **state)
@@ -460,7 +474,31 @@ static void what_a_view_kept_is_found_after_a_restart(void **state)
 	assert_reclaims_all(*state);
 }
 
-/* One that finds no room would keep those from running that give some back. */
+static void assert_fails_once(struct store_fixture *f)
+{
+	failures_left = 1;
+	assert_false(store_reclaim(f->store));
+	assert_int_equal(failures_left, 0);
+	assert_false(store_reclaim(f->store));
+}
+
+static void what_failed_is_tried_again_when_it_has_a_chance(void **state)
+{
+	struct store_fixture *f = *state;
+
+	open_with_holes(f);
+	free_bytes = 80 << 20;
+	assert_fails_once(f);
+	remove_large(f, NULL);
+	assert_fails_once(f);
+	free_bytes = 95 << 20;
+	assert_false(store_reclaim(f->store));
+	free_bytes = 96 << 20;
+	assert_fails_once(f);
+	free_bytes = 102 << 20; /* All that is in use fits. */
+	assert_reclaims_all(f);
+}
+
 static void it_compacts_by_itself_while_there_is_room(void **state)
 {
 	struct store_fixture *f = *state;
@@ -489,7 +527,6 @@ static void it_compacts_by_itself_while_there_is_room(void **state)
 	assert_int_equal(compacts, DB_ITSELF_NOT);
 }
 
-/* RocksDB would refuse the next one, too, however much is removed by then. */
 static void no_reclaiming_begins_that_a_backlog_dooms(void **state)
 {
 	struct store_fixture *f = *state;
@@ -616,6 +653,7 @@ int main(int argc, char **argv)
 		TEST(what_a_view_kept_is_reclaimed_after_it),
 		TEST(readers_without_a_pause_do_not_put_it_off),
 		TEST(what_a_view_kept_is_found_after_a_restart),
+		TEST(what_failed_is_tried_again_when_it_has_a_chance),
 		TEST(it_compacts_by_itself_while_there_is_room),
 		TEST(no_reclaiming_begins_that_a_backlog_dooms),
 		TEST(compacting_is_put_off_within_bounds),

@@ -36,7 +36,7 @@ enum {
 
 /* ---- Durable -------------------------------------------------------- */
 
-/* A disk that does not tell is taken to have room. */
+/* A disk that does not tell is taken to have room, but none to spare. */
 static uint64_t free_of(const struct database *database)
 {
 	uint64_t bytes;
@@ -120,7 +120,7 @@ static void choose_compacting(struct store *store, struct database *database)
 	enum db_itself compacts = DB_ITSELF_NOT;
 	struct db_backlog backlog;
 	uint64_t free_bytes = free_of(database);
-	uint64_t free_gib = free_bytes >> 30;
+	uint64_t free_gib = free_bytes == UINT64_MAX ? 0 : free_bytes >> 30;
 
 	mutex_lock(&store->compact_lock);
 	backlog = db_backlog(database->db);
@@ -133,10 +133,10 @@ static void choose_compacting(struct store *store, struct database *database)
 	}
 	if (store->compact_wanted == STORE_COMPACT_NOW &&
 	    free_bytes >= room_for(store, backlog.bytes) + BESIDE_BYTES) {
-		compacts = free_gib < LENIENT_GIB &&
-					   may_be_strict(database, backlog)
-				   ? DB_ITSELF_STRICT
-				   : DB_ITSELF_LENIENT;
+		bool is_strict = free_gib < LENIENT_GIB &&
+				 may_be_strict(database, backlog);
+
+		compacts = is_strict ? DB_ITSELF_STRICT : DB_ITSELF_LENIENT;
 	}
 	atomic_store(&store->pace, pace_of(compacts, backlog));
 	if (compacts != database->compacts) {

@@ -31,7 +31,7 @@ enum {
 	LARGE_WRITES = 90000,
 };
 
-static uint64_t free_bytes = UINT64_MAX;
+static uint64_t free_bytes = UINT64_MAX; /* The disk does not tell. */
 
 /* The linker puts it in the place of the real one (--wrap). */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
@@ -41,7 +41,7 @@ int __wrap_disk_free_bytes(const char *path, uint64_t *out)
 {
 	(void)path;
 	*out = free_bytes;
-	return 0;
+	return free_bytes == UINT64_MAX ? -EIO : 0;
 }
 
 static int compacts = -1; /* As the database was told last. */
@@ -596,6 +596,16 @@ static void compacting_is_put_off_within_bounds(void **state)
 	}
 }
 
+static void nothing_is_put_off_on_a_disk_that_does_not_tell(void **state)
+{
+	struct store_fixture *f = *state;
+
+	fixture_open(f);
+	compacts = -1;
+	store_compact_itself(f->store, STORE_COMPACT_LATER);
+	assert_int_equal(compacts, DB_ITSELF_STRICT);
+}
+
 /* A crash in the middle of a checkpoint leaves its directory there. */
 static void a_leftover_of_a_checkpoint_is_removed(void **state)
 {
@@ -657,6 +667,7 @@ int main(int argc, char **argv)
 		TEST(it_compacts_by_itself_while_there_is_room),
 		TEST(no_reclaiming_begins_that_a_backlog_dooms),
 		TEST(compacting_is_put_off_within_bounds),
+		TEST(nothing_is_put_off_on_a_disk_that_does_not_tell),
 		TEST(a_leftover_of_a_checkpoint_is_removed),
 		TEST(a_dump_that_cannot_be_written_says_so),
 	};

@@ -26,11 +26,13 @@ storms() {
 
 # tree_of I: to $WORK/tree.I.
 tree_of() {
-	limit "$TOOLS/storm" tree "$WORK/m$1" >"$WORK/tree.$1"
+	limit "$TOOLS/storm" tree "$WORK/m$1" >"$WORK/tree.$1" &&
+		[ -s "$WORK/tree.$1" ]
 }
 
-same_trees() {
-	[ -s "$WORK/tree.1" ] && diff --from-file "$WORK/tree.1" "$WORK"/tree.*
+# same tree|dump [OPTION]
+same() {
+	diff ${2:+"$2"} --from-file "$WORK/$1.1" "$WORK/$1".*
 }
 
 # A node has no inodes but those of the tree: no file lives on without a name.
@@ -61,13 +63,6 @@ dump_of() {
 	timeout -k 1 60 "$HUFFCTL" dump --data-dir "$WORK/d$1" |
 		grep -vE '^(meta|session) ' >"$WORK/dump.$1"
 }
-same_dumps() {
-	for number in $(seq "$NODES"); do
-		dump_of "$number" || return 1
-	done
-	[ -s "$WORK/dump.1" ] &&
-		diff -q --from-file "$WORK/dump.1" "$WORK"/dump.*
-}
 
 check "the nodes start" start_cluster "$NODES"
 [ "$FAILED" = 0 ] || finish
@@ -78,13 +73,14 @@ sed 's/^/# /' "$OUTPUT"
 for i in $(seq "$NODES"); do
 	check "the tree fits together on node $i" tree_of "$i"
 done
-[ "$NODES" = 1 ] || check "it is the same on all" same_trees
+[ "$NODES" = 1 ] || check "it is the same on all" same tree
 # Only root can make the kernel forget.
 [ "$(id -u)" != 0 ] || check "no file without a name is left" all_have_names
 check "all stop" stop_cluster
 for i in $(seq "$NODES"); do
 	check "nothing is wrong in the database of node $i" checks "$i"
+	check "it has records" dump_of "$i"
 done
-[ "$NODES" = 1 ] || check "they are the same" same_dumps
+[ "$NODES" = 1 ] || check "they are the same" same dump --brief
 
 finish

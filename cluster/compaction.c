@@ -34,7 +34,11 @@
 #include <string.h>
 
 #include "cluster/compaction.h"
+#include "cluster/pace.h"
 #include "store/base/check.h"
+
+_Static_assert(COMPACTION_INTERVAL_BYTES / PACE_LAGGING < COMPACTION_BURST_MS,
+	       "a burst goes on while the leader waits for a voter");
 
 void compaction_init(struct compaction *compaction,
 		     const struct compaction_config *config)

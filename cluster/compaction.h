@@ -20,7 +20,7 @@ enum {
 	 * about twice as much: one interval is trailing, for members that lag.
 	 */
 	COMPACTION_INTERVAL_BYTES = 32 * 1024 * 1024,
-	/* Intervals this close are a burst; so are those at PACE_LAGGING. */
+	/* Intervals this close are a burst. */
 	COMPACTION_BURST_MS = 2500,
 	/* On a full disk: before what could not be done is tried again. */
 	COMPACTION_RETRY_MS = 1000,

@@ -292,7 +292,12 @@ unit_wrapped = {
   ],
   'datadir': ['fsync'],
   'db': ['rocksdb_write'],
-  'driver': ['applier_queued_bytes', 'consensus_view', 'store_pace'],
+  'driver': [
+    'applier_queued_bytes',
+    'consensus_view',
+    'propose_waiting',
+    'store_pace',
+  ],
   'due': folds_wrapped,
   'errand': requests_wrapped + ['waits_cancelled'],
   # As the C library calls pread(2) and pwrite(2) with offsets of 64 bits.

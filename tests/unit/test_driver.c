@@ -34,6 +34,7 @@ static bool queue_is_full;                 /* Of what is to be applied. */
 static int queued_first;                   /* The type of the command. */
 static const struct consensus_view *shown; /* In the place of the true one. */
 static unsigned pace;                      /* Of the store. */
+static uint64_t line_bytes;                /* That wait to be proposed. */
 
 /* The linker puts it in the place of the real one (--wrap). */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
@@ -67,6 +68,14 @@ unsigned __wrap_store_pace(struct store *store)
 {
 	(void)store;
 	return pace;
+}
+
+uint64_t __wrap_propose_waiting(const struct propose *propose);
+
+uint64_t __wrap_propose_waiting(const struct propose *propose)
+{
+	(void)propose;
+	return line_bytes;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
@@ -320,6 +329,31 @@ static void the_pace_of_the_store_is_kept_while_it_leads(void **state)
 	loop_call(&f->node->loop, follow, f->node);
 }
 
+static void owe_with_endless_line(void *arg)
+{
+	owe(arg);
+	line_bytes = UINT64_MAX;
+}
+
+static void assert_owes_nothing(void *arg)
+{
+	struct node *node = arg;
+
+	assert_on_loop();
+	pace = 0;
+	line_bytes = 0;
+	assert_in_range(node->pace.next_ms, 1, uv_now(&node->loop.uv));
+}
+
+static void the_pace_yields_to_a_long_line(void **state)
+{
+	struct node_fixture *f = *state;
+
+	loop_call(&f->node->loop, owe_with_endless_line, f->node);
+	assert_int_equal(change(f, "pays"), 0);
+	loop_call(&f->node->loop, assert_owes_nothing, f->node);
+}
+
 /* ---- Members ---------------------------------------------------------- */
 
 static void learn_of_removal(void *arg)
@@ -544,6 +578,7 @@ int main(void)
 		TEST(without_a_core_a_read_is_given_up_in_time),
 		TEST(reads_get_fresh_though_the_queue_was_full),
 		TEST(the_pace_of_the_store_is_kept_while_it_leads),
+		TEST(the_pace_yields_to_a_long_line),
 		TEST(who_reads_of_its_removal_is_not_removed),
 		TEST(who_is_no_member_yet_has_no_quorum),
 		TEST(damage_ends_all_and_is_told_once),

@@ -348,6 +348,7 @@ unit_wrapped = {
     'process_mounted_at',
     'thread_start',
   ],
+  'process': ['ferror'],
   'proof': ['process_in_call'],
   'readdir': ['store_dir_next'],
   'repair': ['notes_save_members'],

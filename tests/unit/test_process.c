@@ -28,6 +28,19 @@
 #include "fs/process.h"
 #include "tests/lib/tempdir.h"
 
+static bool reads_fail;
+
+/* The linker puts it in the place of the real one (--wrap). */
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+int __real_ferror(FILE *file);
+int __wrap_ferror(FILE *file);
+
+int __wrap_ferror(FILE *file)
+{
+	return reads_fail || __real_ferror(file);
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
 static void *find_own(void *arg)
 {
 	*(pid_t *)arg = process_of(gettid());
@@ -59,6 +72,17 @@ static void a_process_descends_from_its_parent(void **state)
 	assert_int_equal(line.processes[1], getppid());
 	process_line_of(0, &line); /* Of another pid namespace. */
 	assert_int_equal(line.n, 0);
+}
+
+static void a_status_that_broke_off_is_not_believed(void **state)
+{
+	struct process_line line;
+
+	(void)state;
+	reads_fail = true;
+	process_line_of(getpid(), &line);
+	reads_fail = false;
+	assert_in_range(line.n, 0, 1); /* Its parent is not known. */
 }
 
 static void a_process_that_lives_is_not_dying(void **state)
@@ -310,6 +334,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_thread_is_of_its_process),
 		cmocka_unit_test(a_process_descends_from_its_parent),
+		cmocka_unit_test(a_status_that_broke_off_is_not_believed),
 		cmocka_unit_test(a_process_that_lives_is_not_dying),
 		cmocka_unit_test(a_process_that_is_gone_is_dying),
 		cmocka_unit_test(a_signal_is_told_from_an_exit),

@@ -163,14 +163,14 @@ bool db_compact_prepare(struct db *db);
 /*
  * Gives back the room of what was deleted or replaced below keys that begin
  * with `first`. Takes as long as there is some, and some room meanwhile.
- * False: it failed, or something beside it did.
+ * False: it failed, or anything else did since db_compact_prepare().
  */
 enum db_compact {
 	DB_COMPACT_NEW, /* Not what a snapshot kept from an earlier one. */
 	DB_COMPACT_ALL, /* That, too: all is written anew. */
 };
 bool db_compact(struct db *db, uint8_t first, enum db_compact what);
-/* Ends that early, and those that come. */
+/* Ends that early, and those that come; which is no failure. */
 void db_compact_stop(struct db *db);
 
 /* Whether it does so by itself when enough was written; it begins without. */

@@ -7,7 +7,7 @@
  * then relents: on a full disk never. The C API cannot tell it to, so it is
  * given a last one that is tiny.
  *
- * Thread: any.
+ * Thread: any; db_compact_prepare() and db_compact() one at a time.
  */
 #include <rocksdb/c.h>
 
@@ -35,8 +35,8 @@ static uint64_t failures_of(struct db *db)
 
 /*
  * Of a file that holds only the deletion of a key behind all others. If a write
- * gets into that file, too, this is one more failure; the next key lies further
- * behind.
+ * gets into that file, too, all new files are compacted with it or that is one
+ * more failure; the next key lies further behind.
  */
 static void compact_nothing(struct db *db)
 {

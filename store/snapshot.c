@@ -18,8 +18,11 @@ enum {
 	MARGIN_BYTES = 1024 * 1024, /* For the manifest, and others. */
 	/* What most compactions take before they give anything back. */
 	RECLAIM_BYTES = 64 * 1024 * 1024,
-	/* Removed or made free, for one that failed to be tried again. */
+	/* Removed or made free, for one that failed to be tried again; */
 	RETRY_BYTES = 16 * 1024 * 1024,
+	/* else after a pause that grows: its cause may have passed. */
+	PAUSE_MS_MIN = 30 * 1000,
+	PAUSE_MS_MAX = 3600 * 1000,
 	/* What is written beside one: the log, a flush. */
 	BESIDE_BYTES = 64 * 1024 * 1024,
 	/* What may wait for one: a whole value, and what was there. */
@@ -220,18 +223,18 @@ static bool has_reclaim_room(struct store *store,
 }
 
 /* One that fails takes the last byte of the disk for a moment. */
-static bool would_fail_again(struct store *store,
-			     const struct database *database)
+static bool would_fail_again(const struct database *database)
 {
 	uint64_t free_bytes;
 	uint64_t removed;
 
-	if (!database->failed || has_room(store, database, UINT64_MAX)) {
+	if (database->pause_ms == 0 || clock_ms() >= database->retry_ms) {
 		return false;
 	}
 	free_bytes = free_of(database);
 	removed = atomic_load(&database->dropped) - database->tried_dropped;
-	return free_bytes < database->tried_free + RETRY_BYTES &&
+	return free_bytes - MIN(free_bytes, database->tried_free) <
+		       RETRY_BYTES &&
 	       removed * BLOCK_SIZE < RETRY_BYTES;
 }
 
@@ -239,8 +242,13 @@ static bool compact(struct database *database, enum db_compact what)
 {
 	database->tried_free = free_of(database);
 	database->tried_dropped = atomic_load(&database->dropped);
-	database->failed = !db_compact(database->db, FAMILY_DATA, what);
-	return !database->failed;
+	if (db_compact(database->db, FAMILY_DATA, what)) {
+		return true;
+	}
+	database->pause_ms =
+		MIN(2 * database->pause_ms + PAUSE_MS_MIN, PAUSE_MS_MAX);
+	database->retry_ms = clock_ms() + database->pause_ms;
+	return false;
 }
 
 /* False also if a newer view may have kept what was removed during the wait. */
@@ -253,6 +261,7 @@ static bool reclaim(struct store *store, struct database *database)
 	uint64_t files;
 
 	if (!compact(database, DB_COMPACT_NEW)) {
+		database->kept = database->kept || keeps;
 		return false;
 	}
 	files = db_disk_bytes_of(db, FAMILY_DATA);
@@ -265,16 +274,17 @@ static bool reclaim(struct store *store, struct database *database)
 	(void)atomic_fetch_sub(&database->dropped,
 			       keeps ? database->due : dropped);
 	database->kept = keeps;
+	database->pause_ms = 0;
 	return !keeps;
 }
 
 bool store_reclaim(struct store *store)
 {
 	struct database *database = database_ref(store);
-	bool is_done = has_reclaim_room(store, database) &&
-		       !would_fail_again(store, database) &&
-		       db_compact_prepare(database->db) &&
-		       !waits_for_view(database) && reclaim(store, database);
+	bool is_done =
+		has_reclaim_room(store, database) &&
+		!would_fail_again(database) && !waits_for_view(database) &&
+		db_compact_prepare(database->db) && reclaim(store, database);
 
 	database_unref(store, database);
 	return is_done;

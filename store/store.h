@@ -268,7 +268,8 @@ int store_flush(struct store *store, uint64_t *index) OFF_LOOP;
  * Gives the disk the room back that removed content takes: it compacts the
  * content, which takes as long as there is content that was not compacted, and
  * for that long some room. False: some is left for another call, for want of
- * that room, or because a view is open that has the content.
+ * that room, now or in a recent call, or because a view is open that has the
+ * content.
  * Thread: as store_flush(), but beside it.
  */
 bool store_reclaim(struct store *store) OFF_LOOP;

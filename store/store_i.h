@@ -56,8 +56,9 @@ struct database {
 	uint64_t awaited;       /* db_sequence() when it began to wait, or 0; */
 	uint64_t due;           /* `dropped` at that time. */
 	bool kept;              /* A view kept something from the last one. */
-	bool failed;            /* The last one did; it began */
-	uint64_t tried_free;    /* with so many bytes free, */
+	uint64_t pause_ms;      /* After the last one, if it failed; else 0. */
+	uint64_t retry_ms;      /* When that ends. */
+	uint64_t tried_free;    /* It began with so many bytes free, */
 	uint64_t tried_dropped; /* and this `dropped`. */
 };
 

@@ -7,6 +7,7 @@
 . "$(dirname "$0")/lib.sh"
 
 need_fuse
+[ -z "$SANITIZER" ] || skip_all "so slow a copy leaves no backlog"
 need_own_disk 10240 # So large that compacting is put off.
 head -c 60M /dev/urandom >"$WORK/value"
 

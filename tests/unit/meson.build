@@ -354,6 +354,7 @@ unit_wrapped = {
   'repair': ['notes_save_members'],
   'request': requests_wrapped,
   'snapshot': [
+    'clock_ms',
     'db_backlog',
     'db_compact',
     'db_compact_itself',

@@ -64,7 +64,17 @@ struct db_backlog __wrap_db_backlog(struct db *db)
 	return backlog != NULL ? *backlog : __real_db_backlog(db);
 }
 
+static uint64_t now_ms;
+
+uint64_t __wrap_clock_ms(void);
+
+uint64_t __wrap_clock_ms(void)
+{
+	return now_ms;
+}
+
 static unsigned failures_left; /* Of compactions. */
+static bool fails_late;        /* When the work is done. */
 
 bool __wrap_db_compact(struct db *db, uint8_t first, enum db_compact what);
 bool __real_db_compact(struct db *db, uint8_t first, enum db_compact what);
@@ -73,6 +83,9 @@ bool __wrap_db_compact(struct db *db, uint8_t first, enum db_compact what)
 {
 	if (failures_left == 0) {
 		return __real_db_compact(db, first, what);
+	}
+	if (fails_late) {
+		assert_true(__real_db_compact(db, first, what));
 	}
 	failures_left--;
 	return false;
@@ -489,14 +502,46 @@ static void what_failed_is_tried_again_when_it_has_a_chance(void **state)
 	open_with_holes(f);
 	free_bytes = 80 << 20;
 	assert_fails_once(f);
+	assert_int_equal(fixture_resize(f, make_large(f, "little"), 0), 0);
+	assert_false(store_reclaim(f->store));
 	remove_large(f, NULL);
 	assert_fails_once(f);
 	free_bytes = 95 << 20;
 	assert_false(store_reclaim(f->store));
 	free_bytes = 96 << 20;
-	assert_fails_once(f);
-	free_bytes = 102 << 20; /* All that is in use fits. */
 	assert_reclaims_all(f);
+}
+
+/* Somebody else may have filled the disk for a moment. */
+static void what_failed_is_tried_again_ever_more_rarely(void **state)
+{
+	static const uint64_t pauses[] = {30, 90, 210, 450, 930, 1890, 3600};
+	struct store_fixture *f = *state;
+
+	open_with_holes(f);
+	remove_large(f, NULL);
+	free_bytes = 1 << 30;
+	for (size_t i = 0; i < ARRAY_SIZE(pauses); i++) {
+		assert_fails_once(f);
+		now_ms += pauses[i] * 1000 - 1;
+		assert_false(store_reclaim(f->store));
+		now_ms++;
+	}
+	assert_reclaims_all(f);
+	assert_fails_once(f);
+	now_ms += pauses[0] * 1000;
+	assert_true(store_reclaim(f->store));
+}
+
+static void what_a_view_kept_from_a_failed_one_is_reclaimed(void **state)
+{
+	open_with_holes(*state);
+	failures_left = 1;
+	fails_late = true;
+	reclaim_beside_readers(*state);
+	fails_late = false;
+	now_ms += 30000;
+	assert_reclaims_all(*state);
 }
 
 static void it_compacts_by_itself_while_there_is_room(void **state)
@@ -664,6 +709,8 @@ int main(int argc, char **argv)
 		TEST(readers_without_a_pause_do_not_put_it_off),
 		TEST(what_a_view_kept_is_found_after_a_restart),
 		TEST(what_failed_is_tried_again_when_it_has_a_chance),
+		TEST(what_failed_is_tried_again_ever_more_rarely),
+		TEST(what_a_view_kept_from_a_failed_one_is_reclaimed),
 		TEST(it_compacts_by_itself_while_there_is_room),
 		TEST(no_reclaiming_begins_that_a_backlog_dooms),
 		TEST(compacting_is_put_off_within_bounds),

@@ -7,7 +7,7 @@
 . "$(dirname "$0")/lib.sh"
 
 need_fuse
-need_own_disk
+need_own_disk 512
 
 # Values that do not compress, until there is no space.
 fill() {

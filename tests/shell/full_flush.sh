@@ -10,7 +10,7 @@
 . "$(dirname "$0")/lib.sh"
 
 need_fuse
-need_own_disk
+need_own_disk 512
 need_bad_disk
 
 HELD=${1:-0}

@@ -7,7 +7,7 @@
 . "$(dirname "$0")/lib.sh"
 
 need_fuse
-need_own_disk
+need_own_disk 512
 
 # The node has room put by: that is why it goes on without any.
 has_ballast() {

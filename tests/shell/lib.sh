@@ -472,10 +472,10 @@ make_disk() {
 		note_mount "$2"
 }
 
-# need_own_disk [MEBIBYTES]: the data is on a disk that can be filled, DISK.
+# need_own_disk MEBIBYTES: the data is on a disk that can be filled, DISK.
 need_own_disk() {
 	DISK=$WORK/disk
-	make_disk "${1:-512}" "$DISK" >"$OUTPUT" 2>&1 ||
+	make_disk "$1" "$DISK" >"$OUTPUT" 2>&1 ||
 		skip_all "no loop device can be mounted here"
 	DATA=$DISK/data
 }

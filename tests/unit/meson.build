@@ -291,7 +291,7 @@ unit_wrapped = {
     'store_usage',
   ],
   'datadir': ['fsync'],
-  'db': ['rocksdb_write'],
+  'db': ['clock_ms', 'rocksdb_property_int', 'rocksdb_write'],
   'driver': [
     'applier_queued_bytes',
     'consensus_view',

@@ -39,6 +39,27 @@ void __wrap_rocksdb_write(rocksdb_t *db, const rocksdb_writeoptions_t *options,
 		*message = strdup(said);
 	}
 }
+
+static uint64_t failures; /* That RocksDB counts, besides the real ones. */
+
+int __wrap_rocksdb_property_int(rocksdb_t *db, const char *name, uint64_t *out);
+int __real_rocksdb_property_int(rocksdb_t *db, const char *name, uint64_t *out);
+
+int __wrap_rocksdb_property_int(rocksdb_t *db, const char *name, uint64_t *out)
+{
+	assert_int_equal(__real_rocksdb_property_int(db, name, out), 0);
+	*out += strstr(name, "background-errors") != NULL ? failures : 0;
+	return 0;
+}
+
+static uint64_t now_ms;
+
+uint64_t __wrap_clock_ms(void);
+
+uint64_t __wrap_clock_ms(void)
+{
+	return now_ms;
+}
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
 static void what_rocksdb_says_is_translated(void **state)
@@ -162,6 +183,38 @@ static void a_backlog_is_counted_and_worked_off(void **state)
 	tempdir_remove(dir);
 }
 
+/* That RocksDB relents then takes a full disk: tests/shell/full_backlog.sh. */
+static void after_a_failure_a_tiny_compaction_comes_first(void **state)
+{
+	char dir[TEMPDIR_MAX];
+	struct db_config config = {.dir = dir, .buffer_bytes = 1 << 20};
+	struct db_batch *batch = db_batch_new();
+	struct db *db;
+
+	(void)state;
+	tempdir_create(dir);
+	assert_int_equal(db_open(&db, &config, NULL), 0);
+	assert_true(db_compact_prepare(db));
+	failures = 1;
+	assert_false(db_compact(db, 'k', DB_COMPACT_NEW));
+	db_batch_put(batch, "k", 1, "v", 1);
+	assert_int_equal(db_write(db, batch, NULL), 0);
+	assert_false(db_compact_prepare(db));
+	now_ms += 5000;
+	assert_false(db_compact_prepare(db));
+	assert_int_equal(db_sequence(db), 2);
+	assert_int_equal(db_flush(db, NULL), 0);
+	assert_int_equal(db_backlog(db).files, 1); /* Ours alone. */
+	now_ms += 5000;
+	assert_true(db_compact_prepare(db));
+	assert_true(db_compact(db, 'k', DB_COMPACT_NEW));
+	assert_int_equal(db_backlog(db).files, 0);
+	failures = 0;
+	db_batch_free(batch);
+	db_close(db);
+	tempdir_remove(dir);
+}
+
 /* As versions before this one made them. */
 static void several_column_families_are_refused(void **state)
 {
@@ -195,6 +248,7 @@ int main(void)
 		cmocka_unit_test(what_rocksdb_says_is_translated),
 		cmocka_unit_test(what_fits_into_the_buffer_stays_there),
 		cmocka_unit_test(a_backlog_is_counted_and_worked_off),
+		cmocka_unit_test(after_a_failure_a_tiny_compaction_comes_first),
 		cmocka_unit_test(several_column_families_are_refused),
 	};
 

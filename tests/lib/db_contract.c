@@ -316,7 +316,7 @@ static void two_cannot_open_it(void **state)
 
 int db_contract_run(const struct CMUnitTest *more)
 {
-	struct CMUnitTest tests[] = {
+	const struct CMUnitTest own[] = {
 		TEST(what_is_written_is_read),
 		TEST(a_batch_is_in_order),
 		TEST(a_walk_keeps_to_its_prefix),
@@ -327,11 +327,11 @@ int db_contract_run(const struct CMUnitTest *more)
 		TEST(a_checkpoint_is_a_database),
 		TEST(what_does_not_exist_cannot_be_looked_at),
 		TEST(two_cannot_open_it),
-		more[0],
-		more[1],
-		more[2],
 	};
+	struct CMUnitTest tests[ARRAY_SIZE(own) + DB_CONTRACT_MORE];
 
+	memcpy(tests, own, sizeof(own));
+	memcpy(tests + ARRAY_SIZE(own), more, DB_CONTRACT_MORE * sizeof(*more));
 	/* It leaves out what has no function. */
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,74 @@
+#!/bin/sh
+#
+# Downloads and unpacks the kernel of a Debian release, and builds an initramfs
+# for it. Nothing is installed. A directory that is complete is left alone.
+#
+# Usage: fetch.sh RELEASE DIR      RELEASE: bookworm or trixie
+# Result: DIR/vmlinuz and DIR/initramfs
+#
+# The script takes the oldest kernel that the release still offers, because that
+# one lacks the most fixes. KERNEL_PACKAGE names another package of the release.
+
+set -eu
+
+release=${1:?a Debian release}
+dir=${2:?a directory}
+here=$(cd "$(dirname "$0")" && pwd)
+MODULES="virtio_pci 9pnet_virtio 9p fuse loop ext4 crc32c_generic"
+
+[ ! -e "$dir/initramfs" ] || exit 0
+rm -rf "$dir"
+mkdir -p "$dir"
+cd "$dir"
+mkdir -p work/lists/partial work/root
+cd work
+
+# The mirror that serves this machine's own release serves the others too.
+own=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
+# shellcheck disable=SC2016 # apt-get expands them.
+mirror=$(apt-get indextargets --format '$(RELEASE) $(COMPONENT) $(REPO_URI)' \
+	'Created-By: Packages' |
+	awk -v own="$own" '$1 == own && $2 == "main" { print $3; exit }')
+[ -n "$mirror" ] || {
+	echo "$0: no source for Debian $own is configured" >&2
+	exit 1
+}
+keyring=/usr/share/keyrings/debian-archive-keyring.gpg
+echo "deb [arch=amd64 signed-by=$keyring] $mirror $release main" >sources.list
+
+# Runs an apt command with package lists of its own.
+private_apt() {
+	command=$1
+	shift
+	"$command" -o "Dir::Etc::SourceList=$PWD/sources.list" \
+		-o Dir::Etc::SourceParts=- -o "Dir::State::Lists=$PWD/lists" \
+		-o Dir::State::Status=/dev/null -o "Dir::Cache=$PWD" \
+		-o Acquire::Languages=none -o "APT::Sandbox::User=$(id -un)" "$@"
+}
+
+private_apt apt-get -qq update
+package=${KERNEL_PACKAGE:-$(private_apt apt-cache pkgnames linux-image- |
+	grep -E '^linux-image-[0-9][-+.0-9deb]*-amd64$' | sort -V | head -n 1)}
+private_apt apt-get -qq download "${package:?$release offers no kernel}"
+dpkg-deb -x ./*.deb package
+version=${package#linux-image-}
+mv "package/boot/vmlinuz-$version" ../vmlinuz
+
+# Debian 13 keeps its modules below /usr, and compressed.
+[ -d package/lib ] || ln -s usr/lib package/lib
+depmod -b package "$version"
+mkdir root/bin root/modules
+cp "$(command -v busybox)" root/bin/busybox
+cp "$here/init.sh" root/init
+# shellcheck disable=SC2086 # It is a list.
+modprobe -d package -S "$version" -C /dev/null --show-depends -a $MODULES |
+	awk '$1 == "insmod" && !seen[$2]++ { print $2 }' >modules
+order=100
+while read -r module; do
+	order=$((order + 1))
+	xz -dcf "$module" >"root/modules/$order.ko"
+done <modules
+(cd root && find . | busybox cpio -o -H newc) >initramfs
+mv initramfs ..
+cd ..
+rm -rf work

@@ -1,0 +1,51 @@
+#!/usr/bin/env bash
+#
+# Runs an integration test on the kernel of a Debian release, in QEMU with
+# software emulation. The guest sees this machine's files read-only and has no
+# network device. The output and the exit status are those of the test.
+#
+# Usage: run.sh RELEASE TEST [ARGUMENT...]      RELEASE: bookworm or trixie
+#
+# KERNELS names the directory for the downloaded kernels. The test gets the
+# variables of tests/shell/lib.sh; STORY_LIMIT also bounds the guest's lifetime.
+
+set -euo pipefail
+
+here=$(cd "$(dirname "$0")" && pwd)
+release=${1:?a Debian release}
+script=$(realpath "${2:?a test}")
+shift 2
+kernel=${KERNELS:?a directory for kernels}/$release
+export STORY_LIMIT=${STORY_LIMIT:-900}
+BOOT_LIMIT=120 # Seconds.
+
+mkdir -p "$KERNELS"
+flock "$kernel.lock" "$here/fetch.sh" "$release" "$kernel" >&2
+
+exchange=$(mktemp -d)
+trap 'rm -rf "$exchange"' EXIT
+{
+	for name in PATH CI HUFFCTL HUFFLERAFT STORY_LIMIT TOOLS; do
+		printf 'export %s=%q\n' "$name" "${!name:-}"
+	done
+	echo 'echo "# Linux $(uname -r), $(uname -v)"'
+	printf '%q ' exec "$here/../shell/isolated.sh" "$script" "$@"
+} >"$exchange/command"
+: >"$exchange/output"
+
+timeout -s KILL $((STORY_LIMIT + BOOT_LIMIT)) setpriv --pdeathsig KILL \
+	qemu-system-x86_64 -nodefaults -display none -no-reboot -nic none \
+	-accel tcg -cpu max -smp 2 -m 2G -serial "file:$exchange/console" \
+	-kernel "$kernel/vmlinuz" -initrd "$kernel/initramfs" \
+	-append "console=ttyS0 quiet panic=-1 mitigations=off" \
+	-virtfs local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap \
+	-virtfs "local,path=$exchange,mount_tag=exchange,security_model=none" ||
+	true
+
+cat "$exchange/output"
+if [ ! -s "$exchange/status" ]; then
+	echo "Bail out! the guest did not finish the test"
+	tail -n 40 "$exchange/console" | sed 's/^/# /'
+	exit 1
+fi
+exit "$(cat "$exchange/status")"

@@ -6,9 +6,9 @@ foreach name : [
   'headers',
   'includes',
   'manuals',
+  'python',
   'runs',
   'shell',
-  'sizes',
   'spelling',
   'words',
 ]

@@ -1,0 +1,21 @@
+#!/bin/sh
+#
+# Builds the daemon of a released commit from this repository's history, as
+# DIR/build/fs/huffleraft. A second call has nothing to do.
+#
+# Usage: build_release.sh COMMIT DIR
+
+set -eu
+
+commit=${1:?a commit}
+dir=${2:?a directory}
+top=$(cd "$(dirname "$0")/../.." && pwd)
+
+if [ ! -e "$dir/build/build.ninja" ]; then
+	git -C "$top" cat-file -e "$commit^{commit}"
+	rm -rf "$dir"
+	mkdir -p "$dir"
+	git -C "$top" archive "$commit" | tar -x -C "$dir"
+	meson setup "$dir/build" "$dir"
+fi
+ninja -C "$dir/build" fs/huffleraft

@@ -1,0 +1,34 @@
+#!/bin/sh
+#
+# Writes the fixture that tests/shell/released_data.sh opens: a data directory,
+# and the listing of its tree as the daemon that wrote it showed it. Run it once
+# for each release, with that release's daemon. Never write a fixture again.
+#
+# Usage: HUFFLERAFT=DAEMON TOOLS=- tests/shell/isolated.sh \
+#            tests/compat/make_fixture.sh tests/compat/COMMIT.tar.xz
+
+# shellcheck source=tests/shell/lib.sh
+. "$(dirname "$0")/../shell/lib.sh"
+
+TREE=$(dirname "$0")/tree.py
+
+fill_database() {
+	start_node && "$TREE" create "$MNT/flushed" && stop_node
+}
+
+# A killed daemon has not flushed its database, so these changes are only in the
+# log. So are a lock, and a file that is open and has no name.
+fill_log() {
+	start_node && "$TREE" change "$MNT/flushed" &&
+		"$TREE" create "$MNT/logged" &&
+		exec 8<"$MNT/flushed/empty" 9<>"$MNT/orphan" &&
+		flock 8 && echo orphan >&9 && rm "$MNT/orphan" &&
+		"$TREE" list "$MNT" >"$WORK/listing" && kill_node
+}
+
+check "a tree in the database" fill_database
+check "changes in the log" fill_log
+check "the archive" tar -cJf "${1:?an archive}" -C "$WORK" --numeric-owner \
+	--exclude ballast --exclude 'LOG*' data listing
+
+finish

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 #
 # The tests that are slow, or that look for what nobody has thought of yet: all
-# suites, new seeds of the simulation, the tests of the sanitizers, what clang
-# says, and whether the decoders stand some fuzzing. About an hour on two cores.
+# suites, Debian's own kernels, new seeds of the simulation, sanitizers, clang, and
+# some fuzzing of the decoders. About two hours on two cores.
 # The last line is "N passed, N failed"; the exit status is not 0 if anything
 # failed. What cannot be installed or built is one failure, and the rest goes on.
 #
@@ -69,7 +69,7 @@ run() {
 	logs+=("$build/meson-logs/$name.json")
 }
 
-.ci/install tests || fail "installing what is needed"
+.ci/install long || fail "installing what is needed"
 
 say "gcc: all tests"
 if configure build; then

@@ -9,7 +9,7 @@ bench_lib = static_library(
   dependencies: threads_dep,
 )
 
-executable(
+bench_mount = executable(
   'bench_mount',
   'bench_mount.c',
   include_directories: root,
@@ -17,7 +17,7 @@ executable(
   dependencies: threads_dep,
 )
 
-executable(
+bench_library = executable(
   'bench_library',
   'bench_library.c',
   include_directories: root,
@@ -25,7 +25,7 @@ executable(
   dependencies: [threads_dep, huffleraft_dep],
 )
 
-executable(
+bench_etcd = executable(
   'bench_etcd',
   'bench_etcd.c',
   include_directories: root,

@@ -35,6 +35,17 @@ text_files() {
 	ci_files
 }
 
+# new_files PATTERN...: the files that differ from main; on main, those of its last
+# commit. A source archive has no history, and so no new files.
+new_files() {
+	for base in main origin/main HEAD^; do
+		base=$(git merge-base "$base" HEAD 2>/dev/null) || continue
+		[ "$base" != "$(git rev-parse HEAD)" ] || continue
+		git diff --name-only --relative --diff-filter=d "$base" -- "$@"
+		return
+	done
+}
+
 # Ends the check when the list it is given is empty.
 need_some() {
 	files=$(cat)

@@ -8,7 +8,6 @@ foreach name : [
   'manuals',
   'python',
   'runs',
-  'shell',
   'spelling',
   'words',
 ]
@@ -23,6 +22,8 @@ test(
   timeout: 900,
 )
 
+test('shell_new', files('shell.sh'), args: 'new', suite: 'lint', timeout: 900)
+
 test(
   'tidy_new',
   files('tidy.sh'),
@@ -31,7 +32,9 @@ test(
   timeout: 1200,
 )
 
-# Of all sources it is slow, and so in a suite of its own: meson test --suite tidy.
+# On all sources these two are slow, so they have a suite of their own.
+test('shell', files('shell.sh'), suite: 'tidy', timeout: 1200)
+
 test(
   'tidy',
   files('tidy.sh'),

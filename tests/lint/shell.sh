@@ -1,6 +1,9 @@
 #!/bin/sh
 #
 # All shell scripts are as shellcheck wants them, and can be run.
+#
+# Usage: shell.sh [new]
+#   new  shellcheck reads only the scripts that differ from main, see new_files
 
 # shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -14,6 +17,6 @@ for script in $scripts; do
 	[ -x "$script" ] ||
 		fail "$script: cannot be run"
 done
-# shellcheck disable=SC2086 # No name has a blank.
-shellcheck -x $scripts || failed=1
+[ "${1:-}" != new ] || scripts=$(new_files '*.sh' '.ci/*')
+echo "$scripts" | xargs -r -P "$(nproc)" -n 4 shellcheck -x || failed=1
 exit "$failed"

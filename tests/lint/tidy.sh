@@ -9,18 +9,8 @@ build=$(cd "${1:?a build directory}" && pwd)
 # shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
 
-# Nothing is new in a release without its history.
-new_files() {
-	for base in main origin/main HEAD^; do
-		base=$(git merge-base "$base" HEAD 2>/dev/null) || continue
-		[ "$base" != "$(git rev-parse HEAD)" ] || continue
-		git diff --name-only --relative --diff-filter=d "$base" -- '*.c'
-		return
-	done
-}
-
 files=$(list '*.c')
-[ "${2:-}" != new ] || files=$(new_files)
+[ "${2:-}" != new ] || files=$(new_files '*.c')
 database=$build/compile_commands.json
 for file in $files; do
 	grep -qF "/${file#./}\"" "$database" ||

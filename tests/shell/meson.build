@@ -5,10 +5,10 @@
 # no opinion on how long anything takes. {name: its arguments}
 stories = {
   'cluster': [],
-  'compare': ['2000', '3600', '1', '397'], # Sequences, seconds, seed, step.
+  'compare': ['150', '3600', '1', '397'], # Sequences, seconds, seed, step.
   'crash': ['3', '1'], # Rounds and a seed.
   'crud': [],
-  'cycles': ['100'],
+  'cycles': ['16'],
   'errors': [],
   'failover': ['2'], # Rounds.
   'fstab': [],
@@ -17,10 +17,11 @@ stories = {
   'huffctl': [],
   'last_byte': [],
   'membership': [],
-  'names': [],
+  'names': ['1500'],
   'notify': [],
   'orphan': [],
   'orphan_cluster': [],
+  'released_data': ['3ab7e81'],
   'rename': [],
   'restart': [],
   'snapshot_read': [],
@@ -73,9 +74,11 @@ long_stories_alone = {
   'compaction': ['compaction', [], 300],
   'compaction_million': ['compaction', ['1000000', '640', '3'], 1200],
   'compaction_three': ['compaction', ['', '', '3'], 600],
+  'compare_many': ['compare', ['2000', '3600', '1', '397'], 900],
   'compare_three': ['compare', ['300', '250', '1', '397', '3'], 700],
   'crash_seeds': ['crash', ['10'], 300],
   'crowd': ['crowd', [], 400],
+  'cycles_many': ['cycles', ['100'], 400],
   'cycles_three': ['cycles', ['100', '3'], 400],
   'failover_gaps': ['failover', ['20'], 600],
   'full_backlog': ['full_backlog', [], 300],
@@ -83,19 +86,27 @@ long_stories_alone = {
   'hung_disk': ['hung_disk', [], 150],
   'interrupts_three': ['interrupts', ['3'], 120],
   'mmap_one': ['mmap', ['1'], 300],
+  'names_many': ['names', [], 400],
   'rolling_defaults': ['rolling', ['5'], 120],
   'snapshot_read_three': ['snapshot_read', ['3'], 120],
   'storm_one': ['storm', ['12', '1', '1'], 180],
   'tools_long': ['tools', ['3', 'long'], 1200],
   'tools_one': ['tools', ['1'], 300],
+  'upgrade': ['upgrade', ['3ab7e81'], 1200],
   'write_forms_three': ['write_forms', ['3'], 600],
   'xattr_cost_three': ['xattr_cost', ['3'], 180],
+}
+# These also run on the kernels of Debian 12 and 13: {name: its arguments}
+kernel_stories = {
+  'rename': [],
 }
 
 sanitizer = get_option('b_sanitize').split(',')[0]
 story_env = sanitizer_env + {
   'HUFFCTL': huffctl.full_path(),
   'HUFFLERAFT': huffleraft.full_path(),
+  'KERNELS': meson.project_build_root() / 'kernels',
+  'RELEASES': meson.project_build_root() / 'releases',
   'TOOLS': meson.project_build_root() / 'tests' / 'tools',
   'SANITIZER': sanitizer == 'none' ? '' : sanitizer,
 }
@@ -128,7 +139,7 @@ foreach name, arguments : stories
     args: [files(name + '.sh')] + arguments,
     suite: 'shell',
     protocol: 'tap',
-    priority: name in ['compare', 'write_forms'] ? 1 : 0, # The longest first.
+    priority: name in ['cluster', 'membership', 'write_forms'] ? 1 : 0, # The longest first.
     depends: story_depends,
     env: story_env + {'STORY_LIMIT': (story_limit - 10).to_string()},
     timeout: story_limit,
@@ -160,4 +171,20 @@ foreach name, story : long_stories_alone
     env: story_env + {'STORY_LIMIT': (story[2] * patience - 10).to_string()},
     timeout: story[2] * patience,
   )
+endforeach
+
+foreach release : ['bookworm', 'trixie']
+  foreach name, arguments : kernel_stories
+    test(
+      release + '_' + name,
+      files('../kernel/run.sh'),
+      args: [release, files(name + '.sh')] + arguments,
+      suite: 'kernel',
+      protocol: 'tap',
+      is_parallel: false,
+      depends: story_depends,
+      env: story_env + {'STORY_LIMIT': '900'},
+      timeout: 1500, # The first one downloads the kernel.
+    )
+  endforeach
 endforeach

@@ -3,6 +3,8 @@
 # Names, links, renaming, times, listing and owners are as POSIX and Linux have
 # them, on one node. What is tried is in tests/tools/posix.py.
 #
+# Usage: names.sh [NAMES]: the size of the large directory, above 1000
+#
 # ORDINARY=true shows what an ordinary file system makes of it.
 
 # shellcheck source=tests/shell/lib.sh
@@ -11,6 +13,7 @@
 . "$(dirname "$0")/posix_lib.sh"
 
 need_fuse
+[ $# = 0 ] || export MANY_NAMES="$1"
 
 check "the node starts" start_node
 check_posix links "$MNT"

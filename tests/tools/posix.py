@@ -953,7 +953,7 @@ def dirents(path):
 @check("listing")
 def many_names_are_listed_once_each(p):
     """While others come and go: what was there all the time is told once."""
-    many = 10500
+    many = int(os.environ.get("MANY_NAMES", 10500))
     names = [b"%05d" % i for i in range(many)]
     parts = [threading.Thread(target=make_names, args=(p, names[i::8])) for i in range(8)]
     for t in parts:

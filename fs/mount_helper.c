@@ -4,8 +4,12 @@
 #include "fs/mount_helper.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <getopt.h>
+#include <sched.h>
+#include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 bool mount_helper_is(const char *argv0)
 {
@@ -41,6 +45,9 @@ static int read_letter(struct mount_helper *helper, int letter, struct err *err)
 	case 'n': /* There is no mtab(5) to be written. */
 	case 't': /* There is one type. */
 		return 0;
+	case 'N':
+		helper->namespace = optarg;
+		return 0;
 	case 'o':
 		return add_options(helper, optarg, err);
 	case ':':
@@ -62,7 +69,7 @@ int mount_helper_parse(struct mount_helper *out, int argc, char **argv,
 
 	opterr = 0;
 	optind = 0; /* Start afresh. */
-	while (rv == 0 && (letter = getopt(argc, argv, ":sfnvo:t:")) != -1) {
+	while (rv == 0 && (letter = getopt(argc, argv, ":sfnvN:o:t:")) != -1) {
 		rv = read_letter(&helper, letter, err);
 	}
 	if (rv != 0) {
@@ -83,6 +90,34 @@ int mount_helper_parse(struct mount_helper *out, int argc, char **argv,
 	}
 	*out = helper;
 	return 0;
+}
+
+int mount_helper_enter_namespace(const struct mount_helper *helper,
+				 struct err *err)
+{
+	const char *path = helper->namespace;
+	char of_process[64];
+	int rv = 0;
+	int fd;
+
+	if (path == NULL) {
+		return 0;
+	}
+	if (path[strspn(path, "0123456789")] == '\0') {
+		(void)snprintf(of_process, sizeof(of_process),
+			       "/proc/%.20s/ns/mnt", path);
+		path = of_process;
+	}
+	fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+	/* setns() refuses a thread that shares its root directory. */
+	if (fd < 0 || unshare(CLONE_FS) != 0 || setns(fd, CLONE_NEWNS) != 0) {
+		rv = -errno;
+		err_set(err, ERR_EXIT_USAGE, "-N: %s: %s", path, strerror(-rv));
+	}
+	if (fd >= 0) {
+		(void)close(fd);
+	}
+	return rv;
 }
 
 int mount_helper_exit(enum err_exit exit_status)

@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/value.h"
 #include "store/base/check.h"
 
 struct word {
@@ -30,6 +31,8 @@ static const struct word words[] = {
 	{"atime", 0, MOUNT_NO_ATIME},
 	{"relatime", 0, MOUNT_NO_ATIME},
 	{"strictatime", 0, MOUNT_NO_ATIME},
+	{"nosymfollow", MOUNT_NO_SYMFOLLOW, 0},
+	{"symfollow", 0, MOUNT_NO_SYMFOLLOW},
 	{"allow_other", MOUNT_ALLOW_OTHER, 0},
 	{"remount", MOUNT_REMOUNT, 0},
 
@@ -69,8 +72,11 @@ static const struct word words[] = {
 	{"nomand", 0, 0},
 	{"iversion", 0, 0},
 	{"noiversion", 0, 0},
-	{"symfollow", 0, 0},
+	{"seclabel", 0, 0},
 };
+
+static const char *const label_options[MOUNT_LABELS] = {
+	"context", "fscontext", "defcontext", "rootcontext"};
 
 /*
  * Words that begin so are for others: systemd, mount(8), a person. The last two
@@ -125,6 +131,27 @@ static int set_cache(struct mount_options *options, const char *value,
 	return 0;
 }
 
+/* `option` is an element of label_options. */
+static int set_label(struct mount_options *options, const char *option,
+		     const char *value, const char *origin, struct err *err)
+{
+	struct mount_label *label = options->labels;
+
+	if (value == NULL || value[0] == '\0' ||
+	    strlen(value) >= MOUNT_CONTEXT_MAX) {
+		err_set(err, ERR_EXIT_USAGE,
+			"%s: %s: an SELinux context has 1 to %d bytes", origin,
+			option, MOUNT_CONTEXT_MAX - 1);
+		return -EINVAL;
+	}
+	while (label->option != NULL && label->option != option) {
+		label++;
+	}
+	label->option = option;
+	memcpy(label->context, value, strlen(value) + 1);
+	return 0;
+}
+
 /* A word with `value` after an equals sign, or NULL. */
 static int add_word(struct mount_options *options, const char *name,
 		    const char *value, const char *origin, struct err *err)
@@ -134,7 +161,14 @@ static int add_word(struct mount_options *options, const char *name,
 
 	if (word != NULL) {
 		options->flags = (options->flags & ~word->clear) | word->set;
+		options->given |= word->set | word->clear;
 		return 0;
+	}
+	for (size_t i = 0; i < MOUNT_LABELS; i++) {
+		if (strcmp(name, label_options[i]) == 0) {
+			return set_label(options, label_options[i], value,
+					 origin, err);
+		}
 	}
 	if (strcmp(name, "cache") == 0) {
 		return set_cache(options, value, origin, err);
@@ -153,18 +187,49 @@ static int add_word(struct mount_options *options, const char *name,
 	return rv == 0 ? 0 : -EINVAL;
 }
 
+/*
+ * Like strsep() with a comma, but commas between double quotes do not separate,
+ * and the quotes are removed. Returns NULL if a quote is not closed.
+ */
+static char *next_word(char **rest)
+{
+	char *word = *rest;
+	char *out = word;
+	char *in = word;
+	bool is_quoted = false;
+
+	for (; *in != '\0' && (*in != ',' || is_quoted); in++) {
+		if (*in == '"') {
+			is_quoted = !is_quoted;
+		} else {
+			*out++ = *in;
+		}
+	}
+	*rest = *in == ',' ? in + 1 : NULL;
+	*out = '\0';
+	return is_quoted ? NULL : word;
+}
+
 int mount_options_add(struct mount_options *options, const char *text,
 		      const char *origin, struct err *err)
 {
 	struct mount_options sum = *options;
 	char *copy = check_strdup(text);
 	char *rest = copy;
-	char *word;
 	int rv = 0;
 
-	while (rv == 0 && (word = strsep(&rest, ",")) != NULL) {
-		char *value = strchr(word, '=');
+	while (rv == 0 && rest != NULL) {
+		char *word = next_word(&rest);
+		char *value;
 
+		if (word == NULL) {
+			err_set(err, ERR_EXIT_USAGE,
+				"%s: a quote is not closed", origin);
+			rv = -EINVAL;
+			break;
+		}
+		word = value_trim(word); /* "ro, noexec" */
+		value = strchr(word, '=');
 		if (word[0] == '\0' || is_foreign(word)) {
 			continue;
 		}

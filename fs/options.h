@@ -9,6 +9,7 @@
 
 #include "cluster/node.h"
 #include "fs/mount_helper.h"
+#include "fs/mount_options.h"
 #include "store/base/err.h"
 #include "store/base/logger.h"
 
@@ -30,10 +31,12 @@ struct options {
 	bool exit_on_remove;
 	bool foreground;
 	bool debug;
-	unsigned mount_flags; /* Of -o: enum mount_flag. */
-	unsigned cache_s;     /* cache=SECONDS; 0: the kernel keeps nothing. */
-	bool fake;            /* To be checked only, by mount -f. */
-	bool verbose;         /* mount -v */
+	unsigned mount_flags;  /* Of -o: enum mount_flag. */
+	unsigned remount_mask; /* The flags that a remount changes. */
+	struct mount_label mount_labels[MOUNT_LABELS];
+	unsigned cache_s; /* cache=SECONDS; 0: the kernel keeps nothing. */
+	bool fake;        /* To be checked only, by mount -f. */
+	bool verbose;     /* mount -v */
 	bool show_help;
 	bool show_version;
 	unsigned request_timeout_ms;

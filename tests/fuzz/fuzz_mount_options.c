@@ -18,8 +18,8 @@ static int word_cb(void *ctx, const char *name, const char *value,
 {
 	(void)origin;
 	(*(unsigned *)ctx)++;
-	CHECK(strchr(name, ',') == NULL && strchr(name, '=') == NULL);
-	CHECK(value == NULL || strchr(value, ',') == NULL);
+	CHECK(strpbrk(name, "=\"") == NULL);
+	CHECK(value == NULL || strchr(value, '"') == NULL);
 	return strcmp(name, "name") == 0 ? 0 : -ENOENT;
 }
 

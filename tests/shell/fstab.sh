@@ -131,6 +131,35 @@ check "mountinfo says so" \
 check "there is one mount" is 1 grep -cF " $MNT " /proc/self/mountinfo
 check "there is one daemon" is 1 sh -c 'echo "$1" | wc -w' sh "$(daemon_pid)"
 check "umount" unmounts
+
+has_flags() {
+	is "$1" findmnt -n -o VFS-OPTIONS "$MNT"
+}
+check "mount -o nosymfollow, with a comma in quotes" mounts -t huffleraft \
+	-o "ro,noatime,nosymfollow,x-note=\"a,b\",$BASE" kv "$MNT"
+check "has these flags" has_flags ro,nosuid,nodev,noatime,nosymfollow
+check "a remount without mount(8)" limit "$HUFFLERAFT" --config /dev/null \
+	-o remount,noexec "$MNT"
+check "keeps the other flags" \
+	has_flags ro,nosuid,nodev,noexec,noatime,nosymfollow
+check "mount -o remount,atime,exec" limit mount -o remount,atime,exec "$MNT"
+check "clears both" has_flags ro,nosuid,nodev,relatime,nosymfollow
+check "umount" unmounts
+
+unshare --mount sleep "$STORY_LIMIT" &
+OTHER=$!
+note_pid "$OTHER"
+has_own_namespace() {
+	[ "$(readlink "/proc/$OTHER/ns/mnt")" != "$(readlink /proc/self/ns/mnt)" ]
+}
+check "another mount namespace" poll has_own_namespace
+check "mount -N" mounts -N "$OTHER" -t huffleraft -o "$BASE" kv "$MNT"
+check "mounts there" holds "/proc/$OTHER/root$MNT/key" v1
+check "and not here" not is_mounted "$MNT"
+check "umount -N" limit umount -N "$OTHER" "$MNT"
+check "ends the daemon" poll no_daemon
+kill "$OTHER"
+
 check "remount of nothing" refused 1 "is not mounted there" \
 	-t huffleraft -o "remount,ro,$BASE" kv "$MNT"
 check "all that fstab knows" mounts -t huffleraft -o "defaults,auto,user,rw,\
@@ -168,6 +197,8 @@ check "in a line as well" refused 1 "sticky" -T "$FSTAB" "$MNT"
 
 # ---- A dead mount ------------------------------------------------------
 
+# As under systemd. Before Linux 6.5, a private parent would keep the dead mount.
+mount --make-shared "$(findmnt -n -o TARGET -T "$WORK" | tail -n 1)"
 line "conf=$CONF,$BASE"
 check "mount of a line" mounts -T "$FSTAB" "$MNT"
 check "kill -9" kill -KILL "$(daemon_pid)"

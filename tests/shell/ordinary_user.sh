@@ -53,7 +53,15 @@ check "the user may add members: nobody is there" \
 	fails_with "Connection refused" limit mkdir "$MNT/.join/127.0.0.1:1"
 check "and say who leads" in_shell sh 'echo n1 >"$1"' "$MNT/.leader"
 check "kill -9" kill_node
+if ! grep -q '^user_allow_other' /etc/fuse.conf; then
+	check "fusermount3 refuses an option" refuses 1 "refused" -o allow_other
+	check "the directory is covered by a dead mount again" \
+		fails_with "Transport endpoint is not connected" limit ls "$MNT"
+fi
+check "an option for root only" refuses 1 "need root" -o nosymfollow
 check "the node replaces its dead mount" start_node
+check "there is one mount" is 1 grep -cF " $MNT " /proc/self/mountinfo
+check "the log admits the gap" poll grep "mountpoint-uncovered" "$NODE_LOG"
 check "the key is there" holds "$MNT/key" v1
 check "the mode of the root is changed" limit chmod 700 "$MNT"
 check "a restart" restart_node
@@ -61,5 +69,7 @@ check "which leaves it so" is 700 limit stat -c %a "$MNT"
 check "the key is there" holds "$MNT/key" v1
 check "the user unmounts" limit fusermount3 -u "$MNT"
 check "the node has ended" ends_with 0
+NODE_PREFIX="prlimit --nproc=10"
+check "too few threads" refuses 1 "threads can be started: raise the limit"
 
 finish

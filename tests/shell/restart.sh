@@ -56,8 +56,11 @@ check "the mount is dead" \
 	fails_with "Transport endpoint is not connected" limit ls "$MNT"
 check "the node replaces the dead mount" start_node
 check "the other key is there" holds "$MNT/key2" v2
-check "there is one mount, not two" \
-	is 1 grep -cF " $MNT " /proc/self/mountinfo
+# dead_mount.sh covers older kernels, where the dead mount may stay below.
+if printf '6.5\n%s\n' "$(uname -r)" | sort -C -V; then
+	check "there is one mount, not two" \
+		is 1 grep -cF " $MNT " /proc/self/mountinfo
+fi
 
 mkdir "$WORK/mnt2"
 check "a second start on the data directory is refused" \

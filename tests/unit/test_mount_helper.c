@@ -76,8 +76,9 @@ static void what_it_does_not_know_is_refused(void **state)
 	assert_int_equal(PARSE("kv", "/mnt", "-x"), -EINVAL);
 	assert_string_equal(err.text, "unknown option '-x'");
 	assert_int_equal(err.exit_status, ERR_EXIT_USAGE);
-	/* Another namespace is nothing that we know how to go to. */
-	assert_int_equal(PARSE("kv", "/mnt", "-N", "1"), -EINVAL);
+	assert_int_equal(PARSE("kv", "/mnt", "-N", "/dev/null"), 0);
+	assert_int_equal(mount_helper_enter_namespace(&helper, &err), -EINVAL);
+	assert_string_equal(err.text, "-N: /dev/null: Invalid argument");
 	assert_int_equal(PARSE("kv", "/mnt", "-o"), -EINVAL);
 	assert_string_equal(err.text, "-o: the value is missing");
 	assert_int_equal(PARSE("", "/mnt"), -EINVAL);

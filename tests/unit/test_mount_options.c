@@ -62,6 +62,30 @@ static void the_last_word_wins(void **state)
 	assert_int_equal(add(0, "noatime,relatime"), 0);
 }
 
+static void contexts_may_have_commas_in_quotes(void **state)
+{
+	struct mount_options options = {0};
+	struct err err;
+
+	(void)state;
+	assert_int_equal(
+		mount_options_add(&options,
+				  "context=a,rootcontext=b,x-note=\"c,d\","
+				  "context=\"u:r:t:s0:c1,c2\",nosymfollow",
+				  "-o", &err),
+		0);
+	assert_string_equal(options.labels[0].option, "context");
+	assert_string_equal(options.labels[0].context, "u:r:t:s0:c1,c2");
+	assert_string_equal(options.labels[1].option, "rootcontext");
+	assert_null(options.labels[2].option);
+	assert_int_equal(options.flags, MOUNT_NO_SYMFOLLOW);
+	assert_int_equal(mount_options_add(&options, "context=\"a", "-o", &err),
+			 -EINVAL);
+	assert_string_equal(err.text, "-o: a quote is not closed");
+	assert_int_equal(mount_options_add(&options, "context", "-o", &err),
+			 -EINVAL);
+}
+
 static void unknown_words_are_named(void **state)
 {
 	static const char *const texts[] = {"ro,sticky,rw", "sticky", ",sticky",
@@ -153,6 +177,7 @@ int main(void)
 		cmocka_unit_test(what_libfuse_knows_goes_through),
 		cmocka_unit_test(what_libfuse_refuses_is_left_out),
 		cmocka_unit_test(the_last_word_wins),
+		cmocka_unit_test(contexts_may_have_commas_in_quotes),
 		cmocka_unit_test(unknown_words_are_named),
 		cmocka_unit_test(seconds_are_a_number),
 		cmocka_unit_test(somebody_else_may_know_a_word),

@@ -15,6 +15,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "fs/mountinfo.h"
 #include "fs/mountpoint.h"
 #include "store/base/check.h"
 #include "tests/lib/tempdir.h"
@@ -120,6 +121,8 @@ static void a_helper_that_hangs_is_left_behind(void **state)
 {
 	struct fixture *f = *state;
 	char path[TEMPDIR_MAX + 32];
+	static struct options options;
+	struct mountpoint mp = {.options = &options};
 	const char *given = getenv("PATH");
 	char *before = check_strdup(given == NULL ? "" : given);
 	int fd;
@@ -128,7 +131,10 @@ static void a_helper_that_hangs_is_left_behind(void **state)
 	assert_int_equal(setenv("PATH", f->dir, 1), 0);
 	is_quick = true;
 	mountpoint_detach(f->dir);
-	mountpoint_abandon(f->dir);
+	(void)snprintf(options.mountpoint, sizeof(options.mountpoint), "%s",
+		       f->dir);
+	mp.device = mountinfo_device(f->dir);
+	mountpoint_unmount(&mp, true);
 	is_quick = false;
 	assert_int_equal(setenv("PATH", before, 1), 0);
 	free(before);

@@ -1,0 +1,52 @@
+"""Programs for dead_mount.sh.
+
+probe DIR STOP    create files in DIR and look up DIR/key until the file STOP
+                  exists; print how often the directory below was visible
+old COMMAND...    run the command as on a kernel without MOVE_MOUNT_BENEATH
+"""
+
+import ctypes
+import errno
+import os
+import struct
+import sys
+
+
+def probe(directory, stop):
+    exposed = 0
+    while not os.path.exists(stop):
+        try:
+            os.stat(directory + "/key")
+        except FileNotFoundError:
+            exposed += 1
+        except OSError:
+            pass
+        try:
+            os.close(os.open(directory + "/probe", os.O_CREAT | os.O_WRONLY))
+        except OSError:
+            pass
+    print(exposed)
+
+
+def old(*command):
+    move_mount, beneath = 429, 0x200
+    load, jump_equal, jump_set, answer = 0x20, 0x15, 0x45, 0x06
+    flags_offset = 16 + 4 * 8 + (4 if sys.byteorder == "big" else 0)
+    rules = [
+        (load, 0, 0, 0),
+        (jump_equal, 0, 3, move_mount),
+        (load, 0, 0, flags_offset),
+        (jump_set, 0, 1, beneath),
+        (answer, 0, 0, 0x00050000 | errno.EINVAL),
+        (answer, 0, 0, 0x7FFF0000),
+    ]
+    code = ctypes.create_string_buffer(
+        b"".join(struct.pack("HBBI", *rule) for rule in rules))
+    program = struct.pack("HP", len(rules), ctypes.addressof(code))
+    set_seccomp, mode_filter = 22, ctypes.c_ulong(2)
+    if ctypes.CDLL(None).prctl(set_seccomp, mode_filter, program) != 0:
+        sys.exit("the seccomp filter was refused")
+    os.execvp(command[0], command)
+
+
+{"probe": probe, "old": old}[sys.argv[1]](*sys.argv[2:])

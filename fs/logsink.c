@@ -1,12 +1,12 @@
 /*
- * The log's way out of a daemon without a terminal.
+ * The log's way to its destination.
  *
- *   any thread      logger_event(), or a library on stderr -> pipe
- *   syslog thread   pipe -> lines -> syslog(3)
+ *   any thread    logger_event(), or a library on stderr -> pipe
+ *   log thread    pipe -> whole lines -> stderr, a file or syslog(3)
  *
- * syslog(3) waits for a syslog daemon that does not read, and so must not be
- * called where events arise. The pipe does not wait: when it is full, lines
- * are lost.
+ * Every destination can block: a pipe or a socket that is not read, a stopped
+ * terminal, a hung disk. Only the log thread waits for it. Writes to the pipe
+ * do not block: when it is full, lines are dropped.
  *
  * Thread: its own, and main.
  */
@@ -14,15 +14,27 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
+#include <poll.h>
+#include <signal.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <syslog.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "store/base/check.h"
 #include "store/base/thread.h"
 
-enum { LINES_MAX_BYTES = 4096, CLOSE_TIMEOUT_S = 1 };
+enum {
+	/* One write of this size is atomic on a pipe that daemons share. */
+	LINES_MAX_BYTES = PIPE_BUF,
+	PIPE_BYTES = 1024 * 1024,
+	OPEN_TIMEOUT_MS = 3 * 1000,
+	CLOSE_TIMEOUT_MS = 2 * 1000,
+};
+
+/* The open sink, for the handler of SIGABRT. */
+static _Atomic(struct logsink *) open_sink;
 
 struct level {
 	const char *word;
@@ -58,98 +70,210 @@ static void log_line(const char *line)
 	}
 }
 
-/* Logs the whole lines in buf; returns how much of it is left. */
-static size_t log_lines(char *buf, size_t len)
+/* Lines that the destination refuses, as a full disk does, are dropped. */
+static void write_lines(int fd, const char *lines, size_t len)
 {
-	char *start = buf;
-	char *end;
+	struct pollfd writable = {.fd = fd, .events = POLLOUT};
 
-	while ((end = memchr(start, '\n', len)) != NULL) {
-		*end++ = '\0';
-		log_line(start);
-		len -= (size_t)(end - start);
-		start = end;
+	while (len > 0) {
+		ssize_t n = write(fd, lines, len);
+
+		if (n > 0) {
+			lines += n;
+			len -= (size_t)n;
+		} else if (n < 0 && errno == EAGAIN) {
+			(void)poll(&writable, 1, -1);
+		} else {
+			return;
+		}
 	}
-	memmove(buf, start, len);
-	return len;
 }
 
-static void *syslog_thread(void *arg)
+static void deliver(const struct logsink *sink, const char *lines, size_t len)
 {
-	struct logsink *sink = arg;
-	char buf[LINES_MAX_BYTES + 1];
+	char copy[LINES_MAX_BYTES + 1];
+	char *rest = copy;
+
+	if (sink->out_fd >= 0 || sink->file[0] != '\0') {
+		write_lines(sink->out_fd, lines, len);
+		return;
+	}
+	memcpy(copy, lines, len);
+	copy[len] = '\0';
+	while (rest != NULL) {
+		log_line(strsep(&rest, "\n"));
+	}
+}
+
+static bool is_full(int pipe_fd)
+{
+	struct pollfd writable = {.fd = pipe_fd, .events = POLLOUT};
+
+	return poll(&writable, 1, 0) == 0;
+}
+
+static bool is_empty(int pipe_fd)
+{
+	struct pollfd readable = {.fd = pipe_fd, .events = POLLIN};
+
+	return poll(&readable, 1, 0) == 0;
+}
+
+/* Returns when all write ends of the pipe are closed. */
+static void forward(const struct logsink *sink)
+{
+	char buf[LINES_MAX_BYTES];
+	bool was_full = false;
 	size_t len = 0;
 	ssize_t n;
 
-	openlog("huffleraft", LOG_PID, LOG_DAEMON);
-	for (;;) {
-		n = read(sink->read_fd, buf + len, LINES_MAX_BYTES - len);
-		if (n < 0 && errno == EINTR) {
+	while ((n = read(sink->read_fd, buf + len, sizeof(buf) - len)) > 0) {
+		const char *last;
+		size_t whole;
+
+		len += (size_t)n;
+		last = memrchr(buf, '\n', len);
+		if (last == NULL && len < sizeof(buf)) {
 			continue;
 		}
-		if (n > 0) {
-			len = log_lines(buf, len + (size_t)n);
-		}
-		/* A line without an end: the last one, or too long. */
-		if (n <= 0 || len == LINES_MAX_BYTES) {
-			buf[len] = '\0';
-			log_line(buf);
-			len = 0;
-		}
-		if (n <= 0) {
-			break;
+		whole = last == NULL ? len : (size_t)(last - buf) + 1;
+		deliver(sink, buf, whole);
+		len -= whole;
+		memmove(buf, buf + whole, len);
+		if (is_full(sink->logger.fd)) {
+			was_full = true;
+		} else if (was_full && is_empty(sink->read_fd)) {
+			was_full = false;
+			logger_event(&sink->logger, LOGGER_WARNING,
+				     "log-overflow", "result=\"%s\"",
+				     "lines were dropped");
 		}
 	}
-	closelog();
+	deliver(sink, buf, len);
+}
+
+static void *log_thread(void *arg)
+{
+	struct logsink *sink = arg;
+
+	if (sink->file[0] != '\0') {
+		sink->out_fd = open(sink->file,
+				    O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC |
+					    O_NOCTTY,
+				    0640);
+		atomic_store(&sink->open_errno, sink->out_fd < 0 ? errno : 0);
+	} else if (sink->out_fd < 0) {
+		openlog("huffleraft", LOG_PID, LOG_DAEMON);
+	}
+	atomic_store(&sink->has_opened, true);
+	forward(sink);
+	(void)close(sink->read_fd);
+	if (sink->file[0] != '\0' && sink->out_fd >= 0) {
+		(void)close(sink->out_fd);
+	}
+	atomic_store(&sink->has_ended, true);
 	return NULL;
 }
 
-static int open_syslog(struct logsink *sink, struct err *err)
+/* Polls, because a signal handler cannot wait for a condition variable. */
+static bool wait_for(const atomic_bool *flag, unsigned timeout_ms)
 {
+	uint64_t deadline_ms = clock_ms() + timeout_ms;
+
+	while (!atomic_load(flag) && clock_ms() < deadline_ms) {
+		(void)poll(NULL, 0, 1);
+	}
+	return atomic_load(flag);
+}
+
+/* The message of a failed check is in the pipe. */
+static void flush_and_abort(int signal_number)
+{
+	struct logsink *sink = atomic_load(&open_sink);
+
+	if (sink != NULL) {
+		logsink_close(sink);
+	}
+	(void)raise(signal_number);
+}
+
+static int refuse(struct err *err, const char *call, int rv)
+{
+	err_set(err, ERR_EXIT_FAILURE, "log: %s: %s", call, strerror(-rv));
+	return rv;
+}
+
+static int start_thread(struct logsink *sink, bool to_stderr, struct err *err)
+{
+	pthread_t thread;
 	int fds[2];
 	int rv;
 
 	if (pipe2(fds, O_CLOEXEC) != 0) {
-		rv = -errno;
-		err_set(err, ERR_EXIT_FAILURE, "pipe: %s", strerror(-rv));
-		return rv;
+		return refuse(err, "pipe", -errno);
 	}
 	CHECK(fcntl(fds[1], F_SETFL, O_NONBLOCK) == 0);
+	(void)fcntl(fds[1], F_SETPIPE_SZ, PIPE_BYTES); /* Else the default. */
 	sink->read_fd = fds[0];
-	rv = thread_start(&sink->thread, "syslog", syslog_thread, sink);
+	sink->logger.fd = to_stderr ? STDERR_FILENO : fds[1];
+	rv = thread_start(&thread, "log", log_thread, sink);
 	if (rv != 0) {
+		sink->logger.fd = -1;
 		(void)close(fds[0]);
 		(void)close(fds[1]);
-		err_set(err, ERR_EXIT_FAILURE, "thread: %s", strerror(-rv));
-		return rv;
+		return refuse(err, "thread", rv);
 	}
-	sink->is_syslog = true;
-	sink->logger.fd = fds[1];
+	(void)pthread_detach(thread);
+	if (to_stderr) {
+		CHECK(dup2(fds[1], STDERR_FILENO) == STDERR_FILENO);
+		(void)close(fds[1]);
+	}
 	return 0;
 }
 
 int logsink_open(struct logsink *out, const char *file, bool use_syslog,
 		 enum logger_level level, struct err *err)
 {
+	const struct sigaction on_abort = {.sa_handler = flush_and_abort,
+					   .sa_flags = (int)SA_RESETHAND};
+	bool to_stderr = file[0] == '\0' && !use_syslog;
 	int rv;
 
 	*out = (struct logsink){
-		.logger = {.fd = STDERR_FILENO, .level = level},
-		.read_fd = -1,
+		.logger = {.fd = -1, .level = level},
+		.file = file,
+		.out_fd = -1,
 	};
-	if (file[0] == '\0') {
-		return use_syslog ? open_syslog(out, err) : 0;
+	if (to_stderr) {
+		out->out_fd = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0);
+		if (out->out_fd < 0) {
+			return refuse(err, "dup", -errno);
+		}
 	}
-	out->logger.fd =
-		open(file, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NOCTTY,
-		     0640);
-	if (out->logger.fd < 0) {
-		rv = -errno;
-		err_set(err, ERR_EXIT_USAGE, "--log-file: '%s': %s", file,
-			strerror(-rv));
+	rv = start_thread(out, to_stderr, err);
+	if (rv != 0) {
 		return rv;
 	}
-	return 0;
+	atomic_store(&open_sink, out);
+	(void)sigaction(SIGABRT, &on_abort, NULL);
+	/* A FIFO without a reader, or a hung disk, only delays the start. */
+	(void)wait_for(&out->has_opened, OPEN_TIMEOUT_MS);
+	rv = -atomic_load(&out->open_errno);
+	if (rv != 0) {
+		logsink_close(out);
+		err_set(err, ERR_EXIT_USAGE, "--log-file: '%s': %s", file,
+			strerror(-rv));
+	}
+	return rv;
+}
+
+static bool is_same_file(int a, int b)
+{
+	struct stat of_a;
+	struct stat of_b;
+
+	return fstat(a, &of_a) == 0 && fstat(b, &of_b) == 0 &&
+	       of_a.st_dev == of_b.st_dev && of_a.st_ino == of_b.st_ino;
 }
 
 /*
@@ -158,22 +282,25 @@ int logsink_open(struct logsink *out, const char *file, bool use_syslog,
  */
 void logsink_close(struct logsink *sink)
 {
-	struct timespec deadline;
+	struct logsink *expected = sink;
 	int null_fd;
 
-	if (!sink->is_syslog) {
+	if (!atomic_compare_exchange_strong(&open_sink, &expected, NULL)) {
 		return;
 	}
 	null_fd = open("/dev/null", O_RDWR | O_CLOEXEC);
-	if (null_fd < 0) {
-		return;
+	if (null_fd >= 0) {
+		/* In the background, stderr is a second write end. */
+		if (is_same_file(STDERR_FILENO, sink->logger.fd)) {
+			(void)dup2(null_fd, STDERR_FILENO);
+		}
+		if (sink->logger.fd != STDERR_FILENO) {
+			(void)dup3(null_fd, sink->logger.fd, O_CLOEXEC);
+		}
+		(void)close(null_fd);
 	}
-	(void)dup2(null_fd, STDERR_FILENO);
-	(void)dup3(null_fd, sink->logger.fd, O_CLOEXEC);
-	(void)close(null_fd);
-	(void)clock_gettime(CLOCK_REALTIME, &deadline);
-	deadline.tv_sec += CLOSE_TIMEOUT_S;
-	if (pthread_timedjoin_np(sink->thread, NULL, &deadline) == 0) {
-		(void)close(sink->read_fd);
+	if (wait_for(&sink->has_ended, CLOSE_TIMEOUT_MS) &&
+	    sink->logger.fd == STDERR_FILENO) {
+		(void)dup2(sink->out_fd, STDERR_FILENO);
 	}
 }

@@ -22,7 +22,6 @@
  * Thread: main; the watchdog; callbacks that only wake main.
  */
 #include <errno.h>
-#include <fcntl.h>
 #include <malloc.h>
 #include <poll.h>
 #include <signal.h>
@@ -31,7 +30,6 @@
 #include <string.h>
 #include <sys/eventfd.h>
 #include <sys/signalfd.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "fs/daemon.h"
@@ -41,6 +39,7 @@
 #include "fs/mount_options.h"
 #include "fs/mountpoint.h"
 #include "fs/options.h"
+#include "fs/rlimits.h"
 #include "fs/token.h"
 #include "store/base/check.h"
 #include "store/base/thread.h"
@@ -52,6 +51,7 @@ enum {
 	FAULT_STOP_TIMEOUT_MS = 5 * 1000, /* The node is no help any more. */
 	FAULT_CALLBACK_MS = 1000,
 	DRAIN_TIMEOUT_MS = 1000,
+	STDERR_TIMEOUT_MS = 1000,
 	HEAP_BYTES_MAX = 32 * 1024 * 1024, /* What is larger is mapped. */
 	FREE_BYTES_MAX = 128 * 1024 * 1024,
 };
@@ -60,6 +60,7 @@ struct app {
 	struct options options;
 	struct daemon daemon;
 	struct logsink sink;
+	struct mountpoint mountpoint;
 	struct node *node;
 	struct fs *fs;
 	struct proposal root;
@@ -82,7 +83,6 @@ struct app {
 
 	/* Of the watchdog; constant while it runs. */
 	pthread_t watchdog;
-	uint64_t mount_id; /* 0: unknown, or there is no mount. */
 	uint64_t stop_deadline_ms;
 	struct err end; /* Why the daemon ends; exit_status 0: all is well. */
 };
@@ -278,23 +278,24 @@ static int refuse_fault(struct app *a, struct err *err)
 
 /*
  * One of several members does not wait for the others for longer than any call
- * would: mounted, it says in .status what it lacks.
+ * would, or than a start may take: mounted, it says in .status what it lacks.
  */
-static bool may_mount_without_quorum(struct app *a, uint64_t began_ms)
+static bool may_mount_without_quorum(struct app *a, uint64_t waited_ms)
 {
 	struct node_status status;
 
 	node_status(a->node, &status);
 	return status.voters > 1 &&
-	       clock_ms() - began_ms >= a->options.request_timeout_ms;
+	       (waited_ms >= a->options.request_timeout_ms ||
+		waited_ms >= SERVING_TIMEOUT_MS);
 }
 
 /* Errors: -EINTR by a signal; -ETIMEDOUT; -EIO. */
 static int wait_serving(struct app *a, struct err *err)
 {
 	uint64_t began_ms = clock_ms();
-	uint64_t deadline_ms = began_ms + SERVING_TIMEOUT_MS;
 	struct node_status status;
+	uint64_t waited_ms;
 	int rv;
 
 	do {
@@ -302,7 +303,9 @@ static int wait_serving(struct app *a, struct err *err)
 		if (rv == 0) {
 			return 0;
 		}
-		if (rv == -ETIMEDOUT && may_mount_without_quorum(a, began_ms)) {
+		waited_ms = clock_ms() - began_ms;
+		if (rv == -ETIMEDOUT &&
+		    may_mount_without_quorum(a, waited_ms)) {
 			logger_event(&a->sink.logger, LOGGER_WARNING,
 				     "no-quorum", "%s",
 				     "mounting without: calls will fail");
@@ -316,7 +319,7 @@ static int wait_serving(struct app *a, struct err *err)
 				"stopped by a signal before it was ready");
 			return -EINTR;
 		}
-	} while (clock_ms() < deadline_ms);
+	} while (waited_ms < SERVING_TIMEOUT_MS);
 	node_status(a->node, &status);
 	err_set(err, ERR_EXIT_FAILURE, "not ready after %d s: state %s%s%s",
 		SERVING_TIMEOUT_MS / 1000, node_state_name(status.state),
@@ -376,22 +379,6 @@ static int own_root(struct app *a, struct err *err)
 	return rv;
 }
 
-/*
- * Which mount is at this path, the one on top. 0: the kernel does not say.
- * Asks that file system for nothing, since it may be hanging.
- */
-static uint64_t get_mount_id(const char *path)
-{
-	struct statx stx;
-
-	if (statx(AT_FDCWD, path, AT_STATX_DONT_SYNC | AT_SYMLINK_NOFOLLOW,
-		  STATX_MNT_ID, &stx) != 0 ||
-	    (stx.stx_mask & STATX_MNT_ID) == 0) {
-		return 0;
-	}
-	return stx.stx_mnt_id;
-}
-
 /* Whatever it has done when it fails, stop() undoes. */
 static int start(struct app *a, struct err *err)
 {
@@ -402,6 +389,7 @@ static int start(struct app *a, struct err *err)
 	logger_event(logger, LOGGER_INFO, "starting",
 		     "version=%s name=%s data-dir=%s", HUFFLERAFT_VERSION,
 		     o->name, o->data_dir);
+	rlimits_warn(logger);
 	rv = token_read(o->token_file, a->token, &a->token_len, err);
 	if (rv != 0) {
 		return rv;
@@ -419,12 +407,11 @@ static int start(struct app *a, struct err *err)
 		return rv;
 	}
 	fs_on_unmounted(a->fs, unmounted_cb, a);
-	rv = fs_mount(a->fs, a->node, err);
+	rv = fs_mount(a->fs, a->node, &a->mountpoint, err);
 	if (rv != 0) {
 		return rv;
 	}
 	a->is_mounted = true;
-	a->mount_id = get_mount_id(o->mountpoint);
 	logger_event(logger, LOGGER_INFO, "mounted", "mountpoint=%s options=%s",
 		     o->mountpoint, o->mount_options);
 	rv = daemon_tell_ready(&a->daemon, logger->fd);
@@ -433,6 +420,7 @@ static int start(struct app *a, struct err *err)
 			"nobody waited for it to be ready");
 		return rv;
 	}
+	mountpoint_commit(&a->mountpoint);
 	return 0;
 }
 
@@ -476,17 +464,6 @@ static void wait_for_end(struct app *a)
  * Watchdog
  */
 
-/* It may be gone already: what is below it is not ours to take away. */
-static void abandon_mount(const struct app *a)
-{
-	const char *mountpoint = a->options.mountpoint;
-
-	if (a->mount_id == 0 || get_mount_id(mountpoint) != a->mount_id) {
-		return;
-	}
-	mountpoint_abandon(mountpoint);
-}
-
 static void *watchdog_thread(void *arg)
 {
 	struct app *a = arg;
@@ -504,7 +481,7 @@ static void *watchdog_thread(void *arg)
 	}
 	logger_event(&a->sink.logger, LOGGER_ERROR, "stop-abandoned",
 		     "reason=%s", "a disk or a program did not let go in time");
-	abandon_mount(a);
+	mountpoint_unmount(&a->mountpoint, true);
 	if (a->end.exit_status == 0) {
 		err_set(&a->end, ERR_EXIT_FAILURE, "could not stop in time");
 	}
@@ -525,6 +502,7 @@ static void stop(struct app *a)
 	has_watchdog =
 		thread_start(&a->watchdog, "watchdog", watchdog_thread, a) == 0;
 	if (a->is_mounted) {
+		mountpoint_remove_covered(&a->mountpoint);
 		/*
 		 * First of all: whatever unmounting waits for, the others do
 		 * not wait for a leader.
@@ -554,13 +532,16 @@ static void leave(struct app *a)
 	_exit((int)a->end.exit_status);
 }
 
+/* Also to the terminal, if the log goes elsewhere or could not be opened. */
 static void log_failure(const struct app *a)
 {
 	const struct logger *logger = &a->sink.logger;
+	struct pollfd writable = {.fd = STDERR_FILENO, .events = POLLOUT};
 
 	logger_event(logger, LOGGER_ERROR, "failed", "exit-status=%d reason=%s",
 		     (int)a->end.exit_status, a->end.text);
-	if (a->options.foreground && logger->fd != STDERR_FILENO) {
+	if (a->options.foreground && logger->fd != STDERR_FILENO &&
+	    poll(&writable, 1, STDERR_TIMEOUT_MS) == 1) {
 		(void)fprintf(stderr, "huffleraft: %s\n", a->end.text);
 	}
 }
@@ -572,6 +553,8 @@ static int run(struct app *a)
 	struct err err = {0};
 	int rv;
 
+	a->mountpoint =
+		(struct mountpoint){.options = o, .logger = &a->sink.logger};
 	rv = logsink_open(&a->sink, o->log_file, !o->foreground, o->log_level,
 			  &err);
 	if (rv == 0) {
@@ -597,8 +580,9 @@ static int run(struct app *a)
 	}
 	logger_event(&a->sink.logger, LOGGER_INFO, "stopped", "exit-status=%d",
 		     (int)a->end.exit_status);
+	logsink_close(
+		&a->sink); /* The log is whole when the command returns. */
 	daemon_tell_failed(&a->daemon, &a->end);
-	logsink_close(&a->sink);
 	return (int)a->end.exit_status;
 }
 
@@ -655,9 +639,13 @@ int main(int argc, char **argv)
 	}
 	if ((app.options.mount_flags & MOUNT_REMOUNT) != 0) {
 		return mountpoint_remount(app.options.mountpoint,
-					  app.options.mount_flags, &err) == 0
+					  app.options.mount_flags,
+					  app.options.remount_mask, &err) == 0
 			       ? 0
 			       : complain(&app, &err);
+	}
+	if (rlimits_check(&err) != 0) {
+		return complain(&app, &err);
 	}
 	if (!app.options.foreground && daemon_detach(&app.daemon, &err) != 0) {
 		return complain(&app, &err);

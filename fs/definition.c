@@ -5,6 +5,7 @@
  */
 #include "fs/definition.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -20,8 +21,9 @@ static const char *const kind_texts[] = {
 	[KIND_ADDRESS] = "HOST:PORT, such as 10.0.0.5:8740 or [::1]:8740",
 	[KIND_ADDRESSES] = "addresses such as 10.0.0.5:8740,10.0.0.6:8740",
 	[KIND_TIMER] = "a duration such as 100ms or 1s",
-	[KIND_DURATION] = "a duration with its unit, such as 100ms, 3s or 1m",
-	[KIND_SIZE] = "a size such as 512K, 64MiB or 1G",
+	[KIND_DURATION] =
+		"a duration with its unit, such as 100ms, 3s or 1m30s",
+	[KIND_SIZE] = "a size such as 64MiB or 1.5G (MB and GB are ambiguous)",
 	[KIND_COUNT] = "a number such as 50000, 64K or 1M",
 	[KIND_LEVEL] = "one of error, warning, info and debug",
 };
@@ -208,12 +210,25 @@ const struct definition definitions[] = {
 
 _Static_assert(ARRAY_SIZE(definitions) == DEFINITIONS_LEN, "says the header");
 
+static bool is_spelling_of(const char *text, const char *name)
+{
+	while (*name != '\0' &&
+	       (*text == '_' ? '-' : tolower((unsigned char)*text)) == *name) {
+		text++;
+		name++;
+	}
+	return *text == '\0' && *name == '\0';
+}
+
 const struct definition *definition_find(const char *name)
 {
 	size_t i;
 
+	if (strncmp(name, "--", 2) == 0) {
+		name += 2;
+	}
 	for (i = 0; i < DEFINITIONS_LEN; i++) {
-		if (strcmp(definitions[i].name, name) == 0) {
+		if (is_spelling_of(name, definitions[i].name)) {
 			return &definitions[i];
 		}
 	}
@@ -269,7 +284,7 @@ static int set_field(const struct definition *d, const char *value, void *field)
 	case KIND_COUNT:
 		return set_number(d, value, field);
 	case KIND_LEVEL:
-		return logger_level_parse(value, field);
+		return value_level(value, field);
 	case KIND_MOUNT:
 		break;
 	}

@@ -52,7 +52,10 @@ enum { DEFINITIONS_LEN = 25, DEFINITION_NAME_MAX = 32 };
 
 extern const struct definition definitions[DEFINITIONS_LEN];
 
-/* The one of this name; NULL there is none. */
+/*
+ * The option of this name, or NULL. Case and a leading "--" do not matter, and
+ * '_' stands for '-'.
+ */
 const struct definition *definition_find(const char *name);
 
 /*

@@ -19,7 +19,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <getopt.h>
-#include <ini.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -27,6 +26,7 @@
 #include <unistd.h>
 
 #include "cluster/address.h"
+#include "fs/config_file.h"
 #include "fs/definition.h"
 #include "fs/mount_helper.h"
 #include "fs/mount_options.h"
@@ -48,14 +48,7 @@ struct parser {
 	bool is_helper;
 	const char *mountpoint; /* As given. */
 
-	/* Of the configuration file. */
-	FILE *file;
-	char *line;
-	size_t line_size;
-	unsigned line_number;
-	bool seen[DEFINITIONS_LEN];
-	bool failed; /* `err` says why. */
-
+	bool seen[DEFINITIONS_LEN]; /* In the configuration file. */
 	bool reads_file;
 	bool adds_up; /* Addresses were given among these mount options. */
 };
@@ -82,7 +75,7 @@ static bool is_mount_word(const struct definition *d)
 	       strcmp(d->name, "debug") != 0;
 }
 
-/* A comma cannot stand in a value, so several values add up. */
+/* A comma in a value needs quotes, so several values add up as well. */
 static int add_addresses(struct parser *p, const struct definition *d,
 			 const char *value, const char *origin)
 {
@@ -397,116 +390,51 @@ static int read_environment(struct parser *p, visit_fn visit)
 }
 
 /*
- * Configuration file. inih takes it apart; lines are given to it one by one so
- * that its ways with long, indented and sectioned ones are not met.
+ * Configuration file
  */
 
-static void refuse_line(struct parser *p, const char *key, const char *why)
-{
-	if (p->failed) {
-		return; /* The first one is told. */
-	}
-	p->failed = true;
-	err_set(p->err, ERR_EXIT_USAGE, "%s:%u: %s%s%s", p->options.config,
-		p->line_number, key, key[0] == '\0' ? "" : ": ", why);
-}
-
-/* An ini_reader: fgets(). */
-static char *next_line(char *buf, int size, void *ctx)
-{
-	struct parser *p = ctx;
-	size_t blank;
-	ssize_t len;
-
-	if (p->failed) {
-		return NULL;
-	}
-	len = getline(&p->line, &p->line_size, p->file);
-	if (len < 0) {
-		return NULL;
-	}
-	p->line_number++;
-	blank = strspn(p->line, " \t");
-	if (strlen(p->line) != (size_t)len) {
-		refuse_line(p, "", "not a text");
-		return NULL;
-	}
-	if ((size_t)len - blank >= (size_t)size) {
-		refuse_line(p, "", "the line is too long");
-		return NULL;
-	}
-	if (p->line[blank] == '[') {
-		refuse_line(p, "", "there are no [sections]");
-		return NULL;
-	}
-	memcpy(buf, p->line + blank, (size_t)len - blank + 1);
-	return buf;
-}
-
-/* An ini_handler: returns 0 on failure. */
-static int handle_line(void *ctx, const char *section, const char *key,
-		       const char *text)
+/* A config_file_cb. */
+static int set_from_file(void *ctx, const char *key, const char *value,
+			 const char *origin)
 {
 	const struct definition *d = definition_find(key);
 	struct parser *p = ctx;
-	char origin[ORIGIN_MAX];
-	const char *why;
-	char *value;
 
-	(void)section;
-	if (p->failed) {
-		return 0;
-	}
 	if (d == NULL || d->scope != SCOPE_ALL) {
-		refuse_line(p, key, "unknown key");
-		return 0;
+		return refuse(p, origin, "unknown key");
 	}
 	if (p->seen[d - definitions]) {
-		refuse_line(p, key, "given twice");
-		return 0;
+		return refuse(p, origin, "given twice");
 	}
 	p->seen[d - definitions] = true;
-	(void)snprintf(origin, sizeof(origin), "%s:%u: %s", p->options.config,
-		       p->line_number, key);
-	value = check_strdup(text);
-	why = value_strip(value);
-	p->failed = (why != NULL ? refuse(p, origin, why)
-				 : set_option(p, d, value, origin)) != 0;
-	free(value);
-	return p->failed ? 0 : 1;
+	return set_option(p, d, value, origin);
 }
 
 /* With no --config: the default one, if it is there. */
 static int read_file(struct parser *p)
 {
 	bool must_exist = p->options.config[0] != '\0';
+	FILE *file;
 	int rv;
 
 	if (!must_exist) {
 		memcpy(p->options.config, OPTIONS_CONFIG_DEFAULT,
 		       sizeof(OPTIONS_CONFIG_DEFAULT));
 	}
-	p->file = fopen(p->options.config, "re");
-	if (p->file == NULL && errno == ENOENT && !must_exist) {
+	file = fopen(p->options.config, "re");
+	if (file == NULL && errno == ENOENT && !must_exist) {
 		p->options.config[0] = '\0';
 		return 0;
 	}
-	if (p->file == NULL) {
+	if (file == NULL) {
 		return refuse(p, p->options.config, strerror(errno));
 	}
 	p->reads_file = true;
-	rv = ini_parse_stream(next_line, p, handle_line, p);
+	rv = config_file_read(file, p->options.config, set_from_file, p,
+			      p->err);
 	p->reads_file = false;
-	if (rv > 0) {
-		refuse_line(p, "", "not of the form 'key = value'");
-	}
-	if (ferror(p->file) && !p->failed) {
-		p->failed = true;
-		(void)refuse(p, p->options.config, "cannot be read");
-	}
-	(void)fclose(p->file);
-	free(p->line);
-	return p->failed ? -EINVAL : 0;
+	(void)fclose(file);
+	return rv;
 }
 
 /*
@@ -653,6 +581,9 @@ static int finish(struct parser *p)
 		o->verbose = p->helper.is_verbose;
 	}
 	o->mount_flags = p->mount.flags;
+	/* mount(8) passes all flags that the mount is to have. */
+	o->remount_mask = p->is_helper ? ~0U : p->mount.given;
+	memcpy(o->mount_labels, p->mount.labels, sizeof(o->mount_labels));
 	o->cache_s = p->mount.cache_s;
 	mount_options_format(p->mount.flags, o->mount_options,
 			     sizeof(o->mount_options));
@@ -712,6 +643,10 @@ static int parse_helper(struct parser *p, int argc, char **argv)
 	int n = 0;
 	int rv = mount_helper_parse(&p->helper, argc, argv, p->err);
 
+	if (rv == 0) {
+		/* All paths, that of the file too, belong to that namespace. */
+		rv = mount_helper_enter_namespace(&p->helper, p->err);
+	}
 	if (rv != 0) {
 		return rv;
 	}
@@ -758,7 +693,7 @@ void options_print_help(void)
 		definition_print(&definitions[i]);
 	}
 	printf("\n"
-	       "TIME is a number with ms, s, m, h or d; SIZE is in bytes, or "
+	       "TIME is such as 100ms, 1.5s or 1m30s; SIZE is in bytes, or "
 	       "with K, M, G, T.\n"
 	       "Each option but the last two can also stand in the "
 	       "environment\n"

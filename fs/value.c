@@ -25,28 +25,45 @@ static const char name_characters[] = "abcdefghijklmnopqrstuvwxyz"
 				      "0123456789._-";
 
 struct unit {
-	const char *name;
+	const char *names; /* Separated by spaces; compared ignoring case. */
 	uint64_t factor;
 };
 
+/* From the largest to the smallest, as in "1m30s". */
 static const struct unit duration_units[] = {
-	{"ms", 1},
-	{"s", 1000},
-	{"m", UINT64_C(60) * 1000},
-	{"h", UINT64_C(60) * 60 * 1000},
-	{"d", UINT64_C(24) * 60 * 60 * 1000},
+	{"d day days", UINT64_C(24) * 60 * 60 * 1000},
+	{"h hr hour hours", UINT64_C(60) * 60 * 1000},
+	{"m min mins minute minutes", UINT64_C(60) * 1000},
+	{"s sec secs second seconds", 1000},
+	{"ms msec millisecond milliseconds", 1},
 };
 
+/* KB, MB and so on are left out: they mean powers of 1000 to some people. */
 static const struct unit size_units[] = {
-	{"", 1},
-	{"K", UINT64_C(1) << 10},
-	{"KiB", UINT64_C(1) << 10},
-	{"M", UINT64_C(1) << 20},
-	{"MiB", UINT64_C(1) << 20},
-	{"G", UINT64_C(1) << 30},
-	{"GiB", UINT64_C(1) << 30},
-	{"T", UINT64_C(1) << 40},
-	{"TiB", UINT64_C(1) << 40},
+	{"B byte bytes", 1},
+	{"K Ki KiB", UINT64_C(1) << 10},
+	{"M Mi MiB", UINT64_C(1) << 20},
+	{"G Gi GiB", UINT64_C(1) << 30},
+	{"T Ti TiB", UINT64_C(1) << 40},
+};
+
+/* ASCII quotes, and the typographic ones of text copied from a document. */
+static const char *const quotes[][2] = {
+	{"\"", "\""},
+	{"'", "'"},
+	{"\xe2\x80\x9c", "\xe2\x80\x9d"},
+	{"\xe2\x80\x98", "\xe2\x80\x99"},
+};
+
+#define BLANKS         " \t\f\v"
+#define NO_BREAK_SPACE "\xc2\xa0"
+
+enum { FRACTION_SCALE_MAX = 1000 * 1000 };
+
+struct number {
+	uint64_t whole;
+	uint64_t fraction; /* In units of 1/scale. */
+	uint64_t scale;    /* 1: there is no decimal point. */
 };
 
 static int copy(const char *text, char *out, size_t size)
@@ -60,137 +77,238 @@ static int copy(const char *text, char *out, size_t size)
 	return 0;
 }
 
-/* What is in quotes, in place; NULL, or why it is refused. */
-static const char *take_quotes(char *value)
+/* The length of the blanks at the start of `text`. */
+static size_t count_blanks(const char *text)
 {
-	char *end = strchr(value + 1, value[0]);
+	size_t n = strspn(text, BLANKS);
+
+	while (strncmp(text + n, NO_BREAK_SPACE, 2) == 0) {
+		n += 2 + strspn(text + n + 2, BLANKS);
+	}
+	return n;
+}
+
+char *value_trim(char *text)
+{
+	char *start = text + count_blanks(text);
+	char *end = start;
+
+	for (char *at = start; *at != '\0'; at += count_blanks(at)) {
+		end = ++at;
+	}
+	*end = '\0';
+	return start;
+}
+
+static bool is_comment(const char *text)
+{
+	return text[0] == '#' || text[0] == ';';
+}
+
+/* What is in quotes, in place; NULL, or why it is refused. */
+static const char *take_quotes(char *value, const char *const pair[2])
+{
+	const char *start = value + strlen(pair[0]);
+	char *end = strstr(start, pair[1]);
 	const char *rest;
 
 	if (end == NULL) {
 		return "a quote is not closed";
 	}
-	rest = end + 1 + strspn(end + 1, " \t");
-	if (*rest != '\0' && *rest != '#') {
+	rest = end + strlen(pair[1]);
+	rest += count_blanks(rest);
+	if (*rest != '\0' && !is_comment(rest)) {
 		return "something follows the quotes";
 	}
 	*end = '\0';
-	memmove(value, value + 1, (size_t)(end - value));
+	memmove(value, start, (size_t)(end - start) + 1);
 	return NULL;
 }
 
-/* Ends it where a comment begins; of semicolons inih has seen to that. */
+/* A comment begins at the start of the value or after a blank. */
 static void cut_comment(char *value)
 {
 	char *at = value;
 
-	while ((at = strchr(at, '#')) != NULL) {
-		if (at == value || isblank((unsigned char)at[-1])) {
-			while (at > value && isblank((unsigned char)at[-1])) {
-				at--;
-			}
+	while (*at != '\0') {
+		size_t blanks = count_blanks(at);
+
+		if ((blanks > 0 || at == value) && is_comment(at + blanks)) {
 			*at = '\0';
 			return;
 		}
-		at++;
+		at += blanks > 0 ? blanks : 1;
 	}
 }
 
 const char *value_strip(char *text)
 {
-	if (text[0] == '"' || text[0] == '\'') {
-		return take_quotes(text);
+	for (size_t i = 0; i < ARRAY_SIZE(quotes); i++) {
+		if (strncmp(text, quotes[i][0], strlen(quotes[i][0])) == 0) {
+			return take_quotes(text, quotes[i]);
+		}
 	}
 	cut_comment(text);
 	return NULL;
 }
 
-int value_switch(const char *text, bool *out)
+/* Whether text[0..len) is one of the space-separated `words`, ignoring case. */
+static bool is_one_of(const char *text, size_t len, const char *words)
 {
-	static const char *const words[] = {"false", "true", "no",
-					    "yes",   "0",    "1"};
-	size_t i;
+	while (*words != '\0') {
+		size_t n = strcspn(words, " ");
 
-	for (i = 0; i < ARRAY_SIZE(words); i++) {
-		if (strcmp(text, words[i]) == 0) {
-			*out = i % 2 == 1;
-			return 0;
+		if (n == len && strncasecmp(text, words, len) == 0) {
+			return true;
 		}
+		words += n + strspn(words + n, " ");
 	}
-	return -EINVAL;
+	return false;
 }
 
-/* Decimal digits only: strtoull() alone would take " -1". */
-static int parse_number(const char *text, uint64_t *out, const char **end)
+int value_switch(const char *text, bool *out)
 {
-	unsigned long long number;
-	char *stop;
+	bool is_on = is_one_of(text, strlen(text), "true yes y on enabled 1");
 
-	if (!isdigit((unsigned char)text[0])) {
+	if (!is_on &&
+	    !is_one_of(text, strlen(text), "false no n off disabled 0")) {
+		return -EINVAL;
+	}
+	*out = is_on;
+	return 0;
+}
+
+int value_level(const char *text, enum logger_level *out)
+{
+	char lower[16] = "";
+
+	for (size_t i = 0; text[i] != '\0' && i < sizeof(lower) - 1; i++) {
+		lower[i] = (char)tolower((unsigned char)text[i]);
+	}
+	return logger_level_parse(
+		strcmp(lower, "warn") == 0 ? "warning" : lower, out);
+}
+
+/* Advances *text past the number. strtoull() alone would take " -1". */
+static int parse_number(const char **text, struct number *out)
+{
+	char *at;
+
+	if (!isdigit((unsigned char)**text)) {
 		return -EINVAL;
 	}
 	errno = 0;
-	number = strtoull(text, &stop, 10);
+	*out = (struct number){.whole = strtoull(*text, &at, 10), .scale = 1};
 	if (errno != 0) {
 		return -ERANGE;
 	}
-	*out = number;
-	*end = stop;
+	if (at[0] == '.' && isdigit((unsigned char)at[1])) {
+		for (at++; isdigit((unsigned char)*at); at++) {
+			if (out->scale == FRACTION_SCALE_MAX) {
+				return -EINVAL;
+			}
+			out->fraction =
+				out->fraction * 10 + (uint64_t)(*at - '0');
+			out->scale *= 10;
+		}
+	}
+	*text = at;
 	return 0;
 }
 
-static int multiply(uint64_t number, uint64_t factor, uint64_t *out)
+/*
+ * Adds one "NUMBER UNIT" to *sum, rounded up, and advances *text past it.
+ * Returns the index of the unit, or an error.
+ */
+static int add_term(const char **text, const struct unit *units, size_t n,
+		    uint64_t *sum)
 {
-	uint64_t product;
+	struct number number;
+	uint64_t fraction;
+	uint64_t whole;
+	size_t len = 0;
+	size_t i = 0;
+	int rv = parse_number(text, &number);
 
-	if (__builtin_mul_overflow(number, factor, &product)) {
+	if (rv != 0) {
+		return rv;
+	}
+	*text += count_blanks(*text);
+	while (isalpha((unsigned char)(*text)[len])) {
+		len++;
+	}
+	while (i < n && !is_one_of(*text, len, units[i].names)) {
+		i++;
+	}
+	/* In "1.000 bytes" the point may separate thousands. */
+	if (i == n || (units[i].factor == 1 && number.scale != 1)) {
+		return -EINVAL;
+	}
+	*text += len;
+	fraction = (number.fraction * units[i].factor + number.scale - 1) /
+		   number.scale;
+	if (__builtin_mul_overflow(number.whole, units[i].factor, &whole) ||
+	    __builtin_add_overflow(*sum, whole, sum) ||
+	    __builtin_add_overflow(*sum, fraction, sum)) {
 		return -ERANGE;
 	}
-	*out = product;
-	return 0;
+	return (int)i;
+}
+
+static bool is_plain(const char *text)
+{
+	return text[strspn(text, "0123456789")] == '\0';
+}
+
+static int parse_plain(const char *text, uint64_t *out)
+{
+	struct number number;
+	int rv = parse_number(&text, &number);
+
+	if (rv == 0) {
+		*out = number.whole;
+	}
+	return rv;
 }
 
 int value_duration(const char *text, bool plain_ms, uint64_t *out_ms)
 {
-	const char *unit;
-	uint64_t number;
-	size_t i;
-	int rv;
+	uint64_t sum = 0;
+	int previous = -1;
 
-	rv = parse_number(text, &number, &unit);
-	if (rv != 0) {
-		return rv;
+	if (plain_ms && is_plain(text)) {
+		return parse_plain(text, out_ms);
 	}
-	if (unit[0] == '\0' && plain_ms) {
-		*out_ms = number;
-		return 0;
-	}
-	for (i = 0; i < ARRAY_SIZE(duration_units); i++) {
-		if (strcmp(unit, duration_units[i].name) == 0) {
-			return multiply(number, duration_units[i].factor,
-					out_ms);
+	for (;;) {
+		int unit = add_term(&text, duration_units,
+				    ARRAY_SIZE(duration_units), &sum);
+
+		if (unit <= previous) {
+			return unit < 0 ? unit : -EINVAL;
 		}
+		if (*text == '\0') {
+			*out_ms = sum;
+			return 0;
+		}
+		previous = unit;
+		text += count_blanks(text);
 	}
-	return -EINVAL;
 }
 
 int value_size(const char *text, uint64_t *out_bytes)
 {
-	const char *unit;
-	uint64_t number;
-	size_t i;
+	uint64_t sum = 0;
 	int rv;
 
-	rv = parse_number(text, &number, &unit);
-	if (rv != 0) {
-		return rv;
+	if (is_plain(text)) {
+		return parse_plain(text, out_bytes);
 	}
-	for (i = 0; i < ARRAY_SIZE(size_units); i++) {
-		if (strcasecmp(unit, size_units[i].name) == 0) {
-			return multiply(number, size_units[i].factor,
-					out_bytes);
-		}
+	rv = add_term(&text, size_units, ARRAY_SIZE(size_units), &sum);
+	if (rv < 0 || *text != '\0') {
+		return rv < 0 ? rv : -EINVAL;
 	}
-	return -EINVAL;
+	*out_bytes = sum;
+	return 0;
 }
 
 int value_name(const char *text, char *out, size_t size)
@@ -230,26 +348,31 @@ int value_address(const char *text, char *out, size_t size)
 
 int value_addresses(const char *text, char *out, size_t size)
 {
-	char one[ADDRESS_MAX];
-	char ignored[ADDRESS_MAX];
-	const char *at = text;
-	size_t len;
+	char *items = check_strdup(text);
+	char *list = check_calloc(1, strlen(text) + 1);
+	char address[ADDRESS_MAX];
+	char *rest = items;
+	char *end = list;
+	int rv = 0;
 
-	for (;;) {
-		len = strcspn(at, ",");
-		if (len >= sizeof(one)) {
-			return -ERANGE;
+	while (rv == 0 && rest != NULL) {
+		const char *item = value_trim(strsep(&rest, ", \t"));
+
+		if (item[0] == '\0') {
+			continue;
 		}
-		memcpy(one, at, len);
-		one[len] = '\0';
-		if (value_address(one, ignored, sizeof(ignored)) != 0) {
-			return -EINVAL;
+		rv = value_address(item, address, sizeof(address));
+		if (end != list) {
+			*end++ = ',';
 		}
-		if (at[len] == '\0') {
-			return copy(text, out, size);
-		}
-		at += len + 1;
+		end = stpcpy(end, item);
 	}
+	if (rv == 0) {
+		rv = end == list ? -EINVAL : copy(list, out, size);
+	}
+	free(list);
+	free(items);
+	return rv;
 }
 
 /*

@@ -10,24 +10,36 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "store/base/logger.h"
+
+/*
+ * Cuts off the blanks at the end of `text` and returns its first character
+ * that is not a blank. Blanks are spaces, tabs and no-break spaces.
+ */
+char *value_trim(char *text);
+
 /*
  * Of a line in a file: takes away, in place, the quotes around a value, or the
  * comment behind it. NULL, or why that is refused.
  */
 const char *value_strip(char *text);
 
-/* "true", "yes", "1"; "false", "no", "0". */
+/* "true", "yes", "on", "1" and the like, or their opposites, in any case. */
 int value_switch(const char *text, bool *out);
 
+/* The name of a log level, in any case. */
+int value_level(const char *text, enum logger_level *out);
+
 /*
- * A whole number and one of the units ms, s, m, h, d. With plain_ms a number
- * alone is in milliseconds, else it is refused.
+ * One or more numbers with units in descending order: "100ms", "1.5 s",
+ * "1m30s". With plain_ms a whole number alone is in milliseconds, else it is
+ * refused.
  */
 int value_duration(const char *text, bool plain_ms, uint64_t *out_ms);
 
 /*
- * A whole number of bytes, or of K, M, G, T (powers of 1024, also written KiB
- * and so on, in either case).
+ * A whole number of bytes, or a number of K, M, G, T (powers of 1024, also
+ * written Ki, KiB and so on, in any case).
  */
 int value_size(const char *text, uint64_t *out_bytes);
 
@@ -40,7 +52,7 @@ int value_name(const char *text, char *out, size_t size);
  */
 int value_address(const char *text, char *out, size_t size);
 
-/* Several of them, with commas between. */
+/* Several of them, separated by commas or blanks; `out` has only commas. */
 int value_addresses(const char *text, char *out, size_t size);
 
 /*

@@ -50,6 +50,23 @@ static void check_address(const char *text)
 	free(out);
 }
 
+/* A list is normalized once and for all. */
+static void check_addresses(const char *text)
+{
+	char *out = check_malloc(SIZE);
+	char *again = check_malloc(SIZE);
+	int rv = value_addresses(text, out, SIZE);
+
+	CHECK(rv == 0 || rv == -EINVAL || rv == -ERANGE);
+	if (rv == 0) {
+		CHECK(strpbrk(out, " \t") == NULL && strstr(out, ",,") == NULL);
+		CHECK(value_addresses(out, again, SIZE) == 0);
+		check_copy(rv, out, again);
+	}
+	free(again);
+	free(out);
+}
+
 static void check_path(const char *text)
 {
 	char *out = check_malloc(SIZE);
@@ -79,7 +96,7 @@ void fuzz_one(const uint8_t *data, size_t size)
 
 	check_address(text);
 	check_path(text);
-	check_copy(value_addresses(text, out, SIZE), text, out);
+	check_addresses(text);
 	check_copy(value_name(text, out, SIZE), text, out);
 	rv = value_switch(text, &is_on);
 	CHECK(rv == 0 || rv == -EINVAL);

@@ -20,7 +20,7 @@
 #include "store/base/check.h"
 #include "tests/lib/tempdir.h"
 
-enum { ARGUMENTS_MAX = 16, LINE_LEN_MAX = 198 /* Says the manual. */ };
+enum { ARGUMENTS_MAX = 16 };
 
 struct fixture {
 	char dir[TEMPDIR_MAX];
@@ -212,7 +212,7 @@ static void values_are_checked(void **state)
 
 	ASSERT_REFUSED(f,
 		       "--request-timeout: '10' is not a duration with its "
-		       "unit, such as 100ms, 3s or 1m",
+		       "unit, such as 100ms, 3s or 1m30s",
 		       "--request-timeout=10", "m");
 	ASSERT_REFUSED(f,
 		       "--request-timeout: '2h' is out of range (100ms to "
@@ -568,8 +568,6 @@ static void assert_file_refused(struct fixture *f, const char *text,
 static void files_are_checked_by_line(void **state)
 {
 	struct fixture *f = *state;
-	char value[LINE_LEN_MAX];
-	char line[600];
 
 	assert_file_refused(f, "name=n\n\ntypo = 1\nname=x\n",
 			    ":3: typo: unknown key");
@@ -584,20 +582,91 @@ static void files_are_checked_by_line(void **state)
 	assert_file_refused(f, "\nname =\n", ":2: name: the value is empty");
 	assert_file_refused(f, "name = # a\n", ":1: name: the value is empty");
 	assert_file_refused(f, "name = ''\n", ":1: name: the value is empty");
-	assert_file_refused(f, "\ndata-dir = \"a ; b\"\n",
+	assert_file_refused(f, "\ndata-dir = \"a ; b\n",
 			    ":2: data-dir: a quote is not closed");
 	assert_file_refused(f, "data-dir = 'a' b\n",
 			    ":1: data-dir: something follows the quotes");
 	assert_file_refused(f, "options = a\n",
 			    ":1: options: unknown mount option 'a'");
-	memset(value, 'x', sizeof(value));
-	(void)snprintf(line, sizeof(line), "data-dir=%.*s\nname=n\n",
-		       LINE_LEN_MAX - 9, value);
-	write_file("c", line);
-	assert_int_equal(PARSE(f, "--config=c", "m"), 0);
-	(void)snprintf(line, sizeof(line), "data-dir=%.*s\nname=n\n",
-		       LINE_LEN_MAX - 8, value);
-	assert_file_refused(f, line, ":1: the line is too long");
+	assert_file_refused(f, "name=a\nbootstrap\n\n\ninsecure=1\n#\n",
+			    ":2: not of the form 'key = value'");
+	assert_file_refused(f, "#\r\n#\r#\nlisten a:1\n",
+			    ":4: not of the form 'key = value'");
+	assert_file_refused(f, "data-dir == /srv\n",
+			    ":1: not of the form 'key = value'");
+	assert_file_refused(f, "\xef\xbb\xbf[node]\nname=a\n",
+			    ":1: there are no [sections]");
+	assert_file_refused(f, "join = ,\n",
+			    ":1: join: ',' is not addresses such as "
+			    "10.0.0.5:8740,10.0.0.6:8740");
+	assert_file_refused(
+		f, "quota-bytes = 2GB\n",
+		":1: quota-bytes: '2GB' is not a size such as 64MiB or "
+		"1.5G (MB and GB are ambiguous)");
+	ASSERT_REFUSED(f, "/dev/zero: larger than 1 MiB", "--config=/dev/zero",
+		       "m");
+}
+
+static void unambiguous_spellings_are_accepted(void **state)
+{
+	struct fixture *f = *state;
+
+	write_file("c", "\xef\xbb\xbf# CR line ends\r"
+			"Bootstrap = True\r"
+			"NAME\xc2\xa0=\xc2\xa0n1\xc2\xa0\r"
+			"quota_bytes = 1.5G\r"
+			"--request-timeout = 1m30s\r"
+			"join = a:1, b:2 c:3,\r"
+			"log-level = WARN\r"
+			"log-file = \xe2\x80\x9cl\xe2\x80\x9d\r"
+			"options = ro , noexec\r"
+			"data-dir = \"a ; b\" ; why\r");
+	assert_int_equal(PARSE(f, "m", "--config=c"), 0);
+	assert_true(f->options.bootstrap);
+	assert_string_equal(f->options.name, "n1");
+	assert_int_equal(f->options.quota_bytes, 1536 * 1024 * 1024);
+	assert_int_equal(f->options.request_timeout_ms, 90 * 1000);
+	assert_string_equal(f->options.join, "a:1,b:2,c:3");
+	assert_int_equal(f->options.log_level, LOGGER_WARNING);
+	assert_string_equal(f->options.log_file, in_dir(f, "l"));
+	assert_true(is_read_only(&f->options));
+	assert_true((f->options.mount_flags & MOUNT_NO_EXEC) != 0);
+	assert_string_equal(f->options.data_dir, in_dir(f, "a ; b"));
+}
+
+static void lines_may_be_long(void **state)
+{
+	struct fixture *f = *state;
+	char text[4096];
+
+	(void)snprintf(text, sizeof(text), "#%1000s\nname = %1000s\n", "",
+		       "n1");
+	write_file("c", text);
+	assert_int_equal(PARSE(f, "m", "--config=c"), 0);
+	assert_string_equal(f->options.name, "n1");
+}
+
+static int parse_bytes(struct fixture *f, const char *bytes, size_t len)
+{
+	FILE *file = fopen("c", "w");
+
+	assert_non_null(file);
+	assert_int_equal(fwrite(bytes, 1, len, file), len);
+	assert_int_equal(fclose(file), 0);
+	return PARSE(f, "m", "--config=c");
+}
+
+static void utf16_needs_its_byte_order_mark(void **state)
+{
+	static const char text[] = "\xff\xfen\0a\0m\0e\0=\0x\0\r\0\n\0";
+	struct fixture *f = *state;
+
+	assert_int_equal(parse_bytes(f, text, sizeof(text) - 1), 0);
+	assert_string_equal(f->options.name, "x");
+	assert_int_equal(parse_bytes(f, text + 2, sizeof(text) - 3), -EINVAL);
+	assert_non_null(strstr(f->err.text, ":1: not a text"));
+	assert_int_equal(parse_bytes(f, text, sizeof(text) - 2), -EINVAL);
+	assert_non_null(strstr(f->err.text, ": not a text"));
 }
 
 static void a_file_that_was_named_must_be_there(void **state)
@@ -647,6 +716,9 @@ int main(void)
 		TEST(files_may_be_written_freely),
 		TEST(values_in_a_file_may_be_quoted),
 		TEST(files_are_checked_by_line),
+		TEST(unambiguous_spellings_are_accepted),
+		TEST(lines_may_be_long),
+		TEST(utf16_needs_its_byte_order_mark),
 		TEST(a_file_that_was_named_must_be_there),
 		TEST(a_refusal_leaves_the_result_alone),
 	};

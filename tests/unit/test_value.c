@@ -39,6 +39,10 @@ static void durations_have_units(void **state)
 	assert_int_equal(duration("2m"), 120 * 1000);
 	assert_int_equal(duration("24h"), 24 * 3600 * 1000);
 	assert_int_equal(duration("7d"), 7 * 24 * 3600 * 1000);
+	assert_int_equal(duration("1m30s"), 90 * 1000);
+	assert_int_equal(duration("1 min 30 Seconds"), 90 * 1000);
+	assert_int_equal(duration("1.5s"), 1500);
+	assert_int_equal(duration("0.05 S"), 50);
 }
 
 static void a_number_alone_is_a_duration_only_if_allowed(void **state)
@@ -55,8 +59,9 @@ static void a_number_alone_is_a_duration_only_if_allowed(void **state)
 static void other_things_are_no_durations(void **state)
 {
 	static const char *const texts[] = {
-		"",    "s",    "-1s",  "+1s", " 1s", "1 s",
-		"1.5", "1.5s", "1s2m", "1S",  "1w",  "0x10ms",
+		"",     "s",   "-1s",    "+1s",     " 1s",
+		"1,5s", "1.5", "1.s",    "1s2m",    "1s1s",
+		"1m30", "1w",  "0x10ms", "1.000ms", "1.0000001s",
 	};
 	uint64_t ms = 7;
 	size_t i;
@@ -82,12 +87,18 @@ static void sizes_count_in_powers_of_1024(void **state)
 	assert_int_equal(size_of("1MiB"), 1024 * 1024);
 	assert_int_equal(size_of("1G"), 1024 * 1024 * 1024);
 	assert_int_equal(size_of("2TiB"), UINT64_C(2) << 40);
+	assert_int_equal(size_of("1.5G"), 1536 * 1024 * 1024);
+	assert_int_equal(size_of("64 Mi"), 64 * 1024 * 1024);
+	assert_int_equal(size_of("100 bytes"), 100);
+	assert_int_equal(size_of("0.999999T"), UINT64_C(1099510528265));
+	/* Rounding down would give 0, which means no limit. */
+	assert_int_equal(size_of("0.0001K"), 1);
 }
 
 static void other_things_are_no_sizes(void **state)
 {
-	static const char *const texts[] = {"",   "K",   "-1",   "1KB",
-					    "1B", "1 K", "1.5G", "1E"};
+	static const char *const texts[] = {
+		"", "K", "-1", "1KB", "1.000", "1.5B", "1,5G", "1G1M", "1E"};
 	uint64_t bytes = 7;
 	size_t i;
 
@@ -107,6 +118,10 @@ static void switches_are_words(void **state)
 	assert_int_equal(value_switch("true", &on), 0);
 	assert_true(on);
 	assert_int_equal(value_switch("no", &on), 0);
+	assert_false(on);
+	assert_int_equal(value_switch("True", &on), 0);
+	assert_true(on);
+	assert_int_equal(value_switch("OFF", &on), 0);
 	assert_false(on);
 	assert_int_equal(value_switch("1", &on), 0);
 	assert_true(on);

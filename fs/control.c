@@ -45,13 +45,12 @@ static const char *const control_names[CONTROL_N] = {
 	[CONTROL_HEALTH] = ".health",
 };
 
-/* Taken, or kept for what is to come. */
+/* In use, or reserved for later versions. Further files go under .ctl/. */
 static const char *const reserved_names[] = {
-	".status",  ".status.json", ".join",   ".leader",   ".members",
-	".error",   ".metrics",     ".health", ".watch",    ".revision",
-	".rev",     ".history",     ".stale",  ".snapshot", ".locks",
-	".txn",     ".log",         ".config", ".alarm",    ".checksum",
-	".version", ".ctl",
+	".status",   ".status.json", ".join",    ".leader",
+	".members",  ".error",       ".metrics", ".health",
+	".watch",    ".revision",    ".rev",     ".stale",
+	".snapshot", ".locks",       ".txn",     ".ctl",
 };
 
 bool control_is_reserved(uint64_t parent, const char *name)

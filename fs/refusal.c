@@ -266,6 +266,20 @@ static void put_not_now(FILE *f, enum verb verb)
 	}
 }
 
+static void put_not_permitted(FILE *f, const struct refused *refused)
+{
+	if (refused->name != NULL &&
+	    control_is_reserved(refused->ino, refused->name)) {
+		(void)fputs("not applied: this name is reserved for control "
+			    "files in the root of the mount",
+			    f);
+	} else if (refused->ino >= FS_VIRTUAL_INO) {
+		(void)fputs("not applied: control files cannot be changed", f);
+	} else {
+		put_error(f, -EPERM);
+	}
+}
+
 static void put_unanswered(FILE *f, const struct refused *refused,
 			   const struct node_status *status,
 			   const struct node_member *members, unsigned n)
@@ -321,6 +335,9 @@ static void put_reason(FILE *f, const struct refused *refused,
 		break;
 	case -EAGAIN:
 		put_not_now(f, refused->verb);
+		break;
+	case -EPERM:
+		put_not_permitted(f, refused);
 		break;
 	case -EMLINK:
 		(void)fputs(refused->verb == VERB_JOIN

@@ -66,6 +66,20 @@ check "nobody was refused anything yet" is "" limit cat "$MNT/.error"
 check "a key is made" in_shell sh 'echo v1 >"$1"' "$MNT/key"
 check "a directory is made" limit mkdir "$MNT/dir"
 
+for name in .config .log .history .version .alarm .checksum; do
+	check "$name is an ordinary name" in_shell sh \
+		'mkdir "$1" && echo v >"$1/key" && rm -r "$1"' "$MNT/$name"
+done
+check "a reserved name is refused" \
+	fails_with "Operation not permitted" limit mkdir "$MNT/.ctl"
+check ".error says why" tells "mkdir /.ctl: not applied: this name is reserved"
+check "so is a rename to one" \
+	fails_with "Operation not permitted" limit mv "$MNT/key" "$MNT/.watch"
+check ".error says why" tells "/.watch: not applied: this name is reserved"
+check "a control file keeps its mode" \
+	fails_with "Operation not permitted" limit chmod 600 "$MNT/.status"
+check ".error says why" tells "not applied: control files cannot be changed"
+
 # Nothing listed here goes through: the disk is "full".
 check "the node starts with a reserve that no disk has" \
 	restart_node --disk-reserve 1000TiB

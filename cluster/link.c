@@ -306,18 +306,25 @@ static void make_proof(const struct link *link, bool of_dialler,
 	const struct link_identity *self = link->config.identity;
 	uint8_t text[1 + 2 * (2 + 1 + 8 + 8 + WIRE_NONCE + 2 * WIRE_TEXT)];
 	struct bytes_writer w = bytes_writer_init(text, sizeof(text));
+	uint8_t key[LINK_TOKEN_MAX + 1];
+	size_t key_len = self->token_len;
 	unsigned len = WIRE_MAC;
 
 	memset(mac, 0, WIRE_MAC);
 	if (self->token_len == 0) {
 		return;
 	}
+	memcpy(key, self->token, key_len);
+	if (link->toggles_cr) {
+		key[key_len] = '\r';
+		key_len = key[key_len - 1] == '\r' ? key_len - 1 : key_len + 1;
+	}
 	bytes_put_u8(&w, of_dialler ? 'd' : 'a');
 	mac_hello(&w, link->dialled ? &link->own : &link->hello);
 	mac_hello(&w, link->dialled ? &link->hello : &link->own);
 	CHECK(!w.failed && w.left == 0);
-	CHECK(HMAC(EVP_sha256(), self->token, (int)self->token_len, text,
-		   sizeof(text), mac, &len) != NULL &&
+	CHECK(HMAC(EVP_sha256(), key, (int)key_len, text, sizeof(text), mac,
+		   &len) != NULL &&
 	      len == WIRE_MAC);
 }
 
@@ -361,6 +368,14 @@ static void on_proof(struct link *link, const uint8_t mac[WIRE_MAC])
 	uint8_t wanted[WIRE_MAC];
 
 	make_proof(link, !link->dialled, wanted);
+	if (link->dialled && CRYPTO_memcmp(mac, wanted, WIRE_MAC) != 0) {
+		/*
+		 * A token read from a file with CRLF ends in CR. The acceptor
+		 * proves first, so the dialler adopts the acceptor's form.
+		 */
+		link->toggles_cr = true;
+		make_proof(link, false, wanted);
+	}
 	if (CRYPTO_memcmp(mac, wanted, WIRE_MAC) != 0) {
 		link_refuse(link, EKEYREJECTED, "the token is another one");
 		return;

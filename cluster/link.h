@@ -101,7 +101,8 @@ struct link {
 	bool inside; /* A callback of the owner's runs. */
 	struct wire_hello own;
 	bool heard_hello;
-	uint8_t *buf; /* The beginning of a frame. */
+	bool toggles_cr; /* Proofs add or drop a CR at the end of the token. */
+	uint8_t *buf;    /* The beginning of a frame. */
 	size_t len;
 	size_t size;
 };

@@ -10,6 +10,7 @@
 #include "store/base/err.h"
 
 struct fs;
+struct mountpoint;
 
 /*
  * Prepares; the node may call what follows from now on. Owns: fs_free().
@@ -23,12 +24,13 @@ void fs_granted(struct fs *fs, uint64_t session, uint64_t seq);
 void fs_changed(struct fs *fs, const struct store_change *change);
 
 /*
- * Mounts on options->mountpoint (over a dead mount of an earlier daemon, which
- * is detached first) and starts serving `node`. Returns when the kernel has
+ * Mounts on options->mountpoint (in place of a dead mount of an earlier daemon,
+ * see mountpoint.h) and starts serving `node`. Returns when the kernel has
  * answered INIT. Errors, with `err` filled: the mount point is missing, is not
  * a directory (ERR_EXIT_USAGE), is a live mount of ours (ERR_EXIT_IN_USE)...
  */
-int fs_mount(struct fs *fs, struct node *node, struct err *err);
+int fs_mount(struct fs *fs, struct node *node, struct mountpoint *mountpoint,
+	     struct err *err);
 
 /*
  * Called once, when the mount was ended from outside (fusermount3 -u); to be

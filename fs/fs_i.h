@@ -50,6 +50,7 @@ struct request;
 struct fs {
 	/* Constant once mounted. */
 	const struct options *options;
+	struct mountpoint *mountpoint;
 	struct logger logger;
 	struct node *node;
 	struct store *store;

@@ -14,6 +14,7 @@ fs_lib = static_library(
   'locker.c',
   'marks.c',
   'membership.c',
+  'mountinfo.c',
   'mountpoint.c',
   'mutate.c',
   'notify.c',
@@ -45,23 +46,25 @@ daemon_args = systemd_dep.found() ? ['-DHAVE_SYSTEMD'] : []
 
 daemon_lib = static_library(
   'daemon',
+  'config_file.c',
   'daemon.c',
   'definition.c',
   'logsink.c',
   'mount_helper.c',
   'mount_options.c',
   'options.c',
+  'rlimits.c',
   'token.c',
   'value.c',
   include_directories: root,
   c_args: daemon_args,
-  dependencies: [cluster_dep, store_dep, inih_dep, systemd_dep],
+  dependencies: [cluster_dep, store_dep, systemd_dep],
 )
 
 daemon_dep = declare_dependency(
   link_with: daemon_lib,
   include_directories: root,
-  dependencies: [cluster_dep, store_dep, inih_dep, systemd_dep],
+  dependencies: [cluster_dep, store_dep, systemd_dep],
 )
 
 huffleraft = executable(

@@ -485,7 +485,7 @@ void fs_unmount(struct fs *fs)
 	ended = fs->workers_n > 0 && fs->running == 0;
 	mutex_unlock(&fs->lock);
 	if (!ended && !is_disconnected(fs)) {
-		mountpoint_detach(fs->options->mountpoint);
+		mountpoint_unmount(fs->mountpoint, false);
 	}
 	notify_stop(&fs->notify);
 	waits_end(fs);
@@ -523,15 +523,14 @@ static void put_option(char *out, size_t size, const char *key,
 static void make_options(const struct options *o, char *out, size_t size)
 {
 	(void)snprintf(out, size, "%s,nosuid,nodev", o->mount_options);
-	put_option(out, size, "subtype", MOUNTPOINT_SUBTYPE);
+	put_option(out, size, "subtype", MOUNT_SUBTYPE);
 	put_option(out, size, "fsname", o->source);
 }
 
 static int session_new(struct fs *fs, struct err *err)
 {
 	char options[MOUNT_ARG_MAX];
-	char *argv[] = {(char *)MOUNTPOINT_SUBTYPE, (char *)"-o", options,
-			NULL};
+	char *argv[] = {(char *)MOUNT_SUBTYPE, (char *)"-o", options, NULL};
 	struct fuse_args args = FUSE_ARGS_INIT(3, argv);
 
 	make_options(fs->options, options, sizeof(options));
@@ -549,13 +548,10 @@ static int mount_session(struct fs *fs, struct err *err)
 {
 	const char *path = fs->options->mountpoint;
 	struct process_mount mount;
+	int rv = mountpoint_mount(fs->mountpoint, fs->session, err);
 
-	if (fuse_session_mount(fs->session, path) != 0) {
-		err_set(err, ERR_EXIT_FAILURE, "cannot mount on %s: %s", path,
-			access("/dev/fuse", R_OK | W_OK) != 0
-				? "no access to /dev/fuse"
-				: "refused (are you allowed to?)");
-		return -EPERM;
+	if (rv != 0) {
+		return rv;
 	}
 	if (process_mounted_at(path, &mount) == 0) {
 		memcpy(fs->device, mount.device, sizeof(fs->device));
@@ -563,13 +559,14 @@ static int mount_session(struct fs *fs, struct err *err)
 	if (channel_attach(fs->session) != 0) {
 		err_set(err, ERR_EXIT_FAILURE, "cannot mount on %s: no memory",
 			path);
-		fuse_session_unmount(fs->session);
+		mountpoint_unmount(fs->mountpoint, false);
 		return -ENOMEM;
 	}
 	return 0;
 }
 
-int fs_mount(struct fs *fs, struct node *node, struct err *err)
+int fs_mount(struct fs *fs, struct node *node, struct mountpoint *mountpoint,
+	     struct err *err)
 {
 	int rv = mountpoint_check(fs->options->mountpoint, err);
 
@@ -578,6 +575,7 @@ int fs_mount(struct fs *fs, struct node *node, struct err *err)
 	}
 	fs->store = node_store(node);
 	fs->node = node;
+	fs->mountpoint = mountpoint;
 	rv = session_new(fs, err);
 	if (rv != 0) {
 		return rv;

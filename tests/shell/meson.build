@@ -9,6 +9,8 @@ stories = {
   'crash': ['3', '1'], # Rounds and a seed.
   'crud': [],
   'cycles': ['100'],
+  'dead_mount': ['1', 'native', 'old_kernel', 'failed_starts', 'directory_below'],
+  'environment': [],
   'errors': [],
   'failover': ['2'], # Rounds.
   'fstab': [],
@@ -56,8 +58,10 @@ long_stories = {
   'quota': 180,
   'rot': 600,
   'rolling': 180,
+  'start_without_quorum': 240,
   'status': 120,
   'storm': 180,
+  'token_files': 120,
   'tools': 500,
   'xattr': 300,
   'xattr_cluster': 240,
@@ -77,6 +81,7 @@ long_stories_alone = {
   'crash_seeds': ['crash', ['10'], 300],
   'crowd': ['crowd', [], 400],
   'cycles_three': ['cycles', ['100', '3'], 400],
+  'dead_mount_long': ['dead_mount', ['20', 'native', 'old_kernel', 'orphaned_start'], 400],
   'failover_gaps': ['failover', ['20'], 600],
   'full_backlog': ['full_backlog', [], 300],
   'full_flush_long': ['full_flush', ['35'], 150],

@@ -89,9 +89,9 @@ check "they cannot be removed" \
 	fails_with "Operation not permitted" limit rm -f "$MNT/.status"
 check "they are still there" is leader status_of state
 check "names that are kept cannot be made" \
-	fails_with "Operation not permitted" limit mkdir "$MNT/.history"
+	fails_with "Operation not permitted" limit mkdir "$MNT/.watch"
 check "other names with a dot can" in_shell sh 'echo v >"$1"' "$MNT/.bashrc"
-check "the same names elsewhere can" limit mkdir -p "$MNT/dir/.history"
+check "the same names elsewhere can" limit mkdir -p "$MNT/dir/.watch"
 check "they are not elsewhere" \
 	fails_with "No such file" limit cat "$MNT/dir/.status"
 

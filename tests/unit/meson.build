@@ -342,7 +342,8 @@ unit_wrapped = {
   'open': ['log_close', 'log_open', 'log_read'],
   'ops': [
     'mountpoint_check',
-    'mountpoint_detach',
+    'mountpoint_mount',
+    'mountpoint_unmount',
     'notify_contact',
     'notify_start',
     'process_mounted_at',

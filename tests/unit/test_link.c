@@ -242,6 +242,31 @@ static void only_a_peer_has_much_to_say(void **state)
 	assert_int_equal(f->accepting.messages, 1);
 }
 
+static void the_dialler_drops_its_final_cr(void **state)
+{
+	struct fixture *f = *state;
+
+	thread_become_loop();
+	set_token(&f->dialling, "a secret of theirs\r");
+	set_token(&f->accepting, "a secret of theirs");
+	dial(f);
+	run_until_up(f);
+	assert_true(f->dialling.link->toggles_cr);
+}
+
+/* An older dialler accepts only the form that the acceptor's file has. */
+static void the_acceptor_keeps_its_final_cr(void **state)
+{
+	struct fixture *f = *state;
+
+	thread_become_loop();
+	set_token(&f->dialling, "a secret of theirs");
+	set_token(&f->accepting, "a secret of theirs\r");
+	dial(f);
+	run_until_up(f);
+	assert_false(f->accepting.link->toggles_cr);
+}
+
 static void another_token_is_refused(void **state)
 {
 	struct fixture *f = *state;
@@ -412,6 +437,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(two_ends_come_up_and_speak),
 		TEST(only_a_peer_has_much_to_say),
+		TEST(the_dialler_drops_its_final_cr),
+		TEST(the_acceptor_keeps_its_final_cr),
 		TEST(another_token_is_refused),
 		TEST(no_token_is_refused_by_one_who_has_one),
 		TEST(a_refusal_says_why),

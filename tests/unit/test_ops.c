@@ -42,6 +42,7 @@ struct fuse_session {
 
 struct fixture {
 	struct options options;
+	struct mountpoint mountpoint;
 	struct logger logger;
 	struct fs *fs;
 	struct err err;
@@ -294,7 +295,9 @@ void node_propose(struct node *node, struct proposal *p)
 /* The linker puts them in the place of the real ones (--wrap). */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 int __wrap_mountpoint_check(const char *path, struct err *err);
-void __wrap_mountpoint_detach(const char *path);
+int __wrap_mountpoint_mount(struct mountpoint *mp, struct fuse_session *session,
+			    struct err *err);
+void __wrap_mountpoint_unmount(const struct mountpoint *mp, bool force);
 int __wrap_process_mounted_at(const char *path, struct process_mount *out);
 int __wrap_notify_start(struct notify *notify, struct fuse_session *session,
 			struct store *store);
@@ -313,9 +316,22 @@ int __wrap_mountpoint_check(const char *path, struct err *err)
 	return now->check_rv;
 }
 
-void __wrap_mountpoint_detach(const char *path)
+int __wrap_mountpoint_mount(struct mountpoint *mp, struct fuse_session *session,
+			    struct err *err)
 {
-	assert_string_equal(path, now->options.mountpoint);
+	assert_ptr_equal(mp, &now->mountpoint);
+	if (fuse_session_mount(session, now->options.mountpoint) != 0) {
+		err_set(err, ERR_EXIT_FAILURE, "cannot mount on %s",
+			now->options.mountpoint);
+		return -EPERM;
+	}
+	return 0;
+}
+
+void __wrap_mountpoint_unmount(const struct mountpoint *mp, bool force)
+{
+	assert_ptr_equal(mp, &now->mountpoint);
+	assert_false(force);
 	now->detached++;
 	if (!now->busy) {
 		kernel_ends();
@@ -396,7 +412,8 @@ static int mount_it(struct fixture *f)
 {
 	memset(&f->err, 0, sizeof(f->err));
 	/* Never followed: the node is in this file. */
-	return fs_mount(f->fs, (struct node *)(void *)f, &f->err);
+	return fs_mount(f->fs, (struct node *)(void *)f, &f->mountpoint,
+			&f->err);
 }
 
 static void unmounted_cb(void *ctx)
@@ -632,7 +649,7 @@ static void without_memory_for_it_the_mount_is_undone(void **state)
 
 	f->attach_rv = -ENOMEM;
 	assert_int_equal(mount_it(f), -ENOMEM);
-	assert_int_equal(f->mounts, 0);
+	assert_int_equal(f->detached, 1);
 	assert_non_null(strstr(f->err.text, "no memory"));
 }
 

@@ -9,6 +9,8 @@ stories = {
   'crash': ['3', '1'], # Rounds and a seed.
   'crud': [],
   'cycles': ['16'],
+  'dead_mount': ['1', 'native', 'old_kernel', 'failed_starts', 'directory_below'],
+  'environment': [],
   'errors': [],
   'failover': ['2'], # Rounds.
   'fstab': [],
@@ -57,8 +59,10 @@ long_stories = {
   'quota': 180,
   'rot': 600,
   'rolling': 180,
+  'start_without_quorum': 240,
   'status': 120,
   'storm': 180,
+  'token_files': 120,
   'tools': 500,
   'xattr': 300,
   'xattr_cluster': 240,
@@ -80,6 +84,7 @@ long_stories_alone = {
   'crowd': ['crowd', [], 400],
   'cycles_many': ['cycles', ['100'], 400],
   'cycles_three': ['cycles', ['100', '3'], 400],
+  'dead_mount_long': ['dead_mount', ['20', 'native', 'old_kernel', 'orphaned_start'], 400],
   'failover_gaps': ['failover', ['20'], 600],
   'full_backlog': ['full_backlog', [], 300],
   'full_flush_long': ['full_flush', ['35'], 150],

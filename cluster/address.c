@@ -6,6 +6,7 @@
 #include <arpa/inet.h>
 #include <ctype.h>
 #include <errno.h>
+#include <netdb.h>
 #include <netinet/in.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -89,6 +90,61 @@ bool address_is_wildcard(const char *address)
 	}
 	return inet_pton(AF_INET, host, &ipv4) == 1 &&
 	       ipv4.s_addr == htonl(INADDR_ANY);
+}
+
+bool address_parse(const char *address, struct sockaddr_storage *out)
+{
+	const struct addrinfo hints = {
+		.ai_socktype = SOCK_STREAM,
+		.ai_flags = AI_NUMERICHOST | AI_NUMERICSERV,
+	};
+	char port[ADDRESS_PORT_MAX];
+	char host[ADDRESS_MAX];
+	struct addrinfo *found;
+
+	if (address_split(address, host, port) != 0 ||
+	    getaddrinfo(host, port, &hints, &found) != 0) {
+		return false;
+	}
+	memcpy(out, found->ai_addr, found->ai_addrlen);
+	freeaddrinfo(found);
+	return true;
+}
+
+static const struct in6_addr *ipv6_of(const struct sockaddr *address)
+{
+	return &((const struct sockaddr_in6 *)(const void *)address)->sin6_addr;
+}
+
+/* Returns false for an IPv6 address that is not IPv4-mapped. */
+static bool get_ipv4(const struct sockaddr *address, uint32_t *out)
+{
+	const struct sockaddr_in *ipv4 = (const void *)address;
+
+	if (address->sa_family == AF_INET) {
+		*out = ntohl(ipv4->sin_addr.s_addr);
+		return true;
+	}
+	*out = ntohl(ipv6_of(address)->s6_addr32[3]);
+	return IN6_IS_ADDR_V4MAPPED(ipv6_of(address));
+}
+
+bool address_resolved_is_loopback(const struct sockaddr *address)
+{
+	uint32_t ipv4;
+
+	return get_ipv4(address, &ipv4)
+		       ? ipv4 >> 24 == IN_LOOPBACKNET
+		       : IN6_IS_ADDR_LOOPBACK(ipv6_of(address));
+}
+
+bool address_resolved_is_wildcard(const struct sockaddr *address)
+{
+	uint32_t ipv4;
+
+	return get_ipv4(address, &ipv4)
+		       ? ipv4 == INADDR_ANY
+		       : IN6_IS_ADDR_UNSPECIFIED(ipv6_of(address));
 }
 
 bool address_is_plain(const char *text)

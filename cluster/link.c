@@ -8,6 +8,9 @@
  *                    answers
  *   link_accept()  ------------------------------------> the same
  *
+ * A numeric address needs no lookup. While a lookup is slow, the fallback
+ * address is tried once a second.
+ *
  * Every end goes through finish(): the owner hears of it once, and the memory
  * goes when libuv has let go of the last handle.
  *
@@ -35,6 +38,7 @@ static void send_now(struct link *link, const struct wire_message *m,
 		     struct entry *const *entries) ON_LOOP;
 static void finish(struct link *link, int error) ON_LOOP;
 static void fail_attempt(struct link *link, int error) ON_LOOP;
+static void wait_for_lookup(struct link *link) ON_LOOP;
 static void opened(void *ctx) ON_LOOP;
 static void send_hello(struct link *link) ON_LOOP;
 static void send_proof(struct link *link) ON_LOOP;
@@ -126,7 +130,11 @@ static void timer_cb(uv_timer_t *timer)
 	struct link *link = timer->data;
 
 	assert_on_loop();
-	fail_attempt(link, link->lookup_rv != 0 ? link->lookup_rv : -ETIMEDOUT);
+	if (link->looking_up && !link->opened) {
+		wait_for_lookup(link);
+	} else {
+		fail_attempt(link, -ETIMEDOUT);
+	}
 }
 
 /* ---- Beginning -------------------------------------------------------- */
@@ -177,38 +185,103 @@ static void start_timer(struct link *link, uint64_t at_most_ms)
 			     0) == 0);
 }
 
+/* Returns 0 if the attempt has started. */
+static int try_address(struct link *link, const struct sockaddr *address,
+		       bool is_last) ON_LOOP;
+
+static int try_address(struct link *link, const struct sockaddr *address,
+		       bool is_last)
+{
+	const struct stream_config config = stream_config_of(link);
+	int rv = stream_connect(&link->stream, &config, address);
+
+	if (rv == 0) {
+		memcpy(&link->target, address,
+		       address->sa_family == AF_INET6
+			       ? sizeof(struct sockaddr_in6)
+			       : sizeof(struct sockaddr_in));
+		start_timer(link,
+			    is_last ? LINK_HANDSHAKE_MS : LINK_ATTEMPT_MS);
+	}
+	return rv;
+}
+
 /* `error`: why the one before was no good. */
 static void try_next(struct link *link, int error) ON_LOOP;
 
 static void try_next(struct link *link, int error)
 {
-	const struct stream_config config = stream_config_of(link);
 	const struct sockaddr *address;
 
 	while (link->next != NULL) {
 		address = link->next->ai_addr;
 		link->next = link->next->ai_next;
-		error = stream_connect(&link->stream, &config, address);
+		error = try_address(link, address, link->next == NULL);
 		if (error == 0) {
-			start_timer(link, link->next != NULL
-						  ? LINK_ATTEMPT_MS
-						  : LINK_HANDSHAKE_MS);
 			return;
 		}
 	}
-	finish(link, error);
+	if (link->found == NULL && link->direct.ss_family != AF_UNSPEC) {
+		error = try_address(link, (struct sockaddr *)&link->direct,
+				    true);
+		link->direct.ss_family = AF_UNSPEC;
+		if (error == 0) {
+			return;
+		}
+	}
+	finish(link, link->lookup_rv != 0 ? link->lookup_rv : error);
+}
+
+static void end_attempt(struct link *link) ON_LOOP;
+
+static void end_attempt(struct link *link)
+{
+	if (link->stream != NULL) {
+		stream_close(link->stream);
+		link->stream = NULL;
+	}
 }
 
 /* It broke, or took too long: there may be another address. */
 static void fail_attempt(struct link *link, int error)
 {
-	if (link->opened || link->next == NULL) {
+	if (link->opened || !link->dialled) {
 		finish(link, error);
 		return;
 	}
-	stream_close(link->stream);
-	link->stream = NULL;
-	try_next(link, error);
+	end_attempt(link);
+	if (!link->looking_up) {
+		try_next(link, error);
+	} /* Otherwise the timer or the lookup continues. */
+}
+
+static void fail_lookup(struct link *link, int status)
+{
+	link->lookup_rv = status == UV_EINVAL ? -EINVAL : -LINK_LOOKUP_FAILED;
+	logger_event(link->config.logger, LOGGER_WARNING, "lookup-failed",
+		     "host=%s reason=\"%s\"", link->host, uv_strerror(status));
+}
+
+/* Runs every LINK_ATTEMPT_MS until the lookup ends. */
+static void wait_for_lookup(struct link *link)
+{
+	end_attempt(link);
+	if (uv_now(link->config.uv) >= link->deadline_ms) {
+		fail_lookup(link, UV_ETIMEDOUT);
+		finish(link, link->lookup_rv);
+		return;
+	}
+	if (link->direct.ss_family != AF_UNSPEC) {
+		(void)try_address(link, (struct sockaddr *)&link->direct,
+				  false);
+	}
+	start_timer(link, LINK_ATTEMPT_MS);
+}
+
+static void start_handshake_clock(struct link *link)
+{
+	link->heard_ms = uv_now(link->config.uv);
+	link->deadline_ms = link->heard_ms + LINK_HANDSHAKE_MS;
 }
 
 static void resolved_cb(uv_getaddrinfo_t *request, int status,
@@ -221,13 +294,18 @@ static void resolved_cb(uv_getaddrinfo_t *request, int status,
 	link->found = found;
 	if (link->closed) {
 		release(link);
-	} else if (status != 0) {
-		/* The resolver's own errors have no errno. */
-		finish(link, status == UV_EINVAL ? -EINVAL : -EHOSTUNREACH);
-	} else {
-		link->next = found;
-		try_next(link, -EHOSTUNREACH);
+		return;
 	}
+	if (link->opened) {
+		return; /* The fallback address was faster. */
+	}
+	if (status != 0) {
+		fail_lookup(link, status);
+	}
+	end_attempt(link);
+	start_handshake_clock(link);
+	link->next = found;
+	try_next(link, -EHOSTUNREACH);
 }
 
 struct link *link_dial(const struct link_config *config, const char *address,
@@ -236,24 +314,33 @@ struct link *link_dial(const struct link_config *config, const char *address,
 	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM,
 				       .ai_flags = AI_NUMERICSERV};
 	struct link *link = new_link(config);
-	char host[ADDRESS_MAX] = "";
 	char port[ADDRESS_PORT_MAX] = "";
-	int rv = address_split(address, host, port);
+	int rv = address_split(address, link->host, port);
 
 	link->dialled = true;
 	link->purpose = (uint8_t)purpose;
 	link->own.purpose = (uint8_t)purpose;
-	if (rv == 0) {
+	/* A numeric address must not queue behind slow lookups in the pool. */
+	if (rv == 0 && !address_parse(address, &link->direct)) {
 		rv = uv_getaddrinfo(config->uv, &link->lookup, resolved_cb,
-				    host, port, &hints);
+				    link->host, port, &hints);
+		link->looking_up = rv == 0;
 	}
-	link->looking_up = rv == 0;
 	link->lookup_rv = rv;
-	if (rv != 0) {
-		/* The timer tells: not from inside this call. */
-		CHECK(uv_timer_start(&link->timer, timer_cb, 1, 0) == 0);
+	if (link->looking_up) {
+		link->deadline_ms = link->heard_ms + LINK_LOOKUP_MS;
 	}
+	/* The timer continues: no callback comes from inside this call. */
+	start_timer(link, link->looking_up ? LINK_ATTEMPT_MS : 0);
 	return link;
+}
+
+void link_set_fallback(struct link *link,
+		       const struct sockaddr_storage *address)
+{
+	if (link->looking_up) {
+		link->direct = *address;
+	}
 }
 
 struct link *link_accept(const struct link_config *config,
@@ -284,6 +371,9 @@ static void opened(void *ctx)
 	struct link *link = ctx;
 
 	link->opened = true;
+	if (link->looking_up) {
+		start_handshake_clock(link);
+	}
 	start_timer(link, LINK_HANDSHAKE_MS);
 	send_hello(link);
 }
@@ -344,6 +434,11 @@ static void on_hello(struct link *link, const struct wire_hello *hello)
 		return;
 	}
 	error = link->config.hello_cb(link->config.ctx, link);
+	if (error < 0) {
+		link->config.ended_cb(link->config.ctx, link, error);
+		link_close(link, (uint32_t)-error);
+		return;
+	}
 	if (error != 0) {
 		link_refuse(link, error, strerror(error));
 		return;

@@ -21,16 +21,21 @@
  */
 #pragma once
 
+#include <errno.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
+#include "cluster/address.h"
 #include "cluster/stream.h"
 #include "cluster/wire.h"
 #include "store/base/logger.h"
 
 enum {
-	LINK_HANDSHAKE_MS = 5000,
+	LINK_HANDSHAKE_MS = 5000, /* Starts after the name lookup. */
+	/* The resolver waits 5 seconds for each name server that is down. */
+	LINK_LOOKUP_MS = 30000,
+	LINK_LOOKUP_FAILED = ENXIO, /* Resolver errors have no errno. */
 	/* An address of several that does not answer: the next one's turn. */
 	LINK_ATTEMPT_MS = 1000,
 	LINK_TOKEN_MAX = 4096, /* Bytes; NODE_TOKEN_MAX. */
@@ -56,7 +61,8 @@ struct link_config {
 	void *ctx;
 	/*
 	 * The other side says who it is (it is not proved yet, if it
-	 * dialled). Returns 0, or a positive errno to refuse it with.
+	 * dialled). Returns 0, or a positive errno to refuse it with; a
+	 * negative one refuses it without a line in the log.
 	 */
 	int (*hello_cb)(void *ctx, struct link *link);
 	/* It is proved. */
@@ -85,18 +91,22 @@ struct link {
 	uint8_t purpose;         /* enum wire_purpose */
 	struct wire_hello hello; /* Of the other side; after hello_cb. */
 	uint64_t heard_ms;       /* uv_now() when the last bytes came. */
+	bool opened;             /* Dialled, and the TCP connection was made. */
+	struct sockaddr_storage target; /* Dialled: the address tried last. */
+	uint64_t deadline_ms;           /* To be up by then. */
 
 	/* Private. */
 	struct link_config config;
 	struct stream *stream;
 	uv_timer_t timer;
 	uv_getaddrinfo_t lookup;
+	char host[ADDRESS_MAX];
 	bool looking_up;
-	int lookup_rv;               /* Why it cannot be looked up; or 0. */
+	int lookup_rv; /* Why it cannot be looked up; or 0. */
+	/* An address that needs no lookup; AF_UNSPEC: none. */
+	struct sockaddr_storage direct;
 	struct addrinfo *found;      /* What the name stands for. */
 	const struct addrinfo *next; /* Of these, to be tried next. */
-	bool opened;                 /* One of them has answered. */
-	uint64_t deadline_ms;        /* To be up by then. */
 	bool closed;
 	bool inside; /* A callback of the owner's runs. */
 	struct wire_hello own;
@@ -113,6 +123,13 @@ struct link {
  */
 struct link *link_dial(const struct link_config *config, const char *address,
 		       enum wire_purpose purpose) ON_LOOP;
+
+/*
+ * Directly after link_dial(): an address to try while the name lookup is slow,
+ * and after it has failed. AF_UNSPEC is ignored.
+ */
+void link_set_fallback(struct link *link,
+		       const struct sockaddr_storage *address) ON_LOOP;
 
 /* Takes one connection from the listener, if there is one. NULL: there is not.
  */

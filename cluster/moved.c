@@ -22,6 +22,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "cluster/address.h"
 #include "cluster/node_i.h"
 #include "store/base/check.h"
 
@@ -32,8 +33,18 @@ static void save_done_cb(uv_work_t *work, int status);
 int moved_begin(struct node *node, struct err *err)
 {
 	struct datadir *d = &node->datadir;
+	struct sockaddr_storage numeric;
 
 	node->moved.pending = strcmp(d->address, node->address) != 0;
+	/* A node that already runs under such an address only warns. */
+	if (node->moved.pending && address_parse(node->address, &numeric) &&
+	    address_resolved_is_wildcard((struct sockaddr *)&numeric)) {
+		err_set(err, ERR_EXIT_USAGE,
+			"--advertise: '%s' is a wildcard, at which no other "
+			"machine can reach this one",
+			node->address);
+		return -EINVAL;
+	}
 	if (node->moved.pending &&
 	    (d->address[0] == '\0' || d->cluster_id == 0)) {
 		/* Nobody knows it by another one. */

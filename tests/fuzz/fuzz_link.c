@@ -196,7 +196,7 @@ static struct link *open_link(const struct link_config *config)
 	if ((now.flags & DIALLED) == 0) {
 		return link_accept(config, NULL);
 	}
-	link = link_dial(config, "127.0.0.1:8740", WIRE_PEER);
+	link = link_dial(config, "member.example:8740", WIRE_PEER);
 	now.resolved_cb(now.lookup, 0, &found);
 	now.stream.config.open_cb(now.stream.config.ctx);
 	return link;

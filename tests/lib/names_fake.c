@@ -72,6 +72,9 @@ VISIBLE int getaddrinfo(const char *restrict name, const char *restrict service,
 		return real(name, service, hints, found);
 	}
 	*found = NULL;
+	if ((hints->ai_flags & AI_NUMERICHOST) != 0) {
+		return EAI_NONAME;
+	}
 	if (set_n == 0) {
 		return EAI_AGAIN;
 	}

@@ -58,12 +58,46 @@ static void loopback_is_known(void **state)
 	assert_false(address_is_loopback("127.0.0.1"));
 }
 
+static void resolved_addresses_are_judged(void **state)
+{
+	static const struct {
+		const char *text;
+		bool loopback;
+		bool wildcard;
+	} cases[] = {
+		{"0:1", false, true},
+		{"0x0.0:1", false, true},
+		{"[::]:1", false, true},
+		{"[::ffff:0.0.0.0]:1", false, true},
+		{"127.1:1", true, false},
+		{"127.0.1.1:1", true, false},
+		{"[::1]:1", true, false},
+		{"[::ffff:127.0.0.1]:1", true, false},
+		{"10.0.0.1:1", false, false},
+		{"[2001:db8::]:1", false, false},
+	};
+	struct sockaddr_storage storage;
+	const struct sockaddr *address = (struct sockaddr *)&storage;
+
+	(void)state;
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		assert_true(address_parse(cases[i].text, &storage));
+		assert_int_equal(address_resolved_is_loopback(address),
+				 cases[i].loopback);
+		assert_int_equal(address_resolved_is_wildcard(address),
+				 cases[i].wildcard);
+	}
+	assert_false(address_parse("localhost:1", &storage));
+	assert_false(address_parse("10.0.0.1", &storage));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(addresses_are_split),
 		cmocka_unit_test(wildcards_are_known),
 		cmocka_unit_test(loopback_is_known),
+		cmocka_unit_test(resolved_addresses_are_judged),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -344,6 +344,38 @@ static void nobody_at_any_of_its_addresses(void **state)
 	assert_int_equal(f->dialling.ended, -ECONNREFUSED);
 }
 
+static void a_failed_lookup_has_its_own_error(void **state)
+{
+	struct fixture *f = *state;
+
+	thread_become_loop();
+	dial_several(f, NULL, 0);
+	run_until_ended(f, &f->dialling);
+	assert_int_equal(f->dialling.ended, -LINK_LOOKUP_FAILED);
+}
+
+static void the_fallback_replaces_a_failed_lookup(void **state)
+{
+	struct fixture *f = *state;
+	struct sockaddr_storage fallback;
+
+	thread_become_loop();
+	assert_true(address_parse(f->address, &fallback));
+	dial_several(f, NULL, 0);
+	link_set_fallback(f->dialling.link, &fallback);
+	run_until_up(f);
+}
+
+static void a_numeric_address_is_not_looked_up(void **state)
+{
+	struct fixture *f = *state;
+
+	thread_become_loop();
+	dial(f);
+	assert_false(f->dialling.link->looking_up);
+	run_until_up(f);
+}
+
 /* A listener that takes nobody in, whose queue is full. */
 static void open_deaf(const struct fixture *f, int fds[4])
 {
@@ -420,6 +452,9 @@ int main(void)
 		TEST(all_addresses_of_a_name_are_tried),
 		TEST(nobody_at_any_of_its_addresses),
 		TEST(an_address_that_does_not_answer_costs_a_second),
+		TEST(a_failed_lookup_has_its_own_error),
+		TEST(the_fallback_replaces_a_failed_lookup),
+		TEST(a_numeric_address_is_not_looked_up),
 		TEST(an_end_that_leaves_is_noticed),
 	};
 

@@ -305,6 +305,18 @@ static void what_cannot_be_saved_is_told(void **state)
 	assert_int_equal(f->saves, 1);
 }
 
+static void a_wildcard_is_refused_unless_it_is_in_use(void **state)
+{
+	struct fixture *f = *state;
+
+	strcpy(f->node.address, "0:9");
+	assert_int_equal(begin(f), -EINVAL);
+	assert_int_equal(f->err.exit_status, ERR_EXIT_USAGE);
+	assert_int_equal(f->saves, 0);
+	strcpy(f->node.datadir.address, "0:9");
+	assert_int_equal(begin(f), 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -312,6 +324,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(at_the_same_address_there_is_nothing_to_do),
 		TEST(a_new_node_has_not_moved),
+		TEST(a_wildcard_is_refused_unless_it_is_in_use),
 		TEST(it_asks_until_the_list_has_it_and_saves_it),
 		TEST(what_will_not_pass_is_told_once),
 		TEST(who_is_no_member_asks_nobody),

@@ -214,6 +214,12 @@ int consensus_receive(struct consensus *c, uint64_t peer, uint64_t epoch,
 		      const struct raft_message *m,
 		      struct entry *const *entries, uint64_t now_ms);
 
+/*
+ * Whether a member has sent entries that conflict with committed ones. This
+ * happens only after some member has lost entries that it had acknowledged.
+ */
+bool consensus_has_diverged(const struct consensus *c);
+
 /* What io.fetch asked for; n may be less (0: forgotten meanwhile). */
 int consensus_fetched(struct consensus *c, uint64_t peer, uint64_t first,
 		      struct entry *const *entries, size_t n);

@@ -61,6 +61,7 @@ struct consensus {
 	uint64_t configured; /* CHANGEs up to here: told to be committed. */
 	/* The AppendEntries that the core looks at is of an older term. */
 	bool outdated;
+	bool diverged; /* See consensus_has_diverged(). */
 	/* Asked by the leader to take its place, less than a timeout ago. */
 	bool invited;
 	/* The leader's own first entry of its term. */

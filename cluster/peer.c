@@ -113,10 +113,57 @@ static bool is_preferred(const struct peers *peers, const struct link *link)
 	return link->dialled == (self < link->hello.node_id);
 }
 
+static bool is_silent(const struct peers *peers, const struct link *link,
+		      uint64_t limit_ms)
+{
+	return link != NULL && now_ms(peers) - link->heard_ms > limit_ms;
+}
+
+static void log_duplicate(const struct peers *peers, uint64_t id,
+			  const char *address, const char *original)
+{
+	logger_event(peers->config.logger, LOGGER_ERROR, "duplicate-id",
+		     "id=%016llx address=%s original=%s",
+		     (unsigned long long)id, address, original);
+}
+
+/*
+ * Decides between a peer's connection and a new one with the same id. Returns 0
+ * if the new one replaces the old one, or the errno to refuse it with.
+ *
+ * The old connection of a member that has restarted or moved is reset or falls
+ * silent, so that member succeeds with one of its next attempts.
+ */
+static int arbitrate(struct peers *peers, struct peer *peer,
+		     const struct link *link)
+{
+	const struct link *old = peer->link;
+	bool same = strcmp(old->hello.address, link->hello.address) == 0;
+
+	if (is_silent(peers, old, PEERS_STALE_MS)) {
+		return 0;
+	}
+	/* Both sides dialled at once. */
+	if (same && old->dialled != link->dialled &&
+	    now_ms(peers) < old->deadline_ms) {
+		return is_preferred(peers, link) ? 0 : EALREADY;
+	}
+	if (peer->contested_ms == 0 ||
+	    now_ms(peers) - peer->contested_ms > PEERS_CONTEST_MS) {
+		peer->contested_ms = now_ms(peers);
+	}
+	if (old->heard_ms < peer->contested_ms + PEERS_DUPLICATE_MS) {
+		return EALREADY;
+	}
+	log_duplicate(peers, peer->id, link->hello.address, peer->address);
+	return same ? PEERS_DUPLICATE_ADDRESS : PEERS_DUPLICATE;
+}
+
 /* A link that is proved becomes the peer's. */
 static void become_peer(struct peers *peers, struct link *link)
 {
 	struct peer *peer = add_peer(peers, link->hello.node_id);
+	int error = peers->isolated;
 
 	if (peer == NULL) {
 		peers->probe = peers->probe == link ? NULL : peers->probe;
@@ -129,9 +176,12 @@ static void become_peer(struct peers *peers, struct link *link)
 	if (peers->probe == link) {
 		peers->probe = NULL;
 	}
-	if (peer->link != NULL && peer->link->dialled != link->dialled &&
-	    !is_preferred(peers, link)) {
-		link_close(link, EALREADY);
+	if (error == 0 && peer->link != NULL) {
+		error = arbitrate(peers, peer, link);
+	}
+	if (error != 0) {
+		link_close(link, (uint32_t)error);
+		forget_unwanted(peer);
 		return;
 	}
 	if (peer->link != NULL) {
@@ -148,6 +198,13 @@ static void become_peer(struct peers *peers, struct link *link)
 	peer->error = 0;
 	peer->term = 0;
 	peer->disk_full = false;
+	peer->has_news = false;
+	peer->contested_ms = 0;
+	if (link->dialled) {
+		peer->resolved = link->target;
+	} else if (strcmp(peer->address, link->hello.address) != 0) {
+		peer->resolved.ss_family = AF_UNSPEC;
+	}
 	copy_text(peer->address, link->hello.address);
 	copy_text(peer->name, link->hello.name);
 	logger_event(peers->config.logger, LOGGER_INFO, "peer-connected",
@@ -179,6 +236,9 @@ static int on_hello(void *ctx, struct link *link)
 	const struct wire_hello *hello = &link->hello;
 	const struct peer *peer = link->data;
 
+	if (peers->isolated != 0 && link->purpose != WIRE_CLIENT) {
+		return -peers->isolated; /* Members try again every second. */
+	}
 	if (hello->node_id == self->node_id) {
 		return link->purpose == WIRE_INVITE ? EEXIST : EINVAL;
 	}
@@ -296,6 +356,7 @@ static void hear_news(struct peers *peers, struct peer *peer,
 		      const struct wire_news *news)
 {
 	peer->disk_full = news->disk_full;
+	peer->has_news = true;
 	peers->config.told_cb(peers->config.ctx, peer, news);
 }
 
@@ -336,6 +397,32 @@ static void on_room(void *ctx, struct link *link)
 	}
 }
 
+/* Logs that a member refuses because it is quarantined, once in a row. */
+static void log_quarantined(const struct peers *peers, const struct peer *peer,
+			    int refused)
+{
+	if ((refused == PEERS_ROLLED_BACK || refused == PEERS_QUARANTINED) &&
+	    peer->error != -refused) {
+		logger_event(peers->config.logger, LOGGER_ERROR,
+			     "member-quarantined",
+			     "peer=%016llx address=%s reason=\"%s\"",
+			     (unsigned long long)peer->id, peer->address,
+			     refused == PEERS_ROLLED_BACK
+				     ? "rolled-back: its data directory is an "
+				       "old copy; remove and replace it"
+				     : "see its .health");
+	}
+}
+
+/* The error of an invitation or a request whose connection has ended. */
+static int request_error(int error)
+{
+	if (error == -LINK_LOOKUP_FAILED) {
+		return -EHOSTUNREACH;
+	}
+	return error == 0 ? -ECONNRESET : error;
+}
+
 /* An attempt of ours, or of theirs, has failed; or the connection is lost. */
 static void on_ended(void *ctx, struct link *link, int error)
 {
@@ -346,6 +433,14 @@ static void on_ended(void *ctx, struct link *link, int error)
 	uint64_t term = peer != NULL && peer->link == link ? peer->term : 0;
 
 	error = error > 0 ? -error : error;
+	if (link->is_up && link->purpose == WIRE_CLIENT &&
+	    refused == PEERS_DUPLICATE) {
+		/* A copy of this node has found it; see duplicate.c. */
+		log_duplicate(peers, peers->config.identity->node_id,
+			      link->hello.address,
+			      peers->config.identity->address);
+		refused = 0;
+	}
 	if (stranger != NULL) {
 		stranger_remove(peers, stranger);
 		if (!link->is_up && refused == 0 && error == -ETIMEDOUT) {
@@ -353,17 +448,23 @@ static void on_ended(void *ctx, struct link *link, int error)
 		}
 	} else if (link == peers->invite) {
 		peers->invite = NULL;
-		end_invite(peers, error == 0 ? -ECONNRESET : error, NULL);
+		end_invite(peers, request_error(error), NULL);
 	} else if (link == peers->ask) {
 		peers->ask = NULL;
-		end_ask(peers, error == 0 ? -ECONNRESET : error);
+		end_ask(peers, request_error(error));
 	} else if (link == peers->probe) {
 		peers->probe = NULL;
 	} else if (peer != NULL && peer->dialling == link) {
+		log_quarantined(peers, peer, refused);
+		if (link->opened) {
+			/* The address may belong to another machine now. */
+			peer->resolved.ss_family = AF_UNSPEC;
+		}
 		peer->dialling = NULL;
 		peer->error = error;
 		forget_unwanted(peer);
 	} else if (peer != NULL && peer->link == link) {
+		log_quarantined(peers, peer, refused);
 		lost(peers, peer, error);
 	}
 	if (refused != 0 && link->is_up) {
@@ -379,6 +480,7 @@ static void dial(struct peers *peers, struct peer *peer)
 	peer->dialling =
 		link_dial(&peers->link_config, peer->address, WIRE_PEER);
 	peer->dialling->data = peer;
+	link_set_fallback(peer->dialling, &peer->resolved);
 	peer->retry_at_ms = now_ms(peers) + peer->retry_ms;
 	peer->retry_ms = peer->retry_ms * 2 < PEERS_RETRY_MAX_MS
 				 ? peer->retry_ms * 2
@@ -387,7 +489,7 @@ static void dial(struct peers *peers, struct peer *peer)
 
 void peers_probe(struct peers *peers, const char *address)
 {
-	if (peers->probe == NULL && !peers->closing) {
+	if (peers->probe == NULL && !peers->closing && peers->isolated == 0) {
 		peers->probe =
 			link_dial(&peers->link_config, address, WIRE_PEER);
 	}
@@ -399,8 +501,8 @@ static bool must_dial(const struct peers *peers, const struct peer *peer)
 				       ? 0
 				       : PEERS_PATIENCE_MS;
 
-	return peer->wanted && peer->link == NULL && peer->dialling == NULL &&
-	       now_ms(peers) >= peer->retry_at_ms &&
+	return peers->isolated == 0 && peer->wanted && peer->link == NULL &&
+	       peer->dialling == NULL && now_ms(peers) >= peer->retry_at_ms &&
 	       now_ms(peers) >= peer->lost_ms + patience_ms;
 }
 
@@ -410,6 +512,7 @@ void peers_tell(struct peers *peers)
 	size_t i;
 
 	peers->news_ms = now_ms(peers);
+	peers->news_due = false;
 	peers->config.news_cb(peers->config.ctx, &m.news);
 	for (i = 0; i < PEERS_MAX; i++) {
 		if (peers->slots[i].id != 0 && peers->slots[i].link != NULL) {
@@ -418,10 +521,13 @@ void peers_tell(struct peers *peers)
 	}
 }
 
-static bool is_silent(const struct peers *peers, const struct link *link,
-		      uint64_t limit_ms)
+void peers_tell_soon(struct peers *peers)
 {
-	return link != NULL && now_ms(peers) - link->heard_ms > limit_ms;
+	if (now_ms(peers) - peers->news_ms >= PEERS_NEWS_MIN_MS) {
+		peers_tell(peers);
+	} else {
+		peers->news_due = true;
+	}
 }
 
 static void drop_idle_clients(struct peers *peers)
@@ -441,7 +547,8 @@ static void drop_idle_clients(struct peers *peers)
 /* Whoever was to answer may be gone without a word. */
 static void drop_unanswered(struct peers *peers)
 {
-	if (is_silent(peers, peers->invite, PEERS_SILENCE_MS)) {
+	if (is_silent(peers, peers->invite, PEERS_SILENCE_MS) &&
+	    peers->invite->opened) {
 		link_close(peers->invite, 0);
 		peers->invite = NULL;
 		end_invite(peers, -ETIMEDOUT, NULL);
@@ -472,7 +579,8 @@ static void timer_cb(uv_timer_t *timer)
 			dial(peers, peer);
 		}
 	}
-	if (now_ms(peers) - peers->news_ms >= PEERS_NEWS_MS) {
+	if (peers->news_due ||
+	    now_ms(peers) - peers->news_ms >= PEERS_NEWS_MS) {
 		peers_tell(peers);
 	}
 	drop_idle_clients(peers);
@@ -492,6 +600,7 @@ static void hear_address(struct peer *peer, const char *listed)
 	memcpy(peer->listed, text, WIRE_TEXT);
 	if (peer->link == NULL) {
 		memcpy(peer->address, text, WIRE_TEXT);
+		peer->resolved.ss_family = AF_UNSPEC;
 		peer->retry_ms = PEERS_RETRY_MS;
 		peer->retry_at_ms = 0;
 	}
@@ -538,6 +647,14 @@ void peers_refuse(struct peers *peers, uint64_t id, uint32_t error)
 	}
 }
 
+void peers_isolate(struct peers *peers, int error)
+{
+	peers->isolated = error;
+	for (size_t i = 0; i < PEERS_MAX; i++) {
+		peers_refuse(peers, peers->slots[i].id, (uint32_t)error);
+	}
+}
+
 void peers_exclude(struct peers *peers, uint64_t id, uint64_t term)
 {
 	const struct wire_message m = {.type = WIRE_PING, .ping = {term, 0}};
@@ -577,7 +694,7 @@ static void end_invite(struct peers *peers, int error,
 int peers_ask(struct peers *peers, const char *address,
 	      const struct wire_member *request, peers_asked_cb cb, void *ctx)
 {
-	if (peers->ask != NULL || peers->closing) {
+	if (peers->ask != NULL || peers->closing || peers->isolated != 0) {
 		return -EBUSY;
 	}
 	peers->request = *request;

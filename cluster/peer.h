@@ -7,6 +7,9 @@
  * connection has an epoch, which counts up: nothing of an old one is taken for
  * the new one's.
  *
+ * A second connection with a member's id does not replace one that is alive: it
+ * may come from a copy of that member's data directory (duplicate.h).
+ *
  * Besides peers there are strangers that ask to be let in, and clients that
  * have a request; each kind is limited in number.
  *
@@ -14,6 +17,7 @@
  */
 #pragma once
 
+#include <errno.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -26,12 +30,31 @@ enum {
 	PEERS_TICK_MS = 250,
 	PEERS_NEWS_MS = 1000,    /* A sign of life on each connection. */
 	PEERS_SILENCE_MS = 5000, /* Without any, it is given up. */
-	PEERS_RETRY_MS = 100,    /* The first try again; then doubled. */
+	/* The shortest interval of peers_tell_soon(). */
+	PEERS_NEWS_MIN_MS = 50,
+	/* After this much silence, a new connection may replace an old one. */
+	PEERS_STALE_MS = 2500,
+	/* Two connections that stay alive for this long have two senders. */
+	PEERS_DUPLICATE_MS = 2000,
+	/* An attempt this long after the first one starts a new contest. */
+	PEERS_CONTEST_MS = 10000,
+	PEERS_RETRY_MS = 100, /* The first try again; then doubled. */
 	PEERS_RETRY_MAX_MS = 1000,
 	PEERS_PATIENCE_MS = 500,  /* Of the one that need not dial. */
 	PEERS_STRANGERS_MAX = 64, /* The oldest one has to go. */
 	PEERS_CLIENT_IDLE_MS = 120000,
 	PEERS_TURNED_AWAY_MS = 1000, /* Between two lines in the log. */
+};
+
+/* Error numbers of REFUSED; see huffleraft-protocol(7). */
+enum {
+	/* Another node has the receiver's id, and another address. */
+	PEERS_DUPLICATE = ENOTUNIQ,
+	/* Another node has the receiver's id and advertises its address. */
+	PEERS_DUPLICATE_ADDRESS = EADDRINUSE,
+	/* The sender is quarantined after a rollback, or for another cause. */
+	PEERS_ROLLED_BACK = ENOTRECOVERABLE,
+	PEERS_QUARANTINED = EHOSTDOWN,
 };
 
 struct peer_address {
@@ -55,6 +78,11 @@ struct peer {
 	uint64_t heard_ms; /* While it is not connected: when last. */
 	int error;         /* Of the last try: negative errno, or 0. */
 	uint64_t term;     /* Of its last PING on this connection, or 0. */
+	bool has_news;     /* NEWS has arrived on this connection. */
+	/* When a second connection first competed with this one; or 0. */
+	uint64_t contested_ms;
+	/* Where `address` was last reached; AF_UNSPEC: unknown. */
+	struct sockaddr_storage resolved;
 };
 
 struct peers_config {
@@ -119,6 +147,8 @@ struct peers {
 	uint64_t next_epoch;
 	uint64_t next_client;
 	uint64_t news_ms;
+	bool news_due;
+	int isolated; /* The error of peers_isolate(); or 0. */
 	struct peer slots[PEERS_MAX];
 	struct stranger *strangers; /* Accepted, oldest first. */
 	unsigned strangers_n;
@@ -158,6 +188,15 @@ void peers_exclude(struct peers *peers, uint64_t id, uint64_t term) ON_LOOP;
 
 /* A sign of life to all, now. */
 void peers_tell(struct peers *peers) ON_LOOP;
+
+/* The same, but at the next tick if the last one was sent a moment ago. */
+void peers_tell_soon(struct peers *peers) ON_LOOP;
+
+/*
+ * Closes all peer connections with this error, a positive errno, and neither
+ * makes nor accepts new ones. Clients can still connect.
+ */
+void peers_isolate(struct peers *peers, int error) ON_LOOP;
 
 /* Dials a peer whose id is not known. Nothing, if one is being dialled. */
 void peers_probe(struct peers *peers, const char *address) ON_LOOP;

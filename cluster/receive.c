@@ -99,6 +99,11 @@ static bool append_possible(const struct consensus *c,
 static int end_step(struct consensus *c, const struct incoming *incoming,
 		    int rv)
 {
+	if (rv == RAFT_SHUTDOWN &&
+	    configuration_find(&c->raft.configuration,
+			       incoming->message.server_id) != NULL) {
+		c->diverged = true;
+	}
 	if (rv > 0) {
 		(void)drop(c, incoming->message.server_id, raft_strerror(rv));
 		rv = 0;
@@ -352,6 +357,11 @@ static int receive_vote_request(struct consensus *c, struct incoming *incoming)
 		*role = RAFT_STANDBY;
 	}
 	return end_step(c, incoming, rv);
+}
+
+bool consensus_has_diverged(const struct consensus *c)
+{
+	return c->diverged;
 }
 
 int consensus_receive(struct consensus *c, uint64_t peer, uint64_t epoch,

@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/address.h"
 #include "cluster/node_i.h"
 #include "store/base/check.h"
 
@@ -329,6 +330,11 @@ static void receive_append(struct node *node, const struct peer *peer,
 			      consensus_receive(node->consensus, peer->id,
 						peer->epoch, &raft, entries,
 						uv_now(&node->loop.uv)));
+		if (consensus_has_diverged(node->consensus)) {
+			quarantine_enter(node, QUARANTINE_DIVERGED,
+					 "the leader sent entries that "
+					 "conflict with committed ones");
+		}
 	} else {
 		peers_refuse(&node->peers, peer->id, EPROTO);
 	}
@@ -388,6 +394,9 @@ static void receive_raft(struct node *node, const struct peer *peer,
 	driver_handle(node,
 		      consensus_receive(node->consensus, peer->id, peer->epoch,
 					&raft, NULL, uv_now(&node->loop.uv)));
+	if (m->type == WIRE_APPEND_RESULT) {
+		rollback_update(node);
+	}
 }
 
 /* A voter answers for the term it is in: it has elected nobody since. */
@@ -437,7 +446,10 @@ static void message_cb(void *ctx, struct peer *peer, struct wire_message *m)
 	}
 	switch (m->type) {
 	case WIRE_APPEND:
-		receive_append(node, peer, m);
+		rollback_on_append(node, peer, &m->append);
+		if (!node->quarantine.active) {
+			receive_append(node, peer, m);
+		}
 		break;
 	case WIRE_VOTE:
 	case WIRE_VOTE_RESULT:
@@ -501,6 +513,7 @@ static void up_cb(void *ctx, const struct peer *peer)
 	struct wire_message m = {.type = WIRE_PING};
 
 	node->role_changed = true;
+	rollback_connected(node, peer);
 	if (node->consensus == NULL) {
 		return;
 	}
@@ -520,6 +533,7 @@ static void down_cb(void *ctx, const struct peer *peer)
 	transfer_lost(&node->transfer, peer->id);
 	if (node->consensus != NULL) {
 		consensus_connected(node->consensus, peer->id, 0);
+		rollback_update(node);
 	}
 }
 
@@ -543,6 +557,9 @@ static void told_cb(void *ctx, const struct peer *peer,
 {
 	struct node *node = ctx;
 
+	if (rollback_on_news(node, peer, news) || node->quarantine.active) {
+		return;
+	}
 	if (news->n_matches > 0 && peer->id == node->propose.target_leader) {
 		memcpy(node->told_matches, news->matches,
 		       sizeof(node->told_matches));
@@ -595,6 +612,9 @@ static void refused_cb(void *ctx, uint64_t id, int error, uint64_t term)
 	struct node *node = ctx;
 	struct consensus_view view;
 
+	if (error == PEERS_DUPLICATE || error == PEERS_DUPLICATE_ADDRESS) {
+		duplicate_refused(node, id, error);
+	}
 	if (error != EIDRM || node->removed) {
 		return;
 	}
@@ -673,7 +693,7 @@ static void client_cb(void *ctx, uint64_t client,
 	c->id = request->id;
 	c->asked.request = *request;
 	c->asked.cb = client_answer_cb;
-	if (node->consensus == NULL) {
+	if (node->consensus == NULL || node->quarantine.active) {
 		client_answer_cb(&c->asked, -EAGAIN);
 	} else if (request->op == WIRE_MEMBER_MOVE) {
 		client_answer_cb(&c->asked, -EINVAL); /* It is no member. */
@@ -683,6 +703,30 @@ static void client_cb(void *ctx, uint64_t client,
 }
 
 /* ---- Start and stop --------------------------------------------------- */
+
+/* Warns if the configured text hides that other machines cannot connect. */
+static void check_listen(struct node *node, const struct sockaddr *address)
+{
+	const char *listen = node->config.listen;
+
+	if (address_resolved_is_loopback(address) &&
+	    !address_is_loopback(listen)) {
+		logger_event(
+			&node->logger, LOGGER_WARNING, "address-unreachable",
+			"address=%s reason=\"it resolves to a loopback "
+			"address, which other machines cannot reach; "
+			"check /etc/hosts or give --listen an IP address\"",
+			listen);
+	} else if (address_resolved_is_wildcard(address) &&
+		   strcmp(listen, node->address) == 0) {
+		logger_event(&node->logger, LOGGER_WARNING,
+			     "address-unreachable",
+			     "address=%s reason=\"it resolves to a wildcard, "
+			     "which other machines cannot reach; give "
+			     "--advertise\"",
+			     listen);
+	}
+}
 
 int traffic_start(struct node *node, const struct sockaddr *address)
 {
@@ -704,6 +748,9 @@ int traffic_start(struct node *node, const struct sockaddr *address)
 	};
 	int rv = peers_start(&node->peers, &config, address);
 
+	if (rv == 0 && address != NULL) {
+		check_listen(node, address);
+	}
 	if (rv == 0) {
 		joining_start(node);
 	}

@@ -61,6 +61,10 @@ int __wrap_log_read(struct log *log, uint64_t first, size_t n, size_t bytes_max,
 int __wrap_datadir_set_cluster(struct datadir *datadir, uint64_t cluster_id,
 			       struct err *err);
 void __wrap_driver_publish(struct node *node);
+bool __wrap_consensus_has_diverged(const struct consensus *c);
+void __wrap_rollback_on_append(struct node *node, const struct peer *peer,
+			       const struct wire_append *append);
+void __wrap_rollback_update(struct node *node);
 
 int __wrap_peers_start(struct peers *peers, const struct peers_config *config,
 		       const struct sockaddr *address)
@@ -294,6 +298,26 @@ void __wrap_driver_publish(struct node *node)
 {
 	assert_ptr_equal(node, &now->node);
 	now->published++;
+}
+
+/* The simulator tests rollback detection, which needs a real core and log. */
+bool __wrap_consensus_has_diverged(const struct consensus *c)
+{
+	(void)c;
+	return false;
+}
+
+void __wrap_rollback_on_append(struct node *node, const struct peer *peer,
+			       const struct wire_append *append)
+{
+	(void)node;
+	(void)peer;
+	(void)append;
+}
+
+void __wrap_rollback_update(struct node *node)
+{
+	(void)node;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 

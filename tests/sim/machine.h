@@ -24,6 +24,7 @@ struct machine {
 	bool founder;           /* Its next start bootstraps. */
 	bool wipe;              /* Before it starts again. */
 	bool off;               /* It stays off until machine_let_go(). */
+	bool restored;          /* Its disk is an older copy. */
 	bool unplugged;         /* It died, and the network heard of it. */
 };
 

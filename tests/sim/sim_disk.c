@@ -305,6 +305,29 @@ void sim_disk_wipe(struct sim_host *host)
 	host->voted_for = 0;
 }
 
+static struct {
+	struct list list;
+	uint64_t vote_term;
+	uint64_t voted_for;
+} backup;
+
+void sim_disk_back_up(const struct sim_host *host)
+{
+	list_fini(&backup.list);
+	list_copy(&backup.list, &host->log->list);
+	backup.vote_term = host->vote_term;
+	backup.voted_for = host->voted_for;
+}
+
+void sim_disk_roll_back(struct sim_host *host)
+{
+	list_fini(&host->log->list);
+	list_copy(&host->log->list, &backup.list);
+	list_fini(&backup.list);
+	host->vote_term = backup.vote_term;
+	host->voted_for = backup.voted_for;
+}
+
 /* ---- cluster/log.h ------------------------------------------------------ */
 
 int log_open(struct log **out, const struct log_config *config, struct err *err)

@@ -12,5 +12,10 @@ struct sim_host;
 extern void (*sim_disk_append_cb)(struct sim_host *host,
 				  struct entry *const *entries, size_t n);
 
+/* Copies the log and the vote of a host that is off. There is one copy. */
+void sim_disk_back_up(const struct sim_host *host);
+/* Replaces the log and the vote of a host that is off with that copy. */
+void sim_disk_roll_back(struct sim_host *host);
+
 /* An entry of the log as the host's node sees it, or NULL. */
 const struct entry *sim_disk_entry(const struct sim_host *host, uint64_t index);

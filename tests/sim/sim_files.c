@@ -491,6 +491,23 @@ void sim_files_wipe(struct sim_host *host)
 	files_of(host)->frozen = false;
 }
 
+void sim_files_back_up(struct sim_host *host)
+{
+	char backup[SIM_PATH_MAX];
+
+	(void)snprintf(backup, sizeof(backup), "%s.backup", host->dir);
+	put_dir(host, host->dir, backup);
+}
+
+void sim_files_roll_back(struct sim_host *host)
+{
+	char backup[SIM_PATH_MAX];
+
+	(void)snprintf(backup, sizeof(backup), "%s.backup", host->dir);
+	sim_files_wipe(host);
+	CHECK(syscall(SYS_rename, backup, host->dir) == 0);
+}
+
 void sim_files_arm(struct sim_host *host, unsigned changes)
 {
 	files_of(host)->changes_left = changes;

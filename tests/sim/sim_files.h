@@ -19,5 +19,9 @@ void sim_files_restore(struct sim_host *host);
 /* A new disk. Nothing is open. */
 void sim_files_wipe(struct sim_host *host);
 
+/* Copies the files of a host that is off, or replaces them with that copy. */
+void sim_files_back_up(struct sim_host *host);
+void sim_files_roll_back(struct sim_host *host);
+
 /* The power goes at this change of a file, counted from 1; 0: it stays. */
 void sim_files_arm(struct sim_host *host, unsigned changes);

@@ -3,9 +3,11 @@
  * guard off a life ends badly and the checks say how; with it, the same life is
  * fine. See story.c for the lives, consensus.h for the guards.
  *
- *   test_guards [--only GUARD] [--verbose]
+ *   test_guards [--only GUARD|restore] [--verbose]
  *
  * A story needs some luck: seeds are tried until one of them does harm.
+ *
+ * The scenarios of restore.h run here too; they must pass with every seed.
  */
 #include <getopt.h>
 #include <stdio.h>
@@ -13,9 +15,10 @@
 #include <string.h>
 
 #include "tests/sim/lives.h"
+#include "tests/sim/restore.h"
 #include "tests/sim/story.h"
 
-enum { SEEDS_MAX = 100 };
+enum { SEEDS_MAX = 100, RESTORE_SEEDS = 2 };
 
 static bool verbose;
 
@@ -77,6 +80,20 @@ static bool is_shown(const struct story *story)
 	return false;
 }
 
+static bool is_detected(const struct story *scenario)
+{
+	struct life life;
+
+	for (uint64_t seed = 1; seed <= RESTORE_SEEDS; seed++) {
+		if (live(scenario, seed, 0, &life) != 0) {
+			printf("# seed %llu: %s\n", (unsigned long long)seed,
+			       life.said);
+			return false;
+		}
+	}
+	return true;
+}
+
 int main(int argc, char **argv)
 {
 	static const struct option options[] = {
@@ -110,6 +127,18 @@ int main(int argc, char **argv)
 		failed += shown ? 0 : 1;
 		printf("%s %u - guard %s is needed, and is enough\n",
 		       shown ? "ok" : "not ok", ++n, stories[i].name);
+	}
+	for (i = 0; i < restore_scenarios_n; i++) {
+		const struct story *scenario = &restore_scenarios[i];
+		bool detected;
+
+		if (only != NULL && strcmp(only, "restore") != 0) {
+			continue;
+		}
+		detected = is_detected(scenario);
+		failed += detected ? 0 : 1;
+		printf("%s %u - a restored node %s is quarantined\n",
+		       detected ? "ok" : "not ok", ++n, scenario->name);
 	}
 	lives_fini();
 	printf("1..%u\n", n);

@@ -47,6 +47,10 @@ static void stepped(struct sim_host *host)
 	uint64_t now[] = {sim.now_us, host->number, fingerprint};
 
 	fingerprint = XXH3_64bits(now, sizeof(now));
+	if (machine_is_up(m) && m->node->quarantine.active && !m->restored) {
+		check_violated("host %u is intact, but quarantined (cause %d)",
+			       host->number, (int)m->node->quarantine.cause);
+	}
 	if (machine_is_up(m)) {
 		check_leader(host, m->node->consensus);
 	} else if (m->ending != NULL && !host->dying) {

@@ -194,6 +194,99 @@ static void one_that_is_excluded_hears_in_which_term(void **state)
 	assert_int_equal(f->b.refused_term, 7);
 }
 
+/* ---- Two nodes with one id -------------------------------------------- */
+
+/* c dials `member` with the id of `original`. */
+static void start_clone(struct peer_fixture *f, const struct side *original,
+			const struct side *member) ON_LOOP;
+
+static void start_clone(struct peer_fixture *f, const struct side *original,
+			const struct side *member)
+{
+	const struct peer_address members[] = {
+		{member->identity.node_id, member->identity.address}};
+
+	f->c.identity.node_id = original->identity.node_id;
+	peers_set_members(&f->c.peers, members, 1);
+}
+
+static void refuse_clone(struct peer_fixture *f, struct side *original,
+			 struct side *member) ON_LOOP;
+
+static void refuse_clone(struct peer_fixture *f, struct side *original,
+			 struct side *member)
+{
+	uint64_t id = original->identity.node_id;
+	uint64_t epoch;
+
+	connect_them(f);
+	epoch = member->epoch;
+	start_clone(f, original, member);
+	while (f->c.refused_with != PEERS_DUPLICATE && member->epoch == epoch) {
+		(void)uv_run(&f->uv, UV_RUN_ONCE);
+	}
+	assert_int_equal(member->epoch, epoch);
+	assert_string_equal(peers_find(&member->peers, id)->address,
+			    original->identity.address);
+}
+
+static void a_clone_with_the_lower_id_is_refused(void **state)
+{
+	struct peer_fixture *f = *state;
+
+	thread_become_loop();
+	refuse_clone(f, &f->a, &f->b);
+}
+
+static void a_clone_with_the_higher_id_is_refused(void **state)
+{
+	struct peer_fixture *f = *state;
+
+	thread_become_loop();
+	refuse_clone(f, &f->b, &f->a);
+}
+
+static void a_moved_member_replaces_its_silent_connection(void **state)
+{
+	struct peer_fixture *f = *state;
+	const struct peer *moved;
+
+	thread_become_loop();
+	connect_them(f);
+	moved = peers_find(&f->a.peers, 2);
+	CHECK(uv_timer_stop(&f->b.peers.timer) == 0); /* No more NEWS. */
+	start_clone(f, &f->b, &f->a);
+	while (moved->link != NULL &&
+	       strcmp(moved->address, f->c.identity.address) != 0) {
+		assert_int_not_equal(f->c.refused_with, PEERS_DUPLICATE);
+		(void)uv_run(&f->uv, UV_RUN_ONCE);
+	}
+	/* It did not have to wait until the old connection timed out. */
+	assert_non_null(moved->link);
+}
+
+static void an_isolated_node_refuses_its_peers(void **state)
+{
+	struct peer_fixture *f = *state;
+	struct peer *peer;
+
+	thread_become_loop();
+	connect_them(f);
+	peer = peers_find(&f->a.peers, 2);
+	peers_isolate(&f->b.peers, PEERS_ROLLED_BACK);
+	while (peer->link != NULL) {
+		(void)uv_run(&f->uv, UV_RUN_ONCE);
+	}
+	assert_int_equal(peer->error, -PEERS_ROLLED_BACK);
+	peer->error = 0;
+	while (peer->error == 0) {
+		(void)uv_run(&f->uv, UV_RUN_ONCE);
+	}
+	assert_int_equal(peer->error, -PEERS_ROLLED_BACK);
+	assert_int_equal(f->a.ups, 1);
+	assert_int_equal(f->b.ups, 1);
+}
+
 /* ---- Strangers -------------------------------------------------------- */
 
 static void say(int fd, const struct wire_message *m)
@@ -438,6 +531,10 @@ int main(void)
 		PEER_TEST(one_that_is_no_member_hears_it),
 		PEER_TEST(the_one_that_dials_may_refuse_as_well),
 		PEER_TEST(one_that_is_excluded_hears_in_which_term),
+		PEER_TEST(a_clone_with_the_lower_id_is_refused),
+		PEER_TEST(a_clone_with_the_higher_id_is_refused),
+		PEER_TEST(a_moved_member_replaces_its_silent_connection),
+		PEER_TEST(an_isolated_node_refuses_its_peers),
 		PEER_TEST(a_stranger_cannot_remove_a_member),
 		PEER_TEST(a_client_asks_one_thing_at_a_time),
 		PEER_TEST(a_client_reads_before_it_asks_again),

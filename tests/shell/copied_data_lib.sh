@@ -1,0 +1,50 @@
+# shellcheck shell=sh
+# Helpers for the tests of copied data directories; source after cluster_lib.sh.
+
+# copy_data FROM TO: replaces $WORK/TO with a copy of $WORK/FROM.
+copy_data() {
+	rm -rf "${WORK:?}/$2" && cp -a "$WORK/$1" "$WORK/$2"
+}
+
+# clone_data I J: copies the data directory of running node I for node J.
+clone_data() {
+	freeze "$(pid_of "$1")" && copy_data "d$1" "d$2"
+	copied=$?
+	kill -CONT "$(pid_of "$1")"
+	return "$copied"
+}
+
+# start_again I [OPTION...]
+start_again() {
+	launch_node "$@" && node_serves "$1"
+}
+
+health_is() {
+	limit grep -q "^$2" "$WORK/m$1/.health"
+}
+
+# starts_quarantined I REASON [OPTION...]
+starts_quarantined() {
+	copy=$1 reason=$2
+	shift 2
+	launch_node "$copy" "$@" && node_becomes "$copy" quarantined &&
+		health_is "$copy" "$reason: " &&
+		node_says "$copy" trouble | grep -q "^$reason: " &&
+		not limit ls "$WORK/m$copy"
+}
+
+# has_logged PATTERN I...: one of these nodes has.
+has_logged() {
+	pattern=$1
+	shift
+	for logger in "$@"; do
+		grep -q -- "$pattern" "$WORK/n$logger.log" && return 0
+	done
+	return 1
+}
+
+# write_values I KEY: leaves v20 in the key.
+write_values() {
+	in_shell sh 'for i in $(seq 20); do echo "v$i" >"$1" || exit; done' \
+		"$WORK/m$1/$2"
+}

@@ -1,0 +1,243 @@
+/*
+ * Thread: the simulator's.
+ */
+#include "tests/sim/restore.h"
+
+#include <string.h>
+
+#include "store/base/check.h"
+#include "tests/sim/check.h"
+#include "tests/sim/clients.h"
+#include "tests/sim/fault.h"
+#include "tests/sim/machine.h"
+#include "tests/sim/members.h"
+#include "tests/sim/sim_disk.h"
+#include "tests/sim/sim_files.h"
+#include "tests/sim/world.h"
+
+enum { SECOND_US = 1000 * 1000, LIMIT_US = 30 * SECOND_US };
+
+static struct machine *victim; /* The member that is restored. */
+
+static void require(bool (*condition)(void), const char *what)
+{
+	if (!world_wait(condition, LIMIT_US)) {
+		machines_describe();
+		check_violated("timed out waiting until %s", what);
+	}
+}
+
+static void run_for(unsigned seconds)
+{
+	(void)world_wait(NULL, (uint64_t)seconds * SECOND_US);
+}
+
+static bool has_leader(void)
+{
+	return machine_leader() != NULL;
+}
+
+static bool victim_leads(void)
+{
+	return machine_leads(victim);
+}
+
+static bool victim_is_quarantined(void)
+{
+	struct node_status status;
+	struct sim_host *before;
+
+	if (!machine_is_up(victim)) {
+		return false;
+	}
+	before = sim_enter(victim->host);
+	node_status(victim->node, &status);
+	(void)sim_enter(before);
+	return status.state == NODE_QUARANTINED &&
+	       strstr(status.reason, "rolled-back: ") == status.reason;
+}
+
+static struct machine *leader(void)
+{
+	require(has_leader, "there is a leader");
+	return machine_leader();
+}
+
+static struct machine *follower(void)
+{
+	const struct machine *leading = leader();
+
+	return leading == &machines[0] ? &machines[1] : &machines[0];
+}
+
+static void power_off(struct machine *m)
+{
+	m->off = true;
+	machine_crash(m);
+}
+
+/* Copies the victim's disk; the victim then acknowledges more entries. */
+static void back_up(struct machine *m)
+{
+	victim = m;
+	power_off(victim);
+	sim_files_back_up(victim->host);
+	sim_disk_back_up(victim->host);
+	fault_heal();
+	machine_let_go(victim);
+	run_for(10);
+}
+
+static void restore(void)
+{
+	sim_files_roll_back(victim->host);
+	sim_disk_roll_back(victim->host);
+	victim->restored = true;
+	machine_let_go(victim);
+	require(victim_is_quarantined, "the restored node is quarantined");
+}
+
+/* Cut off from all evidence, the node can only know from its own disk. */
+static void restart_and_remove(void)
+{
+	unsigned side_of[SIM_HOSTS_MAX] = {0};
+
+	run_for(1);
+	power_off(victim);
+	side_of[victim->host->number] = 1;
+	fault_partition(side_of);
+	machine_let_go(victim);
+	require(victim_is_quarantined, "the quarantine is restored");
+	fault_heal();
+	run_for(5);
+	members_ask(leader(), NODE_REMOVE, victim);
+	require(members_idle, "the removal ends");
+	if (members_status() != 0) {
+		check_violated("the restored node cannot be removed: %s",
+			       strerror(-members_status()));
+	}
+	power_off(victim);
+}
+
+static void same_leader(void)
+{
+	back_up(follower());
+	power_off(victim);
+	run_for(3);
+	restore();
+	restart_and_remove();
+}
+
+/* The new leader has never had a match index for the restored node. */
+static void new_leader(void)
+{
+	back_up(follower());
+	power_off(victim);
+	run_for(1);
+	machine_crash(leader());
+	run_for(15);
+	restore();
+	restart_and_remove();
+}
+
+static void rolling_restart(void)
+{
+	back_up(follower());
+	power_off(victim);
+	for (unsigned i = 0; i < 3; i++) {
+		if (&machines[i] != victim) {
+			machine_stop(&machines[i]);
+			run_for(15);
+		}
+	}
+	restore();
+	restart_and_remove();
+}
+
+static void former_leader(void)
+{
+	back_up(follower());
+	members_ask(leader(), NODE_TRANSFER, victim);
+	require(victim_leads, "the node leads");
+	run_for(3);
+	power_off(victim);
+	run_for(5);
+	restore();
+	restart_and_remove();
+}
+
+/* The restored node and one follower would be a majority. */
+static void no_leader(void)
+{
+	struct machine *gone;
+
+	back_up(follower());
+	gone = leader();
+	if (gone == victim) {
+		gone = follower();
+	}
+	power_off(victim);
+	power_off(gone);
+	run_for(3);
+	restore();
+	if (world_wait(has_leader, LIMIT_US)) {
+		check_violated(
+			"the restored node has helped to elect a leader");
+	}
+	machine_let_go(gone);
+	restart_and_remove();
+}
+
+/* Appends entries that no other node receives. */
+static int append_barriers(struct consensus *c, uint64_t id, uint64_t now_ms)
+{
+	enum { BARRIERS = 200 };
+	int rv = 0;
+
+	(void)id;
+	for (unsigned i = 0; rv == 0 && i < BARRIERS; i++) {
+		struct entry *entry = entry_new(ENTRY_BARRIER, 0);
+
+		rv = consensus_submit(c, &entry, 1, now_ms);
+		entry_unref(entry);
+	}
+	return rv;
+}
+
+/* The copy's log is longer than the one that the node acknowledged later. */
+static void longer_log(void)
+{
+	unsigned side_of[SIM_HOSTS_MAX] = {0};
+
+	clients_stop();
+	run_for(2);
+	victim = leader();
+	side_of[victim->host->number] = 1;
+	fault_partition(side_of);
+	sim_net_break_all_of(victim->host);
+	CHECK(machine_call(victim, append_barriers, NULL) == 0);
+	run_for(5);
+	back_up(victim);
+	power_off(victim);
+	restore();
+	restart_and_remove();
+}
+
+const struct story restore_scenarios[] = {
+	{.name = "under the same leader", .voters = 3, .run = same_leader},
+	{
+		.name = "behind the leader's snapshot",
+		.voters = 3,
+		.checkpoint_bytes = 1000,
+		.run = new_leader,
+	},
+	{.name = "under a new leader", .voters = 5, .run = new_leader},
+	{.name = "after a rolling restart",
+	 .voters = 3,
+	 .run = rolling_restart},
+	{.name = "that was the leader", .voters = 3, .run = former_leader},
+	{.name = "while no leader runs", .voters = 3, .run = no_leader},
+	{.name = "with a longer log", .voters = 3, .run = longer_log},
+};
+
+const unsigned restore_scenarios_n = ARRAY_SIZE(restore_scenarios);

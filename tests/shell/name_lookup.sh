@@ -10,8 +10,9 @@
 
 need_fuse
 # isolated.sh gives root its own mounts and its own loopback interface.
-[ "$(id -u)" = 0 ] && [ "$(ip -o link show up | wc -l)" = 1 ] ||
-	skip_all "it needs its own mount and network namespaces"
+if [ "$(id -u)" != 0 ] || [ "${TMPDIR:-}" != /run/tmp ]; then
+	skip_all "it needs the namespaces of isolated.sh"
+fi
 
 echo "127.0.1.1 myhost" >"$WORK/hosts"
 echo "hosts: files dns" >"$WORK/nsswitch.conf"

@@ -27,6 +27,7 @@ static bool is_out_of_service(const struct node *node)
 {
 	return node->status.state == NODE_UNJOINED ||
 	       node->status.state == NODE_REMOVED ||
+	       node->status.state == NODE_QUARANTINED ||
 	       node->status.state == NODE_UPGRADE_REQUIRED ||
 	       node->status.state == NODE_REPAIRING;
 }
@@ -125,7 +126,7 @@ static bool may_ask(const struct node *node)
 	struct consensus_view view;
 
 	if (node->closing || node->removed || node->repair.active ||
-	    atomic_load(&node->faulted)) {
+	    node->quarantine.active || atomic_load(&node->faulted)) {
 		return false;
 	}
 	if (node->consensus == NULL) {
@@ -220,6 +221,7 @@ const char *node_state_name(enum node_state state)
 		[NODE_UPGRADE_REQUIRED] = "upgrade-required",
 		[NODE_REPAIRING] = "repairing",
 		[NODE_FAILED] = "failed",
+		[NODE_QUARANTINED] = "quarantined",
 	};
 
 	return names[state];

@@ -207,6 +207,7 @@ enum node_state {
 	NODE_UPGRADE_REQUIRED, /* The log has commands newer than we are. */
 	NODE_REPAIRING, /* Its database is damaged; it waits for another. */
 	NODE_FAILED,
+	NODE_QUARANTINED, /* Its data directory is a copy; see `reason`. */
 };
 
 /* What the state is called in .status: "leader", "upgrade-required"... */

@@ -12,6 +12,7 @@
 #include "cluster/compaction.h"
 #include "cluster/consensus.h"
 #include "cluster/datadir.h"
+#include "cluster/duplicate.h"
 #include "cluster/liveness.h"
 #include "cluster/log.h"
 #include "cluster/loop.h"
@@ -21,7 +22,9 @@
 #include "cluster/pace.h"
 #include "cluster/peer.h"
 #include "cluster/propose.h"
+#include "cluster/quarantine.h"
 #include "cluster/readindex.h"
+#include "cluster/rollback.h"
 #include "cluster/session.h"
 #include "cluster/space.h"
 #include "cluster/transfer.h"
@@ -90,6 +93,8 @@ struct node {
 	struct member member;
 	struct moved moved;
 	struct repair repair;
+	struct rollback rollback;
+	struct quarantine quarantine;
 	struct transfer transfer;
 	bool install_waits;      /* For a flush that is under way. */
 	struct install *install; /* Waits for the log; or NULL. */

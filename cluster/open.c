@@ -559,6 +559,10 @@ static int open_layers(struct node *node, struct err *err)
 		return rv;
 	}
 	rv = start_loop_side(node, err);
+	if (rv == 0) {
+		quarantine_load(node);
+		duplicate_check(node);
+	}
 	if (rv == 0 && node->repair.active) {
 		loop_call(&node->loop, repair_begin, node);
 		return 0;

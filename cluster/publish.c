@@ -35,6 +35,9 @@ static enum node_state state_of(const struct node *node,
 	if (atomic_load(&node->faulted)) {
 		return NODE_FAILED;
 	}
+	if (node->quarantine.active) {
+		return NODE_QUARANTINED;
+	}
 	if (atomic_load(&node->upgrade_required)) {
 		return NODE_UPGRADE_REQUIRED;
 	}
@@ -213,7 +216,9 @@ static void refuse_removed(struct node *node, const struct consensus_view *view)
 	for (unsigned i = 0; is_settled && i < PEERS_MAX; i++) {
 		const struct peer *peer = &node->peers.slots[i];
 
+		/* Its first NEWS may show that this node was rolled back. */
 		if (peer->id != 0 && peer->link != NULL && !peer->wanted &&
+		    peer->has_news &&
 		    (node->member.phase == MEMBER_IDLE ||
 		     peer->id != node->member.target)) {
 			peers_exclude(&node->peers, peer->id, view->term);
@@ -225,6 +230,7 @@ static void refuse_removed(struct node *node, const struct consensus_view *view)
 static bool is_fresh(struct node *node, const struct consensus_view *view)
 {
 	bool may_serve = view->alone && view->established &&
+			 !node->quarantine.active &&
 			 !atomic_load(&node->faulted) &&
 			 !atomic_load(&node->upgrade_required);
 
@@ -267,6 +273,7 @@ void driver_publish(struct node *node)
 	set_leader(node, &view);
 	full_look(node, &view);
 	refuses = view.role == CONSENSUS_IDLE || node->removed ||
+		  node->quarantine.active ||
 		  atomic_load(&node->upgrade_required) ||
 		  atomic_load(&node->faulted);
 	readindex_refuse(&node->readindex, refuses ? -ETIMEDOUT : 0);

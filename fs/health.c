@@ -49,6 +49,9 @@ static bool put_state(FILE *f, const struct node_status *s)
 		status_clean(reason);
 		(void)fprintf(f, "repairing: %s\n", reason);
 		return true;
+	case NODE_QUARANTINED: /* The text starts with its own keyword. */
+		(void)fprintf(f, "%s\n", s->reason);
+		return true;
 	case NODE_STARTING:
 		(void)fputs("starting: the log is being read\n", f);
 		return true;

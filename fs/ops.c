@@ -151,6 +151,7 @@ int fs_check_writable(struct fs *fs)
 	case NODE_REMOVED:
 	case NODE_UPGRADE_REQUIRED:
 	case NODE_REPAIRING:
+	case NODE_QUARANTINED:
 	case NODE_FAILED:
 		return -EROFS;
 	default:

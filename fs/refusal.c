@@ -180,6 +180,10 @@ static void put_voters(FILE *f, const struct node_status *status,
 		(void)fputc(' ', f);
 		if (m->reachable) {
 			(void)fputs("ok", f);
+		} else if (m->error == -ENXIO) {
+			(void)fputs("name lookup failed", f);
+		} else if (m->error == -ENOTRECOVERABLE) {
+			(void)fputs("rolled back", f);
 		} else if (m->error != 0) {
 			put_error(f, m->error);
 		} else {
@@ -207,6 +211,9 @@ static void put_unserved(FILE *f, const struct node_status *status,
 		(void)fputs("this node's database is damaged, and comes from "
 			    "the others now",
 			    f);
+		return;
+	case NODE_QUARANTINED:
+		(void)fputs(status->reason, f);
 		return;
 	case NODE_FAILED:
 		(void)fprintf(f, "this node has failed: %s", status->reason);

@@ -6,6 +6,7 @@
 stories = {
   'cluster': [],
   'compare': ['2000', '3600', '1', '397'], # Sequences, seconds, seed, step.
+  'copied_data': [],
   'crash': ['3', '1'], # Rounds and a seed.
   'crud': [],
   'cycles': ['100'],
@@ -36,6 +37,7 @@ long_stories = {
   'cache_cluster': 240,
   'cache_faults': 600,
   'catchup': 600,
+  'copied_data_faults': 300,
   'corrupt': 240,
   'dead': 180,
   'fold_cluster': 120,
@@ -49,6 +51,7 @@ long_stories = {
   'locks': 600,
   'mmap': 300,
   'moved': 120,
+  'name_lookup': 240,
   'names_cluster': 240,
   'ordinary_user': 60,
   'partition': 300,

@@ -12,6 +12,7 @@ sim_lib = static_library(
   'looks.c',
   'machine.c',
   'members.c',
+  'restore.c',
   'sim.c',
   'sim_apply.c',
   'sim_calls.c',

@@ -51,6 +51,7 @@ traffic_wrapped = [
   'applier_queued_bytes',
   'consensus_connected',
   'consensus_fetched',
+  'consensus_has_diverged',
   'consensus_has_room',
   'consensus_receive',
   'consensus_term',
@@ -74,6 +75,8 @@ traffic_wrapped = [
   'propose_refused',
   'readindex_answered',
   'readindex_ping_of',
+  'rollback_on_append',
+  'rollback_update',
   'transfer_message',
 ]
 

@@ -1,0 +1,54 @@
+/*
+ * Runs reads of /proc on a thread pool, with a timeout.
+ *
+ * A read of /proc can block on a lock that the inspected process holds while it
+ * waits for this daemon. Before Linux 6.1.189 and 6.12.111, execve(2) holds
+ * exec_update_lock while it waits for the FLUSH of a close-on-exec descriptor,
+ * and /proc/PID/stat, /proc/PID/syscall and the links in /proc/PID/fd take that
+ * lock. Only SIGKILL interrupts such a read, so it needs a thread that can be
+ * left behind. The reply to the request releases the lock and frees the thread.
+ *
+ * The pool belongs to the process. Its threads start on demand and are never
+ * joined, so a blocked one does not delay the exit. A child of fork(2) must not
+ * use the pool if its parent has.
+ *
+ * Thread: any, except that a job must not start another.
+ */
+#pragma once
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stddef.h>
+
+enum {
+	INSPECT_TIMEOUT_MS = 100,
+	INSPECT_THREADS_MAX = 32,
+	/* See inspect_wait(). */
+	INSPECT_SUSPEND_MS = 1000,
+};
+
+/*
+ * A job reads its arguments from `data` and stores its result there. A job with
+ * a loop returns when *expired becomes true; its result is discarded then.
+ */
+typedef void (*inspect_job)(void *data, const atomic_bool *expired);
+
+/* `data` is the job's result, or NULL after a timeout. Must not block. */
+typedef void (*inspect_cb)(void *ctx, const void *data);
+
+/*
+ * Runs the job on a copy of `data`. Calls `done` exactly once, within the
+ * timeout, on any thread and possibly before this function returns.
+ */
+void inspect_start(inspect_job job, const void *data, size_t size,
+		   inspect_cb done, void *ctx);
+
+/*
+ * Runs the job and waits for it. Returns false after a timeout, and leaves
+ * `data` unchanged then.
+ *
+ * After a timeout, further calls fail at once until the blocked job returns,
+ * for at most INSPECT_SUSPEND_MS. Otherwise the timeouts of all requests that
+ * are queued for a FUSE worker would add up.
+ */
+bool inspect_wait(inspect_job job, void *data, size_t size);

@@ -1,20 +1,9 @@
 /*
- * Folds and time: whether who opened a file may still write to it, and what is
- * published if not. The rules are in handle.h.
+ * The timer for new files that stay unwritten. The rules are in handle.h.
  */
 #pragma once
 
-#include <sys/types.h>
+struct fs;
 
-#include "fs/handle.h"
-#include "fs/process.h"
-
-/*
- * Whether the process of thread `tid` has a descriptor that may be the
- * handle's. Thread: any.
- */
-enum process_holds fold_holds(struct fs *fs, const struct handle *handle,
-			      pid_t tid);
-
-/* Publishes what is due. Thread: the tick. */
+/* Commits the new files that are due. Thread: the tick. */
 void folds_tick(struct fs *fs);

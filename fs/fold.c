@@ -64,7 +64,6 @@ static void become_real(struct files *files, struct file *file,
 		h->unreadable =
 			is_alias && !inode_allows(inode, file->made.uid,
 						  file->gid, INODE_READ);
-		h->held_at = UINT64_MAX; /* Of the other file's flushes. */
 		if (!truncations_wait || handle == h || !h->truncate) {
 			handle_unfold(files, h);
 		}
@@ -491,11 +490,92 @@ bool fold_settle_reader(struct fs *fs, struct request *r, request_step step)
 	return others && fold_settle(fs, h->file->ino, FOLD_OF_CALLER, r, step);
 }
 
+static void first_write_awaited(struct request *r, int status);
+
 /*
- * A provisional file in the directory that one of these made, or with NULL,
- * anybody; or NULL.
+ * Parks r until the provisional file is committed: by its first write, or
+ * without bytes once the wait that fold.h describes is over. Returns false if r
+ * was not parked. The caller passes *out to publish_send().
+ */
+static bool await_first_write(struct fs *fs, struct file *file,
+			      struct request *r, request_step step,
+			      struct request **out) REQUIRES(fs->files.lock)
+{
+	/* A caller without a pid may be the opener, and wait for itself. */
+	uint64_t wait_ms = truncates(file) && r->tid != 0 ? FOLD_WAIT_LONG_MS
+							  : FOLD_WAIT_SHORT_MS;
+
+	*out = NULL;
+	if (!file->creating && clock_ms() < file->made_ms + wait_ms) {
+		r->patience_ms = file->made_ms + wait_ms;
+	} else {
+		*out = publish_new(fs, file, NULL);
+		if (!file->creating) {
+			return false; /* No memory. */
+		}
+	}
+	if (*out != NULL) {
+		(*out)->held = true;
+	}
+	r->after = step;
+	park(&fs->files, file, r, first_write_awaited);
+	return true;
+}
+
+/*
+ * -EINTR also comes from the tick when the wait is over, and from a first write
+ * that was interrupted. The caller then looks again.
+ */
+static void first_write_awaited(struct request *r, int status)
+{
+	bool is_over = r->patience_ms != 0 && clock_ms() >= r->patience_ms;
+
+	if (status == -EINTR && (is_over || r->interrupted_ms == 0)) {
+		status = 0;
+	}
+	r->patience_ms = 0;
+	r->after(r, status);
+}
+
+/*
+ * True if r has to wait for the provisional file. Files created after r's first
+ * look do not count, so that the wait ends in a busy directory.
+ */
+static bool precedes(const struct file *file, struct request *r)
+{
+	if (r->first_look_ms == 0) {
+		r->first_look_ms = clock_ms();
+	}
+	return is_coming(file) && file->made_ms <= r->first_look_ms;
+}
+
+bool fold_await_name(struct fs *fs, struct request *r, request_step step)
+{
+	const struct command *c = &r->proposal.command;
+	struct file_name name = {.parent = c->parent};
+	struct request *p = NULL;
+	struct file *file;
+	bool parked;
+
+	memcpy(name.bytes, c->name, c->name_len);
+	mutex_lock(&fs->files.lock);
+	file = file_find_named(&fs->files, &name);
+	parked = file != NULL && precedes(file, r) &&
+		 await_first_write(fs, file, r, step, &p);
+	mutex_unlock(&fs->files.lock);
+	publish_send(p);
+	if (parked) {
+		request_watch(r);
+	}
+	return parked;
+}
+
+/*
+ * A provisional file in the directory that r has to wait for, or NULL. With a
+ * `line`, only files that one of its processes created count.
  */
 static struct file *find_made_in(struct fs *fs, uint64_t parent,
+				 struct request *r,
 				 const struct process_line *line)
 	REQUIRES(fs->files.lock)
 {
@@ -503,7 +583,7 @@ static struct file *find_made_in(struct fs *fs, uint64_t parent,
 	struct file *tmp;
 
 	HASH_ITER (hh_name, fs->files.by_name, file, tmp) {
-		if (file->name.parent == parent && is_coming(file) &&
+		if (file->name.parent == parent && precedes(file, r) &&
 		    (line == NULL || file_is_opened_in(file, line))) {
 			return file;
 		}
@@ -520,20 +600,24 @@ bool fold_settle_in(struct fs *fs, uint64_t parent, struct request *r,
 	bool parked;
 
 	mutex_lock(&fs->files.lock);
-	file = find_made_in(fs, parent, NULL);
+	file = find_made_in(fs, parent, r, NULL);
 	mutex_unlock(&fs->files.lock);
 	if (file == NULL) {
 		return false;
 	}
 	process_line_of(r->tid, &line); /* Not under the lock. */
 	mutex_lock(&fs->files.lock);
-	file = find_made_in(fs, parent, &line);
+	file = find_made_in(fs, parent, r, &line);
 	if (file != NULL) {
 		p = publish_new(fs, file, NULL);
-	}
-	parked = file != NULL && file->creating;
-	if (parked) {
-		park(&fs->files, file, r, step);
+		parked = file->creating;
+		if (parked) {
+			park(&fs->files, file, r, step);
+		}
+	} else {
+		file = find_made_in(fs, parent, r, NULL);
+		parked = file != NULL &&
+			 await_first_write(fs, file, r, step, &p);
 	}
 	mutex_unlock(&fs->files.lock);
 	publish_send(p);
@@ -610,6 +694,20 @@ static int64_t changed_at(struct fs *fs, uint64_t ino,
 	return time_ns;
 }
 
+/* See follows_old_size(). */
+static void note_reported_size(struct fs *fs, uint64_t ino, uint64_t size)
+{
+	struct file *file;
+	struct handle *h;
+
+	mutex_lock(&fs->files.lock);
+	file = find_real(&fs->files, ino);
+	DL_FOREACH (file == NULL ? NULL : file->handles, h) {
+		h->reported_size = size;
+	}
+	mutex_unlock(&fs->files.lock);
+}
+
 bool files_overlay(struct fs *fs, uint64_t ino, pid_t tid, struct inode *inode)
 {
 	bool by_any_user = false;
@@ -624,6 +722,7 @@ bool files_overlay(struct fs *fs, uint64_t ino, pid_t tid, struct inode *inode)
 	time_ns = process == 0 ? 0
 			       : changed_at(fs, ino, inode, process, &by_user);
 	if (time_ns == 0) {
+		note_reported_size(fs, ino, inode->size);
 		return false;
 	}
 	inode->mtime_ns = time_ns;
@@ -731,11 +830,41 @@ static void write_look(struct request *r, int status)
 	r->after(r, status);
 }
 
+/*
+ * True if the first write after a deferred truncation starts at the old size,
+ * and the writer may have taken that size from fstat(2), as fseek(3) to the end
+ * does. The kernel sends no handle with fstat(2), so only a caller that is
+ * known to be the opener gets size 0. The write would prefix the value with NUL
+ * bytes.
+ *
+ * lseek(2) has a handle, but returns the size that the kernel heard last, which
+ * may be from the reply to another caller.
+ */
+static bool follows_old_size(struct fs *fs, const struct request *r)
+{
+	const struct handle *h = r->handle;
+	bool at_old_size;
+	pid_t opener;
+
+	if (r->offset == 0 || r->page || (r->open_flags & O_APPEND) != 0) {
+		return false;
+	}
+	mutex_lock(&fs->files.lock);
+	at_old_size = h->truncate && h->reported_size == r->offset;
+	opener = h->seeked_end ? 0 : h->process;
+	mutex_unlock(&fs->files.lock);
+	return at_old_size && (opener == 0 || process_of(r->tid) != opener);
+}
+
 bool fold_write_begin(struct fs *fs, struct request *r, request_step step)
 {
 	struct file *file = r->handle->file;
 	enum fold_way way;
 
+	if (follows_old_size(fs, r)) {
+		request_post(r, step, -ESTALE);
+		return false;
+	}
 	mutex_lock(&fs->files.lock);
 	way = r->page ? choose_page_way(fs, r) : choose_way(fs, r);
 	if (way == FOLD_PARK) {

@@ -58,10 +58,18 @@ bool fold_settle(struct fs *fs, uint64_t ino, enum fold_whose whose,
 bool fold_settle_reader(struct fs *fs, struct request *r, request_step step);
 
 /*
- * Publishes a file that the caller's process, or one that it descends from,
- * made in the directory, if there is one that is provisional. Parks r until
- * that has ended, when there may be others. False: there is nothing to wait
- * for, r is the caller's.
+ * For the LOOKUP r by a caller that is not known to have created the file. If
+ * the name is provisional, parks r until the first write has committed the
+ * file, or until it is time to commit it without bytes: FOLD_WAIT_LONG_MS after
+ * an open with O_TRUNC, whose value should not be seen empty, and
+ * FOLD_WAIT_SHORT_MS after any other. On status 0, `step` calls this function
+ * again. False: there is nothing to wait for, r is the caller's.
+ */
+bool fold_await_name(struct fs *fs, struct request *r, request_step step);
+
+/*
+ * The same for all provisional files in a directory. A file that the caller's
+ * process or one of its ancestors created is committed at once.
  */
 bool fold_settle_in(struct fs *fs, uint64_t parent, struct request *r,
 		    request_step step);

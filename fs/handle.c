@@ -334,6 +334,7 @@ struct handle *handle_create(struct fs *fs, const struct file_name *name,
 		file = file_get(files, made->ino);
 		file->provisional = true;
 		file->made = *made;
+		file->made_ms = clock_ms();
 		file->gid = who->gid;
 		file->name = *name;
 		file->name_len = (uint16_t)strlen(name->bytes);
@@ -356,10 +357,8 @@ void handle_fold(struct files *files, struct handle *handle)
 {
 	if (!handle->pending) {
 		handle->pending = true;
-		handle->held_at = UINT64_MAX;
 		handle->untold = 0;
-		handle->folded_ms = clock_ms();
-		handle->due_ms = handle->folded_ms + FOLD_DUE_MS;
+		handle->due_ms = clock_ms() + FOLD_HELD_MS;
 		DL_APPEND2(files->folds, handle, fold_prev, fold_next);
 	}
 }
@@ -400,6 +399,17 @@ void handle_truncate(struct fs *fs, struct handle *handle, uint64_t seen,
 	handle->kill_suid = kill_suid;
 	handle_fold(&fs->files, handle);
 	mutex_unlock(&fs->files.lock);
+}
+
+bool handle_seek_end(struct fs *fs, struct handle *handle)
+{
+	bool truncate;
+
+	mutex_lock(&fs->files.lock);
+	handle->seeked_end = true;
+	truncate = handle->truncate;
+	mutex_unlock(&fs->files.lock);
+	return truncate;
 }
 
 void handle_put(struct files *files, struct handle *handle)

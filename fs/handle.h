@@ -5,23 +5,23 @@
  * in the handle and go out with its first WRITE as one
  * command, so that nobody sees the file empty in between. Meanwhile
  *
- *   - the process that opened the file sees it empty;
- *   - what it starts finds a file that it made: `exec 3>f; chmod 600 f`;
+ *   - the handle, and the process that opened the file, see it empty;
+ *   - its descendants find a file that it made: `exec 3>f; chmod 600 f`;
+ *   - other local callers that look up or list a new file wait for its first
+ *     write, and commit the file if none comes: see fold_await_name();
  *   - everybody else, here as on other nodes, sees what is committed: the old
  *     value, or no such name.
  *
  * A fold without a WRITE is published, as an empty value, unless somebody on
  * any node has written to the file since it was opened,
  *
- *   - at the FLUSH by the opening process that leaves it no descriptor;
- *   - at RELEASE;
+ *   - at a FLUSH by the opening process, if /proc proves that the process has
+ * no descriptor left and was not killed;
+ *   - at FSYNC and RELEASE, which are all that remains if /proc does not say;
  *   - before another use by the same process that depends on it, and before a
- *     change of the same name, or of bytes of the file, by anybody here;
- *   - after FOLD_DUE_MS, if the opening process does not hold it any more, or
- *     /proc does not say: what it started may have a descriptor for long.
+ *     change of the same name, or of bytes of the file, by anybody here.
  *
- * While the opening process holds it (nobody has closed a descriptor of it yet,
- * or /proc shows one) time publishes no truncation, even after days: readers of
+ * Time publishes no truncation, even after days: readers of
  * `(sleep 9999; echo v) > key` see the old value until v comes. A new name has
  * no old value: it is committed after FOLD_HELD_MS, with no bytes, and the
  * truncation goes on waiting.
@@ -36,6 +36,7 @@
  */
 #pragma once
 
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
@@ -46,7 +47,9 @@
 #include "store/store.h"
 
 enum {
-	FOLD_DUE_MS = 100,
+	FOLD_RETRY_MS = 100,
+	FOLD_WAIT_SHORT_MS = 200,
+	FOLD_WAIT_LONG_MS = 1000,
 	FOLD_HELD_MS = 2000,
 	FOLD_FULL_MS = 10 * 1000,
 	VIEW_AGE_MAX_MS = 60 * 1000,
@@ -94,13 +97,13 @@ struct handle {
 	bool pending;         /* Is in that list. */
 	bool truncate;        /* The contents are to be replaced. */
 	int64_t truncated_ns; /* When that was asked for. */
-	uint64_t seen;      /* struct inode's written, at that time; 0: none. */
-	bool kill_suid;     /* By one who is not root. */
-	bool folding;       /* That is under way. */
-	int untold;         /* Why it was given up, if nobody knows yet. */
-	bool flushed;       /* A descriptor of it was closed. */
-	uint64_t held_at;   /* file->flushes when it was held; or UINT64_MAX. */
-	uint64_t folded_ms; /* Since when it waits. */
+	uint64_t seen;  /* struct inode's written, at that time; 0: none. */
+	bool kill_suid; /* By one who is not root. */
+	bool folding;   /* That is under way. */
+	int untold;     /* Why it was given up, if nobody knows yet. */
+	/* The old size, if stat(2) has reported it to another caller; or 0. */
+	uint64_t reported_size;
+	bool seeked_end; /* lseek(2) has asked for the size. */
 	uint64_t due_ms;
 
 	/* Reading, if it keeps a view. */
@@ -124,10 +127,10 @@ struct file {
 	struct file *real; /* If ino is an alias: of what; else NULL. */
 	unsigned refs;
 	unsigned opens;    /* Handles, those of aliases included. */
-	uint64_t flushes;  /* Descriptors that were closed; of what is real. */
 	bool provisional;  /* Not committed yet: has a name instead. */
 	bool creating;     /* Its CREATE is under way. */
 	struct inode made; /* Attributes while provisional. */
+	uint64_t made_ms;  /* When it became provisional. */
 	gid_t gid;        /* Of who made it; made.gid may be its directory's. */
 	uint64_t lookups; /* See files_told(); and of a provisional one. */
 	struct handle *handles; /* Those of aliases are with what is real. */
@@ -156,6 +159,8 @@ struct files {
 	uint64_t going GUARDED_BY(lock);
 	unsigned special_n GUARDED_BY(lock); /* Files with lookups > 0. */
 	uint64_t last_locker GUARDED_BY(lock);
+	atomic_bool warned_not_visible; /* The warnings of fs/write.c. */
+	atomic_bool warned_timed_out;
 };
 
 void files_init(struct files *files);
@@ -213,6 +218,12 @@ void handle_close(struct fs *fs, struct handle *handle);
 void handle_truncate(struct fs *fs, struct handle *handle, uint64_t seen,
 		     bool kill_suid);
 
+/*
+ * lseek(2) asks for the size. True if the file is empty for this handle until
+ * its first write.
+ */
+bool handle_seek_end(struct fs *fs, struct handle *handle);
+
 /* The number in the store for what the kernel calls `ino`. */
 uint64_t files_real(struct fs *fs, uint64_t ino);
 uint64_t handle_ino(struct fs *fs, const struct handle *handle);
@@ -266,7 +277,7 @@ void handle_unfold(struct files *files, struct handle *handle)
  *
  *   - where the last one ended;
  *   - within the bytes of the last one, behind their start, or up to their
- *     start or into them, if it is not by a pread(2).
+ *     start or into them, if /proc shows that it is by a read(2).
  *
  * Each other READ is of the newest state, and begins again. So are
  *

@@ -15,6 +15,7 @@
 
 #include "fs/request.h"
 
+/* Without a file, only park_withdraw() ends the wait. */
 void park(struct files *files, const struct file *file, struct request *r,
 	  request_step step) REQUIRES(files->lock);
 

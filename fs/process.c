@@ -1,13 +1,9 @@
 /*
  * What /proc says about the processes that use the mount.
  *
- * Which file a descriptor is on is told by /proc/PID/fdinfo (its lines
- * "mnt_id:" and "ino:", Linux 5.14): unlike the target of /proc/PID/fd it
- * survives renames, and unlike stat(2) it asks nobody.
+ * The static functions that read /proc run as jobs of inspect.h.
  *
- * Failure modes: a process that cannot be looked at (another owner, another pid
- * namespace, no "ino:" line) is "unknown"; callers have another way then.
- *
+ * Failure modes: any error makes the process "not visible".
  * Thread: any.
  */
 #include "fs/process.h"
@@ -25,15 +21,18 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
+#include <time.h>
 #include <unistd.h>
 
+#include "fs/inspect.h"
 #include "store/base/check.h"
 
 enum {
 	PROC_PATH_MAX = 64,
 	PROC_TEXT_MAX = 4096,
-	/* Descriptors looked at; a process with more is "unknown". */
-	PROC_FDS_MAX = 4096,
+	/* Pauses while a caller is still running: 25 ms in all. */
+	RUNNING_PAUSE_MIN_US = 50,
+	RUNNING_PAUSE_MAX_US = 12800,
 	/* Field of /proc/PID/stat: as of wait(2), once the process ends. */
 	STAT_EXIT_CODE = 52,
 };
@@ -42,6 +41,7 @@ enum {
 static int read_text(int dirfd, const char *path, char text[PROC_TEXT_MAX])
 {
 	ssize_t n;
+	int rv;
 	int fd = openat(dirfd, path, O_RDONLY | O_CLOEXEC);
 
 	text[0] = '\0';
@@ -49,12 +49,10 @@ static int read_text(int dirfd, const char *path, char text[PROC_TEXT_MAX])
 		return -errno;
 	}
 	n = read(fd, text, PROC_TEXT_MAX - 1);
+	rv = n < 0 ? -errno : 0;
 	(void)close(fd); /* Nothing was written. */
-	if (n < 0) {
-		return -EIO;
-	}
-	text[n] = '\0';
-	return 0;
+	text[n < 0 ? 0 : n] = '\0';
+	return rv;
 }
 
 /* The value of line "key:\tvalue", or NULL; `key` has the colon. */
@@ -74,16 +72,14 @@ static const char *find_line(const char *text, const char *key)
 }
 
 /* Without its groups: there may be thousands, before what is looked for. */
-static int read_status(pid_t tid, char text[PROC_TEXT_MAX])
+static int read_status_file(const char *path, char text[PROC_TEXT_MAX])
 {
-	char path[PROC_PATH_MAX];
 	char *line = NULL;
 	size_t size = 0;
 	size_t len = 0;
 	FILE *f;
 	int rv;
 
-	(void)snprintf(path, sizeof(path), "/proc/%d/status", (int)tid);
 	text[0] = '\0';
 	f = fopen(path, "re");
 	if (f == NULL) {
@@ -101,42 +97,118 @@ static int read_status(pid_t tid, char text[PROC_TEXT_MAX])
 	return rv;
 }
 
-pid_t process_of(pid_t tid)
+/*
+ * True if /proc belongs to the daemon's pid namespace. In that of an outer
+ * namespace, a caller's pid names an unrelated process.
+ */
+static bool proc_is_ours(void)
+{
+	static atomic_bool confirmed;
+	char text[PROC_TEXT_MAX];
+
+	if (!atomic_load(&confirmed) &&
+	    read_status_file("/proc/self/status", text) == 0) {
+		/* One pid for each namespace from that of /proc inwards. */
+		const char *pids = find_line(text, "NSpid:");
+
+		atomic_store(&confirmed,
+			     pids == NULL ||
+				     pids[strcspn(pids, "\t\n")] != '\t');
+	}
+	return atomic_load(&confirmed);
+}
+
+/* Returns false if /proc cannot show the thread. */
+static bool path_of(pid_t tid, const char *name, char path[PROC_PATH_MAX])
+{
+	(void)snprintf(path, PROC_PATH_MAX, "/proc/%d/%s", (int)tid, name);
+	return tid > 0 && proc_is_ours();
+}
+
+static int read_file(pid_t tid, const char *name, char text[PROC_TEXT_MAX])
+{
+	char path[PROC_PATH_MAX];
+
+	text[0] = '\0';
+	return path_of(tid, name, path) ? read_text(AT_FDCWD, path, text)
+					: -ENOENT;
+}
+
+static int read_status(pid_t tid, char text[PROC_TEXT_MAX])
+{
+	char path[PROC_PATH_MAX];
+
+	return path_of(tid, "status", path) ? read_status_file(path, text)
+					    : -ENOENT;
+}
+
+/* The pid in a line of the thread's status, or 0. */
+static pid_t read_pid(pid_t tid, const char *key)
 {
 	char text[PROC_TEXT_MAX];
-	const char *value;
-	int fd;
+	const char *value =
+		read_status(tid, text) == 0 ? find_line(text, key) : NULL;
 
+	return value == NULL ? 0 : (pid_t)strtol(value, NULL, 10);
+}
+
+/* Recognises the main thread of a process without /proc. */
+static bool is_main_thread(pid_t tid)
+{
+	int fd = (int)syscall(SYS_pidfd_open, tid, 0);
+
+	if (fd >= 0) {
+		(void)close(fd); /* Nothing was written. */
+	}
+	return fd >= 0;
+}
+
+static pid_t read_process(pid_t tid)
+{
+	return is_main_thread(tid) ? tid : read_pid(tid, "Tgid:");
+}
+
+static void process_job(void *data, const atomic_bool *expired)
+{
+	pid_t *pid = data;
+
+	(void)expired;
+	*pid = read_pid(*pid, "Tgid:");
+}
+
+pid_t process_of(pid_t tid)
+{
 	if (tid <= 0) {
 		return 0;
 	}
-	/* Takes a leader only, which is the common case and cheap. */
-	fd = (int)syscall(SYS_pidfd_open, tid, 0);
-	if (fd >= 0) {
-		(void)close(fd); /* Nothing was written. */
-		return tid;
+	return is_main_thread(tid) ||
+			       inspect_wait(process_job, &tid, sizeof(tid))
+		       ? tid
+		       : 0;
+}
+
+/* Adds the ancestors of the line's only process. */
+static void line_job(void *data, const atomic_bool *expired)
+{
+	struct process_line *line = data;
+
+	while (line->n < PROCESS_LINE_MAX && !atomic_load(expired)) {
+		pid_t parent = read_pid(line->processes[line->n - 1], "PPid:");
+
+		if (parent <= 0) {
+			break;
+		}
+		line->processes[line->n++] = parent;
 	}
-	if (read_status(tid, text) != 0) {
-		return 0;
-	}
-	value = find_line(text, "Tgid:");
-	return value == NULL ? 0 : (pid_t)strtol(value, NULL, 10);
 }
 
 void process_line_of(pid_t tid, struct process_line *out)
 {
-	pid_t process = process_of(tid);
-	char text[PROC_TEXT_MAX];
-
-	out->n = 0;
-	while (process > 0 && out->n < PROCESS_LINE_MAX) {
-		const char *value = NULL;
-
-		out->processes[out->n++] = process;
-		if (read_status(process, text) == 0) {
-			value = find_line(text, "PPid:");
-		}
-		process = value == NULL ? 0 : (pid_t)strtol(value, NULL, 10);
+	*out = (struct process_line){.processes = {process_of(tid)}};
+	if (out->processes[0] != 0) {
+		out->n = 1;
+		/* After a timeout the line has no ancestors. */
+		(void)inspect_wait(line_job, out, sizeof(*out));
 	}
 }
 
@@ -155,22 +227,20 @@ static bool is_in_our_user_namespace(pid_t tid)
 	struct stat ours;
 	struct stat its;
 
-	(void)snprintf(path, sizeof(path), "/proc/%d/ns/user", (int)tid);
-	return stat("/proc/self/ns/user", &ours) == 0 &&
+	return path_of(tid, "ns/user", path) &&
+	       stat("/proc/self/ns/user", &ours) == 0 &&
 	       stat(path, &its) == 0 && its.st_ino == ours.st_ino;
 }
 
 /* Of another user namespace: lines of "inside ours count". */
 static bool maps_user(pid_t tid, uid_t uid)
 {
-	char path[PROC_PATH_MAX];
 	char text[PROC_TEXT_MAX];
 	unsigned long first;
 	unsigned long count;
 	char *at = text;
 
-	(void)snprintf(path, sizeof(path), "/proc/%d/uid_map", (int)tid);
-	(void)read_text(AT_FDCWD, path, text); /* Else it is empty. */
+	(void)read_file(tid, "uid_map", text); /* Else it is empty. */
 	do {
 		(void)strtoul(at, &at, 10);
 		first = strtoul(at, &at, 10);
@@ -187,58 +257,75 @@ static bool has_capability(const char *status, unsigned capability)
 	       (strtoull(value, NULL, 16) & 1ULL << capability) != 0;
 }
 
-bool process_is_admin(pid_t tid)
+/* A yes-or-no question about a thread. */
+struct query {
+	pid_t tid;
+	unsigned capability;
+	uid_t owner;
+	bool answer;
+};
+
+/* Returns false for a thread that is not visible. */
+static bool run_query(inspect_job job, struct query query)
+{
+	return query.tid > 0 && inspect_wait(job, &query, sizeof(query)) &&
+	       query.answer;
+}
+
+static void is_admin_job(void *data, const atomic_bool *expired)
 {
 	char text[PROC_TEXT_MAX];
+	struct query *q = data;
 
-	return tid > 0 && read_status(tid, text) == 0 &&
-	       has_capability(text, CAP_SYS_ADMIN) &&
-	       is_in_our_user_namespace(tid);
+	(void)expired;
+	q->answer = read_status(q->tid, text) == 0 &&
+		    has_capability(text, CAP_SYS_ADMIN) &&
+		    is_in_our_user_namespace(q->tid);
+}
+
+bool process_is_admin(pid_t tid)
+{
+	return run_query(is_admin_job, (struct query){.tid = tid});
+}
+
+static void lacks_job(void *data, const atomic_bool *expired)
+{
+	char text[PROC_TEXT_MAX];
+	struct query *q = data;
+
+	(void)expired;
+	q->answer = read_status(q->tid, text) == 0 &&
+		    (!has_capability(text, q->capability) ||
+		     !(is_in_our_user_namespace(q->tid) ||
+		       maps_user(q->tid, q->owner)));
 }
 
 bool process_lacks(pid_t tid, unsigned capability, uid_t owner)
 {
-	char text[PROC_TEXT_MAX];
+	const struct query query = {
+		.tid = tid, .capability = capability, .owner = owner};
 
-	if (tid <= 0 || read_status(tid, text) != 0) {
-		return false;
+	return run_query(lacks_job, query);
+}
+
+static void is_dying_job(void *data, const atomic_bool *expired)
+{
+	char text[PROC_TEXT_MAX];
+	struct query *q = data;
+
+	(void)expired;
+	if (read_status(q->tid, text) != 0) {
+		/* /proc may hide the processes of others. */
+		q->answer = kill(q->tid, 0) != 0 && errno == ESRCH;
+	} else {
+		q->answer =
+			has_kill(text, "SigPnd:") || has_kill(text, "ShdPnd:");
 	}
-	return !has_capability(text, capability) ||
-	       !(is_in_our_user_namespace(tid) || maps_user(tid, owner));
 }
 
 bool process_is_dying(pid_t tid)
 {
-	char text[PROC_TEXT_MAX];
-	int rv;
-
-	if (tid <= 0) {
-		return false; /* Of another pid namespace. */
-	}
-	rv = read_status(tid, text);
-	if (rv != 0) {
-		/* /proc may hide the processes of others. */
-		return (rv == -ENOENT || rv == -ESRCH) && kill(tid, 0) != 0 &&
-		       errno == ESRCH;
-	}
-	return has_kill(text, "SigPnd:") || has_kill(text, "ShdPnd:");
-}
-
-bool process_was_killed(pid_t tid)
-{
-	char path[PROC_PATH_MAX];
-	char text[PROC_TEXT_MAX];
-	const char *at;
-
-	(void)snprintf(path, sizeof(path), "/proc/%d/stat", (int)tid);
-	if (tid <= 0 || read_text(AT_FDCWD, path, text) != 0) {
-		return false;
-	}
-	at = strrchr(text, ')'); /* Behind the name, field 2. */
-	for (int field = 2; at != NULL && field < STAT_EXIT_CODE; field++) {
-		at = strchr(at + 1, ' ');
-	}
-	return at != NULL && WTERMSIG(strtol(at, NULL, 10)) != 0;
+	return run_query(is_dying_job, (struct query){.tid = tid});
 }
 
 /* The flags of an open(2), as the kernel shows them. */
@@ -279,25 +366,55 @@ static bool is_change(const struct process_call *call)
 	return call->number == SYS_openat && opens_for_change(call->args[2]);
 }
 
-bool process_in_call(pid_t tid, struct process_call *out)
+struct call_query {
+	pid_t tid;
+	bool retry; /* While the thread is running. */
+	bool found;
+	struct process_call call;
+};
+
+/*
+ * The kernel shows the call of a sleeping thread only. A caller queues its
+ * request before it sleeps, so it may still be running when the request
+ * arrives.
+ */
+static void call_job(void *data, const atomic_bool *expired)
 {
-	char path[PROC_PATH_MAX];
+	struct call_query *q = data;
 	char text[PROC_TEXT_MAX];
 	char *at;
 
-	(void)snprintf(path, sizeof(path), "/proc/%d/syscall", (int)tid);
-	/* "number argument ... stack instruction", or a word: it runs. */
-	if (tid <= 0 || read_text(AT_FDCWD, path, text) != 0 ||
-	    !isdigit((unsigned char)text[0])) {
+	for (long us = RUNNING_PAUSE_MIN_US;
+	     read_file(q->tid, "syscall", text) == 0 && q->retry &&
+	     strcmp(text, "running\n") == 0 && us <= RUNNING_PAUSE_MAX_US &&
+	     !atomic_load(expired);
+	     us *= 2) {
+		(void)nanosleep(&(struct timespec){.tv_nsec = us * 1000}, NULL);
+	}
+	/* "number argument ... stack instruction" */
+	q->found = isdigit((unsigned char)text[0]);
+	q->call.number = strtol(text, &at, 10);
+	for (size_t i = 0; i < ARRAY_SIZE(q->call.args); i++) {
+		q->call.args[i] = strtoul(at, &at, 16);
+	}
+	q->call.stack = strtoul(at, &at, 16);
+	q->call.instruction = strtoul(at, &at, 16);
+}
+
+static bool find_call(pid_t tid, bool retry, struct process_call *out)
+{
+	struct call_query q = {.tid = tid, .retry = retry};
+
+	if (tid <= 0 || !inspect_wait(call_job, &q, sizeof(q))) {
 		return false;
 	}
-	out->number = strtol(text, &at, 10);
-	for (size_t i = 0; i < ARRAY_SIZE(out->args); i++) {
-		out->args[i] = strtoul(at, &at, 16);
-	}
-	out->stack = strtoul(at, &at, 16);
-	out->instruction = strtoul(at, &at, 16);
-	return true;
+	*out = q.call;
+	return q.found;
+}
+
+bool process_in_call(pid_t tid, struct process_call *out)
+{
+	return find_call(tid, false, out);
 }
 
 bool process_wants_change(pid_t tid)
@@ -326,36 +443,8 @@ bool process_is_at_offset(pid_t tid)
 {
 	struct process_call call;
 
-	return process_in_call(tid, &call) &&
-	       (call.number == SYS_pread64 || call.number == SYS_preadv ||
-		call.number == SYS_preadv2);
-}
-
-/* True if mount `mnt_id` of the process is on `device`. */
-static bool mount_is_on(pid_t tid, const char *mnt_id, const char *device)
-{
-	char path[PROC_PATH_MAX];
-	char *line = NULL;
-	size_t size = 0;
-	bool found = false;
-	FILE *f;
-
-	(void)snprintf(path, sizeof(path), "/proc/%d/mountinfo", (int)tid);
-	f = fopen(path, "re");
-	if (f == NULL) {
-		return false;
-	}
-	while (!found && getline(&line, &size, f) > 0) {
-		char id[16];
-		char dev[PROCESS_DEVICE_MAX];
-
-		/* Line: "36 35 98:0 /root /mount/point options..." */
-		found = sscanf(line, "%15s %*s %31s", id, dev) == 2 &&
-			strcmp(id, mnt_id) == 0 && strcmp(dev, device) == 0;
-	}
-	free(line);
-	(void)fclose(f); /* Nothing was written. */
-	return found;
+	return !find_call(tid, true, &call) ||
+	       (call.number != SYS_read && call.number != SYS_readv);
 }
 
 static bool is_for_writing(unsigned long flags)
@@ -363,81 +452,160 @@ static bool is_for_writing(unsigned long flags)
 	return (flags & O_PATH) == 0 && (flags & O_ACCMODE) != O_RDONLY;
 }
 
-/* 1: the descriptor may write to the file; 0: it may not; -1: no telling. */
-static int fd_writes_to(int dirfd, const char *fd_name, pid_t tid, uint64_t ino,
-			const char *device)
+/*
+ * True if the descriptor that `link` names is known to be on another file
+ * system. Unlike a mount ID, the device is the same in all mount namespaces.
+ * With these arguments FUSE answers statx(2) without a request to the daemon.
+ */
+static bool is_on_other_device(const char *link, const char *device)
 {
-	char text[PROC_TEXT_MAX];
-	char mnt_id[16];
-	const char *value;
+	char found[PROCESS_DEVICE_MAX];
+	struct statx st;
 
-	if (read_text(dirfd, fd_name, text) != 0) {
-		return 0; /* It was closed meanwhile. */
+	if (device[0] == '\0' ||
+	    statx(AT_FDCWD, link, AT_STATX_DONT_SYNC, 0, &st) != 0) {
+		return false;
+	}
+	(void)snprintf(found, sizeof(found), "%u:%u", st.stx_dev_major,
+		       st.stx_dev_minor);
+	return strcmp(found, device) != 0;
+}
+
+/*
+ * Checks one descriptor. Its inode number comes from fdinfo (Linux 5.14), which
+ * does not enter the file systems of unrelated descriptors.
+ */
+static enum process_holds check_fd(const struct process_flush *flush,
+				   int fdinfo_dir, const char *fd_name)
+{
+	char link[PROC_PATH_MAX];
+	char text[PROC_TEXT_MAX];
+	const char *flags;
+	const char *value;
+	uint64_t ino;
+	int rv;
+
+	(void)snprintf(link, sizeof(link), "/proc/%d/fd/%.16s", (int)flush->tid,
+		       fd_name);
+	if (readlink(link, text, 1) == 1 && text[0] != '/') {
+		return PROCESS_HOLDS_NOT; /* "socket:[1]", "pipe:[2]", ... */
+	}
+	rv = read_text(fdinfo_dir, fd_name, text);
+	if (rv == -ENOENT) {
+		return PROCESS_HOLDS_NOT; /* It is not open. */
 	}
 	value = find_line(text, "ino:");
-	if (value == NULL) {
-		return -1;
+	flags = find_line(text, "flags:");
+	if (value == NULL || flags == NULL) {
+		return PROCESS_NOT_VISIBLE;
 	}
-	if (strtoull(value, NULL, 10) != ino) {
-		return 0;
-	}
-	value = find_line(text, "flags:");
-	if (value != NULL && !is_for_writing(strtoul(value, NULL, 8))) {
-		return 0;
-	}
-	value = find_line(text, "mnt_id:");
-	if (value == NULL || sscanf(value, "%15s", mnt_id) != 1) {
-		return -1;
-	}
-	return mount_is_on(tid, mnt_id, device) ? 1 : 0;
+	ino = strtoull(value, NULL, 10);
+	return (ino == flush->inos[0] || ino == flush->inos[1]) &&
+			       is_for_writing(strtoul(flags, NULL, 8)) &&
+			       !is_on_other_device(link, flush->device)
+		       ? PROCESS_HOLDS
+		       : PROCESS_HOLDS_NOT;
 }
 
-/* True if the link may lead into a mount: "pipe:[1]", "/dev/..." do not. */
-static bool may_be_ours(pid_t tid, const char *fd_name)
+/*
+ * Scans the descriptors of the calling thread: the main thread has none once it
+ * has exited.
+ */
+static enum process_holds scan_fds(const struct process_flush *flush,
+				   const atomic_bool *expired)
 {
 	char path[PROC_PATH_MAX];
-	char target[8];
-	ssize_t n;
+	enum process_holds holds;
+	DIR *dir = path_of(flush->tid, "fdinfo", path) ? opendir(path) : NULL;
 
-	(void)snprintf(path, sizeof(path), "/proc/%d/fd/%.16s", (int)tid,
-		       fd_name);
-	n = readlink(path, target, sizeof(target));
-	return n > 0 && target[0] == '/' &&
-	       !(n >= 5 && memcmp(target, "/dev/", 5) == 0);
-}
-
-enum process_holds process_holds(pid_t tid, uint64_t ino, const char *device)
-{
-	enum process_holds answer = PROCESS_HOLDS_NOT;
-	char path[PROC_PATH_MAX];
-	unsigned n = 0;
-	struct dirent *entry;
-	DIR *dir;
-
-	if (tid <= 0) {
-		return PROCESS_UNKNOWN;
-	}
-	(void)snprintf(path, sizeof(path), "/proc/%d/fdinfo", (int)tid);
-	dir = opendir(path);
 	if (dir == NULL) {
-		return PROCESS_UNKNOWN;
+		return PROCESS_NOT_VISIBLE;
 	}
-	while (answer == PROCESS_HOLDS_NOT && (entry = readdir(dir)) != NULL) {
-		int rv;
+	/* A shell has usually just moved the file to standard output. */
+	holds = check_fd(flush, dirfd(dir), "1");
+	while (holds == PROCESS_HOLDS_NOT) {
+		const struct dirent *entry;
 
-		if (!isdigit((unsigned char)entry->d_name[0]) ||
-		    !may_be_ours(tid, entry->d_name)) {
-			continue;
+		errno = 0;
+		entry = readdir(dir);
+		if (entry == NULL) {
+			holds = errno == 0 ? holds : PROCESS_NOT_VISIBLE;
+			break;
 		}
-		rv = fd_writes_to(dirfd(dir), entry->d_name, tid, ino, device);
-		if (rv > 0) {
-			answer = PROCESS_HOLDS;
-		} else if (rv < 0 || ++n == PROC_FDS_MAX) {
-			answer = PROCESS_UNKNOWN;
+		if (atomic_load(expired)) {
+			holds = PROCESS_TIMED_OUT;
+		} else if (isdigit((unsigned char)entry->d_name[0])) {
+			holds = check_fd(flush, dirfd(dir), entry->d_name);
 		}
 	}
 	(void)closedir(dir); /* Nothing was written. */
-	return answer;
+	return holds;
+}
+
+/* Distinguishes the reasons why a thread has no descriptor of the file. */
+static enum process_holds check_killed(pid_t tid, enum process_holds otherwise)
+{
+	char text[PROC_TEXT_MAX];
+	const char *at;
+
+	(void)read_file(tid, "stat", text); /* Else it is empty. */
+	at = strrchr(text, ')');            /* Behind the name, field 2. */
+	for (int field = 2; at != NULL && field < STAT_EXIT_CODE; field++) {
+		at = strchr(at + 1, ' ');
+	}
+	if (at == NULL) {
+		return PROCESS_NOT_VISIBLE;
+	}
+	return WTERMSIG(strtol(at, NULL, 10)) != 0 ? PROCESS_KILLED : otherwise;
+}
+
+struct holds_query {
+	struct process_flush flush;
+	enum process_holds holds;
+};
+
+struct holds_callback {
+	process_holds_cb done;
+	void *ctx;
+};
+
+static void holds_job(void *data, const atomic_bool *expired)
+{
+	struct holds_query *q = data;
+	pid_t process = read_process(q->flush.tid);
+
+	if (process != q->flush.opener) {
+		q->holds = process == 0 ? PROCESS_NOT_VISIBLE : PROCESS_HOLDS;
+		return;
+	}
+	q->holds = scan_fds(&q->flush, expired);
+	if (q->holds != PROCESS_HOLDS) {
+		q->holds = check_killed(q->flush.tid, q->holds);
+	}
+}
+
+static void holds_done(void *ctx, const void *data)
+{
+	struct holds_callback *callback = ctx;
+	const struct holds_query *q = data;
+
+	callback->done(callback->ctx, q == NULL ? PROCESS_TIMED_OUT : q->holds);
+	free(callback);
+}
+
+void process_holds(const struct process_flush *flush, process_holds_cb done,
+		   void *ctx)
+{
+	const struct holds_query query = {.flush = *flush};
+	struct holds_callback *callback;
+
+	if (flush->tid <= 0 || flush->opener <= 0) {
+		done(ctx, PROCESS_NOT_VISIBLE);
+		return;
+	}
+	callback = check_malloc(sizeof(*callback));
+	*callback = (struct holds_callback){.done = done, .ctx = ctx};
+	inspect_start(holds_job, &query, sizeof(query), holds_done, callback);
 }
 
 /* Undoes mountinfo's \040 and the like, in place. */

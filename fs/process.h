@@ -1,9 +1,10 @@
 /*
  * What /proc says about the processes that use the mount.
  *
- * Nothing here may enter a file system: links are read and never followed, and
- * the files read are /proc's own. So a FUSE worker may ask while the process
- * waits for its answer.
+ * /proc is a hint. It does not show callers from another pid namespace, hides
+ * most details without the permission to trace the process, and can block. Each
+ * function that takes a thread therefore reads it through inspect.h, and has a
+ * safe result for a process that is "not visible" for any of these reasons.
  *
  * Thread: any.
  */
@@ -44,9 +45,6 @@ bool process_lacks(pid_t tid, unsigned capability, uid_t owner);
 /* True if a fatal signal is pending, or the thread is gone. */
 bool process_is_dying(pid_t tid);
 
-/* True if it is ending by a signal, or has; false if that is not visible. */
-bool process_was_killed(pid_t tid);
-
 /* A system call that a thread waits in, as its registers have it. */
 struct process_call {
 	long number;
@@ -55,7 +53,7 @@ struct process_call {
 	unsigned long instruction;
 };
 
-/* False: it waits in none, or that is not visible. */
+/* False: it waits in none, is still running, or is not visible. */
 bool process_in_call(pid_t tid, struct process_call *out);
 
 /*
@@ -68,25 +66,47 @@ bool process_wants_change(pid_t tid);
 bool process_is_opening(pid_t tid);
 
 /*
- * True if it waits in a pread(2), which says where to read, and not in one that
- * goes on where the descriptor is. False also if that is not seen.
+ * False if thread `tid` is seen in a read(2) or readv(2), which continue at the
+ * file position. Any other call, visible or not, may name its own offset.
  */
 bool process_is_at_offset(pid_t tid);
 
-enum process_holds { PROCESS_HOLDS, PROCESS_HOLDS_NOT, PROCESS_UNKNOWN };
+enum { PROCESS_DEVICE_MAX = 32, PROCESS_TYPE_MAX = 64 };
+
+/* A thread that waits for the FLUSH of a file. */
+struct process_flush {
+	pid_t tid;
+	pid_t opener; /* The process that opened the file. */
+	/* /proc shows an alias under either of its two inode numbers. */
+	uint64_t inos[2];
+	char device[PROCESS_DEVICE_MAX]; /* "0:45"; "" matches any. */
+};
+
+enum process_holds {
+	/* The thread is not the opener's, or has a writable descriptor left. */
+	PROCESS_HOLDS,
+	/* Every descriptor of the opener was checked; none can write to it. */
+	PROCESS_HOLDS_NOT,
+	/* A signal is terminating the opener. */
+	PROCESS_KILLED,
+	PROCESS_NOT_VISIBLE,
+	PROCESS_TIMED_OUT,
+};
+
+typedef void (*process_holds_cb)(void *ctx, enum process_holds holds);
 
 /*
- * Whether the process of thread `tid` has a descriptor for writing on inode
- * `ino` of the mount whose device is `device` ("0:45", as in
- * /proc/PID/mountinfo).
+ * Checks whether the opener may still write to the file. Does not wait: calls
+ * `done` as inspect_start() does.
  */
-enum process_holds process_holds(pid_t tid, uint64_t ino, const char *device);
+void process_holds(const struct process_flush *flush, process_holds_cb done,
+		   void *ctx);
 
 /*
  * The device and type of what is mounted at `path` (the topmost).
+ * Reads /proc without a timeout, so it is for mounting and unmounting only.
  * Errors: -ENOENT nothing is.
  */
-enum { PROCESS_DEVICE_MAX = 32, PROCESS_TYPE_MAX = 64 };
 struct process_mount {
 	char device[PROCESS_DEVICE_MAX];
 	char type[PROCESS_TYPE_MAX];

@@ -10,7 +10,8 @@
  *
  * Failure modes: -EROFS and -ENOSPC (nothing was changed), -ETIMEDOUT
  * (unknown), -EINTR (withdrawn), and the refusals of the store.
- * Thread: FUSE workers, helpers, and the threads that end a proposal.
+ * Thread: FUSE workers, helpers, and the threads that end a proposal or an
+ * inspection.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -20,14 +21,15 @@
 #include <time.h>
 
 #include "fs/control.h"
-#include "fs/due.h"
 #include "fs/fold.h"
 #include "fs/fs_i.h"
 #include "fs/lock.h"
 #include "fs/locker.h"
+#include "fs/park.h"
 #include "fs/request.h"
 #include "store/base/check.h"
 
+static void create_start(struct request *r, int status);
 static void create_done(struct request *r, int status);
 static void write_start(struct request *r, int status);
 static void write_done(struct request *r, int status);
@@ -80,47 +82,91 @@ static int make_inode(struct fs *fs, fuse_req_t req, uint64_t parent,
 	return 0;
 }
 
-/* Answers at once; false: it has to be committed now. */
-static bool create_folded(struct fs *fs, fuse_req_t req,
-			  const struct file_name *name, mode_t mode, int flags)
+/*
+ * True if the creation may wait for the first write. If the caller is outside
+ * the daemon's pid namespace, its own lookups of the file would wait too, so
+ * only a creation that replaces a value is deferred.
+ */
+static bool is_deferrable(const struct request *r)
 {
-	struct inode made;
-	struct handle *handle;
-	uint64_t ino;
-	int rv;
+	int flags = r->open_flags;
 
-	if ((flags & O_EXCL) != 0 || (flags & O_ACCMODE) == O_RDONLY) {
-		return false;
+	return (flags & O_EXCL) == 0 && (flags & O_ACCMODE) != O_RDONLY &&
+	       (r->tid != 0 || (flags & O_TRUNC) != 0);
+}
+
+/*
+ * A deferred creation needs an inode number, and the node has none in stock
+ * until shortly after its session has opened. The request tries again at each
+ * tick.
+ */
+static void await_inode_number(struct request *r)
+{
+	struct fs *fs = r->fs;
+	uint64_t now_ms = clock_ms();
+
+	if (r->first_look_ms == 0) {
+		r->first_look_ms = now_ms;
 	}
-	if (fuse_req_ctx(req)->pid == 0) {
-		return false; /* Nobody could tell who may see it already. */
+	if (now_ms >= r->first_look_ms + fs->options->request_timeout_ms) {
+		request_reply(r, -EROFS);
+	} else if (r->interrupted_ms != 0 && process_is_dying(r->tid)) {
+		request_reply(r, -EINTR);
+	} else {
+		r->patience_ms = now_ms;
+		mutex_lock(&fs->files.lock);
+		park(&fs->files, NULL, r, create_start);
+		mutex_unlock(&fs->files.lock);
+		request_watch(r);
 	}
-	ino = node_take_ino(fs->node);
-	if (ino == 0) {
-		return false;
-	}
-	rv = make_inode(fs, req, name->parent, mode, &made);
+}
+
+/* Answers and frees r; false: the file has to be committed now. */
+static bool create_folded(struct request *r, const struct file_name *name)
+{
+	const struct command *c = &r->proposal.command;
+	struct fs *fs = r->fs;
+	struct handle *handle;
+	struct inode made;
+	int rv = make_inode(fs, r->req, name->parent, c->mode, &made);
+
 	if (rv != 0) {
-		request_refuse(req, VERB_CREATE, name->parent, name->bytes,
-			       request_ino_status(rv));
+		request_reply(r, request_ino_status(rv));
 		return true;
 	}
-	made.ino = ino;
-	handle =
-		handle_create(fs, name, &made, flags, fuse_req_ctx(req), &made);
+	made.ino = c->ino;
+	handle = handle_create(fs, name, &made, r->open_flags,
+			       fuse_req_ctx(r->req), &made);
 	if (handle == NULL) {
 		return false;
 	}
 	refusals_name(&fs->refusals, made.ino, name->parent, name->bytes);
-	reply_create(fs, req, handle, &made, flags);
+	reply_create(fs, r->req, handle, &made, r->open_flags);
+	request_free(r);
 	return true;
+}
+
+static void create_start(struct request *r, int status)
+{
+	struct command *c = &r->proposal.command;
+	struct file_name key = {.parent = c->parent};
+
+	(void)status; /* The tick ends each wait with -EINTR. */
+	r->patience_ms = 0;
+	memcpy(key.bytes, c->name, c->name_len);
+	c->ino = node_take_ino(r->fs->node);
+	if (is_deferrable(r) && c->ino == 0) {
+		await_inode_number(r);
+	} else if (!is_deferrable(r) || !create_folded(r, &key)) {
+		fold_publish_name(r->fs, &key);
+		request_propose(r, create_done);
+	}
 }
 
 void fs_op_create(fuse_req_t req, fuse_ino_t parent, const char *name,
 		  mode_t mode, struct fuse_file_info *fi)
 {
 	struct fs *fs = fuse_req_userdata(req);
-	struct file_name key = {.parent = parent};
 	struct request *r;
 	struct command *c;
 	int rv = fs_check_name(parent, name);
@@ -132,26 +178,20 @@ void fs_op_create(fuse_req_t req, fuse_ino_t parent, const char *name,
 		request_refuse(req, VERB_CREATE, parent, name, rv);
 		return;
 	}
-	memcpy(key.bytes, name, strlen(name) + 1);
-	if (create_folded(fs, req, &key, mode, fi->flags)) {
-		return;
-	}
 	r = request_new(fs, req, VERB_CREATE, strlen(name) + 1);
 	if (r == NULL) {
 		return;
 	}
-	fold_publish_name(fs, &key);
 	r->open_flags = fi->flags;
-	c = &r->proposal.command;
 	request_set_name(r, parent, name);
+	c = &r->proposal.command;
 	c->type = COMMAND_CREATE;
 	c->mode = mode & 07777;
 	c->uid = r->uid;
 	c->gid = r->gid;
-	c->ino = node_take_ino(fs->node);
 	c->flags = COMMAND_EXCLUSIVE;
 	c->flags |= r->uid == 0 ? 0 : COMMAND_KILL_SUID;
-	request_propose(r, create_done);
+	create_start(r, 0);
 }
 
 static void create_done(struct request *r, int status)
@@ -272,43 +312,73 @@ static void flush_unlocked(struct request *r, int status)
 	reply_published(r, r->published);
 }
 
+static void warn_once(struct fs *fs, atomic_bool *warned, const char *reason)
+{
+	if (!atomic_exchange(warned, true)) {
+		logger_event(&fs->logger, LOGGER_WARNING,
+			     "caller-not-inspectable",
+			     "reason=\"%s\" effect=\"a truncation without a "
+			     "write commits after close, even if the program "
+			     "was killed\"",
+			     reason);
+	}
+}
+
+/* Without proof that this was the opener's last FLUSH, RELEASE publishes. */
+static void flush_inspected(void *ctx, enum process_holds holds)
+{
+	struct request *r = ctx;
+	struct fs *fs = r->fs;
+
+	switch (holds) {
+	case PROCESS_HOLDS:
+		break;
+	case PROCESS_HOLDS_NOT:
+		if (fold_publish_wait(fs, r->handle, r, flush_published)) {
+			return;
+		}
+		break;
+	case PROCESS_KILLED:
+		fold_hold(fs, r->handle); /* It never came to its value. */
+		break;
+	case PROCESS_NOT_VISIBLE:
+		warn_once(fs, &fs->files.warned_not_visible,
+			  "the daemon needs the caller's pid namespace, its "
+			  "/proc and CAP_SYS_PTRACE");
+		break;
+	case PROCESS_TIMED_OUT:
+		warn_once(fs, &fs->files.warned_timed_out,
+			  "reading /proc timed out");
+		break;
+	}
+	flush_published(r, 0);
+}
+
 /*
  * Shells send a FLUSH before the first WRITE (open, dup2, close), and every
  * child that inherited the descriptor sends one. Only the opener's last is the
  * end of a value that was never written.
  */
-static bool is_last_flush(struct fs *fs, pid_t tid, struct handle *handle)
-{
-	bool pending;
-
-	mutex_lock(&fs->files.lock);
-	handle->flushed = true;
-	file_real(handle->file)->flushes++;
-	pending = handle->pending || handle->untold != 0;
-	mutex_unlock(&fs->files.lock);
-	if (!pending || handle->process == 0 ||
-	    process_of(tid) != handle->process) {
-		return false;
-	}
-	if (process_was_killed(tid)) {
-		fold_hold(fs, handle); /* It never came to its value. */
-		return false;
-	}
-	return fold_holds(fs, handle, tid) == PROCESS_HOLDS_NOT;
-}
-
 void fs_op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
 	struct fs *fs = fuse_req_userdata(req);
 	struct handle *handle = handle_of(fi);
+	struct process_flush flush = {.tid = fuse_req_ctx(req)->pid};
 	struct request *r;
-	bool is_last;
+	bool pending;
 
 	(void)ino; /* The handle knows. */
-	is_last = handle->file != NULL &&
-		  is_last_flush(fs, fuse_req_ctx(req)->pid, handle);
-	if (handle->file == NULL ||
-	    (!is_last && !handle_is_locked(fs, handle))) {
+	if (handle->file == NULL) {
+		(void)fuse_reply_err(req, 0);
+		return;
+	}
+	mutex_lock(&fs->files.lock);
+	pending = handle->pending || handle->untold != 0;
+	flush.opener = handle->process;
+	flush.inos[0] = handle->file->ino;
+	flush.inos[1] = file_real(handle->file)->ino;
+	mutex_unlock(&fs->files.lock);
+	if (!pending && !handle_is_locked(fs, handle)) {
 		(void)fuse_reply_err(req, 0);
 		return;
 	}
@@ -318,7 +388,10 @@ void fs_op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	}
 	r->handle = handle;
 	r->owner = fi->lock_owner;
-	if (!is_last || !fold_publish_wait(fs, handle, r, flush_published)) {
+	if (pending) {
+		memcpy(flush.device, fs->device, sizeof(flush.device));
+		process_holds(&flush, flush_inspected, r);
+	} else {
 		flush_published(r, 0);
 	}
 }

@@ -15,13 +15,11 @@
 
 static struct fold_fixture *now;
 
-/* ---- Time, and what /proc says --------------------------------------- */
+/* ---- Time, and the store --------------------------------------------- */
 
 /* The linker puts them in the place of the real ones (--wrap). */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 uint64_t __wrap_clock_ms(void);
-enum process_holds __wrap_process_holds(pid_t tid, uint64_t ino,
-					const char *device);
 int __wrap_store_getattr(struct store *store, const struct store_view *view,
 			 uint64_t ino, struct inode *out);
 bool __wrap_node_gate(struct node *node, struct gate *gate);
@@ -29,16 +27,6 @@ bool __wrap_node_gate(struct node *node, struct gate *gate);
 uint64_t __wrap_clock_ms(void)
 {
 	return now->now_ms;
-}
-
-enum process_holds __wrap_process_holds(pid_t tid, uint64_t ino,
-					const char *device)
-{
-	(void)device;
-	assert_int_equal(tid, getpid());
-	assert_true(ino == INO || ino == OTHER_INO);
-	now->looked_n++;
-	return now->holds;
 }
 
 int __wrap_store_getattr(struct store *store, const struct store_view *view,
@@ -87,7 +75,6 @@ int fold_fixture_set_up(void **state)
 	now = f;
 	f->now_ms = 1000;
 	f->written = SEEN;
-	f->holds = PROCESS_UNKNOWN;
 	f->fs = fs_new(&options, &logger);
 	/* Never followed: the node is in this file. */
 	f->fs->node = (struct node *)(void *)f;

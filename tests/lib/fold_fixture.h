@@ -8,7 +8,6 @@
 
 #include "fs/fold.h"
 #include "fs/fs_i.h"
-#include "fs/process.h"
 #include "fs/request.h"
 
 enum { PROPOSED_MAX = 16, INO = 100, OTHER_INO = 200, SEEN = 9 };
@@ -21,9 +20,7 @@ struct fold_fixture {
 	struct gate *gate; /* That node_gate() did not open. */
 	bool is_cut_off;
 	uint64_t now_ms;
-	enum process_holds holds; /* What /proc would say of the opener. */
-	unsigned looked_n;        /* How often it was asked. */
-	int last_status;          /* Of a WRITE. */
+	int last_status; /* Of a WRITE. */
 };
 
 /* Of cmocka, *state is a struct fold_fixture. */

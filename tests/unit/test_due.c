@@ -21,45 +21,20 @@ static void tick_at(struct fold_fixture *f, uint64_t ms)
 	folds_tick(f->fs);
 }
 
-static void a_fold_nobody_is_seen_to_hold_is_published_soon(void **state)
-{
-	struct fold_fixture *f = *state;
-	struct handle *h = handle_open(f->fs, INO, getpid());
-
-	h->flushed = true;
-	handle_truncate(f->fs, h, SEEN, false);
-	tick_at(f, FOLD_DUE_MS - 1);
-	assert_int_equal(f->proposed_n, 0);
-	assert_int_equal(f->looked_n, 0);
-	tick_at(f, FOLD_DUE_MS);
-	assert_int_equal(fold_fixture_proposed(f)->type, COMMAND_TRUNCATE);
-	fold_fixture_answer(f, 0, INO);
-	handle_close(f->fs, h);
-	assert_int_equal(f->proposed_n, 0);
-}
-
 /* (sleep 9999999; echo v) >k: k stays what it was. */
-static void a_truncation_that_is_held_is_never_published(void **state)
+static void time_publishes_no_truncation(void **state)
 {
-	static const bool flushed[] = {true, false};
+	const pid_t openers[] = {getpid(), 0};
 	struct fold_fixture *f = *state;
 
 	for (unsigned i = 0; i < 2; i++) {
-		struct handle *h = handle_open(f->fs, INO, getpid());
+		struct handle *h = handle_open(f->fs, INO, openers[i]);
 
-		/*
-		 * Who has closed none has one, whatever /proc says: it may not
-		 * have come back from its open(2) yet.
-		 */
-		f->holds = flushed[i] ? PROCESS_HOLDS : PROCESS_HOLDS_NOT;
-		f->looked_n = 0;
-		h->flushed = flushed[i];
 		handle_truncate(f->fs, h, SEEN, false);
-		for (uint64_t ms = FOLD_DUE_MS; ms < year_ms; ms *= 2) {
+		for (uint64_t ms = FOLD_RETRY_MS; ms < year_ms; ms *= 2) {
 			tick_at(f, ms);
 		}
 		assert_int_equal(f->proposed_n, 0);
-		assert_int_equal(f->looked_n, flushed[i] ? 1 : 0);
 		fold_fixture_write(f, h, 0, O_WRONLY);
 		assert_int_equal(fold_fixture_proposed(f)->flags &
 					 COMMAND_REPLACE,
@@ -69,28 +44,6 @@ static void a_truncation_that_is_held_is_never_published(void **state)
 		assert_int_equal(f->proposed_n, 0);
 		f->now_ms = 1000;
 	}
-}
-
-/* exec 7>k 8>>k; sleep 9999 & exec 7>&-; exec 8>&- */
-static void what_is_let_go_later_is_published_then(void **state)
-{
-	struct fold_fixture *f = *state;
-	struct handle *h = handle_open(f->fs, INO, getpid());
-
-	f->holds = PROCESS_HOLDS;
-	h->flushed = true;
-	h->file->flushes++;
-	handle_truncate(f->fs, h, SEEN, false);
-	tick_at(f, FOLD_DUE_MS);
-	tick_at(f, year_ms);
-	assert_int_equal(f->looked_n, 1);
-	f->holds = PROCESS_HOLDS_NOT;
-	h->file->flushes++;
-	tick_at(f, year_ms + FOLD_DUE_MS);
-	assert_int_equal(fold_fixture_proposed(f)->type, COMMAND_TRUNCATE);
-	fold_fixture_answer(f, 0, INO);
-	handle_close(f->fs, h);
-	assert_int_equal(f->proposed_n, 0);
 }
 
 /* The name is there, with no bytes; the first ones still replace all. */
@@ -144,8 +97,7 @@ static void a_write_meanwhile_is_the_value(void **state)
 	struct fold_fixture *f = *state;
 	struct handle *h = fold_fixture_create(f, true);
 
-	f->holds = PROCESS_HOLDS;
-	tick_at(f, FOLD_DUE_MS);
+	tick_at(f, FOLD_RETRY_MS);
 	tick_at(f, FOLD_HELD_MS - 1);
 	fold_fixture_write(f, h, 0, O_WRONLY);
 	assert_int_equal(fold_fixture_proposed(f)->type, COMMAND_CREATE);
@@ -159,16 +111,14 @@ static void a_write_meanwhile_is_the_value(void **state)
 static void what_could_not_be_published_is_tried_again(void **state)
 {
 	struct fold_fixture *f = *state;
-	struct handle *h = handle_open(f->fs, INO, getpid());
+	struct handle *h = fold_fixture_create(f, false);
 
-	h->flushed = true;
-	handle_truncate(f->fs, h, SEEN, false);
-	tick_at(f, FOLD_DUE_MS);
+	tick_at(f, FOLD_HELD_MS);
 	fold_fixture_lose(f, -EROFS);
-	tick_at(f, 2 * FOLD_DUE_MS - 1);
+	tick_at(f, FOLD_HELD_MS + FOLD_RETRY_MS - 1);
 	assert_int_equal(f->proposed_n, 0);
-	tick_at(f, UINT64_C(2) * FOLD_DUE_MS);
-	assert_int_equal(fold_fixture_proposed(f)->type, COMMAND_TRUNCATE);
+	tick_at(f, FOLD_HELD_MS + FOLD_RETRY_MS);
+	assert_int_equal(fold_fixture_proposed(f)->type, COMMAND_CREATE);
 	fold_fixture_answer(f, 0, INO);
 	handle_close(f->fs, h);
 }
@@ -179,18 +129,12 @@ static void what_is_refused_is_not_tried_again(void **state)
 	struct fold_fixture *f = *state;
 	struct handle *made[] = {fold_fixture_create(f, true),
 				 fold_fixture_create(f, false)};
-	struct handle *h = handle_open(f->fs, OTHER_INO, getpid());
 
-	h->flushed = true;
-	handle_truncate(f->fs, h, SEEN, false);
-	tick_at(f, FOLD_DUE_MS);
-	fold_fixture_answer(f, -ENOENT, 0);
 	tick_at(f, FOLD_HELD_MS);
 	fold_fixture_answer(f, -EISDIR, 0);
 	tick_at(f, FOLD_HELD_MS + FOLD_FULL_MS);
 	handle_close(f->fs, made[0]);
 	handle_close(f->fs, made[1]);
-	handle_close(f->fs, h);
 	assert_int_equal(f->proposed_n, 0);
 }
 
@@ -199,7 +143,7 @@ static void what_finds_no_room_waits_for_it(void **state)
 	struct fold_fixture *f = *state;
 	struct handle *h = fold_fixture_create(f, true);
 
-	tick_at(f, FOLD_DUE_MS);
+	tick_at(f, FOLD_RETRY_MS);
 	tick_at(f, FOLD_HELD_MS);
 	fold_fixture_answer(f, -ENOSPC, 0);
 	tick_at(f, FOLD_HELD_MS + FOLD_FULL_MS - 1);
@@ -213,9 +157,7 @@ static void what_finds_no_room_waits_for_it(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		FOLD_TEST(a_fold_nobody_is_seen_to_hold_is_published_soon),
-		FOLD_TEST(a_truncation_that_is_held_is_never_published),
-		FOLD_TEST(what_is_let_go_later_is_published_then),
+		FOLD_TEST(time_publishes_no_truncation),
 		FOLD_TEST(a_new_file_that_is_held_is_made_after_a_while),
 		FOLD_TEST(a_file_made_by_time_takes_nothing_away_at_the_end),
 		FOLD_TEST(a_write_meanwhile_is_the_value),

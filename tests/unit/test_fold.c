@@ -236,24 +236,72 @@ static void what_a_process_starts_finds_the_files_that_it_makes(void **state)
 	assert_int_equal(waitpid(child, NULL, 0), child);
 }
 
-/* What others make is none of its business until it is committed. */
-static void other_processes_do_not_wait_for_it(void **state)
+/* The file has been open for longer than a caller waits for its first write. */
+static void age(struct fuse_fake *f, const struct fuse_file_info *fi)
+{
+	struct handle *handle = fs_pointer(fi->fh);
+
+	mutex_lock(&f->fs->files.lock);
+	handle->file->made_ms -= FOLD_WAIT_LONG_MS;
+	mutex_unlock(&f->fs->files.lock);
+}
+
+/* (exec 3>x 4>y; sleep 9) & chmod 600 x; ls */
+static void other_processes_commit_an_unwritten_file(void **state)
 {
 	struct fuse_fake *f = *state;
-	struct fuse_file_info x;
 	struct fuse_file_info fi = {.flags = O_RDONLY | O_DIRECTORY};
+	struct fuse_file_info x;
+	struct fuse_file_info y;
 	fuse_req_t req;
 
 	fuse_fake_hold_tick(f);
 	x = create(f, ROOT, "x");
+	y = create(f, ROOT, "y");
+	age(f, &x);
+	age(f, &y);
+	req = fuse_fake_request(f);
+	req->ctx.pid = getppid();
+	fs_op_lookup(req, ROOT, "x");
+	assert_int_equal(fuse_fake_wait(f), 0);
+	assert_true(is_committed(f, ROOT, "x"));
+
 	req = fuse_fake_request(f);
 	req->ctx.pid = getppid();
 	fs_op_opendir(req, ROOT, &fi);
 	assert_int_equal(fuse_fake_wait(f), 0);
 	fi = f->req.fi;
-	assert_false(is_committed(f, ROOT, "x"));
+	assert_false(is_committed(f, ROOT, "y"));
+	req = fuse_fake_request(f);
+	req->ctx.pid = getppid();
+	fs_op_readdir(req, ROOT, 4096, 0, &fi);
+	assert_int_equal(fuse_fake_wait(f), 0);
+	assert_true(is_committed(f, ROOT, "y"));
 	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &fi), 0);
 	release(f, &x);
+	release(f, &y);
+}
+
+/* Another caller's stat(2) can replace the size that lseek(2) returns. */
+static void a_write_at_the_old_size_after_lseek_is_refused(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "k", "value");
+	struct fuse_file_info fi = {.flags = O_WRONLY | O_TRUNC};
+	fuse_req_t req;
+
+	assert_int_equal(FAKE(f, fs_op_open, ino, &fi), 0);
+	fi = f->req.fi;
+	assert_int_equal(FAKE(f, fs_op_getattr, ino, &fi), 0);
+	assert_int_equal(f->req.attr.st_size, 0);
+	req = fuse_fake_request(f);
+	req->ctx.pid = getppid();
+	fs_op_getattr(req, ino, NULL);
+	assert_int_equal(fuse_fake_wait(f), 0);
+	assert_int_equal(f->req.attr.st_size, 5);
+	assert_int_equal(FAKE(f, fs_op_write, ino, "new", 3, 5, &fi), ESTALE);
+	release(f, &fi);
+	fuse_fake_assert_reads(f, ino, "value");
 }
 
 static void a_process_sees_the_times_that_it_changes(void **state)
@@ -476,7 +524,8 @@ int main(void)
 		TEST(what_is_truncated_to_be_read_is_empty_at_once),
 		TEST(a_process_lists_the_files_that_it_makes),
 		TEST(what_a_process_starts_finds_the_files_that_it_makes),
-		TEST(other_processes_do_not_wait_for_it),
+		TEST(other_processes_commit_an_unwritten_file),
+		TEST(a_write_at_the_old_size_after_lseek_is_refused),
 		TEST(a_process_sees_the_times_that_it_changes),
 		TEST(attributes_of_a_directory_come_after_what_is_made_in_it),
 		TEST(a_file_made_elsewhere_is_not_replaced_by_who_may_not),

@@ -14,6 +14,7 @@
 #include <grp.h>
 #include <linux/capability.h>
 #include <pthread.h>
+#include <semaphore.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -25,10 +26,12 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "fs/inspect.h"
 #include "fs/process.h"
+#include "store/base/check.h"
 #include "tests/lib/tempdir.h"
 
-static bool reads_fail;
+static atomic_bool reads_fail;
 
 /* The linker puts it in the place of the real one (--wrap). */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
@@ -106,6 +109,46 @@ static void a_process_that_is_gone_is_dying(void **state)
 	assert_int_equal(process_of(pid), 0);
 }
 
+struct outcome {
+	sem_t known;
+	enum process_holds holds;
+};
+
+static void note_outcome(void *ctx, enum process_holds holds)
+{
+	struct outcome *outcome = ctx;
+
+	outcome->holds = holds;
+	CHECK(sem_post(&outcome->known) == 0);
+}
+
+static enum process_holds check_flush(const struct process_flush *flush)
+{
+	struct outcome outcome;
+
+	do { /* A busy machine can cause a timeout. */
+		assert_int_equal(sem_init(&outcome.known, 0, 0), 0);
+		process_holds(flush, note_outcome, &outcome);
+		assert_int_equal(sem_wait(&outcome.known), 0);
+		assert_int_equal(sem_destroy(&outcome.known), 0);
+	} while (outcome.holds == PROCESS_TIMED_OUT);
+	return outcome.holds;
+}
+
+static enum process_holds holds(pid_t pid, uint64_t ino, const char *device)
+{
+	struct process_flush flush = {
+		.tid = pid, .opener = pid, .inos = {UINT64_MAX, ino}};
+
+	(void)snprintf(flush.device, sizeof(flush.device), "%s", device);
+	return check_flush(&flush);
+}
+
+static bool was_killed(pid_t pid)
+{
+	return holds(pid, UINT64_MAX, "0:0") == PROCESS_KILLED;
+}
+
 static bool is_killed_if(int signal_number)
 {
 	pid_t pid = fork();
@@ -118,7 +161,7 @@ static bool is_killed_if(int signal_number)
 	}
 	assert_true(pid > 0);
 	assert_int_equal(waitid(P_PID, (id_t)pid, &info, WEXITED | WNOWAIT), 0);
-	killed = process_was_killed(pid);
+	killed = was_killed(pid);
 	assert_int_equal(waitpid(pid, NULL, 0), pid);
 	return killed;
 }
@@ -126,11 +169,20 @@ static bool is_killed_if(int signal_number)
 static void a_signal_is_told_from_an_exit(void **state)
 {
 	(void)state;
-	assert_false(process_was_killed(getpid()));
-	assert_false(process_was_killed(0)); /* Of another pid namespace. */
+	assert_false(was_killed(getpid()));
+	assert_false(was_killed(0)); /* Of another pid namespace. */
 	assert_true(is_killed_if(SIGKILL));
 	assert_true(is_killed_if(SIGINT));
 	assert_false(is_killed_if(0));
+}
+
+/* Leaves the child a zombie, whose credentials /proc still shows. */
+static void await_exit(pid_t pid)
+{
+	siginfo_t info;
+
+	assert_true(pid > 0);
+	assert_int_equal(waitid(P_PID, (id_t)pid, &info, WEXITED | WNOWAIT), 0);
 }
 
 /* Root of a container that lacks the capability is none, either. */
@@ -151,10 +203,10 @@ static void an_administrator_has_the_capability(void **state)
 	pid = fork();
 	if (pid == 0) {
 		data[0].effective &= ~(1U << CAP_SYS_ADMIN);
-		_exit(syscall(SYS_capset, &header, data) != 0 ||
-		      process_is_admin(getpid()));
+		_exit(syscall(SYS_capset, &header, data) != 0);
 	}
-	assert_true(pid > 0);
+	await_exit(pid);
+	assert_false(process_is_admin(pid));
 	assert_int_equal(waitpid(pid, &status, 0), pid);
 	assert_int_equal(status, 0);
 }
@@ -165,6 +217,7 @@ static void many_groups_hide_nothing(void **state)
 	enum { GROUPS = 5000, USER = 1000 };
 	static const gid_t groups[GROUPS];
 	pid_t pid = fork();
+	bool lacks;
 	int status;
 
 	(void)state;
@@ -172,22 +225,32 @@ static void many_groups_hide_nothing(void **state)
 		if (setgroups(GROUPS, groups) != 0 || setuid(USER) != 0) {
 			_exit(2);
 		}
-		_exit(!process_lacks(getpid(), CAP_FOWNER, 0));
+		_exit(0);
 	}
-	assert_true(pid > 0);
+	await_exit(pid);
+	lacks = process_lacks(pid, CAP_FOWNER, 0);
 	assert_int_equal(waitpid(pid, &status, 0), pid);
 	if (WEXITSTATUS(status) == 2) {
 		skip(); /* It takes root. */
 	}
+	assert_true(lacks);
 	assert_int_equal(status, 0);
 }
 
 static void a_file_that_nobody_has_is_not_held(void **state)
 {
 	(void)state;
-	assert_int_equal(process_holds(getpid(), UINT64_MAX, "0:0"),
-			 PROCESS_HOLDS_NOT);
-	assert_int_equal(process_holds(0, 1, "0:0"), PROCESS_UNKNOWN);
+	assert_int_equal(holds(getpid(), UINT64_MAX, "0:0"), PROCESS_HOLDS_NOT);
+	assert_int_equal(holds(0, 1, "0:0"), PROCESS_NOT_VISIBLE);
+}
+
+static void only_the_opener_ends_a_file(void **state)
+{
+	const struct process_flush flush = {.tid = getpid(),
+					    .opener = getppid()};
+
+	(void)state;
+	assert_int_equal(check_flush(&flush), PROCESS_HOLDS);
 }
 
 static void a_descriptor_that_cannot_write_does_not_hold(void **state)
@@ -202,12 +265,15 @@ static void a_descriptor_that_cannot_write_does_not_hold(void **state)
 	assert_true(path >= 0 && readable >= 0);
 	assert_int_equal(fstat(path, &st), 0);
 	assert_int_equal(process_mounted_at("/proc", &mount), 0);
-	assert_int_equal(process_holds(getpid(), st.st_ino, mount.device),
+	assert_int_equal(holds(getpid(), st.st_ino, mount.device),
 			 PROCESS_HOLDS_NOT);
 	fd = open("/proc/self/comm", O_WRONLY | O_CLOEXEC);
 	assert_true(fd >= 0);
-	assert_int_equal(process_holds(getpid(), st.st_ino, mount.device),
+	assert_int_equal(holds(getpid(), st.st_ino, mount.device),
 			 PROCESS_HOLDS);
+	/* The same inode number on another file system is another file. */
+	assert_int_equal(holds(getpid(), st.st_ino, "0:0"), PROCESS_HOLDS_NOT);
+	assert_int_equal(holds(getpid(), st.st_ino, ""), PROCESS_HOLDS);
 	(void)close(fd);
 	(void)close(readable);
 	(void)close(path);
@@ -289,7 +355,7 @@ static void an_open_call_is_seen(void **state)
 }
 
 /* A child that reads so, looked at before each of its system calls. */
-static bool is_seen_at_offset(bool says_where)
+static bool is_seen_sequential(bool says_where)
 {
 	int fd = open("/proc/version", O_RDONLY | O_CLOEXEC);
 	pid_t pid = fork();
@@ -309,7 +375,7 @@ static bool is_seen_at_offset(bool says_where)
 	assert_true(pid > 0);
 	assert_int_equal(waitpid(pid, &status, 0), pid);
 	while (WIFSTOPPED(status)) {
-		seen = seen || process_is_at_offset(pid);
+		seen = seen || !process_is_at_offset(pid);
 		assert_int_equal(ptrace(PTRACE_SYSCALL, pid, NULL, NULL), 0);
 		assert_int_equal(waitpid(pid, &status, 0), pid);
 	}
@@ -321,12 +387,63 @@ static bool is_seen_at_offset(bool says_where)
 	return seen;
 }
 
-static void a_read_that_says_where_is_seen(void **state)
+static void only_a_visible_read_is_sequential(void **state)
 {
 	(void)state;
-	assert_true(is_seen_at_offset(true));
-	assert_false(is_seen_at_offset(false));
-	assert_false(process_is_at_offset(0)); /* Of another pid namespace. */
+	assert_false(is_seen_sequential(true));
+	assert_true(is_seen_sequential(false));
+	assert_true(process_is_at_offset(0)); /* Of another pid namespace. */
+}
+
+/* ---- The thread pool ------------------------------------------------ */
+
+static sem_t unblocked;
+static sem_t timed_out;
+
+static void blocking_job(void *data, const atomic_bool *expired)
+{
+	(void)expired;
+	*(int *)data = 1;
+	CHECK(sem_wait(&unblocked) == 0);
+	CHECK(sem_post(&unblocked) == 0);
+}
+
+static void quick_job(void *data, const atomic_bool *expired)
+{
+	(void)expired;
+	*(int *)data = 2;
+}
+
+static void expect_timeout(void *ctx, const void *data)
+{
+	(void)ctx;
+	CHECK(data == NULL);
+	CHECK(sem_post(&timed_out) == 0);
+}
+
+static void blocked_jobs_time_out_and_the_pool_recovers(void **state)
+{
+	enum { JOBS = 2 * INSPECT_THREADS_MAX };
+	const struct timespec pause = {.tv_nsec = 1000000};
+	int value = 0;
+
+	(void)state;
+	assert_int_equal(sem_init(&unblocked, 0, 0), 0);
+	assert_int_equal(sem_init(&timed_out, 0, 0), 0);
+	assert_false(inspect_wait(blocking_job, &value, sizeof(value)));
+	assert_int_equal(value, 0);
+	for (unsigned i = 0; i < JOBS; i++) {
+		inspect_start(blocking_job, &value, sizeof(value),
+			      expect_timeout, NULL);
+	}
+	for (unsigned i = 0; i < JOBS; i++) {
+		assert_int_equal(sem_wait(&timed_out), 0);
+	}
+	assert_int_equal(sem_post(&unblocked), 0);
+	while (!inspect_wait(quick_job, &value, sizeof(value))) {
+		(void)nanosleep(&pause, NULL);
+	}
+	assert_int_equal(value, 2);
 }
 
 int main(void)
@@ -344,7 +461,9 @@ int main(void)
 		cmocka_unit_test(a_descriptor_that_cannot_write_does_not_hold),
 		cmocka_unit_test(mounts_are_found_by_path),
 		cmocka_unit_test(an_open_call_is_seen),
-		cmocka_unit_test(a_read_that_says_where_is_seen),
+		cmocka_unit_test(only_the_opener_ends_a_file),
+		cmocka_unit_test(only_a_visible_read_is_sequential),
+		cmocka_unit_test(blocked_jobs_time_out_and_the_pool_recovers),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

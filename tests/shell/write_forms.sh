@@ -6,8 +6,9 @@
 #
 # The reader is shown to find what it must on an ordinary directory first.
 #
-# Usage: write_forms.sh [NODES]: of several, the third is written to, and the
-# second read.
+# Usage: write_forms.sh [NODES [pid|ptrace]]: of several, the third is written to,
+# and the second read. With "pid" the third has its own pid namespace, with
+# "ptrace" it lacks CAP_SYS_PTRACE: it cannot inspect its callers.
 
 # shellcheck source=tests/shell/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -17,6 +18,24 @@
 need_fuse
 
 NODES=${1:-1}
+HIDDEN=${2:-}
+[ -z "$HIDDEN" ] || [ "$(id -u)" = 0 ] || skip_all "only root can hide callers"
+
+prefix_of() {
+	case $1-$HIDDEN in
+	3-pid) echo unshare --pid --fork --kill-child ;;
+	3-ptrace) echo setpriv --bounding-set -sys_ptrace ;;
+	esac
+}
+
+# In seconds: two pauses before a first write, and one that is longer than any
+# timer. A new file waits NEW_MS for its first write; a local reader commits it
+# sooner than the timer does.
+if [ "$NODES" = 1 ]; then
+	SHORT_S=0.2 LONG_S=0.4 HOLD_S=2.3 NEW_MS=1000
+else
+	SHORT_S=0.5 LONG_S=1 HOLD_S=5 NEW_MS=2000
+fi
 
 FORM_ROUNDS=4
 ROUNDS=$FORM_ROUNDS
@@ -81,17 +100,17 @@ patient() {
 }
 
 # paused FORM: with $p seconds in it. A new file waits for its first bytes for
-# 2 s, so on a machine that is too slow for that the form says that it is.
+# NEW_MS, so on a machine that is too slow for that the form says that it is.
 paused() {
 	cat <<-END
 		case \$v in
-		short) p=0.5 ;;
-		*) p=1 ;;
+		short) p=$SHORT_S ;;
+		*) p=$LONG_S ;;
 		esac
 		begin=\$(date +%s%N)
 		$1
 		status=\$?
-		[ \$((\$(date +%s%N) - begin)) -lt 1900000000 ] ||
+		[ \$((\$(date +%s%N) - begin)) -lt $((NEW_MS - 100))000000 ] ||
 			: >"\$work/late"
 		[ \$status = 0 ]
 	END
@@ -136,19 +155,21 @@ both() {
 }
 
 # empties NAME SCRIPT: the value is empty afterwards, and was the old one
-# before. Nothing else.
+# before. Nothing else. For a hidden caller, that is so shortly after the close.
 empties() {
+	is_empty='{ [ -f "$seen" ] && [ ! -s "$seen" ]; }'
+	[ -z "$HIDDEN" ] || is_empty="until $is_empty; do sleep 0.01; done"
 	for shell in bash dash; do
 		cp "$WORK/short" "$K"
 		check "$shell: $1" watched "-v -s" "$shell" "
 			echo short >\"\$k\" || exit 1
 			$2 || exit 1
-			[ -f \"\$seen\" ] && [ ! -s \"\$seen\" ] || exit 1" \
+			$is_empty || exit 1" \
 			"$WORK/short"
 		rm -f "$K"
 		check "$shell: $1: new" watched "-a -s" "$shell" "
 			$2 || exit 1
-			[ -f \"\$seen\" ] && [ ! -s \"\$seen\" ] || exit 1
+			$is_empty || exit 1
 			rm \"\$k\" || exit 1" "$WORK/short"
 	done
 }
@@ -244,9 +265,7 @@ replaces 'sed -i k' 'sed -i "s/.*/$v/" "$k"'
 replaces 'perl -i k' 'perl -i -pe "s/.*/$v/" "$k"'
 both 'mv new k' 'echo "$v" >"$k.new" && mv "$k.new" "$k"'
 
-# A pause between opening and writing. If nothing were known of the writer, an
-# opened file would wait 100 ms for its first bytes; but /proc shows that it
-# still holds the file.
+# A pause between opening and writing.
 ROUNDS=1
 both '(sleep; echo) > k' "$(paused '(sleep $p; echo "$v") >"$k"')"
 both 'exec 7> k; sleep; echo >&7' \
@@ -271,15 +290,15 @@ os.write(fds[0], sys.argv[2].encode() + b\"\\n\")" "$k" "$v" $p')"
 for shell in bash dash; do
 	while read -r form; do
 		cp "$WORK/short" "$K"
-		check "$shell: $form" watched -v "$shell" "$form" \
+		check "$shell: $form" watched -v "$shell" "p=$HOLD_S; $form" \
 			"$WORK/short" "$WORK/long"
 		check "$shell: and the new value in the end" \
 			cmp "$WORK/long" "$SEEN"
 	done <<-'END'
-		(sleep 5; echo "$long") >"$k"
-		exec 7>"$k"; sleep 5; echo "$long" >&7; exec 7>&-
-		exec 8<"$k" 7>"$k"; sleep 5; echo "$long" >&7; exec 7>&- 8<&-
-		exec 7>"$k"; (sleep 5; echo "$long" >&7); exec 7>&-
+		(sleep $p; echo "$long") >"$k"
+		exec 7>"$k"; sleep $p; echo "$long" >&7; exec 7>&-
+		exec 8<"$k" 7>"$k"; sleep $p; echo "$long" >&7; exec 7>&- 8<&-
+		exec 7>"$k"; (sleep $p; echo "$long" >&7); exec 7>&-
 	END
 done
 
@@ -293,13 +312,14 @@ let_go() {
 	return "$rv"
 }
 for shell in bash dash; do
+	[ -z "$HIDDEN" ] || break # The truncation waits for the release.
 	cp "$WORK/short" "$K"
 	check "$shell: exec 7> k; sleep & exec 7>&- empties it" let_go "$shell"
 done
 
 # A new file has no old value: it is there after 2 s, without bytes.
 rm -f "$K"
-check "exec 7> k; sleep 3: new: is empty after 2 s" \
+check "exec 7> k; sleep 3: new: is empty within 2 s" \
 	watched "-v -a -s" sh \
 	'exec 7>"$k"; sleep 3; echo "$long" >&7; exec 7>&-' "$WORK/long"
 
@@ -411,7 +431,8 @@ killed_before_it_writes() {
 for shell in bash dash; do
 	check "$shell: exec 7> k; echo > k; exec 7>&-" later_value_stays "$shell"
 	check "$shell: exec 7> k; echo >> k; exec 7>&-" others_append "$shell"
-	check "$shell: killed after > k: the value stays" \
+	# The daemon cannot see that a hidden caller was killed.
+	[ -n "$HIDDEN" ] || check "$shell: killed after > k: the value stays" \
 		killed_before_it_writes "$shell"
 done
 

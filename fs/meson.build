@@ -10,6 +10,7 @@ fs_lib = static_library(
   'fold.c',
   'handle.c',
   'health.c',
+  'inspect.c',
   'lock.c',
   'locker.c',
   'marks.c',

@@ -36,6 +36,7 @@ enum {
 	STATFS_BLOCK_BYTES = 4096,
 };
 
+static void lookup_start(struct request *r, int status);
 static void lookup_gated(struct request *r, int status);
 static void getattr_start(struct request *r, int status);
 static void getattr_gated(struct request *r, int status);
@@ -96,6 +97,16 @@ void fs_op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 	if (r != NULL) {
 		request_set_name(r, parent, name);
 		request_take_proof(r, 0);
+		lookup_start(r, 0);
+	}
+}
+
+/* A new file that could not be committed does not exist. */
+static void lookup_start(struct request *r, int status)
+{
+	if (status == -EINTR) {
+		request_reply(r, status);
+	} else if (status != 0 || !fold_await_name(r->fs, r, lookup_start)) {
 		request_gate(r, lookup_gated);
 	}
 }
@@ -164,10 +175,11 @@ void fs_op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	struct request *r =
 		request_new(fuse_req_userdata(req), req, VERB_STAT, 0);
 
-	(void)fi; /* The kernel does not say which descriptor fstat() is on. */
 	if (r == NULL) {
 		return;
 	}
+	/* The kernel sends the handle for lseek(2), but not for fstat(2). */
+	r->handle = fi == NULL ? NULL : fs_pointer(fi->fh);
 	r->ino = ino;
 	request_take_proof(r, ino);
 	getattr_start(r, 0);
@@ -253,6 +265,10 @@ static void getattr_answer(struct request *r, bool is_fresh)
 	if (rv == -ENOENT && listings_find_removed(fs, r->ino, &inode)) {
 		may_keep = false;
 		rv = 0; /* A directory that somebody has open still. */
+	}
+	if (rv == 0 && r->handle != NULL && handle_seek_end(fs, r->handle)) {
+		inode.size = 0;
+		may_keep = false;
 	}
 	if (rv == 0 && !files_overlay(fs, r->ino, r->tid, &inode)) {
 		may_keep = false;

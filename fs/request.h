@@ -63,6 +63,7 @@ struct request {
 	bool flying;
 	uint64_t interrupted_ms; /* Since when; 0: it was not. */
 	uint64_t patience_ms;    /* Give up waiting then; 0: do not. */
+	uint64_t first_look_ms;  /* Start of a wait that has several steps. */
 	UT_hash_handle hh;
 
 	/* Arguments. */

@@ -4,20 +4,24 @@
 # fail by chance: it waits for what must happen, and for nothing else, and has
 # no opinion on how long anything takes. {name: its arguments}
 stories = {
+  'blocked_proc': [],
   'cluster': [],
   'compare': ['2000', '3600', '1', '397'], # Sequences, seconds, seed, step.
   'crash': ['3', '1'], # Rounds and a seed.
   'crud': [],
   'cycles': ['100'],
   'errors': [],
+  'exec_unwritten': [],
   'failover': ['2'], # Rounds.
   'fstab': [],
   'full_disk': [],
   'full_flush': [],
+  'hidden_callers': [],
   'huffctl': [],
   'last_byte': [],
   'membership': [],
   'names': [],
+  'new_file': [],
   'notify': [],
   'orphan': [],
   'orphan_cluster': [],
@@ -65,6 +69,7 @@ long_stories = {
 }
 # These leave no time to others: {name: [script, arguments, the most it may take]}
 long_stories_alone = {
+  'blocked_proc_timed': ['blocked_proc', ['timed'], 120],
   'chaos_all': ['chaos', ['all', '10'], 400],
   'chaos_crash': ['chaos', ['crash', '20'], 400],
   'chaos_network': ['chaos', ['network', '12'], 400],
@@ -88,6 +93,8 @@ long_stories_alone = {
   'storm_one': ['storm', ['12', '1', '1'], 180],
   'tools_long': ['tools', ['3', 'long'], 1200],
   'tools_one': ['tools', ['1'], 300],
+  'write_forms_no_ptrace': ['write_forms', ['3', 'ptrace'], 600],
+  'write_forms_pid_namespace': ['write_forms', ['3', 'pid'], 600],
   'write_forms_three': ['write_forms', ['3'], 600],
   'xattr_cost_three': ['xattr_cost', ['3'], 180],
 }

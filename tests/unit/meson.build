@@ -140,7 +140,7 @@ folds_lib = static_library(
   dependencies: [cmocka_dep, fs_dep],
 )
 folds_dep = declare_dependency(link_with: folds_lib)
-folds_wrapped = ['clock_ms', 'process_holds', 'store_getattr', 'node_gate']
+folds_wrapped = ['clock_ms', 'store_getattr', 'node_gate']
 
 # One test program per source file: {name: [dependencies]}.
 unit_tests = {

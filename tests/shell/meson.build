@@ -4,6 +4,7 @@
 # fail by chance: it waits for what must happen, and for nothing else, and has
 # no opinion on how long anything takes. {name: its arguments}
 stories = {
+  'blocked_proc': [],
   'cluster': [],
   'compare': ['150', '3600', '1', '397'], # Sequences, seconds, seed, step.
   'copied_data': [],
@@ -13,14 +14,17 @@ stories = {
   'dead_mount': ['1', 'native', 'old_kernel', 'failed_starts', 'directory_below'],
   'environment': [],
   'errors': [],
+  'exec_unwritten': [],
   'failover': ['2'], # Rounds.
   'fstab': [],
   'full_disk': [],
   'full_flush': [],
+  'hidden_callers': [],
   'huffctl': [],
   'last_byte': [],
   'membership': [],
   'names': ['1500'],
+  'new_file': [],
   'notify': [],
   'orphan': [],
   'orphan_cluster': [],
@@ -73,6 +77,7 @@ long_stories = {
 }
 # These leave no time to others: {name: [script, arguments, the most it may take]}
 long_stories_alone = {
+  'blocked_proc_timed': ['blocked_proc', ['timed'], 120],
   'chaos_all': ['chaos', ['all', '10'], 400],
   'chaos_crash': ['chaos', ['crash', '20'], 400],
   'chaos_network': ['chaos', ['network', '12'], 400],
@@ -101,6 +106,8 @@ long_stories_alone = {
   'tools_long': ['tools', ['3', 'long'], 1200],
   'tools_one': ['tools', ['1'], 300],
   'upgrade': ['upgrade', ['3ab7e81'], 1200],
+  'write_forms_no_ptrace': ['write_forms', ['3', 'ptrace'], 600],
+  'write_forms_pid_namespace': ['write_forms', ['3', 'pid'], 600],
   'write_forms_three': ['write_forms', ['3'], 600],
   'xattr_cost_three': ['xattr_cost', ['3'], 180],
 }

@@ -4,6 +4,7 @@
  *
  * Thread: loop, but for adopt_work().
  */
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,8 +14,11 @@
 
 enum {
 	JOIN_RETRY_MS = 1000,
-	/* Before that it may be this node, which has not heard of it yet. */
-	JOIN_EXISTS_TOLD = 3,
+	/* A running cluster dials each absent member within this time. */
+	JOIN_DIAL_WAIT_MS = 2 * PEERS_RETRY_MAX_MS,
+	/* A foreign cluster that is silent for this time has stopped dialling.
+	 */
+	JOIN_FOREIGN_MS = 2 * LINK_HANDSHAKE_MS,
 };
 
 /* ---- Being invited ---------------------------------------------------- */
@@ -48,7 +52,11 @@ static void adopt_done_cb(uv_work_t *work, int status)
 			node->identity.cluster_id = adopt->cluster_id;
 			mutex_lock(&node->lock);
 			node->datadir.cluster_id = adopt->cluster_id;
+			node->status.uninitialised = false;
+			/* Reads may wait a whole timeout for the catch-up. */
+			node->quorum_lost_ms = uv_now(&node->loop.uv);
 			mutex_unlock(&node->lock);
+			node->role_changed = true;
 		}
 		peers_adopted(&node->peers, status != 0 ? -EIO : adopt->rv);
 	}
@@ -91,26 +99,77 @@ static bool has_leader(struct node *node)
 	return view.leader != 0;
 }
 
+/* The error comes from the network, and is no answer of a member. */
+static bool is_network_error(int error)
+{
+	return error == -ECONNREFUSED || error == -EHOSTUNREACH ||
+	       error == -ENETUNREACH || error == -ETIMEDOUT ||
+	       error == -ECONNRESET;
+}
+
+static const char *join_remedy(int error)
+{
+	switch (error) {
+	case -EEXIST:
+		return "another member has this address: remove that first, "
+		       "with rmdir in .join on a member";
+	case -EKEYREJECTED:
+		return "the cluster token differs: give both nodes the same "
+		       "--cluster-token-file";
+	case -EROFS:
+		return "that node has no leader or is in no cluster: see its "
+		       ".health";
+	case -ENOTEMPTY:
+		return "this node's data is of another cluster: empty its data "
+		       "directory, or correct --join";
+	case -EMLINK:
+		return "the cluster has the maximum number of members: remove "
+		       "one first";
+	case -EBUSY:
+	case -EAGAIN:
+		return "that node is starting, or another membership change is "
+		       "in progress: the request is repeated";
+	case -EPROTO:
+		return "that address speaks another protocol: correct --join";
+	default:
+		return "no answer: check that the member is running, that "
+		       "--join is right, and that the leader can reach this "
+		       "node's advertised address";
+	}
+}
+
+/*
+ * The addresses of --join are tried in turn. The answer of one member is kept
+ * while another is down, so that the reported reason does not alternate.
+ */
+static bool replaces_join_error(const struct node *node, int error)
+{
+	return node->join_error == 0 || error == 0 ||
+	       strcmp(node->join_address, node->join_error_address) == 0 ||
+	       (is_network_error(node->join_error) && !is_network_error(error));
+}
+
 static void asked_cb(void *ctx, int error)
 {
 	struct node *node = ctx;
-	const char *reason = strerror(-error);
-	bool is_new = error != node->join_error;
 
 	assert_on_loop();
 	if (has_leader(node)) {
 		return; /* With a large database nobody waits for the answer. */
 	}
-	node->join_exists = error == -EEXIST ? node->join_exists + 1 : 0;
-	if (error == -EEXIST) {
-		reason = "another member has this address: remove that first";
-		is_new = node->join_exists == JOIN_EXISTS_TOLD;
-	}
-	if (error != 0 && is_new) {
-		logger_event(&node->logger, LOGGER_WARNING, "join-failed",
-			     "reason=\"%s\"", reason);
+	if (error == node->join_error || !replaces_join_error(node, error)) {
+		return;
 	}
 	node->join_error = error;
+	memcpy(node->join_error_address, node->join_address,
+	       sizeof(node->join_error_address));
+	node->role_changed = true;
+	if (error != 0) {
+		logger_event(&node->logger, LOGGER_WARNING, "join-failed",
+			     "reason=\"%s\" error=\"%s\" address=%s",
+			     join_remedy(error), strerror(-error),
+			     node->join_address);
+	}
 }
 
 const char *joining_split(const char *list, char address[NODE_ADDRESS_MAX])
@@ -177,6 +236,9 @@ static void join_cb(uv_timer_t *timer)
 		peers_probe(&node->peers, next_join(node));
 		return;
 	}
+	if (node->peers.ask != NULL) {
+		return; /* join_address must name the member that answers. */
+	}
 	memcpy(request.argument, node->identity.address, WIRE_TEXT);
 	(void)peers_ask(&node->peers, next_join(node), &request, asked_cb,
 			node);
@@ -186,6 +248,7 @@ void joining_start(struct node *node)
 {
 	CHECK(uv_timer_init(&node->loop.uv, &node->join_timer) == 0);
 	node->join_timer.data = node;
+	node->listening_ms = uv_now(&node->loop.uv);
 	joining_now(node);
 }
 
@@ -200,4 +263,75 @@ void joining_now(struct node *node)
 void joining_stop(struct node *node)
 {
 	uv_close((uv_handle_t *)&node->join_timer, NULL);
+}
+
+/* ---- State before admission ------------------------------------------- */
+
+/*
+ * A member that has lost its data directory looks like a new node. The only
+ * difference is that its cluster dials it, so the node listens for a while
+ * before it takes itself for new.
+ */
+bool joining_is_uninitialised(const struct node *node)
+{
+	return node->identity.cluster_id == 0 && node->config.join == NULL &&
+	       node->peers.foreign_ms == 0 &&
+	       uv_now(&node->loop.uv) - node->listening_ms >= JOIN_DIAL_WAIT_MS;
+}
+
+static void explain_unjoined(struct node *node,
+			     const struct consensus_view *view,
+			     char out[NODE_ADMISSION_MAX]) ON_LOOP;
+
+static void explain_unjoined(struct node *node,
+			     const struct consensus_view *view,
+			     char out[NODE_ADMISSION_MAX])
+{
+	if (peers_is_up(&node->peers, view->leader)) {
+		(void)snprintf(out, NODE_ADMISSION_MAX,
+			       "it is catching up with the leader");
+	} else if (node->join_error != 0) {
+		(void)snprintf(out, NODE_ADMISSION_MAX,
+			       "joining through %s failed (%s): %s",
+			       node->join_error_address,
+			       strerror(-node->join_error),
+			       join_remedy(node->join_error));
+	} else if (node->config.join != NULL) {
+		(void)snprintf(out, NODE_ADMISSION_MAX,
+			       "it is waiting for an answer from the members "
+			       "in --join");
+	} else if (node->identity.cluster_id != 0) {
+		(void)snprintf(out, NODE_ADMISSION_MAX,
+			       "a cluster has begun to add it: if that does "
+			       "not finish, run mkdir .join/%s on a member",
+			       node->address);
+	} else if (node->peers.foreign_ms != 0) {
+		(void)snprintf(out, NODE_ADMISSION_MAX,
+			       "%s lists a member at this address, but this "
+			       "node has no data: check that its disk is "
+			       "mounted, or run rmdir and then mkdir .join/%s "
+			       "on a member",
+			       node->peers.foreign_address, node->address);
+	}
+}
+
+void joining_explain(struct node *node, const struct consensus_view *view,
+		     char out[NODE_ADMISSION_MAX])
+{
+	const struct peers *peers = &node->peers;
+
+	out[0] = '\0';
+	if (view->role == CONSENSUS_IDLE) {
+		explain_unjoined(node, view, out);
+	} else if (view->alone && peers->foreign_ms != 0 &&
+		   uv_now(&node->loop.uv) - peers->foreign_ms <
+			   JOIN_FOREIGN_MS) {
+		(void)snprintf(out, NODE_ADMISSION_MAX,
+			       "%s lists this address as a member of another "
+			       "cluster; if this node has lost its data, "
+			       "--bootstrap has created a second cluster: stop "
+			       "the node, move its data directory away and "
+			       "start it with --join",
+			       peers->foreign_address);
+	}
 }

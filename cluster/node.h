@@ -21,6 +21,7 @@ enum {
 	NODE_ADDRESS_MAX = 256,
 	NODE_TOKEN_MIN = 16, /* Bytes; shorter ones can be guessed. */
 	NODE_TOKEN_MAX = 4096,
+	NODE_ADMISSION_MAX = 768,
 };
 
 struct node;
@@ -238,6 +239,13 @@ struct node_status {
 	uint64_t pending;      /* Proposals not answered yet. */
 	uint64_t log_waits_ms; /* For its disk, for how long; or 0. */
 	unsigned request_timeout_ms;
+	/*
+	 * The node has no data, and nothing indicates that it should have any.
+	 * Only then is its empty tree true without a read barrier.
+	 */
+	bool uninitialised;
+	/* A problem with joining a cluster, and its remedy; or "". */
+	char admission[NODE_ADMISSION_MAX];
 };
 
 enum { NODE_MEMBERS_MAX = 15 };

@@ -96,8 +96,9 @@ struct node {
 	uv_timer_t join_timer;
 	char join_address[NODE_ADDRESS_MAX];
 	const char *join_next; /* Where the next address begins. */
-	int join_error;        /* What the last one said. */
-	unsigned join_exists;  /* So often that there is such a member. */
+	int join_error;        /* The most informative failure, or 0; */
+	char join_error_address[NODE_ADDRESS_MAX]; /* the member asked. */
+	uint64_t listening_ms; /* When the port was opened. */
 	bool adopting;
 	bool removed; /* The cluster does not want this node any more. */
 	bool told_removed;
@@ -177,6 +178,11 @@ void joining_start(struct node *node) ON_LOOP;
 /* Asks to be let in now, then each second. */
 void joining_now(struct node *node) ON_LOOP;
 void joining_stop(struct node *node) ON_LOOP;
+/* See node_status.uninitialised. */
+bool joining_is_uninitialised(const struct node *node) ON_LOOP;
+/* See node_status.admission. */
+void joining_explain(struct node *node, const struct consensus_view *view,
+		     char out[NODE_ADMISSION_MAX]) ON_LOOP;
 /* The first address of a list that is not empty; returns where it goes on. */
 const char *joining_split(const char *list, char address[NODE_ADDRESS_MAX]);
 

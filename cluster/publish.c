@@ -251,7 +251,8 @@ void driver_publish(struct node *node)
 {
 	struct consensus_view view;
 	struct node_status *status = &node->status;
-	bool refuses;
+	bool is_uninitialised;
+	bool is_stopped;
 
 	if (node->consensus == NULL) {
 		return; /* Starting: it will be told what it has to know. */
@@ -266,15 +267,15 @@ void driver_publish(struct node *node)
 	readindex_set_fresh(&node->readindex, is_fresh(node, &view));
 	set_leader(node, &view);
 	full_look(node, &view);
-	refuses = view.role == CONSENSUS_IDLE || node->removed ||
-		  atomic_load(&node->upgrade_required) ||
-		  atomic_load(&node->faulted);
-	readindex_refuse(&node->readindex, refuses ? -ETIMEDOUT : 0);
-	propose_refuse(&node->propose, refuses ? -EROFS : 0);
+	is_uninitialised = joining_is_uninitialised(node);
+	is_stopped = node->removed || atomic_load(&node->upgrade_required) ||
+		     atomic_load(&node->faulted);
 
 	mutex_lock(&node->lock);
 	node->fresh = readindex_is_fresh(&node->readindex);
 	status->state = state_of(node, &view);
+	status->uninitialised = is_uninitialised && !is_stopped;
+	joining_explain(node, &view, status->admission);
 	status->leader_id = view.leader;
 	status->term = view.term;
 	status->disk_full = node->log_full || node->space.full;
@@ -283,6 +284,11 @@ void driver_publish(struct node *node)
 	node->propose.lost_ms = node->quorum_lost_ms;
 	cond_broadcast(&node->serving_cond);
 	mutex_unlock(&node->lock);
+	/* After the status: a refused caller reads the reason from it. */
+	readindex_refuse(&node->readindex,
+			 is_stopped || is_uninitialised ? -ETIMEDOUT : 0);
+	propose_refuse(&node->propose,
+		       is_stopped || view.role == CONSENSUS_IDLE ? -EROFS : 0);
 	tell_removed(node);
 	/* Last: what it answers shows in what was just told. */
 	member_changed(&node->member, view.term, node->propose.target_leader,

@@ -19,22 +19,29 @@ static double seconds(uint64_t ms)
 	return (double)ms / 1000.0;
 }
 
+/* Ends a line with a text that may contain any bytes. */
+static void put_detail(FILE *f, const char *prefix, const char *text)
+{
+	char clean[NODE_ADMISSION_MAX];
+
+	(void)snprintf(clean, sizeof(clean), "%s", text);
+	status_clean(clean);
+	(void)fprintf(f, "%s%s\n", prefix, clean);
+}
+
 /* What no leader can help against. True: it was told. */
 static bool put_state(FILE *f, const struct node_status *s)
 {
-	char reason[sizeof(s->reason)];
-
 	switch (s->state) {
 	case NODE_FAILED:
-		memcpy(reason, s->reason, sizeof(reason));
-		status_clean(reason);
-		(void)fprintf(f, "%s: %s\n", s->damaged ? "damaged" : "failed",
-			      reason);
+		put_detail(f, s->damaged ? "damaged: " : "failed: ", s->reason);
 		return true;
 	case NODE_UNJOINED:
 		(void)fputs("unjoined: this node is not a member of a cluster "
-			    "yet\n",
+			    "yet",
 			    f);
+		put_detail(f, s->admission[0] == '\0' ? "" : "; ",
+			   s->admission);
 		return true;
 	case NODE_REMOVED:
 		(void)fputs("removed: the cluster has removed this node\n", f);
@@ -45,9 +52,7 @@ static bool put_state(FILE *f, const struct node_status *s)
 			    f);
 		return true;
 	case NODE_REPAIRING:
-		memcpy(reason, s->reason, sizeof(reason));
-		status_clean(reason);
-		(void)fprintf(f, "repairing: %s\n", reason);
+		put_detail(f, "repairing: ", s->reason);
 		return true;
 	case NODE_STARTING:
 		(void)fputs("starting: the log is being read\n", f);
@@ -84,6 +89,9 @@ char *health_text(const struct node_status *s)
 	}
 	if (!put_state(f, s) && !s->has_quorum) {
 		put_quorum(f, s);
+	}
+	if (s->state == NODE_LEADER && s->admission[0] != '\0') {
+		put_detail(f, "other-cluster: ", s->admission);
 	}
 	if (s->disk_full) {
 		(void)fprintf(f, "disk-full: %" PRIu64 " bytes are free\n",

@@ -244,6 +244,16 @@ void request_keep_proof(struct request *r, uint64_t found)
 
 /* ---- Waiting for the node ------------------------------------------- */
 
+/*
+ * Every path to a control file needs the attributes of the root, so a node
+ * outside a cluster reports its own without waiting.
+ */
+static bool is_unjoined_root(const struct request *r)
+{
+	return r->verb == VERB_STAT && r->ino == STORE_ROOT_INO &&
+	       fs_has_no_cluster(r->fs);
+}
+
 void request_gate(struct request *r, request_step step)
 {
 	r->step = step;
@@ -254,8 +264,7 @@ void request_gate(struct request *r, request_step step)
 		return;
 	}
 	watch(r);
-	if (fs_has_no_cluster(r->fs)) {
-		/* Nothing to be fresh against: do not wait for it. */
+	if (is_unjoined_root(r)) {
 		node_withdraw(r->fs->node, r->ticket, true);
 	}
 	if (arrive(r)) {
@@ -283,9 +292,17 @@ static void run_step(struct work *work)
 	r->step(r, r->status);
 }
 
+static bool is_uninitialised(struct fs *fs)
+{
+	struct node_status status;
+
+	node_status(fs->node, &status);
+	return status.uninitialised;
+}
+
 int request_read_status(const struct request *r, int status)
 {
-	if (status != 0 && fs_has_no_cluster(r->fs)) {
+	if (status != 0 && (is_unjoined_root(r) || is_uninitialised(r->fs))) {
 		return 0;
 	}
 	if (status == -ETIMEDOUT && process_wants_change(r->tid)) {

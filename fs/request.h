@@ -130,8 +130,8 @@ void request_take_proof(struct request *r, uint64_t ino);
 void request_keep_proof(struct request *r, uint64_t found);
 
 /*
- * What a gate's status means for a read: a node without a cluster answers from
- * the little it has. To a call that would have changed something, not even the
+ * What a gate's status means for a read: an uninitialised node answers from its
+ * empty tree. To a call that would have changed something, not even the
  * look-up before it being possible means that it was not applied.
  */
 int request_read_status(const struct request *r, int status);

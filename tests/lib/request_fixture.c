@@ -59,7 +59,11 @@ void node_propose(struct node *node, struct proposal *p)
 void node_status(struct node *node, struct node_status *out)
 {
 	(void)node;
-	*out = (struct node_status){.state = now->state, .id = 1};
+	*out = (struct node_status){
+		.state = now->state,
+		.id = 1,
+		.uninitialised = now->uninitialised,
+	};
 }
 
 /* The linker puts them in the place of the real ones (--wrap). */

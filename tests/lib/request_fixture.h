@@ -40,6 +40,7 @@ struct request_fixture {
 
 	/* What is answered. */
 	enum node_state state;
+	bool uninitialised;
 	bool gate_opens; /* At once. */
 	int session_rv;
 	uint64_t installs;

@@ -8,6 +8,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "store/base/check.h"
 #include "tests/lib/traffic_fixture.h"
@@ -48,6 +49,51 @@ static void who_is_let_in_needs_no_answer(void **state)
 	f->view.leader = PEER;
 	f->joined_cb(f->joined_ctx, -ECONNRESET);
 	assert_int_equal(f->node.join_error, -EHOSTUNREACH);
+}
+
+static void ask_with_result(struct traffic_fixture *f, int error)
+{
+	f->node.join_timer.timer_cb(&f->node.join_timer);
+	f->joined_cb(f->joined_ctx, error);
+}
+
+static void an_answer_is_reported_while_another_member_is_down(void **state)
+{
+	struct traffic_fixture *f = *state;
+	char text[NODE_ADMISSION_MAX];
+
+	thread_become_loop();
+	f->view.role = CONSENSUS_IDLE;
+	ask_with_result(f, -ECONNREFUSED);
+	ask_with_result(f, -EEXIST);
+	ask_with_result(f, -ETIMEDOUT);
+	joining_explain(&f->node, &f->view, text);
+	assert_non_null(strstr(text, "through h3:3"));
+	assert_non_null(strstr(text, "another member has this address"));
+	ask_with_result(f, -ECONNREFUSED);
+	joining_explain(&f->node, &f->view, text);
+	assert_non_null(strstr(text, "no answer"));
+}
+
+static void only_a_node_without_a_cluster_is_uninitialised(void **state)
+{
+	struct node *node = &((struct traffic_fixture *)*state)->node;
+	const char *join = node->config.join;
+
+	thread_become_loop();
+	node->config.join = NULL;
+	node->identity.cluster_id = 0;
+	assert_false(joining_is_uninitialised(node)); /* Too early to tell. */
+	node->listening_ms -= 2 * (uint64_t)PEERS_RETRY_MAX_MS;
+	assert_true(joining_is_uninitialised(node));
+	node->peers.foreign_ms = 1;
+	assert_false(joining_is_uninitialised(node));
+	node->peers.foreign_ms = 0;
+	node->identity.cluster_id = CLUSTER;
+	assert_false(joining_is_uninitialised(node));
+	node->identity.cluster_id = 0;
+	node->config.join = join;
+	assert_false(joining_is_uninitialised(node));
 }
 
 static void it_does_not_ask_itself(void **state)
@@ -110,6 +156,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(it_asks_one_after_the_other_to_be_let_in),
 		TEST(who_is_let_in_needs_no_answer),
+		TEST(an_answer_is_reported_while_another_member_is_down),
+		TEST(only_a_node_without_a_cluster_is_uninitialised),
 		TEST(it_does_not_ask_itself),
 		TEST(an_invitation_is_answered_when_it_is_durable),
 	};

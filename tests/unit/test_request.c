@@ -116,12 +116,12 @@ static void a_gate_that_stays_shut_is_an_error(void **state)
 	assert_int_equal(f->req[0].error, ETIMEDOUT);
 }
 
-/* It has nothing to be fresh against. */
-static void without_a_cluster_nobody_waits(void **state)
+static void the_root_of_an_unjoined_node_does_not_wait(void **state)
 {
 	struct request_fixture *f = *state;
-	struct request *r = begin(f, 0, VERB_READ);
+	struct request *r = begin(f, 0, VERB_STAT);
 
+	r->ino = STORE_ROOT_INO;
 	f->state = NODE_UNJOINED;
 	request_gate(r, step);
 	assert_int_equal(f->withdrawn_n, 1);
@@ -131,6 +131,22 @@ static void without_a_cluster_nobody_waits(void **state)
 	request_fixture_gate(f, -EINTR);
 	request_fixture_help(f);
 	assert_int_equal(stepped, -EINTR);
+}
+
+static void only_an_uninitialised_node_shows_its_empty_tree(void **state)
+{
+	struct request_fixture *f = *state;
+	struct request *r = begin(f, 0, VERB_LIST);
+
+	r->ino = STORE_ROOT_INO;
+	f->state = NODE_UNJOINED;
+	request_gate(r, step);
+	assert_int_equal(f->withdrawn_n, 0);
+	assert_int_equal(request_read_status(r, -ETIMEDOUT), -ETIMEDOUT);
+	f->uninitialised = true;
+	assert_int_equal(request_read_status(r, -ETIMEDOUT), 0);
+	request_fixture_gate(f, -ETIMEDOUT);
+	request_fixture_help(f);
 }
 
 /* Of a look-up before a change all that can be said is: not applied. */
@@ -572,7 +588,8 @@ int main(void)
 		REQUEST_TEST(an_open_gate_is_passed_at_once),
 		REQUEST_TEST(behind_the_gate_a_helper_goes_on),
 		REQUEST_TEST(a_gate_that_stays_shut_is_an_error),
-		REQUEST_TEST(without_a_cluster_nobody_waits),
+		REQUEST_TEST(the_root_of_an_unjoined_node_does_not_wait),
+		REQUEST_TEST(only_an_uninitialised_node_shows_its_empty_tree),
 		REQUEST_TEST(a_shut_gate_keeps_changes_out),
 		REQUEST_TEST(a_proposal_ends_with_its_result),
 		REQUEST_TEST(a_refusal_is_its_status),

@@ -5,14 +5,28 @@
  *
  * Event names are stable, so that they may be searched for. Values of keys and
  * secrets are never logged. (cluster/log.h is another log: the replicated one.)
+ *
+ * Each event is rate-limited on its own, unless the level is LOGGER_DEBUG. The
+ * event log-suppressed reports how many lines were left out.
  */
 #pragma once
+
+#include <stdbool.h>
 
 enum logger_level {
 	LOGGER_ERROR,
 	LOGGER_WARNING,
 	LOGGER_INFO,
 	LOGGER_DEBUG,
+};
+
+enum {
+	LOGGER_WINDOW_MS = 60000,
+	LOGGER_LINES_MAX = 50, /* Of one event in a window. */
+	/* Beyond this many lines, or during a flood, duplicates are left out.
+	 */
+	LOGGER_REPEATS_MAX = 10,
+	LOGGER_REPORT_MS = 2000, /* From the start of a flood to its report. */
 };
 
 /*
@@ -32,6 +46,13 @@ struct logger {
 void logger_event(const struct logger *logger, enum logger_level level,
 		  const char *event, const char *format, ...)
 	__attribute__((format(printf, 4, 5)));
+
+/*
+ * Reports suppressed lines whose report is due; to be called about once a
+ * second. With `final` it reports all of them and resets the limits of the
+ * descriptor, which may then be closed. Thread: any.
+ */
+void logger_flush(const struct logger *logger, bool final);
 
 /*
  * The level called `name` ("error", "warning", "info", "debug").

@@ -22,6 +22,8 @@
 /* A helper has work of its own. */
 enum { ROUNDS_MAX = 8 };
 
+enum { OFFLOAD_TICK_MS = 100 };
+
 /* The loop for which this thread posts without waking it. */
 static _Thread_local const struct loop *gathers_for;
 
@@ -88,17 +90,10 @@ static void leave(struct loop *loop)
 	mutex_unlock(&loop->lock);
 }
 
-static void run_posted(struct loop *loop)
+static void run_tasks(struct loop_task *task)
 {
-	struct loop_task *task;
 	struct loop_task *next;
 	loop_task_cb cb;
-
-	mutex_lock(&loop->lock);
-	task = loop->head;
-	loop->head = NULL;
-	loop->tail = NULL;
-	mutex_unlock(&loop->lock);
 
 	for (; task != NULL; task = next) {
 		next = task->next;
@@ -107,6 +102,18 @@ static void run_posted(struct loop *loop)
 		atomic_store(&task->posted, false);
 		cb(task);
 	}
+}
+
+static void run_posted(struct loop *loop)
+{
+	struct loop_task *task;
+
+	mutex_lock(&loop->lock);
+	task = loop->head;
+	loop->head = NULL;
+	loop->tail = NULL;
+	mutex_unlock(&loop->lock);
+	run_tasks(task);
 }
 
 static void work(struct loop *loop)
@@ -293,6 +300,89 @@ void loop_call(struct loop *loop, void (*fn)(void *arg), void *arg)
 	mutex_unlock(&waiter.lock);
 	cond_fini(&waiter.cond);
 	mutex_fini(&waiter.lock);
+}
+
+static void *run_offloaded(void *arg)
+{
+	struct loop_waiter *waiter = arg;
+
+	waiter->fn(waiter->arg);
+	mutex_lock(&waiter->lock);
+	waiter->done = true;
+	cond_signal(&waiter->cond);
+	mutex_unlock(&waiter->lock);
+	return NULL;
+}
+
+static bool wait_one_tick(struct loop_waiter *waiter)
+{
+	uint64_t deadline_ms = clock_ms() + OFFLOAD_TICK_MS;
+	bool done;
+	int rv = 0;
+
+	mutex_lock(&waiter->lock);
+	while (!waiter->done && rv == 0) {
+		rv = cond_wait_until(&waiter->cond, &waiter->lock, deadline_ms);
+	}
+	done = waiter->done;
+	mutex_unlock(&waiter->lock);
+	return done;
+}
+
+/* Not in libuv's pool, whose threads may all be waiting for the same disk. */
+void loop_offload(struct loop *loop, void (*work_cb)(void *arg),
+		  void (*waiting_cb)(void *arg), void *arg)
+{
+	struct loop_waiter waiter = {.fn = work_cb, .arg = arg};
+	pthread_t thread;
+
+	mutex_init(&waiter.lock);
+	cond_init(&waiter.cond);
+	if (thread_start(&thread, "offload", run_offloaded, &waiter) != 0) {
+		work_cb(arg);
+	} else {
+		while (!wait_one_tick(&waiter)) {
+			uv_update_time(&loop->uv);
+			waiting_cb(arg);
+		}
+		CHECK(pthread_join(thread, NULL) == 0);
+	}
+	cond_fini(&waiter.cond);
+	mutex_fini(&waiter.lock);
+}
+
+static bool is_among(loop_task_cb cb, const loop_task_cb *cbs, size_t n)
+{
+	for (size_t i = 0; i < n; i++) {
+		if (cbs[i] == cb) {
+			return true;
+		}
+	}
+	return false;
+}
+
+void loop_run_only(struct loop *loop, const loop_task_cb *cbs, size_t n)
+{
+	struct loop_task *chosen = NULL;
+	struct loop_task **end = &chosen;
+	struct loop_task **at = &loop->head;
+	struct loop_task *task;
+
+	mutex_lock(&loop->lock);
+	loop->tail = NULL;
+	while ((task = *at) != NULL) {
+		if (is_among(task->cb, cbs, n)) {
+			*at = task->next;
+			*end = task;
+			end = &task->next;
+		} else {
+			loop->tail = task;
+			at = &task->next;
+		}
+	}
+	*end = NULL;
+	mutex_unlock(&loop->lock);
+	run_tasks(chosen);
 }
 
 struct loop_stop {

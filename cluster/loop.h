@@ -10,6 +10,7 @@
 #pragma once
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #include <uv.h>
@@ -68,6 +69,18 @@ void loop_help(struct loop *loop) OFF_LOOP;
 
 /* Runs fn(arg) in the loop, behind what was posted, and waits for its end. */
 void loop_call(struct loop *loop, void (*fn)(void *arg), void *arg) OFF_LOOP;
+
+/*
+ * Runs work_cb(arg) on another thread and returns when it has finished. The
+ * loop handles no events until then, but calls waiting_cb(arg) about ten times
+ * a second with an updated clock.
+ */
+void loop_offload(struct loop *loop, void (*work_cb)(void *arg),
+		  void (*waiting_cb)(void *arg), void *arg) ON_LOOP;
+
+/* Runs the posted tasks that have one of these callbacks; the others stay. */
+void loop_run_only(struct loop *loop, const loop_task_cb *cbs,
+		   size_t n) ON_LOOP;
 
 /*
  * Runs what was posted, then ends the thread. The handles that others opened

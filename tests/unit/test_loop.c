@@ -288,6 +288,68 @@ static void a_call_waits_for_its_end(void **state)
 	free(f);
 }
 
+struct offloaded {
+	struct fixture *fixture;
+	struct loop_task chosen;
+	atomic_bool released;
+	unsigned others_run; /* When the work had finished. */
+};
+
+static void release_work(struct loop_task *task)
+{
+	atomic_store(&CONTAINER_OF(task, struct offloaded, chosen)->released,
+		     true);
+}
+
+static void work_until_released(void *arg)
+{
+	struct offloaded *o = arg;
+	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
+
+	while (!atomic_load(&o->released)) {
+		CHECK(clock_ms() < deadline_ms);
+		(void)poll(NULL, 0, 1);
+	}
+}
+
+static void run_chosen(void *arg)
+{
+	static const loop_task_cb cbs[] = {release_work};
+	struct offloaded *o = arg;
+
+	assert_on_loop();
+	loop_run_only(&o->fixture->loop, cbs, ARRAY_SIZE(cbs));
+}
+
+static void offload(void *arg)
+{
+	struct offloaded *o = arg;
+	struct fixture *f = o->fixture;
+
+	assert_on_loop();
+	for (unsigned i = 0; i < 2; i++) {
+		f->tasks[0][i] = (struct numbered){.fixture = f, .number = i};
+	}
+	loop_post(&f->loop, &f->tasks[0][0].task, run_numbered);
+	loop_post(&f->loop, &o->chosen, release_work);
+	loop_offload(&f->loop, work_until_released, run_chosen, o);
+	o->others_run = f->seen[0];
+	loop_post(&f->loop, &f->tasks[0][1].task, run_numbered);
+}
+
+static void only_chosen_tasks_run_during_offloaded_work(void **state)
+{
+	struct fixture *f = *state;
+	struct offloaded o = {.fixture = f};
+
+	loop_call(&f->loop, offload, &o);
+	loop_close(&f->loop);
+	assert_int_equal(o.others_run, 0);
+	assert_int_equal(f->seen[0], 2);
+	assert_false(f->out_of_order);
+	free(f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -300,6 +362,8 @@ int main(void)
 		cmocka_unit_test_setup(who_is_inside_does_it, set_up),
 		cmocka_unit_test_setup(a_timer_of_a_helper_rings, set_up),
 		cmocka_unit_test_setup(a_call_waits_for_its_end, set_up),
+		cmocka_unit_test_setup(
+			only_chosen_tasks_run_during_offloaded_work, set_up),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -127,14 +127,48 @@ void driver_apply_fault(void *ctx, const struct entry *entry, int rv)
 
 /* ---- What the consensus core asks for (loop) ------------------------ */
 
+struct vote_job {
+	struct node *node;
+	uint64_t term;
+	uint64_t voted_for;
+	int rv;
+};
+
+static void save_vote_work(void *arg)
+{
+	struct vote_job *job = arg;
+
+	job->rv = vote_save(job->node->vote, job->term, job->voted_for);
+}
+
+/*
+ * The consensus core must not go on before the vote is durable, and the disk
+ * may hang. Requests still have to time out and be cancelled in the meantime.
+ * Nothing here changes the core or sends a message.
+ */
+static void save_vote_waiting(void *arg)
+{
+	struct node *node = ((struct vote_job *)arg)->node;
+
+	assert_on_loop();
+	driver_publish_delays(node);
+	node_run_requests(node);
+	propose_expire(&node->propose, uv_now(&node->loop.uv));
+	readindex_expire(&node->readindex, uv_now(&node->loop.uv));
+}
+
 int driver_save_vote(void *ctx, uint64_t term, uint64_t voted_for)
 {
 	struct node *node = ctx;
+	struct vote_job job = {node, term, voted_for, 0};
 	struct err err;
 	int rv;
 
 	assert_on_loop();
-	rv = vote_save(node->vote, term, voted_for);
+	node->saving_vote = true;
+	loop_offload(&node->loop, save_vote_work, save_vote_waiting, &job);
+	node->saving_vote = false;
+	rv = job.rv;
 	if (rv != 0) {
 		err_set(&err, ERR_EXIT_FAILURE, "%s: cannot be written: %s",
 			node->datadir.vote, strerror(-rv));
@@ -387,9 +421,12 @@ void driver_applied(void *ctx, const struct entry *entry,
 		    const struct command_result *results, uint32_t n)
 {
 	struct node *node = ctx;
+	struct store_usage usage;
 	uint64_t awaited;
 
 	assert_on_apply();
+	store_usage(node->store, &usage);
+	quota_applied(&node->quota, entry, results, n, &usage);
 	propose_applied(&node->propose, results, n);
 	tell_grants(node);
 	awaited = atomic_load(&node->awaited);
@@ -516,6 +553,19 @@ static void come_back_soon(struct node *node)
 	}
 }
 
+static void end_round(struct node *node)
+{
+	uint64_t now_ms = uv_now(&node->loop.uv);
+
+	if (now_ms / 1000 != atomic_load(&node->loop_ms) / 1000) {
+		logger_flush(&node->logger, false);
+	}
+	atomic_store(&node->loop_ms, now_ms);
+	if (node->peers.foreign_ms == now_ms) {
+		node->role_changed = true; /* This node's tree may be false. */
+	}
+}
+
 /* Everything that happened at once was handled. */
 void driver_idle(void *ctx)
 {
@@ -526,10 +576,14 @@ void driver_idle(void *ctx)
 	if (node->closing) {
 		return;
 	}
+	end_round(node);
 	if (node->consensus != NULL) {
 		install_tick(node);
 	}
 	if (node->consensus == NULL) {
+		if (node->status.has_quorum) {
+			driver_publish_delays(node); /* It installs. */
+		}
 		/* However long a checkpoint takes, nobody waits for ever. */
 		arm_expiry(node);
 		return;
@@ -552,4 +606,5 @@ void driver_idle(void *ctx)
 			 node->config.election_timeout_ms);
 	await_applied(node);
 	arm_expiry(node);
+	driver_publish_delays(node);
 }

@@ -267,6 +267,12 @@ void joining_stop(struct node *node)
 
 /* ---- State before admission ------------------------------------------- */
 
+bool joining_looks_new(const struct node *node)
+{
+	return node->identity.cluster_id == 0 && node->config.join == NULL &&
+	       node->peers.foreign_ms == 0;
+}
+
 /*
  * A member that has lost its data directory looks like a new node. The only
  * difference is that its cluster dials it, so the node listens for a while
@@ -274,9 +280,29 @@ void joining_stop(struct node *node)
  */
 bool joining_is_uninitialised(const struct node *node)
 {
-	return node->identity.cluster_id == 0 && node->config.join == NULL &&
-	       node->peers.foreign_ms == 0 &&
+	return joining_looks_new(node) &&
 	       uv_now(&node->loop.uv) - node->listening_ms >= JOIN_DIAL_WAIT_MS;
+}
+
+static bool is_listed_elsewhere(const struct node *node,
+				const struct consensus_view *view) ON_LOOP;
+
+static bool is_listed_elsewhere(const struct node *node,
+				const struct consensus_view *view)
+{
+	return view->alone && node->peers.foreign_ms != 0 &&
+	       uv_now(&node->loop.uv) - node->peers.foreign_ms <
+		       JOIN_FOREIGN_MS;
+}
+
+/*
+ * The dialling node is not authenticated, so it must not be able to stop a
+ * stand-alone node. A node with --join is not meant to be one.
+ */
+bool joining_is_second_cluster(const struct node *node,
+			       const struct consensus_view *view)
+{
+	return node->config.join != NULL && is_listed_elsewhere(node, view);
 }
 
 static void explain_unjoined(struct node *node,
@@ -318,20 +344,16 @@ static void explain_unjoined(struct node *node,
 void joining_explain(struct node *node, const struct consensus_view *view,
 		     char out[NODE_ADMISSION_MAX])
 {
-	const struct peers *peers = &node->peers;
-
 	out[0] = '\0';
 	if (view->role == CONSENSUS_IDLE) {
 		explain_unjoined(node, view, out);
-	} else if (view->alone && peers->foreign_ms != 0 &&
-		   uv_now(&node->loop.uv) - peers->foreign_ms <
-			   JOIN_FOREIGN_MS) {
+	} else if (is_listed_elsewhere(node, view)) {
 		(void)snprintf(out, NODE_ADMISSION_MAX,
 			       "%s lists this address as a member of another "
 			       "cluster; if this node has lost its data, "
 			       "--bootstrap has created a second cluster: stop "
 			       "the node, move its data directory away and "
 			       "start it with --join",
-			       peers->foreign_address);
+			       node->peers.foreign_address);
 	}
 }

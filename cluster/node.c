@@ -28,7 +28,8 @@ static bool is_out_of_service(const struct node *node)
 	return node->status.state == NODE_UNJOINED ||
 	       node->status.state == NODE_REMOVED ||
 	       node->status.state == NODE_UPGRADE_REQUIRED ||
-	       node->status.state == NODE_REPAIRING;
+	       node->status.state == NODE_REPAIRING ||
+	       (node->config.join != NULL && node->status.admission[0] != '\0');
 }
 
 int node_wait_serving(struct node *node, unsigned timeout_ms)
@@ -63,6 +64,9 @@ static void add_proposal(struct loop_task *task)
 	struct node *node = p->node;
 
 	assert_on_loop();
+	if (node->propose.lost_ms != 0 && !node->closing) {
+		driver_publish_delays(node); /* A stall may have just ended. */
+	}
 	propose_add(&node->propose, p, uv_now(&node->loop.uv));
 }
 
@@ -88,6 +92,13 @@ static void add_gate(struct loop_task *task)
 	struct node *node = gate->node;
 
 	assert_on_loop();
+	if (!gate->awaits_uninitialised && joining_looks_new(node)) {
+		gate->cb(gate, -ETIMEDOUT);
+		return;
+	}
+	if (node->readindex.lost_ms != 0 && !node->closing) {
+		driver_publish_delays(node); /* A stall may have just ended. */
+	}
 	readindex_add(&node->readindex, gate, uv_now(&node->loop.uv));
 }
 
@@ -142,7 +153,7 @@ static void add_change(struct loop_task *task)
 	assert_on_loop();
 	if (c->argument[0] == '\0' || !address_is_plain(c->argument)) {
 		change_done(&c->asked, -EINVAL);
-	} else if (!may_ask(c->node)) {
+	} else if (c->node->saving_vote || !may_ask(c->node)) {
 		change_done(&c->asked, -EROFS);
 	} else {
 		member_ask(&c->node->member, &c->asked);
@@ -196,6 +207,14 @@ void node_withdraw(struct node *node, uint64_t ticket, bool abandon)
 	w->ticket = ticket;
 	w->abandon = abandon;
 	loop_post(&node->loop, &w->task, withdraw);
+}
+
+void node_run_requests(struct node *node)
+{
+	static const loop_task_cb requests[] = {add_proposal, add_gate,
+						add_change, withdraw};
+
+	loop_run_only(&node->loop, requests, ARRAY_SIZE(requests));
 }
 
 bool node_is_own_session(struct node *node, uint64_t session)
@@ -260,8 +279,18 @@ static uint64_t elapsed_ms(uint64_t since_ms)
 
 void node_status(struct node *node, struct node_status *out)
 {
+	struct store_usage usage;
+
 	mutex_lock(&node->lock);
 	*out = node->status;
+	out->in_snapshot = out->in_snapshot || node->installing;
+	out->delays = (struct node_delays){
+		.read_ms = elapsed_ms(node->delays.read_ms),
+		.write_ms = elapsed_ms(node->delays.write_ms),
+		.lag_ms = elapsed_ms(node->delays.lag_ms),
+		.leader_log_ms = elapsed_ms(node->delays.leader_log_ms),
+		.session_ms = elapsed_ms(node->delays.session_ms),
+	};
 	out->cluster_id = node->datadir.cluster_id;
 	out->no_quorum_ms = elapsed_ms(node->quorum_lost_ms);
 	mutex_unlock(&node->lock);
@@ -281,4 +310,7 @@ void node_status(struct node *node, struct node_status *out)
 	out->pending = atomic_load(&node->propose.n);
 	out->log_waits_ms = elapsed_ms(atomic_load(&node->log_waits_ms));
 	out->request_timeout_ms = node->config.request_timeout_ms;
+	out->loop_idle_ms = elapsed_ms(atomic_load(&node->loop_ms));
+	store_usage(node->store, &usage);
+	out->quota = quota_status(&node->quota, &usage);
 }

@@ -213,6 +213,27 @@ enum node_state {
 /* What the state is called in .status: "leader", "upgrade-required"... */
 const char *node_state_name(enum node_state state);
 
+/*
+ * Conditions that delay requests although there is a quorum; 0: none. In a
+ * node_status they are durations, inside the node they are start times.
+ */
+struct node_delays {
+	uint64_t read_ms;       /* Committed entries are not applied. */
+	uint64_t write_ms;      /* New entries are not applied. */
+	uint64_t lag_ms;        /* This node is behind the leader. */
+	uint64_t leader_log_ms; /* The leader's log does not become durable. */
+	uint64_t session_ms;    /* This node has no session. */
+};
+
+struct node_quota {
+	uint64_t bytes;
+	uint64_t bytes_max; /* The leader's limits; 0: none. */
+	uint64_t inodes;
+	uint64_t inodes_max;
+	bool bytes_exhausted;
+	bool inodes_exhausted;
+};
+
 struct node_status {
 	uint64_t id;
 	uint64_t cluster_id;
@@ -239,6 +260,12 @@ struct node_status {
 	uint64_t pending;      /* Proposals not answered yet. */
 	uint64_t log_waits_ms; /* For its disk, for how long; or 0. */
 	unsigned request_timeout_ms;
+	uint64_t
+		loop_idle_ms; /* Since the event loop last completed a round. */
+	struct node_delays delays;
+	struct node_quota quota;
+	bool in_snapshot;  /* It receives or installs a snapshot. */
+	bool cluster_full; /* The disks of other members block writes. */
 	/*
 	 * The node has no data, and nothing indicates that it should have any.
 	 * Only then is its empty tree true without a read barrier.

@@ -20,7 +20,9 @@
 #include "cluster/notes.h"
 #include "cluster/pace.h"
 #include "cluster/peer.h"
+#include "cluster/progress.h"
 #include "cluster/propose.h"
+#include "cluster/quota.h"
 #include "cluster/readindex.h"
 #include "cluster/session.h"
 #include "cluster/space.h"
@@ -60,6 +62,19 @@ struct repair {
 	struct notes_members saved; /* Of the pool while `saving`. */
 	int rv;
 	int save_error; /* What saving said last. */
+};
+
+/* The state that was logged last; see events.c. */
+struct events {
+	uint64_t leader;
+	uint64_t term;
+	uint64_t quorum_lost_ms; /* 0: no loss was logged. */
+	unsigned members;
+	unsigned voters;
+	bool election;
+	bool had_quorum;
+	bool stalled;
+	bool quota;
 };
 
 struct node {
@@ -109,6 +124,9 @@ struct node {
 	uv_timer_t expire_timer;
 	uv_timer_t soon_timer; /* To tell of a commit, or for the pace. */
 	struct pace pace;
+	struct progress progress;
+	struct events events;
+	bool saving_vote;  /* The loop is inside loop_offload(). */
 	uint64_t fresh_at; /* Applied index from which reads are fresh. */
 	bool log_full;
 	uint64_t log_job; /* Of the last append. */
@@ -130,6 +148,8 @@ struct node {
 	_Atomic uint64_t commit;
 	/* Since when the log has got no further with what it has; or 0. */
 	_Atomic uint64_t log_waits_ms;
+	_Atomic uint64_t loop_ms; /* The end of the loop's last round. */
+	struct quota quota;
 	_Atomic uint64_t awaited; /* Applied index the loop waits for. */
 	atomic_bool faulted;
 	atomic_bool upgrade_required;
@@ -146,7 +166,8 @@ struct node {
 	/* As last published; last_contact_ms is the time of it. */
 	struct node_member members[NODE_MEMBERS_MAX] GUARDED_BY(lock);
 	unsigned n_members GUARDED_BY(lock);
-	uint64_t quorum_lost_ms GUARDED_BY(lock); /* 0: it is not. */
+	uint64_t quorum_lost_ms GUARDED_BY(lock);   /* 0: it is not. */
+	struct node_delays delays GUARDED_BY(lock); /* Written by the loop. */
 	bool session_open GUARDED_BY(lock);
 	bool installing GUARDED_BY(lock);
 	unsigned fetches GUARDED_BY(lock); /* Reads of the log, for peers. */
@@ -178,8 +199,13 @@ void joining_start(struct node *node) ON_LOOP;
 /* Asks to be let in now, then each second. */
 void joining_now(struct node *node) ON_LOOP;
 void joining_stop(struct node *node) ON_LOOP;
+/* The node has no cluster and no --join, and no cluster has dialled it. */
+bool joining_looks_new(const struct node *node) ON_LOOP;
 /* See node_status.uninitialised. */
 bool joining_is_uninitialised(const struct node *node) ON_LOOP;
+/* --bootstrap has created a cluster while those in --join were unreachable. */
+bool joining_is_second_cluster(const struct node *node,
+			       const struct consensus_view *view) ON_LOOP;
 /* See node_status.admission. */
 void joining_explain(struct node *node, const struct consensus_view *view,
 		     char out[NODE_ADMISSION_MAX]) ON_LOOP;
@@ -328,3 +354,15 @@ void full_look(struct node *node, const struct consensus_view *view) ON_LOOP;
 
 /* Works out what this node may do now, and tells .status. */
 void driver_publish(struct node *node) ON_LOOP;
+/* Updates the delays in the status and the deadlines of new requests. */
+void driver_publish_delays(struct node *node) ON_LOOP;
+
+/* events.c */
+
+/* Logs what has changed in the published status. */
+void events_log(struct node *node, const struct consensus_view *view) ON_LOOP;
+
+/* node.c */
+
+/* Admits and cancels posted requests, from inside loop_offload(). */
+void node_run_requests(struct node *node) ON_LOOP;

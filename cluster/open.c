@@ -601,6 +601,8 @@ static void copy_config(struct node *node, const struct node_config *config)
 		node->join = joining_others(config->join, node->address);
 	}
 	node->config.join = node->join;
+	node->quota.bytes_max = config->quota_bytes;
+	node->quota.inodes_max = config->inodes_max;
 }
 
 int node_open(struct node **out, const struct node_config *config,
@@ -758,6 +760,7 @@ void node_close(struct node *node)
 		propose_fini(&node->propose);
 		datadir_close(&node->datadir);
 	}
+	logger_flush(&node->logger, true);
 	cond_fini(&node->serving_cond);
 	mutex_fini(&node->lock);
 	free(node->join);

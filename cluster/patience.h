@@ -4,7 +4,7 @@
  *
  * So once the loss is as old as that, calls fail at once. It bounds the calls
  * of programs, too, which are more than one to us: an open(2) may look a name
- * up twice.
+ * up twice. A stalled log counts like a lost leader; see progress.h.
  *
  * Thread: any.
  */

@@ -133,6 +133,9 @@ void propose_add(struct propose *propose, struct proposal *p, uint64_t now_ms)
 		answer(propose, p, -ESTALE, NULL);
 	} else if (propose->disk_full && needs_room(&p->command)) {
 		answer(propose, p, -ENOSPC, NULL);
+	} else if (p->deadline_ms <= now_ms) {
+		/* Sending it would make a certain outcome unknown. */
+		answer(propose, p, -EROFS, NULL);
 	} else if (p->command.type == COMMAND_SESSION_OPEN) {
 		DL_PREPEND(propose->queue, p);
 	} else {
@@ -688,6 +691,7 @@ void propose_expire(struct propose *propose, uint64_t now_ms)
 	struct proposal *p;
 
 	while ((p = take_late(propose, now_ms)) != NULL) {
+		propose->expired_ms = now_ms;
 		answer(propose, p, -ETIMEDOUT, NULL);
 	}
 	while ((p = oldest(propose->queue)) != NULL &&

@@ -144,8 +144,9 @@ struct propose {
 	uint64_t next_seq;
 	unsigned offered_n; /* Entries offered and not committed. */
 	uint64_t offered[PROPOSE_ENTRIES_MAX]; /* Their indexes. */
-	int refuse;       /* Answer of everything new; 0: none. */
-	uint64_t lost_ms; /* See patience.h; the node keeps it. */
+	int refuse;          /* Answer of everything new; 0: none. */
+	uint64_t lost_ms;    /* See patience.h; the node keeps it. */
+	uint64_t expired_ms; /* When a proposal last timed out; or 0. */
 	bool closed;
 	bool session_open;
 	bool disk_full; /* Commands that need room are refused. */
@@ -174,7 +175,8 @@ void propose_fini(struct propose *propose);
  * Takes a proposal in: it waits until propose_flush() puts it into an entry.
  * Before the session is open only COMMAND_SESSION_OPEN is sent, ahead of all
  * others. Answers at once when `refuse` is set, when there is no room for it,
- * or when too much waits already. Thread: loop.
+ * when too much waits already, or when `lost_ms` leaves it no time.
+ * Thread: loop.
  */
 void propose_add(struct propose *propose, struct proposal *p,
 		 uint64_t now_ms) ON_LOOP;

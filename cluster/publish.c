@@ -222,9 +222,13 @@ static void refuse_removed(struct node *node, const struct consensus_view *view)
 }
 
 /* Alone, what was applied is fresh: see readindex.h. */
+static bool is_fresh(struct node *node,
+		     const struct consensus_view *view) ON_LOOP;
+
 static bool is_fresh(struct node *node, const struct consensus_view *view)
 {
 	bool may_serve = view->alone && view->established &&
+			 !joining_is_second_cluster(node, view) &&
 			 !atomic_load(&node->faulted) &&
 			 !atomic_load(&node->upgrade_required);
 
@@ -243,6 +247,77 @@ static void tell_removed(struct node *node)
 		if (node->config.removed_cb != NULL) {
 			node->config.removed_cb(node->config.ctx);
 		}
+	}
+}
+
+/* The leader refuses writes if its own disk or a majority's disks are full. */
+static bool is_cluster_full(struct node *node,
+			    const struct consensus_view *view) ON_LOOP;
+
+static bool is_cluster_full(struct node *node,
+			    const struct consensus_view *view)
+{
+	unsigned voters = 0;
+	unsigned full = 0;
+
+	for (unsigned i = 0; i < view->n_members; i++) {
+		const struct consensus_member *member = &view->members[i];
+		const struct peer *peer = peers_find(&node->peers, member->id);
+		bool is_full =
+			peer != NULL && peer->link != NULL && peer->disk_full;
+
+		if (is_full && member->id == view->leader) {
+			return true;
+		}
+		voters += member->voter;
+		full += member->voter && is_full;
+	}
+	return full > 0 && full >= voters - voters / 2;
+}
+
+/* The durable index that the leader reported to this follower; or 0. */
+static uint64_t leader_stored(const struct node *node)
+{
+	if (node->propose.target != PROPOSE_THERE) {
+		return 0;
+	}
+	for (unsigned i = 0; i < node->n_told_matches; i++) {
+		if (node->told_matches[i].id == node->propose.target_leader) {
+			return node->told_matches[i].index;
+		}
+	}
+	return 0;
+}
+
+void driver_publish_delays(struct node *node)
+{
+	const struct progress_input input = {
+		.now_ms = uv_now(&node->loop.uv),
+		.timeout_ms = node->config.request_timeout_ms,
+		.term = node->status.has_quorum ? node->status.term : 0,
+		.applied = store_applied_index(node->store),
+		.commit = node->consensus == NULL
+				  ? 0
+				  : consensus_commit(node->consensus),
+		.log_last = log_last(node->log),
+		.leader_stored = leader_stored(node),
+		.expired_ms = node->propose.expired_ms,
+		.blocked = node->saving_vote,
+		.installing = node->consensus == NULL,
+		.has_session = node->propose.session_open,
+	};
+	const struct node_delays delays =
+		progress_update(&node->progress, &input);
+
+	node->readindex.lost_ms =
+		progress_earlier(node->quorum_lost_ms, delays.read_ms);
+	node->propose.lost_ms =
+		progress_earlier(node->quorum_lost_ms, delays.write_ms);
+	if (memcmp(&delays, &node->delays, sizeof(delays)) != 0) {
+		mutex_lock(&node->lock);
+		node->delays = delays;
+		mutex_unlock(&node->lock);
+		node->role_changed = true;
 	}
 }
 
@@ -269,7 +344,8 @@ void driver_publish(struct node *node)
 	full_look(node, &view);
 	is_uninitialised = joining_is_uninitialised(node);
 	is_stopped = node->removed || atomic_load(&node->upgrade_required) ||
-		     atomic_load(&node->faulted);
+		     atomic_load(&node->faulted) ||
+		     joining_is_second_cluster(node, &view);
 
 	mutex_lock(&node->lock);
 	node->fresh = readindex_is_fresh(&node->readindex);
@@ -280,10 +356,13 @@ void driver_publish(struct node *node)
 	status->term = view.term;
 	status->disk_full = node->log_full || node->space.full;
 	fill_members(node, status, &view);
-	node->readindex.lost_ms = node->quorum_lost_ms;
-	node->propose.lost_ms = node->quorum_lost_ms;
+	status->cluster_full = is_cluster_full(node, &view);
+	status->in_snapshot = node->transfer.receiving.active &&
+			      leader_stored(node) > view.last;
 	cond_broadcast(&node->serving_cond);
 	mutex_unlock(&node->lock);
+	driver_publish_delays(node);
+	events_log(node, &view);
 	/* After the status: a refused caller reads the reason from it. */
 	readindex_refuse(&node->readindex,
 			 is_stopped || is_uninitialised ? -ETIMEDOUT : 0);

@@ -1,6 +1,7 @@
 /*
  * See readindex.h. A gate is in one of three lists: forming, active, proved.
- * Each is in the order of deadlines: those of later gates are not earlier.
+ * Each is in the order of arrival, and only its head is checked for expiry: a
+ * shortened deadline (patience.h) may pass while an older gate still waits.
  *
  * Why a round is a proof: whoever votes for a newer leader is in that one's
  * term from then on, and does not answer the PING of an older one. So when a
@@ -42,13 +43,15 @@ bool readindex_is_fresh(const struct readindex *r)
 
 void readindex_add(struct readindex *r, struct gate *gate, uint64_t now_ms)
 {
+	gate->deadline_ms =
+		patience_deadline_ms(now_ms, r->timeout_ms, r->lost_ms);
 	if (readindex_is_fresh(r)) {
 		gate->cb(gate, 0);
 	} else if (r->refuse != 0) {
 		gate->cb(gate, r->refuse);
+	} else if (gate->deadline_ms <= now_ms) {
+		gate->cb(gate, -ETIMEDOUT);
 	} else {
-		gate->deadline_ms =
-			patience_deadline_ms(now_ms, r->timeout_ms, r->lost_ms);
 		gate->index = 0;
 		DL_APPEND(r->forming.gates, gate);
 	}

@@ -50,6 +50,8 @@ typedef void (*gate_cb)(struct gate *gate, int status);
 struct gate {
 	gate_cb cb;
 	uint64_t ticket; /* 0, or from node_ticket(). */
+	/* The caller needs node_status.uninitialised, and waits for it. */
+	bool awaits_uninitialised;
 
 	/* Private. */
 	struct loop_task task;

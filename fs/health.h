@@ -14,6 +14,8 @@
 enum {
 	/* The log has waited for its disk so long: that is no busy disk. */
 	HEALTH_SLOW_DISK_MS = 1000,
+	/* An idle event loop still runs four times a second. */
+	HEALTH_BLOCKED_MS = 2000,
 };
 
 /* NULL: no memory. Owns: the caller. */

@@ -46,6 +46,7 @@ struct request *request_new(struct fs *fs, fuse_req_t req, enum verb verb,
 	r->verb = verb;
 	r->room = room;
 	r->gate.cb = request_gate_cb;
+	r->gate.awaits_uninitialised = true;
 	r->proposal.cb = request_proposal_cb;
 	if (req != NULL) {
 		const struct fuse_ctx *ctx = fuse_req_ctx(req);

@@ -79,6 +79,13 @@ check "with --bootstrap alone it creates a cluster" node_becomes 3 leader
 check ".health reports the old one" poll health_says 3 "^other-cluster: "
 check "it stops" stop_node_of 3
 
+rm -rf "$WORK/d3"
+launch_node 3 --bootstrap --join "$(address_of 9)"
+check "so it does with a dead --join" node_becomes 3 leader
+check ".health reports the old one" poll health_says 3 "^other-cluster: "
+check "it shows no tree" shows_no_tree
+check "it stops" stop_node_of 3
+
 check "it starts empty without --join" start_empty 3
 check ".health says that the old cluster dials it" \
 	poll health_says 3 "^unjoined: .*lists a member at this address"

@@ -139,6 +139,59 @@ static void several_reasons_are_several_lines(void **state)
 			  "disk-full: 4096 bytes are free\n");
 }
 
+static void assert_reason(const struct node_status *s, const char *start)
+{
+	char *text = health_text(s);
+
+	assert_non_null(text);
+	assert_int_equal(strncmp(text, start, strlen(start)), 0);
+	assert_ptr_equal(strchr(text, '\n'), text + strlen(text) - 1);
+	free(text);
+}
+
+static void a_delay_is_reported_by_its_cause(void **state)
+{
+	struct node_status s = a_healthy_one(NODE_FOLLOWER);
+
+	(void)state;
+	s.delays.session_ms = 5000;
+	assert_reason(&s, "no-session: ");
+	s.delays.lag_ms = 5000;
+	assert_reason(&s, "catching-up: this node");
+	s.delays.write_ms = 5000;
+	assert_reason(&s, "stalled: no change");
+	s.delays.leader_log_ms = 5000;
+	assert_reason(&s, "stalled: the leader's disk");
+	s.delays.read_ms = 5000;
+	assert_reason(&s, "stalled: this node");
+	s.in_snapshot = true;
+	assert_reason(&s, "catching-up: a snapshot");
+	s.has_quorum = false;
+	assert_reason(&s, "no-quorum: ");
+}
+
+static void an_idle_loop_is_not_blocked(void **state)
+{
+	struct node_status s = a_healthy_one(NODE_FOLLOWER);
+
+	(void)state;
+	s.loop_idle_ms = HEALTH_BLOCKED_MS - 1;
+	assert_health(&s, "ok\n");
+	s.loop_idle_ms = HEALTH_BLOCKED_MS;
+	assert_reason(&s, "blocked: ");
+}
+
+/* It contains an address from a connection that was not authenticated. */
+static void the_admission_text_stays_on_one_line(void **state)
+{
+	struct node_status s = a_healthy_one(NODE_UNJOINED);
+
+	(void)state;
+	(void)snprintf(s.admission, sizeof(s.admission), "h\nok");
+	assert_health(&s, "unjoined: this node is not a member of a cluster "
+			  "yet; h?ok\n");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -149,6 +202,9 @@ int main(void)
 		cmocka_unit_test(a_disk_is_slow_after_a_second),
 		cmocka_unit_test(a_full_disk_is_not_slow),
 		cmocka_unit_test(several_reasons_are_several_lines),
+		cmocka_unit_test(a_delay_is_reported_by_its_cause),
+		cmocka_unit_test(an_idle_loop_is_not_blocked),
+		cmocka_unit_test(the_admission_text_stays_on_one_line),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -80,8 +80,9 @@ static void without_a_leader_for_long_nothing_waits(void **state)
 	propose_expire(&f->propose, 1000 + TIMEOUT_MS);
 	assert_int_equal(early.status, -EROFS);
 	propose_fixture_ask(f, &late, COMMAND_MKDIR, 9000 + TIMEOUT_MS);
-	propose_expire(&f->propose, 9000 + TIMEOUT_MS);
 	assert_int_equal(late.status, -EROFS);
+	propose_flush(&f->propose, 42);
+	assert_int_equal(f->n_offered, 0);
 }
 
 static void a_late_answer_says_what_is_known(void **state)

@@ -117,9 +117,8 @@ static void a_gate_waits_no_longer_than_since_the_loss(void **state)
 	readindex_expire(&r, 1010 + TIMEOUT_MS);
 	assert_int_equal(b.status, -ETIMEDOUT);
 	add(&r, &c, 3, 5000 + TIMEOUT_MS);
-	assert_int_equal(readindex_deadline_ms(&r), 5000 + TIMEOUT_MS);
-	readindex_expire(&r, 5000 + TIMEOUT_MS);
 	assert_int_equal(c.status, -ETIMEDOUT);
+	assert_int_equal(readindex_deadline_ms(&r), 0);
 }
 
 static void a_gate_ends_at_its_deadline(void **state)

@@ -138,6 +138,7 @@ static void save_vote_work(void *arg)
 {
 	struct vote_job *job = arg;
 
+	thread_become_loop(); /* The waiting loop does not touch the vote. */
 	job->rv = vote_save(job->node->vote, job->term, job->voted_for);
 }
 

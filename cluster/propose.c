@@ -114,9 +114,30 @@ uint64_t propose_waiting(const struct propose *propose)
 	return waiting_bytes(propose) + propose->forwarded_bytes;
 }
 
+/* Returns 0 if the proposal may enter the queue. */
+static int admission_error(const struct propose *propose,
+			   const struct proposal *p, uint64_t now_ms)
+{
+	if (waiting_bytes(propose) > PROPOSE_WAITING_BYTES_MAX) {
+		return -EROFS;
+	}
+	if (propose->refuse != 0) {
+		return propose->refuse;
+	}
+	if (p->fence != 0 && p->fence != propose->session) {
+		return -ESTALE;
+	}
+	if (propose->disk_full && needs_room(&p->command)) {
+		return -ENOSPC;
+	}
+	/* If it were sent with no time left, its outcome would be unknown. */
+	return p->deadline_ms <= now_ms ? -EROFS : 0;
+}
+
 void propose_add(struct propose *propose, struct proposal *p, uint64_t now_ms)
 {
 	size_t size = command_size(&p->command);
+	int error;
 
 	p->submitted = false;
 	p->again = false;
@@ -125,17 +146,9 @@ void propose_add(struct propose *propose, struct proposal *p, uint64_t now_ms)
 	p->unseen = false;
 	atomic_fetch_add(&propose->n, 1);
 	atomic_fetch_add(&propose->bytes, size);
-	if (waiting_bytes(propose) > PROPOSE_WAITING_BYTES_MAX) {
-		answer(propose, p, -EROFS, NULL);
-	} else if (propose->refuse != 0) {
-		answer(propose, p, propose->refuse, NULL);
-	} else if (p->fence != 0 && p->fence != propose->session) {
-		answer(propose, p, -ESTALE, NULL);
-	} else if (propose->disk_full && needs_room(&p->command)) {
-		answer(propose, p, -ENOSPC, NULL);
-	} else if (p->deadline_ms <= now_ms) {
-		/* Sending it would make a certain outcome unknown. */
-		answer(propose, p, -EROFS, NULL);
+	error = admission_error(propose, p, now_ms);
+	if (error != 0) {
+		answer(propose, p, error, NULL);
 	} else if (p->command.type == COMMAND_SESSION_OPEN) {
 		DL_PREPEND(propose->queue, p);
 	} else {

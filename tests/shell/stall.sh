@@ -34,8 +34,9 @@ health_says() {
 # five_fail I COMMAND: five instances at once in the directory d; $i numbers them.
 five_fail() {
 	within "$BOUND" in_shell bash "for i in 1 2 3 4 5; do
-		($2) 2>&1 &
-	done >\$2; wait" "$WORK/m$1/d" "$WORK/errors" &&
+		($2) 2>\$2.\$i &
+	done; wait" "$WORK/m$1/d" "$WORK/errors" &&
+		cat "$WORK"/errors.[1-5] | tee "$WORK/errors" &&
 		is 5 grep -cE "timed out|Read-only file system" "$WORK/errors"
 }
 

@@ -195,6 +195,11 @@ static int on_hello(void *ctx, struct link *link)
 	case WIRE_PEER:
 		if (hello->cluster_id != self->cluster_id ||
 		    self->cluster_id == 0) {
+			if (!link->dialled) {
+				copy_text(peers->foreign_address,
+					  hello->address);
+				peers->foreign_ms = now_ms(peers);
+			}
 			return ENOTEMPTY;
 		}
 		/* Who is a member is said to those who are proved. */

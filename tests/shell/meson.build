@@ -9,11 +9,13 @@ stories = {
   'crash': ['3', '1'], # Rounds and a seed.
   'crud': [],
   'cycles': ['100'],
+  'empty_node': [],
   'errors': [],
   'failover': ['2'], # Rounds.
   'fstab': [],
   'full_disk': [],
   'full_flush': [],
+  'health': [],
   'huffctl': [],
   'last_byte': [],
   'membership': [],
@@ -85,6 +87,7 @@ long_stories_alone = {
   'mmap_one': ['mmap', ['1'], 300],
   'rolling_defaults': ['rolling', ['5'], 120],
   'snapshot_read_three': ['snapshot_read', ['3'], 120],
+  'stall': ['stall', [], 240],
   'storm_one': ['storm', ['12', '1', '1'], 180],
   'tools_long': ['tools', ['3', 'long'], 1200],
   'tools_one': ['tools', ['1'], 300],

@@ -148,8 +148,8 @@ assert proof == hmac.new(token, text, hashlib.sha256).digest(), proof
 s.sendall(bytes.fromhex("2000000002000000" + "00" * 8) + proof)
 ends(s)
 '
-check "each cost a line of the log" test \
-	"$(grep -c connection-refused "$WORK/n1.log")" -ge 1025
+check "they do not flood the log" test \
+	"$(grep -c connection-refused "$WORK/n1.log")" -lt 200
 # turned_away REASON N: so many strangers, in lines that each count some.
 turned_away() {
 	sed -n "s/.*connection-refused.* connections=\([0-9]*\) reason=\"$1\"/\1/p" \
@@ -219,5 +219,9 @@ check "the token is not in the logs" not grep -r "a secret" "$WORK"/n1.log \
 	"$WORK"/n2.log
 check "they go on in the end" goes_on v3
 check "all stop" stop_cluster
+check "each refused connection was logged or counted" awk '
+/ connection-refused / { n++ }
+sub(/.* log-suppressed event=connection-refused lines=/, "") { n += $1 }
+END { exit n < 1025 }' "$WORK/n1.log"
 
 finish

@@ -93,6 +93,23 @@ void loop_call(struct loop *loop, void (*fn)(void *arg), void *arg)
 	thread_set_role(before);
 }
 
+/* The simulated disk saves a vote at once, so the loop never waits for it. */
+void loop_offload(struct loop *loop, void (*work_cb)(void *arg),
+		  void (*waiting_cb)(void *arg), void *arg)
+{
+	(void)loop;
+	(void)waiting_cb;
+	work_cb(arg);
+}
+
+void loop_run_only(struct loop *loop, const loop_task_cb *cbs, size_t n)
+{
+	(void)loop;
+	(void)cbs;
+	(void)n;
+	UNREACHABLE("loop_offload() does not wait");
+}
+
 void loop_close(struct loop *loop)
 {
 	struct sim_host *host = host_of(loop);

@@ -181,7 +181,8 @@ static int run_dump(const struct arguments *arguments)
 	return status;
 }
 
-static int verify_vote(const struct datadir *datadir)
+static int verify_vote(const struct datadir *datadir,
+		       struct datadir_state *state)
 {
 	struct err err = {.text = ""};
 	struct vote *vote;
@@ -194,25 +195,47 @@ static int verify_vote(const struct datadir *datadir)
 		     datadir->vote, vote_term(vote), vote_voted_for(vote),
 		     torn ? "; the next start mends one of its two copies"
 			  : "");
+	state->vote_term = vote_term(vote);
 	vote_close(vote);
 	return 0;
 }
 
-static int verify_log(const struct datadir *datadir)
+static int verify_log(const struct datadir *datadir,
+		      struct datadir_state *state)
 {
+	const struct log_config config = {
+		.dir = datadir->log,
+		.synced = datadir->synced,
+	};
 	struct err err = {.text = ""};
-	uint64_t first;
-	uint64_t last;
 
-	if (log_verify(datadir->log, &first, &last, &err) != 0) {
+	if (log_verify(&config, &state->log, &err) != 0) {
 		return fail(&err);
 	}
 	(void)printf("%s: entries %" PRIu64 " to %" PRIu64 "\n", datadir->log,
-		     first, last);
+		     state->log.first, state->log.last);
 	return 0;
 }
 
-static int verify_database(const struct datadir *datadir)
+static int read_applied_index(const char *dir, uint64_t *out, struct err *err)
+{
+	const struct store_config config = {.dir = dir, .read_only = true};
+	struct store *store;
+	int rv = store_open(&store, &config, err);
+
+	if (rv != 0) {
+		return rv;
+	}
+	rv = store_read_applied_index(store, out);
+	if (rv != 0) {
+		store_fault(store, err);
+	}
+	store_close(store);
+	return rv;
+}
+
+static int verify_database(const struct datadir *datadir,
+			   struct datadir_state *state)
 {
 	struct err err = {.text = ""};
 	struct store_verify *verify;
@@ -225,6 +248,10 @@ static int verify_database(const struct datadir *datadir)
 		rv = store_verify_some(verify, PIECE_BYTES, &err);
 	} while (rv > 0);
 	store_verify_close(verify);
+	if (rv == 0) {
+		rv = read_applied_index(datadir->db, &state->applied_index,
+					&err);
+	}
 	if (rv != 0) {
 		return fail(&err);
 	}
@@ -235,13 +262,16 @@ static int verify_database(const struct datadir *datadir)
 /* Looks at all of them, whatever is wrong with one. */
 static int run_verify(const struct arguments *arguments)
 {
-	static int (*const verify[])(const struct datadir *datadir) = {
+	static int (*const verify[])(const struct datadir *datadir,
+				     struct datadir_state *state) = {
 		verify_vote,
 		verify_log,
 		verify_database,
 	};
 	struct datadir datadir = {.lock_fd = -1};
 	int status = look(&datadir, arguments);
+	struct datadir_state state = {0};
+	struct err err = {.text = ""};
 	int next;
 	size_t i;
 
@@ -251,8 +281,11 @@ static int run_verify(const struct arguments *arguments)
 	(void)printf("%s: node %016" PRIx64 " of cluster %016" PRIx64 "\n",
 		     datadir.path, datadir.node_id, datadir.cluster_id);
 	for (i = 0; i < ARRAY_SIZE(verify); i++) {
-		next = verify[i](&datadir);
+		next = verify[i](&datadir, &state);
 		status = status == 0 ? next : status;
+	}
+	if (status == 0 && datadir_check_state(&datadir, &state, &err) != 0) {
+		status = fail(&err);
 	}
 	datadir_close(&datadir);
 	return end_output(status);

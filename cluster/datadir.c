@@ -8,6 +8,7 @@
  *   leftovers  of work that a crash interrupted: removed
  *   current    read, or made
  *   address    read, if it is there
+ *   vote       must exist if the log does, which is created after it
  *
  * The lock is an "open file description" lock (fcntl(2), F_OFD_SETLK): it also
  * holds between two nodes of one process, and does not vanish when the process
@@ -24,6 +25,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -43,6 +45,7 @@ enum {
 #define CURRENT  "current"
 #define ADDRESS  "address"
 #define LOCK     "LOCK"
+#define SYNCED   "synced"
 #define FIRST_DB "db-1"
 
 /* The last line of `current`. */
@@ -260,7 +263,8 @@ static bool is_ignored(const char *name)
 static bool is_ours(const char *name)
 {
 	return strcmp(name, CURRENT) == 0 || strcmp(name, "vote") == 0 ||
-	       strcmp(name, "log") == 0 || is_db_name(name);
+	       strcmp(name, "log") == 0 || strcmp(name, SYNCED) == 0 ||
+	       is_db_name(name);
 }
 
 static int refuse_name(const struct datadir *d, const char *name,
@@ -555,6 +559,68 @@ static int remove_leftovers(const struct datadir *d, struct err *err)
 	return rv;
 }
 
+/* ---- Vote and log ----------------------------------------------------- */
+
+static void set_paths(struct datadir *d)
+{
+	join(d->vote, d, "vote");
+	join(d->log, d, "log");
+	join(d->synced, d, SYNCED);
+}
+
+/* vote_open() would create a blank vote, and the node could vote twice. */
+static int check_vote_exists(const struct datadir *d, struct err *err)
+{
+	bool has_log =
+		access(d->log, F_OK) == 0 || access(d->synced, F_OK) == 0;
+
+	if (has_log && access(d->vote, F_OK) != 0 && errno == ENOENT) {
+		err_set(err, ERR_EXIT_CORRUPT, "%s: missing", d->vote);
+		return -EBADMSG;
+	}
+	return 0;
+}
+
+bool datadir_had_log(const struct datadir *datadir)
+{
+	return datadir->cluster_id != 0 || access(datadir->db, F_OK) == 0;
+}
+
+int datadir_check_state(const struct datadir *datadir,
+			const struct datadir_state *state, struct err *err)
+{
+	const struct log_range *log = &state->log;
+	/* Otherwise the next start aligns the log with a snapshot. */
+	bool is_aligned = datadir->base_index == 0 || datadir->log_fits;
+	/* The first entry of a new cluster is written before any vote. */
+	bool is_bootstrap = log->last == 1 && log->last_term == 1;
+	uint64_t term = MAX(log->last_term, datadir->base_term);
+
+	if (log->first > state->applied_index + 1) {
+		err_set(err, ERR_EXIT_CORRUPT,
+			"%s: goes to entry %" PRIu64
+			", but %s begins with %" PRIu64,
+			datadir->db, state->applied_index, datadir->log,
+			log->first);
+		return -EBADMSG;
+	}
+	if (is_aligned && log->last < state->applied_index) {
+		err_set(err, ERR_EXIT_CORRUPT,
+			"%s: ends with entry %" PRIu64
+			", but the database has applied %" PRIu64,
+			datadir->log, log->last, state->applied_index);
+		return -EBADMSG;
+	}
+	if (state->vote_term < term && !is_bootstrap) {
+		err_set(err, ERR_EXIT_CORRUPT,
+			"%s: term %" PRIu64
+			" is older than the log or the database",
+			datadir->vote, state->vote_term);
+		return -EBADMSG;
+	}
+	return 0;
+}
+
 /* ---- Calls ------------------------------------------------------------ */
 
 static int open_locked(struct datadir *d, struct err *err)
@@ -568,11 +634,13 @@ static int open_locked(struct datadir *d, struct err *err)
 	if (rv == 0) {
 		rv = load_address(d, err);
 	}
+	set_paths(d);
+	if (rv == 0) {
+		rv = check_vote_exists(d, err);
+	}
 	if (rv == 0) {
 		rv = remove_leftovers(d, err);
 	}
-	join(d->vote, d, "vote");
-	join(d->log, d, "log");
 	return rv;
 }
 
@@ -620,8 +688,7 @@ static int read_locked(struct datadir *d, struct err *err)
 		err_set(err, ERR_EXIT_USAGE, "%s: has no database yet",
 			d->path);
 	}
-	join(d->vote, d, "vote");
-	join(d->log, d, "log");
+	set_paths(d);
 	return rv;
 }
 

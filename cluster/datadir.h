@@ -6,6 +6,7 @@
  *   <data>/address    where others reached this node when it was here last
  *   <data>/vote       term and vote (vote.h)
  *   <data>/log/       segments of the log (log.h)
+ *   <data>/synced     how far the log was synced (synced.h)
  *   <data>/current    the name of the database that is in use: "db-N", and of
  *                     one that came as a checkpoint, its index and term
  *   <data>/db-N/      the database (store.h)
@@ -17,6 +18,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "cluster/log.h"
 #include "store/base/err.h"
 #include "store/base/thread.h"
 
@@ -33,6 +35,7 @@ struct datadir {
 	char path[DATADIR_PATH_MAX];
 	char vote[DATADIR_PATH_MAX];
 	char log[DATADIR_PATH_MAX];
+	char synced[DATADIR_PATH_MAX];
 	char db[DATADIR_PATH_MAX]; /* What `current` names. */
 	/*
 	 * The database came as a checkpoint: it goes to this index, of this
@@ -67,6 +70,26 @@ int datadir_open(struct datadir *out, const char *path,
  */
 int datadir_look(struct datadir *out, const char *path,
 		 struct err *err) OFF_LOOP;
+
+/*
+ * Whether a log was created here before. A node creates its log before its
+ * database, and before it joins a cluster.
+ */
+bool datadir_had_log(const struct datadir *datadir) OFF_LOOP;
+
+/* What the vote, the log and the database hold. */
+struct datadir_state {
+	uint64_t vote_term;
+	struct log_range log;
+	uint64_t applied_index;
+};
+
+/*
+ * Finds a file that is valid in itself but older than the others.
+ * Errors, with `err` filled: -EBADMSG (ERR_EXIT_CORRUPT, the file is named).
+ */
+int datadir_check_state(const struct datadir *datadir,
+			const struct datadir_state *state, struct err *err);
 
 /*
  * Says which cluster this node belongs to, durably, once (cluster_id is 0

@@ -12,7 +12,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "cluster/file.h"
@@ -153,22 +152,6 @@ uint64_t log_random_epoch(void)
 
 /* ---- Opening and closing ---------------------------------------------- */
 
-static int make_dir(const struct log *log, struct err *err)
-{
-	int rv = 0;
-
-	if (mkdir(log->dir, 0700) == 0) {
-		rv = file_sync_parent(log->dir);
-	} else if (errno != EEXIST) {
-		rv = -errno;
-	}
-	if (rv != 0) {
-		err_set(err, ERR_EXIT_FAILURE, "%s: %s", log->dir,
-			strerror(-rv));
-	}
-	return rv;
-}
-
 static struct log *log_new(const struct log_config *config)
 {
 	struct log *log = check_calloc(1, sizeof(*log));
@@ -180,6 +163,12 @@ static struct log *log_new(const struct log_config *config)
 	CHECK(log->segment_bytes >= LOG_SEGMENT_BYTES_MIN);
 	(void)snprintf(log->dir, sizeof(log->dir), "%s", config->dir);
 	log->config.dir = log->dir;
+	if (config->synced != NULL) {
+		CHECK(snprintf(log->synced_path, LOG_PATH_MAX, "%s",
+			       config->synced) < LOG_PATH_MAX);
+		log->config.synced = log->synced_path;
+	}
+	log->synced_fd = -1;
 	mutex_init(&log->lock);
 	mutex_init(&log->full_lock);
 	cond_init(&log->work_cond);
@@ -223,10 +212,7 @@ int log_open(struct log **out, const struct log_config *config, struct err *err)
 	if (rv != 0) {
 		return rv;
 	}
-	rv = make_dir(log, err);
-	if (rv == 0) {
-		rv = log_recover(log, err);
-	}
+	rv = log_recover(log, err);
 	if (rv == 0) {
 		rv = log_start_threads(log);
 		if (rv != 0) {
@@ -262,7 +248,7 @@ static int keep_unlink(const char *path)
 	return 0;
 }
 
-int log_verify(const char *dir, uint64_t *first, uint64_t *last,
+int log_verify(const struct log_config *config, struct log_range *out,
 	       struct err *err)
 {
 	/* What recovery mends, but not on disk. It makes and moves nothing. */
@@ -271,9 +257,16 @@ int log_verify(const char *dir, uint64_t *first, uint64_t *last,
 		.fdatasync = keep_fdatasync,
 		.unlink = keep_unlink,
 	};
-	const struct log_config config = {.dir = dir, .io = &keep};
+	const struct log_config read_only = {
+		.dir = config->dir,
+		.must_exist = true,
+		.synced = config->synced,
+		.segment_bytes = config->segment_bytes,
+		.io = &keep,
+	};
+	enum entry_type type;
 	struct log *log;
-	int rv = prepare(&log, &config, err);
+	int rv = prepare(&log, &read_only, err);
 
 	if (rv != 0) {
 		return rv;
@@ -281,8 +274,8 @@ int log_verify(const char *dir, uint64_t *first, uint64_t *last,
 	log->reads_only = true;
 	rv = log_recover(log, err);
 	if (rv == 0) {
-		*first = log_first(log);
-		*last = log_last(log);
+		*out = (struct log_range){log_first(log), log_last(log), 0};
+		(void)log_entry_info(log, out->last, &out->last_term, &type);
 	}
 	log_close(log);
 	return rv;
@@ -319,6 +312,9 @@ void log_close(struct log *log)
 	}
 	if (log->spare_fd >= 0) {
 		(void)close(log->spare_fd);
+	}
+	if (log->synced_fd >= 0) {
+		(void)close(log->synced_fd);
 	}
 	free(log->staging);
 	free(log->ring);

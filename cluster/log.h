@@ -12,7 +12,8 @@
  * that does not check is damage and log_open() refuses, naming file and
  * offset. Sync and write errors other than a full disk end the log for good
  * (fault_cb): fsync is never tried again after it failed. So does a record that
- * cannot be read any more.
+ * cannot be read any more. The file of synced.h distinguishes a log that lost
+ * its end from a torn tail.
  *
  * The bytes are in huffleraft-log(5).
  *
@@ -40,7 +41,11 @@ enum {
 struct log;
 
 struct log_config {
-	const char *dir; /* Made if missing; holds segments only. */
+	const char *dir; /* Holds segments only. */
+	/* A missing log is corruption. Otherwise log_open() creates one. */
+	bool must_exist;
+	/* Path of the file of synced.h, outside `dir`. NULL: there is none. */
+	const char *synced;
 	const struct logger *logger;
 	size_t segment_bytes; /* 0 means LOG_SEGMENT_BYTES; tests use less. */
 	const struct log_io *io; /* NULL: the real calls; see segment.h. */
@@ -80,13 +85,19 @@ struct log_config {
 int log_open(struct log **out, const struct log_config *config,
 	     struct err *err) OFF_LOOP;
 
+/* The entries that a log holds. */
+struct log_range {
+	uint64_t first;     /* As log_first(). */
+	uint64_t last;      /* As log_last(). */
+	uint64_t last_term; /* 0: the log is empty. */
+};
+
 /*
- * Reads all of a log that nobody has open as log_open() does, and changes
- * nothing: what a crash left behind the end stays there. Fills what log_first()
- * and log_last() would say. Errors: those of log_open(); -EBADMSG also if there
- * is no segment, which log_open() would make.
+ * Checks a log that is not open as log_open() does, and changes nothing: a torn
+ * tail stays. Uses `dir`, `synced` and `segment_bytes` of the configuration.
+ * Errors: those of log_open() with `must_exist`.
  */
-int log_verify(const char *dir, uint64_t *first, uint64_t *last,
+int log_verify(const struct log_config *config, struct log_range *out,
 	       struct err *err) OFF_LOOP;
 
 /* Writes what is queued, syncs, ends the writer. NULL is accepted. */

@@ -8,10 +8,13 @@
 
 #include "cluster/log.h"
 #include "cluster/segment.h"
+#include "cluster/synced.h"
 
 enum {
 	LOG_PATH_MAX = SEGMENT_PATH_MAX,
 	LOG_RETRY_MS = 500,
+	/* Room that is always left: for a marker and for the CLOSE. */
+	LOG_RESERVED = 2 * SEGMENT_RECORD_HEADER,
 	/* After this time without work a marker says what is synced. */
 	LOG_IDLE_MS = 50,
 	/* Staging buffer: what one pwrite(2) carries at most. */
@@ -66,6 +69,7 @@ struct log {
 	char dir[LOG_PATH_MAX];
 	char spare_path[LOG_PATH_MAX];
 	char spare_tmp_path[LOG_PATH_MAX];
+	char synced_path[LOG_PATH_MAX];
 	pthread_t writer;
 	pthread_t preparer;
 	bool writer_runs;
@@ -111,6 +115,8 @@ struct log {
 	uint32_t staged;
 	uint8_t *staging;
 	bool marked; /* Nothing was written since the last marker. */
+	struct synced synced;
+	int synced_fd; /* -1: the file is not maintained. */
 };
 
 /* log.c: the index. The lock is held. */

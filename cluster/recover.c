@@ -11,6 +11,10 @@
  * from there on was ever reported durable; what stands there is made invalid,
  * so that it can never join records written over it later.
  *
+ * A log that lost its end has no such record. Two other checks find the loss:
+ * a segment has a fixed size, and the log must reach as far as the file of
+ * synced.h says. Both run before recovery removes anything from the tail.
+ *
  * A segment is begun in this order, each step synced: the file with its header
  * under its own name; CLOSE in the one before. So a segment that no CLOSE names
  * holds nothing, and is removed.
@@ -33,9 +37,6 @@
 #include "cluster/log_i.h"
 #include "store/base/check.h"
 
-/* More than any segment that was ever made. */
-#define SIZE_MAX_BYTES ((off_t)1 << 30)
-
 /* The work of opening. */
 struct recovery {
 	struct log *log;
@@ -44,6 +45,7 @@ struct recovery {
 	size_t n;
 	size_t numbers_size;
 	bool has_spare;
+	struct synced synced;
 
 	/* The segment that is looked at. */
 	char path[LOG_PATH_MAX];
@@ -72,7 +74,128 @@ static int failed(struct recovery *r, const char *path, int rv)
 	return rv;
 }
 
+static int missing(struct recovery *r, uint64_t number)
+{
+	segment_path(r->log->dir, number, r->path);
+	err_set(r->err, ERR_EXIT_CORRUPT, "%s: missing", r->path);
+	return -EBADMSG;
+}
+
+/* ---- The synced extent ------------------------------------------------ */
+
+static int read_synced(struct recovery *r)
+{
+	const struct log_config *config = &r->log->config;
+	int rv = config->synced == NULL
+			 ? 0
+			 : synced_read(config->synced, &r->synced);
+
+	/* A power cut can tear the file, so this is not corruption. */
+	if (rv == -EBADMSG && config->logger != NULL) {
+		logger_event(
+			config->logger, LOGGER_WARNING, "log-end-unchecked",
+			"file=%s reason=\"invalid contents\"", config->synced);
+	}
+	return rv == 0 || rv == -ENOENT || rv == -EBADMSG
+		       ? 0
+		       : failed(r, config->synced, rv);
+}
+
+/* Checks the segment that was just read, whose records stop at `end`. */
+static int check_synced_end(struct recovery *r, uint32_t end)
+{
+	const struct synced *synced = &r->synced;
+
+	if (r->header.number < synced->segment && !r->closed) {
+		err_set(r->err, ERR_EXIT_CORRUPT,
+			"%s: damaged at offset %u: the log was synced up to "
+			"log-%016llx",
+			r->path, end, (unsigned long long)synced->segment);
+		return -EBADMSG;
+	}
+	if (r->header.number != synced->segment) {
+		return 0;
+	}
+	if (r->header.epoch != synced->epoch) {
+		err_set(r->err, ERR_EXIT_CORRUPT,
+			"%s: is not the segment that %s describes", r->path,
+			r->log->config.synced);
+		return -EBADMSG;
+	}
+	if (end < synced->end) {
+		err_set(r->err, ERR_EXIT_CORRUPT,
+			"%s: damaged at offset %u: it was synced up to offset %u",
+			r->path, end, synced->end);
+		return -EBADMSG;
+	}
+	return 0;
+}
+
+/*
+ * Versions that do not maintain the file remove old segments too. They write at
+ * least a MARK after each start, so `oldest` counts only if the log has not
+ * grown since the file was written.
+ */
+static int check_synced_start(struct recovery *r)
+{
+	const struct synced *synced = &r->synced;
+	const struct log *log = r->log;
+	bool is_up_to_date = log->current->number == synced->segment &&
+			     log->position == synced->position &&
+			     log->position + LOG_RESERVED <= log->current->size;
+
+	return is_up_to_date && r->numbers[0] > synced->oldest
+		       ? missing(r, r->numbers[0] - 1)
+		       : 0;
+}
+
+/* Everything that recovery found is durable by now. */
+static int write_synced(struct recovery *r)
+{
+	struct log *log = r->log;
+	int rv;
+
+	if (log->config.synced == NULL || log->reads_only) {
+		return 0;
+	}
+	log->synced = (struct synced){
+		.segment = log->current->number,
+		.epoch = log->current->epoch,
+		.end = log->position,
+		.position = log->position,
+		.oldest = log->oldest->number,
+	};
+	rv = synced_create(log->io, log->config.synced, &log->synced,
+			   &log->synced_fd);
+	return rv == 0 ? 0 : failed(r, log->config.synced, rv);
+}
+
 /* ---- Files ------------------------------------------------------------ */
+
+static bool must_exist(const struct recovery *r)
+{
+	return r->log->config.must_exist || r->synced.segment != 0;
+}
+
+static int make_dir(struct recovery *r)
+{
+	const char *dir = r->log->dir;
+	int rv = 0;
+
+	if (mkdir(dir, 0700) == 0) {
+		rv = file_sync_parent(dir);
+	} else if (errno != EEXIST) {
+		rv = -errno;
+	}
+	return rv == 0 ? 0 : failed(r, dir, rv);
+}
+
+static uint32_t size_of_segment(const struct log *log, uint64_t number)
+{
+	return number == 1 && log->segment_bytes > LOG_FIRST_SEGMENT_BYTES
+		       ? LOG_FIRST_SEGMENT_BYTES
+		       : (uint32_t)log->segment_bytes;
+}
 
 static int compare(const void *a, const void *b)
 {
@@ -106,6 +229,10 @@ static int list_segments(struct recovery *r)
 	struct dirent *entry;
 	int rv;
 
+	if (dir == NULL && (errno == ENOENT || errno == ENOTDIR)) {
+		err_set(r->err, ERR_EXIT_CORRUPT, "%s: missing", r->log->dir);
+		return -EBADMSG;
+	}
 	if (dir == NULL) {
 		return failed(r, r->log->dir, -errno);
 	}
@@ -134,11 +261,7 @@ static int check_numbers(struct recovery *r)
 
 	for (i = 1; i < r->n; i++) {
 		if (r->numbers[i] != r->numbers[i - 1] + 1) {
-			segment_path(r->log->dir, r->numbers[i - 1] + 1,
-				     r->path);
-			err_set(r->err, ERR_EXIT_CORRUPT, "%s: missing",
-				r->path);
-			return -EBADMSG;
+			return missing(r, r->numbers[i - 1] + 1);
 		}
 	}
 	return 0;
@@ -151,7 +274,7 @@ static int open_flags(const struct recovery *r)
 }
 
 /* Reads all of a segment. */
-static int read_file(struct recovery *r)
+static int read_file(struct recovery *r, uint32_t size)
 {
 	struct stat st;
 	int rv;
@@ -160,13 +283,13 @@ static int read_file(struct recovery *r)
 	if (r->fd < 0 || fstat(r->fd, &st) != 0) {
 		return failed(r, r->path, -errno);
 	}
-	if (!S_ISREG(st.st_mode) || st.st_size > SIZE_MAX_BYTES ||
-	    st.st_size < SEGMENT_HEADER + 2 * SEGMENT_RECORD_HEADER) {
-		err_set(r->err, ERR_EXIT_CORRUPT, "%s: damaged: %lld bytes",
-			r->path, (long long)st.st_size);
+	if (!S_ISREG(st.st_mode) || st.st_size != (off_t)size) {
+		err_set(r->err, ERR_EXIT_CORRUPT,
+			"%s: damaged: %lld bytes instead of %u", r->path,
+			(long long)st.st_size, size);
 		return -EBADMSG;
 	}
-	r->size = (uint32_t)st.st_size;
+	r->size = size;
 	r->buf = check_malloc(r->size);
 	rv = file_read(r->fd, r->buf, r->size, 0);
 	return rv == 0 ? 0 : failed(r, r->path, rv);
@@ -177,7 +300,7 @@ static int read_segment(struct recovery *r, uint64_t number)
 	int rv;
 
 	segment_path(r->log->dir, number, r->path);
-	rv = read_file(r);
+	rv = read_file(r, size_of_segment(r->log, number));
 	if (rv != 0) {
 		return rv;
 	}
@@ -375,6 +498,7 @@ static int drop_unused(struct recovery *r, const char *before, uint32_t end)
 static int take_segment(struct recovery *r, uint32_t *end)
 {
 	struct log *log = r->log;
+	int rv;
 
 	if (log->current != NULL && r->header.epoch != r->next_epoch) {
 		return damaged(r, 0);
@@ -386,7 +510,8 @@ static int take_segment(struct recovery *r, uint32_t *end)
 			      r->size);
 	r->fd = -1;
 	r->closed = false;
-	return take_records(r, end);
+	rv = take_records(r, end);
+	return rv == 0 ? check_synced_end(r, *end) : rv;
 }
 
 static int take_segments(struct recovery *r)
@@ -419,9 +544,10 @@ static int take_segments(struct recovery *r)
 	}
 	r->log->position = end;
 	if (rv == 0 && r->closed) {
-		segment_path(r->log->dir, r->numbers[r->n - 1] + 1, r->path);
-		err_set(r->err, ERR_EXIT_CORRUPT, "%s: missing", r->path);
-		return -EBADMSG;
+		return missing(r, r->numbers[r->n - 1] + 1);
+	}
+	if (rv == 0) {
+		rv = check_synced_start(r);
 	}
 	if (rv == 0) {
 		rv = read_segment(r, r->log->current->number);
@@ -441,9 +567,7 @@ static int create(struct recovery *r)
 		.first_index = 1,
 	};
 	struct log *log = r->log;
-	size_t size = log->segment_bytes < LOG_FIRST_SEGMENT_BYTES
-			      ? log->segment_bytes
-			      : LOG_FIRST_SEGMENT_BYTES;
+	uint32_t size = size_of_segment(log, header.number);
 	uint8_t *block = check_malloc(SEGMENT_HEADER);
 	int rv;
 
@@ -468,8 +592,7 @@ static int create(struct recovery *r)
 		release_buffers(r);
 		return failed(r, r->path, rv);
 	}
-	(void)log_add_segment(log, header.number, header.epoch, r->fd,
-			      (uint32_t)size);
+	(void)log_add_segment(log, header.number, header.epoch, r->fd, size);
 	r->fd = -1;
 	log->position = SEGMENT_HEADER;
 	return 0;
@@ -501,12 +624,28 @@ static int take_spare(struct recovery *r)
 	return 0;
 }
 
+static int no_segment(struct recovery *r)
+{
+	if (r->synced.segment != 0) {
+		return missing(r, r->synced.segment);
+	}
+	err_set(r->err, ERR_EXIT_CORRUPT, "%s: no segment is there",
+		r->log->dir);
+	return -EBADMSG;
+}
+
 int log_recover(struct log *log, struct err *err)
 {
 	struct recovery r = {.log = log, .err = err, .fd = -1};
 	int rv;
 
-	rv = list_segments(&r);
+	rv = read_synced(&r);
+	if (rv == 0 && !must_exist(&r)) {
+		rv = make_dir(&r);
+	}
+	if (rv == 0) {
+		rv = list_segments(&r);
+	}
 	if (rv == 0) {
 		rv = check_numbers(&r);
 	}
@@ -515,12 +654,11 @@ int log_recover(struct log *log, struct err *err)
 	}
 	if (rv == 0 && r.n > 0) {
 		rv = take_segments(&r);
-	} else if (rv == 0 && log->reads_only) {
-		err_set(err, ERR_EXIT_CORRUPT, "%s: no segment is there",
-			log->dir);
-		rv = -EBADMSG;
 	} else if (rv == 0) {
-		rv = create(&r);
+		rv = must_exist(&r) ? no_segment(&r) : create(&r);
+	}
+	if (rv == 0) {
+		rv = write_synced(&r);
 	}
 	release_buffers(&r);
 	free(r.numbers);

@@ -55,8 +55,8 @@
  * Failure modes: nobody else is known: the node ends with status 4. A majority
  * waits for repair: it comes from those who are left, if one of them has
  * applied what the log has forgotten; otherwise they wait, until somebody
- * brings back one that has. An old copy of the vote or of the log cannot be
- * told from the true one here, nor anywhere else.
+ * brings back one that has. An old copy of the vote is noticed only if the log
+ * or the database is ahead of it.
  *
  * Thread: loop, but for repair_open_store(), save_work() and repair_mark().
  */
@@ -64,6 +64,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "cluster/configuration.h"
 #include "cluster/node_i.h"
@@ -222,6 +223,12 @@ static int open_own(struct node *node, bool *is_for_others, struct err *err)
 	if (*is_for_others) {
 		return -EBADMSG;
 	}
+	/* The log or another member has its contents, or the start fails. */
+	if (node->datadir.cluster_id != 0 &&
+	    access(node->datadir.db, F_OK) != 0) {
+		logger_event(&node->logger, LOGGER_WARNING, "database-missing",
+			     "dir=%s", node->datadir.db);
+	}
 	rv = open_store(node, node->datadir.db, err);
 	if (rv == 0 && ends_before_log(node, err) && has_others(node)) {
 		store_close(node->store);
@@ -234,6 +241,20 @@ static int open_own(struct node *node, bool *is_for_others, struct err *err)
 	return rv;
 }
 
+static int check_state(const struct node *node, struct err *err)
+{
+	struct datadir_state state = {
+		.vote_term = vote_term(node->vote),
+		.log = {log_first(node->log), log_last(node->log), 0},
+		.applied_index = store_applied_index(node->store),
+	};
+	enum entry_type type;
+
+	(void)log_entry_info(node->log, state.log.last, &state.log.last_term,
+			     &type);
+	return datadir_check_state(&node->datadir, &state, err);
+}
+
 int repair_open_store(struct node *node, struct err *err)
 {
 	char stand_in[DATADIR_PATH_MAX + sizeof(STAND_IN)];
@@ -241,7 +262,7 @@ int repair_open_store(struct node *node, struct err *err)
 	int rv = open_own(node, &is_for_others, err);
 
 	if (!is_for_others) {
-		return rv;
+		return rv == 0 ? check_state(node, err) : rv;
 	}
 	rv = check_rest(node, err);
 	if (rv != 0) {

@@ -157,6 +157,8 @@ static void explain(struct err *err, const char *path, int rv)
 {
 	if (rv == -EBADMSG) {
 		err_set(err, ERR_EXIT_CORRUPT, "%s: damaged", path);
+	} else if (rv == -ENOENT) {
+		err_set(err, ERR_EXIT_CORRUPT, "%s: missing", path);
 	} else if (rv == -EOPNOTSUPP) {
 		err_set(err, ERR_EXIT_MISMATCH,
 			"%s: of a newer version of huffleraft", path);

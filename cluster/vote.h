@@ -27,7 +27,7 @@ int vote_open(struct vote **out, const char *path, struct err *err) OFF_LOOP;
  * Reads the file that a node has made, and changes nothing. *torn: one of the
  * two copies is damaged, or older, as a crash can leave it; vote_open() mends
  * that. Only vote_term(), vote_voted_for() and vote_close() may follow.
- * Errors, with `err` filled: those of vote_open(); -ENOENT.
+ * Errors, with `err` filled: those of vote_open(); -ENOENT (ERR_EXIT_CORRUPT).
  */
 int vote_look(struct vote **out, const char *path, bool *torn,
 	      struct err *err) OFF_LOOP;

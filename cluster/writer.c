@@ -11,7 +11,8 @@
  *
  * The writer never writes behind what it has not synced, but for the group
  * under way: recover.c rests on that. A write that finds no room waits and is
- * tried again; any other error, and each of a sync, ends the log.
+ * tried again; any other error, and each of a sync, ends the log. After each
+ * sync the writer records the new end of the log in the file of synced.h.
  *
  * Thread: writer, and preparer where a function says so.
  */
@@ -21,12 +22,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cluster/file.h"
 #include "cluster/log_i.h"
 #include "store/base/check.h"
 #include "store/base/disk.h"
-
-/* Room that is always left: for a marker and for the CLOSE. */
-enum { RESERVED = 2 * SEGMENT_RECORD_HEADER };
 
 static int switch_segment(struct log *log, uint64_t next_index) ON_LOG_WRITER;
 static int forget(struct log *log) ON_LOG_WRITER;
@@ -104,6 +103,43 @@ static bool has_room_for_spare(const struct log *log)
 	       free_bytes >= log->segment_bytes + LOG_LEFT_FREE_BYTES;
 }
 
+/* ---- The synced extent ------------------------------------------------ */
+
+static int save_synced(struct log *log, bool durably) ON_LOG_WRITER;
+
+/*
+ * On a full copy-on-write file system even this overwrite can fail, and the
+ * writer must go on to free segments. An outdated `oldest` would then be a
+ * false alarm, so the file is removed until the next start.
+ * Errors: the log is dead.
+ */
+static int save_synced(struct log *log, bool durably)
+{
+	const char *path = log->config.synced;
+	int rv;
+
+	if (log->synced_fd < 0) {
+		return 0;
+	}
+	rv = synced_write(log->io, log->synced_fd, &log->synced);
+	if (rv == 0 && durably && log->io->fdatasync(log->synced_fd) != 0) {
+		rv = -errno;
+	}
+	if (disk_is_full(rv)) {
+		logger_event(log->config.logger, LOGGER_WARNING,
+			     "log-end-unchecked", "file=%s reason=\"%s\"", path,
+			     strerror(-rv));
+		(void)close(log->synced_fd);
+		log->synced_fd = -1;
+		rv = log->io->unlink(path) == 0 ? file_sync_parent(path)
+						: -errno;
+	}
+	if (rv != 0) {
+		die(log, path, rv);
+	}
+	return rv;
+}
+
 /* ---- Records ---------------------------------------------------------- */
 
 /* The staged bytes into the segment. Errors: -ECANCELED, or the log is dead. */
@@ -117,8 +153,8 @@ static int write_staged(struct log *log)
 	do {
 		rv = segment_write(log->io, log->current->fd, log->staging,
 				   log->staged, log->staged_at);
-		waited = waited || rv == -ENOSPC;
-	} while (rv == -ENOSPC && (rv = wait_for_room(log)) == 0);
+		waited = waited || disk_is_full(rv);
+	} while (disk_is_full(rv) && (rv = wait_for_room(log)) == 0);
 	if (rv != 0) {
 		if (rv != -ECANCELED) {
 			die(log, log->current->path, rv);
@@ -148,7 +184,13 @@ static int sync_current(struct log *log)
 		return rv;
 	}
 	log->group = log->position;
-	return 0;
+	log->synced.segment = log->current->number;
+	log->synced.epoch = log->current->epoch;
+	log->synced.position = log->position;
+	if (!log->marked) { /* Losing a marker loses no entry. */
+		log->synced.end = log->position;
+	}
+	return save_synced(log, false);
 }
 
 static int stage(struct log *log,
@@ -182,10 +224,10 @@ static int make_room(struct log *log, size_t size,
 
 static int make_room(struct log *log, size_t size, uint64_t next_index)
 {
-	if (log->position + size + RESERVED <= log->current->size) {
+	if (log->position + size + LOG_RESERVED <= log->current->size) {
 		return 0;
 	}
-	CHECK(SEGMENT_HEADER + size + RESERVED <= log->segment_bytes);
+	CHECK(SEGMENT_HEADER + size + LOG_RESERVED <= log->segment_bytes);
 	return switch_segment(log, next_index);
 }
 
@@ -399,8 +441,14 @@ static int remove_oldest(struct log *log) ON_LOG_WRITER;
 static int remove_oldest(struct log *log)
 {
 	struct segment *segment = log->oldest;
-	int rv = 0;
+	int rv;
 
+	/* Recovery takes an unannounced removal for a lost segment. */
+	log->synced.oldest = segment->number + 1;
+	rv = save_synced(log, true);
+	if (rv != 0) {
+		return rv;
+	}
 	if (!recycle(log, segment, &rv)) {
 		rv = log->io->unlink(segment->path) == 0 ? 0 : -errno;
 		(void)atomic_fetch_sub(&log->disk_bytes, segment->size);
@@ -614,6 +662,11 @@ static int write_marker(struct log *log)
 	struct segment_record record = {.kind = SEGMENT_MARK};
 	int rv;
 
+	/* Start the writeback that the kernel would delay by 30 seconds. */
+	if (log->synced_fd >= 0) {
+		(void)sync_file_range(log->synced_fd, 0, 0,
+				      SYNC_FILE_RANGE_WRITE);
+	}
 	rv = stage(log, &record);
 	return rv == 0 ? sync_current(log) : rv;
 }
@@ -659,13 +712,16 @@ static void *writer_main(void *arg)
 
 	thread_become_log_writer();
 	/* A segment that recovery left without any room for a marker. */
-	log->marked = log->position + RESERVED > log->current->size;
+	log->marked = log->position + LOG_RESERVED > log->current->size;
 	while (rv == 0 && !is_dead(log)) {
 		task = next_task(log);
 		if (task == END) {
 			break;
 		}
 		rv = task == WRITE_GROUP ? write_group(log) : write_marker(log);
+	}
+	if (rv == 0 && !is_dead(log)) {
+		(void)save_synced(log, true); /* It reports its own error. */
 	}
 	return NULL;
 }
@@ -734,7 +790,7 @@ static void *preparer_main(void *arg)
 	while (rv == 0 && wait_until_wanted(log)) {
 		rv = prepare(log);
 		done_preparing(log);
-		if (rv == -ENOSPC) {
+		if (disk_is_full(rv)) {
 			rv = wait_for_room(log);
 		}
 	}

@@ -156,6 +156,25 @@ static int check_format(struct store *store, bool *is_new)
 	return version == STORE_FORMAT_VERSION ? 0 : -EOPNOTSUPP;
 }
 
+int store_read_applied_index(struct store *store, uint64_t *out)
+{
+	uint8_t record[RECORD_STATE_LEN];
+	struct record_state state = {0};
+	struct key key;
+	size_t len;
+	int rv;
+
+	key_state(&key);
+	rv = get_meta(store, &key, record, sizeof(record), &len);
+	/* A database that was never flushed has no records. */
+	if (rv == 0 && len > 0 &&
+	    record_state_decode(&state, record, len) != 0) {
+		return store_damaged(store, FAMILY_META, &key);
+	}
+	*out = state.index;
+	return rv;
+}
+
 static int load_state(struct store *store)
 {
 	uint8_t record[RECORD_STATE_LEN];

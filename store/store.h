@@ -250,6 +250,12 @@ uint64_t store_applied_index(const struct store *store) ANY_THREAD;
 uint64_t store_applied_term(const struct store *store) ANY_THREAD;
 
 /*
+ * The applied index of a store that was opened `read_only`, from its database.
+ * Errors: -EBADMSG, -EIO; see store_fault().
+ */
+int store_read_applied_index(struct store *store, uint64_t *out);
+
+/*
  * The members as of the last CHANGE entry applied.
  * Errors: -ENOENT none yet. Owns: the caller frees *buf. Thread: any.
  */

@@ -3,7 +3,15 @@
  */
 #pragma once
 
+#include <errno.h>
+#include <stdbool.h>
 #include <stdint.h>
+
+/* Whether the negative errno `rv` means that a disk or a quota is full. */
+static inline bool disk_is_full(int rv)
+{
+	return rv == -ENOSPC || rv == -EDQUOT;
+}
 
 /*
  * What is free for files of ours on the disk that holds `path`, in bytes.

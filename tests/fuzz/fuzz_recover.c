@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "cluster/log.h"
 #include "cluster/segment.h"
@@ -211,6 +212,7 @@ void fuzz_one(const uint8_t *data, size_t size)
 	for (i = 0; i < n; i++) {
 		segment_path(dir, i + 1, path);
 		fuzz_write(path, files + (size_t)i * FILE_BYTES, FILE_BYTES);
+		CHECK(truncate(path, LOG_SEGMENT_BYTES_MIN) == 0);
 	}
 	free(files);
 	rv = open_log(&log, &err);

@@ -149,6 +149,7 @@ int logs_set_up(void **state)
 	tempdir_create(f->dir);
 	(void)snprintf(f->log_dir, sizeof(f->log_dir), "%s/log", f->dir);
 	(void)snprintf(f->saved, sizeof(f->saved), "%s/saved", f->dir);
+	(void)snprintf(f->synced, sizeof(f->synced), "%s/synced", f->dir);
 	f->logger.fd = -1;
 	mutex_init(&f->lock);
 	cond_init(&f->cond);
@@ -165,6 +166,15 @@ int logs_set_up(void **state)
 	thread_become_loop();
 	*state = f;
 	return 0;
+}
+
+int logs_set_up_synced(void **state)
+{
+	int rv = logs_set_up(state);
+	struct log_fixture *f = *state;
+
+	f->config.synced = f->synced;
+	return rv;
 }
 
 void logs_close(struct log_fixture *f)
@@ -323,6 +333,12 @@ void logs_zero(const char *path, off_t from, off_t to)
 		assert_int_equal(pwrite(fd, &nothing, 1, from), 1);
 	}
 	(void)close(fd);
+}
+
+void logs_remove(struct log_fixture *f)
+{
+	tempdir_remove(f->log_dir);
+	(void)unlink(f->synced);
 }
 
 void logs_save(struct log_fixture *f)

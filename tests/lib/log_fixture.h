@@ -21,6 +21,7 @@ struct log_fixture {
 	char dir[TEMPDIR_MAX];
 	char log_dir[TEMPDIR_MAX + 8];
 	char saved[TEMPDIR_MAX + 8];
+	char synced[TEMPDIR_MAX + 8]; /* Used after logs_set_up_synced(). */
 	struct logger logger;
 	struct log_config config;
 	struct log *log;
@@ -40,6 +41,8 @@ struct log_fixture {
 
 /* Fixtures of cmocka's; the log is not open yet. */
 int logs_set_up(void **state);
+/* The same with the file of cluster/synced.h, as in a node. */
+int logs_set_up_synced(void **state);
 int logs_tear_down(void **state);
 
 /*
@@ -79,6 +82,9 @@ off_t logs_find_segment(struct log_fixture *f, uint64_t number, char *path);
 /* Changes of files: bits of a byte, and zeros. */
 void logs_poke(const char *path, off_t offset, uint8_t mask);
 void logs_zero(const char *path, off_t from, off_t to);
+
+/* Removes a closed log. */
+void logs_remove(struct log_fixture *f);
 
 /* Closes the log and keeps a copy of its directory; puts the copy back. */
 void logs_save(struct log_fixture *f);

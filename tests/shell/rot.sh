@@ -263,12 +263,14 @@ one_round() {
 	for damage in flip zero cut empty remove; do
 		for case in sst:back manifest:back rocksdb-current:back \
 			options:back members:back identity:refused \
-			current:refused log:any address:refused vote:any; do
+			current:refused log:refused address:refused vote:any; do
 			kind=${case%:*}
 			must=${case#*:}
 			case $kind:$damage in
 			address:remove) must=back ;;
 			vote:remove) must=refused ;;
+			# It may hit the last marker, which holds no entry.
+			log:flip | log:zero) must=any ;;
 			esac
 			! chosen "$kind" "$damage" || rot "$kind" "$damage" "$must"
 		done

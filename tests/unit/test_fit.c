@@ -64,6 +64,30 @@ static void set(struct fixture *f, const char *key)
 	assert_int_equal(huffle_set(f->node, key, "v", 1), 0);
 }
 
+/* Replaces the log by that of a node which has received no entry yet. */
+static void empty_log(struct fixture *f)
+{
+	char blank[NAMED_MAX];
+	char from[NAMED_MAX + 16];
+	char to[NAMED_MAX];
+	const struct huffle_config config = {
+		.data_dir = blank,
+		.name = "n2",
+		.listen = f->listen,
+	};
+
+	(void)snprintf(blank, sizeof(blank), "%s/blank", f->dir);
+	assert_int_equal(huffle_open(&f->node, &config, f->error), 0);
+	close_node(f);
+	tempdir_remove(f->log);
+	(void)snprintf(from, sizeof(from), "%s/log", blank);
+	assert_int_equal(rename(from, f->log), 0);
+	(void)snprintf(from, sizeof(from), "%s/synced", blank);
+	(void)snprintf(to, sizeof(to), "%s/synced", f->dir);
+	assert_int_equal(rename(from, to), 0);
+	tempdir_remove(blank);
+}
+
 /* As a crash leaves it that came before the log heard of the checkpoint. */
 static void take_for_checkpoint(struct fixture *f)
 {
@@ -83,7 +107,7 @@ static void take_for_checkpoint(struct fixture *f)
 	assert_int_equal(rename(d.db, f->db), 0);
 	assert_int_equal(datadir_switch(&d, index, term, &err), 0);
 	datadir_close(&d);
-	tempdir_remove(f->log);
+	empty_log(f);
 	tempdir_copy(f->db, f->old_db);
 	assert_int_equal(file_read_text(f->current, f->old_current,
 					sizeof(f->old_current)),
@@ -142,10 +166,10 @@ static void a_log_that_went_on_is_missed(void **state)
 	} while (strstr(text, "\nfitted\n") == NULL);
 	close_node(f);
 	put_back_db(f);
-	tempdir_remove(f->log);
+	empty_log(f);
 	assert_int_equal(open_node(f), -EBADMSG);
-	assert_non_null(strstr(f->error, f->dir));
-	assert_non_null(strstr(f->error, "do not belong together"));
+	assert_non_null(strstr(f->error, f->log));
+	assert_non_null(strstr(f->error, "the database has applied"));
 }
 
 /* The power cut came before `current` said that it fits. */

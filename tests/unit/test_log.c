@@ -186,7 +186,7 @@ static void a_disk_that_fails_ends_the_log(void **state)
 		assert_true(log_last(f->log) >= durable);
 		logs_assert_holds(f, log_first(f->log), log_last(f->log));
 		logs_close(f);
-		tempdir_remove(f->log_dir);
+		logs_remove(f);
 	}
 }
 
@@ -459,12 +459,13 @@ static void random_lives_lose_nothing(void **state)
 		logs_open(f);
 		a_random_life(f, seed);
 		logs_close(f);
-		tempdir_remove(f->log_dir);
+		logs_remove(f);
 	}
 }
 
 #define TEST(name)                                                             \
-	cmocka_unit_test_setup_teardown(name, logs_set_up, logs_tear_down)
+	cmocka_unit_test_setup_teardown(name, logs_set_up_synced,              \
+					logs_tear_down)
 
 int main(void)
 {

@@ -120,13 +120,11 @@ static void one_flipped_bit_is_damage(void **state)
 static void assert_verified(struct log_fixture *f, uint64_t first,
 			    uint64_t last)
 {
-	uint64_t told_first = UINT64_MAX;
-	uint64_t told_last = UINT64_MAX;
+	struct log_range range;
 
-	assert_int_equal(
-		log_verify(f->log_dir, &told_first, &told_last, &f->err), 0);
-	assert_int_equal(told_first, first);
-	assert_int_equal(told_last, last);
+	assert_int_equal(log_verify(&f->config, &range, &f->err), 0);
+	assert_int_equal(range.first, first);
+	assert_int_equal(range.last, last);
 }
 
 static uint64_t sum_of(const char *path)
@@ -148,10 +146,9 @@ static void verifying_changes_nothing(void **state)
 	char path[SEGMENT_PATH_MAX];
 	char spare[SEGMENT_PATH_MAX];
 	uint64_t before;
-	uint64_t none;
+	struct log_range none;
 
-	assert_int_equal(log_verify(f->log_dir, &none, &none, &f->err),
-			 -ENOENT);
+	assert_int_equal(log_verify(&f->config, &none, &f->err), -EBADMSG);
 	logs_open(f);
 	logs_put(f, 1, 1, 2, 20);
 	logs_put(f, 3, 1, 2, 20);
@@ -176,8 +173,7 @@ static void verifying_changes_nothing(void **state)
 	assert_verified(f, 1, 2);
 
 	logs_poke(path, SEGMENT_HEADER + 3, 1);
-	assert_int_equal(log_verify(f->log_dir, &none, &none, &f->err),
-			 -EBADMSG);
+	assert_int_equal(log_verify(&f->config, &none, &f->err), -EBADMSG);
 	assert_int_equal(f->err.exit_status, ERR_EXIT_CORRUPT);
 	assert_non_null(strstr(f->err.text, path));
 	logs_poke(path, SEGMENT_HEADER + 3, 1);
@@ -187,11 +183,10 @@ static void verifying_changes_nothing(void **state)
 static void a_log_without_segments_is_damage(void **state)
 {
 	struct log_fixture *f = *state;
-	uint64_t none;
+	struct log_range none;
 
 	assert_int_equal(mkdir(f->log_dir, 0700), 0);
-	assert_int_equal(log_verify(f->log_dir, &none, &none, &f->err),
-			 -EBADMSG);
+	assert_int_equal(log_verify(&f->config, &none, &f->err), -EBADMSG);
 	assert_int_equal(f->err.exit_status, ERR_EXIT_CORRUPT);
 	logs_open(f);
 	logs_close(f);
@@ -231,6 +226,240 @@ static void damage_at_the_end_of_a_segment_is_found(void **state)
 	assert_int_equal(unlink(path), 0);
 	assert_int_equal(logs_try_open(f), -EBADMSG);
 	assert_non_null(strstr(f->err.text, path));
+}
+
+/* ---- A log that lost synced records --------------------------------- */
+
+/* Opening and verifying agree, and name the file. */
+static void assert_refused(struct log_fixture *f, const char *path)
+{
+	struct log_range range;
+
+	assert_int_equal(log_verify(&f->config, &range, &f->err), -EBADMSG);
+	assert_non_null(strstr(f->err.text, path));
+	f->err = (struct err){0};
+	assert_int_equal(logs_try_open(f), -EBADMSG);
+	assert_int_equal(f->err.exit_status, ERR_EXIT_CORRUPT);
+	assert_non_null(strstr(f->err.text, path));
+}
+
+/* Appends entries until the segment with this number has some. */
+static void fill_up_to(struct log_fixture *f, uint64_t number)
+{
+	char path[SEGMENT_PATH_MAX];
+
+	while (logs_find_segment(f, number, path) == 0) {
+		logs_put(f, f->last + 1, 1, 10, 1000);
+	}
+	logs_put(f, f->last + 1, 1, 10, 1000);
+}
+
+/* The size alone shows it, also in a log without the file of synced.h. */
+static void a_truncated_segment_is_refused(void **state)
+{
+	static const off_t sizes[] = {
+		0,
+		100,
+		SEGMENT_HEADER,
+		8192,
+		LOGS_SEGMENT - 1,
+		LOGS_SEGMENT + 1,
+	};
+	struct log_fixture *f = *state;
+	char path[SEGMENT_PATH_MAX];
+
+	logs_open(f);
+	fill_up_to(f, 3);
+	logs_save(f);
+	for (uint64_t number = 1; number <= 3; number++) {
+		for (size_t i = 0; i < ARRAY_SIZE(sizes); i++) {
+			logs_restore(f);
+			(void)logs_find_segment(f, number, path);
+			assert_int_equal(truncate(path, sizes[i]), 0);
+			assert_refused(f, path);
+		}
+	}
+}
+
+/* The file is up to date when an entry is reported, not only after closing. */
+static void a_zeroed_end_is_refused_at_every_byte(void **state)
+{
+	struct log_fixture *f = *state;
+	const off_t end = SEGMENT_HEADER + 3 * (off_t)segment_record_size(24);
+	char path[SEGMENT_PATH_MAX];
+	char text[64];
+	int fd;
+
+	logs_open(f);
+	logs_put(f, 1, 1, 3, 24);
+	fd = open(f->synced, O_RDWR | O_CLOEXEC);
+	assert_in_range(pread(fd, text, sizeof(text), 0), 1, sizeof(text));
+	logs_close(f);
+	assert_int_equal(pwrite(fd, text, sizeof(text), 0), sizeof(text));
+	(void)close(fd);
+	(void)logs_find_segment(f, 1, path);
+	logs_zero(path, end, end + SEGMENT_RECORD_HEADER);
+	assert_verified(f, 1, 3); /* The marker holds no entry. */
+	for (off_t at = end - 1; at >= SEGMENT_HEADER; at--) {
+		logs_zero(path, at, at + 1);
+		assert_refused(f, path);
+	}
+}
+
+static void each_missing_segment_is_named(void **state)
+{
+	struct log_fixture *f = *state;
+	char path[SEGMENT_PATH_MAX];
+
+	logs_open(f);
+	fill_up_to(f, 3);
+	logs_save(f);
+	for (uint64_t number = 1; number <= 3; number++) {
+		logs_restore(f);
+		(void)logs_find_segment(f, number, path);
+		assert_int_equal(unlink(path), 0);
+		assert_refused(f, path);
+	}
+	tempdir_remove(f->log_dir);
+	assert_refused(f, f->log_dir);
+	assert_int_equal(mkdir(f->log_dir, 0700), 0);
+	assert_refused(f, path);
+}
+
+static void a_log_that_must_exist_is_not_created(void **state)
+{
+	struct log_fixture *f = *state;
+
+	f->config.must_exist = true;
+	assert_refused(f, f->log_dir);
+	assert_int_equal(mkdir(f->log_dir, 0700), 0);
+	assert_refused(f, f->log_dir);
+	assert_int_equal(rmdir(f->log_dir), 0);
+}
+
+static void an_older_copy_is_refused(void **state)
+{
+	struct log_fixture *f = *state;
+	char path[SEGMENT_PATH_MAX];
+
+	logs_open(f);
+	logs_put(f, 1, 1, 1, 20);
+	(void)logs_find_segment(f, 1, path);
+	logs_save(f);
+	logs_open(f);
+	logs_put(f, 2, 1, 1, 20);
+	logs_restore(f);
+	assert_refused(f, path);
+
+	/* The same after the log has moved on to another segment. */
+	assert_int_equal(unlink(f->synced), 0);
+	f->last = 1;
+	logs_open(f);
+	fill_up_to(f, 2);
+	logs_restore(f);
+	assert_refused(f, path);
+}
+
+static void the_log_of_another_node_is_refused(void **state)
+{
+	struct log_fixture *f = *state;
+	char path[SEGMENT_PATH_MAX];
+
+	logs_open(f);
+	logs_put(f, 1, 1, 9, 20);
+	(void)logs_find_segment(f, 1, path);
+	logs_save(f);
+	logs_remove(f);
+	logs_open(f);
+	logs_restore(f);
+	assert_refused(f, path);
+}
+
+/* A power cut can leave the file torn. */
+static void a_torn_synced_file_is_ignored_and_rewritten(void **state)
+{
+	struct log_fixture *f = *state;
+	char path[SEGMENT_PATH_MAX];
+	struct stat st;
+
+	logs_open(f);
+	logs_put(f, 1, 1, 3, 20);
+	logs_close(f);
+	assert_int_equal(stat(f->synced, &st), 0);
+	for (off_t at = 0; at < st.st_size; at++) {
+		logs_poke(f->synced, at, 0x40);
+		assert_verified(f, 1, 3);
+		logs_poke(f->synced, at, 0x40);
+	}
+	assert_int_equal(truncate(f->synced, st.st_size / 2), 0);
+	logs_open(f);
+	logs_assert_holds(f, 1, 3);
+	logs_close(f);
+	(void)logs_find_segment(f, 1, path);
+	logs_zero(path, SEGMENT_HEADER, 2 * (off_t)SEGMENT_HEADER);
+	assert_refused(f, path);
+}
+
+/* The version in between removes segments and leaves the file as it is. */
+static void a_downgrade_causes_no_false_alarm(void **state)
+{
+	struct log_fixture *f = *state;
+	char path[SEGMENT_PATH_MAX];
+
+	assert_on_loop();
+	logs_open(f);
+	for (int appends = 0; appends <= 1; appends++) {
+		uint64_t newest = appends ? 6 : 4;
+
+		fill_up_to(f, 4);
+		f->config.synced = NULL;
+		logs_reopen(f);
+		if (appends) {
+			fill_up_to(f, newest);
+		}
+		log_forget(f->log, f->last - 1);
+		logs_close(f);
+		assert_int_equal(logs_find_segment(f, newest - 2, path), 0);
+		f->config.synced = f->synced;
+		logs_open(f);
+		logs_assert_holds(f, f->last, f->last);
+	}
+}
+
+static atomic_bool is_disk_full;
+
+static ssize_t pwrite_without_space(int fd, const void *buf, size_t n,
+				    off_t offset)
+{
+	if (offset == 0 && n < SEGMENT_HEADER && is_disk_full) {
+		errno = ENOSPC;
+		return -1;
+	}
+	return pwrite(fd, buf, n, offset);
+}
+
+/* On a copy-on-write file system the overwrite needs free space. */
+static void a_synced_file_that_cannot_be_updated_is_removed(void **state)
+{
+	struct log_fixture *f = *state;
+	static struct log_io io;
+
+	assert_on_loop();
+	io = log_io_real;
+	io.pwrite = pwrite_without_space;
+	f->config.io = &io;
+	logs_open(f);
+	fill_up_to(f, 4);
+	is_disk_full = true;
+	log_forget(f->log, f->last - 1);
+	logs_put(f, f->last + 1, 1, 1, 20);
+	logs_close(f);
+	is_disk_full = false;
+	assert_int_equal(f->faults, 0);
+	assert_int_equal(access(f->synced, F_OK), -1);
+	logs_open(f);
+	logs_assert_holds(f, f->last - 1, f->last);
+	assert_int_equal(access(f->synced, F_OK), 0);
 }
 
 /* ---- A newer version ------------------------------------------------ */
@@ -507,7 +736,8 @@ static struct {
 	unsigned syncs;
 	unsigned end_at; /* The sync with this number; 0: none. */
 	enum end end;
-	atomic_bool ended; /* Nothing is done any more. */
+	const char *written_back; /* This file loses no unsynced write. */
+	atomic_bool ended;        /* Nothing is done any more. */
 } cache;
 
 static ino_t inode_of_fd(int fd)
@@ -648,7 +878,8 @@ static void cut_power(struct log_fixture *f)
 		cache.newest = w->next;
 		if (w->from != NULL) {
 			(void)rename(w->to, w->from); /* Or it is removed. */
-		} else {
+		} else if (cache.written_back == NULL ||
+			   w->inode != inode_of(cache.written_back)) {
 			CHECK(pwrite(w->fd, w->before, w->n, w->offset) ==
 			      (ssize_t)w->n);
 		}
@@ -686,7 +917,7 @@ static void live_until_power_goes(struct log_fixture *f, unsigned number,
 	logs_open(f);
 	logs_assert_holds(f, 1, last);
 	logs_close(f);
-	tempdir_remove(f->log_dir);
+	logs_remove(f);
 }
 
 static const struct log_io cached = {
@@ -705,6 +936,10 @@ static void what_was_found_outlasts_a_power_cut(void **state)
 	mutex_init(&cache.lock);
 	f->config.io = &cached;
 	for (number = 1; number < 24; number++) {
+		cache.written_back = f->synced;
+		live_until_power_goes(f, number, KILLED, 1);
+		live_until_power_goes(f, number, SYNC_FAILS, 1);
+		cache.written_back = NULL;
 		live_until_power_goes(f, number, KILLED, 0);
 		live_until_power_goes(f, number, KILLED, 1);
 		live_until_power_goes(f, number, SYNC_FAILS, 0);
@@ -738,7 +973,7 @@ static void recycle_until_power_goes(struct log_fixture *f, unsigned number)
 	assert_true(log_last(f->log) >= durable);
 	logs_assert_holds(f, durable, log_last(f->log));
 	cut_power(f);
-	tempdir_remove(f->log_dir);
+	logs_remove(f);
 }
 
 static void recycling_outlasts_a_power_cut(void **state)
@@ -748,6 +983,9 @@ static void recycling_outlasts_a_power_cut(void **state)
 	mutex_init(&cache.lock);
 	f->config.io = &cached;
 	for (unsigned number = 1; number < 64; number++) {
+		cache.written_back = f->synced;
+		recycle_until_power_goes(f, number);
+		cache.written_back = NULL;
 		recycle_until_power_goes(f, number);
 	}
 	mutex_fini(&cache.lock);
@@ -755,6 +993,9 @@ static void recycling_outlasts_a_power_cut(void **state)
 
 #define TEST(name)                                                             \
 	cmocka_unit_test_setup_teardown(name, logs_set_up, logs_tear_down)
+#define SYNCED_TEST(name)                                                      \
+	cmocka_unit_test_setup_teardown(name, logs_set_up_synced,              \
+					logs_tear_down)
 
 int main(void)
 {
@@ -765,13 +1006,22 @@ int main(void)
 		TEST(verifying_changes_nothing),
 		TEST(a_log_without_segments_is_damage),
 		TEST(damage_at_the_end_of_a_segment_is_found),
+		TEST(a_truncated_segment_is_refused),
+		SYNCED_TEST(a_zeroed_end_is_refused_at_every_byte),
+		SYNCED_TEST(each_missing_segment_is_named),
+		TEST(a_log_that_must_exist_is_not_created),
+		SYNCED_TEST(an_older_copy_is_refused),
+		SYNCED_TEST(the_log_of_another_node_is_refused),
+		SYNCED_TEST(a_torn_synced_file_is_ignored_and_rewritten),
+		SYNCED_TEST(a_downgrade_causes_no_false_alarm),
+		SYNCED_TEST(a_synced_file_that_cannot_be_updated_is_removed),
 		TEST(a_segment_of_a_newer_version_is_refused),
 		TEST(a_torn_tail_over_old_records_is_cut),
 		TEST(a_torn_tail_over_old_records_with_data_is_cut),
 		TEST(one_flipped_bit_in_a_recycled_segment_is_damage),
 		TEST(a_recycled_segment_may_have_its_header_only),
-		TEST(what_was_found_outlasts_a_power_cut),
-		TEST(recycling_outlasts_a_power_cut),
+		SYNCED_TEST(what_was_found_outlasts_a_power_cut),
+		SYNCED_TEST(recycling_outlasts_a_power_cut),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

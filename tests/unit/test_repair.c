@@ -388,7 +388,7 @@ static void nor_does_it_when_the_log_goes_after_a_repair(void **state)
 	(void)snprintf(path, sizeof(path), "%s/d2/log", f->dir);
 	tempdir_remove(path);
 	assert_int_equal(open_node(f, 2), -EBADMSG);
-	assert_non_null(strstr(f->error, "do not belong together"));
+	assert_non_null(strstr(f->error, "/d2/log: missing"));
 }
 
 static void alone_it_does_not_come_back(void **state)

@@ -89,7 +89,10 @@ void install_wait(struct node *node)
 /* Opens it once, to see that it can be, and what it is. */
 static int look_at(struct install *install)
 {
-	const struct store_config config = {.dir = install->dir};
+	const struct store_config config = {
+		.dir = install->dir,
+		.logger = &install->node->logger,
+	};
 	struct store *store;
 	int rv = store_open(&store, &config, &install->err);
 

@@ -5,12 +5,12 @@
  *
  * Failure modes: what RocksDB says is translated here, once. After a flush that
  * found no room it refuses all writes; every 5 s it tries that flush again.
+ * It never recovers from EDQUOT, which is therefore -EIO and not -ENOSPC.
  *
  * Thread: any. RocksDB starts threads of its own when it is opened.
  */
 #include <dirent.h>
 #include <errno.h>
-#include <limits.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -116,43 +116,6 @@ static int result(const struct db *db, char *message, struct err *err)
 }
 
 /* ---- Opening -------------------------------------------------------- */
-
-/*
- * RocksDB does not name a table that was cut: each ends with these bytes (the
- * "block based table magic number" of its format). True if one does not; its
- * path is in out.
- */
-static bool find_cut_table(const char *path, char *out, size_t size)
-{
-	static const uint8_t ending[] = {0xf7, 0xcf, 0xf4, 0x85,
-					 0xb7, 0x41, 0xe2, 0x88};
-	uint8_t found[sizeof(ending)];
-	DIR *dir = opendir(path);
-	const struct dirent *entry;
-	bool is_cut = false;
-	FILE *f;
-
-	while (dir != NULL && !is_cut && (entry = readdir(dir)) != NULL) {
-		const char *dot = strrchr(entry->d_name, '.');
-
-		if (dot == NULL || strcmp(dot, ".sst") != 0) {
-			continue;
-		}
-		(void)snprintf(out, size, "%s/%s", path, entry->d_name);
-		f = fopen(out, "re");
-		is_cut = f == NULL ||
-			 fseek(f, -(long)sizeof(ending), SEEK_END) != 0 ||
-			 fread(found, sizeof(found), 1, f) != 1 ||
-			 memcmp(found, ending, sizeof(ending)) != 0;
-		if (f != NULL) {
-			(void)fclose(f); /* Only read. */
-		}
-	}
-	if (dir != NULL) {
-		(void)closedir(dir);
-	}
-	return is_cut;
-}
 
 /*
  * RocksDB makes a new database where CURRENT is missing, over the files of an
@@ -262,6 +225,7 @@ static void set_table_options(struct db *db, const struct db_config *config)
 
 	db->table_options = t;
 	db->cache = rocksdb_cache_create_lru(config->cache_bytes);
+	db_table_pin_format(t);
 	rocksdb_block_based_options_set_block_cache(t, db->cache);
 	rocksdb_block_based_options_set_cache_index_and_filter_blocks(t, 1);
 	rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(
@@ -303,10 +267,18 @@ static bool is_locked(const char *message)
 
 static int open_failed(struct db *db, char *message, struct err *err)
 {
-	char path[DB_DIR_MAX + NAME_MAX + 2];
+	char path[DB_TABLE_PATH_MAX];
 	enum err_exit why;
 	int rv;
 
+	if (strstr(message, "format_version") != NULL &&
+	    db_table_find(db->dir, db_table_is_newer, path)) {
+		err_set(err, ERR_EXIT_MISMATCH,
+			"%s: its table format needs a newer version of RocksDB",
+			path);
+		rocksdb_free(message);
+		return -EOPNOTSUPP;
+	}
 	if (strstr(message, "Column families not opened") != NULL) {
 		why = ERR_EXIT_MISMATCH;
 		rv = -EOPNOTSUPP;
@@ -315,9 +287,10 @@ static int open_failed(struct db *db, char *message, struct err *err)
 		rv = -EBUSY;
 	} else {
 		rv = result(db, message, err);
+		/* RocksDB does not name a truncated table. */
 		if (rv == -EBADMSG && err != NULL &&
 		    strstr(err->text, ".sst") == NULL &&
-		    find_cut_table(db->dir, path, sizeof(path))) {
+		    db_table_find(db->dir, db_table_is_truncated, path)) {
 			err_set(err, ERR_EXIT_CORRUPT, "%s: damaged: cut",
 				path);
 		}
@@ -357,6 +330,8 @@ int db_open(struct db **out, const struct db_config *config, struct err *err)
 	db = check_calloc(1, sizeof(*db));
 	db->dir = check_strdup(config->dir);
 	db->use = config->use;
+	db->logger = config->logger != NULL ? *config->logger
+					    : (struct logger){.fd = -1};
 	db->options = rocksdb_options_create();
 	db->newest = new_readoptions(db);
 	db->no_wal = rocksdb_writeoptions_create();
@@ -372,6 +347,9 @@ int db_open(struct db **out, const struct db_config *config, struct err *err)
 							rocksdb_no_compression);
 			message = open_rocksdb(db);
 		}
+		if (message == NULL) {
+			message = db_table_check_readable(db);
+		}
 		rv = message == NULL ? 0 : open_failed(db, message, err);
 	}
 	if (rv != 0) {
@@ -383,6 +361,7 @@ int db_open(struct db **out, const struct db_config *config, struct err *err)
 						  config->buffer_bytes};
 
 		db_change_options(db, &buffer, 1);
+		db_table_rewrite(db);
 	}
 	*out = db;
 	return 0;

@@ -12,7 +12,7 @@
  * database's own: after a crash it is as it was after some batch, that of the
  * last flush or a later one.
  *
- * Only db.c and db_compact.c know RocksDB. The simulator has a map of its own
+ * Only the files db*.c know RocksDB. The simulator has a map of its own
  * behind this header (tests/lib/db_map.c), since nobody outside can say when
  * RocksDB's threads do what.
  *
@@ -31,6 +31,7 @@
 #include <stdint.h>
 
 #include "store/base/err.h"
+#include "store/base/logger.h"
 
 struct db;
 struct db_snapshot;
@@ -50,15 +51,16 @@ enum db_use {
 struct db_config {
 	const char *dir; /* At most DB_DIR_MAX bytes. */
 	enum db_use use;
-	size_t cache_bytes;  /* Of what was read. */
-	size_t buffer_bytes; /* Of what was not flushed. */
+	size_t cache_bytes;          /* Of what was read. */
+	size_t buffer_bytes;         /* Of what was not flushed. */
+	const struct logger *logger; /* NULL: nothing is logged. */
 };
 
 enum { DB_DIR_MAX = 4000 };
 
 /*
- * Errors besides: -EBUSY somebody has it open; -EOPNOTSUPP a newer program made
- * it; -ENAMETOOLONG. Owns: db_close() it.
+ * Errors besides: -EBUSY somebody has it open; -EOPNOTSUPP a newer program or a
+ * newer RocksDB made it; -ENAMETOOLONG. Owns: db_close() it.
  */
 int db_open(struct db **out, const struct db_config *config, struct err *err);
 

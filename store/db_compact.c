@@ -9,10 +9,13 @@
  *
  * Thread: any; db_compact_prepare() and db_compact() one at a time.
  */
+#include <inttypes.h>
+
 #include <rocksdb/c.h>
 
 #include "store/base/bytes.h"
 #include "store/base/check.h"
+#include "store/base/disk.h"
 #include "store/base/thread.h"
 #include "store/db_i.h"
 
@@ -23,14 +26,31 @@ enum {
 	RELENT_MS = 7000,           /* It has looked by then. */
 };
 
-/* Of flushes and compactions, refused ones too, since it was opened. */
-static uint64_t failures_of(struct db *db)
+/* The C API tells neither which job failed nor why. */
+uint64_t db_log_failures(struct db *db)
 {
+	uint64_t logged = atomic_load(&db->failures_logged);
 	uint64_t failures = 0;
+	uint64_t free_bytes = 0;
 
 	(void)rocksdb_property_int(db->db, "rocksdb.background-errors",
 				   &failures); /* Else it stays 0. */
+	if (failures > logged &&
+	    atomic_compare_exchange_strong(&db->failures_logged, &logged,
+					   failures)) {
+		(void)disk_free_bytes(db->dir, &free_bytes);
+		logger_event(&db->logger, LOGGER_WARNING, "compaction-failed",
+			     "dir=%s free_bytes=%" PRIu64 " reason=\"%" PRIu64
+			     " compactions or flushes failed\"",
+			     db->dir, free_bytes, failures - logged);
+	}
 	return failures;
+}
+
+static void log_error(struct db *db, const char *reason)
+{
+	logger_event(&db->logger, LOGGER_WARNING, "compaction-failed",
+		     "dir=%s reason=\"%s\"", db->dir, reason);
 }
 
 /*
@@ -43,19 +63,26 @@ static void compact_nothing(struct db *db)
 	uint8_t bytes[1 + sizeof(uint64_t)] = {UINT8_MAX};
 	const char *key = (const char *)bytes;
 	char *message = NULL;
+	struct err err;
 
-	if (db_flush(db, NULL) != 0) {
+	if (db_flush(db, &err) != 0) {
+		log_error(db, err.text);
 		return; /* It relents when it gets over that. */
 	}
 	bytes_put_be64(bytes + 1, db_sequence(db));
 	rocksdb_delete(db->db, db->no_wal, key, sizeof(bytes), &message);
-	rocksdb_free(message); /* As of the flush. */
+	if (message != NULL) {
+		log_error(db, message);
+		rocksdb_free(message);
+		return;
+	}
 	rocksdb_compact_range(db->db, key, sizeof(bytes), key, sizeof(bytes));
+	(void)db_log_failures(db);
 }
 
 bool db_compact_prepare(struct db *db)
 {
-	uint64_t failures = failures_of(db);
+	uint64_t failures = db_log_failures(db);
 
 	if (failures != db->failures) {
 		db->failures = failures;
@@ -85,7 +112,7 @@ bool db_compact(struct db *db, uint8_t first, enum db_compact what)
 	rocksdb_compact_range_opt(db->db, options, (const char *)&first, 1,
 				  (const char *)&after, 1);
 	rocksdb_compactoptions_destroy(options);
-	return failures_of(db) == db->failures;
+	return db_log_failures(db) == db->failures;
 }
 
 void db_compact_stop(struct db *db)
@@ -113,6 +140,9 @@ struct db_backlog db_backlog(struct db *db)
 	struct db_backlog backlog = {0};
 	int i;
 
+	/* This runs before each flush: RocksDB's own compactions may fail too.
+	 */
+	(void)db_log_failures(db);
 	/*
 	 * All new files, with what they overlap. Deeper down it is bounded by
 	 * the options of db.c, and less.

@@ -1,7 +1,10 @@
 /*
- * What db.c and db_compact.c share.
+ * What db.c, db_compact.c and db_table.c share.
  */
 #pragma once
+
+#include <limits.h>
+#include <stdatomic.h>
 
 #include <rocksdb/c.h>
 
@@ -16,6 +19,8 @@ struct db {
 	rocksdb_cache_t *cache;
 	rocksdb_readoptions_t *newest;
 	rocksdb_writeoptions_t *no_wal;
+	struct logger logger;
+	_Atomic uint64_t failures_logged;
 
 	/* Of whoever calls db_compact_prepare(). */
 	uint64_t failures;   /* So many were seen to; */
@@ -29,3 +34,31 @@ struct db_setting {
 
 /* Of an open database. They are set, if not written down. */
 void db_change_options(struct db *db, const struct db_setting *all, int n);
+
+/*
+ * Returns how many flushes and compactions have failed or were refused since
+ * the database was opened, and logs those that are new.
+ */
+uint64_t db_log_failures(struct db *db);
+
+/* ---- db_table.c ------------------------------------------------------ */
+
+enum { DB_TABLE_PATH_MAX = DB_DIR_MAX + NAME_MAX + 2 };
+
+void db_table_pin_format(rocksdb_block_based_table_options_t *options);
+
+/* Whether `dir` has a table that matches; `out` then holds its path. */
+bool db_table_find(const char *dir, bool (*matches)(const char *path),
+		   char out[DB_TABLE_PATH_MAX]);
+bool db_table_is_truncated(const char *path);
+/* Whether the table has a newer format than the pinned one. */
+bool db_table_is_newer(const char *path);
+
+/*
+ * RocksDB opens most tables at their first use. This reads from those of
+ * another format at once. Returns RocksDB's error message, or NULL.
+ */
+char *db_table_check_readable(struct db *db);
+
+/* Rewrites tables of other formats, as far as time and free space allow. */
+void db_table_rewrite(struct db *db);

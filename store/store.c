@@ -275,6 +275,7 @@ static int open_database(struct store *store, struct err *err)
 		.buffer_bytes = config->write_buffer_bytes != 0
 					? config->write_buffer_bytes
 					: STORE_WRITE_BUFFER_BYTES,
+		.logger = config->logger,
 	};
 	struct db *db;
 	int rv = db_open(&db, &db_config, err);

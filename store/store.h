@@ -32,6 +32,7 @@
 #include <sys/types.h>
 
 #include "store/base/err.h"
+#include "store/base/logger.h"
 #include "store/base/thread.h"
 #include "store/command.h"
 #include "store/entry.h"
@@ -115,6 +116,7 @@ struct store_config {
 	 * apply keeps in memory is not read, so that much may be damaged.
 	 */
 	bool read_only;
+	const struct logger *logger; /* NULL: nothing is logged. */
 
 	/*
 	 * An inode, or what a name stands for, was changed, and reads see it.

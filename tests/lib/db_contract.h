@@ -5,7 +5,7 @@
 
 struct CMUnitTest;
 
-enum { DB_CONTRACT_MORE = 5 };
+enum { DB_CONTRACT_MORE = 9 };
 
 /* Runs the tests, and DB_CONTRACT_MORE others at most. Returns what failed. */
 int db_contract_run(const struct CMUnitTest *more);

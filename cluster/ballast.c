@@ -6,12 +6,26 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <xxhash.h>
+
 #include "cluster/ballast.h"
+#include "cluster/file.h"
 #include "store/base/check.h"
 #include "store/base/disk.h"
+#include "store/base/random.h"
+
+enum { FILL_BYTES = 1024 * 1024 };
+
+/* Whether most of the file occupies no space. */
+static bool is_sparse(const struct stat *st)
+{
+	return st->st_blocks * 512 < st->st_size / 2;
+}
 
 static enum ballast_state find_state(const struct ballast *ballast)
 {
@@ -24,11 +38,11 @@ static enum ballast_state find_state(const struct ballast *ballast)
 		if (st.st_size == 0) {
 			return BALLAST_GIVEN;
 		}
-		if ((uint64_t)st.st_size == ballast->bytes) {
+		if ((uint64_t)st.st_size == ballast->bytes && !is_sparse(&st)) {
 			return BALLAST_HELD;
 		}
 	}
-	/* Of another size than is wanted now: it is made anew. */
+	/* Sparse, or of another size than is wanted now: it is made anew. */
 	(void)unlink(ballast->path);
 	return BALLAST_NONE;
 }
@@ -63,10 +77,42 @@ int ballast_open(struct ballast *ballast, const struct datadir *datadir,
 	return 0;
 }
 
+/* Pseudo-random bytes, because the file system may compress or deduplicate. */
+static int fill(int fd, uint64_t bytes)
+{
+	uint64_t *words = check_malloc(FILL_BYTES);
+	uint64_t counter = random_id();
+	int rv = 0;
+
+	for (uint64_t at = 0; rv == 0 && at < bytes; at += FILL_BYTES) {
+		for (size_t i = 0; i < FILL_BYTES / sizeof(*words); i++) {
+			counter++;
+			words[i] = XXH3_64bits(&counter, sizeof(counter));
+		}
+		rv = file_write(fd, words, (size_t)MIN(bytes - at, FILL_BYTES),
+				at);
+	}
+	free(words);
+	return rv;
+}
+
+/* On ZFS fallocate(2) succeeds and reserves nothing. */
+static int allocate(int fd, uint64_t bytes)
+{
+	struct stat st;
+	int rv;
+
+	if (fallocate(fd, 0, 0, (off_t)bytes) != 0 || fstat(fd, &st) != 0) {
+		return -errno;
+	}
+	rv = is_sparse(&st) ? fill(fd, bytes) : 0;
+	return rv == 0 && fsync(fd) != 0 ? -errno : rv;
+}
+
 int ballast_take(const struct ballast *ballast)
 {
 	char tmp[DATADIR_PATH_MAX + 4];
-	int rv = 0;
+	int rv;
 	int fd;
 
 	(void)snprintf(tmp, sizeof(tmp), "%s.tmp", ballast->path);
@@ -75,12 +121,14 @@ int ballast_take(const struct ballast *ballast)
 	if (fd < 0) {
 		return -errno;
 	}
-	if (fallocate(fd, 0, 0, (off_t)ballast->bytes) != 0 || fsync(fd) != 0 ||
-	    rename(tmp, ballast->path) != 0) {
+	rv = allocate(fd, ballast->bytes);
+	if (rv == 0 && rename(tmp, ballast->path) != 0) {
 		rv = -errno;
+	}
+	if (rv != 0) {
 		(void)unlink(tmp);
 	}
-	(void)close(fd); /* Nothing was written through it. */
+	(void)close(fd); /* It was synced, or is removed. */
 	return rv;
 }
 

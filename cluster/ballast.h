@@ -42,7 +42,7 @@ int ballast_open(struct ballast *ballast, const struct datadir *datadir,
 		 uint64_t bytes, struct err *err) OFF_LOOP;
 
 /*
- * Takes the room, or none of it; nothing is written to it. Errors: -ENOSPC;
+ * Takes the room, or none of it. Errors: -ENOSPC, -EDQUOT;
  * -EOPNOTSUPP this file system cannot do that; -EIO...
  */
 int ballast_take(const struct ballast *ballast) OFF_LOOP;

@@ -22,6 +22,7 @@
 #include <ftw.h>
 #include <inttypes.h>
 #include <limits.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -39,6 +40,13 @@ enum {
 	TEXT_MAX = 512,
 	NAME_ROOM = 64, /* For the names of ours behind the path. */
 	REMOVE_FDS = 16,
+	/* A holder that is stopping unlocks this byte and keeps the others. */
+	LOCK_RUNNING_BYTE = 0,
+	LOCK_POLL_MS = 10,
+	/* Time for the holder to notice an unmount, or to die of a signal. */
+	LOCK_GRACE_MS = 1000,
+	/* Longer than the 20 s after which a daemon abandons its stop. */
+	LOCK_STOPPING_MS = 25 * 1000,
 };
 
 #define IDENTITY "identity"
@@ -71,6 +79,20 @@ static void join(char out[DATADIR_PATH_MAX], const struct datadir *d,
 
 /* ---- The directory and its lock --------------------------------------- */
 
+/* Gives a new directory mode 0755, whatever the umask, and makes it durable. */
+static int open_to_all(const char *dir)
+{
+	struct stat st;
+
+	if (stat(dir, &st) != 0) {
+		return -errno;
+	}
+	/* Some file systems have no modes. An inherited set-group-ID bit stays.
+	 */
+	(void)chmod(dir, (st.st_mode & S_ISGID) | 0755);
+	return file_sync_parent(dir);
+}
+
 /* mkdir -p; what is made above is for everybody to pass through. */
 static int make_path(const char *path, struct err *err)
 {
@@ -82,7 +104,7 @@ static int make_path(const char *path, struct err *err)
 	while ((slash = strchr(slash + 1, '/')) != NULL) {
 		*slash = '\0';
 		if (mkdir(part, 0755) == 0) {
-			rv = file_sync_parent(part);
+			rv = open_to_all(part);
 			if (rv != 0) {
 				return explain(err, part, rv);
 			}
@@ -137,9 +159,53 @@ static int not_one(const struct datadir *d, struct err *err)
 	return -ENOENT;
 }
 
+static bool holder_is_stopping(int fd)
+{
+	struct flock lock = {.l_type = F_WRLCK,
+			     .l_whence = SEEK_SET,
+			     .l_start = LOCK_RUNNING_BYTE,
+			     .l_len = 1};
+
+	return fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type == F_UNLCK;
+}
+
+/*
+ * umount(2) and kill(2) return before the daemon has closed its files, so the
+ * next start must wait for it. On success d->lock_fd is fd; else fd is closed.
+ */
+static int lock_file(struct datadir *d, int fd, short type, struct err *err)
+{
+	struct flock lock = {.l_type = type, .l_whence = SEEK_SET};
+	unsigned limit_ms = LOCK_GRACE_MS;
+	char path[DATADIR_PATH_MAX];
+	int rv;
+
+	for (unsigned ms = 0;; ms += LOCK_POLL_MS) {
+		if (fcntl(fd, F_OFD_SETLK, &lock) == 0) {
+			d->lock_fd = fd;
+			return 0;
+		}
+		if (errno != EAGAIN && errno != EACCES) {
+			rv = -errno;
+			join(path, d, LOCK);
+			(void)explain(err, path, rv);
+			break;
+		}
+		if (holder_is_stopping(fd)) {
+			limit_ms = LOCK_STOPPING_MS;
+		}
+		if (ms >= limit_ms) {
+			rv = lock_held(fd, d->path, err);
+			break;
+		}
+		(void)poll(NULL, 0, LOCK_POLL_MS);
+	}
+	(void)close(fd);
+	return rv;
+}
+
 static int take_lock(struct datadir *d, struct err *err)
 {
-	struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
 	char path[DATADIR_PATH_MAX];
 	char pid[32];
 	int rv;
@@ -150,12 +216,8 @@ static int take_lock(struct datadir *d, struct err *err)
 	if (fd < 0) {
 		return explain(err, path, -errno);
 	}
-	if (fcntl(fd, F_OFD_SETLK, &lock) != 0) {
-		rv = -errno;
-		rv = rv == -EAGAIN || rv == -EACCES
-			     ? lock_held(fd, d->path, err)
-			     : explain(err, path, rv);
-		(void)close(fd);
+	rv = lock_file(d, fd, F_WRLCK, err);
+	if (rv != 0) {
 		return rv;
 	}
 	/* For the message above only: that it cannot be written is no harm. */
@@ -163,16 +225,13 @@ static int take_lock(struct datadir *d, struct err *err)
 	if (ftruncate(fd, 0) == 0) {
 		(void)file_write(fd, pid, strlen(pid), 0);
 	}
-	d->lock_fd = fd;
 	return 0;
 }
 
 /* Keeps nodes away, but not others who only look. */
 static int share_lock(struct datadir *d, struct err *err)
 {
-	struct flock lock = {.l_type = F_RDLCK, .l_whence = SEEK_SET};
 	char path[DATADIR_PATH_MAX];
-	int rv;
 	int fd;
 
 	join(path, d, LOCK);
@@ -181,16 +240,18 @@ static int share_lock(struct datadir *d, struct err *err)
 		return errno == ENOENT ? not_one(d, err)
 				       : explain(err, path, -errno);
 	}
-	if (fcntl(fd, F_OFD_SETLK, &lock) != 0) {
-		rv = -errno;
-		rv = rv == -EAGAIN || rv == -EACCES
-			     ? lock_held(fd, d->path, err)
-			     : explain(err, path, rv);
-		(void)close(fd);
-		return rv;
-	}
-	d->lock_fd = fd;
-	return 0;
+	return lock_file(d, fd, F_RDLCK, err);
+}
+
+void datadir_stopping(const struct datadir *datadir)
+{
+	struct flock lock = {.l_type = F_UNLCK,
+			     .l_whence = SEEK_SET,
+			     .l_start = LOCK_RUNNING_BYTE,
+			     .l_len = 1};
+
+	/* After a failure the next process waits for LOCK_GRACE_MS only. */
+	(void)fcntl(datadir->lock_fd, F_OFD_SETLK, &lock);
 }
 
 /* ---- Identity --------------------------------------------------------- */

@@ -50,7 +50,8 @@ struct datadir {
 /*
  * Makes the directory (mode 0700) if it is missing, locks it, reads or makes
  * the identity with a random node id, removes leftovers of interrupted work,
- * syncs every directory it changed.
+ * syncs every directory it changed. Waits a second for the lock, and up to 25
+ * seconds if its holder has called datadir_stopping().
  *
  * Errors, with `err` filled: -EBUSY another process has it (ERR_EXIT_IN_USE,
  * its pid in the text), -EBADMSG damaged (ERR_EXIT_CORRUPT), -EOPNOTSUPP a
@@ -128,6 +129,9 @@ int datadir_log_fits(struct datadir *datadir, struct err *err) OFF_LOOP;
 
 /* Removes a database that is in use no more. Errors: -ENOENT, -EIO... */
 int datadir_remove_db(const char *path) OFF_LOOP;
+
+/* Tells processes that want the lock to wait for datadir_close(). */
+void datadir_stopping(const struct datadir *datadir) ANY_THREAD;
 
 /* Gives the lock back. */
 void datadir_close(struct datadir *datadir);

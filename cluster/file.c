@@ -2,10 +2,14 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#include <linux/fs.h>
 
 #include "cluster/file.h"
 
@@ -107,13 +111,26 @@ int file_sync_parent(const char *path)
 	return rv;
 }
 
-static int write_new(const char *path, const void *buf, size_t n)
+void file_disable_cow(int fd)
+{
+	int flags = 0;
+
+	if (ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0) {
+		flags |= FS_NOCOW_FL;
+		(void)ioctl(fd, FS_IOC_SETFLAGS, &flags);
+	}
+}
+
+static int write_new(const char *path, const void *buf, size_t n, bool in_place)
 {
 	int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
 	int rv;
 
 	if (fd < 0) {
 		return -errno;
+	}
+	if (in_place) {
+		file_disable_cow(fd);
 	}
 	rv = file_write(fd, buf, n, 0);
 	if (rv == 0 && fsync(fd) != 0) {
@@ -125,7 +142,7 @@ static int write_new(const char *path, const void *buf, size_t n)
 	return rv;
 }
 
-int file_replace_unsynced(const char *path, const void *buf, size_t n)
+static int replace(const char *path, const void *buf, size_t n, bool in_place)
 {
 	char tmp[PATH_MAX];
 	int rv;
@@ -133,7 +150,7 @@ int file_replace_unsynced(const char *path, const void *buf, size_t n)
 	if (snprintf(tmp, sizeof(tmp), "%s.tmp", path) >= (int)sizeof(tmp)) {
 		return -ENAMETOOLONG;
 	}
-	rv = write_new(tmp, buf, n);
+	rv = write_new(tmp, buf, n, in_place);
 	if (rv == 0 && rename(tmp, path) != 0) {
 		rv = -errno;
 	}
@@ -141,6 +158,18 @@ int file_replace_unsynced(const char *path, const void *buf, size_t n)
 		(void)unlink(tmp);
 	}
 	return rv;
+}
+
+int file_replace_unsynced(const char *path, const void *buf, size_t n)
+{
+	return replace(path, buf, n, false);
+}
+
+int file_create_in_place(const char *path, const void *buf, size_t n)
+{
+	int rv = replace(path, buf, n, true);
+
+	return rv == 0 ? file_sync_parent(path) : rv;
 }
 
 int file_replace(const char *path, const void *buf, size_t n)

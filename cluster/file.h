@@ -39,5 +39,14 @@ int file_replace(const char *path, const void *buf, size_t n);
  */
 int file_replace_unsynced(const char *path, const void *buf, size_t n);
 
+/* The same as file_replace(), for a file that is later overwritten in place. */
+int file_create_in_place(const char *path, const void *buf, size_t n);
+
+/*
+ * Turns copy-on-write off for an empty file on btrfs, so that overwriting it
+ * needs no free space. Does nothing on other file systems.
+ */
+void file_disable_cow(int fd);
+
 /* Makes the names in the directory that holds `path` durable. */
 int file_sync_parent(const char *path);

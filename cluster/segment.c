@@ -243,6 +243,7 @@ int segment_make_zeros(const struct log_io *io, const char *path, size_t size,
 	if (made < 0) {
 		return -errno;
 	}
+	file_disable_cow(made);
 	rv = write_zeros(io, made, size, stop);
 	if (rv != 0) {
 		(void)close(made);

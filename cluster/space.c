@@ -1,5 +1,5 @@
 /*
- * statfs(2) by a pool thread: at the first write after a pause, after
+ * statvfs(3) by a pool thread: at the first write after a pause, after
  * SPACE_BYTES were written, else every SPACE_PERIOD_MS while anything is
  * written or the disk is full. An idle node does not look.
  *
@@ -21,6 +21,7 @@
 
 #include "cluster/space.h"
 #include "store/base/check.h"
+#include "store/base/disk.h"
 
 static void look(struct space *space) ON_LOOP;
 static void tell(struct space *space, bool full) ON_LOOP;
@@ -70,7 +71,7 @@ static void took_cb(uv_work_t *work, int status)
 	if (space->rv == 0) {
 		ballast->state = BALLAST_HELD;
 		(void)atomic_fetch_sub(&space->free_bytes, ballast->bytes);
-	} else if (space->rv != -ENOSPC && space->rv != -EINTR) {
+	} else if (!disk_is_full(space->rv) && space->rv != -EINTR) {
 		ballast->state = BALLAST_NONE;
 		ballast->bytes = 0; /* Not on this file system. */
 	}
@@ -126,24 +127,33 @@ static void tell(struct space *space, bool full)
 	}
 }
 
-static void looked_cb(uv_fs_t *request)
+static void look_work(uv_work_t *work)
 {
-	struct space *space = request->data;
-	const uv_statfs_t *st = request->ptr;
-	uint64_t free_bytes;
+	struct space *space = work->data;
+
+	space->rv = disk_free_bytes(space->path, &space->found_bytes);
+}
+
+static void looked_cb(uv_work_t *work, int status)
+{
+	struct space *space = work->data;
+	uint64_t free_bytes = space->found_bytes;
 	bool full = space->full;
 	bool moves = false;
 
+	(void)status;
 	assert_on_loop();
-	if (request->result == 0) {
-		free_bytes = st->f_bavail * st->f_bsize;
+	if (space->rv == 0) {
 		atomic_store(&space->free_bytes, free_bytes);
 		full = free_bytes < space->reserve_bytes ||
 		       (space->ballast->state == BALLAST_GIVEN &&
 			!has_room_for_ballast(space, free_bytes));
 		moves = !space->closing && move_ballast(space, free_bytes);
+	} else if (space->rv == -ENODATA) {
+		/* Only a write that fails shows that such a disk is full. */
+		atomic_store(&space->free_bytes, SPACE_UNLIMITED);
+		full = false;
 	}
-	uv_fs_req_cleanup(request);
 	space->running = moves;
 	if (!moves && !space->closing) {
 		tell(space, full);
@@ -159,8 +169,8 @@ static void look(struct space *space)
 	space->bytes = 0;
 	space->looked_ms = uv_now(&space->loop->uv);
 	(void)uv_timer_stop(&space->timer);
-	CHECK(uv_fs_statfs(&space->loop->uv, &space->request, space->path,
-			   looked_cb) == 0);
+	CHECK(uv_queue_work(&space->loop->uv, &space->work, look_work,
+			    looked_cb) == 0);
 }
 
 void space_init(struct space *space, const struct space_config *config)
@@ -174,7 +184,6 @@ void space_init(struct space *space, const struct space_config *config)
 	space->ctx = config->ctx;
 	CHECK(uv_timer_init(&space->loop->uv, &space->timer) == 0);
 	space->timer.data = space;
-	space->request.data = space;
 	/* As it was when the ballast was given. */
 	space->full = config->ballast->state == BALLAST_GIVEN;
 	space->work.data = space;

@@ -20,6 +20,9 @@ enum {
 	SPACE_MARGIN_BYTES = 1024 * 1024,
 };
 
+/* The free space of a file system that reports no size. */
+#define SPACE_UNLIMITED ((uint64_t)1 << 50)
+
 struct space {
 	/* Constant. */
 	struct loop *loop;
@@ -31,7 +34,6 @@ struct space {
 
 	/* Owned by the loop. */
 	uv_timer_t timer;
-	uv_fs_t request;
 	uv_work_t work;
 	bool running;
 	bool closing;
@@ -40,8 +42,9 @@ struct space {
 	uint64_t bytes;     /* Written since the last look, */
 	uint64_t looked_ms; /* which began then. */
 
-	/* Of the pool thread while it is at the ballast. */
+	/* Of the pool thread while `running`. */
 	int rv;
+	uint64_t found_bytes;
 
 	/* Shared. */
 	_Atomic uint64_t free_bytes;

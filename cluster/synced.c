@@ -10,7 +10,13 @@
 #include "cluster/synced.h"
 #include "store/base/bytes.h"
 
-enum { VERSION = 1, CHECKSUM_AT = 48, RECORD_BYTES = 56 };
+enum {
+	VERSION = 1,
+	CHECKSUM_AT = 48,
+	RECORD_BYTES = 56,
+	/* btrfs stores a smaller file inline, and copies it on each write. */
+	FILE_BYTES = 4096,
+};
 
 static const uint8_t magic[8] = {'H', 'U', 'F', 'F', 'S', 'Y', 'N', '\n'};
 
@@ -77,6 +83,7 @@ int synced_write(const struct log_io *io, int fd, const struct synced *synced)
 int synced_create(const struct log_io *io, const char *path,
 		  const struct synced *synced, int *fd)
 {
+	uint8_t block[FILE_BYTES] = {0};
 	int opened =
 		open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
 	int rv;
@@ -84,7 +91,9 @@ int synced_create(const struct log_io *io, const char *path,
 	if (opened < 0) {
 		return -errno;
 	}
-	rv = synced_write(io, opened, synced);
+	file_disable_cow(opened);
+	encode(synced, block);
+	rv = segment_write(io, opened, block, sizeof(block), 0);
 	if (rv == 0 && io->fdatasync(opened) != 0) {
 		rv = -errno;
 	}

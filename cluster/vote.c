@@ -100,7 +100,7 @@ static int create(const char *path)
 
 	encode(&none, both);
 	encode(&none, both + SLOT_BYTES);
-	return file_replace(path, both, sizeof(both));
+	return file_create_in_place(path, both, sizeof(both));
 }
 
 /* Errors: -EBADMSG, -EOPNOTSUPP; -EIO... the disk cannot read it. */
@@ -241,5 +241,5 @@ int vote_save(struct vote *vote, uint64_t term, uint64_t voted_for)
 	};
 
 	vote->newest = slot;
-	return write_both(vote->fd, &slot) == 0 ? 0 : -EIO;
+	return write_both(vote->fd, &slot);
 }

@@ -41,6 +41,7 @@ uint64_t vote_voted_for(const struct vote *vote); /* 0: nobody. */
 /*
  * Makes {term, voted_for} durable before it returns: the one disk write that
  * the loop waits for, a few times an election. Space was allocated at open.
- * Errors: -EIO: the process must stop, it may not try again. Thread: loop.
+ * Errors: -EIO, -ENOSPC...: the process must stop, it may not try again.
+ * Thread: loop.
  */
 int vote_save(struct vote *vote, uint64_t term, uint64_t voted_for) ON_LOOP;

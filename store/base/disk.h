@@ -14,7 +14,8 @@ static inline bool disk_is_full(int rv)
 }
 
 /*
- * What is free for files of ours on the disk that holds `path`, in bytes.
- * Errors: -ENOENT, -EIO... Thread: any that may block.
+ * The bytes that this process can still write below the directory `path`.
+ * Errors: -ENODATA the file system reports no size, as ramfs does; -ENOENT,
+ * -EIO... Thread: any that may block.
  */
 int disk_free_bytes(const char *path, uint64_t *out);

@@ -34,6 +34,7 @@ struct fixture {
 	uint64_t free_bytes;
 	uint64_t given_bytes; /* Are free as well once it is empty. */
 	int fallocate_errno;
+	bool reserves_nothing;
 };
 
 static struct fixture *now;
@@ -58,6 +59,9 @@ int __wrap_disk_free_bytes(const char *path, uint64_t *out)
 
 int __wrap_fallocate64(int fd, int mode, off_t offset, off_t len)
 {
+	if (now->reserves_nothing) {
+		return ftruncate(fd, len);
+	}
 	if (now->fallocate_errno != 0) {
 		errno = now->fallocate_errno;
 		return -1;
@@ -169,7 +173,7 @@ static void one_of_another_size_goes(void **state)
 
 static void without_room_for_all_of_it_there_is_none(void **state)
 {
-	static const int errors[] = {ENOSPC, EOPNOTSUPP};
+	static const int errors[] = {ENOSPC, EDQUOT, EOPNOTSUPP};
 	struct fixture *f = *state;
 	char tmp[DATADIR_PATH_MAX + 4];
 
@@ -183,6 +187,29 @@ static void without_room_for_all_of_it_there_is_none(void **state)
 	}
 }
 
+/* As on ZFS. */
+static void a_sparse_ballast_is_filled(void **state)
+{
+	static const uint8_t zeros[64];
+	struct fixture *f = *state;
+	uint8_t last[sizeof(zeros)];
+	int fd;
+
+	must_open(f, BYTES, BALLAST_NONE);
+	fd = open(f->ballast.path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+	assert_int_equal(ftruncate(fd, BYTES), 0);
+	(void)close(fd);
+	must_open(f, BYTES, BALLAST_NONE);
+	f->reserves_nothing = true;
+	assert_int_equal(ballast_take(&f->ballast), 0);
+	must_open(f, BYTES, BALLAST_HELD);
+	fd = open(f->ballast.path, O_RDONLY | O_CLOEXEC);
+	assert_int_equal(pread(fd, last, sizeof(last), BYTES - sizeof(last)),
+			 sizeof(last));
+	(void)close(fd);
+	assert_memory_not_equal(last, zeros, sizeof(zeros));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -191,6 +218,7 @@ int main(void)
 		TEST(it_takes_room_and_gives_it_back),
 		TEST(a_start_on_a_full_disk_has_its_room),
 		TEST(a_start_without_any_room_says_what_to_do),
+		TEST(a_sparse_ballast_is_filled),
 		TEST(one_of_another_size_goes),
 		TEST(without_room_for_all_of_it_there_is_none),
 	};

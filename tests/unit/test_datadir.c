@@ -118,11 +118,20 @@ static void make_dir(struct fixture *f, const char *name)
 static void a_blank_one_is_made_with_what_is_above_it(void **state)
 {
 	struct fixture *f = *state;
+	mode_t mask = umask(077); /* As in the daemon. */
+	char parent[512];
 	struct stat st;
 
 	must_open(f);
+	(void)umask(mask);
 	assert_int_equal(stat(f->path, &st), 0);
 	assert_int_equal(st.st_mode & 0777, 0700);
+	in(f, "..", parent);
+	assert_int_equal(stat(parent, &st), 0);
+	assert_int_equal(st.st_mode & 0777, 0755);
+	in(f, "../..", parent);
+	assert_int_equal(stat(parent, &st), 0);
+	assert_int_equal(st.st_mode & 0777, 0755);
 	assert_true(f->d.node_id != 0);
 	assert_int_equal(f->d.cluster_id, 0);
 	assert_non_null(strstr(f->d.db, "/a/b/data/db-1"));
@@ -177,6 +186,28 @@ static void another_process_is_refused(void **state)
 	assert_int_equal(status, 0);
 	datadir_close(&f->d);
 	must_open(f);
+}
+
+static void *close_later(void *datadir)
+{
+	(void)usleep(1500 * 1000); /* Longer than any holder is waited for. */
+	datadir_close(datadir);
+	return NULL;
+}
+
+static void a_holder_that_is_stopping_is_waited_for(void **state)
+{
+	struct fixture *f = *state;
+	struct datadir first;
+	pthread_t thread;
+	int rv;
+
+	assert_int_equal(datadir_open(&first, f->path, &f->err), 0);
+	datadir_stopping(&first);
+	assert_int_equal(pthread_create(&thread, NULL, close_later, &first), 0);
+	rv = try_open(f);
+	assert_int_equal(pthread_join(thread, NULL), 0);
+	assert_int_equal(rv, 0);
 }
 
 /* Between fork(2) and execve(2) each child has a copy of the descriptor. */
@@ -589,6 +620,7 @@ int main(void)
 		TEST(its_identity_stays),
 		TEST(two_in_one_process_are_refused),
 		TEST(another_process_is_refused),
+		TEST(a_holder_that_is_stopping_is_waited_for),
 		TEST(a_child_does_not_keep_the_lock),
 		TEST(a_directory_of_somebody_else_is_left_alone),
 		TEST(lost_and_found_is_no_obstacle),

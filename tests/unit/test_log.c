@@ -190,14 +190,13 @@ static void a_disk_that_fails_ends_the_log(void **state)
 	}
 }
 
-static void a_full_disk_is_told_early_and_waited_for(void **state)
+static void assert_waits_for_space(struct log_fixture *f, int error)
 {
-	struct log_fixture *f = *state;
 	uint64_t index;
 
 	logs_open(f);
 	logs_put(f, 1, 1, 1, 10);
-	logs_fail_allocation_from(1, ENOSPC);
+	logs_fail_allocation_from(1, error);
 	for (index = 2; index < 42; index += 10) {
 		logs_put(f, index, 1, 10, 1000); /* There still is room. */
 	}
@@ -212,6 +211,16 @@ static void a_full_disk_is_told_early_and_waited_for(void **state)
 	assert_true(logs_wait_durable(f));
 	logs_reopen(f);
 	logs_assert_holds(f, 1, 201);
+}
+
+static void a_full_disk_is_told_early_and_waited_for(void **state)
+{
+	assert_waits_for_space(*state, ENOSPC);
+}
+
+static void an_exceeded_quota_is_a_full_disk(void **state)
+{
+	assert_waits_for_space(*state, EDQUOT);
 }
 
 /* Of a member whose disk is full, while the others go on. */
@@ -478,6 +487,7 @@ int main(void)
 		TEST(forgetting_more_than_there_is_moves_the_log),
 		TEST(a_disk_that_fails_ends_the_log),
 		TEST(a_full_disk_is_told_early_and_waited_for),
+		TEST(an_exceeded_quota_is_a_full_disk),
 		TEST(what_is_forgotten_makes_room_on_a_full_disk),
 		TEST(a_forgotten_segment_is_used_again),
 		TEST(the_last_room_is_left_to_others),

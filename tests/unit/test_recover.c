@@ -379,19 +379,18 @@ static void the_log_of_another_node_is_refused(void **state)
 static void a_torn_synced_file_is_ignored_and_rewritten(void **state)
 {
 	struct log_fixture *f = *state;
+	const off_t record_bytes = 56;
 	char path[SEGMENT_PATH_MAX];
-	struct stat st;
 
 	logs_open(f);
 	logs_put(f, 1, 1, 3, 20);
 	logs_close(f);
-	assert_int_equal(stat(f->synced, &st), 0);
-	for (off_t at = 0; at < st.st_size; at++) {
+	for (off_t at = 0; at < record_bytes; at++) {
 		logs_poke(f->synced, at, 0x40);
 		assert_verified(f, 1, 3);
 		logs_poke(f->synced, at, 0x40);
 	}
-	assert_int_equal(truncate(f->synced, st.st_size / 2), 0);
+	assert_int_equal(truncate(f->synced, record_bytes / 2), 0);
 	logs_open(f);
 	logs_assert_holds(f, 1, 3);
 	logs_close(f);

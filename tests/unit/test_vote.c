@@ -36,6 +36,7 @@ struct fixture {
 /* The write or sync with this number fails, and all behind it; 0: none. */
 static unsigned fail_at;
 static unsigned calls;
+static int fail_errno = EIO;
 static bool second_copy_written;
 static bool unreadable[2]; /* The disk cannot read this slot. */
 
@@ -45,7 +46,7 @@ static bool fails(void)
 	if (fail_at == 0 || calls < fail_at) {
 		return false;
 	}
-	errno = EIO;
+	errno = fail_errno;
 	return true;
 }
 
@@ -63,7 +64,7 @@ ssize_t __wrap_pwrite64(int fd, const void *buf, size_t n, off_t offset)
 	if (fails()) {
 		/* Half of it may have gone to the disk. */
 		(void)!__real_pwrite64(fd, buf, n / 128, offset);
-		errno = EIO;
+		errno = fail_errno;
 		return -1;
 	}
 	second_copy_written = second_copy_written || offset == SLOT;
@@ -354,6 +355,19 @@ static void a_save_that_fails_is_told(void **state)
 	save(f, 100, 1); /* There is no fifth call. */
 }
 
+static void a_failed_save_returns_its_cause(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_on_loop();
+	reopen(f);
+	fail_errno = ENOSPC;
+	fail_from(1);
+	assert_int_equal(vote_save(f->vote, 3, 4), -ENOSPC);
+	fail_errno = EIO;
+	fail_from(0);
+}
+
 /* Opening repairs the other slot; if it cannot, it says so. */
 static void a_repair_that_fails_is_told(void **state)
 {
@@ -475,6 +489,7 @@ int main(void)
 		TEST(both_damaged_is_refused),
 		TEST(a_cut_file_is_refused),
 		TEST(a_save_that_fails_is_told),
+		TEST(a_failed_save_returns_its_cause),
 		TEST(a_repair_that_fails_is_told),
 		TEST(what_was_found_outlasts_a_power_cut),
 		TEST(a_slot_is_these_bytes),

@@ -627,7 +627,11 @@ static int take_spare(struct recovery *r)
 static int no_segment(struct recovery *r)
 {
 	if (r->synced.segment != 0) {
-		return missing(r, r->synced.segment);
+		segment_path(r->log->dir, r->synced.segment, r->path);
+		err_set(r->err, ERR_EXIT_CORRUPT,
+			"%s: no segment is there; the newest was %s",
+			r->log->dir, r->path);
+		return -EBADMSG;
 	}
 	err_set(r->err, ERR_EXIT_CORRUPT, "%s: no segment is there",
 		r->log->dir);

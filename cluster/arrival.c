@@ -266,9 +266,11 @@ static void verify_done_cb(uv_work_t *work, int status)
 	assert_on_loop();
 	(void)status;
 	r->working = false;
-	if (r->rv == -EBADMSG) {
+	if (r->rv == -EBADMSG || r->rv == -EOPNOTSUPP) {
 		logger_event(t->config.logger, LOGGER_ERROR,
-			     "checkpoint-damaged", "peer=%016llx reason=\"%s\"",
+			     r->rv == -EBADMSG ? "checkpoint-damaged"
+					       : "checkpoint-unsupported",
+			     "peer=%016llx reason=\"%s\"",
 			     (unsigned long long)r->peer, r->err.text);
 		give_up(t, WIRE_ACK_DAMAGED);
 	} else if (r->doomed || t->closing || r->rv != 0) {

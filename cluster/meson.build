@@ -8,6 +8,7 @@ disk_lib = static_library(
   'notes.c',
   'recover.c',
   'segment.c',
+  'synced.c',
   'vote.c',
   'writer.c',
   include_directories: root,

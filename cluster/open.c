@@ -30,6 +30,7 @@ int open_store(struct node *node, const char *dir, struct err *err)
 {
 	const struct store_config config = {
 		.dir = dir,
+		.logger = &node->logger,
 		.changed_cb = node->config.changed_cb,
 		.is_open_cb = node->config.is_open_cb,
 		.ctx = node->config.ctx,
@@ -42,6 +43,8 @@ static int open_log(struct node *node, struct err *err)
 {
 	const struct log_config config = {
 		.dir = node->datadir.log,
+		.must_exist = datadir_had_log(&node->datadir),
+		.synced = node->datadir.synced,
 		.logger = &node->logger,
 		.ctx = node,
 		.durable_cb = driver_log_durable,
@@ -689,6 +692,7 @@ void node_leave(struct node *node)
 		began_ms + 2 * (uint64_t)node->config.election_timeout_ms;
 	int rv = 0;
 
+	datadir_stopping(&node->datadir);
 	if (node->store != NULL) {
 		store_stop_waiting(node->store);
 	}

@@ -17,6 +17,7 @@ store_lib = static_library(
   'content.c',
   'db.c',
   'db_compact.c',
+  'db_table.c',
   'entry.c',
   'key.c',
   'links.c',

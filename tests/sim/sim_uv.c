@@ -15,6 +15,7 @@
 #include <uv.h>
 
 #include "store/base/check.h"
+#include "store/base/disk.h"
 #include "tests/sim/sim_uv.h"
 
 enum { LOOKUP_MAX_US = 2000, CLOSE_US = 1 };
@@ -271,44 +272,11 @@ void uv_freeaddrinfo(struct addrinfo *found)
 	free(found);
 }
 
-struct sim_statfs {
-	struct sim_event event;
-	uv_fs_t *request;
-};
-
-static void statfs_done(struct sim_event *event)
+int disk_free_bytes(const char *path, uint64_t *out)
 {
-	struct sim_statfs *statfs =
-		CONTAINER_OF(event, struct sim_statfs, event);
-	uv_fs_t *request = statfs->request;
-
-	sim_uv_host(request->loop)->handles--;
-	free(statfs);
-	request->cb(request);
-}
-
-int uv_fs_statfs(uv_loop_t *loop, uv_fs_t *request, const char *path,
-		 uv_fs_cb cb)
-{
-	static uv_statfs_t room = {.f_bsize = 4096, .f_bavail = 1U << 28};
-	static uv_statfs_t full = {.f_bsize = 4096};
-	struct sim_statfs *statfs = check_calloc(1, sizeof(*statfs));
-
 	(void)path;
-	request->loop = loop;
-	request->cb = cb;
-	request->result = 0;
-	request->ptr = sim_uv_host(loop)->disk_full ? &full : &room;
-	statfs->request = request;
-	sim_uv_host(loop)->handles++;
-	sim_plan(&statfs->event, sim_below(LOOKUP_MAX_US), statfs_done,
-		 sim_uv_host(loop));
+	*out = sim.host->disk_full ? 0 : (uint64_t)1 << 40;
 	return 0;
-}
-
-void uv_fs_req_cleanup(uv_fs_t *request)
-{
-	(void)request;
 }
 
 uv_buf_t uv_buf_init(char *base, unsigned len)

@@ -334,6 +334,10 @@ static void an_invited_node_founds_no_cluster(void **state)
 	struct node_status status;
 	struct datadir d;
 
+	f->config.bootstrap = false;
+	assert_int_equal(node_fixture_open(f), 0);
+	node_close(f->node);
+	f->config.bootstrap = true;
 	assert_int_equal(datadir_open(&d, f->dir, &f->err), 0);
 	assert_int_equal(datadir_set_cluster(&d, 77, &f->err), 0);
 	datadir_close(&d);

@@ -8,6 +8,7 @@
  *   leftovers  of work that a crash interrupted: removed
  *   current    read, or made
  *   address    read, if it is there
+ *   vote       must exist if the log does, which is created after it
  *
  * The lock is an "open file description" lock (fcntl(2), F_OFD_SETLK): it also
  * holds between two nodes of one process, and does not vanish when the process
@@ -21,9 +22,11 @@
 #include <ftw.h>
 #include <inttypes.h>
 #include <limits.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -37,12 +40,20 @@ enum {
 	TEXT_MAX = 512,
 	NAME_ROOM = 64, /* For the names of ours behind the path. */
 	REMOVE_FDS = 16,
+	/* A holder that is stopping unlocks this byte and keeps the others. */
+	LOCK_RUNNING_BYTE = 0,
+	LOCK_POLL_MS = 10,
+	/* Time for the holder to notice an unmount, or to die of a signal. */
+	LOCK_GRACE_MS = 1000,
+	/* Longer than the 20 s after which a daemon abandons its stop. */
+	LOCK_STOPPING_MS = 25 * 1000,
 };
 
 #define IDENTITY "identity"
 #define CURRENT  "current"
 #define ADDRESS  "address"
 #define LOCK     "LOCK"
+#define SYNCED   "synced"
 #define FIRST_DB "db-1"
 
 /* The last line of `current`. */
@@ -68,6 +79,20 @@ static void join(char out[DATADIR_PATH_MAX], const struct datadir *d,
 
 /* ---- The directory and its lock --------------------------------------- */
 
+/* Gives a new directory mode 0755, whatever the umask, and makes it durable. */
+static int open_to_all(const char *dir)
+{
+	struct stat st;
+
+	if (stat(dir, &st) != 0) {
+		return -errno;
+	}
+	/* Some file systems have no modes. An inherited set-group-ID bit stays.
+	 */
+	(void)chmod(dir, (st.st_mode & S_ISGID) | 0755);
+	return file_sync_parent(dir);
+}
+
 /* mkdir -p; what is made above is for everybody to pass through. */
 static int make_path(const char *path, struct err *err)
 {
@@ -79,7 +104,7 @@ static int make_path(const char *path, struct err *err)
 	while ((slash = strchr(slash + 1, '/')) != NULL) {
 		*slash = '\0';
 		if (mkdir(part, 0755) == 0) {
-			rv = file_sync_parent(part);
+			rv = open_to_all(part);
 			if (rv != 0) {
 				return explain(err, part, rv);
 			}
@@ -134,9 +159,53 @@ static int not_one(const struct datadir *d, struct err *err)
 	return -ENOENT;
 }
 
+static bool holder_is_stopping(int fd)
+{
+	struct flock lock = {.l_type = F_WRLCK,
+			     .l_whence = SEEK_SET,
+			     .l_start = LOCK_RUNNING_BYTE,
+			     .l_len = 1};
+
+	return fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type == F_UNLCK;
+}
+
+/*
+ * umount(2) and kill(2) return before the daemon has closed its files, so the
+ * next start must wait for it. On success d->lock_fd is fd; else fd is closed.
+ */
+static int lock_file(struct datadir *d, int fd, short type, struct err *err)
+{
+	struct flock lock = {.l_type = type, .l_whence = SEEK_SET};
+	unsigned limit_ms = LOCK_GRACE_MS;
+	char path[DATADIR_PATH_MAX];
+	int rv;
+
+	for (unsigned ms = 0;; ms += LOCK_POLL_MS) {
+		if (fcntl(fd, F_OFD_SETLK, &lock) == 0) {
+			d->lock_fd = fd;
+			return 0;
+		}
+		if (errno != EAGAIN && errno != EACCES) {
+			rv = -errno;
+			join(path, d, LOCK);
+			(void)explain(err, path, rv);
+			break;
+		}
+		if (holder_is_stopping(fd)) {
+			limit_ms = LOCK_STOPPING_MS;
+		}
+		if (ms >= limit_ms) {
+			rv = lock_held(fd, d->path, err);
+			break;
+		}
+		(void)poll(NULL, 0, LOCK_POLL_MS);
+	}
+	(void)close(fd);
+	return rv;
+}
+
 static int take_lock(struct datadir *d, struct err *err)
 {
-	struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
 	char path[DATADIR_PATH_MAX];
 	char pid[32];
 	int rv;
@@ -147,12 +216,8 @@ static int take_lock(struct datadir *d, struct err *err)
 	if (fd < 0) {
 		return explain(err, path, -errno);
 	}
-	if (fcntl(fd, F_OFD_SETLK, &lock) != 0) {
-		rv = -errno;
-		rv = rv == -EAGAIN || rv == -EACCES
-			     ? lock_held(fd, d->path, err)
-			     : explain(err, path, rv);
-		(void)close(fd);
+	rv = lock_file(d, fd, F_WRLCK, err);
+	if (rv != 0) {
 		return rv;
 	}
 	/* For the message above only: that it cannot be written is no harm. */
@@ -160,16 +225,13 @@ static int take_lock(struct datadir *d, struct err *err)
 	if (ftruncate(fd, 0) == 0) {
 		(void)file_write(fd, pid, strlen(pid), 0);
 	}
-	d->lock_fd = fd;
 	return 0;
 }
 
 /* Keeps nodes away, but not others who only look. */
 static int share_lock(struct datadir *d, struct err *err)
 {
-	struct flock lock = {.l_type = F_RDLCK, .l_whence = SEEK_SET};
 	char path[DATADIR_PATH_MAX];
-	int rv;
 	int fd;
 
 	join(path, d, LOCK);
@@ -178,16 +240,18 @@ static int share_lock(struct datadir *d, struct err *err)
 		return errno == ENOENT ? not_one(d, err)
 				       : explain(err, path, -errno);
 	}
-	if (fcntl(fd, F_OFD_SETLK, &lock) != 0) {
-		rv = -errno;
-		rv = rv == -EAGAIN || rv == -EACCES
-			     ? lock_held(fd, d->path, err)
-			     : explain(err, path, rv);
-		(void)close(fd);
-		return rv;
-	}
-	d->lock_fd = fd;
-	return 0;
+	return lock_file(d, fd, F_RDLCK, err);
+}
+
+void datadir_stopping(const struct datadir *datadir)
+{
+	struct flock lock = {.l_type = F_UNLCK,
+			     .l_whence = SEEK_SET,
+			     .l_start = LOCK_RUNNING_BYTE,
+			     .l_len = 1};
+
+	/* After a failure the next process waits for LOCK_GRACE_MS only. */
+	(void)fcntl(datadir->lock_fd, F_OFD_SETLK, &lock);
 }
 
 /* ---- Identity --------------------------------------------------------- */
@@ -260,7 +324,8 @@ static bool is_ignored(const char *name)
 static bool is_ours(const char *name)
 {
 	return strcmp(name, CURRENT) == 0 || strcmp(name, "vote") == 0 ||
-	       strcmp(name, "log") == 0 || is_db_name(name);
+	       strcmp(name, "log") == 0 || strcmp(name, SYNCED) == 0 ||
+	       is_db_name(name);
 }
 
 static int refuse_name(const struct datadir *d, const char *name,
@@ -555,6 +620,68 @@ static int remove_leftovers(const struct datadir *d, struct err *err)
 	return rv;
 }
 
+/* ---- Vote and log ----------------------------------------------------- */
+
+static void set_paths(struct datadir *d)
+{
+	join(d->vote, d, "vote");
+	join(d->log, d, "log");
+	join(d->synced, d, SYNCED);
+}
+
+/* vote_open() would create a blank vote, and the node could vote twice. */
+static int check_vote_exists(const struct datadir *d, struct err *err)
+{
+	bool has_log =
+		access(d->log, F_OK) == 0 || access(d->synced, F_OK) == 0;
+
+	if (has_log && access(d->vote, F_OK) != 0 && errno == ENOENT) {
+		err_set(err, ERR_EXIT_CORRUPT, "%s: missing", d->vote);
+		return -EBADMSG;
+	}
+	return 0;
+}
+
+bool datadir_had_log(const struct datadir *datadir)
+{
+	return datadir->cluster_id != 0 || access(datadir->db, F_OK) == 0;
+}
+
+int datadir_check_state(const struct datadir *datadir,
+			const struct datadir_state *state, struct err *err)
+{
+	const struct log_range *log = &state->log;
+	/* Otherwise the next start aligns the log with a snapshot. */
+	bool is_aligned = datadir->base_index == 0 || datadir->log_fits;
+	/* The first entry of a new cluster is written before any vote. */
+	bool is_bootstrap = log->last == 1 && log->last_term == 1;
+	uint64_t term = MAX(log->last_term, datadir->base_term);
+
+	if (log->first > state->applied_index + 1) {
+		err_set(err, ERR_EXIT_CORRUPT,
+			"%s: goes to entry %" PRIu64
+			", but %s begins with %" PRIu64,
+			datadir->db, state->applied_index, datadir->log,
+			log->first);
+		return -EBADMSG;
+	}
+	if (is_aligned && log->last < state->applied_index) {
+		err_set(err, ERR_EXIT_CORRUPT,
+			"%s: ends with entry %" PRIu64
+			", but the database has applied %" PRIu64,
+			datadir->log, log->last, state->applied_index);
+		return -EBADMSG;
+	}
+	if (state->vote_term < term && !is_bootstrap) {
+		err_set(err, ERR_EXIT_CORRUPT,
+			"%s: term %" PRIu64
+			" is older than the log or the database",
+			datadir->vote, state->vote_term);
+		return -EBADMSG;
+	}
+	return 0;
+}
+
 /* ---- Calls ------------------------------------------------------------ */
 
 static int open_locked(struct datadir *d, struct err *err)
@@ -568,11 +695,13 @@ static int open_locked(struct datadir *d, struct err *err)
 	if (rv == 0) {
 		rv = load_address(d, err);
 	}
+	set_paths(d);
+	if (rv == 0) {
+		rv = check_vote_exists(d, err);
+	}
 	if (rv == 0) {
 		rv = remove_leftovers(d, err);
 	}
-	join(d->vote, d, "vote");
-	join(d->log, d, "log");
 	return rv;
 }
 
@@ -620,8 +749,7 @@ static int read_locked(struct datadir *d, struct err *err)
 		err_set(err, ERR_EXIT_USAGE, "%s: has no database yet",
 			d->path);
 	}
-	join(d->vote, d, "vote");
-	join(d->log, d, "log");
+	set_paths(d);
 	return rv;
 }
 

@@ -32,6 +32,7 @@
 #include <sys/types.h>
 
 #include "store/base/err.h"
+#include "store/base/logger.h"
 #include "store/base/thread.h"
 #include "store/command.h"
 #include "store/entry.h"
@@ -115,6 +116,7 @@ struct store_config {
 	 * apply keeps in memory is not read, so that much may be damaged.
 	 */
 	bool read_only;
+	const struct logger *logger; /* NULL: nothing is logged. */
 
 	/*
 	 * An inode, or what a name stands for, was changed, and reads see it.
@@ -248,6 +250,12 @@ const struct store_grant *store_grants(const struct store *store,
 /* Index and term of the last entry applied; 0 before the first. Thread: any. */
 uint64_t store_applied_index(const struct store *store) ANY_THREAD;
 uint64_t store_applied_term(const struct store *store) ANY_THREAD;
+
+/*
+ * The applied index of a store that was opened `read_only`, from its database.
+ * Errors: -EBADMSG, -EIO; see store_fault().
+ */
+int store_read_applied_index(struct store *store, uint64_t *out);
 
 /*
  * The members as of the last CHANGE entry applied.

@@ -14,39 +14,16 @@ set -eu
 release=${1:?a Debian release}
 dir=${2:?a directory}
 here=$(cd "$(dirname "$0")" && pwd)
+# shellcheck source=tests/lib/apt_lib.sh
+. "$here/../lib/apt_lib.sh"
 MODULES="virtio_pci 9pnet_virtio 9p fuse loop ext4 crc32c_generic"
 
 [ ! -e "$dir/initramfs" ] || exit 0
 rm -rf "$dir"
-mkdir -p "$dir"
-cd "$dir"
-mkdir -p work/lists/partial work/root
-cd work
+mkdir -p "$dir/work/root"
+cd "$dir/work"
 
-# The mirror that serves this machine's own release serves the others too.
-own=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
-# shellcheck disable=SC2016 # apt-get expands them.
-mirror=$(apt-get indextargets --format '$(RELEASE) $(COMPONENT) $(REPO_URI)' \
-	'Created-By: Packages' |
-	awk -v own="$own" '$1 == own && $2 == "main" { print $3; exit }')
-[ -n "$mirror" ] || {
-	echo "$0: no source for Debian $own is configured" >&2
-	exit 1
-}
-keyring=/usr/share/keyrings/debian-archive-keyring.gpg
-echo "deb [arch=amd64 signed-by=$keyring] $mirror $release main" >sources.list
-
-# Runs an apt command with package lists of its own.
-private_apt() {
-	command=$1
-	shift
-	"$command" -o "Dir::Etc::SourceList=$PWD/sources.list" \
-		-o Dir::Etc::SourceParts=- -o "Dir::State::Lists=$PWD/lists" \
-		-o Dir::State::Status=/dev/null -o "Dir::Cache=$PWD" \
-		-o Acquire::Languages=none -o "APT::Sandbox::User=$(id -un)" "$@"
-}
-
-private_apt apt-get -qq update
+use_release "$release"
 package=${KERNEL_PACKAGE:-$(private_apt apt-cache pkgnames linux-image- |
 	grep -E '^linux-image-[0-9][-+.0-9deb]*-amd64$' | sort -V | head -n 1)}
 private_apt apt-get -qq download "${package:?$release offers no kernel}"

@@ -25,7 +25,8 @@ flock "$kernel.lock" "$here/fetch.sh" "$release" "$kernel" >&2
 exchange=$(mktemp -d)
 trap 'rm -rf "$exchange"' EXIT
 {
-	for name in PATH CI HUFFCTL HUFFLERAFT STORY_LIMIT TOOLS; do
+	echo 'export PATH=/usr/sbin:/usr/bin:/sbin:/bin'
+	for name in CI HUFFCTL HUFFLERAFT STORY_LIMIT TOOLS; do
 		printf 'export %s=%q\n' "$name" "${!name:-}"
 	done
 	echo 'echo "# Linux $(uname -r), $(uname -v)"'

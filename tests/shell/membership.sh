@@ -149,8 +149,8 @@ dies_early() {
 	check "another one does not vote yet" becomes_standby
 	check "it is killed" dies
 	check "and loses its data" loses_data
-	check "it comes back with none" blank 4
-	check "the call that waits adds it anew" wait "$asked"
+	launch_node 4 # It may be added before it is seen unjoined.
+	check "it comes back with none, and the waiting call adds it" wait "$asked"
 	check "and it votes" has_role_4 voter
 	check "it is gone, too" leaves_4
 	NODE_PRELOAD=

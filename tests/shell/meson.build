@@ -62,7 +62,6 @@ long_stories = {
   'lock_loss': 300,
   'locks': 600,
   'lost_log_cluster': 240,
-  'mixed_rocksdb': 300,
   'mmap': 300,
   'mount_again': 120,
   'moved': 120,
@@ -196,6 +195,18 @@ foreach name, story : long_stories_alone
     timeout: story[2] * patience,
   )
 endforeach
+
+if rocksdb_dep.version().version_compare('<8')
+  test(
+    'mixed_rocksdb',
+    files('mixed_rocksdb.sh'),
+    suite: 'long',
+    protocol: 'tap',
+    depends: story_depends,
+    env: story_env + {'TRIXIE_ROOT': meson.project_build_root() / 'trixie'},
+    timeout: 600,
+  )
+endif
 
 foreach release : ['bookworm', 'trixie']
   foreach name, arguments : kernel_stories

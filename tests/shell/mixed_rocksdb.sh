@@ -3,9 +3,15 @@
 # Nodes with the RocksDB of Debian 12 and of Debian 13 use each other's
 # snapshots.
 #
-# DEBIAN13_ROOT names a Debian 13 tree with librocksdb9.10 installed, as
-# debootstrap(8) makes it. RocksDB's C interface is the same in both versions,
-# so this machine's daemon runs with the loader and the libraries of that tree.
+# RocksDB's C interface is the same in both versions, so this machine's daemon
+# runs with the loader and the libraries of Debian 13, unpacked in $TRIXIE_ROOT.
+
+# The download needs the network, which the test itself does not have.
+if [ "${1:-}" != isolated ]; then
+	[ -d "${TRIXIE_ROOT:?}" ] ||
+		"$(dirname "$0")/../compat/unpack_trixie.sh" "$TRIXIE_ROOT" >&2 || exit
+	exec "$(dirname "$0")/isolated.sh" "$0" isolated
+fi
 
 # shellcheck source=tests/shell/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -14,11 +20,7 @@
 
 need_fuse
 [ -z "$SANITIZER" ] || skip_all "a sanitizer needs this machine's libraries"
-ldd "$HUFFLERAFT" | grep -qF librocksdb.so.7.8 ||
-	skip_all "the daemon is not built with RocksDB 7.8"
-LIBS=${DEBIAN13_ROOT:-}/usr/lib/$(uname -m)-linux-gnu
-[ -e "$LIBS/librocksdb.so.9.10" ] ||
-	skip_all "DEBIAN13_ROOT names no tree with RocksDB 9.10"
+LIBS=$TRIXIE_ROOT/usr/lib/$(uname -m)-linux-gnu
 
 mkdir "$WORK/lib"
 ln -s "$LIBS/librocksdb.so.9.10" "$WORK/lib/librocksdb.so.7.8"

@@ -1,0 +1,30 @@
+# shellcheck shell=sh
+# Downloads packages of any Debian release into the current directory, without
+# touching this machine's package lists.
+
+# private_apt COMMAND ARGUMENT...: apt-get or apt-cache, after use_release.
+private_apt() {
+	command=$1
+	shift
+	"$command" -o "Dir::Etc::SourceList=$PWD/sources.list" \
+		-o Dir::Etc::SourceParts=- -o "Dir::State::Lists=$PWD/lists" \
+		-o Dir::State::Status=/dev/null -o "Dir::Cache=$PWD" \
+		-o Acquire::Languages=none -o "APT::Sandbox::User=$(id -un)" \
+		-o Debug::NoLocking=true "$@"
+}
+
+# use_release RELEASE: from the mirror that serves this machine's own release.
+use_release() {
+	own=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
+	mirror=$(apt-get indextargets 'Created-By: Packages' \
+		--format '$(RELEASE) $(COMPONENT) $(REPO_URI)' |
+		awk -v own="$own" '$1 == own && $2 == "main" { print $3; exit }')
+	[ -n "$mirror" ] || {
+		echo "$0: no source for Debian $own is configured" >&2
+		return 1
+	}
+	keyring=/usr/share/keyrings/debian-archive-keyring.gpg
+	echo "deb [signed-by=$keyring] $mirror $1 main" >sources.list
+	mkdir -p lists/partial archives/partial
+	private_apt apt-get -qq update
+}

@@ -5,8 +5,8 @@
  *   FUSE worker   (libfuse)          makes its answer
  *   any           channel_writev()   channel_amend(): is it that answer?
  *
- * Failure modes: none of its own; an INIT of an old kernel is left as it is.
- * Thread: any.
+ * Failure modes: none; a feature that the kernel does not offer is not
+ * requested. Thread: any.
  */
 #include "fs/channel.h"
 
@@ -30,17 +30,22 @@ static bool offers_mapping(const struct fuse_init_in *in)
 void channel_look(struct channel *channel, const void *bytes, size_t len)
 {
 	struct fuse_in_header header;
-	struct fuse_init_in in;
+	struct fuse_init_in in = {0};
 
-	if (len < sizeof(header) + sizeof(in)) {
+	/* Before Linux 5.17 the request ends where flags2 begins. */
+	if (len < sizeof(header) + offsetof(struct fuse_init_in, flags2)) {
 		return;
 	}
 	memcpy(&header, bytes, sizeof(header));
 	if (header.opcode != FUSE_INIT) {
 		return;
 	}
-	memcpy(&in, (const char *)bytes + sizeof(header), sizeof(in));
+	len -= sizeof(header);
+	memcpy(&in, (const char *)bytes + sizeof(header),
+	       len < sizeof(in) ? len : sizeof(in));
 	atomic_store(&channel->may_map, offers_mapping(&in));
+	atomic_store(&channel->parallel_dirops,
+		     (in.flags & FUSE_PARALLEL_DIROPS) != 0);
 	atomic_store(&channel->init, header.unique);
 }
 
@@ -55,13 +60,20 @@ void channel_amend(struct channel *channel, struct iovec *iov, int n)
 		return;
 	}
 	memcpy(&header, iov[0].iov_base, sizeof(header));
-	if (header.unique != init || header.error != 0 ||
-	    !atomic_load(&channel->may_map)) {
+	if (header.unique != init || header.error != 0) {
 		return;
 	}
 	memcpy(&out, iov[1].iov_base, sizeof(out));
-	out.flags |= FUSE_INIT_EXT;
-	out.flags2 |= DIRECT_IO_ALLOW_MMAP;
+	if (atomic_load(&channel->may_map)) {
+		out.flags |= FUSE_INIT_EXT;
+		out.flags2 |= DIRECT_IO_ALLOW_MMAP;
+	}
+	if (atomic_load(&channel->parallel_dirops)) {
+		out.flags |= FUSE_PARALLEL_DIROPS;
+	}
+	if ((out.flags & FUSE_MAX_PAGES) != 0) {
+		out.max_pages++;
+	}
 	memcpy(iov[1].iov_base, &out, sizeof(out));
 	/* Numbers are used again. */
 	atomic_store(&channel->init, 0);

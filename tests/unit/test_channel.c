@@ -74,6 +74,38 @@ static void an_older_kernel_is_asked_for_nothing(void **state)
 	assert_int_equal(amended(&channel, UNIQUE, 0).flags, FLAGS);
 }
 
+static void parallel_lookups_do_not_depend_on_mappings(void **state)
+{
+	struct channel channel = {0};
+	struct request_bytes bytes = {
+		.header = {.opcode = FUSE_INIT, .unique = UNIQUE},
+		.in = {.flags = FUSE_PARALLEL_DIROPS},
+	};
+
+	(void)state;
+	look(&channel, FUSE_INIT_EXT | FUSE_PARALLEL_DIROPS, 0);
+	assert_int_equal(amended(&channel, UNIQUE, 0).flags,
+			 FLAGS | FUSE_PARALLEL_DIROPS);
+	/* The short request of a kernel without flags2. */
+	channel_look(&channel, &bytes,
+		     offsetof(struct request_bytes, in.flags2));
+	assert_int_equal(amended(&channel, UNIQUE, 0).flags,
+			 FLAGS | FUSE_PARALLEL_DIROPS);
+}
+
+static void an_unaligned_buffer_gets_one_more_page(void **state)
+{
+	struct channel channel = {0};
+	struct fuse_out_header header = {.unique = UNIQUE};
+	struct fuse_init_out out = {.flags = FUSE_MAX_PAGES, .max_pages = 16};
+	struct iovec iov[] = {{&header, sizeof(header)}, {&out, sizeof(out)}};
+
+	(void)state;
+	look(&channel, FUSE_MAX_PAGES, 0);
+	channel_amend(&channel, iov, 2);
+	assert_int_equal(out.max_pages, 17);
+}
+
 static void other_messages_are_left_alone(void **state)
 {
 	struct channel channel = {0};
@@ -86,7 +118,7 @@ static void other_messages_are_left_alone(void **state)
 	channel_look(&channel, &bytes, sizeof(bytes));
 	assert_int_equal(amended(&channel, UNIQUE, 0).flags, FLAGS);
 	bytes.header.opcode = FUSE_INIT;
-	channel_look(&channel, &bytes, sizeof(bytes) - 1);
+	channel_look(&channel, &bytes, sizeof(bytes.header) + 1);
 	assert_int_equal(amended(&channel, UNIQUE, 0).flags, FLAGS);
 	look(&channel, FUSE_INIT_EXT, ALLOW_MMAP);
 	assert_int_equal(amended(&channel, UNIQUE + 1, 0).flags, FLAGS);
@@ -98,6 +130,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(mappings_are_asked_for_where_they_are_offered),
 		cmocka_unit_test(an_older_kernel_is_asked_for_nothing),
+		cmocka_unit_test(parallel_lookups_do_not_depend_on_mappings),
+		cmocka_unit_test(an_unaligned_buffer_gets_one_more_page),
 		cmocka_unit_test(other_messages_are_left_alone),
 	};
 

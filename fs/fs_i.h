@@ -22,11 +22,13 @@
 #include "fs/fs.h"
 #include "fs/handle.h"
 #include "fs/notify.h"
+#include "fs/pages.h"
 #include "fs/process.h"
 #include "fs/proof.h"
 #include "fs/refusal.h"
 #include "fs/sweep.h"
 #include "fs/wait.h"
+#include "fs/wal.h"
 
 enum {
 	FS_WORKERS = 4,
@@ -60,6 +62,8 @@ struct fs {
 
 	struct channel channel;
 	struct notify notify;
+	struct pages pages;
+	struct wal_indexes wal;
 	struct dead dead;
 	struct proofs proofs;
 	struct files files;
@@ -130,6 +134,28 @@ void fs_op_statfs(fuse_req_t req, fuse_ino_t ino);
 void fs_op_forget(fuse_req_t req, fuse_ino_t ino, uint64_t lookups);
 void fs_op_forget_multi(fuse_req_t req, size_t n,
 			struct fuse_forget_data *forgets);
+
+/* view.c; the rest of it is declared in handle.h. */
+
+/* A view of the newest state; one more reference to a view. snapshot_put(). */
+struct snapshot *snapshot_new(struct fs *fs);
+struct snapshot *snapshot_get(struct fs *fs, struct snapshot *snapshot);
+/* A GETATTR reports this size of the store's inode `ino`. */
+void views_note_size(struct fs *fs, uint64_t ino, uint64_t size);
+/*
+ * Precedes a read up to offset `end`. If a GETATTR has reported bytes beyond
+ * the handle's view, and they were only appended, the view now includes them.
+ */
+void handle_extend_view(struct fs *fs, struct handle *handle, uint64_t end);
+/* The handle has read all of this version, and must not go on in another. */
+void handle_end_view_at(struct fs *fs, struct handle *handle,
+			const struct inode *inode);
+
+/* copy.c */
+void fs_op_copy_file_range(fuse_req_t req, fuse_ino_t ino_in, off_t off_in,
+			   struct fuse_file_info *fi_in, fuse_ino_t ino_out,
+			   off_t off_out, struct fuse_file_info *fi_out,
+			   size_t len, int flags);
 
 /* membership.c */
 void fs_join(fuse_req_t req, uint64_t parent, const char *address);

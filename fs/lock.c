@@ -15,7 +15,8 @@
  *
  * Failure modes: -EROFS (not locked), -ETIMEDOUT (unknown: unlock it or close),
  * -ESTALE (the session has ended, and with it the locks of the handle), -EAGAIN
- * (somebody else has it), -EINTR, -ENOLCK (too many). Never -EDEADLK.
+ * (somebody else has it), -EINTR, -ENOLCK (too many), -EBUSY (see wal.h).
+ * Never -EDEADLK.
  * Thread: FUSE workers, helpers, and the threads that end a proposal.
  */
 #include "fs/lock.h"
@@ -185,8 +186,6 @@ static void lock_proposed(struct request *r, int status)
 static enum locker_news news_of(const struct request *r, int status)
 {
 	switch (status) {
-	case 0:
-		return LOCKER_HOLDS;
 	case -EAGAIN:
 		/* Of an flock: what it had before it has lost. */
 		return r->proposal.command.lock.kind == LOCK_KIND_FLOCK
@@ -213,15 +212,76 @@ static void reply(struct request *r, enum locker_news news, int status)
 	request_reply(r, request_ino_status(status));
 }
 
+static void reply_granted(struct request *r, int status)
+{
+	(void)status; /* Always 0. */
+	reply(r, LOCKER_HOLDS, 0);
+}
+
+/* Reads under the lock must see all that was written before it. */
+static void grant(struct request *r)
+{
+	handle_renew_view(r->fs, r->handle);
+	if (!pages_sync(r, r->ino, reply_granted)) {
+		reply_granted(r, 0);
+	}
+}
+
+/* -EBUSY if a session other than `own` has a lock on this range. */
+static int check_wal_users(struct request *r, uint64_t own)
+{
+	struct store_lock range = r->proposal.command.lock;
+	int rv;
+
+	range.session = own;
+	rv = store_lock_elsewhere(r->fs->store, handle_ino(r->fs, r->handle),
+				  &range);
+	return rv == 1 ? -EBUSY : rv;
+}
+
+/* If the unlock has failed, closing the file repeats it. */
+static void wal_unlocked(struct request *r, int status)
+{
+	(void)status;
+	reply(r, LOCKER_MAY_HOLD, r->published);
+}
+
+/*
+ * See wal.h. The check follows the grant, so of two nodes that race at least
+ * one sees the other's lock.
+ */
+static void wal_granted(struct request *r, int status)
+{
+	struct command *c = &r->proposal.command;
+
+	(void)status; /* Always 0. */
+	r->published = check_wal_users(r, c->session);
+	if (r->published == 0) {
+		grant(r);
+		return;
+	}
+	r->ended = NULL;
+	r->uninterruptible = true;
+	r->proposal.fence = c->session;
+	c->flags = 0;
+	c->lock.type = LOCK_TYPE_UNLOCK;
+	request_propose(r, wal_unlocked);
+}
+
 void lock_end(struct request *r, int status)
 {
+	const struct store_lock *lock = &r->proposal.command.lock;
+
 	if (status == 0 && r->value == LOCK_BUSY) {
 		status = -EAGAIN;
 	}
-	if (status == 0) {
-		handle_renew_view(r->fs, r->handle);
+	if (status != 0) {
+		reply(r, news_of(r, status), status);
+	} else if (wal_is_user_lock(&r->fs->wal, r->ino, lock)) {
+		request_post(r, wal_granted, 0); /* It reads the database. */
+	} else {
+		grant(r);
 	}
-	reply(r, news_of(r, status), status);
 }
 
 /* ---- Unlocking ------------------------------------------------------ */
@@ -360,12 +420,20 @@ static void getlk_gated(struct request *r, int status)
 		rv = store_lock_test(r->fs->store, handle_ino(r->fs, r->handle),
 				     &want, &found);
 	}
+	if (rv == 1 && !node_is_own_session(r->fs->node, found.session)) {
+		found.pid = 0; /* A number of another machine's. */
+		/*
+		 * SQLite trusts an index that has a user, even if that user's
+		 * node fails before the lock is requested.
+		 */
+		if (found.type == LOCK_TYPE_SHARED &&
+		    wal_is_user_lock(&r->fs->wal, r->ino, &want)) {
+			rv = -EBUSY;
+		}
+	}
 	if (rv < 0) {
 		request_reply(r, rv);
 		return;
-	}
-	if (rv == 1 && !node_is_own_session(r->fs->node, found.session)) {
-		found.pid = 0; /* A number of another machine's. */
 	}
 	reply_lock(r, rv == 1 ? &found : NULL);
 }

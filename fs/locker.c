@@ -225,6 +225,22 @@ uint64_t handle_page_fence(struct fs *fs, const struct handle *handle)
 	return fence;
 }
 
+uint64_t handle_copy_fence(struct fs *fs, const struct handle *handle)
+{
+	const struct locker *locker;
+	uint64_t fence;
+
+	mutex_lock(&fs->files.lock);
+	fence = handle_fence_locked(&fs->files, handle, 0);
+	DL_FOREACH (file_real(handle->file)->lockers, locker) {
+		if (locker->kind == LOCK_KIND_POSIX) {
+			fence = join(fence, locker);
+		}
+	}
+	mutex_unlock(&fs->files.lock);
+	return fence;
+}
+
 uint64_t locker_fence(struct fs *fs, const struct handle *handle,
 		      const struct locker *locker)
 {

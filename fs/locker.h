@@ -102,6 +102,11 @@ uint64_t handle_fence_locked(const struct files *files,
 	REQUIRES(files->lock);
 /* That pages of mappings are bound to. */
 uint64_t handle_page_fence(struct fs *fs, const struct handle *handle);
+/*
+ * The fence of COPY_FILE_RANGE, which names no lock owner: the handle's locks
+ * and all POSIX locks of this node on the file.
+ */
+uint64_t handle_copy_fence(struct fs *fs, const struct handle *handle);
 /* That requests of the locker through the handle are bound to. */
 uint64_t locker_fence(struct fs *fs, const struct handle *handle,
 		      const struct locker *locker);

@@ -58,6 +58,7 @@ static const struct fuse_lowlevel_ops fs_ops = {
 	.create = fs_op_create,
 	.read = fs_op_read,
 	.write = fs_op_write,
+	.copy_file_range = fs_op_copy_file_range,
 	.flush = fs_op_flush,
 	.release = fs_op_release,
 	.fsync = fs_op_fsync,
@@ -182,10 +183,10 @@ static bool has_contact(struct fs *fs)
 static void fs_tick(void *ctx)
 {
 	struct fs *fs = ctx;
+	bool contact = has_contact(fs);
 
-	if (fs->options->cache_s > 0) {
-		notify_contact(&fs->notify, has_contact(fs));
-	}
+	notify_contact(&fs->notify, contact);
+	pages_contact(fs, contact);
 	requests_tick(fs);
 	folds_tick(fs);
 	snapshots_tick(fs);
@@ -201,6 +202,8 @@ struct fs *fs_new(const struct options *options, const struct logger *logger)
 	fs->options = options;
 	fs->logger = *logger;
 	notify_init(&fs->notify, options->cache_s);
+	pages_init(&fs->pages);
+	wal_init(&fs->wal);
 	dead_init(&fs->dead);
 	proofs_init(&fs->proofs);
 	files_init(&fs->files);
@@ -234,6 +237,8 @@ void fs_free(struct fs *fs)
 	files_fini(&fs->files);
 	proofs_fini(&fs->proofs);
 	dead_fini(&fs->dead);
+	wal_fini(&fs->wal);
+	pages_fini(&fs->pages);
 	notify_fini(&fs->notify);
 	free(fs);
 }
@@ -251,6 +256,7 @@ void fs_granted(struct fs *fs, uint64_t session, uint64_t seq)
 void fs_changed(struct fs *fs, const struct store_change *change)
 {
 	notify_changed(&fs->notify, change);
+	pages_changed(fs, change);
 }
 
 void fs_on_unmounted(struct fs *fs, void (*cb)(void *ctx), void *ctx)
@@ -264,7 +270,9 @@ static void fs_op_init(void *userdata, struct fuse_conn_info *conn)
 	struct fs *fs = userdata;
 
 	conn->max_background = FS_BACKGROUND_MAX;
-	conn->want |= conn->capable & FUSE_CAP_ATOMIC_O_TRUNC;
+	conn->max_write = COMMAND_DATA_MAX;
+	conn->want |= conn->capable &
+		      (FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_EXPORT_SUPPORT);
 	/*
 	 * There is no READDIRPLUS: with attributes that may not be kept it
 	 * would fetch them for nothing. Clearing set-user-ID bits at chown and
@@ -488,6 +496,7 @@ void fs_unmount(struct fs *fs)
 		mountpoint_detach(fs->options->mountpoint);
 	}
 	notify_stop(&fs->notify);
+	pages_stop(fs);
 	waits_end(fs);
 	requests_end(fs);
 	errands_end(fs);
@@ -589,6 +598,9 @@ int fs_mount(struct fs *fs, struct node *node, struct err *err)
 		return rv;
 	}
 	rv = notify_start(&fs->notify, fs->session, fs->store);
+	if (rv == 0) {
+		rv = pages_start(fs);
+	}
 	if (rv == 0) {
 		rv = sweep_start(&fs->sweep);
 	}

@@ -72,10 +72,40 @@ static bool lookup_local(struct fs *fs, fuse_req_t req, uint64_t parent,
 	}
 	memcpy(key.bytes, name, strlen(name) + 1);
 	if (files_made_by(fs, &key, fuse_req_ctx(req)->pid, &inode)) {
+		wal_lookup(&fs->wal, inode.ino, name);
 		fs_reply_entry(fs, req, &inode, 0);
 		return true;
 	}
 	return false;
+}
+
+/*
+ * The kernel looks up "." and ".." only to resolve a file handle of
+ * name_to_handle_at(2) whose inode it has evicted. Inode numbers are never
+ * reused, so a handle stays valid for as long as the file has a name.
+ */
+static void lookup_dots_gated(struct request *r, int status)
+{
+	const struct command *c = &r->proposal.command;
+	struct store *store = r->fs->store;
+	struct inode inode;
+	int rv = request_read_status(r, status);
+
+	if (rv == 0) {
+		rv = store_getattr(store, NULL, c->parent, &inode);
+	}
+	if (rv == 0 && inode.nlink == 0) {
+		rv = -ENOENT;
+	}
+	if (rv == 0 && strcmp(c->name, "..") == 0 && inode.parent != 0) {
+		rv = store_getattr(store, NULL, inode.parent, &inode);
+	}
+	if (rv != 0) {
+		request_reply(r, rv);
+		return;
+	}
+	fs_reply_entry(r->fs, r->req, &inode, 0);
+	request_free(r);
 }
 
 void fs_op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
@@ -93,8 +123,14 @@ void fs_op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 		return;
 	}
 	r = request_new(fs, req, VERB_LOOK_UP, len + 1);
-	if (r != NULL) {
-		request_set_name(r, parent, name);
+	if (r == NULL) {
+		return;
+	}
+	request_set_name(r, parent, name);
+	if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0) {
+		/* It may be the first request of its call: see proof.h. */
+		request_gate(r, lookup_dots_gated);
+	} else {
 		request_take_proof(r, 0);
 		request_gate(r, lookup_gated);
 	}
@@ -125,14 +161,21 @@ static void lookup_gated(struct request *r, int status)
 		dead_told(&r->fs->dead, r->tid, c->parent, c->name, inode.ino);
 	}
 	refusals_name(&r->fs->refusals, inode.ino, c->parent, c->name);
+	wal_lookup(&r->fs->wal, inode.ino, c->name);
 	(void)files_overlay(r->fs, inode.ino, r->tid, &inode); /* Not kept. */
 	fs_reply_entry(r->fs, r->req, &inode, keep_s);
 	request_free(r);
 }
 
+static void forget(struct fs *fs, uint64_t ino, uint64_t lookups)
+{
+	files_forget(fs, ino, lookups);
+	wal_forget(&fs->wal, ino, lookups);
+}
+
 void fs_op_forget(fuse_req_t req, fuse_ino_t ino, uint64_t lookups)
 {
-	files_forget(fuse_req_userdata(req), ino, lookups);
+	forget(fuse_req_userdata(req), ino, lookups);
 	fuse_reply_none(req);
 }
 
@@ -142,7 +185,7 @@ void fs_op_forget_multi(fuse_req_t req, size_t n,
 	struct fs *fs = fuse_req_userdata(req);
 
 	for (size_t i = 0; i < n; i++) {
-		files_forget(fs, forgets[i].ino, forgets[i].nlookup);
+		forget(fs, forgets[i].ino, forgets[i].nlookup);
 	}
 	fuse_reply_none(req);
 }
@@ -169,6 +212,7 @@ void fs_op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 		return;
 	}
 	r->ino = ino;
+	pages_getattr_begin(r->fs, ino);
 	request_take_proof(r, ino);
 	getattr_start(r, 0);
 }
@@ -262,6 +306,10 @@ static void getattr_answer(struct request *r, bool is_fresh)
 	if (rv != 0) {
 		request_reply(r, request_ino_status(rv));
 		return;
+	}
+	if (S_ISREG(inode.mode)) {
+		views_note_size(fs, ino, inode.size);
+		pages_getattr_end(fs, r->ino, inode.size);
 	}
 	reply_attr(r, &inode, keep_s);
 }
@@ -396,7 +444,9 @@ static void open_reply(struct request *r, bool noflush)
 		.noflush = noflush,
 	};
 
+	pages_open(r->fs, r->ino, r->open_flags, r->inode.size);
 	if (fuse_reply_open(r->req, &fi) != 0) {
+		pages_release(r->fs, r->ino, r->open_flags);
 		handle_close(r->fs, r->handle); /* It was interrupted. */
 	}
 	request_free(r);
@@ -416,6 +466,7 @@ static void open_gated(struct request *r, int status)
 		request_reply(r, rv);
 		return;
 	}
+	r->inode.size = inode.size;
 	if ((r->open_flags & O_TRUNC) != 0) {
 		handle_truncate(r->fs, r->handle, inode.written, r->uid != 0);
 		/* There will be no first bytes that it could wait for. */
@@ -486,9 +537,7 @@ static void read_from(struct request *r, struct snapshot *snapshot)
 	if (n < 0) {
 		request_reply(r, request_ino_status((int)n));
 	} else {
-		if (!r->page) {
-			handle_has_read(r->handle, r->offset, (size_t)n);
-		}
+		handle_has_read(r->handle, r->offset, (size_t)n);
 		(void)fuse_reply_buf(r->req, buf, (size_t)n);
 		request_free(r);
 	}
@@ -502,7 +551,6 @@ void fs_op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
 	struct handle *handle = fs_pointer(fi->fh);
 	struct request *r;
 
-	(void)ino; /* The handle knows. */
 	if (handle->file == NULL) {
 		read_virtual(req, handle, size, (uint64_t)offset);
 		return;
@@ -511,6 +559,7 @@ void fs_op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
 	if (r == NULL) {
 		return;
 	}
+	r->ino = ino;
 	r->handle = handle;
 	r->offset = (uint64_t)offset;
 	r->size = size;
@@ -525,6 +574,19 @@ static void reply_end(struct request *r)
 {
 	(void)fuse_reply_buf(r->req, NULL, 0);
 	request_free(r);
+}
+
+static void read_page(struct request *r)
+{
+	enum handle_read how = handle_read_page(r->fs, r->handle);
+
+	if (how == HANDLE_READ_NEW) {
+		pages_read(r);
+	} else if (how == HANDLE_READ_NOT) {
+		request_reply(r, -EACCES);
+	} else {
+		reply_end(r);
+	}
 }
 
 static void read_start(struct request *r, int status)
@@ -544,17 +606,19 @@ static void read_start(struct request *r, int status)
 	if (fold_settle_reader(fs, r, read_start)) {
 		return;
 	}
-	if (!r->page) {
-		r->fence = handle_fence(fs, handle, r->owner);
+	if (r->page) {
+		read_page(r);
+		return;
 	}
-	if (r->fence != 0 || (!r->page && !handle_reads_on(handle, r->offset,
-							   r->size, r->tid))) {
+	r->fence = handle_fence(fs, handle, r->owner);
+	if (r->fence != 0 ||
+	    !handle_reads_on(handle, r->offset, r->size, r->tid)) {
 		/* Under a lock it is the newest that counts, too. */
 		handle_renew_view(fs, handle);
 	}
-	how = r->page ? handle_read_page(fs, handle)
-		      : handle_read_begin(fs, handle, r->offset, &snapshot,
-					  &r->view_epoch);
+	handle_extend_view(fs, handle, r->offset + r->size);
+	how = handle_read_begin(fs, handle, r->offset, &snapshot,
+				&r->view_epoch);
 	if (how == HANDLE_READ_NEW) {
 		request_gate(r, read_gated);
 	} else if (how == HANDLE_READ_VIEW) {
@@ -588,7 +652,7 @@ static void read_gated(struct request *r, int status)
 	struct snapshot *snapshot = NULL;
 	int rv = request_read_status(r, status);
 
-	if (rv == 0 && !r->page) {
+	if (rv == 0) {
 		rv = handle_view(r->fs, r->handle, r->offset, r->view_epoch,
 				 &snapshot);
 	}

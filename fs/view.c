@@ -63,7 +63,15 @@ void snapshot_put(struct fs *fs, struct snapshot *snapshot)
 	}
 }
 
-static struct snapshot *snapshot_new(struct fs *fs)
+struct snapshot *snapshot_get(struct fs *fs, struct snapshot *snapshot)
+{
+	mutex_lock(&fs->files.lock);
+	snapshot->refs++;
+	mutex_unlock(&fs->files.lock);
+	return snapshot;
+}
+
+struct snapshot *snapshot_new(struct fs *fs)
 {
 	struct snapshot *snapshot = check_calloc(1, sizeof(*snapshot));
 
@@ -106,6 +114,18 @@ void handle_renew_view(struct fs *fs, struct handle *handle)
 	snapshot_put(fs, dropped);
 }
 
+void handle_end_view_at(struct fs *fs, struct handle *handle,
+			const struct inode *inode)
+{
+	struct snapshot *dropped;
+
+	mutex_lock(&fs->files.lock);
+	handle->view_epoch++;
+	dropped = leave(&fs->files, handle, inode);
+	mutex_unlock(&fs->files.lock);
+	snapshot_put(fs, dropped);
+}
+
 bool handle_reads_on(const struct handle *handle, uint64_t offset, size_t size,
 		     pid_t tid)
 {
@@ -128,6 +148,62 @@ void handle_has_read(struct handle *handle, uint64_t offset, size_t n)
 		atomic_store(&handle->last_from, offset);
 		atomic_store(&handle->last_to, offset + n);
 	}
+}
+
+void views_note_size(struct fs *fs, uint64_t ino, uint64_t size)
+{
+	const struct handle *handle;
+	const struct file *file;
+
+	mutex_lock(&fs->files.lock);
+	file = file_find(&fs->files, ino);
+	DL_FOREACH (file == NULL ? NULL : file->handles, handle) {
+		if (handle->snapshot != NULL &&
+		    handle->snapshot->stat_size < size) {
+			handle->snapshot->stat_size = size;
+		}
+	}
+	mutex_unlock(&fs->files.lock);
+}
+
+/* No read barrier is needed: the GETATTR has passed it. */
+void handle_extend_view(struct fs *fs, struct handle *handle, uint64_t end)
+{
+	struct snapshot *dropped = NULL;
+	struct snapshot *old = NULL;
+	struct snapshot *newest;
+	struct inode before;
+	struct inode now;
+	uint64_t ino;
+	bool appended;
+
+	mutex_lock(&fs->files.lock);
+	ino = file_real(handle->file)->ino;
+	if (handle->snapshot != NULL && end > handle->view_size &&
+	    handle->snapshot->stat_size > handle->view_size) {
+		old = handle->snapshot;
+		old->refs++;
+	}
+	mutex_unlock(&fs->files.lock);
+	if (old == NULL) {
+		return;
+	}
+	newest = snapshot_new(fs);
+	appended = store_getattr(fs->store, old->view, ino, &before) == 0 &&
+		   store_getattr(fs->store, newest->view, ino, &now) == 0 &&
+		   now.rewritten == before.rewritten;
+	mutex_lock(&fs->files.lock);
+	if (appended && handle->snapshot == old) {
+		dropped = handle_drop_view(&fs->files, handle);
+		newest->owner = handle;
+		newest->refs++;
+		handle->snapshot = newest;
+		handle->view_size = now.size;
+	}
+	mutex_unlock(&fs->files.lock);
+	snapshot_put(fs, dropped);
+	snapshot_put(fs, newest);
+	snapshot_put(fs, old);
 }
 
 /*

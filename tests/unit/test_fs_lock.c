@@ -660,6 +660,25 @@ static void what_was_granted_at_the_end_is_given_back(void **state)
 	close_file(f, &a);
 }
 
+/* The kernel also forgets single lookups of an inode that it keeps. */
+static void a_wal_index_is_known_until_it_is_forgotten(void **state)
+{
+	struct fuse_fake *f = *state;
+	const struct store_lock lock = {
+		.start = 128, .end = 128, .kind = LOCK_KIND_POSIX};
+	uint64_t other = fuse_fake_file(f, "db-shm.old", "");
+	uint64_t ino = fuse_fake_file(f, "my-db-shm", "");
+
+	assert_false(wal_is_user_lock(&f->fs->wal, other, &lock));
+	assert_int_equal(FAKE(f, fs_op_forget, ino, 100), 0);
+	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "my-db-shm"), 0);
+	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "my-db-shm"), 0);
+	assert_int_equal(FAKE(f, fs_op_forget, ino, 1), 0);
+	assert_true(wal_is_user_lock(&f->fs->wal, ino, &lock));
+	assert_int_equal(FAKE(f, fs_op_forget, ino, 1), 0);
+	assert_false(wal_is_user_lock(&f->fs->wal, ino, &lock));
+}
+
 #define TEST(name)                                                             \
 	cmocka_unit_test_setup_teardown(name, fuse_fake_set_up,                \
 					fuse_fake_tear_down)
@@ -687,6 +706,7 @@ int main(void)
 		TEST(a_grant_that_was_missed_is_found),
 		TEST(the_end_of_the_mount_ends_the_waiting),
 		TEST(what_was_granted_at_the_end_is_given_back),
+		TEST(a_wal_index_is_known_until_it_is_forgotten),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

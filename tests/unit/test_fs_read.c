@@ -22,6 +22,8 @@ enum { ROOT = STORE_ROOT_INO, DEADLINE_MS = 60000 };
 /* How many have come to the read gate. */
 static _Atomic unsigned gated_n;
 static bool is_follower; /* Which is never fresh without asking. */
+static bool holds_gate;  /* The next one stays closed, in held_gate. */
+static struct gate *held_gate;
 
 /* The linker puts the first in the place of the second (--wrap). */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
@@ -32,6 +34,11 @@ bool __wrap_process_in_call(pid_t tid, struct process_call *out);
 bool __wrap_node_gate(struct node *node, struct gate *gate)
 {
 	atomic_fetch_add(&gated_n, 1);
+	if (holds_gate) {
+		holds_gate = false;
+		held_gate = gate;
+		return false;
+	}
 	if (is_follower) {
 		gate->cb(gate, 0);
 		return false;
@@ -386,6 +393,81 @@ static void what_is_changed_is_dropped(void **state)
 	await(fuse_fake_epochs, 0);
 }
 
+/* ---- The page cache ------------------------------------------------- */
+
+static _Atomic unsigned stored_size;
+
+/* In place of libfuse's. */
+int fuse_lowlevel_notify_store(struct fuse_session *se, fuse_ino_t ino,
+			       off_t offset, struct fuse_bufvec *bufv,
+			       enum fuse_buf_copy_flags flags)
+{
+	(void)se;
+	(void)ino;
+	(void)flags;
+	atomic_store(&stored_size,
+		     (unsigned)offset + (unsigned)bufv->buf[0].size);
+	return 0;
+}
+
+static struct fuse_file_info open_file(struct fuse_fake *f, uint64_t ino,
+				       int flags)
+{
+	struct fuse_file_info fi = {.flags = flags};
+
+	assert_int_equal(FAKE(f, fs_op_open, ino, &fi), 0);
+	fi = f->req.fi;
+	fi.lock_owner = 0; /* Its READs are for the page cache. */
+	return fi;
+}
+
+/* Gives the thread the time to invalidate, which it must not do. */
+static void assert_not_invalidated(unsigned before)
+{
+	(void)poll(NULL, 0, 4 * PAGES_QUIET_MS);
+	assert_int_equal(fuse_fake_dropped(), before);
+}
+
+/* Else a daemon that is killed could wait for its own answer for ever. */
+static void invalidation_waits_for_page_reads_and_writers(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "k", "v1");
+	const struct command append = {.type = COMMAND_WRITE,
+				       .ino = ino,
+				       .flags = COMMAND_APPEND,
+				       .data = (const uint8_t *)"+",
+				       .data_len = 1};
+	struct fuse_file_info reader;
+	struct fuse_file_info writer;
+	unsigned before = fuse_fake_dropped();
+
+	fuse_fake_hold_tick(f);
+	pages_contact(f->fs, true);
+	assert_int_equal(pages_start(f->fs), 0);
+	reader = open_file(f, ino, O_RDONLY);
+	assert_int_equal(FAKE(f, fs_op_read, ino, 4096, 0, &reader), 0);
+	holds_gate = true;
+	fs_op_read(fuse_fake_other(f, 0), ino, 4096, 0, &reader);
+	assert_int_equal(fuse_fake_elsewhere(f, &append), 0);
+	assert_not_invalidated(before);
+	held_gate->cb(held_gate, -EIO);
+	assert_int_equal(fuse_fake_wait_other(f, 0), EIO);
+	await(fuse_fake_dropped, before);
+
+	writer = open_file(f, ino, O_RDWR);
+	assert_int_equal(FAKE(f, fs_op_read, ino, 4096, 0, &reader), 0);
+	before = fuse_fake_dropped();
+	assert_int_equal(fuse_fake_elsewhere(f, &append), 0);
+	assert_not_invalidated(before);
+	assert_int_equal(FAKE(f, fs_op_release, ino, &writer), 0);
+	await(fuse_fake_dropped, before);
+
+	pages_stop(f->fs);
+	assert_int_equal(atomic_load(&stored_size), 4);
+	assert_int_equal(FAKE(f, fs_op_release, ino, &reader), 0);
+}
+
 #define CACHING(name)                                                          \
 	cmocka_unit_test_setup_teardown(name, fuse_fake_set_up_caching,        \
 					fuse_fake_tear_down)
@@ -411,6 +493,7 @@ int main(void)
 		CACHING(what_the_store_says_is_kept),
 		CACHING(what_only_some_are_told_is_not_kept),
 		CACHING(what_is_changed_is_dropped),
+		CACHING(invalidation_waits_for_page_reads_and_writers),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -554,6 +554,7 @@ static void the_kernel_is_asked_for_what_is_wanted(void **state)
 	assert_int_equal(f->conn.want,
 			 FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_ASYNC_READ);
 	assert_int_equal(f->conn.max_background, FS_BACKGROUND_MAX);
+	assert_int_equal(f->conn.max_write, COMMAND_DATA_MAX);
 	fs_unmount(f->fs);
 }
 

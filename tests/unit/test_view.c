@@ -168,6 +168,28 @@ static void what_was_added_just_now_comes_after_the_end(void **state)
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
 }
 
+static void appended_bytes_are_read_once_getattr_reports_them(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "k", "abc");
+	struct fuse_file_info fi = open_file(f, ino, O_RDONLY);
+
+	assert_read(f, ino, &fi, 0, 3, "abc");
+	add(f, ino, "def");
+	assert_int_equal(FAKE(f, fs_op_getattr, ino, NULL), 0);
+	atomic_fetch_sub(&skew_ms, VIEW_AGE_MAX_MS); /* The view is young. */
+	assert_read(f, ino, &fi, 3, 2, "de");
+	atomic_store(&skew_ms, 0);
+	add(f, ino, "gh");
+	assert_int_equal(FAKE(f, fs_op_getattr, ino, NULL), 0);
+	assert_read(f, ino, &fi, 5, 9, "fgh");
+	/* A longer value that replaces the file is not mixed in. */
+	(void)fuse_fake_file(f, "k", "ABCDEFGHIJKL");
+	assert_int_equal(FAKE(f, fs_op_getattr, ino, NULL), 0);
+	assert_read(f, ino, &fi, 8, 9, "");
+	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
+}
+
 static void whoever_had_read_all_is_told_no_error(void **state)
 {
 	struct fuse_fake *f = *state;
@@ -523,6 +545,7 @@ int main(void)
 		TEST(what_is_replaced_meanwhile_is_not_mixed_in),
 		TEST(what_was_added_is_read_on),
 		TEST(what_was_added_just_now_comes_after_the_end),
+		TEST(appended_bytes_are_read_once_getattr_reports_them),
 		TEST(whoever_had_read_all_is_told_no_error),
 		TEST(who_asks_again_sees_what_was_written),
 		TEST(who_goes_back_a_little_reads_on),

@@ -1,0 +1,41 @@
+/*
+ * Recognises the index of an SQLite write-ahead log, so that only one node at a
+ * time can use it.
+ *
+ * The connections to a database in WAL mode share a mapping of DATABASE-shm.
+ * Two machines cannot share memory: each would overwrite the transactions of
+ * the other, without any error. Every connection holds a shared POSIX lock on
+ * byte 128 of that file, and takes it before it maps the file. lock.c refuses
+ * this one lock, and the F_GETLK before it, while another node holds it.
+ *
+ * A lock request carries no name. This table therefore has the inodes that the
+ * kernel has looked up under such a name, until the kernel forgets them.
+ *
+ * Thread: any.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "store/base/thread.h"
+#include "store/store.h"
+
+struct wal_index;
+
+struct wal_indexes {
+	struct mutex lock;
+	struct wal_index *by_ino GUARDED_BY(lock);
+};
+
+void wal_init(struct wal_indexes *indexes);
+void wal_fini(struct wal_indexes *indexes);
+
+/* A LOOKUP or CREATE of `name` is about to be answered with `ino`. */
+void wal_lookup(struct wal_indexes *indexes, uint64_t ino, const char *name);
+/* FORGET. */
+void wal_forget(struct wal_indexes *indexes, uint64_t ino, uint64_t lookups);
+
+/* Whether `lock` is on the byte that marks the users of a WAL index. */
+bool wal_is_user_lock(struct wal_indexes *indexes, uint64_t ino,
+		      const struct store_lock *lock);

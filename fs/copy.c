@@ -55,6 +55,7 @@ static void copy_next(struct request *r, int status);
 static void write_start(struct request *r, int status);
 static void write_done(struct request *r, int status);
 
+/* libfuse sets the parameters. NOLINTNEXTLINE(readability-function-size) */
 void fs_op_copy_file_range(fuse_req_t req, fuse_ino_t ino_in, off_t off_in,
 			   struct fuse_file_info *fi_in, fuse_ino_t ino_out,
 			   off_t off_out, struct fuse_file_info *fi_out,

@@ -568,10 +568,9 @@ static void store_last_byte(struct fs *fs, uint64_t ino,
  * Brings the kernel's cache up to the newest state; unlocks meanwhile. Page
  * READs that arrive get the same version as the size that is stored.
  */
-static void refresh(struct fs *fs, struct cached_file *file)
-	REQUIRES(fs->pages.lock)
+static void refresh(struct fs *fs, struct pages *p, struct cached_file *file)
+	REQUIRES(p->lock)
 {
-	struct pages *p = &fs->pages;
 	struct snapshot *view = snapshot_new(fs);
 	struct extent cached = file->cached;
 	uint64_t size = file->size;
@@ -625,10 +624,9 @@ static void wake(struct work *waiters)
 }
 
 /* Takes the file out of the queue and serves it; unlocks meanwhile. */
-static void serve(struct fs *fs, struct cached_file *file)
-	REQUIRES(fs->pages.lock)
+static void serve(struct fs *fs, struct pages *p, struct cached_file *file)
+	REQUIRES(p->lock)
 {
-	struct pages *p = &fs->pages;
 	struct snapshot *view = drop_view(file);
 	struct snapshot *stat_view = file->stat_view;
 	struct work *waiters = file->waiters;
@@ -639,7 +637,7 @@ static void serve(struct fs *fs, struct cached_file *file)
 	file->waiters = NULL;
 	if (p->runs && file->changed && is_read_only(file) &&
 	    file->reads == 0) {
-		refresh(fs, file);
+		refresh(fs, p, file);
 	}
 	update(p, file);
 	mutex_unlock(&p->lock);
@@ -670,7 +668,7 @@ static void *pages_main(void *arg)
 		}
 		p->wake_ms = file != NULL ? 0 : next_ms;
 		if (file != NULL) {
-			serve(fs, file);
+			serve(fs, p, file);
 		} else if (next_ms == UINT64_MAX) {
 			cond_wait(&p->cond, &p->lock);
 		} else {

@@ -70,6 +70,7 @@ struct snapshot {
 	struct store_view *view;
 	unsigned refs;
 	uint64_t opened_ms;
+	uint64_t stat_size; /* The largest that GETATTR reported since. */
 };
 
 /* One open(2). Everything that is not constant is under files->lock. */

@@ -256,7 +256,7 @@ static int open_node(struct app *a, struct err *err)
 		.ctx = a,
 		.is_open_cb = is_open_cb,
 		.grant_cb = grant_cb,
-		.changed_cb = o->cache_s > 0 ? changed_cb : NULL,
+		.changed_cb = changed_cb,
 		.removed_cb = removed_cb,
 		.fault_cb = node_fault_cb,
 	};

@@ -312,8 +312,12 @@ static void put_reason(FILE *f, const struct refused *refused,
 			    f);
 		break;
 	case -EBUSY:
-		(void)fputs("the members are being changed, or the quorum "
-			    "would be lost",
+		(void)fputs(refused->verb == VERB_LOCK
+				    ? "another node has this SQLite database "
+				      "open in WAL mode, which works on one "
+				      "node at a time; use journal_mode=DELETE"
+				    : "the members are being changed, or the "
+				      "quorum would be lost",
 			    f);
 		break;
 	case -EINVAL:

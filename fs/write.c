@@ -50,7 +50,9 @@ static void reply_create(struct fs *fs, fuse_req_t req, struct handle *handle,
 	handle->keeps_view = (flags & (O_ACCMODE | O_TRUNC)) == O_RDONLY;
 	fs_fill_entry(&entry, inode);
 	fi.fh = (uintptr_t)handle;
+	pages_open(fs, inode->ino, flags, inode->size);
 	if (fuse_reply_create(req, &entry, &fi) != 0) {
+		pages_release(fs, inode->ino, flags);
 		/* It was interrupted: the kernel knows nothing of it. */
 		files_forget(fs, inode->ino, 1);
 		handle_close(fs, handle);
@@ -112,6 +114,7 @@ static bool create_folded(struct fs *fs, fuse_req_t req,
 		return false;
 	}
 	refusals_name(&fs->refusals, made.ino, name->parent, name->bytes);
+	wal_lookup(&fs->wal, made.ino, name->bytes);
 	reply_create(fs, req, handle, &made, flags);
 	return true;
 }
@@ -170,6 +173,7 @@ static void create_done(struct request *r, int status)
 		return;
 	}
 	handle = handle_open(r->fs, r->inode.ino, r->tid);
+	wal_lookup(&r->fs->wal, r->inode.ino, r->proposal.command.name);
 	reply_create(r->fs, r->req, handle, &r->inode, r->open_flags);
 	request_free(r);
 }
@@ -343,7 +347,7 @@ void fs_op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	struct fs *fs = fuse_req_userdata(req);
 	struct handle *handle = handle_of(fi);
 
-	(void)ino; /* The handle knows. */
+	pages_release(fs, ino, fi->flags);
 	(void)fuse_reply_err(req, 0);
 	handle_close(fs, handle);
 }

@@ -405,6 +405,23 @@ int store_lock_test(struct store *store, uint64_t ino,
 	return rv;
 }
 
+int store_lock_elsewhere(struct store *store, uint64_t ino,
+			 const struct store_lock *range)
+{
+	struct lockset set;
+	int rv = read_set(store, ino, &set);
+
+	for (size_t i = 0; rv == 0 && i < set.n_held; i++) {
+		const struct store_lock *held = &set.held[i];
+
+		rv = held->session != range->session &&
+		     held->kind == range->kind && held->start <= range->end &&
+		     range->start <= held->end;
+	}
+	lockset_fini(&set);
+	return rv;
+}
+
 int store_lock_waits(struct store *store, uint64_t ino, uint64_t session,
 		     uint64_t seq)
 {

@@ -450,6 +450,13 @@ int store_lock_test(struct store *store, uint64_t ino,
 		    struct store_lock *out) ANY_THREAD;
 
 /*
+ * Whether a session other than range->session holds a lock of that kind in the
+ * range: 1, 0, -EBADMSG or -EIO. Thread: any.
+ */
+int store_lock_elsewhere(struct store *store, uint64_t ino,
+			 const struct store_lock *range) ANY_THREAD;
+
+/*
  * Whether a LOCK with the result LOCK_QUEUED waits still: 1, or 0 (it was
  * granted or cancelled, or its session has ended), or -EBADMSG, -EIO.
  * Thread: any.

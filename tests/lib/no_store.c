@@ -97,6 +97,15 @@ int store_session(struct store *store, uint64_t session, uint64_t *last_seq)
 	return 0;
 }
 
+int store_lock_elsewhere(struct store *store, uint64_t ino,
+			 const struct store_lock *range)
+{
+	(void)store;
+	(void)ino;
+	(void)range;
+	return 0;
+}
+
 int store_lock_test(struct store *store, uint64_t ino,
 		    const struct store_lock *want, struct store_lock *out)
 {

@@ -24,6 +24,7 @@ stories = {
   'rename': [],
   'restart': [],
   'snapshot_read': [],
+  'syscalls': [],
   'write_forms': [],
 }
 
@@ -58,6 +59,7 @@ long_stories = {
   'rolling': 180,
   'status': 120,
   'storm': 180,
+  'syscalls_faults': 600,
   'tools': 500,
   'xattr': 300,
   'xattr_cluster': 240,

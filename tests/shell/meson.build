@@ -36,6 +36,7 @@ stories = {
   'restart': [],
   'sizeless_disk': [],
   'snapshot_read': [],
+  'syscalls': [],
   'write_forms': [],
 }
 
@@ -76,6 +77,7 @@ long_stories = {
   'start_without_quorum': 240,
   'status': 120,
   'storm': 180,
+  'syscalls_faults': 600,
   'token_files': 120,
   'tools': 500,
   'xattr': 300,

@@ -261,8 +261,7 @@ struct node_status {
 	uint64_t pending;      /* Proposals not answered yet. */
 	uint64_t log_waits_ms; /* For its disk, for how long; or 0. */
 	unsigned request_timeout_ms;
-	uint64_t
-		loop_idle_ms; /* Since the event loop last completed a round. */
+	uint64_t loop_idle_ms; /* Since the event loop's last round. */
 	struct node_delays delays;
 	struct node_quota quota;
 	bool in_snapshot;  /* It receives or installs a snapshot. */

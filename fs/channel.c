@@ -6,7 +6,9 @@
  *   any           channel_writev()   channel_amend(): is it that answer?
  *
  * Failure modes: none; a feature that the kernel does not offer is not
- * requested. Thread: any.
+ * requested.
+ *
+ * Thread: any.
  */
 #include "fs/channel.h"
 

@@ -57,7 +57,7 @@ struct fs {
 	struct node *node;
 	struct store *store;
 	struct fuse_session *session;
-	char device[PROCESS_DEVICE_MAX];
+	dev_t device;
 	void (*unmounted_cb)(void *ctx);
 	void *unmounted_ctx;
 

@@ -16,7 +16,7 @@
  * any node has written to the file since it was opened,
  *
  *   - at a FLUSH by the opening process, if /proc proves that the process has
- * no descriptor left and was not killed;
+ *     no descriptor left and was not killed;
  *   - at FSYNC and RELEASE, which are all that remains if /proc does not say;
  *   - before another use by the same process that depends on it, and before a
  *     change of the same name, or of bytes of the file, by anybody here.

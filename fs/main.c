@@ -580,8 +580,8 @@ static int run(struct app *a)
 	}
 	logger_event(&a->sink.logger, LOGGER_INFO, "stopped", "exit-status=%d",
 		     (int)a->end.exit_status);
-	logsink_close(
-		&a->sink); /* The log is whole when the command returns. */
+	/* The log is complete when the command returns. */
+	logsink_close(&a->sink);
 	daemon_tell_failed(&a->daemon, &a->end);
 	return (int)a->end.exit_status;
 }

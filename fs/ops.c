@@ -557,15 +557,12 @@ static int session_new(struct fs *fs, struct err *err)
 static int mount_session(struct fs *fs, struct err *err)
 {
 	const char *path = fs->options->mountpoint;
-	struct process_mount mount;
 	int rv = mountpoint_mount(fs->mountpoint, fs->session, err);
 
 	if (rv != 0) {
 		return rv;
 	}
-	if (process_mounted_at(path, &mount) == 0) {
-		memcpy(fs->device, mount.device, sizeof(fs->device));
-	}
+	fs->device = fs->mountpoint->device;
 	if (channel_attach(fs->session) != 0) {
 		err_set(err, ERR_EXIT_FAILURE, "cannot mount on %s: no memory",
 			path);

@@ -20,6 +20,7 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/sysmacros.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -457,18 +458,13 @@ static bool is_for_writing(unsigned long flags)
  * system. Unlike a mount ID, the device is the same in all mount namespaces.
  * With these arguments FUSE answers statx(2) without a request to the daemon.
  */
-static bool is_on_other_device(const char *link, const char *device)
+static bool is_on_other_device(const char *link, dev_t device)
 {
-	char found[PROCESS_DEVICE_MAX];
 	struct statx st;
 
-	if (device[0] == '\0' ||
-	    statx(AT_FDCWD, link, AT_STATX_DONT_SYNC, 0, &st) != 0) {
-		return false;
-	}
-	(void)snprintf(found, sizeof(found), "%u:%u", st.stx_dev_major,
-		       st.stx_dev_minor);
-	return strcmp(found, device) != 0;
+	return device != 0 &&
+	       statx(AT_FDCWD, link, AT_STATX_DONT_SYNC, 0, &st) == 0 &&
+	       makedev(st.stx_dev_major, st.stx_dev_minor) != device;
 }
 
 /*
@@ -606,54 +602,4 @@ void process_holds(const struct process_flush *flush, process_holds_cb done,
 	callback = check_malloc(sizeof(*callback));
 	*callback = (struct holds_callback){.done = done, .ctx = ctx};
 	inspect_start(holds_job, &query, sizeof(query), holds_done, callback);
-}
-
-/* Undoes mountinfo's \040 and the like, in place. */
-static void unescape(char *s)
-{
-	char *out = s;
-
-	while (*s != '\0') {
-		if (s[0] == '\\' && s[1] >= '0' && s[1] <= '3' && s[2] != 0 &&
-		    s[3] != 0) {
-			*out++ = (char)((s[1] - '0') * 64 + (s[2] - '0') * 8 +
-					(s[3] - '0'));
-			s += 4;
-		} else {
-			*out++ = *s++;
-		}
-	}
-	*out = '\0';
-}
-
-int process_mounted_at(const char *path, struct process_mount *out)
-{
-	char *line = NULL;
-	size_t size = 0;
-	int rv = -ENOENT;
-	FILE *f = fopen("/proc/self/mountinfo", "re");
-
-	if (f == NULL) {
-		return -errno;
-	}
-	while (getline(&line, &size, f) > 0) {
-		struct process_mount mount;
-		char point[4096];
-		const char *rest = strstr(line, " - ");
-
-		if (rest == NULL ||
-		    sscanf(line, "%*s %*s %31s %*s %4095s", mount.device,
-			   point) != 2 ||
-		    sscanf(rest, " - %63s", mount.type) != 1) {
-			continue;
-		}
-		unescape(point);
-		if (strcmp(point, path) == 0) {
-			*out = mount; /* Later lines lie on top. */
-			rv = 0;
-		}
-	}
-	free(line);
-	(void)fclose(f); /* Nothing was written. */
-	return rv;
 }

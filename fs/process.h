@@ -71,15 +71,13 @@ bool process_is_opening(pid_t tid);
  */
 bool process_is_at_offset(pid_t tid);
 
-enum { PROCESS_DEVICE_MAX = 32, PROCESS_TYPE_MAX = 64 };
-
 /* A thread that waits for the FLUSH of a file. */
 struct process_flush {
 	pid_t tid;
 	pid_t opener; /* The process that opened the file. */
 	/* /proc shows an alias under either of its two inode numbers. */
 	uint64_t inos[2];
-	char device[PROCESS_DEVICE_MAX]; /* "0:45"; "" matches any. */
+	dev_t device; /* Of the mount; 0 matches any. */
 };
 
 enum process_holds {
@@ -101,14 +99,3 @@ typedef void (*process_holds_cb)(void *ctx, enum process_holds holds);
  */
 void process_holds(const struct process_flush *flush, process_holds_cb done,
 		   void *ctx);
-
-/*
- * The device and type of what is mounted at `path` (the topmost).
- * Reads /proc without a timeout, so it is for mounting and unmounting only.
- * Errors: -ENOENT nothing is.
- */
-struct process_mount {
-	char device[PROCESS_DEVICE_MAX];
-	char type[PROCESS_TYPE_MAX];
-};
-int process_mounted_at(const char *path, struct process_mount *out);

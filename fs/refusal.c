@@ -362,6 +362,11 @@ static void put_reason(FILE *f, const struct refused *refused,
 			    "longer than --session-timeout and has lost its "
 			    "locks",
 			    f);
+		if (refused->verb == VERB_WRITE) {
+			(void)fputs(", or the first write after O_TRUNC was at "
+				    "the old size of the file",
+				    f);
+		}
 		break;
 	case -ENOLCK:
 		(void)fputs("too many locks", f);

@@ -393,7 +393,7 @@ void fs_op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	r->handle = handle;
 	r->owner = fi->lock_owner;
 	if (pending) {
-		memcpy(flush.device, fs->device, sizeof(flush.device));
+		flush.device = fs->device;
 		process_holds(&flush, flush_inspected, r);
 	} else {
 		flush_published(r, 0);

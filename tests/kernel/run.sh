@@ -25,7 +25,7 @@ flock "$kernel.lock" "$here/fetch.sh" "$release" "$kernel" >&2
 exchange=$(mktemp -d)
 trap 'rm -rf "$exchange"' EXIT
 {
-	echo 'export PATH=/usr/sbin:/usr/bin:/sbin:/bin'
+	echo 'export PATH=/usr/sbin:/usr/bin:/sbin:/bin PATIENCE=5'
 	for name in CI HUFFCTL HUFFLERAFT STORY_LIMIT TOOLS; do
 		printf 'export %s=%q\n' "$name" "${!name:-}"
 	done

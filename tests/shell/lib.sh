@@ -5,6 +5,7 @@
 # Environment:
 #   HUFFLERAFT  the daemon; TOOLS  the folder of the programs of tests/tools
 #   CI=true     what cannot be tried is a failure, not skipped
+#   PATIENCE    a factor for the time limits of calls and waits
 #   SANITIZER   "address" or "thread" if the daemon was built so
 #   ORDINARY=true  no daemon: the mount point is an ordinary directory, to see
 #               what an ordinary file system does in its place
@@ -23,7 +24,7 @@ unset POSIXLY_CORRECT
 STORY=$(basename "$0" .sh)
 STORY_LIMIT=${STORY_LIMIT:-290} # Seconds; before meson's own limit.
 # Daemons of sanitizers are slow.
-PATIENCE=1
+PATIENCE=${PATIENCE:-1}
 [ -z "$SANITIZER" ] || PATIENCE=3
 # Seconds. They are there for what hangs, and far above the worst pause of a busy
 # machine: a story must not fail because somebody else was at work.

@@ -123,7 +123,11 @@ long_stories_alone = {
 }
 # These also run on the kernels of Debian 12 and 13: {name: its arguments}
 kernel_stories = {
+  'dead_mount': ['2', 'native'],
+  'exec_unwritten': [],
   'rename': [],
+  'snapshot_read': [],
+  'syscalls': [],
 }
 
 sanitizer = get_option('b_sanitize').split(',')[0]

@@ -17,9 +17,8 @@ run_case() {
 	status=$?
 	text=$(echo "$1" | tr _ ' ')
 	if [ "$status" = 77 ]; then
-		# The kernel or the user lacks a feature, which CI must accept too.
-		COUNT=$((COUNT + 1))
-		echo "ok $COUNT - $text # SKIP $(tail -n 1 "$WORK/case")"
+		# The kernel or the user lacks the feature, so there is no test.
+		echo "# not applicable: $text: $(tail -n 1 "$WORK/case")"
 	else
 		check "$text" case_passed "$status"
 	fi

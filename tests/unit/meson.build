@@ -353,7 +353,6 @@ unit_wrapped = {
     'mountpoint_unmount',
     'notify_contact',
     'notify_start',
-    'process_mounted_at',
     'thread_start',
   ],
   'process': ['ferror'],

@@ -298,7 +298,6 @@ int __wrap_mountpoint_check(const char *path, struct err *err);
 int __wrap_mountpoint_mount(struct mountpoint *mp, struct fuse_session *session,
 			    struct err *err);
 void __wrap_mountpoint_unmount(const struct mountpoint *mp, bool force);
-int __wrap_process_mounted_at(const char *path, struct process_mount *out);
 int __wrap_notify_start(struct notify *notify, struct fuse_session *session,
 			struct store *store);
 void __wrap_notify_contact(struct notify *notify, bool has_contact);
@@ -325,6 +324,7 @@ int __wrap_mountpoint_mount(struct mountpoint *mp, struct fuse_session *session,
 			now->options.mountpoint);
 		return -EPERM;
 	}
+	mp->device = 45;
 	return 0;
 }
 
@@ -336,13 +336,6 @@ void __wrap_mountpoint_unmount(const struct mountpoint *mp, bool force)
 	if (!now->busy) {
 		kernel_ends();
 	}
-}
-
-int __wrap_process_mounted_at(const char *path, struct process_mount *out)
-{
-	(void)path;
-	*out = (struct process_mount){.device = "0:45"};
-	return 0;
 }
 
 int __wrap_notify_start(struct notify *notify, struct fuse_session *session,
@@ -537,7 +530,7 @@ static void a_mount_serves_and_is_unmounted(void **state)
 	atomic_store(&f->interruptions, 4);
 	assert_int_equal(mount_it(f), 0);
 	assert_int_equal(f->mounts, 1);
-	assert_string_equal(f->fs->device, "0:45");
+	assert_int_equal(f->fs->device, 45);
 	kernel_sends("a");
 	kernel_sends("b");
 	await(&f->served, 2);

@@ -135,18 +135,19 @@ static enum process_holds check_flush(const struct process_flush *flush)
 	return outcome.holds;
 }
 
-static enum process_holds holds(pid_t pid, uint64_t ino, const char *device)
+static enum process_holds holds(pid_t pid, uint64_t ino, dev_t device)
 {
-	struct process_flush flush = {
-		.tid = pid, .opener = pid, .inos = {UINT64_MAX, ino}};
+	struct process_flush flush = {.tid = pid,
+				      .opener = pid,
+				      .inos = {UINT64_MAX, ino},
+				      .device = device};
 
-	(void)snprintf(flush.device, sizeof(flush.device), "%s", device);
 	return check_flush(&flush);
 }
 
 static bool was_killed(pid_t pid)
 {
-	return holds(pid, UINT64_MAX, "0:0") == PROCESS_KILLED;
+	return holds(pid, UINT64_MAX, 0) == PROCESS_KILLED;
 }
 
 static bool is_killed_if(int signal_number)
@@ -240,8 +241,8 @@ static void many_groups_hide_nothing(void **state)
 static void a_file_that_nobody_has_is_not_held(void **state)
 {
 	(void)state;
-	assert_int_equal(holds(getpid(), UINT64_MAX, "0:0"), PROCESS_HOLDS_NOT);
-	assert_int_equal(holds(0, 1, "0:0"), PROCESS_NOT_VISIBLE);
+	assert_int_equal(holds(getpid(), UINT64_MAX, 0), PROCESS_HOLDS_NOT);
+	assert_int_equal(holds(0, 1, 0), PROCESS_NOT_VISIBLE);
 }
 
 static void only_the_opener_ends_a_file(void **state)
@@ -255,7 +256,6 @@ static void only_the_opener_ends_a_file(void **state)
 
 static void a_descriptor_that_cannot_write_does_not_hold(void **state)
 {
-	struct process_mount mount;
 	struct stat st;
 	int path = open("/proc/self/comm", O_PATH | O_CLOEXEC);
 	int readable = open("/proc/self/comm", O_RDONLY | O_CLOEXEC);
@@ -264,29 +264,18 @@ static void a_descriptor_that_cannot_write_does_not_hold(void **state)
 	(void)state;
 	assert_true(path >= 0 && readable >= 0);
 	assert_int_equal(fstat(path, &st), 0);
-	assert_int_equal(process_mounted_at("/proc", &mount), 0);
-	assert_int_equal(holds(getpid(), st.st_ino, mount.device),
+	assert_int_equal(holds(getpid(), st.st_ino, st.st_dev),
 			 PROCESS_HOLDS_NOT);
 	fd = open("/proc/self/comm", O_WRONLY | O_CLOEXEC);
 	assert_true(fd >= 0);
-	assert_int_equal(holds(getpid(), st.st_ino, mount.device),
-			 PROCESS_HOLDS);
+	assert_int_equal(holds(getpid(), st.st_ino, st.st_dev), PROCESS_HOLDS);
 	/* The same inode number on another file system is another file. */
-	assert_int_equal(holds(getpid(), st.st_ino, "0:0"), PROCESS_HOLDS_NOT);
-	assert_int_equal(holds(getpid(), st.st_ino, ""), PROCESS_HOLDS);
+	assert_int_equal(holds(getpid(), st.st_ino, st.st_dev + 1),
+			 PROCESS_HOLDS_NOT);
+	assert_int_equal(holds(getpid(), st.st_ino, 0), PROCESS_HOLDS);
 	(void)close(fd);
 	(void)close(readable);
 	(void)close(path);
-}
-
-static void mounts_are_found_by_path(void **state)
-{
-	struct process_mount mount;
-
-	(void)state;
-	assert_int_equal(process_mounted_at("/proc", &mount), 0);
-	assert_string_equal(mount.type, "proc");
-	assert_int_equal(process_mounted_at("/proc/self", &mount), -ENOENT);
 }
 
 struct opener {
@@ -459,7 +448,6 @@ int main(void)
 		cmocka_unit_test(many_groups_hide_nothing),
 		cmocka_unit_test(a_file_that_nobody_has_is_not_held),
 		cmocka_unit_test(a_descriptor_that_cannot_write_does_not_hold),
-		cmocka_unit_test(mounts_are_found_by_path),
 		cmocka_unit_test(an_open_call_is_seen),
 		cmocka_unit_test(only_the_opener_ends_a_file),
 		cmocka_unit_test(only_a_visible_read_is_sequential),

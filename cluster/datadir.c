@@ -87,8 +87,7 @@ static int open_to_all(const char *dir)
 	if (stat(dir, &st) != 0) {
 		return -errno;
 	}
-	/* Some file systems have no modes. An inherited set-group-ID bit stays.
-	 */
+	/* It may fail on a file system without modes. Keep set-group-ID. */
 	(void)chmod(dir, (st.st_mode & S_ISGID) | 0755);
 	return file_sync_parent(dir);
 }

@@ -16,8 +16,7 @@ enum {
 	JOIN_RETRY_MS = 1000,
 	/* A running cluster dials each absent member within this time. */
 	JOIN_DIAL_WAIT_MS = 2 * PEERS_RETRY_MAX_MS,
-	/* A foreign cluster that is silent for this time has stopped dialling.
-	 */
+	/* After this silence, a foreign cluster has stopped dialling. */
 	JOIN_FOREIGN_MS = 2 * LINK_HANDSHAKE_MS,
 };
 

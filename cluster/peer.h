@@ -155,8 +155,7 @@ struct peers {
 	unsigned turned_away; /* Strangers that no line in the log tells of. */
 	const char *turned_away_why; /* The last one of them. */
 	uint64_t turned_away_ms;     /* When there was such a line. */
-	/* The last node of a foreign cluster that dialled; not authenticated.
-	 */
+	/* The last foreign node that dialled; not authenticated. */
 	char foreign_address[WIRE_TEXT];
 	uint64_t foreign_ms; /* 0: none has dialled. */
 

@@ -13,8 +13,7 @@ static bool is_reached(uint64_t used, uint64_t limit)
 	return limit != 0 && used >= limit;
 }
 
-/* Otherwise the refused request was oversized, and ordinary writes still fit.
- */
+/* Otherwise the refused request was oversized, and others still fit. */
 static bool is_nearly_reached(uint64_t bytes, uint64_t limit)
 {
 	return is_reached(bytes + MIN(limit / 2, (uint64_t)COMMAND_DATA_MAX),

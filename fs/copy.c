@@ -160,8 +160,7 @@ static void copy_from_view(struct request *r)
 	handle_read_end(fs, c->source, r->view_epoch, (ssize_t)c->len,
 			inode.size, snapshot_get(fs, c->view));
 	r->handle = c->target;
-	/* The kernel clips each call to its cached size, which may be outdated.
-	 */
+	/* The kernel clips each call to its cached size, which may be old. */
 	if (c->from + c->len >= inode.size ||
 	    !pages_sync(r, c->source_ino, copy_next)) {
 		copy_next(r, 0);

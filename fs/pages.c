@@ -248,8 +248,7 @@ void pages_getattr_begin(struct fs *fs, uint64_t ino)
 	mutex_lock(&p->lock);
 	file = find_with_reader(p, ino);
 	if (file != NULL) {
-		/* It counts as in use until the answer, which may never come.
-		 */
+		/* In use until the answer, which may never come. */
 		file->used_ms =
 			clock_ms() + PAGES_DELAY_MAX_MS - PAGES_QUIET_MS;
 	}

@@ -140,8 +140,7 @@ struct db_backlog db_backlog(struct db *db)
 	struct db_backlog backlog = {0};
 	int i;
 
-	/* This runs before each flush: RocksDB's own compactions may fail too.
-	 */
+	/* Before each flush: RocksDB's own compactions may fail too. */
 	(void)db_log_failures(db);
 	/*
 	 * All new files, with what they overlap. Deeper down it is bounded by

@@ -40,8 +40,7 @@ static uint64_t read_number(int dir_fd, const char *name)
 	return n > 0 ? strtoull(text, NULL, 10) : 0;
 }
 
-/* Opens the directory in sysfs of the qgroup of this subvolume, or returns -1.
- */
+/* Opens the sysfs directory of the subvolume's qgroup, or returns -1. */
 static int open_qgroup(const char *dir)
 {
 	struct btrfs_ioctl_ino_lookup_args subvolume = {

@@ -23,8 +23,7 @@ enum logger_level {
 enum {
 	LOGGER_WINDOW_MS = 60000,
 	LOGGER_LINES_MAX = 50, /* Of one event in a window. */
-	/* Beyond this many lines, or during a flood, duplicates are left out.
-	 */
+	/* Beyond this many lines, or in a flood, duplicates are omitted. */
 	LOGGER_REPEATS_MAX = 10,
 	LOGGER_REPORT_MS = 2000, /* From the start of a flood to its report. */
 };

@@ -24,7 +24,7 @@ must_fail() {
 
 # A tree with the checks and nothing else.
 mkdir "$work/empty"
-for dir in .ci cluster examples fs store tests/lint; do
+for dir in .ci cluster docs examples fs store tests/lint; do
 	mkdir -p "$work/empty/$dir"
 done
 cp tests/lint/*.sh "$work/empty/tests/lint"

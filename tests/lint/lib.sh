@@ -31,7 +31,7 @@ ci_files() {
 # All that people write and read.
 text_files() {
 	list '*.c' '*.h' '*.sh' '*.py' 'meson.build' '*.[1-8]' || return 1
-	find . -maxdepth 1 -name '*.md' | need_some '*.md' || return 1
+	find . docs -maxdepth 1 -name '*.md' | need_some '*.md' || return 1
 	ci_files
 }
 

@@ -8,8 +8,9 @@
  *   worker, helper   write_start()   proposes it, as a WRITE does
  *   apply, loop      write_done()    posts copy_next(), or answers
  *
- * A long copy returns a short count after COPY_MS; the next call continues in
- * the source handle's view.
+ * Only a signal ends a long copy early. After a short count the kernel would
+ * clip the next call to the source's cached size, which may have shrunk
+ * meanwhile.
  *
  * Failure modes: those of READ and WRITE. An error that changed nothing is
  * reported only if no part has been written; otherwise the count is short.
@@ -23,10 +24,7 @@
 #include "fs/locker.h"
 #include "fs/request.h"
 
-enum {
-	COPY_MS = 500,
-	COPY_BYTES_MAX = 1 << 30, /* The answer has a count of 32 bits. */
-};
+enum { COPY_BYTES_MAX = 1 << 30 }; /* The answer has a count of 32 bits. */
 
 /* Lies in r->bytes. r->offset and r->size describe the part being written. */
 struct copy {
@@ -37,7 +35,6 @@ struct copy {
 	uint64_t from;       /* Offset in the source of the first byte. */
 	size_t len;
 	size_t done;
-	uint64_t deadline_ms;
 	uint8_t part[];
 };
 
@@ -84,7 +81,6 @@ void fs_op_copy_file_range(fuse_req_t req, fuse_ino_t ino_in, off_t off_in,
 		.source_ino = ino_in,
 		.from = (uint64_t)off_in,
 		.len = len < COPY_BYTES_MAX ? len : COPY_BYTES_MAX,
-		.deadline_ms = clock_ms() + COPY_MS,
 	};
 	r->handle = source;
 	r->offset = (uint64_t)off_out;
@@ -119,7 +115,7 @@ static void copy_refuse(struct request *r, int status)
 /*
  * cp(1) calls fstat(2) first, and the kernel clips its call to that size. If a
  * longer value has replaced the source since then, the copy is of the value
- * that fstat(2) saw, which is whole.
+ * that fstat(2) saw, which is whole. Under a lock only the newest value counts.
  */
 static bool use_uncut_view(struct request *r)
 {
@@ -128,7 +124,7 @@ static bool use_uncut_view(struct request *r)
 	struct snapshot *uncut = NULL;
 	struct inode inode;
 
-	if (c->from == 0) {
+	if (c->from == 0 && handle_copy_fence(fs, c->source) == 0) {
 		uncut = pages_uncut_view(fs, c->source_ino, c->view, c->len,
 					 &inode);
 	}
@@ -179,7 +175,7 @@ static void copy_start(struct request *r, int status)
 	if (fold_settle_reader(fs, r, copy_start)) {
 		return;
 	}
-	if (handle_fence(fs, c->source, 0) != 0 ||
+	if (handle_copy_fence(fs, c->source) != 0 ||
 	    c->from != atomic_load(&c->source->last_to)) {
 		handle_renew_view(fs, c->source);
 	}
@@ -287,8 +283,7 @@ static void write_done(struct request *r, int status)
 	}
 	/* This thread must not use the database, not even to close a view. */
 	request_post(r,
-		     status == 0 && c->done < c->len &&
-				     clock_ms() < c->deadline_ms
+		     status == 0 && c->done < c->len && r->interrupted_ms == 0
 			     ? copy_next
 			     : copy_end,
 		     status);

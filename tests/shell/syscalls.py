@@ -119,6 +119,17 @@ def test_a_copy_takes_the_newest_value_and_its_size(a, b):
         equal(get(a + "/k"), data)
 
 
+def test_a_copy_under_a_new_lock_is_current(a, b):
+    put(a + "/source", b"old value")
+    source = os.open(b + "/source", os.O_RDONLY)
+    target = os.open(b + "/k", os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
+    equal(os.copy_file_range(source, target, 3), 3)
+    put(a + "/source", b"NEW VALUE")
+    fcntl.lockf(os.open(b + "/source", os.O_RDWR), fcntl.LOCK_EX)
+    equal(os.copy_file_range(source, target, 6), 6)
+    equal(get(a + "/k"), b"old VALUE")
+
+
 def test_a_copy_honours_offsets(a, b):
     put(a + "/k", b"0123456789")
     fd = os.open(b + "/k", os.O_RDWR)

@@ -119,6 +119,19 @@ check "the quorum returns after the copy" regain_quorum
 exec 5<&- 6>&-
 check "the target was not truncated" holds "$M1/target" old
 
+# After a short count the kernel would clip the next call to its cached size.
+check "a slow copy is whole after one call" snippet "
+import signal, threading
+put('$M2/two', os.urandom(2 * MIB))
+source = os.open('$M2/two', os.O_RDONLY)
+target = os.open('$M2/copy', os.O_WRONLY | os.O_CREAT | os.O_EXCL)
+def tell_others(number):
+    os.kill($(pid_of 1), number)
+    os.kill($(pid_of 3), number)
+tell_others(signal.SIGSTOP)
+threading.Timer(0.7, tell_others, [signal.SIGCONT]).start()
+equal(os.copy_file_range(source, target, 4 * MIB), 2 * MIB)"
+
 # One process does it all: each close(2) would wait for the stopped daemon.
 check "a copy to or from a file whose lock was lost is refused" snippet "
 import signal

@@ -722,7 +722,9 @@ bool files_overlay(struct fs *fs, uint64_t ino, pid_t tid, struct inode *inode)
 	time_ns = process == 0 ? 0
 			       : changed_at(fs, ino, inode, process, &by_user);
 	if (time_ns == 0) {
-		note_reported_size(fs, ino, inode->size);
+		if (inode->size != 0) {
+			note_reported_size(fs, ino, inode->size);
+		}
 		return false;
 	}
 	inode->mtime_ns = time_ns;

@@ -304,6 +304,27 @@ static void a_write_at_the_old_size_after_lseek_is_refused(void **state)
 	fuse_fake_assert_reads(f, ino, "value");
 }
 
+/* The kernel may apply the reply to the stat(2) and discard the later one. */
+static void a_later_lseek_does_not_hide_the_old_size(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "k", "value");
+	struct fuse_file_info fi = {.flags = O_WRONLY | O_TRUNC};
+
+	assert_int_equal(FAKE(f, fs_op_open, ino, &fi), 0);
+	fi = f->req.fi;
+	for (int has_handle = 0; has_handle <= 1; has_handle++) {
+		fuse_req_t req = fuse_fake_request(f);
+
+		req->ctx.pid = getppid();
+		fs_op_getattr(req, ino, has_handle ? &fi : NULL);
+		assert_int_equal(fuse_fake_wait(f), 0);
+	}
+	assert_int_equal(FAKE(f, fs_op_write, ino, "new", 3, 5, &fi), ESTALE);
+	release(f, &fi);
+	fuse_fake_assert_reads(f, ino, "value");
+}
+
 static void a_process_sees_the_times_that_it_changes(void **state)
 {
 	struct fuse_fake *f = *state;
@@ -526,6 +547,7 @@ int main(void)
 		TEST(what_a_process_starts_finds_the_files_that_it_makes),
 		TEST(other_processes_commit_an_unwritten_file),
 		TEST(a_write_at_the_old_size_after_lseek_is_refused),
+		TEST(a_later_lseek_does_not_hide_the_old_size),
 		TEST(a_process_sees_the_times_that_it_changes),
 		TEST(attributes_of_a_directory_come_after_what_is_made_in_it),
 		TEST(a_file_made_elsewhere_is_not_replaced_by_who_may_not),

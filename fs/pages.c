@@ -113,11 +113,13 @@ static uint64_t due_ms(const struct cached_file *file)
 	uint64_t quiet_ms = file->used_ms + PAGES_QUIET_MS;
 	uint64_t latest_ms = file->queued_ms + PAGES_DELAY_MAX_MS;
 
+	if (file->reads > 0) {
+		/* A stream of READs must not hold a granted lock back for ever.
+		 */
+		return file->waiters != NULL ? latest_ms : UINT64_MAX;
+	}
 	if (file->waiters != NULL) {
 		return 0;
-	}
-	if (file->reads > 0) {
-		return UINT64_MAX;
 	}
 	/* Without pages only the size matters, and a GETATTR updates that. */
 	return quiet_ms < latest_ms || file->cached.end == 0 ? quiet_ms
@@ -126,18 +128,19 @@ static uint64_t due_ms(const struct cached_file *file)
 
 /*
  * Follows each change of a record: queues it if the thread has work with it,
- * and frees it if it is no longer used.
+ * and frees it if it is no longer used. Views and waiters are added only while
+ * the thread runs, and it releases those of queued records before it ends.
  */
 static void update(struct pages *p, struct cached_file *file) REQUIRES(p->lock)
 {
 	bool has_work = file->view != NULL || file->stat_view != NULL ||
 			file->waiters != NULL ||
-			(file->changed && is_read_only(file));
+			(p->runs && file->changed && is_read_only(file));
 
 	if (file->refreshing) {
 		return;
 	}
-	if (has_work && p->runs) {
+	if (has_work) {
 		if (!file->queued) {
 			file->queued = true;
 			file->queued_ms = clock_ms();
@@ -148,11 +151,11 @@ static void update(struct pages *p, struct cached_file *file) REQUIRES(p->lock)
 		}
 		return;
 	}
-	if (file->queued && !has_work) {
+	if (file->queued) {
 		file->queued = false;
 		DL_DELETE(p->queue, file);
 	}
-	if (!file->queued && file->handles == 0 && file->reads == 0) {
+	if (file->handles == 0 && file->reads == 0) {
 		remove_file(p, file);
 	}
 }
@@ -187,7 +190,7 @@ static bool is_writable(int flags)
 	return (flags & O_ACCMODE) != O_RDONLY;
 }
 
-void pages_open(struct fs *fs, uint64_t ino, int flags, uint64_t size)
+void pages_open(struct fs *fs, uint64_t ino, int flags)
 {
 	struct pages *p = &fs->pages;
 	struct cached_file *file;
@@ -198,10 +201,14 @@ void pages_open(struct fs *fs, uint64_t ino, int flags, uint64_t size)
 	file->handles++;
 	file->writers += is_writable(flags) ? 1 : 0;
 	if (file->handles == 1) {
-		file->size = size;
+		/* The file may have grown since the kernel got its size. */
+		file->size = 0;
+		file->changed = true;
+		file->used_ms = clock_ms();
 	}
 	file->cached.end = 0; /* open(2) drops all pages. */
 	view = drop_view(file);
+	update(p, file);
 	mutex_unlock(&p->lock);
 	snapshot_put(fs, view);
 }
@@ -461,6 +468,7 @@ static void read_and_share(struct request *r, struct snapshot *view)
 		if (file->view == NULL) {
 			file->view = view;
 			file->view_offset = r->offset;
+			update(p, file);
 		} else {
 			unused = view;
 		}

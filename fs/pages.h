@@ -71,7 +71,7 @@ void pages_stop(struct fs *fs);
  * OPEN or CREATE is about to be answered; RELEASE has arrived, or that answer
  * failed. `flags` are those of open(2).
  */
-void pages_open(struct fs *fs, uint64_t ino, int flags, uint64_t size);
+void pages_open(struct fs *fs, uint64_t ino, int flags);
 void pages_release(struct fs *fs, uint64_t ino, int flags);
 
 /*

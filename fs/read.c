@@ -460,7 +460,7 @@ static void open_reply(struct request *r, bool noflush)
 		.noflush = noflush,
 	};
 
-	pages_open(r->fs, r->ino, r->open_flags, r->inode.size);
+	pages_open(r->fs, r->ino, r->open_flags);
 	if (fuse_reply_open(r->req, &fi) != 0) {
 		pages_release(r->fs, r->ino, r->open_flags);
 		handle_close(r->fs, r->handle); /* It was interrupted. */
@@ -482,7 +482,6 @@ static void open_gated(struct request *r, int status)
 		request_reply(r, rv);
 		return;
 	}
-	r->inode.size = inode.size;
 	if ((r->open_flags & O_TRUNC) != 0) {
 		handle_truncate(r->fs, r->handle, inode.written, r->uid != 0);
 		/* There will be no first bytes that it could wait for. */

@@ -302,6 +302,18 @@ static void put_unanswered(FILE *f, const struct refused *refused,
 	put_unserved(f, status, members, n);
 }
 
+static void put_stale(FILE *f, const struct refused *refused)
+{
+	(void)fputs("the file is gone, or this node was cut off for longer "
+		    "than --session-timeout and has lost its locks",
+		    f);
+	if (refused->verb == VERB_WRITE) {
+		(void)fputs(", or the first write after O_TRUNC was at the old "
+			    "size of the file",
+			    f);
+	}
+}
+
 static void put_reason(FILE *f, const struct refused *refused,
 		       const struct node_status *status,
 		       const struct node_member *members, unsigned n)
@@ -358,15 +370,7 @@ static void put_reason(FILE *f, const struct refused *refused,
 			    f);
 		break;
 	case -ESTALE:
-		(void)fputs("the file is gone, or this node was cut off for "
-			    "longer than --session-timeout and has lost its "
-			    "locks",
-			    f);
-		if (refused->verb == VERB_WRITE) {
-			(void)fputs(", or the first write after O_TRUNC was at "
-				    "the old size of the file",
-				    f);
-		}
+		put_stale(f, refused);
 		break;
 	case -ENOLCK:
 		(void)fputs("too many locks", f);

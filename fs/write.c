@@ -52,7 +52,7 @@ static void reply_create(struct fs *fs, fuse_req_t req, struct handle *handle,
 	handle->keeps_view = (flags & (O_ACCMODE | O_TRUNC)) == O_RDONLY;
 	fs_fill_entry(&entry, inode);
 	fi.fh = (uintptr_t)handle;
-	pages_open(fs, inode->ino, flags, inode->size);
+	pages_open(fs, inode->ino, flags);
 	if (fuse_reply_create(req, &entry, &fi) != 0) {
 		pages_release(fs, inode->ino, flags);
 		/* It was interrupted: the kernel knows nothing of it. */
@@ -329,12 +329,11 @@ static void warn_once(struct fs *fs, atomic_bool *warned, const char *reason)
 }
 
 /* Without proof that this was the opener's last FLUSH, RELEASE publishes. */
-static void flush_inspected(void *ctx, enum process_holds holds)
+static void flush_inspected(struct request *r, int holds)
 {
-	struct request *r = ctx;
 	struct fs *fs = r->fs;
 
-	switch (holds) {
+	switch ((enum process_holds)holds) {
 	case PROCESS_HOLDS:
 		break;
 	case PROCESS_HOLDS_NOT:
@@ -356,6 +355,13 @@ static void flush_inspected(void *ctx, enum process_holds holds)
 		break;
 	}
 	flush_published(r, 0);
+}
+
+/* The rest may inspect the caller again, which this thread must not wait for.
+ */
+static void holds_cb(void *ctx, enum process_holds holds)
+{
+	request_post(ctx, flush_inspected, (int)holds);
 }
 
 /*
@@ -394,7 +400,7 @@ void fs_op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	r->owner = fi->lock_owner;
 	if (pending) {
 		flush.device = fs->device;
-		process_holds(&flush, flush_inspected, r);
+		process_holds(&flush, holds_cb, r);
 	} else {
 		flush_published(r, 0);
 	}

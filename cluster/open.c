@@ -30,6 +30,7 @@ int open_store(struct node *node, const char *dir, struct err *err)
 {
 	const struct store_config config = {
 		.dir = dir,
+		.rewrite_tables = true,
 		.logger = &node->logger,
 		.changed_cb = node->config.changed_cb,
 		.is_open_cb = node->config.is_open_cb,

@@ -361,6 +361,8 @@ int db_open(struct db **out, const struct db_config *config, struct err *err)
 						  config->buffer_bytes};
 
 		db_change_options(db, &buffer, 1);
+	}
+	if (config->rewrite_tables) {
 		db_table_rewrite(db);
 	}
 	*out = db;

@@ -51,8 +51,9 @@ enum db_use {
 struct db_config {
 	const char *dir; /* At most DB_DIR_MAX bytes. */
 	enum db_use use;
-	size_t cache_bytes;          /* Of what was read. */
-	size_t buffer_bytes;         /* Of what was not flushed. */
+	size_t cache_bytes;  /* Of what was read. */
+	size_t buffer_bytes; /* Of what was not flushed. */
+	bool rewrite_tables; /* Those of another format; may take 20 s. */
 	const struct logger *logger; /* NULL: nothing is logged. */
 };
 

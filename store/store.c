@@ -275,6 +275,7 @@ static int open_database(struct store *store, struct err *err)
 		.buffer_bytes = config->write_buffer_bytes != 0
 					? config->write_buffer_bytes
 					: STORE_WRITE_BUFFER_BYTES,
+		.rewrite_tables = config->rewrite_tables,
 		.logger = config->logger,
 	};
 	struct db *db;
@@ -341,6 +342,7 @@ int store_replace(struct store *store, const char *dir, struct err *err)
 	int rv;
 
 	config.dir = dir;
+	config.rewrite_tables = false; /* The sender would time out. */
 	rv = store_open(&fresh, &config, err);
 	if (rv != 0) {
 		return rv;

@@ -116,6 +116,7 @@ struct store_config {
 	 * apply keeps in memory is not read, so that much may be damaged.
 	 */
 	bool read_only;
+	bool rewrite_tables;         /* See db.h; not for store_replace(). */
 	const struct logger *logger; /* NULL: nothing is logged. */
 
 	/*

@@ -362,7 +362,8 @@ static void write_tables(const char *dir, int format)
 static void tables_of_another_format_are_rewritten(void **state)
 {
 	char dir[TEMPDIR_MAX];
-	struct db_config config = {.dir = dir, .buffer_bytes = 1 << 20};
+	struct db_config config = {
+		.dir = dir, .buffer_bytes = 1 << 20, .rewrite_tables = true};
 	struct db_value value;
 	struct db *db;
 

@@ -220,7 +220,7 @@ static void join_cb(uv_timer_t *timer)
 	struct consensus_view view;
 
 	assert_on_loop();
-	if (node->repair.active && !node->removed) {
+	if (node->repair.begun && !node->removed) {
 		peers_probe(&node->peers, next_join(node));
 	}
 	if (node->consensus == NULL) {

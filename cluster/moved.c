@@ -89,6 +89,7 @@ static void asked_cb(struct member_asked *asked, int status)
 			     strerror(-status));
 	}
 	node->moved.error = status;
+	node->role_changed = true; /* The list may have the address already. */
 	if (!node->closing) {
 		CHECK(uv_timer_start(&node->moved.timer, retry_cb,
 				     MOVED_RETRY_MS, 0) == 0);
@@ -149,18 +150,19 @@ void moved_look(struct node *node, const struct consensus_view *view)
 {
 	unsigned i;
 
-	if (!node->moved.pending || node->moved.asking || node->removed ||
-	    uv_is_active((uv_handle_t *)&node->moved.timer)) {
+	if (!node->moved.pending || node->moved.asking || node->removed) {
 		return;
 	}
 	for (i = 0; i < view->n_members; i++) {
 		if (view->members[i].id != node->datadir.node_id) {
 			continue;
 		}
-		if (strcmp(view->members[i].address, node->address) != 0) {
+		if (strcmp(view->members[i].address, node->address) == 0) {
+			if (!view->changing) {
+				save(node);
+			}
+		} else if (!uv_is_active((uv_handle_t *)&node->moved.timer)) {
 			ask(node);
-		} else if (!view->changing) {
-			save(node);
 		}
 		return;
 	}

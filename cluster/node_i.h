@@ -56,6 +56,7 @@ struct moved {
 /* Its database comes from the others; see repair.c. */
 struct repair {
 	bool active; /* There is no core, until it has come. */
+	bool begun;  /* The start's checks are over: peers may connect. */
 	char damaged_db[DATADIR_PATH_MAX];
 	struct notes_members known; /* As of before the start. */
 	uint64_t led_ms;            /* When last somebody led. */

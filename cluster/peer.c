@@ -148,6 +148,9 @@ static int arbitrate(struct peers *peers, struct peer *peer,
 	    now_ms(peers) < old->deadline_ms) {
 		return is_preferred(peers, link) ? 0 : EALREADY;
 	}
+	if (link->purpose == WIRE_INVITE) {
+		return EALREADY; /* A member under another name is no clone. */
+	}
 	if (peer->contested_ms == 0 ||
 	    now_ms(peers) - peer->contested_ms > PEERS_CONTEST_MS) {
 		peer->contested_ms = now_ms(peers);

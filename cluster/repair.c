@@ -298,6 +298,7 @@ void repair_begin(void *arg)
 		members[i] = (struct peer_address){known->members[i].id,
 						   known->members[i].address};
 	}
+	node->repair.begun = true;
 	peers_set_members(&node->peers, members, known->n);
 	propose_refuse(&node->propose, -EROFS);
 	readindex_refuse(&node->readindex, -ETIMEDOUT);
@@ -402,8 +403,11 @@ int repair_raise_vote(struct node *node, uint64_t term)
 void repair_done(struct node *node)
 {
 	node->repair.active = false;
+	node->repair.begun = false;
 	mutex_lock(&node->lock);
-	node->status.reason[0] = '\0';
+	if (!node->quarantine.active) {
+		node->status.reason[0] = '\0';
+	}
 	mutex_unlock(&node->lock);
 	logger_event(&node->logger, LOGGER_INFO, "repaired", "applied=%llu",
 		     (unsigned long long)store_applied_index(node->store));
@@ -433,7 +437,7 @@ static void save_done_cb(uv_work_t *work, int status)
 		/* So that it is tried again with the next news. */
 		memset(&node->repair.saved, 0, sizeof(node->repair.saved));
 	}
-	/* Those come each second: the same is not told again. */
+	/* News arrives often, so an error is logged only once. */
 	if (rv != 0 && rv != node->repair.save_error) {
 		logger_event(&node->logger, LOGGER_WARNING, "members-not-saved",
 			     "reason=\"%s\"", strerror(-rv));

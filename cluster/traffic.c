@@ -583,7 +583,7 @@ static int admit_cb(void *ctx, const struct link *link)
 	const struct node *node = ctx;
 
 	if (node->consensus == NULL &&
-	    (!node->repair.active || link->purpose != WIRE_PEER)) {
+	    (!node->repair.begun || link->purpose != WIRE_PEER)) {
 		return EAGAIN;
 	}
 	/* One that was removed has to be wiped before it comes back. */

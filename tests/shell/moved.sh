@@ -68,6 +68,34 @@ leads_from() {
 }
 check ".status has it" poll leads_from 2 "$B1"
 
+# ---- Under repair -----------------------------------------------------
+
+# A silent previous address makes the check for a clone last two seconds. The
+# repair must not begin, or even end, before that.
+moves_without_database() {
+	stop_node_of 3 && echo corrupt >"$WORK/d3/db-1/CURRENT" || return 1
+	python3 -c 'import socket, sys, time
+with socket.create_server(("127.0.0.1", int(sys.argv[1]))):
+    print("listening", flush=True)
+    time.sleep(3600)' "${B3#*:}" >"$WORK/silent" &
+	silent=$!
+	note_pid "$silent"
+	poll grep -q listening "$WORK/silent" || return 1
+	launch_node 3 --listen "$(address_of 8)" --join "$B1,$A2"
+	node_serves 3 && kill "$silent" && poll has_ended "$silent" &&
+		poll grep -q ' repaired ' "$WORK/n3.log" &&
+		is "repairing repaired" repair_events
+}
+repair_events() {
+	grep -oE ' repair(ing|ed) ' "$WORK/n3.log" | xargs
+}
+check "a node with a corrupt database moves" moves_without_database
+check "it has the value" holds "$M3/k" v2
+check "all list it there" all_list "$B1" "$A2" "$(address_of 8)"
+check "it has saved its address" poll grep -qF "$(address_of 8)" "$WORK/d3/address"
+check "it moves back" move_node 3 "$B3"
+check "all list it as before" all_list "$B1" "$A2" "$B3"
+
 # ---- The old addresses ------------------------------------------------
 
 new_machine() {

@@ -13,19 +13,20 @@ for module in /modules/*.ko; do
 	insmod "$module"
 done
 
+set -e # The kernel panics when this process ends, which ends QEMU.
 OPTIONS=trans=virtio,version=9p2000.L,msize=512000
-mount -t 9p -o "$OPTIONS,ro,cache=loose" host /host &&
-	mount -t proc proc /host/proc &&
-	mount -t sysfs sysfs /host/sys &&
-	mount -t devtmpfs devtmpfs /host/dev &&
-	mkdir -p /host/dev/shm /host/dev/exchange &&
-	mount -t tmpfs tmpfs /host/dev/shm &&
-	mount -t 9p -o "$OPTIONS" exchange /host/dev/exchange &&
-	ln -s /proc/self/fd /host/dev/fd &&
-	ln -s fd/0 /host/dev/stdin &&
-	ln -s fd/1 /host/dev/stdout &&
-	ln -s fd/2 /host/dev/stderr &&
-	chmod 666 /host/dev/fuse || poweroff -f
+mount -t 9p -o "$OPTIONS,ro,cache=loose" host /host
+mount -t proc proc /host/proc
+mount -t sysfs sysfs /host/sys
+mount -t devtmpfs devtmpfs /host/dev
+mkdir -p /host/dev/shm /host/dev/exchange
+mount -t tmpfs tmpfs /host/dev/shm
+mount -t 9p -o "$OPTIONS" exchange /host/dev/exchange
+ln -s /proc/self/fd /host/dev/fd
+ln -s fd/0 /host/dev/stdin
+ln -s fd/1 /host/dev/stdout
+ln -s fd/2 /host/dev/stderr
+chmod 666 /host/dev/fuse
 
 # A chroot would forbid the user and mount namespaces that tests create.
 exec switch_root /host /bin/sh -c '

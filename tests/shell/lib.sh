@@ -163,10 +163,10 @@ check() {
 	description=$1
 	shift
 	if "$@" >"$OUTPUT" 2>&1; then
-		echo "ok $COUNT - $description"
+		printf 'ok %s - %s\n' "$COUNT" "$description"
 	else
 		FAILED=$((FAILED + 1))
-		echo "not ok $COUNT - $description"
+		printf 'not ok %s - %s\n' "$COUNT" "$description"
 		sed 's/^/# /' "$OUTPUT" | head -n 40
 		[ ! -s "$NODE_LOG" ] || tail -n 3 "$NODE_LOG" | sed 's/^/# log: /'
 	fi

@@ -107,7 +107,8 @@ static void a_full_stderr_drops_lines_and_reports_it(void **state)
 	(void)alarm(DEADLINE_MS / 1000);
 	assert_int_equal(pipe(fds), 0);
 	assert_int_equal(dup2(fds[1], STDERR_FILENO), STDERR_FILENO);
-	assert_int_equal(logsink_open(&sink, "", false, LOGGER_INFO, NULL), 0);
+	/* This level has no rate limit. */
+	assert_int_equal(logsink_open(&sink, "", false, LOGGER_DEBUG, NULL), 0);
 	assert_int_equal(sink.logger.fd, STDERR_FILENO);
 	for (int i = 0; i < LINES; i++) {
 		logger_event(&sink.logger, LOGGER_INFO, "flood", "i=%d", i);

@@ -9,7 +9,7 @@ bench_lib = static_library(
   dependencies: threads_dep,
 )
 
-bench_mount = executable(
+executable(
   'bench_mount',
   'bench_mount.c',
   include_directories: root,
@@ -17,7 +17,7 @@ bench_mount = executable(
   dependencies: threads_dep,
 )
 
-bench_library = executable(
+executable(
   'bench_library',
   'bench_library.c',
   include_directories: root,
@@ -25,7 +25,7 @@ bench_library = executable(
   dependencies: [threads_dep, huffleraft_dep],
 )
 
-bench_etcd = executable(
+executable(
   'bench_etcd',
   'bench_etcd.c',
   include_directories: root,

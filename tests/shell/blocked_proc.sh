@@ -87,7 +87,7 @@ check "two nodes start" start_cluster 2
 check "close returns without a write" blocked 6 'open(key, "w").close()'
 check "the truncation commits" poll limit test ! -s "$WORK/m1/k5"
 check "the log has one warning" \
-	is 1 grep -c 'caller-not-inspectable.*timed out' "$WORK/n2.log"
+	poll is 1 grep -c 'caller-not-inspectable.*timed out' "$WORK/n2.log"
 check "pread returns the newest value" blocked 6 '
 fd = os.open(key, os.O_RDONLY)
 os.pread(fd, 9, 0)

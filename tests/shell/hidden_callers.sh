@@ -174,7 +174,7 @@ for node in 2 3; do
 		new_file_is_found_after_close "$key"
 	check "node $node: pread returns the newest value" pread_is_fresh "$key"
 	check "node $node: sequential reads return one value" read_is_whole "$key"
-	check "node $node: the log has one warning" is 1 \
+	check "node $node: the log has one warning" poll is 1 \
 		grep -c 'caller-not-inspectable.*namespace' "$WORK/n$node.log"
 done
 check "a /proc of another pid namespace is ignored" \

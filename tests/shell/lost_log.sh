@@ -111,7 +111,7 @@ rm -r "$DATA/db-1"
 check "huffctl names a missing database" exits_with 4 "$DATA/db-1" \
 	limit "$HUFFCTL" verify --data-dir "$DATA"
 check "the node rebuilds it from a complete log" start
-check "it logs that" grep -q database-missing "$NODE_LOG"
+check "it logs that" poll grep -q database-missing "$NODE_LOG"
 check "it has the last value" holds "$MNT/key" v150
 
 finish

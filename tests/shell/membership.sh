@@ -42,6 +42,7 @@ check "healed" heal
 
 # stranger SCRIPT: something else that listens at node 4's address.
 stranger() {
+	: >"$WORK/stranger"
 	ip netns exec "${PREFIX}4" python3 -c '
 import os, socket
 s = socket.socket()

@@ -47,6 +47,7 @@ LONG=$(printf '%0300d' 4)
 
 # watch OPTIONS FILE ALLOWED...: starts the reader.
 watch() {
+	: >"$WORK/watch" # The child may open it after the first poll.
 	"$TOOLS/watch_value" -t 3600 -n "$LOOKS" "$@" >"$WORK/watch" 2>&1 &
 	WATCHER=$!
 	note_pid "$WATCHER"

@@ -61,18 +61,3 @@ if cmocka_dep.found() # Else there is all that running needs.
   subdir('tests')
 endif
 subdir('examples')
-
-# Everything but the unit tests, which tests/run.sh builds with sanitizers only.
-if cmocka_dep.found()
-  alias_target(
-    'programs',
-    story_depends,
-    huffleraft_lib,
-    five_nodes,
-    sim_tests['lives'],
-    sim_tests['guards'],
-    bench_etcd,
-    bench_library,
-    bench_mount,
-  )
-endif

@@ -4,8 +4,8 @@
 # fail by chance. Can be run again at any time; builds only what changed. The last
 # line is "N passed, N failed", also if it does not come to the tests.
 #
-# Usage: tests/run.sh [SUITE...]   of: lint, sim, shell, asan (the unit tests with
-#                                  sanitizers), unit (without them), fuzz (of unit)
+# Usage: tests/run.sh [SUITE...]   of: lint, unit, sim, shell, asan (unit once more,
+#                                  with sanitizers), fuzz (of unit)
 #                                  (default: the first four)
 #        tests/run.sh --long       all of them and more, for about two hours
 #
@@ -20,12 +20,10 @@ if [ "${1:-}" = --long ]; then
 fi
 
 build=${BUILD:-$top/build}
-[ $# -gt 0 ] || set -- lint sim shell asan
+[ $# -gt 0 ] || set -- lint unit sim shell
 suites=()
 asan=
-targets=(programs)
 for suite; do
-	case $suite in unit | fuzz) targets+=(unit-programs) ;; esac
 	if [ "$suite" = asan ]; then
 		asan=$build-asan
 	else
@@ -46,7 +44,7 @@ doing="installing what is needed"
 doing="building"
 configure=$top/tests/lib/configure.sh
 "$configure" "$build" -Dwerror=true
-meson compile -C "$build" "${targets[@]}"
+meson compile -C "$build"
 if [ -n "$asan" ]; then
 	# By clang, which also knows who may call what on which thread
 	# (store/base/thread.h).
@@ -66,9 +64,9 @@ run() {
 	local log=$1/meson-logs/testlog.json
 	rm -f "$log" # Of a run before this one.
 	logs+=("$log")
-	# Most tests spend half of their time waiting.
+	# Many tests spend part of their time waiting.
 	meson test -C "$1" --no-rebuild --print-errorlogs \
-		--num-processes $((2 * $(nproc))) "${@:2}" || status=1
+		--num-processes $(($(nproc) + 1)) "${@:2}" || status=1
 }
 
 [ ${#suites[@]} = 0 ] || run "$build" "${suites[@]}"

@@ -62,16 +62,18 @@ expect() {
 	fi
 }
 
-expect 0 '4 passed, 0 failed' nothing tests/run.sh
+expect 0 '2 passed, 0 failed' nothing tests/run.sh
+expect 0 '4 passed, 0 failed' nothing tests/run.sh unit asan
 expect 0 '2 passed, 0 failed' nothing tests/run.sh unit lint
 expect 0 '2 passed, 0 failed' nothing tests/run.sh asan
-for broken in install setup compile 'compile build-asan'; do
+for broken in install setup compile; do
 	expect 1 '0 passed, 1 failed' "$broken" tests/run.sh
 	expect 1 '0 passed, 1 failed' "$broken" .ci/run
 done
-expect 1 '0 passed, 2 failed' test .ci/run
-expect 1 '2 passed, 1 failed' 'test build-asan' .ci/run
-expect 0 '4 passed, 0 failed' nothing .ci/run
+expect 1 '0 passed, 1 failed' 'compile build-asan' tests/run.sh unit asan
+expect 1 '2 passed, 1 failed' 'test build-asan' tests/run.sh unit asan
+expect 1 '0 passed, 1 failed' test .ci/run
+expect 0 '2 passed, 0 failed' nothing .ci/run
 expect 0 '16 passed, 0 failed' nothing tests/run.sh --long
 expect 1 '16 passed, 1 failed' install tests/run.sh --long
 expect 1 '12 passed, 1 failed' 'compile build-asan' tests/run.sh --long

@@ -1,6 +1,6 @@
 #!/bin/sh
 #
-# clang-tidy: mistakes, names, sizes of functions.
+# clang-tidy: mistakes, names, sizes of functions, and the thread annotations.
 #
 # Usage: tidy.sh BUILD [new]
 #   new  only the sources that differ from main; on main, those of its last commit
@@ -21,5 +21,6 @@ done
 # shellcheck disable=SC2086 # No name has a blank.
 echo $files | tr ' ' '\n' |
 	xargs -r -P "$(nproc)" -n 1 clang-tidy --quiet -p "$build" \
-		--extra-arg=-Wno-unknown-warning-option || failed=1
+		--extra-arg=-Wno-unknown-warning-option \
+		--extra-arg=-Wthread-safety || failed=1
 exit "$failed"

@@ -20,8 +20,8 @@ MODULES="virtio_pci 9pnet_virtio 9p fuse loop ext4 crc32c_generic"
 
 [ ! -e "$dir/initramfs" ] || exit 0
 rm -rf "$dir"
-mkdir -p "$dir/work/root"
-cd "$dir/work"
+mkdir -p "$dir/scratch/root"
+cd "$dir/scratch"
 
 use_release "$release"
 package=${KERNEL_PACKAGE:-$(private_apt apt-cache pkgnames linux-image- |
@@ -48,4 +48,4 @@ done <modules
 (cd root && find . | busybox cpio -o -H newc) >initramfs
 mv initramfs ..
 cd ..
-rm -rf work
+rm -rf scratch

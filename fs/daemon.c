@@ -72,8 +72,8 @@ void daemon_prepare(struct daemon *daemon)
 	}
 	(void)umask(077);
 	(void)signal(SIGPIPE, SIG_IGN);
-	(void)signal(SIGXFSZ,
-		     SIG_IGN); /* The write fails with EFBIG instead. */
+	/* A write beyond RLIMIT_FSIZE then fails with EFBIG. */
+	(void)signal(SIGXFSZ, SIG_IGN);
 	raise_descriptor_limit();
 }
 

@@ -35,7 +35,7 @@ add_project_arguments(
 
 root = include_directories('.')
 
-# The driver in cluster/consensus.c is written for this one version: others
+# The driver in cluster/raft/consensus.c is written for this one version: others
 # own the memory of events differently.
 raft_dep = cc.find_library('raft', static: true, has_headers: 'raft.h')
 if not dependency('raft', version: '=0.22.1').found()
@@ -61,3 +61,11 @@ if cmocka_dep.found() # Else there is all that running needs.
   subdir('tests')
 endif
 subdir('examples')
+
+install_man(
+  'docs/man/huffctl.1',
+  'docs/man/huffleraft-format.5',
+  'docs/man/huffleraft-log.5',
+  'docs/man/huffleraft-protocol.7',
+  'docs/man/huffleraft.8',
+)

@@ -11,7 +11,7 @@ endif
 test(
   'five_nodes',
   isolated,
-  args: files('../tests/shell/five_nodes.sh'),
+  args: files('../tests/integration/admin/five_nodes.sh'),
   suite: 'shell',
   protocol: 'tap',
   depends: five_nodes,
@@ -22,7 +22,7 @@ test(
 test(
   'embed',
   isolated,
-  args: files('../tests/shell/embed.sh'),
+  args: files('../tests/integration/admin/embed.sh'),
   suite: 'shell',
   protocol: 'tap',
   depends: [huffleraft, five_nodes],

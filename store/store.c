@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 
 #include "store/base/bytes.h"
-#include "store/store_i.h"
+#include "store/state/store_i.h"
 
 enum { ROOT_MODE = 0755 };
 

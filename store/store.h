@@ -34,8 +34,8 @@
 #include "store/base/err.h"
 #include "store/base/logger.h"
 #include "store/base/thread.h"
-#include "store/command.h"
-#include "store/entry.h"
+#include "store/format/command.h"
+#include "store/format/entry.h"
 
 enum {
 	STORE_ROOT_INO = 1,

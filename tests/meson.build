@@ -7,12 +7,13 @@ sanitizer_env = {
 }
 # What the suite `unit` runs.
 unit_executables = []
+paths = import('fs')
 
 subdir('tools')
 subdir('unit')
 subdir('fuzz')
 alias_target('unit-programs', unit_executables)
 subdir('sim')
-subdir('shell')
+subdir('integration')
 subdir('bench')
 subdir('lint')

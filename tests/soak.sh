@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 #
 # What a cluster must withstand, for long: builds, and runs the stories of
-# tests/shell that make faults with more rounds than meson test does. Prints the
+# tests/integration that make faults with more rounds than meson test does. Prints the
 # seed of each row; the last line is "N passed, N failed".
 #
 # Usage: tests/soak.sh [ROW...] [--rounds N] [--seed S] [--nodes N] [--keep DIR]
@@ -89,7 +89,7 @@ export CI=true # What cannot be tried has not passed.
 # tell STORY ARGUMENT...: runs it, and counts what it says.
 tell() {
 	local status=0 good bad
-	"$top/tests/shell/$1.sh" "${@:2}" >"$work/said" 2>&1 &
+	"$top/tests/integration/faults/$1.sh" "${@:2}" >"$work/said" 2>&1 &
 	story=$!
 	wait "$story" || status=$?
 	story=
@@ -128,7 +128,7 @@ for row in "${rows[@]}"; do
 	full) again full_disk ;;
 	rot)
 		again corrupt seeds
-		tell rot --full --seed "$seed" --rounds "$n"
+		tell corruption_matrix --full --seed "$seed" --rounds "$n"
 		;;
 	port) again port ;;
 	esac || true # It is counted.

@@ -4,7 +4,8 @@
  *   2026-11-24T01:30:00.123Z info leader-changed leader=n1 term=3
  *
  * Event names are stable, so that they may be searched for. Values of keys and
- * secrets are never logged. (cluster/log.h is another log: the replicated one.)
+ * secrets are never logged. (cluster/log/log.h is another log: the replicated
+ * one.)
  *
  * Each event is rate-limited on its own, unless the level is LOGGER_DEBUG. The
  * event log-suppressed reports how many lines were left out.

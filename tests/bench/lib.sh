@@ -7,8 +7,8 @@ HUFFLERAFT=$build/fs/huffleraft
 TOOLS=$build/tests/tools
 STORY_LIMIT=3600
 export HUFFLERAFT TOOLS
-# shellcheck source=tests/shell/lib.sh
-. "$top/tests/shell/lib.sh"
+# shellcheck source=tests/integration/lib/lib.sh
+. "$top/tests/integration/lib/lib.sh"
 
 need_fuse
 

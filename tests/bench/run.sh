@@ -34,8 +34,8 @@ done
 . "$top/tests/bench/lib.sh"
 # shellcheck source=tests/bench/tar_lib.sh
 . "$top/tests/bench/tar_lib.sh"
-# shellcheck source=tests/shell/cluster_lib.sh
-. "$top/tests/shell/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$top/tests/integration/lib/cluster_lib.sh"
 NODE_OPTIONS= # What is measured is what they do by themselves.
 
 mount_bench() {

@@ -26,8 +26,8 @@ done
 
 # shellcheck source=tests/bench/lib.sh
 . "$top/tests/bench/lib.sh"
-# shellcheck source=tests/shell/cluster_lib.sh
-. "$top/tests/shell/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$top/tests/integration/lib/cluster_lib.sh"
 NODE_OPTIONS= # What is measured is what they do by themselves.
 WAIT_LIMIT=300 # Seconds: a large database takes its time.
 

@@ -29,8 +29,8 @@ done
 
 # shellcheck source=tests/bench/lib.sh
 . "$top/tests/bench/lib.sh"
-# shellcheck source=tests/shell/cluster_lib.sh
-. "$top/tests/shell/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$top/tests/integration/lib/cluster_lib.sh"
 
 # write_to FILE: until it is on disk.
 write_to() {

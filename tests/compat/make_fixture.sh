@@ -1,14 +1,14 @@
 #!/bin/sh
 #
-# Writes the fixture that tests/shell/released_data.sh opens: a data directory,
+# Writes the fixture that tests/integration/admin/released_data.sh opens: a data directory,
 # and the listing of its tree as the daemon that wrote it showed it. Run it once
 # for each release, with that release's daemon. Never write a fixture again.
 #
-# Usage: HUFFLERAFT=DAEMON TOOLS=- tests/shell/isolated.sh \
+# Usage: HUFFLERAFT=DAEMON TOOLS=- tests/integration/lib/isolated.sh \
 #            tests/compat/make_fixture.sh tests/compat/COMMIT.tar.xz
 
-# shellcheck source=tests/shell/lib.sh
-. "$(dirname "$0")/../shell/lib.sh"
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../integration/lib/lib.sh"
 
 TREE=$(dirname "$0")/tree.py
 

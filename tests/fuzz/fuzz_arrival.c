@@ -12,7 +12,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "cluster/transfer_i.h"
+#include "cluster/snapshot/transfer_i.h"
 #include "store/base/check.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -9,7 +9,7 @@
 
 #include "store/base/bytes.h"
 #include "store/base/check.h"
-#include "store/command.h"
+#include "store/format/command.h"
 #include "tests/fuzz/fuzz.h"
 
 enum { SEED_MAX = 4096, TYPE_RESERVED = 2 };

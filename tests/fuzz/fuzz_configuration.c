@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/configuration.h"
-#include "cluster/consensus.h"
+#include "cluster/raft/configuration.h"
+#include "cluster/raft/consensus.h"
 #include "store/base/check.h"
 #include "tests/fuzz/fuzz.h"
 

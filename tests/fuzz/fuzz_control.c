@@ -15,8 +15,8 @@
 
 #include <jansson.h>
 
-#include "fs/control.h"
-#include "fs/fs_i.h"
+#include "fs/control/control.h"
+#include "fs/ops/context.h"
 #include "store/base/check.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -15,11 +15,11 @@
 #include <sys/stat.h>
 
 #include "store/base/check.h"
-#include "store/check.h"
+#include "store/fsck/fsck.h"
 #include "store/store.h"
 #include "tests/fuzz/fuzz.h"
-#include "tests/lib/records.h"
-#include "tests/lib/store_fixture.h"
+#include "tests/lib/fixtures/records.h"
+#include "tests/lib/fixtures/store_fixture.h"
 
 enum {
 	RECORDS_MAX = 8,

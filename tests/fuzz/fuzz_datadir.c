@@ -18,7 +18,7 @@
 
 #include <xxhash.h>
 
-#include "cluster/datadir.h"
+#include "cluster/disk/datadir.h"
 #include "store/base/check.h"
 #include "tests/fuzz/fuzz.h"
 

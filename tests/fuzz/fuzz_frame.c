@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/wire.h"
+#include "cluster/net/wire.h"
 #include "store/base/check.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/repair.h"

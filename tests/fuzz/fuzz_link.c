@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/link.h"
+#include "cluster/net/connection.h"
 #include "store/base/check.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/repair.h"

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/mount_options.h"
+#include "fs/config/mount_options.h"
 #include "store/base/check.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -14,9 +14,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "fs/definition.h"
-#include "fs/options.h"
-#include "fs/value.h"
+#include "fs/config/definition.h"
+#include "fs/config/options.h"
+#include "fs/config/parse.h"
 #include "store/base/check.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -13,8 +13,8 @@
 
 #include "store/base/bytes.h"
 #include "store/base/check.h"
-#include "store/key.h"
-#include "store/lockset.h"
+#include "store/format/lockset.h"
+#include "store/format/record.h"
 #include "tests/fuzz/fuzz.h"
 
 static void compare(const uint8_t *again, size_t again_len, const uint8_t *buf,

@@ -15,8 +15,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "cluster/log.h"
-#include "cluster/segment.h"
+#include "cluster/log/log.h"
+#include "cluster/log/segment.h"
 #include "store/base/check.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -12,10 +12,10 @@
 
 #include <xxhash.h>
 
-#include "cluster/segment.h"
+#include "cluster/log/segment.h"
 #include "store/base/bytes.h"
 #include "store/base/check.h"
-#include "store/entry.h"
+#include "store/format/entry.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/repair.h"
 

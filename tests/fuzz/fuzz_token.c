@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/token.h"
+#include "fs/config/token.h"
 #include "store/base/check.h"
 #include "tests/fuzz/fuzz.h"
 

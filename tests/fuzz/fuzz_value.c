@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/address.h"
-#include "fs/value.h"
+#include "cluster/net/address.h"
+#include "fs/config/parse.h"
 #include "store/base/check.h"
 #include "tests/fuzz/fuzz.h"
 

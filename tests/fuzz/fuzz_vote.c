@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/vote.h"
+#include "cluster/disk/vote.h"
 #include "store/base/bytes.h"
 #include "store/base/check.h"
 #include "tests/fuzz/fuzz.h"

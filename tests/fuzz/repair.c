@@ -1,7 +1,7 @@
 /* See repair.h. Thread: any. */
 #include <xxhash.h>
 
-#include "cluster/wire.h"
+#include "cluster/net/wire.h"
 #include "store/base/bytes.h"
 #include "store/base/check.h"
 #include "tests/fuzz/repair.h"

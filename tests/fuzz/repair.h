@@ -1,7 +1,7 @@
 /*
  * Checksums put right, so that what is behind them is reached: a mutation of
- * the bytes would else never come further. Formats: see cluster/wire.h and
- * cluster/segment.h.
+ * the bytes would else never come further. Formats: see cluster/net/wire.h and
+ * cluster/log/segment.h.
  */
 #pragma once
 

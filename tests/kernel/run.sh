@@ -7,7 +7,7 @@
 # Usage: run.sh RELEASE TEST [ARGUMENT...]      RELEASE: bookworm or trixie
 #
 # KERNELS names the directory for the downloaded kernels. The test gets the
-# variables of tests/shell/lib.sh; STORY_LIMIT also bounds the guest's lifetime.
+# variables of tests/integration/lib/lib.sh; STORY_LIMIT also bounds the guest's lifetime.
 
 set -euo pipefail
 
@@ -30,7 +30,7 @@ trap 'rm -rf "$exchange"' EXIT
 		printf 'export %s=%q\n' "$name" "${!name:-}"
 	done
 	echo 'echo "# Linux $(uname -r), $(uname -v)"'
-	printf '%q ' exec "$here/../shell/isolated.sh" "$script" "$@"
+	printf '%q ' exec "$here/../integration/lib/isolated.sh" "$script" "$@"
 } >"$exchange/command"
 : >"$exchange/output"
 

@@ -1,57 +1,68 @@
 #!/bin/sh
 #
-# Layers: fs -> cluster -> store, and fs -> store; nothing points up. Only fs
-# knows FUSE, only cluster libuv and raft, only store/db and its test RocksDB.
-# huffctl and the wire know each other, libc, store/base, and what an entry is;
-# huffctl also the files of a node that is stopped. Private headers (*_i.h) stay
-# in their folder.
+# Enforces the direction of includes; docs/architecture.md describes the layers.
+#
+# - A folder includes only itself and the folders after it in LAYERS.
+# - A private header (*_i.h) stays in its folder.
+# - Only fs/ uses libfuse, only cluster/ libuv and libraft, and only store/db/
+#   RocksDB.
+# - huffctl and the wire codec use nothing that needs a running node.
 
 # shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
 
-# judge FILE INCLUDED: prints what is wrong with it.
-judge() {
-	folder=${1%%/*}
-	included=$2
-	case $1:$included in
-	store/db.c:rocksdb/* | store/db_*:rocksdb/*) return ;;
-	tests/unit/test_db.c:rocksdb/*) return ;;
-	*:rocksdb/*)
-		echo "$1: includes <$included>, which only store/db may"
-		return ;;
-	esac
-	case $folder in
-	tests | examples) return ;;
-	esac
-	case $folder:$included in
-	store:cluster/* | store:fs/* | cluster:fs/* | *:tests/* | *:examples/*)
-		echo "$1: includes $included, of a layer above" ;;
-	fs:fuse* | cluster:uv.h | cluster:raft.h | cluster:raft/*) ;;
-	*:fuse* | *:uv.h | *:uv/* | *:raft.h | *:raft/*)
-		echo "$1: includes <$included>, of another folder" ;;
-	*:*_i.h)
-		[ "${included%%/*}" = "$folder" ] ||
-			echo "$1: includes $included, private to its folder" ;;
-	esac
-	case $1:$included in
-	cluster/ctl.c:cluster/datadir.h | cluster/ctl.c:cluster/log.h | \
-		cluster/ctl.c:cluster/vote.h | cluster/ctl.c:store/check.h | \
-		cluster/ctl.c:store/store.h | cluster/ctl.c:store/verify.h)
-		return ;;
-	esac
-	case $1 in
-	cluster/ctl.c | cluster/wire.c | cluster/wire.h)
-		case $included in
-		cluster/wire.h | cluster/ctl.h) ;;
-		store/base/*.h | store/entry.h) ;;
-		*/*.h)
-			[ ! -e "$included" ] ||
-				echo "$1: includes $included; may only libc" ;;
-		esac ;;
-	esac
+LAYERS='
+fs/daemon fs/mount fs/ops fs/lock fs/file fs/request fs/control fs/cache
+fs/config fs/proc
+cluster/api cluster cluster/huffctl cluster/node cluster/quarantine
+cluster/membership cluster/snapshot cluster/replica cluster/client cluster/raft
+cluster/net cluster/log cluster/disk cluster/loop
+store/fsck store store/fsm store/state store/format store/db store/base'
+
+# Reads lines "FILE INCLUDED" and prints each violation.
+violations() {
+	awk -v layers="$(echo "$LAYERS" | tr '\n' ' ')" '
+	function folder(path) { sub(/\/[^\/]*$/, "", path); return path }
+	function library() {
+		if ($2 ~ /^rocksdb\//)
+			return $1 ~ /^(tests\/unit\/)?store\/db\// &&
+			    $1 != "store/db/db.h"
+		if ($1 ~ /^(tests|examples)\//) return 1
+		if ($2 ~ /^fuse/) return $1 ~ /^fs\//
+		if ($2 ~ /^(uv|raft)(\.h|\/)/) return $1 ~ /^cluster\//
+		return 1
+	}
+	function private() {
+		if ($2 ~ /^store\/(state\/store_i|fsm\/rules)\.h$/)
+			return $1 !~ /^store\//
+		if ($2 == "fs/ops/context.h") return $1 !~ /^fs\/(ops|mount)\//
+		return $2 ~ /_i\.h$/ && folder($1) != folder($2)
+	}
+	function needs_node() {
+		if ($1 ~ /^cluster\/huffctl\//)
+			return $2 !~ /^(store|cluster\/(huffctl|log|disk))\//
+		if ($1 ~ /^cluster\/net\/wire\./)
+			return $2 !~ /^(store\/base\/|store\/format\/entry|cluster\/net\/wire)/
+		return 0
+	}
+	function problem(    from, to) {
+		if (!library()) return "a library of another layer"
+		if ($1 ~ /^(tests|examples)\//) return ""
+		from = rank[folder($1)]
+		to = rank[folder($2)]
+		if (!from) return "but its folder is not in LAYERS"
+		if ($2 ~ /^(tests|examples)\//) return "which is not part of the product"
+		if (!to || $2 == "store/store.h" && $1 ~ /^store\//) return ""
+		if (to < from) return "a higher layer"
+		if (private()) return "a private header"
+		if (needs_node()) return "which needs a running node"
+		return ""
+	}
+	BEGIN { for (n = split(layers, list); n > 0; n--) rank[list[n]] = n }
+	(why = problem()) != "" { print $1 ": includes " $2 ", " why }'
 }
 
-# Lines "FILE INCLUDED" of all files of ours.
+# Prints "FILE INCLUDED" for every include in the tree.
 all_includes() {
 	files=$(c_files)
 	# shellcheck disable=SC2086 # No name has a blank.
@@ -59,7 +70,7 @@ all_includes() {
 		sed -E 's/:#[[:space:]]*include[[:space:]]+["<]/ /; s,^\./,,'
 }
 
-# Quotes are for ours, from the root; angles for the rest.
+# An include in quotes must be a path from the root of the tree.
 wrong_quotes() {
 	files=$(c_files)
 	# shellcheck disable=SC2086
@@ -71,9 +82,9 @@ wrong_quotes() {
 		done
 }
 
-# Reads lines "FILE INCLUDED"; prints files of fs/ that get libuv or libraft by
-# way of a header of ours.
-smuggled() {
+# Reads lines "FILE INCLUDED" and prints the files of fs/ that include libuv or
+# libraft indirectly.
+indirect() {
 	awk '
 	{ included[$1] = included[$1] " " $2 }
 	function reaches(file, seen,    list, n, i) {
@@ -90,48 +101,52 @@ smuggled() {
 			if (file !~ /^fs\//) continue
 			split("", seen)
 			if (reaches(file, seen))
-				print file ": gets libuv or libraft by a header"
+				print file ": includes libuv or libraft indirectly"
 		}
 	}'
 }
 
-test_smuggled() {
+test_indirect() {
 	[ -n "$(printf '%s\n' 'fs/x.c cluster/a.h' 'cluster/a.h cluster/b.h' \
-		'cluster/b.h uv.h' | smuggled)" ] || fail "not seen through a header"
+		'cluster/b.h uv.h' | indirect)" ] || fail "indirect include not found"
 	[ -z "$(printf '%s\n' 'fs/x.c cluster/a.h' 'cluster/a.h cluster/a.h' \
-		'cluster/b.h uv.h' | smuggled)" ] || fail "seen where it is not"
+		'cluster/b.h uv.h' | indirect)" ] || fail "false indirect include"
 	[ "$failed" = 0 ]
 }
 
-test_judge() {
-	for pair in 'store/x.c fs/fs.h' 'store/x.c cluster/node.h' \
-		'cluster/x.c fs/fs.h' 'cluster/x.h fuse_lowlevel.h' \
-		'fs/x.c uv.h' 'fs/x.c raft.h' 'store/x.c raft.h' \
-		'fs/x.c rocksdb/c.h' 'store/x.c rocksdb/c.h' \
-		'store/db.h rocksdb/c.h' 'tests/unit/x.c rocksdb/c.h' \
-		'fs/x.c cluster/node_i.h' 'fs/x.c tests/lib/tempdir.h' \
-		'cluster/wire.c store/store.h' 'cluster/ctl.c cluster/node.h'; do
-		# shellcheck disable=SC2086 # Two words.
-		[ -n "$(judge $pair)" ] || fail "forbidden, but not found: $pair"
+test_violations() {
+	for pair in 'store/fsm/x.c fs/ops/x.h' 'store/x.c cluster/node/x.h' \
+		'cluster/api/x.c fs/proc/x.h' 'cluster/net/x.h fuse_lowlevel.h' \
+		'fs/file/x.c fs/ops/x.h' 'cluster/replica/x.c cluster/node/node.h' \
+		'store/state/x.c store/fsm/x.h' 'fs/new/x.c stdint.h' \
+		'fs/ops/x.c uv.h' 'fs/ops/x.c raft.h' 'store/x.c raft.h' \
+		'fs/ops/x.c rocksdb/c.h' 'store/x.c rocksdb/c.h' \
+		'store/db/db.h rocksdb/c.h' 'tests/unit/x.c rocksdb/c.h' \
+		'cluster/api/x.c cluster/node/node_i.h' \
+		'cluster/log/x.c store/state/store_i.h' \
+		'fs/daemon/x.c fs/ops/context.h' 'fs/ops/x.c tests/lib/x.h' \
+		'cluster/net/wire.c store/store.h' \
+		'cluster/huffctl/main.c cluster/node/node.h'; do
+		[ -n "$(echo "$pair" | violations)" ] ||
+			fail "forbidden, but accepted: $pair"
 	done
-	for pair in 'fs/x.c cluster/node.h' 'fs/x.c store/store.h' \
-		'cluster/x.c store/store.h' 'fs/x.c fuse_lowlevel.h' \
-		'cluster/x.c uv.h' 'store/db.c rocksdb/c.h' \
-		'tests/unit/x.c uv.h' 'cluster/x.c cluster/node_i.h' \
-		'cluster/wire.c stdint.h' 'cluster/ctl.c store/check.h'; do
-		# shellcheck disable=SC2086
-		[ -z "$(judge $pair)" ] || fail "allowed, but found: $pair"
+	for pair in 'fs/ops/x.c cluster/node/node.h' 'fs/ops/x.c fs/file/x.h' \
+		'cluster/log/x.c store/store.h' 'fs/ops/x.c fuse_lowlevel.h' \
+		'cluster/net/x.c uv.h' 'store/db/x.c rocksdb/c.h' \
+		'store/state/x.c store/store.h' 'store/x.c store/state/store_i.h' \
+		'tests/unit/x.c uv.h' 'cluster/node/x.c cluster/node/node_i.h' \
+		'fs/mount/x.c fs/ops/context.h' 'cluster/net/wire.c stdint.h' \
+		'cluster/huffctl/main.c store/fsck/fsck.h'; do
+		[ -z "$(echo "$pair" | violations)" ] ||
+			fail "allowed, but refused: $pair"
 	done
 	[ "$failed" = 0 ]
 }
 
-test_judge
-test_smuggled
+test_violations
+test_indirect
 pairs=$(all_includes | need_some includes)
-found=$(echo "$pairs" | while read -r file included; do
-	judge "$file" "$included"
-done)
-found=$found$(wrong_quotes)$(echo "$pairs" | smuggled)
+found=$(echo "$pairs" | violations && wrong_quotes && echo "$pairs" | indirect)
 [ -z "$found" ] || {
 	echo "$found"
 	exit 1

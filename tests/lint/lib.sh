@@ -13,7 +13,7 @@ cd "$top"
 # a for, the shell would go on after it has failed.
 list() {
 	for pattern; do
-		find .ci cluster examples fs store tests -type f \
+		find .ci cluster docs examples fs store tests -type f \
 			-name "$pattern" -not -path '*/__pycache__/*' |
 			need_some "$pattern" || return 1
 	done

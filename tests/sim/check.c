@@ -13,11 +13,11 @@
 
 #include <xxhash.h>
 
-#include "cluster/configuration.h"
-#include "cluster/consensus.h"
+#include "cluster/raft/configuration.h"
+#include "cluster/raft/consensus.h"
 #include "store/base/check.h"
-#include "store/store_i.h"
-#include "tests/lib/db_map.h"
+#include "store/state/store_i.h"
+#include "tests/lib/fakes/db_map.h"
 #include "tests/sim/check.h"
 #include "tests/sim/core.h"
 #include "tests/sim/sim.h"

@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "cluster/node.h"
+#include "cluster/node/node.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/sim.h"
 

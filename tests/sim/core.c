@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/consensus_i.h"
+#include "cluster/raft/consensus_i.h"
 #include "store/base/check.h"
 #include "tests/sim/core.h"
 #include "tests/sim/sim.h"

@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 #include "store/base/check.h"
-#include "tests/lib/tempdir.h"
+#include "tests/lib/fixtures/tempdir.h"
 #include "tests/sim/lives.h"
 
 enum {

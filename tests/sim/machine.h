@@ -9,7 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "cluster/node_i.h"
+#include "cluster/node/node_i.h"
 #include "tests/sim/core.h"
 #include "tests/sim/sim.h"
 

@@ -23,9 +23,9 @@ sim_lib = static_library(
   'sim_uv.c',
   'story.c',
   'world.c',
-  '../lib/store_check.c',
-  '../lib/store_fixture.c',
-  '../lib/tempdir.c',
+  '../lib/fixtures/store_check.c',
+  '../lib/fixtures/store_fixture.c',
+  '../lib/fixtures/tempdir.c',
   include_directories: root,
   dependencies: [cmocka_dep, cluster_dep, raft_dep, uv_dep, xxhash_dep],
 )

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/loop.h"
+#include "cluster/loop/loop.h"
 #include "store/base/check.h"
 #include "store/base/random.h"
 #include "store/base/thread.h"

@@ -7,12 +7,12 @@
  * stands on is replaced when the test program is linked:
  *
  *   store/base/thread.h, random.h   sim.c      clocks and waiting
- *   cluster/loop.h                  sim_loop.c
+ *   cluster/loop/loop.h                  sim_loop.c
  *   libuv                           sim_uv.c   timers, pool
  *                                   sim_net.c  connections
- *   cluster/log.h, vote.h           sim_disk.c
- *   store/applier.h                 sim_apply.c
- *   store/db.h                      tests/lib/db_map.c
+ *   cluster/log/log.h, vote.h           sim_disk.c
+ *   store/fsm/applier.h                 sim_apply.c
+ *   store/db/db.h                      tests/lib/fakes/db_map.c
  *   files                           sim_files.c
  *
  * Where a node would wait for a thread of its own, the simulator runs what

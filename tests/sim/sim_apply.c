@@ -1,13 +1,13 @@
 /*
- * store/applier.h without a thread: one entry at a time, each a while after the
- * one before.
+ * store/fsm/applier.h without a thread: one entry at a time, each a while after
+ * the one before.
  *
  * Thread: see sim.c.
  */
 #include <stdlib.h>
 
-#include "store/applier.h"
 #include "store/base/check.h"
+#include "store/fsm/applier.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/sim_apply.h"
 

@@ -1,5 +1,5 @@
 /*
- * cluster/log.h and vote.h on a disk in memory.
+ * cluster/log/log.h and vote.h on a disk in memory.
  *
  * The log in the node's memory and the one on the disk are two lists. What is
  * appended, forgotten or reset waits in a queue; a while later all that waits
@@ -15,8 +15,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/log.h"
-#include "cluster/vote.h"
+#include "cluster/disk/vote.h"
+#include "cluster/log/log.h"
 #include "store/base/check.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/sim_disk.h"
@@ -328,7 +328,8 @@ void sim_disk_roll_back(struct sim_host *host)
 	host->voted_for = backup.voted_for;
 }
 
-/* ---- cluster/log.h ------------------------------------------------------ */
+/* ---- cluster/log/log.h ------------------------------------------------------
+ */
 
 int log_open(struct log **out, const struct log_config *config, struct err *err)
 {
@@ -456,7 +457,8 @@ const struct entry *sim_disk_entry(const struct sim_host *host, uint64_t index)
 	return log->list.entries[index - log->list.first];
 }
 
-/* ---- cluster/vote.h ----------------------------------------------------- */
+/* ---- cluster/disk/vote.h
+ * ----------------------------------------------------- */
 
 struct vote {
 	struct sim_host *host;

@@ -4,7 +4,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "store/entry.h"
+#include "store/format/entry.h"
 
 struct sim_host;
 

@@ -36,7 +36,7 @@
 #include <xxhash.h>
 
 #include "store/base/check.h"
-#include "tests/lib/tempdir.h"
+#include "tests/lib/fixtures/tempdir.h"
 #include "tests/sim/sim_files_i.h"
 
 /* Older ones are durable: the kernel got to them. */

@@ -1,12 +1,12 @@
 /*
- * cluster/loop.h without a thread: a task that is posted plans an event.
+ * cluster/loop/loop.h without a thread: a task that is posted plans an event.
  *
  * Thread: see sim.c.
  */
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/loop.h"
+#include "cluster/loop/loop.h"
 #include "store/base/check.h"
 #include "tests/sim/sim.h"
 

@@ -18,7 +18,7 @@
 
 #include <uv.h>
 
-#include "cluster/stream.h"
+#include "cluster/net/tcp.h"
 #include "store/base/check.h"
 #include "tests/sim/sim_uv.h"
 

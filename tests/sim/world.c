@@ -14,8 +14,8 @@
 #include <xxhash.h>
 
 #include "store/base/check.h"
-#include "tests/lib/store_check.h"
-#include "tests/lib/tempdir.h"
+#include "tests/lib/fixtures/store_check.h"
+#include "tests/lib/fixtures/tempdir.h"
 #include "tests/sim/check.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/fault.h"

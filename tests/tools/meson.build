@@ -1,4 +1,4 @@
-# Programs that the stories in tests/shell run.
+# Programs that the stories in tests/integration run.
 tool_lib = static_library(
   'tool',
   'tool.c',
@@ -7,11 +7,11 @@ tool_lib = static_library(
 
 loadcheck = executable(
   'loadcheck',
-  'journal.c',
-  'load.c',
-  'loadcheck.c',
-  'value.c',
-  'verify.c',
+  'stress/journal.c',
+  'stress/load.c',
+  'stress/loadcheck.c',
+  'stress/value.c',
+  'stress/verify.c',
   include_directories: root,
   link_with: tool_lib,
   dependencies: threads_dep,
@@ -19,12 +19,12 @@ loadcheck = executable(
 
 history_lib = static_library(
   'history_checker',
-  'history_content.c',
-  'history_explain.c',
-  'history_judge.c',
-  'history_model.c',
-  'history_read.c',
-  'history_search.c',
+  'linearizability/content.c',
+  'linearizability/explain.c',
+  'linearizability/check.c',
+  'linearizability/model.c',
+  'linearizability/parse.c',
+  'linearizability/search.c',
   include_directories: root,
   link_with: tool_lib,
 )
@@ -32,29 +32,29 @@ history_dep = declare_dependency(link_with: history_lib)
 
 history = executable(
   'history',
-  'history.c',
+  'linearizability/history.c',
   include_directories: root,
   link_with: [history_lib, tool_lib],
 )
 
 compare = executable(
   'compare',
-  'compare.c',
-  'compare_known.c',
-  'compare_look.c',
-  'compare_make.c',
-  'compare_matrix.c',
-  'compare_ops.c',
+  'compare/compare.c',
+  'compare/known.c',
+  'compare/observe.c',
+  'compare/generate.c',
+  'compare/matrix.c',
+  'compare/operations.c',
   include_directories: root,
   link_with: tool_lib,
 )
 
 storm = executable(
   'storm',
-  'storm.c',
-  'storm_model.c',
-  'storm_names.c',
-  'storm_tree.c',
+  'stress/storm.c',
+  'stress/storm_model.c',
+  'stress/storm_names.c',
+  'stress/storm_tree.c',
   include_directories: root,
   link_with: tool_lib,
 )
@@ -91,7 +91,7 @@ overwrite = executable(
 spoil_links = executable(
   'spoil_links',
   'spoil_links.c',
-  '../lib/records.c',
+  '../lib/fixtures/records.c',
   include_directories: root,
   link_with: tool_lib,
   dependencies: store_dep,
@@ -100,7 +100,7 @@ spoil_links = executable(
 # Not linked with a sanitizer's runtime: these are preloaded.
 slowsync = shared_module(
   'slowsync',
-  '../lib/slowsync.c',
+  '../lib/preload/slowsync.c',
   name_prefix: '',
   override_options: ['b_sanitize=none'],
   dependencies: cc.find_library('dl', required: false),
@@ -108,7 +108,7 @@ slowsync = shared_module(
 
 slowreply = shared_module(
   'slowreply',
-  '../lib/slowreply.c',
+  '../lib/preload/slowreply.c',
   name_prefix: '',
   override_options: ['b_sanitize=none'],
   dependencies: cc.find_library('dl', required: false),
@@ -116,7 +116,7 @@ slowreply = shared_module(
 
 countops = shared_module(
   'countops',
-  '../lib/countops.c',
+  '../lib/preload/countops.c',
   name_prefix: '',
   override_options: ['b_sanitize=none'],
   dependencies: [

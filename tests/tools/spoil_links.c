@@ -12,8 +12,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "store/db.h"
-#include "tests/lib/records.h"
+#include "store/db/db.h"
+#include "tests/lib/fixtures/records.h"
 #include "tests/tools/tool.h"
 
 static void spoil(struct db *db, uint64_t ino)

@@ -1,0 +1,784 @@
+/*
+ * Proposing: see propose.h for the path of a command.
+ *
+ * At the leader: while PROPOSE_ENTRIES_MAX entries are on their way to the disk
+ * everything else waits in `queue` and `forwarded`, and becomes one entry
+ * together: the busier the node, the larger its batches. Elsewhere what waits
+ * at the end of a loop iteration goes to the leader in one message. When an
+ * entry cannot hold it all, the leader's own commands and those of others take
+ * turns.
+ *
+ * Sequence numbers are given when a command is sent off, so `submitted` is in
+ * their order and its head is the lowest number without an answer.
+ *
+ * Whoever takes a proposal off its list answers it: the loop when its time is
+ * up, the apply thread when it was applied. `lock` makes that one of them.
+ *
+ * Thread: loop, but for propose_applied().
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <utlist.h>
+
+#include "cluster/client/deadline.h"
+#include "cluster/client/propose.h"
+#include "store/base/check.h"
+
+void propose_init(struct propose *propose, const struct propose_io *io,
+		  uint64_t session, const struct command_limits *limits,
+		  unsigned timeout_ms)
+{
+	CHECK(session != 0);
+	memset(propose, 0, sizeof(*propose));
+	propose->io = *io;
+	atomic_init(&propose->session, session);
+	propose->limits = *limits;
+	propose->timeout_ms = timeout_ms;
+	propose->next_seq = 1;
+	mutex_init(&propose->lock);
+}
+
+static void drop_forwarded(struct propose *propose)
+{
+	struct forwarded *f;
+
+	while ((f = propose->forwarded) != NULL) {
+		DL_DELETE(propose->forwarded, f);
+		free(f);
+	}
+	propose->forwarded_bytes = 0;
+}
+
+void propose_fini(struct propose *propose)
+{
+	CHECK(propose->queue == NULL);
+	drop_forwarded(propose);
+	mutex_fini(&propose->lock);
+}
+
+static void answer(struct propose *propose, struct proposal *p, int status,
+		   const struct command_result *result)
+{
+	size_t size = command_size(&p->command);
+
+	atomic_fetch_sub(&propose->bytes, size);
+	atomic_fetch_sub(&propose->n, 1);
+	if (p->submitted) {
+		atomic_fetch_sub(&propose->flight_bytes, size);
+	}
+	p->cb(p, status, result);
+}
+
+/* Commands without which a full disk could never become empty again. */
+static bool needs_room(const struct command *command)
+{
+	switch (command->type) {
+	case COMMAND_CREATE:
+	case COMMAND_WRITE:
+	case COMMAND_MKDIR:
+	case COMMAND_SYMLINK:
+	case COMMAND_LINK:
+	case COMMAND_MKNOD:
+	case COMMAND_SETXATTR:
+		return true;
+	case COMMAND_SETATTR:
+	case COMMAND_TRUNCATE:
+	case COMMAND_UNLINK:
+	case COMMAND_RMDIR:
+	case COMMAND_RENAME:
+	case COMMAND_REMOVEXATTR:
+	case COMMAND_LOCK:
+	case COMMAND_LOCK_CANCEL:
+	case COMMAND_SESSION_OPEN:
+	case COMMAND_SESSION_EXPIRE:
+	case COMMAND_INO_RESERVE:
+		return false;
+	}
+	UNREACHABLE("every command needs room or does not");
+}
+
+/* Bytes that wait in the queue. */
+static uint64_t waiting_bytes(const struct propose *propose)
+{
+	uint64_t flight = atomic_load(&propose->flight_bytes);
+	uint64_t all = atomic_load(&propose->bytes);
+
+	/* The apply thread may have answered one in between. */
+	return all > flight ? all - flight : 0;
+}
+
+uint64_t propose_waiting(const struct propose *propose)
+{
+	return waiting_bytes(propose) + propose->forwarded_bytes;
+}
+
+/* Returns 0 if the proposal may enter the queue. */
+static int admission_error(const struct propose *propose,
+			   const struct proposal *p, uint64_t now_ms)
+{
+	if (waiting_bytes(propose) > PROPOSE_WAITING_BYTES_MAX) {
+		return -EROFS;
+	}
+	if (propose->refuse != 0) {
+		return propose->refuse;
+	}
+	if (p->fence != 0 && p->fence != propose->session) {
+		return -ESTALE;
+	}
+	if (propose->disk_full && needs_room(&p->command)) {
+		return -ENOSPC;
+	}
+	/* If it were sent with no time left, its outcome would be unknown. */
+	return p->deadline_ms <= now_ms ? -EROFS : 0;
+}
+
+void propose_add(struct propose *propose, struct proposal *p, uint64_t now_ms)
+{
+	size_t size = command_size(&p->command);
+	int error;
+
+	p->submitted = false;
+	p->again = false;
+	p->deadline_ms = patience_deadline_ms(now_ms, propose->timeout_ms,
+					      propose->lost_ms);
+	p->unseen = false;
+	atomic_fetch_add(&propose->n, 1);
+	atomic_fetch_add(&propose->bytes, size);
+	error = admission_error(propose, p, now_ms);
+	if (error != 0) {
+		answer(propose, p, error, NULL);
+	} else if (p->command.type == COMMAND_SESSION_OPEN) {
+		DL_PREPEND(propose->queue, p);
+	} else {
+		DL_APPEND(propose->queue, p);
+	}
+}
+
+/* ---- Sending off ------------------------------------------------------ */
+
+/* The lowest number that is not answered. */
+static uint64_t floor_of(struct propose *propose)
+{
+	uint64_t floor = propose->next_seq;
+
+	mutex_lock(&propose->lock);
+	if (propose->submitted != NULL) {
+		floor = propose->submitted->command.seq;
+	}
+	mutex_unlock(&propose->lock);
+	return floor;
+}
+
+static bool fits(const struct command_batch *batch,
+		 const struct command *command)
+{
+	return batch->n < COMMAND_BATCH_MAX &&
+	       command_size(command) <= batch->size - batch->used;
+}
+
+/* Adds of the queue what fits; returns how many. Nothing is changed by it. */
+static uint32_t add_queued(struct propose *propose, struct command_batch *batch)
+{
+	uint64_t sent = atomic_load(&propose->flight_bytes);
+	uint64_t floor = floor_of(propose);
+	struct proposal *p;
+	uint32_t n = 0;
+
+	DL_FOREACH (propose->queue, p) {
+		sent += command_size(&p->command);
+		if (sent > PROPOSE_BYTES_MAX || !fits(batch, &p->command) ||
+		    (!propose->session_open &&
+		     p->command.type != COMMAND_SESSION_OPEN)) {
+			break;
+		}
+		p->command.session = propose->session;
+		p->command.seq = propose->next_seq + n;
+		p->command.floor = floor;
+		command_batch_add(batch, &p->command);
+		n++;
+	}
+	return n;
+}
+
+/* Adds of one message of another node what fits; true: all of it. */
+static bool add_forwarded(struct command_batch *batch,
+			  struct command_reader *reader)
+{
+	struct command_reader ahead;
+	struct command command;
+
+	while (reader->n > 0) {
+		ahead = *reader;
+		/* They were all looked at when they came. */
+		CHECK(command_reader_next(&ahead, &command) == 0);
+		if (!fits(batch, &command)) {
+			return false;
+		}
+		command_batch_add(batch, &command);
+		*reader = ahead;
+	}
+	return true;
+}
+
+/* Bytes that a batch of everything that waits would take. */
+static size_t measure_waiting(const struct propose *propose)
+{
+	size_t len = COMMAND_HEADER + propose->forwarded_bytes;
+	const struct proposal *p;
+
+	DL_FOREACH (propose->queue, p) {
+		if (len >= ENTRY_LEN_MAX) {
+			break;
+		}
+		len += command_size(&p->command);
+	}
+	return len < ENTRY_LEN_MAX ? len : ENTRY_LEN_MAX;
+}
+
+/* Moves the first n of the queue behind the submitted ones. */
+static void mark_submitted(struct propose *propose, uint32_t n)
+{
+	struct proposal *p;
+	uint32_t i;
+
+	propose->next_seq += n;
+	mutex_lock(&propose->lock);
+	for (i = 0; i < n; i++) {
+		p = propose->queue;
+		DL_DELETE(propose->queue, p);
+		p->submitted = true;
+		atomic_fetch_add(&propose->flight_bytes,
+				 command_size(&p->command));
+		DL_APPEND(propose->submitted, p);
+	}
+	mutex_unlock(&propose->lock);
+}
+
+/* What of the forwarded ones went into the entry. */
+struct taken {
+	struct forwarded *whole_end; /* All before this one. */
+	struct command_reader rest;  /* What is left of that one. */
+};
+
+/* What this node sends again is first in `forwarded`, and stays first. */
+static bool queue_goes_first(const struct propose *propose)
+{
+	return propose->passed_over && propose->forwarded != NULL &&
+	       propose->forwarded->peer != 0;
+}
+
+static struct entry *make_entry(struct propose *propose, int64_t time_ns,
+				struct taken *taken, uint32_t *n_queued)
+{
+	size_t size = measure_waiting(propose);
+	struct entry *entry = entry_new(ENTRY_COMMAND, (uint32_t)size);
+	bool is_first = queue_goes_first(propose);
+	struct command_batch batch;
+	struct forwarded *f;
+
+	*taken = (struct taken){0};
+	*n_queued = 0;
+	command_batch_begin(&batch, entry->data, size);
+	batch.limits = propose->limits;
+	if (is_first) {
+		*n_queued = add_queued(propose, &batch);
+	}
+	for (f = propose->forwarded; f != NULL; f = f->next) {
+		taken->rest = f->reader;
+		if (!add_forwarded(&batch, &taken->rest)) {
+			break;
+		}
+	}
+	taken->whole_end = f;
+	if (f == NULL && !is_first) {
+		*n_queued = add_queued(propose, &batch);
+	}
+	entry->len = (uint32_t)command_batch_end(&batch, time_ns);
+	if (batch.n == 0) {
+		entry_unref(entry);
+		return NULL;
+	}
+	return entry;
+}
+
+static void take(struct propose *propose, const struct taken *taken)
+{
+	struct forwarded *f;
+
+	while ((f = propose->forwarded) != taken->whole_end) {
+		propose->forwarded_bytes -= f->reader.left;
+		DL_DELETE(propose->forwarded, f);
+		free(f);
+	}
+	if (f != NULL) {
+		propose->forwarded_bytes -= f->reader.left - taken->rest.left;
+		f->reader = taken->rest;
+	}
+}
+
+static void offer_entries(struct propose *propose, int64_t time_ns)
+{
+	struct entry *entry;
+	struct taken taken;
+	uint32_t n_queued;
+	uint64_t index;
+	int rv;
+
+	while (propose->offered_n < PROPOSE_ENTRIES_MAX) {
+		entry = make_entry(propose, time_ns, &taken, &n_queued);
+		if (entry == NULL) {
+			return;
+		}
+		rv = propose->io.submit(propose->io.ctx, entry);
+		index = entry->index;
+		entry_unref(entry);
+		if (rv != 0) {
+			return; /* Not the leader any more, or leaving. */
+		}
+		/*
+		 * The entry cannot have been applied yet: that takes the loop,
+		 * and the loop is here.
+		 */
+		take(propose, &taken);
+		mark_submitted(propose, n_queued);
+		propose->passed_over = n_queued == 0 && propose->queue != NULL;
+		propose->offered[propose->offered_n++] = index;
+	}
+}
+
+static void forward_queued(struct propose *propose)
+{
+	struct command_batch batch;
+	uint8_t *buf;
+	size_t size;
+	uint32_t n;
+	bool sent = true;
+
+	while (sent && propose->queue != NULL &&
+	       atomic_load(&propose->flight_bytes) < PROPOSE_FLIGHT_BYTES_MAX) {
+		size = measure_waiting(propose);
+		buf = check_malloc(size);
+		command_batch_begin(&batch, buf, size);
+		n = add_queued(propose, &batch);
+		size = command_batch_end(&batch, 0);
+		sent = n > 0 && propose->io.forward(propose->io.ctx, buf, size);
+		if (sent) {
+			mark_submitted(propose, n);
+		}
+		free(buf);
+	}
+}
+
+void propose_flush(struct propose *propose, int64_t time_ns)
+{
+	if (propose->target == PROPOSE_HERE) {
+		offer_entries(propose, time_ns);
+	} else if (propose->target == PROPOSE_THERE) {
+		forward_queued(propose);
+	}
+}
+
+/* ---- Sending again ---------------------------------------------------- */
+
+static void keep_forwarded(struct propose *propose, uint64_t peer,
+			   const uint8_t *batch, size_t len)
+{
+	struct forwarded *f = check_malloc(sizeof(*f) + len);
+
+	f->peer = peer;
+	f->len = len;
+	memcpy(f->batch, batch, len);
+	CHECK(command_reader_init(&f->reader, f->batch, len) == 0);
+	propose->forwarded_bytes += f->reader.left;
+	DL_APPEND(propose->forwarded, f);
+}
+
+/* Encodes of the submitted ones, from number `seq` on, what fits. */
+static uint32_t add_submitted(struct propose *propose,
+			      struct command_batch *batch, uint64_t *seq)
+{
+	uint32_t n = 0;
+	struct proposal *p;
+
+	mutex_lock(&propose->lock);
+	DL_FOREACH (propose->submitted, p) {
+		if (p->command.seq < *seq) {
+			continue;
+		}
+		if (!fits(batch, &p->command)) {
+			break;
+		}
+		command_batch_add(batch, &p->command);
+		p->again = true;
+		*seq = p->command.seq + 1;
+		n++;
+	}
+	mutex_unlock(&propose->lock);
+	return n;
+}
+
+static void send_again(struct propose *propose)
+{
+	uint8_t *buf = check_malloc(ENTRY_LEN_MAX);
+	struct command_batch batch;
+	uint64_t seq = 0;
+	size_t len;
+	bool sent = true;
+
+	while (sent) {
+		command_batch_begin(&batch, buf, ENTRY_LEN_MAX);
+		if (add_submitted(propose, &batch, &seq) == 0) {
+			break;
+		}
+		len = command_batch_end(&batch, 0);
+		if (propose->target == PROPOSE_HERE) {
+			keep_forwarded(propose, 0, buf, len);
+		} else {
+			sent = propose->io.forward(propose->io.ctx, buf, len);
+		}
+	}
+	free(buf);
+}
+
+void propose_set_target(struct propose *propose, enum propose_target target,
+			uint64_t term, uint64_t leader, uint64_t epoch)
+{
+	if (propose->target == target && propose->target_term == term &&
+	    propose->target_leader == leader &&
+	    propose->target_epoch == epoch) {
+		return;
+	}
+	propose->target = target;
+	propose->target_term = term;
+	propose->target_leader = leader;
+	propose->target_epoch = epoch;
+	propose->offered_n = 0;
+	drop_forwarded(propose);
+	if (target != PROPOSE_NOWHERE) {
+		send_again(propose);
+	}
+}
+
+/* ---- For others ------------------------------------------------------- */
+
+static int check_batch(const uint8_t *batch, size_t len)
+{
+	struct command_reader reader;
+	struct command command;
+	int rv = command_reader_init(&reader, batch, len);
+
+	if (rv == 0 && reader.n == 0) {
+		rv = -EBADMSG;
+	}
+	while (rv == 0 && reader.n > 0) {
+		rv = command_reader_next(&reader, &command);
+	}
+	return rv;
+}
+
+/* The disk is full: what needs room is refused, the rest is kept. */
+static void keep_what_needs_no_room(struct propose *propose, uint64_t peer,
+				    const uint8_t *bytes, size_t len)
+{
+	uint8_t *buf = check_malloc(len);
+	struct command_reader reader;
+	struct command_batch batch;
+	struct command command;
+
+	command_batch_begin(&batch, buf, len);
+	CHECK(command_reader_init(&reader, bytes, len) == 0);
+	while (reader.n > 0) {
+		CHECK(command_reader_next(&reader, &command) == 0);
+		if (needs_room(&command)) {
+			propose->io.refuse(propose->io.ctx, peer,
+					   command.session, command.seq,
+					   ENOSPC);
+		} else {
+			command_batch_add(&batch, &command);
+		}
+	}
+	len = command_batch_end(&batch, 0);
+	if (batch.n > 0) {
+		keep_forwarded(propose, peer, buf, len);
+	}
+	free(buf);
+}
+
+int propose_forwarded(struct propose *propose, uint64_t peer,
+		      const uint8_t *batch, size_t len)
+{
+	int rv;
+
+	if (propose->target != PROPOSE_HERE) {
+		return 0;
+	}
+	rv = len > ENTRY_LEN_MAX ? -EBADMSG : check_batch(batch, len);
+	if (rv != 0) {
+		return rv;
+	}
+	if (propose->forwarded_bytes + len > PROPOSE_FORWARDED_BYTES_MAX) {
+		return 0;
+	}
+	if (propose->disk_full) {
+		keep_what_needs_no_room(propose, peer, batch, len);
+	} else {
+		keep_forwarded(propose, peer, batch, len);
+	}
+	return 0;
+}
+
+/* ---- Answers ---------------------------------------------------------- */
+
+void propose_committed(struct propose *propose, uint64_t index)
+{
+	unsigned kept = 0;
+	unsigned i;
+
+	for (i = 0; i < propose->offered_n; i++) {
+		if (propose->offered[i] > index) {
+			propose->offered[kept++] = propose->offered[i];
+		}
+	}
+	propose->offered_n = kept;
+}
+
+static struct proposal *take_submitted(struct propose *propose, uint64_t seq)
+{
+	struct proposal *p;
+
+	mutex_lock(&propose->lock);
+	/* Results come in the order of seq: the head, as a rule. */
+	DL_FOREACH (propose->submitted, p) {
+		if (p->command.seq >= seq) {
+			break;
+		}
+	}
+	if (p != NULL && p->command.seq == seq) {
+		DL_DELETE(propose->submitted, p);
+	} else {
+		p = NULL;
+	}
+	mutex_unlock(&propose->lock);
+	return p;
+}
+
+void propose_applied(struct propose *propose,
+		     const struct command_result *results, uint32_t n)
+{
+	const uint64_t session = propose->session;
+	struct proposal *p;
+	uint32_t i;
+
+	for (i = 0; i < n; i++) {
+		const struct command_result *result = &results[i];
+		bool is_over = result->ended == session;
+
+		if (is_over) {
+			propose->io.session_lost(propose->io.ctx, session);
+		}
+		if (is_over && result->verdict != 0) {
+			continue; /* See propose_new_session(). */
+		}
+		p = result->session == session
+			    ? take_submitted(propose, result->seq)
+			    : NULL;
+		if (p != NULL) {
+			answer(propose, p, 0, result);
+		}
+	}
+}
+
+void propose_refused(struct propose *propose, uint64_t session, uint64_t seq,
+		     int error)
+{
+	struct proposal *p = NULL;
+
+	if (session == propose->session && error > 0) {
+		p = take_submitted(propose, seq);
+	}
+	if (p != NULL) {
+		answer(propose, p, p->again ? -ETIMEDOUT : -error, NULL);
+	}
+}
+
+/* Takes the oldest of the submitted ones. */
+static struct proposal *take_any(struct propose *propose)
+{
+	struct proposal *p;
+
+	mutex_lock(&propose->lock);
+	p = propose->submitted;
+	if (p != NULL) {
+		DL_DELETE(propose->submitted, p);
+	}
+	mutex_unlock(&propose->lock);
+	return p;
+}
+
+void propose_skipped(struct propose *propose)
+{
+	struct proposal *p;
+
+	mutex_lock(&propose->lock);
+	DL_FOREACH (propose->submitted, p) {
+		p->unseen = true;
+	}
+	mutex_unlock(&propose->lock);
+}
+
+/*
+ * Whether one that was sent off in a session that has ended can be sent in the
+ * next one: it was not applied, or it would have been answered.
+ */
+static bool goes_on(const struct proposal *p)
+{
+	return !p->unseen && p->fence == 0 &&
+	       p->command.type != COMMAND_SESSION_OPEN;
+}
+
+void propose_new_session(struct propose *propose, uint64_t session)
+{
+	struct proposal *kept = NULL;
+	struct proposal *p;
+	struct proposal *tmp;
+
+	CHECK(session != 0);
+	atomic_store(&propose->session, session);
+	propose->session_open = false;
+	while ((p = take_any(propose)) != NULL) {
+		if (goes_on(p)) {
+			atomic_fetch_sub(&propose->flight_bytes,
+					 command_size(&p->command));
+			p->submitted = false;
+			p->again = false;
+			DL_APPEND(kept, p);
+		} else {
+			answer(propose, p, p->unseen ? -ETIMEDOUT : -ESTALE,
+			       NULL);
+		}
+	}
+	DL_CONCAT(kept, propose->queue);
+	propose->queue = kept;
+	DL_FOREACH_SAFE (propose->queue, p, tmp) {
+		if (p->fence != 0) {
+			DL_DELETE(propose->queue, p);
+			answer(propose, p, -ESTALE, NULL);
+		}
+	}
+	propose->next_seq = 1;
+}
+
+/*
+ * Whose time is up first. A list is as old as its place in it, but for a
+ * SESSION_OPEN, which goes before those that wait for it.
+ */
+static struct proposal *oldest(struct proposal *list)
+{
+	return list != NULL && list->command.type == COMMAND_SESSION_OPEN &&
+			       list->next != NULL &&
+			       list->next->deadline_ms < list->deadline_ms
+		       ? list->next
+		       : list;
+}
+
+/* Takes the first submitted one whose time is up at now_ms. */
+static struct proposal *take_late(struct propose *propose, uint64_t now_ms)
+{
+	struct proposal *p;
+
+	mutex_lock(&propose->lock);
+	p = oldest(propose->submitted);
+	if (p != NULL && p->deadline_ms <= now_ms) {
+		DL_DELETE(propose->submitted, p);
+	} else {
+		p = NULL;
+	}
+	mutex_unlock(&propose->lock);
+	return p;
+}
+
+void propose_expire(struct propose *propose, uint64_t now_ms)
+{
+	struct proposal *p;
+
+	while ((p = take_late(propose, now_ms)) != NULL) {
+		propose->expired_ms = now_ms;
+		answer(propose, p, -ETIMEDOUT, NULL);
+	}
+	while ((p = oldest(propose->queue)) != NULL &&
+	       p->deadline_ms <= now_ms) {
+		DL_DELETE(propose->queue, p);
+		answer(propose, p, -EROFS, NULL);
+	}
+}
+
+uint64_t propose_deadline_ms(struct propose *propose)
+{
+	const struct proposal *p = oldest(propose->queue);
+	uint64_t deadline_ms = p == NULL ? UINT64_MAX : p->deadline_ms;
+
+	mutex_lock(&propose->lock);
+	p = oldest(propose->submitted);
+	if (p != NULL && p->deadline_ms < deadline_ms) {
+		deadline_ms = p->deadline_ms;
+	}
+	mutex_unlock(&propose->lock);
+	return deadline_ms == UINT64_MAX ? 0 : deadline_ms;
+}
+
+static struct proposal *take_ticket(struct propose *propose, uint64_t ticket)
+{
+	struct proposal *p;
+
+	mutex_lock(&propose->lock);
+	DL_FOREACH (propose->submitted, p) {
+		if (p->ticket == ticket) {
+			DL_DELETE(propose->submitted, p);
+			break;
+		}
+	}
+	mutex_unlock(&propose->lock);
+	return p;
+}
+
+void propose_withdraw(struct propose *propose, uint64_t ticket, bool abandon)
+{
+	struct proposal *p;
+
+	DL_FOREACH (propose->queue, p) {
+		if (p->ticket == ticket) {
+			DL_DELETE(propose->queue, p);
+			answer(propose, p, -EINTR, NULL);
+			return;
+		}
+	}
+	if (abandon) {
+		p = take_ticket(propose, ticket);
+		if (p != NULL) {
+			answer(propose, p, -EINTR, NULL);
+		}
+	}
+}
+
+void propose_refuse(struct propose *propose, int status)
+{
+	struct proposal *p;
+
+	if (propose->closed) {
+		return;
+	}
+	propose->refuse = status;
+	while (status != 0 && (p = propose->queue) != NULL) {
+		DL_DELETE(propose->queue, p);
+		answer(propose, p, status, NULL);
+	}
+}
+
+void propose_close(struct propose *propose)
+{
+	propose->closed = true;
+	propose->refuse = -EROFS;
+	propose_expire(propose, UINT64_MAX);
+}

@@ -1,0 +1,150 @@
+/*
+ * The ballast. It is made under another name: after a crash it has all of its
+ * room, or is not there. Thread: any that may block.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <xxhash.h>
+
+#include "cluster/disk/ballast.h"
+#include "cluster/disk/file.h"
+#include "store/base/check.h"
+#include "store/base/disk.h"
+#include "store/base/random.h"
+
+enum { FILL_BYTES = 1024 * 1024 };
+
+/* Whether most of the file occupies no space. */
+static bool is_sparse(const struct stat *st)
+{
+	return st->st_blocks * 512 < st->st_size / 2;
+}
+
+static enum ballast_state find_state(const struct ballast *ballast)
+{
+	struct stat st;
+
+	if (lstat(ballast->path, &st) != 0) {
+		return BALLAST_NONE;
+	}
+	if (ballast->bytes > 0 && S_ISREG(st.st_mode)) {
+		if (st.st_size == 0) {
+			return BALLAST_GIVEN;
+		}
+		if ((uint64_t)st.st_size == ballast->bytes && !is_sparse(&st)) {
+			return BALLAST_HELD;
+		}
+	}
+	/* Sparse, or of another size than is wanted now: it is made anew. */
+	(void)unlink(ballast->path);
+	return BALLAST_NONE;
+}
+
+int ballast_open(struct ballast *ballast, const struct datadir *datadir,
+		 uint64_t bytes, struct err *err)
+{
+	uint64_t free_bytes;
+
+	/* datadir_open() has left room for names of ours. */
+	CHECK(snprintf(ballast->path, sizeof(ballast->path), "%s/ballast",
+		       datadir->path) < (int)sizeof(ballast->path));
+	ballast->bytes = bytes;
+	ballast->state = find_state(ballast);
+	if (disk_free_bytes(datadir->path, &free_bytes) != 0) {
+		return 0; /* Whoever writes will see. */
+	}
+	if (free_bytes < bytes && ballast->state == BALLAST_HELD &&
+	    ballast_give(ballast) == 0) {
+		ballast->state = BALLAST_GIVEN;
+		(void)disk_free_bytes(datadir->path, &free_bytes);
+	}
+	if (free_bytes < BALLAST_START_BYTES) {
+		err_set(err, ERR_EXIT_FAILURE,
+			"%s: the disk is full: remove other files from it until "
+			"%d MiB are free, then start again (%" PRIu64
+			" KiB are free now)",
+			datadir->path, BALLAST_START_BYTES / 1024 / 1024,
+			free_bytes / 1024);
+		return -ENOSPC;
+	}
+	return 0;
+}
+
+/* Pseudo-random bytes, because the file system may compress or deduplicate. */
+static int fill(int fd, uint64_t bytes)
+{
+	uint64_t *words = check_malloc(FILL_BYTES);
+	uint64_t counter = random_id();
+	int rv = 0;
+
+	for (uint64_t at = 0; rv == 0 && at < bytes; at += FILL_BYTES) {
+		for (size_t i = 0; i < FILL_BYTES / sizeof(*words); i++) {
+			counter++;
+			words[i] = XXH3_64bits(&counter, sizeof(counter));
+		}
+		rv = file_write(fd, words, (size_t)MIN(bytes - at, FILL_BYTES),
+				at);
+	}
+	free(words);
+	return rv;
+}
+
+/* On ZFS fallocate(2) succeeds and reserves nothing. */
+static int allocate(int fd, uint64_t bytes)
+{
+	struct stat st;
+	int rv;
+
+	if (fallocate(fd, 0, 0, (off_t)bytes) != 0 || fstat(fd, &st) != 0) {
+		return -errno;
+	}
+	rv = is_sparse(&st) ? fill(fd, bytes) : 0;
+	return rv == 0 && fsync(fd) != 0 ? -errno : rv;
+}
+
+int ballast_take(const struct ballast *ballast)
+{
+	char tmp[DATADIR_PATH_MAX + 4];
+	int rv;
+	int fd;
+
+	(void)snprintf(tmp, sizeof(tmp), "%s.tmp", ballast->path);
+	fd = open(tmp, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW,
+		  0600);
+	if (fd < 0) {
+		return -errno;
+	}
+	rv = allocate(fd, ballast->bytes);
+	if (rv == 0 && rename(tmp, ballast->path) != 0) {
+		rv = -errno;
+	}
+	if (rv != 0) {
+		(void)unlink(tmp);
+	}
+	(void)close(fd); /* It was synced, or is removed. */
+	return rv;
+}
+
+int ballast_give(const struct ballast *ballast)
+{
+	int fd = open(ballast->path,
+		      O_WRONLY | O_TRUNC | O_CLOEXEC | O_NOFOLLOW);
+	int rv = 0;
+
+	if (fd < 0) {
+		return -errno;
+	}
+	/* Some file systems free nothing before that. */
+	if (fsync(fd) != 0) {
+		rv = -errno;
+	}
+	(void)close(fd);
+	return rv;
+}

@@ -1,0 +1,180 @@
+/* Small files, written whole or not at all. Thread: any that may block. */
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <linux/fs.h>
+
+#include "cluster/disk/file.h"
+
+int file_read(int fd, void *buf, size_t n, uint64_t offset)
+{
+	uint8_t *at = buf;
+	ssize_t got;
+
+	while (n > 0) {
+		got = pread(fd, at, n, (off_t)offset);
+		if (got < 0 && errno == EINTR) {
+			continue;
+		}
+		if (got <= 0) {
+			return got == 0 ? -EBADMSG : -errno;
+		}
+		at += got;
+		offset += (uint64_t)got;
+		n -= (size_t)got;
+	}
+	return 0;
+}
+
+int file_read_text(const char *path, char *out, size_t size)
+{
+	struct stat st;
+	int rv = 0;
+	/* A FIFO would keep it waiting. */
+	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+
+	if (fd < 0) {
+		return -errno;
+	}
+	if (fstat(fd, &st) != 0) {
+		rv = -errno;
+	} else if (!S_ISREG(st.st_mode) || (uint64_t)st.st_size >= size) {
+		rv = -EBADMSG;
+	} else {
+		rv = file_read(fd, out, (size_t)st.st_size, 0);
+		out[st.st_size] = '\0';
+	}
+	if (rv == 0 && strlen(out) != (size_t)st.st_size) {
+		rv = -EBADMSG;
+	}
+	(void)close(fd); /* Only read. */
+	return rv;
+}
+
+int file_write_by(file_pwrite_fn call, int fd, const void *buf, size_t n,
+		  uint64_t offset)
+{
+	const uint8_t *at = buf;
+	ssize_t done;
+
+	while (n > 0) {
+		done = call(fd, at, n, (off_t)offset);
+		if (done < 0 && errno == EINTR) {
+			continue;
+		}
+		if (done <= 0) {
+			return done == 0 ? -EIO : -errno;
+		}
+		at += done;
+		offset += (uint64_t)done;
+		n -= (size_t)done;
+	}
+	return 0;
+}
+
+int file_write(int fd, const void *buf, size_t n, uint64_t offset)
+{
+	return file_write_by(pwrite, fd, buf, n, offset);
+}
+
+int file_sync_parent(const char *path)
+{
+	char dir[PATH_MAX];
+	char *slash;
+	int rv = 0;
+	int fd;
+
+	if (snprintf(dir, sizeof(dir), "%s", path) >= (int)sizeof(dir)) {
+		return -ENAMETOOLONG;
+	}
+	slash = strrchr(dir, '/');
+	if (slash == NULL) {
+		(void)snprintf(dir, sizeof(dir), ".");
+	} else {
+		slash[slash == dir ? 1 : 0] = '\0';
+	}
+	fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (fd < 0) {
+		return -errno;
+	}
+	if (fsync(fd) != 0) {
+		rv = -errno;
+	}
+	(void)close(fd); /* Nothing was written through it. */
+	return rv;
+}
+
+void file_disable_cow(int fd)
+{
+	int flags = 0;
+
+	if (ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0) {
+		flags |= FS_NOCOW_FL;
+		(void)ioctl(fd, FS_IOC_SETFLAGS, &flags);
+	}
+}
+
+static int write_new(const char *path, const void *buf, size_t n, bool in_place)
+{
+	int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+	int rv;
+
+	if (fd < 0) {
+		return -errno;
+	}
+	if (in_place) {
+		file_disable_cow(fd);
+	}
+	rv = file_write(fd, buf, n, 0);
+	if (rv == 0 && fsync(fd) != 0) {
+		rv = -errno;
+	}
+	if (close(fd) != 0 && rv == 0) {
+		rv = -errno;
+	}
+	return rv;
+}
+
+static int replace(const char *path, const void *buf, size_t n, bool in_place)
+{
+	char tmp[PATH_MAX];
+	int rv;
+
+	if (snprintf(tmp, sizeof(tmp), "%s.tmp", path) >= (int)sizeof(tmp)) {
+		return -ENAMETOOLONG;
+	}
+	rv = write_new(tmp, buf, n, in_place);
+	if (rv == 0 && rename(tmp, path) != 0) {
+		rv = -errno;
+	}
+	if (rv != 0) {
+		(void)unlink(tmp);
+	}
+	return rv;
+}
+
+int file_replace_unsynced(const char *path, const void *buf, size_t n)
+{
+	return replace(path, buf, n, false);
+}
+
+int file_create_in_place(const char *path, const void *buf, size_t n)
+{
+	int rv = replace(path, buf, n, true);
+
+	return rv == 0 ? file_sync_parent(path) : rv;
+}
+
+int file_replace(const char *path, const void *buf, size_t n)
+{
+	int rv = file_replace_unsynced(path, buf, n);
+
+	return rv == 0 ? file_sync_parent(path) : rv;
+}

@@ -1,0 +1,187 @@
+/*
+ * Notes in the data directory. Only what is written here is taken, to the byte.
+ *
+ * Thread: any that may block.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "cluster/disk/checksum.h"
+#include "cluster/disk/file.h"
+#include "cluster/disk/repair_hints.h"
+#include "store/base/check.h"
+
+enum {
+	NAME_ROOM = 64,
+	ID_DIGITS = 16,
+	/* "member ", the id, a space, the newline. */
+	LINE_MAX_LEN = 7 + ID_DIGITS + 2 + DATADIR_ADDRESS_MAX,
+	TEXT_MAX = NOTES_MEMBERS_MAX * LINE_MAX_LEN + CHECKSUM_LEN + 1,
+};
+
+#define MEMBERS "members"
+#define DAMAGED "damaged"
+#define TMP     ".tmp"
+
+static void path_of(char out[DATADIR_PATH_MAX + NAME_ROOM],
+		    const struct datadir *datadir, const char *name)
+{
+	(void)snprintf(out, DATADIR_PATH_MAX + NAME_ROOM, "%s/%s",
+		       datadir->path, name);
+}
+
+/* Errors: -ENOENT, -EBADMSG, -EIO... */
+static int load(const struct datadir *datadir, const char *name,
+		char text[TEXT_MAX])
+{
+	char path[DATADIR_PATH_MAX + NAME_ROOM];
+	int rv;
+
+	path_of(path, datadir, name);
+	rv = file_read_text(path, text, TEXT_MAX);
+	return rv == 0 && !checksum_take(text) ? -EBADMSG : rv;
+}
+
+/* ---- Members ---------------------------------------------------------- */
+
+static size_t format_members(const struct notes_members *members,
+			     char text[TEXT_MAX])
+{
+	size_t len = 0;
+	unsigned i;
+
+	CHECK(members->n <= NOTES_MEMBERS_MAX);
+	text[0] = '\0';
+	for (i = 0; i < members->n; i++) {
+		len += (size_t)snprintf(text + len, TEXT_MAX - len,
+					"member %016" PRIx64 " %s\n",
+					members->members[i].id,
+					members->members[i].address);
+	}
+	return len;
+}
+
+int notes_save_members(const struct datadir *datadir,
+		       const struct notes_members *members)
+{
+	char path[DATADIR_PATH_MAX + NAME_ROOM];
+	char text[TEXT_MAX];
+	size_t len =
+		checksum_add(text, sizeof(text), format_members(members, text));
+
+	path_of(path, datadir, MEMBERS);
+	return file_replace(path, text, len);
+}
+
+/* The line is of the right length, or what was read is not said again. */
+static const char *parse_member(const char *line, struct notes_member *out)
+{
+	const char *end = strchr(line, '\n');
+	const char *address = line + 7 + ID_DIGITS + 1;
+	size_t len;
+
+	if (end == NULL || end <= address) {
+		return NULL;
+	}
+	len = (size_t)(end - address);
+	if (len >= sizeof(out->address)) {
+		return NULL;
+	}
+	out->id = strtoull(line + 7, NULL, 16);
+	memcpy(out->address, address, len);
+	out->address[len] = '\0';
+	return end + 1;
+}
+
+int notes_load_members(const struct datadir *datadir, struct notes_members *out)
+{
+	struct notes_members members = {0};
+	char text[TEXT_MAX] = "";
+	char again[TEXT_MAX];
+	const char *line = text;
+	int rv = load(datadir, MEMBERS, text);
+
+	if (rv != 0) {
+		return rv;
+	}
+	while (line != NULL && *line != '\0' && members.n < NOTES_MEMBERS_MAX) {
+		line = parse_member(line, &members.members[members.n]);
+		members.n++;
+	}
+	if (line == NULL) {
+		return -EBADMSG;
+	}
+	(void)format_members(&members, again);
+	if (strcmp(again, text) != 0) {
+		return -EBADMSG;
+	}
+	*out = members;
+	return 0;
+}
+
+/* ---- Damage ----------------------------------------------------------- */
+
+static const char *base_name(const char *path)
+{
+	const char *slash = strrchr(path, '/');
+
+	return slash == NULL ? path : slash + 1;
+}
+
+void notes_mark_damaged(const struct datadir *datadir, const char *db,
+			const char *reason)
+{
+	char path[DATADIR_PATH_MAX + NAME_ROOM];
+	char tmp[DATADIR_PATH_MAX + NAME_ROOM];
+	char text[TEXT_MAX];
+	size_t len;
+	size_t i;
+	int rv;
+	int fd;
+
+	len = (size_t)snprintf(text, sizeof(text), "%.*s\n%.*s\n", NAME_ROOM,
+			       base_name(db), ERR_TEXT_MAX, reason);
+	for (i = strcspn(text, "\n") + 1; i + 1 < len; i++) {
+		if (text[i] == '\n') {
+			text[i] = ' ';
+		}
+	}
+	len = checksum_add(text, sizeof(text), len);
+	path_of(path, datadir, DAMAGED);
+	path_of(tmp, datadir, DAMAGED TMP);
+	fd = open(tmp, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW,
+		  0600);
+	if (fd < 0) {
+		return;
+	}
+	rv = file_write(fd, text, len, 0);
+	if (close(fd) != 0 || rv != 0 || rename(tmp, path) != 0) {
+		(void)unlink(tmp);
+	}
+}
+
+bool notes_is_damaged(const struct datadir *datadir, struct err *err)
+{
+	char text[TEXT_MAX];
+	char *reason;
+
+	if (load(datadir, DAMAGED, text) != 0) {
+		return false;
+	}
+	reason = strchr(text, '\n');
+	if (reason == NULL) {
+		return false;
+	}
+	*reason++ = '\0';
+	reason[strcspn(reason, "\n")] = '\0';
+	if (strcmp(text, base_name(datadir->db)) != 0) {
+		return false; /* It was replaced since. */
+	}
+	err_set(err, ERR_EXIT_CORRUPT, "%s", reason);
+	return true;
+}

@@ -1,0 +1,245 @@
+/*
+ * The record {term, vote}.
+ *
+ * Each save writes slot A, syncs, writes slot B, syncs; so does opening, with
+ * what it found. So after a save that returned both slots hold it, and a slot
+ * that does not check is the trace of a save that did not return, or damage; in
+ * either case the other slot holds the last save that returned, or a later one.
+ * Both damaged: refused.
+ *
+ * Thread: loop, after vote_open().
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <xxhash.h>
+
+#include "cluster/disk/file.h"
+#include "cluster/disk/vote.h"
+#include "store/base/bytes.h"
+#include "store/base/check.h"
+
+enum { VERSION = 1, SLOT_BYTES = 4096, SLOTS = 2, CHECKSUM_AT = 40 };
+
+static const uint8_t magic[8] = {'H', 'U', 'F', 'F', 'V', 'O', 'T', '\n'};
+
+struct slot {
+	uint64_t sequence;
+	uint64_t term;
+	uint64_t voted_for;
+};
+
+struct vote {
+	int fd;
+	struct slot newest;
+};
+
+static void encode(const struct slot *slot, uint8_t *out)
+{
+	struct bytes_writer w = bytes_writer_init(out, SLOT_BYTES);
+
+	memset(out, 0, SLOT_BYTES);
+	bytes_put(&w, magic, sizeof(magic));
+	bytes_put_u32(&w, VERSION);
+	bytes_put_u32(&w, 0);
+	bytes_put_u64(&w, slot->sequence);
+	bytes_put_u64(&w, slot->term);
+	bytes_put_u64(&w, slot->voted_for);
+	bytes_put_u64(&w, XXH3_64bits(out, CHECKSUM_AT));
+}
+
+/* Errors: -EBADMSG, -EOPNOTSUPP. */
+static int decode(const uint8_t *buf, struct slot *out)
+{
+	struct bytes_reader r = bytes_reader_init(buf, SLOT_BYTES);
+	uint32_t version;
+
+	if (memcmp(bytes_get(&r, sizeof(magic)), magic, sizeof(magic)) != 0) {
+		return -EBADMSG;
+	}
+	version = bytes_get_u32(&r);
+	(void)bytes_get_u32(&r);
+	out->sequence = bytes_get_u64(&r);
+	out->term = bytes_get_u64(&r);
+	out->voted_for = bytes_get_u64(&r);
+	if (bytes_get_u64(&r) != XXH3_64bits(buf, CHECKSUM_AT)) {
+		return -EBADMSG;
+	}
+	return version == VERSION ? 0 : -EOPNOTSUPP;
+}
+
+static int write_slot(int fd, const struct slot *slot, unsigned which)
+{
+	uint8_t block[SLOT_BYTES];
+	int rv;
+
+	encode(slot, block);
+	rv = file_write(fd, block, sizeof(block), (uint64_t)which * SLOT_BYTES);
+	if (rv == 0 && fdatasync(fd) != 0) {
+		rv = -errno;
+	}
+	return rv;
+}
+
+static int write_both(int fd, const struct slot *slot)
+{
+	int rv = write_slot(fd, slot, 0);
+
+	return rv == 0 ? write_slot(fd, slot, 1) : rv;
+}
+
+/* Whole, or not at all. */
+static int create(const char *path)
+{
+	const struct slot none = {.sequence = 1};
+	uint8_t both[SLOTS * SLOT_BYTES];
+
+	encode(&none, both);
+	encode(&none, both + SLOT_BYTES);
+	return file_create_in_place(path, both, sizeof(both));
+}
+
+/* Errors: -EBADMSG, -EOPNOTSUPP; -EIO... the disk cannot read it. */
+static int read_slot(int fd, struct slot *out, unsigned which)
+{
+	uint8_t block[SLOT_BYTES];
+	int rv = file_read(fd, block, sizeof(block),
+			   (uint64_t)which * SLOT_BYTES);
+
+	return rv == 0 ? decode(block, out) : rv;
+}
+
+/* The newest of the slots that check. */
+static int choose(int fd, struct slot *out, bool *torn)
+{
+	struct slot slots[SLOTS];
+	int rvs[SLOTS];
+	unsigned i;
+	unsigned best = 0;
+
+	for (i = 0; i < SLOTS; i++) {
+		rvs[i] = read_slot(fd, &slots[i], i);
+		if (rvs[i] == -EOPNOTSUPP) {
+			return rvs[i];
+		}
+	}
+	if (rvs[0] != 0 && rvs[1] != 0) {
+		return rvs[0] == -EBADMSG ? rvs[1] : rvs[0];
+	}
+	if (rvs[0] != 0 ||
+	    (rvs[1] == 0 && slots[1].sequence > slots[0].sequence)) {
+		best = 1;
+	}
+	*out = slots[best];
+	*torn = rvs[0] != 0 || rvs[1] != 0 ||
+		slots[0].sequence != slots[1].sequence;
+	return 0;
+}
+
+static int load(struct vote *vote, bool *torn)
+{
+	struct stat st;
+
+	if (fstat(vote->fd, &st) != 0) {
+		return -errno;
+	}
+	if (!S_ISREG(st.st_mode) || st.st_size != (off_t)SLOTS * SLOT_BYTES) {
+		return -EBADMSG;
+	}
+	return choose(vote->fd, &vote->newest, torn);
+}
+
+static void explain(struct err *err, const char *path, int rv)
+{
+	if (rv == -EBADMSG) {
+		err_set(err, ERR_EXIT_CORRUPT, "%s: damaged", path);
+	} else if (rv == -ENOENT) {
+		err_set(err, ERR_EXIT_CORRUPT, "%s: missing", path);
+	} else if (rv == -EOPNOTSUPP) {
+		err_set(err, ERR_EXIT_MISMATCH,
+			"%s: of a newer version of huffleraft", path);
+	} else {
+		err_set(err, ERR_EXIT_FAILURE, "%s: %s", path, strerror(-rv));
+	}
+}
+
+/* Ends an opening. */
+static int opened(struct vote *vote, const char *path, int rv,
+		  struct vote **out, struct err *err)
+{
+	if (rv != 0) {
+		explain(err, path, rv);
+		vote_close(vote);
+		return rv;
+	}
+	*out = vote;
+	return 0;
+}
+
+int vote_open(struct vote **out, const char *path, struct err *err)
+{
+	struct vote *vote = check_calloc(1, sizeof(*vote));
+	bool torn;
+	int rv = 0;
+
+	vote->fd = open(path, O_RDWR | O_CLOEXEC);
+	if (vote->fd < 0 && errno == ENOENT) {
+		rv = create(path);
+		vote->fd = rv == 0 ? open(path, O_RDWR | O_CLOEXEC) : -1;
+	}
+	if (rv == 0) {
+		rv = vote->fd < 0 ? -errno : load(vote, &torn);
+	}
+	if (rv == 0) { /* Whole or not, a copy may be in the cache only. */
+		rv = write_both(vote->fd, &vote->newest);
+	}
+	return opened(vote, path, rv, out, err);
+}
+
+int vote_look(struct vote **out, const char *path, bool *torn, struct err *err)
+{
+	struct vote *vote = check_calloc(1, sizeof(*vote));
+	int rv;
+
+	*torn = false;
+	vote->fd = open(path, O_RDONLY | O_CLOEXEC);
+	rv = vote->fd < 0 ? -errno : load(vote, torn);
+	return opened(vote, path, rv, out, err);
+}
+
+void vote_close(struct vote *vote)
+{
+	if (vote == NULL) {
+		return;
+	}
+	if (vote->fd >= 0) {
+		(void)close(vote->fd); /* Each save was synced. */
+	}
+	free(vote);
+}
+
+uint64_t vote_term(const struct vote *vote)
+{
+	return vote->newest.term;
+}
+
+uint64_t vote_voted_for(const struct vote *vote)
+{
+	return vote->newest.voted_for;
+}
+
+int vote_save(struct vote *vote, uint64_t term, uint64_t voted_for)
+{
+	struct slot slot = {
+		.sequence = vote->newest.sequence + 1,
+		.term = term,
+		.voted_for = voted_for,
+	};
+
+	vote->newest = slot;
+	return write_both(vote->fd, &slot);
+}

@@ -1,0 +1,502 @@
+/*
+ * Each message is written and read by one function of the same name, in the
+ * order of its fields; integers are little-endian, a text is its length (two
+ * bytes) and its bytes.
+ *
+ * Thread: any.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <xxhash.h>
+
+#include "cluster/net/wire.h"
+#include "store/base/bytes.h"
+#include "store/base/check.h"
+
+enum { FIELDS_MAX = 768, ENTRY_HEADER = 16 };
+
+static const uint8_t magic[4] = {'H', 'U', 'F', 'L'};
+
+static void put_text(struct bytes_writer *w, const char *text)
+{
+	size_t len = strnlen(text, WIRE_TEXT - 1);
+
+	bytes_put_u16(w, (uint16_t)len);
+	bytes_put(w, text, len);
+}
+
+/* Printable ASCII without spaces; may be empty. */
+static void get_text(struct bytes_reader *r, char out[WIRE_TEXT])
+{
+	size_t len = bytes_get_u16(r);
+	const uint8_t *text;
+	size_t i;
+
+	memset(out, 0, WIRE_TEXT);
+	if (len >= WIRE_TEXT) {
+		r->failed = true;
+		return;
+	}
+	text = bytes_get(r, len);
+	for (i = 0; text != NULL && i < len; i++) {
+		if (text[i] <= ' ' || text[i] >= 0x7f) {
+			r->failed = true;
+			return;
+		}
+		out[i] = (char)text[i];
+	}
+}
+
+static bool get_bool(struct bytes_reader *r)
+{
+	uint8_t value = bytes_get_u8(r);
+
+	r->failed = r->failed || value > 1;
+	return value == 1;
+}
+
+static void put_hello(struct bytes_writer *w, const struct wire_hello *m)
+{
+	bytes_put(w, magic, sizeof(magic));
+	bytes_put_u16(w, m->version);
+	bytes_put_u8(w, m->purpose);
+	bytes_put_u64(w, m->cluster_id);
+	bytes_put_u64(w, m->node_id);
+	bytes_put(w, m->nonce, WIRE_NONCE);
+	put_text(w, m->address);
+	put_text(w, m->name);
+}
+
+/* What a later version says behind these fields is not for us to judge. */
+static void get_hello(struct bytes_reader *r, struct wire_hello *m)
+{
+	const uint8_t *first = bytes_get(r, sizeof(magic));
+	const uint8_t *nonce;
+
+	if (first == NULL || memcmp(first, magic, sizeof(magic)) != 0) {
+		r->failed = true;
+		return;
+	}
+	m->version = bytes_get_u16(r);
+	m->purpose = bytes_get_u8(r);
+	m->cluster_id = bytes_get_u64(r);
+	m->node_id = bytes_get_u64(r);
+	nonce = bytes_get(r, WIRE_NONCE);
+	if (nonce != NULL) {
+		memcpy(m->nonce, nonce, WIRE_NONCE);
+	}
+	get_text(r, m->address);
+	get_text(r, m->name);
+	if (m->version > WIRE_VERSION) {
+		(void)bytes_get(r, r->left);
+	}
+}
+
+static void put_member(struct bytes_writer *w, const struct wire_member *m)
+{
+	bytes_put_u64(w, m->id);
+	bytes_put_u8(w, m->op);
+	bytes_put_u8(w, m->again);
+	bytes_put_u32(w, m->error);
+	put_text(w, m->argument);
+}
+
+static void get_member(struct bytes_reader *r, struct wire_member *m)
+{
+	m->id = bytes_get_u64(r);
+	m->op = bytes_get_u8(r);
+	m->again = get_bool(r);
+	m->error = bytes_get_u32(r);
+	get_text(r, m->argument);
+}
+
+static void put_news(struct bytes_writer *w, const struct wire_news *m)
+{
+	uint8_t i;
+
+	bytes_put_u8(w, m->disk_full);
+	bytes_put_u8(w, m->n_matches);
+	for (i = 0; i < m->n_matches; i++) {
+		bytes_put_u64(w, m->matches[i].id);
+		bytes_put_u64(w, m->matches[i].index);
+	}
+}
+
+static void get_news(struct bytes_reader *r, struct wire_news *m)
+{
+	uint8_t n;
+	uint8_t i;
+
+	m->disk_full = get_bool(r);
+	n = bytes_get_u8(r);
+	if (n > WIRE_MATCHES_MAX) {
+		r->failed = true;
+		return;
+	}
+	m->n_matches = n;
+	for (i = 0; i < n; i++) {
+		m->matches[i].id = bytes_get_u64(r);
+		m->matches[i].index = bytes_get_u64(r);
+	}
+}
+
+static void put_checkpoint(struct bytes_writer *w,
+			   const struct wire_checkpoint *m)
+{
+	bytes_put_u64(w, m->stream);
+	bytes_put_u64(w, m->index);
+	bytes_put_u64(w, m->size);
+	put_text(w, m->name);
+}
+
+static void get_checkpoint(struct bytes_reader *r, struct wire_checkpoint *m)
+{
+	m->stream = bytes_get_u64(r);
+	m->index = bytes_get_u64(r);
+	m->size = bytes_get_u64(r);
+	get_text(r, m->name);
+}
+
+/* Several numbers in a row. */
+static void put_numbers(struct bytes_writer *w, const uint64_t *numbers,
+			size_t n)
+{
+	size_t i;
+
+	for (i = 0; i < n; i++) {
+		bytes_put_u64(w, numbers[i]);
+	}
+}
+
+/* Messages of raft. */
+static void put_raft(struct bytes_writer *w, const struct wire_message *m)
+{
+	switch (m->type) {
+	case WIRE_VOTE:
+		put_numbers(w,
+			    (uint64_t[]){m->vote.term, m->vote.candidate,
+					 m->vote.last_index, m->vote.last_term},
+			    4);
+		bytes_put_u8(w, m->vote.disrupt_leader);
+		bytes_put_u8(w, m->vote.pre_vote);
+		break;
+	case WIRE_VOTE_RESULT:
+		bytes_put_u64(w, m->vote_result.term);
+		bytes_put_u8(w, m->vote_result.granted);
+		bytes_put_u8(w, m->vote_result.pre_vote);
+		break;
+	case WIRE_APPEND:
+		put_numbers(w,
+			    (uint64_t[]){m->append.term, m->append.prev_index,
+					 m->append.prev_term, m->append.commit},
+			    4);
+		bytes_put_u32(w, m->append.n);
+		break;
+	case WIRE_APPEND_RESULT:
+		put_numbers(w,
+			    (uint64_t[]){m->append_result.term,
+					 m->append_result.rejected,
+					 m->append_result.last_index},
+			    3);
+		break;
+	case WIRE_TIMEOUT_NOW:
+		put_numbers(w,
+			    (uint64_t[]){m->timeout_now.term,
+					 m->timeout_now.last_index,
+					 m->timeout_now.last_term},
+			    3);
+		break;
+	default:
+		UNREACHABLE("a message of raft");
+	}
+}
+
+static void put_fields(struct bytes_writer *w, const struct wire_message *m)
+{
+	switch (m->type) {
+	case WIRE_HELLO:
+		put_hello(w, &m->hello);
+		break;
+	case WIRE_PROOF:
+		bytes_put(w, m->mac, WIRE_MAC);
+		break;
+	case WIRE_REFUSED:
+		bytes_put_u32(w, m->refused);
+		break;
+	case WIRE_ADOPTED:
+		break;
+	case WIRE_VOTE:
+	case WIRE_VOTE_RESULT:
+	case WIRE_APPEND:
+	case WIRE_APPEND_RESULT:
+	case WIRE_TIMEOUT_NOW:
+		put_raft(w, m);
+		break;
+	case WIRE_FORWARD:
+	case WIRE_CHECKPOINT_CHUNK:
+		break;
+	case WIRE_FORWARD_REFUSED:
+		bytes_put_u64(w, m->forward_refused.session);
+		bytes_put_u64(w, m->forward_refused.seq);
+		bytes_put_u32(w, m->forward_refused.error);
+		break;
+	case WIRE_READ_REQUEST:
+		bytes_put_u64(w, m->read_request.id);
+		bytes_put_u64(w, m->read_request.term);
+		break;
+	case WIRE_READ_ANSWER:
+		bytes_put_u64(w, m->read.id);
+		bytes_put_u64(w, m->read.index);
+		break;
+	case WIRE_PING:
+	case WIRE_PONG:
+		bytes_put_u64(w, m->ping.term);
+		bytes_put_u64(w, m->ping.id);
+		break;
+	case WIRE_MEMBER_REQUEST:
+	case WIRE_MEMBER_ANSWER:
+		put_member(w, &m->member);
+		break;
+	case WIRE_NEWS:
+		put_news(w, &m->news);
+		break;
+	case WIRE_CHECKPOINT_BEGIN:
+	case WIRE_CHECKPOINT_FILE:
+	case WIRE_CHECKPOINT_END:
+	case WIRE_CHECKPOINT_ACK:
+	case WIRE_CHECKPOINT_REQUEST:
+		put_checkpoint(w, &m->checkpoint);
+		break;
+	}
+}
+
+static void get_raft(struct bytes_reader *r, struct wire_message *m)
+{
+	switch (m->type) {
+	case WIRE_VOTE:
+		m->vote.term = bytes_get_u64(r);
+		m->vote.candidate = bytes_get_u64(r);
+		m->vote.last_index = bytes_get_u64(r);
+		m->vote.last_term = bytes_get_u64(r);
+		m->vote.disrupt_leader = get_bool(r);
+		m->vote.pre_vote = get_bool(r);
+		break;
+	case WIRE_VOTE_RESULT:
+		m->vote_result.term = bytes_get_u64(r);
+		m->vote_result.granted = get_bool(r);
+		m->vote_result.pre_vote = get_bool(r);
+		break;
+	case WIRE_APPEND:
+		m->append.term = bytes_get_u64(r);
+		m->append.prev_index = bytes_get_u64(r);
+		m->append.prev_term = bytes_get_u64(r);
+		m->append.commit = bytes_get_u64(r);
+		m->append.n = bytes_get_u32(r);
+		r->failed = r->failed || m->append.n > WIRE_ENTRIES_MAX;
+		break;
+	case WIRE_APPEND_RESULT:
+		m->append_result.term = bytes_get_u64(r);
+		m->append_result.rejected = bytes_get_u64(r);
+		m->append_result.last_index = bytes_get_u64(r);
+		break;
+	case WIRE_TIMEOUT_NOW:
+		m->timeout_now.term = bytes_get_u64(r);
+		m->timeout_now.last_index = bytes_get_u64(r);
+		m->timeout_now.last_term = bytes_get_u64(r);
+		break;
+	default:
+		UNREACHABLE("a message of raft");
+	}
+}
+
+static void get_fields(struct bytes_reader *r, struct wire_message *m)
+{
+	const uint8_t *mac;
+
+	switch (m->type) {
+	case WIRE_HELLO:
+		get_hello(r, &m->hello);
+		break;
+	case WIRE_PROOF:
+		mac = bytes_get(r, WIRE_MAC);
+		if (mac != NULL) {
+			memcpy(m->mac, mac, WIRE_MAC);
+		}
+		break;
+	case WIRE_REFUSED:
+		m->refused = bytes_get_u32(r);
+		break;
+	case WIRE_ADOPTED:
+		break;
+	case WIRE_VOTE:
+	case WIRE_VOTE_RESULT:
+	case WIRE_APPEND:
+	case WIRE_APPEND_RESULT:
+	case WIRE_TIMEOUT_NOW:
+		get_raft(r, m);
+		break;
+	case WIRE_FORWARD:
+		break;
+	case WIRE_FORWARD_REFUSED:
+		m->forward_refused.session = bytes_get_u64(r);
+		m->forward_refused.seq = bytes_get_u64(r);
+		m->forward_refused.error = bytes_get_u32(r);
+		break;
+	case WIRE_READ_REQUEST:
+		m->read_request.id = bytes_get_u64(r);
+		m->read_request.term = bytes_get_u64(r);
+		break;
+	case WIRE_READ_ANSWER:
+		m->read.id = bytes_get_u64(r);
+		m->read.index = bytes_get_u64(r);
+		break;
+	case WIRE_PING:
+	case WIRE_PONG:
+		m->ping.term = bytes_get_u64(r);
+		m->ping.id = bytes_get_u64(r);
+		break;
+	case WIRE_MEMBER_REQUEST:
+	case WIRE_MEMBER_ANSWER:
+		get_member(r, &m->member);
+		break;
+	case WIRE_NEWS:
+		get_news(r, &m->news);
+		break;
+	case WIRE_CHECKPOINT_CHUNK:
+		r->failed = r->failed || r->left > WIRE_CHUNK_MAX;
+		break;
+	case WIRE_CHECKPOINT_BEGIN:
+	case WIRE_CHECKPOINT_FILE:
+	case WIRE_CHECKPOINT_END:
+	case WIRE_CHECKPOINT_ACK:
+	case WIRE_CHECKPOINT_REQUEST:
+		get_checkpoint(r, &m->checkpoint);
+		break;
+	default:
+		r->failed = true;
+		break;
+	}
+}
+
+/* Only these may be followed by bytes of any length. */
+static bool has_data(enum wire_type type)
+{
+	return type == WIRE_APPEND || type == WIRE_FORWARD ||
+	       type == WIRE_CHECKPOINT_CHUNK;
+}
+
+/* Length and type are the seed: they are under the checksum, too. */
+static uint64_t checksum_of(const uint8_t *frame, size_t body_len)
+{
+	struct bytes_reader r = bytes_reader_init(frame, 8);
+
+	return XXH3_64bits_withSeed(frame + WIRE_HEADER, body_len,
+				    bytes_get_u64(&r));
+}
+
+static void put_entries(struct bytes_writer *w, const struct wire_message *m,
+			struct entry *const *entries)
+{
+	uint32_t i;
+
+	for (i = 0; i < m->append.n; i++) {
+		bytes_put_u64(w, entries[i]->term);
+		bytes_put_u32(w, (uint32_t)entries[i]->type);
+		bytes_put_u32(w, entries[i]->len);
+		bytes_put(w, entries[i]->data, entries[i]->len);
+	}
+}
+
+struct wire_frame wire_encode(const struct wire_message *m,
+			      struct entry *const *entries)
+{
+	size_t size = WIRE_HEADER + FIELDS_MAX + m->data_len;
+	struct wire_frame frame;
+	struct bytes_writer w;
+	size_t body_len;
+	uint32_t i;
+
+	for (i = 0; m->type == WIRE_APPEND && i < m->append.n; i++) {
+		size += ENTRY_HEADER + entries[i]->len;
+	}
+	frame.bytes = check_malloc(size);
+	w = bytes_writer_init(frame.bytes + WIRE_HEADER, size - WIRE_HEADER);
+	put_fields(&w, m);
+	if (m->type == WIRE_APPEND) {
+		put_entries(&w, m, entries);
+	} else {
+		bytes_put(&w, m->data, m->data_len);
+	}
+	CHECK(!w.failed);
+	body_len = size - WIRE_HEADER - w.left;
+	CHECK(body_len <= WIRE_BODY_MAX);
+	w = bytes_writer_init(frame.bytes, WIRE_HEADER);
+	bytes_put_u32(&w, (uint32_t)body_len);
+	bytes_put_u32(&w, (uint32_t)m->type);
+	bytes_put_u64(&w, checksum_of(frame.bytes, body_len));
+	frame.len = WIRE_HEADER + body_len;
+	return frame;
+}
+
+ptrdiff_t wire_decode(const uint8_t *buf, size_t len, size_t body_max,
+		      struct wire_message *out, size_t *wanted)
+{
+	struct bytes_reader r = bytes_reader_init(buf, len);
+	struct wire_message m = {0};
+	uint64_t checksum;
+	size_t body_len;
+	uint32_t type;
+
+	*wanted = WIRE_HEADER;
+	if (len < WIRE_HEADER) {
+		return 0;
+	}
+	body_len = bytes_get_u32(&r);
+	type = bytes_get_u32(&r);
+	checksum = bytes_get_u64(&r);
+	if (body_len > body_max || type > UINT8_MAX) {
+		return -EBADMSG;
+	}
+	*wanted = WIRE_HEADER + body_len;
+	if (len < *wanted) {
+		return 0;
+	}
+	if (checksum_of(buf, body_len) != checksum) {
+		return -EBADMSG;
+	}
+	r = bytes_reader_init(buf + WIRE_HEADER, body_len);
+	m.type = (enum wire_type)type;
+	get_fields(&r, &m);
+	if (r.failed || (r.left > 0 && !has_data(m.type))) {
+		return -EBADMSG;
+	}
+	m.data = r.at;
+	m.data_len = r.left;
+	*out = m;
+	return (ptrdiff_t)*wanted;
+}
+
+int wire_append_next(struct wire_message *m, uint64_t index, struct entry **out)
+{
+	struct bytes_reader r = bytes_reader_init(m->data, m->data_len);
+	uint64_t term = bytes_get_u64(&r);
+	uint32_t type = bytes_get_u32(&r);
+	uint32_t len = bytes_get_u32(&r);
+	const uint8_t *data = bytes_get(&r, len);
+
+	if (r.failed || len > ENTRY_LEN_MAX || type < ENTRY_COMMAND ||
+	    type > ENTRY_CHANGE) {
+		return -EBADMSG;
+	}
+	*out = entry_new((enum entry_type)type, len);
+	(*out)->index = index;
+	(*out)->term = term;
+	if (len > 0) {
+		memcpy((*out)->data, data, len);
+	}
+	m->data = r.at;
+	m->data_len = r.left;
+	return 0;
+}

@@ -1,0 +1,135 @@
+/*
+ * Logs changes of the node's state: elections, leaders, quorum, members, stalls
+ * and the quota. Only changes are logged, so a node that stays alone for hours
+ * writes a few lines in all.
+ *
+ * Thread: loop.
+ */
+#include <inttypes.h>
+
+#include "cluster/node/node_i.h"
+
+static void log_leader(struct node *node, const struct consensus_view *view)
+{
+	struct events *logged = &node->events;
+
+	if (view->role == CONSENSUS_CANDIDATE && !logged->election) {
+		logged->election = true;
+		logger_event(&node->logger, LOGGER_INFO, "election-started",
+			     "term=%" PRIu64 " last_leader=%016" PRIx64,
+			     view->term, logged->leader);
+	}
+	if (view->leader == 0) {
+		return;
+	}
+	logged->election = false;
+	if (view->leader == logged->leader && view->term == logged->term) {
+		return;
+	}
+	logged->leader = view->leader;
+	logged->term = view->term;
+	logger_event(&node->logger, LOGGER_INFO, "leader-changed",
+		     "leader=%016" PRIx64 " address=%s term=%" PRIu64
+		     " state=%s",
+		     view->leader,
+		     node->status.leader_address[0] == '\0'
+			     ? "unknown"
+			     : node->status.leader_address,
+		     view->term, node_state_name(node->status.state));
+}
+
+/* The short gap of a start or of an ordinary election is no loss of quorum. */
+static void log_quorum(struct node *node)
+{
+	const struct node_status *s = &node->status;
+	struct events *logged = &node->events;
+	uint64_t now_ms = uv_now(&node->loop.uv);
+
+	if (s->has_quorum) {
+		if (logged->quorum_lost_ms != 0) {
+			logger_event(&node->logger, LOGGER_INFO,
+				     "quorum-regained",
+				     "ms=%" PRIu64 " reachable=%u voters=%u",
+				     now_ms - logged->quorum_lost_ms,
+				     s->voters_reachable, s->voters);
+		}
+		logged->quorum_lost_ms = 0;
+		logged->had_quorum = true;
+	} else if (logged->quorum_lost_ms == 0 &&
+		   ((logged->had_quorum &&
+		     s->voters_reachable <= s->voters / 2) ||
+		    now_ms - node->quorum_lost_ms >=
+			    2 * (uint64_t)node->config.election_timeout_ms)) {
+		logged->quorum_lost_ms = node->quorum_lost_ms;
+		logger_event(&node->logger, LOGGER_WARNING, "quorum-lost",
+			     "reachable=%u voters=%u term=%" PRIu64,
+			     s->voters_reachable, s->voters, s->term);
+	}
+}
+
+static void log_members(struct node *node, const struct consensus_view *view)
+{
+	struct events *logged = &node->events;
+	unsigned voters = node->status.voters;
+
+	if (logged->members != 0 &&
+	    (voters != logged->voters || view->n_members != logged->members)) {
+		logger_event(&node->logger, LOGGER_INFO, "members-changed",
+			     "voters=%u standbys=%u", voters,
+			     view->n_members - voters);
+	}
+	logged->voters = voters;
+	logged->members = view->n_members;
+}
+
+static void log_stall(struct node *node, const struct consensus_view *view)
+{
+	bool stalled = node->delays.write_ms != 0;
+
+	if (stalled != node->events.stalled && node->status.has_quorum) {
+		node->events.stalled = stalled;
+		logger_event(&node->logger,
+			     stalled ? LOGGER_WARNING : LOGGER_INFO,
+			     stalled ? "stalled" : "stall-ended",
+			     "last=%" PRIu64 " stored=%" PRIu64
+			     " commit=%" PRIu64 " applied=%" PRIu64,
+			     view->last, view->stored, view->commit,
+			     store_applied_index(node->store));
+	}
+}
+
+static void log_quota(struct node *node)
+{
+	struct store_usage usage;
+	struct node_quota quota;
+	bool exhausted;
+
+	store_usage(node->store, &usage);
+	quota = quota_status(&node->quota, &usage);
+	exhausted = quota.bytes_exhausted || quota.inodes_exhausted;
+	if (exhausted != node->events.quota) {
+		node->events.quota = exhausted;
+		logger_event(&node->logger,
+			     exhausted ? LOGGER_WARNING : LOGGER_INFO,
+			     exhausted ? "quota-reached" : "quota-available",
+			     "bytes=%" PRIu64 "/%" PRIu64 " inodes=%" PRIu64
+			     "/%" PRIu64,
+			     quota.bytes, quota.bytes_max, quota.inodes,
+			     quota.inodes_max);
+	}
+}
+
+void events_log(struct node *node, const struct consensus_view *view)
+{
+	enum node_state state = node->status.state;
+
+	if (state != NODE_FOLLOWER && state != NODE_CANDIDATE &&
+	    state != NODE_LEADER) {
+		return;
+	}
+	log_leader(node, view);
+	log_quorum(node);
+	log_members(node, view);
+	log_stall(node, view);
+	log_quota(node);
+}

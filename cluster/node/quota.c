@@ -1,0 +1,72 @@
+/*
+ * See quota.h. Usage rarely reaches the byte limit exactly, because a write
+ * that does not fit is refused whole. So the quota also counts as exhausted
+ * from such a refusal until the usage changes.
+ */
+#include <errno.h>
+#include <sys/param.h>
+
+#include "cluster/node/quota.h"
+
+static bool is_reached(uint64_t used, uint64_t limit)
+{
+	return limit != 0 && used >= limit;
+}
+
+/* Otherwise the refused request was oversized, and others still fit. */
+static bool is_nearly_reached(uint64_t bytes, uint64_t limit)
+{
+	return is_reached(bytes + MIN(limit / 2, (uint64_t)COMMAND_DATA_MAX),
+			  limit);
+}
+
+static bool has_enospc(const struct command_result *results, uint32_t n)
+{
+	for (uint32_t i = 0; i < n; i++) {
+		if (results[i].verdict == -ENOSPC && !results[i].duplicate) {
+			return true;
+		}
+	}
+	return false;
+}
+
+void quota_applied(struct quota *quota, const struct entry *entry,
+		   const struct command_result *results, uint32_t n,
+		   const struct store_usage *usage)
+{
+	struct command_reader reader;
+
+	if (n == 0 ||
+	    command_reader_init(&reader, entry->data, entry->len) != 0) {
+		return;
+	}
+	if (usage->bytes != atomic_load(&quota->refused_bytes) ||
+	    reader.limits.bytes_max != atomic_load(&quota->bytes_max)) {
+		atomic_store(&quota->refused_bytes, 0);
+	}
+	atomic_store(&quota->bytes_max, reader.limits.bytes_max);
+	atomic_store(&quota->inodes_max, reader.limits.inodes_max);
+	if (has_enospc(results, n) &&
+	    !is_reached(usage->inodes, reader.limits.inodes_max) &&
+	    is_nearly_reached(usage->bytes, reader.limits.bytes_max)) {
+		atomic_store(&quota->refused_bytes, usage->bytes);
+	}
+}
+
+struct node_quota quota_status(const struct quota *quota,
+			       const struct store_usage *usage)
+{
+	uint64_t refused_bytes = atomic_load(&quota->refused_bytes);
+	struct node_quota out = {
+		.bytes = usage->bytes,
+		.bytes_max = atomic_load(&quota->bytes_max),
+		.inodes = usage->inodes,
+		.inodes_max = atomic_load(&quota->inodes_max),
+	};
+
+	out.bytes_exhausted =
+		is_reached(out.bytes, out.bytes_max) ||
+		(refused_bytes != 0 && refused_bytes == out.bytes);
+	out.inodes_exhausted = is_reached(out.inodes, out.inodes_max);
+	return out;
+}

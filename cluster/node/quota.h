@@ -1,0 +1,28 @@
+/*
+ * Reports whether --quota-bytes or --max-inodes is exhausted.
+ *
+ * The leader's limits count, and they travel in its entries. Every member
+ * applies the same entries with the same results, so all report the same.
+ */
+#pragma once
+
+#include <stdatomic.h>
+#include <stdint.h>
+
+#include "cluster/node/node.h"
+
+/* Written by the apply thread, read by any. */
+struct quota {
+	_Atomic uint64_t bytes_max; /* Of the last entry; 0: no limit. */
+	_Atomic uint64_t inodes_max;
+	/* Usage that has not changed since a write was refused; or 0. */
+	_Atomic uint64_t refused_bytes;
+};
+
+/* Takes note of an applied entry, its n results, and the usage after it. */
+void quota_applied(struct quota *quota, const struct entry *entry,
+		   const struct command_result *results, uint32_t n,
+		   const struct store_usage *usage);
+
+struct node_quota quota_status(const struct quota *quota,
+			       const struct store_usage *usage) ANY_THREAD;

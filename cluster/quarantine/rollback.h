@@ -1,0 +1,61 @@
+/*
+ * Detects that this node runs on an older copy of its data directory. Raft
+ * assumes that a node never loses an entry that it has acknowledged; a node
+ * that did could elect a leader that lacks committed entries.
+ *
+ * Every node keeps a floor for each member: the highest index that the member
+ * has acknowledged and that is committed, min(match, commit) of one leader in
+ * one term. No later leader truncates such an entry, and a snapshot or a repair
+ * replaces it only with a database that includes it. An intact node therefore
+ * always has every entry up to its floor. The match index alone proves nothing,
+ * because a new leader may truncate uncommitted entries.
+ *
+ * The leader computes the floors from its own state, and followers from its
+ * NEWS and APPEND frames. The first frame on each connection carries all
+ * floors, so a node checks its own before it sees a vote request or an entry
+ * from a node that has the evidence.
+ *
+ * Floors are kept in memory only. They survive a rolling restart, but not a
+ * restart of all members at once.
+ *
+ * Thread: loop.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "cluster/net/wire.h"
+#include "store/base/thread.h"
+
+struct node;
+struct peer;
+
+enum { ROLLBACK_FLOORS_MAX = WIRE_MATCHES_MAX - 1 };
+
+struct rollback {
+	struct wire_match floors[ROLLBACK_FLOORS_MAX]; /* Of the members. */
+	unsigned n_floors;
+	uint64_t own_floor; /* As last checked against the log. */
+	/* The leader's last APPEND, and its last NEWS in the same term. */
+	uint64_t epoch;
+	uint64_t term;
+	uint64_t commit;
+	struct wire_news news;
+};
+
+/* Sends a newly connected peer the floors. */
+void rollback_connected(struct node *node, const struct peer *peer) ON_LOOP;
+
+/* Leader: updates the floors after an acknowledgement or a lost connection. */
+void rollback_update(struct node *node) ON_LOOP;
+
+/* The next two may quarantine this node, which closes all connections. */
+
+/* Returns true if the frame carried floors instead of match indexes. */
+bool rollback_on_news(struct node *node, const struct peer *peer,
+		      const struct wire_news *news) ON_LOOP;
+
+/* Call it before the consensus core sees the frame. */
+void rollback_on_append(struct node *node, const struct peer *peer,
+			const struct wire_append *append) ON_LOOP;

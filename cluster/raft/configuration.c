@@ -1,0 +1,225 @@
+/*
+ * Configurations of the members, see configuration.h. Allocation failures of
+ * libraft end the process, as ours do.
+ *
+ * Thread: any.
+ */
+#include <errno.h>
+#include <string.h>
+
+#include "cluster/raft/configuration.h"
+#include "cluster/raft/consensus.h"
+#include "store/base/bytes.h"
+#include "store/base/check.h"
+
+enum { ENCODING_VERSION = 1 };
+
+/* The bounds that raft_configuration_decode() does not look at. */
+static int check_bytes(const void *buf, size_t len, bool allow_spare)
+{
+	struct bytes_reader r = bytes_reader_init(buf, len);
+	const uint8_t *end;
+	uint64_t n;
+	uint64_t i;
+	uint8_t role;
+
+	if (bytes_get_u8(&r) != ENCODING_VERSION) {
+		return -EBADMSG;
+	}
+	n = bytes_get_u64(&r);
+	if (n == 0 || n > CONSENSUS_MEMBERS_MAX) {
+		return -EBADMSG;
+	}
+	for (i = 0; i < n; i++) {
+		if (bytes_get_u64(&r) == 0 || r.failed) {
+			return -EBADMSG;
+		}
+		end = memchr(r.at, '\0', r.left);
+		if (end == NULL || end == r.at ||
+		    end - r.at >= CONSENSUS_ADDRESS_MAX) {
+			return -EBADMSG;
+		}
+		(void)bytes_get(&r, (size_t)(end - r.at) + 1);
+		role = bytes_get_u8(&r);
+		if (role != RAFT_VOTER && role != RAFT_STANDBY &&
+		    !(allow_spare && role == RAFT_SPARE)) {
+			return -EBADMSG;
+		}
+	}
+	return r.failed ? -EBADMSG : 0;
+}
+
+int configuration_decode(const void *buf, size_t len, bool allow_spare,
+			 struct raft_configuration *out)
+{
+	struct raft_buffer bytes = {.base = (void *)buf, .len = len};
+	struct raft_configuration decoded;
+	int rv;
+
+	rv = check_bytes(buf, len, allow_spare);
+	if (rv != 0) {
+		return rv;
+	}
+	rv = raft_configuration_decode(&bytes, &decoded);
+	CHECK(rv != RAFT_NOMEM);
+	if (rv != 0) {
+		return -EBADMSG; /* An id or an address is there twice. */
+	}
+	*out = decoded;
+	return 0;
+}
+
+struct raft_configuration
+configuration_copy(const struct raft_configuration *configuration)
+{
+	struct raft_configuration copy;
+	unsigned i;
+
+	raft_configuration_init(&copy);
+	for (i = 0; i < configuration->n; i++) {
+		CHECK(raft_configuration_add(
+			      &copy, configuration->servers[i].id,
+			      configuration->servers[i].address,
+			      configuration->servers[i].role) == 0);
+	}
+	return copy;
+}
+
+struct entry *configuration_entry(const struct raft_configuration *c)
+{
+	struct raft_buffer bytes;
+	struct entry *entry;
+
+	CHECK(raft_configuration_encode(c, &bytes) == 0);
+	entry = entry_new(ENTRY_CHANGE, (uint32_t)bytes.len);
+	memcpy(entry->data, bytes.base, bytes.len);
+	raft_free(bytes.base);
+	return entry;
+}
+
+const struct raft_server *
+configuration_find(const struct raft_configuration *configuration, uint64_t id)
+{
+	unsigned i;
+
+	for (i = 0; i < configuration->n; i++) {
+		if (configuration->servers[i].id == id) {
+			return &configuration->servers[i];
+		}
+	}
+	return NULL;
+}
+
+unsigned configuration_voters(const struct raft_configuration *configuration)
+{
+	unsigned voters = 0;
+	unsigned i;
+
+	for (i = 0; i < configuration->n; i++) {
+		if (configuration->servers[i].role == RAFT_VOTER) {
+			voters++;
+		}
+	}
+	return voters;
+}
+
+int configuration_readdress(const struct raft_configuration *configuration,
+			    const char *const *addresses,
+			    struct raft_configuration *out)
+{
+	struct raft_configuration changed;
+	unsigned i;
+	int rv;
+
+	raft_configuration_init(&changed);
+	for (i = 0; i < configuration->n; i++) {
+		const struct raft_server *server = &configuration->servers[i];
+
+		if (addresses[i][0] == '\0' ||
+		    strlen(addresses[i]) >= CONSENSUS_ADDRESS_MAX) {
+			raft_configuration_close(&changed);
+			return -EINVAL;
+		}
+		rv = raft_configuration_add(&changed, server->id, addresses[i],
+					    server->role);
+		CHECK(rv == 0 || rv == RAFT_DUPLICATEADDRESS);
+		if (rv != 0) {
+			raft_configuration_close(&changed);
+			return -EEXIST;
+		}
+	}
+	*out = changed;
+	return 0;
+}
+
+static bool is_prefix(const struct raft_configuration *shorter,
+		      const struct raft_configuration *longer)
+{
+	unsigned i;
+
+	for (i = 0; i < shorter->n; i++) {
+		if (shorter->servers[i].id != longer->servers[i].id ||
+		    shorter->servers[i].role != longer->servers[i].role) {
+			return false;
+		}
+	}
+	return true;
+}
+
+/* `to` is `from` without one of its members. */
+static bool is_removal(const struct raft_configuration *from,
+		       const struct raft_configuration *to)
+{
+	unsigned skipped = 0;
+	unsigned i;
+
+	for (i = 0; i < from->n; i++) {
+		if (i - skipped < to->n &&
+		    from->servers[i].id == to->servers[i - skipped].id) {
+			if (from->servers[i].role !=
+			    to->servers[i - skipped].role) {
+				return false;
+			}
+			continue;
+		}
+		skipped++;
+	}
+	return skipped == 1;
+}
+
+/* One role, or none and some addresses. */
+static bool is_alteration(const struct raft_configuration *from,
+			  const struct raft_configuration *to)
+{
+	unsigned moved = 0;
+	unsigned changed = 0;
+	unsigned i;
+
+	for (i = 0; i < from->n; i++) {
+		const struct raft_server *before = &from->servers[i];
+		const struct raft_server *after = &to->servers[i];
+
+		if (before->id != after->id) {
+			return false;
+		}
+		if (before->role != after->role) {
+			changed++;
+		}
+		if (strcmp(before->address, after->address) != 0) {
+			moved++;
+		}
+	}
+	return changed == 1 || (changed == 0 && moved > 0);
+}
+
+bool configuration_is_single_step(const struct raft_configuration *from,
+				  const struct raft_configuration *to)
+{
+	if (to->n == from->n + 1) {
+		return is_prefix(from, to);
+	}
+	if (to->n + 1 == from->n) {
+		return is_removal(from, to);
+	}
+	return to->n == from->n && is_alteration(from, to);
+}

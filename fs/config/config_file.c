@@ -1,0 +1,148 @@
+/*
+ * See config_file.h.
+ */
+#include "fs/config/config_file.h"
+
+#include <errno.h>
+#include <iconv.h>
+#include <limits.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "fs/config/parse.h"
+#include "store/base/check.h"
+
+#define UTF8_BOM "\xef\xbb\xbf"
+
+enum { FILE_MAX_BYTES = 1024 * 1024, ORIGIN_MAX = PATH_MAX + 128 };
+
+struct reader {
+	const char *path;
+	unsigned line; /* 0: the whole file. */
+	config_file_cb cb;
+	void *ctx;
+	struct err *err;
+};
+
+static int refuse(const struct reader *r, const char *why)
+{
+	if (r->line == 0) {
+		err_set(r->err, ERR_EXIT_USAGE, "%s: %s", r->path, why);
+	} else {
+		err_set(r->err, ERR_EXIT_USAGE, "%s:%u: %s", r->path, r->line,
+			why);
+	}
+	return -EINVAL;
+}
+
+static bool is_utf16(const char *text, size_t len)
+{
+	return len >= 2 && (memcmp(text, "\xff\xfe", 2) == 0 ||
+			    memcmp(text, "\xfe\xff", 2) == 0);
+}
+
+/* Replaces *text by its NUL-terminated UTF-8 form. False: invalid UTF-16. */
+static bool convert_utf16(char **text, size_t *len)
+{
+	iconv_t converter = iconv_open("UTF-8", "UTF-16");
+	size_t space = 2 * *len;
+	char *in = *text;
+	char *utf8;
+	char *out;
+	size_t rv;
+
+	if ((intptr_t)converter == -1) {
+		return false;
+	}
+	utf8 = check_calloc(1, space + 1);
+	out = utf8;
+	rv = iconv(converter, &in, len, &out, &space);
+	(void)iconv_close(converter);
+	free(*text);
+	*text = utf8;
+	*len = (size_t)(out - utf8);
+	return rv != (size_t)-1;
+}
+
+static int read_line(const struct reader *r, char *line)
+{
+	char origin[ORIGIN_MAX];
+	const char *why;
+	char *value;
+	char *key;
+
+	if (strncmp(line, UTF8_BOM, strlen(UTF8_BOM)) == 0) {
+		line += strlen(UTF8_BOM); /* Concatenated files have several. */
+	}
+	line = value_trim(line);
+	if (line[0] == '\0' || line[0] == '#' || line[0] == ';') {
+		return 0;
+	}
+	if (line[0] == '[') {
+		return refuse(r, "there are no [sections]");
+	}
+	value = line + strcspn(line, "=:");
+	if (value == line || *value == '\0') {
+		return refuse(r, "not of the form 'key = value'");
+	}
+	*value++ = '\0';
+	key = value_trim(line);
+	/* "==", ":=" and "=>" would leave a value that is a valid path. */
+	if (strpbrk(key, " \t") != NULL || *value == '=' || *value == '>') {
+		return refuse(r, "not of the form 'key = value'");
+	}
+	(void)snprintf(origin, sizeof(origin), "%s:%u: %s", r->path, r->line,
+		       key);
+	value = value_trim(value);
+	why = value_strip(value);
+	if (why != NULL) {
+		err_set(r->err, ERR_EXIT_USAGE, "%s: %s", origin, why);
+		return -EINVAL;
+	}
+	return r->cb(r->ctx, key, value, origin);
+}
+
+/* A line ends with LF, CRLF or CR. text[len] is NUL. */
+static int read_lines(struct reader *r, char *text, size_t len)
+{
+	const char *text_end = text + len;
+	int rv = 0;
+
+	while (rv == 0 && text < text_end) {
+		char *end = text + strcspn(text, "\r\n");
+		char *next = end + (end[0] == '\r' && end[1] == '\n' ? 2 : 1);
+
+		r->line++;
+		if (*end == '\0' && end != text_end) {
+			return refuse(r, "not a text: save the file as UTF-8");
+		}
+		*end = '\0';
+		rv = read_line(r, text);
+		text = next;
+	}
+	return rv;
+}
+
+int config_file_read(FILE *file, const char *path, config_file_cb cb, void *ctx,
+		     struct err *err)
+{
+	struct reader r = {.path = path, .cb = cb, .ctx = ctx, .err = err};
+	char *text = check_malloc(FILE_MAX_BYTES + 2);
+	size_t len = fread(text, 1, FILE_MAX_BYTES + 1, file);
+	int rv;
+
+	text[len] = '\0';
+	if (ferror(file)) {
+		rv = refuse(&r, "cannot be read");
+	} else if (len > FILE_MAX_BYTES) {
+		rv = refuse(&r, "larger than 1 MiB");
+	} else if (is_utf16(text, len) && !convert_utf16(&text, &len)) {
+		rv = refuse(&r, "not a text: save the file as UTF-8");
+	} else {
+		rv = read_lines(&r, text, len);
+	}
+	free(text);
+	return rv;
+}

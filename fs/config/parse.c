@@ -1,0 +1,455 @@
+/*
+ * Values of options. Strict on purpose: a unit that was left out, or a second
+ * colon in an address, is a slip that is better told than guessed at.
+ *
+ * Thread: any.
+ */
+#include "fs/config/parse.h"
+
+#include <arpa/inet.h>
+#include <ctype.h>
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <unistd.h>
+
+#include "cluster/net/address.h"
+#include "store/base/check.h"
+
+/* Names of nodes and of hosts. */
+static const char name_characters[] = "abcdefghijklmnopqrstuvwxyz"
+				      "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+				      "0123456789._-";
+
+struct unit {
+	const char *names; /* Separated by spaces; compared ignoring case. */
+	uint64_t factor;
+};
+
+/* From the largest to the smallest, as in "1m30s". */
+static const struct unit duration_units[] = {
+	{"d day days", UINT64_C(24) * 60 * 60 * 1000},
+	{"h hr hour hours", UINT64_C(60) * 60 * 1000},
+	{"m min mins minute minutes", UINT64_C(60) * 1000},
+	{"s sec secs second seconds", 1000},
+	{"ms msec millisecond milliseconds", 1},
+};
+
+/* KB, MB and so on are left out: they mean powers of 1000 to some people. */
+static const struct unit size_units[] = {
+	{"B byte bytes", 1},
+	{"K Ki KiB", UINT64_C(1) << 10},
+	{"M Mi MiB", UINT64_C(1) << 20},
+	{"G Gi GiB", UINT64_C(1) << 30},
+	{"T Ti TiB", UINT64_C(1) << 40},
+};
+
+/* ASCII quotes, and the typographic ones of text copied from a document. */
+static const char *const quotes[][2] = {
+	{"\"", "\""},
+	{"'", "'"},
+	{"\xe2\x80\x9c", "\xe2\x80\x9d"},
+	{"\xe2\x80\x98", "\xe2\x80\x99"},
+};
+
+#define BLANKS         " \t\f\v"
+#define NO_BREAK_SPACE "\xc2\xa0"
+
+enum { FRACTION_SCALE_MAX = 1000 * 1000 };
+
+struct number {
+	uint64_t whole;
+	uint64_t fraction; /* In units of 1/scale. */
+	uint64_t scale;    /* 1: there is no decimal point. */
+};
+
+static int copy(const char *text, char *out, size_t size)
+{
+	size_t len = strlen(text);
+
+	if (len >= size) {
+		return -ERANGE;
+	}
+	memcpy(out, text, len + 1);
+	return 0;
+}
+
+/* The length of the blanks at the start of `text`. */
+static size_t count_blanks(const char *text)
+{
+	size_t n = strspn(text, BLANKS);
+
+	while (strncmp(text + n, NO_BREAK_SPACE, 2) == 0) {
+		n += 2 + strspn(text + n + 2, BLANKS);
+	}
+	return n;
+}
+
+char *value_trim(char *text)
+{
+	char *start = text + count_blanks(text);
+	char *end = start;
+
+	for (char *at = start; *at != '\0'; at += count_blanks(at)) {
+		end = ++at;
+	}
+	*end = '\0';
+	return start;
+}
+
+static bool is_comment(const char *text)
+{
+	return text[0] == '#' || text[0] == ';';
+}
+
+/* What is in quotes, in place; NULL, or why it is refused. */
+static const char *take_quotes(char *value, const char *const pair[2])
+{
+	const char *start = value + strlen(pair[0]);
+	char *end = strstr(start, pair[1]);
+	const char *rest;
+
+	if (end == NULL) {
+		return "a quote is not closed";
+	}
+	rest = end + strlen(pair[1]);
+	rest += count_blanks(rest);
+	if (*rest != '\0' && !is_comment(rest)) {
+		return "something follows the quotes";
+	}
+	*end = '\0';
+	memmove(value, start, (size_t)(end - start) + 1);
+	return NULL;
+}
+
+/* A comment begins at the start of the value or after a blank. */
+static void cut_comment(char *value)
+{
+	char *at = value;
+
+	while (*at != '\0') {
+		size_t blanks = count_blanks(at);
+
+		if ((blanks > 0 || at == value) && is_comment(at + blanks)) {
+			*at = '\0';
+			return;
+		}
+		at += blanks > 0 ? blanks : 1;
+	}
+}
+
+const char *value_strip(char *text)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(quotes); i++) {
+		if (strncmp(text, quotes[i][0], strlen(quotes[i][0])) == 0) {
+			return take_quotes(text, quotes[i]);
+		}
+	}
+	cut_comment(text);
+	return NULL;
+}
+
+/* Whether text[0..len) is one of the space-separated `words`, ignoring case. */
+static bool is_one_of(const char *text, size_t len, const char *words)
+{
+	while (*words != '\0') {
+		size_t n = strcspn(words, " ");
+
+		if (n == len && strncasecmp(text, words, len) == 0) {
+			return true;
+		}
+		words += n + strspn(words + n, " ");
+	}
+	return false;
+}
+
+int value_switch(const char *text, bool *out)
+{
+	bool is_on = is_one_of(text, strlen(text), "true yes y on enabled 1");
+
+	if (!is_on &&
+	    !is_one_of(text, strlen(text), "false no n off disabled 0")) {
+		return -EINVAL;
+	}
+	*out = is_on;
+	return 0;
+}
+
+int value_level(const char *text, enum logger_level *out)
+{
+	char lower[16] = "";
+
+	for (size_t i = 0; text[i] != '\0' && i < sizeof(lower) - 1; i++) {
+		lower[i] = (char)tolower((unsigned char)text[i]);
+	}
+	return logger_level_parse(
+		strcmp(lower, "warn") == 0 ? "warning" : lower, out);
+}
+
+/* Advances *text past the number. strtoull() alone would take " -1". */
+static int parse_number(const char **text, struct number *out)
+{
+	char *at;
+
+	if (!isdigit((unsigned char)**text)) {
+		return -EINVAL;
+	}
+	errno = 0;
+	*out = (struct number){.whole = strtoull(*text, &at, 10), .scale = 1};
+	if (errno != 0) {
+		return -ERANGE;
+	}
+	if (at[0] == '.' && isdigit((unsigned char)at[1])) {
+		for (at++; isdigit((unsigned char)*at); at++) {
+			if (out->scale == FRACTION_SCALE_MAX) {
+				return -EINVAL;
+			}
+			out->fraction =
+				out->fraction * 10 + (uint64_t)(*at - '0');
+			out->scale *= 10;
+		}
+	}
+	*text = at;
+	return 0;
+}
+
+/*
+ * Adds one "NUMBER UNIT" to *sum, rounded up, and advances *text past it.
+ * Returns the index of the unit, or an error.
+ */
+static int add_term(const char **text, const struct unit *units, size_t n,
+		    uint64_t *sum)
+{
+	struct number number;
+	uint64_t fraction;
+	uint64_t whole;
+	size_t len = 0;
+	size_t i = 0;
+	int rv = parse_number(text, &number);
+
+	if (rv != 0) {
+		return rv;
+	}
+	*text += count_blanks(*text);
+	while (isalpha((unsigned char)(*text)[len])) {
+		len++;
+	}
+	while (i < n && !is_one_of(*text, len, units[i].names)) {
+		i++;
+	}
+	/* In "1.000 bytes" the point may separate thousands. */
+	if (i == n || (units[i].factor == 1 && number.scale != 1)) {
+		return -EINVAL;
+	}
+	*text += len;
+	fraction = (number.fraction * units[i].factor + number.scale - 1) /
+		   number.scale;
+	if (__builtin_mul_overflow(number.whole, units[i].factor, &whole) ||
+	    __builtin_add_overflow(*sum, whole, sum) ||
+	    __builtin_add_overflow(*sum, fraction, sum)) {
+		return -ERANGE;
+	}
+	return (int)i;
+}
+
+static bool is_plain(const char *text)
+{
+	return text[strspn(text, "0123456789")] == '\0';
+}
+
+static int parse_plain(const char *text, uint64_t *out)
+{
+	struct number number;
+	int rv = parse_number(&text, &number);
+
+	if (rv == 0) {
+		*out = number.whole;
+	}
+	return rv;
+}
+
+int value_duration(const char *text, bool plain_ms, uint64_t *out_ms)
+{
+	uint64_t sum = 0;
+	int previous = -1;
+
+	if (plain_ms && is_plain(text)) {
+		return parse_plain(text, out_ms);
+	}
+	for (;;) {
+		int unit = add_term(&text, duration_units,
+				    ARRAY_SIZE(duration_units), &sum);
+
+		if (unit <= previous) {
+			return unit < 0 ? unit : -EINVAL;
+		}
+		if (*text == '\0') {
+			*out_ms = sum;
+			return 0;
+		}
+		previous = unit;
+		text += count_blanks(text);
+	}
+}
+
+int value_size(const char *text, uint64_t *out_bytes)
+{
+	uint64_t sum = 0;
+	int rv;
+
+	if (is_plain(text)) {
+		return parse_plain(text, out_bytes);
+	}
+	rv = add_term(&text, size_units, ARRAY_SIZE(size_units), &sum);
+	if (rv < 0 || *text != '\0') {
+		return rv < 0 ? rv : -EINVAL;
+	}
+	*out_bytes = sum;
+	return 0;
+}
+
+int value_name(const char *text, char *out, size_t size)
+{
+	if (text[0] == '\0' || text[strspn(text, name_characters)] != '\0') {
+		return -EINVAL;
+	}
+	return copy(text, out, size);
+}
+
+/* Stricter than address_split(): a slip is told before it is looked up. */
+static bool is_host(const char *host, bool in_brackets)
+{
+	struct in6_addr ipv6;
+
+	if (in_brackets) {
+		return inet_pton(AF_INET6, host, &ipv6) == 1;
+	}
+	return host[0] != '-' && host[0] != '.' &&
+	       host[strspn(host, name_characters)] == '\0';
+}
+
+int value_address(const char *text, char *out, size_t size)
+{
+	char host[ADDRESS_MAX];
+	char port[ADDRESS_PORT_MAX];
+
+	if (strlen(text) >= ADDRESS_MAX) {
+		return -ERANGE;
+	}
+	if (address_split(text, host, port) != 0 ||
+	    !is_host(host, text[0] == '[')) {
+		return -EINVAL;
+	}
+	return copy(text, out, size);
+}
+
+int value_addresses(const char *text, char *out, size_t size)
+{
+	char *items = check_strdup(text);
+	char *list = check_calloc(1, strlen(text) + 1);
+	char address[ADDRESS_MAX];
+	char *rest = items;
+	char *end = list;
+	int rv = 0;
+
+	while (rv == 0 && rest != NULL) {
+		const char *item = value_trim(strsep(&rest, ", \t"));
+
+		if (item[0] == '\0') {
+			continue;
+		}
+		rv = value_address(item, address, sizeof(address));
+		if (end != list) {
+			*end++ = ',';
+		}
+		end = stpcpy(end, item);
+	}
+	if (rv == 0) {
+		rv = end == list ? -EINVAL : copy(list, out, size);
+	}
+	free(list);
+	free(items);
+	return rv;
+}
+
+/*
+ * The real path of as much of `text` as there is; the rest of it to *rest.
+ * Errors: -EINVAL not even the current directory is there.
+ */
+static int resolve_existing(const char *text, char real[PATH_MAX],
+			    const char **rest)
+{
+	char prefix[PATH_MAX];
+	size_t len = strlen(text);
+
+	memcpy(prefix, text, len + 1);
+	while (realpath(prefix, real) == NULL) {
+		while (len > 0 && prefix[len - 1] == '/') {
+			len--;
+		}
+		while (len > 0 && prefix[len - 1] != '/') {
+			len--;
+		}
+		prefix[len] = '\0';
+		if (len == 0) {
+			if (realpath(".", real) == NULL) {
+				return -EINVAL;
+			}
+			break;
+		}
+	}
+	*rest = text + len;
+	return 0;
+}
+
+int value_path(const char *text, char *out, size_t size)
+{
+	char path[PATH_MAX];
+	const char *rest;
+	size_t path_len;
+	size_t len;
+	int rv;
+
+	if (text[0] == '\0' || strchr("~$\"'", text[0]) != NULL) {
+		return -EINVAL;
+	}
+	if (strlen(text) >= sizeof(path)) {
+		return -ERANGE;
+	}
+	rv = resolve_existing(text, path, &rest);
+	if (rv != 0) {
+		return rv;
+	}
+	path_len = strcmp(path, "/") == 0 ? 0 : strlen(path);
+	for (rest += strspn(rest, "/"); rest[0] != '\0';
+	     rest += len, rest += strspn(rest, "/")) {
+		len = strcspn(rest, "/");
+		/* Above what is not there, ".." means nothing certain. */
+		if ((len == 1 && rest[0] == '.') ||
+		    (len == 2 && rest[0] == '.' && rest[1] == '.')) {
+			return -EINVAL;
+		}
+		if (path_len + 1 + len >= sizeof(path)) {
+			return -ERANGE;
+		}
+		path[path_len++] = '/';
+		memcpy(path + path_len, rest, len);
+		path_len += len;
+		path[path_len] = '\0';
+	}
+	return copy(path, out, size);
+}
+
+bool value_path_is_below(const char *path, const char *directory)
+{
+	size_t len = strlen(directory);
+
+	if (strcmp(directory, "/") == 0) {
+		return true;
+	}
+	return strncmp(path, directory, len) == 0 &&
+	       (path[len] == '\0' || path[len] == '/');
+}

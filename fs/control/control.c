@@ -1,0 +1,336 @@
+/*
+ * The tree of virtual files. Texts are made when a file is opened, from what
+ * the node keeps in memory, and read from the handle: whoever reads slowly
+ * reads one state.
+ *
+ *   number - FS_VIRTUAL_INO
+ *   0..            files of the root, and .join
+ *   MEMBERS_BEGIN  MEMBER_NUMBERS for each address: the directory, its files
+ *
+ * Failure modes: no memory.
+ * Thread: any.
+ */
+#include "fs/control/control.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "fs/control/health.h"
+#include "fs/control/status.h"
+#include "fs/ops/context.h"
+#include "store/base/check.h"
+
+enum control_file {
+	CONTROL_STATUS,
+	CONTROL_STATUS_JSON,
+	CONTROL_MEMBERS,
+	CONTROL_LEADER,
+	CONTROL_ERROR,
+	CONTROL_JOIN,
+	CONTROL_HEALTH,
+	CONTROL_N,
+};
+
+enum { MEMBERS_BEGIN = 4096, MEMBER_NUMBERS = 16 };
+
+static const char *const control_names[CONTROL_N] = {
+	[CONTROL_STATUS] = ".status",   [CONTROL_STATUS_JSON] = ".status.json",
+	[CONTROL_MEMBERS] = ".members", [CONTROL_LEADER] = ".leader",
+	[CONTROL_ERROR] = ".error",     [CONTROL_JOIN] = ".join",
+	[CONTROL_HEALTH] = ".health",
+};
+
+/* In use, or reserved for later versions. Further files go under .ctl/. */
+static const char *const reserved_names[] = {
+	".status",   ".status.json", ".join",    ".leader",
+	".members",  ".error",       ".metrics", ".health",
+	".watch",    ".revision",    ".rev",     ".stale",
+	".snapshot", ".locks",       ".txn",     ".ctl",
+};
+
+bool control_is_reserved(uint64_t parent, const char *name)
+{
+	if (parent != STORE_ROOT_INO || name[0] != '.') {
+		return false;
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(reserved_names); i++) {
+		if (strcmp(name, reserved_names[i]) == 0) {
+			return true;
+		}
+	}
+	return false;
+}
+
+void control_init(struct control *control)
+{
+	memset(control, 0, sizeof(*control));
+	mutex_init(&control->lock);
+}
+
+void control_fini(struct control *control)
+{
+	mutex_fini(&control->lock);
+}
+
+/* ---- Numbers ---------------------------------------------------------- */
+
+static uint64_t number_of(struct fs *fs, const char *address)
+{
+	struct control *control = &fs->control;
+	unsigned slot;
+	unsigned n;
+
+	mutex_lock(&control->lock);
+	n = control->n < CONTROL_ADDRESSES ? control->n : CONTROL_ADDRESSES;
+	for (slot = 0; slot < n; slot++) {
+		if (strcmp(control->addresses[slot], address) == 0) {
+			break;
+		}
+	}
+	if (slot == n) {
+		slot = control->n++ % CONTROL_ADDRESSES;
+		(void)snprintf(control->addresses[slot],
+			       sizeof(control->addresses[slot]), "%s", address);
+	}
+	mutex_unlock(&control->lock);
+	return FS_VIRTUAL_INO + MEMBERS_BEGIN + (uint64_t)slot * MEMBER_NUMBERS;
+}
+
+/* What the number stands for: a member, and which file of its (-1: none). */
+struct place {
+	struct node_member member;
+	int field;
+};
+
+static int find_address(struct fs *fs, const char *address,
+			struct node_member *out)
+{
+	struct node_member members[NODE_MEMBERS_MAX];
+	unsigned n = node_members(fs->node, members);
+	unsigned i;
+
+	for (i = 0; i < n; i++) {
+		if (strcmp(members[i].address, address) == 0) {
+			*out = members[i];
+			return 0;
+		}
+	}
+	return -ENOENT;
+}
+
+static int find_place(struct fs *fs, uint64_t ino, struct place *out)
+{
+	struct control *control = &fs->control;
+	char address[NODE_ADDRESS_MAX] = "";
+	uint64_t slot;
+
+	if (ino < FS_VIRTUAL_INO + MEMBERS_BEGIN) {
+		return -ENOENT;
+	}
+	slot = (ino - FS_VIRTUAL_INO - MEMBERS_BEGIN) / MEMBER_NUMBERS;
+	out->field = (int)((ino - FS_VIRTUAL_INO) % MEMBER_NUMBERS) - 1;
+	if (slot >= CONTROL_ADDRESSES || out->field >= STATUS_FIELDS) {
+		return -ENOENT;
+	}
+	mutex_lock(&control->lock);
+	memcpy(address, control->addresses[slot], sizeof(address));
+	mutex_unlock(&control->lock);
+	return find_address(fs, address, &out->member);
+}
+
+bool control_is_join(uint64_t ino)
+{
+	return ino == FS_VIRTUAL_INO + CONTROL_JOIN;
+}
+
+bool control_is_leader(uint64_t ino)
+{
+	return ino == FS_VIRTUAL_INO + CONTROL_LEADER;
+}
+
+static uint64_t find_field(uint64_t dir, const char *name)
+{
+	unsigned i;
+
+	for (i = 0; i < STATUS_FIELDS; i++) {
+		if (strcmp(name, status_field_names[i]) == 0) {
+			return dir + 1 + i;
+		}
+	}
+	return 0;
+}
+
+uint64_t control_find(struct fs *fs, uint64_t parent, const char *name)
+{
+	struct node_member member;
+	struct place place;
+
+	if (control_is_join(parent)) {
+		return find_address(fs, name, &member) == 0
+			       ? number_of(fs, name)
+			       : 0;
+	}
+	if (parent >= FS_VIRTUAL_INO) {
+		return find_place(fs, parent, &place) == 0 && place.field < 0
+			       ? find_field(parent, name)
+			       : 0;
+	}
+	if (parent != STORE_ROOT_INO || name[0] != '.') {
+		return 0;
+	}
+	for (unsigned i = 0; i < CONTROL_N; i++) {
+		if (strcmp(name, control_names[i]) == 0) {
+			return FS_VIRTUAL_INO + i;
+		}
+	}
+	return 0;
+}
+
+/* ---- Attributes ------------------------------------------------------- */
+
+/* Whoever runs the daemon may change its members; so may root, as ever. */
+static void fill_attributes(uint64_t ino, uint32_t mode, struct inode *out)
+{
+	int64_t now_ns = clock_realtime_ns();
+
+	*out = (struct inode){
+		.ino = ino,
+		.mode = mode,
+		.uid = geteuid(),
+		.gid = getegid(),
+		.nlink = S_ISDIR(mode) ? 2 : 1,
+		.atime_ns = now_ns,
+		.mtime_ns = now_ns,
+		.ctime_ns = now_ns,
+	};
+}
+
+int control_getattr(struct fs *fs, uint64_t ino, struct inode *out)
+{
+	struct place place;
+	uint32_t mode = S_IFREG | 0444;
+	int rv;
+
+	if (ino < FS_VIRTUAL_INO) {
+		return -ENOENT;
+	}
+	if (ino - FS_VIRTUAL_INO >= CONTROL_N) {
+		rv = find_place(fs, ino, &place);
+		if (rv != 0) {
+			return rv;
+		}
+		mode = place.field < 0 ? S_IFDIR | 0555 : mode;
+	} else if (control_is_join(ino)) {
+		mode = S_IFDIR | 0755;
+	} else if (control_is_leader(ino)) {
+		mode = S_IFREG | 0644;
+	}
+	fill_attributes(ino, mode, out);
+	return 0;
+}
+
+void control_member(struct fs *fs, const char *address, struct inode *out)
+{
+	fill_attributes(number_of(fs, address), S_IFDIR | 0555, out);
+}
+
+/* ---- Contents --------------------------------------------------------- */
+
+static char *make_text(struct fs *fs, uid_t uid, enum control_file file)
+{
+	struct node_member members[NODE_MEMBERS_MAX];
+	struct node_status status;
+
+	switch (file) {
+	case CONTROL_STATUS:
+		node_status(fs->node, &status);
+		return status_text(&status);
+	case CONTROL_STATUS_JSON:
+		node_status(fs->node, &status);
+		return status_json(&status);
+	case CONTROL_MEMBERS:
+		return status_members(members, node_members(fs->node, members));
+	case CONTROL_LEADER:
+		return status_leader(members, node_members(fs->node, members));
+	case CONTROL_ERROR:
+		return refusals_text(&fs->refusals, uid);
+	case CONTROL_HEALTH:
+		node_status(fs->node, &status);
+		return health_text(&status);
+	case CONTROL_JOIN:
+	case CONTROL_N:
+		break;
+	}
+	UNREACHABLE("a directory has no text");
+}
+
+int control_read(struct fs *fs, uint64_t ino, uid_t uid, char **text,
+		 size_t *len)
+{
+	struct inode inode;
+	struct place place;
+	int rv = control_getattr(fs, ino, &inode);
+
+	if (rv != 0) {
+		return rv;
+	}
+	if (S_ISDIR(inode.mode)) {
+		return -EISDIR;
+	}
+	if (ino - FS_VIRTUAL_INO < CONTROL_N) {
+		*text = make_text(fs, uid,
+				  (enum control_file)(ino - FS_VIRTUAL_INO));
+	} else {
+		rv = find_place(fs, ino, &place);
+		if (rv != 0) {
+			return rv;
+		}
+		*text = status_field_text(&place.member,
+					  (enum status_field)place.field);
+	}
+	if (*text == NULL) {
+		return -ENOMEM;
+	}
+	*len = strlen(*text);
+	return 0;
+}
+
+int control_list(struct fs *fs, uint64_t ino,
+		 struct control_name out[CONTROL_NAMES_MAX])
+{
+	struct node_member members[NODE_MEMBERS_MAX];
+	struct place place;
+	int n;
+	int i;
+
+	_Static_assert((int)STATUS_FIELDS <= (int)CONTROL_NAMES_MAX,
+		       "both kinds of directory fit");
+	if (control_is_join(ino)) {
+		n = (int)node_members(fs->node, members);
+		for (i = 0; i < n; i++) {
+			out[i].ino = number_of(fs, members[i].address);
+			out[i].type = S_IFDIR;
+			(void)snprintf(out[i].name, sizeof(out[i].name), "%s",
+				       members[i].address);
+		}
+		return n;
+	}
+	if (find_place(fs, ino, &place) != 0) {
+		return -ENOENT;
+	}
+	if (place.field >= 0) {
+		return -ENOTDIR;
+	}
+	for (i = 0; i < STATUS_FIELDS; i++) {
+		out[i].ino = ino + 1 + (uint64_t)i;
+		out[i].type = S_IFREG;
+		(void)snprintf(out[i].name, sizeof(out[i].name), "%s",
+			       status_field_names[i]);
+	}
+	return STATUS_FIELDS;
+}

@@ -1,0 +1,247 @@
+/*
+ * The texts of the virtual files.
+ *
+ * Failure modes: no memory.
+ * Thread: any.
+ */
+#include "fs/control/status.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <jansson.h>
+
+#include "store/base/check.h"
+
+const char *const status_field_names[STATUS_FIELDS] = {
+	[STATUS_ID] = "id",
+	[STATUS_ROLE] = "role",
+	[STATUS_STATE] = "state",
+	[STATUS_MATCH] = "match",
+	[STATUS_LAST_CONTACT] = "last_contact",
+};
+
+static uint64_t lag(const struct node_status *s)
+{
+	return s->commit > s->applied ? s->commit - s->applied : 0;
+}
+
+void status_clean(char *text)
+{
+	json_t *valid = json_string(text);
+	char *c;
+
+	for (c = text; *c != '\0'; c++) {
+		unsigned char byte = (unsigned char)*c;
+
+		if (byte < ' ' || byte == 0x7f ||
+		    (byte > 0x7f && valid == NULL)) {
+			*c = '?';
+		}
+	}
+	json_decref(valid);
+}
+
+static json_t *make_json(const struct node_status *s)
+{
+	char reason[sizeof(s->reason)];
+	char id[17];
+	char cluster[17];
+	char leader[17];
+
+	(void)snprintf(id, sizeof(id), "%016" PRIx64, s->id);
+	(void)snprintf(cluster, sizeof(cluster), "%016" PRIx64, s->cluster_id);
+	(void)snprintf(leader, sizeof(leader), "%016" PRIx64, s->leader_id);
+	memcpy(reason, s->reason, sizeof(reason));
+	status_clean(reason);
+	return json_pack(
+		"{s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:I, s:I, s:I, s:I,"
+		" s:i, s:i, s:b, s:b, s:I, s:I, s:I, s:I, s:s, s:i, s:s}",
+		"id", id, "name", s->name, "address", s->address, "cluster",
+		cluster, "state", node_state_name(s->state), "leader",
+		s->leader_id == 0 ? "" : leader, "leader_address",
+		s->leader_address, "term", (json_int_t)s->term, "commit",
+		(json_int_t)s->commit, "applied", (json_int_t)s->applied, "lag",
+		(json_int_t)lag(s), "voters", (int)s->voters,
+		"voters_reachable", (int)s->voters_reachable, "quorum",
+		(int)s->has_quorum, "disk_full", (int)s->disk_full, "pending",
+		(json_int_t)s->pending, "db_bytes", (json_int_t)s->db_bytes,
+		"log_bytes", (json_int_t)s->log_bytes, "free_bytes",
+		(json_int_t)s->disk_free_bytes, "version", HUFFLERAFT_VERSION,
+		"request_timeout_ms", (int)s->request_timeout_ms, "trouble",
+		reason);
+}
+
+char *status_json(const struct node_status *s)
+{
+	json_t *json = make_json(s);
+	char *compact;
+	char *text = NULL;
+
+	if (json == NULL) {
+		return NULL;
+	}
+	compact = json_dumps(json, JSON_INDENT(2));
+	if (compact != NULL && asprintf(&text, "%s\n", compact) < 0) {
+		text = NULL;
+	}
+	free(compact);
+	json_decref(json);
+	return text;
+}
+
+static void put_identity(FILE *f, const struct node_status *s)
+{
+	(void)fprintf(f, "id: %016" PRIx64 "\n", s->id);
+	(void)fprintf(f, "name: %s\n", s->name);
+	(void)fprintf(f, "address: %s\n", s->address);
+	if (s->cluster_id != 0) {
+		(void)fprintf(f, "cluster: %016" PRIx64 "\n", s->cluster_id);
+	} else {
+		(void)fprintf(f, "cluster: none\n");
+	}
+	(void)fprintf(f, "state: %s\n", node_state_name(s->state));
+	if (s->leader_id != 0) {
+		(void)fprintf(f, "leader: %016" PRIx64 " %s\n", s->leader_id,
+			      s->leader_address);
+	} else {
+		(void)fprintf(f, "leader: none\n");
+	}
+}
+
+char *status_text(const struct node_status *s)
+{
+	char reason[sizeof(s->reason)];
+	char *text = NULL;
+	size_t len = 0;
+	FILE *f = open_memstream(&text, &len);
+
+	if (f == NULL) {
+		return NULL;
+	}
+	memcpy(reason, s->reason, sizeof(reason));
+	status_clean(reason);
+	put_identity(f, s);
+	(void)fprintf(f, "term: %" PRIu64 "\n", s->term);
+	(void)fprintf(f, "commit: %" PRIu64 "\n", s->commit);
+	(void)fprintf(f, "applied: %" PRIu64 "\n", s->applied);
+	(void)fprintf(f, "lag: %" PRIu64 "\n", lag(s));
+	(void)fprintf(f, "voters: %u\n", s->voters);
+	(void)fprintf(f, "quorum: %s, %u of %u voters reachable\n",
+		      s->has_quorum ? "yes" : "no", s->voters_reachable,
+		      s->voters);
+	(void)fprintf(f, "pending: %" PRIu64 "\n", s->pending);
+	(void)fprintf(f, "db-bytes: %" PRIu64 "\n", s->db_bytes);
+	(void)fprintf(f, "log-bytes: %" PRIu64 "\n", s->log_bytes);
+	(void)fprintf(f, "free-bytes: %" PRIu64 "%s\n", s->disk_free_bytes,
+		      s->disk_full ? " (full)" : "");
+	(void)fprintf(f, "version: %s\n", HUFFLERAFT_VERSION);
+	(void)fprintf(f, "request-timeout: %ums\n", s->request_timeout_ms);
+	(void)fprintf(f, "trouble: %s\n", reason[0] == '\0' ? "none" : reason);
+	if (fclose(f) != 0) {
+		free(text);
+		return NULL;
+	}
+	return text;
+}
+
+static const char *role_of(const struct node_member *member)
+{
+	return member->voter ? "voter" : "standby";
+}
+
+static const char *state_of(const struct node_member *member)
+{
+	if (!member->reachable) {
+		return "unreachable";
+	}
+	return member->leader ? "leader" : "follower";
+}
+
+static json_t *member_json(const struct node_member *member)
+{
+	char id[17];
+
+	(void)snprintf(id, sizeof(id), "%016" PRIx64, member->id);
+	return json_pack("{s:s, s:s, s:s, s:s, s:s, s:b, s:I, s:I}", "id", id,
+			 "name", member->name, "address", member->address,
+			 "role", role_of(member), "state", state_of(member),
+			 "online", (int)member->reachable, "match",
+			 (json_int_t)member->match, "last_contact_ms",
+			 (json_int_t)member->last_contact_ms);
+}
+
+char *status_members(const struct node_member *members, unsigned n)
+{
+	json_t *list = json_array();
+	char *compact = NULL;
+	char *text = NULL;
+	unsigned i;
+
+	for (i = 0; list != NULL && i < n; i++) {
+		/* It takes the reference, also when it fails. */
+		if (json_array_append_new(list, member_json(&members[i])) !=
+		    0) {
+			json_decref(list);
+			return NULL;
+		}
+	}
+	if (list != NULL) {
+		compact = json_dumps(list, JSON_INDENT(2));
+	}
+	if (compact != NULL && asprintf(&text, "%s\n", compact) < 0) {
+		text = NULL;
+	}
+	free(compact);
+	json_decref(list);
+	return text;
+}
+
+char *status_leader(const struct node_member *members, unsigned n)
+{
+	char *text = NULL;
+	unsigned i;
+	int len;
+
+	for (i = 0; i < n; i++) {
+		if (members[i].leader && members[i].reachable) {
+			len = asprintf(&text, "%s %s\n", members[i].name,
+				       members[i].address);
+			return len < 0 ? NULL : text;
+		}
+	}
+	return calloc(1, 1);
+}
+
+char *status_field_text(const struct node_member *member,
+			enum status_field field)
+{
+	char *text = NULL;
+	int len = -1;
+
+	switch (field) {
+	case STATUS_ID:
+		len = asprintf(&text, "%016" PRIx64 "\n", member->id);
+		break;
+	case STATUS_ROLE:
+		len = asprintf(&text, "%s\n", role_of(member));
+		break;
+	case STATUS_STATE:
+		len = asprintf(&text, "%s\n", state_of(member));
+		break;
+	case STATUS_MATCH:
+		len = asprintf(&text, "%" PRIu64 "\n", member->match);
+		break;
+	case STATUS_LAST_CONTACT:
+		len = member->last_contact_ms < 0
+			      ? asprintf(&text, "never\n")
+			      : asprintf(&text, "%" PRId64 "ms\n",
+					 member->last_contact_ms);
+		break;
+	case STATUS_FIELDS:
+		UNREACHABLE("no field");
+	}
+	return len < 0 ? NULL : text;
+}

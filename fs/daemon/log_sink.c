@@ -1,0 +1,306 @@
+/*
+ * The log's way to its destination.
+ *
+ *   any thread    logger_event(), or a library on stderr -> pipe
+ *   log thread    pipe -> whole lines -> stderr, a file or syslog(3)
+ *
+ * Every destination can block: a pipe or a socket that is not read, a stopped
+ * terminal, a hung disk. Only the log thread waits for it. Writes to the pipe
+ * do not block: when it is full, lines are dropped.
+ *
+ * Thread: its own, and main.
+ */
+#include "fs/daemon/log_sink.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <poll.h>
+#include <signal.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <syslog.h>
+#include <unistd.h>
+
+#include "store/base/check.h"
+#include "store/base/thread.h"
+
+enum {
+	/* One write of this size is atomic on a pipe that daemons share. */
+	LINES_MAX_BYTES = PIPE_BUF,
+	PIPE_BYTES = 1024 * 1024,
+	OPEN_TIMEOUT_MS = 3 * 1000,
+	CLOSE_TIMEOUT_MS = 2 * 1000,
+};
+
+/* The open sink, for the handler of SIGABRT. */
+static _Atomic(struct logsink *) open_sink;
+
+struct level {
+	const char *word;
+	int priority;
+};
+
+static const struct level levels[] = {
+	{" error ", LOG_ERR},
+	{" warning ", LOG_WARNING},
+	{" info ", LOG_INFO},
+	{" debug ", LOG_DEBUG},
+};
+
+/*
+ * "TIME LEVEL EVENT...": syslog has its own time and level. Other lines are
+ * what a library says on stderr.
+ */
+static void log_line(const char *line)
+{
+	const char *rest = strchr(line, ' ');
+	size_t i;
+
+	for (i = 0; rest != NULL && i < ARRAY_SIZE(levels); i++) {
+		size_t len = strlen(levels[i].word);
+
+		if (strncmp(rest, levels[i].word, len) == 0) {
+			syslog(levels[i].priority, "%s", rest + len);
+			return;
+		}
+	}
+	if (line[0] != '\0') {
+		syslog(LOG_WARNING, "%s", line);
+	}
+}
+
+/* Lines that the destination refuses, as a full disk does, are dropped. */
+static void write_lines(int fd, const char *lines, size_t len)
+{
+	struct pollfd writable = {.fd = fd, .events = POLLOUT};
+
+	while (len > 0) {
+		ssize_t n = write(fd, lines, len);
+
+		if (n > 0) {
+			lines += n;
+			len -= (size_t)n;
+		} else if (n < 0 && errno == EAGAIN) {
+			(void)poll(&writable, 1, -1);
+		} else {
+			return;
+		}
+	}
+}
+
+static void deliver(const struct logsink *sink, const char *lines, size_t len)
+{
+	char copy[LINES_MAX_BYTES + 1];
+	char *rest = copy;
+
+	if (sink->out_fd >= 0 || sink->file[0] != '\0') {
+		write_lines(sink->out_fd, lines, len);
+		return;
+	}
+	memcpy(copy, lines, len);
+	copy[len] = '\0';
+	while (rest != NULL) {
+		log_line(strsep(&rest, "\n"));
+	}
+}
+
+static bool is_full(int pipe_fd)
+{
+	struct pollfd writable = {.fd = pipe_fd, .events = POLLOUT};
+
+	return poll(&writable, 1, 0) == 0;
+}
+
+static bool is_empty(int pipe_fd)
+{
+	struct pollfd readable = {.fd = pipe_fd, .events = POLLIN};
+
+	return poll(&readable, 1, 0) == 0;
+}
+
+/* Returns when all write ends of the pipe are closed. */
+static void forward(const struct logsink *sink)
+{
+	char buf[LINES_MAX_BYTES];
+	bool was_full = false;
+	size_t len = 0;
+	ssize_t n;
+
+	while ((n = read(sink->read_fd, buf + len, sizeof(buf) - len)) > 0) {
+		const char *last;
+		size_t whole;
+
+		len += (size_t)n;
+		last = memrchr(buf, '\n', len);
+		if (last == NULL && len < sizeof(buf)) {
+			continue;
+		}
+		whole = last == NULL ? len : (size_t)(last - buf) + 1;
+		deliver(sink, buf, whole);
+		len -= whole;
+		memmove(buf, buf + whole, len);
+		if (is_full(sink->logger.fd)) {
+			was_full = true;
+		} else if (was_full && is_empty(sink->read_fd)) {
+			was_full = false;
+			logger_event(&sink->logger, LOGGER_WARNING,
+				     "log-overflow", "result=\"%s\"",
+				     "lines were dropped");
+		}
+	}
+	deliver(sink, buf, len);
+}
+
+static void *log_thread(void *arg)
+{
+	struct logsink *sink = arg;
+
+	if (sink->file[0] != '\0') {
+		sink->out_fd = open(sink->file,
+				    O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC |
+					    O_NOCTTY,
+				    0640);
+		atomic_store(&sink->open_errno, sink->out_fd < 0 ? errno : 0);
+	} else if (sink->out_fd < 0) {
+		openlog("huffleraft", LOG_PID, LOG_DAEMON);
+	}
+	atomic_store(&sink->has_opened, true);
+	forward(sink);
+	(void)close(sink->read_fd);
+	if (sink->file[0] != '\0' && sink->out_fd >= 0) {
+		(void)close(sink->out_fd);
+	}
+	atomic_store(&sink->has_ended, true);
+	return NULL;
+}
+
+/* Polls, because a signal handler cannot wait for a condition variable. */
+static bool wait_for(const atomic_bool *flag, unsigned timeout_ms)
+{
+	uint64_t deadline_ms = clock_ms() + timeout_ms;
+
+	while (!atomic_load(flag) && clock_ms() < deadline_ms) {
+		(void)poll(NULL, 0, 1);
+	}
+	return atomic_load(flag);
+}
+
+/* The message of a failed check is in the pipe. */
+static void flush_and_abort(int signal_number)
+{
+	struct logsink *sink = atomic_load(&open_sink);
+
+	if (sink != NULL) {
+		logsink_close(sink);
+	}
+	(void)raise(signal_number);
+}
+
+static int refuse(struct err *err, const char *call, int rv)
+{
+	err_set(err, ERR_EXIT_FAILURE, "log: %s: %s", call, strerror(-rv));
+	return rv;
+}
+
+static int start_thread(struct logsink *sink, bool to_stderr, struct err *err)
+{
+	pthread_t thread;
+	int fds[2];
+	int rv;
+
+	if (pipe2(fds, O_CLOEXEC) != 0) {
+		return refuse(err, "pipe", -errno);
+	}
+	CHECK(fcntl(fds[1], F_SETFL, O_NONBLOCK) == 0);
+	(void)fcntl(fds[1], F_SETPIPE_SZ, PIPE_BYTES); /* Else the default. */
+	sink->read_fd = fds[0];
+	sink->logger.fd = to_stderr ? STDERR_FILENO : fds[1];
+	rv = thread_start(&thread, "log", log_thread, sink);
+	if (rv != 0) {
+		sink->logger.fd = -1;
+		(void)close(fds[0]);
+		(void)close(fds[1]);
+		return refuse(err, "thread", rv);
+	}
+	(void)pthread_detach(thread);
+	if (to_stderr) {
+		CHECK(dup2(fds[1], STDERR_FILENO) == STDERR_FILENO);
+		(void)close(fds[1]);
+	}
+	return 0;
+}
+
+int logsink_open(struct logsink *out, const char *file, bool use_syslog,
+		 enum logger_level level, struct err *err)
+{
+	const struct sigaction on_abort = {.sa_handler = flush_and_abort,
+					   .sa_flags = (int)SA_RESETHAND};
+	bool to_stderr = file[0] == '\0' && !use_syslog;
+	int rv;
+
+	*out = (struct logsink){
+		.logger = {.fd = -1, .level = level},
+		.file = file,
+		.out_fd = -1,
+	};
+	if (to_stderr) {
+		out->out_fd = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0);
+		if (out->out_fd < 0) {
+			return refuse(err, "dup", -errno);
+		}
+	}
+	rv = start_thread(out, to_stderr, err);
+	if (rv != 0) {
+		return rv;
+	}
+	atomic_store(&open_sink, out);
+	(void)sigaction(SIGABRT, &on_abort, NULL);
+	/* A FIFO without a reader, or a hung disk, only delays the start. */
+	(void)wait_for(&out->has_opened, OPEN_TIMEOUT_MS);
+	rv = -atomic_load(&out->open_errno);
+	if (rv != 0) {
+		logsink_close(out);
+		err_set(err, ERR_EXIT_USAGE, "--log-file: '%s': %s", file,
+			strerror(-rv));
+	}
+	return rv;
+}
+
+static bool is_same_file(int a, int b)
+{
+	struct stat of_a;
+	struct stat of_b;
+
+	return fstat(a, &of_a) == 0 && fstat(b, &of_b) == 0 &&
+	       of_a.st_dev == of_b.st_dev && of_a.st_ino == of_b.st_ino;
+}
+
+/*
+ * Descriptors are replaced, not closed: another thread may be writing to one,
+ * and must not hit a file that got its number.
+ */
+void logsink_close(struct logsink *sink)
+{
+	struct logsink *expected = sink;
+	int null_fd;
+
+	if (!atomic_compare_exchange_strong(&open_sink, &expected, NULL)) {
+		return;
+	}
+	null_fd = open("/dev/null", O_RDWR | O_CLOEXEC);
+	if (null_fd >= 0) {
+		/* In the background, stderr is a second write end. */
+		if (is_same_file(STDERR_FILENO, sink->logger.fd)) {
+			(void)dup2(null_fd, STDERR_FILENO);
+		}
+		if (sink->logger.fd != STDERR_FILENO) {
+			(void)dup3(null_fd, sink->logger.fd, O_CLOEXEC);
+		}
+		(void)close(null_fd);
+	}
+	if (wait_for(&sink->has_ended, CLOSE_TIMEOUT_MS) &&
+	    sink->logger.fd == STDERR_FILENO) {
+		(void)dup2(sink->out_fd, STDERR_FILENO);
+	}
+}

@@ -1,0 +1,546 @@
+/*
+ * Open files: handles and the files they are on.
+ *
+ *   OPEN      handle_open()     counted, before the store is looked at
+ *   CREATE    handle_create()   a provisional number, nothing committed
+ *   (apply)   files_are_open()  it has no name: may it go?
+ *   RELEASE   handle_close()    publishes what is still folded
+ *   FORGET    files_forget()    the last one ends an alias
+ *
+ * What they read is in view.c, what is folded into them in fold.c.
+ *
+ * One lock guards all of it: it is held for a few instructions, never while
+ * the store, the node or libfuse is called.
+ *
+ * Failure modes: none of its own.
+ * Thread: any.
+ */
+#include "fs/file/handle.h"
+
+#include <fcntl.h>
+#include <stddef.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "fs/file/deferred.h"
+#include "fs/file/lock_owner.h"
+#include "fs/ops/context.h"
+#include "store/base/check.h"
+
+void files_init(struct files *files)
+{
+	mutex_init(&files->lock);
+}
+
+void files_fini(struct files *files)
+{
+	mutex_fini(&files->lock);
+}
+
+/* ---- Files ---------------------------------------------------------- */
+
+struct file *file_find(struct files *files, uint64_t ino)
+{
+	struct file *file;
+
+	HASH_FIND(hh, files->by_ino, &ino, sizeof(ino), file);
+	return file;
+}
+
+struct file *file_get(struct files *files, uint64_t ino)
+{
+	struct file *file = file_find(files, ino);
+
+	if (file == NULL) {
+		file = check_calloc(1, sizeof(*file));
+		file->ino = ino;
+		HASH_ADD(hh, files->by_ino, ino, sizeof(ino), file);
+	}
+	file->refs++;
+	return file;
+}
+
+/* The analyser takes uthash's links for dangling. NOLINTBEGIN(*-analyzer-*) */
+static void file_free(struct files *files, struct file *file)
+	REQUIRES(files->lock)
+{
+	HASH_DELETE(hh, files->by_ino, file);
+	if (file->provisional) {
+		HASH_DELETE(hh_name, files->by_name, file);
+	}
+	free(file);
+}
+/* NOLINTEND(*-analyzer-*) */
+
+void file_put(struct files *files, struct file *file)
+{
+	struct file *real = file->real;
+
+	CHECK(file->refs > 0);
+	file->refs--;
+	if (file->refs > 0) {
+		return;
+	}
+	file_free(files, file);
+	if (real != NULL) {
+		file_put(files, real);
+	}
+}
+
+struct file *file_real(struct file *file)
+{
+	return file->real == NULL ? file : file->real;
+}
+
+struct file *file_find_named(struct files *files, const struct file_name *name)
+{
+	size_t len = offsetof(struct file_name, bytes) + strlen(name->bytes);
+	struct file *file;
+
+	HASH_FIND(hh_name, files->by_name, name, len, file);
+	return file;
+}
+
+uint64_t files_real(struct fs *fs, uint64_t ino)
+{
+	struct file *file;
+
+	mutex_lock(&fs->files.lock);
+	file = file_find(&fs->files, ino);
+	if (file != NULL) {
+		ino = file_real(file)->ino;
+	}
+	mutex_unlock(&fs->files.lock);
+	return ino;
+}
+
+uint64_t handle_ino(struct fs *fs, const struct handle *handle)
+{
+	uint64_t ino;
+
+	mutex_lock(&fs->files.lock);
+	ino = file_real(handle->file)->ino;
+	mutex_unlock(&fs->files.lock);
+	return ino;
+}
+
+bool files_made(struct fs *fs, uint64_t ino, struct inode *out)
+{
+	struct file *file;
+	bool made;
+
+	mutex_lock(&fs->files.lock);
+	file = file_find(&fs->files, ino);
+	made = file != NULL && file->provisional;
+	if (made) {
+		*out = file->made;
+	}
+	mutex_unlock(&fs->files.lock);
+	return made;
+}
+
+bool file_is_opened_by(const struct file *file, pid_t process)
+{
+	const struct handle *handle;
+
+	DL_FOREACH (file->handles, handle) {
+		if (handle->process == process) {
+			return true;
+		}
+	}
+	return false;
+}
+
+bool file_is_opened_in(const struct file *file, const struct process_line *line)
+{
+	for (unsigned i = 0; i < line->n; i++) {
+		if (file_is_opened_by(file, line->processes[i])) {
+			return true;
+		}
+	}
+	return false;
+}
+
+/* One more reference of the kernel's, for which the file is kept. */
+static void add_lookup(struct files *files, struct file *file)
+	REQUIRES(files->lock)
+{
+	if (file->lookups == 0) {
+		files->special_n++;
+		file->refs++;
+	}
+	file->lookups++;
+}
+
+bool files_made_by(struct fs *fs, const struct file_name *name, pid_t tid,
+		   struct inode *out)
+{
+	struct process_line line;
+	struct file *file;
+	bool made;
+
+	mutex_lock(&fs->files.lock);
+	made = file_find_named(&fs->files, name) != NULL;
+	mutex_unlock(&fs->files.lock);
+	if (!made) {
+		return false;
+	}
+	process_line_of(tid, &line); /* Not under the lock. */
+	mutex_lock(&fs->files.lock);
+	file = file_find_named(&fs->files, name);
+	made = file != NULL && file_is_opened_in(file, &line);
+	if (made) {
+		add_lookup(&fs->files, file);
+		*out = file->made;
+	}
+	mutex_unlock(&fs->files.lock);
+	return made;
+}
+
+bool files_opened_by(struct fs *fs, uint64_t ino, pid_t tid)
+{
+	const struct handle *handle = NULL;
+	struct file *file;
+
+	mutex_lock(&fs->files.lock);
+	file = file_find(&fs->files, ino);
+	if (file != NULL) {
+		file = file_real(file);
+		DL_SEARCH_SCALAR(file->handles, handle, tid, tid);
+	}
+	mutex_unlock(&fs->files.lock);
+	return handle != NULL;
+}
+
+void files_told(struct fs *fs, const struct inode *inode)
+{
+	struct files *files = &fs->files;
+	struct file *file;
+
+	if (!S_ISFIFO(inode->mode) && !S_ISSOCK(inode->mode)) {
+		return;
+	}
+	mutex_lock(&files->lock);
+	file = file_get(files, inode->ino);
+	add_lookup(files, file);
+	file_put(files, file);
+	mutex_unlock(&files->lock);
+}
+
+/* By a handle, or by the kernel alone. */
+static bool is_in_use(const struct file *file)
+{
+	return file->opens > 0 || (file->lookups > 0 && !file->provisional);
+}
+
+void files_forget(struct fs *fs, uint64_t ino, uint64_t lookups)
+{
+	struct files *files = &fs->files;
+	struct file *file;
+
+	mutex_lock(&files->lock);
+	file = files->special_n == 0 ? NULL : file_find(files, ino);
+	if (file != NULL && file->lookups > 0) {
+		file->lookups -=
+			lookups < file->lookups ? lookups : file->lookups;
+		if (file->lookups == 0) {
+			files->special_n--;
+			file_put(files, file);
+		}
+	}
+	mutex_unlock(&files->lock);
+}
+
+/* ---- Files without a name -------------------------------------------- */
+
+bool files_are_open(struct fs *fs, uint64_t ino)
+{
+	struct files *files = &fs->files;
+	const struct file *file;
+	bool open;
+
+	mutex_lock(&files->lock);
+	file = file_find(files, ino);
+	open = file != NULL && is_in_use(file);
+	if (!open) {
+		files->going = ino;
+	}
+	mutex_unlock(&files->lock);
+	return open;
+}
+
+/* ---- Handles -------------------------------------------------------- */
+
+static struct handle *handle_new(struct files *files, struct file *file,
+				 pid_t tid) REQUIRES(files->lock)
+{
+	struct handle *handle = check_calloc(1, sizeof(*handle));
+
+	handle->file = file;
+	handle->tid = tid;
+	handle->late = files->going == file_real(file)->ino;
+	handle->refs = 1;
+	handle->view_size = UINT64_MAX;
+	DL_APPEND(file_real(file)->handles, handle);
+	file->opens++;
+	if (file->real != NULL) {
+		file->real->opens++;
+	}
+	return handle;
+}
+
+struct handle *handle_open(struct fs *fs, uint64_t ino, pid_t tid)
+{
+	struct files *files = &fs->files;
+	struct handle *handle;
+
+	mutex_lock(&files->lock);
+	handle = handle_new(files, file_get(files, ino), tid);
+	mutex_unlock(&files->lock);
+	return handle;
+}
+
+/* It is in no store yet, where the kernel would have found whose it is. */
+static bool may_open(const struct file *file, int flags,
+		     const struct fuse_ctx *who)
+{
+	bool reads = (flags & O_ACCMODE) == O_RDWR;
+
+	return file->made.uid == who->uid && file->gid == who->gid &&
+	       inode_allows(&file->made, who->uid, who->gid,
+			    INODE_WRITE | (reads ? INODE_READ : 0));
+}
+
+struct handle *handle_create(struct fs *fs, const struct file_name *name,
+			     const struct inode *made, int flags,
+			     const struct fuse_ctx *who, struct inode *out)
+{
+	struct files *files = &fs->files;
+	pid_t process = process_of(who->pid);
+	bool truncate = (flags & O_TRUNC) != 0;
+	struct handle *handle;
+	struct file *file;
+
+	mutex_lock(&files->lock);
+	file = file_find_named(files, name);
+	if (file != NULL && !may_open(file, flags, who)) {
+		mutex_unlock(&files->lock);
+		return NULL;
+	}
+	if (file != NULL) {
+		file->refs++;
+	} else {
+		file = file_get(files, made->ino);
+		file->provisional = true;
+		file->made = *made;
+		file->made_ms = clock_ms();
+		file->gid = who->gid;
+		file->name = *name;
+		file->name_len = (uint16_t)strlen(name->bytes);
+		HASH_ADD(hh_name, files->by_name, name,
+			 offsetof(struct file_name, bytes) + file->name_len,
+			 file);
+	}
+	add_lookup(files, file);
+	handle = handle_new(files, file, who->pid);
+	handle->process = process;
+	handle->truncate = truncate;
+	handle->truncated_ns = truncate ? made->mtime_ns : 0;
+	handle_fold(files, handle);
+	*out = file->made;
+	mutex_unlock(&files->lock);
+	return handle;
+}
+
+void handle_fold(struct files *files, struct handle *handle)
+{
+	if (!handle->pending) {
+		handle->pending = true;
+		handle->untold = 0;
+		handle->due_ms = clock_ms() + FOLD_HELD_MS;
+		DL_APPEND2(files->folds, handle, fold_prev, fold_next);
+	}
+}
+
+void handle_hold_fold(struct files *files, struct handle *handle, int untold)
+{
+	handle->untold = untold;
+	if (handle->pending) {
+		handle->pending = false;
+		DL_DELETE2(files->folds, handle, fold_prev, fold_next);
+	}
+}
+
+void handle_unfold(struct files *files, struct handle *handle)
+{
+	handle->truncate = false;
+	handle_hold_fold(files, handle, 0);
+}
+
+void file_forget_unmade(struct files *files, struct file *file)
+{
+	if (file->provisional && !file->creating && file->opens == 0) {
+		HASH_DELETE(hh_name, files->by_name, file);
+		file->provisional = false;
+	}
+}
+
+void handle_truncate(struct fs *fs, struct handle *handle, uint64_t seen,
+		     bool kill_suid)
+{
+	pid_t process = process_of(handle->tid);
+
+	mutex_lock(&fs->files.lock);
+	handle->process = process;
+	handle->truncate = true;
+	handle->truncated_ns = clock_realtime_ns();
+	handle->seen = seen;
+	handle->kill_suid = kill_suid;
+	handle_fold(&fs->files, handle);
+	mutex_unlock(&fs->files.lock);
+}
+
+bool handle_seek_end(struct fs *fs, struct handle *handle)
+{
+	bool truncate;
+
+	mutex_lock(&fs->files.lock);
+	handle->seeked_end = true;
+	truncate = handle->truncate;
+	mutex_unlock(&fs->files.lock);
+	return truncate;
+}
+
+void handle_put(struct files *files, struct handle *handle)
+{
+	CHECK(handle->refs > 0);
+	handle->refs--;
+	if (handle->refs == 0) {
+		file_put(files, handle->file);
+		free(handle);
+	}
+}
+
+/* One handle less. */
+static void file_close(struct files *files, struct file *file)
+	REQUIRES(files->lock)
+{
+	struct file *real = file_real(file);
+
+	(void)files; /* For the analysis of locks. */
+	file->opens--;
+	if (real != file) {
+		real->opens--;
+	}
+}
+
+struct handle *handle_open_virtual(struct fs *fs, char *text, size_t text_len)
+{
+	struct handle *handle = check_calloc(1, sizeof(*handle));
+
+	handle->text = text;
+	handle->text_len = text_len;
+	mutex_lock(&fs->files.lock);
+	DL_APPEND(fs->files.virtuals, handle);
+	mutex_unlock(&fs->files.lock);
+	return handle;
+}
+
+static void close_virtual(struct fs *fs, struct handle *handle)
+{
+	mutex_lock(&fs->files.lock);
+	DL_DELETE(fs->files.virtuals, handle);
+	mutex_unlock(&fs->files.lock);
+	free(handle->text);
+	free(handle);
+}
+
+void handle_close(struct fs *fs, struct handle *handle)
+{
+	struct files *files = &fs->files;
+	struct snapshot *snapshot;
+
+	if (handle->file == NULL) {
+		close_virtual(fs, handle);
+		return;
+	}
+	fold_publish(fs, handle); /* Takes what it needs of the handle. */
+	lockers_close(fs, handle);
+
+	mutex_lock(&files->lock);
+	handle_unfold(files, handle);
+	snapshot = handle_drop_view(files, handle);
+	DL_DELETE(file_real(handle->file)->handles, handle);
+	file_close(files, handle->file);
+	file_forget_unmade(files, handle->file);
+	handle_put(files, handle);
+	mutex_unlock(&files->lock);
+	snapshot_put(fs, snapshot);
+}
+
+/* ---- The end -------------------------------------------------------- */
+
+/* Any handle that is open still, or NULL. */
+static struct handle *any_handle(struct fs *fs)
+{
+	struct handle *found;
+	struct file *file;
+	struct file *tmp;
+
+	mutex_lock(&fs->files.lock);
+	found = fs->files.virtuals;
+	HASH_ITER (hh, fs->files.by_ino, file, tmp) {
+		if (found == NULL) {
+			found = file->handles;
+		}
+	}
+	mutex_unlock(&fs->files.lock);
+	return found;
+}
+
+/* The analyser takes uthash's links for dangling. NOLINTBEGIN(*-analyzer-*) */
+static struct file *any_looked_up(struct files *files) REQUIRES(files->lock)
+{
+	struct file *file = NULL;
+	struct file *tmp;
+
+	if (files->special_n == 0) {
+		return NULL;
+	}
+	HASH_ITER (hh, files->by_ino, file, tmp) {
+		if (file->lookups > 0) {
+			break;
+		}
+	}
+	return file;
+}
+/* NOLINTEND(*-analyzer-*) */
+
+void files_end(struct fs *fs)
+{
+	struct files *files = &fs->files;
+	struct handle *handle;
+	struct file *file;
+
+	while ((handle = any_handle(fs)) != NULL) {
+		if (handle->file != NULL) {
+			mutex_lock(&files->lock);
+			handle_unfold(files, handle); /* Nobody waits. */
+			handle->file->creating = true;
+			mutex_unlock(&files->lock);
+		}
+		handle_close(fs, handle);
+	}
+	/*
+	 * What is left the kernel had looked up, or is being published: that
+	 * lets go of it when it has ended.
+	 */
+	mutex_lock(&files->lock);
+	while ((file = any_looked_up(files)) != NULL) {
+		file->lookups = 0;
+		files->special_n--;
+		file_put(files, file);
+	}
+	mutex_unlock(&files->lock);
+}

@@ -1,0 +1,537 @@
+/*
+ * The directory to mount on.
+ *
+ * A dead FUSE mount answers stat(2) with ENOTCONN, and one whose daemon is
+ * stopped does not answer at all, not even to a kill. So a thread of its own
+ * asks, which is left behind when no answer comes: then the process gives the
+ * start up, and ends. What the kernel keeps of a dead mount (-o cache) it must
+ * not answer from.
+ *
+ * Only the topmost mount at a path can be unmounted. A privileged daemon
+ * therefore replaces a dead mount in the first of these ways that works:
+ *
+ *   1. Linux 6.5: attach beneath the dead mount, then detach the dead mount.
+ *   2. Shared parent mount, as under systemd: the same, by mount propagation.
+ *   3. Attach on top. The dead mount stays until this daemon stops. A restart
+ *      after another crash detaches the upper one, so there are at most two.
+ *
+ * fusermount3 refuses a dead mount as its mount point. An unprivileged daemon
+ * has to detach it first, which uncovers the directory for some milliseconds.
+ *
+ * Thread: any.
+ */
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <sched.h>
+#include <spawn.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mount.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#define FUSE_USE_VERSION 314
+#include <fuse_lowlevel.h>
+
+#include "fs/config/mount_options.h"
+#include "fs/mount/mountinfo.h"
+#include "fs/mount/mountpoint.h"
+#include "store/base/check.h"
+#include "store/base/thread.h"
+
+#ifndef MOVE_MOUNT_BENEATH
+#define MOVE_MOUNT_BENEATH 0x200
+#endif
+
+enum {
+	ANSWER_TIMEOUT_MS = 3 * 1000,
+	HELPER_TIMEOUT_MS = 2 * 1000,
+	DEAD_MOUNTS_MAX = 8,
+};
+
+/* A question to a file system; shared with a thread that may never end. */
+struct question {
+	atomic_uint refs;
+	struct mutex lock;
+	struct cond cond;
+	bool answered;
+	int rv;
+	mode_t mode;
+	char *path;
+};
+
+static void question_unref(struct question *q)
+{
+	if (atomic_fetch_sub(&q->refs, 1) == 1) {
+		cond_fini(&q->cond);
+		mutex_fini(&q->lock);
+		free(q->path);
+		free(q);
+	}
+}
+
+static void *ask(void *arg)
+{
+	struct question *q = arg;
+	struct statx st = {0};
+	int rv = statx(AT_FDCWD, q->path, AT_STATX_FORCE_SYNC,
+		       STATX_TYPE | STATX_MODE, &st) == 0
+			 ? 0
+			 : -errno;
+
+	mutex_lock(&q->lock);
+	q->answered = true;
+	q->rv = rv;
+	q->mode = st.stx_mode;
+	cond_signal(&q->cond);
+	mutex_unlock(&q->lock);
+	question_unref(q);
+	return NULL;
+}
+
+/* statx(2) that ends. Errors: its own, and -ETIMEDOUT. */
+static int get_mode(const char *path, mode_t *out)
+{
+	struct question *q = check_calloc(1, sizeof(*q));
+	uint64_t deadline_ms = clock_ms() + ANSWER_TIMEOUT_MS;
+	pthread_t thread;
+	int rv;
+
+	atomic_init(&q->refs, 1);
+	mutex_init(&q->lock);
+	cond_init(&q->cond);
+	q->path = check_strdup(path);
+	(void)atomic_fetch_add(&q->refs, 1); /* The thread's. */
+	rv = thread_start(&thread, "mountpoint", ask, q);
+	if (rv != 0) {
+		(void)atomic_fetch_sub(&q->refs, 1);
+	} else {
+		(void)pthread_detach(thread);
+		mutex_lock(&q->lock);
+		while (rv == 0 && !q->answered) {
+			rv = cond_wait_until(&q->cond, &q->lock, deadline_ms);
+		}
+		if (q->answered) {
+			rv = q->rv;
+			*out = q->mode;
+		}
+		mutex_unlock(&q->lock);
+	}
+	question_unref(q);
+	return rv;
+}
+
+/* For those who are not root; it may not answer either. */
+static void run_fusermount(const char *path)
+{
+	char *const argv[] = {
+		(char *)"fusermount3", (char *)"-u", (char *)"-z", (char *)"-q",
+		(char *)"--",          (char *)path, NULL};
+	uint64_t deadline_ms = clock_ms() + HELPER_TIMEOUT_MS;
+	const struct timespec pause = {.tv_nsec = 20L * 1000 * 1000};
+	pid_t pid;
+
+	if (posix_spawnp(&pid, argv[0], NULL, NULL, argv, environ) != 0) {
+		return;
+	}
+	/* Its success shows. */
+	while (waitpid(pid, NULL, WNOHANG) == 0 && clock_ms() < deadline_ms) {
+		(void)nanosleep(&pause, NULL);
+	}
+}
+
+static void detach(const char *path, int flags)
+{
+	if (umount2(path, flags | MNT_DETACH | UMOUNT_NOFOLLOW) != 0 &&
+	    errno == EPERM) {
+		run_fusermount(path);
+	}
+}
+
+void mountpoint_detach(const char *path)
+{
+	detach(path, 0);
+}
+
+static void detach_device(const char *path, dev_t device, int flags)
+{
+	if (device != 0 && mountinfo_device(path) == device) {
+		detach(path, flags);
+	}
+}
+
+void mountpoint_remove_covered(const struct mountpoint *mp)
+{
+	if (!mp->must_stay) {
+		detach_device(mp->options->mountpoint, mp->covered, 0);
+	}
+}
+
+void mountpoint_unmount(const struct mountpoint *mp, bool force)
+{
+	if (!mp->must_stay) {
+		detach_device(mp->options->mountpoint, mp->device,
+			      force ? MNT_FORCE : 0);
+	}
+	mountpoint_remove_covered(mp);
+}
+
+void mountpoint_commit(struct mountpoint *mp)
+{
+	mp->must_stay = false;
+}
+
+int mountpoint_remount(const char *path, unsigned flags, unsigned mask,
+		       struct err *err)
+{
+	unsigned long all = MS_REMOUNT | MS_NOSUID | MS_NODEV;
+	struct mountinfo info = mountinfo_at(path);
+	int rv;
+
+	if (!info.is_huffleraft) {
+		err_set(err, ERR_EXIT_USAGE,
+			"mount point %s: huffleraft is not mounted there",
+			path);
+		return -EINVAL;
+	}
+	flags = (flags & mask) | (info.flags & ~mask);
+	all |= (flags & MOUNT_READ_ONLY) != 0 ? MS_RDONLY : 0;
+	all |= (flags & MOUNT_NO_EXEC) != 0 ? MS_NOEXEC : 0;
+	all |= (flags & MOUNT_NO_SYMFOLLOW) != 0 ? MS_NOSYMFOLLOW : 0;
+	/* Without an atime flag the kernel would keep the old setting. */
+	all |= (flags & MOUNT_NO_ATIME) != 0 ? MS_NOATIME : MS_RELATIME;
+	if (mount(NULL, path, NULL, all, NULL) != 0) {
+		rv = -errno;
+		err_set(err, ERR_EXIT_FAILURE, "mount point %s: %s", path,
+			strerror(-rv));
+		return rv;
+	}
+	return 0;
+}
+
+/* A request fails with ECONNABORTED if the daemon dies while it waits. */
+static bool means_dead(int rv)
+{
+	return rv == -ENOTCONN || rv == -ECONNABORTED;
+}
+
+int mountpoint_check(const char *path, struct err *err)
+{
+	mode_t mode = 0;
+	int rv;
+
+	for (int i = 0; means_dead(rv = get_mode(path, &mode)); i++) {
+		if (i == DEAD_MOUNTS_MAX ||
+		    !mountinfo_at(path).is_on_huffleraft) {
+			return 0;
+		}
+		mountpoint_detach(path);
+	}
+	if ((rv == 0 || rv == -ETIMEDOUT) && mountinfo_at(path).is_huffleraft) {
+		err_set(err, ERR_EXIT_IN_USE,
+			"mount point %s: huffleraft is mounted there already%s",
+			path, rv == 0 ? "" : ", and does not answer");
+		return -EBUSY;
+	}
+	if (rv == 0 && !S_ISDIR(mode)) {
+		rv = -ENOTDIR;
+	}
+	if (rv != 0) {
+		err_set(err, ERR_EXIT_USAGE, "mount point %s: %s", path,
+			strerror(-rv));
+	}
+	return rv;
+}
+
+/* ---- Mounting with privileges ----------------------------------------- */
+
+static int refuse_mount(struct err *err, const char *path, const char *step)
+{
+	int rv = -errno;
+
+	err_set(err, ERR_EXIT_FAILURE, "cannot mount on %s: %s: %s", path, step,
+		strerror(-rv));
+	return rv;
+}
+
+/* Passes the options to the file system context `fs_fd`. */
+static int configure(int fs_fd, int fuse_fd, const struct options *o,
+		     struct err *err)
+{
+	char fd[16];
+	char uid[16];
+	char gid[16];
+	const char *const values[][2] = {
+		{"source", o->source}, {"subtype", MOUNT_SUBTYPE},
+		{"rootmode", "40000"}, {"fd", fd},
+		{"user_id", uid},      {"group_id", gid},
+	};
+	const char *const flags[] = {
+		"default_permissions",
+		(o->mount_flags & MOUNT_READ_ONLY) != 0 ? "ro" : "rw",
+		(o->mount_flags & MOUNT_ALLOW_OTHER) != 0 ? "allow_other"
+							  : NULL,
+	};
+
+	(void)snprintf(fd, sizeof(fd), "%d", fuse_fd);
+	(void)snprintf(uid, sizeof(uid), "%u", getuid());
+	(void)snprintf(gid, sizeof(gid), "%u", getgid());
+	for (size_t i = 0; i < ARRAY_SIZE(values); i++) {
+		if (fsconfig(fs_fd, FSCONFIG_SET_STRING, values[i][0],
+			     values[i][1], 0) != 0) {
+			return refuse_mount(err, o->mountpoint, values[i][0]);
+		}
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(flags) && flags[i] != NULL; i++) {
+		if (fsconfig(fs_fd, FSCONFIG_SET_FLAG, flags[i], NULL, 0) !=
+		    0) {
+			return refuse_mount(err, o->mountpoint, flags[i]);
+		}
+	}
+	for (size_t i = 0; i < MOUNT_LABELS; i++) {
+		const struct mount_label *label = &o->mount_labels[i];
+
+		if (label->option != NULL &&
+		    fsconfig(fs_fd, FSCONFIG_SET_STRING, label->option,
+			     label->context, 0) != 0) {
+			return refuse_mount(err, o->mountpoint, label->option);
+		}
+	}
+	return 0;
+}
+
+/* Returns the descriptor of a new mount that is not attached anywhere. */
+static int create_mount(int fuse_fd, const struct options *o, struct err *err)
+{
+	unsigned attributes = MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV;
+	unsigned flags = o->mount_flags;
+	int fs_fd = fsopen("fuse", FSOPEN_CLOEXEC);
+	int rv;
+
+	if (fs_fd < 0) {
+		return refuse_mount(err, o->mountpoint, "fsopen");
+	}
+	attributes |= (flags & MOUNT_READ_ONLY) != 0 ? MOUNT_ATTR_RDONLY : 0;
+	attributes |= (flags & MOUNT_NO_EXEC) != 0 ? MOUNT_ATTR_NOEXEC : 0;
+	attributes |= (flags & MOUNT_NO_ATIME) != 0 ? MOUNT_ATTR_NOATIME : 0;
+	attributes |=
+		(flags & MOUNT_NO_SYMFOLLOW) != 0 ? MOUNT_ATTR_NOSYMFOLLOW : 0;
+	rv = configure(fs_fd, fuse_fd, o, err);
+	if (rv == 0 &&
+	    (fsconfig(fs_fd, FSCONFIG_CMD_CREATE, NULL, NULL, 0) != 0 ||
+	     (rv = fsmount(fs_fd, FSMOUNT_CLOEXEC, attributes)) < 0)) {
+		rv = refuse_mount(err, o->mountpoint, "fsmount");
+	}
+	(void)close(fs_fd);
+	return rv;
+}
+
+static bool attach(int mount_fd, const char *path, unsigned flags)
+{
+	return move_mount(mount_fd, "", AT_FDCWD, path,
+			  MOVE_MOUNT_F_EMPTY_PATH | flags) == 0;
+}
+
+struct propagation {
+	int mount_fd;
+	const char *path;
+};
+
+/*
+ * In a mount namespace of its own, this thread binds the parent directory
+ * without its submounts, which gives it a peer of the parent mount in which the
+ * mount point is free. A mount attached there propagates to the real mount
+ * point, where the kernel inserts it beneath the existing mount (Linux 4.11,
+ * attach_recursive_mnt()). The bind mount sits on the namespace's copy of the
+ * dead mount, made private so that the bind mount itself does not propagate.
+ * The namespace ends with the thread, which propagates nothing.
+ */
+static void *propagate_thread(void *arg)
+{
+	const struct propagation *p = arg;
+	const char *name = strrchr(p->path, '/');
+	char parent[OPTIONS_PATH_MAX];
+	char target[2 * OPTIONS_PATH_MAX];
+
+	(void)snprintf(parent, sizeof(parent), "%.*s/", (int)(name - p->path),
+		       p->path);
+	(void)snprintf(target, sizeof(target), "%s%s", p->path, name);
+	if (unshare(CLONE_NEWNS) == 0 &&
+	    mount(NULL, p->path, NULL, MS_PRIVATE, NULL) == 0 &&
+	    mount(parent, p->path, NULL, MS_BIND, NULL) == 0) {
+		(void)attach(p->mount_fd, target, 0);
+	}
+	return NULL;
+}
+
+/* True: the new mount is now directly beneath the topmost mount at `path`. */
+static bool attach_beneath(int mount_fd, const char *path)
+{
+	struct propagation propagation = {.mount_fd = mount_fd, .path = path};
+	struct mountinfo dead;
+	pthread_t thread;
+
+	if (attach(mount_fd, path, MOVE_MOUNT_BENEATH)) {
+		return true;
+	}
+	dead = mountinfo_at(path);
+	if (!dead.parent_is_shared || dead.is_stacked ||
+	    thread_start(&thread, "mountpoint", propagate_thread,
+			 &propagation) != 0) {
+		return false;
+	}
+	(void)pthread_join(thread, NULL);
+	return mountinfo_at(path).is_on_huffleraft;
+}
+
+/* `dead` is the device of the dead mount to replace, or 0. */
+static int mount_privileged(struct mountpoint *mp, int fuse_fd, dev_t dead,
+			    struct err *err)
+{
+	const char *path = mp->options->mountpoint;
+	int mount_fd = create_mount(fuse_fd, mp->options, err);
+	int rv = 0;
+
+	if (mount_fd < 0) {
+		return mount_fd;
+	}
+	if (dead != 0 && attach_beneath(mount_fd, path)) {
+		if (umount2(path, MNT_DETACH | UMOUNT_NOFOLLOW) != 0) {
+			rv = refuse_mount(err, path, "umount");
+		}
+	} else if (attach(mount_fd, path, 0)) {
+		mp->covered = dead;
+	} else {
+		rv = refuse_mount(err, path, "move_mount");
+	}
+	(void)close(mount_fd);
+	return rv;
+}
+
+/* ---- Mounting through libfuse and fusermount3 ------------------------- */
+
+static bool needs_privileges(const struct options *o)
+{
+	return (o->mount_flags & MOUNT_NO_SYMFOLLOW) != 0 ||
+	       o->mount_labels[0].option != NULL;
+}
+
+/* Mounts with default options and closes the connection without unmounting. */
+static void restore_dead_mount(const char *path)
+{
+	static const struct fuse_lowlevel_ops no_ops;
+	char *argv[] = {(char *)MOUNT_SUBTYPE,
+			(char *)"-osubtype=" MOUNT_SUBTYPE, NULL};
+	struct fuse_args args = FUSE_ARGS_INIT(2, argv);
+	struct fuse_session *session =
+		fuse_session_new(&args, &no_ops, sizeof(no_ops), NULL);
+
+	fuse_opt_free_args(&args);
+	if (session != NULL) {
+		(void)fuse_session_mount(session, path);
+		fuse_session_destroy(session);
+	}
+}
+
+/* Sets *below to the uncovered directory if it detaches a dead mount. */
+static int mount_unprivileged(const struct mountpoint *mp,
+			      struct fuse_session *session, dev_t dead,
+			      DIR **below, struct err *err)
+{
+	const char *path = mp->options->mountpoint;
+
+	if (dead != 0) {
+		logger_event(mp->logger, LOGGER_WARNING, "mountpoint-uncovered",
+			     "mountpoint=%s reason=\"%s\"", path,
+			     "replacing a dead mount without privileges");
+		mountpoint_detach(path);
+		*below = opendir(path);
+	}
+	if (fuse_session_mount(session, path) == 0) {
+		return 0;
+	}
+	if (dead != 0) {
+		restore_dead_mount(path);
+	}
+	err_set(err, ERR_EXIT_FAILURE,
+		"cannot mount on %s: refused (are you allowed to?)", path);
+	return -EPERM;
+}
+
+/* ---- Mounting --------------------------------------------------------- */
+
+static void warn_of_hidden_files(const struct mountpoint *mp, DIR *below)
+{
+	const struct dirent *entry;
+
+	while ((entry = readdir(below)) != NULL) {
+		if (strcmp(entry->d_name, ".") != 0 &&
+		    strcmp(entry->d_name, "..") != 0) {
+			logger_event(mp->logger, LOGGER_WARNING,
+				     "mountpoint-not-empty",
+				     "mountpoint=%s hidden=%s",
+				     mp->options->mountpoint, entry->d_name);
+			return;
+		}
+	}
+}
+
+/* libfuse takes this path as a connection that is mounted already. */
+static void adopt_connection(struct fuse_session *session, int fuse_fd)
+{
+	char path[32];
+
+	(void)snprintf(path, sizeof(path), "/dev/fd/%d", fuse_fd);
+	CHECK(fuse_session_mount(session, path) == 0);
+}
+
+int mountpoint_mount(struct mountpoint *mp, struct fuse_session *session,
+		     struct err *err)
+{
+	const char *path = mp->options->mountpoint;
+	int fuse_fd = open("/dev/fuse", O_RDWR | O_CLOEXEC);
+	DIR *below = NULL;
+	dev_t dead = 0;
+	mode_t mode;
+	int rv;
+
+	if (fuse_fd < 0) {
+		return refuse_mount(err, path, "no access to /dev/fuse");
+	}
+	if (means_dead(get_mode(path, &mode))) {
+		dead = mountinfo_device(path);
+	} else {
+		below = opendir(path);
+	}
+	rv = mount_privileged(mp, fuse_fd, dead, err);
+	if (rv == 0) {
+		adopt_connection(session, fuse_fd);
+	} else {
+		(void)close(fuse_fd);
+	}
+	if ((rv == -EPERM || rv == -EACCES || rv == -ENOSYS) &&
+	    !needs_privileges(mp->options)) {
+		rv = mount_unprivileged(mp, session, dead, &below, err);
+	} else if (rv == -EPERM) {
+		err_set(err, ERR_EXIT_FAILURE,
+			"cannot mount on %s: nosymfollow and SELinux contexts "
+			"need root",
+			path);
+	}
+	if (rv == 0) {
+		mp->device = mountinfo_device(path);
+		mp->must_stay = dead != 0;
+	}
+	if (below != NULL) {
+		/* Read last, to include files written until the mount. */
+		warn_of_hidden_files(mp, below);
+		(void)closedir(below);
+	}
+	return rv;
+}

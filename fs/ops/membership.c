@@ -1,0 +1,95 @@
+/*
+ * Changing the members from the mount.
+ *
+ *   mkdir .join/HOST:PORT     a blank node joins; returns when it votes
+ *   rmdir .join/HOST:PORT     a member leaves
+ *   echo NAME > .leader       leadership is handed over
+ *
+ * Failure modes: those of node_change(); a caller that is interrupted does not
+ * wait any longer, the change goes on.
+ * Thread: FUSE workers and helpers.
+ */
+#include <ctype.h>
+#include <errno.h>
+#include <string.h>
+
+#include "fs/ops/context.h"
+#include "fs/request/request.h"
+
+static void reply_joined(struct request *r, int status)
+{
+	struct fuse_entry_param entry;
+	struct inode inode;
+
+	if (status != 0) {
+		request_reply(r, status);
+		return;
+	}
+	control_member(r->fs, (const char *)r->bytes, &inode);
+	fs_fill_entry(&entry, &inode);
+	(void)fuse_reply_entry(r->req, &entry);
+	request_free(r);
+}
+
+static void start(fuse_req_t req, enum verb verb, uint64_t parent,
+		  const char *address)
+{
+	struct request *r = request_new(fuse_req_userdata(req), req, verb,
+					strlen(address) + 1);
+
+	if (r == NULL) {
+		return;
+	}
+	request_set_name(r, parent, address);
+	if (verb == VERB_JOIN) {
+		request_change(r, NODE_ADD, r->proposal.command.name,
+			       reply_joined);
+	} else {
+		request_change(r, NODE_REMOVE, r->proposal.command.name,
+			       request_reply);
+	}
+}
+
+void fs_join(fuse_req_t req, uint64_t parent, const char *address)
+{
+	start(req, VERB_JOIN, parent, address);
+}
+
+void fs_leave(fuse_req_t req, uint64_t parent, const char *address)
+{
+	start(req, VERB_LEAVE, parent, address);
+}
+
+static void reply_handed_over(struct request *r, int status)
+{
+	if (status != 0) {
+		request_reply(r, status);
+		return;
+	}
+	(void)fuse_reply_write(r->req, r->size);
+	request_free(r);
+}
+
+void fs_hand_over(fuse_req_t req, uint64_t ino, const char *buf, size_t size)
+{
+	char name[NODE_ADDRESS_MAX];
+	struct request *r;
+	size_t len = size;
+
+	while (len > 0 && isspace((unsigned char)buf[len - 1])) {
+		len--;
+	}
+	if (len == 0 || len >= sizeof(name) || memchr(buf, '\0', len) != NULL) {
+		request_refuse(req, VERB_HAND_OVER, ino, NULL, -EINVAL);
+		return;
+	}
+	memcpy(name, buf, len);
+	name[len] = '\0';
+	r = request_new(fuse_req_userdata(req), req, VERB_HAND_OVER, len + 1);
+	if (r != NULL) {
+		r->size = size;
+		request_set_name(r, ino, name);
+		request_change(r, NODE_TRANSFER, r->proposal.command.name,
+			       reply_handed_over);
+	}
+}

@@ -1,0 +1,240 @@
+/*
+ * See inspect.h.
+ *
+ * The timer counts short sleeps and does not read the clock. A pause of the
+ * whole machine therefore counts as one sleep, and does not expire jobs that
+ * had no chance to run.
+ *
+ * Failure modes: if no thread can be started, jobs time out.
+ * Thread: any.
+ */
+#include "fs/proc/inspect.h"
+
+#include <errno.h>
+#include <semaphore.h>
+#include <stdalign.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include <utlist.h>
+
+#include "store/base/check.h"
+#include "store/base/thread.h"
+
+enum { SLICE_MS = 25 };
+
+/* The pool thread frees a task that it has started; the timer frees others. */
+struct task {
+	struct task *prev;
+	struct task *next;
+	inspect_job job;
+	inspect_cb done;
+	void *ctx;
+	uint64_t deadline; /* In slices. */
+	bool started;
+	bool synchronous;
+	atomic_bool expired;
+	alignas(max_align_t) unsigned char data[];
+};
+
+static struct {
+	struct mutex lock;
+	struct cond has_queued; /* Wakes a pool thread. */
+	struct cond has_tasks;  /* Wakes the timer. */
+	/* Tasks that have neither finished nor expired, oldest first. */
+	struct task *tasks;
+	unsigned queued_n; /* Those of them that have not started. */
+	unsigned threads_n;
+	unsigned busy_n; /* Threads that run a job. */
+	bool has_timer;
+	uint64_t slices;
+	uint64_t suspended_until_ms;     /* 0: inspect_wait() is available. */
+	const struct task *suspended_by; /* NULL if that task never started. */
+} pool = {
+	.lock = {PTHREAD_MUTEX_INITIALIZER},
+	.has_queued = {PTHREAD_COND_INITIALIZER},
+	.has_tasks = {PTHREAD_COND_INITIALIZER},
+};
+
+static struct task *take_task(void)
+{
+	struct task *task;
+
+	mutex_lock(&pool.lock);
+	while (pool.queued_n == 0) {
+		cond_wait(&pool.has_queued, &pool.lock);
+	}
+	DL_SEARCH_SCALAR(pool.tasks, task, started, false);
+	CHECK(task != NULL);
+	task->started = true;
+	pool.queued_n--;
+	pool.busy_n++;
+	mutex_unlock(&pool.lock);
+	return task;
+}
+
+static void finish_task(struct task *task)
+{
+	bool expired;
+
+	mutex_lock(&pool.lock);
+	pool.busy_n--;
+	expired = atomic_load(&task->expired);
+	if (!expired) {
+		DL_DELETE(pool.tasks, task);
+	} else if (pool.suspended_by == task) {
+		pool.suspended_by = NULL;
+		pool.suspended_until_ms = 0;
+	}
+	mutex_unlock(&pool.lock);
+	if (!expired) {
+		task->done(task->ctx, task->data);
+	}
+	free(task);
+}
+
+static void *pool_main(void *arg)
+{
+	for (;;) {
+		struct task *task = take_task();
+
+		task->job(task->data, &task->expired);
+		finish_task(task);
+	}
+	return arg;
+}
+
+/* Releases the lock during the callback. */
+static void expire_task(struct task *task) REQUIRES(pool.lock)
+{
+	inspect_cb done = task->done;
+	void *ctx = task->ctx;
+
+	DL_DELETE(pool.tasks, task);
+	atomic_store(&task->expired, true);
+	if (task->synchronous) {
+		pool.suspended_until_ms = clock_ms() + INSPECT_SUSPEND_MS;
+		pool.suspended_by = task->started ? task : NULL;
+	}
+	if (!task->started) {
+		pool.queued_n--;
+		free(task);
+	}
+	mutex_unlock(&pool.lock);
+	done(ctx, NULL);
+	mutex_lock(&pool.lock);
+}
+
+static void *timer_main(void *arg)
+{
+	const struct timespec slice = {.tv_nsec = SLICE_MS * 1000000L};
+
+	for (;;) {
+		(void)nanosleep(&slice, NULL);
+		mutex_lock(&pool.lock);
+		pool.slices++;
+		while (pool.tasks != NULL &&
+		       pool.tasks->deadline <= pool.slices) {
+			expire_task(pool.tasks);
+		}
+		if (pool.tasks == NULL) {
+			cond_wait(&pool.has_tasks, &pool.lock);
+		}
+		mutex_unlock(&pool.lock);
+	}
+	return arg;
+}
+
+static bool start_thread(const char *name, void *(*fn)(void *))
+{
+	pthread_t thread;
+
+	if (thread_start(&thread, name, fn, NULL) != 0) {
+		return false;
+	}
+	CHECK(pthread_detach(thread) == 0);
+	return true;
+}
+
+/* Returns false if the task has to fail at once. */
+static bool queue_task(struct task *task) REQUIRES(pool.lock)
+{
+	if (task->synchronous && pool.suspended_until_ms != 0 &&
+	    clock_ms() < pool.suspended_until_ms) {
+		return false;
+	}
+	if (!pool.has_timer && !start_thread("fs-proc-timer", timer_main)) {
+		return false;
+	}
+	pool.has_timer = true;
+	task->deadline = pool.slices + INSPECT_TIMEOUT_MS / SLICE_MS;
+	DL_APPEND(pool.tasks, task);
+	pool.queued_n++;
+	if (pool.busy_n + pool.queued_n > pool.threads_n &&
+	    pool.threads_n < INSPECT_THREADS_MAX &&
+	    start_thread("fs-proc", pool_main)) {
+		pool.threads_n++;
+	}
+	return true;
+}
+
+static void submit(inspect_job job, const void *data, size_t size,
+		   inspect_cb done, void *ctx, bool synchronous)
+{
+	struct task *task = check_calloc(1, sizeof(*task) + size);
+	bool queued;
+
+	task->job = job;
+	task->done = done;
+	task->ctx = ctx;
+	task->synchronous = synchronous;
+	memcpy(task->data, data, size);
+	mutex_lock(&pool.lock);
+	queued = queue_task(task);
+	mutex_unlock(&pool.lock);
+	if (!queued) {
+		free(task);
+		done(ctx, NULL);
+		return;
+	}
+	cond_signal(&pool.has_queued);
+	cond_signal(&pool.has_tasks);
+}
+
+void inspect_start(inspect_job job, const void *data, size_t size,
+		   inspect_cb done, void *ctx)
+{
+	submit(job, data, size, done, ctx, false);
+}
+
+struct waiter {
+	sem_t woken;
+	void *data;
+	size_t size;
+	bool finished;
+};
+
+static void wake_waiter(void *ctx, const void *data)
+{
+	struct waiter *waiter = ctx;
+
+	waiter->finished = data != NULL;
+	if (data != NULL) {
+		memcpy(waiter->data, data, waiter->size);
+	}
+	CHECK(sem_post(&waiter->woken) == 0);
+}
+
+bool inspect_wait(inspect_job job, void *data, size_t size)
+{
+	struct waiter waiter = {.data = data, .size = size};
+
+	CHECK(sem_init(&waiter.woken, 0, 0) == 0);
+	submit(job, data, size, wake_waiter, &waiter, true);
+	while (sem_wait(&waiter.woken) != 0) {
+		CHECK(errno == EINTR);
+	}
+	CHECK(sem_destroy(&waiter.woken) == 0);
+	return waiter.finished;
+}

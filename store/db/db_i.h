@@ -1,0 +1,64 @@
+/*
+ * What db.c, db_compact.c and db_table.c share.
+ */
+#pragma once
+
+#include <limits.h>
+#include <stdatomic.h>
+
+#include <rocksdb/c.h>
+
+#include "store/db/db.h"
+
+struct db {
+	char *dir;
+	enum db_use use;
+	rocksdb_t *db;
+	rocksdb_options_t *options;
+	rocksdb_block_based_table_options_t *table_options;
+	rocksdb_cache_t *cache;
+	rocksdb_readoptions_t *newest;
+	rocksdb_writeoptions_t *no_wal;
+	struct logger logger;
+	_Atomic uint64_t failures_logged;
+
+	/* Of whoever calls db_compact_prepare(). */
+	uint64_t failures;   /* So many were seen to; */
+	uint64_t relents_ms; /* by then that has worked. */
+};
+
+struct db_setting {
+	const char *name;
+	size_t value;
+};
+
+/* Of an open database. They are set, if not written down. */
+void db_change_options(struct db *db, const struct db_setting *all, int n);
+
+/*
+ * Returns how many flushes and compactions have failed or were refused since
+ * the database was opened, and logs those that are new.
+ */
+uint64_t db_log_failures(struct db *db);
+
+/* ---- db_table.c ------------------------------------------------------ */
+
+enum { DB_TABLE_PATH_MAX = DB_DIR_MAX + NAME_MAX + 2 };
+
+void db_table_pin_format(rocksdb_block_based_table_options_t *options);
+
+/* Whether `dir` has a table that matches; `out` then holds its path. */
+bool db_table_find(const char *dir, bool (*matches)(const char *path),
+		   char out[DB_TABLE_PATH_MAX]);
+bool db_table_is_truncated(const char *path);
+/* Whether the table has a newer format than the pinned one. */
+bool db_table_is_newer(const char *path);
+
+/*
+ * RocksDB opens most tables at their first use. This reads from those of
+ * another format at once. Returns RocksDB's error message, or NULL.
+ */
+char *db_table_check_readable(struct db *db);
+
+/* Rewrites tables of other formats, as far as time and free space allow. */
+void db_table_rewrite(struct db *db);

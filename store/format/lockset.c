@@ -1,0 +1,415 @@
+/*
+ * The locks on one file. Small arrays that are walked: a file has a handful of
+ * locks, and there is a limit. Thread: any.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "store/base/bytes.h"
+#include "store/base/check.h"
+#include "store/format/lockset.h"
+
+void lockset_fini(struct lockset *set)
+{
+	free(set->held);
+	free(set->waiting);
+}
+
+/* ---- Bytes ---------------------------------------------------------- */
+
+static void get_lock(struct bytes_reader *r, struct store_lock *out)
+{
+	memset(out, 0, sizeof(*out));
+	out->session = bytes_get_u64(r);
+	out->owner = bytes_get_u64(r);
+	out->start = bytes_get_u64(r);
+	out->end = bytes_get_u64(r);
+	out->pid = bytes_get_u32(r);
+	out->kind = bytes_get_u8(r);
+	out->type = bytes_get_u8(r);
+	if (out->session == 0 || !lock_is_valid(out) ||
+	    out->type == LOCK_TYPE_UNLOCK) {
+		r->failed = true;
+	}
+}
+
+static void put_lock(struct bytes_writer *w, const struct store_lock *lock)
+{
+	bytes_put_u64(w, lock->session);
+	bytes_put_u64(w, lock->owner);
+	bytes_put_u64(w, lock->start);
+	bytes_put_u64(w, lock->end);
+	bytes_put_u32(w, lock->pid);
+	bytes_put_u8(w, lock->kind);
+	bytes_put_u8(w, lock->type);
+}
+
+static int compare(uint64_t a, uint64_t b)
+{
+	return a < b ? -1 : a > b;
+}
+
+static int compare_owners(const struct store_lock *a,
+			  const struct store_lock *b)
+{
+	int order = compare(a->kind, b->kind);
+
+	if (order == 0) {
+		order = compare(a->session, b->session);
+	}
+	return order != 0 ? order : compare(a->owner, b->owner);
+}
+
+static bool is_in_order(const struct store_lock *a, const struct store_lock *b)
+{
+	int order = compare_owners(a, b);
+
+	return order < 0 || (order == 0 && a->end < b->start);
+}
+
+int lockset_decode(struct lockset *out, const void *buf, size_t len)
+{
+	struct bytes_reader r = bytes_reader_init(buf, len);
+	size_t n_held = bytes_get_u32(&r);
+	size_t n_waiting = bytes_get_u32(&r);
+	size_t i;
+
+	memset(out, 0, sizeof(*out));
+	if (r.failed ||
+	    n_held + n_waiting * LOCKSET_WAITING_WEIGHT > LOCKSET_WEIGHT_MAX ||
+	    n_held + n_waiting == 0) {
+		return -EBADMSG;
+	}
+	out->held = check_calloc(n_held + 1, sizeof(out->held[0]));
+	out->waiting = check_calloc(n_waiting + 1, sizeof(out->waiting[0]));
+	out->size_held = n_held;
+	out->size_waiting = n_waiting;
+	for (i = 0; i < n_held; i++) {
+		get_lock(&r, &out->held[i]);
+		if (i > 0 && !is_in_order(&out->held[i - 1], &out->held[i])) {
+			return -EBADMSG;
+		}
+	}
+	for (i = 0; i < n_waiting; i++) {
+		get_lock(&r, &out->waiting[i].lock);
+		out->waiting[i].seq = bytes_get_u64(&r);
+	}
+	out->n_held = n_held;
+	out->n_waiting = n_waiting;
+	return r.failed || r.left > 0 ? -EBADMSG : 0;
+}
+
+size_t lockset_len(const struct lockset *set)
+{
+	if (set->n_held + set->n_waiting == 0) {
+		return 0;
+	}
+	return LOCKSET_HEADER_LEN + set->n_held * LOCKSET_HELD_LEN +
+	       set->n_waiting * LOCKSET_WAITING_LEN;
+}
+
+void lockset_encode(const struct lockset *set, uint8_t *out)
+{
+	struct bytes_writer w = bytes_writer_init(out, lockset_len(set));
+	size_t i;
+
+	bytes_put_u32(&w, (uint32_t)set->n_held);
+	bytes_put_u32(&w, (uint32_t)set->n_waiting);
+	for (i = 0; i < set->n_held; i++) {
+		put_lock(&w, &set->held[i]);
+	}
+	for (i = 0; i < set->n_waiting; i++) {
+		put_lock(&w, &set->waiting[i].lock);
+		bytes_put_u64(&w, set->waiting[i].seq);
+	}
+	CHECK(!w.failed && w.left == 0);
+}
+
+/* ---- Looking -------------------------------------------------------- */
+
+size_t lockset_weight(const struct lockset *set)
+{
+	return set->n_held + set->n_waiting * LOCKSET_WAITING_WEIGHT;
+}
+
+static bool are_in_conflict(const struct store_lock *a,
+			    const struct store_lock *b)
+{
+	return a->kind == b->kind && a->start <= b->end && b->start <= a->end &&
+	       (a->type == LOCK_TYPE_EXCLUSIVE ||
+		b->type == LOCK_TYPE_EXCLUSIVE) &&
+	       compare_owners(a, b) != 0;
+}
+
+const struct store_lock *lockset_conflict(const struct lockset *set,
+					  const struct store_lock *want)
+{
+	size_t i;
+
+	for (i = 0; i < set->n_held; i++) {
+		if (are_in_conflict(&set->held[i], want)) {
+			return &set->held[i];
+		}
+	}
+	return NULL;
+}
+
+const struct store_lock *lockset_of(const struct lockset *set,
+				    const struct store_lock *owner)
+{
+	size_t i;
+
+	for (i = 0; i < set->n_held; i++) {
+		if (compare_owners(&set->held[i], owner) == 0) {
+			return &set->held[i];
+		}
+	}
+	return NULL;
+}
+
+bool lockset_must_wait(const struct lockset *set, const struct store_lock *want,
+		       size_t n)
+{
+	size_t i;
+
+	if (lockset_conflict(set, want) != NULL) {
+		return true;
+	}
+	for (i = 0; i < n; i++) {
+		if (are_in_conflict(&set->waiting[i].lock, want)) {
+			return lockset_of(set, want) == NULL;
+		}
+	}
+	return false;
+}
+
+bool lockset_has_session(const struct lockset *set, uint64_t session)
+{
+	size_t i;
+
+	for (i = 0; i < set->n_held; i++) {
+		if (set->held[i].session == session) {
+			return true;
+		}
+	}
+	for (i = 0; i < set->n_waiting; i++) {
+		if (set->waiting[i].lock.session == session) {
+			return true;
+		}
+	}
+	return false;
+}
+
+bool lockset_waits(const struct lockset *set, uint64_t session, uint64_t seq)
+{
+	size_t i;
+
+	for (i = 0; i < set->n_waiting; i++) {
+		if (set->waiting[i].lock.session == session &&
+		    set->waiting[i].seq == seq) {
+			return true;
+		}
+	}
+	return false;
+}
+
+/* ---- Changing ------------------------------------------------------- */
+
+/* Adds a range behind the last one of the same owner, or to it. */
+static void add_range(struct store_lock *ranges, size_t *n,
+		      const struct store_lock *range)
+{
+	struct store_lock *last = *n == 0 ? NULL : &ranges[*n - 1];
+
+	if (last != NULL && last->type == range->type &&
+	    last->end + 1 == range->start) {
+		last->end = range->end;
+		last->pid = range->pid;
+	} else {
+		ranges[(*n)++] = *range;
+	}
+}
+
+/*
+ * The owner's ranges, in order: what is left of them before the range, the
+ * range, what is left behind it. `out` has room for n + 2.
+ */
+static size_t cut_in(const struct store_lock *old, size_t n,
+		     const struct store_lock *want, struct store_lock *out)
+{
+	struct store_lock part;
+	size_t m = 0;
+	size_t i;
+
+	for (i = 0; i < n && old[i].start < want->start; i++) {
+		part = old[i];
+		if (part.end >= want->start) {
+			part.end = want->start - 1;
+		}
+		add_range(out, &m, &part);
+	}
+	if (want->type != LOCK_TYPE_UNLOCK) {
+		add_range(out, &m, want);
+	}
+	for (i = 0; i < n; i++) {
+		if (old[i].end > want->end) {
+			part = old[i];
+			if (part.start <= want->end) {
+				part.start = want->end + 1;
+			}
+			add_range(out, &m, &part);
+		}
+	}
+	return m;
+}
+
+static void reserve_held(struct lockset *set, size_t n)
+{
+	if (n > set->size_held) {
+		set->size_held = n + 8;
+		set->held = check_realloc(
+			set->held, set->size_held * sizeof(set->held[0]));
+	}
+}
+
+/* Replaces n held ones at `at` by m others, for which there is room. */
+static void splice(struct lockset *set, size_t at, size_t n,
+		   const struct store_lock *others, size_t m)
+{
+	size_t behind = set->n_held - at - n;
+
+	if (behind > 0) {
+		memmove(&set->held[at + m], &set->held[at + n],
+			behind * sizeof(set->held[0]));
+	}
+	if (m > 0) {
+		memcpy(&set->held[at], others, m * sizeof(others[0]));
+	}
+	set->n_held += m - n;
+}
+
+bool lockset_put(struct lockset *set, const struct store_lock *want)
+{
+	struct store_lock *ranges;
+	bool weaker = false;
+	size_t first = 0;
+	size_t end;
+
+	reserve_held(set, set->n_held + 2);
+	while (first < set->n_held &&
+	       compare_owners(&set->held[first], want) < 0) {
+		first++;
+	}
+	for (end = first;
+	     end < set->n_held && compare_owners(&set->held[end], want) == 0;
+	     end++) {
+		const struct store_lock *old = &set->held[end];
+
+		weaker = weaker ||
+			 (old->start <= want->end && want->start <= old->end &&
+			  (want->type == LOCK_TYPE_UNLOCK ||
+			   (want->type == LOCK_TYPE_SHARED &&
+			    old->type == LOCK_TYPE_EXCLUSIVE)));
+	}
+	ranges = check_calloc(end - first + 2, sizeof(ranges[0]));
+	splice(set, first, end - first, ranges,
+	       cut_in(&set->held[first], end - first, want, ranges));
+	free(ranges);
+	return weaker;
+}
+
+void lockset_enqueue(struct lockset *set, const struct lockset_waiter *waiter)
+{
+	if (set->n_waiting == set->size_waiting) {
+		set->size_waiting = set->size_waiting * 2 + 8;
+		set->waiting = check_realloc(set->waiting,
+					     set->size_waiting *
+						     sizeof(set->waiting[0]));
+	}
+	set->waiting[set->n_waiting++] = *waiter;
+}
+
+bool lockset_cancel(struct lockset *set, uint64_t session, uint64_t seq)
+{
+	size_t n = 0;
+	size_t i;
+
+	for (i = 0; i < set->n_waiting; i++) {
+		const struct lockset_waiter *waiter = &set->waiting[i];
+
+		if (waiter->lock.session != session || waiter->seq != seq) {
+			set->waiting[n++] = *waiter;
+		}
+	}
+	i = set->n_waiting - n;
+	set->n_waiting = n;
+	return i > 0;
+}
+
+void lockset_cancel_all(struct lockset *set, const struct store_lock *owner)
+{
+	size_t n = 0;
+	size_t i;
+
+	for (i = 0; i < set->n_waiting; i++) {
+		if (compare_owners(&set->waiting[i].lock, owner) != 0) {
+			set->waiting[n++] = set->waiting[i];
+		}
+	}
+	set->n_waiting = n;
+}
+
+void lockset_drop_session(struct lockset *set, uint64_t session)
+{
+	size_t n = 0;
+	size_t i;
+
+	for (i = 0; i < set->n_held; i++) {
+		if (set->held[i].session != session) {
+			set->held[n++] = set->held[i];
+		}
+	}
+	set->n_held = n;
+	n = 0;
+	for (i = 0; i < set->n_waiting; i++) {
+		if (set->waiting[i].lock.session != session) {
+			set->waiting[n++] = set->waiting[i];
+		}
+	}
+	set->n_waiting = n;
+}
+
+/* ---- Granting ------------------------------------------------------- */
+
+void lockset_grant(struct lockset *set,
+		   void (*granted)(void *ctx,
+				   const struct lockset_waiter *waiter),
+		   void *ctx)
+{
+	bool again = true;
+
+	while (again) {
+		const size_t n = set->n_waiting;
+		size_t kept = 0; /* Those before this one that go on waiting. */
+		size_t i;
+
+		again = false;
+		for (i = 0; i < n; i++) {
+			const struct lockset_waiter waiter = set->waiting[i];
+
+			if (lockset_must_wait(set, &waiter.lock, kept)) {
+				set->waiting[kept++] = waiter;
+				continue;
+			}
+			/*
+			 * One before it may be free now: a range got weaker,
+			 * or is of the same owner, who holds something now.
+			 */
+			(void)lockset_put(set, &waiter.lock);
+			again = true;
+			granted(ctx, &waiter);
+		}
+		set->n_waiting = kept;
+	}
+}

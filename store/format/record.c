@@ -1,0 +1,404 @@
+/*
+ * Database keys and records. Thread: any.
+ */
+#include <errno.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "store/base/bytes.h"
+#include "store/base/check.h"
+#include "store/format/record.h"
+
+const char *const family_names[FAMILY_COUNT] = {
+	[FAMILY_META] = "meta",       [FAMILY_INODE] = "inode",
+	[FAMILY_DENTRY] = "dentry",   [FAMILY_NAMELESS] = "nameless",
+	[FAMILY_SESSION] = "session", [FAMILY_XATTR] = "xattr",
+	[FAMILY_LOCK] = "lock",       [FAMILY_DATA] = "data",
+};
+
+/* ---- Keys ----------------------------------------------------------- */
+
+size_t key_whole(uint8_t out[WHOLE_KEY_MAX], enum family family,
+		 const struct key *key)
+{
+	out[0] = (uint8_t)family;
+	memcpy(out + 1, key->bytes, key->len);
+	return 1 + key->len;
+}
+
+static void key_text(struct key *key, const char *text)
+{
+	key->len = strlen(text);
+	memcpy(key->bytes, text, key->len);
+}
+
+void key_state(struct key *key)
+{
+	key_text(key, "state");
+}
+
+void key_format(struct key *key)
+{
+	key_text(key, "format");
+}
+
+void key_members(struct key *key)
+{
+	key_text(key, "members");
+}
+
+void key_locks(struct key *key)
+{
+	key_text(key, "locks");
+}
+
+void key_inode(struct key *key, uint64_t ino)
+{
+	bytes_put_be64(key->bytes, ino);
+	key->len = 8;
+}
+
+static void key_name(struct key *key, uint64_t id, const char *name,
+		     size_t name_len)
+{
+	CHECK(name_len <= COMMAND_NAME_MAX);
+	bytes_put_be64(key->bytes, id);
+	if (name_len > 0) {
+		memcpy(key->bytes + 8, name, name_len);
+	}
+	key->len = 8 + name_len;
+}
+
+void key_dentry(struct key *key, uint64_t parent, const char *name,
+		size_t name_len)
+{
+	key_name(key, parent, name, name_len);
+}
+
+void key_xattr(struct key *key, uint64_t ino, const char *name, size_t name_len)
+{
+	key_name(key, ino, name, name_len);
+}
+
+void key_block(struct key *key, uint64_t ino, uint32_t block)
+{
+	uint32_t be = htobe32(block);
+
+	bytes_put_be64(key->bytes, ino);
+	memcpy(key->bytes + 8, &be, 4);
+	key->len = 12;
+}
+
+void key_kind(struct key *key, enum key_kind kind)
+{
+	key->bytes[0] = (uint8_t)kind;
+	key->len = 1;
+}
+
+void key_of(struct key *key, enum key_kind kind, uint64_t id)
+{
+	key->bytes[0] = (uint8_t)kind;
+	bytes_put_be64(key->bytes + 1, id);
+	key->len = 9;
+}
+
+int compare_ids(const void *a, const void *b)
+{
+	uint64_t x = *(const uint64_t *)a;
+	uint64_t y = *(const uint64_t *)b;
+
+	return x < y ? -1 : x > y;
+}
+
+static void key_pair(struct key *key, enum key_kind kind, uint64_t id,
+		     uint64_t part)
+{
+	key_of(key, kind, id);
+	bytes_put_be64(key->bytes + 9, part);
+	key->len = 17;
+}
+
+void key_results(struct key *key, uint64_t session, uint64_t seq)
+{
+	key_pair(key, KEY_RESULTS, session, seq / RESULTS_PER_RECORD);
+}
+
+void key_numbers(struct key *key, uint64_t first, uint64_t nth)
+{
+	key_pair(key, KEY_NUMBERS, first, nth / NUMBERS_PER_RECORD);
+}
+
+void key_locked(struct key *key, uint64_t session, uint64_t ino)
+{
+	key_pair(key, KEY_LOCKED, session, ino);
+}
+
+/* ---- Records -------------------------------------------------------- */
+
+/* The whole record was read, and was not shorter than it should be. */
+static int reader_end(const struct bytes_reader *r)
+{
+	return r->failed || r->left > 0 ? -EBADMSG : 0;
+}
+
+void record_state_encode(const struct record_state *state,
+			 uint8_t out[RECORD_STATE_LEN])
+{
+	struct bytes_writer w = bytes_writer_init(out, RECORD_STATE_LEN);
+
+	bytes_put_u64(&w, state->index);
+	bytes_put_u64(&w, state->term);
+	bytes_put_u64(&w, state->next_ino);
+	bytes_put_u64(&w, state->bytes);
+	bytes_put_u64(&w, state->inodes);
+	CHECK(!w.failed && w.left == 0);
+}
+
+int record_state_decode(struct record_state *out, const void *buf, size_t len)
+{
+	struct bytes_reader r = bytes_reader_init(buf, len);
+
+	out->index = bytes_get_u64(&r);
+	out->term = bytes_get_u64(&r);
+	out->next_ino = bytes_get_u64(&r);
+	out->bytes = bytes_get_u64(&r);
+	out->inodes = bytes_get_u64(&r);
+	if (out->next_ino <= STORE_ROOT_INO) {
+		return -EBADMSG;
+	}
+	return reader_end(&r);
+}
+
+bool record_type_is_known(uint32_t mode)
+{
+	return S_ISREG(mode) || S_ISDIR(mode) || S_ISLNK(mode) ||
+	       S_ISFIFO(mode) || S_ISSOCK(mode);
+}
+
+/* Whether its contents, or where it leads, are in the record. */
+static bool has_data(const struct inode *attr)
+{
+	return S_ISLNK(attr->mode) ||
+	       (S_ISREG(attr->mode) && attr->size <= INLINE_MAX);
+}
+
+static bool is_sane(const struct record_inode *inode)
+{
+	const struct inode *attr = &inode->attr;
+
+	if (S_ISLNK(attr->mode)) {
+		return inode->data != NULL && attr->size > 0 &&
+		       attr->size <= COMMAND_TARGET_MAX &&
+		       memchr(inode->data, '\0', (size_t)attr->size) == NULL;
+	}
+	if (S_ISFIFO(attr->mode) || S_ISSOCK(attr->mode)) {
+		return attr->size == 0;
+	}
+	return record_type_is_known(attr->mode);
+}
+
+size_t record_inode_encode(const struct record_inode *inode,
+			   uint8_t out[RECORD_INODE_MAX])
+{
+	const struct inode *attr = &inode->attr;
+	struct bytes_writer w = bytes_writer_init(out, RECORD_INODE_MAX);
+
+	bytes_put_u32(&w, attr->mode);
+	bytes_put_u32(&w, attr->uid);
+	bytes_put_u32(&w, attr->gid);
+	bytes_put_u32(&w, attr->nlink);
+	bytes_put_u64(&w, attr->size);
+	bytes_put_u64(&w, attr->change);
+	bytes_put_u64(&w, attr->written);
+	bytes_put_u64(&w, attr->rewritten);
+	bytes_put_u64(&w, (uint64_t)attr->atime_ns);
+	bytes_put_u64(&w, (uint64_t)attr->mtime_ns);
+	bytes_put_u64(&w, (uint64_t)attr->ctime_ns);
+	if (S_ISDIR(attr->mode)) {
+		bytes_put_u64(&w, attr->parent);
+		bytes_put_u64(&w, inode->names);
+	} else if (has_data(attr)) {
+		bytes_put(&w, inode->data, (size_t)attr->size);
+	}
+	CHECK(!w.failed);
+	return RECORD_INODE_MAX - w.left;
+}
+
+int record_inode_decode(struct record_inode *out, uint64_t ino, const void *buf,
+			size_t len)
+{
+	struct bytes_reader r = bytes_reader_init(buf, len);
+	struct inode *attr = &out->attr;
+
+	attr->ino = ino;
+	attr->mode = bytes_get_u32(&r);
+	attr->uid = bytes_get_u32(&r);
+	attr->gid = bytes_get_u32(&r);
+	attr->nlink = bytes_get_u32(&r);
+	attr->size = bytes_get_u64(&r);
+	attr->change = bytes_get_u64(&r);
+	attr->written = bytes_get_u64(&r);
+	attr->rewritten = bytes_get_u64(&r);
+	attr->atime_ns = (int64_t)bytes_get_u64(&r);
+	attr->mtime_ns = (int64_t)bytes_get_u64(&r);
+	attr->ctime_ns = (int64_t)bytes_get_u64(&r);
+	attr->parent = 0;
+	out->names = 0;
+	out->data = NULL;
+	if (S_ISDIR(attr->mode)) {
+		attr->parent = bytes_get_u64(&r);
+		out->names = bytes_get_u64(&r);
+	} else if (has_data(attr)) {
+		out->data = bytes_get(&r, (size_t)attr->size);
+	}
+	return is_sane(out) ? reader_end(&r) : -EBADMSG;
+}
+
+void record_dentry_encode(const struct record_dentry *dentry,
+			  uint8_t out[RECORD_DENTRY_LEN])
+{
+	struct bytes_writer w = bytes_writer_init(out, RECORD_DENTRY_LEN);
+
+	bytes_put_u64(&w, dentry->ino);
+	bytes_put_u8(&w, (uint8_t)((dentry->type & S_IFMT) >> 12));
+	CHECK(!w.failed && w.left == 0);
+}
+
+int record_dentry_decode(struct record_dentry *out, const void *buf, size_t len)
+{
+	struct bytes_reader r = bytes_reader_init(buf, len);
+	uint8_t type;
+
+	out->ino = bytes_get_u64(&r);
+	type = bytes_get_u8(&r);
+	out->type = (uint32_t)type << 12;
+	/* S_ISREG() and the like do not look at what is above the type. */
+	if (type > S_IFMT >> 12 || !record_type_is_known(out->type)) {
+		return -EBADMSG;
+	}
+	return reader_end(&r);
+}
+
+void record_xattrs_encode(const struct record_xattrs *xattrs,
+			  uint8_t out[RECORD_XATTRS_LEN])
+{
+	struct bytes_writer w = bytes_writer_init(out, RECORD_XATTRS_LEN);
+
+	bytes_put_u32(&w, xattrs->n);
+	bytes_put_u32(&w, xattrs->list_len);
+	bytes_put_u64(&w, xattrs->bytes);
+	CHECK(!w.failed && w.left == 0);
+}
+
+int record_xattrs_decode(struct record_xattrs *out, const void *buf, size_t len)
+{
+	struct bytes_reader r = bytes_reader_init(buf, len);
+
+	out->n = bytes_get_u32(&r);
+	out->list_len = bytes_get_u32(&r);
+	out->bytes = bytes_get_u64(&r);
+	/* Each name takes two bytes of the list at least. */
+	if (out->n == 0 || out->list_len > STORE_XATTR_LIST_MAX ||
+	    out->list_len / 2 < out->n || out->bytes < out->list_len - out->n) {
+		return -EBADMSG;
+	}
+	return reader_end(&r);
+}
+
+void record_session_encode(const struct record_session *session,
+			   uint8_t out[RECORD_SESSION_LEN])
+{
+	struct bytes_writer w = bytes_writer_init(out, RECORD_SESSION_LEN);
+	int i;
+
+	bytes_put_u64(&w, session->node_id);
+	bytes_put_u64(&w, session->last_seq);
+	bytes_put_u64(&w, session->floor);
+	bytes_put_u64(&w, session->opened);
+	for (i = 0; i < RANGE_COUNT; i++) {
+		bytes_put_u64(&w, session->ranges[i].first);
+		bytes_put_u64(&w, session->ranges[i].count);
+	}
+	CHECK(!w.failed && w.left == 0);
+}
+
+int record_session_decode(struct record_session *out, const void *buf,
+			  size_t len)
+{
+	struct bytes_reader r = bytes_reader_init(buf, len);
+	int i;
+
+	out->node_id = bytes_get_u64(&r);
+	out->last_seq = bytes_get_u64(&r);
+	out->floor = bytes_get_u64(&r);
+	out->opened = bytes_get_u64(&r);
+	for (i = 0; i < RANGE_COUNT; i++) {
+		out->ranges[i].first = bytes_get_u64(&r);
+		out->ranges[i].count = bytes_get_u64(&r);
+		if (out->ranges[i].count > COMMAND_RESERVE_MAX) {
+			return -EBADMSG;
+		}
+	}
+	return reader_end(&r);
+}
+
+void record_result_encode(const struct record_result *result,
+			  uint8_t out[RECORD_RESULT_LEN])
+{
+	struct bytes_writer w = bytes_writer_init(out, RECORD_RESULT_LEN);
+
+	bytes_put_u8(&w, (uint8_t)(result->seq % RESULTS_PER_RECORD));
+	bytes_put_u32(&w, (uint32_t)result->verdict);
+	bytes_put_u64(&w, result->ino);
+	bytes_put_u64(&w, result->value);
+	CHECK(!w.failed && w.left == 0);
+}
+
+size_t record_results_encode(const struct record_results *results,
+			     uint8_t out[RECORD_RESULTS_MAX])
+{
+	size_t len = 0;
+	uint32_t i;
+
+	CHECK(results->n <= RESULTS_PER_RECORD);
+	for (i = 0; i < results->n; i++) {
+		record_result_encode(&results->results[i], out + len);
+		len += RECORD_RESULT_LEN;
+	}
+	return len;
+}
+
+bool record_results_appendable(const uint8_t *buf, size_t len, uint64_t floor,
+			       uint64_t seq)
+{
+	uint64_t slot = seq % RESULTS_PER_RECORD;
+
+	return len >= RECORD_RESULT_LEN && len % RECORD_RESULT_LEN == 0 &&
+	       len < RECORD_RESULTS_MAX && seq - slot + buf[0] >= floor &&
+	       buf[len - RECORD_RESULT_LEN] < slot;
+}
+
+int record_results_decode(struct record_results *out, uint64_t seq,
+			  const void *buf, size_t len)
+{
+	struct bytes_reader r = bytes_reader_init(buf, len);
+	uint64_t base = seq - seq % RESULTS_PER_RECORD;
+
+	if (len > RECORD_RESULTS_MAX) {
+		return -EBADMSG;
+	}
+	for (out->n = 0; r.left > 0 && !r.failed; out->n++) {
+		struct record_result *result = &out->results[out->n];
+		uint8_t slot = bytes_get_u8(&r);
+
+		result->seq = base + slot;
+		result->verdict = (int32_t)bytes_get_u32(&r);
+		result->ino = bytes_get_u64(&r);
+		result->value = bytes_get_u64(&r);
+		if (slot >= RESULTS_PER_RECORD || result->verdict > 0 ||
+		    (out->n > 0 && result->seq <= result[-1].seq)) {
+			return -EBADMSG;
+		}
+	}
+	return reader_end(&r);
+}

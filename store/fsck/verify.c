@@ -1,0 +1,121 @@
+/*
+ * Every record is walked over. The walk reads what is hidden as well: records
+ * that newer ones replace, deleted ones; so no block is left out.
+ *
+ * Thread: any but the loop.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "store/fsck/verify.h"
+#include "store/state/store_i.h"
+
+enum {
+	CACHE_BYTES = 4 * 1024 * 1024, /* Indexes and filters. */
+	PIECE_BYTES = 64 * 1024 * 1024,
+};
+
+struct store_verify {
+	struct db *db;
+	struct db_iter *iter;
+};
+
+int store_verify_open(struct store_verify **out, const char *dir,
+		      struct err *err)
+{
+	const struct db_config config = {
+		.dir = dir,
+		.use = DB_VERIFY,
+		.cache_bytes = CACHE_BYTES,
+	};
+	struct store_verify *verify;
+	struct db *db;
+	int rv = db_open(&db, &config, err);
+
+	if (rv != 0) {
+		return rv;
+	}
+	verify = check_malloc(sizeof(*verify));
+	verify->db = db;
+	verify->iter = db_iter_open(db, NULL, NULL, 0);
+	*out = verify;
+	return 0;
+}
+
+int store_verify_some(struct store_verify *verify, size_t bytes,
+		      struct err *err)
+{
+	struct db_record record;
+	size_t read;
+	int rv = 1;
+
+	while (bytes > 0 &&
+	       (rv = db_iter_next(verify->iter, &record, err)) > 0) {
+		read = record.key_len + record.len;
+		bytes -= read < bytes ? read : bytes;
+	}
+	return rv;
+}
+
+void store_verify_close(struct store_verify *verify)
+{
+	if (verify == NULL) {
+		return;
+	}
+	db_iter_close(verify->iter);
+	db_close(verify->db);
+	free(verify);
+}
+
+/* The copy's files are those of the database by another name. */
+static void name_own_file(char text[ERR_TEXT_MAX])
+{
+	static const char copy[] = "/" SNAPSHOT_COPY;
+	char *at = text;
+
+	while ((at = strstr(at, copy)) != NULL) {
+		if (at[sizeof(copy) - 1] == '/' ||
+		    at[sizeof(copy) - 1] == ':') {
+			memmove(at, at + sizeof(copy) - 1,
+				strlen(at + sizeof(copy) - 1) + 1);
+		} else {
+			at++;
+		}
+	}
+}
+
+static bool is_replaced(struct store *store, const struct database *database)
+{
+	bool replaced;
+
+	mutex_lock(&store->database_lock);
+	replaced = store->database != database;
+	mutex_unlock(&store->database_lock);
+	return replaced;
+}
+
+int store_verify_checkpoint(struct store *store)
+{
+	struct store_verify *verify = NULL;
+	char path[STORE_PATH_MAX];
+	struct err err;
+	int rv;
+
+	CHECK(store->copied != NULL);
+	snapshot_path(store->copied->dir, path);
+	rv = store_verify_open(&verify, path, &err);
+	if (rv == 0) {
+		do {
+			rv = store_verify_some(verify, PIECE_BYTES, &err);
+		} while (rv > 0);
+	}
+	if (rv == -EBADMSG && is_replaced(store, store->copied)) {
+		rv = -ESTALE;
+	} else if (rv == -EBADMSG) {
+		name_own_file(err.text);
+		store_set_fault(store, &err);
+	}
+	store_verify_close(verify);
+	return rv;
+}

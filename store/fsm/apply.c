@@ -1,0 +1,295 @@
+/*
+ * One entry in, one write batch out.
+ *
+ *   store_apply()
+ *     check_batch()     all of it is understood, or nothing is done
+ *     apply_command()   each in turn: its session, then its rule
+ *     txn_commit()      the changes and the entry's index at once
+ *     publish()         for the readers of other threads
+ *
+ * A fault in the middle (a damaged record, an error of RocksDB) leaves the
+ * database as it was, but not what is kept in memory: the store then applies
+ * nothing more until it is opened again.
+ *
+ * Thread: apply.
+ */
+#include <errno.h>
+#include <string.h>
+
+#include "store/base/bytes.h"
+#include "store/base/check.h"
+#include "store/fsm/rules.h"
+
+static int dispatch(struct txn *txn, struct session *session,
+		    const struct command *cmd, struct command_result *out)
+{
+	switch (cmd->type) {
+	case COMMAND_SESSION_EXPIRE:
+		return session_expire(txn, cmd, out);
+	case COMMAND_INO_RESERVE:
+		return session_reserve(txn, session, cmd, out);
+	case COMMAND_CREATE:
+		return tree_create(txn, session, cmd, out);
+	case COMMAND_WRITE:
+		return tree_write(txn, cmd, out);
+	case COMMAND_SETATTR:
+		return tree_setattr(txn, cmd, out);
+	case COMMAND_MKDIR:
+		return tree_mkdir(txn, cmd, out);
+	case COMMAND_UNLINK:
+		return tree_unlink(txn, cmd, out);
+	case COMMAND_RMDIR:
+		return tree_rmdir(txn, cmd, out);
+	case COMMAND_RENAME:
+		return tree_rename(txn, cmd, out);
+	case COMMAND_SYMLINK:
+		return links_symlink(txn, session, cmd, out);
+	case COMMAND_LINK:
+		return links_link(txn, cmd, out);
+	case COMMAND_MKNOD:
+		return links_mknod(txn, session, cmd, out);
+	case COMMAND_SETXATTR:
+		return xattr_set(txn, cmd, out);
+	case COMMAND_REMOVEXATTR:
+		return xattr_remove(txn, cmd, out);
+	case COMMAND_LOCK:
+		return lock_apply(txn, cmd, out);
+	case COMMAND_LOCK_CANCEL:
+		return lock_cancel(txn, cmd, out);
+	case COMMAND_TRUNCATE:
+		return tree_truncate(txn, cmd, out);
+	case COMMAND_SESSION_OPEN:
+		break;
+	}
+	UNREACHABLE("command_reader_next() lets no other type through");
+}
+
+/* Changes an inode by its number, so it may have lost its name before. */
+static bool is_by_number(enum command_type type)
+{
+	return type == COMMAND_WRITE || type == COMMAND_SETATTR ||
+	       type == COMMAND_TRUNCATE || type == COMMAND_SETXATTR ||
+	       type == COMMAND_REMOVEXATTR;
+}
+
+/*
+ * Nodes where nobody had it open do not have the inode any more: nothing that
+ * is the same on all of them may depend on what comes of this.
+ */
+static int change_nameless(struct txn *txn, struct session *session,
+			   const struct command *cmd,
+			   struct command_result *out)
+{
+	const struct record_state before = txn->state;
+	int rv;
+
+	out->verdict = 0;
+	out->nameless = true;
+	txn->nameless = true;
+	rv = dispatch(txn, session, cmd, out);
+	txn->nameless = false;
+	nameless_count(txn->store, txn->state.bytes, before.bytes);
+	txn->state = before;
+	return rv;
+}
+
+static int change(struct txn *txn, struct session *session,
+		  const struct command *cmd, struct command_result *out)
+{
+	int rv = dispatch(txn, session, cmd, out);
+
+	/* By number, that says that there is no such inode. */
+	if (rv == REFUSED && out->verdict == -ENOENT &&
+	    is_by_number(cmd->type)) {
+		rv = change_nameless(txn, session, cmd, out);
+	}
+	return rv;
+}
+
+/* Returns 0, REFUSED, or a fault. */
+static int apply_command(struct txn *txn, const struct command *cmd,
+			 struct command_result *out)
+{
+	static const struct command_result done = {.verdict = 0};
+	struct session *session;
+	bool apply;
+	int refused;
+	int rv;
+
+	*out = (struct command_result){
+		.session = cmd->session,
+		.seq = cmd->seq,
+	};
+	if (cmd->type == COMMAND_SESSION_OPEN) {
+		return session_open(txn, cmd, out);
+	}
+	session = session_find(txn, cmd->session);
+	if (session == NULL) {
+		out->ended = cmd->session;
+		return refuse(out, -ESTALE);
+	}
+	rv = session_admit(txn, session, cmd, out, &apply);
+	if (rv == 0 && !apply && cmd->type == COMMAND_LOCK) {
+		rv = lock_answer_again(txn, cmd, out);
+	}
+	if (rv != 0 || !apply) {
+		return rv;
+	}
+	refused = change(txn, session, cmd, out);
+	if (refused < 0) {
+		return refused;
+	}
+	CHECK((refused == REFUSED) == (out->verdict != 0));
+	session = session_find(txn, cmd->session); /* It may have ended. */
+	return session == NULL ? 0
+			       : session_keep(txn, session, cmd,
+					      out->nameless ? &done : out);
+}
+
+static int check_batch(struct command_reader reader)
+{
+	struct command cmd;
+	int rv = 0;
+
+	while (rv == 0 && reader.n > 0) {
+		rv = command_reader_next(&reader, &cmd);
+	}
+	return rv;
+}
+
+static uint64_t limit(uint64_t value, uint64_t most)
+{
+	return value == 0 || value > most ? most : value;
+}
+
+/* Those of the entry, or else what numbers can count. */
+static void set_limits(struct txn *txn, const struct command_limits *limits)
+{
+	uint64_t value_max =
+		limits->value_max != 0 ? limits->value_max : STORE_VALUE_BYTES;
+
+	txn->limits = (struct command_limits){
+		.value_max = limit(value_max, STORE_VALUE_BYTES_LIMIT),
+		.bytes_max = limit(limits->bytes_max, STORE_BYTES_LIMIT),
+		.inodes_max = limit(limits->inodes_max, STORE_INODES_LIMIT),
+	};
+}
+
+static int apply_batch(struct txn *txn, struct command_reader reader,
+		       struct command_result *results, uint32_t *n)
+{
+	struct command cmd;
+	uint32_t i;
+	int rv;
+
+	txn->time_ns = reader.time_ns;
+	set_limits(txn, &reader.limits);
+	for (i = 0; reader.n > 0; i++) {
+		rv = command_reader_next(&reader, &cmd);
+		CHECK(rv == 0); /* check_batch() read the same bytes. */
+		rv = apply_command(txn, &cmd, &results[i]);
+		if (rv < 0) {
+			return rv;
+		}
+	}
+	session_put_dirty(txn);
+	*n = i;
+	return 0;
+}
+
+static void put_members(struct txn *txn, const struct entry *entry)
+{
+	uint8_t *record = check_malloc(8 + (size_t)entry->len);
+	struct bytes_writer w = bytes_writer_init(record, 8);
+	struct key key;
+
+	bytes_put_u64(&w, entry->index);
+	memcpy(record + 8, entry->data, entry->len);
+	key_members(&key);
+	txn_put(txn, FAMILY_META, &key, record, 8 + (size_t)entry->len);
+	free(record);
+}
+
+static void publish(struct store *store, const struct record_state *state)
+{
+	store->state = *state;
+	atomic_store_explicit(&store->usage_bytes, state->bytes,
+			      memory_order_relaxed);
+	atomic_store_explicit(&store->usage_inodes, state->inodes,
+			      memory_order_relaxed);
+	atomic_store_explicit(&store->applied_term, state->term,
+			      memory_order_relaxed);
+	/* Who sees the index sees what the entry did. */
+	atomic_store_explicit(&store->applied_index, state->index,
+			      memory_order_release);
+}
+
+static int apply_entry(struct store *store, const struct entry *entry,
+		       const struct command_reader *reader,
+		       struct command_result *results, uint32_t *n)
+{
+	struct txn txn;
+	int rv = 0;
+
+	txn_begin(&txn, store, entry->index);
+	txn.state.index = entry->index;
+	txn.state.term = entry->term;
+	if (entry->type == ENTRY_COMMAND) {
+		rv = apply_batch(&txn, *reader, results, n);
+	} else if (entry->type == ENTRY_CHANGE) {
+		put_members(&txn, entry);
+	}
+	if (rv == 0) {
+		rv = txn_commit(&txn);
+	}
+	if (rv == 0) {
+		publish(store, &txn.state);
+		if (store->config.changed_cb != NULL) {
+			txn_tell(&txn);
+		}
+	} else {
+		store->failed = rv;
+	}
+	txn_end(&txn);
+	return rv;
+}
+
+int store_apply(struct store *store, const struct entry *entry,
+		struct command_result *results, uint32_t *n)
+{
+	struct command_reader reader = {.n = 0};
+	uint32_t applied = 0;
+	int rv = 0;
+
+	assert_on_apply();
+	CHECK(!store->config.read_only);
+	store->n_grants = 0;
+	if (store->failed != 0) {
+		return store->failed;
+	}
+	if (entry->index <= store->state.index) {
+		*n = 0; /* Replayed after a restart. */
+		return 0;
+	}
+	CHECK(entry->index == store->state.index + 1);
+	switch (entry->type) {
+	case ENTRY_COMMAND:
+		rv = command_reader_init(&reader, entry->data, entry->len);
+		if (rv == 0) {
+			rv = check_batch(reader);
+		}
+		break;
+	case ENTRY_BARRIER:
+	case ENTRY_CHANGE:
+		break;
+	default:
+		rv = -EOPNOTSUPP;
+	}
+	if (rv == 0) {
+		rv = apply_entry(store, entry, &reader, results, &applied);
+	}
+	if (rv == 0) {
+		*n = applied;
+	}
+	return rv;
+}

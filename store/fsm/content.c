@@ -1,0 +1,202 @@
+/*
+ * The bytes of files. Thread: apply.
+ */
+#include <errno.h>
+#include <string.h>
+
+#include "store/base/check.h"
+#include "store/fsm/content.h"
+
+/* How many blocks a file of this size has, holes included. */
+static uint32_t block_count(uint64_t size)
+{
+	if (size <= INLINE_MAX) {
+		return 0;
+	}
+	return (uint32_t)((size + BLOCK_SIZE - 1) / BLOCK_SIZE);
+}
+
+/* The first `kept` bytes are as they were. */
+static void set_size(struct txn *txn, struct record_inode *inode, uint64_t kept,
+		     uint64_t size)
+{
+	if (kept < inode->attr.size) {
+		inode->attr.rewritten = txn->index;
+	}
+	txn->state.bytes = txn->state.bytes - inode->attr.size + size;
+	inode->attr.size = size;
+	inode->attr.written = txn->index;
+}
+
+void content_replace(struct txn *txn, struct record_inode *inode,
+		     const uint8_t *data, size_t len)
+{
+	uint64_t ino = inode->attr.ino;
+	uint32_t n = block_count(len);
+	struct key key;
+	uint32_t i;
+
+	for (i = 0; i < n; i++) {
+		size_t at = (size_t)i * BLOCK_SIZE;
+
+		key_block(&key, ino, i);
+		txn_put_borrowed(txn, FAMILY_DATA, &key, data + at,
+				 len - at < BLOCK_SIZE ? len - at : BLOCK_SIZE);
+	}
+	txn_drop_blocks(txn, ino, n, block_count(inode->attr.size));
+	inode->data = data;
+	set_size(txn, inode, 0, len);
+}
+
+/* The file is about to outgrow its inode record: its bytes become block 0. */
+static void spill(struct txn *txn, const struct record_inode *inode)
+{
+	struct key key;
+
+	if (inode->attr.size > 0 && inode->attr.size <= INLINE_MAX) {
+		key_block(&key, inode->attr.ino, 0);
+		txn_put(txn, FAMILY_DATA, &key, inode->data,
+			(size_t)inode->attr.size);
+	}
+}
+
+static int write_block(struct txn *txn, uint64_t ino, uint64_t offset,
+		       const uint8_t *data, size_t len)
+{
+	uint32_t block = (uint32_t)(offset / BLOCK_SIZE);
+	size_t from = (size_t)(offset % BLOCK_SIZE);
+	const uint8_t *old;
+	struct key key;
+	size_t size = 0;
+	uint8_t *value;
+	int rv;
+
+	key_block(&key, ino, block);
+	if (len == BLOCK_SIZE) {
+		txn_put_borrowed(txn, FAMILY_DATA, &key, data, len);
+		return 0;
+	}
+	rv = txn_get(txn, FAMILY_DATA, &key, &old, &size);
+	if (rv == 0 && size > BLOCK_SIZE) {
+		return store_damaged(txn->store, FAMILY_DATA, &key);
+	}
+	if (rv == 0 || rv == -ENOENT) {
+		size = size > from + len ? size : from + len;
+		rv = txn_edit(txn, FAMILY_DATA, &key, size, &value);
+	}
+	if (rv != 0) {
+		return rv;
+	}
+	memcpy(value + from, data, len);
+	return 0;
+}
+
+int content_write(struct txn *txn, struct record_inode *inode, uint64_t offset,
+		  const uint8_t *data, size_t len)
+{
+	uint64_t old_size = inode->attr.size;
+	uint64_t size = offset + len > old_size ? offset + len : old_size;
+	size_t done;
+	int rv = 0;
+
+	if (size <= INLINE_MAX) {
+		uint8_t *to = txn->inline_data;
+
+		if (old_size > 0) {
+			memmove(to, inode->data, (size_t)old_size);
+		}
+		memset(to + old_size, 0, (size_t)(size - old_size));
+		memcpy(to + offset, data, len);
+		inode->data = to;
+		set_size(txn, inode, offset, size);
+		return 0;
+	}
+	spill(txn, inode);
+	for (done = 0; rv == 0 && done < len;) {
+		size_t room =
+			BLOCK_SIZE - (size_t)((offset + done) % BLOCK_SIZE);
+		size_t n = len - done < room ? len - done : room;
+
+		rv = write_block(txn, inode->attr.ino, offset + done,
+				 data + done, n);
+		done += n;
+	}
+	inode->data = NULL;
+	set_size(txn, inode, offset, size);
+	return rv;
+}
+
+/* Cuts a file that had blocks down to a size that needs none. */
+static int shrink_to_inline(struct txn *txn, struct record_inode *inode,
+			    size_t size)
+{
+	const uint8_t *value;
+	struct key key;
+	size_t len = 0;
+	int rv;
+
+	key_block(&key, inode->attr.ino, 0);
+	rv = txn_get(txn, FAMILY_DATA, &key, &value, &len);
+	if (rv != 0 && rv != -ENOENT) {
+		return rv;
+	}
+	len = len < size ? len : size;
+	if (len > 0) {
+		memcpy(txn->inline_data, value, len);
+	}
+	memset(txn->inline_data + len, 0, size - len);
+	inode->data = txn->inline_data;
+	return 0;
+}
+
+/* Nothing may be stored past the end. */
+static int cut_last_block(struct txn *txn, uint64_t ino, uint64_t size)
+{
+	size_t tail = (size_t)(size % BLOCK_SIZE);
+	const uint8_t *old;
+	uint8_t *value;
+	struct key key;
+	size_t len;
+	int rv;
+
+	if (tail == 0) {
+		return 0;
+	}
+	key_block(&key, ino, (uint32_t)(size / BLOCK_SIZE));
+	rv = txn_get(txn, FAMILY_DATA, &key, &old, &len);
+	if (rv == -ENOENT || (rv == 0 && len <= tail)) {
+		return 0;
+	}
+	return rv != 0 ? rv : txn_edit(txn, FAMILY_DATA, &key, tail, &value);
+}
+
+int content_resize(struct txn *txn, struct record_inode *inode, uint64_t size)
+{
+	uint64_t old_size = inode->attr.size;
+	int rv = 0;
+
+	if (size > INLINE_MAX) {
+		spill(txn, inode);
+		if (size < old_size) {
+			rv = cut_last_block(txn, inode->attr.ino, size);
+		}
+		inode->data = NULL;
+	} else if (old_size > INLINE_MAX) {
+		rv = shrink_to_inline(txn, inode, (size_t)size);
+	} else if (size > old_size) {
+		if (old_size > 0) {
+			memmove(txn->inline_data, inode->data,
+				(size_t)old_size);
+		}
+		memset(txn->inline_data + old_size, 0,
+		       (size_t)(size - old_size));
+		inode->data = txn->inline_data;
+	}
+	if (rv != 0) {
+		return rv;
+	}
+	txn_drop_blocks(txn, inode->attr.ino, block_count(size),
+			block_count(old_size));
+	set_size(txn, inode, size, size);
+	return 0;
+}

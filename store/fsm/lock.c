@@ -1,0 +1,436 @@
+/*
+ * LOCK and LOCK_CANCEL, as flock(2) and fcntl(2) have it between nodes.
+ *
+ *   LOCK         granted, or queued, or busy
+ *   (apply)      an unlock, a weaker lock, a cancel, the end of a session:
+ *                whoever waits and may now is granted, in the order of asking;
+ *                store_grants() tells
+ *
+ * An owner is a number of a session: with the session go its locks, so those of
+ * a node that died, or that was cut off for too long, are free again. What that
+ * node still sends is refused, since its session is no more: nothing that was
+ * written under a lock comes in after the lock was lost.
+ *
+ * flock: a lock made stronger is let go first, and then asked for like a new
+ * one (as Linux does it: two that both have it shared would wait for each other
+ * for ever); one made weaker stays all the time.
+ *
+ * Who waits for whom across files is not looked at: nobody is told EDEADLK.
+ *
+ * The record of a file has all its locks. Beside it there is a key for each
+ * session in it, to find them when the session ends, and the sum of all sets'
+ * weights, for the limit.
+ *
+ * Thread: apply, but for store_lock_test() and store_lock_waits().
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "store/base/bytes.h"
+#include "store/base/check.h"
+#include "store/format/lockset.h"
+#include "store/fsm/rules.h"
+
+/* The locks of one file, on their way from record to record. */
+struct file_locks {
+	uint64_t ino;
+	struct lockset set;
+	size_t weight; /* As it was read. */
+};
+
+/* ---- Records -------------------------------------------------------- */
+
+static int get_total(struct txn *txn, uint64_t *total)
+{
+	struct bytes_reader r;
+	const uint8_t *value;
+	struct key key;
+	size_t len;
+	int rv;
+
+	*total = 0;
+	key_locks(&key);
+	rv = txn_get(txn, FAMILY_META, &key, &value, &len);
+	if (rv != 0) {
+		return rv == -ENOENT ? 0 : rv;
+	}
+	r = bytes_reader_init(value, len);
+	*total = bytes_get_u64(&r);
+	return r.failed || r.left > 0
+		       ? store_damaged(txn->store, FAMILY_META, &key)
+		       : 0;
+}
+
+static void put_total(struct txn *txn, uint64_t total)
+{
+	uint8_t record[RECORD_LOCKS_LEN];
+	struct bytes_writer w = bytes_writer_init(record, sizeof(record));
+	struct key key;
+
+	bytes_put_u64(&w, total);
+	key_locks(&key);
+	txn_put(txn, FAMILY_META, &key, record, sizeof(record));
+}
+
+/* To be file_close()d in any case. */
+static int file_open(struct txn *txn, uint64_t ino, struct file_locks *file)
+{
+	const uint8_t *value;
+	struct key key;
+	size_t len;
+	int rv;
+
+	*file = (struct file_locks){.ino = ino};
+	key_inode(&key, ino);
+	rv = txn_get(txn, FAMILY_LOCK, &key, &value, &len);
+	if (rv != 0) {
+		return rv == -ENOENT ? 0 : rv;
+	}
+	if (lockset_decode(&file->set, value, len) != 0) {
+		return store_damaged(txn->store, FAMILY_LOCK, &key);
+	}
+	file->weight = lockset_weight(&file->set);
+	return 0;
+}
+
+static void file_close(struct file_locks *file)
+{
+	lockset_fini(&file->set);
+}
+
+/* Whether there is room for so much more. */
+static int check_room(struct txn *txn, const struct file_locks *file,
+		      size_t weight, struct command_result *out)
+{
+	uint64_t total;
+	int rv;
+
+	if (weight <= file->weight) {
+		return 0;
+	}
+	rv = get_total(txn, &total);
+	if (rv != 0) {
+		return rv;
+	}
+	return weight > LOCKSET_WEIGHT_MAX ||
+			       total + (weight - file->weight) > STORE_LOCKS_MAX
+		       ? refuse(out, -ENOLCK)
+		       : 0;
+}
+
+/* Puts what has become of the file's locks; `session` is whose may have. */
+static int file_put(struct txn *txn, const struct file_locks *file,
+		    uint64_t session)
+{
+	size_t weight = lockset_weight(&file->set);
+	size_t len = lockset_len(&file->set);
+	uint8_t *record;
+	struct key key;
+	uint64_t total;
+	int rv;
+
+	if (weight != file->weight) {
+		rv = get_total(txn, &total);
+		if (rv != 0) {
+			return rv;
+		}
+		put_total(txn, total - file->weight + weight);
+	}
+	key_locked(&key, session, file->ino);
+	if (lockset_has_session(&file->set, session)) {
+		txn_put(txn, FAMILY_SESSION, &key, NULL, 0);
+	} else {
+		txn_delete(txn, FAMILY_SESSION, &key);
+	}
+	key_inode(&key, file->ino);
+	if (len == 0) {
+		txn_delete(txn, FAMILY_LOCK, &key);
+		return 0;
+	}
+	record = check_malloc(len);
+	lockset_encode(&file->set, record);
+	txn_put(txn, FAMILY_LOCK, &key, record, len);
+	free(record);
+	return 0;
+}
+
+/* ---- Granting ------------------------------------------------------- */
+
+static void granted(void *ctx, const struct lockset_waiter *waiter)
+{
+	struct store *store = ctx;
+
+	if (store->n_grants == store->size_grants) {
+		store->size_grants = store->size_grants * 2 + 16;
+		store->grants = check_realloc(store->grants,
+					      store->size_grants *
+						      sizeof(store->grants[0]));
+	}
+	store->grants[store->n_grants++] = (struct store_grant){
+		.session = waiter->lock.session,
+		.seq = waiter->seq,
+	};
+}
+
+static void grant(struct txn *txn, struct file_locks *file)
+{
+	lockset_grant(&file->set, granted, txn->store);
+}
+
+const struct store_grant *store_grants(const struct store *store, size_t *n)
+{
+	assert_on_apply();
+	*n = store->n_grants;
+	return store->grants;
+}
+
+/* ---- LOCK ----------------------------------------------------------- */
+
+/*
+ * Locks are of regular files: the kernel keeps those of others to itself. What
+ * has no name any more can be locked as well, but only who has it open knows
+ * what it is.
+ */
+static int check_inode(struct txn *txn, uint64_t ino,
+		       struct command_result *out)
+{
+	struct record_inode inode;
+	int rv = txn_get_inode(txn, ino, &inode);
+
+	if (rv == -ENOENT) {
+		return ino == 0 || ino >= txn->state.next_ino
+			       ? refuse(out, -ENOENT) /* There never was. */
+			       : 0;
+	}
+	if (rv == 0 && !S_ISREG(inode.attr.mode)) {
+		return refuse(out, -EINVAL);
+	}
+	return rv;
+}
+
+static int unlock(struct txn *txn, struct file_locks *file,
+		  const struct command *cmd, const struct store_lock *want,
+		  struct command_result *out)
+{
+	bool freed = lockset_put(&file->set, want);
+	int rv;
+
+	if ((cmd->flags & COMMAND_LOCK_GONE) != 0) {
+		lockset_cancel_all(&file->set, want);
+		freed = true;
+	}
+	/* A hole in the middle makes two of one. */
+	rv = check_room(txn, file, lockset_weight(&file->set), out);
+	if (rv == 0 && freed) {
+		grant(txn, file);
+	}
+	return rv;
+}
+
+static enum lock_result ask(struct txn *txn, struct file_locks *file,
+			    const struct command *cmd,
+			    const struct store_lock *want)
+{
+	const struct store_lock *own = lockset_of(&file->set, want);
+	const struct lockset_waiter waiter = {*want, cmd->seq};
+	struct store_lock weak;
+
+	if (want->kind == LOCK_KIND_FLOCK && own != NULL) {
+		if (own->type == want->type) {
+			return LOCK_GRANTED;
+		}
+		if (want->type == LOCK_TYPE_EXCLUSIVE) {
+			weak = *want;
+			weak.type = LOCK_TYPE_UNLOCK;
+			(void)lockset_put(&file->set, &weak); /* It is. */
+			grant(txn, file);
+		}
+	}
+	if (!lockset_must_wait(&file->set, want, file->set.n_waiting)) {
+		/* Who holds something need not stand in line any more. */
+		(void)lockset_put(&file->set, want);
+		grant(txn, file);
+		return LOCK_GRANTED;
+	}
+	if ((cmd->flags & COMMAND_LOCK_WAIT) == 0) {
+		return LOCK_BUSY;
+	}
+	lockset_enqueue(&file->set, &waiter);
+	return LOCK_QUEUED;
+}
+
+int lock_apply(struct txn *txn, const struct command *cmd,
+	       struct command_result *out)
+{
+	struct store_lock want = cmd->lock;
+	struct file_locks file;
+	int rv = 0;
+
+	want.session = cmd->session;
+	if (want.type != LOCK_TYPE_UNLOCK) {
+		rv = check_inode(txn, cmd->ino, out);
+	}
+	if (rv != 0) {
+		return rv;
+	}
+	rv = file_open(txn, cmd->ino, &file);
+	if (rv == 0 && want.type == LOCK_TYPE_UNLOCK) {
+		rv = unlock(txn, &file, cmd, &want, out);
+	} else if (rv == 0) {
+		/* Before it is known how much it takes: it may change much. */
+		rv = check_room(txn, &file,
+				file.weight + LOCKSET_WAITING_WEIGHT, out);
+		if (rv == 0) {
+			out->value = ask(txn, &file, cmd, &want);
+		}
+	}
+	if (rv == 0) {
+		rv = file_put(txn, &file, cmd->session);
+	}
+	file_close(&file);
+	return rv;
+}
+
+int lock_cancel(struct txn *txn, const struct command *cmd,
+		struct command_result *out)
+{
+	struct file_locks file;
+	int rv = file_open(txn, cmd->ino, &file);
+
+	if (rv == 0 && lockset_cancel(&file.set, cmd->session, cmd->target)) {
+		out->value = 1;
+		grant(txn, &file);
+		rv = file_put(txn, &file, cmd->session);
+	}
+	file_close(&file);
+	return rv;
+}
+
+int lock_answer_again(struct txn *txn, const struct command *cmd,
+		      struct command_result *out)
+{
+	struct file_locks file;
+	int rv;
+
+	if (out->verdict != 0 || out->value != LOCK_QUEUED) {
+		return 0;
+	}
+	rv = file_open(txn, cmd->ino, &file);
+	/* Who cancels a request does not ask for it again. */
+	if (rv == 0 && !lockset_waits(&file.set, cmd->session, cmd->seq)) {
+		out->value = LOCK_GRANTED;
+	}
+	file_close(&file);
+	return rv;
+}
+
+/* ---- Ends ----------------------------------------------------------- */
+
+static int forget_session_at(struct txn *txn, uint64_t session, uint64_t ino)
+{
+	struct file_locks file;
+	int rv = file_open(txn, ino, &file);
+
+	if (rv == 0) {
+		lockset_drop_session(&file.set, session);
+		grant(txn, &file);
+		rv = file_put(txn, &file, session);
+	}
+	file_close(&file);
+	return rv;
+}
+
+int lock_forget_session(struct txn *txn, uint64_t session)
+{
+	struct key prefix;
+	uint64_t *inos;
+	size_t n;
+	size_t i;
+	int rv;
+
+	key_of(&prefix, KEY_LOCKED, session);
+	rv = txn_list(txn, &prefix, &inos, &n);
+	if (rv != 0) {
+		return rv;
+	}
+	for (i = 0; rv == 0 && i < n; i++) {
+		rv = forget_session_at(txn, session, inos[i]);
+	}
+	free(inos);
+	return rv;
+}
+
+/* ---- Reading -------------------------------------------------------- */
+
+/* To be lockset_fini()ed in any case. */
+static int read_set(struct store *store, uint64_t ino, struct lockset *out)
+{
+	struct store_view newest;
+	struct db_value value;
+	struct key key;
+	int rv;
+
+	*out = (struct lockset){0};
+	key_inode(&key, ino);
+	view_newest(store, &newest);
+	rv = store_get(store, &newest, FAMILY_LOCK, &key, &value);
+	if (rv == 0) {
+		rv = lockset_decode(out, value.bytes, value.len);
+		db_value_free(&value);
+		if (rv != 0) {
+			rv = store_damaged(store, FAMILY_LOCK, &key);
+		}
+	}
+	view_newest_close(store, &newest);
+	return rv == -ENOENT ? 0 : rv;
+}
+
+int store_lock_test(struct store *store, uint64_t ino,
+		    const struct store_lock *want, struct store_lock *out)
+{
+	const struct store_lock *found;
+	struct lockset set;
+	int rv = read_set(store, ino, &set);
+
+	if (rv == 0) {
+		found = lockset_conflict(&set, want);
+		if (found != NULL) {
+			*out = *found;
+			rv = 1;
+		}
+	}
+	lockset_fini(&set);
+	return rv;
+}
+
+int store_lock_elsewhere(struct store *store, uint64_t ino,
+			 const struct store_lock *range)
+{
+	struct lockset set;
+	int rv = read_set(store, ino, &set);
+
+	for (size_t i = 0; rv == 0 && i < set.n_held; i++) {
+		const struct store_lock *held = &set.held[i];
+
+		rv = held->session != range->session &&
+		     held->kind == range->kind && held->start <= range->end &&
+		     range->start <= held->end;
+	}
+	lockset_fini(&set);
+	return rv;
+}
+
+int store_lock_waits(struct store *store, uint64_t ino, uint64_t session,
+		     uint64_t seq)
+{
+	struct lockset set;
+	int rv = read_set(store, ino, &set);
+
+	if (rv == 0) {
+		rv = lockset_waits(&set, session, seq) ? 1 : 0;
+	}
+	lockset_fini(&set);
+	return rv;
+}

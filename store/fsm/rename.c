@@ -1,0 +1,201 @@
+/*
+ * RENAME, as rename(2) and renameat2(2) have it. Thread: apply.
+ */
+#include <errno.h>
+#include <sys/stat.h>
+
+#include "store/base/check.h"
+#include "store/fsm/rules.h"
+
+/* One of the two names, and what it stands for. */
+struct side {
+	uint64_t parent;
+	const char *name;
+	size_t name_len;
+	struct record_dentry dentry;
+	struct record_inode inode;
+	bool exists;
+};
+
+/* Finds what the name stands for; side->exists if anything. */
+static int side_get(struct txn *txn, struct side *side,
+		    struct command_result *out)
+{
+	int rv = tree_get_name(txn, side->parent, side->name, side->name_len,
+			       &side->dentry, out);
+
+	side->exists = rv == 0;
+	if (rv == 0) {
+		return tree_get_named(txn, &side->dentry, &side->inode);
+	}
+	return rv;
+}
+
+static bool side_is_dir(const struct side *side)
+{
+	return S_ISDIR(side->inode.attr.mode);
+}
+
+/* Refused with the verdict if the directory is `ino` or below it. */
+static int check_not_below(struct txn *txn, uint64_t dir, uint64_t ino,
+			   int verdict, struct command_result *out)
+{
+	struct record_inode inode;
+	struct key key;
+	uint64_t steps = 0;
+	int rv;
+
+	while (dir != ino) {
+		if (dir == STORE_ROOT_INO) {
+			return 0;
+		}
+		rv = txn_get_inode(txn, dir, &inode);
+		if (rv == -ENOENT || steps++ > txn->state.inodes ||
+		    (rv == 0 && !S_ISDIR(inode.attr.mode))) {
+			key_inode(&key, dir);
+			return store_damaged(txn->store, FAMILY_INODE, &key);
+		}
+		if (rv != 0) {
+			return rv;
+		}
+		dir = inode.attr.parent;
+	}
+	return refuse(out, verdict);
+}
+
+/* In the order in which Linux looks. */
+static int check(struct txn *txn, const struct command *cmd,
+		 const struct side *from, const struct side *to,
+		 struct command_result *out)
+{
+	bool exchange = (cmd->flags & COMMAND_EXCHANGE) != 0;
+	int rv = 0;
+
+	if (to->exists && (cmd->flags & COMMAND_NOREPLACE) != 0) {
+		return refuse(out, -EEXIST);
+	}
+	if (!to->exists && exchange) {
+		return refuse(out, -ENOENT);
+	}
+	if (side_is_dir(from)) {
+		rv = check_not_below(txn, to->parent, from->inode.attr.ino,
+				     -EINVAL, out);
+	}
+	if (rv == 0 && to->exists && side_is_dir(to) && to->inode.names > 0) {
+		rv = check_not_below(txn, from->parent, to->inode.attr.ino,
+				     exchange ? -EINVAL : -ENOTEMPTY, out);
+	}
+	if (rv != 0 || exchange || !to->exists ||
+	    to->inode.attr.ino == from->inode.attr.ino) {
+		return rv;
+	}
+	if (side_is_dir(from) && !side_is_dir(to)) {
+		return refuse(out, -ENOTDIR);
+	}
+	if (!side_is_dir(from) && side_is_dir(to)) {
+		return refuse(out, -EISDIR);
+	}
+	return side_is_dir(to) && to->inode.names > 0 ? refuse(out, -ENOTEMPTY)
+						      : 0;
+}
+
+/* Puts the inode under the other side's name. */
+static void move(struct txn *txn, struct side *what, const struct side *where)
+{
+	if (side_is_dir(what)) {
+		what->inode.attr.parent = where->parent;
+	}
+	what->inode.attr.ctime_ns = txn->time_ns;
+	txn_put_inode(txn, &what->inode);
+	tree_put_name(txn, where->parent, where->name, where->name_len,
+		      &what->inode);
+}
+
+/* Reads the directory again: both may be the same one. */
+static void adjust_dir(struct txn *txn, uint64_t ino, int names, int dirs)
+{
+	struct record_inode dir;
+	int rv = txn_get_inode(txn, ino, &dir);
+
+	CHECK(rv == 0); /* It was read before. */
+	dir.names += (uint64_t)(int64_t)names;
+	dir.attr.nlink += (uint32_t)dirs;
+	tree_touch_dir(txn, &dir);
+}
+
+static int do_rename(struct txn *txn, struct side *from, struct side *to)
+{
+	int moved_dirs = side_is_dir(from) ? 1 : 0;
+	int lost_dirs = to->exists && side_is_dir(to) ? 1 : 0;
+	int rv;
+
+	if (to->exists) {
+		rv = tree_lose_name(txn, &to->inode);
+		if (rv != 0) {
+			return rv;
+		}
+	}
+	tree_delete_name(txn, from->parent, from->name, from->name_len);
+	move(txn, from, to);
+	adjust_dir(txn, from->parent, -1, -moved_dirs);
+	adjust_dir(txn, to->parent, to->exists ? 0 : 1, moved_dirs - lost_dirs);
+	return 0;
+}
+
+static void do_exchange(struct txn *txn, struct side *from, struct side *to)
+{
+	int dirs = (side_is_dir(to) ? 1 : 0) - (side_is_dir(from) ? 1 : 0);
+
+	move(txn, from, to);
+	move(txn, to, from);
+	adjust_dir(txn, from->parent, 0, dirs);
+	adjust_dir(txn, to->parent, 0, -dirs);
+}
+
+int tree_rename(struct txn *txn, const struct command *cmd,
+		struct command_result *out)
+{
+	struct side from = {.parent = cmd->parent,
+			    .name = cmd->name,
+			    .name_len = cmd->name_len};
+	struct side to = {.parent = cmd->new_parent,
+			  .name = cmd->new_name,
+			  .name_len = cmd->new_name_len};
+	struct record_inode dir;
+	int rv;
+
+	if ((cmd->flags & COMMAND_NOREPLACE) != 0 &&
+	    (cmd->flags & COMMAND_EXCHANGE) != 0) {
+		return refuse(out, -EINVAL);
+	}
+	rv = tree_get_dir(txn, from.parent, &dir, out);
+	if (rv == 0) {
+		rv = tree_get_dir(txn, to.parent, &dir, out);
+	}
+	if (rv == 0) {
+		rv = side_get(txn, &from, out);
+	}
+	if (rv != 0) {
+		return rv;
+	}
+	rv = side_get(txn, &to, out);
+	if (rv < 0) {
+		return rv;
+	}
+	out->verdict = 0; /* The new name may be free. */
+	rv = check(txn, cmd, &from, &to, out);
+	if (rv != 0) {
+		return rv;
+	}
+	if (to.exists && to.inode.attr.ino == from.inode.attr.ino) {
+		out->inode = from.inode.attr; /* Two names of one file. */
+		return 0;
+	}
+	if ((cmd->flags & COMMAND_EXCHANGE) != 0) {
+		do_exchange(txn, &from, &to);
+	} else {
+		rv = do_rename(txn, &from, &to);
+	}
+	out->inode = from.inode.attr;
+	return rv;
+}

@@ -1,0 +1,563 @@
+/*
+ * The rules of files and directories, as POSIX and Linux have them. What a
+ * command asks for is checked completely before anything is changed.
+ * Thread: apply.
+ */
+#include <errno.h>
+#include <sys/stat.h>
+
+#include "store/fsm/content.h"
+#include "store/fsm/rules.h"
+
+/* ---- What the others use too ---------------------------------------- */
+
+int tree_get_dir(struct txn *txn, uint64_t ino, struct record_inode *dir,
+		 struct command_result *out)
+{
+	int rv = txn_get_inode(txn, ino, dir);
+
+	if (rv == -ENOENT) {
+		return refuse(out, -ENOENT);
+	}
+	if (rv == 0 && !S_ISDIR(dir->attr.mode)) {
+		return refuse(out, -ENOTDIR);
+	}
+	return rv;
+}
+
+int tree_get_name(struct txn *txn, uint64_t parent, const char *name,
+		  size_t name_len, struct record_dentry *dentry,
+		  struct command_result *out)
+{
+	const uint8_t *value;
+	struct key key;
+	size_t len;
+	int rv;
+
+	key_dentry(&key, parent, name, name_len);
+	rv = txn_get(txn, FAMILY_DENTRY, &key, &value, &len);
+	if (rv == -ENOENT) {
+		return refuse(out, -ENOENT);
+	}
+	if (rv == 0 && record_dentry_decode(dentry, value, len) != 0) {
+		return store_damaged(txn->store, FAMILY_DENTRY, &key);
+	}
+	return rv;
+}
+
+int tree_get_named(struct txn *txn, const struct record_dentry *dentry,
+		   struct record_inode *inode)
+{
+	struct key key;
+	int rv = txn_get_inode(txn, dentry->ino, inode);
+
+	if (rv == -ENOENT ||
+	    (rv == 0 && (inode->attr.mode & S_IFMT) != dentry->type)) {
+		key_inode(&key, dentry->ino);
+		return store_damaged(txn->store, FAMILY_INODE, &key);
+	}
+	return rv;
+}
+
+void tree_put_name(struct txn *txn, uint64_t parent, const char *name,
+		   size_t name_len, const struct record_inode *inode)
+{
+	const struct record_dentry dentry = {
+		.ino = inode->attr.ino,
+		.type = inode->attr.mode & S_IFMT,
+	};
+	uint8_t record[RECORD_DENTRY_LEN];
+	struct key key;
+
+	record_dentry_encode(&dentry, record);
+	key_dentry(&key, parent, name, name_len);
+	txn_put(txn, FAMILY_DENTRY, &key, record, sizeof(record));
+}
+
+void tree_delete_name(struct txn *txn, uint64_t parent, const char *name,
+		      size_t name_len)
+{
+	struct key key;
+
+	key_dentry(&key, parent, name, name_len);
+	txn_delete(txn, FAMILY_DENTRY, &key);
+}
+
+void tree_touch_dir(struct txn *txn, struct record_inode *dir)
+{
+	dir->attr.mtime_ns = txn->time_ns;
+	dir->attr.ctime_ns = txn->time_ns;
+	txn_put_inode(txn, dir);
+}
+
+static int remove_dir(struct txn *txn, struct record_inode *dir)
+{
+	struct key key;
+	int rv = xattr_remove_all(txn, dir->attr.ino);
+
+	if (rv != 0) {
+		return rv;
+	}
+	dir->attr.nlink = 0;
+	dir->attr.change = txn->index;
+	txn->state.inodes--;
+	key_inode(&key, dir->attr.ino);
+	txn_delete(txn, FAMILY_INODE, &key);
+	return 0;
+}
+
+int tree_lose_name(struct txn *txn, struct record_inode *inode)
+{
+	inode->attr.ctime_ns = txn->time_ns;
+	if (S_ISDIR(inode->attr.mode)) {
+		return remove_dir(txn, inode);
+	}
+	inode->attr.nlink--;
+	if (inode->attr.nlink == 0) {
+		return nameless_add(txn, inode);
+	}
+	txn_put_inode(txn, inode);
+	return 0;
+}
+
+int tree_get_place(struct txn *txn, const struct command *cmd,
+		   struct record_inode *dir, struct command_result *out)
+{
+	struct record_dentry dentry;
+	int rv = tree_get_dir(txn, cmd->parent, dir, out);
+
+	if (rv != 0) {
+		return rv;
+	}
+	rv = tree_get_name(txn, cmd->parent, cmd->name, cmd->name_len, &dentry,
+			   out);
+	if (rv == REFUSED) {
+		out->verdict = 0; /* That there is none is what it needs. */
+		return 0;
+	}
+	return rv < 0 ? rv : refuse(out, -EEXIST);
+}
+
+int tree_check_inodes(struct txn *txn, struct command_result *out)
+{
+	return txn->state.inodes >= txn->limits.inodes_max
+		       ? refuse(out, -ENOSPC)
+		       : 0;
+}
+
+int tree_check_bytes(struct txn *txn, uint64_t old_size, uint64_t size,
+		     struct command_result *out)
+{
+	/* Less than 0 of a file without a name, which does not count. */
+	uint64_t others = txn->state.bytes - old_size;
+
+	return size > old_size && others + size > txn->limits.bytes_max
+		       ? refuse(out, -ENOSPC)
+		       : 0;
+}
+
+int tree_new_inode(struct txn *txn, const struct session *session,
+		   const struct command *cmd, const struct record_inode *dir,
+		   uint32_t mode, struct record_inode *out)
+{
+	bool may_use = false;
+	int rv = 0;
+
+	if (session != NULL && cmd->ino != 0) {
+		rv = session_use_number(txn, session, cmd->ino, &may_use);
+	}
+	if (rv != 0) {
+		return rv;
+	}
+	*out = (struct record_inode){
+		.attr = {.ino = may_use ? cmd->ino : txn->state.next_ino++,
+			 .mode = mode,
+			 .uid = cmd->uid,
+			 .gid = cmd->gid,
+			 .nlink = 1,
+			 .atime_ns = txn->time_ns,
+			 .mtime_ns = txn->time_ns,
+			 .ctime_ns = txn->time_ns},
+	};
+	if ((dir->attr.mode & S_ISGID) != 0) {
+		out->attr.gid = dir->attr.gid;
+	}
+	txn->state.inodes++;
+	return 0;
+}
+
+void tree_add_name(struct txn *txn, const struct command *cmd,
+		   struct record_inode *dir, struct record_inode *inode)
+{
+	txn_put_inode(txn, inode);
+	tree_put_name(txn, cmd->parent, cmd->name, cmd->name_len, inode);
+	dir->names++;
+	dir->attr.nlink += S_ISDIR(inode->attr.mode) ? 1 : 0;
+	tree_touch_dir(txn, dir);
+}
+
+/* ---- Making --------------------------------------------------------- */
+
+/* A file may be larger than the limits, which may change, but not become so. */
+static int check_size(struct txn *txn, uint64_t old_size, uint64_t size,
+		      struct command_result *out)
+{
+	if (size > old_size && size > txn->limits.value_max) {
+		return refuse(out, -EFBIG);
+	}
+	return tree_check_bytes(txn, old_size, size, out);
+}
+
+/* The inode of a file whose contents this command has changed. */
+static void put_written(struct txn *txn, struct record_inode *inode,
+			const struct command *cmd)
+{
+	inode->attr.mtime_ns = txn->time_ns;
+	inode->attr.ctime_ns = txn->time_ns;
+	if ((cmd->flags & COMMAND_KILL_SUID) != 0) {
+		inode_kill_suid(&inode->attr);
+	}
+	txn_put_inode(txn, inode);
+}
+
+/* CREATE of a name that exists. */
+static int create_over(struct txn *txn, const struct command *cmd,
+		       const struct record_dentry *dentry,
+		       struct command_result *out)
+{
+	struct record_inode inode;
+	int rv;
+
+	rv = tree_get_named(txn, dentry, &inode);
+	if (rv != 0) {
+		return rv;
+	}
+	out->inode = inode.attr;
+	if ((cmd->flags & COMMAND_EXCLUSIVE) != 0) {
+		return refuse(out, -EEXIST);
+	}
+	if (dentry->type != S_IFREG) {
+		return refuse(out, dentry->type == S_IFDIR ? -EISDIR : -EEXIST);
+	}
+	if (!inode_allows(&inode.attr, cmd->uid, cmd->gid, INODE_WRITE)) {
+		/* Its kernel saw no such name, and so could not ask. */
+		return refuse(out, -EACCES);
+	}
+	rv = check_size(txn, inode.attr.size, cmd->data_len, out);
+	if (rv != 0) {
+		return rv;
+	}
+	content_replace(txn, &inode, cmd->data, cmd->data_len);
+	put_written(txn, &inode, cmd);
+	out->inode = inode.attr;
+	return 0;
+}
+
+int tree_create(struct txn *txn, struct session *session,
+		const struct command *cmd, struct command_result *out)
+{
+	struct record_dentry dentry;
+	struct record_inode child;
+	struct record_inode dir;
+	int rv = tree_get_dir(txn, cmd->parent, &dir, out);
+
+	if (rv != 0) {
+		return rv;
+	}
+	rv = tree_get_name(txn, cmd->parent, cmd->name, cmd->name_len, &dentry,
+			   out);
+	if (rv == 0) {
+		return create_over(txn, cmd, &dentry, out);
+	}
+	if (rv < 0) {
+		return rv;
+	}
+	out->verdict = 0; /* That there is no such name is what it needs. */
+	rv = tree_check_inodes(txn, out);
+	if (rv == 0) {
+		rv = check_size(txn, 0, cmd->data_len, out);
+	}
+	if (rv == 0) {
+		rv = tree_new_inode(txn, session, cmd, &dir,
+				    S_IFREG | (cmd->mode & MODE_BITS), &child);
+	}
+	if (rv != 0) {
+		return rv;
+	}
+	content_replace(txn, &child, cmd->data, cmd->data_len);
+	if (cmd->data_len > 0 && (cmd->flags & COMMAND_KILL_SUID) != 0) {
+		inode_kill_suid(&child.attr);
+	}
+	tree_add_name(txn, cmd, &dir, &child);
+	out->inode = child.attr;
+	return 0;
+}
+
+int tree_mkdir(struct txn *txn, const struct command *cmd,
+	       struct command_result *out)
+{
+	struct record_inode child;
+	struct record_inode dir;
+	int rv = tree_get_place(txn, cmd, &dir, out);
+
+	if (rv == 0) {
+		rv = tree_check_inodes(txn, out);
+	}
+	if (rv == 0) {
+		rv = tree_new_inode(txn, NULL, cmd, &dir,
+				    S_IFDIR | (cmd->mode & MODE_BITS) |
+					    (dir.attr.mode & S_ISGID),
+				    &child);
+	}
+	if (rv != 0) {
+		return rv;
+	}
+	child.attr.parent = cmd->parent;
+	child.attr.nlink = 2;
+	tree_add_name(txn, cmd, &dir, &child);
+	out->inode = child.attr;
+	return 0;
+}
+
+/* ---- Removing ------------------------------------------------------- */
+
+static int remove_name(struct txn *txn, const struct command *cmd, bool is_dir,
+		       struct command_result *out)
+{
+	struct record_dentry dentry;
+	struct record_inode inode;
+	struct record_inode dir;
+	int rv = tree_get_dir(txn, cmd->parent, &dir, out);
+
+	if (rv == 0) {
+		rv = tree_get_name(txn, cmd->parent, cmd->name, cmd->name_len,
+				   &dentry, out);
+	}
+	if (rv != 0) {
+		return rv;
+	}
+	if (is_dir != (dentry.type == S_IFDIR)) {
+		return refuse(out, is_dir ? -ENOTDIR : -EISDIR);
+	}
+	rv = tree_get_named(txn, &dentry, &inode);
+	if (rv != 0) {
+		return rv;
+	}
+	if (is_dir && inode.names > 0) {
+		return refuse(out, -ENOTEMPTY);
+	}
+	tree_delete_name(txn, cmd->parent, cmd->name, cmd->name_len);
+	dir.names--;
+	dir.attr.nlink -= is_dir ? 1 : 0;
+	tree_touch_dir(txn, &dir);
+	rv = tree_lose_name(txn, &inode);
+	out->inode = inode.attr;
+	return rv;
+}
+
+int tree_unlink(struct txn *txn, const struct command *cmd,
+		struct command_result *out)
+{
+	return remove_name(txn, cmd, false, out);
+}
+
+int tree_rmdir(struct txn *txn, const struct command *cmd,
+	       struct command_result *out)
+{
+	return remove_name(txn, cmd, true, out);
+}
+
+/* ---- Changing ------------------------------------------------------- */
+
+/* A file to be written to. */
+static int get_file(struct txn *txn, uint64_t ino, struct record_inode *inode,
+		    struct command_result *out)
+{
+	int rv = txn_get_inode(txn, ino, inode);
+
+	if (rv == -ENOENT) {
+		return refuse(out, -ENOENT);
+	}
+	if (rv == 0 && !S_ISREG(inode->attr.mode)) {
+		return refuse(out,
+			      S_ISDIR(inode->attr.mode) ? -EISDIR : -EINVAL);
+	}
+	return rv;
+}
+
+/*
+ * A page of a mapping is as long as the file was for the kernel that wrote it;
+ * meanwhile it may have become shorter.
+ */
+static void cut_to_file(struct command *cmd, uint64_t size)
+{
+	uint64_t left = cmd->offset < size ? size - cmd->offset : 0;
+
+	if (cmd->data_len > left) {
+		cmd->data_len = (uint32_t)left;
+	}
+}
+
+int tree_write(struct txn *txn, const struct command *cmd,
+	       struct command_result *out)
+{
+	const uint32_t how = cmd->flags & (COMMAND_REPLACE | COMMAND_APPEND |
+					   COMMAND_WITHIN);
+	struct record_inode inode;
+	struct command within;
+	uint64_t offset = 0;
+	int rv = get_file(txn, cmd->ino, &inode, out);
+
+	if (rv != 0) {
+		return rv;
+	}
+	if ((how & (how - 1)) != 0) {
+		return refuse(out, -EINVAL); /* One at most. */
+	}
+	if (how == COMMAND_WITHIN) {
+		within = *cmd;
+		cut_to_file(&within, inode.attr.size);
+		cmd = &within;
+	}
+	if (how != COMMAND_REPLACE) {
+		offset = how == COMMAND_APPEND ? inode.attr.size : cmd->offset;
+	}
+	out->value = offset;
+	if (cmd->data_len == 0 && how != COMMAND_REPLACE) {
+		out->inode = inode.attr; /* As write(2) of no bytes. */
+		return 0;
+	}
+	if (offset > UINT64_MAX - cmd->data_len) {
+		return refuse(out, -EFBIG);
+	}
+	rv = check_size(txn, inode.attr.size, offset + cmd->data_len, out);
+	if (rv == 0 && how == COMMAND_REPLACE) {
+		content_replace(txn, &inode, cmd->data, cmd->data_len);
+	} else if (rv == 0) {
+		rv = content_write(txn, &inode, offset, cmd->data,
+				   cmd->data_len);
+	}
+	if (rv != 0) {
+		return rv;
+	}
+	put_written(txn, &inode, cmd);
+	out->inode = inode.attr;
+	return 0;
+}
+
+int tree_truncate(struct txn *txn, const struct command *cmd,
+		  struct command_result *out)
+{
+	struct record_inode inode;
+	int rv = get_file(txn, cmd->ino, &inode, out);
+
+	if (rv != 0) {
+		return rv;
+	}
+	if (inode.attr.written == cmd->target) {
+		content_replace(txn, &inode, cmd->data, cmd->data_len);
+		put_written(txn, &inode, cmd);
+	}
+	out->inode = inode.attr;
+	return 0;
+}
+
+static int set_size(struct txn *txn, const struct command *cmd,
+		    struct record_inode *inode, struct command_result *out)
+{
+	uint64_t old_size = inode->attr.size;
+	uint64_t size = cmd->size;
+	int rv;
+
+	if (S_ISDIR(inode->attr.mode)) {
+		return refuse(out, -EISDIR);
+	}
+	if (!S_ISREG(inode->attr.mode)) {
+		return refuse(out, -EINVAL);
+	}
+	if ((cmd->flags & COMMAND_GROW) != 0 && size < old_size) {
+		size = old_size;
+	}
+	rv = check_size(txn, old_size, size, out);
+	if (rv == 0) {
+		/* Also if it is the size that it has, as ext4. */
+		inode->attr.mtime_ns = txn->time_ns;
+		rv = content_resize(txn, inode, size);
+	}
+	return rv;
+}
+
+static void set_owner_and_mode(const struct command *cmd, struct inode *attr)
+{
+	if ((cmd->set & COMMAND_SET_UID) != 0) {
+		attr->uid = cmd->uid;
+	}
+	if ((cmd->set & COMMAND_SET_GID) != 0) {
+		attr->gid = cmd->gid;
+	}
+	if ((cmd->set & (COMMAND_SET_UID | COMMAND_SET_GID)) != 0 &&
+	    !S_ISDIR(attr->mode)) {
+		inode_kill_suid(attr); /* As chown(2), whoever calls it. */
+	}
+	if ((cmd->set & COMMAND_SET_MODE) != 0) {
+		attr->mode = (attr->mode & S_IFMT) | (cmd->mode & MODE_BITS);
+	}
+}
+
+static void set_times(const struct txn *txn, const struct command *cmd,
+		      struct inode *attr)
+{
+	if ((cmd->set & COMMAND_SET_ATIME) != 0) {
+		attr->atime_ns = cmd->atime_ns;
+	}
+	if ((cmd->set & COMMAND_SET_ATIME_NOW) != 0) {
+		attr->atime_ns = txn->time_ns;
+	}
+	if ((cmd->set & COMMAND_SET_MTIME) != 0) {
+		attr->mtime_ns = cmd->mtime_ns;
+	}
+	if ((cmd->set & COMMAND_SET_MTIME_NOW) != 0) {
+		attr->mtime_ns = txn->time_ns;
+	}
+	attr->ctime_ns = txn->time_ns;
+}
+
+/* No more than a write changes: the size, times to now, fewer set-id bits. */
+static bool is_as_writing(const struct command *cmd, const struct inode *attr)
+{
+	uint32_t may = COMMAND_SET_BY_WRITERS;
+	uint32_t changed = (cmd->mode ^ attr->mode) & MODE_BITS;
+
+	if (!S_ISDIR(attr->mode) &&
+	    (changed & ~(attr->mode & (S_ISUID | S_ISGID))) == 0) {
+		may |= COMMAND_SET_MODE;
+	}
+	return (cmd->set & ~may) == 0;
+}
+
+int tree_setattr(struct txn *txn, const struct command *cmd,
+		 struct command_result *out)
+{
+	struct record_inode inode;
+	int rv = txn_get_inode(txn, cmd->ino, &inode);
+
+	if (rv != 0) {
+		return rv == -ENOENT ? refuse(out, -ENOENT) : rv;
+	}
+	if ((cmd->flags & COMMAND_BY_USER) != 0 && cmd->uid != inode.attr.uid &&
+	    !is_as_writing(cmd, &inode.attr)) {
+		return refuse(out, -EPERM);
+	}
+	if ((cmd->set & COMMAND_SET_SIZE) != 0) {
+		rv = set_size(txn, cmd, &inode, out);
+	}
+	if (rv != 0) {
+		return rv;
+	}
+	/* Also with nothing to set, chown(2) to nobody changes the ctime. */
+	set_owner_and_mode(cmd, &inode.attr);
+	set_times(txn, cmd, &inode.attr);
+	txn_put_inode(txn, &inode);
+	out->inode = inode.attr;
+	return 0;
+}

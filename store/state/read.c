@@ -1,0 +1,542 @@
+/*
+ * Reading the state beside the apply thread.
+ *
+ * What one call reads belongs to one moment: a single record is that by
+ * itself, for more the call takes a snapshot unless the caller has a view.
+ *
+ * Thread: any.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "store/base/bytes.h"
+#include "store/state/store_i.h"
+
+struct store_dir {
+	struct store *store;
+	struct store_view view;
+	struct walk walk;
+	uint64_t position; /* Names that came before. */
+	struct key first;  /* Before the first name. */
+	char name[COMMAND_NAME_MAX + 1];
+};
+
+/* ---- Views ---------------------------------------------------------- */
+
+static void view_open(struct store *store, struct store_view *view)
+{
+	view->database = database_ref(store);
+	view->snapshot = db_snapshot_open(view->database->db);
+	(void)atomic_fetch_add(&store->views, 1);
+}
+
+static void view_close(struct store *store, struct store_view *view)
+{
+	db_snapshot_close(view->database->db, view->snapshot);
+	database_unref(store, view->database);
+	(void)atomic_fetch_sub(&store->views, 1);
+}
+
+struct store_view *store_view_open(struct store *store)
+{
+	struct store_view *view = check_malloc(sizeof(*view));
+
+	view_open(store, view);
+	return view;
+}
+
+void store_view_close(struct store *store, struct store_view *view)
+{
+	view_close(store, view);
+	free(view);
+}
+
+void view_newest(struct store *store, struct store_view *view)
+{
+	*view = (struct store_view){.database = database_ref(store)};
+}
+
+void view_newest_close(struct store *store, struct store_view *view)
+{
+	database_unref(store, view->database);
+}
+
+/* ---- Inodes and names ----------------------------------------------- */
+
+/* The inode's record; inode->data lies in *value, which the caller frees. */
+static int get_inode(struct store *store, const struct store_view *view,
+		     uint64_t ino, struct record_inode *inode,
+		     struct db_value *value)
+{
+	enum family family = FAMILY_INODE;
+	struct key key;
+	int rv;
+
+	key_inode(&key, ino);
+	rv = store_get(store, view, family, &key, value);
+	if (rv == -ENOENT) { /* It moves one way only: this order finds it. */
+		family = FAMILY_NAMELESS;
+		rv = store_get(store, view, family, &key, value);
+	}
+	if (rv != 0) {
+		return rv;
+	}
+	if (record_inode_decode(inode, ino, value->bytes, value->len) != 0) {
+		db_value_free(value);
+		return store_damaged(store, family, &key);
+	}
+	return 0;
+}
+
+int store_getattr(struct store *store, const struct store_view *view,
+		  uint64_t ino, struct inode *out)
+{
+	struct record_inode inode;
+	struct db_value value;
+	struct store_view newest;
+	int rv;
+
+	if (view == NULL) {
+		view_newest(store, &newest);
+		rv = store_getattr(store, &newest, ino, out);
+		view_newest_close(store, &newest);
+		return rv;
+	}
+	rv = get_inode(store, view, ino, &inode, &value);
+	if (rv == 0) {
+		*out = inode.attr;
+		db_value_free(&value);
+	}
+	return rv;
+}
+
+static int check_dir(struct store *store, const struct store_view *view,
+		     uint64_t ino)
+{
+	struct inode dir;
+	int rv = store_getattr(store, view, ino, &dir);
+
+	return rv == 0 && !S_ISDIR(dir.mode) ? -ENOTDIR : rv;
+}
+
+/* The names and inodes of a view are those of one moment. */
+static int lookup(struct store *store, const struct store_view *view,
+		  const struct key *key, struct inode *out)
+{
+	struct record_dentry dentry;
+	struct db_value value;
+	int rv = store_get(store, view, FAMILY_DENTRY, key, &value);
+
+	if (rv == -ENOENT) {
+		rv = check_dir(store, view, bytes_get_be64(key->bytes));
+		return rv == 0 ? -ENOENT : rv;
+	}
+	if (rv != 0) {
+		return rv;
+	}
+	rv = record_dentry_decode(&dentry, value.bytes, value.len);
+	db_value_free(&value);
+	if (rv != 0) {
+		return store_damaged(store, FAMILY_DENTRY, key);
+	}
+	rv = store_getattr(store, view, dentry.ino, out);
+	/* A name without its inode is damage. */
+	return rv == -ENOENT ? store_damaged(store, FAMILY_DENTRY, key) : rv;
+}
+
+int store_lookup(struct store *store, const struct store_view *view,
+		 uint64_t parent, const char *name, size_t name_len,
+		 struct inode *out)
+{
+	struct store_view now;
+	struct key key;
+	int rv;
+
+	if (name_len > COMMAND_NAME_MAX) {
+		return -ENAMETOOLONG;
+	}
+	if (name_len == 0) {
+		return -ENOENT;
+	}
+	key_dentry(&key, parent, name, name_len);
+	if (view != NULL) {
+		return lookup(store, view, &key, out);
+	}
+	view_open(store, &now);
+	rv = lookup(store, &now, &key, out);
+	view_close(store, &now);
+	return rv;
+}
+
+int store_readlink(struct store *store, const struct store_view *view,
+		   uint64_t ino, char out[COMMAND_TARGET_MAX + 1])
+{
+	struct record_inode inode;
+	struct db_value value;
+	struct store_view newest;
+	int rv;
+
+	if (view == NULL) {
+		view_newest(store, &newest);
+		rv = store_readlink(store, &newest, ino, out);
+		view_newest_close(store, &newest);
+		return rv;
+	}
+	rv = get_inode(store, view, ino, &inode, &value);
+	if (rv != 0) {
+		return rv;
+	}
+	if (S_ISLNK(inode.attr.mode)) {
+		memcpy(out, inode.data, (size_t)inode.attr.size);
+		out[inode.attr.size] = '\0';
+	} else {
+		rv = -EINVAL;
+	}
+	db_value_free(&value);
+	return rv;
+}
+
+/* ---- Contents ------------------------------------------------------- */
+
+/* Reads from one block; what is not there is zeros. */
+static int read_block(struct store *store, const struct store_view *view,
+		      uint64_t ino, uint64_t offset, uint8_t *to, size_t len)
+{
+	size_t from = (size_t)(offset % BLOCK_SIZE);
+	struct db_value value;
+	struct key key;
+	size_t n = 0;
+	int rv;
+
+	key_block(&key, ino, (uint32_t)(offset / BLOCK_SIZE));
+	rv = store_get(store, view, FAMILY_DATA, &key, &value);
+	if (rv == 0) {
+		if (value.len > BLOCK_SIZE) {
+			rv = store_damaged(store, FAMILY_DATA, &key);
+		} else if (value.len > from) {
+			n = value.len - from < len ? value.len - from : len;
+			memcpy(to, value.bytes + from, n);
+		}
+		db_value_free(&value);
+	}
+	memset(to + n, 0, len - n);
+	return rv == -ENOENT ? 0 : rv;
+}
+
+static int read_blocks(struct store *store, const struct store_view *view,
+		       uint64_t ino, uint64_t offset, uint8_t *to, size_t len)
+{
+	size_t done;
+	size_t n;
+	int rv = 0;
+
+	for (done = 0; rv == 0 && done < len; done += n) {
+		n = BLOCK_SIZE - (size_t)((offset + done) % BLOCK_SIZE);
+		if (n > len - done) {
+			n = len - done;
+		}
+		rv = read_block(store, view, ino, offset + done, to + done, n);
+	}
+	return rv;
+}
+
+/*
+ * As store_read(); -EAGAIN: the contents are in other records than the inode,
+ * and without a view they may be of another moment.
+ */
+static ssize_t read_file(struct store *store, const struct store_view *view,
+			 const struct record_inode *inode, uint64_t offset,
+			 void *buf, size_t len)
+{
+	uint64_t size = inode->attr.size;
+	int rv;
+
+	if (!S_ISREG(inode->attr.mode)) {
+		return S_ISDIR(inode->attr.mode) ? -EISDIR : -EINVAL;
+	}
+	if (offset >= size || len == 0) {
+		return 0;
+	}
+	if (len > size - offset) {
+		len = (size_t)(size - offset);
+	}
+	if (size <= INLINE_MAX) {
+		memcpy(buf, inode->data + offset, len);
+		return (ssize_t)len;
+	}
+	if (view->snapshot == NULL) {
+		return -EAGAIN;
+	}
+	rv = read_blocks(store, view, inode->attr.ino, offset, buf, len);
+	return rv == 0 ? (ssize_t)len : rv;
+}
+
+/* As many parameters as pread(2), and what the state and the answer need. */
+/* NOLINTNEXTLINE(readability-function-size) */
+ssize_t store_read(struct store *store, const struct store_view *view,
+		   uint64_t ino, uint64_t offset, void *buf, size_t len,
+		   uint64_t *size)
+{
+	struct record_inode inode;
+	struct db_value value;
+	struct store_view now;
+	ssize_t n;
+	int rv;
+
+	if (view == NULL) {
+		view_newest(store, &now);
+		n = store_read(store, &now, ino, offset, buf, len, size);
+		view_newest_close(store, &now);
+		return n;
+	}
+	rv = get_inode(store, view, ino, &inode, &value);
+	if (rv != 0) {
+		return rv;
+	}
+	n = read_file(store, view, &inode, offset, buf, len);
+	db_value_free(&value);
+	if (n == -EAGAIN) {
+		view_open(store, &now);
+		n = store_read(store, &now, ino, offset, buf, len, size);
+		view_close(store, &now);
+	} else if (n >= 0 && size != NULL) {
+		*size = inode.attr.size;
+	}
+	return n;
+}
+
+/* ---- Directories ---------------------------------------------------- */
+
+int store_dir_open(struct store *store, uint64_t ino, struct store_dir **out)
+{
+	struct store_dir *dir = check_calloc(1, sizeof(*dir));
+	int rv;
+
+	dir->store = store;
+	view_open(store, &dir->view);
+	rv = check_dir(store, &dir->view, ino);
+	if (rv != 0) {
+		view_close(store, &dir->view);
+		free(dir);
+		return rv;
+	}
+	key_dentry(&dir->first, ino, NULL, 0);
+	walk_begin(&dir->walk, store, &dir->view, FAMILY_DENTRY, &dir->first);
+	*out = dir;
+	return 0;
+}
+
+int store_dir_next(struct store_dir *dir, struct store_dirent *out)
+{
+	struct walk *walk = &dir->walk;
+	struct record_dentry dentry;
+	int rv = walk_next(walk);
+
+	if (rv <= 0) {
+		return rv;
+	}
+	if (walk->key_len <= 8 || walk->key_len > KEY_MAX ||
+	    record_dentry_decode(&dentry, walk->value, walk->len) != 0) {
+		return store_damaged(dir->store, FAMILY_DENTRY, &walk->key);
+	}
+	out->name_len = (uint16_t)(walk->key.len - 8);
+	memcpy(dir->name, walk->key.bytes + 8, out->name_len);
+	dir->name[out->name_len] = '\0';
+	out->ino = dentry.ino;
+	out->type = dentry.type;
+	out->name = dir->name;
+	dir->position++;
+	return 1;
+}
+
+int store_dir_seek(struct store_dir *dir, uint64_t n)
+{
+	int rv = 1;
+
+	if (n < dir->position) {
+		walk_seek(&dir->walk, &dir->first);
+		dir->position = 0;
+	}
+	while (rv > 0 && dir->position < n) {
+		rv = walk_next(&dir->walk);
+		dir->position += rv > 0 ? 1 : 0;
+	}
+	return rv < 0 ? rv : 0;
+}
+
+int store_dir_seek_name(struct store_dir *dir, const char *name,
+			size_t name_len, uint64_t n)
+{
+	struct key key;
+	int rv;
+
+	key_dentry(&key, bytes_get_be64(dir->first.bytes), name, name_len);
+	walk_seek(&dir->walk, &key);
+	dir->position = n;
+	rv = walk_next(&dir->walk);
+	if (rv > 0 && (dir->walk.key_len != key.len ||
+		       memcmp(dir->walk.key.bytes, key.bytes, key.len) != 0)) {
+		walk_seek(&dir->walk, &key); /* It was the one after. */
+	}
+	return rv < 0 ? rv : 0;
+}
+
+void store_dir_close(struct store_dir *dir)
+{
+	if (dir == NULL) {
+		return;
+	}
+	walk_end(&dir->walk);
+	view_close(dir->store, &dir->view);
+	free(dir);
+}
+
+/* ---- Sessions ------------------------------------------------------- */
+
+static int get_session(struct store *store, const struct store_view *view,
+		       uint64_t id, struct record_session *out)
+{
+	struct db_value value;
+	struct key key;
+	int rv;
+
+	key_of(&key, KEY_SESSION, id);
+	rv = store_get(store, view, FAMILY_SESSION, &key, &value);
+	if (rv != 0) {
+		return rv;
+	}
+	rv = record_session_decode(out, value.bytes, value.len);
+	db_value_free(&value);
+	return rv == 0 ? 0 : store_damaged(store, FAMILY_SESSION, &key);
+}
+
+int store_session(struct store *store, uint64_t session, uint64_t *last_seq)
+{
+	struct record_session record;
+	struct store_view view;
+	int rv;
+
+	view_newest(store, &view);
+	rv = get_session(store, &view, session, &record);
+	view_newest_close(store, &view);
+	if (rv == 0) {
+		*last_seq = record.last_seq;
+	}
+	return rv;
+}
+
+int session_next(struct walk *walk, uint64_t *id, struct record_session *out)
+{
+	int rv = walk_next(walk);
+
+	if (rv <= 0) {
+		return rv;
+	}
+	if (walk->key_len != 9 ||
+	    record_session_decode(out, walk->value, walk->len) != 0) {
+		return store_damaged(walk->store, FAMILY_SESSION, &walk->key);
+	}
+	*id = bytes_get_be64(walk->key.bytes + 1);
+	return 1;
+}
+
+int store_sessions(struct store *store, struct store_session_info *out,
+		   size_t *n)
+{
+	struct record_session record;
+	struct store_view view;
+	struct walk walk;
+	struct key key;
+	uint64_t id;
+	size_t found = 0;
+	int rv = 0;
+
+	view_newest(store, &view);
+	key_kind(&key, KEY_SESSION);
+	walk_begin(&walk, store, &view, FAMILY_SESSION, &key);
+	while (found < STORE_SESSIONS_MAX &&
+	       (rv = session_next(&walk, &id, &record)) > 0) {
+		out[found++] = (struct store_session_info){id, record.node_id};
+	}
+	walk_end(&walk);
+	view_newest_close(store, &view);
+	if (rv < 0) {
+		return rv;
+	}
+	*n = found;
+	return 0;
+}
+
+/* ---- Of the whole --------------------------------------------------- */
+
+uint64_t store_applied_index(const struct store *store)
+{
+	return atomic_load_explicit(&store->applied_index,
+				    memory_order_acquire);
+}
+
+uint64_t store_applied_term(const struct store *store)
+{
+	return atomic_load_explicit(&store->applied_term, memory_order_acquire);
+}
+
+static int get_membership(struct store *store, const struct store_view *view,
+			  uint64_t *index, void **buf, size_t *len)
+{
+	struct bytes_reader r;
+	struct db_value value;
+	struct key key;
+	int rv;
+
+	key_members(&key);
+	rv = store_get(store, view, FAMILY_META, &key, &value);
+	if (rv != 0) {
+		return rv;
+	}
+	if (value.len < 8 || value.len - 8 > ENTRY_LEN_MAX) {
+		rv = store_damaged(store, FAMILY_META, &key);
+	} else {
+		r = bytes_reader_init(value.bytes, value.len);
+		*index = bytes_get_u64(&r);
+		*len = r.left;
+		*buf = check_malloc(r.left > 0 ? r.left : 1);
+		memcpy(*buf, r.at, r.left);
+	}
+	db_value_free(&value);
+	return rv;
+}
+
+int store_membership(struct store *store, uint64_t *index, void **buf,
+		     size_t *len)
+{
+	struct store_view view;
+	int rv;
+
+	view_newest(store, &view);
+	rv = get_membership(store, &view, index, buf, len);
+	view_newest_close(store, &view);
+	return rv;
+}
+
+void store_usage(struct store *store, struct store_usage *out)
+{
+	out->bytes =
+		atomic_load_explicit(&store->usage_bytes, memory_order_relaxed);
+	out->inodes = atomic_load_explicit(&store->usage_inodes,
+					   memory_order_relaxed);
+	out->nameless_bytes = atomic_load_explicit(&store->nameless_bytes,
+						   memory_order_relaxed);
+	out->nameless_inodes = atomic_load_explicit(&store->nameless_inodes,
+						    memory_order_relaxed);
+}
+
+uint64_t store_disk_bytes(struct store *store)
+{
+	struct database *database = database_ref(store);
+	uint64_t bytes = db_disk_bytes(database->db);
+
+	database_unref(store, database);
+	return bytes;
+}

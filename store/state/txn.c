@@ -1,0 +1,574 @@
+/*
+ * Transactions: a hash table of records over the database.
+ *
+ * A record's bytes are borrowed from the entry, or in a buffer of its own that
+ * txn_edit() changes in place. Blocks of contents that were dropped are noted
+ * in an item of the inode's number; a block that is not in the table and lies
+ * in such a range is not looked for in the database. When the transaction is
+ * committed these ranges go into the batch first, the rest after them.
+ *
+ * Thread: apply.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "store/base/bytes.h"
+#include "store/base/check.h"
+#include "store/state/txn.h"
+
+enum {
+	/* Up to so many blocks are deleted one by one, not as a range. */
+	DROP_ONE_BY_ONE_MAX = 1024,
+	/* So many are looked up in the table, else all of it is gone over. */
+	DROP_LOOK_UP_MAX = 64,
+	ROOM_POLL_MS = 100,
+};
+
+enum item_kind {
+	ITEM_CLEAN,   /* As in the database. */
+	ITEM_ABSENT,  /* Not in the database. */
+	ITEM_PUT,     /* To be written. */
+	ITEM_DELETED, /* To be deleted. */
+	ITEM_DROPPED, /* No record: blocks to be deleted, see drop_first. */
+};
+
+struct txn_item {
+	enum item_kind kind;
+	const uint8_t *value;
+	size_t len;
+	uint8_t *owned;  /* NULL, or the buffer that value points to. */
+	size_t capacity; /* Of `owned`. */
+	uint32_t drop_first;
+	uint32_t drop_end;
+	UT_hash_handle hh;
+	uint8_t key[]; /* With its family. */
+};
+
+/* ---- The table ------------------------------------------------------ */
+
+static struct txn_item *item_find(struct txn *txn, enum family family,
+				  const struct key *key)
+{
+	struct txn_item *item = NULL;
+	uint8_t whole[WHOLE_KEY_MAX];
+	size_t len = key_whole(whole, family, key);
+
+	HASH_FIND(hh, txn->items, whole, (unsigned)len, item);
+	return item;
+}
+
+static struct txn_item *item_add(struct txn *txn, enum family family,
+				 const struct key *key)
+{
+	struct txn_item *item = check_malloc(sizeof(*item) + 1 + key->len);
+	unsigned len = (unsigned)key_whole(item->key, family, key);
+
+	item->kind = ITEM_ABSENT;
+	item->value = NULL;
+	item->len = 0;
+	item->owned = NULL;
+	item->capacity = 0;
+	HASH_ADD_KEYPTR(hh, txn->items, item->key, len, item);
+	return item;
+}
+
+static void item_reserve(struct txn_item *item, size_t capacity)
+{
+	if (item->capacity < capacity) {
+		item->owned = check_realloc(item->owned, capacity);
+		item->capacity = capacity;
+	}
+}
+
+static void item_copy(struct txn_item *item, const void *value, size_t len)
+{
+	item_reserve(item, len > 0 ? len : 1);
+	if (len > 0) {
+		memcpy(item->owned, value, len);
+	}
+	item->value = item->owned;
+	item->len = len;
+}
+
+static bool item_exists(const struct txn_item *item)
+{
+	return item->kind == ITEM_CLEAN || item->kind == ITEM_PUT;
+}
+
+void txn_begin(struct txn *txn, struct store *store, uint64_t index)
+{
+	txn->store = store;
+	txn->index = index;
+	txn->time_ns = 0;
+	txn->limits = (struct command_limits){0};
+	txn->state = store->state;
+	txn->nameless = false;
+	txn->items = NULL;
+}
+
+void txn_end(struct txn *txn)
+{
+	struct txn_item *item;
+	struct txn_item *next;
+
+	/* Freed one by one only after the table itself is gone. */
+	item = txn->items;
+	HASH_CLEAR(hh, txn->items);
+	for (; item != NULL; item = next) {
+		next = item->hh.next;
+		free(item->owned);
+		free(item);
+	}
+}
+
+/* ---- Reading and writing -------------------------------------------- */
+
+static bool is_dropped(struct txn *txn, enum family family,
+		       const struct key *key)
+{
+	const struct txn_item *drop;
+	struct key ino;
+	uint32_t block;
+
+	if (family != FAMILY_DATA) {
+		return false;
+	}
+	key_inode(&ino, bytes_get_be64(key->bytes));
+	drop = item_find(txn, FAMILY_DATA, &ino);
+	memcpy(&block, key->bytes + 8, sizeof(block));
+	block = be32toh(block);
+	return drop != NULL && block >= drop->drop_first &&
+	       block < drop->drop_end;
+}
+
+/* The item of a key, read from the database if it is not in the table. */
+static int item_get(struct txn *txn, enum family family, const struct key *key,
+		    struct txn_item **out)
+{
+	struct store *store = txn->store;
+	struct txn_item *item = item_find(txn, family, key);
+	struct db_value value;
+	int rv;
+
+	if (item != NULL) {
+		*out = item;
+		return 0;
+	}
+	if (is_dropped(txn, family, key)) {
+		*out = item_add(txn, family, key);
+		return 0;
+	}
+	rv = store_get(store, &store->newest, family, key, &value);
+	if (rv != 0 && rv != -ENOENT) {
+		return rv;
+	}
+	item = item_add(txn, family, key);
+	if (rv == 0) {
+		item_copy(item, value.bytes, value.len);
+		item->kind = ITEM_CLEAN;
+		db_value_free(&value);
+	}
+	*out = item;
+	return 0;
+}
+
+int txn_get(struct txn *txn, enum family family, const struct key *key,
+	    const uint8_t **value, size_t *len)
+{
+	struct txn_item *item;
+	int rv = item_get(txn, family, key, &item);
+
+	if (rv != 0) {
+		return rv;
+	}
+	if (!item_exists(item)) {
+		return -ENOENT;
+	}
+	*value = item->value;
+	*len = item->len;
+	return 0;
+}
+
+static struct txn_item *item_for_put(struct txn *txn, enum family family,
+				     const struct key *key)
+{
+	struct txn_item *item = item_find(txn, family, key);
+
+	if (item == NULL) {
+		item = item_add(txn, family, key);
+	}
+	item->kind = ITEM_PUT;
+	return item;
+}
+
+void txn_put(struct txn *txn, enum family family, const struct key *key,
+	     const void *value, size_t len)
+{
+	item_copy(item_for_put(txn, family, key), value, len);
+}
+
+void txn_put_borrowed(struct txn *txn, enum family family,
+		      const struct key *key, const void *value, size_t len)
+{
+	struct txn_item *item = item_for_put(txn, family, key);
+
+	item->value = value;
+	item->len = len;
+}
+
+int txn_edit(struct txn *txn, enum family family, const struct key *key,
+	     size_t len, uint8_t **value)
+{
+	struct txn_item *item;
+	bool in_place;
+	size_t kept;
+	int rv = item_get(txn, family, key, &item);
+
+	CHECK(len <= BLOCK_SIZE);
+	if (rv != 0) {
+		return rv;
+	}
+	kept = item_exists(item) ? item->len : 0;
+	if (kept > len) {
+		kept = len;
+	}
+	in_place = item->value == item->owned;
+	item_reserve(item, BLOCK_SIZE);
+	if (!in_place && kept > 0) {
+		memcpy(item->owned, item->value, kept);
+	}
+	memset(item->owned + kept, 0, len - kept);
+	item->kind = ITEM_PUT;
+	item->value = item->owned;
+	item->len = len;
+	*value = item->owned;
+	return 0;
+}
+
+void txn_delete(struct txn *txn, enum family family, const struct key *key)
+{
+	struct txn_item *item = item_find(txn, family, key);
+
+	if (item == NULL) {
+		item = item_add(txn, family, key);
+	}
+	item->kind = ITEM_DELETED;
+}
+
+/* ---- Dropping blocks ------------------------------------------------ */
+
+static void drop_from_table(struct txn *txn, uint64_t ino, uint32_t first,
+			    uint32_t end)
+{
+	struct txn_item *item;
+	struct key key;
+	uint32_t block;
+	uint8_t prefix[9] = {FAMILY_DATA};
+
+	if (end - first <= DROP_LOOK_UP_MAX) {
+		for (block = first; block < end; block++) {
+			key_block(&key, ino, block);
+			item = item_find(txn, FAMILY_DATA, &key);
+			if (item != NULL) {
+				item->kind = ITEM_DELETED;
+			}
+		}
+		return;
+	}
+	bytes_put_be64(prefix + 1, ino);
+	for (item = txn->items; item != NULL; item = item->hh.next) {
+		if (item->hh.keylen == sizeof(prefix) + 4 &&
+		    memcmp(item->key, prefix, sizeof(prefix)) == 0) {
+			memcpy(&block, item->key + sizeof(prefix), 4);
+			block = be32toh(block);
+			if (block >= first && block < end) {
+				item->kind = ITEM_DELETED;
+			}
+		}
+	}
+}
+
+void txn_drop_blocks(struct txn *txn, uint64_t ino, uint32_t first,
+		     uint32_t end)
+{
+	struct txn_item *drop;
+	struct key key;
+
+	if (first >= end) {
+		return;
+	}
+	drop_from_table(txn, ino, first, end);
+	key_inode(&key, ino);
+	drop = item_find(txn, FAMILY_DATA, &key);
+	if (drop == NULL) {
+		drop = item_add(txn, FAMILY_DATA, &key);
+		drop->kind = ITEM_DROPPED;
+		drop->drop_first = first;
+		drop->drop_end = end;
+		return;
+	}
+	/*
+	 * One range for both. What lies between two that do not touch was past
+	 * the end of the file when the upper one was dropped: nothing in the
+	 * database, and what was written since is in the table.
+	 */
+	if (first < drop->drop_first) {
+		drop->drop_first = first;
+	}
+	if (end > drop->drop_end) {
+		drop->drop_end = end;
+	}
+}
+
+static void batch_drop(struct db_batch *batch, const struct txn_item *drop)
+{
+	uint64_t ino = bytes_get_be64(drop->key + 1);
+	uint8_t first[WHOLE_KEY_MAX];
+	uint8_t end[WHOLE_KEY_MAX];
+	struct key key;
+	uint32_t block;
+	size_t len;
+
+	if (drop->drop_end - drop->drop_first > DROP_ONE_BY_ONE_MAX) {
+		key_block(&key, ino, drop->drop_first);
+		(void)key_whole(first, FAMILY_DATA, &key);
+		key_block(&key, ino, drop->drop_end);
+		len = key_whole(end, FAMILY_DATA, &key);
+		db_batch_delete_range(batch, first, end, len);
+		return;
+	}
+	for (block = drop->drop_first; block < drop->drop_end; block++) {
+		key_block(&key, ino, block);
+		len = key_whole(first, FAMILY_DATA, &key);
+		db_batch_delete(batch, first, len);
+	}
+}
+
+/* ---- Dropping attributes -------------------------------------------- */
+
+static void drop_from_table_all(struct txn *txn, const struct key *totals)
+{
+	uint8_t prefix[WHOLE_KEY_MAX];
+	size_t len = key_whole(prefix, FAMILY_XATTR, totals);
+	struct txn_item *item;
+
+	for (item = txn->items; item != NULL; item = item->hh.next) {
+		if (item->hh.keylen >= len &&
+		    memcmp(item->key, prefix, len) == 0) {
+			item->kind = ITEM_DELETED;
+		}
+	}
+}
+
+int txn_drop_xattrs(struct txn *txn, uint64_t ino)
+{
+	struct store *store = txn->store;
+	struct txn_item *item;
+	struct walk walk;
+	struct key key;
+	int rv;
+
+	key_xattr(&key, ino, NULL, 0);
+	rv = item_get(txn, FAMILY_XATTR, &key, &item);
+	if (rv != 0) {
+		return rv;
+	}
+	if (item->kind == ITEM_PUT) {
+		drop_from_table_all(txn, &key); /* Some are of this entry. */
+	}
+	walk_begin(&walk, store, &store->newest, FAMILY_XATTR, &key);
+	while ((rv = walk_next(&walk)) > 0) {
+		txn_delete(txn, FAMILY_XATTR, &walk.key);
+	}
+	walk_end(&walk);
+	return rv;
+}
+
+/* ---- Listing -------------------------------------------------------- */
+
+struct id_list {
+	uint64_t *ids;
+	size_t n;
+	size_t size;
+};
+
+static void list_add(struct id_list *list, const uint8_t *id)
+{
+	if (list->n == list->size) {
+		list->size = list->size * 2 + 16;
+		list->ids = check_realloc(list->ids,
+					  list->size * sizeof(list->ids[0]));
+	}
+	list->ids[list->n++] = bytes_get_be64(id);
+}
+
+static int list_database(struct txn *txn, const struct key *prefix,
+			 struct id_list *list)
+{
+	struct store *store = txn->store;
+	struct walk walk;
+	int rv;
+
+	walk_begin(&walk, store, &store->newest, FAMILY_SESSION, prefix);
+	while ((rv = walk_next(&walk)) > 0) {
+		if (walk.key_len != prefix->len + 8) {
+			rv = store_damaged(store, FAMILY_SESSION, &walk.key);
+			break;
+		}
+		if (item_find(txn, FAMILY_SESSION, &walk.key) == NULL) {
+			list_add(list, walk.key.bytes + prefix->len);
+		}
+	}
+	walk_end(&walk);
+	return rv;
+}
+
+int txn_list(struct txn *txn, const struct key *prefix, uint64_t **ids,
+	     size_t *n)
+{
+	struct id_list list = {.ids = NULL};
+	const struct txn_item *item;
+	int rv = list_database(txn, prefix, &list);
+
+	if (rv != 0) {
+		free(list.ids);
+		return rv;
+	}
+	for (item = txn->items; item != NULL; item = item->hh.next) {
+		if (item_exists(item) && item->key[0] == FAMILY_SESSION &&
+		    item->hh.keylen == 1 + prefix->len + 8 &&
+		    memcmp(item->key + 1, prefix->bytes, prefix->len) == 0) {
+			list_add(&list, item->key + 1 + prefix->len);
+		}
+	}
+	if (list.n > 1) {
+		qsort(list.ids, list.n, sizeof(list.ids[0]), compare_ids);
+	}
+	*ids = list.ids;
+	*n = list.n;
+	return 0;
+}
+
+/* ---- Inodes --------------------------------------------------------- */
+
+int txn_get_inode(struct txn *txn, uint64_t ino, struct record_inode *out)
+{
+	enum family family = FAMILY_INODE;
+	const uint8_t *value;
+	struct key key;
+	size_t len;
+	int rv;
+
+	key_inode(&key, ino);
+	rv = txn_get(txn, family, &key, &value, &len);
+	if (rv == -ENOENT && txn->nameless) {
+		family = FAMILY_NAMELESS;
+		rv = txn_get(txn, family, &key, &value, &len);
+	}
+	if (rv != 0) {
+		return rv;
+	}
+	rv = record_inode_decode(out, ino, value, len);
+	return rv == 0 ? 0 : store_damaged(txn->store, family, &key);
+}
+
+void txn_put_inode(struct txn *txn, struct record_inode *inode)
+{
+	uint8_t record[RECORD_INODE_MAX];
+	struct key key;
+	size_t len;
+
+	inode->attr.change = txn->index;
+	key_inode(&key, inode->attr.ino);
+	len = record_inode_encode(inode, record);
+	txn_put(txn, inode->attr.nlink == 0 ? FAMILY_NAMELESS : FAMILY_INODE,
+		&key, record, len);
+}
+
+/* ---- The end -------------------------------------------------------- */
+
+void txn_tell(const struct txn *txn)
+{
+	const struct store_config *config = &txn->store->config;
+	const struct txn_item *item;
+	struct store_change change;
+
+	for (item = txn->items; item != NULL; item = item->hh.next) {
+		const uint8_t *key = item->key + 1;
+		size_t key_len = item->hh.keylen - 1;
+
+		if (item->kind != ITEM_PUT && item->kind != ITEM_DELETED) {
+			continue;
+		}
+		change = (struct store_change){0};
+		if (item->key[0] == FAMILY_DENTRY) {
+			change.name = (const char *)key + 8;
+			change.name_len = key_len - 8;
+		} else if (item->key[0] != FAMILY_INODE &&
+			   item->key[0] != FAMILY_NAMELESS) {
+			continue;
+		}
+		change.ino = bytes_get_be64(key);
+		config->changed_cb(config->ctx, &change);
+	}
+}
+
+/*
+ * Writes it. RocksDB refuses all writes after a flush of it found no room, and
+ * sees only some seconds after there is room that there is. Nothing is written
+ * until then, so it is tried again.
+ */
+static int write_batch(struct store *store, const struct db_batch *batch)
+{
+	const struct timespec pause = {.tv_nsec = ROOM_POLL_MS * 1000000L};
+	struct err err;
+	int rv;
+
+	for (;;) {
+		rv = db_write(store->newest.database->db, batch, &err);
+		if (rv != -ENOSPC) {
+			return store_failed(store, rv, &err);
+		}
+		if (atomic_load(&store->closing)) {
+			return -ECANCELED;
+		}
+		(void)nanosleep(&pause, NULL);
+	}
+}
+
+int txn_commit(struct txn *txn)
+{
+	struct database *database = txn->store->newest.database;
+	struct db_batch *batch = db_batch_new();
+	const struct txn_item *item;
+	uint8_t state[RECORD_STATE_LEN];
+	uint64_t dropped = 0;
+	struct key key;
+	int rv;
+
+	record_state_encode(&txn->state, state);
+	key_state(&key);
+	txn_put(txn, FAMILY_META, &key, state, sizeof(state));
+	for (item = txn->items; item != NULL; item = item->hh.next) {
+		if (item->kind == ITEM_DROPPED) {
+			batch_drop(batch, item);
+			dropped += item->drop_end - item->drop_first;
+		}
+	}
+	for (item = txn->items; item != NULL; item = item->hh.next) {
+		if (item->kind == ITEM_PUT) {
+			db_batch_put(batch, item->key, item->hh.keylen,
+				     item->value, item->len);
+		} else if (item->kind == ITEM_DELETED) {
+			db_batch_delete(batch, item->key, item->hh.keylen);
+		}
+	}
+	rv = write_batch(txn->store, batch);
+	db_batch_free(batch);
+	if (rv == 0) {
+		(void)atomic_fetch_add(&database->dropped, dropped);
+	}
+	return rv;
+}

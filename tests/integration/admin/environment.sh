@@ -1,0 +1,86 @@
+#!/bin/sh
+#
+# The daemon in an adverse environment: a log destination that blocks, and low
+# resource limits.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+
+need_fuse
+
+write() {
+	in_shell sh 'echo "$2" >"$1"' "$MNT/key" "$1"
+}
+
+# ---- A log that blocks -------------------------------------------------
+
+FIFO=$WORK/fifo
+mkfifo "$FIFO"
+
+fill_fifo() {
+	fails_with "Resource temporarily unavailable" \
+		dd if=/dev/zero of="$FIFO" bs=4096 oflag=nonblock
+}
+
+# The daemon's standard error is the FIFO.
+start_on_fifo() {
+	saved=$NODE_LOG
+	NODE_LOG=$FIFO
+	launch --bootstrap
+	NODE_LOG=$saved
+	wait_for_state leader
+}
+
+has_logged() {
+	grep -aq -- "$1" "$WORK/drained.log"
+}
+
+exec 7<>"$FIFO"
+check "standard error is full" fill_fifo
+check "the node starts" start_on_fifo
+check "it serves" write v1
+check "it stops although the log is not read" stop_node
+
+check "the log file is a full FIFO" start_node --log-file "$FIFO"
+check "the node serves" write v2
+cat <&7 >"$WORK/drained.log" &
+reader=$!
+note_pid "$reader"
+check "a late reader gets the earlier lines" poll has_logged " info mounted "
+check "the node stops" stop_node
+check "the last line arrives" poll has_logged " info stopped exit-status=0"
+kill "$reader"
+wait "$reader" 2>/dev/null
+forget_pid "$reader"
+exec 7<&-
+
+# ---- Resource limits ---------------------------------------------------
+
+# refuses_limit PRLIMIT-OPTION TEXT
+refuses_limit() {
+	NODE_PREFIX="prlimit $1"
+	refuses 1 "$2"
+}
+
+check "too few descriptors" \
+	refuses_limit --nofile=20 "open files (ulimit -n) is 20: at least 64"
+check "files too small" \
+	refuses_limit --fsize=1048576 "file size (ulimit -f) is 1 MiB"
+LOWEST="--nofile=16:64 --fsize=$((64 << 20))"
+# Sanitizers need more memory and stack than the daemon.
+if [ -z "$SANITIZER" ]; then
+	check "too little address space" \
+		refuses_limit --as=$((256 << 20)) "address space (ulimit -v)"
+	check "too little data" \
+		refuses_limit --data=$((64 << 20)) "data size (ulimit -d)"
+	check "too little stack" \
+		refuses_limit --stack=$((128 << 10)) "stack size (ulimit -s)"
+	LOWEST="$LOWEST --as=$((512 << 20)) --data=$((512 << 20))"
+fi
+NODE_PREFIX="prlimit $LOWEST"
+check "the node starts with the lowest limits" start_node
+check "it warns of them" poll grep \
+	"warning low-resource-limit limit=LimitNOFILE value=64 " "$NODE_LOG"
+check "it serves" write v3
+
+finish

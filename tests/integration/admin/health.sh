@@ -1,0 +1,67 @@
+#!/bin/sh
+#
+# .health names an exhausted quota and the full disks of other members on every
+# node, and the log records elections and the loss and return of quorum.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+
+need_fuse
+
+M1=$WORK/m1
+M2=$WORK/m2
+
+# both_say PATTERN
+both_say() {
+	poll limit grep -E -- "$1" "$M1/.health" &&
+		poll limit grep -E -- "$1" "$M2/.health"
+}
+
+# logged I PATTERN
+logged() {
+	poll grep -E -- "$2" "$WORK/n$1.log"
+}
+
+# write NAME BYTES
+write() {
+	limit dd if=/dev/zero of="$M2/$1" bs="$2" count=1 status=none
+}
+
+launch_node 1 --bootstrap --quota-bytes 100000 --max-inodes 4
+check "the leader starts with limits" node_becomes 1 leader
+check "a follower joins without them" join_node 2
+check "both are ok" both_say "^ok$"
+
+check "an oversized write is refused" fails_with "No space left" write a 200000
+check "that exhausts nothing" holds "$M2/.health" ok
+check "a write leaves a few bytes" write a 99000
+check "the next one is refused" fails_with "No space left" write b 4000
+check "both report the quota" both_say "^quota: 99000 of 100000 bytes"
+check "the log has it" logged 2 "warning quota-reached "
+check "the file is removed" limit rm "$M2/a"
+check "both are ok again" both_say "^ok$"
+
+check "the last inodes are used" limit mkdir "$M2/c" "$M2/d" "$M2/e"
+check "both report the quota" both_say "^quota: 4 of 4 inodes"
+check "one is freed" limit rmdir "$M2/c"
+check "both are ok again" both_say "^ok$"
+
+check "the log has the leader" \
+	logged 2 "info leader-changed .*address=$(address_of 1) "
+check "the log has the new member" logged 1 "info members-changed voters=2 "
+check "the follower is killed" kill_node_of 2
+check "the log has the loss of quorum" logged 1 "warning quorum-lost reachable=1 "
+launch_node 2 --disk-reserve 1000TiB
+check "the log has its return" logged 1 "info quorum-regained "
+check "the other node reports the full disk" \
+	poll limit grep "^cluster-full: " "$M1/.health"
+check "the full node is mounted" node_serves 2
+check "all stop" stop_cluster
+
+launch_node 1 --election-timeout 100ms --heartbeat-interval 20ms
+check "a member that is alone logs its election" logged 1 "info election-started "
+check "it stops" kill_node_of 1
+
+finish

@@ -1,0 +1,35 @@
+#!/bin/sh
+#
+# umount(8) does not wait for the daemon. A start that follows at once waits for
+# the old daemon to close the data directory, however slow its disk is.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+
+need_fuse
+need_bad_disk
+
+# unmount_and_start SECONDS: the disk answers no sync for that long.
+unmount_and_start() {
+	old=$NODE_PID
+	in_shell sh 'head -c 10M /dev/urandom >"$1/value"' "$MNT" &&
+		: >"$SLOWSYNC" && limit fusermount3 -u "$MNT" || return 1
+	launch --bootstrap
+	sleep "$1"
+	rm "$SLOWSYNC"
+	wait "$old" || return 1
+	forget_pid "$old"
+	wait_for_state leader
+}
+
+check "the node starts" start_node
+check "it starts right after an unmount" unmount_and_start 0
+check "it waits for a slow stop" unmount_and_start 3
+check "a running daemon is not waited for" within 10000 \
+	exits_with 6 "in use by process $NODE_PID" \
+	limit "$HUFFCTL" verify --data-dir "$DATA"
+check "the node is unmounted" limit fusermount3 -u "$MNT"
+check "huffctl waits for it too" limit "$HUFFCTL" verify --data-dir "$DATA"
+check "the daemon has ended well" ends_with 0
+
+finish

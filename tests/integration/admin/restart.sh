@@ -1,0 +1,144 @@
+#!/bin/sh
+#
+# Starting and stopping: what is there afterwards, what a second start and a
+# wrong one say, and what the exit statuses are.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+
+need_fuse
+
+write() {
+	in_shell sh 'echo "$2" >"$1"' "$1" "$2"
+}
+
+# daemon [OPTION...]: started as the manual says, without -f.
+daemon() {
+	limit "$HUFFLERAFT" --data-dir "$DATA" --listen "$ADDRESS" --name n1 \
+		"$@"
+}
+
+daemon_pid() {
+	pgrep -f -- "--data-dir $DATA --listen"
+}
+
+# In the background it is not our child.
+daemonised() {
+	# Without the pipe of this test, or it would be held for ever.
+	daemon --bootstrap --log-file "$NODE_LOG" "$MNT" || return 1
+	pid=$(daemon_pid) || return 1
+	note_pid "$pid"
+	write "$MNT/key" daemon && holds "$MNT/key" daemon
+}
+
+gone() {
+	not daemon_pid
+}
+
+ends_unmounted() {
+	limit fusermount3 -u "$MNT" && poll gone && not is_mounted "$MNT"
+}
+
+check "the node starts" start_node
+check "a key" write "$MNT/key" v1
+check "a directory" limit mkdir -p "$MNT/dir/sub"
+check "a large value" in_shell sh 'head -c 3000000 /dev/zero >"$1"' "$MNT/big"
+check "SIGTERM ends it with status 0" stop_node
+check "the mount is gone" not is_mounted "$MNT"
+check "the node starts again" start_node
+check "the key is there" holds "$MNT/key" v1
+check "the directory is there" limit test -d "$MNT/dir/sub"
+check "the large value is there" is 3000000 limit stat -c %s "$MNT/big"
+
+check "another key" write "$MNT/key2" v2
+check "kill -9" kill_node
+check "the mount is dead" \
+	fails_with "Transport endpoint is not connected" limit ls "$MNT"
+check "the node replaces the dead mount" start_node
+check "the other key is there" holds "$MNT/key2" v2
+# dead_mount.sh covers older kernels, where the dead mount may stay below.
+if printf '6.5\n%s\n' "$(uname -r)" | sort -C -V; then
+	check "there is one mount, not two" \
+		is 1 grep -cF " $MNT " /proc/self/mountinfo
+fi
+
+mkdir "$WORK/mnt2"
+check "a second start on the data directory is refused" \
+	exits_with 6 "$DATA" daemon --bootstrap "$WORK/mnt2"
+check "it leaves no mount" not is_mounted "$WORK/mnt2"
+check "a second start on the mount point is refused" exits_with 6 "$MNT" \
+	limit "$HUFFLERAFT" --bootstrap --data-dir "$WORK/data2" \
+	--listen "127.0.0.1:$(free_port 1)" --name n2 "$MNT"
+check "a second start on the port is refused" \
+	exits_with 6 "cannot listen on $ADDRESS: Address already in use" \
+	limit "$HUFFLERAFT" --bootstrap --data-dir "$WORK/data3" \
+	--listen "$ADDRESS" --name n3 "$WORK/mnt2"
+check "a second start of the same line is refused" \
+	exits_with 6 "$DATA: in use by process" daemon --bootstrap "$MNT"
+freeze "$NODE_PID"
+check "a start on the mount of a daemon that does not answer ends, too" \
+	exits_with 6 "does not answer" \
+	limit "$HUFFLERAFT" --bootstrap --data-dir "$WORK/data4" \
+	--listen "127.0.0.1:$(free_port 1)" --name n4 "$MNT"
+kill -CONT "$NODE_PID"
+check "the first goes on" holds "$MNT/key2" v2
+
+check "an unknown option" exits_with 2 "--nonsense" daemon --nonsense "$MNT"
+check "no mount point" exits_with 2 "MOUNTPOINT" daemon
+check "a mount point that is not there" \
+	exits_with 2 "$WORK/nowhere" limit "$HUFFLERAFT" --bootstrap \
+	--data-dir "$WORK/data3" "$WORK/nowhere"
+check "a value that is none" \
+	exits_with 2 "request-timeout" daemon --request-timeout 5 "$MNT"
+check "a bad combination" exits_with 2 "heartbeat" daemon \
+	--election-timeout 100ms --heartbeat-interval 100ms "$MNT"
+check "an unknown variable" exits_with 2 "HUFFLERAFT_NONSENSE" \
+	env HUFFLERAFT_NONSENSE=1 "$HUFFLERAFT" --data-dir "$DATA" "$MNT"
+printf 'nonsense = 1\n' >"$WORK/conf"
+check "an unknown key of the file" exits_with 2 "$WORK/conf" \
+	daemon --config "$WORK/conf" "$WORK/mnt2"
+check "--version" exits_with 0 "huffleraft " daemon --version
+check "--help" exits_with 0 "--data-dir" daemon --help
+
+exec 8<"$MNT/key"
+check "SIGTERM with an open file ends it, too" stop_node
+exec 8<&-
+check "the mount is gone again" not is_mounted "$MNT"
+
+check "fusermount3 -u ends a node" start_node
+check "it can be unmounted" limit fusermount3 -u "$MNT"
+check "that is status 0" ends_with 0
+
+check "in the background: ready when it returns" daemonised
+check "in the background: fusermount3 -u ends it" ends_unmounted
+forget_pid "$pid"
+
+ADDRESS=127.0.0.1:$(free_port 1)
+check "another address is no other node" start_node
+check "and has the data" holds "$MNT/key" daemon
+check "the address is the new one" is "$ADDRESS" status_of address
+check "it stops" stop_node
+
+# Foreign files: not ours to touch.
+mkdir "$WORK/foreign"
+echo precious >"$WORK/foreign/thesis"
+DATA=$WORK/foreign
+check "a directory with files of others is refused" \
+	refuses 2 "$WORK/foreign" --bootstrap
+check "and left alone" is thesis ls "$WORK/foreign"
+
+# Nobody made a cluster here.
+DATA=$WORK/unjoined
+launch
+check "without --bootstrap a node is unjoined" wait_for_state unjoined
+check "its writes are refused" \
+	fails_with "Read-only file system" write "$MNT/key" v
+check "it stops" stop_node
+check "with --bootstrap it is a leader" start_node
+check "its writes succeed" write "$MNT/key" v
+check "it stops" stop_node
+launch
+check "then it needs no --bootstrap any more" wait_for_state leader
+check "the key is there" holds "$MNT/key" v
+
+finish

@@ -1,0 +1,99 @@
+#!/bin/sh
+#
+# A node without data never presents its empty tree as the cluster's. Reads wait
+# or fail until it has caught up, and .health says why it is not admitted.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+
+need_fuse
+
+M1=$WORK/m1
+M3=$WORK/m3
+SHORT="--request-timeout 300ms --election-timeout 300ms
+	--heartbeat-interval 50ms"
+
+# health_says I PATTERN
+health_says() {
+	limit grep -E -- "$2" "$WORK/m$1/.health"
+}
+
+# start_empty I [OPTION...]: its calls time out soon.
+start_empty() {
+	number=$1
+	shift
+	rm -rf "$WORK/d$number"
+	# shellcheck disable=SC2086 # They are options.
+	launch_node "$number" $SHORT "$@" && node_becomes "$number" unjoined
+}
+
+shows_no_tree() {
+	fails_with "timed out" limit ls "$M3" &&
+		fails_with "timed out" limit cat "$M3/key" &&
+		fails_with "Read-only" in_shell sh 'echo v >"$1"' "$M3/new" &&
+		not limit rsync -a --delete "$M3/" "$WORK/backup/" &&
+		holds "$WORK/backup/key" v1
+}
+
+reads_at_once() {
+	launch_node 3 --join "$(address_of 1)" &&
+		poll is_mounted "$M3" && holds "$M3/key" v1
+}
+
+check "a cluster of two starts" start_cluster 2
+check "a key is written" in_shell sh 'echo v1 >"$1"' "$M1/key"
+check "the first read of a new member finds the key" reads_at_once
+check "all three vote" all_connected 1 2 3
+check "a backup is made" limit rsync -a --delete "$M3/" "$WORK/backup/"
+check "the member stops" stop_node_of 3
+
+check "it starts empty with --join" \
+	start_empty 3 --join "$(address_of 1),$(address_of 9)"
+check "it shows no tree" shows_no_tree
+check ".health names the old member and the remedy" \
+	poll health_says 3 "^unjoined: .*another member has this address.*rmdir"
+check "it stops" stop_node_of 3
+
+check "it starts empty with --bootstrap --join" \
+	start_empty 3 --bootstrap --join "$(address_of 1)"
+check "it shows no tree" shows_no_tree
+check "it stops" stop_node_of 3
+
+check "it starts empty with a dead --join" start_empty 3 --join "$(address_of 9)"
+check "it shows no tree" shows_no_tree
+check ".health says that nobody answers" \
+	poll health_says 3 "^unjoined: .*$(address_of 9).*no answer"
+check "it stops" stop_node_of 3
+
+(umask 077 && echo "a token of another cluster" >"$WORK/token")
+check "it starts empty with another token" start_empty 3 \
+	--join "$(address_of 1)" --cluster-token-file "$WORK/token"
+check ".health names the token" poll health_says 3 "^unjoined: .*token differs"
+check "it stops" stop_node_of 3
+
+rm -rf "$WORK/d3"
+launch_node 3 --bootstrap
+check "with --bootstrap alone it creates a cluster" node_becomes 3 leader
+check ".health reports the old one" poll health_says 3 "^other-cluster: "
+check "it stops" stop_node_of 3
+
+rm -rf "$WORK/d3"
+launch_node 3 --bootstrap --join "$(address_of 9)"
+check "so it does with a dead --join" node_becomes 3 leader
+check ".health reports the old one" poll health_says 3 "^other-cluster: "
+check "it shows no tree" shows_no_tree
+check "it stops" stop_node_of 3
+
+check "it starts empty without --join" start_empty 3
+check ".health says that the old cluster dials it" \
+	poll health_says 3 "^unjoined: .*lists a member at this address"
+check "it shows no tree" shows_no_tree
+check "the old member is removed" limit rmdir "$M1/.join/$(address_of 3)"
+check "the node is added" limit mkdir "$M1/.join/$(address_of 3)"
+check "it has the key" poll holds "$M3/key" v1
+check ".health is ok" poll holds "$M3/.health" ok
+check "all stop" stop_cluster
+
+finish

@@ -1,0 +1,57 @@
+#!/bin/sh
+#
+# A value that is much larger than a daemon may become, through three nodes:
+# written at a follower, read at the others, and removed from all disks.
+#
+# Usage: large_cluster.sh [MEBIBYTES]
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+
+need_fuse
+
+MEBIBYTES=${1:-512}
+# However large it is. What large_value.sh allows, and at the leader what it is
+# sending.
+MEMORY_KIB_MAX=$((300 * 1000))
+# With nothing in it: log, ballast, and 256 MiB of what was removed.
+DATA_KIB_MAX=$((600 * 1024))
+CALL_LIMIT=$STORY_LIMIT
+
+is_small() {
+	memory=$(memory_kib "$(pid_of "$1")")
+	echo "$memory KiB, allowed $MEMORY_KIB_MAX"
+	[ -n "$SANITIZER" ] || [ "$memory" -le "$MEMORY_KIB_MAX" ]
+}
+
+gives_room_back() {
+	data=$(kibibytes "$WORK/d$1")
+	echo "$data KiB, allowed $DATA_KIB_MAX"
+	[ "$data" -le "$DATA_KIB_MAX" ]
+}
+
+head -c "${MEBIBYTES}M" /dev/urandom >"$WORK/value"
+check "three nodes" start_cluster 3
+leader=$(leader_number 1 2 3)
+for where in $((leader % 3 + 1)) "$leader"; do
+	check "$MEBIBYTES MiB are written at n$where" \
+		limit cp "$WORK/value" "$WORK/m$where/value$where"
+	for i in 1 2 3; do
+		check "they are read at n$i" \
+			limit cmp "$WORK/value" "$WORK/m$i/value$where"
+	done
+done
+for i in 1 2 3; do
+	check "n$i stayed small" is_small "$i"
+	echo "# $(cat "$OUTPUT")"
+done
+check "both are removed" in_shell sh 'rm "$1"/value*' "$WORK/m1"
+for i in 1 2 3; do
+	check "n$i gives their room back" poll gives_room_back "$i"
+	echo "# $(tail -n 1 "$OUTPUT")"
+done
+check "all stop" stop_cluster
+
+finish

@@ -1,0 +1,383 @@
+#!/bin/sh
+#
+# Loads on all mounts of a cluster while nodes are killed, paused, cut off, one
+# way, in halves, and all at once: there is an order that explains what all
+# clients saw (tests/tools/history), none hangs, the majority goes on, nothing
+# that was acknowledged is lost, appended lines are there once, and in the end
+# all nodes are equal, record by record.
+#
+# Usage: chaos.sh [ROW [ROUNDS [NODES [SEED]]]]
+#
+# ROW  what befalls them: crash, pause, network, stop, or all of it (default)
+# The environment: PAUSE_MAX, the longest pause in tenths of a second (40); GAP,
+# the milliseconds that a majority may be without a success; KEEP, a directory
+# for the history, the journal and the logs of a failure.
+
+ROW=${1:-all}
+ROUNDS=${2:-10}
+NODES=${3:-3}
+PAUSE_MAX=${PAUSE_MAX:-40}
+STORY_LIMIT=${STORY_LIMIT:-$((ROUNDS * (10 + PAUSE_MAX / 10) + 300))}
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/net_lib.sh
+. "$(dirname "$0")/../lib/net_lib.sh"
+
+need_fuse
+need_net "$NODES"
+NODE_OPTIONS="--request-timeout 3s --insecure"
+SEED=${4:-$(od -An -N2 -tu2 /dev/urandom | tr -d ' ')}
+JOURNAL=$WORK/journal
+HISTORY=$WORK/history
+CALL_LIMIT=$((120 * PATIENCE)) # Of a verification.
+GAP=${GAP:-$((6000 * PATIENCE))}
+# Milliseconds of a call: the request timeout, a second, and what a busy machine
+# adds.
+BOUND=$(((3000 + 1000) * PATIENCE + 1500))
+CUT_MAX=60 # Tenths of a second: longer than BOUND, for calls that wait for it.
+ALL=$(seq "$NODES")
+MAJORITY=$((NODES / 2 + 1))
+
+# random LIMIT: sets $random. One number after the other, by the seed.
+# Source: the MINSTD generator of Park and Miller (1988).
+STATE=$((SEED + 1))
+random() {
+	STATE=$((STATE * 48271 % 2147483647))
+	random=$((STATE / 7 % $1))
+}
+
+random_node() {
+	random "$NODES"
+	node=$((random + 1))
+}
+
+launches() {
+	launch_node "$@" --bootstrap
+}
+
+# signal_all SIGNAL STATUS: to all at once.
+signal_all() {
+	for i in $ALL; do
+		kill "-$1" "$(pid_of "$i")" || return 1
+	done
+	for i in $ALL; do
+		NODE_PID=$(pid_of "$i")
+		ends_with "$2" || return 1
+		rm -f "$WORK/n$i.pid"
+	done
+	NODE_PID=
+}
+
+# ---- What befalls them --------------------------------------------------
+
+# event WORD [NODE]: for clients.py.
+event() {
+	echo "$(date +%s%N) $*" >>"$HISTORY.events"
+}
+
+# pause TENTHS: of seconds. That the load goes on meanwhile is the point.
+pause() {
+	sleep "$(($1 / 10)).$(($1 % 10))"
+}
+
+fault_kill() {
+	random_node
+	echo "kill -9 of n$node"
+	kill_node_of "$node"
+	random 20
+	pause "$random"
+	launches "$node"
+}
+
+fault_kill_majority() {
+	echo "kill -9 of a majority"
+	event lost
+	for i in $(seq "$MAJORITY"); do
+		kill_node_of "$i"
+	done
+	random 10
+	pause "$random"
+	for i in $(seq "$MAJORITY"); do
+		launches "$i"
+	done
+	all_serve && event back
+}
+
+fault_kill_all() {
+	echo "kill -9 of all"
+	event lost
+	signal_all KILL 137 || return 1
+	for i in $ALL; do
+		launches "$i"
+	done
+	all_serve && event back
+}
+
+pause_node() {
+	random "$PAUSE_MAX"
+	echo "n$1 is paused for $random tenths of a second"
+	event pause "$1"
+	kill -STOP "$(pid_of "$1")"
+	pause "$random"
+	kill -CONT "$(pid_of "$1")"
+	event resume "$1"
+}
+
+fault_pause() {
+	random_node
+	pause_node "$node"
+}
+
+fault_pause_leader() {
+	# shellcheck disable=SC2086 # They are numbers.
+	node=$(leader_number $ALL) || random_node
+	pause_node "$node"
+}
+
+fault_pause_all() {
+	random "$PAUSE_MAX"
+	echo "all are paused for $random tenths of a second"
+	event lost
+	for i in $ALL; do
+		event pause "$i"
+		kill -STOP "$(pid_of "$i")"
+	done
+	pause "$random"
+	for i in $ALL; do
+		kill -CONT "$(pid_of "$i")"
+		event resume "$i"
+	done
+	all_serve && event back
+}
+
+fault_alone() {
+	# shellcheck disable=SC2086 # They are numbers.
+	node=$(leader_number $ALL) || random_node
+	random "$CUT_MAX"
+	echo "n$node is cut off"
+	alone "$node"
+	pause "$((random + 5))"
+	heal
+}
+
+fault_one_way() {
+	random_node
+	from=$node
+	random "$((NODES - 1))"
+	to=$(((from + random) % NODES + 1))
+	random "$CUT_MAX"
+	echo "n$to does not hear n$from"
+	cut "$from" "$to"
+	pause "$((random + 5))"
+	heal
+}
+
+# The last ones cannot talk to the first ones.
+fault_split() {
+	echo "a majority and a minority"
+	for i in $(seq "$MAJORITY"); do
+		for j in $(seq "$((MAJORITY + 1))" "$NODES"); do
+			cut "$i" "$j" && cut "$j" "$i"
+		done
+	done
+	random "$CUT_MAX"
+	pause "$((random + 5))"
+	heal
+}
+
+# The halves see one node only, and it sees all.
+fault_bridge() {
+	random_node
+	echo "n$node alone is seen by all"
+	half=$(((NODES - 1) / 2))
+	a=
+	b=
+	for i in $ALL; do
+		[ "$i" != "$node" ] || continue
+		if [ "$half" -gt 0 ]; then
+			a="$a $i"
+			half=$((half - 1))
+		else
+			b="$b $i"
+		fi
+	done
+	for i in $a; do
+		for j in $b; do
+			cut "$i" "$j" && cut "$j" "$i"
+		done
+	done
+	random "$CUT_MAX"
+	pause "$((random + 5))"
+	heal
+}
+
+fault_flap() {
+	# shellcheck disable=SC2086 # They are numbers.
+	node=$(leader_number $ALL) || random_node
+	echo "n$node is cut off again and again"
+	for i in 1 2 3 4; do
+		alone "$node"
+		random 12
+		pause "$random"
+		heal
+		random 5
+		pause "$random"
+	done
+}
+
+fault_stop() {
+	random_node
+	echo "n$node stops and starts"
+	stop_node_of "$node" || return 1
+	launches "$node"
+}
+
+all_serve() {
+	for i in $ALL; do
+		node_serves "$i" || return 1
+	done
+}
+
+# One fault, and the way back to a cluster that is whole: not more than
+# RECOVERY_MS after it.
+one_fault() {
+	case $ROW in
+	crash) random 10 ;;
+	pause) random 5 && random=$((random + 10)) ;;
+	network) random 10 && random=$((random + 15)) ;;
+	stop) random 2 && random=$((random * 25)) ;;
+	all) random 26 ;;
+	esac
+	case $random in
+	0 | 1 | 2 | 3 | 4 | 5 | 6) fault_kill ;;
+	7 | 8) fault_kill_majority ;;
+	9) fault_kill_all ;;
+	10 | 11) fault_pause ;;
+	12 | 13) fault_pause_leader ;;
+	14) fault_pause_all ;;
+	15 | 16 | 17) fault_alone ;;
+	18 | 19 | 20) fault_one_way ;;
+	21 | 22) fault_split ;;
+	23) fault_bridge ;;
+	24) fault_flap ;;
+	25) fault_stop ;;
+	esac && all_serve
+}
+
+# ---- Afterwards ---------------------------------------------------------
+
+verifies() {
+	limit "$TOOLS/loadcheck" verify "$WORK/m$1/load" "$JOURNAL"
+}
+
+keep() {
+	[ -z "${KEEP:-}" ] || [ "$FAILED" = 0 ] ||
+		cp -r "$JOURNAL" "$HISTORY"* "$WORK"/n*.log "$KEEP"
+}
+
+# All have applied the same, and do not go on.
+is_quiet() {
+	before=$(node_says 1 commit)
+	for i in $ALL; do
+		[ "$(node_says "$i" applied)" = "$before" ] || return 1
+	done
+	[ "$(node_says 1 commit)" = "$before" ]
+}
+
+# Equal, but for what stopping itself adds: entries without commands.
+are_equal() {
+	for i in $ALL; do
+		"$HUFFCTL" check --data-dir "$WORK/d$i" || return 1
+		"$HUFFCTL" dump --data-dir "$WORK/d$i" >"$WORK/dump" || return 1
+		grep -E '^(inode|dentry|data|xattr|lock) ' "$WORK/dump" \
+			>"$WORK/dump$i"
+		[ -s "$WORK/dump$i" ] || return 1
+		cmp "$WORK/dump1" "$WORK/dump$i" || return 1
+	done
+	echo "$(wc -l <"$WORK/dump1") records each"
+}
+
+case $ROW in
+crash | stop) kill_ms=2000 ;;
+all) kill_ms=5000 ;;
+pause | network) kill_ms=0 ;;
+*)
+	echo "Bail out! no such row: $ROW"
+	exit 1
+	;;
+esac
+echo "# seed $SEED: chaos.sh $ROW $ROUNDS $NODES $SEED"
+check "$NODES nodes in namespaces" start_cluster "$NODES"
+[ "$FAILED" = 0 ] || finish
+check "a directory for the load" limit mkdir "$WORK/m1/load"
+check "and one for the clients" limit mkdir "$WORK/m1/clients"
+dirs=
+client_dirs=
+for i in $ALL; do
+	dirs="$dirs $WORK/m$i/load"
+	client_dirs="$client_dirs $WORK/m$i/clients"
+done
+# shellcheck disable=SC2086 # They are directories.
+"$TOOLS/loadcheck" load -w -j "$NODES" -t $((STORY_LIMIT * 1000)) \
+	-S $((SEED + 1)) "$JOURNAL" $dirs >"$WORK/load" 2>&1 &
+LOADER=$!
+note_pid "$LOADER"
+# shellcheck disable=SC2086
+timeout -k 1 "$STORY_LIMIT" python3 "$(dirname "$0")/../lib/clients.py" \
+	--seed "$SEED" --bound "$BOUND" --gap "$GAP" --kill "$kill_ms" \
+	--limit "$STORY_LIMIT" "$HISTORY" $client_dirs >"$WORK/clients" 2>&1 &
+CLIENTS=$!
+note_pid "$CLIENTS"
+has_begun() {
+	grep -q '^done .* 0 ' "$JOURNAL" && grep -q ' ok ' "$HISTORY.d"/*
+}
+check "the loads begin" poll has_begun
+count=0
+while [ "$count" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
+	count=$((count + 1))
+	check "fault $count" one_fault
+	echo "# $(head -n 1 "$OUTPUT")"
+	random 20
+	pause "$random"
+done
+load_ends() {
+	kill -TERM "$LOADER"
+	wait "$LOADER"
+	rv=$?
+	forget_pid "$LOADER"
+	cat "$WORK/load"
+	return "$rv"
+}
+check "the load ends well" load_ends
+echo "# $(tail -n 1 "$OUTPUT")"
+# shellcheck disable=SC2086 # They are numbers.
+check "all are connected" all_connected $ALL
+clients_end() {
+	: >"$HISTORY.stop"
+	wait "$CLIENTS"
+	rv=$?
+	forget_pid "$CLIENTS"
+	cat "$WORK/clients"
+	return "$rv"
+}
+check "no client hangs, and the majority goes on" clients_end
+echo "# $(head -n 1 "$OUTPUT")"
+is_linearizable() {
+	timeout -k 1 600 "$TOOLS/history" "$HISTORY"
+}
+check "an order explains what they saw" is_linearizable
+echo "# $(tail -n 1 "$OUTPUT")"
+for i in $ALL; do
+	check "n$i has all that was acknowledged" verifies "$i"
+done
+echo "# $(tail -n 1 "$OUTPUT")"
+check "nothing goes on" poll is_quiet
+check "all stop" signal_all TERM 0
+check "all are equal" are_equal
+echo "# $(tail -n 1 "$OUTPUT")"
+keep
+check_net_gone
+
+finish

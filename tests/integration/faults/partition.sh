@@ -1,0 +1,210 @@
+#!/bin/sh
+#
+# Three nodes in three network namespaces: one is cut off, the leader is cut
+# off, one direction is cut, the leader is paused. The majority goes on, the
+# minority refuses, nobody serves an old value, and in the end all is the same.
+#
+# Usage: partition.sh [ROUNDS]
+
+# shellcheck source=tests/integration/lib/lib.sh
+STORY_LIMIT=${STORY_LIMIT:-1200}
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/net_lib.sh
+. "$(dirname "$0")/../lib/net_lib.sh"
+
+need_fuse
+NODE_OPTIONS="--request-timeout 3s --insecure"
+ROUNDS=${1:-2}
+
+# ---- What is checked ----------------------------------------------------
+
+writes() {
+	in_shell bash 'echo "$2" >"$1/k"' "$WORK/m$1" "$2" 2>/dev/null
+}
+
+# Some call fails while another one is elected.
+writes_soon() {
+	poll writes "$1" "$2"
+}
+
+# never_old I VALUE TIMES: what node I says is VALUE or an error, never what was
+# there before.
+never_old() {
+	tries=0
+	while [ "$tries" -lt "$3" ]; do
+		tries=$((tries + 1))
+		found=$(timeout -k 1 5 cat "$WORK/m$1/k" 2>/dev/null) || continue
+		if [ "$found" != "$2" ]; then
+			echo "n$1 has '$found' after '$2' was written"
+			return 1
+		fi
+	done
+}
+
+# start_reading I: programs that read all the time from now on, at node I. Each
+# value that they are given goes into $WORK/reads, with the time at which the
+# call began and that at which it returned.
+start_reading() {
+	: >"$WORK/reads"
+	rm -f "$WORK/enough"
+	READERS=
+	while [ "$(echo "$READERS" | wc -w)" -lt 4 ]; do
+		read_always "$1" &
+		note_pid "$!"
+		READERS="$READERS $!"
+	done
+}
+
+read_always() {
+	while [ ! -e "$WORK/enough" ]; do
+		begin=$(now_ms)
+		found=$(timeout -k 1 8 cat "$WORK/m$1/k" 2>/dev/null) || continue
+		echo "$begin $found $(now_ms)" >>"$WORK/reads"
+	done
+}
+
+has_read() {
+	grep -q " $1 " "$WORK/reads"
+}
+
+# sees_nothing_old VALUE TIME: no read that began after TIME, when VALUE had
+# been written, found another one; some found it.
+sees_nothing_old() {
+	poll has_read "$1"
+	: >"$WORK/enough"
+	# shellcheck disable=SC2086 # They are numbers.
+	wait $READERS
+	grep -q " $1 " "$WORK/reads" || return 1
+	awk -v value="$1" -v time="$2" \
+		'$1 > time && $2 != value { print; wrong = 1 }
+		END { exit wrong }' "$WORK/reads"
+}
+
+# In time, request-timeout being 3 s.
+refuses_writes() {
+	within 4500 fails_with "Read-only file system" \
+		in_shell bash 'echo x >"$1/never"' "$WORK/m$1"
+}
+
+ends() {
+	limit "$@"
+	echo "status $?"
+}
+
+unmounts() {
+	limit umount "$WORK/m$1" && NODE_PID=$(pid_of "$1") && ends_with 0 &&
+		rm "$WORK/n$1.pid"
+}
+
+all_have() {
+	for i in 1 2 3; do
+		holds "$WORK/m$i/k" "$1" || return 1
+	done
+}
+
+# A program of n1's that maps a file. What it reads it writes there, and waits
+# until that is kept.
+start_mapping() {
+	rm -f "$WORK/map.in"
+	mkfifo "$WORK/map.in"
+	python3 -c 'import errno, mmap, os, sys
+m = mmap.mmap(os.open(sys.argv[1], os.O_RDWR), 1)
+for line in sys.stdin:
+    m[0:1] = line[0:1].encode()
+    try:
+        m.flush()
+        print("kept", line[0:1], flush=True)
+    except OSError as e:
+        print("refused", line[0:1], errno.errorcode[e.errno], flush=True)' \
+		"$WORK/m1/k" <"$WORK/map.in" >"$WORK/map.out" 2>&1 &
+	MAPPER=$!
+	note_pid "$MAPPER"
+	exec 4>"$WORK/map.in"
+}
+
+# msync_says LETTER ANSWER
+msync_says() {
+	echo "$1" >&4
+	poll grep "$2 $1" "$WORK/map.out"
+}
+
+need_net 3
+check "three nodes in three namespaces" start_cluster 3
+[ "$FAILED" = 0 ] || finish
+round=0
+while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
+	round=$((round + 1))
+	leader=$(leader_number 1 2 3)
+	other=$((leader % 3 + 1))
+	third=$((other % 3 + 1))
+	check "round $round: a value" writes_soon "$other" "a$round"
+
+	check "round $round: the leader n$leader is cut off" alone "$leader"
+	check "round $round: the others go on" writes_soon "$other" "b$round"
+	check "round $round: at both" holds "$WORK/m$third/k" "b$round"
+	check "round $round: it serves no old value" never_old "$leader" "b$round" 2
+	check "round $round: and refuses writes" refuses_writes "$leader"
+	check "round $round: healed" heal
+	check "round $round: it is connected again" all_connected 1 2 3
+	check "round $round: all have the value" all_have "b$round"
+
+	leader=$(leader_number 1 2 3)
+	other=$((leader % 3 + 1))
+	third=$((other % 3 + 1))
+	check "round $round: a follower, n$other, is cut off" alone "$other"
+	check "round $round: the others do not mind" writes_soon "$third" "c$round"
+	check "round $round: it serves no old value" never_old "$other" "c$round" 2
+	check "round $round: healed" heal
+	check "round $round: it is connected again" all_connected 1 2 3
+	check "round $round: all have the value" all_have "c$round"
+
+	leader=$(leader_number 1 2 3)
+	other=$((leader % 3 + 1))
+	check "round $round: n$leader does not hear n$other" cut "$other" "$leader"
+	check "round $round: writing goes on" writes_soon "$((other % 3 + 1))" "d$round"
+	check "round $round: healed" heal
+	check "round $round: all are connected" all_connected 1 2 3
+	check "round $round: all have the value" all_have "d$round"
+
+	leader=$(leader_number 1 2 3)
+	other=$((leader % 3 + 1))
+	start_reading "$leader"
+	check "round $round: programs read at the leader" poll has_read "d$round"
+	check "round $round: the leader is paused" freeze "$(pid_of "$leader")"
+	check "round $round: the others go on" writes_soon "$other" "e$round"
+	written=$(now_ms)
+	check "round $round: it wakes up" kill -CONT "$(pid_of "$leader")"
+	check "round $round: and serves no old value" \
+		sees_nothing_old "e$round" "$written"
+	check "round $round: all are connected" all_connected 1 2 3
+	check "round $round: all have the value" all_have "e$round"
+done
+check "what was refused was not made" limit test ! -e "$WORK/m1/never"
+
+# ---- A minority can be left -------------------------------------------
+
+MAPPER=
+if can_map "$WORK/m1"; then
+	start_mapping
+	check "a program maps a file at n1" msync_says a kept
+else
+	skip "a program maps a file" "this kernel does not"
+fi
+check "n1 is cut off" alone 1
+if [ -n "$MAPPER" ]; then
+	check "msync comes to an end, with an error" within 4500 \
+		msync_says b refused
+	exec 4>&-
+	check "the program ends" wait "$MAPPER"
+	forget_pid "$MAPPER"
+fi
+for call in stat ls df; do
+	check "$call comes to an end" within 4500 ends "$call" "$WORK/m1/k"
+done
+check "it can be unmounted" within 4500 unmounts 1
+check "all others stop" stop_cluster
+check_net_gone
+
+finish

@@ -1,0 +1,227 @@
+#!/bin/sh
+#
+# Strangers at the port: rubbish, half a frame, a gigabyte, a thousand idle
+# connections, the wrong token and the wrong cluster cost themselves, and
+# nothing else.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+
+need_fuse
+M1=$WORK/m1 M2=$WORK/m2
+MEMORY_KIB_MAX=$((16 * 1024))
+
+umask 077
+echo "a secret of this cluster" >"$WORK/token"
+echo "a secret of another cluster" >"$WORK/wrong"
+umask 022
+
+# stranger SCRIPT: python, with connect() at hand.
+stranger() {
+	limit python3 -c '
+import os, socket, sys
+port = int(sys.argv[1])
+def connect():
+    s = socket.create_connection(("127.0.0.1", port), 5)
+    s.settimeout(10)
+    return s
+def ends(s):
+    try:
+        while s.recv(65536):
+            pass
+    except ConnectionError:
+        pass
+def receive(s, n):
+    data = b""
+    while len(data) < n:
+        part = s.recv(n - len(data))
+        if not part:
+            raise EOFError(data)
+        data += part
+    return data
+def frame(s):
+    header = receive(s, 16)
+    return header[4], receive(s, int.from_bytes(header[:4], "little"))
+# A client, a node of another cluster, and one of version 9: each its HELLO, the
+# frame around it and its checksum.
+body = ("0700000000000000" "30313233343536373839616263646566"
+        "0b003132372e302e302e313a31" "010078")
+hellos = {
+    "client": "3700000001000000" "d50291925fdc4374" "4855464c" "0100" "03"
+              "0000000000000000" + body,
+    "foreign": "3700000001000000" "0dc2e74f758e225c" "4855464c" "0100" "01"
+               "8877665544332211" + body,
+    "newer": "3700000001000000" "c55c8ab85b910d04" "4855464c" "0900" "01"
+             "8877665544332211" + body,
+}
+def is_refused(name, error):
+    s = connect()
+    s.sendall(bytes.fromhex(hellos[name]))
+    kind, text = frame(s)
+    assert (kind, int.from_bytes(text, "little")) == (3, error), (kind, text)
+    ends(s)
+'"$1" "$((BASE_PORT + 1))"
+}
+
+goes_on() {
+	in_shell sh 'echo "$2" >"$1/k"' "$M1" "$1" && holds "$M2/k" "$1" &&
+		node_is 1 leader
+}
+
+has_grown_little() {
+	now=$(memory_kib "$(pid_of 1)")
+	echo "$MEMORY KiB before, now $now"
+	[ $((now - MEMORY)) -lt "$MEMORY_KIB_MAX" ]
+}
+
+check "two nodes with a token" \
+	start_cluster 2 --cluster-token-file "$WORK/token"
+[ "$FAILED" = 0 ] || finish
+MEMORY=$(memory_kib "$(pid_of 1)")
+check "rubbish is cut off" stranger '
+for i in range(20):
+    s = connect()
+    s.sendall(os.urandom(5000))
+    ends(s)
+'
+# Each is refused, and has a moment to read why: many are there at once.
+check "so is that of a thousand, 64 KiB each" stranger '
+rubbish = os.urandom(65536)
+refused = []
+for i in range(20):
+    senders = [connect() for i in range(50)]
+    for s in senders:
+        s.sendall(rubbish)
+    for s in senders:
+        assert frame(s)[0] == 3
+    refused += senders
+for s in refused:
+    ends(s)
+'
+check "http is cut off" stranger '
+s = connect()
+s.sendall(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n" * 100)
+ends(s)
+'
+check "a gigabyte is not waited for" stranger '
+s = connect()
+s.sendall(b"\0\0\0\x40\x01\0\0\0" + b"x" * 8)
+ends(s)
+'
+check "half a frame has its time" stranger '
+s = connect()
+s.sendall(b"\x40\0\0\0\x01\0\0\0" + b"x" * 10)
+ends(s)
+'
+check "they go on" goes_on v1
+check "a node of another cluster is refused" stranger '
+import errno
+is_refused("foreign", errno.ENOTEMPTY)
+'
+check "one of another version is refused" stranger '
+import errno
+is_refused("newer", errno.EPROTO)
+'
+# What huffleraft-protocol(7) says, by a second implementation.
+check "the proof is what the manual says" stranger '
+import hashlib, hmac
+def fields(hello):
+    fixed, texts = hello[4:39], hello[39:]
+    for i in range(2):
+        n = int.from_bytes(texts[:2], "little")
+        fixed += texts[2:2 + n].ljust(256, b"\0")
+        texts = texts[2 + n:]
+    return fixed
+s = connect()
+mine = bytes.fromhex(hellos["client"])
+s.sendall(mine)
+kind, theirs = frame(s)
+assert kind == 1, kind
+kind, proof = frame(s)
+assert kind == 2, kind
+text = b"a" + fields(mine[16:]) + fields(theirs)
+token = b"a secret of this cluster"
+assert proof == hmac.new(token, text, hashlib.sha256).digest(), proof
+# What it said cannot be said again by us.
+s.sendall(bytes.fromhex("2000000002000000" + "00" * 8) + proof)
+ends(s)
+'
+check "they do not flood the log" test \
+	"$(grep -c connection-refused "$WORK/n1.log")" -lt 200
+# turned_away REASON N: so many strangers, in lines that each count some.
+turned_away() {
+	sed -n "s/.*connection-refused.* connections=\([0-9]*\) reason=\"$1\"/\1/p" \
+		"$WORK/n1.log" | awk '{ n += $1 } END { print NR, n; exit n < '"$2"' }'
+}
+check "half a frame, too" poll turned_away "it did not say who it is" 1
+
+# They are held while the others go on.
+hold_idle() {
+	python3 -c '
+import resource, socket, sys, time
+resource.setrlimit(resource.RLIMIT_NOFILE, (4096, 4096))
+held = [socket.create_connection(("127.0.0.1", int(sys.argv[1])), 5)
+        for i in range(1000)]
+print("holding", flush=True)
+sys.stdin.read()' "$((BASE_PORT + 1))" <"$WORK/fifo" >"$WORK/idle" 2>&1 &
+	IDLE=$!
+	note_pid "$IDLE"
+	exec 8>"$WORK/fifo"
+	poll grep -q holding "$WORK/idle"
+}
+let_go() {
+	exec 8>&-
+	wait "$IDLE"
+	rv=$?
+	forget_pid "$IDLE"
+	return "$rv"
+}
+mkfifo "$WORK/fifo"
+check "a thousand idle connections" hold_idle
+check "they go on beside these" goes_on v2
+if [ -z "$SANITIZER" ]; then
+	check "the memory has not grown much" has_grown_little
+fi
+check "the log counts those that had to go" \
+	poll turned_away "too many strangers" 900
+check "in a few lines" test \
+	"$(grep -c "too many strangers" "$WORK/n1.log")" -lt 100
+check "the idle ones end" let_go
+
+launch_blank() {
+	launch_node "$@"
+	node_becomes "$1" unjoined
+}
+check "a node with another token" launch_blank 3 \
+	--cluster-token-file "$WORK/wrong"
+check "cannot join" fails_with "Key was rejected by service" \
+	limit mkdir "$M1/.join/$(address_of 3)"
+check "it stops" stop_node_of 3
+check "a node without a token" launch_blank 4 --join "$(address_of 1)"
+is_refused() {
+	grep -q 'join-failed' "$WORK/n4.log"
+}
+check "is not let in" poll is_refused
+check "it is still not a member" node_is 4 unjoined
+check "nor are there others than two" is 2 in_shell sh 'ls "$1/.join" | wc -l' "$M1"
+check "it stops" stop_node_of 4
+check "a token that others can read" in_shell sh 'chmod 644 "$1"' "$WORK/wrong"
+check "is refused" exits_with 2 "chmod 600" limit "$HUFFLERAFT" -f \
+	--data-dir "$WORK/d5" --listen "$(address_of 5)" --name n5 \
+	--cluster-token-file "$WORK/wrong" "$M1"
+check "an open port without a token" exits_with 2 "--insecure" \
+	limit "$HUFFLERAFT" -f --data-dir "$WORK/d5" \
+	--listen "0.0.0.0:$((BASE_PORT + 5))" --name n5 \
+	--advertise "$(address_of 5)" "$M1"
+check "the token is not in the logs" not grep -r "a secret" "$WORK"/n1.log \
+	"$WORK"/n2.log
+check "they go on in the end" goes_on v3
+check "all stop" stop_cluster
+check "each refused connection was logged or counted" awk '
+/ connection-refused / { n++ }
+sub(/.* log-suppressed event=connection-refused lines=/, "") { n += $1 }
+END { exit n < 1025 }' "$WORK/n1.log"
+
+finish

@@ -1,0 +1,27 @@
+#!/bin/sh
+#
+# The data directory is on a file system that reports no size. The node must not
+# take it for a full one.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+
+need_fuse
+
+mkdir "$WORK/disk"
+mount -t ramfs ramfs "$WORK/disk" 2>"$OUTPUT" ||
+	skip_all "no ramfs can be mounted here"
+note_mount "$WORK/disk"
+DATA=$WORK/disk/data
+
+has_free_space() {
+	[ "$(limit stat -f -c %a "$MNT")" -gt 0 ]
+}
+
+check "the node starts" start_node
+[ "$FAILED" = 0 ] || finish
+check "a write succeeds" in_shell sh 'echo v >"$1/key"' "$MNT"
+check "the value is there" holds "$MNT/key" v
+check "df shows free space" poll has_free_space
+
+finish

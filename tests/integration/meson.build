@@ -1,0 +1,231 @@
+# Stories on real mounts, each in a world of its own: see isolated.sh.
+#
+# Suite shell: what every change is tried with. A story is here when it cannot
+# fail by chance: it waits for what must happen, and for nothing else, and has
+# no opinion on how long anything takes. {name: its arguments}
+stories = {
+  'faults/blocked_proc': [],
+  'cluster/cluster': [],
+  'posix/compare': ['150', '3600', '1', '397'], # Sequences, seconds, seed, step.
+  'faults/copied_data': [],
+  'faults/crash': ['3', '1'], # Rounds and a seed.
+  'posix/crud': [],
+  'admin/cycles': ['16'],
+  'faults/dead_mount': ['1', 'native', 'old_kernel', 'failed_starts', 'directory_below'],
+  'cluster/empty_node': [],
+  'admin/environment': [],
+  'posix/errors': [],
+  'posix/exec_unwritten': [],
+  'cluster/failover': ['2'], # Rounds.
+  'admin/fstab': [],
+  'faults/full_disk': [],
+  'faults/full_flush': [],
+  'admin/health': [],
+  'posix/hidden_callers': [],
+  'admin/huffctl': [],
+  'faults/last_byte': [],
+  'faults/lost_log': [],
+  'cluster/membership': [],
+  'posix/names': ['1500'],
+  'posix/new_file': [],
+  'admin/notify': [],
+  'posix/orphan': [],
+  'cluster/orphan_cluster': [],
+  'admin/released_data': ['3ab7e81'],
+  'posix/rename': [],
+  'admin/restart': [],
+  'faults/sizeless_disk': [],
+  'posix/read_view': [],
+  'posix/syscalls': [],
+  'posix/write_forms': [],
+}
+
+# Suite long: new seeds, bounds of time, and what takes long. {name: the most it
+# may take, in seconds}
+long_stories = {
+  'cluster/addresses': 120,
+  'faults/broken_disk': 120,
+  'faults/btrfs': 300,
+  'posix/cache': 180,
+  'cluster/cache_cluster': 240,
+  'faults/cache_faults': 600,
+  'cluster/catchup': 600,
+  'faults/copied_data_faults': 300,
+  'faults/corrupt': 240,
+  'posix/stale_directory': 180,
+  'cluster/deferred_cluster': 120,
+  'faults/full_cluster': 120,
+  'cluster/grow': 240,
+  'posix/interrupts': 120,
+  'cluster/large_cluster': 240,
+  'posix/large_value': 120,
+  'faults/loadcheck': 60,
+  'faults/lock_loss': 300,
+  'posix/locks': 600,
+  'faults/lost_log_cluster': 240,
+  'posix/mmap': 300,
+  'admin/mount_again': 120,
+  'cluster/address_change': 120,
+  'cluster/name_lookup': 240,
+  'cluster/names_cluster': 240,
+  'admin/ordinary_user': 60,
+  'faults/partition': 300,
+  'faults/port': 120,
+  'admin/quota': 180,
+  'faults/corruption_matrix': 600,
+  'admin/rolling': 180,
+  'cluster/start_without_quorum': 240,
+  'admin/status': 120,
+  'cluster/storm': 180,
+  'faults/syscalls_faults': 600,
+  'admin/token_files': 120,
+  'posix/tools': 500,
+  'posix/xattr': 300,
+  'cluster/xattr_cluster': 240,
+  'posix/xattr_cost': 180,
+}
+# These leave no time to others: {name: [script, arguments, the most it may take]}
+long_stories_alone = {
+  'blocked_proc_timed': ['faults/blocked_proc', ['timed'], 120],
+  'chaos_all': ['faults/chaos', ['all', '10'], 400],
+  'chaos_crash': ['faults/chaos', ['crash', '20'], 400],
+  'chaos_network': ['faults/chaos', ['network', '12'], 400],
+  'chaos_pause': ['faults/chaos', ['pause', '10'], 400],
+  'chaos_stop': ['faults/chaos', ['stop', '20'], 400],
+  'compaction': ['cluster/compaction', [], 300],
+  'compaction_million': ['cluster/compaction', ['1000000', '640', '3'], 1200],
+  'compaction_three': ['cluster/compaction', ['', '', '3'], 600],
+  'compare_many': ['posix/compare', ['2000', '3600', '1', '397'], 900],
+  'compare_three': ['posix/compare', ['300', '250', '1', '397', '3'], 700],
+  'crash_seeds': ['faults/crash', ['10'], 300],
+  'fairness': ['cluster/fairness', [], 400],
+  'cycles_many': ['admin/cycles', ['100'], 400],
+  'cycles_three': ['admin/cycles', ['100', '3'], 400],
+  'dead_mount_long': ['faults/dead_mount', ['20', 'native', 'old_kernel', 'orphaned_start'], 400],
+  'failover_gaps': ['cluster/failover', ['20'], 600],
+  'full_backlog': ['faults/full_backlog', [], 300],
+  'full_flush_long': ['faults/full_flush', ['35'], 150],
+  'hung_disk': ['faults/hung_disk', [], 150],
+  'interrupts_three': ['posix/interrupts', ['3'], 120],
+  'mmap_one': ['posix/mmap', ['1'], 300],
+  'names_many': ['posix/names', [], 400],
+  'rolling_defaults': ['admin/rolling', ['5'], 120],
+  'read_view_three': ['posix/read_view', ['3'], 120],
+  'stall': ['faults/stall', [], 240],
+  'storm_one': ['cluster/storm', ['12', '1', '1'], 180],
+  'tools_long': ['posix/tools', ['3', 'long'], 1200],
+  'tools_one': ['posix/tools', ['1'], 300],
+  'upgrade': ['admin/upgrade', ['3ab7e81'], 1200],
+  'write_forms_no_ptrace': ['posix/write_forms', ['3', 'ptrace'], 600],
+  'write_forms_pid_namespace': ['posix/write_forms', ['3', 'pid'], 600],
+  'write_forms_three': ['posix/write_forms', ['3'], 600],
+  'xattr_cost_three': ['posix/xattr_cost', ['3'], 180],
+}
+# These also run on the kernels of Debian 12 and 13: {name: its arguments}
+kernel_stories = {
+  'faults/dead_mount': ['2', 'native'],
+  'posix/exec_unwritten': [],
+  'posix/rename': [],
+  'posix/read_view': [],
+  'posix/syscalls': [],
+}
+
+sanitizer = get_option('b_sanitize').split(',')[0]
+story_env = sanitizer_env + {
+  'HUFFCTL': huffctl.full_path(),
+  'HUFFLERAFT': huffleraft.full_path(),
+  'KERNELS': meson.project_build_root() / 'kernels',
+  'RELEASES': meson.project_build_root() / 'releases',
+  'TOOLS': meson.project_build_root() / 'tests' / 'tools',
+  'SANITIZER': sanitizer == 'none' ? '' : sanitizer,
+}
+# Daemons of sanitizers are slow.
+patience = sanitizer == 'none' ? 1 : 3
+story_depends = [
+  compare,
+  countops,
+  history,
+  huffctl,
+  huffleraft,
+  loadcheck,
+  looks,
+  overwrite,
+  pairs,
+  slowreply,
+  slowsync,
+  spoil_links,
+  storm,
+  watch_value,
+]
+
+isolated = files('lib/isolated.sh')
+story_limit = 900 * patience # Seconds. Some 10 are needed.
+
+foreach name, arguments : stories
+  test(
+    paths.name(name),
+    isolated,
+    args: [files(name + '.sh')] + arguments,
+    suite: 'shell',
+    protocol: 'tap',
+    priority: paths.name(name) in ['cluster', 'membership', 'write_forms'] ? 1 : 0, # The longest first.
+    depends: story_depends,
+    env: story_env + {'STORY_LIMIT': (story_limit - 10).to_string()},
+    timeout: story_limit,
+  )
+endforeach
+
+foreach name, limit : long_stories
+  test(
+    paths.name(name),
+    isolated,
+    args: files(name + '.sh'),
+    suite: 'long',
+    protocol: 'tap',
+    depends: story_depends,
+    env: story_env + {'STORY_LIMIT': (limit * patience - 10).to_string()},
+    timeout: limit * patience,
+  )
+endforeach
+
+foreach name, story : long_stories_alone
+  test(
+    name,
+    isolated,
+    args: [files(story[0] + '.sh')] + story[1],
+    suite: 'long',
+    protocol: 'tap',
+    is_parallel: false,
+    depends: story_depends,
+    env: story_env + {'STORY_LIMIT': (story[2] * patience - 10).to_string()},
+    timeout: story[2] * patience,
+  )
+endforeach
+
+if rocksdb_dep.version().version_compare('<8')
+  test(
+    'mixed_rocksdb',
+    files('admin/mixed_rocksdb.sh'),
+    suite: 'long',
+    protocol: 'tap',
+    depends: story_depends,
+    env: story_env + {'TRIXIE_ROOT': meson.project_build_root() / 'trixie'},
+    timeout: 600,
+  )
+endif
+
+foreach release : ['bookworm', 'trixie']
+  foreach name, arguments : kernel_stories
+    test(
+      release + '_' + paths.name(name),
+      files('../kernel/run.sh'),
+      args: [release, files(name + '.sh')] + arguments,
+      suite: 'kernel',
+      protocol: 'tap',
+      is_parallel: false,
+      depends: story_depends,
+      env: story_env + {'STORY_LIMIT': '900'},
+      timeout: 1500, # The first one downloads the kernel.
+    )
+  endforeach
+endforeach

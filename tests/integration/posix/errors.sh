@@ -1,0 +1,166 @@
+#!/bin/sh
+#
+# A change that failed says so, in words, to whoever made it: bash, dash and
+# programs. And what "not applied" says is true.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+
+need_fuse
+
+# said NAME TEXT: how each of them reports a failed `echo v > k`. dash knows
+# no better text for any errno of a write.
+echo_fails() {
+	for shell in bash dash; do
+		text=$2
+		[ "$shell" = bash ] || text="I/O error"
+		check "$1: $shell's echo fails" \
+			fails_with "$text" in_shell "$shell" 'echo v2 >"$1"' "$MNT/key"
+		check "$1: $shell's echo >> fails" \
+			fails_with "$text" in_shell "$shell" 'echo v2 >>"$1"' "$MNT/key"
+	done
+	check "$1: /bin/echo fails" \
+		fails_with "$2" in_shell sh '/bin/echo v2 >"$1"' "$MNT/key"
+	check "$1: cp fails" fails_with "$2" limit cp "$WORK/v2" "$MNT/key"
+	check "$1: tee fails" \
+		fails_with "$2" in_shell sh 'echo v2 | tee "$1"' "$MNT/key"
+	check "$1: python fails" \
+		fails_with "$2" limit python3 -c 'import sys
+f = open(sys.argv[1], "w")
+f.write("v2")
+f.close()' "$MNT/key"
+}
+
+# Of errors at open(2), the shells tell the text.
+open_fails() {
+	for shell in bash dash; do
+		check "$1: $shell's echo fails" \
+			fails_with "$2" in_shell "$shell" 'echo v2 >"$1"' "$MNT/$3"
+	done
+	check "$1: mkdir fails" fails_with "$2" limit mkdir "$MNT/dir2"
+	check "$1: touch fails" fails_with "$2" limit touch "$MNT/new"
+}
+
+names_fail() {
+	check "$1: rm fails" fails_with "$2" limit rm -f "$MNT/key"
+	check "$1: mv fails" fails_with "$2" limit mv "$MNT/key" "$MNT/key2"
+	check "$1: rmdir fails" fails_with "$2" limit rmdir "$MNT/dir"
+}
+
+untouched() {
+	check "$1: the value is as it was" holds "$MNT/key" v1
+	check "$1: nothing else is there" is "dir key" \
+		in_shell sh 'cd "$1" && echo *' "$MNT"
+}
+
+# tells TEXT: a regular expression of what .error says.
+tells() {
+	limit cat "$MNT/.error" >"$WORK/error" && cat "$WORK/error" &&
+		grep -Eq -- "$1" "$WORK/error"
+}
+
+echo v2 >"$WORK/v2"
+
+check "a node starts" start_node
+check "nobody was refused anything yet" is "" limit cat "$MNT/.error"
+check "a key is made" in_shell sh 'echo v1 >"$1"' "$MNT/key"
+check "a directory is made" limit mkdir "$MNT/dir"
+
+for name in .config .log .history .version .alarm .checksum; do
+	check "$name is an ordinary name" in_shell sh \
+		'mkdir "$1" && echo v >"$1/key" && rm -r "$1"' "$MNT/$name"
+done
+check "a reserved name is refused" \
+	fails_with "Operation not permitted" limit mkdir "$MNT/.ctl"
+check ".error says why" tells "mkdir /.ctl: not applied: this name is reserved"
+check "so is a rename to one" \
+	fails_with "Operation not permitted" limit mv "$MNT/key" "$MNT/.watch"
+check ".error says why" tells "/.watch: not applied: this name is reserved"
+check "a control file keeps its mode" \
+	fails_with "Operation not permitted" limit chmod 600 "$MNT/.status"
+check ".error says why" tells "not applied: control files cannot be changed"
+
+# Nothing listed here goes through: the disk is "full".
+check "the node starts with a reserve that no disk has" \
+	restart_node --disk-reserve 1000TiB
+check "its status says so" \
+	poll limit grep -q 'free-bytes.*full' "$MNT/.status"
+echo_fails "full disk" "No space left on device"
+check "full disk: mkdir fails" \
+	fails_with "No space left on device" limit mkdir "$MNT/dir2"
+check "full disk: .error says whose" \
+	tells "mkdir /dir2: not applied: this node's disk is full"
+untouched "full disk"
+check "full disk: a key can be removed" limit rm "$MNT/key"
+check "full disk: it is gone" limit test ! -e "$MNT/key"
+
+check "the node starts with a small limit of values" \
+	restart_node --max-value-bytes 1000
+check "a key is made again" in_shell sh 'echo v1 >"$1"' "$MNT/key"
+for shell in bash dash; do
+	text="File too large"
+	[ "$shell" = bash ] || text="I/O error"
+	check "too large: $shell's echo fails" fails_with "$text" \
+		in_shell "$shell" 'printf "%01001d" 1 >"$1"' "$MNT/key"
+	check "too large: $shell's echo >> fails" fails_with "$text" \
+		in_shell "$shell" 'printf "%0999d" 1 >>"$1"' "$MNT/key"
+done
+check "too large: truncate fails" \
+	fails_with "File too large" limit truncate -s 1001 "$MNT/key"
+check "too large: .error says why" \
+	tells 'Z set attributes of /key: not applied: larger than --max-value-bytes'
+chmod 711 "$WORK"
+check "another user was refused nothing" \
+	is "" limit setpriv --reuid 65534 --clear-groups cat "$MNT/.error"
+untouched "too large"
+check "a value of the limit is right" \
+	in_shell sh 'printf "%01000d" 1 >"$1"' "$MNT/key"
+check "and back" in_shell sh 'echo v1 >"$1"' "$MNT/key"
+
+check "the node starts read-only" restart_node -o ro
+open_fails "read-only" "Read-only file system" key
+names_fail "read-only" "Read-only file system"
+untouched "read-only"
+
+disks_fail() {
+	# The disk does not answer: the outcome is not known; of what still
+	# waited to be written it is: not made.
+	HANGING="Connection timed out|Read-only file system"
+	need_bad_disk
+	check "the node starts with a disk that can hang" \
+		restart_node --request-timeout 1s
+	: >"$SLOWSYNC"
+	echo_fails "hanging disk" "$HANGING"
+	names_fail "hanging disk" "$HANGING"
+	rm "$SLOWSYNC"
+
+	# The disk is broken: the node ends, and has never said yes.
+	check "it goes on when the disk does" poll in_shell sh \
+		'mkdir -p "$1/dir" && echo v1 >"$1/key"' "$MNT"
+	printf EIO >"$SLOWSYNC"
+	check "broken disk: echo fails" \
+		not in_shell bash 'echo v2 >"$1"' "$MNT/key"
+	check "broken disk: the node ends" ends_with 1
+	check "broken disk: it says why" grep -q "Input/output error" "$NODE_LOG"
+	check "broken disk: a dead mount fails, too" \
+		not in_shell bash 'echo v2 >"$1"' "$MNT/key"
+	rm "$SLOWSYNC"
+	check "the node starts on a good disk" start_node
+	check "its data is whole" in_shell sh \
+		'case $(cat "$1") in v1 | v2) ;; *) exit 1 ;; esac' "$MNT/key"
+}
+
+# (What is preloaded must come behind the runtime of a sanitizer, and cannot.)
+[ -n "$SANITIZER" ] || disks_fail
+check "the node stops" stop_node
+
+# Nobody made a cluster of this directory.
+DATA=$WORK/unjoined
+launch
+check "a node without --bootstrap starts" wait_for_state unjoined
+open_fails "unjoined" "Read-only file system" new
+check "unjoined: .error says why" \
+	tells 'create /new: not applied: this node is not a member of a cluster'
+check "unjoined: the root is empty" is "" limit ls "$MNT"
+
+finish

@@ -1,0 +1,173 @@
+#!/bin/sh
+#
+# A program that reads slowly reads one version, forwards or backwards, however
+# often the value is replaced meanwhile; one that begins again, or reads here and
+# there, reads the new one.
+#
+# Usage: snapshot_read.sh [NODES]: of several, one is read and another written to.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+
+need_fuse
+
+SIZE=900000
+
+version() {
+	head -c "$2" /dev/zero | tr '\0' "$1" >"$WORK/$1"
+}
+
+put() {
+	limit cp "$WORK/$1" "$ELSEWHERE/key"
+}
+
+begin_reading() {
+	exec 3<"$MNT/key"
+	limit dd bs=65536 count=1 status=none <&3 >"$WORK/read"
+}
+
+read_on() {
+	limit dd bs=65536 count=1 status=none <&3 >>"$WORK/read"
+}
+
+read_rest() {
+	limit cat <&3 >>"$WORK/read"
+	exec 3<&-
+}
+
+read_is() {
+	cmp "$WORK/$1" "$WORK/read"
+}
+
+# Readers all the time while versions alternate: each sees a whole one.
+many_readers() {
+	pids=
+	for reader in 1 2 3 4; do
+		"$TOOLS/watch_value" -t 3600 "$MNT/key" "$WORK/a" "$WORK/b" "$WORK/c" \
+			>"$WORK/watch.$reader" 2>&1 &
+		pids="$pids $!"
+		note_pid "$!"
+	done
+	for reader in 1 2 3 4; do
+		poll grep -q watching "$WORK/watch.$reader"
+	done
+	for _ in 1 2 3 4 5 6 7 8 9 10; do
+		put a && put b && put c || return 1
+	done
+	bad=0
+	for pid in $pids; do
+		kill -TERM "$pid"
+		wait "$pid" || bad=1
+		forget_pid "$pid"
+	done
+	cat "$WORK"/watch.*
+	return "$bad"
+}
+
+# Reads blocks in the given order, and replaces the value after each one.
+reading_on_is_of_one_version() {
+	limit python3 -c 'import os, sys
+key, size, order = sys.argv[1], int(sys.argv[2]), sys.argv[3]
+block = 65536
+
+def replace(letter):
+    fd = os.open(sys.argv[4], os.O_WRONLY | os.O_TRUNC)
+    assert os.write(fd, letter * size) == size
+    os.close(fd)
+
+offsets = list(range(0, size, block))
+if order == "backwards":
+    offsets.reverse()
+replace(b"a")
+fd = os.open(key, os.O_RDONLY)
+seen = set()
+for n, offset in enumerate(offsets):
+    os.lseek(fd, offset, os.SEEK_SET)
+    seen |= set(os.read(fd, block))
+    replace(b"bcd"[n % 3:n % 3 + 1])
+assert seen == set(b"a"), "a mixed value: " + repr(bytes(seen))
+for offset in size - 1, 0, 5, 4, 9:
+    for letter in b"xy":
+        replace(bytes([letter]))
+        assert os.pread(fd, 1, offset)[0] == letter, "still the old value"' \
+		"$MNT/key" "$SIZE" "$1" "$ELSEWHERE/key"
+}
+
+# bash reads a block for each line, and goes back to where the line ends.
+lines_are_of_one_version() {
+	limit seq 100 >"$MNT/key"
+	# shellcheck disable=SC2016 # For the other shell.
+	limit bash -c 'while read -r line; do
+		echo "$line"
+		echo "another value" >"$2"
+	done <"$1"' bash "$MNT/key" "$ELSEWHERE/key" >"$WORK/read"
+	seq 100 | cmp - "$WORK/read"
+}
+
+work_list() {
+	in_shell bash 'echo 1 >"$1"
+		while read -r n; do
+			printf %s "$n"
+			[ "$n" = 5 ] || echo $((n + 1)) >>"$2"
+		done <>"$1"' "$MNT/list" "$ELSEWHERE/list"
+}
+
+version a "$SIZE"
+version b "$SIZE"
+version c 100
+check "the nodes start" start_nodes "${1:-1}"
+check "a large value" put a
+check "a reader begins" begin_reading
+check "it is replaced by another" put b
+check "the reader goes on" read_on
+check "it is replaced by a short one" put c
+check "the reader goes on" read_on
+check "it is removed" limit rm "$ELSEWHERE/key"
+check "the reader comes to the end" read_rest
+check "it has read the first version" read_is a
+
+check "a value" put b
+check "a reader begins" begin_reading
+check "lines are added" in_shell sh 'echo added >>"$1"' "$ELSEWHERE/key"
+check "the value is made shorter" limit truncate -s 10 "$ELSEWHERE/key"
+check "the reader comes to the end" read_rest
+check "it has read the version before" read_is b
+
+check "a short value" put c
+exec 3<"$MNT/key"
+: >"$WORK/read"
+check "is read to its end" limit dd bs=65536 count=2 status=none of="$WORK/read" <&3
+check "is read" read_is c
+check "a line is added" in_shell sh 'echo added >>"$1"' "$ELSEWHERE/key"
+check "whoever reads on, as tail -f does" is added limit cat <&3
+exec 3<&-
+
+# It reads as much as there is, and does not ask for the end.
+tail -f -s 0.1 "$MNT/key" >"$WORK/read" &
+tail=$!
+note_pid "$tail"
+check "tail -f shows what is there" poll grep -q 'added$' "$WORK/read"
+for line in one two three; do
+	check "a line is added" in_shell sh "echo $line >>\"\$1\"" "$ELSEWHERE/key"
+	check "tail -f shows it" poll grep -qx "$line" "$WORK/read"
+done
+kill "$tail"
+wait "$tail" 2>/dev/null || true
+forget_pid "$tail"
+
+for order in forwards backwards; do
+	check "blocks that are read $order are of one version" \
+		reading_on_is_of_one_version "$order"
+done
+check "so are lines that bash reads" lines_are_of_one_version
+check "a loop that has its list open for both reads what it adds" \
+	is 12345 work_list
+version a "$SIZE"
+version b "$SIZE"
+check "a value" put a
+check "readers and a writer: only whole versions" many_readers
+
+check "the other nodes stop" stop_cluster
+finish

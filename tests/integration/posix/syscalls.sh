@@ -1,0 +1,39 @@
+#!/bin/sh
+#
+# Ways to read and write a file other than read(2) and write(2), across two
+# nodes: copy_file_range, sendfile, mappings, file handles, and SQLite's WAL
+# mode. The cases are the test_ functions of syscalls.py.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+
+need_fuse
+CASES=$(dirname "$0")/../lib/syscalls.py
+
+run_case() {
+	limit python3 "$CASES" "$1" "$WORK/m1" "$WORK/m2" >"$WORK/case" 2>&1
+	status=$?
+	text=$(echo "$1" | tr _ ' ')
+	if [ "$status" = 77 ]; then
+		# The kernel or the user lacks the feature, so there is no test.
+		echo "# not applicable: $text: $(tail -n 1 "$WORK/case")"
+	else
+		check "$text" case_passed "$status"
+	fi
+}
+
+case_passed() {
+	cat "$WORK/case"
+	[ "$1" = 0 ]
+}
+
+check "the nodes start" start_cluster 2 --max-value-bytes 4M
+names=$(sed -n 's/^def test_\([a-z0-9_]*\)(a, b).*/\1/p' "$CASES")
+check "there are cases" test -n "$names"
+for name in $names; do
+	run_case "$name"
+done
+check "the nodes stop" stop_cluster
+finish

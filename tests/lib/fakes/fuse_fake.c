@@ -1,0 +1,449 @@
+/*
+ * The answers of libfuse, defined here in the place of the library's.
+ *
+ * Thread: any; requests are answered on threads of the node's.
+ */
+#include <fcntl.h>
+#include <poll.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdatomic.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "store/base/check.h"
+#include "tests/lib/fakes/fuse_fake.h"
+
+enum { DEADLINE_MS = 60000 };
+
+static int answer(struct fuse_req *req, int error)
+{
+	mutex_lock(&req->lock);
+	CHECK(!req->answered); /* Once. */
+	req->answered = true;
+	req->error = error;
+	cond_signal(&req->cond);
+	mutex_unlock(&req->lock);
+	return 0;
+}
+
+int fuse_reply_err(fuse_req_t req, int err)
+{
+	return answer(req, err);
+}
+
+void fuse_reply_none(fuse_req_t req)
+{
+	(void)answer(req, 0);
+}
+
+int fuse_reply_entry(fuse_req_t req, const struct fuse_entry_param *e)
+{
+	req->entry = *e;
+	return answer(req, 0);
+}
+
+/* What comes on it later is of this program, and no page of a mapping. */
+static void keep_file(struct fuse_req *req, const struct fuse_file_info *fi)
+{
+	req->fi = *fi;
+	req->fi.lock_owner = FAKE_OWNER;
+}
+
+int fuse_reply_create(fuse_req_t req, const struct fuse_entry_param *e,
+		      const struct fuse_file_info *fi)
+{
+	req->entry = *e;
+	keep_file(req, fi);
+	return answer(req, 0);
+}
+
+int fuse_reply_attr(fuse_req_t req, const struct stat *attr,
+		    double attr_timeout)
+{
+	req->attr = *attr;
+	req->attr_timeout = attr_timeout;
+	return answer(req, 0);
+}
+
+int fuse_reply_open(fuse_req_t req, const struct fuse_file_info *fi)
+{
+	keep_file(req, fi);
+	return answer(req, 0);
+}
+
+int fuse_reply_write(fuse_req_t req, size_t count)
+{
+	req->written = count;
+	return answer(req, 0);
+}
+
+int fuse_reply_buf(fuse_req_t req, const char *buf, size_t size)
+{
+	CHECK(size <= sizeof(req->bytes));
+	if (size > 0) {
+		memcpy(req->bytes, buf, size);
+	}
+	req->len = size;
+	return answer(req, 0);
+}
+
+int fuse_reply_readlink(fuse_req_t req, const char *link)
+{
+	return fuse_reply_buf(req, link, strlen(link));
+}
+
+int fuse_reply_xattr(fuse_req_t req, size_t count)
+{
+	req->needed = count;
+	return answer(req, 0);
+}
+
+int fuse_reply_statfs(fuse_req_t req, const struct statvfs *stbuf)
+{
+	req->statvfs = *stbuf;
+	return answer(req, 0);
+}
+
+int fuse_reply_lock(fuse_req_t req, const struct flock *lock)
+{
+	req->flock = *lock;
+	return answer(req, 0);
+}
+
+void *fuse_req_userdata(fuse_req_t req)
+{
+	return req->fs;
+}
+
+const struct fuse_ctx *fuse_req_ctx(fuse_req_t req)
+{
+	return &req->ctx;
+}
+
+void fuse_req_interrupt_func(fuse_req_t req, fuse_interrupt_func_t func,
+			     void *data)
+{
+	bool interrupted;
+
+	mutex_lock(&req->lock);
+	CHECK(!req->answered);
+	req->interrupt = func;
+	req->interrupt_data = data;
+	interrupted = req->interrupted;
+	mutex_unlock(&req->lock);
+	if (interrupted && func != NULL) {
+		func(req, data);
+	}
+}
+
+/* What the kernel was told to drop. */
+static atomic_uint dropped;
+static int epoch_fds[2];
+
+int fuse_lowlevel_notify_inval_inode(struct fuse_session *se, fuse_ino_t ino,
+				     off_t off, off_t len)
+{
+	(void)se;
+	(void)ino;
+	(void)off;
+	(void)len;
+	(void)atomic_fetch_add(&dropped, 1);
+	return 0;
+}
+
+int fuse_session_fd(struct fuse_session *se)
+{
+	(void)se;
+	return epoch_fds[1];
+}
+
+unsigned fuse_fake_dropped(void)
+{
+	return atomic_load(&dropped);
+}
+
+unsigned fuse_fake_epochs(void)
+{
+	char bytes[16]; /* Of one. */
+	unsigned n = 0;
+
+	while (read(epoch_fds[0], bytes, sizeof(bytes)) ==
+	       (ssize_t)sizeof(bytes)) {
+		n++;
+	}
+	return n;
+}
+
+static void changed(void *ctx, const struct store_change *change)
+{
+	struct fuse_fake *f = ctx;
+
+	fs_changed(f->fs, change);
+}
+
+static bool is_open(void *ctx, uint64_t ino)
+{
+	struct fuse_fake *f = ctx;
+
+	return fs_is_open(f->fs, ino);
+}
+
+static void granted(void *ctx, uint64_t session, uint64_t seq)
+{
+	struct fuse_fake *f = ctx;
+
+	if (!atomic_load(&f->deaf)) {
+		fs_granted(f->fs, session, seq);
+	}
+}
+
+static void init_request(struct fuse_req *req)
+{
+	mutex_init(&req->lock);
+	cond_init(&req->cond);
+}
+
+static void fini_request(struct fuse_req *req)
+{
+	cond_fini(&req->cond);
+	mutex_fini(&req->lock);
+}
+
+static int set_up(void **state, unsigned cache_s)
+{
+	struct fuse_fake *f = check_calloc(1, sizeof(*f));
+	struct node_config config;
+	struct err err;
+	unsigned i;
+
+	tempdir_create(f->dir);
+	f->logger.fd = -1;
+	f->options.value_max_bytes = 1 << 20;
+	f->options.cache_s = cache_s;
+	config = (struct node_config){
+		.data_dir = f->dir,
+		.name = "n1",
+		.advertise = "127.0.0.1:8740",
+		.bootstrap = true,
+		.value_max_bytes = f->options.value_max_bytes,
+		.request_timeout_ms = DEADLINE_MS,
+		.election_timeout_ms = 1000,
+		.heartbeat_ms = 100,
+		.session_timeout_ms = 10000,
+		.logger = &f->logger,
+		.is_open_cb = is_open,
+		.grant_cb = granted,
+		.changed_cb = cache_s > 0 ? changed : NULL,
+	};
+	init_request(&f->req);
+	for (i = 0; i < FAKE_OTHERS; i++) {
+		init_request(&f->others[i]);
+	}
+	CHECK(pipe2(epoch_fds, O_CLOEXEC | O_NONBLOCK) == 0);
+	f->fs = fs_new(&f->options, &f->logger);
+	config.ctx = f;
+	assert_int_equal(node_open(&f->node, &config, &err), 0);
+	assert_int_equal(node_wait_serving(f->node, DEADLINE_MS), 0);
+	f->fs->node = f->node;
+	f->fs->store = node_store(f->node);
+	CHECK(notify_kernel(&f->fs->notify, FAKE_MINOR));
+	CHECK(notify_start(&f->fs->notify, NULL, f->fs->store) == 0);
+	CHECK(sweep_start(&f->fs->sweep) == 0);
+	*state = f;
+	return 0;
+}
+
+int fuse_fake_set_up(void **state)
+{
+	return set_up(state, 0);
+}
+
+int fuse_fake_set_up_caching(void **state)
+{
+	return set_up(state, FAKE_CACHE_S);
+}
+
+int fuse_fake_tear_down(void **state)
+{
+	struct fuse_fake *f = *state;
+	unsigned i;
+
+	notify_stop(&f->fs->notify);
+	waits_end(f->fs);
+	errands_end(f->fs);
+	files_end(f->fs);
+	listings_end(f->fs);
+	sweep_stop(&f->fs->sweep);
+	node_close(f->node);
+	fs_free(f->fs);
+	(void)close(epoch_fds[0]);
+	(void)close(epoch_fds[1]);
+	fini_request(&f->req);
+	for (i = 0; i < FAKE_OTHERS; i++) {
+		fini_request(&f->others[i]);
+	}
+	tempdir_remove(f->dir);
+	free(f);
+	return 0;
+}
+
+void fuse_fake_hold_tick(struct fuse_fake *f)
+{
+	struct sweep *sweep = &f->fs->sweep;
+	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
+
+	mutex_lock(&sweep->lock);
+	while (sweep->ticking) { /* Its end sets the next one. */
+		mutex_unlock(&sweep->lock);
+		assert_true(clock_ms() < deadline_ms);
+		(void)poll(NULL, 0, 1);
+		mutex_lock(&sweep->lock);
+	}
+	sweep->next_tick_ms = UINT64_MAX;
+	mutex_unlock(&sweep->lock);
+}
+
+static fuse_req_t begin(struct fuse_fake *f, struct fuse_req *req)
+{
+	mutex_lock(&req->lock);
+	req->answered = false;
+	req->interrupted = false;
+	req->interrupt = NULL;
+	mutex_unlock(&req->lock);
+	req->fs = f->fs;
+	req->ctx = (struct fuse_ctx){.pid = getpid()};
+	req->error = -1;
+	req->len = 0;
+	return req;
+}
+
+fuse_req_t fuse_fake_request(struct fuse_fake *f)
+{
+	return begin(f, &f->req);
+}
+
+fuse_req_t fuse_fake_other(struct fuse_fake *f, unsigned i)
+{
+	return begin(f, &f->others[i]);
+}
+
+static int await(struct fuse_req *req)
+{
+	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
+	int error;
+	int rv = 0;
+
+	mutex_lock(&req->lock);
+	while (!req->answered && rv == 0) {
+		rv = cond_wait_until(&req->cond, &req->lock, deadline_ms);
+	}
+	error = req->error;
+	mutex_unlock(&req->lock);
+	assert_int_equal(rv, 0);
+	return error;
+}
+
+int fuse_fake_wait(struct fuse_fake *f)
+{
+	return await(&f->req);
+}
+
+int fuse_fake_wait_other(struct fuse_fake *f, unsigned i)
+{
+	return await(&f->others[i]);
+}
+
+bool fuse_fake_is_answered(struct fuse_fake *f, unsigned i)
+{
+	bool answered;
+
+	mutex_lock(&f->others[i].lock);
+	answered = f->others[i].answered;
+	mutex_unlock(&f->others[i].lock);
+	return answered;
+}
+
+void fuse_fake_interrupt(struct fuse_fake *f, unsigned i)
+{
+	struct fuse_req *req = &f->others[i];
+	fuse_interrupt_func_t func = NULL;
+	void *data = NULL;
+
+	mutex_lock(&req->lock);
+	req->interrupted = true;
+	if (!req->answered) {
+		func = req->interrupt;
+		data = req->interrupt_data;
+	}
+	mutex_unlock(&req->lock);
+	if (func != NULL) {
+		func(req, data);
+	}
+}
+
+struct elsewhere {
+	struct proposal proposal;
+	atomic_int verdict;
+};
+
+static void elsewhere_cb(struct proposal *p, int status,
+			 const struct command_result *result)
+{
+	struct elsewhere *e = CONTAINER_OF(p, struct elsewhere, proposal);
+
+	atomic_store(&e->verdict, status != 0 ? status : result->verdict);
+}
+
+int fuse_fake_elsewhere(struct fuse_fake *f, const struct command *command)
+{
+	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
+	struct elsewhere e = {
+		.proposal = {.cb = elsewhere_cb, .command = *command},
+		.verdict = 1,
+	};
+
+	node_propose(f->node, &e.proposal);
+	while (atomic_load(&e.verdict) == 1) {
+		assert_true(clock_ms() < deadline_ms);
+		(void)poll(NULL, 0, 1);
+	}
+	return atomic_load(&e.verdict);
+}
+
+uint64_t fuse_fake_file(struct fuse_fake *f, const char *name,
+			const char *value)
+{
+	struct fuse_file_info fi = {.flags = O_CREAT | O_WRONLY | O_TRUNC};
+	uint64_t ino;
+
+	assert_int_equal(FAKE(f, fs_op_create, STORE_ROOT_INO, name, 0644, &fi),
+			 0);
+	fi = f->req.fi;
+	fi.flags = O_WRONLY;
+	ino = f->req.entry.ino;
+	assert_int_equal(
+		FAKE(f, fs_op_write, ino, value, strlen(value), 0, &fi), 0);
+	assert_int_equal(f->req.written, strlen(value));
+	assert_int_equal(FAKE(f, fs_op_flush, ino, &fi), 0);
+	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
+	assert_int_equal(FAKE(f, fs_op_lookup, STORE_ROOT_INO, name), 0);
+	return f->req.entry.ino;
+}
+
+void fuse_fake_assert_reads(struct fuse_fake *f, uint64_t ino,
+			    const char *value)
+{
+	struct fuse_file_info fi = {.flags = O_RDONLY};
+
+	assert_int_equal(FAKE(f, fs_op_open, ino, &fi), 0);
+	fi = f->req.fi;
+	assert_int_equal(FAKE(f, fs_op_read, ino, 1000, 0, &fi), 0);
+	assert_int_equal(f->req.len, strlen(value));
+	assert_memory_equal(f->req.bytes, value, strlen(value));
+	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
+}

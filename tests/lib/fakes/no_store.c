@@ -1,0 +1,270 @@
+/*
+ * What fs/ asks of a node and a store, answered as if there were nothing: for
+ * tests in which nobody looks at it. The test has the functions that matter.
+ */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/stat.h>
+
+#include <cmocka.h>
+
+#include "cluster/node/node.h"
+#include "store/store.h"
+
+bool node_gate(struct node *node, struct gate *gate)
+{
+	(void)node;
+	(void)gate;
+	return true;
+}
+
+void node_gather(struct node *node)
+{
+	(void)node;
+}
+
+void node_help(struct node *node)
+{
+	(void)node;
+}
+
+void node_withdraw(struct node *node, uint64_t ticket, bool abandon)
+{
+	(void)node;
+	(void)ticket;
+	(void)abandon;
+}
+
+uint64_t node_ticket(struct node *node)
+{
+	(void)node;
+	return 1;
+}
+
+void node_damaged(struct node *node)
+{
+	(void)node;
+	fail(); /* Nothing here reads damage. */
+}
+
+uint64_t node_take_ino(struct node *node)
+{
+	(void)node;
+	return 0;
+}
+
+struct store *node_store(struct node *node)
+{
+	(void)node;
+	return NULL;
+}
+
+const char *node_state_name(enum node_state state)
+{
+	(void)state;
+	return "leader";
+}
+
+unsigned node_members(struct node *node,
+		      struct node_member out[NODE_MEMBERS_MAX])
+{
+	(void)node;
+	(void)out;
+	return 0;
+}
+
+void node_change(struct node *node, const struct node_change *change)
+{
+	(void)node;
+	(void)change;
+}
+
+bool node_is_own_session(struct node *node, uint64_t session)
+{
+	(void)node;
+	(void)session;
+	return true;
+}
+
+int store_session(struct store *store, uint64_t session, uint64_t *last_seq)
+{
+	(void)store;
+	(void)session;
+	*last_seq = 0;
+	return 0;
+}
+
+int store_lock_elsewhere(struct store *store, uint64_t ino,
+			 const struct store_lock *range)
+{
+	(void)store;
+	(void)ino;
+	(void)range;
+	return 0;
+}
+
+int store_lock_test(struct store *store, uint64_t ino,
+		    const struct store_lock *want, struct store_lock *out)
+{
+	(void)store;
+	(void)ino;
+	(void)want;
+	(void)out;
+	return 0;
+}
+
+int store_lock_waits(struct store *store, uint64_t ino, uint64_t session,
+		     uint64_t seq)
+{
+	(void)store;
+	(void)ino;
+	(void)session;
+	(void)seq;
+	return 0;
+}
+
+uint64_t store_installs(const struct store *store)
+{
+	(void)store;
+	return 0;
+}
+
+struct store_view *store_view_open(struct store *store)
+{
+	(void)store;
+	return NULL;
+}
+
+void store_view_close(struct store *store, struct store_view *view)
+{
+	(void)store;
+	(void)view;
+}
+
+int store_lookup(struct store *store, const struct store_view *view,
+		 uint64_t parent, const char *name, size_t name_len,
+		 struct inode *out)
+{
+	(void)store;
+	(void)view;
+	(void)parent;
+	(void)name;
+	(void)name_len;
+	(void)out;
+	return -ENOENT;
+}
+
+int store_getattr(struct store *store, const struct store_view *view,
+		  uint64_t ino, struct inode *out)
+{
+	(void)store;
+	(void)view;
+	*out = (struct inode){.ino = ino, .mode = S_IFREG | 0644};
+	return 0;
+}
+
+int store_readlink(struct store *store, const struct store_view *view,
+		   uint64_t ino, char out[COMMAND_TARGET_MAX + 1])
+{
+	(void)store;
+	(void)view;
+	(void)ino;
+	(void)out;
+	return -EINVAL; /* Everything is a file. */
+}
+
+/* store.h's parameters. NOLINTNEXTLINE(readability-function-size) */
+ssize_t store_read(struct store *store, const struct store_view *view,
+		   uint64_t ino, uint64_t offset, void *buf, size_t len,
+		   uint64_t *size)
+{
+	(void)store;
+	(void)view;
+	(void)ino;
+	(void)offset;
+	(void)buf;
+	(void)len;
+	*size = 0;
+	return 0;
+}
+
+int store_dir_open(struct store *store, uint64_t ino, struct store_dir **out)
+{
+	(void)store;
+	(void)ino;
+	*out = NULL;
+	return -ENOENT;
+}
+
+int store_dir_next(struct store_dir *dir, struct store_dirent *out)
+{
+	(void)dir;
+	(void)out;
+	return 0;
+}
+
+int store_dir_seek(struct store_dir *dir, uint64_t n)
+{
+	(void)dir;
+	(void)n;
+	return 0;
+}
+
+int store_dir_seek_name(struct store_dir *dir, const char *name,
+			size_t name_len, uint64_t n)
+{
+	(void)dir;
+	(void)name;
+	(void)name_len;
+	(void)n;
+	return 0;
+}
+
+void store_dir_close(struct store_dir *dir)
+{
+	(void)dir;
+}
+
+int store_xattr_check(const char *name, size_t len)
+{
+	(void)name;
+	(void)len;
+	return 0;
+}
+
+bool store_xattr_is_trusted(const char *name)
+{
+	(void)name;
+	return false;
+}
+
+ssize_t store_getxattr(struct store *store, const struct store_view *view,
+		       uint64_t ino, const char *name, void *buf, size_t size)
+{
+	(void)store;
+	(void)view;
+	(void)ino;
+	(void)name;
+	(void)buf;
+	(void)size;
+	return -ENODATA;
+}
+
+ssize_t store_listxattr(struct store *store, const struct store_view *view,
+			uint64_t ino, char buf[STORE_XATTR_LIST_MAX])
+{
+	(void)store;
+	(void)view;
+	(void)ino;
+	(void)buf;
+	return 0;
+}
+
+void store_usage(struct store *store, struct store_usage *out)
+{
+	(void)store;
+	*out = (struct store_usage){0};
+}

@@ -1,0 +1,232 @@
+/*
+ * A tree as text, and whether it fits together.
+ *
+ * A line for each name: path, inode number, type and permissions, owner, links,
+ * size, times, and a sum of what is in it. It is the same on all mounts of one
+ * directory. What does not fit together goes to stderr: a file that has another
+ * number of links than names, a directory whose links are not its directories,
+ * a name that is listed otherwise than it is found, `..` that leads elsewhere.
+ *
+ * Thread: main.
+ */
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <uthash.h>
+
+#include "tests/tools/stress/storm.h"
+#include "tests/tools/tool.h"
+
+/* What was seen of an inode that is not a directory. */
+struct seen {
+	uint64_t ino;
+	uint64_t links;
+	uint64_t names;
+	UT_hash_handle hh;
+};
+
+struct tree {
+	struct seen *seen;
+	unsigned wrong;
+	uint64_t inodes; /* All, the root included. */
+};
+
+static void wrong(struct tree *t, const char *path, const char *format, ...)
+	__attribute__((format(printf, 3, 4)));
+
+static void wrong(struct tree *t, const char *path, const char *format, ...)
+{
+	va_list args;
+
+	t->wrong++;
+	(void)fprintf(stderr, "%s: ", path);
+	va_start(args, format);
+	(void)vfprintf(stderr, format, args);
+	va_end(args);
+	(void)fprintf(stderr, "\n");
+}
+
+static void count_name(struct tree *t, const struct stat *st)
+{
+	struct seen *seen;
+	uint64_t ino = st->st_ino;
+
+	HASH_FIND(hh, t->seen, &ino, sizeof(ino), seen);
+	if (seen == NULL) {
+		seen = calloc(1, sizeof(*seen));
+		if (seen == NULL) {
+			tool_die(ENOMEM, "tree");
+		}
+		seen->ino = ino;
+		seen->links = st->st_nlink;
+		HASH_ADD(hh, t->seen, ino, sizeof(ino), seen);
+		t->inodes++;
+	}
+	seen->names++;
+}
+
+/* Compares, and frees. */
+static void end_names(struct tree *t)
+{
+	struct seen *seen;
+	struct seen *next;
+	char name[32];
+
+	for (seen = t->seen; seen != NULL; seen = seen->hh.next) {
+		if (seen->links != seen->names) {
+			(void)snprintf(name, sizeof(name), "inode %" PRIu64,
+				       seen->ino);
+			wrong(t, name, "%" PRIu64 " links, %" PRIu64 " names",
+			      seen->links, seen->names);
+		}
+	}
+	seen = t->seen;
+	HASH_CLEAR(hh, t->seen);
+	for (; seen != NULL; seen = next) {
+		next = seen->hh.next;
+		free(seen);
+	}
+}
+
+static uint64_t sum_of_file(struct tree *t, const char *path, int64_t size)
+{
+	static uint8_t bytes[128 * 1024];
+	uint64_t sum = UINT64_C(0xcbf29ce484222325); /* FNV-1a. */
+	int64_t len = 0;
+	ssize_t n;
+	ssize_t i;
+	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+
+	if (fd < 0) {
+		wrong(t, path, "open: %s", strerror(errno));
+		return 0;
+	}
+	while ((n = read(fd, bytes, sizeof(bytes))) > 0) {
+		for (i = 0; i < n; i++) {
+			sum = (sum ^ bytes[i]) * UINT64_C(0x100000001b3);
+		}
+		len += n;
+	}
+	(void)close(fd); /* Only read. */
+	if (n < 0) {
+		wrong(t, path, "read: %s", strerror(errno));
+	} else if (len != size) {
+		wrong(t, path, "%" PRId64 " bytes, its size is %" PRId64, len,
+		      size);
+	}
+	return sum;
+}
+
+static void print_one(struct tree *t, const char *path, const struct stat *st)
+{
+	char target[PATH_MAX + 1];
+	ssize_t n;
+
+	printf("%s %" PRIu64 " %o %u:%u %u %" PRId64 " %" PRId64 ".%09ld "
+	       "%" PRId64 ".%09ld %" PRId64 ".%09ld",
+	       path, (uint64_t)st->st_ino, st->st_mode, st->st_uid, st->st_gid,
+	       (unsigned)st->st_nlink, (int64_t)st->st_size,
+	       (int64_t)st->st_atim.tv_sec, st->st_atim.tv_nsec,
+	       (int64_t)st->st_mtim.tv_sec, st->st_mtim.tv_nsec,
+	       (int64_t)st->st_ctim.tv_sec, st->st_ctim.tv_nsec);
+	if (S_ISREG(st->st_mode)) {
+		printf(" %016" PRIx64, sum_of_file(t, path, st->st_size));
+	} else if (S_ISLNK(st->st_mode)) {
+		n = readlink(path, target, sizeof(target));
+		if (n < 0 || n != st->st_size) {
+			wrong(t, path, "readlink: %zd", n);
+		}
+		printf(" %.*s", n < 0 ? 0 : (int)n, target);
+	}
+	printf("\n");
+}
+
+static void print_dir(struct tree *t, const char *path, uint64_t parent);
+
+/* A name in the directory `path`. Returns 1 for a directory, else 0. */
+static unsigned print_entry(struct tree *t, const char *path, uint64_t ino,
+			    const struct dirent *entry)
+{
+	char below[PATH_MAX];
+	struct stat st;
+
+	if (snprintf(below, sizeof(below), "%s/%s", path, entry->d_name) >=
+	    (int)sizeof(below)) {
+		tool_die(ENAMETOOLONG, "%s", path);
+	}
+	if (lstat(below, &st) != 0) {
+		wrong(t, below, "is listed, but: %s", strerror(errno));
+		return 0;
+	}
+	if (entry->d_ino != st.st_ino || entry->d_type != IFTODT(st.st_mode)) {
+		wrong(t, below, "is listed as inode %" PRIu64 ", type %d",
+		      (uint64_t)entry->d_ino, (int)entry->d_type);
+	}
+	print_one(t, below, &st);
+	if (!S_ISDIR(st.st_mode)) {
+		count_name(t, &st);
+		return 0;
+	}
+	t->inodes++;
+	print_dir(t, below, ino);
+	return 1;
+}
+
+static int no_dots(const struct dirent *entry)
+{
+	return strcmp(entry->d_name, ".") != 0 &&
+	       strcmp(entry->d_name, "..") != 0;
+}
+
+static void print_dir(struct tree *t, const char *path, uint64_t parent)
+{
+	struct dirent **entries;
+	char up[PATH_MAX];
+	unsigned dirs = 0;
+	struct stat st;
+	int n;
+	int i;
+
+	if (stat(path, &st) != 0) {
+		tool_die(errno, "%s", path);
+	}
+	n = scandir(path, &entries, no_dots, alphasort);
+	if (n < 0) {
+		tool_die(errno, "%s", path);
+	}
+	for (i = 0; i < n; i++) {
+		dirs += print_entry(t, path, st.st_ino, entries[i]);
+		free(entries[i]);
+	}
+	free(entries);
+	if (st.st_nlink != 2 + dirs) {
+		wrong(t, path, "%u links, %u directories",
+		      (unsigned)st.st_nlink, dirs);
+	}
+	if (snprintf(up, sizeof(up), "%s/..", path) < (int)sizeof(up) &&
+	    parent != 0 && stat(up, &st) == 0 && st.st_ino != parent) {
+		wrong(t, path, ".. is inode %" PRIu64, (uint64_t)st.st_ino);
+	}
+}
+
+int storm_tree(const char *dir)
+{
+	struct tree t = {.inodes = 1};
+
+	if (chdir(dir) != 0) {
+		tool_die(errno, "%s", dir);
+	}
+	print_dir(&t, ".", 0);
+	end_names(&t);
+	printf("%" PRIu64 " inodes\n", t.inodes);
+	return t.wrong == 0 ? 0 : 1;
+}

@@ -1,0 +1,516 @@
+/*
+ * Three nodes in this process, over loopback: cluster/traffic, peer, member and
+ * what else is between them. (Longer stories are in tests/integration.)
+ */
+#include <errno.h>
+#include <poll.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "cluster/api/library_i.h"
+#include "cluster/huffleraft.h"
+#include "cluster/node/node.h"
+#include "store/base/check.h"
+#include "store/base/thread.h"
+#include "tests/lib/fixtures/loopback.h"
+#include "tests/lib/fixtures/tempdir.h"
+
+enum {
+	NODES = 3,
+	NODES_MAX = 10,
+	READY_MS = 60000,
+	/* A busy machine may be silent for a second. */
+	ELECTION_MS = 3000,
+	HEARTBEAT_MS = 300,
+};
+
+#define TOKEN "the same for all of them"
+
+struct fixture {
+	char dir[TEMPDIR_MAX];
+	char listen[NODES_MAX][LOOPBACK_MAX];
+	struct huffle_node *nodes[NODES_MAX];
+};
+
+static int open_node(struct fixture *f, int i)
+{
+	char error[HUFFLE_ERROR_MAX] = "";
+	char data_dir[TEMPDIR_MAX + 32];
+	char name[32];
+	const struct huffle_config config = {
+		.data_dir = data_dir,
+		.name = name,
+		.listen = f->listen[i],
+		.bootstrap = i == 0,
+		.token = TOKEN,
+		.token_len = sizeof(TOKEN) - 1,
+		.request_timeout_ms = READY_MS,
+		.election_timeout_ms = ELECTION_MS,
+		.heartbeat_ms = HEARTBEAT_MS,
+	};
+
+	(void)snprintf(data_dir, sizeof(data_dir), "%s/d%d", f->dir, i);
+	(void)snprintf(name, sizeof(name), "n%d", i + 1);
+	return huffle_open(&f->nodes[i], &config, error);
+}
+
+/* At a port that nobody has. */
+static void open_anywhere(struct fixture *f, int i)
+{
+	loopback_next(f->listen[i]);
+	assert_int_equal(open_node(f, i), 0);
+}
+
+static int set_up(void **state)
+{
+	struct fixture *f = check_calloc(1, sizeof(*f));
+	int i;
+
+	tempdir_create(f->dir);
+	for (i = 0; i < NODES; i++) {
+		open_anywhere(f, i);
+	}
+	assert_int_equal(huffle_wait(f->nodes[0], READY_MS), 0);
+	assert_int_equal(huffle_join(f->nodes[0], f->listen[1]), 0);
+	assert_int_equal(huffle_wait(f->nodes[1], READY_MS), 0);
+	assert_int_equal(huffle_join(f->nodes[1], f->listen[2]), 0);
+	assert_int_equal(huffle_wait(f->nodes[2], READY_MS), 0);
+	*state = f;
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	struct fixture *f = *state;
+	int i;
+
+	for (i = 0; i < NODES_MAX; i++) {
+		huffle_close(f->nodes[i]);
+	}
+	tempdir_remove(f->dir);
+	free(f);
+	return 0;
+}
+
+static void set(struct fixture *f, int i, const char *key, const char *value)
+{
+	assert_int_equal(huffle_set(f->nodes[i], key, value, strlen(value)), 0);
+}
+
+static void assert_value(struct fixture *f, int i, const char *key,
+			 const char *value)
+{
+	void *found = NULL;
+	size_t len = 0;
+
+	assert_int_equal(huffle_get(f->nodes[i], key, &found, &len), 0);
+	assert_string_equal(found, value);
+	free(found);
+}
+
+static void what_one_wrote_the_others_read(void **state)
+{
+	struct fixture *f = *state;
+	char value[16];
+	int i;
+
+	for (i = 0; i < 60; i++) {
+		(void)snprintf(value, sizeof(value), "%d", i);
+		set(f, i % 3, "k", value);
+		assert_value(f, (i + 1) % 3, "k", value);
+		assert_value(f, (i + 2) % 3, "k", value);
+	}
+	assert_int_equal(huffle_delete(f->nodes[2], "k"), 0);
+	assert_int_equal(huffle_delete(f->nodes[0], "k"), -ENOENT);
+}
+
+/* After a start the core knows the terms of old entries, not what is in them.
+ */
+static void old_entries_are_sent_as_they_were(void **state)
+{
+	struct fixture *f = *state;
+	char key[16];
+	int i;
+
+	huffle_close(f->nodes[2]);
+	f->nodes[2] = NULL;
+	for (i = 0; i < 40; i++) {
+		(void)snprintf(key, sizeof(key), "k%d", i);
+		set(f, i % 2, key, key);
+	}
+	for (i = 0; i < 2; i++) {
+		huffle_close(f->nodes[i]);
+		f->nodes[i] = NULL;
+	}
+	for (i = 0; i < NODES; i++) {
+		assert_int_equal(open_node(f, i), 0);
+	}
+	assert_int_equal(huffle_wait(f->nodes[2], READY_MS), 0);
+	for (i = 0; i < 40; i++) {
+		(void)snprintf(key, sizeof(key), "k%d", i);
+		assert_value(f, 2, key, key);
+	}
+}
+
+static void two_go_on_without_the_leader(void **state)
+{
+	struct fixture *f = *state;
+	struct huffle_status status;
+	uint64_t deadline_ms;
+
+	set(f, 1, "k", "before");
+	huffle_close(f->nodes[0]); /* It hands over first. */
+	set(f, 1, "k", "without");
+	assert_value(f, 2, "k", "without");
+	deadline_ms = clock_ms() + READY_MS;
+	do {
+		assert_true(clock_ms() < deadline_ms);
+		(void)poll(NULL, 0, 5);
+		huffle_status(f->nodes[1], &status);
+		assert_int_equal(status.voters, 3);
+	} while (!status.has_quorum);
+	assert_int_equal(open_node(f, 0), 0);
+	assert_int_equal(huffle_wait(f->nodes[0], READY_MS), 0);
+	assert_value(f, 0, "k", "without");
+}
+
+static int leader_of(struct fixture *f)
+{
+	uint64_t deadline_ms = clock_ms() + READY_MS;
+	struct huffle_status status;
+	int i = 0;
+
+	for (;;) {
+		huffle_status(f->nodes[i], &status);
+		if (strcmp(status.state, "leader") == 0) {
+			return i;
+		}
+		assert_true(clock_ms() < deadline_ms);
+		(void)poll(NULL, 0, 5);
+		i = (i + 1) % NODES;
+	}
+}
+
+/* Its program need not have noticed yet, and has not closed it. */
+static void two_go_on_when_the_leader_fails(void **state)
+{
+	struct fixture *f = *state;
+	int leader = leader_of(f);
+
+	node_damaged(f->nodes[leader]->node);
+	assert_int_equal(huffle_remove(f->nodes[leader], "n2"), -EROFS);
+	set(f, (leader + 1) % NODES, "k", "without");
+	assert_value(f, (leader + 2) % NODES, "k", "without");
+}
+
+static void a_member_leaves(void **state)
+{
+	struct fixture *f = *state;
+	uint64_t deadline_ms = clock_ms() + READY_MS;
+	struct huffle_status status;
+
+	assert_int_equal(huffle_remove(f->nodes[1], f->listen[2]), 0);
+	do {
+		assert_true(clock_ms() < deadline_ms);
+		(void)poll(NULL, 0, 5);
+		huffle_status(f->nodes[2], &status);
+	} while (strcmp(status.state, "removed") != 0);
+	assert_int_equal(huffle_set(f->nodes[2], "k", "v", 1), -EROFS);
+	set(f, 0, "k", "two");
+	assert_value(f, 1, "k", "two");
+	assert_int_equal(huffle_join(f->nodes[0], f->listen[2]), -ENOTEMPTY);
+	assert_int_equal(huffle_join(f->nodes[0], f->listen[1]), -EEXIST);
+	/* It is sure that this one cannot do it: nothing is waited for. */
+	deadline_ms = clock_ms() + READY_MS / 2;
+	assert_int_equal(huffle_remove(f->nodes[2], f->listen[1]), -EROFS);
+	assert_true(clock_ms() < deadline_ms);
+}
+
+struct waiting {
+	struct mutex lock;
+	struct cond cond;
+	bool done GUARDED_BY(lock);
+	int status;
+};
+
+static void note(void *ctx, int status)
+{
+	struct waiting *w = ctx;
+
+	mutex_lock(&w->lock);
+	w->status = status;
+	w->done = true;
+	cond_signal(&w->cond);
+	mutex_unlock(&w->lock);
+}
+
+static int end_of(struct waiting *w)
+{
+	uint64_t deadline_ms = clock_ms() + READY_MS;
+
+	mutex_lock(&w->lock);
+	while (!w->done) {
+		assert_int_equal(
+			cond_wait_until(&w->cond, &w->lock, deadline_ms), 0);
+	}
+	w->done = false;
+	mutex_unlock(&w->lock);
+	return w->status;
+}
+
+/* It may lag for a moment: -EAGAIN. */
+static int hand_over(struct huffle_node *node, const char *to,
+		     struct waiting *w)
+{
+	uint64_t deadline_ms = clock_ms() + READY_MS;
+	int rv;
+
+	do {
+		assert_true(clock_ms() < deadline_ms);
+		assert_int_equal(huffle_transfer_async(node, to, note, w), 0);
+		rv = end_of(w);
+	} while (rv == -EAGAIN);
+	return rv;
+}
+
+/*
+ * Node `by` has node `to`, also known as `member`, lead, and the one after that
+ * sees it. If another is elected meanwhile, it is asked again.
+ */
+static void make_leader(struct fixture *f, int by, int to, const char *member,
+			struct waiting *w)
+{
+	uint64_t deadline_ms = clock_ms() + READY_MS;
+	struct huffle_status status;
+
+	do {
+		assert_true(clock_ms() < deadline_ms);
+		assert_int_equal(hand_over(f->nodes[by], member, w), 0);
+		(void)poll(NULL, 0, 5);
+		huffle_status(f->nodes[(to + 1) % NODES], &status);
+	} while (strcmp(status.leader_address, f->listen[to]) != 0);
+}
+
+static void members_change_without_waiting(void **state)
+{
+	struct fixture *f = *state;
+	struct waiting w = {.done = false};
+
+	mutex_init(&w.lock);
+	cond_init(&w.cond);
+	make_leader(f, 0, 1, "n2", &w);
+	make_leader(f, 2, 2, f->listen[2], &w);
+	assert_int_equal(huffle_transfer(f->nodes[0], "nobody"), -EINVAL);
+	open_anywhere(f, NODES);
+	assert_int_equal(
+		huffle_join_async(f->nodes[1], f->listen[NODES], note, &w), 0);
+	assert_int_equal(end_of(&w), 0);
+	assert_int_equal(huffle_wait(f->nodes[NODES], READY_MS), 0);
+	set(f, NODES, "k", "v");
+	assert_int_equal(huffle_remove_async(f->nodes[1], "n4", note, &w), 0);
+	assert_int_equal(end_of(&w), 0);
+	assert_int_equal(huffle_remove_async(f->nodes[1], "n4", note, &w), 0);
+	assert_int_equal(end_of(&w), -ENOENT);
+	cond_fini(&w.cond);
+	mutex_fini(&w.lock);
+}
+
+/* Without a leader it would wait for as long as any call may. */
+static void closing_does_not_wait_for_a_change(void **state)
+{
+	struct fixture *f = *state;
+	struct waiting w = {.done = false};
+	struct huffle_status status;
+	uint64_t deadline_ms;
+
+	mutex_init(&w.lock);
+	cond_init(&w.cond);
+	huffle_close(f->nodes[0]);
+	huffle_close(f->nodes[1]);
+	f->nodes[0] = NULL;
+	f->nodes[1] = NULL;
+	deadline_ms = clock_ms() + READY_MS;
+	loopback_next(f->listen[NODES]); /* Nobody's. */
+	do { /* It may have been the last to lead. */
+		assert_true(clock_ms() < deadline_ms);
+		(void)poll(NULL, 0, 5);
+		huffle_status(f->nodes[2], &status);
+	} while (status.voters_reachable > 1 ||
+		 strcmp(status.state, "leader") == 0);
+	assert_int_equal(
+		huffle_join_async(f->nodes[2], f->listen[NODES], note, &w), 0);
+	huffle_close(f->nodes[2]);
+	f->nodes[2] = NULL;
+	assert_int_equal(end_of(&w), -EINTR);
+	cond_fini(&w.cond);
+	mutex_fini(&w.lock);
+}
+
+static void ten_are_too_many(void **state)
+{
+	struct fixture *f = *state;
+	struct huffle_status status;
+	int i;
+
+	for (i = NODES; i < NODES_MAX - 1; i++) {
+		open_anywhere(f, i);
+		assert_int_equal(huffle_join(f->nodes[0], f->listen[i]), 0);
+	}
+	open_anywhere(f, i);
+	assert_int_equal(huffle_join(f->nodes[1], f->listen[i]), -EMLINK);
+	huffle_status(f->nodes[i], &status);
+	assert_string_equal(status.state, "unjoined");
+	huffle_status(f->nodes[0], &status);
+	assert_int_equal(status.voters, NODES_MAX - 1);
+	assert_int_equal(huffle_join(f->nodes[1], f->listen[2]), -EEXIST);
+	/* One that goes makes room. */
+	assert_int_equal(huffle_remove(f->nodes[1], f->listen[8]), 0);
+	assert_int_equal(huffle_join(f->nodes[2], f->listen[i]), 0);
+}
+
+/* ---- Renames ---------------------------------------------------------- */
+
+/* A member that renames, which the library does not. */
+struct renamer {
+	struct logger logger;
+	struct node *node;
+	struct proposal proposal;
+	struct mutex lock;
+	struct cond cond;
+	bool done GUARDED_BY(lock);
+	int status;
+};
+
+static void open_renamer(struct fixture *f, struct renamer *r)
+{
+	char address[LOOPBACK_MAX];
+	char data_dir[TEMPDIR_MAX + 32];
+	const struct node_config config = {
+		.data_dir = data_dir,
+		.name = "renamer",
+		.advertise = address,
+		.listen = address,
+		.token = (const uint8_t *)TOKEN,
+		.token_len = sizeof(TOKEN) - 1,
+		.request_timeout_ms = READY_MS,
+		.election_timeout_ms = ELECTION_MS,
+		.heartbeat_ms = HEARTBEAT_MS,
+		.session_timeout_ms = 10000,
+		.value_max_bytes = 1 << 20,
+		.logger = &r->logger,
+	};
+	struct err err;
+
+	memset(r, 0, sizeof(*r));
+	r->logger.fd = -1;
+	mutex_init(&r->lock);
+	cond_init(&r->cond);
+	(void)snprintf(data_dir, sizeof(data_dir), "%s/renamer", f->dir);
+	loopback_next(address);
+	assert_int_equal(node_open(&r->node, &config, &err), 0);
+	assert_int_equal(huffle_join(f->nodes[0], address), 0);
+	assert_int_equal(node_wait_serving(r->node, READY_MS), 0);
+}
+
+static void close_renamer(struct renamer *r)
+{
+	node_close(r->node);
+	cond_fini(&r->cond);
+	mutex_fini(&r->lock);
+}
+
+static void proposed(struct proposal *p, int status,
+		     const struct command_result *result)
+{
+	struct renamer *r = CONTAINER_OF(p, struct renamer, proposal);
+
+	mutex_lock(&r->lock);
+	r->status = status == 0 ? result->verdict : status;
+	r->done = true;
+	cond_signal(&r->cond);
+	mutex_unlock(&r->lock);
+}
+
+static void change_root(struct renamer *r, enum command_type type,
+			const char *name, const char *new_name)
+{
+	memset(&r->proposal, 0, sizeof(r->proposal));
+	r->proposal.command = (struct command){
+		.type = type,
+		.parent = STORE_ROOT_INO,
+		.new_parent = STORE_ROOT_INO,
+		.name = name,
+		.name_len = (uint16_t)strlen(name),
+		.new_name = new_name,
+		.new_name_len = (uint16_t)strlen(new_name),
+		.mode = 0755,
+	};
+	r->proposal.cb = proposed;
+	mutex_lock(&r->lock);
+	r->done = false;
+	mutex_unlock(&r->lock);
+	node_propose(r->node, &r->proposal);
+	mutex_lock(&r->lock);
+	while (!r->done) {
+		cond_wait(&r->cond, &r->lock);
+	}
+	mutex_unlock(&r->lock);
+	assert_int_equal(r->status, 0);
+}
+
+/*
+ * Commands name a directory by its number. What a node looked up before it
+ * heard of a rename that has returned elsewhere is another directory.
+ */
+static void a_key_is_where_its_path_leads_now(void **state)
+{
+	struct fixture *f = *state;
+	struct renamer r;
+	char text[16];
+	int i;
+
+	open_renamer(f, &r);
+	change_root(&r, COMMAND_MKDIR, "a", "");
+	for (i = 0; i < 200; i++) {
+		(void)snprintf(text, sizeof(text), "old%d", i);
+		change_root(&r, COMMAND_RENAME, "a", text);
+		change_root(&r, COMMAND_MKDIR, "a", "");
+		set(f, 1 + i % 2, "a/k", text);
+		assert_value(f, 2 - i % 2, "a/k", text);
+	}
+	for (i = 0; i < 200; i++) {
+		(void)snprintf(text, sizeof(text), "gone%d", i);
+		change_root(&r, COMMAND_RENAME, "a", text);
+		assert_int_equal(huffle_delete(f->nodes[1 + i % 2], "a/k"),
+				 -ENOENT);
+		change_root(&r, COMMAND_MKDIR, "a", "");
+		set(f, 0, "a/k", text);
+	}
+	close_renamer(&r);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(what_one_wrote_the_others_read),
+		TEST(old_entries_are_sent_as_they_were),
+		TEST(two_go_on_without_the_leader),
+		TEST(two_go_on_when_the_leader_fails),
+		TEST(a_member_leaves),
+		TEST(members_change_without_waiting),
+		TEST(closing_does_not_wait_for_a_change),
+		TEST(ten_are_too_many),
+		TEST(a_key_is_where_its_path_leads_now),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

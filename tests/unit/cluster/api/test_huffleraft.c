@@ -1,0 +1,516 @@
+/* cluster/library: keys and values, of one node without a network. */
+#include <errno.h>
+#include <poll.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdatomic.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "cluster/api/library_i.h"
+#include "cluster/huffleraft.h"
+#include "store/base/check.h"
+#include "store/base/thread.h"
+#include "tests/lib/fixtures/loopback.h"
+#include "tests/lib/fixtures/tempdir.h"
+
+enum {
+	READY_MS = 60000,
+	MANY = 300,
+	QUOTA = 3 << 20,
+	INODES = 330,
+	TURNS = 3,
+};
+
+struct fixture {
+	char dir[TEMPDIR_MAX];
+	char listen[LOOPBACK_MAX];
+	struct huffle_node *node;
+	atomic_uint done;
+	atomic_int wrong;
+};
+
+/* What huffle_wait() gives to each of its turns, while `turns` is counted. */
+static struct {
+	bool counting;
+	unsigned n;
+	unsigned timeout_ms[TURNS];
+} turns;
+
+/* The linker puts it in the place of the real one (--wrap). */
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+int __real_node_wait_serving(struct node *node, unsigned timeout_ms);
+int __wrap_node_wait_serving(struct node *node, unsigned timeout_ms);
+
+int __wrap_node_wait_serving(struct node *node, unsigned timeout_ms)
+{
+	if (!turns.counting) {
+		return __real_node_wait_serving(node, timeout_ms);
+	}
+	turns.timeout_ms[turns.n++] = timeout_ms;
+	return turns.n < TURNS ? 0 : -ETIMEDOUT;
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+static int try_open(struct fixture *f, struct huffle_node **out, char *error)
+{
+	const struct huffle_config config = {
+		.data_dir = f->dir,
+		.name = "n1",
+		.listen = f->listen,
+		.bootstrap = 1,
+		.request_timeout_ms = READY_MS,
+		.quota_bytes = QUOTA,
+		.max_inodes = INODES,
+	};
+
+	return huffle_open(out, &config, error);
+}
+
+static int set_up(void **state)
+{
+	struct fixture *f = check_calloc(1, sizeof(*f));
+	char error[HUFFLE_ERROR_MAX] = "";
+
+	tempdir_create(f->dir);
+	loopback_next(f->listen);
+	if (try_open(f, &f->node, error) != 0) {
+		fail_msg("huffle_open: %s", error);
+	}
+	assert_int_equal(huffle_wait(f->node, READY_MS), 0);
+	*state = f;
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	struct fixture *f = *state;
+
+	huffle_close(f->node);
+	tempdir_remove(f->dir);
+	free(f);
+	return 0;
+}
+
+static void assert_value(struct fixture *f, const char *key, const char *value)
+{
+	void *found = NULL;
+	size_t len = 0;
+
+	assert_int_equal(huffle_get(f->node, key, &found, &len), 0);
+	assert_int_equal(len, strlen(value));
+	assert_string_equal(found, value);
+	free(found);
+}
+
+static void parents_are_made_however_many(void **state)
+{
+	struct fixture *f = *state;
+	char key[2 * 100 + 2] = "";
+
+	for (size_t i = 0; i < sizeof(key) - 2; i += 2) {
+		key[i] = 'd';
+		key[i + 1] = '/';
+	}
+	key[sizeof(key) - 2] = 'k';
+	assert_int_equal(huffle_set(f->node, key, "v", 1), 0);
+	assert_value(f, key, "v");
+}
+
+static void what_is_set_can_be_read_and_deleted(void **state)
+{
+	struct fixture *f = *state;
+	void *value = NULL;
+	size_t len = 0;
+
+	assert_int_equal(huffle_get(f->node, "k", &value, &len), -ENOENT);
+	assert_int_equal(huffle_set(f->node, "k", "v1", 2), 0);
+	assert_value(f, "k", "v1");
+	assert_int_equal(huffle_set(f->node, "k", "", 0), 0);
+	assert_value(f, "k", "");
+	assert_int_equal(huffle_delete(f->node, "k"), 0);
+	assert_int_equal(huffle_get(f->node, "k", &value, &len), -ENOENT);
+	assert_int_equal(huffle_delete(f->node, "k"), -ENOENT);
+	assert_null(value);
+}
+
+static void keys_are_paths(void **state)
+{
+	struct fixture *f = *state;
+	void *value = NULL;
+	size_t len = 0;
+
+	assert_int_equal(huffle_set(f->node, "a/b/c", "deep", 4), 0);
+	assert_value(f, "a/b/c", "deep");
+	assert_int_equal(huffle_get(f->node, "a/b", &value, &len), -EISDIR);
+	assert_int_equal(huffle_set(f->node, "a/b", "v", 1), -EISDIR);
+	assert_int_equal(huffle_set(f->node, "a/b/c/d", "v", 1), -ENOTDIR);
+	assert_int_equal(huffle_delete(f->node, "a/x/c"), -ENOENT);
+	assert_int_equal(huffle_delete(f->node, "a/b/c"), 0);
+	assert_int_equal(huffle_set(f->node, "a/b/e", "v", 1), 0);
+}
+
+static uint64_t applied(struct fixture *f)
+{
+	struct huffle_status status;
+
+	huffle_status(f->node, &status);
+	return status.applied;
+}
+
+static void deleting_what_is_not_there_costs_nothing(void **state)
+{
+	struct fixture *f = *state;
+	uint64_t before;
+	int i;
+
+	assert_int_equal(huffle_set(f->node, "a/b/c", "v", 1), 0);
+	before = applied(f);
+	for (i = 0; i < 50; i++) {
+		assert_int_equal(huffle_delete(f->node, "a/b/x"), -ENOENT);
+		assert_int_equal(huffle_delete(f->node, "a/x/c"), -ENOENT);
+		assert_int_equal(huffle_delete(f->node, "a/b/c/x"), -ENOTDIR);
+	}
+	/* (The node has things to say of its own, now and then.) */
+	assert_in_range(applied(f), before, before + 3);
+	assert_int_equal(huffle_delete(f->node, "a/b"), -EISDIR);
+	assert_int_equal(huffle_delete(f->node, "a/b/c"), 0);
+}
+
+static void what_is_no_key_is_refused(void **state)
+{
+	static const char *const bad[] = {"",     "/", "/a", "a/",
+					  "a//b", ".", "..", "a/../b"};
+	struct fixture *f = *state;
+	char name[300];
+	size_t i;
+
+	for (i = 0; i < ARRAY_SIZE(bad); i++) {
+		assert_int_equal(huffle_set(f->node, bad[i], "v", 1), -EINVAL);
+	}
+	memset(name, 'n', sizeof(name));
+	name[256] = '\0';
+	assert_int_equal(huffle_set(f->node, name, "v", 1), -ENAMETOOLONG);
+	name[255] = '\0';
+	assert_int_equal(huffle_set(f->node, name, "v", 1), 0);
+	assert_int_equal(huffle_set(f->node, "...", "v", 1), 0);
+}
+
+static void the_largest_value_fits(void **state)
+{
+	struct fixture *f = *state;
+	char *large = check_malloc(HUFFLE_VALUE_MAX + 1);
+	void *found = NULL;
+	size_t len = 0;
+
+	memset(large, 'x', HUFFLE_VALUE_MAX + 1);
+	assert_int_equal(huffle_set(f->node, "k", large, HUFFLE_VALUE_MAX + 1),
+			 -EFBIG);
+	assert_int_equal(huffle_set(f->node, "k", large, HUFFLE_VALUE_MAX), 0);
+	assert_int_equal(huffle_get(f->node, "k", &found, &len), 0);
+	assert_int_equal(len, HUFFLE_VALUE_MAX);
+	assert_memory_equal(found, large, len);
+	free(found);
+	free(large);
+}
+
+static void limits_are_kept(void **state)
+{
+	struct fixture *f = *state;
+	char *value = check_calloc(1, HUFFLE_VALUE_MAX);
+	char key[16];
+	int rv = 0;
+	int n;
+
+	for (n = 0; n < QUOTA / HUFFLE_VALUE_MAX; n++) {
+		(void)snprintf(key, sizeof(key), "%d", n);
+		assert_int_equal(
+			huffle_set(f->node, key, value, HUFFLE_VALUE_MAX), 0);
+	}
+	assert_int_equal(huffle_set(f->node, "one", "1", 1), -ENOSPC);
+	assert_int_equal(huffle_set(f->node, "0", value, HUFFLE_VALUE_MAX), 0);
+	assert_int_equal(huffle_set(f->node, "0", "", 0), 0);
+	assert_int_equal(huffle_set(f->node, "one", "1", 1), 0);
+	for (n = 0; rv == 0 && n <= INODES; n++) {
+		(void)snprintf(key, sizeof(key), "more%d", n);
+		rv = huffle_set(f->node, key, "", 0);
+	}
+	assert_int_equal(rv, -ENOSPC);
+	assert_int_equal(huffle_delete(f->node, "one"), 0);
+	free(value);
+}
+
+static void note(void *ctx, int status)
+{
+	struct fixture *f = ctx;
+
+	if (status != 0) {
+		atomic_store(&f->wrong, status);
+	}
+	atomic_fetch_add(&f->done, 1);
+}
+
+static void note_value(void *ctx, int status, const void *value, size_t len)
+{
+	note(ctx, status == 0 && (len != 1 || *(const char *)value != 'v')
+			  ? -EBADMSG
+			  : status);
+}
+
+static void wait_for(struct fixture *f, unsigned n)
+{
+	uint64_t deadline_ms = clock_ms() + READY_MS;
+
+	while (atomic_load(&f->done) < n) {
+		assert_true(clock_ms() < deadline_ms);
+		(void)poll(NULL, 0, 1);
+	}
+	assert_int_equal(atomic_load(&f->wrong), 0);
+}
+
+static void many_are_under_way_at_once(void **state)
+{
+	struct fixture *f = *state;
+	char key[32];
+	unsigned i;
+
+	for (i = 0; i < MANY; i++) {
+		/* All want the same directories to be made. */
+		(void)snprintf(key, sizeof(key), "d/e%u/k%u", i % 3, i);
+		assert_int_equal(
+			huffle_set_async(f->node, key, "v", 1, note, f), 0);
+	}
+	wait_for(f, MANY);
+	for (i = 0; i < MANY; i++) {
+		(void)snprintf(key, sizeof(key), "d/e%u/k%u", i % 3, i);
+		assert_int_equal(huffle_get_async(f->node, key, note_value, f),
+				 0);
+	}
+	wait_for(f, 2 * MANY);
+	for (i = 0; i < MANY; i++) {
+		(void)snprintf(key, sizeof(key), "d/e%u/k%u", i % 3, i);
+		assert_int_equal(huffle_delete_async(f->node, key, note, f), 0);
+	}
+	wait_for(f, 3 * MANY);
+}
+
+/* A program whose work is never done: each end is a beginning. */
+struct going_on {
+	struct huffle_node *node;
+	uint64_t end_ms; /* Else closing would never return, if it waited. */
+	_Atomic int refused;
+	atomic_uint ended;
+};
+
+static void go_on(void *ctx, int status)
+{
+	struct going_on *g = ctx;
+	int rv = 0;
+
+	(void)status;
+	if (clock_ms() < g->end_ms) {
+		rv = huffle_set_async(g->node, "d/k", "v", 1, go_on, g);
+	}
+	if (rv != 0) {
+		atomic_store(&g->refused, rv);
+	}
+	atomic_fetch_add(&g->ended, 1);
+}
+
+static void closing_ends_who_goes_on_and_on(void **state)
+{
+	struct fixture *f = *state;
+	struct going_on g = {.node = f->node, .end_ms = clock_ms() + READY_MS};
+
+	go_on(&g, 0);
+	while (atomic_load(&g.ended) < 3) {
+		assert_true(clock_ms() < g.end_ms);
+		(void)poll(NULL, 0, 1);
+	}
+	huffle_close(f->node);
+	f->node = NULL;
+	assert_int_equal(atomic_load(&g.refused), -EROFS);
+}
+
+static void it_is_all_there_after_closing(void **state)
+{
+	struct fixture *f = *state;
+	char error[HUFFLE_ERROR_MAX] = "";
+
+	assert_int_equal(huffle_set(f->node, "d/k", "kept", 4), 0);
+	huffle_close(f->node);
+	assert_int_equal(try_open(f, &f->node, error), 0);
+	assert_int_equal(huffle_wait(f->node, READY_MS), 0);
+	assert_value(f, "d/k", "kept");
+}
+
+static void a_node_that_has_failed_says_so(void **state)
+{
+	struct fixture *f = *state;
+	void *value = NULL;
+	size_t len = 0;
+
+	node_damaged(f->node->node);
+	assert_int_equal(huffle_wait(f->node, READY_MS), -EIO);
+	assert_int_equal(huffle_wait(f->node, 0), -EIO);
+	assert_int_equal(huffle_set(f->node, "k", "v", 1), -EROFS);
+	assert_int_equal(huffle_delete(f->node, "k"), -EROFS);
+	assert_int_equal(huffle_get(f->node, "k", &value, &len), -ETIMEDOUT);
+}
+
+/* One that is no member yet is looked at again and again. */
+static void waiting_takes_no_longer_than_was_said(void **state)
+{
+	struct fixture *f = *state;
+	char error[HUFFLE_ERROR_MAX] = "";
+	char dir[TEMPDIR_MAX + 8];
+	const struct huffle_config config = {
+		.data_dir = dir,
+		.listen = f->listen,
+	};
+
+	huffle_close(f->node);
+	(void)snprintf(dir, sizeof(dir), "%s/new", f->dir);
+	assert_int_equal(huffle_open(&f->node, &config, error), 0);
+	turns.counting = true;
+	assert_int_equal(huffle_wait(f->node, READY_MS), -ETIMEDOUT);
+	turns.counting = false;
+	assert_int_equal(turns.n, TURNS);
+	assert_true(turns.timeout_ms[0] <= READY_MS);
+	assert_true(turns.timeout_ms[TURNS - 1] < turns.timeout_ms[0]);
+}
+
+static void assert_refused(struct fixture *f, struct huffle_config config,
+			   const char *text)
+{
+	char error[HUFFLE_ERROR_MAX] = "";
+	char dir[TEMPDIR_MAX + 8];
+	struct huffle_node *node;
+
+	(void)snprintf(dir, sizeof(dir), "%s/new", f->dir);
+	config.data_dir = dir;
+	assert_int_equal(huffle_open(&node, &config, error), -EINVAL);
+	if (strstr(error, text) == NULL) {
+		fail_msg("'%s' is not in: %s", text, error);
+	}
+}
+
+/* Nobody is let in by mistake. */
+static void what_is_not_safe_is_refused(void **state)
+{
+	struct fixture *f = *state;
+	struct huffle_config config = {.listen = "0.0.0.0:8740",
+				       .advertise = "10.0.0.1:8740"};
+
+	assert_refused(f, config, "set insecure");
+	config.token = "fifteen bytes..";
+	config.token_len = 15;
+	assert_refused(f, config, "16 to 4096");
+	config.insecure = 1;
+	assert_refused(f, config, "16 to 4096");
+	config.token_len = 4097;
+	assert_refused(f, config, "16 to 4096");
+	config.token = NULL;
+	config.advertise = NULL;
+	assert_refused(f, config, "wildcard");
+	config.insecure = 0;
+	config.listen = "[::]:8740";
+	assert_refused(f, config, "wildcard");
+	config.listen = "host.example:8740";
+	assert_refused(f, config, "set insecure");
+	config.listen = "[::1]:8740";
+	config.heartbeat_ms = 500;
+	assert_refused(f, config, "three times");
+	config.heartbeat_ms = 0;
+	config.request_timeout_ms = 500;
+	assert_refused(f, config, "request_timeout_ms");
+	config.request_timeout_ms = 0;
+	config.value_max_bytes = (UINT64_C(1) << 40) + 1;
+	assert_refused(f, config, "value_max_bytes");
+}
+
+static void quotas_are_kept(void **state)
+{
+	static const char value[1001];
+	struct fixture *f = *state;
+	char error[HUFFLE_ERROR_MAX] = "";
+	struct huffle_config config = {
+		.data_dir = f->dir,
+		.listen = f->listen,
+		.bootstrap = 1,
+		.request_timeout_ms = READY_MS,
+		.value_max_bytes = 1000,
+	};
+
+	huffle_close(f->node);
+	assert_int_equal(huffle_open(&f->node, &config, error), 0);
+	assert_int_equal(huffle_wait(f->node, READY_MS), 0);
+	assert_int_equal(huffle_set(f->node, "k", value, sizeof(value)),
+			 -EFBIG);
+	assert_int_equal(huffle_set(f->node, "k", value, sizeof(value) - 1), 0);
+	huffle_close(f->node);
+	config.disk_reserve_bytes = UINT64_C(1) << 62; /* Of no disk. */
+	assert_int_equal(huffle_open(&f->node, &config, error), 0);
+	assert_int_equal(huffle_wait(f->node, READY_MS), 0);
+	assert_int_equal(huffle_set(f->node, "k", "v", 1), -ENOSPC);
+	assert_int_equal(huffle_delete(f->node, "k"), 0);
+}
+
+static void opening_says_what_is_wrong(void **state)
+{
+	struct fixture *f = *state;
+	char error[HUFFLE_ERROR_MAX] = "";
+	struct huffle_config config = {.data_dir = f->dir, .listen = "x"};
+	struct huffle_node *node;
+	struct huffle_status status;
+
+	assert_int_equal(try_open(f, &node, error), -EBUSY);
+	assert_non_null(strstr(error, f->dir));
+	config.listen = f->listen;
+	config.join = "h1:1,h2";
+	assert_int_equal(huffle_open(&node, &config, error), -EINVAL);
+	assert_non_null(strstr(error, "join"));
+	config.join = "h1:1,h2:2,";
+	assert_int_equal(huffle_open(&node, &config, error), -EINVAL);
+	config.join = "h1:1,h2:2"; /* That is not what is wrong. */
+	config.name = "a b";
+	assert_int_equal(huffle_open(&node, &config, error), -EINVAL);
+	assert_non_null(strstr(error, "blanks"));
+	huffle_status(f->node, &status);
+	assert_string_equal(status.state, "leader");
+	assert_string_equal(status.leader_address, f->listen);
+	assert_int_equal(status.voters, 1);
+	assert_int_equal(huffle_join(f->node, f->listen), -EEXIST);
+	assert_int_equal(huffle_remove(f->node, f->listen), -EBUSY);
+	assert_int_equal(huffle_remove(f->node, "127.0.0.1:1"), -ENOENT);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(what_is_set_can_be_read_and_deleted),
+		TEST(parents_are_made_however_many),
+		TEST(keys_are_paths),
+		TEST(deleting_what_is_not_there_costs_nothing),
+		TEST(what_is_no_key_is_refused),
+		TEST(the_largest_value_fits),
+		TEST(limits_are_kept),
+		TEST(many_are_under_way_at_once),
+		TEST(closing_ends_who_goes_on_and_on),
+		TEST(it_is_all_there_after_closing),
+		TEST(a_node_that_has_failed_says_so),
+		TEST(waiting_takes_no_longer_than_was_said),
+		TEST(what_is_not_safe_is_refused),
+		TEST(quotas_are_kept),
+		TEST(opening_says_what_is_wrong),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

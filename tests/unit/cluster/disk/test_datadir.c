@@ -1,0 +1,641 @@
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "cluster/disk/datadir.h"
+#include "tests/lib/fixtures/tempdir.h"
+
+enum { CHILD_S = 60 };
+
+struct fixture {
+	char dir[TEMPDIR_MAX];
+	char path[TEMPDIR_MAX + 32];
+	struct datadir d;
+	struct err err;
+};
+
+/* fsync(2) fails when that many have been made; 0: never. */
+static unsigned fsyncs_left;
+
+/* The linker puts it in the place of the real one (--wrap). */
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+int __wrap_fsync(int fd);
+int __real_fsync(int fd);
+
+int __wrap_fsync(int fd)
+{
+	if (fsyncs_left > 0 && --fsyncs_left == 0) {
+		errno = EIO;
+		return -1;
+	}
+	return __real_fsync(fd);
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+static int set_up(void **state)
+{
+	struct fixture *f = calloc(1, sizeof(*f));
+
+	assert_non_null(f);
+	tempdir_create(f->dir);
+	(void)snprintf(f->path, sizeof(f->path), "%s/a/b/data", f->dir);
+	f->d.lock_fd = -1;
+	*state = f;
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	struct fixture *f = *state;
+
+	datadir_close(&f->d);
+	tempdir_remove(f->dir);
+	free(f);
+	return 0;
+}
+
+static int try_open(struct fixture *f)
+{
+	datadir_close(&f->d);
+	memset(&f->err, 0, sizeof(f->err));
+	return datadir_open(&f->d, f->path, &f->err);
+}
+
+static void must_open(struct fixture *f)
+{
+	int rv = try_open(f);
+
+	if (rv != 0) {
+		fail_msg("datadir_open: %d: %s", rv, f->err.text);
+	}
+}
+
+static void in(struct fixture *f, const char *name, char out[512])
+{
+	(void)snprintf(out, 512, "%s/%s", f->path, name);
+}
+
+static bool exists(struct fixture *f, const char *name)
+{
+	char path[512];
+
+	in(f, name, path);
+	return access(path, F_OK) == 0;
+}
+
+static void make_file(struct fixture *f, const char *name)
+{
+	char path[512];
+	int fd;
+
+	in(f, name, path);
+	fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+	assert_true(fd >= 0);
+	(void)close(fd);
+}
+
+static void make_dir(struct fixture *f, const char *name)
+{
+	char path[512];
+
+	in(f, name, path);
+	assert_int_equal(mkdir(path, 0700), 0);
+}
+
+static void a_blank_one_is_made_with_what_is_above_it(void **state)
+{
+	struct fixture *f = *state;
+	mode_t mask = umask(077); /* As in the daemon. */
+	char parent[512];
+	struct stat st;
+
+	must_open(f);
+	(void)umask(mask);
+	assert_int_equal(stat(f->path, &st), 0);
+	assert_int_equal(st.st_mode & 0777, 0700);
+	in(f, "..", parent);
+	assert_int_equal(stat(parent, &st), 0);
+	assert_int_equal(st.st_mode & 0777, 0755);
+	in(f, "../..", parent);
+	assert_int_equal(stat(parent, &st), 0);
+	assert_int_equal(st.st_mode & 0777, 0755);
+	assert_true(f->d.node_id != 0);
+	assert_int_equal(f->d.cluster_id, 0);
+	assert_non_null(strstr(f->d.db, "/a/b/data/db-1"));
+	assert_non_null(strstr(f->d.vote, "/a/b/data/vote"));
+	assert_non_null(strstr(f->d.log, "/a/b/data/log"));
+}
+
+static void its_identity_stays(void **state)
+{
+	struct fixture *f = *state;
+	uint64_t id;
+
+	must_open(f);
+	id = f->d.node_id;
+	assert_int_equal(datadir_set_cluster(&f->d, 77, &f->err), 0);
+	must_open(f);
+	assert_int_equal(f->d.node_id, id);
+	assert_int_equal(f->d.cluster_id, 77);
+}
+
+static void two_in_one_process_are_refused(void **state)
+{
+	struct fixture *f = *state;
+	struct datadir second;
+	char pid[32];
+
+	must_open(f);
+	assert_int_equal(datadir_open(&second, f->path, &f->err), -EBUSY);
+	assert_int_equal(f->err.exit_status, ERR_EXIT_IN_USE);
+	(void)snprintf(pid, sizeof(pid), "process %ld", (long)getpid());
+	assert_non_null(strstr(f->err.text, pid));
+	/* Nor did that attempt let go of the lock. */
+	assert_int_equal(datadir_open(&second, f->path, &f->err), -EBUSY);
+}
+
+static void another_process_is_refused(void **state)
+{
+	struct fixture *f = *state;
+	struct datadir second;
+	int status;
+	pid_t pid;
+
+	must_open(f);
+	pid = fork();
+	assert_true(pid >= 0);
+	if (pid == 0) {
+		/* Its copy of our descriptor holds the same lock. */
+		_exit(datadir_open(&second, f->path, &f->err) == -EBUSY ? 0
+									: 1);
+	}
+	assert_int_equal(waitpid(pid, &status, 0), pid);
+	assert_int_equal(status, 0);
+	datadir_close(&f->d);
+	must_open(f);
+}
+
+static void *close_later(void *datadir)
+{
+	(void)usleep(1500 * 1000); /* Longer than any holder is waited for. */
+	datadir_close(datadir);
+	return NULL;
+}
+
+static void a_holder_that_is_stopping_is_waited_for(void **state)
+{
+	struct fixture *f = *state;
+	struct datadir first;
+	pthread_t thread;
+	int rv;
+
+	assert_int_equal(datadir_open(&first, f->path, &f->err), 0);
+	datadir_stopping(&first);
+	assert_int_equal(pthread_create(&thread, NULL, close_later, &first), 0);
+	rv = try_open(f);
+	assert_int_equal(pthread_join(thread, NULL), 0);
+	assert_int_equal(rv, 0);
+}
+
+/* Between fork(2) and execve(2) each child has a copy of the descriptor. */
+static void a_child_does_not_keep_the_lock(void **state)
+{
+	struct fixture *f = *state;
+	pid_t pid;
+	int rv;
+
+	must_open(f);
+	pid = fork();
+	assert_true(pid >= 0);
+	if (pid == 0) {
+		(void)alarm(CHILD_S); /* Whatever becomes of the test. */
+		(void)pause();
+		_exit(0);
+	}
+	datadir_close(&f->d);
+	rv = datadir_open(&f->d, f->path, &f->err);
+	assert_int_equal(kill(pid, SIGKILL), 0);
+	assert_int_equal(waitpid(pid, NULL, 0), pid);
+	assert_int_equal(rv, 0);
+}
+
+static void a_directory_of_somebody_else_is_left_alone(void **state)
+{
+	struct fixture *f = *state;
+
+	must_open(f);
+	datadir_close(&f->d);
+	tempdir_remove(f->path);
+	assert_int_equal(mkdir(f->path, 0755), 0);
+	make_file(f, "thesis");
+	assert_int_equal(try_open(f), -ENOTEMPTY);
+	assert_int_equal(f->err.exit_status, ERR_EXIT_USAGE);
+	assert_non_null(strstr(f->err.text, "thesis"));
+	assert_false(exists(f, "LOCK"));
+}
+
+/* People mount a disk there. */
+static void lost_and_found_is_no_obstacle(void **state)
+{
+	struct fixture *f = *state;
+
+	must_open(f);
+	datadir_close(&f->d);
+	tempdir_remove(f->path);
+	assert_int_equal(mkdir(f->path, 0755), 0);
+	make_dir(f, "lost+found");
+	must_open(f);
+	assert_true(exists(f, "lost+found"));
+}
+
+/* Each byte of each of the two files, one bit. */
+static void one_flipped_bit_is_damage(void **state)
+{
+	static const char *const names[] = {"identity", "current"};
+	struct fixture *f = *state;
+	char path[512];
+	struct stat st;
+	uint8_t byte;
+	size_t i;
+	off_t at;
+
+	must_open(f);
+	datadir_close(&f->d);
+	make_dir(f, "db-1");
+	for (i = 0; i < 2; i++) {
+		int fd;
+
+		in(f, names[i], path);
+		assert_int_equal(stat(path, &st), 0);
+		fd = open(path, O_RDWR | O_CLOEXEC);
+		assert_true(fd >= 0);
+		for (at = 0; at < st.st_size; at++) {
+			assert_int_equal(pread(fd, &byte, 1, at), 1);
+			byte ^= (uint8_t)(1U << (at % 7));
+			assert_int_equal(pwrite(fd, &byte, 1, at), 1);
+			assert_int_equal(try_open(f), -EBADMSG);
+			assert_int_equal(f->err.exit_status, ERR_EXIT_CORRUPT);
+			assert_non_null(strstr(f->err.text, names[i]));
+			byte ^= (uint8_t)(1U << (at % 7));
+			assert_int_equal(pwrite(fd, &byte, 1, at), 1);
+		}
+		(void)close(fd);
+	}
+	must_open(f);
+	assert_true(exists(f, "db-1"));
+}
+
+/* Behind what a text ends with. */
+static void more_bytes_are_damage(void **state)
+{
+	static const char *const names[] = {"identity", "current", "address"};
+	struct fixture *f = *state;
+	char path[512];
+	struct stat st;
+	size_t i;
+
+	must_open(f);
+	assert_int_equal(datadir_set_address(&f->d, "a:1", &f->err), 0);
+	datadir_close(&f->d);
+	for (i = 0; i < 3; i++) {
+		int fd;
+
+		in(f, names[i], path);
+		assert_int_equal(stat(path, &st), 0);
+		fd = open(path, O_RDWR | O_CLOEXEC);
+		assert_true(fd >= 0);
+		assert_int_equal(pwrite(fd, "\0rot", 4, st.st_size), 4);
+		assert_int_equal(try_open(f), -EBADMSG);
+		assert_int_equal(f->err.exit_status, ERR_EXIT_CORRUPT);
+		assert_non_null(strstr(f->err.text, names[i]));
+		assert_int_equal(ftruncate(fd, st.st_size), 0);
+		(void)close(fd);
+	}
+	must_open(f);
+}
+
+static void put_text(struct fixture *f, const char *name, const char *text)
+{
+	char path[512];
+	int fd;
+
+	in(f, name, path);
+	fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+	assert_true(fd >= 0);
+	assert_int_equal(write(fd, text, strlen(text)), strlen(text));
+	(void)close(fd);
+}
+
+/* Only what it would write itself is taken, to the byte: huffleraft-log(5). */
+static void the_files_are_these_bytes(void **state)
+{
+	struct fixture *f = *state;
+	char path[512];
+
+	must_open(f);
+	datadir_close(&f->d);
+	make_dir(f, "db-7");
+	put_text(f, "identity",
+		 "format = 1\n"
+		 "node = 0123456789abcdef\n"
+		 "cluster = fedcba9876543210\n"
+		 "checksum = fb06619caa2164d2\n");
+	put_text(f, "current", "db-7\nchecksum = 9b07ea26d17f730d\n");
+	must_open(f);
+	assert_true(f->d.node_id == 0x0123456789abcdef);
+	assert_true(f->d.cluster_id == 0xfedcba9876543210);
+	assert_int_equal(f->d.base_index, 0);
+	put_text(f, "current",
+		 "db-7\nindex 77\nterm 5\nchecksum = b6c7c4b4d962288f\n");
+	must_open(f);
+	in(f, "db-7", path);
+	assert_string_equal(strrchr(f->d.db, '/'), strrchr(path, '/'));
+	assert_int_equal(f->d.base_index, 77);
+	assert_int_equal(f->d.base_term, 5);
+	assert_false(f->d.log_fits);
+	put_text(
+		f, "current",
+		"db-7\nindex 77\nterm 5\nfitted\nchecksum = cf4ca6caad9b5607\n");
+	must_open(f);
+	assert_int_equal(f->d.base_index, 77);
+	assert_true(f->d.log_fits);
+}
+
+static void one_of_a_newer_version_is_refused(void **state)
+{
+	struct fixture *f = *state;
+
+	must_open(f);
+	datadir_close(&f->d);
+	put_text(f, "identity",
+		 "format = 2\n"
+		 "node = 0123456789abcdef\n"
+		 "cluster = fedcba9876543210\n"
+		 "checksum = e2baf77c3cb2c8d6\n");
+	assert_int_equal(try_open(f), -EOPNOTSUPP);
+	assert_int_equal(f->err.exit_status, ERR_EXIT_MISMATCH);
+	assert_non_null(strstr(f->err.text, "identity: format 2 is newer"));
+}
+
+static void what_is_missing_is_damage(void **state)
+{
+	struct fixture *f = *state;
+	char path[512];
+
+	must_open(f);
+	datadir_close(&f->d);
+	make_dir(f, "db-1");
+	in(f, "current", path);
+	assert_int_equal(unlink(path), 0);
+	assert_int_equal(try_open(f), -EBADMSG);
+	assert_non_null(strstr(f->err.text, "current"));
+	in(f, "identity", path);
+	assert_int_equal(unlink(path), 0);
+	assert_int_equal(try_open(f), -EBADMSG);
+	assert_non_null(strstr(f->err.text, "identity"));
+	assert_true(exists(f, "db-1"));
+}
+
+static void leftovers_are_removed_and_links_not_followed(void **state)
+{
+	struct fixture *f = *state;
+	char outside[512];
+	char link_path[512];
+
+	must_open(f);
+	datadir_close(&f->d);
+	make_dir(f, "db-1");
+	make_dir(f, "db-2");
+	make_file(f, "db-2/table");
+	make_dir(f, "db-1-flush.tmp");
+	make_file(f, "db-1-flush.tmp/x");
+	make_file(f, "identity.tmp");
+	make_file(f, "keep");
+	make_file(f, "ballast");
+	make_file(f, "ballast.tmp");
+	(void)snprintf(outside, sizeof(outside), "%s/outside", f->dir);
+	assert_int_equal(mkdir(outside, 0700), 0);
+	in(f, "db-2/link", link_path);
+	assert_int_equal(symlink(outside, link_path), 0);
+	must_open(f);
+	assert_true(exists(f, "db-1"));
+	assert_true(exists(f, "keep"));
+	assert_true(exists(f, "ballast"));
+	assert_false(exists(f, "ballast.tmp"));
+	assert_false(exists(f, "db-2"));
+	assert_false(exists(f, "db-1-flush.tmp"));
+	assert_false(exists(f, "identity.tmp"));
+	assert_int_equal(access(outside, F_OK), 0);
+}
+
+static void another_database_takes_over(void **state)
+{
+	struct fixture *f = *state;
+	char next[DATADIR_PATH_MAX];
+	char path[512];
+
+	must_open(f);
+	assert_int_equal(f->d.base_index, 0);
+	datadir_next_db(&f->d, next);
+	in(f, "db-2", path);
+	assert_string_equal(strrchr(next, '/'), "/db-2");
+	assert_int_equal(mkdir(f->d.db, 0700), 0);
+	assert_int_equal(mkdir(next, 0700), 0);
+	assert_int_equal(datadir_switch(&f->d, 77, 5, &f->err), 0);
+	assert_string_equal(f->d.db, next);
+	must_open(f);
+	assert_string_equal(f->d.db, next);
+	assert_int_equal(f->d.base_index, 77);
+	assert_int_equal(f->d.base_term, 5);
+	assert_false(f->d.log_fits);
+	assert_int_equal(datadir_log_fits(&f->d, &f->err), 0);
+	must_open(f);
+	assert_int_equal(f->d.base_index, 77);
+	assert_true(f->d.log_fits);
+	assert_false(exists(f, "db-1")); /* A leftover now. */
+	assert_true(exists(f, "db-2"));
+	datadir_next_db(&f->d, next);
+	assert_string_equal(strrchr(next, '/'), "/db-3");
+}
+
+/* `current` as it is then is what the next start goes by. */
+static void a_switch_that_fails_says_which_one_is_named(void **state)
+{
+	struct fixture *f = *state;
+	char old[DATADIR_PATH_MAX];
+	char next[DATADIR_PATH_MAX];
+
+	must_open(f);
+	datadir_next_db(&f->d, next);
+	memcpy(old, f->d.db, sizeof(old));
+	fsyncs_left = 1; /* Of the file. */
+	assert_int_equal(datadir_switch(&f->d, 77, 5, &f->err), -EIO);
+	assert_string_equal(f->d.db, old);
+	assert_int_equal(f->d.base_index, 0);
+	must_open(f);
+	assert_string_equal(f->d.db, old);
+	fsyncs_left = 2; /* Of its name. */
+	assert_int_equal(datadir_switch(&f->d, 77, 5, &f->err), -EIO);
+	assert_non_null(strstr(f->err.text, "current"));
+	assert_string_equal(f->d.db, next);
+	assert_int_equal(f->d.base_index, 77);
+	must_open(f);
+	assert_string_equal(f->d.db, next);
+}
+
+static void a_file_is_no_data_directory(void **state)
+{
+	struct fixture *f = *state;
+	int fd;
+
+	(void)snprintf(f->path, sizeof(f->path), "%s/file", f->dir);
+	fd = open(f->path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+	assert_true(fd >= 0);
+	(void)close(fd);
+	assert_true(try_open(f) < 0);
+	assert_non_null(strstr(f->err.text, f->path));
+}
+
+static void a_path_may_be_too_long(void **state)
+{
+	struct fixture *f = *state;
+	char path[5000];
+
+	memset(path, 'x', sizeof(path));
+	path[0] = '/';
+	path[sizeof(path) - 1] = '\0';
+	assert_int_equal(datadir_open(&f->d, path, &f->err), -ENAMETOOLONG);
+	assert_int_equal(f->err.exit_status, ERR_EXIT_USAGE);
+}
+
+static int try_look(struct fixture *f, struct datadir *d)
+{
+	memset(&f->err, 0, sizeof(f->err));
+	return datadir_look(d, f->path, &f->err);
+}
+
+static void looking_changes_nothing(void **state)
+{
+	struct fixture *f = *state;
+	struct datadir a;
+	struct datadir b;
+
+	must_open(f);
+	assert_int_equal(try_look(f, &a), -EBUSY);
+	assert_int_equal(f->err.exit_status, ERR_EXIT_IN_USE);
+	make_dir(f, "db-7");
+	make_file(f, "vote.tmp");
+	datadir_close(&f->d);
+	assert_int_equal(try_look(f, &a), 0);
+	assert_int_equal(a.node_id, f->d.node_id);
+	assert_string_equal(a.db, f->d.db);
+	assert_true(exists(f, "db-7"));
+	assert_true(exists(f, "vote.tmp"));
+	assert_int_equal(try_look(f, &b), 0);
+	assert_int_equal(try_open(f), -EBUSY);
+	datadir_close(&a);
+	datadir_close(&b);
+	must_open(f);
+}
+
+static void only_a_data_directory_can_be_looked_at(void **state)
+{
+	struct fixture *f = *state;
+	struct datadir d;
+	char path[512];
+
+	assert_int_equal(try_look(f, &d), -ENOENT);
+	assert_int_equal(f->err.exit_status, ERR_EXIT_USAGE);
+	assert_false(exists(f, ""));
+	must_open(f);
+	datadir_close(&f->d);
+	in(f, "current", path);
+	assert_int_equal(unlink(path), 0);
+	assert_int_equal(try_look(f, &d), -ENOENT);
+	assert_int_equal(f->err.exit_status, ERR_EXIT_USAGE);
+	assert_non_null(strstr(f->err.text, "has no database yet"));
+	make_dir(f, "db-1");
+	assert_int_equal(try_look(f, &d), -EBADMSG);
+	assert_int_equal(f->err.exit_status, ERR_EXIT_CORRUPT);
+	in(f, "identity", path);
+	assert_int_equal(unlink(path), 0);
+	assert_int_equal(try_look(f, &d), -EBADMSG);
+	in(f, "db-1", path);
+	assert_int_equal(rmdir(path), 0);
+	assert_int_equal(try_look(f, &d), -ENOENT);
+	in(f, "LOCK", path);
+	assert_int_equal(unlink(path), 0);
+	assert_int_equal(try_look(f, &d), -ENOENT);
+	assert_int_equal(f->err.exit_status, ERR_EXIT_USAGE);
+	make_file(f, "letter");
+	assert_int_equal(try_look(f, &d), -ENOTEMPTY);
+	assert_false(exists(f, "LOCK"));
+	assert_false(exists(f, "identity"));
+}
+
+static void it_remembers_the_address(void **state)
+{
+	struct fixture *f = *state;
+	char path[512];
+	int fd;
+
+	must_open(f);
+	assert_string_equal(f->d.address, "");
+	assert_int_equal(datadir_set_address(&f->d, "[::1]:8740", &f->err), 0);
+	assert_int_equal(datadir_set_address(&f->d, "host:8740", &f->err), 0);
+	must_open(f);
+	assert_string_equal(f->d.address, "host:8740");
+	in(f, "address", path);
+	fd = open(path, O_WRONLY | O_CLOEXEC);
+	assert_true(fd >= 0);
+	assert_int_equal(pwrite(fd, "H", 1, 0), 1);
+	(void)close(fd);
+	assert_int_equal(try_open(f), -EBADMSG);
+	assert_int_equal(f->err.exit_status, ERR_EXIT_CORRUPT);
+	assert_non_null(strstr(f->err.text, path));
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(another_database_takes_over,
+						set_up, tear_down),
+		TEST(a_switch_that_fails_says_which_one_is_named),
+		TEST(a_blank_one_is_made_with_what_is_above_it),
+		TEST(its_identity_stays),
+		TEST(two_in_one_process_are_refused),
+		TEST(another_process_is_refused),
+		TEST(a_holder_that_is_stopping_is_waited_for),
+		TEST(a_child_does_not_keep_the_lock),
+		TEST(a_directory_of_somebody_else_is_left_alone),
+		TEST(lost_and_found_is_no_obstacle),
+		TEST(one_flipped_bit_is_damage),
+		TEST(more_bytes_are_damage),
+		TEST(the_files_are_these_bytes),
+		TEST(one_of_a_newer_version_is_refused),
+		TEST(what_is_missing_is_damage),
+		TEST(leftovers_are_removed_and_links_not_followed),
+		TEST(a_file_is_no_data_directory),
+		TEST(looking_changes_nothing),
+		TEST(only_a_data_directory_can_be_looked_at),
+		TEST(a_path_may_be_too_long),
+		TEST(it_remembers_the_address),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,294 @@
+/* cluster/file: a small file is there whole, old or new, or not at all. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "cluster/disk/file.h"
+#include "tests/lib/fixtures/tempdir.h"
+
+struct fixture {
+	char dir[TEMPDIR_MAX];
+	char path[TEMPDIR_MAX + 8];
+	char tmp[TEMPDIR_MAX + 16];
+};
+
+/* ---- Calls that fail, or do a part ------------------------------------ */
+
+enum call { CALL_NONE, CALL_PREAD, CALL_PWRITE, CALL_FSYNC, CALL_RENAME };
+
+static enum call failing;
+static int failing_errno;
+static unsigned skipped;     /* That many of them succeed before. */
+static size_t part_max;      /* What one pread or pwrite does; 0: all. */
+static unsigned interrupted; /* That many of them are. */
+
+static bool fails(enum call call)
+{
+	if (failing != call) {
+		return false;
+	}
+	if (skipped > 0) {
+		skipped--;
+		return false;
+	}
+	errno = failing_errno;
+	return true;
+}
+
+static size_t part(size_t n)
+{
+	return part_max != 0 && n > part_max ? part_max : n;
+}
+
+static bool is_interrupted(void)
+{
+	if (interrupted == 0) {
+		return false;
+	}
+	interrupted--;
+	errno = EINTR;
+	return true;
+}
+
+/* The linker puts them in the place of the real ones (--wrap). */
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+ssize_t __wrap_pread64(int fd, void *buf, size_t n, off_t offset);
+ssize_t __real_pread64(int fd, void *buf, size_t n, off_t offset);
+ssize_t __wrap_pwrite64(int fd, const void *buf, size_t n, off_t offset);
+ssize_t __real_pwrite64(int fd, const void *buf, size_t n, off_t offset);
+int __wrap_fsync(int fd);
+int __real_fsync(int fd);
+int __wrap_rename(const char *from, const char *to);
+int __real_rename(const char *from, const char *to);
+
+ssize_t __wrap_pread64(int fd, void *buf, size_t n, off_t offset)
+{
+	return fails(CALL_PREAD) || is_interrupted()
+		       ? -1
+		       : __real_pread64(fd, buf, part(n), offset);
+}
+
+ssize_t __wrap_pwrite64(int fd, const void *buf, size_t n, off_t offset)
+{
+	return fails(CALL_PWRITE) || is_interrupted()
+		       ? -1
+		       : __real_pwrite64(fd, buf, part(n), offset);
+}
+
+int __wrap_fsync(int fd)
+{
+	return fails(CALL_FSYNC) ? -1 : __real_fsync(fd);
+}
+
+int __wrap_rename(const char *from, const char *to)
+{
+	return fails(CALL_RENAME) ? -1 : __real_rename(from, to);
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+static int set_up(void **state)
+{
+	struct fixture *f = calloc(1, sizeof(*f));
+
+	assert_non_null(f);
+	tempdir_create(f->dir);
+	(void)snprintf(f->path, sizeof(f->path), "%s/file", f->dir);
+	(void)snprintf(f->tmp, sizeof(f->tmp), "%s.tmp", f->path);
+	failing = CALL_NONE;
+	skipped = 0;
+	part_max = 0;
+	interrupted = 0;
+	*state = f;
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	struct fixture *f = *state;
+
+	tempdir_remove(f->dir);
+	free(f);
+	return 0;
+}
+
+static void assert_holds(struct fixture *f, const char *text)
+{
+	char buf[64] = "";
+	int fd = open(f->path, O_RDONLY | O_CLOEXEC);
+
+	if (text == NULL) {
+		assert_true(fd < 0);
+		return;
+	}
+	assert_true(fd >= 0);
+	assert_int_equal(read(fd, buf, sizeof(buf)), strlen(text));
+	assert_string_equal(buf, text);
+	(void)close(fd);
+}
+
+static void a_file_is_replaced(void **state)
+{
+	struct fixture *f = *state;
+	struct stat st;
+
+	assert_int_equal(file_replace(f->path, "one", 3), 0);
+	assert_holds(f, "one");
+	assert_int_equal(stat(f->path, &st), 0);
+	assert_int_equal(st.st_mode & 07777, 0600);
+	assert_int_equal(file_replace(f->path, "second", 6), 0);
+	assert_holds(f, "second");
+	assert_true(access(f->tmp, F_OK) != 0);
+}
+
+/* What a crash left there is no obstacle. */
+static void an_old_temporary_file_is_overwritten(void **state)
+{
+	struct fixture *f = *state;
+	int fd = open(f->tmp, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+
+	assert_int_equal(write(fd, "longer than the new one", 23), 23);
+	(void)close(fd);
+	assert_int_equal(file_replace(f->path, "new", 3), 0);
+	assert_holds(f, "new");
+}
+
+static void a_text_is_read_whole_or_not_at_all(void **state)
+{
+	struct fixture *f = *state;
+	char text[8] = "";
+
+	assert_int_equal(file_read_text(f->path, text, sizeof(text)), -ENOENT);
+	assert_int_equal(file_replace(f->path, "seven..", 7), 0);
+	assert_int_equal(file_read_text(f->path, text, sizeof(text)), 0);
+	assert_string_equal(text, "seven..");
+	assert_int_equal(file_read_text(f->path, text, 7), -EBADMSG);
+	assert_int_equal(file_replace(f->path, "a\0b", 3), 0);
+	assert_int_equal(file_read_text(f->path, text, sizeof(text)), -EBADMSG);
+	failing = CALL_PREAD;
+	failing_errno = EIO;
+	assert_int_equal(file_read_text(f->path, text, sizeof(text)), -EIO);
+	failing = CALL_NONE;
+	/* Nobody will ever write into it. */
+	assert_int_equal(unlink(f->path), 0);
+	assert_int_equal(mkfifo(f->path, 0600), 0);
+	assert_int_equal(file_read_text(f->path, text, sizeof(text)), -EBADMSG);
+	assert_int_equal(unlink(f->path), 0);
+	assert_int_equal(symlink("elsewhere", f->path), 0);
+	assert_int_equal(file_read_text(f->path, text, sizeof(text)), -ELOOP);
+}
+
+/* Whatever fails, the file is as it was, and nothing is left behind. */
+static void a_replacement_that_fails_leaves_the_old_one(void **state)
+{
+	static const enum call calls[] = {CALL_PWRITE, CALL_FSYNC, CALL_RENAME};
+	struct fixture *f = *state;
+
+	for (size_t round = 0; round < 2; round++) {
+		for (size_t i = 0; i < sizeof(calls) / sizeof(calls[0]); i++) {
+			failing = calls[i];
+			failing_errno = i == 0 ? ENOSPC : EIO;
+			assert_int_equal(file_replace(f->path, "new", 3),
+					 -failing_errno);
+			failing = CALL_NONE;
+			assert_holds(f, round == 0 ? NULL : "old");
+			assert_true(access(f->tmp, F_OK) != 0);
+		}
+		assert_int_equal(file_replace(f->path, "old", 3), 0);
+	}
+	/* The name may not be on disk: whoever asked has to know. */
+	failing = CALL_FSYNC;
+	failing_errno = EIO;
+	skipped = 1;
+	assert_int_equal(file_replace(f->path, "new", 3), -EIO);
+}
+
+static void a_directory_that_is_not_there_is_an_error(void **state)
+{
+	struct fixture *f = *state;
+	char path[TEMPDIR_MAX + 32];
+
+	(void)snprintf(path, sizeof(path), "%s/none/file", f->dir);
+	assert_int_equal(file_replace(path, "x", 1), -ENOENT);
+	assert_int_equal(file_sync_parent(path), -ENOENT);
+	assert_int_equal(file_sync_parent("/"), 0);
+	assert_int_equal(file_sync_parent("name-without-a-directory"), 0);
+}
+
+static void a_path_may_be_too_long(void **state)
+{
+	char path[PATH_MAX + 1];
+
+	(void)state;
+	memset(path, 'a', sizeof(path) - 1);
+	path[sizeof(path) - 1] = '\0';
+	assert_int_equal(file_sync_parent(path), -ENAMETOOLONG);
+	path[PATH_MAX - 3] = '\0';
+	assert_int_equal(file_replace(path, "x", 1), -ENAMETOOLONG);
+}
+
+static void parts_and_interruptions_are_gone_on_after(void **state)
+{
+	struct fixture *f = *state;
+	char buf[11] = "";
+	int fd;
+
+	part_max = 3;
+	interrupted = 2;
+	assert_int_equal(file_replace(f->path, "0123456789", 10), 0);
+	part_max = 0;
+	assert_holds(f, "0123456789");
+	fd = open(f->path, O_RDONLY | O_CLOEXEC);
+	part_max = 3;
+	interrupted = 2;
+	assert_int_equal(file_read(fd, buf, 8, 2), 0);
+	assert_string_equal(buf, "23456789");
+	(void)close(fd);
+}
+
+static void a_file_that_is_too_short_is_damage(void **state)
+{
+	struct fixture *f = *state;
+	char buf[8];
+	int fd;
+
+	assert_int_equal(file_replace(f->path, "0123", 4), 0);
+	fd = open(f->path, O_RDONLY | O_CLOEXEC);
+	assert_int_equal(file_read(fd, buf, 5, 0), -EBADMSG);
+	assert_int_equal(file_read(fd, buf, 1, 4), -EBADMSG);
+	assert_int_equal(file_read(fd, buf, 0, 9), 0);
+	failing = CALL_PREAD;
+	failing_errno = EIO;
+	assert_int_equal(file_read(fd, buf, 1, 0), -EIO);
+	(void)close(fd);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(a_file_is_replaced),
+		TEST(an_old_temporary_file_is_overwritten),
+		TEST(a_text_is_read_whole_or_not_at_all),
+		TEST(a_replacement_that_fails_leaves_the_old_one),
+		TEST(a_directory_that_is_not_there_is_an_error),
+		TEST(a_path_may_be_too_long),
+		TEST(parts_and_interruptions_are_gone_on_after),
+		TEST(a_file_that_is_too_short_is_damage),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,500 @@
+/*
+ * The vote: what was saved is never forgotten, whatever became of the save
+ * after it.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <xxhash.h>
+
+#include "cluster/disk/vote.h"
+#include "tests/lib/fixtures/tempdir.h"
+
+enum { SLOT = 4096, USED = 48 };
+
+struct fixture {
+	char dir[TEMPDIR_MAX];
+	char path[TEMPDIR_MAX + 8];
+	struct vote *vote;
+	struct err err;
+};
+
+/* ---- A disk that fails -------------------------------------------------- */
+
+/* The write or sync with this number fails, and all behind it; 0: none. */
+static unsigned fail_at;
+static unsigned calls;
+static int fail_errno = EIO;
+static bool second_copy_written;
+static bool unreadable[2]; /* The disk cannot read this slot. */
+
+static bool fails(void)
+{
+	calls++;
+	if (fail_at == 0 || calls < fail_at) {
+		return false;
+	}
+	errno = fail_errno;
+	return true;
+}
+
+/* The linker puts them in the place of the real ones (--wrap). */
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+ssize_t __wrap_pwrite64(int fd, const void *buf, size_t n, off_t offset);
+ssize_t __real_pwrite64(int fd, const void *buf, size_t n, off_t offset);
+ssize_t __wrap_pread64(int fd, void *buf, size_t n, off_t offset);
+ssize_t __real_pread64(int fd, void *buf, size_t n, off_t offset);
+int __wrap_fdatasync(int fd);
+int __real_fdatasync(int fd);
+
+ssize_t __wrap_pwrite64(int fd, const void *buf, size_t n, off_t offset)
+{
+	if (fails()) {
+		/* Half of it may have gone to the disk. */
+		(void)!__real_pwrite64(fd, buf, n / 128, offset);
+		errno = fail_errno;
+		return -1;
+	}
+	second_copy_written = second_copy_written || offset == SLOT;
+	return __real_pwrite64(fd, buf, n, offset);
+}
+
+ssize_t __wrap_pread64(int fd, void *buf, size_t n, off_t offset)
+{
+	off_t slot;
+
+	for (slot = 0; slot < 2; slot++) {
+		if (unreadable[slot] && offset < (slot + 1) * SLOT &&
+		    offset + (off_t)n > slot * SLOT) {
+			errno = EIO;
+			return -1;
+		}
+	}
+	return __real_pread64(fd, buf, n, offset);
+}
+
+int __wrap_fdatasync(int fd)
+{
+	return fails() ? -1 : __real_fdatasync(fd);
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+static void fail_from(unsigned number)
+{
+	calls = 0;
+	fail_at = number;
+}
+
+static int set_up(void **state)
+{
+	struct fixture *f = calloc(1, sizeof(*f));
+
+	assert_non_null(f);
+	fail_from(0);
+	memset(unreadable, 0, sizeof(unreadable));
+	tempdir_create(f->dir);
+	(void)snprintf(f->path, sizeof(f->path), "%s/vote", f->dir);
+	thread_become_loop();
+	*state = f;
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	struct fixture *f = *state;
+
+	vote_close(f->vote);
+	tempdir_remove(f->dir);
+	free(f);
+	return 0;
+}
+
+static void reopen(struct fixture *f)
+{
+	vote_close(f->vote);
+	f->vote = NULL;
+	assert_int_equal(vote_open(&f->vote, f->path, &f->err), 0);
+}
+
+static void save(struct fixture *f, uint64_t term, uint64_t voted_for)
+{
+	assert_on_loop();
+	assert_int_equal(vote_save(f->vote, term, voted_for), 0);
+}
+
+static void assert_vote(struct fixture *f, uint64_t term, uint64_t voted_for)
+{
+	assert_int_equal(vote_term(f->vote), term);
+	assert_int_equal(vote_voted_for(f->vote), voted_for);
+}
+
+static void poke(struct fixture *f, off_t at, uint8_t mask)
+{
+	int fd = open(f->path, O_RDWR | O_CLOEXEC);
+	uint8_t byte;
+
+	assert_true(fd >= 0);
+	assert_int_equal(pread(fd, &byte, 1, at), 1);
+	byte ^= mask;
+	assert_int_equal(pwrite(fd, &byte, 1, at), 1);
+	(void)close(fd);
+}
+
+static void a_new_one_has_no_vote(void **state)
+{
+	struct fixture *f = *state;
+
+	reopen(f);
+	assert_vote(f, 0, 0);
+	reopen(f);
+	assert_vote(f, 0, 0);
+}
+
+static void what_was_saved_last_is_there(void **state)
+{
+	struct fixture *f = *state;
+
+	reopen(f);
+	save(f, 1, 5);
+	save(f, 7, 0);
+	assert_vote(f, 7, 0);
+	reopen(f);
+	assert_vote(f, 7, 0);
+	save(f, 8, 6);
+	reopen(f);
+	assert_vote(f, 8, 6);
+}
+
+/* Whatever a crash left of one copy, the other one is whole. */
+static void one_copy_is_enough(void **state)
+{
+	struct fixture *f = *state;
+	off_t at;
+	int slot;
+
+	reopen(f);
+	save(f, 3, 4);
+	for (slot = 0; slot < 2; slot++) {
+		for (at = 0; at < USED; at++) {
+			poke(f, (off_t)slot * SLOT + at, 0x10);
+			reopen(f);
+			assert_vote(f, 3, 4);
+			/* It was repaired: the other one may go now. */
+			poke(f, (off_t)(1 - slot) * SLOT + at, 0x10);
+			reopen(f);
+			assert_vote(f, 3, 4);
+		}
+	}
+}
+
+/* A disk may lose a sector; writing it anew mends that as a rule. */
+static void a_copy_that_cannot_be_read_is_a_damaged_one(void **state)
+{
+	struct fixture *f = *state;
+	int slot;
+
+	reopen(f);
+	save(f, 3, 4);
+	for (slot = 0; slot < 2; slot++) {
+		unreadable[slot] = true;
+		reopen(f);
+		unreadable[slot] = false;
+		assert_vote(f, 3, 4);
+	}
+	vote_close(f->vote);
+	f->vote = NULL;
+	unreadable[0] = true;
+	unreadable[1] = true;
+	assert_int_equal(vote_open(&f->vote, f->path, &f->err), -EIO);
+	assert_int_equal(f->err.exit_status, ERR_EXIT_FAILURE);
+	assert_non_null(strstr(f->err.text, f->path));
+}
+
+/* The file stays open, so that the copy can be put back. */
+static int read_second_copy(const struct fixture *f, uint8_t copy[SLOT])
+{
+	int fd = open(f->path, O_RDWR | O_CLOEXEC);
+
+	assert_true(fd >= 0);
+	assert_int_equal(pread(fd, copy, SLOT, SLOT), SLOT);
+	return fd;
+}
+
+/* A save that was cut off between its two copies has taken place. */
+static void the_newer_copy_counts(void **state)
+{
+	struct fixture *f = *state;
+	uint8_t old[SLOT];
+	int fd;
+
+	reopen(f);
+	save(f, 3, 4);
+	fd = read_second_copy(f, old);
+	save(f, 4, 9);
+	assert_int_equal(pwrite(fd, old, SLOT, SLOT), SLOT);
+	(void)close(fd);
+	reopen(f);
+	assert_vote(f, 4, 9);
+	poke(f, 0, 1); /* The repaired one holds it too. */
+	reopen(f);
+	assert_vote(f, 4, 9);
+}
+
+static void look(struct fixture *f, bool torn)
+{
+	bool told = !torn;
+
+	vote_close(f->vote);
+	f->vote = NULL;
+	assert_int_equal(vote_look(&f->vote, f->path, &told, &f->err), 0);
+	assert_int_equal(told, torn);
+}
+
+/* Who only looks leaves it as it is. */
+static void looking_mends_nothing(void **state)
+{
+	struct fixture *f = *state;
+	bool torn;
+
+	assert_int_equal(vote_look(&f->vote, f->path, &torn, &f->err), -ENOENT);
+	reopen(f);
+	save(f, 3, 4);
+	look(f, false);
+	assert_vote(f, 3, 4);
+	poke(f, SLOT, 1);
+	look(f, true);
+	assert_vote(f, 3, 4);
+	look(f, true);
+	poke(f, 0, 1);
+	vote_close(f->vote);
+	f->vote = NULL;
+	assert_int_equal(vote_look(&f->vote, f->path, &torn, &f->err),
+			 -EBADMSG);
+	assert_int_equal(f->err.exit_status, ERR_EXIT_CORRUPT);
+	poke(f, SLOT, 1);
+	reopen(f); /* Mends the other one. */
+	look(f, false);
+}
+
+static void both_damaged_is_refused(void **state)
+{
+	struct fixture *f = *state;
+	off_t at;
+
+	reopen(f);
+	save(f, 3, 4);
+	vote_close(f->vote);
+	f->vote = NULL;
+	for (at = 0; at < USED; at++) {
+		poke(f, at, 1);
+		poke(f, SLOT + at, 2);
+		assert_int_equal(vote_open(&f->vote, f->path, &f->err),
+				 -EBADMSG);
+		assert_int_equal(f->err.exit_status, ERR_EXIT_CORRUPT);
+		assert_non_null(strstr(f->err.text, f->path));
+		poke(f, at, 1);
+		poke(f, SLOT + at, 2);
+	}
+	reopen(f);
+	assert_vote(f, 3, 4);
+}
+
+static void a_cut_file_is_refused(void **state)
+{
+	struct fixture *f = *state;
+
+	reopen(f);
+	vote_close(f->vote);
+	f->vote = NULL;
+	assert_int_equal(truncate(f->path, 2 * SLOT - 1), 0);
+	assert_int_equal(vote_open(&f->vote, f->path, &f->err), -EBADMSG);
+	assert_int_equal(truncate(f->path, 0), 0);
+	assert_int_equal(vote_open(&f->vote, f->path, &f->err), -EBADMSG);
+}
+
+/*
+ * A save is a write and a sync of each slot. One that failed is told, so that
+ * the node stops; then the file has the vote before it or the new one.
+ */
+static void a_save_that_fails_is_told(void **state)
+{
+	struct fixture *f = *state;
+	unsigned number;
+
+	assert_on_loop();
+	for (number = 1; number <= 4; number++) {
+		uint64_t term = UINT64_C(10) * number;
+
+		reopen(f);
+		save(f, term, 4);
+		fail_from(number);
+		assert_int_equal(vote_save(f->vote, term + 1, 9), -EIO);
+		assert_true(calls >= number);
+		fail_from(0);
+		reopen(f);
+		if (number == 1) {
+			assert_vote(f, term,
+				    4); /* Nothing whole was written. */
+		} else {
+			assert_vote(f, term + 1, 9);
+		}
+	}
+	fail_from(5);
+	save(f, 100, 1); /* There is no fifth call. */
+}
+
+static void a_failed_save_returns_its_cause(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_on_loop();
+	reopen(f);
+	fail_errno = ENOSPC;
+	fail_from(1);
+	assert_int_equal(vote_save(f->vote, 3, 4), -ENOSPC);
+	fail_errno = EIO;
+	fail_from(0);
+}
+
+/* Opening repairs the other slot; if it cannot, it says so. */
+static void a_repair_that_fails_is_told(void **state)
+{
+	struct fixture *f = *state;
+
+	reopen(f);
+	save(f, 3, 4);
+	poke(f, SLOT, 1);
+	vote_close(f->vote);
+	f->vote = NULL;
+	fail_from(1);
+	assert_int_equal(vote_open(&f->vote, f->path, &f->err), -EIO);
+	assert_int_equal(f->err.exit_status, ERR_EXIT_FAILURE);
+	assert_non_null(strstr(f->err.text, f->path));
+	fail_from(0);
+}
+
+/*
+ * A save ended when its second copy was in the cache only, and the next process
+ * goes by it. Then power fails in the middle of a save of its own.
+ */
+static void what_was_found_outlasts_a_power_cut(void **state)
+{
+	struct fixture *f = *state;
+	uint8_t old[SLOT];
+	int fd;
+
+	reopen(f);
+	save(f, 3, 4);
+	fd = read_second_copy(f, old);
+	assert_on_loop();
+	fail_from(4); /* The sync of the second copy. */
+	assert_int_equal(vote_save(f->vote, 4, 9), -EIO);
+	fail_from(0);
+	second_copy_written = false;
+	reopen(f);
+	assert_vote(f, 4, 9);
+	if (!second_copy_written) { /* The disk never had it. */
+		assert_int_equal(pwrite(fd, old, SLOT, SLOT), SLOT);
+	}
+	fail_from(1); /* The first copy is torn. */
+	assert_int_equal(vote_save(f->vote, 5, 0), -EIO);
+	fail_from(0);
+	poke(f, 0, 1);
+	(void)close(fd);
+	reopen(f);
+	assert_vote(f, 4, 9);
+}
+
+/* huffleraft-log(5) in the form of a test. */
+static void a_slot_is_these_bytes(void **state)
+{
+	static const uint8_t expected[USED] = {
+		'H',  'U',  'F',  'F',  'V',  'O',  'T',  '\n',  /* Magic. */
+		1,    0,    0,    0,    0,    0,    0,    0,     /* Version. */
+		2,    0,    0,    0,    0,    0,    0,    0,     /* Sequence. */
+		8,    7,    6,    5,    4,    3,    2,    1,     /* Term. */
+		0x18, 0x17, 0x16, 0x15, 0x14, 0x13, 0x12, 0x11,  /* Vote. */
+		0x24, 0x89, 0x25, 0x60, 0x0f, 0x38, 0xcf, 0x93}; /* Checksum. */
+	struct fixture *f = *state;
+	uint8_t slot[SLOT];
+	int which;
+	int at;
+	int fd;
+
+	reopen(f);
+	save(f, 0x0102030405060708, 0x1112131415161718);
+	fd = open(f->path, O_RDONLY | O_CLOEXEC);
+	assert_true(fd >= 0);
+	for (which = 0; which < 2; which++) {
+		assert_int_equal(pread(fd, slot, SLOT, (off_t)which * SLOT),
+				 SLOT);
+		assert_memory_equal(slot, expected, USED);
+		for (at = USED; at < SLOT; at++) {
+			assert_int_equal(slot[at], 0);
+		}
+	}
+	(void)close(fd);
+}
+
+/* Of one slot too: it may be the newer one. */
+static void one_of_a_newer_version_is_refused(void **state)
+{
+	struct fixture *f = *state;
+	uint8_t slot[SLOT];
+	uint64_t sum;
+	int fd;
+
+	reopen(f);
+	save(f, 3, 4);
+	vote_close(f->vote);
+	f->vote = NULL;
+	fd = open(f->path, O_RDWR | O_CLOEXEC);
+	assert_true(fd >= 0);
+	assert_int_equal(pread(fd, slot, SLOT, SLOT), SLOT);
+	slot[8] = 2;
+	sum = XXH3_64bits(slot, USED - 8);
+	for (int i = 0; i < 8; i++) {
+		slot[USED - 8 + i] = (uint8_t)(sum >> (8 * i));
+	}
+	assert_int_equal(pwrite(fd, slot, SLOT, SLOT), SLOT);
+	(void)close(fd);
+	assert_int_equal(vote_open(&f->vote, f->path, &f->err), -EOPNOTSUPP);
+	assert_int_equal(f->err.exit_status, ERR_EXIT_MISMATCH);
+	assert_non_null(strstr(f->err.text, f->path));
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(a_new_one_has_no_vote),
+		TEST(what_was_saved_last_is_there),
+		TEST(one_copy_is_enough),
+		TEST(a_copy_that_cannot_be_read_is_a_damaged_one),
+		TEST(the_newer_copy_counts),
+		TEST(looking_mends_nothing),
+		TEST(both_damaged_is_refused),
+		TEST(a_cut_file_is_refused),
+		TEST(a_save_that_fails_is_told),
+		TEST(a_failed_save_returns_its_cause),
+		TEST(a_repair_that_fails_is_told),
+		TEST(what_was_found_outlasts_a_power_cut),
+		TEST(a_slot_is_these_bytes),
+		TEST(one_of_a_newer_version_is_refused),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

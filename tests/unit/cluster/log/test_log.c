@@ -1,0 +1,502 @@
+/*
+ * The log on a real directory: what was reported durable is there after any
+ * crash. (What recovery makes of a directory: test_recover.c.)
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <errno.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cluster/log/log_i.h"
+#include "tests/lib/fixtures/log_fixture.h"
+
+static atomic_bool is_unreadable; /* The disk. */
+static _Atomic uint64_t free_bytes = UINT64_MAX;
+
+/* The linker puts it in the place of the real one (--wrap). */
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+ssize_t __wrap_pread64(int fd, void *buf, size_t n, off_t offset);
+ssize_t __real_pread64(int fd, void *buf, size_t n, off_t offset);
+
+ssize_t __wrap_pread64(int fd, void *buf, size_t n, off_t offset)
+{
+	if (is_unreadable) {
+		errno = EIO;
+		return -1;
+	}
+	return __real_pread64(fd, buf, n, offset);
+}
+
+int __wrap_disk_free_bytes(const char *path, uint64_t *out);
+
+int __wrap_disk_free_bytes(const char *path, uint64_t *out)
+{
+	(void)path;
+	*out = free_bytes;
+	return 0;
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+/* ---- Tests -------------------------------------------------------------- */
+
+static void a_new_log_is_empty(void **state)
+{
+	struct log_fixture *f = *state;
+
+	logs_open(f);
+	assert_int_equal(log_first(f->log), 1);
+	assert_int_equal(log_last(f->log), 0);
+	logs_reopen(f);
+	assert_int_equal(log_first(f->log), 1);
+	assert_int_equal(log_last(f->log), 0);
+}
+
+static void entries_are_there_at_once_and_after_opening_again(void **state)
+{
+	struct log_fixture *f = *state;
+
+	logs_open(f);
+	logs_append(f, 1, 1, 10, 100);
+	logs_assert_holds(f, 1, 10); /* Written or not. */
+	logs_put(f, 11, 2, 3, 0);
+	logs_assert_holds(f, 1, 13);
+	assert_int_equal(log_queued_bytes(f->log), 0);
+	logs_reopen(f);
+	logs_assert_holds(f, 1, 13);
+	logs_put(f, 14, 2, 1, 7);
+	logs_reopen(f);
+	logs_assert_holds(f, 1, 14);
+}
+
+static void it_goes_on_over_many_segments(void **state)
+{
+	struct log_fixture *f = *state;
+	char path[SEGMENT_PATH_MAX];
+	uint64_t index = 1;
+
+	logs_open(f);
+	for (; index < 400; index += 10) {
+		logs_put(f, index, 1, 10, 1000);
+	}
+	assert_true(logs_find_segment(f, 4, path) > 0);
+	logs_assert_holds(f, 1, index - 1);
+	logs_reopen(f);
+	logs_assert_holds(f, 1, index - 1);
+}
+
+static void a_lower_index_replaces_what_is_behind_it(void **state)
+{
+	struct log_fixture *f = *state;
+
+	logs_open(f);
+	logs_put(f, 1, 1, 60, 1000);
+	logs_put(f, 61, 1, 60, 1000); /* In a second segment. */
+	logs_append(f, 50, 2, 3, 10);
+	logs_assert_holds(f, 1, 52);
+	assert_true(logs_wait_durable(f));
+	logs_assert_holds(f, 1, 52);
+	logs_reopen(f);
+	logs_assert_holds(f, 1, 52);
+	logs_put(f, 53, 3, 1, 10);
+	logs_reopen(f);
+	logs_assert_holds(f, 1, 53);
+}
+
+static void what_is_forgotten_goes_by_whole_segments(void **state)
+{
+	struct log_fixture *f = *state;
+	uint64_t index;
+	uint64_t bytes;
+
+	assert_on_loop();
+	logs_open(f);
+	for (index = 1; index <= 500; index += 10) {
+		logs_put(f, index, 1, 10, 1000);
+	}
+	bytes = log_disk_bytes(f->log);
+	log_forget(f->log, 450);
+	assert_int_equal(log_first(f->log), 451);
+	logs_put(f, 501, 1, 1, 10); /* The writer has come by. */
+	logs_put(f, 502, 1, 1, 10);
+	assert_true(log_disk_bytes(f->log) < bytes / 2);
+	logs_assert_holds(f, 451, 502);
+	logs_reopen(f);
+	logs_assert_holds(f, 451, 502);
+	for (index = 503; index < 800; index += 10) {
+		logs_put(f, index, 2, 10, 1000); /* Into recycled ones. */
+	}
+	logs_reopen(f);
+	logs_assert_holds(f, 451, index - 1);
+}
+
+static void forgetting_more_than_there_is_moves_the_log(void **state)
+{
+	struct log_fixture *f = *state;
+
+	assert_on_loop();
+	logs_open(f);
+	logs_put(f, 1, 1, 5, 10);
+	log_forget(f->log, 1000);
+	assert_int_equal(log_first(f->log), 1001);
+	assert_int_equal(log_last(f->log), 1000);
+	logs_reopen(f);
+	assert_int_equal(log_first(f->log), 1001);
+	assert_int_equal(log_last(f->log), 1000);
+	logs_put(f, 1001, 7, 2, 10);
+	logs_reopen(f);
+	logs_assert_holds(f, 1001, 1002);
+	log_reset(f->log, 1001); /* What is behind it goes, too. */
+	assert_int_equal(log_last(f->log), 1001);
+	logs_put(f, 1002, 8, 1, 10);
+	logs_reopen(f);
+	logs_assert_holds(f, 1002, 1002);
+}
+
+/* Call 1, 2, 3... fails, and all behind it: nothing is reported after that. */
+static void a_disk_that_fails_ends_the_log(void **state)
+{
+	struct log_fixture *f = *state;
+	uint64_t durable;
+	unsigned number;
+
+	for (number = 1; number < 60; number++) {
+		logs_open(f);
+		f->job = 0;
+		durable = log_last(f->log);
+		logs_fail_from(number, EIO);
+		do {
+			durable = f->job == 0 ? durable : f->last;
+			logs_append(f, durable + 1, number, 20, 1000);
+		} while (logs_wait_durable(f));
+		assert_int_equal(f->faults, 1);
+		/* For good: also when the disk works again. */
+		logs_heal();
+		logs_append(f, f->last + 1, number, 1, 1);
+		assert_false(logs_wait_durable(f));
+		logs_close(f);
+		assert_int_equal(f->faults, 1);
+		logs_open(f);
+		assert_true(log_last(f->log) >= durable);
+		logs_assert_holds(f, log_first(f->log), log_last(f->log));
+		logs_close(f);
+		logs_remove(f);
+	}
+}
+
+static void assert_waits_for_space(struct log_fixture *f, int error)
+{
+	uint64_t index;
+
+	logs_open(f);
+	logs_put(f, 1, 1, 1, 10);
+	logs_fail_allocation_from(1, error);
+	for (index = 2; index < 42; index += 10) {
+		logs_put(f, index, 1, 10, 1000); /* There still is room. */
+	}
+	for (; index < 202; index += 10) {
+		logs_append(f, index, 1, 10, 1000);
+	}
+	logs_wait_full(f, true);
+	assert_int_equal(f->faults, 0);
+	logs_assert_holds(f, 1, 201); /* Written or not. */
+	logs_heal();
+	logs_wait_full(f, false);
+	assert_true(logs_wait_durable(f));
+	logs_reopen(f);
+	logs_assert_holds(f, 1, 201);
+}
+
+static void a_full_disk_is_told_early_and_waited_for(void **state)
+{
+	assert_waits_for_space(*state, ENOSPC);
+}
+
+static void an_exceeded_quota_is_a_full_disk(void **state)
+{
+	assert_waits_for_space(*state, EDQUOT);
+}
+
+/* Of a member whose disk is full, while the others go on. */
+static void what_is_forgotten_makes_room_on_a_full_disk(void **state)
+{
+	struct log_fixture *f = *state;
+	char path[SEGMENT_PATH_MAX];
+
+	assert_on_loop();
+	logs_open(f);
+	logs_put(f, 1, 1, 1, 10);
+	logs_wait_spare(f);
+	logs_fail_allocation_from(1, ENOSPC);
+	while (logs_find_segment(f, 2, path) == 0) {
+		logs_put(f, f->last + 1, 1, 10, 1000);
+	}
+	logs_append(f, f->last + 1, 1, 60, 1000);
+	logs_append(f, f->last + 1, 1, 20, 1000);
+	logs_wait_full(f, true);
+	log_forget(f->log, 60);
+	assert_true(logs_wait_durable(f));
+	logs_heal();
+	logs_reopen(f);
+	logs_assert_holds(f, 61, f->last);
+}
+
+/* No new one is made while as much is forgotten as is written. */
+static void a_forgotten_segment_is_used_again(void **state)
+{
+	struct log_fixture *f = *state;
+	char path[SEGMENT_PATH_MAX];
+	uint64_t number;
+
+	assert_on_loop();
+	logs_open(f);
+	logs_put(f, 1, 1, 1, 10);
+	logs_wait_spare(f);
+	for (number = 2; number < 20; number++) {
+		while (logs_find_segment(f, number, path) == 0) {
+			logs_put(f, f->last + 1, 1, 10, 1000);
+		}
+		if (number == 2) {
+			logs_wait_spare(f);
+			logs_fail_allocation_from(1, EIO);
+		}
+		log_forget(f->log, f->last - 1);
+		logs_put(f, f->last + 1, 1, 1, 10);
+	}
+	assert_int_equal(f->faults, 0);
+	logs_heal();
+	logs_reopen(f);
+	logs_assert_holds(f, f->last - 1, f->last);
+}
+
+/* It would fail, and nobody else find room meanwhile. */
+static void the_last_room_is_left_to_others(void **state)
+{
+	struct log_fixture *f = *state;
+	uint64_t bytes;
+
+	free_bytes = LOG_LEFT_FREE_BYTES;
+	logs_open(f);
+	bytes = log_disk_bytes(f->log);
+	logs_wait_full(f, true);
+	assert_int_equal(log_disk_bytes(f->log), bytes);
+	free_bytes = UINT64_MAX;
+	logs_wait_full(f, false);
+	logs_wait_spare(f);
+}
+
+static void a_full_log_can_be_closed(void **state)
+{
+	struct log_fixture *f = *state;
+	uint64_t durable;
+
+	logs_open(f);
+	logs_put(f, 1, 1, 1, 10);
+	logs_fail_allocation_from(1, ENOSPC);
+	logs_append(f, 2, 1, 60, 1000);
+	logs_append(f, 62, 1, 60, 1000);
+	logs_append(f, 122, 1, 60, 1000);
+	logs_wait_full(f, true);
+	mutex_lock(&f->lock);
+	durable = f->durable_index;
+	mutex_unlock(&f->lock);
+	logs_close(f);
+	logs_heal();
+	logs_open(f);
+	assert_true(log_last(f->log) >= durable);
+}
+
+/* It was whole when the log was opened, and rots before somebody needs it. */
+static void a_record_that_rots_ends_the_log(void **state)
+{
+	struct log_fixture *f = *state;
+	const off_t second = SEGMENT_HEADER + (off_t)segment_record_size(20);
+	char path[SEGMENT_PATH_MAX];
+	struct entry *entries[3];
+	size_t n = 0;
+
+	logs_open(f);
+	logs_put(f, 1, 1, 3, 20);
+	(void)logs_find_segment(f, 1, path);
+	logs_poke(path, second + SEGMENT_RECORD_HEADER, 1);
+	/* The one before it can be read. */
+	assert_int_equal(log_read(f->log, 1, 1, 100, entries, &n), 0);
+	entry_unref(entries[0]);
+	assert_int_equal(f->faults, 0);
+	assert_int_equal(log_read(f->log, 1, 3, 100, entries, &n), -EBADMSG);
+	assert_int_equal(f->faults, 1);
+	assert_int_equal(f->fault.exit_status, ERR_EXIT_CORRUPT);
+	assert_non_null(strstr(f->fault.text, path));
+	/* Told once. */
+	assert_int_equal(log_read(f->log, 2, 1, 100, entries, &n), -EBADMSG);
+	assert_int_equal(f->faults, 1);
+	logs_append(f, 4, 1, 1, 1);
+	assert_false(logs_wait_durable(f));
+}
+
+static void a_disk_that_cannot_be_read_ends_the_log(void **state)
+{
+	struct log_fixture *f = *state;
+	char path[SEGMENT_PATH_MAX];
+	struct entry *entry;
+	size_t n = 0;
+	int rv;
+
+	logs_open(f);
+	logs_put(f, 1, 1, 3, 20);
+	(void)logs_find_segment(f, 1, path);
+	is_unreadable = true;
+	rv = log_read(f->log, 2, 1, 1, &entry, &n);
+	is_unreadable = false;
+	assert_int_equal(rv, -EIO);
+	assert_int_equal(f->faults, 1);
+	assert_int_equal(f->fault.exit_status, ERR_EXIT_FAILURE);
+	assert_non_null(strstr(f->fault.text, path));
+}
+
+/* As another thread does it. */
+static int read_missing(struct log_fixture *f, uint64_t index)
+{
+	struct entry *entry;
+	size_t n = 0;
+
+	return log_read(f->log, index, 1, 1, &entry, &n);
+}
+
+/* That it was forgotten meanwhile is none. */
+static void an_entry_that_is_not_there_is_no_fault(void **state)
+{
+	struct log_fixture *f = *state;
+
+	assert_on_loop();
+	logs_open(f);
+	logs_put(f, 1, 1, 3, 20);
+	log_forget(f->log, 2);
+	assert_int_equal(read_missing(f, 2), -ENOENT);
+	assert_int_equal(read_missing(f, 4), -ENOENT);
+	logs_put(f, 4, 1, 1, 20);
+	assert_int_equal(f->faults, 0);
+}
+
+/* ---- At random ---------------------------------------------------------- */
+
+/* What was not durable may be as it was before, or as it was to become. */
+static void crash(struct log_fixture *f, uint64_t certain)
+{
+	enum entry_type type;
+	uint64_t index;
+
+	logs_close(f);
+	logs_heal();
+	logs_open(f);
+	f->last = log_last(f->log);
+	f->job = 0;
+	for (index = certain + 1; index <= f->last; index++) {
+		assert_int_equal(
+			log_entry_info(f->log, index, &f->terms[index], &type),
+			0);
+	}
+}
+
+/*
+ * Appends, truncations and forgetting, with a disk that stops anywhere: what
+ * was reported durable is there, and the rest is a prefix of what was asked.
+ */
+static void a_random_life(struct log_fixture *f, unsigned seed)
+{
+	unsigned random = seed;
+	uint64_t forgotten = 0;
+	uint64_t term = 1;
+	uint64_t certain = 0; /* Up to here all is durable, and stays. */
+	unsigned step;
+
+	assert_on_loop();
+	f->last = 0;
+	f->job = 0;
+	for (step = 0; step < 40; step++) {
+		uint64_t index = f->last + 1;
+		size_t n = 1 + (size_t)(rand_r(&random) % 8);
+		uint32_t len = (uint32_t)(rand_r(&random) % 3000);
+
+		if (index + n >= LOGS_INDEX_MAX) {
+			break;
+		}
+		if (rand_r(&random) % 5 == 0 && f->last > certain) {
+			index = certain + 1 +
+				(uint64_t)rand_r(&random) % (f->last - certain);
+			term++;
+		}
+		if (rand_r(&random) % 12 == 0) {
+			logs_fail_from(1 + (unsigned)(rand_r(&random) % 12),
+				       EIO);
+		}
+		logs_append(f, index, term, n, len);
+		if (rand_r(&random) % 2 == 0 && logs_wait_durable(f)) {
+			certain = f->last;
+		}
+		if (rand_r(&random) % 6 == 0 && certain > forgotten + 1) {
+			forgotten += (certain - forgotten) / 2;
+			log_forget(f->log, forgotten);
+		}
+		if (logs_has_failed()) {
+			crash(f, certain);
+			assert_true(f->last >= certain);
+			logs_assert_holds(f, forgotten + 1, f->last);
+			certain = f->last;
+		}
+	}
+	crash(f, certain);
+	assert_true(f->last >= certain);
+	logs_assert_holds(f, forgotten + 1, f->last);
+}
+
+static void random_lives_lose_nothing(void **state)
+{
+	struct log_fixture *f = *state;
+	const char *given = getenv("SEED");
+	unsigned seed = given != NULL ? (unsigned)strtoul(given, NULL, 10) : 1;
+	unsigned rounds = given != NULL ? 1 : 60;
+
+	for (; rounds > 0; rounds--, seed++) {
+		print_message("# seed %u\n", seed);
+		logs_open(f);
+		a_random_life(f, seed);
+		logs_close(f);
+		logs_remove(f);
+	}
+}
+
+#define TEST(name)                                                             \
+	cmocka_unit_test_setup_teardown(name, logs_set_up_synced,              \
+					logs_tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(a_new_log_is_empty),
+		TEST(entries_are_there_at_once_and_after_opening_again),
+		TEST(it_goes_on_over_many_segments),
+		TEST(a_lower_index_replaces_what_is_behind_it),
+		TEST(what_is_forgotten_goes_by_whole_segments),
+		TEST(forgetting_more_than_there_is_moves_the_log),
+		TEST(a_disk_that_fails_ends_the_log),
+		TEST(a_full_disk_is_told_early_and_waited_for),
+		TEST(an_exceeded_quota_is_a_full_disk),
+		TEST(what_is_forgotten_makes_room_on_a_full_disk),
+		TEST(a_forgotten_segment_is_used_again),
+		TEST(the_last_room_is_left_to_others),
+		TEST(a_full_log_can_be_closed),
+		TEST(a_record_that_rots_ends_the_log),
+		TEST(a_disk_that_cannot_be_read_ends_the_log),
+		TEST(an_entry_that_is_not_there_is_no_fault),
+		TEST(random_lives_lose_nothing),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,1027 @@
+/*
+ * Opening a log: a torn tail is cut off, damage is told from it, and what was
+ * in a segment in an earlier life is never taken for what is in it now.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdatomic.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <xxhash.h>
+
+#include "store/base/check.h"
+#include "tests/lib/fixtures/log_fixture.h"
+
+/*
+ * A crash tears the last write anywhere: what was reported before it is there,
+ * and the log goes on. The marker of a clean end is taken away first.
+ */
+static void a_torn_tail_is_cut_at_every_byte(void **state)
+{
+	struct log_fixture *f = *state;
+	const off_t first = SEGMENT_HEADER;
+	const off_t second = first + 2 * (off_t)segment_record_size(20);
+	const off_t end = second + (off_t)segment_record_size(20);
+	char path[SEGMENT_PATH_MAX];
+	off_t size;
+	off_t cut;
+
+	logs_open(f);
+	logs_put(f, 1, 1, 2, 20);
+	logs_put(f, 3, 1, 1, 20);
+	logs_save(f);
+	for (cut = second; cut < end - 4; cut++) { /* The rest is padding. */
+		logs_restore(f);
+		size = logs_find_segment(f, 1, path);
+		logs_zero(path, cut, end + SEGMENT_RECORD_HEADER);
+		assert_true(size > end);
+		logs_open(f);
+		logs_assert_holds(f, 1, 2);
+		logs_put(f, 3, 2, 2, 9);
+		logs_reopen(f);
+		logs_assert_holds(f, 1, 4);
+		f->terms[3] = 1;
+		f->terms[4] = 0;
+	}
+}
+
+/* Records of a torn group that did reach the disk must never come back. */
+static void a_later_record_of_a_torn_group_is_gone_for_good(void **state)
+{
+	struct log_fixture *f = *state;
+	const off_t first = SEGMENT_HEADER;
+	const off_t size = (off_t)segment_record_size(20);
+	char path[SEGMENT_PATH_MAX];
+
+	logs_open(f);
+	logs_put(f, 1, 1, 3, 20); /* One group. */
+	logs_save(f);
+	logs_restore(f);
+	(void)logs_find_segment(f, 1, path);
+	logs_zero(path, first + 3 * size,
+		  first + 3 * size + SEGMENT_RECORD_HEADER);
+	logs_poke(path, first + 9, 1); /* The first of the three. */
+	logs_open(f);
+	assert_int_equal(log_last(f->log), 0);
+	/* As long as the first: what follows would fit behind it. */
+	logs_put(f, 1, 5, 1, 20);
+	logs_reopen(f);
+	logs_assert_holds(f, 1, 1);
+}
+
+/* Each byte before the tail, one bit of it. */
+static void one_flipped_bit_is_damage(void **state)
+{
+	struct log_fixture *f = *state;
+	const off_t end = SEGMENT_HEADER + 4 * (off_t)segment_record_size(20);
+	char path[SEGMENT_PATH_MAX];
+	char text[64];
+	off_t at;
+	int rv;
+
+	logs_open(f);
+	logs_put(f, 1, 1, 2, 20);
+	logs_put(f, 3, 1, 2, 20);
+	logs_close(f); /* Leaves a marker. */
+	(void)logs_find_segment(f, 1, path);
+	for (at = 0; at < end; at++) {
+		logs_poke(path, at, (uint8_t)(1U << (at % 8)));
+		rv = logs_try_open(f);
+		if (rv != -EBADMSG) {
+			fail_msg("byte %lld: %d", (long long)at, rv);
+		}
+		assert_int_equal(f->err.exit_status, ERR_EXIT_CORRUPT);
+		assert_non_null(strstr(f->err.text, path));
+		assert_non_null(strstr(f->err.text, "offset"));
+		logs_poke(path, at, (uint8_t)(1U << (at % 8)));
+	}
+	(void)snprintf(text, sizeof(text), "offset %d",
+		       SEGMENT_HEADER + (int)segment_record_size(20));
+	logs_poke(path, SEGMENT_HEADER + (off_t)segment_record_size(20) + 3, 1);
+	assert_int_equal(logs_try_open(f), -EBADMSG);
+	assert_non_null(strstr(f->err.text, text));
+	logs_poke(path, SEGMENT_HEADER + (off_t)segment_record_size(20) + 3, 1);
+	logs_open(f);
+	logs_assert_holds(f, 1, 4);
+}
+
+static void assert_verified(struct log_fixture *f, uint64_t first,
+			    uint64_t last)
+{
+	struct log_range range;
+
+	assert_int_equal(log_verify(&f->config, &range, &f->err), 0);
+	assert_int_equal(range.first, first);
+	assert_int_equal(range.last, last);
+}
+
+static uint64_t sum_of(const char *path)
+{
+	static uint8_t bytes[LOGS_SEGMENT];
+	int fd = open(path, O_RDONLY | O_CLOEXEC);
+
+	assert_true(fd >= 0);
+	assert_int_equal(read(fd, bytes, sizeof(bytes)), sizeof(bytes));
+	(void)close(fd);
+	return XXH3_64bits(bytes, sizeof(bytes));
+}
+
+/* Who only looks sees what an opening would, and leaves what a crash left. */
+static void verifying_changes_nothing(void **state)
+{
+	struct log_fixture *f = *state;
+	const off_t third = SEGMENT_HEADER + 2 * (off_t)segment_record_size(20);
+	char path[SEGMENT_PATH_MAX];
+	char spare[SEGMENT_PATH_MAX];
+	uint64_t before;
+	struct log_range none;
+
+	assert_int_equal(log_verify(&f->config, &none, &f->err), -EBADMSG);
+	logs_open(f);
+	logs_put(f, 1, 1, 2, 20);
+	logs_put(f, 3, 1, 2, 20);
+	logs_save(f);
+	assert_verified(f, 1, 4);
+	/* A torn group, with a record that reached the disk. */
+	assert_int_equal(logs_find_segment(f, 1, path), LOGS_SEGMENT);
+	logs_zero(path, third, third + 8);
+	logs_zero(path, third + 2 * (off_t)segment_record_size(20),
+		  third + 3 * (off_t)segment_record_size(20));
+	before = sum_of(path);
+	(void)snprintf(spare, sizeof(spare), "%s/spare.tmp", f->log_dir);
+	assert_int_equal(mknod(spare, S_IFREG | 0600, 0), 0);
+	assert_verified(f, 1, 2);
+	assert_true(sum_of(path) == before);
+	assert_int_equal(access(spare, F_OK), 0);
+	logs_open(f);
+	logs_assert_holds(f, 1, 2);
+	logs_close(f);
+	assert_true(sum_of(path) != before);
+	assert_int_equal(access(spare, F_OK), -1);
+	assert_verified(f, 1, 2);
+
+	logs_poke(path, SEGMENT_HEADER + 3, 1);
+	assert_int_equal(log_verify(&f->config, &none, &f->err), -EBADMSG);
+	assert_int_equal(f->err.exit_status, ERR_EXIT_CORRUPT);
+	assert_non_null(strstr(f->err.text, path));
+	logs_poke(path, SEGMENT_HEADER + 3, 1);
+}
+
+/* Whoever has opened a log has one segment at least. */
+static void a_log_without_segments_is_damage(void **state)
+{
+	struct log_fixture *f = *state;
+	struct log_range none;
+
+	assert_int_equal(mkdir(f->log_dir, 0700), 0);
+	assert_int_equal(log_verify(&f->config, &none, &f->err), -EBADMSG);
+	assert_int_equal(f->err.exit_status, ERR_EXIT_CORRUPT);
+	logs_open(f);
+	logs_close(f);
+	assert_verified(f, 1, 0);
+}
+
+/* Also where one segment goes over into the next. */
+static void damage_at_the_end_of_a_segment_is_found(void **state)
+{
+	struct log_fixture *f = *state;
+	char path[SEGMENT_PATH_MAX];
+	uint64_t index;
+	off_t size;
+	off_t at;
+
+	logs_open(f);
+	for (index = 1; index <= 100; index += 10) {
+		logs_put(f, index, 1, 10, 1000);
+	}
+	logs_save(f);
+	logs_restore(f);
+	size = logs_find_segment(f, 1, path);
+	for (at = size - 200; at > size - 4000; at -= 37) {
+		logs_poke(path, at, 4);
+		assert_int_equal(logs_try_open(f), -EBADMSG);
+		assert_non_null(strstr(f->err.text, path));
+		logs_poke(path, at, 4);
+	}
+	assert_int_equal(unlink(path), 0);
+	(void)logs_find_segment(f, 2, path);
+	assert_true(logs_try_open(f) ==
+		    0); /* The oldest one may be forgotten. */
+	assert_true(log_first(f->log) > 1);
+	logs_close(f);
+	assert_int_equal(unlink(path), 0);
+	logs_restore(f);
+	assert_int_equal(unlink(path), 0);
+	assert_int_equal(logs_try_open(f), -EBADMSG);
+	assert_non_null(strstr(f->err.text, path));
+}
+
+/* ---- A log that lost synced records --------------------------------- */
+
+/* Opening and verifying agree, and name the file. */
+static void assert_refused(struct log_fixture *f, const char *path)
+{
+	struct log_range range;
+
+	assert_int_equal(log_verify(&f->config, &range, &f->err), -EBADMSG);
+	assert_non_null(strstr(f->err.text, path));
+	f->err = (struct err){0};
+	assert_int_equal(logs_try_open(f), -EBADMSG);
+	assert_int_equal(f->err.exit_status, ERR_EXIT_CORRUPT);
+	assert_non_null(strstr(f->err.text, path));
+}
+
+/* Appends entries until the segment with this number has some. */
+static void fill_up_to(struct log_fixture *f, uint64_t number)
+{
+	char path[SEGMENT_PATH_MAX];
+
+	while (logs_find_segment(f, number, path) == 0) {
+		logs_put(f, f->last + 1, 1, 10, 1000);
+	}
+	logs_put(f, f->last + 1, 1, 10, 1000);
+}
+
+/* The size alone shows it, also in a log without the file of synced.h. */
+static void a_truncated_segment_is_refused(void **state)
+{
+	static const off_t sizes[] = {
+		0,
+		100,
+		SEGMENT_HEADER,
+		8192,
+		LOGS_SEGMENT - 1,
+		LOGS_SEGMENT + 1,
+	};
+	struct log_fixture *f = *state;
+	char path[SEGMENT_PATH_MAX];
+
+	logs_open(f);
+	fill_up_to(f, 3);
+	logs_save(f);
+	for (uint64_t number = 1; number <= 3; number++) {
+		for (size_t i = 0; i < ARRAY_SIZE(sizes); i++) {
+			logs_restore(f);
+			(void)logs_find_segment(f, number, path);
+			assert_int_equal(truncate(path, sizes[i]), 0);
+			assert_refused(f, path);
+		}
+	}
+}
+
+/* The file is up to date when an entry is reported, not only after closing. */
+static void a_zeroed_end_is_refused_at_every_byte(void **state)
+{
+	struct log_fixture *f = *state;
+	const off_t end = SEGMENT_HEADER + 3 * (off_t)segment_record_size(24);
+	char path[SEGMENT_PATH_MAX];
+	char text[64];
+	int fd;
+
+	logs_open(f);
+	logs_put(f, 1, 1, 3, 24);
+	fd = open(f->synced, O_RDWR | O_CLOEXEC);
+	assert_in_range(pread(fd, text, sizeof(text), 0), 1, sizeof(text));
+	logs_close(f);
+	assert_int_equal(pwrite(fd, text, sizeof(text), 0), sizeof(text));
+	(void)close(fd);
+	(void)logs_find_segment(f, 1, path);
+	logs_zero(path, end, end + SEGMENT_RECORD_HEADER);
+	assert_verified(f, 1, 3); /* The marker holds no entry. */
+	for (off_t at = end - 1; at >= SEGMENT_HEADER; at--) {
+		logs_zero(path, at, at + 1);
+		assert_refused(f, path);
+	}
+}
+
+static void each_missing_segment_is_named(void **state)
+{
+	struct log_fixture *f = *state;
+	char path[SEGMENT_PATH_MAX];
+
+	logs_open(f);
+	fill_up_to(f, 3);
+	logs_save(f);
+	for (uint64_t number = 1; number <= 3; number++) {
+		logs_restore(f);
+		(void)logs_find_segment(f, number, path);
+		assert_int_equal(unlink(path), 0);
+		assert_refused(f, path);
+	}
+	tempdir_remove(f->log_dir);
+	assert_refused(f, f->log_dir);
+	assert_int_equal(mkdir(f->log_dir, 0700), 0);
+	assert_refused(f, path);
+}
+
+static void a_log_that_must_exist_is_not_created(void **state)
+{
+	struct log_fixture *f = *state;
+
+	f->config.must_exist = true;
+	assert_refused(f, f->log_dir);
+	assert_int_equal(mkdir(f->log_dir, 0700), 0);
+	assert_refused(f, f->log_dir);
+	assert_int_equal(rmdir(f->log_dir), 0);
+}
+
+static void an_older_copy_is_refused(void **state)
+{
+	struct log_fixture *f = *state;
+	char path[SEGMENT_PATH_MAX];
+
+	logs_open(f);
+	logs_put(f, 1, 1, 1, 20);
+	(void)logs_find_segment(f, 1, path);
+	logs_save(f);
+	logs_open(f);
+	logs_put(f, 2, 1, 1, 20);
+	logs_restore(f);
+	assert_refused(f, path);
+
+	/* The same after the log has moved on to another segment. */
+	assert_int_equal(unlink(f->synced), 0);
+	f->last = 1;
+	logs_open(f);
+	fill_up_to(f, 2);
+	logs_restore(f);
+	assert_refused(f, path);
+}
+
+static void the_log_of_another_node_is_refused(void **state)
+{
+	struct log_fixture *f = *state;
+	char path[SEGMENT_PATH_MAX];
+
+	logs_open(f);
+	logs_put(f, 1, 1, 9, 20);
+	(void)logs_find_segment(f, 1, path);
+	logs_save(f);
+	logs_remove(f);
+	logs_open(f);
+	logs_restore(f);
+	assert_refused(f, path);
+}
+
+/* A power cut can leave the file torn. */
+static void a_torn_synced_file_is_ignored_and_rewritten(void **state)
+{
+	struct log_fixture *f = *state;
+	const off_t record_bytes = 56;
+	char path[SEGMENT_PATH_MAX];
+
+	logs_open(f);
+	logs_put(f, 1, 1, 3, 20);
+	logs_close(f);
+	for (off_t at = 0; at < record_bytes; at++) {
+		logs_poke(f->synced, at, 0x40);
+		assert_verified(f, 1, 3);
+		logs_poke(f->synced, at, 0x40);
+	}
+	assert_int_equal(truncate(f->synced, record_bytes / 2), 0);
+	logs_open(f);
+	logs_assert_holds(f, 1, 3);
+	logs_close(f);
+	(void)logs_find_segment(f, 1, path);
+	logs_zero(path, SEGMENT_HEADER, 2 * (off_t)SEGMENT_HEADER);
+	assert_refused(f, path);
+}
+
+/* The version in between removes segments and leaves the file as it is. */
+static void a_downgrade_causes_no_false_alarm(void **state)
+{
+	struct log_fixture *f = *state;
+	char path[SEGMENT_PATH_MAX];
+
+	assert_on_loop();
+	logs_open(f);
+	for (int appends = 0; appends <= 1; appends++) {
+		uint64_t newest = appends ? 6 : 4;
+
+		fill_up_to(f, 4);
+		f->config.synced = NULL;
+		logs_reopen(f);
+		if (appends) {
+			fill_up_to(f, newest);
+		}
+		log_forget(f->log, f->last - 1);
+		logs_close(f);
+		assert_int_equal(logs_find_segment(f, newest - 2, path), 0);
+		f->config.synced = f->synced;
+		logs_open(f);
+		logs_assert_holds(f, f->last, f->last);
+	}
+}
+
+static atomic_bool is_disk_full;
+
+static ssize_t pwrite_without_space(int fd, const void *buf, size_t n,
+				    off_t offset)
+{
+	if (offset == 0 && n < SEGMENT_HEADER && is_disk_full) {
+		errno = ENOSPC;
+		return -1;
+	}
+	return pwrite(fd, buf, n, offset);
+}
+
+/* On a copy-on-write file system the overwrite needs free space. */
+static void a_synced_file_that_cannot_be_updated_is_removed(void **state)
+{
+	struct log_fixture *f = *state;
+	static struct log_io io;
+
+	assert_on_loop();
+	io = log_io_real;
+	io.pwrite = pwrite_without_space;
+	f->config.io = &io;
+	logs_open(f);
+	fill_up_to(f, 4);
+	is_disk_full = true;
+	log_forget(f->log, f->last - 1);
+	logs_put(f, f->last + 1, 1, 1, 20);
+	logs_close(f);
+	is_disk_full = false;
+	assert_int_equal(f->faults, 0);
+	assert_int_equal(access(f->synced, F_OK), -1);
+	logs_open(f);
+	logs_assert_holds(f, f->last - 1, f->last);
+	assert_int_equal(access(f->synced, F_OK), 0);
+}
+
+/* ---- A newer version ------------------------------------------------ */
+
+static void a_segment_of_a_newer_version_is_refused(void **state)
+{
+	struct log_fixture *f = *state;
+	char path[SEGMENT_PATH_MAX];
+	uint8_t block[SEGMENT_HEADER];
+	uint64_t sum;
+	int fd;
+
+	logs_open(f);
+	logs_put(f, 1, 1, 1, 20);
+	logs_close(f);
+	(void)logs_find_segment(f, 1, path);
+	fd = open(path, O_RDWR | O_CLOEXEC);
+	assert_int_equal(pread(fd, block, sizeof(block), 0), sizeof(block));
+	block[8] = SEGMENT_VERSION + 1;
+	sum = XXH3_64bits(block, sizeof(block) - 8);
+	for (unsigned i = 0; i < 8; i++) {
+		block[sizeof(block) - 8 + i] = (uint8_t)(sum >> (8 * i));
+	}
+	assert_int_equal(pwrite(fd, block, sizeof(block), 0), sizeof(block));
+	(void)close(fd);
+	assert_int_equal(logs_try_open(f), -EOPNOTSUPP);
+	assert_int_equal(f->err.exit_status, ERR_EXIT_MISMATCH);
+	assert_non_null(strstr(f->err.text, path));
+}
+
+/* ---- Segments that were used before --------------------------------- */
+
+static ino_t inode_of(const char *path)
+{
+	struct stat st;
+
+	return stat(path, &st) == 0 ? st.st_ino : 0;
+}
+
+static void read_segment(const char *path, uint8_t out[LOGS_SEGMENT],
+			 struct segment_header *header)
+{
+	int fd = open(path, O_RDONLY | O_CLOEXEC);
+
+	assert_true(fd >= 0);
+	assert_int_equal(pread(fd, out, LOGS_SEGMENT, 0), LOGS_SEGMENT);
+	(void)close(fd);
+	assert_int_equal(segment_decode_header(out, header), 0);
+}
+
+/* The place of the entry with this index, and the one behind it. */
+static void find_entry(const char *path, uint64_t index, uint32_t *begin,
+		       uint32_t *end)
+{
+	static uint8_t buf[LOGS_SEGMENT];
+	uint32_t offset = SEGMENT_HEADER;
+	struct segment_header header;
+	struct segment_record record;
+
+	read_segment(path, buf, &header);
+	do {
+		assert_int_equal(segment_decode_record(
+					 buf + offset, LOGS_SEGMENT - offset,
+					 header.epoch, offset, &record),
+				 0);
+		*begin = offset;
+		offset += (uint32_t)segment_record_size(record.len);
+	} while (record.kind != SEGMENT_COMMAND || record.index != index);
+	*end = offset;
+}
+
+/*
+ * Fills segments with entries of `len` bytes until one is in use that held such
+ * entries before: number 3, of which path and earlier epoch are told. The log
+ * is open; its last entry is in that segment.
+ */
+static void come_to_a_recycled_segment(struct log_fixture *f, uint32_t len,
+				       char path[SEGMENT_PATH_MAX],
+				       uint64_t *old_epoch)
+{
+	static uint8_t buf[LOGS_SEGMENT];
+	struct segment_header header;
+	ino_t first;
+
+	assert_on_loop();
+	logs_open(f);
+	logs_put(f, 1, 1, 1, len);
+	(void)logs_find_segment(f, 1, path);
+	first = inode_of(path);
+	read_segment(path, buf, &header);
+	*old_epoch = header.epoch;
+	/* No other one is made ahead of need than the one there is by then. */
+	logs_wait_spare(f);
+	logs_fail_allocation_from(1, ENOSPC);
+	while (logs_find_segment(f, 2, path) == 0) {
+		logs_put(f, f->last + 1, 1, 8, len);
+	}
+	logs_put(f, f->last + 1, 1, 1, len);
+	logs_wait_full(f, true);
+	log_forget(f->log, f->last - 1);
+	logs_wait_full(f, false); /* There is one again: the first. */
+	logs_heal();
+	while (logs_find_segment(f, 3, path) == 0) {
+		logs_put(f, f->last + 1, 1, 8, len);
+	}
+	logs_put(f, f->last + 1, 1, 1, len);
+	assert_int_equal(inode_of(path), first);
+}
+
+static void overwrite(const char *path, const uint8_t *bytes, uint32_t from,
+		      uint32_t to)
+{
+	int fd = open(path, O_WRONLY | O_CLOEXEC);
+
+	assert_true(fd >= 0);
+	assert_int_equal(pwrite(fd, bytes + from, to - from, from), to - from);
+	(void)close(fd);
+}
+
+/*
+ * A crash tears the last write; behind it stand records of an earlier life, of
+ * the same size. They are of lower indexes, and must not come back.
+ */
+static void assert_torn_tail_is_cut(struct log_fixture *f, uint32_t len)
+{
+	static uint8_t before[LOGS_SEGMENT];
+	static uint8_t after[LOGS_SEGMENT];
+	struct segment_header header;
+	struct segment_record old;
+	char path[SEGMENT_PATH_MAX];
+	uint64_t old_epoch;
+	uint32_t begin;
+	uint32_t end;
+	uint64_t last;
+
+	come_to_a_recycled_segment(f, len, path, &old_epoch);
+	logs_save(f);
+	read_segment(path, before, &header);
+	logs_open(f);
+	logs_put(f, f->last + 1, 1, 1, len);
+	logs_close(f);
+	read_segment(path, after, &header);
+	last = f->last;
+	find_entry(path, last, &begin, &end);
+	/* There is an old record, in the place itself if they are aligned. */
+	assert_in_range(segment_find_record(before, LOGS_SEGMENT, old_epoch,
+					    begin, &old),
+			begin, end);
+	assert_true(old.index < last);
+	for (uint32_t cut = begin; cut < end; cut++) {
+		uint64_t kept;
+
+		logs_restore(f);
+		overwrite(path, after, begin, cut);
+		logs_open(f);
+		kept = log_last(f->log);
+		/* Only the padding may be missing, and be the same before. */
+		if (kept != last - 1) {
+			assert_int_equal(kept, last);
+			assert_memory_equal(before + cut, after + cut,
+					    end - cut);
+		}
+		logs_assert_holds(f, log_first(f->log), kept);
+		logs_put(f, kept + 1, 2, 2, len);
+		logs_reopen(f);
+		logs_assert_holds(f, log_first(f->log), kept + 2);
+		f->terms[last] = 1;
+	}
+}
+
+static void a_torn_tail_over_old_records_is_cut(void **state)
+{
+	/* Without data a marker is as long as a record: all are aligned. */
+	assert_torn_tail_is_cut(*state, 0);
+}
+
+static void a_torn_tail_over_old_records_with_data_is_cut(void **state)
+{
+	assert_torn_tail_is_cut(*state, 21);
+}
+
+static void one_flipped_bit_in_a_recycled_segment_is_damage(void **state)
+{
+	struct log_fixture *f = *state;
+	char path[SEGMENT_PATH_MAX];
+	uint64_t old_epoch;
+	uint32_t begin;
+	uint32_t end;
+
+	come_to_a_recycled_segment(f, 20, path, &old_epoch);
+	logs_put(f, f->last + 1, 1, 2, 20);
+	logs_close(f); /* Leaves a marker. */
+	find_entry(path, f->last, &begin, &end);
+	for (uint32_t at = 0; at < end; at++) {
+		uint8_t mask = (uint8_t)(1U << (at % 8));
+
+		if (at == 64) {
+			at = SEGMENT_HEADER - 8; /* Zeros, and the checksum. */
+		}
+		logs_poke(path, at, mask);
+		if (logs_try_open(f) != -EBADMSG) {
+			fail_msg("byte %u", at);
+		}
+		assert_int_equal(f->err.exit_status, ERR_EXIT_CORRUPT);
+		assert_non_null(strstr(f->err.text, path));
+		logs_poke(path, at, mask);
+	}
+	logs_open(f);
+	logs_assert_holds(f, log_first(f->log), f->last);
+}
+
+/* Nothing was written to it yet but its header: it is empty, not old. */
+static void a_recycled_segment_may_have_its_header_only(void **state)
+{
+	static uint8_t buf[LOGS_SEGMENT];
+	struct log_fixture *f = *state;
+	struct segment_header header;
+	struct segment_record old;
+	char path[SEGMENT_PATH_MAX];
+	uint64_t old_epoch;
+	uint32_t begin;
+	uint32_t end;
+
+	come_to_a_recycled_segment(f, 0, path, &old_epoch);
+	logs_close(f);
+	read_segment(path, buf, &header);
+	find_entry(path, header.first_index, &begin, &end);
+	assert_int_equal(begin, SEGMENT_HEADER);
+	/* As it was before: old records from the first place on. */
+	for (uint32_t at = begin; at < LOGS_SEGMENT; at += end - begin) {
+		const struct segment_record record = {
+			.kind = SEGMENT_COMMAND,
+			.index = (at - begin) / (end - begin) + 1,
+			.term = 1,
+			.group = SEGMENT_HEADER,
+		};
+
+		if (at + (end - begin) <= LOGS_SEGMENT) {
+			segment_encode_record(&record, old_epoch, at, buf + at);
+		}
+	}
+	overwrite(path, buf, begin, LOGS_SEGMENT);
+	assert_int_equal(
+		segment_find_record(buf, LOGS_SEGMENT, old_epoch, begin, &old),
+		begin);
+	logs_open(f);
+	logs_assert_holds(f, log_first(f->log), header.first_index - 1);
+	logs_put(f, header.first_index, 2, 3, 0);
+	logs_reopen(f);
+	logs_assert_holds(f, log_first(f->log), header.first_index + 2);
+}
+
+/* ---- What was in the cache only ------------------------------------- */
+
+/* A write that the disk may not have: the bytes that were there before. */
+struct unsynced {
+	struct unsynced *next; /* The older one. */
+	int fd;
+	ino_t inode;
+	off_t offset;
+	size_t n;
+	bool lost;  /* Its sync failed: no later one takes it along. */
+	char *from; /* A file got another name, in the directory `fd`. */
+	char *to;
+	uint8_t before[];
+};
+
+/* How the process ends, at a sync. */
+enum end { KILLED, SYNC_FAILS };
+
+static struct {
+	struct mutex lock;
+	struct unsynced *newest;
+	unsigned syncs;
+	unsigned end_at; /* The sync with this number; 0: none. */
+	enum end end;
+	const char *written_back; /* This file loses no unsynced write. */
+	atomic_bool ended;        /* Nothing is done any more. */
+} cache;
+
+static ino_t inode_of_fd(int fd)
+{
+	struct stat st;
+
+	CHECK(fstat(fd, &st) == 0);
+	return st.st_ino;
+}
+
+/* The lock is held. */
+static void note_write(int fd, size_t n, off_t offset)
+{
+	struct unsynced *w = check_malloc(sizeof(*w) + n);
+	struct unsynced *older;
+
+	*w = (struct unsynced){.next = cache.newest,
+			       .fd = dup(fd),
+			       .inode = inode_of_fd(fd),
+			       .offset = offset,
+			       .n = n};
+	CHECK(w->fd >= 0);
+	memset(w->before, 0, n);
+	CHECK(pread(fd, w->before, n, offset) >= 0);
+	for (older = w->next; older != NULL; older = older->next) {
+		if (older->inode == w->inode && older->offset >= offset &&
+		    older->offset + (off_t)older->n <= offset + (off_t)n) {
+			older->lost = false; /* It is written anew. */
+		}
+	}
+	cache.newest = w;
+}
+
+static ssize_t cached_pwrite(int fd, const void *buf, size_t n, off_t offset)
+{
+	ssize_t written = -1;
+
+	mutex_lock(&cache.lock);
+	errno = EIO;
+	if (!cache.ended) {
+		note_write(fd, n, offset);
+		written = pwrite(fd, buf, n, offset);
+	}
+	mutex_unlock(&cache.lock);
+	return written;
+}
+
+static void free_unsynced(struct unsynced *w)
+{
+	(void)close(w->fd);
+	free(w->from);
+	free(w->to);
+	free(w);
+}
+
+static int cached_fdatasync(int fd)
+{
+	ino_t inode = inode_of_fd(fd);
+	struct unsynced **at = &cache.newest;
+	struct unsynced *w;
+	bool fails;
+
+	mutex_lock(&cache.lock);
+	cache.ended = cache.ended || ++cache.syncs == cache.end_at;
+	fails = cache.ended;
+	while ((w = *at) != NULL) {
+		if (w->inode != inode || w->lost || fails) {
+			/* Names are the journal's: they are not given up. */
+			w->lost = w->lost ||
+				  (w->inode == inode && w->from == NULL &&
+				   cache.end == SYNC_FAILS);
+			at = &w->next;
+			continue;
+		}
+		*at = w->next;
+		free_unsynced(w);
+	}
+	mutex_unlock(&cache.lock);
+	errno = EIO;
+	return fails ? -1 : 0;
+}
+
+static int cached_rename(const char *from, const char *to)
+{
+	struct unsynced *w;
+	char dir[SEGMENT_PATH_MAX];
+	int rv = -1;
+
+	mutex_lock(&cache.lock);
+	errno = EIO;
+	if (!cache.ended) {
+		rv = rename(from, to);
+		w = check_calloc(1, sizeof(*w));
+		(void)snprintf(dir, sizeof(dir), "%s", from);
+		*strrchr(dir, '/') = '\0';
+		w->fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+		w->inode = inode_of_fd(w->fd);
+		w->from = strdup(from);
+		w->to = strdup(to);
+		w->next = cache.newest;
+		cache.newest = w;
+	}
+	mutex_unlock(&cache.lock);
+	return rv;
+}
+
+static int cached_unlink(const char *path)
+{
+	errno = EIO;
+	return cache.ended ? -1 : unlink(path);
+}
+
+static int cached_fallocate(int fd, int mode, off_t offset, off_t len)
+{
+	return fallocate(fd, mode, offset, len);
+}
+
+/* The process ends with this sync; 0: with none. */
+static void end_at(unsigned number, enum end end)
+{
+	cache.syncs = 0;
+	cache.end_at = number;
+	cache.end = end;
+	cache.ended = false;
+}
+
+/* Ends the process, if it did not, and takes away what was never synced. */
+static void cut_power(struct log_fixture *f)
+{
+	struct unsynced *w;
+
+	mutex_lock(&cache.lock);
+	cache.end = KILLED;
+	cache.ended = true;
+	mutex_unlock(&cache.lock);
+	logs_close(f);
+	while ((w = cache.newest) != NULL) {
+		cache.newest = w->next;
+		if (w->from != NULL) {
+			(void)rename(w->to, w->from); /* Or it is removed. */
+		} else if (cache.written_back == NULL ||
+			   w->inode != inode_of(cache.written_back)) {
+			CHECK(pwrite(w->fd, w->before, w->n, w->offset) ==
+			      (ssize_t)w->n);
+		}
+		free_unsynced(w);
+	}
+	end_at(0, KILLED);
+}
+
+/*
+ * The process ends at any sync, and is started again. What it finds then counts
+ * as durable, as all that follows; then the power goes.
+ */
+static void live_until_power_goes(struct log_fixture *f, unsigned number,
+				  enum end end, size_t more)
+{
+	uint64_t last;
+
+	f->job = 0;
+	f->last = 0;
+	end_at(number, end);
+	if (logs_try_open(f) == 0) {
+		do {
+			logs_append(f, f->last + 1, number, 20, 1000);
+		} while (logs_wait_durable(f));
+		logs_close(f);
+	}
+	end_at(0, KILLED);
+	logs_open(f);
+	last = log_last(f->log);
+	if (more > 0) {
+		logs_put(f, last + 1, number, more, 10);
+		last += more;
+	}
+	cut_power(f);
+	logs_open(f);
+	logs_assert_holds(f, 1, last);
+	logs_close(f);
+	logs_remove(f);
+}
+
+static const struct log_io cached = {
+	.pwrite = cached_pwrite,
+	.fdatasync = cached_fdatasync,
+	.fallocate = cached_fallocate,
+	.rename = cached_rename,
+	.unlink = cached_unlink,
+};
+
+static void what_was_found_outlasts_a_power_cut(void **state)
+{
+	struct log_fixture *f = *state;
+	unsigned number;
+
+	mutex_init(&cache.lock);
+	f->config.io = &cached;
+	for (number = 1; number < 24; number++) {
+		cache.written_back = f->synced;
+		live_until_power_goes(f, number, KILLED, 1);
+		live_until_power_goes(f, number, SYNC_FAILS, 1);
+		cache.written_back = NULL;
+		live_until_power_goes(f, number, KILLED, 0);
+		live_until_power_goes(f, number, KILLED, 1);
+		live_until_power_goes(f, number, SYNC_FAILS, 0);
+		live_until_power_goes(f, number, SYNC_FAILS, 1);
+	}
+	mutex_fini(&cache.lock);
+}
+
+/* The power goes at this sync, while forgotten segments are written again. */
+static void recycle_until_power_goes(struct log_fixture *f, unsigned number)
+{
+	enum { AT_ONCE = 20 };
+	uint64_t durable;
+
+	assert_on_loop();
+	f->job = 0;
+	f->last = 0;
+	logs_open(f);
+	logs_put(f, 1, number, AT_ONCE, 1000);
+	logs_wait_spare(f);
+	mutex_lock(&cache.lock);
+	end_at(number, KILLED);
+	mutex_unlock(&cache.lock);
+	do {
+		durable = f->last;
+		log_forget(f->log, durable - 1);
+		logs_append(f, durable + 1, number, AT_ONCE, 1000);
+	} while (logs_wait_durable(f));
+	cut_power(f);
+	logs_open(f);
+	assert_true(log_last(f->log) >= durable);
+	logs_assert_holds(f, durable, log_last(f->log));
+	cut_power(f);
+	logs_remove(f);
+}
+
+static void recycling_outlasts_a_power_cut(void **state)
+{
+	struct log_fixture *f = *state;
+
+	mutex_init(&cache.lock);
+	f->config.io = &cached;
+	for (unsigned number = 1; number < 64; number++) {
+		cache.written_back = f->synced;
+		recycle_until_power_goes(f, number);
+		cache.written_back = NULL;
+		recycle_until_power_goes(f, number);
+	}
+	mutex_fini(&cache.lock);
+}
+
+#define TEST(name)                                                             \
+	cmocka_unit_test_setup_teardown(name, logs_set_up, logs_tear_down)
+#define SYNCED_TEST(name)                                                      \
+	cmocka_unit_test_setup_teardown(name, logs_set_up_synced,              \
+					logs_tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(a_torn_tail_is_cut_at_every_byte),
+		TEST(a_later_record_of_a_torn_group_is_gone_for_good),
+		TEST(one_flipped_bit_is_damage),
+		TEST(verifying_changes_nothing),
+		TEST(a_log_without_segments_is_damage),
+		TEST(damage_at_the_end_of_a_segment_is_found),
+		TEST(a_truncated_segment_is_refused),
+		SYNCED_TEST(a_zeroed_end_is_refused_at_every_byte),
+		SYNCED_TEST(each_missing_segment_is_named),
+		TEST(a_log_that_must_exist_is_not_created),
+		SYNCED_TEST(an_older_copy_is_refused),
+		SYNCED_TEST(the_log_of_another_node_is_refused),
+		SYNCED_TEST(a_torn_synced_file_is_ignored_and_rewritten),
+		SYNCED_TEST(a_downgrade_causes_no_false_alarm),
+		SYNCED_TEST(a_synced_file_that_cannot_be_updated_is_removed),
+		TEST(a_segment_of_a_newer_version_is_refused),
+		TEST(a_torn_tail_over_old_records_is_cut),
+		TEST(a_torn_tail_over_old_records_with_data_is_cut),
+		TEST(one_flipped_bit_in_a_recycled_segment_is_damage),
+		TEST(a_recycled_segment_may_have_its_header_only),
+		SYNCED_TEST(what_was_found_outlasts_a_power_cut),
+		SYNCED_TEST(recycling_outlasts_a_power_cut),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,370 @@
+/* cluster/loop: tasks run once each, in order, one thread at a time. */
+#include <poll.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdatomic.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+#include "cluster/loop/loop.h"
+#include "store/base/check.h"
+
+enum { N_TASKS = 1000, N_THREADS = 4, DEADLINE_MS = 60000 };
+
+struct numbered {
+	struct loop_task task;
+	struct fixture *fixture;
+	unsigned thread;
+	unsigned number;
+};
+
+struct fixture {
+	struct loop loop;
+	struct numbered tasks[N_THREADS][N_TASKS];
+	unsigned seen[N_THREADS];
+	bool out_of_order;
+	atomic_uint idle_calls;
+};
+
+static void count_idle(void *ctx)
+{
+	struct fixture *f = ctx;
+
+	assert_on_loop();
+	atomic_fetch_add(&f->idle_calls, 1);
+}
+
+static int set_up(void **state)
+{
+	struct fixture *f = check_calloc(1, sizeof(*f));
+
+	assert_int_equal(loop_open(&f->loop, count_idle, f), 0);
+	*state = f;
+	return 0;
+}
+
+static void run_numbered(struct loop_task *task)
+{
+	struct numbered *n = CONTAINER_OF(task, struct numbered, task);
+	struct fixture *f = n->fixture;
+
+	assert_on_loop();
+	if (n->number != f->seen[n->thread]++) {
+		f->out_of_order = true;
+	}
+}
+
+static void *post_all(void *arg)
+{
+	struct numbered *tasks = arg;
+	unsigned i;
+
+	for (i = 0; i < N_TASKS; i++) {
+		loop_post(&tasks[i].fixture->loop, &tasks[i].task,
+			  run_numbered);
+	}
+	return NULL;
+}
+
+static void tasks_of_a_thread_run_in_its_order(void **state)
+{
+	struct fixture *f = *state;
+	pthread_t threads[N_THREADS];
+	unsigned i;
+	unsigned j;
+
+	for (i = 0; i < N_THREADS; i++) {
+		for (j = 0; j < N_TASKS; j++) {
+			f->tasks[i][j].fixture = f;
+			f->tasks[i][j].thread = i;
+			f->tasks[i][j].number = j;
+		}
+		assert_int_equal(thread_start(&threads[i], "post", post_all,
+					      f->tasks[i]),
+				 0);
+	}
+	for (i = 0; i < N_THREADS; i++) {
+		assert_int_equal(pthread_join(threads[i], NULL), 0);
+	}
+	loop_close(&f->loop); /* Runs what was posted before. */
+	for (i = 0; i < N_THREADS; i++) {
+		assert_int_equal(f->seen[i], N_TASKS);
+	}
+	assert_false(f->out_of_order);
+	free(f);
+}
+
+static void set_flag(void *arg)
+{
+	bool *flag = arg;
+
+	*flag = true;
+}
+
+struct posted {
+	struct loop_task task;
+	struct loop *loop;
+	unsigned runs;
+};
+
+static void run_posted(struct loop_task *task)
+{
+	struct posted *p = CONTAINER_OF(task, struct posted, task);
+
+	if (p->runs++ == 0) {
+		loop_post(p->loop, task, run_posted); /* Now it may. */
+	}
+}
+
+/* Else the list would lose what is behind it, or never end. */
+static void post_twice(void *arg)
+{
+	struct posted *p = arg;
+
+	loop_post(p[0].loop, &p[0].task, run_posted);
+	loop_post(p[1].loop, &p[1].task, run_posted);
+	loop_post(p[0].loop, &p[0].task, run_posted);
+}
+
+static void a_task_that_is_posted_again_before_it_runs_runs_once(void **state)
+{
+	struct fixture *f = *state;
+	struct posted p[2] = {{.loop = &f->loop}, {.loop = &f->loop}};
+	bool done;
+
+	loop_call(&f->loop, post_twice, p);
+	loop_call(&f->loop, set_flag, &done); /* The first runs, */
+	loop_call(&f->loop, set_flag, &done); /* and the others. */
+	loop_close(&f->loop);
+	assert_int_equal(p[0].runs, 2);
+	assert_int_equal(p[1].runs, 2);
+	free(f);
+}
+
+/* ---- Helping ------------------------------------------------------------ */
+
+struct helped {
+	struct loop_task task;
+	struct loop *loop;
+	atomic_bool done;
+	pthread_t by;
+	uv_timer_t timer;
+};
+
+static void note_thread(struct loop_task *task)
+{
+	struct helped *h = CONTAINER_OF(task, struct helped, task);
+
+	assert_on_loop();
+	h->by = pthread_self();
+	atomic_store(&h->done, true);
+}
+
+static void await_done(struct helped *h)
+{
+	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
+
+	while (!atomic_load(&h->done)) {
+		assert_true(clock_ms() < deadline_ms);
+		(void)poll(NULL, 0, 1);
+	}
+	atomic_store(&h->done, false);
+}
+
+/* Until its thread waits for something to happen. */
+static void await_sleep(struct loop *loop)
+{
+	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
+	bool sleeps;
+
+	do {
+		assert_true(clock_ms() < deadline_ms);
+		(void)poll(NULL, 0, 1);
+		mutex_lock(&loop->lock);
+		sleeps = !loop->occupied && loop->sleeps_until_ms == UINT64_MAX;
+		mutex_unlock(&loop->lock);
+	} while (!sleeps);
+}
+
+static void who_gathers_does_it(void **state)
+{
+	struct fixture *f = *state;
+	struct helped h = {.loop = &f->loop};
+
+	thread_become_apply();
+	await_sleep(&f->loop);
+	loop_gather(&f->loop);
+	loop_post(&f->loop, &h.task, note_thread);
+	assert_false(atomic_load(&h.done));
+	loop_help(&f->loop);
+	assert_on_apply();
+	assert_true(atomic_load(&h.done));
+	assert_true(pthread_equal(h.by, pthread_self()));
+
+	atomic_store(&h.done, false);
+	loop_post(&f->loop, &h.task, note_thread); /* As ever. */
+	await_done(&h);
+	assert_false(pthread_equal(h.by, pthread_self()));
+	loop_close(&f->loop);
+	free(f);
+}
+
+static void *help_in_vain(void *arg)
+{
+	struct helped *h = arg;
+
+	loop_gather(h->loop);
+	loop_post(h->loop, &h->task, note_thread);
+	loop_help(h->loop);
+	return NULL;
+}
+
+/* In the loop: nobody else can be. */
+static void post_from_elsewhere(void *arg)
+{
+	struct helped *h = arg;
+	pthread_t thread;
+
+	CHECK(thread_start(&thread, "guest", help_in_vain, h) == 0);
+	CHECK(pthread_join(thread, NULL) == 0);
+	CHECK(!atomic_load(&h->done));
+}
+
+static void who_is_inside_does_it(void **state)
+{
+	struct fixture *f = *state;
+	struct helped h = {.loop = &f->loop};
+
+	loop_call(&f->loop, post_from_elsewhere, &h);
+	await_done(&h);
+	loop_close(&f->loop);
+	free(f);
+}
+
+static void rang(uv_timer_t *timer)
+{
+	struct helped *h = timer->data;
+
+	atomic_store(&h->done, true);
+	uv_close((uv_handle_t *)timer, NULL);
+}
+
+static void start_timer(struct loop_task *task)
+{
+	struct helped *h = CONTAINER_OF(task, struct helped, task);
+
+	CHECK(uv_timer_init(&h->loop->uv, &h->timer) == 0);
+	h->timer.data = h;
+	CHECK(uv_timer_start(&h->timer, rang, 5, 0) == 0);
+}
+
+/* The loop's thread sleeps, and knows nothing of it. */
+static void a_timer_of_a_helper_rings(void **state)
+{
+	struct fixture *f = *state;
+	struct helped h = {.loop = &f->loop};
+
+	await_sleep(&f->loop);
+	loop_gather(&f->loop);
+	loop_post(&f->loop, &h.task, start_timer);
+	loop_help(&f->loop);
+	await_done(&h);
+	loop_close(&f->loop);
+	free(f);
+}
+
+static void a_call_waits_for_its_end(void **state)
+{
+	struct fixture *f = *state;
+	bool flag = false;
+
+	loop_call(&f->loop, set_flag, &flag);
+	assert_true(flag);
+	loop_close(&f->loop);
+	assert_true(atomic_load(&f->idle_calls) > 0);
+	free(f);
+}
+
+struct offloaded {
+	struct fixture *fixture;
+	struct loop_task chosen;
+	atomic_bool released;
+	unsigned others_run; /* When the work had finished. */
+};
+
+static void release_work(struct loop_task *task)
+{
+	atomic_store(&CONTAINER_OF(task, struct offloaded, chosen)->released,
+		     true);
+}
+
+static void work_until_released(void *arg)
+{
+	struct offloaded *o = arg;
+	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
+
+	while (!atomic_load(&o->released)) {
+		CHECK(clock_ms() < deadline_ms);
+		(void)poll(NULL, 0, 1);
+	}
+}
+
+static void run_chosen(void *arg)
+{
+	static const loop_task_cb cbs[] = {release_work};
+	struct offloaded *o = arg;
+
+	assert_on_loop();
+	loop_run_only(&o->fixture->loop, cbs, ARRAY_SIZE(cbs));
+}
+
+static void offload(void *arg)
+{
+	struct offloaded *o = arg;
+	struct fixture *f = o->fixture;
+
+	assert_on_loop();
+	for (unsigned i = 0; i < 2; i++) {
+		f->tasks[0][i] = (struct numbered){.fixture = f, .number = i};
+	}
+	loop_post(&f->loop, &f->tasks[0][0].task, run_numbered);
+	loop_post(&f->loop, &o->chosen, release_work);
+	loop_offload(&f->loop, work_until_released, run_chosen, o);
+	o->others_run = f->seen[0];
+	loop_post(&f->loop, &f->tasks[0][1].task, run_numbered);
+}
+
+static void only_chosen_tasks_run_during_offloaded_work(void **state)
+{
+	struct fixture *f = *state;
+	struct offloaded o = {.fixture = f};
+
+	loop_call(&f->loop, offload, &o);
+	loop_close(&f->loop);
+	assert_int_equal(o.others_run, 0);
+	assert_int_equal(f->seen[0], 2);
+	assert_false(f->out_of_order);
+	free(f);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup(tasks_of_a_thread_run_in_its_order,
+				       set_up),
+		cmocka_unit_test_setup(
+			a_task_that_is_posted_again_before_it_runs_runs_once,
+			set_up),
+		cmocka_unit_test_setup(who_gathers_does_it, set_up),
+		cmocka_unit_test_setup(who_is_inside_does_it, set_up),
+		cmocka_unit_test_setup(a_timer_of_a_helper_rings, set_up),
+		cmocka_unit_test_setup(a_call_waits_for_its_end, set_up),
+		cmocka_unit_test_setup(
+			only_chosen_tasks_run_during_offloaded_work, set_up),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

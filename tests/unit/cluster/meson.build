@@ -1,0 +1,261 @@
+# Consensus cores without disk, network and clock.
+harness_lib = static_library(
+  'harness',
+  '../../lib/fixtures/cluster_harness.c',
+  include_directories: root,
+  dependencies: [cmocka_dep, cluster_dep, raft_dep],
+)
+harness_dep = declare_dependency(link_with: harness_lib, dependencies: raft_dep)
+
+# Parts of a node, without what is around them.
+fixture_deps = {}
+foreach name : ['member', 'node', 'peer', 'propose', 'traffic', 'transfer']
+  fixture_deps += {
+    name: declare_dependency(
+      link_with: static_library(
+        name + '_fixture',
+        '../../lib/fixtures/' + name + '_fixture.c',
+        include_directories: root,
+        dependencies: [cmocka_dep, cluster_dep],
+      ),
+      dependencies: cluster_dep,
+    ),
+  }
+endforeach
+
+# The raft log, and a model of it.
+logs_lib = static_library(
+  'logs',
+  '../../lib/fixtures/log_fixture.c',
+  '../../lib/fixtures/tempdir.c',
+  include_directories: root,
+  dependencies: [cmocka_dep, cluster_dep],
+)
+logs_dep = declare_dependency(link_with: logs_lib, dependencies: cluster_dep)
+
+# A name with several addresses.
+names_lib = static_library(
+  'names_fake',
+  '../../lib/fakes/names_fake.c',
+  include_directories: root,
+  dependencies: [store_dep],
+)
+names_dep = declare_dependency(
+  link_whole: names_lib,
+  dependencies: cc.find_library('dl', required: false),
+)
+
+# What is around cluster/node/dispatch.c and cluster/membership/join.c.
+traffic_wrapped = [
+  'applier_queued_bytes',
+  'consensus_connected',
+  'consensus_fetched',
+  'consensus_has_diverged',
+  'consensus_has_room',
+  'consensus_receive',
+  'consensus_term',
+  'consensus_view',
+  'datadir_set_cluster',
+  'driver_publish',
+  'link_is_full',
+  'log_queued_bytes',
+  'log_read',
+  'member_ask',
+  'peers_adopted',
+  'peers_answer_client',
+  'peers_ask',
+  'peers_find',
+  'peers_probe',
+  'peers_refuse',
+  'peers_send',
+  'peers_start',
+  'peers_stop',
+  'propose_forwarded',
+  'propose_refused',
+  'readindex_answered',
+  'readindex_ping_of',
+  'rollback_on_append',
+  'rollback_update',
+  'transfer_message',
+]
+
+# What member_fixture.c answers.
+member_wrapped = [
+  'consensus_add',
+  'consensus_promote',
+  'consensus_readdress',
+  'consensus_remove',
+  'consensus_transfer',
+  'consensus_view',
+  'peers_exclude',
+  'peers_find',
+  'peers_invite',
+  'peers_uninvite',
+  'peers_send',
+  'uv_now',
+]
+
+unit_tests += {
+  'cluster/api/cluster': {'deps': [huffleraft_dep]},
+  'cluster/api/huffleraft': {
+    'deps': [huffleraft_dep],
+    'wrap': ['node_wait_serving'],
+  },
+  'cluster/client/propose': {'deps': [fixture_deps['propose']]},
+  'cluster/client/propose_session': {'deps': [fixture_deps['propose']]},
+  'cluster/client/read_index': {'deps': [cluster_dep]},
+  'cluster/client/session_expiry': {
+    'deps': [cluster_dep],
+    'wrap': ['peers_find', 'propose_add', 'store_sessions', 'uv_now'],
+  },
+  'cluster/disk/ballast': {
+    'deps': [cluster_dep],
+    'wrap': ['disk_free_bytes', 'fallocate64'],
+  },
+  'cluster/disk/datadir': {
+    'deps': [cluster_dep],
+    'wrap': ['fsync'],
+  },
+  'cluster/disk/file': {
+    'deps': [cluster_dep],
+    'wrap': ['fsync', 'pread64', 'pwrite64', 'rename'],
+  },
+  'cluster/disk/repair_hints': {'deps': [cluster_dep]},
+  'cluster/disk/space': {
+    'deps': [cluster_dep],
+    'wrap': ['ballast_give', 'ballast_take'],
+  },
+  'cluster/disk/vote': {
+    'deps': [cluster_dep],
+    'wrap': ['fdatasync', 'pread64', 'pwrite64'],
+  },
+  'cluster/huffctl/main': {
+    'deps': [cluster_dep],
+    'programs': {'HUFFCTL': huffctl},
+  },
+  'cluster/log/log': {
+    'deps': [logs_dep],
+    'wrap': ['disk_free_bytes', 'pread64'],
+  },
+  'cluster/log/recover': {'deps': [logs_dep]},
+  'cluster/log/segment': {'deps': [cluster_dep]},
+  'cluster/loop/loop': {'deps': [cluster_dep]},
+  'cluster/membership/address_change': {
+    'deps': [cluster_dep],
+    'wrap': ['datadir_set_address', 'member_ask'],
+  },
+  'cluster/membership/asker': {
+    'deps': [fixture_deps['member']],
+    'wrap': member_wrapped,
+  },
+  'cluster/membership/change': {
+    'deps': [fixture_deps['member']],
+    'wrap': member_wrapped,
+  },
+  'cluster/membership/join': {
+    'deps': [fixture_deps['traffic']],
+    'wrap': traffic_wrapped,
+  },
+  'cluster/net/address': {'deps': [cluster_dep]},
+  'cluster/net/connection': {'deps': [cluster_dep, names_dep]},
+  'cluster/net/invite': {'deps': [fixture_deps['peer']]},
+  'cluster/net/peer': {'deps': [fixture_deps['peer']]},
+  'cluster/net/tcp': {'deps': [cluster_dep]},
+  'cluster/net/wire': {'deps': [cluster_dep]},
+  'cluster/node/dispatch': {
+    'deps': [fixture_deps['traffic']],
+    'wrap': traffic_wrapped,
+  },
+  'cluster/node/lifecycle': {
+    'deps': [fixture_deps['node']],
+    'wrap': ['log_close', 'log_open', 'log_read'],
+  },
+  'cluster/node/node': {'deps': [fixture_deps['node'], names_dep]},
+  'cluster/node/progress': {'deps': [cluster_dep]},
+  'cluster/node/quota': {'deps': [cluster_dep]},
+  'cluster/raft/configuration': {'deps': [cluster_dep, raft_dep]},
+  'cluster/raft/consensus': {'deps': [cluster_dep, harness_dep]},
+  'cluster/raft/entry_cache': {'deps': [cluster_dep]},
+  'cluster/raft/guards': {'deps': [cluster_dep, harness_dep]},
+  'cluster/raft/send': {'deps': [cluster_dep, raft_dep]},
+  'cluster/replica/replica': {
+    'deps': [fixture_deps['node']],
+    'wrap': [
+      'applier_queued_bytes',
+      'consensus_view',
+      'propose_waiting',
+      'store_pace',
+    ],
+  },
+  'cluster/replica/throttle': {'deps': [cluster_dep]},
+  'cluster/snapshot/compaction': {
+    'deps': [cluster_dep],
+    'wrap': [
+      'consensus_compact',
+      'log_forget',
+      'store_applied_index',
+      'store_disk_bytes',
+      'store_flush',
+      'store_pace',
+      'store_reclaim',
+      'store_reclaimable',
+      'store_reclaim_stop',
+      'store_compact_itself',
+      'store_usage',
+    ],
+  },
+  'cluster/snapshot/fit': {'deps': [huffleraft_dep]},
+  'cluster/snapshot/hold': {
+    'deps': [cluster_dep],
+    'wrap': [
+      'consensus_view',
+      'log_disk_bytes',
+      'log_first',
+      'store_usage',
+    ],
+  },
+  'cluster/snapshot/install': {
+    'deps': [cluster_dep],
+    'wrap': [
+      'applier_close',
+      'compaction_installed',
+      'consensus_free',
+      'driver_database_fault',
+      'datadir_switch',
+      'log_entry_info',
+      'log_forget',
+      'log_queued_bytes',
+      'log_reset',
+      'open_applier',
+      'propose_set_target',
+      'propose_skipped',
+      'readindex_set_leader',
+      'start_collect',
+      'start_consensus',
+      'start_release',
+      'store_replace',
+      'transfer_installed',
+      'vote_term',
+    ],
+  },
+  'cluster/snapshot/receive': {
+    'deps': [cluster_dep],
+    'wrap': ['fsync', 'peers_find', 'peers_send'],
+  },
+  'cluster/snapshot/repair': {
+    'deps': [huffleraft_dep],
+    'wrap': ['notes_save_members'],
+  },
+  'cluster/snapshot/send': {
+    'deps': [fixture_deps['transfer']],
+    'wrap': [
+      'fdopendir',
+      'peers_find',
+      'peers_send',
+      'store_checkpoint',
+      'store_checkpoint_end',
+      'store_verify_checkpoint',
+      'uv_now',
+    ],
+  },
+}

@@ -1,0 +1,104 @@
+/* cluster/address: hosts and ports, and who can reach them. */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "cluster/net/address.h"
+#include "store/base/check.h"
+
+static void addresses_are_split(void **state)
+{
+	static const char *const bad[] = {
+		"",      "host",   ":1",   "host:",   "host:0", "host:65536",
+		"a:b:1", "[::1:1", "[]:1", "host:1x", "h h:1",  "host:123456",
+	};
+	char host[ADDRESS_MAX];
+	char port[ADDRESS_PORT_MAX];
+	size_t i;
+
+	(void)state;
+	assert_int_equal(address_split("[fe80::1]:8740", host, port), 0);
+	assert_string_equal(host, "fe80::1");
+	assert_string_equal(port, "8740");
+	assert_int_equal(address_split("n1.example:1", host, port), 0);
+	assert_string_equal(host, "n1.example");
+	for (i = 0; i < ARRAY_SIZE(bad); i++) {
+		assert_int_equal(address_split(bad[i], host, port), -EINVAL);
+	}
+}
+
+static void wildcards_are_known(void **state)
+{
+	(void)state;
+	assert_true(address_is_wildcard("0.0.0.0:8740"));
+	assert_true(address_is_wildcard("[::]:8740"));
+	assert_true(address_is_wildcard("[0::0]:8740"));
+	assert_false(address_is_wildcard("127.0.0.1:8740"));
+	assert_false(address_is_wildcard("[::1]:8740"));
+	assert_false(address_is_wildcard("n1:8740"));
+}
+
+static void loopback_is_known(void **state)
+{
+	(void)state;
+	assert_true(address_is_loopback("127.0.0.1:8740"));
+	assert_true(address_is_loopback("127.8.0.1:8740"));
+	assert_true(address_is_loopback("[::1]:8740"));
+	assert_true(address_is_loopback("localhost:8740"));
+	assert_false(address_is_loopback("0.0.0.0:8740"));
+	assert_false(address_is_loopback("[::]:8740"));
+	assert_false(address_is_loopback("[::ffff:127.0.0.1]:8740"));
+	assert_false(address_is_loopback("localhost.example:8740"));
+	assert_false(address_is_loopback("127.1:8740"));
+	assert_false(address_is_loopback("10.0.0.1:8740"));
+	assert_false(address_is_loopback("127.0.0.1"));
+}
+
+static void resolved_addresses_are_judged(void **state)
+{
+	static const struct {
+		const char *text;
+		bool loopback;
+		bool wildcard;
+	} cases[] = {
+		{"0:1", false, true},
+		{"0x0.0:1", false, true},
+		{"[::]:1", false, true},
+		{"[::ffff:0.0.0.0]:1", false, true},
+		{"127.1:1", true, false},
+		{"127.0.1.1:1", true, false},
+		{"[::1]:1", true, false},
+		{"[::ffff:127.0.0.1]:1", true, false},
+		{"10.0.0.1:1", false, false},
+		{"[2001:db8::]:1", false, false},
+	};
+	struct sockaddr_storage storage;
+	const struct sockaddr *address = (struct sockaddr *)&storage;
+
+	(void)state;
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		assert_true(address_parse(cases[i].text, &storage));
+		assert_int_equal(address_resolved_is_loopback(address),
+				 cases[i].loopback);
+		assert_int_equal(address_resolved_is_wildcard(address),
+				 cases[i].wildcard);
+	}
+	assert_false(address_parse("localhost:1", &storage));
+	assert_false(address_parse("10.0.0.1", &storage));
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(addresses_are_split),
+		cmocka_unit_test(wildcards_are_known),
+		cmocka_unit_test(loopback_is_known),
+		cmocka_unit_test(resolved_addresses_are_judged),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,144 @@
+/*
+ * cluster/open: opening and closing a node while others already, or still, work
+ * for it.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <errno.h>
+#include <poll.h>
+#include <stdatomic.h>
+
+#include "cluster/node/node_i.h"
+#include "tests/lib/fixtures/node_fixture.h"
+
+enum { READING_MS = 200 };
+
+/* It says so before log_open() has returned. */
+static bool log_is_full;
+
+/* A read of the log that takes so long. */
+static atomic_bool reading;
+static atomic_bool closed_meanwhile;
+
+static void nothing(void *arg)
+{
+	(void)arg;
+}
+
+/* The linker puts them in the place of the real ones (--wrap). */
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+int __real_log_open(struct log **out, const struct log_config *config,
+		    struct err *err);
+int __wrap_log_open(struct log **out, const struct log_config *config,
+		    struct err *err);
+int __wrap_log_read(struct log *log, uint64_t first, size_t n, size_t max_bytes,
+		    struct entry **out, size_t *n_out);
+void __real_log_close(struct log *log);
+void __wrap_log_close(struct log *log);
+
+int __wrap_log_open(struct log **out, const struct log_config *config,
+		    struct err *err)
+{
+	struct node *node = config->ctx;
+	int rv = __real_log_open(out, config, err);
+
+	if (log_is_full) {
+		config->full_cb(node, true);
+		loop_call(&node->loop, nothing, NULL); /* It was heard. */
+	}
+	return rv;
+}
+
+int __wrap_log_read(struct log *log, uint64_t first, size_t n, size_t max_bytes,
+		    struct entry **out, size_t *n_out)
+{
+	uint64_t end_ms = clock_ms() + READING_MS;
+
+	(void)log;
+	(void)first;
+	(void)n;
+	(void)max_bytes;
+	(void)out;
+	(void)n_out;
+	atomic_store(&reading, true);
+	while (!atomic_load(&closed_meanwhile) && clock_ms() < end_ms) {
+		(void)poll(NULL, 0, 1);
+	}
+	atomic_store(&reading, false);
+	return -ENOENT;
+}
+
+void __wrap_log_close(struct log *log)
+{
+	if (atomic_load(&reading)) {
+		atomic_store(&closed_meanwhile, true);
+	}
+	__real_log_close(log);
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+/* One that waits to be joined. */
+static int set_up(void **state)
+{
+	int rv = node_fixture_set_up(state);
+	struct node_fixture *f = *state;
+
+	f->config.bootstrap = false;
+	return rv;
+}
+
+static void a_log_without_room_is_heard_from_the_first_moment_on(void **state)
+{
+	struct node_fixture *f = *state;
+	uint64_t deadline_ms = clock_ms() + NODE_DEADLINE_MS;
+	struct node_status status;
+
+	log_is_full = true;
+	assert_int_equal(node_fixture_open(f), 0);
+	log_is_full = false;
+	do {
+		assert_true(clock_ms() < deadline_ms);
+		(void)poll(NULL, 0, 1);
+		node_status(f->node, &status);
+	} while (!status.disk_full);
+}
+
+static void fetch_first(void *node)
+{
+	assert_on_loop();
+	traffic_fetch(node, 1, 1, 1);
+}
+
+static void the_log_is_closed_when_nobody_reads_it(void **state)
+{
+	struct node_fixture *f = *state;
+	uint64_t deadline_ms = clock_ms() + NODE_DEADLINE_MS;
+
+	assert_int_equal(node_fixture_open(f), 0);
+	loop_call(&f->node->loop, fetch_first, f->node);
+	while (!atomic_load(&reading)) {
+		assert_true(clock_ms() < deadline_ms);
+		(void)poll(NULL, 0, 1);
+	}
+	node_close(f->node);
+	f->node = NULL;
+	assert_false(atomic_load(&closed_meanwhile));
+}
+
+#define TEST(name)                                                             \
+	cmocka_unit_test_setup_teardown(name, set_up, node_fixture_tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(a_log_without_room_is_heard_from_the_first_moment_on),
+		TEST(the_log_is_closed_when_nobody_reads_it),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,98 @@
+/* cluster/quota: when the limits count as exhausted. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <errno.h>
+
+#include "cluster/node/quota.h"
+
+enum { LIMIT = 10 * COMMAND_DATA_MAX, INODES = 10 };
+
+/* Applies one command with this result, and returns the status after it. */
+static struct node_quota apply(struct quota *quota, uint64_t bytes_max,
+			       struct store_usage usage, int verdict)
+{
+	const struct command command = {
+		.type = COMMAND_SESSION_OPEN, .session = 1, .seq = 1};
+	const struct command_result result = {.verdict = verdict};
+	size_t size = COMMAND_HEADER + command_size(&command);
+	struct entry *entry = entry_new(ENTRY_COMMAND, (uint32_t)size);
+	struct command_batch batch;
+
+	command_batch_begin(&batch, entry->data, size);
+	batch.limits.bytes_max = bytes_max;
+	batch.limits.inodes_max = INODES;
+	command_batch_add(&batch, &command);
+	(void)command_batch_end(&batch, 0);
+	quota_applied(quota, entry, &result, 1, &usage);
+	entry_unref(entry);
+	return quota_status(quota, &usage);
+}
+
+static bool exhausted(struct quota *quota, uint64_t bytes, int verdict)
+{
+	return apply(quota, LIMIT, (struct store_usage){.bytes = bytes},
+		     verdict)
+		.bytes_exhausted;
+}
+
+static void a_refusal_near_the_limit_lasts_until_usage_changes(void **state)
+{
+	struct quota quota = {0};
+
+	(void)state;
+	assert_false(exhausted(&quota, LIMIT - 5, 0));
+	assert_true(exhausted(&quota, LIMIT - 5, -ENOSPC));
+	assert_true(exhausted(&quota, LIMIT - 5, 0));
+	assert_false(exhausted(&quota, LIMIT - 500, 0));
+	assert_false(exhausted(&quota, LIMIT - 5, 0));
+	assert_true(exhausted(&quota, LIMIT, 0));
+}
+
+static void an_oversized_request_exhausts_nothing(void **state)
+{
+	struct quota quota = {0};
+
+	(void)state;
+	assert_false(exhausted(&quota, LIMIT - COMMAND_DATA_MAX - 1, -ENOSPC));
+}
+
+static void a_new_limit_ends_it(void **state)
+{
+	const struct store_usage usage = {.bytes = LIMIT - 5};
+	struct quota quota = {0};
+
+	(void)state;
+	assert_true(exhausted(&quota, usage.bytes, -ENOSPC));
+	assert_false(apply(&quota, LIMIT + 9000, usage, 0).bytes_exhausted);
+	assert_false(apply(&quota, 0, usage, -ENOSPC).bytes_exhausted);
+}
+
+static void a_refused_inode_does_not_count_against_the_bytes(void **state)
+{
+	const struct store_usage usage = {.bytes = LIMIT - 5, .inodes = INODES};
+	struct quota quota = {0};
+	struct node_quota status = apply(&quota, LIMIT, usage, -ENOSPC);
+
+	(void)state;
+	assert_true(status.inodes_exhausted);
+	assert_false(status.bytes_exhausted);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(
+			a_refusal_near_the_limit_lasts_until_usage_changes),
+		cmocka_unit_test(an_oversized_request_exhausts_nothing),
+		cmocka_unit_test(a_new_limit_ends_it),
+		cmocka_unit_test(
+			a_refused_inode_does_not_count_against_the_bytes),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,223 @@
+/* Configurations come from disk and network: libraft must not see bad ones. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cluster/raft/configuration.h"
+#include "store/base/check.h"
+
+struct member {
+	uint64_t id;
+	int role;
+};
+
+static struct raft_configuration make(const struct member *members, unsigned n)
+{
+	struct raft_configuration made;
+	unsigned i;
+
+	raft_configuration_init(&made);
+	for (i = 0; i < n; i++) {
+		char address[16] = "127.0.0.1:0";
+
+		address[10] = (char)('0' + members[i].id);
+		assert_int_equal(raft_configuration_add(&made, members[i].id,
+							address,
+							members[i].role),
+				 0);
+	}
+	return made;
+}
+
+static const struct member three[] = {
+	{1, RAFT_VOTER}, {2, RAFT_VOTER}, {3, RAFT_STANDBY}};
+
+/* The bytes in memory of their own, so that a read beyond them is found. */
+static int decode(const uint8_t *bytes, size_t len)
+{
+	struct raft_configuration decoded;
+	uint8_t *copy = check_malloc(len == 0 ? 1 : len);
+	int rv;
+
+	if (len > 0) {
+		memcpy(copy, bytes, len);
+	}
+	rv = configuration_decode(copy, len, false, &decoded);
+	if (rv == 0) {
+		assert_in_range(decoded.n, 1, 15);
+		raft_configuration_close(&decoded);
+	}
+	free(copy);
+	return rv;
+}
+
+static void what_was_encoded_is_decoded(void **state)
+{
+	struct raft_configuration made = make(three, 3);
+	struct raft_configuration again;
+	struct entry *entry = configuration_entry(&made);
+
+	(void)state;
+	assert_int_equal(entry->type, ENTRY_CHANGE);
+	assert_int_equal(
+		configuration_decode(entry->data, entry->len, false, &again),
+		0);
+	assert_int_equal(again.n, 3);
+	assert_int_equal(configuration_find(&again, 3)->role, RAFT_STANDBY);
+	assert_null(configuration_find(&again, 4));
+	assert_int_equal(configuration_voters(&again), 2);
+	raft_configuration_close(&again);
+	raft_configuration_close(&made);
+	entry_unref(entry);
+}
+
+/* libraft makes them; huffleraft-log(5) and the peers rely on them. */
+static void an_entry_is_these_bytes(void **state)
+{
+	static const uint8_t expected[] = {
+		1,                                    /* Version. */
+		2,   0,   0,   0,   0,   0,   0,   0, /* How many. */
+		2,   0,   0,   0,   0,   0,   0,   0, /* Id, address, */
+		'1', '2', '7', '.', '0', '.', '0', '.',
+		'1', ':', '2', 0,   1,                /* voter. */
+		3,   0,   0,   0,   0,   0,   0,   0, /* Id, address, */
+		'1', '2', '7', '.', '0', '.', '0', '.',
+		'1', ':', '3', 0,   0,  /* stand-by. */
+		0,   0,   0,   0,   0}; /* Padding. */
+	struct raft_configuration made = make(three + 1, 2);
+	struct entry *entry = configuration_entry(&made);
+
+	(void)state;
+	assert_int_equal(entry->len, sizeof(expected));
+	assert_memory_equal(entry->data, expected, sizeof(expected));
+	raft_configuration_close(&made);
+	entry_unref(entry);
+}
+
+static void bytes_that_are_cut_are_refused(void **state)
+{
+	struct raft_configuration made = make(three, 3);
+	struct entry *entry = configuration_entry(&made);
+	size_t used = 1 + 8 + 3 * (8 + sizeof("127.0.0.1:1") + 1);
+	size_t len;
+
+	(void)state;
+	for (len = 0; len < used; len++) {
+		assert_int_equal(decode(entry->data, len), -EBADMSG);
+	}
+	assert_int_equal(decode(entry->data, used), 0);
+	raft_configuration_close(&made);
+	entry_unref(entry);
+}
+
+static void no_flipped_bit_does_harm(void **state)
+{
+	struct raft_configuration made = make(three, 3);
+	struct entry *entry = configuration_entry(&made);
+	size_t at;
+	unsigned bit;
+
+	(void)state;
+	for (at = 0; at < entry->len; at++) {
+		for (bit = 0; bit < 8; bit++) {
+			int rv;
+
+			entry->data[at] ^= (uint8_t)(1U << bit);
+			rv = decode(entry->data, entry->len);
+			assert_true(rv == 0 || rv == -EBADMSG);
+			assert_true(rv != 0 || at != 0);
+			entry->data[at] ^= (uint8_t)(1U << bit);
+		}
+	}
+	raft_configuration_close(&made);
+	entry_unref(entry);
+}
+
+static bool is_step(const struct member *from, unsigned from_n,
+		    const struct member *to, unsigned to_n)
+{
+	struct raft_configuration a = make(from, from_n);
+	struct raft_configuration b = make(to, to_n);
+	bool step = configuration_is_single_step(&a, &b);
+
+	raft_configuration_close(&a);
+	raft_configuration_close(&b);
+	return step;
+}
+
+static void a_step_is_one_member_or_one_role(void **state)
+{
+	const struct member added[] = {{1, RAFT_VOTER},
+				       {2, RAFT_VOTER},
+				       {3, RAFT_STANDBY},
+				       {4, RAFT_STANDBY}};
+	const struct member removed[] = {{1, RAFT_VOTER}, {3, RAFT_STANDBY}};
+	const struct member promoted[] = {
+		{1, RAFT_VOTER}, {2, RAFT_VOTER}, {3, RAFT_VOTER}};
+	const struct member swapped[] = {
+		{1, RAFT_VOTER}, {4, RAFT_VOTER}, {3, RAFT_STANDBY}};
+	const struct member turned[] = {
+		{2, RAFT_VOTER}, {1, RAFT_VOTER}, {3, RAFT_STANDBY}};
+	const struct member both[] = {{1, RAFT_VOTER}, {3, RAFT_VOTER}};
+
+	(void)state;
+	assert_true(is_step(three, 3, added, 4));
+	assert_true(is_step(three, 3, removed, 2));
+	assert_true(is_step(three, 3, promoted, 3));
+	assert_false(is_step(three, 3, three, 3));
+	assert_false(is_step(three, 3, swapped, 3));
+	assert_false(is_step(three, 3, turned, 3));
+	assert_false(is_step(three, 3, both, 2)); /* Removed and promoted. */
+	assert_false(is_step(added, 4, removed, 2));
+	assert_false(is_step(removed, 2, added, 4));
+}
+
+static void addresses_change_alone(void **state)
+{
+	struct raft_configuration made = make(three, 3);
+	struct raft_configuration moved;
+	struct raft_configuration both;
+	const char *swapped[] = {"127.0.0.1:2", "127.0.0.1:1", "h:3"};
+	const char *twice[] = {"127.0.0.1:2", "127.0.0.1:2", "h:3"};
+	const char *empty[] = {"127.0.0.1:1", "", "h:3"};
+	const char *old[] = {"127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"};
+
+	(void)state;
+	assert_int_equal(configuration_readdress(&made, twice, &moved),
+			 -EEXIST);
+	assert_int_equal(configuration_readdress(&made, empty, &moved),
+			 -EINVAL);
+	assert_int_equal(configuration_readdress(&made, swapped, &moved), 0);
+	assert_string_equal(moved.servers[0].address, "127.0.0.1:2");
+	assert_int_equal(moved.servers[2].role, RAFT_STANDBY);
+	assert_true(configuration_is_single_step(&made, &moved));
+	assert_int_equal(configuration_readdress(&made, old, &both), 0);
+	assert_false(configuration_is_single_step(&made, &both));
+	both.servers[0].role = RAFT_STANDBY;
+	both.servers[2].role = RAFT_VOTER;
+	assert_false(configuration_is_single_step(&moved, &both));
+	raft_configuration_close(&both);
+	raft_configuration_close(&moved);
+	raft_configuration_close(&made);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(what_was_encoded_is_decoded),
+		cmocka_unit_test(an_entry_is_these_bytes),
+		cmocka_unit_test(bytes_that_are_cut_are_refused),
+		cmocka_unit_test(no_flipped_bit_does_harm),
+		cmocka_unit_test(a_step_is_one_member_or_one_role),
+		cmocka_unit_test(addresses_change_alone),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,644 @@
+/*
+ * What each guard of the consensus core is for. Each scenario runs twice: with
+ * the guard, where no harm is done, and without it, where the harm has to show:
+ * a guard that nothing needs would fail its test.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cluster/raft/consensus_i.h"
+#include "store/base/check.h"
+#include "tests/lib/fixtures/cluster_harness.h"
+
+static int set_up(void **state)
+{
+	*state = check_calloc(1, sizeof(struct harness));
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	harness_fini(*state);
+	free(*state);
+	return 0;
+}
+
+/* ---- Guards ------------------------------------------------------------- */
+
+/* True if the harm was done. */
+typedef bool (*scenario)(struct harness *h, unsigned guards_off);
+
+static void needs_guard(void **state, scenario run, unsigned guard)
+{
+	assert_false(run(*state, 0));
+	assert_true(run(*state, guard));
+}
+
+/* A change of members before anything of this term is committed. */
+static bool change_in_an_unproved_term(struct harness *h, unsigned guards_off)
+{
+	uint64_t leader = 0;
+	unsigned id;
+
+	harness_begin(h, 3, guards_off);
+	for (id = 1; id <= 3; id++) {
+		h->nodes[id].slow_disk = true;
+	}
+	while (leader == 0) {
+		harness_run(h, 1, 0, NULL);
+		for (id = 1; id <= 3; id++) {
+			if (harness_view(h, id).role == CONSENSUS_LEADER) {
+				leader = id;
+			}
+		}
+	}
+	assert_false(harness_view(h, leader).established);
+	return consensus_add(h->nodes[leader].c, 4, "a4", h->now_ms) == 0;
+}
+
+static void guard_a(void **state)
+{
+	needs_guard(state, change_in_an_unproved_term, CONSENSUS_GUARD_A);
+}
+
+/* One member swapped for another, which has nothing at all. */
+static bool swapped_member_inherits(struct harness *h, unsigned guards_off)
+{
+	struct raft_configuration members;
+	struct consensus_view view;
+	uint64_t leader;
+	uint64_t gone;
+	unsigned i;
+	int rv;
+
+	harness_begin(h, 3, guards_off);
+	leader = harness_elect(h);
+	harness_run(h, 20, 0, NULL);
+	gone = leader == 3 ? 2 : 3;
+	view = harness_view(h, leader);
+	raft_configuration_init(&members);
+	for (i = 0; i < 3; i++) {
+		uint64_t id = view.members[i].id;
+
+		assert_int_equal(raft_configuration_add(
+					 &members, id == gone ? 9 : id,
+					 view.members[i].address, RAFT_VOTER),
+				 0);
+	}
+	rv = change_members(h->nodes[leader].c, &members, h->now_ms);
+	view = harness_view(h, leader);
+	for (i = 0; rv == 0 && i < view.n_members; i++) {
+		if (view.members[i].id == 9 && view.members[i].match > 0) {
+			return true; /* It is said to hold all of the log. */
+		}
+	}
+	assert_int_equal(rv, -EINVAL);
+	return false;
+}
+
+static void guard_b(void **state)
+{
+	needs_guard(state, swapped_member_inherits, CONSENSUS_GUARD_B);
+}
+
+/* A follower takes a CHANGE for one at another index. */
+static bool change_behind_others(struct harness *h, unsigned guards_off)
+{
+	struct entry *entries[3];
+
+	harness_begin(h, 3, guards_off);
+	entries[0] = harness_command(2, 2);
+	entries[1] = harness_command(3, 2);
+	entries[2] = harness_change(4, 2, 4, RAFT_STANDBY);
+	harness_send_append(h, 2, 1,
+			    (struct raft_append_entries){.term = 2,
+							 .prev_log_index = 1,
+							 .prev_log_term = 1,
+							 .n_entries = 3},
+			    entries);
+	harness_persist(h, 1);
+	harness_send_append(h, 2, 1,
+			    (struct raft_append_entries){.term = 2,
+							 .prev_log_index = 4,
+							 .prev_log_term = 2,
+							 .leader_commit = 4},
+			    NULL);
+	assert_int_equal(h->nodes[1].committed, 4);
+	/* Uncommitted for ever: it will refuse every change when it leads. */
+	return h->nodes[1].c->raft.configuration_uncommitted_index != 0;
+}
+
+static void guard_c(void **state)
+{
+	needs_guard(state, change_behind_others, CONSENSUS_GUARD_C);
+}
+
+/* The sender, too, puts a CHANGE first. */
+static bool change_is_sent_behind_others(struct harness *h, unsigned guards_off)
+{
+	uint64_t leader;
+	uint64_t away;
+	int i;
+
+	harness_begin(h, 3, guards_off);
+	leader = harness_elect(h);
+	away = leader % 3 + 1;
+	harness_link(h, leader, away, false);
+	for (i = 0; i < 10; i++) {
+		assert_int_equal(harness_propose(h, leader, 1), 0);
+	}
+	harness_run(h, 5, 0, NULL);
+	assert_int_equal(consensus_add(h->nodes[leader].c, 4, "a4", h->now_ms),
+			 0);
+	assert_int_equal(harness_propose(h, leader, 1), 0);
+	harness_run(h, 5, 0, NULL);
+	harness_link(h, leader, away, true);
+	harness_run(h, 200, 0, NULL);
+	assert_int_equal(h->nodes[away].committed, h->nodes[leader].committed);
+	return h->nodes[leader].changes_not_first != 0;
+}
+
+static void guard_c_of_the_sender(void **state)
+{
+	needs_guard(state, change_is_sent_behind_others, CONSENSUS_GUARD_C);
+}
+
+/* A follower that compacted more than the leader knows rejects. */
+static bool compacted_follower_rejects(struct harness *h, unsigned guards_off)
+{
+	struct entry *entries[1];
+	uint64_t forget;
+	uint64_t index;
+
+	harness_begin(h, 3, guards_off);
+	for (index = 2; index <= 10; index++) {
+		entries[0] = harness_command(index, 2);
+		harness_send_append(h, 2, 1,
+				    (struct raft_append_entries){
+					    .term = 2,
+					    .prev_log_index = index - 1,
+					    .prev_log_term = index == 2 ? 1 : 2,
+					    .leader_commit = index,
+					    .n_entries = 1},
+				    entries);
+		harness_persist(h, 1);
+	}
+	assert_int_equal(h->nodes[1].committed, 10);
+	assert_int_equal(
+		consensus_compact(h->nodes[1].c, 10, 2, &forget, h->now_ms), 0);
+	assert_int_equal(forget, 7);
+	harness_send_append(h, 2, 1,
+			    (struct raft_append_entries){.term = 2,
+							 .prev_log_index = 5,
+							 .prev_log_term = 2,
+							 .leader_commit = 10},
+			    NULL);
+	assert_int_equal(h->nodes[1].last_sent.type,
+			 RAFT_APPEND_ENTRIES_RESULT);
+	return h->nodes[1].last_sent.append_entries_result.rejected != 0;
+}
+
+static void guard_d(void **state)
+{
+	needs_guard(state, compacted_follower_rejects, CONSENSUS_GUARD_D);
+}
+
+/* A rejection of an old connection makes the leader begin anew. */
+static bool old_connection_is_heard(struct harness *h, unsigned guards_off)
+{
+	struct raft_message m = {
+		.type = RAFT_APPEND_ENTRIES,
+		.server_address = "peer",
+		.append_entries = {.term = 7,
+				   .prev_log_index = 1,
+				   .prev_log_term = 1},
+	};
+
+	harness_begin(h, 3, guards_off);
+	assert_int_equal(consensus_receive(h->nodes[1].c, 2,
+					   h->epochs[2][1] + 100, &m, NULL,
+					   h->now_ms),
+			 0);
+	return harness_view(h, 1).term == 7;
+}
+
+static void guard_d2(void **state)
+{
+	needs_guard(state, old_connection_is_heard, CONSENSUS_GUARD_D2);
+}
+
+/*
+ * A voter that could not be elected is in a higher term than its leader, and
+ * rejects whatever that sends; nothing is written that would tell it more. The
+ * guards against stale rejections must let this one through.
+ */
+static void rejection_of_a_higher_term_is_heard(void **state)
+{
+	struct harness *h = *state;
+	struct raft_message m = {
+		.type = RAFT_APPEND_ENTRIES_RESULT,
+		.server_address = "peer",
+		.append_entries_result.version = 1,
+	};
+	uint64_t leader;
+	uint64_t peer;
+
+	harness_begin(h, 3, 0);
+	leader = harness_elect(h);
+	peer = leader == 1 ? 2 : 1;
+	harness_run(h, 100, 0, NULL);
+	m.append_entries_result.term = harness_view(h, leader).term;
+	m.append_entries_result.rejected = 1;
+	m.append_entries_result.last_log_index = harness_view(h, leader).last;
+	assert_int_equal(consensus_receive(h->nodes[leader].c, peer,
+					   h->epochs[peer][leader], &m, NULL,
+					   h->now_ms),
+			 0);
+	assert_int_equal(harness_view(h, leader).role, CONSENSUS_LEADER);
+	m.append_entries_result.term++;
+	assert_int_equal(consensus_receive(h->nodes[leader].c, peer,
+					   h->epochs[peer][leader], &m, NULL,
+					   h->now_ms),
+			 0);
+	assert_int_equal(harness_view(h, leader).role, CONSENSUS_FOLLOWER);
+	assert_int_equal(harness_view(h, leader).term,
+			 m.append_entries_result.term);
+}
+
+/* A CHANGE that is refused leaves the command before it in the core. */
+static bool refused_entry_stays(struct harness *h, unsigned guards_off)
+{
+	struct entry *both[2];
+	uint64_t leader;
+	uint64_t last;
+
+	harness_begin(h, 3, guards_off);
+	leader = harness_elect(h);
+	assert_int_equal(consensus_add(h->nodes[leader].c, 4, "a4", h->now_ms),
+			 0);
+	last = harness_view(h, leader).last;
+	both[0] = harness_command(0, 0);
+	both[1] = harness_change(0, 0, 5, RAFT_STANDBY);
+	assert_true(consensus_submit(h->nodes[leader].c, both, 2, h->now_ms) <
+		    0);
+	entry_unref(both[0]);
+	entry_unref(both[1]);
+	return harness_view(h, leader).last != last;
+}
+
+static void guard_e(void **state)
+{
+	needs_guard(state, refused_entry_stays, CONSENSUS_GUARD_E);
+}
+
+/* A member that does not replicate any more leaves a timer in the past. */
+static bool spare_spins_the_timer(struct harness *h, unsigned guards_off)
+{
+	struct entry *entry;
+	uint64_t leader;
+	int rv;
+
+	harness_begin(h, 3, guards_off);
+	leader = harness_elect(h);
+	assert_int_equal(consensus_add(h->nodes[leader].c, 4, "a4", h->now_ms),
+			 0);
+	harness_run(h, 100, 0, NULL);
+	entry = harness_change(0, 0, 4, RAFT_SPARE);
+	rv = consensus_submit(h->nodes[leader].c, &entry, 1, h->now_ms);
+	entry_unref(entry);
+	harness_run(h, 500, 0, NULL);
+	assert_int_equal(rv, guards_off == 0 ? -EINVAL : 0);
+	return h->nodes[leader].armed_late > 0;
+}
+
+static void guard_f(void **state)
+{
+	needs_guard(state, spare_spins_the_timer, CONSENSUS_GUARD_F);
+}
+
+/* A leader that removes itself leaves the others a term without a vote. */
+static bool leader_removes_itself(struct harness *h, unsigned guards_off)
+{
+	uint64_t leader;
+
+	harness_begin(h, 2, guards_off);
+	leader = harness_elect(h);
+	harness_run(h, 20, 0, NULL);
+	return consensus_remove(h->nodes[leader].c, leader, h->now_ms) == 0;
+}
+
+static void guard_g(void **state)
+{
+	needs_guard(state, leader_removes_itself, CONSENSUS_GUARD_G);
+}
+
+/*
+ * A lone voter sends an entry to a standby, loses it in a crash, and leads
+ * again: in the same term it makes another entry for the same place, and the
+ * standby, which has one of that index and term, keeps its own.
+ */
+static bool lone_voter_leads_a_term_twice(struct harness *h,
+					  unsigned guards_off)
+{
+	const struct entry *before;
+	const struct entry *after;
+	uint64_t standby;
+	uint64_t leader;
+	uint64_t index;
+
+	harness_begin(h, 2, guards_off);
+	leader = harness_elect(h);
+	standby = 3 - leader;
+	harness_run(h, 20, 0, NULL);
+	assert_int_equal(
+		consensus_remove(h->nodes[leader].c, standby, h->now_ms), 0);
+	harness_run(h, 100, 0, NULL);
+	assert_int_equal(
+		consensus_add(h->nodes[leader].c, standby, "a", h->now_ms), 0);
+	harness_run(h, 1000, 0, NULL);
+
+	h->nodes[leader].slow_disk = true;
+	assert_int_equal(harness_propose(h, leader, 1), 0);
+	harness_run(h, 5, 0, NULL);
+	index = harness_view(h, leader).last;
+	before = h->nodes[standby].log[index];
+	assert_int_equal(before->type, ENTRY_COMMAND);
+	harness_crash(h, leader);
+	h->nodes[leader].slow_disk = false;
+	assert_int_equal(harness_start(h, leader), 0);
+	assert_int_equal(harness_view(h, leader).role, CONSENSUS_LEADER);
+	assert_int_equal(harness_propose(h, leader, 2), 0);
+	after = h->nodes[leader].memory[index];
+	assert_non_null(after);
+	return after->term == before->term && after->type != before->type;
+}
+
+static void guard_i(void **state)
+{
+	needs_guard(state, lone_voter_leads_a_term_twice, CONSENSUS_GUARD_I);
+}
+
+/* Two CHANGEs; the newer is truncated: who are the members? */
+static bool forgets_a_committed_change(struct harness *h, unsigned guards_off)
+{
+	struct entry *entries[1];
+
+	harness_begin(h, 3, guards_off);
+	entries[0] = harness_change(2, 2, 4, RAFT_STANDBY);
+	harness_send_append(h, 2, 1,
+			    (struct raft_append_entries){.term = 2,
+							 .prev_log_index = 1,
+							 .prev_log_term = 1,
+							 .n_entries = 1},
+			    entries);
+	/* Its leader committed it, and appends the next. */
+	entries[0] = harness_change(3, 2, 5, RAFT_STANDBY);
+	entries[0]->term = 2;
+	harness_send_append(h, 2, 1,
+			    (struct raft_append_entries){.term = 2,
+							 .prev_log_index = 2,
+							 .prev_log_term = 2,
+							 .n_entries = 1},
+			    entries);
+	assert_int_equal(harness_view(h, 1).n_members, 5);
+	/* Another leader never had that one. */
+	entries[0] = harness_command(3, 3);
+	harness_send_append(h, 3, 1,
+			    (struct raft_append_entries){.term = 3,
+							 .prev_log_index = 2,
+							 .prev_log_term = 2,
+							 .n_entries = 1},
+			    entries);
+	return harness_view(h, 1).n_members != 4;
+}
+
+static void guard_k(void **state)
+{
+	needs_guard(state, forgets_a_committed_change, CONSENSUS_GUARD_K);
+}
+
+/* Cuts one off from the others, or connects it. */
+static void link_to_all(struct harness *h, uint64_t id, bool up)
+{
+	uint64_t other;
+
+	for (other = 1; other <= h->n; other++) {
+		if (other != id && h->nodes[other].c != NULL) {
+			harness_link(h, id, other, up);
+		}
+	}
+}
+
+/* A standby is made a voter, does not hear of it, and is needed. */
+static bool new_voter_does_not_vote(struct harness *h, unsigned guards_off)
+{
+	struct consensus *c;
+	uint64_t leader;
+	uint64_t late;
+
+	harness_begin(h, 4, guards_off);
+	leader = harness_elect(h);
+	late = leader == 4 ? 3 : 4;
+	c = h->nodes[leader].c;
+	assert_int_equal(consensus_remove(c, late, h->now_ms), 0);
+	harness_run(h, 100, 0, NULL);
+	assert_int_equal(consensus_add(c, late, "late", h->now_ms), 0);
+	harness_run(h, 1000, 0, NULL);
+	assert_int_equal(consensus_promote(c, late, h->now_ms), 0);
+	link_to_all(h, late, false);
+	harness_run(h, 100, 0, NULL);
+	assert_false(harness_view(h, leader).changing);
+	harness_crash(h, leader);
+	link_to_all(h, late, true);
+	/* Three of four are enough. */
+	harness_run(h, 20000, 0, NULL);
+	return harness_leader(h) == 0;
+}
+
+static void guard_j(void **state)
+{
+	needs_guard(state, new_voter_does_not_vote, CONSENSUS_GUARD_J);
+}
+
+/*
+ * One of two has the longer log, the other the higher term: it refuses its
+ * vote for that, and has to say so, for it cannot be elected itself.
+ */
+static bool higher_term_is_not_told(struct harness *h, unsigned guards_off)
+{
+	harness_begin(h, 2, guards_off);
+	harness_crash(h, 1);
+	harness_crash(h, 2);
+	h->nodes[1].term = 3;
+	h->nodes[1].log[2] = harness_command(2, 3);
+	h->nodes[1].log_last = 2;
+	h->nodes[2].term = 5;
+	harness_start_all(h);
+	harness_run(h, 20000, 0, NULL);
+	return harness_leader(h) == 0;
+}
+
+static void guard_l(void **state)
+{
+	needs_guard(state, higher_term_is_not_told, CONSENSUS_GUARD_L);
+}
+
+/* To who leads again by now, it must not read as "I have all". */
+static bool old_leader_is_not_refused(struct harness *h, unsigned guards_off)
+{
+	uint64_t leader;
+	uint64_t follower;
+
+	harness_begin(h, 3, guards_off);
+	leader = harness_elect(h);
+	follower = leader % 3 + 1;
+	harness_run(h, 20, 0, NULL);
+	harness_send_append(h, leader, follower,
+			    (struct raft_append_entries){
+				    .term = harness_view(h, follower).term - 1},
+			    NULL);
+	assert_int_equal(h->nodes[follower].last_sent.type,
+			 RAFT_APPEND_ENTRIES_RESULT);
+	return h->nodes[follower].last_sent.append_entries_result.rejected == 0;
+}
+
+static void guard_m(void **state)
+{
+	needs_guard(state, old_leader_is_not_refused, CONSENSUS_GUARD_M);
+}
+
+/* A message that ends before what is committed here. */
+static bool commit_index_goes_back(struct harness *h, unsigned guards_off)
+{
+	struct entry *entries[3];
+	struct raft_append_entries m = {
+		.term = 2,
+		.prev_log_index = 1,
+		.prev_log_term = 1,
+		.leader_commit = 4,
+		.n_entries = 3,
+	};
+
+	harness_begin(h, 3, guards_off);
+	entries[0] = harness_command(2, 2);
+	entries[1] = harness_command(3, 2);
+	entries[2] = harness_command(4, 2);
+	harness_send_append(h, 2, 1, m, entries);
+	harness_persist(h, 1);
+	assert_int_equal(harness_view(h, 1).commit, 4);
+	m.n_entries = 0;
+	m.leader_commit = 5;
+	harness_send_append(h, 2, 1, m, NULL);
+	return harness_view(h, 1).commit < 4;
+}
+
+static void guard_p(void **state)
+{
+	needs_guard(state, commit_index_goes_back, CONSENSUS_GUARD_P);
+}
+
+/* What a member was refused for is a higher term. */
+static void tell_term(struct harness *h, uint64_t from, uint64_t to,
+		      uint64_t term)
+{
+	const struct raft_message m = {
+		.type = RAFT_APPEND_ENTRIES_RESULT,
+		.server_address = "peer",
+		.append_entries_result = {.version = 1,
+					  .term = term,
+					  .rejected = 1},
+	};
+
+	assert_int_equal(consensus_receive(h->nodes[to].c, from,
+					   h->epochs[from][to], &m, NULL,
+					   h->now_ms),
+			 0);
+}
+
+/* A lone voter that hears of another term leads in it without a vote. */
+static bool lone_voter_takes_a_term(struct harness *h, unsigned guards_off)
+{
+	uint64_t leader;
+	uint64_t other;
+	uint64_t term;
+
+	harness_begin(h, 2, guards_off);
+	leader = harness_elect(h);
+	other = 3 - leader;
+	harness_run(h, 20, 0, NULL);
+	assert_int_equal(consensus_remove(h->nodes[leader].c, other, h->now_ms),
+			 0);
+	harness_run(h, 100, 0, NULL);
+	harness_crash(h, other);
+	term = harness_view(h, leader).term + 5;
+	tell_term(h, other, leader, term);
+	assert_int_equal(harness_view(h, leader).role, CONSENSUS_FOLLOWER);
+	assert_int_equal(harness_elect(h), leader);
+	assert_int_equal(h->nodes[leader].term, harness_view(h, leader).term);
+	return harness_view(h, leader).term == term;
+}
+
+static void guard_q(void **state)
+{
+	needs_guard(state, lone_voter_takes_a_term, CONSENSUS_GUARD_Q);
+}
+
+/* One that was to lead is cut off, removed, and comes back. */
+static bool heir_deposes_for_ever(struct harness *h, unsigned guards_off)
+{
+	uint64_t leader;
+	uint64_t heir;
+	uint64_t term;
+
+	harness_begin(h, 4, guards_off);
+	leader = harness_elect(h);
+	heir = leader % 4 + 1;
+	harness_run(h, 20, 0, NULL);
+	assert_int_equal(
+		consensus_transfer(h->nodes[leader].c, heir, h->now_ms), 0);
+	harness_deliver(h, 0, NULL);
+	assert_int_equal(harness_view(h, heir).role, CONSENSUS_CANDIDATE);
+	link_to_all(h, heir, false);
+	harness_run(h, 1000, 0, NULL);
+	leader = harness_elect(h);
+	assert_int_equal(consensus_remove(h->nodes[leader].c, heir, h->now_ms),
+			 0);
+	harness_run(h, 1000, 0, NULL);
+	link_to_all(h, heir, true);
+	harness_run(h, 1000, 0, NULL);
+	term = harness_view(h, leader).term;
+	harness_run(h, 20000, 0, NULL);
+	return harness_view(h, leader).term > term;
+}
+
+static void guard_x(void **state)
+{
+	needs_guard(state, heir_deposes_for_ever, CONSENSUS_GUARD_X);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(guard_a), TEST(guard_b),
+		TEST(guard_c), TEST(guard_c_of_the_sender),
+		TEST(guard_d), TEST(guard_d2),
+		TEST(guard_e), TEST(guard_f),
+		TEST(guard_g), TEST(guard_i),
+		TEST(guard_j), TEST(guard_k),
+		TEST(guard_l), TEST(guard_m),
+		TEST(guard_p), TEST(guard_q),
+		TEST(guard_x), TEST(rejection_of_a_higher_term_is_heard),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

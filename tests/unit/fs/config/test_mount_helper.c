@@ -1,0 +1,122 @@
+/* fs/mount_helper: what mount(8) says to mount.huffleraft. */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "fs/config/mount_helper.h"
+
+enum { WORDS_MAX = 64 };
+
+static struct mount_helper helper;
+static struct err err;
+
+static int parse(const char *const *words)
+{
+	static char *argv[WORDS_MAX];
+	int argc = 0;
+
+	argv[argc++] = (char *)"mount.huffleraft";
+	for (; *words != NULL; words++) {
+		assert_in_range(argc, 1, WORDS_MAX - 2);
+		argv[argc++] = (char *)*words;
+	}
+	argv[argc] = NULL;
+	memset(&err, 0, sizeof(err));
+	return mount_helper_parse(&helper, argc, argv, &err);
+}
+
+#define PARSE(...) parse((const char *const[]){__VA_ARGS__, NULL})
+
+static void it_is_known_by_its_name(void **state)
+{
+	(void)state;
+	assert_true(mount_helper_is("mount.huffleraft"));
+	assert_true(mount_helper_is("/sbin/mount.huffleraft"));
+	assert_true(mount_helper_is("/sbin/mount.fuse.huffleraft"));
+	assert_false(mount_helper_is("huffleraft"));
+	assert_false(mount_helper_is("/mount.huffleraft/huffleraft"));
+	assert_false(mount_helper_is(""));
+}
+
+static void letters_stand_anywhere(void **state)
+{
+	(void)state;
+	assert_int_equal(PARSE("kv", "/mnt", "-sfnv", "-o", "ro,a=b", "-t",
+			       "huffleraft", "-o", "noexec"),
+			 0);
+	assert_string_equal(helper.source, "kv");
+	assert_string_equal(helper.directory, "/mnt");
+	assert_int_equal(helper.options_n, 2);
+	assert_string_equal(helper.options[0], "ro,a=b");
+	assert_string_equal(helper.options[1], "noexec");
+	assert_true(helper.is_sloppy && helper.is_fake && helper.is_verbose);
+
+	assert_int_equal(PARSE("-o", "rw", "kv", "/mnt"), 0);
+	assert_int_equal(helper.options_n, 1);
+	assert_false(helper.is_sloppy || helper.is_fake || helper.is_verbose);
+	assert_int_equal(PARSE("--", "-kv", "-mnt"), 0);
+	assert_string_equal(helper.source, "-kv");
+	assert_string_equal(helper.directory, "-mnt");
+}
+
+static void what_it_does_not_know_is_refused(void **state)
+{
+	const char *words[2 * (MOUNT_HELPER_OPTIONS_MAX + 1) + 3];
+	char source[MOUNT_HELPER_SOURCE_MAX + 1];
+	int n = 0;
+
+	(void)state;
+	assert_int_equal(PARSE("kv"), -EINVAL);
+	assert_int_equal(PARSE("kv", "/mnt", "/more"), -EINVAL);
+	assert_int_equal(PARSE("kv", "/mnt", "-x"), -EINVAL);
+	assert_string_equal(err.text, "unknown option '-x'");
+	assert_int_equal(err.exit_status, ERR_EXIT_USAGE);
+	assert_int_equal(PARSE("kv", "/mnt", "-N", "/dev/null"), 0);
+	assert_int_equal(mount_helper_enter_namespace(&helper, &err), -EINVAL);
+	assert_string_equal(err.text, "-N: /dev/null: Invalid argument");
+	assert_int_equal(PARSE("kv", "/mnt", "-o"), -EINVAL);
+	assert_string_equal(err.text, "-o: the value is missing");
+	assert_int_equal(PARSE("", "/mnt"), -EINVAL);
+	memset(source, 's', sizeof(source));
+	source[MOUNT_HELPER_SOURCE_MAX] = '\0';
+	assert_int_equal(PARSE(source, "/mnt"), -EINVAL);
+	source[MOUNT_HELPER_SOURCE_MAX - 1] = '\0';
+	assert_int_equal(PARSE(source, "/mnt"), 0);
+
+	words[n++] = "kv";
+	words[n++] = "/mnt";
+	for (int i = 0; i <= MOUNT_HELPER_OPTIONS_MAX; i++) {
+		words[n++] = "-o";
+		words[n++] = "ro";
+	}
+	words[n] = NULL;
+	assert_int_equal(parse(words), -EINVAL);
+	words[n - 2] = NULL;
+	assert_int_equal(parse(words), 0);
+}
+
+static void statuses_are_those_of_mount(void **state)
+{
+	(void)state;
+	assert_int_equal(mount_helper_exit(ERR_EXIT_USAGE), 1);
+	assert_int_equal(mount_helper_exit(ERR_EXIT_FAILURE), 32);
+	assert_int_equal(mount_helper_exit(ERR_EXIT_IN_USE), 32);
+	assert_int_equal(mount_helper_exit(ERR_EXIT_CORRUPT), 32);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(it_is_known_by_its_name),
+		cmocka_unit_test(letters_stand_anywhere),
+		cmocka_unit_test(what_it_does_not_know_is_refused),
+		cmocka_unit_test(statuses_are_those_of_mount),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,296 @@
+/* fs/value: what is a duration, a size, an address, and what is not. */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "fs/config/parse.h"
+#include "store/base/check.h"
+#include "tests/lib/fixtures/tempdir.h"
+
+static uint64_t duration(const char *text)
+{
+	uint64_t ms = 0;
+
+	assert_int_equal(value_duration(text, false, &ms), 0);
+	return ms;
+}
+
+static uint64_t size_of(const char *text)
+{
+	uint64_t bytes = 0;
+
+	assert_int_equal(value_size(text, &bytes), 0);
+	return bytes;
+}
+
+static void durations_have_units(void **state)
+{
+	(void)state;
+	assert_int_equal(duration("100ms"), 100);
+	assert_int_equal(duration("3s"), 3000);
+	assert_int_equal(duration("2m"), 120 * 1000);
+	assert_int_equal(duration("24h"), 24 * 3600 * 1000);
+	assert_int_equal(duration("7d"), 7 * 24 * 3600 * 1000);
+	assert_int_equal(duration("1m30s"), 90 * 1000);
+	assert_int_equal(duration("1 min 30 Seconds"), 90 * 1000);
+	assert_int_equal(duration("1.5s"), 1500);
+	assert_int_equal(duration("0.05 S"), 50);
+}
+
+static void a_number_alone_is_a_duration_only_if_allowed(void **state)
+{
+	uint64_t ms = 7;
+
+	(void)state;
+	assert_int_equal(value_duration("250", true, &ms), 0);
+	assert_int_equal(ms, 250);
+	assert_int_equal(value_duration("300", false, &ms), -EINVAL);
+	assert_int_equal(ms, 250);
+}
+
+static void other_things_are_no_durations(void **state)
+{
+	static const char *const texts[] = {
+		"",     "s",   "-1s",    "+1s",     " 1s",
+		"1,5s", "1.5", "1.s",    "1s2m",    "1s1s",
+		"1m30", "1w",  "0x10ms", "1.000ms", "1.0000001s",
+	};
+	uint64_t ms = 7;
+	size_t i;
+
+	(void)state;
+	for (i = 0; i < ARRAY_SIZE(texts); i++) {
+		assert_int_equal(value_duration(texts[i], true, &ms), -EINVAL);
+	}
+	assert_int_equal(value_duration("99999999999999999999s", true, &ms),
+			 -ERANGE);
+	assert_int_equal(value_duration("18446744073709551615d", true, &ms),
+			 -ERANGE);
+	assert_int_equal(ms, 7);
+}
+
+static void sizes_count_in_powers_of_1024(void **state)
+{
+	(void)state;
+	assert_int_equal(size_of("0"), 0);
+	assert_int_equal(size_of("1048576"), 1048576);
+	assert_int_equal(size_of("512K"), 512 * 1024);
+	assert_int_equal(size_of("512k"), 512 * 1024);
+	assert_int_equal(size_of("1MiB"), 1024 * 1024);
+	assert_int_equal(size_of("1G"), 1024 * 1024 * 1024);
+	assert_int_equal(size_of("2TiB"), UINT64_C(2) << 40);
+	assert_int_equal(size_of("1.5G"), 1536 * 1024 * 1024);
+	assert_int_equal(size_of("64 Mi"), 64 * 1024 * 1024);
+	assert_int_equal(size_of("100 bytes"), 100);
+	assert_int_equal(size_of("0.999999T"), UINT64_C(1099510528265));
+	/* Rounding down would give 0, which means no limit. */
+	assert_int_equal(size_of("0.0001K"), 1);
+}
+
+static void other_things_are_no_sizes(void **state)
+{
+	static const char *const texts[] = {
+		"", "K", "-1", "1KB", "1.000", "1.5B", "1,5G", "1G1M", "1E"};
+	uint64_t bytes = 7;
+	size_t i;
+
+	(void)state;
+	for (i = 0; i < ARRAY_SIZE(texts); i++) {
+		assert_int_equal(value_size(texts[i], &bytes), -EINVAL);
+	}
+	assert_int_equal(value_size("99999999T", &bytes), -ERANGE);
+	assert_int_equal(bytes, 7);
+}
+
+static void switches_are_words(void **state)
+{
+	bool on = false;
+
+	(void)state;
+	assert_int_equal(value_switch("true", &on), 0);
+	assert_true(on);
+	assert_int_equal(value_switch("no", &on), 0);
+	assert_false(on);
+	assert_int_equal(value_switch("True", &on), 0);
+	assert_true(on);
+	assert_int_equal(value_switch("OFF", &on), 0);
+	assert_false(on);
+	assert_int_equal(value_switch("1", &on), 0);
+	assert_true(on);
+	assert_int_equal(value_switch("maybe", &on), -EINVAL);
+	assert_int_equal(value_switch("", &on), -EINVAL);
+	assert_true(on);
+}
+
+static void names_have_plain_characters(void **state)
+{
+	char name[8] = "old";
+
+	(void)state;
+	assert_int_equal(value_name("n-1.a_B", name, sizeof(name)), 0);
+	assert_string_equal(name, "n-1.a_B");
+	assert_int_equal(value_name("12345678", name, sizeof(name)), -ERANGE);
+	assert_int_equal(value_name("", name, sizeof(name)), -EINVAL);
+	assert_int_equal(value_name("a b", name, sizeof(name)), -EINVAL);
+	assert_int_equal(value_name("a/b", name, sizeof(name)), -EINVAL);
+	assert_string_equal(name, "n-1.a_B");
+}
+
+static void addresses_are_host_and_port(void **state)
+{
+	static const char *const good[] = {
+		"127.0.0.1:8740", "[::1]:8740",      "n1:1",
+		"n1.example:1",   "[2001:db8::5]:2", "10.0.0.5:65535",
+	};
+	static const char *const bad[] = {
+		"",          "n1",         "n1:",     ":8740",    "n1:0",
+		"n1:65536",  "n1:-1",      "n1: 1",   "n1:1x",    "::1:8740",
+		"[::1]",     "[::1:8740",  "[]:8740", "[x]:1",    "n 1:1",
+		"a:b:1",     "[::1%lo]:1", "-n:1",    "n1:8740 ", "n/1:1",
+		"n1:008740",
+	};
+	char address[32] = "old";
+	size_t i;
+
+	(void)state;
+	for (i = 0; i < ARRAY_SIZE(bad); i++) {
+		assert_int_equal(
+			value_address(bad[i], address, sizeof(address)),
+			-EINVAL);
+	}
+	assert_string_equal(address, "old");
+	for (i = 0; i < ARRAY_SIZE(good); i++) {
+		assert_int_equal(
+			value_address(good[i], address, sizeof(address)), 0);
+		assert_string_equal(address, good[i]);
+	}
+	assert_int_equal(value_address("a-very-very-very-long-host-name:8740",
+				       address, sizeof(address)),
+			 -ERANGE);
+}
+
+struct fixture {
+	char dir[TEMPDIR_MAX];
+	char before[4096];
+};
+
+static struct fixture fixture;
+
+static int set_up(void **state)
+{
+	char *real;
+
+	tempdir_create(fixture.dir);
+	assert_non_null(getcwd(fixture.before, sizeof(fixture.before)));
+	assert_int_equal(chdir(fixture.dir), 0);
+	real = getcwd(fixture.dir, sizeof(fixture.dir));
+	assert_non_null(real);
+	*state = &fixture;
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	(void)state;
+	assert_int_equal(chdir(fixture.before), 0);
+	tempdir_remove(fixture.dir);
+	return 0;
+}
+
+static void assert_path(const char *text, const char *want)
+{
+	char all[TEMPDIR_MAX + 64];
+	char path[4096];
+
+	(void)snprintf(all, sizeof(all), "%s%s", fixture.dir, want);
+	assert_int_equal(value_path(text, path, sizeof(path)), 0);
+	assert_string_equal(path, all);
+}
+
+static void paths_become_absolute_as_far_as_they_exist(void **state)
+{
+	char path[4096];
+
+	(void)state;
+	assert_int_equal(mkdir("there", 0700), 0);
+	assert_int_equal(symlink("there", "link"), 0);
+	assert_path(".", "");
+	assert_path("there", "/there");
+	assert_path("there/", "/there");
+	assert_path("link/..", "");
+	assert_path("link/new", "/there/new");
+	assert_path("./new", "/new");
+	assert_path("./~new", "/~new");
+	assert_path("new/newer//newest/", "/new/newer/newest");
+	assert_int_equal(value_path("/nowhere", path, sizeof(path)), 0);
+	assert_string_equal(path, "/nowhere");
+	assert_int_equal(value_path("/", path, sizeof(path)), 0);
+	assert_string_equal(path, "/");
+}
+
+static void paths_that_mean_nothing_are_refused(void **state)
+{
+	char path[4096] = "old";
+	char text[5000];
+
+	(void)state;
+	assert_int_equal(value_path("", path, sizeof(path)), -EINVAL);
+	assert_int_equal(value_path("new/../x", path, sizeof(path)), -EINVAL);
+	/* What a shell would have replaced. */
+	assert_int_equal(value_path("~/kv", path, sizeof(path)), -EINVAL);
+	assert_int_equal(value_path("$HOME/kv", path, sizeof(path)), -EINVAL);
+	assert_int_equal(value_path("\"/srv/kv\"", path, sizeof(path)),
+			 -EINVAL);
+	assert_int_equal(value_path("'/srv/kv'", path, sizeof(path)), -EINVAL);
+	memset(text, 'x', sizeof(text));
+	text[4999] = '\0';
+	assert_int_equal(value_path(text, path, sizeof(path)), -ERANGE);
+	/* Short enough until the directory comes before it. */
+	text[4090] = '\0';
+	assert_int_equal(value_path(text, path, sizeof(path)), -ERANGE);
+	assert_int_equal(value_path("abcdef", path, 5), -ERANGE);
+	assert_string_equal(path, "old");
+	assert_int_equal(rmdir(fixture.dir), 0);
+	assert_int_equal(value_path("x", path, sizeof(path)), -EINVAL);
+	assert_int_equal(mkdir(fixture.dir, 0700), 0);
+}
+
+static void below_means_whole_names(void **state)
+{
+	(void)state;
+	assert_true(value_path_is_below("/a/b", "/a"));
+	assert_true(value_path_is_below("/a", "/a"));
+	assert_true(value_path_is_below("/a", "/"));
+	assert_false(value_path_is_below("/ab", "/a"));
+	assert_false(value_path_is_below("/", "/a"));
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(durations_have_units),
+		cmocka_unit_test(a_number_alone_is_a_duration_only_if_allowed),
+		cmocka_unit_test(other_things_are_no_durations),
+		cmocka_unit_test(sizes_count_in_powers_of_1024),
+		cmocka_unit_test(other_things_are_no_sizes),
+		cmocka_unit_test(switches_are_words),
+		cmocka_unit_test(names_have_plain_characters),
+		cmocka_unit_test(addresses_are_host_and_port),
+		cmocka_unit_test_setup_teardown(
+			paths_become_absolute_as_far_as_they_exist, set_up,
+			tear_down),
+		cmocka_unit_test_setup_teardown(
+			paths_that_mean_nothing_are_refused, set_up, tear_down),
+		cmocka_unit_test(below_means_whole_names),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

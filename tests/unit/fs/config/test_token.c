@@ -1,0 +1,139 @@
+/* fs/token: a secret is read from a file that only its owner can read. */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include <cmocka.h>
+
+#include "fs/config/token.h"
+#include "store/base/check.h"
+#include "tests/lib/fixtures/tempdir.h"
+
+struct fixture {
+	char dir[TEMPDIR_MAX];
+	char path[TEMPDIR_MAX + 16];
+	uint8_t token[TOKEN_MAX];
+	size_t len;
+	struct err err;
+};
+
+static int set_up(void **state)
+{
+	struct fixture *f = check_calloc(1, sizeof(*f));
+
+	tempdir_create(f->dir);
+	(void)snprintf(f->path, sizeof(f->path), "%s/token", f->dir);
+	*state = f;
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	struct fixture *f = *state;
+
+	tempdir_remove(f->dir);
+	free(f);
+	return 0;
+}
+
+static void write_file(struct fixture *f, const char *text, size_t len,
+		       mode_t mode)
+{
+	FILE *file = fopen(f->path, "w");
+
+	assert_non_null(file);
+	assert_int_equal(fwrite(text, 1, len, file), len);
+	assert_int_equal(fclose(file), 0);
+	assert_int_equal(chmod(f->path, mode), 0);
+}
+
+static int read_it(struct fixture *f)
+{
+	return token_read(f->path, f->token, &f->len, &f->err);
+}
+
+static void a_token_is_the_line_without_its_end(void **state)
+{
+	struct fixture *f = *state;
+
+	write_file(f, "0123456789abcdef\n", 17, 0600);
+	assert_int_equal(read_it(f), 0);
+	assert_int_equal(f->len, 16);
+	assert_memory_equal(f->token, "0123456789abcdef", 16);
+	assert_int_equal(token_read("", f->token, &f->len, &f->err), 0);
+	assert_int_equal(f->len, 0);
+}
+
+static void what_others_can_read_is_no_secret(void **state)
+{
+	struct fixture *f = *state;
+
+	write_file(f, "0123456789abcdef\n", 17, 0640);
+	assert_int_equal(read_it(f), -EACCES);
+	assert_int_equal(f->err.exit_status, ERR_EXIT_USAGE);
+	assert_non_null(strstr(f->err.text, "chmod 600"));
+	assert_int_equal(f->len, 0);
+}
+
+/* LoadCredential= with User=: the group's bits are the mask of an ACL. */
+static void a_credential_of_systemd_is_private(void **state)
+{
+	struct fixture *f = *state;
+
+	write_file(f, "0123456789abcdef\n", 17, 0440);
+	assert_int_equal(read_it(f), -EACCES);
+	assert_int_equal(setenv("CREDENTIALS_DIRECTORY", f->dir, 1), 0);
+	assert_int_equal(read_it(f), 0);
+	assert_int_equal(chmod(f->path, 0444), 0);
+	assert_int_equal(read_it(f), -EACCES);
+	assert_int_equal(chmod(f->path, 0440), 0);
+	assert_int_equal(setenv("CREDENTIALS_DIRECTORY", "/elsewhere", 1), 0);
+	assert_int_equal(read_it(f), -EACCES);
+	assert_int_equal(unsetenv("CREDENTIALS_DIRECTORY"), 0);
+}
+
+static void its_length_is_limited(void **state)
+{
+	struct fixture *f = *state;
+	char *text = check_calloc(1, TOKEN_MAX + 2);
+
+	memset(text, 'x', TOKEN_MAX + 2);
+	write_file(f, text, TOKEN_MIN - 1, 0600);
+	assert_int_equal(read_it(f), -EINVAL);
+	write_file(f, text, TOKEN_MAX, 0600);
+	assert_int_equal(read_it(f), 0);
+	assert_int_equal(f->len, TOKEN_MAX);
+	write_file(f, text, TOKEN_MAX + 1, 0600);
+	assert_int_equal(read_it(f), -EINVAL);
+	free(text);
+}
+
+static void what_is_no_file_is_refused(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_int_equal(read_it(f), -ENOENT);
+	assert_int_equal(mkdir(f->path, 0700), 0);
+	assert_int_equal(read_it(f), -EINVAL);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(a_token_is_the_line_without_its_end),
+		TEST(what_others_can_read_is_no_secret),
+		TEST(a_credential_of_systemd_is_private),
+		TEST(its_length_is_limited),
+		TEST(what_is_no_file_is_refused),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,235 @@
+/*
+ * The virtual files, of a real node without a mount. (The operations of the
+ * mount itself, read.c, readdir.c, mutate.c, write.c and request.c, need the
+ * kernel's requests: the stories in tests/integration are their tests.)
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <errno.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include <jansson.h>
+
+#include "fs/control/control.h"
+#include "fs/ops/context.h"
+#include "store/base/check.h"
+#include "tests/lib/fixtures/tempdir.h"
+
+enum { DEADLINE_MS = 60000, ROOT = STORE_ROOT_INO };
+
+struct fixture {
+	char dir[TEMPDIR_MAX];
+	struct logger logger;
+	struct options options;
+	struct fs *fs;
+	struct node *node;
+};
+
+static int set_up(void **state)
+{
+	struct fixture *f = check_calloc(1, sizeof(*f));
+	struct node_config config;
+	struct err err;
+
+	tempdir_create(f->dir);
+	f->logger.fd = -1;
+	config = (struct node_config){
+		.data_dir = f->dir,
+		.name = "n\"1", /* Not what JSON likes. */
+		.advertise = "127.0.0.1:8740",
+		.bootstrap = true,
+		.request_timeout_ms = DEADLINE_MS,
+		.election_timeout_ms = 1000,
+		.heartbeat_ms = 100,
+		.logger = &f->logger,
+	};
+	f->fs = fs_new(&f->options, &f->logger);
+	assert_int_equal(node_open(&f->node, &config, &err), 0);
+	assert_int_equal(node_wait_serving(f->node, DEADLINE_MS), 0);
+	f->fs->node = f->node;
+	f->fs->store = node_store(f->node);
+	*state = f;
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	struct fixture *f = *state;
+
+	node_close(f->node);
+	fs_free(f->fs);
+	tempdir_remove(f->dir);
+	free(f);
+	return 0;
+}
+
+static char *read_file(struct fixture *f, const char *name, size_t *len)
+{
+	char *text;
+
+	assert_int_equal(control_read(f->fs, control_find(f->fs, ROOT, name), 0,
+				      &text, len),
+			 0);
+	assert_int_equal(strlen(text), *len);
+	return text;
+}
+
+static void the_status_is_lines_of_text(void **state)
+{
+	struct fixture *f = *state;
+	size_t len;
+	char *text = read_file(f, ".status", &len);
+
+	assert_int_equal(text[len - 1], '\n');
+	assert_non_null(strstr(text, "\nstate: leader\n"));
+	assert_non_null(strstr(text, "\nname: n\"1\n"));
+	assert_non_null(strstr(text, "\naddress: 127.0.0.1:8740\n"));
+	assert_non_null(strstr(text, "\nquorum: yes"));
+	free(text);
+}
+
+static void the_other_status_is_json(void **state)
+{
+	struct fixture *f = *state;
+	size_t len;
+	char *text = read_file(f, ".status.json", &len);
+	json_error_t error;
+	json_t *root = json_loadb(text, len, 0, &error);
+
+	assert_non_null(root);
+	assert_string_equal(json_string_value(json_object_get(root, "name")),
+			    "n\"1");
+	assert_string_equal(json_string_value(json_object_get(root, "state")),
+			    "leader");
+	json_decref(root);
+	free(text);
+}
+
+static void they_are_in_the_root_only(void **state)
+{
+	struct fixture *f = *state;
+	struct inode inode;
+	uint64_t ino = control_find(f->fs, ROOT, ".status");
+
+	assert_true(ino >= FS_VIRTUAL_INO);
+	assert_int_equal(control_getattr(f->fs, ino, &inode), 0);
+	assert_true(S_ISREG(inode.mode));
+	assert_int_equal(inode.mode & 0222, 0);
+	assert_int_equal(control_find(f->fs, ROOT + 1, ".status"), 0);
+	assert_int_equal(control_find(f->fs, ROOT, "status"), 0);
+	assert_int_equal(control_getattr(f->fs, FS_VIRTUAL_INO + 1000, &inode),
+			 -ENOENT);
+}
+
+static void members_are_directories(void **state)
+{
+	struct fixture *f = *state;
+	uint64_t join = control_find(f->fs, ROOT, ".join");
+	uint64_t dir = control_find(f->fs, join, "127.0.0.1:8740");
+	struct control_name names[CONTROL_NAMES_MAX];
+	struct inode inode;
+	size_t len;
+	char *text;
+
+	assert_true(control_is_join(join));
+	assert_int_equal(control_list(f->fs, join, names), 1);
+	assert_string_equal(names[0].name, "127.0.0.1:8740");
+	assert_int_equal(names[0].ino, dir);
+	assert_int_equal(control_getattr(f->fs, dir, &inode), 0);
+	assert_true(S_ISDIR(inode.mode));
+	assert_int_equal(control_list(f->fs, dir, names), 5);
+	assert_int_equal(control_read(f->fs, dir, 0, &text, &len), -EISDIR);
+	assert_int_equal(control_read(f->fs, control_find(f->fs, dir, "role"),
+				      0, &text, &len),
+			 0);
+	assert_string_equal(text, "voter\n");
+	free(text);
+	assert_int_equal(control_find(f->fs, dir, "roles"), 0);
+	assert_int_equal(control_find(f->fs, join, "127.0.0.1:1"), 0);
+	assert_int_equal(control_list(f->fs, dir + 1, names), -ENOTDIR);
+}
+
+static void the_leader_and_the_members_are_told(void **state)
+{
+	struct fixture *f = *state;
+	json_error_t error;
+	json_t *root;
+	size_t len;
+	char *text = read_file(f, ".leader", &len);
+
+	assert_string_equal(text, "n\"1 127.0.0.1:8740\n");
+	free(text);
+	text = read_file(f, ".members", &len);
+	root = json_loadb(text, len, 0, &error);
+	assert_int_equal(json_array_size(root), 1);
+	json_decref(root);
+	free(text);
+}
+
+/* Once its disk has written what is there to be written. */
+static void the_health_of_a_node_that_leads_is_ok(void **state)
+{
+	struct fixture *f = *state;
+	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
+	struct inode inode;
+	bool ok = false;
+	size_t len;
+	char *text;
+
+	while (!ok) {
+		text = read_file(f, ".health", &len);
+		ok = strcmp(text, "ok\n") == 0;
+		if (!ok && clock_ms() >= deadline_ms) {
+			fail_msg("%s", text);
+		}
+		free(text);
+		(void)poll(NULL, 0, 5);
+	}
+	assert_int_equal(control_getattr(f->fs,
+					 control_find(f->fs, ROOT, ".health"),
+					 &inode),
+			 0);
+	assert_int_equal(inode.mode, S_IFREG | 0444);
+}
+
+/* Nobody may take a name now that will mean something later. */
+static void names_of_control_files_are_reserved(void **state)
+{
+	static const char *const names[] = {".status",  ".status.json",
+					    ".join",    ".leader",
+					    ".members", ".metrics"};
+	size_t i;
+
+	(void)state;
+	for (i = 0; i < ARRAY_SIZE(names); i++) {
+		assert_true(control_is_reserved(ROOT, names[i]));
+		assert_false(control_is_reserved(ROOT + 1, names[i]));
+	}
+	assert_false(control_is_reserved(ROOT, ".profile"));
+	assert_false(control_is_reserved(ROOT, "status"));
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(the_status_is_lines_of_text),
+		TEST(the_other_status_is_json),
+		TEST(they_are_in_the_root_only),
+		TEST(names_of_control_files_are_reserved),
+		TEST(members_are_directories),
+		TEST(the_leader_and_the_members_are_told),
+		TEST(the_health_of_a_node_that_leads_is_ok),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

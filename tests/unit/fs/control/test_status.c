@@ -1,0 +1,393 @@
+/*
+ * fs/status: every word of the virtual files, for people and for programs.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+#include <jansson.h>
+
+#include "fs/control/status.h"
+#include "store/base/check.h"
+
+#define BIG (UINT64_MAX / 4)
+
+/* No two numbers of it are the same. */
+static struct node_status a_follower(void)
+{
+	return (struct node_status){
+		.id = 0xab,
+		.cluster_id = 0xcd01,
+		.name = "n1",
+		.address = "10.0.0.1:8740",
+		.state = NODE_FOLLOWER,
+		.leader_id = 0xef,
+		.leader_address = "10.0.0.2:8740",
+		.term = 7,
+		.commit = 120,
+		.applied = 100,
+		.voters = 5,
+		.voters_reachable = 3,
+		.has_quorum = true,
+		.db_bytes = 1001,
+		.log_bytes = 1002,
+		.disk_free_bytes = BIG,
+		.pending = 4,
+		.request_timeout_ms = 10000,
+	};
+}
+
+/* One that knows nothing and nobody. */
+static struct node_status an_unjoined_one(void)
+{
+	return (struct node_status){.id = 1,
+				    .name = "n2",
+				    .address = "[::1]:1",
+				    .state = NODE_UNJOINED};
+}
+
+static void assert_text(const struct node_status *s, const char *expected)
+{
+	char *text = status_text(s);
+
+	assert_non_null(text);
+	assert_string_equal(text, expected);
+	free(text);
+}
+
+/* Owns: the caller. */
+static json_t *load(char *text)
+{
+	json_error_t error;
+	json_t *json;
+
+	assert_non_null(text);
+	assert_int_equal(text[strlen(text) - 1], '\n');
+	json = json_loads(text, JSON_REJECT_DUPLICATES, &error);
+	if (json == NULL) {
+		fail_msg("%d: %s in %s", error.line, error.text, text);
+	}
+	free(text);
+	return json;
+}
+
+/* It has exactly these members; takes both. */
+static void assert_json(json_t *json, json_t *expected)
+{
+	char *text = json_dumps(json, JSON_INDENT(1));
+
+	assert_non_null(expected);
+	if (!json_equal(json, expected)) {
+		fail_msg("it is %s", text);
+	}
+	free(text);
+	json_decref(json);
+	json_decref(expected);
+}
+
+/* ---- .status ---------------------------------------------------------- */
+
+static void the_text_has_a_line_for_everything(void **state)
+{
+	struct node_status s = a_follower();
+
+	(void)state;
+	assert_text(&s, "id: 00000000000000ab\n"
+			"name: n1\n"
+			"address: 10.0.0.1:8740\n"
+			"cluster: 000000000000cd01\n"
+			"state: follower\n"
+			"leader: 00000000000000ef 10.0.0.2:8740\n"
+			"term: 7\n"
+			"commit: 120\n"
+			"applied: 100\n"
+			"lag: 20\n"
+			"voters: 5\n"
+			"quorum: yes, 3 of 5 voters reachable\n"
+			"pending: 4\n"
+			"db-bytes: 1001\n"
+			"log-bytes: 1002\n"
+			"free-bytes: 4611686018427387903\n"
+			"version: " HUFFLERAFT_VERSION "\n"
+			"request-timeout: 10000ms\n"
+			"trouble: none\n");
+}
+
+static void what_is_not_known_is_none(void **state)
+{
+	struct node_status s = an_unjoined_one();
+
+	(void)state;
+	s.disk_full = true;
+	(void)snprintf(s.reason, sizeof(s.reason), "no space");
+	assert_text(&s, "id: 0000000000000001\n"
+			"name: n2\n"
+			"address: [::1]:1\n"
+			"cluster: none\n"
+			"state: unjoined\n"
+			"leader: none\n"
+			"term: 0\n"
+			"commit: 0\n"
+			"applied: 0\n"
+			"lag: 0\n"
+			"voters: 0\n"
+			"quorum: no, 0 of 0 voters reachable\n"
+			"pending: 0\n"
+			"db-bytes: 0\n"
+			"log-bytes: 0\n"
+			"free-bytes: 0 (full)\n"
+			"version: " HUFFLERAFT_VERSION "\n"
+			"request-timeout: 0ms\n"
+			"trouble: no space\n");
+}
+
+static void every_state_has_a_name(void **state)
+{
+	static const struct {
+		enum node_state state;
+		const char *line;
+	} states[] = {
+		{NODE_STARTING, "\nstate: starting\n"},
+		{NODE_UNJOINED, "\nstate: unjoined\n"},
+		{NODE_FOLLOWER, "\nstate: follower\n"},
+		{NODE_CANDIDATE, "\nstate: candidate\n"},
+		{NODE_LEADER, "\nstate: leader\n"},
+		{NODE_REMOVED, "\nstate: removed\n"},
+		{NODE_UPGRADE_REQUIRED, "\nstate: upgrade-required\n"},
+		{NODE_REPAIRING, "\nstate: repairing\n"},
+		{NODE_FAILED, "\nstate: failed\n"},
+	};
+	struct node_status s = a_follower();
+	size_t i;
+
+	(void)state;
+	for (i = 0; i < ARRAY_SIZE(states); i++) {
+		char *text;
+
+		s.state = states[i].state;
+		text = status_text(&s);
+		assert_non_null(text);
+		assert_non_null(strstr(text, states[i].line));
+		free(text);
+	}
+}
+
+/* What was read at two moments: applied may be ahead of commit. */
+static void a_lag_is_never_negative(void **state)
+{
+	struct node_status s = a_follower();
+	char *text;
+
+	(void)state;
+	s.applied = s.commit + 1;
+	text = status_text(&s);
+	assert_non_null(strstr(text, "\nlag: 0\n"));
+	free(text);
+}
+
+/* ---- .status.json ----------------------------------------------------- */
+
+static void the_json_has_a_member_for_everything(void **state)
+{
+	struct node_status s = a_follower();
+
+	(void)state;
+	assert_json(
+		load(status_json(&s)),
+		json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:i, s:i, s:i,"
+			  " s:i, s:i, s:i, s:b, s:b, s:i, s:i, s:i, s:I, s:s,"
+			  " s:i, s:s}",
+			  "id", "00000000000000ab", "name", "n1", "address",
+			  "10.0.0.1:8740", "cluster", "000000000000cd01",
+			  "state", "follower", "leader", "00000000000000ef",
+			  "leader_address", "10.0.0.2:8740", "term", 7,
+			  "commit", 120, "applied", 100, "lag", 20, "voters", 5,
+			  "voters_reachable", 3, "quorum", 1, "disk_full", 0,
+			  "pending", 4, "db_bytes", 1001, "log_bytes", 1002,
+			  "free_bytes", (json_int_t)BIG, "version",
+			  HUFFLERAFT_VERSION, "request_timeout_ms", 10000,
+			  "trouble", ""));
+}
+
+static void in_json_nobody_is_the_empty_string(void **state)
+{
+	struct node_status s = an_unjoined_one();
+	json_t *json;
+
+	(void)state;
+	s.disk_full = true;
+	json = load(status_json(&s));
+	assert_string_equal(json_string_value(json_object_get(json, "leader")),
+			    "");
+	assert_true(json_is_false(json_object_get(json, "quorum")));
+	assert_true(json_is_true(json_object_get(json, "disk_full")));
+	json_decref(json);
+}
+
+/* ---- Trouble ---------------------------------------------------------- */
+
+/*
+ * It names files, whose names may be any bytes, and is cut after so many of
+ * them. The status has to be readable all the same, now of all times.
+ */
+static void trouble_of_any_bytes_is_told(void **state)
+{
+	static const struct {
+		const char *reason;
+		const char *told;
+	} reasons[] = {
+		{"/a \"b\"/c\\d: full", "/a \"b\"/c\\d: full"},
+		{"/caf\xc3\xa9/log: full", "/caf\xc3\xa9/log: full"},
+		{"/caf\xe9/log: full", "/caf?/log: full"},
+		{"/caf\xc3", "/caf?"}, /* Cut. */
+		{"/a\nstate: leader", "/a?state: leader"},
+		{"\x1b[2J\x7f", "?[2J?"},
+	};
+	char line[64];
+	size_t i;
+
+	(void)state;
+	for (i = 0; i < ARRAY_SIZE(reasons); i++) {
+		struct node_status s = a_follower();
+		json_t *json;
+		char *text;
+
+		(void)snprintf(s.reason, sizeof(s.reason), "%s",
+			       reasons[i].reason);
+		(void)snprintf(line, sizeof(line), "\ntrouble: %s\n",
+			       reasons[i].told);
+		text = status_text(&s);
+		assert_non_null(strstr(text, line));
+		free(text);
+		json = load(status_json(&s));
+		assert_string_equal(
+			json_string_value(json_object_get(json, "trouble")),
+			reasons[i].told);
+		json_decref(json);
+	}
+}
+
+/* ---- .members, .leader, .join ----------------------------------------- */
+
+static const struct node_member members[] = {
+	{.id = 1,
+	 .name = "n1",
+	 .address = "10.0.0.1:8740",
+	 .voter = true,
+	 .reachable = true,
+	 .match = 99,
+	 .last_contact_ms = 0},
+	{.id = 0xfedcba9876543210,
+	 .name = "n2",
+	 .address = "10.0.0.2:8740",
+	 .voter = true,
+	 .leader = true,
+	 .reachable = true,
+	 .match = BIG,
+	 .last_contact_ms = 12},
+	{.id = 3, .address = "10.0.0.3:8740", .last_contact_ms = -1},
+};
+
+static json_t *member(const char *words[5], int online, json_int_t match,
+		      json_int_t last_contact_ms)
+{
+	return json_pack("{s:s, s:s, s:s, s:s, s:s, s:b, s:I, s:I}", "id",
+			 words[0], "name", words[1], "address", words[2],
+			 "role", words[3], "state", words[4], "online", online,
+			 "match", match, "last_contact_ms", last_contact_ms);
+}
+
+static void members_are_a_list_in_json(void **state)
+{
+	const char *first[] = {"0000000000000001", "n1", "10.0.0.1:8740",
+			       "voter", "follower"};
+	const char *second[] = {"fedcba9876543210", "n2", "10.0.0.2:8740",
+				"voter", "leader"};
+	const char *third[] = {"0000000000000003", "", "10.0.0.3:8740",
+			       "standby", "unreachable"};
+
+	(void)state;
+	assert_json(load(status_members(members, 3)),
+		    json_pack("[o, o, o]", member(first, 1, 99, 0),
+			      member(second, 1, BIG, 12),
+			      member(third, 0, 0, -1)));
+	assert_json(load(status_members(members, 0)), json_array());
+}
+
+static void the_leader_is_one_that_answers(void **state)
+{
+	struct node_member changed[3];
+	char *text = status_leader(members, 3);
+
+	(void)state;
+	assert_string_equal(text, "n2 10.0.0.2:8740\n");
+	free(text);
+	memcpy(changed, members, sizeof(changed));
+	changed[1].reachable = false;
+	text = status_leader(changed, 3);
+	assert_string_equal(text, "");
+	free(text);
+	text = status_leader(members, 0);
+	assert_string_equal(text, "");
+	free(text);
+}
+
+static void a_member_has_a_file_for_each_field(void **state)
+{
+	static const struct {
+		unsigned of;
+		const char *name;
+		const char *text;
+	} fields[] = {
+		{1, "id", "fedcba9876543210\n"},
+		{1, "role", "voter\n"},
+		{2, "role", "standby\n"},
+		{0, "state", "follower\n"},
+		{1, "state", "leader\n"},
+		{2, "state", "unreachable\n"},
+		{0, "match", "99\n"},
+		{1, "match", "4611686018427387903\n"},
+		{0, "last_contact", "0ms\n"},
+		{1, "last_contact", "12ms\n"},
+		{2, "last_contact", "never\n"},
+	};
+	size_t i;
+
+	(void)state;
+	for (i = 0; i < ARRAY_SIZE(fields); i++) {
+		unsigned field = 0;
+		char *text;
+
+		while (strcmp(status_field_names[field], fields[i].name) != 0) {
+			assert_true(++field < STATUS_FIELDS);
+		}
+		text = status_field_text(&members[fields[i].of],
+					 (enum status_field)field);
+		assert_string_equal(text, fields[i].text);
+		free(text);
+	}
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(the_text_has_a_line_for_everything),
+		cmocka_unit_test(what_is_not_known_is_none),
+		cmocka_unit_test(every_state_has_a_name),
+		cmocka_unit_test(a_lag_is_never_negative),
+		cmocka_unit_test(the_json_has_a_member_for_everything),
+		cmocka_unit_test(in_json_nobody_is_the_empty_string),
+		cmocka_unit_test(trouble_of_any_bytes_is_told),
+		cmocka_unit_test(members_are_a_list_in_json),
+		cmocka_unit_test(the_leader_is_one_that_answers),
+		cmocka_unit_test(a_member_has_a_file_for_each_field),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,188 @@
+/* fs/logsink: where lines go, and that closing ends. */
+#include <errno.h>
+#include <setjmp.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "fs/daemon/log_sink.h"
+#include "store/base/check.h"
+#include "store/base/thread.h"
+#include "tests/lib/fixtures/tempdir.h"
+
+enum { DEADLINE_MS = 60000 };
+
+static size_t count_lines(const char *path, const char *word)
+{
+	FILE *file = fopen(path, "r");
+	char line[1100];
+	size_t n = 0;
+
+	assert_non_null(file);
+	while (fgets(line, sizeof(line), file) != NULL) {
+		n += strstr(line, word) != NULL;
+	}
+	assert_int_equal(fclose(file), 0);
+	return n;
+}
+
+static void a_file_is_appended_to(void **state)
+{
+	char path[TEMPDIR_MAX + 8];
+	char dir[TEMPDIR_MAX];
+	static struct logsink sink;
+	int i;
+
+	(void)state;
+	tempdir_create(dir);
+	(void)snprintf(path, sizeof(path), "%s/log", dir);
+	for (i = 0; i < 2; i++) {
+		assert_int_equal(
+			logsink_open(&sink, path, true, LOGGER_INFO, NULL), 0);
+		logger_event(&sink.logger, LOGGER_INFO, "kept", "i=%d", i);
+		logger_event(&sink.logger, LOGGER_DEBUG, "left-out", "i=%d", i);
+		logsink_close(&sink);
+		(void)close(sink.logger.fd);
+	}
+	assert_int_equal(count_lines(path, " info kept i="), 2);
+	assert_int_equal(count_lines(path, "left-out"), 0);
+	tempdir_remove(dir);
+}
+
+static void a_file_that_cannot_be_opened_is_named(void **state)
+{
+	static struct logsink sink;
+	struct err err = {0};
+
+	(void)state;
+	assert_int_equal(
+		logsink_open(&sink, "/nowhere/log", false, LOGGER_INFO, &err),
+		-ENOENT);
+	assert_int_equal(err.exit_status, ERR_EXIT_USAGE);
+	assert_non_null(strstr(err.text, "'/nowhere/log': No such file"));
+	/* What is logged all the same goes nowhere. */
+	logger_event(&sink.logger, LOGGER_ERROR, "lost", "%s", "");
+}
+
+struct reader {
+	int fd;
+	size_t lines;
+	bool saw_overflow;
+};
+
+/* Reads whole lines up to the report of the overflow. */
+static void read_until_overflow(struct reader *r)
+{
+	FILE *file = fdopen(r->fd, "r");
+	char line[1100];
+
+	assert_non_null(file);
+	while (!r->saw_overflow && fgets(line, sizeof(line), file) != NULL) {
+		r->saw_overflow =
+			strstr(line, " warning log-overflow ") != NULL;
+		assert_true(r->saw_overflow ||
+			    strstr(line, "Z info flood i=") != NULL);
+		r->lines++;
+	}
+	assert_int_equal(fclose(file), 0);
+}
+
+static void a_full_stderr_drops_lines_and_reports_it(void **state)
+{
+	enum { LINES = 100000 };
+	static struct logsink sink;
+	int saved = dup(STDERR_FILENO);
+	struct reader reader = {0};
+	int fds[2];
+
+	(void)state;
+	(void)alarm(DEADLINE_MS / 1000);
+	assert_int_equal(pipe(fds), 0);
+	assert_int_equal(dup2(fds[1], STDERR_FILENO), STDERR_FILENO);
+	/* This level has no rate limit. */
+	assert_int_equal(logsink_open(&sink, "", false, LOGGER_DEBUG, NULL), 0);
+	assert_int_equal(sink.logger.fd, STDERR_FILENO);
+	for (int i = 0; i < LINES; i++) {
+		logger_event(&sink.logger, LOGGER_INFO, "flood", "i=%d", i);
+	}
+	reader.fd = fds[0];
+	read_until_overflow(&reader);
+	logsink_close(&sink);
+	assert_int_equal(dup2(saved, STDERR_FILENO), STDERR_FILENO);
+	(void)alarm(0);
+	(void)close(saved);
+	(void)close(fds[1]);
+	assert_true(reader.saw_overflow);
+	assert_in_range(reader.lines, 2, LINES - 1);
+}
+
+static void the_message_of_a_failed_check_arrives(void **state)
+{
+	static struct logsink sink;
+	char text[256] = "";
+	int status;
+	int fds[2];
+	pid_t pid;
+
+	(void)state;
+	assert_int_equal(pipe(fds), 0);
+	pid = fork();
+	assert_true(pid >= 0);
+	if (pid == 0) {
+		(void)prctl(PR_SET_DUMPABLE, 0);
+		(void)dup2(fds[1], STDERR_FILENO);
+		(void)logsink_open(&sink, "", false, LOGGER_INFO, NULL);
+		check_failed("last words", "file.c", 1);
+	}
+	(void)close(fds[1]);
+	assert_int_equal(waitpid(pid, &status, 0), pid);
+	assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT);
+	assert_true(read(fds[0], text, sizeof(text) - 1) > 0);
+	assert_non_null(strstr(text, "check failed: last words\n"));
+	(void)close(fds[0]);
+}
+
+/* With or without a syslog daemon on this machine. */
+static void syslog_never_holds_anybody_up(void **state)
+{
+	static struct logsink sink;
+	uint64_t start_ms;
+	int saved = dup(STDERR_FILENO);
+	int i;
+
+	(void)state;
+	assert_int_equal(logsink_open(&sink, "", true, LOGGER_DEBUG, NULL), 0);
+	assert_true(sink.logger.fd > STDERR_FILENO);
+	start_ms = clock_ms();
+	for (i = 0; i < 20000; i++) {
+		logger_event(&sink.logger, LOGGER_DEBUG, "test", "i=%d", i);
+	}
+	logsink_close(&sink);
+	assert_true(clock_ms() - start_ms < DEADLINE_MS);
+	logger_event(&sink.logger, LOGGER_DEBUG, "too-late", "%s", "");
+	assert_int_equal(dup2(saved, STDERR_FILENO), STDERR_FILENO);
+	(void)close(saved);
+	(void)close(sink.logger.fd);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		/* First: a process with threads must not fork. */
+		cmocka_unit_test(the_message_of_a_failed_check_arrives),
+		cmocka_unit_test(a_file_is_appended_to),
+		cmocka_unit_test(a_file_that_cannot_be_opened_is_named),
+		cmocka_unit_test(a_full_stderr_drops_lines_and_reports_it),
+		cmocka_unit_test(syslog_never_holds_anybody_up),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

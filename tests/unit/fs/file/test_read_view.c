@@ -1,0 +1,568 @@
+/*
+ * The snapshot rule: what is read through one open file is one value.
+ *
+ * First by the READs of a kernel, then step by step; over a real store.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdatomic.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "tests/lib/fakes/fuse_fake.h"
+
+enum { DEADLINE_MS = 60000, SIZE = 50 };
+
+/* ---- Time ----------------------------------------------------------- */
+
+static _Atomic uint64_t skew_ms;
+static _Atomic bool says_where; /* The program reads by pread(2). */
+
+/* The linker puts the first in the place of the second (--wrap). */
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+uint64_t __wrap_clock_ms(void);
+uint64_t __real_clock_ms(void);
+bool __wrap_process_is_at_offset(pid_t tid);
+
+uint64_t __wrap_clock_ms(void)
+{
+	return __real_clock_ms() + atomic_load(&skew_ms);
+}
+
+bool __wrap_process_is_at_offset(pid_t tid)
+{
+	assert_int_equal(tid, getpid());
+	return atomic_load(&says_where);
+}
+
+static uint64_t real_ms(void)
+{
+	return __real_clock_ms();
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+static int set_up(void **state)
+{
+	atomic_store(&skew_ms, 0);
+	atomic_store(&says_where, false);
+	return fuse_fake_set_up(state);
+}
+
+static uint64_t file(struct fuse_fake *f)
+{
+	char value[SIZE + 1];
+
+	memset(value, 'v', SIZE);
+	value[SIZE] = '\0';
+	return fuse_fake_file(f, "k", value);
+}
+
+/* ---- As the kernel asks --------------------------------------------- */
+
+static struct fuse_file_info open_file(struct fuse_fake *f, uint64_t ino,
+				       int flags)
+{
+	struct fuse_file_info fi = {.flags = flags};
+
+	assert_int_equal(FAKE(f, fs_op_open, ino, &fi), 0);
+	fi = f->req.fi;
+	fi.flags = flags;
+	return fi;
+}
+
+static void assert_read(struct fuse_fake *f, uint64_t ino,
+			struct fuse_file_info *fi, off_t offset, size_t size,
+			const char *expected)
+{
+	assert_int_equal(FAKE(f, fs_op_read, ino, size, offset, fi), 0);
+	assert_int_equal(f->req.len, strlen(expected));
+	assert_memory_equal(f->req.bytes, expected, f->req.len);
+}
+
+static void what_is_replaced_meanwhile_is_not_mixed_in(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "k", "abcdef");
+	struct fuse_file_info fi = open_file(f, ino, O_RDONLY);
+
+	assert_read(f, ino, &fi, 4, 2, "ef");
+	(void)fuse_fake_file(f, "k", "ABCDEFGH");
+	assert_read(f, ino, &fi, 2, 2, "cd"); /* Backwards, */
+	assert_read(f, ino, &fi, 0, 2, "ab"); /* to the start. */
+	assert_read(f, ino, &fi, 2, 9, "cdef");
+	assert_read(f, ino, &fi, 6, 9, ""); /* As long as it was. */
+	assert_read(f, ino, &fi, 6, 9, "GH");
+	assert_read(f, ino, &fi, 0, 9, "ABCDEFGH");
+	(void)fuse_fake_file(f, "k", "xyz");
+	assert_read(f, ino, &fi, 3, 2, "DE");
+	assert_read(f, ino, &fi, 0, 9, "xyz"); /* Begins again. */
+	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
+}
+
+static void add(struct fuse_fake *f, uint64_t ino, const char *text)
+{
+	const struct command append = {
+		.type = COMMAND_WRITE,
+		.ino = ino,
+		.flags = COMMAND_APPEND,
+		.data = (const uint8_t *)text,
+		.data_len = (uint32_t)strlen(text),
+	};
+
+	assert_int_equal(fuse_fake_elsewhere(f, &append), 0);
+}
+
+static void grow_old(struct fuse_fake *f)
+{
+	atomic_fetch_add(&skew_ms, VIEW_AGE_MAX_MS);
+	snapshots_tick(f->fs);
+}
+
+/* tail -f reads as much as there is, and never asks for the end. */
+static void what_was_added_is_read_on(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "k", "abc");
+	struct fuse_file_info fi = open_file(f, ino, O_RDONLY);
+	const struct command protect = {.type = COMMAND_SETATTR,
+					.ino = ino,
+					.set = COMMAND_SET_MODE,
+					.mode = 0400};
+
+	assert_read(f, ino, &fi, 0, 3, "abc");
+	atomic_fetch_add(&skew_ms, 1000);
+	add(f, ino, "def");
+	assert_read(f, ino, &fi, 3, 9, "def");
+	grow_old(f);
+	assert_int_equal(fuse_fake_elsewhere(f, &protect), 0);
+	add(f, ino, "gh");
+	assert_read(f, ino, &fi, 6, 2, "gh");
+	add(f, ino, "i");
+	/* That is another value. */
+	(void)fuse_fake_file(f, "k", "ABCDEFGHIJKL");
+	assert_read(f, ino, &fi, 8, 9, "");
+	assert_read(f, ino, &fi, 8, 9, "IJKL");
+	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
+}
+
+/* Or cat would run after a busy writer for ever. */
+static void what_was_added_just_now_comes_after_the_end(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "k", "abc");
+	struct fuse_file_info fi = open_file(f, ino, O_RDONLY);
+
+	assert_read(f, ino, &fi, 0, 9, "abc");
+	add(f, ino, "def");
+	/* However long that took. */
+	atomic_fetch_sub(&skew_ms, VIEW_AGE_MAX_MS);
+	assert_read(f, ino, &fi, 3, 9, "");
+	assert_read(f, ino, &fi, 3, 9, "def");
+	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
+}
+
+static void appended_bytes_are_read_once_getattr_reports_them(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "k", "abc");
+	struct fuse_file_info fi = open_file(f, ino, O_RDONLY);
+
+	assert_read(f, ino, &fi, 0, 3, "abc");
+	add(f, ino, "def");
+	assert_int_equal(FAKE(f, fs_op_getattr, ino, NULL), 0);
+	atomic_fetch_sub(&skew_ms, VIEW_AGE_MAX_MS); /* The view is young. */
+	assert_read(f, ino, &fi, 3, 2, "de");
+	atomic_store(&skew_ms, 0);
+	add(f, ino, "gh");
+	assert_int_equal(FAKE(f, fs_op_getattr, ino, NULL), 0);
+	assert_read(f, ino, &fi, 5, 9, "fgh");
+	/* A longer value that replaces the file is not mixed in. */
+	(void)fuse_fake_file(f, "k", "ABCDEFGHIJKL");
+	assert_int_equal(FAKE(f, fs_op_getattr, ino, NULL), 0);
+	assert_read(f, ino, &fi, 8, 9, "");
+	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
+}
+
+static void whoever_had_read_all_is_told_no_error(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "k", "abc");
+	struct fuse_file_info fi = open_file(f, ino, O_RDONLY);
+
+	assert_read(f, ino, &fi, 0, 3, "abc");
+	grow_old(f);
+	(void)fuse_fake_file(f, "k", "ABCDEF");
+	assert_read(f, ino, &fi, 3, 9, "");
+	assert_read(f, ino, &fi, 3, 9, "DEF");
+	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
+}
+
+/* As one program looks again and again for what others do to the file. */
+static void who_asks_again_sees_what_was_written(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "k", "abcdefgh");
+	struct fuse_file_info fi = open_file(f, ino, O_RDONLY);
+
+	assert_read(f, ino, &fi, 2, 2, "cd");
+	(void)fuse_fake_file(f, "k", "ABCDEFGH");
+	assert_read(f, ino, &fi, 2, 2, "CD");
+	/* Elsewhere than where it went on, too: */
+	(void)fuse_fake_file(f, "k", "abcdefghij");
+	assert_read(f, ino, &fi, 6, 2, "gh");
+	(void)fuse_fake_file(f, "k", "ABCDEFGHIJKL");
+	assert_read(f, ino, &fi, 10, 9, "KL");
+	(void)fuse_fake_file(f, "k", "abcdefghijkl");
+	assert_read(f, ino, &fi, 0, 5, "abcde");
+	(void)fuse_fake_file(f, "k", "ABCDEFGHIJKL");
+	atomic_store(&says_where, true);
+	assert_read(f, ino, &fi, 2, 2, "CD");
+	(void)fuse_fake_file(f, "k", "abcdefghijkl");
+	assert_read(f, ino, &fi, 4, 2, "EF"); /* It goes on. */
+	assert_read(f, ino, &fi, 2, 2, "cd");
+	atomic_store(&skew_ms, VIEW_AGE_MAX_MS);
+	snapshots_tick(f->fs);
+	(void)fuse_fake_file(f, "k", "ABCDEFGHIJKL");
+	assert_read(f, ino, &fi, 2, 2, "CD");
+	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
+}
+
+/* bash reads a block for each line, and goes back to the line's end. */
+static void who_goes_back_a_little_reads_on(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "k", "a\nb\nc\n");
+	struct fuse_file_info fi = open_file(f, ino, O_RDONLY);
+
+	assert_read(f, ino, &fi, 0, 9, "a\nb\nc\n");
+	(void)fuse_fake_file(f, "k", "new\nlines\n");
+	assert_read(f, ino, &fi, 2, 9, "b\nc\n");
+	assert_read(f, ino, &fi, 4, 9, "c\n");
+	assert_read(f, ino, &fi, 6, 9, "");
+	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
+}
+
+static void a_small_value_that_was_read_at_once_stays(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "k", "abc");
+	struct fuse_file_info fi = open_file(f, ino, O_RDONLY);
+
+	assert_read(f, ino, &fi, 0, 100, "abc");
+	(void)fuse_fake_file(f, "k", "ABCDEF");
+	assert_read(f, ino, &fi, 1, 100, "bc");
+	assert_read(f, ino, &fi, 3, 100, "");
+	assert_read(f, ino, &fi, 3, 100, "DEF");
+	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
+}
+
+static void who_writes_reads_what_it_wrote_and_what_others_did(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "k", "abcdef");
+	struct fuse_file_info fi = open_file(f, ino, O_RDWR);
+
+	assert_read(f, ino, &fi, 0, 2, "ab");
+	assert_int_equal(FAKE(f, fs_op_write, ino, "X", 1, 3, &fi), 0);
+	assert_read(f, ino, &fi, 2, 2, "cX");
+	(void)fuse_fake_file(f, "k", "ABCDEF");
+	assert_read(f, ino, &fi, 4, 2, "EF");
+	assert_int_equal(FAKE(f, fs_op_flush, ino, &fi), 0);
+	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
+}
+
+static void a_file_that_was_created_to_be_read_keeps_its_view(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct fuse_file_info fi = {.flags = O_RDONLY | O_CREAT};
+	uint64_t ino;
+
+	assert_int_equal(FAKE(f, fs_op_create, STORE_ROOT_INO, "k", 0644, &fi),
+			 0);
+	fi = f->req.fi;
+	ino = f->req.entry.ino;
+	assert_int_equal(fuse_fake_file(f, "k", "abcdef"), ino);
+	assert_read(f, ino, &fi, 0, 2, "ab");
+	(void)fuse_fake_file(f, "k", "ABCDEF");
+	assert_read(f, ino, &fi, 2, 4, "cdef");
+	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
+}
+
+/* ---- Step by step --------------------------------------------------- */
+
+static unsigned count_views(struct fuse_fake *f)
+{
+	const struct snapshot *snapshot;
+	unsigned n = 0;
+
+	mutex_lock(&f->fs->files.lock);
+	DL_FOREACH (f->fs->files.snapshots, snapshot) {
+		n++;
+	}
+	mutex_unlock(&f->fs->files.lock);
+	return n;
+}
+
+/* The tick of the helpers may hold one for a moment. */
+static void assert_views(struct fuse_fake *f, unsigned expected)
+{
+	uint64_t deadline_ms = real_ms() + DEADLINE_MS;
+
+	while (count_views(f) > expected && real_ms() < deadline_ms) {
+		(void)usleep(1000);
+	}
+	assert_int_equal(count_views(f), expected);
+}
+
+static struct handle *open_to_read(struct fuse_fake *f)
+{
+	struct handle *h = handle_open(f->fs, file(f), getpid());
+
+	h->keeps_view = true;
+	return h;
+}
+
+/* A READ of `n` bytes of a file of `size`. Returns what it was read from. */
+static struct snapshot *read_at(struct fuse_fake *f, struct handle *h,
+				uint64_t offset, ssize_t n, uint64_t size)
+{
+	struct snapshot *s;
+	unsigned epoch;
+
+	switch (handle_read_begin(f->fs, h, offset, &s, &epoch)) {
+	case HANDLE_READ_NEW:
+		assert_int_equal(handle_view(f->fs, h, offset, epoch, &s), 0);
+		break;
+	case HANDLE_READ_VIEW:
+		break;
+	case HANDLE_READ_NOT:
+		fail();
+		break;
+	case HANDLE_READ_EMPTY:
+		assert_int_equal(n, 0);
+		return NULL;
+	}
+	handle_read_end(f->fs, h, epoch, n, size, s);
+	return s;
+}
+
+static void all_reads_of_an_open_are_of_one_view(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct handle *h = open_to_read(f);
+	struct snapshot *first = read_at(f, h, 0, 10, 50);
+
+	assert_non_null(first);
+	assert_ptr_equal(read_at(f, h, 10, 10, 50), first);
+	assert_ptr_equal(read_at(f, h, 40, 10, 50), first); /* To the end. */
+	assert_ptr_equal(read_at(f, h, 20, 10, 50), first); /* And back. */
+	assert_views(f, 1);
+	handle_close(f->fs, h);
+	assert_views(f, 0);
+}
+
+/* As tac does it: the first byte comes last. */
+static void a_file_read_backwards_is_of_one_view(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct handle *h = open_to_read(f);
+	struct snapshot *last = read_at(f, h, 40, 10, 50);
+
+	assert_ptr_equal(read_at(f, h, 20, 20, 50), last);
+	assert_ptr_equal(read_at(f, h, 0, 20, 50), last);
+	assert_views(f, 1);
+	handle_close(f->fs, h);
+}
+
+static void whoever_begins_again_reads_the_newest(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct handle *h = open_to_read(f);
+	unsigned epoch;
+	struct snapshot *s;
+
+	(void)read_at(f, h, 0, 10, 50);
+	assert_int_equal(handle_read_begin(f->fs, h, 0, &s, &epoch),
+			 HANDLE_READ_NEW);
+	assert_views(f, 0);
+	assert_int_equal(handle_view(f->fs, h, 0, epoch, &s), 0);
+	handle_read_end(f->fs, h, epoch, 10, 50, s);
+	assert_ptr_equal(read_at(f, h, 10, 10, 50), s);
+	handle_close(f->fs, h);
+}
+
+static void the_end_is_told_once_and_then_looked_for_again(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct handle *h = open_to_read(f);
+	unsigned epoch;
+	struct snapshot *s;
+
+	(void)read_at(f, h, 0, 10, 10);
+	assert_views(f, 1);
+	assert_int_equal(handle_read_begin(f->fs, h, 10, &s, &epoch),
+			 HANDLE_READ_EMPTY);
+	assert_views(f, 0);
+	assert_int_equal(handle_read_begin(f->fs, h, 10, &s, &epoch),
+			 HANDLE_READ_NEW);
+	assert_int_equal(handle_view(f->fs, h, 10, epoch, &s), 0);
+	handle_read_end(f->fs, h, epoch, 0, 10, s); /* Still nothing. */
+	assert_views(f, 0);
+	assert_non_null(read_at(f, h, 10, 5, 15)); /* Something was added. */
+	handle_close(f->fs, h);
+}
+
+static void a_handle_that_writes_reads_the_newest_each_time(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct handle *h = handle_open(f->fs, file(f), getpid());
+
+	assert_null(read_at(f, h, 0, 10, 50));
+	assert_null(read_at(f, h, 10, 10, 50));
+	assert_views(f, 0);
+	handle_close(f->fs, h);
+}
+
+/* Two threads, or a large read in parts: both had passed the gate. */
+static void first_reads_at_once_share_one_view(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct handle *h = open_to_read(f);
+	struct snapshot *s[2];
+	unsigned epoch[2];
+
+	for (int i = 0; i < 2; i++) {
+		assert_int_equal(handle_read_begin(f->fs, h, (uint64_t)i * 10,
+						   &s[i], &epoch[i]),
+				 HANDLE_READ_NEW);
+	}
+	for (int i = 1; i >= 0; i--) {
+		assert_int_equal(handle_view(f->fs, h, (uint64_t)i * 10,
+					     epoch[i], &s[i]),
+				 0);
+	}
+	assert_ptr_equal(s[0], s[1]);
+	for (int i = 0; i < 2; i++) {
+		handle_read_end(f->fs, h, epoch[i], 10, 50, s[i]);
+	}
+	assert_views(f, 1);
+	handle_close(f->fs, h);
+}
+
+/* What it was passed for may be older than what the others ask for. */
+static void a_read_that_comes_late_is_not_what_others_read(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct handle *h = open_to_read(f);
+	struct snapshot *late;
+	unsigned epoch;
+
+	assert_int_equal(handle_read_begin(f->fs, h, 30, &late, &epoch),
+			 HANDLE_READ_NEW);
+	(void)read_at(f, h, 0, 50, 50);
+	assert_null(read_at(f, h, 50, 0, 50));
+	assert_int_equal(handle_view(f->fs, h, 30, epoch, &late), 0);
+	assert_ptr_not_equal(read_at(f, h, 0, 10, 50), late);
+	handle_read_end(f->fs, h, epoch, 0, 50, late); /* Of another epoch. */
+	assert_views(f, 1);
+	handle_close(f->fs, h);
+}
+
+static void age_at(struct fuse_fake *f, uint64_t ms)
+{
+	atomic_store(&skew_ms, ms);
+	snapshots_tick(f->fs); /* Beside that of the helpers. */
+}
+
+static void an_old_view_of_an_unchanged_file_is_renewed(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct handle *h = open_to_read(f);
+
+	(void)read_at(f, h, 0, 10, 50);
+	age_at(f, VIEW_AGE_MAX_MS / 2);
+	assert_views(f, 1);
+	age_at(f, VIEW_AGE_MAX_MS);
+	assert_views(f, 0);
+	assert_non_null(read_at(f, h, 10, 10, 50));
+	assert_views(f, 1);
+	age_at(f, VIEW_AGE_MAX_MS + VIEW_AGE_MAX_MS / 2);
+	assert_views(f, 1);
+	handle_close(f->fs, h);
+}
+
+static void a_slow_reader_does_not_go_on_in_another_value(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct handle *h = open_to_read(f);
+	struct snapshot *s;
+	unsigned epoch;
+
+	(void)read_at(f, h, 0, 10, 50);
+	age_at(f, VIEW_AGE_MAX_MS);
+	(void)fuse_fake_file(f, "k", "another");
+	for (int i = 0; i < 2; i++) {
+		assert_int_equal(handle_read_begin(f->fs, h, 10, &s, &epoch),
+				 HANDLE_READ_NEW);
+		assert_int_equal(handle_view(f->fs, h, 10, epoch, &s), -ESTALE);
+		assert_views(f, 0);
+	}
+	assert_non_null(read_at(f, h, 0, 10, 50)); /* It begins again. */
+	assert_non_null(read_at(f, h, 10, 10, 50));
+	handle_close(f->fs, h);
+}
+
+static void a_view_that_is_being_read_is_closed_by_its_reader(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct handle *h = open_to_read(f);
+	struct snapshot *s;
+	unsigned epoch;
+
+	(void)read_at(f, h, 0, 10, 50);
+	assert_int_equal(handle_read_begin(f->fs, h, 10, &s, &epoch),
+			 HANDLE_READ_VIEW);
+	age_at(f, VIEW_AGE_MAX_MS);
+	assert_views(f, 1);
+	handle_read_end(f->fs, h, epoch, 10, 50, s);
+	assert_views(f, 0);
+	handle_close(f->fs, h);
+}
+
+#define TEST(name)                                                             \
+	cmocka_unit_test_setup_teardown(name, set_up, fuse_fake_tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(what_is_replaced_meanwhile_is_not_mixed_in),
+		TEST(what_was_added_is_read_on),
+		TEST(what_was_added_just_now_comes_after_the_end),
+		TEST(appended_bytes_are_read_once_getattr_reports_them),
+		TEST(whoever_had_read_all_is_told_no_error),
+		TEST(who_asks_again_sees_what_was_written),
+		TEST(who_goes_back_a_little_reads_on),
+		TEST(a_small_value_that_was_read_at_once_stays),
+		TEST(who_writes_reads_what_it_wrote_and_what_others_did),
+		TEST(a_file_that_was_created_to_be_read_keeps_its_view),
+		TEST(all_reads_of_an_open_are_of_one_view),
+		TEST(a_file_read_backwards_is_of_one_view),
+		TEST(whoever_begins_again_reads_the_newest),
+		TEST(the_end_is_told_once_and_then_looked_for_again),
+		TEST(a_handle_that_writes_reads_the_newest_each_time),
+		TEST(first_reads_at_once_share_one_view),
+		TEST(a_read_that_comes_late_is_not_what_others_read),
+		TEST(an_old_view_of_an_unchanged_file_is_renewed),
+		TEST(a_slow_reader_does_not_go_on_in_another_value),
+		TEST(a_view_that_is_being_read_is_closed_by_its_reader),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

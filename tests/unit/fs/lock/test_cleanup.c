@@ -1,0 +1,246 @@
+/* fs/errand: what the cluster has to be told though nobody waits for it. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+#include <errno.h>
+
+#include "fs/file/lock_owner.h"
+#include "fs/lock/cleanup.h"
+#include "tests/lib/fixtures/request_fixture.h"
+
+enum { NUMBER = 9, SEQ = 33, TICKET = 55 };
+
+/* What waits_cancelled() was told last. */
+static struct {
+	uint64_t ticket;
+	int status;
+	bool waited;
+} told;
+
+/* The linker puts it in the place of the real one (--wrap). */
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+void __wrap_waits_cancelled(struct fs *fs, uint64_t ticket, int status,
+			    bool waited);
+
+void __wrap_waits_cancelled(struct fs *fs, uint64_t ticket, int status,
+			    bool waited)
+{
+	(void)fs;
+	told.ticket = ticket;
+	told.status = status;
+	told.waited = waited;
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+static void unlock(struct request_fixture *f, bool gone)
+{
+	const struct locker_rest rest = {
+		.ino = INO,
+		.number = NUMBER,
+		.session = SESSION,
+		.kind = LOCK_KIND_POSIX,
+	};
+
+	errand_unlock(f->fs, &rest, gone);
+}
+
+static void cancel(struct request_fixture *f, uint64_t ticket)
+{
+	const struct command lock = {
+		.type = COMMAND_LOCK,
+		.ino = INO,
+		.session = SESSION,
+		.seq = SEQ,
+	};
+
+	told.ticket = 0;
+	errand_cancel(f->fs, &lock, ticket);
+	assert_int_equal(f->proposed_n, 0); /* libfuse's lock is held. */
+	request_fixture_help(f);
+}
+
+static void assert_unlocks(const struct request_fixture *f, uint32_t flags)
+{
+	const struct proposal *p = f->proposed[0];
+
+	assert_int_equal(f->proposed_n, 1);
+	assert_int_equal(p->command.type, COMMAND_LOCK);
+	assert_int_equal(p->command.ino, INO);
+	assert_int_equal(p->command.flags, flags);
+	assert_int_equal(p->command.lock.owner, NUMBER);
+	assert_int_equal(p->command.lock.kind, LOCK_KIND_POSIX);
+	assert_int_equal(p->command.lock.type, LOCK_TYPE_UNLOCK);
+	assert_int_equal(p->command.lock.start, 0);
+	assert_int_equal(p->command.lock.end, LOCK_END_MAX);
+	/* Never in another session, where the number may mean another one. */
+	assert_int_equal(p->fence, SESSION);
+}
+
+static void tick_after(struct request_fixture *f, uint64_t ms)
+{
+	f->clock_ms += ms;
+	errands_tick(f->fs);
+}
+
+static void an_owner_is_unlocked_whole(void **state)
+{
+	struct request_fixture *f = *state;
+
+	unlock(f, false);
+	assert_unlocks(f, 0);
+	request_fixture_apply(f, 0, LOCK_GRANTED);
+	unlock(f, true);
+	assert_unlocks(f, COMMAND_LOCK_GONE);
+	request_fixture_apply(f, 0, LOCK_GRANTED);
+	tick_after(f, ERRAND_RETRY_MS);
+	assert_int_equal(f->proposed_n, 0); /* It was told. */
+}
+
+static void a_cancel_names_the_request(void **state)
+{
+	struct request_fixture *f = *state;
+	const struct proposal *p;
+
+	cancel(f, TICKET);
+	assert_int_equal(f->proposed_n, 1);
+	p = f->proposed[0];
+	assert_int_equal(p->command.type, COMMAND_LOCK_CANCEL);
+	assert_int_equal(p->command.ino, INO);
+	assert_int_equal(p->command.target, SEQ);
+	assert_int_equal(p->fence, SESSION);
+	request_fixture_apply(f, 0, 1);
+	assert_int_equal(told.ticket, TICKET);
+	assert_int_equal(told.status, 0);
+	assert_true(told.waited);
+	cancel(f, TICKET);
+	request_fixture_apply(f, 0, 0);
+	assert_int_equal(told.ticket, TICKET);
+	assert_false(told.waited);
+}
+
+static void nobody_hears_of_a_cancel_without_a_ticket(void **state)
+{
+	struct request_fixture *f = *state;
+
+	cancel(f, 0);
+	request_fixture_apply(f, 0, 1);
+	assert_int_equal(told.ticket, 0);
+}
+
+static void what_was_not_told_is_told_later(void **state)
+{
+	static const int failures[] = {-EROFS, -ETIMEDOUT, -ENOSPC};
+	struct request_fixture *f = *state;
+	size_t i;
+
+	unlock(f, true);
+	for (i = 0; i < sizeof(failures) / sizeof(failures[0]); i++) {
+		request_fixture_end(f, failures[i]);
+		tick_after(f, ERRAND_RETRY_MS - 1);
+		assert_int_equal(f->proposed_n, 0);
+		tick_after(f, 1);
+		assert_unlocks(f, COMMAND_LOCK_GONE);
+	}
+	request_fixture_apply(f, 0, LOCK_GRANTED);
+}
+
+/* -ENOENT: nothing is there to be unlocked; -ESTALE: nor is the session. */
+static void what_there_is_nothing_to_tell_of_is_over(void **state)
+{
+	static const int refusals[] = {-ENOENT, -ESTALE, -EINVAL};
+	struct request_fixture *f = *state;
+	size_t i;
+
+	for (i = 0; i < sizeof(refusals) / sizeof(refusals[0]); i++) {
+		unlock(f, true);
+		request_fixture_apply(f, refusals[i], 0);
+		tick_after(f, ERRAND_RETRY_MS);
+		assert_int_equal(f->proposed_n, 0);
+	}
+}
+
+/* Who waited was told that nobody knows; the lock must not stay for that. */
+static void a_cancel_goes_on_by_itself(void **state)
+{
+	struct request_fixture *f = *state;
+
+	cancel(f, TICKET);
+	request_fixture_end(f, -ETIMEDOUT);
+	assert_int_equal(told.ticket, TICKET);
+	assert_int_equal(told.status, -ETIMEDOUT);
+	told.ticket = 0;
+	tick_after(f, ERRAND_RETRY_MS);
+	assert_int_equal(f->proposed_n, 1);
+	assert_int_equal(f->proposed[0]->command.target, SEQ);
+	request_fixture_apply(f, 0, 1);
+	assert_int_equal(told.ticket, 0);
+}
+
+static void one_tick_tells_all_that_are_due(void **state)
+{
+	struct request_fixture *f = *state;
+
+	unlock(f, true);
+	request_fixture_end(f, -EROFS);
+	cancel(f, 0);
+	request_fixture_end(f, -EROFS);
+	f->clock_ms += 1;
+	cancel(f, 0);
+	request_fixture_end(f, -EROFS);
+	tick_after(f, ERRAND_RETRY_MS - 1);
+	assert_int_equal(f->proposed_n, 2);
+	tick_after(f, 1);
+	assert_int_equal(f->proposed_n, 3);
+	while (f->proposed_n > 0) {
+		request_fixture_apply(f, 0, 0);
+	}
+}
+
+/* The session is closed: with it go the locks. */
+static void after_the_end_nothing_is_tried_again(void **state)
+{
+	struct request_fixture *f = *state;
+
+	unlock(f, true);
+	unlock(f, true);
+	request_fixture_end(f, -EROFS);
+	errands_end(f->fs);
+	request_fixture_end(f, -EROFS);
+	tick_after(f, ERRAND_RETRY_MS);
+	assert_int_equal(f->proposed_n, 1); /* The one from before. */
+	request_fixture_end(f, -EROFS);
+	tick_after(f, ERRAND_RETRY_MS);
+	assert_int_equal(f->proposed_n, 0);
+}
+
+static void what_is_left_is_freed(void **state)
+{
+	struct request_fixture *f = *state;
+
+	unlock(f, true);
+	unlock(f, true);
+	request_fixture_end(f, -EROFS);
+	request_fixture_end(f, -EROFS); /* See the tear-down, with ASan. */
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		REQUEST_TEST(an_owner_is_unlocked_whole),
+		REQUEST_TEST(a_cancel_names_the_request),
+		REQUEST_TEST(nobody_hears_of_a_cancel_without_a_ticket),
+		REQUEST_TEST(what_was_not_told_is_told_later),
+		REQUEST_TEST(what_there_is_nothing_to_tell_of_is_over),
+		REQUEST_TEST(a_cancel_goes_on_by_itself),
+		REQUEST_TEST(one_tick_tells_all_that_are_due),
+		REQUEST_TEST(after_the_end_nothing_is_tried_again),
+		REQUEST_TEST(what_is_left_is_freed),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,140 @@
+# Requests of the kernel, without one and without a node.
+requests_lib = static_library(
+  'requests',
+  '../../lib/fixtures/request_fixture.c',
+  include_directories: root,
+  dependencies: [cmocka_dep, fs_dep],
+)
+requests_dep = declare_dependency(link_with: requests_lib)
+requests_wrapped = [
+  'clock_ms',
+  'node_change',
+  'node_damaged',
+  'node_gate',
+  'node_ticket',
+  'node_withdraw',
+  'process_is_dying',
+  'process_wants_change',
+  'store_installs',
+  'store_lock_waits',
+  'store_session',
+  'sweep_post',
+]
+
+# Operations of the mount without a kernel: it defines libfuse's answers.
+fake_lib = static_library(
+  'fuse_fake',
+  '../../lib/fakes/fuse_fake.c',
+  '../../lib/fixtures/tempdir.c',
+  include_directories: root,
+  dependencies: [cmocka_dep, fs_dep, cluster_dep],
+)
+fake_dep = declare_dependency(link_with: fake_lib)
+
+# No node and no store.
+no_store_lib = static_library(
+  'no_store',
+  '../../lib/fakes/no_store.c',
+  include_directories: root,
+  dependencies: [cmocka_dep, cluster_dep.partial_dependency(includes: true, compile_args: true)],
+)
+no_store_dep = declare_dependency(link_with: no_store_lib)
+
+# Folds of open files, over that.
+folds_lib = static_library(
+  'folds',
+  '../../lib/fixtures/fold_fixture.c',
+  include_directories: root,
+  dependencies: [cmocka_dep, fs_dep],
+)
+folds_dep = declare_dependency(link_with: folds_lib)
+folds_wrapped = ['clock_ms', 'store_getattr', 'node_gate']
+
+unit_tests += {
+  'fs/cache/generation': {'deps': [fs_dep]},
+  'fs/cache/invalidate': {'deps': [fs_dep]},
+  'fs/config/definition': {'deps': [daemon_dep]},
+  'fs/config/mount_helper': {'deps': [daemon_dep]},
+  'fs/config/mount_options': {'deps': [daemon_dep]},
+  'fs/config/options': {'deps': [daemon_dep]},
+  'fs/config/parse': {'deps': [daemon_dep]},
+  'fs/config/token': {'deps': [daemon_dep]},
+  'fs/control/control': {'deps': [fs_dep, cluster_dep]},
+  'fs/control/health': {'deps': [fs_dep, cluster_dep]},
+  'fs/control/last_error': {'deps': [fs_dep, cluster_dep]},
+  'fs/control/status': {'deps': [fs_dep, cluster_dep]},
+  'fs/daemon/daemonize': {'deps': [daemon_dep]},
+  'fs/daemon/log_sink': {'deps': [daemon_dep]},
+  'fs/daemon/main': {
+    'deps': [cluster_dep, fs_dep],
+    'programs': {'HUFFLERAFT': huffleraft},
+  },
+  'fs/file/deferred': {'deps': [fake_dep, fs_dep, cluster_dep]},
+  'fs/file/due': {
+    'deps': [folds_dep, fs_dep, no_store_dep],
+    'wrap': folds_wrapped,
+  },
+  'fs/file/handle': {
+    'deps': [folds_dep, fs_dep, no_store_dep],
+    'wrap': folds_wrapped,
+  },
+  'fs/file/lock_owner': {
+    'deps': [requests_dep, fs_dep, no_store_dep],
+    'wrap': requests_wrapped + ['errand_unlock'],
+  },
+  'fs/file/read_view': {
+    'deps': [fake_dep, fs_dep, cluster_dep],
+    'wrap': ['clock_ms', 'process_is_at_offset'],
+  },
+  'fs/lock/cleanup': {
+    'deps': [requests_dep, fs_dep, no_store_dep],
+    'wrap': requests_wrapped + ['waits_cancelled'],
+  },
+  'fs/lock/waiter': {
+    'deps': [requests_dep, fs_dep, no_store_dep],
+    'wrap': requests_wrapped + ['errand_cancel', 'lock_end'],
+  },
+  'fs/mount/init_flags': {'deps': [fs_dep]},
+  'fs/mount/mount': {
+    'deps': [fs_dep, no_store_dep],
+    'wrap': [
+      'mountpoint_check',
+      'mountpoint_mount',
+      'mountpoint_unmount',
+      'notify_contact',
+      'notify_start',
+      'thread_start',
+    ],
+  },
+  'fs/mount/mountpoint': {
+    'deps': [fs_dep],
+    'wrap': ['clock_ms', 'umount2'],
+  },
+  'fs/ops/lock': {'deps': [fake_dep, fs_dep, cluster_dep]},
+  'fs/ops/membership': {'deps': [fake_dep, fs_dep, cluster_dep]},
+  'fs/ops/namespace': {'deps': [fake_dep, fs_dep, cluster_dep]},
+  'fs/ops/read': {
+    'deps': [fake_dep, fs_dep, cluster_dep],
+    'wrap': ['node_gate', 'process_in_call'],
+  },
+  'fs/ops/readdir': {
+    'deps': [fake_dep, fs_dep, cluster_dep],
+    'wrap': ['store_dir_next'],
+  },
+  'fs/ops/readdir_cookie': {'deps': [fs_dep]},
+  'fs/ops/write': {'deps': [fake_dep, fs_dep, cluster_dep]},
+  'fs/ops/xattr': {'deps': [fake_dep, fs_dep, cluster_dep]},
+  'fs/proc/caller': {
+    'deps': [fs_dep],
+    'wrap': ['ferror'],
+  },
+  'fs/request/barrier_reuse': {
+    'deps': [fs_dep],
+    'wrap': ['process_in_call'],
+  },
+  'fs/request/request': {
+    'deps': [requests_dep, fs_dep, no_store_dep],
+    'wrap': requests_wrapped,
+  },
+  'fs/request/workqueue': {'deps': [fs_dep]},
+}

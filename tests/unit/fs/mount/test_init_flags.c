@@ -1,0 +1,139 @@
+/* fs/channel: what is made of INIT, byte by byte. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include <linux/fuse.h>
+
+#include "fs/mount/init_flags.h"
+
+enum { UNIQUE = 2, ALLOW_MMAP = 1 << 4, FLAGS = FUSE_ASYNC_READ };
+
+struct request_bytes {
+	struct fuse_in_header header;
+	struct fuse_init_in in;
+};
+
+/* The kernel's INIT, with these bits. */
+static void look(struct channel *channel, uint32_t flags, uint32_t flags2)
+{
+	struct request_bytes bytes = {
+		.header = {.len = sizeof(bytes),
+			   .opcode = FUSE_INIT,
+			   .unique = UNIQUE},
+		.in = {.major = 7,
+		       .minor = 45,
+		       .flags = flags,
+		       .flags2 = flags2},
+	};
+
+	channel_look(channel, &bytes, sizeof(bytes));
+}
+
+/* libfuse's answer to `unique`, as it comes out. */
+static struct fuse_init_out amended(struct channel *channel, uint64_t unique,
+				    int error)
+{
+	struct fuse_out_header header = {.unique = unique, .error = error};
+	struct fuse_init_out out = {.major = 7, .minor = 38, .flags = FLAGS};
+	struct iovec iov[] = {{&header, sizeof(header)}, {&out, sizeof(out)}};
+
+	channel_amend(channel, iov, 2);
+	return out;
+}
+
+static void mappings_are_asked_for_where_they_are_offered(void **state)
+{
+	struct channel channel = {0};
+	struct fuse_init_out out;
+
+	(void)state;
+	look(&channel, FUSE_INIT_EXT, ALLOW_MMAP);
+	out = amended(&channel, UNIQUE, 0);
+	assert_int_equal(out.flags, FLAGS | FUSE_INIT_EXT);
+	assert_int_equal(out.flags2, ALLOW_MMAP);
+	assert_int_equal(out.minor, 38);
+	/* Once: the number may come again. */
+	out = amended(&channel, UNIQUE, 0);
+	assert_int_equal(out.flags2, 0);
+}
+
+static void an_older_kernel_is_asked_for_nothing(void **state)
+{
+	struct channel channel = {0};
+
+	(void)state;
+	look(&channel, FUSE_INIT_EXT, ~(uint32_t)ALLOW_MMAP);
+	assert_int_equal(amended(&channel, UNIQUE, 0).flags, FLAGS);
+	/* Not a bit of this word before there were two. */
+	look(&channel, 0, ALLOW_MMAP);
+	assert_int_equal(amended(&channel, UNIQUE, 0).flags, FLAGS);
+}
+
+static void parallel_lookups_do_not_depend_on_mappings(void **state)
+{
+	struct channel channel = {0};
+	struct request_bytes bytes = {
+		.header = {.opcode = FUSE_INIT, .unique = UNIQUE},
+		.in = {.flags = FUSE_PARALLEL_DIROPS},
+	};
+
+	(void)state;
+	look(&channel, FUSE_INIT_EXT | FUSE_PARALLEL_DIROPS, 0);
+	assert_int_equal(amended(&channel, UNIQUE, 0).flags,
+			 FLAGS | FUSE_PARALLEL_DIROPS);
+	/* The short request of a kernel without flags2. */
+	channel_look(&channel, &bytes,
+		     offsetof(struct request_bytes, in.flags2));
+	assert_int_equal(amended(&channel, UNIQUE, 0).flags,
+			 FLAGS | FUSE_PARALLEL_DIROPS);
+}
+
+static void an_unaligned_buffer_gets_one_more_page(void **state)
+{
+	struct channel channel = {0};
+	struct fuse_out_header header = {.unique = UNIQUE};
+	struct fuse_init_out out = {.flags = FUSE_MAX_PAGES, .max_pages = 16};
+	struct iovec iov[] = {{&header, sizeof(header)}, {&out, sizeof(out)}};
+
+	(void)state;
+	look(&channel, FUSE_MAX_PAGES, 0);
+	channel_amend(&channel, iov, 2);
+	assert_int_equal(out.max_pages, 17);
+}
+
+static void other_messages_are_left_alone(void **state)
+{
+	struct channel channel = {0};
+	struct request_bytes bytes = {
+		.header = {.opcode = FUSE_GETATTR, .unique = UNIQUE}};
+
+	(void)state;
+	bytes.in.flags = FUSE_INIT_EXT;
+	bytes.in.flags2 = ALLOW_MMAP;
+	channel_look(&channel, &bytes, sizeof(bytes));
+	assert_int_equal(amended(&channel, UNIQUE, 0).flags, FLAGS);
+	bytes.header.opcode = FUSE_INIT;
+	channel_look(&channel, &bytes, sizeof(bytes.header) + 1);
+	assert_int_equal(amended(&channel, UNIQUE, 0).flags, FLAGS);
+	look(&channel, FUSE_INIT_EXT, ALLOW_MMAP);
+	assert_int_equal(amended(&channel, UNIQUE + 1, 0).flags, FLAGS);
+	assert_int_equal(amended(&channel, UNIQUE, -71).flags, FLAGS);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(mappings_are_asked_for_where_they_are_offered),
+		cmocka_unit_test(an_older_kernel_is_asked_for_nothing),
+		cmocka_unit_test(parallel_lookups_do_not_depend_on_mappings),
+		cmocka_unit_test(an_unaligned_buffer_gets_one_more_page),
+		cmocka_unit_test(other_messages_are_left_alone),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,164 @@
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "fs/mount/mountinfo.h"
+#include "fs/mount/mountpoint.h"
+#include "store/base/check.h"
+#include "tests/lib/fixtures/tempdir.h"
+
+struct fixture {
+	char dir[TEMPDIR_MAX];
+	char path[TEMPDIR_MAX + 16];
+	struct err err;
+};
+
+/* Time passes quickly: nobody waits long for it. */
+static bool is_quick;
+
+/* The linker puts them in the place of the real ones (--wrap). */
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+uint64_t __real_clock_ms(void);
+uint64_t __wrap_clock_ms(void);
+int __wrap_umount2(const char *path, int flags);
+
+uint64_t __wrap_clock_ms(void)
+{
+	static uint64_t ahead_ms;
+
+	ahead_ms += is_quick ? 1000 : 0;
+	return __real_clock_ms() + ahead_ms;
+}
+
+/* As for one who is not root. */
+int __wrap_umount2(const char *path, int flags)
+{
+	(void)path;
+	(void)flags;
+	errno = EPERM;
+	return -1;
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+static int set_up(void **state)
+{
+	struct fixture *f = calloc(1, sizeof(*f));
+
+	assert_non_null(f);
+	tempdir_create(f->dir);
+	(void)snprintf(f->path, sizeof(f->path), "%s/mnt", f->dir);
+	*state = f;
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	struct fixture *f = *state;
+
+	tempdir_remove(f->dir);
+	free(f);
+	return 0;
+}
+
+static void a_directory_will_do(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_int_equal(mountpoint_check(f->dir, &f->err), 0);
+}
+
+static void what_is_missing_is_named(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_int_equal(mountpoint_check(f->path, &f->err), -ENOENT);
+	assert_int_equal(f->err.exit_status, ERR_EXIT_USAGE);
+	assert_non_null(strstr(f->err.text, f->path));
+}
+
+static void a_file_is_no_mount_point(void **state)
+{
+	struct fixture *f = *state;
+	int fd = open(f->path, O_CREAT | O_WRONLY | O_CLOEXEC, 0600);
+
+	assert_true(fd >= 0);
+	(void)close(fd);
+	assert_int_equal(mountpoint_check(f->path, &f->err), -ENOTDIR);
+	assert_int_equal(f->err.exit_status, ERR_EXIT_USAGE);
+	assert_non_null(strstr(f->err.text, "Not a directory"));
+}
+
+/* It stands in the PATH, and waits until somebody writes to its FIFO. */
+static void write_helper(const struct fixture *f)
+{
+	char path[TEMPDIR_MAX + 32];
+	FILE *file;
+
+	(void)snprintf(path, sizeof(path), "%s/fusermount3", f->dir);
+	file = fopen(path, "we");
+	assert_non_null(file);
+	assert_true(fputs("#!/bin/sh\nread -r line <\"$0.wait\"\n", file) >= 0);
+	assert_int_equal(fclose(file), 0);
+	assert_int_equal(chmod(path, 0700), 0);
+	(void)snprintf(path, sizeof(path), "%s/fusermount3.wait", f->dir);
+	assert_int_equal(mkfifo(path, 0600), 0);
+}
+
+static void a_helper_that_hangs_is_left_behind(void **state)
+{
+	struct fixture *f = *state;
+	char path[TEMPDIR_MAX + 32];
+	static struct options options;
+	struct mountpoint mp = {.options = &options};
+	const char *given = getenv("PATH");
+	char *before = check_strdup(given == NULL ? "" : given);
+	int fd;
+
+	write_helper(f);
+	assert_int_equal(setenv("PATH", f->dir, 1), 0);
+	is_quick = true;
+	mountpoint_detach(f->dir);
+	(void)snprintf(options.mountpoint, sizeof(options.mountpoint), "%s",
+		       f->dir);
+	mp.device = mountinfo_device(f->dir);
+	mountpoint_unmount(&mp, true);
+	is_quick = false;
+	assert_int_equal(setenv("PATH", before, 1), 0);
+	free(before);
+	/* Both are there still, and end now. */
+	assert_int_equal(waitpid(-1, NULL, WNOHANG), 0);
+	(void)snprintf(path, sizeof(path), "%s/fusermount3.wait", f->dir);
+	fd = open(path, O_RDWR | O_CLOEXEC);
+	assert_true(fd >= 0);
+	assert_int_equal(write(fd, "\n\n", 2), 2);
+	assert_true(waitpid(-1, NULL, 0) > 0);
+	assert_true(waitpid(-1, NULL, 0) > 0);
+	(void)close(fd);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(a_directory_will_do),
+		TEST(what_is_missing_is_named),
+		TEST(a_file_is_no_mount_point),
+		TEST(a_helper_that_hangs_is_left_behind),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,713 @@
+/*
+ * fs/lock: locks as the kernel asks for them, without a kernel. Each "process"
+ * has a handle of its own, and a number as the kernel gives them.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "fs/file/deferred.h"
+#include "store/base/check.h"
+#include "store/state/store_i.h"
+#include "tests/lib/fakes/fuse_fake.h"
+
+enum { ROOT = STORE_ROOT_INO, DEADLINE_MS = 60000, PID = 4711 };
+
+/* An open file. */
+struct open_file {
+	uint64_t ino;
+	struct fuse_file_info fi;
+};
+
+static struct open_file open_as(struct fuse_fake *f, const char *name,
+				uint64_t owner, int flags)
+{
+	struct open_file file = {.fi = {.flags = flags}};
+
+	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, name), 0);
+	file.ino = f->req.entry.ino;
+	assert_int_equal(FAKE(f, fs_op_open, file.ino, &file.fi), 0);
+	file.fi = f->req.fi;
+	file.fi.flags = flags;
+	file.fi.lock_owner = owner;
+	return file;
+}
+
+static void close_file(struct fuse_fake *f, struct open_file *file)
+{
+	assert_int_equal(FAKE(f, fs_op_flush, file->ino, &file->fi), 0);
+	assert_int_equal(FAKE(f, fs_op_release, file->ino, &file->fi), 0);
+}
+
+static int flock_it(struct fuse_fake *f, struct open_file *file, int op)
+{
+	return FAKE(f, fs_op_flock, file->ino, &file->fi, op);
+}
+
+static struct flock range(int type, off_t start, off_t len)
+{
+	return (struct flock){.l_type = (short)type,
+			      .l_whence = SEEK_SET,
+			      .l_start = start,
+			      .l_len = len,
+			      .l_pid = PID};
+}
+
+/* F_SETLK. */
+static int set_range(struct fuse_fake *f, struct open_file *file, int type,
+		     off_t start, off_t len)
+{
+	struct flock lock = range(type, start, len);
+
+	return FAKE(f, fs_op_setlk, file->ino, &file->fi, &lock, 0);
+}
+
+static bool is_waiting(struct fuse_fake *f)
+{
+	bool any;
+
+	mutex_lock(&f->fs->waits.lock);
+	any = f->fs->waits.by_ticket != NULL;
+	mutex_unlock(&f->fs->waits.lock);
+	return any;
+}
+
+/* Begins to wait as the i-th other request. */
+static void wait_for_lock(struct fuse_fake *f, unsigned i,
+			  struct open_file *file, int op)
+{
+	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
+
+	fs_op_flock(fuse_fake_other(f, i), file->ino, &file->fi, op);
+	while (!is_waiting(f)) {
+		assert_true(clock_ms() < deadline_ms);
+		(void)poll(NULL, 0, 1);
+	}
+	assert_false(fuse_fake_is_answered(f, i));
+}
+
+/* Until those who wait have been looked at. */
+static void await_probe(struct fuse_fake *f)
+{
+	struct waits *waits = &f->fs->waits;
+	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
+	uint64_t before_ms;
+	uint64_t next_ms;
+
+	mutex_lock(&waits->lock);
+	before_ms = waits->next_probe_ms;
+	mutex_unlock(&waits->lock);
+	do {
+		assert_true(clock_ms() < deadline_ms);
+		(void)poll(NULL, 0, 1);
+		mutex_lock(&waits->lock);
+		next_ms = waits->next_probe_ms;
+		mutex_unlock(&waits->lock);
+	} while (next_ms == before_ms);
+}
+
+static uint64_t applied(struct fuse_fake *f)
+{
+	struct node_status status;
+
+	node_status(f->node, &status);
+	return status.applied;
+}
+
+static uint64_t session_of(struct fuse_fake *f)
+{
+	static struct store_session_info sessions[STORE_SESSIONS_MAX];
+	size_t n;
+
+	assert_int_equal(store_sessions(f->fs->store, sessions, &n), 0);
+	assert_int_equal(n, 1);
+	return sessions[0].session;
+}
+
+struct expiry {
+	struct proposal proposal;
+	struct mutex lock;
+	struct cond cond;
+	bool done GUARDED_BY(lock);
+};
+
+static void expired(struct proposal *p, int status,
+		    const struct command_result *result)
+{
+	struct expiry *e = CONTAINER_OF(p, struct expiry, proposal);
+
+	(void)status; /* It is of the session that it ends. */
+	(void)result;
+	mutex_lock(&e->lock);
+	e->done = true;
+	cond_signal(&e->cond);
+	mutex_unlock(&e->lock);
+}
+
+/* As if this node had been cut off for too long. Until it has a new one. */
+static void lose_session(struct fuse_fake *f)
+{
+	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
+	const uint64_t session = session_of(f);
+	struct expiry e = {
+		.proposal = {.cb = expired,
+			     .command = {.type = COMMAND_SESSION_EXPIRE,
+					 .target = session}},
+	};
+
+	mutex_init(&e.lock);
+	cond_init(&e.cond);
+	node_propose(f->node, &e.proposal);
+	mutex_lock(&e.lock);
+	while (!e.done) {
+		assert_int_equal(cond_wait_until(&e.cond, &e.lock, deadline_ms),
+				 0);
+	}
+	mutex_unlock(&e.lock);
+	cond_fini(&e.cond);
+	mutex_fini(&e.lock);
+	while (node_is_own_session(f->node, session)) {
+		assert_true(clock_ms() < deadline_ms);
+		(void)poll(NULL, 0, 1);
+	}
+}
+
+/* ---- Excluding ------------------------------------------------------ */
+
+static void one_has_it_and_the_other_waits(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct open_file a;
+	struct open_file b;
+
+	(void)fuse_fake_file(f, "k", "v");
+	a = open_as(f, "k", 1, O_RDWR);
+	b = open_as(f, "k", 2, O_RDWR);
+	assert_int_equal(flock_it(f, &a, LOCK_EX), 0);
+	assert_int_equal(flock_it(f, &b, LOCK_SH | LOCK_NB), EAGAIN);
+	wait_for_lock(f, 0, &b, LOCK_EX);
+	assert_int_equal(flock_it(f, &a, LOCK_UN), 0);
+	assert_int_equal(fuse_fake_wait_other(f, 0), 0);
+	assert_int_equal(flock_it(f, &a, LOCK_SH | LOCK_NB), EAGAIN);
+	/* Closing gives it back. */
+	wait_for_lock(f, 0, &a, LOCK_SH);
+	close_file(f, &b);
+	assert_int_equal(fuse_fake_wait_other(f, 0), 0);
+	close_file(f, &a);
+}
+
+static void an_interrupted_one_waits_no_more(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct open_file a;
+	struct open_file b;
+
+	(void)fuse_fake_file(f, "k", "v");
+	a = open_as(f, "k", 1, O_RDWR);
+	b = open_as(f, "k", 2, O_RDWR);
+	assert_int_equal(flock_it(f, &a, LOCK_SH), 0);
+	wait_for_lock(f, 0, &b, LOCK_EX);
+	fuse_fake_interrupt(f, 0);
+	assert_int_equal(fuse_fake_wait_other(f, 0), EINTR);
+	/* Nobody waits in front of it. */
+	assert_int_equal(flock_it(f, &b, LOCK_SH | LOCK_NB), 0);
+	close_file(f, &a);
+	close_file(f, &b);
+}
+
+/* The signal came before the request was known to wait. */
+static void an_early_interrupt_is_not_missed(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct open_file a;
+	struct open_file b;
+	int i;
+
+	(void)fuse_fake_file(f, "k", "v");
+	a = open_as(f, "k", 1, O_RDWR);
+	b = open_as(f, "k", 2, O_RDWR);
+	assert_int_equal(flock_it(f, &a, LOCK_EX), 0);
+	for (i = 0; i < 50; i++) {
+		fs_op_flock(fuse_fake_other(f, 0), b.ino, &b.fi, LOCK_EX);
+		fuse_fake_interrupt(f, 0);
+		assert_int_equal(fuse_fake_wait_other(f, 0), EINTR);
+	}
+	close_file(f, &a);
+	close_file(f, &b);
+}
+
+/* A signal and the turn at the same time: one of both is told, and is true. */
+static void interrupt_and_grant_do_not_contradict(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct open_file a;
+	struct open_file b;
+	int error;
+	int i;
+
+	(void)fuse_fake_file(f, "k", "v");
+	a = open_as(f, "k", 1, O_RDWR);
+	b = open_as(f, "k", 2, O_RDWR);
+	for (i = 0; i < 50; i++) {
+		assert_int_equal(flock_it(f, &a, LOCK_EX), 0);
+		wait_for_lock(f, 0, &b, LOCK_EX);
+		fs_op_flock(fuse_fake_request(f), a.ino, &a.fi, LOCK_UN);
+		fuse_fake_interrupt(f, 0);
+		error = fuse_fake_wait_other(f, 0);
+		assert_int_equal(fuse_fake_wait(f), 0);
+		assert_true(error == 0 || error == EINTR);
+		assert_int_equal(flock_it(f, &a, LOCK_EX | LOCK_NB),
+				 error == 0 ? EAGAIN : 0);
+		assert_int_equal(flock_it(f, &b, LOCK_UN), 0);
+		assert_int_equal(flock_it(f, &a, LOCK_UN), 0);
+	}
+	close_file(f, &a);
+	close_file(f, &b);
+}
+
+/* ---- fcntl ---------------------------------------------------------- */
+
+static void a_process_loses_its_ranges_when_it_closes(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct flock lock = range(F_WRLCK, 5, 1);
+	struct open_file a;
+	struct open_file a2;
+	struct open_file b;
+	uint64_t before;
+
+	(void)fuse_fake_file(f, "k", "v");
+	a = open_as(f, "k", 1, O_RDWR);
+	a2 = open_as(f, "k", 1, O_RDWR);
+	b = open_as(f, "k", 2, O_RDWR);
+	assert_int_equal(set_range(f, &a, F_WRLCK, 0, 10), 0);
+	assert_int_equal(set_range(f, &a2, F_RDLCK, 5, 10), 0);
+	assert_int_equal(set_range(f, &b, F_RDLCK, 4, 1), EAGAIN);
+	assert_int_equal(set_range(f, &b, F_RDLCK, 5, 0), 0);
+	assert_int_equal(FAKE(f, fs_op_getlk, b.ino, &b.fi, &lock), 0);
+	assert_int_equal(f->req.flock.l_type, F_RDLCK);
+	assert_int_equal(f->req.flock.l_start, 5);
+	assert_int_equal(f->req.flock.l_len, 10);
+	assert_int_equal(f->req.flock.l_pid, PID);
+	/* Its own do not stand in its way. */
+	lock = range(F_RDLCK, 0, 0);
+	assert_int_equal(FAKE(f, fs_op_getlk, a.ino, &a.fi, &lock), 0);
+	assert_int_equal(f->req.flock.l_type, F_UNLCK);
+
+	/* Whichever descriptor it closes; b's are b's. */
+	assert_int_equal(FAKE(f, fs_op_flush, a2.ino, &a2.fi), 0);
+	assert_int_equal(set_range(f, &b, F_WRLCK, 0, 5), 0);
+	before = applied(f);
+	assert_int_equal(FAKE(f, fs_op_flush, a.ino, &a.fi), 0);
+	assert_int_equal(applied(f), before); /* There was nothing to do. */
+	close_file(f, &a);
+	close_file(f, &a2);
+	close_file(f, &b);
+}
+
+/* Of an open file description: FLUSH has another owner, RELEASE none. */
+static void what_no_flush_unlocks_goes_with_the_handle(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct open_file a;
+	struct open_file b;
+
+	(void)fuse_fake_file(f, "k", "v");
+	a = open_as(f, "k", 0xa, O_RDWR);
+	b = open_as(f, "k", 0xb, O_RDWR);
+	assert_int_equal(set_range(f, &a, F_WRLCK, 0, 0), 0);
+	a.fi.lock_owner = 1; /* The process. */
+	assert_int_equal(FAKE(f, fs_op_flush, a.ino, &a.fi), 0);
+	assert_int_equal(set_range(f, &b, F_WRLCK, 0, 0), EAGAIN);
+	assert_int_equal(FAKE(f, fs_op_release, a.ino, &a.fi), 0);
+	assert_int_equal(set_range(f, &b, F_WRLCK, 0, 0), 0);
+	assert_int_equal(FAKE(f, fs_op_release, b.ino, &b.fi), 0);
+}
+
+static void no_locks_no_commands(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
+	struct open_file a;
+	uint64_t before;
+
+	(void)fuse_fake_file(f, "k", "v");
+	do { /* The node itself has something to say now and then. */
+		assert_true(clock_ms() < deadline_ms);
+		before = applied(f);
+		a = open_as(f, "k", 1, O_RDWR);
+		assert_int_equal(flock_it(f, &a, LOCK_UN), 0);
+		assert_int_equal(set_range(f, &a, F_UNLCK, 0, 0), 0);
+		close_file(f, &a);
+	} while (applied(f) != before);
+}
+
+/* The kernel gives the number of an owner that is gone to the next one. */
+static void an_owner_of_the_same_number_is_another(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct open_file a;
+	struct open_file b;
+	struct open_file c;
+
+	(void)fuse_fake_file(f, "k", "v");
+	a = open_as(f, "k", 7, O_RDWR);
+	b = open_as(f, "k", 7, O_RDWR);
+	c = open_as(f, "k", 8, O_RDWR);
+	assert_int_equal(flock_it(f, &a, LOCK_EX), 0);
+	assert_int_equal(flock_it(f, &b, LOCK_EX), 0);
+	close_file(f, &a); /* That came late. */
+	assert_int_equal(flock_it(f, &c, LOCK_EX | LOCK_NB), EAGAIN);
+	close_file(f, &b);
+	assert_int_equal(flock_it(f, &c, LOCK_EX), 0);
+	close_file(f, &c);
+}
+
+/* ---- Files ---------------------------------------------------------- */
+
+static void a_new_file_is_made_before_it_is_locked(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct open_file a = {.fi = {.flags = O_CREAT | O_WRONLY}};
+	struct open_file b;
+
+	assert_int_equal(FAKE(f, fs_op_create, ROOT, "new", 0644, &a.fi), 0);
+	a.ino = f->req.entry.ino;
+	a.fi = f->req.fi;
+	a.fi.lock_owner = 1;
+	assert_int_equal(flock_it(f, &a, LOCK_EX), 0);
+	b = open_as(f, "new", 2, O_RDONLY);
+	assert_int_equal(flock_it(f, &b, LOCK_SH | LOCK_NB), EAGAIN);
+	close_file(f, &a);
+	assert_int_equal(flock_it(f, &b, LOCK_SH), 0);
+	close_file(f, &b);
+}
+
+/* A reader goes on in what it had begun to read; not past a lock. */
+static void a_lock_shows_what_was_written_before_it(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct open_file a;
+	struct open_file b;
+
+	(void)fuse_fake_file(f, "k", "12345678");
+	a = open_as(f, "k", 1, O_RDONLY);
+	b = open_as(f, "k", 2, O_RDWR);
+	assert_int_equal(FAKE(f, fs_op_read, a.ino, 4, 0, &a.fi), 0);
+	assert_memory_equal(f->req.bytes, "1234", 4);
+	assert_int_equal(flock_it(f, &b, LOCK_EX), 0);
+	assert_int_equal(FAKE(f, fs_op_write, b.ino, "abcdefgh", 8, 0, &b.fi),
+			 0);
+	assert_int_equal(flock_it(f, &b, LOCK_UN), 0);
+	assert_int_equal(flock_it(f, &a, LOCK_SH), 0);
+	assert_int_equal(FAKE(f, fs_op_read, a.ino, 4, 4, &a.fi), 0);
+	assert_memory_equal(f->req.bytes, "efgh", 4);
+	close_file(f, &a);
+	close_file(f, &b);
+}
+
+static void virtual_files_have_no_locks(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct open_file a = open_as(f, ".status", 1, O_RDONLY);
+
+	assert_int_equal(flock_it(f, &a, LOCK_SH), EOPNOTSUPP);
+	assert_int_equal(set_range(f, &a, F_RDLCK, 0, 0), EOPNOTSUPP);
+	assert_int_equal(FAKE(f, fs_op_release, a.ino, &a.fi), 0);
+}
+
+/* ---- The session ---------------------------------------------------- */
+
+/*
+ * exec 9>k; flock 9: the shell has truncated it, flock(1) has locked it. What
+ * becomes of that is nothing to others who write.
+ */
+static void a_lost_lock_is_not_told_to_others(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "k", "old");
+	struct open_file a = {.ino = ino, .fi = {.flags = O_WRONLY | O_TRUNC}};
+	struct open_file b;
+	fuse_req_t req;
+
+	fuse_fake_hold_tick(f);
+	req = fuse_fake_request(f);
+	req->ctx.pid = getppid();
+	fs_op_open(req, ino, &a.fi);
+	assert_int_equal(fuse_fake_wait(f), 0);
+	a.fi = f->req.fi;
+	a.fi.lock_owner = 1;
+	assert_int_equal(flock_it(f, &a, LOCK_EX), 0);
+	b = open_as(f, "k", 2, O_WRONLY | O_APPEND);
+	lose_session(f);
+	assert_int_equal(FAKE(f, fs_op_write, ino, "b", 1, 0, &b.fi), 0);
+	close_file(f, &b);
+	close_file(f, &a);
+	fuse_fake_assert_reads(f, ino, "oldb");
+}
+
+/* Until it is locked again nothing goes through that descriptor. */
+static void a_lost_lock_is_told_and_nothing_is_written(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "k", "kept");
+	struct stat attr = {.st_size = 0};
+	struct open_file a;
+	struct open_file b;
+
+	a = open_as(f, "k", 1, O_RDWR);
+	b = open_as(f, "k", 2, O_RDWR);
+	assert_int_equal(flock_it(f, &a, LOCK_EX), 0);
+	assert_int_equal(FAKE(f, fs_op_write, ino, "k", 1, 0, &a.fi), 0);
+	lose_session(f);
+	assert_int_equal(FAKE(f, fs_op_write, ino, "lost", 4, 0, &a.fi),
+			 ESTALE);
+	assert_int_equal(FAKE(f, fs_op_read, ino, 10, 0, &a.fi), ESTALE);
+	assert_int_equal(
+		FAKE(f, fs_op_setattr, ino, &attr, FUSE_SET_ATTR_SIZE, &a.fi),
+		ESTALE);
+	assert_int_equal(FAKE(f, fs_op_write, ino, "lost", 4, 0, &a.fi),
+			 ESTALE);
+	attr.st_size = 2;
+	assert_int_equal(
+		FAKE(f, fs_op_setattr, ino, &attr, FUSE_SET_ATTR_SIZE, &a.fi),
+		ESTALE);
+	assert_int_equal(flock_it(f, &a, LOCK_SH), ESTALE);
+	fuse_fake_assert_reads(f, ino, "kept");
+
+	/* Others go on, and have it. */
+	assert_int_equal(flock_it(f, &b, LOCK_EX | LOCK_NB), 0);
+	assert_int_equal(FAKE(f, fs_op_write, ino, "b", 1, 0, &b.fi), 0);
+	close_file(f, &b);
+
+	/* Given up, which says so once more, it begins anew. */
+	assert_int_equal(flock_it(f, &a, LOCK_UN), ESTALE);
+	assert_int_equal(flock_it(f, &a, LOCK_UN), 0);
+	assert_int_equal(flock_it(f, &a, LOCK_EX), 0);
+	assert_int_equal(FAKE(f, fs_op_write, ino, "a", 1, 0, &a.fi), 0);
+	close_file(f, &a);
+	fuse_fake_assert_reads(f, ino, "aept");
+}
+
+/* exec 9>k; flock 9: what is to be truncated waits for its first WRITE. */
+static void a_fold_is_lost_with_the_lock(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "k", "kept");
+	struct open_file a;
+	fuse_req_t req;
+
+	fuse_fake_hold_tick(f);
+	a = open_as(f, "k", 1, O_RDWR | O_TRUNC);
+	req = fuse_fake_request(f);
+	req->ctx.pid = getppid(); /* flock(1) is another process. */
+	fs_op_flock(req, ino, &a.fi, LOCK_EX);
+	assert_int_equal(fuse_fake_wait(f), 0);
+	lose_session(f);
+	assert_int_equal(FAKE(f, fs_op_read, ino, 10, 0, &a.fi), ESTALE);
+	assert_int_equal(flock_it(f, &a, LOCK_UN), ESTALE);
+	assert_int_equal(FAKE(f, fs_op_read, ino, 10, 0, &a.fi), 0);
+	assert_int_equal(f->req.len, 4);
+	close_file(f, &a);
+	fuse_fake_assert_reads(f, ino, "kept");
+}
+
+/* All descriptors of the process, not only the one it locked through. */
+static void a_process_with_ranges_is_fenced_as_a_whole(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "k", "kept");
+	struct open_file a = open_as(f, "k", 1, O_RDWR);
+	struct open_file a2 = open_as(f, "k", 1, O_RDWR);
+	struct open_file b = open_as(f, "k", 2, O_RDWR);
+
+	assert_int_equal(set_range(f, &a, F_WRLCK, 0, 10), 0);
+	lose_session(f);
+	assert_int_equal(FAKE(f, fs_op_write, ino, "lost", 4, 0, &a2.fi),
+			 ESTALE);
+	assert_int_equal(set_range(f, &a2, F_RDLCK, 20, 10), ESTALE);
+	assert_int_equal(FAKE(f, fs_op_write, ino, "K", 1, 0, &b.fi), 0);
+	/* A part of it does not make up for the rest. */
+	assert_int_equal(set_range(f, &a, F_UNLCK, 0, 5), ESTALE);
+	assert_int_equal(FAKE(f, fs_op_write, ino, "lost", 4, 0, &a.fi),
+			 ESTALE);
+	assert_int_equal(set_range(f, &a, F_UNLCK, 0, 0), ESTALE);
+	assert_int_equal(FAKE(f, fs_op_write, ino, "k", 1, 0, &a.fi), 0);
+	close_file(f, &a);
+	close_file(f, &a2);
+	close_file(f, &b);
+	fuse_fake_assert_reads(f, ino, "kept");
+}
+
+/*
+ * msync(2) after fcntl(2): the kernel writes a page through any descriptor of
+ * the file, and does not say whose it is.
+ */
+static void pages_are_fenced_by_all_locks_of_the_file(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "k", "kept");
+	struct open_file a = open_as(f, "k", 2, O_RDWR);
+	struct open_file b = open_as(f, "k", 3, O_RDWR);
+	struct fuse_file_info page = b.fi;
+
+	page.writepage = 1;
+	page.lock_owner = 0;
+	assert_int_equal(set_range(f, &a, F_WRLCK, 0, 10), 0);
+	assert_int_equal(FAKE(f, fs_op_write, ino, "K", 1, 0, &page), 0);
+	lose_session(f);
+	assert_int_equal(FAKE(f, fs_op_write, ino, "lost", 4, 0, &page),
+			 ESTALE);
+	fuse_fake_assert_reads(f, ino, "Kept");
+	assert_int_equal(set_range(f, &a, F_UNLCK, 0, 0), ESTALE);
+	assert_int_equal(FAKE(f, fs_op_write, ino, "k", 1, 0, &page), 0);
+	close_file(f, &a);
+	close_file(f, &b);
+	fuse_fake_assert_reads(f, ino, "kept");
+}
+
+static void who_waits_is_told_that_its_place_is_lost(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct open_file a;
+	struct open_file b;
+
+	(void)fuse_fake_file(f, "k", "v");
+	a = open_as(f, "k", 1, O_RDWR);
+	b = open_as(f, "k", 2, O_RDWR);
+	assert_int_equal(flock_it(f, &a, LOCK_EX), 0);
+	wait_for_lock(f, 0, &b, LOCK_EX);
+	lose_session(f);
+	assert_int_equal(fuse_fake_wait_other(f, 0), ESTALE);
+	assert_int_equal(flock_it(f, &b, LOCK_EX), 0);
+	close_file(f, &a);
+	close_file(f, &b);
+}
+
+/* The entry that granted it was never seen: a checkpoint came instead. */
+static void a_grant_that_was_missed_is_found(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct open_file a;
+	struct open_file b;
+
+	(void)fuse_fake_file(f, "k", "v");
+	a = open_as(f, "k", 1, O_RDWR);
+	b = open_as(f, "k", 2, O_RDWR);
+	assert_int_equal(flock_it(f, &a, LOCK_EX), 0);
+	wait_for_lock(f, 0, &b, LOCK_EX);
+	atomic_store(&f->deaf, true);
+	/* It waits still, for all that is known of checkpoints. */
+	(void)atomic_fetch_add(&f->fs->store->installs, 1);
+	await_probe(f); /* One may have begun before. */
+	await_probe(f);
+	assert_false(fuse_fake_is_answered(f, 0));
+	assert_int_equal(flock_it(f, &a, LOCK_UN), 0);
+	(void)atomic_fetch_add(&f->fs->store->installs, 1);
+	assert_int_equal(fuse_fake_wait_other(f, 0), 0);
+	assert_int_equal(flock_it(f, &a, LOCK_SH | LOCK_NB), EAGAIN);
+	close_file(f, &a);
+	close_file(f, &b);
+}
+
+static void the_end_of_the_mount_ends_the_waiting(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct open_file a;
+	struct open_file b;
+
+	(void)fuse_fake_file(f, "k", "v");
+	a = open_as(f, "k", 1, O_RDWR);
+	b = open_as(f, "k", 2, O_RDWR);
+	assert_int_equal(flock_it(f, &a, LOCK_EX), 0);
+	wait_for_lock(f, 0, &b, LOCK_EX);
+	waits_end(f->fs);
+	assert_int_equal(fuse_fake_wait_other(f, 0), ETIMEDOUT);
+	fs_op_flock(fuse_fake_other(f, 0), b.ino, &b.fi, LOCK_EX);
+	assert_int_equal(fuse_fake_wait_other(f, 0), ETIMEDOUT);
+	close_file(f, &a);
+	close_file(f, &b);
+}
+
+/* Other nodes would wait for it until the session has ended. */
+static void what_was_granted_at_the_end_is_given_back(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct open_file a;
+	struct open_file b;
+
+	(void)fuse_fake_file(f, "k", "v");
+	a = open_as(f, "k", 1, O_RDWR);
+	b = open_as(f, "k", 2, O_RDWR);
+	assert_int_equal(flock_it(f, &a, LOCK_EX), 0);
+	wait_for_lock(f, 0, &b, LOCK_EX);
+	atomic_store(&f->deaf, true);
+	assert_int_equal(flock_it(f, &a, LOCK_UN), 0);
+	waits_end(f->fs);
+	(void)fuse_fake_wait_other(f, 0);
+	close_file(f, &b);
+	assert_int_equal(flock_it(f, &a, LOCK_EX | LOCK_NB), 0);
+	close_file(f, &a);
+}
+
+/* The kernel also forgets single lookups of an inode that it keeps. */
+static void a_wal_index_is_known_until_it_is_forgotten(void **state)
+{
+	struct fuse_fake *f = *state;
+	const struct store_lock lock = {
+		.start = 128, .end = 128, .kind = LOCK_KIND_POSIX};
+	uint64_t other = fuse_fake_file(f, "db-shm.old", "");
+	uint64_t ino = fuse_fake_file(f, "my-db-shm", "");
+
+	assert_false(wal_is_user_lock(&f->fs->wal, other, &lock));
+	assert_int_equal(FAKE(f, fs_op_forget, ino, 100), 0);
+	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "my-db-shm"), 0);
+	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "my-db-shm"), 0);
+	assert_int_equal(FAKE(f, fs_op_forget, ino, 1), 0);
+	assert_true(wal_is_user_lock(&f->fs->wal, ino, &lock));
+	assert_int_equal(FAKE(f, fs_op_forget, ino, 1), 0);
+	assert_false(wal_is_user_lock(&f->fs->wal, ino, &lock));
+}
+
+#define TEST(name)                                                             \
+	cmocka_unit_test_setup_teardown(name, fuse_fake_set_up,                \
+					fuse_fake_tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(one_has_it_and_the_other_waits),
+		TEST(an_interrupted_one_waits_no_more),
+		TEST(an_early_interrupt_is_not_missed),
+		TEST(interrupt_and_grant_do_not_contradict),
+		TEST(a_process_loses_its_ranges_when_it_closes),
+		TEST(what_no_flush_unlocks_goes_with_the_handle),
+		TEST(no_locks_no_commands),
+		TEST(an_owner_of_the_same_number_is_another),
+		TEST(a_new_file_is_made_before_it_is_locked),
+		TEST(a_lock_shows_what_was_written_before_it),
+		TEST(virtual_files_have_no_locks),
+		TEST(a_lost_lock_is_not_told_to_others),
+		TEST(a_lost_lock_is_told_and_nothing_is_written),
+		TEST(a_fold_is_lost_with_the_lock),
+		TEST(a_process_with_ranges_is_fenced_as_a_whole),
+		TEST(pages_are_fenced_by_all_locks_of_the_file),
+		TEST(who_waits_is_told_that_its_place_is_lost),
+		TEST(a_grant_that_was_missed_is_found),
+		TEST(the_end_of_the_mount_ends_the_waiting),
+		TEST(what_was_granted_at_the_end_is_given_back),
+		TEST(a_wal_index_is_known_until_it_is_forgotten),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,395 @@
+/* fs/mutate: changes of the tree and of attributes, without a kernel. */
+#include <errno.h>
+#include <fcntl.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "store/base/check.h"
+#include "tests/lib/fakes/fuse_fake.h"
+
+enum { ROOT = STORE_ROOT_INO };
+
+static void directories_are_made_and_removed(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t dir;
+
+	assert_int_equal(FAKE(f, fs_op_mkdir, ROOT, "d", 0750), 0);
+	dir = f->req.entry.ino;
+	assert_int_equal(f->req.entry.attr.st_mode, S_IFDIR | 0750);
+	assert_int_equal(FAKE(f, fs_op_mkdir, ROOT, "d", 0750), EEXIST);
+	assert_int_equal(FAKE(f, fs_op_mkdir, dir, "e", 0755), 0);
+	assert_int_equal(FAKE(f, fs_op_rmdir, ROOT, "d"), ENOTEMPTY);
+	assert_int_equal(FAKE(f, fs_op_unlink, ROOT, "d"), EISDIR);
+	assert_int_equal(FAKE(f, fs_op_rmdir, dir, "e"), 0);
+	assert_int_equal(FAKE(f, fs_op_rmdir, ROOT, "d"), 0);
+	assert_int_equal(FAKE(f, fs_op_rmdir, ROOT, "d"), ENOENT);
+}
+
+static void renames_are_those_of_the_store(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t a = fuse_fake_file(f, "a", "1");
+	uint64_t b = fuse_fake_file(f, "b", "2");
+
+	assert_int_equal(
+		FAKE(f, fs_op_rename, ROOT, "a", ROOT, "b", RENAME_NOREPLACE),
+		EEXIST);
+	assert_int_equal(
+		FAKE(f, fs_op_rename, ROOT, "a", ROOT, "b", RENAME_EXCHANGE),
+		0);
+	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "a"), 0);
+	assert_int_equal(f->req.entry.ino, b);
+	assert_int_equal(FAKE(f, fs_op_rename, ROOT, "b", ROOT, "a", 0), 0);
+	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "a"), 0);
+	assert_int_equal(f->req.entry.ino, a);
+	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "b"), ENOENT);
+	assert_int_equal(FAKE(f, fs_op_rename, ROOT, "none", ROOT, "c", 0),
+			 ENOENT);
+}
+
+/*
+ * The kernel has asked for "d", and another node moves it to "e" before the
+ * call that removes "d" comes. No LOOKUP comes with what this does.
+ */
+static uint64_t move_away(struct fuse_fake *f)
+{
+	uint64_t dir;
+
+	assert_int_equal(FAKE(f, fs_op_mkdir, ROOT, "d", 0755), 0);
+	dir = f->req.entry.ino;
+	assert_int_equal(FAKE(f, fs_op_mkdir, dir, "in", 0755), 0);
+	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "d"), 0);
+	assert_int_equal(f->req.entry.ino, dir);
+	assert_int_equal(f->req.entry.generation, DEAD_GENERATION);
+	assert_int_equal(FAKE(f, fs_op_rename, ROOT, "d", ROOT, "e", 0), 0);
+	assert_int_equal(FAKE(f, fs_op_mkdir, ROOT, "d", 0755), 0);
+	return dir;
+}
+
+static uint64_t generation(struct fuse_fake *f, const char *name, uint64_t ino)
+{
+	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, name), 0);
+	assert_int_equal(f->req.entry.ino, ino);
+	return f->req.entry.generation;
+}
+
+static void what_the_kernel_takes_for_removed_is_found_again(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t dir = move_away(f);
+	uint64_t first;
+
+	assert_int_equal(FAKE(f, fs_op_rmdir, ROOT, "d"), 0);
+	first = generation(f, "e", dir);
+	assert_true(first != DEAD_GENERATION);
+	assert_int_equal(generation(f, "e", dir), first);
+	/* What it rightly takes for removed is forgotten. */
+	assert_int_equal(FAKE(f, fs_op_rmdir, dir, "in"), 0);
+	assert_int_equal(generation(f, "e", dir), first);
+	assert_int_equal(FAKE(f, fs_op_rmdir, ROOT, "e"), 0);
+	assert_int_equal(dead_generation(&f->fs->dead, dir), DEAD_GENERATION);
+}
+
+static void so_is_what_it_takes_for_replaced(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t dir = move_away(f);
+
+	assert_int_equal(FAKE(f, fs_op_mkdir, ROOT, "s", 0755), 0);
+	assert_int_equal(FAKE(f, fs_op_rename, ROOT, "s", ROOT, "d", 0), 0);
+	assert_true(generation(f, "e", dir) != DEAD_GENERATION);
+}
+
+static void what_it_is_right_about_stays_as_it_is(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t dir = move_away(f);
+	uint64_t other;
+
+	/* It is not told that "d" was removed. */
+	assert_int_equal(FAKE(f, fs_op_rmdir, ROOT, "e"), ENOTEMPTY);
+	assert_int_equal(FAKE(f, fs_op_rename, ROOT, "d", ROOT, "e", 0),
+			 ENOTEMPTY);
+	/* It has asked since. */
+	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "d"), 0);
+	other = f->req.entry.ino;
+	/* An exchange removes nothing. */
+	assert_int_equal(
+		FAKE(f, fs_op_rename, ROOT, "e", ROOT, "d", RENAME_EXCHANGE),
+		0);
+	assert_int_equal(generation(f, "d", dir), DEAD_GENERATION);
+	assert_int_equal(generation(f, "e", other), DEAD_GENERATION);
+	assert_int_equal(FAKE(f, fs_op_rmdir, ROOT, "e"), 0);
+	assert_int_equal(generation(f, "d", dir), DEAD_GENERATION);
+	/* It takes what stands there for a file, or for nothing. */
+	assert_int_equal(FAKE(f, fs_op_rename, ROOT, "d", ROOT, "e", 0), 0);
+	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "d"), ENOENT);
+	assert_int_equal(FAKE(f, fs_op_mkdir, ROOT, "d", 0755), 0);
+	assert_int_equal(FAKE(f, fs_op_rmdir, ROOT, "d"), 0);
+	assert_int_equal(generation(f, "e", dir), DEAD_GENERATION);
+}
+
+/* Another thread has asked since, and the kernel keeps what it was told. */
+static void what_is_kept_of_a_name_is_what_is_meant(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t dir = move_away(f);
+
+	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "d"), 0);
+	assert_true(f->req.entry.ino != dir);
+	dead_told(&f->fs->dead, getpid(), ROOT, "d", dir);
+	assert_int_equal(FAKE(f, fs_op_rmdir, ROOT, "d"), 0);
+	assert_int_equal(generation(f, "e", dir), DEAD_GENERATION);
+}
+
+static void reserved_names_are_refused(void **state)
+{
+	struct fuse_fake *f = *state;
+
+	(void)fuse_fake_file(f, "a", "1");
+	assert_int_equal(FAKE(f, fs_op_mkdir, ROOT, ".locks", 0755), EPERM);
+	assert_int_equal(FAKE(f, fs_op_unlink, ROOT, ".status"), EPERM);
+	assert_int_equal(FAKE(f, fs_op_rename, ROOT, "a", ROOT, ".txn", 0),
+			 EPERM);
+}
+
+static void attributes_are_set(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "a", "12345");
+	struct stat st = {.st_mode = 0600, .st_size = 2, .st_uid = 7};
+
+	assert_int_equal(
+		FAKE(f, fs_op_setattr, ino, &st, FUSE_SET_ATTR_MODE, NULL), 0);
+	assert_int_equal(f->req.attr.st_mode, S_IFREG | 0600);
+	assert_int_equal(FAKE(f, fs_op_setattr, ino, &st,
+			      FUSE_SET_ATTR_SIZE | FUSE_SET_ATTR_UID, NULL),
+			 0);
+	assert_int_equal(f->req.attr.st_size, 2);
+	assert_int_equal(f->req.attr.st_uid, 7);
+	st.st_size = 2 << 20;
+	assert_int_equal(
+		FAKE(f, fs_op_setattr, ino, &st, FUSE_SET_ATTR_SIZE, NULL),
+		EFBIG);
+}
+
+static void times_that_cannot_be_kept_are_as_near_as_can_be(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "a", "1");
+	struct stat st = {
+		.st_atim = {.tv_sec = INT64_MAX, .tv_nsec = 999999999},
+		.st_mtim = {.tv_sec = INT64_MIN, .tv_nsec = 1},
+	};
+
+	assert_int_equal(FAKE(f, fs_op_setattr, ino, &st,
+			      FUSE_SET_ATTR_ATIME | FUSE_SET_ATTR_MTIME, NULL),
+			 0);
+	assert_int_equal(f->req.attr.st_atim.tv_sec, INT64_MAX / 1000000000);
+	assert_true(f->req.attr.st_mtim.tv_sec < -9000000000);
+	st.st_atim = (struct timespec){.tv_sec = -2, .tv_nsec = 3};
+	st.st_mtim = (struct timespec){.tv_sec = 9223372000, .tv_nsec = 7};
+	assert_int_equal(FAKE(f, fs_op_setattr, ino, &st,
+			      FUSE_SET_ATTR_ATIME | FUSE_SET_ATTR_MTIME, NULL),
+			 0);
+	assert_int_equal(f->req.attr.st_atim.tv_sec, -2);
+	assert_int_equal(f->req.attr.st_atim.tv_nsec, 3);
+	assert_int_equal(f->req.attr.st_mtim.tv_sec, 9223372000);
+	assert_int_equal(f->req.attr.st_mtim.tv_nsec, 7);
+}
+
+static void symbolic_links_lead_somewhere(void **state)
+{
+	struct fuse_fake *f = *state;
+	char target[COMMAND_TARGET_MAX + 2];
+	uint64_t ino;
+
+	assert_int_equal(FAKE(f, fs_op_symlink, "../a b", ROOT, "s"), 0);
+	ino = f->req.entry.ino;
+	assert_int_equal(f->req.entry.attr.st_mode, S_IFLNK | 0777);
+	assert_int_equal(f->req.entry.attr.st_size, 6);
+	assert_int_equal(FAKE(f, fs_op_readlink, ino), 0);
+	assert_int_equal(f->req.len, 6);
+	assert_memory_equal(f->req.bytes, "../a b", 6);
+	assert_int_equal(FAKE(f, fs_op_readlink, ROOT), EINVAL);
+	assert_int_equal(FAKE(f, fs_op_readlink, 12345), ESTALE);
+	assert_int_equal(FAKE(f, fs_op_symlink, "x", ROOT, "s"), EEXIST);
+	assert_int_equal(FAKE(f, fs_op_symlink, "", ROOT, "t"), ENOENT);
+	assert_int_equal(FAKE(f, fs_op_symlink, "x", ROOT, ".status"), EPERM);
+	memset(target, 't', sizeof(target));
+	target[COMMAND_TARGET_MAX + 1] = '\0';
+	assert_int_equal(FAKE(f, fs_op_symlink, target, ROOT, "t"),
+			 ENAMETOOLONG);
+	target[COMMAND_TARGET_MAX] = '\0';
+	assert_int_equal(FAKE(f, fs_op_symlink, target, ROOT, "t"), 0);
+	assert_int_equal(FAKE(f, fs_op_readlink, f->req.entry.ino), 0);
+	assert_int_equal(f->req.len, COMMAND_TARGET_MAX);
+}
+
+static void a_file_gets_another_name(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "a", "1");
+
+	assert_int_equal(FAKE(f, fs_op_link, ino, ROOT, "b"), 0);
+	assert_int_equal(f->req.entry.ino, ino);
+	assert_int_equal(f->req.entry.attr.st_nlink, 2);
+	assert_int_equal(FAKE(f, fs_op_link, ino, ROOT, "b"), EEXIST);
+	assert_int_equal(FAKE(f, fs_op_link, ROOT, ROOT, "c"), EPERM);
+	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, ".status"), 0);
+	assert_int_equal(FAKE(f, fs_op_link, f->req.entry.ino, ROOT, "c"),
+			 EXDEV);
+	assert_int_equal(FAKE(f, fs_op_unlink, ROOT, "a"), 0);
+	fuse_fake_assert_reads(f, ino, "1");
+	assert_int_equal(FAKE(f, fs_op_unlink, ROOT, "b"), 0);
+	assert_int_equal(FAKE(f, fs_op_link, ino, ROOT, "c"), ESTALE);
+}
+
+/* By its number, which the kernel had from a name that another may have now. */
+static void what_is_gone_is_stale(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct handle *handle = handle_open(f->fs, 99, getpid());
+	struct fuse_file_info fi = {.fh = (uintptr_t)handle};
+	struct stat st = {.st_size = 2};
+
+	assert_int_equal(
+		FAKE(f, fs_op_setattr, 99, &st, FUSE_SET_ATTR_SIZE, NULL),
+		ESTALE);
+	assert_int_equal(
+		FAKE(f, fs_op_setattr, 99, &st, FUSE_SET_ATTR_SIZE, &fi),
+		ESTALE);
+	assert_int_equal(FAKE(f, fs_op_fallocate, 99, 0, 0, 2, &fi), ESTALE);
+	handle_close(f->fs, handle);
+}
+
+static void so_is_all_in_a_directory_that_is_gone(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct fuse_file_info fi = {.flags = O_CREAT | O_WRONLY};
+	uint64_t ino = fuse_fake_file(f, "a", "1");
+	uint64_t dir;
+
+	assert_int_equal(FAKE(f, fs_op_mkdir, ROOT, "d", 0755), 0);
+	dir = f->req.entry.ino;
+	assert_int_equal(FAKE(f, fs_op_lookup, dir, "x"), ENOENT);
+	assert_int_equal(FAKE(f, fs_op_unlink, dir, "x"), ENOENT);
+	assert_int_equal(FAKE(f, fs_op_rmdir, ROOT, "d"), 0);
+	assert_int_equal(FAKE(f, fs_op_lookup, dir, "x"), ESTALE);
+	assert_int_equal(FAKE(f, fs_op_unlink, dir, "x"), ESTALE);
+	assert_int_equal(FAKE(f, fs_op_rmdir, dir, "x"), ESTALE);
+	assert_int_equal(FAKE(f, fs_op_mkdir, dir, "x", 0755), ESTALE);
+	assert_int_equal(FAKE(f, fs_op_mknod, dir, "x", S_IFIFO, 0), ESTALE);
+	assert_int_equal(FAKE(f, fs_op_symlink, "t", dir, "x"), ESTALE);
+	assert_int_equal(FAKE(f, fs_op_link, ino, dir, "x"), ESTALE);
+	assert_int_equal(FAKE(f, fs_op_rename, dir, "x", ROOT, "b", 0), ESTALE);
+	assert_int_equal(FAKE(f, fs_op_rename, ROOT, "a", dir, "x", 0), ESTALE);
+	assert_int_equal(FAKE(f, fs_op_create, dir, "x", 0644, &fi), ESTALE);
+	fi.flags |= O_EXCL;
+	assert_int_equal(FAKE(f, fs_op_create, dir, "x", 0644, &fi), ESTALE);
+}
+
+/* Its number is no one else's yet, and there may be nothing behind it. */
+static void a_file_that_is_not_committed_is_before_it_gets_a_name(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct fuse_file_info fi = {.flags = O_CREAT | O_WRONLY | O_TRUNC};
+	uint64_t ino;
+
+	assert_int_equal(FAKE(f, fs_op_create, ROOT, "a", 0644, &fi), 0);
+	ino = f->req.entry.ino;
+	fi = f->req.fi;
+	fi.flags = O_WRONLY;
+	assert_int_equal(FAKE(f, fs_op_link, ino, ROOT, "b"), 0);
+	assert_int_equal(f->req.entry.attr.st_nlink, 2);
+	assert_int_equal(FAKE(f, fs_op_write, ino, "x", 1, 0, &fi), 0);
+	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
+	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "b"), 0);
+	assert_int_equal(f->req.entry.ino, ino);
+	fuse_fake_assert_reads(f, ino, "x");
+	/* And over one: the name is taken. */
+	fi.flags = O_CREAT | O_WRONLY | O_TRUNC;
+	assert_int_equal(FAKE(f, fs_op_create, ROOT, "c", 0644, &fi), 0);
+	fi = f->req.fi;
+	assert_int_equal(FAKE(f, fs_op_link, ino, ROOT, "c"), EEXIST);
+	assert_int_equal(FAKE(f, fs_op_release, f->req.entry.ino, &fi), 0);
+}
+
+static void nodes_are_files_fifos_and_sockets(void **state)
+{
+	static const mode_t types[] = {S_IFREG, S_IFIFO, S_IFSOCK};
+	struct fuse_fake *f = *state;
+	size_t i;
+
+	for (i = 0; i < ARRAY_SIZE(types); i++) {
+		assert_int_equal(
+			FAKE(f, fs_op_mknod, ROOT, "n", types[i] | 0640, 0), 0);
+		assert_int_equal(f->req.entry.attr.st_mode, types[i] | 0640);
+		assert_int_equal(
+			FAKE(f, fs_op_mknod, ROOT, "n", types[i] | 0640, 0),
+			EEXIST);
+		assert_int_equal(FAKE(f, fs_op_unlink, ROOT, "n"), 0);
+	}
+	assert_int_equal(FAKE(f, fs_op_mknod, ROOT, "n", S_IFCHR | 0644, 0),
+			 EOPNOTSUPP);
+	assert_int_equal(FAKE(f, fs_op_mknod, ROOT, "n", S_IFBLK | 0644, 0),
+			 EOPNOTSUPP);
+}
+
+/* The caller is told to look again, and finds what is there now. */
+static void creation_over_a_link_that_was_just_made_is_stale(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct fuse_file_info fi = {.flags = O_CREAT | O_RDONLY};
+
+	assert_int_equal(FAKE(f, fs_op_symlink, "k", ROOT, "s"), 0);
+	assert_int_equal(FAKE(f, fs_op_create, ROOT, "s", 0644, &fi), ESTALE);
+	fi.flags = O_CREAT | O_EXCL | O_WRONLY;
+	assert_int_equal(FAKE(f, fs_op_create, ROOT, "s", 0644, &fi), EEXIST);
+	fi.flags = O_CREAT | O_WRONLY | O_TRUNC;
+	assert_int_equal(FAKE(f, fs_op_create, ROOT, "s", 0644, &fi), 0);
+	fi = f->req.fi;
+	fi.flags = O_WRONLY;
+	assert_int_equal(FAKE(f, fs_op_write, f->req.entry.ino, "x", 1, 0, &fi),
+			 EEXIST);
+	assert_int_equal(FAKE(f, fs_op_release, f->req.entry.ino, &fi), 0);
+}
+
+#define TEST(name)                                                             \
+	cmocka_unit_test_setup_teardown(name, fuse_fake_set_up,                \
+					fuse_fake_tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(directories_are_made_and_removed),
+		TEST(renames_are_those_of_the_store),
+		TEST(what_the_kernel_takes_for_removed_is_found_again),
+		TEST(so_is_what_it_takes_for_replaced),
+		TEST(what_it_is_right_about_stays_as_it_is),
+		cmocka_unit_test_setup_teardown(
+			what_is_kept_of_a_name_is_what_is_meant,
+			fuse_fake_set_up_caching, fuse_fake_tear_down),
+		TEST(reserved_names_are_refused),
+		TEST(attributes_are_set),
+		TEST(times_that_cannot_be_kept_are_as_near_as_can_be),
+		TEST(symbolic_links_lead_somewhere),
+		TEST(a_file_gets_another_name),
+		TEST(what_is_gone_is_stale),
+		TEST(so_is_all_in_a_directory_that_is_gone),
+		TEST(a_file_that_is_not_committed_is_before_it_gets_a_name),
+		TEST(nodes_are_files_fifos_and_sockets),
+		TEST(creation_over_a_link_that_was_just_made_is_stale),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,442 @@
+/* fs/readdir: listing, without a kernel. */
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <pthread.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdatomic.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "store/base/check.h"
+#include "tests/lib/fakes/fuse_fake.h"
+
+enum {
+	ROOT = STORE_ROOT_INO,
+	NAMES_MAX = 300,
+	PLACES = 1000,
+	DEADLINE_S = 60,
+};
+
+/* The names behind the offset, each followed by a newline; *next: go on there.
+ */
+static void list(struct fuse_fake *f, struct fuse_file_info *fi, uint64_t ino,
+		 size_t size, off_t *next, char *out)
+{
+	size_t at = 0;
+	size_t used;
+
+	assert_int_equal(FAKE(f, fs_op_readdir, ino, size, *next, fi), 0);
+	while (at < f->req.len) {
+		/* struct fuse_dirent: ino, off, namelen, type, name. */
+		uint64_t numbers[2];
+		uint32_t len;
+
+		memcpy(numbers, f->req.bytes + at, sizeof(numbers));
+		memcpy(&len, f->req.bytes + at + 16, sizeof(len));
+		used = strlen(out);
+		(void)snprintf(out + used, NAMES_MAX - used, "%.*s\n", (int)len,
+			       f->req.bytes + at + 24);
+		*next = (off_t)numbers[1];
+		at += ((size_t)24 + len + 7) / 8 * 8;
+	}
+}
+
+static struct fuse_file_info open_dir(struct fuse_fake *f, uint64_t ino)
+{
+	struct fuse_file_info fi = {.flags = O_RDONLY | O_DIRECTORY};
+
+	assert_int_equal(FAKE(f, fs_op_opendir, ino, &fi), 0);
+	return f->req.fi;
+}
+
+static void names_are_told_once_each(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct fuse_file_info fi;
+	char names[NAMES_MAX] = "";
+	off_t next = 0;
+	int i;
+
+	(void)fuse_fake_file(f, "b", "1");
+	(void)fuse_fake_file(f, "a", "1");
+	(void)fuse_fake_file(f, "c", "1");
+	fi = open_dir(f, ROOT);
+	for (i = 0; i < 10; i++) {
+		list(f, &fi, ROOT, 70, &next, names); /* Two at a time. */
+	}
+	assert_string_equal(names, ".\n..\na\nb\nc\n");
+	assert_int_equal(FAKE(f, fs_op_fsyncdir, ROOT, 0, &fi), 0);
+	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &fi), 0);
+}
+
+static void a_listing_is_of_one_moment(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct fuse_file_info fi;
+	char names[NAMES_MAX] = "";
+	off_t next = 0;
+	int i;
+
+	(void)fuse_fake_file(f, "a", "1");
+	(void)fuse_fake_file(f, "b", "1");
+	fi = open_dir(f, ROOT);
+	list(f, &fi, ROOT, 70, &next, names);
+	assert_int_equal(FAKE(f, fs_op_unlink, ROOT, "b"), 0);
+	(void)fuse_fake_file(f, "c", "1");
+	for (i = 0; i < 5; i++) {
+		list(f, &fi, ROOT, 4096, &next, names);
+	}
+	assert_string_equal(names, ".\n..\na\nb\n");
+	/* rewinddir(3) sees what is there by now. */
+	next = 0;
+	names[0] = '\0';
+	list(f, &fi, ROOT, 4096, &next, names);
+	assert_string_equal(names, ".\n..\na\nc\n");
+	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &fi), 0);
+}
+
+/* It may have been opened long before. */
+static void a_listing_is_of_when_it_is_first_read(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct fuse_file_info fi;
+	char names[NAMES_MAX] = "";
+	off_t next = 0;
+
+	(void)fuse_fake_file(f, "a", "1");
+	fi = open_dir(f, ROOT);
+	assert_int_equal(FAKE(f, fs_op_rename, ROOT, "a", ROOT, "b", 0), 0);
+	list(f, &fi, ROOT, 4096, &next, names);
+	assert_string_equal(names, ".\n..\nb\n");
+	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &fi), 0);
+}
+
+static void a_directory_that_was_removed_is_known_while_open(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct stat st = {.st_mode = 0700};
+	struct fuse_file_info fi;
+	uint64_t dir;
+
+	assert_int_equal(FAKE(f, fs_op_mkdir, ROOT, "d", 0755), 0);
+	dir = f->req.entry.ino;
+	fi = open_dir(f, dir);
+	assert_int_equal(
+		FAKE(f, fs_op_setattr, dir, &st, FUSE_SET_ATTR_MODE, NULL), 0);
+	assert_int_equal(FAKE(f, fs_op_rmdir, ROOT, "d"), 0);
+	assert_int_equal(FAKE(f, fs_op_getattr, dir, NULL), 0);
+	assert_int_equal(f->req.attr.st_mode, S_IFDIR | 0700);
+	assert_int_equal(f->req.attr.st_nlink, 0);
+	assert_int_equal(FAKE(f, fs_op_releasedir, dir, &fi), 0);
+	assert_int_equal(FAKE(f, fs_op_getattr, dir, NULL), ESTALE);
+	/* Another one goes because its name does. */
+	assert_int_equal(FAKE(f, fs_op_mkdir, ROOT, "d", 0755), 0);
+	dir = f->req.entry.ino;
+	fi = open_dir(f, dir);
+	assert_int_equal(FAKE(f, fs_op_mkdir, ROOT, "e", 0755), 0);
+	assert_int_equal(FAKE(f, fs_op_rename, ROOT, "e", ROOT, "d", 0), 0);
+	assert_int_equal(FAKE(f, fs_op_getattr, dir, NULL), 0);
+	assert_int_equal(f->req.attr.st_nlink, 0);
+	assert_int_equal(FAKE(f, fs_op_releasedir, dir, &fi), 0);
+}
+
+/* Another may have its name by now: for ESTALE the kernel looks again. */
+static void a_directory_that_is_gone_is_stale_when_opened(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct fuse_file_info fi;
+	uint64_t dir;
+
+	assert_int_equal(FAKE(f, fs_op_mkdir, ROOT, "d", 0755), 0);
+	dir = f->req.entry.ino;
+	fi = open_dir(f, dir);
+	assert_int_equal(FAKE(f, fs_op_readdir, dir, 4096, 0, &fi), 0);
+	assert_int_equal(FAKE(f, fs_op_rmdir, ROOT, "d"), 0);
+	/* This is what readdir(3) takes for the end. */
+	assert_int_equal(FAKE(f, fs_op_readdir, dir, 4096, 0, &fi), ENOENT);
+	assert_int_equal(FAKE(f, fs_op_releasedir, dir, &fi), 0);
+	fi = (struct fuse_file_info){.flags = O_RDONLY | O_DIRECTORY};
+	assert_int_equal(FAKE(f, fs_op_opendir, dir, &fi), ESTALE);
+}
+
+/* telldir(3) and seekdir(3), also from the end, and whatever changes. */
+static void positions_are_of_the_state_that_is_listed(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct fuse_file_info fi;
+	char names[NAMES_MAX] = "";
+	off_t after_b;
+	off_t next = 0;
+
+	(void)fuse_fake_file(f, "b", "1");
+	(void)fuse_fake_file(f, "c", "1");
+	(void)fuse_fake_file(f, "d", "1");
+	fi = open_dir(f, ROOT);
+	list(f, &fi, ROOT, 100, &next, names);
+	assert_string_equal(names, ".\n..\nb\n");
+	after_b = next;
+	list(f, &fi, ROOT, 4096, &next, names);
+	list(f, &fi, ROOT, 4096, &next, names);
+	assert_string_equal(names, ".\n..\nb\nc\nd\n");
+	(void)fuse_fake_file(f, "a", "1");
+	assert_int_equal(FAKE(f, fs_op_unlink, ROOT, "c"), 0);
+	names[0] = '\0';
+	next = after_b;
+	list(f, &fi, ROOT, 4096, &next, names);
+	assert_string_equal(names, "c\nd\n");
+	names[0] = '\0';
+	next = 1000; /* A position that there is not. */
+	list(f, &fi, ROOT, 4096, &next, names);
+	assert_string_equal(names, "");
+	next = 1;
+	list(f, &fi, ROOT, 4096, &next, names);
+	assert_string_equal(names, "..\nb\nc\nd\n");
+	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &fi), 0);
+}
+
+/* What was there all the time is told once. */
+static void a_listing_that_rested_goes_on_behind_the_last_name(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct fuse_file_info fi;
+	char names[NAMES_MAX] = "";
+	off_t next = 0;
+
+	(void)fuse_fake_file(f, "b", "1");
+	(void)fuse_fake_file(f, "d", "1");
+	(void)fuse_fake_file(f, "f", "1");
+	fi = open_dir(f, ROOT);
+	list(f, &fi, ROOT, 140, &next, names);
+	assert_string_equal(names, ".\n..\nb\nd\n");
+	listings_let_go(f->fs,
+			UINT64_C(60) * 1000); /* It did not rest for so long. */
+	listings_let_go(f->fs, 0);
+	listings_let_go(f->fs, 0);
+	(void)fuse_fake_file(f, "a", "1");
+	(void)fuse_fake_file(f, "c", "1");
+	(void)fuse_fake_file(f, "e", "1");
+	assert_int_equal(FAKE(f, fs_op_unlink, ROOT, "d"), 0);
+	list(f, &fi, ROOT, 40, &next, names);
+	assert_string_equal(names, ".\n..\nb\nd\ne\n");
+	listings_let_go(f->fs, 0);
+	list(f, &fi, ROOT, 4096, &next, names);
+	assert_string_equal(names, ".\n..\nb\nd\ne\nf\n");
+	listings_let_go(f->fs, 0);
+	list(f, &fi, ROOT, 4096, &next, names);
+	assert_string_equal(names, ".\n..\nb\nd\ne\nf\n");
+	/* From the beginning it is all new. */
+	names[0] = '\0';
+	next = 0;
+	list(f, &fi, ROOT, 4096, &next, names);
+	assert_string_equal(names, ".\n..\na\nb\nc\ne\nf\n");
+	/* And one that was let go before it was read. */
+	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &fi), 0);
+	fi = open_dir(f, ROOT);
+	listings_let_go(f->fs, 0);
+	names[0] = '\0';
+	next = 0;
+	list(f, &fi, ROOT, 4096, &next, names);
+	assert_string_equal(names, ".\n..\na\nb\nc\ne\nf\n");
+	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &fi), 0);
+}
+
+/* seekdir(3) to where it was before it rested, while names come and go. */
+static void a_listing_that_rested_goes_back_to_any_name(void **state)
+{
+	static const char *const letters[] = {"b", "d", "f", "h"};
+	struct fuse_fake *f = *state;
+	struct fuse_file_info fi;
+	char names[NAMES_MAX] = "";
+	off_t after[ARRAY_SIZE(letters)];
+	off_t next = 2;
+	size_t i;
+
+	for (i = 0; i < ARRAY_SIZE(letters); i++) {
+		(void)fuse_fake_file(f, letters[i], "1");
+	}
+	fi = open_dir(f, ROOT);
+	for (i = 0; i < ARRAY_SIZE(letters); i++) {
+		list(f, &fi, ROOT, 40, &next, names); /* One at a time. */
+		after[i] = next;
+	}
+	assert_string_equal(names, "b\nd\nf\nh\n");
+	listings_let_go(f->fs, 0);
+	assert_int_equal(FAKE(f, fs_op_unlink, ROOT, "b"), 0);
+	assert_int_equal(FAKE(f, fs_op_unlink, ROOT, "d"), 0);
+
+	names[0] = '\0';
+	next = after[1];
+	list(f, &fi, ROOT, 40, &next, names);
+	assert_string_equal(names, "f\n");
+	/* What is told now has places of its own, */
+	after[2] = next;
+	(void)fuse_fake_file(f, "a", "1");
+	(void)fuse_fake_file(f, "g", "1");
+	list(f, &fi, ROOT, 40, &next, names);
+	assert_string_equal(names, "f\nh\n");
+	names[0] = '\0';
+	next = after[2];
+	list(f, &fi, ROOT, 40, &next, names);
+	assert_string_equal(names, "h\n");
+	/* and those of before are what they were, also after another rest. */
+	for (i = 0; i < 2; i++) {
+		names[0] = '\0';
+		next = after[0];
+		list(f, &fi, ROOT, 4096, &next, names);
+		assert_string_equal(names, i == 0 ? "f\nh\n" : "f\ng\nh\n");
+		names[0] = '\0';
+		next = after[3];
+		list(f, &fi, ROOT, 4096, &next, names);
+		assert_string_equal(names, "");
+		listings_let_go(f->fs, 0);
+	}
+	names[0] = '\0';
+	next = 1;
+	list(f, &fi, ROOT, 4096, &next, names);
+	assert_string_equal(names, "..\na\nf\ng\nh\n");
+	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &fi), 0);
+}
+
+/*
+ * It goes back so often that not all places are remembered: then names come
+ * twice, and none is left out.
+ */
+static void a_listing_that_forgets_a_place_leaves_nothing_out(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct fuse_file_info fi;
+	char names[NAMES_MAX];
+	char name[COMMAND_NAME_MAX + 1];
+	off_t after[PLACES];
+	long told[PLACES];
+	off_t next = 2;
+	int i;
+
+	for (i = 0; i < 3; i++) {
+		(void)snprintf(name, sizeof(name), "%0250d", i);
+		(void)fuse_fake_file(f, name, "1");
+	}
+	fi = open_dir(f, ROOT);
+	for (i = 0; i < PLACES; i++) {
+		names[0] = '\0';
+		list(f, &fi, ROOT, 300, &next, names);
+		told[i] = strtol(names, NULL, 10);
+		assert_true(told[i] <= 1 && names[0] != '\0');
+		after[i] = next;
+		next = after[0];
+		listings_let_go(f->fs, 0);
+	}
+	for (i = 0; i < PLACES; i++) {
+		names[0] = '\0';
+		next = after[i];
+		list(f, &fi, ROOT, 300, &next, names);
+		assert_true(strtol(names, NULL, 10) <= told[i] + 1);
+		assert_true(names[0] != '\0');
+	}
+	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &fi), 0);
+}
+
+/* ---- A disk that does not answer --------------------------------------- */
+
+static atomic_bool hangs;
+static atomic_bool is_reading;
+
+/* The linker puts it in the place of the real one (--wrap). */
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+int __real_store_dir_next(struct store_dir *dir, struct store_dirent *out);
+int __wrap_store_dir_next(struct store_dir *dir, struct store_dirent *out);
+
+int __wrap_store_dir_next(struct store_dir *dir, struct store_dirent *out)
+{
+	while (atomic_load(&hangs)) {
+		atomic_store(&is_reading, true);
+		(void)poll(NULL, 0, 1);
+	}
+	return __real_store_dir_next(dir, out);
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+struct reader {
+	struct fuse_fake *f;
+	struct fuse_file_info fi;
+};
+
+static void *read_it(void *arg)
+{
+	struct reader *reader = arg;
+
+	fs_op_readdir(fuse_fake_other(reader->f, 0), ROOT, 4096, 0,
+		      &reader->fi);
+	return NULL;
+}
+
+/* Else the tick waits for it, and whoever opens a directory for the tick. */
+static void a_listing_that_is_being_read_does_not_rest(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct reader reader = {.f = f, .fi = {.flags = O_RDONLY}};
+	pthread_t thread;
+
+	assert_int_equal(FAKE(f, fs_op_opendir, ROOT, &reader.fi), 0);
+	reader.fi = f->req.fi;
+	atomic_store(&hangs, true);
+	(void)alarm(DEADLINE_S); /* It would hang for ever. */
+	assert_int_equal(pthread_create(&thread, NULL, read_it, &reader), 0);
+	while (!atomic_load(&is_reading)) {
+		(void)poll(NULL, 0, 1);
+	}
+	listings_let_go(f->fs, 0);
+	(void)alarm(0);
+	atomic_store(&hangs, false);
+	assert_int_equal(pthread_join(thread, NULL), 0);
+	assert_int_equal(fuse_fake_wait_other(f, 0), 0);
+	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &reader.fi), 0);
+}
+
+static void virtual_directories_are_listed(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct fuse_file_info fi;
+	char names[NAMES_MAX] = "";
+	off_t next = 0;
+	uint64_t join;
+
+	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, ".join"), 0);
+	join = f->req.entry.ino;
+	fi = open_dir(f, join);
+	list(f, &fi, join, 4096, &next, names);
+	list(f, &fi, join, 4096, &next, names);
+	assert_string_equal(names, ".\n..\n127.0.0.1:8740\n");
+	assert_int_equal(FAKE(f, fs_op_releasedir, join, &fi), 0);
+}
+
+#define TEST(name)                                                             \
+	cmocka_unit_test_setup_teardown(name, fuse_fake_set_up,                \
+					fuse_fake_tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(names_are_told_once_each),
+		TEST(a_listing_is_of_one_moment),
+		TEST(a_listing_is_of_when_it_is_first_read),
+		TEST(a_directory_that_was_removed_is_known_while_open),
+		TEST(a_directory_that_is_gone_is_stale_when_opened),
+		TEST(positions_are_of_the_state_that_is_listed),
+		TEST(a_listing_that_rested_goes_on_behind_the_last_name),
+		TEST(a_listing_that_rested_goes_back_to_any_name),
+		TEST(a_listing_that_forgets_a_place_leaves_nothing_out),
+		TEST(a_listing_that_is_being_read_does_not_rest),
+		TEST(virtual_directories_are_listed),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,332 @@
+/* fs/write: open files, without a kernel. */
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "store/base/check.h"
+#include "tests/lib/fakes/fuse_fake.h"
+
+enum { ROOT = STORE_ROOT_INO, DEADLINE_MS = 60000 };
+
+static void a_new_file_has_the_value_in_one_change(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct node_status before;
+	struct node_status after;
+	unsigned tries = 0;
+	uint64_t ino;
+
+	do {
+		/* The node itself reserves numbers now and then. */
+		assert_true(tries++ < 5);
+		(void)FAKE(f, fs_op_unlink, ROOT, "k");
+		node_status(f->node, &before);
+		ino = fuse_fake_file(f, "k", "v1");
+		node_status(f->node, &after);
+	} while (after.applied != before.applied + 1);
+	fuse_fake_assert_reads(f, ino, "v1");
+	assert_int_equal(fuse_fake_file(f, "k", "v2"),
+			 ino); /* The same file. */
+	fuse_fake_assert_reads(f, ino, "v2");
+}
+
+static void exclusive_creation_has_one_winner(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct fuse_file_info fi = {.flags = O_CREAT | O_EXCL | O_WRONLY};
+	uint64_t ino;
+
+	assert_int_equal(FAKE(f, fs_op_create, ROOT, "lock", 0600, &fi), 0);
+	ino = f->req.entry.ino;
+	fi = f->req.fi;
+	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
+	fi = (struct fuse_file_info){.flags = O_CREAT | O_EXCL | O_WRONLY};
+	assert_int_equal(FAKE(f, fs_op_create, ROOT, "lock", 0600, &fi),
+			 EEXIST);
+	assert_int_equal(FAKE(f, fs_op_create, ROOT, ".leader", 0600, &fi),
+			 EPERM);
+}
+
+static void change_elsewhere(struct fuse_fake *f, enum command_type type)
+{
+	const struct command command = {.type = type,
+					.parent = ROOT,
+					.name = "k",
+					.name_len = 1,
+					.mode = 0755};
+
+	assert_int_equal(fuse_fake_elsewhere(f, &command), 0);
+}
+
+static void what_was_refused_is_not_done_later(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct fuse_file_info fi = {.flags = O_CREAT | O_WRONLY};
+
+	assert_int_equal(FAKE(f, fs_op_create, ROOT, "k", 0600, &fi), 0);
+	fi = f->req.fi;
+	fi.flags = O_WRONLY;
+	change_elsewhere(f, COMMAND_MKDIR);
+	/* Not at the start: the file is to be made before it. */
+	assert_int_equal(FAKE(f, fs_op_write, 0, "v", 1, 3, &fi), EISDIR);
+	change_elsewhere(f, COMMAND_RMDIR);
+	/* Nor because somebody uses its name. */
+	assert_int_equal(FAKE(f, fs_op_mkdir, ROOT, "k", 0755), 0);
+	assert_int_equal(FAKE(f, fs_op_rmdir, ROOT, "k"), 0);
+	assert_int_equal(FAKE(f, fs_op_fsync, 0, 0, &fi), 0);
+	assert_int_equal(FAKE(f, fs_op_release, 0, &fi), 0);
+	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "k"), ENOENT);
+}
+
+/* By a request that did not wait for it, or by nobody: time passed. */
+static void what_nobody_heard_of_is_told_once(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct fuse_file_info fi = {.flags = O_CREAT | O_WRONLY};
+
+	fuse_fake_hold_tick(f);
+	assert_int_equal(FAKE(f, fs_op_create, ROOT, "k", 0600, &fi), 0);
+	fi = f->req.fi;
+	change_elsewhere(f, COMMAND_MKDIR);
+	assert_int_equal(FAKE(f, fs_op_unlink, ROOT, "k"), EISDIR);
+	assert_int_equal(FAKE(f, fs_op_fsync, 0, 0, &fi), EISDIR);
+	assert_int_equal(FAKE(f, fs_op_fsync, 0, 0, &fi), 0);
+	assert_int_equal(FAKE(f, fs_op_release, 0, &fi), 0);
+}
+
+/* (umask 077; sleep 1; echo secret) >k: the kernel asks nobody at a CREATE. */
+static void a_file_being_made_is_not_opened_by_others(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct fuse_file_info fi = {.flags = O_CREAT | O_WRONLY};
+	struct fuse_file_info other = {.flags = O_CREAT | O_RDWR};
+	fuse_req_t req;
+
+	assert_int_equal(FAKE(f, fs_op_create, ROOT, "k", 0600, &fi), 0);
+	fi = f->req.fi;
+	req = fuse_fake_request(f);
+	req->ctx.uid = 5;
+	fs_op_create(req, ROOT, "k", 0600, &other);
+	assert_int_equal(fuse_fake_wait(f), ESTALE); /* It looks again. */
+	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "k"), 0);
+	assert_int_equal(f->req.entry.attr.st_uid, 0);
+	assert_int_equal(FAKE(f, fs_op_release, 0, &fi), 0);
+}
+
+static void appends_ignore_the_offset(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "log", "one\n");
+	struct fuse_file_info fi = {.flags = O_WRONLY | O_APPEND};
+
+	assert_int_equal(FAKE(f, fs_op_open, ino, &fi), 0);
+	fi = f->req.fi;
+	fi.flags = O_WRONLY | O_APPEND;
+	assert_int_equal(FAKE(f, fs_op_write, ino, "two\n", 4, 0, &fi), 0);
+	assert_int_equal(FAKE(f, fs_op_write, ino, "three\n", 6, 0, &fi), 0);
+	assert_int_equal(FAKE(f, fs_op_fsync, ino, 0, &fi), 0);
+	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
+	fuse_fake_assert_reads(f, ino, "one\ntwo\nthree\n");
+}
+
+/* Whatever the file was opened for: it is no append. */
+static void a_page_changes_neither_size_nor_place(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "k", "value");
+	struct fuse_file_info fi = {.flags = O_RDWR | O_APPEND};
+
+	assert_int_equal(FAKE(f, fs_op_open, ino, &fi), 0);
+	fi = (struct fuse_file_info){.fh = f->req.fi.fh, .writepage = 1};
+	assert_int_equal(FAKE(f, fs_op_write, ino, "VALUES!!", 8, 0, &fi), 0);
+	assert_int_equal(f->req.written, 8);
+	assert_int_equal(FAKE(f, fs_op_write, ino, "x", 1, 4096, &fi), 0);
+	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
+	fuse_fake_assert_reads(f, ino, "VALUE");
+}
+
+static void too_large_is_refused(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "k", "v");
+	struct fuse_file_info fi = {.flags = O_WRONLY};
+
+	assert_int_equal(FAKE(f, fs_op_open, ino, &fi), 0);
+	fi = f->req.fi;
+	fi.flags = O_WRONLY;
+	assert_int_equal(FAKE(f, fs_op_write, ino, "x", 1, 1 << 20, &fi),
+			 EFBIG);
+	assert_int_equal(FAKE(f, fs_op_fallocate, ino, 0, 1, 1 << 20, &fi),
+			 EFBIG);
+	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
+	fuse_fake_assert_reads(f, ino, "v");
+}
+
+static void space_is_had_by_being_longer(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "k", "val");
+	struct fuse_file_info fi = {.flags = O_WRONLY};
+
+	assert_int_equal(FAKE(f, fs_op_open, ino, &fi), 0);
+	fi = f->req.fi;
+	assert_int_equal(
+		FAKE(f, fs_op_fallocate, ino, FALLOC_FL_KEEP_SIZE, 0, 10, &fi),
+		EOPNOTSUPP);
+	assert_int_equal(FAKE(f, fs_op_fallocate, ino, 0, 0, 2, &fi), 0);
+	fuse_fake_assert_reads(f, ino, "val");
+	assert_int_equal(FAKE(f, fs_op_fallocate, ino, 0, 2, 3, &fi), 0);
+	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
+	assert_int_equal(FAKE(f, fs_op_getattr, ino, NULL), 0);
+	assert_int_equal(f->req.attr.st_size, 5);
+}
+
+/* Opens the file with O_TRUNC; what is written to it meanwhile is not lost. */
+static struct fuse_file_info truncate_file(struct fuse_fake *f, uint64_t ino)
+{
+	struct fuse_file_info fi = {.flags = O_WRONLY | O_TRUNC};
+
+	assert_int_equal(FAKE(f, fs_op_open, ino, &fi), 0);
+	fi = f->req.fi;
+	fi.flags = O_WRONLY;
+	return fi;
+}
+
+/* As at close(2), but it waits for what is published. */
+static void close_file(struct fuse_fake *f, uint64_t ino,
+		       struct fuse_file_info *fi)
+{
+	assert_int_equal(FAKE(f, fs_op_fsync, ino, 0, fi), 0);
+	assert_int_equal(FAKE(f, fs_op_release, ino, fi), 0);
+}
+
+/* exec 7>k; (echo new >k); exec 7>&- */
+static void a_truncation_takes_no_later_value_away(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "k", "old");
+	struct fuse_file_info fi = truncate_file(f, ino);
+
+	assert_int_equal(fuse_fake_file(f, "k", "new"), ino);
+	close_file(f, ino, &fi);
+	fuse_fake_assert_reads(f, ino, "new");
+}
+
+/* exec 7>k; sh -c 'echo new >>k'; exec 7>&- */
+static void a_truncation_comes_before_what_others_append(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "k", "old");
+	struct fuse_file_info fi = truncate_file(f, ino);
+	struct fuse_file_info other = {.flags = O_WRONLY | O_APPEND};
+	fuse_req_t req = fuse_fake_request(f);
+
+	req->ctx.pid = getppid();
+	fs_op_open(req, ino, &other);
+	assert_int_equal(fuse_fake_wait(f), 0);
+	other = f->req.fi;
+	other.flags = O_WRONLY | O_APPEND;
+	req = fuse_fake_request(f);
+	req->ctx.pid = getppid();
+	fs_op_write(req, ino, "new", 3, 3, &other);
+	assert_int_equal(fuse_fake_wait(f), 0);
+	close_file(f, ino, &other);
+	close_file(f, ino, &fi);
+	fuse_fake_assert_reads(f, ino, "new");
+}
+
+/* exec 7>k; chmod 600 k; exec 7>&- */
+static void a_truncation_minds_only_the_value(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "k", "old");
+	struct fuse_file_info fi = truncate_file(f, ino);
+	struct stat st = {.st_mode = 0600};
+
+	assert_int_equal(
+		FAKE(f, fs_op_setattr, ino, &st, FUSE_SET_ATTR_MODE, NULL), 0);
+	close_file(f, ino, &fi);
+	fuse_fake_assert_reads(f, ino, "");
+}
+
+static void an_unlinked_file_lives_on(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "k", "kept");
+	struct fuse_file_info fi = {.flags = O_RDONLY};
+
+	assert_int_equal(FAKE(f, fs_op_open, ino, &fi), 0);
+	fi = f->req.fi;
+	assert_int_equal(FAKE(f, fs_op_unlink, ROOT, "k"), 0);
+	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "k"), ENOENT);
+	assert_int_equal(FAKE(f, fs_op_read, ino, 100, 0, &fi), 0);
+	assert_int_equal(f->req.len, 4);
+	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
+}
+
+/* What a program sees that looked it up before: open(2) looks twice only. */
+static void a_file_just_unlinked_can_be_opened(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
+	struct fuse_file_info fi;
+	uint64_t later;
+	uint64_t ino;
+	int error;
+
+	do { /* Until this thread was fast enough. */
+		assert_true(clock_ms() < deadline_ms);
+		ino = fuse_fake_file(f, "k", "kept");
+		assert_int_equal(FAKE(f, fs_op_unlink, ROOT, "k"), 0);
+		fi = (struct fuse_file_info){.flags = O_RDONLY};
+		error = FAKE(f, fs_op_open, ino, &fi);
+		assert_true(error == 0 || error == ESTALE);
+	} while (error != 0);
+	fi = f->req.fi;
+	later = fuse_fake_file(f, "l", "");
+	assert_int_equal(FAKE(f, fs_op_unlink, ROOT, "l"), 0);
+	while (FAKE(f, fs_op_getattr, later, NULL) != ESTALE) {
+		assert_true(clock_ms() < deadline_ms);
+		(void)poll(NULL, 0, 1);
+	}
+	/* And the older one would be gone as well. */
+	assert_int_equal(FAKE(f, fs_op_read, ino, 100, 0, &fi), 0);
+	assert_int_equal(f->req.len, 4);
+	assert_memory_equal(f->req.bytes, "kept", 4);
+	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
+}
+
+#define TEST(name)                                                             \
+	cmocka_unit_test_setup_teardown(name, fuse_fake_set_up,                \
+					fuse_fake_tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(a_new_file_has_the_value_in_one_change),
+		TEST(exclusive_creation_has_one_winner),
+		TEST(what_was_refused_is_not_done_later),
+		TEST(what_nobody_heard_of_is_told_once),
+		TEST(a_file_being_made_is_not_opened_by_others),
+		TEST(appends_ignore_the_offset),
+		TEST(a_page_changes_neither_size_nor_place),
+		TEST(too_large_is_refused),
+		TEST(space_is_had_by_being_longer),
+		TEST(a_truncation_takes_no_later_value_away),
+		TEST(a_truncation_comes_before_what_others_append),
+		TEST(a_truncation_minds_only_the_value),
+		TEST(an_unlinked_file_lives_on),
+		TEST(a_file_just_unlinked_can_be_opened),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

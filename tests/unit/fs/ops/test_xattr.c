@@ -1,0 +1,252 @@
+/* fs/xattr: extended attributes, without a kernel. */
+#include <errno.h>
+#include <fcntl.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "store/base/check.h"
+#include "tests/lib/fakes/fuse_fake.h"
+
+enum { ROOT = STORE_ROOT_INO, NOBODY = 65534 };
+
+static int set(struct fuse_fake *f, uint64_t ino, const char *name,
+	       const char *value)
+{
+	return FAKE(f, fs_op_setxattr, ino, name, value, strlen(value), 0);
+}
+
+static void assert_answer(struct fuse_fake *f, const void *bytes, size_t len)
+{
+	assert_int_equal(f->req.len, len);
+	assert_memory_equal(f->req.bytes, bytes, len);
+}
+
+static void attributes_are_set_read_listed_and_removed(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "a", "1");
+
+	assert_int_equal(FAKE(f, fs_op_listxattr, ino, 0), 0);
+	assert_int_equal(f->req.needed, 0);
+	assert_int_equal(FAKE(f, fs_op_getxattr, ino, "user.a", 0), ENODATA);
+	assert_int_equal(set(f, ino, "user.a", "value"), 0);
+	assert_int_equal(set(f, ROOT, "user.r", "root"), 0);
+	assert_int_equal(FAKE(f, fs_op_getxattr, ino, "user.a", 100), 0);
+	assert_answer(f, "value", 5);
+	assert_int_equal(FAKE(f, fs_op_getxattr, ROOT, "user.r", 4), 0);
+	assert_answer(f, "root", 4);
+	assert_int_equal(FAKE(f, fs_op_listxattr, ino, 100), 0);
+	assert_answer(f, "user.a", 7);
+	assert_int_equal(FAKE(f, fs_op_removexattr, ino, "user.a"), 0);
+	assert_int_equal(FAKE(f, fs_op_removexattr, ino, "user.a"), ENODATA);
+	assert_int_equal(FAKE(f, fs_op_listxattr, ino, 100), 0);
+	assert_answer(f, "", 0);
+}
+
+static void room_is_asked_for_and_checked(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "a", "1");
+
+	assert_int_equal(set(f, ino, "user.a", "value"), 0);
+	assert_int_equal(FAKE(f, fs_op_getxattr, ino, "user.a", 0), 0);
+	assert_int_equal(f->req.needed, 5);
+	assert_int_equal(FAKE(f, fs_op_getxattr, ino, "user.a", 4), ERANGE);
+	assert_int_equal(FAKE(f, fs_op_listxattr, ino, 0), 0);
+	assert_int_equal(f->req.needed, 7);
+	assert_int_equal(FAKE(f, fs_op_listxattr, ino, 6), ERANGE);
+}
+
+static void flags_and_limits_are_those_of_setxattr(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "a", "1");
+	char *value = check_calloc(1, COMMAND_XATTR_MAX + 1);
+
+	assert_int_equal(
+		FAKE(f, fs_op_setxattr, ino, "user.a", "1", 1, XATTR_REPLACE),
+		ENODATA);
+	assert_int_equal(
+		FAKE(f, fs_op_setxattr, ino, "user.a", "1", 1, XATTR_CREATE),
+		0);
+	assert_int_equal(
+		FAKE(f, fs_op_setxattr, ino, "user.a", "1", 1, XATTR_CREATE),
+		EEXIST);
+	assert_int_equal(FAKE(f, fs_op_setxattr, ino, "user.a", value,
+			      COMMAND_XATTR_MAX, 0),
+			 0);
+	assert_int_equal(
+		FAKE(f, fs_op_getxattr, ino, "user.a", COMMAND_XATTR_MAX), 0);
+	assert_answer(f, value, COMMAND_XATTR_MAX);
+	assert_int_equal(FAKE(f, fs_op_setxattr, ino, "user.a", value,
+			      COMMAND_XATTR_MAX + 1, 0),
+			 E2BIG);
+	free(value);
+}
+
+/* The kernel looks for the name again when it hears ESTALE. */
+static void of_a_file_that_is_gone_they_are_stale(void **state)
+{
+	struct fuse_fake *f = *state;
+
+	assert_int_equal(FAKE(f, fs_op_getxattr, 99, "user.a", 0), ESTALE);
+	assert_int_equal(FAKE(f, fs_op_listxattr, 99, 0), ESTALE);
+	assert_int_equal(set(f, 99, "user.a", "1"), ESTALE);
+	assert_int_equal(FAKE(f, fs_op_removexattr, 99, "user.a"), ESTALE);
+}
+
+/* Answered by the worker itself: no wait, so no look at a lost cluster. */
+static void what_does_not_exist_here_is_answered_at_once(void **state)
+{
+	static const char *const names[] = {"security.capability",
+					    "security.selinux",
+					    "system.posix_acl_access"};
+	struct fuse_fake *f = *state;
+
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
+		fs_op_getxattr(fuse_fake_request(f), ROOT, names[i], 100);
+		assert_true(f->req.answered);
+		assert_int_equal(fuse_fake_wait(f), EOPNOTSUPP);
+		fs_op_setxattr(fuse_fake_request(f), ROOT, names[i], "", 0, 0);
+		assert_true(f->req.answered);
+		assert_int_equal(fuse_fake_wait(f), EOPNOTSUPP);
+		assert_int_equal(FAKE(f, fs_op_removexattr, ROOT, names[i]),
+				 EOPNOTSUPP);
+	}
+	assert_int_equal(FAKE(f, fs_op_getxattr, ROOT, "user.", 0), EINVAL);
+}
+
+static void virtual_files_have_none(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino;
+
+	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, ".status"), 0);
+	ino = f->req.entry.ino;
+	assert_int_equal(FAKE(f, fs_op_getxattr, ino, "user.a", 0), ENODATA);
+	assert_int_equal(FAKE(f, fs_op_listxattr, ino, 0), 0);
+	assert_int_equal(f->req.needed, 0);
+	assert_int_equal(set(f, ino, "user.a", "1"), EOPNOTSUPP);
+	assert_int_equal(FAKE(f, fs_op_removexattr, ino, "user.a"), EOPNOTSUPP);
+}
+
+/* Looking publishes nothing; an attribute needs the file to be there. */
+static void a_file_that_is_not_made_yet_is_made_for_one(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct fuse_file_info fi = {.flags = O_CREAT | O_WRONLY | O_TRUNC};
+	struct inode inode;
+	uint64_t ino;
+
+	fuse_fake_hold_tick(f);
+	assert_int_equal(FAKE(f, fs_op_create, ROOT, "a", 0644, &fi), 0);
+	fi = f->req.fi;
+	ino = f->req.entry.ino;
+	assert_int_equal(FAKE(f, fs_op_getxattr, ino, "user.a", 0), ENODATA);
+	assert_int_equal(FAKE(f, fs_op_listxattr, ino, 0), 0);
+	assert_int_equal(f->req.needed, 0);
+	assert_int_equal(store_lookup(f->fs->store, NULL, ROOT, "a", 1, &inode),
+			 -ENOENT);
+	assert_int_equal(set(f, ino, "user.a", "1"), 0);
+	assert_int_equal(store_lookup(f->fs->store, NULL, ROOT, "a", 1, &inode),
+			 0);
+	assert_int_equal(FAKE(f, fs_op_getxattr, ino, "user.a", 8), 0);
+	assert_answer(f, "1", 1);
+	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
+}
+
+static void an_unlinked_file_keeps_them_while_it_is_open(void **state)
+{
+	struct fuse_fake *f = *state;
+	struct fuse_file_info fi = {.flags = O_RDONLY};
+	uint64_t ino = fuse_fake_file(f, "a", "1");
+
+	assert_int_equal(set(f, ino, "user.a", "1"), 0);
+	assert_int_equal(FAKE(f, fs_op_open, ino, &fi), 0);
+	fi = f->req.fi;
+	assert_int_equal(FAKE(f, fs_op_unlink, ROOT, "a"), 0);
+	assert_int_equal(FAKE(f, fs_op_getxattr, ino, "user.a", 8), 0);
+	assert_answer(f, "1", 1);
+	assert_int_equal(set(f, ino, "user.a", "2"), 0);
+	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
+}
+
+static void list_as(struct fuse_fake *f, uid_t uid, pid_t pid, uint64_t ino)
+{
+	fuse_req_t req = fuse_fake_request(f);
+
+	f->req.ctx.uid = uid;
+	f->req.ctx.pid = pid;
+	fs_op_listxattr(req, ino, 100);
+	assert_int_equal(fuse_fake_wait(f), 0);
+}
+
+static void only_administrators_see_trusted_names(void **state)
+{
+	static const char all[] = "trusted.a\0trusted.b\0user.a";
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "a", "1");
+
+	assert_int_equal(set(f, ino, "trusted.a", "1"), 0);
+	assert_int_equal(set(f, ino, "user.a", "1"), 0);
+	assert_int_equal(set(f, ino, "trusted.b", "1"), 0);
+	list_as(f, 0, 0, ino); /* Its capabilities are not visible. */
+	assert_answer(f, "user.a", 7);
+	list_as(f, NOBODY, getpid(), ino); /* As setfsuid(2) leaves it. */
+	if (process_is_admin(getpid())) {
+		assert_answer(f, all, sizeof(all));
+	} else {
+		assert_answer(f, "user.a", 7);
+	}
+}
+
+static void a_refusal_names_the_file(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t ino = fuse_fake_file(f, "a", "1");
+	char *text;
+
+	assert_int_equal(
+		FAKE(f, fs_op_setxattr, ino, "user.a", "1", 1, XATTR_REPLACE),
+		ENODATA);
+	text = refusals_text(&f->fs->refusals, 0);
+	assert_string_equal(text, ""); /* That was an answer. */
+	free(text);
+	assert_int_equal(set(f, ino, "user.a", "1"), 0);
+	assert_int_equal(
+		FAKE(f, fs_op_setxattr, ino, "user.a", "1", 1, XATTR_CREATE),
+		EEXIST);
+	text = refusals_text(&f->fs->refusals, 0);
+	assert_non_null(strstr(text, " set an attribute of /a: file exists"));
+	free(text);
+}
+
+#define TEST(name)                                                             \
+	cmocka_unit_test_setup_teardown(name, fuse_fake_set_up,                \
+					fuse_fake_tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(attributes_are_set_read_listed_and_removed),
+		TEST(room_is_asked_for_and_checked),
+		TEST(flags_and_limits_are_those_of_setxattr),
+		TEST(of_a_file_that_is_gone_they_are_stale),
+		TEST(what_does_not_exist_here_is_answered_at_once),
+		TEST(virtual_files_have_none),
+		TEST(a_file_that_is_not_made_yet_is_made_for_one),
+		TEST(an_unlinked_file_keeps_them_while_it_is_open),
+		TEST(only_administrators_see_trusted_names),
+		TEST(a_refusal_names_the_file),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,127 @@
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <poll.h>
+#include <stdlib.h>
+
+#include "fs/request/workqueue.h"
+#include "store/base/check.h"
+
+enum { DEADLINE_MS = 60000, MANY = 1000 };
+
+struct fixture {
+	struct sweep sweep;
+	_Atomic unsigned done;
+	_Atomic unsigned ticks;
+	_Atomic unsigned ticking;
+	_Atomic unsigned overlaps;
+};
+
+struct item {
+	struct work work;
+	struct fixture *f;
+};
+
+static void tick(void *ctx)
+{
+	struct fixture *f = ctx;
+
+	if (f->ticking++ != 0) {
+		f->overlaps++;
+	}
+	f->ticks++;
+	f->ticking--;
+}
+
+static void run(struct work *work)
+{
+	struct item *item = CONTAINER_OF(work, struct item, work);
+
+	item->f->done++;
+	free(item); /* That is allowed. */
+}
+
+static int set_up(void **state)
+{
+	struct fixture *f = check_calloc(1, sizeof(*f));
+
+	sweep_init(&f->sweep, tick, f);
+	assert_int_equal(sweep_start(&f->sweep), 0);
+	*state = f;
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	struct fixture *f = *state;
+
+	sweep_stop(&f->sweep);
+	sweep_fini(&f->sweep);
+	free(f);
+	return 0;
+}
+
+static void post(struct fixture *f)
+{
+	struct item *item = check_calloc(1, sizeof(*item));
+
+	item->work.run = run;
+	item->f = f;
+	sweep_post(&f->sweep, &item->work);
+}
+
+static void each_work_is_done_once(void **state)
+{
+	struct fixture *f = *state;
+	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
+	unsigned i;
+
+	for (i = 0; i < MANY; i++) {
+		post(f);
+	}
+	while (f->done < MANY && clock_ms() < deadline_ms) {
+		(void)poll(NULL, 0, 1);
+	}
+	assert_int_equal(f->done, MANY);
+}
+
+static void stopping_does_what_is_queued(void **state)
+{
+	struct fixture *f = *state;
+	unsigned i;
+
+	for (i = 0; i < MANY; i++) {
+		post(f);
+	}
+	sweep_stop(&f->sweep);
+	assert_int_equal(f->done, MANY);
+}
+
+static void it_ticks_one_at_a_time(void **state)
+{
+	struct fixture *f = *state;
+	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
+
+	while (f->ticks < 3 && clock_ms() < deadline_ms) {
+		(void)poll(NULL, 0, 1);
+	}
+	assert_true(f->ticks >= 3);
+	assert_int_equal(f->overlaps, 0);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(each_work_is_done_once),
+		TEST(stopping_does_what_is_queued),
+		TEST(it_ticks_one_at_a_time),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

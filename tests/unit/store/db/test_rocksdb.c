@@ -1,0 +1,456 @@
+/*
+ * store/db: its contract, and what RocksDB says put into our words. That files
+ * are damaged is for test_store.c.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <glob.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include <rocksdb/c.h>
+
+#include "store/base/check.h"
+#include "store/db/db.h"
+#include "tests/lib/fixtures/db_contract.h"
+#include "tests/lib/fixtures/tempdir.h"
+
+static const char *said; /* NULL: the real one answers. */
+
+/* The linker puts it in the place of the real one (--wrap). */
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+void __wrap_rocksdb_write(rocksdb_t *db, const rocksdb_writeoptions_t *options,
+			  rocksdb_writebatch_t *batch, char **message);
+void __real_rocksdb_write(rocksdb_t *db, const rocksdb_writeoptions_t *options,
+			  rocksdb_writebatch_t *batch, char **message);
+
+void __wrap_rocksdb_write(rocksdb_t *db, const rocksdb_writeoptions_t *options,
+			  rocksdb_writebatch_t *batch, char **message)
+{
+	if (said == NULL) {
+		__real_rocksdb_write(db, options, batch, message);
+	} else {
+		*message = strdup(said);
+	}
+}
+
+static uint64_t failures; /* That RocksDB counts, besides the real ones. */
+
+int __wrap_rocksdb_property_int(rocksdb_t *db, const char *name, uint64_t *out);
+int __real_rocksdb_property_int(rocksdb_t *db, const char *name, uint64_t *out);
+
+int __wrap_rocksdb_property_int(rocksdb_t *db, const char *name, uint64_t *out)
+{
+	assert_int_equal(__real_rocksdb_property_int(db, name, out), 0);
+	*out += strstr(name, "background-errors") != NULL ? failures : 0;
+	return 0;
+}
+
+static uint64_t now_ms;
+
+uint64_t __wrap_clock_ms(void);
+
+uint64_t __wrap_clock_ms(void)
+{
+	return now_ms;
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+static void what_rocksdb_says_is_translated(void **state)
+{
+	static const struct {
+		const char *said;
+		int rv;
+		enum err_exit exit_status;
+		const char *text;
+	} all[] = {
+		{"IO error: No space left on device: While appending to file",
+		 -ENOSPC, ERR_EXIT_FAILURE, "No space left"},
+		{"IO error: Input/output error: While appending to file", -EIO,
+		 ERR_EXIT_FAILURE, "Input/output"},
+		{"Corruption: block checksum mismatch in /x/000012.sst",
+		 -EBADMSG, ERR_EXIT_CORRUPT, "/x/000012.sst"},
+		{"IO error: No such file or directory: /x/000012.ldb", -EBADMSG,
+		 ERR_EXIT_CORRUPT, "/x/000012.sst"},
+		{"IO error: No such file or directory: /x/MANIFEST-000004",
+		 -EBADMSG, ERR_EXIT_CORRUPT, "CURRENT"},
+	};
+	char dir[TEMPDIR_MAX];
+	struct db_config config = {.dir = dir, .buffer_bytes = 1 << 20};
+	struct db_batch *batch = db_batch_new();
+	struct db *db;
+	struct err err;
+	size_t i;
+
+	(void)state;
+	tempdir_create(dir);
+	assert_int_equal(db_open(&db, &config, &err), 0);
+	for (i = 0; i < ARRAY_SIZE(all); i++) {
+		said = all[i].said;
+		assert_int_equal(db_write(db, batch, &err), all[i].rv);
+		assert_int_equal(err.exit_status, all[i].exit_status);
+		assert_non_null(strstr(err.text, all[i].text));
+		assert_non_null(strstr(err.text, dir));
+	}
+	said = NULL;
+	assert_int_equal(db_write(db, batch, &err), 0);
+	db_batch_free(batch);
+	db_close(db);
+	tempdir_remove(dir);
+}
+
+/* RocksDB opens with a smaller buffer than the one that it is to have. */
+static void what_fits_into_the_buffer_stays_there(void **state)
+{
+	static const char value[64 * 1024];
+	char dir[TEMPDIR_MAX];
+	struct db_config config = {.dir = dir, .buffer_bytes = 8 << 20};
+	struct db *db;
+	struct err err;
+
+	(void)state;
+	tempdir_create(dir);
+	assert_int_equal(db_open(&db, &config, &err), 0);
+	for (int i = 0; i < 64; i++) {
+		struct db_batch *batch = db_batch_new();
+
+		db_batch_put(batch, &i, sizeof(i), value, sizeof(value));
+		assert_int_equal(db_write(db, batch, &err), 0);
+		db_batch_free(batch);
+	}
+	assert_true(db_unflushed_bytes(db) > 64 * sizeof(value));
+	assert_int_equal(db_disk_bytes(db), 0);
+	db_close(db);
+	tempdir_remove(dir);
+}
+
+/* RocksDB has written this line into the newest file of its options. */
+static void assert_option(const char *dir, const char *line)
+{
+	char text[TEMPDIR_MAX + 64];
+	glob_t found;
+	FILE *f;
+
+	(void)snprintf(text, sizeof(text), "%s/OPTIONS-*", dir);
+	assert_int_equal(glob(text, 0, NULL, &found), 0);
+	f = fopen(found.gl_pathv[found.gl_pathc - 1], "re");
+	assert_non_null(f);
+	do {
+		assert_non_null(fgets(text, sizeof(text), f));
+	} while (strstr(text, line) == NULL);
+	(void)fclose(f);
+	globfree(&found);
+}
+
+static void a_backlog_is_counted_and_worked_off(void **state)
+{
+	static const char value[64 * 1024];
+	char dir[TEMPDIR_MAX];
+	struct db_config config = {.dir = dir, .buffer_bytes = 8 << 20};
+	struct db_batch *batch = db_batch_new();
+	struct db *db;
+	struct err err;
+
+	(void)state;
+	tempdir_create(dir);
+	assert_int_equal(db_open(&db, &config, &err), 0);
+	db_compact_itself(db, DB_ITSELF_STRICT);
+	assert_option(dir, "level0_stop_writes_trigger=36\n");
+	db_compact_itself(db, DB_ITSELF_NOT);
+	db_batch_put(batch, "k", 1, value, sizeof(value));
+	for (int i = 0; i < DB_LENIENT_FILES / 2; i++) {
+		assert_int_equal(db_write(db, batch, &err), 0);
+		assert_int_equal(db_flush(db, &err), 0);
+	}
+	assert_int_equal(db_backlog(db).files, DB_LENIENT_FILES / 2);
+	assert_int_equal(db_backlog(db).bytes, db_disk_bytes(db));
+	db_compact_itself(db, DB_ITSELF_LENIENT);
+	assert_option(dir, "level0_slowdown_writes_trigger=160\n");
+	assert_option(dir, "level0_stop_writes_trigger=176\n");
+	assert_int_equal(db_write(db, batch, &err), 0);
+	for (int ms = 0; db_backlog(db).files > 0; ms++) {
+		assert_true(ms < 60 * 1000);
+		(void)usleep(1000);
+	}
+	db_batch_free(batch);
+	db_close(db);
+	tempdir_remove(dir);
+}
+
+/* That RocksDB relents then takes a full disk:
+ * tests/integration/faults/full_backlog.sh. */
+static void after_a_failure_a_tiny_compaction_comes_first(void **state)
+{
+	char dir[TEMPDIR_MAX];
+	struct db_config config = {.dir = dir, .buffer_bytes = 1 << 20};
+	struct db_batch *batch = db_batch_new();
+	struct db *db;
+
+	(void)state;
+	tempdir_create(dir);
+	assert_int_equal(db_open(&db, &config, NULL), 0);
+	assert_true(db_compact_prepare(db));
+	failures = 1;
+	assert_false(db_compact(db, 'k', DB_COMPACT_NEW));
+	db_batch_put(batch, "k", 1, "v", 1);
+	assert_int_equal(db_write(db, batch, NULL), 0);
+	assert_false(db_compact_prepare(db));
+	now_ms += 5000;
+	assert_false(db_compact_prepare(db));
+	assert_int_equal(db_sequence(db), 2);
+	assert_int_equal(db_flush(db, NULL), 0);
+	assert_int_equal(db_backlog(db).files, 1); /* Ours alone. */
+	now_ms += 5000;
+	assert_true(db_compact_prepare(db));
+	assert_true(db_compact(db, 'k', DB_COMPACT_NEW));
+	assert_int_equal(db_backlog(db).files, 0);
+	failures = 0;
+	db_batch_free(batch);
+	db_close(db);
+	tempdir_remove(dir);
+}
+
+static void put_key(struct db *db, char key)
+{
+	struct db_batch *batch = db_batch_new();
+
+	db_batch_put(batch, &key, 1, "v", 1);
+	assert_int_equal(db_write(db, batch, NULL), 0);
+	db_batch_free(batch);
+}
+
+/* Whether the pipe of a logger holds a line with this text. Empties it. */
+static bool has_logged(int fd, const char *text)
+{
+	char lines[4096] = "";
+
+	(void)!read(fd, lines, sizeof(lines) - 1);
+	return strstr(lines, text) != NULL;
+}
+
+static void failed_compactions_are_logged_once(void **state)
+{
+	char dir[TEMPDIR_MAX];
+	struct logger logger = {.level = LOGGER_INFO};
+	struct db_config config = {
+		.dir = dir, .buffer_bytes = 1 << 20, .logger = &logger};
+	struct db *db;
+	int fds[2];
+
+	(void)state;
+	assert_int_equal(pipe2(fds, O_NONBLOCK | O_CLOEXEC), 0);
+	logger.fd = fds[1];
+	tempdir_create(dir);
+	assert_int_equal(db_open(&db, &config, NULL), 0);
+	assert_true(db_compact(db, 'k', DB_COMPACT_NEW));
+	assert_false(has_logged(fds[0], "compaction-failed"));
+	failures = 1;
+	assert_false(db_compact(db, 'k', DB_COMPACT_NEW));
+	assert_true(has_logged(fds[0], "warning compaction-failed"));
+	(void)db_backlog(db);
+	assert_false(has_logged(fds[0], "compaction-failed"));
+	failures = 2; /* One of RocksDB's own. */
+	(void)db_backlog(db);
+	assert_true(has_logged(fds[0], "compaction-failed"));
+
+	/* The flush before the tiny compaction has no directory to write to. */
+	put_key(db, 0);
+	tempdir_remove(dir);
+	assert_false(db_compact_prepare(db));
+	assert_true(has_logged(fds[0], "No such file or directory"));
+	failures = 0;
+	db_close(db);
+	(void)close(fds[0]);
+	(void)close(fds[1]);
+}
+
+/* ---- The format of tables -------------------------------------------- */
+
+enum { FOOTER_BYTES = 53, FORMAT_AT = 41, CHECKSUM_XXH3 = 4, TABLES = 40 };
+
+static void find_tables(const char *dir, glob_t *found)
+{
+	char pattern[TEMPDIR_MAX + 8];
+
+	(void)snprintf(pattern, sizeof(pattern), "%s/*.sst", dir);
+	assert_int_equal(glob(pattern, 0, NULL, found), 0);
+}
+
+static void assert_pinned_format(const char *dir)
+{
+	uint8_t footer[FOOTER_BYTES];
+	glob_t found;
+
+	find_tables(dir, &found);
+	for (size_t i = 0; i < found.gl_pathc; i++) {
+		FILE *f = fopen(found.gl_pathv[i], "re");
+
+		assert_non_null(f);
+		assert_int_equal(fseek(f, -FOOTER_BYTES, SEEK_END), 0);
+		assert_int_equal(fread(footer, FOOTER_BYTES, 1, f), 1);
+		(void)fclose(f);
+		assert_int_equal(footer[0], CHECKSUM_XXH3);
+		assert_memory_equal(footer + FORMAT_AT, "\5\0\0\0", 4);
+	}
+	globfree(&found);
+}
+
+static void patch_footer(const char *path, long at, const char bytes[4])
+{
+	FILE *f = fopen(path, "r+e");
+
+	assert_non_null(f);
+	assert_int_equal(fseek(f, at - FOOTER_BYTES, SEEK_END), 0);
+	assert_int_equal(fwrite(bytes, 4, 1, f), 1);
+	assert_int_equal(fclose(f), 0);
+}
+
+/* RocksDB 7.8 must be able to read them, whichever version writes them. */
+static void tables_have_the_pinned_format(void **state)
+{
+	char dir[TEMPDIR_MAX];
+	struct db_config config = {.dir = dir, .buffer_bytes = 1 << 20};
+	struct db *db;
+
+	(void)state;
+	tempdir_create(dir);
+	assert_int_equal(db_open(&db, &config, NULL), 0);
+	put_key(db, 1);
+	assert_int_equal(db_flush(db, NULL), 0);
+	assert_pinned_format(dir);
+	assert_option(dir, "format_version=5\n");
+	db_close(db);
+	tempdir_remove(dir);
+}
+
+/* Makes TABLES tables of one key each below level 0, with RocksDB alone. */
+static void write_tables(const char *dir, int format)
+{
+	rocksdb_block_based_table_options_t *table =
+		rocksdb_block_based_options_create();
+	rocksdb_writeoptions_t *no_wal = rocksdb_writeoptions_create();
+	rocksdb_options_t *options = rocksdb_options_create();
+	char *message = NULL;
+	rocksdb_t *rocksdb;
+
+	rocksdb_block_based_options_set_format_version(table, format);
+	rocksdb_options_set_block_based_table_factory(options, table);
+	rocksdb_options_set_create_if_missing(options, 1);
+	rocksdb_writeoptions_disable_WAL(no_wal, 1);
+	rocksdb = rocksdb_open(options, dir, &message);
+	assert_null(message);
+	for (int i = 0; i < TABLES; i++) {
+		const char key = (char)i;
+
+		rocksdb_put(rocksdb, no_wal, &key, 1, "v", 1, &message);
+		assert_null(message);
+		rocksdb_compact_range(rocksdb, &key, 1, &key, 1);
+	}
+	rocksdb_close(rocksdb);
+	rocksdb_options_destroy(options);
+	rocksdb_writeoptions_destroy(no_wal);
+	rocksdb_block_based_options_destroy(table);
+}
+
+/* Format 4 stands in for format 6, which RocksDB 7.8 cannot write. */
+static void tables_of_another_format_are_rewritten(void **state)
+{
+	char dir[TEMPDIR_MAX];
+	struct db_config config = {
+		.dir = dir, .buffer_bytes = 1 << 20, .rewrite_tables = true};
+	struct db_value value;
+	struct db *db;
+
+	(void)state;
+	tempdir_create(dir);
+	write_tables(dir, 4);
+	assert_int_equal(db_open(&db, &config, NULL), 0);
+	for (int i = 0; i < TABLES; i++) {
+		const char key = (char)i;
+
+		assert_int_equal(db_get(db, NULL, &key, 1, &value, NULL), 0);
+		db_value_free(&value);
+	}
+	db_close(db);
+	assert_pinned_format(dir);
+	tempdir_remove(dir);
+}
+
+/* The last table is one that RocksDB does not open by itself. */
+static void an_unsupported_format_is_not_corruption(void **state)
+{
+	char dir[TEMPDIR_MAX];
+	struct db_config config = {.dir = dir, .buffer_bytes = 1 << 20};
+	const char *last;
+	struct err err;
+	struct db *db;
+	glob_t found;
+
+	(void)state;
+	tempdir_create(dir);
+	write_tables(dir, 5);
+	find_tables(dir, &found);
+	assert_int_equal(found.gl_pathc, TABLES);
+	last = found.gl_pathv[TABLES - 1];
+	patch_footer(last, FORMAT_AT, "\x45\0\0\0"); /* A flipped bit. */
+	assert_int_equal(db_open(&db, &config, &err), -EBADMSG);
+	patch_footer(last, 1, "\x3e\0\x7a\0"); /* As in formats from 6 on. */
+	for (config.use = DB_CHANGE; config.use <= DB_VERIFY; config.use++) {
+		assert_int_equal(db_open(&db, &config, &err), -EOPNOTSUPP);
+		assert_int_equal(err.exit_status, ERR_EXIT_MISMATCH);
+		assert_non_null(strstr(err.text, last));
+	}
+	globfree(&found);
+	tempdir_remove(dir);
+}
+
+/* As versions before this one made them. */
+static void several_column_families_are_refused(void **state)
+{
+	char dir[TEMPDIR_MAX];
+	struct db_config config = {.dir = dir, .buffer_bytes = 1 << 20};
+	rocksdb_options_t *options = rocksdb_options_create();
+	char *message = NULL;
+	rocksdb_t *rocksdb;
+	struct db *db;
+	struct err err;
+
+	(void)state;
+	tempdir_create(dir);
+	rocksdb_options_set_create_if_missing(options, 1);
+	rocksdb = rocksdb_open(options, dir, &message);
+	assert_null(message);
+	rocksdb_column_family_handle_destroy(rocksdb_create_column_family(
+		rocksdb, options, "inode", &message));
+	assert_null(message);
+	rocksdb_close(rocksdb);
+	rocksdb_options_destroy(options);
+	assert_int_equal(db_open(&db, &config, &err), -EOPNOTSUPP);
+	assert_int_equal(err.exit_status, ERR_EXIT_MISMATCH);
+	assert_non_null(strstr(err.text, "another version"));
+	tempdir_remove(dir);
+}
+
+int main(void)
+{
+	const struct CMUnitTest more[DB_CONTRACT_MORE] = {
+		cmocka_unit_test(what_rocksdb_says_is_translated),
+		cmocka_unit_test(what_fits_into_the_buffer_stays_there),
+		cmocka_unit_test(a_backlog_is_counted_and_worked_off),
+		cmocka_unit_test(after_a_failure_a_tiny_compaction_comes_first),
+		cmocka_unit_test(failed_compactions_are_logged_once),
+		cmocka_unit_test(tables_have_the_pinned_format),
+		cmocka_unit_test(tables_of_another_format_are_rewritten),
+		cmocka_unit_test(an_unsupported_format_is_not_corruption),
+		cmocka_unit_test(several_column_families_are_refused),
+	};
+
+	return db_contract_run(more);
+}

@@ -1,0 +1,386 @@
+/* store/applier: committed entries reach the store in order, on one thread. */
+#include <errno.h>
+#include <poll.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "store/base/check.h"
+#include "store/fsm/applier.h"
+#include "tests/lib/fixtures/store_fixture.h"
+
+enum { ROOT = STORE_ROOT_INO, DEADLINE_MS = 60000 };
+
+/* What the callbacks were told; CHECK, since they run on another thread. */
+struct watch {
+	struct store_fixture *f;
+	struct applier *applier;
+	struct mutex lock;
+	struct cond cond;
+	uint64_t last_index;
+	uint32_t commands;
+	int last_verdict;
+	int faults;
+	int fault;
+	uint64_t fault_index;
+	pthread_t by;      /* Who has applied the last one. */
+	pthread_t deletes; /* Who has asked whether a file is open. */
+};
+
+static void applied(void *ctx, const struct entry *entry,
+		    const struct command_result *results, uint32_t n)
+{
+	struct watch *w = ctx;
+
+	assert_on_apply();
+	mutex_lock(&w->lock);
+	CHECK(w->last_index == 0 || entry->index == w->last_index + 1);
+	CHECK(store_applied_index(w->f->store) == entry->index);
+	CHECK(w->faults == 0);
+	w->last_index = entry->index;
+	w->by = pthread_self();
+	w->commands += n;
+	w->last_verdict = n > 0 ? results[n - 1].verdict : 0;
+	cond_signal(&w->cond);
+	mutex_unlock(&w->lock);
+}
+
+static void failed(void *ctx, const struct entry *entry, int rv)
+{
+	struct watch *w = ctx;
+
+	assert_on_apply();
+	mutex_lock(&w->lock);
+	w->faults++;
+	w->fault = rv;
+	w->fault_index = entry->index;
+	cond_signal(&w->cond);
+	mutex_unlock(&w->lock);
+}
+
+static bool is_open(void *ctx, uint64_t ino)
+{
+	struct watch *w = ctx;
+
+	(void)ino;
+	mutex_lock(&w->lock);
+	w->deletes = pthread_self();
+	mutex_unlock(&w->lock);
+	return false;
+}
+
+static int set_up(void **state)
+{
+	struct watch *w = check_calloc(1, sizeof(*w));
+	struct applier_config config = {
+		.ctx = w,
+		.applied_cb = applied,
+		.fault_cb = failed,
+	};
+
+	w->f = fixture_new();
+	fixture_close(w->f);
+	w->f->config.is_open_cb = is_open;
+	w->f->config.ctx = w;
+	fixture_open(w->f);
+	mutex_init(&w->lock);
+	cond_init(&w->cond);
+	config.store = w->f->store;
+	assert_int_equal(applier_open(&w->applier, &config), 0);
+	*state = w;
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	struct watch *w = *state;
+
+	applier_close(w->applier);
+	cond_fini(&w->cond);
+	mutex_fini(&w->lock);
+	fixture_free(w->f);
+	free(w);
+	return 0;
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+static struct entry *mkdir_entry(struct watch *w, const char *name)
+{
+	struct command cmd = {.type = COMMAND_MKDIR,
+			      .parent = ROOT,
+			      .name = name,
+			      .name_len = (uint16_t)strlen(name)};
+
+	return fixture_entry(w->f, &cmd, 1);
+}
+
+static void wait_for(struct watch *w, uint64_t index)
+{
+	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
+	int rv = 0;
+
+	mutex_lock(&w->lock);
+	while (w->last_index < index && w->faults == 0 && rv == 0) {
+		rv = cond_wait_until(&w->cond, &w->lock, deadline_ms);
+	}
+	mutex_unlock(&w->lock);
+	assert_int_equal(rv, 0);
+}
+
+static void an_entry_is_applied_and_told(void **state)
+{
+	struct watch *w = *state;
+	struct entry *entry = mkdir_entry(w, "d");
+
+	applier_push(w->applier, entry);
+	wait_for(w, entry->index);
+	assert_int_equal(w->commands, 1);
+	assert_int_equal(w->last_verdict, 0);
+	assert_true(fixture_lookup(w->f, ROOT, "d") != 0);
+	applier_close(w->applier);
+	w->applier = NULL;
+	assert_int_equal(atomic_load(&entry->refs), 1);
+	entry_unref(entry);
+}
+
+static void closing_applies_what_is_queued(void **state)
+{
+	struct watch *w = *state;
+	struct entry *barrier;
+	int i;
+
+	for (i = 0; i < 1000; i++) {
+		struct entry *entry = mkdir_entry(w, "d");
+
+		applier_push(w->applier, entry);
+		entry_unref(entry);
+	}
+	barrier = entry_new(ENTRY_BARRIER, 0);
+	barrier->index = ++w->f->index;
+	applier_push(w->applier, barrier);
+	entry_unref(barrier);
+	applier_close(w->applier);
+	w->applier = NULL;
+	assert_int_equal(w->last_index, w->f->index);
+	assert_int_equal(w->commands, 1000);
+	assert_int_equal(store_applied_index(w->f->store), w->f->index);
+}
+
+static void claim(struct watch *w)
+{
+	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
+
+	while (!applier_claim(w->applier)) { /* Its thread begins, or ends. */
+		assert_true(clock_ms() < deadline_ms);
+		(void)poll(NULL, 0, 1);
+	}
+}
+
+/* A file is made, and has no name any more. */
+static struct entry *unlink_entry(struct watch *w)
+{
+	struct command cmds[] = {
+		{.type = COMMAND_CREATE,
+		 .parent = ROOT,
+		 .name = "k",
+		 .name_len = 1},
+		{.type = COMMAND_UNLINK,
+		 .parent = ROOT,
+		 .name = "k",
+		 .name_len = 1},
+	};
+
+	return fixture_entry(w->f, cmds, 2);
+}
+
+static void wait_until_deleted(struct watch *w)
+{
+	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
+	struct store_usage usage;
+
+	do {
+		assert_true(clock_ms() < deadline_ms);
+		(void)poll(NULL, 0, 1);
+		store_usage(w->f->store, &usage);
+	} while (usage.nameless_inodes > 0);
+}
+
+/* Nothing comes any more, but there is something to be done. */
+static void delete_without_name(struct watch *w, bool helps)
+{
+	struct entry *entry = unlink_entry(w);
+	struct store_usage usage;
+
+	if (helps) {
+		claim(w);
+	}
+	applier_push(w->applier, entry);
+	entry_unref(entry);
+	if (helps) {
+		applier_help(w->applier);
+	}
+	wait_for(w, w->f->index);
+	wait_until_deleted(w);
+	store_usage(w->f->store, &usage);
+	assert_int_equal(usage.inodes, 1);
+}
+
+static void an_idle_thread_deletes_what_has_no_name(void **state)
+{
+	delete_without_name(*state, false);
+	delete_without_name(*state, true); /* It slept without an end. */
+}
+
+static void queued_bytes_are_counted(void **state)
+{
+	struct watch *w = *state;
+	struct entry *entry = mkdir_entry(w, "d");
+	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
+
+	assert_int_equal(applier_queued_bytes(w->applier), 0);
+	mutex_lock(&w->lock); /* The callback waits here. */
+	applier_push(w->applier, entry);
+	assert_int_equal(applier_queued_bytes(w->applier),
+			 sizeof(*entry) + entry->len);
+	mutex_unlock(&w->lock);
+	while (applier_queued_bytes(w->applier) > 0) {
+		assert_true(clock_ms() < deadline_ms);
+		(void)poll(NULL, 0, 1);
+	}
+	entry_unref(entry);
+}
+
+static void a_fault_is_told_once_and_stops_it(void **state)
+{
+	struct watch *w = *state;
+	struct entry *bad = mkdir_entry(w, "a");
+	struct entry *next = mkdir_entry(w, "b");
+
+	bad->data[0] = 99; /* A newer version. */
+	applier_push(w->applier, bad);
+	applier_push(w->applier, next);
+	applier_push(w->applier, next);
+	wait_for(w, bad->index);
+	applier_close(w->applier);
+	w->applier = NULL;
+	assert_int_equal(w->faults, 1);
+	assert_int_equal(w->fault, -EOPNOTSUPP);
+	assert_int_equal(w->fault_index, bad->index);
+	assert_int_equal(w->last_index, 0);
+	assert_int_equal(fixture_lookup(w->f, ROOT, "b"), 0);
+	assert_int_equal(atomic_load(&bad->refs), 1);
+	assert_int_equal(atomic_load(&next->refs), 1);
+	entry_unref(bad);
+	entry_unref(next);
+}
+
+/* ---- Helping ------------------------------------------------------------ */
+
+static void who_has_claimed_applies(void **state)
+{
+	struct watch *w = *state;
+	struct entry *entry = mkdir_entry(w, "d");
+
+	claim(w);
+	assert_false(applier_claim(w->applier));
+	applier_push(w->applier, entry);
+	assert_int_equal(w->last_index, 0);
+	thread_become_log_writer();
+	applier_help(w->applier);
+	assert_ptr_equal(thread_role(), &thread_role_log_writer);
+	assert_int_equal(w->last_index, entry->index);
+	assert_true(pthread_equal(w->by, pthread_self()));
+	entry_unref(entry);
+
+	entry = mkdir_entry(w, "e");
+	applier_push(w->applier, entry); /* As ever. */
+	wait_for(w, entry->index);
+	assert_false(pthread_equal(w->by, pthread_self()));
+	entry_unref(entry);
+}
+
+/* There may be many files, and who helps has other work. */
+static void who_helps_deletes_nothing(void **state)
+{
+	struct watch *w = *state;
+	struct entry *entry = unlink_entry(w);
+	uint64_t due_ms;
+
+	claim(w);
+	applier_push(w->applier, entry);
+	entry_unref(entry);
+	applier_help(w->applier);
+	claim(w);
+	due_ms = clock_ms() + STORE_NAMELESS_MS;
+	while (clock_ms() <= due_ms) {
+		(void)poll(NULL, 0, 10);
+	}
+	entry = mkdir_entry(w, "d");
+	applier_push(w->applier, entry);
+	applier_help(w->applier);
+	assert_int_equal(w->last_index, entry->index);
+	entry_unref(entry);
+	wait_until_deleted(w);
+	mutex_lock(&w->lock);
+	assert_false(pthread_equal(w->deletes, pthread_self()));
+	mutex_unlock(&w->lock);
+}
+
+static void *push_and_close(void *arg)
+{
+	struct watch *w = arg;
+	struct entry *entry = mkdir_entry(w, "d");
+
+	applier_push(w->applier, entry);
+	entry_unref(entry);
+	applier_close(w->applier);
+	return NULL;
+}
+
+static void closing_waits_for_who_has_claimed(void **state)
+{
+	struct watch *w = *state;
+	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
+	pthread_t thread;
+
+	claim(w);
+	assert_int_equal(thread_start(&thread, "close", push_and_close, w), 0);
+	while (applier_queued_bytes(w->applier) == 0) {
+		assert_true(clock_ms() < deadline_ms);
+		(void)poll(NULL, 0, 1);
+	}
+	applier_help(w->applier);
+	assert_int_equal(pthread_join(thread, NULL), 0);
+	w->applier = NULL;
+	assert_int_equal(w->last_index, w->f->index);
+	assert_true(pthread_equal(w->by, pthread_self()));
+}
+
+static void closing_an_idle_one_is_fine(void **state)
+{
+	(void)state;
+	applier_close(NULL);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(an_entry_is_applied_and_told),
+		TEST(closing_applies_what_is_queued),
+		TEST(an_idle_thread_deletes_what_has_no_name),
+		TEST(queued_bytes_are_counted),
+		TEST(a_fault_is_told_once_and_stops_it),
+		TEST(who_has_claimed_applies),
+		TEST(who_helps_deletes_nothing),
+		TEST(closing_waits_for_who_has_claimed),
+		TEST(closing_an_idle_one_is_fine),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,568 @@
+/* store/apply: entries in order, each once, all or nothing, always the same. */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "store/base/check.h"
+#include "tests/lib/fixtures/store_check.h"
+#include "tests/lib/fixtures/store_fixture.h"
+#include "tests/lib/fixtures/store_random.h"
+
+enum { FIRST_INO = STORE_ROOT_INO + 1 };
+
+static int set_up(void **state)
+{
+	*state = fixture_new();
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	fixture_free(*state);
+	return 0;
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+static void assert_dumps_equal(struct store *a, struct store *b)
+{
+	char *x = fixture_dump(a);
+	char *y = fixture_dump(b);
+
+	assert_string_equal(x, y);
+	free(x);
+	free(y);
+}
+
+/* ---- One entry ------------------------------------------------------ */
+
+static void commands_of_an_entry_see_those_before_them(void **state)
+{
+	struct store_fixture *f = *state;
+	struct command cmds[] = {
+		{.type = COMMAND_MKDIR,
+		 .parent = STORE_ROOT_INO,
+		 .name = "d",
+		 .name_len = 1,
+		 .mode = 0700},
+		{.type = COMMAND_CREATE,
+		 .parent = FIRST_INO,
+		 .name = "k",
+		 .name_len = 1,
+		 .data = (const uint8_t *)"one",
+		 .data_len = 3},
+		{.type = COMMAND_WRITE,
+		 .ino = FIRST_INO + 1,
+		 .flags = COMMAND_APPEND,
+		 .data = (const uint8_t *)"two",
+		 .data_len = 3},
+		{.type = COMMAND_RMDIR,
+		 .parent = STORE_ROOT_INO,
+		 .name = "d",
+		 .name_len = 1},
+	};
+
+	assert_int_equal(fixture_apply(f, fixture_entry(f, cmds, 4)), 0);
+	assert_int_equal(f->n, 4);
+	assert_int_equal(f->results[0].verdict, 0);
+	assert_int_equal(f->results[0].inode.ino, FIRST_INO);
+	assert_int_equal(f->results[1].verdict, 0);
+	assert_int_equal(f->results[2].verdict, 0);
+	assert_int_equal(f->results[2].value, 3);
+	assert_int_equal(f->results[2].inode.size, 6);
+	assert_int_equal(f->results[3].verdict, -ENOTEMPTY);
+	fixture_assert_contents(f, FIRST_INO + 1, "onetwo", 6);
+	assert_int_equal(f->results[2].inode.change, f->index);
+	assert_int_equal(f->results[2].inode.mtime_ns, f->time_ns);
+}
+
+static void the_index_and_term_go_with_the_entry(void **state)
+{
+	struct store_fixture *f = *state;
+	struct entry *entry = entry_new(ENTRY_BARRIER, 0);
+
+	entry->index = ++f->index;
+	entry->term = 7;
+	assert_int_equal(fixture_apply(f, entry), 0);
+	assert_int_equal(f->n, 0);
+	assert_int_equal(store_applied_index(f->store), f->index);
+	assert_int_equal(store_applied_term(f->store), 7);
+	fixture_close(f);
+	fixture_open(f);
+	assert_int_equal(store_applied_index(f->store), f->index);
+	assert_int_equal(store_applied_term(f->store), 7);
+}
+
+static void a_change_entry_is_kept_with_its_index(void **state)
+{
+	struct store_fixture *f = *state;
+	struct entry *entry = entry_new(ENTRY_CHANGE, 3);
+	uint64_t index;
+	void *buf;
+	size_t len;
+
+	assert_int_equal(store_membership(f->store, &index, &buf, &len),
+			 -ENOENT);
+	memcpy(entry->data, "a,b", 3);
+	entry->index = ++f->index;
+	assert_int_equal(fixture_apply(f, entry), 0);
+	assert_int_equal(store_membership(f->store, &index, &buf, &len), 0);
+	assert_int_equal(index, f->index);
+	assert_int_equal(len, 3);
+	assert_memory_equal(buf, "a,b", 3);
+	free(buf);
+	assert_int_equal(f->index, 2);
+	fixture_assert_record(f, "meta 6d656d62657273 0200000000000000612c62");
+}
+
+/* After a crash the log holds entries that the database has already. */
+static void a_replayed_entry_changes_nothing(void **state)
+{
+	struct store_fixture *f = *state;
+	struct command cmd = {.type = COMMAND_CREATE,
+			      .parent = STORE_ROOT_INO,
+			      .name = "k",
+			      .name_len = 1};
+	struct entry *entry = fixture_entry(f, &cmd, 1);
+	char *before;
+	char *after;
+
+	assert_int_equal(fixture_apply(f, entry_ref(entry)), 0);
+	before = fixture_dump(f->store);
+	fixture_close(f);
+	fixture_open(f);
+	assert_int_equal(fixture_apply(f, entry), 0);
+	assert_int_equal(f->n, 0);
+	after = fixture_dump(f->store);
+	assert_string_equal(before, after);
+	free(before);
+	free(after);
+}
+
+/* ---- What is refused ------------------------------------------------ */
+
+static void assert_refused_whole(struct store_fixture *f, struct entry *entry,
+				 int want)
+{
+	char *before = fixture_dump(f->store);
+	char *after;
+
+	assert_int_equal(fixture_apply(f, entry), want);
+	after = fixture_dump(f->store);
+	assert_string_equal(before, after);
+	assert_int_equal(store_applied_index(f->store), f->index - 1);
+	free(before);
+	free(after);
+	f->index--; /* The next entry takes its place. */
+	(void)fixture_create(f, STORE_ROOT_INO, "after", "");
+}
+
+static struct entry *two_commands(struct store_fixture *f)
+{
+	struct command cmds[] = {
+		{.type = COMMAND_CREATE,
+		 .parent = STORE_ROOT_INO,
+		 .name = "k",
+		 .name_len = 1},
+		{.type = COMMAND_INO_RESERVE, .count = 1},
+	};
+
+	return fixture_entry(f, cmds, 2);
+}
+
+static void a_newer_command_stops_the_whole_entry(void **state)
+{
+	struct store_fixture *f = *state;
+	struct entry *entry = two_commands(f);
+
+	entry->data[entry->len - 29] = 200; /* The type of the last one. */
+	assert_refused_whole(f, entry, -EOPNOTSUPP);
+}
+
+static void a_newer_batch_is_not_touched(void **state)
+{
+	struct store_fixture *f = *state;
+	struct entry *entry = two_commands(f);
+
+	entry->data[0] = 3;
+	assert_refused_whole(f, entry, -EOPNOTSUPP);
+}
+
+static void a_newer_type_of_entry_is_not_touched(void **state)
+{
+	struct store_fixture *f = *state;
+	struct entry *entry = two_commands(f);
+
+	entry->type = (enum entry_type)4;
+	assert_refused_whole(f, entry, -EOPNOTSUPP);
+}
+
+static void a_damaged_batch_is_not_touched(void **state)
+{
+	struct store_fixture *f = *state;
+	struct entry *entry = two_commands(f);
+
+	entry->len--;
+	assert_refused_whole(f, entry, -EBADMSG);
+}
+
+/* ---- The same everywhere -------------------------------------------- */
+
+static void assert_grants_equal(const struct store *a, const struct store *b)
+{
+	const struct store_grant *x;
+	const struct store_grant *y;
+	size_t n;
+	size_t m;
+
+	x = fixture_grants(a, &n);
+	y = fixture_grants(b, &m);
+	assert_int_equal(n, m);
+	if (n > 0) {
+		assert_memory_equal(x, y, n * sizeof(x[0]));
+	}
+}
+
+/* Applies entry to one store and its copy to the other; results are equal. */
+static void apply_to_both(struct store_fixture *a, struct store_fixture *b,
+			  struct store_random *r)
+{
+	struct entry *entry = random_entry(r);
+	uint32_t i;
+
+	assert_int_equal(fixture_apply(a, entry_ref(entry)), 0);
+	assert_int_equal(fixture_apply(b, entry), 0);
+	assert_int_equal(a->n, b->n);
+	for (i = 0; i < a->n; i++) {
+		const struct command_result *x = &a->results[i];
+		const struct command_result *y = &b->results[i];
+
+		assert_int_equal(x->session, y->session);
+		assert_int_equal(x->seq, y->seq);
+		assert_int_equal(x->ended, y->ended);
+		assert_int_equal(x->nameless, y->nameless);
+		if (x->nameless) {
+			continue; /* One of them may not have it any more. */
+		}
+		assert_int_equal(x->verdict, y->verdict);
+		assert_int_equal(x->duplicate, y->duplicate);
+		assert_int_equal(x->value, y->value);
+		assert_memory_equal(&x->inode, &y->inode, sizeof(x->inode));
+	}
+	assert_grants_equal(a->store, b->store);
+	random_learn(r, a->results, a->n);
+	fixture_sweep(b);
+}
+
+static void run_two_stores(uint64_t seed, int entries)
+{
+	struct store_fixture *a = fixture_new_closed();
+	struct store_fixture *b = fixture_new_closed();
+	struct store_random *r = check_malloc(sizeof(*r));
+	uint64_t index;
+	int i;
+
+	print_message("# seed %llu\n", (unsigned long long)seed);
+	random_init(r, seed);
+	fixture_open(a);
+	fixture_open(b);
+	for (i = 0; i < entries; i++) {
+		apply_to_both(a, b, r);
+		if (i % 97 == 96) {
+			fixture_close(b);
+			fixture_open(b);
+		}
+		if (i % 53 == 52) {
+			assert_int_equal(store_flush(b->store, &index), 0);
+			assert_int_equal(index, r->index);
+		}
+	}
+	assert_dumps_equal(a->store, b->store);
+	store_check(a->store);
+	fixture_close(a);
+	fixture_open(a);
+	assert_dumps_equal(a->store, b->store);
+	free(r);
+	fixture_free(a);
+	fixture_free(b);
+}
+
+static void equal_entries_make_equal_stores(void **state)
+{
+	(void)state;
+	run_two_stores(1, 700);
+	run_two_stores(2, 700);
+	run_two_stores(3, 700);
+}
+
+/* A store, and all entries that it was given. */
+struct history {
+	struct store_fixture *store;
+	struct entry **entries; /* Number i has index i + 1. */
+	uint64_t n;
+	char flushed[TEMPDIR_MAX + 16]; /* The database as of the last flush. */
+	uint64_t flushed_index;
+	bool is_kept; /* There is one. */
+	unsigned restarts;
+	unsigned replayed; /* Entries that were not new to it. */
+};
+
+static void keep_flushed(struct history *h)
+{
+	fixture_close(h->store);
+	if (h->is_kept) {
+		tempdir_remove(h->flushed);
+	}
+	tempdir_copy(h->store->db, h->flushed);
+	fixture_open(h->store);
+	h->flushed_index = store_applied_index(h->store->store);
+	h->is_kept = true;
+}
+
+/* What was not flushed is gone. */
+static void lose_unflushed(struct history *h)
+{
+	fixture_close(h->store);
+	tempdir_remove(h->store->db);
+	tempdir_copy(h->flushed, h->store->db);
+	fixture_open(h->store);
+	assert_int_equal(store_applied_index(h->store->store),
+			 h->flushed_index);
+}
+
+/* As after a start: the log has what the store lacks, and more before that. */
+static void replay(struct history *h, struct store_random *r)
+{
+	uint64_t applied = store_applied_index(h->store->store);
+	uint64_t i = applied - random_below(r, applied + 1);
+
+	for (; i < h->n; i++) {
+		assert_int_equal(
+			fixture_apply(h->store, entry_ref(h->entries[i])), 0);
+		h->replayed += i < applied ? 1 : 0;
+		assert_true(i >= applied || h->store->n == 0);
+	}
+	h->restarts++;
+}
+
+static void restart_somehow(struct history *h, struct store_random *chance)
+{
+	switch (random_below(chance, 4)) {
+	case 0:
+		lose_unflushed(h);
+		replay(h, chance);
+		break;
+	case 1:
+		fixture_close(h->store);
+		fixture_open(h->store);
+		replay(h, chance);
+		break;
+	case 2:
+		keep_flushed(h);
+		break;
+	default:
+		break;
+	}
+}
+
+/* One store is never restarted, the other again and again, in each way. */
+static void run_with_restarts(uint64_t seed, unsigned entries)
+{
+	struct store_fixture *steady = fixture_new_closed();
+	struct store_random *r = check_malloc(sizeof(*r));
+	struct store_random *chance = check_malloc(sizeof(*chance));
+	struct history h = {.store = fixture_new_closed()};
+
+	print_message("# seed %llu\n", (unsigned long long)seed);
+	h.entries = check_calloc(entries, sizeof(struct entry *));
+	(void)snprintf(h.flushed, sizeof(h.flushed), "%s/flushed",
+		       h.store->dir);
+	random_init(r, seed);
+	random_init(chance, seed + 1000);
+	fixture_open(steady);
+	fixture_open(h.store);
+	keep_flushed(&h);
+	while (h.n < entries) {
+		h.entries[h.n] = random_entry(r);
+		assert_int_equal(
+			fixture_apply(steady, entry_ref(h.entries[h.n])), 0);
+		assert_int_equal(
+			fixture_apply(h.store, entry_ref(h.entries[h.n])), 0);
+		h.n++;
+		random_learn(r, steady->results, steady->n);
+		if (h.n % 20 == 0) {
+			restart_somehow(&h, chance);
+		}
+	}
+	assert_dumps_equal(steady->store, h.store->store);
+	lose_unflushed(&h);
+	replay(&h, chance);
+	assert_dumps_equal(steady->store, h.store->store);
+	store_check(h.store->store);
+	assert_true(h.restarts > 3 && h.replayed > 0);
+	while (h.n > 0) {
+		entry_unref(h.entries[--h.n]);
+	}
+	free(h.entries);
+	free(chance);
+	free(r);
+	fixture_free(h.store);
+	fixture_free(steady);
+}
+
+static void stores_are_equal_however_they_were_restarted(void **state)
+{
+	(void)state;
+	for (uint64_t seed = 1; seed <= 5; seed++) {
+		run_with_restarts(seed, 400);
+	}
+}
+
+/* Every verdict and every type must have come up: else the test is blind. */
+static void random_entries_reach_every_rule(void **state)
+{
+	static const int verdicts[] = {
+		0,          -EEXIST, -ENOENT,     -EISDIR,  -ENOTDIR,
+		-ENOTEMPTY, -EFBIG,  -EINVAL,     -ESTALE,  -EALREADY,
+		-ENOSPC,    -EPERM,  -EOPNOTSUPP, -ENODATA,
+	};
+	struct store_fixture *f = fixture_new_closed();
+	struct store_random *r = check_malloc(sizeof(*r));
+	unsigned types = 0;
+	unsigned seen = 0;
+	unsigned duplicates = 0;
+	unsigned nameless = 0;
+	size_t grants = 0;
+	uint32_t j;
+	size_t k;
+	int i;
+
+	(void)state;
+	random_init(r, 1);
+	fixture_open(f);
+	for (i = 0; i < 1500; i++) {
+		assert_int_equal(fixture_apply(f, random_entry(r)), 0);
+		for (j = 0; j < f->n; j++) {
+			const struct command_result *result = &f->results[j];
+
+			if (result->verdict == 0) {
+				types |= 1U << r->cmds[j].type;
+			}
+			for (k = 0; k < ARRAY_SIZE(verdicts); k++) {
+				seen |= (verdicts[k] == result->verdict ? 1U
+									: 0U)
+					<< k;
+			}
+			duplicates += result->duplicate ? 1 : 0;
+			nameless += result->nameless && result->verdict == 0
+					    ? 1
+					    : 0;
+		}
+		random_learn(r, f->results, f->n);
+		(void)fixture_grants(f->store, &k);
+		grants += k;
+	}
+	assert_int_equal(seen, (1U << ARRAY_SIZE(verdicts)) - 1);
+	types |= 1U << 2; /* That number is reserved. */
+	assert_int_equal(types, (1U << (COMMAND_LOCK_CANCEL + 1)) - 2);
+	assert_true(duplicates > 20);
+	assert_true(grants > 10);
+	assert_true(nameless > 10);
+	free(r);
+	fixture_free(f);
+}
+
+/* ---- What was changed ----------------------------------------------- */
+
+struct told {
+	struct store_fixture *f;
+	char text[256]; /* " 2" an inode, " 1/k" a name in directory 1. */
+};
+
+/* struct store_config's changed_cb. */
+static void note_change(void *ctx, const struct store_change *change)
+{
+	struct told *told = ctx;
+	size_t used = strlen(told->text);
+
+	(void)snprintf(told->text + used, sizeof(told->text) - used,
+		       " %llu%s%.*s", (unsigned long long)change->ino,
+		       change->name == NULL ? "" : "/", (int)change->name_len,
+		       change->name == NULL ? "" : change->name);
+	/* It can be read already. */
+	assert_int_equal(store_applied_index(told->f->store), told->f->index);
+}
+
+static void assert_told(struct told *told, const char *text)
+{
+	assert_string_equal(told->text, text);
+	told->text[0] = '\0';
+}
+
+static void what_an_entry_changes_is_told(void **state)
+{
+	struct store_fixture *f = fixture_new_closed();
+	struct told told = {.f = f};
+	uint64_t ino;
+
+	(void)state;
+	f->config.changed_cb = note_change;
+	f->config.ctx = &told;
+	fixture_open(f);
+	assert_int_equal(
+		fixture_run(f, (struct command){.type = COMMAND_SESSION_OPEN,
+						.node_id = FIXTURE_NODE}),
+		0);
+	assert_told(&told, ""); /* Sessions are nobody's business. */
+	ino = fixture_create(f, STORE_ROOT_INO, "k", "value");
+	assert_int_equal(ino, 2);
+	assert_told(&told, " 1 1/k 2");
+	assert_int_equal(fixture_write(f, ino, 0, "x", 1, 0), 0);
+	assert_told(&told, " 2");
+	assert_int_equal(fixture_rename(f, STORE_ROOT_INO, "k", STORE_ROOT_INO,
+					"k2", COMMAND_NOREPLACE),
+			 0);
+	assert_non_null(strstr(told.text, " 1/k2"));
+	assert_non_null(strstr(told.text, " 1/k "));
+	told.text[0] = '\0';
+	/* All names of a file show that there is one more. */
+	assert_int_equal(fixture_link(f, ino, STORE_ROOT_INO, "l"), 0);
+	assert_non_null(strstr(told.text, " 1/l"));
+	assert_non_null(strstr(told.text, " 2"));
+	told.text[0] = '\0';
+	assert_int_equal(fixture_unlink(f, STORE_ROOT_INO, "l"), 0);
+	assert_non_null(strstr(told.text, " 1/l"));
+	assert_non_null(strstr(told.text, " 2"));
+	told.text[0] = '\0';
+	/* Refused. */
+	assert_int_equal(fixture_unlink(f, STORE_ROOT_INO, "none"), -ENOENT);
+	assert_told(&told, "");
+	fixture_free(f);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(commands_of_an_entry_see_those_before_them),
+		TEST(the_index_and_term_go_with_the_entry),
+		TEST(a_change_entry_is_kept_with_its_index),
+		TEST(a_replayed_entry_changes_nothing),
+		TEST(a_newer_command_stops_the_whole_entry),
+		TEST(a_newer_batch_is_not_touched),
+		TEST(a_newer_type_of_entry_is_not_touched),
+		TEST(a_damaged_batch_is_not_touched),
+		cmocka_unit_test(equal_entries_make_equal_stores),
+		cmocka_unit_test(stores_are_equal_however_they_were_restarted),
+		cmocka_unit_test(random_entries_reach_every_rule),
+		cmocka_unit_test(what_an_entry_changes_is_told),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,744 @@
+/* store/lock: who gets which lock when, between sessions. */
+#include <endian.h>
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "store/base/check.h"
+#include "store/format/lockset.h"
+#include "tests/lib/fixtures/store_check.h"
+#include "tests/lib/fixtures/store_fixture.h"
+
+enum {
+	ROOT = STORE_ROOT_INO,
+	FLOCK = LOCK_KIND_FLOCK,
+	POSIX = LOCK_KIND_POSIX,
+	SHARED = LOCK_TYPE_SHARED,
+	EXCLUSIVE = LOCK_TYPE_EXCLUSIVE,
+	UNLOCK = LOCK_TYPE_UNLOCK,
+	WAIT = COMMAND_LOCK_WAIT,
+	GONE = COMMAND_LOCK_GONE,
+	QUEUE = 100,
+};
+
+/* A session of a node of its own. */
+struct party {
+	uint64_t session;
+	uint64_t seq;
+};
+
+static int set_up(void **state)
+{
+	*state = fixture_new();
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	store_check(((struct store_fixture *)*state)->store);
+	fixture_free(*state);
+	return 0;
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+static int run(struct store_fixture *f, struct party *p, struct command cmd)
+{
+	cmd.session = p->session;
+	cmd.seq = ++p->seq;
+	cmd.floor = p->seq;
+	return fixture_run(f, cmd);
+}
+
+static void open_session(struct store_fixture *f, struct party *p,
+			 uint64_t node_id)
+{
+	assert_int_equal(run(f, p,
+			     (struct command){.type = COMMAND_SESSION_OPEN,
+					      .node_id = node_id}),
+			 0);
+}
+
+/* Three sessions on three nodes. */
+static void open_three(struct store_fixture *f, struct party p[3])
+{
+	int i;
+
+	for (i = 0; i < 3; i++) {
+		p[i] = (struct party){.session = 0x10 + (uint64_t)i};
+		open_session(f, &p[i], 1 + (uint64_t)i);
+	}
+}
+
+static int lock(struct store_fixture *f, struct party *p, uint64_t ino,
+		struct store_lock lock, uint32_t flags)
+{
+	return run(f, p,
+		   (struct command){.type = COMMAND_LOCK,
+				    .ino = ino,
+				    .flags = flags,
+				    .lock = lock});
+}
+
+static uint64_t flock_it(struct store_fixture *f, struct party *p, uint64_t ino,
+			 uint8_t type, uint32_t flags)
+{
+	const struct store_lock l = {
+		.owner = 7, .end = LOCK_END_MAX, .kind = FLOCK, .type = type};
+
+	assert_int_equal(lock(f, p, ino, l, flags), 0);
+	return f->results[0].value;
+}
+
+static struct store_lock range(uint8_t type, uint64_t start, uint64_t end)
+{
+	return (struct store_lock){.owner = 7,
+				   .start = start,
+				   .end = end,
+				   .pid = 42,
+				   .kind = POSIX,
+				   .type = type};
+}
+
+static uint64_t lock_range(struct store_fixture *f, struct party *p,
+			   uint64_t ino, struct store_lock l, uint32_t flags)
+{
+	assert_int_equal(lock(f, p, ino, l, flags), 0);
+	return f->results[0].value;
+}
+
+static uint64_t cancel(struct store_fixture *f, struct party *p, uint64_t ino,
+		       uint64_t seq)
+{
+	assert_int_equal(run(f, p,
+			     (struct command){.type = COMMAND_LOCK_CANCEL,
+					      .ino = ino,
+					      .target = seq}),
+			 0);
+	return f->results[0].value;
+}
+
+static size_t grants(struct store_fixture *f)
+{
+	size_t n;
+
+	(void)fixture_grants(f->store, &n);
+	return n;
+}
+
+/* The last entry let in this one, and nobody else. */
+static void assert_granted(struct store_fixture *f, const struct party *p,
+			   uint64_t seq)
+{
+	const struct store_grant *granted;
+	size_t n;
+
+	granted = fixture_grants(f->store, &n);
+	assert_int_equal(n, 1);
+	assert_int_equal(granted[0].session, p->session);
+	assert_int_equal(granted[0].seq, seq);
+}
+
+static void expire(struct store_fixture *f, const struct party *p)
+{
+	assert_int_equal(
+		fixture_run(f, (struct command){.type = COMMAND_SESSION_EXPIRE,
+						.target = p->session}),
+		0);
+}
+
+/* ---- flock ---------------------------------------------------------- */
+
+static void an_exclusive_lock_excludes_all(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "");
+	struct party p[3];
+
+	open_three(f, p);
+	assert_int_equal(flock_it(f, &p[0], ino, EXCLUSIVE, 0), LOCK_GRANTED);
+	assert_int_equal(flock_it(f, &p[0], ino, EXCLUSIVE, 0), LOCK_GRANTED);
+	assert_int_equal(flock_it(f, &p[1], ino, SHARED, 0), LOCK_BUSY);
+	assert_int_equal(flock_it(f, &p[2], ino, EXCLUSIVE, WAIT), LOCK_QUEUED);
+	assert_int_equal(grants(f), 0);
+	assert_int_equal(flock_it(f, &p[1], ino, UNLOCK, 0), LOCK_GRANTED);
+	assert_int_equal(grants(f), 0);
+	assert_int_equal(flock_it(f, &p[0], ino, UNLOCK, 0), LOCK_GRANTED);
+	assert_granted(f, &p[2], p[2].seq);
+	assert_int_equal(flock_it(f, &p[0], ino, SHARED, 0), LOCK_BUSY);
+	assert_int_equal(grants(f), 0);
+}
+
+static void shared_locks_go_together_but_not_past_a_writer(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "");
+	struct party p[3];
+	uint64_t writer;
+
+	open_three(f, p);
+	assert_int_equal(flock_it(f, &p[0], ino, SHARED, 0), LOCK_GRANTED);
+	assert_int_equal(flock_it(f, &p[1], ino, SHARED, 0), LOCK_GRANTED);
+	assert_int_equal(flock_it(f, &p[1], ino, UNLOCK, 0), LOCK_GRANTED);
+	assert_int_equal(flock_it(f, &p[2], ino, EXCLUSIVE, WAIT), LOCK_QUEUED);
+	writer = p[2].seq;
+	assert_int_equal(flock_it(f, &p[1], ino, SHARED, 0), LOCK_BUSY);
+	assert_int_equal(flock_it(f, &p[1], ino, SHARED, WAIT), LOCK_QUEUED);
+	assert_int_equal(flock_it(f, &p[0], ino, UNLOCK, 0), LOCK_GRANTED);
+	assert_granted(f, &p[2], writer);
+	assert_int_equal(flock_it(f, &p[2], ino, UNLOCK, 0), LOCK_GRANTED);
+	assert_granted(f, &p[1], p[1].seq);
+}
+
+/* As Linux: it is let go, and then asked for again. */
+static void a_lock_made_stronger_is_let_go_first(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "");
+	struct party p[3];
+	uint64_t first;
+
+	open_three(f, p);
+	assert_int_equal(flock_it(f, &p[0], ino, SHARED, 0), LOCK_GRANTED);
+	assert_int_equal(flock_it(f, &p[0], ino, EXCLUSIVE, 0), LOCK_GRANTED);
+	assert_int_equal(flock_it(f, &p[0], ino, SHARED, 0), LOCK_GRANTED);
+	assert_int_equal(flock_it(f, &p[1], ino, SHARED, 0), LOCK_GRANTED);
+
+	/* Both want it: neither waits for the other's shared one. */
+	assert_int_equal(flock_it(f, &p[0], ino, EXCLUSIVE, WAIT), LOCK_QUEUED);
+	first = p[0].seq;
+	assert_int_equal(flock_it(f, &p[1], ino, EXCLUSIVE, WAIT), LOCK_QUEUED);
+	assert_granted(f, &p[0], first);
+	assert_int_equal(flock_it(f, &p[0], ino, UNLOCK, 0), LOCK_GRANTED);
+	assert_granted(f, &p[1], p[1].seq);
+	assert_int_equal(flock_it(f, &p[1], ino, SHARED, 0), LOCK_GRANTED);
+
+	/* Without waiting it is lost if somebody else has it, too. */
+	assert_int_equal(flock_it(f, &p[0], ino, SHARED, 0), LOCK_GRANTED);
+	assert_int_equal(flock_it(f, &p[1], ino, EXCLUSIVE, 0), LOCK_BUSY);
+	assert_int_equal(flock_it(f, &p[0], ino, EXCLUSIVE, 0), LOCK_GRANTED);
+}
+
+static void a_lock_made_weaker_is_kept(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "");
+	struct party p[3];
+	uint64_t writer;
+
+	open_three(f, p);
+	assert_int_equal(flock_it(f, &p[0], ino, EXCLUSIVE, 0), LOCK_GRANTED);
+	assert_int_equal(flock_it(f, &p[1], ino, SHARED, WAIT), LOCK_QUEUED);
+	assert_int_equal(flock_it(f, &p[2], ino, EXCLUSIVE, WAIT), LOCK_QUEUED);
+	writer = p[2].seq;
+	assert_int_equal(flock_it(f, &p[0], ino, SHARED, 0), LOCK_GRANTED);
+	assert_granted(f, &p[1], p[1].seq);
+	assert_int_equal(flock_it(f, &p[0], ino, UNLOCK, 0), LOCK_GRANTED);
+	assert_int_equal(grants(f), 0);
+	assert_int_equal(flock_it(f, &p[1], ino, UNLOCK, 0), LOCK_GRANTED);
+	assert_granted(f, &p[2], writer);
+}
+
+static void a_hundred_get_their_turn_in_order(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "");
+	struct store_lock l = {
+		.end = LOCK_END_MAX, .kind = FLOCK, .type = EXCLUSIVE};
+	uint64_t seqs[QUEUE];
+	struct party p[3];
+	int i;
+
+	open_three(f, p);
+	l.owner = 1000;
+	assert_int_equal(lock(f, &p[0], ino, l, 0), 0);
+	for (i = 0; i < QUEUE; i++) {
+		struct party *asks = &p[i % 3];
+
+		l.owner = (uint64_t)i;
+		assert_int_equal(lock(f, asks, ino, l, WAIT), 0);
+		assert_int_equal(f->results[0].value, LOCK_QUEUED);
+		seqs[i] = asks->seq;
+		if (i == QUEUE / 2) {
+			fixture_close(f);
+			fixture_open(f);
+		}
+	}
+	l.type = UNLOCK;
+	for (i = 0; i < QUEUE; i++) {
+		l.owner = i == 0 ? 1000 : (uint64_t)i - 1;
+		assert_int_equal(
+			lock(f, &p[i == 0 ? 0 : (i - 1) % 3], ino, l, 0), 0);
+		assert_granted(f, &p[i % 3], seqs[i]);
+	}
+}
+
+/* ---- fcntl ---------------------------------------------------------- */
+
+static void whoever_is_let_in_lets_in_what_he_waits_for(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "");
+	struct party p[3];
+	uint64_t seq;
+
+	open_three(f, p);
+	assert_int_equal(lock_range(f, &p[0], ino, range(EXCLUSIVE, 0, 0), 0),
+			 LOCK_GRANTED);
+	assert_int_equal(
+		lock_range(f, &p[1], ino, range(EXCLUSIVE, 0, 30), WAIT),
+		LOCK_QUEUED);
+	assert_int_equal(lock_range(f, &p[2], ino, range(SHARED, 5, 5), WAIT),
+			 LOCK_QUEUED);
+	seq = p[2].seq;
+	assert_int_equal(lock_range(f, &p[2], ino, range(EXCLUSIVE, 40, 40), 0),
+			 LOCK_GRANTED);
+	assert_granted(f, &p[2], seq);
+}
+
+static void ranges_exclude_where_they_overlap(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "");
+	struct store_lock found;
+	struct store_lock want;
+	struct party p[3];
+
+	open_three(f, p);
+	assert_int_equal(lock_range(f, &p[0], ino, range(EXCLUSIVE, 0, 29), 0),
+			 LOCK_GRANTED);
+	assert_int_equal(lock_range(f, &p[0], ino, range(UNLOCK, 10, 19), 0),
+			 LOCK_GRANTED);
+	assert_int_equal(lock_range(f, &p[1], ino, range(SHARED, 10, 19), 0),
+			 LOCK_GRANTED);
+	assert_int_equal(lock_range(f, &p[1], ino, range(SHARED, 19, 20), 0),
+			 LOCK_BUSY);
+	/* An flock is another thing. */
+	assert_int_equal(flock_it(f, &p[2], ino, EXCLUSIVE, 0), LOCK_GRANTED);
+
+	want = range(SHARED, 5, 15);
+	want.session = p[2].session;
+	assert_int_equal(store_lock_test(f->store, ino, &want, &found), 1);
+	assert_int_equal(found.session, p[0].session);
+	assert_int_equal(found.start, 0);
+	assert_int_equal(found.end, 9);
+	assert_int_equal(found.type, EXCLUSIVE);
+	assert_int_equal(found.pid, 42);
+	want = range(SHARED, 10, 19);
+	assert_int_equal(store_lock_test(f->store, ino, &want, &found), 0);
+	want.type = EXCLUSIVE;
+	assert_int_equal(store_lock_test(f->store, ino, &want, &found), 1);
+	assert_int_equal(found.type, SHARED);
+	assert_int_equal(store_lock_test(f->store, 999, &want, &found), 0);
+}
+
+static void a_range_may_be_made_stronger_in_place(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "");
+	struct party p[3];
+	uint64_t first;
+
+	open_three(f, p);
+	assert_int_equal(lock_range(f, &p[0], ino, range(SHARED, 0, 9), 0),
+			 LOCK_GRANTED);
+	assert_int_equal(lock_range(f, &p[1], ino, range(SHARED, 0, 9), 0),
+			 LOCK_GRANTED);
+	assert_int_equal(lock_range(f, &p[0], ino, range(EXCLUSIVE, 0, 4), 0),
+			 LOCK_BUSY);
+	assert_int_equal(
+		lock_range(f, &p[0], ino, range(EXCLUSIVE, 0, 4), WAIT),
+		LOCK_QUEUED);
+	first = p[0].seq;
+	/* It is still shared with whoever waits. */
+	assert_int_equal(lock_range(f, &p[2], ino, range(EXCLUSIVE, 9, 9), 0),
+			 LOCK_BUSY);
+	assert_int_equal(lock_range(f, &p[1], ino, range(UNLOCK, 0, 3), 0),
+			 LOCK_GRANTED);
+	assert_int_equal(grants(f), 0);
+	assert_int_equal(lock_range(f, &p[1], ino, range(UNLOCK, 4, 4), 0),
+			 LOCK_GRANTED);
+	assert_granted(f, &p[0], first);
+	assert_int_equal(lock_range(f, &p[2], ino, range(SHARED, 4, 4), 0),
+			 LOCK_BUSY);
+	assert_int_equal(lock_range(f, &p[2], ino, range(SHARED, 5, 9), 0),
+			 LOCK_GRANTED);
+}
+
+/* ---- Cancelling and asking again ------------------------------------ */
+
+static void a_cancelled_request_is_out_of_the_way(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "");
+	struct party p[3];
+	uint64_t writer;
+	uint64_t reader;
+
+	open_three(f, p);
+	p[2].seq = 10;
+	assert_int_equal(flock_it(f, &p[0], ino, SHARED, 0), LOCK_GRANTED);
+	assert_int_equal(flock_it(f, &p[1], ino, EXCLUSIVE, WAIT), LOCK_QUEUED);
+	writer = p[1].seq;
+	assert_int_equal(flock_it(f, &p[2], ino, SHARED, WAIT), LOCK_QUEUED);
+	reader = p[2].seq;
+	assert_int_equal(cancel(f, &p[2], ino, writer), 0); /* Not its own. */
+	assert_int_equal(store_lock_waits(f->store, ino, p[1].session, writer),
+			 1);
+	assert_int_equal(cancel(f, &p[1], ino, writer), 1);
+	assert_granted(f, &p[2], reader);
+	assert_int_equal(store_lock_waits(f->store, ino, p[1].session, writer),
+			 0);
+	assert_int_equal(cancel(f, &p[1], ino, writer), 0);
+	/* Too late: it was granted, and stays so. */
+	assert_int_equal(cancel(f, &p[2], ino, reader), 0);
+	assert_int_equal(flock_it(f, &p[1], ino, EXCLUSIVE, 0), LOCK_BUSY);
+	assert_int_equal(cancel(f, &p[0], 999, 1), 0);
+}
+
+static void an_owner_that_is_gone_waits_no_more(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "");
+	struct party p[3];
+
+	open_three(f, p);
+	assert_int_equal(flock_it(f, &p[0], ino, SHARED, 0), LOCK_GRANTED);
+	assert_int_equal(flock_it(f, &p[1], ino, EXCLUSIVE, WAIT), LOCK_QUEUED);
+	assert_int_equal(flock_it(f, &p[2], ino, SHARED, WAIT), LOCK_QUEUED);
+	/* An unlock by another thread does not end the waiting. */
+	assert_int_equal(flock_it(f, &p[1], ino, UNLOCK, 0), LOCK_GRANTED);
+	assert_int_equal(grants(f), 0);
+	assert_int_equal(flock_it(f, &p[1], ino, UNLOCK, GONE), LOCK_GRANTED);
+	assert_granted(f, &p[2], p[2].seq);
+}
+
+static void a_request_that_comes_twice_is_told_how_it_stands(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "");
+	struct party p[3];
+
+	open_three(f, p);
+	assert_int_equal(flock_it(f, &p[0], ino, EXCLUSIVE, 0), LOCK_GRANTED);
+	assert_int_equal(flock_it(f, &p[1], ino, EXCLUSIVE, WAIT), LOCK_QUEUED);
+	p[1].seq--;
+	assert_int_equal(flock_it(f, &p[1], ino, EXCLUSIVE, WAIT), LOCK_QUEUED);
+	assert_true(f->results[0].duplicate);
+	assert_int_equal(flock_it(f, &p[2], ino, EXCLUSIVE, 0), LOCK_BUSY);
+	p[2].seq--;
+	assert_int_equal(flock_it(f, &p[0], ino, UNLOCK, 0), LOCK_GRANTED);
+	assert_int_equal(flock_it(f, &p[2], ino, EXCLUSIVE, 0), LOCK_BUSY);
+	assert_true(f->results[0].duplicate);
+	p[1].seq--;
+	assert_int_equal(flock_it(f, &p[1], ino, EXCLUSIVE, WAIT),
+			 LOCK_GRANTED);
+	assert_true(f->results[0].duplicate);
+}
+
+/* ---- Sessions ------------------------------------------------------- */
+
+static void with_a_session_go_its_locks(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t a = fixture_create(f, ROOT, "a", "");
+	uint64_t b = fixture_create(f, ROOT, "b", "");
+	const struct store_grant *granted;
+	struct party p[3];
+	size_t n;
+
+	open_three(f, p);
+	assert_int_equal(flock_it(f, &p[0], a, EXCLUSIVE, 0), LOCK_GRANTED);
+	assert_int_equal(lock_range(f, &p[0], b, range(EXCLUSIVE, 0, 9), 0),
+			 LOCK_GRANTED);
+	assert_int_equal(flock_it(f, &p[1], a, EXCLUSIVE, WAIT), LOCK_QUEUED);
+	assert_int_equal(lock_range(f, &p[2], b, range(EXCLUSIVE, 5, 9), WAIT),
+			 LOCK_QUEUED);
+	assert_int_equal(flock_it(f, &p[2], a, EXCLUSIVE, WAIT), LOCK_QUEUED);
+	expire(f, &p[0]);
+	granted = fixture_grants(f->store, &n);
+	assert_int_equal(n, 2);
+	assert_int_equal(granted[0].session, p[1].session);
+	assert_int_equal(granted[0].seq, p[1].seq);
+	assert_int_equal(granted[1].session, p[2].session);
+	assert_int_equal(granted[1].seq, p[2].seq - 1);
+	/* The one that waits goes as well. */
+	expire(f, &p[2]);
+	assert_int_equal(grants(f), 0);
+	assert_int_equal(flock_it(f, &p[1], a, UNLOCK, 0), LOCK_GRANTED);
+	assert_int_equal(grants(f), 0);
+}
+
+/* Nothing that was written under a lock comes in after it was lost. */
+static void what_an_ended_session_sends_is_refused(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "kept");
+	struct command write = {
+		.type = COMMAND_WRITE,
+		.ino = ino,
+		.data = (const uint8_t *)"lost",
+		.data_len = 4,
+	};
+	const struct store_lock l = range(EXCLUSIVE, 0, 9);
+	struct party p[3];
+
+	open_three(f, p);
+	assert_int_equal(lock_range(f, &p[0], ino, l, 0), LOCK_GRANTED);
+	expire(f, &p[0]);
+	assert_int_equal(run(f, &p[0], write), -ESTALE);
+	assert_int_equal(lock(f, &p[0], ino, l, 0), -ESTALE);
+	assert_int_equal(lock(f, &p[0], ino, range(UNLOCK, 0, 9), 0), -ESTALE);
+	fixture_assert_contents(f, ino, "kept", 4);
+	assert_int_equal(lock_range(f, &p[1], ino, l, 0), LOCK_GRANTED);
+}
+
+static void a_node_that_starts_again_has_no_locks(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "");
+	struct party again = {.session = 0x99};
+	struct party p[3];
+
+	open_three(f, p);
+	assert_int_equal(flock_it(f, &p[0], ino, EXCLUSIVE, 0), LOCK_GRANTED);
+	assert_int_equal(flock_it(f, &p[1], ino, SHARED, WAIT), LOCK_QUEUED);
+	open_session(f, &again, 1);
+	assert_granted(f, &p[1], p[1].seq);
+	assert_int_equal(flock_it(f, &again, ino, SHARED, 0), LOCK_GRANTED);
+}
+
+/* ---- Files ---------------------------------------------------------- */
+
+/* Whether a node still has it or not: all must decide alike. */
+static void an_unlinked_file_is_locked_as_before(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "");
+	struct party self = {.session = f->session, .seq = 50};
+	struct party p[3];
+	char *dump;
+
+	open_three(f, p);
+	assert_int_equal(flock_it(f, &p[0], ino, EXCLUSIVE, 0), LOCK_GRANTED);
+	assert_int_equal(flock_it(f, &p[1], ino, EXCLUSIVE, WAIT), LOCK_QUEUED);
+	assert_int_equal(run(f, &self,
+			     (struct command){.type = COMMAND_UNLINK,
+					      .parent = ROOT,
+					      .name = "k",
+					      .name_len = 1}),
+			 0);
+	assert_int_equal(flock_it(f, &p[2], ino, SHARED, WAIT), LOCK_QUEUED);
+	assert_int_equal(flock_it(f, &p[0], ino, UNLOCK, 0), LOCK_GRANTED);
+	assert_granted(f, &p[1], p[1].seq);
+	fixture_sweep(f);
+	assert_int_equal(flock_it(f, &p[0], ino, SHARED, 0), LOCK_BUSY);
+	assert_int_equal(flock_it(f, &p[1], ino, UNLOCK, 0), LOCK_GRANTED);
+	assert_granted(f, &p[2], p[2].seq);
+	assert_int_equal(flock_it(f, &p[2], ino, UNLOCK, 0), LOCK_GRANTED);
+	dump = fixture_dump(f->store);
+	assert_null(strstr(dump, "lock "));
+	assert_null(strstr(dump, "session 6c"));
+	free(dump);
+	assert_int_equal(lock(f, &p[0], 12345, range(SHARED, 0, 0), 0),
+			 -ENOENT);
+	assert_int_equal(lock(f, &p[0], ino, range(UNLOCK, 0, 0), 0), 0);
+	assert_int_equal(lock(f, &p[0], ROOT, range(SHARED, 0, 0), 0), -EINVAL);
+}
+
+static void commands_of_one_entry_see_each_other(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "");
+	const struct store_grant *granted;
+	struct command cmds[4];
+	size_t n;
+	int i;
+
+	for (i = 0; i < 4; i++) {
+		cmds[i] = (struct command){
+			.type = COMMAND_LOCK,
+			.ino = ino,
+			.flags = WAIT,
+			.lock = range(EXCLUSIVE, 0, 9),
+		};
+		cmds[i].lock.owner = (uint64_t)i;
+	}
+	cmds[3].flags = 0;
+	cmds[3].lock = range(UNLOCK, 0, 9);
+	cmds[3].lock.owner = 0;
+	assert_int_equal(fixture_apply(f, fixture_entry(f, cmds, 4)), 0);
+	assert_int_equal(f->results[0].value, LOCK_GRANTED);
+	assert_int_equal(f->results[1].value, LOCK_QUEUED);
+	assert_int_equal(f->results[2].value, LOCK_QUEUED);
+	assert_int_equal(f->results[3].value, LOCK_GRANTED);
+	granted = fixture_grants(f->store, &n);
+	assert_int_equal(n, 1);
+	assert_int_equal(granted[0].seq, cmds[1].seq);
+}
+
+static void a_restart_changes_nothing(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "");
+	struct party p[3];
+	uint64_t seq;
+	char *before;
+	char *after;
+
+	open_three(f, p);
+	assert_int_equal(flock_it(f, &p[0], ino, SHARED, 0), LOCK_GRANTED);
+	assert_int_equal(flock_it(f, &p[1], ino, EXCLUSIVE, WAIT), LOCK_QUEUED);
+	seq = p[1].seq;
+	before = fixture_dump(f->store);
+	fixture_close(f);
+	fixture_open(f);
+	after = fixture_dump(f->store);
+	assert_string_equal(before, after);
+	free(before);
+	free(after);
+	assert_int_equal(grants(f), 0);
+	assert_int_equal(store_lock_waits(f->store, ino, p[1].session, seq), 1);
+	assert_int_equal(flock_it(f, &p[0], ino, UNLOCK, 0), LOCK_GRANTED);
+	assert_granted(f, &p[1], seq);
+}
+
+/* ---- Limits --------------------------------------------------------- */
+
+/* Fills an entry with LOCKs; the verdict of the last one. */
+static int lock_many(struct store_fixture *f, uint64_t ino, uint32_t n,
+		     uint32_t flags, bool apart)
+{
+	static struct command cmds[COMMAND_BATCH_MAX];
+	uint64_t i;
+
+	for (i = 0; i < n; i++) {
+		cmds[i] = (struct command){
+			.type = COMMAND_LOCK, .ino = ino, .flags = flags};
+		cmds[i].lock = apart ? range(EXCLUSIVE, 2 * i, 2 * i)
+				     : range(EXCLUSIVE, 0, 0);
+		cmds[i].lock.owner = apart ? 7 : i;
+	}
+	assert_int_equal(fixture_apply(f, fixture_entry(f, cmds, n)), 0);
+	return f->results[n - 1].verdict;
+}
+
+static void a_file_has_so_many_waiting(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "");
+	uint32_t i;
+
+	assert_int_equal(lock_many(f, ino, 1001, WAIT, false), 0);
+	assert_int_equal(f->results[1000].value, LOCK_QUEUED);
+	assert_int_equal(lock_many(f, ino, 1001, WAIT, false), -ENOLCK);
+	for (i = 0; f->results[i].verdict == 0; i++) {
+	}
+	/* The first one has it already. */
+	assert_int_equal(1 + 3 * (1000 + i - 1), LOCKSET_WEIGHT_MAX);
+	/* All of it in one go. */
+	expire(f, &(struct party){.session = f->session});
+}
+
+static void a_file_has_so_many_ranges(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "");
+	struct party self = {.session = f->session, .seq = 10000};
+	uint32_t i;
+
+	assert_int_equal(lock_many(f, ino, COMMAND_BATCH_MAX, 0, true),
+			 -ENOLCK);
+	for (i = 0; f->results[i].verdict == 0; i++) {
+	}
+	assert_int_equal(i, LOCKSET_WEIGHT_MAX - 2);
+	/* What makes less of it goes on. */
+	assert_int_equal(lock(f, &self, ino, range(UNLOCK, 0, 1), 0), 0);
+	assert_int_equal(lock(f, &self, ino, range(EXCLUSIVE, 100, 1000), 0),
+			 0);
+	assert_int_equal(lock(f, &self, ino, range(UNLOCK, 110, 110), 0), 0);
+	assert_int_equal(lock(f, &self, ino, range(UNLOCK, 0, LOCK_END_MAX), 0),
+			 0);
+	assert_int_equal(lock(f, &self, ino, range(SHARED, 0, 1), 0), 0);
+}
+
+static void a_hole_needs_room(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "");
+	struct party self = {.session = f->session, .seq = 20000};
+	uint64_t at = UINT64_C(1) << 20;
+
+	(void)lock_many(f, ino, LOCKSET_WEIGHT_MAX - 5, 0, true);
+	assert_int_equal(lock(f, &self, ino, range(SHARED, at, at + 99), 0), 0);
+	assert_int_equal(
+		lock(f, &self, ino, range(UNLOCK, at + 10, at + 10), 0), 0);
+	assert_int_equal(
+		lock(f, &self, ino, range(UNLOCK, at + 20, at + 20), 0), 0);
+	assert_int_equal(
+		lock(f, &self, ino, range(UNLOCK, at + 30, at + 30), 0), 0);
+	assert_int_equal(
+		lock(f, &self, ino, range(UNLOCK, at + 40, at + 40), 0), 0);
+	assert_int_equal(
+		lock(f, &self, ino, range(UNLOCK, at + 50, at + 50), 0),
+		-ENOLCK);
+	assert_int_equal(
+		lock(f, &self, ino, range(UNLOCK, at + 90, at + 99), 0), 0);
+}
+
+static void there_are_so_many_in_all(void **state)
+{
+	struct store_fixture *f = *state;
+	const uint32_t each = 100; /* A file with more takes longer. */
+	char name[16];
+	uint64_t ino = 0;
+	uint32_t i;
+
+	for (i = 0; i < STORE_LOCKS_MAX / each; i++) {
+		(void)snprintf(name, sizeof(name), "k%u", i);
+		ino = fixture_create(f, ROOT, name, "");
+		assert_int_equal(lock_many(f, ino, each, 0, true), 0);
+	}
+	ino = fixture_create(f, ROOT, "last", "");
+	assert_int_equal(lock_many(f, ino, each, 0, true), -ENOLCK);
+	for (i = 0; f->results[i].verdict == 0; i++) {
+	}
+	assert_int_equal(i, STORE_LOCKS_MAX % each - 2);
+	expire(f, &(struct party){.session = f->session});
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(an_exclusive_lock_excludes_all),
+		TEST(whoever_is_let_in_lets_in_what_he_waits_for),
+		TEST(shared_locks_go_together_but_not_past_a_writer),
+		TEST(a_lock_made_stronger_is_let_go_first),
+		TEST(a_lock_made_weaker_is_kept),
+		TEST(a_hundred_get_their_turn_in_order),
+		TEST(ranges_exclude_where_they_overlap),
+		TEST(a_range_may_be_made_stronger_in_place),
+		TEST(a_cancelled_request_is_out_of_the_way),
+		TEST(an_owner_that_is_gone_waits_no_more),
+		TEST(a_request_that_comes_twice_is_told_how_it_stands),
+		TEST(with_a_session_go_its_locks),
+		TEST(what_an_ended_session_sends_is_refused),
+		TEST(a_node_that_starts_again_has_no_locks),
+		TEST(an_unlinked_file_is_locked_as_before),
+		TEST(commands_of_one_entry_see_each_other),
+		TEST(a_restart_changes_nothing),
+		TEST(a_file_has_so_many_waiting),
+		TEST(a_file_has_so_many_ranges),
+		TEST(a_hole_needs_room),
+		TEST(there_are_so_many_in_all),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

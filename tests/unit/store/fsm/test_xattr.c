@@ -1,0 +1,504 @@
+/* store/xattr: extended attributes, their limits, and their end. */
+#include <endian.h>
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include <cmocka.h>
+
+#include "store/base/check.h"
+#include "store/format/record.h"
+#include "tests/lib/fixtures/store_check.h"
+#include "tests/lib/fixtures/store_fixture.h"
+
+enum { ROOT = STORE_ROOT_INO, OTHER = 0x07e4, MANY = 300 };
+
+static uint8_t large[COMMAND_XATTR_MAX + 1];
+
+static int set_up(void **state)
+{
+	*state = fixture_new();
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	store_check(((struct store_fixture *)*state)->store);
+	fixture_free(*state);
+	return 0;
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+static int set(struct store_fixture *f, uint64_t ino, const char *name,
+	       const char *value)
+{
+	return fixture_setxattr(f, ino, name, value, strlen(value), 0);
+}
+
+static void assert_value(struct store_fixture *f, uint64_t ino,
+			 const char *name, const char *value)
+{
+	char buf[64];
+	ssize_t n = store_getxattr(f->store, NULL, ino, name, buf, sizeof(buf));
+
+	assert_int_equal(n, strlen(value));
+	assert_memory_equal(buf, value, strlen(value));
+}
+
+static ssize_t get(struct store_fixture *f, uint64_t ino, const char *name)
+{
+	return store_getxattr(f->store, NULL, ino, name, NULL, 0);
+}
+
+/* The names with a blank after each; the caller frees it. */
+static char *list(struct store_fixture *f, uint64_t ino)
+{
+	char *buf = check_malloc(STORE_XATTR_LIST_MAX + 1);
+	ssize_t n = store_listxattr(f->store, NULL, ino, buf);
+	ssize_t i;
+
+	assert_true(n >= 0);
+	for (i = 0; i < n; i++) {
+		if (buf[i] == '\0') {
+			buf[i] = ' ';
+		}
+	}
+	buf[n] = '\0';
+	return buf;
+}
+
+static void assert_list(struct store_fixture *f, uint64_t ino, const char *want)
+{
+	char *got = list(f, ino);
+
+	assert_string_equal(got, want);
+	free(got);
+}
+
+static uint64_t bytes_used(struct store_fixture *f)
+{
+	struct store_usage usage;
+
+	store_usage(f->store, &usage);
+	return usage.bytes;
+}
+
+/* Nothing of the family is left. */
+static void assert_no_records(struct store_fixture *f)
+{
+	char *dump = fixture_dump(f->store);
+
+	assert_null(strstr(dump, "\nxattr "));
+	free(dump);
+}
+
+/* ---- What they are -------------------------------------------------- */
+
+static void attributes_are_set_read_listed_and_removed(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "abc");
+	uint64_t dir = fixture_mkdir(f, ROOT, "d");
+
+	assert_list(f, ino, "");
+	assert_int_equal(get(f, ino, "user.a"), -ENODATA);
+	assert_int_equal(set(f, ino, "user.b", "1"), 0);
+	assert_int_equal(set(f, ino, "user.a", "22"), 0);
+	assert_int_equal(set(f, ino, "trusted.t/..", ""), 0);
+	assert_int_equal(set(f, dir, "user.a", "dir"), 0);
+	assert_value(f, ino, "user.a", "22");
+	assert_value(f, ino, "user.b", "1");
+	assert_value(f, ino, "trusted.t/..", "");
+	assert_value(f, dir, "user.a", "dir");
+	assert_list(f, ino, "trusted.t/.. user.a user.b ");
+	assert_int_equal(set(f, ino, "user.a", "other"), 0);
+	assert_value(f, ino, "user.a", "other");
+	assert_int_equal(fixture_removexattr(f, ino, "user.a"), 0);
+	assert_int_equal(fixture_removexattr(f, ino, "user.a"), -ENODATA);
+	assert_int_equal(get(f, ino, "user.a"), -ENODATA);
+	assert_list(f, ino, "trusted.t/.. user.b ");
+	fixture_close(f);
+	fixture_open(f);
+	assert_list(f, ino, "trusted.t/.. user.b ");
+	assert_value(f, dir, "user.a", "dir");
+	fixture_assert_contents(f, ino, "abc", 3);
+}
+
+static void a_view_keeps_what_it_saw(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "");
+	char *names = check_malloc(STORE_XATTR_LIST_MAX);
+	struct store_view *view;
+	char buf[8];
+
+	assert_int_equal(set(f, ino, "user.a", "1"), 0);
+	view = store_view_open(f->store);
+	assert_int_equal(set(f, ino, "user.a", "22"), 0);
+	assert_int_equal(set(f, ino, "user.b", "1"), 0);
+	assert_int_equal(
+		store_getxattr(f->store, view, ino, "user.a", buf, sizeof(buf)),
+		1);
+	assert_int_equal(
+		store_getxattr(f->store, view, ino, "user.b", buf, sizeof(buf)),
+		-ENODATA);
+	assert_int_equal(store_listxattr(f->store, view, ino, names), 7);
+	store_view_close(f->store, view);
+	assert_list(f, ino, "user.a user.b ");
+	free(names);
+}
+
+static void only_the_change_time_changes(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "abc");
+	struct inode before = fixture_getattr(f, ino);
+	struct inode after;
+
+	assert_int_equal(set(f, ino, "user.a", "1"), 0);
+	after = fixture_getattr(f, ino);
+	assert_memory_equal(&f->results[0].inode, &after, sizeof(after));
+	assert_int_equal(after.ctime_ns, f->time_ns);
+	assert_int_equal(after.change, f->index);
+	after.ctime_ns = before.ctime_ns;
+	after.change = before.change;
+	assert_memory_equal(&after, &before, sizeof(after));
+	assert_int_equal(fixture_removexattr(f, ino, "user.a"), 0);
+	assert_int_equal(fixture_getattr(f, ino).ctime_ns, f->time_ns);
+}
+
+static void a_change_that_is_refused_changes_nothing(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "abc");
+	struct inode before = fixture_getattr(f, ino);
+	struct inode after;
+
+	assert_int_equal(fixture_removexattr(f, ino, "user.a"), -ENODATA);
+	assert_int_equal(set(f, ino, "security.capability", "1"), -EOPNOTSUPP);
+	after = fixture_getattr(f, ino);
+	assert_memory_equal(&after, &before, sizeof(after));
+	assert_no_records(f);
+}
+
+static void flags_say_whether_it_must_exist(void **state)
+{
+	struct store_fixture *f = *state;
+	const uint32_t both = COMMAND_XATTR_CREATE | COMMAND_XATTR_REPLACE;
+	uint64_t ino = fixture_create(f, ROOT, "k", "");
+
+	assert_int_equal(fixture_setxattr(f, ino, "user.a", "1", 1,
+					  COMMAND_XATTR_REPLACE),
+			 -ENODATA);
+	assert_int_equal(fixture_setxattr(f, ino, "user.a", "1", 1, both),
+			 -ENODATA);
+	assert_int_equal(fixture_setxattr(f, ino, "user.a", "1", 1,
+					  COMMAND_XATTR_CREATE),
+			 0);
+	assert_int_equal(fixture_setxattr(f, ino, "user.a", "2", 1,
+					  COMMAND_XATTR_CREATE),
+			 -EEXIST);
+	assert_int_equal(fixture_setxattr(f, ino, "user.a", "2", 1, both),
+			 -EEXIST);
+	assert_value(f, ino, "user.a", "1");
+	assert_int_equal(fixture_setxattr(f, ino, "user.a", "2", 1,
+					  COMMAND_XATTR_REPLACE),
+			 0);
+	assert_value(f, ino, "user.a", "2");
+}
+
+static void replacing_the_contents_keeps_them(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "abc");
+
+	assert_int_equal(set(f, ino, "user.a", "1"), 0);
+	assert_int_equal(fixture_create(f, ROOT, "k", "new"), ino);
+	assert_int_equal(fixture_rename(f, ROOT, "k", ROOT, "l", 0), 0);
+	assert_value(f, ino, "user.a", "1");
+}
+
+/* ---- Limits --------------------------------------------------------- */
+
+static void other_namespaces_do_not_exist(void **state)
+{
+	static const char *const names[] = {"security.capability",
+					    "system.posix_acl_access",
+					    "os2.x",
+					    "user",
+					    "trusted",
+					    "User.a",
+					    "x"};
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "");
+	size_t i;
+
+	for (i = 0; i < ARRAY_SIZE(names); i++) {
+		assert_int_equal(set(f, ino, names[i], "1"), -EOPNOTSUPP);
+		assert_int_equal(fixture_removexattr(f, ino, names[i]),
+				 -EOPNOTSUPP);
+		assert_int_equal(get(f, ino, names[i]), -EOPNOTSUPP);
+	}
+	assert_int_equal(set(f, ino, "user.", "1"), -EINVAL);
+	assert_int_equal(get(f, ino, "trusted."), -EINVAL);
+}
+
+/* Permissions of such names mean something else, as Linux has it. */
+static void users_have_them_on_files_and_directories_only(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t link = fixture_symlink(f, ROOT, "l", "k");
+	uint64_t fifo;
+
+	assert_int_equal(
+		fixture_run(f, (struct command){.type = COMMAND_MKNOD,
+						.parent = ROOT,
+						.name = "p",
+						.name_len = 1,
+						.mode = S_IFIFO | 0666}),
+		0);
+	fifo = f->results[0].inode.ino;
+	assert_int_equal(set(f, link, "user.a", "1"), -EPERM);
+	assert_int_equal(fixture_removexattr(f, fifo, "user.a"), -EPERM);
+	assert_int_equal(get(f, fifo, "user.a"), -ENODATA);
+	assert_int_equal(set(f, link, "trusted.a", "1"), 0);
+	assert_int_equal(set(f, fifo, "trusted.a", "2"), 0);
+	assert_value(f, fifo, "trusted.a", "2");
+	assert_int_equal(fixture_unlink(f, ROOT, "l"), 0);
+	fixture_sweep(f);
+	assert_int_equal(get(f, link, "trusted.a"), -ENOENT);
+}
+
+static void they_grow_up_to_the_quota(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "123");
+
+	f->limits.bytes_max = 12;
+	assert_int_equal(set(f, ino, "user.a", "1234"), -ENOSPC);
+	assert_int_equal(set(f, ino, "user.a", "123"), 0);
+	assert_int_equal(set(f, ino, "user.a", "1234"), -ENOSPC);
+	f->limits.bytes_max = 5;
+	assert_int_equal(set(f, ino, "user.a", "12"), 0);
+	assert_int_equal(set(f, ino, "user.a", "123"), -ENOSPC);
+	assert_int_equal(fixture_removexattr(f, ino, "user.a"), 0);
+}
+
+static void names_and_values_have_a_limit(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "");
+	char name[COMMAND_NAME_MAX + 2] = "user.";
+
+	memset(name + 5, 'n', COMMAND_NAME_MAX - 5);
+	assert_int_equal(
+		fixture_setxattr(f, ino, name, large, COMMAND_XATTR_MAX, 0), 0);
+	assert_int_equal(get(f, ino, name), COMMAND_XATTR_MAX);
+	assert_int_equal(
+		fixture_setxattr(f, ino, name, large, COMMAND_XATTR_MAX + 1, 0),
+		-E2BIG);
+	name[COMMAND_NAME_MAX] = 'n';
+	assert_int_equal(get(f, ino, name), -ERANGE);
+}
+
+/* So that listxattr(2), which returns 64 KiB at most, can always do so. */
+static void the_list_of_names_has_a_limit(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "");
+	char name[COMMAND_NAME_MAX + 1] = "user.";
+	uint32_t n = 0;
+	int verdict = 0;
+
+	memset(name + 5, 'n', COMMAND_NAME_MAX - 5);
+	while (verdict == 0) {
+		(void)snprintf(name, sizeof(name), "user.%03u", n);
+		name[8] = 'n';
+		verdict = set(f, ino, name, "v");
+		n += verdict == 0 ? 1 : 0;
+	}
+	assert_int_equal(verdict, -ENOSPC);
+	assert_int_equal(n, STORE_XATTR_LIST_MAX / (COMMAND_NAME_MAX + 1));
+	/* What is there may still be replaced, and makes room when it goes. */
+	name[7] = '0';
+	assert_int_equal(set(f, ino, name, "other"), 0);
+	assert_int_equal(set(f, ino, "user.a", "v"), -ENOSPC);
+	assert_int_equal(fixture_removexattr(f, ino, name), 0);
+	assert_int_equal(set(f, ino, "user.a", "v"), 0);
+}
+
+static void an_inode_that_does_not_exist_has_none(void **state)
+{
+	struct store_fixture *f = *state;
+	char *names = check_malloc(STORE_XATTR_LIST_MAX);
+
+	assert_int_equal(set(f, 99, "user.a", "1"), -ENOENT);
+	assert_int_equal(fixture_removexattr(f, 99, "user.a"), -ENOENT);
+	assert_int_equal(get(f, 99, "user.a"), -ENOENT);
+	assert_int_equal(store_listxattr(f->store, NULL, 99, names), -ENOENT);
+	free(names);
+}
+
+/* ---- Their space, and their end ------------------------------------- */
+
+static void their_bytes_are_counted(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "abc");
+
+	assert_int_equal(set(f, ino, "user.a", "1234"), 0);
+	assert_int_equal(bytes_used(f), 3 + 6 + 4);
+	assert_int_equal(set(f, ino, "user.a", "1"), 0);
+	assert_int_equal(bytes_used(f), 3 + 6 + 1);
+	assert_int_equal(set(f, ino, "user.bc", ""), 0);
+	assert_int_equal(bytes_used(f), 3 + 7 + 7);
+	assert_int_equal(fixture_removexattr(f, ino, "user.a"), 0);
+	assert_int_equal(bytes_used(f), 3 + 7);
+	assert_int_equal(fixture_removexattr(f, ino, "user.bc"), 0);
+	assert_int_equal(bytes_used(f), 3);
+	assert_no_records(f);
+}
+
+static void set_many(struct store_fixture *f, uint64_t ino, int n)
+{
+	char name[16];
+	int i;
+
+	for (i = 0; i < n; i++) {
+		(void)snprintf(name, sizeof(name), "user.%d", i);
+		assert_int_equal(set(f, ino, name, "v"), 0);
+	}
+}
+
+static void they_live_as_long_as_a_file_without_a_name(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "");
+
+	assert_int_equal(set(f, ino, "user.a", "1"), 0);
+	assert_int_equal(fixture_unlink(f, ROOT, "k"), 0);
+	assert_value(f, ino, "user.a", "1");
+	assert_int_equal(set(f, ino, "user.b", "2"), 0);
+	assert_list(f, ino, "user.a user.b ");
+	fixture_sweep(f);
+	assert_int_equal(get(f, ino, "user.a"), -ENOENT);
+	assert_int_equal(bytes_used(f), 0);
+	assert_no_records(f);
+}
+
+static void few_and_many_go_with_the_inode(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t few = fixture_create(f, ROOT, "few", "");
+	uint64_t many = fixture_create(f, ROOT, "many", "");
+	uint64_t dir = fixture_mkdir(f, ROOT, "dir");
+	uint64_t kept = fixture_create(f, ROOT, "kept", "");
+
+	set_many(f, few, 3);
+	set_many(f, many, MANY);
+	set_many(f, dir, 2);
+	set_many(f, kept, 2);
+	assert_true(few < many && many < kept);
+	assert_int_equal(fixture_unlink(f, ROOT, "few"), 0);
+	assert_int_equal(fixture_unlink(f, ROOT, "many"), 0);
+	assert_int_equal(fixture_rmdir(f, ROOT, "dir"), 0);
+	fixture_sweep(f);
+	assert_list(f, kept, "user.0 user.1 ");
+	assert_int_equal(bytes_used(f), 14);
+	assert_int_equal(fixture_rename(f, ROOT, "kept", ROOT, "k", 0), 0);
+	(void)fixture_create(f, ROOT, "new", "");
+	assert_int_equal(fixture_rename(f, ROOT, "new", ROOT, "k", 0), 0);
+	fixture_sweep(f);
+	assert_no_records(f);
+}
+
+/* All in one entry: what is not in the database yet must not get there. */
+static void what_was_just_set_goes_with_the_inode(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "");
+	struct command cmds[] = {
+		{.type = COMMAND_SETXATTR,
+		 .ino = ino,
+		 .name = "user.new",
+		 .name_len = 8,
+		 .data = (const uint8_t *)"v",
+		 .data_len = 1},
+		{.type = COMMAND_UNLINK,
+		 .parent = ROOT,
+		 .name = "k",
+		 .name_len = 1},
+		{.type = COMMAND_SETXATTR,
+		 .ino = ino,
+		 .name = "user.late",
+		 .name_len = 9},
+	};
+
+	assert_int_equal(set(f, ino, "user.old", "1"), 0);
+	assert_int_equal(fixture_apply(f, fixture_entry(f, cmds, 3)), 0);
+	assert_int_equal(f->results[0].verdict, 0);
+	assert_int_equal(f->results[1].verdict, 0);
+	assert_int_equal(f->results[2].verdict, 0);
+	assert_int_equal(bytes_used(f), 0);
+	assert_list(f, ino, "user.late user.new user.old ");
+	fixture_sweep(f);
+	assert_no_records(f);
+}
+
+static void commands_of_an_entry_see_each_other(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = fixture_create(f, ROOT, "k", "");
+	struct command set_it = {.type = COMMAND_SETXATTR,
+				 .ino = ino,
+				 .flags = COMMAND_XATTR_CREATE,
+				 .name = "user.a",
+				 .name_len = 6,
+				 .data = (const uint8_t *)"v",
+				 .data_len = 1};
+	struct command remove_it = {.type = COMMAND_REMOVEXATTR,
+				    .ino = ino,
+				    .name = "user.a",
+				    .name_len = 6};
+	struct command cmds[] = {set_it, set_it, remove_it, remove_it, set_it};
+
+	assert_int_equal(fixture_apply(f, fixture_entry(f, cmds, 5)), 0);
+	assert_int_equal(f->results[0].verdict, 0);
+	assert_int_equal(f->results[1].verdict, -EEXIST);
+	assert_int_equal(f->results[2].verdict, 0);
+	assert_int_equal(f->results[3].verdict, -ENODATA);
+	assert_int_equal(f->results[4].verdict, 0);
+	assert_list(f, ino, "user.a ");
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(attributes_are_set_read_listed_and_removed),
+		TEST(a_view_keeps_what_it_saw),
+		TEST(only_the_change_time_changes),
+		TEST(a_change_that_is_refused_changes_nothing),
+		TEST(flags_say_whether_it_must_exist),
+		TEST(replacing_the_contents_keeps_them),
+		TEST(other_namespaces_do_not_exist),
+		TEST(users_have_them_on_files_and_directories_only),
+		TEST(they_grow_up_to_the_quota),
+		TEST(names_and_values_have_a_limit),
+		TEST(the_list_of_names_has_a_limit),
+		TEST(an_inode_that_does_not_exist_has_none),
+		TEST(their_bytes_are_counted),
+		TEST(they_live_as_long_as_a_file_without_a_name),
+		TEST(few_and_many_go_with_the_inode),
+		TEST(what_was_just_set_goes_with_the_inode),
+		TEST(commands_of_an_entry_see_each_other),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

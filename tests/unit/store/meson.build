@@ -1,0 +1,65 @@
+# What stands in for store/db.
+db_map_lib = static_library(
+  'db_map',
+  '../../lib/fakes/db_file.c',
+  '../../lib/fakes/db_map.c',
+  '../../lib/fakes/db_map_idle.c',
+  include_directories: root,
+  dependencies: [store_dep, xxhash_dep],
+)
+db_map_dep = declare_dependency(
+  link_whole: db_map_lib,
+  dependencies: xxhash_dep,
+)
+
+unit_tests += {
+  'store/base/base': {
+    'deps': [store_dep],
+    'wrap': ['pthread_create'],
+  },
+  'store/base/logger': {
+    'deps': [store_dep],
+    'wrap': ['clock_ms'],
+  },
+  'store/db/db_map': {'deps': [db_map_dep, store_dep]},
+  'store/db/rocksdb': {
+    'deps': [store_dep, rocksdb_dep],
+    'wrap': ['clock_ms', 'rocksdb_property_int', 'rocksdb_write'],
+  },
+  'store/format/command': {'deps': [store_dep]},
+  'store/format/entry': {'deps': [store_dep]},
+  'store/format/lockset': {'deps': [store_dep]},
+  'store/format/record': {'deps': [store_dep]},
+  'store/fsck/fsck': {'deps': [store_dep]},
+  'store/fsck/lock': {'deps': [store_dep]},
+  'store/fsck/session': {'deps': [store_dep]},
+  'store/fsck/tree': {'deps': [store_dep]},
+  'store/fsck/verify': {'deps': [store_dep]},
+  'store/fsck/xattr': {'deps': [store_dep]},
+  'store/fsm/applier': {'deps': [store_dep]},
+  'store/fsm/apply': {'deps': [store_dep]},
+  'store/fsm/content': {'deps': [store_dep]},
+  'store/fsm/links': {'deps': [store_dep]},
+  'store/fsm/lock': {'deps': [store_dep]},
+  'store/fsm/orphan': {'deps': [store_dep]},
+  'store/fsm/rename': {'deps': [store_dep]},
+  'store/fsm/session': {'deps': [store_dep]},
+  'store/fsm/tree': {'deps': [store_dep]},
+  'store/fsm/xattr': {'deps': [store_dep]},
+  'store/state/compaction': {
+    'deps': [store_dep],
+    'wrap': [
+      'clock_ms',
+      'db_backlog',
+      'db_compact',
+      'db_compact_itself',
+      'disk_free_bytes',
+    ],
+  },
+  'store/state/read': {'deps': [store_dep]},
+  'store/state/txn': {
+    'deps': [store_dep],
+    'wrap': ['db_write'],
+  },
+  'store/store': {'deps': [store_dep]},
+}

@@ -1,0 +1,470 @@
+/*
+ * store/txn: a transaction sees its own changes, and the database sees all of
+ * them or none.
+ */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include <cmocka.h>
+
+#include "store/state/txn.h"
+#include "tests/lib/fixtures/store_fixture.h"
+
+enum { INO = 100, OTHER_INO = 101, MANY = 200, INDEX = 77 };
+
+struct fixture {
+	struct store_fixture *store;
+	struct txn txn;
+};
+
+/* Writes that are refused, one after the other, and for which reason. */
+static unsigned refusals;
+static int reason;
+
+/* The linker puts it in the place of the real one (--wrap). */
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+int __wrap_db_write(struct db *db, const struct db_batch *batch,
+		    struct err *err);
+int __real_db_write(struct db *db, const struct db_batch *batch,
+		    struct err *err);
+
+int __wrap_db_write(struct db *db, const struct db_batch *batch,
+		    struct err *err)
+{
+	if (refusals == 0) {
+		return __real_db_write(db, batch, err);
+	}
+	refusals--;
+	err_set(err, ERR_EXIT_FAILURE, "refused");
+	return reason;
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+static struct fixture *begin_fixture(void)
+{
+	struct fixture *f = calloc(1, sizeof(*f));
+
+	assert_non_null(f);
+	f->store = fixture_new();
+	return f;
+}
+
+static int set_up(void **state)
+{
+	*state = begin_fixture();
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	struct fixture *f = *state;
+
+	fixture_free(f->store);
+	free(f);
+	return 0;
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+static void begin(struct fixture *f)
+{
+	txn_begin(&f->txn, f->store->store, INDEX);
+}
+
+static void commit(struct fixture *f)
+{
+	assert_int_equal(txn_commit(&f->txn), 0);
+	txn_end(&f->txn);
+}
+
+static struct key ended_key(uint64_t id)
+{
+	struct key key;
+
+	key_of(&key, KEY_ENDED, id);
+	return key;
+}
+
+static struct key block_key(uint64_t ino, uint32_t block)
+{
+	struct key key;
+
+	key_block(&key, ino, block);
+	return key;
+}
+
+/* value NULL: there is none. */
+static void assert_value(struct fixture *f, enum family family, struct key key,
+			 const char *value)
+{
+	const uint8_t *bytes;
+	size_t len;
+	int rv = txn_get(&f->txn, family, &key, &bytes, &len);
+
+	if (value == NULL) {
+		assert_int_equal(rv, -ENOENT);
+		return;
+	}
+	assert_int_equal(rv, 0);
+	assert_int_equal(len, strlen(value));
+	assert_memory_equal(bytes, value, len);
+}
+
+static void put(struct fixture *f, enum family family, struct key key,
+		const char *value)
+{
+	txn_put(&f->txn, family, &key, value, strlen(value));
+}
+
+static void a_transaction_sees_its_own_changes(void **state)
+{
+	struct fixture *f = *state;
+	struct key key = ended_key(1);
+
+	begin(f);
+	assert_value(f, FAMILY_SESSION, key, NULL);
+	put(f, FAMILY_SESSION, key, "one");
+	assert_value(f, FAMILY_SESSION, key, "one");
+	put(f, FAMILY_SESSION, key, "two, longer");
+	assert_value(f, FAMILY_SESSION, key, "two, longer");
+	assert_value(f, FAMILY_META, key, NULL); /* Of another family. */
+	txn_delete(&f->txn, FAMILY_SESSION, &key);
+	assert_value(f, FAMILY_SESSION, key, NULL);
+	put(f, FAMILY_SESSION, key, "");
+	assert_value(f, FAMILY_SESSION, key, "");
+	txn_end(&f->txn);
+}
+
+static void without_a_commit_nothing_is_written(void **state)
+{
+	struct fixture *f = *state;
+	struct key key = ended_key(1);
+	char *before = fixture_dump(f->store->store);
+	char *after;
+
+	begin(f);
+	put(f, FAMILY_SESSION, key, "lost");
+	txn_drop_blocks(&f->txn, INO, 0, MANY);
+	txn_end(&f->txn);
+	after = fixture_dump(f->store->store);
+	assert_string_equal(before, after);
+	free(before);
+	free(after);
+}
+
+static void a_commit_writes_all_families(void **state)
+{
+	struct fixture *f = *state;
+	struct key key = ended_key(1);
+
+	begin(f);
+	put(f, FAMILY_SESSION, key, "a");
+	put(f, FAMILY_DATA, block_key(INO, 0), "b");
+	put(f, FAMILY_DENTRY, key, "c");
+	f->txn.state.bytes = 12345;
+	commit(f);
+	fixture_close(f->store);
+	fixture_open(f->store);
+	begin(f);
+	assert_value(f, FAMILY_SESSION, key, "a");
+	assert_value(f, FAMILY_DATA, block_key(INO, 0), "b");
+	assert_value(f, FAMILY_DENTRY, key, "c");
+	assert_int_equal(f->txn.state.bytes, 12345);
+	txn_delete(&f->txn, FAMILY_SESSION, &key);
+	commit(f);
+	begin(f);
+	assert_value(f, FAMILY_SESSION, key, NULL);
+	txn_end(&f->txn);
+}
+
+static void a_borrowed_value_is_not_copied_until_it_is_changed(void **state)
+{
+	struct fixture *f = *state;
+	struct key key = block_key(INO, 0);
+	uint8_t mine[] = {'a', 'b', 'c'};
+	const uint8_t *bytes;
+	uint8_t *edited;
+	size_t len;
+
+	begin(f);
+	txn_put_borrowed(&f->txn, FAMILY_DATA, &key, mine, sizeof(mine));
+	assert_int_equal(txn_get(&f->txn, FAMILY_DATA, &key, &bytes, &len), 0);
+	assert_ptr_equal(bytes, mine);
+	assert_int_equal(txn_edit(&f->txn, FAMILY_DATA, &key, 4, &edited), 0);
+	assert_ptr_not_equal(edited, mine);
+	edited[0] = 'A';
+	assert_memory_equal(edited, "Abc\0", 4);
+	assert_int_equal(mine[0], 'a');
+	commit(f);
+	begin(f);
+	assert_int_equal(txn_get(&f->txn, FAMILY_DATA, &key, &bytes, &len), 0);
+	assert_int_equal(len, 4);
+	assert_memory_equal(bytes, "Abc\0", 4);
+	txn_end(&f->txn);
+}
+
+/* What was cut off does not come back. */
+static void an_edit_cuts_and_fills_with_zeros(void **state)
+{
+	struct fixture *f = *state;
+	struct key key = block_key(INO, 0);
+	uint8_t *edited;
+
+	begin(f);
+	assert_int_equal(txn_edit(&f->txn, FAMILY_DATA, &key, 2, &edited), 0);
+	assert_memory_equal(edited, "\0\0", 2); /* There was none. */
+	put(f, FAMILY_DATA, key, "abcdef");
+	commit(f);
+	begin(f);
+	assert_int_equal(txn_edit(&f->txn, FAMILY_DATA, &key, 3, &edited), 0);
+	assert_memory_equal(edited, "abc", 3);
+	assert_int_equal(txn_edit(&f->txn, FAMILY_DATA, &key, 6, &edited), 0);
+	assert_memory_equal(edited, "abc\0\0\0", 6);
+	txn_delete(&f->txn, FAMILY_DATA, &key);
+	assert_int_equal(txn_edit(&f->txn, FAMILY_DATA, &key, 6, &edited), 0);
+	assert_memory_equal(edited, "\0\0\0\0\0\0", 6);
+	assert_int_equal(
+		txn_edit(&f->txn, FAMILY_DATA, &key, BLOCK_SIZE, &edited), 0);
+	assert_int_equal(edited[BLOCK_SIZE - 1], 0);
+	txn_end(&f->txn);
+}
+
+/* Blocks 0 to n - 1 in the database. */
+static void make_blocks(struct fixture *f, uint64_t ino, uint32_t n)
+{
+	begin(f);
+	for (uint32_t i = 0; i < n; i++) {
+		put(f, FAMILY_DATA, block_key(ino, i), "old");
+	}
+	commit(f);
+}
+
+/* Few are deleted one by one, many as a range: the same must come of it. */
+static void drop(struct fixture *f, uint32_t n)
+{
+	make_blocks(f, INO, n + 2);
+	make_blocks(f, OTHER_INO, n + 2);
+	begin(f);
+	put(f, FAMILY_DATA, block_key(INO, 2), "written before");
+	txn_drop_blocks(&f->txn, INO, 1, n + 1);
+	assert_value(f, FAMILY_DATA, block_key(INO, 0), "old");
+	assert_value(f, FAMILY_DATA, block_key(INO, 1), NULL);
+	assert_value(f, FAMILY_DATA, block_key(INO, 2), NULL);
+	assert_value(f, FAMILY_DATA, block_key(INO, n + 1), "old");
+	put(f, FAMILY_DATA, block_key(INO, 3), "written after");
+	txn_drop_blocks(&f->txn, INO, n, n); /* Nothing. */
+	commit(f);
+	begin(f);
+	for (uint32_t i = 0; i < n + 2; i++) {
+		assert_value(f, FAMILY_DATA, block_key(INO, i),
+			     i == 3                 ? "written after"
+			     : i == 0 || i == n + 1 ? "old"
+						    : NULL);
+		assert_value(f, FAMILY_DATA, block_key(OTHER_INO, i), "old");
+	}
+	txn_drop_blocks(&f->txn, INO, 0, UINT32_MAX);
+	commit(f);
+}
+
+static void blocks_are_dropped_few_and_many(void **state)
+{
+	drop(*state, 5);
+	drop(*state, 64);
+	drop(*state, 65);
+	drop(*state, MANY);
+}
+
+static void two_drops_are_one_of_both(void **state)
+{
+	struct fixture *f = *state;
+
+	make_blocks(f, INO, 10);
+	begin(f);
+	txn_drop_blocks(&f->txn, INO, 5, 10);
+	put(f, FAMILY_DATA, block_key(INO, 7), "new");
+	txn_drop_blocks(&f->txn, INO, 2, 5);
+	assert_value(f, FAMILY_DATA, block_key(INO, 1), "old");
+	assert_value(f, FAMILY_DATA, block_key(INO, 2), NULL);
+	assert_value(f, FAMILY_DATA, block_key(INO, 7), "new");
+	assert_value(f, FAMILY_DATA, block_key(INO, 9), NULL);
+	commit(f);
+	begin(f);
+	assert_value(f, FAMILY_DATA, block_key(INO, 1), "old");
+	assert_value(f, FAMILY_DATA, block_key(INO, 4), NULL);
+	assert_value(f, FAMILY_DATA, block_key(INO, 7), "new");
+	assert_value(f, FAMILY_DATA, block_key(INO, 9), NULL);
+	txn_end(&f->txn);
+}
+
+static void a_list_is_of_both_and_in_order(void **state)
+{
+	struct fixture *f = *state;
+	struct key prefix;
+	struct key key;
+	uint64_t *ids;
+	size_t n;
+
+	key_kind(&prefix, KEY_ENDED);
+	begin(f);
+	assert_int_equal(txn_list(&f->txn, &prefix, &ids, &n), 0);
+	assert_int_equal(n, 0);
+	free(ids);
+	put(f, FAMILY_SESSION, ended_key(300), "");
+	put(f, FAMILY_SESSION, ended_key(20), "");
+	put(f, FAMILY_SESSION, ended_key(UINT64_MAX), "");
+	commit(f);
+	begin(f);
+	key = ended_key(20);
+	txn_delete(&f->txn, FAMILY_SESSION, &key);
+	put(f, FAMILY_SESSION, ended_key(300), "again");
+	put(f, FAMILY_SESSION, ended_key(4), "");
+	key_of(&key, KEY_SESSION, 5); /* Of another kind. */
+	put(f, FAMILY_SESSION, key, "");
+	assert_int_equal(txn_list(&f->txn, &prefix, &ids, &n), 0);
+	assert_int_equal(n, 3);
+	assert_true(ids[0] == 4 && ids[1] == 300 && ids[2] == UINT64_MAX);
+	free(ids);
+	txn_end(&f->txn);
+}
+
+static void a_key_of_a_wrong_length_is_damage(void **state)
+{
+	struct fixture *f = *state;
+	struct key key = ended_key(300);
+	struct key prefix;
+	struct err err;
+	uint64_t *ids;
+	size_t n;
+
+	key_kind(&prefix, KEY_ENDED);
+	key.len--;
+	begin(f);
+	put(f, FAMILY_SESSION, key, "");
+	commit(f);
+	begin(f);
+	assert_int_equal(txn_list(&f->txn, &prefix, &ids, &n), -EBADMSG);
+	txn_end(&f->txn);
+	store_fault(f->store->store, &err);
+	assert_int_equal(err.exit_status, ERR_EXIT_CORRUPT);
+	assert_non_null(strstr(err.text, "session"));
+}
+
+static void an_inode_is_kept_with_its_change(void **state)
+{
+	struct fixture *f = *state;
+	struct record_inode inode = {
+		.attr = {.ino = INO,
+			 .mode = S_IFREG | 0644,
+			 .nlink = 1,
+			 .size = 3},
+		.data = (const uint8_t *)"abc",
+	};
+	struct record_inode got;
+
+	begin(f);
+	assert_int_equal(txn_get_inode(&f->txn, INO, &got), -ENOENT);
+	txn_put_inode(&f->txn, &inode);
+	assert_int_equal(inode.attr.change, INDEX);
+	commit(f);
+	begin(f);
+	assert_int_equal(txn_get_inode(&f->txn, INO, &got), 0);
+	assert_int_equal(got.attr.change, INDEX);
+	assert_int_equal(got.attr.size, 3);
+	assert_memory_equal(got.data, "abc", 3);
+	txn_end(&f->txn);
+}
+
+static void a_damaged_inode_is_told(void **state)
+{
+	struct fixture *f = *state;
+	struct record_inode got;
+	struct err err;
+	struct key key;
+
+	key_inode(&key, INO);
+	begin(f);
+	put(f, FAMILY_INODE, key, "short");
+	commit(f);
+	begin(f);
+	assert_int_equal(txn_get_inode(&f->txn, INO, &got), -EBADMSG);
+	txn_end(&f->txn);
+	store_fault(f->store->store, &err);
+	assert_int_equal(err.exit_status, ERR_EXIT_CORRUPT);
+}
+
+/* A change that the database refuses twice. */
+static void begin_refused(struct fixture *f, int why)
+{
+	struct key key;
+
+	key_inode(&key, INO);
+	begin(f);
+	put(f, FAMILY_INODE, key, "short");
+	reason = why;
+	refusals = 2;
+}
+
+/* RocksDB learns only after a while that there is room again. */
+static void a_disk_that_was_full_is_waited_for(void **state)
+{
+	struct fixture *f = *state;
+	struct record_inode got;
+
+	begin_refused(f, -ENOSPC);
+	commit(f);
+	assert_int_equal(refusals, 0);
+	begin(f);
+	assert_int_equal(txn_get_inode(&f->txn, INO, &got), -EBADMSG);
+	txn_end(&f->txn);
+}
+
+static void a_full_disk_is_not_waited_for_at_the_end(void **state)
+{
+	struct fixture *f = *state;
+
+	begin_refused(f, -ENOSPC);
+	store_stop_waiting(f->store->store);
+	assert_int_equal(txn_commit(&f->txn), -ECANCELED);
+	assert_int_equal(refusals, 1);
+	refusals = 0;
+	txn_end(&f->txn);
+}
+
+static void another_error_is_told_at_once(void **state)
+{
+	struct fixture *f = *state;
+
+	begin_refused(f, -EIO);
+	assert_int_equal(txn_commit(&f->txn), -EIO);
+	assert_int_equal(refusals, 1);
+	refusals = 0;
+	txn_end(&f->txn);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(a_transaction_sees_its_own_changes),
+		TEST(without_a_commit_nothing_is_written),
+		TEST(a_commit_writes_all_families),
+		TEST(a_borrowed_value_is_not_copied_until_it_is_changed),
+		TEST(an_edit_cuts_and_fills_with_zeros),
+		TEST(blocks_are_dropped_few_and_many),
+		TEST(two_drops_are_one_of_both),
+		TEST(a_list_is_of_both_and_in_order),
+		TEST(a_key_of_a_wrong_length_is_damage),
+		TEST(an_inode_is_kept_with_its_change),
+		TEST(a_damaged_inode_is_told),
+		TEST(a_disk_that_was_full_is_waited_for),
+		TEST(a_full_disk_is_not_waited_for_at_the_end),
+		TEST(another_error_is_told_at_once),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -47,7 +47,7 @@ struct operation {
 	operation_fn run;       /* On the helper. */
 	struct huffle_node *h;
 	struct proposal proposal;
-	struct gate gate;
+	struct read_barrier gate;
 	huffle_cb cb;
 	huffle_get_cb get_cb;
 	void *ctx;
@@ -318,7 +318,7 @@ static void try_fresh(struct operation *op)
 	}
 }
 
-static void change_gated(struct gate *gate, int status)
+static void change_gated(struct read_barrier *gate, int status)
 {
 	struct operation *op = CONTAINER_OF(gate, struct operation, gate);
 
@@ -459,7 +459,7 @@ static void get_fresh(struct operation *op)
 	free(value);
 }
 
-static void get_gated(struct gate *gate, int status)
+static void get_gated(struct read_barrier *gate, int status)
 {
 	struct operation *op = CONTAINER_OF(gate, struct operation, gate);
 

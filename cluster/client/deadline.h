@@ -1,10 +1,12 @@
 /*
- * How long a call waits for a leader: the request timeout, counted from its
- * beginning or from the moment the leader was lost, whichever was first.
+ * Computes the deadline of a read or write: the request timeout, counted from
+ * the start of the request or from the loss of the leader, whichever came
+ * first.
  *
- * So once the loss is as old as that, calls fail at once. It bounds the calls
- * of programs, too, which are more than one to us: an open(2) may look a name
- * up twice. A stalled log counts like a lost leader; see progress.h.
+ * Once the leader has been lost for a whole timeout, new requests therefore
+ * fail at once. This also bounds a system call that makes several requests in a
+ * row, such as an open(2) that looks a name up twice. A stalled log counts as a
+ * lost leader (cluster/node/progress.h).
  *
  * Thread: any.
  */
@@ -12,9 +14,9 @@
 
 #include <stdint.h>
 
-/* @lost_ms: since when there is no leader; 0: there is one. */
-static inline uint64_t
-patience_deadline_ms(uint64_t now_ms, unsigned timeout_ms, uint64_t lost_ms)
+/* `lost_ms` is the time at which the leader was lost, or 0 if there is one. */
+static inline uint64_t request_deadline_ms(uint64_t now_ms, unsigned timeout_ms,
+					   uint64_t lost_ms)
 {
 	uint64_t deadline_ms =
 		(lost_ms == 0 || lost_ms > now_ms ? now_ms : lost_ms) +

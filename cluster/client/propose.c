@@ -1,20 +1,21 @@
 /*
- * Proposing: see propose.h for the path of a command.
+ * Batches commands into log entries or messages to the leader, and tracks them
+ * until they complete. propose.h describes the path of a command.
  *
- * At the leader: while PROPOSE_ENTRIES_MAX entries are on their way to the disk
- * everything else waits in `queue` and `forwarded`, and becomes one entry
- * together: the busier the node, the larger its batches. Elsewhere what waits
- * at the end of a loop iteration goes to the leader in one message. When an
- * entry cannot hold it all, the leader's own commands and those of others take
- * turns.
+ * The leader keeps at most PROPOSE_ENTRIES_MAX entries uncommitted. Meanwhile
+ * commands collect in `queue` and `forwarded` and then form one entry, so
+ * batches grow with the load. If they do not all fit, the two lists take turns.
+ * A follower forwards its queue in one message at the end of each loop
+ * iteration.
  *
- * Sequence numbers are given when a command is sent off, so `submitted` is in
- * their order and its head is the lowest number without an answer.
+ * A command gets its sequence number when it is submitted. `submitted` is
+ * therefore sorted, and its head has the lowest number that has not completed.
  *
- * Whoever takes a proposal off its list answers it: the loop when its time is
- * up, the apply thread when it was applied. `lock` makes that one of them.
+ * A proposal is completed by the thread that removes it from its list. The loop
+ * (on timeout) and the apply thread can race for a submitted one, and `lock`
+ * lets only one of them win.
  *
- * Thread: loop, but for propose_applied().
+ * Thread: loop, except propose_applied().
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -58,8 +59,18 @@ void propose_fini(struct propose *propose)
 	mutex_fini(&propose->lock);
 }
 
-static void answer(struct propose *propose, struct proposal *p, int status,
-		   const struct command_result *result)
+void propose_set_disk_full(struct propose *propose, bool full)
+{
+	propose->disk_full = full;
+}
+
+void propose_set_leader_lost(struct propose *propose, uint64_t ms)
+{
+	propose->lost_ms = ms;
+}
+
+static void complete(struct propose *propose, struct proposal *p, int status,
+		     const struct command_result *result)
 {
 	size_t size = command_size(&p->command);
 
@@ -71,8 +82,11 @@ static void answer(struct propose *propose, struct proposal *p, int status,
 	p->cb(p, status, result);
 }
 
-/* Commands without which a full disk could never become empty again. */
-static bool needs_room(const struct command *command)
+/*
+ * Returns whether a command is refused on a full disk. The others must pass, or
+ * space could never be freed.
+ */
+static bool needs_space(const struct command *command)
 {
 	switch (command->type) {
 	case COMMAND_CREATE:
@@ -96,20 +110,20 @@ static bool needs_room(const struct command *command)
 	case COMMAND_INO_RESERVE:
 		return false;
 	}
-	UNREACHABLE("every command needs room or does not");
+	UNREACHABLE("unknown command type");
 }
 
-/* Bytes that wait in the queue. */
+/* Returns the size of the commands in `queue`. */
 static uint64_t waiting_bytes(const struct propose *propose)
 {
 	uint64_t flight = atomic_load(&propose->flight_bytes);
 	uint64_t all = atomic_load(&propose->bytes);
 
-	/* The apply thread may have answered one in between. */
+	/* The apply thread may have completed one between the two loads. */
 	return all > flight ? all - flight : 0;
 }
 
-uint64_t propose_waiting(const struct propose *propose)
+uint64_t propose_queued_bytes(const struct propose *propose)
 {
 	return waiting_bytes(propose) + propose->forwarded_bytes;
 }
@@ -127,7 +141,7 @@ static int admission_error(const struct propose *propose,
 	if (p->fence != 0 && p->fence != propose->session) {
 		return -ESTALE;
 	}
-	if (propose->disk_full && needs_room(&p->command)) {
+	if (propose->disk_full && needs_space(&p->command)) {
 		return -ENOSPC;
 	}
 	/* If it were sent with no time left, its outcome would be unknown. */
@@ -140,15 +154,15 @@ void propose_add(struct propose *propose, struct proposal *p, uint64_t now_ms)
 	int error;
 
 	p->submitted = false;
-	p->again = false;
-	p->deadline_ms = patience_deadline_ms(now_ms, propose->timeout_ms,
-					      propose->lost_ms);
-	p->unseen = false;
+	p->resent = false;
+	p->deadline_ms = request_deadline_ms(now_ms, propose->timeout_ms,
+					     propose->lost_ms);
+	p->maybe_applied = false;
 	atomic_fetch_add(&propose->n, 1);
 	atomic_fetch_add(&propose->bytes, size);
 	error = admission_error(propose, p, now_ms);
 	if (error != 0) {
-		answer(propose, p, error, NULL);
+		complete(propose, p, error, NULL);
 	} else if (p->command.type == COMMAND_SESSION_OPEN) {
 		DL_PREPEND(propose->queue, p);
 	} else {
@@ -156,10 +170,10 @@ void propose_add(struct propose *propose, struct proposal *p, uint64_t now_ms)
 	}
 }
 
-/* ---- Sending off ------------------------------------------------------ */
+/* ---- Submitting ------------------------------------------------------- */
 
-/* The lowest number that is not answered. */
-static uint64_t floor_of(struct propose *propose)
+/* Returns the lowest sequence number that has not completed. */
+static uint64_t lowest_pending_seq(struct propose *propose)
 {
 	uint64_t floor = propose->next_seq;
 
@@ -178,11 +192,14 @@ static bool fits(const struct command_batch *batch,
 	       command_size(command) <= batch->size - batch->used;
 }
 
-/* Adds of the queue what fits; returns how many. Nothing is changed by it. */
+/*
+ * Adds as many queued commands to the batch as fit, and returns their number.
+ * They stay in the queue until mark_submitted().
+ */
 static uint32_t add_queued(struct propose *propose, struct command_batch *batch)
 {
 	uint64_t sent = atomic_load(&propose->flight_bytes);
-	uint64_t floor = floor_of(propose);
+	uint64_t floor = lowest_pending_seq(propose);
 	struct proposal *p;
 	uint32_t n = 0;
 
@@ -202,7 +219,7 @@ static uint32_t add_queued(struct propose *propose, struct command_batch *batch)
 	return n;
 }
 
-/* Adds of one message of another node what fits; true: all of it. */
+/* Adds as many forwarded commands as fit. Returns true if all did. */
 static bool add_forwarded(struct command_batch *batch,
 			  struct command_reader *reader)
 {
@@ -211,7 +228,7 @@ static bool add_forwarded(struct command_batch *batch,
 
 	while (reader->n > 0) {
 		ahead = *reader;
-		/* They were all looked at when they came. */
+		/* check_batch() validated them on arrival. */
 		CHECK(command_reader_next(&ahead, &command) == 0);
 		if (!fits(batch, &command)) {
 			return false;
@@ -222,7 +239,7 @@ static bool add_forwarded(struct command_batch *batch,
 	return true;
 }
 
-/* Bytes that a batch of everything that waits would take. */
+/* Returns the size of a batch of all waiting commands, up to one entry. */
 static size_t measure_waiting(const struct propose *propose)
 {
 	size_t len = COMMAND_HEADER + propose->forwarded_bytes;
@@ -237,7 +254,7 @@ static size_t measure_waiting(const struct propose *propose)
 	return len < ENTRY_LEN_MAX ? len : ENTRY_LEN_MAX;
 }
 
-/* Moves the first n of the queue behind the submitted ones. */
+/* Moves the first n proposals from `queue` to the end of `submitted`. */
 static void mark_submitted(struct propose *propose, uint32_t n)
 {
 	struct proposal *p;
@@ -256,21 +273,29 @@ static void mark_submitted(struct propose *propose, uint32_t n)
 	mutex_unlock(&propose->lock);
 }
 
-/* What of the forwarded ones went into the entry. */
+/* How much of the list `forwarded` has gone into an entry. */
 struct taken {
-	struct forwarded *whole_end; /* All before this one. */
-	struct command_reader rest;  /* What is left of that one. */
+	struct forwarded *whole_end; /* The first batch not taken in full. */
+	struct command_reader rest;  /* The remainder of that batch. */
 };
 
-/* What this node sends again is first in `forwarded`, and stays first. */
+/*
+ * Returns whether it is the turn of `queue` to fill the entry first. It must
+ * not overtake this node's resent commands, which are at the head of
+ * `forwarded`.
+ */
 static bool queue_goes_first(const struct propose *propose)
 {
-	return propose->passed_over && propose->forwarded != NULL &&
+	return propose->queue_skipped && propose->forwarded != NULL &&
 	       propose->forwarded->peer != 0;
 }
 
-static struct entry *make_entry(struct propose *propose, int64_t time_ns,
-				struct taken *taken, uint32_t *n_queued)
+/*
+ * Builds an entry from the waiting commands, or returns NULL if there are none
+ * to submit. The lists are unchanged, because the submission may fail.
+ */
+static struct entry *build_entry(struct propose *propose, int64_t time_ns,
+				 struct taken *taken, uint32_t *n_queued)
 {
 	size_t size = measure_waiting(propose);
 	struct entry *entry = entry_new(ENTRY_COMMAND, (uint32_t)size);
@@ -303,7 +328,7 @@ static struct entry *make_entry(struct propose *propose, int64_t time_ns,
 	return entry;
 }
 
-static void take(struct propose *propose, const struct taken *taken)
+static void drop_taken(struct propose *propose, const struct taken *taken)
 {
 	struct forwarded *f;
 
@@ -318,7 +343,7 @@ static void take(struct propose *propose, const struct taken *taken)
 	}
 }
 
-static void offer_entries(struct propose *propose, int64_t time_ns)
+static void submit_entries(struct propose *propose, int64_t time_ns)
 {
 	struct entry *entry;
 	struct taken taken;
@@ -326,8 +351,8 @@ static void offer_entries(struct propose *propose, int64_t time_ns)
 	uint64_t index;
 	int rv;
 
-	while (propose->offered_n < PROPOSE_ENTRIES_MAX) {
-		entry = make_entry(propose, time_ns, &taken, &n_queued);
+	while (propose->uncommitted_n < PROPOSE_ENTRIES_MAX) {
+		entry = build_entry(propose, time_ns, &taken, &n_queued);
 		if (entry == NULL) {
 			return;
 		}
@@ -335,16 +360,17 @@ static void offer_entries(struct propose *propose, int64_t time_ns)
 		index = entry->index;
 		entry_unref(entry);
 		if (rv != 0) {
-			return; /* Not the leader any more, or leaving. */
+			return; /* Leadership is lost or being transferred. */
 		}
 		/*
-		 * The entry cannot have been applied yet: that takes the loop,
-		 * and the loop is here.
+		 * The entry cannot have been applied yet: committing it needs
+		 * the loop, which is running this function.
 		 */
-		take(propose, &taken);
+		drop_taken(propose, &taken);
 		mark_submitted(propose, n_queued);
-		propose->passed_over = n_queued == 0 && propose->queue != NULL;
-		propose->offered[propose->offered_n++] = index;
+		propose->queue_skipped =
+			n_queued == 0 && propose->queue != NULL;
+		propose->uncommitted[propose->uncommitted_n++] = index;
 	}
 }
 
@@ -373,14 +399,14 @@ static void forward_queued(struct propose *propose)
 
 void propose_flush(struct propose *propose, int64_t time_ns)
 {
-	if (propose->target == PROPOSE_HERE) {
-		offer_entries(propose, time_ns);
-	} else if (propose->target == PROPOSE_THERE) {
+	if (propose->target == PROPOSE_LOCAL) {
+		submit_entries(propose, time_ns);
+	} else if (propose->target == PROPOSE_FORWARD) {
 		forward_queued(propose);
 	}
 }
 
-/* ---- Sending again ---------------------------------------------------- */
+/* ---- Resending -------------------------------------------------------- */
 
 static void keep_forwarded(struct propose *propose, uint64_t peer,
 			   const uint8_t *batch, size_t len)
@@ -388,14 +414,16 @@ static void keep_forwarded(struct propose *propose, uint64_t peer,
 	struct forwarded *f = check_malloc(sizeof(*f) + len);
 
 	f->peer = peer;
-	f->len = len;
 	memcpy(f->batch, batch, len);
 	CHECK(command_reader_init(&f->reader, f->batch, len) == 0);
 	propose->forwarded_bytes += f->reader.left;
 	DL_APPEND(propose->forwarded, f);
 }
 
-/* Encodes of the submitted ones, from number `seq` on, what fits. */
+/*
+ * Adds as many submitted commands as fit, starting at *seq, and advances *seq.
+ * Returns their number.
+ */
 static uint32_t add_submitted(struct propose *propose,
 			      struct command_batch *batch, uint64_t *seq)
 {
@@ -411,7 +439,7 @@ static uint32_t add_submitted(struct propose *propose,
 			break;
 		}
 		command_batch_add(batch, &p->command);
-		p->again = true;
+		p->resent = true;
 		*seq = p->command.seq + 1;
 		n++;
 	}
@@ -419,7 +447,7 @@ static uint32_t add_submitted(struct propose *propose,
 	return n;
 }
 
-static void send_again(struct propose *propose)
+static void resend_submitted(struct propose *propose)
 {
 	uint8_t *buf = check_malloc(ENTRY_LEN_MAX);
 	struct command_batch batch;
@@ -433,7 +461,7 @@ static void send_again(struct propose *propose)
 			break;
 		}
 		len = command_batch_end(&batch, 0);
-		if (propose->target == PROPOSE_HERE) {
+		if (propose->target == PROPOSE_LOCAL) {
 			keep_forwarded(propose, 0, buf, len);
 		} else {
 			sent = propose->io.forward(propose->io.ctx, buf, len);
@@ -454,14 +482,14 @@ void propose_set_target(struct propose *propose, enum propose_target target,
 	propose->target_term = term;
 	propose->target_leader = leader;
 	propose->target_epoch = epoch;
-	propose->offered_n = 0;
+	propose->uncommitted_n = 0;
 	drop_forwarded(propose);
-	if (target != PROPOSE_NOWHERE) {
-		send_again(propose);
+	if (target != PROPOSE_NO_LEADER) {
+		resend_submitted(propose);
 	}
 }
 
-/* ---- For others ------------------------------------------------------- */
+/* ---- Commands forwarded by followers ---------------------------------- */
 
 static int check_batch(const uint8_t *batch, size_t len)
 {
@@ -478,9 +506,9 @@ static int check_batch(const uint8_t *batch, size_t len)
 	return rv;
 }
 
-/* The disk is full: what needs room is refused, the rest is kept. */
-static void keep_what_needs_no_room(struct propose *propose, uint64_t peer,
-				    const uint8_t *bytes, size_t len)
+/* Refuses the commands of a batch that need disk space and queues the rest. */
+static void keep_forwarded_on_full_disk(struct propose *propose, uint64_t peer,
+					const uint8_t *bytes, size_t len)
 {
 	uint8_t *buf = check_malloc(len);
 	struct command_reader reader;
@@ -491,7 +519,7 @@ static void keep_what_needs_no_room(struct propose *propose, uint64_t peer,
 	CHECK(command_reader_init(&reader, bytes, len) == 0);
 	while (reader.n > 0) {
 		CHECK(command_reader_next(&reader, &command) == 0);
-		if (needs_room(&command)) {
+		if (needs_space(&command)) {
 			propose->io.refuse(propose->io.ctx, peer,
 					   command.session, command.seq,
 					   ENOSPC);
@@ -511,7 +539,7 @@ int propose_forwarded(struct propose *propose, uint64_t peer,
 {
 	int rv;
 
-	if (propose->target != PROPOSE_HERE) {
+	if (propose->target != PROPOSE_LOCAL) {
 		return 0;
 	}
 	rv = len > ENTRY_LEN_MAX ? -EBADMSG : check_batch(batch, len);
@@ -522,26 +550,26 @@ int propose_forwarded(struct propose *propose, uint64_t peer,
 		return 0;
 	}
 	if (propose->disk_full) {
-		keep_what_needs_no_room(propose, peer, batch, len);
+		keep_forwarded_on_full_disk(propose, peer, batch, len);
 	} else {
 		keep_forwarded(propose, peer, batch, len);
 	}
 	return 0;
 }
 
-/* ---- Answers ---------------------------------------------------------- */
+/* ---- Completion ------------------------------------------------------- */
 
 void propose_committed(struct propose *propose, uint64_t index)
 {
 	unsigned kept = 0;
 	unsigned i;
 
-	for (i = 0; i < propose->offered_n; i++) {
-		if (propose->offered[i] > index) {
-			propose->offered[kept++] = propose->offered[i];
+	for (i = 0; i < propose->uncommitted_n; i++) {
+		if (propose->uncommitted[i] > index) {
+			propose->uncommitted[kept++] = propose->uncommitted[i];
 		}
 	}
-	propose->offered_n = kept;
+	propose->uncommitted_n = kept;
 }
 
 static struct proposal *take_submitted(struct propose *propose, uint64_t seq)
@@ -549,7 +577,7 @@ static struct proposal *take_submitted(struct propose *propose, uint64_t seq)
 	struct proposal *p;
 
 	mutex_lock(&propose->lock);
-	/* Results come in the order of seq: the head, as a rule. */
+	/* Results arrive in sequence order, so this is usually the head. */
 	DL_FOREACH (propose->submitted, p) {
 		if (p->command.seq >= seq) {
 			break;
@@ -573,19 +601,19 @@ void propose_applied(struct propose *propose,
 
 	for (i = 0; i < n; i++) {
 		const struct command_result *result = &results[i];
-		bool is_over = result->ended == session;
+		bool has_ended = result->ended == session;
 
-		if (is_over) {
+		if (has_ended) {
 			propose->io.session_lost(propose->io.ctx, session);
 		}
-		if (is_over && result->verdict != 0) {
-			continue; /* See propose_new_session(). */
+		if (has_ended && result->verdict != 0) {
+			continue; /* propose_new_session() handles it. */
 		}
 		p = result->session == session
 			    ? take_submitted(propose, result->seq)
 			    : NULL;
 		if (p != NULL) {
-			answer(propose, p, 0, result);
+			complete(propose, p, 0, result);
 		}
 	}
 }
@@ -599,12 +627,12 @@ void propose_refused(struct propose *propose, uint64_t session, uint64_t seq,
 		p = take_submitted(propose, seq);
 	}
 	if (p != NULL) {
-		answer(propose, p, p->again ? -ETIMEDOUT : -error, NULL);
+		complete(propose, p, p->resent ? -ETIMEDOUT : -error, NULL);
 	}
 }
 
-/* Takes the oldest of the submitted ones. */
-static struct proposal *take_any(struct propose *propose)
+/* Removes and returns the oldest submitted proposal, or NULL. */
+static struct proposal *take_oldest(struct propose *propose)
 {
 	struct proposal *p;
 
@@ -617,24 +645,25 @@ static struct proposal *take_any(struct propose *propose)
 	return p;
 }
 
-void propose_skipped(struct propose *propose)
+void propose_entries_skipped(struct propose *propose)
 {
 	struct proposal *p;
 
 	mutex_lock(&propose->lock);
 	DL_FOREACH (propose->submitted, p) {
-		p->unseen = true;
+		p->maybe_applied = true;
 	}
 	mutex_unlock(&propose->lock);
 }
 
 /*
- * Whether one that was sent off in a session that has ended can be sent in the
- * next one: it was not applied, or it would have been answered.
+ * Returns whether a proposal that was in flight when its session ended can be
+ * submitted in the next session. It cannot have been applied, or it would have
+ * completed, unless a snapshot has replaced its entry.
  */
-static bool goes_on(const struct proposal *p)
+static bool can_resubmit(const struct proposal *p)
 {
-	return !p->unseen && p->fence == 0 &&
+	return !p->maybe_applied && p->fence == 0 &&
 	       p->command.type != COMMAND_SESSION_OPEN;
 }
 
@@ -647,16 +676,16 @@ void propose_new_session(struct propose *propose, uint64_t session)
 	CHECK(session != 0);
 	atomic_store(&propose->session, session);
 	propose->session_open = false;
-	while ((p = take_any(propose)) != NULL) {
-		if (goes_on(p)) {
+	while ((p = take_oldest(propose)) != NULL) {
+		if (can_resubmit(p)) {
 			atomic_fetch_sub(&propose->flight_bytes,
 					 command_size(&p->command));
 			p->submitted = false;
-			p->again = false;
+			p->resent = false;
 			DL_APPEND(kept, p);
 		} else {
-			answer(propose, p, p->unseen ? -ETIMEDOUT : -ESTALE,
-			       NULL);
+			complete(propose, p,
+				 p->maybe_applied ? -ETIMEDOUT : -ESTALE, NULL);
 		}
 	}
 	DL_CONCAT(kept, propose->queue);
@@ -664,17 +693,17 @@ void propose_new_session(struct propose *propose, uint64_t session)
 	DL_FOREACH_SAFE (propose->queue, p, tmp) {
 		if (p->fence != 0) {
 			DL_DELETE(propose->queue, p);
-			answer(propose, p, -ESTALE, NULL);
+			complete(propose, p, -ESTALE, NULL);
 		}
 	}
 	propose->next_seq = 1;
 }
 
 /*
- * Whose time is up first. A list is as old as its place in it, but for a
- * SESSION_OPEN, which goes before those that wait for it.
+ * Returns the proposal of a list that expires next. Lists are in order of
+ * arrival, except that a SESSION_OPEN is put ahead of older proposals.
  */
-static struct proposal *oldest(struct proposal *list)
+static struct proposal *next_to_expire(struct proposal *list)
 {
 	return list != NULL && list->command.type == COMMAND_SESSION_OPEN &&
 			       list->next != NULL &&
@@ -683,13 +712,13 @@ static struct proposal *oldest(struct proposal *list)
 		       : list;
 }
 
-/* Takes the first submitted one whose time is up at now_ms. */
-static struct proposal *take_late(struct propose *propose, uint64_t now_ms)
+/* Removes and returns a submitted proposal that has expired, or NULL. */
+static struct proposal *take_expired(struct propose *propose, uint64_t now_ms)
 {
 	struct proposal *p;
 
 	mutex_lock(&propose->lock);
-	p = oldest(propose->submitted);
+	p = next_to_expire(propose->submitted);
 	if (p != NULL && p->deadline_ms <= now_ms) {
 		DL_DELETE(propose->submitted, p);
 	} else {
@@ -703,24 +732,24 @@ void propose_expire(struct propose *propose, uint64_t now_ms)
 {
 	struct proposal *p;
 
-	while ((p = take_late(propose, now_ms)) != NULL) {
+	while ((p = take_expired(propose, now_ms)) != NULL) {
 		propose->expired_ms = now_ms;
-		answer(propose, p, -ETIMEDOUT, NULL);
+		complete(propose, p, -ETIMEDOUT, NULL);
 	}
-	while ((p = oldest(propose->queue)) != NULL &&
+	while ((p = next_to_expire(propose->queue)) != NULL &&
 	       p->deadline_ms <= now_ms) {
 		DL_DELETE(propose->queue, p);
-		answer(propose, p, -EROFS, NULL);
+		complete(propose, p, -EROFS, NULL);
 	}
 }
 
 uint64_t propose_deadline_ms(struct propose *propose)
 {
-	const struct proposal *p = oldest(propose->queue);
+	const struct proposal *p = next_to_expire(propose->queue);
 	uint64_t deadline_ms = p == NULL ? UINT64_MAX : p->deadline_ms;
 
 	mutex_lock(&propose->lock);
-	p = oldest(propose->submitted);
+	p = next_to_expire(propose->submitted);
 	if (p != NULL && p->deadline_ms < deadline_ms) {
 		deadline_ms = p->deadline_ms;
 	}
@@ -728,13 +757,14 @@ uint64_t propose_deadline_ms(struct propose *propose)
 	return deadline_ms == UINT64_MAX ? 0 : deadline_ms;
 }
 
-static struct proposal *take_ticket(struct propose *propose, uint64_t ticket)
+static struct proposal *take_by_request_id(struct propose *propose,
+					   uint64_t request_id)
 {
 	struct proposal *p;
 
 	mutex_lock(&propose->lock);
 	DL_FOREACH (propose->submitted, p) {
-		if (p->ticket == ticket) {
+		if (p->request_id == request_id) {
 			DL_DELETE(propose->submitted, p);
 			break;
 		}
@@ -743,21 +773,21 @@ static struct proposal *take_ticket(struct propose *propose, uint64_t ticket)
 	return p;
 }
 
-void propose_withdraw(struct propose *propose, uint64_t ticket, bool abandon)
+void propose_cancel(struct propose *propose, uint64_t request_id, bool abandon)
 {
 	struct proposal *p;
 
 	DL_FOREACH (propose->queue, p) {
-		if (p->ticket == ticket) {
+		if (p->request_id == request_id) {
 			DL_DELETE(propose->queue, p);
-			answer(propose, p, -EINTR, NULL);
+			complete(propose, p, -EINTR, NULL);
 			return;
 		}
 	}
 	if (abandon) {
-		p = take_ticket(propose, ticket);
+		p = take_by_request_id(propose, request_id);
 		if (p != NULL) {
-			answer(propose, p, -EINTR, NULL);
+			complete(propose, p, -EINTR, NULL);
 		}
 	}
 }
@@ -772,7 +802,7 @@ void propose_refuse(struct propose *propose, int status)
 	propose->refuse = status;
 	while (status != 0 && (p = propose->queue) != NULL) {
 		DL_DELETE(propose->queue, p);
-		answer(propose, p, status, NULL);
+		complete(propose, p, status, NULL);
 	}
 }
 

@@ -1,24 +1,26 @@
 /*
- * Proposing: from a command to its result, exactly once.
+ * The write path of a node: takes commands, gets them into the Raft log through
+ * the current leader, and completes each one with its result.
  *
- *   in the loop    propose_add()      queue it
- *   in the loop    propose_flush()    number what is queued in the session;
- *                                     at the leader it becomes one entry,
- *                                     elsewhere one message to the leader,
- *                                     which does propose_forwarded()
- *   apply thread   propose_applied()  the entry was applied: answer
+ *    loop    propose_add()       queues the command
+ *    loop    propose_flush()     gives queued commands sequence numbers and
+ *                                submits them: a leader as one log entry, a
+ *                                follower as one message to the leader, which
+ *                                passes it to propose_forwarded()
+ *    apply   propose_applied()   completes them when the entry is applied
  *
- * A command is answered once: by the apply thread with its result, or by the
- * loop when its time is up. Until it was sent off it can be withdrawn and a
- * time-out means "not applied" (-EROFS); from then on the outcome of a time-out
- * is unknown (-ETIMEDOUT).
+ * Each proposal completes exactly once, either on the apply thread with its
+ * result or on the loop with an error. While it is still queued it can be
+ * cancelled, and a timeout means that it was not applied (-EROFS). Once it has
+ * been submitted, a timeout leaves the outcome unknown (-ETIMEDOUT).
  *
- * What was sent off and not answered is sent again whenever there is a new
- * leader or a new connection to it: propose_set_target(). The session's
- * numbers see to it that it is applied once.
+ * Submitted commands that have not completed are resent whenever the leader or
+ * the connection to it changes. A command may therefore be in the log more than
+ * once. The state machine recognises duplicates by session and sequence number,
+ * and applies the command only once.
  *
- * Source of the session numbers: Ongaro, "Consensus: Bridging Theory and
- * Practice" (2014), section 6.3.
+ * Source: Ongaro, "Consensus: Bridging Theory and Practice" (2014), section
+ * 6.3.
  */
 #pragma once
 
@@ -32,97 +34,94 @@ struct node;
 struct proposal;
 
 /*
- * The end of a proposal. `status`:
- *   0            the command was applied; result->verdict says whether it did
- *                anything (0) or was refused (a negative errno).
- *   -EROFS       not applied, and never will be: no leader, or no room, in
- *                time; or the node is no member of a cluster.
- *   -ENOSPC      not applied, never will be: the disk is full.
- *   -ESTALE      not applied, never will be: the session that the proposal is
- *                bound to (`fence`) has ended.
- *   -ETIMEDOUT   unknown: it may be applied later, once.
- *   -EINTR       withdrawn by node_withdraw(): not applied, or, if that said
- *                `abandon`, unknown.
- * `result` is NULL unless status is 0, and is valid during the call only.
- * Runs while applying or in the loop, and must not block. The proposal is the
- * caller's again.
+ * Completes a proposal and returns it to the caller. `status` is:
+ *
+ *    0            Applied. The result code in `result` is 0, or a negative
+ *                 errno if the state machine refused the command.
+ *    -EROFS       Never applied: no leader or no queue space was available in
+ *                 time, or the node is not a member of a cluster.
+ *    -ENOSPC      Never applied: the disk is full.
+ *    -ESTALE      Never applied: the session in `fence` has ended.
+ *    -ETIMEDOUT   Outcome unknown: it may be applied, at most once.
+ *    -EINTR       Cancelled. Never applied, unless it was cancelled with
+ *                 `abandon`, which leaves the outcome unknown.
+ *
+ * `result` is NULL unless status is 0, and is valid only during the call.
+ * Thread: apply or loop. Must not block.
  */
 typedef void (*proposal_cb)(struct proposal *proposal, int status,
 			    const struct command_result *result);
 
 struct proposal {
 	/*
-	 * Set by the caller; what the command points to must live until the
-	 * callback. session, seq and floor are filled in by the loop.
+	 * Set by the caller. The data that the command points to must stay
+	 * valid until the callback. The loop fills in its session, seq and
+	 * floor.
 	 */
 	struct command command;
 	proposal_cb cb;
-	uint64_t ticket; /* 0, or a number to withdraw it by. */
+	uint64_t request_id; /* Identifies it to propose_cancel(), or 0. */
 	/*
-	 * 0, or a session: the command is sent in this one and in no later
-	 * one. What was locked in a session is lost with it, and so must be
-	 * what was going to be written under the lock. The state refuses the
-	 * commands of a session that has ended, wherever they are then.
+	 * If not 0, the only session in which the command may be applied. Locks
+	 * are lost with their session, and so must be the writes that they
+	 * protect. The state machine refuses every command of a session that
+	 * has ended, so this also covers commands that are already in flight.
 	 */
 	uint64_t fence;
 
 	/* Private. */
 	struct loop_task task;
 	struct node *node;
-	struct proposal *prev; /* In the queue, or among the submitted. */
+	struct proposal *prev; /* In the list `queue` or `submitted`. */
 	struct proposal *next;
 	uint64_t deadline_ms;
-	bool submitted; /* It was sent off: in an entry, or to the leader. */
-	bool again;     /* More than once. */
-	bool unseen;    /* It may have been applied without our seeing it. */
+	bool submitted;     /* It was put in an entry or sent to the leader. */
+	bool resent;        /* It was submitted more than once. */
+	bool maybe_applied; /* It may be part of an installed snapshot. */
 };
 
 enum {
-	/* Entries offered and not committed; the rest waits and is batched. */
+	/* Uncommitted entries. Further commands wait and are batched. */
 	PROPOSE_ENTRIES_MAX = 2,
-	/*
-	 * Bytes sent off and not answered. The rest waits, as long as its
-	 * time-out allows.
-	 */
+	/* Bytes submitted and not completed. Further commands stay queued. */
 	PROPOSE_BYTES_MAX = 64 * 1024 * 1024,
 	/*
-	 * Bytes that wait; beyond it a proposal is refused. Of a mount each
-	 * thread that writes waits with 1 MiB at most, so it takes a thousand
-	 * of them; or a program that uses the library and does not wait.
+	 * Bytes queued. Further proposals are refused. A thread that writes to
+	 * a mount queues at most 1 MiB, so it takes a thousand threads to reach
+	 * this, or a user of the library that does not wait for results.
 	 */
 	PROPOSE_WAITING_BYTES_MAX = 1024 * 1024 * 1024,
-	/* Bytes on their way to the leader; the rest waits. */
+	/* A follower stops forwarding while this many bytes are in flight. */
 	PROPOSE_FLIGHT_BYTES_MAX = 16 * 1024 * 1024,
-	/* Bytes of others that wait at the leader. Beyond it they are lost. */
+	/* Forwarded bytes queued at the leader. Further batches are dropped. */
 	PROPOSE_FORWARDED_BYTES_MAX = 256 * 1024 * 1024,
 };
 
 struct propose_io {
 	void *ctx;
-	/* consensus_submit(): sets the entry's index. */
+	/* Submits an entry and sets its index, as consensus_submit() does. */
 	int (*submit)(void *ctx, struct entry *entry);
-	/* To the leader: a batch of commands. False: it was not sent. */
+	/* Sends a batch to the leader. Returns false if it was not sent. */
 	bool (*forward)(void *ctx, const uint8_t *batch, size_t len);
-	/* To a node that forwarded: never applied. error: positive errno. */
+	/* Refuses a forwarded command. `error` is a positive errno. */
 	void (*refuse)(void *ctx, uint64_t peer, uint64_t session, uint64_t seq,
 		       int error);
-	/* This session is no more: open another one. On the apply thread. */
+	/* Reports that the session has ended. Thread: apply. */
 	void (*session_lost)(void *ctx, uint64_t session);
 };
 
 enum propose_target {
-	PROPOSE_NOWHERE, /* No leader is known, or not connected. */
-	PROPOSE_HERE,    /* This node leads. */
-	PROPOSE_THERE,   /* The leader is connected. */
+	PROPOSE_NO_LEADER, /* No leader is known, or it is not connected. */
+	PROPOSE_LOCAL,     /* This node is the leader. */
+	PROPOSE_FORWARD,   /* Another node leads and is connected. */
 };
 
-/* Commands of another node, not in an entry yet. */
+/* A batch of encoded commands that waits at the leader to enter the log. */
 struct forwarded {
 	struct forwarded *prev;
 	struct forwarded *next;
-	uint64_t peer;
-	struct command_reader reader; /* What is left of them. */
-	size_t len;
+	uint64_t peer; /* 0: this node's own commands, being resent. */
+	struct command_reader reader; /* The commands not yet in an entry. */
 	uint8_t batch[];
 };
 
@@ -134,37 +133,39 @@ struct propose {
 
 	/* Owned by the loop. */
 	enum propose_target target;
-	uint64_t target_term; /* With the next two: which leader, how. */
+	/* These three identify the leader and the connection to it. */
+	uint64_t target_term;
 	uint64_t target_leader;
 	uint64_t target_epoch;
-	struct proposal *queue;      /* Oldest first; not sent off yet. */
-	struct forwarded *forwarded; /* Oldest first; HERE only. */
+	struct proposal *queue;      /* Not yet submitted; oldest first. */
+	struct forwarded *forwarded; /* Oldest first; only on the leader. */
 	size_t forwarded_bytes;
-	bool passed_over; /* The queue, by the last entry. */
+	bool queue_skipped; /* The last entry took nothing from `queue`. */
 	uint64_t next_seq;
-	unsigned offered_n; /* Entries offered and not committed. */
-	uint64_t offered[PROPOSE_ENTRIES_MAX]; /* Their indexes. */
-	int refuse;          /* Answer of everything new; 0: none. */
-	uint64_t lost_ms;    /* See patience.h; the node keeps it. */
-	uint64_t expired_ms; /* When a proposal last timed out; or 0. */
+	unsigned uncommitted_n;
+	uint64_t uncommitted[PROPOSE_ENTRIES_MAX]; /* Indexes of our entries. */
+	int refuse;          /* Error for every new proposal, or 0. */
+	uint64_t lost_ms;    /* See propose_set_leader_lost(). */
+	uint64_t expired_ms; /* When a proposal last timed out, or 0. */
 	bool closed;
 	bool session_open;
-	bool disk_full; /* Commands that need room are refused. */
+	bool disk_full; /* See propose_set_disk_full(). */
 
 	/* Shared. */
 	_Atomic uint64_t session;      /* Written by the loop. */
-	_Atomic uint64_t bytes;        /* Of all that are not answered. */
-	_Atomic uint64_t flight_bytes; /* Of the submitted ones. */
-	_Atomic uint64_t n;
+	_Atomic uint64_t n;            /* Proposals queued or submitted. */
+	_Atomic uint64_t bytes;        /* Their total size. */
+	_Atomic uint64_t flight_bytes; /* Size of the submitted ones. */
 	struct mutex lock;
-	/* Sent off, in the order of their seq. */
+	/* In flight, ordered by sequence number. */
 	struct proposal *submitted GUARDED_BY(lock);
 };
 
 /*
- * @session    random, not 0: the session that this node opens.
- * @limits     of its entries.
- * Owns: propose_fini() it, with nothing unanswered. Thread: loop.
+ * Initialises the struct. `session` is the random, non-zero id of the session
+ * that this node will open. `limits` are written into each entry that it
+ * builds. All proposals must have completed before propose_fini().
+ * Thread: loop.
  */
 void propose_init(struct propose *propose, const struct propose_io *io,
 		  uint64_t session, const struct command_limits *limits,
@@ -172,84 +173,104 @@ void propose_init(struct propose *propose, const struct propose_io *io,
 void propose_fini(struct propose *propose);
 
 /*
- * Takes a proposal in: it waits until propose_flush() puts it into an entry.
- * Before the session is open only COMMAND_SESSION_OPEN is sent, ahead of all
- * others. Answers at once when `refuse` is set, when there is no room for it,
- * when too much waits already, or when `lost_ms` leaves it no time.
- * Thread: loop.
+ * Queues a proposal for propose_flush(). Until the session is open, only
+ * COMMAND_SESSION_OPEN is submitted, ahead of the rest of the queue.
+ *
+ * The proposal fails during this call if the queue is full, propose_refuse() is
+ * in effect, its `fence` has ended, the disk is full, or its deadline has
+ * already passed.
  */
 void propose_add(struct propose *propose, struct proposal *p,
 		 uint64_t now_ms) ON_LOOP;
 
 /*
- * Where commands go from now on. Nothing happens if all is as before; else what
- * is not answered is sent again, and what others forwarded is forgotten: they
- * send it again, too, to whom it concerns. Thread: loop.
+ * Sets where commands go. If any argument has changed, resends the commands in
+ * flight and drops the forwarded ones, which their own nodes will resend to the
+ * new leader.
  */
 void propose_set_target(struct propose *propose, enum propose_target target,
 			uint64_t term, uint64_t leader, uint64_t epoch) ON_LOOP;
 
+/* While set, commands that need disk space fail with -ENOSPC. */
+void propose_set_disk_full(struct propose *propose, bool full) ON_LOOP;
+
 /*
- * Commands of another node; ignored unless this one leads. Errors: -EBADMSG,
- * -EOPNOTSUPP: nothing of it was taken. Thread: loop.
+ * Sets the time since which writes have been unable to make progress, or 0 if
+ * they can. It shortens the deadline of new proposals (deadline.h).
+ */
+void propose_set_leader_lost(struct propose *propose, uint64_t ms) ON_LOOP;
+
+/*
+ * Queues commands that a follower has forwarded. Ignores them unless this node
+ * is the leader.
+ * Errors: -EBADMSG or -EOPNOTSUPP if the batch does not decode; none of it is
+ * then queued.
  */
 int propose_forwarded(struct propose *propose, uint64_t peer,
 		      const uint8_t *batch, size_t len) ON_LOOP;
 
-/* The leader will not have this one: a positive errno. Thread: loop. */
+/*
+ * Fails a command that the leader has refused; `error` is a positive errno. If
+ * the command was resent, an earlier copy may still be applied, so it fails
+ * with -ETIMEDOUT instead.
+ */
 void propose_refused(struct propose *propose, uint64_t session, uint64_t seq,
 		     int error) ON_LOOP;
 
 /*
- * A checkpoint takes the place of entries that will not be seen here: what was
- * sent off may be in them. Thread: loop, before it is installed.
+ * Must be called before a snapshot is installed. The snapshot may contain
+ * commands that are in flight, and this node will not apply those entries.
  */
-void propose_skipped(struct propose *propose) ON_LOOP;
+void propose_entries_skipped(struct propose *propose) ON_LOOP;
 
 /*
- * Begins another session, after session_lost(). What was sent off in the old
- * one is sent again in this one; but what is bound to the old one is answered,
- * and what may have been applied unseen. Thread: loop.
+ * Switches to a new session after io.session_lost. Commands in flight are
+ * queued again for the new session, with two exceptions: those that a snapshot
+ * may contain fail with -ETIMEDOUT, and those bound to the old session, queued
+ * or in flight, fail with -ESTALE.
  */
 void propose_new_session(struct propose *propose, uint64_t session) ON_LOOP;
 
 /*
- * Sends off what waits, as far as the limits allow. @time_ns: the wall clock,
- * for the entry. Thread: loop, once an iteration.
+ * Submits queued commands as far as the limits allow. `time_ns` is the
+ * wall-clock time for new entries. Call it once per loop iteration.
  */
 void propose_flush(struct propose *propose, int64_t time_ns) ON_LOOP;
 
-/* Bytes that wait for that, those of others, too. Thread: loop. */
-uint64_t propose_waiting(const struct propose *propose) ON_LOOP;
+/* Returns the bytes waiting for propose_flush(), forwarded ones included. */
+uint64_t propose_queued_bytes(const struct propose *propose) ON_LOOP;
 
-/* The entry with this index is committed, whoever offered it. Thread: loop. */
+/* Reports that the log is committed up to `index`. */
 void propose_committed(struct propose *propose, uint64_t index) ON_LOOP;
 
 /*
- * Commands of an entry were applied with these results: answers those of this
- * session that still wait. Thread: apply.
+ * Takes the results of an applied entry and completes this session's proposals
+ * among them.
  */
 void propose_applied(struct propose *propose,
 		     const struct command_result *results, uint32_t n) ON_APPLY;
 
-/* Answers those whose time is up. Thread: loop. */
+/* Fails the proposals whose deadline has passed. */
 void propose_expire(struct propose *propose, uint64_t now_ms) ON_LOOP;
 
-/* The next time propose_expire() has something to do, or 0. Thread: loop. */
+/* Returns when propose_expire() is next needed, or 0 for never. */
 uint64_t propose_deadline_ms(struct propose *propose) ON_LOOP;
 
-/* See node_withdraw(). Thread: loop. */
-void propose_withdraw(struct propose *propose, uint64_t ticket,
-		      bool abandon) ON_LOOP;
+/*
+ * Fails the proposal with this request ID with -EINTR if it is still queued.
+ * With `abandon` it does so even if the proposal is in flight.
+ */
+void propose_cancel(struct propose *propose, uint64_t request_id,
+		    bool abandon) ON_LOOP;
 
 /*
- * Answers every new proposal so from now on, and what waits in the queue;
- * 0: no more. Thread: loop.
+ * Fails all queued and future proposals with `status`. A status of 0 accepts
+ * proposals again.
  */
 void propose_refuse(struct propose *propose, int status) ON_LOOP;
 
 /*
- * Answers everything and from now on every new proposal: -EROFS what is not in
- * an entry, -ETIMEDOUT what is. Thread: loop.
+ * Fails all proposals for good: those in flight with -ETIMEDOUT, and queued and
+ * future ones with -EROFS.
  */
 void propose_close(struct propose *propose) ON_LOOP;

@@ -1,19 +1,19 @@
 /*
- * See readindex.h. A gate is in one of three lists: forming, active, proved.
- * Each is in the order of arrival, and only its head is checked for expiry: a
- * shortened deadline (patience.h) may pass while an older gate still waits.
+ * The ReadIndex rounds behind read barriers. read_index.h describes the
+ * protocol and why it is safe.
  *
- * Why a round is a proof: whoever votes for a newer leader is in that one's
- * term from then on, and does not answer the PING of an older one. So when a
- * majority has answered, none of it had elected anybody newer when the round
- * began, and without it nobody is elected. What was committed by then, this
- * leader knows.
+ * A barrier moves through three lists: `next` (waiting for a round), `active`
+ * (in the current round) and `confirmed` (waiting for its index to be applied).
+ * Each list is in order of arrival, and only its head is checked for expiry. A
+ * shortened deadline (deadline.h) may therefore pass while an older barrier is
+ * still waiting.
  *
- * A late PONG proves as much, so a PING can be sent again. It has to be: a
- * voter is silent that has not heard of the term yet, or installs a checkpoint.
- * A leader that keeps the lead is answered by a majority in its term.
+ * A late PONG confirms a round as well as a prompt one, so a PING can be
+ * resent. It has to be, because a voter does not answer while it is in an older
+ * term or installing a snapshot. A leader that stays leader is eventually
+ * answered by a quorum in its term.
  *
- * Thread: loop, but for readindex_is_fresh().
+ * Thread: loop, except read_index_is_linearizable().
  */
 #include <errno.h>
 #include <string.h>
@@ -24,95 +24,100 @@
 #include "cluster/client/read_index.h"
 #include "store/base/check.h"
 
-static void reset_round(struct readindex *r) ON_LOOP;
-
-void readindex_init(struct readindex *r, const struct readindex_io *io,
-		    uint64_t self, unsigned timeout_ms)
+void read_index_init(struct read_index *r, const struct read_index_io *io,
+		     uint64_t self, unsigned timeout_ms)
 {
 	memset(r, 0, sizeof(*r));
 	r->io = *io;
 	r->self = self;
 	r->timeout_ms = timeout_ms;
-	atomic_init(&r->fresh, false);
+	atomic_init(&r->linearizable, false);
 }
 
-bool readindex_is_fresh(const struct readindex *r)
+bool read_index_is_linearizable(const struct read_index *r)
 {
-	return atomic_load_explicit(&r->fresh, memory_order_acquire);
+	return atomic_load_explicit(&r->linearizable, memory_order_acquire);
 }
 
-void readindex_add(struct readindex *r, struct gate *gate, uint64_t now_ms)
+void read_index_add(struct read_index *r, struct read_barrier *barrier,
+		    uint64_t now_ms)
 {
-	gate->deadline_ms =
-		patience_deadline_ms(now_ms, r->timeout_ms, r->lost_ms);
-	if (readindex_is_fresh(r)) {
-		gate->cb(gate, 0);
+	barrier->deadline_ms =
+		request_deadline_ms(now_ms, r->timeout_ms, r->lost_ms);
+	if (read_index_is_linearizable(r)) {
+		barrier->cb(barrier, 0);
 	} else if (r->refuse != 0) {
-		gate->cb(gate, r->refuse);
-	} else if (gate->deadline_ms <= now_ms) {
-		gate->cb(gate, -ETIMEDOUT);
+		barrier->cb(barrier, r->refuse);
+	} else if (barrier->deadline_ms <= now_ms) {
+		barrier->cb(barrier, -ETIMEDOUT);
 	} else {
-		gate->index = 0;
-		DL_APPEND(r->forming.gates, gate);
+		barrier->index = 0;
+		DL_APPEND(r->next.barriers, barrier);
 	}
 }
 
-static void answer_head(struct gate **list, int status)
+static void complete_head(struct read_barrier **list, int status)
 {
-	struct gate *gate = *list;
+	struct read_barrier *barrier = *list;
 
-	DL_DELETE(*list, gate);
-	gate->cb(gate, status);
+	DL_DELETE(*list, barrier);
+	barrier->cb(barrier, status);
 }
 
-static void answer_all(struct readindex *r, int status)
+static void complete_all(struct read_index *r, int status)
 {
-	while (r->proved != NULL) {
-		answer_head(&r->proved, status);
+	while (r->confirmed != NULL) {
+		complete_head(&r->confirmed, status);
 	}
-	while (r->active.gates != NULL) {
-		answer_head(&r->active.gates, status);
+	while (r->active.barriers != NULL) {
+		complete_head(&r->active.barriers, status);
 	}
-	while (r->forming.gates != NULL) {
-		answer_head(&r->forming.gates, status);
+	while (r->next.barriers != NULL) {
+		complete_head(&r->next.barriers, status);
 	}
 }
 
-void readindex_set_fresh(struct readindex *r, bool fresh)
+void read_index_set_linearizable(struct read_index *r, bool linearizable)
 {
-	atomic_store_explicit(&r->fresh, fresh, memory_order_release);
-	if (fresh) {
-		answer_all(r, 0);
+	atomic_store_explicit(&r->linearizable, linearizable,
+			      memory_order_release);
+	if (linearizable) {
+		complete_all(r, 0);
 	}
 }
 
-void readindex_refuse(struct readindex *r, int status)
+void read_index_set_leader_lost(struct read_index *r, uint64_t ms)
+{
+	r->lost_ms = ms;
+}
+
+void read_index_refuse(struct read_index *r, int status)
 {
 	r->refuse = status;
 	if (status != 0) {
-		answer_all(r, status);
+		complete_all(r, status);
 	}
 }
 
 /* ---- Rounds ----------------------------------------------------------- */
 
-/* What the round under way was to prove waits for the next one. */
-static void reset_round(struct readindex *r)
+/* Abandons the active round and moves its reads to the next one. */
+static void reset_round(struct read_index *r) ON_LOOP
 {
 	unsigned i;
 
-	/* Older than what is forming: they go before it. */
-	DL_CONCAT(r->active.gates, r->forming.gates);
-	r->forming.gates = r->active.gates;
-	r->active.gates = NULL;
+	/* The active barriers are older, so they go first. */
+	DL_CONCAT(r->active.barriers, r->next.barriers);
+	r->next.barriers = r->active.barriers;
+	r->active.barriers = NULL;
 	for (i = 0; i < r->active.n_remotes; i++) {
-		readindex_requested(r, &r->active.remotes[i]);
+		read_index_receive_request(r, &r->active.remotes[i]);
 	}
 	r->active.n_remotes = 0;
 	r->is_active = false;
 }
 
-static bool same_voters(const struct readindex *r, const uint64_t *voters,
+static bool same_voters(const struct read_index *r, const uint64_t *voters,
 			unsigned n_voters)
 {
 	return n_voters == r->n_voters &&
@@ -120,20 +125,20 @@ static bool same_voters(const struct readindex *r, const uint64_t *voters,
 		memcmp(voters, r->voters, n_voters * sizeof(*voters)) == 0);
 }
 
-void readindex_set_leader(struct readindex *r,
-			  const struct readindex_leader *leader,
-			  const uint64_t *voters, unsigned n_voters)
+void read_index_set_leader(struct read_index *r,
+			   const struct read_index_leader *leader,
+			   const uint64_t *voters, unsigned n_voters)
 {
-	CHECK(n_voters <= READINDEX_VOTERS_MAX);
+	CHECK(n_voters <= READ_INDEX_VOTERS_MAX);
 	if (r->leader.role == leader->role && r->leader.term == leader->term &&
 	    r->leader.id == leader->id && r->leader.epoch == leader->epoch &&
 	    same_voters(r, voters, n_voters)) {
 		return;
 	}
 	reset_round(r);
-	if (leader->role == READINDEX_ASKING) {
-		/* Those who asked ask the new leader, too. */
-		r->forming.n_remotes = 0;
+	if (leader->role == READ_INDEX_FOLLOWER) {
+		/* The followers will ask the new leader themselves. */
+		r->next.n_remotes = 0;
 	}
 	r->leader = *leader;
 	r->n_voters = n_voters;
@@ -142,16 +147,16 @@ void readindex_set_leader(struct readindex *r,
 	}
 }
 
-static void confirm(struct readindex *r)
+static void confirm(struct read_index *r)
 {
-	struct gate *gate;
+	struct read_barrier *barrier;
 	unsigned i;
 
-	DL_FOREACH (r->active.gates, gate) {
-		gate->index = r->active_index;
+	DL_FOREACH (r->active.barriers, barrier) {
+		barrier->index = r->active_index;
 	}
-	DL_CONCAT(r->proved, r->active.gates);
-	r->active.gates = NULL;
+	DL_CONCAT(r->confirmed, r->active.barriers);
+	r->active.barriers = NULL;
 	for (i = 0; i < r->active.n_remotes; i++) {
 		r->io.answer(r->io.ctx, r->active.remotes[i].peer,
 			     r->active.remotes[i].id, r->active_index);
@@ -160,23 +165,24 @@ static void confirm(struct readindex *r)
 	r->is_active = false;
 }
 
-static void note_voter(struct readindex *r, uint64_t id)
+/* Records a voter's acknowledgement, and confirms the round at a quorum. */
+static void record_ack(struct read_index *r, uint64_t id)
 {
 	unsigned n = 0;
 	unsigned i;
 
 	for (i = 0; i < r->n_voters; i++) {
 		if (r->voters[i] == id) {
-			r->heard |= 1u << i;
+			r->acks |= 1u << i;
 		}
-		n += r->heard >> i & 1;
+		n += r->acks >> i & 1;
 	}
 	if (n > r->n_voters / 2) {
 		confirm(r);
 	}
 }
 
-static bool is_voter(const struct readindex *r, uint64_t id)
+static bool is_voter(const struct read_index *r, uint64_t id)
 {
 	unsigned i;
 
@@ -188,16 +194,19 @@ static bool is_voter(const struct readindex *r, uint64_t id)
 	return false;
 }
 
-/* Answers those whom their own request proves the leader; the others stay. */
-static void answer_proved(struct readindex *r, uint64_t commit)
+/*
+ * Answers the requests whose sender forms a quorum with this leader, and leaves
+ * the others for the next round.
+ */
+static void answer_without_round(struct read_index *r, uint64_t commit)
 {
-	struct readindex_round *round = &r->forming;
+	struct read_index_round *round = &r->next;
 	bool two_suffice = r->n_voters / 2 + 1 <= 2 && is_voter(r, r->self);
 	unsigned left = 0;
 	unsigned i;
 
 	for (i = 0; i < round->n_remotes; i++) {
-		const struct readindex_remote *remote = &round->remotes[i];
+		const struct read_index_remote *remote = &round->remotes[i];
 
 		if (two_suffice && remote->term == r->leader.term &&
 		    is_voter(r, remote->peer)) {
@@ -210,33 +219,34 @@ static void answer_proved(struct readindex *r, uint64_t commit)
 	round->n_remotes = left;
 }
 
-void readindex_flush(struct readindex *r, uint64_t commit, uint64_t applied)
+void read_index_flush(struct read_index *r, uint64_t commit, uint64_t applied)
 {
-	if (r->leader.role == READINDEX_LEADING) {
-		answer_proved(r, commit);
+	if (r->leader.role == READ_INDEX_LEADER) {
+		answer_without_round(r, commit);
 	}
-	if (!r->is_active && r->leader.role != READINDEX_WAITING &&
-	    (r->forming.gates != NULL || r->forming.n_remotes > 0)) {
-		r->active = r->forming;
-		r->forming.gates = NULL;
-		r->forming.n_remotes = 0;
+	if (!r->is_active && r->leader.role != READ_INDEX_NO_LEADER &&
+	    (r->next.barriers != NULL || r->next.n_remotes > 0)) {
+		r->active = r->next;
+		r->next.barriers = NULL;
+		r->next.n_remotes = 0;
 		r->is_active = true;
 		r->active_id++;
 		r->active_index = commit;
-		r->heard = 0;
-		if (r->leader.role == READINDEX_LEADING) {
+		r->acks = 0;
+		if (r->leader.role == READ_INDEX_LEADER) {
 			r->io.ping(r->io.ctx, r->leader.term, r->active_id);
-			note_voter(r, r->self);
+			record_ack(r, r->self);
 		} else if (!r->io.request(r->io.ctx, r->active_id)) {
 			reset_round(r);
 		}
 	}
-	readindex_applied(r, applied);
+	read_index_applied(r, applied);
 }
 
-void readindex_repeat(struct readindex *r, uint64_t now_ms, unsigned every_ms)
+void read_index_resend_ping(struct read_index *r, uint64_t now_ms,
+			    unsigned every_ms)
 {
-	if (readindex_ping_of(r) == 0) {
+	if (read_index_pending_ping(r) == 0) {
 		return;
 	}
 	if (r->pinged_id != r->active_id) {
@@ -248,74 +258,75 @@ void readindex_repeat(struct readindex *r, uint64_t now_ms, unsigned every_ms)
 	}
 }
 
-void readindex_requested(struct readindex *r,
-			 const struct readindex_remote *remote)
+void read_index_receive_request(struct read_index *r,
+				const struct read_index_remote *remote)
 {
-	struct readindex_round *round = &r->forming;
+	struct read_index_round *round = &r->next;
 
-	/* One that cannot be kept is asked again by a node in trouble only. */
-	if (round->n_remotes < READINDEX_REMOTE_MAX) {
+	/* Only a malfunctioning node sends enough requests to overflow this. */
+	if (round->n_remotes < READ_INDEX_REMOTE_MAX) {
 		round->remotes[round->n_remotes++] = *remote;
 	}
 }
 
-void readindex_answered(struct readindex *r, uint64_t id, uint64_t index)
+void read_index_receive_answer(struct read_index *r, uint64_t id,
+			       uint64_t index)
 {
-	if (r->leader.role == READINDEX_ASKING && r->is_active &&
+	if (r->leader.role == READ_INDEX_FOLLOWER && r->is_active &&
 	    id == r->active_id) {
 		r->active_index = index;
 		confirm(r);
 	}
 }
 
-void readindex_ponged(struct readindex *r, uint64_t peer, uint64_t term,
-		      uint64_t id)
+void read_index_receive_pong(struct read_index *r, uint64_t peer, uint64_t term,
+			     uint64_t id)
 {
-	if (r->leader.role == READINDEX_LEADING && r->is_active &&
+	if (r->leader.role == READ_INDEX_LEADER && r->is_active &&
 	    term == r->leader.term && id == r->active_id) {
-		note_voter(r, peer);
+		record_ack(r, peer);
 	}
 }
 
-uint64_t readindex_ping_of(const struct readindex *r)
+uint64_t read_index_pending_ping(const struct read_index *r)
 {
-	return r->leader.role == READINDEX_LEADING && r->is_active
+	return r->leader.role == READ_INDEX_LEADER && r->is_active
 		       ? r->active_id
 		       : 0;
 }
 
-void readindex_applied(struct readindex *r, uint64_t applied)
+void read_index_applied(struct read_index *r, uint64_t applied)
 {
-	while (r->proved != NULL && r->proved->index <= applied) {
-		answer_head(&r->proved, 0);
+	while (r->confirmed != NULL && r->confirmed->index <= applied) {
+		complete_head(&r->confirmed, 0);
 	}
 }
 
-uint64_t readindex_awaited(const struct readindex *r)
+uint64_t read_index_awaited(const struct read_index *r)
 {
-	return r->proved == NULL ? 0 : r->proved->index;
+	return r->confirmed == NULL ? 0 : r->confirmed->index;
 }
 
-/* ---- Giving up -------------------------------------------------------- */
+/* ---- Timeouts and cancellation ---------------------------------------- */
 
-static void expire(struct gate **list, uint64_t now_ms)
+static void expire(struct read_barrier **list, uint64_t now_ms)
 {
 	while (*list != NULL && (*list)->deadline_ms <= now_ms) {
-		answer_head(list, -ETIMEDOUT);
+		complete_head(list, -ETIMEDOUT);
 	}
 }
 
-void readindex_expire(struct readindex *r, uint64_t now_ms)
+void read_index_expire(struct read_index *r, uint64_t now_ms)
 {
-	expire(&r->proved, now_ms);
-	expire(&r->active.gates, now_ms);
-	expire(&r->forming.gates, now_ms);
+	expire(&r->confirmed, now_ms);
+	expire(&r->active.barriers, now_ms);
+	expire(&r->next.barriers, now_ms);
 }
 
-uint64_t readindex_deadline_ms(const struct readindex *r)
+uint64_t read_index_deadline_ms(const struct read_index *r)
 {
-	const struct gate *heads[] = {r->proved, r->active.gates,
-				      r->forming.gates};
+	const struct read_barrier *heads[] = {r->confirmed, r->active.barriers,
+					      r->next.barriers};
 	uint64_t deadline_ms = 0;
 	size_t i;
 
@@ -328,24 +339,24 @@ uint64_t readindex_deadline_ms(const struct readindex *r)
 	return deadline_ms;
 }
 
-static bool withdraw_from(struct gate **list, uint64_t ticket)
+static bool cancel_in(struct read_barrier **list, uint64_t request_id)
 {
-	struct gate *gate;
+	struct read_barrier *barrier;
 
-	DL_FOREACH (*list, gate) {
-		if (gate->ticket == ticket) {
-			DL_DELETE(*list, gate);
-			gate->cb(gate, -EINTR);
+	DL_FOREACH (*list, barrier) {
+		if (barrier->request_id == request_id) {
+			DL_DELETE(*list, barrier);
+			barrier->cb(barrier, -EINTR);
 			return true;
 		}
 	}
 	return false;
 }
 
-void readindex_withdraw(struct readindex *r, uint64_t ticket)
+void read_index_cancel(struct read_index *r, uint64_t request_id)
 {
-	if (!withdraw_from(&r->forming.gates, ticket) &&
-	    !withdraw_from(&r->active.gates, ticket)) {
-		(void)withdraw_from(&r->proved, ticket);
+	if (!cancel_in(&r->next.barriers, request_id) &&
+	    !cancel_in(&r->active.barriers, request_id)) {
+		(void)cancel_in(&r->confirmed, request_id);
 	}
 }

@@ -1,26 +1,37 @@
 /*
- * The read gate: proof that a local read is fresh.
+ * Read barriers, which make local reads linearizable with Raft's ReadIndex
+ * protocol. A barrier completes when this node has applied every entry that was
+ * committed before the barrier was added.
  *
- *   at the leader     gates of this node, requests of others
- *                        |  readindex_flush()
- *                     one round: index = commit; PING to every voter
- *                        |  PONGs of a majority, this node included
- *                     others: READ_ANSWER {index}
- *   at a follower     READ_REQUEST {term} ... READ_ANSWER {index}
- *   at both           the gate opens when the state has applied `index`
+ *    leader     local barriers, and READ_REQUESTs from followers
+ *                  |  read_index_flush()
+ *               a round: index = commit index; PING to every voter
+ *                  |  PONGs from a quorum, counting the leader
+ *               READ_ANSWER {index} to the followers
+ *    follower   READ_REQUEST {term} ... READ_ANSWER {index}
+ *    both       the barrier completes when `index` has been applied
  *
- * All that came before a round began is proved by it together; what comes
- * later waits for the next one. What is under way when leadership moves is
- * asked again. No clock is relied upon, but for giving up.
+ * One round confirms all reads that arrived before it started; later reads wait
+ * for the next round. A round that is interrupted by a change of leader is
+ * started again. Clocks are used only for timeouts and retries, never for
+ * safety.
  *
- * The term in a voter's request is as good as a PONG for the reads that it asks
- * for: they had begun when it was in that term, and the leader still is. Where
- * two are a majority of the voters, nobody else can have been elected before,
- * and the leader answers at once, without a round.
+ * A round is safe because a voter that has voted for a newer leader is in a
+ * newer term, and no longer answers the old leader's PING. If a quorum answers,
+ * none of its members had voted for a newer leader when the round started, so
+ * none had been elected. This leader, having committed in its own term, knew
+ * every entry committed by then.
  *
- * A cluster of one needs no messages for it. Its only voter, once it leads and
- * has applied its first own entry, is the only one that can commit anything,
- * and it answers a change after it applied it: what it has applied is fresh.
+ * Two cases need no round:
+ *
+ * - The term in a voter's READ_REQUEST counts as its PONG for the reads in that
+ *   request, because they had started while the voter was still in that term.
+ *   If the leader is in the same term and two voters are a quorum, no newer
+ *   leader can have been elected before those reads, and the leader answers at
+ *   once.
+ * - In a cluster of one node, only that node can commit, and it acknowledges a
+ *   write only after applying it. Once it leads and has applied the first entry
+ *   of its term, its local state is always linearizable.
  *
  * Source: Ongaro, "Consensus: Bridging Theory and Practice" (2014), section
  * 6.4.
@@ -36,137 +47,177 @@
 #include "store/base/thread.h"
 
 enum {
-	READINDEX_VOTERS_MAX = 16,
-	/* Requests of others that wait for a round: one a node, as a rule. */
-	READINDEX_REMOTE_MAX = 256,
+	READ_INDEX_VOTERS_MAX = 16,
+	/* Follower requests in one round. There is normally one per node. */
+	READ_INDEX_REMOTE_MAX = 256,
 };
 
 struct node;
-struct gate;
+struct read_barrier;
 
-/* A read that waits; see node_gate(). */
-typedef void (*gate_cb)(struct gate *gate, int status);
+/*
+ * Completes a barrier. `status` is 0 if the read may proceed, -ETIMEDOUT,
+ * -EINTR if it was cancelled, or the error given to read_index_refuse(). Must
+ * not block.
+ */
+typedef void (*read_barrier_cb)(struct read_barrier *barrier, int status);
 
-struct gate {
-	gate_cb cb;
-	uint64_t ticket; /* 0, or from node_ticket(). */
+struct read_barrier {
+	read_barrier_cb cb;
+	uint64_t request_id; /* Identifies it to read_index_cancel(), or 0. */
 	/* The caller needs node_status.uninitialised, and waits for it. */
 	bool awaits_uninitialised;
 
 	/* Private. */
 	struct loop_task task;
 	struct node *node;
-	struct gate *prev;
-	struct gate *next;
+	struct read_barrier *prev;
+	struct read_barrier *next;
 	uint64_t deadline_ms;
-	uint64_t index; /* Applied up to here, it opens. */
+	uint64_t index; /* Once confirmed: the index that must be applied. */
 };
 
-struct readindex_io {
+struct read_index_io {
 	void *ctx;
-	/* To every voter but this node. */
+	/* Sends a PING for round `id` to every other voter. */
 	void (*ping)(void *ctx, uint64_t term, uint64_t id);
-	/* To the leader. False: not sent. */
+	/* Sends a READ_REQUEST to the leader. Returns false if it cannot. */
 	bool (*request)(void *ctx, uint64_t id);
+	/* Sends a READ_ANSWER to a follower. */
 	void (*answer)(void *ctx, uint64_t peer, uint64_t id, uint64_t index);
 };
 
-enum readindex_role {
-	READINDEX_WAITING, /* Nobody can be asked. */
-	READINDEX_ASKING,  /* The leader is another node. */
-	READINDEX_LEADING, /* This node, and it has committed in its term. */
+enum read_index_role {
+	READ_INDEX_NO_LEADER, /* No leader is available; reads wait. */
+	READ_INDEX_FOLLOWER,  /* Another node leads and is connected. */
+	READ_INDEX_LEADER, /* This node leads and has committed in its term. */
 };
 
-struct readindex_leader {
-	enum readindex_role role;
+struct read_index_leader {
+	enum read_index_role role;
 	uint64_t term;
 	uint64_t id;
-	uint64_t epoch; /* Of the connection to it. */
+	uint64_t epoch; /* Identifies the connection to the leader. */
 };
 
-struct readindex_remote {
+/* A READ_REQUEST from a follower. */
+struct read_index_remote {
 	uint64_t peer;
 	uint64_t id;
-	uint64_t term; /* The peer's, when it asked. */
+	uint64_t term; /* The follower's term when it sent the request. */
 };
 
-/* Gates and requests that one proof covers. */
-struct readindex_round {
-	struct gate *gates; /* Oldest first. */
-	struct readindex_remote remotes[READINDEX_REMOTE_MAX];
+/* The local barriers and follower requests that one round confirms. */
+struct read_index_round {
+	struct read_barrier *barriers; /* Oldest first. */
+	struct read_index_remote remotes[READ_INDEX_REMOTE_MAX];
 	unsigned n_remotes;
 };
 
-struct readindex {
+struct read_index {
 	/* Constant. */
 	unsigned timeout_ms;
-	struct readindex_io io;
+	struct read_index_io io;
 
 	/* Owned by the loop. */
-	struct readindex_leader leader;
+	struct read_index_leader leader;
 	uint64_t self;
-	uint64_t voters[READINDEX_VOTERS_MAX];
+	uint64_t voters[READ_INDEX_VOTERS_MAX];
 	unsigned n_voters;
-	struct readindex_round forming;
-	struct readindex_round active;
+	struct read_index_round next;   /* Collects reads for the next round. */
+	struct read_index_round active; /* In flight while is_active. */
 	bool is_active;
 	uint64_t active_id;
 	uint64_t active_index;
-	uint64_t pinged_id;  /* The round that pinged_ms is of. */
-	uint64_t pinged_ms;  /* When its PING was sent last. */
-	unsigned heard;      /* Bit i: voters[i] has answered. */
-	struct gate *proved; /* Wait for their index to be applied. */
-	int refuse;          /* Answer of every gate that is not fresh. */
-	uint64_t lost_ms;    /* See patience.h; the node keeps it. */
+	uint64_t pinged_id; /* The round that pinged_ms refers to. */
+	uint64_t pinged_ms; /* When its PING was last sent. */
+	unsigned acks;      /* Bit i is set if voters[i] has answered. */
+	/* Barriers that wait for their index to be applied. */
+	struct read_barrier *confirmed;
+	int refuse;       /* See read_index_refuse(). */
+	uint64_t lost_ms; /* See read_index_set_leader_lost(). */
 
 	/* Shared. */
-	atomic_bool fresh;
+	atomic_bool linearizable;
 };
 
-/* @self: this node's id. */
-void readindex_init(struct readindex *r, const struct readindex_io *io,
-		    uint64_t self, unsigned timeout_ms);
+/* Initialises the struct. `self` is this node's id. */
+void read_index_init(struct read_index *r, const struct read_index_io *io,
+		     uint64_t self, unsigned timeout_ms);
 
-/* Whether a read may begin now without asking. Thread: any. */
-bool readindex_is_fresh(const struct readindex *r) ANY_THREAD;
+/* Returns whether local reads are linearizable without a barrier. */
+bool read_index_is_linearizable(const struct read_index *r) ANY_THREAD;
 
-/* Answers now or lets it wait for its time. Thread: loop. */
-void readindex_add(struct readindex *r, struct gate *gate,
-		   uint64_t now_ms) ON_LOOP;
+/*
+ * Adds a barrier. Its callback runs during this call if no barrier is needed,
+ * read_index_refuse() is in effect, or its deadline has already passed.
+ */
+void read_index_add(struct read_index *r, struct read_barrier *barrier,
+		    uint64_t now_ms) ON_LOOP;
 
-/* Local state is (no longer) known to be fresh. Thread: loop. */
-void readindex_set_fresh(struct readindex *r, bool fresh) ON_LOOP;
+/*
+ * Sets whether local reads are linearizable without a barrier, as they are in a
+ * cluster of one. If so, completes all waiting barriers.
+ */
+void read_index_set_linearizable(struct read_index *r,
+				 bool linearizable) ON_LOOP;
 
-/* Whom to ask from now on. Nothing happens if all is as before. */
-void readindex_set_leader(struct readindex *r,
-			  const struct readindex_leader *leader,
-			  const uint64_t *voters, unsigned n_voters) ON_LOOP;
+/*
+ * Sets the time since which reads have been unable to make progress, or 0 if
+ * they can. It shortens the deadline of new barriers (deadline.h).
+ */
+void read_index_set_leader_lost(struct read_index *r, uint64_t ms) ON_LOOP;
 
-/* Begins what can begin. Once a loop iteration. */
-void readindex_flush(struct readindex *r, uint64_t commit,
-		     uint64_t applied) ON_LOOP;
-/* After each flush: the PING of a round that stays open is sent again. */
-void readindex_repeat(struct readindex *r, uint64_t now_ms,
-		      unsigned every_ms) ON_LOOP;
+/* Sets the leader and the voters. Any change restarts the active round. */
+void read_index_set_leader(struct read_index *r,
+			   const struct read_index_leader *leader,
+			   const uint64_t *voters, unsigned n_voters) ON_LOOP;
 
-/* Messages. */
-void readindex_requested(struct readindex *r,
-			 const struct readindex_remote *remote) ON_LOOP;
-void readindex_answered(struct readindex *r, uint64_t id,
-			uint64_t index) ON_LOOP;
-void readindex_ponged(struct readindex *r, uint64_t peer, uint64_t term,
-		      uint64_t id) ON_LOOP;
-/* A voter is connected again: the PING it may have missed, or id 0. */
-uint64_t readindex_ping_of(const struct readindex *r) ON_LOOP;
+/*
+ * Starts a round if reads are waiting and none is active, and completes the
+ * barriers that `applied` covers. Call it once per loop iteration.
+ */
+void read_index_flush(struct read_index *r, uint64_t commit,
+		      uint64_t applied) ON_LOOP;
 
-/* The state has applied this much: opens the gates that waited for it. */
-void readindex_applied(struct readindex *r, uint64_t applied) ON_LOOP;
-/* The lowest index that a gate waits for, or 0. */
-uint64_t readindex_awaited(const struct readindex *r) ON_LOOP;
+/*
+ * Resends the PING of a round that is still active after `every_ms`. Call it
+ * after each flush.
+ */
+void read_index_resend_ping(struct read_index *r, uint64_t now_ms,
+			    unsigned every_ms) ON_LOOP;
 
-/* Every gate is answered so from now on (0: no more). Thread: loop. */
-void readindex_refuse(struct readindex *r, int status) ON_LOOP;
+/* These handle a READ_REQUEST, a READ_ANSWER and a PONG. */
+void read_index_receive_request(struct read_index *r,
+				const struct read_index_remote *remote) ON_LOOP;
+void read_index_receive_answer(struct read_index *r, uint64_t id,
+			       uint64_t index) ON_LOOP;
+void read_index_receive_pong(struct read_index *r, uint64_t peer, uint64_t term,
+			     uint64_t id) ON_LOOP;
 
-void readindex_expire(struct readindex *r, uint64_t now_ms) ON_LOOP;
-uint64_t readindex_deadline_ms(const struct readindex *r) ON_LOOP;
-void readindex_withdraw(struct readindex *r, uint64_t ticket) ON_LOOP;
+/*
+ * Returns the id of the round that waits for PONGs, or 0. A voter that has
+ * reconnected may have missed its PING.
+ */
+uint64_t read_index_pending_ping(const struct read_index *r) ON_LOOP;
+
+/* Completes the confirmed barriers whose index is at most `applied`. */
+void read_index_applied(struct read_index *r, uint64_t applied) ON_LOOP;
+
+/* Returns the index that the oldest confirmed barrier waits for, or 0. */
+uint64_t read_index_awaited(const struct read_index *r) ON_LOOP;
+
+/*
+ * Fails all waiting barriers with `status`, and all future ones that would have
+ * to wait. A status of 0 accepts barriers again.
+ */
+void read_index_refuse(struct read_index *r, int status) ON_LOOP;
+
+/* Fails the barriers whose deadline has passed with -ETIMEDOUT. */
+void read_index_expire(struct read_index *r, uint64_t now_ms) ON_LOOP;
+
+/* Returns when read_index_expire() is next needed, or 0 for never. */
+uint64_t read_index_deadline_ms(const struct read_index *r) ON_LOOP;
+
+/* Fails the barrier with this request ID with -EINTR, if it still waits. */
+void read_index_cancel(struct read_index *r, uint64_t request_id) ON_LOOP;

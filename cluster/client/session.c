@@ -1,23 +1,23 @@
 /*
- * This node's session: one command of our own at a time, the most urgent one.
+ * Proposes the commands that open this node's session and reserve inode
+ * numbers, one command at a time.
  *
- *   in the loop    tick()      what is to be said? propose it
- *   apply thread   answered()  note what came of it, wake the loop
+ *    loop    propose_next()   proposes the command that is needed, if any
+ *    apply   proposal_done()  records the result and wakes the loop
  *
- * Until the session is open nothing else that this node proposes is sent. A
- * command that failed is said again after SESSION_RETRY_MS: opening twice is
- * harmless, and a block of numbers that was reserved but not heard of is lost,
- * which 64 bits can bear.
+ * No other command of this node is submitted until the session is open. A
+ * failed command is retried after SESSION_RETRY_MS, which is safe even if it
+ * was applied: opening a session twice is harmless, and a repeated reservation
+ * only wastes a block of 64-bit inode numbers.
  */
 #include <string.h>
 
 #include "cluster/client/session.h"
 #include "store/base/check.h"
 
-static void tick(struct session *session) ON_LOOP;
-static bool choose(struct session *session, struct command *command) ON_LOOP;
-static void answered(struct proposal *p, int status,
-		     const struct command_result *result);
+static void propose_next(struct session *session) ON_LOOP;
+static void proposal_done(struct proposal *p, int status,
+			  const struct command_result *result);
 
 void session_init(struct session *session, const struct session_config *config)
 {
@@ -27,7 +27,7 @@ void session_init(struct session *session, const struct session_config *config)
 	session->logger = config->logger;
 	session->open_cb = config->open_cb;
 	session->ctx = config->ctx;
-	session->proposal.cb = answered;
+	session->proposal.cb = proposal_done;
 	session->proposal.command.node_id = config->node_id;
 	mutex_init(&session->lock);
 	CHECK(uv_timer_init(&session->loop->uv, &session->timer) == 0);
@@ -42,7 +42,7 @@ static void timer_cb(uv_timer_t *timer)
 	mutex_lock(&session->lock);
 	session->failed = false;
 	mutex_unlock(&session->lock);
-	tick(session);
+	propose_next(session);
 }
 
 static void start_timer(struct session *session, uint64_t delay_ms)
@@ -69,42 +69,29 @@ static void wake_cb(struct loop_task *task)
 	if (failed) {
 		start_timer(session, SESSION_RETRY_MS);
 	} else {
-		tick(session);
+		propose_next(session);
 	}
 }
 
 void session_start(struct session *session)
 {
-	tick(session);
+	propose_next(session);
 }
 
 void session_restart(struct session *session)
 {
 	mutex_lock(&session->lock);
 	session->open = false;
-	session->failed = false; /* That was in the old one. */
+	session->failed = false; /* The failure was in the old session. */
 	session->stock = (struct session_range){0};
 	session->spare = (struct session_range){0};
 	mutex_unlock(&session->lock);
 	session->propose->session_open = false;
-	tick(session);
+	propose_next(session);
 }
 
-static void tick(struct session *session)
-{
-	struct proposal *p = &session->proposal;
-
-	if (!session->closing && choose(session, &p->command)) {
-		/* Waiting still, it would hold up the next session's OPEN. */
-		p->fence = p->command.type == COMMAND_INO_RESERVE
-				   ? atomic_load(&session->propose->session)
-				   : 0;
-		propose_add(session->propose, p, uv_now(&session->loop->uv));
-	}
-}
-
-/* What to say now; false if nothing, or something is under way. */
-static bool choose(struct session *session, struct command *command)
+/* Sets up the next command. Returns false if none is needed or allowed now. */
+static bool choose_command(struct session *session, struct command *command)
 {
 	bool chosen = false;
 
@@ -118,7 +105,7 @@ static bool choose(struct session *session, struct command *command)
 		chosen = true;
 	} else if (session->spare.next == session->spare.end) {
 		command->type = COMMAND_INO_RESERVE;
-		command->count = SESSION_STOCK;
+		command->count = SESSION_INODE_BLOCK;
 		chosen = true;
 	}
 	session->busy = chosen;
@@ -126,9 +113,28 @@ static bool choose(struct session *session, struct command *command)
 	return chosen;
 }
 
-/* The command had its effect. Returns true if the session is open now. */
-static bool note_success(struct session *session,
-			 const struct command_result *result)
+static void propose_next(struct session *session)
+{
+	struct proposal *p = &session->proposal;
+
+	if (!session->closing && choose_command(session, &p->command)) {
+		/*
+		 * Bind a reservation to this session. Left in the queue, it
+		 * would block the OPEN of the next one.
+		 */
+		p->fence = p->command.type == COMMAND_INO_RESERVE
+				   ? atomic_load(&session->propose->session)
+				   : 0;
+		propose_add(session->propose, p, uv_now(&session->loop->uv));
+	}
+}
+
+/*
+ * Records a successful command; the lock must be held. Returns true if the
+ * session has just received its first inode numbers.
+ */
+static bool record_success(struct session *session,
+			   const struct command_result *result)
 {
 	const struct command *command = &session->proposal.command;
 	bool first;
@@ -148,8 +154,8 @@ static bool note_success(struct session *session,
 	return first;
 }
 
-static void answered(struct proposal *p, int status,
-		     const struct command_result *result)
+static void proposal_done(struct proposal *p, int status,
+			  const struct command_result *result)
 {
 	struct session *session = CONTAINER_OF(p, struct session, proposal);
 	bool opened = false;
@@ -165,7 +171,7 @@ static void answered(struct proposal *p, int status,
 	session->busy = false;
 	session->failed = status != 0;
 	if (status == 0) {
-		opened = note_success(session, result);
+		opened = record_success(session, result);
 	}
 	more = session->failed || session->spare.next == session->spare.end;
 	mutex_unlock(&session->lock);

@@ -1,8 +1,9 @@
 /*
- * This node's session with the cluster, and what it keeps by it: a stock of
- * inode numbers.
+ * Opens this node's client session, and reserves inode numbers in it so that
+ * the node can number new files without waiting for the cluster.
  *
- * The session's rules are in store/fsm/session.c; this is the side that asks.
+ * The session identifies the node's commands and owns its locks. The state
+ * machine's side of it is in store/fsm/session.c.
  */
 #pragma once
 
@@ -14,8 +15,8 @@
 #include "store/base/logger.h"
 
 enum {
-	SESSION_STOCK = 4096,   /* Inode numbers reserved at a time. */
-	SESSION_RETRY_MS = 200, /* After a command of ours failed. */
+	SESSION_INODE_BLOCK = 4096, /* Inode numbers reserved at a time. */
+	SESSION_RETRY_MS = 200, /* Delay before a failed command is retried. */
 };
 
 struct session_range {
@@ -35,15 +36,17 @@ struct session {
 	uv_timer_t timer;
 	bool closing;
 
-	/* The one command of ours that is under way, while `busy`. */
+	/* The one session command in flight, while `busy` is set. */
 	struct proposal proposal;
 
 	/* Shared. */
 	struct loop_task wake;
 	struct mutex lock;
 	bool busy GUARDED_BY(lock);
-	bool failed GUARDED_BY(lock); /* The last one: wait before the next. */
+	/* The last command failed; wait for the timer. */
+	bool failed GUARDED_BY(lock);
 	bool open GUARDED_BY(lock);
+	/* Inode numbers come from `stock` while `spare` is being refilled. */
 	struct session_range stock GUARDED_BY(lock);
 	struct session_range spare GUARDED_BY(lock);
 };
@@ -54,28 +57,27 @@ struct session_config {
 	const struct logger *logger;
 	uint64_t node_id;
 	/*
-	 * The session is open and has numbers; again after each
-	 * session_restart(). On the apply thread.
+	 * Called when the session is open and has inode numbers, and again
+	 * after each session_restart(). Thread: apply.
 	 */
 	void (*open_cb)(void *ctx);
 	void *ctx;
 };
 
-/* Thread: loop. */
 void session_init(struct session *session,
 		  const struct session_config *config) ON_LOOP;
 
-/* Opens the session as soon as this node can propose. Thread: loop. */
+/* Opens the session as soon as this node can propose. */
 void session_start(struct session *session) ON_LOOP;
 
-/* Opens another one: the old one has expired. Thread: loop. */
+/* Opens a new session after the old one has expired. */
 void session_restart(struct session *session) ON_LOOP;
 
-/* Stops asking. propose_close() answers what is under way. Thread: loop. */
+/* Stops proposing. propose_close() completes a command that is in flight. */
 void session_stop(struct session *session) ON_LOOP;
 
-/* After the loop has ended. */
+/* Frees the session's resources after the loop has ended. */
 void session_fini(struct session *session);
 
-/* See node_take_ino(). */
+/* Returns a reserved inode number, or 0 if none is available right now. */
 uint64_t session_take_ino(struct session *session) ANY_THREAD;

@@ -1,12 +1,14 @@
 /*
- * The leader ends the sessions of nodes that nobody hears of.
+ * On the leader, expires the sessions of nodes that have been disconnected for
+ * longer than the session timeout. This releases their locks.
  *
- * It needs no log entries while all is well: a connection is a sign of life.
- * A new leader gives every node a full period, since it has not listened
- * before.
+ * A live connection is enough to keep a session, so no log entries are written
+ * while all nodes are up. A new leader does not know how long a node has been
+ * disconnected, and gives each one the full timeout. The expiry itself is a
+ * command in the log, so that all replicas agree on it.
  *
  * Source: Ongaro, "Consensus: Bridging Theory and Practice" (2014), section
- * 6.3 (expiry has to be agreed on: it is a command like others).
+ * 6.3.
  *
  * Thread: loop.
  */
@@ -20,9 +22,9 @@
 #include "cluster/net/peer.h"
 #include "store/base/logger.h"
 
-enum { LIVENESS_TICK_MS = 500 };
+enum { SESSION_EXPIRY_TICK_MS = 500 };
 
-struct liveness_config {
+struct session_expiry_config {
 	struct loop *loop;
 	struct store *store;
 	struct peers *peers;
@@ -32,38 +34,39 @@ struct liveness_config {
 	unsigned session_timeout_ms;
 };
 
-/* A node with a session, and when a sign of life came last. */
-struct liveness_node {
+/* A node that has a session, and when it was last seen connected. */
+struct session_expiry_node {
 	uint64_t node_id;
-	uint64_t heard_ms;
+	uint64_t seen_ms;
 };
 
-struct liveness {
+struct session_expiry {
 	/* Constant. */
-	struct liveness_config config;
+	struct session_expiry_config config;
 
 	/* Owned by the loop. */
 	uv_timer_t timer;
 	bool leading;
 	bool closing;
-	struct liveness_node nodes[STORE_SESSIONS_MAX];
+	struct session_expiry_node nodes[STORE_SESSIONS_MAX];
 	unsigned n_nodes;
 	struct proposal proposal; /* SESSION_EXPIRE. */
 	uv_work_t work;
 	bool working;
 
-	/* Of the pool thread while `working`. */
+	/* Owned by the pool thread while `working` is set. */
 	struct store_session_info sessions[STORE_SESSIONS_MAX];
 	size_t n_sessions;
 	int rv;
 
-	/* Shared: the apply thread says that it was answered. */
+	/* Shared. Set while `proposal` is in flight. */
 	atomic_bool busy;
 };
 
-void liveness_init(struct liveness *liveness,
-		   const struct liveness_config *config) ON_LOOP;
-void liveness_stop(struct liveness *liveness) ON_LOOP;
+void session_expiry_init(struct session_expiry *expiry,
+			 const struct session_expiry_config *config) ON_LOOP;
+void session_expiry_stop(struct session_expiry *expiry) ON_LOOP;
 
-/* This node leads (or not any more). */
-void liveness_set_leading(struct liveness *liveness, bool leading) ON_LOOP;
+/* Starts or stops the periodic check when this node's leadership changes. */
+void session_expiry_set_leading(struct session_expiry *expiry,
+				bool leading) ON_LOOP;

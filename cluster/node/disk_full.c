@@ -116,7 +116,7 @@ static void tell(struct node *node, bool full)
 void full_look(struct node *node, const struct consensus_view *view)
 {
 	bool full = node->log_full || node->space.full;
-	bool leads = node->propose.target == PROPOSE_HERE;
+	bool leads = node->propose.target == PROPOSE_LOCAL;
 
 	if (full != node->told_full) {
 		tell(node, full);

@@ -211,7 +211,7 @@ void traffic_wait(struct node *node)
 /* The leader that is connected, or NULL. */
 static const struct peer *leader_of(struct node *node)
 {
-	return node->propose.target == PROPOSE_THERE
+	return node->propose.target == PROPOSE_FORWARD
 		       ? peers_find(&node->peers, node->propose.target_leader)
 		       : NULL;
 }
@@ -279,7 +279,7 @@ const struct propose_io traffic_propose_io = {
 	.session_lost = driver_session_lost,
 };
 
-const struct readindex_io traffic_readindex_io = {
+const struct read_index_io traffic_readindex_io = {
 	.ping = ping_voters,
 	.request = request_read,
 	.answer = answer_read,
@@ -413,11 +413,11 @@ static void pong(struct node *node, const struct peer *peer,
 static void read_requested(struct node *node, uint64_t id,
 			   const struct wire_read_request *request)
 {
-	const struct readindex_remote remote = {
+	const struct read_index_remote remote = {
 		.peer = id, .id = request->id, .term = request->term};
 
-	consensus_asked(node->consensus, id, uv_now(&node->loop.uv));
-	readindex_requested(&node->readindex, &remote);
+	consensus_note_request(node->consensus, id, uv_now(&node->loop.uv));
+	read_index_receive_request(&node->readindex, &remote);
 }
 
 static void receive_forward(struct node *node, uint64_t id,
@@ -428,7 +428,7 @@ static void receive_forward(struct node *node, uint64_t id,
 {
 	/* This node may lead since a moment ago: they know it already. */
 	driver_catch_up(node);
-	consensus_asked(node->consensus, id, uv_now(&node->loop.uv));
+	consensus_note_request(node->consensus, id, uv_now(&node->loop.uv));
 	if (propose_forwarded(&node->propose, id, m->data, m->data_len) != 0) {
 		peers_refuse(&node->peers, id, EPROTO);
 	}
@@ -470,16 +470,16 @@ static void message_cb(void *ctx, struct peer *peer, struct wire_message *m)
 		break;
 	case WIRE_READ_ANSWER:
 		if (id == node->readindex.leader.id) {
-			readindex_answered(&node->readindex, m->read.id,
-					   m->read.index);
+			read_index_receive_answer(&node->readindex, m->read.id,
+						  m->read.index);
 		}
 		break;
 	case WIRE_PING:
 		pong(node, peer, &m->ping);
 		break;
 	case WIRE_PONG:
-		readindex_ponged(&node->readindex, id, m->ping.term,
-				 m->ping.id);
+		read_index_receive_pong(&node->readindex, id, m->ping.term,
+					m->ping.id);
 		break;
 	case WIRE_MEMBER_REQUEST:
 		member_requested(&node->member, id, &m->member);
@@ -519,7 +519,7 @@ static void up_cb(void *ctx, const struct peer *peer)
 	}
 	consensus_connected(node->consensus, peer->id, peer->epoch);
 	m.ping.term = node->readindex.leader.term;
-	m.ping.id = readindex_ping_of(&node->readindex);
+	m.ping.id = read_index_pending_ping(&node->readindex);
 	if (m.ping.id != 0) {
 		(void)peers_send(&node->peers, peer->id, &m, NULL);
 	}
@@ -574,7 +574,7 @@ static void room_cb(void *ctx, struct peer *peer)
 	struct node *node = ctx;
 
 	if (node->consensus != NULL) {
-		consensus_has_room(node->consensus, peer->id);
+		consensus_peer_writable(node->consensus, peer->id);
 	}
 }
 

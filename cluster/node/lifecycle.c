@@ -118,7 +118,7 @@ static void init_membership(struct node *node)
 		.open_cb = driver_session_opened,
 		.ctx = node,
 	};
-	const struct liveness_config liveness = {
+	const struct session_expiry_config liveness = {
 		.loop = &node->loop,
 		.store = node->store,
 		.peers = &node->peers,
@@ -152,7 +152,7 @@ static void init_membership(struct node *node)
 	};
 
 	session_init(&node->session, &session);
-	liveness_init(&node->liveness, &liveness);
+	session_expiry_init(&node->liveness, &liveness);
 	member_init(&node->member, &member);
 	transfer_init(&node->transfer, &transfer);
 }
@@ -517,7 +517,7 @@ static int start_loop_side(struct node *node, struct err *err)
 static int open_layers(struct node *node, struct err *err)
 {
 	struct propose_io propose_io = traffic_propose_io;
-	struct readindex_io readindex_io = traffic_readindex_io;
+	struct read_index_io read_index_io = traffic_readindex_io;
 	const struct command_limits limits = {
 		.value_max = node->config.value_max_bytes,
 		.bytes_max = node->config.quota_bytes,
@@ -526,7 +526,7 @@ static int open_layers(struct node *node, struct err *err)
 	int rv;
 
 	propose_io.ctx = node;
-	readindex_io.ctx = node;
+	read_index_io.ctx = node;
 
 	rv = datadir_open(&node->datadir, node->config.data_dir, err);
 	if (rv == 0) {
@@ -542,8 +542,8 @@ static int open_layers(struct node *node, struct err *err)
 	set_identity(node);
 	propose_init(&node->propose, &propose_io, random_id(), &limits,
 		     node->config.request_timeout_ms);
-	readindex_init(&node->readindex, &readindex_io, node->datadir.node_id,
-		       node->config.request_timeout_ms);
+	read_index_init(&node->readindex, &read_index_io, node->datadir.node_id,
+			node->config.request_timeout_ms);
 	rv = vote_open(&node->vote, node->datadir.vote, err);
 	if (rv == 0) {
 		rv = loop_open(&node->loop, driver_idle, node);
@@ -655,7 +655,7 @@ static void refuse_all(void *arg)
 	node->closing = true;
 	session_stop(&node->session);
 	compaction_stop(&node->compaction);
-	liveness_stop(&node->liveness);
+	session_expiry_stop(&node->liveness);
 	member_stop(&node->member);
 	moved_stop(node);
 	transfer_stop(&node->transfer);
@@ -663,8 +663,8 @@ static void refuse_all(void *arg)
 		traffic_stop(node);
 	}
 	propose_close(&node->propose);
-	readindex_set_fresh(&node->readindex, false);
-	readindex_refuse(&node->readindex, -ETIMEDOUT);
+	read_index_set_linearizable(&node->readindex, false);
+	read_index_refuse(&node->readindex, -ETIMEDOUT);
 	uv_close((uv_handle_t *)&node->raft_timer, NULL);
 	uv_close((uv_handle_t *)&node->expire_timer, NULL);
 	uv_close((uv_handle_t *)&node->soon_timer, NULL);

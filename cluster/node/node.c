@@ -89,7 +89,8 @@ void node_help(struct node *node)
 
 static void add_gate(struct loop_task *task)
 {
-	struct gate *gate = CONTAINER_OF(task, struct gate, task);
+	struct read_barrier *gate =
+		CONTAINER_OF(task, struct read_barrier, task);
 	struct node *node = gate->node;
 
 	assert_on_loop();
@@ -100,12 +101,12 @@ static void add_gate(struct loop_task *task)
 	if (node->readindex.lost_ms != 0 && !node->closing) {
 		driver_publish_delays(node); /* A stall may have just ended. */
 	}
-	readindex_add(&node->readindex, gate, uv_now(&node->loop.uv));
+	read_index_add(&node->readindex, gate, uv_now(&node->loop.uv));
 }
 
-bool node_gate(struct node *node, struct gate *gate)
+bool node_gate(struct node *node, struct read_barrier *gate)
 {
-	if (readindex_is_fresh(&node->readindex)) {
+	if (read_index_is_linearizable(&node->readindex)) {
 		return true;
 	}
 	gate->node = node;
@@ -193,8 +194,8 @@ static void withdraw(struct loop_task *task)
 	struct withdrawal *w = CONTAINER_OF(task, struct withdrawal, task);
 
 	assert_on_loop();
-	propose_withdraw(&w->node->propose, w->ticket, w->abandon);
-	readindex_withdraw(&w->node->readindex, w->ticket);
+	propose_cancel(&w->node->propose, w->ticket, w->abandon);
+	read_index_cancel(&w->node->readindex, w->ticket);
 	member_withdraw(&w->node->member, w->ticket);
 	free(w);
 }

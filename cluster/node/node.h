@@ -172,7 +172,7 @@ uint64_t node_take_ino(struct node *node) ANY_THREAD;
  * -ETIMEDOUT: freshness could not be proved in time; -EINTR: withdrawn.
  * The callback runs on the loop or the apply thread: it must not block.
  */
-bool node_gate(struct node *node, struct gate *gate) ANY_THREAD;
+bool node_gate(struct node *node, struct read_barrier *gate) ANY_THREAD;
 
 enum node_change_op {
 	NODE_ADD = 1,      /* argument: HOST:PORT of a blank node. */

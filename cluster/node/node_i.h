@@ -101,9 +101,9 @@ struct node {
 	/* Owned by the loop. */
 	struct consensus *consensus;
 	struct propose propose;
-	struct readindex readindex;
+	struct read_index readindex;
 	struct session session;
-	struct liveness liveness;
+	struct session_expiry liveness;
 	struct peers peers;
 	struct link_identity identity;
 	struct member member;
@@ -185,7 +185,7 @@ extern const struct consensus_io driver_io_template;
 
 /* traffic.c */
 extern const struct propose_io traffic_propose_io;
-extern const struct readindex_io traffic_readindex_io;
+extern const struct read_index_io traffic_readindex_io;
 bool traffic_send(void *ctx, uint64_t peer, const struct raft_message *m,
 		  struct entry *const *entries);
 void traffic_fetch(void *ctx, uint64_t peer, uint64_t first, size_t n) ON_LOOP;

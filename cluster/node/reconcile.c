@@ -146,9 +146,9 @@ static void fill_members(struct node *node, struct node_status *status,
 static void set_leader(struct node *node, const struct consensus_view *view)
 {
 	const struct peer *peer = peers_find(&node->peers, view->leader);
-	struct readindex_leader reading = {.role = READINDEX_WAITING,
-					   .term = view->term};
-	uint64_t voters[READINDEX_VOTERS_MAX];
+	struct read_index_leader reading = {.role = READ_INDEX_NO_LEADER,
+					    .term = view->term};
+	uint64_t voters[READ_INDEX_VOTERS_MAX];
 	unsigned n_voters = 0;
 	uint64_t epoch = 0;
 	uint64_t leader = 0;
@@ -161,29 +161,30 @@ static void set_leader(struct node *node, const struct consensus_view *view)
 	}
 	if (view->role == CONSENSUS_LEADER) {
 		leader = node->datadir.node_id;
-		propose_set_target(&node->propose, PROPOSE_HERE, view->term,
+		propose_set_target(&node->propose, PROPOSE_LOCAL, view->term,
 				   leader, 0);
 		if (view->established) {
-			reading.role = READINDEX_LEADING;
+			reading.role = READ_INDEX_LEADER;
 		}
 	} else if (peer != NULL && peer->link != NULL) {
 		leader = view->leader;
 		epoch = peer->epoch;
-		propose_set_target(&node->propose, PROPOSE_THERE, view->term,
+		propose_set_target(&node->propose, PROPOSE_FORWARD, view->term,
 				   leader, epoch);
-		reading.role = READINDEX_ASKING;
+		reading.role = READ_INDEX_FOLLOWER;
 	} else {
-		propose_set_target(&node->propose, PROPOSE_NOWHERE, view->term,
-				   0, 0);
+		propose_set_target(&node->propose, PROPOSE_NO_LEADER,
+				   view->term, 0, 0);
 	}
 	if (view->role != CONSENSUS_LEADER) {
 		node->pace = (struct pace){0};
 	}
 	reading.id = leader;
 	reading.epoch = epoch;
-	readindex_set_leader(&node->readindex, &reading, voters, n_voters);
-	liveness_set_leading(&node->liveness, view->role == CONSENSUS_LEADER &&
-						      view->established);
+	read_index_set_leader(&node->readindex, &reading, voters, n_voters);
+	session_expiry_set_leading(&node->liveness,
+				   view->role == CONSENSUS_LEADER &&
+					   view->established);
 }
 
 static void set_members(struct node *node, const struct consensus_view *view)
@@ -226,7 +227,7 @@ static void refuse_removed(struct node *node, const struct consensus_view *view)
 	}
 }
 
-/* Alone, what was applied is fresh: see readindex.h. */
+/* Alone, what was applied is fresh: see read_index.h. */
 static bool is_fresh(struct node *node,
 		     const struct consensus_view *view) ON_LOOP;
 
@@ -284,7 +285,7 @@ static bool is_cluster_full(struct node *node,
 /* The durable index that the leader reported to this follower; or 0. */
 static uint64_t leader_stored(const struct node *node)
 {
-	if (node->propose.target != PROPOSE_THERE) {
+	if (node->propose.target != PROPOSE_FORWARD) {
 		return 0;
 	}
 	for (unsigned i = 0; i < node->n_told_matches; i++) {
@@ -345,7 +346,7 @@ void driver_publish(struct node *node)
 	}
 	set_members(node, &view);
 	refuse_removed(node, &view);
-	readindex_set_fresh(&node->readindex, is_fresh(node, &view));
+	read_index_set_linearizable(&node->readindex, is_fresh(node, &view));
 	set_leader(node, &view);
 	full_look(node, &view);
 	is_uninitialised = joining_is_uninitialised(node);
@@ -355,7 +356,7 @@ void driver_publish(struct node *node)
 		     joining_is_second_cluster(node, &view);
 
 	mutex_lock(&node->lock);
-	node->fresh = readindex_is_fresh(&node->readindex);
+	node->fresh = read_index_is_linearizable(&node->readindex);
 	status->state = state_of(node, &view);
 	status->uninitialised = is_uninitialised && !is_stopped;
 	joining_explain(node, &view, status->admission);
@@ -371,8 +372,8 @@ void driver_publish(struct node *node)
 	driver_publish_delays(node);
 	events_log(node, &view);
 	/* After the status: a refused caller reads the reason from it. */
-	readindex_refuse(&node->readindex,
-			 is_stopped || is_uninitialised ? -ETIMEDOUT : 0);
+	read_index_refuse(&node->readindex,
+			  is_stopped || is_uninitialised ? -ETIMEDOUT : 0);
 	propose_refuse(&node->propose,
 		       is_stopped || view.role == CONSENSUS_IDLE ? -EROFS : 0);
 	tell_removed(node);

@@ -1,6 +1,6 @@
 /*
- * Configurations of the members, see configuration.h. Allocation failures of
- * libraft end the process, as ours do.
+ * Validation, encoding and comparison of Raft configurations. An allocation
+ * failure inside libraft aborts the process, as it does elsewhere.
  *
  * Thread: any.
  */
@@ -14,7 +14,7 @@
 
 enum { ENCODING_VERSION = 1 };
 
-/* The bounds that raft_configuration_decode() does not look at. */
+/* Checks the bounds and values that raft_configuration_decode() trusts. */
 static int check_bytes(const void *buf, size_t len, bool allow_spare)
 {
 	struct bytes_reader r = bytes_reader_init(buf, len);
@@ -63,7 +63,7 @@ int configuration_decode(const void *buf, size_t len, bool allow_spare,
 	rv = raft_configuration_decode(&bytes, &decoded);
 	CHECK(rv != RAFT_NOMEM);
 	if (rv != 0) {
-		return -EBADMSG; /* An id or an address is there twice. */
+		return -EBADMSG; /* A duplicate id or address. */
 	}
 	*out = decoded;
 	return 0;
@@ -166,7 +166,7 @@ static bool is_prefix(const struct raft_configuration *shorter,
 	return true;
 }
 
-/* `to` is `from` without one of its members. */
+/* Returns whether `to` is `from` without one of its members. */
 static bool is_removal(const struct raft_configuration *from,
 		       const struct raft_configuration *to)
 {
@@ -187,7 +187,7 @@ static bool is_removal(const struct raft_configuration *from,
 	return skipped == 1;
 }
 
-/* One role, or none and some addresses. */
+/* Returns whether exactly one role differs, or no role but some address. */
 static bool is_alteration(const struct raft_configuration *from,
 			  const struct raft_configuration *to)
 {

@@ -1,10 +1,11 @@
 /*
- * Configurations of the members as bytes of a CHANGE entry: checked before
- * libraft decodes them (it trusts the bytes), and changed one member at a time.
+ * Encodes, decodes and compares Raft configurations (lists of members), which
+ * are the payload of CHANGE entries. libraft's decoder checks no bounds, so the
+ * bytes are validated first.
  *
- * The encoding is libraft's: a version byte (1), a little-endian count of 8
- * bytes, then for each member an id of 8 bytes, the address with its NUL, and
- * a byte for the role; padded with zeros to 8 bytes.
+ * The encoding is libraft's: a version byte (1) and an 8-byte little-endian
+ * count, then for each member an 8-byte id, a NUL-terminated address and a role
+ * byte. Zeros pad it to a multiple of 8 bytes.
  *
  * Thread: any.
  */
@@ -19,40 +20,44 @@
 #include "store/format/entry.h"
 
 /*
- * Decodes; *out is unchanged on failure. allow_spare: see guard F.
- * Errors: -EBADMSG not such bytes, too many members, an empty or too long
- * address, an id that is 0 or there twice, a role that this program never
- * gives. Owns: raft_configuration_close() it.
+ * Decodes a configuration. *out is unchanged on failure. `allow_spare` accepts
+ * the role RAFT_SPARE, which GUARD_NO_TIMER_SPIN forbids.
+ * Errors: -EBADMSG if the bytes are malformed, there are no or too many
+ * members, an address is empty or too long, an id is 0, an id or address occurs
+ * twice, or a role is not allowed.
+ * Owns: the caller, until raft_configuration_close().
  */
 int configuration_decode(const void *buf, size_t len, bool allow_spare,
 			 struct raft_configuration *out);
 
-/* A copy. Owns: raft_configuration_close() it. */
+/* Returns a copy. Owns: the caller, until raft_configuration_close(). */
 struct raft_configuration
 configuration_copy(const struct raft_configuration *configuration);
 
-/* A CHANGE entry that says this. Owns: the caller, one reference. */
+/* Encodes a configuration as a CHANGE. Owns: the caller, one reference. */
 struct entry *configuration_entry(const struct raft_configuration *c);
 
+/* Returns the member with this id, or NULL. */
 const struct raft_server *
 configuration_find(const struct raft_configuration *configuration, uint64_t id);
 
-/* How many members vote. */
+/* Returns the number of voters. */
 unsigned configuration_voters(const struct raft_configuration *configuration);
 
 /*
- * The same members with other addresses: addresses[i] is the i-th one's.
- * Errors: -EINVAL one is empty or too long; -EEXIST one is there twice.
- * Owns: raft_configuration_close() it.
+ * Copies a configuration, giving member i the address addresses[i].
+ * Errors: -EINVAL if an address is empty or too long; -EEXIST if two are equal.
+ * Owns: the caller, until raft_configuration_close().
  */
 int configuration_readdress(const struct raft_configuration *configuration,
 			    const char *const *addresses,
 			    struct raft_configuration *out);
 
 /*
- * Whether the new one differs by one member added at the end, one removed, one
- * role, or in addresses alone, and keeps the order: what libraft survives
- * (guard B). Who votes does not depend on addresses, so any number of them may
+ * Returns whether libraft can safely go from one configuration to the other
+ * (GUARD_SINGLE_CHANGE). The members must keep their order, and the change must
+ * add one member at the end, remove one, change one role, or change only
+ * addresses. The quorum does not depend on addresses, so any number of them may
  * change at once.
  */
 bool configuration_is_single_step(const struct raft_configuration *from,

@@ -1,19 +1,20 @@
 /*
- * Agreement: one event in, and everything that follows from it.
+ * Passes events to libraft and carries out the results. Membership changes and
+ * leadership transfer are here too.
  *
- *   consensus_submit() _persisted() _timeout() ... _receive() (receive.c)
- *        |
- *   consensus_step()       raft_step(), then in this order: the vote on disk,
- *        |                 entries to the log, messages out
- *   consensus_settle()     until nothing follows any more: the first entry of
- *                          a new leader, committed CHANGEs back to the core,
- *                          commits up to what is durable here; then the timer
+ *    consensus_submit(), _persisted(), _timeout(), _receive() ...
+ *         |
+ *    consensus_step()     calls raft_step(); then saves the vote, appends the
+ *         |               entries and sends the messages, in this order
+ *    consensus_settle()   appends a new leader's no-op, reports committed
+ *                         CHANGEs to libraft and delivers committed entries
+ *                         until nothing is left; then sets the timer
  *
- * libraft's own asserts are compiled out in Debian's build: what they would
- * catch is caught here, before the call.
+ * Debian builds libraft without assertions, so its preconditions are checked
+ * here before each call.
  *
- * Memory: running out of it ends the process. A vote that cannot be saved ends
- * this object: every later call is -EIO.
+ * Running out of memory aborts the process. Once a vote could not be saved,
+ * every call fails with -EIO.
  *
  * Thread: loop.
  */
@@ -22,12 +23,13 @@
 #include <string.h>
 
 #include "cluster/raft/consensus_i.h"
+#include "cluster/raft/workarounds.h"
 #include "store/base/check.h"
 
 _Static_assert(RAFT_VERSION_NUMBER == 2201,
-	       "libraft must be 0.22.1: others own the memory differently");
+	       "libraft must be 0.22.1: see docs/libraft.md before upgrading");
 
-/* ---- What one step of the core asks for ------------------------------ */
+/* ---- One step of libraft ---------------------------------------------- */
 
 static int save_vote(struct consensus *c, const struct raft_update *update)
 {
@@ -45,23 +47,25 @@ static int save_vote(struct consensus *c, const struct raft_update *update)
 }
 
 /* Remembers an append until the log has made it durable. */
-static void note_appended(struct consensus *c, uint64_t job, uint64_t first,
-			  uint64_t last)
+static void track_append(struct consensus *c, uint64_t job, uint64_t first,
+			 uint64_t last)
 {
 	unsigned i;
 
-	/* What it replaced will not become durable as it was. */
-	for (i = 0; i < c->appended_n; i++) {
-		if (c->appended[i].last >= first) {
-			c->appended[i].last = first - 1;
+	/*
+	 * Pending appends must not report the entries that this one replaces.
+	 */
+	for (i = 0; i < c->pending_n; i++) {
+		if (c->pending[i].last >= first) {
+			c->pending[i].last = first - 1;
 		}
 	}
-	if (c->appended_n == c->appended_size) {
-		c->appended_size = c->appended_size * 2 + 16;
-		c->appended = check_realloc(
-			c->appended, c->appended_size * sizeof(*c->appended));
+	if (c->pending_n == c->pending_size) {
+		c->pending_size = c->pending_size * 2 + 16;
+		c->pending = check_realloc(
+			c->pending, c->pending_size * sizeof(*c->pending));
 	}
-	c->appended[c->appended_n++] = (struct appended){job, last};
+	c->pending[c->pending_n++] = (struct pending_append){job, last};
 }
 
 static void append(struct consensus *c, uint64_t index,
@@ -71,24 +75,24 @@ static void append(struct consensus *c, uint64_t index,
 	uint64_t job;
 	size_t i;
 
-	if (index <= window_last(&c->window)) {
-		window_truncate(&c->window, index);
+	if (index <= entry_cache_last(&c->cache)) {
+		entry_cache_truncate(&c->cache, index);
 	}
 	for (i = 0; i < n; i++) {
-		window_push(&c->window, entries[i]);
+		entry_cache_push(&c->cache, entries[i]);
 	}
 	job = io->append(io->ctx, entries, n);
-	note_appended(c, job, index, index + n - 1);
+	track_append(c, job, index, index + n - 1);
 }
 
-/* The core wrote an entry of its own, on becoming the leader. */
+/* Appends the no-op that libraft has created on becoming leader. */
 static void append_barrier(struct consensus *c, uint64_t index)
 {
 	struct entry *entry = entry_new(ENTRY_BARRIER, 0);
 
 	entry->index = index;
 	entry->term = raft_current_term(&c->raft);
-	raft_free(c->raft.barrier.buf.base);
+	workaround_free_barrier(&c->raft);
 	c->barrier_index = index;
 	append(c, index, &entry, 1);
 	entry_unref(entry);
@@ -106,14 +110,14 @@ static void take_entries(struct consensus *c, const struct raft_update *update,
 		append_barrier(c, update->entries.index);
 		return;
 	}
-	/* They are the last of those that came: the core skips what it has. */
+	/* libraft skips the entries it has, so `batch` is a suffix of ours. */
 	CHECK(c->incoming != NULL && batch >= c->incoming_raft);
 	append(c, update->entries.index,
 	       c->incoming + (batch - c->incoming_raft), update->entries.n);
 	*took = true;
 }
 
-/* Nothing more is done; but what the core gave away is freed. */
+/* After a fatal error, releases the entries that libraft has handed over. */
 static void discard_entries(struct consensus *c,
 			    const struct raft_update *update, bool *took)
 {
@@ -121,7 +125,7 @@ static void discard_entries(struct consensus *c,
 		return;
 	}
 	if (update->entries.batch == &c->raft.barrier) {
-		raft_free(c->raft.barrier.buf.base);
+		workaround_free_barrier(&c->raft);
 	} else {
 		*took = true;
 	}
@@ -141,14 +145,13 @@ int consensus_step(struct consensus *c, struct raft_event *event,
 	}
 	took = took == NULL ? &ignored : took;
 	*took = false;
-	event->capacity = 0; /* Full disks are watched elsewhere. */
+	event->capacity = 0; /* Free space is checked in cluster/disk/. */
 	c->incoming = entries;
 	c->incoming_raft = raft_entries;
 	memset(&update, 0, sizeof(update));
 	rv = raft_step(&c->raft, event, &update);
 	CHECK(rv != RAFT_NOMEM);
-	/* A message that is refused may have brought a newer term all the same.
-	 */
+	/* Even a refused message may have raised the term. */
 	if (save_vote(c, &update) != 0) {
 		discard_entries(c, &update, took);
 		return c->failed;
@@ -158,12 +161,12 @@ int consensus_step(struct consensus *c, struct raft_event *event,
 	}
 	take_entries(c, &update, took);
 	for (i = 0; i < update.messages.n; i++) {
-		outbox_send(c, &update.messages.batch[i]);
+		send_message(c, &update.messages.batch[i]);
 	}
 	return 0;
 }
 
-/* ---- What follows ----------------------------------------------------- */
+/* ---- Completing an event ---------------------------------------------- */
 
 static int submit(struct consensus *c, struct entry *const *entries, size_t n,
 		  uint64_t now_ms)
@@ -182,7 +185,7 @@ static int submit(struct consensus *c, struct entry *const *entries, size_t n,
 			.term = entries[i]->term,
 			.type = (enum raft_entry_type)entries[i]->type,
 			.buf = {entries[i]->data, entries[i]->len},
-			.batch = entries[i], /* Not NULL; not looked into. */
+			.batch = entries[i], /* Only has to be non-NULL. */
 		};
 	}
 	event.submit.entries = raft_entries;
@@ -202,7 +205,11 @@ static int submit(struct consensus *c, struct entry *const *entries, size_t n,
 	}
 }
 
-/* Guard A: a leader's term begins with an entry of its own. */
+/*
+ * Makes sure that a new leader's term starts with a no-op. libraft appends one
+ * only if the log has uncommitted entries, but reads and
+ * GUARD_CHANGE_AFTER_COMMIT always need a committed entry of this term.
+ */
 static int begin_term(struct consensus *c, uint64_t now_ms)
 {
 	struct entry *entry;
@@ -225,13 +232,17 @@ int consensus_configure(struct consensus *c, const struct entry *entry,
 	struct raft_event event = {.time = now_ms, .type = RAFT_CONFIGURATION};
 
 	event.configuration.index = entry->index;
-	/* It was checked before it came into the log. */
+	/* The entry was validated before it entered the log. */
 	CHECK(configuration_decode(entry->data, entry->len, true,
 				   &event.configuration.conf) == 0);
 	return consensus_step(c, &event, NULL, NULL, NULL);
 }
 
-static int follow_commits(struct consensus *c, uint64_t now_ms)
+/*
+ * Reports committed CHANGEs to libraft, then delivers the committed entries
+ * that are durable on this node.
+ */
+static int deliver_commits(struct consensus *c, uint64_t now_ms)
 {
 	const struct consensus_io *io = &c->config.io;
 	uint64_t commit = raft_commit_index(&c->raft);
@@ -240,7 +251,7 @@ static int follow_commits(struct consensus *c, uint64_t now_ms)
 	int rv = 0;
 
 	while (rv == 0 && c->configured < commit) {
-		entry = window_get(&c->window, ++c->configured);
+		entry = entry_cache_get(&c->cache, ++c->configured);
 		CHECK(entry != NULL);
 		if (entry->type == ENTRY_CHANGE) {
 			rv = consensus_configure(c, entry, now_ms);
@@ -248,7 +259,7 @@ static int follow_commits(struct consensus *c, uint64_t now_ms)
 	}
 	end = commit < c->raft.last_stored ? commit : c->raft.last_stored;
 	while (rv == 0 && c->applied < end) {
-		entry = window_get(&c->window, ++c->applied);
+		entry = entry_cache_get(&c->cache, ++c->applied);
 		CHECK(entry != NULL);
 		c->applied_term = entry->term;
 		io->commit(io->ctx, entry);
@@ -260,18 +271,6 @@ static bool is_alone(const struct consensus *c)
 {
 	return c->raft.configuration.n == 1 &&
 	       c->raft.configuration.servers[0].id == c->config.id;
-}
-
-int *consensus_own_role(struct consensus *c)
-{
-	unsigned i;
-
-	for (i = 0; i < c->raft.configuration.n; i++) {
-		if (c->raft.configuration.servers[i].id == c->config.id) {
-			return &c->raft.configuration.servers[i].role;
-		}
-	}
-	return NULL;
 }
 
 static bool is_established(const struct consensus *c)
@@ -295,8 +294,8 @@ static void arm(struct consensus *c, uint64_t now_ms)
 	const struct consensus_io *io = &c->config.io;
 	uint64_t at_ms = raft_timeout(&c->raft);
 
-	/* Guard F: never a timer that is due already. */
-	if (at_ms <= now_ms && consensus_guard_on(c, CONSENSUS_GUARD_F)) {
+	/* An expired timer would make the loop spin. */
+	if (at_ms <= now_ms && consensus_guard_on(c, GUARD_NO_TIMER_SPIN)) {
 		at_ms = now_ms + 1;
 	}
 	if (at_ms != c->armed_at_ms) {
@@ -312,29 +311,59 @@ static uint64_t configuration_index(const struct consensus *c)
 		       : c->raft.configuration_committed_index;
 }
 
-static void tell_changes(struct consensus *c)
+static void report_changes(struct consensus *c)
 {
 	const struct consensus_io *io = &c->config.io;
 	uint64_t leader = leader_hint(c);
 	bool established = is_established(c);
 
-	if (c->told_state == c->raft.state &&
-	    c->told_term == raft_current_term(&c->raft) &&
-	    c->told_leader == leader && c->told_established == established &&
-	    c->told_configuration == configuration_index(c)) {
+	if (c->reported_state == c->raft.state &&
+	    c->reported_term == raft_current_term(&c->raft) &&
+	    c->reported_leader == leader &&
+	    c->reported_established == established &&
+	    c->reported_configuration == configuration_index(c)) {
 		return;
 	}
-	c->told_state = c->raft.state;
-	c->told_term = raft_current_term(&c->raft);
-	c->told_leader = leader;
-	c->told_established = established;
-	c->told_configuration = configuration_index(c);
+	c->reported_state = c->raft.state;
+	c->reported_term = raft_current_term(&c->raft);
+	c->reported_leader = leader;
+	c->reported_established = established;
+	c->reported_configuration = configuration_index(c);
 	io->changed(io->ctx);
+}
+
+/*
+ * Starts a pending leadership transfer once the transferee has the whole log.
+ * libraft would send TimeoutNow at once. A transferee that lacks entries
+ * ignores it, and writes then stall for an election timeout. Returns 0 or -EIO.
+ */
+static int advance_transfer(struct consensus *c, uint64_t now_ms)
+{
+	struct raft_event event = {.time = now_ms, .type = RAFT_TRANSFER};
+	raft_index match = 0;
+	int rv;
+
+	if (c->transferee == 0) {
+		return 0;
+	}
+	event.transfer.server_id = c->transferee;
+	if (c->raft.state != RAFT_LEADER || now_ms >= c->transfer_deadline_ms ||
+	    raft_match_index(&c->raft, c->transferee, &match) != 0) {
+		c->transferee = 0;
+		return 0;
+	}
+	if (match < raft_last_index(&c->raft)) {
+		return 0;
+	}
+	c->transferee = 0;
+	rv = consensus_step(c, &event, NULL, NULL, NULL);
+	CHECK(rv <= 0); /* It is still a voter: no CHANGE was accepted. */
+	return rv;
 }
 
 int consensus_settle(struct consensus *c, uint64_t now_ms)
 {
-	size_t keep = is_alone(c) ? 0 : CONSENSUS_WINDOW_BYTES;
+	size_t keep = is_alone(c) ? 0 : CONSENSUS_CACHE_BYTES;
 	int rv = c->failed;
 
 	while (rv == 0) {
@@ -344,26 +373,26 @@ int consensus_settle(struct consensus *c, uint64_t now_ms)
 		} else if (c->applied < raft_commit_index(&c->raft) &&
 			   (c->configured < raft_commit_index(&c->raft) ||
 			    c->applied < c->raft.last_stored)) {
-			rv = follow_commits(c, now_ms);
+			rv = deliver_commits(c, now_ms);
 		} else {
 			break;
 		}
 	}
 	c->barrier_index = 0;
 	if (rv == 0) {
-		rv = change_leader(c, now_ms);
+		rv = advance_transfer(c, now_ms);
 	}
-	window_trim(&c->window, c->applied, keep);
+	entry_cache_trim(&c->cache, c->applied, keep);
 	if (rv == 0) {
 		arm(c, now_ms);
-		tell_changes(c);
+		report_changes(c);
 	}
 	return rv;
 }
 
 /* ---- Events ----------------------------------------------------------- */
 
-/* Guards B, E and G: what may stand in a SUBMIT. */
+/* Returns 0 if this CHANGE may be submitted in a batch of n entries. */
 static int check_change(struct consensus *c, const struct entry *entry,
 			size_t n)
 {
@@ -371,21 +400,21 @@ static int check_change(struct consensus *c, const struct entry *entry,
 	int rv;
 
 	if (n > 1) {
-		return consensus_guard_on(c, CONSENSUS_GUARD_E) ? -EINVAL : 0;
+		return consensus_guard_on(c, GUARD_CHANGE_ALONE) ? -EINVAL : 0;
 	}
 	if (configuration_decode(entry->data, entry->len,
-				 !consensus_guard_on(c, CONSENSUS_GUARD_F),
+				 !consensus_guard_on(c, GUARD_NO_TIMER_SPIN),
 				 &wanted) != 0) {
 		return -EINVAL;
 	}
 	rv = 0;
-	if (consensus_guard_on(c, CONSENSUS_GUARD_B) &&
+	if (consensus_guard_on(c, GUARD_SINGLE_CHANGE) &&
 	    !configuration_is_single_step(&c->raft.configuration, &wanted)) {
 		rv = -EINVAL;
-	} else if (consensus_guard_on(c, CONSENSUS_GUARD_A) &&
+	} else if (consensus_guard_on(c, GUARD_CHANGE_AFTER_COMMIT) &&
 		   !is_established(c)) {
 		rv = -EBUSY;
-	} else if (consensus_guard_on(c, CONSENSUS_GUARD_G)) {
+	} else if (consensus_guard_on(c, GUARD_NO_SELF_REMOVAL)) {
 		const struct raft_server *self =
 			configuration_find(&wanted, c->config.id);
 
@@ -405,7 +434,7 @@ int consensus_submit(struct consensus *c, struct entry *const *entries,
 	if (c->failed != 0) {
 		return c->failed;
 	}
-	if (c->raft.state != RAFT_LEADER || c->heir != 0 ||
+	if (c->raft.state != RAFT_LEADER || c->transferee != 0 ||
 	    raft_transferee(&c->raft) != 0) {
 		return -EAGAIN;
 	}
@@ -430,57 +459,50 @@ int consensus_persisted(struct consensus *c, uint64_t job, uint64_t index,
 {
 	struct raft_event event = {.time = now_ms,
 				   .type = RAFT_PERSISTED_ENTRIES};
-	uint64_t stands = 0;
+	uint64_t durable = 0;
 	unsigned n = 0;
 	int rv = 0;
 
 	/*
-	 * The entries may have been replaced since: only what still stands is
-	 * reported. The newest append goes furthest.
+	 * Report only the entries that have not been replaced since they were
+	 * written. The last completed job has the highest such index.
 	 */
-	while (n < c->appended_n && c->appended[n].job <= job) {
-		stands = c->appended[n].last;
+	while (n < c->pending_n && c->pending[n].job <= job) {
+		durable = c->pending[n].last;
 		n++;
 	}
-	CHECK(stands <= index);
-	c->appended_n -= n;
-	memmove(c->appended, c->appended + n,
-		c->appended_n * sizeof(*c->appended));
-	if (stands > c->raft.last_stored) {
-		event.persisted_entries.index = stands;
+	CHECK(durable <= index);
+	c->pending_n -= n;
+	memmove(c->pending, c->pending + n, c->pending_n * sizeof(*c->pending));
+	if (durable > c->raft.last_stored) {
+		event.persisted_entries.index = durable;
 		rv = consensus_step(c, &event, NULL, NULL, NULL);
 		CHECK(rv <= 0); /* Only running out of memory fails. */
 	}
 	return rv == 0 ? consensus_settle(c, now_ms) : rv;
 }
 
-/* Guard J: the core lets its timer pass without a word. */
-static bool misses_leader(struct consensus *c, uint64_t now_ms)
+/* Returns whether this node is a standby whose election timer has expired. */
+static bool standby_lost_leader(struct consensus *c, uint64_t now_ms)
 {
-	const int *role = consensus_own_role(c);
-
-	return c->raft.state == RAFT_FOLLOWER && role != NULL &&
-	       *role == RAFT_STANDBY && raft_timeout(&c->raft) <= now_ms &&
-	       consensus_guard_on(c, CONSENSUS_GUARD_J);
+	return c->raft.state == RAFT_FOLLOWER &&
+	       consensus_has_role(c, RAFT_STANDBY) &&
+	       raft_timeout(&c->raft) <= now_ms &&
+	       consensus_guard_on(c, GUARD_STANDBY_VOTES);
 }
 
-static void forget_leader(struct consensus *c)
-{
-	c->raft.follower_state.current_leader.id = 0;
-	raft_free(c->raft.follower_state.current_leader.address);
-	c->raft.follower_state.current_leader.address = NULL;
-}
-
-/* Guard Q: the core would lead in the term that it heard of. */
-static void begin_own_term(struct consensus *c)
+/*
+ * Moves a deposed sole voter to a new term. libraft would make it leader
+ * without an election, in the term that it has learnt from another node.
+ */
+static void renew_sole_voter_term(struct consensus *c)
 {
 	const struct consensus_io *io = &c->config.io;
-	const int *role = consensus_own_role(c);
 
-	if (c->raft.state != RAFT_FOLLOWER || role == NULL ||
-	    *role != RAFT_VOTER ||
+	if (c->raft.state != RAFT_FOLLOWER ||
+	    !consensus_has_role(c, RAFT_VOTER) ||
 	    configuration_voters(&c->raft.configuration) != 1 ||
-	    !consensus_guard_on(c, CONSENSUS_GUARD_Q)) {
+	    !consensus_guard_on(c, GUARD_NEW_TERM_AT_TIMEOUT)) {
 		return;
 	}
 	if (io->save_vote(io->ctx, c->raft.current_term + 1, c->config.id) !=
@@ -488,14 +510,13 @@ static void begin_own_term(struct consensus *c)
 		c->failed = -EIO;
 		return;
 	}
-	c->raft.current_term++;
-	c->raft.voted_for = c->config.id;
+	workaround_start_term(&c->raft);
 }
 
 int consensus_timeout(struct consensus *c, uint64_t now_ms)
 {
 	struct raft_event event = {.time = now_ms, .type = RAFT_TIMEOUT};
-	bool is_silent = misses_leader(c, now_ms);
+	bool lost_leader = standby_lost_leader(c, now_ms);
 	int rv;
 
 	if (c->failed != 0) {
@@ -503,26 +524,26 @@ int consensus_timeout(struct consensus *c, uint64_t now_ms)
 	}
 	c->armed_at_ms = 0;
 	if (raft_timeout(&c->raft) <= now_ms) {
-		c->invited = false;
-		begin_own_term(c);
+		c->may_disrupt = false;
+		renew_sole_voter_term(c);
 	}
 	rv = consensus_step(c, &event, NULL, NULL, NULL);
 	CHECK(rv <= 0);
-	if (is_silent) {
-		forget_leader(c);
+	if (lost_leader) {
+		workaround_forget_leader(&c->raft);
 	}
 	return rv == 0 ? consensus_settle(c, now_ms) : rv;
 }
 
 int consensus_compact(struct consensus *c, uint64_t index, unsigned trailing,
-		      uint64_t *forget, uint64_t now_ms)
+		      uint64_t *compact_to, uint64_t now_ms)
 {
 	struct raft_event event = {.time = now_ms, .type = RAFT_SNAPSHOT};
 	uint64_t before = c->raft.trail.offset;
 	int rv;
 
 	CHECK(index <= c->applied && trailing > 0);
-	*forget = 0;
+	*compact_to = 0;
 	if (c->failed != 0) {
 		return c->failed;
 	}
@@ -532,23 +553,227 @@ int consensus_compact(struct consensus *c, uint64_t index, unsigned trailing,
 	if (index <= c->raft.trail.snapshot.index) {
 		return 0;
 	}
-	/* The core finds the term by itself. */
+	/* libraft looks up the term itself. */
 	event.snapshot.metadata.index = index;
 	event.snapshot.metadata.configuration_index =
 		c->raft.configuration_committed_index;
 	event.snapshot.metadata.configuration =
 		configuration_copy(&c->raft.configuration_committed);
-	/* Who has exactly what goes is asked for the term of the last of it. */
+	/*
+	 * Keep one more entry: its term is the prev_log_term for a follower
+	 * whose log ends just before the retained entries.
+	 */
 	event.snapshot.trailing = trailing + 1;
 	rv = consensus_step(c, &event, NULL, NULL, NULL);
 	CHECK(rv == 0);
 	if (c->raft.trail.offset > before) {
-		*forget = c->raft.trail.offset;
+		*compact_to = c->raft.trail.offset;
 	}
 	return consensus_settle(c, now_ms);
 }
 
-/* ---- What others may know --------------------------------------------- */
+/* ---- Membership changes and leadership transfer ----------------------- */
+
+int consensus_submit_change(struct consensus *c,
+			    struct raft_configuration *wanted, uint64_t now_ms)
+{
+	struct entry *entry = configuration_entry(wanted);
+	int rv;
+
+	raft_configuration_close(wanted);
+	rv = consensus_submit(c, &entry, 1, now_ms);
+	entry_unref(entry);
+	return rv;
+}
+
+int consensus_add(struct consensus *c, uint64_t id, const char *address,
+		  uint64_t now_ms)
+{
+	struct raft_configuration wanted;
+	int rv;
+
+	if (c->raft.state != RAFT_LEADER) {
+		return -EAGAIN;
+	}
+	if (c->raft.configuration.n >= CONSENSUS_MEMBERS_MAX) {
+		return -EMLINK;
+	}
+	if (address[0] == '\0' || strlen(address) >= CONSENSUS_ADDRESS_MAX) {
+		return -EINVAL;
+	}
+	wanted = configuration_copy(&c->raft.configuration);
+	rv = raft_configuration_add(&wanted, id, address, RAFT_STANDBY);
+	if (rv != 0) {
+		CHECK(rv != RAFT_NOMEM);
+		raft_configuration_close(&wanted);
+		return rv == RAFT_BADID ? -EINVAL : -EEXIST;
+	}
+	return consensus_submit_change(c, &wanted, now_ms);
+}
+
+/*
+ * Returns a copy of the newest configuration in which member `id` has the given
+ * role or, unless `keep` is set, is left out.
+ */
+static struct raft_configuration
+copy_with_change(const struct consensus *c, uint64_t id, int role, bool keep)
+{
+	const struct raft_configuration *now = &c->raft.configuration;
+	struct raft_configuration wanted;
+	unsigned i;
+
+	raft_configuration_init(&wanted);
+	for (i = 0; i < now->n; i++) {
+		const struct raft_server *server = &now->servers[i];
+
+		if (server->id == id && !keep) {
+			continue;
+		}
+		CHECK(raft_configuration_add(
+			      &wanted, server->id, server->address,
+			      server->id == id ? role : server->role) == 0);
+	}
+	return wanted;
+}
+
+/*
+ * Returns whether a standby may be promoted. A voter that is down or lagging
+ * could delay every commit. Under load a standby never has all committed
+ * entries, so it is enough that it has the CHANGE that added it and everything
+ * that was committed at some time within the last election timeout.
+ *
+ * Source: Ongaro, "Consensus: Bridging Theory and Practice" (2014), section
+ * 4.2.1.
+ */
+static bool has_caught_up(struct consensus *c, uint64_t id, uint64_t now_ms)
+{
+	struct consensus_peer *peer = send_find_peer(c, id);
+	uint64_t commit = raft_commit_index(&c->raft);
+	raft_index match;
+
+	CHECK(raft_match_index(&c->raft, id, &match) == 0);
+	if (peer == NULL || match < c->raft.configuration_committed_index) {
+		return false;
+	}
+	if (match >= commit) {
+		return true;
+	}
+	if (match >= peer->round_index) {
+		if (peer->round_index != 0 &&
+		    now_ms - peer->round_start_ms <
+			    c->config.election_timeout_ms) {
+			return true;
+		}
+		peer->round_index = commit;
+		peer->round_start_ms = now_ms;
+	}
+	return false;
+}
+
+int consensus_promote(struct consensus *c, uint64_t id, uint64_t now_ms)
+{
+	const struct raft_server *server;
+	struct raft_configuration wanted;
+
+	if (c->raft.state != RAFT_LEADER) {
+		return -EAGAIN;
+	}
+	server = configuration_find(&c->raft.configuration, id);
+	if (server == NULL) {
+		return -ENOENT;
+	}
+	if (server->role == RAFT_VOTER) {
+		return -EEXIST;
+	}
+	if (configuration_voters(&c->raft.configuration) >=
+	    CONSENSUS_VOTERS_MAX) {
+		return -EMLINK;
+	}
+	if (!has_caught_up(c, id, now_ms)) {
+		return -EBUSY;
+	}
+	wanted = copy_with_change(c, id, RAFT_VOTER, true);
+	return consensus_submit_change(c, &wanted, now_ms);
+}
+
+int consensus_remove(struct consensus *c, uint64_t id, uint64_t now_ms)
+{
+	struct raft_configuration wanted;
+
+	if (c->raft.state != RAFT_LEADER) {
+		return -EAGAIN;
+	}
+	if (configuration_find(&c->raft.configuration, id) == NULL) {
+		return -ENOENT;
+	}
+	if (c->raft.configuration.n == 1) {
+		return -EBUSY; /* The last member cannot be removed. */
+	}
+	wanted = copy_with_change(c, id, 0, false);
+	return consensus_submit_change(c, &wanted, now_ms);
+}
+
+int consensus_readdress(struct consensus *c, const char *const *addresses,
+			uint64_t now_ms)
+{
+	struct raft_configuration wanted;
+	int rv;
+
+	if (c->raft.state != RAFT_LEADER) {
+		return -EAGAIN;
+	}
+	rv = configuration_readdress(&c->raft.configuration, addresses,
+				     &wanted);
+	return rv == 0 ? consensus_submit_change(c, &wanted, now_ms) : rv;
+}
+
+/*
+ * Returns the connected voter with the longest log, or 0. In an idle cluster
+ * libraft could choose a voter that is down.
+ */
+static uint64_t best_transferee(struct consensus *c)
+{
+	const struct raft_configuration *members = &c->raft.configuration;
+	raft_index longest = 0;
+	raft_index match;
+	uint64_t transferee = 0;
+	unsigned i;
+
+	for (i = 0; i < members->n; i++) {
+		uint64_t id = members->servers[i].id;
+
+		if (id != c->config.id &&
+		    members->servers[i].role == RAFT_VOTER &&
+		    send_find_peer(c, id) != NULL &&
+		    raft_match_index(&c->raft, id, &match) == 0 &&
+		    (transferee == 0 || match > longest)) {
+			transferee = id;
+			longest = match;
+		}
+	}
+	return transferee;
+}
+
+int consensus_transfer(struct consensus *c, uint64_t id, uint64_t now_ms)
+{
+	const struct raft_server *transferee;
+
+	if (c->raft.state != RAFT_LEADER || raft_transferee(&c->raft) != 0) {
+		return -EAGAIN;
+	}
+	id = id == 0 ? best_transferee(c) : id;
+	transferee = configuration_find(&c->raft.configuration, id);
+	if (transferee == NULL || transferee->role != RAFT_VOTER ||
+	    id == c->config.id) {
+		return -ENOENT;
+	}
+	c->transferee = id;
+	c->transfer_deadline_ms = now_ms + c->config.election_timeout_ms;
+	return consensus_settle(c, now_ms);
+}
+
+/* ---- Queries
+	   ---------------------------------------------------------- */
 
 static enum consensus_role role_of(const struct consensus *c)
 {
@@ -570,7 +795,7 @@ void consensus_view(const struct consensus *c, struct consensus_view *out)
 {
 	const struct raft_configuration *members = &c->raft.configuration;
 	const struct entry *last =
-		window_get(&c->window, window_last(&c->window));
+		entry_cache_get(&c->cache, entry_cache_last(&c->cache));
 	unsigned i;
 
 	*out = (struct consensus_view){
@@ -618,9 +843,9 @@ void consensus_free(struct consensus *c)
 	if (c == NULL) {
 		return;
 	}
-	outbox_close(c);
-	window_fini(&c->window);
+	send_fini(c);
+	entry_cache_fini(&c->cache);
 	raft_close(&c->raft, NULL);
-	free(c->appended);
+	free(c->pending);
 	free(c);
 }

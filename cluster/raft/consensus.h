@@ -1,23 +1,32 @@
 /*
- * Agreement: libraft's core (raft_step) and the guards without which it loses
- * data, as one deterministic object. Events in, callbacks out; no I/O, no
- * clock, no randomness but the seed it is given. The daemon drives it with a
- * real disk and network, the simulator with fake ones.
+ * The Raft protocol as a deterministic object: libraft's raft_step(), plus the
+ * guards that work around its bugs (docs/libraft.md).
  *
- *     received, submitted, persisted, timeout ...      (calls of consensus_*)
- *                         |
- *                     raft_step()
- *                         |
- *        1 save_vote   2 append   3 send   4 commit   5 arm
- *                                              (struct consensus_io)
+ * The object does no I/O, reads no clock, and takes all its randomness from a
+ * seed. Events come in as calls, and their effects go out through the callbacks
+ * of struct consensus_io. The daemon connects these to a real disk and network,
+ * the simulator to fake ones.
  *
- * The driver owns the entries (the core keeps terms only): a window of the
- * newest ones stays in memory for sending, older ones are fetched. A peer that
- * lacks what was forgotten gets a checkpoint, which travels beside this;
- * the core's own InstallSnapshot messages are not accepted.
+ *      consensus_receive(), _submit(), _persisted(), _timeout() ...
+ *                          |
+ *                      raft_step()
+ *                          |
+ *         1 save_vote   2 append   3 send   4 commit   5 arm
  *
- * Thread: loop. Not re-entrant: a callback of struct consensus_io must not
- * call consensus_*; it posts.
+ * The order matters: the term and vote are durable before any message that
+ * depends on them is sent, and an entry is applied only when it is both
+ * committed and durable on this node.
+ *
+ * libraft keeps only the terms of the log entries. The newest entries are
+ * cached here for sending, and older ones are fetched from the log. A peer that
+ * needs compacted entries gets a snapshot, which cluster/snapshot/ transfers
+ * without libraft. InstallSnapshot messages are therefore never accepted.
+ *
+ * A CHANGE is a log entry that holds a new configuration. A standby is a member
+ * that receives the log but does not count towards the quorum.
+ *
+ * Thread: loop. Not re-entrant: a callback of struct consensus_io must not call
+ * consensus_*(), and posts a task instead.
  */
 #pragma once
 
@@ -33,7 +42,7 @@
 struct consensus;
 
 enum consensus_role {
-	CONSENSUS_IDLE, /* No member of any configuration it knows. */
+	CONSENSUS_IDLE, /* Not in the newest configuration. */
 	CONSENSUS_FOLLOWER,
 	CONSENSUS_CANDIDATE,
 	CONSENSUS_LEADER,
@@ -41,112 +50,129 @@ enum consensus_role {
 
 enum {
 	CONSENSUS_VOTERS_MAX = 9,
-	CONSENSUS_MEMBERS_MAX = CONSENSUS_VOTERS_MAX + 6, /* And standbys. */
+	CONSENSUS_MEMBERS_MAX = CONSENSUS_VOTERS_MAX + 6, /* Plus standbys. */
 	CONSENSUS_PEERS_MAX = 32, /* Connected at the same time. */
-	/* Messages to one peer that wait for entries; beyond it, lost. */
+	/* Messages queued for one peer. Further ones are dropped. */
 	CONSENSUS_QUEUE_MAX = 256,
 	CONSENSUS_ADDRESS_MAX = 256,
-	/* Entries of committed prefix kept in memory for slow followers. */
-	CONSENSUS_WINDOW_BYTES = 32 * 1024 * 1024,
-	/* One AppendEntries message is cut to about this. */
+	/* Applied entries stay cached for slow followers up to this size. */
+	CONSENSUS_CACHE_BYTES = 32 * 1024 * 1024,
+	/* AppendEntries messages are split at about this size. */
 	CONSENSUS_MESSAGE_BYTES = 1024 * 1024,
 };
 
 struct consensus_io {
 	void *ctx;
 	/*
-	 * Durable before it returns. An error is final: the node stops.
+	 * Makes the term and vote durable before it returns. After an error,
+	 * every later consensus_*() call fails with -EIO.
 	 */
 	int (*save_vote)(void *ctx, uint64_t term, uint64_t voted_for);
 	/*
-	 * Append to the log, replacing everything from entries[0]->index on.
-	 * Answer with consensus_persisted() and the job returned here.
+	 * Starts appending to the log, replacing everything from
+	 * entries[0]->index on. Returns a job number, to be passed to
+	 * consensus_persisted() when the entries are durable.
 	 */
 	uint64_t (*append)(void *ctx, struct entry *const *entries, size_t n);
 	/*
-	 * To one peer, in order. The message and what hangs off it is the
-	 * caller's; entries[] are those of an AppendEntries (n_entries of it).
-	 * False: so much waits for that peer that the next one has to wait,
-	 * too; consensus_has_room() follows.
+	 * Sends a message to a peer, preserving order. `entries` holds the
+	 * n_entries entries of an AppendEntries. Both are borrowed for the
+	 * call.
+	 *
+	 * Returns false if the connection is now congested. Later messages then
+	 * wait for consensus_peer_writable().
 	 */
 	bool (*send)(void *ctx, uint64_t peer, const struct raft_message *m,
 		     struct entry *const *entries);
 	/*
-	 * Entries that a peer needs are not in memory: read them and answer
-	 * with consensus_fetched(). Messages to that peer wait meanwhile.
+	 * Starts reading entries that a peer needs and that are no longer
+	 * cached. Messages to that peer wait for consensus_fetched().
 	 */
 	void (*fetch)(void *ctx, uint64_t peer, uint64_t first, size_t n);
-	/* Committed and durable here: apply it. Every index once, in order. */
+	/*
+	 * Delivers an entry that is committed and durable on this node. Called
+	 * once for each index, in order.
+	 */
 	void (*commit)(void *ctx, struct entry *entry);
-	/* The peer needs a checkpoint: what it lacks was forgotten. */
-	void (*checkpoint)(void *ctx, uint64_t peer);
-	/* Call consensus_timeout() at this time, not at an earlier set one. */
+	/* Reports that a peer needs entries that have been compacted. */
+	void (*snapshot_needed)(void *ctx, uint64_t peer);
+	/* Schedules consensus_timeout(), replacing the previous timer. */
 	void (*arm)(void *ctx, uint64_t at_ms);
-	/* Role, term, leader or members changed. */
+	/* Reports a change of role, term, leader or configuration. */
 	void (*changed)(void *ctx);
 };
 
-/* Guards that a test may switch off to show what they are for. Never else. */
+/*
+ * The workarounds for libraft's bugs; docs/libraft.md describes each bug. All
+ * are always on, except in the tests that show what happens without one.
+ */
 enum consensus_guard {
-	CONSENSUS_GUARD_A = 1 << 0,  /* Own entry committed before a CHANGE. */
-	CONSENSUS_GUARD_B = 1 << 1,  /* One member at a time, order kept. */
-	CONSENSUS_GUARD_C = 1 << 2,  /* A CHANGE is first in its message. */
-	CONSENSUS_GUARD_D = 1 << 3,  /* Re-anchor before the compacted log. */
-	CONSENSUS_GUARD_D2 = 1 << 4, /* Nothing of an old connection. */
-	CONSENSUS_GUARD_E = 1 << 5,  /* CHANGE alone in its SUBMIT. */
-	CONSENSUS_GUARD_F = 1 << 6,  /* No SPARE, clamped timers. */
-	CONSENSUS_GUARD_G = 1 << 7,  /* A leader never removes itself. */
+	/* A leader accepts a CHANGE only after it has committed in its term. */
+	GUARD_CHANGE_AFTER_COMMIT = 1 << 0,
+	/* A CHANGE affects one member and keeps the order of the others. */
+	GUARD_SINGLE_CHANGE = 1 << 1,
+	/* A CHANGE is the first entry of its AppendEntries. */
+	GUARD_CHANGE_FIRST = 1 << 2,
+	/* A follower accepts a message that starts in its compacted log. */
+	GUARD_COMPACTED_PREFIX = 1 << 3,
+	/* Messages from an earlier connection are discarded. */
+	GUARD_CONNECTION_EPOCH = 1 << 4,
+	/* A CHANGE is never submitted together with other entries. */
+	GUARD_CHANGE_ALONE = 1 << 5,
+	/* No member has the role RAFT_SPARE, and no timer is in the past. */
+	GUARD_NO_TIMER_SPIN = 1 << 6,
+	/* A leader never removes or demotes itself. */
+	GUARD_NO_SELF_REMOVAL = 1 << 7,
 	/*
-	 * A lone voter, which leads as soon as it starts, begins a new term by
-	 * that: in the old one it may have sent entries that it lost.
+	 * A sole voter, which leads as soon as it starts, does so in a new
+	 * term. In the old term it may have sent entries that it then lost.
 	 */
-	CONSENSUS_GUARD_I = 1 << 8,
+	GUARD_NEW_TERM_AT_START = 1 << 8,
 	/*
-	 * Whoever is a member votes when asked, and forgets a silent leader
-	 * (dissertation, section 4.2.1 and 4.1: the candidate's configuration
-	 * decides). A standby that did not hear yet that it was made a voter
-	 * would refuse its vote for ever, and if the others need it, there is
-	 * never a leader again.
+	 * A standby grants votes and forgets a silent leader, because the
+	 * candidate's configuration decides which votes count (Ongaro's
+	 * dissertation, sections 4.1 and 4.2.1). Otherwise a standby that
+	 * missed its promotion could block every election.
 	 */
-	CONSENSUS_GUARD_J = 1 << 9,
+	GUARD_STANDBY_VOTES = 1 << 9,
 	/*
-	 * A CHANGE is known to be committed before the next one is taken in: a
-	 * follower that takes in CHANGE 20 before it heard that CHANGE 10 is
-	 * committed forgets 10 for good, and goes back to the members before 10
-	 * when 20 is truncated.
+	 * A follower marks the previous CHANGE as committed before it accepts
+	 * the next. Otherwise libraft forgets the previous one, and goes back
+	 * two configurations if the next one is truncated.
 	 */
-	CONSENSUS_GUARD_K = 1 << 10,
+	GUARD_PREVIOUS_CHANGE = 1 << 10,
 	/*
-	 * Whoever refuses a pre-vote tells its own term. The core answers with
-	 * the candidate's: one with the longer log and the lower term would ask
-	 * for ever, and if the others need it, there is never a leader again.
+	 * A rejected pre-vote carries the voter's term, not the candidate's.
+	 * Otherwise a candidate with a longer log but a lower term never learns
+	 * the higher term, and no leader may ever be elected.
 	 */
-	CONSENSUS_GUARD_L = 1 << 11,
+	GUARD_PRE_VOTE_TERM = 1 << 11,
 	/*
-	 * Whoever hears a leader of an older term refuses. To the very first
-	 * entries the core's answer reads as "I have all"; if that leader has
-	 * been elected anew meanwhile, it would believe it.
+	 * An AppendEntries of an older term is always rejected. At the start of
+	 * the log libraft's reply looks like success, and the sender would
+	 * believe it if it had been elected again in the meantime.
 	 */
-	CONSENSUS_GUARD_M = 1 << 12,
-	/* A commit index never goes back. */
-	CONSENSUS_GUARD_P = 1 << 13,
+	GUARD_REJECT_OLD_TERM = 1 << 12,
+	/* The commit index of a follower never decreases. */
+	GUARD_COMMIT_MONOTONIC = 1 << 13,
 	/*
-	 * A lone voter that was made a follower by a higher term leads in a
-	 * term of its own: it may have no vote in that one.
+	 * A sole voter that a higher term has deposed leads again in a new
+	 * term, because it may not hold the vote of that higher term.
 	 */
-	CONSENSUS_GUARD_Q = 1 << 14,
+	GUARD_NEW_TERM_AT_TIMEOUT = 1 << 14,
 	/*
-	 * Votes are asked for "although there is a leader" only right after the
-	 * leader wished it. One that is cut off then, and comes back, would
-	 * depose every leader for ever.
+	 * A transferee may disrupt a leader only until its next election
+	 * timeout. Otherwise a transferee that was partitioned and then removed
+	 * would depose every later leader.
 	 */
-	CONSENSUS_GUARD_X = 1 << 15,
+	GUARD_TRANSFER_EXPIRES = 1 << 15,
 };
 
 struct consensus_config {
 	uint64_t id;
 	const char *address;
-	unsigned seed; /* The node's own: equal seeds elect in step. */
+	/* Must differ between nodes, or their elections collide. */
+	unsigned seed;
 	unsigned election_timeout_ms;
 	unsigned heartbeat_ms;
 	const struct logger *logger;
@@ -154,15 +180,15 @@ struct consensus_config {
 	unsigned guards_off; /* enum consensus_guard; 0 outside tests. */
 };
 
-/* What was on disk. */
+/* The durable state that the node starts from. */
 struct consensus_start {
 	uint64_t term;
 	uint64_t voted_for;
 	uint64_t log_first;       /* First index of the log; 1 for a new one. */
 	struct entry *const *log; /* log_n entries from log_first on. */
 	size_t log_n;
-	/* The state machine as opened: everything up to here is applied. */
-	uint64_t applied_index; /* 0: nothing. */
+	/* The state machine has applied the log up to this entry. */
+	uint64_t applied_index; /* 0: nothing is applied. */
 	uint64_t applied_term;
 	uint64_t members_index; /* Configuration as of applied_index. */
 	const void *members;    /* Encoded; NULL when members_index is 0. */
@@ -170,134 +196,172 @@ struct consensus_start {
 };
 
 /*
- * Makes the core and feeds it START; callbacks come already (a lone voter
- * becomes leader here). CHECKs the library's version first.
- * Errors: -EBADMSG what was on disk cannot be (say, members do not decode),
- * -EIO save_vote failed. Owns: consensus_free() it.
+ * Creates the object from the durable state. Callbacks may run during this
+ * call: a sole voter becomes leader in it. Aborts if the linked libraft has
+ * another version.
+ * Errors: -EBADMSG if the durable state is inconsistent or a configuration does
+ * not decode; -EIO if save_vote failed.
+ * Owns: the caller, until consensus_free().
  */
 int consensus_new(struct consensus **out, const struct consensus_config *config,
 		  const struct consensus_start *start, uint64_t now_ms);
 void consensus_free(struct consensus *c); /* NULL is accepted. */
 
-/* The first entry of a new cluster's log: one voter. Owns: the caller. */
+/*
+ * Returns the first log entry of a new cluster, a configuration with this node
+ * as its only voter.
+ * Owns: the caller, one reference.
+ */
 struct entry *consensus_bootstrap_entry(uint64_t id, const char *address);
 
 /*
- * Proposes n entries: sets their index and term, takes a reference to each.
- * A CHANGE must be alone and differ from the newest configuration by one
- * member: consensus_add() and its like make such.
- * Errors, after which nothing was proposed: -EAGAIN not the leader, or handing
- * leadership over; -EINVAL, -EBUSY a CHANGE that may not be; -EIO save_vote
- * failed earlier.
+ * Proposes n entries. Sets the index and term of each and takes a reference to
+ * it. A CHANGE must be the only entry and differ from the newest configuration
+ * by one member; consensus_add() and its neighbours build such entries.
+ *
+ * After an error nothing has been proposed.
+ * Errors: -EAGAIN if this node is not the leader or is transferring leadership;
+ * -EINVAL or -EBUSY if a CHANGE is invalid or not allowed now; -EIO if
+ * save_vote has failed.
  */
 int consensus_submit(struct consensus *c, struct entry *const *entries,
 		     size_t n, uint64_t now_ms);
 
-/* Appends up to the io.append job are durable, and the log up to index. */
+/*
+ * Reports that the io.append jobs up to `job` are durable, and that the durable
+ * log now ends at `index`.
+ */
 int consensus_persisted(struct consensus *c, uint64_t job, uint64_t index,
 			uint64_t now_ms);
 
+/* Handles the timer that io.arm has set. An early call is harmless. */
 int consensus_timeout(struct consensus *c, uint64_t now_ms);
 
 /*
- * A connection to a peer was made (or lost: epoch 0). Messages of any other
- * epoch than the newest are discarded.
+ * Reports a new connection to a peer, or with epoch 0 the loss of it. Drops the
+ * messages queued for the peer. From now on only messages of this epoch are
+ * accepted from it.
  */
 void consensus_connected(struct consensus *c, uint64_t peer, uint64_t epoch);
 
 /*
- * A message of a peer. entries[] of an AppendEntries: takes a reference to
- * each that it keeps. Unknown peers, old epochs, impossible numbers are
- * answered by silence. Errors: -EIO save_vote failed.
+ * Handles a message from a peer. `entries` are those of an AppendEntries; a
+ * reference is taken to each one that is kept. A message is dropped without a
+ * reply if the peer is not connected, the epoch is old or the contents are
+ * invalid.
+ * Errors: -EIO if save_vote failed.
  */
 int consensus_receive(struct consensus *c, uint64_t peer, uint64_t epoch,
 		      const struct raft_message *m,
 		      struct entry *const *entries, uint64_t now_ms);
 
 /*
- * Whether a member has sent entries that conflict with committed ones. This
- * happens only after some member has lost entries that it had acknowledged.
+ * Returns whether a member has sent entries that conflict with committed ones.
+ * This happens only after some member has lost entries that it had
+ * acknowledged.
  */
 bool consensus_has_diverged(const struct consensus *c);
 
-/* What io.fetch asked for; n may be less (0: forgotten meanwhile). */
+/*
+ * Delivers the entries that io.fetch requested. n may be smaller than
+ * requested, and is 0 if they have been compacted in the meantime.
+ */
 int consensus_fetched(struct consensus *c, uint64_t peer, uint64_t first,
 		      struct entry *const *entries, size_t n);
 
-/* After io.send said false: what waits for this peer may go. */
-void consensus_has_room(struct consensus *c, uint64_t peer);
+/* Resumes sending to a peer after io.send returned false. */
+void consensus_peer_writable(struct consensus *c, uint64_t peer);
 
 /*
- * The state machine has durably reached `index` (> the last one said): the log
- * before index - trailing may go. *forget is the index up to which the driver
- * must then forget its own log (0: none). Errors: -EBUSY installing.
+ * Reports that the state machine is durable up to `index`, so that the log
+ * before index - trailing is no longer needed. `index` should exceed that of
+ * the previous call; otherwise nothing happens. The caller must then compact
+ * its log up to *compact_to, unless that is 0.
+ * Errors: -EBUSY if libraft is installing a snapshot.
  */
 int consensus_compact(struct consensus *c, uint64_t index, unsigned trailing,
-		      uint64_t *forget, uint64_t now_ms);
+		      uint64_t *compact_to, uint64_t now_ms);
 
 /*
- * Proposes a CHANGE (a lone call each, guards A, B, E, F, G): adds a standby,
- * makes a standby a voter, or removes a member.
- * Errors: -EAGAIN not the leader; -EBUSY another change is under way, nothing
- * of this term is committed yet, the standby has not caught up, or removal of
- * the leader itself (transfer first); -EEXIST, -ENOENT; -EMLINK too many
- * members, or voters; -EINVAL an address that is too long.
+ * These propose one CHANGE each: add a standby, promote a standby to voter, or
+ * remove a member.
+ * Errors:
+ *   -EAGAIN   This node is not the leader.
+ *   -EBUSY    Another change is in progress, the leader has not committed in
+ *             its term yet, the standby has not caught up, or the member to
+ *             remove is the leader (transfer leadership first).
+ *   -EEXIST   The id or address is in use, or the member is already a voter.
+ *   -ENOENT   There is no such member.
+ *   -EMLINK   There would be too many members or voters.
+ *   -EINVAL   The id is 0, or the address is empty or too long.
  */
 int consensus_add(struct consensus *c, uint64_t id, const char *address,
 		  uint64_t now_ms);
 int consensus_promote(struct consensus *c, uint64_t id, uint64_t now_ms);
 int consensus_remove(struct consensus *c, uint64_t id, uint64_t now_ms);
+
 /*
- * Changes addresses, and nothing else, in the same way: addresses[i] is that of
- * the i-th member of the view. Errors, besides: -EEXIST two are the same.
+ * Proposes a CHANGE that replaces the addresses and nothing else. addresses[i]
+ * is for members[i] of the view.
+ * Errors: as above; -EEXIST if two addresses are equal, -EINVAL if none
+ * changes.
  */
 int consensus_readdress(struct consensus *c, const char *const *addresses,
 			uint64_t now_ms);
 
 /*
- * Hands leadership to a voter (0: to the one that has most of the log, of those
- * who are connected), as soon as it has all of the log; nothing is taken in
- * until then. Given up after an election timeout. Errors: -EAGAIN, -ENOENT.
+ * Transfers leadership to a voter as soon as that voter has the whole log. With
+ * id 0 it chooses the connected voter with the longest log. No entries are
+ * accepted in the meantime. The attempt ends after one election timeout.
+ * Errors: -EAGAIN if this node is not the leader or a transfer is in progress;
+ * -ENOENT if there is no such other voter.
  */
 int consensus_transfer(struct consensus *c, uint64_t id, uint64_t now_ms);
 
 /*
- * Sends the commit index to followers that were not told (the core itself
- * would wait for the next heartbeat). Call it once a loop iteration. True: some
- * are left until the next millisecond, since the next entries may tell them; it
- * has to be called again then.
+ * Sends the commit index to the followers that lack it; libraft would wait for
+ * the next heartbeat. Call it once per loop iteration.
+ *
+ * Returns true if it has postponed some followers, because new entries may
+ * carry the commit index to them anyway. It must then be called again in the
+ * next millisecond.
  */
 bool consensus_flush(struct consensus *c, uint64_t now_ms);
-/* This member has asked for something: for a while it is told at once. */
-void consensus_asked(struct consensus *c, uint64_t id, uint64_t now_ms);
+
+/*
+ * Notes that a follower has forwarded a write or a read. It is waiting for the
+ * commit index, so for the next second consensus_flush() does not postpone it.
+ */
+void consensus_note_request(struct consensus *c, uint64_t id, uint64_t now_ms);
 
 struct consensus_member {
 	uint64_t id;
-	uint64_t match; /* Known by the leader only; else 0. */
+	uint64_t match; /* Its match index if this node leads, otherwise 0. */
 	bool voter;
 	char address[CONSENSUS_ADDRESS_MAX];
 };
 
+/* A copy of the Raft state, for other modules. */
 struct consensus_view {
 	enum consensus_role role;
 	uint64_t term;
-	uint64_t leader; /* Hint; 0: unknown. */
+	uint64_t leader; /* A hint that may be stale; 0 if unknown. */
 	uint64_t commit;
-	uint64_t last; /* Of the log, in memory. */
+	uint64_t last; /* Index of the last entry, durable or not. */
 	uint64_t last_term;
-	uint64_t stored; /* Of the log, durable. */
-	/* Leader: index of its own first entry of this term is committed. */
+	uint64_t stored; /* Index of the last durable entry. */
+	/* This node leads and has committed an entry of its own term. */
 	bool established;
-	/* Leader, and the newest configuration has no other member at all. */
+	/* This node leads and is the only member, standbys included. */
 	bool alone;
 	bool changing; /* The newest configuration is not committed yet. */
-	bool admitted; /* This node is in the newest one that is. */
+	bool admitted; /* This node is in the last committed configuration. */
 	unsigned n_members;
 	struct consensus_member members[CONSENSUS_MEMBERS_MAX];
 };
 
 void consensus_view(const struct consensus *c, struct consensus_view *out);
 
-/* Of the view, alone. */
+/* These return one field of the view without copying the rest. */
 uint64_t consensus_term(const struct consensus *c);
 uint64_t consensus_commit(const struct consensus *c);

@@ -1,7 +1,10 @@
 /*
- * struct consensus; private to consensus.c (the steps of the core), start.c
- * (what was on disk), change.c (members), receive.c (messages of peers) and
- * outbox.c (messages to peers).
+ * The state of the consensus object, shared by the files of this folder:
+ *
+ *    start.c       checks the durable state and starts libraft
+ *    consensus.c   steps libraft, changes the configuration
+ *    receive.c     validates and adjusts incoming messages
+ *    send.c        queues outgoing messages and attaches their entries
  */
 #pragma once
 
@@ -9,79 +12,82 @@
 #include "cluster/raft/consensus.h"
 #include "cluster/raft/entry_cache.h"
 
-/* An append that the log has not reported yet. */
-struct appended {
+/* An io.append job that is not durable yet. */
+struct pending_append {
 	uint64_t job;
-	uint64_t last; /* Of its entries, the last that still stands. */
+	uint64_t last; /* Its last entry that has not been replaced since. */
 };
 
-/* A message that waits for entries, or behind one that does. */
+/* A message in the send queue of a peer. */
 struct outgoing {
 	struct raft_message message;
 	struct outgoing *prev;
 	struct outgoing *next;
 };
 
-struct peer {
+/* A connected peer. The struct is reset with each new connection. */
+struct consensus_peer {
 	uint64_t id; /* 0: the slot is free. */
 	uint64_t epoch;
-	/* What the last AppendEntries on this connection ended with. */
-	uint64_t sent_last;
-	uint64_t sent_term;
-	uint64_t sent_by; /* The term that this node led in then. */
+	/* The last AppendEntries sent on this connection. */
+	uint64_t sent_last_index;
+	uint64_t sent_last_term;
+	uint64_t sent_leader_term;
 	uint64_t sent_commit;
-	uint64_t late_ms; /* Since when it lacks a newer one; 0: it does not. */
-	uint64_t asked_ms; /* See consensus_asked(). */
+	uint64_t behind_ms;  /* Since when sent_commit is out of date, or 0. */
+	uint64_t request_ms; /* See consensus_note_request(). */
 	struct outgoing *queue;
 	unsigned queue_n;
-	bool fetching;
-	bool full;   /* The line to it is; nothing is sent. */
-	bool warned; /* Of a message that was dropped. */
-	/* A standby is to have what was committed then; see change.c. */
-	uint64_t round_end;
-	uint64_t round_ms;
+	bool fetching;  /* The head of the queue waits for io.fetch. */
+	bool congested; /* The queue waits for consensus_peer_writable(). */
+	bool warned;    /* A dropped message has been logged. */
+	/* The current catch-up round of a standby; see has_caught_up(). */
+	uint64_t round_index;
+	uint64_t round_start_ms;
 };
 
 struct consensus {
 	struct consensus_config config;
 	struct raft raft;
-	int failed; /* save_vote's error; nothing is done any more. */
+	int failed; /* -EIO once save_vote has failed; this is permanent. */
 
-	struct window window;
-	/* The entries that the event under way brought. */
+	struct entry_cache cache;
+	/* The entries of the event that is being handled, in both forms. */
 	struct entry *const *incoming;
 	struct raft_entry *incoming_raft;
 
-	struct appended *appended; /* Oldest first. */
-	unsigned appended_n;
-	unsigned appended_size;
+	struct pending_append *pending; /* Oldest first. */
+	unsigned pending_n;
+	unsigned pending_size;
 
-	uint64_t applied; /* Given to io.commit. */
+	uint64_t applied; /* The last index passed to io.commit. */
 	uint64_t applied_term;
-	uint64_t configured; /* CHANGEs up to here: told to be committed. */
-	/* The AppendEntries that the core looks at is of an older term. */
+	/* libraft knows that the CHANGEs up to this index are committed. */
+	uint64_t configured;
+	/* The AppendEntries that is being handled is of an older term. */
 	bool outdated;
 	bool diverged; /* See consensus_has_diverged(). */
-	/* Asked by the leader to take its place, less than a timeout ago. */
-	bool invited;
-	/* The leader's own first entry of its term. */
+	/* TimeoutNow has arrived since the last election timeout. */
+	bool may_disrupt;
+	/* The first entry that this node appended as leader. */
 	uint64_t own_term;
 	uint64_t own_index;
 
-	/* Who is to lead as soon as it has all entries, or 0: until then. */
-	uint64_t heir;
-	uint64_t heir_until_ms;
+	/* A leadership transfer that waits for the transferee to catch up. */
+	uint64_t transferee; /* 0: none. */
+	uint64_t transfer_deadline_ms;
 
-	uint64_t armed_at_ms;   /* 0: not armed. */
-	uint64_t barrier_index; /* Of the barrier the core submitted, or 0. */
-	/* What io.changed was told last. */
-	unsigned short told_state;
-	uint64_t told_term;
-	uint64_t told_leader;
-	uint64_t told_configuration;
-	bool told_established;
+	uint64_t armed_at_ms; /* 0: not armed. */
+	/* The no-op that libraft has just appended, or 0. */
+	uint64_t barrier_index;
+	/* The state at the last call of io.changed. */
+	unsigned short reported_state;
+	uint64_t reported_term;
+	uint64_t reported_leader;
+	uint64_t reported_configuration;
+	bool reported_established;
 
-	struct peer peers[CONSENSUS_PEERS_MAX];
+	struct consensus_peer peers[CONSENSUS_PEERS_MAX];
 };
 
 static inline bool consensus_guard_on(const struct consensus *c,
@@ -90,42 +96,47 @@ static inline bool consensus_guard_on(const struct consensus *c,
 	return (c->config.guards_off & (unsigned)guard) == 0;
 }
 
-/* consensus.c */
+/* Returns whether this node has the role in the newest configuration. */
+static inline bool consensus_has_role(const struct consensus *c, int role)
+{
+	const struct raft_server *self =
+		configuration_find(&c->raft.configuration, c->config.id);
+
+	return self != NULL && self->role == role;
+}
 
 /*
- * Gives one event to the core and does what it asks for. `entries` are those
- * of a SUBMIT or an AppendEntries, and stand in `raft_entries` in the same
- * order; otherwise NULL. *took says whether the core took them.
- * Returns 0, RAFT_* (the core refused, nothing changed), or -EIO.
+ * Passes one event to libraft, then saves the vote, appends the entries and
+ * sends the messages that result. For a SUBMIT or an AppendEntries, `entries`
+ * and `raft_entries` hold the same entries in the same order; otherwise both
+ * are NULL. *took, if given, is set to whether libraft accepted any of them.
+ *
+ * Returns 0, a positive RAFT_* code if libraft refused the event, or -EIO.
  */
 int consensus_step(struct consensus *c, struct raft_event *event,
 		   struct entry *const *entries,
 		   struct raft_entry *raft_entries, bool *took);
 
-/* This node's, in the newest configuration; NULL: it is not in it. */
-int *consensus_own_role(struct consensus *c);
-
-/* Tells the core that this CHANGE is committed. Returns 0 or -EIO. */
+/* Informs libraft that this CHANGE is committed. Returns 0 or -EIO. */
 int consensus_configure(struct consensus *c, const struct entry *entry,
 			uint64_t now_ms);
 
 /*
- * What follows from an event: the leader's first entry, committed CHANGEs,
- * commits, the timer, news. Returns 0 or -EIO.
+ * Completes an event: appends a new leader's no-op, delivers committed entries,
+ * advances a leadership transfer, sets the timer and reports a changed state.
+ * Returns 0 or -EIO.
  */
 int consensus_settle(struct consensus *c, uint64_t now_ms);
 
-/* change.c */
+/* Proposes a CHANGE, and frees `wanted`. Errors: as consensus_submit(). */
+int consensus_submit_change(struct consensus *c,
+			    struct raft_configuration *wanted, uint64_t now_ms);
 
-/* Proposes these members, and frees them. Errors: as consensus_submit(). */
-int change_members(struct consensus *c, struct raft_configuration *wanted,
-		   uint64_t now_ms);
+/* Returns the peer, or NULL if it is not connected. */
+struct consensus_peer *send_find_peer(struct consensus *c, uint64_t id);
 
-/* Hands over to the heir if it is ready. Returns 0 or -EIO. */
-int change_leader(struct consensus *c, uint64_t now_ms);
+/* Sends or queues a message from libraft, or drops it if it can do neither. */
+void send_message(struct consensus *c, const struct raft_message *m);
 
-/* outbox.c */
-
-struct peer *outbox_peer(struct consensus *c, uint64_t id);
-void outbox_send(struct consensus *c, const struct raft_message *m);
-void outbox_close(struct consensus *c);
+/* Frees all send queues. */
+void send_fini(struct consensus *c);

@@ -1,32 +1,37 @@
-/* The newest entries of the log in memory: a ring that grows. Thread: loop. */
+/*
+ * The cache of recent log entries, as a ring that doubles when it is full. An
+ * entry's slot is its index modulo the size of the ring.
+ *
+ * Thread: loop.
+ */
 #include <stdlib.h>
 
 #include "cluster/raft/entry_cache.h"
 #include "store/base/check.h"
 
-enum { WINDOW_SIZE_MIN = 64 };
+enum { RING_SIZE_MIN = 64 };
 
-void window_init(struct window *window, uint64_t first)
+void entry_cache_init(struct entry_cache *cache, uint64_t first)
 {
-	*window = (struct window){
-		.ring = check_calloc(WINDOW_SIZE_MIN, sizeof(struct entry *)),
-		.size = WINDOW_SIZE_MIN,
+	*cache = (struct entry_cache){
+		.ring = check_calloc(RING_SIZE_MIN, sizeof(struct entry *)),
+		.size = RING_SIZE_MIN,
 		.first = first,
 	};
 }
 
-void window_fini(struct window *window)
+void entry_cache_fini(struct entry_cache *cache)
 {
-	if (window->ring != NULL) {
-		window_truncate(window, window->first);
+	if (cache->ring != NULL) {
+		entry_cache_truncate(cache, cache->first);
 	}
-	free(window->ring);
-	window->ring = NULL;
+	free(cache->ring);
+	cache->ring = NULL;
 }
 
-static struct entry **slot(const struct window *window, uint64_t index)
+static struct entry **slot(const struct entry_cache *cache, uint64_t index)
 {
-	return &window->ring[index & (window->size - 1)];
+	return &cache->ring[index & (cache->size - 1)];
 }
 
 static size_t bytes_of(const struct entry *entry)
@@ -34,67 +39,68 @@ static size_t bytes_of(const struct entry *entry)
 	return sizeof(*entry) + entry->len;
 }
 
-static void grow(struct window *window)
+static void grow(struct entry_cache *cache)
 {
-	struct window larger = *window;
+	struct entry_cache larger = *cache;
 	uint64_t index;
 
-	larger.size = window->size * 2;
+	larger.size = cache->size * 2;
 	larger.ring = check_calloc(larger.size, sizeof(struct entry *));
-	for (index = window->first; index <= window_last(window); index++) {
-		*slot(&larger, index) = *slot(window, index);
+	for (index = cache->first; index <= entry_cache_last(cache); index++) {
+		*slot(&larger, index) = *slot(cache, index);
 	}
-	free(window->ring);
-	*window = larger;
+	free(cache->ring);
+	*cache = larger;
 }
 
-void window_push(struct window *window, struct entry *entry)
+void entry_cache_push(struct entry_cache *cache, struct entry *entry)
 {
-	CHECK(entry->index == window->first + window->n);
-	if (window->n == window->size) {
-		grow(window);
+	CHECK(entry->index == cache->first + cache->n);
+	if (cache->n == cache->size) {
+		grow(cache);
 	}
-	*slot(window, entry->index) = entry_ref(entry);
-	window->n++;
-	window->bytes += bytes_of(entry);
+	*slot(cache, entry->index) = entry_ref(entry);
+	cache->n++;
+	cache->bytes += bytes_of(entry);
 }
 
-static void drop(struct window *window, uint64_t index)
+static void drop(struct entry_cache *cache, uint64_t index)
 {
-	struct entry **at = slot(window, index);
+	struct entry **at = slot(cache, index);
 
-	window->bytes -= bytes_of(*at);
+	cache->bytes -= bytes_of(*at);
 	entry_unref(*at);
 	*at = NULL;
-	window->n--;
+	cache->n--;
 }
 
-void window_truncate(struct window *window, uint64_t index)
+void entry_cache_truncate(struct entry_cache *cache, uint64_t index)
 {
-	CHECK(index >= window->first);
-	while (window->n > 0 && window_last(window) >= index) {
-		drop(window, window_last(window));
+	CHECK(index >= cache->first);
+	while (cache->n > 0 && entry_cache_last(cache) >= index) {
+		drop(cache, entry_cache_last(cache));
 	}
 }
 
-void window_trim(struct window *window, uint64_t index, size_t bytes_max)
+void entry_cache_trim(struct entry_cache *cache, uint64_t index,
+		      size_t bytes_max)
 {
-	while (window->n > 0 && window->first <= index &&
-	       window->bytes > bytes_max) {
-		drop(window, window->first);
-		window->first++;
+	while (cache->n > 0 && cache->first <= index &&
+	       cache->bytes > bytes_max) {
+		drop(cache, cache->first);
+		cache->first++;
 	}
 }
 
-struct entry *window_get(const struct window *window, uint64_t index)
+struct entry *entry_cache_get(const struct entry_cache *cache, uint64_t index)
 {
-	if (index < window->first || index > window_last(window)) {
+	if (index < cache->first || index > entry_cache_last(cache)) {
 		return NULL;
 	}
-	return *slot(window, index);
+	return *slot(cache, index);
 }
 
-uint64_t window_last(const struct window *window)
+uint64_t entry_cache_last(const struct entry_cache *cache)
 {
-	return window->first + window->n - 1;
+	return cache->first + cache->n - 1;
 }

@@ -1,6 +1,6 @@
 /*
- * The newest entries of the log in memory, without gaps: what is not applied
- * yet, and before that what slow followers may still need.
+ * An in-memory cache of the end of the Raft log, without gaps. It holds every
+ * entry that has not been applied yet, and some older ones for slow followers.
  *
  * Thread: loop.
  */
@@ -11,32 +11,33 @@
 
 #include "store/format/entry.h"
 
-struct window {
+struct entry_cache {
 	struct entry **ring;
-	size_t size;    /* Slots of the ring, a power of two. */
-	uint64_t first; /* Index of the oldest entry held. */
+	size_t size;    /* Slots in the ring; a power of two. */
+	uint64_t first; /* Index of the oldest cached entry. */
 	size_t n;
-	size_t bytes; /* Of all that are held. */
+	size_t bytes; /* Memory used by the cached entries. */
 };
 
-/* Empty; the next entry pushed has index `first`. Owns: window_fini() it. */
-void window_init(struct window *window, uint64_t first);
-void window_fini(struct window *window);
+/* Initialises an empty cache whose first entry will have index `first`. */
+void entry_cache_init(struct entry_cache *cache, uint64_t first);
+void entry_cache_fini(struct entry_cache *cache);
 
-/* Takes a reference. The index must be the next one (CHECK). */
-void window_push(struct window *window, struct entry *entry);
+/* Appends an entry, which must have the next index, and takes a reference. */
+void entry_cache_push(struct entry_cache *cache, struct entry *entry);
 
-/* Drops everything from `index` on; it is not below the first one (CHECK). */
-void window_truncate(struct window *window, uint64_t index);
+/* Drops the entries from `index` on. `index` must be at least `first`. */
+void entry_cache_truncate(struct entry_cache *cache, uint64_t index);
 
 /*
- * Drops the oldest entries while more than bytes_max are held, but none beyond
- * `index`.
+ * Drops the oldest entries until at most bytes_max are cached, but keeps every
+ * entry after `index`.
  */
-void window_trim(struct window *window, uint64_t index, size_t bytes_max);
+void entry_cache_trim(struct entry_cache *cache, uint64_t index,
+		      size_t bytes_max);
 
-/* The entry, borrowed, or NULL: it is not held. */
-struct entry *window_get(const struct window *window, uint64_t index);
+/* Returns the entry without a new reference, or NULL if it is not cached. */
+struct entry *entry_cache_get(const struct entry_cache *cache, uint64_t index);
 
-/* Index of the newest entry; first - 1 when empty. */
-uint64_t window_last(const struct window *window);
+/* Returns the index of the newest entry, or first - 1 if there is none. */
+uint64_t entry_cache_last(const struct entry_cache *cache);

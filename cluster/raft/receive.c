@@ -1,17 +1,20 @@
 /*
- * Messages of peers: looked at before the core believes them.
+ * Validates messages from peers, and adjusts them to avoid libraft's bugs
+ * before libraft sees them. An AppendEntries takes this path:
  *
- *   consensus_receive()    connected, with this epoch? numbers possible?
- *        |                 AppendEntries:
- *   reanchor()             guard D: begins before what was compacted
- *        |
- *   receive_part()         guard C: a CHANGE comes first; guard K: the CHANGE
- *        |                 before it is committed
- *   consensus_step()
+ *    consensus_receive()       drops messages of old connections
+ *         |
+ *    receive_append()          drops invalid messages
+ *         |
+ *    skip_compacted_prefix()   GUARD_COMPACTED_PREFIX
+ *         |
+ *    receive_part()            GUARD_CHANGE_FIRST, GUARD_PREVIOUS_CHANGE
+ *         |
+ *    step_append()             GUARD_COMMIT_MONOTONIC
  *
- * libraft's asserts are compiled out: a message that would trip one is dropped
- * here with a line in the log. A peer that sends such is broken or hostile,
- * and its messages are as good as lost.
+ * Debian builds libraft without assertions, so a message that would violate one
+ * is logged and dropped here. Only a faulty peer sends such a message, and Raft
+ * tolerates its loss.
  *
  * Thread: loop.
  */
@@ -19,29 +22,31 @@
 #include <string.h>
 
 #include "cluster/raft/consensus_i.h"
+#include "cluster/raft/workarounds.h"
 #include "store/base/check.h"
 
 enum {
-	REQUEST_VOTE_RESULT_VERSION = 2, /* Else pre-votes count as votes. */
+	/* With an older version libraft counts a pre-vote as a vote. */
+	REQUEST_VOTE_RESULT_VERSION = 2,
 	ENTRIES_MAX = 65536,
 };
 
-/* Beyond any index or term that can be reached. */
+/* No real index or term reaches this value. */
 #define NUMBER_MAX ((uint64_t)1 << 62)
 
-/* Entries of an AppendEntries that are not handed to the core yet. */
+/* A received message. An AppendEntries shrinks as its parts are handled. */
 struct incoming {
-	struct raft_message message; /* What is left of it. */
+	struct raft_message message;
 	struct entry *const *entries;
 	uint64_t now_ms;
 };
 
-/* Told once a connection: there may be many more. */
+/* Logs a dropped message, at most once per connection. Returns 0. */
 static int drop(struct consensus *c, uint64_t id, const char *why)
 {
-	struct peer *peer = outbox_peer(c, id);
+	struct consensus_peer *peer = send_find_peer(c, id);
 
-	CHECK(peer != NULL); /* Else it was not listened to. */
+	CHECK(peer != NULL); /* consensus_receive() has checked this. */
 	if (!peer->warned) {
 		logger_event(c->config.logger, LOGGER_WARNING,
 			     "message-dropped", "peer=%016llx reason=\"%s\"",
@@ -51,11 +56,11 @@ static int drop(struct consensus *c, uint64_t id, const char *why)
 	return 0;
 }
 
-static bool entries_possible(const struct consensus *c,
-			     const struct raft_append_entries *m,
-			     struct entry *const *entries)
+static bool are_entries_valid(const struct consensus *c,
+			      const struct raft_append_entries *m,
+			      struct entry *const *entries)
 {
-	bool allow_spare = !consensus_guard_on(c, CONSENSUS_GUARD_F);
+	bool allow_spare = !consensus_guard_on(c, GUARD_NO_TIMER_SPIN);
 	uint64_t term = m->prev_log_term;
 	struct raft_configuration members;
 	unsigned i;
@@ -71,7 +76,7 @@ static bool entries_possible(const struct consensus *c,
 		term = entry->term;
 		if (entry->type != ENTRY_CHANGE) {
 			if (entry->index == 1) {
-				return false; /* A log begins with members. */
+				return false; /* Entry 1 must be a CHANGE. */
 			}
 			continue;
 		}
@@ -84,7 +89,7 @@ static bool entries_possible(const struct consensus *c,
 	return true;
 }
 
-static bool append_possible(const struct consensus *c,
+static bool is_append_valid(const struct consensus *c,
 			    const struct raft_append_entries *m,
 			    struct entry *const *entries)
 {
@@ -92,10 +97,14 @@ static bool append_possible(const struct consensus *c,
 	       m->prev_log_index < NUMBER_MAX &&
 	       (m->prev_log_index == 0) == (m->prev_log_term == 0) &&
 	       m->prev_log_term <= m->term && m->n_entries <= ENTRIES_MAX &&
-	       entries_possible(c, m, entries);
+	       are_entries_valid(c, m, entries);
 }
 
-/* After consensus_step(), which returned rv. Returns 0 or -EIO. */
+/*
+ * Handles the result `rv` of consensus_step() for a message. libraft returns
+ * RAFT_SHUTDOWN for entries that conflict with committed ones. Returns 0 or
+ * -EIO.
+ */
 static int end_step(struct consensus *c, const struct incoming *incoming,
 		    int rv)
 {
@@ -111,7 +120,7 @@ static int end_step(struct consensus *c, const struct incoming *incoming,
 	return rv == 0 ? consensus_settle(c, incoming->now_ms) : rv;
 }
 
-/* One step with a message. Returns 0 or -EIO. */
+/* Passes one message to libraft. Returns 0 or -EIO. */
 static int step_message(struct consensus *c, struct incoming *incoming,
 			struct raft_message *message,
 			struct raft_entry *raft_entries, bool *took)
@@ -127,7 +136,7 @@ static int step_message(struct consensus *c, struct incoming *incoming,
 	return end_step(c, incoming, rv);
 }
 
-/* Hands the first n entries to the core and moves on behind them. */
+/* Passes the first n entries to libraft and removes them from `incoming`. */
 static int step_append(struct consensus *c, struct incoming *incoming,
 		       unsigned n)
 {
@@ -141,7 +150,7 @@ static int step_append(struct consensus *c, struct incoming *incoming,
 	int rv;
 
 	if (n > 0) {
-		/* The core frees the batch unless it took the entries. */
+		/* libraft frees the batch unless it accepts entries. */
 		batch = raft_malloc(1);
 		raft_entries = raft_calloc(n, sizeof(*raft_entries));
 		CHECK(batch != NULL && raft_entries != NULL);
@@ -156,8 +165,9 @@ static int step_append(struct consensus *c, struct incoming *incoming,
 			.batch = batch,
 		};
 	}
+	/* libraft would lower the commit index to the end of this message. */
 	if (left->prev_log_index + n < commit && left->leader_commit > commit &&
-	    consensus_guard_on(c, CONSENSUS_GUARD_P)) {
+	    consensus_guard_on(c, GUARD_COMMIT_MONOTONIC)) {
 		part.append_entries.leader_commit = commit;
 	}
 	part.append_entries.entries = raft_entries;
@@ -177,9 +187,10 @@ static int step_append(struct consensus *c, struct incoming *incoming,
 }
 
 /*
- * Guard K: a leader appends a CHANGE only when the one before is committed, so
- * the older one that we hold is, if our log matches the leader's up to here.
- * The core would overwrite what it knows of the older one.
+ * Marks the pending CHANGE as committed before the next one overwrites
+ * libraft's record of it. A leader appends a CHANGE only after the previous one
+ * is committed, so this is safe if our log matches the leader's up to the new
+ * CHANGE. An empty AppendEntries tests that; *matches is the result.
  */
 static int commit_previous_change(struct consensus *c,
 				  struct incoming *incoming, bool *matches)
@@ -190,7 +201,7 @@ static int commit_previous_change(struct consensus *c,
 	int rv;
 
 	*matches = true;
-	if (!consensus_guard_on(c, CONSENSUS_GUARD_K) || previous == 0 ||
+	if (!consensus_guard_on(c, GUARD_PREVIOUS_CHANGE) || previous == 0 ||
 	    previous > m->prev_log_index) {
 		return 0;
 	}
@@ -200,24 +211,27 @@ static int commit_previous_change(struct consensus *c,
 		*matches = false;
 		return rv;
 	}
-	entry = window_get(&c->window, previous);
+	entry = entry_cache_get(&c->cache, previous);
 	if (c->raft.configuration_uncommitted_index != previous ||
 	    entry == NULL) {
-		return 0; /* The commit index told it already. */
+		return 0; /* The leader's commit index has covered it. */
 	}
 	return consensus_configure(c, entry, incoming->now_ms);
 }
 
-/* Entries before the next CHANGE, or the CHANGE and those up to the next. */
-static unsigned measure_part(const struct consensus *c,
-			     const struct incoming *incoming)
+/*
+ * Returns the number of entries in the next part of the message. A part ends
+ * before each CHANGE, so that a CHANGE is always first in its part.
+ */
+static unsigned part_length(const struct consensus *c,
+			    const struct incoming *incoming)
 {
 	unsigned n = incoming->message.append_entries.n_entries;
 	unsigned i;
 
 	for (i = 1; i < n; i++) {
 		if (incoming->entries[i]->type == ENTRY_CHANGE &&
-		    consensus_guard_on(c, CONSENSUS_GUARD_C)) {
+		    consensus_guard_on(c, GUARD_CHANGE_FIRST)) {
 			break;
 		}
 	}
@@ -226,7 +240,7 @@ static unsigned measure_part(const struct consensus *c,
 
 static int receive_part(struct consensus *c, struct incoming *incoming)
 {
-	unsigned n = measure_part(c, incoming);
+	unsigned n = part_length(c, incoming);
 	bool matches = true;
 	int rv = 0;
 
@@ -243,17 +257,20 @@ static int receive_part(struct consensus *c, struct incoming *incoming)
 }
 
 /*
- * Guard D: the terms before our compacted log are unknown, but everything up
- * to the applied index is committed and so the same on every leader to come.
- * The core would reject the message, and the leader's core would stumble.
+ * Moves the start of a message from the compacted log to the applied index.
+ * libraft no longer knows the terms there and would reject the message, which
+ * can make the leader's progress for this node underflow. Skipping is safe
+ * because applied entries are committed, and so equal those of every future
+ * leader.
  */
-static void reanchor(const struct consensus *c, struct incoming *incoming)
+static void skip_compacted_prefix(const struct consensus *c,
+				  struct incoming *incoming)
 {
 	struct raft_append_entries *m = &incoming->message.append_entries;
 	const struct raft_trail *trail = &c->raft.trail;
 	uint64_t skip;
 
-	if (!consensus_guard_on(c, CONSENSUS_GUARD_D) ||
+	if (!consensus_guard_on(c, GUARD_COMPACTED_PREFIX) ||
 	    m->prev_log_index > trail->offset ||
 	    m->prev_log_index == trail->snapshot.index ||
 	    m->prev_log_index >= c->applied) {
@@ -261,7 +278,7 @@ static void reanchor(const struct consensus *c, struct incoming *incoming)
 	}
 	skip = c->applied - m->prev_log_index;
 	skip = skip < m->n_entries ? skip : m->n_entries;
-	if (skip > 0) { /* A heartbeat has no entries at all. */
+	if (skip > 0) { /* A heartbeat has no entries array. */
 		incoming->entries += skip;
 		m->n_entries -= (unsigned)skip;
 	}
@@ -275,14 +292,14 @@ static int receive_append(struct consensus *c, struct incoming *incoming)
 	uint64_t peer = incoming->message.server_id;
 	int rv;
 
-	if (!append_possible(c, m, incoming->entries)) {
+	if (!is_append_valid(c, m, incoming->entries)) {
 		return drop(c, peer, "impossible entries");
 	}
 	if (c->raft.state == RAFT_LEADER &&
 	    m->term == raft_current_term(&c->raft)) {
 		return drop(c, peer, "a second leader of this term");
 	}
-	reanchor(c, incoming);
+	skip_compacted_prefix(c, incoming);
 	c->outdated = m->term < raft_current_term(&c->raft);
 	do {
 		rv = receive_part(c, incoming);
@@ -292,24 +309,25 @@ static int receive_append(struct consensus *c, struct incoming *incoming)
 }
 
 /*
- * A follower never unlearns what it said it has: a rejection of that is stale,
- * and would make the core count below zero (guards D and D'). One of a higher
- * term is none: it ends this leader, and whoever sent it follows no other.
+ * Returns whether a follower rejects an index that it has already acknowledged.
+ * Such a rejection is stale, and would make libraft's progress underflow. A
+ * rejection with a higher term is never stale: it must depose this leader, or
+ * its sender would be left without one.
  */
 static bool is_stale_rejection(const struct consensus *c, uint64_t peer,
 			       const struct raft_append_entries_result *m)
 {
 	raft_index match = 0;
 
-	return consensus_guard_on(c, CONSENSUS_GUARD_D) &&
-	       consensus_guard_on(c, CONSENSUS_GUARD_D2) && m->rejected > 0 &&
-	       m->term <= raft_current_term(&c->raft) &&
+	return consensus_guard_on(c, GUARD_COMPACTED_PREFIX) &&
+	       consensus_guard_on(c, GUARD_CONNECTION_EPOCH) &&
+	       m->rejected > 0 && m->term <= raft_current_term(&c->raft) &&
 	       raft_match_index(&c->raft, peer, &match) == 0 &&
 	       m->rejected <= match;
 }
 
-static bool is_possible(const struct consensus *c, uint64_t peer,
-			const struct raft_message *m)
+static bool is_message_valid(const struct consensus *c, uint64_t peer,
+			     const struct raft_message *m)
 {
 	switch (m->type) {
 	case RAFT_APPEND_ENTRIES_RESULT:
@@ -328,13 +346,14 @@ static bool is_possible(const struct consensus *c, uint64_t peer,
 	case RAFT_TIMEOUT_NOW:
 		return m->timeout_now.term < NUMBER_MAX;
 	default:
-		return false; /* InstallSnapshot: see consensus.h. */
+		return false; /* InstallSnapshot is never accepted. */
 	}
 }
 
 /*
- * Guard J: the core would not let a standby vote. The one that asks counts the
- * votes of those who are voters as far as it knows; and it knows more.
+ * Handles a RequestVote, with a standby acting as a voter for this one step.
+ * libraft would refuse the vote, but the candidate's configuration may be
+ * newer, and the candidate counts only the votes of its own voters.
  */
 static int receive_vote_request(struct consensus *c, struct incoming *incoming)
 {
@@ -343,18 +362,17 @@ static int receive_vote_request(struct consensus *c, struct incoming *incoming)
 		.type = RAFT_RECEIVE,
 		.receive.message = &incoming->message,
 	};
-	int *role = consensus_own_role(c);
-	bool lends = role != NULL && *role == RAFT_STANDBY &&
-		     consensus_guard_on(c, CONSENSUS_GUARD_J);
+	bool is_standby = consensus_has_role(c, RAFT_STANDBY) &&
+			  consensus_guard_on(c, GUARD_STANDBY_VOTES);
 	int rv;
 
-	if (lends) {
-		*role = RAFT_VOTER;
+	if (is_standby) {
+		workaround_set_own_role(&c->raft, RAFT_VOTER);
 	}
 	rv = consensus_step(c, &event, NULL, NULL, NULL);
-	if (lends) {
-		/* A request for a vote does not touch the configuration. */
-		*role = RAFT_STANDBY;
+	if (is_standby) {
+		/* A RequestVote never changes the configuration. */
+		workaround_set_own_role(&c->raft, RAFT_STANDBY);
 	}
 	return end_step(c, incoming, rv);
 }
@@ -368,7 +386,7 @@ int consensus_receive(struct consensus *c, uint64_t peer, uint64_t epoch,
 		      const struct raft_message *m,
 		      struct entry *const *entries, uint64_t now_ms)
 {
-	const struct peer *connection = outbox_peer(c, peer);
+	const struct consensus_peer *connection = send_find_peer(c, peer);
 	struct incoming incoming = {
 		.message = *m,
 		.entries = entries,
@@ -378,10 +396,9 @@ int consensus_receive(struct consensus *c, uint64_t peer, uint64_t epoch,
 	if (c->failed != 0) {
 		return c->failed;
 	}
-	/* Guard D': nothing of an old connection. */
 	if (peer == c->config.id || connection == NULL ||
 	    (connection->epoch != epoch &&
-	     consensus_guard_on(c, CONSENSUS_GUARD_D2))) {
+	     consensus_guard_on(c, GUARD_CONNECTION_EPOCH))) {
 		return 0;
 	}
 	CHECK(m->server_address != NULL);
@@ -389,11 +406,11 @@ int consensus_receive(struct consensus *c, uint64_t peer, uint64_t epoch,
 	if (m->type == RAFT_APPEND_ENTRIES) {
 		return receive_append(c, &incoming);
 	}
-	if (!is_possible(c, peer, m)) {
+	if (!is_message_valid(c, peer, m)) {
 		return drop(c, peer, "impossible or stale");
 	}
 	incoming.entries = NULL;
-	c->invited = c->invited || m->type == RAFT_TIMEOUT_NOW;
+	c->may_disrupt = c->may_disrupt || m->type == RAFT_TIMEOUT_NOW;
 	if (m->type == RAFT_REQUEST_VOTE) {
 		return receive_vote_request(c, &incoming);
 	}

@@ -1,17 +1,15 @@
 /*
- * Messages to peers: strictly in order per connection, each AppendEntries with
- * its entries.
+ * Sends libraft's messages to the peers, strictly in order on each connection,
+ * and attaches the entries to each AppendEntries.
  *
- *   core   -> outbox_send()          no entries, nothing waits: out at once
- *                 |
- *             queue of the peer      entries come from the window; what is not
- *                 |                  there any more is fetched from the log
- *             pump()                 cut to CONSENSUS_MESSAGE_BYTES, and so
- *                 |                  that a CHANGE comes first (guard C);
- *                 |                  waits while the line is full
- *             io.send()
+ *    send_message()     corrects the message (guards) and queues it
+ *         |
+ *    drain_queue()      takes entries from the cache, or waits for io.fetch;
+ *         |             splits at CONSENSUS_MESSAGE_BYTES and before a CHANGE;
+ *         |             pauses while the connection is congested
+ *    io.send()
  *
- * What cannot be sent is lost: the core tries again by itself.
+ * A message that cannot be sent is dropped, and libraft retries later.
  *
  * Thread: loop.
  */
@@ -23,9 +21,12 @@
 #include "cluster/raft/consensus_i.h"
 #include "store/base/check.h"
 
-enum { PART_ENTRIES_MAX = 1024, ASKED_MS = 1000 };
+enum {
+	PART_ENTRIES_MAX = 1024,  /* In one message, and in one fetch. */
+	RECENT_REQUEST_MS = 1000, /* See consensus_note_request(). */
+};
 
-struct peer *outbox_peer(struct consensus *c, uint64_t id)
+struct consensus_peer *send_find_peer(struct consensus *c, uint64_t id)
 {
 	size_t i;
 
@@ -37,7 +38,7 @@ struct peer *outbox_peer(struct consensus *c, uint64_t id)
 	return NULL;
 }
 
-static void clear(struct peer *peer)
+static void reset_peer(struct consensus_peer *peer)
 {
 	struct outgoing *waiting;
 	struct outgoing *next;
@@ -49,18 +50,18 @@ static void clear(struct peer *peer)
 	memset(peer, 0, sizeof(*peer));
 }
 
-void outbox_close(struct consensus *c)
+void send_fini(struct consensus *c)
 {
 	size_t i;
 
 	for (i = 0; i < ARRAY_SIZE(c->peers); i++) {
-		clear(&c->peers[i]);
+		reset_peer(&c->peers[i]);
 	}
 }
 
 void consensus_connected(struct consensus *c, uint64_t id, uint64_t epoch)
 {
-	struct peer *peer = outbox_peer(c, id);
+	struct consensus_peer *peer = send_find_peer(c, id);
 	size_t i;
 
 	for (i = 0; peer == NULL && i < ARRAY_SIZE(c->peers); i++) {
@@ -73,20 +74,21 @@ void consensus_connected(struct consensus *c, uint64_t id, uint64_t epoch)
 			     "peer=%016llx", (unsigned long long)id);
 		return;
 	}
-	clear(peer);
+	reset_peer(peer);
 	if (epoch != 0) {
 		peer->id = id;
 		peer->epoch = epoch;
 	}
 }
 
-static bool leads(const struct consensus *c, uint64_t term)
+static bool leads_term(const struct consensus *c, uint64_t term)
 {
 	return c->raft.state == RAFT_LEADER &&
 	       raft_current_term(&c->raft) == term;
 }
 
-static void send_append(struct consensus *c, struct peer *peer,
+/* Sends the first n entries of `m` with the current commit index. */
+static void send_append(struct consensus *c, struct consensus_peer *peer,
 			struct raft_append_entries *m,
 			struct entry *const *entries, unsigned n)
 {
@@ -99,32 +101,32 @@ static void send_append(struct consensus *c, struct peer *peer,
 	part.append_entries.leader_commit = raft_commit_index(&c->raft);
 	part.append_entries.entries = NULL;
 	part.append_entries.n_entries = n;
-	peer->full =
+	peer->congested =
 		!c->config.io.send(c->config.io.ctx, peer->id, &part, entries);
 
-	/* What is left of the message follows on what was sent. */
+	/* The rest of the message continues after these entries. */
 	m->prev_log_index += n;
 	m->n_entries -= n;
 	if (n > 0) {
 		m->prev_log_term = entries[n - 1]->term;
 	}
-	peer->sent_last = m->prev_log_index;
-	peer->sent_term = m->prev_log_term;
-	peer->sent_by = m->term;
+	peer->sent_last_index = m->prev_log_index;
+	peer->sent_last_term = m->prev_log_term;
+	peer->sent_leader_term = m->term;
 	peer->sent_commit = part.append_entries.leader_commit;
-	peer->late_ms = 0;
+	peer->behind_ms = 0;
 }
 
-/* How many of the entries go into one message: at least one. */
-static unsigned measure_part(const struct consensus *c,
-			     struct entry *const *entries, unsigned n)
+/* Returns how many of the entries go into one message: at least one. */
+static unsigned part_length(const struct consensus *c,
+			    struct entry *const *entries, unsigned n)
 {
 	size_t bytes = 0;
 	unsigned i;
 
 	for (i = 0; i < n; i++) {
 		if (i > 0 && entries[i]->type == ENTRY_CHANGE &&
-		    consensus_guard_on(c, CONSENSUS_GUARD_C)) {
+		    consensus_guard_on(c, GUARD_CHANGE_FIRST)) {
 			break;
 		}
 		bytes += sizeof(struct entry) + entries[i]->len;
@@ -135,18 +137,18 @@ static unsigned measure_part(const struct consensus *c,
 	return i;
 }
 
-/* Sends what the window holds of the message's entries, and the line takes. */
-static void send_from_window(struct consensus *c, struct peer *peer,
-			     struct raft_append_entries *m)
+/* Sends entries of `m` until one is not cached or the peer is congested. */
+static void send_from_cache(struct consensus *c, struct consensus_peer *peer,
+			    struct raft_append_entries *m)
 {
 	struct entry *entries[PART_ENTRIES_MAX];
 	uint64_t first;
 	unsigned n;
 
-	while (m->n_entries > 0 && !peer->full) {
+	while (m->n_entries > 0 && !peer->congested) {
 		first = m->prev_log_index + 1;
 		for (n = 0; n < m->n_entries && n < PART_ENTRIES_MAX; n++) {
-			entries[n] = window_get(&c->window, first + n);
+			entries[n] = entry_cache_get(&c->cache, first + n);
 			if (entries[n] == NULL) {
 				break;
 			}
@@ -154,33 +156,33 @@ static void send_from_window(struct consensus *c, struct peer *peer,
 		if (n == 0) {
 			return;
 		}
-		send_append(c, peer, m, entries, measure_part(c, entries, n));
+		send_append(c, peer, m, entries, part_length(c, entries, n));
 	}
 }
 
-/* True when the message is done with. */
-static bool send_one(struct consensus *c, struct peer *peer,
+/* Sends as much of a message as possible. Returns true if nothing is left. */
+static bool send_one(struct consensus *c, struct consensus_peer *peer,
 		     struct raft_message *message)
 {
 	struct raft_append_entries *m = &message->append_entries;
 
 	if (message->type != RAFT_APPEND_ENTRIES) {
-		peer->full = !c->config.io.send(c->config.io.ctx, peer->id,
-						message, NULL);
+		peer->congested = !c->config.io.send(c->config.io.ctx, peer->id,
+						     message, NULL);
 		return true;
 	}
-	if (!leads(c, m->term)) {
-		return true; /* Its entries may have been replaced: lost. */
+	if (!leads_term(c, m->term)) {
+		return true; /* Drop it: its entries may have been replaced. */
 	}
 	if (m->n_entries == 0) {
 		send_append(c, peer, m, NULL, 0);
 		return true;
 	}
-	send_from_window(c, peer, m);
+	send_from_cache(c, peer, m);
 	return m->n_entries == 0;
 }
 
-static void drop_head(struct peer *peer)
+static void drop_head(struct consensus_peer *peer)
 {
 	struct outgoing *head = peer->queue;
 
@@ -189,14 +191,14 @@ static void drop_head(struct peer *peer)
 	free(head);
 }
 
-static void pump(struct consensus *c, struct peer *peer)
+static void drain_queue(struct consensus *c, struct consensus_peer *peer)
 {
 	struct raft_append_entries *m;
 
-	while (peer->queue != NULL && !peer->fetching && !peer->full) {
+	while (peer->queue != NULL && !peer->fetching && !peer->congested) {
 		m = &peer->queue->message.append_entries;
 		if (!send_one(c, peer, &peer->queue->message)) {
-			if (peer->full) {
+			if (peer->congested) {
 				return;
 			}
 			peer->fetching = true;
@@ -212,31 +214,33 @@ static void pump(struct consensus *c, struct peer *peer)
 }
 
 /*
- * Guard L: the core answers a pre-vote with the candidate's term, also when it
- * refuses because its own is higher. Who is not told that never catches up.
+ * Puts this node's term into a rejected pre-vote. libraft echoes the
+ * candidate's term, so a candidate with a lower term would never catch up.
  */
-static void tell_own_term(const struct consensus *c, struct raft_message *m)
+static void fix_pre_vote_term(const struct consensus *c, struct raft_message *m)
 {
 	struct raft_request_vote_result *result = &m->request_vote_result;
 
 	if (m->type == RAFT_REQUEST_VOTE_RESULT && result->pre_vote &&
 	    !result->vote_granted &&
 	    result->term < raft_current_term(&c->raft) &&
-	    consensus_guard_on(c, CONSENSUS_GUARD_L)) {
+	    consensus_guard_on(c, GUARD_PRE_VOTE_TERM)) {
 		result->term = raft_current_term(&c->raft);
 	}
 }
 
 /*
- * Guard M: the core refuses a message of an older term by the index before its
- * entries, and 0 is none. It leaves out what this node has.
+ * Corrects the reply to an AppendEntries of an older term. libraft sets
+ * `rejected` to prev_log_index, which means success if that is 0, and does not
+ * set last_log_index.
  */
-static void refuse_old_term(const struct consensus *c, struct raft_message *m)
+static void fix_old_term_reply(const struct consensus *c,
+			       struct raft_message *m)
 {
 	struct raft_append_entries_result *result = &m->append_entries_result;
 
 	if (m->type != RAFT_APPEND_ENTRIES_RESULT || !c->outdated ||
-	    !consensus_guard_on(c, CONSENSUS_GUARD_M)) {
+	    !consensus_guard_on(c, GUARD_REJECT_OLD_TERM)) {
 		return;
 	}
 	result->last_log_index = raft_last_index((struct raft *)&c->raft);
@@ -246,18 +250,19 @@ static void refuse_old_term(const struct consensus *c, struct raft_message *m)
 	}
 }
 
-/* Guard X: the core never forgets that it was asked to take over. */
-static void respect_leader(const struct consensus *c, struct raft_message *m)
+/* Clears disrupt_leader after a failed transfer; libraft keeps it set. */
+static void fix_disrupt_leader(const struct consensus *c,
+			       struct raft_message *m)
 {
-	if (m->type == RAFT_REQUEST_VOTE && !c->invited &&
-	    consensus_guard_on(c, CONSENSUS_GUARD_X)) {
+	if (m->type == RAFT_REQUEST_VOTE && !c->may_disrupt &&
+	    consensus_guard_on(c, GUARD_TRANSFER_EXPIRES)) {
 		m->request_vote.disrupt_leader = false;
 	}
 }
 
 /*
- * To one that does not answer the core sends all that it may lack with each
- * heartbeat. The newest of these is enough.
+ * Returns whether `newer` makes the queued message `older` redundant. With each
+ * heartbeat libraft resends everything that an unresponsive follower may lack.
  */
 static bool replaces(const struct raft_message *newer,
 		     const struct raft_message *older)
@@ -269,13 +274,13 @@ static bool replaces(const struct raft_message *newer,
 		       older->append_entries.prev_log_index;
 }
 
-void outbox_send(struct consensus *c, const struct raft_message *m)
+void send_message(struct consensus *c, const struct raft_message *m)
 {
-	struct peer *peer = outbox_peer(c, m->server_id);
+	struct consensus_peer *peer = send_find_peer(c, m->server_id);
 	struct outgoing *waiting;
 
 	if (m->type == RAFT_INSTALL_SNAPSHOT) {
-		c->config.io.checkpoint(c->config.io.ctx, m->server_id);
+		c->config.io.snapshot_needed(c->config.io.ctx, m->server_id);
 		return;
 	}
 	if (peer == NULL) {
@@ -290,19 +295,19 @@ void outbox_send(struct consensus *c, const struct raft_message *m)
 	}
 	waiting = check_malloc(sizeof(*waiting));
 	waiting->message = *m;
-	waiting->message.server_address = NULL; /* The core's memory. */
-	tell_own_term(c, &waiting->message);
-	refuse_old_term(c, &waiting->message);
-	respect_leader(c, &waiting->message);
+	waiting->message.server_address = NULL; /* libraft owns it. */
+	fix_pre_vote_term(c, &waiting->message);
+	fix_old_term_reply(c, &waiting->message);
+	fix_disrupt_leader(c, &waiting->message);
 	DL_APPEND(peer->queue, waiting);
 	peer->queue_n++;
-	pump(c, peer);
+	drain_queue(c, peer);
 }
 
 int consensus_fetched(struct consensus *c, uint64_t id, uint64_t first,
 		      struct entry *const *entries, size_t n)
 {
-	struct peer *peer = outbox_peer(c, id);
+	struct consensus_peer *peer = send_find_peer(c, id);
 	struct raft_append_entries *m;
 	bool sent = false;
 	unsigned part;
@@ -311,68 +316,70 @@ int consensus_fetched(struct consensus *c, uint64_t id, uint64_t first,
 		return c->failed;
 	}
 	if (peer == NULL || !peer->fetching) {
-		return 0; /* The connection it was for is gone. */
+		return 0; /* The connection has been lost or replaced. */
 	}
 	peer->fetching = false;
 	m = &peer->queue->message.append_entries;
-	if (m->prev_log_index + 1 != first || !leads(c, m->term)) {
+	if (m->prev_log_index + 1 != first || !leads_term(c, m->term)) {
 		n = 0;
 	}
 	while (n > 0 && m->n_entries > 0) {
-		part = measure_part(c, entries,
-				    n < m->n_entries ? (unsigned)n
-						     : m->n_entries);
+		part = part_length(c, entries,
+				   n < m->n_entries ? (unsigned)n
+						    : m->n_entries);
 		send_append(c, peer, m, entries, part);
 		entries += part;
 		n -= part;
 		sent = true;
 	}
 	if (!sent || m->n_entries == 0) {
-		drop_head(peer); /* All sent, or forgotten meanwhile: lost. */
+		drop_head(peer); /* Fully sent, or it cannot be sent. */
 	}
-	pump(c, peer);
+	drain_queue(c, peer);
 	return 0;
 }
 
-void consensus_has_room(struct consensus *c, uint64_t id)
+void consensus_peer_writable(struct consensus *c, uint64_t id)
 {
-	struct peer *peer = outbox_peer(c, id);
+	struct consensus_peer *peer = send_find_peer(c, id);
 
 	if (peer != NULL && c->failed == 0) {
-		peer->full = false;
-		pump(c, peer);
+		peer->congested = false;
+		drain_queue(c, peer);
 	}
 }
 
-void consensus_asked(struct consensus *c, uint64_t id, uint64_t now_ms)
+void consensus_note_request(struct consensus *c, uint64_t id, uint64_t now_ms)
 {
-	struct peer *peer = outbox_peer(c, id);
+	struct consensus_peer *peer = send_find_peer(c, id);
 
 	if (peer != NULL) {
-		peer->asked_ms = now_ms;
+		peer->request_ms = now_ms;
 	}
 }
 
-/* It was not told of the newest commit, and can be. */
-static bool is_behind(const struct consensus *c, const struct peer *peer)
+/* Returns whether the peer lacks the commit index and can be sent it now. */
+static bool is_behind(const struct consensus *c,
+		      const struct consensus_peer *peer)
 {
-	/* Before the first message of this term: no anchor yet. */
-	return peer->sent_by == raft_current_term(&c->raft) &&
+	/* Until a message is sent in this term, prev_log_index is unknown. */
+	return peer->sent_leader_term == raft_current_term(&c->raft) &&
 	       peer->sent_commit < raft_commit_index(&c->raft) &&
-	       peer->queue == NULL && !peer->full &&
+	       peer->queue == NULL && !peer->congested &&
 	       configuration_find(&c->raft.configuration, peer->id) != NULL;
 }
 
 /*
- * The next entries may tell it: it is late since this millisecond only, lacks
- * no change of members, and has not asked for anything lately.
+ * Returns whether the commit index can wait for the next entries to carry it.
+ * It can if the peer fell behind in this millisecond, knows that the last
+ * CHANGE is committed, and has sent no request recently.
  */
-static bool may_wait(const struct consensus *c, const struct peer *peer,
-		     uint64_t now_ms)
+static bool may_postpone(const struct consensus *c,
+			 const struct consensus_peer *peer, uint64_t now_ms)
 {
-	return peer->late_ms == now_ms &&
+	return peer->behind_ms == now_ms &&
 	       peer->sent_commit >= c->raft.configuration_committed_index &&
-	       now_ms - peer->asked_ms >= ASKED_MS;
+	       now_ms - peer->request_ms >= RECENT_REQUEST_MS;
 }
 
 bool consensus_flush(struct consensus *c, uint64_t now_ms)
@@ -385,21 +392,22 @@ bool consensus_flush(struct consensus *c, uint64_t now_ms)
 		return false;
 	}
 	for (i = 0; i < ARRAY_SIZE(c->peers); i++) {
-		struct peer *peer = &c->peers[i];
+		struct consensus_peer *peer = &c->peers[i];
 
 		if (!is_behind(c, peer)) {
 			continue;
 		}
-		peer->late_ms = peer->late_ms == 0 ? now_ms : peer->late_ms;
-		if (may_wait(c, peer, now_ms)) {
+		peer->behind_ms =
+			peer->behind_ms == 0 ? now_ms : peer->behind_ms;
+		if (may_postpone(c, peer, now_ms)) {
 			left = true;
 			continue;
 		}
 		m = (struct raft_append_entries){
 			.version = 0,
 			.term = raft_current_term(&c->raft),
-			.prev_log_index = peer->sent_last,
-			.prev_log_term = peer->sent_term,
+			.prev_log_index = peer->sent_last_index,
+			.prev_log_term = peer->sent_last_term,
 		};
 		send_append(c, peer, &m, NULL, 0);
 	}

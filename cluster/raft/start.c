@@ -1,13 +1,13 @@
 /*
- * Starting the consensus core with what was on disk. What cannot have been
- * written together is refused: the core would believe it.
+ * Starts libraft from the node's durable state, which has three parts:
  *
- *   vote       {term, voted for}
- *   database   everything up to applied_index, and the members then
- *   log        log_first .. ; it reaches back to applied_index + 1 at least
+ *    vote       the term, and the candidate voted for in it
+ *    database   the state and the configuration as of applied_index
+ *    log        entries from log_first, which is at most applied_index + 1
  *
- * A lone voter takes a term of its own at each start, with its vote saved, so
- * that it never leads twice in one term (guard I).
+ * libraft trusts its input, so the parts are first checked against each other.
+ * A mismatch means that one of them is corrupt or was replaced, and the start
+ * fails.
  *
  * Thread: loop.
  */
@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "cluster/raft/consensus_i.h"
+#include "cluster/raft/workarounds.h"
 #include "store/base/check.h"
 
 struct entry *consensus_bootstrap_entry(uint64_t id, const char *address)
@@ -32,16 +33,19 @@ struct entry *consensus_bootstrap_entry(uint64_t id, const char *address)
 	return entry;
 }
 
-static uint64_t last_of(const struct consensus_start *start)
+static uint64_t last_index(const struct consensus_start *start)
 {
 	return start->log_first + start->log_n - 1;
 }
 
-/* Terms only grow, and configurations decode. */
+/*
+ * Checks that indexes are consecutive, that terms never decrease, and that
+ * every configuration decodes.
+ */
 static int check_log(const struct consensus *c,
 		     const struct consensus_start *start)
 {
-	bool allow_spare = !consensus_guard_on(c, CONSENSUS_GUARD_F);
+	bool allow_spare = !consensus_guard_on(c, GUARD_NO_TIMER_SPIN);
 	uint64_t term = 1;
 	size_t i;
 
@@ -66,12 +70,12 @@ static int check_log(const struct consensus *c,
 	return 0;
 }
 
-/* The database, the log and the vote fit each other. */
-static int check_together(const struct consensus_start *start)
+/* Checks that the log continues from the state of the database. */
+static int check_database(const struct consensus_start *start)
 {
 	const struct entry *applied;
 	uint64_t first = start->log_first;
-	uint64_t last = last_of(start);
+	uint64_t last = last_index(start);
 
 	if (first == 0 || first > start->applied_index + 1 ||
 	    last < start->applied_index) {
@@ -99,8 +103,8 @@ static int check_together(const struct consensus_start *start)
 }
 
 /*
- * The vote that belongs to the log. A new cluster's first entry is written
- * before any vote.
+ * Checks that the saved term is not older than the log, and sets *term to the
+ * term to start in. A new cluster has its first entry but no saved term yet.
  */
 static int check_vote(const struct consensus_start *start, uint64_t *term)
 {
@@ -111,15 +115,18 @@ static int check_vote(const struct consensus_start *start, uint64_t *term)
 	}
 	*term = start->term;
 	if (start->term == 0 && start->voted_for == 0 && log_term == 1 &&
-	    last_of(start) == 1) {
+	    last_index(start) == 1) {
 		*term = 1;
 	}
 	return *term >= log_term ? 0 : -EBADMSG;
 }
 
-/* The newest members: of the log, else of the database; none of a blank node.
+/*
+ * Returns whether this node is the only voter of the newest configuration,
+ * which is the last CHANGE in the log or else that of the database. An
+ * uninitialised node has no configuration.
  */
-static bool is_lone_voter(const struct consensus *c,
+static bool is_sole_voter(const struct consensus *c,
 			  const struct consensus_start *start)
 {
 	const void *buf = start->members;
@@ -127,7 +134,7 @@ static bool is_lone_voter(const struct consensus *c,
 	struct raft_configuration members;
 	const struct raft_server *self;
 	size_t i;
-	bool lone;
+	bool sole;
 
 	for (i = start->log_n; i > 0; i--) {
 		const struct entry *entry = start->log[i - 1];
@@ -144,15 +151,18 @@ static bool is_lone_voter(const struct consensus *c,
 		return false;
 	}
 	self = configuration_find(&members, c->config.id);
-	lone = self != NULL && self->role == RAFT_VOTER &&
+	sole = self != NULL && self->role == RAFT_VOTER &&
 	       configuration_voters(&members) == 1;
 	raft_configuration_close(&members);
-	return lone;
+	return sole;
 }
 
-/* The core's START. Its entries are read, not kept; terms and CHANGEs do. */
-static int feed(struct consensus *c, const struct consensus_start *start,
-		uint64_t term, uint64_t voted_for, uint64_t now_ms)
+/*
+ * Passes RAFT_START to libraft. It reads the terms and configurations of the
+ * entries and keeps no pointer to them.
+ */
+static int step_start(struct consensus *c, const struct consensus_start *start,
+		      uint64_t term, uint64_t voted_for, uint64_t now_ms)
 {
 	struct raft_event event = {.time = now_ms, .type = RAFT_START};
 	struct raft_snapshot_metadata metadata = {
@@ -179,13 +189,13 @@ static int feed(struct consensus *c, const struct consensus_start *start,
 	event.start.entries = start->log_n == 0 ? NULL : entries;
 	event.start.n_entries = (unsigned)start->log_n;
 	if (start->applied_index != 0) {
-		/* Decoded once already, by consensus_new(). */
+		/* check_start() has validated it. */
 		CHECK(configuration_decode(start->members, start->members_len,
 					   true, &metadata.configuration) == 0);
 		event.start.metadata = &metadata;
 	}
 	rv = consensus_step(c, &event, NULL, NULL, NULL);
-	CHECK(rv <= 0); /* Everything it could refuse was looked at before. */
+	CHECK(rv <= 0); /* check_start() has ruled out libraft's errors. */
 	free(entries);
 	return rv;
 }
@@ -193,13 +203,13 @@ static int feed(struct consensus *c, const struct consensus_start *start,
 static int check_start(const struct consensus *c,
 		       const struct consensus_start *start, uint64_t *term)
 {
-	bool allow_spare = !consensus_guard_on(c, CONSENSUS_GUARD_F);
+	bool allow_spare = !consensus_guard_on(c, GUARD_NO_TIMER_SPIN);
 	struct raft_configuration members;
 	int rv;
 
 	rv = check_log(c, start);
 	if (rv == 0) {
-		rv = check_together(start);
+		rv = check_database(start);
 	}
 	if (rv == 0) {
 		rv = check_vote(start, term);
@@ -214,8 +224,8 @@ static int check_start(const struct consensus *c,
 	return rv;
 }
 
-static int begin(struct consensus *c, const struct consensus_start *start,
-		 uint64_t now_ms)
+static int load_state(struct consensus *c, const struct consensus_start *start,
+		      uint64_t now_ms)
 {
 	const struct consensus_io *io = &c->config.io;
 	uint64_t voted_for = start->voted_for;
@@ -227,9 +237,9 @@ static int begin(struct consensus *c, const struct consensus_start *start,
 	if (rv != 0) {
 		return rv;
 	}
-	/* Guard I: it will lead at once, and not in a term that was led. */
-	if (is_lone_voter(c, start) &&
-	    consensus_guard_on(c, CONSENSUS_GUARD_I)) {
+	/* A sole voter leads at once, and must not lead a term twice. */
+	if (is_sole_voter(c, start) &&
+	    consensus_guard_on(c, GUARD_NEW_TERM_AT_START)) {
 		term++;
 		voted_for = c->config.id;
 	}
@@ -240,13 +250,13 @@ static int begin(struct consensus *c, const struct consensus_start *start,
 	c->applied = start->applied_index;
 	c->applied_term = start->applied_term;
 	c->configured = start->applied_index;
-	window_init(&c->window, start->applied_index + 1);
+	entry_cache_init(&c->cache, start->applied_index + 1);
 	for (i = 0; i < start->log_n; i++) {
 		if (start->log[i]->index > start->applied_index) {
-			window_push(&c->window, start->log[i]);
+			entry_cache_push(&c->cache, start->log[i]);
 		}
 	}
-	rv = feed(c, start, term, voted_for, now_ms);
+	rv = step_start(c, start, term, voted_for, now_ms);
 	return rv == 0 ? consensus_settle(c, now_ms) : rv;
 }
 
@@ -260,20 +270,21 @@ int consensus_new(struct consensus **out, const struct consensus_config *config,
 	c->config = *config;
 	CHECK(raft_init(&c->raft, NULL, NULL, config->id, config->address) ==
 	      0);
-	c->raft.tracer = NULL; /* It formats messages nobody reads. */
+	workaround_disable_tracer(&c->raft);
 	raft_seed(&c->raft, config->seed);
 	raft_set_pre_vote(&c->raft, true);
 	raft_set_election_timeout(&c->raft, config->election_timeout_ms);
 	raft_set_heartbeat_timeout(&c->raft, config->heartbeat_ms);
-	/* The default of 32 makes a slow line of a fast one. */
+	/* The default of 32 limits throughput; send.c bounds the queues. */
 	raft_set_max_inflight_entries(&c->raft, 1000000);
 	/*
-	 * So often it asks again for a checkpoint that a member lacks; by
-	 * itself it waits 30 seconds. The driver knows if one is under way.
+	 * This sets how often io.snapshot_needed is repeated for a member; the
+	 * default is 30 seconds. Its receiver ignores a repeat while a transfer
+	 * is in progress.
 	 */
 	raft_set_install_snapshot_timeout(&c->raft,
 					  config->election_timeout_ms);
-	rv = begin(c, start, now_ms);
+	rv = load_state(c, start, now_ms);
 	if (rv != 0) {
 		consensus_free(c);
 		return rv;

@@ -40,8 +40,8 @@ static void answer_all(struct loop_task *task)
 
 	assert_on_loop();
 	propose_close(&node->propose);
-	readindex_set_fresh(&node->readindex, false);
-	readindex_refuse(&node->readindex, -ETIMEDOUT);
+	read_index_set_linearizable(&node->readindex, false);
+	read_index_refuse(&node->readindex, -ETIMEDOUT);
 	node->role_changed = true; /* See driver_publish(). */
 }
 
@@ -155,7 +155,7 @@ static void save_vote_waiting(void *arg)
 	driver_publish_delays(node);
 	node_run_requests(node);
 	propose_expire(&node->propose, uv_now(&node->loop.uv));
-	readindex_expire(&node->readindex, uv_now(&node->loop.uv));
+	read_index_expire(&node->readindex, uv_now(&node->loop.uv));
 }
 
 int driver_save_vote(void *ctx, uint64_t term, uint64_t voted_for)
@@ -271,7 +271,7 @@ const struct consensus_io driver_io_template = {
 	.send = traffic_send,
 	.fetch = traffic_fetch,
 	.commit = io_commit,
-	.checkpoint = io_checkpoint,
+	.snapshot_needed = io_checkpoint,
 	.arm = io_arm,
 	.changed = io_changed,
 };
@@ -283,7 +283,7 @@ static void keep_pace(struct node *node)
 	struct pace_facts facts = {
 		.log_first = log_first(node->log),
 		.store_pace = store_pace(node->store),
-		.waiting = propose_waiting(&node->propose),
+		.waiting = propose_queued_bytes(&node->propose),
 		.timeout_ms = node->config.request_timeout_ms,
 	};
 
@@ -396,7 +396,8 @@ void driver_wake(struct loop_task *task)
 
 	assert_on_loop();
 	if (atomic_load(&node->upgrade_required) ||
-	    (node->fresh_at != 0 && !readindex_is_fresh(&node->readindex))) {
+	    (node->fresh_at != 0 &&
+	     !read_index_is_linearizable(&node->readindex))) {
 		node->role_changed = true;
 	}
 }
@@ -490,7 +491,7 @@ static void expire_cb(uv_timer_t *timer)
 
 	assert_on_loop();
 	propose_expire(&node->propose, uv_now(&node->loop.uv));
-	readindex_expire(&node->readindex, uv_now(&node->loop.uv));
+	read_index_expire(&node->readindex, uv_now(&node->loop.uv));
 }
 
 static void arm_expiry(struct node *node) ON_LOOP;
@@ -498,7 +499,7 @@ static void arm_expiry(struct node *node) ON_LOOP;
 static void arm_expiry(struct node *node)
 {
 	uint64_t a = propose_deadline_ms(&node->propose);
-	uint64_t b = readindex_deadline_ms(&node->readindex);
+	uint64_t b = read_index_deadline_ms(&node->readindex);
 	uint64_t at_ms = a == 0 || (b != 0 && b < a) ? b : a;
 	uint64_t now_ms = uv_now(&node->loop.uv);
 
@@ -512,10 +513,11 @@ static void arm_expiry(struct node *node)
 /* Asks to be woken when as much is applied as somebody waits for. */
 static void await_applied(struct node *node)
 {
-	uint64_t wanted = readindex_awaited(&node->readindex);
+	uint64_t wanted = read_index_awaited(&node->readindex);
 	uint64_t applied = store_applied_index(node->store);
 
-	if (node->fresh_at != 0 && !readindex_is_fresh(&node->readindex) &&
+	if (node->fresh_at != 0 &&
+	    !read_index_is_linearizable(&node->readindex) &&
 	    (wanted == 0 || node->fresh_at < wanted)) {
 		wanted = node->fresh_at;
 	}
@@ -600,11 +602,11 @@ void driver_idle(void *ctx)
 	if (consensus_flush(node->consensus, uv_now(&node->loop.uv))) {
 		come_back_soon(node);
 	}
-	readindex_flush(&node->readindex, consensus_commit(node->consensus),
-			store_applied_index(node->store));
+	read_index_flush(&node->readindex, consensus_commit(node->consensus),
+			 store_applied_index(node->store));
 	/* A leader comes by with every heartbeat. */
-	readindex_repeat(&node->readindex, uv_now(&node->loop.uv),
-			 node->config.election_timeout_ms);
+	read_index_resend_ping(&node->readindex, uv_now(&node->loop.uv),
+			       node->config.election_timeout_ms);
 	await_applied(node);
 	arm_expiry(node);
 	driver_publish_delays(node);

@@ -281,7 +281,7 @@ static void begin(struct node *node) ON_LOOP;
 
 static void begin(struct node *node)
 {
-	const struct readindex_leader nobody = {.role = READINDEX_WAITING};
+	const struct read_index_leader nobody = {.role = READ_INDEX_NO_LEADER};
 	struct install *install;
 
 	if (node->closing || atomic_load(&node->faulted)) {
@@ -297,9 +297,9 @@ static void begin(struct node *node)
 	consensus_free(node->consensus);
 	node->consensus = NULL;
 	(void)uv_timer_stop(&node->raft_timer);
-	propose_set_target(&node->propose, PROPOSE_NOWHERE, 0, 0, 0);
-	propose_skipped(&node->propose);
-	readindex_set_leader(&node->readindex, &nobody, NULL, 0);
+	propose_set_target(&node->propose, PROPOSE_NO_LEADER, 0, 0, 0);
+	propose_entries_skipped(&node->propose);
+	read_index_set_leader(&node->readindex, &nobody, NULL, 0);
 	CHECK(uv_queue_work(&node->loop.uv, &install->work, look_work,
 			    looked_cb) == 0);
 }

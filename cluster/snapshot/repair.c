@@ -301,7 +301,7 @@ void repair_begin(void *arg)
 	node->repair.begun = true;
 	peers_set_members(&node->peers, members, known->n);
 	propose_refuse(&node->propose, -EROFS);
-	readindex_refuse(&node->readindex, -ETIMEDOUT);
+	read_index_refuse(&node->readindex, -ETIMEDOUT);
 	node->repair.led_ms = uv_now(&node->loop.uv);
 	logger_event(&node->logger, LOGGER_WARNING, "repairing",
 		     "members=%llu log=%llu-%llu", (unsigned long long)known->n,

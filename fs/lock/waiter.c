@@ -44,7 +44,7 @@ struct wait {
 
 static void probe_done(struct work *work);
 
-static void probe_gate_cb(struct gate *gate, int status)
+static void probe_gate_cb(struct read_barrier *gate, int status)
 {
 	struct waits *waits = CONTAINER_OF(gate, struct waits, gate);
 
@@ -402,7 +402,7 @@ void waits_tick(struct fs *fs)
 		return;
 	}
 	waits->newest = node_ticket(fs->node);
-	waits->gate.ticket = 0;
+	waits->gate.request_id = 0;
 	if (node_gate(fs->node, &waits->gate)) {
 		waits->status = 0;
 		probe_done(&waits->work);

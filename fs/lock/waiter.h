@@ -38,7 +38,7 @@ struct waits {
 
 	/* The probe; `probing` says whose it is. */
 	struct fs *fs;
-	struct gate gate;
+	struct read_barrier gate;
 	struct work work;
 	int status;
 	uint64_t newest; /* Ticket: those up to it were waiting before. */

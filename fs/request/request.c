@@ -25,7 +25,7 @@
 #include "store/base/check.h"
 
 static void run_step(struct work *work);
-static void request_gate_cb(struct gate *gate, int status);
+static void request_gate_cb(struct read_barrier *gate, int status);
 static void request_proposal_cb(struct proposal *proposal, int status,
 				const struct command_result *result);
 
@@ -128,8 +128,8 @@ static bool arrive(struct request *r)
 static void take_off(struct request *r)
 {
 	r->ticket = node_ticket(r->fs->node);
-	r->gate.ticket = r->ticket;
-	r->proposal.ticket = r->ticket;
+	r->gate.request_id = r->ticket;
+	r->proposal.request_id = r->ticket;
 	atomic_store(&r->parties, 2);
 }
 
@@ -273,7 +273,7 @@ void request_gate(struct request *r, request_step step)
 	}
 }
 
-static void request_gate_cb(struct gate *gate, int status)
+static void request_gate_cb(struct read_barrier *gate, int status)
 {
 	struct request *r = CONTAINER_OF(gate, struct request, gate);
 

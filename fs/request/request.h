@@ -38,7 +38,7 @@ typedef void (*request_step)(struct request *r, int status);
 
 struct request {
 	struct work work; /* Queue of the helpers, or parked. */
-	struct gate gate;
+	struct read_barrier gate;
 	struct proposal proposal; /* Its command has a change's arguments. */
 	struct fs *fs;
 	fuse_req_t req; /* NULL: nobody waits for an answer. */

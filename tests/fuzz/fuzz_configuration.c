@@ -1,9 +1,10 @@
 /*
- * cluster/configuration: the members, from bytes that libraft trusts. What is
- * decoded encodes to bytes that mean the same.
+ * Fuzzes configuration_decode(), which shields libraft from malformed bytes. A
+ * configuration that decodes must be valid and survive encoding again.
  *
- *   0  1  bit 0: spares are allowed
- *   1     the bytes
+ * Input:
+ *    byte 0    bit 0: allow the role RAFT_SPARE
+ *    the rest  the encoded configuration
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -30,7 +31,7 @@ static void check_members(const struct raft_configuration *c)
 	CHECK(!configuration_is_single_step(c, c));
 }
 
-static void check_again(const struct raft_configuration *c)
+static void check_round_trip(const struct raft_configuration *c)
 {
 	struct entry *entry = configuration_entry(c);
 	struct entry *second;
@@ -70,7 +71,7 @@ void fuzz_one(const uint8_t *data, size_t size)
 	CHECK(rv == 0 || rv == -EBADMSG);
 	if (rv == 0) {
 		check_members(&c);
-		check_again(&c);
+		check_round_trip(&c);
 		check_readdress(&c);
 		raft_configuration_close(&c);
 		fuzz_accept();

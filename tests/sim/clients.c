@@ -118,7 +118,7 @@ static void hold(struct client *client)
 	}
 }
 
-static void gated(struct gate *gate, int status)
+static void gated(struct read_barrier *gate, int status)
 {
 	struct client *client = CONTAINER_OF(gate, struct client, gate);
 

@@ -70,7 +70,7 @@ struct client {
 	bool busy;
 	struct machine *machine;
 	struct proposal proposal;
-	struct gate gate;
+	struct read_barrier gate;
 	enum operation_kind kind;
 	unsigned at;
 	unsigned to;

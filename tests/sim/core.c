@@ -66,7 +66,7 @@ int core_repeat(struct consensus *c, uint64_t id, uint64_t now_ms)
 	(void)id;
 	for (i = 0; i < HEARD_MAX; i++, at = (at + 1) % HEARD_MAX) {
 		struct heard *h = &heard[at];
-		const struct peer *peer = outbox_peer(c, h->from);
+		const struct consensus_peer *peer = send_find_peer(c, h->from);
 
 		if (h->to == c->config.id && peer != NULL &&
 		    peer->epoch != h->epoch) {
@@ -103,7 +103,7 @@ int core_swap_first(struct consensus *c, uint64_t id, uint64_t now_ms)
 		servers[i] = servers[i == 0 ? 1 : 0];
 		servers[i == 0 ? 1 : 0] = own;
 	}
-	return change_members(c, &wanted, now_ms);
+	return consensus_submit_change(c, &wanted, now_ms);
 }
 
 int core_submit_both(struct consensus *c, uint64_t id, uint64_t now_ms)
@@ -131,7 +131,7 @@ int core_make_spare(struct consensus *c, uint64_t id, uint64_t now_ms)
 			wanted.servers[i].role = RAFT_SPARE;
 		}
 	}
-	return change_members(c, &wanted, now_ms);
+	return consensus_submit_change(c, &wanted, now_ms);
 }
 
 int core_remove(struct consensus *c, uint64_t id, uint64_t now_ms)

@@ -160,7 +160,7 @@ static void divide(const char sides[])
 	fault_partition(side_of);
 }
 
-/* ---- A: a CHANGE before anything of the term is committed --------------- */
+/* ---- GUARD_CHANGE_AFTER_COMMIT ------------------------------------------ */
 
 static struct machine *next; /* The leader after the first one. */
 
@@ -213,7 +213,7 @@ static void rename_next(void)
  * of it. The next leader removes the old one, and only two hear of that, who
  * are enough of three. Then the old one wins three votes of five.
  */
-static void story_a(void)
+static void story_change_after_commit(void)
 {
 	members_ask(leader, NODE_ADD, spare);
 	if (!world_wait(spare_is_standby, LATER_US)) {
@@ -241,10 +241,10 @@ static void story_a(void)
 	pass(LATER_US);
 }
 
-/* ---- B: two members change places --------------------------------------- */
+/* ---- GUARD_SINGLE_CHANGE: two members change places --------------------- */
 
 /* The leader is alone; the other one is said to have what only it has. */
-static void story_b(void)
+static void story_single_change(void)
 {
 	divide("abbbb");
 	if (world_wait(has_uncommitted, SOON_US)) {
@@ -253,10 +253,10 @@ static void story_b(void)
 	pass(LATER_US);
 }
 
-/* ---- C: a CHANGE that is not the first of its message ------------------- */
+/* ---- GUARD_CHANGE_FIRST ------------------------------------------------- */
 
 /* A follower that was off is sent commands and a CHANGE at once. */
-static void story_c(void)
+static void story_change_first(void)
 {
 	first->off = true;
 	machine_crash(first);
@@ -268,7 +268,7 @@ static void story_c(void)
 	pass(LATER_US);
 }
 
-/* ---- D: a follower that has forgotten what it is asked about ------------ */
+/* ---- GUARD_COMPACTED_PREFIX --------------------------------------------- */
 
 static bool first_has_all(void)
 {
@@ -279,7 +279,7 @@ static bool first_has_all(void)
  * What the follower says does not arrive for a while: the leader goes on from
  * where it last heard of, which the follower has compacted since.
  */
-static void story_d(void)
+static void story_compacted_prefix(void)
 {
 	unsigned j;
 
@@ -297,7 +297,7 @@ static void story_d(void)
 	}
 }
 
-/* ---- D': what was said on a connection that is no more ------------------ */
+/* ---- GUARD_CONNECTION_EPOCH --------------------------------------------- */
 
 static uint64_t lost; /* What it did not sync goes up to here. */
 
@@ -348,7 +348,7 @@ static bool silence_first(void)
  * it gets all of it. The rejection, heard once more, makes the leader go back
  * to before what it knows that the follower has.
  */
-static void story_d2(void)
+static void story_connection_epoch(void)
 {
 	unsigned i;
 
@@ -377,10 +377,10 @@ static void story_d2(void)
 	}
 }
 
-/* ---- E: a CHANGE in company --------------------------------------------- */
+/* ---- GUARD_CHANGE_ALONE ------------------------------------------------- */
 
 /* While another one is under way, so that the core refuses it. */
-static void story_e(void)
+static void story_change_alone(void)
 {
 	members_ask(leader, NODE_ADD, spare);
 	if (world_wait(is_changing, LATER_US)) {
@@ -389,9 +389,9 @@ static void story_e(void)
 	pass(LATER_US);
 }
 
-/* ---- F: a member that does not replicate -------------------------------- */
+/* ---- GUARD_NO_TIMER_SPIN: a member becomes a spare ---------------------- */
 
-static void story_f(void)
+static void story_no_timer_spin(void)
 {
 	members_ask(leader, NODE_ADD, spare);
 	if (world_wait(members_idle, LATER_US) && members_status() == 0) {
@@ -400,10 +400,10 @@ static void story_f(void)
 	pass(LATER_US);
 }
 
-/* ---- G: a leader that removes itself ------------------------------------ */
+/* ---- GUARD_NO_SELF_REMOVAL ---------------------------------------------- */
 
 /* The other one of two is alone then, and leads at once: in the same term. */
-static void story_g(void)
+static void story_no_self_removal(void)
 {
 	if (machine_call(leader, core_remove, leader) == 0) {
 		(void)world_wait(first_is_alone, SOON_US);
@@ -416,62 +416,62 @@ static void story_g(void)
 
 const struct story stories[] = {
 	{
-		.name = "A",
-		.guard = CONSENSUS_GUARD_A,
+		.name = "change_after_commit",
+		.guard = GUARD_CHANGE_AFTER_COMMIT,
 		.voters = 4,
-		.run = story_a,
+		.run = story_change_after_commit,
 		.harm = "state machine safety|leader completeness",
 	},
 	{
-		.name = "B",
-		.guard = CONSENSUS_GUARD_B,
+		.name = "single_change",
+		.guard = GUARD_SINGLE_CHANGE,
 		.voters = 3,
-		.run = story_b,
+		.run = story_single_change,
 		.harm = "state machine safety|leader completeness",
 	},
 	{
-		.name = "C",
-		.guard = CONSENSUS_GUARD_C,
+		.name = "change_first",
+		.guard = GUARD_CHANGE_FIRST,
 		.voters = 3,
-		.run = story_c,
+		.run = story_change_first,
 		.harm = "does not become whole|check failed",
 	},
 	{
-		.name = "D",
-		.guard = CONSENSUS_GUARD_D,
+		.name = "compacted_prefix",
+		.guard = GUARD_COMPACTED_PREFIX,
 		.voters = 3,
 		.checkpoint_bytes = 1000,
-		.run = story_d,
+		.run = story_compacted_prefix,
 		.harm = "lacks nothing gets nothing|does not become whole|"
 			"check failed",
 	},
 	{
-		.name = "D'",
-		.guard = CONSENSUS_GUARD_D2,
+		.name = "connection_epoch",
+		.guard = GUARD_CONNECTION_EPOCH,
 		.voters = 3,
-		.run = story_d2,
+		.run = story_connection_epoch,
 		.harm = "lacks little gets nothing|does not become whole",
 	},
 	{
-		.name = "E",
-		.guard = CONSENSUS_GUARD_E,
+		.name = "change_alone",
+		.guard = GUARD_CHANGE_ALONE,
 		.voters = 3,
-		.run = story_e,
+		.run = story_change_alone,
 		.harm = "check failed",
 	},
 	{
-		.name = "F",
-		.guard = CONSENSUS_GUARD_F,
+		.name = "no_timer_spin",
+		.guard = GUARD_NO_TIMER_SPIN,
 		.voters = 3,
-		.run = story_f,
+		.run = story_no_timer_spin,
 		.harm = "time stands still",
 	},
 	{
-		.name = "G",
-		.guard = CONSENSUS_GUARD_G | CONSENSUS_GUARD_I |
-			 CONSENSUS_GUARD_Q,
+		.name = "no_self_removal",
+		.guard = GUARD_NO_SELF_REMOVAL | GUARD_NEW_TERM_AT_START |
+			 GUARD_NEW_TERM_AT_TIMEOUT,
 		.voters = 2,
-		.run = story_g,
+		.run = story_no_self_removal,
 		.harm = "election safety|log matching",
 	},
 };

@@ -14,7 +14,7 @@
 #include "cluster/node/node.h"
 #include "store/store.h"
 
-bool node_gate(struct node *node, struct gate *gate)
+bool node_gate(struct node *node, struct read_barrier *gate)
 {
 	(void)node;
 	(void)gate;

@@ -1,6 +1,6 @@
 /*
- * cluster/propose: each proposal is answered once, in time, and says what is
- * known about it.
+ * Tests batching, forwarding and timeouts of proposals. Each proposal must
+ * complete once, in time, and with a status that matches its outcome.
  */
 #include <errno.h>
 #include <setjmp.h>
@@ -15,19 +15,19 @@
 #include "store/base/check.h"
 #include "tests/lib/fixtures/propose_fixture.h"
 
-static void what_waits_together_goes_together(void **state)
+static void queued_commands_share_an_entry(void **state)
 {
 	struct propose_fixture *f = *state;
-	struct asked a[5];
+	struct tracked_proposal a[5];
 	struct command command;
 	unsigned i;
 
 	thread_become_loop();
 	for (i = 0; i < 5; i++) {
-		propose_fixture_ask(f, &a[i], COMMAND_MKDIR, 1000);
+		propose_fixture_add(f, &a[i], COMMAND_MKDIR, 1000);
 	}
 	propose_flush(&f->propose, 42);
-	assert_int_equal(f->n_offered, 1);
+	assert_int_equal(f->n_entries, 1);
 	command = propose_fixture_command(f, 0, 4);
 	assert_int_equal(command.session, SESSION);
 	assert_int_equal(command.seq, 5);
@@ -35,135 +35,135 @@ static void what_waits_together_goes_together(void **state)
 	propose_fixture_apply(f, 0, -EEXIST);
 	for (i = 0; i < 5; i++) {
 		assert_int_equal(a[i].status, 0);
-		assert_int_equal(a[i].verdict, -EEXIST);
+		assert_int_equal(a[i].code, -EEXIST);
 	}
-	propose_close(&f->propose); /* Before they leave the stack. */
+	propose_close(&f->propose); /* The proposals are on the stack. */
 }
 
-static void entries_wait_for_those_before_them(void **state)
+static void uncommitted_entries_are_limited(void **state)
 {
 	struct propose_fixture *f = *state;
-	struct asked a[4];
+	struct tracked_proposal a[4];
 	unsigned i;
 
 	thread_become_loop();
 	for (i = 0; i < 4; i++) {
-		propose_fixture_ask(f, &a[i], COMMAND_MKDIR, 1000);
+		propose_fixture_add(f, &a[i], COMMAND_MKDIR, 1000);
 		propose_flush(&f->propose, 42);
 	}
-	assert_int_equal(f->n_offered, PROPOSE_ENTRIES_MAX);
+	assert_int_equal(f->n_entries, PROPOSE_ENTRIES_MAX);
 	propose_committed(&f->propose, 1);
 	propose_flush(&f->propose, 42);
-	assert_int_equal(f->n_offered, PROPOSE_ENTRIES_MAX + 1);
-	/* Both that waited are in the third; the first is not answered. */
+	assert_int_equal(f->n_entries, PROPOSE_ENTRIES_MAX + 1);
+	/* The third entry holds both waiting commands; the first is pending. */
 	assert_int_equal(propose_fixture_command(f, 2, 1).seq, 4);
 	assert_int_equal(propose_fixture_command(f, 2, 1).floor, 1);
 	propose_fixture_apply(f, 0, 0);
-	propose_fixture_ask(f, &a[0], COMMAND_MKDIR, 1000);
+	propose_fixture_add(f, &a[0], COMMAND_MKDIR, 1000);
 	propose_committed(&f->propose, 3);
 	propose_flush(&f->propose, 42);
 	assert_int_equal(propose_fixture_command(f, 3, 0).floor, 2);
-	propose_close(&f->propose); /* Before they leave the stack. */
+	propose_close(&f->propose); /* The proposals are on the stack. */
 }
 
-static void without_a_leader_for_long_nothing_waits(void **state)
+static void leader_loss_shortens_the_deadline(void **state)
 {
 	struct propose_fixture *f = *state;
-	struct asked early;
-	struct asked late;
+	struct tracked_proposal early;
+	struct tracked_proposal late;
 
 	thread_become_loop();
 	f->submit_rv = -EAGAIN;
-	f->propose.lost_ms = 1000;
-	propose_fixture_ask(f, &early, COMMAND_MKDIR, 1050);
+	propose_set_leader_lost(&f->propose, 1000);
+	propose_fixture_add(f, &early, COMMAND_MKDIR, 1050);
 	assert_int_equal(propose_deadline_ms(&f->propose), 1000 + TIMEOUT_MS);
 	propose_expire(&f->propose, 1000 + TIMEOUT_MS);
 	assert_int_equal(early.status, -EROFS);
-	propose_fixture_ask(f, &late, COMMAND_MKDIR, 9000 + TIMEOUT_MS);
+	propose_fixture_add(f, &late, COMMAND_MKDIR, 9000 + TIMEOUT_MS);
 	assert_int_equal(late.status, -EROFS);
 	propose_flush(&f->propose, 42);
-	assert_int_equal(f->n_offered, 0);
+	assert_int_equal(f->n_entries, 0);
 }
 
-static void a_late_answer_says_what_is_known(void **state)
+static void timeout_status_depends_on_submission(void **state)
 {
 	struct propose_fixture *f = *state;
-	struct asked sent;
-	struct asked kept;
+	struct tracked_proposal sent;
+	struct tracked_proposal queued;
 
 	thread_become_loop();
-	propose_fixture_ask(f, &sent, COMMAND_MKDIR, 1000);
+	propose_fixture_add(f, &sent, COMMAND_MKDIR, 1000);
 	propose_flush(&f->propose, 42);
 	f->submit_rv = -EAGAIN;
-	propose_fixture_ask(f, &kept, COMMAND_MKDIR, 1000);
+	propose_fixture_add(f, &queued, COMMAND_MKDIR, 1000);
 	propose_flush(&f->propose, 42);
 	assert_int_equal(propose_deadline_ms(&f->propose), 1000 + TIMEOUT_MS);
 	propose_expire(&f->propose, 1000 + TIMEOUT_MS - 1);
 	assert_int_equal(sent.status, NOT_YET);
-	assert_int_equal(kept.status, NOT_YET);
+	assert_int_equal(queued.status, NOT_YET);
 	propose_expire(&f->propose, 1000 + TIMEOUT_MS);
 	assert_int_equal(sent.status, -ETIMEDOUT);
-	assert_int_equal(kept.status, -EROFS);
-	propose_fixture_apply(f, 0, 0); /* Nobody waits any more. */
+	assert_int_equal(queued.status, -EROFS);
+	propose_fixture_apply(f, 0, 0); /* A late result is ignored. */
 	assert_int_equal(atomic_load(&f->propose.n), 0);
 	assert_int_equal(atomic_load(&f->propose.bytes), 0);
-	propose_close(&f->propose); /* Before they leave the stack. */
+	propose_close(&f->propose); /* The proposals are on the stack. */
 }
 
-static void a_withdrawal_takes_back_what_was_not_sent(void **state)
+static void cancel_needs_abandon_once_submitted(void **state)
 {
 	struct propose_fixture *f = *state;
-	struct asked sent;
-	struct asked kept;
+	struct tracked_proposal sent;
+	struct tracked_proposal queued;
 
 	thread_become_loop();
-	propose_fixture_ask(f, &sent, COMMAND_MKDIR, 1000);
-	sent.proposal.ticket = 5;
+	propose_fixture_add(f, &sent, COMMAND_MKDIR, 1000);
+	sent.proposal.request_id = 5;
 	propose_flush(&f->propose, 42);
-	propose_fixture_ask(f, &kept, COMMAND_MKDIR, 1000);
-	kept.proposal.ticket = 6;
-	propose_withdraw(&f->propose, 5, false);
+	propose_fixture_add(f, &queued, COMMAND_MKDIR, 1000);
+	queued.proposal.request_id = 6;
+	propose_cancel(&f->propose, 5, false);
 	assert_int_equal(sent.status, NOT_YET);
-	propose_withdraw(&f->propose, 6, false);
-	assert_int_equal(kept.status, -EINTR);
-	propose_withdraw(&f->propose, 5, true);
+	propose_cancel(&f->propose, 6, false);
+	assert_int_equal(queued.status, -EINTR);
+	propose_cancel(&f->propose, 5, true);
 	assert_int_equal(sent.status, -EINTR);
-	propose_withdraw(&f->propose, 5, true);
-	propose_close(&f->propose); /* Before they leave the stack. */
+	propose_cancel(&f->propose, 5, true);
+	propose_close(&f->propose); /* The proposals are on the stack. */
 }
 
 static void a_full_disk_lets_files_be_removed(void **state)
 {
 	struct propose_fixture *f = *state;
-	struct asked make;
-	struct asked rm;
+	struct tracked_proposal create;
+	struct tracked_proposal rm;
 
 	thread_become_loop();
-	f->propose.disk_full = true;
-	propose_fixture_ask(f, &make, COMMAND_MKDIR, 1000);
-	propose_fixture_ask(f, &rm, COMMAND_UNLINK, 1000);
-	assert_int_equal(make.status, -ENOSPC);
+	propose_set_disk_full(&f->propose, true);
+	propose_fixture_add(f, &create, COMMAND_MKDIR, 1000);
+	propose_fixture_add(f, &rm, COMMAND_UNLINK, 1000);
+	assert_int_equal(create.status, -ENOSPC);
 	assert_int_equal(rm.status, NOT_YET);
 	propose_flush(&f->propose, 42);
 	propose_fixture_apply(f, 0, 0);
 	assert_int_equal(rm.status, 0);
-	propose_close(&f->propose); /* Before they leave the stack. */
+	propose_close(&f->propose); /* The proposals are on the stack. */
 }
 
-static void nothing_passes_before_the_session_is_open(void **state)
+static void commands_wait_for_the_session_to_open(void **state)
 {
 	struct propose_fixture *f = *state;
-	struct asked make;
-	struct asked opening;
+	struct tracked_proposal create;
+	struct tracked_proposal opening;
 
 	thread_become_loop();
 	f->propose.session_open = false;
-	propose_fixture_ask(f, &make, COMMAND_MKDIR, 1000);
+	propose_fixture_add(f, &create, COMMAND_MKDIR, 1000);
 	propose_flush(&f->propose, 42);
-	assert_int_equal(f->n_offered, 0);
-	propose_fixture_ask(f, &opening, COMMAND_SESSION_OPEN, 1000);
+	assert_int_equal(f->n_entries, 0);
+	propose_fixture_add(f, &opening, COMMAND_SESSION_OPEN, 1000);
 	propose_flush(&f->propose, 42);
-	assert_int_equal(f->n_offered, 1);
+	assert_int_equal(f->n_entries, 1);
 	assert_int_equal(propose_fixture_command(f, 0, 0).type,
 			 COMMAND_SESSION_OPEN);
 	assert_int_equal(propose_fixture_command(f, 0, 0).seq, 1);
@@ -172,20 +172,17 @@ static void nothing_passes_before_the_session_is_open(void **state)
 	f->propose.session_open = true;
 	propose_flush(&f->propose, 42);
 	assert_int_equal(propose_fixture_command(f, 1, 0).type, COMMAND_MKDIR);
-	propose_close(&f->propose); /* Before they leave the stack. */
+	propose_close(&f->propose); /* The proposals are on the stack. */
 }
 
 static uint8_t large[COMMAND_DATA_MAX];
 
-static void ask_large(struct propose_fixture *f, struct asked *a,
-		      uint64_t now_ms) ON_LOOP;
-
-static void ask_large(struct propose_fixture *f, struct asked *a,
-		      uint64_t now_ms)
+static void add_large(struct propose_fixture *f, struct tracked_proposal *a,
+		      uint64_t now_ms) ON_LOOP
 {
-	*a = (struct asked){
+	*a = (struct tracked_proposal){
 		.status = NOT_YET,
-		.proposal = {.cb = propose_fixture_note,
+		.proposal = {.cb = propose_fixture_done,
 			     .command = {.type = COMMAND_WRITE,
 					 .ino = 2,
 					 .data = large,
@@ -197,61 +194,59 @@ static void ask_large(struct propose_fixture *f, struct asked *a,
 static void a_large_command_has_an_entry_of_its_own(void **state)
 {
 	struct propose_fixture *f = *state;
-	struct asked a[2];
+	struct tracked_proposal a[2];
 	unsigned i;
 
 	thread_become_loop();
 	for (i = 0; i < 2; i++) {
-		ask_large(f, &a[i], 1000);
+		add_large(f, &a[i], 1000);
 	}
 	propose_flush(&f->propose, 42);
-	assert_int_equal(f->n_offered, 2);
-	assert_true(f->offered[0]->len <= ENTRY_LEN_MAX);
+	assert_int_equal(f->n_entries, 2);
+	assert_true(f->entries[0]->len <= ENTRY_LEN_MAX);
 	propose_fixture_apply(f, 0, 0);
 	propose_fixture_apply(f, 1, 0);
 	assert_int_equal(a[1].status, 0);
-	propose_close(&f->propose); /* Before they leave the stack. */
+	propose_close(&f->propose); /* The proposals are on the stack. */
 }
 
-/* Each one is committed at once, but none is applied. */
-static void send_all(struct propose_fixture *f) ON_LOOP;
-
-static void send_all(struct propose_fixture *f)
+/* Submits and commits as many entries as possible, but applies none. */
+static void send_all(struct propose_fixture *f) ON_LOOP
 {
 	unsigned before;
 
 	do {
-		before = f->n_offered;
+		before = f->n_entries;
 		propose_flush(&f->propose, 42);
-		propose_committed(&f->propose, f->n_offered);
-	} while (f->n_offered > before);
+		propose_committed(&f->propose, f->n_entries);
+	} while (f->n_entries > before);
 }
 
-static void more_than_may_be_sent_off_waits(void **state)
+static void bytes_in_flight_are_limited(void **state)
 {
 	enum { MAX = PROPOSE_BYTES_MAX / COMMAND_DATA_MAX };
 	struct propose_fixture *f = *state;
-	struct asked a[MAX + 2];
+	struct tracked_proposal a[MAX + 2];
 	unsigned sent;
 	size_t i;
 
 	thread_become_loop();
 	for (i = 0; i < ARRAY_SIZE(a); i++) {
-		ask_large(f, &a[i], i < MAX ? 1000 : 1050);
+		add_large(f, &a[i], i < MAX ? 1000 : 1050);
 	}
 	send_all(f);
-	sent = f->n_offered;
-	assert_int_equal(sent, MAX - 1); /* With what goes with the bytes. */
+	sent = f->n_entries;
+	assert_int_equal(sent, MAX - 1); /* Headers count, too. */
 	for (i = 0; i < ARRAY_SIZE(a); i++) {
 		assert_int_equal(a[i].status, NOT_YET);
 	}
-	propose_fixture_apply(f, 0, 0); /* One less: the next one goes. */
+	propose_fixture_apply(f, 0, 0); /* Frees space for the next one. */
 	assert_int_equal(a[0].status, 0);
 	send_all(f);
-	assert_int_equal(f->n_offered, sent + 1);
+	assert_int_equal(f->n_entries, sent + 1);
 	assert_int_equal(a[MAX].status, NOT_YET);
 
-	/* They do not wait for ever; and of those the outcome is known. */
+	/* Queued proposals time out as well, with a known outcome. */
 	propose_expire(&f->propose, 1000 + TIMEOUT_MS);
 	assert_int_equal(a[1].status, -ETIMEDOUT);
 	assert_int_equal(a[MAX].status, NOT_YET);
@@ -262,27 +257,27 @@ static void more_than_may_be_sent_off_waits(void **state)
 	assert_int_equal(a[MAX + 1].status, -EROFS);
 	assert_int_equal(atomic_load(&f->propose.bytes), 0);
 	assert_int_equal(atomic_load(&f->propose.flight_bytes), 0);
-	propose_close(&f->propose); /* Before they leave the stack. */
+	propose_close(&f->propose); /* The proposals are on the stack. */
 }
 
-static void too_much_waiting_is_refused(void **state)
+static void a_full_queue_refuses_proposals(void **state)
 {
 	enum { MAX = PROPOSE_WAITING_BYTES_MAX / COMMAND_DATA_MAX };
 	struct propose_fixture *f = *state;
-	struct asked *a = check_calloc(MAX, sizeof(*a));
-	struct asked small;
+	struct tracked_proposal *a = check_calloc(MAX, sizeof(*a));
+	struct tracked_proposal small;
 	size_t i;
 
 	thread_become_loop();
 	f->submit_rv = -EAGAIN;
 	for (i = 0; i < MAX; i++) {
-		ask_large(f, &a[i], 1000);
+		add_large(f, &a[i], 1000);
 	}
 	assert_int_equal(a[0].status, NOT_YET);
 	assert_int_equal(a[MAX - 2].status, NOT_YET);
 	assert_int_equal(a[MAX - 1].status, -EROFS);
-	propose_fixture_ask(f, &small, COMMAND_MKDIR,
-			    1000); /* There is room for this one. */
+	/* A small command still fits. */
+	propose_fixture_add(f, &small, COMMAND_MKDIR, 1000);
 	assert_int_equal(small.status, NOT_YET);
 	propose_close(&f->propose);
 	assert_int_equal(a[0].status, -EROFS);
@@ -290,22 +285,22 @@ static void too_much_waiting_is_refused(void **state)
 	free(a);
 }
 
-static void a_closed_one_answers_at_once(void **state)
+static void closing_fails_all_proposals(void **state)
 {
 	struct propose_fixture *f = *state;
-	struct asked sent;
-	struct asked later;
+	struct tracked_proposal sent;
+	struct tracked_proposal later;
 
 	thread_become_loop();
-	propose_fixture_ask(f, &sent, COMMAND_MKDIR, 1000);
+	propose_fixture_add(f, &sent, COMMAND_MKDIR, 1000);
 	propose_flush(&f->propose, 42);
 	propose_close(&f->propose);
 	assert_int_equal(sent.status, -ETIMEDOUT);
-	propose_fixture_ask(f, &later, COMMAND_MKDIR, 1000);
+	propose_fixture_add(f, &later, COMMAND_MKDIR, 1000);
 	assert_int_equal(later.status, -EROFS);
 }
 
-/* The n-th command of the i-th message to the leader. */
+/* Returns command `nth` of message i to the leader. */
 static struct command sent_command(struct propose_fixture *f, unsigned i,
 				   unsigned nth)
 {
@@ -326,16 +321,16 @@ static struct command sent_command(struct propose_fixture *f, unsigned i,
 static void a_follower_sends_to_the_leader(void **state)
 {
 	struct propose_fixture *f = *state;
-	struct asked a[3];
+	struct tracked_proposal a[3];
 	unsigned i;
 
 	thread_become_loop();
-	propose_set_target(&f->propose, PROPOSE_THERE, 2, 9, 1);
+	propose_set_target(&f->propose, PROPOSE_FORWARD, 2, 9, 1);
 	for (i = 0; i < 3; i++) {
-		propose_fixture_ask(f, &a[i], COMMAND_MKDIR, 1000);
+		propose_fixture_add(f, &a[i], COMMAND_MKDIR, 1000);
 	}
 	propose_flush(&f->propose, 42);
-	assert_int_equal(f->n_offered, 0);
+	assert_int_equal(f->n_entries, 0);
 	assert_int_equal(f->n_sent, 1);
 	assert_int_equal(sent_command(f, 0, 0).seq, 1);
 	assert_int_equal(sent_command(f, 0, 2).seq, 3);
@@ -345,46 +340,46 @@ static void a_follower_sends_to_the_leader(void **state)
 	}
 }
 
-static void what_cannot_be_sent_waits_and_was_not_applied(void **state)
+static void unsent_commands_time_out_as_not_applied(void **state)
 {
 	struct propose_fixture *f = *state;
-	struct asked a;
-	struct asked b;
+	struct tracked_proposal a;
+	struct tracked_proposal b;
 
 	thread_become_loop();
 	f->cut = true;
-	propose_set_target(&f->propose, PROPOSE_THERE, 2, 9, 1);
-	propose_fixture_ask(f, &a, COMMAND_MKDIR, 1000);
+	propose_set_target(&f->propose, PROPOSE_FORWARD, 2, 9, 1);
+	propose_fixture_add(f, &a, COMMAND_MKDIR, 1000);
 	propose_flush(&f->propose, 42);
-	propose_set_target(&f->propose, PROPOSE_NOWHERE, 3, 0, 0);
-	propose_fixture_ask(f, &b, COMMAND_MKDIR, 1000);
+	propose_set_target(&f->propose, PROPOSE_NO_LEADER, 3, 0, 0);
+	propose_fixture_add(f, &b, COMMAND_MKDIR, 1000);
 	propose_flush(&f->propose, 42);
 	propose_expire(&f->propose, 1000 + TIMEOUT_MS);
 	assert_int_equal(a.status, -EROFS);
 	assert_int_equal(b.status, -EROFS);
 }
 
-static void a_new_leader_is_sent_what_is_not_answered(void **state)
+static void commands_in_flight_are_resent_to_a_new_leader(void **state)
 {
 	struct propose_fixture *f = *state;
-	struct asked a[2];
+	struct tracked_proposal a[2];
 
 	thread_become_loop();
-	propose_set_target(&f->propose, PROPOSE_THERE, 2, 9, 1);
-	propose_fixture_ask(f, &a[0], COMMAND_MKDIR, 1000);
+	propose_set_target(&f->propose, PROPOSE_FORWARD, 2, 9, 1);
+	propose_fixture_add(f, &a[0], COMMAND_MKDIR, 1000);
 	propose_flush(&f->propose, 42);
-	propose_fixture_ask(f, &a[1], COMMAND_UNLINK, 1000);
+	propose_fixture_add(f, &a[1], COMMAND_UNLINK, 1000);
 	propose_flush(&f->propose, 42);
 	assert_int_equal(f->n_sent, 2);
 	/* The same leader, another connection. */
-	propose_set_target(&f->propose, PROPOSE_THERE, 2, 9, 2);
+	propose_set_target(&f->propose, PROPOSE_FORWARD, 2, 9, 2);
 	assert_int_equal(f->n_sent, 3);
 	assert_int_equal(sent_command(f, 2, 0).seq, 1);
 	assert_int_equal(sent_command(f, 2, 1).seq, 2);
-	/* It leads itself. */
-	propose_set_target(&f->propose, PROPOSE_HERE, 3, 1, 0);
+	/* This node becomes the leader. */
+	propose_set_target(&f->propose, PROPOSE_LOCAL, 3, 1, 0);
 	propose_flush(&f->propose, 43);
-	assert_int_equal(f->n_offered, 1);
+	assert_int_equal(f->n_entries, 1);
 	assert_int_equal(propose_fixture_command(f, 0, 0).seq, 1);
 	assert_int_equal(propose_fixture_command(f, 0, 1).type, COMMAND_UNLINK);
 	propose_fixture_apply(f, 0, 0);
@@ -392,119 +387,118 @@ static void a_new_leader_is_sent_what_is_not_answered(void **state)
 	assert_int_equal(a[1].status, 0);
 }
 
-static void commands_of_others_go_into_the_entry(void **state)
+static void forwarded_commands_go_into_the_entry(void **state)
 {
 	struct propose_fixture *f = *state;
-	struct asked theirs;
-	struct asked own;
+	struct tracked_proposal theirs;
+	struct tracked_proposal own;
 
 	thread_become_loop();
-	propose_set_target(&f->propose, PROPOSE_THERE, 2, 9, 1);
-	propose_fixture_ask(f, &theirs, COMMAND_MKDIR, 1000);
+	propose_set_target(&f->propose, PROPOSE_FORWARD, 2, 9, 1);
+	propose_fixture_add(f, &theirs, COMMAND_MKDIR, 1000);
 	propose_flush(&f->propose, 42);
-	propose_set_target(&f->propose, PROPOSE_NOWHERE, 3, 0, 0);
+	propose_set_target(&f->propose, PROPOSE_NO_LEADER, 3, 0, 0);
 	propose_expire(&f->propose, 1000 + TIMEOUT_MS);
-	/* As if that had come from elsewhere. */
-	propose_set_target(&f->propose, PROPOSE_HERE, 3, 1, 0);
+	/* Reuse that message as one from a follower. */
+	propose_set_target(&f->propose, PROPOSE_LOCAL, 3, 1, 0);
 	assert_int_equal(propose_forwarded(&f->propose, PEER, f->sent[0],
 					   f->sent_len[0]),
 			 0);
-	propose_fixture_ask(f, &own, COMMAND_UNLINK, 2000);
+	propose_fixture_add(f, &own, COMMAND_UNLINK, 2000);
 	propose_flush(&f->propose, 43);
-	assert_int_equal(f->n_offered, 1);
+	assert_int_equal(f->n_entries, 1);
 	assert_int_equal(propose_fixture_command(f, 0, 0).type, COMMAND_MKDIR);
 	assert_int_equal(propose_fixture_command(f, 0, 1).type, COMMAND_UNLINK);
-	/* Rubbish is not taken. */
+	/* A malformed batch is refused. */
 	f->sent[0][f->sent_len[0] - 1] ^= 0xff;
 	assert_int_equal(propose_forwarded(&f->propose, PEER, f->sent[0],
 					   f->sent_len[0] - 1),
 			 -EBADMSG);
 	propose_flush(&f->propose, 43);
-	assert_int_equal(f->n_offered, 1);
+	assert_int_equal(f->n_entries, 1);
 	propose_close(&f->propose);
 }
 
-/* Commits entries as they come, until there are n. */
-static void offer(struct propose_fixture *f, unsigned n) ON_LOOP;
-
-static void offer(struct propose_fixture *f, unsigned n)
+/* Submits and commits n entries, one at a time. */
+static void submit_entries(struct propose_fixture *f, unsigned n) ON_LOOP
 {
 	for (unsigned i = 0; i < n; i++) {
 		propose_flush(&f->propose, 42);
-		propose_committed(&f->propose, f->n_offered);
+		propose_committed(&f->propose, f->n_entries);
 	}
-	assert_int_equal(f->n_offered, n);
+	assert_int_equal(f->n_entries, n);
 }
 
-/* Neither waits until the other has nothing left: that may be never. */
-static void the_leader_and_the_others_take_turns(void **state)
+/* Under load neither list may ever become empty. */
+static void local_and_forwarded_commands_take_turns(void **state)
 {
 	static const uint64_t seqs[] = {1, 2, 1, 3, 1, 4};
 	struct propose_fixture *f = *state;
-	struct asked a[3];
+	struct tracked_proposal a[3];
 
 	thread_become_loop();
-	propose_set_target(&f->propose, PROPOSE_THERE, 2, 9, 1);
-	ask_large(f, &a[0], 1000);
-	propose_flush(&f->propose, 42); /* Number 1 stands for the others'. */
+	propose_set_target(&f->propose, PROPOSE_FORWARD, 2, 9, 1);
+	add_large(f, &a[0], 1000);
+	/* Sequence number 1 will be the followers' command. */
+	propose_flush(&f->propose, 42);
 	propose_expire(&f->propose, 1000 + TIMEOUT_MS);
-	propose_set_target(&f->propose, PROPOSE_HERE, 3, 1, 0);
+	propose_set_target(&f->propose, PROPOSE_LOCAL, 3, 1, 0);
 	for (unsigned i = 0; i < ARRAY_SIZE(a); i++) {
 		assert_int_equal(propose_forwarded(&f->propose, PEER,
 						   f->sent[0], f->sent_len[0]),
 				 0);
-		ask_large(f, &a[i], 2000);
+		add_large(f, &a[i], 2000);
 	}
-	offer(f, ARRAY_SIZE(seqs));
+	submit_entries(f, ARRAY_SIZE(seqs));
 	propose_close(&f->propose);
 	for (unsigned i = 0; i < ARRAY_SIZE(seqs); i++) {
 		assert_int_equal(propose_fixture_command(f, i, 0).seq, seqs[i]);
 	}
 }
 
-static void what_a_new_leader_sends_again_is_not_overtaken(void **state)
+static void resent_commands_are_not_overtaken(void **state)
 {
 	struct propose_fixture *f = *state;
-	struct asked a[3];
+	struct tracked_proposal a[3];
 
 	thread_become_loop();
-	propose_set_target(&f->propose, PROPOSE_THERE, 2, 9, 1);
-	ask_large(f, &a[0], 1000);
-	ask_large(f, &a[1], 1000);
+	propose_set_target(&f->propose, PROPOSE_FORWARD, 2, 9, 1);
+	add_large(f, &a[0], 1000);
+	add_large(f, &a[1], 1000);
 	propose_flush(&f->propose, 42);
-	propose_set_target(&f->propose, PROPOSE_HERE, 3, 1, 0);
-	ask_large(f, &a[2], 1000);
-	offer(f, ARRAY_SIZE(a));
+	propose_set_target(&f->propose, PROPOSE_LOCAL, 3, 1, 0);
+	add_large(f, &a[2], 1000);
+	submit_entries(f, ARRAY_SIZE(a));
 	propose_close(&f->propose);
 	for (unsigned i = 0; i < ARRAY_SIZE(a); i++) {
 		assert_int_equal(propose_fixture_command(f, i, 0).seq, i + 1);
 	}
 }
 
-static void a_full_leader_refuses_what_needs_room(void **state)
+static void a_full_leader_refuses_commands_that_need_space(void **state)
 {
 	struct propose_fixture *f = *state;
-	struct asked a[2];
+	struct tracked_proposal a[2];
 
 	thread_become_loop();
-	propose_set_target(&f->propose, PROPOSE_THERE, 2, 9, 1);
-	propose_fixture_ask(f, &a[0], COMMAND_MKDIR, 1000);
-	propose_fixture_ask(f, &a[1], COMMAND_UNLINK, 1000);
+	propose_set_target(&f->propose, PROPOSE_FORWARD, 2, 9, 1);
+	propose_fixture_add(f, &a[0], COMMAND_MKDIR, 1000);
+	propose_fixture_add(f, &a[1], COMMAND_UNLINK, 1000);
 	propose_flush(&f->propose, 42);
 	propose_refused(&f->propose, SESSION, 1, ENOSPC);
 	assert_int_equal(a[0].status, -ENOSPC);
 	assert_int_equal(a[1].status, NOT_YET);
 	/* The leader's side. */
-	propose_set_target(&f->propose, PROPOSE_HERE, 3, 1, 0);
+	propose_set_target(&f->propose, PROPOSE_LOCAL, 3, 1, 0);
 	propose_flush(&f->propose, 42);
-	f->propose.disk_full = true;
+	propose_set_disk_full(&f->propose, true);
 	assert_int_equal(propose_forwarded(&f->propose, PEER, f->sent[0],
 					   f->sent_len[0]),
 			 0);
 	assert_int_equal(f->refused_seq, 1);
 	assert_int_equal(f->refused_error, ENOSPC);
 	propose_flush(&f->propose, 42);
-	assert_int_equal(f->n_offered, 2);
+	assert_int_equal(f->n_entries, 2);
 	assert_int_equal(propose_fixture_command(f, 1, 0).type, COMMAND_UNLINK);
 	propose_close(&f->propose);
 }
@@ -512,24 +506,24 @@ static void a_full_leader_refuses_what_needs_room(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		PROPOSE_TEST(what_waits_together_goes_together),
-		PROPOSE_TEST(entries_wait_for_those_before_them),
-		PROPOSE_TEST(without_a_leader_for_long_nothing_waits),
-		PROPOSE_TEST(a_late_answer_says_what_is_known),
-		PROPOSE_TEST(a_withdrawal_takes_back_what_was_not_sent),
+		PROPOSE_TEST(queued_commands_share_an_entry),
+		PROPOSE_TEST(uncommitted_entries_are_limited),
+		PROPOSE_TEST(leader_loss_shortens_the_deadline),
+		PROPOSE_TEST(timeout_status_depends_on_submission),
+		PROPOSE_TEST(cancel_needs_abandon_once_submitted),
 		PROPOSE_TEST(a_full_disk_lets_files_be_removed),
-		PROPOSE_TEST(nothing_passes_before_the_session_is_open),
+		PROPOSE_TEST(commands_wait_for_the_session_to_open),
 		PROPOSE_TEST(a_large_command_has_an_entry_of_its_own),
-		PROPOSE_TEST(more_than_may_be_sent_off_waits),
-		PROPOSE_TEST(too_much_waiting_is_refused),
-		PROPOSE_TEST(a_closed_one_answers_at_once),
+		PROPOSE_TEST(bytes_in_flight_are_limited),
+		PROPOSE_TEST(a_full_queue_refuses_proposals),
+		PROPOSE_TEST(closing_fails_all_proposals),
 		PROPOSE_TEST(a_follower_sends_to_the_leader),
-		PROPOSE_TEST(what_cannot_be_sent_waits_and_was_not_applied),
-		PROPOSE_TEST(a_new_leader_is_sent_what_is_not_answered),
-		PROPOSE_TEST(commands_of_others_go_into_the_entry),
-		PROPOSE_TEST(the_leader_and_the_others_take_turns),
-		PROPOSE_TEST(what_a_new_leader_sends_again_is_not_overtaken),
-		PROPOSE_TEST(a_full_leader_refuses_what_needs_room),
+		PROPOSE_TEST(unsent_commands_time_out_as_not_applied),
+		PROPOSE_TEST(commands_in_flight_are_resent_to_a_new_leader),
+		PROPOSE_TEST(forwarded_commands_go_into_the_entry),
+		PROPOSE_TEST(local_and_forwarded_commands_take_turns),
+		PROPOSE_TEST(resent_commands_are_not_overtaken),
+		PROPOSE_TEST(a_full_leader_refuses_commands_that_need_space),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

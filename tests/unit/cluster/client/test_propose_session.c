@@ -1,6 +1,5 @@
 /*
- * cluster/propose: the session that commands are sent in ends, and what then
- * becomes of them.
+ * Tests what happens to queued and in-flight proposals when a session ends.
  */
 #include <errno.h>
 #include <setjmp.h>
@@ -12,23 +11,21 @@
 
 #include "tests/lib/fixtures/propose_fixture.h"
 
-/* Two that were sent off, and were not applied: they would have been answered.
- */
-static void
-what_a_session_that_expired_had_sent_goes_on_in_the_next(void **state)
+/* Commands in flight were not applied, or they would have completed. */
+static void commands_in_flight_move_to_the_next_session(void **state)
 {
 	struct propose_fixture *f = *state;
-	struct asked a;
-	struct asked b;
-	struct asked waits;
+	struct tracked_proposal a;
+	struct tracked_proposal b;
+	struct tracked_proposal waits;
 	struct command command;
 
 	thread_become_loop();
-	propose_fixture_ask(f, &a, COMMAND_MKDIR, 1000);
+	propose_fixture_add(f, &a, COMMAND_MKDIR, 1000);
 	propose_flush(&f->propose, 42);
-	propose_fixture_ask(f, &b, COMMAND_MKDIR, 1000);
+	propose_fixture_add(f, &b, COMMAND_MKDIR, 1000);
 	propose_flush(&f->propose, 42);
-	propose_fixture_ask(f, &waits, COMMAND_UNLINK, 1000);
+	propose_fixture_add(f, &waits, COMMAND_UNLINK, 1000);
 	propose_fixture_apply(f, 0, -ESTALE);
 	assert_true(f->session_lost);
 	assert_int_equal(a.status, NOT_YET);
@@ -38,7 +35,7 @@ what_a_session_that_expired_had_sent_goes_on_in_the_next(void **state)
 	f->propose.session_open = true;
 	propose_committed(&f->propose, 2);
 	propose_flush(&f->propose, 42);
-	assert_int_equal(f->n_offered, 3);
+	assert_int_equal(f->n_entries, 3);
 	command = propose_fixture_command(f, 2, 0);
 	assert_int_equal(command.session, SESSION + 1);
 	assert_int_equal(command.seq, 1);
@@ -49,41 +46,38 @@ what_a_session_that_expired_had_sent_goes_on_in_the_next(void **state)
 	assert_int_equal(waits.status, 0);
 }
 
-/* A checkpoint took the place of entries: who knows what was in them? */
-static void what_may_have_been_applied_unseen_is_unknown(void **state)
+/* The snapshot may contain the commands that were in flight. */
+static void a_snapshot_leaves_the_outcome_unknown(void **state)
 {
 	struct propose_fixture *f = *state;
-	struct asked a;
-	struct asked b;
-	struct asked later;
+	struct tracked_proposal a;
+	struct tracked_proposal b;
+	struct tracked_proposal later;
 
 	thread_become_loop();
-	propose_fixture_ask(f, &a, COMMAND_MKDIR, 1000);
+	propose_fixture_add(f, &a, COMMAND_MKDIR, 1000);
 	propose_flush(&f->propose, 42);
-	propose_fixture_ask(f, &b, COMMAND_MKDIR, 1000);
+	propose_fixture_add(f, &b, COMMAND_MKDIR, 1000);
 	propose_flush(&f->propose, 42);
-	propose_skipped(&f->propose);
+	propose_entries_skipped(&f->propose);
 	propose_committed(&f->propose, 2);
-	propose_fixture_ask(f, &later, COMMAND_MKDIR, 1000);
+	propose_fixture_add(f, &later, COMMAND_MKDIR, 1000);
 	propose_flush(&f->propose, 42);
 	propose_fixture_apply(f, 0, -ESTALE);
 	propose_new_session(&f->propose, SESSION + 1);
 	assert_int_equal(a.status, -ETIMEDOUT);
 	assert_int_equal(b.status, -ETIMEDOUT);
 	assert_int_equal(later.status, NOT_YET);
-	propose_close(&f->propose); /* Before they leave the stack. */
+	propose_close(&f->propose); /* The proposals are on the stack. */
 	assert_int_equal(later.status, -EROFS);
 }
 
-static void ask_fenced(struct propose_fixture *f, struct asked *a,
-		       uint64_t fence) ON_LOOP;
-
-static void ask_fenced(struct propose_fixture *f, struct asked *a,
-		       uint64_t fence)
+static void add_fenced(struct propose_fixture *f, struct tracked_proposal *a,
+		       uint64_t fence) ON_LOOP
 {
-	*a = (struct asked){
+	*a = (struct tracked_proposal){
 		.status = NOT_YET,
-		.proposal = {.cb = propose_fixture_note,
+		.proposal = {.cb = propose_fixture_done,
 			     .fence = fence,
 			     .command = {.type = COMMAND_UNLINK,
 					 .parent = 1,
@@ -93,22 +87,22 @@ static void ask_fenced(struct propose_fixture *f, struct asked *a,
 	propose_add(&f->propose, &a->proposal, 1000);
 }
 
-static void what_is_bound_to_a_session_is_not_sent_in_another(void **state)
+static void fenced_commands_fail_with_their_session(void **state)
 {
 	struct propose_fixture *f = *state;
-	struct asked sent[2];
-	struct asked waits;
-	struct asked free_one;
-	struct asked late;
+	struct tracked_proposal sent[2];
+	struct tracked_proposal waits;
+	struct tracked_proposal unfenced;
+	struct tracked_proposal late;
 
 	thread_become_loop();
-	ask_fenced(f, &sent[0], SESSION);
+	add_fenced(f, &sent[0], SESSION);
 	propose_flush(&f->propose, 42);
-	ask_fenced(f, &sent[1], SESSION);
+	add_fenced(f, &sent[1], SESSION);
 	propose_flush(&f->propose, 42);
 	f->submit_rv = -EAGAIN;
-	ask_fenced(f, &waits, SESSION);
-	propose_fixture_ask(f, &free_one, COMMAND_MKDIR, 1000);
+	add_fenced(f, &waits, SESSION);
+	propose_fixture_add(f, &unfenced, COMMAND_MKDIR, 1000);
 	propose_flush(&f->propose, 42);
 	propose_fixture_apply(f, 0, -ESTALE);
 	assert_true(f->session_lost);
@@ -116,62 +110,59 @@ static void what_is_bound_to_a_session_is_not_sent_in_another(void **state)
 	assert_int_equal(sent[0].status, -ESTALE);
 	assert_int_equal(sent[1].status, -ESTALE);
 	assert_int_equal(waits.status, -ESTALE);
-	assert_int_equal(free_one.status, NOT_YET);
-	ask_fenced(f, &late, SESSION);
+	assert_int_equal(unfenced.status, NOT_YET);
+	add_fenced(f, &late, SESSION);
 	assert_int_equal(late.status, -ESTALE);
-	ask_fenced(f, &late, SESSION + 1);
+	add_fenced(f, &late, SESSION + 1);
 	assert_int_equal(late.status, NOT_YET);
-	propose_close(&f->propose); /* Before they leave the stack. */
+	propose_close(&f->propose); /* The proposals are on the stack. */
 }
 
-/* Entry i ends the session `target`, as the leader's liveness asks for. */
-static void apply_expire(struct propose_fixture *f, struct asked *a,
-			 uint64_t target, int verdict) ON_LOOP;
-
-static void apply_expire(struct propose_fixture *f, struct asked *a,
-			 uint64_t target, int verdict)
+/* Proposes and applies the expiry of session `target`. */
+static void apply_expire(struct propose_fixture *f, struct tracked_proposal *a,
+			 uint64_t target, int code) ON_LOOP
 {
-	*a = (struct asked){
+	*a = (struct tracked_proposal){
 		.status = NOT_YET,
-		.proposal = {.cb = propose_fixture_note,
+		.proposal = {.cb = propose_fixture_done,
 			     .command = {.type = COMMAND_SESSION_EXPIRE,
 					 .target = target}},
 	};
 	propose_add(&f->propose, &a->proposal, 1000);
 	propose_flush(&f->propose, 42);
-	propose_committed(&f->propose, f->n_offered);
-	propose_fixture_apply(f, f->n_offered - 1, verdict);
+	propose_committed(&f->propose, f->n_entries);
+	propose_fixture_apply(f, f->n_entries - 1, code);
 }
 
-static void the_end_of_the_own_session_is_noticed_at_once(void **state)
+static void expiry_of_the_own_session_is_reported(void **state)
 {
 	struct propose_fixture *f = *state;
-	struct asked a;
+	struct tracked_proposal a;
 
 	thread_become_loop();
 	apply_expire(f, &a, SESSION + 5, 0);
 	assert_int_equal(a.status, 0);
-	/* Ended before: that says nothing of our own. */
+	/* -ESTALE refers to the target here, not to this node's session. */
 	apply_expire(f, &a, SESSION + 5, -ESTALE);
 	assert_int_equal(a.status, 0);
-	assert_int_equal(a.verdict, -ESTALE);
+	assert_int_equal(a.code, -ESTALE);
 	assert_false(f->session_lost);
 	apply_expire(f, &a, SESSION, 0);
 	assert_true(f->session_lost);
 }
 
-/* It goes before what waits for it, and is younger. */
-static void a_session_that_opens_hides_no_deadline(void **state)
+/* SESSION_OPEN is at the head of the queue but has the latest deadline. */
+static void session_open_does_not_hide_earlier_deadlines(void **state)
 {
 	struct propose_fixture *f = *state;
-	struct asked waits[2];
-	struct asked opens;
+	struct tracked_proposal waits[2];
+	struct tracked_proposal opens;
 
 	thread_become_loop();
 	f->propose.session_open = false;
-	propose_fixture_ask(f, &waits[0], COMMAND_MKDIR, 1000);
-	propose_fixture_ask(f, &waits[1], COMMAND_MKDIR, 1010);
-	propose_fixture_ask(f, &opens, COMMAND_SESSION_OPEN, 1050);
+	propose_fixture_add(f, &waits[0], COMMAND_MKDIR, 1000);
+	propose_fixture_add(f, &waits[1], COMMAND_MKDIR, 1010);
+	propose_fixture_add(f, &opens, COMMAND_SESSION_OPEN, 1050);
 	assert_int_equal(propose_deadline_ms(&f->propose), 1000 + TIMEOUT_MS);
 	propose_expire(&f->propose, 1000 + TIMEOUT_MS);
 	assert_int_equal(waits[0].status, -EROFS);
@@ -181,18 +172,17 @@ static void a_session_that_opens_hides_no_deadline(void **state)
 	propose_expire(&f->propose, 1010 + TIMEOUT_MS);
 	assert_int_equal(waits[1].status, -EROFS);
 	assert_int_equal(opens.status, NOT_YET);
-	propose_close(&f->propose); /* Before they leave the stack. */
+	propose_close(&f->propose); /* The proposals are on the stack. */
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		PROPOSE_TEST(
-			what_a_session_that_expired_had_sent_goes_on_in_the_next),
-		PROPOSE_TEST(what_may_have_been_applied_unseen_is_unknown),
-		PROPOSE_TEST(what_is_bound_to_a_session_is_not_sent_in_another),
-		PROPOSE_TEST(the_end_of_the_own_session_is_noticed_at_once),
-		PROPOSE_TEST(a_session_that_opens_hides_no_deadline),
+		PROPOSE_TEST(commands_in_flight_move_to_the_next_session),
+		PROPOSE_TEST(a_snapshot_leaves_the_outcome_unknown),
+		PROPOSE_TEST(fenced_commands_fail_with_their_session),
+		PROPOSE_TEST(expiry_of_the_own_session_is_reported),
+		PROPOSE_TEST(session_open_does_not_hide_earlier_deadlines),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

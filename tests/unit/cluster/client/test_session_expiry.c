@@ -1,7 +1,6 @@
 /*
- * cluster/liveness: whose session the leader ends, and when. Peers and
- * proposals are the test's; the loop, its timer and the pool are real, but for
- * what time it is.
+ * Tests which sessions the leader expires, and when. Peers, proposals, the
+ * store and the clock are faked; the loop, its timer and the pool are real.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -27,27 +26,27 @@ enum {
 };
 
 struct fixture {
-	struct liveness liveness;
+	struct session_expiry expiry;
 	struct loop loop;
 	struct logger logger;
 	bool stopped;
 
-	/* What they answer. */
+	/* What the fakes return. */
 	uint64_t clock_ms;
 	struct store_session_info sessions[STORE_SESSIONS_MAX];
 	size_t n_sessions;
 	int sessions_rv;
-	struct peer peers[8]; /* By their numbers. */
+	struct peer peers[8]; /* Indexed by id. */
 
-	/* What they were asked. */
-	atomic_uint looks;
+	/* What the fakes have recorded. */
+	atomic_uint scans;
 	struct proposal *proposed;
 	unsigned n_proposed;
 };
 
-static struct fixture *now;
+static struct fixture *current;
 
-/* The linker puts them in the place of the real ones (--wrap). */
+/* The linker substitutes these for the real functions (--wrap). */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 struct peer *__wrap_peers_find(struct peers *peers, uint64_t id);
 uint64_t __wrap_uv_now(const uv_loop_t *uv);
@@ -59,46 +58,46 @@ void __wrap_propose_add(struct propose *propose, struct proposal *p,
 struct peer *__wrap_peers_find(struct peers *peers, uint64_t id)
 {
 	(void)peers;
-	return id < ARRAY_SIZE(now->peers) && now->peers[id].id != 0
-		       ? &now->peers[id]
+	return id < ARRAY_SIZE(current->peers) && current->peers[id].id != 0
+		       ? &current->peers[id]
 		       : NULL;
 }
 
 uint64_t __wrap_uv_now(const uv_loop_t *uv)
 {
 	(void)uv;
-	return now->clock_ms;
+	return current->clock_ms;
 }
 
 int __wrap_store_sessions(struct store *store, struct store_session_info *out,
 			  size_t *n)
 {
 	(void)store;
-	now->looks++;
-	if (now->sessions_rv == 0) {
-		memcpy(out, now->sessions,
-		       now->n_sessions * sizeof(now->sessions[0]));
-		*n = now->n_sessions;
+	current->scans++;
+	if (current->sessions_rv == 0) {
+		memcpy(out, current->sessions,
+		       current->n_sessions * sizeof(current->sessions[0]));
+		*n = current->n_sessions;
 	}
-	return now->sessions_rv;
+	return current->sessions_rv;
 }
 
 void __wrap_propose_add(struct propose *propose, struct proposal *p,
 			uint64_t now_ms)
 {
 	(void)propose;
-	assert_int_equal(now_ms, now->clock_ms);
+	assert_int_equal(now_ms, current->clock_ms);
 	assert_int_equal(p->command.type, COMMAND_SESSION_EXPIRE);
-	assert_null(now->proposed); /* One at a time. */
-	now->proposed = p;
-	now->n_proposed++;
+	assert_null(current->proposed); /* One at a time. */
+	current->proposed = p;
+	current->n_proposed++;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
 static void connect_peer(struct fixture *f, uint64_t id, bool connected)
 {
 	f->peers[id].id = id;
-	/* Only looked at: is there one? */
+	/* It is only compared with NULL. */
 	f->peers[id].link = connected ? (struct link *)(void *)f : NULL;
 }
 
@@ -111,10 +110,10 @@ static void open_session(struct fixture *f, uint64_t session, uint64_t node_id)
 static int set_up(void **state)
 {
 	struct fixture *f = calloc(1, sizeof(*f));
-	struct liveness_config config;
+	struct session_expiry_config config;
 
 	assert_non_null(f);
-	now = f;
+	current = f;
 	f->logger.fd = -1;
 	f->clock_ms = BEGIN_MS;
 	open_session(f, 0x11, SELF);
@@ -124,22 +123,20 @@ static int set_up(void **state)
 	connect_peer(f, 3, true);
 	assert_int_equal(uv_loop_init(&f->loop.uv), 0);
 	thread_become_loop();
-	config = (struct liveness_config){
+	config = (struct session_expiry_config){
 		.loop = &f->loop,
 		.logger = &f->logger,
 		.node_id = SELF,
 		.session_timeout_ms = TIMEOUT_MS,
 	};
-	liveness_init(&f->liveness, &config);
+	session_expiry_init(&f->expiry, &config);
 	*state = f;
 	return 0;
 }
 
-static void stop(struct fixture *f) ON_LOOP;
-
-static void stop(struct fixture *f)
+static void stop(struct fixture *f) ON_LOOP
 {
-	liveness_stop(&f->liveness);
+	session_expiry_stop(&f->expiry);
 	f->stopped = true;
 	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
 }
@@ -159,41 +156,41 @@ static int tear_down(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
-/* The timer rings; what it begins runs in the pool. */
-static void ring(struct fixture *f)
+/* Fires the timer, which starts a scan in the pool. */
+static void fire_timer(struct fixture *f)
 {
-	f->liveness.timer.timer_cb(&f->liveness.timer);
-	assert_true(f->liveness.working);
+	f->expiry.timer.timer_cb(&f->expiry.timer);
+	assert_true(f->expiry.working);
 }
 
-static void wait_for_looks(struct fixture *f, unsigned looks)
+static void wait_for_scans(struct fixture *f, unsigned scans)
 {
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
 
-	while (f->looks < looks || f->liveness.working) {
+	while (f->scans < scans || f->expiry.working) {
 		assert_true(clock_ms() < deadline_ms);
 		(void)uv_run(&f->loop.uv, UV_RUN_ONCE);
 	}
 }
 
-/* It rings, and what that began has ended. */
+/* Fires the timer and waits for the scan to finish. */
 static void tick(struct fixture *f)
 {
-	unsigned looks = f->looks;
+	unsigned scans = f->scans;
 
-	ring(f);
-	wait_for_looks(f, looks + 1);
+	fire_timer(f);
+	wait_for_scans(f, scans + 1);
 }
 
-/* So much later it rings. */
+/* Advances the clock, then runs one tick. */
 static void tick_after(struct fixture *f, uint64_t ms)
 {
 	f->clock_ms += ms;
 	tick(f);
 }
 
-/* The proposal's end; what was to be expired by it is returned. */
-static uint64_t answer(struct fixture *f, int status, bool applied)
+/* Completes the pending proposal and returns the session that it expires. */
+static uint64_t complete_proposal(struct fixture *f, int status, bool applied)
 {
 	struct proposal *p = f->proposed;
 	uint64_t session;
@@ -211,17 +208,15 @@ static uint64_t answer(struct fixture *f, int status, bool applied)
 	return session;
 }
 
-static void lead(struct fixture *f) ON_LOOP;
-
-static void lead(struct fixture *f)
+static void lead(struct fixture *f) ON_LOOP
 {
-	liveness_set_leading(&f->liveness, true);
+	session_expiry_set_leading(&f->expiry, true);
 	tick(f);
 }
 
 /* ---- Tests ------------------------------------------------------------ */
 
-static void who_is_connected_lives_for_ever(void **state)
+static void a_connected_node_keeps_its_session(void **state)
 {
 	struct fixture *f = *state;
 
@@ -232,8 +227,8 @@ static void who_is_connected_lives_for_ever(void **state)
 	assert_int_equal(f->n_proposed, 0);
 }
 
-/* From when it was heard last, not from when that was noticed. */
-static void who_is_silent_for_too_long_loses_the_session(void **state)
+/* The timeout counts from the last tick at which the node was connected. */
+static void a_disconnected_node_loses_its_session(void **state)
 {
 	struct fixture *f = *state;
 
@@ -245,12 +240,12 @@ static void who_is_silent_for_too_long_loses_the_session(void **state)
 	assert_int_equal(f->n_proposed, 0);
 	tick_after(f, 1);
 	assert_int_equal(f->n_proposed, 1);
-	assert_int_equal(answer(f, 0, true), 0x22);
+	assert_int_equal(complete_proposal(f, 0, true), 0x22);
 	tick_after(f, TIMEOUT_MS);
 	assert_int_equal(f->n_proposed, 1);
 }
 
-static void a_sign_of_life_gives_the_whole_time_again(void **state)
+static void reconnecting_restarts_the_timeout(void **state)
 {
 	struct fixture *f = *state;
 
@@ -267,8 +262,8 @@ static void a_sign_of_life_gives_the_whole_time_again(void **state)
 	assert_int_equal(f->n_proposed, 1);
 }
 
-/* A node that is not a member any more: nobody knows it. */
-static void who_is_no_peer_is_silent(void **state)
+/* For example a member that has been removed. */
+static void an_unknown_node_counts_as_disconnected(void **state)
 {
 	struct fixture *f = *state;
 
@@ -278,27 +273,27 @@ static void who_is_no_peer_is_silent(void **state)
 	tick_after(f, TIMEOUT_MS);
 	assert_int_equal(f->n_proposed, 0);
 	tick_after(f, 1);
-	assert_int_equal(answer(f, 0, true), 0x99);
+	assert_int_equal(complete_proposal(f, 0, true), 0x99);
 }
 
-/* By itself, again and again; a second look does not begin within the first. */
-static void it_looks_now_and_then(void **state)
+/* The timer repeats, and a scan does not start while another is running. */
+static void scans_are_periodic_and_do_not_overlap(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	liveness_set_leading(&f->liveness, true);
-	wait_for_looks(f, 2);
-	assert_int_equal(uv_timer_stop(&f->liveness.timer), 0);
-	f->looks = 2;
-	ring(f);
-	ring(f);
-	wait_for_looks(f, 3);
-	assert_int_equal(f->looks, 3);
+	session_expiry_set_leading(&f->expiry, true);
+	wait_for_scans(f, 2);
+	assert_int_equal(uv_timer_stop(&f->expiry.timer), 0);
+	f->scans = 2;
+	fire_timer(f);
+	fire_timer(f);
+	wait_for_scans(f, 3);
+	assert_int_equal(f->scans, 3);
 }
 
-/* A new leader has not listened before. */
-static void a_new_leader_gives_everyone_the_whole_time(void **state)
+/* It does not know how long a node has been disconnected. */
+static void a_new_leader_restarts_all_timeouts(void **state)
 {
 	struct fixture *f = *state;
 
@@ -306,8 +301,8 @@ static void a_new_leader_gives_everyone_the_whole_time(void **state)
 	connect_peer(f, 2, false);
 	lead(f);
 	tick_after(f, TIMEOUT_MS);
-	liveness_set_leading(&f->liveness, true); /* It still does. */
-	liveness_set_leading(&f->liveness, false);
+	session_expiry_set_leading(&f->expiry, true); /* No change. */
+	session_expiry_set_leading(&f->expiry, false);
 	f->clock_ms += TIMEOUT_MS;
 	lead(f);
 	tick_after(f, TIMEOUT_MS);
@@ -316,8 +311,7 @@ static void a_new_leader_gives_everyone_the_whole_time(void **state)
 	assert_int_equal(f->n_proposed, 1);
 }
 
-/* So does one that opened its session just now. */
-static void a_new_session_has_the_whole_time(void **state)
+static void a_new_session_gets_the_full_timeout(void **state)
 {
 	struct fixture *f = *state;
 
@@ -329,11 +323,11 @@ static void a_new_session_has_the_whole_time(void **state)
 	tick_after(f, TIMEOUT_MS);
 	assert_int_equal(f->n_proposed, 0);
 	tick_after(f, 1);
-	assert_int_equal(answer(f, 0, true), 0x44);
+	assert_int_equal(complete_proposal(f, 0, true), 0x44);
 }
 
-/* Of a daemon that was started again: both are the node's. */
-static void each_session_of_a_silent_node_ends(void **state)
+/* A restarted daemon has both an old and a new session. */
+static void every_session_of_a_disconnected_node_expires(void **state)
 {
 	struct fixture *f = *state;
 
@@ -343,14 +337,14 @@ static void each_session_of_a_silent_node_ends(void **state)
 	connect_peer(f, 2, false);
 	tick_after(f, TIMEOUT_MS + 1);
 	assert_int_equal(f->n_proposed, 1);
-	tick_after(f, 1); /* The first one is not answered yet. */
+	tick_after(f, 1); /* The first proposal is still in flight. */
 	assert_int_equal(f->n_proposed, 1);
-	assert_int_equal(answer(f, 0, true), 0x22);
+	assert_int_equal(complete_proposal(f, 0, true), 0x22);
 	tick_after(f, 1);
-	assert_int_equal(answer(f, 0, true), 0x23);
+	assert_int_equal(complete_proposal(f, 0, true), 0x23);
 }
 
-static void what_was_not_proposed_is_proposed_again(void **state)
+static void a_failed_expiry_is_retried(void **state)
 {
 	static const int errors[] = {-EROFS, -ETIMEDOUT};
 	struct fixture *f = *state;
@@ -363,13 +357,13 @@ static void what_was_not_proposed_is_proposed_again(void **state)
 	for (i = 0; i < ARRAY_SIZE(errors); i++) {
 		tick_after(f, 1);
 		assert_int_equal(f->n_proposed, i + 1);
-		assert_int_equal(answer(f, errors[i], false), 0x22);
+		assert_int_equal(complete_proposal(f, errors[i], false), 0x22);
 	}
 	tick_after(f, 1);
 	assert_int_equal(f->n_proposed, 3);
 }
 
-/* Whoever applies finds the damage, and says so. */
+/* Reporting the corruption is left to the apply thread. */
 static void sessions_that_cannot_be_read_are_not_ended(void **state)
 {
 	struct fixture *f = *state;
@@ -385,7 +379,7 @@ static void sessions_that_cannot_be_read_are_not_ended(void **state)
 	assert_int_equal(f->n_proposed, 1);
 }
 
-static void all_sessions_that_there_may_be_are_looked_at(void **state)
+static void a_full_session_table_is_scanned(void **state)
 {
 	struct fixture *f = *state;
 
@@ -399,29 +393,29 @@ static void all_sessions_that_there_may_be_are_looked_at(void **state)
 	lead(f);
 	tick_after(f, TIMEOUT_MS + 1);
 	while (f->proposed != NULL) {
-		(void)answer(f, 0, true);
+		(void)complete_proposal(f, 0, true);
 		tick(f);
 	}
-	assert_int_equal(f->n_sessions, 2); /* This node's, and 2's. */
+	assert_int_equal(f->n_sessions, 2); /* Those of this node and node 2. */
 	assert_int_equal(f->n_proposed, STORE_SESSIONS_MAX - 2);
 }
 
 /* ---- Not leading ------------------------------------------------------ */
 
-static void who_does_not_lead_ends_nothing(void **state)
+static void a_follower_does_not_scan(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
 	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
-	liveness_set_leading(&f->liveness, true);
-	liveness_set_leading(&f->liveness, false);
+	session_expiry_set_leading(&f->expiry, true);
+	session_expiry_set_leading(&f->expiry, false);
 	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
-	assert_int_equal(f->looks, 0);
+	assert_int_equal(f->scans, 0);
 }
 
-/* While the pool looked. */
-static void who_led_a_moment_ago_ends_nothing(void **state)
+/* Leadership is lost while the scan is running. */
+static void a_deposed_leader_expires_nothing(void **state)
 {
 	struct fixture *f = *state;
 
@@ -429,13 +423,13 @@ static void who_led_a_moment_ago_ends_nothing(void **state)
 	lead(f);
 	connect_peer(f, 2, false);
 	f->clock_ms += TIMEOUT_MS + 1;
-	ring(f);
-	liveness_set_leading(&f->liveness, false);
+	fire_timer(f);
+	session_expiry_set_leading(&f->expiry, false);
 	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
 	assert_int_equal(f->n_proposed, 0);
 }
 
-static void stopped_while_it_looks_it_ends_nothing(void **state)
+static void stopping_during_a_scan_expires_nothing(void **state)
 {
 	struct fixture *f = *state;
 
@@ -443,29 +437,30 @@ static void stopped_while_it_looks_it_ends_nothing(void **state)
 	lead(f);
 	connect_peer(f, 2, false);
 	f->clock_ms += TIMEOUT_MS + 1;
-	ring(f);
+	fire_timer(f);
 	stop(f);
 	assert_int_equal(f->n_proposed, 0);
-	liveness_set_leading(&f->liveness, false); /* The node says so yet. */
+	/* Harmless after stopping. */
+	session_expiry_set_leading(&f->expiry, false);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(who_is_connected_lives_for_ever),
-		TEST(who_is_silent_for_too_long_loses_the_session),
-		TEST(a_sign_of_life_gives_the_whole_time_again),
-		TEST(who_is_no_peer_is_silent),
-		TEST(it_looks_now_and_then),
-		TEST(a_new_leader_gives_everyone_the_whole_time),
-		TEST(a_new_session_has_the_whole_time),
-		TEST(each_session_of_a_silent_node_ends),
-		TEST(what_was_not_proposed_is_proposed_again),
+		TEST(a_connected_node_keeps_its_session),
+		TEST(a_disconnected_node_loses_its_session),
+		TEST(reconnecting_restarts_the_timeout),
+		TEST(an_unknown_node_counts_as_disconnected),
+		TEST(scans_are_periodic_and_do_not_overlap),
+		TEST(a_new_leader_restarts_all_timeouts),
+		TEST(a_new_session_gets_the_full_timeout),
+		TEST(every_session_of_a_disconnected_node_expires),
+		TEST(a_failed_expiry_is_retried),
 		TEST(sessions_that_cannot_be_read_are_not_ended),
-		TEST(all_sessions_that_there_may_be_are_looked_at),
-		TEST(who_does_not_lead_ends_nothing),
-		TEST(who_led_a_moment_ago_ends_nothing),
-		TEST(stopped_while_it_looks_it_ends_nothing),
+		TEST(a_full_session_table_is_scanned),
+		TEST(a_follower_does_not_scan),
+		TEST(a_deposed_leader_expires_nothing),
+		TEST(stopping_during_a_scan_expires_nothing),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

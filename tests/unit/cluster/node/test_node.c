@@ -366,10 +366,10 @@ static void a_change_cannot_be_withdrawn_after_it_was_made(void **state)
 
 	node_fixture_start(f);
 	set_mkdir(&w, "a");
-	w.proposal.ticket = node_ticket(f->node);
+	w.proposal.request_id = node_ticket(f->node);
 	propose(f, &w);
 	assert_int_equal(finish(&w), 0);
-	node_withdraw(f->node, w.proposal.ticket, true);
+	node_withdraw(f->node, w.proposal.request_id, true);
 	assert_true(exists(f, "a"));
 	assert_int_equal(make_directory(f, "b"), 0);
 }
@@ -426,7 +426,7 @@ static void inode_numbers_of_a_node_are_its_own(void **state)
 	assert_true(second > first + 1);
 }
 
-static void never_called(struct gate *gate, int status)
+static void never_called(struct read_barrier *gate, int status)
 {
 	(void)gate;
 	(void)status;
@@ -436,7 +436,7 @@ static void never_called(struct gate *gate, int status)
 static void a_lone_leader_reads_without_asking(void **state)
 {
 	struct node_fixture *f = *state;
-	struct gate gate = {.cb = never_called};
+	struct read_barrier gate = {.cb = never_called};
 
 	node_fixture_start(f);
 	assert_true(node_gate(f->node, &gate));
@@ -519,13 +519,13 @@ static void append_of_a_newer_version(struct node_fixture *f)
 }
 
 struct waiting_gate {
-	struct gate gate;
+	struct read_barrier gate;
 	struct mutex lock;
 	struct cond cond;
 	int status;
 };
 
-static void gate_answered(struct gate *gate, int status)
+static void gate_answered(struct read_barrier *gate, int status)
 {
 	struct waiting_gate *w = (struct waiting_gate *)gate; /* Its first. */
 

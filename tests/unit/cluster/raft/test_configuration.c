@@ -1,4 +1,7 @@
-/* Configurations come from disk and network: libraft must not see bad ones. */
+/*
+ * Tests encoding, decoding and comparing configurations. They come from the
+ * disk and the network, and malformed ones must not reach libraft.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -18,28 +21,29 @@ struct member {
 	int role;
 };
 
-static struct raft_configuration make(const struct member *members, unsigned n)
+static struct raft_configuration create(const struct member *members,
+					unsigned n)
 {
-	struct raft_configuration made;
+	struct raft_configuration original;
 	unsigned i;
 
-	raft_configuration_init(&made);
+	raft_configuration_init(&original);
 	for (i = 0; i < n; i++) {
 		char address[16] = "127.0.0.1:0";
 
 		address[10] = (char)('0' + members[i].id);
-		assert_int_equal(raft_configuration_add(&made, members[i].id,
-							address,
+		assert_int_equal(raft_configuration_add(&original,
+							members[i].id, address,
 							members[i].role),
 				 0);
 	}
-	return made;
+	return original;
 }
 
 static const struct member three[] = {
 	{1, RAFT_VOTER}, {2, RAFT_VOTER}, {3, RAFT_STANDBY}};
 
-/* The bytes in memory of their own, so that a read beyond them is found. */
+/* Decodes an exact-size copy, so that a sanitizer detects an over-read. */
 static int decode(const uint8_t *bytes, size_t len)
 {
 	struct raft_configuration decoded;
@@ -58,11 +62,11 @@ static int decode(const uint8_t *bytes, size_t len)
 	return rv;
 }
 
-static void what_was_encoded_is_decoded(void **state)
+static void a_configuration_survives_encoding(void **state)
 {
-	struct raft_configuration made = make(three, 3);
+	struct raft_configuration original = create(three, 3);
 	struct raft_configuration again;
-	struct entry *entry = configuration_entry(&made);
+	struct entry *entry = configuration_entry(&original);
 
 	(void)state;
 	assert_int_equal(entry->type, ENTRY_CHANGE);
@@ -74,37 +78,37 @@ static void what_was_encoded_is_decoded(void **state)
 	assert_null(configuration_find(&again, 4));
 	assert_int_equal(configuration_voters(&again), 2);
 	raft_configuration_close(&again);
-	raft_configuration_close(&made);
+	raft_configuration_close(&original);
 	entry_unref(entry);
 }
 
-/* libraft makes them; huffleraft-log(5) and the peers rely on them. */
-static void an_entry_is_these_bytes(void **state)
+/* Pins libraft's encoding, which the log and wire formats depend on. */
+static void the_encoding_is_stable(void **state)
 {
 	static const uint8_t expected[] = {
 		1,                                    /* Version. */
-		2,   0,   0,   0,   0,   0,   0,   0, /* How many. */
+		2,   0,   0,   0,   0,   0,   0,   0, /* Count. */
 		2,   0,   0,   0,   0,   0,   0,   0, /* Id, address, */
 		'1', '2', '7', '.', '0', '.', '0', '.',
 		'1', ':', '2', 0,   1,                /* voter. */
 		3,   0,   0,   0,   0,   0,   0,   0, /* Id, address, */
 		'1', '2', '7', '.', '0', '.', '0', '.',
-		'1', ':', '3', 0,   0,  /* stand-by. */
+		'1', ':', '3', 0,   0,  /* standby. */
 		0,   0,   0,   0,   0}; /* Padding. */
-	struct raft_configuration made = make(three + 1, 2);
-	struct entry *entry = configuration_entry(&made);
+	struct raft_configuration original = create(three + 1, 2);
+	struct entry *entry = configuration_entry(&original);
 
 	(void)state;
 	assert_int_equal(entry->len, sizeof(expected));
 	assert_memory_equal(entry->data, expected, sizeof(expected));
-	raft_configuration_close(&made);
+	raft_configuration_close(&original);
 	entry_unref(entry);
 }
 
-static void bytes_that_are_cut_are_refused(void **state)
+static void truncated_input_is_refused(void **state)
 {
-	struct raft_configuration made = make(three, 3);
-	struct entry *entry = configuration_entry(&made);
+	struct raft_configuration original = create(three, 3);
+	struct entry *entry = configuration_entry(&original);
 	size_t used = 1 + 8 + 3 * (8 + sizeof("127.0.0.1:1") + 1);
 	size_t len;
 
@@ -113,14 +117,14 @@ static void bytes_that_are_cut_are_refused(void **state)
 		assert_int_equal(decode(entry->data, len), -EBADMSG);
 	}
 	assert_int_equal(decode(entry->data, used), 0);
-	raft_configuration_close(&made);
+	raft_configuration_close(&original);
 	entry_unref(entry);
 }
 
-static void no_flipped_bit_does_harm(void **state)
+static void flipped_bits_are_handled_safely(void **state)
 {
-	struct raft_configuration made = make(three, 3);
-	struct entry *entry = configuration_entry(&made);
+	struct raft_configuration original = create(three, 3);
+	struct entry *entry = configuration_entry(&original);
 	size_t at;
 	unsigned bit;
 
@@ -136,15 +140,15 @@ static void no_flipped_bit_does_harm(void **state)
 			entry->data[at] ^= (uint8_t)(1U << bit);
 		}
 	}
-	raft_configuration_close(&made);
+	raft_configuration_close(&original);
 	entry_unref(entry);
 }
 
 static bool is_step(const struct member *from, unsigned from_n,
 		    const struct member *to, unsigned to_n)
 {
-	struct raft_configuration a = make(from, from_n);
-	struct raft_configuration b = make(to, to_n);
+	struct raft_configuration a = create(from, from_n);
+	struct raft_configuration b = create(to, to_n);
 	bool step = configuration_is_single_step(&a, &b);
 
 	raft_configuration_close(&a);
@@ -181,7 +185,7 @@ static void a_step_is_one_member_or_one_role(void **state)
 
 static void addresses_change_alone(void **state)
 {
-	struct raft_configuration made = make(three, 3);
+	struct raft_configuration original = create(three, 3);
 	struct raft_configuration moved;
 	struct raft_configuration both;
 	const char *swapped[] = {"127.0.0.1:2", "127.0.0.1:1", "h:3"};
@@ -190,31 +194,32 @@ static void addresses_change_alone(void **state)
 	const char *old[] = {"127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"};
 
 	(void)state;
-	assert_int_equal(configuration_readdress(&made, twice, &moved),
+	assert_int_equal(configuration_readdress(&original, twice, &moved),
 			 -EEXIST);
-	assert_int_equal(configuration_readdress(&made, empty, &moved),
+	assert_int_equal(configuration_readdress(&original, empty, &moved),
 			 -EINVAL);
-	assert_int_equal(configuration_readdress(&made, swapped, &moved), 0);
+	assert_int_equal(configuration_readdress(&original, swapped, &moved),
+			 0);
 	assert_string_equal(moved.servers[0].address, "127.0.0.1:2");
 	assert_int_equal(moved.servers[2].role, RAFT_STANDBY);
-	assert_true(configuration_is_single_step(&made, &moved));
-	assert_int_equal(configuration_readdress(&made, old, &both), 0);
-	assert_false(configuration_is_single_step(&made, &both));
+	assert_true(configuration_is_single_step(&original, &moved));
+	assert_int_equal(configuration_readdress(&original, old, &both), 0);
+	assert_false(configuration_is_single_step(&original, &both));
 	both.servers[0].role = RAFT_STANDBY;
 	both.servers[2].role = RAFT_VOTER;
 	assert_false(configuration_is_single_step(&moved, &both));
 	raft_configuration_close(&both);
 	raft_configuration_close(&moved);
-	raft_configuration_close(&made);
+	raft_configuration_close(&original);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(what_was_encoded_is_decoded),
-		cmocka_unit_test(an_entry_is_these_bytes),
-		cmocka_unit_test(bytes_that_are_cut_are_refused),
-		cmocka_unit_test(no_flipped_bit_does_harm),
+		cmocka_unit_test(a_configuration_survives_encoding),
+		cmocka_unit_test(the_encoding_is_stable),
+		cmocka_unit_test(truncated_input_is_refused),
+		cmocka_unit_test(flipped_bits_are_handled_safely),
 		cmocka_unit_test(a_step_is_one_member_or_one_role),
 		cmocka_unit_test(addresses_change_alone),
 	};

@@ -1,7 +1,6 @@
 /*
- * Agreement, with fake disks, network and clock; the guards have a test of
- * their own, test_guards.c. (start.c, receive.c and outbox.c have no calls of
- * their own: this is their test as well.)
+ * Tests the consensus object (consensus.c, start.c and receive.c) with fake
+ * disks, network and clock. test_guards.c covers the libraft guards.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -31,9 +30,9 @@ static int tear_down(void **state)
 	return 0;
 }
 
-/* ---- Agreement ---------------------------------------------------------- */
+/* ---- Replication, membership and leadership ----------------------------- */
 
-static void a_lone_voter_leads_at_once_in_a_term_of_its_own(void **state)
+static void a_sole_voter_leads_at_once_in_a_new_term(void **state)
 {
 	struct harness *h = *state;
 	struct consensus_view view;
@@ -51,7 +50,7 @@ static void a_lone_voter_leads_at_once_in_a_term_of_its_own(void **state)
 	assert_int_equal(harness_elect(h), 1);
 }
 
-static void what_a_majority_holds_is_committed(void **state)
+static void a_majority_commits_an_entry(void **state)
 {
 	struct harness *h = *state;
 	uint64_t leader;
@@ -87,13 +86,13 @@ static void nothing_is_committed_without_a_majority(void **state)
 	assert_int_equal(harness_propose(h, leader, 7), 0);
 	harness_run(h, 2000, 0, NULL);
 	assert_int_equal(harness_view(h, leader).commit, before);
-	/* And it noticed that nobody is there. */
+	/* The leader has stepped down for lack of a quorum. */
 	assert_int_not_equal(harness_view(h, leader).role, CONSENSUS_LEADER);
 	assert_int_equal(harness_propose(h, leader, 8), -EAGAIN);
 }
 
-/* Commits travel at once, not with the next heartbeat. */
-static void followers_hear_of_a_commit_at_once(void **state)
+/* The commit index does not wait for the next heartbeat. */
+static void followers_learn_of_a_commit_at_once(void **state)
 {
 	struct harness *h = *state;
 	uint64_t leader;
@@ -107,8 +106,8 @@ static void followers_hear_of_a_commit_at_once(void **state)
 			 h->nodes[leader].committed);
 }
 
-/* One of the two others of a cluster of three; returns which. */
-static uint64_t cut_one_off(struct harness *h, uint64_t leader)
+/* Disconnects one follower of a cluster of three, and returns its id. */
+static uint64_t isolate_follower(struct harness *h, uint64_t leader)
 {
 	uint64_t away = leader % 3 + 1;
 
@@ -117,7 +116,7 @@ static uint64_t cut_one_off(struct harness *h, uint64_t leader)
 	return away;
 }
 
-static void one_that_was_away_is_sent_what_it_lacks(void **state)
+static void a_reconnected_follower_catches_up_from_the_log(void **state)
 {
 	struct harness *h = *state;
 	uint64_t leader;
@@ -126,13 +125,14 @@ static void one_that_was_away_is_sent_what_it_lacks(void **state)
 
 	harness_begin(h, 3, 0);
 	leader = harness_elect(h);
-	away = cut_one_off(h, leader);
+	away = isolate_follower(h, leader);
 	for (i = 0; i < 300; i++) {
 		assert_int_equal(harness_propose(h, leader, (uint8_t)i), 0);
 		harness_run(h, 1, 0, NULL);
 	}
-	/* Of most of it the memory is gone: it is read from the disk. */
-	window_trim(&h->nodes[leader].c->window, h->nodes[leader].committed, 0);
+	/* Empty the cache, so that the entries must be fetched from the log. */
+	entry_cache_trim(&h->nodes[leader].c->cache, h->nodes[leader].committed,
+			 0);
 	harness_link(h, leader, away, true);
 	harness_run(h, 1000, 0, NULL);
 	assert_int_equal(h->nodes[away].committed,
@@ -140,12 +140,12 @@ static void one_that_was_away_is_sent_what_it_lacks(void **state)
 	assert_true(h->nodes[away].committed > 300);
 }
 
-/* It has what the log was kept behind: as after a checkpoint of that index. */
-static void who_has_all_before_the_log_goes_on_with_it(void **state)
+/* The follower's log ends just before the entries that the leader retains. */
+static void a_follower_at_the_compaction_point_needs_no_snapshot(void **state)
 {
 	struct harness *h = *state;
 	struct harness_node *node;
-	uint64_t forget;
+	uint64_t compact_to;
 	uint64_t away;
 	uint64_t has;
 	int i;
@@ -153,7 +153,7 @@ static void who_has_all_before_the_log_goes_on_with_it(void **state)
 	harness_begin(h, 3, 0);
 	node = &h->nodes[harness_elect(h)];
 	harness_run(h, 100, 0, NULL);
-	away = cut_one_off(h, node->id);
+	away = isolate_follower(h, node->id);
 	has = harness_view(h, away).last;
 	for (i = 0; i < 300; i++) {
 		assert_int_equal(harness_propose(h, node->id, (uint8_t)i), 0);
@@ -161,28 +161,28 @@ static void who_has_all_before_the_log_goes_on_with_it(void **state)
 	}
 	assert_int_equal(consensus_compact(node->c, node->committed,
 					   (unsigned)(node->committed - has),
-					   &forget, h->now_ms),
+					   &compact_to, h->now_ms),
 			 0);
-	node->log_first = forget + 1;
+	node->log_first = compact_to + 1;
 	harness_link(h, node->id, away, true);
 	harness_run(h, 1000, 0, NULL);
-	assert_int_equal(node->checkpoints, 0);
+	assert_int_equal(node->snapshot_requests, 0);
 	assert_true(h->nodes[away].committed > 300);
 }
 
-/* The first one may have been broken off, and much was written since. */
-static void who_still_lacks_a_checkpoint_is_soon_sent_another(void **state)
+/* The first transfer may have failed, and the log has grown since. */
+static void a_missing_snapshot_is_requested_again(void **state)
 {
 	struct harness *h = *state;
 	struct harness_node *node;
 	unsigned asked;
-	uint64_t forget;
+	uint64_t compact_to;
 	uint64_t away;
 	int i;
 
 	harness_begin(h, 3, 0);
 	node = &h->nodes[harness_elect(h)];
-	away = cut_one_off(h, node->id);
+	away = isolate_follower(h, node->id);
 	for (i = 0; i < 20; i++) {
 		assert_int_equal(harness_propose(h, node->id, (uint8_t)i), 0);
 		harness_run(h, 10, 0, NULL);
@@ -190,26 +190,26 @@ static void who_still_lacks_a_checkpoint_is_soon_sent_another(void **state)
 			continue;
 		}
 		assert_int_equal(consensus_compact(node->c, node->committed, 1,
-						   &forget, h->now_ms),
+						   &compact_to, h->now_ms),
 				 0);
-		node->log_first = forget + 1;
-		asked = node->checkpoints;
+		node->log_first = compact_to + 1;
+		asked = node->snapshot_requests;
 		harness_link(h, node->id, away, true);
 		harness_run(h, 2000, 0, NULL);
-		assert_true(node->checkpoints > asked);
+		assert_true(node->snapshot_requests > asked);
 	}
 }
 
-static void a_vote_that_cannot_be_saved_is_the_end(void **state)
+static void failing_to_save_a_vote_is_fatal(void **state)
 {
 	struct harness *h = *state;
 	unsigned sent;
 
 	harness_begin(h, 3, 0);
-	h->nodes[1].no_vote = true;
+	h->nodes[1].vote_fails = true;
 	sent = h->nodes[1].sent;
 	h->now_ms = h->nodes[1].armed_at_ms;
-	/* Pre-votes need no disk; a vote of another's does. */
+	/* A real vote must be saved; a pre-vote would not be. */
 	{
 		struct raft_message m = {
 			.type = RAFT_REQUEST_VOTE,
@@ -258,7 +258,10 @@ static void replaced_entries_are_not_reported_durable(void **state)
 			    new);
 	view = harness_view(h, 1);
 	assert_int_equal(view.last, 3);
-	/* The first append alone is durable: 2 stands, 3 and 4 do not. */
+	/*
+	 * Only the first append is durable, and its entries 3 and 4 are
+	 * replaced.
+	 */
 	assert_int_equal(consensus_persisted(h->nodes[1].c, 1, 4, h->now_ms),
 			 0);
 	assert_int_equal(harness_view(h, 1).stored, 2);
@@ -267,8 +270,8 @@ static void replaced_entries_are_not_reported_durable(void **state)
 	assert_int_equal(harness_view(h, 1).stored, 3);
 }
 
-/* It may be a member that we have not heard of yet. */
-static void who_is_unknown_is_listened_to(void **state)
+/* The sender may be a member of a configuration that has not arrived yet. */
+static void messages_from_non_members_are_handled(void **state)
 {
 	struct harness *h = *state;
 	const struct raft_append_entries m = {
@@ -288,7 +291,7 @@ static void who_is_unknown_is_listened_to(void **state)
 	assert_int_equal(h->nodes[1].last_sent.server_id, 4);
 }
 
-static void impossible_messages_are_dropped(void **state)
+static void invalid_messages_are_dropped(void **state)
 {
 	struct harness *h = *state;
 	struct entry *entries[2];
@@ -305,13 +308,13 @@ static void impossible_messages_are_dropped(void **state)
 	entries[1] = harness_command(4, 5); /* A gap. */
 	harness_send_append(h, 2, 1, m, entries);
 	entries[0] = harness_command(2, 5);
-	entries[1] = harness_command(3, 4); /* Terms go down. */
+	entries[1] = harness_command(3, 4); /* A decreasing term. */
 	harness_send_append(h, 2, 1, m, entries);
-	entries[0] = harness_command(2, 6); /* Newer than its leader. */
+	entries[0] = harness_command(2, 6); /* A term above the leader's. */
 	entries[1] = harness_command(3, 6);
 	harness_send_append(h, 2, 1, m, entries);
 	entries[0] = harness_change(2, 5, 3, RAFT_VOTER);
-	entries[0]->len -= 8; /* Members that do not decode. */
+	entries[0]->len -= 8; /* A configuration that does not decode. */
 	entries[1] = harness_command(3, 5);
 	harness_send_append(h, 2, 1, m, entries);
 	m.n_entries = 0;
@@ -323,10 +326,10 @@ static void impossible_messages_are_dropped(void **state)
 }
 
 /*
- * Checkpoints travel beside the core: while it installs one it rejects entries
- * that it had acknowledged (guard N).
+ * Snapshots bypass libraft, because during an installation it rejects entries
+ * that it has already acknowledged.
  */
-static void the_core_installs_nothing(void **state)
+static void install_snapshot_is_dropped(void **state)
 {
 	struct harness *h = *state;
 	struct raft_message m = {
@@ -346,8 +349,8 @@ static void the_core_installs_nothing(void **state)
 	assert_int_not_equal(harness_view(h, 1).term, 5);
 }
 
-/* With a threshold the core cannot begin to lead on a full disk (guard O). */
-static void the_core_does_not_ask_for_space(void **state)
+/* With a capacity threshold, winning an election fails on full disks. */
+static void libraft_has_no_capacity_threshold(void **state)
 {
 	struct harness *h = *state;
 
@@ -355,7 +358,7 @@ static void the_core_does_not_ask_for_space(void **state)
 	assert_int_equal(h->nodes[1].c->raft.capacity_threshold, 0);
 }
 
-static void a_start_that_cannot_be_is_refused(void **state)
+static void inconsistent_durable_state_is_refused(void **state)
 {
 	struct harness *h = *state;
 	struct harness_node *node;
@@ -366,15 +369,15 @@ static void a_start_that_cannot_be_is_refused(void **state)
 	harness_run(h, 5, 0, NULL);
 	harness_crash(h, 1);
 	node = &h->nodes[1];
-	node->term--; /* A vote that was put back. */
+	node->term--; /* An outdated vote file. */
 	node->log[node->log_last]->term++;
 	assert_int_equal(harness_start(h, 1), -EBADMSG);
 	node->term++;
 	node->log[node->log_last]->term--;
-	node->applied_term++; /* A database of another log. */
+	node->applied_term++; /* A database that belongs to another log. */
 	assert_int_equal(harness_start(h, 1), -EBADMSG);
 	node->applied_term--;
-	node->log_last--; /* A log that lost its end. */
+	node->log_last--; /* A truncated log. */
 	assert_int_equal(harness_start(h, 1), -EBADMSG);
 	node->log_last++;
 	node->members->data[0]++;
@@ -383,7 +386,7 @@ static void a_start_that_cannot_be_is_refused(void **state)
 	assert_int_equal(harness_start(h, 1), 0);
 }
 
-static void members_come_one_by_one_and_go(void **state)
+static void members_change_one_at_a_time(void **state)
 {
 	struct harness *h = *state;
 	struct consensus *c;
@@ -399,7 +402,7 @@ static void members_come_one_by_one_and_go(void **state)
 	assert_int_equal(consensus_add(c, 4, "x", h->now_ms), -EEXIST);
 	assert_int_equal(consensus_add(c, 5, "a4", h->now_ms), -EEXIST);
 	assert_int_equal(consensus_add(c, 5, "", h->now_ms), -EINVAL);
-	/* It has nothing yet. */
+	/* The standby has not caught up. */
 	assert_int_equal(consensus_promote(c, 4, h->now_ms), -EBUSY);
 	assert_int_equal(consensus_remove(c, 9, h->now_ms), -ENOENT);
 	assert_int_equal(consensus_remove(c, 4, h->now_ms), 0);
@@ -407,7 +410,7 @@ static void members_come_one_by_one_and_go(void **state)
 	assert_int_equal(harness_view(h, leader).n_members, 3);
 }
 
-/* A leader that is the only voter, and a standby. Returns the leader. */
+/* Starts a cluster of one voter and one standby, and returns the voter. */
 static uint64_t begin_with_standby(struct harness *h, uint64_t *standby)
 {
 	struct consensus *c;
@@ -424,8 +427,8 @@ static uint64_t begin_with_standby(struct harness *h, uint64_t *standby)
 	return leader;
 }
 
-/* It had all of the log. Made a voter, it would take the majority with it. */
-static void a_standby_that_is_gone_gets_no_vote(void **state)
+/* The standby has the whole log, but promoting it would lose the quorum. */
+static void a_disconnected_standby_is_not_promoted(void **state)
 {
 	struct harness *h = *state;
 	uint64_t standby;
@@ -438,7 +441,7 @@ static void a_standby_that_is_gone_gets_no_vote(void **state)
 	assert_int_equal(consensus_promote(c, standby, h->now_ms), 0);
 }
 
-/* What was written last is always on its way to it. */
+/* The newest entry is always still in flight to the standby. */
 static void a_standby_catches_up_under_load(void **state)
 {
 	struct harness *h = *state;
@@ -456,7 +459,7 @@ static void a_standby_catches_up_under_load(void **state)
 	assert_int_equal(rv, 0);
 }
 
-static void no_more_than_nine_vote(void **state)
+static void voters_are_limited_to_nine(void **state)
 {
 	struct harness *h = *state;
 	struct consensus *c;
@@ -471,11 +474,11 @@ static void no_more_than_nine_vote(void **state)
 	assert_int_equal(consensus_promote(c, 10, h->now_ms), -EMLINK);
 	assert_int_equal(consensus_remove(c, leader % 9 + 1, h->now_ms), 0);
 	harness_run(h, 20, 0, NULL);
-	/* Now it is only that it has nothing yet. */
+	/* The limit no longer applies, but the standby has not caught up. */
 	assert_int_equal(consensus_promote(c, 10, h->now_ms), -EBUSY);
 }
 
-/* The members stay who they are: what was replicated to them counts. */
+/* The members keep their identity, and so their match indexes. */
 static void members_may_get_other_addresses(void **state)
 {
 	const char *moved[] = {"new1", "a3", "a2"};
@@ -510,64 +513,66 @@ static void members_may_get_other_addresses(void **state)
 	for (id = 0; id < 3; id++) {
 		assert_int_equal(view.members[id].match, view.last);
 	}
-	/* The new list is what a start finds. */
+	/* The new addresses survive a restart. */
 	harness_crash(h, 2);
 	assert_int_equal(harness_start(h, 2), 0);
 	assert_string_equal(harness_view(h, 2).members[0].address, "new1");
 }
 
-static void leadership_can_be_handed_over(void **state)
+static void leadership_can_be_transferred(void **state)
 {
 	struct harness *h = *state;
 	uint64_t leader;
-	uint64_t heir;
+	uint64_t transferee;
 
 	harness_begin(h, 3, 0);
 	leader = harness_elect(h);
-	heir = leader % 3 + 1;
+	transferee = leader % 3 + 1;
 	harness_run(h, 20, 0, NULL);
 	assert_int_equal(
-		consensus_transfer(h->nodes[leader].c, heir, h->now_ms), 0);
+		consensus_transfer(h->nodes[leader].c, transferee, h->now_ms),
+		0);
 	harness_run(h, 100, 0, NULL);
-	assert_int_equal(harness_elect(h), heir);
+	assert_int_equal(harness_elect(h), transferee);
 }
 
-/* To one that does not get on with the last entry. Returns who leads. */
-static uint64_t hand_over_to_slow(struct harness *h)
+/* Starts a transfer to a voter with a stalled disk. Returns the leader. */
+static uint64_t transfer_to_slow_voter(struct harness *h)
 {
 	uint64_t leader;
-	uint64_t heir;
+	uint64_t transferee;
 
 	harness_begin(h, 3, 0);
 	leader = harness_elect(h);
-	heir = leader % 3 + 1;
+	transferee = leader % 3 + 1;
 	harness_run(h, 20, 0, NULL);
-	h->nodes[heir].slow_disk = true;
+	h->nodes[transferee].slow_disk = true;
 	assert_int_equal(harness_propose(h, leader, 1), 0);
 	assert_int_equal(
-		consensus_transfer(h->nodes[leader].c, heir, h->now_ms), 0);
+		consensus_transfer(h->nodes[leader].c, transferee, h->now_ms),
+		0);
 	return leader;
 }
 
-/* Asked to stand for election without them, it would not. */
-static void the_heir_gets_all_entries_first(void **state)
+/* A transferee that lacks entries would ignore TimeoutNow. */
+static void the_transferee_gets_all_entries_first(void **state)
 {
 	struct harness *h = *state;
-	uint64_t leader = hand_over_to_slow(h);
-	uint64_t heir = leader % 3 + 1;
+	uint64_t leader = transfer_to_slow_voter(h);
+	uint64_t transferee = leader % 3 + 1;
 
 	harness_run(h, 20, 0, NULL);
 	assert_int_equal(harness_propose(h, leader, 2), -EAGAIN);
 	assert_int_equal(harness_leader(h), leader);
-	h->nodes[heir].slow_disk = false;
+	h->nodes[transferee].slow_disk = false;
 	harness_run(h, 20, 0, NULL);
-	assert_int_equal(harness_leader(h), heir);
+	assert_int_equal(harness_leader(h), transferee);
 }
 
-static void an_heir_that_never_gets_them_is_given_up(void **state)
+static void a_stalled_transfer_times_out(void **state)
 {
 	struct harness *h = *state;
-	uint64_t leader = hand_over_to_slow(h);
+	uint64_t leader = transfer_to_slow_voter(h);
 
 	harness_run(h, 1000, 0, NULL);
 	assert_int_equal(harness_leader(h), leader);
@@ -577,48 +582,50 @@ static void an_heir_that_never_gets_them_is_given_up(void **state)
 		-ENOENT);
 }
 
-/* Nothing was written since one went: to the core it looks up to date. */
-static void leadership_goes_to_one_that_is_there(void **state)
+/* In an idle cluster a disconnected voter looks up to date to libraft. */
+static void leadership_goes_to_a_connected_voter(void **state)
 {
 	struct harness *h = *state;
 	uint64_t leader;
-	uint64_t there;
+	uint64_t reachable;
 	uint64_t id;
 
 	harness_begin(h, 5, 0);
 	leader = harness_elect(h);
-	there = leader % 5 + 1;
+	reachable = leader % 5 + 1;
 	harness_run(h, 20, 0, NULL);
 	for (id = 1; id <= 5; id++) {
-		if (id != leader && id != there) {
+		if (id != leader && id != reachable) {
 			harness_link(h, leader, id, false);
 		}
 	}
-	assert_int_equal(consensus_transfer(h->nodes[there].c, 0, h->now_ms),
-			 -EAGAIN);
+	assert_int_equal(
+		consensus_transfer(h->nodes[reachable].c, 0, h->now_ms),
+		-EAGAIN);
 	assert_int_equal(consensus_transfer(h->nodes[leader].c, 0, h->now_ms),
 			 0);
 	assert_int_equal(h->nodes[leader].last_sent.type, RAFT_TIMEOUT_NOW);
-	assert_int_equal(h->nodes[leader].last_sent.server_id, there);
+	assert_int_equal(h->nodes[leader].last_sent.server_id, reachable);
 	harness_run(h, 100, 0, NULL);
-	assert_int_equal(harness_elect(h), there);
+	assert_int_equal(harness_elect(h), reachable);
 	for (id = 1; id <= 5; id++) {
-		if (id != there) {
-			harness_link(h, there, id, false);
+		if (id != reachable) {
+			harness_link(h, reachable, id, false);
 		}
 	}
-	assert_int_equal(consensus_transfer(h->nodes[there].c, 0, h->now_ms),
-			 -ENOENT);
+	assert_int_equal(
+		consensus_transfer(h->nodes[reachable].c, 0, h->now_ms),
+		-ENOENT);
 }
 
-/* ---- At random ---------------------------------------------------------- */
+/* ---- Random faults ------------------------------------------------------ */
 
 static void one_random_event(struct harness *h, unsigned *random)
 {
 	uint64_t id = 1 + (uint64_t)(unsigned)rand_r(random) % h->n;
 	uint64_t other = id % h->n + 1;
 	struct harness_node *node = &h->nodes[id];
-	uint64_t forget;
+	uint64_t compact_to;
 
 	switch (rand_r(random) % 20) {
 	case 0:
@@ -640,10 +647,10 @@ static void one_random_event(struct harness *h, unsigned *random)
 		break;
 	case 7:
 		if (node->c != NULL && node->committed > 10 &&
-		    consensus_compact(node->c, node->committed, 40, &forget,
+		    consensus_compact(node->c, node->committed, 40, &compact_to,
 				      h->now_ms) == 0 &&
-		    forget >= node->log_first) {
-			node->log_first = forget + 1;
+		    compact_to >= node->log_first) {
+			node->log_first = compact_to + 1;
 		}
 		break;
 	default:
@@ -655,8 +662,8 @@ static void one_random_event(struct harness *h, unsigned *random)
 	}
 }
 
-/* Whatever happens, the harness finds no two that differ. */
-static void a_random_life(struct harness *h, unsigned seed)
+/* The harness checks throughout that all nodes commit the same entries. */
+static void run_random_faults(struct harness *h, unsigned seed)
 {
 	unsigned random = seed;
 	unsigned n = seed % 2 == 0 ? 3 : 5;
@@ -683,14 +690,14 @@ static void a_random_life(struct harness *h, unsigned seed)
 	assert_int_equal(harness_propose(h, leader, 1), 0);
 	harness_run(h, 1000, 0, NULL);
 	for (id = 1; id <= n; id++) {
-		if (h->nodes[leader].checkpoints == 0) {
+		if (h->nodes[leader].snapshot_requests == 0) {
 			assert_int_equal(h->nodes[id].committed,
 					 h->nodes[leader].committed);
 		}
 	}
 }
 
-static void random_lives_agree(void **state)
+static void nodes_agree_under_random_faults(void **state)
 {
 	const char *given = getenv("SEED");
 	const char *many = getenv("RUNS");
@@ -699,7 +706,7 @@ static void random_lives_agree(void **state)
 
 	for (; runs > 0; runs--, seed++) {
 		print_message("# seed %u\n", seed);
-		a_random_life(*state, seed);
+		run_random_faults(*state, seed);
 		print_message(
 			"# %llu entries in %llu ms\n",
 			(unsigned long long)harness_view(*state, 1).commit,
@@ -712,30 +719,30 @@ static void random_lives_agree(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(a_lone_voter_leads_at_once_in_a_term_of_its_own),
-		TEST(what_a_majority_holds_is_committed),
+		TEST(a_sole_voter_leads_at_once_in_a_new_term),
+		TEST(a_majority_commits_an_entry),
 		TEST(nothing_is_committed_without_a_majority),
-		TEST(followers_hear_of_a_commit_at_once),
-		TEST(one_that_was_away_is_sent_what_it_lacks),
-		TEST(who_has_all_before_the_log_goes_on_with_it),
-		TEST(who_still_lacks_a_checkpoint_is_soon_sent_another),
-		TEST(a_vote_that_cannot_be_saved_is_the_end),
+		TEST(followers_learn_of_a_commit_at_once),
+		TEST(a_reconnected_follower_catches_up_from_the_log),
+		TEST(a_follower_at_the_compaction_point_needs_no_snapshot),
+		TEST(a_missing_snapshot_is_requested_again),
+		TEST(failing_to_save_a_vote_is_fatal),
 		TEST(replaced_entries_are_not_reported_durable),
-		TEST(who_is_unknown_is_listened_to),
-		TEST(impossible_messages_are_dropped),
-		TEST(the_core_installs_nothing),
-		TEST(the_core_does_not_ask_for_space),
-		TEST(a_start_that_cannot_be_is_refused),
-		TEST(members_come_one_by_one_and_go),
-		TEST(a_standby_that_is_gone_gets_no_vote),
+		TEST(messages_from_non_members_are_handled),
+		TEST(invalid_messages_are_dropped),
+		TEST(install_snapshot_is_dropped),
+		TEST(libraft_has_no_capacity_threshold),
+		TEST(inconsistent_durable_state_is_refused),
+		TEST(members_change_one_at_a_time),
+		TEST(a_disconnected_standby_is_not_promoted),
 		TEST(a_standby_catches_up_under_load),
-		TEST(no_more_than_nine_vote),
+		TEST(voters_are_limited_to_nine),
 		TEST(members_may_get_other_addresses),
-		TEST(leadership_can_be_handed_over),
-		TEST(the_heir_gets_all_entries_first),
-		TEST(an_heir_that_never_gets_them_is_given_up),
-		TEST(leadership_goes_to_one_that_is_there),
-		TEST(random_lives_agree),
+		TEST(leadership_can_be_transferred),
+		TEST(the_transferee_gets_all_entries_first),
+		TEST(a_stalled_transfer_times_out),
+		TEST(leadership_goes_to_a_connected_voter),
+		TEST(nodes_agree_under_random_faults),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,3 +1,6 @@
+/*
+ * Tests growing, truncating and trimming the cache of log entries.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -12,80 +15,80 @@
 
 static int set_up(void **state)
 {
-	struct window *window = check_calloc(1, sizeof(*window));
+	struct entry_cache *cache = check_calloc(1, sizeof(*cache));
 
-	window_init(window, 5);
-	*state = window;
+	entry_cache_init(cache, 5);
+	*state = cache;
 	return 0;
 }
 
 static int tear_down(void **state)
 {
-	window_fini(*state);
+	entry_cache_fini(*state);
 	free(*state);
 	return 0;
 }
 
-static void push(struct window *window, uint64_t index, uint32_t len)
+static void push(struct entry_cache *cache, uint64_t index, uint32_t len)
 {
 	struct entry *entry = entry_new(ENTRY_COMMAND, len);
 
 	entry->index = index;
-	window_push(window, entry);
+	entry_cache_push(cache, entry);
 	entry_unref(entry);
 }
 
-static void it_grows_and_keeps_the_order(void **state)
+static void growing_keeps_the_order(void **state)
 {
-	struct window *window = *state;
+	struct entry_cache *cache = *state;
 	uint64_t index;
 
-	assert_int_equal(window_last(window), 4);
+	assert_int_equal(entry_cache_last(cache), 4);
 	for (index = 5; index < 1000; index++) {
-		push(window, index, 1);
+		push(cache, index, 1);
 	}
-	assert_int_equal(window_last(window), 999);
+	assert_int_equal(entry_cache_last(cache), 999);
 	for (index = 5; index < 1000; index++) {
-		assert_int_equal(window_get(window, index)->index, index);
+		assert_int_equal(entry_cache_get(cache, index)->index, index);
 	}
-	assert_null(window_get(window, 4));
-	assert_null(window_get(window, 1000));
+	assert_null(entry_cache_get(cache, 4));
+	assert_null(entry_cache_get(cache, 1000));
 }
 
 static void the_end_can_be_replaced(void **state)
 {
-	struct window *window = *state;
+	struct entry_cache *cache = *state;
 	uint64_t index;
 
 	for (index = 5; index < 20; index++) {
-		push(window, index, 1);
+		push(cache, index, 1);
 	}
-	window_truncate(window, 10);
-	assert_int_equal(window_last(window), 9);
-	assert_null(window_get(window, 10));
-	push(window, 10, 2);
-	assert_int_equal(window_get(window, 10)->len, 2);
-	window_truncate(window, 5);
-	assert_int_equal(window_last(window), 4);
-	assert_int_equal(window->bytes, 0);
+	entry_cache_truncate(cache, 10);
+	assert_int_equal(entry_cache_last(cache), 9);
+	assert_null(entry_cache_get(cache, 10));
+	push(cache, 10, 2);
+	assert_int_equal(entry_cache_get(cache, 10)->len, 2);
+	entry_cache_truncate(cache, 5);
+	assert_int_equal(entry_cache_last(cache), 4);
+	assert_int_equal(cache->bytes, 0);
 }
 
-static void the_oldest_go_when_there_are_too_many_bytes(void **state)
+static void trimming_drops_the_oldest_entries(void **state)
 {
-	struct window *window = *state;
+	struct entry_cache *cache = *state;
 	uint64_t index;
 
 	for (index = 5; index < 25; index++) {
-		push(window, index, 1000);
+		push(cache, index, 1000);
 	}
-	window_trim(window, 20, 10 * (1000 + sizeof(struct entry)));
-	assert_null(window_get(window, 14));
-	assert_non_null(window_get(window, 15));
-	window_trim(window, 20, 0); /* But none that is still needed. */
-	assert_null(window_get(window, 20));
-	assert_non_null(window_get(window, 21));
-	push(window, 25, 1);
-	assert_int_equal(window_last(window), 25);
+	entry_cache_trim(cache, 20, 10 * (1000 + sizeof(struct entry)));
+	assert_null(entry_cache_get(cache, 14));
+	assert_non_null(entry_cache_get(cache, 15));
+	entry_cache_trim(cache, 20, 0); /* Later entries stay. */
+	assert_null(entry_cache_get(cache, 20));
+	assert_non_null(entry_cache_get(cache, 21));
+	push(cache, 25, 1);
+	assert_int_equal(entry_cache_last(cache), 25);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -93,9 +96,9 @@ static void the_oldest_go_when_there_are_too_many_bytes(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(it_grows_and_keeps_the_order),
+		TEST(growing_keeps_the_order),
 		TEST(the_end_can_be_replaced),
-		TEST(the_oldest_go_when_there_are_too_many_bytes),
+		TEST(trimming_drops_the_oldest_entries),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

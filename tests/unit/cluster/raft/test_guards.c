@@ -1,7 +1,7 @@
 /*
- * What each guard of the consensus core is for. Each scenario runs twice: with
- * the guard, where no harm is done, and without it, where the harm has to show:
- * a guard that nothing needs would fail its test.
+ * Shows that each libraft guard is needed (docs/libraft.md). Each scenario runs
+ * twice: with all guards, where the bug must not appear, and without one guard,
+ * where it must. A guard that has become unnecessary therefore fails its test.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -33,7 +33,7 @@ static int tear_down(void **state)
 
 /* ---- Guards ------------------------------------------------------------- */
 
-/* True if the harm was done. */
+/* Returns true if the bug appeared. */
 typedef bool (*scenario)(struct harness *h, unsigned guards_off);
 
 static void needs_guard(void **state, scenario run, unsigned guard)
@@ -42,8 +42,8 @@ static void needs_guard(void **state, scenario run, unsigned guard)
 	assert_true(run(*state, guard));
 }
 
-/* A change of members before anything of this term is committed. */
-static bool change_in_an_unproved_term(struct harness *h, unsigned guards_off)
+/* A new leader accepts a CHANGE before it has committed in its term. */
+static bool change_before_first_commit(struct harness *h, unsigned guards_off)
 {
 	uint64_t leader = 0;
 	unsigned id;
@@ -64,12 +64,13 @@ static bool change_in_an_unproved_term(struct harness *h, unsigned guards_off)
 	return consensus_add(h->nodes[leader].c, 4, "a4", h->now_ms) == 0;
 }
 
-static void guard_a(void **state)
+static void guard_change_after_commit(void **state)
 {
-	needs_guard(state, change_in_an_unproved_term, CONSENSUS_GUARD_A);
+	needs_guard(state, change_before_first_commit,
+		    GUARD_CHANGE_AFTER_COMMIT);
 }
 
-/* One member swapped for another, which has nothing at all. */
+/* A member that replaces another in one CHANGE inherits its match index. */
 static bool swapped_member_inherits(struct harness *h, unsigned guards_off)
 {
 	struct raft_configuration members;
@@ -93,23 +94,23 @@ static bool swapped_member_inherits(struct harness *h, unsigned guards_off)
 					 view.members[i].address, RAFT_VOTER),
 				 0);
 	}
-	rv = change_members(h->nodes[leader].c, &members, h->now_ms);
+	rv = consensus_submit_change(h->nodes[leader].c, &members, h->now_ms);
 	view = harness_view(h, leader);
 	for (i = 0; rv == 0 && i < view.n_members; i++) {
 		if (view.members[i].id == 9 && view.members[i].match > 0) {
-			return true; /* It is said to hold all of the log. */
+			return true; /* The new member has no entries. */
 		}
 	}
 	assert_int_equal(rv, -EINVAL);
 	return false;
 }
 
-static void guard_b(void **state)
+static void guard_single_change(void **state)
 {
-	needs_guard(state, swapped_member_inherits, CONSENSUS_GUARD_B);
+	needs_guard(state, swapped_member_inherits, GUARD_SINGLE_CHANGE);
 }
 
-/* A follower takes a CHANGE for one at another index. */
+/* A follower records a CHANGE at the wrong index if it is not first. */
 static bool change_behind_others(struct harness *h, unsigned guards_off)
 {
 	struct entry *entries[3];
@@ -132,16 +133,16 @@ static bool change_behind_others(struct harness *h, unsigned guards_off)
 							 .leader_commit = 4},
 			    NULL);
 	assert_int_equal(h->nodes[1].committed, 4);
-	/* Uncommitted for ever: it will refuse every change when it leads. */
+	/* The CHANGE stays uncommitted, which blocks every later one. */
 	return h->nodes[1].c->raft.configuration_uncommitted_index != 0;
 }
 
-static void guard_c(void **state)
+static void guard_change_first(void **state)
 {
-	needs_guard(state, change_behind_others, CONSENSUS_GUARD_C);
+	needs_guard(state, change_behind_others, GUARD_CHANGE_FIRST);
 }
 
-/* The sender, too, puts a CHANGE first. */
+/* The leader sends a CHANGE behind other entries. */
 static bool change_is_sent_behind_others(struct harness *h, unsigned guards_off)
 {
 	uint64_t leader;
@@ -166,16 +167,16 @@ static bool change_is_sent_behind_others(struct harness *h, unsigned guards_off)
 	return h->nodes[leader].changes_not_first != 0;
 }
 
-static void guard_c_of_the_sender(void **state)
+static void guard_change_first_at_the_sender(void **state)
 {
-	needs_guard(state, change_is_sent_behind_others, CONSENSUS_GUARD_C);
+	needs_guard(state, change_is_sent_behind_others, GUARD_CHANGE_FIRST);
 }
 
-/* A follower that compacted more than the leader knows rejects. */
+/* A follower rejects a message that starts in its compacted log. */
 static bool compacted_follower_rejects(struct harness *h, unsigned guards_off)
 {
 	struct entry *entries[1];
-	uint64_t forget;
+	uint64_t compact_to;
 	uint64_t index;
 
 	harness_begin(h, 3, guards_off);
@@ -193,8 +194,9 @@ static bool compacted_follower_rejects(struct harness *h, unsigned guards_off)
 	}
 	assert_int_equal(h->nodes[1].committed, 10);
 	assert_int_equal(
-		consensus_compact(h->nodes[1].c, 10, 2, &forget, h->now_ms), 0);
-	assert_int_equal(forget, 7);
+		consensus_compact(h->nodes[1].c, 10, 2, &compact_to, h->now_ms),
+		0);
+	assert_int_equal(compact_to, 7);
 	harness_send_append(h, 2, 1,
 			    (struct raft_append_entries){.term = 2,
 							 .prev_log_index = 5,
@@ -206,13 +208,13 @@ static bool compacted_follower_rejects(struct harness *h, unsigned guards_off)
 	return h->nodes[1].last_sent.append_entries_result.rejected != 0;
 }
 
-static void guard_d(void **state)
+static void guard_compacted_prefix(void **state)
 {
-	needs_guard(state, compacted_follower_rejects, CONSENSUS_GUARD_D);
+	needs_guard(state, compacted_follower_rejects, GUARD_COMPACTED_PREFIX);
 }
 
-/* A rejection of an old connection makes the leader begin anew. */
-static bool old_connection_is_heard(struct harness *h, unsigned guards_off)
+/* A message from an old connection takes effect. */
+static bool old_connection_is_accepted(struct harness *h, unsigned guards_off)
 {
 	struct raft_message m = {
 		.type = RAFT_APPEND_ENTRIES,
@@ -230,17 +232,17 @@ static bool old_connection_is_heard(struct harness *h, unsigned guards_off)
 	return harness_view(h, 1).term == 7;
 }
 
-static void guard_d2(void **state)
+static void guard_connection_epoch(void **state)
 {
-	needs_guard(state, old_connection_is_heard, CONSENSUS_GUARD_D2);
+	needs_guard(state, old_connection_is_accepted, GUARD_CONNECTION_EPOCH);
 }
 
 /*
- * A voter that could not be elected is in a higher term than its leader, and
- * rejects whatever that sends; nothing is written that would tell it more. The
- * guards against stale rejections must let this one through.
+ * A voter that lost an election is in a higher term than the leader and rejects
+ * its messages. In an idle cluster that rejection looks stale, but it must
+ * still reach libraft and depose the leader.
  */
-static void rejection_of_a_higher_term_is_heard(void **state)
+static void rejection_with_a_higher_term_deposes_the_leader(void **state)
 {
 	struct harness *h = *state;
 	struct raft_message m = {
@@ -273,7 +275,7 @@ static void rejection_of_a_higher_term_is_heard(void **state)
 			 m.append_entries_result.term);
 }
 
-/* A CHANGE that is refused leaves the command before it in the core. */
+/* A refused batch leaves the command before its CHANGE in libraft's log. */
 static bool refused_entry_stays(struct harness *h, unsigned guards_off)
 {
 	struct entry *both[2];
@@ -294,12 +296,12 @@ static bool refused_entry_stays(struct harness *h, unsigned guards_off)
 	return harness_view(h, leader).last != last;
 }
 
-static void guard_e(void **state)
+static void guard_change_alone(void **state)
 {
-	needs_guard(state, refused_entry_stays, CONSENSUS_GUARD_E);
+	needs_guard(state, refused_entry_stays, GUARD_CHANGE_ALONE);
 }
 
-/* A member that does not replicate any more leaves a timer in the past. */
+/* Demoting a member to spare leaves libraft's timer in the past. */
 static bool spare_spins_the_timer(struct harness *h, unsigned guards_off)
 {
 	struct entry *entry;
@@ -319,12 +321,15 @@ static bool spare_spins_the_timer(struct harness *h, unsigned guards_off)
 	return h->nodes[leader].armed_late > 0;
 }
 
-static void guard_f(void **state)
+static void guard_no_timer_spin(void **state)
 {
-	needs_guard(state, spare_spins_the_timer, CONSENSUS_GUARD_F);
+	needs_guard(state, spare_spins_the_timer, GUARD_NO_TIMER_SPIN);
 }
 
-/* A leader that removes itself leaves the others a term without a vote. */
+/*
+ * A leader removes itself, which lets the remaining voter lead the same term
+ * without an election.
+ */
 static bool leader_removes_itself(struct harness *h, unsigned guards_off)
 {
 	uint64_t leader;
@@ -335,17 +340,17 @@ static bool leader_removes_itself(struct harness *h, unsigned guards_off)
 	return consensus_remove(h->nodes[leader].c, leader, h->now_ms) == 0;
 }
 
-static void guard_g(void **state)
+static void guard_no_self_removal(void **state)
 {
-	needs_guard(state, leader_removes_itself, CONSENSUS_GUARD_G);
+	needs_guard(state, leader_removes_itself, GUARD_NO_SELF_REMOVAL);
 }
 
 /*
- * A lone voter sends an entry to a standby, loses it in a crash, and leads
- * again: in the same term it makes another entry for the same place, and the
- * standby, which has one of that index and term, keeps its own.
+ * A sole voter sends an entry to a standby, loses it in a crash, and leads the
+ * same term again. It then creates a different entry with the same index and
+ * term, and the standby keeps the old one.
  */
-static bool lone_voter_leads_a_term_twice(struct harness *h,
+static bool sole_voter_leads_a_term_twice(struct harness *h,
 					  unsigned guards_off)
 {
 	const struct entry *before;
@@ -381,12 +386,13 @@ static bool lone_voter_leads_a_term_twice(struct harness *h,
 	return after->term == before->term && after->type != before->type;
 }
 
-static void guard_i(void **state)
+static void guard_new_term_at_start(void **state)
 {
-	needs_guard(state, lone_voter_leads_a_term_twice, CONSENSUS_GUARD_I);
+	needs_guard(state, sole_voter_leads_a_term_twice,
+		    GUARD_NEW_TERM_AT_START);
 }
 
-/* Two CHANGEs; the newer is truncated: who are the members? */
+/* The second of two CHANGEs is truncated, and the first is lost with it. */
 static bool forgets_a_committed_change(struct harness *h, unsigned guards_off)
 {
 	struct entry *entries[1];
@@ -399,7 +405,7 @@ static bool forgets_a_committed_change(struct harness *h, unsigned guards_off)
 							 .prev_log_term = 1,
 							 .n_entries = 1},
 			    entries);
-	/* Its leader committed it, and appends the next. */
+	/* The leader has committed that CHANGE and appends the next. */
 	entries[0] = harness_change(3, 2, 5, RAFT_STANDBY);
 	entries[0]->term = 2;
 	harness_send_append(h, 2, 1,
@@ -409,7 +415,7 @@ static bool forgets_a_committed_change(struct harness *h, unsigned guards_off)
 							 .n_entries = 1},
 			    entries);
 	assert_int_equal(harness_view(h, 1).n_members, 5);
-	/* Another leader never had that one. */
+	/* A new leader overwrites the second CHANGE. */
 	entries[0] = harness_command(3, 3);
 	harness_send_append(h, 3, 1,
 			    (struct raft_append_entries){.term = 3,
@@ -420,12 +426,12 @@ static bool forgets_a_committed_change(struct harness *h, unsigned guards_off)
 	return harness_view(h, 1).n_members != 4;
 }
 
-static void guard_k(void **state)
+static void guard_previous_change(void **state)
 {
-	needs_guard(state, forgets_a_committed_change, CONSENSUS_GUARD_K);
+	needs_guard(state, forgets_a_committed_change, GUARD_PREVIOUS_CHANGE);
 }
 
-/* Cuts one off from the others, or connects it. */
+/* Connects a node to all running nodes, or disconnects it from them. */
 static void link_to_all(struct harness *h, uint64_t id, bool up)
 {
 	uint64_t other;
@@ -437,7 +443,7 @@ static void link_to_all(struct harness *h, uint64_t id, bool up)
 	}
 }
 
-/* A standby is made a voter, does not hear of it, and is needed. */
+/* A standby misses its promotion, and then an election needs its vote. */
 static bool new_voter_does_not_vote(struct harness *h, unsigned guards_off)
 {
 	struct consensus *c;
@@ -458,21 +464,21 @@ static bool new_voter_does_not_vote(struct harness *h, unsigned guards_off)
 	assert_false(harness_view(h, leader).changing);
 	harness_crash(h, leader);
 	link_to_all(h, late, true);
-	/* Three of four are enough. */
+	/* The three remaining voters are a quorum of the four. */
 	harness_run(h, 20000, 0, NULL);
 	return harness_leader(h) == 0;
 }
 
-static void guard_j(void **state)
+static void guard_standby_votes(void **state)
 {
-	needs_guard(state, new_voter_does_not_vote, CONSENSUS_GUARD_J);
+	needs_guard(state, new_voter_does_not_vote, GUARD_STANDBY_VOTES);
 }
 
 /*
- * One of two has the longer log, the other the higher term: it refuses its
- * vote for that, and has to say so, for it cannot be elected itself.
+ * Of two voters, one has the longer log and the other the higher term. Neither
+ * can be elected until the first learns that term from a rejected pre-vote.
  */
-static bool higher_term_is_not_told(struct harness *h, unsigned guards_off)
+static bool higher_term_is_never_learnt(struct harness *h, unsigned guards_off)
 {
 	harness_begin(h, 2, guards_off);
 	harness_crash(h, 1);
@@ -486,12 +492,12 @@ static bool higher_term_is_not_told(struct harness *h, unsigned guards_off)
 	return harness_leader(h) == 0;
 }
 
-static void guard_l(void **state)
+static void guard_pre_vote_term(void **state)
 {
-	needs_guard(state, higher_term_is_not_told, CONSENSUS_GUARD_L);
+	needs_guard(state, higher_term_is_never_learnt, GUARD_PRE_VOTE_TERM);
 }
 
-/* To who leads again by now, it must not read as "I have all". */
+/* The reply to a leader of an older term looks like success. */
 static bool old_leader_is_not_refused(struct harness *h, unsigned guards_off)
 {
 	uint64_t leader;
@@ -510,12 +516,12 @@ static bool old_leader_is_not_refused(struct harness *h, unsigned guards_off)
 	return h->nodes[follower].last_sent.append_entries_result.rejected == 0;
 }
 
-static void guard_m(void **state)
+static void guard_reject_old_term(void **state)
 {
-	needs_guard(state, old_leader_is_not_refused, CONSENSUS_GUARD_M);
+	needs_guard(state, old_leader_is_not_refused, GUARD_REJECT_OLD_TERM);
 }
 
-/* A message that ends before what is committed here. */
+/* A message that ends before the follower's commit index lowers it. */
 static bool commit_index_goes_back(struct harness *h, unsigned guards_off)
 {
 	struct entry *entries[3];
@@ -540,14 +546,14 @@ static bool commit_index_goes_back(struct harness *h, unsigned guards_off)
 	return harness_view(h, 1).commit < 4;
 }
 
-static void guard_p(void **state)
+static void guard_commit_monotonic(void **state)
 {
-	needs_guard(state, commit_index_goes_back, CONSENSUS_GUARD_P);
+	needs_guard(state, commit_index_goes_back, GUARD_COMMIT_MONOTONIC);
 }
 
-/* What a member was refused for is a higher term. */
-static void tell_term(struct harness *h, uint64_t from, uint64_t to,
-		      uint64_t term)
+/* Delivers a rejection that carries the given term. */
+static void send_rejection(struct harness *h, uint64_t from, uint64_t to,
+			   uint64_t term)
 {
 	const struct raft_message m = {
 		.type = RAFT_APPEND_ENTRIES_RESULT,
@@ -563,8 +569,9 @@ static void tell_term(struct harness *h, uint64_t from, uint64_t to,
 			 0);
 }
 
-/* A lone voter that hears of another term leads in it without a vote. */
-static bool lone_voter_takes_a_term(struct harness *h, unsigned guards_off)
+/* A deposed sole voter leads the higher term without having voted in it. */
+static bool sole_voter_leads_without_a_vote(struct harness *h,
+					    unsigned guards_off)
 {
 	uint64_t leader;
 	uint64_t other;
@@ -579,49 +586,53 @@ static bool lone_voter_takes_a_term(struct harness *h, unsigned guards_off)
 	harness_run(h, 100, 0, NULL);
 	harness_crash(h, other);
 	term = harness_view(h, leader).term + 5;
-	tell_term(h, other, leader, term);
+	send_rejection(h, other, leader, term);
 	assert_int_equal(harness_view(h, leader).role, CONSENSUS_FOLLOWER);
 	assert_int_equal(harness_elect(h), leader);
 	assert_int_equal(h->nodes[leader].term, harness_view(h, leader).term);
 	return harness_view(h, leader).term == term;
 }
 
-static void guard_q(void **state)
+static void guard_new_term_at_timeout(void **state)
 {
-	needs_guard(state, lone_voter_takes_a_term, CONSENSUS_GUARD_Q);
+	needs_guard(state, sole_voter_leads_without_a_vote,
+		    GUARD_NEW_TERM_AT_TIMEOUT);
 }
 
-/* One that was to lead is cut off, removed, and comes back. */
-static bool heir_deposes_for_ever(struct harness *h, unsigned guards_off)
+/* A transferee is partitioned and removed, returns, and deposes leaders. */
+static bool transferee_keeps_deposing_leaders(struct harness *h,
+					      unsigned guards_off)
 {
 	uint64_t leader;
-	uint64_t heir;
+	uint64_t transferee;
 	uint64_t term;
 
 	harness_begin(h, 4, guards_off);
 	leader = harness_elect(h);
-	heir = leader % 4 + 1;
+	transferee = leader % 4 + 1;
 	harness_run(h, 20, 0, NULL);
 	assert_int_equal(
-		consensus_transfer(h->nodes[leader].c, heir, h->now_ms), 0);
+		consensus_transfer(h->nodes[leader].c, transferee, h->now_ms),
+		0);
 	harness_deliver(h, 0, NULL);
-	assert_int_equal(harness_view(h, heir).role, CONSENSUS_CANDIDATE);
-	link_to_all(h, heir, false);
+	assert_int_equal(harness_view(h, transferee).role, CONSENSUS_CANDIDATE);
+	link_to_all(h, transferee, false);
 	harness_run(h, 1000, 0, NULL);
 	leader = harness_elect(h);
-	assert_int_equal(consensus_remove(h->nodes[leader].c, heir, h->now_ms),
-			 0);
+	assert_int_equal(
+		consensus_remove(h->nodes[leader].c, transferee, h->now_ms), 0);
 	harness_run(h, 1000, 0, NULL);
-	link_to_all(h, heir, true);
+	link_to_all(h, transferee, true);
 	harness_run(h, 1000, 0, NULL);
 	term = harness_view(h, leader).term;
 	harness_run(h, 20000, 0, NULL);
 	return harness_view(h, leader).term > term;
 }
 
-static void guard_x(void **state)
+static void guard_transfer_expires(void **state)
 {
-	needs_guard(state, heir_deposes_for_ever, CONSENSUS_GUARD_X);
+	needs_guard(state, transferee_keeps_deposing_leaders,
+		    GUARD_TRANSFER_EXPIRES);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -629,15 +640,24 @@ static void guard_x(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(guard_a), TEST(guard_b),
-		TEST(guard_c), TEST(guard_c_of_the_sender),
-		TEST(guard_d), TEST(guard_d2),
-		TEST(guard_e), TEST(guard_f),
-		TEST(guard_g), TEST(guard_i),
-		TEST(guard_j), TEST(guard_k),
-		TEST(guard_l), TEST(guard_m),
-		TEST(guard_p), TEST(guard_q),
-		TEST(guard_x), TEST(rejection_of_a_higher_term_is_heard),
+		TEST(guard_change_after_commit),
+		TEST(guard_single_change),
+		TEST(guard_change_first),
+		TEST(guard_change_first_at_the_sender),
+		TEST(guard_compacted_prefix),
+		TEST(guard_connection_epoch),
+		TEST(guard_change_alone),
+		TEST(guard_no_timer_spin),
+		TEST(guard_no_self_removal),
+		TEST(guard_new_term_at_start),
+		TEST(guard_standby_votes),
+		TEST(guard_previous_change),
+		TEST(guard_pre_vote_term),
+		TEST(guard_reject_old_term),
+		TEST(guard_commit_monotonic),
+		TEST(guard_new_term_at_timeout),
+		TEST(guard_transfer_expires),
+		TEST(rejection_with_a_higher_term_deposes_the_leader),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

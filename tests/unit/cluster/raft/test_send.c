@@ -1,6 +1,6 @@
 /*
- * cluster/outbox: messages to peers, of a core whose role and commit index the
- * test says; what goes out and what is fetched is kept.
+ * Tests the send queues of cluster/raft/send.c. The tests set libraft's role
+ * and commit index directly, and record what is sent and fetched.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -21,7 +21,7 @@ enum {
 	EPOCH = 8,
 	ID = 2,
 	SENT_MAX = CONSENSUS_QUEUE_MAX + 16,
-	FIRST = 10, /* That the window holds. */
+	FIRST = 10, /* The first cached index. */
 	HELD = 5,
 	NOW_MS = 5000,
 	LATER_MS,
@@ -45,12 +45,12 @@ struct fixture {
 	uint64_t fetched_first;
 	size_t fetched_n;
 	unsigned fetches;
-	uint64_t checkpoint;
-	bool full; /* What send_it() says of the line. */
+	uint64_t snapshot_needed;
+	bool congested; /* Makes record_send() report congestion. */
 };
 
-static bool send_it(void *ctx, uint64_t peer, const struct raft_message *m,
-		    struct entry *const *entries)
+static bool record_send(void *ctx, uint64_t peer, const struct raft_message *m,
+			struct entry *const *entries)
 {
 	struct fixture *f = ctx;
 	struct sent *s = &f->sent[f->sent_n++];
@@ -64,7 +64,7 @@ static bool send_it(void *ctx, uint64_t peer, const struct raft_message *m,
 		s->n = m->append_entries.n_entries;
 		s->first = s->n > 0 ? entries[0]->index : 0;
 	}
-	return !f->full;
+	return !f->congested;
 }
 
 static void fetch(void *ctx, uint64_t peer, uint64_t first, size_t n)
@@ -77,14 +77,14 @@ static void fetch(void *ctx, uint64_t peer, uint64_t first, size_t n)
 	f->fetched_n = n;
 }
 
-static void checkpoint(void *ctx, uint64_t peer)
+static void snapshot_needed(void *ctx, uint64_t peer)
 {
 	struct fixture *f = ctx;
 
-	f->checkpoint = peer;
+	f->snapshot_needed = peer;
 }
 
-static struct entry *make(enum entry_type type, uint64_t index, uint32_t len)
+static struct entry *create(enum entry_type type, uint64_t index, uint32_t len)
 {
 	struct entry *entry = entry_new(type, len);
 
@@ -96,13 +96,14 @@ static struct entry *make(enum entry_type type, uint64_t index, uint32_t len)
 
 static void push(struct fixture *f, enum entry_type type, uint32_t len)
 {
-	struct entry *entry = make(type, window_last(&f->c.window) + 1, len);
+	struct entry *entry =
+		create(type, entry_cache_last(&f->c.cache) + 1, len);
 
-	window_push(&f->c.window, entry);
+	entry_cache_push(&f->c.cache, entry);
 	entry_unref(entry);
 }
 
-/* It leads, peer ID is connected, the window holds FIRST and some more. */
+/* Sets up a leader with peer ID connected and HELD entries cached. */
 static int set_up(void **state)
 {
 	struct fixture *f = check_calloc(1, sizeof(*f));
@@ -112,9 +113,9 @@ static int set_up(void **state)
 	f->c.config.logger = &f->logger;
 	f->c.config.io = (struct consensus_io){
 		.ctx = f,
-		.send = send_it,
+		.send = record_send,
 		.fetch = fetch,
-		.checkpoint = checkpoint,
+		.snapshot_needed = snapshot_needed,
 	};
 	f->c.raft.state = RAFT_LEADER;
 	f->c.raft.current_term = TERM;
@@ -123,7 +124,7 @@ static int set_up(void **state)
 	assert_int_equal(raft_configuration_add(&f->c.raft.configuration, ID,
 						"h2:1", RAFT_VOTER),
 			 0);
-	window_init(&f->c.window, FIRST);
+	entry_cache_init(&f->c.cache, FIRST);
 	for (i = 0; i < HELD; i++) {
 		push(f, ENTRY_COMMAND, 10);
 	}
@@ -136,14 +137,14 @@ static int tear_down(void **state)
 {
 	struct fixture *f = *state;
 
-	outbox_close(&f->c);
-	window_fini(&f->c.window);
+	send_fini(&f->c);
+	entry_cache_fini(&f->c.cache);
 	raft_configuration_close(&f->c.raft.configuration);
 	free(f);
 	return 0;
 }
 
-/* The core's message: n entries after `prev`. */
+/* Sends libraft's AppendEntries for the n entries after `prev`. */
 static void append(struct fixture *f, uint64_t prev, unsigned n)
 {
 	struct raft_message m = {
@@ -155,10 +156,10 @@ static void append(struct fixture *f, uint64_t prev, unsigned n)
 				   .n_entries = n},
 	};
 
-	outbox_send(&f->c, &m);
+	send_message(&f->c, &m);
 }
 
-/* What was asked for comes: n entries from `first` on. */
+/* Completes the pending fetch with n entries starting at `first`. */
 static void answer_fetch(struct fixture *f, uint64_t first, size_t n)
 {
 	struct entry *entries[HELD];
@@ -166,7 +167,7 @@ static void answer_fetch(struct fixture *f, uint64_t first, size_t n)
 
 	assert_true(n <= HELD);
 	for (i = 0; i < n; i++) {
-		entries[i] = make(ENTRY_COMMAND, first + i, 10);
+		entries[i] = create(ENTRY_COMMAND, first + i, 10);
 	}
 	assert_int_equal(consensus_fetched(&f->c, ID, first, entries, n), 0);
 	for (i = 0; i < n; i++) {
@@ -184,9 +185,9 @@ static void assert_sent(const struct fixture *f, unsigned i, uint64_t first,
 	assert_int_equal(f->sent[i].prev_index, first - 1);
 }
 
-/* ---- Out of memory, and out of the log -------------------------------- */
+/* ---- Cached and fetched entries --------------------------------------- */
 
-static void what_the_window_holds_goes_out_at_once(void **state)
+static void cached_entries_are_sent_at_once(void **state)
 {
 	struct fixture *f = *state;
 
@@ -197,7 +198,7 @@ static void what_the_window_holds_goes_out_at_once(void **state)
 	assert_int_equal(f->fetches, 0);
 }
 
-static void what_it_does_not_hold_is_fetched(void **state)
+static void uncached_entries_are_fetched(void **state)
 {
 	struct fixture *f = *state;
 
@@ -205,7 +206,7 @@ static void what_it_does_not_hold_is_fetched(void **state)
 	assert_int_equal(f->sent_n, 0);
 	assert_int_equal(f->fetched_first, FIRST - 3);
 	assert_int_equal(f->fetched_n, 3);
-	/* In order: this one waits though it could go. */
+	/* This entry is cached, but it must not overtake the others. */
 	append(f, FIRST - 1, 1);
 	assert_int_equal(f->sent_n, 0);
 	answer_fetch(f, FIRST - 3, 3);
@@ -215,8 +216,8 @@ static void what_it_does_not_hold_is_fetched(void **state)
 	assert_int_equal(f->fetches, 1);
 }
 
-/* The log gives as much as it likes; the rest is in the window. */
-static void a_fetch_may_bring_a_part(void **state)
+/* The log may return fewer entries than requested. */
+static void a_partial_fetch_is_continued(void **state)
 {
 	struct fixture *f = *state;
 
@@ -231,7 +232,7 @@ static void a_fetch_may_bring_a_part(void **state)
 	assert_int_equal(f->sent_n, 3);
 }
 
-static void a_fetch_brings_no_more_than_was_asked_for(void **state)
+static void surplus_fetched_entries_are_not_sent(void **state)
 {
 	struct fixture *f = *state;
 
@@ -241,8 +242,8 @@ static void a_fetch_brings_no_more_than_was_asked_for(void **state)
 	assert_sent(f, 0, FIRST - 3, 1);
 }
 
-/* Forgotten meanwhile: the core tries again by itself. */
-static void a_fetch_that_brings_nothing_loses_the_message(void **state)
+/* The entries were compacted in the meantime; libraft will retry. */
+static void an_empty_fetch_drops_the_message(void **state)
 {
 	struct fixture *f = *state;
 
@@ -253,23 +254,24 @@ static void a_fetch_that_brings_nothing_loses_the_message(void **state)
 	assert_sent(f, 0, FIRST, 1);
 }
 
-static void a_fetch_of_something_else_is_not_sent(void **state)
+static void a_fetch_at_the_wrong_index_is_not_sent(void **state)
 {
 	struct fixture *f = *state;
 
 	append(f, FIRST - 4, 3);
 	answer_fetch(f, FIRST - 2, 3);
 	assert_int_equal(f->sent_n, 0);
-	assert_null(outbox_peer(&f->c, ID)->queue);
+	assert_null(send_find_peer(&f->c, ID)->queue);
 }
 
-/* ---- Cutting ---------------------------------------------------------- */
+/* ---- Splitting -------------------------------------------------------- */
 
-static void a_message_is_cut_to_its_size(void **state)
+static void large_messages_are_split(void **state)
 {
 	struct fixture *f = *state;
 
-	push(f, ENTRY_COMMAND, CONSENSUS_MESSAGE_BYTES); /* Alone it may. */
+	/* Oversized, so sent alone. */
+	push(f, ENTRY_COMMAND, CONSENSUS_MESSAGE_BYTES);
 	push(f, ENTRY_COMMAND, CONSENSUS_MESSAGE_BYTES / 2);
 	push(f, ENTRY_COMMAND, CONSENSUS_MESSAGE_BYTES / 4);
 	append(f, FIRST - 1, HELD + 3);
@@ -280,7 +282,7 @@ static void a_message_is_cut_to_its_size(void **state)
 	assert_int_equal(f->sent[2].prev_term, TERM);
 }
 
-/* Guard C: libraft looks for it there only. */
+/* libraft handles a CHANGE correctly only in that position. */
 static void a_change_comes_first_in_its_message(void **state)
 {
 	struct fixture *f = *state;
@@ -292,23 +294,23 @@ static void a_change_comes_first_in_its_message(void **state)
 	assert_sent(f, 0, FIRST, HELD);
 	assert_sent(f, 1, FIRST + HELD, 2);
 	f->sent_n = 0;
-	f->c.config.guards_off = CONSENSUS_GUARD_C;
+	f->c.config.guards_off = GUARD_CHANGE_FIRST;
 	append(f, FIRST - 1, HELD + 2);
 	assert_int_equal(f->sent_n, 1);
 }
 
-/* ---- What is lost ----------------------------------------------------- */
+/* ---- Queueing and dropping -------------------------------------------- */
 
-static void to_a_stranger_nothing_is_sent(void **state)
+static void messages_to_unconnected_peers_are_dropped(void **state)
 {
 	struct fixture *f = *state;
 	const struct raft_message m = {.type = RAFT_REQUEST_VOTE,
 				       .server_id = ID + 1};
 
-	outbox_send(&f->c, &m);
+	send_message(&f->c, &m);
 	assert_int_equal(f->sent_n, 0);
-	assert_null(outbox_peer(&f->c, ID + 1));
-	assert_null(outbox_peer(&f->c, 0)); /* No free slot is a peer. */
+	assert_null(send_find_peer(&f->c, ID + 1));
+	assert_null(send_find_peer(&f->c, 0)); /* A free slot is not a peer. */
 }
 
 static void votes_wait_behind_entries(void **state)
@@ -317,18 +319,18 @@ static void votes_wait_behind_entries(void **state)
 					  .server_id = ID};
 	struct fixture *f = *state;
 
-	outbox_send(&f->c, &vote);
+	send_message(&f->c, &vote);
 	assert_int_equal(f->sent_n, 1);
 	append(f, FIRST - 2, 1);
-	outbox_send(&f->c, &vote);
+	send_message(&f->c, &vote);
 	assert_int_equal(f->sent_n, 1);
 	answer_fetch(f, FIRST - 1, 1);
 	assert_int_equal(f->sent_n, 3);
 	assert_int_equal(f->sent[2].type, RAFT_REQUEST_VOTE);
 }
 
-/* What is in them may have been replaced by the next leader's. */
-static void entries_of_a_leadership_that_is_over_are_lost(void **state)
+/* The next leader may have replaced the entries. */
+static void entries_of_an_earlier_leadership_are_dropped(void **state)
 {
 	struct fixture *f = *state;
 
@@ -341,10 +343,10 @@ static void entries_of_a_leadership_that_is_over_are_lost(void **state)
 	f->c.raft.current_term = TERM + 1;
 	append(f, FIRST - 1, 1);
 	assert_int_equal(f->sent_n, 0);
-	assert_int_equal(outbox_peer(&f->c, ID)->queue_n, 0);
+	assert_int_equal(send_find_peer(&f->c, ID)->queue_n, 0);
 }
 
-static void the_queue_has_an_end(void **state)
+static void the_queue_is_bounded(void **state)
 {
 	struct fixture *f = *state;
 	unsigned i;
@@ -357,8 +359,8 @@ static void the_queue_has_an_end(void **state)
 	assert_int_equal(f->sent_n, CONSENSUS_QUEUE_MAX);
 }
 
-/* Else all that a slow peer lacks would be in memory, once more for each. */
-static void on_a_full_line_everything_waits(void **state)
+/* Otherwise the whole backlog of each slow peer would be held in memory. */
+static void congestion_pauses_the_queue(void **state)
 {
 	const struct raft_message vote = {.type = RAFT_REQUEST_VOTE,
 					  .server_id = ID};
@@ -366,72 +368,73 @@ static void on_a_full_line_everything_waits(void **state)
 
 	push(f, ENTRY_COMMAND, CONSENSUS_MESSAGE_BYTES);
 	push(f, ENTRY_COMMAND, CONSENSUS_MESSAGE_BYTES);
-	f->full = true;
+	f->congested = true;
 	append(f, FIRST + HELD - 1, 2); /* Two messages. */
-	outbox_send(&f->c, &vote);
+	send_message(&f->c, &vote);
 	assert_int_equal(f->sent_n, 1);
 	f->c.raft.commit_index = FIRST + HELD;
 	assert_false(consensus_flush(&f->c, NOW_MS));
 	assert_int_equal(f->sent_n, 1);
 	assert_int_equal(f->fetches, 0);
-	consensus_has_room(&f->c, ID);
+	consensus_peer_writable(&f->c, ID);
 	assert_int_equal(f->sent_n, 2);
 	assert_int_equal(f->sent[1].first, FIRST + HELD + 1);
-	f->full = false;
-	consensus_has_room(&f->c, ID);
+	f->congested = false;
+	consensus_peer_writable(&f->c, ID);
 	assert_int_equal(f->sent_n, 3);
 	assert_int_equal(f->sent[2].type, RAFT_REQUEST_VOTE);
-	consensus_has_room(&f->c, ID + 1); /* It is not connected any more. */
+	consensus_peer_writable(&f->c,
+				ID + 1); /* An unknown peer is ignored. */
 }
 
-/* While it installs a checkpoint it is silent, and the log grows. */
-static void what_is_said_again_is_sent_once(void **state)
+/* A follower that is installing a snapshot is silent while the log grows. */
+static void repeated_messages_are_merged(void **state)
 {
 	struct fixture *f = *state;
 	unsigned n;
 
-	f->full = true;
+	f->congested = true;
 	append(f, FIRST + HELD - 2, 1);
 	for (n = 1; n <= HELD; n++) {
 		append(f, FIRST - 1, n);
 	}
 	assert_int_equal(f->sent_n, 1);
-	f->full = false;
-	consensus_has_room(&f->c, ID);
+	f->congested = false;
+	consensus_peer_writable(&f->c, ID);
 	assert_int_equal(f->sent_n, 2);
 	assert_sent(f, 1, FIRST, HELD);
 }
 
-static void another_connection_gets_nothing_of_the_old_one(void **state)
+static void reconnecting_clears_the_queue(void **state)
 {
 	struct fixture *f = *state;
 
 	append(f, FIRST - 2, 1);
 	consensus_connected(&f->c, ID, EPOCH + 1);
-	answer_fetch(f, FIRST - 1, 1); /* It was for the old one. */
+	answer_fetch(f, FIRST - 1, 1); /* Requested for the old connection. */
 	assert_int_equal(f->sent_n, 0);
 	append(f, FIRST - 1, 1);
 	assert_int_equal(f->sent_n, 1);
 	consensus_connected(&f->c, ID, 0);
 	append(f, FIRST - 1, 1);
 	assert_int_equal(f->sent_n, 1);
-	assert_null(outbox_peer(&f->c, ID));
+	assert_null(send_find_peer(&f->c, ID));
 }
 
-static void there_is_room_for_so_many_peers(void **state)
+static void the_number_of_peers_is_limited(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t id;
 
 	for (id = ID; id < ID + CONSENSUS_PEERS_MAX; id++) {
 		consensus_connected(&f->c, id, EPOCH);
-		assert_non_null(outbox_peer(&f->c, id));
+		assert_non_null(send_find_peer(&f->c, id));
 	}
 	consensus_connected(&f->c, id, EPOCH);
-	assert_null(outbox_peer(&f->c, id));
+	assert_null(send_find_peer(&f->c, id));
 	consensus_connected(&f->c, ID, 0);
 	consensus_connected(&f->c, id, EPOCH);
-	assert_non_null(outbox_peer(&f->c, id));
+	assert_non_null(send_find_peer(&f->c, id));
 }
 
 static void after_a_failure_nothing_goes_out(void **state)
@@ -446,25 +449,25 @@ static void after_a_failure_nothing_goes_out(void **state)
 	assert_int_equal(f->sent_n, 0);
 }
 
-static void a_snapshot_is_a_checkpoint_beside(void **state)
+static void install_snapshot_becomes_a_callback(void **state)
 {
 	struct fixture *f = *state;
 	const struct raft_message m = {.type = RAFT_INSTALL_SNAPSHOT,
 				       .server_id = ID};
 
-	outbox_send(&f->c, &m);
-	assert_int_equal(f->checkpoint, ID);
+	send_message(&f->c, &m);
+	assert_int_equal(f->snapshot_needed, ID);
 	assert_int_equal(f->sent_n, 0);
 }
 
 /* ---- The commit index ------------------------------------------------- */
 
-static void who_was_not_told_of_a_commit_is_told(void **state)
+static void flush_sends_a_new_commit_index(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_false(consensus_flush(&f->c, NOW_MS));
-	assert_int_equal(f->sent_n, 0); /* There is nothing to hang it on. */
+	assert_int_equal(f->sent_n, 0); /* No prev_log_index is known yet. */
 	append(f, FIRST - 1, HELD);
 	f->c.raft.commit_index = FIRST + 2;
 	assert_true(consensus_flush(&f->c, NOW_MS));
@@ -474,12 +477,13 @@ static void who_was_not_told_of_a_commit_is_told(void **state)
 	assert_int_equal(f->sent[1].prev_index, FIRST + HELD - 1);
 	assert_int_equal(f->sent[1].prev_term, TERM);
 	assert_int_equal(f->sent[1].commit, FIRST + 2);
-	assert_false(consensus_flush(&f->c, LATER_MS)); /* Once. */
+	/* It is sent only once. */
+	assert_false(consensus_flush(&f->c, LATER_MS));
 	assert_int_equal(f->sent_n, 2);
 }
 
-/* The next entries tell it, too, if they come at once. */
-static void who_waits_for_nothing_is_told_of_a_commit_later(void **state)
+/* Entries sent in the same millisecond carry the commit index. */
+static void flush_postpones_an_idle_follower(void **state)
 {
 	struct fixture *f = *state;
 
@@ -496,23 +500,24 @@ static void who_waits_for_nothing_is_told_of_a_commit_later(void **state)
 	assert_int_equal(f->sent_n, 3);
 }
 
-static void who_waits_for_it_is_told_of_a_commit_at_once(void **state)
+static void flush_does_not_postpone_a_waiting_follower(void **state)
 {
 	struct fixture *f = *state;
 
 	append(f, FIRST - 1, HELD);
-	consensus_asked(&f->c, ID, NOW_MS);
+	consensus_note_request(&f->c, ID, NOW_MS);
 	f->c.raft.commit_index = FIRST + 1;
 	assert_false(consensus_flush(&f->c, LATER_MS));
 	assert_int_equal(f->sent_n, 2);
 	f->c.raft.commit_index = FIRST + 2;
-	assert_true(consensus_flush(&f->c, NOW_MS + 1000)); /* No more. */
+	/* The request is too old. */
+	assert_true(consensus_flush(&f->c, NOW_MS + 1000));
 	f->c.raft.configuration_committed_index = FIRST + 2;
 	assert_false(consensus_flush(&f->c, NOW_MS + 1000));
 	assert_int_equal(f->sent_n, 3);
 }
 
-static void who_cannot_use_it_is_not_told_of_a_commit(void **state)
+static void flush_skips_peers_that_cannot_use_it(void **state)
 {
 	struct fixture *f = *state;
 
@@ -521,17 +526,18 @@ static void who_cannot_use_it_is_not_told_of_a_commit(void **state)
 	f->c.raft.state = RAFT_FOLLOWER;
 	assert_false(consensus_flush(&f->c, NOW_MS));
 	f->c.raft.state = RAFT_LEADER;
-	f->c.raft.current_term = TERM + 1; /* The anchor is of another term. */
+	/* The last message is of an older term. */
+	f->c.raft.current_term = TERM + 1;
 	assert_false(consensus_flush(&f->c, NOW_MS));
 	f->c.raft.current_term = TERM;
-	append(f, FIRST - 2, 1); /* It is on its way with that. */
+	append(f, FIRST - 2, 1); /* This queued message will carry it. */
 	assert_false(consensus_flush(&f->c, NOW_MS));
 	assert_int_equal(f->sent_n, 1);
 	answer_fetch(f, FIRST - 1, 1);
 	f->c.raft.commit_index = FIRST + 2;
 	raft_configuration_close(&f->c.raft.configuration);
 	raft_configuration_init(&f->c.raft.configuration);
-	assert_false(consensus_flush(&f->c, NOW_MS)); /* No member any more. */
+	assert_false(consensus_flush(&f->c, NOW_MS)); /* No longer a member. */
 	assert_int_equal(f->sent_n, 2);
 }
 
@@ -540,28 +546,28 @@ static void who_cannot_use_it_is_not_told_of_a_commit(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(what_the_window_holds_goes_out_at_once),
-		TEST(what_it_does_not_hold_is_fetched),
-		TEST(a_fetch_may_bring_a_part),
-		TEST(a_fetch_brings_no_more_than_was_asked_for),
-		TEST(a_fetch_that_brings_nothing_loses_the_message),
-		TEST(a_fetch_of_something_else_is_not_sent),
-		TEST(a_message_is_cut_to_its_size),
+		TEST(cached_entries_are_sent_at_once),
+		TEST(uncached_entries_are_fetched),
+		TEST(a_partial_fetch_is_continued),
+		TEST(surplus_fetched_entries_are_not_sent),
+		TEST(an_empty_fetch_drops_the_message),
+		TEST(a_fetch_at_the_wrong_index_is_not_sent),
+		TEST(large_messages_are_split),
 		TEST(a_change_comes_first_in_its_message),
-		TEST(to_a_stranger_nothing_is_sent),
+		TEST(messages_to_unconnected_peers_are_dropped),
 		TEST(votes_wait_behind_entries),
-		TEST(entries_of_a_leadership_that_is_over_are_lost),
-		TEST(the_queue_has_an_end),
-		TEST(on_a_full_line_everything_waits),
-		TEST(what_is_said_again_is_sent_once),
-		TEST(another_connection_gets_nothing_of_the_old_one),
-		TEST(there_is_room_for_so_many_peers),
+		TEST(entries_of_an_earlier_leadership_are_dropped),
+		TEST(the_queue_is_bounded),
+		TEST(congestion_pauses_the_queue),
+		TEST(repeated_messages_are_merged),
+		TEST(reconnecting_clears_the_queue),
+		TEST(the_number_of_peers_is_limited),
 		TEST(after_a_failure_nothing_goes_out),
-		TEST(a_snapshot_is_a_checkpoint_beside),
-		TEST(who_was_not_told_of_a_commit_is_told),
-		TEST(who_waits_for_nothing_is_told_of_a_commit_later),
-		TEST(who_waits_for_it_is_told_of_a_commit_at_once),
-		TEST(who_cannot_use_it_is_not_told_of_a_commit),
+		TEST(install_snapshot_becomes_a_callback),
+		TEST(flush_sends_a_new_commit_index),
+		TEST(flush_postpones_an_idle_follower),
+		TEST(flush_does_not_postpone_a_waiting_follower),
+		TEST(flush_skips_peers_that_cannot_use_it),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -24,7 +24,7 @@ enum { NOT_YET = 1 };
 /* A proposal or a gate that somebody waits for. */
 struct waiting {
 	struct proposal proposal;
-	struct gate gate;
+	struct read_barrier gate;
 	int verdict;
 	_Atomic int status;
 };
@@ -70,9 +70,9 @@ unsigned __wrap_store_pace(struct store *store)
 	return pace;
 }
 
-uint64_t __wrap_propose_waiting(const struct propose *propose);
+uint64_t __wrap_propose_queued_bytes(const struct propose *propose);
 
-uint64_t __wrap_propose_waiting(const struct propose *propose)
+uint64_t __wrap_propose_queued_bytes(const struct propose *propose)
 {
 	(void)propose;
 	return line_bytes;
@@ -126,7 +126,7 @@ static int change(struct node_fixture *f, const char *name)
 	return status != 0 ? status : w.verdict;
 }
 
-static void gated_cb(struct gate *gate, int status)
+static void gated_cb(struct read_barrier *gate, int status)
 {
 	struct waiting *w = CONTAINER_OF(gate, struct waiting, gate);
 
@@ -185,17 +185,17 @@ static void count_ping(void *ctx, uint64_t term, uint64_t id)
 static void hold_round(void *arg)
 {
 	static const uint64_t voters[] = {1, 2, 3};
-	const struct readindex_leader leader = {.role = READINDEX_LEADING};
+	const struct read_index_leader leader = {.role = READ_INDEX_LEADER};
 	struct round *round = arg;
 	struct node *node = round->node;
-	struct readindex *r = &node->readindex;
-	const struct readindex_io io = r->io;
+	struct read_index *r = &node->readindex;
+	const struct read_index_io io = r->io;
 
 	assert_on_loop();
 	r->io.ping = count_ping;
-	readindex_set_fresh(r, false);
-	readindex_set_leader(r, &leader, voters, ARRAY_SIZE(voters));
-	readindex_add(r, &round->reader.gate, uv_now(&node->loop.uv));
+	read_index_set_linearizable(r, false);
+	read_index_set_leader(r, &leader, voters, ARRAY_SIZE(voters));
+	read_index_add(r, &round->reader.gate, uv_now(&node->loop.uv));
 	node->role_changed = false;
 	driver_idle(node);
 	r->pinged_ms -= node->config.election_timeout_ms;
@@ -228,7 +228,7 @@ struct coreless {
 /* As a checkpoint that is being installed finds it. */
 static void take_core(void *arg)
 {
-	const struct readindex_leader nobody = {.role = READINDEX_WAITING};
+	const struct read_index_leader nobody = {.role = READ_INDEX_NO_LEADER};
 	struct coreless *c = arg;
 	struct node *node = c->node;
 	struct consensus *core = node->consensus;
@@ -236,10 +236,10 @@ static void take_core(void *arg)
 	assert_on_loop();
 	node->consensus = NULL;
 	(void)uv_timer_stop(&node->expire_timer); /* It cannot fail. */
-	readindex_set_fresh(&node->readindex, false);
-	readindex_set_leader(&node->readindex, &nobody, NULL, 0);
-	readindex_add(&node->readindex, &c->reader.gate,
-		      uv_now(&node->loop.uv));
+	read_index_set_linearizable(&node->readindex, false);
+	read_index_set_leader(&node->readindex, &nobody, NULL, 0);
+	read_index_add(&node->readindex, &c->reader.gate,
+		       uv_now(&node->loop.uv));
 	driver_idle(node);
 	c->is_timed = uv_is_active((uv_handle_t *)&node->expire_timer);
 	node->consensus = core;
@@ -266,7 +266,7 @@ static void wait_for_two(void *arg)
 	uint64_t applied = store_applied_index(node->store);
 
 	assert_on_loop();
-	readindex_set_fresh(&node->readindex, false);
+	read_index_set_linearizable(&node->readindex, false);
 	node->role_changed = false;
 	node->fresh_at = applied + 9;
 	queue_is_full = true;

@@ -88,10 +88,10 @@ int __wrap_open_applier(struct node *node);
 void __wrap_propose_set_target(struct propose *propose,
 			       enum propose_target target, uint64_t term,
 			       uint64_t leader, uint64_t epoch);
-void __wrap_propose_skipped(struct propose *propose);
-void __wrap_readindex_set_leader(struct readindex *readindex,
-				 const struct readindex_leader *leader,
-				 const uint64_t *voters, unsigned n_voters);
+void __wrap_propose_entries_skipped(struct propose *propose);
+void __wrap_read_index_set_leader(struct read_index *readindex,
+				  const struct read_index_leader *leader,
+				  const uint64_t *voters, unsigned n_voters);
 int __wrap_start_collect(struct node *node, struct starting *starting);
 void __wrap_start_consensus(struct node *node, struct starting *starting);
 void __wrap_start_release(struct starting *starting);
@@ -190,25 +190,25 @@ void __wrap_propose_set_target(struct propose *propose,
 	(void)term;
 	(void)leader;
 	(void)epoch;
-	assert_int_equal(target, PROPOSE_NOWHERE);
+	assert_int_equal(target, PROPOSE_NO_LEADER);
 	now->nowhere++;
 }
 
-void __wrap_propose_skipped(struct propose *propose)
+void __wrap_propose_entries_skipped(struct propose *propose)
 {
 	(void)propose;
 	assert_int_equal(now->nowhere, 1); /* Else it would be sent again. */
 	now->skipped++;
 }
 
-void __wrap_readindex_set_leader(struct readindex *readindex,
-				 const struct readindex_leader *leader,
-				 const uint64_t *voters, unsigned n_voters)
+void __wrap_read_index_set_leader(struct read_index *readindex,
+				  const struct read_index_leader *leader,
+				  const uint64_t *voters, unsigned n_voters)
 {
 	(void)readindex;
 	(void)voters;
 	(void)n_voters;
-	assert_int_equal(leader->role, READINDEX_WAITING);
+	assert_int_equal(leader->role, READ_INDEX_NO_LEADER);
 	now->unread++;
 }
 

@@ -258,7 +258,7 @@ static void probes_come_one_at_a_time_and_not_too_often(void **state)
 {
 	struct request_fixture *f = *state;
 	struct waiter w = enqueue(f, 0);
-	struct gate *first;
+	struct read_barrier *first;
 
 	waits_tick(f->fs);
 	first = f->gate;

@@ -23,15 +23,15 @@ enum { ROOT = STORE_ROOT_INO, DEADLINE_MS = 60000 };
 static _Atomic unsigned gated_n;
 static bool is_follower; /* Which is never fresh without asking. */
 static bool holds_gate;  /* The next one stays closed, in held_gate. */
-static struct gate *held_gate;
+static struct read_barrier *held_gate;
 
 /* The linker puts the first in the place of the second (--wrap). */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
-bool __wrap_node_gate(struct node *node, struct gate *gate);
-bool __real_node_gate(struct node *node, struct gate *gate);
+bool __wrap_node_gate(struct node *node, struct read_barrier *gate);
+bool __real_node_gate(struct node *node, struct read_barrier *gate);
 bool __wrap_process_in_call(pid_t tid, struct process_call *out);
 
-bool __wrap_node_gate(struct node *node, struct gate *gate)
+bool __wrap_node_gate(struct node *node, struct read_barrier *gate)
 {
 	atomic_fetch_add(&gated_n, 1);
 	if (holds_gate) {

@@ -125,7 +125,7 @@ static void the_root_of_an_unjoined_node_does_not_wait(void **state)
 	f->state = NODE_UNJOINED;
 	request_gate(r, step);
 	assert_int_equal(f->withdrawn_n, 1);
-	assert_int_equal(f->withdrawn[0], f->gate->ticket);
+	assert_int_equal(f->withdrawn[0], f->gate->request_id);
 	assert_true(f->abandoned[0]);
 	assert_int_equal(request_read_status(r, -EINTR), 0);
 	request_fixture_gate(f, -EINTR);

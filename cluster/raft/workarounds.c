@@ -1,0 +1,34 @@
+/* The only code that writes to the private fields of libraft's struct raft. */
+#include "cluster/raft/workarounds.h"
+
+void workaround_disable_tracer(struct raft *raft)
+{
+	raft->tracer = NULL;
+}
+
+void workaround_free_barrier(struct raft *raft)
+{
+	raft_free(raft->barrier.buf.base);
+}
+
+void workaround_forget_leader(struct raft *raft)
+{
+	raft->follower_state.current_leader.id = 0;
+	raft_free(raft->follower_state.current_leader.address);
+	raft->follower_state.current_leader.address = NULL;
+}
+
+void workaround_set_own_role(struct raft *raft, int role)
+{
+	for (unsigned i = 0; i < raft->configuration.n; i++) {
+		if (raft->configuration.servers[i].id == raft->id) {
+			raft->configuration.servers[i].role = role;
+		}
+	}
+}
+
+void workaround_start_term(struct raft *raft)
+{
+	raft->current_term++;
+	raft->voted_for = raft->id;
+}

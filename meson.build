@@ -62,6 +62,11 @@ if cmocka_dep.found() # Else there is all that running needs.
 endif
 subdir('examples')
 
+# The manual pages refer to these guides.
+doc_dir = get_option('datadir') / 'doc' / 'huffleraft'
+install_data('README.md', 'LICENSE', install_dir: doc_dir)
+install_subdir('docs', install_dir: doc_dir)
+
 install_man(
   'docs/man/huffctl.1',
   'docs/man/huffleraft-format.5',

@@ -1,4 +1,4 @@
-# Programs that use the library as others would.
+# An example program for the library, and the tests of all examples.
 five_nodes = executable(
   'five_nodes',
   'five_nodes.c',
@@ -29,3 +29,16 @@ test(
   env: story_env + {'BUILD': meson.project_build_root()},
   timeout: story_limit,
 )
+
+foreach name : ['quickstart', 'readme']
+  test(
+    name,
+    isolated,
+    args: files('../tests/integration/admin' / name + '.sh'),
+    suite: 'shell',
+    protocol: 'tap',
+    depends: huffleraft,
+    env: story_env,
+    timeout: story_limit,
+  )
+endforeach

@@ -1,87 +1,134 @@
 #!/usr/bin/env bash
 #
-# From a fresh checkout to a mounted directory: installs what is needed, builds,
-# starts three nodes on loopback with fresh data directories, shows a session with
-# its real output, a crash of the leader included, and leaves them running.
+# Installs the dependencies, builds huffleraft and huffctl, starts three nodes on
+# loopback and demonstrates replication and a failover. The nodes keep running in
+# build/quickstart/. The output of each step goes to build/quickstart.log, and is
+# shown if the step fails.
 #
-# Usage: examples/quickstart.sh           again: begins anew
-#        examples/quickstart.sh --stop    ends the nodes, removes their data
+# Usage: examples/quickstart.sh           start, with fresh data each time
+#        examples/quickstart.sh --stop    stop the nodes and remove their data
 
 set -euo pipefail
 
 top=$(cd "$(dirname "$0")/.." && pwd)
-cd "$top"
-here=build/quickstart
+work=$top/build/quickstart
+log=$top/build/quickstart.log
+base_port=8740 # Node N listens on this port plus N.
 nodes=(1 2 3)
 
-mountpoint_of() {
-	echo "$here/m$1"
+# Ignore /etc/huffleraft/huffleraft.conf, which may describe a real cluster.
+export HUFFLERAFT_CONFIG=/dev/null
+
+# step TITLE COMMAND...: prints the title and logs the command's output. If the
+# command fails, prints the end of that output and exits.
+step() {
+	local first_line
+
+	echo "==> $1"
+	echo "==> $1" >>"$log"
+	first_line=$(($(wc -l <"$log") + 1))
+	"${@:2}" >>"$log" 2>&1 && return
+	{
+		tail -n "+$first_line" "$log" | tail -n 60
+		echo "$0: this step failed; the full log is $log"
+	} >&2
+	exit 1
 }
 
+# pid_of N: prints the process ID of node N, or fails if the node is not running.
+# The daemon writes its ID to LOCK and keeps that file open. The file outlives the
+# daemon and the ID can be reused, so only a process that has it open counts.
 pid_of() {
-	pgrep -u "$(id -u)" -f -- "huffleraft .*--data-dir $top/$here/d$1 " || true
+	local lock=$work/d$1/LOCK pid fd
+
+	pid=$(cat "$lock" 2>/dev/null) && [ -n "$pid" ] || return 1
+	for fd in "/proc/$pid/fd/"*; do
+		if [ "$fd" -ef "$lock" ]; then
+			echo "$pid"
+			return
+		fi
+	done
+	return 1
 }
 
-# Until the command fails; ten seconds are more than it takes.
-wait_while() {
-	local tries=0
+# wait_for_exit N: waits 25 s at most. The daemon abandons a clean stop after 20 s.
+wait_for_exit() {
+	local tries
 
-	while "$@"; do
-		tries=$((tries + 1))
-		[ "$tries" -lt 200 ] || return 1
+	for ((tries = 0; tries < 500; tries++)); do
+		pid_of "$1" >/dev/null || return 0
 		sleep 0.05
 	done
-}
-
-is_running() {
-	[ -n "$(pid_of "$1")" ]
-}
-
-is_mounted() {
-	grep -qF " $top/$(mountpoint_of "$1") " /proc/self/mountinfo
+	return 1
 }
 
 stop_node() {
 	local pid
 
-	pid=$(pid_of "$1")
-	if [ -n "$pid" ]; then
-		kill "$pid"
-		wait_while is_running "$1" || kill -KILL "$pid"
+	if pid=$(pid_of "$1"); then
+		kill "$pid" || true # It may have just exited.
+		if ! wait_for_exit "$1" && pid=$(pid_of "$1"); then
+			kill -KILL "$pid" || true
+		fi
 	fi
-	if is_mounted "$1"; then # It was killed.
-		umount -l "$(mountpoint_of "$1")" 2>/dev/null ||
-			fusermount3 -uz "$(mountpoint_of "$1")"
-	fi
+	# A killed daemon leaves a dead mount, and older kernels can stack two.
+	while umount -l "$work/m$1" || fusermount3 -uz "$work/m$1"; do
+		:
+	done 2>/dev/null
 }
 
-stop() {
+stop_cluster() {
 	local i
 
 	for i in "${nodes[@]}"; do
 		stop_node "$i"
 	done
-	rm -rf --one-file-system "$here"
+	rm -rf --one-file-system "$work"
 }
 
-# Shows a line, runs it, and shows what it says. Some are to fail.
-session() {
-	echo "\$ $1"
-	eval "$1" 2>&1 || true
+build() {
+	[ -f build/build.ninja ] || meson setup build || return
+	meson compile -C build fs/huffleraft cluster/huffctl
 }
 
-# expect FILE VALUE
-expect() {
-	[ "$(cat "$1")" = "$2" ] || {
-		echo "$0: $1 does not hold what it must" >&2
+address_of() {
+	echo "127.0.0.1:$((base_port + $1))"
+}
+
+# start_node N [OPTION...]: returns when the node's mount is usable.
+start_node() {
+	"$top/build/fs/huffleraft" --name "n$1" --data-dir "$work/d$1" \
+		--listen "$(address_of "$1")" --log-file "$work/n$1.log" \
+		"${@:2}" "$work/m$1"
+}
+
+start_cluster() {
+	mkdir -p "$work"/m{1,2,3} &&
+		start_node 1 --bootstrap && start_node 2 && start_node 3
+}
+
+restart_node() {
+	wait_for_exit "$1" && start_node "$1"
+}
+
+# show COMMAND [OUTPUT]: prints a shell command, runs it and prints its output.
+# Exits if the command fails, or if OUTPUT is given and differs.
+show() {
+	local output ok=true
+
+	echo "    \$ $1"
+	output=$(eval "$1" 2>&1) || ok=false
+	[ -z "$output" ] || echo "    ${output//$'\n'/$'\n    '}"
+	if [ "$ok" = false ] || [ "$output" != "${2-$output}" ]; then
+		echo "$0: unexpected result; the nodes' logs are in $work" >&2
 		exit 1
-	}
+	fi
 }
 
 case ${1:-} in
 --stop)
-	stop
-	echo "The nodes have ended, and their data is removed."
+	stop_cluster
+	echo "Stopped the nodes and removed their data."
 	exit 0
 	;;
 '') ;;
@@ -91,71 +138,43 @@ case ${1:-} in
 	;;
 esac
 
-stop
-.ci/install
-[ -f build/build.ninja ] || meson setup build
-meson compile -C build fs/huffleraft
-m1=$(mountpoint_of 1) m2=$(mountpoint_of 2) m3=$(mountpoint_of 3)
-mkdir -p "$m1" "$m2" "$m3"
+cd "$top"
+stop_cluster
+mkdir -p build
+: >"$log"
 
-huffleraft() {
-	"$top/build/fs/huffleraft" "$@"
-}
+if .ci/install --supported; then
+	step "Installing the dependencies" .ci/install
+else
+	.ci/install # Only lists them, which the user should see.
+fi
+step "Building huffleraft and huffctl (a few minutes the first time)" build
+step "Starting nodes n1, n2 and n3, mounted on m1, m2 and m3" start_cluster
+cd "$work"
 
-# start I [OPTION]: shows the line, and runs it.
-start() {
-	local line="huffleraft ${2:+$2 }--data-dir $top/$here/d$1"
+echo "==> Adding n2 and n3 to the cluster of n1"
+show "mkdir m1/.join/$(address_of 2) m1/.join/$(address_of 3)"
 
-	line+=" --listen 127.0.0.1:874$1 --name n$1 $(mountpoint_of "$1")"
-	echo "\$ $line"
-	eval "$line"
-}
+echo "==> Writing on one node and reading on another"
+show "echo hello > m1/key"
+show "cat m3/key" hello
 
-echo
-echo "# A node makes a cluster of one; two others wait to be asked."
-start 1 --bootstrap
-start 2
-start 3
-echo
-echo "# Any member adds another one: it returns when that one votes."
-session "mkdir $m1/.join/127.0.0.1:8742"
-session "mkdir $m2/.join/127.0.0.1:8743"
-session "ls $m3/.join"
-echo
-echo "# Files are keys, the same on all nodes."
-session "echo v > $m1/key"
-session "cat $m3/key"
-session "echo more >> $m2/key"
-session "cat $m1/key"
-expect "$m1/key" $'v\nmore'
-echo
-echo "# The leader crashes. The others choose a new one and go on."
-session "cat $m2/.leader"
-session "kill -9 $(pid_of 1)"
-session "echo 'still here' >> $m2/key"
-session "cat $m3/key"
-session "cat $m3/.leader"
-expect "$m3/key" $'v\nmore\nstill here'
-echo
-echo "# It comes back by the same line, and has what it missed."
-wait_while is_running 1
-start 1 --bootstrap
-session "cat $m1/key"
-expect "$m1/key" $'v\nmore\nstill here'
-echo
-echo "# Removing is a change like the others."
-session "rm $m3/key"
-session "cat $m1/key"
-[ ! -e "$m1/key" ]
-echo
-echo "# What a node says about itself."
-session "cat $m2/.status"
+echo "==> Killing the leader n1; the other two nodes elect a new one"
+show "cat m2/.leader"
+pid=$(pid_of 1)
+show "kill -9 $pid"
+show "echo world >> m2/key"
+show "cat m3/.leader"
+
+step "Restarting n1, which catches up" restart_node 1
+show "cat m1/key" $'hello\nworld'
 
 cat <<END
 
-The nodes run. Use $top/$m1, m2 and m3 as you would any directory:
-    echo hello > $m1/greeting
-    cat $m3/greeting
-To end them and to remove their data:
+Three nodes are running in $work. Try:
+    echo hi > build/quickstart/m1/greeting
+    cat build/quickstart/m3/greeting
+    cat build/quickstart/m2/.status
+To stop them and remove their data:
     examples/quickstart.sh --stop
 END

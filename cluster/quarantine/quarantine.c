@@ -31,7 +31,7 @@ static const char *const reasons[] = {
 	[QUARANTINE_DIVERGED] =
 		"diverged: the leader lacks committed entries that this node "
 		"has, so another member was restored from an old copy; see "
-		"\"Copied and restored data directories\" in huffleraft(8)",
+		"\"Copied and restored data directories\" in operations.md",
 };
 
 static void marker_path(const struct node *node,

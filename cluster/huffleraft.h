@@ -1,37 +1,51 @@
 /*
- * huffleraft in a program of your own: a node of a cluster whose members all
- * have the same keys and values.
+ * The huffleraft library embeds a node of a replicated key-value store in your
+ * program. The nodes of a cluster replicate their data with Raft.
+ * docs/library.md has a complete example and the build instructions.
  *
- * Keys are paths such as "config/web/port": what a daemon shows as files is the
- * same tree, and members of both kinds may be in one cluster. Any node takes
- * any call; those that do not lead pass it on. Several nodes may be open in one
- * process.
+ * Keys are paths such as "config/web/port". They form the same tree that the
+ * huffleraft daemon mounts, and a cluster may mix embedded nodes and daemons.
+ * Any member accepts any call; followers forward writes to the leader. A
+ * process may open several nodes.
  *
- * A change that returned 0 is on the disks of a majority of the members. A
- * value that is read is the newest one when the call began, or it is an error.
+ * Consistency
  *
- * Most calls have two forms. One waits. The other, with _async in its name,
- * returns at once: an error, and its callback does not come; or 0, and it comes
- * exactly once, later, with what the first form would have returned. It may
- * come before the call that started it has returned, on another thread.
+ * Reads and writes are linearizable. A write that returned 0 is on the disks of
+ * a quorum, that is, a majority of the voters. A read reflects every write that
+ * completed on any node before the read began. If the node cannot guarantee
+ * that, the read fails; it never returns stale data.
  *
- * Errors are negative numbers of errno.h. Those of changes and reads, besides
- * what a function says itself:
- *   -EROFS      not done, and never will be: no leader in time, no majority, or
- *               this node is no member or is being closed.
- *   -ETIMEDOUT  a change: it is not known whether it was made (once at most).
- *               Reading: the newest value could not be proved in time.
- *   -ENOSPC     not done: the disks are full, or a limit is reached. Deleting
- *               works.
- *   -EIO        reading: what this node has of it is damaged or out of reach.
- * A node that has failed refuses with the first two; huffle_wait() tells it
- * from one that only has no majority. Close it.
- * None of them takes much longer than request_timeout_ms.
+ * Blocking and asynchronous calls
  *
- * Thread: any, at any time, unless a function says otherwise; the same node may
- * be used by several. Callbacks come on threads of the node's: they must not
- * block, and of the functions below call only those ending in _async, and
- * huffle_status().
+ * Most calls have a blocking form and an _async form, which returns at once. If
+ * the _async form returns an error, its callback is never called. If it returns
+ * 0, the callback is called exactly once, with the result that the blocking
+ * form would have returned. The callback runs on another thread, possibly
+ * before the _async call has returned.
+ *
+ * Errors
+ *
+ * Functions return 0 or a negative errno value. Set, get and delete can return
+ * these errors in addition to their own:
+ *
+ *   -EROFS      The call had no effect and never will: there was no leader or
+ *               quorum in time, or this node is not a member or is closing.
+ *   -ETIMEDOUT  Write: the outcome is unknown. The write may have been applied
+ *               or may be applied later, but at most once.
+ *               Read: the node could not confirm in time that it is current.
+ *   -ENOSPC     The write had no effect: the disks are full, or a quota is
+ *               reached. Deleting still works.
+ *   -EIO        This node's copy of the data is corrupt or unreadable.
+ *
+ * Each of these calls ends within about request_timeout_ms. A node that has
+ * failed returns -EROFS or -ETIMEDOUT, as a node without a quorum does.
+ * huffle_wait() distinguishes the two cases. Close a node that has failed.
+ *
+ * Threads
+ *
+ * Any number of threads may use a node at the same time. Callbacks run on the
+ * node's own threads. They must not block, and may call only the _async
+ * functions and huffle_status().
  */
 #pragma once
 
@@ -45,55 +59,82 @@ extern "C" {
 #define HUFFLE_EXPORT __attribute__((visibility("default")))
 
 enum {
-	HUFFLE_KEY_MAX = 4095,          /* Bytes of a key. */
-	HUFFLE_VALUE_MAX = 1024 * 1024, /* Bytes of a value. */
-	HUFFLE_ERROR_MAX = 512,         /* Bytes of an error's text. */
+	HUFFLE_KEY_MAX = 4095,          /* Maximum key length, in bytes. */
+	HUFFLE_VALUE_MAX = 1024 * 1024, /* Maximum value size, in bytes. */
+	HUFFLE_ERROR_MAX = 512,         /* Size of an error message buffer. */
 };
 
+/* An open node. The type is opaque. */
 struct huffle_node;
 
-/* What is 0 or NULL has a default, where one is named; else it is needed. */
+/*
+ * The configuration for huffle_open(). Only data_dir and listen are required.
+ * Initialise the other fields to 0 or NULL to select their defaults.
+ */
 struct huffle_config {
-	/* The node's own directory; made if it is missing. */
+	/* Directory for the node's log and database; created if missing. */
 	const char *data_dir;
-	const char *name; /* 1 to 63 bytes. NULL: "node". */
+	/* 1 to 63 printable characters, without spaces. Default: "node". */
+	const char *name;
 	/*
-	 * HOST:PORT, where HOST is a name, an IPv4 address, or an IPv6 address
-	 * in square brackets.
+	 * The HOST:PORT to listen on for other nodes. HOST is a name, an IPv4
+	 * address, or an IPv6 address in square brackets.
 	 */
 	const char *listen;
-	const char *advertise; /* The same as others see it. NULL: listen. */
-	int bootstrap;     /* Not 0: make a cluster of one, if it is of none. */
-	const char *join;  /* Members to ask, with commas between. Or NULL. */
-	const void *token; /* The cluster's secret; NULL: there is none. */
-	size_t token_len;  /* 16 to 4096 bytes. */
 	/*
-	 * Not 0: `listen` may be an address that other machines reach, although
-	 * there is no token: who reaches it can read and change everything.
+	 * The HOST:PORT at which other nodes reach this one. Default: `listen`.
+	 * Required if `listen` is a wildcard address such as 0.0.0.0:8740.
+	 */
+	const char *advertise;
+	/*
+	 * If nonzero, creates a new one-node cluster, unless data_dir already
+	 * belongs to a cluster. Set it on the first node only.
+	 */
+	int bootstrap;
+	/*
+	 * Comma-separated addresses of members. A node that has no cluster yet
+	 * asks them to add it. Default: it waits for huffle_join() on a member.
+	 */
+	const char *join;
+	/* The secret that all members share. Default: no authentication. */
+	const void *token;
+	size_t token_len; /* 16 to 4096 bytes. */
+	/*
+	 * If nonzero, allows a non-loopback `listen` address without a token.
+	 * Any host that reaches the port can then read and change all data.
 	 */
 	int insecure;
-	/* The longest time that a change or a read may wait. 0: 10000. */
-	unsigned request_timeout_ms;
-	/* The leader's silence after which another one is chosen. 0: 1000. */
-	unsigned election_timeout_ms;
-	unsigned heartbeat_ms; /* How often it speaks. 0: 100. */
 	/*
-	 * How large a file of the tree may become, in bytes, while this node
-	 * leads; at most 1 TiB. 0: 1 GiB.
+	 * How long a read or write may wait for the cluster. Must be at least
+	 * election_timeout_ms. Default: 10000.
+	 */
+	unsigned request_timeout_ms;
+	/*
+	 * How long a follower waits for a silent leader before an election.
+	 * Must be the same on all nodes, and at least three times heartbeat_ms.
+	 * Default: 1000.
+	 */
+	unsigned election_timeout_ms;
+	/* The time between the leader's heartbeats. Default: 100. */
+	unsigned heartbeat_ms;
+	/*
+	 * The maximum size of a file in the tree, enforced for the whole
+	 * cluster while this node is the leader. At most 1 TiB. Default: 1 GiB.
+	 * Calls of this library are also limited to HUFFLE_VALUE_MAX.
 	 */
 	uint64_t value_max_bytes;
 	/*
-	 * With less free space than this on the disk of data_dir, in bytes,
-	 * what needs room is refused with -ENOSPC. A file of this size in
-	 * data_dir gives its room back then. 0: 64 MiB.
+	 * The free space on the disk of data_dir below which writes that need
+	 * space fail with -ENOSPC. The node also keeps a ballast file of this
+	 * size, which it releases when the disk fills up. Default: 64 MiB.
 	 */
 	uint64_t disk_reserve_bytes;
-	/* The node's log is written to this descriptor, line by line. 0: it
-	 * is not. */
+	/* A descriptor for log messages, one per line. Default: no messages. */
 	int log_fd;
 	/*
-	 * All values together, and how many keys and directories there may be:
-	 * more is -ENOSPC. 0: no limit. The leader's count.
+	 * The maximum total size of all values, and the maximum number of keys
+	 * and directories. Writes beyond them fail with -ENOSPC. The leader's
+	 * settings apply to the whole cluster. Default: no limit.
 	 */
 	uint64_t quota_bytes;
 	uint64_t max_inodes;
@@ -102,93 +143,107 @@ struct huffle_config {
 /* ---- Opening and closing ---------------------------------------------- */
 
 /*
- * huffle_open - opens a node; what was there is read again.
+ * huffle_open - opens a node and recovers its data from data_dir.
  *
- * Returns when the node can be reached by others, which is before it has a
- * leader: see huffle_wait(). Takes as long as the disk does.
+ * Returns once the node listens for other nodes, which can be before it has a
+ * leader; see huffle_wait(). There is no timeout: recovery takes as long as the
+ * disk needs.
  *
- * @out     the node; untouched on failure.
- * @config  see above; what it points to is copied.
- * @error   HUFFLE_ERROR_MAX bytes; on failure, a sentence that says why.
+ * @out     receives the node; unchanged on failure.
+ * @config  copied, including the strings and the token.
+ * @error   a buffer of HUFFLE_ERROR_MAX bytes; receives a message on failure.
  *
  * Errors:
- *   -EINVAL      the configuration makes no sense, or is not safe.
- *   -EBUSY       the directory is in use by another node.
- *   -EADDRINUSE  the port is. -EADDRNOTAVAIL: this machine has no such address.
- *   -ENOTEMPTY   there is something else in the directory.
- *   -EBADMSG     damaged data; the text names the file.
- *   -EOPNOTSUPP  it was written by a newer version.
- *   -EACCES, -ENOSPC, -EIO... of the disk.
+ *   -EINVAL         The configuration is invalid or insecure.
+ *   -EBUSY          Another node is using data_dir.
+ *   -EADDRINUSE     The listen address is in use.
+ *   -EADDRNOTAVAIL  The listen address does not belong to this machine.
+ *   -ENOTEMPTY      data_dir contains unrelated files.
+ *   -EBADMSG        The data is corrupt. The message names the file.
+ *   -EOPNOTSUPP     A newer version wrote the data.
+ *   Other errors, such as -EACCES, -ENOSPC and -EIO, come from the disk.
  *
- * Owns:   the caller closes *out with huffle_close().
- * Thread: any but those of callbacks.
+ * Owns: the caller closes *out with huffle_close().
+ * Thread: any, but not from a callback.
  */
 HUFFLE_EXPORT int huffle_open(struct huffle_node **out,
 			      const struct huffle_config *config, char *error);
 
 /*
- * huffle_wait - waits until a node can take calls.
+ * huffle_wait - waits until a node is ready for reads and writes.
  *
- * That is when it is a member and there is a leader that it can reach.
+ * A node is ready when it is a member of a cluster and in contact with a leader
+ * that has a quorum.
  *
- * @timeout_ms  how long at most, in milliseconds; 0: only look.
+ * @timeout_ms  the maximum time to wait; 0 checks without waiting.
  *
- * Errors: -ETIMEDOUT not yet; -EIO the node has failed.
- * Owns:   nothing.
- * Thread: any but those of callbacks.
+ * Errors:
+ *   -ETIMEDOUT  The node is not ready yet.
+ *   -EIO        The node has failed and must be closed.
+ *
+ * Thread: any, but not from a callback.
  */
 HUFFLE_EXPORT int huffle_wait(struct huffle_node *node, unsigned timeout_ms);
 
 /*
- * huffle_close - ends a node.
+ * huffle_close - stops a node and frees it.
  *
- * A leader hands over first. Calls under way are answered; a change of the
- * members that this node waits for, with -EINTR. Calls that their callbacks
- * make are refused with -EROFS. Returns after the last callback, and when
- * everything is on the disk.
+ * Reads and writes in flight complete first. Pending membership changes
+ * complete with -EINTR, and new calls made by callbacks fail with -EROFS. A
+ * leader then transfers leadership. Returns after the last callback has run and
+ * the node's state is on disk.
  *
- * Owns:   frees the node; no other call may be made meanwhile, and none
- *         afterwards. NULL is accepted.
- * Thread: any but those of callbacks.
+ * The node remains a member of its cluster; see huffle_remove().
+ *
+ * Owns: frees `node`, which may be NULL. Other threads must not start calls on
+ * it during or after this call.
+ * Thread: any, but not from a callback.
  */
 HUFFLE_EXPORT void huffle_close(struct huffle_node *node);
 
 /* ---- Keys and values -------------------------------------------------- */
 
 /*
- * The end of a call. @status is 0 or a negative errno.
- * Thread: one of the node's; must not block.
+ * Receives the result of an _async call: 0 or a negative errno value. `ctx` is
+ * the pointer that was passed to that call.
+ * Thread: one of the node's threads; must not block.
  */
 typedef void (*huffle_cb)(void *ctx, int status);
 
 /*
- * The same with a value; @value and @len (bytes) are 0 unless status is 0.
- * Owns: value is the node's, and valid during the call only.
+ * Receives the result of huffle_get_async(). On error, `value` is NULL and
+ * `len` is 0.
+ * Owns: `value` is valid only until the callback returns.
+ * Thread: one of the node's threads; must not block.
  */
 typedef void (*huffle_get_cb)(void *ctx, int status, const void *value,
 			      size_t len);
 
 /*
- * huffle_set - sets the value of a key, in one change.
+ * huffle_set - creates a key or replaces its value, atomically.
  *
- * Makes the directories above it that are missing; these stay if the call
- * fails afterwards. In a mount what it makes belongs to root, with the modes
- * 0755 and 0644; owners and modes of what there is do not hold it back.
+ * Creates missing parent directories first. They remain even if the call then
+ * fails. In a mount, new files and directories belong to root and have the
+ * modes 0644 and 0755. The library ignores the owners and modes of existing
+ * files.
  *
- * @key         a path without a slash in front; 1 to HUFFLE_KEY_MAX bytes, each
- *              name in it 1 to 255.
- * @value,@len  0 to HUFFLE_VALUE_MAX bytes; NULL if len is 0.
+ * @key    a path without a leading slash, of 1 to HUFFLE_KEY_MAX bytes. Each
+ *         component has 1 to 255 bytes, and is neither "." nor "..".
+ * @value  may be NULL if `len` is 0.
+ * @len    0 to HUFFLE_VALUE_MAX.
  *
- * Errors, besides those above:
- *   -EINVAL        no key: empty, or "", "." or ".." as a name in it.
- *   -ENAMETOOLONG  the key, or a name in it, is too long.
- *   -EFBIG         the value is too large, for this call or for the leader.
- *   -EISDIR        the key is a directory.
- *   -EEXIST        it is a symbolic link or the like, which is not followed.
- *   -ENOTDIR       something above it is none.
+ * Errors, in addition to the common ones:
+ *   -EINVAL        The key is empty, or has an empty, "." or ".." component.
+ *   -ENAMETOOLONG  The key or one of its components is too long.
+ *   -EFBIG         `len` exceeds HUFFLE_VALUE_MAX or the leader's
+ *                  value_max_bytes.
+ *   -EISDIR        The key is a directory.
+ *   -EEXIST        The key is a symbolic link or another special file. Links
+ *                  are never followed.
+ *   -ENOTDIR       A parent of the key is not a directory.
  *
- * Owns:   nothing: key and value are the caller's again on return.
- * Thread: any but those of callbacks; the second form: any.
+ * Owns: the key and the value are copied before the call returns.
+ * Thread: any; only the _async form from a callback.
  */
 HUFFLE_EXPORT int huffle_set(struct huffle_node *node, const char *key,
 			     const void *value, size_t len);
@@ -197,22 +252,24 @@ HUFFLE_EXPORT int huffle_set_async(struct huffle_node *node, const char *key,
 				   void *ctx);
 
 /*
- * huffle_get - reads the value of a key, as it is now.
+ * huffle_get - reads the value of a key. The read is linearizable.
  *
- * @key    as above.
- * @value  the value, with a NUL behind it that does not count; untouched on
- *         failure.
- * @len    its bytes, 0 to HUFFLE_VALUE_MAX.
+ * @key    as for huffle_set().
+ * @value  receives the value, followed by a NUL byte; unchanged on failure.
+ * @len    receives the size of the value, without the NUL byte.
  *
- * Errors, besides those above:
- *   -EINVAL                 no key, or a symbolic link or the like.
- *   -ENAMETOOLONG           no key.
- *   -ENOENT                 there is none.
- *   -EISDIR, -ENOTDIR       as above.
- *   -EFBIG                  it is larger than HUFFLE_VALUE_MAX.
+ * Errors, in addition to the common ones:
+ *   -ENOENT        The key does not exist.
+ *   -EINVAL        The key is malformed, or is a symbolic link or another
+ *                  special file.
+ *   -ENAMETOOLONG  The key or one of its components is too long.
+ *   -EISDIR        The key is a directory.
+ *   -ENOTDIR       A parent of the key is not a directory.
+ *   -EFBIG         The value, written through a mount, exceeds
+ *                  HUFFLE_VALUE_MAX.
  *
- * Owns:   the caller frees *value with free(3).
- * Thread: any but those of callbacks; the second form: any.
+ * Owns: the caller frees *value with free(3).
+ * Thread: any; only the _async form from a callback.
  */
 HUFFLE_EXPORT int huffle_get(struct huffle_node *node, const char *key,
 			     void **value, size_t *len);
@@ -220,48 +277,52 @@ HUFFLE_EXPORT int huffle_get_async(struct huffle_node *node, const char *key,
 				   huffle_get_cb cb, void *ctx);
 
 /*
- * huffle_delete - deletes a key. Directories stay.
+ * huffle_delete - deletes a key. Its parent directories remain.
  *
- * @key  as above.
+ * @key  as for huffle_set().
  *
- * Errors, besides those above:
- *   -EINVAL, -ENAMETOOLONG  no key.
- *   -ENOENT                 there is none.
- *   -EISDIR, -ENOTDIR       as above.
+ * Errors, in addition to the common ones:
+ *   -ENOENT        The key does not exist.
+ *   -EINVAL        The key is malformed.
+ *   -ENAMETOOLONG  The key or one of its components is too long.
+ *   -EISDIR        The key is a directory.
+ *   -ENOTDIR       A parent of the key is not a directory.
  *
- * Owns:   nothing.
- * Thread: any but those of callbacks; the second form: any.
+ * Thread: any; only the _async form from a callback.
  */
 HUFFLE_EXPORT int huffle_delete(struct huffle_node *node, const char *key);
 HUFFLE_EXPORT int huffle_delete_async(struct huffle_node *node, const char *key,
 				      huffle_cb cb, void *ctx);
 
-/* ---- Members ---------------------------------------------------------- */
+/* ---- Membership ------------------------------------------------------- */
 
 /*
- * huffle_join - adds a node, which belongs to no cluster, to this one's.
+ * huffle_join - adds another node to the cluster of `node`.
  *
- * Returns when it votes. Takes as long as it takes to send it everything; a
- * node that makes no progress for 30 seconds is given up.
+ * The new node must be running and must not belong to a cluster. It first
+ * catches up, from the leader's log or a snapshot, and the call returns once it
+ * is a voter. That can take longer than request_timeout_ms. The call fails if
+ * the new node makes no progress for 30 seconds.
  *
- * @address  where that node listens, HOST:PORT.
+ * @address  the HOST:PORT of the new node.
  *
  * Errors:
- *   -EEXIST        it is a member.
- *   -EINVAL        no address.
- *   -ECONNREFUSED, -EHOSTUNREACH, -ETIMEDOUT  nobody answers there, or it does
- *                  not catch up.
- *   -ENOTEMPTY     it is of another cluster, or was removed from this one.
- *   -EKEYREJECTED  its token is another one.
- *   -EPROTO        it speaks another version of the protocol.
- *   -EAGAIN        it listens, but has only begun to start.
- *   -EMLINK        there are 9 members already.
- *   -EBUSY         another change of the members is under way.
- *   -EROFS         there is no leader.
- *   -EINTR         this node is being closed; it may go on all the same.
+ *   -EEXIST        The node is already a member.
+ *   -EINVAL        The address is malformed.
+ *   -ECONNREFUSED, -EHOSTUNREACH, -ETIMEDOUT
+ *                  The node is unreachable, or does not catch up.
+ *   -ENOTEMPTY     The node belongs to another cluster, or was removed from
+ *                  this one.
+ *   -EKEYREJECTED  The node has a different token.
+ *   -EPROTO        The node uses an incompatible protocol version.
+ *   -EAGAIN        The node is listening, but still starting.
+ *   -EMLINK        The cluster already has the maximum of 9 members.
+ *   -EBUSY         Another membership change is in progress.
+ *   -EROFS         There is no leader. The change had no effect.
+ *   -EINTR         `node` is closing. The change may still complete.
  *
- * Owns:   nothing: address is the caller's again on return.
- * Thread: any but those of callbacks; the second form: any.
+ * Owns: the address is copied before the call returns.
+ * Thread: any; only the _async form from a callback.
  */
 HUFFLE_EXPORT int huffle_join(struct huffle_node *node, const char *address);
 HUFFLE_EXPORT int huffle_join_async(struct huffle_node *node,
@@ -269,22 +330,23 @@ HUFFLE_EXPORT int huffle_join_async(struct huffle_node *node,
 				    void *ctx);
 
 /*
- * huffle_remove - removes a member, this one or another.
+ * huffle_remove - removes a member, which may be `node` itself.
  *
- * A leader that is removed hands over first. The removed node has to be closed,
- * and its data_dir emptied, before it can join again.
+ * If the member is the leader, it transfers leadership first. Before a removed
+ * node can join again, it must be closed and its data_dir emptied.
  *
- * @member  its address, its id (16 hexadecimal digits) or its name.
+ * @member  the member's address, ID (16 hexadecimal digits) or name.
  *
  * Errors:
- *   -ENOENT     there is none.
- *   -EINVAL     several have this name; the address or id says which.
- *   -EBUSY      another change is under way, or those who are left could not go
- *               on.
- *   -EROFS, -ETIMEDOUT, -EINTR  as above.
+ *   -ENOENT     There is no such member.
+ *   -EINVAL     Several members have this name. Use the address or the ID.
+ *   -EBUSY      Another membership change is in progress, or the remaining
+ *               members would have no quorum.
+ *   -EROFS      There is no leader. The change had no effect.
+ *   -ETIMEDOUT  The outcome is unknown.
+ *   -EINTR      `node` is closing. The change may still complete.
  *
- * Owns:   nothing.
- * Thread: any but those of callbacks; the second form: any.
+ * Thread: any; only the _async form from a callback.
  */
 HUFFLE_EXPORT int huffle_remove(struct huffle_node *node, const char *member);
 HUFFLE_EXPORT int huffle_remove_async(struct huffle_node *node,
@@ -292,48 +354,49 @@ HUFFLE_EXPORT int huffle_remove_async(struct huffle_node *node,
 				      void *ctx);
 
 /*
- * huffle_transfer - has a member lead.
+ * huffle_transfer - transfers leadership to a member.
  *
- * @member  as above; one that leads already is fine.
+ * Succeeds if that member is already the leader.
+ *
+ * @member  the member's address, ID (16 hexadecimal digits) or name.
  *
  * Errors:
- *   -EINVAL     there is none that votes, or several have this name.
- *   -EAGAIN     it did not take over: it lags, or is away.
- *   -EBUSY      another change of the members is under way.
- *   -EROFS, -ETIMEDOUT, -EINTR  as above.
+ *   -EINVAL     There is no such voter, or several members have this name.
+ *   -EAGAIN     The member did not take over: it lags or is unreachable.
+ *   -EBUSY      A membership change is in progress.
+ *   -EROFS, -ETIMEDOUT, -EINTR  As for huffle_remove().
  *
- * Owns:   nothing.
- * Thread: any but those of callbacks; the second form: any.
+ * Thread: any; only the _async form from a callback.
  */
 HUFFLE_EXPORT int huffle_transfer(struct huffle_node *node, const char *member);
 HUFFLE_EXPORT int huffle_transfer_async(struct huffle_node *node,
 					const char *member, huffle_cb cb,
 					void *ctx);
 
-/* ---- State ------------------------------------------------------------ */
+/* ---- Status ----------------------------------------------------------- */
 
+/* A node's local view of itself and its cluster. */
 struct huffle_status {
-	uint64_t id;
-	uint64_t leader_id; /* 0: none is known. */
-	char state[32];     /* "leader", "follower", "unjoined"... */
+	uint64_t id;        /* This node's ID. */
+	uint64_t leader_id; /* 0 if no leader is known. */
+	/* As in a mount's .status: "leader", "follower", "unjoined", ... */
+	char state[32];
 	char leader_address[256];
-	uint64_t term;
+	uint64_t term;    /* The current Raft term. */
 	uint64_t commit;  /* Index of the last entry known to be committed. */
-	uint64_t applied; /* And of the last one that reads show. */
+	uint64_t applied; /* Index of the last entry visible to reads. */
 	unsigned voters;
-	unsigned voters_reachable; /* This node included. */
-	int has_quorum;            /* Not 0: a majority can be reached. */
+	unsigned voters_reachable; /* Including this node. */
+	int has_quorum; /* Nonzero if a majority of the voters is reachable. */
 };
 
 /*
- * huffle_status - what the node knows of itself and the others.
+ * huffle_status - fills `out` with the node's current status.
  *
- * Never waits, and needs no leader; it is a second old at most.
+ * Does not wait for the cluster, and works without a leader. The information is
+ * at most one second old.
  *
- * @out  filled.
- *
- * Owns:   nothing.
- * Thread: any.
+ * Thread: any, also from a callback.
  */
 HUFFLE_EXPORT void huffle_status(struct huffle_node *node,
 				 struct huffle_status *out);

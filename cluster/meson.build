@@ -87,7 +87,6 @@ cluster_dep = declare_dependency(
 huffleraft_lib = static_library(
   'huffleraft',
   'api/huffleraft.c',
-  'api/library_open.c',
   include_directories: root,
   dependencies: [store_dep, uv_dep, threads_dep],
   link_whole: [cluster_lib, disk_lib, store_lib],

@@ -1,10 +1,11 @@
 /*
- * Five nodes in one process become a cluster, each joining through another
- * member; then keys are set, read and deleted, each time at another node.
+ * An example of the huffleraft library. It opens five nodes in one process and
+ * joins them into a cluster, each through a different member. It then sets,
+ * reads and deletes keys on different nodes.
  *
  * Usage: five_nodes [DIRECTORY [PORT PORT PORT PORT PORT]]
  *
- * Without a directory a temporary one is made, and removed in the end.
+ * Without a directory, it uses a temporary one and removes it at the end.
  */
 #ifndef _GNU_SOURCE
 /* nftw(). NOLINTNEXTLINE(bugprone-reserved-identifier,cert-dcl*-c) */
@@ -32,9 +33,9 @@ static void must(const char *what, int rv)
 	}
 }
 
-static void expect(const char *what, bool holds)
+static void expect(const char *what, bool condition)
 {
-	if (!holds) {
+	if (!condition) {
 		fprintf(stderr, "five_nodes: %s\n", what);
 		exit(1);
 	}
@@ -49,7 +50,7 @@ static void open_node(int i, const char *directory)
 		.data_dir = data_dir,
 		.name = name,
 		.listen = addresses[i],
-		.bootstrap = i == 0, /* The first one makes the cluster. */
+		.bootstrap = i == 0, /* The first node creates the cluster. */
 	};
 	int rv;
 
@@ -63,7 +64,7 @@ static void open_node(int i, const char *directory)
 	}
 }
 
-/* Node `i` joins by asking member `through`. */
+/* Asks member `through` to add node `i` to the cluster. */
 static void join(int i, int through)
 {
 	must("join", huffle_join(nodes[through], addresses[i]));
@@ -78,7 +79,7 @@ static void set(int i, const char *key, const char *value)
 	printf("n%d: set %s = %s\n", i + 1, key, value);
 }
 
-/* value NULL: there must be none. */
+/* Reads `key` on node `i` and checks its value. NULL expects a missing key. */
 static void get(int i, const char *key, const char *value)
 {
 	void *found = NULL;
@@ -91,7 +92,7 @@ static void get(int i, const char *key, const char *value)
 		return;
 	}
 	must(key, rv);
-	expect("another value than was set",
+	expect("read a different value than was set",
 	       len == strlen(value) && memcmp(found, value, len) == 0);
 	printf("n%d: get %s = %s\n", i + 1, key, (const char *)found);
 	free(found);
@@ -103,12 +104,12 @@ static void remove_key(int i, const char *key)
 	printf("n%d: delete %s\n", i + 1, key);
 }
 
-static void use(void)
+static void exercise_keys(void)
 {
 	set(3, "name", "huffleraft");
 	get(0, "name", "huffleraft");
 	get(4, "name", "huffleraft");
-	set(2, "config/web/port", "8080"); /* Makes the directories. */
+	set(2, "config/web/port", "8080"); /* Creates the directories. */
 	get(1, "config/web/port", "8080");
 	set(4, "name", "five nodes");
 	get(3, "name", "five nodes");
@@ -117,8 +118,8 @@ static void use(void)
 	get(2, "name", NULL);
 }
 
-static int remove_one(const char *path, const struct stat *st, int type,
-		      struct FTW *ftw)
+static int remove_entry(const char *path, const struct stat *st, int type,
+			struct FTW *ftw)
 {
 	(void)st;
 	(void)type;
@@ -148,16 +149,16 @@ int main(int argc, char **argv)
 	join(2, 1);
 	join(3, 2);
 	join(4, 3);
-	use();
+	exercise_keys();
 	huffle_status(nodes[4], &status);
-	expect("not all of them vote", status.voters == NODES);
+	expect("not all nodes are voters", status.voters == NODES);
 	for (i = 0; i < NODES; i++) {
 		huffle_close(nodes[i]);
 	}
 	if (argc <= 1) {
-		expect("the temporary directory stays behind",
-		       nftw(temporary, remove_one, 16, FTW_DEPTH | FTW_PHYS) ==
-			       0);
+		expect("cannot remove the temporary directory",
+		       nftw(temporary, remove_entry, 16,
+			    FTW_DEPTH | FTW_PHYS) == 0);
 	}
 	return 0;
 }

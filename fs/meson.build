@@ -51,9 +51,9 @@ daemon_args = systemd_dep.found() ? ['-DHAVE_SYSTEMD'] : []
 daemon_lib = static_library(
   'daemon',
   'config/config_file.c',
-  'config/definition.c',
   'config/mount_helper.c',
   'config/mount_options.c',
+  'config/option_table.c',
   'config/options.c',
   'config/parse.c',
   'config/token.c',

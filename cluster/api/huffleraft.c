@@ -1,70 +1,108 @@
 /*
- * The library: keys and values on top of a node.
+ * Implements the public library, cluster/huffleraft.h, on top of a node. It
+ * translates keys into file system commands: a key is a path, and its value is
+ * the content of that file.
  *
- *   huffle_set_async()   caller   a key without directories: one command
- *     change_gated()     loop     else the read gate, since commands name a
- *                                 directory by its number: what was looked up
- *                                 before a rename that has returned would be
- *                                 another one
- *     try_fresh()        helper   looks it up; one command, or one that makes
- *                                 the next directory
- *     change_done()      apply    done; or the directory was removed since:
- *                                 once more
- *   huffle_get_async()   caller   the read gate
- *     get_gated()        loop     a helper reads: this thread must not
+ *   set, delete
+ *     start_change()        caller   proposes a top-level key at once, and
+ *                                    starts a read barrier for any other key
+ *     change_barrier_cb()   loop     queues the operation for the worker
+ *     resolve_and_propose() worker   looks up the parent directory; proposes
+ *                                    the change, or a missing directory
+ *     mkdir_done_cb()       apply    starts again with a new read barrier
+ *     change_done_cb()      apply    completes, or starts again if the parent
+ *                                    was removed in the meantime
+ *   get
+ *     huffle_get_async()    caller   starts a read barrier
+ *     get_barrier_cb()      loop     queues the operation for the worker
+ *     read_and_complete()   worker   reads the value from one read view
  *
- *   huffle_join_async()  caller   node_change() does it all
- *     members_changed()  loop
+ * A write needs the read barrier because commands identify the parent directory
+ * by inode number. A lookup that missed a completed rename would find the wrong
+ * directory.
  *
- * The helper is one thread of the handle's, with a queue; the forms that wait
- * are the others and a wait. library_open.c opens and closes.
+ * Each handle has one worker thread, because store reads can block and so must
+ * not run on the event loop or the apply thread. Membership changes go straight
+ * to node_change(). The blocking calls wrap the asynchronous ones.
  *
- * Thread: any, but where a callback says otherwise.
+ * Thread: any, except as shown above.
  */
+#include "cluster/huffleraft.h"
+
 #include <errno.h>
+#include <poll.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
 #include <utlist.h>
 
-#include "cluster/api/library_i.h"
+#include "cluster/net/address.h"
+#include "cluster/node/node.h"
 #include "store/base/check.h"
 
 enum {
 	DIRECTORY_MODE = 0755,
 	FILE_MODE = 0644,
-	/* Directories that others remove while they are made. */
+	/* Bounds the retries when parent directories keep being removed. */
 	ATTEMPTS_MAX = 16,
+
+	DEFAULT_REQUEST_MS = 10000,
+	DEFAULT_ELECTION_MS = 1000,
+	DEFAULT_HEARTBEAT_MS = 100,
+	SESSION_MS = 10000,
+	HEARTBEATS_MIN = 3, /* Per election timeout. */
+	WAIT_POLL_MS = 5,
 };
 
-struct operation;
+#define VALUE_LIMIT          (UINT64_C(1) << 40)
+#define DEFAULT_VALUE_MAX    (UINT64_C(1) << 30)
+#define DEFAULT_DISK_RESERVE (UINT64_C(64) << 20)
+
+struct huffle_node {
+	/* Constant while the node is open. */
+	struct node *node;
+	struct store *store;
+	struct logger logger;
+	pthread_t worker;
+
+	struct mutex lock;
+	struct cond cond;
+	struct operation *head GUARDED_BY(lock); /* The worker's queue. */
+	struct operation *tail GUARDED_BY(lock);
+	struct pending_change *changes GUARDED_BY(lock); /* For cancellation. */
+	unsigned in_flight GUARDED_BY(lock); /* Calls not yet completed. */
+	bool closing GUARDED_BY(lock);       /* New calls are rejected. */
+	bool stop_worker GUARDED_BY(lock);
+};
+
 typedef void (*operation_fn)(struct operation *op);
 
-/* One call under way. */
+/* A set, get or delete in flight. */
 struct operation {
-	struct operation *next; /* In the helper's queue. */
-	operation_fn run;       /* On the helper. */
+	struct operation *next; /* In the worker's queue. */
+	operation_fn run;       /* The step that the worker runs next. */
 	struct huffle_node *h;
 	struct proposal proposal;
-	struct read_barrier gate;
+	struct read_barrier barrier;
 	huffle_cb cb;
 	huffle_get_cb get_cb;
 	void *ctx;
 	enum command_type type; /* CREATE: set; UNLINK: delete. */
-	int status;
-	unsigned attempts; /* That got no further than one before. */
-	size_t reached;    /* The furthest that `at` was. */
-	size_t at;         /* Of the name in `key` that comes next. */
-	uint64_t directory;
+	int status;             /* The result of the read barrier. */
+	unsigned attempts;      /* Retries since `deepest` last grew. */
+	size_t deepest;         /* The largest value that `at` has had. */
+	size_t at;          /* Offset in `key` of the first unresolved name. */
+	uint64_t directory; /* Inode number of that name's parent. */
 	size_t value_len;
-	uint8_t *value; /* Behind the key. */
+	uint8_t *value; /* Stored after the key, in the same allocation. */
 	char key[];
 };
 
-/* ---- The helper ------------------------------------------------------- */
+/* ---- The worker thread ------------------------------------------------ */
 
-static void hand_over(struct operation *op, operation_fn run)
+static void queue_for_worker(struct operation *op, operation_fn run)
 {
 	struct huffle_node *h = op->h;
 
@@ -86,7 +124,7 @@ static struct operation *next_operation(struct huffle_node *h)
 	struct operation *op;
 
 	mutex_lock(&h->lock);
-	while (h->head == NULL && !h->closing) {
+	while (h->head == NULL && !h->stop_worker) {
 		cond_wait(&h->cond, &h->lock);
 	}
 	op = h->head;
@@ -97,7 +135,7 @@ static struct operation *next_operation(struct huffle_node *h)
 	return op;
 }
 
-void *library_help(void *arg)
+static void *worker_main(void *arg)
 {
 	struct huffle_node *h = arg;
 	struct operation *op;
@@ -110,29 +148,31 @@ void *library_help(void *arg)
 
 /* ---- Operations ------------------------------------------------------- */
 
-/* A call begins, and closing waits for its end; -EROFS: it waits already. */
-static int begin(struct huffle_node *h)
+/* Registers a call for huffle_close() to wait for. -EROFS: it is closing. */
+static int begin_call(struct huffle_node *h)
 {
 	int rv = -EROFS;
 
 	mutex_lock(&h->lock);
-	if (!h->refuses) {
-		h->under_way++;
+	if (!h->closing) {
+		h->in_flight++;
 		rv = 0;
 	}
 	mutex_unlock(&h->lock);
 	return rv;
 }
 
-static void ended(struct huffle_node *h)
+static void end_call(struct huffle_node *h)
 {
 	mutex_lock(&h->lock);
-	h->under_way--;
+	h->in_flight--;
 	cond_broadcast(&h->cond);
 	mutex_unlock(&h->lock);
 }
 
-static void end(struct operation *op, int status, const void *value, size_t len)
+/* Runs the caller's callback and frees the operation. */
+static void complete(struct operation *op, int status, const void *value,
+		     size_t len)
 {
 	struct huffle_node *h = op->h;
 
@@ -142,11 +182,11 @@ static void end(struct operation *op, int status, const void *value, size_t len)
 		op->cb(op->ctx, status);
 	}
 	free(op);
-	ended(h);
+	end_call(h);
 }
 
-/* The next name of a key; its length, 0 at the end. */
-static size_t name_at(const char *key, size_t at)
+/* Returns the length of the path component that starts at key[at]. */
+static size_t component_len(const char *key, size_t at)
 {
 	return strcspn(key + at, "/");
 }
@@ -160,7 +200,7 @@ static int check_key(const char *key)
 		return -ENAMETOOLONG;
 	}
 	do {
-		len = name_at(key, at);
+		len = component_len(key, at);
 		if (len == 0 || (len <= 2 && strspn(key + at, ".") >= len)) {
 			return -EINVAL;
 		}
@@ -172,13 +212,22 @@ static int check_key(const char *key)
 	return 0;
 }
 
-/* After begin(). */
-static struct operation *new_operation(struct huffle_node *h, const char *key,
-				       const void *value, size_t len)
+/* Validates and registers a call, and copies its key and value to *out. */
+static int begin_operation(struct huffle_node *h, const char *key,
+			   const void *value, size_t len,
+			   struct operation **out)
 {
 	size_t key_size = strlen(key) + 1;
-	struct operation *op = check_calloc(1, sizeof(*op) + key_size + len);
+	struct operation *op;
+	int rv = check_key(key);
 
+	if (rv == 0) {
+		rv = len > HUFFLE_VALUE_MAX ? -EFBIG : begin_call(h);
+	}
+	if (rv != 0) {
+		return rv;
+	}
+	op = check_calloc(1, sizeof(*op) + key_size + len);
 	op->h = h;
 	memcpy(op->key, key, key_size);
 	op->value = (uint8_t *)op->key + key_size;
@@ -186,11 +235,12 @@ static struct operation *new_operation(struct huffle_node *h, const char *key,
 	if (len > 0) {
 		memcpy(op->value, value, len);
 	}
-	return op;
+	*out = op;
+	return 0;
 }
 
-/* What the caller is told of a read of the store that said rv. */
-static int checked(struct operation *op, int rv)
+/* Passes a store result on, but corruption fails the node and gives -EIO. */
+static int translate_read_error(struct operation *op, int rv)
 {
 	if (rv == -EBADMSG) {
 		node_damaged(op->h->node);
@@ -200,10 +250,11 @@ static int checked(struct operation *op, int rv)
 }
 
 /*
- * Finds the directory of the key in what this node has: op->directory, and
- * op->at is where the rest begins. Errors: -ENOENT: of the name at op->at.
+ * Walks the key's path in the local store. Sets op->directory to the deepest
+ * directory found, and op->at to the offset of the next name.
+ * Errors: -ENOENT or -ENOTDIR, for the name at op->at; errors of the store.
  */
-static int find_directory(struct operation *op)
+static int resolve_parent(struct operation *op)
 {
 	struct inode inode;
 	size_t len;
@@ -212,7 +263,7 @@ static int find_directory(struct operation *op)
 	op->directory = STORE_ROOT_INO;
 	op->at = 0;
 	for (;;) {
-		len = name_at(op->key, op->at);
+		len = component_len(op->key, op->at);
 		if (op->key[op->at + len] == '\0') {
 			return 0;
 		}
@@ -238,7 +289,7 @@ static void propose(struct operation *op, enum command_type type, uint32_t mode,
 	c->type = type;
 	c->parent = op->directory;
 	c->name = op->key + op->at;
-	c->name_len = (uint16_t)name_at(op->key, op->at);
+	c->name_len = (uint16_t)component_len(op->key, op->at);
 	c->mode = mode;
 	if (type == COMMAND_CREATE) {
 		c->data = op->value;
@@ -250,101 +301,114 @@ static void propose(struct operation *op, enum command_type type, uint32_t mode,
 
 /* ---- Setting and deleting --------------------------------------------- */
 
-static void gate_change(struct operation *op);
+static void start_change_barrier(struct operation *op);
 
 /*
- * A directory that was looked up and is gone: a value is set all the same, in
- * a new one. A key that is to be deleted went with it.
+ * Completes a set or delete. If the parent directory was removed after the
+ * lookup, a set starts again and recreates it. For a delete, -ENOENT is the
+ * correct result.
  */
-static void change_done(struct proposal *p, int status,
-			const struct command_result *result)
+static void change_done_cb(struct proposal *p, int status,
+			   const struct command_result *result)
 {
 	struct operation *op = CONTAINER_OF(p, struct operation, proposal);
 
 	status = status == 0 ? result->verdict : status;
 	if (status == -ENOENT && op->type == COMMAND_CREATE && op->at > 0 &&
 	    ++op->attempts < ATTEMPTS_MAX) {
-		gate_change(op);
+		start_change_barrier(op);
 		return;
 	}
-	end(op, status, NULL, 0);
+	complete(op, status, NULL, 0);
 }
 
-static void directory_made(struct proposal *p, int status,
-			   const struct command_result *result)
+static void mkdir_done_cb(struct proposal *p, int status,
+			  const struct command_result *result)
 {
 	struct operation *op = CONTAINER_OF(p, struct operation, proposal);
 
 	status = status == 0 ? result->verdict : status;
 	if (status == 0 || status == -EEXIST ||
 	    (status == -ENOENT && op->attempts < ATTEMPTS_MAX)) {
-		gate_change(op);
+		start_change_barrier(op);
 		return;
 	}
-	end(op, status, NULL, 0);
+	complete(op, status, NULL, 0);
 }
 
-/* The directory of the key; of one that is to be deleted, the key as well. */
-static int find_place(struct operation *op)
+/*
+ * Finds the key's parent directory. For a delete, also checks that the key
+ * exists, so that a missing key costs no log entry.
+ */
+static int resolve_key(struct operation *op)
 {
 	struct inode inode;
-	int rv = find_directory(op);
+	int rv = resolve_parent(op);
 
 	if (rv == 0 && op->type == COMMAND_UNLINK) {
 		rv = store_lookup(op->h->store, NULL, op->directory,
-				  op->key + op->at, name_at(op->key, op->at),
-				  &inode);
+				  op->key + op->at,
+				  component_len(op->key, op->at), &inode);
 	}
 	return rv;
 }
 
-/* What is here is fresh. */
-static void try_fresh(struct operation *op)
+/*
+ * Proposes the change, or else the creation of the first missing directory.
+ * Runs on the worker, after the read barrier.
+ */
+static void resolve_and_propose(struct operation *op)
 {
-	int rv = op->status != 0 ? op->status : find_place(op);
+	int rv = op->status != 0 ? op->status : resolve_key(op);
 
-	if (op->at > op->reached) {
-		op->reached = op->at;
+	if (op->at > op->deepest) {
+		op->deepest = op->at;
 		op->attempts = 0;
 	}
 	if (rv == 0) {
-		propose(op, op->type, FILE_MODE, change_done);
+		propose(op, op->type, FILE_MODE, change_done_cb);
 	} else if (rv == -ENOENT && op->type == COMMAND_CREATE &&
 		   op->attempts < ATTEMPTS_MAX) {
 		op->attempts++;
-		propose(op, COMMAND_MKDIR, DIRECTORY_MODE, directory_made);
+		propose(op, COMMAND_MKDIR, DIRECTORY_MODE, mkdir_done_cb);
 	} else {
-		end(op, checked(op, rv), NULL, 0);
+		complete(op, translate_read_error(op, rv), NULL, 0);
 	}
 }
 
-static void change_gated(struct read_barrier *gate, int status)
+static void change_barrier_cb(struct read_barrier *barrier, int status)
 {
-	struct operation *op = CONTAINER_OF(gate, struct operation, gate);
+	struct operation *op = CONTAINER_OF(barrier, struct operation, barrier);
 
 	op->status = status;
-	hand_over(op, try_fresh);
+	queue_for_worker(op, resolve_and_propose);
 }
 
-/* On any thread; so the helper reads. */
-static void gate_change(struct operation *op)
+/*
+ * Starts the read barrier before a lookup. It can run on any thread, so it
+ * leaves the lookup to the worker even if the barrier passes at once.
+ */
+static void start_change_barrier(struct operation *op)
 {
-	memset(&op->gate, 0, sizeof(op->gate));
-	op->gate.cb = change_gated;
+	memset(&op->barrier, 0, sizeof(op->barrier));
+	op->barrier.cb = change_barrier_cb;
 	op->status = 0;
-	if (node_gate(op->h->node, &op->gate)) {
-		hand_over(op, try_fresh);
+	if (node_gate(op->h->node, &op->barrier)) {
+		queue_for_worker(op, resolve_and_propose);
 	}
 }
 
-static int start_change(struct operation *op, enum command_type type)
+static int start_change(struct operation *op, enum command_type type,
+			huffle_cb cb, void *ctx)
 {
+	op->cb = cb;
+	op->ctx = ctx;
 	op->type = type;
 	op->directory = STORE_ROOT_INO;
-	if (op->key[name_at(op->key, 0)] == '\0') {
-		propose(op, type, FILE_MODE, change_done);
+	if (op->key[component_len(op->key, 0)] == '\0') {
+		propose(op, type, FILE_MODE, change_done_cb);
 	} else {
-		gate_change(op);
+		start_change_barrier(op);
 	}
 	return 0;
 }
@@ -353,39 +417,18 @@ int huffle_set_async(struct huffle_node *node, const char *key,
 		     const void *value, size_t len, huffle_cb cb, void *ctx)
 {
 	struct operation *op;
-	int rv = check_key(key);
+	int rv = begin_operation(node, key, value, len, &op);
 
-	if (rv == 0 && len > HUFFLE_VALUE_MAX) {
-		rv = -EFBIG;
-	}
-	if (rv == 0) {
-		rv = begin(node);
-	}
-	if (rv != 0) {
-		return rv;
-	}
-	op = new_operation(node, key, value, len);
-	op->cb = cb;
-	op->ctx = ctx;
-	return start_change(op, COMMAND_CREATE);
+	return rv != 0 ? rv : start_change(op, COMMAND_CREATE, cb, ctx);
 }
 
 int huffle_delete_async(struct huffle_node *node, const char *key, huffle_cb cb,
 			void *ctx)
 {
 	struct operation *op;
-	int rv = check_key(key);
+	int rv = begin_operation(node, key, NULL, 0, &op);
 
-	if (rv == 0) {
-		rv = begin(node);
-	}
-	if (rv != 0) {
-		return rv;
-	}
-	op = new_operation(node, key, NULL, 0);
-	op->cb = cb;
-	op->ctx = ctx;
-	return start_change(op, COMMAND_UNLINK);
+	return rv != 0 ? rv : start_change(op, COMMAND_UNLINK, cb, ctx);
 }
 
 /* ---- Reading ---------------------------------------------------------- */
@@ -399,7 +442,7 @@ static int look_up(struct operation *op, struct store_view *view,
 	int rv;
 
 	for (;;) {
-		len = name_at(op->key, at);
+		len = component_len(op->key, at);
 		rv = store_lookup(op->h->store, view, parent, op->key + at, len,
 				  inode);
 		if (rv != 0 || op->key[at + len] == '\0') {
@@ -443,7 +486,7 @@ static int read_value(struct operation *op, struct store_view *view,
 	return 0;
 }
 
-static void get_fresh(struct operation *op)
+static void read_and_complete(struct operation *op)
 {
 	struct store_view *view;
 	uint8_t *value = NULL;
@@ -455,54 +498,50 @@ static void get_fresh(struct operation *op)
 		rv = read_value(op, view, &value, &len);
 		store_view_close(op->h->store, view);
 	}
-	end(op, checked(op, rv), value, len);
+	complete(op, translate_read_error(op, rv), value, len);
 	free(value);
 }
 
-static void get_gated(struct read_barrier *gate, int status)
+static void get_barrier_cb(struct read_barrier *barrier, int status)
 {
-	struct operation *op = CONTAINER_OF(gate, struct operation, gate);
+	struct operation *op = CONTAINER_OF(barrier, struct operation, barrier);
 
 	op->status = status;
-	hand_over(op, get_fresh);
+	queue_for_worker(op, read_and_complete);
 }
 
 int huffle_get_async(struct huffle_node *node, const char *key,
 		     huffle_get_cb cb, void *ctx)
 {
 	struct operation *op;
-	int rv = check_key(key);
+	int rv = begin_operation(node, key, NULL, 0, &op);
 
-	if (rv == 0) {
-		rv = begin(node);
-	}
 	if (rv != 0) {
 		return rv;
 	}
-	op = new_operation(node, key, NULL, 0);
 	op->get_cb = cb;
 	op->ctx = ctx;
-	op->gate.cb = get_gated;
-	if (node_gate(node->node, &op->gate)) {
-		hand_over(op, get_fresh);
+	op->barrier.cb = get_barrier_cb;
+	if (node_gate(node->node, &op->barrier)) {
+		queue_for_worker(op, read_and_complete);
 	}
 	return 0;
 }
 
-/* ---- Members ---------------------------------------------------------- */
+/* ---- Membership changes ----------------------------------------------- */
 
-struct member_change {
+struct pending_change {
 	struct huffle_node *h;
 	huffle_cb cb;
 	void *ctx;
-	uint64_t ticket;
-	struct member_change *prev;
-	struct member_change *next;
+	uint64_t request_id;
+	struct pending_change *prev;
+	struct pending_change *next;
 };
 
-static void members_changed(void *ctx, int status)
+static void change_members_cb(void *ctx, int status)
 {
-	struct member_change *change = ctx;
+	struct pending_change *change = ctx;
 	struct huffle_node *h = change->h;
 
 	change->cb(change->ctx, status);
@@ -510,18 +549,18 @@ static void members_changed(void *ctx, int status)
 	DL_DELETE(h->changes, change);
 	mutex_unlock(&h->lock);
 	free(change);
-	ended(h);
+	end_call(h);
 }
 
 static int change_members(struct huffle_node *h, enum node_change_op op,
 			  const char *argument, huffle_cb cb, void *ctx)
 {
-	struct member_change *change = check_calloc(1, sizeof(*change));
-	const struct node_change wanted = {
+	struct pending_change *change = check_calloc(1, sizeof(*change));
+	const struct node_change request = {
 		.op = op,
 		.argument = argument,
 		.ticket = node_ticket(h->node),
-		.cb = members_changed,
+		.cb = change_members_cb,
 		.ctx = change,
 	};
 	int rv = -EROFS;
@@ -529,14 +568,17 @@ static int change_members(struct huffle_node *h, enum node_change_op op,
 	change->h = h;
 	change->cb = cb;
 	change->ctx = ctx;
-	change->ticket = wanted.ticket;
+	change->request_id = request.ticket;
 	mutex_lock(&h->lock);
-	if (!h->refuses) {
+	if (!h->closing) {
 		rv = 0;
-		h->under_way++;
-		/* Together: who withdraws it finds it at the node, too. */
+		h->in_flight++;
+		/*
+		 * Both under the lock, so that huffle_close() can cancel every
+		 * listed change.
+		 */
 		DL_APPEND(h->changes, change);
-		node_change(h->node, &wanted);
+		node_change(h->node, &request);
 	}
 	mutex_unlock(&h->lock);
 	if (rv != 0) {
@@ -563,19 +605,7 @@ int huffle_transfer_async(struct huffle_node *node, const char *member,
 	return change_members(node, NODE_TRANSFER, member, cb, ctx);
 }
 
-void library_refuse_calls(struct huffle_node *h)
-{
-	const struct member_change *change;
-
-	mutex_lock(&h->lock);
-	h->refuses = true;
-	DL_FOREACH (h->changes, change) {
-		node_withdraw(h->node, change->ticket, false);
-	}
-	mutex_unlock(&h->lock);
-}
-
-/* ---- Waiting ---------------------------------------------------------- */
+/* ---- Blocking calls --------------------------------------------------- */
 
 struct waiter {
 	struct mutex lock;
@@ -611,13 +641,16 @@ static void wake_with_value(void *ctx, int status, const void *value,
 
 	if (status == 0) {
 		w->value = check_malloc(len + 1);
-		memcpy(w->value, value, len + 1); /* With its NUL. */
+		memcpy(w->value, value, len + 1); /* Including the NUL. */
 		w->len = len;
 	}
 	wake(w, status);
 }
 
-/* rv: what starting returned. */
+/*
+ * Waits for the callback and destroys the waiter. `rv` is the result of the
+ * _async call; if it is an error, no callback will come.
+ */
 static int wait_for(struct waiter *w, int rv)
 {
 	if (rv == 0) {
@@ -687,4 +720,247 @@ int huffle_transfer(struct huffle_node *node, const char *member)
 
 	waiter_init(&w);
 	return wait_for(&w, huffle_transfer_async(node, member, wake, &w));
+}
+
+/* ---- Opening and closing ---------------------------------------------- */
+static unsigned or_default(unsigned value, unsigned default_value)
+{
+	return value != 0 ? value : default_value;
+}
+
+static struct node_config build_node_config(const struct huffle_config *config,
+					    const struct logger *logger)
+{
+	return (struct node_config){
+		.data_dir = config->data_dir,
+		.name = config->name != NULL ? config->name : "node",
+		.advertise = config->advertise != NULL ? config->advertise
+						       : config->listen,
+		.listen = config->listen,
+		.join = config->join,
+		.token = config->token,
+		.token_len = config->token == NULL ? 0 : config->token_len,
+		.bootstrap = config->bootstrap != 0,
+		.request_timeout_ms = or_default(config->request_timeout_ms,
+						 DEFAULT_REQUEST_MS),
+		.election_timeout_ms = or_default(config->election_timeout_ms,
+						  DEFAULT_ELECTION_MS),
+		.heartbeat_ms =
+			or_default(config->heartbeat_ms, DEFAULT_HEARTBEAT_MS),
+		.session_timeout_ms = SESSION_MS,
+		.quota_bytes = config->quota_bytes,
+		.inodes_max = config->max_inodes,
+		.value_max_bytes = config->value_max_bytes != 0
+					   ? config->value_max_bytes
+					   : DEFAULT_VALUE_MAX,
+		.disk_reserve_bytes = config->disk_reserve_bytes != 0
+					      ? config->disk_reserve_bytes
+					      : DEFAULT_DISK_RESERVE,
+		.logger = logger,
+	};
+}
+
+/* The following checks return an error message, or NULL. */
+
+static const char *check_name(const struct node_config *c)
+{
+	if (!address_is_plain(c->name)) {
+		return "name must be printable and contain no spaces";
+	}
+	if (c->name[0] == '\0' || strlen(c->name) >= NODE_NAME_MAX) {
+		return "name must be 1 to 63 bytes long";
+	}
+	return NULL;
+}
+
+static const char *check_addresses(const struct node_config *c)
+{
+	char host[ADDRESS_MAX];
+	char port[ADDRESS_PORT_MAX];
+
+	if (address_split(c->listen, host, port) != 0) {
+		return "listen is not HOST:PORT";
+	}
+	if (address_split(c->advertise, host, port) != 0) {
+		return "advertise is not HOST:PORT";
+	}
+	if (address_is_wildcard(c->advertise)) {
+		return "advertise (by default, listen) is a wildcard address; "
+		       "set it to an address that other nodes can reach";
+	}
+	return NULL;
+}
+
+static const char *check_join(const struct node_config *c)
+{
+	/* One spare byte, so that a truncated address is still too long. */
+	char address[ADDRESS_MAX + 1];
+	char host[ADDRESS_MAX];
+	char port[ADDRESS_PORT_MAX];
+	const char *at = c->join != NULL ? c->join : "";
+	bool more = at[0] != '\0';
+	size_t len;
+
+	while (more) {
+		len = strcspn(at, ",");
+		(void)snprintf(address, sizeof(address), "%.*s", (int)len, at);
+		if (address_split(address, host, port) != 0) {
+			return "join is not HOST:PORT[,HOST:PORT...]";
+		}
+		more = at[len] == ',';
+		at += len + 1;
+	}
+	return NULL;
+}
+
+/* Without a token, any host that reaches the port has full access. */
+static const char *check_access(const struct node_config *c, bool insecure)
+{
+	if (c->token != NULL &&
+	    (c->token_len < NODE_TOKEN_MIN || c->token_len > NODE_TOKEN_MAX)) {
+		return "token must be 16 to 4096 bytes long";
+	}
+	if (c->token == NULL && !insecure && !address_is_loopback(c->listen)) {
+		return "listen is reachable from other machines; provide a "
+		       "token or set insecure";
+	}
+	return NULL;
+}
+
+static const char *check_limits(const struct node_config *c)
+{
+	if (c->election_timeout_ms < HEARTBEATS_MIN * c->heartbeat_ms) {
+		return "election_timeout_ms is less than three times "
+		       "heartbeat_ms";
+	}
+	if (c->request_timeout_ms < c->election_timeout_ms) {
+		return "request_timeout_ms is less than election_timeout_ms";
+	}
+	if (c->value_max_bytes > VALUE_LIMIT) {
+		return "value_max_bytes is more than 1 TiB";
+	}
+	return NULL;
+}
+
+static int check_config(const struct huffle_config *config,
+			const struct node_config *c, char *error)
+{
+	const char *problem = NULL;
+
+	if (c->data_dir == NULL || c->listen == NULL) {
+		problem = "data_dir and listen are required";
+	}
+	problem = problem != NULL ? problem : check_name(c);
+	problem = problem != NULL ? problem : check_addresses(c);
+	problem = problem != NULL ? problem : check_join(c);
+	problem = problem != NULL ? problem
+				  : check_access(c, config->insecure != 0);
+	problem = problem != NULL ? problem : check_limits(c);
+	if (problem != NULL) {
+		(void)snprintf(error, HUFFLE_ERROR_MAX, "%s", problem);
+	}
+	return problem == NULL ? 0 : -EINVAL;
+}
+
+int huffle_open(struct huffle_node **out, const struct huffle_config *config,
+		char *error)
+{
+	struct huffle_node *h = check_calloc(1, sizeof(*h));
+	struct node_config node_config = build_node_config(config, &h->logger);
+	struct err err = {.text = ""};
+	int rv = check_config(config, &node_config, error);
+
+	if (rv != 0) {
+		free(h);
+		return rv;
+	}
+	h->logger.fd = config->log_fd > 0 ? config->log_fd : -1;
+	h->logger.level = LOGGER_INFO;
+	mutex_init(&h->lock);
+	cond_init(&h->cond);
+	rv = node_open(&h->node, &node_config, &err);
+	if (rv == 0) {
+		h->store = node_store(h->node);
+		rv = thread_start(&h->worker, "api-worker", worker_main, h);
+	}
+	if (rv != 0) {
+		(void)snprintf(error, HUFFLE_ERROR_MAX, "%.*s",
+			       HUFFLE_ERROR_MAX - 1, err.text);
+		node_close(h->node);
+		cond_fini(&h->cond);
+		mutex_fini(&h->lock);
+		free(h);
+		return rv;
+	}
+	*out = h;
+	return 0;
+}
+
+int huffle_wait(struct huffle_node *node, unsigned timeout_ms)
+{
+	uint64_t now_ms = clock_ms();
+	uint64_t deadline_ms = now_ms + timeout_ms;
+	struct node_status status;
+	int rv;
+
+	do {
+		/* This returns at once for an unjoined node, so poll. */
+		rv = node_wait_serving(node->node,
+				       (unsigned)(deadline_ms - now_ms));
+		node_status(node->node, &status);
+		if (rv != 0 || (status.has_quorum &&
+				status.state != NODE_UPGRADE_REQUIRED)) {
+			return rv;
+		}
+		(void)poll(NULL, 0, WAIT_POLL_MS);
+		now_ms = clock_ms();
+	} while (now_ms < deadline_ms);
+	return -ETIMEDOUT;
+}
+
+void huffle_close(struct huffle_node *node)
+{
+	const struct pending_change *change;
+
+	if (node == NULL) {
+		return;
+	}
+	mutex_lock(&node->lock);
+	node->closing = true;
+	/* Only membership changes need this: other calls time out. */
+	DL_FOREACH (node->changes, change) {
+		node_withdraw(node->node, change->request_id, false);
+	}
+	while (node->in_flight > 0) {
+		cond_wait(&node->cond, &node->lock);
+	}
+	node->stop_worker = true;
+	cond_broadcast(&node->cond);
+	mutex_unlock(&node->lock);
+	CHECK(pthread_join(node->worker, NULL) == 0);
+	node_close(node->node);
+	cond_fini(&node->cond);
+	mutex_fini(&node->lock);
+	free(node);
+}
+
+void huffle_status(struct huffle_node *node, struct huffle_status *out)
+{
+	struct node_status status;
+
+	node_status(node->node, &status);
+	*out = (struct huffle_status){
+		.id = status.id,
+		.leader_id = status.leader_id,
+		.term = status.term,
+		.commit = status.commit,
+		.applied = status.applied,
+		.voters = status.voters,
+		.voters_reachable = status.voters_reachable,
+		.has_quorum = status.has_quorum,
+	};
+	(void)snprintf(out->state, sizeof(out->state), "%s",
+		       node_state_name(status.state));
+	(void)snprintf(out->leader_address, sizeof(out->leader_address), "%s",
+		       status.leader_address);
 }

@@ -1,5 +1,6 @@
 /*
- * See config_file.h.
+ * Splits a configuration file into settings. The file is read whole, converted
+ * to UTF-8 if it starts with a UTF-16 byte order mark, and parsed line by line.
  */
 #include "fs/config/config_file.h"
 
@@ -20,19 +21,19 @@ enum { FILE_MAX_BYTES = 1024 * 1024, ORIGIN_MAX = PATH_MAX + 128 };
 
 struct reader {
 	const char *path;
-	unsigned line; /* 0: the whole file. */
+	unsigned line; /* 0: the error concerns the whole file. */
 	config_file_cb cb;
 	void *ctx;
 	struct err *err;
 };
 
-static int refuse(const struct reader *r, const char *why)
+static int fail(const struct reader *r, const char *message)
 {
 	if (r->line == 0) {
-		err_set(r->err, ERR_EXIT_USAGE, "%s: %s", r->path, why);
+		err_set(r->err, ERR_EXIT_USAGE, "%s: %s", r->path, message);
 	} else {
 		err_set(r->err, ERR_EXIT_USAGE, "%s:%u: %s", r->path, r->line,
-			why);
+			message);
 	}
 	return -EINVAL;
 }
@@ -43,7 +44,7 @@ static bool is_utf16(const char *text, size_t len)
 			    memcmp(text, "\xfe\xff", 2) == 0);
 }
 
-/* Replaces *text by its NUL-terminated UTF-8 form. False: invalid UTF-16. */
+/* Replaces *text by a UTF-8 string. Returns false for invalid UTF-16. */
 static bool convert_utf16(char **text, size_t *len)
 {
 	iconv_t converter = iconv_open("UTF-8", "UTF-16");
@@ -69,42 +70,42 @@ static bool convert_utf16(char **text, size_t *len)
 static int read_line(const struct reader *r, char *line)
 {
 	char origin[ORIGIN_MAX];
-	const char *why;
+	const char *message;
 	char *value;
 	char *key;
 
 	if (strncmp(line, UTF8_BOM, strlen(UTF8_BOM)) == 0) {
 		line += strlen(UTF8_BOM); /* Concatenated files have several. */
 	}
-	line = value_trim(line);
+	line = parse_trim(line);
 	if (line[0] == '\0' || line[0] == '#' || line[0] == ';') {
 		return 0;
 	}
 	if (line[0] == '[') {
-		return refuse(r, "there are no [sections]");
+		return fail(r, "[sections] are not supported");
 	}
 	value = line + strcspn(line, "=:");
 	if (value == line || *value == '\0') {
-		return refuse(r, "not of the form 'key = value'");
+		return fail(r, "expected 'key = value'");
 	}
 	*value++ = '\0';
-	key = value_trim(line);
+	key = parse_trim(line);
 	/* "==", ":=" and "=>" would leave a value that is a valid path. */
 	if (strpbrk(key, " \t") != NULL || *value == '=' || *value == '>') {
-		return refuse(r, "not of the form 'key = value'");
+		return fail(r, "expected 'key = value'");
 	}
 	(void)snprintf(origin, sizeof(origin), "%s:%u: %s", r->path, r->line,
 		       key);
-	value = value_trim(value);
-	why = value_strip(value);
-	if (why != NULL) {
-		err_set(r->err, ERR_EXIT_USAGE, "%s: %s", origin, why);
+	value = parse_trim(value);
+	message = parse_unquote(value);
+	if (message != NULL) {
+		err_set(r->err, ERR_EXIT_USAGE, "%s: %s", origin, message);
 		return -EINVAL;
 	}
 	return r->cb(r->ctx, key, value, origin);
 }
 
-/* A line ends with LF, CRLF or CR. text[len] is NUL. */
+/* Parses each line. A line ends with LF, CRLF or CR. text[len] must be NUL. */
 static int read_lines(struct reader *r, char *text, size_t len)
 {
 	const char *text_end = text + len;
@@ -116,7 +117,7 @@ static int read_lines(struct reader *r, char *text, size_t len)
 
 		r->line++;
 		if (*end == '\0' && end != text_end) {
-			return refuse(r, "not a text: save the file as UTF-8");
+			return fail(r, "not a text file; save it as UTF-8");
 		}
 		*end = '\0';
 		rv = read_line(r, text);
@@ -135,11 +136,11 @@ int config_file_read(FILE *file, const char *path, config_file_cb cb, void *ctx,
 
 	text[len] = '\0';
 	if (ferror(file)) {
-		rv = refuse(&r, "cannot be read");
+		rv = fail(&r, "cannot be read");
 	} else if (len > FILE_MAX_BYTES) {
-		rv = refuse(&r, "larger than 1 MiB");
+		rv = fail(&r, "larger than 1 MiB");
 	} else if (is_utf16(text, len) && !convert_utf16(&text, &len)) {
-		rv = refuse(&r, "not a text: save the file as UTF-8");
+		rv = fail(&r, "not a text file; save it as UTF-8");
 	} else {
 		rv = read_lines(&r, text, len);
 	}

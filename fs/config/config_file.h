@@ -1,6 +1,7 @@
 /*
- * The syntax of the configuration file: "key = value" lines and comments, in
- * the encodings and with the line ends that editors produce.
+ * Parser for the configuration file, which consists of "key = value" lines and
+ * comments. It accepts the encodings and line endings that common editors
+ * produce, and leaves the meaning of keys and values to its caller.
  *
  * Thread: any.
  */
@@ -11,16 +12,18 @@
 #include "store/base/err.h"
 
 /*
- * Receives one setting, without quotes and comment. `origin` is
- * "FILE:LINE: KEY". Returns 0, or an error with the `err` of the read filled.
+ * Receives one setting, with quotes and any trailing comment removed. `origin`
+ * is "FILE:LINE: KEY", for messages. Returns 0, or an error after filling the
+ * `err` that was passed to config_file_read().
  */
 typedef int (*config_file_cb)(void *ctx, const char *key, const char *value,
 			      const char *origin);
 
 /*
- * Calls `cb` for each setting of `file`, up to the first error. `path` is for
- * messages. Errors: -EINVAL, with file, line and cause in `err`
- * (ERR_EXIT_USAGE); those of `cb`.
+ * Calls `cb` for each setting in `file`, and stops at the first error. `path`
+ * is used only in messages.
+ * Errors: -EINVAL, with the file, line and cause in `err` (ERR_EXIT_USAGE); any
+ * error of `cb`.
  */
 int config_file_read(FILE *file, const char *path, config_file_cb cb, void *ctx,
 		     struct err *err);

@@ -1,5 +1,8 @@
 /*
- * See mount_helper.h. Thread: main, before there are others.
+ * Parses the arguments that mount(8) passes to mount.huffleraft, and maps the
+ * daemon's exit statuses to those that mount(8) expects.
+ *
+ * Thread: main, before other threads exist.
  */
 #include "fs/config/mount_helper.h"
 
@@ -11,7 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
-bool mount_helper_is(const char *argv0)
+bool mount_helper_is_invoked(const char *argv0)
 {
 	const char *slash = strrchr(argv0, '/');
 	const char *name = slash == NULL ? argv0 : slash + 1;
@@ -23,14 +26,15 @@ static int add_options(struct mount_helper *helper, const char *text,
 		       struct err *err)
 {
 	if (helper->options_n == MOUNT_HELPER_OPTIONS_MAX) {
-		err_set(err, ERR_EXIT_USAGE, "-o is given too often");
+		err_set(err, ERR_EXIT_USAGE,
+			"too many -o options; join them with commas");
 		return -EINVAL;
 	}
 	helper->options[helper->options_n++] = text;
 	return 0;
 }
 
-static int read_letter(struct mount_helper *helper, int letter, struct err *err)
+static int read_option(struct mount_helper *helper, int letter, struct err *err)
 {
 	switch (letter) {
 	case 's':
@@ -42,8 +46,8 @@ static int read_letter(struct mount_helper *helper, int letter, struct err *err)
 	case 'v':
 		helper->is_verbose = true;
 		return 0;
-	case 'n': /* There is no mtab(5) to be written. */
-	case 't': /* There is one type. */
+	case 'n': /* The helper never writes mtab(5). */
+	case 't': /* The type is always huffleraft. */
 		return 0;
 	case 'N':
 		helper->namespace = optarg;
@@ -68,23 +72,24 @@ int mount_helper_parse(struct mount_helper *out, int argc, char **argv,
 	int rv = 0;
 
 	opterr = 0;
-	optind = 0; /* Start afresh. */
+	optind = 0; /* Restart getopt(). */
 	while (rv == 0 && (letter = getopt(argc, argv, ":sfnvN:o:t:")) != -1) {
-		rv = read_letter(&helper, letter, err);
+		rv = read_option(&helper, letter, err);
 	}
 	if (rv != 0) {
 		return rv;
 	}
 	if (argc - optind != 2) {
 		err_set(err, ERR_EXIT_USAGE,
-			"SOURCE and DIR are expected, and nothing else");
+			"expected exactly two arguments, SOURCE and DIR");
 		return -EINVAL;
 	}
 	helper.source = argv[optind];
 	helper.directory = argv[optind + 1];
 	if (helper.source[0] == '\0' ||
 	    strlen(helper.source) >= MOUNT_HELPER_SOURCE_MAX) {
-		err_set(err, ERR_EXIT_USAGE, "SOURCE: 1 to %d bytes",
+		err_set(err, ERR_EXIT_USAGE,
+			"SOURCE must be 1 to %d bytes long",
 			MOUNT_HELPER_SOURCE_MAX - 1);
 		return -EINVAL;
 	}
@@ -96,7 +101,7 @@ int mount_helper_enter_namespace(const struct mount_helper *helper,
 				 struct err *err)
 {
 	const char *path = helper->namespace;
-	char of_process[64];
+	char proc_path[64];
 	int rv = 0;
 	int fd;
 
@@ -104,9 +109,9 @@ int mount_helper_enter_namespace(const struct mount_helper *helper,
 		return 0;
 	}
 	if (path[strspn(path, "0123456789")] == '\0') {
-		(void)snprintf(of_process, sizeof(of_process),
+		(void)snprintf(proc_path, sizeof(proc_path),
 			       "/proc/%.20s/ns/mnt", path);
-		path = of_process;
+		path = proc_path;
 	}
 	fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 	/* setns() refuses a thread that shares its root directory. */
@@ -120,7 +125,7 @@ int mount_helper_enter_namespace(const struct mount_helper *helper,
 	return rv;
 }
 
-int mount_helper_exit(enum err_exit exit_status)
+int mount_helper_exit_status(enum err_exit exit_status)
 {
 	return exit_status == ERR_EXIT_USAGE ? MOUNT_HELPER_EXIT_USAGE
 					     : MOUNT_HELPER_EXIT_FAILURE;

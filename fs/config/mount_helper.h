@@ -1,10 +1,10 @@
 /*
- * mount.huffleraft: the same program, called by mount(8) for the type
- * huffleraft, with that one's conventions:
+ * Support for `mount -t huffleraft` and fstab(5). mount(8) runs
+ * mount.huffleraft, a symbolic link to the daemon, as follows:
  *
  *   mount.huffleraft SOURCE DIR [-sfnv] [-N NAMESPACE] [-o OPT[,OPT]] [-t TYPE]
  *
- * The options of the daemon stand among the mount options, see options.c.
+ * The daemon's own options are passed among the mount options; see options.c.
  */
 #pragma once
 
@@ -13,9 +13,9 @@
 #include "store/base/err.h"
 
 enum {
-	MOUNT_HELPER_OPTIONS_MAX = 16, /* -o given so often. */
+	MOUNT_HELPER_OPTIONS_MAX = 16, /* Occurrences of -o. */
 	MOUNT_HELPER_SOURCE_MAX = 256,
-	/* As mount(8) says them. */
+	/* The exit statuses of mount(8). */
 	MOUNT_HELPER_EXIT_USAGE = 1,
 	MOUNT_HELPER_EXIT_FAILURE = 32,
 };
@@ -26,27 +26,30 @@ struct mount_helper {
 	const char *namespace; /* -N: a path or a process id; or NULL. */
 	const char *options[MOUNT_HELPER_OPTIONS_MAX];
 	unsigned options_n;
-	bool is_sloppy;  /* -s: unknown mount options are left out. */
-	bool is_fake;    /* -f: all but mounting. */
+	bool is_sloppy;  /* -s: ignore unknown mount options. */
+	bool is_fake;    /* -f: do everything except mount. */
 	bool is_verbose; /* -v */
 };
 
-/* Whether the program was called by this name. */
-bool mount_helper_is(const char *argv0);
+/* Returns true if `argv0` shows that the program runs as a mount helper. */
+bool mount_helper_is_invoked(const char *argv0);
 
 /*
- * Reads the arguments; what *out points to is in argv. Reorders argv.
- * Errors: -EINVAL, with a text. Thread: before there is any other one (getopt).
+ * Parses the helper's arguments. The strings in *out point into `argv`, which
+ * is reordered.
+ * Errors: -EINVAL, with `err` filled.
+ * Thread: main, before other threads exist (getopt is not thread-safe).
  */
 int mount_helper_parse(struct mount_helper *out, int argc, char **argv,
 		       struct err *err);
 
 /*
  * Moves the process into the mount namespace of -N, if that option was given.
- * Errors: those of open(2) and setns(2), with a text. Thread: main, alone.
+ * Errors: those of open(2) and setns(2), with `err` filled.
+ * Thread: main, before other threads exist.
  */
 int mount_helper_enter_namespace(const struct mount_helper *helper,
 				 struct err *err);
 
-/* The exit status for one of ours. */
-int mount_helper_exit(enum err_exit exit_status);
+/* Returns the mount(8) exit status for a failure of the daemon. */
+int mount_helper_exit_status(enum err_exit exit_status);

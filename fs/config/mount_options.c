@@ -1,7 +1,8 @@
 /*
- * -o, word by word. libfuse refuses many words that mount(8) and fstab(5)
- * allow (relatime, nofail, _netdev, user, x-*, an empty one), so all of them
- * are sorted out here, and it gets only what it is known to understand.
+ * Parses the comma-separated list of -o. libfuse rejects many options that
+ * mount(8) and fstab(5) allow (relatime, nofail, _netdev, user, x-*, an empty
+ * one). This file therefore interprets every option itself, and builds a string
+ * for libfuse from only those that libfuse understands.
  *
  * Thread: any.
  */
@@ -16,13 +17,14 @@
 #include "fs/config/parse.h"
 #include "store/base/check.h"
 
-struct word {
+/* An option without a value, and the mount flags that it sets and clears. */
+struct flag_option {
 	const char *name;
 	unsigned set;
 	unsigned clear;
 };
 
-static const struct word words[] = {
+static const struct flag_option flag_options[] = {
 	{"ro", MOUNT_READ_ONLY, 0},
 	{"rw", 0, MOUNT_READ_ONLY},
 	{"noexec", MOUNT_NO_EXEC, 0},
@@ -36,14 +38,14 @@ static const struct word words[] = {
 	{"allow_other", MOUNT_ALLOW_OTHER, 0},
 	{"remount", MOUNT_REMOUNT, 0},
 
-	/* So it is in any case. */
+	/* Always in effect. */
 	{"default_permissions", 0, 0},
 	{"nosuid", 0, 0},
 	{"nodev", 0, 0},
 	{"sync", 0, 0},
 	{"dirsync", 0, 0},
 
-	/* Added by mount(8), or harmless: without effect. */
+	/* Accepted and ignored: mount(8) adds them, or they are harmless. */
 	{"suid", 0, 0},
 	{"dev", 0, 0},
 	{"async", 0, 0},
@@ -79,32 +81,33 @@ static const char *const label_options[MOUNT_LABELS] = {
 	"context", "fscontext", "defcontext", "rootcontext"};
 
 /*
- * Words that begin so are for others: systemd, mount(8), a person. The last two
- * are what the kernel adds when it shows a mount, and people save that line.
+ * Prefixes of options to ignore, because they are meant for systemd, mount(8)
+ * or a human reader. The kernel adds the last two in /proc/mounts, from where
+ * users copy them to fstab.
  */
-static const char *const foreign_prefixes[] = {
+static const char *const ignored_prefixes[] = {
 	"x-", "X-", "comment=", "user=", "user_id=", "group_id="};
 
-static bool is_foreign(const char *word)
+static bool is_ignored(const char *option)
 {
 	size_t i;
 
-	for (i = 0; i < ARRAY_SIZE(foreign_prefixes); i++) {
-		if (strncmp(word, foreign_prefixes[i],
-			    strlen(foreign_prefixes[i])) == 0) {
+	for (i = 0; i < ARRAY_SIZE(ignored_prefixes); i++) {
+		if (strncmp(option, ignored_prefixes[i],
+			    strlen(ignored_prefixes[i])) == 0) {
 			return true;
 		}
 	}
 	return false;
 }
 
-static const struct word *find_word(const char *name)
+static const struct flag_option *find_flag_option(const char *name)
 {
 	size_t i;
 
-	for (i = 0; i < ARRAY_SIZE(words); i++) {
-		if (strcmp(words[i].name, name) == 0) {
-			return &words[i];
+	for (i = 0; i < ARRAY_SIZE(flag_options); i++) {
+		if (strcmp(flag_options[i].name, name) == 0) {
+			return &flag_options[i];
 		}
 	}
 	return NULL;
@@ -131,7 +134,7 @@ static int set_cache(struct mount_options *options, const char *value,
 	return 0;
 }
 
-/* `option` is an element of label_options. */
+/* Sets an SELinux context. `option` must be an element of label_options. */
 static int set_label(struct mount_options *options, const char *option,
 		     const char *value, const char *origin, struct err *err)
 {
@@ -140,8 +143,8 @@ static int set_label(struct mount_options *options, const char *option,
 	if (value == NULL || value[0] == '\0' ||
 	    strlen(value) >= MOUNT_CONTEXT_MAX) {
 		err_set(err, ERR_EXIT_USAGE,
-			"%s: %s: an SELinux context has 1 to %d bytes", origin,
-			option, MOUNT_CONTEXT_MAX - 1);
+			"%s: %s: the context must be 1 to %d bytes long",
+			origin, option, MOUNT_CONTEXT_MAX - 1);
 		return -EINVAL;
 	}
 	while (label->option != NULL && label->option != option) {
@@ -152,16 +155,18 @@ static int set_label(struct mount_options *options, const char *option,
 	return 0;
 }
 
-/* A word with `value` after an equals sign, or NULL. */
-static int add_word(struct mount_options *options, const char *name,
-		    const char *value, const char *origin, struct err *err)
+/* Applies one option. `value` is the text after its equals sign, or NULL. */
+static int add_option(struct mount_options *options, const char *name,
+		      const char *value, const char *origin, struct err *err)
 {
-	const struct word *word = value == NULL ? find_word(name) : NULL;
+	const struct flag_option *option =
+		value == NULL ? find_flag_option(name) : NULL;
 	int rv = -ENOENT;
 
-	if (word != NULL) {
-		options->flags = (options->flags & ~word->clear) | word->set;
-		options->given |= word->set | word->clear;
+	if (option != NULL) {
+		options->flags =
+			(options->flags & ~option->clear) | option->set;
+		options->given |= option->set | option->clear;
 		return 0;
 	}
 	for (size_t i = 0; i < MOUNT_LABELS; i++) {
@@ -173,8 +178,8 @@ static int add_word(struct mount_options *options, const char *name,
 	if (strcmp(name, "cache") == 0) {
 		return set_cache(options, value, origin, err);
 	}
-	if (options->word_cb != NULL) {
-		rv = options->word_cb(options->ctx, name, value, origin);
+	if (options->unknown_cb != NULL) {
+		rv = options->unknown_cb(options->ctx, name, value, origin);
 	}
 	if (rv == -ENOENT && options->is_sloppy) {
 		return 0;
@@ -191,11 +196,11 @@ static int add_word(struct mount_options *options, const char *name,
  * Like strsep() with a comma, but commas between double quotes do not separate,
  * and the quotes are removed. Returns NULL if a quote is not closed.
  */
-static char *next_word(char **rest)
+static char *next_option(char **rest)
 {
-	char *word = *rest;
-	char *out = word;
-	char *in = word;
+	char *option = *rest;
+	char *out = option;
+	char *in = option;
 	bool is_quoted = false;
 
 	for (; *in != '\0' && (*in != ',' || is_quoted); in++) {
@@ -207,40 +212,40 @@ static char *next_word(char **rest)
 	}
 	*rest = *in == ',' ? in + 1 : NULL;
 	*out = '\0';
-	return is_quoted ? NULL : word;
+	return is_quoted ? NULL : option;
 }
 
 int mount_options_add(struct mount_options *options, const char *text,
 		      const char *origin, struct err *err)
 {
-	struct mount_options sum = *options;
+	struct mount_options updated = *options;
 	char *copy = check_strdup(text);
 	char *rest = copy;
 	int rv = 0;
 
 	while (rv == 0 && rest != NULL) {
-		char *word = next_word(&rest);
+		char *option = next_option(&rest);
 		char *value;
 
-		if (word == NULL) {
+		if (option == NULL) {
 			err_set(err, ERR_EXIT_USAGE,
-				"%s: a quote is not closed", origin);
+				"%s: missing closing quote", origin);
 			rv = -EINVAL;
 			break;
 		}
-		word = value_trim(word); /* "ro, noexec" */
-		value = strchr(word, '=');
-		if (word[0] == '\0' || is_foreign(word)) {
+		option = parse_trim(option); /* "ro, noexec" */
+		value = strchr(option, '=');
+		if (option[0] == '\0' || is_ignored(option)) {
 			continue;
 		}
 		if (value != NULL) {
 			*value++ = '\0';
 		}
-		rv = add_word(&sum, word, value, origin, err);
+		rv = add_option(&updated, option, value, origin, err);
 	}
 	free(copy);
 	if (rv == 0) {
-		*options = sum;
+		*options = updated;
 	}
 	return rv;
 }

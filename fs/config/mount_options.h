@@ -1,5 +1,6 @@
 /*
- * What -o takes: the words of fstab(5) and mount(8), and what is ours.
+ * Parser for mount options (-o): the standard options of mount(8) and fstab(5),
+ * SELinux contexts, and cache=SECONDS. Other options go to a callback.
  */
 #pragma once
 
@@ -15,7 +16,7 @@ enum mount_flag {
 	MOUNT_NO_EXEC = 1 << 1,
 	MOUNT_NO_ATIME = 1 << 2,
 	MOUNT_ALLOW_OTHER = 1 << 3,
-	MOUNT_REMOUNT = 1 << 4, /* Change the mount that there is. */
+	MOUNT_REMOUNT = 1 << 4, /* Change the flags of an existing mount. */
 	MOUNT_NO_SYMFOLLOW = 1 << 5,
 };
 
@@ -33,33 +34,36 @@ struct mount_label {
 
 struct mount_options {
 	unsigned flags; /* enum mount_flag */
-	unsigned given; /* The flags that a word has set or cleared. */
+	unsigned given; /* The flags that an option has set or cleared. */
 	struct mount_label labels[MOUNT_LABELS];
 	unsigned cache_s; /* cache=SECONDS: 0 to MOUNT_CACHE_S_MAX. */
 	/*
-	 * Is asked about words that are not known here. `value` is what stands
-	 * after an equals sign, or NULL. Errors: -ENOENT it does not know it
-	 * either; others with `err` filled. NULL: nobody is asked.
+	 * Handles an option that this module does not know; may be NULL.
+	 * `value` is the text after the equals sign, or NULL. Returns 0,
+	 * -ENOENT if it does not know the option either, or another error after
+	 * filling `err`.
 	 */
-	int (*word_cb)(void *ctx, const char *name, const char *value,
-		       const char *origin);
+	int (*unknown_cb)(void *ctx, const char *name, const char *value,
+			  const char *origin);
 	void *ctx;
-	bool is_sloppy; /* Words that nobody knows are left out. */
+	bool is_sloppy; /* Ignore unknown options (mount -s). */
 };
 
 /*
- * Adds "word[,word]..."; of words that contradict each other the last one wins.
- * Words that mean something to mount(8) only are accepted and do nothing, and
- * so do empty ones. A value in double quotes may contain commas.
- * Errors: -EINVAL, with the word in `err` after `origin`; nothing was added,
- * but by word_cb.
+ * Applies a comma-separated list of options. If options conflict, the last one
+ * wins. Empty options, and those that matter only to mount(8), are ignored. A
+ * value in double quotes may contain commas.
+ * Errors: -EINVAL, with `origin` and the option in `err`. *options is then
+ * unchanged, but unknown_cb may already have been called.
  */
 int mount_options_add(struct mount_options *options, const char *text,
 		      const char *origin, struct err *err);
 
-/*
- * For libfuse's -o. `size` is at least MOUNT_OPTIONS_TEXT_MAX. The kernel
- * always checks permissions by mode and owner (default_permissions).
- */
 enum { MOUNT_OPTIONS_TEXT_MAX = 80 };
+
+/*
+ * Formats `flags` as an -o string for libfuse. It always includes
+ * default_permissions, so that the kernel checks modes and owners. `size` must
+ * be at least MOUNT_OPTIONS_TEXT_MAX.
+ */
 void mount_options_format(unsigned flags, char *out, size_t size);

@@ -1,17 +1,20 @@
 /*
- * Options, from four places; each beats the one before:
+ * Collects the daemon's options from four sources and checks them against each
+ * other. A later source overrides an earlier one:
  *
- *   default         the table
+ *   default         option_table.c
  *   file            key = value
  *   environment     HUFFLERAFT_KEY=value
  *   command line    --key value, --key=value
  *
- * Where mount options are given, options of ours may stand among them, as
- * key=value: in fstab(5) there is no other place.
+ * Daemon options are also accepted among the mount options (-o key=value),
+ * because an fstab(5) line has no other place for them.
  *
- * What options there are is in definition.c.
+ * The command line and the environment are read twice. The first pass looks
+ * only for --help, --version and the path of the configuration file; the second
+ * follows the file, so that it overrides it.
  *
- * Thread: main, before there are others.
+ * Thread: main, before other threads exist.
  */
 #include "fs/config/options.h"
 
@@ -27,9 +30,9 @@
 
 #include "cluster/net/address.h"
 #include "fs/config/config_file.h"
-#include "fs/config/definition.h"
 #include "fs/config/mount_helper.h"
 #include "fs/config/mount_options.h"
+#include "fs/config/option_table.h"
 #include "fs/config/parse.h"
 #include "store/base/check.h"
 
@@ -37,7 +40,7 @@
 
 enum {
 	ORIGIN_MAX = OPTIONS_PATH_MAX + 64,
-	KEY_MAX = DEFINITION_NAME_MAX + sizeof(ENVIRONMENT_PREFIX)
+	KEY_MAX = OPTION_NAME_MAX + sizeof(ENVIRONMENT_PREFIX)
 };
 
 struct parser {
@@ -46,19 +49,19 @@ struct parser {
 	struct mount_options mount;
 	struct mount_helper helper;
 	bool is_helper;
-	const char *mountpoint; /* As given. */
+	const char *mountpoint; /* As given on the command line. */
 
-	bool seen[DEFINITIONS_LEN]; /* In the configuration file. */
-	bool reads_file;
-	bool adds_up; /* Addresses were given among these mount options. */
+	bool seen[OPTION_TABLE_LEN]; /* Keys found in the configuration file. */
+	bool in_file;                /* The configuration file is being read. */
+	bool append_addresses;       /* The current -o has already set join=. */
 };
 
-typedef int (*visit_fn)(struct parser *p, const struct definition *d,
+typedef int (*visit_fn)(struct parser *p, const struct option_spec *spec,
 			const char *value, const char *origin);
 
-static int refuse(struct parser *p, const char *origin, const char *why)
+static int fail(struct parser *p, const char *origin, const char *message)
 {
-	err_set(p->err, ERR_EXIT_USAGE, "%s: %s", origin, why);
+	err_set(p->err, ERR_EXIT_USAGE, "%s: %s", origin, message);
 	return -EINVAL;
 }
 
@@ -67,38 +70,43 @@ static bool is_config(const char *name)
 	return strcmp(name, "config") == 0 || strcmp(name, "conf") == 0;
 }
 
-/* What makes no sense there, or was looked at before all others. */
-static bool is_mount_word(const struct definition *d)
+/*
+ * Returns true if the option may be given as -o key=value. The exceptions make
+ * no sense there, or are handled by the first pass.
+ */
+static bool is_allowed_in_mount_options(const struct option_spec *spec)
 {
-	return d != NULL && d->scope == SCOPE_ALL && d->kind != KIND_MOUNT &&
-	       strcmp(d->name, "foreground") != 0 &&
-	       strcmp(d->name, "debug") != 0;
-}
-
-/* A comma in a value needs quotes, so several values add up as well. */
-static int add_addresses(struct parser *p, const struct definition *d,
-			 const char *value, const char *origin)
-{
-	char sum[OPTIONS_PATH_MAX];
-	const char *before = (const char *)&p->options + d->field;
-	int n = 0;
-
-	if (p->adds_up && before[0] != '\0') {
-		n = snprintf(sum, sizeof(sum), "%s,%s", before, value);
-		value = sum;
-	}
-	p->adds_up = true;
-	if (n >= (int)sizeof(sum)) {
-		return refuse(p, origin, "the value is too long");
-	}
-	return definition_set(d, value, origin, &p->options, p->err);
+	return spec != NULL && spec->scope == SCOPE_ALL &&
+	       spec->kind != KIND_MOUNT &&
+	       strcmp(spec->name, "foreground") != 0 &&
+	       strcmp(spec->name, "debug") != 0;
 }
 
 /*
- * struct mount_options's word_cb, before the file is known: only to find it.
+ * Handles -o join=ADDRESS. Repetitions within one -o accumulate, because a
+ * comma in the value would need quotes.
  */
-static int set_early_word(void *ctx, const char *name, const char *value,
-			  const char *origin)
+static int add_addresses(struct parser *p, const struct option_spec *spec,
+			 const char *value, const char *origin)
+{
+	char list[OPTIONS_PATH_MAX];
+	const char *before = (const char *)&p->options + spec->offset;
+	int n = 0;
+
+	if (p->append_addresses && before[0] != '\0') {
+		n = snprintf(list, sizeof(list), "%s,%s", before, value);
+		value = list;
+	}
+	p->append_addresses = true;
+	if (n >= (int)sizeof(list)) {
+		return fail(p, origin, "the value is too long");
+	}
+	return option_table_set(spec, value, origin, &p->options, p->err);
+}
+
+/* The unknown_cb of the first pass: handles only -o conf=FILE. */
+static int set_early_mount_option(void *ctx, const char *name,
+				  const char *value, const char *origin)
 {
 	struct parser *p = ctx;
 
@@ -106,109 +114,109 @@ static int set_early_word(void *ctx, const char *name, const char *value,
 		return -ENOENT;
 	}
 	if (value == NULL) {
-		return refuse(p, origin, "conf: the value is missing");
+		return fail(p, origin, "conf: the value is missing");
 	}
-	return definition_set(definition_find("config"), value, origin,
-			      &p->options, p->err);
+	return option_table_set(option_table_find("config"), value, origin,
+				&p->options, p->err);
 }
 
-/* struct mount_options's word_cb. */
-static int set_word(void *ctx, const char *name, const char *value,
-		    const char *origin)
+/* Handles a daemon option in -o. This is the unknown_cb of the second pass. */
+static int set_mount_option(void *ctx, const char *name, const char *value,
+			    const char *origin)
 {
-	const struct definition *d = definition_find(name);
+	const struct option_spec *spec = option_table_find(name);
 	struct parser *p = ctx;
 	char where[ORIGIN_MAX];
 
-	if (is_config(name) && !p->reads_file) {
-		return set_early_word(ctx, name, value, origin);
+	if (is_config(name) && !p->in_file) {
+		return set_early_mount_option(ctx, name, value, origin);
 	}
-	if (!is_mount_word(d)) {
+	if (!is_allowed_in_mount_options(spec)) {
 		return -ENOENT;
 	}
 	(void)snprintf(where, sizeof(where), "%s: %s", origin, name);
-	if (value == NULL && d->argument != NULL) {
-		return refuse(p, where, "the value is missing");
+	if (value == NULL && spec->argument != NULL) {
+		return fail(p, where, "the value is missing");
 	}
 	if (value == NULL) {
 		value = "true";
 	}
-	return d->kind == KIND_ADDRESSES
-		       ? add_addresses(p, d, value, where)
-		       : definition_set(d, value, where, &p->options, p->err);
+	return spec->kind == KIND_ADDRESSES
+		       ? add_addresses(p, spec, value, where)
+		       : option_table_set(spec, value, where, &p->options,
+					  p->err);
 }
 
-/* A visit_fn. */
-static int set_option(struct parser *p, const struct definition *d,
+/* Stores one option from any source. */
+static int set_option(struct parser *p, const struct option_spec *spec,
 		      const char *value, const char *origin)
 {
-	if (d->kind == KIND_MOUNT) {
-		p->adds_up = false;
+	if (spec->kind == KIND_MOUNT) {
+		p->append_addresses = false;
 		return mount_options_add(&p->mount, value, origin, p->err);
 	}
-	return definition_set(d, value, origin, &p->options, p->err);
+	return option_table_set(spec, value, origin, &p->options, p->err);
 }
 
 static void set_defaults(struct parser *p)
 {
 	size_t i;
 
-	for (i = 0; i < DEFINITIONS_LEN; i++) {
-		if (definitions[i].initial != NULL) {
-			CHECK(set_option(p, &definitions[i],
-					 definitions[i].initial,
-					 definitions[i].name) == 0);
+	for (i = 0; i < OPTION_TABLE_LEN; i++) {
+		if (option_table[i].default_value != NULL) {
+			CHECK(set_option(p, &option_table[i],
+					 option_table[i].default_value,
+					 option_table[i].name) == 0);
 		}
 	}
-	/* What a daemon of the system mounts is for all of its users. */
+	/* A mount made by root is meant for all users. */
 	if (geteuid() == 0) {
 		p->mount.flags |= MOUNT_ALLOW_OTHER;
 	}
-	p->mount.word_cb = set_word;
+	p->mount.unknown_cb = set_mount_option;
 	p->mount.ctx = p;
 }
 
-/*
- * Command line
- */
+/* ---- Command line ----------------------------------------------------- */
 
-enum { LONG_OPTION = 256 }; /* + index: what getopt_long() returns. */
+enum { LONG_OPTION = 256 }; /* getopt_long() returns this plus the index. */
 
-static const struct definition *by_code(int code)
+static const struct option_spec *find_by_code(int code)
 {
 	size_t i;
 
 	if (code >= LONG_OPTION) {
-		return &definitions[code - LONG_OPTION];
+		return &option_table[code - LONG_OPTION];
 	}
-	for (i = 0; i < DEFINITIONS_LEN; i++) {
-		if (code != 0 && definitions[i].letter == code) {
-			return &definitions[i];
+	for (i = 0; i < OPTION_TABLE_LEN; i++) {
+		if (code != 0 && option_table[i].letter == code) {
+			return &option_table[i];
 		}
 	}
 	return NULL;
 }
 
-static void describe_to_getopt(struct option *long_options, char *letters)
+static void build_getopt_tables(struct option *long_options, char *letters)
 {
 	size_t i;
 
-	*letters++ = ':'; /* Tell a missing value from an unknown option. */
-	for (i = 0; i < DEFINITIONS_LEN; i++) {
-		const struct definition *d = &definitions[i];
-		int has_arg = d->argument != NULL ? required_argument
-						  : optional_argument;
+	/* Distinguish a missing value from an unknown option. */
+	*letters++ = ':';
+	for (i = 0; i < OPTION_TABLE_LEN; i++) {
+		const struct option_spec *spec = &option_table[i];
+		int has_arg = spec->argument != NULL ? required_argument
+						     : optional_argument;
 
-		if (d->scope == SCOPE_COMMAND_LINE) {
+		if (spec->scope == SCOPE_COMMAND_LINE) {
 			has_arg = no_argument;
 		}
 		long_options[i] = (struct option){
-			.name = d->name,
+			.name = spec->name,
 			.has_arg = has_arg,
 			.val = LONG_OPTION + (int)i,
 		};
-		if (d->letter != '\0') {
-			*letters++ = d->letter;
+		if (spec->letter != '\0') {
+			*letters++ = spec->letter;
 			if (has_arg == required_argument) {
 				*letters++ = ':';
 			}
@@ -218,15 +226,15 @@ static void describe_to_getopt(struct option *long_options, char *letters)
 	*letters = '\0';
 }
 
-/* getopt_long() answered '?' or ':'. */
-static int refuse_argument(struct parser *p, int answer, const char *argument)
+/* Reports the error for which getopt_long() returned '?' or ':'. */
+static int fail_argument(struct parser *p, int code, const char *argument)
 {
-	const struct definition *d = by_code(optopt);
+	const struct option_spec *spec = find_by_code(optopt);
 
-	if (d != NULL) {
-		err_set(p->err, ERR_EXIT_USAGE, "--%s: %s", d->name,
-			answer == ':' ? "the value is missing"
-				      : "takes no value");
+	if (spec != NULL) {
+		err_set(p->err, ERR_EXIT_USAGE, "--%s: %s", spec->name,
+			code == ':' ? "the value is missing"
+				    : "takes no value");
 	} else if (optopt != 0) {
 		err_set(p->err, ERR_EXIT_USAGE, "unknown option '-%c'", optopt);
 	} else {
@@ -236,29 +244,29 @@ static int refuse_argument(struct parser *p, int answer, const char *argument)
 	return -EINVAL;
 }
 
-/* Calls visit() for each option that argv has. */
+/* Calls visit() for each option in argv. */
 static int read_arguments(struct parser *p, int argc, char **argv,
 			  visit_fn visit)
 {
-	struct option long_options[DEFINITIONS_LEN + 1];
-	char letters[2 * DEFINITIONS_LEN + 2];
+	struct option long_options[OPTION_TABLE_LEN + 1];
+	char letters[2 * OPTION_TABLE_LEN + 2];
 	char origin[KEY_MAX];
 	int code;
 	int rv;
 
-	describe_to_getopt(long_options, letters);
+	build_getopt_tables(long_options, letters);
 	opterr = 0;
-	optind = 0; /* Start afresh: argv is read twice. */
+	optind = 0; /* Restart: argv is read twice. */
 	while ((code = getopt_long(argc, argv, letters, long_options, NULL)) !=
 	       -1) {
-		const struct definition *d = by_code(code);
+		const struct option_spec *spec = find_by_code(code);
 
 		if (code == '?' || code == ':') {
-			return refuse_argument(p, code, argv[optind - 1]);
+			return fail_argument(p, code, argv[optind - 1]);
 		}
-		CHECK(d != NULL);
-		(void)snprintf(origin, sizeof(origin), "--%s", d->name);
-		rv = visit(p, d, optarg == NULL ? "true" : optarg, origin);
+		CHECK(spec != NULL);
+		(void)snprintf(origin, sizeof(origin), "--%s", spec->name);
+		rv = visit(p, spec, optarg == NULL ? "true" : optarg, origin);
 		if (rv != 0) {
 			return rv;
 		}
@@ -267,22 +275,24 @@ static int read_arguments(struct parser *p, int argc, char **argv,
 }
 
 /*
- * A visit_fn: only what decides where to look for the others. Its result for
- * --help stays, whatever is wrong elsewhere.
+ * Stores an option in the first pass: --config, -o conf=, --help or --version.
+ * Other values are not checked yet, so that --help works even if they are
+ * wrong.
  */
-static int set_early_option(struct parser *p, const struct definition *d,
+static int set_early_option(struct parser *p, const struct option_spec *spec,
 			    const char *value, const char *origin)
 {
 	struct mount_options early = {
-		.word_cb = set_early_word,
+		.unknown_cb = set_early_mount_option,
 		.ctx = p,
 		.is_sloppy = true,
 	};
 
-	if (d->kind == KIND_MOUNT) {
+	if (spec->kind == KIND_MOUNT) {
 		return mount_options_add(&early, value, origin, p->err);
 	}
-	return d->scope == SCOPE_ALL ? 0 : set_option(p, d, value, origin);
+	return spec->scope == SCOPE_ALL ? 0
+					: set_option(p, spec, value, origin);
 }
 
 static int read_mountpoint(struct parser *p, int argc, char **argv)
@@ -293,7 +303,7 @@ static int read_mountpoint(struct parser *p, int argc, char **argv)
 	}
 	if (optind + 1 < argc) {
 		err_set(p->err, ERR_EXIT_USAGE,
-			"one MOUNTPOINT is expected: what is '%s'?",
+			"unexpected argument '%s' after MOUNTPOINT",
 			argv[optind + 1]);
 		return -EINVAL;
 	}
@@ -301,17 +311,15 @@ static int read_mountpoint(struct parser *p, int argc, char **argv)
 	return 0;
 }
 
-/*
- * Environment
- */
+/* ---- Environment ------------------------------------------------------ */
 
-/* "data-dir" as the variable, "HUFFLERAFT_DATA_DIR". */
-static void variable_name(const struct definition *d, char out[KEY_MAX])
+/* Builds an option's variable name: HUFFLERAFT_DATA_DIR for data-dir. */
+static void variable_name(const struct option_spec *spec, char out[KEY_MAX])
 {
 	size_t i;
 	int n;
 
-	n = snprintf(out, KEY_MAX, "%s%s", ENVIRONMENT_PREFIX, d->name);
+	n = snprintf(out, KEY_MAX, "%s%s", ENVIRONMENT_PREFIX, spec->name);
 	CHECK(n > 0 && n < KEY_MAX);
 	for (i = strlen(ENVIRONMENT_PREFIX); out[i] != '\0'; i++) {
 		out[i] = (char)toupper((unsigned char)out[i]);
@@ -321,23 +329,24 @@ static void variable_name(const struct definition *d, char out[KEY_MAX])
 	}
 }
 
-static bool has(const char *name, size_t len, const char *part)
+static bool contains(const char *name, size_t len, const char *part)
 {
 	return memmem(name, len, part, strlen(part)) != NULL;
 }
 
 /*
- * Whether it is of those that Kubernetes and Docker give to every container
- * beside a service that is called as we are: ..._SERVICE_HOST, _SERVICE_PORT,
- * _PORT_8740_TCP, and _PORT=tcp://...
+ * Returns true for the variables that Kubernetes and Docker inject into
+ * containers when a service is named huffleraft: ..._SERVICE_HOST,
+ * ..._SERVICE_PORT, ..._PORT_8740_TCP and ..._PORT=tcp://... They are not
+ * mistyped options.
  */
-static bool is_of_service(const char *variable, size_t len)
+static bool is_service_variable(const char *variable, size_t len)
 {
 	const char port[] = "_PORT";
 	const char *at = memmem(variable, len, port, strlen(port));
 
-	if (has(variable, len, "_SERVICE_HOST") ||
-	    has(variable, len, "_SERVICE_PORT")) {
+	if (contains(variable, len, "_SERVICE_HOST") ||
+	    contains(variable, len, "_SERVICE_PORT")) {
 		return true;
 	}
 	if (at == NULL) {
@@ -354,16 +363,16 @@ static int read_variable(struct parser *p, const char *variable, visit_fn visit)
 	char name[KEY_MAX];
 	size_t i;
 
-	for (i = 0; i < DEFINITIONS_LEN; i++) {
-		variable_name(&definitions[i], name);
-		if (definitions[i].scope != SCOPE_COMMAND_LINE &&
+	for (i = 0; i < OPTION_TABLE_LEN; i++) {
+		variable_name(&option_table[i], name);
+		if (option_table[i].scope != SCOPE_COMMAND_LINE &&
 		    strlen(name) == len && memcmp(name, variable, len) == 0 &&
 		    variable[len] == '=') {
-			return visit(p, &definitions[i], variable + len + 1,
+			return visit(p, &option_table[i], variable + len + 1,
 				     name);
 		}
 	}
-	if (is_of_service(variable, len)) {
+	if (is_service_variable(variable, len)) {
 		return 0;
 	}
 	err_set(p->err, ERR_EXIT_USAGE, "unknown environment variable '%.*s'",
@@ -389,28 +398,26 @@ static int read_environment(struct parser *p, visit_fn visit)
 	return 0;
 }
 
-/*
- * Configuration file
- */
+/* ---- Configuration file ----------------------------------------------- */
 
-/* A config_file_cb. */
+/* Stores one setting of the file. Implements config_file_cb. */
 static int set_from_file(void *ctx, const char *key, const char *value,
 			 const char *origin)
 {
-	const struct definition *d = definition_find(key);
+	const struct option_spec *spec = option_table_find(key);
 	struct parser *p = ctx;
 
-	if (d == NULL || d->scope != SCOPE_ALL) {
-		return refuse(p, origin, "unknown key");
+	if (spec == NULL || spec->scope != SCOPE_ALL) {
+		return fail(p, origin, "unknown key");
 	}
-	if (p->seen[d - definitions]) {
-		return refuse(p, origin, "given twice");
+	if (p->seen[spec - option_table]) {
+		return fail(p, origin, "duplicate key");
 	}
-	p->seen[d - definitions] = true;
-	return set_option(p, d, value, origin);
+	p->seen[spec - option_table] = true;
+	return set_option(p, spec, value, origin);
 }
 
-/* With no --config: the default one, if it is there. */
+/* Reads the file named by --config, or else the default file if it exists. */
 static int read_file(struct parser *p)
 {
 	bool must_exist = p->options.config[0] != '\0';
@@ -427,19 +434,17 @@ static int read_file(struct parser *p)
 		return 0;
 	}
 	if (file == NULL) {
-		return refuse(p, p->options.config, strerror(errno));
+		return fail(p, p->options.config, strerror(errno));
 	}
-	p->reads_file = true;
+	p->in_file = true;
 	rv = config_file_read(file, p->options.config, set_from_file, p,
 			      p->err);
-	p->reads_file = false;
+	p->in_file = false;
 	(void)fclose(file);
 	return rv;
 }
 
-/*
- * The whole
- */
+/* ---- Derived values and checks across options ------------------------- */
 
 static int finish_names(struct parser *p)
 {
@@ -448,10 +453,12 @@ static int finish_names(struct parser *p)
 
 	if (o->name[0] == '\0' &&
 	    (gethostname(host, sizeof(host) - 1) != 0 ||
-	     value_name(host, o->name, sizeof(o->name)) != 0)) {
+	     parse_name(host, o->name, sizeof(o->name)) != 0)) {
 		err_set(p->err, ERR_EXIT_USAGE,
-			"--name: needed, since the host name '%s' is not %s",
-			host, "a name of letters, digits, '.', '_' and '-'");
+			"--name: required, because the host name '%s' has "
+			"characters other than letters, digits, '.', '_' and "
+			"'-', or an unusable length",
+			host);
 		return -EINVAL;
 	}
 	(void)snprintf(o->source, sizeof(o->source), "%s",
@@ -461,15 +468,18 @@ static int finish_names(struct parser *p)
 	}
 	if (address_is_wildcard(o->advertise)) {
 		err_set(p->err, ERR_EXIT_USAGE,
-			"--advertise: '%s' is no address that another machine "
-			"could reach this one at",
+			"--advertise: '%s' is a wildcard address; give an "
+			"address at which other nodes can reach this one",
 			o->advertise);
 		return -EINVAL;
 	}
 	return 0;
 }
 
-/* Whoever reaches the port is let in, if there is no secret. */
+/*
+ * Requires a token or --insecure beyond loopback: without a token, any host
+ * that reaches the port has full access.
+ */
 static int check_network(struct parser *p)
 {
 	const struct options *o = &p->options;
@@ -477,15 +487,15 @@ static int check_network(struct parser *p)
 	if (o->token_file[0] == '\0' && !o->insecure &&
 	    !address_is_loopback(o->listen)) {
 		err_set(p->err, ERR_EXIT_USAGE,
-			"--listen: '%s' is reached from other machines: give "
-			"--cluster-token-file, or --insecure",
+			"--listen: '%s' is reachable from other machines; use "
+			"--cluster-token-file or --insecure",
 			o->listen);
 		return -EINVAL;
 	}
 	return 0;
 }
 
-static int check_times(struct parser *p)
+static int check_timeouts(struct parser *p)
 {
 	const struct options *o = &p->options;
 
@@ -506,31 +516,36 @@ static int check_times(struct parser *p)
 	return 0;
 }
 
-/* A daemon that has to read its own mount to serve it waits for ever. */
-static int check_places(struct parser *p)
+/*
+ * Checks that the paths are not nested. A daemon that accessed its own mount in
+ * order to serve it would deadlock.
+ */
+static int check_paths(struct parser *p)
 {
 	const struct options *o = &p->options;
-	const char *why = NULL;
+	const char *message = NULL;
 	const char *option = "--data-dir";
 
-	if (value_path_is_below(o->data_dir, o->mountpoint)) {
-		why = "must not be in the mount point";
-	} else if (value_path_is_below(o->mountpoint, o->data_dir)) {
-		why = "must not have the mount point in it";
+	if (parse_path_is_within(o->data_dir, o->mountpoint)) {
+		message = "must not be inside the mount point";
+	} else if (parse_path_is_within(o->mountpoint, o->data_dir)) {
+		message = "must not contain the mount point";
 	} else if (o->log_file[0] != '\0' &&
-		   (value_path_is_below(o->log_file, o->mountpoint) ||
-		    value_path_is_below(o->log_file, o->data_dir))) {
+		   (parse_path_is_within(o->log_file, o->mountpoint) ||
+		    parse_path_is_within(o->log_file, o->data_dir))) {
 		option = "--log-file";
-		why = "must be neither in the mount point nor in the data "
-		      "directory";
+		message = "must not be inside the mount point or the data "
+			  "directory";
 	}
-	return why == NULL ? 0 : refuse(p, option, why);
+	return message == NULL ? 0 : fail(p, option, message);
 }
 
 /*
- * O_PATH asks the file system that may be mounted there for nothing, so that
- * neither a dead mount nor one that hangs is in the way. With a slash behind
- * the name it would.
+ * Checks that the mount point exists and makes its path absolute.
+ *
+ * An O_PATH open sends no request to a file system mounted there, so it works
+ * on a dead or hung mount. A trailing slash would cause a request, and is
+ * removed first.
  */
 static int finish_mountpoint(struct parser *p)
 {
@@ -551,7 +566,7 @@ static int finish_mountpoint(struct parser *p)
 	fd = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
 	if (fd < 0 && errno != ENOTCONN) {
 		rv = errno;
-	} else if (value_path(path, o->mountpoint, sizeof(o->mountpoint)) !=
+	} else if (parse_path(path, o->mountpoint, sizeof(o->mountpoint)) !=
 		   0) {
 		rv = EINVAL;
 	}
@@ -576,7 +591,8 @@ static int finish(struct parser *p)
 		o->log_level = LOGGER_DEBUG;
 	}
 	if (p->is_helper) {
-		o->foreground = false; /* mount(8) waits for its end. */
+		/* mount(8) waits for the helper to exit. */
+		o->foreground = false;
 		o->fake = p->helper.is_fake;
 		o->verbose = p->helper.is_verbose;
 	}
@@ -589,7 +605,7 @@ static int finish(struct parser *p)
 			     sizeof(o->mount_options));
 	rv = finish_names(p);
 	if (rv == 0) {
-		rv = check_times(p);
+		rv = check_timeouts(p);
 	}
 	if (rv == 0) {
 		rv = check_network(p);
@@ -598,7 +614,7 @@ static int finish(struct parser *p)
 		rv = finish_mountpoint(p);
 	}
 	if (rv == 0) {
-		rv = check_places(p);
+		rv = check_paths(p);
 	}
 	return rv;
 }
@@ -636,30 +652,30 @@ static int parse(struct parser *p, int argc, char **argv)
 	return finish(p);
 }
 
-/* What mount(8) said, as the command line that it stands for. */
+/* Translates the arguments from mount(8) into a command line, and parses it. */
 static int parse_helper(struct parser *p, int argc, char **argv)
 {
-	char *words[2 * MOUNT_HELPER_OPTIONS_MAX + 4];
+	char *args[2 * MOUNT_HELPER_OPTIONS_MAX + 4];
 	int n = 0;
 	int rv = mount_helper_parse(&p->helper, argc, argv, p->err);
 
 	if (rv == 0) {
-		/* All paths, that of the file too, belong to that namespace. */
+		/* All paths, including --config, are in that namespace. */
 		rv = mount_helper_enter_namespace(&p->helper, p->err);
 	}
 	if (rv != 0) {
 		return rv;
 	}
-	words[n++] = argv[0];
+	args[n++] = argv[0];
 	for (unsigned i = 0; i < p->helper.options_n; i++) {
-		words[n++] = (char *)"-o";
-		words[n++] = (char *)p->helper.options[i];
+		args[n++] = (char *)"-o";
+		args[n++] = (char *)p->helper.options[i];
 	}
-	words[n++] = (char *)"--";
-	words[n++] = (char *)p->helper.directory;
-	words[n] = NULL;
+	args[n++] = (char *)"--";
+	args[n++] = (char *)p->helper.directory;
+	args[n] = NULL;
 	p->mount.is_sloppy = p->helper.is_sloppy;
-	return parse(p, n, words);
+	return parse(p, n, args);
 }
 
 int options_parse(struct options *out, int argc, char **argv, struct err *err)
@@ -668,7 +684,7 @@ int options_parse(struct options *out, int argc, char **argv, struct err *err)
 	int rv;
 
 	p->err = err;
-	p->is_helper = mount_helper_is(argv[0]);
+	p->is_helper = mount_helper_is_invoked(argv[0]);
 	set_defaults(p);
 	rv = p->is_helper ? parse_helper(p, argc, argv) : parse(p, argc, argv);
 	if (rv == 0) {
@@ -685,22 +701,25 @@ void options_print_help(void)
 	printf("Usage: huffleraft [options] MOUNTPOINT\n"
 	       "       mount -t huffleraft [-o OPT[,OPT]] SOURCE MOUNTPOINT\n"
 	       "\n"
-	       "Mounts a directory whose files are durable, replicated keys; "
-	       "returns when it\n"
-	       "can be used.\n"
+	       "Runs one node of a Raft cluster and mounts the cluster's "
+	       "replicated directory.\n"
+	       "Returns once the mount is ready; the node keeps running in the "
+	       "background.\n"
 	       "\n");
-	for (i = 0; i < DEFINITIONS_LEN; i++) {
-		definition_print(&definitions[i]);
+	for (i = 0; i < OPTION_TABLE_LEN; i++) {
+		option_table_print(&option_table[i]);
 	}
 	printf("\n"
-	       "TIME is such as 100ms, 1.5s or 1m30s; SIZE is in bytes, or "
-	       "with K, M, G, T.\n"
-	       "Each option but the last two can also stand in the "
-	       "environment\n"
-	       "(HUFFLERAFT_DATA_DIR=...), all of those but --config in the "
-	       "file\n"
-	       "(data-dir = ...), and all but --options, --foreground and "
-	       "--debug among\n"
-	       "mount options (-o data-dir=...).\n"
+	       "TIME is a duration such as 100ms, 1.5s or 1m30s. SIZE is a "
+	       "number of bytes,\n"
+	       "optionally followed by K, M, G or T (powers of 1024).\n"
+	       "\n"
+	       "Options other than --help and --version can also be set\n"
+	       "  in the environment   HUFFLERAFT_DATA_DIR=DIR\n"
+	       "  in the config file   data-dir = DIR    (except --config)\n"
+	       "  as mount options     -o data-dir=DIR   (except -o, -f and "
+	       "-d)\n"
+	       "The command line overrides the environment, which overrides "
+	       "the file.\n"
 	       "See huffleraft(8).\n");
 }

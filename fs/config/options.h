@@ -1,6 +1,7 @@
 /*
- * What the daemon was told: defaults, configuration file, environment and
- * command line (each beats the one before), checked, as one structure.
+ * The daemon's validated configuration. It combines the defaults, the
+ * configuration file, the environment and the command line; each of these
+ * overrides the ones before it.
  */
 #pragma once
 
@@ -16,11 +17,12 @@
 enum { OPTIONS_PATH_MAX = 4096 };
 
 struct options {
-	char mountpoint[OPTIONS_PATH_MAX];    /* Absolute. */
-	char source[MOUNT_HELPER_SOURCE_MAX]; /* What mount(8) shows. */
-	char data_dir[OPTIONS_PATH_MAX];      /* Absolute. */
-	char config[OPTIONS_PATH_MAX];        /* "" when there is none. */
-	char log_file[OPTIONS_PATH_MAX];      /* Absolute, or "". */
+	char mountpoint[OPTIONS_PATH_MAX]; /* Absolute. */
+	/* The source column of mount(8). */
+	char source[MOUNT_HELPER_SOURCE_MAX];
+	char data_dir[OPTIONS_PATH_MAX]; /* Absolute. */
+	char config[OPTIONS_PATH_MAX];   /* "" when there is none. */
+	char log_file[OPTIONS_PATH_MAX]; /* Absolute, or "". */
 	char name[NODE_NAME_MAX];
 	char listen[NODE_ADDRESS_MAX];
 	char advertise[NODE_ADDRESS_MAX];
@@ -31,11 +33,11 @@ struct options {
 	bool exit_on_remove;
 	bool foreground;
 	bool debug;
-	unsigned mount_flags;  /* Of -o: enum mount_flag. */
+	unsigned mount_flags;  /* enum mount_flag, from -o. */
 	unsigned remount_mask; /* The flags that a remount changes. */
 	struct mount_label mount_labels[MOUNT_LABELS];
-	unsigned cache_s; /* cache=SECONDS; 0: the kernel keeps nothing. */
-	bool fake;        /* To be checked only, by mount -f. */
+	unsigned cache_s; /* -o cache=SECONDS; 0: no kernel caching. */
+	bool fake;        /* mount -f: validate, but do not mount. */
 	bool verbose;     /* mount -v */
 	bool show_help;
 	bool show_version;
@@ -45,24 +47,27 @@ struct options {
 	unsigned session_timeout_ms;
 	uint64_t value_max_bytes;
 	uint64_t quota_bytes; /* 0: no limit. */
-	uint64_t inodes_max;  /* The same. */
+	uint64_t inodes_max;  /* 0: no limit. */
 	uint64_t disk_reserve_bytes;
 	enum logger_level log_level;
-	char mount_options[OPTIONS_PATH_MAX]; /* For libfuse, checked. */
+	char mount_options[OPTIONS_PATH_MAX]; /* The -o string for libfuse. */
 };
 
 /*
- * Called as mount.huffleraft, argv is what mount(8) says, see mount_helper.h.
+ * Builds the configuration from `argv`, the environment and the configuration
+ * file. If the program runs as mount.huffleraft, `argv` follows the conventions
+ * of mount(8); see mount_helper.h. Reorders `argv`.
  *
- * Reads `argv`, the environment and the configuration file; with show_help or
- * show_version nothing else is looked at. The mount point must exist (it may
- * be a dead mount); the data directory need not. Reorders argv.
+ * If show_help or show_version is set in the result, the other options have not
+ * been read. The mount point must exist, but may be the dead mount of a killed
+ * daemon. The data directory need not exist.
  *
- * Errors: -EINVAL, with a text that names the option, the variable or the line
- * of the file, and ERR_EXIT_USAGE.
- * Thread: before there is any other one (getopt and the environment).
+ * Errors: -EINVAL, with ERR_EXIT_USAGE and a message that names the option, the
+ * variable or the line of the file.
+ * Thread: main, before other threads exist (getopt and the environment are not
+ * thread-safe).
  */
 int options_parse(struct options *out, int argc, char **argv, struct err *err);
 
-/* For --help, on stdout. */
+/* Prints the --help text on stdout. */
 void options_print_help(void);

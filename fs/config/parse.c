@@ -1,6 +1,7 @@
 /*
- * Values of options. Strict on purpose: a unit that was left out, or a second
- * colon in an address, is a slip that is better told than guessed at.
+ * Parsers for option values. They accept any unambiguous spelling, but reject
+ * input whose meaning they would have to guess, such as a duration without a
+ * unit or an IPv6 address without brackets.
  *
  * Thread: any.
  */
@@ -19,7 +20,7 @@
 #include "cluster/net/address.h"
 #include "store/base/check.h"
 
-/* Names of nodes and of hosts. */
+/* The characters allowed in node names and host names. */
 static const char name_characters[] = "abcdefghijklmnopqrstuvwxyz"
 				      "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 				      "0123456789._-";
@@ -55,7 +56,7 @@ static const char *const quotes[][2] = {
 	{"\xe2\x80\x98", "\xe2\x80\x99"},
 };
 
-#define BLANKS         " \t\f\v"
+#define SPACES         " \t\f\v"
 #define NO_BREAK_SPACE "\xc2\xa0"
 
 enum { FRACTION_SCALE_MAX = 1000 * 1000 };
@@ -77,23 +78,23 @@ static int copy(const char *text, char *out, size_t size)
 	return 0;
 }
 
-/* The length of the blanks at the start of `text`. */
-static size_t count_blanks(const char *text)
+/* Returns the number of bytes of white space at the start of `text`. */
+static size_t count_spaces(const char *text)
 {
-	size_t n = strspn(text, BLANKS);
+	size_t n = strspn(text, SPACES);
 
 	while (strncmp(text + n, NO_BREAK_SPACE, 2) == 0) {
-		n += 2 + strspn(text + n + 2, BLANKS);
+		n += 2 + strspn(text + n + 2, SPACES);
 	}
 	return n;
 }
 
-char *value_trim(char *text)
+char *parse_trim(char *text)
 {
-	char *start = text + count_blanks(text);
+	char *start = text + count_spaces(text);
 	char *end = start;
 
-	for (char *at = start; *at != '\0'; at += count_blanks(at)) {
+	for (char *at = start; *at != '\0'; at += count_spaces(at)) {
 		end = ++at;
 	}
 	*end = '\0';
@@ -105,54 +106,54 @@ static bool is_comment(const char *text)
 	return text[0] == '#' || text[0] == ';';
 }
 
-/* What is in quotes, in place; NULL, or why it is refused. */
-static const char *take_quotes(char *value, const char *const pair[2])
+/* Removes the quotes around `value`. Returns NULL or an error message. */
+static const char *remove_quotes(char *value, const char *const pair[2])
 {
 	const char *start = value + strlen(pair[0]);
 	char *end = strstr(start, pair[1]);
 	const char *rest;
 
 	if (end == NULL) {
-		return "a quote is not closed";
+		return "missing closing quote";
 	}
 	rest = end + strlen(pair[1]);
-	rest += count_blanks(rest);
+	rest += count_spaces(rest);
 	if (*rest != '\0' && !is_comment(rest)) {
-		return "something follows the quotes";
+		return "unexpected text after the closing quote";
 	}
 	*end = '\0';
 	memmove(value, start, (size_t)(end - start) + 1);
 	return NULL;
 }
 
-/* A comment begins at the start of the value or after a blank. */
+/* Cuts off a comment, which starts the value or follows white space. */
 static void cut_comment(char *value)
 {
 	char *at = value;
 
 	while (*at != '\0') {
-		size_t blanks = count_blanks(at);
+		size_t spaces = count_spaces(at);
 
-		if ((blanks > 0 || at == value) && is_comment(at + blanks)) {
+		if ((spaces > 0 || at == value) && is_comment(at + spaces)) {
 			*at = '\0';
 			return;
 		}
-		at += blanks > 0 ? blanks : 1;
+		at += spaces > 0 ? spaces : 1;
 	}
 }
 
-const char *value_strip(char *text)
+const char *parse_unquote(char *text)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(quotes); i++) {
 		if (strncmp(text, quotes[i][0], strlen(quotes[i][0])) == 0) {
-			return take_quotes(text, quotes[i]);
+			return remove_quotes(text, quotes[i]);
 		}
 	}
 	cut_comment(text);
 	return NULL;
 }
 
-/* Whether text[0..len) is one of the space-separated `words`, ignoring case. */
+/* Looks for text[0..len) in the space-separated `words`, ignoring case. */
 static bool is_one_of(const char *text, size_t len, const char *words)
 {
 	while (*words != '\0') {
@@ -166,7 +167,7 @@ static bool is_one_of(const char *text, size_t len, const char *words)
 	return false;
 }
 
-int value_switch(const char *text, bool *out)
+int parse_bool(const char *text, bool *out)
 {
 	bool is_on = is_one_of(text, strlen(text), "true yes y on enabled 1");
 
@@ -178,7 +179,7 @@ int value_switch(const char *text, bool *out)
 	return 0;
 }
 
-int value_level(const char *text, enum logger_level *out)
+int parse_log_level(const char *text, enum logger_level *out)
 {
 	char lower[16] = "";
 
@@ -189,8 +190,11 @@ int value_level(const char *text, enum logger_level *out)
 		strcmp(lower, "warn") == 0 ? "warning" : lower, out);
 }
 
-/* Advances *text past the number. strtoull() alone would take " -1". */
-static int parse_number(const char **text, struct number *out)
+/*
+ * Reads a decimal number and advances *text past it. Checks the first digit
+ * itself, because strtoull() would accept " -1".
+ */
+static int read_number(const char **text, struct number *out)
 {
 	char *at;
 
@@ -228,12 +232,12 @@ static int add_term(const char **text, const struct unit *units, size_t n,
 	uint64_t whole;
 	size_t len = 0;
 	size_t i = 0;
-	int rv = parse_number(text, &number);
+	int rv = read_number(text, &number);
 
 	if (rv != 0) {
 		return rv;
 	}
-	*text += count_blanks(*text);
+	*text += count_spaces(*text);
 	while (isalpha((unsigned char)(*text)[len])) {
 		len++;
 	}
@@ -255,15 +259,15 @@ static int add_term(const char **text, const struct unit *units, size_t n,
 	return (int)i;
 }
 
-static bool is_plain(const char *text)
+static bool is_integer(const char *text)
 {
 	return text[strspn(text, "0123456789")] == '\0';
 }
 
-static int parse_plain(const char *text, uint64_t *out)
+static int read_integer(const char *text, uint64_t *out)
 {
 	struct number number;
-	int rv = parse_number(&text, &number);
+	int rv = read_number(&text, &number);
 
 	if (rv == 0) {
 		*out = number.whole;
@@ -271,13 +275,13 @@ static int parse_plain(const char *text, uint64_t *out)
 	return rv;
 }
 
-int value_duration(const char *text, bool plain_ms, uint64_t *out_ms)
+int parse_duration(const char *text, bool plain_ms, uint64_t *out_ms)
 {
 	uint64_t sum = 0;
 	int previous = -1;
 
-	if (plain_ms && is_plain(text)) {
-		return parse_plain(text, out_ms);
+	if (plain_ms && is_integer(text)) {
+		return read_integer(text, out_ms);
 	}
 	for (;;) {
 		int unit = add_term(&text, duration_units,
@@ -291,17 +295,17 @@ int value_duration(const char *text, bool plain_ms, uint64_t *out_ms)
 			return 0;
 		}
 		previous = unit;
-		text += count_blanks(text);
+		text += count_spaces(text);
 	}
 }
 
-int value_size(const char *text, uint64_t *out_bytes)
+int parse_size(const char *text, uint64_t *out_bytes)
 {
 	uint64_t sum = 0;
 	int rv;
 
-	if (is_plain(text)) {
-		return parse_plain(text, out_bytes);
+	if (is_integer(text)) {
+		return read_integer(text, out_bytes);
 	}
 	rv = add_term(&text, size_units, ARRAY_SIZE(size_units), &sum);
 	if (rv < 0 || *text != '\0') {
@@ -311,7 +315,7 @@ int value_size(const char *text, uint64_t *out_bytes)
 	return 0;
 }
 
-int value_name(const char *text, char *out, size_t size)
+int parse_name(const char *text, char *out, size_t size)
 {
 	if (text[0] == '\0' || text[strspn(text, name_characters)] != '\0') {
 		return -EINVAL;
@@ -319,7 +323,10 @@ int value_name(const char *text, char *out, size_t size)
 	return copy(text, out, size);
 }
 
-/* Stricter than address_split(): a slip is told before it is looked up. */
+/*
+ * Checks a host more strictly than address_split() does, so that a typo is
+ * reported at start-up and not as a failed name lookup.
+ */
 static bool is_host(const char *host, bool in_brackets)
 {
 	struct in6_addr ipv6;
@@ -331,7 +338,7 @@ static bool is_host(const char *host, bool in_brackets)
 	       host[strspn(host, name_characters)] == '\0';
 }
 
-int value_address(const char *text, char *out, size_t size)
+int parse_address(const char *text, char *out, size_t size)
 {
 	char host[ADDRESS_MAX];
 	char port[ADDRESS_PORT_MAX];
@@ -346,7 +353,7 @@ int value_address(const char *text, char *out, size_t size)
 	return copy(text, out, size);
 }
 
-int value_addresses(const char *text, char *out, size_t size)
+int parse_addresses(const char *text, char *out, size_t size)
 {
 	char *items = check_strdup(text);
 	char *list = check_calloc(1, strlen(text) + 1);
@@ -356,12 +363,12 @@ int value_addresses(const char *text, char *out, size_t size)
 	int rv = 0;
 
 	while (rv == 0 && rest != NULL) {
-		const char *item = value_trim(strsep(&rest, ", \t"));
+		const char *item = parse_trim(strsep(&rest, ", \t"));
 
 		if (item[0] == '\0') {
 			continue;
 		}
-		rv = value_address(item, address, sizeof(address));
+		rv = parse_address(item, address, sizeof(address));
 		if (end != list) {
 			*end++ = ',';
 		}
@@ -376,8 +383,9 @@ int value_addresses(const char *text, char *out, size_t size)
 }
 
 /*
- * The real path of as much of `text` as there is; the rest of it to *rest.
- * Errors: -EINVAL not even the current directory is there.
+ * Resolves the longest prefix of `text` that exists into `real`, and points
+ * *rest at the remainder.
+ * Errors: -EINVAL if not even the working directory exists.
  */
 static int resolve_existing(const char *text, char real[PATH_MAX],
 			    const char **rest)
@@ -405,7 +413,7 @@ static int resolve_existing(const char *text, char real[PATH_MAX],
 	return 0;
 }
 
-int value_path(const char *text, char *out, size_t size)
+int parse_path(const char *text, char *out, size_t size)
 {
 	char path[PATH_MAX];
 	const char *rest;
@@ -427,7 +435,7 @@ int value_path(const char *text, char *out, size_t size)
 	for (rest += strspn(rest, "/"); rest[0] != '\0';
 	     rest += len, rest += strspn(rest, "/")) {
 		len = strcspn(rest, "/");
-		/* Above what is not there, ".." means nothing certain. */
+		/* "." and ".." cannot be resolved in a missing directory. */
 		if ((len == 1 && rest[0] == '.') ||
 		    (len == 2 && rest[0] == '.' && rest[1] == '.')) {
 			return -EINVAL;
@@ -443,7 +451,7 @@ int value_path(const char *text, char *out, size_t size)
 	return copy(path, out, size);
 }
 
-bool value_path_is_below(const char *path, const char *directory)
+bool parse_path_is_within(const char *path, const char *directory)
 {
 	size_t len = strlen(directory);
 

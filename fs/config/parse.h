@@ -1,8 +1,11 @@
 /*
- * The values that options have, from text: durations, sizes, addresses...
+ * Parsers for option values: booleans, durations, sizes, names, addresses and
+ * paths.
  *
- * Errors, of all of them: -EINVAL it does not look like one; -ERANGE it does,
- * but does not fit; `out` is untouched then. Thread: any.
+ * The parsers return 0, -EINVAL for bad syntax, or -ERANGE for a value that is
+ * too large or too long. They leave `out` unchanged on error.
+ *
+ * Thread: any.
  */
 #pragma once
 
@@ -13,55 +16,59 @@
 #include "store/base/logger.h"
 
 /*
- * Cuts off the blanks at the end of `text` and returns its first character
- * that is not a blank. Blanks are spaces, tabs and no-break spaces.
+ * Cuts trailing white space off `text`, and returns a pointer past its leading
+ * white space. White space includes no-break spaces.
  */
-char *value_trim(char *text);
+char *parse_trim(char *text);
 
 /*
- * Of a line in a file: takes away, in place, the quotes around a value, or the
- * comment behind it. NULL, or why that is refused.
+ * Removes the quotes around a value from the configuration file, and any
+ * comment after it, in place. Returns NULL, or an error message.
  */
-const char *value_strip(char *text);
+const char *parse_unquote(char *text);
 
-/* "true", "yes", "on", "1" and the like, or their opposites, in any case. */
-int value_switch(const char *text, bool *out);
+/* Parses true/false, yes/no, on/off, 1/0 and the like, ignoring case. */
+int parse_bool(const char *text, bool *out);
 
-/* The name of a log level, in any case. */
-int value_level(const char *text, enum logger_level *out);
+/* Parses the name of a log level, ignoring case. */
+int parse_log_level(const char *text, enum logger_level *out);
 
 /*
- * One or more numbers with units in descending order: "100ms", "1.5 s",
- * "1m30s". With plain_ms a whole number alone is in milliseconds, else it is
- * refused.
+ * Parses one or more numbers with units in descending order: "100ms", "1.5 s",
+ * "1m30s". An integer without a unit means milliseconds if `plain_ms` is set,
+ * and is an error otherwise.
  */
-int value_duration(const char *text, bool plain_ms, uint64_t *out_ms);
+int parse_duration(const char *text, bool plain_ms, uint64_t *out_ms);
 
 /*
- * A whole number of bytes, or a number of K, M, G, T (powers of 1024, also
- * written Ki, KiB and so on, in any case).
+ * Parses an integer number of bytes, or a number followed by K, M, G or T.
+ * These are powers of 1024, and may also be written Ki, KiB and so on, in
+ * either case.
  */
-int value_size(const char *text, uint64_t *out_bytes);
+int parse_size(const char *text, uint64_t *out_bytes);
 
-/* A name of a node: letters, digits, '.', '_' and '-'; shorter than size. */
-int value_name(const char *text, char *out, size_t size);
+/* Copies a node name, which consists of letters, digits, '.', '_' and '-'. */
+int parse_name(const char *text, char *out, size_t size);
 
 /*
- * HOST:PORT; the host is a name, an IPv4 address, or an IPv6 address in square
- * brackets; the port is from 1 to 65535. Nothing is looked up.
+ * Copies a HOST:PORT address. The host is a name, an IPv4 address, or an IPv6
+ * address in square brackets. The port is 1 to 65535. Names are not resolved.
  */
-int value_address(const char *text, char *out, size_t size);
+int parse_address(const char *text, char *out, size_t size);
 
-/* Several of them, separated by commas or blanks; `out` has only commas. */
-int value_addresses(const char *text, char *out, size_t size);
+/* Parses addresses separated by commas or spaces. `out` has only commas. */
+int parse_addresses(const char *text, char *out, size_t size);
 
 /*
- * An absolute path to the same thing, with symbolic links followed as far as
- * the path exists. What does not exist, or cannot be looked at (the dead mount
- * of a daemon that was killed), keeps its own name. One that begins with ~, $
- * or a quote is refused: no shell has seen it.
+ * Makes a path absolute, and resolves symbolic links as far as the path exists.
+ * Components that are missing or inaccessible, such as the dead mount of a
+ * killed daemon, are copied unchanged. Rejects a path that starts with ~, $ or
+ * a quote, because it was meant to be expanded by a shell.
  */
-int value_path(const char *text, char *out, size_t size);
+int parse_path(const char *text, char *out, size_t size);
 
-/* `path` is `directory` or in it; both as value_path() makes them. */
-bool value_path_is_below(const char *path, const char *directory);
+/*
+ * Returns true if `path` is `directory` or lies inside it. Both must be results
+ * of parse_path().
+ */
+bool parse_path_is_within(const char *path, const char *directory);

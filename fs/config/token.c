@@ -1,5 +1,8 @@
 /*
- * Thread: main, before there are others.
+ * Reads the cluster token from the file named by --cluster-token-file, after
+ * checking that only the owner has access to the file.
+ *
+ * Thread: main.
  */
 #include "fs/config/token.h"
 
@@ -13,13 +16,14 @@
 
 #include "fs/config/parse.h"
 
-static int complain(struct err *err, const char *path, int rv, const char *why)
+static int fail(struct err *err, const char *path, int rv, const char *message)
 {
-	err_set(err, ERR_EXIT_USAGE, "--cluster-token-file: %s: %s", path, why);
+	err_set(err, ERR_EXIT_USAGE, "--cluster-token-file: %s: %s", path,
+		message);
 	return rv;
 }
 
-/* All of the file, one byte more at most than there may be. */
+/* Reads until the end of the file, or until `buf` is full. */
 static int read_all(int fd, uint8_t *buf, size_t size, size_t *len)
 {
 	ssize_t n = 1;
@@ -36,34 +40,34 @@ static int read_all(int fd, uint8_t *buf, size_t size, size_t *len)
 }
 
 /*
- * What systemd gives a service (LoadCredential=). Its user may read it by an
- * access control list, whose mask stat(2) shows as the bits of the group; and
- * nobody else can enter the directory.
+ * Returns true if `path` is a systemd credential (LoadCredential=). systemd
+ * grants the service's user access with an ACL, whose mask stat(2) reports as
+ * the group bits. No other user can enter the directory.
  */
 static bool is_credential(const char *path)
 {
 	const char *directory = getenv("CREDENTIALS_DIRECTORY");
 
-	return directory != NULL && value_path_is_below(path, directory);
+	return directory != NULL && parse_path_is_within(path, directory);
 }
 
-static int check(int fd, const char *path, struct err *err)
+static int check_file(int fd, const char *path, struct err *err)
 {
 	mode_t others = S_IRWXG | S_IRWXO;
 	struct stat stat;
 
 	if (fstat(fd, &stat) != 0) {
-		return complain(err, path, -errno, strerror(errno));
+		return fail(err, path, -errno, strerror(errno));
 	}
 	if (!S_ISREG(stat.st_mode)) {
-		return complain(err, path, -EINVAL, "is not a file");
+		return fail(err, path, -EINVAL, "not a regular file");
 	}
 	if (is_credential(path)) {
 		others &= ~(mode_t)S_IRGRP;
 	}
 	if ((stat.st_mode & others) != 0) {
-		return complain(err, path, -EACCES,
-				"others than its owner may use it (chmod 600)");
+		return fail(err, path, -EACCES,
+			    "other users have access to it; run chmod 600");
 	}
 	return 0;
 }
@@ -82,13 +86,13 @@ int token_read(const char *path, uint8_t token[TOKEN_MAX], size_t *len,
 	}
 	fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
 	if (fd < 0) {
-		return complain(err, path, -errno, strerror(errno));
+		return fail(err, path, -errno, strerror(errno));
 	}
-	rv = check(fd, path, err);
+	rv = check_file(fd, path, err);
 	if (rv == 0) {
 		rv = read_all(fd, buf, sizeof(buf), &n);
 		if (rv != 0) {
-			(void)complain(err, path, rv, strerror(-rv));
+			(void)fail(err, path, rv, strerror(-rv));
 		}
 	}
 	(void)close(fd);
@@ -97,8 +101,8 @@ int token_read(const char *path, uint8_t token[TOKEN_MAX], size_t *len,
 	}
 	n -= n > 0 && buf[n - 1] == '\n' ? 1 : 0;
 	if (n < TOKEN_MIN || n > TOKEN_MAX) {
-		return complain(err, path, -EINVAL,
-				"a token has 16 to 4096 bytes");
+		return fail(err, path, -EINVAL,
+			    "the token must be 16 to 4096 bytes long");
 	}
 	memcpy(token, buf, n);
 	*len = n;

@@ -1,5 +1,6 @@
 /*
- * The cluster's secret, in a file that others cannot read.
+ * Reads the cluster token: the shared secret with which nodes authenticate each
+ * other.
  */
 #pragma once
 
@@ -12,12 +13,16 @@
 enum { TOKEN_MIN = NODE_TOKEN_MIN, TOKEN_MAX = NODE_TOKEN_MAX };
 
 /*
- * Reads the token: the file's bytes without the line end they may end with,
- * TOKEN_MIN to TOKEN_MAX of them. "" as path: no token, *len is 0.
- * The CR of a CRLF stays, because older nodes use it as part of the key; the
- * handshake treats tokens with and without a final CR as equal.
- * Errors, with `err` filled (ERR_EXIT_USAGE): -EACCES others may read the file,
- * -EINVAL too short or too long, and those of open(2) and read(2).
+ * Reads the token from `path`. The token is the file's content without a final
+ * LF, and must have TOKEN_MIN to TOKEN_MAX bytes. An empty `path` means no
+ * token, and sets *len to 0.
+ *
+ * The CR of a final CRLF is kept, because older nodes use it as part of the
+ * key. The handshake treats tokens with and without a final CR as equal.
+ *
+ * Errors, with `err` filled (ERR_EXIT_USAGE): -EACCES if other users have
+ * access to the file; -EINVAL if it is not a regular file or has the wrong
+ * length; errors of open(2) and read(2).
  */
 int token_read(const char *path, uint8_t token[TOKEN_MAX], size_t *len,
 	       struct err *err);

@@ -1,8 +1,8 @@
 /*
- * Everything is in the status that the node has published last, so nothing is
- * asked for and nothing waits.
+ * Diagnoses a node's problems for the .health control file. It uses only the
+ * status that the node last published, so reading .health never blocks, even
+ * when the node's event loop does.
  *
- * Failure modes: no memory.
  * Thread: any.
  */
 #include "fs/control/health.h"
@@ -19,17 +19,20 @@ static double seconds(uint64_t ms)
 	return (double)ms / 1000.0;
 }
 
-/* Ends a line with a text that may contain any bytes. */
+/* Ends a line with `prefix` and `text`. The text may contain any bytes. */
 static void put_detail(FILE *f, const char *prefix, const char *text)
 {
 	char clean[NODE_ADMISSION_MAX];
 
 	(void)snprintf(clean, sizeof(clean), "%s", text);
-	status_clean(clean);
+	status_sanitise(clean);
 	(void)fprintf(f, "%s%s\n", prefix, clean);
 }
 
-/* What no leader can help against. True: it was told. */
+/*
+ * Reports a state in which the node cannot serve even if the cluster has a
+ * leader. Returns true if the node is in such a state.
+ */
 static bool put_state(FILE *f, const struct node_status *s)
 {
 	switch (s->state) {
@@ -47,9 +50,10 @@ static bool put_state(FILE *f, const struct node_status *s)
 		(void)fputs("removed: the cluster has removed this node\n", f);
 		return true;
 	case NODE_UPGRADE_REQUIRED:
-		(void)fputs("upgrade-required: the log has a change that only "
-			    "a newer program can make\n",
-			    f);
+		(void)fputs(
+			"upgrade-required: the log has an entry that only a "
+			"newer version can apply; upgrade this node\n",
+			f);
 		return true;
 	case NODE_REPAIRING:
 		put_detail(f, "repairing: ", s->reason);
@@ -58,7 +62,7 @@ static bool put_state(FILE *f, const struct node_status *s)
 		(void)fprintf(f, "%s\n", s->reason);
 		return true;
 	case NODE_STARTING:
-		(void)fputs("starting: the log is being read\n", f);
+		(void)fputs("starting: this node is reading its log\n", f);
 		return true;
 	case NODE_FOLLOWER:
 	case NODE_CANDIDATE:
@@ -71,17 +75,22 @@ static bool put_state(FILE *f, const struct node_status *s)
 static void put_quorum(FILE *f, const struct node_status *s)
 {
 	if (s->leader_id == 0) {
-		(void)fprintf(f, "no-leader: since %.1fs",
+		(void)fprintf(f,
+			      "no-leader: no contact with a leader for %.1fs",
 			      seconds(s->no_quorum_ms));
 	} else {
-		(void)fprintf(f, "no-quorum: the leader has none since %.1fs",
-			      seconds(s->no_quorum_ms));
+		(void)fprintf(
+			f, "no-quorum: the leader has had no quorum for %.1fs",
+			seconds(s->no_quorum_ms));
 	}
 	(void)fprintf(f, "; %u of %u voters reachable\n", s->voters_reachable,
 		      s->voters);
 }
 
-/* The first of these conditions is the cause of the later ones. */
+/*
+ * Reports why requests are delayed although there is a quorum. Each condition
+ * can cause those after it, so only the first one that holds is reported.
+ */
 static void put_delay(FILE *f, const struct node_status *s)
 {
 	const struct node_delays *d = &s->delays;
@@ -97,8 +106,8 @@ static void put_delay(FILE *f, const struct node_status *s)
 			      seconds(d->read_ms));
 	} else if (d->leader_log_ms != 0) {
 		(void)fprintf(f,
-			      "stalled: the leader's disk has stored nothing "
-			      "for %.1fs\n",
+			      "stalled: the leader's disk has completed no log "
+			      "write for %.1fs\n",
 			      seconds(d->leader_log_ms));
 	} else if (d->write_ms != 0) {
 		(void)fprintf(f,
@@ -134,7 +143,7 @@ static void put_quota(FILE *f, const struct node_quota *q)
 	}
 }
 
-/* The reasons of a running member that concern the cluster. */
+/* Reports the problems of a running member that involve the cluster. */
 static void put_member(FILE *f, const struct node_status *s)
 {
 	if (s->has_quorum) {
@@ -146,8 +155,8 @@ static void put_member(FILE *f, const struct node_status *s)
 		put_detail(f, "other-cluster: ", s->admission);
 	}
 	if (s->cluster_full) {
-		(void)fputs("cluster-full: the disk of the leader or of a "
-			    "majority is full\n",
+		(void)fputs("cluster-full: the leader or a majority of the "
+			    "voters is out of disk space\n",
 			    f);
 	}
 	put_quota(f, &s->quota);
@@ -166,13 +175,18 @@ char *health_text(const struct node_status *s)
 		put_member(f, s);
 	}
 	if (s->disk_full) {
-		(void)fprintf(f, "disk-full: %" PRIu64 " bytes are free\n",
+		(void)fprintf(f,
+			      "disk-full: this node's disk has only %" PRIu64
+			      " bytes "
+			      "free; remove files or add space\n",
 			      s->disk_free_bytes);
 	}
 	if (!s->disk_full && s->log_waits_ms >= HEALTH_SLOW_DISK_MS) {
-		(void)fprintf(f,
-			      "slow-disk: the log waits for it since %.1fs\n",
-			      seconds(s->log_waits_ms));
+		(void)fprintf(
+			f,
+			"slow-disk: a log write has been waiting for this "
+			"node's disk for %.1fs\n",
+			seconds(s->log_waits_ms));
 	}
 	if (s->state != NODE_FAILED && s->loop_idle_ms >= HEALTH_BLOCKED_MS) {
 		(void)fprintf(f,

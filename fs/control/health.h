@@ -1,9 +1,10 @@
 /*
- * What is wrong with this node, as far as it knows: .health.
+ * Produces the .health control file, which lists the problems that this node
+ * knows of.
  *
- * "ok", or one line for each reason: a word that does not change between
- * versions, for programs, then a colon and the rest of the sentence, for
- * people.
+ * The file holds "ok", or one line per problem in the form "KEYWORD:
+ * explanation". The keyword is for programs and stays the same between
+ * versions. The explanation is for people and may change.
  *
  * Thread: any.
  */
@@ -12,11 +13,11 @@
 #include "cluster/node/node.h"
 
 enum {
-	/* The log has waited for its disk so long: that is no busy disk. */
+	/* A log write that takes this long is not just due to a busy disk. */
 	HEALTH_SLOW_DISK_MS = 1000,
 	/* An idle event loop still runs four times a second. */
 	HEALTH_BLOCKED_MS = 2000,
 };
 
-/* NULL: no memory. Owns: the caller. */
+/* Returns the contents of .health (caller frees), or NULL without memory. */
 char *health_text(const struct node_status *s);

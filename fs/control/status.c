@@ -1,7 +1,8 @@
 /*
- * The texts of the virtual files.
+ * Formats the node's status and member list as the contents of the control
+ * files .status, .status.json, .members, .leader and those under .join.
+ * Programs parse these files, so their field names and values must stay stable.
  *
- * Failure modes: no memory.
  * Thread: any.
  */
 #include "fs/control/status.h"
@@ -28,7 +29,7 @@ static uint64_t lag(const struct node_status *s)
 	return s->commit > s->applied ? s->commit - s->applied : 0;
 }
 
-void status_clean(char *text)
+void status_sanitise(char *text)
 {
 	json_t *valid = json_string(text);
 	char *c;
@@ -44,7 +45,7 @@ void status_clean(char *text)
 	json_decref(valid);
 }
 
-static json_t *make_json(const struct node_status *s)
+static json_t *build_json(const struct node_status *s)
 {
 	char reason[sizeof(s->reason)];
 	char id[17];
@@ -55,7 +56,7 @@ static json_t *make_json(const struct node_status *s)
 	(void)snprintf(cluster, sizeof(cluster), "%016" PRIx64, s->cluster_id);
 	(void)snprintf(leader, sizeof(leader), "%016" PRIx64, s->leader_id);
 	memcpy(reason, s->reason, sizeof(reason));
-	status_clean(reason);
+	status_sanitise(reason);
 	return json_pack(
 		"{s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:I, s:I, s:I, s:I,"
 		" s:i, s:i, s:b, s:b, s:I, s:I, s:I, s:I, s:s, s:i, s:s}",
@@ -74,22 +75,23 @@ static json_t *make_json(const struct node_status *s)
 		reason);
 }
 
-char *status_json(const struct node_status *s)
+/* Serialises and releases `json`. Returns NULL if `json` is NULL. */
+static char *dump_json(json_t *json)
 {
-	json_t *json = make_json(s);
-	char *compact;
+	char *dumped = json == NULL ? NULL : json_dumps(json, JSON_INDENT(2));
 	char *text = NULL;
 
-	if (json == NULL) {
-		return NULL;
-	}
-	compact = json_dumps(json, JSON_INDENT(2));
-	if (compact != NULL && asprintf(&text, "%s\n", compact) < 0) {
+	if (dumped != NULL && asprintf(&text, "%s\n", dumped) < 0) {
 		text = NULL;
 	}
-	free(compact);
+	free(dumped);
 	json_decref(json);
 	return text;
+}
+
+char *status_json(const struct node_status *s)
+{
+	return dump_json(build_json(s));
 }
 
 static void put_identity(FILE *f, const struct node_status *s)
@@ -122,7 +124,7 @@ char *status_text(const struct node_status *s)
 		return NULL;
 	}
 	memcpy(reason, s->reason, sizeof(reason));
-	status_clean(reason);
+	status_sanitise(reason);
 	put_identity(f, s);
 	(void)fprintf(f, "term: %" PRIu64 "\n", s->term);
 	(void)fprintf(f, "commit: %" PRIu64 "\n", s->commit);
@@ -176,27 +178,17 @@ static json_t *member_json(const struct node_member *member)
 char *status_members(const struct node_member *members, unsigned n)
 {
 	json_t *list = json_array();
-	char *compact = NULL;
-	char *text = NULL;
 	unsigned i;
 
 	for (i = 0; list != NULL && i < n; i++) {
-		/* It takes the reference, also when it fails. */
+		/* This consumes the reference even when it fails. */
 		if (json_array_append_new(list, member_json(&members[i])) !=
 		    0) {
 			json_decref(list);
 			return NULL;
 		}
 	}
-	if (list != NULL) {
-		compact = json_dumps(list, JSON_INDENT(2));
-	}
-	if (compact != NULL && asprintf(&text, "%s\n", compact) < 0) {
-		text = NULL;
-	}
-	free(compact);
-	json_decref(list);
-	return text;
+	return dump_json(list);
 }
 
 char *status_leader(const struct node_member *members, unsigned n)

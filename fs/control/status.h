@@ -1,5 +1,8 @@
 /*
- * What the node says of itself and of the others, as text.
+ * Formats the node's status and member list as the contents of control files.
+ *
+ * The functions that return a string allocate it, and the caller frees it. They
+ * return NULL if memory runs out.
  *
  * Thread: any.
  */
@@ -7,21 +10,24 @@
 
 #include "cluster/node/node.h"
 
-/* Of .status and .status.json. NULL: no memory. Owns: the caller. */
+/* Return the contents of .status and of .status.json. */
 char *status_text(const struct node_status *s);
 char *status_json(const struct node_status *s);
 
 /*
- * A reason names files, whose names may be any bytes, and may be cut within a
- * character: makes it one line of UTF-8, in place.
+ * Turns `text` into one line of valid UTF-8, by replacing bytes with '?' in
+ * place. Error messages need this: they contain file names, which can hold any
+ * bytes, and may be truncated in the middle of a character.
  */
-void status_clean(char *text);
+void status_sanitise(char *text);
 
-/* Of .members (JSON) and .leader ("" when there is none). As above. */
+/* Returns the contents of .members, a JSON array. */
 char *status_members(const struct node_member *members, unsigned n);
+
+/* Returns the contents of .leader, which is empty if no leader is reachable. */
 char *status_leader(const struct node_member *members, unsigned n);
 
-/* The files of a member's directory in .join. */
+/* The files in a member's directory under .join. */
 enum status_field {
 	STATUS_ID,
 	STATUS_ROLE,
@@ -33,5 +39,6 @@ enum status_field {
 
 extern const char *const status_field_names[STATUS_FIELDS];
 
+/* Returns the contents of one of a member's files. */
 char *status_field_text(const struct node_member *member,
 			enum status_field field);

@@ -1,19 +1,21 @@
 /*
- * Going to the background.
+ * Moves the daemon to the background and reports the result of its start-up to
+ * the parent process, so that the command's exit status shows whether the mount
+ * is usable.
  *
  *   parent                          child
- *   fork, wait at the pipe          setsid, chdir
- *                                   open the node, mount      (main.c)
- *                                   daemon_tell_ready/failed: one report
- *   print its text, exit with       go on, or exit
- *   its status
+ *   fork, read from the pipe        setsid, chdir
+ *                                   open the node, mount (main.c)
+ *                                   write one report to the pipe
+ *   print the report's message,     keep running, or exit
+ *   exit with its status
  *
- * The fork comes before there is any thread, since only the calling one lives
- * on in the child; so the parent cannot know by itself how things went. A
- * report is one write(2) below PIPE_BUF: it is there whole or not at all. When
- * the child dies first, the end of the pipe says so.
+ * Only the calling thread survives fork(2), so the fork has to precede the
+ * whole start-up, and the parent cannot observe the result itself. A report is
+ * one write(2) of at most PIPE_BUF bytes, which is atomic. If the child dies
+ * first, the parent reads end-of-file.
  *
- * Thread: main, but for daemon_tell_failed(), which the watchdog may call.
+ * Thread: main. The shutdown watchdog may also call daemonize_notify_failed().
  */
 #include "fs/daemon/daemonize.h"
 
@@ -41,7 +43,7 @@ struct report {
 	char text[ERR_TEXT_MAX];
 };
 
-_Static_assert(sizeof(struct report) <= PIPE_BUF, "written in one piece");
+_Static_assert(sizeof(struct report) <= PIPE_BUF, "the write must be atomic");
 
 static void raise_descriptor_limit(void)
 {
@@ -53,17 +55,17 @@ static void raise_descriptor_limit(void)
 	}
 	limit.rlim_cur = limit.rlim_max < DESCRIPTORS_MAX ? limit.rlim_max
 							  : DESCRIPTORS_MAX;
-	/* With the old limit it works as well, with fewer open files. */
+	/* On failure the daemon still runs, with fewer open files. */
 	(void)setrlimit(RLIMIT_NOFILE, &limit);
 }
 
-void daemon_prepare(struct daemon *daemon)
+void daemonize_prepare(struct daemon *daemon)
 {
 	int fd;
 
-	daemon->for_mount = false;
+	daemon->is_mount_helper = false;
 	daemon->report_fd = -1;
-	/* Else a database file might become stderr. */
+	/* Occupy descriptors 0 to 2, or a database file could become stderr. */
 	do {
 		fd = open("/dev/null", O_RDWR | O_CLOEXEC);
 	} while (fd >= 0 && fd <= STDERR_FILENO && fcntl(fd, F_SETFD, 0) == 0);
@@ -77,16 +79,15 @@ void daemon_prepare(struct daemon *daemon)
 	raise_descriptor_limit();
 }
 
-int daemon_exit_status(const struct daemon *daemon, int exit_status)
+int daemonize_exit_status(const struct daemon *daemon, int exit_status)
 {
-	if (exit_status == 0 || !daemon->for_mount) {
+	if (exit_status == 0 || !daemon->is_mount_helper) {
 		return exit_status;
 	}
-	return mount_helper_exit((enum err_exit)exit_status);
+	return mount_helper_exit_status((enum err_exit)exit_status);
 }
 
-/* Whatever of `fd` is open is closed at exec. */
-static void point_at_null(int fd)
+static void redirect_to_null(int fd)
 {
 	int null_fd = open("/dev/null", O_RDWR | O_CLOEXEC);
 
@@ -96,7 +97,7 @@ static void point_at_null(int fd)
 	}
 }
 
-/* The parent's end: never returns. */
+/* Runs in the parent: waits for the child's report and exits accordingly. */
 static _Noreturn void await_report(const struct daemon *daemon, int fd,
 				   pid_t child)
 {
@@ -112,28 +113,29 @@ static _Noreturn void await_report(const struct daemon *daemon, int fd,
 			(void)dprintf(STDERR_FILENO, "huffleraft: %s\n",
 				      report.text);
 		}
-		_exit(daemon_exit_status(daemon, report.status));
+		_exit(daemonize_exit_status(daemon, report.status));
 	}
 	while (waitpid(child, &status, 0) < 0 && errno == EINTR) {
 	}
 	if (WIFSIGNALED(status)) {
 		(void)dprintf(STDERR_FILENO,
-			      "huffleraft: the daemon was ended by signal %d "
+			      "huffleraft: the daemon was killed by signal %d "
 			      "(%s) before it was ready\n",
 			      WTERMSIG(status), strsignal(WTERMSIG(status)));
 	} else {
 		(void)dprintf(STDERR_FILENO,
-			      "huffleraft: the daemon ended before it was "
+			      "huffleraft: the daemon exited before it was "
 			      "ready\n");
 	}
-	_exit(daemon_exit_status(daemon, ERR_EXIT_FAILURE));
+	_exit(daemonize_exit_status(daemon, ERR_EXIT_FAILURE));
 }
 
 /*
- * What the shell left open (a pipe, a lock) would be held for as long as the
- * daemon lives. An old kernel that cannot do it is no reason to stop.
+ * Closes the descriptors above stderr, except `keep_fd`. The daemon would
+ * otherwise hold pipes and locks inherited from the shell for its whole life.
+ * Failure on a kernel without close_range(2) is ignored.
  */
-static void close_others(int keep_fd)
+static void close_inherited(int keep_fd)
 {
 	unsigned keep = (unsigned)keep_fd;
 
@@ -143,7 +145,7 @@ static void close_others(int keep_fd)
 	(void)close_range(keep + 1, ~0U, 0);
 }
 
-int daemon_detach(struct daemon *daemon, struct err *err)
+int daemonize_detach(struct daemon *daemon, struct err *err)
 {
 	pid_t child;
 	int fds[2];
@@ -167,11 +169,11 @@ int daemon_detach(struct daemon *daemon, struct err *err)
 		await_report(daemon, fds[0], child);
 	}
 	daemon->report_fd = fds[1];
-	close_others(fds[1]);
+	close_inherited(fds[1]);
 	CHECK(setsid() >= 0);
 	CHECK(chdir("/") == 0);
-	point_at_null(STDIN_FILENO);
-	point_at_null(STDOUT_FILENO);
+	redirect_to_null(STDIN_FILENO);
+	redirect_to_null(STDOUT_FILENO);
 	return 0;
 }
 
@@ -187,7 +189,7 @@ static int send_report(struct daemon *daemon, int status, const char *text)
 	return n == (ssize_t)sizeof(report) ? 0 : -EPIPE;
 }
 
-int daemon_tell_ready(struct daemon *daemon, int stderr_fd)
+int daemonize_notify_ready(struct daemon *daemon, int stderr_fd)
 {
 #ifdef HAVE_SYSTEMD
 	(void)sd_notifyf(0, "READY=1\nMAINPID=%ld", (long)getpid());
@@ -198,12 +200,12 @@ int daemon_tell_ready(struct daemon *daemon, int stderr_fd)
 	if (stderr_fd >= 0) {
 		(void)dup2(stderr_fd, STDERR_FILENO);
 	} else {
-		point_at_null(STDERR_FILENO);
+		redirect_to_null(STDERR_FILENO);
 	}
 	return send_report(daemon, 0, "");
 }
 
-void daemon_tell_failed(struct daemon *daemon, const struct err *err)
+void daemonize_notify_failed(struct daemon *daemon, const struct err *err)
 {
 #ifdef HAVE_SYSTEMD
 	(void)sd_notifyf(0, "STATUS=%s", err->text);
@@ -213,7 +215,7 @@ void daemon_tell_failed(struct daemon *daemon, const struct err *err)
 	}
 }
 
-void daemon_tell_stopping(void)
+void daemonize_notify_stopping(void)
 {
 #ifdef HAVE_SYSTEMD
 	(void)sd_notify(0, "STOPPING=1");

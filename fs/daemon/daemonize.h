@@ -1,6 +1,7 @@
 /*
- * Being a daemon: going to the background, and telling those who wait for it
- * (the shell, systemd) whether it works.
+ * Prepares the process to run as a daemon, moves it to the background, and
+ * notifies the waiting parent process and systemd of the result of the
+ * start-up.
  */
 #pragma once
 
@@ -9,39 +10,48 @@
 #include "store/base/err.h"
 
 struct daemon {
-	bool for_mount; /* What waits is mount(8), with statuses of its own. */
-	int report_fd;  /* -1: nobody waits for a report. */
+	bool is_mount_helper; /* Use the exit statuses of mount(8). */
+	int report_fd; /* Pipe to the parent; -1: no parent is waiting. */
 };
 
-/* What the command exits with, for whoever called it; 0 stays. */
-int daemon_exit_status(const struct daemon *daemon, int exit_status);
+/*
+ * Returns the status that the command should exit with: `exit_status`, or its
+ * mount(8) equivalent when running as a mount helper.
+ */
+int daemonize_exit_status(const struct daemon *daemon, int exit_status);
 
 /*
- * What every process of ours needs, in the foreground too: 0, 1 and 2 are
- * open, files are private, SIGPIPE is ignored, and there are as many file
- * descriptors as may be, up to a bound. Thread: main, alone.
+ * Initialises `daemon` and prepares the process, also for running in the
+ * foreground. Opens descriptors 0 to 2 if they are closed, sets the umask to
+ * 077, ignores SIGPIPE and SIGXFSZ, and raises the limit on open files.
+ * Thread: main, before other threads exist.
  */
-void daemon_prepare(struct daemon *daemon);
+void daemonize_prepare(struct daemon *daemon);
 
 /*
- * Goes on in a child process, in a session of its own, in /, with stdin and
- * stdout on /dev/null and nothing else open but stderr. The parent does not
- * return: it waits for daemon_tell_ready() and exits with 0, or for
- * daemon_tell_failed(), prints the text, and exits with that status; with
- * ERR_EXIT_FAILURE if the child dies without a word. Errors: -EMFILE,
- * -EAGAIN... Thread: main, alone.
+ * Forks, and returns in the child. The child has its own session, / as its
+ * working directory, and /dev/null as stdin and stdout. It keeps stderr and
+ * closes all other inherited descriptors.
+ *
+ * The parent waits and then exits: with 0 after daemonize_notify_ready(), with
+ * the error's message and status after daemonize_notify_failed(), or with
+ * ERR_EXIT_FAILURE if the child dies without calling either.
+ *
+ * Errors: those of pipe(2) and fork(2), with `err` filled.
+ * Thread: main, before other threads exist.
  */
-int daemon_detach(struct daemon *daemon, struct err *err);
+int daemonize_detach(struct daemon *daemon, struct err *err);
 
 /*
- * Says that all works; stderr goes to `stderr_fd` from now on, unless nobody
- * waits. Tells systemd too.
- * Errors: -EPIPE the one who waited has gone (interrupted, say).
+ * Reports a successful start to systemd and to the parent. If a parent is
+ * waiting, first redirects stderr to `stderr_fd`, or to /dev/null if that is
+ * -1.
+ * Errors: -EPIPE if the parent has exited, for example after Ctrl-C.
  */
-int daemon_tell_ready(struct daemon *daemon, int stderr_fd);
+int daemonize_notify_ready(struct daemon *daemon, int stderr_fd);
 
-/* Says why it does not, if somebody still waits to know. */
-void daemon_tell_failed(struct daemon *daemon, const struct err *err);
+/* Reports `err` to systemd, and to the parent if it is still waiting. */
+void daemonize_notify_failed(struct daemon *daemon, const struct err *err);
 
-/* Tells systemd that the end has begun. */
-void daemon_tell_stopping(void);
+/* Notifies systemd that the shutdown has begun. */
+void daemonize_notify_stopping(void);

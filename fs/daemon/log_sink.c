@@ -1,14 +1,15 @@
 /*
- * The log's way to its destination.
+ * Delivers the daemon's log messages to stderr, a file or syslog(3) without
+ * blocking the threads that log.
  *
- *   any thread    logger_event(), or a library on stderr -> pipe
+ *   any thread    logger_event(), or a library writing to stderr -> pipe
  *   log thread    pipe -> whole lines -> stderr, a file or syslog(3)
  *
- * Every destination can block: a pipe or a socket that is not read, a stopped
- * terminal, a hung disk. Only the log thread waits for it. Writes to the pipe
- * do not block: when it is full, lines are dropped.
+ * Every destination can block: an unread pipe or socket, a stopped terminal, a
+ * hung disk. Only the log thread waits for it. Writes to the pipe are
+ * non-blocking, and lines are dropped while it is full.
  *
- * Thread: its own, and main.
+ * Thread: the log thread, and main.
  */
 #include "fs/daemon/log_sink.h"
 
@@ -26,15 +27,15 @@
 #include "store/base/thread.h"
 
 enum {
-	/* One write of this size is atomic on a pipe that daemons share. */
+	/* A write of up to this size is atomic, even on a shared pipe. */
 	LINES_MAX_BYTES = PIPE_BUF,
 	PIPE_BYTES = 1024 * 1024,
 	OPEN_TIMEOUT_MS = 3 * 1000,
 	CLOSE_TIMEOUT_MS = 2 * 1000,
 };
 
-/* The open sink, for the handler of SIGABRT. */
-static _Atomic(struct logsink *) open_sink;
+/* The open sink, for the SIGABRT handler. */
+static _Atomic(struct log_sink *) open_sink;
 
 struct level {
 	const char *word;
@@ -49,10 +50,11 @@ static const struct level levels[] = {
 };
 
 /*
- * "TIME LEVEL EVENT...": syslog has its own time and level. Other lines are
- * what a library says on stderr.
+ * Sends one line to syslog(3). For a "TIME LEVEL EVENT..." line it strips the
+ * time and the level, because syslog records its own. Any other line is a
+ * library's output on stderr, and is logged as a warning.
  */
-static void log_line(const char *line)
+static void send_to_syslog(const char *line)
 {
 	const char *rest = strchr(line, ' ');
 	size_t i;
@@ -70,7 +72,7 @@ static void log_line(const char *line)
 	}
 }
 
-/* Lines that the destination refuses, as a full disk does, are dropped. */
+/* Writes to the destination. An error such as ENOSPC drops the lines. */
 static void write_lines(int fd, const char *lines, size_t len)
 {
 	struct pollfd writable = {.fd = fd, .events = POLLOUT};
@@ -89,7 +91,7 @@ static void write_lines(int fd, const char *lines, size_t len)
 	}
 }
 
-static void deliver(const struct logsink *sink, const char *lines, size_t len)
+static void deliver(const struct log_sink *sink, const char *lines, size_t len)
 {
 	char copy[LINES_MAX_BYTES + 1];
 	char *rest = copy;
@@ -101,7 +103,7 @@ static void deliver(const struct logsink *sink, const char *lines, size_t len)
 	memcpy(copy, lines, len);
 	copy[len] = '\0';
 	while (rest != NULL) {
-		log_line(strsep(&rest, "\n"));
+		send_to_syslog(strsep(&rest, "\n"));
 	}
 }
 
@@ -119,8 +121,8 @@ static bool is_empty(int pipe_fd)
 	return poll(&readable, 1, 0) == 0;
 }
 
-/* Returns when all write ends of the pipe are closed. */
-static void forward(const struct logsink *sink)
+/* Forwards whole lines from the pipe until all its write ends are closed. */
+static void forward(const struct log_sink *sink)
 {
 	char buf[LINES_MAX_BYTES];
 	bool was_full = false;
@@ -154,7 +156,7 @@ static void forward(const struct logsink *sink)
 
 static void *log_thread(void *arg)
 {
-	struct logsink *sink = arg;
+	struct log_sink *sink = arg;
 
 	if (sink->file[0] != '\0') {
 		sink->out_fd = open(sink->file,
@@ -175,7 +177,10 @@ static void *log_thread(void *arg)
 	return NULL;
 }
 
-/* Polls, because a signal handler cannot wait for a condition variable. */
+/*
+ * Returns true if `flag` is set within the timeout. Polls, because a signal
+ * handler cannot wait on a condition variable.
+ */
 static bool wait_for(const atomic_bool *flag, unsigned timeout_ms)
 {
 	uint64_t deadline_ms = clock_ms() + timeout_ms;
@@ -186,34 +191,38 @@ static bool wait_for(const atomic_bool *flag, unsigned timeout_ms)
 	return atomic_load(flag);
 }
 
-/* The message of a failed check is in the pipe. */
+/*
+ * Handles SIGABRT. The message of a failed CHECK() is still in the pipe, and
+ * must be delivered before the process dies.
+ */
 static void flush_and_abort(int signal_number)
 {
-	struct logsink *sink = atomic_load(&open_sink);
+	struct log_sink *sink = atomic_load(&open_sink);
 
 	if (sink != NULL) {
-		logsink_close(sink);
+		log_sink_close(sink);
 	}
 	(void)raise(signal_number);
 }
 
-static int refuse(struct err *err, const char *call, int rv)
+static int fail(struct err *err, const char *call, int rv)
 {
 	err_set(err, ERR_EXIT_FAILURE, "log: %s: %s", call, strerror(-rv));
 	return rv;
 }
 
-static int start_thread(struct logsink *sink, bool to_stderr, struct err *err)
+static int start_thread(struct log_sink *sink, bool to_stderr, struct err *err)
 {
 	pthread_t thread;
 	int fds[2];
 	int rv;
 
 	if (pipe2(fds, O_CLOEXEC) != 0) {
-		return refuse(err, "pipe", -errno);
+		return fail(err, "pipe", -errno);
 	}
 	CHECK(fcntl(fds[1], F_SETFL, O_NONBLOCK) == 0);
-	(void)fcntl(fds[1], F_SETPIPE_SZ, PIPE_BYTES); /* Else the default. */
+	/* On failure the pipe keeps its default size. */
+	(void)fcntl(fds[1], F_SETPIPE_SZ, PIPE_BYTES);
 	sink->read_fd = fds[0];
 	sink->logger.fd = to_stderr ? STDERR_FILENO : fds[1];
 	rv = thread_start(&thread, "log", log_thread, sink);
@@ -221,7 +230,7 @@ static int start_thread(struct logsink *sink, bool to_stderr, struct err *err)
 		sink->logger.fd = -1;
 		(void)close(fds[0]);
 		(void)close(fds[1]);
-		return refuse(err, "thread", rv);
+		return fail(err, "thread", rv);
 	}
 	(void)pthread_detach(thread);
 	if (to_stderr) {
@@ -231,15 +240,15 @@ static int start_thread(struct logsink *sink, bool to_stderr, struct err *err)
 	return 0;
 }
 
-int logsink_open(struct logsink *out, const char *file, bool use_syslog,
-		 enum logger_level level, struct err *err)
+int log_sink_open(struct log_sink *out, const char *file, bool use_syslog,
+		  enum logger_level level, struct err *err)
 {
 	const struct sigaction on_abort = {.sa_handler = flush_and_abort,
 					   .sa_flags = (int)SA_RESETHAND};
 	bool to_stderr = file[0] == '\0' && !use_syslog;
 	int rv;
 
-	*out = (struct logsink){
+	*out = (struct log_sink){
 		.logger = {.fd = -1, .level = level},
 		.file = file,
 		.out_fd = -1,
@@ -247,7 +256,7 @@ int logsink_open(struct logsink *out, const char *file, bool use_syslog,
 	if (to_stderr) {
 		out->out_fd = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0);
 		if (out->out_fd < 0) {
-			return refuse(err, "dup", -errno);
+			return fail(err, "dup", -errno);
 		}
 	}
 	rv = start_thread(out, to_stderr, err);
@@ -256,11 +265,11 @@ int logsink_open(struct logsink *out, const char *file, bool use_syslog,
 	}
 	atomic_store(&open_sink, out);
 	(void)sigaction(SIGABRT, &on_abort, NULL);
-	/* A FIFO without a reader, or a hung disk, only delays the start. */
+	/* Start anyway if open(2) blocks on a FIFO or a hung disk. */
 	(void)wait_for(&out->has_opened, OPEN_TIMEOUT_MS);
 	rv = -atomic_load(&out->open_errno);
 	if (rv != 0) {
-		logsink_close(out);
+		log_sink_close(out);
 		err_set(err, ERR_EXIT_USAGE, "--log-file: '%s': %s", file,
 			strerror(-rv));
 	}
@@ -269,20 +278,20 @@ int logsink_open(struct logsink *out, const char *file, bool use_syslog,
 
 static bool is_same_file(int a, int b)
 {
-	struct stat of_a;
-	struct stat of_b;
+	struct stat stat_a;
+	struct stat stat_b;
 
-	return fstat(a, &of_a) == 0 && fstat(b, &of_b) == 0 &&
-	       of_a.st_dev == of_b.st_dev && of_a.st_ino == of_b.st_ino;
+	return fstat(a, &stat_a) == 0 && fstat(b, &stat_b) == 0 &&
+	       stat_a.st_dev == stat_b.st_dev && stat_a.st_ino == stat_b.st_ino;
 }
 
 /*
- * Descriptors are replaced, not closed: another thread may be writing to one,
- * and must not hit a file that got its number.
+ * The descriptors are redirected to /dev/null instead of being closed. Another
+ * thread may still log, and must not write to a file that reuses the number.
  */
-void logsink_close(struct logsink *sink)
+void log_sink_close(struct log_sink *sink)
 {
-	struct logsink *expected = sink;
+	struct log_sink *expected = sink;
 	int null_fd;
 
 	if (!atomic_compare_exchange_strong(&open_sink, &expected, NULL)) {

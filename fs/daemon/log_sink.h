@@ -1,6 +1,6 @@
 /*
- * Where the daemon's events go: stderr, a file, or syslog(3). Logging never
- * waits for the destination.
+ * The destination of the daemon's log messages: stderr, a file or syslog(3). A
+ * thread of its own writes to the destination, so logging never blocks.
  */
 #pragma once
 
@@ -10,32 +10,35 @@
 #include "store/base/err.h"
 #include "store/base/logger.h"
 
-/* Must not be freed: its thread may be stuck in the destination. */
-struct logsink {
-	struct logger logger; /* For everybody. */
+/* Must never be freed: its thread may be blocked on the destination. */
+struct log_sink {
+	struct logger logger; /* Any thread may log through this. */
 	const char *file;
 	int read_fd;
 	int out_fd;             /* -1: syslog(3), or a file that is not open. */
-	atomic_int open_errno;  /* Of the file; 0: no error so far. */
+	atomic_int open_errno;  /* From opening the file; 0: no error so far. */
 	atomic_bool has_opened; /* The thread is past open(2). */
 	atomic_bool has_ended;  /* The thread has delivered all lines. */
 };
 
 /*
- * @file  appended to, and created if missing; "": stderr, or with `use_syslog`
- *        syslog(3). The string must live as long as the sink.
+ * Starts the log thread. It appends to `file`, which is created if necessary.
+ * If `file` is "", it writes to syslog(3) if `use_syslog` is set, and to stderr
+ * otherwise. The string must live as long as the sink.
  *
- * When the destination is stderr, all other output to stderr takes the same
- * path until logsink_close(). abort(3) delivers the pending lines first.
+ * If the destination is stderr, all other output to stderr also passes through
+ * the sink until log_sink_close(). abort(3) delivers the pending lines first.
  *
- * Errors, with `err` filled: -EACCES, -ENOENT... the file cannot be opened.
+ * Errors, with `err` filled: those of open(2) for the file, such as -EACCES or
+ * -ENOENT; those of creating the pipe and the thread.
  * Thread: main, after the fork.
  */
-int logsink_open(struct logsink *out, const char *file, bool use_syslog,
-		 enum logger_level level, struct err *err);
+int log_sink_open(struct log_sink *out, const char *file, bool use_syslog,
+		  enum logger_level level, struct err *err);
 
 /*
- * Waits up to two seconds for the destination to take the pending lines. Later
- * events may be lost; logging is still allowed. Thread: any; async-signal-safe.
+ * Waits up to two seconds for the pending lines to be delivered. Logging
+ * remains safe afterwards, but the messages may be lost.
+ * Thread: any; async-signal-safe.
  */
-void logsink_close(struct logsink *sink);
+void log_sink_close(struct log_sink *sink);

@@ -1,25 +1,26 @@
 /*
- * The daemon: puts the layers together, waits, takes them apart.
+ * The daemon's entry point: starts the node and the mount, waits for a reason
+ * to exit, and shuts both down.
  *
- *   options -> [fork] -> log -> node -> mount -> "ready" -> wait
- *                                                            |
- *        SIGTERM, SIGINT      exit 0                        <-+
- *        unmounted by others  exit 0                        <-+
- *        removed              exit 3, if asked to           <-'
+ *   start:  options -> fork -> log sink -> node -> mount -> report "ready"
+ *   stop:   transfer leadership -> unmount -> close node -> close log sink
  *
- *   hand over leadership -> unmount -> node -> log -> exit
+ *   reason to exit                    shutdown   exit status
+ *   SIGTERM, SIGINT                   orderly    0
+ *   unmounted from outside            orderly    0
+ *   removed, with --exit-on-remove    orderly    3
+ *   the node failed                   immediate  that of the node's error
  *
- *        the node failed      the status that it asks for, at once
+ * After a node failure the process exits as if it had crashed, which loses no
+ * acknowledged write. It leaves a dead mount behind on purpose. After an
+ * unmount, programs would write to the directory underneath and see no error.
  *
- * A failed node is left as a crash would leave it, which loses nothing that was
- * acknowledged; so is the mount: dead. Were it unmounted, programs would go on
- * writing into the empty directory below it, and be told that all is well.
+ * An orderly shutdown can hang: an unresponsive disk blocks node_close(), and
+ * with it the programs that use the mount. A watchdog thread then ends the
+ * process, again as a crash would.
  *
- * Taking apart may hang: a disk that does not answer holds node_close(), and a
- * program in the mount then waits as well. A watchdog ends that, in the manner
- * of a crash, which loses nothing that was acknowledged.
- *
- * Thread: main; the watchdog; callbacks that only wake main.
+ * Thread: main and the watchdog. The callbacks run on threads of the node and
+ * the mount.
  */
 #include <errno.h>
 #include <malloc.h>
@@ -46,45 +47,48 @@
 
 enum {
 	SERVING_TIMEOUT_MS = 60 * 1000,
-	SERVING_POLL_MS = 100, /* How soon a start is given up on a signal. */
+	/* Signals are checked this often during start-up. */
+	SERVING_POLL_MS = 100,
 	STOP_TIMEOUT_MS = 20 * 1000,
-	FAULT_STOP_TIMEOUT_MS = 5 * 1000, /* The node is no help any more. */
+	/* Shorter: a failed node has little to do. */
+	FAULT_STOP_TIMEOUT_MS = 5 * 1000,
 	FAULT_CALLBACK_MS = 1000,
 	DRAIN_TIMEOUT_MS = 1000,
 	STDERR_TIMEOUT_MS = 1000,
-	HEAP_BYTES_MAX = 32 * 1024 * 1024, /* What is larger is mapped. */
-	FREE_BYTES_MAX = 128 * 1024 * 1024,
+	MMAP_THRESHOLD_BYTES = 32 * 1024 * 1024,
+	TRIM_THRESHOLD_BYTES = 128 * 1024 * 1024,
 };
 
 struct app {
 	struct options options;
 	struct daemon daemon;
-	struct logsink sink;
+	struct log_sink sink;
 	struct mountpoint mountpoint;
 	struct node *node;
 	struct fs *fs;
-	struct proposal root;
+	struct proposal root_chown;
 	uint8_t token[TOKEN_MAX];
 	size_t token_len;
 	int signal_fd;
-	int wake_fd; /* Readable: something below has changed. */
+	int wake_fd; /* An eventfd; callbacks use it to wake the main thread. */
 	bool is_mounted;
 
-	/* Under the mutex. */
+	/* Protected by the mutex. */
 	struct mutex mutex;
-	struct cond cond; /* has_stopped or root_is_owned has changed. */
+	struct cond cond; /* Signals has_stopped and root_chown_done. */
 	bool has_fault;
 	struct err fault;
-	bool was_unmounted; /* From outside. */
+	bool was_unmounted; /* By umount(8), not by the daemon. */
 	bool was_removed;
 	bool has_stopped;
-	bool root_is_owned; /* Or was refused: root_status. */
-	int root_status;
+	bool root_chown_done; /* Its result is in root_chown_status. */
+	int root_chown_status;
 
-	/* Of the watchdog; constant while it runs. */
+	/* Constant while the watchdog runs. */
 	pthread_t watchdog;
 	uint64_t stop_deadline_ms;
-	struct err end; /* Why the daemon ends; exit_status 0: all is well. */
+	struct err exit_reason; /* Why the daemon exits; exit_status 0: no
+				   error. */
 };
 
 static void wake(struct app *a)
@@ -93,20 +97,21 @@ static void wake(struct app *a)
 	ssize_t n;
 
 	n = write(a->wake_fd, &one, sizeof(one));
-	(void)n; /* It can only be full of wakings already. */
+	(void)n; /* Fails only if a wake-up is already pending. */
 }
 
-/* Or poll(2) would come back at once, for ever. */
-static void take_wakings(struct app *a)
+/* Resets wake_fd, so that the next poll(2) blocks. */
+static void clear_wake_fd(struct app *a)
 {
 	uint64_t count;
 	ssize_t n;
 
 	n = read(a->wake_fd, &count, sizeof(count));
-	(void)n; /* Nothing is there when a signal has come. */
+	(void)n; /* EAGAIN if a signal ended the poll. */
 }
 
-/* struct node_config's is_open_cb. */
+/* ---- Callbacks of the node (struct node_config) and the mount --------- */
+
 static bool is_open_cb(void *ctx, uint64_t ino)
 {
 	struct app *a = ctx;
@@ -114,7 +119,6 @@ static bool is_open_cb(void *ctx, uint64_t ino)
 	return fs_is_open(a->fs, ino);
 }
 
-/* struct node_config's grant_cb. */
 static void grant_cb(void *ctx, uint64_t session, uint64_t seq)
 {
 	struct app *a = ctx;
@@ -122,7 +126,6 @@ static void grant_cb(void *ctx, uint64_t session, uint64_t seq)
 	fs_granted(a->fs, session, seq);
 }
 
-/* struct node_config's changed_cb. */
 static void changed_cb(void *ctx, const struct store_change *change)
 {
 	struct app *a = ctx;
@@ -130,7 +133,6 @@ static void changed_cb(void *ctx, const struct store_change *change)
 	fs_changed(a->fs, change);
 }
 
-/* struct node_config's fault_cb. */
 static void node_fault_cb(void *ctx, const struct err *err)
 {
 	struct app *a = ctx;
@@ -144,7 +146,6 @@ static void node_fault_cb(void *ctx, const struct err *err)
 	wake(a);
 }
 
-/* struct node_config's removed_cb. */
 static void removed_cb(void *ctx)
 {
 	struct app *a = ctx;
@@ -165,7 +166,9 @@ static void unmounted_cb(void *ctx)
 	wake(a);
 }
 
-/* True: the node has failed, and *out is why. */
+/* ---- Start-up --------------------------------------------------------- */
+
+/* Returns true if the node has failed, and copies the cause to *out. */
 static bool get_fault(struct app *a, struct err *out)
 {
 	bool has_fault;
@@ -188,9 +191,11 @@ static bool is_ignored(int signal_number)
 }
 
 /*
- * Every thread that is made later inherits what is blocked here, those of
- * libraries too. A shell or nohup that had a signal ignored is respected.
- * SIGHUP says that the terminal has gone; in the background there is none.
+ * Blocks the termination signals and opens signal_fd and wake_fd. All threads
+ * started later, including those of libraries, inherit the signal mask.
+ *
+ * SIGINT and SIGHUP stay ignored if the shell or nohup(1) ignored them. In the
+ * background there is no terminal to lose, so SIGHUP is always ignored.
  */
 static int open_signals(struct app *a, struct err *err)
 {
@@ -219,7 +224,7 @@ static int open_signals(struct app *a, struct err *err)
 	return 0;
 }
 
-/* The signal that asks us to stop, or 0. */
+/* Logs and returns a pending termination signal. Returns 0 if there is none. */
 static int next_signal(struct app *a)
 {
 	struct signalfd_siginfo info;
@@ -264,8 +269,11 @@ static int open_node(struct app *a, struct err *err)
 	return node_open(&a->node, &config, err);
 }
 
-/* The fault that node_wait_serving() spoke of may be still on its way. */
-static int refuse_fault(struct app *a, struct err *err)
+/*
+ * Fills `err` after node_wait_serving() has reported a fault. The fault
+ * callback, which has the details, may not have run yet.
+ */
+static int collect_fault(struct app *a, struct err *err)
 {
 	struct pollfd woken = {.fd = a->wake_fd, .events = POLLIN};
 
@@ -277,8 +285,9 @@ static int refuse_fault(struct app *a, struct err *err)
 }
 
 /*
- * One of several members does not wait for the others for longer than any call
- * would, or than a start may take: mounted, it says in .status what it lacks.
+ * Returns true if a member of a multi-node cluster has waited long enough for a
+ * quorum: the request timeout, or SERVING_TIMEOUT_MS if that is shorter. It
+ * then mounts anyway, so that .status can show the problem.
  */
 static bool may_mount_without_quorum(struct app *a, uint64_t waited_ms)
 {
@@ -290,10 +299,14 @@ static bool may_mount_without_quorum(struct app *a, uint64_t waited_ms)
 		waited_ms >= SERVING_TIMEOUT_MS);
 }
 
-/* Errors: -EINTR by a signal; -ETIMEDOUT; -EIO. */
+/*
+ * Waits until the node can serve requests, or may mount without a quorum.
+ * Errors: -EINTR after a termination signal; -ETIMEDOUT; -EIO if the node
+ * failed.
+ */
 static int wait_serving(struct app *a, struct err *err)
 {
-	uint64_t began_ms = clock_ms();
+	uint64_t start_ms = clock_ms();
 	struct node_status status;
 	uint64_t waited_ms;
 	int rv;
@@ -303,16 +316,17 @@ static int wait_serving(struct app *a, struct err *err)
 		if (rv == 0) {
 			return 0;
 		}
-		waited_ms = clock_ms() - began_ms;
+		waited_ms = clock_ms() - start_ms;
 		if (rv == -ETIMEDOUT &&
 		    may_mount_without_quorum(a, waited_ms)) {
 			logger_event(&a->sink.logger, LOGGER_WARNING,
 				     "no-quorum", "%s",
-				     "mounting without: calls will fail");
+				     "mounting anyway; file operations "
+				     "fail until there is a quorum");
 			return 0;
 		}
 		if (rv != -ETIMEDOUT) {
-			return refuse_fault(a, err);
+			return collect_fault(a, err);
 		}
 		if (next_signal(a) != 0) {
 			err_set(err, ERR_EXIT_FAILURE,
@@ -327,24 +341,24 @@ static int wait_serving(struct app *a, struct err *err)
 	return -ETIMEDOUT;
 }
 
-static void root_owned_cb(struct proposal *p, int status,
+static void root_chown_cb(struct proposal *p, int status,
 			  const struct command_result *result)
 {
-	struct app *a = CONTAINER_OF(p, struct app, root);
+	struct app *a = CONTAINER_OF(p, struct app, root_chown);
 
 	mutex_lock(&a->mutex);
-	a->root_is_owned = true;
-	a->root_status = status == 0 ? result->verdict : status;
+	a->root_chown_done = true;
+	a->root_chown_status = status == 0 ? result->verdict : status;
 	cond_signal(&a->cond);
 	mutex_unlock(&a->mutex);
 }
 
 /*
- * The tree of a new cluster belongs to whoever made it: if that is not root,
- * nobody else could ever write to it. Once it was changed in any way it is left
- * as it is.
+ * Gives the root directory of a new cluster to the unprivileged user who
+ * bootstraps it. The directory starts out owned by root, so that user could not
+ * write to it otherwise. Does nothing if the directory has ever been modified.
  */
-static int own_root(struct app *a, struct err *err)
+static int chown_root(struct app *a, struct err *err)
 {
 	struct inode root;
 	int rv;
@@ -356,30 +370,30 @@ static int own_root(struct app *a, struct err *err)
 	    root.change != 0) {
 		return 0;
 	}
-	a->root = (struct proposal){
+	a->root_chown = (struct proposal){
 		.command = {.type = COMMAND_SETATTR,
 			    .ino = STORE_ROOT_INO,
 			    .set = COMMAND_SET_UID | COMMAND_SET_GID,
 			    .uid = geteuid(),
 			    .gid = getegid()},
-		.cb = root_owned_cb,
+		.cb = root_chown_cb,
 	};
-	node_propose(a->node, &a->root);
+	node_propose(a->node, &a->root_chown);
 	mutex_lock(&a->mutex);
-	while (!a->root_is_owned) { /* It is answered in any case. */
+	while (!a->root_chown_done) { /* The callback always comes. */
 		cond_wait(&a->cond, &a->mutex);
 	}
-	rv = a->root_status;
+	rv = a->root_chown_status;
 	mutex_unlock(&a->mutex);
 	if (rv != 0) {
 		err_set(err, ERR_EXIT_FAILURE,
-			"the root directory could not be given to user %ld: %s",
+			"cannot chown the root directory to user %ld: %s",
 			(long)geteuid(), strerror(-rv));
 	}
 	return rv;
 }
 
-/* Whatever it has done when it fails, stop() undoes. */
+/* Opens the node and mounts it. After an error, stop() cleans up. */
 static int start(struct app *a, struct err *err)
 {
 	const struct options *o = &a->options;
@@ -401,7 +415,7 @@ static int start(struct app *a, struct err *err)
 	}
 	rv = wait_serving(a, err);
 	if (rv == 0) {
-		rv = own_root(a, err);
+		rv = chown_root(a, err);
 	}
 	if (rv != 0) {
 		return rv;
@@ -414,18 +428,18 @@ static int start(struct app *a, struct err *err)
 	a->is_mounted = true;
 	logger_event(logger, LOGGER_INFO, "mounted", "mountpoint=%s options=%s",
 		     o->mountpoint, o->mount_options);
-	rv = daemon_tell_ready(&a->daemon, logger->fd);
+	rv = daemonize_notify_ready(&a->daemon, logger->fd);
 	if (rv != 0) {
 		err_set(err, ERR_EXIT_FAILURE,
-			"nobody waited for it to be ready");
+			"the parent process exited before the mount was ready");
 		return rv;
 	}
 	mountpoint_commit(&a->mountpoint);
 	return 0;
 }
 
-/* Returns when there is a reason to end, with a->end filled. */
-static void wait_for_end(struct app *a)
+/* Waits for a reason to exit, and stores an error in a->exit_reason. */
+static void wait_for_exit_reason(struct app *a)
 {
 	struct pollfd fds[] = {
 		{.fd = a->signal_fd, .events = POLLIN},
@@ -436,8 +450,9 @@ static void wait_for_end(struct app *a)
 
 	for (;;) {
 		(void)poll(fds, ARRAY_SIZE(fds), -1);
-		take_wakings(a); /* Before looking why: none is missed. */
-		if (get_fault(a, &a->end)) {
+		/* Before the checks, so that no event is missed. */
+		clear_wake_fd(a);
+		if (get_fault(a, &a->exit_reason)) {
 			return;
 		}
 		mutex_lock(&a->mutex);
@@ -445,7 +460,7 @@ static void wait_for_end(struct app *a)
 		was_removed = a->was_removed;
 		mutex_unlock(&a->mutex);
 		if (was_removed && a->options.exit_on_remove) {
-			err_set(&a->end, ERR_EXIT_REMOVED,
+			err_set(&a->exit_reason, ERR_EXIT_REMOVED,
 				"removed from the cluster");
 			return;
 		}
@@ -460,10 +475,9 @@ static void wait_for_end(struct app *a)
 	}
 }
 
-/*
- * Watchdog
- */
+/* ---- Shutdown --------------------------------------------------------- */
 
+/* Ends the process if stop() has not finished by stop_deadline_ms. */
 static void *watchdog_thread(void *arg)
 {
 	struct app *a = arg;
@@ -480,14 +494,15 @@ static void *watchdog_thread(void *arg)
 		return NULL;
 	}
 	logger_event(&a->sink.logger, LOGGER_ERROR, "stop-abandoned",
-		     "reason=%s", "a disk or a program did not let go in time");
+		     "reason=%s", "a disk or a program blocked the shutdown");
 	mountpoint_unmount(&a->mountpoint, true);
-	if (a->end.exit_status == 0) {
-		err_set(&a->end, ERR_EXIT_FAILURE, "could not stop in time");
+	if (a->exit_reason.exit_status == 0) {
+		err_set(&a->exit_reason, ERR_EXIT_FAILURE,
+			"the shutdown timed out");
 	}
-	daemon_tell_failed(&a->daemon, &a->end);
-	logsink_close(&a->sink);
-	_exit((int)a->end.exit_status);
+	daemonize_notify_failed(&a->daemon, &a->exit_reason);
+	log_sink_close(&a->sink);
+	_exit((int)a->exit_reason.exit_status);
 }
 
 static void stop(struct app *a)
@@ -495,7 +510,7 @@ static void stop(struct app *a)
 	struct err fault;
 	bool has_watchdog;
 
-	daemon_tell_stopping();
+	daemonize_notify_stopping();
 	a->stop_deadline_ms =
 		clock_ms() + (get_fault(a, &fault) ? FAULT_STOP_TIMEOUT_MS
 						   : STOP_TIMEOUT_MS);
@@ -504,8 +519,8 @@ static void stop(struct app *a)
 	if (a->is_mounted) {
 		mountpoint_remove_covered(&a->mountpoint);
 		/*
-		 * First of all: whatever unmounting waits for, the others do
-		 * not wait for a leader.
+		 * Transfer leadership first, so that the other members have a
+		 * leader even if the unmount blocks.
 		 */
 		node_leave(a->node);
 		fs_unmount(a->fs);
@@ -521,32 +536,40 @@ static void stop(struct app *a)
 	}
 }
 
-/* What waits has been answered, or will be in a moment. */
-static void leave(struct app *a)
+/*
+ * Exits after a node failure, without unmounting. The node has failed all
+ * pending requests or is about to; fs_drain() lets their replies reach the
+ * kernel.
+ */
+static void exit_after_fault(struct app *a)
 {
-	daemon_tell_stopping();
+	daemonize_notify_stopping();
 	fs_drain(a->fs, DRAIN_TIMEOUT_MS);
 	logger_event(&a->sink.logger, LOGGER_INFO, "stopped",
-		     "exit-status=%d mount=left-dead", (int)a->end.exit_status);
-	logsink_close(&a->sink);
-	_exit((int)a->end.exit_status);
+		     "exit-status=%d mount=left-dead",
+		     (int)a->exit_reason.exit_status);
+	log_sink_close(&a->sink);
+	_exit((int)a->exit_reason.exit_status);
 }
 
-/* Also to the terminal, if the log goes elsewhere or could not be opened. */
+/*
+ * Logs why the daemon exits. In the foreground, also prints the reason on
+ * stderr if the log goes elsewhere or could not be opened.
+ */
 static void log_failure(const struct app *a)
 {
 	const struct logger *logger = &a->sink.logger;
 	struct pollfd writable = {.fd = STDERR_FILENO, .events = POLLOUT};
 
 	logger_event(logger, LOGGER_ERROR, "failed", "exit-status=%d reason=%s",
-		     (int)a->end.exit_status, a->end.text);
+		     (int)a->exit_reason.exit_status, a->exit_reason.text);
 	if (a->options.foreground && logger->fd != STDERR_FILENO &&
 	    poll(&writable, 1, STDERR_TIMEOUT_MS) == 1) {
-		(void)fprintf(stderr, "huffleraft: %s\n", a->end.text);
+		(void)fprintf(stderr, "huffleraft: %s\n", a->exit_reason.text);
 	}
 }
 
-/* From the fork to the end. Returns the exit status. */
+/* Runs the daemon from the fork to the shutdown. Returns the exit status. */
 static int run(struct app *a)
 {
 	const struct options *o = &a->options;
@@ -555,8 +578,8 @@ static int run(struct app *a)
 
 	a->mountpoint =
 		(struct mountpoint){.options = o, .logger = &a->sink.logger};
-	rv = logsink_open(&a->sink, o->log_file, !o->foreground, o->log_level,
-			  &err);
+	rv = log_sink_open(&a->sink, o->log_file, !o->foreground, o->log_level,
+			   &err);
 	if (rv == 0) {
 		rv = open_signals(a, &err);
 	}
@@ -564,48 +587,50 @@ static int run(struct app *a)
 		rv = start(a, &err);
 	}
 	if (rv == 0) {
-		wait_for_end(a);
+		wait_for_exit_reason(a);
 	} else if (rv != -EINTR || !o->foreground) {
-		a->end = err; /* Else it ends as it was asked to. */
+		/* Only a signal in the foreground is not an error. */
+		a->exit_reason = err;
 	}
-	if (a->end.exit_status != 0) {
+	if (a->exit_reason.exit_status != 0) {
 		log_failure(a);
 	}
 	if (rv == 0 && get_fault(a, &err)) {
-		leave(a);
+		exit_after_fault(a);
 	}
 	stop(a);
-	if (a->end.exit_status == 0 && get_fault(a, &a->end)) {
-		log_failure(a); /* It came while all was made durable. */
+	if (a->exit_reason.exit_status == 0 && get_fault(a, &a->exit_reason)) {
+		log_failure(a); /* The node failed during the shutdown. */
 	}
 	logger_event(&a->sink.logger, LOGGER_INFO, "stopped", "exit-status=%d",
-		     (int)a->end.exit_status);
-	/* The log is complete when the command returns. */
-	logsink_close(&a->sink);
-	daemon_tell_failed(&a->daemon, &a->end);
-	return (int)a->end.exit_status;
+		     (int)a->exit_reason.exit_status);
+	/* Flush the log before the parent process exits. */
+	log_sink_close(&a->sink);
+	daemonize_notify_failed(&a->daemon, &a->exit_reason);
+	return (int)a->exit_reason.exit_status;
 }
 
-/* Before there is a log: to the terminal. Returns the exit status. */
-static int complain(const struct app *a, const struct err *err)
+/* Prints an error before the log is open, and returns the exit status. */
+static int print_error(const struct app *a, const struct err *err)
 {
 	(void)fprintf(stderr, "huffleraft: %s\n%s", err->text,
 		      err->exit_status == ERR_EXIT_USAGE
 			      ? "Try 'huffleraft --help'.\n"
 			      : "");
-	return daemon_exit_status(&a->daemon, (int)err->exit_status);
+	return daemonize_exit_status(&a->daemon, (int)err->exit_status);
 }
 
 /*
- * What large values need is freed and asked for again a hundred times a second.
- * To give it back to the kernel in between costs more than all copying of it.
+ * Makes malloc keep freed memory. Large values allocate and free their buffers
+ * about a hundred times a second, and returning that memory to the kernel each
+ * time costs more than all the copying of the data.
  * Source: mallopt(3); measured by tests/bench/run_large.sh.
  */
-static void keep_memory(void)
+static void tune_malloc(void)
 {
-	/* Sanitizers' malloc() has no such settings, and says so. */
-	(void)mallopt(M_MMAP_THRESHOLD, HEAP_BYTES_MAX);
-	(void)mallopt(M_TRIM_THRESHOLD, FREE_BYTES_MAX);
+	/* These fail harmlessly with a sanitizer's malloc(). */
+	(void)mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD_BYTES);
+	(void)mallopt(M_TRIM_THRESHOLD, TRIM_THRESHOLD_BYTES);
 }
 
 int main(int argc, char **argv)
@@ -613,13 +638,13 @@ int main(int argc, char **argv)
 	static struct app app;
 	struct err err;
 
-	keep_memory();
-	daemon_prepare(&app.daemon);
+	tune_malloc();
+	daemonize_prepare(&app.daemon);
 	mutex_init(&app.mutex);
 	cond_init(&app.cond);
-	app.daemon.for_mount = mount_helper_is(argv[0]);
+	app.daemon.is_mount_helper = mount_helper_is_invoked(argv[0]);
 	if (options_parse(&app.options, argc, argv, &err) != 0) {
-		return complain(&app, &err);
+		return print_error(&app, &err);
 	}
 	if (app.options.show_help) {
 		options_print_help();
@@ -632,7 +657,8 @@ int main(int argc, char **argv)
 	if (app.options.verbose) {
 		printf("huffleraft: %s on %s, data in %s\n", app.options.source,
 		       app.options.mountpoint, app.options.data_dir);
-		(void)fflush(stdout); /* Else the child would print it too. */
+		/* The child would otherwise print it again. */
+		(void)fflush(stdout);
 	}
 	if (app.options.fake) {
 		return 0;
@@ -642,13 +668,14 @@ int main(int argc, char **argv)
 					  app.options.mount_flags,
 					  app.options.remount_mask, &err) == 0
 			       ? 0
-			       : complain(&app, &err);
+			       : print_error(&app, &err);
 	}
 	if (rlimits_check(&err) != 0) {
-		return complain(&app, &err);
+		return print_error(&app, &err);
 	}
-	if (!app.options.foreground && daemon_detach(&app.daemon, &err) != 0) {
-		return complain(&app, &err);
+	if (!app.options.foreground &&
+	    daemonize_detach(&app.daemon, &err) != 0) {
+		return print_error(&app, &err);
 	}
 	return run(&app);
 }

@@ -1,13 +1,14 @@
 /*
- * See rlimits.h. The needs of a member of a three-node cluster:
+ * Checks the resource limits of the process at start-up. The thresholds are
+ * based on what a member of a three-node cluster uses:
  *
- *   descriptors    30 when idle; up to 256 tables per open database, and about
- *                  100 connections
+ *   descriptors    30 when idle; up to 256 table files per open database, and
+ *                  about 100 connections
  *   threads        about 20
  *   memory         170 MiB of stacks and heap when idle, 300 MiB with large
  *                  writes; malloc reserves another 64 MiB of address space for
  *                  each arena
- *   file size      32 MiB for a log segment, and about as much for a table
+ *   file size      32 MiB for a log segment, about as much for a table file
  */
 #include "fs/daemon/rlimits.h"
 
@@ -26,17 +27,17 @@
 
 enum { THREADS_NEEDED = 32, LIMITED_ARENAS = 2 };
 
-struct need {
+struct requirement {
 	int resource;
-	const char *name; /* In a systemd unit. */
+	const char *name; /* The directive in a systemd unit. */
 	const char *text;
 	const char *unit;
 	uint64_t unit_size;
-	uint64_t required; /* In units. */
+	uint64_t required; /* In multiples of unit_size, like `recommended`. */
 	uint64_t recommended;
 };
 
-static const struct need needs[] = {
+static const struct requirement requirements[] = {
 	{RLIMIT_NOFILE, "LimitNOFILE", "open files (ulimit -n)", "", 1, 64,
 	 1024},
 	{RLIMIT_FSIZE, "LimitFSIZE", "file size (ulimit -f)", " MiB", MIB, 64,
@@ -67,8 +68,9 @@ static void *wait_for_mutex(void *arg)
 }
 
 /*
- * RLIMIT_NPROC and a cgroup's pids.max count other processes too, so only an
- * attempt shows how many threads are left.
+ * Checks that enough threads can be started by starting them. RLIMIT_NPROC and
+ * a cgroup's pids.max also count other processes, so their values alone do not
+ * show how many threads are left.
  */
 static int check_threads(struct err *err)
 {
@@ -100,17 +102,17 @@ static int check_threads(struct err *err)
 
 int rlimits_check(struct err *err)
 {
-	for (size_t i = 0; i < ARRAY_SIZE(needs); i++) {
-		const struct need *need = &needs[i];
-		uint64_t limit = get_limit(need->resource) / need->unit_size;
+	for (size_t i = 0; i < ARRAY_SIZE(requirements); i++) {
+		const struct requirement *req = &requirements[i];
+		uint64_t limit = get_limit(req->resource) / req->unit_size;
 
-		if (limit < need->required) {
+		if (limit < req->required) {
 			err_set(err, ERR_EXIT_FAILURE,
 				"the limit on %s is %" PRIu64
-				"%s: at least %" PRIu64
-				"%s are needed (%s= in a unit)",
-				need->text, limit, need->unit, need->required,
-				need->unit, need->name);
+				"%s, but at least %" PRIu64
+				"%s are needed (%s= in a systemd unit)",
+				req->text, limit, req->unit, req->required,
+				req->unit, req->name);
 			return -ENOMEM;
 		}
 	}
@@ -123,17 +125,17 @@ int rlimits_check(struct err *err)
 
 void rlimits_warn(const struct logger *logger)
 {
-	for (size_t i = 0; i < ARRAY_SIZE(needs); i++) {
-		const struct need *need = &needs[i];
-		uint64_t limit = get_limit(need->resource);
-		uint64_t recommended = need->recommended * need->unit_size;
+	for (size_t i = 0; i < ARRAY_SIZE(requirements); i++) {
+		const struct requirement *req = &requirements[i];
+		uint64_t limit = get_limit(req->resource);
+		uint64_t recommended = req->recommended * req->unit_size;
 
 		if (limit < recommended) {
 			logger_event(logger, LOGGER_WARNING,
 				     "low-resource-limit",
 				     "limit=%s value=%" PRIu64
 				     " recommended=%" PRIu64,
-				     need->name, limit, recommended);
+				     req->name, limit, recommended);
 		}
 	}
 }

@@ -10,8 +10,9 @@
 #include "store/base/logger.h"
 
 /*
- * Call before any other thread exists. Errors: -ENOMEM or -EAGAIN, the daemon
- * cannot run; `err` names the limit and the required value.
+ * Checks that the daemon can run within the limits. Call it before other
+ * threads exist.
+ * Errors: -ENOMEM or -EAGAIN; `err` names the limit and the required value.
  */
 int rlimits_check(struct err *err);
 

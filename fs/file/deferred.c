@@ -454,7 +454,7 @@ bool fold_settle(struct fs *fs, uint64_t ino, enum fold_whose whose,
 		return false;
 	}
 	if (whose == FOLD_OF_CALLER) {
-		process = process_of(r->tid); /* Not under the lock. */
+		process = caller_pid(r->tid); /* Not under the lock. */
 		whose = process == 0 ? FOLD_OF_NOBODY : whose;
 	}
 
@@ -576,7 +576,7 @@ bool fold_await_name(struct fs *fs, struct request *r, request_step step)
  */
 static struct file *find_made_in(struct fs *fs, uint64_t parent,
 				 struct request *r,
-				 const struct process_line *line)
+				 const struct caller_ancestry *line)
 	REQUIRES(fs->files.lock)
 {
 	struct file *file;
@@ -595,7 +595,7 @@ bool fold_settle_in(struct fs *fs, uint64_t parent, struct request *r,
 		    request_step step)
 {
 	struct request *p = NULL;
-	struct process_line line;
+	struct caller_ancestry line;
 	struct file *file;
 	bool parked;
 
@@ -605,7 +605,7 @@ bool fold_settle_in(struct fs *fs, uint64_t parent, struct request *r,
 	if (file == NULL) {
 		return false;
 	}
-	process_line_of(r->tid, &line); /* Not under the lock. */
+	caller_get_ancestry(r->tid, &line); /* Not under the lock. */
 	mutex_lock(&fs->files.lock);
 	file = find_made_in(fs, parent, r, &line);
 	if (file != NULL) {
@@ -718,7 +718,7 @@ bool files_overlay(struct fs *fs, uint64_t ino, pid_t tid, struct inode *inode)
 	if (time_ns == 0) {
 		return true;
 	}
-	process = process_of(tid);
+	process = caller_pid(tid);
 	time_ns = process == 0 ? 0
 			       : changed_at(fs, ino, inode, process, &by_user);
 	if (time_ns == 0) {
@@ -855,7 +855,7 @@ static bool follows_old_size(struct fs *fs, const struct request *r)
 	at_old_size = h->truncate && h->reported_size == r->offset;
 	opener = h->seeked_end ? 0 : h->process;
 	mutex_unlock(&fs->files.lock);
-	return at_old_size && (opener == 0 || process_of(r->tid) != opener);
+	return at_old_size && (opener == 0 || caller_pid(r->tid) != opener);
 }
 
 bool fold_write_begin(struct fs *fs, struct request *r, request_step step)

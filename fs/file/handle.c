@@ -152,7 +152,8 @@ bool file_is_opened_by(const struct file *file, pid_t process)
 	return false;
 }
 
-bool file_is_opened_in(const struct file *file, const struct process_line *line)
+bool file_is_opened_in(const struct file *file,
+		       const struct caller_ancestry *line)
 {
 	for (unsigned i = 0; i < line->n; i++) {
 		if (file_is_opened_by(file, line->processes[i])) {
@@ -176,7 +177,7 @@ static void add_lookup(struct files *files, struct file *file)
 bool files_made_by(struct fs *fs, const struct file_name *name, pid_t tid,
 		   struct inode *out)
 {
-	struct process_line line;
+	struct caller_ancestry line;
 	struct file *file;
 	bool made;
 
@@ -186,7 +187,7 @@ bool files_made_by(struct fs *fs, const struct file_name *name, pid_t tid,
 	if (!made) {
 		return false;
 	}
-	process_line_of(tid, &line); /* Not under the lock. */
+	caller_get_ancestry(tid, &line); /* Not under the lock. */
 	mutex_lock(&fs->files.lock);
 	file = file_find_named(&fs->files, name);
 	made = file != NULL && file_is_opened_in(file, &line);
@@ -317,7 +318,7 @@ struct handle *handle_create(struct fs *fs, const struct file_name *name,
 			     const struct fuse_ctx *who, struct inode *out)
 {
 	struct files *files = &fs->files;
-	pid_t process = process_of(who->pid);
+	pid_t process = caller_pid(who->pid);
 	bool truncate = (flags & O_TRUNC) != 0;
 	struct handle *handle;
 	struct file *file;
@@ -389,7 +390,7 @@ void file_forget_unmade(struct files *files, struct file *file)
 void handle_truncate(struct fs *fs, struct handle *handle, uint64_t seen,
 		     bool kill_suid)
 {
-	pid_t process = process_of(handle->tid);
+	pid_t process = caller_pid(handle->tid);
 
 	mutex_lock(&fs->files.lock);
 	handle->process = process;

@@ -63,7 +63,7 @@ struct work;
 struct file;
 struct locker;
 struct locker_use;
-struct process_line;
+struct caller_ancestry;
 
 /* The state of the store that a handle reads from. */
 struct snapshot {
@@ -246,7 +246,7 @@ bool files_opened_by(struct fs *fs, uint64_t ino, pid_t tid);
 bool file_is_opened_by(const struct file *file, pid_t process);
 /* The same of any of these. */
 bool file_is_opened_in(const struct file *file,
-		       const struct process_line *line);
+		       const struct caller_ancestry *line);
 
 /* For the code beside. */
 struct file *file_real(struct file *file);

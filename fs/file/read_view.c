@@ -139,7 +139,7 @@ bool handle_reads_on(const struct handle *handle, uint64_t offset, size_t size,
 		return false;
 	}
 	/* As read in bash and tac do it, which move the descriptor? */
-	return !process_is_at_offset(tid);
+	return !caller_may_use_offset(tid);
 }
 
 void handle_has_read(struct handle *handle, uint64_t offset, size_t n)

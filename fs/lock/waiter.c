@@ -293,8 +293,7 @@ static void end_dying(struct fs *fs)
 	unsigned i;
 
 	for (i = 0; i < n; i++) {
-		if (waiting[i].interrupted &&
-		    process_is_dying(waiting[i].tid)) {
+		if (waiting[i].interrupted && caller_is_dying(waiting[i].tid)) {
 			give_up(fs, waiting[i].ticket, -EINTR);
 		}
 	}

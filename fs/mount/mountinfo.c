@@ -1,5 +1,7 @@
 /*
- * See mountinfo.h. proc_pid_mountinfo(5) describes the format.
+ * Looks up a mount in /proc/self/mountinfo, whose format is described in
+ * proc_pid_mountinfo(5). No request reaches the mounted file system, so this
+ * also works on dead and hung mounts.
  */
 #include "fs/mount/mountinfo.h"
 
@@ -27,7 +29,7 @@ dev_t mountinfo_device(const char *path)
 {
 	struct statx st;
 
-	/* FUSE answers this from its cache, also when the daemon is gone. */
+	/* FUSE answers this from its cache, even if the daemon is gone. */
 	if (statx(AT_FDCWD, path,
 		  AT_STATX_DONT_SYNC | AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT, 0,
 		  &st) != 0) {
@@ -116,7 +118,7 @@ struct mountinfo mountinfo_at(const char *path)
 	if (file == NULL) {
 		return info;
 	}
-	/* The order of the lines does not tell which mount is on top. */
+	/* Match by device: line order does not show which mount is on top. */
 	(void)snprintf(device, sizeof(device), "%u:%u", major(top), minor(top));
 	while (getline(&line, &size, file) > 0) {
 		if (parse_row(line, &row) && strcmp(row.point, path) == 0 &&

@@ -8,14 +8,15 @@
 #include <sys/types.h>
 
 struct mountinfo {
-	unsigned flags; /* enum mount_flag: those that a remount can change. */
+	/* enum mount_flag; only flags that remount can change. */
+	unsigned flags;
 	bool is_huffleraft;
 	bool parent_is_shared; /* Mount events propagate from the parent. */
 	bool is_stacked;       /* The parent has the same mount point. */
 	bool is_on_huffleraft; /* It is stacked on a huffleraft mount. */
 };
 
-/* The device of the topmost file system at `path`; 0 on error. */
+/* Returns the device of the topmost file system at `path`, or 0 on error. */
 dev_t mountinfo_device(const char *path);
 
 /*

@@ -1,11 +1,11 @@
 /*
- * The directory to mount on.
+ * Checks the mount point, mounts the FUSE session on it, and unmounts it.
  *
- * A dead FUSE mount answers stat(2) with ENOTCONN, and one whose daemon is
- * stopped does not answer at all, not even to a kill. So a thread of its own
- * asks, which is left behind when no answer comes: then the process gives the
- * start up, and ends. What the kernel keeps of a dead mount (-o cache) it must
- * not answer from.
+ * When a FUSE daemon dies it leaves a dead mount, on which stat(2) fails with
+ * ENOTCONN. If the daemon is only stopped, stat(2) blocks and cannot even be
+ * killed. The check therefore runs on a separate thread, which is abandoned
+ * after a timeout; the start-up then fails. It bypasses the attribute cache (-o
+ * cache), which would make a dead mount look alive.
  *
  * Only the topmost mount at a path can be unmounted. A privileged daemon
  * therefore replaces a dead mount in the first of these ways that works:
@@ -50,97 +50,104 @@
 #endif
 
 enum {
-	ANSWER_TIMEOUT_MS = 3 * 1000,
-	HELPER_TIMEOUT_MS = 2 * 1000,
+	STAT_TIMEOUT_MS = 3 * 1000,
+	FUSERMOUNT_TIMEOUT_MS = 2 * 1000,
 	DEAD_MOUNTS_MAX = 8,
 };
 
-/* A question to a file system; shared with a thread that may never end. */
-struct question {
+/*
+ * One statx(2) call. It is reference-counted because the thread that makes the
+ * call may never return.
+ */
+struct stat_request {
 	atomic_uint refs;
 	struct mutex lock;
 	struct cond cond;
-	bool answered;
+	bool done;
 	int rv;
 	mode_t mode;
 	char *path;
 };
 
-static void question_unref(struct question *q)
+static void stat_request_unref(struct stat_request *req)
 {
-	if (atomic_fetch_sub(&q->refs, 1) == 1) {
-		cond_fini(&q->cond);
-		mutex_fini(&q->lock);
-		free(q->path);
-		free(q);
+	if (atomic_fetch_sub(&req->refs, 1) == 1) {
+		cond_fini(&req->cond);
+		mutex_fini(&req->lock);
+		free(req->path);
+		free(req);
 	}
 }
 
-static void *ask(void *arg)
+static void *stat_thread(void *arg)
 {
-	struct question *q = arg;
+	struct stat_request *req = arg;
 	struct statx st = {0};
-	int rv = statx(AT_FDCWD, q->path, AT_STATX_FORCE_SYNC,
+	int rv = statx(AT_FDCWD, req->path, AT_STATX_FORCE_SYNC,
 		       STATX_TYPE | STATX_MODE, &st) == 0
 			 ? 0
 			 : -errno;
 
-	mutex_lock(&q->lock);
-	q->answered = true;
-	q->rv = rv;
-	q->mode = st.stx_mode;
-	cond_signal(&q->cond);
-	mutex_unlock(&q->lock);
-	question_unref(q);
+	mutex_lock(&req->lock);
+	req->done = true;
+	req->rv = rv;
+	req->mode = st.stx_mode;
+	cond_signal(&req->cond);
+	mutex_unlock(&req->lock);
+	stat_request_unref(req);
 	return NULL;
 }
 
-/* statx(2) that ends. Errors: its own, and -ETIMEDOUT. */
+/* Reads the mode of `path`. Errors: those of statx(2); -ETIMEDOUT. */
 static int get_mode(const char *path, mode_t *out)
 {
-	struct question *q = check_calloc(1, sizeof(*q));
-	uint64_t deadline_ms = clock_ms() + ANSWER_TIMEOUT_MS;
+	struct stat_request *req = check_calloc(1, sizeof(*req));
+	uint64_t deadline_ms = clock_ms() + STAT_TIMEOUT_MS;
 	pthread_t thread;
 	int rv;
 
-	atomic_init(&q->refs, 1);
-	mutex_init(&q->lock);
-	cond_init(&q->cond);
-	q->path = check_strdup(path);
-	(void)atomic_fetch_add(&q->refs, 1); /* The thread's. */
-	rv = thread_start(&thread, "mountpoint", ask, q);
+	atomic_init(&req->refs, 1);
+	mutex_init(&req->lock);
+	cond_init(&req->cond);
+	req->path = check_strdup(path);
+	(void)atomic_fetch_add(&req->refs, 1); /* The thread's reference. */
+	rv = thread_start(&thread, "mountpoint", stat_thread, req);
 	if (rv != 0) {
-		(void)atomic_fetch_sub(&q->refs, 1);
+		(void)atomic_fetch_sub(&req->refs, 1);
 	} else {
 		(void)pthread_detach(thread);
-		mutex_lock(&q->lock);
-		while (rv == 0 && !q->answered) {
-			rv = cond_wait_until(&q->cond, &q->lock, deadline_ms);
+		mutex_lock(&req->lock);
+		while (rv == 0 && !req->done) {
+			rv = cond_wait_until(&req->cond, &req->lock,
+					     deadline_ms);
 		}
-		if (q->answered) {
-			rv = q->rv;
-			*out = q->mode;
+		if (req->done) {
+			rv = req->rv;
+			*out = req->mode;
 		}
-		mutex_unlock(&q->lock);
+		mutex_unlock(&req->lock);
 	}
-	question_unref(q);
+	stat_request_unref(req);
 	return rv;
 }
 
-/* For those who are not root; it may not answer either. */
+/*
+ * Detaches a mount without privileges. fusermount3 can block as well, so it is
+ * abandoned after a timeout.
+ */
 static void run_fusermount(const char *path)
 {
 	char *const argv[] = {
 		(char *)"fusermount3", (char *)"-u", (char *)"-z", (char *)"-q",
 		(char *)"--",          (char *)path, NULL};
-	uint64_t deadline_ms = clock_ms() + HELPER_TIMEOUT_MS;
+	uint64_t deadline_ms = clock_ms() + FUSERMOUNT_TIMEOUT_MS;
 	const struct timespec pause = {.tv_nsec = 20L * 1000 * 1000};
 	pid_t pid;
 
 	if (posix_spawnp(&pid, argv[0], NULL, NULL, argv, environ) != 0) {
 		return;
 	}
-	/* Its success shows. */
+	/* The exit status is ignored: callers can check the mount itself. */
 	while (waitpid(pid, NULL, WNOHANG) == 0 && clock_ms() < deadline_ms) {
 		(void)nanosleep(&pause, NULL);
 	}
@@ -215,7 +222,10 @@ int mountpoint_remount(const char *path, unsigned flags, unsigned mask,
 	return 0;
 }
 
-/* A request fails with ECONNABORTED if the daemon dies while it waits. */
+/*
+ * Returns true if the error indicates a dead mount. A request fails with
+ * ECONNABORTED if the daemon dies while the request is in flight.
+ */
 static bool means_dead(int rv)
 {
 	return rv == -ENOTCONN || rv == -ECONNABORTED;
@@ -235,8 +245,8 @@ int mountpoint_check(const char *path, struct err *err)
 	}
 	if ((rv == 0 || rv == -ETIMEDOUT) && mountinfo_at(path).is_huffleraft) {
 		err_set(err, ERR_EXIT_IN_USE,
-			"mount point %s: huffleraft is mounted there already%s",
-			path, rv == 0 ? "" : ", and does not answer");
+			"mount point %s: huffleraft is already mounted there%s",
+			path, rv == 0 ? "" : " and does not answer");
 		return -EBUSY;
 	}
 	if (rv == 0 && !S_ISDIR(mode)) {
@@ -251,7 +261,7 @@ int mountpoint_check(const char *path, struct err *err)
 
 /* ---- Mounting with privileges ----------------------------------------- */
 
-static int refuse_mount(struct err *err, const char *path, const char *step)
+static int fail_mount(struct err *err, const char *path, const char *step)
 {
 	int rv = -errno;
 
@@ -285,13 +295,13 @@ static int configure(int fs_fd, int fuse_fd, const struct options *o,
 	for (size_t i = 0; i < ARRAY_SIZE(values); i++) {
 		if (fsconfig(fs_fd, FSCONFIG_SET_STRING, values[i][0],
 			     values[i][1], 0) != 0) {
-			return refuse_mount(err, o->mountpoint, values[i][0]);
+			return fail_mount(err, o->mountpoint, values[i][0]);
 		}
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(flags) && flags[i] != NULL; i++) {
 		if (fsconfig(fs_fd, FSCONFIG_SET_FLAG, flags[i], NULL, 0) !=
 		    0) {
-			return refuse_mount(err, o->mountpoint, flags[i]);
+			return fail_mount(err, o->mountpoint, flags[i]);
 		}
 	}
 	for (size_t i = 0; i < MOUNT_LABELS; i++) {
@@ -300,7 +310,7 @@ static int configure(int fs_fd, int fuse_fd, const struct options *o,
 		if (label->option != NULL &&
 		    fsconfig(fs_fd, FSCONFIG_SET_STRING, label->option,
 			     label->context, 0) != 0) {
-			return refuse_mount(err, o->mountpoint, label->option);
+			return fail_mount(err, o->mountpoint, label->option);
 		}
 	}
 	return 0;
@@ -315,7 +325,7 @@ static int create_mount(int fuse_fd, const struct options *o, struct err *err)
 	int rv;
 
 	if (fs_fd < 0) {
-		return refuse_mount(err, o->mountpoint, "fsopen");
+		return fail_mount(err, o->mountpoint, "fsopen");
 	}
 	attributes |= (flags & MOUNT_READ_ONLY) != 0 ? MOUNT_ATTR_RDONLY : 0;
 	attributes |= (flags & MOUNT_NO_EXEC) != 0 ? MOUNT_ATTR_NOEXEC : 0;
@@ -326,7 +336,7 @@ static int create_mount(int fuse_fd, const struct options *o, struct err *err)
 	if (rv == 0 &&
 	    (fsconfig(fs_fd, FSCONFIG_CMD_CREATE, NULL, NULL, 0) != 0 ||
 	     (rv = fsmount(fs_fd, FSMOUNT_CLOEXEC, attributes)) < 0)) {
-		rv = refuse_mount(err, o->mountpoint, "fsmount");
+		rv = fail_mount(err, o->mountpoint, "fsmount");
 	}
 	(void)close(fs_fd);
 	return rv;
@@ -344,13 +354,18 @@ struct propagation {
 };
 
 /*
+ * Attaches the new mount beneath the dead mount on kernels without
+ * MOVE_MOUNT_BENEATH, by means of mount propagation.
+ *
  * In a mount namespace of its own, this thread binds the parent directory
- * without its submounts, which gives it a peer of the parent mount in which the
+ * without its submounts. That gives it a peer of the parent mount in which the
  * mount point is free. A mount attached there propagates to the real mount
  * point, where the kernel inserts it beneath the existing mount (Linux 4.11,
- * attach_recursive_mnt()). The bind mount sits on the namespace's copy of the
- * dead mount, made private so that the bind mount itself does not propagate.
- * The namespace ends with the thread, which propagates nothing.
+ * attach_recursive_mnt()).
+ *
+ * The bind mount sits on the namespace's copy of the dead mount, which is made
+ * private so that the bind mount itself does not propagate. The namespace ends
+ * with the thread, and that propagates no unmount.
  */
 static void *propagate_thread(void *arg)
 {
@@ -370,7 +385,7 @@ static void *propagate_thread(void *arg)
 	return NULL;
 }
 
-/* True: the new mount is now directly beneath the topmost mount at `path`. */
+/* Attaches the mount beneath the topmost one. Returns true on success. */
 static bool attach_beneath(int mount_fd, const char *path)
 {
 	struct propagation propagation = {.mount_fd = mount_fd, .path = path};
@@ -390,7 +405,7 @@ static bool attach_beneath(int mount_fd, const char *path)
 	return mountinfo_at(path).is_on_huffleraft;
 }
 
-/* `dead` is the device of the dead mount to replace, or 0. */
+/* Mounts with fsmount(2). `dead`: device of a dead mount to replace, or 0. */
 static int mount_privileged(struct mountpoint *mp, int fuse_fd, dev_t dead,
 			    struct err *err)
 {
@@ -403,12 +418,12 @@ static int mount_privileged(struct mountpoint *mp, int fuse_fd, dev_t dead,
 	}
 	if (dead != 0 && attach_beneath(mount_fd, path)) {
 		if (umount2(path, MNT_DETACH | UMOUNT_NOFOLLOW) != 0) {
-			rv = refuse_mount(err, path, "umount");
+			rv = fail_mount(err, path, "umount");
 		}
 	} else if (attach(mount_fd, path, 0)) {
 		mp->covered = dead;
 	} else {
-		rv = refuse_mount(err, path, "move_mount");
+		rv = fail_mount(err, path, "move_mount");
 	}
 	(void)close(mount_fd);
 	return rv;
@@ -422,7 +437,10 @@ static bool needs_privileges(const struct options *o)
 	       o->mount_labels[0].option != NULL;
 }
 
-/* Mounts with default options and closes the connection without unmounting. */
+/*
+ * Covers `path` with a dead mount again: mounts with default options, and
+ * closes the connection without unmounting.
+ */
 static void restore_dead_mount(const char *path)
 {
 	static const struct fuse_lowlevel_ops no_ops;
@@ -439,7 +457,10 @@ static void restore_dead_mount(const char *path)
 	}
 }
 
-/* Sets *below to the uncovered directory if it detaches a dead mount. */
+/*
+ * Mounts through fusermount3. If it has to detach a dead mount first, it opens
+ * the uncovered directory as *below.
+ */
 static int mount_unprivileged(const struct mountpoint *mp,
 			      struct fuse_session *session, dev_t dead,
 			      DIR **below, struct err *err)
@@ -460,7 +481,9 @@ static int mount_unprivileged(const struct mountpoint *mp,
 		restore_dead_mount(path);
 	}
 	err_set(err, ERR_EXIT_FAILURE,
-		"cannot mount on %s: refused (are you allowed to?)", path);
+		"cannot mount on %s: permission refused; check that this user "
+		"may write to the directory and use these mount options",
+		path);
 	return -EPERM;
 }
 
@@ -482,7 +505,10 @@ static void warn_of_hidden_files(const struct mountpoint *mp, DIR *below)
 	}
 }
 
-/* libfuse takes this path as a connection that is mounted already. */
+/*
+ * Passes the mounted connection to libfuse, which treats a mount point of the
+ * form /dev/fd/N as a descriptor that is already mounted.
+ */
 static void adopt_connection(struct fuse_session *session, int fuse_fd)
 {
 	char path[32];
@@ -502,7 +528,7 @@ int mountpoint_mount(struct mountpoint *mp, struct fuse_session *session,
 	int rv;
 
 	if (fuse_fd < 0) {
-		return refuse_mount(err, path, "no access to /dev/fuse");
+		return fail_mount(err, path, "no access to /dev/fuse");
 	}
 	if (means_dead(get_mode(path, &mode))) {
 		dead = mountinfo_device(path);

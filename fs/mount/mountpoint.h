@@ -1,7 +1,10 @@
 /*
- * Mounting and unmounting. A dead mount, left by a daemon that was killed or
- * that failed, protects the directory below it from writes. A privileged daemon
- * replaces it without uncovering that directory.
+ * Mounts and unmounts the FUSE session.
+ *
+ * A daemon that is killed or fails leaves a dead mount, on which every call
+ * fails with ENOTCONN. That is useful: it keeps programs from writing to the
+ * directory underneath. A privileged daemon therefore replaces a dead mount
+ * without uncovering that directory.
  *
  * Thread: any.
  */
@@ -20,18 +23,18 @@ struct fuse_session;
 struct mountpoint {
 	const struct options *options;
 	const struct logger *logger;
-	dev_t device;  /* Of this daemon's mount; 0: not mounted. */
-	dev_t covered; /* Of a dead mount that remains below it; 0: none. */
-	/* The mount replaced a dead one, and the start can still fail. */
+	dev_t device;  /* Device of this daemon's mount; 0: not mounted. */
+	dev_t covered; /* Device of a dead mount left below it; 0: none. */
+	/* The mount replaced a dead one, and the start-up can still fail. */
 	bool must_stay;
 };
 
 /*
- * Checks that `path` is a directory or a dead mount. Of several stacked dead
- * mounts it detaches all but the lowest. It waits a few seconds at most for a
- * file system that does not answer.
+ * Checks that `path` is a directory or a dead mount. If several dead mounts are
+ * stacked there, detaches all but the lowest. Waits at most a few seconds for
+ * an unresponsive file system.
  *
- * Errors, with `err` filled: -EBUSY a running daemon is mounted there
+ * Errors, with `err` filled: -EBUSY if a running daemon is mounted there
  * (ERR_EXIT_IN_USE); -ENOTDIR, -ENOENT, -EACCES, -ETIMEDOUT (ERR_EXIT_USAGE).
  */
 int mountpoint_check(const char *path, struct err *err);
@@ -45,15 +48,16 @@ int mountpoint_mount(struct mountpoint *mp, struct fuse_session *session,
 		     struct err *err);
 
 /*
- * Declares the start successful. Until then, mountpoint_unmount() leaves a
- * mount in place that replaced a dead one.
+ * Marks the start-up as successful. Until then, mountpoint_unmount() does not
+ * remove a mount that replaced a dead one, so that a failed start leaves the
+ * directory covered.
  */
 void mountpoint_commit(struct mountpoint *mp);
 
 /*
- * Detaches this daemon's mount, however busy it is, and then the dead mount
- * below it. It leaves all other mounts at the path alone. With `force`, the
- * calls that wait in the mount fail, so that their programs can end.
+ * Detaches this daemon's mount, even if it is busy, and then the dead mount
+ * below it. Leaves all other mounts at the path alone. With `force`, system
+ * calls that are blocked in the mount fail, so that their programs can exit.
  */
 void mountpoint_unmount(const struct mountpoint *mp, bool force);
 
@@ -64,15 +68,15 @@ void mountpoint_remove_covered(const struct mountpoint *mp);
  * Sets the flags in `mask` (enum mount_flag) of the mount at `path` to their
  * values in `flags`, and keeps the other flags.
  *
- * Errors, with `err` filled: -EINVAL huffleraft is not mounted there
- * (ERR_EXIT_USAGE); -EBUSY it is to be read-only, and files are open to be
- * written; -EPERM (ERR_EXIT_FAILURE).
+ * Errors, with `err` filled: -EINVAL if huffleraft is not mounted there
+ * (ERR_EXIT_USAGE); -EBUSY if it should become read-only while files are open
+ * for writing, and -EPERM (both ERR_EXIT_FAILURE).
  */
 int mountpoint_remount(const char *path, unsigned flags, unsigned mask,
 		       struct err *err);
 
 /*
- * Detaches the topmost mount at `path`, however busy it is. An unprivileged
- * caller waits a few seconds at most for fusermount3.
+ * Detaches the topmost mount at `path`, even if it is busy. Without privileges
+ * it runs fusermount3, and waits at most a few seconds for it.
  */
 void mountpoint_detach(const char *path);

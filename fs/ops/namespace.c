@@ -440,8 +440,8 @@ static bool must_own(const struct request *r)
 	return c->ino != r->ino ||
 	       store_getattr(r->fs->store, NULL, c->ino, &inode) != 0 ||
 	       inode.uid == r->uid ||
-	       process_lacks(r->tid, is_chown ? CAP_CHOWN : CAP_FOWNER,
-			     inode.uid);
+	       caller_lacks_capability(
+		       r->tid, is_chown ? CAP_CHOWN : CAP_FOWNER, inode.uid);
 }
 
 /* A truncation clears these bits: one that came before must not do it later. */

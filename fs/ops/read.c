@@ -269,7 +269,7 @@ static void getattr_start(struct request *r, int status)
 static bool is_own_creation(struct request *r)
 {
 	return files_opened_by(r->fs, r->ino, r->tid) &&
-	       process_is_opening(r->tid);
+	       caller_is_opening(r->tid);
 }
 
 static void getattr_gated(struct request *r, int status)

@@ -112,7 +112,7 @@ static void await_inode_number(struct request *r)
 	}
 	if (now_ms >= r->first_look_ms + fs->options->request_timeout_ms) {
 		request_reply(r, -EROFS);
-	} else if (r->interrupted_ms != 0 && process_is_dying(r->tid)) {
+	} else if (r->interrupted_ms != 0 && caller_is_dying(r->tid)) {
 		request_reply(r, -EINTR);
 	} else {
 		r->patience_ms = now_ms;
@@ -333,23 +333,23 @@ static void flush_inspected(struct request *r, int holds)
 {
 	struct fs *fs = r->fs;
 
-	switch ((enum process_holds)holds) {
-	case PROCESS_HOLDS:
+	switch ((enum caller_flush_result)holds) {
+	case CALLER_STILL_OPEN:
 		break;
-	case PROCESS_HOLDS_NOT:
+	case CALLER_LAST_CLOSE:
 		if (fold_publish_wait(fs, r->handle, r, flush_published)) {
 			return;
 		}
 		break;
-	case PROCESS_KILLED:
+	case CALLER_KILLED:
 		fold_hold(fs, r->handle); /* It never came to its value. */
 		break;
-	case PROCESS_NOT_VISIBLE:
+	case CALLER_NOT_VISIBLE:
 		warn_once(fs, &fs->files.warned_not_visible,
 			  "the daemon needs the caller's pid namespace, its "
 			  "/proc and CAP_SYS_PTRACE");
 		break;
-	case PROCESS_TIMED_OUT:
+	case CALLER_TIMED_OUT:
 		warn_once(fs, &fs->files.warned_timed_out,
 			  "reading /proc timed out");
 		break;
@@ -359,7 +359,7 @@ static void flush_inspected(struct request *r, int holds)
 
 /* The rest may inspect the caller again, which this thread must not wait for.
  */
-static void holds_cb(void *ctx, enum process_holds holds)
+static void holds_cb(void *ctx, enum caller_flush_result holds)
 {
 	request_post(ctx, flush_inspected, (int)holds);
 }
@@ -373,7 +373,7 @@ void fs_op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
 	struct fs *fs = fuse_req_userdata(req);
 	struct handle *handle = handle_of(fi);
-	struct process_flush flush = {.tid = fuse_req_ctx(req)->pid};
+	struct caller_flush flush = {.tid = fuse_req_ctx(req)->pid};
 	struct request *r;
 	bool pending;
 
@@ -400,7 +400,7 @@ void fs_op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	r->owner = fi->lock_owner;
 	if (pending) {
 		flush.device = fs->device;
-		process_holds(&flush, holds_cb, r);
+		caller_check_flush(&flush, holds_cb, r);
 	} else {
 		flush_published(r, 0);
 	}

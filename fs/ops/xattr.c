@@ -129,7 +129,7 @@ static size_t hide_trusted(const struct request *r, char *list, size_t len)
 		n = strlen(list + at) + 1;
 		if (store_xattr_is_trusted(list + at)) {
 			if (!asked) {
-				may = process_is_admin(r->tid);
+				may = caller_is_admin(r->tid);
 				asked = true;
 			}
 			if (!may) {

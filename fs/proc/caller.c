@@ -1,9 +1,9 @@
 /*
- * What /proc says about the processes that use the mount.
+ * Reads /proc to inspect the process behind a FUSE request. Such a read can
+ * block, so each public function runs a job (*_job) on the thread pool of
+ * inspect.h, which has a timeout.
  *
- * The static functions that read /proc run as jobs of inspect.h.
- *
- * Failure modes: any error makes the process "not visible".
+ * Failure modes: after any error, the caller counts as "not visible".
  * Thread: any.
  */
 #include "fs/proc/caller.h"
@@ -31,14 +31,14 @@
 enum {
 	PROC_PATH_MAX = 64,
 	PROC_TEXT_MAX = 4096,
-	/* Pauses while a caller is still running: 25 ms in all. */
+	/* Back-off while a caller is still running: 25 ms in total. */
 	RUNNING_PAUSE_MIN_US = 50,
 	RUNNING_PAUSE_MAX_US = 12800,
-	/* Field of /proc/PID/stat: as of wait(2), once the process ends. */
+	/* The field of /proc/PID/stat that holds the wait(2) status. */
 	STAT_EXIT_CODE = 52,
 };
 
-/* Reads a small file of /proc; a longer one is cut. */
+/* Reads a small /proc file as a string, and truncates a longer one. */
 static int read_text(int dirfd, const char *path, char text[PROC_TEXT_MAX])
 {
 	ssize_t n;
@@ -56,7 +56,7 @@ static int read_text(int dirfd, const char *path, char text[PROC_TEXT_MAX])
 	return rv;
 }
 
-/* The value of line "key:\tvalue", or NULL; `key` has the colon. */
+/* Returns the value after `key` (such as "Tgid:") in `text`, or NULL. */
 static const char *find_line(const char *text, const char *key)
 {
 	size_t len = strlen(key);
@@ -72,7 +72,10 @@ static const char *find_line(const char *text, const char *key)
 	return NULL;
 }
 
-/* Without its groups: there may be thousands, before what is looked for. */
+/*
+ * Reads a status file without its Groups line. That line can list thousands of
+ * groups, which would push the later fields out of the buffer.
+ */
 static int read_status_file(const char *path, char text[PROC_TEXT_MAX])
 {
 	char *line = NULL;
@@ -99,8 +102,8 @@ static int read_status_file(const char *path, char text[PROC_TEXT_MAX])
 }
 
 /*
- * True if /proc belongs to the daemon's pid namespace. In that of an outer
- * namespace, a caller's pid names an unrelated process.
+ * Returns true if /proc belongs to the daemon's pid namespace. In the /proc of
+ * an outer namespace, a caller's pid names an unrelated process.
  */
 static bool proc_is_ours(void)
 {
@@ -109,7 +112,7 @@ static bool proc_is_ours(void)
 
 	if (!atomic_load(&confirmed) &&
 	    read_status_file("/proc/self/status", text) == 0) {
-		/* One pid for each namespace from that of /proc inwards. */
+		/* NSpid lists one pid per nested namespace. */
 		const char *pids = find_line(text, "NSpid:");
 
 		atomic_store(&confirmed,
@@ -119,8 +122,8 @@ static bool proc_is_ours(void)
 	return atomic_load(&confirmed);
 }
 
-/* Returns false if /proc cannot show the thread. */
-static bool path_of(pid_t tid, const char *name, char path[PROC_PATH_MAX])
+/* Builds /proc/TID/NAME. Returns false if /proc cannot show the thread. */
+static bool proc_path(pid_t tid, const char *name, char path[PROC_PATH_MAX])
 {
 	(void)snprintf(path, PROC_PATH_MAX, "/proc/%d/%s", (int)tid, name);
 	return tid > 0 && proc_is_ours();
@@ -131,19 +134,19 @@ static int read_file(pid_t tid, const char *name, char text[PROC_TEXT_MAX])
 	char path[PROC_PATH_MAX];
 
 	text[0] = '\0';
-	return path_of(tid, name, path) ? read_text(AT_FDCWD, path, text)
-					: -ENOENT;
+	return proc_path(tid, name, path) ? read_text(AT_FDCWD, path, text)
+					  : -ENOENT;
 }
 
 static int read_status(pid_t tid, char text[PROC_TEXT_MAX])
 {
 	char path[PROC_PATH_MAX];
 
-	return path_of(tid, "status", path) ? read_status_file(path, text)
-					    : -ENOENT;
+	return proc_path(tid, "status", path) ? read_status_file(path, text)
+					      : -ENOENT;
 }
 
-/* The pid in a line of the thread's status, or 0. */
+/* Returns the pid in the line `key` of the thread's status file, or 0. */
 static pid_t read_pid(pid_t tid, const char *key)
 {
 	char text[PROC_TEXT_MAX];
@@ -164,12 +167,12 @@ static bool is_main_thread(pid_t tid)
 	return fd >= 0;
 }
 
-static pid_t read_process(pid_t tid)
+static pid_t read_tgid(pid_t tid)
 {
 	return is_main_thread(tid) ? tid : read_pid(tid, "Tgid:");
 }
 
-static void process_job(void *data, const atomic_bool *expired)
+static void pid_job(void *data, const atomic_bool *expired)
 {
 	pid_t *pid = data;
 
@@ -177,43 +180,43 @@ static void process_job(void *data, const atomic_bool *expired)
 	*pid = read_pid(*pid, "Tgid:");
 }
 
-pid_t process_of(pid_t tid)
+pid_t caller_pid(pid_t tid)
 {
 	if (tid <= 0) {
 		return 0;
 	}
-	return is_main_thread(tid) ||
-			       inspect_wait(process_job, &tid, sizeof(tid))
+	return is_main_thread(tid) || inspect_wait(pid_job, &tid, sizeof(tid))
 		       ? tid
 		       : 0;
 }
 
-/* Adds the ancestors of the line's only process. */
-static void line_job(void *data, const atomic_bool *expired)
+/* Appends the ancestors of the first process in the list. */
+static void ancestry_job(void *data, const atomic_bool *expired)
 {
-	struct process_line *line = data;
+	struct caller_ancestry *ancestry = data;
 
-	while (line->n < PROCESS_LINE_MAX && !atomic_load(expired)) {
-		pid_t parent = read_pid(line->processes[line->n - 1], "PPid:");
+	while (ancestry->n < CALLER_ANCESTRY_MAX && !atomic_load(expired)) {
+		pid_t parent =
+			read_pid(ancestry->processes[ancestry->n - 1], "PPid:");
 
 		if (parent <= 0) {
 			break;
 		}
-		line->processes[line->n++] = parent;
+		ancestry->processes[ancestry->n++] = parent;
 	}
 }
 
-void process_line_of(pid_t tid, struct process_line *out)
+void caller_get_ancestry(pid_t tid, struct caller_ancestry *out)
 {
-	*out = (struct process_line){.processes = {process_of(tid)}};
+	*out = (struct caller_ancestry){.processes = {caller_pid(tid)}};
 	if (out->processes[0] != 0) {
 		out->n = 1;
-		/* After a timeout the line has no ancestors. */
-		(void)inspect_wait(line_job, out, sizeof(*out));
+		/* After a timeout the list holds only the process itself. */
+		(void)inspect_wait(ancestry_job, out, sizeof(*out));
 	}
 }
 
-static bool has_kill(const char *text, const char *key)
+static bool has_sigkill(const char *text, const char *key)
 {
 	const char *value = find_line(text, key);
 	const unsigned long long sigkill = 1ULL << (9 - 1);
@@ -221,19 +224,25 @@ static bool has_kill(const char *text, const char *key)
 	return value != NULL && (strtoull(value, NULL, 16) & sigkill) != 0;
 }
 
-/* Root of another one is root there, and nobody here. */
+/*
+ * Compares user namespaces. Capabilities held in another namespace do not apply
+ * in the daemon's.
+ */
 static bool is_in_our_user_namespace(pid_t tid)
 {
 	char path[PROC_PATH_MAX];
 	struct stat ours;
-	struct stat its;
+	struct stat theirs;
 
-	return path_of(tid, "ns/user", path) &&
+	return proc_path(tid, "ns/user", path) &&
 	       stat("/proc/self/ns/user", &ours) == 0 &&
-	       stat(path, &its) == 0 && its.st_ino == ours.st_ino;
+	       stat(path, &theirs) == 0 && theirs.st_ino == ours.st_ino;
 }
 
-/* Of another user namespace: lines of "inside ours count". */
+/*
+ * Returns true if the thread's user namespace maps `uid`. Each line of uid_map
+ * has the first ID inside, the first ID outside, and a count.
+ */
 static bool maps_user(pid_t tid, uid_t uid)
 {
 	char text[PROC_TEXT_MAX];
@@ -241,7 +250,7 @@ static bool maps_user(pid_t tid, uid_t uid)
 	unsigned long count;
 	char *at = text;
 
-	(void)read_file(tid, "uid_map", text); /* Else it is empty. */
+	(void)read_file(tid, "uid_map", text); /* On error the text is empty. */
 	do {
 		(void)strtoul(at, &at, 10);
 		first = strtoul(at, &at, 10);
@@ -284,12 +293,12 @@ static void is_admin_job(void *data, const atomic_bool *expired)
 		    is_in_our_user_namespace(q->tid);
 }
 
-bool process_is_admin(pid_t tid)
+bool caller_is_admin(pid_t tid)
 {
 	return run_query(is_admin_job, (struct query){.tid = tid});
 }
 
-static void lacks_job(void *data, const atomic_bool *expired)
+static void lacks_capability_job(void *data, const atomic_bool *expired)
 {
 	char text[PROC_TEXT_MAX];
 	struct query *q = data;
@@ -301,12 +310,12 @@ static void lacks_job(void *data, const atomic_bool *expired)
 		       maps_user(q->tid, q->owner)));
 }
 
-bool process_lacks(pid_t tid, unsigned capability, uid_t owner)
+bool caller_lacks_capability(pid_t tid, unsigned capability, uid_t owner)
 {
 	const struct query query = {
 		.tid = tid, .capability = capability, .owner = owner};
 
-	return run_query(lacks_job, query);
+	return run_query(lacks_capability_job, query);
 }
 
 static void is_dying_job(void *data, const atomic_bool *expired)
@@ -319,26 +328,26 @@ static void is_dying_job(void *data, const atomic_bool *expired)
 		/* /proc may hide the processes of others. */
 		q->answer = kill(q->tid, 0) != 0 && errno == ESRCH;
 	} else {
-		q->answer =
-			has_kill(text, "SigPnd:") || has_kill(text, "ShdPnd:");
+		q->answer = has_sigkill(text, "SigPnd:") ||
+			    has_sigkill(text, "ShdPnd:");
 	}
 }
 
-bool process_is_dying(pid_t tid)
+bool caller_is_dying(pid_t tid)
 {
 	return run_query(is_dying_job, (struct query){.tid = tid});
 }
 
-/* The flags of an open(2), as the kernel shows them. */
-static bool opens_for_change(unsigned long flags)
+/* Returns true if an open(2) with these flags can modify the file. */
+static bool open_can_modify(unsigned long flags)
 {
 	return (flags & O_ACCMODE) != O_RDONLY ||
 	       (flags & (O_CREAT | O_TRUNC)) != 0;
 }
 
-static bool is_change(const struct process_call *call)
+static bool is_modifying(const struct caller_syscall *call)
 {
-	static const long changes[] = {
+	static const long modifying_calls[] = {
 #ifdef SYS_creat
 		SYS_creat,        SYS_mkdir,        SYS_rmdir,
 		SYS_unlink,       SYS_rename,       SYS_symlink,
@@ -354,34 +363,34 @@ static bool is_change(const struct process_call *call)
 		SYS_lremovexattr, SYS_fremovexattr,
 	};
 
-	for (size_t i = 0; i < ARRAY_SIZE(changes); i++) {
-		if (call->number == changes[i]) {
+	for (size_t i = 0; i < ARRAY_SIZE(modifying_calls); i++) {
+		if (call->number == modifying_calls[i]) {
 			return true;
 		}
 	}
 #ifdef SYS_open
 	if (call->number == SYS_open) {
-		return opens_for_change(call->args[1]);
+		return open_can_modify(call->args[1]);
 	}
 #endif
-	return call->number == SYS_openat && opens_for_change(call->args[2]);
+	return call->number == SYS_openat && open_can_modify(call->args[2]);
 }
 
-struct call_query {
+struct syscall_query {
 	pid_t tid;
-	bool retry; /* While the thread is running. */
+	bool retry; /* Retry while the thread is still running. */
 	bool found;
-	struct process_call call;
+	struct caller_syscall call;
 };
 
 /*
- * The kernel shows the call of a sleeping thread only. A caller queues its
- * request before it sleeps, so it may still be running when the request
- * arrives.
+ * Reads /proc/TID/syscall. The kernel shows the system call only while the
+ * thread sleeps. A caller queues its FUSE request before it sleeps, so it may
+ * still be running when the request arrives.
  */
-static void call_job(void *data, const atomic_bool *expired)
+static void syscall_job(void *data, const atomic_bool *expired)
 {
-	struct call_query *q = data;
+	struct syscall_query *q = data;
 	char text[PROC_TEXT_MAX];
 	char *at;
 
@@ -402,34 +411,34 @@ static void call_job(void *data, const atomic_bool *expired)
 	q->call.instruction = strtoul(at, &at, 16);
 }
 
-static bool find_call(pid_t tid, bool retry, struct process_call *out)
+static bool find_syscall(pid_t tid, bool retry, struct caller_syscall *out)
 {
-	struct call_query q = {.tid = tid, .retry = retry};
+	struct syscall_query q = {.tid = tid, .retry = retry};
 
-	if (tid <= 0 || !inspect_wait(call_job, &q, sizeof(q))) {
+	if (tid <= 0 || !inspect_wait(syscall_job, &q, sizeof(q))) {
 		return false;
 	}
 	*out = q.call;
 	return q.found;
 }
 
-bool process_in_call(pid_t tid, struct process_call *out)
+bool caller_get_syscall(pid_t tid, struct caller_syscall *out)
 {
-	return find_call(tid, false, out);
+	return find_syscall(tid, false, out);
 }
 
-bool process_wants_change(pid_t tid)
+bool caller_is_modifying(pid_t tid)
 {
-	struct process_call call;
+	struct caller_syscall call;
 
-	return process_in_call(tid, &call) && is_change(&call);
+	return caller_get_syscall(tid, &call) && is_modifying(&call);
 }
 
-bool process_is_opening(pid_t tid)
+bool caller_is_opening(pid_t tid)
 {
-	struct process_call call;
+	struct caller_syscall call;
 
-	if (!process_in_call(tid, &call)) {
+	if (!caller_get_syscall(tid, &call)) {
 		return false;
 	}
 #ifdef SYS_open
@@ -440,11 +449,11 @@ bool process_is_opening(pid_t tid)
 	return call.number == SYS_openat || call.number == SYS_openat2;
 }
 
-bool process_is_at_offset(pid_t tid)
+bool caller_may_use_offset(pid_t tid)
 {
-	struct process_call call;
+	struct caller_syscall call;
 
-	return !find_call(tid, true, &call) ||
+	return !find_syscall(tid, true, &call) ||
 	       (call.number != SYS_read && call.number != SYS_readv);
 }
 
@@ -454,9 +463,10 @@ static bool is_for_writing(unsigned long flags)
 }
 
 /*
- * True if the descriptor that `link` names is known to be on another file
- * system. Unlike a mount ID, the device is the same in all mount namespaces.
- * With these arguments FUSE answers statx(2) without a request to the daemon.
+ * Returns true if the descriptor at `link` is known to be on another file
+ * system. Unlike a mount ID, the device number is the same in all mount
+ * namespaces. With these arguments, FUSE answers statx(2) without a request to
+ * the daemon.
  */
 static bool is_on_other_device(const char *link, dev_t device)
 {
@@ -468,11 +478,12 @@ static bool is_on_other_device(const char *link, dev_t device)
 }
 
 /*
- * Checks one descriptor. Its inode number comes from fdinfo (Linux 5.14), which
- * does not enter the file systems of unrelated descriptors.
+ * Checks whether one descriptor can write to the file, and returns
+ * CALLER_LAST_CLOSE if it cannot. The inode number comes from fdinfo (Linux
+ * 5.14), which does not access the file systems of unrelated descriptors.
  */
-static enum process_holds check_fd(const struct process_flush *flush,
-				   int fdinfo_dir, const char *fd_name)
+static enum caller_flush_result check_fd(const struct caller_flush *flush,
+					 int fdinfo_dir, const char *fd_name)
 {
 	char link[PROC_PATH_MAX];
 	char text[PROC_TEXT_MAX];
@@ -484,122 +495,127 @@ static enum process_holds check_fd(const struct process_flush *flush,
 	(void)snprintf(link, sizeof(link), "/proc/%d/fd/%.16s", (int)flush->tid,
 		       fd_name);
 	if (readlink(link, text, 1) == 1 && text[0] != '/') {
-		return PROCESS_HOLDS_NOT; /* "socket:[1]", "pipe:[2]", ... */
+		return CALLER_LAST_CLOSE; /* "socket:[1]", "pipe:[2]", ... */
 	}
 	rv = read_text(fdinfo_dir, fd_name, text);
 	if (rv == -ENOENT) {
-		return PROCESS_HOLDS_NOT; /* It is not open. */
+		return CALLER_LAST_CLOSE; /* It is not open. */
 	}
 	value = find_line(text, "ino:");
 	flags = find_line(text, "flags:");
 	if (value == NULL || flags == NULL) {
-		return PROCESS_NOT_VISIBLE;
+		return CALLER_NOT_VISIBLE;
 	}
 	ino = strtoull(value, NULL, 10);
 	return (ino == flush->inos[0] || ino == flush->inos[1]) &&
 			       is_for_writing(strtoul(flags, NULL, 8)) &&
 			       !is_on_other_device(link, flush->device)
-		       ? PROCESS_HOLDS
-		       : PROCESS_HOLDS_NOT;
+		       ? CALLER_STILL_OPEN
+		       : CALLER_LAST_CLOSE;
 }
 
 /*
- * Scans the descriptors of the calling thread: the main thread has none once it
- * has exited.
+ * Scans the descriptors of the calling thread, and not those of the main
+ * thread, which has none once it has exited.
  */
-static enum process_holds scan_fds(const struct process_flush *flush,
-				   const atomic_bool *expired)
+static enum caller_flush_result scan_fds(const struct caller_flush *flush,
+					 const atomic_bool *expired)
 {
 	char path[PROC_PATH_MAX];
-	enum process_holds holds;
-	DIR *dir = path_of(flush->tid, "fdinfo", path) ? opendir(path) : NULL;
+	enum caller_flush_result result;
+	DIR *dir = proc_path(flush->tid, "fdinfo", path) ? opendir(path) : NULL;
 
 	if (dir == NULL) {
-		return PROCESS_NOT_VISIBLE;
+		return CALLER_NOT_VISIBLE;
 	}
 	/* A shell has usually just moved the file to standard output. */
-	holds = check_fd(flush, dirfd(dir), "1");
-	while (holds == PROCESS_HOLDS_NOT) {
+	result = check_fd(flush, dirfd(dir), "1");
+	while (result == CALLER_LAST_CLOSE) {
 		const struct dirent *entry;
 
 		errno = 0;
 		entry = readdir(dir);
 		if (entry == NULL) {
-			holds = errno == 0 ? holds : PROCESS_NOT_VISIBLE;
+			result = errno == 0 ? result : CALLER_NOT_VISIBLE;
 			break;
 		}
 		if (atomic_load(expired)) {
-			holds = PROCESS_TIMED_OUT;
+			result = CALLER_TIMED_OUT;
 		} else if (isdigit((unsigned char)entry->d_name[0])) {
-			holds = check_fd(flush, dirfd(dir), entry->d_name);
+			result = check_fd(flush, dirfd(dir), entry->d_name);
 		}
 	}
 	(void)closedir(dir); /* Nothing was written. */
-	return holds;
+	return result;
 }
 
-/* Distinguishes the reasons why a thread has no descriptor of the file. */
-static enum process_holds check_killed(pid_t tid, enum process_holds otherwise)
+/*
+ * Returns CALLER_KILLED if the thread's descriptors are being closed because a
+ * signal is terminating it, and `otherwise` if not.
+ */
+static enum caller_flush_result check_killed(pid_t tid,
+					     enum caller_flush_result otherwise)
 {
 	char text[PROC_TEXT_MAX];
 	const char *at;
 
-	(void)read_file(tid, "stat", text); /* Else it is empty. */
-	at = strrchr(text, ')');            /* Behind the name, field 2. */
+	(void)read_file(tid, "stat", text); /* On error the text is empty. */
+	at = strrchr(text, ')');            /* The end of field 2, the name. */
 	for (int field = 2; at != NULL && field < STAT_EXIT_CODE; field++) {
 		at = strchr(at + 1, ' ');
 	}
 	if (at == NULL) {
-		return PROCESS_NOT_VISIBLE;
+		return CALLER_NOT_VISIBLE;
 	}
-	return WTERMSIG(strtol(at, NULL, 10)) != 0 ? PROCESS_KILLED : otherwise;
+	return WTERMSIG(strtol(at, NULL, 10)) != 0 ? CALLER_KILLED : otherwise;
 }
 
-struct holds_query {
-	struct process_flush flush;
-	enum process_holds holds;
+struct flush_query {
+	struct caller_flush flush;
+	enum caller_flush_result result;
 };
 
-struct holds_callback {
-	process_holds_cb done;
+struct flush_callback {
+	caller_flush_cb done;
 	void *ctx;
 };
 
-static void holds_job(void *data, const atomic_bool *expired)
+static void flush_job(void *data, const atomic_bool *expired)
 {
-	struct holds_query *q = data;
-	pid_t process = read_process(q->flush.tid);
+	struct flush_query *q = data;
+	pid_t process = read_tgid(q->flush.tid);
 
 	if (process != q->flush.opener) {
-		q->holds = process == 0 ? PROCESS_NOT_VISIBLE : PROCESS_HOLDS;
+		q->result =
+			process == 0 ? CALLER_NOT_VISIBLE : CALLER_STILL_OPEN;
 		return;
 	}
-	q->holds = scan_fds(&q->flush, expired);
-	if (q->holds != PROCESS_HOLDS) {
-		q->holds = check_killed(q->flush.tid, q->holds);
+	q->result = scan_fds(&q->flush, expired);
+	if (q->result != CALLER_STILL_OPEN) {
+		q->result = check_killed(q->flush.tid, q->result);
 	}
 }
 
-static void holds_done(void *ctx, const void *data)
+static void flush_done(void *ctx, const void *data)
 {
-	struct holds_callback *callback = ctx;
-	const struct holds_query *q = data;
+	struct flush_callback *callback = ctx;
+	const struct flush_query *q = data;
 
-	callback->done(callback->ctx, q == NULL ? PROCESS_TIMED_OUT : q->holds);
+	callback->done(callback->ctx, q == NULL ? CALLER_TIMED_OUT : q->result);
 	free(callback);
 }
 
-void process_holds(const struct process_flush *flush, process_holds_cb done,
-		   void *ctx)
+void caller_check_flush(const struct caller_flush *flush, caller_flush_cb done,
+			void *ctx)
 {
-	const struct holds_query query = {.flush = *flush};
-	struct holds_callback *callback;
+	const struct flush_query query = {.flush = *flush};
+	struct flush_callback *callback;
 
 	if (flush->tid <= 0 || flush->opener <= 0) {
-		done(ctx, PROCESS_NOT_VISIBLE);
+		done(ctx, CALLER_NOT_VISIBLE);
 		return;
 	}
 	callback = check_malloc(sizeof(*callback));
-	*callback = (struct holds_callback){.done = done, .ctx = ctx};
-	inspect_start(holds_job, &query, sizeof(query), holds_done, callback);
+	*callback = (struct flush_callback){.done = done, .ctx = ctx};
+	inspect_start(flush_job, &query, sizeof(query), flush_done, callback);
 }

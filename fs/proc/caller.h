@@ -1,10 +1,12 @@
 /*
- * What /proc says about the processes that use the mount.
+ * Inspects the process behind a FUSE request through /proc: its ancestors,
+ * capabilities, pending signals, current system call and open descriptors. A
+ * FUSE request identifies its caller only by a thread ID, `tid`.
  *
- * /proc is a hint. It does not show callers from another pid namespace, hides
- * most details without the permission to trace the process, and can block. Each
- * function that takes a thread therefore reads it through inspect.h, and has a
- * safe result for a process that is "not visible" for any of these reasons.
+ * The results are hints. /proc does not show callers in another pid namespace,
+ * hides most details unless the daemon may trace the process, and can block.
+ * Every function therefore reads it with a timeout (see inspect.h), and has a
+ * safe result for a caller that is "not visible" for any of these reasons.
  *
  * Thread: any.
  */
@@ -14,88 +16,96 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/* The process that thread `tid` belongs to, or 0: gone, or not visible. */
-pid_t process_of(pid_t tid);
+/* Returns the thread's process ID, or 0 if it is gone or not visible. */
+pid_t caller_pid(pid_t tid);
+
+enum { CALLER_ANCESTRY_MAX = 16 };
 
 /*
- * A process and those that it descends from, nearest first. What is further
- * away is left out, and so is what is not visible.
+ * A process followed by its parent, its grandparent and so on. The list ends at
+ * the first process that is not visible, or when the array is full.
  */
-enum { PROCESS_LINE_MAX = 16 };
-struct process_line {
-	pid_t processes[PROCESS_LINE_MAX];
+struct caller_ancestry {
+	pid_t processes[CALLER_ANCESTRY_MAX];
 	unsigned n;
 };
 
-/* That of thread `tid`. */
-void process_line_of(pid_t tid, struct process_line *out);
+/* Fills `out` with the ancestry of the thread's process. */
+void caller_get_ancestry(pid_t tid, struct caller_ancestry *out);
 
 /*
- * True if it has the capability CAP_SYS_ADMIN, and not in a user namespace of
- * its own only; false if that is not visible.
+ * Returns true if the thread has CAP_SYS_ADMIN in the daemon's user namespace.
+ * Returns false if it is not visible.
  */
-bool process_is_admin(pid_t tid);
+bool caller_is_admin(pid_t tid);
 
 /*
- * True if it does not have a capability over the files of `owner`: not at all,
- * or in a user namespace without that user. False if that is not visible.
+ * Returns true if the thread cannot use `capability` on files of `owner`: it
+ * does not have the capability, or its user namespace does not map that user.
+ * Returns false if it is not visible.
  */
-bool process_lacks(pid_t tid, unsigned capability, uid_t owner);
+bool caller_lacks_capability(pid_t tid, unsigned capability, uid_t owner);
 
-/* True if a fatal signal is pending, or the thread is gone. */
-bool process_is_dying(pid_t tid);
+/* Returns true if the thread has a fatal signal pending or has exited. */
+bool caller_is_dying(pid_t tid);
 
-/* A system call that a thread waits in, as its registers have it. */
-struct process_call {
+/* The system call in which a thread is blocked, from /proc/PID/syscall. */
+struct caller_syscall {
 	long number;
 	unsigned long args[6];
 	unsigned long stack;
 	unsigned long instruction;
 };
 
-/* False: it waits in none, is still running, or is not visible. */
-bool process_in_call(pid_t tid, struct process_call *out);
+/*
+ * Reads the system call in which the thread is blocked. Returns false if the
+ * thread is not in a system call, is still running, or is not visible.
+ */
+bool caller_get_syscall(pid_t tid, struct caller_syscall *out);
 
 /*
- * True if the system call that thread `tid` waits in would change something
- * (an open for writing, mkdir, unlink...). False also if that cannot be seen.
+ * Returns true if the thread is blocked in a system call that modifies a file
+ * system, such as mkdir, unlink or an open for writing. Returns false if it is
+ * not visible.
  */
-bool process_wants_change(pid_t tid);
+bool caller_is_modifying(pid_t tid);
 
-/* True if thread `tid` waits in an open(2). False also if that is not seen. */
-bool process_is_opening(pid_t tid);
+/* Returns true if the thread is visibly blocked in open(2) or a variant. */
+bool caller_is_opening(pid_t tid);
 
 /*
- * False if thread `tid` is seen in a read(2) or readv(2), which continue at the
- * file position. Any other call, visible or not, may name its own offset.
+ * Returns false only if the thread is seen in read(2) or readv(2), which read
+ * at the file position. Any other call, and any caller that is not visible, may
+ * have passed an explicit offset.
  */
-bool process_is_at_offset(pid_t tid);
+bool caller_may_use_offset(pid_t tid);
 
-/* A thread that waits for the FLUSH of a file. */
-struct process_flush {
+/* Describes a FLUSH request, which the kernel sends for each close(2). */
+struct caller_flush {
 	pid_t tid;
 	pid_t opener; /* The process that opened the file. */
-	/* /proc shows an alias under either of its two inode numbers. */
+	/* A file with an alias shows in /proc under either inode number. */
 	uint64_t inos[2];
 	dev_t device; /* Of the mount; 0 matches any. */
 };
 
-enum process_holds {
-	/* The thread is not the opener's, or has a writable descriptor left. */
-	PROCESS_HOLDS,
-	/* Every descriptor of the opener was checked; none can write to it. */
-	PROCESS_HOLDS_NOT,
+enum caller_flush_result {
+	/* The caller is not the opener, or still has a writable descriptor. */
+	CALLER_STILL_OPEN,
+	/* The opener has no writable descriptor of the file left. */
+	CALLER_LAST_CLOSE,
 	/* A signal is terminating the opener. */
-	PROCESS_KILLED,
-	PROCESS_NOT_VISIBLE,
-	PROCESS_TIMED_OUT,
+	CALLER_KILLED,
+	CALLER_NOT_VISIBLE,
+	CALLER_TIMED_OUT,
 };
 
-typedef void (*process_holds_cb)(void *ctx, enum process_holds holds);
+typedef void (*caller_flush_cb)(void *ctx, enum caller_flush_result result);
 
 /*
- * Checks whether the opener may still write to the file. Does not wait: calls
- * `done` as inspect_start() does.
+ * Determines whether a FLUSH is for the opener's last writable descriptor of
+ * the file. Does not block. Calls `done` exactly once, on any thread, and
+ * possibly before it returns.
  */
-void process_holds(const struct process_flush *flush, process_holds_cb done,
-		   void *ctx);
+void caller_check_flush(const struct caller_flush *flush, caller_flush_cb done,
+			void *ctx);

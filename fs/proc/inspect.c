@@ -1,12 +1,13 @@
 /*
- * See inspect.h.
+ * A thread pool for reads of /proc that may block; inspect.h explains why they
+ * can. A timer thread expires each job that has not finished in time, and calls
+ * its callback while the pool thread stays blocked.
  *
  * The timer counts short sleeps and does not read the clock. A pause of the
  * whole machine therefore counts as one sleep, and does not expire jobs that
  * had no chance to run.
  *
  * Failure modes: if no thread can be started, jobs time out.
- * Thread: any.
  */
 #include "fs/proc/inspect.h"
 
@@ -44,7 +45,7 @@ static struct {
 	struct cond has_tasks;  /* Wakes the timer. */
 	/* Tasks that have neither finished nor expired, oldest first. */
 	struct task *tasks;
-	unsigned queued_n; /* Those of them that have not started. */
+	unsigned queued_n; /* Tasks in the list that have not started. */
 	unsigned threads_n;
 	unsigned busy_n; /* Threads that run a job. */
 	bool has_timer;
@@ -105,7 +106,7 @@ static void *pool_main(void *arg)
 	return arg;
 }
 
-/* Releases the lock during the callback. */
+/* Reports a timeout to the task's callback, which runs without the lock. */
 static void expire_task(struct task *task) REQUIRES(pool.lock)
 {
 	inspect_cb done = task->done;
@@ -157,7 +158,7 @@ static bool start_thread(const char *name, void *(*fn)(void *))
 	return true;
 }
 
-/* Returns false if the task has to fail at once. */
+/* Queues a task, or returns false if it must fail at once. */
 static bool queue_task(struct task *task) REQUIRES(pool.lock)
 {
 	if (task->synchronous && pool.suspended_until_ms != 0 &&

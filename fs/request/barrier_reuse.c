@@ -20,7 +20,7 @@
 struct proof {
 	pid_t tid;
 	uint64_t found;
-	struct process_call call; /* If something was found. */
+	struct caller_syscall call; /* If something was found. */
 };
 
 void proofs_init(struct proofs *proofs)
@@ -45,7 +45,7 @@ static struct proof *place_of(struct proofs *proofs, pid_t tid)
  * True for a call that asks for the attributes of what its path leads to; it
  * fails before only if every call that looks the same would, for that file.
  */
-static bool asks_for_attributes(const struct process_call *call)
+static bool asks_for_attributes(const struct caller_syscall *call)
 {
 	switch (call->number) {
 #ifdef SYS_open
@@ -69,7 +69,7 @@ static bool asks_for_attributes(const struct process_call *call)
 
 bool proof_take(struct proofs *proofs, pid_t tid, uint64_t ino)
 {
-	struct process_call call;
+	struct caller_syscall call;
 	struct proof last;
 
 	mutex_lock(&proofs->lock);
@@ -81,15 +81,16 @@ bool proof_take(struct proofs *proofs, pid_t tid, uint64_t ino)
 	if (last.tid != tid || tid <= 0) {
 		return false;
 	}
-	return ino == 0 || (ino == last.found && process_in_call(tid, &call) &&
-			    memcmp(&call, &last.call, sizeof(call)) == 0);
+	return ino == 0 ||
+	       (ino == last.found && caller_get_syscall(tid, &call) &&
+		memcmp(&call, &last.call, sizeof(call)) == 0);
 }
 
 void proof_keep(struct proofs *proofs, pid_t tid, uint64_t found)
 {
 	struct proof proof = {.tid = tid, .found = found};
 
-	if (found != 0 && !(process_in_call(tid, &proof.call) &&
+	if (found != 0 && !(caller_get_syscall(tid, &proof.call) &&
 			    asks_for_attributes(&proof.call))) {
 		proof.found = 0;
 	}

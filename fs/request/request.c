@@ -114,7 +114,7 @@ static void interrupt_cb(fuse_req_t req, void *data)
 		flying = true;
 	}
 	mutex_unlock(&fs->flights_lock);
-	if (flying && process_is_dying(tid)) {
+	if (flying && caller_is_dying(tid)) {
 		withdraw(fs, ticket, true);
 	}
 }
@@ -212,7 +212,7 @@ void requests_tick(struct fs *fs)
 
 	for (i = 0; i < n; i++) {
 		bool abandon =
-			found[i].impatient || process_is_dying(found[i].tid);
+			found[i].impatient || caller_is_dying(found[i].tid);
 
 		if (abandon || found[i].tired) {
 			withdraw(fs, found[i].ticket, abandon);
@@ -306,7 +306,7 @@ int request_read_status(const struct request *r, int status)
 	if (status != 0 && (is_unjoined_root(r) || is_uninitialised(r->fs))) {
 		return 0;
 	}
-	if (status == -ETIMEDOUT && process_wants_change(r->tid)) {
+	if (status == -ETIMEDOUT && caller_is_modifying(r->tid)) {
 		return -EROFS;
 	}
 	return status;

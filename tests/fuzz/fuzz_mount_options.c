@@ -1,9 +1,11 @@
 /*
- * fs/mount_options: what stands behind -o. A refusal changes nothing and has a
- * text; what libfuse is given consists of known words.
+ * Fuzzes the parser of -o. A rejected list must leave the options unchanged and
+ * produce a message. The string for libfuse must start with
+ * default_permissions.
  *
- *   0  1  bit 0: unknown words are left out
- *   1     the words
+ * Input (offset, size):
+ *   0  1  bit 0: ignore unknown options
+ *   1     the option list
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -13,8 +15,8 @@
 #include "store/base/check.h"
 #include "tests/fuzz/fuzz.h"
 
-static int word_cb(void *ctx, const char *name, const char *value,
-		   const char *origin)
+static int unknown_cb(void *ctx, const char *name, const char *value,
+		      const char *origin)
 {
 	(void)origin;
 	(*(unsigned *)ctx)++;
@@ -26,9 +28,10 @@ static int word_cb(void *ctx, const char *name, const char *value,
 void fuzz_one(const uint8_t *data, size_t size)
 {
 	struct fuzz_input in = {data, size};
-	unsigned asked = 0;
-	struct mount_options options = {
-		.word_cb = word_cb, .ctx = &asked, .flags = MOUNT_NO_EXEC};
+	unsigned calls = 0;
+	struct mount_options options = {.unknown_cb = unknown_cb,
+					.ctx = &calls,
+					.flags = MOUNT_NO_EXEC};
 	char out[MOUNT_OPTIONS_TEXT_MAX];
 	struct err err = {0};
 	char *text;

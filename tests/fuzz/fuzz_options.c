@@ -1,10 +1,11 @@
 /*
- * fs/options: configuration file, command line, and what mount(8) says. What
- * is taken lies in the ranges that the table has; a refusal has a text.
+ * Fuzzes options_parse() with a configuration file, a command line, or the
+ * arguments of mount(8). Accepted values must lie in the ranges of the option
+ * table, and rejected input must produce a message.
  *
- *   0  1  0: a configuration file; 1: words of a command line, each with a
- *         NUL; 2: words of mount(8)'s
- *   1     the file, or the words
+ * Input (offset, size):
+ *   0  1  0: configuration file; 1: command line; 2: mount(8) arguments
+ *   1     the file, or NUL-terminated arguments
  */
 #include <errno.h>
 #include <stdbool.h>
@@ -14,7 +15,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "fs/config/definition.h"
+#include "fs/config/option_table.h"
 #include "fs/config/options.h"
 #include "fs/config/parse.h"
 #include "store/base/check.h"
@@ -22,40 +23,40 @@
 
 enum { WORDS_MAX = 16, SOURCES = 3 };
 
-static void check_range(const struct definition *d, const struct options *o)
+static void check_range(const struct option_spec *spec, const struct options *o)
 {
-	const char *field = (const char *)o + d->field;
+	const char *field = (const char *)o + spec->offset;
 	uint64_t value = 0;
 	unsigned small = 0;
 
-	switch (d->kind) {
+	switch (spec->kind) {
 	case KIND_TIMER:
 	case KIND_DURATION:
 		memcpy(&small, field, sizeof(small));
-		CHECK(small >= d->min && small <= d->max);
+		CHECK(small >= spec->min && small <= spec->max);
 		break;
 	case KIND_SIZE:
 	case KIND_COUNT:
 		memcpy(&value, field, sizeof(value));
-		CHECK(value >= d->min && value <= d->max);
+		CHECK(value >= spec->min && value <= spec->max);
 		break;
 	default:
 		break;
 	}
 }
 
-static void check_taken(const struct options *o)
+static void check_accepted(const struct options *o)
 {
 	char out[NODE_ADDRESS_MAX];
 	size_t i;
 
-	for (i = 0; i < DEFINITIONS_LEN; i++) {
-		check_range(&definitions[i], o);
+	for (i = 0; i < OPTION_TABLE_LEN; i++) {
+		check_range(&option_table[i], o);
 	}
 	CHECK(o->mountpoint[0] == '/' && o->data_dir[0] == '/');
-	CHECK(value_name(o->name, out, sizeof(out)) == 0);
-	CHECK(value_address(o->listen, out, sizeof(out)) == 0);
-	CHECK(value_address(o->advertise, out, sizeof(out)) == 0);
+	CHECK(parse_name(o->name, out, sizeof(out)) == 0);
+	CHECK(parse_address(o->listen, out, sizeof(out)) == 0);
+	CHECK(parse_address(o->advertise, out, sizeof(out)) == 0);
 	CHECK(strlen(o->mount_options) < sizeof(o->mount_options));
 	fuzz_accept();
 }
@@ -68,7 +69,7 @@ static void parse(int argc, char **argv)
 
 	CHECK(rv == 0 || rv == -EINVAL);
 	if (rv == 0 && !options.show_help && !options.show_version) {
-		check_taken(&options);
+		check_accepted(&options);
 	} else if (rv != 0) {
 		CHECK(err.text[0] != '\0');
 		CHECK(err.exit_status == ERR_EXIT_USAGE);
@@ -84,7 +85,7 @@ static void parse_file(const uint8_t *data, size_t size)
 	parse(4, argv);
 }
 
-static void parse_words(const char *program, struct fuzz_input *in)
+static void parse_arguments(const char *program, struct fuzz_input *in)
 {
 	char *argv[WORDS_MAX + 2] = {(char *)program};
 	char *words[WORDS_MAX]; /* argv is reordered. */
@@ -101,7 +102,7 @@ static void parse_words(const char *program, struct fuzz_input *in)
 	}
 }
 
-/* Relative paths lead into the directory, and /etc is not looked at. */
+/* Keeps relative paths in the scratch directory, and avoids reading /etc. */
 static void enter_dir(void)
 {
 	static bool entered;
@@ -125,10 +126,10 @@ void fuzz_one(const uint8_t *data, size_t size)
 		parse_file(in.at, in.left);
 		break;
 	case 1:
-		parse_words("huffleraft", &in);
+		parse_arguments("huffleraft", &in);
 		break;
 	default:
-		parse_words("mount.huffleraft", &in);
+		parse_arguments("mount.huffleraft", &in);
 		break;
 	}
 }

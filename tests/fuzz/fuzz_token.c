@@ -1,7 +1,6 @@
 /*
- * fs/token: the file with the cluster's secret.
- *
- *   0  the file
+ * Fuzzes token_read(). The input is the token file. An accepted token must have
+ * a valid length and equal the file without its final newline.
  */
 #include <errno.h>
 #include <stdlib.h>

@@ -1,8 +1,7 @@
 /*
- * fs/value and cluster/address: values and addresses as text. An address that
- * an option takes is one that can be dialled; what is taken fits.
- *
- *   0  the text
+ * Fuzzes the option value parsers (fs/config/parse.c) and address_split(). The
+ * input is the text of one value. An accepted value must fit its buffer, and an
+ * accepted address must also be valid for the network layer.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -29,7 +28,7 @@ static void check_address(const char *text)
 	char *out = check_malloc(SIZE);
 	char *host = check_malloc(ADDRESS_MAX);
 	char *port = check_malloc(ADDRESS_PORT_MAX);
-	int rv = value_address(text, out, SIZE);
+	int rv = parse_address(text, out, SIZE);
 	int split = address_split(text, host, port);
 
 	check_copy(rv, text, out);
@@ -50,17 +49,17 @@ static void check_address(const char *text)
 	free(out);
 }
 
-/* A list is normalized once and for all. */
+/* Checks that parsing an already normalised list does not change it. */
 static void check_addresses(const char *text)
 {
 	char *out = check_malloc(SIZE);
 	char *again = check_malloc(SIZE);
-	int rv = value_addresses(text, out, SIZE);
+	int rv = parse_addresses(text, out, SIZE);
 
 	CHECK(rv == 0 || rv == -EINVAL || rv == -ERANGE);
 	if (rv == 0) {
 		CHECK(strpbrk(out, " \t") == NULL && strstr(out, ",,") == NULL);
-		CHECK(value_addresses(out, again, SIZE) == 0);
+		CHECK(parse_addresses(out, again, SIZE) == 0);
 		check_copy(rv, out, again);
 	}
 	free(again);
@@ -71,15 +70,15 @@ static void check_path(const char *text)
 {
 	char *out = check_malloc(SIZE);
 	char *again = check_malloc(SIZE);
-	int rv = value_path(text, out, SIZE);
+	int rv = parse_path(text, out, SIZE);
 
 	CHECK(rv == 0 || rv == -EINVAL || rv == -ERANGE);
 	if (rv == 0) {
 		CHECK(out[0] == '/' && strlen(out) < SIZE);
-		CHECK(value_path(out, again, SIZE) == 0);
+		CHECK(parse_path(out, again, SIZE) == 0);
 		CHECK(strcmp(out, again) == 0);
-		CHECK(value_path_is_below(out, "/"));
-		CHECK(value_path_is_below(out, out));
+		CHECK(parse_path_is_within(out, "/"));
+		CHECK(parse_path_is_within(out, out));
 	}
 	free(again);
 	free(out);
@@ -97,13 +96,13 @@ void fuzz_one(const uint8_t *data, size_t size)
 	check_address(text);
 	check_path(text);
 	check_addresses(text);
-	check_copy(value_name(text, out, SIZE), text, out);
-	rv = value_switch(text, &is_on);
+	check_copy(parse_name(text, out, SIZE), text, out);
+	rv = parse_bool(text, &is_on);
 	CHECK(rv == 0 || rv == -EINVAL);
-	rv = value_duration(text, (size & 1) != 0, &number);
+	rv = parse_duration(text, (size & 1) != 0, &number);
 	CHECK(rv == 0 || number == 7);
 	number = 7;
-	rv = value_size(text, &number);
+	rv = parse_size(text, &number);
 	CHECK(rv == 0 || number == 7);
 	free(out);
 	free(text);
@@ -124,7 +123,7 @@ void fuzz_make_seeds(void)
 	size_t i;
 
 	for (i = 0; i < ARRAY_SIZE(texts); i++) {
-		/* Those that are no address are looked at all the same. */
+		/* A seed must be accepted, so only addresses are seeds. */
 		if (strchr(texts[i], ':') != NULL) {
 			fuzz_seed(name, texts[i], strlen(texts[i]));
 			name[0]++;

@@ -63,7 +63,7 @@ refuses_limit() {
 }
 
 check "too few descriptors" \
-	refuses_limit --nofile=20 "open files (ulimit -n) is 20: at least 64"
+	refuses_limit --nofile=20 "open files (ulimit -n) is 20, but at least 64"
 check "files too small" \
 	refuses_limit --fsize=1048576 "file size (ulimit -f) is 1 MiB"
 LOWEST="--nofile=16:64 --fsize=$((64 << 20))"

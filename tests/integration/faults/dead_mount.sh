@@ -160,7 +160,7 @@ start_and_interrupt() {
 	starter=$!
 	poll has_child "$starter" && kill -KILL "$starter" &&
 		limit cat "$WORK/fifo" >"$WORK/orphan.log" &&
-		grep "nobody waited" "$WORK/orphan.log"
+		grep "parent process exited" "$WORK/orphan.log"
 }
 
 orphaned_start() {

@@ -96,7 +96,7 @@ member_wrapped = [
 ]
 
 unit_tests += {
-  'cluster/api/cluster': {'deps': [huffleraft_dep]},
+  'cluster/api/cluster': {'deps': [huffleraft_dep], 'wrap': ['node_open']},
   'cluster/api/huffleraft': {
     'deps': [huffleraft_dep],
     'wrap': ['node_wait_serving'],

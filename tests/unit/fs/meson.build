@@ -13,8 +13,8 @@ requests_wrapped = [
   'node_gate',
   'node_ticket',
   'node_withdraw',
-  'process_is_dying',
-  'process_wants_change',
+  'caller_is_dying',
+  'caller_is_modifying',
   'store_installs',
   'store_lock_waits',
   'store_session',
@@ -53,9 +53,9 @@ folds_wrapped = ['clock_ms', 'store_getattr', 'node_gate']
 unit_tests += {
   'fs/cache/generation': {'deps': [fs_dep]},
   'fs/cache/invalidate': {'deps': [fs_dep]},
-  'fs/config/definition': {'deps': [daemon_dep]},
   'fs/config/mount_helper': {'deps': [daemon_dep]},
   'fs/config/mount_options': {'deps': [daemon_dep]},
+  'fs/config/option_table': {'deps': [daemon_dep]},
   'fs/config/options': {'deps': [daemon_dep]},
   'fs/config/parse': {'deps': [daemon_dep]},
   'fs/config/token': {'deps': [daemon_dep]},
@@ -84,7 +84,7 @@ unit_tests += {
   },
   'fs/file/read_view': {
     'deps': [fake_dep, fs_dep, cluster_dep],
-    'wrap': ['clock_ms', 'process_is_at_offset'],
+    'wrap': ['clock_ms', 'caller_may_use_offset'],
   },
   'fs/lock/cleanup': {
     'deps': [requests_dep, fs_dep, no_store_dep],
@@ -115,7 +115,7 @@ unit_tests += {
   'fs/ops/namespace': {'deps': [fake_dep, fs_dep, cluster_dep]},
   'fs/ops/read': {
     'deps': [fake_dep, fs_dep, cluster_dep],
-    'wrap': ['node_gate', 'process_in_call'],
+    'wrap': ['node_gate', 'caller_get_syscall'],
   },
   'fs/ops/readdir': {
     'deps': [fake_dep, fs_dep, cluster_dep],
@@ -130,7 +130,7 @@ unit_tests += {
   },
   'fs/request/barrier_reuse': {
     'deps': [fs_dep],
-    'wrap': ['process_in_call'],
+    'wrap': ['caller_get_syscall'],
   },
   'fs/request/request': {
     'deps': [requests_dep, fs_dep, no_store_dep],

@@ -1,6 +1,7 @@
 /*
- * Three nodes in this process, over loopback: cluster/traffic, peer, member and
- * what else is between them. (Longer stories are in tests/integration.)
+ * Tests the public library on a cluster of nodes in one process, connected over
+ * loopback: replication, failover and membership changes. Longer scenarios are
+ * in tests/integration.
  */
 #include <errno.h>
 #include <poll.h>
@@ -14,7 +15,6 @@
 
 #include <cmocka.h>
 
-#include "cluster/api/library_i.h"
 #include "cluster/huffleraft.h"
 #include "cluster/node/node.h"
 #include "store/base/check.h"
@@ -26,7 +26,7 @@ enum {
 	NODES = 3,
 	NODES_MAX = 10,
 	READY_MS = 60000,
-	/* A busy machine may be silent for a second. */
+	/* A busy machine can stall a node for a second. */
 	ELECTION_MS = 3000,
 	HEARTBEAT_MS = 300,
 };
@@ -37,7 +37,28 @@ struct fixture {
 	char dir[TEMPDIR_MAX];
 	char listen[NODES_MAX][LOOPBACK_MAX];
 	struct huffle_node *nodes[NODES_MAX];
+	struct node
+		*inner[NODES_MAX]; /* Behind the handles, to inject faults. */
 };
+
+static struct node *last_opened;
+
+/* Intercepts node_open() through the linker's --wrap. */
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+int __real_node_open(struct node **out, const struct node_config *config,
+		     struct err *err);
+int __wrap_node_open(struct node **out, const struct node_config *config,
+		     struct err *err);
+
+int __wrap_node_open(struct node **out, const struct node_config *config,
+		     struct err *err)
+{
+	int rv = __real_node_open(out, config, err);
+
+	last_opened = rv == 0 ? *out : NULL;
+	return rv;
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
 static int open_node(struct fixture *f, int i)
 {
@@ -55,14 +76,17 @@ static int open_node(struct fixture *f, int i)
 		.election_timeout_ms = ELECTION_MS,
 		.heartbeat_ms = HEARTBEAT_MS,
 	};
+	int rv;
 
 	(void)snprintf(data_dir, sizeof(data_dir), "%s/d%d", f->dir, i);
 	(void)snprintf(name, sizeof(name), "n%d", i + 1);
-	return huffle_open(&f->nodes[i], &config, error);
+	rv = huffle_open(&f->nodes[i], &config, error);
+	f->inner[i] = last_opened;
+	return rv;
 }
 
-/* At a port that nobody has. */
-static void open_anywhere(struct fixture *f, int i)
+/* Opens node `i` on a free port. */
+static void open_on_free_port(struct fixture *f, int i)
 {
 	loopback_next(f->listen[i]);
 	assert_int_equal(open_node(f, i), 0);
@@ -75,7 +99,7 @@ static int set_up(void **state)
 
 	tempdir_create(f->dir);
 	for (i = 0; i < NODES; i++) {
-		open_anywhere(f, i);
+		open_on_free_port(f, i);
 	}
 	assert_int_equal(huffle_wait(f->nodes[0], READY_MS), 0);
 	assert_int_equal(huffle_join(f->nodes[0], f->listen[1]), 0);
@@ -115,7 +139,7 @@ static void assert_value(struct fixture *f, int i, const char *key,
 	free(found);
 }
 
-static void what_one_wrote_the_others_read(void **state)
+static void writes_are_visible_on_all_nodes(void **state)
 {
 	struct fixture *f = *state;
 	char value[16];
@@ -131,9 +155,11 @@ static void what_one_wrote_the_others_read(void **state)
 	assert_int_equal(huffle_delete(f->nodes[0], "k"), -ENOENT);
 }
 
-/* After a start the core knows the terms of old entries, not what is in them.
+/*
+ * After a restart, libraft holds only the terms of old entries, so their data
+ * has to be read from the log.
  */
-static void old_entries_are_sent_as_they_were(void **state)
+static void entries_from_before_a_restart_are_replicated(void **state)
 {
 	struct fixture *f = *state;
 	char key[16];
@@ -159,14 +185,14 @@ static void old_entries_are_sent_as_they_were(void **state)
 	}
 }
 
-static void two_go_on_without_the_leader(void **state)
+static void two_nodes_continue_when_the_leader_closes(void **state)
 {
 	struct fixture *f = *state;
 	struct huffle_status status;
 	uint64_t deadline_ms;
 
 	set(f, 1, "k", "before");
-	huffle_close(f->nodes[0]); /* It hands over first. */
+	huffle_close(f->nodes[0]); /* It transfers leadership first. */
 	set(f, 1, "k", "without");
 	assert_value(f, 2, "k", "without");
 	deadline_ms = clock_ms() + READY_MS;
@@ -198,19 +224,19 @@ static int leader_of(struct fixture *f)
 	}
 }
 
-/* Its program need not have noticed yet, and has not closed it. */
-static void two_go_on_when_the_leader_fails(void **state)
+/* The failed node stays open, as if its program had not noticed yet. */
+static void two_nodes_continue_when_the_leader_fails(void **state)
 {
 	struct fixture *f = *state;
 	int leader = leader_of(f);
 
-	node_damaged(f->nodes[leader]->node);
+	node_damaged(f->inner[leader]);
 	assert_int_equal(huffle_remove(f->nodes[leader], "n2"), -EROFS);
 	set(f, (leader + 1) % NODES, "k", "without");
 	assert_value(f, (leader + 2) % NODES, "k", "without");
 }
 
-static void a_member_leaves(void **state)
+static void a_removed_member_rejects_changes(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t deadline_ms = clock_ms() + READY_MS;
@@ -227,22 +253,22 @@ static void a_member_leaves(void **state)
 	assert_value(f, 1, "k", "two");
 	assert_int_equal(huffle_join(f->nodes[0], f->listen[2]), -ENOTEMPTY);
 	assert_int_equal(huffle_join(f->nodes[0], f->listen[1]), -EEXIST);
-	/* It is sure that this one cannot do it: nothing is waited for. */
+	/* A removed node fails at once, without waiting for a timeout. */
 	deadline_ms = clock_ms() + READY_MS / 2;
 	assert_int_equal(huffle_remove(f->nodes[2], f->listen[1]), -EROFS);
 	assert_true(clock_ms() < deadline_ms);
 }
 
-struct waiting {
+struct completion {
 	struct mutex lock;
 	struct cond cond;
 	bool done GUARDED_BY(lock);
 	int status;
 };
 
-static void note(void *ctx, int status)
+static void complete(void *ctx, int status)
 {
-	struct waiting *w = ctx;
+	struct completion *w = ctx;
 
 	mutex_lock(&w->lock);
 	w->status = status;
@@ -251,7 +277,7 @@ static void note(void *ctx, int status)
 	mutex_unlock(&w->lock);
 }
 
-static int end_of(struct waiting *w)
+static int wait_for(struct completion *w)
 {
 	uint64_t deadline_ms = clock_ms() + READY_MS;
 
@@ -265,68 +291,73 @@ static int end_of(struct waiting *w)
 	return w->status;
 }
 
-/* It may lag for a moment: -EAGAIN. */
-static int hand_over(struct huffle_node *node, const char *to,
-		     struct waiting *w)
+/* Transfers leadership, and retries while the target lags (-EAGAIN). */
+static int transfer_leadership(struct huffle_node *node, const char *to,
+			       struct completion *w)
 {
 	uint64_t deadline_ms = clock_ms() + READY_MS;
 	int rv;
 
 	do {
 		assert_true(clock_ms() < deadline_ms);
-		assert_int_equal(huffle_transfer_async(node, to, note, w), 0);
-		rv = end_of(w);
+		assert_int_equal(huffle_transfer_async(node, to, complete, w),
+				 0);
+		rv = wait_for(w);
 	} while (rv == -EAGAIN);
 	return rv;
 }
 
 /*
- * Node `by` has node `to`, also known as `member`, lead, and the one after that
- * sees it. If another is elected meanwhile, it is asked again.
+ * Asks node `by` to transfer leadership to node `to`, named `member`, until a
+ * third node sees it as the leader. Another node may be elected in between.
  */
 static void make_leader(struct fixture *f, int by, int to, const char *member,
-			struct waiting *w)
+			struct completion *w)
 {
 	uint64_t deadline_ms = clock_ms() + READY_MS;
 	struct huffle_status status;
 
 	do {
 		assert_true(clock_ms() < deadline_ms);
-		assert_int_equal(hand_over(f->nodes[by], member, w), 0);
+		assert_int_equal(transfer_leadership(f->nodes[by], member, w),
+				 0);
 		(void)poll(NULL, 0, 5);
 		huffle_status(f->nodes[(to + 1) % NODES], &status);
 	} while (strcmp(status.leader_address, f->listen[to]) != 0);
 }
 
-static void members_change_without_waiting(void **state)
+static void membership_changes_work_asynchronously(void **state)
 {
 	struct fixture *f = *state;
-	struct waiting w = {.done = false};
+	struct completion w = {.done = false};
 
 	mutex_init(&w.lock);
 	cond_init(&w.cond);
 	make_leader(f, 0, 1, "n2", &w);
 	make_leader(f, 2, 2, f->listen[2], &w);
 	assert_int_equal(huffle_transfer(f->nodes[0], "nobody"), -EINVAL);
-	open_anywhere(f, NODES);
+	open_on_free_port(f, NODES);
 	assert_int_equal(
-		huffle_join_async(f->nodes[1], f->listen[NODES], note, &w), 0);
-	assert_int_equal(end_of(&w), 0);
+		huffle_join_async(f->nodes[1], f->listen[NODES], complete, &w),
+		0);
+	assert_int_equal(wait_for(&w), 0);
 	assert_int_equal(huffle_wait(f->nodes[NODES], READY_MS), 0);
 	set(f, NODES, "k", "v");
-	assert_int_equal(huffle_remove_async(f->nodes[1], "n4", note, &w), 0);
-	assert_int_equal(end_of(&w), 0);
-	assert_int_equal(huffle_remove_async(f->nodes[1], "n4", note, &w), 0);
-	assert_int_equal(end_of(&w), -ENOENT);
+	assert_int_equal(huffle_remove_async(f->nodes[1], "n4", complete, &w),
+			 0);
+	assert_int_equal(wait_for(&w), 0);
+	assert_int_equal(huffle_remove_async(f->nodes[1], "n4", complete, &w),
+			 0);
+	assert_int_equal(wait_for(&w), -ENOENT);
 	cond_fini(&w.cond);
 	mutex_fini(&w.lock);
 }
 
-/* Without a leader it would wait for as long as any call may. */
-static void closing_does_not_wait_for_a_change(void **state)
+/* Without a leader, the change would wait for the whole request timeout. */
+static void closing_cancels_a_membership_change(void **state)
 {
 	struct fixture *f = *state;
-	struct waiting w = {.done = false};
+	struct completion w = {.done = false};
 	struct huffle_status status;
 	uint64_t deadline_ms;
 
@@ -337,47 +368,48 @@ static void closing_does_not_wait_for_a_change(void **state)
 	f->nodes[0] = NULL;
 	f->nodes[1] = NULL;
 	deadline_ms = clock_ms() + READY_MS;
-	loopback_next(f->listen[NODES]); /* Nobody's. */
-	do { /* It may have been the last to lead. */
+	loopback_next(f->listen[NODES]); /* Nothing listens there. */
+	do {                             /* It may have been the last leader. */
 		assert_true(clock_ms() < deadline_ms);
 		(void)poll(NULL, 0, 5);
 		huffle_status(f->nodes[2], &status);
 	} while (status.voters_reachable > 1 ||
 		 strcmp(status.state, "leader") == 0);
 	assert_int_equal(
-		huffle_join_async(f->nodes[2], f->listen[NODES], note, &w), 0);
+		huffle_join_async(f->nodes[2], f->listen[NODES], complete, &w),
+		0);
 	huffle_close(f->nodes[2]);
 	f->nodes[2] = NULL;
-	assert_int_equal(end_of(&w), -EINTR);
+	assert_int_equal(wait_for(&w), -EINTR);
 	cond_fini(&w.cond);
 	mutex_fini(&w.lock);
 }
 
-static void ten_are_too_many(void **state)
+static void a_tenth_member_is_rejected(void **state)
 {
 	struct fixture *f = *state;
 	struct huffle_status status;
 	int i;
 
 	for (i = NODES; i < NODES_MAX - 1; i++) {
-		open_anywhere(f, i);
+		open_on_free_port(f, i);
 		assert_int_equal(huffle_join(f->nodes[0], f->listen[i]), 0);
 	}
-	open_anywhere(f, i);
+	open_on_free_port(f, i);
 	assert_int_equal(huffle_join(f->nodes[1], f->listen[i]), -EMLINK);
 	huffle_status(f->nodes[i], &status);
 	assert_string_equal(status.state, "unjoined");
 	huffle_status(f->nodes[0], &status);
 	assert_int_equal(status.voters, NODES_MAX - 1);
 	assert_int_equal(huffle_join(f->nodes[1], f->listen[2]), -EEXIST);
-	/* One that goes makes room. */
+	/* Removing a member frees a slot. */
 	assert_int_equal(huffle_remove(f->nodes[1], f->listen[8]), 0);
 	assert_int_equal(huffle_join(f->nodes[2], f->listen[i]), 0);
 }
 
 /* ---- Renames ---------------------------------------------------------- */
 
-/* A member that renames, which the library does not. */
+/* A member that proposes renames, which the library has no call for. */
 struct renamer {
 	struct logger logger;
 	struct node *node;
@@ -466,10 +498,10 @@ static void change_root(struct renamer *r, enum command_type type,
 }
 
 /*
- * Commands name a directory by its number. What a node looked up before it
- * heard of a rename that has returned elsewhere is another directory.
+ * Commands identify a directory by inode number. A lookup on a node that has
+ * not yet applied a completed rename would find the wrong directory.
  */
-static void a_key_is_where_its_path_leads_now(void **state)
+static void writes_follow_completed_renames(void **state)
 {
 	struct fixture *f = *state;
 	struct renamer r;
@@ -501,15 +533,15 @@ static void a_key_is_where_its_path_leads_now(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(what_one_wrote_the_others_read),
-		TEST(old_entries_are_sent_as_they_were),
-		TEST(two_go_on_without_the_leader),
-		TEST(two_go_on_when_the_leader_fails),
-		TEST(a_member_leaves),
-		TEST(members_change_without_waiting),
-		TEST(closing_does_not_wait_for_a_change),
-		TEST(ten_are_too_many),
-		TEST(a_key_is_where_its_path_leads_now),
+		TEST(writes_are_visible_on_all_nodes),
+		TEST(entries_from_before_a_restart_are_replicated),
+		TEST(two_nodes_continue_when_the_leader_closes),
+		TEST(two_nodes_continue_when_the_leader_fails),
+		TEST(a_removed_member_rejects_changes),
+		TEST(membership_changes_work_asynchronously),
+		TEST(closing_cancels_a_membership_change),
+		TEST(a_tenth_member_is_rejected),
+		TEST(writes_follow_completed_renames),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

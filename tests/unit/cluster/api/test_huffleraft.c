@@ -1,4 +1,7 @@
-/* cluster/library: keys and values, of one node without a network. */
+/*
+ * Tests the public library on a one-node cluster: keys and values, limits,
+ * asynchronous calls, closing, and configuration errors.
+ */
 #include <errno.h>
 #include <poll.h>
 #include <setjmp.h>
@@ -12,8 +15,8 @@
 
 #include <cmocka.h>
 
-#include "cluster/api/library_i.h"
 #include "cluster/huffleraft.h"
+#include "cluster/node/node.h"
 #include "store/base/check.h"
 #include "store/base/thread.h"
 #include "tests/lib/fixtures/loopback.h"
@@ -24,7 +27,7 @@ enum {
 	MANY = 300,
 	QUOTA = 3 << 20,
 	INODES = 330,
-	TURNS = 3,
+	WAITS = 3,
 };
 
 struct fixture {
@@ -32,28 +35,34 @@ struct fixture {
 	char listen[LOOPBACK_MAX];
 	struct huffle_node *node;
 	atomic_uint done;
-	atomic_int wrong;
+	atomic_int error;
 };
 
-/* What huffle_wait() gives to each of its turns, while `turns` is counted. */
+/*
+ * Records the timeouts that huffle_wait() passes down, while `counting` is set.
+ */
 static struct {
 	bool counting;
 	unsigned n;
-	unsigned timeout_ms[TURNS];
-} turns;
+	unsigned timeout_ms[WAITS];
+} waits;
 
-/* The linker puts it in the place of the real one (--wrap). */
+/* The node behind the handle that huffle_wait() was last called for. */
+static struct node *inner_node;
+
+/* Replaces node_wait_serving() through the linker's --wrap. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 int __real_node_wait_serving(struct node *node, unsigned timeout_ms);
 int __wrap_node_wait_serving(struct node *node, unsigned timeout_ms);
 
 int __wrap_node_wait_serving(struct node *node, unsigned timeout_ms)
 {
-	if (!turns.counting) {
+	inner_node = node;
+	if (!waits.counting) {
 		return __real_node_wait_serving(node, timeout_ms);
 	}
-	turns.timeout_ms[turns.n++] = timeout_ms;
-	return turns.n < TURNS ? 0 : -ETIMEDOUT;
+	waits.timeout_ms[waits.n++] = timeout_ms;
+	return waits.n < WAITS ? 0 : -ETIMEDOUT;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
@@ -108,7 +117,7 @@ static void assert_value(struct fixture *f, const char *key, const char *value)
 	free(found);
 }
 
-static void parents_are_made_however_many(void **state)
+static void deeply_nested_parents_are_created(void **state)
 {
 	struct fixture *f = *state;
 	char key[2 * 100 + 2] = "";
@@ -122,7 +131,7 @@ static void parents_are_made_however_many(void **state)
 	assert_value(f, key, "v");
 }
 
-static void what_is_set_can_be_read_and_deleted(void **state)
+static void a_key_can_be_set_read_and_deleted(void **state)
 {
 	struct fixture *f = *state;
 	void *value = NULL;
@@ -163,7 +172,7 @@ static uint64_t applied(struct fixture *f)
 	return status.applied;
 }
 
-static void deleting_what_is_not_there_costs_nothing(void **state)
+static void deleting_a_missing_key_writes_no_entry(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t before;
@@ -176,13 +185,13 @@ static void deleting_what_is_not_there_costs_nothing(void **state)
 		assert_int_equal(huffle_delete(f->node, "a/x/c"), -ENOENT);
 		assert_int_equal(huffle_delete(f->node, "a/b/c/x"), -ENOTDIR);
 	}
-	/* (The node has things to say of its own, now and then.) */
+	/* The node occasionally appends entries of its own. */
 	assert_in_range(applied(f), before, before + 3);
 	assert_int_equal(huffle_delete(f->node, "a/b"), -EISDIR);
 	assert_int_equal(huffle_delete(f->node, "a/b/c"), 0);
 }
 
-static void what_is_no_key_is_refused(void **state)
+static void malformed_keys_are_rejected(void **state)
 {
 	static const char *const bad[] = {"",     "/", "/a", "a/",
 					  "a//b", ".", "..", "a/../b"};
@@ -219,7 +228,7 @@ static void the_largest_value_fits(void **state)
 	free(large);
 }
 
-static void limits_are_kept(void **state)
+static void byte_and_inode_quotas_are_enforced(void **state)
 {
 	struct fixture *f = *state;
 	char *value = check_calloc(1, HUFFLE_VALUE_MAX);
@@ -245,21 +254,21 @@ static void limits_are_kept(void **state)
 	free(value);
 }
 
-static void note(void *ctx, int status)
+static void count_done(void *ctx, int status)
 {
 	struct fixture *f = ctx;
 
 	if (status != 0) {
-		atomic_store(&f->wrong, status);
+		atomic_store(&f->error, status);
 	}
 	atomic_fetch_add(&f->done, 1);
 }
 
-static void note_value(void *ctx, int status, const void *value, size_t len)
+static void count_value(void *ctx, int status, const void *value, size_t len)
 {
-	note(ctx, status == 0 && (len != 1 || *(const char *)value != 'v')
-			  ? -EBADMSG
-			  : status);
+	count_done(ctx, status == 0 && (len != 1 || *(const char *)value != 'v')
+				? -EBADMSG
+				: status);
 }
 
 static void wait_for(struct fixture *f, unsigned n)
@@ -270,74 +279,78 @@ static void wait_for(struct fixture *f, unsigned n)
 		assert_true(clock_ms() < deadline_ms);
 		(void)poll(NULL, 0, 1);
 	}
-	assert_int_equal(atomic_load(&f->wrong), 0);
+	assert_int_equal(atomic_load(&f->error), 0);
 }
 
-static void many_are_under_way_at_once(void **state)
+static void many_calls_can_be_in_flight(void **state)
 {
 	struct fixture *f = *state;
 	char key[32];
 	unsigned i;
 
 	for (i = 0; i < MANY; i++) {
-		/* All want the same directories to be made. */
+		/* The calls race to create the same directories. */
 		(void)snprintf(key, sizeof(key), "d/e%u/k%u", i % 3, i);
 		assert_int_equal(
-			huffle_set_async(f->node, key, "v", 1, note, f), 0);
+			huffle_set_async(f->node, key, "v", 1, count_done, f),
+			0);
 	}
 	wait_for(f, MANY);
 	for (i = 0; i < MANY; i++) {
 		(void)snprintf(key, sizeof(key), "d/e%u/k%u", i % 3, i);
-		assert_int_equal(huffle_get_async(f->node, key, note_value, f),
+		assert_int_equal(huffle_get_async(f->node, key, count_value, f),
 				 0);
 	}
 	wait_for(f, 2 * MANY);
 	for (i = 0; i < MANY; i++) {
 		(void)snprintf(key, sizeof(key), "d/e%u/k%u", i % 3, i);
-		assert_int_equal(huffle_delete_async(f->node, key, note, f), 0);
+		assert_int_equal(
+			huffle_delete_async(f->node, key, count_done, f), 0);
 	}
 	wait_for(f, 3 * MANY);
 }
 
-/* A program whose work is never done: each end is a beginning. */
-struct going_on {
+/* A chain of writes, each started by the callback of the previous one. */
+struct write_chain {
 	struct huffle_node *node;
-	uint64_t end_ms; /* Else closing would never return, if it waited. */
+	uint64_t end_ms; /* Ends the chain if closing wrongly waits for it. */
 	_Atomic int refused;
 	atomic_uint ended;
 };
 
-static void go_on(void *ctx, int status)
+static void write_next(void *ctx, int status)
 {
-	struct going_on *g = ctx;
+	struct write_chain *chain = ctx;
 	int rv = 0;
 
 	(void)status;
-	if (clock_ms() < g->end_ms) {
-		rv = huffle_set_async(g->node, "d/k", "v", 1, go_on, g);
+	if (clock_ms() < chain->end_ms) {
+		rv = huffle_set_async(chain->node, "d/k", "v", 1, write_next,
+				      chain);
 	}
 	if (rv != 0) {
-		atomic_store(&g->refused, rv);
+		atomic_store(&chain->refused, rv);
 	}
-	atomic_fetch_add(&g->ended, 1);
+	atomic_fetch_add(&chain->ended, 1);
 }
 
-static void closing_ends_who_goes_on_and_on(void **state)
+static void closing_rejects_calls_from_callbacks(void **state)
 {
 	struct fixture *f = *state;
-	struct going_on g = {.node = f->node, .end_ms = clock_ms() + READY_MS};
+	struct write_chain chain = {.node = f->node,
+				    .end_ms = clock_ms() + READY_MS};
 
-	go_on(&g, 0);
-	while (atomic_load(&g.ended) < 3) {
-		assert_true(clock_ms() < g.end_ms);
+	write_next(&chain, 0);
+	while (atomic_load(&chain.ended) < 3) {
+		assert_true(clock_ms() < chain.end_ms);
 		(void)poll(NULL, 0, 1);
 	}
 	huffle_close(f->node);
 	f->node = NULL;
-	assert_int_equal(atomic_load(&g.refused), -EROFS);
+	assert_int_equal(atomic_load(&chain.refused), -EROFS);
 }
 
-static void it_is_all_there_after_closing(void **state)
+static void data_survives_reopening(void **state)
 {
 	struct fixture *f = *state;
 	char error[HUFFLE_ERROR_MAX] = "";
@@ -349,13 +362,13 @@ static void it_is_all_there_after_closing(void **state)
 	assert_value(f, "d/k", "kept");
 }
 
-static void a_node_that_has_failed_says_so(void **state)
+static void a_failed_node_returns_errors(void **state)
 {
 	struct fixture *f = *state;
 	void *value = NULL;
 	size_t len = 0;
 
-	node_damaged(f->node->node);
+	node_damaged(inner_node);
 	assert_int_equal(huffle_wait(f->node, READY_MS), -EIO);
 	assert_int_equal(huffle_wait(f->node, 0), -EIO);
 	assert_int_equal(huffle_set(f->node, "k", "v", 1), -EROFS);
@@ -363,8 +376,10 @@ static void a_node_that_has_failed_says_so(void **state)
 	assert_int_equal(huffle_get(f->node, "k", &value, &len), -ETIMEDOUT);
 }
 
-/* One that is no member yet is looked at again and again. */
-static void waiting_takes_no_longer_than_was_said(void **state)
+/*
+ * huffle_wait() polls an unjoined node, each time with the remaining timeout.
+ */
+static void wait_respects_its_timeout(void **state)
 {
 	struct fixture *f = *state;
 	char error[HUFFLE_ERROR_MAX] = "";
@@ -377,12 +392,12 @@ static void waiting_takes_no_longer_than_was_said(void **state)
 	huffle_close(f->node);
 	(void)snprintf(dir, sizeof(dir), "%s/new", f->dir);
 	assert_int_equal(huffle_open(&f->node, &config, error), 0);
-	turns.counting = true;
+	waits.counting = true;
 	assert_int_equal(huffle_wait(f->node, READY_MS), -ETIMEDOUT);
-	turns.counting = false;
-	assert_int_equal(turns.n, TURNS);
-	assert_true(turns.timeout_ms[0] <= READY_MS);
-	assert_true(turns.timeout_ms[TURNS - 1] < turns.timeout_ms[0]);
+	waits.counting = false;
+	assert_int_equal(waits.n, WAITS);
+	assert_true(waits.timeout_ms[0] <= READY_MS);
+	assert_true(waits.timeout_ms[WAITS - 1] < waits.timeout_ms[0]);
 }
 
 static void assert_refused(struct fixture *f, struct huffle_config config,
@@ -400,8 +415,8 @@ static void assert_refused(struct fixture *f, struct huffle_config config,
 	}
 }
 
-/* Nobody is let in by mistake. */
-static void what_is_not_safe_is_refused(void **state)
+/* A configuration must not open the node to the network by accident. */
+static void unsafe_configurations_are_rejected(void **state)
 {
 	struct fixture *f = *state;
 	struct huffle_config config = {.listen = "0.0.0.0:8740",
@@ -434,7 +449,7 @@ static void what_is_not_safe_is_refused(void **state)
 	assert_refused(f, config, "value_max_bytes");
 }
 
-static void quotas_are_kept(void **state)
+static void value_limit_and_disk_reserve_are_enforced(void **state)
 {
 	static const char value[1001];
 	struct fixture *f = *state;
@@ -454,14 +469,15 @@ static void quotas_are_kept(void **state)
 			 -EFBIG);
 	assert_int_equal(huffle_set(f->node, "k", value, sizeof(value) - 1), 0);
 	huffle_close(f->node);
-	config.disk_reserve_bytes = UINT64_C(1) << 62; /* Of no disk. */
+	/* Larger than any disk. */
+	config.disk_reserve_bytes = UINT64_C(1) << 62;
 	assert_int_equal(huffle_open(&f->node, &config, error), 0);
 	assert_int_equal(huffle_wait(f->node, READY_MS), 0);
 	assert_int_equal(huffle_set(f->node, "k", "v", 1), -ENOSPC);
 	assert_int_equal(huffle_delete(f->node, "k"), 0);
 }
 
-static void opening_says_what_is_wrong(void **state)
+static void open_and_membership_errors_are_specific(void **state)
 {
 	struct fixture *f = *state;
 	char error[HUFFLE_ERROR_MAX] = "";
@@ -477,10 +493,10 @@ static void opening_says_what_is_wrong(void **state)
 	assert_non_null(strstr(error, "join"));
 	config.join = "h1:1,h2:2,";
 	assert_int_equal(huffle_open(&node, &config, error), -EINVAL);
-	config.join = "h1:1,h2:2"; /* That is not what is wrong. */
+	config.join = "h1:1,h2:2"; /* Valid, so the name is the error. */
 	config.name = "a b";
 	assert_int_equal(huffle_open(&node, &config, error), -EINVAL);
-	assert_non_null(strstr(error, "blanks"));
+	assert_non_null(strstr(error, "spaces"));
 	huffle_status(f->node, &status);
 	assert_string_equal(status.state, "leader");
 	assert_string_equal(status.leader_address, f->listen);
@@ -495,21 +511,21 @@ static void opening_says_what_is_wrong(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(what_is_set_can_be_read_and_deleted),
-		TEST(parents_are_made_however_many),
+		TEST(a_key_can_be_set_read_and_deleted),
+		TEST(deeply_nested_parents_are_created),
 		TEST(keys_are_paths),
-		TEST(deleting_what_is_not_there_costs_nothing),
-		TEST(what_is_no_key_is_refused),
+		TEST(deleting_a_missing_key_writes_no_entry),
+		TEST(malformed_keys_are_rejected),
 		TEST(the_largest_value_fits),
-		TEST(limits_are_kept),
-		TEST(many_are_under_way_at_once),
-		TEST(closing_ends_who_goes_on_and_on),
-		TEST(it_is_all_there_after_closing),
-		TEST(a_node_that_has_failed_says_so),
-		TEST(waiting_takes_no_longer_than_was_said),
-		TEST(what_is_not_safe_is_refused),
-		TEST(quotas_are_kept),
-		TEST(opening_says_what_is_wrong),
+		TEST(byte_and_inode_quotas_are_enforced),
+		TEST(many_calls_can_be_in_flight),
+		TEST(closing_rejects_calls_from_callbacks),
+		TEST(data_survives_reopening),
+		TEST(a_failed_node_returns_errors),
+		TEST(wait_respects_its_timeout),
+		TEST(unsafe_configurations_are_rejected),
+		TEST(value_limit_and_disk_reserve_are_enforced),
+		TEST(open_and_membership_errors_are_specific),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,6 @@
-/* fs/mount_helper: what mount(8) says to mount.huffleraft. */
+/*
+ * Tests parsing the arguments that mount(8) passes to mount.huffleraft.
+ */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -32,18 +34,18 @@ static int parse(const char *const *words)
 
 #define PARSE(...) parse((const char *const[]){__VA_ARGS__, NULL})
 
-static void it_is_known_by_its_name(void **state)
+static void the_program_name_selects_the_helper(void **state)
 {
 	(void)state;
-	assert_true(mount_helper_is("mount.huffleraft"));
-	assert_true(mount_helper_is("/sbin/mount.huffleraft"));
-	assert_true(mount_helper_is("/sbin/mount.fuse.huffleraft"));
-	assert_false(mount_helper_is("huffleraft"));
-	assert_false(mount_helper_is("/mount.huffleraft/huffleraft"));
-	assert_false(mount_helper_is(""));
+	assert_true(mount_helper_is_invoked("mount.huffleraft"));
+	assert_true(mount_helper_is_invoked("/sbin/mount.huffleraft"));
+	assert_true(mount_helper_is_invoked("/sbin/mount.fuse.huffleraft"));
+	assert_false(mount_helper_is_invoked("huffleraft"));
+	assert_false(mount_helper_is_invoked("/mount.huffleraft/huffleraft"));
+	assert_false(mount_helper_is_invoked(""));
 }
 
-static void letters_stand_anywhere(void **state)
+static void options_may_precede_or_follow_operands(void **state)
 {
 	(void)state;
 	assert_int_equal(PARSE("kv", "/mnt", "-sfnv", "-o", "ro,a=b", "-t",
@@ -64,7 +66,7 @@ static void letters_stand_anywhere(void **state)
 	assert_string_equal(helper.directory, "-mnt");
 }
 
-static void what_it_does_not_know_is_refused(void **state)
+static void invalid_arguments_are_rejected(void **state)
 {
 	const char *words[2 * (MOUNT_HELPER_OPTIONS_MAX + 1) + 3];
 	char source[MOUNT_HELPER_SOURCE_MAX + 1];
@@ -100,22 +102,22 @@ static void what_it_does_not_know_is_refused(void **state)
 	assert_int_equal(parse(words), 0);
 }
 
-static void statuses_are_those_of_mount(void **state)
+static void exit_statuses_follow_mount(void **state)
 {
 	(void)state;
-	assert_int_equal(mount_helper_exit(ERR_EXIT_USAGE), 1);
-	assert_int_equal(mount_helper_exit(ERR_EXIT_FAILURE), 32);
-	assert_int_equal(mount_helper_exit(ERR_EXIT_IN_USE), 32);
-	assert_int_equal(mount_helper_exit(ERR_EXIT_CORRUPT), 32);
+	assert_int_equal(mount_helper_exit_status(ERR_EXIT_USAGE), 1);
+	assert_int_equal(mount_helper_exit_status(ERR_EXIT_FAILURE), 32);
+	assert_int_equal(mount_helper_exit_status(ERR_EXIT_IN_USE), 32);
+	assert_int_equal(mount_helper_exit_status(ERR_EXIT_CORRUPT), 32);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(it_is_known_by_its_name),
-		cmocka_unit_test(letters_stand_anywhere),
-		cmocka_unit_test(what_it_does_not_know_is_refused),
-		cmocka_unit_test(statuses_are_those_of_mount),
+		cmocka_unit_test(the_program_name_selects_the_helper),
+		cmocka_unit_test(options_may_precede_or_follow_operands),
+		cmocka_unit_test(invalid_arguments_are_rejected),
+		cmocka_unit_test(exit_statuses_follow_mount),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

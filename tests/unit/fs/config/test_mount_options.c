@@ -1,4 +1,6 @@
-/* fs/mount_options: what of -o goes to libfuse. */
+/*
+ * Tests the parser of -o, and which options it passes on to libfuse.
+ */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -26,7 +28,7 @@ static void assert_format(unsigned flags, const char *want)
 	assert_string_equal(text, want);
 }
 
-static void what_libfuse_knows_goes_through(void **state)
+static void supported_options_reach_libfuse(void **state)
 {
 	(void)state;
 	assert_format(0, "default_permissions");
@@ -34,7 +36,7 @@ static void what_libfuse_knows_goes_through(void **state)
 		      "default_permissions,allow_other,ro,noexec,noatime");
 }
 
-static void what_libfuse_refuses_is_left_out(void **state)
+static void other_options_do_not_reach_libfuse(void **state)
 {
 	(void)state;
 	assert_format(add(0, "defaults,relatime,strictatime,lazytime,"
@@ -53,7 +55,7 @@ static void what_libfuse_refuses_is_left_out(void **state)
 	assert_format(add(0, ","), "default_permissions");
 }
 
-static void the_last_word_wins(void **state)
+static void the_last_option_wins(void **state)
 {
 	(void)state;
 	assert_int_equal(add(0, "ro,rw"), 0);
@@ -81,12 +83,12 @@ static void contexts_may_have_commas_in_quotes(void **state)
 	assert_int_equal(options.flags, MOUNT_NO_SYMFOLLOW);
 	assert_int_equal(mount_options_add(&options, "context=\"a", "-o", &err),
 			 -EINVAL);
-	assert_string_equal(err.text, "-o: a quote is not closed");
+	assert_string_equal(err.text, "-o: missing closing quote");
 	assert_int_equal(mount_options_add(&options, "context", "-o", &err),
 			 -EINVAL);
 }
 
-static void unknown_words_are_named(void **state)
+static void errors_name_the_unknown_option(void **state)
 {
 	static const char *const texts[] = {"ro,sticky,rw", "sticky", ",sticky",
 					    "sticky,"};
@@ -105,13 +107,15 @@ static void unknown_words_are_named(void **state)
 				    "-o: unknown mount option 'sticky'");
 		assert_int_equal(options.flags, MOUNT_NO_EXEC);
 	}
-	/* Not even as the beginning of a known one, or with a value. */
+	/*
+	 * A prefix of a known option, or a flag with a value, is unknown too.
+	 */
 	assert_int_equal(mount_options_add(&options, "r", "-o", NULL), -EINVAL);
 	assert_int_equal(mount_options_add(&options, "ro=1", "-o", NULL),
 			 -EINVAL);
 }
 
-static void seconds_are_a_number(void **state)
+static void cache_takes_whole_seconds(void **state)
 {
 	static const char *const wrong[] = {
 		"cache",      "cache=",    "cache=-1",
@@ -139,9 +143,9 @@ static void seconds_are_a_number(void **state)
 	assert_int_equal(options.cache_s, 0);
 }
 
-/* Knows ours=VALUE. */
-static int our_word(void *ctx, const char *name, const char *value,
-		    const char *origin)
+/* An unknown_cb that accepts "ours" without a value. */
+static int handle_ours(void *ctx, const char *name, const char *value,
+		       const char *origin)
 {
 	(void)origin;
 	if (strcmp(name, "ours") != 0) {
@@ -151,15 +155,16 @@ static int our_word(void *ctx, const char *name, const char *value,
 	return value == NULL ? 0 : -EINVAL;
 }
 
-static void somebody_else_may_know_a_word(void **state)
+static void unknown_options_go_to_the_callback(void **state)
 {
-	const char *told = NULL;
-	struct mount_options options = {.word_cb = our_word, .ctx = &told};
+	const char *seen = NULL;
+	struct mount_options options = {.unknown_cb = handle_ours,
+					.ctx = &seen};
 	struct err err;
 
 	(void)state;
 	assert_int_equal(mount_options_add(&options, "ro,ours", "-o", &err), 0);
-	assert_string_equal(told, "");
+	assert_string_equal(seen, "");
 	assert_int_equal(mount_options_add(&options, "ours=1", "-o", &err),
 			 -EINVAL);
 	assert_int_equal(mount_options_add(&options, "their=1", "-o", &err),
@@ -174,13 +179,13 @@ static void somebody_else_may_know_a_word(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(what_libfuse_knows_goes_through),
-		cmocka_unit_test(what_libfuse_refuses_is_left_out),
-		cmocka_unit_test(the_last_word_wins),
+		cmocka_unit_test(supported_options_reach_libfuse),
+		cmocka_unit_test(other_options_do_not_reach_libfuse),
+		cmocka_unit_test(the_last_option_wins),
 		cmocka_unit_test(contexts_may_have_commas_in_quotes),
-		cmocka_unit_test(unknown_words_are_named),
-		cmocka_unit_test(seconds_are_a_number),
-		cmocka_unit_test(somebody_else_may_know_a_word),
+		cmocka_unit_test(errors_name_the_unknown_option),
+		cmocka_unit_test(cache_takes_whole_seconds),
+		cmocka_unit_test(unknown_options_go_to_the_callback),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

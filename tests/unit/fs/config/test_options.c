@@ -1,6 +1,6 @@
 /*
- * fs/options and fs/definition: four sources, one structure, and a text for
- * every slip.
+ * Tests options_parse(): the precedence of defaults, file, environment and
+ * command line, and the message for each kind of invalid input.
  */
 #include <errno.h>
 #include <setjmp.h>
@@ -62,7 +62,9 @@ static int tear_down(void **state)
 	return 0;
 }
 
-/* The words of a command line after "huffleraft", up to NULL. */
+/*
+ * Parses a command line. `words` follows the program name and ends with NULL.
+ */
 static int parse(struct fixture *f, const char *const *words)
 {
 	char *argv[ARGUMENTS_MAX + 2] = {(char *)"huffleraft"};
@@ -78,7 +80,7 @@ static int parse(struct fixture *f, const char *const *words)
 
 #define PARSE(f, ...) parse(f, (const char *const[]){__VA_ARGS__, NULL})
 
-#define ASSERT_REFUSED(f, want, ...)                                           \
+#define ASSERT_REJECTED(f, want, ...)                                          \
 	do {                                                                   \
 		assert_int_equal(PARSE(f, __VA_ARGS__), -EINVAL);              \
 		assert_string_equal((f)->err.text, want);                      \
@@ -107,7 +109,7 @@ static bool is_read_only(const struct options *o)
 	return (o->mount_flags & MOUNT_READ_ONLY) != 0;
 }
 
-static void defaults_are_those_of_the_manual(void **state)
+static void defaults_match_the_manual(void **state)
 {
 	struct fixture *f = *state;
 	const struct options *o = &f->options;
@@ -130,7 +132,7 @@ static void defaults_are_those_of_the_manual(void **state)
 		     is_read_only(o));
 }
 
-static void the_name_is_the_host_name(void **state)
+static void name_defaults_to_the_host_name(void **state)
 {
 	struct fixture *f = *state;
 	char host[256] = "";
@@ -139,11 +141,11 @@ static void the_name_is_the_host_name(void **state)
 	if (PARSE(f, "m") == 0) {
 		assert_string_equal(f->options.name, host);
 	} else { /* This machine's name cannot be used. */
-		assert_non_null(strstr(f->err.text, "--name: needed"));
+		assert_non_null(strstr(f->err.text, "--name: required"));
 	}
 }
 
-static void values_follow_or_are_joined(void **state)
+static void values_follow_a_space_or_an_equals_sign(void **state)
 {
 	struct fixture *f = *state;
 	const struct options *o = &f->options;
@@ -181,22 +183,23 @@ static void the_command_line_is_checked(void **state)
 	struct fixture *f = *state;
 	char path[2 * OPTIONS_PATH_MAX];
 
-	ASSERT_REFUSED(f, "MOUNTPOINT is missing", "--bootstrap");
-	ASSERT_REFUSED(f, "one MOUNTPOINT is expected: what is 'b'?", "m", "b");
-	ASSERT_REFUSED(f, "unknown or ambiguous option '--bogus'", "--bogus",
-		       "m");
-	ASSERT_REFUSED(f, "unknown option '-x'", "-x", "m");
-	ASSERT_REFUSED(f, "--data-dir: the value is missing", "m",
-		       "--data-dir");
-	ASSERT_REFUSED(f, "--options: the value is missing", "m", "-o");
-	ASSERT_REFUSED(f, "--help: takes no value", "--help=me");
-	ASSERT_REFUSED(f, "--name: the value is empty", "--name=", "m");
-	ASSERT_REFUSED(f, "mount point 'none': No such file or directory",
-		       "--name=n", "none");
-	ASSERT_REFUSED(f, "mount point '/dev/null': Not a directory",
-		       "--name=n", "/dev/null");
-	ASSERT_REFUSED(f, "--options: unknown mount option 'sticky'",
-		       "-oro,sticky", "m");
+	ASSERT_REJECTED(f, "MOUNTPOINT is missing", "--bootstrap");
+	ASSERT_REJECTED(f, "unexpected argument 'b' after MOUNTPOINT", "m",
+			"b");
+	ASSERT_REJECTED(f, "unknown or ambiguous option '--bogus'", "--bogus",
+			"m");
+	ASSERT_REJECTED(f, "unknown option '-x'", "-x", "m");
+	ASSERT_REJECTED(f, "--data-dir: the value is missing", "m",
+			"--data-dir");
+	ASSERT_REJECTED(f, "--options: the value is missing", "m", "-o");
+	ASSERT_REJECTED(f, "--help: takes no value", "--help=me");
+	ASSERT_REJECTED(f, "--name: the value is empty", "--name=", "m");
+	ASSERT_REJECTED(f, "mount point 'none': No such file or directory",
+			"--name=n", "none");
+	ASSERT_REJECTED(f, "mount point '/dev/null': Not a directory",
+			"--name=n", "/dev/null");
+	ASSERT_REJECTED(f, "--options: unknown mount option 'sticky'",
+			"-oro,sticky", "m");
 	assert_int_equal(PARSE(f, "--name=n", "--", ".//m//"), 0);
 	assert_string_equal(f->options.mountpoint, in_dir(f, "m"));
 	memset(path, 'm', sizeof(path) - 1);
@@ -210,71 +213,72 @@ static void values_are_checked(void **state)
 	struct fixture *f = *state;
 	char name[NODE_NAME_MAX + 1];
 
-	ASSERT_REFUSED(f,
-		       "--request-timeout: '10' is not a duration with its "
-		       "unit, such as 100ms, 3s or 1m30s",
-		       "--request-timeout=10", "m");
-	ASSERT_REFUSED(f,
-		       "--request-timeout: '2h' is out of range (100ms to "
-		       "10m)",
-		       "--request-timeout=2h", "m");
-	ASSERT_REFUSED(f,
-		       "--listen: '8740' is not HOST:PORT, such as "
-		       "10.0.0.5:8740 or [::1]:8740",
-		       "--listen", "8740", "m");
-	ASSERT_REFUSED(f,
-		       "--log-level: 'loud' is not one of error, warning, "
-		       "info and debug",
-		       "--log-level=loud", "m");
-	ASSERT_REFUSED(f, "--max-value-bytes: '0' is out of range (1 to 1TiB)",
-		       "--max-value-bytes=0", "m");
-	ASSERT_REFUSED(f,
-		       "--max-inodes: 'many' is not a number such as 50000, "
-		       "64K or 1M",
-		       "--max-inodes=many", "m");
-	ASSERT_REFUSED(f, "--max-inodes: '2G' is out of range (0 to 1G)",
-		       "--max-inodes=2G", "m");
+	ASSERT_REJECTED(f,
+			"--request-timeout: '10' is not a duration with a "
+			"unit, such as 100ms, 3s or 1m30s",
+			"--request-timeout=10", "m");
+	ASSERT_REJECTED(f,
+			"--request-timeout: '2h' is out of range (100ms to "
+			"10m)",
+			"--request-timeout=2h", "m");
+	ASSERT_REJECTED(f,
+			"--listen: '8740' is not HOST:PORT, such as "
+			"10.0.0.5:8740 or [::1]:8740",
+			"--listen", "8740", "m");
+	ASSERT_REJECTED(f,
+			"--log-level: 'loud' is not error, warning, info or "
+			"debug",
+			"--log-level=loud", "m");
+	ASSERT_REJECTED(f, "--max-value-bytes: '0' is out of range (1 to 1TiB)",
+			"--max-value-bytes=0", "m");
+	ASSERT_REJECTED(f,
+			"--max-inodes: 'many' is not a number such as 50000, "
+			"64K or 1M",
+			"--max-inodes=many", "m");
+	ASSERT_REJECTED(f, "--max-inodes: '2G' is out of range (0 to 1G)",
+			"--max-inodes=2G", "m");
 	assert_int_equal(PARSE(f, "--name=n1", "--max-inodes=50000",
 			       "--quota-bytes=0", "m"),
 			 0);
 	assert_int_equal(f->options.inodes_max, 50000);
 	assert_int_equal(f->options.quota_bytes, 0);
-	ASSERT_REFUSED(f, "--bootstrap: 'maybe' is not true or false",
-		       "--bootstrap=maybe", "m");
+	ASSERT_REJECTED(f, "--bootstrap: 'maybe' is not true or false",
+			"--bootstrap=maybe", "m");
 	memset(name, 'n', sizeof(name) - 1);
 	name[sizeof(name) - 1] = '\0';
-	ASSERT_REFUSED(f, "--name: the value is too long", "--name", name, "m");
+	ASSERT_REJECTED(f, "--name: the value is too long", "--name", name,
+			"m");
 }
 
-static void values_must_fit_together(void **state)
+static void conflicting_values_are_rejected(void **state)
 {
 	struct fixture *f = *state;
 
-	ASSERT_REFUSED(f,
-		       "--election-timeout: 299ms is less than three times "
-		       "the --heartbeat-interval of 100ms",
-		       "--name=n", "--election-timeout=299", "m");
+	ASSERT_REJECTED(f,
+			"--election-timeout: 299ms is less than three times "
+			"the --heartbeat-interval of 100ms",
+			"--name=n", "--election-timeout=299", "m");
 	assert_int_equal(PARSE(f, "--name=n", "--election-timeout=300", "m"),
 			 0);
-	ASSERT_REFUSED(f,
-		       "--request-timeout: 900ms is less than the "
-		       "--election-timeout of 1000ms",
-		       "--name=n", "--request-timeout=900ms", "m");
-	ASSERT_REFUSED(f,
-		       "--advertise: '0.0.0.0:1' is no address that another "
-		       "machine could reach this one at",
-		       "--name=n", "--listen=0.0.0.0:1", "m");
+	ASSERT_REJECTED(f,
+			"--request-timeout: 900ms is less than the "
+			"--election-timeout of 1000ms",
+			"--name=n", "--request-timeout=900ms", "m");
+	ASSERT_REJECTED(f,
+			"--advertise: '0.0.0.0:1' is a wildcard address; give "
+			"an address at which other nodes can reach this one",
+			"--name=n", "--listen=0.0.0.0:1", "m");
 	assert_int_equal(PARSE(f, "--name=n", "--listen=0.0.0.0:1",
 			       "--advertise=n:1", "--insecure", "m"),
 			 0);
-	ASSERT_REFUSED(f,
-		       "--listen: '10.0.0.5:8740' is reached from other "
-		       "machines: give --cluster-token-file, or --insecure",
-		       "--name=n", "--listen=10.0.0.5:8740", "m");
-	ASSERT_REFUSED(f,
-		       "--join: 'a:1,b' is not addresses such as "
-		       "10.0.0.5:8740,10.0.0.6:8740",
-		       "--name=n", "--join=a:1,b", "m");
+	ASSERT_REJECTED(f,
+			"--listen: '10.0.0.5:8740' is reachable from other "
+			"machines; use --cluster-token-file or --insecure",
+			"--name=n", "--listen=10.0.0.5:8740", "m");
+	ASSERT_REJECTED(f,
+			"--join: 'a:1,b' is not an address list such as "
+			"10.0.0.5:8740,10.0.0.6:8740",
+			"--name=n", "--join=a:1,b", "m");
 	assert_int_equal(PARSE(f, "--name=n", "--join=a:1,[::1]:2",
 			       "--listen=localhost:3",
 			       "--cluster-token-file=/t", "m"),
@@ -283,24 +287,24 @@ static void values_must_fit_together(void **state)
 	assert_string_equal(f->options.token_file, "/t");
 }
 
-static void places_must_be_apart(void **state)
+static void nested_paths_are_rejected(void **state)
 {
 	struct fixture *f = *state;
 
-	ASSERT_REFUSED(f, "--data-dir: must not be in the mount point",
-		       "--name=n", "--data-dir=m/d", "m");
-	ASSERT_REFUSED(f, "--data-dir: must not be in the mount point",
-		       "--name=n", "--data-dir=m", "m");
-	ASSERT_REFUSED(f, "--data-dir: must not have the mount point in it",
-		       "--name=n", "--data-dir=.", "m");
-	ASSERT_REFUSED(f,
-		       "--log-file: must be neither in the mount point nor "
-		       "in the data directory",
-		       "--name=n", "--data-dir=d", "--log-file=d/log", "m");
+	ASSERT_REJECTED(f, "--data-dir: must not be inside the mount point",
+			"--name=n", "--data-dir=m/d", "m");
+	ASSERT_REJECTED(f, "--data-dir: must not be inside the mount point",
+			"--name=n", "--data-dir=m", "m");
+	ASSERT_REJECTED(f, "--data-dir: must not contain the mount point",
+			"--name=n", "--data-dir=.", "m");
+	ASSERT_REJECTED(f,
+			"--log-file: must not be inside the mount point or "
+			"the data directory",
+			"--name=n", "--data-dir=d", "--log-file=d/log", "m");
 	assert_int_equal(PARSE(f, "--name=n", "--data-dir=md", "m"), 0);
 }
 
-static void each_source_beats_the_one_before(void **state)
+static void later_sources_override_earlier_ones(void **state)
 {
 	struct fixture *f = *state;
 
@@ -325,7 +329,7 @@ static void each_source_beats_the_one_before(void **state)
 	assert_string_equal(f->options.data_dir, "/var/lib/huffleraft/default");
 }
 
-static void mount_options_of_all_sources_add_up(void **state)
+static void mount_options_accumulate_across_sources(void **state)
 {
 	struct fixture *f = *state;
 
@@ -340,7 +344,7 @@ static void mount_options_of_all_sources_add_up(void **state)
 		strstr(f->options.mount_options, "default_permissions"));
 }
 
-static void seconds_of_cache_are_none_by_default(void **state)
+static void caching_is_off_by_default(void **state)
 {
 	struct fixture *f = *state;
 
@@ -352,15 +356,15 @@ static void seconds_of_cache_are_none_by_default(void **state)
 	assert_int_equal(
 		PARSE(f, "--name=n", "--config=c", "-o", "cache=0", "m"), 0);
 	assert_int_equal(f->options.cache_s, 0);
-	ASSERT_REFUSED(f,
-		       "--options: cache: '1.5' is not a number of seconds, "
-		       "0 to 3600",
-		       "--name=n", "-o", "cache=1.5", "m");
-	/* libfuse hears nothing of it. */
+	ASSERT_REJECTED(f,
+			"--options: cache: '1.5' is not a number of seconds, "
+			"0 to 3600",
+			"--name=n", "-o", "cache=1.5", "m");
+	/* The option is not passed to libfuse. */
 	assert_null(strstr(f->options.mount_options, "cache"));
 }
 
-static void options_stand_among_mount_options(void **state)
+static void daemon_options_work_as_mount_options(void **state)
 {
 	struct fixture *f = *state;
 	const struct options *o = &f->options;
@@ -377,28 +381,28 @@ static void options_stand_among_mount_options(void **state)
 	assert_int_equal(o->request_timeout_ms, 3000);
 	assert_string_equal(o->join, "a:1,[::1]:2");
 	assert_non_null(strstr(o->mount_options, ",noexec"));
-	/* In the order of the command line. */
+	/* Options apply in command-line order. */
 	assert_int_equal(PARSE(f, "-o", "name=a,join=a:1", "--name=b", "-o",
 			       "join=b:2", "m"),
 			 0);
 	assert_string_equal(o->name, "b");
 	assert_string_equal(o->join, "b:2");
 
-	ASSERT_REFUSED(f,
-		       "--options: listen: '1' is not HOST:PORT, such as "
-		       "10.0.0.5:8740 or [::1]:8740",
-		       "-o", "listen=1", "m");
-	ASSERT_REFUSED(f, "--options: name: the value is missing", "-o", "name",
-		       "m");
-	ASSERT_REFUSED(f, "--options: unknown mount option 'foreground'", "-o",
-		       "foreground", "m");
-	ASSERT_REFUSED(f, "--options: unknown mount option 'options=ro'", "-o",
-		       "options=ro", "m");
-	ASSERT_REFUSED(f, "--options: unknown mount option 'help'", "-o",
-		       "help", "m");
+	ASSERT_REJECTED(f,
+			"--options: listen: '1' is not HOST:PORT, such as "
+			"10.0.0.5:8740 or [::1]:8740",
+			"-o", "listen=1", "m");
+	ASSERT_REJECTED(f, "--options: name: the value is missing", "-o",
+			"name", "m");
+	ASSERT_REJECTED(f, "--options: unknown mount option 'foreground'", "-o",
+			"foreground", "m");
+	ASSERT_REJECTED(f, "--options: unknown mount option 'options=ro'", "-o",
+			"options=ro", "m");
+	ASSERT_REJECTED(f, "--options: unknown mount option 'help'", "-o",
+			"help", "m");
 }
 
-static void the_file_may_be_named_there(void **state)
+static void a_mount_option_can_name_the_config_file(void **state)
 {
 	struct fixture *f = *state;
 
@@ -408,16 +412,16 @@ static void the_file_may_be_named_there(void **state)
 	assert_string_equal(f->options.config, in_dir(f, "c"));
 	assert_int_equal(PARSE(f, "-o", "config=c,name=n", "m"), 0);
 	assert_string_equal(f->options.name, "n");
-	ASSERT_REFUSED(f, "--options: conf: the value is missing", "-o", "conf",
-		       "m");
-	/* But not in a file. */
+	ASSERT_REJECTED(f, "--options: conf: the value is missing", "-o",
+			"conf", "m");
+	/* A configuration file cannot name another. */
 	write_file("c2", "options = conf=c\n");
 	assert_int_equal(PARSE(f, "--config=c2", "m"), -EINVAL);
 	assert_non_null(strstr(f->err.text, "unknown mount option 'conf=c'"));
 }
 
-/* The same with mount(8) in front. */
-static int mount_it(struct fixture *f, const char *const *words)
+/* Like parse(), but as mount(8) calls the program. */
+static int parse_as_helper(struct fixture *f, const char *const *words)
 {
 	char *argv[ARGUMENTS_MAX + 2] = {(char *)"/sbin/mount.huffleraft"};
 	int argc = 1;
@@ -430,41 +434,48 @@ static int mount_it(struct fixture *f, const char *const *words)
 	return options_parse(&f->options, argc, argv, &f->err);
 }
 
-#define MOUNT_IT(f, ...) mount_it(f, (const char *const[]){__VA_ARGS__, NULL})
+#define PARSE_AS_HELPER(f, ...)                                                \
+	parse_as_helper(f, (const char *const[]){__VA_ARGS__, NULL})
 
-static void mount_says_it_in_its_own_way(void **state)
+static void mount_helper_arguments_are_accepted(void **state)
 {
 	struct fixture *f = *state;
 	const struct options *o = &f->options;
 
 	write_file("c", "name = from-c\nforeground = true\n");
-	assert_int_equal(MOUNT_IT(f, "kv", "m", "-v", "-o",
-				  "rw,_netdev,x-a.b=c,conf=c,data-dir=d"),
-			 0);
+	assert_int_equal(
+		PARSE_AS_HELPER(f, "kv", "m", "-v", "-o",
+				"rw,_netdev,x-a.b=c,conf=c,data-dir=d"),
+		0);
 	assert_string_equal(o->source, "kv");
 	assert_string_equal(o->mountpoint, in_dir(f, "m"));
 	assert_string_equal(o->name, "from-c");
 	assert_string_equal(o->data_dir, in_dir(f, "d"));
-	assert_false(o->foreground); /* It waits for the command to end. */
+	/* mount(8) waits for the helper to exit. */
+	assert_false(o->foreground);
 	assert_true(o->verbose && !o->fake);
-	assert_int_equal(MOUNT_IT(f, "-f", "kv", "m", "-o", "name=n"), 0);
+	assert_int_equal(PARSE_AS_HELPER(f, "-f", "kv", "m", "-o", "name=n"),
+			 0);
 	assert_true(o->fake && !o->verbose);
-	/* Of others, a mount is called as the node is. */
+	/* Without mount(8), the source is the node's name. */
 	assert_int_equal(PARSE(f, "--name=n1", "m"), 0);
 	assert_string_equal(o->source, "n1");
 
-	assert_int_equal(MOUNT_IT(f, "kv", "m", "-o", "name=n,sticky,a=b"),
-			 -EINVAL);
+	assert_int_equal(
+		PARSE_AS_HELPER(f, "kv", "m", "-o", "name=n,sticky,a=b"),
+		-EINVAL);
 	assert_string_equal(f->err.text,
 			    "--options: unknown mount option 'sticky'");
-	assert_int_equal(
-		MOUNT_IT(f, "kv", "m", "-s", "-o", "name=n,sticky,a=b,ro"), 0);
+	assert_int_equal(PARSE_AS_HELPER(f, "kv", "m", "-s", "-o",
+					 "name=n,sticky,a=b,ro"),
+			 0);
 	assert_true(is_read_only(o));
-	/* What is wrong stays so. */
-	assert_int_equal(
-		MOUNT_IT(f, "kv", "m", "-s", "-o", "name=n,request-timeout=5"),
-		-EINVAL);
-	assert_int_equal(MOUNT_IT(f, "kv", "none", "-o", "name=n"), -EINVAL);
+	/* -s does not excuse an invalid value of a known option. */
+	assert_int_equal(PARSE_AS_HELPER(f, "kv", "m", "-s", "-o",
+					 "name=n,request-timeout=5"),
+			 -EINVAL);
+	assert_int_equal(PARSE_AS_HELPER(f, "kv", "none", "-o", "name=n"),
+			 -EINVAL);
 }
 
 static void unknown_variables_are_refused(void **state)
@@ -472,19 +483,19 @@ static void unknown_variables_are_refused(void **state)
 	struct fixture *f = *state;
 
 	assert_int_equal(setenv("HUFFLERAFT_TYPO", "1", 1), 0);
-	ASSERT_REFUSED(f, "unknown environment variable 'HUFFLERAFT_TYPO'",
-		       "m");
+	ASSERT_REJECTED(f, "unknown environment variable 'HUFFLERAFT_TYPO'",
+			"m");
 	assert_int_equal(unsetenv("HUFFLERAFT_TYPO"), 0);
 	assert_int_equal(setenv("HUFFLERAFT_HELP", "1", 1), 0);
-	ASSERT_REFUSED(f, "unknown environment variable 'HUFFLERAFT_HELP'",
-		       "m");
+	ASSERT_REJECTED(f, "unknown environment variable 'HUFFLERAFT_HELP'",
+			"m");
 	assert_int_equal(unsetenv("HUFFLERAFT_HELP"), 0);
 	assert_int_equal(setenv("HUFFLERAFT_DATA_DIR", "", 1), 0);
-	ASSERT_REFUSED(f, "HUFFLERAFT_DATA_DIR: the value is empty", "m");
+	ASSERT_REJECTED(f, "HUFFLERAFT_DATA_DIR: the value is empty", "m");
 }
 
-/* In a pod, when there is a service of this name; see the manual. */
-static void variables_of_kubernetes_are_no_options(void **state)
+/* Kubernetes sets these in a pod if a service is named huffleraft. */
+static void kubernetes_service_variables_are_ignored(void **state)
 {
 	static const char *const variables[][2] = {
 		{"HUFFLERAFT_SERVICE_HOST", "10.0.0.1"},
@@ -506,14 +517,14 @@ static void variables_of_kubernetes_are_no_options(void **state)
 	for (size_t i = 0; i < ARRAY_SIZE(variables); i++) {
 		assert_int_equal(unsetenv(variables[i][0]), 0);
 	}
-	/* That one is somebody's. */
+	/* This value is not a URL, so the variable is a user's mistake. */
 	assert_int_equal(setenv("HUFFLERAFT_PORT", "8740", 1), 0);
-	ASSERT_REFUSED(f, "unknown environment variable 'HUFFLERAFT_PORT'",
-		       "--name=n", "m");
+	ASSERT_REJECTED(f, "unknown environment variable 'HUFFLERAFT_PORT'",
+			"--name=n", "m");
 	assert_int_equal(unsetenv("HUFFLERAFT_PORT"), 0);
 }
 
-static void help_works_whatever_is_wrong(void **state)
+static void help_works_despite_other_errors(void **state)
 {
 	struct fixture *f = *state;
 
@@ -524,7 +535,7 @@ static void help_works_whatever_is_wrong(void **state)
 	assert_true(f->options.show_version);
 }
 
-static void files_may_be_written_freely(void **state)
+static void files_may_have_comments_and_white_space(void **state)
 {
 	struct fixture *f = *state;
 
@@ -555,56 +566,57 @@ static void values_in_a_file_may_be_quoted(void **state)
 	assert_true(f->options.bootstrap);
 }
 
-static void assert_file_refused(struct fixture *f, const char *text,
-				const char *why)
+static void assert_file_rejected(struct fixture *f, const char *text,
+				 const char *why)
 {
 	char want[TEMPDIR_MAX + 256];
 
 	write_file("c", text);
 	(void)snprintf(want, sizeof(want), "%s%s", in_dir(f, "c"), why);
-	ASSERT_REFUSED(f, want, "--config=c", "--name=n", "m");
+	ASSERT_REJECTED(f, want, "--config=c", "--name=n", "m");
 }
 
-static void files_are_checked_by_line(void **state)
+static void file_errors_name_the_line(void **state)
 {
 	struct fixture *f = *state;
 
-	assert_file_refused(f, "name=n\n\ntypo = 1\nname=x\n",
-			    ":3: typo: unknown key");
-	assert_file_refused(f, "config = x\n", ":1: config: unknown key");
-	assert_file_refused(f, "help = true\n", ":1: help: unknown key");
-	assert_file_refused(f, "name=a\nname=b\n", ":2: name: given twice");
-	assert_file_refused(f, "name=a\n  name=b\n", ":2: name: given twice");
-	assert_file_refused(f, "#\nbootstrap\n",
-			    ":2: not of the form 'key = value'");
-	assert_file_refused(f, "[node]\nname=a\n",
-			    ":1: there are no [sections]");
-	assert_file_refused(f, "\nname =\n", ":2: name: the value is empty");
-	assert_file_refused(f, "name = # a\n", ":1: name: the value is empty");
-	assert_file_refused(f, "name = ''\n", ":1: name: the value is empty");
-	assert_file_refused(f, "\ndata-dir = \"a ; b\n",
-			    ":2: data-dir: a quote is not closed");
-	assert_file_refused(f, "data-dir = 'a' b\n",
-			    ":1: data-dir: something follows the quotes");
-	assert_file_refused(f, "options = a\n",
-			    ":1: options: unknown mount option 'a'");
-	assert_file_refused(f, "name=a\nbootstrap\n\n\ninsecure=1\n#\n",
-			    ":2: not of the form 'key = value'");
-	assert_file_refused(f, "#\r\n#\r#\nlisten a:1\n",
-			    ":4: not of the form 'key = value'");
-	assert_file_refused(f, "data-dir == /srv\n",
-			    ":1: not of the form 'key = value'");
-	assert_file_refused(f, "\xef\xbb\xbf[node]\nname=a\n",
-			    ":1: there are no [sections]");
-	assert_file_refused(f, "join = ,\n",
-			    ":1: join: ',' is not addresses such as "
-			    "10.0.0.5:8740,10.0.0.6:8740");
-	assert_file_refused(
+	assert_file_rejected(f, "name=n\n\ntypo = 1\nname=x\n",
+			     ":3: typo: unknown key");
+	assert_file_rejected(f, "config = x\n", ":1: config: unknown key");
+	assert_file_rejected(f, "help = true\n", ":1: help: unknown key");
+	assert_file_rejected(f, "name=a\nname=b\n", ":2: name: duplicate key");
+	assert_file_rejected(f, "name=a\n  name=b\n",
+			     ":2: name: duplicate key");
+	assert_file_rejected(f, "#\nbootstrap\n", ":2: expected 'key = value'");
+	assert_file_rejected(f, "[node]\nname=a\n",
+			     ":1: [sections] are not supported");
+	assert_file_rejected(f, "\nname =\n", ":2: name: the value is empty");
+	assert_file_rejected(f, "name = # a\n", ":1: name: the value is empty");
+	assert_file_rejected(f, "name = ''\n", ":1: name: the value is empty");
+	assert_file_rejected(f, "\ndata-dir = \"a ; b\n",
+			     ":2: data-dir: missing closing quote");
+	assert_file_rejected(
+		f, "data-dir = 'a' b\n",
+		":1: data-dir: unexpected text after the closing quote");
+	assert_file_rejected(f, "options = a\n",
+			     ":1: options: unknown mount option 'a'");
+	assert_file_rejected(f, "name=a\nbootstrap\n\n\ninsecure=1\n#\n",
+			     ":2: expected 'key = value'");
+	assert_file_rejected(f, "#\r\n#\r#\nlisten a:1\n",
+			     ":4: expected 'key = value'");
+	assert_file_rejected(f, "data-dir == /srv\n",
+			     ":1: expected 'key = value'");
+	assert_file_rejected(f, "\xef\xbb\xbf[node]\nname=a\n",
+			     ":1: [sections] are not supported");
+	assert_file_rejected(f, "join = ,\n",
+			     ":1: join: ',' is not an address list such as "
+			     "10.0.0.5:8740,10.0.0.6:8740");
+	assert_file_rejected(
 		f, "quota-bytes = 2GB\n",
 		":1: quota-bytes: '2GB' is not a size such as 64MiB or "
 		"1.5G (MB and GB are ambiguous)");
-	ASSERT_REFUSED(f, "/dev/zero: larger than 1 MiB", "--config=/dev/zero",
-		       "m");
+	ASSERT_REJECTED(f, "/dev/zero: larger than 1 MiB", "--config=/dev/zero",
+			"m");
 }
 
 static void unambiguous_spellings_are_accepted(void **state)
@@ -669,20 +681,20 @@ static void utf16_needs_its_byte_order_mark(void **state)
 	assert_non_null(strstr(f->err.text, ": not a text"));
 }
 
-static void a_file_that_was_named_must_be_there(void **state)
+static void an_explicit_config_file_must_be_readable(void **state)
 {
 	struct fixture *f = *state;
 	char want[TEMPDIR_MAX + 256];
 
 	(void)snprintf(want, sizeof(want), "%s: No such file or directory",
 		       in_dir(f, "none"));
-	ASSERT_REFUSED(f, want, "--config=none", "m");
+	ASSERT_REJECTED(f, want, "--config=none", "m");
 	(void)snprintf(want, sizeof(want), "%s: cannot be read",
 		       in_dir(f, "m"));
-	ASSERT_REFUSED(f, want, "--config=m", "m");
+	ASSERT_REJECTED(f, want, "--config=m", "m");
 }
 
-static void a_refusal_leaves_the_result_alone(void **state)
+static void an_error_leaves_the_result_unchanged(void **state)
 {
 	struct fixture *f = *state;
 
@@ -696,31 +708,31 @@ static void a_refusal_leaves_the_result_alone(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(defaults_are_those_of_the_manual),
-		TEST(the_name_is_the_host_name),
-		TEST(values_follow_or_are_joined),
+		TEST(defaults_match_the_manual),
+		TEST(name_defaults_to_the_host_name),
+		TEST(values_follow_a_space_or_an_equals_sign),
 		TEST(debug_implies_foreground_and_its_level),
 		TEST(the_command_line_is_checked),
 		TEST(values_are_checked),
-		TEST(values_must_fit_together),
-		TEST(places_must_be_apart),
-		TEST(each_source_beats_the_one_before),
-		TEST(mount_options_of_all_sources_add_up),
-		TEST(seconds_of_cache_are_none_by_default),
-		TEST(options_stand_among_mount_options),
-		TEST(the_file_may_be_named_there),
-		TEST(mount_says_it_in_its_own_way),
+		TEST(conflicting_values_are_rejected),
+		TEST(nested_paths_are_rejected),
+		TEST(later_sources_override_earlier_ones),
+		TEST(mount_options_accumulate_across_sources),
+		TEST(caching_is_off_by_default),
+		TEST(daemon_options_work_as_mount_options),
+		TEST(a_mount_option_can_name_the_config_file),
+		TEST(mount_helper_arguments_are_accepted),
 		TEST(unknown_variables_are_refused),
-		TEST(variables_of_kubernetes_are_no_options),
-		TEST(help_works_whatever_is_wrong),
-		TEST(files_may_be_written_freely),
+		TEST(kubernetes_service_variables_are_ignored),
+		TEST(help_works_despite_other_errors),
+		TEST(files_may_have_comments_and_white_space),
 		TEST(values_in_a_file_may_be_quoted),
-		TEST(files_are_checked_by_line),
+		TEST(file_errors_name_the_line),
 		TEST(unambiguous_spellings_are_accepted),
 		TEST(lines_may_be_long),
 		TEST(utf16_needs_its_byte_order_mark),
-		TEST(a_file_that_was_named_must_be_there),
-		TEST(a_refusal_leaves_the_result_alone),
+		TEST(an_explicit_config_file_must_be_readable),
+		TEST(an_error_leaves_the_result_unchanged),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,7 @@
-/* fs/value: what is a duration, a size, an address, and what is not. */
+/*
+ * Tests the parsers of option values with valid and invalid durations, sizes,
+ * names, addresses and paths.
+ */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -19,7 +22,7 @@ static uint64_t duration(const char *text)
 {
 	uint64_t ms = 0;
 
-	assert_int_equal(value_duration(text, false, &ms), 0);
+	assert_int_equal(parse_duration(text, false, &ms), 0);
 	return ms;
 }
 
@@ -27,7 +30,7 @@ static uint64_t size_of(const char *text)
 {
 	uint64_t bytes = 0;
 
-	assert_int_equal(value_size(text, &bytes), 0);
+	assert_int_equal(parse_size(text, &bytes), 0);
 	return bytes;
 }
 
@@ -50,13 +53,13 @@ static void a_number_alone_is_a_duration_only_if_allowed(void **state)
 	uint64_t ms = 7;
 
 	(void)state;
-	assert_int_equal(value_duration("250", true, &ms), 0);
+	assert_int_equal(parse_duration("250", true, &ms), 0);
 	assert_int_equal(ms, 250);
-	assert_int_equal(value_duration("300", false, &ms), -EINVAL);
+	assert_int_equal(parse_duration("300", false, &ms), -EINVAL);
 	assert_int_equal(ms, 250);
 }
 
-static void other_things_are_no_durations(void **state)
+static void invalid_durations_are_rejected(void **state)
 {
 	static const char *const texts[] = {
 		"",     "s",   "-1s",    "+1s",     " 1s",
@@ -68,11 +71,11 @@ static void other_things_are_no_durations(void **state)
 
 	(void)state;
 	for (i = 0; i < ARRAY_SIZE(texts); i++) {
-		assert_int_equal(value_duration(texts[i], true, &ms), -EINVAL);
+		assert_int_equal(parse_duration(texts[i], true, &ms), -EINVAL);
 	}
-	assert_int_equal(value_duration("99999999999999999999s", true, &ms),
+	assert_int_equal(parse_duration("99999999999999999999s", true, &ms),
 			 -ERANGE);
-	assert_int_equal(value_duration("18446744073709551615d", true, &ms),
+	assert_int_equal(parse_duration("18446744073709551615d", true, &ms),
 			 -ERANGE);
 	assert_int_equal(ms, 7);
 }
@@ -95,7 +98,7 @@ static void sizes_count_in_powers_of_1024(void **state)
 	assert_int_equal(size_of("0.0001K"), 1);
 }
 
-static void other_things_are_no_sizes(void **state)
+static void invalid_sizes_are_rejected(void **state)
 {
 	static const char *const texts[] = {
 		"", "K", "-1", "1KB", "1.000", "1.5B", "1,5G", "1G1M", "1E"};
@@ -104,29 +107,29 @@ static void other_things_are_no_sizes(void **state)
 
 	(void)state;
 	for (i = 0; i < ARRAY_SIZE(texts); i++) {
-		assert_int_equal(value_size(texts[i], &bytes), -EINVAL);
+		assert_int_equal(parse_size(texts[i], &bytes), -EINVAL);
 	}
-	assert_int_equal(value_size("99999999T", &bytes), -ERANGE);
+	assert_int_equal(parse_size("99999999T", &bytes), -ERANGE);
 	assert_int_equal(bytes, 7);
 }
 
-static void switches_are_words(void **state)
+static void booleans_have_several_spellings(void **state)
 {
 	bool on = false;
 
 	(void)state;
-	assert_int_equal(value_switch("true", &on), 0);
+	assert_int_equal(parse_bool("true", &on), 0);
 	assert_true(on);
-	assert_int_equal(value_switch("no", &on), 0);
+	assert_int_equal(parse_bool("no", &on), 0);
 	assert_false(on);
-	assert_int_equal(value_switch("True", &on), 0);
+	assert_int_equal(parse_bool("True", &on), 0);
 	assert_true(on);
-	assert_int_equal(value_switch("OFF", &on), 0);
+	assert_int_equal(parse_bool("OFF", &on), 0);
 	assert_false(on);
-	assert_int_equal(value_switch("1", &on), 0);
+	assert_int_equal(parse_bool("1", &on), 0);
 	assert_true(on);
-	assert_int_equal(value_switch("maybe", &on), -EINVAL);
-	assert_int_equal(value_switch("", &on), -EINVAL);
+	assert_int_equal(parse_bool("maybe", &on), -EINVAL);
+	assert_int_equal(parse_bool("", &on), -EINVAL);
 	assert_true(on);
 }
 
@@ -135,12 +138,12 @@ static void names_have_plain_characters(void **state)
 	char name[8] = "old";
 
 	(void)state;
-	assert_int_equal(value_name("n-1.a_B", name, sizeof(name)), 0);
+	assert_int_equal(parse_name("n-1.a_B", name, sizeof(name)), 0);
 	assert_string_equal(name, "n-1.a_B");
-	assert_int_equal(value_name("12345678", name, sizeof(name)), -ERANGE);
-	assert_int_equal(value_name("", name, sizeof(name)), -EINVAL);
-	assert_int_equal(value_name("a b", name, sizeof(name)), -EINVAL);
-	assert_int_equal(value_name("a/b", name, sizeof(name)), -EINVAL);
+	assert_int_equal(parse_name("12345678", name, sizeof(name)), -ERANGE);
+	assert_int_equal(parse_name("", name, sizeof(name)), -EINVAL);
+	assert_int_equal(parse_name("a b", name, sizeof(name)), -EINVAL);
+	assert_int_equal(parse_name("a/b", name, sizeof(name)), -EINVAL);
 	assert_string_equal(name, "n-1.a_B");
 }
 
@@ -163,16 +166,16 @@ static void addresses_are_host_and_port(void **state)
 	(void)state;
 	for (i = 0; i < ARRAY_SIZE(bad); i++) {
 		assert_int_equal(
-			value_address(bad[i], address, sizeof(address)),
+			parse_address(bad[i], address, sizeof(address)),
 			-EINVAL);
 	}
 	assert_string_equal(address, "old");
 	for (i = 0; i < ARRAY_SIZE(good); i++) {
 		assert_int_equal(
-			value_address(good[i], address, sizeof(address)), 0);
+			parse_address(good[i], address, sizeof(address)), 0);
 		assert_string_equal(address, good[i]);
 	}
-	assert_int_equal(value_address("a-very-very-very-long-host-name:8740",
+	assert_int_equal(parse_address("a-very-very-very-long-host-name:8740",
 				       address, sizeof(address)),
 			 -ERANGE);
 }
@@ -211,7 +214,7 @@ static void assert_path(const char *text, const char *want)
 	char path[4096];
 
 	(void)snprintf(all, sizeof(all), "%s%s", fixture.dir, want);
-	assert_int_equal(value_path(text, path, sizeof(path)), 0);
+	assert_int_equal(parse_path(text, path, sizeof(path)), 0);
 	assert_string_equal(path, all);
 }
 
@@ -230,47 +233,47 @@ static void paths_become_absolute_as_far_as_they_exist(void **state)
 	assert_path("./new", "/new");
 	assert_path("./~new", "/~new");
 	assert_path("new/newer//newest/", "/new/newer/newest");
-	assert_int_equal(value_path("/nowhere", path, sizeof(path)), 0);
+	assert_int_equal(parse_path("/nowhere", path, sizeof(path)), 0);
 	assert_string_equal(path, "/nowhere");
-	assert_int_equal(value_path("/", path, sizeof(path)), 0);
+	assert_int_equal(parse_path("/", path, sizeof(path)), 0);
 	assert_string_equal(path, "/");
 }
 
-static void paths_that_mean_nothing_are_refused(void **state)
+static void invalid_paths_are_rejected(void **state)
 {
 	char path[4096] = "old";
 	char text[5000];
 
 	(void)state;
-	assert_int_equal(value_path("", path, sizeof(path)), -EINVAL);
-	assert_int_equal(value_path("new/../x", path, sizeof(path)), -EINVAL);
-	/* What a shell would have replaced. */
-	assert_int_equal(value_path("~/kv", path, sizeof(path)), -EINVAL);
-	assert_int_equal(value_path("$HOME/kv", path, sizeof(path)), -EINVAL);
-	assert_int_equal(value_path("\"/srv/kv\"", path, sizeof(path)),
+	assert_int_equal(parse_path("", path, sizeof(path)), -EINVAL);
+	assert_int_equal(parse_path("new/../x", path, sizeof(path)), -EINVAL);
+	/* These were meant to be expanded by a shell. */
+	assert_int_equal(parse_path("~/kv", path, sizeof(path)), -EINVAL);
+	assert_int_equal(parse_path("$HOME/kv", path, sizeof(path)), -EINVAL);
+	assert_int_equal(parse_path("\"/srv/kv\"", path, sizeof(path)),
 			 -EINVAL);
-	assert_int_equal(value_path("'/srv/kv'", path, sizeof(path)), -EINVAL);
+	assert_int_equal(parse_path("'/srv/kv'", path, sizeof(path)), -EINVAL);
 	memset(text, 'x', sizeof(text));
 	text[4999] = '\0';
-	assert_int_equal(value_path(text, path, sizeof(path)), -ERANGE);
-	/* Short enough until the directory comes before it. */
+	assert_int_equal(parse_path(text, path, sizeof(path)), -ERANGE);
+	/* Too long only after the working directory is prepended. */
 	text[4090] = '\0';
-	assert_int_equal(value_path(text, path, sizeof(path)), -ERANGE);
-	assert_int_equal(value_path("abcdef", path, 5), -ERANGE);
+	assert_int_equal(parse_path(text, path, sizeof(path)), -ERANGE);
+	assert_int_equal(parse_path("abcdef", path, 5), -ERANGE);
 	assert_string_equal(path, "old");
 	assert_int_equal(rmdir(fixture.dir), 0);
-	assert_int_equal(value_path("x", path, sizeof(path)), -EINVAL);
+	assert_int_equal(parse_path("x", path, sizeof(path)), -EINVAL);
 	assert_int_equal(mkdir(fixture.dir, 0700), 0);
 }
 
-static void below_means_whole_names(void **state)
+static void is_within_compares_whole_components(void **state)
 {
 	(void)state;
-	assert_true(value_path_is_below("/a/b", "/a"));
-	assert_true(value_path_is_below("/a", "/a"));
-	assert_true(value_path_is_below("/a", "/"));
-	assert_false(value_path_is_below("/ab", "/a"));
-	assert_false(value_path_is_below("/", "/a"));
+	assert_true(parse_path_is_within("/a/b", "/a"));
+	assert_true(parse_path_is_within("/a", "/a"));
+	assert_true(parse_path_is_within("/a", "/"));
+	assert_false(parse_path_is_within("/ab", "/a"));
+	assert_false(parse_path_is_within("/", "/a"));
 }
 
 int main(void)
@@ -278,18 +281,18 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(durations_have_units),
 		cmocka_unit_test(a_number_alone_is_a_duration_only_if_allowed),
-		cmocka_unit_test(other_things_are_no_durations),
+		cmocka_unit_test(invalid_durations_are_rejected),
 		cmocka_unit_test(sizes_count_in_powers_of_1024),
-		cmocka_unit_test(other_things_are_no_sizes),
-		cmocka_unit_test(switches_are_words),
+		cmocka_unit_test(invalid_sizes_are_rejected),
+		cmocka_unit_test(booleans_have_several_spellings),
 		cmocka_unit_test(names_have_plain_characters),
 		cmocka_unit_test(addresses_are_host_and_port),
 		cmocka_unit_test_setup_teardown(
 			paths_become_absolute_as_far_as_they_exist, set_up,
 			tear_down),
-		cmocka_unit_test_setup_teardown(
-			paths_that_mean_nothing_are_refused, set_up, tear_down),
-		cmocka_unit_test(below_means_whole_names),
+		cmocka_unit_test_setup_teardown(invalid_paths_are_rejected,
+						set_up, tear_down),
+		cmocka_unit_test(is_within_compares_whole_components),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

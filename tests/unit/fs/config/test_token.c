@@ -1,4 +1,7 @@
-/* fs/token: a secret is read from a file that only its owner can read. */
+/*
+ * Tests reading the cluster token: its length, and the file's type and
+ * permissions.
+ */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -53,74 +56,74 @@ static void write_file(struct fixture *f, const char *text, size_t len,
 	assert_int_equal(chmod(f->path, mode), 0);
 }
 
-static int read_it(struct fixture *f)
+static int read_token(struct fixture *f)
 {
 	return token_read(f->path, f->token, &f->len, &f->err);
 }
 
-static void a_token_is_the_line_without_its_end(void **state)
+static void the_final_newline_is_removed(void **state)
 {
 	struct fixture *f = *state;
 
 	write_file(f, "0123456789abcdef\n", 17, 0600);
-	assert_int_equal(read_it(f), 0);
+	assert_int_equal(read_token(f), 0);
 	assert_int_equal(f->len, 16);
 	assert_memory_equal(f->token, "0123456789abcdef", 16);
 	assert_int_equal(token_read("", f->token, &f->len, &f->err), 0);
 	assert_int_equal(f->len, 0);
 }
 
-static void what_others_can_read_is_no_secret(void **state)
+static void a_group_readable_file_is_rejected(void **state)
 {
 	struct fixture *f = *state;
 
 	write_file(f, "0123456789abcdef\n", 17, 0640);
-	assert_int_equal(read_it(f), -EACCES);
+	assert_int_equal(read_token(f), -EACCES);
 	assert_int_equal(f->err.exit_status, ERR_EXIT_USAGE);
 	assert_non_null(strstr(f->err.text, "chmod 600"));
 	assert_int_equal(f->len, 0);
 }
 
-/* LoadCredential= with User=: the group's bits are the mask of an ACL. */
-static void a_credential_of_systemd_is_private(void **state)
+/* With LoadCredential= and User=, the group bits are the mask of an ACL. */
+static void a_systemd_credential_may_be_group_readable(void **state)
 {
 	struct fixture *f = *state;
 
 	write_file(f, "0123456789abcdef\n", 17, 0440);
-	assert_int_equal(read_it(f), -EACCES);
+	assert_int_equal(read_token(f), -EACCES);
 	assert_int_equal(setenv("CREDENTIALS_DIRECTORY", f->dir, 1), 0);
-	assert_int_equal(read_it(f), 0);
+	assert_int_equal(read_token(f), 0);
 	assert_int_equal(chmod(f->path, 0444), 0);
-	assert_int_equal(read_it(f), -EACCES);
+	assert_int_equal(read_token(f), -EACCES);
 	assert_int_equal(chmod(f->path, 0440), 0);
 	assert_int_equal(setenv("CREDENTIALS_DIRECTORY", "/elsewhere", 1), 0);
-	assert_int_equal(read_it(f), -EACCES);
+	assert_int_equal(read_token(f), -EACCES);
 	assert_int_equal(unsetenv("CREDENTIALS_DIRECTORY"), 0);
 }
 
-static void its_length_is_limited(void **state)
+static void the_length_is_limited(void **state)
 {
 	struct fixture *f = *state;
 	char *text = check_calloc(1, TOKEN_MAX + 2);
 
 	memset(text, 'x', TOKEN_MAX + 2);
 	write_file(f, text, TOKEN_MIN - 1, 0600);
-	assert_int_equal(read_it(f), -EINVAL);
+	assert_int_equal(read_token(f), -EINVAL);
 	write_file(f, text, TOKEN_MAX, 0600);
-	assert_int_equal(read_it(f), 0);
+	assert_int_equal(read_token(f), 0);
 	assert_int_equal(f->len, TOKEN_MAX);
 	write_file(f, text, TOKEN_MAX + 1, 0600);
-	assert_int_equal(read_it(f), -EINVAL);
+	assert_int_equal(read_token(f), -EINVAL);
 	free(text);
 }
 
-static void what_is_no_file_is_refused(void **state)
+static void a_missing_file_or_a_directory_is_rejected(void **state)
 {
 	struct fixture *f = *state;
 
-	assert_int_equal(read_it(f), -ENOENT);
+	assert_int_equal(read_token(f), -ENOENT);
 	assert_int_equal(mkdir(f->path, 0700), 0);
-	assert_int_equal(read_it(f), -EINVAL);
+	assert_int_equal(read_token(f), -EINVAL);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -128,11 +131,11 @@ static void what_is_no_file_is_refused(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(a_token_is_the_line_without_its_end),
-		TEST(what_others_can_read_is_no_secret),
-		TEST(a_credential_of_systemd_is_private),
-		TEST(its_length_is_limited),
-		TEST(what_is_no_file_is_refused),
+		TEST(the_final_newline_is_removed),
+		TEST(a_group_readable_file_is_rejected),
+		TEST(a_systemd_credential_may_be_group_readable),
+		TEST(the_length_is_limited),
+		TEST(a_missing_file_or_a_directory_is_rejected),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 /*
- * fs/health: every reason, by itself and with others.
+ * Tests each problem that .health reports, alone and in combination.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -15,7 +15,7 @@
 #include "fs/control/health.h"
 #include "store/base/check.h"
 
-static struct node_status a_healthy_one(enum node_state state)
+static struct node_status healthy_status(enum node_state state)
 {
 	return (struct node_status){
 		.state = state,
@@ -36,34 +36,36 @@ static void assert_health(const struct node_status *s, const char *expected)
 	free(text);
 }
 
-static void who_leads_or_follows_is_ok(void **state)
+static void healthy_leaders_and_followers_are_ok(void **state)
 {
-	struct node_status leader = a_healthy_one(NODE_LEADER);
-	struct node_status follower = a_healthy_one(NODE_FOLLOWER);
+	struct node_status leader = healthy_status(NODE_LEADER);
+	struct node_status follower = healthy_status(NODE_FOLLOWER);
 
 	(void)state;
 	assert_health(&leader, "ok\n");
 	assert_health(&follower, "ok\n");
 }
 
-static void without_a_leader_it_says_since_when(void **state)
+static void quorum_loss_is_reported_with_its_duration(void **state)
 {
-	struct node_status s = a_healthy_one(NODE_CANDIDATE);
+	struct node_status s = healthy_status(NODE_CANDIDATE);
 
 	(void)state;
 	s.has_quorum = false;
 	s.leader_id = 0;
 	s.no_quorum_ms = 8200;
 	s.voters_reachable = 1;
-	assert_health(&s, "no-leader: since 8.2s; 1 of 3 voters reachable\n");
+	assert_health(&s,
+		      "no-leader: no contact with a leader for 8.2s; 1 of 3 "
+		      "voters reachable\n");
 	s.state = NODE_LEADER;
 	s.leader_id = 7;
-	assert_health(&s, "no-quorum: the leader has none since 8.2s; 1 of 3 "
-			  "voters reachable\n");
+	assert_health(&s, "no-quorum: the leader has had no quorum for 8.2s; 1 "
+			  "of 3 voters reachable\n");
 }
 
-/* They have no leader either, and that is not why. */
-static void what_keeps_a_node_out_is_the_reason(void **state)
+/* These states have no quorum either, but only the state is reported. */
+static void a_state_that_cannot_serve_is_the_only_reason(void **state)
 {
 	static const struct {
 		enum node_state state;
@@ -80,7 +82,7 @@ static void what_keeps_a_node_out_is_the_reason(void **state)
 
 	(void)state;
 	for (i = 0; i < ARRAY_SIZE(states); i++) {
-		struct node_status s = a_healthy_one(states[i].state);
+		struct node_status s = healthy_status(states[i].state);
 		char *text;
 
 		s.has_quorum = false;
@@ -93,10 +95,10 @@ static void what_keeps_a_node_out_is_the_reason(void **state)
 	}
 }
 
-/* What it is about is one line, whatever bytes it has. */
-static void a_fault_is_told_and_damage_apart(void **state)
+/* The message stays on one line, whatever bytes it contains. */
+static void corruption_differs_from_other_failures(void **state)
 {
-	struct node_status s = a_healthy_one(NODE_FAILED);
+	struct node_status s = healthy_status(NODE_FAILED);
 
 	(void)state;
 	(void)snprintf(s.reason, sizeof(s.reason), "/d/log/1: no\nok");
@@ -107,36 +109,41 @@ static void a_fault_is_told_and_damage_apart(void **state)
 
 static void a_disk_is_slow_after_a_second(void **state)
 {
-	struct node_status s = a_healthy_one(NODE_LEADER);
+	struct node_status s = healthy_status(NODE_LEADER);
 
 	(void)state;
 	s.log_waits_ms = HEALTH_SLOW_DISK_MS - 1;
 	assert_health(&s, "ok\n");
 	s.log_waits_ms = 3400;
-	assert_health(&s, "slow-disk: the log waits for it since 3.4s\n");
+	assert_health(&s, "slow-disk: a log write has been waiting for this "
+			  "node's disk for 3.4s\n");
 }
 
-/* A full one makes the log wait, too. */
+/* A full disk also delays log writes, but only the cause is reported. */
 static void a_full_disk_is_not_slow(void **state)
 {
-	struct node_status s = a_healthy_one(NODE_LEADER);
+	struct node_status s = healthy_status(NODE_LEADER);
 
 	(void)state;
 	s.disk_full = true;
 	s.log_waits_ms = 3400;
-	assert_health(&s, "disk-full: 4096 bytes are free\n");
+	assert_health(&s, "disk-full: this node's disk has only 4096 bytes "
+			  "free; remove files or add space\n");
 }
 
 static void several_reasons_are_several_lines(void **state)
 {
-	struct node_status s = a_healthy_one(NODE_FOLLOWER);
+	struct node_status s = healthy_status(NODE_FOLLOWER);
 
 	(void)state;
 	s.has_quorum = false;
 	s.leader_id = 0;
 	s.disk_full = true;
-	assert_health(&s, "no-leader: since 0.0s; 3 of 3 voters reachable\n"
-			  "disk-full: 4096 bytes are free\n");
+	assert_health(&s,
+		      "no-leader: no contact with a leader for 0.0s; 3 of 3 "
+		      "voters reachable\n"
+		      "disk-full: this node's disk has only 4096 bytes "
+		      "free; remove files or add space\n");
 }
 
 static void assert_reason(const struct node_status *s, const char *start)
@@ -151,7 +158,7 @@ static void assert_reason(const struct node_status *s, const char *start)
 
 static void a_delay_is_reported_by_its_cause(void **state)
 {
-	struct node_status s = a_healthy_one(NODE_FOLLOWER);
+	struct node_status s = healthy_status(NODE_FOLLOWER);
 
 	(void)state;
 	s.delays.session_ms = 5000;
@@ -172,7 +179,7 @@ static void a_delay_is_reported_by_its_cause(void **state)
 
 static void an_idle_loop_is_not_blocked(void **state)
 {
-	struct node_status s = a_healthy_one(NODE_FOLLOWER);
+	struct node_status s = healthy_status(NODE_FOLLOWER);
 
 	(void)state;
 	s.loop_idle_ms = HEALTH_BLOCKED_MS - 1;
@@ -181,10 +188,10 @@ static void an_idle_loop_is_not_blocked(void **state)
 	assert_reason(&s, "blocked: ");
 }
 
-/* It contains an address from a connection that was not authenticated. */
+/* The text contains an address from an unauthenticated connection. */
 static void the_admission_text_stays_on_one_line(void **state)
 {
-	struct node_status s = a_healthy_one(NODE_UNJOINED);
+	struct node_status s = healthy_status(NODE_UNJOINED);
 
 	(void)state;
 	(void)snprintf(s.admission, sizeof(s.admission), "h\nok");
@@ -195,10 +202,10 @@ static void the_admission_text_stays_on_one_line(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(who_leads_or_follows_is_ok),
-		cmocka_unit_test(without_a_leader_it_says_since_when),
-		cmocka_unit_test(what_keeps_a_node_out_is_the_reason),
-		cmocka_unit_test(a_fault_is_told_and_damage_apart),
+		cmocka_unit_test(healthy_leaders_and_followers_are_ok),
+		cmocka_unit_test(quorum_loss_is_reported_with_its_duration),
+		cmocka_unit_test(a_state_that_cannot_serve_is_the_only_reason),
+		cmocka_unit_test(corruption_differs_from_other_failures),
 		cmocka_unit_test(a_disk_is_slow_after_a_second),
 		cmocka_unit_test(a_full_disk_is_not_slow),
 		cmocka_unit_test(several_reasons_are_several_lines),

@@ -1,5 +1,6 @@
 /*
- * fs/status: every word of the virtual files, for people and for programs.
+ * Tests the exact contents of .status, .status.json, .members, .leader and the
+ * member files under .join.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -18,8 +19,8 @@
 
 #define BIG (UINT64_MAX / 4)
 
-/* No two numbers of it are the same. */
-static struct node_status a_follower(void)
+/* All numbers differ, so that swapped fields are detected. */
+static struct node_status follower_status(void)
 {
 	return (struct node_status){
 		.id = 0xab,
@@ -43,8 +44,8 @@ static struct node_status a_follower(void)
 	};
 }
 
-/* One that knows nothing and nobody. */
-static struct node_status an_unjoined_one(void)
+/* A node without a cluster or a leader. */
+static struct node_status unjoined_status(void)
 {
 	return (struct node_status){.id = 1,
 				    .name = "n2",
@@ -61,7 +62,7 @@ static void assert_text(const struct node_status *s, const char *expected)
 	free(text);
 }
 
-/* Owns: the caller. */
+/* Parses and frees `text`. The caller releases the result. */
 static json_t *load(char *text)
 {
 	json_error_t error;
@@ -77,14 +78,14 @@ static json_t *load(char *text)
 	return json;
 }
 
-/* It has exactly these members; takes both. */
+/* Asserts that the two values are equal, and releases both. */
 static void assert_json(json_t *json, json_t *expected)
 {
 	char *text = json_dumps(json, JSON_INDENT(1));
 
 	assert_non_null(expected);
 	if (!json_equal(json, expected)) {
-		fail_msg("it is %s", text);
+		fail_msg("unexpected JSON: %s", text);
 	}
 	free(text);
 	json_decref(json);
@@ -93,9 +94,9 @@ static void assert_json(json_t *json, json_t *expected)
 
 /* ---- .status ---------------------------------------------------------- */
 
-static void the_text_has_a_line_for_everything(void **state)
+static void the_text_has_every_field(void **state)
 {
-	struct node_status s = a_follower();
+	struct node_status s = follower_status();
 
 	(void)state;
 	assert_text(&s, "id: 00000000000000ab\n"
@@ -119,9 +120,9 @@ static void the_text_has_a_line_for_everything(void **state)
 			"trouble: none\n");
 }
 
-static void what_is_not_known_is_none(void **state)
+static void unknown_values_are_shown_as_none(void **state)
 {
-	struct node_status s = an_unjoined_one();
+	struct node_status s = unjoined_status();
 
 	(void)state;
 	s.disk_full = true;
@@ -163,7 +164,7 @@ static void every_state_has_a_name(void **state)
 		{NODE_REPAIRING, "\nstate: repairing\n"},
 		{NODE_FAILED, "\nstate: failed\n"},
 	};
-	struct node_status s = a_follower();
+	struct node_status s = follower_status();
 	size_t i;
 
 	(void)state;
@@ -178,10 +179,10 @@ static void every_state_has_a_name(void **state)
 	}
 }
 
-/* What was read at two moments: applied may be ahead of commit. */
+/* The two indexes are read at different times, so applied can exceed commit. */
 static void a_lag_is_never_negative(void **state)
 {
-	struct node_status s = a_follower();
+	struct node_status s = follower_status();
 	char *text;
 
 	(void)state;
@@ -193,9 +194,9 @@ static void a_lag_is_never_negative(void **state)
 
 /* ---- .status.json ----------------------------------------------------- */
 
-static void the_json_has_a_member_for_everything(void **state)
+static void the_json_has_every_field(void **state)
 {
-	struct node_status s = a_follower();
+	struct node_status s = follower_status();
 
 	(void)state;
 	assert_json(
@@ -215,9 +216,9 @@ static void the_json_has_a_member_for_everything(void **state)
 			  "trouble", ""));
 }
 
-static void in_json_nobody_is_the_empty_string(void **state)
+static void an_unknown_leader_is_empty_in_json(void **state)
 {
-	struct node_status s = an_unjoined_one();
+	struct node_status s = unjoined_status();
 	json_t *json;
 
 	(void)state;
@@ -233,19 +234,19 @@ static void in_json_nobody_is_the_empty_string(void **state)
 /* ---- Trouble ---------------------------------------------------------- */
 
 /*
- * It names files, whose names may be any bytes, and is cut after so many of
- * them. The status has to be readable all the same, now of all times.
+ * The message can contain file names with any bytes, and can be truncated. The
+ * status must still be parseable, because it is needed most after an error.
  */
-static void trouble_of_any_bytes_is_told(void **state)
+static void the_trouble_field_is_sanitised(void **state)
 {
 	static const struct {
 		const char *reason;
-		const char *told;
+		const char *shown;
 	} reasons[] = {
 		{"/a \"b\"/c\\d: full", "/a \"b\"/c\\d: full"},
 		{"/caf\xc3\xa9/log: full", "/caf\xc3\xa9/log: full"},
 		{"/caf\xe9/log: full", "/caf?/log: full"},
-		{"/caf\xc3", "/caf?"}, /* Cut. */
+		{"/caf\xc3", "/caf?"}, /* Truncated. */
 		{"/a\nstate: leader", "/a?state: leader"},
 		{"\x1b[2J\x7f", "?[2J?"},
 	};
@@ -254,21 +255,21 @@ static void trouble_of_any_bytes_is_told(void **state)
 
 	(void)state;
 	for (i = 0; i < ARRAY_SIZE(reasons); i++) {
-		struct node_status s = a_follower();
+		struct node_status s = follower_status();
 		json_t *json;
 		char *text;
 
 		(void)snprintf(s.reason, sizeof(s.reason), "%s",
 			       reasons[i].reason);
 		(void)snprintf(line, sizeof(line), "\ntrouble: %s\n",
-			       reasons[i].told);
+			       reasons[i].shown);
 		text = status_text(&s);
 		assert_non_null(strstr(text, line));
 		free(text);
 		json = load(status_json(&s));
 		assert_string_equal(
 			json_string_value(json_object_get(json, "trouble")),
-			reasons[i].told);
+			reasons[i].shown);
 		json_decref(json);
 	}
 }
@@ -320,7 +321,7 @@ static void members_are_a_list_in_json(void **state)
 	assert_json(load(status_members(members, 0)), json_array());
 }
 
-static void the_leader_is_one_that_answers(void **state)
+static void only_a_reachable_leader_is_shown(void **state)
 {
 	struct node_member changed[3];
 	char *text = status_leader(members, 3);
@@ -341,7 +342,7 @@ static void the_leader_is_one_that_answers(void **state)
 static void a_member_has_a_file_for_each_field(void **state)
 {
 	static const struct {
-		unsigned of;
+		unsigned index;
 		const char *name;
 		const char *text;
 	} fields[] = {
@@ -367,7 +368,7 @@ static void a_member_has_a_file_for_each_field(void **state)
 		while (strcmp(status_field_names[field], fields[i].name) != 0) {
 			assert_true(++field < STATUS_FIELDS);
 		}
-		text = status_field_text(&members[fields[i].of],
+		text = status_field_text(&members[fields[i].index],
 					 (enum status_field)field);
 		assert_string_equal(text, fields[i].text);
 		free(text);
@@ -377,15 +378,15 @@ static void a_member_has_a_file_for_each_field(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_text_has_a_line_for_everything),
-		cmocka_unit_test(what_is_not_known_is_none),
+		cmocka_unit_test(the_text_has_every_field),
+		cmocka_unit_test(unknown_values_are_shown_as_none),
 		cmocka_unit_test(every_state_has_a_name),
 		cmocka_unit_test(a_lag_is_never_negative),
-		cmocka_unit_test(the_json_has_a_member_for_everything),
-		cmocka_unit_test(in_json_nobody_is_the_empty_string),
-		cmocka_unit_test(trouble_of_any_bytes_is_told),
+		cmocka_unit_test(the_json_has_every_field),
+		cmocka_unit_test(an_unknown_leader_is_empty_in_json),
+		cmocka_unit_test(the_trouble_field_is_sanitised),
 		cmocka_unit_test(members_are_a_list_in_json),
-		cmocka_unit_test(the_leader_is_one_that_answers),
+		cmocka_unit_test(only_a_reachable_leader_is_shown),
 		cmocka_unit_test(a_member_has_a_file_for_each_field),
 	};
 

@@ -1,6 +1,7 @@
 /*
- * fs/daemon: what the one who starts a daemon is told. The "shell" is a child
- * of the test, and becomes the waiting parent of the daemon.
+ * Tests the exit status and message that the command reports when it forks a
+ * daemon. A child of the test plays the command, and becomes the waiting parent
+ * of the daemon.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -23,10 +24,10 @@ enum { DEADLINE_MS = 60000 };
 
 struct outcome {
 	int status;
-	char text[1024]; /* What was written on stderr. */
+	char text[1024]; /* The output on stderr. */
 };
 
-/* Reads until everybody has closed the other end. */
+/* Reads until all write ends are closed. */
 static void read_all(int fd, char *buf, size_t size)
 {
 	struct pollfd readable = {.fd = fd, .events = POLLIN};
@@ -42,7 +43,10 @@ static void read_all(int fd, char *buf, size_t size)
 	buf[len] = '\0';
 }
 
-/* `body` runs in the daemon; its result is the daemon's exit status. */
+/*
+ * Forks a daemon that runs `body` and exits with its result. Returns what the
+ * daemon's parent reported.
+ */
 static struct outcome detach(int (*body)(struct daemon *daemon))
 {
 	struct outcome outcome;
@@ -59,8 +63,8 @@ static struct outcome detach(int (*body)(struct daemon *daemon))
 		(void)dup2(fds[1], STDERR_FILENO);
 		(void)close(fds[1]);
 		(void)close(fds[0]);
-		daemon_prepare(&daemon);
-		if (daemon_detach(&daemon, NULL) != 0) {
+		daemonize_prepare(&daemon);
+		if (daemonize_detach(&daemon, NULL) != 0) {
 			_exit(99);
 		}
 		_exit(body(&daemon));
@@ -74,11 +78,11 @@ static struct outcome detach(int (*body)(struct daemon *daemon))
 	return outcome;
 }
 
-static int be_ready(struct daemon *daemon)
+static int report_ready(struct daemon *daemon)
 {
-	int rv = daemon_tell_ready(daemon, -1);
+	int rv = daemonize_notify_ready(daemon, -1);
 
-	/* For nobody: stderr is elsewhere now. */
+	/* Must not reach the parent's stderr, which was replaced. */
 	(void)!write(STDERR_FILENO, "noise", 5);
 	return rv == 0 ? 0 : 1;
 }
@@ -88,7 +92,7 @@ static int report_failure(struct daemon *daemon)
 	struct err err;
 
 	err_set(&err, ERR_EXIT_CORRUPT, "log/1: damaged");
-	daemon_tell_failed(daemon, &err);
+	daemonize_notify_failed(daemon, &err);
 	return 0;
 }
 
@@ -99,13 +103,13 @@ static int die(struct daemon *daemon)
 	return 0;
 }
 
-static int leave(struct daemon *daemon)
+static int exit_silently(struct daemon *daemon)
 {
 	(void)daemon;
 	return 0;
 }
 
-static int be_alone(struct daemon *daemon)
+static int check_session(struct daemon *daemon)
 {
 	struct err err;
 	char dir[8] = "";
@@ -114,24 +118,24 @@ static int be_alone(struct daemon *daemon)
 	    strcmp(dir, "/") != 0) {
 		return 1;
 	}
-	if (daemon_tell_ready(daemon, -1) != 0) {
+	if (daemonize_notify_ready(daemon, -1) != 0) {
 		return 1;
 	}
 	err_set(&err, ERR_EXIT_FAILURE, "too late");
-	daemon_tell_failed(daemon, &err);
+	daemonize_notify_failed(daemon, &err);
 	return 0;
 }
 
-static void success_comes_when_the_daemon_is_ready(void **state)
+static void the_parent_exits_0_when_the_daemon_is_ready(void **state)
 {
-	struct outcome outcome = detach(be_ready);
+	struct outcome outcome = detach(report_ready);
 
 	(void)state;
 	assert_int_equal(outcome.status, 0);
 	assert_string_equal(outcome.text, "");
 }
 
-static void failure_comes_with_text_and_status(void **state)
+static void the_parent_reports_message_and_status(void **state)
 {
 	struct outcome outcome = detach(report_failure);
 
@@ -140,56 +144,57 @@ static void failure_comes_with_text_and_status(void **state)
 	assert_string_equal(outcome.text, "huffleraft: log/1: damaged\n");
 }
 
-static void mount_is_told_in_statuses_of_its_own(void **state)
+static void a_mount_helper_uses_the_statuses_of_mount(void **state)
 {
-	struct daemon daemon = {.for_mount = true, .report_fd = -1};
+	struct daemon daemon = {.is_mount_helper = true, .report_fd = -1};
 
 	(void)state;
-	assert_int_equal(daemon_exit_status(&daemon, 0), 0);
-	assert_int_equal(daemon_exit_status(&daemon, ERR_EXIT_USAGE), 1);
-	assert_int_equal(daemon_exit_status(&daemon, ERR_EXIT_FAILURE), 32);
-	assert_int_equal(daemon_exit_status(&daemon, ERR_EXIT_CORRUPT), 32);
-	daemon.for_mount = false;
-	assert_int_equal(daemon_exit_status(&daemon, ERR_EXIT_CORRUPT),
+	assert_int_equal(daemonize_exit_status(&daemon, 0), 0);
+	assert_int_equal(daemonize_exit_status(&daemon, ERR_EXIT_USAGE), 1);
+	assert_int_equal(daemonize_exit_status(&daemon, ERR_EXIT_FAILURE), 32);
+	assert_int_equal(daemonize_exit_status(&daemon, ERR_EXIT_CORRUPT), 32);
+	daemon.is_mount_helper = false;
+	assert_int_equal(daemonize_exit_status(&daemon, ERR_EXIT_CORRUPT),
 			 ERR_EXIT_CORRUPT);
 }
 
-static void a_daemon_that_dies_is_no_success(void **state)
+static void the_parent_fails_if_the_daemon_dies(void **state)
 {
 	struct outcome outcome = detach(die);
 
 	(void)state;
 	assert_int_equal(outcome.status, ERR_EXIT_FAILURE);
-	assert_non_null(strstr(outcome.text, "ended by signal 9 (Killed)"));
+	assert_non_null(strstr(outcome.text, "killed by signal 9 (Killed)"));
 
-	outcome = detach(leave);
+	outcome = detach(exit_silently);
 	assert_int_equal(outcome.status, ERR_EXIT_FAILURE);
-	assert_non_null(strstr(outcome.text, "ended before it was ready"));
+	assert_non_null(strstr(outcome.text, "exited before it was ready"));
 }
 
 static void a_daemon_has_a_session_of_its_own(void **state)
 {
-	struct outcome outcome = detach(be_alone);
+	struct outcome outcome = detach(check_session);
 
 	(void)state;
 	assert_int_equal(outcome.status, 0);
 	assert_string_equal(outcome.text, "");
 }
 
-static int hold_nothing(struct daemon *daemon)
+static int check_descriptors(struct daemon *daemon)
 {
 	int fd;
 
 	for (fd = STDERR_FILENO + 1; fd < 1000; fd++) {
 		if (fd != daemon->report_fd && fcntl(fd, F_GETFD) >= 0) {
-			return 0; /* Without a report. */
+			/* Exit without a report, which fails the test. */
+			return 0;
 		}
 	}
-	return daemon_tell_ready(daemon, -1);
+	return daemonize_notify_ready(daemon, -1);
 }
 
-/* A lock that the shell holds must not be held by the daemon for ever. */
-static void a_daemon_holds_no_descriptors_of_the_shell(void **state)
+/* The daemon would otherwise hold the shell's locks for its whole life. */
+static void inherited_descriptors_are_closed(void **state)
 {
 	struct outcome outcome;
 	int low = dup(STDOUT_FILENO);
@@ -197,13 +202,13 @@ static void a_daemon_holds_no_descriptors_of_the_shell(void **state)
 
 	(void)state;
 	assert_true(low > STDERR_FILENO && high >= 500);
-	outcome = detach(hold_nothing);
+	outcome = detach(check_descriptors);
 	assert_int_equal(outcome.status, 0);
 	(void)close(low);
 	(void)close(high);
 }
 
-static void a_parent_that_has_gone_is_noticed(void **state)
+static void an_exited_parent_is_detected(void **state)
 {
 	struct daemon daemon;
 	int fds[2];
@@ -211,17 +216,18 @@ static void a_parent_that_has_gone_is_noticed(void **state)
 
 	(void)state;
 	saved = dup(STDERR_FILENO);
-	daemon_prepare(&daemon);
-	assert_int_equal(daemon_tell_ready(&daemon, -1), 0); /* No parent. */
+	daemonize_prepare(&daemon);
+	assert_int_equal(daemonize_notify_ready(&daemon, -1),
+			 0); /* No parent. */
 	assert_int_equal(pipe2(fds, O_CLOEXEC), 0);
 	(void)close(fds[0]);
 	daemon.report_fd = fds[1];
-	assert_int_equal(daemon_tell_ready(&daemon, -1), -EPIPE);
+	assert_int_equal(daemonize_notify_ready(&daemon, -1), -EPIPE);
 	assert_int_equal(dup2(saved, STDERR_FILENO), STDERR_FILENO);
 	(void)close(saved);
 }
 
-static void standard_descriptors_are_never_free(void **state)
+static void closed_standard_descriptors_are_reopened(void **state)
 {
 	pid_t child = fork();
 	int status;
@@ -234,7 +240,7 @@ static void standard_descriptors_are_never_free(void **state)
 		(void)close(STDIN_FILENO);
 		(void)close(STDOUT_FILENO);
 		(void)close(STDERR_FILENO);
-		daemon_prepare(&daemon);
+		daemonize_prepare(&daemon);
 		_exit(fcntl(STDIN_FILENO, F_GETFD) == 0 &&
 				      fcntl(STDOUT_FILENO, F_GETFD) == 0 &&
 				      fcntl(STDERR_FILENO, F_GETFD) == 0 &&
@@ -249,14 +255,14 @@ static void standard_descriptors_are_never_free(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(success_comes_when_the_daemon_is_ready),
-		cmocka_unit_test(failure_comes_with_text_and_status),
-		cmocka_unit_test(mount_is_told_in_statuses_of_its_own),
-		cmocka_unit_test(a_daemon_that_dies_is_no_success),
+		cmocka_unit_test(the_parent_exits_0_when_the_daemon_is_ready),
+		cmocka_unit_test(the_parent_reports_message_and_status),
+		cmocka_unit_test(a_mount_helper_uses_the_statuses_of_mount),
+		cmocka_unit_test(the_parent_fails_if_the_daemon_dies),
 		cmocka_unit_test(a_daemon_has_a_session_of_its_own),
-		cmocka_unit_test(a_daemon_holds_no_descriptors_of_the_shell),
-		cmocka_unit_test(a_parent_that_has_gone_is_noticed),
-		cmocka_unit_test(standard_descriptors_are_never_free),
+		cmocka_unit_test(inherited_descriptors_are_closed),
+		cmocka_unit_test(an_exited_parent_is_detected),
+		cmocka_unit_test(closed_standard_descriptors_are_reopened),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,7 @@
-/* fs/logsink: where lines go, and that closing ends. */
+/*
+ * Tests the log sink's destinations, and that neither logging nor closing
+ * blocks.
+ */
 #include <errno.h>
 #include <setjmp.h>
 #include <signal.h>
@@ -38,7 +41,7 @@ static void a_file_is_appended_to(void **state)
 {
 	char path[TEMPDIR_MAX + 8];
 	char dir[TEMPDIR_MAX];
-	static struct logsink sink;
+	static struct log_sink sink;
 	int i;
 
 	(void)state;
@@ -46,10 +49,10 @@ static void a_file_is_appended_to(void **state)
 	(void)snprintf(path, sizeof(path), "%s/log", dir);
 	for (i = 0; i < 2; i++) {
 		assert_int_equal(
-			logsink_open(&sink, path, true, LOGGER_INFO, NULL), 0);
+			log_sink_open(&sink, path, true, LOGGER_INFO, NULL), 0);
 		logger_event(&sink.logger, LOGGER_INFO, "kept", "i=%d", i);
 		logger_event(&sink.logger, LOGGER_DEBUG, "left-out", "i=%d", i);
-		logsink_close(&sink);
+		log_sink_close(&sink);
 		(void)close(sink.logger.fd);
 	}
 	assert_int_equal(count_lines(path, " info kept i="), 2);
@@ -59,16 +62,16 @@ static void a_file_is_appended_to(void **state)
 
 static void a_file_that_cannot_be_opened_is_named(void **state)
 {
-	static struct logsink sink;
+	static struct log_sink sink;
 	struct err err = {0};
 
 	(void)state;
 	assert_int_equal(
-		logsink_open(&sink, "/nowhere/log", false, LOGGER_INFO, &err),
+		log_sink_open(&sink, "/nowhere/log", false, LOGGER_INFO, &err),
 		-ENOENT);
 	assert_int_equal(err.exit_status, ERR_EXIT_USAGE);
 	assert_non_null(strstr(err.text, "'/nowhere/log': No such file"));
-	/* What is logged all the same goes nowhere. */
+	/* Logging is still safe; the message is dropped. */
 	logger_event(&sink.logger, LOGGER_ERROR, "lost", "%s", "");
 }
 
@@ -98,7 +101,7 @@ static void read_until_overflow(struct reader *r)
 static void a_full_stderr_drops_lines_and_reports_it(void **state)
 {
 	enum { LINES = 100000 };
-	static struct logsink sink;
+	static struct log_sink sink;
 	int saved = dup(STDERR_FILENO);
 	struct reader reader = {0};
 	int fds[2];
@@ -108,14 +111,15 @@ static void a_full_stderr_drops_lines_and_reports_it(void **state)
 	assert_int_equal(pipe(fds), 0);
 	assert_int_equal(dup2(fds[1], STDERR_FILENO), STDERR_FILENO);
 	/* This level has no rate limit. */
-	assert_int_equal(logsink_open(&sink, "", false, LOGGER_DEBUG, NULL), 0);
+	assert_int_equal(log_sink_open(&sink, "", false, LOGGER_DEBUG, NULL),
+			 0);
 	assert_int_equal(sink.logger.fd, STDERR_FILENO);
 	for (int i = 0; i < LINES; i++) {
 		logger_event(&sink.logger, LOGGER_INFO, "flood", "i=%d", i);
 	}
 	reader.fd = fds[0];
 	read_until_overflow(&reader);
-	logsink_close(&sink);
+	log_sink_close(&sink);
 	assert_int_equal(dup2(saved, STDERR_FILENO), STDERR_FILENO);
 	(void)alarm(0);
 	(void)close(saved);
@@ -126,7 +130,7 @@ static void a_full_stderr_drops_lines_and_reports_it(void **state)
 
 static void the_message_of_a_failed_check_arrives(void **state)
 {
-	static struct logsink sink;
+	static struct log_sink sink;
 	char text[256] = "";
 	int status;
 	int fds[2];
@@ -139,7 +143,7 @@ static void the_message_of_a_failed_check_arrives(void **state)
 	if (pid == 0) {
 		(void)prctl(PR_SET_DUMPABLE, 0);
 		(void)dup2(fds[1], STDERR_FILENO);
-		(void)logsink_open(&sink, "", false, LOGGER_INFO, NULL);
+		(void)log_sink_open(&sink, "", false, LOGGER_INFO, NULL);
 		check_failed("last words", "file.c", 1);
 	}
 	(void)close(fds[1]);
@@ -150,22 +154,22 @@ static void the_message_of_a_failed_check_arrives(void **state)
 	(void)close(fds[0]);
 }
 
-/* With or without a syslog daemon on this machine. */
-static void syslog_never_holds_anybody_up(void **state)
+/* Must pass with or without a syslog daemon on the machine. */
+static void syslog_never_blocks_logging(void **state)
 {
-	static struct logsink sink;
+	static struct log_sink sink;
 	uint64_t start_ms;
 	int saved = dup(STDERR_FILENO);
 	int i;
 
 	(void)state;
-	assert_int_equal(logsink_open(&sink, "", true, LOGGER_DEBUG, NULL), 0);
+	assert_int_equal(log_sink_open(&sink, "", true, LOGGER_DEBUG, NULL), 0);
 	assert_true(sink.logger.fd > STDERR_FILENO);
 	start_ms = clock_ms();
 	for (i = 0; i < 20000; i++) {
 		logger_event(&sink.logger, LOGGER_DEBUG, "test", "i=%d", i);
 	}
-	logsink_close(&sink);
+	log_sink_close(&sink);
 	assert_true(clock_ms() - start_ms < DEADLINE_MS);
 	logger_event(&sink.logger, LOGGER_DEBUG, "too-late", "%s", "");
 	assert_int_equal(dup2(saved, STDERR_FILENO), STDERR_FILENO);
@@ -176,12 +180,14 @@ static void syslog_never_holds_anybody_up(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		/* First: a process with threads must not fork. */
+		/*
+		 * Runs first, because it forks and later tests start threads.
+		 */
 		cmocka_unit_test(the_message_of_a_failed_check_arrives),
 		cmocka_unit_test(a_file_is_appended_to),
 		cmocka_unit_test(a_file_that_cannot_be_opened_is_named),
 		cmocka_unit_test(a_full_stderr_drops_lines_and_reports_it),
-		cmocka_unit_test(syslog_never_holds_anybody_up),
+		cmocka_unit_test(syslog_never_blocks_logging),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,6 +1,6 @@
 /*
- * fs/main: the daemon itself: what it says, and what it exits with. What comes
- * after the mount is mostly for the stories in tests/integration.
+ * Runs the huffleraft program and checks its messages and exit statuses, mainly
+ * for start-up failures. tests/integration covers the mounted daemon.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -35,14 +35,14 @@ struct fixture {
 	char data[PATH_BYTES];
 	char mnt[PATH_BYTES];
 	char log[PATH_BYTES];
-	char address[LOOPBACK_MAX]; /* That the daemon is to listen at. */
-	int listener;               /* Somebody else's, there; -1: nobody's. */
+	char address[LOOPBACK_MAX]; /* The daemon's --listen address. */
+	int listener; /* A socket that occupies the address, or -1. */
 	struct datadir datadir;
 	struct program program;
 };
 
-/* The daemon may have it now; nobody else takes it. */
-static void give_port_back(struct fixture *f)
+/* Frees the port for the daemon. It stays reserved against other tests. */
+static void release_port(struct fixture *f)
 {
 	(void)close(f->listener);
 	f->listener = -1;
@@ -82,7 +82,10 @@ static int tear_down(void **state)
 	return 0;
 }
 
-/* The daemon with these options, NULL at the end, and what it always needs. */
+/*
+ * Starts the daemon with the required options and the NULL-terminated
+ * `options`.
+ */
 static void start(struct fixture *f, const char *const *options)
 {
 	const char *argv[ARGS_MAX] = {
@@ -108,31 +111,31 @@ static int run(struct fixture *f, const char *const *options)
 static const char *const in_foreground[] = {"-f", NULL};
 static const char *const in_background[] = {NULL};
 
-static void assert_says(const struct program *p, const char *text)
+static void assert_stderr_has(const struct program *p, const char *text)
 {
 	if (strstr(p->err, text) == NULL) {
 		fail_msg("\"%s\" is not in: %s", text, p->err);
 	}
 }
 
-/* ---- Before there is a node ------------------------------------------- */
+/* ---- Option handling -------------------------------------------------- */
 
-static void what_is_not_understood_is_refused(void **state)
+static void invalid_arguments_are_a_usage_error(void **state)
 {
 	static const char *const options[] = {"--milk", NULL};
 	static const char *const none[] = {"huffleraft", NULL};
 	struct fixture *f = *state;
 
 	assert_int_equal(run(f, options), ERR_EXIT_USAGE);
-	assert_says(&f->program, "--milk");
-	assert_says(&f->program, "Try 'huffleraft --help'.\n");
-	assert_int_equal(access(f->data, F_OK), -1); /* Nothing was begun. */
+	assert_stderr_has(&f->program, "--milk");
+	assert_stderr_has(&f->program, "Try 'huffleraft --help'.\n");
+	assert_int_equal(access(f->data, F_OK), -1); /* Nothing was created. */
 	program_run(&f->program, "HUFFLERAFT", none, NULL);
 	assert_int_equal(f->program.status, ERR_EXIT_USAGE);
 	assert_int_equal(strncmp(f->program.err, "huffleraft: ", 12), 0);
 }
 
-static void it_tells_of_itself(void **state)
+static void help_and_version_are_printed(void **state)
 {
 	static const char *const help[] = {"huffleraft", "--help", NULL};
 	static const char *const version[] = {"huffleraft", "-V", NULL};
@@ -148,8 +151,8 @@ static void it_tells_of_itself(void **state)
 			    "huffleraft " HUFFLERAFT_VERSION "\n");
 }
 
-/* As mount(8) calls it: other options, and statuses of its own. */
-static void as_a_helper_it_speaks_as_mount_does(void **state)
+/* As a mount helper it takes the arguments and exit statuses of mount(8). */
+static void the_mount_helper_follows_mount_conventions(void **state)
 {
 	struct fixture *f = *state;
 	char options[2 * PATH_BYTES];
@@ -173,12 +176,12 @@ static void as_a_helper_it_speaks_as_mount_does(void **state)
 	assert_int_equal(access(f->data, F_OK), -1);
 	program_run(&f->program, "HUFFLERAFT", wrong, NULL);
 	assert_int_equal(f->program.status, MOUNT_HELPER_EXIT_USAGE);
-	assert_says(&f->program, "milk");
+	assert_stderr_has(&f->program, "milk");
 }
 
-/* ---- What does not start ---------------------------------------------- */
+/* ---- Start-up failures ------------------------------------------------ */
 
-static void use_data(struct fixture *f)
+static void lock_data_dir(struct fixture *f)
 {
 	struct err err;
 
@@ -190,50 +193,49 @@ static void a_directory_in_use_is_refused(void **state)
 	struct fixture *f = *state;
 	char pid[64];
 
-	use_data(f);
-	give_port_back(f);
+	lock_data_dir(f);
+	release_port(f);
 	(void)snprintf(pid, sizeof(pid), "in use by process %ld",
 		       (long)getpid());
 	assert_int_equal(run(f, in_foreground), ERR_EXIT_IN_USE);
-	assert_says(&f->program, pid);
-	assert_says(&f->program, " error failed exit-status=6 ");
-	assert_says(&f->program, " info stopped exit-status=6\n");
+	assert_stderr_has(&f->program, pid);
+	assert_stderr_has(&f->program, " error failed exit-status=6 ");
+	assert_stderr_has(&f->program, " info stopped exit-status=6\n");
 }
 
-/* What happens in the background is told to the one who waits. */
-static void whoever_waits_for_a_daemon_is_told_why_not(void **state)
+static void the_parent_prints_a_background_failure(void **state)
 {
 	struct fixture *f = *state;
 	const char *const options[] = {"--log-file", f->log, NULL};
 	char pid[64];
 	struct stat st;
 
-	use_data(f);
-	give_port_back(f);
+	lock_data_dir(f);
+	release_port(f);
 	(void)snprintf(pid, sizeof(pid), "in use by process %ld\n",
 		       (long)getpid());
 	assert_int_equal(run(f, options), ERR_EXIT_IN_USE);
 	assert_int_equal(strncmp(f->program.err, "huffleraft: ", 12), 0);
-	assert_says(&f->program, pid);
+	assert_stderr_has(&f->program, pid);
 	assert_int_equal(strcspn(f->program.err, "\n"),
 			 strlen(f->program.err) - 1);
 	assert_int_equal(stat(f->log, &st), 0);
 	assert_true(st.st_size > 0);
 }
 
-static void of_a_log_in_a_file_the_terminal_gets_the_reason(void **state)
+static void a_failure_reaches_stderr_despite_a_log_file(void **state)
 {
 	struct fixture *f = *state;
 	const char *const options[] = {"-f", "--log-file", f->log, NULL};
 
-	use_data(f);
+	lock_data_dir(f);
 	assert_int_equal(run(f, options), ERR_EXIT_IN_USE);
 	assert_int_equal(strncmp(f->program.err, "huffleraft: ", 12), 0);
 	assert_int_equal(strcspn(f->program.err, "\n"),
 			 strlen(f->program.err) - 1);
 }
 
-static void without_its_log_it_does_not_start(void **state)
+static void an_unusable_log_file_prevents_the_start(void **state)
 {
 	struct fixture *f = *state;
 	char path[PATH_BYTES + 16];
@@ -241,11 +243,11 @@ static void without_its_log_it_does_not_start(void **state)
 
 	(void)snprintf(path, sizeof(path), "%s/none/log", f->dir);
 	assert_int_not_equal(run(f, options), 0);
-	assert_says(&f->program, path);
+	assert_stderr_has(&f->program, path);
 	assert_int_equal(access(f->data, F_OK), -1);
 }
 
-static void without_its_secret_it_does_not_start(void **state)
+static void a_missing_token_file_prevents_the_start(void **state)
 {
 	struct fixture *f = *state;
 	char path[PATH_BYTES + 16];
@@ -254,36 +256,36 @@ static void without_its_secret_it_does_not_start(void **state)
 
 	(void)snprintf(path, sizeof(path), "%s/token", f->dir);
 	assert_int_not_equal(run(f, options), 0);
-	assert_says(&f->program, path);
+	assert_stderr_has(&f->program, path);
 	assert_int_equal(access(f->data, F_OK), -1);
 }
 
-static void an_address_that_is_taken_is_named(void **state)
+static void an_address_in_use_is_named(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_int_equal(run(f, in_background), ERR_EXIT_IN_USE);
-	assert_says(&f->program, f->address);
-	assert_says(&f->program, strerror(EADDRINUSE));
+	assert_stderr_has(&f->program, f->address);
+	assert_stderr_has(&f->program, strerror(EADDRINUSE));
 }
 
-static void damage_is_a_status_of_its_own(void **state)
+static void corruption_has_its_own_exit_status(void **state)
 {
 	struct fixture *f = *state;
 	char identity[PATH_BYTES + 16];
 
-	use_data(f);
+	lock_data_dir(f);
 	datadir_close(&f->datadir);
-	give_port_back(f);
+	release_port(f);
 	(void)snprintf(identity, sizeof(identity), "%s/identity", f->data);
 	assert_int_equal(truncate(identity, 20), 0);
 	assert_int_equal(run(f, in_background), ERR_EXIT_CORRUPT);
-	assert_says(&f->program, identity);
+	assert_stderr_has(&f->program, identity);
 }
 
-/* ---- What does -------------------------------------------------------- */
+/* ---- A successful start ----------------------------------------------- */
 
-/* False: this test is skipped. */
+/* Skips the test and returns false if /dev/fuse is not usable, except in CI. */
 static bool can_mount(void)
 {
 	const char *ci = getenv("CI");
@@ -296,8 +298,8 @@ static bool can_mount(void)
 	return false;
 }
 
-/* With a value that is there after it. */
-static void it_mounts_and_ends_as_it_is_asked_to(void **state)
+/* Also checks that a directory survives the restart. */
+static void sigterm_and_unmount_stop_the_daemon(void **state)
 {
 	struct fixture *f = *state;
 	char path[PATH_BYTES + 16];
@@ -305,7 +307,7 @@ static void it_mounts_and_ends_as_it_is_asked_to(void **state)
 	if (!can_mount()) {
 		return;
 	}
-	give_port_back(f);
+	release_port(f);
 	(void)snprintf(path, sizeof(path), "%s/dir", f->mnt);
 	start(f, in_foreground);
 	program_await(&f->program, " info mounted mountpoint=");
@@ -313,8 +315,8 @@ static void it_mounts_and_ends_as_it_is_asked_to(void **state)
 	assert_int_equal(kill(f->program.pid, SIGTERM), 0);
 	program_wait(&f->program);
 	assert_int_equal(f->program.status, 0);
-	assert_says(&f->program, " info stopping signal=TERM\n");
-	assert_says(&f->program, " info stopped exit-status=0\n");
+	assert_stderr_has(&f->program, " info stopping signal=TERM\n");
+	assert_stderr_has(&f->program, " info stopped exit-status=0\n");
 	assert_int_equal(access(path, F_OK), -1);
 
 	start(f, in_foreground);
@@ -323,7 +325,7 @@ static void it_mounts_and_ends_as_it_is_asked_to(void **state)
 	mountpoint_detach(f->mnt);
 	program_wait(&f->program);
 	assert_int_equal(f->program.status, 0);
-	assert_says(&f->program, " info stopping unmounted=");
+	assert_stderr_has(&f->program, " info stopping unmounted=");
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -331,20 +333,20 @@ static void it_mounts_and_ends_as_it_is_asked_to(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(what_is_not_understood_is_refused),
-		TEST(it_tells_of_itself),
-		TEST(as_a_helper_it_speaks_as_mount_does),
+		TEST(invalid_arguments_are_a_usage_error),
+		TEST(help_and_version_are_printed),
+		TEST(the_mount_helper_follows_mount_conventions),
 		TEST(a_directory_in_use_is_refused),
-		TEST(whoever_waits_for_a_daemon_is_told_why_not),
-		TEST(of_a_log_in_a_file_the_terminal_gets_the_reason),
-		TEST(without_its_log_it_does_not_start),
-		TEST(without_its_secret_it_does_not_start),
-		TEST(an_address_that_is_taken_is_named),
-		TEST(damage_is_a_status_of_its_own),
-		TEST(it_mounts_and_ends_as_it_is_asked_to),
+		TEST(the_parent_prints_a_background_failure),
+		TEST(a_failure_reaches_stderr_despite_a_log_file),
+		TEST(an_unusable_log_file_prevents_the_start),
+		TEST(a_missing_token_file_prevents_the_start),
+		TEST(an_address_in_use_is_named),
+		TEST(corruption_has_its_own_exit_status),
+		TEST(sigterm_and_unmount_stop_the_daemon),
 	};
 
-	/* Not what is configured on this machine. */
+	/* Ignore this machine's configuration file. */
 	(void)setenv("HUFFLERAFT_CONFIG", "/dev/null", 1);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -29,14 +29,14 @@ static _Atomic bool says_where; /* The program reads by pread(2). */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 uint64_t __wrap_clock_ms(void);
 uint64_t __real_clock_ms(void);
-bool __wrap_process_is_at_offset(pid_t tid);
+bool __wrap_caller_may_use_offset(pid_t tid);
 
 uint64_t __wrap_clock_ms(void)
 {
 	return __real_clock_ms() + atomic_load(&skew_ms);
 }
 
-bool __wrap_process_is_at_offset(pid_t tid)
+bool __wrap_caller_may_use_offset(pid_t tid)
 {
 	assert_int_equal(tid, getpid());
 	return atomic_load(&says_where);

@@ -1,3 +1,7 @@
+/*
+ * Tests the checks of the mount point, and that a hung fusermount3 does not
+ * block an unmount. Real mounts are covered by tests/integration.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -26,10 +30,10 @@ struct fixture {
 	struct err err;
 };
 
-/* Time passes quickly: nobody waits long for it. */
-static bool is_quick;
+/* Makes each call of clock_ms() advance the clock by a second. */
+static bool fast_clock;
 
-/* The linker puts them in the place of the real ones (--wrap). */
+/* These replace the real functions through the linker's --wrap. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 uint64_t __real_clock_ms(void);
 uint64_t __wrap_clock_ms(void);
@@ -39,11 +43,11 @@ uint64_t __wrap_clock_ms(void)
 {
 	static uint64_t ahead_ms;
 
-	ahead_ms += is_quick ? 1000 : 0;
+	ahead_ms += fast_clock ? 1000 : 0;
 	return __real_clock_ms() + ahead_ms;
 }
 
-/* As for one who is not root. */
+/* Fails as it does without privileges. */
 int __wrap_umount2(const char *path, int flags)
 {
 	(void)path;
@@ -73,14 +77,14 @@ static int tear_down(void **state)
 	return 0;
 }
 
-static void a_directory_will_do(void **state)
+static void a_directory_is_accepted(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_int_equal(mountpoint_check(f->dir, &f->err), 0);
 }
 
-static void what_is_missing_is_named(void **state)
+static void a_missing_path_is_named(void **state)
 {
 	struct fixture *f = *state;
 
@@ -89,7 +93,7 @@ static void what_is_missing_is_named(void **state)
 	assert_non_null(strstr(f->err.text, f->path));
 }
 
-static void a_file_is_no_mount_point(void **state)
+static void a_regular_file_is_rejected(void **state)
 {
 	struct fixture *f = *state;
 	int fd = open(f->path, O_CREAT | O_WRONLY | O_CLOEXEC, 0600);
@@ -101,8 +105,8 @@ static void a_file_is_no_mount_point(void **state)
 	assert_non_null(strstr(f->err.text, "Not a directory"));
 }
 
-/* It stands in the PATH, and waits until somebody writes to its FIFO. */
-static void write_helper(const struct fixture *f)
+/* Creates a fake fusermount3 that blocks until its FIFO is written to. */
+static void write_fake_fusermount(const struct fixture *f)
 {
 	char path[TEMPDIR_MAX + 32];
 	FILE *file;
@@ -117,7 +121,7 @@ static void write_helper(const struct fixture *f)
 	assert_int_equal(mkfifo(path, 0600), 0);
 }
 
-static void a_helper_that_hangs_is_left_behind(void **state)
+static void a_hung_fusermount_is_abandoned(void **state)
 {
 	struct fixture *f = *state;
 	char path[TEMPDIR_MAX + 32];
@@ -127,18 +131,18 @@ static void a_helper_that_hangs_is_left_behind(void **state)
 	char *before = check_strdup(given == NULL ? "" : given);
 	int fd;
 
-	write_helper(f);
+	write_fake_fusermount(f);
 	assert_int_equal(setenv("PATH", f->dir, 1), 0);
-	is_quick = true;
+	fast_clock = true;
 	mountpoint_detach(f->dir);
 	(void)snprintf(options.mountpoint, sizeof(options.mountpoint), "%s",
 		       f->dir);
 	mp.device = mountinfo_device(f->dir);
 	mountpoint_unmount(&mp, true);
-	is_quick = false;
+	fast_clock = false;
 	assert_int_equal(setenv("PATH", before, 1), 0);
 	free(before);
-	/* Both are there still, and end now. */
+	/* Both fusermount3 processes are still running. Let them exit. */
 	assert_int_equal(waitpid(-1, NULL, WNOHANG), 0);
 	(void)snprintf(path, sizeof(path), "%s/fusermount3.wait", f->dir);
 	fd = open(path, O_RDWR | O_CLOEXEC);
@@ -154,10 +158,10 @@ static void a_helper_that_hangs_is_left_behind(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(a_directory_will_do),
-		TEST(what_is_missing_is_named),
-		TEST(a_file_is_no_mount_point),
-		TEST(a_helper_that_hangs_is_left_behind),
+		TEST(a_directory_is_accepted),
+		TEST(a_missing_path_is_named),
+		TEST(a_regular_file_is_rejected),
+		TEST(a_hung_fusermount_is_abandoned),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

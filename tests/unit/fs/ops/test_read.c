@@ -29,7 +29,7 @@ static struct read_barrier *held_gate;
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 bool __wrap_node_gate(struct node *node, struct read_barrier *gate);
 bool __real_node_gate(struct node *node, struct read_barrier *gate);
-bool __wrap_process_in_call(pid_t tid, struct process_call *out);
+bool __wrap_caller_get_syscall(pid_t tid, struct caller_syscall *out);
 
 bool __wrap_node_gate(struct node *node, struct read_barrier *gate)
 {
@@ -47,10 +47,10 @@ bool __wrap_node_gate(struct node *node, struct read_barrier *gate)
 }
 
 /* Whoever asks is in the same call all the time. */
-bool __wrap_process_in_call(pid_t tid, struct process_call *out)
+bool __wrap_caller_get_syscall(pid_t tid, struct caller_syscall *out)
 {
 	(void)tid;
-	*out = (struct process_call){.number = SYS_openat};
+	*out = (struct caller_syscall){.number = SYS_openat};
 	return true;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */

@@ -201,7 +201,7 @@ static void only_administrators_see_trusted_names(void **state)
 	list_as(f, 0, 0, ino); /* Its capabilities are not visible. */
 	assert_answer(f, "user.a", 7);
 	list_as(f, NOBODY, getpid(), ino); /* As setfsuid(2) leaves it. */
-	if (process_is_admin(getpid())) {
+	if (caller_is_admin(getpid())) {
 		assert_answer(f, all, sizeof(all));
 	} else {
 		assert_answer(f, "user.a", 7);

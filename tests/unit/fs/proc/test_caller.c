@@ -1,6 +1,7 @@
 /*
- * What /proc says. (That a descriptor on the mount is found is shown by the
- * shell tests of what shells do with `> key`: it takes a mount.)
+ * Tests caller inspection through /proc, and the thread pool that runs it.
+ * Finding a descriptor on the mount itself needs a mount, and is covered by the
+ * integration tests of shell redirection (`> key`).
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -33,7 +34,7 @@
 
 static atomic_bool reads_fail;
 
-/* The linker puts it in the place of the real one (--wrap). */
+/* Replaces ferror() through the linker's --wrap. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 int __real_ferror(FILE *file);
 int __wrap_ferror(FILE *file);
@@ -44,58 +45,60 @@ int __wrap_ferror(FILE *file)
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
-static void *find_own(void *arg)
+static void *find_own_pid(void *arg)
 {
-	*(pid_t *)arg = process_of(gettid());
+	*(pid_t *)arg = caller_pid(gettid());
 	return NULL;
 }
 
-static void a_thread_is_of_its_process(void **state)
+static void a_thread_maps_to_its_process(void **state)
 {
 	pthread_t thread;
 	pid_t found = 0;
 
 	(void)state;
-	assert_int_equal(process_of(getpid()), getpid());
-	assert_int_equal(pthread_create(&thread, NULL, find_own, &found), 0);
+	assert_int_equal(caller_pid(getpid()), getpid());
+	assert_int_equal(pthread_create(&thread, NULL, find_own_pid, &found),
+			 0);
 	assert_int_equal(pthread_join(thread, NULL), 0);
 	assert_int_equal(found, getpid());
-	assert_int_equal(process_of(0), 0);
+	assert_int_equal(caller_pid(0), 0);
 }
 
-static void a_process_descends_from_its_parent(void **state)
+static void the_ancestry_includes_the_parent(void **state)
 {
-	struct process_line line;
+	struct caller_ancestry ancestry;
 
 	(void)state;
-	process_line_of(getpid(), &line);
-	assert_true(line.n >= 2);
-	assert_true(line.n <= PROCESS_LINE_MAX);
-	assert_int_equal(line.processes[0], getpid());
-	assert_int_equal(line.processes[1], getppid());
-	process_line_of(0, &line); /* Of another pid namespace. */
-	assert_int_equal(line.n, 0);
+	caller_get_ancestry(getpid(), &ancestry);
+	assert_true(ancestry.n >= 2);
+	assert_true(ancestry.n <= CALLER_ANCESTRY_MAX);
+	assert_int_equal(ancestry.processes[0], getpid());
+	assert_int_equal(ancestry.processes[1], getppid());
+	caller_get_ancestry(
+		0, &ancestry); /* 0: a caller in another pid namespace. */
+	assert_int_equal(ancestry.n, 0);
 }
 
-static void a_status_that_broke_off_is_not_believed(void **state)
+static void a_failed_status_read_is_discarded(void **state)
 {
-	struct process_line line;
+	struct caller_ancestry ancestry;
 
 	(void)state;
 	reads_fail = true;
-	process_line_of(getpid(), &line);
+	caller_get_ancestry(getpid(), &ancestry);
 	reads_fail = false;
-	assert_in_range(line.n, 0, 1); /* Its parent is not known. */
+	assert_in_range(ancestry.n, 0, 1); /* The parent is unknown. */
 }
 
-static void a_process_that_lives_is_not_dying(void **state)
+static void a_running_process_is_not_dying(void **state)
 {
 	(void)state;
-	assert_false(process_is_dying(getpid()));
-	assert_false(process_is_dying(0)); /* Of another pid namespace. */
+	assert_false(caller_is_dying(getpid()));
+	assert_false(caller_is_dying(0)); /* In another pid namespace. */
 }
 
-static void a_process_that_is_gone_is_dying(void **state)
+static void an_exited_process_is_dying(void **state)
 {
 	pid_t pid = fork();
 
@@ -105,52 +108,53 @@ static void a_process_that_is_gone_is_dying(void **state)
 	}
 	assert_true(pid > 0);
 	assert_int_equal(waitpid(pid, NULL, 0), pid);
-	assert_true(process_is_dying(pid));
-	assert_int_equal(process_of(pid), 0);
+	assert_true(caller_is_dying(pid));
+	assert_int_equal(caller_pid(pid), 0);
 }
 
 struct outcome {
 	sem_t known;
-	enum process_holds holds;
+	enum caller_flush_result flush_result;
 };
 
-static void note_outcome(void *ctx, enum process_holds holds)
+static void record_outcome(void *ctx, enum caller_flush_result flush_result)
 {
 	struct outcome *outcome = ctx;
 
-	outcome->holds = holds;
+	outcome->flush_result = flush_result;
 	CHECK(sem_post(&outcome->known) == 0);
 }
 
-static enum process_holds check_flush(const struct process_flush *flush)
+static enum caller_flush_result check_flush(const struct caller_flush *flush)
 {
 	struct outcome outcome;
 
 	do { /* A busy machine can cause a timeout. */
 		assert_int_equal(sem_init(&outcome.known, 0, 0), 0);
-		process_holds(flush, note_outcome, &outcome);
+		caller_check_flush(flush, record_outcome, &outcome);
 		assert_int_equal(sem_wait(&outcome.known), 0);
 		assert_int_equal(sem_destroy(&outcome.known), 0);
-	} while (outcome.holds == PROCESS_TIMED_OUT);
-	return outcome.holds;
+	} while (outcome.flush_result == CALLER_TIMED_OUT);
+	return outcome.flush_result;
 }
 
-static enum process_holds holds(pid_t pid, uint64_t ino, dev_t device)
+static enum caller_flush_result flush_result(pid_t pid, uint64_t ino,
+					     dev_t device)
 {
-	struct process_flush flush = {.tid = pid,
-				      .opener = pid,
-				      .inos = {UINT64_MAX, ino},
-				      .device = device};
+	struct caller_flush flush = {.tid = pid,
+				     .opener = pid,
+				     .inos = {UINT64_MAX, ino},
+				     .device = device};
 
 	return check_flush(&flush);
 }
 
 static bool was_killed(pid_t pid)
 {
-	return holds(pid, UINT64_MAX, 0) == PROCESS_KILLED;
+	return flush_result(pid, UINT64_MAX, 0) == CALLER_KILLED;
 }
 
-static bool is_killed_if(int signal_number)
+static bool is_killed_after(int signal_number)
 {
 	pid_t pid = fork();
 	siginfo_t info;
@@ -167,14 +171,14 @@ static bool is_killed_if(int signal_number)
 	return killed;
 }
 
-static void a_signal_is_told_from_an_exit(void **state)
+static void a_fatal_signal_differs_from_an_exit(void **state)
 {
 	(void)state;
 	assert_false(was_killed(getpid()));
-	assert_false(was_killed(0)); /* Of another pid namespace. */
-	assert_true(is_killed_if(SIGKILL));
-	assert_true(is_killed_if(SIGINT));
-	assert_false(is_killed_if(0));
+	assert_false(was_killed(0)); /* In another pid namespace. */
+	assert_true(is_killed_after(SIGKILL));
+	assert_true(is_killed_after(SIGINT));
+	assert_false(is_killed_after(0));
 }
 
 /* Leaves the child a zombie, whose credentials /proc still shows. */
@@ -186,7 +190,7 @@ static void await_exit(pid_t pid)
 	assert_int_equal(waitid(P_PID, (id_t)pid, &info, WEXITED | WNOWAIT), 0);
 }
 
-/* Root of a container that lacks the capability is none, either. */
+/* Root in a container without CAP_SYS_ADMIN is not an administrator. */
 static void an_administrator_has_the_capability(void **state)
 {
 	struct __user_cap_header_struct header = {
@@ -199,21 +203,21 @@ static void an_administrator_has_the_capability(void **state)
 	(void)state;
 	assert_int_equal(syscall(SYS_capget, &header, data), 0);
 	is_admin = (data[0].effective & 1U << CAP_SYS_ADMIN) != 0;
-	assert_int_equal(process_is_admin(getpid()), is_admin);
-	assert_false(process_is_admin(0)); /* Of another pid namespace. */
+	assert_int_equal(caller_is_admin(getpid()), is_admin);
+	assert_false(caller_is_admin(0)); /* In another pid namespace. */
 	pid = fork();
 	if (pid == 0) {
 		data[0].effective &= ~(1U << CAP_SYS_ADMIN);
 		_exit(syscall(SYS_capset, &header, data) != 0);
 	}
 	await_exit(pid);
-	assert_false(process_is_admin(pid));
+	assert_false(caller_is_admin(pid));
 	assert_int_equal(waitpid(pid, &status, 0), pid);
 	assert_int_equal(status, 0);
 }
 
-/* They are listed before its signals and its capabilities. */
-static void many_groups_hide_nothing(void **state)
+/* The status file lists the groups before the signals and capabilities. */
+static void many_groups_do_not_hide_capabilities(void **state)
 {
 	enum { GROUPS = 5000, USER = 1000 };
 	static const gid_t groups[GROUPS];
@@ -229,32 +233,33 @@ static void many_groups_hide_nothing(void **state)
 		_exit(0);
 	}
 	await_exit(pid);
-	lacks = process_lacks(pid, CAP_FOWNER, 0);
+	lacks = caller_lacks_capability(pid, CAP_FOWNER, 0);
 	assert_int_equal(waitpid(pid, &status, 0), pid);
 	if (WEXITSTATUS(status) == 2) {
-		skip(); /* It takes root. */
+		skip(); /* setgroups() needs root. */
 	}
 	assert_true(lacks);
 	assert_int_equal(status, 0);
 }
 
-static void a_file_that_nobody_has_is_not_held(void **state)
+static void no_descriptor_left_means_last_close(void **state)
 {
 	(void)state;
-	assert_int_equal(holds(getpid(), UINT64_MAX, 0), PROCESS_HOLDS_NOT);
-	assert_int_equal(holds(0, 1, 0), PROCESS_NOT_VISIBLE);
+	assert_int_equal(flush_result(getpid(), UINT64_MAX, 0),
+			 CALLER_LAST_CLOSE);
+	assert_int_equal(flush_result(0, 1, 0), CALLER_NOT_VISIBLE);
 }
 
-static void only_the_opener_ends_a_file(void **state)
+static void only_the_opener_makes_the_last_close(void **state)
 {
-	const struct process_flush flush = {.tid = getpid(),
-					    .opener = getppid()};
+	const struct caller_flush flush = {.tid = getpid(),
+					   .opener = getppid()};
 
 	(void)state;
-	assert_int_equal(check_flush(&flush), PROCESS_HOLDS);
+	assert_int_equal(check_flush(&flush), CALLER_STILL_OPEN);
 }
 
-static void a_descriptor_that_cannot_write_does_not_hold(void **state)
+static void only_writable_descriptors_count(void **state)
 {
 	struct stat st;
 	int path = open("/proc/self/comm", O_PATH | O_CLOEXEC);
@@ -264,15 +269,17 @@ static void a_descriptor_that_cannot_write_does_not_hold(void **state)
 	(void)state;
 	assert_true(path >= 0 && readable >= 0);
 	assert_int_equal(fstat(path, &st), 0);
-	assert_int_equal(holds(getpid(), st.st_ino, st.st_dev),
-			 PROCESS_HOLDS_NOT);
+	assert_int_equal(flush_result(getpid(), st.st_ino, st.st_dev),
+			 CALLER_LAST_CLOSE);
 	fd = open("/proc/self/comm", O_WRONLY | O_CLOEXEC);
 	assert_true(fd >= 0);
-	assert_int_equal(holds(getpid(), st.st_ino, st.st_dev), PROCESS_HOLDS);
+	assert_int_equal(flush_result(getpid(), st.st_ino, st.st_dev),
+			 CALLER_STILL_OPEN);
 	/* The same inode number on another file system is another file. */
-	assert_int_equal(holds(getpid(), st.st_ino, st.st_dev + 1),
-			 PROCESS_HOLDS_NOT);
-	assert_int_equal(holds(getpid(), st.st_ino, 0), PROCESS_HOLDS);
+	assert_int_equal(flush_result(getpid(), st.st_ino, st.st_dev + 1),
+			 CALLER_LAST_CLOSE);
+	assert_int_equal(flush_result(getpid(), st.st_ino, 0),
+			 CALLER_STILL_OPEN);
 	(void)close(fd);
 	(void)close(readable);
 	(void)close(path);
@@ -296,29 +303,31 @@ static void *open_fifo(void *arg)
 	return NULL;
 }
 
-/* Waits until the thread is in its open(2) of a FIFO, where it stays. */
-static void assert_opening(struct opener *opener, bool wants_change)
+/*
+ * Blocks a thread in the open(2) of a FIFO, and checks what /proc shows of it.
+ */
+static void assert_opening(struct opener *opener, bool is_modifying)
 {
 	const struct timespec pause = {.tv_nsec = 1000000};
-	struct process_call call;
+	struct caller_syscall call;
 	unsigned tries = 0;
 	pthread_t thread;
 	int fd;
 
 	assert_int_equal(pthread_create(&thread, NULL, open_fifo, opener), 0);
-	while (!process_is_opening(atomic_load(&opener->tid)) &&
+	while (!caller_is_opening(atomic_load(&opener->tid)) &&
 	       tries++ < 10000) {
 		(void)nanosleep(&pause, NULL);
 	}
-	assert_true(process_is_opening(atomic_load(&opener->tid)));
-	assert_true(process_in_call(atomic_load(&opener->tid), &call));
+	assert_true(caller_is_opening(atomic_load(&opener->tid)));
+	assert_true(caller_get_syscall(atomic_load(&opener->tid), &call));
 	assert_int_equal(call.number, SYS_openat);
 	assert_int_equal(call.args[1], (uintptr_t)opener->path);
 	assert_int_equal(call.args[2], opener->flags);
 	assert_true(call.stack != 0 && call.instruction != 0);
-	assert_int_equal(process_wants_change(atomic_load(&opener->tid)),
-			 wants_change);
-	fd = open(opener->path, O_RDWR); /* Lets it go on. */
+	assert_int_equal(caller_is_modifying(atomic_load(&opener->tid)),
+			 is_modifying);
+	fd = open(opener->path, O_RDWR); /* Unblocks the thread. */
 	assert_true(fd >= 0);
 	assert_int_equal(pthread_join(thread, NULL), 0);
 	assert_int_equal(close(fd), 0);
@@ -338,13 +347,16 @@ static void an_open_call_is_seen(void **state)
 	opener.flags = O_RDONLY;
 	atomic_store(&opener.tid, 0);
 	assert_opening(&opener, false);
-	assert_false(process_is_opening(getpid()));
-	assert_false(process_is_opening(0));
+	assert_false(caller_is_opening(getpid()));
+	assert_false(caller_is_opening(0));
 	tempdir_remove(dir);
 }
 
-/* A child that reads so, looked at before each of its system calls. */
-static bool is_seen_sequential(bool says_where)
+/*
+ * Traces a child that calls pread(2) or read(2), and inspects it at each system
+ * call. Returns true if it was ever seen reading at the file position.
+ */
+static bool is_seen_sequential(bool use_pread)
 {
 	int fd = open("/proc/version", O_RDONLY | O_CLOEXEC);
 	pid_t pid = fork();
@@ -358,19 +370,19 @@ static bool is_seen_sequential(bool says_where)
 			_exit(2);
 		}
 		(void)raise(SIGSTOP);
-		_exit((says_where ? pread(fd, &byte, 1, 2)
-				  : read(fd, &byte, 1)) != 1);
+		_exit((use_pread ? pread(fd, &byte, 1, 2)
+				 : read(fd, &byte, 1)) != 1);
 	}
 	assert_true(pid > 0);
 	assert_int_equal(waitpid(pid, &status, 0), pid);
 	while (WIFSTOPPED(status)) {
-		seen = seen || !process_is_at_offset(pid);
+		seen = seen || !caller_may_use_offset(pid);
 		assert_int_equal(ptrace(PTRACE_SYSCALL, pid, NULL, NULL), 0);
 		assert_int_equal(waitpid(pid, &status, 0), pid);
 	}
 	(void)close(fd);
 	if (WEXITSTATUS(status) == 2) {
-		skip(); /* Nobody may trace here. */
+		skip(); /* ptrace(2) is not permitted here. */
 	}
 	assert_int_equal(status, 0);
 	return seen;
@@ -381,7 +393,7 @@ static void only_a_visible_read_is_sequential(void **state)
 	(void)state;
 	assert_false(is_seen_sequential(true));
 	assert_true(is_seen_sequential(false));
-	assert_true(process_is_at_offset(0)); /* Of another pid namespace. */
+	assert_true(caller_may_use_offset(0)); /* In another pid namespace. */
 }
 
 /* ---- The thread pool ------------------------------------------------ */
@@ -438,18 +450,18 @@ static void blocked_jobs_time_out_and_the_pool_recovers(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_thread_is_of_its_process),
-		cmocka_unit_test(a_process_descends_from_its_parent),
-		cmocka_unit_test(a_status_that_broke_off_is_not_believed),
-		cmocka_unit_test(a_process_that_lives_is_not_dying),
-		cmocka_unit_test(a_process_that_is_gone_is_dying),
-		cmocka_unit_test(a_signal_is_told_from_an_exit),
+		cmocka_unit_test(a_thread_maps_to_its_process),
+		cmocka_unit_test(the_ancestry_includes_the_parent),
+		cmocka_unit_test(a_failed_status_read_is_discarded),
+		cmocka_unit_test(a_running_process_is_not_dying),
+		cmocka_unit_test(an_exited_process_is_dying),
+		cmocka_unit_test(a_fatal_signal_differs_from_an_exit),
 		cmocka_unit_test(an_administrator_has_the_capability),
-		cmocka_unit_test(many_groups_hide_nothing),
-		cmocka_unit_test(a_file_that_nobody_has_is_not_held),
-		cmocka_unit_test(a_descriptor_that_cannot_write_does_not_hold),
+		cmocka_unit_test(many_groups_do_not_hide_capabilities),
+		cmocka_unit_test(no_descriptor_left_means_last_close),
+		cmocka_unit_test(only_writable_descriptors_count),
 		cmocka_unit_test(an_open_call_is_seen),
-		cmocka_unit_test(only_the_opener_ends_a_file),
+		cmocka_unit_test(only_the_opener_makes_the_last_close),
 		cmocka_unit_test(only_a_visible_read_is_sequential),
 		cmocka_unit_test(blocked_jobs_time_out_and_the_pool_recovers),
 	};

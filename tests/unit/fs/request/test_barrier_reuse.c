@@ -14,14 +14,14 @@
 enum { TID = 7, KEY = 100, OTHER = 101 };
 
 /* What /proc shows of the thread. */
-static struct process_call in;
+static struct caller_syscall in;
 static bool is_visible;
 
-/* The linker puts this in the place of process_in_call() (--wrap). */
+/* The linker puts this in the place of caller_get_syscall() (--wrap). */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
-bool __wrap_process_in_call(pid_t tid, struct process_call *out);
+bool __wrap_caller_get_syscall(pid_t tid, struct caller_syscall *out);
 
-bool __wrap_process_in_call(pid_t tid, struct process_call *out)
+bool __wrap_caller_get_syscall(pid_t tid, struct caller_syscall *out)
 {
 	assert_int_equal(tid, TID);
 	*out = in;
@@ -34,7 +34,7 @@ static int set_up(void **state)
 	static struct proofs proofs;
 
 	proofs_init(&proofs);
-	in = (struct process_call){.number = SYS_openat, .stack = 1};
+	in = (struct caller_syscall){.number = SYS_openat, .stack = 1};
 	is_visible = true;
 	*state = &proofs;
 	return 0;

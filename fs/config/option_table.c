@@ -1,0 +1,359 @@
+/*
+ * The table of all daemon options, and the functions that look up, set and
+ * print one of its rows.
+ *
+ * Thread: main, before other threads exist.
+ */
+#include "fs/config/option_table.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "fs/config/parse.h"
+#include "store/base/check.h"
+
+/* For each kind, the end of the message "'VALUE' is not ...". */
+static const char *const kind_texts[] = {
+	[KIND_SWITCH] = "true or false",
+	[KIND_PATH] =
+		"a usable path (~, $VARIABLE and quotes are not expanded)",
+	[KIND_NAME] = "a name of letters, digits, '.', '_' and '-'",
+	[KIND_ADDRESS] = "HOST:PORT, such as 10.0.0.5:8740 or [::1]:8740",
+	[KIND_ADDRESSES] =
+		"an address list such as 10.0.0.5:8740,10.0.0.6:8740",
+	[KIND_TIMER] = "a duration such as 100ms or 1s",
+	[KIND_DURATION] = "a duration with a unit, such as 100ms, 3s or 1m30s",
+	[KIND_SIZE] = "a size such as 64MiB or 1.5G (MB and GB are ambiguous)",
+	[KIND_COUNT] = "a number such as 50000, 64K or 1M",
+	[KIND_LEVEL] = "error, warning, info or debug",
+};
+
+#define OFFSET(name) offsetof(struct options, name)
+#define KIB          (UINT64_C(1) << 10)
+#define TIB          (UINT64_C(1) << 40)
+#define COUNT_MAX    (UINT64_C(1) << 30)
+#define SECONDS      UINT64_C(1000)
+
+const struct option_spec option_table[] = {
+	{.name = "data-dir",
+	 .kind = KIND_PATH,
+	 .argument = "DIR",
+	 .offset = OFFSET(data_dir),
+	 .default_value = "/var/lib/huffleraft/default",
+	 .help = "directory for this node's log and database"},
+	{.name = "bootstrap",
+	 .kind = KIND_SWITCH,
+	 .offset = OFFSET(bootstrap),
+	 .help = "create a new one-node cluster, unless the data\n"
+		 "directory already belongs to a cluster"},
+	{.name = "name",
+	 .kind = KIND_NAME,
+	 .argument = "NAME",
+	 .offset = OFFSET(name),
+	 .help = "name of this node (default: the host name)"},
+	{.name = "listen",
+	 .kind = KIND_ADDRESS,
+	 .argument = "HOST:PORT",
+	 .offset = OFFSET(listen),
+	 .default_value = "127.0.0.1:8740",
+	 .help = "address to listen on for other nodes"},
+	{.name = "advertise",
+	 .kind = KIND_ADDRESS,
+	 .argument = "HOST:PORT",
+	 .offset = OFFSET(advertise),
+	 .help = "address at which other nodes reach this one\n"
+		 "(default: the --listen address)"},
+	{.name = "join",
+	 .kind = KIND_ADDRESSES,
+	 .argument = "ADDR[,ADDR]",
+	 .offset = OFFSET(join),
+	 .help = "members of the cluster to join; also used to\n"
+		 "find the cluster if all addresses have changed"},
+	{.name = "exit-on-remove",
+	 .kind = KIND_SWITCH,
+	 .offset = OFFSET(exit_on_remove),
+	 .help = "exit with status 3 when removed from the\n"
+		 "cluster (default: stay mounted, fail calls)"},
+	{.name = "cluster-token-file",
+	 .kind = KIND_PATH,
+	 .argument = "FILE",
+	 .offset = OFFSET(token_file),
+	 .help = "file with the secret that all members share"},
+	{.name = "insecure",
+	 .kind = KIND_SWITCH,
+	 .offset = OFFSET(insecure),
+	 .help = "listen beyond loopback without a token"},
+	{.name = "request-timeout",
+	 .kind = KIND_DURATION,
+	 .argument = "TIME",
+	 .offset = OFFSET(request_timeout_ms),
+	 .default_value = "10s",
+	 .min = 100,
+	 .max = 600 * SECONDS,
+	 .range = "100ms to 10m",
+	 .help = "how long a file operation may wait for the\n"
+		 "cluster"},
+	{.name = "election-timeout",
+	 .kind = KIND_TIMER,
+	 .argument = "TIME",
+	 .offset = OFFSET(election_timeout_ms),
+	 .default_value = "1000ms",
+	 .min = 30,
+	 .max = 60 * SECONDS,
+	 .range = "30ms to 60s",
+	 .help = "how long a follower waits for a silent leader\n"
+		 "before an election"},
+	{.name = "heartbeat-interval",
+	 .kind = KIND_TIMER,
+	 .argument = "TIME",
+	 .offset = OFFSET(heartbeat_interval_ms),
+	 .default_value = "100ms",
+	 .min = 10,
+	 .max = 20 * SECONDS,
+	 .range = "10ms to 20s",
+	 .help = "time between the leader's heartbeats"},
+	{.name = "session-timeout",
+	 .kind = KIND_DURATION,
+	 .argument = "TIME",
+	 .offset = OFFSET(session_timeout_ms),
+	 .default_value = "10s",
+	 .min = SECONDS,
+	 .max = 3600 * SECONDS,
+	 .range = "1s to 1h",
+	 .help = "how long a node may be unreachable before it\n"
+		 "loses its file locks"},
+	{.name = "max-value-bytes",
+	 .kind = KIND_SIZE,
+	 .argument = "SIZE",
+	 .offset = OFFSET(value_max_bytes),
+	 .default_value = "1GiB",
+	 .min = 1,
+	 .max = TIB,
+	 .range = "1 to 1TiB",
+	 .help = "maximum size of one file; writes beyond it\n"
+		 "fail with EFBIG"},
+	{.name = "quota-bytes",
+	 .kind = KIND_SIZE,
+	 .argument = "SIZE",
+	 .offset = OFFSET(quota_bytes),
+	 .default_value = "8GiB",
+	 .min = 0,
+	 .max = 1024 * TIB,
+	 .range = "0 to 1024TiB",
+	 .help = "maximum size of all files together (ENOSPC);\n"
+		 "0 for no limit"},
+	{.name = "max-inodes",
+	 .kind = KIND_COUNT,
+	 .argument = "N",
+	 .offset = OFFSET(inodes_max),
+	 .default_value = "1M",
+	 .min = 0,
+	 .max = COUNT_MAX,
+	 .range = "0 to 1G",
+	 .help = "maximum number of files, directories and links\n"
+		 "(ENOSPC); 0 for no limit"},
+	{.name = "disk-reserve",
+	 .kind = KIND_SIZE,
+	 .argument = "SIZE",
+	 .offset = OFFSET(disk_reserve_bytes),
+	 .default_value = "64MiB",
+	 .min = 0,
+	 .max = 1024 * TIB,
+	 .range = "0 to 1024TiB",
+	 .help = "free disk space below which writes fail with\n"
+		 "ENOSPC; removing still works"},
+	{.name = "log-level",
+	 .kind = KIND_LEVEL,
+	 .argument = "LEVEL",
+	 .offset = OFFSET(log_level),
+	 .default_value = "info",
+	 .help = "error, warning, info or debug"},
+	{.name = "log-file",
+	 .kind = KIND_PATH,
+	 .argument = "FILE",
+	 .offset = OFFSET(log_file),
+	 .help = "append log messages to FILE (default: stderr\n"
+		 "in the foreground, otherwise syslog)"},
+	{.name = "config",
+	 .kind = KIND_PATH,
+	 .scope = SCOPE_NOT_FILE,
+	 .argument = "FILE",
+	 .offset = OFFSET(config),
+	 .help = "read options from FILE (default, if it exists:\n" OPTIONS_CONFIG_DEFAULT
+		 ")"},
+	{.name = "options",
+	 .letter = 'o',
+	 .kind = KIND_MOUNT,
+	 .argument = "OPT[,OPT]",
+	 .help = "mount options such as ro or cache=SECONDS, and\n"
+		 "daemon options such as data-dir=DIR"},
+	{.name = "foreground",
+	 .letter = 'f',
+	 .kind = KIND_SWITCH,
+	 .offset = OFFSET(foreground),
+	 .help = "stay in the foreground"},
+	{.name = "debug",
+	 .letter = 'd',
+	 .kind = KIND_SWITCH,
+	 .offset = OFFSET(debug),
+	 .help = "stay in the foreground and log at debug level"},
+	{.name = "version",
+	 .letter = 'V',
+	 .kind = KIND_SWITCH,
+	 .scope = SCOPE_COMMAND_LINE,
+	 .offset = OFFSET(show_version),
+	 .help = "print the version and exit"},
+	{.name = "help",
+	 .letter = 'h',
+	 .kind = KIND_SWITCH,
+	 .scope = SCOPE_COMMAND_LINE,
+	 .offset = OFFSET(show_help),
+	 .help = "print this help and exit"},
+};
+
+_Static_assert(ARRAY_SIZE(option_table) == OPTION_TABLE_LEN,
+	       "update OPTION_TABLE_LEN");
+
+static bool is_spelling_of(const char *text, const char *name)
+{
+	while (*name != '\0' &&
+	       (*text == '_' ? '-' : tolower((unsigned char)*text)) == *name) {
+		text++;
+		name++;
+	}
+	return *text == '\0' && *name == '\0';
+}
+
+const struct option_spec *option_table_find(const char *name)
+{
+	size_t i;
+
+	if (strncmp(name, "--", 2) == 0) {
+		name += 2;
+	}
+	for (i = 0; i < OPTION_TABLE_LEN; i++) {
+		if (is_spelling_of(name, option_table[i].name)) {
+			return &option_table[i];
+		}
+	}
+	return NULL;
+}
+
+static bool is_uint64(const struct option_spec *spec)
+{
+	return spec->kind == KIND_SIZE || spec->kind == KIND_COUNT;
+}
+
+static int set_number(const struct option_spec *spec, const char *value,
+		      void *field)
+{
+	uint64_t number = 0;
+	int rv;
+
+	if (is_uint64(spec)) {
+		rv = parse_size(value, &number);
+	} else {
+		rv = parse_duration(value, spec->kind == KIND_TIMER, &number);
+	}
+	if (rv != 0) {
+		return rv;
+	}
+	if (number < spec->min || number > spec->max) {
+		return -ERANGE;
+	}
+	if (is_uint64(spec)) {
+		*(uint64_t *)field = number;
+	} else {
+		*(unsigned *)field = (unsigned)number;
+	}
+	return 0;
+}
+
+static int set_field(const struct option_spec *spec, const char *value,
+		     void *field)
+{
+	switch (spec->kind) {
+	case KIND_SWITCH:
+		return parse_bool(value, field);
+	case KIND_PATH:
+		return parse_path(value, field, OPTIONS_PATH_MAX);
+	case KIND_NAME:
+		return parse_name(value, field, NODE_NAME_MAX);
+	case KIND_ADDRESS:
+		return parse_address(value, field, NODE_ADDRESS_MAX);
+	case KIND_ADDRESSES:
+		return parse_addresses(value, field, OPTIONS_PATH_MAX);
+	case KIND_TIMER:
+	case KIND_DURATION:
+	case KIND_SIZE:
+	case KIND_COUNT:
+		return set_number(spec, value, field);
+	case KIND_LEVEL:
+		return parse_log_level(value, field);
+	case KIND_MOUNT:
+		break;
+	}
+	UNREACHABLE("mount options have no field");
+}
+
+int option_table_set(const struct option_spec *spec, const char *value,
+		     const char *origin, struct options *out, struct err *err)
+{
+	int rv;
+
+	if (value[0] == '\0') {
+		err_set(err, ERR_EXIT_USAGE, "%s: the value is empty", origin);
+		return -EINVAL;
+	}
+	rv = set_field(spec, value, (char *)out + spec->offset);
+	if (rv == -ERANGE && spec->range != NULL) {
+		err_set(err, ERR_EXIT_USAGE, "%s: '%s' is out of range (%s)",
+			origin, value, spec->range);
+	} else if (rv == -ERANGE) {
+		err_set(err, ERR_EXIT_USAGE, "%s: the value is too long",
+			origin);
+	} else if (rv != 0) {
+		err_set(err, ERR_EXIT_USAGE, "%s: '%s' is not %s", origin,
+			value, kind_texts[spec->kind]);
+	}
+	return rv == 0 ? 0 : -EINVAL;
+}
+
+void option_table_print(const struct option_spec *spec)
+{
+	enum { HELP_COLUMN = 33, WIDTH = 79 };
+	const char *line = spec->help;
+	char left[2 * OPTION_NAME_MAX];
+	char right[128] = "";
+	size_t len;
+
+	(void)snprintf(left, sizeof(left), "  %c%c%c --%s%s%s",
+		       spec->letter == '\0' ? ' ' : '-',
+		       spec->letter == '\0' ? ' ' : spec->letter,
+		       spec->letter == '\0' ? ' ' : ',', spec->name,
+		       spec->argument == NULL ? "" : " ",
+		       spec->argument == NULL ? "" : spec->argument);
+	if (spec->default_value != NULL) {
+		(void)snprintf(right, sizeof(right), "(default: %s)",
+			       spec->default_value);
+	}
+	for (;;) {
+		len = strcspn(line, "\n");
+		printf("%-*s%.*s", HELP_COLUMN, left, (int)len, line);
+		if (line[len] == '\0') {
+			break;
+		}
+		printf("\n");
+		left[0] = '\0';
+		line += len + 1;
+	}
+	if (right[0] == '\0') {
+		printf("\n");
+	} else if (HELP_COLUMN + len + 1 + strlen(right) > WIDTH) {
+		printf("\n%-*s%s\n", HELP_COLUMN, "", right);
+	} else {
+		printf(" %s\n", right);
+	}
+}

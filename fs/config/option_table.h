@@ -1,0 +1,75 @@
+/*
+ * The table of all daemon options. The command-line, environment and
+ * configuration file parsers and --help are all driven by it.
+ *
+ * To add an option, add a field to struct options and a row to the table, raise
+ * OPTION_TABLE_LEN, and describe the option in docs/man/huffleraft.8.
+ * tests/lint/options.sh checks that the manual and --help list the same
+ * options.
+ */
+#pragma once
+
+#include <stddef.h>
+#include <stdint.h>
+
+#include "fs/config/options.h"
+#include "store/base/err.h"
+
+#define OPTIONS_CONFIG_DEFAULT "/etc/huffleraft/huffleraft.conf"
+
+/* The syntax of an option's value, and the C type of its field. */
+enum option_kind {
+	KIND_SWITCH,    /* bool */
+	KIND_PATH,      /* char[OPTIONS_PATH_MAX] */
+	KIND_NAME,      /* char[NODE_NAME_MAX] */
+	KIND_ADDRESS,   /* char[NODE_ADDRESS_MAX] */
+	KIND_ADDRESSES, /* char[OPTIONS_PATH_MAX] */
+	KIND_TIMER,     /* unsigned, in ms; the unit may be omitted. */
+	KIND_DURATION,  /* unsigned, in ms; the unit is required. */
+	KIND_SIZE,      /* uint64_t */
+	KIND_COUNT,     /* uint64_t */
+	KIND_LEVEL,     /* enum logger_level */
+	KIND_MOUNT,     /* -o, which has no field; see mount_options.h. */
+};
+
+/* The sources that may set an option. */
+enum option_scope {
+	SCOPE_ALL,
+	SCOPE_NOT_FILE,     /* --config: a file cannot include another. */
+	SCOPE_COMMAND_LINE, /* --help, --version */
+};
+
+struct option_spec {
+	const char *name;
+	char letter; /* The short option, or '\0'. */
+	enum option_kind kind;
+	enum option_scope scope;
+	const char *argument; /* Placeholder in --help; NULL for a switch. */
+	size_t offset;        /* Of the field in struct options. */
+	const char *default_value; /* NULL: empty, or false. */
+	uint64_t min;              /* In milliseconds or bytes, or a count. */
+	uint64_t max;
+	const char *range; /* `min` and `max` as shown in error messages. */
+	const char *help;
+};
+
+enum { OPTION_TABLE_LEN = 25, OPTION_NAME_MAX = 32 };
+
+extern const struct option_spec option_table[OPTION_TABLE_LEN];
+
+/*
+ * Returns the option with this name, or NULL. Ignores case and a leading "--",
+ * and accepts '_' for '-'.
+ */
+const struct option_spec *option_table_find(const char *name);
+
+/*
+ * Parses `value` and stores it in the option's field of `out`. The option must
+ * not be of KIND_MOUNT.
+ * Errors: -EINVAL, with a message in `err` that begins with `origin`.
+ */
+int option_table_set(const struct option_spec *d, const char *value,
+		     const char *origin, struct options *out, struct err *err);
+
+/* Prints the option's --help entry on stdout. */
+void option_table_print(const struct option_spec *d);

@@ -1,11 +1,12 @@
 # What huffctl needs of this folder. It links neither libuv nor libraft.
 disk_lib = static_library(
   'disk',
-  'disk/checksum.c',
   'disk/datadir.c',
+  'disk/dir_lock.c',
   'disk/file.c',
   'disk/repair_hints.c',
   'disk/vote.c',
+  'log/index.c',
   'log/log.c',
   'log/recover.c',
   'log/segment.c',

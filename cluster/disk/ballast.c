@@ -1,6 +1,8 @@
 /*
- * The ballast. It is made under another name: after a crash it has all of its
- * room, or is not there. Thread: any that may block.
+ * Reserves and releases the space of the ballast file; see ballast.h. The file
+ * is created under a temporary name, so a crash cannot leave a partial one.
+ *
+ * Thread: any that may block.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -21,7 +23,7 @@
 
 enum { FILL_BYTES = 1024 * 1024 };
 
-/* Whether most of the file occupies no space. */
+/* Returns true if most of the file occupies no space. */
 static bool is_sparse(const struct stat *st)
 {
 	return st->st_blocks * 512 < st->st_size / 2;
@@ -36,13 +38,13 @@ static enum ballast_state find_state(const struct ballast *ballast)
 	}
 	if (ballast->bytes > 0 && S_ISREG(st.st_mode)) {
 		if (st.st_size == 0) {
-			return BALLAST_GIVEN;
+			return BALLAST_RELEASED;
 		}
 		if ((uint64_t)st.st_size == ballast->bytes && !is_sparse(&st)) {
-			return BALLAST_HELD;
+			return BALLAST_RESERVED;
 		}
 	}
-	/* Sparse, or of another size than is wanted now: it is made anew. */
+	/* Sparse, or not of the configured size: it will be created again. */
 	(void)unlink(ballast->path);
 	return BALLAST_NONE;
 }
@@ -52,17 +54,17 @@ int ballast_open(struct ballast *ballast, const struct datadir *datadir,
 {
 	uint64_t free_bytes;
 
-	/* datadir_open() has left room for names of ours. */
+	/* datadir_open() has left space for a file name. */
 	CHECK(snprintf(ballast->path, sizeof(ballast->path), "%s/ballast",
 		       datadir->path) < (int)sizeof(ballast->path));
 	ballast->bytes = bytes;
 	ballast->state = find_state(ballast);
 	if (disk_free_bytes(datadir->path, &free_bytes) != 0) {
-		return 0; /* Whoever writes will see. */
+		return 0; /* A later write will report any problem. */
 	}
-	if (free_bytes < bytes && ballast->state == BALLAST_HELD &&
-	    ballast_give(ballast) == 0) {
-		ballast->state = BALLAST_GIVEN;
+	if (free_bytes < bytes && ballast->state == BALLAST_RESERVED &&
+	    ballast_release(ballast) == 0) {
+		ballast->state = BALLAST_RELEASED;
 		(void)disk_free_bytes(datadir->path, &free_bytes);
 	}
 	if (free_bytes < BALLAST_START_BYTES) {
@@ -77,7 +79,10 @@ int ballast_open(struct ballast *ballast, const struct datadir *datadir,
 	return 0;
 }
 
-/* Pseudo-random bytes, because the file system may compress or deduplicate. */
+/*
+ * Writes pseudo-random bytes, because the file system may compress or
+ * deduplicate.
+ */
 static int fill(int fd, uint64_t bytes)
 {
 	uint64_t *words = check_malloc(FILL_BYTES);
@@ -109,7 +114,7 @@ static int allocate(int fd, uint64_t bytes)
 	return rv == 0 && fsync(fd) != 0 ? -errno : rv;
 }
 
-int ballast_take(const struct ballast *ballast)
+int ballast_reserve(const struct ballast *ballast)
 {
 	char tmp[DATADIR_PATH_MAX + 4];
 	int rv;
@@ -128,11 +133,11 @@ int ballast_take(const struct ballast *ballast)
 	if (rv != 0) {
 		(void)unlink(tmp);
 	}
-	(void)close(fd); /* It was synced, or is removed. */
+	(void)close(fd); /* Already synced, or removed. */
 	return rv;
 }
 
-int ballast_give(const struct ballast *ballast)
+int ballast_release(const struct ballast *ballast)
 {
 	int fd = open(ballast->path,
 		      O_WRONLY | O_TRUNC | O_CLOEXEC | O_NOFOLLOW);
@@ -141,7 +146,7 @@ int ballast_give(const struct ballast *ballast)
 	if (fd < 0) {
 		return -errno;
 	}
-	/* Some file systems free nothing before that. */
+	/* Some file systems free the blocks only at the sync. */
 	if (fsync(fd) != 0) {
 		rv = -errno;
 	}

@@ -1,13 +1,13 @@
 /*
- * The ballast: a file that only takes room. When others have filled the disk it
- * gives the room back, so that the node can go on, or start.
+ * The ballast is a file that reserves disk space. When the disk fills up, the
+ * node releases that space so that it can keep running, or start.
  *
- *   <data>/ballast   there is none    there was no room for it yet
- *                    of its size      it has the room
- *                    empty            it gave the room back
+ *    <data>/ballast   absent      BALLAST_NONE      not created yet
+ *                     full size   BALLAST_RESERVED  holds its space
+ *                     empty       BALLAST_RELEASED  has released its space
  *
- * An empty one is left there to tell the next start that the disk was full: it
- * counts as full until there is room for the ballast again (space.h).
+ * The empty file shows the next start that the disk was full. The disk then
+ * counts as full until the ballast fits again (space.h).
  */
 #pragma once
 
@@ -18,34 +18,34 @@
 #include "store/base/thread.h"
 
 enum {
-	/* Without so much no start is tried: RocksDB writes when it opens. */
+	/* Free space required to start, because RocksDB writes on open. */
 	BALLAST_START_BYTES = 4 * 1024 * 1024,
 };
 
-enum ballast_state { BALLAST_NONE, BALLAST_HELD, BALLAST_GIVEN };
+enum ballast_state { BALLAST_NONE, BALLAST_RESERVED, BALLAST_RELEASED };
 
 struct ballast {
 	/* Constant after ballast_open(). */
 	char path[DATADIR_PATH_MAX];
-	uint64_t bytes; /* 0: there is to be none. */
+	uint64_t bytes; /* 0 disables the ballast. */
 
-	/* Owned by whoever opened it, then by the loop. */
+	/* Owned by the thread that opens it, then by the loop. */
 	enum ballast_state state;
 };
 
 /*
- * Sees what there is, before anything else is written; gives the room back if
- * less than `bytes` is free. Errors, with `err` filled: -ENOSPC there is too
- * little room to start all the same.
+ * Determines the state of the ballast, and releases it if less than `bytes` is
+ * free. Must be called before the node writes anything else. Errors, with `err`
+ * filled: -ENOSPC there is still too little space to start.
  */
 int ballast_open(struct ballast *ballast, const struct datadir *datadir,
 		 uint64_t bytes, struct err *err) OFF_LOOP;
 
 /*
- * Takes the room, or none of it. Errors: -ENOSPC, -EDQUOT;
- * -EOPNOTSUPP this file system cannot do that; -EIO...
+ * Creates the ballast at its full size, or changes nothing.
+ * Errors: -ENOSPC, -EDQUOT, -EOPNOTSUPP no fallocate(2), -EIO...
  */
-int ballast_take(const struct ballast *ballast) OFF_LOOP;
+int ballast_reserve(const struct ballast *ballast) OFF_LOOP;
 
-/* Gives the room back; it can be used when this returns. Errors: -EIO... */
-int ballast_give(const struct ballast *ballast) OFF_LOOP;
+/* Empties the ballast. The space is free on return. Errors: -EIO... */
+int ballast_release(const struct ballast *ballast) OFF_LOOP;

@@ -1,28 +1,24 @@
 /*
- * The data directory.
+ * Opens a node's data directory and maintains its small metadata files.
+ * datadir_open() takes these steps:
  *
- *   make the directory, and what is missing above it
- *   refuse one that somebody else uses for something else
- *   LOCK       nobody else from here on
- *   identity   read, or made with a random id in a directory that is empty
- *   leftovers  of work that a crash interrupted: removed
- *   current    read, or made
- *   address    read, if it is there
- *   vote       must exist if the log does, which is created after it
+ *    1. create the directory and its parents
+ *    2. reject a directory that has other files but no identity
+ *    3. take the lock
+ *    4. read `identity`, or create it with a random node ID
+ *    5. read or create `current`, and read `address` if it exists
+ *    6. require `vote` if there is a log, because the vote is created first
+ *    7. remove files left over by a crash
  *
- * The lock is an "open file description" lock (fcntl(2), F_OFD_SETLK): it also
- * holds between two nodes of one process, and does not vanish when the process
- * closes another descriptor of the file. The pid in the file is for people.
+ * The metadata files are checksummed text, and are replaced atomically.
  *
  * Thread: any but the loop.
  */
 #include <dirent.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <ftw.h>
 #include <inttypes.h>
 #include <limits.h>
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -30,23 +26,16 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "cluster/disk/checksum.h"
 #include "cluster/disk/datadir.h"
+#include "cluster/disk/dir_lock.h"
 #include "cluster/disk/file.h"
 #include "store/base/check.h"
 #include "store/base/random.h"
 
 enum {
 	TEXT_MAX = 512,
-	NAME_ROOM = 64, /* For the names of ours behind the path. */
+	NAME_BYTES = 64, /* Space kept in a path for a file name. */
 	REMOVE_FDS = 16,
-	/* A holder that is stopping unlocks this byte and keeps the others. */
-	LOCK_RUNNING_BYTE = 0,
-	LOCK_POLL_MS = 10,
-	/* Time for the holder to notice an unmount, or to die of a signal. */
-	LOCK_GRACE_MS = 1000,
-	/* Longer than the 20 s after which a daemon abandons its stop. */
-	LOCK_STOPPING_MS = 25 * 1000,
 };
 
 #define IDENTITY "identity"
@@ -56,31 +45,21 @@ enum {
 #define SYNCED   "synced"
 #define FIRST_DB "db-1"
 
-/* The last line of `current`. */
-#define LOG_FITS "fitted\n"
+/* The line in `current` that records `log_aligned`. */
+#define LOG_ALIGNED "fitted\n"
 
-static int explain(struct err *err, const char *path, int rv)
+static void join_path(char out[DATADIR_PATH_MAX], const struct datadir *d,
+		      const char *name)
 {
-	if (rv == -EBADMSG) {
-		err_set(err, ERR_EXIT_CORRUPT, "%s: damaged", path);
-	} else {
-		err_set(err, ERR_EXIT_FAILURE, "%s: %s", path, strerror(-rv));
-	}
-	return rv;
-}
-
-static void join(char out[DATADIR_PATH_MAX], const struct datadir *d,
-		 const char *name)
-{
-	/* NAME_ROOM was left for it. */
+	/* resolve() has left NAME_BYTES for the name. */
 	CHECK(snprintf(out, DATADIR_PATH_MAX, "%s/%s", d->path, name) <
 	      DATADIR_PATH_MAX);
 }
 
-/* ---- The directory and its lock --------------------------------------- */
+/* ---- The directory ---------------------------------------------------- */
 
 /* Gives a new directory mode 0755, whatever the umask, and makes it durable. */
-static int open_to_all(const char *dir)
+static int set_parent_mode(const char *dir)
 {
 	struct stat st;
 
@@ -92,8 +71,8 @@ static int open_to_all(const char *dir)
 	return file_sync_parent(dir);
 }
 
-/* mkdir -p; what is made above is for everybody to pass through. */
-static int make_path(const char *path, struct err *err)
+/* Creates the directory with mode 0700, and missing parents with 0755. */
+static int create_path(const char *path, struct err *err)
 {
 	char part[DATADIR_PATH_MAX];
 	char *slash = part;
@@ -103,36 +82,36 @@ static int make_path(const char *path, struct err *err)
 	while ((slash = strchr(slash + 1, '/')) != NULL) {
 		*slash = '\0';
 		if (mkdir(part, 0755) == 0) {
-			rv = open_to_all(part);
+			rv = set_parent_mode(part);
 			if (rv != 0) {
-				return explain(err, part, rv);
+				return file_error(err, part, rv);
 			}
 		} else if (errno != EEXIST) {
-			return explain(err, part, -errno);
+			return file_error(err, part, -errno);
 		}
 		*slash = '/';
 	}
 	if (mkdir(path, 0700) == 0) {
 		rv = file_sync_parent(path);
-		return rv == 0 ? 0 : explain(err, path, rv);
+		return rv == 0 ? 0 : file_error(err, path, rv);
 	}
-	return errno == EEXIST ? 0 : explain(err, path, -errno);
+	return errno == EEXIST ? 0 : file_error(err, path, -errno);
 }
 
-/* The resolved path goes into the messages and survives chdir(2). */
+/* Stores the absolute path, which stays valid after chdir(2). */
 static int resolve(struct datadir *d, const char *path, struct err *err)
 {
 	char real[PATH_MAX];
 	struct stat st;
 
 	if (realpath(path, real) == NULL || stat(real, &st) != 0) {
-		return explain(err, path, -errno);
+		return file_error(err, path, -errno);
 	}
 	if (!S_ISDIR(st.st_mode)) {
 		err_set(err, ERR_EXIT_USAGE, "%s: not a directory", path);
 		return -ENOTDIR;
 	}
-	if (strlen(real) + NAME_ROOM >= DATADIR_PATH_MAX) {
+	if (strlen(real) + NAME_BYTES >= DATADIR_PATH_MAX) {
 		err_set(err, ERR_EXIT_USAGE, "%.200s...: path too long", path);
 		return -ENAMETOOLONG;
 	}
@@ -140,117 +119,10 @@ static int resolve(struct datadir *d, const char *path, struct err *err)
 	return 0;
 }
 
-static int lock_held(int fd, const char *path, struct err *err)
-{
-	char pid[32] = "";
-	ssize_t n = pread(fd, pid, sizeof(pid) - 1, 0);
-
-	pid[n > 0 ? n : 0] = '\0';
-	pid[strspn(pid, "0123456789")] = '\0';
-	err_set(err, ERR_EXIT_IN_USE, "%s: in use by process %s", path,
-		pid[0] == '\0' ? "(unknown)" : pid);
-	return -EBUSY;
-}
-
-static int not_one(const struct datadir *d, struct err *err)
+static int report_not_a_datadir(const struct datadir *d, struct err *err)
 {
 	err_set(err, ERR_EXIT_USAGE, "%s: not a data directory", d->path);
 	return -ENOENT;
-}
-
-static bool holder_is_stopping(int fd)
-{
-	struct flock lock = {.l_type = F_WRLCK,
-			     .l_whence = SEEK_SET,
-			     .l_start = LOCK_RUNNING_BYTE,
-			     .l_len = 1};
-
-	return fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type == F_UNLCK;
-}
-
-/*
- * umount(2) and kill(2) return before the daemon has closed its files, so the
- * next start must wait for it. On success d->lock_fd is fd; else fd is closed.
- */
-static int lock_file(struct datadir *d, int fd, short type, struct err *err)
-{
-	struct flock lock = {.l_type = type, .l_whence = SEEK_SET};
-	unsigned limit_ms = LOCK_GRACE_MS;
-	char path[DATADIR_PATH_MAX];
-	int rv;
-
-	for (unsigned ms = 0;; ms += LOCK_POLL_MS) {
-		if (fcntl(fd, F_OFD_SETLK, &lock) == 0) {
-			d->lock_fd = fd;
-			return 0;
-		}
-		if (errno != EAGAIN && errno != EACCES) {
-			rv = -errno;
-			join(path, d, LOCK);
-			(void)explain(err, path, rv);
-			break;
-		}
-		if (holder_is_stopping(fd)) {
-			limit_ms = LOCK_STOPPING_MS;
-		}
-		if (ms >= limit_ms) {
-			rv = lock_held(fd, d->path, err);
-			break;
-		}
-		(void)poll(NULL, 0, LOCK_POLL_MS);
-	}
-	(void)close(fd);
-	return rv;
-}
-
-static int take_lock(struct datadir *d, struct err *err)
-{
-	char path[DATADIR_PATH_MAX];
-	char pid[32];
-	int rv;
-	int fd;
-
-	join(path, d, LOCK);
-	fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
-	if (fd < 0) {
-		return explain(err, path, -errno);
-	}
-	rv = lock_file(d, fd, F_WRLCK, err);
-	if (rv != 0) {
-		return rv;
-	}
-	/* For the message above only: that it cannot be written is no harm. */
-	(void)snprintf(pid, sizeof(pid), "%ld\n", (long)getpid());
-	if (ftruncate(fd, 0) == 0) {
-		(void)file_write(fd, pid, strlen(pid), 0);
-	}
-	return 0;
-}
-
-/* Keeps nodes away, but not others who only look. */
-static int share_lock(struct datadir *d, struct err *err)
-{
-	char path[DATADIR_PATH_MAX];
-	int fd;
-
-	join(path, d, LOCK);
-	fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
-	if (fd < 0) {
-		return errno == ENOENT ? not_one(d, err)
-				       : explain(err, path, -errno);
-	}
-	return lock_file(d, fd, F_RDLCK, err);
-}
-
-void datadir_stopping(const struct datadir *datadir)
-{
-	struct flock lock = {.l_type = F_UNLCK,
-			     .l_whence = SEEK_SET,
-			     .l_start = LOCK_RUNNING_BYTE,
-			     .l_len = 1};
-
-	/* After a failure the next process waits for LOCK_GRACE_MS only. */
-	(void)fcntl(datadir->lock_fd, F_OFD_SETLK, &lock);
 }
 
 /* ---- Identity --------------------------------------------------------- */
@@ -272,12 +144,12 @@ static int write_identity(const struct datadir *d, struct err *err)
 	size_t n = format_identity(d, text);
 	int rv;
 
-	join(path, d, IDENTITY);
-	rv = file_replace(path, text, checksum_add(text, sizeof(text), n));
-	return rv == 0 ? 0 : explain(err, path, rv);
+	join_path(path, d, IDENTITY);
+	rv = file_replace(path, text, file_add_checksum(text, sizeof(text), n));
+	return rv == 0 ? 0 : file_error(err, path, rv);
 }
 
-/* 0 if it is not there: that shows when the text is compared. */
+/* Returns 0 if the label is absent; parse_identity() then rejects the text. */
 static uint64_t number_after(const char *text, const char *label, int base)
 {
 	const char *at = strstr(text, label);
@@ -285,25 +157,22 @@ static uint64_t number_after(const char *text, const char *label, int base)
 	return at == NULL ? 0 : strtoull(at + strlen(label), NULL, base);
 }
 
-/* Only what format_identity() writes is taken, to the byte. */
-static int parse_identity(struct datadir *d, char *text, int *format)
+/* Accepts only the exact text that format_identity() would write. */
+static int parse_identity(struct datadir *d, const char *text, int *format)
 {
-	char again[TEXT_MAX];
+	char expected[TEXT_MAX];
 
-	if (!checksum_take(text)) {
-		return -EBADMSG;
-	}
 	*format = (int)number_after(text, "format = ", 10);
 	d->node_id = number_after(text, "node = ", 16);
 	d->cluster_id = number_after(text, "cluster = ", 16);
 	if (*format > DATADIR_FORMAT_VERSION) {
 		return -EOPNOTSUPP;
 	}
-	(void)format_identity(d, again);
-	return d->node_id != 0 && strcmp(again, text) == 0 ? 0 : -EBADMSG;
+	(void)format_identity(d, expected);
+	return d->node_id != 0 && strcmp(expected, text) == 0 ? 0 : -EBADMSG;
 }
 
-/* "db-N", and nothing else. */
+/* Returns true for "db-N". */
 static bool is_db_name(const char *name)
 {
 	size_t digits = strlen(name) < 4 ? 0 : strlen(name) - 3;
@@ -319,7 +188,7 @@ static bool is_ignored(const char *name)
 	       strcmp(name, IDENTITY ".tmp") == 0;
 }
 
-/* What only a data directory has. */
+/* Returns true for a name that suggests a data directory. */
 static bool is_ours(const char *name)
 {
 	return strcmp(name, CURRENT) == 0 || strcmp(name, "vote") == 0 ||
@@ -327,7 +196,7 @@ static bool is_ours(const char *name)
 	       is_db_name(name);
 }
 
-static int refuse_name(const struct datadir *d, const char *name,
+static int reject_name(const struct datadir *d, const char *name,
 		       struct err *err)
 {
 	if (is_ours(name)) {
@@ -341,11 +210,12 @@ static int refuse_name(const struct datadir *d, const char *name,
 }
 
 /*
- * A directory without identity must be empty: others may need what is in it.
- * It is looked at before the lock is made in it; who makes a data directory
- * meanwhile makes the identity first.
+ * Requires a directory without an identity to be empty, because its files may
+ * belong to another application. This runs before LOCK is created, so another
+ * node may be initialising the directory. That node writes the identity first,
+ * which is why the identity is checked last.
  */
-static int check_blank(const struct datadir *d, struct err *err)
+static int check_empty_or_ours(const struct datadir *d, struct err *err)
 {
 	char path[DATADIR_PATH_MAX];
 	DIR *dir = opendir(d->path);
@@ -353,25 +223,25 @@ static int check_blank(const struct datadir *d, struct err *err)
 	int rv = 0;
 
 	if (dir == NULL) {
-		return explain(err, d->path, -errno);
+		return file_error(err, d->path, -errno);
 	}
 	errno = 0;
-	/* In whatever order they come: what is ours says most. */
+	/* One of our own names takes precedence: the identity was lost. */
 	while (rv != -EBADMSG && (entry = readdir(dir)) != NULL) {
 		if (!is_ignored(entry->d_name) &&
 		    (rv == 0 || is_ours(entry->d_name))) {
-			rv = refuse_name(d, entry->d_name, err);
+			rv = reject_name(d, entry->d_name, err);
 		}
 	}
 	if (rv == 0 && errno != 0) {
-		rv = explain(err, d->path, -errno);
+		rv = file_error(err, d->path, -errno);
 	}
 	(void)closedir(dir);
-	join(path, d, IDENTITY);
+	join_path(path, d, IDENTITY);
 	return access(path, F_OK) == 0 ? 0 : rv;
 }
 
-/* -ENOENT without a text: there is none. */
+/* Returns -ENOENT, without filling `err`, if there is no identity. */
 static int read_identity(struct datadir *d, struct err *err)
 {
 	char path[DATADIR_PATH_MAX];
@@ -379,8 +249,8 @@ static int read_identity(struct datadir *d, struct err *err)
 	int format = 0;
 	int rv;
 
-	join(path, d, IDENTITY);
-	rv = file_read_text(path, text, TEXT_MAX);
+	join_path(path, d, IDENTITY);
+	rv = file_read_checksummed(path, text, TEXT_MAX);
 	if (rv == -ENOENT) {
 		return rv;
 	}
@@ -393,7 +263,7 @@ static int read_identity(struct datadir *d, struct err *err)
 			format, DATADIR_FORMAT_VERSION);
 		return rv;
 	}
-	return rv == 0 ? 0 : explain(err, path, rv);
+	return rv == 0 ? 0 : file_error(err, path, rv);
 }
 
 static int load_identity(struct datadir *d, struct err *err)
@@ -409,10 +279,14 @@ static int load_identity(struct datadir *d, struct err *err)
 
 /* ---- Database --------------------------------------------------------- */
 
-/* *named: it says so now, though after an error a crash may undo that. */
-static int write_current(const struct datadir *d, const char *name, bool *named,
+/*
+ * Replaces `current`. Sets *replaced if the new file is in place, although a
+ * crash may still undo that if an error is returned.
+ */
+static int write_current(const struct datadir *d, bool *replaced,
 			 struct err *err)
 {
+	const char *name = strrchr(d->db, '/') + 1;
 	char path[DATADIR_PATH_MAX];
 	char text[TEXT_MAX];
 	int n;
@@ -424,19 +298,19 @@ static int write_current(const struct datadir *d, const char *name, bool *named,
 		n = snprintf(text, sizeof(text),
 			     "%s\nindex %" PRIu64 "\nterm %" PRIu64 "\n%s",
 			     name, d->base_index, d->base_term,
-			     d->log_fits ? LOG_FITS : "");
+			     d->log_aligned ? LOG_ALIGNED : "");
 	}
-	join(path, d, CURRENT);
-	rv = file_replace_unsynced(path, text,
-				   checksum_add(text, sizeof(text), (size_t)n));
-	*named = rv == 0;
+	join_path(path, d, CURRENT);
+	rv = file_replace_unsynced(
+		path, text, file_add_checksum(text, sizeof(text), (size_t)n));
+	*replaced = rv == 0;
 	if (rv == 0) {
 		rv = file_sync_parent(path);
 	}
-	return rv == 0 ? 0 : explain(err, path, rv);
+	return rv == 0 ? 0 : file_error(err, path, rv);
 }
 
-/* What stands behind the name; its checksum was right. */
+/* Parses the lines of `current` that follow the database name. */
 static int parse_base(struct datadir *d, const char *text)
 {
 	int end = 0;
@@ -444,17 +318,17 @@ static int parse_base(struct datadir *d, const char *text)
 	if (text[0] == '\0') {
 		return 0;
 	}
-	/* NOLINTNEXTLINE(cert-err34-c): what is not said again is refused. */
+	/* NOLINTNEXTLINE(cert-err34-c): the checksum has been verified. */
 	if (sscanf(text, "index %" SCNu64 "\nterm %" SCNu64 "\n%n",
 		   &d->base_index, &d->base_term, &end) != 2 ||
 	    d->base_index == 0 || d->base_term == 0) {
 		return -EBADMSG;
 	}
-	d->log_fits = strcmp(text + end, LOG_FITS) == 0;
-	return d->log_fits || text[end] == '\0' ? 0 : -EBADMSG;
+	d->log_aligned = strcmp(text + end, LOG_ALIGNED) == 0;
+	return d->log_aligned || text[end] == '\0' ? 0 : -EBADMSG;
 }
 
-/* Whether the directory holds a database, or a log. */
+/* Returns true if the directory holds a vote or a database. */
 static bool was_used(const struct datadir *d)
 {
 	char path[DATADIR_PATH_MAX];
@@ -462,7 +336,7 @@ static bool was_used(const struct datadir *d)
 	const struct dirent *entry;
 	bool used = false;
 
-	join(path, d, "vote");
+	join_path(path, d, "vote");
 	used = access(path, F_OK) == 0;
 	while (dir != NULL && !used && (entry = readdir(dir)) != NULL) {
 		used = is_db_name(entry->d_name);
@@ -473,7 +347,7 @@ static bool was_used(const struct datadir *d)
 	return used;
 }
 
-/* -ENOENT without a text: there is none yet. */
+/* Returns -ENOENT, without filling `err`, for a directory that is still new. */
 static int read_current(struct datadir *d, struct err *err)
 {
 	char path[DATADIR_PATH_MAX];
@@ -481,8 +355,8 @@ static int read_current(struct datadir *d, struct err *err)
 	char *newline;
 	int rv;
 
-	join(path, d, CURRENT);
-	rv = file_read_text(path, text, TEXT_MAX);
+	join_path(path, d, CURRENT);
+	rv = file_read_checksummed(path, text, TEXT_MAX);
 	if (rv == -ENOENT && !was_used(d)) {
 		return rv;
 	}
@@ -491,28 +365,28 @@ static int read_current(struct datadir *d, struct err *err)
 		return -EBADMSG;
 	}
 	if (rv != 0) {
-		return explain(err, path, rv);
+		return file_error(err, path, rv);
 	}
-	newline = checksum_take(text) ? strchr(text, '\n') : NULL;
+	newline = strchr(text, '\n');
 	if (newline == NULL) {
-		return explain(err, path, -EBADMSG);
+		return file_error(err, path, -EBADMSG);
 	}
 	*newline = '\0';
 	if (!is_db_name(text) || parse_base(d, newline + 1) != 0) {
-		return explain(err, path, -EBADMSG);
+		return file_error(err, path, -EBADMSG);
 	}
-	join(d->db, d, text);
+	join_path(d->db, d, text);
 	return 0;
 }
 
 static int load_current(struct datadir *d, struct err *err)
 {
 	int rv = read_current(d, err);
-	bool named;
+	bool replaced;
 
 	if (rv == -ENOENT) {
-		rv = write_current(d, FIRST_DB, &named, err);
-		join(d->db, d, FIRST_DB);
+		join_path(d->db, d, FIRST_DB);
+		rv = write_current(d, &replaced, err);
 	}
 	return rv;
 }
@@ -526,18 +400,18 @@ static int load_address(struct datadir *d, struct err *err)
 	size_t len;
 	int rv;
 
-	join(path, d, ADDRESS);
-	rv = file_read_text(path, text, TEXT_MAX);
+	join_path(path, d, ADDRESS);
+	rv = file_read_checksummed(path, text, TEXT_MAX);
 	if (rv == -ENOENT) {
 		return 0;
 	}
 	if (rv != 0) {
-		return explain(err, path, rv);
+		return file_error(err, path, rv);
 	}
-	len = checksum_take(text) ? strcspn(text, "\n") : 0;
+	len = strcspn(text, "\n");
 	if (len == 0 || len >= sizeof(d->address) ||
 	    strcmp(text + len, "\n") != 0) {
-		return explain(err, path, -EBADMSG);
+		return file_error(err, path, -EBADMSG);
 	}
 	memcpy(d->address, text, len);
 	d->address[len] = '\0';
@@ -555,11 +429,11 @@ int datadir_set_address(struct datadir *datadir, const char *address,
 
 	CHECK(len > 0 && len < sizeof(datadir->address));
 	n = snprintf(text, sizeof(text), "%s\n", address);
-	join(path, datadir, ADDRESS);
+	join_path(path, datadir, ADDRESS);
 	rv = file_replace(path, text,
-			  checksum_add(text, sizeof(text), (size_t)n));
+			  file_add_checksum(text, sizeof(text), (size_t)n));
 	if (rv != 0) {
-		return explain(err, path, rv);
+		return file_error(err, path, rv);
 	}
 	memcpy(datadir->address, address, len + 1);
 	return 0;
@@ -602,7 +476,7 @@ static int remove_leftovers(const struct datadir *d, struct err *err)
 	int rv = 0;
 
 	if (dir == NULL) {
-		return explain(err, d->path, -errno);
+		return file_error(err, d->path, -errno);
 	}
 	while (rv == 0 && (entry = readdir(dir)) != NULL) {
 		if (!is_leftover(d, entry->d_name)) {
@@ -612,7 +486,7 @@ static int remove_leftovers(const struct datadir *d, struct err *err)
 			       entry->d_name);
 		rv = datadir_remove_db(path);
 		if (rv != 0) {
-			(void)explain(err, path, rv);
+			(void)file_error(err, path, rv);
 		}
 	}
 	(void)closedir(dir);
@@ -623,12 +497,12 @@ static int remove_leftovers(const struct datadir *d, struct err *err)
 
 static void set_paths(struct datadir *d)
 {
-	join(d->vote, d, "vote");
-	join(d->log, d, "log");
-	join(d->synced, d, SYNCED);
+	join_path(d->vote, d, "vote");
+	join_path(d->log, d, "log");
+	join_path(d->synced, d, SYNCED);
 }
 
-/* vote_open() would create a blank vote, and the node could vote twice. */
+/* vote_open() would create an empty vote, and the node could vote twice. */
 static int check_vote_exists(const struct datadir *d, struct err *err)
 {
 	bool has_log =
@@ -649,26 +523,25 @@ bool datadir_had_log(const struct datadir *datadir)
 int datadir_check_state(const struct datadir *datadir,
 			const struct datadir_state *state, struct err *err)
 {
-	const struct log_range *log = &state->log;
 	/* Otherwise the next start aligns the log with a snapshot. */
-	bool is_aligned = datadir->base_index == 0 || datadir->log_fits;
+	bool is_aligned = datadir->base_index == 0 || datadir->log_aligned;
 	/* The first entry of a new cluster is written before any vote. */
-	bool is_bootstrap = log->last == 1 && log->last_term == 1;
-	uint64_t term = MAX(log->last_term, datadir->base_term);
+	bool is_bootstrap = state->log.last == 1 && state->log.last_term == 1;
+	uint64_t term = MAX(state->log.last_term, datadir->base_term);
 
-	if (log->first > state->applied_index + 1) {
+	if (state->log.first > state->applied_index + 1) {
 		err_set(err, ERR_EXIT_CORRUPT,
-			"%s: goes to entry %" PRIu64
-			", but %s begins with %" PRIu64,
+			"%s: applied up to entry %" PRIu64
+			", but %s starts at entry %" PRIu64,
 			datadir->db, state->applied_index, datadir->log,
-			log->first);
+			state->log.first);
 		return -EBADMSG;
 	}
-	if (is_aligned && log->last < state->applied_index) {
+	if (is_aligned && state->log.last < state->applied_index) {
 		err_set(err, ERR_EXIT_CORRUPT,
 			"%s: ends with entry %" PRIu64
 			", but the database has applied %" PRIu64,
-			datadir->log, log->last, state->applied_index);
+			datadir->log, state->log.last, state->applied_index);
 		return -EBADMSG;
 	}
 	if (state->vote_term < term && !is_bootstrap) {
@@ -681,7 +554,7 @@ int datadir_check_state(const struct datadir *datadir,
 	return 0;
 }
 
-/* ---- Calls ------------------------------------------------------------ */
+/* ---- Opening and updating --------------------------------------------- */
 
 static int open_locked(struct datadir *d, struct err *err)
 {
@@ -709,19 +582,19 @@ int datadir_open(struct datadir *out, const char *path, struct err *err)
 	struct datadir d = {.lock_fd = -1};
 	int rv;
 
-	if (strlen(path) + NAME_ROOM >= DATADIR_PATH_MAX) {
+	if (strlen(path) + NAME_BYTES >= DATADIR_PATH_MAX) {
 		err_set(err, ERR_EXIT_USAGE, "%.200s...: path too long", path);
 		return -ENAMETOOLONG;
 	}
-	rv = make_path(path, err);
+	rv = create_path(path, err);
 	if (rv == 0) {
 		rv = resolve(&d, path, err);
 	}
 	if (rv == 0) {
-		rv = check_blank(&d, err);
+		rv = check_empty_or_ours(&d, err);
 	}
 	if (rv == 0) {
-		rv = take_lock(&d, err);
+		rv = dir_lock_acquire(d.path, true, &d.lock_fd, err);
 	}
 	if (rv == 0) {
 		rv = open_locked(&d, err);
@@ -739,7 +612,7 @@ static int read_locked(struct datadir *d, struct err *err)
 	int rv = read_identity(d, err);
 
 	if (rv == -ENOENT) {
-		return not_one(d, err);
+		return report_not_a_datadir(d, err);
 	}
 	if (rv == 0) {
 		rv = read_current(d, err);
@@ -752,7 +625,8 @@ static int read_locked(struct datadir *d, struct err *err)
 	return rv;
 }
 
-int datadir_look(struct datadir *out, const char *path, struct err *err)
+int datadir_open_read_only(struct datadir *out, const char *path,
+			   struct err *err)
 {
 	struct datadir d = {.lock_fd = -1};
 	int rv = resolve(&d, path, err);
@@ -761,10 +635,11 @@ int datadir_look(struct datadir *out, const char *path, struct err *err)
 		err->exit_status = ERR_EXIT_USAGE;
 	}
 	if (rv == 0) {
-		rv = check_blank(&d, err);
+		rv = check_empty_or_ours(&d, err);
 	}
 	if (rv == 0) {
-		rv = share_lock(&d, err);
+		rv = dir_lock_acquire(d.path, false, &d.lock_fd, err);
+		rv = rv == -ENOENT ? report_not_a_datadir(&d, err) : rv;
 	}
 	if (rv == 0) {
 		rv = read_locked(&d, err);
@@ -794,56 +669,57 @@ int datadir_set_cluster(struct datadir *datadir, uint64_t cluster_id,
 
 static uint64_t db_number(const struct datadir *d)
 {
-	/* Its name was looked at when it was read. */
+	/* read_current() has validated the name. */
 	return strtoull(strrchr(d->db, '-') + 1, NULL, 10);
 }
 
 void datadir_next_db(const struct datadir *datadir, char path[DATADIR_PATH_MAX])
 {
-	char name[NAME_ROOM];
+	char name[NAME_BYTES];
 
 	(void)snprintf(name, sizeof(name), "db-%" PRIu64,
 		       db_number(datadir) + 1);
-	join(path, datadir, name);
+	join_path(path, datadir, name);
 }
 
 int datadir_switch(struct datadir *datadir, uint64_t index, uint64_t term,
 		   struct err *err)
 {
 	struct datadir changed = *datadir;
-	bool named;
+	bool replaced;
 	int rv;
 
 	datadir_next_db(datadir, changed.db);
 	changed.base_index = index;
 	changed.base_term = term;
-	changed.log_fits = false;
-	rv = write_current(&changed, strrchr(changed.db, '/') + 1, &named, err);
-	if (named) {
+	changed.log_aligned = false;
+	rv = write_current(&changed, &replaced, err);
+	if (replaced) {
 		*datadir = changed;
 	}
 	return rv;
 }
 
-int datadir_log_fits(struct datadir *datadir, struct err *err)
+int datadir_set_log_aligned(struct datadir *datadir, struct err *err)
 {
-	bool named;
+	bool replaced;
 	int rv;
 
-	datadir->log_fits = true;
-	rv = write_current(datadir, strrchr(datadir->db, '/') + 1, &named, err);
-	datadir->log_fits = named;
+	datadir->log_aligned = true;
+	rv = write_current(datadir, &replaced, err);
+	datadir->log_aligned = replaced;
 	return rv;
+}
+
+void datadir_mark_stopping(const struct datadir *datadir)
+{
+	dir_lock_mark_stopping(datadir->lock_fd);
 }
 
 void datadir_close(struct datadir *datadir)
 {
-	struct flock lock = {.l_type = F_UNLCK, .l_whence = SEEK_SET};
-
 	if (datadir->lock_fd >= 0) {
-		/* Closing would leave it to a child that has a copy. */
-		(void)fcntl(datadir->lock_fd, F_OFD_SETLK, &lock);
-		(void)close(datadir->lock_fd);
+		dir_lock_release(datadir->lock_fd);
 		datadir->lock_fd = -1;
 	}
 }

@@ -1,6 +1,9 @@
-/* Small files, written whole or not at all. Thread: any that may block. */
+/*
+ * File I/O for the data directory; see file.h. Thread: any that may block.
+ */
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <limits.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -10,9 +13,20 @@
 #include <unistd.h>
 
 #include <linux/fs.h>
+#include <xxhash.h>
 
 #include "cluster/disk/file.h"
+#include "store/base/check.h"
 
+int file_error(struct err *err, const char *path, int rv)
+{
+	if (rv == -EBADMSG) {
+		err_set(err, ERR_EXIT_CORRUPT, "%s: corrupt", path);
+	} else {
+		err_set(err, ERR_EXIT_FAILURE, "%s: %s", path, strerror(-rv));
+	}
+	return rv;
+}
 int file_read(int fd, void *buf, size_t n, uint64_t offset)
 {
 	uint8_t *at = buf;
@@ -37,7 +51,7 @@ int file_read_text(const char *path, char *out, size_t size)
 {
 	struct stat st;
 	int rv = 0;
-	/* A FIFO would keep it waiting. */
+	/* O_NONBLOCK: opening a FIFO would wait for a writer. */
 	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
 
 	if (fd < 0) {
@@ -58,8 +72,35 @@ int file_read_text(const char *path, char *out, size_t size)
 	return rv;
 }
 
-int file_write_by(file_pwrite_fn call, int fd, const void *buf, size_t n,
-		  uint64_t offset)
+size_t file_add_checksum(char *text, size_t size, size_t len)
+{
+	CHECK(len + FILE_CHECKSUM_LEN < size);
+	return len + (size_t)snprintf(text + len, size - len,
+				      "checksum = %016" PRIx64 "\n",
+				      (uint64_t)XXH3_64bits(text, len));
+}
+
+int file_read_checksummed(const char *path, char *out, size_t size)
+{
+	char stored[FILE_CHECKSUM_LEN + 1];
+	int rv = file_read_text(path, out, size);
+	size_t len;
+
+	if (rv != 0) {
+		return rv;
+	}
+	if (strlen(out) < FILE_CHECKSUM_LEN) {
+		return -EBADMSG;
+	}
+	len = strlen(out) - FILE_CHECKSUM_LEN;
+	memcpy(stored, out + len, sizeof(stored));
+	(void)file_add_checksum(out, size, len);
+	rv = strcmp(out + len, stored) == 0 ? 0 : -EBADMSG;
+	out[len] = '\0';
+	return rv;
+}
+int file_write_with(file_pwrite_fn call, int fd, const void *buf, size_t n,
+		    uint64_t offset)
 {
 	const uint8_t *at = buf;
 	ssize_t done;
@@ -81,7 +122,7 @@ int file_write_by(file_pwrite_fn call, int fd, const void *buf, size_t n,
 
 int file_write(int fd, const void *buf, size_t n, uint64_t offset)
 {
-	return file_write_by(pwrite, fd, buf, n, offset);
+	return file_write_with(pwrite, fd, buf, n, offset);
 }
 
 int file_sync_parent(const char *path)

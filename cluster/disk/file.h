@@ -1,5 +1,11 @@
 /*
- * Small files, written whole or not at all. Thread: any that may block.
+ * File I/O for the data directory: complete reads and writes, atomic
+ * replacement, and checksummed text files.
+ *
+ * A checksummed file ends with the line "checksum = SUM", where SUM is the XXH3
+ * of all preceding bytes in 16 hexadecimal digits.
+ *
+ * Thread: any that may block.
  */
 #pragma once
 
@@ -7,39 +13,56 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/* pread(2) of exactly n bytes. Errors: -EBADMSG the file ends before, -EIO...
- */
+#include "store/base/err.h"
+
+enum { FILE_CHECKSUM_LEN = 11 + 16 + 1 }; /* Bytes of the checksum line. */
+
+/* Describes the error `rv` in `err`, -EBADMSG as corruption. Returns `rv`. */
+int file_error(struct err *err, const char *path, int rv);
+/* Reads exactly n bytes. Errors: -EBADMSG the file is too short, -EIO... */
 int file_read(int fd, void *buf, size_t n, uint64_t offset);
 
 /*
- * All of a small file, with a NUL behind it; *out has room for `size` bytes.
- * Never waits, whatever is there. Errors: -ENOENT; -EBADMSG no file, too long,
- * or with a NUL in it, behind which nobody would look; -EIO...
+ * Reads a whole text file into the `size` bytes at `out`, and adds a NUL. Does
+ * not wait on a FIFO.
+ * Errors: -ENOENT; -EBADMSG it is not a regular file, is too long or contains a
+ * NUL; -EIO...
  */
 int file_read_text(const char *path, char *out, size_t size);
 
-/* pwrite(2) of all n bytes. Errors: -ENOSPC, -EIO... */
-int file_write(int fd, const void *buf, size_t n, uint64_t offset);
-
-/* The same by a call of the caller's, which does as pwrite(2) does. */
-typedef ssize_t (*file_pwrite_fn)(int fd, const void *buf, size_t n,
-				  off_t offset);
-int file_write_by(file_pwrite_fn call, int fd, const void *buf, size_t n,
-		  uint64_t offset);
+/*
+ * Like file_read_text(), but also verifies and removes the checksum line.
+ * Errors: also -EBADMSG for a wrong checksum.
+ */
+int file_read_checksummed(const char *path, char *out, size_t size);
 
 /*
- * Makes `path` hold these bytes, durably: a crash leaves what was there before
- * or this. Works through `path`.tmp. Errors: -ENOSPC, -EIO, -ENAMETOOLONG...
+ * Appends the checksum line and a NUL to the `len` bytes of `text`, a buffer of
+ * `size` bytes. Returns the new length.
+ */
+size_t file_add_checksum(char *text, size_t size, size_t len);
+/* Writes all n bytes. Errors: -ENOSPC, -EIO... */
+int file_write(int fd, const void *buf, size_t n, uint64_t offset);
+
+/* Like file_write(), with a substitute for pwrite(2). */
+typedef ssize_t (*file_pwrite_fn)(int fd, const void *buf, size_t n,
+				  off_t offset);
+int file_write_with(file_pwrite_fn call, int fd, const void *buf, size_t n,
+		    uint64_t offset);
+
+/*
+ * Replaces the contents of `path` atomically and durably, by renaming
+ * `path`.tmp. Errors: -ENOSPC, -EIO, -ENAMETOOLONG...
  */
 int file_replace(const char *path, const void *buf, size_t n);
 
 /*
- * The same without its last step, file_sync_parent(path), for those who have to
- * know which one failed: after an error here `path` is as it was before.
+ * Like file_replace(), but leaves the final file_sync_parent() to the caller.
+ * After an error here, `path` is unchanged.
  */
 int file_replace_unsynced(const char *path, const void *buf, size_t n);
 
-/* The same as file_replace(), for a file that is later overwritten in place. */
+/* Like file_replace(), for a file that is later overwritten in place. */
 int file_create_in_place(const char *path, const void *buf, size_t n);
 
 /*
@@ -48,5 +71,5 @@ int file_create_in_place(const char *path, const void *buf, size_t n);
  */
 void file_disable_cow(int fd);
 
-/* Makes the names in the directory that holds `path` durable. */
+/* Syncs the directory that contains `path`. */
 int file_sync_parent(const char *path);

@@ -1,5 +1,5 @@
 /*
- * Notes in the data directory. Only what is written here is taken, to the byte.
+ * Reads and writes the hint files for database repair; see repair_hints.h.
  *
  * Thread: any that may block.
  */
@@ -11,51 +11,49 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cluster/disk/checksum.h"
 #include "cluster/disk/file.h"
 #include "cluster/disk/repair_hints.h"
 #include "store/base/check.h"
 
 enum {
-	NAME_ROOM = 64,
+	NAME_BYTES = 64,
 	ID_DIGITS = 16,
 	/* "member ", the id, a space, the newline. */
 	LINE_MAX_LEN = 7 + ID_DIGITS + 2 + DATADIR_ADDRESS_MAX,
-	TEXT_MAX = NOTES_MEMBERS_MAX * LINE_MAX_LEN + CHECKSUM_LEN + 1,
+	TEXT_MAX =
+		REPAIR_HINTS_MEMBERS_MAX * LINE_MAX_LEN + FILE_CHECKSUM_LEN + 1,
 };
 
-#define MEMBERS "members"
-#define DAMAGED "damaged"
-#define TMP     ".tmp"
+#define MEMBERS      "members"
+#define CORRUPT_MARK "damaged"
+#define TMP          ".tmp"
 
-static void path_of(char out[DATADIR_PATH_MAX + NAME_ROOM],
+static void path_of(char out[DATADIR_PATH_MAX + NAME_BYTES],
 		    const struct datadir *datadir, const char *name)
 {
-	(void)snprintf(out, DATADIR_PATH_MAX + NAME_ROOM, "%s/%s",
+	(void)snprintf(out, DATADIR_PATH_MAX + NAME_BYTES, "%s/%s",
 		       datadir->path, name);
 }
 
-/* Errors: -ENOENT, -EBADMSG, -EIO... */
+/* Reads a hint file. Errors: -ENOENT, -EBADMSG, -EIO... */
 static int load(const struct datadir *datadir, const char *name,
 		char text[TEXT_MAX])
 {
-	char path[DATADIR_PATH_MAX + NAME_ROOM];
-	int rv;
+	char path[DATADIR_PATH_MAX + NAME_BYTES];
 
 	path_of(path, datadir, name);
-	rv = file_read_text(path, text, TEXT_MAX);
-	return rv == 0 && !checksum_take(text) ? -EBADMSG : rv;
+	return file_read_checksummed(path, text, TEXT_MAX);
 }
 
 /* ---- Members ---------------------------------------------------------- */
 
-static size_t format_members(const struct notes_members *members,
+static size_t format_members(const struct repair_hints_members *members,
 			     char text[TEXT_MAX])
 {
 	size_t len = 0;
 	unsigned i;
 
-	CHECK(members->n <= NOTES_MEMBERS_MAX);
+	CHECK(members->n <= REPAIR_HINTS_MEMBERS_MAX);
 	text[0] = '\0';
 	for (i = 0; i < members->n; i++) {
 		len += (size_t)snprintf(text + len, TEXT_MAX - len,
@@ -66,20 +64,24 @@ static size_t format_members(const struct notes_members *members,
 	return len;
 }
 
-int notes_save_members(const struct datadir *datadir,
-		       const struct notes_members *members)
+int repair_hints_save_members(const struct datadir *datadir,
+			      const struct repair_hints_members *members)
 {
-	char path[DATADIR_PATH_MAX + NAME_ROOM];
+	char path[DATADIR_PATH_MAX + NAME_BYTES];
 	char text[TEXT_MAX];
-	size_t len =
-		checksum_add(text, sizeof(text), format_members(members, text));
+	size_t len = file_add_checksum(text, sizeof(text),
+				       format_members(members, text));
 
 	path_of(path, datadir, MEMBERS);
 	return file_replace(path, text, len);
 }
 
-/* The line is of the right length, or what was read is not said again. */
-static const char *parse_member(const char *line, struct notes_member *out)
+/*
+ * Parses one line and returns the next, or NULL. Checks only the length: the
+ * caller validates the rest by formatting the result again and comparing.
+ */
+static const char *parse_member(const char *line,
+				struct repair_hints_member *out)
 {
 	const char *end = strchr(line, '\n');
 	const char *address = line + 7 + ID_DIGITS + 1;
@@ -98,33 +100,35 @@ static const char *parse_member(const char *line, struct notes_member *out)
 	return end + 1;
 }
 
-int notes_load_members(const struct datadir *datadir, struct notes_members *out)
+int repair_hints_load_members(const struct datadir *datadir,
+			      struct repair_hints_members *out)
 {
-	struct notes_members members = {0};
+	struct repair_hints_members members = {0};
 	char text[TEXT_MAX] = "";
-	char again[TEXT_MAX];
+	char expected[TEXT_MAX];
 	const char *line = text;
 	int rv = load(datadir, MEMBERS, text);
 
 	if (rv != 0) {
 		return rv;
 	}
-	while (line != NULL && *line != '\0' && members.n < NOTES_MEMBERS_MAX) {
+	while (line != NULL && *line != '\0' &&
+	       members.n < REPAIR_HINTS_MEMBERS_MAX) {
 		line = parse_member(line, &members.members[members.n]);
 		members.n++;
 	}
 	if (line == NULL) {
 		return -EBADMSG;
 	}
-	(void)format_members(&members, again);
-	if (strcmp(again, text) != 0) {
+	(void)format_members(&members, expected);
+	if (strcmp(expected, text) != 0) {
 		return -EBADMSG;
 	}
 	*out = members;
 	return 0;
 }
 
-/* ---- Damage ----------------------------------------------------------- */
+/* ---- Corruption ------------------------------------------------------- */
 
 static const char *base_name(const char *path)
 {
@@ -133,27 +137,27 @@ static const char *base_name(const char *path)
 	return slash == NULL ? path : slash + 1;
 }
 
-void notes_mark_damaged(const struct datadir *datadir, const char *db,
-			const char *reason)
+void repair_hints_mark_corrupt(const struct datadir *datadir, const char *db,
+			       const char *reason)
 {
-	char path[DATADIR_PATH_MAX + NAME_ROOM];
-	char tmp[DATADIR_PATH_MAX + NAME_ROOM];
+	char path[DATADIR_PATH_MAX + NAME_BYTES];
+	char tmp[DATADIR_PATH_MAX + NAME_BYTES];
 	char text[TEXT_MAX];
 	size_t len;
 	size_t i;
 	int rv;
 	int fd;
 
-	len = (size_t)snprintf(text, sizeof(text), "%.*s\n%.*s\n", NAME_ROOM,
+	len = (size_t)snprintf(text, sizeof(text), "%.*s\n%.*s\n", NAME_BYTES,
 			       base_name(db), ERR_TEXT_MAX, reason);
 	for (i = strcspn(text, "\n") + 1; i + 1 < len; i++) {
 		if (text[i] == '\n') {
 			text[i] = ' ';
 		}
 	}
-	len = checksum_add(text, sizeof(text), len);
-	path_of(path, datadir, DAMAGED);
-	path_of(tmp, datadir, DAMAGED TMP);
+	len = file_add_checksum(text, sizeof(text), len);
+	path_of(path, datadir, CORRUPT_MARK);
+	path_of(tmp, datadir, CORRUPT_MARK TMP);
 	fd = open(tmp, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW,
 		  0600);
 	if (fd < 0) {
@@ -165,12 +169,12 @@ void notes_mark_damaged(const struct datadir *datadir, const char *db,
 	}
 }
 
-bool notes_is_damaged(const struct datadir *datadir, struct err *err)
+bool repair_hints_is_corrupt(const struct datadir *datadir, struct err *err)
 {
 	char text[TEXT_MAX];
 	char *reason;
 
-	if (load(datadir, DAMAGED, text) != 0) {
+	if (load(datadir, CORRUPT_MARK, text) != 0) {
 		return false;
 	}
 	reason = strchr(text, '\n');
@@ -180,7 +184,7 @@ bool notes_is_damaged(const struct datadir *datadir, struct err *err)
 	*reason++ = '\0';
 	reason[strcspn(reason, "\n")] = '\0';
 	if (strcmp(text, base_name(datadir->db)) != 0) {
-		return false; /* It was replaced since. */
+		return false; /* The marked database has been replaced. */
 	}
 	err_set(err, ERR_EXIT_CORRUPT, "%s", reason);
 	return true;

@@ -1,14 +1,14 @@
 /*
- * What a node notes in its data directory for the day its database is damaged.
+ * Hints that help a node to replace a corrupt database with a peer's snapshot.
  *
- *   <data>/members  the other members, as of the last change that this node
- *                   knew to be committed: the database says it, too, and the
- *                   log has often forgotten it
- *   <data>/damaged  a database that was found damaged when it was read; it may
- *                   open all the same at the next start
+ *    <data>/members   The member list, as of the last change that this node
+ *                     knew to be committed. A corrupt database cannot supply
+ *                     it, and the log may have compacted that entry.
+ *    <data>/damaged   Names a database in which a read found corruption. The
+ *                     next start might otherwise open it without an error.
  *
- * Both are text with a checksum. Nothing rests on them but whom to ask for
- * another database: one that is missing, damaged or old is as good as none.
+ * Both are checksummed text. They only decide whether to request a snapshot and
+ * from which nodes, so a missing, corrupt or outdated hint is harmless.
  *
  * Thread: any that may block.
  */
@@ -21,32 +21,35 @@
 #include "store/base/err.h"
 #include "store/base/thread.h"
 
-enum { NOTES_MEMBERS_MAX = 16 };
+enum { REPAIR_HINTS_MEMBERS_MAX = 16 };
 
-struct notes_member {
+struct repair_hints_member {
 	uint64_t id;
 	char address[DATADIR_ADDRESS_MAX];
 };
 
-struct notes_members {
+struct repair_hints_members {
 	uint64_t n;
-	struct notes_member members[NOTES_MEMBERS_MAX];
+	struct repair_hints_member members[REPAIR_HINTS_MEMBERS_MAX];
 };
 
-/* Durable when it returns. Errors: -EIO, -ENOSPC... */
-int notes_save_members(const struct datadir *datadir,
-		       const struct notes_members *members) OFF_LOOP;
+/* Saves the member list durably. Errors: -EIO, -ENOSPC... */
+int repair_hints_save_members(
+	const struct datadir *datadir,
+	const struct repair_hints_members *members) OFF_LOOP;
 
-/* Errors: -ENOENT, -EBADMSG, -EIO. *out is unchanged then. */
-int notes_load_members(const struct datadir *datadir,
-		       struct notes_members *out) OFF_LOOP;
+/* Loads the member list. Errors: -ENOENT, -EBADMSG, -EIO. */
+int repair_hints_load_members(const struct datadir *datadir,
+			      struct repair_hints_members *out) OFF_LOOP;
 
 /*
- * The database at `db` is damaged, because of this. It is not synced, so that
- * it takes no time: if a power cut loses it, the damage is met again.
+ * Marks the database at `db` as corrupt, ignoring errors. The file is not
+ * synced, so that the call is fast. If a power cut loses it, a later read finds
+ * the corruption again.
  */
-void notes_mark_damaged(const struct datadir *datadir, const char *db,
-			const char *reason) ANY_THREAD;
+void repair_hints_mark_corrupt(const struct datadir *datadir, const char *db,
+			       const char *reason) ANY_THREAD;
 
-/* Whether that was said of the one in use; *err is the reason then. */
-bool notes_is_damaged(const struct datadir *datadir, struct err *err) OFF_LOOP;
+/* Returns true if the current database is marked, with the reason in *err. */
+bool repair_hints_is_corrupt(const struct datadir *datadir,
+			     struct err *err) OFF_LOOP;

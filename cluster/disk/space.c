@@ -1,201 +1,200 @@
 /*
- * statvfs(3) by a pool thread: at the first write after a pause, after
- * SPACE_BYTES were written, else every SPACE_PERIOD_MS while anything is
- * written or the disk is full. An idle node does not look.
+ * Monitors free disk space by calling statvfs(3) in the thread pool. A check
+ * runs at the first write after a pause, after SPACE_CHECK_BYTES were written,
+ * and every SPACE_PERIOD_MS while the node writes or the disk is full. An idle
+ * node does not check.
  *
- *   looked_cb()       too little is free, and there is ballast
- *     give_work()     its room is given back
- *     gave_cb()       look again, before anybody is told
- *   looked_cb()       there is room for the reserve and the ballast
- *     take_work()     it is made
- *     took_cb()       the disk is not full, or no longer
+ *    check_done_cb()         space is low and the ballast is reserved
+ *      release_work()        releases it
+ *      release_done_cb()     checks again before reporting
+ *    check_done_cb()         the reserve and the ballast both fit
+ *      reserve_work()        creates the ballast
+ *      reserve_done_cb()     reports the result
  *
- * Once the ballast has given its room the disk counts as full until there is
- * room for it again: else what it gave would be written full, and there would
- * be nothing to give the next time.
+ * After the ballast is released, the disk counts as full until the ballast fits
+ * again. Otherwise writes would use up the released space, and none would be
+ * left for the next time.
  *
- * Thread: loop, but for the works.
+ * Thread: loop, except for the *_work() functions.
  */
 #include <errno.h>
-#include <string.h>
 
 #include "cluster/disk/space.h"
 #include "store/base/check.h"
 #include "store/base/disk.h"
 
-static void look(struct space *space) ON_LOOP;
-static void tell(struct space *space, bool full) ON_LOOP;
+static void start_check(struct space *space) ON_LOOP;
+static void report(struct space *space, bool full) ON_LOOP;
 
 static void timer_cb(uv_timer_t *timer)
 {
 	assert_on_loop();
-	look(timer->data);
+	start_check(timer->data);
 }
 
 /* ---- Ballast ---------------------------------------------------------- */
 
-static void give_work(uv_work_t *work)
+static void release_work(uv_work_t *work)
 {
 	struct space *space = work->data;
 
-	space->rv = ballast_give(space->ballast);
+	space->rv = ballast_release(space->config.ballast);
 }
 
-static void gave_cb(uv_work_t *work, int status)
+static void release_done_cb(uv_work_t *work, int status)
 {
 	struct space *space = work->data;
 
-	(void)status; /* It was never cancelled. */
+	(void)status; /* The work is never cancelled. */
 	assert_on_loop();
 	space->running = false;
-	/* One that cannot be given is of no use; another may be made. */
-	space->ballast->state = space->rv == 0 ? BALLAST_GIVEN : BALLAST_NONE;
-	look(space);
+	/*
+	 * If the release failed, treat the ballast as absent and recreate it.
+	 */
+	space->config.ballast->state =
+		space->rv == 0 ? BALLAST_RELEASED : BALLAST_NONE;
+	start_check(space);
 }
 
-static void take_work(uv_work_t *work)
+static void reserve_work(uv_work_t *work)
 {
 	struct space *space = work->data;
 
-	space->rv = ballast_take(space->ballast);
+	space->rv = ballast_reserve(space->config.ballast);
 }
 
-static void took_cb(uv_work_t *work, int status)
+static void reserve_done_cb(uv_work_t *work, int status)
 {
 	struct space *space = work->data;
-	struct ballast *ballast = space->ballast;
+	struct ballast *ballast = space->config.ballast;
 
 	(void)status;
 	assert_on_loop();
 	space->running = false;
 	if (space->rv == 0) {
-		ballast->state = BALLAST_HELD;
+		ballast->state = BALLAST_RESERVED;
 		(void)atomic_fetch_sub(&space->free_bytes, ballast->bytes);
 	} else if (!disk_is_full(space->rv) && space->rv != -EINTR) {
 		ballast->state = BALLAST_NONE;
-		ballast->bytes = 0; /* Not on this file system. */
+		ballast->bytes = 0; /* The file system cannot hold a ballast. */
 	}
 	if (!space->closing) {
-		tell(space, ballast->state == BALLAST_GIVEN);
+		report(space, ballast->state == BALLAST_RELEASED);
 	}
 }
 
-static bool has_room_for_ballast(const struct space *space, uint64_t free_bytes)
+static bool ballast_fits(const struct space *space, uint64_t free_bytes)
 {
-	return free_bytes >= space->reserve_bytes &&
-	       free_bytes - space->reserve_bytes >= SPACE_MARGIN_BYTES &&
-	       free_bytes - space->reserve_bytes - SPACE_MARGIN_BYTES >=
-		       space->ballast->bytes;
+	return free_bytes >= space->config.reserve_bytes &&
+	       free_bytes - space->config.reserve_bytes >= SPACE_MARGIN_BYTES &&
+	       free_bytes - space->config.reserve_bytes - SPACE_MARGIN_BYTES >=
+		       space->config.ballast->bytes;
 }
 
-/* Whether there is something to do for it first. */
-static bool move_ballast(struct space *space, uint64_t free_bytes) ON_LOOP;
-
-static bool move_ballast(struct space *space, uint64_t free_bytes)
+/* Starts to release or reserve the ballast if needed. Returns true if so. */
+static bool adjust_ballast(struct space *space, uint64_t free_bytes) ON_LOOP
 {
-	const struct ballast *ballast = space->ballast;
-	/* `watched`: the log has found no room. */
-	bool short_of_room =
-		free_bytes < space->reserve_bytes || space->watched;
+	const struct ballast *ballast = space->config.ballast;
+	bool is_low =
+		free_bytes < space->config.reserve_bytes || space->log_full;
 
-	if (ballast->state == BALLAST_HELD && short_of_room) {
-		CHECK(uv_queue_work(&space->loop->uv, &space->work, give_work,
-				    gave_cb) == 0);
+	if (ballast->state == BALLAST_RESERVED && is_low) {
+		CHECK(uv_queue_work(&space->config.loop->uv, &space->work,
+				    release_work, release_done_cb) == 0);
 		return true;
 	}
-	if (ballast->state != BALLAST_HELD && ballast->bytes > 0 &&
-	    !short_of_room && has_room_for_ballast(space, free_bytes)) {
-		CHECK(uv_queue_work(&space->loop->uv, &space->work, take_work,
-				    took_cb) == 0);
+	if (ballast->state != BALLAST_RESERVED && ballast->bytes > 0 &&
+	    !is_low && ballast_fits(space, free_bytes)) {
+		CHECK(uv_queue_work(&space->config.loop->uv, &space->work,
+				    reserve_work, reserve_done_cb) == 0);
 		return true;
 	}
 	return false;
 }
 
-/* ---- Looking ---------------------------------------------------------- */
+/* ---- Checking --------------------------------------------------------- */
 
-static void tell(struct space *space, bool full)
+static void report(struct space *space, bool full)
 {
-	if (full || space->full || space->watched) {
+	if (full || space->full || space->log_full) {
 		space->full = full;
-		space->looked_cb(space->ctx);
+		space->config.checked_cb(space->config.ctx);
 	}
-	if ((full || space->watched) &&
+	if ((full || space->log_full) &&
 	    !uv_is_active((uv_handle_t *)&space->timer)) {
 		CHECK(uv_timer_start(&space->timer, timer_cb, SPACE_PERIOD_MS,
 				     0) == 0);
 	}
 }
 
-static void look_work(uv_work_t *work)
+static void check_work(uv_work_t *work)
 {
 	struct space *space = work->data;
 
-	space->rv = disk_free_bytes(space->path, &space->found_bytes);
+	space->rv = disk_free_bytes(space->config.path, &space->measured_bytes);
 }
 
-static void looked_cb(uv_work_t *work, int status)
+static void check_done_cb(uv_work_t *work, int status)
 {
 	struct space *space = work->data;
-	uint64_t free_bytes = space->found_bytes;
+	uint64_t free_bytes = space->measured_bytes;
 	bool full = space->full;
-	bool moves = false;
+	bool adjusting = false;
 
 	(void)status;
 	assert_on_loop();
 	if (space->rv == 0) {
 		atomic_store(&space->free_bytes, free_bytes);
-		full = free_bytes < space->reserve_bytes ||
-		       (space->ballast->state == BALLAST_GIVEN &&
-			!has_room_for_ballast(space, free_bytes));
-		moves = !space->closing && move_ballast(space, free_bytes);
+		full = free_bytes < space->config.reserve_bytes ||
+		       (space->config.ballast->state == BALLAST_RELEASED &&
+			!ballast_fits(space, free_bytes));
+		adjusting =
+			!space->closing && adjust_ballast(space, free_bytes);
 	} else if (space->rv == -ENODATA) {
-		/* Only a write that fails shows that such a disk is full. */
+		/*
+		 * The file system reports no size. Only a failed write shows
+		 * that it is full.
+		 */
 		atomic_store(&space->free_bytes, SPACE_UNLIMITED);
 		full = false;
 	}
-	space->running = moves;
-	if (!moves && !space->closing) {
-		tell(space, full);
+	space->running = adjusting;
+	if (!adjusting && !space->closing) {
+		report(space, full);
 	}
 }
 
-static void look(struct space *space)
+static void start_check(struct space *space)
 {
 	if (space->running || space->closing) {
 		return;
 	}
 	space->running = true;
-	space->bytes = 0;
-	space->looked_ms = uv_now(&space->loop->uv);
+	space->written_bytes = 0;
+	space->checked_ms = uv_now(&space->config.loop->uv);
 	(void)uv_timer_stop(&space->timer);
-	CHECK(uv_queue_work(&space->loop->uv, &space->work, look_work,
-			    looked_cb) == 0);
+	CHECK(uv_queue_work(&space->config.loop->uv, &space->work, check_work,
+			    check_done_cb) == 0);
 }
 
 void space_init(struct space *space, const struct space_config *config)
 {
-	memset(space, 0, sizeof(*space));
-	space->loop = config->loop;
-	space->path = config->path;
-	space->reserve_bytes = config->reserve_bytes;
-	space->ballast = config->ballast;
-	space->looked_cb = config->looked_cb;
-	space->ctx = config->ctx;
-	CHECK(uv_timer_init(&space->loop->uv, &space->timer) == 0);
+	*space = (struct space){.config = *config};
+	CHECK(uv_timer_init(&space->config.loop->uv, &space->timer) == 0);
 	space->timer.data = space;
-	/* As it was when the ballast was given. */
-	space->full = config->ballast->state == BALLAST_GIVEN;
+	/* A released ballast means that the disk was full. */
+	space->full = config->ballast->state == BALLAST_RELEASED;
 	space->work.data = space;
-	look(space);
+	start_check(space);
 }
 
-void space_note(struct space *space, size_t bytes)
+void space_add_written(struct space *space, size_t bytes)
 {
-	space->bytes += bytes;
-	if (space->bytes >= SPACE_BYTES ||
-	    uv_now(&space->loop->uv) >= space->looked_ms + SPACE_PERIOD_MS) {
-		look(space);
+	space->written_bytes += bytes;
+	if (space->written_bytes >= SPACE_CHECK_BYTES ||
+	    uv_now(&space->config.loop->uv) >=
+		    space->checked_ms + SPACE_PERIOD_MS) {
+		start_check(space);
 	} else if (!uv_is_active((uv_handle_t *)&space->timer) &&
 		   !space->running && !space->closing) {
 		CHECK(uv_timer_start(&space->timer, timer_cb, SPACE_PERIOD_MS,
@@ -203,11 +202,11 @@ void space_note(struct space *space, size_t bytes)
 	}
 }
 
-void space_watch(struct space *space, bool watched)
+void space_set_log_full(struct space *space, bool log_full)
 {
-	space->watched = watched;
-	if (watched) {
-		look(space);
+	space->log_full = log_full;
+	if (log_full) {
+		start_check(space);
 	}
 }
 

@@ -1,7 +1,7 @@
 /*
- * Watches the free space of the data directory's disk, so that changes are
- * refused while there is still room to go on with; and has the ballast make
- * some when others have left none.
+ * Monitors the free space of the data directory's file system, so that the node
+ * can reject writes before the disk is completely full. Releases the ballast
+ * (ballast.h) when space runs low, and reserves it again when there is enough.
  */
 #pragma once
 
@@ -14,66 +14,65 @@
 
 enum {
 	SPACE_PERIOD_MS = 1000,
-	SPACE_BYTES = 4 * 1024 * 1024, /* Written: look again at once. */
-	/* That must be free beside the ballast when it is made: else the next
-	 * small file would take it away again. */
+	/* Writing this much triggers a check at once. */
+	SPACE_CHECK_BYTES = 4 * 1024 * 1024,
+	/*
+	 * Extra free space required to reserve the ballast. Without it, the
+	 * next small write would release the ballast again.
+	 */
 	SPACE_MARGIN_BYTES = 1024 * 1024,
 };
 
 /* The free space of a file system that reports no size. */
 #define SPACE_UNLIMITED ((uint64_t)1 << 50)
 
-struct space {
-	/* Constant. */
+struct space_config {
 	struct loop *loop;
 	const char *path;
-	uint64_t reserve_bytes;
+	uint64_t reserve_bytes; /* With less free, the disk counts as full. */
+	/* Already open. Only this module uses it now. */
 	struct ballast *ballast;
-	void (*looked_cb)(void *ctx);
+	/*
+	 * Called on the loop after each check while the disk or the log is
+	 * full, and once when the disk is no longer full.
+	 */
+	void (*checked_cb)(void *ctx);
 	void *ctx;
+};
+
+struct space {
+	struct space_config config; /* Constant. */
 
 	/* Owned by the loop. */
 	uv_timer_t timer;
 	uv_work_t work;
-	bool running;
+	bool running; /* `work` is in the thread pool. */
 	bool closing;
 	bool full;
-	bool watched;
-	uint64_t bytes;     /* Written since the last look, */
-	uint64_t looked_ms; /* which began then. */
+	bool log_full;
+	uint64_t written_bytes; /* Written since the last check. */
+	uint64_t checked_ms;    /* When the last check started. */
 
-	/* Of the pool thread while `running`. */
+	/* Owned by the pool thread while `running` is set. */
 	int rv;
-	uint64_t found_bytes;
+	uint64_t measured_bytes;
 
 	/* Shared. */
 	_Atomic uint64_t free_bytes;
 };
 
-struct space_config {
-	struct loop *loop;
-	const char *path;
-	uint64_t reserve_bytes;
-	struct ballast *ballast; /* Open; the space's from now on. */
-	/*
-	 * There is less free than the reserve: each SPACE_PERIOD_MS; or again
-	 * more: once. On the loop.
-	 */
-	void (*looked_cb)(void *ctx);
-	void *ctx;
-};
-
-/* Takes a first look at once. Thread: loop. */
+/* Initialises the monitor and starts the first check. */
 void space_init(struct space *space, const struct space_config *config) ON_LOOP;
 
-/* So many bytes are on their way to the disk. Thread: loop. */
-void space_note(struct space *space, size_t bytes) ON_LOOP;
+/* Accounts for bytes that are about to be written, and schedules a check. */
+void space_add_written(struct space *space, size_t bytes) ON_LOOP;
 
 /*
- * Whether it is called each SPACE_PERIOD_MS whatever is free: something else
- * says that the disk is full. Thread: loop.
+ * Sets whether the log has run out of space. While it has, the ballast is
+ * released and checked_cb is called every SPACE_PERIOD_MS, however much space
+ * the file system reports.
  */
-void space_watch(struct space *space, bool watched) ON_LOOP;
+void space_set_log_full(struct space *space, bool log_full) ON_LOOP;
 
-/* Thread: loop; the loop ends after a look that is under way. */
+/* Stops checking. The loop stays alive until a check in flight has finished. */
 void space_stop(struct space *space) ON_LOOP;

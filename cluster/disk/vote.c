@@ -1,11 +1,11 @@
 /*
- * The record {term, vote}.
+ * Stores Raft's current term and vote in a file with two slots.
  *
- * Each save writes slot A, syncs, writes slot B, syncs; so does opening, with
- * what it found. So after a save that returned both slots hold it, and a slot
- * that does not check is the trace of a save that did not return, or damage; in
- * either case the other slot holds the last save that returned, or a later one.
- * Both damaged: refused.
+ * A save writes and syncs the first slot, then the second; opening the file
+ * does the same with the value it found. After a successful save both slots
+ * hold the new value. If one slot is invalid, from an interrupted save or from
+ * corruption, the other holds the last successful save or a later one. The file
+ * is rejected only if both are invalid.
  *
  * Thread: loop, after vote_open().
  */
@@ -92,7 +92,7 @@ static int write_both(int fd, const struct slot *slot)
 	return rv == 0 ? write_slot(fd, slot, 1) : rv;
 }
 
-/* Whole, or not at all. */
+/* Creates the file atomically. */
 static int create(const char *path)
 {
 	const struct slot none = {.sequence = 1};
@@ -103,7 +103,7 @@ static int create(const char *path)
 	return file_create_in_place(path, both, sizeof(both));
 }
 
-/* Errors: -EBADMSG, -EOPNOTSUPP; -EIO... the disk cannot read it. */
+/* Errors: -EBADMSG, -EOPNOTSUPP, or a read error such as -EIO. */
 static int read_slot(int fd, struct slot *out, unsigned which)
 {
 	uint8_t block[SLOT_BYTES];
@@ -113,8 +113,8 @@ static int read_slot(int fd, struct slot *out, unsigned which)
 	return rv == 0 ? decode(block, out) : rv;
 }
 
-/* The newest of the slots that check. */
-static int choose(int fd, struct slot *out, bool *torn)
+/* Reads the newest valid slot. */
+static int read_newest(int fd, struct slot *out, bool *torn)
 {
 	struct slot slots[SLOTS];
 	int rvs[SLOTS];
@@ -150,29 +150,27 @@ static int load(struct vote *vote, bool *torn)
 	if (!S_ISREG(st.st_mode) || st.st_size != (off_t)SLOTS * SLOT_BYTES) {
 		return -EBADMSG;
 	}
-	return choose(vote->fd, &vote->newest, torn);
+	return read_newest(vote->fd, &vote->newest, torn);
 }
 
-static void explain(struct err *err, const char *path, int rv)
+static void describe_error(struct err *err, const char *path, int rv)
 {
-	if (rv == -EBADMSG) {
-		err_set(err, ERR_EXIT_CORRUPT, "%s: damaged", path);
-	} else if (rv == -ENOENT) {
+	if (rv == -ENOENT) {
 		err_set(err, ERR_EXIT_CORRUPT, "%s: missing", path);
 	} else if (rv == -EOPNOTSUPP) {
 		err_set(err, ERR_EXIT_MISMATCH,
-			"%s: of a newer version of huffleraft", path);
+			"%s: written by a newer version of huffleraft", path);
 	} else {
-		err_set(err, ERR_EXIT_FAILURE, "%s: %s", path, strerror(-rv));
+		(void)file_error(err, path, rv);
 	}
 }
 
-/* Ends an opening. */
-static int opened(struct vote *vote, const char *path, int rv,
-		  struct vote **out, struct err *err)
+/* Returns the vote in *out, or frees it and describes the error `rv`. */
+static int finish_open(struct vote *vote, const char *path, int rv,
+		       struct vote **out, struct err *err)
 {
 	if (rv != 0) {
-		explain(err, path, rv);
+		describe_error(err, path, rv);
 		vote_close(vote);
 		return rv;
 	}
@@ -194,13 +192,15 @@ int vote_open(struct vote **out, const char *path, struct err *err)
 	if (rv == 0) {
 		rv = vote->fd < 0 ? -errno : load(vote, &torn);
 	}
-	if (rv == 0) { /* Whole or not, a copy may be in the cache only. */
+	/* Even a valid slot may exist only in the page cache. */
+	if (rv == 0) {
 		rv = write_both(vote->fd, &vote->newest);
 	}
-	return opened(vote, path, rv, out, err);
+	return finish_open(vote, path, rv, out, err);
 }
 
-int vote_look(struct vote **out, const char *path, bool *torn, struct err *err)
+int vote_open_read_only(struct vote **out, const char *path, bool *torn,
+			struct err *err)
 {
 	struct vote *vote = check_calloc(1, sizeof(*vote));
 	int rv;
@@ -208,7 +208,7 @@ int vote_look(struct vote **out, const char *path, bool *torn, struct err *err)
 	*torn = false;
 	vote->fd = open(path, O_RDONLY | O_CLOEXEC);
 	rv = vote->fd < 0 ? -errno : load(vote, torn);
-	return opened(vote, path, rv, out, err);
+	return finish_open(vote, path, rv, out, err);
 }
 
 void vote_close(struct vote *vote)

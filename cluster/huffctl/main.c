@@ -1,13 +1,11 @@
 /*
- * huffctl: what an administrator does from outside a node.
+ * huffctl, the administration tool. Its subcommands inspect the data directory
+ * of a stopped node and never modify it.
  *
- * A table of subcommands, one function each. Those that there are look at the
- * files of a node that does not run, and change nothing.
+ * It links neither libuv nor libraft, because it must work where a node cannot
+ * run. An error prints one line on stderr and exits with a status from enum
+ * err_exit.
  *
- * It links neither libuv nor libraft: it must work where a node cannot.
- *
- * Failure modes: each ends with the status that enum err_exit has for it, and a
- * line on stderr.
  * Thread: main.
  */
 #include <errno.h>
@@ -26,16 +24,17 @@
 #include "store/fsck/verify.h"
 #include "store/store.h"
 
-enum { PIECE_BYTES = 64 * 1024 * 1024 };
+enum { VERIFY_STEP_BYTES = 64 * 1024 * 1024 };
 
 struct arguments {
-	const char *data_dir; /* NULL: was not given. */
+	const char *data_dir; /* NULL if the option was not given. */
 };
 
 struct subcommand {
 	const char *name;
-	const char *what;
-	int (*run)(const struct arguments *arguments); /* Exit status. */
+	const char *summary;
+	/* Returns the exit status. */
+	int (*run)(const struct arguments *arguments);
 };
 
 static int run_check(const struct arguments *arguments);
@@ -43,15 +42,14 @@ static int run_dump(const struct arguments *arguments);
 static int run_verify(const struct arguments *arguments);
 
 static const struct subcommand subcommands[] = {
-	{"check", "whether the records of its database fit together",
-	 run_check},
-	{"dump", "all records of its database, as text", run_dump},
-	{"verify", "whether its files hold what was written to them",
+	{"check", "check that the database records are consistent", run_check},
+	{"dump", "print all database records as text", run_dump},
+	{"verify", "verify the checksums of the vote, log and database",
 	 run_verify},
 };
 
-/* The database of a node that is stopped. */
-struct stopped {
+/* The data directory and database of a stopped node, opened read-only. */
+struct stopped_node {
 	struct datadir datadir;
 	struct store *store;
 };
@@ -62,16 +60,17 @@ static int fail(const struct err *err)
 	return (int)err->exit_status;
 }
 
-/* ---- A node that is stopped ------------------------------------------ */
+/* ---- Opening a stopped node ------------------------------------------ */
 
-static void stopped_close(struct stopped *s)
+static void stopped_close(struct stopped_node *s)
 {
 	store_close(s->store);
 	datadir_close(&s->datadir);
 }
 
-/* 0, or the exit status. */
-static int look(struct datadir *datadir, const struct arguments *arguments)
+/* Returns 0, or the exit status. */
+static int open_datadir(struct datadir *datadir,
+			const struct arguments *arguments)
 {
 	struct err err = {.text = ""};
 
@@ -79,20 +78,21 @@ static int look(struct datadir *datadir, const struct arguments *arguments)
 		err_set(&err, ERR_EXIT_USAGE, "--data-dir is missing");
 		return fail(&err);
 	}
-	return datadir_look(datadir, arguments->data_dir, &err) == 0
+	return datadir_open_read_only(datadir, arguments->data_dir, &err) == 0
 		       ? 0
 		       : fail(&err);
 }
 
-/* 0, or the exit status. */
-static int stopped_open(struct stopped *s, const struct arguments *arguments)
+/* Returns 0, or the exit status. */
+static int stopped_open(struct stopped_node *s,
+			const struct arguments *arguments)
 {
 	const struct store_config config = {
 		.dir = s->datadir.db,
 		.read_only = true,
 	};
 	struct err err = {.text = ""};
-	int status = look(&s->datadir, arguments);
+	int status = open_datadir(&s->datadir, arguments);
 
 	s->store = NULL;
 	if (status != 0) {
@@ -105,8 +105,8 @@ static int stopped_open(struct stopped *s, const struct arguments *arguments)
 	return 0;
 }
 
-/* What the store says of a call of it that failed. */
-static int fail_of_store(const struct stopped *s)
+/* Prints the store's last error and returns the exit status. */
+static int fail_with_store_error(const struct stopped_node *s)
 {
 	struct err err;
 
@@ -114,8 +114,8 @@ static int fail_of_store(const struct stopped *s)
 	return fail(&err);
 }
 
-/* Nobody may take half of a text for all of it. */
-static int end_output(int status)
+/* Returns `status`, or a failure if the output is incomplete. */
+static int flush_output(int status)
 {
 	struct err err;
 
@@ -138,14 +138,14 @@ static void print_finding(void *ctx, const char *record, const char *problem)
 static int run_check(const struct arguments *arguments)
 {
 	struct check_counts counts;
-	struct stopped s;
+	struct stopped_node s;
 	int status = stopped_open(&s, arguments);
 
 	if (status != 0) {
 		return status;
 	}
 	if (check_run(s.store, print_finding, NULL, &counts) != 0) {
-		status = end_output(fail_of_store(&s));
+		status = flush_output(fail_with_store_error(&s));
 	} else {
 		(void)printf(
 			"%s: entry %" PRIu64 ", %" PRIu64 " inodes, %" PRIu64
@@ -153,8 +153,8 @@ static int run_check(const struct arguments *arguments)
 			" bytes: %" PRIu64 " findings\n",
 			s.datadir.db, counts.index, counts.inodes, counts.names,
 			counts.blocks, counts.bytes, counts.findings);
-		status =
-			end_output(counts.findings == 0 ? 0 : ERR_EXIT_CORRUPT);
+		status = flush_output(counts.findings == 0 ? 0
+							   : ERR_EXIT_CORRUPT);
 	}
 	stopped_close(&s);
 	return status;
@@ -163,7 +163,7 @@ static int run_check(const struct arguments *arguments)
 static int run_dump(const struct arguments *arguments)
 {
 	struct err err;
-	struct stopped s;
+	struct stopped_node s;
 	int status = stopped_open(&s, arguments);
 
 	if (status != 0) {
@@ -173,7 +173,7 @@ static int run_dump(const struct arguments *arguments)
 		store_fault(s.store, &err);
 		if (err.text[0] == '\0') {
 			err_set(&err, ERR_EXIT_FAILURE,
-				"standard output: not all could be written");
+				"standard output: write failed");
 		}
 		status = fail(&err);
 	}
@@ -188,12 +188,12 @@ static int verify_vote(const struct datadir *datadir,
 	struct vote *vote;
 	bool torn;
 
-	if (vote_look(&vote, datadir->vote, &torn, &err) != 0) {
+	if (vote_open_read_only(&vote, datadir->vote, &torn, &err) != 0) {
 		return fail(&err);
 	}
 	(void)printf("%s: term %" PRIu64 ", vote for %016" PRIx64 "%s\n",
 		     datadir->vote, vote_term(vote), vote_voted_for(vote),
-		     torn ? "; the next start mends one of its two copies"
+		     torn ? "; the next start repairs one of its two copies"
 			  : "");
 	state->vote_term = vote_term(vote);
 	vote_close(vote);
@@ -208,12 +208,16 @@ static int verify_log(const struct datadir *datadir,
 		.synced = datadir->synced,
 	};
 	struct err err = {.text = ""};
+	struct log_range range;
 
-	if (log_verify(&config, &state->log, &err) != 0) {
+	if (log_verify(&config, &range, &err) != 0) {
 		return fail(&err);
 	}
+	state->log.first = range.first;
+	state->log.last = range.last;
+	state->log.last_term = range.last_term;
 	(void)printf("%s: entries %" PRIu64 " to %" PRIu64 "\n", datadir->log,
-		     state->log.first, state->log.last);
+		     range.first, range.last);
 	return 0;
 }
 
@@ -245,7 +249,7 @@ static int verify_database(const struct datadir *datadir,
 		return fail(&err);
 	}
 	do {
-		rv = store_verify_some(verify, PIECE_BYTES, &err);
+		rv = store_verify_some(verify, VERIFY_STEP_BYTES, &err);
 	} while (rv > 0);
 	store_verify_close(verify);
 	if (rv == 0) {
@@ -259,7 +263,7 @@ static int verify_database(const struct datadir *datadir,
 	return 0;
 }
 
-/* Looks at all of them, whatever is wrong with one. */
+/* Verifies the vote, the log and the database, continuing after an error. */
 static int run_verify(const struct arguments *arguments)
 {
 	static int (*const verify[])(const struct datadir *datadir,
@@ -269,7 +273,7 @@ static int run_verify(const struct arguments *arguments)
 		verify_database,
 	};
 	struct datadir datadir = {.lock_fd = -1};
-	int status = look(&datadir, arguments);
+	int status = open_datadir(&datadir, arguments);
 	struct datadir_state state = {0};
 	struct err err = {.text = ""};
 	int next;
@@ -288,7 +292,7 @@ static int run_verify(const struct arguments *arguments)
 		status = fail(&err);
 	}
 	datadir_close(&datadir);
-	return end_output(status);
+	return flush_output(status);
 }
 
 /* ---- Command line ---------------------------------------------------- */
@@ -299,37 +303,37 @@ static int print_help(void)
 
 	(void)printf("Usage: huffctl COMMAND --data-dir DIR\n"
 		     "\n"
-		     "Looks at the data directory of a node that does not run."
-		     "\n"
+		     "Inspects the data directory of a stopped node.\n"
 		     "\n"
 		     "Commands:\n");
 	for (i = 0; i < ARRAY_SIZE(subcommands); i++) {
 		(void)printf("  %-6s  %s\n", subcommands[i].name,
-			     subcommands[i].what);
+			     subcommands[i].summary);
 	}
-	(void)printf("\n"
-		     "Options:\n"
-		     "      --data-dir DIR  where the node keeps its data\n"
-		     "  -h, --help          show this\n"
-		     "  -V, --version       show the version\n"
-		     "\n"
-		     "Exit status: 0 nothing is wrong, 1 failed, 2 usage, "
-		     "4 damaged, 5 of a newer\n"
-		     "version, 6 the node runs.\n");
-	return end_output(0);
+	(void)printf(
+		"\n"
+		"Options:\n"
+		"      --data-dir DIR  the node's data directory\n"
+		"  -h, --help          show this help\n"
+		"  -V, --version       show the version\n"
+		"\n"
+		"Exit status: 0 no problem found, 1 failure, 2 usage error, "
+		"4 corrupt data,\n"
+		"5 data from a newer version, 6 the node is running.\n");
+	return flush_output(0);
 }
 
 static int print_version(void)
 {
 	(void)printf("huffctl %s\n", HUFFLERAFT_VERSION);
-	return end_output(0);
+	return flush_output(0);
 }
 
-static int usage(const char *format, const char *what)
+static int usage(const char *format, const char *arg)
 {
 	struct err err;
 
-	err_set(&err, ERR_EXIT_USAGE, format, what);
+	err_set(&err, ERR_EXIT_USAGE, format, arg);
 	return fail(&err);
 }
 
@@ -342,7 +346,7 @@ static int run(const char *name, const struct arguments *arguments)
 			return subcommands[i].run(arguments);
 		}
 	}
-	return usage("there is no command \"%s\"; see huffctl --help", name);
+	return usage("unknown command \"%s\"; see huffctl --help", name);
 }
 
 int main(int argc, char **argv)
@@ -374,7 +378,8 @@ int main(int argc, char **argv)
 	}
 	if (argc - optind != 1) {
 		return usage("%s; see huffctl --help",
-			     argc == optind ? "no command" : "too many words");
+			     argc == optind ? "no command"
+					    : "too many arguments");
 	}
 	return run(argv[optind], &arguments);
 }

@@ -1,12 +1,12 @@
 /*
- * The replicated log: its calls, and the index of what it holds.
+ * The public functions of the Raft log (log.h).
  *
- *   log_append()   into the index at once (the entry itself until it is
- *                  written), and into the queue of the writer (writer.c)
- *   log_read()     from the queue's entries, or from the segment by the index
- *   log_open()     recover.c fills the index
+ *    log_open()     recover.c builds the index from the segment files
+ *    log_append()   adds entries to the index at once, and queues them for
+ *                   writer.c
+ *    log_read()     returns a queued entry, or reads it from its segment
  *
- * Thread: see log.h. `lock` is held for moments only, never over disk work.
+ * Thread: see log.h. `lock` is never held during disk I/O.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -17,138 +17,6 @@
 #include "cluster/disk/file.h"
 #include "cluster/log/log_i.h"
 #include "store/base/check.h"
-#include "store/base/random.h"
-
-enum { RING_SIZE_MIN = 1024 };
-
-/* ---- Index ------------------------------------------------------------ */
-
-struct slot *log_slot(const struct log *log, uint64_t index)
-{
-	return &log->ring[index & (log->ring_size - 1)];
-}
-
-uint64_t log_end(const struct log *log)
-{
-	return log->first + log->n;
-}
-
-static void resize(struct log *log, size_t size)
-{
-	struct slot *old = log->ring;
-	size_t old_size = log->ring_size;
-	uint64_t index;
-
-	log->ring = check_malloc(size * sizeof(*log->ring));
-	log->ring_size = size;
-	for (index = log->first; index < log_end(log); index++) {
-		*log_slot(log, index) = old[index & (old_size - 1)];
-	}
-	free(old);
-}
-
-/* Lets go of what a slot holds. */
-static void slot_clear(struct slot *slot)
-{
-	if (slot->offset != 0) {
-		segment_unref(slot->at.segment);
-	}
-}
-
-void log_index_truncate(struct log *log, uint64_t index)
-{
-	while (log->n > 0 && log_end(log) > index) {
-		slot_clear(log_slot(log, log_end(log) - 1));
-		log->n--;
-	}
-}
-
-static void log_index_forget(struct log *log, uint64_t index)
-{
-	while (log->n > 0 && log->first <= index) {
-		slot_clear(log_slot(log, log->first));
-		log->first++;
-		log->n--;
-	}
-	if (log->first <= index) {
-		log->first = index + 1;
-	}
-	if (log->ring_size > RING_SIZE_MIN && log->n < log->ring_size / 8) {
-		resize(log, log->ring_size / 4);
-	}
-}
-
-void log_index_push(struct log *log, const struct slot *slot)
-{
-	if (log->n == log->ring_size) {
-		resize(log, log->ring_size * 2);
-	}
-	log->n++;
-	*log_slot(log, log_end(log) - 1) = *slot;
-}
-
-/* ---- Segments --------------------------------------------------------- */
-
-struct segment *segment_ref(struct segment *segment)
-{
-	(void)atomic_fetch_add(&segment->refs, 1);
-	return segment;
-}
-
-void segment_unref(struct segment *segment)
-{
-	if (atomic_fetch_sub(&segment->refs, 1) == 1) {
-		(void)close(segment->fd); /* It was synced, or is forgotten. */
-		free(segment);
-	}
-}
-
-struct segment *log_add_segment(struct log *log, uint64_t number,
-				uint64_t epoch, int fd, uint32_t size)
-{
-	struct segment *segment = check_calloc(1, sizeof(*segment));
-
-	atomic_init(&segment->refs, 1);
-	segment->fd = fd;
-	segment->number = number;
-	segment->epoch = epoch;
-	segment->size = size;
-	segment_path(log->dir, number, segment->path);
-	if (log->current == NULL) {
-		log->oldest = segment;
-	} else {
-		log->current->next = segment;
-	}
-	log->current = segment;
-	(void)atomic_fetch_add(&log->disk_bytes, size);
-	return segment;
-}
-
-void log_note_written(struct log *log, uint64_t index)
-{
-	struct segment *segment;
-
-	/* It replaces what is behind it, wherever that is. */
-	for (segment = log->oldest;
-	     segment != NULL && index <= log->written_last;
-	     segment = segment->next) {
-		if (segment->last_index >= index) {
-			segment->last_index = index - 1;
-		}
-	}
-	log->current->last_index = index;
-	log->written_last = index;
-}
-
-uint64_t log_random_epoch(void)
-{
-	uint64_t epoch = 0;
-
-	while ((uint32_t)epoch == 0) {
-		epoch = random_id();
-	}
-	return epoch;
-}
 
 /* ---- Opening and closing ---------------------------------------------- */
 
@@ -170,21 +38,19 @@ static struct log *log_new(const struct log_config *config)
 	}
 	log->synced_fd = -1;
 	mutex_init(&log->lock);
-	mutex_init(&log->full_lock);
+	mutex_init(&log->callback_lock);
 	cond_init(&log->work_cond);
 	cond_init(&log->spare_cond);
 	log->queue_end = &log->queue;
 	log->spare_fd = -1;
-	log->ring_size = RING_SIZE_MIN;
-	log->ring = check_malloc(RING_SIZE_MIN * sizeof(*log->ring));
-	log->first = 1;
+	log_index_init(&log->index);
 	log->staging = check_malloc(LOG_STAGING_BYTES);
 	return log;
 }
 
-/* Errors: -ENAMETOOLONG, with `err` filled. */
-static int prepare(struct log **out, const struct log_config *config,
-		   struct err *err)
+/* Allocates an empty log. Errors: -ENAMETOOLONG, with `err` filled. */
+static int allocate(struct log **out, const struct log_config *config,
+		    struct err *err)
 {
 	struct log *log;
 	int rv;
@@ -207,16 +73,17 @@ static int prepare(struct log **out, const struct log_config *config,
 int log_open(struct log **out, const struct log_config *config, struct err *err)
 {
 	struct log *log;
-	int rv = prepare(&log, config, err);
+	int rv = allocate(&log, config, err);
 
 	if (rv != 0) {
 		return rv;
 	}
 	rv = log_recover(log, err);
 	if (rv == 0) {
-		rv = log_start_threads(log);
+		rv = log_writer_start(log);
 		if (rv != 0) {
-			err_set(err, ERR_EXIT_FAILURE, "log: no thread: %s",
+			err_set(err, ERR_EXIT_FAILURE,
+				"log: cannot start a thread: %s",
 				strerror(-rv));
 		}
 	}
@@ -228,7 +95,7 @@ int log_open(struct log **out, const struct log_config *config, struct err *err)
 	return 0;
 }
 
-static ssize_t keep_pwrite(int fd, const void *buf, size_t n, off_t offset)
+static ssize_t noop_pwrite(int fd, const void *buf, size_t n, off_t offset)
 {
 	(void)fd;
 	(void)buf;
@@ -236,13 +103,13 @@ static ssize_t keep_pwrite(int fd, const void *buf, size_t n, off_t offset)
 	return (ssize_t)n;
 }
 
-static int keep_fdatasync(int fd)
+static int noop_fdatasync(int fd)
 {
 	(void)fd;
 	return 0;
 }
 
-static int keep_unlink(const char *path)
+static int noop_unlink(const char *path)
 {
 	(void)path;
 	return 0;
@@ -251,27 +118,30 @@ static int keep_unlink(const char *path)
 int log_verify(const struct log_config *config, struct log_range *out,
 	       struct err *err)
 {
-	/* What recovery mends, but not on disk. It makes and moves nothing. */
-	static const struct log_io keep = {
-		.pwrite = keep_pwrite,
-		.fdatasync = keep_fdatasync,
-		.unlink = keep_unlink,
+	/*
+	 * Discards the repairs of recovery. Recovery of an existing log neither
+	 * allocates nor renames.
+	 */
+	static const struct log_io noop_io = {
+		.pwrite = noop_pwrite,
+		.fdatasync = noop_fdatasync,
+		.unlink = noop_unlink,
 	};
 	const struct log_config read_only = {
 		.dir = config->dir,
 		.must_exist = true,
 		.synced = config->synced,
 		.segment_bytes = config->segment_bytes,
-		.io = &keep,
+		.io = &noop_io,
 	};
 	enum entry_type type;
 	struct log *log;
-	int rv = prepare(&log, &read_only, err);
+	int rv = allocate(&log, &read_only, err);
 
 	if (rv != 0) {
 		return rv;
 	}
-	log->reads_only = true;
+	log->read_only = true;
 	rv = log_recover(log, err);
 	if (rv == 0) {
 		*out = (struct log_range){log_first(log), log_last(log), 0};
@@ -281,20 +151,6 @@ int log_verify(const struct log_config *config, struct log_range *out,
 	return rv;
 }
 
-static void free_works(struct work *works)
-{
-	struct work *work;
-	size_t i;
-
-	while ((work = works) != NULL) {
-		works = work->next;
-		for (i = 0; i < work->n; i++) {
-			entry_unref(work->entries[i]);
-		}
-		free(work);
-	}
-}
-
 void log_close(struct log *log)
 {
 	struct segment *segment;
@@ -302,12 +158,13 @@ void log_close(struct log *log)
 	if (log == NULL) {
 		return;
 	}
-	log_stop_threads(log);
-	log_index_truncate(log, 0);
-	free_works(log->taken); /* Of a log that died, or had no room. */
-	free_works(log->queue);
-	while ((segment = log->oldest) != NULL) {
-		log->oldest = segment->next;
+	log_writer_stop(log);
+	log_index_fini(&log->index);
+	/* Requests remain if the log has failed or the disk is full. */
+	log_free_work(log->batch);
+	log_free_work(log->queue);
+	while ((segment = log->segments.oldest) != NULL) {
+		log->segments.oldest = segment->next;
 		segment_unref(segment);
 	}
 	if (log->spare_fd >= 0) {
@@ -317,15 +174,14 @@ void log_close(struct log *log)
 		(void)close(log->synced_fd);
 	}
 	free(log->staging);
-	free(log->ring);
 	cond_fini(&log->spare_cond);
 	cond_fini(&log->work_cond);
-	mutex_fini(&log->full_lock);
+	mutex_fini(&log->callback_lock);
 	mutex_fini(&log->lock);
 	free(log);
 }
 
-/* ---- Calls ------------------------------------------------------------ */
+/* ---- Entries ---------------------------------------------------------- */
 
 uint64_t log_first(const struct log *log)
 {
@@ -333,7 +189,7 @@ uint64_t log_first(const struct log *log)
 	uint64_t first;
 
 	mutex_lock(lock);
-	first = log->first;
+	first = log->index.first;
 	mutex_unlock(lock);
 	return first;
 }
@@ -344,7 +200,7 @@ uint64_t log_last(const struct log *log)
 	uint64_t last;
 
 	mutex_lock(lock);
-	last = log_end(log) - 1;
+	last = log_index_end(&log->index) - 1;
 	mutex_unlock(lock);
 	return last;
 }
@@ -359,7 +215,7 @@ uint64_t log_disk_bytes(const struct log *log)
 	return atomic_load(&log->disk_bytes);
 }
 
-/* The lock is held. */
+/* Requires `lock`. */
 static void enqueue(struct log *log, struct work *work)
 {
 	*log->queue_end = work;
@@ -379,12 +235,12 @@ uint64_t log_append(struct log *log, struct entry *const *entries, size_t n)
 	work->job = ++log->next_job;
 	work->n = n;
 	mutex_lock(&log->lock);
-	if (log->n == 0) {
+	if (log->index.n == 0) {
 		CHECK(index >= 1);
-		log->first = index;
+		log->index.first = index;
 	}
-	CHECK(index >= log->first && index <= log_end(log));
-	log_index_truncate(log, index);
+	CHECK(index >= log->index.first && index <= log_index_end(&log->index));
+	log_index_truncate(&log->index, index);
 	for (i = 0; i < n; i++) {
 		struct slot slot = {
 			.term = entries[i]->term,
@@ -393,8 +249,8 @@ uint64_t log_append(struct log *log, struct entry *const *entries, size_t n)
 			.type = entries[i]->type,
 		};
 
-		CHECK(entries[i]->index == log_end(log));
-		log_index_push(log, &slot);
+		CHECK(entries[i]->index == log_index_end(&log->index));
+		log_index_push(&log->index, &slot);
 		work->entries[i] = entry_ref(entries[i]);
 		work->bytes += segment_record_size(entries[i]->len);
 	}
@@ -403,18 +259,18 @@ uint64_t log_append(struct log *log, struct entry *const *entries, size_t n)
 	return log->next_job;
 }
 
-void log_forget(struct log *log, uint64_t index)
+void log_compact(struct log *log, uint64_t index)
 {
 	struct work *work;
 
 	mutex_lock(&log->lock);
-	if (index >= log->first) {
+	if (index >= log->index.first) {
 		work = check_calloc(1, sizeof(*work));
 		work->index = index;
-		work->base = index >= log_end(log) - 1;
-		log_index_forget(log, index);
+		work->empties = index >= log_index_end(&log->index) - 1;
+		log_index_compact(&log->index, index);
 		enqueue(log, work);
-		/* The writer may wait for a segment. */
+		/* A writer that waits for a spare can now recycle one. */
 		cond_broadcast(&log->spare_cond);
 	}
 	mutex_unlock(&log->lock);
@@ -425,11 +281,11 @@ void log_reset(struct log *log, uint64_t index)
 	struct work *work = check_calloc(1, sizeof(*work));
 
 	mutex_lock(&log->lock);
-	CHECK(index + 1 >= log->first);
+	CHECK(index + 1 >= log->index.first);
 	work->index = index;
-	work->base = true;
-	log_index_truncate(log, log->first);
-	log->first = index + 1;
+	work->empties = true;
+	log_index_truncate(&log->index, log->index.first);
+	log->index.first = index + 1;
 	enqueue(log, work);
 	mutex_unlock(&log->lock);
 }
@@ -442,8 +298,8 @@ int log_entry_info(const struct log *log, uint64_t index, uint64_t *term,
 	int rv = -ENOENT;
 
 	mutex_lock(lock);
-	if (index >= log->first && index < log_end(log)) {
-		slot = log_slot(log, index);
+	slot = log_index_find(&log->index, index);
+	if (slot != NULL) {
 		*term = slot->term;
 		*type = slot->type;
 		rv = 0;
@@ -453,16 +309,18 @@ int log_entry_info(const struct log *log, uint64_t index, uint64_t *term,
 }
 
 /*
- * Takes a copy of what is known of an entry, with a reference of its own to
- * the segment, or to the entry itself while that is not written.
+ * Copies the slot of an entry and takes a reference to its segment, or to the
+ * entry itself if that is still queued.
  */
 static int copy_slot(struct log *log, uint64_t index, struct slot *out)
 {
+	const struct slot *slot;
 	int rv = -ENOENT;
 
 	mutex_lock(&log->lock);
-	if (index >= log->first && index < log_end(log)) {
-		*out = *log_slot(log, index);
+	slot = log_index_find(&log->index, index);
+	if (slot != NULL) {
+		*out = *slot;
 		if (out->offset != 0) {
 			(void)segment_ref(out->at.segment);
 		} else {
@@ -475,26 +333,27 @@ static int copy_slot(struct log *log, uint64_t index, struct slot *out)
 }
 
 /*
- * It was whole when it was written, or when the log was opened. Who needs it
- * would ask for ever, and the next start refuses the log in any case.
+ * Fails the log because a record that was valid can no longer be read.
+ * Otherwise Raft would request the entry forever, and the next start would
+ * reject the log anyway.
  */
-static void die_of(struct log *log, const struct slot *slot, int rv)
+static void fail_unreadable(struct log *log, const struct slot *slot, int rv)
 {
 	const char *path = slot->at.segment->path;
 	struct err err;
 
 	if (rv == -EBADMSG) {
-		err_set(&err, ERR_EXIT_CORRUPT, "%s: damaged at offset %u",
+		err_set(&err, ERR_EXIT_CORRUPT, "%s: corrupt at offset %u",
 			path, slot->offset);
 	} else {
 		err_set(&err, ERR_EXIT_FAILURE, "%s: %s", path, strerror(-rv));
 	}
-	log_die(log, &err);
+	log_fail(log, &err);
 }
 
-/* Consumes the slot's reference. */
-static int load(struct log *log, uint64_t index, struct slot *slot,
-		struct entry **out)
+/* Gets the entry of a copied slot, and consumes the slot's reference. */
+static int load_entry(struct log *log, uint64_t index, struct slot *slot,
+		      struct entry **out)
 {
 	size_t size = segment_record_size(slot->len);
 	struct segment *segment = slot->at.segment;
@@ -522,7 +381,7 @@ static int load(struct log *log, uint64_t index, struct slot *slot,
 		(*out)->term = slot->term;
 		memcpy((*out)->data, record.data, slot->len);
 	} else {
-		die_of(log, slot, rv);
+		fail_unreadable(log, slot, rv);
 	}
 	free(buf);
 	segment_unref(segment);
@@ -544,13 +403,14 @@ int log_read(struct log *log, uint64_t first, size_t n, size_t max_bytes,
 		}
 		bytes += slot.len;
 		if (i > 0 && bytes > max_bytes) {
-			slot_clear(&slot);
-			if (slot.offset == 0) {
+			if (slot.offset != 0) {
+				segment_unref(slot.at.segment);
+			} else {
 				entry_unref(slot.at.entry);
 			}
 			break;
 		}
-		rv = load(log, first + i, &slot, &out[i]);
+		rv = load_entry(log, first + i, &slot, &out[i]);
 		if (rv != 0) {
 			break;
 		}

@@ -1,25 +1,25 @@
 /*
- * The replicated log on disk: append, truncate, forget; and what it remembers
- * of an earlier life.
+ * The Raft log on disk: a sequence of checksummed segment files, appended to by
+ * a writer thread with group commit.
  *
- *   in the loop     log_append()     queue entries; the first index says what
- *                                    they replace
- *   writer thread   (private)        everything queued = one write + one sync
- *   writer thread   durable_cb       entries up to here are on disk
+ *    loop            log_append()   queues entries and returns at once
+ *    writer thread   group commit   writes everything queued and syncs once
+ *    writer thread   durable_cb     reports the entries as durable
  *
- * A record that was reported durable is never lost silently: a torn tail
- * after a crash is cut off when it cannot have been reported, anything else
- * that does not check is damage and log_open() refuses, naming file and
- * offset. Sync and write errors other than a full disk end the log for good
- * (fault_cb): fsync is never tried again after it failed. So does a record that
- * cannot be read any more. The file of synced.h distinguishes a log that lost
- * its end from a torn tail.
+ * An entry that was reported durable is never lost silently. After a crash,
+ * log_open() discards a torn tail only if it cannot have been reported. Any
+ * other invalid record is corruption, and log_open() fails, naming the file and
+ * offset. The synced file (synced.h) distinguishes a log that lost its end from
+ * a torn tail.
  *
- * The bytes are in huffleraft-log(5).
+ * A failed sync, a write error other than a full disk, or an unreadable record
+ * fails the log permanently (fault_cb). A failed sync is never retried.
  *
- * Source of the marker and of known-synced ends: a torn write and rot look the
- * same, so what was synced has to be known from what follows it; see Alagappan
- * et al., "Protocol-Aware Recovery for Consensus-Based Storage" (FAST 2018).
+ * huffleraft-log(5) describes the format.
+ *
+ * Source: a torn write looks like corruption, so later records must show what
+ * had been synced; see Alagappan et al., "Protocol-Aware Recovery for
+ * Consensus-Based Storage" (FAST 2018).
  */
 #pragma once
 
@@ -44,43 +44,47 @@ struct log_config {
 	const char *dir; /* Holds segments only. */
 	/* A missing log is corruption. Otherwise log_open() creates one. */
 	bool must_exist;
-	/* Path of the file of synced.h, outside `dir`. NULL: there is none. */
+	/* Path of the synced file, outside `dir`, or NULL to go without. */
 	const char *synced;
 	const struct logger *logger;
 	size_t segment_bytes; /* 0 means LOG_SEGMENT_BYTES; tests use less. */
-	const struct log_io *io; /* NULL: the real calls; see segment.h. */
+	const struct log_io *io; /* NULL means log_io_real. */
 	void *ctx;
 	/*
-	 * All entries up to `index` of the appends up to number `job` are
-	 * durable (later appends may have replaced some meanwhile: the job
-	 * tells). One call a group commit, on the writer thread.
+	 * Reports that all appends up to number `job` are durable, and that the
+	 * last of them ended at `index`. A later append may already have
+	 * replaced some of these entries; the caller can detect that from
+	 * `job`. Called once per group commit, on the writer thread.
 	 */
 	void (*durable_cb)(void *ctx, uint64_t job, uint64_t index);
 	/*
-	 * Comes after durable_cb, on the same thread, with nothing of the log's
-	 * locked: here is the time to act on the news. NULL: nobody needs it.
+	 * Optional. Called after each group commit and its durable_cb, on the
+	 * same thread but with no lock held, so it may call into the log.
 	 */
-	void (*told_cb)(void *ctx);
+	void (*after_durable_cb)(void *ctx);
 	/*
-	 * The disk is full (or no longer): while it is, queued entries wait.
-	 * At least one segment is always allocated ahead, so this comes while
-	 * there still is room for small entries. On a thread of the log's.
+	 * Reports that the disk has become full, or has space again. Queued
+	 * entries wait while they cannot be written. The log allocates a
+	 * segment ahead of need, so this normally comes while small entries
+	 * still fit. Called on the writer or the preparer thread.
 	 */
 	void (*full_cb)(void *ctx, bool full);
 	/*
-	 * The log is dead, nothing is reported durable any more; err names the
-	 * file. Once, on a thread of the log's or within log_read().
+	 * Reports that the log has failed and will report nothing as durable
+	 * again. `err` names the file. Called at most once, on the writer or
+	 * the preparer thread or from log_read().
 	 */
 	void (*fault_cb)(void *ctx, const struct err *err);
 };
 
 /*
- * Opens and recovers. Reads every record once, checks it, and cuts a torn
- * tail off.
+ * Opens the log and recovers it: reads and checks every record, and discards a
+ * torn tail.
  *
- * Errors, with `err` filled: -EBADMSG damaged (ERR_EXIT_CORRUPT, file and
- * offset in the text), -EOPNOTSUPP a newer format (ERR_EXIT_MISMATCH), -EIO,
- * -ENOSPC... Owns: log_close() it. Thread: any but the loop.
+ * Errors, with `err` filled: -EBADMSG corrupt (ERR_EXIT_CORRUPT; the text names
+ * the file and offset), -EOPNOTSUPP a newer format (ERR_EXIT_MISMATCH), -EIO,
+ * -ENOSPC...
+ * Owns: the caller must call log_close().
  */
 int log_open(struct log **out, const struct log_config *config,
 	     struct err *err) OFF_LOOP;
@@ -93,66 +97,73 @@ struct log_range {
 };
 
 /*
- * Checks a log that is not open as log_open() does, and changes nothing: a torn
- * tail stays. Uses `dir`, `synced` and `segment_bytes` of the configuration.
+ * Checks a closed log as log_open() does, but modifies nothing, not even a torn
+ * tail. Uses only `dir`, `synced` and `segment_bytes` of the configuration.
  * Errors: those of log_open() with `must_exist`.
  */
 int log_verify(const struct log_config *config, struct log_range *out,
 	       struct err *err) OFF_LOOP;
 
-/* Writes what is queued, syncs, ends the writer. NULL is accepted. */
+/* Writes and syncs the queued entries, then frees the log. Accepts NULL. */
 void log_close(struct log *log) OFF_LOOP;
 
 /*
- * Indexes of the first and last entry; last == first - 1 when empty. In memory,
- * including what is queued but not durable. An empty new log starts at 1.
+ * Return the index of the first and of the last entry, including entries that
+ * are not yet durable. In an empty log, last == first - 1. A new log starts at
+ * 1.
  */
 uint64_t log_first(const struct log *log) ANY_THREAD;
 uint64_t log_last(const struct log *log) ANY_THREAD;
 
 /*
- * Appends n > 0 entries with consecutive indexes; takes a reference to each.
- * If the first index is <= log_last(), everything from there on is dropped
- * first (on disk too, in order). It must be >= log_first() and <= log_last()
- * + 1 (CHECK), except that an empty log accepts any first index >= 1.
- * Returns the job of this append; jobs count up by one.
- * Never blocks; whoever appends watches log_queued_bytes(). Thread: loop.
+ * Queues n > 0 entries with consecutive indexes and takes a reference to each.
+ * Returns the job number of this append; job numbers increase by one.
+ *
+ * The first index must be between log_first() and log_last() + 1, or any index
+ * >= 1 if the log is empty. Existing entries from that index on are replaced,
+ * on disk too.
+ *
+ * Never blocks. The caller limits the queue by checking log_queued_bytes().
  */
 uint64_t log_append(struct log *log, struct entry *const *entries,
 		    size_t n) ON_LOOP;
 
-/* Bytes appended and not yet durable. Thread: any. */
+/* Returns the number of bytes that are appended but not yet durable. */
 size_t log_queued_bytes(const struct log *log) ANY_THREAD;
 
 /*
- * Entries up to `index` are not needed any more: whole segments that hold
- * nothing newer are recycled or removed, by the writer thread, in order with
- * the appends, or before one that waits for room. One may stay until it is
- * written again. index may be beyond the last entry (after installing a
- * checkpoint): then the log is empty and continues at index + 1.
+ * Discards the entries up to `index`. If `index` is at or beyond the last
+ * entry, as after installing a snapshot, the log becomes empty and continues at
+ * index + 1.
+ *
+ * The writer later recycles or removes the segments that hold no newer entry.
+ * It does so in order with the appends, or ahead of an append that waits for
+ * space. One such segment may remain on disk until it is reused.
  */
-void log_forget(struct log *log, uint64_t index) ON_LOOP;
+void log_compact(struct log *log, uint64_t index) ON_LOOP;
 
 /*
- * Drops all entries; the log continues at index + 1 (after installing a
- * checkpoint that the log does not agree with). In order with the appends.
- * index + 1 must not be below log_first() (CHECK).
+ * Discards all entries, after installing a snapshot that conflicts with the
+ * log. The log continues at index + 1, which must not be below log_first().
+ * Takes effect on disk in order with the appends.
  */
 void log_reset(struct log *log, uint64_t index) ON_LOOP;
 
 /*
- * Reads entries from disk, first <= index < first + n, as far as max_bytes
- * reach, at least one; fills out[] and *n_out. Owns: the caller unrefs them.
- * Errors: -ENOENT not in the log (any more); -EBADMSG damaged, -EIO: the log
- * is dead, and fault_cb was told why.
- * Blocks on the disk. Thread: any but the loop.
+ * Reads up to n entries from index `first` on into out[], and stores their
+ * number in *n_out. Stops before exceeding max_bytes, but reads at least one
+ * entry. Blocks on the disk.
+ *
+ * Errors: -ENOENT the log does not hold `first`; -EBADMSG corrupt, or -EIO,
+ * after which the log has failed and fault_cb has been called.
+ * Owns: the caller must unref the entries.
  */
 int log_read(struct log *log, uint64_t first, size_t n, size_t max_bytes,
 	     struct entry **out, size_t *n_out) OFF_LOOP;
 
-/* Term and type of an entry, from memory. Errors: -ENOENT. Thread: any. */
+/* Gets the term and type of an entry from memory. Errors: -ENOENT. */
 int log_entry_info(const struct log *log, uint64_t index, uint64_t *term,
 		   enum entry_type *type) ANY_THREAD;
 
-/* Bytes of all segments on disk. Thread: any. */
+/* Returns the size of all segment files, including the spare. */
 uint64_t log_disk_bytes(const struct log *log) ANY_THREAD;

@@ -1,61 +1,38 @@
 /*
- * struct log; private to log.c (calls and index), recover.c (opening) and
- * writer.c (the writer thread and the one that prepares segments).
+ * The state of an open log, shared by log.c (the public functions), recover.c
+ * (recovery at open) and writer.c (the writer and preparer threads). log.c
+ * calls the other two, and all three use index.c.
  */
 #pragma once
 
 #include <stdatomic.h>
 
+#include "cluster/log/index.h"
 #include "cluster/log/log.h"
-#include "cluster/log/segment.h"
 #include "cluster/log/synced.h"
 
 enum {
 	LOG_PATH_MAX = SEGMENT_PATH_MAX,
-	LOG_RETRY_MS = 500,
-	/* Room that is always left: for a marker and for the CLOSE. */
-	LOG_RESERVED = 2 * SEGMENT_RECORD_HEADER,
-	/* After this time without work a marker says what is synced. */
+	LOG_RETRY_MS = 500, /* Interval of retries on a full disk. */
+	/* Kept free at the end of a segment for a MARK and the CLOSE. */
+	LOG_TRAILER_BYTES = 2 * SEGMENT_RECORD_HEADER,
+	/* An idle writer appends a MARK after this time. */
 	LOG_IDLE_MS = 50,
-	/* Staging buffer: what one pwrite(2) carries at most. */
+	/* Size of the staging buffer, and so of the largest pwrite(2). */
 	LOG_STAGING_BYTES = 4 * 1024 * 1024,
-	/* The first segment of a new log is made while somebody waits. */
+	/* The first segment is smaller, because start-up waits for it. */
 	LOG_FIRST_SEGMENT_BYTES = 4 * 1024 * 1024,
-	/* What the spare segment must leave free for the database. */
-	LOG_LEFT_FREE_BYTES = 4 * 1024 * 1024,
+	/* Creating a spare must leave this much free for the database. */
+	LOG_DISK_HEADROOM_BYTES = 4 * 1024 * 1024,
 };
 
-/* A segment in use. Counted: a reader may hold one that the log has left. */
-struct segment {
-	atomic_uint refs;
-	int fd;
-	uint64_t number;
-	uint64_t epoch;
-	uint32_t size;
-	uint64_t last_index;  /* Of the live entries in it; writer's. */
-	struct segment *next; /* The younger one. */
-	char path[LOG_PATH_MAX];
-};
-
-/* What is known of an entry. */
-struct slot {
-	uint64_t term;
-	union {
-		struct entry *entry; /* Borrowed from the queue. */
-		struct segment *segment;
-	} at;
-	uint32_t offset; /* 0: not written yet, see at.entry. */
-	uint32_t len;
-	enum entry_type type;
-};
-
-/* Work for the writer, in order. */
+/* A request in the writer's queue: an append, or a compaction. */
 struct work {
 	struct work *next;
 	size_t bytes;
-	uint64_t job;   /* Of an append; 0: forget. */
-	uint64_t index; /* Forget: up to here. */
-	bool base;      /* Forget: nothing is left. */
+	uint64_t job;   /* Job number of an append; 0 for a compaction. */
+	uint64_t index; /* A compaction discards the entries up to here. */
+	bool empties;   /* The compaction leaves the log empty. */
 	size_t n;
 	struct entry *entries[];
 };
@@ -64,7 +41,7 @@ struct log {
 	/* Constant. */
 	struct log_config config;
 	const struct log_io *io;
-	bool reads_only; /* It is looked at; `io` changes nothing. */
+	bool read_only; /* Set by log_verify(), whose `io` writes nothing. */
 	size_t segment_bytes;
 	char dir[LOG_PATH_MAX];
 	char spare_path[LOG_PATH_MAX];
@@ -72,75 +49,60 @@ struct log {
 	char synced_path[LOG_PATH_MAX];
 	pthread_t writer;
 	pthread_t preparer;
-	bool writer_runs;
-	bool preparer_runs;
+	bool writer_started;
+	bool preparer_started;
 
 	/* Owned by the loop. */
 	uint64_t next_job;
 
-	/* Shared. */
+	/* Shared; guarded by `lock` unless atomic. */
 	struct mutex lock;
-	struct cond work_cond;  /* For the writer. */
-	struct cond spare_cond; /* For the preparer, and back. */
+	struct cond work_cond;  /* Wakes the writer. */
+	struct cond spare_cond; /* Signals a change of the spare's state. */
 	struct work *queue;     /* Oldest first. */
 	struct work **queue_end;
 	_Atomic size_t queued_bytes;
 	_Atomic uint64_t disk_bytes;
 	atomic_bool stopping;
-	int spare_fd; /* -1: none. */
+	int spare_fd; /* The file that becomes the next segment, or -1. */
 	uint32_t spare_size;
-	bool preparing; /* The preparer makes one. */
-	bool renaming;  /* The writer gives the name away, or takes it. */
-	bool keeping;   /* The oldest segment, to be the next spare. */
-	/* The index: entries first .. first + n - 1. */
-	struct slot *ring;
-	size_t ring_size; /* A power of two. */
-	uint64_t first;
-	uint64_t n;
+	bool preparing; /* The preparer is creating a spare. */
+	bool renaming;  /* The writer is renaming a file to or from "spare". */
+	bool retaining; /* The oldest segment will be the next spare. */
+	struct log_index index;
 
-	/* Shared by those that find the disk full, or not. */
-	struct mutex full_lock;
-	bool full;   /* As full_cb was told last. */
+	/*
+	 * Serialises durable_cb, full_cb and fault_cb, and guards these flags.
+	 */
+	struct mutex callback_lock;
+	bool full;   /* The value last passed to full_cb. */
 	bool failed; /* fault_cb was called. */
 
-	/* Owned by the writer (and by log_open() and log_close()). */
-	struct work *taken; /* From the queue, and not done with. */
-	struct segment *oldest;
-	struct segment *current;
-	uint64_t forgotten;    /* Up to here, as it was told last. */
-	uint64_t written_last; /* Index of the last entry written. */
-	uint32_t position;     /* In current: where the next record goes. */
-	uint32_t group;        /* Where the group under way began. */
-	uint32_t staged_at;    /* Where the staged bytes go. */
-	uint32_t staged;
+	/* Owned by the writer, or by log_open() and log_close(). */
+	struct work *batch; /* The requests of the current group commit. */
+	struct segment_list segments;
+	uint64_t compacted;   /* Entries up to here may be removed from disk. */
+	uint32_t position;    /* Offset of the next record. */
+	uint32_t group_start; /* Offset of the first unsynced record. */
+	uint32_t staged_at;   /* Offset at which `staging` is written. */
+	uint32_t staged;      /* Number of bytes in `staging`. */
 	uint8_t *staging;
-	bool marked; /* Nothing was written since the last marker. */
+	bool marked; /* The last record is a MARK. */
 	struct synced synced;
-	int synced_fd; /* -1: the file is not maintained. */
+	int synced_fd; /* -1 if the synced file is not maintained. */
 };
 
-/* log.c: the index. The lock is held. */
-struct slot *log_slot(const struct log *log, uint64_t index);
-uint64_t log_end(const struct log *log); /* Index behind the last. */
-void log_index_truncate(struct log *log, uint64_t index);
-/* The new last entry. */
-void log_index_push(struct log *log, const struct slot *slot);
-
-struct segment *segment_ref(struct segment *segment);
-void segment_unref(struct segment *segment);
-
-/* A segment with one reference, behind the current one. Takes fd. */
-struct segment *log_add_segment(struct log *log, uint64_t number,
-				uint64_t epoch, int fd, uint32_t size);
-/* An entry with this index is in the current segment, and the last one. */
-void log_note_written(struct log *log, uint64_t index);
-uint64_t log_random_epoch(void);
-
-/* recover.c: fills index and segments from what is on disk. */
+/* Builds the index and the segment list from the files on disk. */
 int log_recover(struct log *log, struct err *err);
 
-/* writer.c */
-int log_start_threads(struct log *log);
-void log_stop_threads(struct log *log);
-/* Nothing is reported durable any more; fault_cb is told, once. */
-void log_die(struct log *log, const struct err *err);
+/* Starts the writer and preparer threads. */
+int log_writer_start(struct log *log);
+
+/* Lets the writer finish its queue, then joins both threads. */
+void log_writer_stop(struct log *log);
+
+/* Fails the log permanently, and calls fault_cb the first time. Thread: any. */
+void log_fail(struct log *log, const struct err *err);
+
+/* Frees a list of requests and releases their entries. */
+void log_free_work(struct work *list);

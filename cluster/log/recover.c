@@ -1,28 +1,29 @@
 /*
- * Opening the log: what was written, what was torn, what is damaged.
+ * Recovery of the Raft log at start-up: rebuilds the index from the segment
+ * files, and distinguishes a torn write from corruption.
  *
- *   segments in the order of their numbers, none missing
- *      header checks, epoch is the one that the CLOSE before it names
- *      records one behind the other, up to the first place with none
+ * Segments must have consecutive numbers and valid headers, and each must have
+ * the epoch named by the CLOSE record of its predecessor. Records are read in
+ * order up to the first invalid one.
  *
- * A place without a record is the end, or the trace of a crash, or damage. It
- * is damage if a record stands behind it that was written after this place had
- * been synced: of a later group, or in the next segment. Otherwise nothing
- * from there on was ever reported durable; what stands there is made invalid,
- * so that it can never join records written over it later.
+ * An invalid record is corruption if a later group, or the next segment, has a
+ * valid record, because that was written only after this offset had been
+ * synced. Otherwise it is the end of the log or a torn write, and nothing from
+ * there on was reported durable. Any valid records beyond it are erased, so
+ * that they cannot reappear after new appends.
  *
- * A log that lost its end has no such record. Two other checks find the loss:
- * a segment has a fixed size, and the log must reach as far as the file of
- * synced.h says. Both run before recovery removes anything from the tail.
+ * A log that lost its end has no such later record. Two other checks detect
+ * that: a segment has a fixed size, and the log must reach as far as the synced
+ * file (synced.h) says. Both run before the tail is modified.
  *
- * A segment is begun in this order, each step synced: the file with its header
- * under its own name; CLOSE in the one before. So a segment that no CLOSE names
- * holds nothing, and is removed.
+ * The writer starts a segment in two synced steps: it creates the file with its
+ * header, and then appends CLOSE to the previous segment. A segment that no
+ * CLOSE refers to is therefore empty, and is removed.
  *
- * What is found counts as durable from then on, so it is made that first: the
- * process before may have ended when it was in the cache only.
+ * Recovered entries count as durable, but the previous process may have left
+ * them only in the page cache. Recovery therefore syncs them.
  *
- * Thread: any, before the log's threads run.
+ * Thread: any, before the log's threads start.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -37,51 +38,50 @@
 #include "cluster/log/log_i.h"
 #include "store/base/check.h"
 
-/* The work of opening. */
 struct recovery {
 	struct log *log;
 	struct err *err;
-	uint64_t *numbers;
+	uint64_t *numbers; /* Of the n segments in the directory, sorted. */
 	size_t n;
 	size_t numbers_size;
 	bool has_spare;
 	struct synced synced;
 
-	/* The segment that is looked at. */
+	/* The segment being read. */
 	char path[LOG_PATH_MAX];
 	uint8_t *buf;
 	uint32_t size;
 	int fd;
 	struct segment_header header;
-	uint32_t group; /* Where the group of its last record begins. */
+	uint32_t group; /* Offset of the group of its last record. */
 
-	/* What the one before ended with. */
-	bool closed;
-	uint64_t next_epoch;
-	bool seen_entry;
+	/* The state after the records read so far. */
+	bool closed;         /* The last record was a CLOSE. */
+	uint64_t next_epoch; /* The epoch named by that CLOSE. */
+	bool seen_entry;     /* An entry or a BASE has set the first index. */
 };
 
-static int damaged(struct recovery *r, uint32_t offset)
+static int report_corrupt(struct recovery *r, uint32_t offset)
 {
-	err_set(r->err, ERR_EXIT_CORRUPT, "%s: damaged at offset %u", r->path,
+	err_set(r->err, ERR_EXIT_CORRUPT, "%s: corrupt at offset %u", r->path,
 		offset);
 	return -EBADMSG;
 }
 
-static int failed(struct recovery *r, const char *path, int rv)
+static int report_error(struct recovery *r, const char *path, int rv)
 {
 	err_set(r->err, ERR_EXIT_FAILURE, "%s: %s", path, strerror(-rv));
 	return rv;
 }
 
-static int missing(struct recovery *r, uint64_t number)
+static int report_missing(struct recovery *r, uint64_t number)
 {
 	segment_path(r->log->dir, number, r->path);
 	err_set(r->err, ERR_EXIT_CORRUPT, "%s: missing", r->path);
 	return -EBADMSG;
 }
 
-/* ---- The synced extent ------------------------------------------------ */
+/* ---- The synced file -------------------------------------------------- */
 
 static int read_synced(struct recovery *r)
 {
@@ -98,7 +98,7 @@ static int read_synced(struct recovery *r)
 	}
 	return rv == 0 || rv == -ENOENT || rv == -EBADMSG
 		       ? 0
-		       : failed(r, config->synced, rv);
+		       : report_error(r, config->synced, rv);
 }
 
 /* Checks the segment that was just read, whose records stop at `end`. */
@@ -108,7 +108,7 @@ static int check_synced_end(struct recovery *r, uint32_t end)
 
 	if (r->header.number < synced->segment && !r->closed) {
 		err_set(r->err, ERR_EXIT_CORRUPT,
-			"%s: damaged at offset %u: the log was synced up to "
+			"%s: corrupt at offset %u: the log was synced up to "
 			"log-%016llx",
 			r->path, end, (unsigned long long)synced->segment);
 		return -EBADMSG;
@@ -118,13 +118,13 @@ static int check_synced_end(struct recovery *r, uint32_t end)
 	}
 	if (r->header.epoch != synced->epoch) {
 		err_set(r->err, ERR_EXIT_CORRUPT,
-			"%s: is not the segment that %s describes", r->path,
+			"%s: not the segment that %s describes", r->path,
 			r->log->config.synced);
 		return -EBADMSG;
 	}
 	if (end < synced->end) {
 		err_set(r->err, ERR_EXIT_CORRUPT,
-			"%s: damaged at offset %u: it was synced up to offset %u",
+			"%s: corrupt at offset %u: it was synced up to offset %u",
 			r->path, end, synced->end);
 		return -EBADMSG;
 	}
@@ -132,42 +132,43 @@ static int check_synced_end(struct recovery *r, uint32_t end)
 }
 
 /*
- * Versions that do not maintain the file remove old segments too. They write at
- * least a MARK after each start, so `oldest` counts only if the log has not
- * grown since the file was written.
+ * Detects a lost oldest segment. Versions that do not maintain the synced file
+ * remove old segments too. They write at least a MARK after each start, so
+ * `oldest` counts only if the log has not grown since the file was written.
  */
 static int check_synced_start(struct recovery *r)
 {
 	const struct synced *synced = &r->synced;
 	const struct log *log = r->log;
-	bool is_up_to_date = log->current->number == synced->segment &&
+	bool is_up_to_date = log->segments.current->number == synced->segment &&
 			     log->position == synced->position &&
-			     log->position + LOG_RESERVED <= log->current->size;
+			     log->position + LOG_TRAILER_BYTES <=
+				     log->segments.current->size;
 
 	return is_up_to_date && r->numbers[0] > synced->oldest
-		       ? missing(r, r->numbers[0] - 1)
+		       ? report_missing(r, r->numbers[0] - 1)
 		       : 0;
 }
 
-/* Everything that recovery found is durable by now. */
+/* Rewrites the synced file. Everything recovered is durable by now. */
 static int write_synced(struct recovery *r)
 {
 	struct log *log = r->log;
 	int rv;
 
-	if (log->config.synced == NULL || log->reads_only) {
+	if (log->config.synced == NULL || log->read_only) {
 		return 0;
 	}
 	log->synced = (struct synced){
-		.segment = log->current->number,
-		.epoch = log->current->epoch,
+		.segment = log->segments.current->number,
+		.epoch = log->segments.current->epoch,
 		.end = log->position,
 		.position = log->position,
-		.oldest = log->oldest->number,
+		.oldest = log->segments.oldest->number,
 	};
 	rv = synced_create(log->io, log->config.synced, &log->synced,
 			   &log->synced_fd);
-	return rv == 0 ? 0 : failed(r, log->config.synced, rv);
+	return rv == 0 ? 0 : report_error(r, log->config.synced, rv);
 }
 
 /* ---- Files ------------------------------------------------------------ */
@@ -177,7 +178,7 @@ static bool must_exist(const struct recovery *r)
 	return r->log->config.must_exist || r->synced.segment != 0;
 }
 
-static int make_dir(struct recovery *r)
+static int create_dir(struct recovery *r)
 {
 	const char *dir = r->log->dir;
 	int rv = 0;
@@ -187,7 +188,7 @@ static int make_dir(struct recovery *r)
 	} else if (errno != EEXIST) {
 		rv = -errno;
 	}
-	return rv == 0 ? 0 : failed(r, dir, rv);
+	return rv == 0 ? 0 : report_error(r, dir, rv);
 }
 
 static uint32_t size_of_segment(const struct log *log, uint64_t number)
@@ -197,7 +198,7 @@ static uint32_t size_of_segment(const struct log *log, uint64_t number)
 		       : (uint32_t)log->segment_bytes;
 }
 
-static int compare(const void *a, const void *b)
+static int compare_numbers(const void *a, const void *b)
 {
 	uint64_t x = *(const uint64_t *)a;
 	uint64_t y = *(const uint64_t *)b;
@@ -205,7 +206,7 @@ static int compare(const void *a, const void *b)
 	return x < y ? -1 : x > y;
 }
 
-static void note_name(struct recovery *r, const char *name)
+static void add_file_name(struct recovery *r, const char *name)
 {
 	uint64_t number = segment_parse_name(name);
 
@@ -234,23 +235,23 @@ static int list_segments(struct recovery *r)
 		return -EBADMSG;
 	}
 	if (dir == NULL) {
-		return failed(r, r->log->dir, -errno);
+		return report_error(r, r->log->dir, -errno);
 	}
 	errno = 0;
 	while ((entry = readdir(dir)) != NULL) {
-		note_name(r, entry->d_name);
+		add_file_name(r, entry->d_name);
 	}
 	rv = -errno;
 	(void)closedir(dir);
 	if (rv != 0) {
-		return failed(r, r->log->dir, rv);
+		return report_error(r, r->log->dir, rv);
 	}
 	if (r->log->io->unlink(r->log->spare_tmp_path) != 0 &&
 	    errno != ENOENT) {
-		return failed(r, r->log->spare_tmp_path, -errno);
+		return report_error(r, r->log->spare_tmp_path, -errno);
 	}
 	if (r->n > 1) {
-		qsort(r->numbers, r->n, sizeof(*r->numbers), compare);
+		qsort(r->numbers, r->n, sizeof(*r->numbers), compare_numbers);
 	}
 	return 0;
 }
@@ -261,19 +262,18 @@ static int check_numbers(struct recovery *r)
 
 	for (i = 1; i < r->n; i++) {
 		if (r->numbers[i] != r->numbers[i - 1] + 1) {
-			return missing(r, r->numbers[i - 1] + 1);
+			return report_missing(r, r->numbers[i - 1] + 1);
 		}
 	}
 	return 0;
 }
 
-/* How the files of the log are opened. */
 static int open_flags(const struct recovery *r)
 {
-	return (r->log->reads_only ? O_RDONLY : O_RDWR) | O_CLOEXEC;
+	return (r->log->read_only ? O_RDONLY : O_RDWR) | O_CLOEXEC;
 }
 
-/* Reads all of a segment. */
+/* Opens r->path, checks its size and reads it into r->buf. */
 static int read_file(struct recovery *r, uint32_t size)
 {
 	struct stat st;
@@ -281,18 +281,18 @@ static int read_file(struct recovery *r, uint32_t size)
 
 	r->fd = open(r->path, open_flags(r));
 	if (r->fd < 0 || fstat(r->fd, &st) != 0) {
-		return failed(r, r->path, -errno);
+		return report_error(r, r->path, -errno);
 	}
 	if (!S_ISREG(st.st_mode) || st.st_size != (off_t)size) {
 		err_set(r->err, ERR_EXIT_CORRUPT,
-			"%s: damaged: %lld bytes instead of %u", r->path,
+			"%s: corrupt: %lld bytes instead of %u", r->path,
 			(long long)st.st_size, size);
 		return -EBADMSG;
 	}
 	r->size = size;
 	r->buf = check_malloc(r->size);
 	rv = file_read(r->fd, r->buf, r->size, 0);
-	return rv == 0 ? 0 : failed(r, r->path, rv);
+	return rv == 0 ? 0 : report_error(r, r->path, rv);
 }
 
 static int read_segment(struct recovery *r, uint64_t number)
@@ -307,25 +307,26 @@ static int read_segment(struct recovery *r, uint64_t number)
 	rv = segment_decode_header(r->buf, &r->header);
 	if (rv == -EOPNOTSUPP) {
 		err_set(r->err, ERR_EXIT_MISMATCH,
-			"%s: of a newer version of huffleraft", r->path);
+			"%s: written by a newer version of huffleraft",
+			r->path);
 		return rv;
 	}
 	if (rv != 0 || r->header.number != number) {
-		return damaged(r, 0);
+		return report_corrupt(r, 0);
 	}
 	return 0;
 }
 
 /* ---- Records ---------------------------------------------------------- */
 
-/* There is one behind it, too, so the end of the log is a number. */
-static bool is_index(uint64_t index)
+/* Excludes UINT64_MAX, so that the end of the log does not overflow. */
+static bool is_valid_index(uint64_t index)
 {
 	return index != 0 && index != UINT64_MAX;
 }
 
-static int take_entry(struct recovery *r, const struct segment_record *record,
-		      uint32_t offset)
+static int replay_entry(struct recovery *r, const struct segment_record *record,
+			uint32_t offset)
 {
 	struct log *log = r->log;
 	struct slot slot = {
@@ -335,39 +336,39 @@ static int take_entry(struct recovery *r, const struct segment_record *record,
 		.type = (enum entry_type)record->kind,
 	};
 
-	if (!is_index(record->index) ||
-	    (r->seen_entry && record->index > log_end(log))) {
-		return damaged(r, offset);
+	if (!is_valid_index(record->index) ||
+	    (r->seen_entry && record->index > log_index_end(&log->index))) {
+		return report_corrupt(r, offset);
 	}
-	log_index_truncate(log, record->index);
+	log_index_truncate(&log->index, record->index);
 	/*
-	 * It may replace entries of which the older ones are in segments that
-	 * were forgotten.
+	 * An entry can lie before the first one seen so far: it replaces
+	 * entries whose segments have since been compacted.
 	 */
-	if (!r->seen_entry || record->index < log->first) {
+	if (!r->seen_entry || record->index < log->index.first) {
 		r->seen_entry = true;
-		log->first = record->index;
+		log->index.first = record->index;
 	}
-	slot.at.segment = segment_ref(log->current);
-	log_index_push(log, &slot);
-	log_note_written(log, record->index);
+	slot.at.segment = segment_ref(log->segments.current);
+	log_index_push(&log->index, &slot);
+	segment_list_add_entry(&log->segments, record->index);
 	return 0;
 }
 
-static int take_record(struct recovery *r, const struct segment_record *record,
-		       uint32_t offset)
+static int replay_record(struct recovery *r,
+			 const struct segment_record *record, uint32_t offset)
 {
 	switch (record->kind) {
 	case SEGMENT_COMMAND:
 	case SEGMENT_BARRIER:
 	case SEGMENT_CHANGE:
-		return take_entry(r, record, offset);
+		return replay_entry(r, record, offset);
 	case SEGMENT_BASE:
-		if (!is_index(record->index)) {
-			return damaged(r, offset);
+		if (!is_valid_index(record->index)) {
+			return report_corrupt(r, offset);
 		}
-		log_index_truncate(r->log, 0);
-		r->log->first = record->index;
+		log_index_truncate(&r->log->index, 0);
+		r->log->index.first = record->index;
 		r->seen_entry = true;
 		return 0;
 	case SEGMENT_CLOSE:
@@ -377,11 +378,11 @@ static int take_record(struct recovery *r, const struct segment_record *record,
 	case SEGMENT_MARK:
 		return 0;
 	}
-	return damaged(r, offset);
+	return report_corrupt(r, offset);
 }
 
-/* The records one behind the other; *end: the first place with none. */
-static int take_records(struct recovery *r, uint32_t *end)
+/* Replays the records of a segment. Sets *end to the offset after the last. */
+static int replay_records(struct recovery *r, uint32_t *end)
 {
 	struct segment_record record;
 	uint32_t offset = SEGMENT_HEADER;
@@ -391,7 +392,7 @@ static int take_records(struct recovery *r, uint32_t *end)
 	while (rv == 0 && !r->closed &&
 	       segment_decode_record(r->buf + offset, r->size - offset,
 				     r->header.epoch, offset, &record) == 0) {
-		rv = take_record(r, &record, offset);
+		rv = replay_record(r, &record, offset);
 		r->group = record.group;
 		offset += (uint32_t)segment_record_size(record.len);
 	}
@@ -400,25 +401,23 @@ static int take_records(struct recovery *r, uint32_t *end)
 }
 
 /*
- * The last group, up to `end`, may not be on the disk: its writer was killed
- * before the sync, or that failed, and then no later one takes it along. So it
- * is written again.
+ * Rewrites and syncs the last group, up to `end`. The previous process may have
+ * been killed before its sync, or the sync may have failed. After a failed sync
+ * the kernel treats the pages as clean, so syncing alone is not enough.
  */
-static int harden(struct recovery *r, uint32_t end)
+static int resync_last_group(struct recovery *r, uint32_t end)
 {
 	const struct log_io *io = r->log->io;
-	int fd = r->log->current->fd;
+	int fd = r->log->segments.current->fd;
 	int rv;
 
-	rv = segment_write(io, fd, r->buf + r->group, end - r->group, r->group);
-	if (rv == 0 && io->fdatasync(fd) != 0) {
-		rv = -errno;
-	}
-	return rv == 0 ? 0 : failed(r, r->path, rv);
+	rv = segment_write_synced(io, fd, r->buf + r->group, end - r->group,
+				  r->group);
+	return rv == 0 ? 0 : report_error(r, r->path, rv);
 }
 
-/* A record behind `end` that was written when `end` had been synced. */
-static bool is_proven(struct recovery *r, uint32_t end)
+/* Returns true if a record of a later group shows that `end` was synced. */
+static bool was_synced(struct recovery *r, uint32_t end)
 {
 	struct segment_record record;
 	uint32_t offset = end;
@@ -433,8 +432,11 @@ static bool is_proven(struct recovery *r, uint32_t end)
 	return false;
 }
 
-/* What stands behind the end of the last segment: a proof, or a trace. */
-static int judge_tail(struct recovery *r, uint32_t end)
+/*
+ * Checks what follows the last valid record of the log, and erases the remains
+ * of a torn group.
+ */
+static int recover_tail(struct recovery *r, uint32_t end)
 {
 	static const uint8_t zeros[SEGMENT_RECORD_HEADER];
 	struct log *log = r->log;
@@ -442,19 +444,19 @@ static int judge_tail(struct recovery *r, uint32_t end)
 	uint32_t offset = end;
 	int rv;
 
-	if (is_proven(r, end)) {
-		return damaged(r, end); /* And left as it is. */
+	if (was_synced(r, end)) {
+		return report_corrupt(r, end); /* Leave the file unchanged. */
 	}
 	while ((offset = segment_find_record(r->buf, r->size, r->header.epoch,
 					     offset, &record)) != 0) {
-		rv = segment_write(log->io, log->current->fd, zeros,
+		rv = segment_write(log->io, log->segments.current->fd, zeros,
 				   sizeof(zeros), offset);
 		if (rv != 0) {
-			return failed(r, r->path, rv);
+			return report_error(r, r->path, rv);
 		}
 		offset += SEGMENT_RECORD_HEADER;
 	}
-	return harden(r, end);
+	return resync_last_group(r, end);
 }
 
 /* ---- Segments --------------------------------------------------------- */
@@ -469,52 +471,59 @@ static void release_buffers(struct recovery *r)
 	}
 }
 
-static int sync_names(struct recovery *r)
+/* Makes the open file the log's current segment. */
+static void add_segment(struct recovery *r, const struct segment_header *header,
+			uint32_t size)
+{
+	segment_list_add(&r->log->segments, r->log->dir, header, r->fd, size);
+	(void)atomic_fetch_add(&r->log->disk_bytes, size);
+	r->fd = -1;
+}
+static int sync_dir(struct recovery *r)
 {
 	int rv = segment_sync_dir(r->log->io, r->log->dir);
 
-	return rv == 0 ? 0 : failed(r, r->log->dir, rv);
+	return rv == 0 ? 0 : report_error(r, r->log->dir, rv);
 }
 
 /*
- * The segment behind one that was not closed, at `end`: nothing was written to
- * it, or the end of the one before is damaged.
+ * Removes a segment whose predecessor, `before`, ends at `end` without a CLOSE.
+ * If the segment has records, the predecessor is corrupt instead.
  */
-static int drop_unused(struct recovery *r, const char *before, uint32_t end)
+static int remove_unused_segment(struct recovery *r, const char *before,
+				 uint32_t end)
 {
 	struct segment_record record;
 
 	if (segment_find_record(r->buf, r->size, r->header.epoch,
 				SEGMENT_HEADER, &record) != 0) {
 		(void)snprintf(r->path, sizeof(r->path), "%s", before);
-		return damaged(r, end);
+		return report_corrupt(r, end);
 	}
 	if (r->log->io->unlink(r->path) != 0) {
-		return failed(r, r->path, -errno);
+		return report_error(r, r->path, -errno);
 	}
-	return sync_names(r);
+	return sync_dir(r);
 }
 
-static int take_segment(struct recovery *r, uint32_t *end)
+static int replay_segment(struct recovery *r, uint32_t *end)
 {
 	struct log *log = r->log;
 	int rv;
 
-	if (log->current != NULL && r->header.epoch != r->next_epoch) {
-		return damaged(r, 0);
+	if (log->segments.current != NULL && r->header.epoch != r->next_epoch) {
+		return report_corrupt(r, 0);
 	}
-	if (log->current == NULL) {
-		log->first = r->header.first_index;
+	if (log->segments.current == NULL) {
+		log->index.first = r->header.first_index;
 	}
-	(void)log_add_segment(log, r->header.number, r->header.epoch, r->fd,
-			      r->size);
-	r->fd = -1;
+	add_segment(r, &r->header, r->size);
 	r->closed = false;
-	rv = take_records(r, end);
+	rv = replay_records(r, end);
 	return rv == 0 ? check_synced_end(r, *end) : rv;
 }
 
-static int take_segments(struct recovery *r)
+static int replay_segments(struct recovery *r)
 {
 	uint32_t end = 0;
 	size_t i;
@@ -525,81 +534,73 @@ static int take_segments(struct recovery *r)
 		if (rv == 0 && i > 0 && !r->closed) {
 			if (i + 1 < r->n) {
 				(void)snprintf(r->path, sizeof(r->path), "%s",
-					       r->log->current->path);
-				rv = damaged(r, end);
+					       r->log->segments.current->path);
+				rv = report_corrupt(r, end);
 			} else {
-				rv = drop_unused(r, r->log->current->path, end);
+				rv = remove_unused_segment(
+					r, r->log->segments.current->path, end);
 			}
 			release_buffers(r);
 			break;
 		}
 		if (rv == 0) {
-			rv = take_segment(r, &end);
+			rv = replay_segment(r, &end);
 		}
-		/* The last one may have no record yet that proves its CLOSE. */
+		/*
+		 * The last segment may still be empty, so this CLOSE may not be
+		 * synced.
+		 */
 		if (rv == 0 && r->closed && i + 2 == r->n) {
-			rv = harden(r, end);
+			rv = resync_last_group(r, end);
 		}
 		release_buffers(r);
 	}
 	r->log->position = end;
 	if (rv == 0 && r->closed) {
-		return missing(r, r->numbers[r->n - 1] + 1);
+		return report_missing(r, r->numbers[r->n - 1] + 1);
 	}
 	if (rv == 0) {
 		rv = check_synced_start(r);
 	}
 	if (rv == 0) {
-		rv = read_segment(r, r->log->current->number);
+		rv = read_segment(r, r->log->segments.current->number);
 	}
 	if (rv == 0) {
-		rv = judge_tail(r, end);
+		rv = recover_tail(r, end);
 	}
-	return rv == 0 ? sync_names(r) : rv;
+	return rv == 0 ? sync_dir(r) : rv;
 }
 
-/* A new log: one segment, made under another name. */
-static int create(struct recovery *r)
+/* Creates the first segment of a new log, atomically. */
+static int create_first_segment(struct recovery *r)
 {
 	struct segment_header header = {
 		.number = 1,
-		.epoch = log_random_epoch(),
+		.epoch = segment_random_epoch(),
 		.first_index = 1,
 	};
 	struct log *log = r->log;
 	uint32_t size = size_of_segment(log, header.number);
-	uint8_t *block = check_malloc(SEGMENT_HEADER);
 	int rv;
 
-	rv = segment_make_zeros(log->io, log->spare_tmp_path, size, NULL,
-				&r->fd);
-	segment_encode_header(&header, block);
+	rv = segment_create_zeroed(log->io, log->spare_tmp_path, size, NULL,
+				   &r->fd);
 	segment_path(log->dir, header.number, r->path);
 	if (rv == 0) {
-		rv = segment_write(log->io, r->fd, block, SEGMENT_HEADER, 0);
-	}
-	free(block);
-	if (rv == 0 && log->io->fdatasync(r->fd) != 0) {
-		rv = -errno;
-	}
-	if (rv == 0 && log->io->rename(log->spare_tmp_path, r->path) != 0) {
-		rv = -errno;
-	}
-	if (rv == 0) {
-		rv = segment_sync_dir(log->io, log->dir);
+		rv = segment_install(log->io, r->fd, &header,
+				     log->spare_tmp_path, log->dir);
 	}
 	if (rv != 0) {
 		release_buffers(r);
-		return failed(r, r->path, rv);
+		return report_error(r, r->path, rv);
 	}
-	(void)log_add_segment(log, header.number, header.epoch, r->fd, size);
-	r->fd = -1;
+	add_segment(r, &header, size);
 	log->position = SEGMENT_HEADER;
 	return 0;
 }
 
-/* One that was ready when the process ended. */
-static int take_spare(struct recovery *r)
+/* Adopts the spare of the previous run, or removes it if its size is wrong. */
+static int adopt_spare(struct recovery *r)
 {
 	struct log *log = r->log;
 	struct stat st;
@@ -610,13 +611,13 @@ static int take_spare(struct recovery *r)
 	}
 	fd = open(log->spare_path, open_flags(r));
 	if (fd < 0 || fstat(fd, &st) != 0) {
-		return failed(r, log->spare_path, -errno);
+		return report_error(r, log->spare_path, -errno);
 	}
 	if (!S_ISREG(st.st_mode) || st.st_size != (off_t)log->segment_bytes) {
 		(void)close(fd);
 		return log->io->unlink(log->spare_path) == 0
 			       ? 0
-			       : failed(r, log->spare_path, -errno);
+			       : report_error(r, log->spare_path, -errno);
 	}
 	log->spare_fd = fd;
 	log->spare_size = (uint32_t)st.st_size;
@@ -624,17 +625,16 @@ static int take_spare(struct recovery *r)
 	return 0;
 }
 
-static int no_segment(struct recovery *r)
+static int report_no_segment(struct recovery *r)
 {
 	if (r->synced.segment != 0) {
 		segment_path(r->log->dir, r->synced.segment, r->path);
 		err_set(r->err, ERR_EXIT_CORRUPT,
-			"%s: no segment is there; the newest was %s",
-			r->log->dir, r->path);
+			"%s: no segment found; the newest was %s", r->log->dir,
+			r->path);
 		return -EBADMSG;
 	}
-	err_set(r->err, ERR_EXIT_CORRUPT, "%s: no segment is there",
-		r->log->dir);
+	err_set(r->err, ERR_EXIT_CORRUPT, "%s: no segment found", r->log->dir);
 	return -EBADMSG;
 }
 
@@ -645,7 +645,7 @@ int log_recover(struct log *log, struct err *err)
 
 	rv = read_synced(&r);
 	if (rv == 0 && !must_exist(&r)) {
-		rv = make_dir(&r);
+		rv = create_dir(&r);
 	}
 	if (rv == 0) {
 		rv = list_segments(&r);
@@ -654,19 +654,20 @@ int log_recover(struct log *log, struct err *err)
 		rv = check_numbers(&r);
 	}
 	if (rv == 0) {
-		rv = take_spare(&r);
+		rv = adopt_spare(&r);
 	}
 	if (rv == 0 && r.n > 0) {
-		rv = take_segments(&r);
+		rv = replay_segments(&r);
 	} else if (rv == 0) {
-		rv = must_exist(&r) ? no_segment(&r) : create(&r);
+		rv = must_exist(&r) ? report_no_segment(&r)
+				    : create_first_segment(&r);
 	}
 	if (rv == 0) {
 		rv = write_synced(&r);
 	}
 	release_buffers(&r);
 	free(r.numbers);
-	log->group = log->position;
+	log->group_start = log->position;
 	log->staged_at = log->position;
 	return rv;
 }

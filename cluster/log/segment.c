@@ -1,4 +1,6 @@
-/* One segment of the log: its bytes, see segment.h. Thread: any. */
+/*
+ * Encodes, decodes and creates log segments; see segment.h. Thread: any.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdatomic.h>
@@ -13,13 +15,14 @@
 #include "cluster/log/segment.h"
 #include "store/base/bytes.h"
 #include "store/base/check.h"
+#include "store/base/random.h"
 #include "store/format/entry.h"
 
 enum {
 	ALIGNMENT = 8,
 	NAME_DIGITS = 16,
 	ZEROS_BYTES = 64 * 1024,
-	/* Offsets of what is looked at before all of a record is. */
+	/* Offset of the epoch's low bits in a record, for a fast search. */
 	RECORD_TAG = 8,
 };
 
@@ -35,6 +38,15 @@ const struct log_io log_io_real = {
 
 /* ---- Header ----------------------------------------------------------- */
 
+uint64_t segment_random_epoch(void)
+{
+	uint64_t epoch = 0;
+
+	while ((uint32_t)epoch == 0) {
+		epoch = random_id();
+	}
+	return epoch;
+}
 void segment_encode_header(const struct segment_header *header, uint8_t *out)
 {
 	struct bytes_writer w = bytes_writer_init(out, SEGMENT_HEADER);
@@ -82,7 +94,7 @@ size_t segment_record_size(uint32_t len)
 	return (size + ALIGNMENT - 1) / ALIGNMENT * ALIGNMENT;
 }
 
-/* Of everything but the checksum itself, the padding included. */
+/* Covers everything after the checksum field, including the padding. */
 static uint64_t checksum(const uint8_t *record, size_t size, uint64_t epoch,
 			 uint32_t offset)
 {
@@ -190,7 +202,32 @@ uint64_t segment_parse_name(const char *name)
 int segment_write(const struct log_io *io, int fd, const void *buf, size_t n,
 		  uint64_t offset)
 {
-	return file_write_by(io->pwrite, fd, buf, n, offset);
+	return file_write_with(io->pwrite, fd, buf, n, offset);
+}
+
+int segment_write_synced(const struct log_io *io, int fd, const void *buf,
+			 size_t n, uint64_t offset)
+{
+	int rv = segment_write(io, fd, buf, n, offset);
+
+	return rv == 0 && io->fdatasync(fd) != 0 ? -errno : rv;
+}
+
+int segment_install(const struct log_io *io, int fd,
+		    const struct segment_header *header, const char *from,
+		    const char *dir)
+{
+	uint8_t block[SEGMENT_HEADER];
+	char path[SEGMENT_PATH_MAX];
+	int rv;
+
+	segment_encode_header(header, block);
+	segment_path(dir, header->number, path);
+	rv = segment_write_synced(io, fd, block, sizeof(block), 0);
+	if (rv == 0 && io->rename(from, path) != 0) {
+		rv = -errno;
+	}
+	return rv == 0 ? segment_sync_dir(io, dir) : rv;
 }
 
 int segment_sync_dir(const struct log_io *io, const char *dir)
@@ -214,7 +251,7 @@ static int write_zeros(const struct log_io *io, int fd, size_t size,
 	size_t n;
 	int rv = 0;
 
-	/* Not every file system can: then the zeros themselves allocate. */
+	/* Without fallocate(2), writing the zeros allocates the space. */
 	if (io->fallocate(fd, 0, 0, (off_t)size) != 0 && errno != EOPNOTSUPP) {
 		rv = -errno;
 	}
@@ -234,22 +271,22 @@ static int write_zeros(const struct log_io *io, int fd, size_t size,
 	return rv;
 }
 
-int segment_make_zeros(const struct log_io *io, const char *path, size_t size,
-		       const _Atomic bool *stop, int *fd)
+int segment_create_zeroed(const struct log_io *io, const char *path,
+			  size_t size, const _Atomic bool *stop, int *fd)
 {
-	int made = open(path, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+	int created = open(path, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
 	int rv;
 
-	if (made < 0) {
+	if (created < 0) {
 		return -errno;
 	}
-	file_disable_cow(made);
-	rv = write_zeros(io, made, size, stop);
+	file_disable_cow(created);
+	rv = write_zeros(io, created, size, stop);
 	if (rv != 0) {
-		(void)close(made);
+		(void)close(created);
 		(void)unlink(path);
 		return rv;
 	}
-	*fd = made;
+	*fd = created;
 	return 0;
 }

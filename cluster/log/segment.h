@@ -1,19 +1,21 @@
 /*
- * One segment of the log: a file of fixed size, zeroed ahead of need, with
- * records one behind the other.
+ * The format of a log segment: a preallocated file of fixed size that holds a
+ * header and a sequence of records.
  *
- *   0       header: magic, version, number, epoch, first index, checksum
- *   4096    record, record, ... each padded to 8 bytes
+ *    0       header: magic, version, number, epoch, first index, checksum
+ *    4096    record, record, ... each padded to 8 bytes
  *
- * The epoch is random and new each time a file is taken into use. The checksum
- * of a record depends on it and on the record's place: bytes of an earlier
- * life of the file, or of another place, are no records.
+ * Segment files are recycled without being erased, so each use of a file gets a
+ * new random epoch. A record's checksum is seeded with the epoch and the
+ * record's offset, which invalidates stale and misplaced records.
  *
- * Each record carries the place at which its group (what was synced together)
- * begins. So a record that checks proves that all before its group had been
- * synced: what does not check there is damage, not the trace of a crash.
+ * A group is a run of records that were synced together, and each record stores
+ * the offset of its group. A valid record therefore shows that everything
+ * before its group had been synced: an invalid record there is corruption, not
+ * a torn write.
  *
- * The bytes are in huffleraft-log(5). Thread: any, one at a time.
+ * huffleraft-log(5) describes the bytes.
+ * Thread: any, one at a time.
  */
 #pragma once
 
@@ -31,7 +33,9 @@ enum {
 	SEGMENT_PATH_MAX = 4096 + 64,
 };
 
-/* The calls that change the disk, so that a test can make each of them fail. */
+/*
+ * The system calls that modify the disk. Tests replace them to inject faults.
+ */
 struct log_io {
 	ssize_t (*pwrite)(int fd, const void *buf, size_t n, off_t offset);
 	int (*fdatasync)(int fd);
@@ -42,19 +46,20 @@ struct log_io {
 
 extern const struct log_io log_io_real;
 
-/* These numbers are on disk. The first three are those of enum entry_type. */
+/* Record kinds as stored on disk. The first three match enum entry_type. */
 enum segment_kind {
 	SEGMENT_COMMAND = 1,
 	SEGMENT_BARRIER = 2,
 	SEGMENT_CHANGE = 3,
-	SEGMENT_MARK = 16,  /* All before it is synced. */
-	SEGMENT_CLOSE = 17, /* Goes on in the next segment; term: its epoch. */
-	SEGMENT_BASE = 18,  /* The log is empty; index: of the next entry. */
+	SEGMENT_MARK = 16, /* Shows that the records before it are synced. */
+	/* Ends a segment. `term` is the next one's epoch. */
+	SEGMENT_CLOSE = 17,
+	SEGMENT_BASE = 18, /* Empties the log, which continues at `index`. */
 };
 
 struct segment_header {
 	uint64_t number;
-	uint64_t epoch; /* Not 0 in its low 32 bits. */
+	uint64_t epoch; /* The low 32 bits are never 0. */
 	uint64_t first_index;
 };
 
@@ -67,53 +72,68 @@ struct segment_record {
 	uint32_t group; /* Offset at which its group begins. */
 };
 
-/* Bytes that a record with `len` bytes of data takes. */
+/* Returns the padded size of a record with `len` bytes of data. */
 size_t segment_record_size(uint32_t len);
 
-/* Fills SEGMENT_HEADER bytes at out. */
+/* Returns a valid epoch for a new segment. */
+uint64_t segment_random_epoch(void);
+/* Writes SEGMENT_HEADER bytes to `out`. */
 void segment_encode_header(const struct segment_header *header, uint8_t *out);
 
-/*
- * Errors: -EBADMSG damaged, -EOPNOTSUPP a newer version.
- */
+/* Parses a header. Errors: -EBADMSG corrupt, -EOPNOTSUPP a newer version. */
 int segment_decode_header(const uint8_t *buf, struct segment_header *out);
 
-/* Fills segment_record_size() bytes at out, for this place in the file. */
+/* Encodes a record for `offset` into segment_record_size() bytes at `out`. */
 void segment_encode_record(const struct segment_record *record, uint64_t epoch,
 			   uint32_t offset, uint8_t *out);
 
 /*
- * The record at `offset` of a segment of which buf holds `size` bytes from
- * `offset` on. out->data points into buf. Errors: -EBADMSG there is none.
+ * Decodes the record at `offset` of a segment. `buf` holds `size` bytes of the
+ * segment starting at that offset, and out->data will point into it.
+ * Errors: -EBADMSG there is no valid record.
  */
 int segment_decode_record(const uint8_t *buf, size_t size, uint64_t epoch,
 			  uint32_t offset, struct segment_record *out);
 
 /*
- * Looks for a record behind `from` in a whole segment (buf, size). Returns its
- * offset, or 0. *out is filled.
+ * Searches a whole segment in `buf` for the first valid record at or after
+ * `from`. Returns its offset and fills *out, or returns 0.
  */
 uint32_t segment_find_record(const uint8_t *buf, size_t size, uint64_t epoch,
 			     uint32_t from, struct segment_record *out);
 
-/* "log-" and the number in 16 hexadecimal digits. */
+/* Builds the path "DIR/log-NUMBER", with 16 hexadecimal digits. */
 void segment_path(const char *dir, uint64_t number, char out[SEGMENT_PATH_MAX]);
 
-/* The number in a file name, or 0: it is no segment's. */
+/* Returns the segment number in a file name, or 0 for any other name. */
 uint64_t segment_parse_name(const char *name);
 
-/* pwrite(2), all of it. Errors: -ENOSPC, -EIO... */
+/* Writes all n bytes. Errors: -ENOSPC, -EIO... */
 int segment_write(const struct log_io *io, int fd, const void *buf, size_t n,
 		  uint64_t offset);
 
-/* Makes the names in a directory durable. */
+/* Like segment_write(), followed by fdatasync(2). */
+int segment_write_synced(const struct log_io *io, int fd, const void *buf,
+			 size_t n, uint64_t offset);
+
+/*
+ * Turns the file `fd` at path `from` into a segment of `dir`, durably: writes
+ * the header, and only then gives the file its name.
+ */
+int segment_install(const struct log_io *io, int fd,
+		    const struct segment_header *header, const char *from,
+		    const char *dir);
+
+/* Syncs a directory. */
 int segment_sync_dir(const struct log_io *io, const char *dir);
 
 /*
- * Makes a file of `size` bytes of zeros, on disk and not merely allocated (the
- * first write to an allocated but unwritten place costs a sync of metadata),
- * durable but for its name. *stop: give up with -ECANCELED when it becomes
- * true. Owns: the caller closes *fd.
+ * Creates a file of `size` zero bytes and syncs it, but not its directory. The
+ * zeros are really written, because the first write to an extent that is only
+ * allocated would cost a metadata sync.
+ *
+ * Errors: -ECANCELED *stop became true (`stop` may be NULL), -ENOSPC, -EIO...
+ * Owns: the caller closes *fd.
  */
-int segment_make_zeros(const struct log_io *io, const char *path, size_t size,
-		       const _Atomic bool *stop, int *fd);
+int segment_create_zeroed(const struct log_io *io, const char *path,
+			  size_t size, const _Atomic bool *stop, int *fd);

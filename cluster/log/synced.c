@@ -1,4 +1,6 @@
-/* The record of the log's synced extent, see synced.h. Thread: any. */
+/*
+ * Reads and writes the synced file; see synced.h. Thread: any.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
@@ -93,10 +95,7 @@ int synced_create(const struct log_io *io, const char *path,
 	}
 	file_disable_cow(opened);
 	encode(synced, block);
-	rv = segment_write(io, opened, block, sizeof(block), 0);
-	if (rv == 0 && io->fdatasync(opened) != 0) {
-		rv = -errno;
-	}
+	rv = segment_write_synced(io, opened, block, sizeof(block), 0);
 	if (rv == 0) {
 		rv = file_sync_parent(path);
 	}

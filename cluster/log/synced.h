@@ -1,7 +1,7 @@
 /*
- * The file <data>/synced records which part of the log is known to be on disk.
- * Without it, a log that lost its last records looks like a log whose last
- * write was torn by a crash.
+ * The synced file, <data>/synced, records which part of the log is known to be
+ * on disk. Without it, a log that lost its last records looks like a log whose
+ * last write was torn by a crash.
  *
  * The writer overwrites the file after each sync of the log and before it
  * reports entries as durable, but does not sync the file for a commit. The file
@@ -19,9 +19,9 @@
 
 struct synced {
 	uint64_t segment; /* Number of the newest segment; 0: unknown. */
-	uint64_t epoch;   /* Of that segment. */
+	uint64_t epoch;   /* Epoch of the newest segment. */
 	uint32_t end;     /* The segment has valid records up to this offset. */
-	uint32_t position; /* The same, including trailing MARK records. */
+	uint32_t position; /* Like `end`, but including trailing MARKs. */
 	uint64_t oldest;   /* Compaction has not removed this segment. */
 };
 

@@ -1,20 +1,23 @@
 /*
- * Writing the log.
+ * The two threads that write the Raft log.
  *
- *   writer     takes all that is queued; records into the staging buffer, the
- *              buffer into the segment; one sync; then the index, durable_cb,
- *              and what may be forgotten
- *              nothing to do for LOG_IDLE_MS: a marker, synced, once
- *   preparer   keeps one segment ready ahead of need, unless one that was
- *              forgotten is to be written again; finds out early that the disk
- *              is full, and when it is no longer
+ * The writer performs group commit. It takes all queued requests, encodes their
+ * records into a staging buffer, writes them to the current segment and syncs
+ * once. It then updates the synced file (synced.h) and the index, calls
+ * durable_cb, and removes compacted segments. After LOG_IDLE_MS without work it
+ * appends one MARK record.
  *
- * The writer never writes behind what it has not synced, but for the group
- * under way: recover.c rests on that. A write that finds no room waits and is
- * tried again; any other error, and each of a sync, ends the log. After each
- * sync the writer records the new end of the log in the file of synced.h.
+ * The preparer keeps a zero-filled spare segment ready, unless a compacted
+ * segment is about to be recycled. It thereby detects a full disk before the
+ * writer needs the space.
  *
- * Thread: writer, and preparer where a function says so.
+ * The writer starts a group only after the previous one is synced; recover.c
+ * relies on that. A write that fails on a full disk is retried until there is
+ * space. Any other write error, and any sync error, fails the log. A function
+ * here that returns an error has already failed the log, except for -ECANCELED,
+ * which means that the log is closing, and where noted.
+ *
+ * Thread: writer, unless a function names the preparer.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -28,56 +31,55 @@
 #include "store/base/disk.h"
 
 static int switch_segment(struct log *log, uint64_t next_index) ON_LOG_WRITER;
-static int forget(struct log *log) ON_LOG_WRITER;
+static int remove_compacted(struct log *log) ON_LOG_WRITER;
 
 /* ---- Errors ----------------------------------------------------------- */
 
-/* Thread: writer, preparer, or who reads. */
-void log_die(struct log *log, const struct err *err)
+void log_fail(struct log *log, const struct err *err)
 {
-	mutex_lock(&log->full_lock);
+	mutex_lock(&log->callback_lock);
 	if (!log->failed) {
 		log->failed = true;
 		log->config.fault_cb(log->config.ctx, err);
 	}
-	mutex_unlock(&log->full_lock);
+	mutex_unlock(&log->callback_lock);
 }
 
 /* Thread: writer or preparer. */
-static void die(struct log *log, const char *path, int rv)
+static void fail_io(struct log *log, const char *path, int rv)
 {
 	struct err err;
 
 	err_set(&err, ERR_EXIT_FAILURE, "%s: %s", path, strerror(-rv));
-	log_die(log, &err);
+	log_fail(log, &err);
 }
 
-static bool is_dead(struct log *log)
+static bool has_failed(struct log *log)
 {
 	bool failed;
 
-	mutex_lock(&log->full_lock);
+	mutex_lock(&log->callback_lock);
 	failed = log->failed;
-	mutex_unlock(&log->full_lock);
+	mutex_unlock(&log->callback_lock);
 	return failed;
 }
 
 /* Thread: writer or preparer. */
 static void set_full(struct log *log, bool full)
 {
-	mutex_lock(&log->full_lock);
+	mutex_lock(&log->callback_lock);
 	if (log->full != full) {
 		log->full = full;
 		log->config.full_cb(log->config.ctx, full);
 	}
-	mutex_unlock(&log->full_lock);
+	mutex_unlock(&log->callback_lock);
 }
 
 /*
- * Waits a moment for room. Errors: -ECANCELED the log is being closed.
- * Thread: writer or preparer.
+ * Reports the disk as full and sleeps for LOG_RETRY_MS, or until the log
+ * closes. Thread: writer or preparer.
  */
-static int wait_for_room(struct log *log)
+static int wait_for_space(struct log *log)
 {
 	uint64_t deadline_ms = clock_ms() + LOG_RETRY_MS;
 
@@ -92,28 +94,27 @@ static int wait_for_room(struct log *log)
 }
 
 /*
- * An attempt that fails takes all room first, for a moment in which the
- * database may need some. Thread: writer or preparer.
+ * Returns true if a spare fits on the disk. An allocation that fails would
+ * briefly consume all free space, which the database may need. Thread: writer
+ * or preparer.
  */
-static bool has_room_for_spare(const struct log *log)
+static bool has_space_for_spare(const struct log *log)
 {
 	uint64_t free_bytes;
 
 	return disk_free_bytes(log->dir, &free_bytes) != 0 ||
-	       free_bytes >= log->segment_bytes + LOG_LEFT_FREE_BYTES;
+	       free_bytes >= log->segment_bytes + LOG_DISK_HEADROOM_BYTES;
 }
 
-/* ---- The synced extent ------------------------------------------------ */
-
-static int save_synced(struct log *log, bool durably) ON_LOG_WRITER;
+/* ---- The synced file -------------------------------------------------- */
 
 /*
- * On a full copy-on-write file system even this overwrite can fail, and the
- * writer must go on to free segments. An outdated `oldest` would then be a
- * false alarm, so the file is removed until the next start.
- * Errors: the log is dead.
+ * Updates the synced file. On a full copy-on-write file system even this
+ * overwrite can fail, and the writer must continue in order to free segments.
+ * An outdated `oldest` would then look like a lost segment, so the file is
+ * removed until the next start.
  */
-static int save_synced(struct log *log, bool durably)
+static int save_synced(struct log *log, bool durably) ON_LOG_WRITER
 {
 	const char *path = log->config.synced;
 	int rv;
@@ -135,29 +136,27 @@ static int save_synced(struct log *log, bool durably)
 						: -errno;
 	}
 	if (rv != 0) {
-		die(log, path, rv);
+		fail_io(log, path, rv);
 	}
 	return rv;
 }
 
 /* ---- Records ---------------------------------------------------------- */
 
-/* The staged bytes into the segment. Errors: -ECANCELED, or the log is dead. */
-static int write_staged(struct log *log) ON_LOG_WRITER;
-
-static int write_staged(struct log *log)
+/* Writes the staging buffer to the segment, waiting for space if necessary. */
+static int write_staged(struct log *log) ON_LOG_WRITER
 {
 	bool waited = false;
 	int rv;
 
 	do {
-		rv = segment_write(log->io, log->current->fd, log->staging,
-				   log->staged, log->staged_at);
+		rv = segment_write(log->io, log->segments.current->fd,
+				   log->staging, log->staged, log->staged_at);
 		waited = waited || disk_is_full(rv);
-	} while (disk_is_full(rv) && (rv = wait_for_room(log)) == 0);
+	} while (disk_is_full(rv) && (rv = wait_for_space(log)) == 0);
 	if (rv != 0) {
 		if (rv != -ECANCELED) {
-			die(log, log->current->path, rv);
+			fail_io(log, log->segments.current->path, rv);
 		}
 		return rv;
 	}
@@ -169,35 +168,32 @@ static int write_staged(struct log *log)
 	return 0;
 }
 
-static int sync_current(struct log *log) ON_LOG_WRITER;
-
-static int sync_current(struct log *log)
+/* Ends the current group: writes and syncs it, and updates the synced file. */
+static int sync_current(struct log *log) ON_LOG_WRITER
 {
 	int rv = write_staged(log);
 
 	if (rv != 0) {
 		return rv;
 	}
-	if (log->io->fdatasync(log->current->fd) != 0) {
+	if (log->io->fdatasync(log->segments.current->fd) != 0) {
 		rv = -errno;
-		die(log, log->current->path, rv);
+		fail_io(log, log->segments.current->path, rv);
 		return rv;
 	}
-	log->group = log->position;
-	log->synced.segment = log->current->number;
-	log->synced.epoch = log->current->epoch;
+	log->group_start = log->position;
+	log->synced.segment = log->segments.current->number;
+	log->synced.epoch = log->segments.current->epoch;
 	log->synced.position = log->position;
-	if (!log->marked) { /* Losing a marker loses no entry. */
+	if (!log->marked) { /* Losing a MARK loses no entry. */
 		log->synced.end = log->position;
 	}
 	return save_synced(log, false);
 }
 
+/* Adds a record to the staging buffer. The record must fit in the segment. */
 static int stage(struct log *log,
-		 const struct segment_record *record) ON_LOG_WRITER;
-
-/* There is room for it in the segment. */
-static int stage(struct log *log, const struct segment_record *record)
+		 const struct segment_record *record) ON_LOG_WRITER
 {
 	struct segment_record placed = *record;
 	size_t size = segment_record_size(record->len);
@@ -209,85 +205,85 @@ static int stage(struct log *log, const struct segment_record *record)
 			return rv;
 		}
 	}
-	placed.group = log->group;
-	segment_encode_record(&placed, log->current->epoch, log->position,
-			      log->staging + log->staged);
+	placed.group = log->group_start;
+	segment_encode_record(&placed, log->segments.current->epoch,
+			      log->position, log->staging + log->staged);
 	log->staged += (uint32_t)size;
 	log->position += (uint32_t)size;
 	log->marked = record->kind == SEGMENT_MARK;
 	return 0;
 }
 
-/* Begins a new segment if a record of this size does not fit. */
-static int make_room(struct log *log, size_t size,
-		     uint64_t next_index) ON_LOG_WRITER;
-
-static int make_room(struct log *log, size_t size, uint64_t next_index)
+/* Starts a new segment if a record of this size does not fit. */
+static int ensure_fits(struct log *log, size_t size,
+		       uint64_t next_index) ON_LOG_WRITER
 {
-	if (log->position + size + LOG_RESERVED <= log->current->size) {
+	if (log->position + size + LOG_TRAILER_BYTES <=
+	    log->segments.current->size) {
 		return 0;
 	}
-	CHECK(SEGMENT_HEADER + size + LOG_RESERVED <= log->segment_bytes);
+	CHECK(SEGMENT_HEADER + size + LOG_TRAILER_BYTES <= log->segment_bytes);
 	return switch_segment(log, next_index);
 }
 
 /* ---- Segments --------------------------------------------------------- */
 
-/* What a log_forget() says, unless the log is to begin anew before it. */
-static uint64_t find_forgotten(const struct work *work, bool *is_anew)
+/*
+ * Returns the highest compaction index in a list of requests. Stops at a
+ * request that empties the log, and sets *emptied.
+ */
+static uint64_t find_compaction(const struct work *work, bool *emptied)
 {
 	uint64_t index = 0;
 
-	for (; work != NULL && !*is_anew; work = work->next) {
-		*is_anew = work->base;
-		if (work->job == 0 && !work->base && work->index > index) {
+	for (; work != NULL && !*emptied; work = work->next) {
+		*emptied = work->empties;
+		if (work->job == 0 && !work->empties && work->index > index) {
 			index = work->index;
 		}
 	}
 	return index;
 }
 
-static bool is_forgotten(const struct log *log,
-			 const struct segment *segment) ON_LOG_WRITER;
-
-static bool is_forgotten(const struct log *log, const struct segment *segment)
+static bool is_compacted(const struct log *log,
+			 const struct segment *segment) ON_LOG_WRITER
 {
-	return segment != log->current && segment->last_index <= log->forgotten;
+	return segment != log->segments.current &&
+	       segment->last_index <= log->compacted;
 }
-
-/* Of all that was told, is under way or queued. The lock is held. */
-static uint64_t forgotten_early(const struct log *log) ON_LOG_WRITER;
-
-static uint64_t forgotten_early(const struct log *log)
-{
-	bool is_anew = false;
-	uint64_t taken = find_forgotten(log->taken, &is_anew);
-	uint64_t queued = find_forgotten(log->queue, &is_anew);
-	uint64_t early = taken > queued ? taken : queued;
-
-	return early > log->forgotten ? early : log->forgotten;
-}
-
-static int take_spare(struct log *log, int *fd, uint32_t *size) ON_LOG_WRITER;
 
 /*
- * On a full disk there may never be another segment but the oldest one. So what
- * is to be forgotten behind the entries under way goes before them.
- * Errors: -ECANCELED, or the log is dead.
+ * Returns the compaction index, counting requests that are still in the batch
+ * or the queue. Requires `lock`.
  */
-static int take_spare(struct log *log, int *fd, uint32_t *size)
+static uint64_t pending_compaction(const struct log *log) ON_LOG_WRITER
+{
+	bool emptied = false;
+	uint64_t batched = find_compaction(log->batch, &emptied);
+	uint64_t queued = find_compaction(log->queue, &emptied);
+	uint64_t pending = batched > queued ? batched : queued;
+
+	return pending > log->compacted ? pending : log->compacted;
+}
+
+/*
+ * Waits for a spare and claims it. On a full disk, recycling the oldest segment
+ * may be the only way to get one, so compactions that are queued after the
+ * current entries are carried out first.
+ */
+static int take_spare(struct log *log, int *fd, uint32_t *size) ON_LOG_WRITER
 {
 	int rv = 0;
 
 	mutex_lock(&log->lock);
 	while (rv == 0 && log->spare_fd < 0 && !atomic_load(&log->stopping)) {
-		log->forgotten = forgotten_early(log);
-		if (!is_forgotten(log, log->oldest)) {
+		log->compacted = pending_compaction(log);
+		if (!is_compacted(log, log->segments.oldest)) {
 			cond_wait(&log->spare_cond, &log->lock);
 			continue;
 		}
 		mutex_unlock(&log->lock);
-		rv = forget(log);
+		rv = remove_compacted(log);
 		mutex_lock(&log->lock);
 	}
 	if (rv == 0 && log->spare_fd < 0) {
@@ -302,7 +298,7 @@ static int take_spare(struct log *log, int *fd, uint32_t *size)
 	return rv;
 }
 
-/* The name "spare" is free for the next one. */
+/* Lets the preparer use the name "spare" again. */
 static void done_renaming(struct log *log)
 {
 	mutex_lock(&log->lock);
@@ -311,32 +307,16 @@ static void done_renaming(struct log *log)
 	mutex_unlock(&log->lock);
 }
 
-/* The spare becomes a segment with a name and a header, durably. */
-static int name_spare(struct log *log, int fd,
-		      const struct segment_header *header, const char *path)
-{
-	uint8_t *block = check_malloc(SEGMENT_HEADER);
-	int rv;
-
-	segment_encode_header(header, block);
-	rv = segment_write(log->io, fd, block, SEGMENT_HEADER, 0);
-	free(block);
-	if (rv == 0 && log->io->fdatasync(fd) != 0) {
-		rv = -errno;
-	}
-	if (rv == 0 && log->io->rename(log->spare_path, path) != 0) {
-		rv = -errno;
-	}
-	return rv == 0 ? segment_sync_dir(log->io, log->dir) : rv;
-}
-
-/* See recover.c for the order. */
+/*
+ * Continues the log in a new segment. The new file must be durable under its
+ * name before the CLOSE record refers to it; see recover.c.
+ */
 static int switch_segment(struct log *log, uint64_t next_index)
 {
 	struct segment_record close_record = {.kind = SEGMENT_CLOSE};
 	struct segment_header header = {
-		.number = log->current->number + 1,
-		.epoch = log_random_epoch(),
+		.number = log->segments.current->number + 1,
+		.epoch = segment_random_epoch(),
 		.first_index = next_index,
 	};
 	char path[LOG_PATH_MAX];
@@ -352,11 +332,11 @@ static int switch_segment(struct log *log, uint64_t next_index)
 		return rv;
 	}
 	segment_path(log->dir, header.number, path);
-	rv = name_spare(log, fd, &header, path);
+	rv = segment_install(log->io, fd, &header, log->spare_path, log->dir);
 	done_renaming(log);
 	if (rv != 0) {
 		(void)close(fd);
-		die(log, path, rv);
+		fail_io(log, path, rv);
 		return rv;
 	}
 	close_record.term = header.epoch;
@@ -368,42 +348,45 @@ static int switch_segment(struct log *log, uint64_t next_index)
 		(void)close(fd);
 		return rv;
 	}
-	(void)log_add_segment(log, header.number, header.epoch, fd, size);
-	/* It was counted as the spare already. */
-	(void)atomic_fetch_sub(&log->disk_bytes, size);
+	/* disk_bytes already includes the file, as the spare. */
+	segment_list_add(&log->segments, log->dir, &header, fd, size);
 	log->position = SEGMENT_HEADER;
-	log->group = SEGMENT_HEADER;
+	log->group_start = SEGMENT_HEADER;
 	log->staged_at = SEGMENT_HEADER;
 	return 0;
 }
 
 /*
- * Whether the oldest segment, which is forgotten, stays until the spare is in
- * use, to be the next one: that takes no new zeros. One is enough.
+ * Returns true if the compacted oldest segment should stay until the current
+ * spare is used. Recycling it then avoids writing a new file of zeros. At most
+ * one segment is retained.
  */
-static bool may_keep_oldest(struct log *log) ON_LOG_WRITER;
-
-static bool may_keep_oldest(struct log *log)
+static bool should_retain_oldest(struct log *log) ON_LOG_WRITER
 {
 	bool has_spare;
 
 	mutex_lock(&log->lock);
 	has_spare = log->spare_fd >= 0;
 	mutex_unlock(&log->lock);
-	return has_spare && log->oldest->size == log->segment_bytes &&
-	       !is_forgotten(log, log->oldest->next) && has_room_for_spare(log);
+	return has_spare && log->segments.oldest->size == log->segment_bytes &&
+	       !is_compacted(log, log->segments.oldest->next) &&
+	       has_space_for_spare(log);
 }
 
-/* The preparer makes none meanwhile. */
-static void set_keeping(struct log *log, bool keeping)
+/* While `retaining` is set, the preparer creates no spare. */
+static void set_retaining(struct log *log, bool retaining)
 {
 	mutex_lock(&log->lock);
-	log->keeping = keeping;
+	log->retaining = retaining;
 	cond_broadcast(&log->spare_cond);
 	mutex_unlock(&log->lock);
 }
 
-/* As the spare, if there is none and nobody reads it any more. */
+/*
+ * Renames a compacted segment to be the spare, if there is none and no reader
+ * uses the segment. Returns true if it tried, with the result in *rv for the
+ * caller to handle.
+ */
 static bool recycle(struct log *log, struct segment *segment, int *rv)
 {
 	int fd = -1;
@@ -436,14 +419,12 @@ static bool recycle(struct log *log, struct segment *segment, int *rv)
 	return true;
 }
 
-static int remove_oldest(struct log *log) ON_LOG_WRITER;
-
-static int remove_oldest(struct log *log)
+static int remove_oldest(struct log *log) ON_LOG_WRITER
 {
-	struct segment *segment = log->oldest;
+	struct segment *segment = log->segments.oldest;
 	int rv;
 
-	/* Recovery takes an unannounced removal for a lost segment. */
+	/* Record the removal first, or recovery would report a lost segment. */
 	log->synced.oldest = segment->number + 1;
 	rv = save_synced(log, true);
 	if (rv != 0) {
@@ -454,55 +435,53 @@ static int remove_oldest(struct log *log)
 		(void)atomic_fetch_sub(&log->disk_bytes, segment->size);
 	}
 	if (rv == 0) {
-		/* Before the next one goes: a gap would look like damage. */
+		/* Sync each removal: a gap would look like corruption. */
 		rv = segment_sync_dir(log->io, log->dir);
 	}
 	if (rv != 0) {
-		die(log, segment->path, rv);
+		fail_io(log, segment->path, rv);
 		return rv;
 	}
-	log->oldest = segment->next;
+	log->segments.oldest = segment->next;
 	segment_unref(segment);
 	return 0;
 }
 
-static int forget(struct log *log)
+/* Removes or recycles the segments that hold only compacted entries. */
+static int remove_compacted(struct log *log)
 {
-	bool keeps = false;
+	bool retain = false;
 	int rv = 0;
 
-	while (rv == 0 && !keeps && is_forgotten(log, log->oldest)) {
-		keeps = may_keep_oldest(log);
-		rv = keeps ? 0 : remove_oldest(log);
+	while (rv == 0 && !retain && is_compacted(log, log->segments.oldest)) {
+		retain = should_retain_oldest(log);
+		rv = retain ? 0 : remove_oldest(log);
 	}
-	set_keeping(log, keeps);
+	set_retaining(log, retain);
 	return rv;
 }
 
 /* ---- Groups ----------------------------------------------------------- */
 
-/* Where an entry of the group went. */
-struct place {
+/* Where an entry of the group was written. */
+struct location {
 	struct entry *entry;
 	struct segment *segment;
 	uint32_t offset;
 };
 
 struct group {
-	struct place *places;
+	struct location *locations;
 	size_t n;
 	size_t size;
 	size_t bytes;
-	uint64_t job;  /* The highest, and */
-	uint64_t last; /* the last index of that append. */
-	uint64_t forgotten;
+	uint64_t job;  /* Job number of the last append. */
+	uint64_t last; /* Last index of the last append. */
+	uint64_t compacted;
 };
 
 static int write_entry(struct log *log, struct group *group,
-		       struct entry *entry) ON_LOG_WRITER;
-
-static int write_entry(struct log *log, struct group *group,
-		       struct entry *entry)
+		       struct entry *entry) ON_LOG_WRITER
 {
 	struct segment_record record = {
 		.kind = (enum segment_kind)entry->type,
@@ -514,7 +493,7 @@ static int write_entry(struct log *log, struct group *group,
 	uint32_t offset;
 	int rv;
 
-	rv = make_room(log, segment_record_size(entry->len), entry->index);
+	rv = ensure_fits(log, segment_record_size(entry->len), entry->index);
 	if (rv != 0) {
 		return rv;
 	}
@@ -523,41 +502,38 @@ static int write_entry(struct log *log, struct group *group,
 	if (rv != 0) {
 		return rv;
 	}
-	log_note_written(log, entry->index);
+	segment_list_add_entry(&log->segments, entry->index);
 	if (group->n == group->size) {
 		group->size = group->size * 2 + 64;
-		group->places = check_realloc(
-			group->places, group->size * sizeof(*group->places));
+		group->locations =
+			check_realloc(group->locations,
+				      group->size * sizeof(*group->locations));
 	}
-	group->places[group->n++] = (struct place){entry, log->current, offset};
+	group->locations[group->n++] =
+		(struct location){entry, log->segments.current, offset};
 	return 0;
 }
 
-static int write_base(struct log *log, uint64_t index) ON_LOG_WRITER;
-
-static int write_base(struct log *log, uint64_t index)
+static int write_base(struct log *log, uint64_t index) ON_LOG_WRITER
 {
 	struct segment_record record = {
 		.kind = SEGMENT_BASE,
 		.index = index,
 	};
-	int rv = make_room(log, SEGMENT_RECORD_HEADER, index);
+	int rv = ensure_fits(log, SEGMENT_RECORD_HEADER, index);
 
 	return rv == 0 ? stage(log, &record) : rv;
 }
 
 static int write_work(struct log *log, struct group *group,
-		      const struct work *work) ON_LOG_WRITER;
-
-static int write_work(struct log *log, struct group *group,
-		      const struct work *work)
+		      const struct work *work) ON_LOG_WRITER
 {
 	size_t i;
 	int rv = 0;
 
 	if (work->job == 0) {
-		group->forgotten = work->index;
-		return work->base ? write_base(log, work->index + 1) : 0;
+		group->compacted = work->index;
+		return work->empties ? write_base(log, work->index + 1) : 0;
 	}
 	for (i = 0; rv == 0 && i < work->n; i++) {
 		rv = write_entry(log, group, work->entries[i]);
@@ -568,47 +544,45 @@ static int write_work(struct log *log, struct group *group,
 	return rv;
 }
 
-/* From now on they are read from the segments. */
+/* Points the slots of the group's entries at their records on disk. */
 static void update_index(struct log *log, const struct group *group)
 {
 	size_t i;
 
 	mutex_lock(&log->lock);
 	for (i = 0; i < group->n; i++) {
-		const struct place *place = &group->places[i];
-		uint64_t index = place->entry->index;
-		struct slot *slot = log_slot(log, index);
+		const struct location *location = &group->locations[i];
+		uint64_t index = location->entry->index;
+		struct slot *slot = log_index_find(&log->index, index);
 
-		/* It may have been replaced or forgotten since. */
-		if (index >= log->first && index < log_end(log) &&
-		    slot->offset == 0 && slot->at.entry == place->entry) {
-			slot->at.segment = segment_ref(place->segment);
-			slot->offset = place->offset;
+		/* The entry may have been replaced or compacted meanwhile. */
+		if (slot != NULL && slot->offset == 0 &&
+		    slot->at.entry == location->entry) {
+			slot->at.segment = segment_ref(location->segment);
+			slot->offset = location->offset;
 		}
 	}
 	mutex_unlock(&log->lock);
 }
 
-/* Not after the log has failed, for whatever reason. */
-static void report(struct log *log, const struct group *group)
+/* Calls durable_cb, unless any thread has failed the log. */
+static void report_durable(struct log *log, const struct group *group)
 {
-	mutex_lock(&log->full_lock);
+	mutex_lock(&log->callback_lock);
 	if (group->job != 0 && !log->failed) {
 		log->config.durable_cb(log->config.ctx, group->job,
 				       group->last);
 	}
-	mutex_unlock(&log->full_lock);
+	mutex_unlock(&log->callback_lock);
 }
 
-static void free_taken(struct log *log) ON_LOG_WRITER;
-
-static void free_taken(struct log *log)
+void log_free_work(struct work *list)
 {
 	struct work *work;
 	size_t i;
 
-	while ((work = log->taken) != NULL) {
-		log->taken = work->next;
+	while ((work = list) != NULL) {
+		list = work->next;
 		for (i = 0; i < work->n; i++) {
 			entry_unref(work->entries[i]);
 		}
@@ -616,17 +590,15 @@ static void free_taken(struct log *log)
 	}
 }
 
-/* Everything taken: written, synced, told. */
-static int write_group(struct log *log) ON_LOG_WRITER;
-
-static int write_group(struct log *log)
+/* Performs one group commit for all requests of the batch. */
+static int write_group(struct log *log) ON_LOG_WRITER
 {
-	const struct segment *before = log->current;
+	const struct segment *before = log->segments.current;
 	struct group group = {0};
 	struct work *work;
 	int rv = 0;
 
-	for (work = log->taken; rv == 0 && work != NULL; work = work->next) {
+	for (work = log->batch; rv == 0 && work != NULL; work = work->next) {
 		rv = write_work(log, &group, work);
 	}
 	if (rv == 0) {
@@ -635,29 +607,30 @@ static int write_group(struct log *log)
 	if (rv == 0) {
 		update_index(log, &group);
 		(void)atomic_fetch_sub(&log->queued_bytes, group.bytes);
-		report(log, &group);
-		if (log->config.told_cb != NULL) {
-			log->config.told_cb(log->config.ctx);
+		report_durable(log, &group);
+		if (log->config.after_durable_cb != NULL) {
+			log->config.after_durable_cb(log->config.ctx);
 		}
-		free_taken(log);
-		if (group.forgotten != 0) {
-			log->forgotten = group.forgotten;
+		log_free_work(log->batch);
+		log->batch = NULL;
+		if (group.compacted != 0) {
+			log->compacted = group.compacted;
 		}
-		/* The spare may be in use: what was kept is the next one. */
-		if (group.forgotten != 0 || log->current != before) {
-			rv = forget(log);
+		/*
+		 * After a segment switch, a retained segment can be recycled.
+		 */
+		if (group.compacted != 0 || log->segments.current != before) {
+			rv = remove_compacted(log);
 		}
 	}
-	free(group.places);
+	free(group.locations);
 	return rv;
 }
 
 /* ---- Threads ---------------------------------------------------------- */
 
-/* What is synced is known from a record behind it. */
-static int write_marker(struct log *log) ON_LOG_WRITER;
-
-static int write_marker(struct log *log)
+/* Appends a MARK, which shows recovery that the last group was synced. */
+static int write_mark(struct log *log) ON_LOG_WRITER
 {
 	struct segment_record record = {.kind = SEGMENT_MARK};
 	int rv;
@@ -671,12 +644,10 @@ static int write_marker(struct log *log)
 	return rv == 0 ? sync_current(log) : rv;
 }
 
-enum writer_task { WRITE_GROUP, WRITE_MARKER, END };
+enum writer_task { WRITE_GROUP, WRITE_MARK, STOP };
 
-/* Waits for something to do, and takes it. */
-static enum writer_task next_task(struct log *log) ON_LOG_WRITER;
-
-static enum writer_task next_task(struct log *log)
+/* Waits until there is work, and moves the queued requests to the batch. */
+static enum writer_task next_task(struct log *log) ON_LOG_WRITER
 {
 	uint64_t deadline_ms = clock_ms() + LOG_IDLE_MS;
 	enum writer_task task = WRITE_GROUP;
@@ -692,13 +663,13 @@ static enum writer_task next_task(struct log *log)
 		}
 	}
 	if (log->queue != NULL) {
-		log->taken = log->queue;
+		log->batch = log->queue;
 		log->queue = NULL;
 		log->queue_end = &log->queue;
 	} else if (!log->marked) {
-		task = WRITE_MARKER;
+		task = WRITE_MARK;
 	} else {
-		task = END;
+		task = STOP;
 	}
 	mutex_unlock(&log->lock);
 	return task;
@@ -711,32 +682,33 @@ static void *writer_main(void *arg)
 	int rv = 0;
 
 	thread_become_log_writer();
-	/* A segment that recovery left without any room for a marker. */
-	log->marked = log->position + LOG_RESERVED > log->current->size;
-	while (rv == 0 && !is_dead(log)) {
+	/* Recovery may leave a segment with no space for a MARK. */
+	log->marked =
+		log->position + LOG_TRAILER_BYTES > log->segments.current->size;
+	while (rv == 0 && !has_failed(log)) {
 		task = next_task(log);
-		if (task == END) {
+		if (task == STOP) {
 			break;
 		}
-		rv = task == WRITE_GROUP ? write_group(log) : write_marker(log);
+		rv = task == WRITE_GROUP ? write_group(log) : write_mark(log);
 	}
-	if (rv == 0 && !is_dead(log)) {
+	if (rv == 0 && !has_failed(log)) {
 		(void)save_synced(log, true); /* It reports its own error. */
 	}
 	return NULL;
 }
 
-/* Thread: preparer. Errors: -ECANCELED, -ENOSPC... */
-static int prepare(struct log *log)
+/* Creates a spare. The caller handles errors. Thread: preparer. */
+static int create_spare(struct log *log)
 {
 	int fd;
 	int rv;
 
-	if (!has_room_for_spare(log)) {
+	if (!has_space_for_spare(log)) {
 		return -ENOSPC;
 	}
-	rv = segment_make_zeros(log->io, log->spare_tmp_path,
-				log->segment_bytes, &log->stopping, &fd);
+	rv = segment_create_zeroed(log->io, log->spare_tmp_path,
+				   log->segment_bytes, &log->stopping, &fd);
 	if (rv != 0) {
 		return rv;
 	}
@@ -758,20 +730,23 @@ static int prepare(struct log *log)
 	return 0;
 }
 
-/* Thread: preparer. False: the log is being closed. */
-static bool wait_until_wanted(struct log *log)
+/*
+ * Waits until a spare is needed. Returns false if the log is closing. Thread:
+ * preparer.
+ */
+static bool wait_until_spare_needed(struct log *log)
 {
-	bool wanted;
+	bool needed;
 
 	mutex_lock(&log->lock);
 	while (!atomic_load(&log->stopping) &&
-	       (log->spare_fd >= 0 || log->renaming || log->keeping)) {
+	       (log->spare_fd >= 0 || log->renaming || log->retaining)) {
 		cond_wait(&log->spare_cond, &log->lock);
 	}
-	wanted = !atomic_load(&log->stopping);
-	log->preparing = wanted;
+	needed = !atomic_load(&log->stopping);
+	log->preparing = needed;
 	mutex_unlock(&log->lock);
-	return wanted;
+	return needed;
 }
 
 static void done_preparing(struct log *log)
@@ -787,44 +762,44 @@ static void *preparer_main(void *arg)
 	struct log *log = arg;
 	int rv = 0;
 
-	while (rv == 0 && wait_until_wanted(log)) {
-		rv = prepare(log);
+	while (rv == 0 && wait_until_spare_needed(log)) {
+		rv = create_spare(log);
 		done_preparing(log);
 		if (disk_is_full(rv)) {
-			rv = wait_for_room(log);
+			rv = wait_for_space(log);
 		}
 	}
 	if (rv != 0 && rv != -ECANCELED) {
-		die(log, log->spare_tmp_path, rv);
+		fail_io(log, log->spare_tmp_path, rv);
 	}
 	return NULL;
 }
 
-int log_start_threads(struct log *log)
+int log_writer_start(struct log *log)
 {
 	int rv;
 
 	rv = thread_start(&log->writer, "log-writer", writer_main, log);
-	log->writer_runs = rv == 0;
+	log->writer_started = rv == 0;
 	if (rv == 0) {
 		rv = thread_start(&log->preparer, "log-preparer", preparer_main,
 				  log);
-		log->preparer_runs = rv == 0;
+		log->preparer_started = rv == 0;
 	}
 	return rv;
 }
 
-void log_stop_threads(struct log *log)
+void log_writer_stop(struct log *log)
 {
 	mutex_lock(&log->lock);
 	atomic_store(&log->stopping, true);
 	cond_broadcast(&log->work_cond);
 	cond_broadcast(&log->spare_cond);
 	mutex_unlock(&log->lock);
-	if (log->writer_runs) {
+	if (log->writer_started) {
 		(void)pthread_join(log->writer, NULL);
 	}
-	if (log->preparer_runs) {
+	if (log->preparer_started) {
 		(void)pthread_join(log->preparer, NULL);
 	}
 }

@@ -1,17 +1,19 @@
 /*
- * The loop and its inbox.
+ * The event loop and its task queue; see loop.h.
  *
- *   any thread      loop_post()     append to the list; wake the loop's thread
- *                                   unless somebody is in the loop, or this
- *                                   thread gathers
- *   its own thread  loop_main()     waits; then enter(), libuv, work(), leave()
- *   a helper        loop_help()     the same without libuv; it leaves the rest
- *                                   to the loop's thread, and wakes it for that
+ *    any thread    loop_post()        queues a task, and wakes the loop thread
+ *                                     unless the loop is owned or the caller
+ *                                     has deferred the wake-up
+ *    loop thread   loop_main()        polls, then owns the loop to run libuv
+ *                                     and the tasks
+ *    other thread  loop_run_inline()  owns the loop to run only the tasks, and
+ *                                     wakes the loop thread if work remains
  *
- * libuv is not to wait while it is held: it is embedded, as its manual says of
- * uv_backend_fd(), and the waiting is done outside.
+ * The loop thread must not own the loop while it sleeps. libuv is therefore
+ * embedded: the thread polls uv_backend_fd() itself, and runs libuv with
+ * UV_RUN_NOWAIT.
  *
- * Thread: in the loop, but for what has ANY_THREAD or OFF_LOOP.
+ * Thread: loop, except for functions marked ANY_THREAD or OFF_LOOP.
  */
 #include <poll.h>
 #include <string.h>
@@ -19,40 +21,28 @@
 #include "cluster/loop/loop.h"
 #include "store/base/check.h"
 
-/* A helper has work of its own. */
+/* Limits loop_run_inline(), whose caller has work of its own. */
 enum { ROUNDS_MAX = 8 };
 
 enum { OFFLOAD_TICK_MS = 100 };
 
-/* The loop for which this thread posts without waking it. */
-static _Thread_local const struct loop *gathers_for;
+/* The loop that this thread's posts do not wake. */
+static _Thread_local const struct loop *wakeup_deferred_for;
 
-/* ---- In and out --------------------------------------------------------- */
+/* ---- Ownership ---------------------------------------------------------- */
 
-/* Nobody else is in the loop, and now this thread is. */
-static void begin(struct loop *loop)
-	THREAD_ATTRIBUTE(assert_capability(thread_role_loop));
-/* The loop's thread comes in, as soon as nobody else is there. */
-static void enter(struct loop *loop)
-	THREAD_ATTRIBUTE(assert_capability(thread_role_loop));
-/*
- * Others may come in. The loop's thread is woken for what has to be done before
- * it would wake by itself.
- */
-static void leave(struct loop *loop) ON_LOOP;
-/* Runs what was posted until now, in this order. */
-static void run_posted(struct loop *loop) ON_LOOP;
-/* The same, and then idle_cb. */
-static void work(struct loop *loop) ON_LOOP;
+#define BECOMES_LOOP THREAD_ATTRIBUTE(assert_capability(thread_role_loop))
 
-static void begin(struct loop *loop)
+/* Assumes the loop's thread role. The caller has set `occupied`. */
+static void assume_role(struct loop *loop) BECOMES_LOOP
 {
-	loop->guest = thread_role();
+	loop->owner_role = thread_role();
 	thread_become_loop();
 	uv_update_time(&loop->uv);
 }
 
-static void enter(struct loop *loop)
+/* Waits until the loop thread can take ownership. */
+static void acquire(struct loop *loop) BECOMES_LOOP
 {
 	mutex_lock(&loop->lock);
 	loop->waiting = true;
@@ -62,13 +52,11 @@ static void enter(struct loop *loop)
 	loop->waiting = false;
 	loop->occupied = true;
 	mutex_unlock(&loop->lock);
-	begin(loop);
+	assume_role(loop);
 }
 
-/* When libuv has to run again; UINT64_MAX: when there is an event. */
-static uint64_t due_ms(const struct loop *loop) ON_LOOP;
-
-static uint64_t due_ms(const struct loop *loop)
+/* Returns when libuv must run next, or UINT64_MAX if only after an event. */
+static uint64_t due_ms(const struct loop *loop) ON_LOOP
 {
 	int timeout_ms = uv_backend_timeout(&loop->uv);
 
@@ -76,13 +64,17 @@ static uint64_t due_ms(const struct loop *loop)
 			      : uv_now(&loop->uv) + (uint64_t)timeout_ms;
 }
 
-static void leave(struct loop *loop)
+/*
+ * Gives up ownership. Wakes the loop thread if tasks remain, or if libuv must
+ * run before that thread would wake up by itself.
+ */
+static void release(struct loop *loop) ON_LOOP
 {
-	uint64_t wanted_ms = due_ms(loop);
+	uint64_t next_ms = due_ms(loop);
 
 	mutex_lock(&loop->lock);
 	if (!loop->waiting &&
-	    (loop->head != NULL || loop->sleeps_until_ms > wanted_ms)) {
+	    (loop->head != NULL || loop->sleeps_until_ms > next_ms)) {
 		CHECK(uv_async_send(&loop->wake) == 0);
 	}
 	loop->occupied = false;
@@ -98,13 +90,14 @@ static void run_tasks(struct loop_task *task)
 	for (; task != NULL; task = next) {
 		next = task->next;
 		cb = task->cb;
-		/* From now on it may be posted again, or be freed. */
+		/* From here on the task may be posted again, or freed. */
 		atomic_store(&task->posted, false);
 		cb(task);
 	}
 }
 
-static void run_posted(struct loop *loop)
+/* Runs the tasks that are queued now, in order. */
+static void run_posted(struct loop *loop) ON_LOOP
 {
 	struct loop_task *task;
 
@@ -116,7 +109,7 @@ static void run_posted(struct loop *loop)
 	run_tasks(task);
 }
 
-static void work(struct loop *loop)
+static void run_round(struct loop *loop) ON_LOOP
 {
 	run_posted(loop);
 	if (!loop->stopping) {
@@ -124,9 +117,9 @@ static void work(struct loop *loop)
 	}
 }
 
-/* ---- Its own thread ----------------------------------------------------- */
+/* ---- The loop thread ---------------------------------------------------- */
 
-static bool is_posted(struct loop *loop)
+static bool has_tasks(struct loop *loop)
 {
 	bool any;
 
@@ -136,22 +129,20 @@ static bool is_posted(struct loop *loop)
 	return any;
 }
 
-/* All that can be done without waiting; false: libuv has nothing left. */
-static bool run(struct loop *loop) ON_LOOP;
-
-static bool run(struct loop *loop)
+/* Runs everything that is ready. Returns false once libuv has no more work. */
+static bool run_ready(struct loop *loop) ON_LOOP
 {
 	int alive;
 
 	do {
 		alive = uv_run(&loop->uv, UV_RUN_NOWAIT);
-		work(loop);
+		run_round(loop);
 		if (loop->stopping &&
 		    !uv_is_closing((uv_handle_t *)&loop->wake)) {
 			uv_close((uv_handle_t *)&loop->wake, NULL);
 		}
 	} while (alive != 0 &&
-		 (uv_backend_timeout(&loop->uv) == 0 || is_posted(loop)));
+		 (uv_backend_timeout(&loop->uv) == 0 || has_tasks(loop)));
 	return alive != 0;
 }
 
@@ -164,12 +155,12 @@ static void *loop_main(void *arg)
 	bool alive;
 
 	do {
-		enter(loop);
-		alive = run(loop);
+		acquire(loop);
+		alive = run_ready(loop);
 		timeout_ms = uv_backend_timeout(&loop->uv);
 		loop->sleeps_until_ms = due_ms(loop);
-		leave(loop);
-		if (alive) { /* libuv will see what there is. */
+		release(loop);
+		if (alive) { /* The next uv_run() handles the events. */
 			(void)poll(&events, 1, timeout_ms);
 		}
 	} while (alive);
@@ -189,7 +180,7 @@ int loop_open(struct loop *loop, void (*idle_cb)(void *ctx), void *ctx)
 	if (rv != 0) {
 		goto err_lock;
 	}
-	/* Without a callback: run() looks for what was posted in any case. */
+	/* No callback is needed: run_ready() always checks the task queue. */
 	rv = uv_async_init(&loop->uv, &loop->wake, NULL);
 	if (rv != 0) {
 		goto err_uv;
@@ -211,7 +202,7 @@ err_lock:
 	return rv;
 }
 
-/* ---- Others ------------------------------------------------------------- */
+/* ---- Other threads ------------------------------------------------------ */
 
 void loop_post(struct loop *loop, struct loop_task *task, loop_task_cb cb)
 {
@@ -229,37 +220,37 @@ void loop_post(struct loop *loop, struct loop_task *task, loop_task_cb cb)
 		loop->tail->next = task;
 	}
 	loop->tail = task;
-	wakes = !loop->occupied && gathers_for != loop;
+	wakes = !loop->occupied && wakeup_deferred_for != loop;
 	mutex_unlock(&loop->lock);
 	if (wakes) {
 		CHECK(uv_async_send(&loop->wake) == 0);
 	}
 }
 
-void loop_gather(struct loop *loop)
+void loop_defer_wakeup(struct loop *loop)
 {
-	gathers_for = loop;
+	wakeup_deferred_for = loop;
 }
 
-void loop_help(struct loop *loop)
+void loop_run_inline(struct loop *loop)
 {
 	const struct thread_role *role = thread_role();
 	unsigned rounds = 0;
-	bool enters;
+	bool acquired;
 
-	gathers_for = NULL;
+	wakeup_deferred_for = NULL;
 	mutex_lock(&loop->lock);
-	enters = loop->head != NULL && !loop->occupied && !loop->waiting;
-	loop->occupied = loop->occupied || enters;
+	acquired = loop->head != NULL && !loop->occupied && !loop->waiting;
+	loop->occupied = loop->occupied || acquired;
 	mutex_unlock(&loop->lock);
-	if (!enters) {
+	if (!acquired) {
 		return;
 	}
-	begin(loop);
+	assume_role(loop);
 	do {
-		work(loop);
-	} while (++rounds < ROUNDS_MAX && is_posted(loop));
-	leave(loop);
+		run_round(loop);
+	} while (++rounds < ROUNDS_MAX && has_tasks(loop));
+	release(loop);
 	thread_set_role(role);
 }
 
@@ -272,12 +263,8 @@ struct loop_waiter {
 	bool done GUARDED_BY(lock);
 };
 
-static void run_and_tell(struct loop_task *task)
+static void run_waiter(struct loop_waiter *waiter)
 {
-	struct loop_waiter *waiter =
-		CONTAINER_OF(task, struct loop_waiter, task);
-
-	assert_on_loop();
 	waiter->fn(waiter->arg);
 	mutex_lock(&waiter->lock);
 	waiter->done = true;
@@ -285,14 +272,20 @@ static void run_and_tell(struct loop_task *task)
 	mutex_unlock(&waiter->lock);
 }
 
+static void run_call(struct loop_task *task)
+{
+	assert_on_loop();
+	run_waiter(CONTAINER_OF(task, struct loop_waiter, task));
+}
+
 void loop_call(struct loop *loop, void (*fn)(void *arg), void *arg)
 {
 	struct loop_waiter waiter = {.fn = fn, .arg = arg};
 
-	CHECK(gathers_for != loop); /* Nobody would wake it. */
+	CHECK(wakeup_deferred_for != loop); /* The loop would never wake up. */
 	mutex_init(&waiter.lock);
 	cond_init(&waiter.cond);
-	loop_post(loop, &waiter.task, run_and_tell);
+	loop_post(loop, &waiter.task, run_call);
 	mutex_lock(&waiter.lock);
 	while (!waiter.done) {
 		cond_wait(&waiter.cond, &waiter.lock);
@@ -304,13 +297,7 @@ void loop_call(struct loop *loop, void (*fn)(void *arg), void *arg)
 
 static void *run_offloaded(void *arg)
 {
-	struct loop_waiter *waiter = arg;
-
-	waiter->fn(waiter->arg);
-	mutex_lock(&waiter->lock);
-	waiter->done = true;
-	cond_signal(&waiter->cond);
-	mutex_unlock(&waiter->lock);
+	run_waiter(arg);
 	return NULL;
 }
 
@@ -329,7 +316,7 @@ static bool wait_one_tick(struct loop_waiter *waiter)
 	return done;
 }
 
-/* Not in libuv's pool, whose threads may all be waiting for the same disk. */
+/* Uses its own thread: libuv's pool may be blocked on the same disk. */
 void loop_offload(struct loop *loop, void (*work_cb)(void *arg),
 		  void (*waiting_cb)(void *arg), void *arg)
 {

@@ -1,11 +1,12 @@
 /*
- * The loop: raft, sockets and timers of a node, which one thread at a time may
- * touch. Whoever may is "in the loop".
+ * A node's event loop: a libuv loop and a task queue, which together run Raft,
+ * the sockets and the timers. One thread at a time owns the loop and may touch
+ * that state. Its code runs "on the loop" (ON_LOOP).
  *
- * A thread of its own waits there for sockets and timers. Everybody else
- * reaches it by loop_post(), or lends a hand with loop_gather() and
- * loop_help(): who has news handles them, instead of waking another thread and
- * waiting until that one has got a processor.
+ * A dedicated loop thread waits for sockets and timers. Other threads submit
+ * tasks with loop_post(). A thread can also take ownership briefly and run its
+ * tasks itself, with loop_defer_wakeup() and loop_run_inline(). That saves the
+ * latency of waking the loop thread.
  */
 #pragma once
 
@@ -21,53 +22,58 @@
 struct loop {
 	/* Constant. */
 	void *ctx;
-	/* Runs in the loop after everything that happened at once. */
 	void (*idle_cb)(void *ctx);
 	pthread_t thread;
 
-	/* Owned by whoever is in the loop. */
+	/* Accessed only by the thread that owns the loop. */
 	uv_loop_t uv;
 	uv_async_t wake;
-	const struct thread_role *guest; /* What its thread is elsewhere. */
-	uint64_t sleeps_until_ms; /* The loop's thread, when it is outside. */
+	/* The owner's role outside the loop. */
+	const struct thread_role *owner_role;
+	uint64_t sleeps_until_ms; /* When the loop thread wakes up by itself. */
 	bool stopping;
 
 	/* Shared. */
 	struct mutex lock;
-	struct cond free_cond;
-	bool occupied GUARDED_BY(lock);
-	bool waiting GUARDED_BY(lock); /* Its thread, to come in. */
+	struct cond free_cond; /* Signalled when `occupied` is cleared. */
+	bool occupied GUARDED_BY(lock); /* A thread owns the loop. */
+	bool waiting GUARDED_BY(lock);  /* The loop thread wants to own it. */
 	struct loop_task *head GUARDED_BY(lock);
 	struct loop_task *tail GUARDED_BY(lock);
 };
 
 /*
- * Starts the thread. idle_cb runs after everything that happened at once was
- * handled; there the loop sends what the handlers queued.
- * Errors: those of uv_loop_init() and -EAGAIN. Owns: loop_close() it.
+ * Starts the loop thread. idle_cb runs on the loop after each round of events
+ * and tasks, so that the node can send in one batch what the handlers queued.
+ * Errors: those of uv_loop_init(), and -EAGAIN.
+ * Owns: the caller must call loop_close().
  */
 int loop_open(struct loop *loop, void (*idle_cb)(void *ctx), void *ctx);
 
 /*
- * Runs cb(task) in the loop, but never within this call. The task is the loop's
- * until then. Tasks run in the order in which they were posted. One that is
- * posted again before it runs, runs once, and sees what was done before each
- * post. Thread: any.
+ * Queues cb(task) to run on the loop, never from within this call. The task
+ * must stay valid until then. Tasks run in the order of posting. A task that is
+ * posted again before it starts runs only once, and sees the writes that
+ * preceded each post.
  */
 void loop_post(struct loop *loop, struct loop_task *task,
 	       loop_task_cb cb) ANY_THREAD;
 
 /*
- * Between these two the loop is not woken by what this thread posts. The second
- * one runs it, with whatever else was posted, unless somebody is in the loop
- * and will. So nothing of it may be waited for in between, and no lock that a
- * task takes may be held at the end. Thread: of thread_start(), since the loop
- * writes to sockets and SIGPIPE must be blocked; not in the loop.
+ * After loop_defer_wakeup(), this thread's posts do not wake the loop thread.
+ * loop_run_inline() ends that and runs all queued tasks on the calling thread,
+ * unless another thread owns the loop and will run them.
+ *
+ * The caller must not wait for a task between the two calls, and must not hold
+ * a lock that a task takes when it calls loop_run_inline().
+ *
+ * Thread: one created by thread_start(), because the loop writes to sockets and
+ * SIGPIPE must be blocked.
  */
-void loop_gather(struct loop *loop) OFF_LOOP;
-void loop_help(struct loop *loop) OFF_LOOP;
+void loop_defer_wakeup(struct loop *loop) OFF_LOOP;
+void loop_run_inline(struct loop *loop) OFF_LOOP;
 
-/* Runs fn(arg) in the loop, behind what was posted, and waits for its end. */
+/* Runs fn(arg) on the loop after the queued tasks, and waits for it. */
 void loop_call(struct loop *loop, void (*fn)(void *arg), void *arg) OFF_LOOP;
 
 /*
@@ -83,7 +89,8 @@ void loop_run_only(struct loop *loop, const loop_task_cb *cbs,
 		   size_t n) ON_LOOP;
 
 /*
- * Runs what was posted, then ends the thread. The handles that others opened
- * on loop->uv must be closing by then. Nobody may post or help any more.
+ * Runs the queued tasks, then ends the loop thread. All handles that other
+ * modules opened on loop->uv must be closing by then. No thread may post or run
+ * tasks afterwards.
  */
 void loop_close(struct loop *loop) OFF_LOOP;

@@ -1,6 +1,6 @@
 /*
- * What is posted to a node's loop (loop.h). A task is embedded in the request
- * it belongs to, so posting allocates nothing and cannot fail.
+ * A task that can be posted to a node's event loop (loop.h). It is embedded in
+ * the request it belongs to, so posting allocates nothing and cannot fail.
  */
 #pragma once
 
@@ -9,9 +9,9 @@
 struct loop_task;
 typedef void (*loop_task_cb)(struct loop_task *task);
 
-/* All zero before it is posted the first time. */
+/* Must be zeroed before it is first posted. */
 struct loop_task {
 	struct loop_task *next;
 	loop_task_cb cb;
-	atomic_bool posted; /* And has not begun to run. */
+	atomic_bool posted; /* Queued, and not yet started. */
 };

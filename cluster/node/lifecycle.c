@@ -49,7 +49,7 @@ static int open_log(struct node *node, struct err *err)
 		.logger = &node->logger,
 		.ctx = node,
 		.durable_cb = driver_log_durable,
-		.told_cb = driver_log_told,
+		.after_durable_cb = driver_log_told,
 		.full_cb = driver_log_full,
 		.fault_cb = driver_log_fault,
 	};
@@ -78,7 +78,7 @@ static void init_space(void *arg)
 		.path = node->datadir.path,
 		.reserve_bytes = node->config.disk_reserve_bytes,
 		.ballast = &node->ballast,
-		.looked_cb = driver_space_looked,
+		.checked_cb = driver_space_looked,
 		.ctx = node,
 	};
 
@@ -699,7 +699,7 @@ void node_leave(struct node *node)
 		began_ms + 2 * (uint64_t)node->config.election_timeout_ms;
 	int rv = 0;
 
-	datadir_stopping(&node->datadir);
+	datadir_mark_stopping(&node->datadir);
 	if (node->store != NULL) {
 		store_stop_waiting(node->store);
 	}

@@ -79,12 +79,12 @@ void node_propose(struct node *node, struct proposal *p)
 
 void node_gather(struct node *node)
 {
-	loop_gather(&node->loop);
+	loop_defer_wakeup(&node->loop);
 }
 
 void node_help(struct node *node)
 {
-	loop_help(&node->loop);
+	loop_run_inline(&node->loop);
 }
 
 static void add_gate(struct loop_task *task)

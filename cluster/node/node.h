@@ -140,7 +140,8 @@ void node_propose(struct node *node, struct proposal *p) ANY_THREAD;
  * Saves waking another thread: what this one proposes or asks between these two
  * is sent off by the second, if nobody else is about to. Callbacks may come
  * from inside that one: of anything, so it is to be called without a lock that
- * they take. Nothing may be waited for in between. Thread: see loop_help().
+ * they take. Nothing may be waited for in between. Thread: see
+ * loop_run_inline().
  */
 void node_gather(struct node *node) OFF_LOOP;
 void node_help(struct node *node) OFF_LOOP;

@@ -58,12 +58,12 @@ struct repair {
 	bool active; /* There is no core, until it has come. */
 	bool begun;  /* The start's checks are over: peers may connect. */
 	char damaged_db[DATADIR_PATH_MAX];
-	struct notes_members known; /* As of before the start. */
-	uint64_t led_ms;            /* When last somebody led. */
-	uint64_t heard_ms;          /* When last a piece of it came. */
+	struct repair_hints_members known; /* As of before the start. */
+	uint64_t led_ms;                   /* When last somebody led. */
+	uint64_t heard_ms;                 /* When last a piece of it came. */
 	bool saving;
 	uv_work_t work;
-	struct notes_members saved; /* Of the pool while `saving`. */
+	struct repair_hints_members saved; /* Of the pool while `saving`. */
 	int rv;
 	int save_error; /* What saving said last. */
 };

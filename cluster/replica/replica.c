@@ -216,7 +216,7 @@ static bool writer_may_apply(const struct node *node)
 {
 	bool is_alone = node->fresh_at != 0;
 
-	return node->loop.guest == &thread_role_log_writer && is_alone &&
+	return node->loop.owner_role == &thread_role_log_writer && is_alone &&
 	       !node->propose.disk_full && !node->claimed;
 }
 
@@ -232,7 +232,7 @@ static void io_commit(void *ctx, struct entry *entry)
 	}
 	applier_push(node->applier, entry);
 	compaction_note(&node->compaction, sizeof(*entry) + entry->len);
-	space_note(&node->space, entry->len);
+	space_add_written(&node->space, entry->len);
 }
 
 static void raft_timer_cb(uv_timer_t *timer)
@@ -348,7 +348,7 @@ static void durable_task(struct loop_task *task)
 	}
 	if (node->log_full != news.full) {
 		node->log_full = news.full;
-		space_watch(&node->space, news.full);
+		space_set_log_full(&node->space, news.full);
 		node->role_changed = true;
 	}
 }
@@ -370,9 +370,9 @@ void driver_log_told(void *ctx)
 {
 	struct node *node = ctx;
 
-	loop_gather(&node->loop);
+	loop_defer_wakeup(&node->loop);
 	loop_post(&node->loop, &node->durable_task, durable_task);
-	loop_help(&node->loop);
+	loop_run_inline(&node->loop);
 	if (node->claimed) {
 		node->claimed = false;
 		applier_help(node->applier);

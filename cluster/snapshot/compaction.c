@@ -88,7 +88,7 @@ static void forget(struct compaction *compaction)
 	}
 	compaction->previous_index = index;
 	if (up_to != 0) {
-		log_forget(compaction->config.log, up_to);
+		log_compact(compaction->config.log, up_to);
 	}
 	logger_event(compaction->config.logger, LOGGER_DEBUG, "log-compacted",
 		     "flushed=%llu forgotten=%llu", (unsigned long long)index,

@@ -52,11 +52,12 @@ void fit_at_start(struct node *node)
 	struct err err = {.text = ""};
 	uint64_t base = node->datadir.base_index;
 
-	if (base == 0 || node->datadir.log_fits) {
+	if (base == 0 || node->datadir.log_aligned) {
 		return;
 	}
 	if (log_first(node->log) > base || agrees(node)) {
-		(void)datadir_log_fits(&node->datadir, &err); /* Or later. */
+		(void)datadir_set_log_aligned(&node->datadir,
+					      &err); /* Or later. */
 	} else {
 		loop_call(&node->loop, reset_log, node);
 	}
@@ -73,7 +74,7 @@ void fit_installed(struct node *node, bool repaired)
 		return; /* It goes on right behind it. */
 	}
 	if (agrees(node)) {
-		log_forget(node->log, base);
+		log_compact(node->log, base);
 	} else {
 		log_reset(node->log, base);
 	}
@@ -91,7 +92,7 @@ static void save_work(uv_work_t *work)
 	struct err err;
 
 	/* If not, after the next entry. */
-	(void)datadir_log_fits(&saving->datadir, &err);
+	(void)datadir_set_log_aligned(&saving->datadir, &err);
 }
 
 static void save_done_cb(uv_work_t *work, int status)
@@ -102,10 +103,10 @@ static void save_done_cb(uv_work_t *work, int status)
 	assert_on_loop();
 	(void)status;
 	node->fit_saving = false;
-	if (saving->datadir.log_fits) {
+	if (saving->datadir.log_aligned) {
 		node->fit_job = 0;
 		mutex_lock(&node->lock);
-		node->datadir.log_fits = true;
+		node->datadir.log_aligned = true;
 		mutex_unlock(&node->lock);
 	}
 	free(saving);

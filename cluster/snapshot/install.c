@@ -223,7 +223,7 @@ static void swap_done_cb(uv_work_t *work, int status)
 		       sizeof(node->datadir.db));
 		node->datadir.base_index = install->index;
 		node->datadir.base_term = install->term;
-		node->datadir.log_fits = false;
+		node->datadir.log_aligned = false;
 		mutex_unlock(&node->lock);
 	}
 	if (install->rv == 0) {

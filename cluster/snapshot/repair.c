@@ -88,12 +88,13 @@ void repair_mark(struct node *node, const struct err *err)
 	mutex_lock(&node->lock);
 	memcpy(db, node->datadir.db, sizeof(db));
 	mutex_unlock(&node->lock);
-	notes_mark_damaged(&node->datadir, db, err->text);
+	repair_hints_mark_corrupt(&node->datadir, db, err->text);
 }
 
 /* ---- Opening ---------------------------------------------------------- */
 
-static bool list_members(const struct entry *change, struct notes_members *out)
+static bool list_members(const struct entry *change,
+			 struct repair_hints_members *out)
 {
 	struct raft_configuration members;
 	unsigned i;
@@ -103,8 +104,8 @@ static bool list_members(const struct entry *change, struct notes_members *out)
 		return false;
 	}
 	out->n = 0;
-	for (i = 0; i < members.n && out->n < NOTES_MEMBERS_MAX; i++) {
-		struct notes_member *member = &out->members[out->n++];
+	for (i = 0; i < members.n && out->n < REPAIR_HINTS_MEMBERS_MAX; i++) {
+		struct repair_hints_member *member = &out->members[out->n++];
 
 		member->id = members.servers[i].id;
 		(void)snprintf(member->address, sizeof(member->address), "%s",
@@ -115,9 +116,10 @@ static bool list_members(const struct entry *change, struct notes_members *out)
 }
 
 /* The newest list that the log has, if it has one. */
-static bool find_in_log(struct node *node, struct notes_members *out) OFF_LOOP;
+static bool find_in_log(struct node *node,
+			struct repair_hints_members *out) OFF_LOOP;
 
-static bool find_in_log(struct node *node, struct notes_members *out)
+static bool find_in_log(struct node *node, struct repair_hints_members *out)
 {
 	uint64_t first = log_first(node->log);
 	struct entry *entry;
@@ -147,14 +149,14 @@ static bool has_others(struct node *node) OFF_LOOP;
 
 static bool has_others(struct node *node)
 {
-	struct notes_members *known = &node->repair.known;
+	struct repair_hints_members *known = &node->repair.known;
 	unsigned i;
 
 	if (node->datadir.cluster_id == 0) {
 		return false;
 	}
 	if (!find_in_log(node, known) &&
-	    notes_load_members(&node->datadir, known) != 0) {
+	    repair_hints_load_members(&node->datadir, known) != 0) {
 		return node->config.join != NULL;
 	}
 	for (i = 0; i < known->n; i++) {
@@ -218,8 +220,8 @@ static int open_own(struct node *node, bool *is_for_others, struct err *err)
 {
 	int rv;
 
-	*is_for_others =
-		notes_is_damaged(&node->datadir, err) && has_others(node);
+	*is_for_others = repair_hints_is_corrupt(&node->datadir, err) &&
+			 has_others(node);
 	if (*is_for_others) {
 		return -EBADMSG;
 	}
@@ -289,8 +291,8 @@ int repair_open_store(struct node *node, struct err *err)
 void repair_begin(void *arg)
 {
 	struct node *node = arg;
-	const struct notes_members *known = &node->repair.known;
-	struct peer_address members[NOTES_MEMBERS_MAX];
+	const struct repair_hints_members *known = &node->repair.known;
+	struct peer_address members[REPAIR_HINTS_MEMBERS_MAX];
 	unsigned i;
 
 	assert_on_loop();
@@ -423,7 +425,7 @@ static void save_work(uv_work_t *work)
 	struct node *node = CONTAINER_OF(work, struct node, repair.work);
 
 	node->repair.rv =
-		notes_save_members(&node->datadir, &node->repair.saved);
+		repair_hints_save_members(&node->datadir, &node->repair.saved);
 }
 
 static void save_done_cb(uv_work_t *work, int status)
@@ -448,10 +450,11 @@ static void save_done_cb(uv_work_t *work, int status)
 void repair_note_members(struct node *node, const struct consensus_view *view)
 {
 	struct repair *repair = &node->repair;
-	struct notes_members now = {0};
+	struct repair_hints_members now = {0};
 	unsigned i;
 
-	_Static_assert((int)CONSENSUS_MEMBERS_MAX <= (int)NOTES_MEMBERS_MAX,
+	_Static_assert((int)CONSENSUS_MEMBERS_MAX <=
+			       (int)REPAIR_HINTS_MEMBERS_MAX,
 		       "all members fit");
 	if (repair->saving || view->changing || view->n_members == 0 ||
 	    node->removed || node->closing) {

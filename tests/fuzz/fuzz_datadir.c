@@ -1,12 +1,14 @@
 /*
- * cluster/datadir: the small files of a data directory. An identity that is
- * taken is one that this program writes, to the byte; what is open to look at
- * is what is open to use.
+ * Fuzzes the metadata files of a data directory. An accepted identity must be
+ * exactly what the program would write, and a read-only open must agree with a
+ * normal one.
  *
- *   0  1  bit 0: the checksums are put right
- *   1  2  length of identity; then its bytes
- *      2  length of current; then its bytes
- *         address
+ * Input, by size in bytes:
+ *
+ *    1     flags; bit 0 appends correct checksums
+ *    2+n   length and contents of `identity`
+ *    2+n   length and contents of `current`
+ *    rest  contents of `address`
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -26,7 +28,7 @@ enum { FILE_MAX = 1024, REPAIR = 1 << 0 };
 
 #define SUM "checksum = "
 
-/* Writes one of the files, unless it is empty; returns its bytes. */
+/* Writes a file, unless it would be empty. Returns its length and contents. */
 static size_t write_file(const char *name, const uint8_t *bytes, size_t len,
 			 bool repair, char out[FILE_MAX])
 {
@@ -70,18 +72,18 @@ static void check_rv(int rv, const struct err *err)
 	CHECK(rv == 0 || err->text[0] != '\0');
 }
 
-/* Both ways to open it. */
+/* Opens the directory read-only and then normally, and compares the results. */
 static void open_both(const char *identity, size_t len)
 {
-	struct datadir looked = {.lock_fd = -1};
+	struct datadir read_only = {.lock_fd = -1};
 	struct datadir used = {.lock_fd = -1};
 	char db[DATADIR_PATH_MAX];
 	struct err err = {0};
-	int look_rv = datadir_look(&looked, fuzz_dir(), &err);
+	int read_only_rv = datadir_open_read_only(&read_only, fuzz_dir(), &err);
 	int rv;
 
-	check_rv(look_rv, &err);
-	datadir_close(&looked);
+	check_rv(read_only_rv, &err);
+	datadir_close(&read_only);
 	err = (struct err){0};
 	rv = datadir_open(&used, fuzz_dir(), &err);
 	check_rv(rv, &err);
@@ -92,10 +94,10 @@ static void open_both(const char *identity, size_t len)
 		check_identity(&used, identity, len);
 		fuzz_accept();
 	}
-	if (look_rv == 0) {
-		CHECK(looked.node_id == used.node_id);
-		CHECK(looked.base_index == used.base_index);
-		CHECK(strcmp(looked.db, used.db) == 0);
+	if (read_only_rv == 0) {
+		CHECK(read_only.node_id == used.node_id);
+		CHECK(read_only.base_index == used.base_index);
+		CHECK(strcmp(read_only.db, used.db) == 0);
 	}
 	datadir_next_db(&used, db);
 	CHECK(strncmp(db, used.path, strlen(used.path)) == 0);
@@ -126,7 +128,7 @@ void fuzz_one(const uint8_t *data, size_t size)
 	open_both(identity, identity_len);
 }
 
-/* What a file says, without its checksum. */
+/* Reads a file, and returns its length without the checksum line. */
 static size_t body_of(const char *name, char out[FILE_MAX])
 {
 	char path[FUZZ_PATH_MAX];
@@ -167,7 +169,7 @@ void fuzz_make_seeds(void)
 	struct err err;
 	char out[FILE_MAX];
 
-	/* The random number of a new one would make a new file each time. */
+	/* A fixed node ID keeps the seeds reproducible. */
 	fuzz_empty_dir(fuzz_dir());
 	(void)write_file("identity", (const uint8_t *)fresh, sizeof(fresh) - 1,
 			 true, out);

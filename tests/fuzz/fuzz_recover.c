@@ -1,11 +1,13 @@
 /*
- * cluster/recover: the segments of a log. What is opened holds no more than
- * the records in its files, and is the same when it is opened again.
+ * Fuzzes log recovery. A recovered log must have no more entries than its files
+ * have records, and must be the same when it is opened again.
  *
- *   0  1  how many segments
- *   1     for each: how many records, then the records: kind and how its bytes
- *         are to be read, index, term, length, group
- *         places and changes of bytes, in all segments
+ * Input:
+ *
+ *    1 byte       number of segments
+ *    per segment  number of records, then for each record its kind and flags,
+ *                 index, term, length and data
+ *    rest         offsets and XOR masks of bytes to corrupt
  */
 #include <errno.h>
 #include <stdbool.h>
@@ -27,10 +29,10 @@ enum {
 	CHANGES_MAX = 8,
 	EPOCH = 0x1000,
 
-	HOLE = 1 << 7,   /* Zeros in the place of a record. */
-	LARGE = 1 << 6,  /* The index has eight bytes. */
-	DEPTH = 1 << 5,  /* The group began here, and not before. */
-	EPOCHS = 1 << 4, /* A CLOSE names the wrong epoch. */
+	HOLE = 1 << 7,        /* Leave zeros instead of the record. */
+	LARGE = 1 << 6,       /* The index has eight bytes. */
+	NEW_GROUP = 1 << 5,   /* The record starts a new group. */
+	WRONG_EPOCH = 1 << 4, /* A CLOSE names the wrong epoch. */
 	KIND = 7,
 };
 
@@ -41,31 +43,31 @@ static const enum segment_kind kinds[KIND + 1] = {
 static void make_record(struct fuzz_input *in, uint8_t *buf, uint32_t *at,
 			uint32_t *group, unsigned number)
 {
-	uint8_t what = fuzz_u8(in);
-	struct segment_record record = {.kind = kinds[what & KIND]};
+	uint8_t flags = fuzz_u8(in);
+	struct segment_record record = {.kind = kinds[flags & KIND]};
 	size_t len;
 
-	record.index = (what & LARGE) != 0 ? fuzz_u64(in) : fuzz_u8(in);
+	record.index = (flags & LARGE) != 0 ? fuzz_u64(in) : fuzz_u8(in);
 	record.term = fuzz_u8(in);
 	if (record.kind == SEGMENT_CLOSE) {
 		record.term = EPOCH + number +
-			      ((what & EPOCHS) != 0 ? record.term : 1);
+			      ((flags & WRONG_EPOCH) != 0 ? record.term : 1);
 	}
 	if (record.kind < SEGMENT_MARK) {
 		record.data = fuzz_bytes(in, fuzz_u8(in), &len);
 		record.len = (uint32_t)len;
 	}
-	if ((what & DEPTH) != 0) {
+	if ((flags & NEW_GROUP) != 0) {
 		*group = *at;
 	}
 	record.group = *group;
-	if ((what & HOLE) == 0) {
+	if ((flags & HOLE) == 0) {
 		segment_encode_record(&record, EPOCH + number, *at, buf + *at);
 	}
 	*at += (uint32_t)segment_record_size(record.len);
 }
 
-/* Returns how many records there are. */
+/* Builds a segment and returns its number of records. */
 static unsigned make_segment(struct fuzz_input *in, uint8_t *buf,
 			     unsigned number)
 {
@@ -95,18 +97,18 @@ static void change_bytes(struct fuzz_input *in, uint8_t *files, size_t size)
 	}
 }
 
-/* The linker puts them in the place of the real ones (--wrap): no appends. */
+/* Linker --wrap stubs. The fuzzer never appends, so it needs no threads. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
-int __wrap_log_start_threads(struct log *log);
-void __wrap_log_stop_threads(struct log *log);
+int __wrap_log_writer_start(struct log *log);
+void __wrap_log_writer_stop(struct log *log);
 
-int __wrap_log_start_threads(struct log *log)
+int __wrap_log_writer_start(struct log *log)
 {
 	(void)log;
 	return 0;
 }
 
-void __wrap_log_stop_threads(struct log *log)
+void __wrap_log_writer_stop(struct log *log)
 {
 	(void)log;
 }
@@ -149,7 +151,7 @@ static int open_log(struct log **out, struct err *err)
 	return log_open(out, &config, err);
 }
 
-/* All that it holds can be read. */
+/* Checks that every entry can be read, and collects the terms. */
 static void read_all(struct log *log, uint64_t terms[])
 {
 	uint64_t first = log_first(log);
@@ -227,8 +229,8 @@ void fuzz_one(const uint8_t *data, size_t size)
 void fuzz_make_seeds(void)
 {
 	/* Kind, index, term, length, bytes. */
-	static const uint8_t one[] = {0, 5, 0,   1,   1, 3, 'a', 'b',   'c',
-				      1, 2, 1,   0,   3, 0, 0,   DEPTH, 3,
+	static const uint8_t one[] = {0, 5, 0,   1,   1, 3, 'a', 'b',       'c',
+				      1, 2, 1,   0,   3, 0, 0,   NEW_GROUP, 3,
 				      1, 2, 'x', 'y', 0, 3, 2,   0};
 	static const uint8_t two[] = {1, 2, 0, 1, 1, 1,   'a', 4, 0, 0,
 				      2, 0, 2, 1, 1, 'b', 3,   0, 0};

@@ -1,9 +1,11 @@
 /*
- * cluster/segment: the bytes of one segment of the log. What is decoded lies in
- * the buffer, and encodes to bytes that decode to the same.
+ * Fuzzes the decoding of log segments. A decoded record must lie within the
+ * buffer, and must survive a round trip through the encoder.
  *
- *   0  1  bit 0: checksums and tags are put right; bit 1: a header
- *   1     of a header, a byte of it that changes and how; else records
+ * Input:
+ *
+ *    1 byte  flags; bit 0 fixes checksums and epoch tags, bit 1 selects a
+ * header rest    for a header, an offset and an XOR mask; otherwise records
  */
 #include <errno.h>
 #include <stdbool.h>
@@ -56,7 +58,7 @@ static void check_header(struct fuzz_input *in)
 	free(buf);
 }
 
-/* The record at `offset` becomes one of this place, if all of it is there. */
+/* Fixes the epoch tag and checksum of the record at `offset`, if complete. */
 static void repair_record(uint8_t *buf, size_t size, size_t offset)
 {
 	struct bytes_reader r;
@@ -96,7 +98,7 @@ static void check_record(const struct segment_record *record,
 	      second.term == record->term && second.len == record->len &&
 	      second.group == record->group);
 	CHECK(memcmp(second.data, record->data, record->len) == 0);
-	/* Of another place it is none. */
+	/* The record is invalid at any other offset. */
 	CHECK(segment_decode_record(again, len, EPOCH, (uint32_t)offset + 8,
 				    &second) == -EBADMSG);
 	free(again);
@@ -116,7 +118,7 @@ void fuzz_one(const uint8_t *data, size_t size)
 		check_header(&in);
 		return;
 	}
-	/* Without a header: the place of the first record is 0. */
+	/* There is no header, so the first record is at offset 0. */
 	buf = fuzz_copy(in.at, in.left);
 	for (;;) {
 		if ((flags & REPAIR) != 0) {
@@ -162,10 +164,10 @@ void fuzz_make_seeds(void)
 		used += segment_record_size(record.len);
 	}
 	fuzz_seed("records", buf, used);
-	/* A gap, and a record behind it. */
+	/* A gap, followed by a record. */
 	memset(buf + 1, 0, segment_record_size(9));
 	buf[0] = 0;
 	fuzz_seed("gap", buf, used);
-	/* The first index. */
+	/* Changes the header's first index. */
 	fuzz_seed("header", (const uint8_t[]){HEADER, 33, 7}, 3);
 }

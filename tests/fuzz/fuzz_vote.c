@@ -1,10 +1,12 @@
 /*
- * cluster/vote: the file with term and vote. What is opened is what one of its
- * slots says; what is saved afterwards is there when it is opened again.
+ * Fuzzes the vote file. An accepted file must yield the term and vote of one of
+ * its slots, and a later save must survive reopening.
  *
- *   0  1  bits 0 and 1: the checksum of a slot is put right; bit 2: the file
- *         ends early
- *   1     the first bytes of both slots
+ * Input:
+ *
+ *    1 byte  flags; bits 0 and 1 fix the checksum of a slot, bit 2 truncates
+ *            the file
+ *    rest    the first bytes of both slots
  */
 #include <errno.h>
 #include <stdbool.h>
@@ -110,7 +112,7 @@ void fuzz_make_seeds(void)
 	memcpy(input + 1, file, SLOT_USED);
 	memcpy(input + 1 + SLOT_USED, file + SLOT_BYTES, SLOT_USED);
 	fuzz_seed("saved", input, sizeof(input));
-	/* As after a crash between the two. */
+	/* As after a crash between the writes of the two slots. */
 	memset(input + 1 + SLOT_USED, 0, SLOT_USED);
 	input[0] = 1;
 	fuzz_seed("torn", input, sizeof(input));

@@ -49,7 +49,7 @@ fuzz_wrapped = {
     'uv_getaddrinfo',
   ],
   # Threads would only wait.
-  'recover': ['log_start_threads', 'log_stop_threads'],
+  'recover': ['log_writer_start', 'log_writer_stop'],
 }
 
 fuzz_lib = static_library(

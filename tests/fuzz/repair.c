@@ -1,4 +1,6 @@
-/* See repair.h. Thread: any. */
+/*
+ * Recomputes the checksums of fuzz input; see repair.h. Thread: any.
+ */
 #include <xxhash.h>
 
 #include "cluster/net/wire.h"

@@ -219,7 +219,7 @@ static void write_all(struct log *log)
 	}
 	if (job != 0) {
 		log->config.durable_cb(log->config.ctx, job, index);
-		log->config.told_cb(log->config.ctx);
+		log->config.after_durable_cb(log->config.ctx);
 	}
 }
 
@@ -394,7 +394,7 @@ size_t log_queued_bytes(const struct log *log)
 	return log->queued_bytes;
 }
 
-void log_forget(struct log *log, uint64_t index)
+void log_compact(struct log *log, uint64_t index)
 {
 	list_forget(&log->list, index);
 	enqueue(log, change_new(CHANGE_FORGET, index, NULL, 0));

@@ -70,12 +70,12 @@ void loop_post(struct loop *loop, struct loop_task *task, loop_task_cb cb)
 }
 
 /* Who posts something wakes the loop all the same. */
-void loop_gather(struct loop *loop)
+void loop_defer_wakeup(struct loop *loop)
 {
 	(void)loop;
 }
 
-void loop_help(struct loop *loop)
+void loop_run_inline(struct loop *loop)
 {
 	(void)loop;
 }

@@ -19,7 +19,7 @@ check "version" in_shell sh '"$1" --version | grep -q "^huffctl [0-9]"' \
 check "without a command" exits_with 2 "no command" ctl
 check "an unknown command" exits_with 2 '"tea"' ctl tea --data-dir "$DATA"
 check "an unknown option" exits_with 2 "--milk" ctl check --milk
-check "two commands" exits_with 2 "too many words" ctl check dump
+check "two commands" exits_with 2 "too many arguments" ctl check dump
 check "without a directory" exits_with 2 "--data-dir is missing" ctl check
 check "a directory that is missing" exits_with 2 "No such file" \
 	ctl check --data-dir "$DATA"
@@ -116,15 +116,15 @@ spoil_log_and_vote() {
 }
 check "log and vote are damaged as well" spoil_log_and_vote
 check "verify names the log, and where" exits_with 4 \
-	"$log_file: damaged at offset 4096" ctl verify --data-dir "$DATA"
-check "and the vote" grep -q "$DATA/vote: damaged" "$WORK/said"
+	"$log_file: corrupt at offset 4096" ctl verify --data-dir "$DATA"
+check "and the vote" grep -q "$DATA/vote: corrupt" "$WORK/said"
 check "and the table" grep -q "$table" "$WORK/said"
 mv "$DATA/current" "$WORK/current"
 check "no current database" exits_with 4 "$DATA/current: missing" \
 	ctl check --data-dir "$DATA"
 mv "$WORK/current" "$DATA/current"
 sed -i 's/format = 1/format = 2/' "$DATA/identity"
-check "an identity that was changed" exits_with 4 "$DATA/identity: damaged" \
+check "an identity that was changed" exits_with 4 "$DATA/identity: corrupt" \
 	ctl check --data-dir "$DATA"
 
 finish

@@ -123,7 +123,7 @@ unit_tests += {
   'cluster/disk/repair_hints': {'deps': [cluster_dep]},
   'cluster/disk/space': {
     'deps': [cluster_dep],
-    'wrap': ['ballast_give', 'ballast_take'],
+    'wrap': ['ballast_release', 'ballast_reserve'],
   },
   'cluster/disk/vote': {
     'deps': [cluster_dep],
@@ -192,7 +192,7 @@ unit_tests += {
     'deps': [cluster_dep],
     'wrap': [
       'consensus_compact',
-      'log_forget',
+      'log_compact',
       'store_applied_index',
       'store_disk_bytes',
       'store_flush',
@@ -223,7 +223,7 @@ unit_tests += {
       'driver_database_fault',
       'datadir_switch',
       'log_entry_info',
-      'log_forget',
+      'log_compact',
       'log_queued_bytes',
       'log_reset',
       'open_applier',
@@ -244,7 +244,7 @@ unit_tests += {
   },
   'cluster/snapshot/repair': {
     'deps': [huffleraft_dep],
-    'wrap': ['notes_save_members'],
+    'wrap': ['repair_hints_save_members'],
   },
   'cluster/snapshot/send': {
     'deps': [fixture_deps['transfer']],

@@ -1,6 +1,6 @@
 /*
- * cluster/ballast: what a start finds and makes of it, and that it takes and
- * gives room. How much of the disk is free is for the test to say.
+ * Tests the ballast file: reserving and releasing space, and the state found at
+ * start-up. The free space of the disk is faked.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -24,7 +24,7 @@
 
 enum {
 	BYTES = 256 * 1024,
-	ROOM = 64 * 1024 * 1024,
+	FREE_BYTES = 64 * 1024 * 1024,
 };
 
 struct fixture {
@@ -32,14 +32,14 @@ struct fixture {
 	struct ballast ballast;
 	struct err err;
 	uint64_t free_bytes;
-	uint64_t given_bytes; /* Are free as well once it is empty. */
+	uint64_t released_bytes; /* Added to the free space once released. */
 	int fallocate_errno;
 	bool reserves_nothing;
 };
 
-static struct fixture *now;
+static struct fixture *fixture;
 
-/* The linker puts them in the place of the real ones (--wrap). */
+/* Linker --wrap replacements. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 int __wrap_disk_free_bytes(const char *path, uint64_t *out);
 int __wrap_fallocate64(int fd, int mode, off_t offset, off_t len);
@@ -49,21 +49,21 @@ int __wrap_disk_free_bytes(const char *path, uint64_t *out)
 {
 	struct stat st;
 
-	assert_string_equal(path, now->datadir.path);
-	*out = now->free_bytes;
-	if (stat(now->ballast.path, &st) == 0 && st.st_size == 0) {
-		*out += now->given_bytes;
+	assert_string_equal(path, fixture->datadir.path);
+	*out = fixture->free_bytes;
+	if (stat(fixture->ballast.path, &st) == 0 && st.st_size == 0) {
+		*out += fixture->released_bytes;
 	}
 	return 0;
 }
 
 int __wrap_fallocate64(int fd, int mode, off_t offset, off_t len)
 {
-	if (now->reserves_nothing) {
+	if (fixture->reserves_nothing) {
 		return ftruncate(fd, len);
 	}
-	if (now->fallocate_errno != 0) {
-		errno = now->fallocate_errno;
+	if (fixture->fallocate_errno != 0) {
+		errno = fixture->fallocate_errno;
 		return -1;
 	}
 	return __real_fallocate64(fd, mode, offset, len);
@@ -74,9 +74,9 @@ static int set_up(void **state)
 {
 	struct fixture *f = check_calloc(1, sizeof(*f));
 
-	now = f;
+	fixture = f;
 	tempdir_create(f->datadir.path);
-	f->free_bytes = ROOM;
+	f->free_bytes = FREE_BYTES;
 	*state = f;
 	return 0;
 }
@@ -102,7 +102,7 @@ static void must_open(struct fixture *f, uint64_t bytes,
 	assert_int_equal(f->ballast.state, state);
 }
 
-/* -1: there is none. */
+/* Returns -1 if the file does not exist. */
 static int64_t size_of(const char *path)
 {
 	struct stat st;
@@ -110,41 +110,41 @@ static int64_t size_of(const char *path)
 	return stat(path, &st) == 0 ? (int64_t)st.st_size : -1;
 }
 
-static void it_takes_room_and_gives_it_back(void **state)
+static void space_is_reserved_and_released(void **state)
 {
 	struct fixture *f = *state;
 	struct stat st;
 
 	must_open(f, BYTES, BALLAST_NONE);
 	assert_int_equal(size_of(f->ballast.path), -1);
-	assert_int_equal(ballast_take(&f->ballast), 0);
+	assert_int_equal(ballast_reserve(&f->ballast), 0);
 	assert_int_equal(stat(f->ballast.path, &st), 0);
 	assert_int_equal(st.st_size, BYTES);
 	assert_true(st.st_blocks * 512 >= BYTES);
-	must_open(f, BYTES, BALLAST_HELD);
-	assert_int_equal(ballast_give(&f->ballast), 0);
+	must_open(f, BYTES, BALLAST_RESERVED);
+	assert_int_equal(ballast_release(&f->ballast), 0);
 	assert_int_equal(stat(f->ballast.path, &st), 0);
 	assert_int_equal(st.st_size, 0);
 	assert_int_equal(st.st_blocks, 0);
-	/* The next start is told. */
-	must_open(f, BYTES, BALLAST_GIVEN);
-	assert_int_equal(ballast_take(&f->ballast), 0);
-	must_open(f, BYTES, BALLAST_HELD);
+	/* The next start sees that it was released. */
+	must_open(f, BYTES, BALLAST_RELEASED);
+	assert_int_equal(ballast_reserve(&f->ballast), 0);
+	must_open(f, BYTES, BALLAST_RESERVED);
 }
 
-static void a_start_on_a_full_disk_has_its_room(void **state)
+static void a_start_on_a_full_disk_releases_the_ballast(void **state)
 {
 	struct fixture *f = *state;
 
 	must_open(f, BYTES, BALLAST_NONE);
-	assert_int_equal(ballast_take(&f->ballast), 0);
+	assert_int_equal(ballast_reserve(&f->ballast), 0);
 	f->free_bytes = 0;
-	f->given_bytes = BALLAST_START_BYTES;
-	must_open(f, BYTES, BALLAST_GIVEN);
+	f->released_bytes = BALLAST_START_BYTES;
+	must_open(f, BYTES, BALLAST_RELEASED);
 	assert_int_equal(size_of(f->ballast.path), 0);
 }
 
-static void a_start_without_any_room_says_what_to_do(void **state)
+static void a_start_without_free_space_says_what_to_do(void **state)
 {
 	struct fixture *f = *state;
 
@@ -158,20 +158,20 @@ static void a_start_without_any_room_says_what_to_do(void **state)
 }
 
 /* --disk-reserve was changed. */
-static void one_of_another_size_goes(void **state)
+static void a_ballast_of_another_size_is_removed(void **state)
 {
 	struct fixture *f = *state;
 
 	must_open(f, BYTES, BALLAST_NONE);
-	assert_int_equal(ballast_take(&f->ballast), 0);
+	assert_int_equal(ballast_reserve(&f->ballast), 0);
 	must_open(f, BYTES + 1, BALLAST_NONE);
 	assert_int_equal(size_of(f->ballast.path), -1);
-	assert_int_equal(ballast_take(&f->ballast), 0);
+	assert_int_equal(ballast_reserve(&f->ballast), 0);
 	must_open(f, 0, BALLAST_NONE);
 	assert_int_equal(size_of(f->ballast.path), -1);
 }
 
-static void without_room_for_all_of_it_there_is_none(void **state)
+static void a_failed_reservation_leaves_no_file(void **state)
 {
 	static const int errors[] = {ENOSPC, EDQUOT, EOPNOTSUPP};
 	struct fixture *f = *state;
@@ -181,7 +181,7 @@ static void without_room_for_all_of_it_there_is_none(void **state)
 	(void)snprintf(tmp, sizeof(tmp), "%s.tmp", f->ballast.path);
 	for (size_t i = 0; i < ARRAY_SIZE(errors); i++) {
 		f->fallocate_errno = errors[i];
-		assert_int_equal(ballast_take(&f->ballast), -errors[i]);
+		assert_int_equal(ballast_reserve(&f->ballast), -errors[i]);
 		assert_int_equal(size_of(f->ballast.path), -1);
 		assert_int_equal(size_of(tmp), -1);
 	}
@@ -201,8 +201,8 @@ static void a_sparse_ballast_is_filled(void **state)
 	(void)close(fd);
 	must_open(f, BYTES, BALLAST_NONE);
 	f->reserves_nothing = true;
-	assert_int_equal(ballast_take(&f->ballast), 0);
-	must_open(f, BYTES, BALLAST_HELD);
+	assert_int_equal(ballast_reserve(&f->ballast), 0);
+	must_open(f, BYTES, BALLAST_RESERVED);
 	fd = open(f->ballast.path, O_RDONLY | O_CLOEXEC);
 	assert_int_equal(pread(fd, last, sizeof(last), BYTES - sizeof(last)),
 			 sizeof(last));
@@ -215,12 +215,12 @@ static void a_sparse_ballast_is_filled(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(it_takes_room_and_gives_it_back),
-		TEST(a_start_on_a_full_disk_has_its_room),
-		TEST(a_start_without_any_room_says_what_to_do),
+		TEST(space_is_reserved_and_released),
+		TEST(a_start_on_a_full_disk_releases_the_ballast),
+		TEST(a_start_without_free_space_says_what_to_do),
 		TEST(a_sparse_ballast_is_filled),
-		TEST(one_of_another_size_goes),
-		TEST(without_room_for_all_of_it_there_is_none),
+		TEST(a_ballast_of_another_size_is_removed),
+		TEST(a_failed_reservation_leaves_no_file),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,3 +1,7 @@
+/*
+ * Tests the data directory: creation, locking, the metadata files, switching
+ * databases and read-only access.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -27,10 +31,10 @@ struct fixture {
 	struct err err;
 };
 
-/* fsync(2) fails when that many have been made; 0: never. */
+/* Makes the nth fsync(2) from now fail. 0 disables the fault. */
 static unsigned fsyncs_left;
 
-/* The linker puts it in the place of the real one (--wrap). */
+/* Linker --wrap replacement. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 int __wrap_fsync(int fd);
 int __real_fsync(int fd);
@@ -83,7 +87,7 @@ static void must_open(struct fixture *f)
 	}
 }
 
-static void in(struct fixture *f, const char *name, char out[512])
+static void path_of(struct fixture *f, const char *name, char out[512])
 {
 	(void)snprintf(out, 512, "%s/%s", f->path, name);
 }
@@ -92,7 +96,7 @@ static bool exists(struct fixture *f, const char *name)
 {
 	char path[512];
 
-	in(f, name, path);
+	path_of(f, name, path);
 	return access(path, F_OK) == 0;
 }
 
@@ -101,7 +105,7 @@ static void make_file(struct fixture *f, const char *name)
 	char path[512];
 	int fd;
 
-	in(f, name, path);
+	path_of(f, name, path);
 	fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
 	assert_true(fd >= 0);
 	(void)close(fd);
@@ -111,11 +115,11 @@ static void make_dir(struct fixture *f, const char *name)
 {
 	char path[512];
 
-	in(f, name, path);
+	path_of(f, name, path);
 	assert_int_equal(mkdir(path, 0700), 0);
 }
 
-static void a_blank_one_is_made_with_what_is_above_it(void **state)
+static void a_new_directory_is_created_with_its_parents(void **state)
 {
 	struct fixture *f = *state;
 	mode_t mask = umask(077); /* As in the daemon. */
@@ -126,10 +130,10 @@ static void a_blank_one_is_made_with_what_is_above_it(void **state)
 	(void)umask(mask);
 	assert_int_equal(stat(f->path, &st), 0);
 	assert_int_equal(st.st_mode & 0777, 0700);
-	in(f, "..", parent);
+	path_of(f, "..", parent);
 	assert_int_equal(stat(parent, &st), 0);
 	assert_int_equal(st.st_mode & 0777, 0755);
-	in(f, "../..", parent);
+	path_of(f, "../..", parent);
 	assert_int_equal(stat(parent, &st), 0);
 	assert_int_equal(st.st_mode & 0777, 0755);
 	assert_true(f->d.node_id != 0);
@@ -139,7 +143,7 @@ static void a_blank_one_is_made_with_what_is_above_it(void **state)
 	assert_non_null(strstr(f->d.log, "/a/b/data/log"));
 }
 
-static void its_identity_stays(void **state)
+static void the_identity_persists(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t id;
@@ -152,7 +156,7 @@ static void its_identity_stays(void **state)
 	assert_int_equal(f->d.cluster_id, 77);
 }
 
-static void two_in_one_process_are_refused(void **state)
+static void a_second_open_in_one_process_is_refused(void **state)
 {
 	struct fixture *f = *state;
 	struct datadir second;
@@ -163,7 +167,7 @@ static void two_in_one_process_are_refused(void **state)
 	assert_int_equal(f->err.exit_status, ERR_EXIT_IN_USE);
 	(void)snprintf(pid, sizeof(pid), "process %ld", (long)getpid());
 	assert_non_null(strstr(f->err.text, pid));
-	/* Nor did that attempt let go of the lock. */
+	/* The failed attempt has not released the lock. */
 	assert_int_equal(datadir_open(&second, f->path, &f->err), -EBUSY);
 }
 
@@ -178,7 +182,7 @@ static void another_process_is_refused(void **state)
 	pid = fork();
 	assert_true(pid >= 0);
 	if (pid == 0) {
-		/* Its copy of our descriptor holds the same lock. */
+		/* The inherited descriptor shares the parent's lock. */
 		_exit(datadir_open(&second, f->path, &f->err) == -EBUSY ? 0
 									: 1);
 	}
@@ -190,7 +194,8 @@ static void another_process_is_refused(void **state)
 
 static void *close_later(void *datadir)
 {
-	(void)usleep(1500 * 1000); /* Longer than any holder is waited for. */
+	/* Longer than the wait for a running holder. */
+	(void)usleep(1500 * 1000);
 	datadir_close(datadir);
 	return NULL;
 }
@@ -203,7 +208,7 @@ static void a_holder_that_is_stopping_is_waited_for(void **state)
 	int rv;
 
 	assert_int_equal(datadir_open(&first, f->path, &f->err), 0);
-	datadir_stopping(&first);
+	datadir_mark_stopping(&first);
 	assert_int_equal(pthread_create(&thread, NULL, close_later, &first), 0);
 	rv = try_open(f);
 	assert_int_equal(pthread_join(thread, NULL), 0);
@@ -221,7 +226,7 @@ static void a_child_does_not_keep_the_lock(void **state)
 	pid = fork();
 	assert_true(pid >= 0);
 	if (pid == 0) {
-		(void)alarm(CHILD_S); /* Whatever becomes of the test. */
+		(void)alarm(CHILD_S); /* Exits even if the test fails. */
 		(void)pause();
 		_exit(0);
 	}
@@ -232,7 +237,7 @@ static void a_child_does_not_keep_the_lock(void **state)
 	assert_int_equal(rv, 0);
 }
 
-static void a_directory_of_somebody_else_is_left_alone(void **state)
+static void an_unrelated_directory_is_left_alone(void **state)
 {
 	struct fixture *f = *state;
 
@@ -247,8 +252,8 @@ static void a_directory_of_somebody_else_is_left_alone(void **state)
 	assert_false(exists(f, "LOCK"));
 }
 
-/* People mount a disk there. */
-static void lost_and_found_is_no_obstacle(void **state)
+/* The directory may be the mount point of a disk. */
+static void lost_and_found_is_ignored(void **state)
 {
 	struct fixture *f = *state;
 
@@ -261,8 +266,8 @@ static void lost_and_found_is_no_obstacle(void **state)
 	assert_true(exists(f, "lost+found"));
 }
 
-/* Each byte of each of the two files, one bit. */
-static void one_flipped_bit_is_damage(void **state)
+/* Flips one bit in each byte of `identity` and `current`. */
+static void one_flipped_bit_is_corruption(void **state)
 {
 	static const char *const names[] = {"identity", "current"};
 	struct fixture *f = *state;
@@ -278,7 +283,7 @@ static void one_flipped_bit_is_damage(void **state)
 	for (i = 0; i < 2; i++) {
 		int fd;
 
-		in(f, names[i], path);
+		path_of(f, names[i], path);
 		assert_int_equal(stat(path, &st), 0);
 		fd = open(path, O_RDWR | O_CLOEXEC);
 		assert_true(fd >= 0);
@@ -298,8 +303,8 @@ static void one_flipped_bit_is_damage(void **state)
 	assert_true(exists(f, "db-1"));
 }
 
-/* Behind what a text ends with. */
-static void more_bytes_are_damage(void **state)
+/* Appends bytes after the checksum line. */
+static void trailing_bytes_are_corruption(void **state)
 {
 	static const char *const names[] = {"identity", "current", "address"};
 	struct fixture *f = *state;
@@ -313,11 +318,11 @@ static void more_bytes_are_damage(void **state)
 	for (i = 0; i < 3; i++) {
 		int fd;
 
-		in(f, names[i], path);
+		path_of(f, names[i], path);
 		assert_int_equal(stat(path, &st), 0);
 		fd = open(path, O_RDWR | O_CLOEXEC);
 		assert_true(fd >= 0);
-		assert_int_equal(pwrite(fd, "\0rot", 4, st.st_size), 4);
+		assert_int_equal(pwrite(fd, "\0bad", 4, st.st_size), 4);
 		assert_int_equal(try_open(f), -EBADMSG);
 		assert_int_equal(f->err.exit_status, ERR_EXIT_CORRUPT);
 		assert_non_null(strstr(f->err.text, names[i]));
@@ -332,15 +337,15 @@ static void put_text(struct fixture *f, const char *name, const char *text)
 	char path[512];
 	int fd;
 
-	in(f, name, path);
+	path_of(f, name, path);
 	fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
 	assert_true(fd >= 0);
 	assert_int_equal(write(fd, text, strlen(text)), strlen(text));
 	(void)close(fd);
 }
 
-/* Only what it would write itself is taken, to the byte: huffleraft-log(5). */
-static void the_files_are_these_bytes(void **state)
+/* Pins the formats in huffleraft-log(5). */
+static void the_files_have_the_documented_bytes(void **state)
 {
 	struct fixture *f = *state;
 	char path[512];
@@ -361,20 +366,20 @@ static void the_files_are_these_bytes(void **state)
 	put_text(f, "current",
 		 "db-7\nindex 77\nterm 5\nchecksum = b6c7c4b4d962288f\n");
 	must_open(f);
-	in(f, "db-7", path);
+	path_of(f, "db-7", path);
 	assert_string_equal(strrchr(f->d.db, '/'), strrchr(path, '/'));
 	assert_int_equal(f->d.base_index, 77);
 	assert_int_equal(f->d.base_term, 5);
-	assert_false(f->d.log_fits);
+	assert_false(f->d.log_aligned);
 	put_text(
 		f, "current",
 		"db-7\nindex 77\nterm 5\nfitted\nchecksum = cf4ca6caad9b5607\n");
 	must_open(f);
 	assert_int_equal(f->d.base_index, 77);
-	assert_true(f->d.log_fits);
+	assert_true(f->d.log_aligned);
 }
 
-static void one_of_a_newer_version_is_refused(void **state)
+static void a_newer_format_is_refused(void **state)
 {
 	struct fixture *f = *state;
 
@@ -390,7 +395,7 @@ static void one_of_a_newer_version_is_refused(void **state)
 	assert_non_null(strstr(f->err.text, "identity: format 2 is newer"));
 }
 
-static void what_is_missing_is_damage(void **state)
+static void a_missing_file_is_corruption(void **state)
 {
 	struct fixture *f = *state;
 	char path[512];
@@ -398,11 +403,11 @@ static void what_is_missing_is_damage(void **state)
 	must_open(f);
 	datadir_close(&f->d);
 	make_dir(f, "db-1");
-	in(f, "current", path);
+	path_of(f, "current", path);
 	assert_int_equal(unlink(path), 0);
 	assert_int_equal(try_open(f), -EBADMSG);
 	assert_non_null(strstr(f->err.text, "current"));
-	in(f, "identity", path);
+	path_of(f, "identity", path);
 	assert_int_equal(unlink(path), 0);
 	assert_int_equal(try_open(f), -EBADMSG);
 	assert_non_null(strstr(f->err.text, "identity"));
@@ -428,7 +433,7 @@ static void leftovers_are_removed_and_links_not_followed(void **state)
 	make_file(f, "ballast.tmp");
 	(void)snprintf(outside, sizeof(outside), "%s/outside", f->dir);
 	assert_int_equal(mkdir(outside, 0700), 0);
-	in(f, "db-2/link", link_path);
+	path_of(f, "db-2/link", link_path);
 	assert_int_equal(symlink(outside, link_path), 0);
 	must_open(f);
 	assert_true(exists(f, "db-1"));
@@ -441,7 +446,7 @@ static void leftovers_are_removed_and_links_not_followed(void **state)
 	assert_int_equal(access(outside, F_OK), 0);
 }
 
-static void another_database_takes_over(void **state)
+static void the_database_can_be_switched(void **state)
 {
 	struct fixture *f = *state;
 	char next[DATADIR_PATH_MAX];
@@ -450,7 +455,7 @@ static void another_database_takes_over(void **state)
 	must_open(f);
 	assert_int_equal(f->d.base_index, 0);
 	datadir_next_db(&f->d, next);
-	in(f, "db-2", path);
+	path_of(f, "db-2", path);
 	assert_string_equal(strrchr(next, '/'), "/db-2");
 	assert_int_equal(mkdir(f->d.db, 0700), 0);
 	assert_int_equal(mkdir(next, 0700), 0);
@@ -460,19 +465,19 @@ static void another_database_takes_over(void **state)
 	assert_string_equal(f->d.db, next);
 	assert_int_equal(f->d.base_index, 77);
 	assert_int_equal(f->d.base_term, 5);
-	assert_false(f->d.log_fits);
-	assert_int_equal(datadir_log_fits(&f->d, &f->err), 0);
+	assert_false(f->d.log_aligned);
+	assert_int_equal(datadir_set_log_aligned(&f->d, &f->err), 0);
 	must_open(f);
 	assert_int_equal(f->d.base_index, 77);
-	assert_true(f->d.log_fits);
+	assert_true(f->d.log_aligned);
 	assert_false(exists(f, "db-1")); /* A leftover now. */
 	assert_true(exists(f, "db-2"));
 	datadir_next_db(&f->d, next);
 	assert_string_equal(strrchr(next, '/'), "/db-3");
 }
 
-/* `current` as it is then is what the next start goes by. */
-static void a_switch_that_fails_says_which_one_is_named(void **state)
+/* datadir->db must match `current`, which the next start will use. */
+static void a_failed_switch_reports_the_current_database(void **state)
 {
 	struct fixture *f = *state;
 	char old[DATADIR_PATH_MAX];
@@ -481,13 +486,13 @@ static void a_switch_that_fails_says_which_one_is_named(void **state)
 	must_open(f);
 	datadir_next_db(&f->d, next);
 	memcpy(old, f->d.db, sizeof(old));
-	fsyncs_left = 1; /* Of the file. */
+	fsyncs_left = 1; /* The sync of the file. */
 	assert_int_equal(datadir_switch(&f->d, 77, 5, &f->err), -EIO);
 	assert_string_equal(f->d.db, old);
 	assert_int_equal(f->d.base_index, 0);
 	must_open(f);
 	assert_string_equal(f->d.db, old);
-	fsyncs_left = 2; /* Of its name. */
+	fsyncs_left = 2; /* The sync of the directory. */
 	assert_int_equal(datadir_switch(&f->d, 77, 5, &f->err), -EIO);
 	assert_non_null(strstr(f->err.text, "current"));
 	assert_string_equal(f->d.db, next);
@@ -496,7 +501,7 @@ static void a_switch_that_fails_says_which_one_is_named(void **state)
 	assert_string_equal(f->d.db, next);
 }
 
-static void a_file_is_no_data_directory(void **state)
+static void a_regular_file_is_refused(void **state)
 {
 	struct fixture *f = *state;
 	int fd;
@@ -509,7 +514,7 @@ static void a_file_is_no_data_directory(void **state)
 	assert_non_null(strstr(f->err.text, f->path));
 }
 
-static void a_path_may_be_too_long(void **state)
+static void a_path_that_is_too_long_is_refused(void **state)
 {
 	struct fixture *f = *state;
 	char path[5000];
@@ -521,72 +526,72 @@ static void a_path_may_be_too_long(void **state)
 	assert_int_equal(f->err.exit_status, ERR_EXIT_USAGE);
 }
 
-static int try_look(struct fixture *f, struct datadir *d)
+static int try_read_only(struct fixture *f, struct datadir *d)
 {
 	memset(&f->err, 0, sizeof(f->err));
-	return datadir_look(d, f->path, &f->err);
+	return datadir_open_read_only(d, f->path, &f->err);
 }
 
-static void looking_changes_nothing(void **state)
+static void a_read_only_open_changes_nothing(void **state)
 {
 	struct fixture *f = *state;
 	struct datadir a;
 	struct datadir b;
 
 	must_open(f);
-	assert_int_equal(try_look(f, &a), -EBUSY);
+	assert_int_equal(try_read_only(f, &a), -EBUSY);
 	assert_int_equal(f->err.exit_status, ERR_EXIT_IN_USE);
 	make_dir(f, "db-7");
 	make_file(f, "vote.tmp");
 	datadir_close(&f->d);
-	assert_int_equal(try_look(f, &a), 0);
+	assert_int_equal(try_read_only(f, &a), 0);
 	assert_int_equal(a.node_id, f->d.node_id);
 	assert_string_equal(a.db, f->d.db);
 	assert_true(exists(f, "db-7"));
 	assert_true(exists(f, "vote.tmp"));
-	assert_int_equal(try_look(f, &b), 0);
+	assert_int_equal(try_read_only(f, &b), 0);
 	assert_int_equal(try_open(f), -EBUSY);
 	datadir_close(&a);
 	datadir_close(&b);
 	must_open(f);
 }
 
-static void only_a_data_directory_can_be_looked_at(void **state)
+static void a_read_only_open_needs_a_data_directory(void **state)
 {
 	struct fixture *f = *state;
 	struct datadir d;
 	char path[512];
 
-	assert_int_equal(try_look(f, &d), -ENOENT);
+	assert_int_equal(try_read_only(f, &d), -ENOENT);
 	assert_int_equal(f->err.exit_status, ERR_EXIT_USAGE);
 	assert_false(exists(f, ""));
 	must_open(f);
 	datadir_close(&f->d);
-	in(f, "current", path);
+	path_of(f, "current", path);
 	assert_int_equal(unlink(path), 0);
-	assert_int_equal(try_look(f, &d), -ENOENT);
+	assert_int_equal(try_read_only(f, &d), -ENOENT);
 	assert_int_equal(f->err.exit_status, ERR_EXIT_USAGE);
 	assert_non_null(strstr(f->err.text, "has no database yet"));
 	make_dir(f, "db-1");
-	assert_int_equal(try_look(f, &d), -EBADMSG);
+	assert_int_equal(try_read_only(f, &d), -EBADMSG);
 	assert_int_equal(f->err.exit_status, ERR_EXIT_CORRUPT);
-	in(f, "identity", path);
+	path_of(f, "identity", path);
 	assert_int_equal(unlink(path), 0);
-	assert_int_equal(try_look(f, &d), -EBADMSG);
-	in(f, "db-1", path);
+	assert_int_equal(try_read_only(f, &d), -EBADMSG);
+	path_of(f, "db-1", path);
 	assert_int_equal(rmdir(path), 0);
-	assert_int_equal(try_look(f, &d), -ENOENT);
-	in(f, "LOCK", path);
+	assert_int_equal(try_read_only(f, &d), -ENOENT);
+	path_of(f, "LOCK", path);
 	assert_int_equal(unlink(path), 0);
-	assert_int_equal(try_look(f, &d), -ENOENT);
+	assert_int_equal(try_read_only(f, &d), -ENOENT);
 	assert_int_equal(f->err.exit_status, ERR_EXIT_USAGE);
 	make_file(f, "letter");
-	assert_int_equal(try_look(f, &d), -ENOTEMPTY);
+	assert_int_equal(try_read_only(f, &d), -ENOTEMPTY);
 	assert_false(exists(f, "LOCK"));
 	assert_false(exists(f, "identity"));
 }
 
-static void it_remembers_the_address(void **state)
+static void the_address_persists(void **state)
 {
 	struct fixture *f = *state;
 	char path[512];
@@ -598,7 +603,7 @@ static void it_remembers_the_address(void **state)
 	assert_int_equal(datadir_set_address(&f->d, "host:8740", &f->err), 0);
 	must_open(f);
 	assert_string_equal(f->d.address, "host:8740");
-	in(f, "address", path);
+	path_of(f, "address", path);
 	fd = open(path, O_WRONLY | O_CLOEXEC);
 	assert_true(fd >= 0);
 	assert_int_equal(pwrite(fd, "H", 1, 0), 1);
@@ -613,28 +618,28 @@ static void it_remembers_the_address(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(another_database_takes_over,
+		cmocka_unit_test_setup_teardown(the_database_can_be_switched,
 						set_up, tear_down),
-		TEST(a_switch_that_fails_says_which_one_is_named),
-		TEST(a_blank_one_is_made_with_what_is_above_it),
-		TEST(its_identity_stays),
-		TEST(two_in_one_process_are_refused),
+		TEST(a_failed_switch_reports_the_current_database),
+		TEST(a_new_directory_is_created_with_its_parents),
+		TEST(the_identity_persists),
+		TEST(a_second_open_in_one_process_is_refused),
 		TEST(another_process_is_refused),
 		TEST(a_holder_that_is_stopping_is_waited_for),
 		TEST(a_child_does_not_keep_the_lock),
-		TEST(a_directory_of_somebody_else_is_left_alone),
-		TEST(lost_and_found_is_no_obstacle),
-		TEST(one_flipped_bit_is_damage),
-		TEST(more_bytes_are_damage),
-		TEST(the_files_are_these_bytes),
-		TEST(one_of_a_newer_version_is_refused),
-		TEST(what_is_missing_is_damage),
+		TEST(an_unrelated_directory_is_left_alone),
+		TEST(lost_and_found_is_ignored),
+		TEST(one_flipped_bit_is_corruption),
+		TEST(trailing_bytes_are_corruption),
+		TEST(the_files_have_the_documented_bytes),
+		TEST(a_newer_format_is_refused),
+		TEST(a_missing_file_is_corruption),
 		TEST(leftovers_are_removed_and_links_not_followed),
-		TEST(a_file_is_no_data_directory),
-		TEST(looking_changes_nothing),
-		TEST(only_a_data_directory_can_be_looked_at),
-		TEST(a_path_may_be_too_long),
-		TEST(it_remembers_the_address),
+		TEST(a_regular_file_is_refused),
+		TEST(a_read_only_open_changes_nothing),
+		TEST(a_read_only_open_needs_a_data_directory),
+		TEST(a_path_that_is_too_long_is_refused),
+		TEST(the_address_persists),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,6 @@
-/* cluster/file: a small file is there whole, old or new, or not at all. */
+/*
+ * Tests file I/O: complete reads and writes, and atomic replacement.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdbool.h>
@@ -25,15 +27,15 @@ struct fixture {
 	char tmp[TEMPDIR_MAX + 16];
 };
 
-/* ---- Calls that fail, or do a part ------------------------------------ */
+/* ---- Failing and partial system calls --------------------------------- */
 
 enum call { CALL_NONE, CALL_PREAD, CALL_PWRITE, CALL_FSYNC, CALL_RENAME };
 
 static enum call failing;
 static int failing_errno;
-static unsigned skipped;     /* That many of them succeed before. */
-static size_t part_max;      /* What one pread or pwrite does; 0: all. */
-static unsigned interrupted; /* That many of them are. */
+static unsigned skipped;     /* Calls that succeed before the fault. */
+static size_t part_max;      /* Most bytes per call, or 0 for all. */
+static unsigned interrupted; /* Calls that fail with EINTR. */
 
 static bool fails(enum call call)
 {
@@ -63,7 +65,7 @@ static bool is_interrupted(void)
 	return true;
 }
 
-/* The linker puts them in the place of the real ones (--wrap). */
+/* Linker --wrap replacements. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 ssize_t __wrap_pread64(int fd, void *buf, size_t n, off_t offset);
 ssize_t __real_pread64(int fd, void *buf, size_t n, off_t offset);
@@ -153,7 +155,7 @@ static void a_file_is_replaced(void **state)
 	assert_true(access(f->tmp, F_OK) != 0);
 }
 
-/* What a crash left there is no obstacle. */
+/* A crash can leave the temporary file behind. */
 static void an_old_temporary_file_is_overwritten(void **state)
 {
 	struct fixture *f = *state;
@@ -181,7 +183,7 @@ static void a_text_is_read_whole_or_not_at_all(void **state)
 	failing_errno = EIO;
 	assert_int_equal(file_read_text(f->path, text, sizeof(text)), -EIO);
 	failing = CALL_NONE;
-	/* Nobody will ever write into it. */
+	/* A FIFO without a writer must not block the call. */
 	assert_int_equal(unlink(f->path), 0);
 	assert_int_equal(mkfifo(f->path, 0600), 0);
 	assert_int_equal(file_read_text(f->path, text, sizeof(text)), -EBADMSG);
@@ -190,8 +192,10 @@ static void a_text_is_read_whole_or_not_at_all(void **state)
 	assert_int_equal(file_read_text(f->path, text, sizeof(text)), -ELOOP);
 }
 
-/* Whatever fails, the file is as it was, and nothing is left behind. */
-static void a_replacement_that_fails_leaves_the_old_one(void **state)
+/*
+ * After any failed step the file is unchanged, and no temporary file remains.
+ */
+static void a_failed_replacement_keeps_the_old_file(void **state)
 {
 	static const enum call calls[] = {CALL_PWRITE, CALL_FSYNC, CALL_RENAME};
 	struct fixture *f = *state;
@@ -208,14 +212,14 @@ static void a_replacement_that_fails_leaves_the_old_one(void **state)
 		}
 		assert_int_equal(file_replace(f->path, "old", 3), 0);
 	}
-	/* The name may not be on disk: whoever asked has to know. */
+	/* A failed sync of the directory is reported too. */
 	failing = CALL_FSYNC;
 	failing_errno = EIO;
 	skipped = 1;
 	assert_int_equal(file_replace(f->path, "new", 3), -EIO);
 }
 
-static void a_directory_that_is_not_there_is_an_error(void **state)
+static void a_missing_directory_is_an_error(void **state)
 {
 	struct fixture *f = *state;
 	char path[TEMPDIR_MAX + 32];
@@ -227,7 +231,7 @@ static void a_directory_that_is_not_there_is_an_error(void **state)
 	assert_int_equal(file_sync_parent("name-without-a-directory"), 0);
 }
 
-static void a_path_may_be_too_long(void **state)
+static void a_path_that_is_too_long_is_refused(void **state)
 {
 	char path[PATH_MAX + 1];
 
@@ -239,7 +243,7 @@ static void a_path_may_be_too_long(void **state)
 	assert_int_equal(file_replace(path, "x", 1), -ENAMETOOLONG);
 }
 
-static void parts_and_interruptions_are_gone_on_after(void **state)
+static void partial_and_interrupted_calls_are_resumed(void **state)
 {
 	struct fixture *f = *state;
 	char buf[11] = "";
@@ -258,7 +262,7 @@ static void parts_and_interruptions_are_gone_on_after(void **state)
 	(void)close(fd);
 }
 
-static void a_file_that_is_too_short_is_damage(void **state)
+static void a_file_that_is_too_short_is_corrupt(void **state)
 {
 	struct fixture *f = *state;
 	char buf[8];
@@ -283,11 +287,11 @@ int main(void)
 		TEST(a_file_is_replaced),
 		TEST(an_old_temporary_file_is_overwritten),
 		TEST(a_text_is_read_whole_or_not_at_all),
-		TEST(a_replacement_that_fails_leaves_the_old_one),
-		TEST(a_directory_that_is_not_there_is_an_error),
-		TEST(a_path_may_be_too_long),
-		TEST(parts_and_interruptions_are_gone_on_after),
-		TEST(a_file_that_is_too_short_is_damage),
+		TEST(a_failed_replacement_keeps_the_old_file),
+		TEST(a_missing_directory_is_an_error),
+		TEST(a_path_that_is_too_long_is_refused),
+		TEST(partial_and_interrupted_calls_are_resumed),
+		TEST(a_file_that_is_too_short_is_corrupt),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,6 @@
-/* cluster/notes: what is noted is read again; what is not as written is not. */
+/*
+ * Tests the repair hint files: their format, and that corrupt ones are ignored.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdbool.h>
@@ -17,13 +19,13 @@
 #include "cluster/disk/repair_hints.h"
 #include "tests/lib/fixtures/tempdir.h"
 
-enum { TEXT_ROOM = 8192 };
+enum { TEXT_MAX = 8192 };
 
 struct fixture {
 	char dir[TEMPDIR_MAX];
 	struct datadir datadir;
-	struct notes_members members;
-	char text[TEXT_ROOM];
+	struct repair_hints_members members;
+	char text[TEXT_MAX];
 	size_t len;
 };
 
@@ -80,30 +82,33 @@ static void write_file(const struct fixture *f, const char *name, size_t len)
 	assert_int_equal(fclose(file), 0);
 }
 
-static void members_come_back(void **state)
+static void saved_members_are_loaded(void **state)
 {
 	struct fixture *f = *state;
-	struct notes_members found = {0};
+	struct repair_hints_members found = {0};
 	unsigned i;
 
-	assert_int_equal(notes_load_members(&f->datadir, &found), -ENOENT);
-	assert_int_equal(notes_save_members(&f->datadir, &f->members), 0);
-	assert_int_equal(notes_load_members(&f->datadir, &found), 0);
+	assert_int_equal(repair_hints_load_members(&f->datadir, &found),
+			 -ENOENT);
+	assert_int_equal(repair_hints_save_members(&f->datadir, &f->members),
+			 0);
+	assert_int_equal(repair_hints_load_members(&f->datadir, &found), 0);
 	assert_memory_equal(&found, &f->members, sizeof(found));
 
-	/* As many, with addresses as long, as there can be. */
-	f->members.n = NOTES_MEMBERS_MAX;
-	for (i = 0; i < NOTES_MEMBERS_MAX; i++) {
+	/* The most members, with the longest addresses. */
+	f->members.n = REPAIR_HINTS_MEMBERS_MAX;
+	for (i = 0; i < REPAIR_HINTS_MEMBERS_MAX; i++) {
 		f->members.members[i].id = UINT64_MAX - i;
 		memset(f->members.members[i].address, 'a',
 		       DATADIR_ADDRESS_MAX - 1);
 	}
-	assert_int_equal(notes_save_members(&f->datadir, &f->members), 0);
-	assert_int_equal(notes_load_members(&f->datadir, &found), 0);
+	assert_int_equal(repair_hints_save_members(&f->datadir, &f->members),
+			 0);
+	assert_int_equal(repair_hints_load_members(&f->datadir, &found), 0);
 	assert_memory_equal(&found, &f->members, sizeof(found));
 }
 
-/* huffleraft-log(5) says so. */
+/* Pins the formats in huffleraft-log(5). */
 static void the_text_is_as_documented(void **state)
 {
 	static const char text[] = "member 0123456789abcdef 10.0.0.1:8740\n"
@@ -111,19 +116,20 @@ static void the_text_is_as_documented(void **state)
 				   "checksum = ";
 	struct fixture *f = *state;
 
-	assert_int_equal(notes_save_members(&f->datadir, &f->members), 0);
+	assert_int_equal(repair_hints_save_members(&f->datadir, &f->members),
+			 0);
 	read_file(f, "members");
 	assert_int_equal(f->len, sizeof(text) - 1 + 17);
 	assert_memory_equal(f->text, text, sizeof(text) - 1);
 
-	notes_mark_damaged(&f->datadir, f->datadir.db, "x.sst:\nrotten");
+	repair_hints_mark_corrupt(&f->datadir, f->datadir.db, "x.sst:\nbroken");
 	read_file(f, "damaged");
-	assert_memory_equal(f->text, "db-3\nx.sst: rotten\nchecksum = ", 30);
+	assert_memory_equal(f->text, "db-3\nx.sst: broken\nchecksum = ", 30);
 }
 
-/* At each byte: another bit, an end, a NUL. */
-static void spoil(struct fixture *f, const char *name,
-		  bool (*is_read)(struct fixture *f))
+/* At each byte in turn, flips a bit, writes a NUL and truncates the file. */
+static void assert_corruption_is_rejected(struct fixture *f, const char *name,
+					  bool (*is_read)(struct fixture *f))
 {
 	size_t len;
 	size_t i;
@@ -153,72 +159,76 @@ static void spoil(struct fixture *f, const char *name,
 
 static bool has_members(struct fixture *f)
 {
-	struct notes_members found = {0};
+	struct repair_hints_members found = {0};
 
-	return notes_load_members(&f->datadir, &found) == 0;
+	return repair_hints_load_members(&f->datadir, &found) == 0;
 }
 
-static bool has_damage(struct fixture *f)
+static bool is_marked_corrupt(struct fixture *f)
 {
 	struct err err;
 
-	return notes_is_damaged(&f->datadir, &err);
+	return repair_hints_is_corrupt(&f->datadir, &err);
 }
 
-static void damaged_notes_are_none(void **state)
+static void corrupt_hints_are_ignored(void **state)
 {
 	struct fixture *f = *state;
 
-	assert_int_equal(notes_save_members(&f->datadir, &f->members), 0);
-	spoil(f, "members", has_members);
-	notes_mark_damaged(&f->datadir, f->datadir.db, "rotten");
-	spoil(f, "damaged", has_damage);
+	assert_int_equal(repair_hints_save_members(&f->datadir, &f->members),
+			 0);
+	assert_corruption_is_rejected(f, "members", has_members);
+	repair_hints_mark_corrupt(&f->datadir, f->datadir.db, "broken");
+	assert_corruption_is_rejected(f, "damaged", is_marked_corrupt);
 }
 
-static void damage_is_of_one_database(void **state)
+static void a_corruption_mark_names_one_database(void **state)
 {
 	struct fixture *f = *state;
 	struct err err = {0};
 
-	assert_false(notes_is_damaged(&f->datadir, &err));
-	notes_mark_damaged(&f->datadir, f->datadir.db, "000012.sst: rotten");
-	assert_true(notes_is_damaged(&f->datadir, &err));
+	assert_false(repair_hints_is_corrupt(&f->datadir, &err));
+	repair_hints_mark_corrupt(&f->datadir, f->datadir.db,
+				  "000012.sst: broken");
+	assert_true(repair_hints_is_corrupt(&f->datadir, &err));
 	assert_int_equal(err.exit_status, ERR_EXIT_CORRUPT);
-	assert_string_equal(err.text, "000012.sst: rotten");
+	assert_string_equal(err.text, "000012.sst: broken");
 	(void)snprintf(f->datadir.db, sizeof(f->datadir.db), "%s/db-4", f->dir);
-	assert_false(notes_is_damaged(&f->datadir, &err));
+	assert_false(repair_hints_is_corrupt(&f->datadir, &err));
 }
 
-/* Whoever ends because of damage has other worries. */
-static void a_note_that_cannot_be_made_is_no_harm(void **state)
+/* The node is already stopping because of corruption, so errors are ignored. */
+static void a_hint_that_cannot_be_written_is_harmless(void **state)
 {
 	struct fixture *f = *state;
 	char path[TEMPDIR_MAX + 16];
 
 	(void)snprintf(path, sizeof(path), "%s/damaged", f->dir);
 	assert_int_equal(mkdir(path, 0700), 0);
-	notes_mark_damaged(&f->datadir, f->datadir.db, "rotten");
-	assert_false(has_damage(f));
+	repair_hints_mark_corrupt(&f->datadir, f->datadir.db, "broken");
+	assert_false(is_marked_corrupt(f));
 	assert_int_equal(rmdir(path), 0);
 	(void)snprintf(f->datadir.path, sizeof(f->datadir.path), "%s/none",
 		       f->dir);
-	notes_mark_damaged(&f->datadir, f->datadir.db, "rotten");
-	assert_int_equal(notes_save_members(&f->datadir, &f->members), -ENOENT);
+	repair_hints_mark_corrupt(&f->datadir, f->datadir.db, "broken");
+	assert_int_equal(repair_hints_save_members(&f->datadir, &f->members),
+			 -ENOENT);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(members_come_back, set_up,
-						tear_down),
+		cmocka_unit_test_setup_teardown(saved_members_are_loaded,
+						set_up, tear_down),
 		cmocka_unit_test_setup_teardown(the_text_is_as_documented,
 						set_up, tear_down),
-		cmocka_unit_test_setup_teardown(damaged_notes_are_none, set_up,
-						tear_down),
-		cmocka_unit_test_setup_teardown(damage_is_of_one_database,
+		cmocka_unit_test_setup_teardown(corrupt_hints_are_ignored,
 						set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
-			a_note_that_cannot_be_made_is_no_harm, set_up,
+			a_corruption_mark_names_one_database, set_up,
+			tear_down),
+		cmocka_unit_test_setup_teardown(
+			a_hint_that_cannot_be_written_is_harmless, set_up,
 			tear_down),
 	};
 

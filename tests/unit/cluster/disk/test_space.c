@@ -1,6 +1,6 @@
 /*
- * cluster/space on a real loop, watching the disk of the temporary directory.
- * The ballast only says what was asked of it.
+ * Tests the free-space monitor on a real loop and the file system of the
+ * temporary directory. The ballast is faked and counts its calls.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -27,37 +27,37 @@ struct fixture {
 	struct loop loop;
 	struct space space;
 	uint64_t reserve_bytes;
-	size_t note_bytes;
-	bool watched;
-	_Atomic int told; /* 1: full, 2: room. */
-	atomic_uint looks;
+	size_t written_bytes;
+	bool log_full;
+	_Atomic int reported; /* 0: nothing yet, 1: full, 2: not full. */
+	atomic_uint reports;
 	struct ballast ballast;
-	int take_rv;
-	atomic_uint gives;
-	atomic_uint takes;
+	int reserve_rv;
+	atomic_uint releases;
+	atomic_uint reservations;
 	struct ballast seen;
 	bool busy;
 };
 
-static struct fixture *now;
+static struct fixture *fixture;
 
-/* The linker puts them in the place of the real ones (--wrap). */
+/* Linker --wrap replacements. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
-int __wrap_ballast_give(const struct ballast *ballast);
-int __wrap_ballast_take(const struct ballast *ballast);
+int __wrap_ballast_release(const struct ballast *ballast);
+int __wrap_ballast_reserve(const struct ballast *ballast);
 
-int __wrap_ballast_give(const struct ballast *ballast)
+int __wrap_ballast_release(const struct ballast *ballast)
 {
-	assert_ptr_equal(ballast, &now->ballast);
-	now->gives++;
+	assert_ptr_equal(ballast, &fixture->ballast);
+	fixture->releases++;
 	return 0;
 }
 
-int __wrap_ballast_take(const struct ballast *ballast)
+int __wrap_ballast_reserve(const struct ballast *ballast)
 {
-	assert_ptr_equal(ballast, &now->ballast);
-	now->takes++;
-	return now->take_rv;
+	assert_ptr_equal(ballast, &fixture->ballast);
+	fixture->reservations++;
+	return fixture->reserve_rv;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
@@ -70,7 +70,7 @@ static int set_up(void **state)
 {
 	struct fixture *f = check_calloc(1, sizeof(*f));
 
-	now = f;
+	fixture = f;
 	tempdir_create(f->dir);
 	assert_int_equal(loop_open(&f->loop, idle_cb, f), 0);
 	*state = f;
@@ -96,15 +96,15 @@ static int tear_down(void **state)
 	return 0;
 }
 
-static void looked(void *ctx)
+static void on_checked(void *ctx)
 {
 	struct fixture *f = ctx;
 
 	assert_on_loop();
-	/* Nobody is told that it is full before the ballast was given. */
-	assert_false(f->space.full && f->ballast.state == BALLAST_HELD);
-	f->told = f->space.full ? 1 : 2;
-	f->looks++;
+	/* A full disk is reported only after the ballast was released. */
+	assert_false(f->space.full && f->ballast.state == BALLAST_RESERVED);
+	f->reported = f->space.full ? 1 : 2;
+	f->reports++;
 }
 
 static void begin(void *arg)
@@ -115,7 +115,7 @@ static void begin(void *arg)
 		.path = f->dir,
 		.reserve_bytes = f->reserve_bytes,
 		.ballast = &f->ballast,
-		.looked_cb = looked,
+		.checked_cb = on_checked,
 		.ctx = f,
 	};
 
@@ -123,38 +123,38 @@ static void begin(void *arg)
 	space_init(&f->space, &config);
 }
 
-static void note(void *arg)
+static void add_written(void *arg)
 {
 	struct fixture *f = arg;
 
 	assert_on_loop();
-	space_note(&f->space, f->note_bytes);
+	space_add_written(&f->space, f->written_bytes);
 }
 
-static void lower(void *arg)
+static void lower_reserve(void *arg)
 {
 	struct fixture *f = arg;
 
 	assert_on_loop();
-	f->space.reserve_bytes = 0;
+	f->space.config.reserve_bytes = 0;
 }
 
-static void watch(void *arg)
+static void set_log_full(void *arg)
 {
 	struct fixture *f = arg;
 
 	assert_on_loop();
-	space_watch(&f->space, f->watched);
+	space_set_log_full(&f->space, f->log_full);
 }
 
-static void wait_told(struct fixture *f, int what)
+static void wait_reported(struct fixture *f, int what)
 {
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
 
-	while (f->told != what && clock_ms() < deadline_ms) {
+	while (f->reported != what && clock_ms() < deadline_ms) {
 		(void)poll(NULL, 0, 1);
 	}
-	assert_int_equal(f->told, what);
+	assert_int_equal(f->reported, what);
 }
 
 static void the_free_space_is_known(void **state)
@@ -168,21 +168,21 @@ static void the_free_space_is_known(void **state)
 		(void)poll(NULL, 0, 1);
 	}
 	assert_true(atomic_load(&f->space.free_bytes) > 0);
-	assert_int_equal(f->told, 0); /* Nothing is wrong. */
-	f->note_bytes = SPACE_BYTES;  /* Look at once. */
-	loop_call(&f->loop, note, f);
+	assert_int_equal(f->reported, 0);     /* Nothing is wrong. */
+	f->written_bytes = SPACE_CHECK_BYTES; /* Triggers a check at once. */
+	loop_call(&f->loop, add_written, f);
 }
 
-static void too_little_is_told_and_enough_again_too(void **state)
+static void low_space_and_recovery_are_reported(void **state)
 {
 	struct fixture *f = *state;
 
 	f->reserve_bytes = UINT64_MAX;
 	loop_call(&f->loop, begin, f);
-	wait_told(f, 1);
-	/* It looks again by itself while the disk is full. */
-	loop_call(&f->loop, lower, f);
-	wait_told(f, 2);
+	wait_reported(f, 1);
+	/* Checks repeat by themselves while the disk is full. */
+	loop_call(&f->loop, lower_reserve, f);
+	wait_reported(f, 2);
 }
 
 static void lower_ballast(void *arg)
@@ -193,40 +193,40 @@ static void lower_ballast(void *arg)
 	f->ballast.bytes = 1;
 }
 
-static void wait_looks(struct fixture *f, unsigned n)
+static void wait_reports(struct fixture *f, unsigned n)
 {
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
 
-	while (f->looks < n && clock_ms() < deadline_ms) {
+	while (f->reports < n && clock_ms() < deadline_ms) {
 		(void)poll(NULL, 0, 1);
 	}
-	assert_true(f->looks >= n);
+	assert_true(f->reports >= n);
 }
 
-static void while_it_is_full_every_look_is_told(void **state)
+static void every_check_of_a_full_disk_is_reported(void **state)
 {
 	struct fixture *f = *state;
 
 	f->reserve_bytes = UINT64_MAX;
 	loop_call(&f->loop, begin, f);
-	wait_looks(f, 3);
-	assert_int_equal(f->told, 1);
+	wait_reports(f, 3);
+	assert_int_equal(f->reported, 1);
 }
 
-static void one_that_is_watched_is_looked_at_whatever_is_free(void **state)
+static void checks_repeat_while_the_log_is_full(void **state)
 {
 	struct fixture *f = *state;
 
 	loop_call(&f->loop, begin, f);
-	f->watched = true;
-	loop_call(&f->loop, watch, f);
-	wait_looks(f, 2);
-	assert_int_equal(f->told, 2);
-	f->watched = false;
-	loop_call(&f->loop, watch, f);
+	f->log_full = true;
+	loop_call(&f->loop, set_log_full, f);
+	wait_reports(f, 2);
+	assert_int_equal(f->reported, 2);
+	f->log_full = false;
+	loop_call(&f->loop, set_log_full, f);
 }
 
-static void see_ballast(void *arg)
+static void copy_ballast(void *arg)
 {
 	struct fixture *f = arg;
 
@@ -235,104 +235,104 @@ static void see_ballast(void *arg)
 	f->busy = f->space.running;
 }
 
-/* What became of it when nothing is done to it any more. */
+/* Waits until no work is in flight, and copies the ballast to f->seen. */
 static void wait_ballast(struct fixture *f)
 {
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
 
 	do {
 		(void)poll(NULL, 0, 1);
-		loop_call(&f->loop, see_ballast, f);
+		loop_call(&f->loop, copy_ballast, f);
 	} while (f->busy && clock_ms() < deadline_ms);
 	assert_false(f->busy);
 }
 
-static void the_ballast_is_given_before_anybody_is_told(void **state)
+static void the_ballast_is_released_before_reporting(void **state)
 {
 	struct fixture *f = *state;
 
 	f->reserve_bytes = UINT64_MAX;
 	f->ballast.bytes = 1;
-	f->ballast.state = BALLAST_HELD;
+	f->ballast.state = BALLAST_RESERVED;
 	loop_call(&f->loop, begin, f);
-	wait_looks(f, 2);
-	assert_int_equal(f->told, 1);
-	assert_int_equal(f->gives, 1);
-	assert_int_equal(f->takes, 0);
+	wait_reports(f, 2);
+	assert_int_equal(f->reported, 1);
+	assert_int_equal(f->releases, 1);
+	assert_int_equal(f->reservations, 0);
 }
 
-/* The log found no room, whatever is free. */
-static void the_ballast_is_given_to_the_log(void **state)
+/* A full log releases the ballast, however much space is reported free. */
+static void a_full_log_releases_the_ballast(void **state)
 {
 	struct fixture *f = *state;
 
 	f->ballast.bytes = 1;
-	f->ballast.state = BALLAST_HELD;
+	f->ballast.state = BALLAST_RESERVED;
 	loop_call(&f->loop, begin, f);
-	f->watched = true;
-	loop_call(&f->loop, watch, f);
-	wait_looks(f, 1);
-	assert_int_equal(f->told, 2); /* Of what is free since. */
-	wait_looks(f, 2);
-	assert_int_equal(f->gives, 1);
-	assert_int_equal(f->takes, 0);
-	f->watched = false;
-	loop_call(&f->loop, watch, f);
+	f->log_full = true;
+	loop_call(&f->loop, set_log_full, f);
+	wait_reports(f, 1);
+	assert_int_equal(f->reported, 2); /* The disk itself is not full. */
+	wait_reports(f, 2);
+	assert_int_equal(f->releases, 1);
+	assert_int_equal(f->reservations, 0);
+	f->log_full = false;
+	loop_call(&f->loop, set_log_full, f);
 }
 
-/* The reserve alone is not enough then. */
-static void it_is_full_until_there_is_room_for_the_ballast(void **state)
+/* After a release, space for the reserve alone is not enough. */
+static void the_disk_is_full_until_the_ballast_fits(void **state)
 {
 	struct fixture *f = *state;
 
 	f->ballast.bytes = UINT64_MAX / 2;
-	f->ballast.state = BALLAST_GIVEN;
+	f->ballast.state = BALLAST_RELEASED;
 	loop_call(&f->loop, begin, f);
-	wait_looks(f, 2);
-	assert_int_equal(f->told, 1);
-	assert_int_equal(f->takes, 0);
+	wait_reports(f, 2);
+	assert_int_equal(f->reported, 1);
+	assert_int_equal(f->reservations, 0);
 	loop_call(&f->loop, lower_ballast, f);
-	wait_told(f, 2);
-	assert_int_equal(f->takes, 1);
+	wait_reported(f, 2);
+	assert_int_equal(f->reservations, 1);
 	wait_ballast(f);
-	assert_int_equal(f->seen.state, BALLAST_HELD);
+	assert_int_equal(f->seen.state, BALLAST_RESERVED);
 }
 
-/* Somebody else was faster. */
-static void it_stays_full_if_the_ballast_finds_no_room(void **state)
+/* Another process takes the space between the check and the allocation. */
+static void the_disk_stays_full_if_reserving_fails(void **state)
 {
 	struct fixture *f = *state;
 
 	f->ballast.bytes = 1;
-	f->ballast.state = BALLAST_GIVEN;
-	f->take_rv = -ENOSPC;
+	f->ballast.state = BALLAST_RELEASED;
+	f->reserve_rv = -ENOSPC;
 	loop_call(&f->loop, begin, f);
-	wait_looks(f, 1);
-	assert_int_equal(f->told, 1);
-	wait_looks(f, 2); /* And tries again. */
-	assert_true(f->takes >= 2);
+	wait_reports(f, 1);
+	assert_int_equal(f->reported, 1);
+	wait_reports(f, 2); /* The next check retries. */
+	assert_true(f->reservations >= 2);
 }
 
-static void a_ballast_that_cannot_be_made_is_no_harm(void **state)
+static void a_ballast_that_cannot_be_created_is_harmless(void **state)
 {
 	struct fixture *f = *state;
 
 	f->ballast.bytes = 1;
-	f->take_rv = -ENOSPC;
+	f->reserve_rv = -ENOSPC;
 	loop_call(&f->loop, begin, f);
 	wait_ballast(f);
 	assert_int_equal(f->seen.state, BALLAST_NONE);
-	f->take_rv = -EOPNOTSUPP;
-	f->note_bytes = SPACE_BYTES;
-	loop_call(&f->loop, note, f);
+	f->reserve_rv = -EOPNOTSUPP;
+	f->written_bytes = SPACE_CHECK_BYTES;
+	loop_call(&f->loop, add_written, f);
 	wait_ballast(f);
-	assert_int_equal(f->takes, 2);
-	/* Never on this disk. */
-	loop_call(&f->loop, note, f);
+	assert_int_equal(f->reservations, 2);
+	/* After EOPNOTSUPP there is no further attempt. */
+	loop_call(&f->loop, add_written, f);
 	wait_ballast(f);
-	assert_int_equal(f->takes, 2);
+	assert_int_equal(f->reservations, 2);
 	assert_int_equal(f->seen.bytes, 0);
-	assert_int_equal(f->told, 0);
+	assert_int_equal(f->reported, 0);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -341,14 +341,14 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(the_free_space_is_known),
-		TEST(too_little_is_told_and_enough_again_too),
-		TEST(while_it_is_full_every_look_is_told),
-		TEST(one_that_is_watched_is_looked_at_whatever_is_free),
-		TEST(the_ballast_is_given_before_anybody_is_told),
-		TEST(the_ballast_is_given_to_the_log),
-		TEST(it_is_full_until_there_is_room_for_the_ballast),
-		TEST(it_stays_full_if_the_ballast_finds_no_room),
-		TEST(a_ballast_that_cannot_be_made_is_no_harm),
+		TEST(low_space_and_recovery_are_reported),
+		TEST(every_check_of_a_full_disk_is_reported),
+		TEST(checks_repeat_while_the_log_is_full),
+		TEST(the_ballast_is_released_before_reporting),
+		TEST(a_full_log_releases_the_ballast),
+		TEST(the_disk_is_full_until_the_ballast_fits),
+		TEST(the_disk_stays_full_if_reserving_fails),
+		TEST(a_ballast_that_cannot_be_created_is_harmless),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,6 +1,5 @@
 /*
- * The vote: what was saved is never forgotten, whatever became of the save
- * after it.
+ * Tests the vote file: a saved vote survives any failure of a later save.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -31,14 +30,14 @@ struct fixture {
 	struct err err;
 };
 
-/* ---- A disk that fails -------------------------------------------------- */
+/* ---- Fault injection ---------------------------------------------------- */
 
-/* The write or sync with this number fails, and all behind it; 0: none. */
+/* Number of the first write or sync that fails, or 0. */
 static unsigned fail_at;
 static unsigned calls;
 static int fail_errno = EIO;
 static bool second_copy_written;
-static bool unreadable[2]; /* The disk cannot read this slot. */
+static bool unreadable[2]; /* Reading this slot fails. */
 
 static bool fails(void)
 {
@@ -50,7 +49,7 @@ static bool fails(void)
 	return true;
 }
 
-/* The linker puts them in the place of the real ones (--wrap). */
+/* Linker --wrap replacements. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 ssize_t __wrap_pwrite64(int fd, const void *buf, size_t n, off_t offset);
 ssize_t __real_pwrite64(int fd, const void *buf, size_t n, off_t offset);
@@ -62,7 +61,7 @@ int __real_fdatasync(int fd);
 ssize_t __wrap_pwrite64(int fd, const void *buf, size_t n, off_t offset)
 {
 	if (fails()) {
-		/* Half of it may have gone to the disk. */
+		/* A failing write is torn. */
 		(void)!__real_pwrite64(fd, buf, n / 128, offset);
 		errno = fail_errno;
 		return -1;
@@ -152,7 +151,7 @@ static void poke(struct fixture *f, off_t at, uint8_t mask)
 	(void)close(fd);
 }
 
-static void a_new_one_has_no_vote(void **state)
+static void a_new_file_has_no_vote(void **state)
 {
 	struct fixture *f = *state;
 
@@ -162,7 +161,7 @@ static void a_new_one_has_no_vote(void **state)
 	assert_vote(f, 0, 0);
 }
 
-static void what_was_saved_last_is_there(void **state)
+static void the_last_save_persists(void **state)
 {
 	struct fixture *f = *state;
 
@@ -177,7 +176,7 @@ static void what_was_saved_last_is_there(void **state)
 	assert_vote(f, 8, 6);
 }
 
-/* Whatever a crash left of one copy, the other one is whole. */
+/* Corrupts each byte of one slot; the other must be used. */
 static void one_copy_is_enough(void **state)
 {
 	struct fixture *f = *state;
@@ -191,7 +190,7 @@ static void one_copy_is_enough(void **state)
 			poke(f, (off_t)slot * SLOT + at, 0x10);
 			reopen(f);
 			assert_vote(f, 3, 4);
-			/* It was repaired: the other one may go now. */
+			/* Opening repaired it, so the other may fail now. */
 			poke(f, (off_t)(1 - slot) * SLOT + at, 0x10);
 			reopen(f);
 			assert_vote(f, 3, 4);
@@ -199,8 +198,8 @@ static void one_copy_is_enough(void **state)
 	}
 }
 
-/* A disk may lose a sector; writing it anew mends that as a rule. */
-static void a_copy_that_cannot_be_read_is_a_damaged_one(void **state)
+/* A disk can lose a sector. Rewriting it usually repairs that. */
+static void an_unreadable_copy_counts_as_corrupt(void **state)
 {
 	struct fixture *f = *state;
 	int slot;
@@ -232,7 +231,7 @@ static int read_second_copy(const struct fixture *f, uint8_t copy[SLOT])
 	return fd;
 }
 
-/* A save that was cut off between its two copies has taken place. */
+/* A save that was interrupted between the two slots has taken effect. */
 static void the_newer_copy_counts(void **state)
 {
 	struct fixture *f = *state;
@@ -252,43 +251,44 @@ static void the_newer_copy_counts(void **state)
 	assert_vote(f, 4, 9);
 }
 
-static void look(struct fixture *f, bool torn)
+static void open_read_only(struct fixture *f, bool torn)
 {
-	bool told = !torn;
+	bool reported = !torn;
 
 	vote_close(f->vote);
 	f->vote = NULL;
-	assert_int_equal(vote_look(&f->vote, f->path, &told, &f->err), 0);
-	assert_int_equal(told, torn);
+	assert_int_equal(
+		vote_open_read_only(&f->vote, f->path, &reported, &f->err), 0);
+	assert_int_equal(reported, torn);
 }
 
-/* Who only looks leaves it as it is. */
-static void looking_mends_nothing(void **state)
+static void a_read_only_open_repairs_nothing(void **state)
 {
 	struct fixture *f = *state;
 	bool torn;
 
-	assert_int_equal(vote_look(&f->vote, f->path, &torn, &f->err), -ENOENT);
+	assert_int_equal(vote_open_read_only(&f->vote, f->path, &torn, &f->err),
+			 -ENOENT);
 	reopen(f);
 	save(f, 3, 4);
-	look(f, false);
+	open_read_only(f, false);
 	assert_vote(f, 3, 4);
 	poke(f, SLOT, 1);
-	look(f, true);
+	open_read_only(f, true);
 	assert_vote(f, 3, 4);
-	look(f, true);
+	open_read_only(f, true);
 	poke(f, 0, 1);
 	vote_close(f->vote);
 	f->vote = NULL;
-	assert_int_equal(vote_look(&f->vote, f->path, &torn, &f->err),
+	assert_int_equal(vote_open_read_only(&f->vote, f->path, &torn, &f->err),
 			 -EBADMSG);
 	assert_int_equal(f->err.exit_status, ERR_EXIT_CORRUPT);
 	poke(f, SLOT, 1);
-	reopen(f); /* Mends the other one. */
-	look(f, false);
+	reopen(f); /* Repairs the other slot. */
+	open_read_only(f, false);
 }
 
-static void both_damaged_is_refused(void **state)
+static void two_corrupt_copies_are_refused(void **state)
 {
 	struct fixture *f = *state;
 	off_t at;
@@ -311,7 +311,7 @@ static void both_damaged_is_refused(void **state)
 	assert_vote(f, 3, 4);
 }
 
-static void a_cut_file_is_refused(void **state)
+static void a_truncated_file_is_refused(void **state)
 {
 	struct fixture *f = *state;
 
@@ -325,10 +325,10 @@ static void a_cut_file_is_refused(void **state)
 }
 
 /*
- * A save is a write and a sync of each slot. One that failed is told, so that
- * the node stops; then the file has the vote before it or the new one.
+ * A save writes and syncs each slot. A failure of any of these four calls is
+ * reported, and leaves either the previous vote or the new one.
  */
-static void a_save_that_fails_is_told(void **state)
+static void a_failed_save_is_reported(void **state)
 {
 	struct fixture *f = *state;
 	unsigned number;
@@ -345,8 +345,8 @@ static void a_save_that_fails_is_told(void **state)
 		fail_from(0);
 		reopen(f);
 		if (number == 1) {
-			assert_vote(f, term,
-				    4); /* Nothing whole was written. */
+			/* No slot was written completely. */
+			assert_vote(f, term, 4);
 		} else {
 			assert_vote(f, term + 1, 9);
 		}
@@ -368,8 +368,8 @@ static void a_failed_save_returns_its_cause(void **state)
 	fail_from(0);
 }
 
-/* Opening repairs the other slot; if it cannot, it says so. */
-static void a_repair_that_fails_is_told(void **state)
+/* Opening rewrites the slots, and reports a failure to do so. */
+static void a_failed_repair_is_reported(void **state)
 {
 	struct fixture *f = *state;
 
@@ -386,10 +386,11 @@ static void a_repair_that_fails_is_told(void **state)
 }
 
 /*
- * A save ended when its second copy was in the cache only, and the next process
- * goes by it. Then power fails in the middle of a save of its own.
+ * A save fails with the second slot only in the page cache, and the next
+ * process uses that vote. The power then fails during that process's first
+ * save.
  */
-static void what_was_found_outlasts_a_power_cut(void **state)
+static void a_recovered_vote_survives_a_power_cut(void **state)
 {
 	struct fixture *f = *state;
 	uint8_t old[SLOT];
@@ -405,7 +406,7 @@ static void what_was_found_outlasts_a_power_cut(void **state)
 	second_copy_written = false;
 	reopen(f);
 	assert_vote(f, 4, 9);
-	if (!second_copy_written) { /* The disk never had it. */
+	if (!second_copy_written) { /* It never reached the disk. */
 		assert_int_equal(pwrite(fd, old, SLOT, SLOT), SLOT);
 	}
 	fail_from(1); /* The first copy is torn. */
@@ -417,8 +418,8 @@ static void what_was_found_outlasts_a_power_cut(void **state)
 	assert_vote(f, 4, 9);
 }
 
-/* huffleraft-log(5) in the form of a test. */
-static void a_slot_is_these_bytes(void **state)
+/* Pins the format in huffleraft-log(5). */
+static void a_slot_has_the_documented_bytes(void **state)
 {
 	static const uint8_t expected[USED] = {
 		'H',  'U',  'F',  'F',  'V',  'O',  'T',  '\n',  /* Magic. */
@@ -448,8 +449,8 @@ static void a_slot_is_these_bytes(void **state)
 	(void)close(fd);
 }
 
-/* Of one slot too: it may be the newer one. */
-static void one_of_a_newer_version_is_refused(void **state)
+/* One such slot is enough, because it may hold the newer vote. */
+static void a_newer_format_is_refused(void **state)
 {
 	struct fixture *f = *state;
 	uint8_t slot[SLOT];
@@ -480,20 +481,20 @@ static void one_of_a_newer_version_is_refused(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(a_new_one_has_no_vote),
-		TEST(what_was_saved_last_is_there),
+		TEST(a_new_file_has_no_vote),
+		TEST(the_last_save_persists),
 		TEST(one_copy_is_enough),
-		TEST(a_copy_that_cannot_be_read_is_a_damaged_one),
+		TEST(an_unreadable_copy_counts_as_corrupt),
 		TEST(the_newer_copy_counts),
-		TEST(looking_mends_nothing),
-		TEST(both_damaged_is_refused),
-		TEST(a_cut_file_is_refused),
-		TEST(a_save_that_fails_is_told),
+		TEST(a_read_only_open_repairs_nothing),
+		TEST(two_corrupt_copies_are_refused),
+		TEST(a_truncated_file_is_refused),
+		TEST(a_failed_save_is_reported),
 		TEST(a_failed_save_returns_its_cause),
-		TEST(a_repair_that_fails_is_told),
-		TEST(what_was_found_outlasts_a_power_cut),
-		TEST(a_slot_is_these_bytes),
-		TEST(one_of_a_newer_version_is_refused),
+		TEST(a_failed_repair_is_reported),
+		TEST(a_recovered_vote_survives_a_power_cut),
+		TEST(a_slot_has_the_documented_bytes),
+		TEST(a_newer_format_is_refused),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,6 +1,6 @@
 /*
- * cluster/ctl: huffctl itself, on the data directory of a node that never ran:
- * what it says, and what it exits with.
+ * Runs the huffctl program on prepared data directories, and checks its output
+ * and exit status.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -24,7 +24,7 @@
 enum { ARGS_MAX = 6, PATH_BYTES = TEMPDIR_MAX + 16 };
 
 struct fixture {
-	struct damage *damage; /* The store that the database is made of. */
+	struct damage *damage; /* The store that provides the database. */
 	char path[PATH_BYTES]; /* The data directory. */
 	struct datadir datadir;
 	struct program program;
@@ -54,8 +54,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
-/* Makes the data directory, which is in use until datadir_close(). */
-static void make(struct fixture *f)
+/* Creates the data directory, which stays locked until datadir_close(). */
+static void create_locked(struct fixture *f)
 {
 	struct err err = {.text = ""};
 
@@ -64,15 +64,15 @@ static void make(struct fixture *f)
 	tempdir_copy(f->damage->f->db, f->datadir.db);
 }
 
-static void make_stopped(struct fixture *f)
+static void create_stopped(struct fixture *f)
 {
-	make(f);
+	create_locked(f);
 	datadir_close(&f->datadir);
 }
 
-/* huffctl COMMAND --data-dir DIR >out_path. */
-static int look_into(struct fixture *f, const char *command,
-		     const char *out_path)
+/* Runs "huffctl COMMAND --data-dir DIR >out_path" and returns its status. */
+static int run_to_file(struct fixture *f, const char *command,
+		       const char *out_path)
 {
 	const char *const argv[] = {"huffctl", command, "--data-dir", f->path,
 				    NULL};
@@ -81,9 +81,9 @@ static int look_into(struct fixture *f, const char *command,
 	return f->program.status;
 }
 
-static int look(struct fixture *f, const char *command)
+static int run(struct fixture *f, const char *command)
 {
-	return look_into(f, command, NULL);
+	return run_to_file(f, command, NULL);
 }
 
 static void assert_complains(const struct program *p, const char *text)
@@ -97,15 +97,15 @@ static void assert_complains(const struct program *p, const char *text)
 
 /* ---- The command line ------------------------------------------------- */
 
-static void what_is_not_understood_is_refused(void **state)
+static void invalid_arguments_are_refused(void **state)
 {
 	static const struct {
 		const char *argv[ARGS_MAX];
 		const char *text;
 	} cases[] = {
 		{{"huffctl"}, "no command; see huffctl --help"},
-		{{"huffctl", "tea"}, "there is no command \"tea\""},
-		{{"huffctl", "check", "dump"}, "too many words"},
+		{{"huffctl", "tea"}, "unknown command \"tea\""},
+		{{"huffctl", "check", "dump"}, "too many arguments"},
 		{{"huffctl", "check", "--milk"}, "unknown option --milk"},
 		{{"huffctl", "-x", "check"}, "unknown option -x"},
 		{{"huffctl", "check", "--data-dir"},
@@ -127,7 +127,7 @@ static void what_is_not_understood_is_refused(void **state)
 	}
 }
 
-static void it_tells_of_itself(void **state)
+static void help_and_version_are_printed(void **state)
 {
 	static const char *const help[] = {"huffctl", "--help", NULL};
 	static const char *const version[] = {"huffctl", "-V", NULL};
@@ -156,8 +156,8 @@ static void a_sound_database_has_no_findings(void **state)
 	char want[DATADIR_PATH_MAX + 256];
 
 	damage_finds(f->damage, "");
-	make_stopped(f);
-	assert_int_equal(look(f, "check"), 0);
+	create_stopped(f);
+	assert_int_equal(run(f, "check"), 0);
 	(void)snprintf(want, sizeof(want),
 		       "%s: entry %" PRIu64 ", %" PRIu64 " inodes, %" PRIu64
 		       " names, %" PRIu64 " blocks, %" PRIu64
@@ -168,8 +168,8 @@ static void a_sound_database_has_no_findings(void **state)
 	assert_string_equal(f->program.err, "");
 }
 
-/* A check_found_cb: what huffctl has to say of it. */
-static void note(void *ctx, const char *record, const char *problem)
+/* A check_found_cb that collects the expected output. */
+static void collect_finding(void *ctx, const char *record, const char *problem)
 {
 	char *want = ctx;
 	size_t used = strlen(want);
@@ -178,7 +178,7 @@ static void note(void *ctx, const char *record, const char *problem)
 		       problem);
 }
 
-static void what_does_not_fit_is_told_and_is_the_status(void **state)
+static void findings_are_printed_and_set_the_status(void **state)
 {
 	struct fixture *f = *state;
 	char want[DAMAGE_TEXT_MAX] = "";
@@ -187,11 +187,12 @@ static void what_does_not_fit_is_told_and_is_the_status(void **state)
 
 	key_dentry(&key, STORE_ROOT_INO, "small", 5);
 	damage_delete(f->damage, FAMILY_DENTRY, &key);
-	assert_int_equal(check_run(f->damage->f->store, note, want, &counts),
-			 0);
+	assert_int_equal(
+		check_run(f->damage->f->store, collect_finding, want, &counts),
+		0);
 	assert_true(counts.findings > 0);
-	make_stopped(f);
-	assert_int_equal(look(f, "check"), ERR_EXIT_CORRUPT);
+	create_stopped(f);
+	assert_int_equal(run(f, "check"), ERR_EXIT_CORRUPT);
 	assert_string_equal(f->program.err, "");
 	assert_int_equal(strncmp(f->program.out, want, strlen(want)), 0);
 	assert_non_null(
@@ -199,46 +200,47 @@ static void what_does_not_fit_is_told_and_is_the_status(void **state)
 		       damage_text(": %llu findings\n", U(counts.findings))));
 }
 
-static void the_dump_is_that_of_the_store(void **state)
+static void the_dump_matches_the_store(void **state)
 {
 	struct fixture *f = *state;
 	char *want = fixture_dump(f->damage->f->store);
 
-	make_stopped(f);
-	assert_int_equal(look(f, "dump"), 0);
+	create_stopped(f);
+	assert_int_equal(run(f, "dump"), 0);
 	assert_string_equal(f->program.out, want);
 	assert_string_equal(f->program.err, "");
 	free(want);
 }
 
-/* Half of it must not be taken for all. */
-static void what_cannot_be_written_is_a_failure(void **state)
+/* Truncated output must not look like success. */
+static void an_output_error_is_a_failure(void **state)
 {
 	struct fixture *f = *state;
 
-	make_stopped(f);
-	assert_int_equal(look_into(f, "dump", "/dev/full"), ERR_EXIT_FAILURE);
+	create_stopped(f);
+	assert_int_equal(run_to_file(f, "dump", "/dev/full"), ERR_EXIT_FAILURE);
 	assert_complains(&f->program, "standard output: ");
-	assert_int_equal(look_into(f, "check", "/dev/full"), ERR_EXIT_FAILURE);
+	assert_int_equal(run_to_file(f, "check", "/dev/full"),
+			 ERR_EXIT_FAILURE);
 	assert_complains(&f->program,
 			 "standard output: No space left on device");
 }
 
-/* ---- What it cannot look at ------------------------------------------- */
+/* ---- Unusable directories --------------------------------------------- */
 
-static void a_node_that_runs_is_left_alone(void **state)
+static void a_running_node_is_refused(void **state)
 {
 	struct fixture *f = *state;
 
-	make(f);
-	assert_int_equal(look(f, "check"), ERR_EXIT_IN_USE);
+	create_locked(f);
+	assert_int_equal(run(f, "check"), ERR_EXIT_IN_USE);
 	assert_complains(&f->program,
 			 damage_text("in use by process %ld", (long)getpid()));
 	datadir_close(&f->datadir);
-	assert_int_equal(look(f, "check"), 0);
+	assert_int_equal(run(f, "check"), 0);
 }
 
-static void what_is_no_data_directory_is_said_to_be_none(void **state)
+static void an_incomplete_data_directory_is_refused(void **state)
 {
 	struct fixture *f = *state;
 	char current[PATH_BYTES + 16];
@@ -246,42 +248,42 @@ static void what_is_no_data_directory_is_said_to_be_none(void **state)
 
 	assert_int_equal(datadir_open(&f->datadir, f->path, &err), 0);
 	datadir_close(&f->datadir);
-	/* It was promised, and is not there. */
-	assert_int_equal(look(f, "check"), ERR_EXIT_CORRUPT);
+	/* `current` names a database that does not exist. */
+	assert_int_equal(run(f, "check"), ERR_EXIT_CORRUPT);
 	assert_complains(&f->program, f->datadir.db);
 	(void)snprintf(current, sizeof(current), "%s/current", f->path);
 	assert_int_equal(unlink(current), 0);
-	assert_int_equal(look(f, "check"), ERR_EXIT_USAGE);
+	assert_int_equal(run(f, "check"), ERR_EXIT_USAGE);
 	assert_complains(&f->program, "has no database yet");
 	(void)snprintf(f->path, sizeof(f->path), "%s", f->damage->f->dir);
-	assert_int_equal(look(f, "check"), ERR_EXIT_USAGE);
+	assert_int_equal(run(f, "check"), ERR_EXIT_USAGE);
 	assert_complains(&f->program, "not a data directory");
 }
 
-static void a_newer_format_is_not_understood(void **state)
+static void a_newer_format_is_refused(void **state)
 {
 	struct fixture *f = *state;
 	struct key key;
 
 	key_format(&key);
 	damage_put(f->damage, FAMILY_META, &key, "\2\0\0\0", 4);
-	make_stopped(f);
-	assert_int_equal(look(f, "check"), ERR_EXIT_MISMATCH);
+	create_stopped(f);
+	assert_int_equal(run(f, "check"), ERR_EXIT_MISMATCH);
 	assert_complains(&f->program, "newer");
-	assert_int_equal(look(f, "dump"), ERR_EXIT_MISMATCH);
+	assert_int_equal(run(f, "dump"), ERR_EXIT_MISMATCH);
 }
 
-static void a_damaged_database_is_no_state(void **state)
+static void a_corrupt_database_is_reported(void **state)
 {
 	struct fixture *f = *state;
 	char current[DATADIR_PATH_MAX + 16];
 
-	make_stopped(f);
+	create_stopped(f);
 	(void)snprintf(current, sizeof(current), "%s/CURRENT", f->datadir.db);
 	assert_int_equal(truncate(current, 0), 0);
-	assert_int_equal(look(f, "check"), ERR_EXIT_CORRUPT);
+	assert_int_equal(run(f, "check"), ERR_EXIT_CORRUPT);
 	assert_complains(&f->program, f->datadir.db);
-	assert_int_equal(look(f, "dump"), ERR_EXIT_CORRUPT);
+	assert_int_equal(run(f, "dump"), ERR_EXIT_CORRUPT);
 	assert_string_equal(f->program.out, "");
 }
 
@@ -290,16 +292,16 @@ static void a_damaged_database_is_no_state(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(what_is_not_understood_is_refused),
-		cmocka_unit_test(it_tells_of_itself),
+		cmocka_unit_test(invalid_arguments_are_refused),
+		cmocka_unit_test(help_and_version_are_printed),
 		TEST(a_sound_database_has_no_findings),
-		TEST(what_does_not_fit_is_told_and_is_the_status),
-		TEST(the_dump_is_that_of_the_store),
-		TEST(what_cannot_be_written_is_a_failure),
-		TEST(a_node_that_runs_is_left_alone),
-		TEST(what_is_no_data_directory_is_said_to_be_none),
-		TEST(a_newer_format_is_not_understood),
-		TEST(a_damaged_database_is_no_state),
+		TEST(findings_are_printed_and_set_the_status),
+		TEST(the_dump_matches_the_store),
+		TEST(an_output_error_is_a_failure),
+		TEST(a_running_node_is_refused),
+		TEST(an_incomplete_data_directory_is_refused),
+		TEST(a_newer_format_is_refused),
+		TEST(a_corrupt_database_is_reported),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

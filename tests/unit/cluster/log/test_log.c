@@ -1,6 +1,6 @@
 /*
- * The log on a real directory: what was reported durable is there after any
- * crash. (What recovery makes of a directory: test_recover.c.)
+ * Tests the Raft log on a real directory: entries that were reported durable
+ * survive any crash. test_recover.c covers torn and corrupt files.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -17,10 +17,10 @@
 #include "cluster/log/log_i.h"
 #include "tests/lib/fixtures/log_fixture.h"
 
-static atomic_bool is_unreadable; /* The disk. */
+static atomic_bool is_unreadable; /* Makes pread(2) fail. */
 static _Atomic uint64_t free_bytes = UINT64_MAX;
 
-/* The linker puts it in the place of the real one (--wrap). */
+/* Linker --wrap replacements. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 ssize_t __wrap_pread64(int fd, void *buf, size_t n, off_t offset);
 ssize_t __real_pread64(int fd, void *buf, size_t n, off_t offset);
@@ -58,13 +58,14 @@ static void a_new_log_is_empty(void **state)
 	assert_int_equal(log_last(f->log), 0);
 }
 
-static void entries_are_there_at_once_and_after_opening_again(void **state)
+static void entries_are_readable_at_once_and_after_reopening(void **state)
 {
 	struct log_fixture *f = *state;
 
 	logs_open(f);
 	logs_append(f, 1, 1, 10, 100);
-	logs_assert_holds(f, 1, 10); /* Written or not. */
+	/* Readable even before they are written. */
+	logs_assert_holds(f, 1, 10);
 	logs_put(f, 11, 2, 3, 0);
 	logs_assert_holds(f, 1, 13);
 	assert_int_equal(log_queued_bytes(f->log), 0);
@@ -75,7 +76,7 @@ static void entries_are_there_at_once_and_after_opening_again(void **state)
 	logs_assert_holds(f, 1, 14);
 }
 
-static void it_goes_on_over_many_segments(void **state)
+static void the_log_spans_many_segments(void **state)
 {
 	struct log_fixture *f = *state;
 	char path[SEGMENT_PATH_MAX];
@@ -91,7 +92,7 @@ static void it_goes_on_over_many_segments(void **state)
 	logs_assert_holds(f, 1, index - 1);
 }
 
-static void a_lower_index_replaces_what_is_behind_it(void **state)
+static void appending_at_a_lower_index_truncates(void **state)
 {
 	struct log_fixture *f = *state;
 
@@ -109,7 +110,7 @@ static void a_lower_index_replaces_what_is_behind_it(void **state)
 	logs_assert_holds(f, 1, 53);
 }
 
-static void what_is_forgotten_goes_by_whole_segments(void **state)
+static void compaction_removes_whole_segments(void **state)
 {
 	struct log_fixture *f = *state;
 	uint64_t index;
@@ -121,29 +122,29 @@ static void what_is_forgotten_goes_by_whole_segments(void **state)
 		logs_put(f, index, 1, 10, 1000);
 	}
 	bytes = log_disk_bytes(f->log);
-	log_forget(f->log, 450);
+	log_compact(f->log, 450);
 	assert_int_equal(log_first(f->log), 451);
-	logs_put(f, 501, 1, 1, 10); /* The writer has come by. */
+	logs_put(f, 501, 1, 1, 10); /* Waits for the compaction too. */
 	logs_put(f, 502, 1, 1, 10);
 	assert_true(log_disk_bytes(f->log) < bytes / 2);
 	logs_assert_holds(f, 451, 502);
 	logs_reopen(f);
 	logs_assert_holds(f, 451, 502);
 	for (index = 503; index < 800; index += 10) {
-		logs_put(f, index, 2, 10, 1000); /* Into recycled ones. */
+		logs_put(f, index, 2, 10, 1000); /* Uses recycled segments. */
 	}
 	logs_reopen(f);
 	logs_assert_holds(f, 451, index - 1);
 }
 
-static void forgetting_more_than_there_is_moves_the_log(void **state)
+static void compacting_past_the_end_restarts_the_log(void **state)
 {
 	struct log_fixture *f = *state;
 
 	assert_on_loop();
 	logs_open(f);
 	logs_put(f, 1, 1, 5, 10);
-	log_forget(f->log, 1000);
+	log_compact(f->log, 1000);
 	assert_int_equal(log_first(f->log), 1001);
 	assert_int_equal(log_last(f->log), 1000);
 	logs_reopen(f);
@@ -152,15 +153,16 @@ static void forgetting_more_than_there_is_moves_the_log(void **state)
 	logs_put(f, 1001, 7, 2, 10);
 	logs_reopen(f);
 	logs_assert_holds(f, 1001, 1002);
-	log_reset(f->log, 1001); /* What is behind it goes, too. */
+	/* Also discards the entries after the index. */
+	log_reset(f->log, 1001);
 	assert_int_equal(log_last(f->log), 1001);
 	logs_put(f, 1002, 8, 1, 10);
 	logs_reopen(f);
 	logs_assert_holds(f, 1002, 1002);
 }
 
-/* Call 1, 2, 3... fails, and all behind it: nothing is reported after that. */
-static void a_disk_that_fails_ends_the_log(void **state)
+/* Fails each I/O call in turn. Nothing is reported durable afterwards. */
+static void an_io_error_fails_the_log(void **state)
 {
 	struct log_fixture *f = *state;
 	uint64_t durable;
@@ -176,7 +178,7 @@ static void a_disk_that_fails_ends_the_log(void **state)
 			logs_append(f, durable + 1, number, 20, 1000);
 		} while (logs_wait_durable(f));
 		assert_int_equal(f->faults, 1);
-		/* For good: also when the disk works again. */
+		/* The log stays failed when the disk recovers. */
 		logs_heal();
 		logs_append(f, f->last + 1, number, 1, 1);
 		assert_false(logs_wait_durable(f));
@@ -198,14 +200,14 @@ static void assert_waits_for_space(struct log_fixture *f, int error)
 	logs_put(f, 1, 1, 1, 10);
 	logs_fail_allocation_from(1, error);
 	for (index = 2; index < 42; index += 10) {
-		logs_put(f, index, 1, 10, 1000); /* There still is room. */
+		logs_put(f, index, 1, 10, 1000); /* These still fit. */
 	}
 	for (; index < 202; index += 10) {
 		logs_append(f, index, 1, 10, 1000);
 	}
 	logs_wait_full(f, true);
 	assert_int_equal(f->faults, 0);
-	logs_assert_holds(f, 1, 201); /* Written or not. */
+	logs_assert_holds(f, 1, 201); /* Queued entries are readable too. */
 	logs_heal();
 	logs_wait_full(f, false);
 	assert_true(logs_wait_durable(f));
@@ -213,7 +215,7 @@ static void assert_waits_for_space(struct log_fixture *f, int error)
 	logs_assert_holds(f, 1, 201);
 }
 
-static void a_full_disk_is_told_early_and_waited_for(void **state)
+static void a_full_disk_is_reported_early_and_waited_for(void **state)
 {
 	assert_waits_for_space(*state, ENOSPC);
 }
@@ -223,8 +225,8 @@ static void an_exceeded_quota_is_a_full_disk(void **state)
 	assert_waits_for_space(*state, EDQUOT);
 }
 
-/* Of a member whose disk is full, while the others go on. */
-static void what_is_forgotten_makes_room_on_a_full_disk(void **state)
+/* The case of a follower whose disk is full while the cluster continues. */
+static void compaction_frees_space_on_a_full_disk(void **state)
 {
 	struct log_fixture *f = *state;
 	char path[SEGMENT_PATH_MAX];
@@ -240,15 +242,15 @@ static void what_is_forgotten_makes_room_on_a_full_disk(void **state)
 	logs_append(f, f->last + 1, 1, 60, 1000);
 	logs_append(f, f->last + 1, 1, 20, 1000);
 	logs_wait_full(f, true);
-	log_forget(f->log, 60);
+	log_compact(f->log, 60);
 	assert_true(logs_wait_durable(f));
 	logs_heal();
 	logs_reopen(f);
 	logs_assert_holds(f, 61, f->last);
 }
 
-/* No new one is made while as much is forgotten as is written. */
-static void a_forgotten_segment_is_used_again(void **state)
+/* No segment is allocated while compaction keeps up with the appends. */
+static void a_compacted_segment_is_recycled(void **state)
 {
 	struct log_fixture *f = *state;
 	char path[SEGMENT_PATH_MAX];
@@ -266,7 +268,7 @@ static void a_forgotten_segment_is_used_again(void **state)
 			logs_wait_spare(f);
 			logs_fail_allocation_from(1, EIO);
 		}
-		log_forget(f->log, f->last - 1);
+		log_compact(f->log, f->last - 1);
 		logs_put(f, f->last + 1, 1, 1, 10);
 	}
 	assert_int_equal(f->faults, 0);
@@ -275,13 +277,13 @@ static void a_forgotten_segment_is_used_again(void **state)
 	logs_assert_holds(f, f->last - 1, f->last);
 }
 
-/* It would fail, and nobody else find room meanwhile. */
-static void the_last_room_is_left_to_others(void **state)
+/* A failing allocation would briefly take the database's free space. */
+static void no_spare_is_created_when_space_is_low(void **state)
 {
 	struct log_fixture *f = *state;
 	uint64_t bytes;
 
-	free_bytes = LOG_LEFT_FREE_BYTES;
+	free_bytes = LOG_DISK_HEADROOM_BYTES;
 	logs_open(f);
 	bytes = log_disk_bytes(f->log);
 	logs_wait_full(f, true);
@@ -312,8 +314,8 @@ static void a_full_log_can_be_closed(void **state)
 	assert_true(log_last(f->log) >= durable);
 }
 
-/* It was whole when the log was opened, and rots before somebody needs it. */
-static void a_record_that_rots_ends_the_log(void **state)
+/* The record is corrupted after the log was opened, and before it is read. */
+static void reading_a_corrupt_record_fails_the_log(void **state)
 {
 	struct log_fixture *f = *state;
 	const off_t second = SEGMENT_HEADER + (off_t)segment_record_size(20);
@@ -325,7 +327,7 @@ static void a_record_that_rots_ends_the_log(void **state)
 	logs_put(f, 1, 1, 3, 20);
 	(void)logs_find_segment(f, 1, path);
 	logs_poke(path, second + SEGMENT_RECORD_HEADER, 1);
-	/* The one before it can be read. */
+	/* The preceding entry is still readable. */
 	assert_int_equal(log_read(f->log, 1, 1, 100, entries, &n), 0);
 	entry_unref(entries[0]);
 	assert_int_equal(f->faults, 0);
@@ -333,14 +335,14 @@ static void a_record_that_rots_ends_the_log(void **state)
 	assert_int_equal(f->faults, 1);
 	assert_int_equal(f->fault.exit_status, ERR_EXIT_CORRUPT);
 	assert_non_null(strstr(f->fault.text, path));
-	/* Told once. */
+	/* The fault is reported only once. */
 	assert_int_equal(log_read(f->log, 2, 1, 100, entries, &n), -EBADMSG);
 	assert_int_equal(f->faults, 1);
 	logs_append(f, 4, 1, 1, 1);
 	assert_false(logs_wait_durable(f));
 }
 
-static void a_disk_that_cannot_be_read_ends_the_log(void **state)
+static void a_read_error_fails_the_log(void **state)
 {
 	struct log_fixture *f = *state;
 	char path[SEGMENT_PATH_MAX];
@@ -360,7 +362,7 @@ static void a_disk_that_cannot_be_read_ends_the_log(void **state)
 	assert_non_null(strstr(f->fault.text, path));
 }
 
-/* As another thread does it. */
+/* Reads outside the loop role, as a pool thread would. */
 static int read_missing(struct log_fixture *f, uint64_t index)
 {
 	struct entry *entry;
@@ -369,24 +371,27 @@ static int read_missing(struct log_fixture *f, uint64_t index)
 	return log_read(f->log, index, 1, 1, &entry, &n);
 }
 
-/* That it was forgotten meanwhile is none. */
-static void an_entry_that_is_not_there_is_no_fault(void **state)
+/* A reader can race with compaction. */
+static void reading_a_missing_entry_is_no_fault(void **state)
 {
 	struct log_fixture *f = *state;
 
 	assert_on_loop();
 	logs_open(f);
 	logs_put(f, 1, 1, 3, 20);
-	log_forget(f->log, 2);
+	log_compact(f->log, 2);
 	assert_int_equal(read_missing(f, 2), -ENOENT);
 	assert_int_equal(read_missing(f, 4), -ENOENT);
 	logs_put(f, 4, 1, 1, 20);
 	assert_int_equal(f->faults, 0);
 }
 
-/* ---- At random ---------------------------------------------------------- */
+/* ---- Random operations -------------------------------------------------- */
 
-/* What was not durable may be as it was before, or as it was to become. */
+/*
+ * Reopens the log. Entries after `certain` may be old or new, so the model
+ * adopts them.
+ */
 static void crash(struct log_fixture *f, uint64_t certain)
 {
 	enum entry_type type;
@@ -405,15 +410,15 @@ static void crash(struct log_fixture *f, uint64_t certain)
 }
 
 /*
- * Appends, truncations and forgetting, with a disk that stops anywhere: what
- * was reported durable is there, and the rest is a prefix of what was asked.
+ * Runs random appends, truncations and compactions with random I/O faults.
+ * Durable entries must survive, and the rest must be a prefix of the requests.
  */
-static void a_random_life(struct log_fixture *f, unsigned seed)
+static void run_random_operations(struct log_fixture *f, unsigned seed)
 {
 	unsigned random = seed;
-	uint64_t forgotten = 0;
+	uint64_t compacted = 0;
 	uint64_t term = 1;
-	uint64_t certain = 0; /* Up to here all is durable, and stays. */
+	uint64_t certain = 0; /* Entries up to here are durable and final. */
 	unsigned step;
 
 	assert_on_loop();
@@ -440,23 +445,23 @@ static void a_random_life(struct log_fixture *f, unsigned seed)
 		if (rand_r(&random) % 2 == 0 && logs_wait_durable(f)) {
 			certain = f->last;
 		}
-		if (rand_r(&random) % 6 == 0 && certain > forgotten + 1) {
-			forgotten += (certain - forgotten) / 2;
-			log_forget(f->log, forgotten);
+		if (rand_r(&random) % 6 == 0 && certain > compacted + 1) {
+			compacted += (certain - compacted) / 2;
+			log_compact(f->log, compacted);
 		}
 		if (logs_has_failed()) {
 			crash(f, certain);
 			assert_true(f->last >= certain);
-			logs_assert_holds(f, forgotten + 1, f->last);
+			logs_assert_holds(f, compacted + 1, f->last);
 			certain = f->last;
 		}
 	}
 	crash(f, certain);
 	assert_true(f->last >= certain);
-	logs_assert_holds(f, forgotten + 1, f->last);
+	logs_assert_holds(f, compacted + 1, f->last);
 }
 
-static void random_lives_lose_nothing(void **state)
+static void random_operations_lose_no_durable_entry(void **state)
 {
 	struct log_fixture *f = *state;
 	const char *given = getenv("SEED");
@@ -466,7 +471,7 @@ static void random_lives_lose_nothing(void **state)
 	for (; rounds > 0; rounds--, seed++) {
 		print_message("# seed %u\n", seed);
 		logs_open(f);
-		a_random_life(f, seed);
+		run_random_operations(f, seed);
 		logs_close(f);
 		logs_remove(f);
 	}
@@ -480,22 +485,22 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(a_new_log_is_empty),
-		TEST(entries_are_there_at_once_and_after_opening_again),
-		TEST(it_goes_on_over_many_segments),
-		TEST(a_lower_index_replaces_what_is_behind_it),
-		TEST(what_is_forgotten_goes_by_whole_segments),
-		TEST(forgetting_more_than_there_is_moves_the_log),
-		TEST(a_disk_that_fails_ends_the_log),
-		TEST(a_full_disk_is_told_early_and_waited_for),
+		TEST(entries_are_readable_at_once_and_after_reopening),
+		TEST(the_log_spans_many_segments),
+		TEST(appending_at_a_lower_index_truncates),
+		TEST(compaction_removes_whole_segments),
+		TEST(compacting_past_the_end_restarts_the_log),
+		TEST(an_io_error_fails_the_log),
+		TEST(a_full_disk_is_reported_early_and_waited_for),
 		TEST(an_exceeded_quota_is_a_full_disk),
-		TEST(what_is_forgotten_makes_room_on_a_full_disk),
-		TEST(a_forgotten_segment_is_used_again),
-		TEST(the_last_room_is_left_to_others),
+		TEST(compaction_frees_space_on_a_full_disk),
+		TEST(a_compacted_segment_is_recycled),
+		TEST(no_spare_is_created_when_space_is_low),
 		TEST(a_full_log_can_be_closed),
-		TEST(a_record_that_rots_ends_the_log),
-		TEST(a_disk_that_cannot_be_read_ends_the_log),
-		TEST(an_entry_that_is_not_there_is_no_fault),
-		TEST(random_lives_lose_nothing),
+		TEST(reading_a_corrupt_record_fails_the_log),
+		TEST(a_read_error_fails_the_log),
+		TEST(reading_a_missing_entry_is_no_fault),
+		TEST(random_operations_lose_no_durable_entry),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

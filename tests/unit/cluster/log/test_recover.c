@@ -1,6 +1,6 @@
 /*
- * Opening a log: a torn tail is cut off, damage is told from it, and what was
- * in a segment in an earlier life is never taken for what is in it now.
+ * Tests log recovery: a torn tail is discarded, corruption and lost records are
+ * detected, and stale records in a recycled segment are ignored.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -25,8 +25,8 @@
 #include "tests/lib/fixtures/log_fixture.h"
 
 /*
- * A crash tears the last write anywhere: what was reported before it is there,
- * and the log goes on. The marker of a clean end is taken away first.
+ * Tears the last write at each byte, and erases the MARK of the clean shutdown.
+ * Earlier entries must survive, and the log must accept new ones.
  */
 static void a_torn_tail_is_cut_at_every_byte(void **state)
 {
@@ -58,7 +58,7 @@ static void a_torn_tail_is_cut_at_every_byte(void **state)
 }
 
 /* Records of a torn group that did reach the disk must never come back. */
-static void a_later_record_of_a_torn_group_is_gone_for_good(void **state)
+static void later_records_of_a_torn_group_are_erased(void **state)
 {
 	struct log_fixture *f = *state;
 	const off_t first = SEGMENT_HEADER;
@@ -75,14 +75,16 @@ static void a_later_record_of_a_torn_group_is_gone_for_good(void **state)
 	logs_poke(path, first + 9, 1); /* The first of the three. */
 	logs_open(f);
 	assert_int_equal(log_last(f->log), 0);
-	/* As long as the first: what follows would fit behind it. */
+	/*
+	 * Same size as the old first record, so the stale second one lines up.
+	 */
 	logs_put(f, 1, 5, 1, 20);
 	logs_reopen(f);
 	logs_assert_holds(f, 1, 1);
 }
 
-/* Each byte before the tail, one bit of it. */
-static void one_flipped_bit_is_damage(void **state)
+/* Flips one bit in each byte before the final MARK. */
+static void one_flipped_bit_is_corruption(void **state)
 {
 	struct log_fixture *f = *state;
 	const off_t end = SEGMENT_HEADER + 4 * (off_t)segment_record_size(20);
@@ -94,7 +96,7 @@ static void one_flipped_bit_is_damage(void **state)
 	logs_open(f);
 	logs_put(f, 1, 1, 2, 20);
 	logs_put(f, 3, 1, 2, 20);
-	logs_close(f); /* Leaves a marker. */
+	logs_close(f); /* Writes a MARK. */
 	(void)logs_find_segment(f, 1, path);
 	for (at = 0; at < end; at++) {
 		logs_poke(path, at, (uint8_t)(1U << (at % 8)));
@@ -138,7 +140,7 @@ static uint64_t sum_of(const char *path)
 	return XXH3_64bits(bytes, sizeof(bytes));
 }
 
-/* Who only looks sees what an opening would, and leaves what a crash left. */
+/* log_verify() finds the same entries as log_open(), but repairs nothing. */
 static void verifying_changes_nothing(void **state)
 {
 	struct log_fixture *f = *state;
@@ -179,8 +181,8 @@ static void verifying_changes_nothing(void **state)
 	logs_poke(path, SEGMENT_HEADER + 3, 1);
 }
 
-/* Whoever has opened a log has one segment at least. */
-static void a_log_without_segments_is_damage(void **state)
+/* A log that was ever opened has at least one segment. */
+static void a_log_without_segments_is_corrupt(void **state)
 {
 	struct log_fixture *f = *state;
 	struct log_range none;
@@ -193,8 +195,8 @@ static void a_log_without_segments_is_damage(void **state)
 	assert_verified(f, 1, 0);
 }
 
-/* Also where one segment goes over into the next. */
-static void damage_at_the_end_of_a_segment_is_found(void **state)
+/* Covers the boundary between two segments. */
+static void corruption_at_the_end_of_a_segment_is_found(void **state)
 {
 	struct log_fixture *f = *state;
 	char path[SEGMENT_PATH_MAX];
@@ -217,8 +219,8 @@ static void damage_at_the_end_of_a_segment_is_found(void **state)
 	}
 	assert_int_equal(unlink(path), 0);
 	(void)logs_find_segment(f, 2, path);
-	assert_true(logs_try_open(f) ==
-		    0); /* The oldest one may be forgotten. */
+	/* The oldest segment may have been compacted. */
+	assert_true(logs_try_open(f) == 0);
 	assert_true(log_first(f->log) > 1);
 	logs_close(f);
 	assert_int_equal(unlink(path), 0);
@@ -230,7 +232,7 @@ static void damage_at_the_end_of_a_segment_is_found(void **state)
 
 /* ---- A log that lost synced records --------------------------------- */
 
-/* Opening and verifying agree, and name the file. */
+/* Asserts that both opening and verifying fail, and name the file. */
 static void assert_refused(struct log_fixture *f, const char *path)
 {
 	struct log_range range;
@@ -254,7 +256,7 @@ static void fill_up_to(struct log_fixture *f, uint64_t number)
 	logs_put(f, f->last + 1, 1, 10, 1000);
 }
 
-/* The size alone shows it, also in a log without the file of synced.h. */
+/* The size alone reveals the truncation, even without a synced file. */
 static void a_truncated_segment_is_refused(void **state)
 {
 	static const off_t sizes[] = {
@@ -281,7 +283,7 @@ static void a_truncated_segment_is_refused(void **state)
 	}
 }
 
-/* The file is up to date when an entry is reported, not only after closing. */
+/* The synced file is current as soon as an entry is reported durable. */
 static void a_zeroed_end_is_refused_at_every_byte(void **state)
 {
 	struct log_fixture *f = *state;
@@ -299,7 +301,7 @@ static void a_zeroed_end_is_refused_at_every_byte(void **state)
 	(void)close(fd);
 	(void)logs_find_segment(f, 1, path);
 	logs_zero(path, end, end + SEGMENT_RECORD_HEADER);
-	assert_verified(f, 1, 3); /* The marker holds no entry. */
+	assert_verified(f, 1, 3); /* The MARK holds no entry. */
 	for (off_t at = end - 1; at >= SEGMENT_HEADER; at--) {
 		logs_zero(path, at, at + 1);
 		assert_refused(f, path);
@@ -399,7 +401,7 @@ static void a_torn_synced_file_is_ignored_and_rewritten(void **state)
 	assert_refused(f, path);
 }
 
-/* The version in between removes segments and leaves the file as it is. */
+/* An older version removes segments without updating the synced file. */
 static void a_downgrade_causes_no_false_alarm(void **state)
 {
 	struct log_fixture *f = *state;
@@ -416,7 +418,7 @@ static void a_downgrade_causes_no_false_alarm(void **state)
 		if (appends) {
 			fill_up_to(f, newest);
 		}
-		log_forget(f->log, f->last - 1);
+		log_compact(f->log, f->last - 1);
 		logs_close(f);
 		assert_int_equal(logs_find_segment(f, newest - 2, path), 0);
 		f->config.synced = f->synced;
@@ -450,7 +452,7 @@ static void a_synced_file_that_cannot_be_updated_is_removed(void **state)
 	logs_open(f);
 	fill_up_to(f, 4);
 	is_disk_full = true;
-	log_forget(f->log, f->last - 1);
+	log_compact(f->log, f->last - 1);
 	logs_put(f, f->last + 1, 1, 1, 20);
 	logs_close(f);
 	is_disk_full = false;
@@ -489,7 +491,7 @@ static void a_segment_of_a_newer_version_is_refused(void **state)
 	assert_non_null(strstr(f->err.text, path));
 }
 
-/* ---- Segments that were used before --------------------------------- */
+/* ---- Recycled segments ---------------------------------------------- */
 
 static ino_t inode_of(const char *path)
 {
@@ -509,7 +511,7 @@ static void read_segment(const char *path, uint8_t out[LOGS_SEGMENT],
 	assert_int_equal(segment_decode_header(out, header), 0);
 }
 
-/* The place of the entry with this index, and the one behind it. */
+/* Finds the start and end offsets of the entry with this index. */
 static void find_entry(const char *path, uint64_t index, uint32_t *begin,
 		       uint32_t *end)
 {
@@ -531,13 +533,13 @@ static void find_entry(const char *path, uint64_t index, uint32_t *begin,
 }
 
 /*
- * Fills segments with entries of `len` bytes until one is in use that held such
- * entries before: number 3, of which path and earlier epoch are told. The log
- * is open; its last entry is in that segment.
+ * Appends entries of `len` bytes until segment 1 is reused as segment 3.
+ * Returns its path and its previous epoch. The log stays open, with its last
+ * entry in that segment.
  */
-static void come_to_a_recycled_segment(struct log_fixture *f, uint32_t len,
-				       char path[SEGMENT_PATH_MAX],
-				       uint64_t *old_epoch)
+static void fill_until_recycled(struct log_fixture *f, uint32_t len,
+				char path[SEGMENT_PATH_MAX],
+				uint64_t *old_epoch)
 {
 	static uint8_t buf[LOGS_SEGMENT];
 	struct segment_header header;
@@ -550,7 +552,7 @@ static void come_to_a_recycled_segment(struct log_fixture *f, uint32_t len,
 	first = inode_of(path);
 	read_segment(path, buf, &header);
 	*old_epoch = header.epoch;
-	/* No other one is made ahead of need than the one there is by then. */
+	/* Allow no spare to be allocated after the first. */
 	logs_wait_spare(f);
 	logs_fail_allocation_from(1, ENOSPC);
 	while (logs_find_segment(f, 2, path) == 0) {
@@ -558,8 +560,8 @@ static void come_to_a_recycled_segment(struct log_fixture *f, uint32_t len,
 	}
 	logs_put(f, f->last + 1, 1, 1, len);
 	logs_wait_full(f, true);
-	log_forget(f->log, f->last - 1);
-	logs_wait_full(f, false); /* There is one again: the first. */
+	log_compact(f->log, f->last - 1);
+	logs_wait_full(f, false); /* Segment 1 has become the spare. */
 	logs_heal();
 	while (logs_find_segment(f, 3, path) == 0) {
 		logs_put(f, f->last + 1, 1, 8, len);
@@ -579,8 +581,8 @@ static void overwrite(const char *path, const uint8_t *bytes, uint32_t from,
 }
 
 /*
- * A crash tears the last write; behind it stand records of an earlier life, of
- * the same size. They are of lower indexes, and must not come back.
+ * Tears the last write at each byte, in a recycled segment whose stale records
+ * have the same size. Those have lower indexes and must not reappear.
  */
 static void assert_torn_tail_is_cut(struct log_fixture *f, uint32_t len)
 {
@@ -594,7 +596,7 @@ static void assert_torn_tail_is_cut(struct log_fixture *f, uint32_t len)
 	uint32_t end;
 	uint64_t last;
 
-	come_to_a_recycled_segment(f, len, path, &old_epoch);
+	fill_until_recycled(f, len, path, &old_epoch);
 	logs_save(f);
 	read_segment(path, before, &header);
 	logs_open(f);
@@ -603,7 +605,7 @@ static void assert_torn_tail_is_cut(struct log_fixture *f, uint32_t len)
 	read_segment(path, after, &header);
 	last = f->last;
 	find_entry(path, last, &begin, &end);
-	/* There is an old record, in the place itself if they are aligned. */
+	/* A stale record lies here, at the same offset if they are aligned. */
 	assert_in_range(segment_find_record(before, LOGS_SEGMENT, old_epoch,
 					    begin, &old),
 			begin, end);
@@ -615,7 +617,10 @@ static void assert_torn_tail_is_cut(struct log_fixture *f, uint32_t len)
 		overwrite(path, after, begin, cut);
 		logs_open(f);
 		kept = log_last(f->log);
-		/* Only the padding may be missing, and be the same before. */
+		/*
+		 * The entry survives only if the missing bytes were there
+		 * already.
+		 */
 		if (kept != last - 1) {
 			assert_int_equal(kept, last);
 			assert_memory_equal(before + cut, after + cut,
@@ -631,7 +636,7 @@ static void assert_torn_tail_is_cut(struct log_fixture *f, uint32_t len)
 
 static void a_torn_tail_over_old_records_is_cut(void **state)
 {
-	/* Without data a marker is as long as a record: all are aligned. */
+	/* Empty entries are as long as a MARK, so all records are aligned. */
 	assert_torn_tail_is_cut(*state, 0);
 }
 
@@ -640,7 +645,7 @@ static void a_torn_tail_over_old_records_with_data_is_cut(void **state)
 	assert_torn_tail_is_cut(*state, 21);
 }
 
-static void one_flipped_bit_in_a_recycled_segment_is_damage(void **state)
+static void one_flipped_bit_in_a_recycled_segment_is_corruption(void **state)
 {
 	struct log_fixture *f = *state;
 	char path[SEGMENT_PATH_MAX];
@@ -648,15 +653,15 @@ static void one_flipped_bit_in_a_recycled_segment_is_damage(void **state)
 	uint32_t begin;
 	uint32_t end;
 
-	come_to_a_recycled_segment(f, 20, path, &old_epoch);
+	fill_until_recycled(f, 20, path, &old_epoch);
 	logs_put(f, f->last + 1, 1, 2, 20);
-	logs_close(f); /* Leaves a marker. */
+	logs_close(f); /* Writes a MARK. */
 	find_entry(path, f->last, &begin, &end);
 	for (uint32_t at = 0; at < end; at++) {
 		uint8_t mask = (uint8_t)(1U << (at % 8));
 
 		if (at == 64) {
-			at = SEGMENT_HEADER - 8; /* Zeros, and the checksum. */
+			at = SEGMENT_HEADER - 8; /* Skip the zeros. */
 		}
 		logs_poke(path, at, mask);
 		if (logs_try_open(f) != -EBADMSG) {
@@ -670,7 +675,7 @@ static void one_flipped_bit_in_a_recycled_segment_is_damage(void **state)
 	logs_assert_holds(f, log_first(f->log), f->last);
 }
 
-/* Nothing was written to it yet but its header: it is empty, not old. */
+/* A recycled segment with only a new header is empty, despite stale records. */
 static void a_recycled_segment_may_have_its_header_only(void **state)
 {
 	static uint8_t buf[LOGS_SEGMENT];
@@ -682,12 +687,12 @@ static void a_recycled_segment_may_have_its_header_only(void **state)
 	uint32_t begin;
 	uint32_t end;
 
-	come_to_a_recycled_segment(f, 0, path, &old_epoch);
+	fill_until_recycled(f, 0, path, &old_epoch);
 	logs_close(f);
 	read_segment(path, buf, &header);
 	find_entry(path, header.first_index, &begin, &end);
 	assert_int_equal(begin, SEGMENT_HEADER);
-	/* As it was before: old records from the first place on. */
+	/* Restore stale records from the first offset on. */
 	for (uint32_t at = begin; at < LOGS_SEGMENT; at += end - begin) {
 		const struct segment_record record = {
 			.kind = SEGMENT_COMMAND,
@@ -711,32 +716,32 @@ static void a_recycled_segment_may_have_its_header_only(void **state)
 	logs_assert_holds(f, log_first(f->log), header.first_index + 2);
 }
 
-/* ---- What was in the cache only ------------------------------------- */
+/* ---- Power cuts ----------------------------------------------------- */
 
-/* A write that the disk may not have: the bytes that were there before. */
+/* An unsynced write or rename, with the data needed to undo it. */
 struct unsynced {
-	struct unsynced *next; /* The older one. */
+	struct unsynced *next; /* The next older operation. */
 	int fd;
 	ino_t inode;
 	off_t offset;
 	size_t n;
-	bool lost;  /* Its sync failed: no later one takes it along. */
-	char *from; /* A file got another name, in the directory `fd`. */
+	bool lost;  /* Its sync failed, so no later sync covers it. */
+	char *from; /* Set for a rename in the directory `fd`. */
 	char *to;
 	uint8_t before[];
 };
 
-/* How the process ends, at a sync. */
+/* How the simulated process ends at a sync. */
 enum end { KILLED, SYNC_FAILS };
 
 static struct {
 	struct mutex lock;
 	struct unsynced *newest;
 	unsigned syncs;
-	unsigned end_at; /* The sync with this number; 0: none. */
+	unsigned end_at; /* Number of the fatal sync, or 0. */
 	enum end end;
 	const char *written_back; /* This file loses no unsynced write. */
-	atomic_bool ended;        /* Nothing is done any more. */
+	atomic_bool ended;        /* All further I/O fails. */
 } cache;
 
 static ino_t inode_of_fd(int fd)
@@ -747,8 +752,8 @@ static ino_t inode_of_fd(int fd)
 	return st.st_ino;
 }
 
-/* The lock is held. */
-static void note_write(int fd, size_t n, off_t offset)
+/* Records a write so that it can be undone. Requires cache.lock. */
+static void record_write(int fd, size_t n, off_t offset)
 {
 	struct unsynced *w = check_malloc(sizeof(*w) + n);
 	struct unsynced *older;
@@ -764,7 +769,7 @@ static void note_write(int fd, size_t n, off_t offset)
 	for (older = w->next; older != NULL; older = older->next) {
 		if (older->inode == w->inode && older->offset >= offset &&
 		    older->offset + (off_t)older->n <= offset + (off_t)n) {
-			older->lost = false; /* It is written anew. */
+			older->lost = false; /* The new write covers it. */
 		}
 	}
 	cache.newest = w;
@@ -777,7 +782,7 @@ static ssize_t cached_pwrite(int fd, const void *buf, size_t n, off_t offset)
 	mutex_lock(&cache.lock);
 	errno = EIO;
 	if (!cache.ended) {
-		note_write(fd, n, offset);
+		record_write(fd, n, offset);
 		written = pwrite(fd, buf, n, offset);
 	}
 	mutex_unlock(&cache.lock);
@@ -804,7 +809,7 @@ static int cached_fdatasync(int fd)
 	fails = cache.ended;
 	while ((w = *at) != NULL) {
 		if (w->inode != inode || w->lost || fails) {
-			/* Names are the journal's: they are not given up. */
+			/* Renames are journalled: a failed sync keeps them. */
 			w->lost = w->lost ||
 				  (w->inode == inode && w->from == NULL &&
 				   cache.end == SYNC_FAILS);
@@ -854,7 +859,7 @@ static int cached_fallocate(int fd, int mode, off_t offset, off_t len)
 	return fallocate(fd, mode, offset, len);
 }
 
-/* The process ends with this sync; 0: with none. */
+/* Makes the process end at sync `number`, or never if it is 0. */
 static void end_at(unsigned number, enum end end)
 {
 	cache.syncs = 0;
@@ -863,7 +868,7 @@ static void end_at(unsigned number, enum end end)
 	cache.ended = false;
 }
 
-/* Ends the process, if it did not, and takes away what was never synced. */
+/* Ends the process if it still runs, and undoes all unsynced operations. */
 static void cut_power(struct log_fixture *f)
 {
 	struct unsynced *w;
@@ -876,7 +881,8 @@ static void cut_power(struct log_fixture *f)
 	while ((w = cache.newest) != NULL) {
 		cache.newest = w->next;
 		if (w->from != NULL) {
-			(void)rename(w->to, w->from); /* Or it is removed. */
+			/* It may have been removed. */
+			(void)rename(w->to, w->from);
 		} else if (cache.written_back == NULL ||
 			   w->inode != inode_of(cache.written_back)) {
 			CHECK(pwrite(w->fd, w->before, w->n, w->offset) ==
@@ -888,11 +894,12 @@ static void cut_power(struct log_fixture *f)
 }
 
 /*
- * The process ends at any sync, and is started again. What it finds then counts
- * as durable, as all that follows; then the power goes.
+ * Ends the process at sync `number`, restarts it, appends `more` entries and
+ * cuts the power. All entries that the restart recovered or appended must
+ * survive.
  */
-static void live_until_power_goes(struct log_fixture *f, unsigned number,
-				  enum end end, size_t more)
+static void restart_then_cut_power(struct log_fixture *f, unsigned number,
+				   enum end end, size_t more)
 {
 	uint64_t last;
 
@@ -927,7 +934,7 @@ static const struct log_io cached = {
 	.unlink = cached_unlink,
 };
 
-static void what_was_found_outlasts_a_power_cut(void **state)
+static void recovered_entries_survive_a_power_cut(void **state)
 {
 	struct log_fixture *f = *state;
 	unsigned number;
@@ -936,19 +943,19 @@ static void what_was_found_outlasts_a_power_cut(void **state)
 	f->config.io = &cached;
 	for (number = 1; number < 24; number++) {
 		cache.written_back = f->synced;
-		live_until_power_goes(f, number, KILLED, 1);
-		live_until_power_goes(f, number, SYNC_FAILS, 1);
+		restart_then_cut_power(f, number, KILLED, 1);
+		restart_then_cut_power(f, number, SYNC_FAILS, 1);
 		cache.written_back = NULL;
-		live_until_power_goes(f, number, KILLED, 0);
-		live_until_power_goes(f, number, KILLED, 1);
-		live_until_power_goes(f, number, SYNC_FAILS, 0);
-		live_until_power_goes(f, number, SYNC_FAILS, 1);
+		restart_then_cut_power(f, number, KILLED, 0);
+		restart_then_cut_power(f, number, KILLED, 1);
+		restart_then_cut_power(f, number, SYNC_FAILS, 0);
+		restart_then_cut_power(f, number, SYNC_FAILS, 1);
 	}
 	mutex_fini(&cache.lock);
 }
 
-/* The power goes at this sync, while forgotten segments are written again. */
-static void recycle_until_power_goes(struct log_fixture *f, unsigned number)
+/* Cuts the power at sync `number`, while segments are being recycled. */
+static void recycle_until_power_cut(struct log_fixture *f, unsigned number)
 {
 	enum { AT_ONCE = 20 };
 	uint64_t durable;
@@ -964,7 +971,7 @@ static void recycle_until_power_goes(struct log_fixture *f, unsigned number)
 	mutex_unlock(&cache.lock);
 	do {
 		durable = f->last;
-		log_forget(f->log, durable - 1);
+		log_compact(f->log, durable - 1);
 		logs_append(f, durable + 1, number, AT_ONCE, 1000);
 	} while (logs_wait_durable(f));
 	cut_power(f);
@@ -975,7 +982,7 @@ static void recycle_until_power_goes(struct log_fixture *f, unsigned number)
 	logs_remove(f);
 }
 
-static void recycling_outlasts_a_power_cut(void **state)
+static void recycling_survives_a_power_cut(void **state)
 {
 	struct log_fixture *f = *state;
 
@@ -983,9 +990,9 @@ static void recycling_outlasts_a_power_cut(void **state)
 	f->config.io = &cached;
 	for (unsigned number = 1; number < 64; number++) {
 		cache.written_back = f->synced;
-		recycle_until_power_goes(f, number);
+		recycle_until_power_cut(f, number);
 		cache.written_back = NULL;
-		recycle_until_power_goes(f, number);
+		recycle_until_power_cut(f, number);
 	}
 	mutex_fini(&cache.lock);
 }
@@ -1000,11 +1007,11 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(a_torn_tail_is_cut_at_every_byte),
-		TEST(a_later_record_of_a_torn_group_is_gone_for_good),
-		TEST(one_flipped_bit_is_damage),
+		TEST(later_records_of_a_torn_group_are_erased),
+		TEST(one_flipped_bit_is_corruption),
 		TEST(verifying_changes_nothing),
-		TEST(a_log_without_segments_is_damage),
-		TEST(damage_at_the_end_of_a_segment_is_found),
+		TEST(a_log_without_segments_is_corrupt),
+		TEST(corruption_at_the_end_of_a_segment_is_found),
 		TEST(a_truncated_segment_is_refused),
 		SYNCED_TEST(a_zeroed_end_is_refused_at_every_byte),
 		SYNCED_TEST(each_missing_segment_is_named),
@@ -1017,10 +1024,10 @@ int main(void)
 		TEST(a_segment_of_a_newer_version_is_refused),
 		TEST(a_torn_tail_over_old_records_is_cut),
 		TEST(a_torn_tail_over_old_records_with_data_is_cut),
-		TEST(one_flipped_bit_in_a_recycled_segment_is_damage),
+		TEST(one_flipped_bit_in_a_recycled_segment_is_corruption),
 		TEST(a_recycled_segment_may_have_its_header_only),
-		SYNCED_TEST(what_was_found_outlasts_a_power_cut),
-		SYNCED_TEST(recycling_outlasts_a_power_cut),
+		SYNCED_TEST(recovered_entries_survive_a_power_cut),
+		SYNCED_TEST(recycling_survives_a_power_cut),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,6 @@
-/* The bytes of a segment: huffleraft-log(5) in the form of a test. */
+/*
+ * Tests the segment encoding against the format in huffleraft-log(5).
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -14,7 +16,7 @@
 
 enum { SIZE = 512 };
 
-static void a_header_is_these_bytes(void **state)
+static void a_header_has_the_documented_bytes(void **state)
 {
 	const struct segment_header header = {
 		.number = 0x0102030405060708,
@@ -41,7 +43,7 @@ static void a_header_is_these_bytes(void **state)
 	assert_memory_equal(block + SEGMENT_HEADER - 8, checksum, 8);
 }
 
-static void a_record_is_these_bytes(void **state)
+static void a_record_has_the_documented_bytes(void **state)
 {
 	const struct segment_record record = {
 		.kind = SEGMENT_COMMAND,
@@ -68,7 +70,7 @@ static void a_record_is_these_bytes(void **state)
 	assert_int_equal(buf[8 + sizeof(expected)], 0xff);
 }
 
-static void a_record_belongs_to_its_place_and_epoch(void **state)
+static void a_record_is_valid_only_for_its_offset_and_epoch(void **state)
 {
 	struct segment_record record = {
 		.kind = SEGMENT_MARK, .index = 1, .term = 2, .group = 8};
@@ -85,7 +87,7 @@ static void a_record_belongs_to_its_place_and_epoch(void **state)
 			 -EBADMSG);
 	assert_int_equal(segment_decode_record(buf, SIZE, 78, 4096, &got),
 			 -EBADMSG);
-	/* The same low half: only the checksum can tell. */
+	/* The same low half of the epoch: only the checksum differs. */
 	assert_int_equal(segment_decode_record(buf, SIZE,
 					       77 + ((uint64_t)1 << 32), 4096,
 					       &got),
@@ -101,7 +103,7 @@ static void a_record_belongs_to_its_place_and_epoch(void **state)
 	}
 }
 
-static void records_are_found_behind_garbage(void **state)
+static void records_are_found_after_garbage(void **state)
 {
 	const struct segment_record record = {.kind = SEGMENT_MARK};
 	struct segment_record got;
@@ -130,7 +132,7 @@ static void a_header_is_checked(void **state)
 	assert_int_equal(segment_decode_header(block, &header), -EBADMSG);
 }
 
-static void only_names_of_segments_are_taken(void **state)
+static void only_segment_names_are_parsed(void **state)
 {
 	(void)state;
 	assert_int_equal(segment_parse_name("log-00000000000000ff"), 255);
@@ -144,12 +146,13 @@ static void only_names_of_segments_are_taken(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_header_is_these_bytes),
-		cmocka_unit_test(a_record_is_these_bytes),
-		cmocka_unit_test(a_record_belongs_to_its_place_and_epoch),
-		cmocka_unit_test(records_are_found_behind_garbage),
+		cmocka_unit_test(a_header_has_the_documented_bytes),
+		cmocka_unit_test(a_record_has_the_documented_bytes),
+		cmocka_unit_test(
+			a_record_is_valid_only_for_its_offset_and_epoch),
+		cmocka_unit_test(records_are_found_after_garbage),
 		cmocka_unit_test(a_header_is_checked),
-		cmocka_unit_test(only_names_of_segments_are_taken),
+		cmocka_unit_test(only_segment_names_are_parsed),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

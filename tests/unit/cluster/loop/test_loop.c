@@ -1,4 +1,6 @@
-/* cluster/loop: tasks run once each, in order, one thread at a time. */
+/*
+ * Tests the event loop: tasks run once, in order, on one thread at a time.
+ */
 #include <poll.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -69,7 +71,7 @@ static void *post_all(void *arg)
 	return NULL;
 }
 
-static void tasks_of_a_thread_run_in_its_order(void **state)
+static void tasks_run_in_the_order_of_posting(void **state)
 {
 	struct fixture *f = *state;
 	pthread_t threads[N_THREADS];
@@ -115,11 +117,12 @@ static void run_posted(struct loop_task *task)
 	struct posted *p = CONTAINER_OF(task, struct posted, task);
 
 	if (p->runs++ == 0) {
-		loop_post(p->loop, task, run_posted); /* Now it may. */
+		/* Allowed once it runs. */
+		loop_post(p->loop, task, run_posted);
 	}
 }
 
-/* Else the list would lose what is behind it, or never end. */
+/* Queueing a task twice would truncate the list or make it circular. */
 static void post_twice(void *arg)
 {
 	struct posted *p = arg;
@@ -136,34 +139,34 @@ static void a_task_that_is_posted_again_before_it_runs_runs_once(void **state)
 	bool done;
 
 	loop_call(&f->loop, post_twice, p);
-	loop_call(&f->loop, set_flag, &done); /* The first runs, */
-	loop_call(&f->loop, set_flag, &done); /* and the others. */
+	loop_call(&f->loop, set_flag, &done); /* Waits for the first runs. */
+	loop_call(&f->loop, set_flag, &done); /* Waits for the reposted runs. */
 	loop_close(&f->loop);
 	assert_int_equal(p[0].runs, 2);
 	assert_int_equal(p[1].runs, 2);
 	free(f);
 }
 
-/* ---- Helping ------------------------------------------------------------ */
+/* ---- Running tasks inline ----------------------------------------------- */
 
-struct helped {
+struct probe {
 	struct loop_task task;
 	struct loop *loop;
 	atomic_bool done;
-	pthread_t by;
+	pthread_t thread;
 	uv_timer_t timer;
 };
 
-static void note_thread(struct loop_task *task)
+static void record_thread(struct loop_task *task)
 {
-	struct helped *h = CONTAINER_OF(task, struct helped, task);
+	struct probe *h = CONTAINER_OF(task, struct probe, task);
 
 	assert_on_loop();
-	h->by = pthread_self();
+	h->thread = pthread_self();
 	atomic_store(&h->done, true);
 }
 
-static void await_done(struct helped *h)
+static void await_done(struct probe *h)
 {
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
 
@@ -174,7 +177,7 @@ static void await_done(struct helped *h)
 	atomic_store(&h->done, false);
 }
 
-/* Until its thread waits for something to happen. */
+/* Waits until the loop thread sleeps without a timeout. */
 static void await_sleep(struct loop *loop)
 {
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
@@ -189,54 +192,55 @@ static void await_sleep(struct loop *loop)
 	} while (!sleeps);
 }
 
-static void who_gathers_does_it(void **state)
+static void the_posting_thread_runs_tasks_inline(void **state)
 {
 	struct fixture *f = *state;
-	struct helped h = {.loop = &f->loop};
+	struct probe h = {.loop = &f->loop};
 
 	thread_become_apply();
 	await_sleep(&f->loop);
-	loop_gather(&f->loop);
-	loop_post(&f->loop, &h.task, note_thread);
+	loop_defer_wakeup(&f->loop);
+	loop_post(&f->loop, &h.task, record_thread);
 	assert_false(atomic_load(&h.done));
-	loop_help(&f->loop);
+	loop_run_inline(&f->loop);
 	assert_on_apply();
 	assert_true(atomic_load(&h.done));
-	assert_true(pthread_equal(h.by, pthread_self()));
+	assert_true(pthread_equal(h.thread, pthread_self()));
 
 	atomic_store(&h.done, false);
-	loop_post(&f->loop, &h.task, note_thread); /* As ever. */
+	loop_post(&f->loop, &h.task,
+		  record_thread); /* Wakes the loop thread. */
 	await_done(&h);
-	assert_false(pthread_equal(h.by, pthread_self()));
+	assert_false(pthread_equal(h.thread, pthread_self()));
 	loop_close(&f->loop);
 	free(f);
 }
 
-static void *help_in_vain(void *arg)
+static void *try_to_run_inline(void *arg)
 {
-	struct helped *h = arg;
+	struct probe *h = arg;
 
-	loop_gather(h->loop);
-	loop_post(h->loop, &h->task, note_thread);
-	loop_help(h->loop);
+	loop_defer_wakeup(h->loop);
+	loop_post(h->loop, &h->task, record_thread);
+	loop_run_inline(h->loop);
 	return NULL;
 }
 
-/* In the loop: nobody else can be. */
+/* Runs on the loop, so the other thread cannot take ownership. */
 static void post_from_elsewhere(void *arg)
 {
-	struct helped *h = arg;
+	struct probe *h = arg;
 	pthread_t thread;
 
-	CHECK(thread_start(&thread, "guest", help_in_vain, h) == 0);
+	CHECK(thread_start(&thread, "guest", try_to_run_inline, h) == 0);
 	CHECK(pthread_join(thread, NULL) == 0);
 	CHECK(!atomic_load(&h->done));
 }
 
-static void who_is_inside_does_it(void **state)
+static void the_owner_of_the_loop_runs_the_tasks(void **state)
 {
 	struct fixture *f = *state;
-	struct helped h = {.loop = &f->loop};
+	struct probe h = {.loop = &f->loop};
 
 	loop_call(&f->loop, post_from_elsewhere, &h);
 	await_done(&h);
@@ -244,9 +248,9 @@ static void who_is_inside_does_it(void **state)
 	free(f);
 }
 
-static void rang(uv_timer_t *timer)
+static void timer_cb(uv_timer_t *timer)
 {
-	struct helped *h = timer->data;
+	struct probe *h = timer->data;
 
 	atomic_store(&h->done, true);
 	uv_close((uv_handle_t *)timer, NULL);
@@ -254,29 +258,29 @@ static void rang(uv_timer_t *timer)
 
 static void start_timer(struct loop_task *task)
 {
-	struct helped *h = CONTAINER_OF(task, struct helped, task);
+	struct probe *h = CONTAINER_OF(task, struct probe, task);
 
 	CHECK(uv_timer_init(&h->loop->uv, &h->timer) == 0);
 	h->timer.data = h;
-	CHECK(uv_timer_start(&h->timer, rang, 5, 0) == 0);
+	CHECK(uv_timer_start(&h->timer, timer_cb, 5, 0) == 0);
 }
 
-/* The loop's thread sleeps, and knows nothing of it. */
-static void a_timer_of_a_helper_rings(void **state)
+/* The sleeping loop thread must be woken to learn of the new timer. */
+static void a_timer_started_inline_fires(void **state)
 {
 	struct fixture *f = *state;
-	struct helped h = {.loop = &f->loop};
+	struct probe h = {.loop = &f->loop};
 
 	await_sleep(&f->loop);
-	loop_gather(&f->loop);
+	loop_defer_wakeup(&f->loop);
 	loop_post(&f->loop, &h.task, start_timer);
-	loop_help(&f->loop);
+	loop_run_inline(&f->loop);
 	await_done(&h);
 	loop_close(&f->loop);
 	free(f);
 }
 
-static void a_call_waits_for_its_end(void **state)
+static void a_call_waits_for_completion(void **state)
 {
 	struct fixture *f = *state;
 	bool flag = false;
@@ -292,7 +296,7 @@ struct offloaded {
 	struct fixture *fixture;
 	struct loop_task chosen;
 	atomic_bool released;
-	unsigned others_run; /* When the work had finished. */
+	unsigned others_run; /* Counted when the work had finished. */
 };
 
 static void release_work(struct loop_task *task)
@@ -353,15 +357,17 @@ static void only_chosen_tasks_run_during_offloaded_work(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup(tasks_of_a_thread_run_in_its_order,
+		cmocka_unit_test_setup(tasks_run_in_the_order_of_posting,
 				       set_up),
 		cmocka_unit_test_setup(
 			a_task_that_is_posted_again_before_it_runs_runs_once,
 			set_up),
-		cmocka_unit_test_setup(who_gathers_does_it, set_up),
-		cmocka_unit_test_setup(who_is_inside_does_it, set_up),
-		cmocka_unit_test_setup(a_timer_of_a_helper_rings, set_up),
-		cmocka_unit_test_setup(a_call_waits_for_its_end, set_up),
+		cmocka_unit_test_setup(the_posting_thread_runs_tasks_inline,
+				       set_up),
+		cmocka_unit_test_setup(the_owner_of_the_loop_runs_the_tasks,
+				       set_up),
+		cmocka_unit_test_setup(a_timer_started_inline_fires, set_up),
+		cmocka_unit_test_setup(a_call_waits_for_completion, set_up),
 		cmocka_unit_test_setup(
 			only_chosen_tasks_run_during_offloaded_work, set_up),
 	};

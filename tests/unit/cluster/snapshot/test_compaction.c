@@ -66,7 +66,7 @@ uint64_t __wrap_store_reclaimable(struct store *store);
 int __wrap_consensus_compact(struct consensus *c, uint64_t index,
 			     unsigned trailing, uint64_t *forget,
 			     uint64_t now_ms);
-void __wrap_log_forget(struct log *log, uint64_t index);
+void __wrap_log_compact(struct log *log, uint64_t index);
 
 uint64_t __wrap_store_applied_index(struct store *store)
 {
@@ -144,7 +144,7 @@ int __wrap_consensus_compact(struct consensus *c, uint64_t index,
 	return 0;
 }
 
-void __wrap_log_forget(struct log *log, uint64_t index)
+void __wrap_log_compact(struct log *log, uint64_t index)
 {
 	(void)log;
 	now->forgotten = index;

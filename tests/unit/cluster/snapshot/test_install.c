@@ -81,7 +81,7 @@ int __wrap_datadir_switch(struct datadir *datadir, uint64_t index,
 			  uint64_t term, struct err *err);
 int __wrap_log_entry_info(const struct log *log, uint64_t index, uint64_t *term,
 			  enum entry_type *type);
-void __wrap_log_forget(struct log *log, uint64_t index);
+void __wrap_log_compact(struct log *log, uint64_t index);
 size_t __wrap_log_queued_bytes(const struct log *log);
 void __wrap_log_reset(struct log *log, uint64_t index);
 int __wrap_open_applier(struct node *node);
@@ -154,7 +154,7 @@ int __wrap_log_entry_info(const struct log *log, uint64_t index, uint64_t *term,
 	return 0;
 }
 
-void __wrap_log_forget(struct log *log, uint64_t index)
+void __wrap_log_compact(struct log *log, uint64_t index)
 {
 	(void)log;
 	now->forgotten = index;

@@ -44,19 +44,21 @@ static atomic_uint saves_to_fail; /* The next so many. */
 
 /* The linker puts it in the place of the real one (--wrap). */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
-int __real_notes_save_members(const struct datadir *datadir,
-			      const struct notes_members *members);
-int __wrap_notes_save_members(const struct datadir *datadir,
-			      const struct notes_members *members);
+int __real_repair_hints_save_members(
+	const struct datadir *datadir,
+	const struct repair_hints_members *members);
+int __wrap_repair_hints_save_members(
+	const struct datadir *datadir,
+	const struct repair_hints_members *members);
 
-int __wrap_notes_save_members(const struct datadir *datadir,
-			      const struct notes_members *members)
+int __wrap_repair_hints_save_members(const struct datadir *datadir,
+				     const struct repair_hints_members *members)
 {
 	if (saves_to_fail > 0) {
 		saves_to_fail--;
 		return -ENOSPC;
 	}
-	return __real_notes_save_members(datadir, members);
+	return __real_repair_hints_save_members(datadir, members);
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
@@ -146,7 +148,7 @@ static void look(const struct fixture *f, int i, struct datadir *out)
 	struct err err;
 
 	dir_of(f, i, dir);
-	if (datadir_look(out, dir, &err) != 0) {
+	if (datadir_open_read_only(out, dir, &err) != 0) {
 		fail_msg("%s", err.text);
 	}
 }
@@ -185,7 +187,7 @@ static uint64_t term_of(const struct fixture *f, int i)
 	bool torn;
 
 	look(f, i, &d);
-	assert_int_equal(vote_look(&vote, d.vote, &torn, &err), 0);
+	assert_int_equal(vote_open_read_only(&vote, d.vote, &torn, &err), 0);
 	term = vote_term(vote);
 	vote_close(vote);
 	datadir_close(&d);
@@ -308,7 +310,7 @@ static void damage_that_was_met_is_remembered(void **state)
 
 	close_node(f, 2);
 	look(f, 2, &d);
-	notes_mark_damaged(&d, d.db, "000009.sst: rotten");
+	repair_hints_mark_corrupt(&d, d.db, "000009.sst: rotten");
 	datadir_close(&d);
 	assert_int_equal(open_node(f, 2), 0);
 	assert_int_equal(huffle_wait(f->nodes[2], READY_MS), 0);
@@ -334,14 +336,14 @@ static void without_its_vote_it_does_not_come_back(void **state)
 /* Else it would forget what it has acknowledged. */
 static void without_its_log_it_does_not_come_back(void **state)
 {
-	const struct notes_members others = {1, {{77, "127.0.0.1:1"}}};
+	const struct repair_hints_members others = {1, {{77, "127.0.0.1:1"}}};
 	struct fixture *f = *state;
 	char path[TEMPDIR_MAX + 32];
 	struct datadir d;
 
 	close_node(f, 2);
 	look(f, 2, &d);
-	assert_int_equal(notes_save_members(&d, &others), 0);
+	assert_int_equal(repair_hints_save_members(&d, &others), 0);
 	datadir_close(&d);
 	damage(f, 2);
 	(void)snprintf(path, sizeof(path), "%s/d2/log", f->dir);
@@ -409,7 +411,7 @@ static void alone_it_serves_what_can_be_read(void **state)
 
 	close_node(f, 0);
 	look(f, 0, &d);
-	notes_mark_damaged(&d, d.db, "000009.sst: rotten");
+	repair_hints_mark_corrupt(&d, d.db, "000009.sst: rotten");
 	datadir_close(&d);
 	assert_int_equal(open_node(f, 0), 0);
 	assert_int_equal(huffle_wait(f->nodes[0], READY_MS), 0);

@@ -1,0 +1,116 @@
+/* Locks a data directory; see dir_lock.h. Thread: any that may block. */
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <poll.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "cluster/disk/dir_lock.h"
+#include "cluster/disk/file.h"
+#include "store/base/check.h"
+
+enum {
+	/* A holder that is stopping unlocks this byte and keeps the others. */
+	RUNNING_BYTE = 0,
+	POLL_MS = 10,
+	/* Time for the holder to notice an unmount, or to die of a signal. */
+	GRACE_MS = 1000,
+	/* Longer than the 20 s after which a daemon abandons its stop. */
+	STOPPING_MS = 25 * 1000,
+};
+
+static bool holder_is_stopping(int fd)
+{
+	struct flock lock = {.l_type = F_WRLCK,
+			     .l_whence = SEEK_SET,
+			     .l_start = RUNNING_BYTE,
+			     .l_len = 1};
+
+	return fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type == F_UNLCK;
+}
+
+static int report_holder(int fd, const char *dir, struct err *err)
+{
+	char pid[32] = "";
+	ssize_t n = pread(fd, pid, sizeof(pid) - 1, 0);
+
+	pid[n > 0 ? n : 0] = '\0';
+	pid[strspn(pid, "0123456789")] = '\0';
+	err_set(err, ERR_EXIT_IN_USE, "%s: in use by process %s", dir,
+		pid[0] == '\0' ? "(unknown)" : pid);
+	return -EBUSY;
+}
+
+/* The pid serves only the message of report_holder(), so errors are ignored. */
+static void write_pid(int fd)
+{
+	char pid[32];
+
+	(void)snprintf(pid, sizeof(pid), "%ld\n", (long)getpid());
+	if (ftruncate(fd, 0) == 0) {
+		(void)file_write(fd, pid, strlen(pid), 0);
+	}
+}
+
+int dir_lock_acquire(const char *dir, bool exclusive, int *fd, struct err *err)
+{
+	struct flock lock = {.l_type = exclusive ? F_WRLCK : F_RDLCK,
+			     .l_whence = SEEK_SET};
+	int flags = exclusive ? O_RDWR | O_CREAT : O_RDONLY;
+	unsigned limit_ms = GRACE_MS;
+	char path[PATH_MAX];
+	int opened;
+	int rv = 0;
+
+	CHECK(snprintf(path, sizeof(path), "%s/LOCK", dir) < PATH_MAX);
+	opened = open(path, flags | O_CLOEXEC | O_NOFOLLOW, 0600);
+	if (opened < 0) {
+		return file_error(err, path, -errno);
+	}
+	for (unsigned ms = 0; fcntl(opened, F_OFD_SETLK, &lock) != 0;
+	     ms += POLL_MS) {
+		if (errno != EAGAIN && errno != EACCES) {
+			rv = file_error(err, path, -errno);
+			break;
+		}
+		if (holder_is_stopping(opened)) {
+			limit_ms = STOPPING_MS;
+		}
+		if (ms >= limit_ms) {
+			rv = report_holder(opened, dir, err);
+			break;
+		}
+		(void)poll(NULL, 0, POLL_MS);
+	}
+	if (rv != 0) {
+		(void)close(opened);
+		return rv;
+	}
+	if (exclusive) {
+		write_pid(opened);
+	}
+	*fd = opened;
+	return 0;
+}
+
+void dir_lock_mark_stopping(int fd)
+{
+	struct flock lock = {.l_type = F_UNLCK,
+			     .l_whence = SEEK_SET,
+			     .l_start = RUNNING_BYTE,
+			     .l_len = 1};
+
+	/* After a failure the next process waits for GRACE_MS only. */
+	(void)fcntl(fd, F_OFD_SETLK, &lock);
+}
+
+void dir_lock_release(int fd)
+{
+	struct flock lock = {.l_type = F_UNLCK, .l_whence = SEEK_SET};
+
+	/* Closing alone would leave the lock with a forked child. */
+	(void)fcntl(fd, F_OFD_SETLK, &lock);
+	(void)close(fd);
+}

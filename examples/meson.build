@@ -15,8 +15,8 @@ test(
   suite: 'shell',
   protocol: 'tap',
   depends: five_nodes,
-  env: story_env + {'FIVE_NODES': five_nodes.full_path()},
-  timeout: story_limit,
+  env: integration_env + {'FIVE_NODES': five_nodes.full_path()},
+  timeout: integration_timeout,
 )
 
 test(
@@ -26,8 +26,8 @@ test(
   suite: 'shell',
   protocol: 'tap',
   depends: [huffleraft, five_nodes],
-  env: story_env + {'BUILD': meson.project_build_root()},
-  timeout: story_limit,
+  env: integration_env + {'BUILD': meson.project_build_root()},
+  timeout: integration_timeout,
 )
 
 foreach name : ['quickstart', 'readme']
@@ -38,7 +38,7 @@ foreach name : ['quickstart', 'readme']
     suite: 'shell',
     protocol: 'tap',
     depends: huffleraft,
-    env: story_env,
-    timeout: story_limit,
+    env: integration_env,
+    timeout: integration_timeout,
   )
 endforeach

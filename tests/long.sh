@@ -1,14 +1,15 @@
 #!/usr/bin/env bash
 #
-# The tests that are slow, or that look for what nobody has thought of yet: all
-# suites, Debian's own kernels, new seeds of the simulation, sanitizers, clang, and
-# some fuzzing of the decoders. About two hours on two cores.
-# The last line is "N passed, N failed"; the exit status is not 0 if anything
-# failed. What cannot be installed or built is one failure, and the rest goes on.
+# Runs every test, including the slow and the randomised ones: all suites,
+# Debian's kernels, new simulator seeds, sanitizers, a clang build and some
+# fuzzing. This takes about two hours on two cores.
 #
-# Usage: tests/run.sh --long [FUZZ_SECONDS]    how long decoders are fuzzed, in all
+# The last line is "N passed, N failed", and the exit status is non-zero if
+# anything failed. A failed installation or build counts as one failure, and the
+# run continues. A test that cannot run here (no /dev/fuse) also fails.
 #
-# Whatever cannot be tried here (no /dev/fuse) is a failure, see CI below.
+# Usage: tests/run.sh --long [FUZZ_SECONDS]
+#   FUZZ_SECONDS  the total time for fuzzing (default: 60)
 
 set -euo pipefail
 
@@ -17,27 +18,26 @@ cd "$top"
 export CI=true
 FUZZ_SECONDS=${1:-60}
 
-# Stories that are worth it with a daemon of sanitizers, and quick: what reads
-# bytes with the one, what many threads do with the other. Those that preload a
-# library of their own cannot be run with it.
-# cluster is not for threads yet: a node that has just joined again is then so
-# slow that a read there does not come back within its 3 s.
-ASAN_STORIES=(cluster crash crud failover port status write_forms)
-TSAN_STORIES=(crash failover orphan rename restart snapshot_read)
+# Quick integration tests to repeat under a sanitizer: ASan for those that parse
+# input, TSan for those that keep many threads busy. Tests that preload a
+# library cannot run under a sanitizer. Under TSan, `cluster` fails because a
+# node that has just rejoined takes more than the allowed 3 s for a read.
+ASAN_TESTS=(cluster crash crud failover port status write_forms)
+TSAN_TESTS=(crash failover orphan rename restart read_view)
 
 status=0
 logs=()
 failed=()
 
-say() {
+heading() {
 	printf '\n==== %s (%d s)\n' "$1" "$SECONDS"
 }
 
-# Also if it ends in a way that nobody thought of.
+# Prints the totals, also if the script exits unexpectedly.
 finish() {
 	[ "$?" = 0 ] || fail "the run itself"
 	trap - EXIT
-	say "all"
+	heading "all"
 	tests/lib/count_tests.py "${failed[@]}" "${logs[@]}" || status=1
 	exit "$status"
 }
@@ -48,7 +48,7 @@ fail() {
 	status=1
 }
 
-# configure BUILD OPTION...: false if it cannot be built.
+# configure BUILD OPTION...: configures and builds, or records a failure.
 configure() {
 	local build=$1
 	shift
@@ -59,7 +59,7 @@ configure() {
 	fi
 }
 
-# run BUILD NAME ARGUMENT...: the tests that the arguments select.
+# run BUILD NAME ARGUMENT...: runs the selected tests and logs them as NAME.
 run() {
 	local build=$1 name=$2
 	shift 2
@@ -69,32 +69,32 @@ run() {
 	logs+=("$build/meson-logs/$name.json")
 }
 
-.ci/install long || fail "installing what is needed"
+.ci/install long || fail "installing dependencies"
 
-say "gcc: all tests"
+heading "gcc: all tests"
 if configure build; then
 	run build all --no-suite tidy --no-suite seeds
-	say "gcc: new seeds"
+	heading "gcc: new seeds"
 	run build seeds --suite seeds
 fi
 
-say "clang, address and undefined behaviour"
+heading "clang, address and undefined behaviour"
 if CC=clang configure build-asan -Db_sanitize=address,undefined; then
 	run build-asan unit --suite unit
-	run build-asan stories "${ASAN_STORIES[@]}"
+	run build-asan integration "${ASAN_TESTS[@]}"
 fi
 
-say "gcc, threads"
+heading "gcc, threads"
 if configure build-tsan -Db_sanitize=thread; then
 	run build-tsan unit --suite unit
-	run build-tsan stories "${TSAN_STORIES[@]}"
+	run build-tsan integration "${TSAN_TESTS[@]}"
 fi
 
-say "clang"
+heading "clang"
 if CC=clang configure build-clang; then
 	run build-clang unit --suite unit
 	run build-clang tidy --suite tidy
 fi
 
-say "clang, fuzzing"
+heading "clang, fuzzing"
 tests/fuzz/run.sh -b "$FUZZ_SECONDS" || fail "fuzzing"

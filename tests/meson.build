@@ -1,11 +1,11 @@
-# For programs that were built with a sanitizer; others do not look at it.
+# Options for programs built with a sanitizer; other programs ignore them.
 sanitizer_env = {
   'ASAN_OPTIONS': 'detect_stack_use_after_return=1:strict_string_checks=1',
   'UBSAN_OPTIONS': 'halt_on_error=1:print_stacktrace=1',
   'TSAN_OPTIONS': 'halt_on_error=1:suppressions='
     + meson.current_source_dir() / 'lib/tsan.supp',
 }
-# What the suite `unit` runs.
+# The programs that the suite `unit` runs.
 unit_executables = []
 paths = import('fs')
 

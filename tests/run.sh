@@ -1,15 +1,17 @@
 #!/usr/bin/env bash
 #
-# Installs what is needed, builds, and runs the tests that are quick and never
-# fail by chance. Can be run again at any time; builds only what changed. The last
-# line is "N passed, N failed", also if it does not come to the tests.
+# Installs the dependencies, builds, and runs the quick, deterministic tests.
+# Repeated runs rebuild only what changed. The last line is always "N passed, N
+# failed", even if the installation or the build fails.
 #
-# Usage: tests/run.sh [SUITE...]   of: lint, unit, sim, shell, asan (unit once more,
-#                                  with sanitizers), fuzz (of unit)
-#                                  (default: the first four)
-#        tests/run.sh --long       all of them and more, for about two hours
+# Usage: tests/run.sh [SUITE...]   (default: lint unit sim shell)
+#        tests/run.sh --long       every test, for about two hours
 #
-# BUILD=DIR builds elsewhere than in build/. CI=true: what is skipped has failed.
+# A SUITE is lint, unit, sim, shell (the integration tests), asan (the unit
+# tests under sanitizers) or fuzz (the unit tests that replay the fuzz corpus).
+#
+# BUILD=DIR builds in DIR instead of build/. CI=true counts skipped tests as
+# failed. See docs/testing.md.
 
 set -euo pipefail
 
@@ -31,7 +33,7 @@ for suite; do
 	fi
 done
 
-# Whatever ends it before the tests are counted.
+# Reports an exit before the tests are counted as one failure.
 give_up() {
 	echo "==== FAILED: $doing"
 	echo "0 passed, 1 failed"
@@ -39,30 +41,30 @@ give_up() {
 }
 trap give_up EXIT
 
-doing="installing what is needed"
+doing="installing dependencies"
 "$top/.ci/install" tests
 doing="building"
 configure=$top/tests/lib/configure.sh
 "$configure" "$build" -Dwerror=true
 meson compile -C "$build"
 if [ -n "$asan" ]; then
-	# By clang, which also knows who may call what on which thread
-	# (store/base/thread.h).
+	# Use clang, which also checks the thread annotations of
+	# store/base/thread.h.
 	CC=clang "$configure" "$asan" -Dwerror=true \
 		-Db_sanitize=address,undefined -Doptimization=1
 	meson compile -C "$asan" unit-programs
 fi
 
 doing="running the tests"
-# What malloc(3) gives is filled with this, not with another number each time.
+# Fill allocated memory with a fixed byte; meson would choose a random one.
 export MALLOC_PERTURB_=85
 status=0
 logs=()
 
-# run BUILD ARGUMENT...: the tests that the arguments select.
+# run BUILD ARGUMENT...: runs the tests that the arguments select.
 run() {
 	local log=$1/meson-logs/testlog.json
-	rm -f "$log" # Of a run before this one.
+	rm -f "$log" # Do not count the results of an earlier run.
 	logs+=("$log")
 	# Many tests spend part of their time waiting.
 	meson test -C "$1" --no-rebuild --print-errorlogs \

@@ -1,26 +1,26 @@
 #!/usr/bin/env bash
 #
-# What a cluster must withstand, for long: builds, and runs the stories of
-# tests/integration that make faults with more rounds than meson test does. Prints the
-# seed of each row; the last line is "N passed, N failed".
+# Soak test: builds, then runs the tests of tests/integration/faults with many
+# more rounds than meson test uses. Prints the seed of each row. The last line
+# is "N passed, N failed".
 #
 # Usage: tests/soak.sh [ROW...] [--rounds N] [--seed S] [--nodes N] [--keep DIR]
 #
-#   crash      kill -9 of one node, a majority, all, and of clients
+#   crash      kill -9 of one node, a majority, all nodes, and clients
 #   pause      SIGSTOP for up to a minute
-#   network    partitions: split, leader alone, one way, bridge, flapping
-#   stop       a node that is stopped, soon after its start, or killed
-#   all        of these, one after the other at random
-#   single     kill -9 of a node that is alone
-#   partition  what each side of a partition says
-#   broken     a disk that fails
-#   hung       a disk that does not answer
-#   full       a disk that is full
-#   rot        damaged files
-#   port       strangers at the port
+#   network    partitions: split, isolated leader, one way, bridge, flapping
+#   stop       a node is stopped, also soon after its start, or killed
+#   all        the four rows above, mixed at random
+#   single     kill -9 of the node of a one-node cluster
+#   partition  the results of calls on each side of a partition
+#   broken     a disk that returns errors
+#   hung       a disk that hangs
+#   full       a full disk
+#   rot        corrupt files
+#   port       invalid connections to the cluster port
 #
-# Without a ROW: all of them. --keep: where the history, the journal and the
-# logs of a failure are copied to. BUILD=DIR builds elsewhere than in build/.
+# Without a ROW, all rows run. After a failure, --keep copies the history, the
+# journal and the logs to DIR. BUILD=DIR builds in DIR instead of build/.
 
 set -euo pipefail
 
@@ -39,17 +39,17 @@ nodes=3
 doing="the arguments"
 passed=0
 failed=0
-story=
+test_pid=
 work=$(mktemp -d)
 
-# A story cleans up by itself when it is told to end.
+# Prints the totals. A running test cleans up after itself on SIGTERM.
 finish() {
 	local status=$?
 	trap - EXIT
 	trap '' INT TERM HUP
-	if [ -n "$story" ]; then
-		kill -TERM "$story" 2>/dev/null || true
-		wait "$story" || true
+	if [ -n "$test_pid" ]; then
+		kill -TERM "$test_pid" 2>/dev/null || true
+		wait "$test_pid" || true
 	fi
 	rm -rf "$work"
 	if [ -n "$doing" ]; then
@@ -84,31 +84,31 @@ doing="building"
 meson compile -C "$build"
 export HUFFCTL=$build/cluster/huffctl HUFFLERAFT=$build/fs/huffleraft
 export TOOLS=$build/tests/tools
-export CI=true # What cannot be tried has not passed.
+export CI=true # A test that cannot run counts as failed.
 
-# tell STORY ARGUMENT...: runs it, and counts what it says.
-tell() {
+# run_test TEST ARGUMENT...: runs the test and adds its results to the totals.
+run_test() {
 	local status=0 good bad
-	"$top/tests/integration/faults/$1.sh" "${@:2}" >"$work/said" 2>&1 &
-	story=$!
-	wait "$story" || status=$?
-	story=
-	good=$(grep -c '^ok ' "$work/said" || true)
-	bad=$(grep -c '^not ok ' "$work/said" || true)
+	"$top/tests/integration/faults/$1.sh" "${@:2}" >"$work/output" 2>&1 &
+	test_pid=$!
+	wait "$test_pid" || status=$?
+	test_pid=
+	good=$(grep -c '^ok ' "$work/output" || true)
+	bad=$(grep -c '^not ok ' "$work/output" || true)
 	[ "$status" = 0 ] || [ "$bad" != 0 ] || bad=1
 	passed=$((passed + good))
 	failed=$((failed + bad))
-	grep -v '^ok ' "$work/said" || true
+	grep -v '^ok ' "$work/output" || true
 	echo "$1 ${*:2}: $good passed, $bad failed"
 	[ "$bad" = 0 ]
 }
 
-# again STORY [seeds]: one that has no rounds of its own, each time with a seed
-# of its own if it takes one. It ends when it has failed.
-again() {
+# repeat_test TEST [seeds]: repeats a test that has no rounds of its own, until
+# its first failure. With "seeds", each run gets a new seed.
+repeat_test() {
 	local i
 	for ((i = 0; i < n; i++)); do
-		tell "$1" ${2:+"$((seed + i))"} || break
+		run_test "$1" ${2:+"$((seed + i))"} || break
 	done
 }
 
@@ -116,20 +116,22 @@ doing=
 for row in "${rows[@]}"; do
 	n=${rounds:-${ROUNDS[$row]}}
 	echo "==== $row: $n rounds, seed $seed ($SECONDS s)"
-	export STORY_LIMIT=$((600 + n * 60))
+	export TEST_TIMEOUT=$((600 + n * 60))
 	case $row in
-	pause) PAUSE_MAX=600 STORY_LIMIT=$((600 + n * 120)) \
-		tell chaos pause "$n" "$nodes" "$seed" ;;
-	crash | network | stop | all) tell chaos "$row" "$n" "$nodes" "$seed" ;;
-	single) tell crash "$n" "$seed" ;;
-	partition) tell partition "$n" ;;
-	broken) tell broken_disk "$n" ;;
-	hung) again hung_disk ;;
-	full) again full_disk ;;
-	rot)
-		again corrupt seeds
-		tell corruption_matrix --full --seed "$seed" --rounds "$n"
+	pause) PAUSE_MAX=600 TEST_TIMEOUT=$((600 + n * 120)) \
+		run_test chaos pause "$n" "$nodes" "$seed" ;;
+	crash | network | stop | all)
+		run_test chaos "$row" "$n" "$nodes" "$seed"
 		;;
-	port) again port ;;
-	esac || true # It is counted.
+	single) run_test crash "$n" "$seed" ;;
+	partition) run_test partition "$n" ;;
+	broken) run_test broken_disk "$n" ;;
+	hung) repeat_test hung_disk ;;
+	full) repeat_test full_disk ;;
+	rot)
+		repeat_test corrupt seeds
+		run_test corruption_matrix --full --seed "$seed" --rounds "$n"
+		;;
+	port) repeat_test port ;;
+	esac || true # run_test has counted the failure.
 done

@@ -5,7 +5,7 @@
 
 HUFFLERAFT=$build/fs/huffleraft
 TOOLS=$build/tests/tools
-STORY_LIMIT=3600
+TEST_TIMEOUT=3600
 export HUFFLERAFT TOOLS
 # shellcheck source=tests/integration/lib/lib.sh
 . "$top/tests/integration/lib/lib.sh"

@@ -95,7 +95,7 @@ start_etcd() {
 			--initial-advertise-peer-urls \
 			"http://127.0.0.1:$((port + 3 + i))" \
 			--initial-cluster "${members#,}" >"$WORK/etcd$i.log" 2>&1 &
-		note_pid "$!"
+		track_pid "$!"
 	done
 	poll etcd_leads
 }

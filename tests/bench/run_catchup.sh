@@ -60,14 +60,14 @@ printf '\n# Meanwhile\n'
 before=$(memory VmRSS "$leader")
 writers >"$WORK/meanwhile" &
 load=$!
-note_pid "$load"
+track_pid "$load"
 poll writing >"$OUTPUT" || fail "nothing is written"
 forget_peak "$leader"
 : >"$WORK/n$leader.log" # What was sent before does not count.
 launch_node 3
 poll sent >"$OUTPUT" || fail "nothing was sent"
 wait "$load"
-forget_pid "$load"
+untrack_pid "$load"
 cat "$WORK/meanwhile"
 echo
 echo "the sender: $before MiB before, at most $(memory VmHWM "$leader") MiB;" \

@@ -1,8 +1,9 @@
 #!/bin/sh
 #
-# Writes the fixture that tests/integration/admin/released_data.sh opens: a data directory,
-# and the listing of its tree as the daemon that wrote it showed it. Run it once
-# for each release, with that release's daemon. Never write a fixture again.
+# Writes the fixture that tests/integration/admin/released_data.sh opens: a data
+# directory, and a listing of its tree made through the daemon that wrote it.
+# Run it once for each release, with that release's daemon. Never regenerate an
+# existing fixture.
 #
 # Usage: HUFFLERAFT=DAEMON TOOLS=- tests/integration/lib/isolated.sh \
 #            tests/compat/make_fixture.sh tests/compat/COMMIT.tar.xz
@@ -16,8 +17,8 @@ fill_database() {
 	start_node && "$TREE" create "$MNT/flushed" && stop_node
 }
 
-# A killed daemon has not flushed its database, so these changes are only in the
-# log. So are a lock, and a file that is open and has no name.
+# A killed daemon has not flushed its database, so these changes exist only in
+# the log. They include a held lock and an orphan inode.
 fill_log() {
 	start_node && "$TREE" change "$MNT/flushed" &&
 		"$TREE" create "$MNT/logged" &&
@@ -26,9 +27,10 @@ fill_log() {
 		"$TREE" list "$MNT" >"$WORK/listing" && kill_node
 }
 
-check "a tree in the database" fill_database
-check "changes in the log" fill_log
-check "the archive" tar -cJf "${1:?an archive}" -C "$WORK" --numeric-owner \
+check "a tree is written to the database" fill_database
+check "changes are written to the log" fill_log
+check "the archive is created" \
+	tar -cJf "${1:?an archive}" -C "$WORK" --numeric-owner \
 	--exclude ballast --exclude 'LOG*' data listing
 
 finish

@@ -1,9 +1,10 @@
-# Stories on real mounts, each in a world of its own: see isolated.sh.
+# Integration tests on real mounts. Each runs in its own namespaces: see
+# lib/isolated.sh.
 #
-# Suite shell: what every change is tried with. A story is here when it cannot
-# fail by chance: it waits for what must happen, and for nothing else, and has
-# no opinion on how long anything takes. {name: its arguments}
-stories = {
+# The suite `shell` runs for every change. A test belongs here only if it cannot
+# fail by chance: it waits for conditions and asserts nothing about durations.
+# {script: arguments}
+quick_tests = {
   'faults/blocked_proc': [],
   'cluster/cluster': [],
   'posix/compare': ['150', '3600', '1', '397'], # Sequences, seconds, seed, step.
@@ -40,9 +41,9 @@ stories = {
   'posix/write_forms': [],
 }
 
-# Suite long: new seeds, bounds of time, and what takes long. {name: the most it
-# may take, in seconds}
-long_stories = {
+# The suite `long` has the tests that use new seeds, assert time bounds or are
+# slow. {script: timeout in seconds}
+long_tests = {
   'cluster/addresses': 120,
   'faults/broken_disk': 120,
   'faults/btrfs': 300,
@@ -84,8 +85,9 @@ long_stories = {
   'cluster/xattr_cluster': 240,
   'posix/xattr_cost': 180,
 }
-# These leave no time to others: {name: [script, arguments, the most it may take]}
-long_stories_alone = {
+# These tests of the suite `long` run one at a time, with the machine to
+# themselves. {name: [script, arguments, timeout in seconds]}
+long_serial_tests = {
   'blocked_proc_timed': ['faults/blocked_proc', ['timed'], 120],
   'chaos_all': ['faults/chaos', ['all', '10'], 400],
   'chaos_crash': ['faults/chaos', ['crash', '20'], 400],
@@ -121,8 +123,9 @@ long_stories_alone = {
   'write_forms_three': ['posix/write_forms', ['3'], 600],
   'xattr_cost_three': ['posix/xattr_cost', ['3'], 180],
 }
-# These also run on the kernels of Debian 12 and 13: {name: its arguments}
-kernel_stories = {
+# The suite `kernel` repeats these on the kernels of Debian 12 and 13. {script:
+# arguments}
+kernel_tests = {
   'faults/dead_mount': ['2', 'native'],
   'posix/exec_unwritten': [],
   'posix/rename': [],
@@ -131,7 +134,7 @@ kernel_stories = {
 }
 
 sanitizer = get_option('b_sanitize').split(',')[0]
-story_env = sanitizer_env + {
+integration_env = sanitizer_env + {
   'HUFFCTL': huffctl.full_path(),
   'HUFFLERAFT': huffleraft.full_path(),
   'KERNELS': meson.project_build_root() / 'kernels',
@@ -139,9 +142,9 @@ story_env = sanitizer_env + {
   'TOOLS': meson.project_build_root() / 'tests' / 'tools',
   'SANITIZER': sanitizer == 'none' ? '' : sanitizer,
 }
-# Daemons of sanitizers are slow.
-patience = sanitizer == 'none' ? 1 : 3
-story_depends = [
+# Sanitizers slow the daemon down.
+time_factor = sanitizer == 'none' ? 1 : 3
+integration_depends = [
   compare,
   countops,
   history,
@@ -159,46 +162,47 @@ story_depends = [
 ]
 
 isolated = files('lib/isolated.sh')
-story_limit = 900 * patience # Seconds. Some 10 are needed.
+integration_timeout = 900 * time_factor # Seconds; most tests need about 10.
 
-foreach name, arguments : stories
+foreach name, arguments : quick_tests
   test(
     paths.name(name),
     isolated,
     args: [files(name + '.sh')] + arguments,
     suite: 'shell',
     protocol: 'tap',
-    priority: paths.name(name) in ['cluster', 'membership', 'write_forms'] ? 1 : 0, # The longest first.
-    depends: story_depends,
-    env: story_env + {'STORY_LIMIT': (story_limit - 10).to_string()},
-    timeout: story_limit,
+    # Start the slowest tests first.
+    priority: paths.name(name) in ['cluster', 'membership', 'write_forms'] ? 1 : 0,
+    depends: integration_depends,
+    env: integration_env + {'TEST_TIMEOUT': (integration_timeout - 10).to_string()},
+    timeout: integration_timeout,
   )
 endforeach
 
-foreach name, limit : long_stories
+foreach name, limit : long_tests
   test(
     paths.name(name),
     isolated,
     args: files(name + '.sh'),
     suite: 'long',
     protocol: 'tap',
-    depends: story_depends,
-    env: story_env + {'STORY_LIMIT': (limit * patience - 10).to_string()},
-    timeout: limit * patience,
+    depends: integration_depends,
+    env: integration_env + {'TEST_TIMEOUT': (limit * time_factor - 10).to_string()},
+    timeout: limit * time_factor,
   )
 endforeach
 
-foreach name, story : long_stories_alone
+foreach name, entry : long_serial_tests
   test(
     name,
     isolated,
-    args: [files(story[0] + '.sh')] + story[1],
+    args: [files(entry[0] + '.sh')] + entry[1],
     suite: 'long',
     protocol: 'tap',
     is_parallel: false,
-    depends: story_depends,
-    env: story_env + {'STORY_LIMIT': (story[2] * patience - 10).to_string()},
-    timeout: story[2] * patience,
+    depends: integration_depends,
+    env: integration_env + {'TEST_TIMEOUT': (entry[2] * time_factor - 10).to_string()},
+    timeout: entry[2] * time_factor,
   )
 endforeach
 
@@ -208,14 +212,14 @@ if rocksdb_dep.version().version_compare('<8')
     files('admin/mixed_rocksdb.sh'),
     suite: 'long',
     protocol: 'tap',
-    depends: story_depends,
-    env: story_env + {'TRIXIE_ROOT': meson.project_build_root() / 'trixie'},
+    depends: integration_depends,
+    env: integration_env + {'TRIXIE_ROOT': meson.project_build_root() / 'trixie'},
     timeout: 600,
   )
 endif
 
 foreach release : ['bookworm', 'trixie']
-  foreach name, arguments : kernel_stories
+  foreach name, arguments : kernel_tests
     test(
       release + '_' + paths.name(name),
       files('../kernel/run.sh'),
@@ -223,8 +227,8 @@ foreach release : ['bookworm', 'trixie']
       suite: 'kernel',
       protocol: 'tap',
       is_parallel: false,
-      depends: story_depends,
-      env: story_env + {'STORY_LIMIT': '900'},
+      depends: integration_depends,
+      env: integration_env + {'TEST_TIMEOUT': '900'},
       timeout: 1500, # The first one downloads the kernel.
     )
   endforeach

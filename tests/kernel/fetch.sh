@@ -37,7 +37,7 @@ depmod -b package "$version"
 mkdir root/bin root/modules
 cp "$(command -v busybox)" root/bin/busybox
 cp "$here/init.sh" root/init
-# shellcheck disable=SC2086 # It is a list.
+# shellcheck disable=SC2086 # A list of words.
 modprobe -d package -S "$version" -C /dev/null --show-depends -a $MODULES |
 	awk '$1 == "insmod" && !seen[$2]++ { print $2 }' >modules
 order=100

@@ -4,10 +4,12 @@
 # software emulation. The guest sees this machine's files read-only and has no
 # network device. The output and the exit status are those of the test.
 #
-# Usage: run.sh RELEASE TEST [ARGUMENT...]      RELEASE: bookworm or trixie
+# Usage: run.sh RELEASE TEST [ARGUMENT...]
+#   RELEASE  bookworm or trixie
 #
 # KERNELS names the directory for the downloaded kernels. The test gets the
-# variables of tests/integration/lib/lib.sh; STORY_LIMIT also bounds the guest's lifetime.
+# variables of tests/integration/lib/lib.sh. TEST_TIMEOUT also bounds the
+# guest's lifetime.
 
 set -euo pipefail
 
@@ -16,7 +18,7 @@ release=${1:?a Debian release}
 script=$(realpath "${2:?a test}")
 shift 2
 kernel=${KERNELS:?a directory for kernels}/$release
-export STORY_LIMIT=${STORY_LIMIT:-900}
+export TEST_TIMEOUT=${TEST_TIMEOUT:-900}
 BOOT_LIMIT=120 # Seconds.
 
 mkdir -p "$KERNELS"
@@ -25,8 +27,8 @@ flock "$kernel.lock" "$here/fetch.sh" "$release" "$kernel" >&2
 exchange=$(mktemp -d)
 trap 'rm -rf "$exchange"' EXIT
 {
-	echo 'export PATH=/usr/sbin:/usr/bin:/sbin:/bin PATIENCE=5'
-	for name in CI HUFFCTL HUFFLERAFT STORY_LIMIT TOOLS; do
+	echo 'export PATH=/usr/sbin:/usr/bin:/sbin:/bin TIME_FACTOR=5'
+	for name in CI HUFFCTL HUFFLERAFT TEST_TIMEOUT TOOLS; do
 		printf 'export %s=%q\n' "$name" "${!name:-}"
 	done
 	echo 'echo "# Linux $(uname -r), $(uname -v)"'
@@ -34,7 +36,7 @@ trap 'rm -rf "$exchange"' EXIT
 } >"$exchange/command"
 : >"$exchange/output"
 
-timeout -s KILL $((STORY_LIMIT + BOOT_LIMIT)) setpriv --pdeathsig KILL \
+timeout -s KILL $((TEST_TIMEOUT + BOOT_LIMIT)) setpriv --pdeathsig KILL \
 	qemu-system-x86_64 -nodefaults -display none -no-reboot -nic none \
 	-accel tcg -cpu max -smp 2 -m 2G -serial "file:$exchange/console" \
 	-kernel "$kernel/vmlinuz" -initrd "$kernel/initramfs" \

@@ -2,7 +2,8 @@
 # Downloads packages of any Debian release into the current directory, without
 # touching this machine's package lists.
 
-# private_apt COMMAND ARGUMENT...: apt-get or apt-cache, after use_release.
+# private_apt COMMAND ARGUMENT...: runs apt-get or apt-cache on the private
+# package lists. Call use_release first.
 private_apt() {
 	command=$1
 	shift
@@ -13,7 +14,8 @@ private_apt() {
 		-o Debug::NoLocking=true "$@"
 }
 
-# use_release RELEASE: from the mirror that serves this machine's own release.
+# use_release RELEASE: fetches the release's package lists from the mirror that
+# this machine uses.
 use_release() {
 	own=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
 	mirror=$(apt-get indextargets 'Created-By: Packages' \

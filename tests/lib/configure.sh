@@ -1,7 +1,9 @@
 #!/bin/sh
 #
-# configure.sh BUILD [OPTION...]: meson setup, unless that was done. Again if it
-# was before there was what tests need: then nothing of them is in BUILD.
+# Runs meson setup unless BUILD is already configured. Reconfigures a BUILD that
+# has no tests because their dependencies were missing at the time.
+#
+# Usage: configure.sh BUILD [OPTION...]
 
 set -eu
 top=$(cd "$(dirname "$0")/../.." && pwd)

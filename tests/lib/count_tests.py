@@ -1,17 +1,18 @@
 #!/usr/bin/env python3
-"""Prints "N passed, N failed" of the testlog.json files of meson.
+"""Prints "N passed, N failed" for meson's testlog.json files.
 
 Usage: count_tests.py [-f NAME]... LOG...
 
--f: something else that failed, and counts as one. A log that is not there does.
+-f NAME counts one failure that is in no log. A missing log also counts as one.
 
-Counts what each test program reports in TAP, line by line; a program that
-speaks no TAP is one test. A program that ends badly without reporting a failed
-test counts as one more that failed. What was skipped is neither; but if CI is
-"true" in the environment, it has failed: there it must be tried. What failed is
-named once more above that line, with what it said about it and the end of what
-it printed: the log of a run may be cut anywhere else. Exit status: 0 if none failed and at least one
-passed.
+Each TAP result counts as one test, and so does a program that prints no TAP. A
+program that fails without a "not ok" line adds one failure. Skipped tests are
+counted separately, or as failures if CI is "true" in the environment.
+
+Each failure is repeated above the totals, with its diagnostics and the end of
+its output, because a CI log may keep only the last lines of a run.
+
+Exit status: 0 if no test failed and at least one passed.
 """
 import argparse
 import json
@@ -21,11 +22,11 @@ import sys
 
 TAP_LINE = re.compile(r"^(not )?ok\b[^#]*(#\s*(skip|todo))?", re.IGNORECASE)
 
-TOLD_LINES = 40
+REPORT_LINES = 40
 
 
 def count(test):
-    """Of one program: passed, failed, skipped."""
+    """Returns (passed, failed, skipped) for one test program."""
     passed = failed = skipped = 0
     for line in test.get("stdout", "").splitlines():
         match = TAP_LINE.match(line)
@@ -50,12 +51,12 @@ def count(test):
 
 
 def failures(output):
-    """The lines "not ok" and the diagnostics ("# ...") that follow each."""
+    """Yields each failed or skipped result and the diagnostics after it."""
     left = 0
     for line in output:
         match = TAP_LINE.match(line)
         if match and (match.group(1) or match.group(2)):
-            left = TOLD_LINES
+            left = REPORT_LINES
             yield line
         elif left > 0 and line.startswith("#"):
             left -= 1
@@ -64,18 +65,18 @@ def failures(output):
             left = 0
 
 
-def tell(path, test):
-    """Of one program that failed: its name, the lines that say so, the end."""
+def report_failure(path, test):
+    """Prints a failed program's name, its failures and its last output."""
     print(f"==== FAILED: {test['name']} ({path}): {test['result']}")
     output = test.get("stdout", "").splitlines()
     for line in failures(output):
         print(line)
-    for line in (output + test.get("stderr", "").splitlines())[-TOLD_LINES:]:
+    for line in (output + test.get("stderr", "").splitlines())[-REPORT_LINES:]:
         print("    " + line)
 
 
 def tests_of(path):
-    """The records of a log."""
+    """Returns a log's records, or one failed record if it is unreadable."""
     try:
         with open(path, encoding="utf-8") as log:
             return [json.loads(line) for line in log]
@@ -95,7 +96,7 @@ def main(arguments):
     for path, test in tests:
         counts = count(test)
         if counts[1]:
-            tell(path, test)
+            report_failure(path, test)
         total = [a + b for a, b in zip(total, counts)]
     if total[2]:
         print(f"{total[2]} skipped")

@@ -1,7 +1,7 @@
 #!/bin/sh
 #
-# tests/lib/count_tests.py counts what failed, and repeats what was said of it:
-# also what the end of the output does not show.
+# Tests tests/lib/count_tests.py: it must count failures and repeat their
+# diagnostics, including those far from the end of the output.
 
 # shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -26,13 +26,13 @@ log("wrong.json", right, wrong)
 log("died.json", {"name": "died", "result": "TIMEOUT", "stdout": "ok 1\n"})
 log("none.json")' "$work"
 
-# expect STATUS TEXT LOG: it ends so, and this is how its output ends.
+# expect STATUS TEXT LOG: expects that exit status, and TEXT as the last line.
 expect() {
 	status=0
-	tests/lib/count_tests.py "$work/$3" >"$work/said" || status=$?
+	tests/lib/count_tests.py "$work/$3" >"$work/output" || status=$?
 	[ "$status" = "$1" ] || fail "$3: exit status $status, not $1"
-	[ "$(tail -n 1 "$work/said")" = "$2" ] ||
-		fail "$3: '$(tail -n 1 "$work/said")', not '$2'"
+	[ "$(tail -n 1 "$work/output")" = "$2" ] ||
+		fail "$3: '$(tail -n 1 "$work/output")', not '$2'"
 }
 
 expect 0 '2 passed, 0 failed' right.json
@@ -44,7 +44,8 @@ expect 1 '0 passed, 0 failed' none.json
 expect 1 '102 passed, 1 failed' wrong.json
 printf '%s\n' '==== FAILED: wrong' 'not ok 1 - a' '# because' '# and so' \
 	'    ok - c' >"$work/expected"
-grep -v '^1' "$work/said" | sed 's/ (.*//' | uniq | head -n 5 |
-	diff "$work/expected" - || fail "wrong.json: not what was said of it"
-grep -qx '    the end' "$work/said" || fail "wrong.json: without its end"
+grep -v '^1' "$work/output" | sed 's/ (.*//' | uniq | head -n 5 |
+	diff "$work/expected" - || fail "wrong.json: wrong diagnostics"
+grep -qx '    the end' "$work/output" ||
+	fail "wrong.json: the end of the output is missing"
 exit "$failed"

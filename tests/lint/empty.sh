@@ -1,7 +1,7 @@
 #!/bin/sh
 #
-# A check that finds nothing to look at fails, and so does one whose tool cannot
-# do its work: both would be content with anything.
+# Tests the lints themselves. A lint must fail if it finds no files or if its
+# tool fails, because it would otherwise pass on any tree.
 
 # shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -9,33 +9,34 @@
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-# All that look at the sources; the others are given programs, or this one.
+# Select the lints that read the sources. The others take programs as arguments
+# or test scripts, as this one does.
 checks=$(grep -l '^\. .*/lib\.sh"$' tests/lint/*.sh | xargs -n 1 basename |
 	grep -vxE 'counts\.sh|empty\.sh|runs\.sh' | need_some "checks")
 
-# must_fail TEXT COMMAND...
+# must_fail TEXT COMMAND...: records a failure if the command succeeds.
 must_fail() {
 	text=$1
 	shift
-	if "$@" >"$work/said" 2>&1; then
+	if "$@" >"$work/output" 2>&1; then
 		fail "$text: it succeeded: $*"
 	fi
 }
 
-# A tree with the checks and nothing else.
+# Run each lint in a tree that has no sources.
 mkdir "$work/empty"
 for dir in .ci cluster docs examples fs store tests/lint; do
 	mkdir -p "$work/empty/$dir"
 done
 cp tests/lint/*.sh "$work/empty/tests/lint"
 for check in $checks; do
-	must_fail "of no sources" "$work/empty/tests/lint/$check" "$work"
-	# (Its own self-test needs the tree.)
-	[ "$check" = includes.sh ] || grep -q 'no files:' "$work/said" ||
-		fail "$check: $(cat "$work/said")"
+	must_fail "without sources" "$work/empty/tests/lint/$check" "$work"
+	# includes.sh fails earlier, in its self-test, which needs the sources.
+	[ "$check" = includes.sh ] || grep -q 'no files:' "$work/output" ||
+		fail "$check: $(cat "$work/output")"
 done
 
-# In this tree, with a grep that cannot read the files.
+# Run a lint in the real tree, with a grep that fails.
 mkdir "$work/bin"
 cat >"$work/bin/grep" <<-END
 	#!/bin/sh

@@ -1,10 +1,10 @@
 #!/bin/sh
 #
-# All C is as clang-format writes it.
+# Checks that all C files are formatted as clang-format would format them.
 
 # shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
 
 files=$(c_files)
-# shellcheck disable=SC2086 # No name has a blank.
+# shellcheck disable=SC2086 # No name contains a space.
 clang-format --dry-run --Werror $files

@@ -1,6 +1,6 @@
 #!/bin/sh
 #
-# Every header begins with #pragma once and compiles alone.
+# Checks that every header begins with #pragma once and compiles on its own.
 
 # shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"

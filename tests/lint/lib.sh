@@ -1,16 +1,16 @@
 # shellcheck shell=sh
-# For the checks of the sources. Each runs in the root of the tree and fails
-# when it finds nothing to look at.
+# Helpers for the lints. Each lint runs in the root of the tree and fails if it
+# finds no files to check.
 
 set -eu
 
-# Of a checkout or of an unpacked release; never what was built.
+# The root of a checkout or of an unpacked release.
 top=$(cd "$(dirname "$0")/../.." && pwd)
 cd "$top"
 
-# list PATTERN...: files whose names match one of these; there must be some for
-# each. To be used as files=$(list ...): elsewhere, in a pipe or as the words of
-# a for, the shell would go on after it has failed.
+# list PATTERN...: prints the source files whose names match, and fails if a
+# pattern matches none. Use it as files=$(list ...): in a pipe or in the word
+# list of a for loop, the shell would ignore the failure.
 list() {
 	for pattern; do
 		find .ci cluster docs examples fs store tests -type f \
@@ -23,20 +23,21 @@ c_files() {
 	list '*.c' '*.h'
 }
 
-# Those that a shell runs but for their names.
+# Prints the CI scripts, whose names do not end in .sh.
 ci_files() {
 	find .ci -type f | need_some ".ci"
 }
 
-# All that people write and read.
+# Prints all sources, scripts, manuals and documents.
 text_files() {
 	list '*.c' '*.h' '*.sh' '*.py' 'meson.build' '*.[1-8]' || return 1
 	find . docs -maxdepth 1 -name '*.md' | need_some '*.md' || return 1
 	ci_files
 }
 
-# new_files PATTERN...: the files that differ from main; on main, those of its last
-# commit. A source archive has no history, and so no new files.
+# new_files PATTERN...: prints the files that differ from main or, on main, the
+# files of its last commit. A source archive has no history, and so no new
+# files.
 new_files() {
 	for base in main origin/main HEAD^; do
 		base=$(git merge-base "$base" HEAD 2>/dev/null) || continue
@@ -46,7 +47,7 @@ new_files() {
 	done
 }
 
-# Ends the check when the list it is given is empty.
+# need_some NAME: copies a list from standard input, and fails if it is empty.
 need_some() {
 	files=$(cat)
 	[ -n "$files" ] || {
@@ -56,10 +57,10 @@ need_some() {
 	echo "$files"
 }
 
-# fail TEXT: notes it for the end.
+# fail TEXT: prints TEXT and sets $failed, the lint's exit status.
 failed=0
 fail() {
 	echo "$1"
-	# shellcheck disable=SC2034 # Of the script that includes this.
+	# shellcheck disable=SC2034 # The sourcing script reads it.
 	failed=1
 }

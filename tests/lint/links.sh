@@ -1,14 +1,16 @@
 #!/bin/sh
 #
-# huffctl works where a node cannot: it links neither libuv nor libraft nor
-# libfuse, statically or not. Usage: links.sh HUFFCTL HUFFLERAFT
+# Checks that huffctl links neither libuv, libraft nor libfuse, statically or
+# dynamically, so that it works where a node cannot run.
+#
+# Usage: links.sh HUFFCTL HUFFLERAFT
 
 set -eu
 
 huffctl=$1
 huffleraft=$2
 
-# What a program has of the three.
+# links PROGRAM: prints its dependencies and symbols from the three libraries.
 links() {
 	readelf -d "$1" | grep -oE 'NEEDED.*\[lib(uv|raft|fuse3)\..*'
 	nm "$1" | grep -oE ' [TtU] (uv|raft|fuse)_.*'
@@ -16,7 +18,7 @@ links() {
 
 found=$(links "$huffleraft") || true
 for library in uv raft fuse; do
-	# What cannot be found where it is proves nothing.
+	# The search must find each library in the daemon, or it proves nothing.
 	echo "$found" | grep -q "$library" || {
 		echo "$0: $huffleraft does not seem to link $library" >&2
 		exit 1

@@ -1,4 +1,4 @@
-# What can be said of the sources without running them.
+# Static checks of the sources, and tests of the test scripts.
 foreach name : [
   'counts',
   'empty',

@@ -1,6 +1,8 @@
 #!/bin/sh
 #
-# The manual and --help have the same options. Usage: options.sh HUFFLERAFT MAN
+# Checks that the man page and --help list the same options.
+#
+# Usage: options.sh HUFFLERAFT MAN
 
 set -eu
 

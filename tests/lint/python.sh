@@ -1,10 +1,10 @@
 #!/bin/sh
 #
-# pyflakes finds no mistake in any Python file.
+# Runs pyflakes on all Python files.
 
 # shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
 
 files=$(list '*.py')
-# shellcheck disable=SC2086 # No name has a blank.
+# shellcheck disable=SC2086 # No name contains a space.
 pyflakes3 $files

@@ -1,8 +1,9 @@
 #!/bin/sh
 #
-# Whatever goes wrong on the way to the tests, tests/run.sh, its long form and
-# .ci/run end with a line "N passed, N failed", not with 0 failed, and not with
-# status 0. On a tree without sources, with a meson that does as it is told.
+# Tests tests/run.sh, tests/long.sh and .ci/run. Whichever step fails, they must
+# end with a line "N passed, N failed" that counts the failure, and with a
+# non-zero status. They run in a tree without sources, with a fake meson that
+# fails at the step that $BREAK names.
 
 # shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -46,7 +47,8 @@ END
 chmod +x "$work/bin/meson" "$work/tree/.ci/install" \
 	"$work/tree/tests/fuzz/run.sh"
 
-# expect STATUS LINE BROKEN COMMAND [ARGUMENT]
+# expect STATUS LINE BROKEN COMMAND [ARGUMENT]: runs the command with the step
+# BROKEN failing, and expects that exit status and last line.
 expect() {
 	expected="$1 $2"
 	broken=$3
@@ -55,9 +57,9 @@ expect() {
 	rm -rf "$work"/tree/build*
 	status=0
 	env -u BUILD PATH="$work/bin:$PATH" BREAK="$broken" \
-		"$work/tree/$command" "$@" >"$work/said" 2>&1 || status=$?
-	if [ "$status $(tail -n 1 "$work/said")" != "$expected" ]; then
-		sed 's/^/# /' "$work/said"
+		"$work/tree/$command" "$@" >"$work/output" 2>&1 || status=$?
+	if [ "$status $(tail -n 1 "$work/output")" != "$expected" ]; then
+		sed 's/^/# /' "$work/output"
 		fail "$command $* without '$broken': status $status, not $expected"
 	fi
 }

@@ -1,9 +1,10 @@
 #!/bin/sh
 #
-# All shell scripts are as shellcheck wants them, and can be run.
+# Checks that all shell scripts pass shellcheck and, except for libraries, are
+# executable.
 #
 # Usage: shell.sh [new]
-#   new  shellcheck reads only the scripts that differ from main, see new_files
+#   new  run shellcheck only on scripts that differ from main (see new_files)
 
 # shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -15,7 +16,7 @@ $others"
 for script in $scripts; do
 	case ${script##*/} in lib.sh | *_lib.sh) continue ;; esac
 	[ -x "$script" ] ||
-		fail "$script: cannot be run"
+		fail "$script: is not executable"
 done
 [ "${1:-}" != new ] || scripts=$(new_files '*.sh' '.ci/*')
 echo "$scripts" | xargs -r -P "$(nproc)" -n 4 shellcheck -x || failed=1

@@ -1,11 +1,11 @@
 #!/bin/sh
 #
-# Spelling, of sources and manuals alike.
+# Runs codespell on the sources, manuals and documents.
 
 # shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
 
 files=$(text_files)
-# shellcheck disable=SC2086 # No name has a blank.
+# shellcheck disable=SC2086 # No name contains a space.
 # "Nd" is a macro of mdoc(7), "caf" half a word in UTF-8, "WRONLY" of O_WRONLY.
 codespell --quiet-level=2 --ignore-words-list=nd,caf,wronly $files

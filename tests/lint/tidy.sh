@@ -1,9 +1,10 @@
 #!/bin/sh
 #
-# clang-tidy: mistakes, names, sizes of functions, and the thread annotations.
+# Runs clang-tidy, which checks for bugs, naming, function size and violations
+# of the thread annotations.
 #
 # Usage: tidy.sh BUILD [new]
-#   new  only the sources that differ from main; on main, those of its last commit
+#   new  only the sources that differ from main (see new_files)
 
 build=$(cd "${1:?a build directory}" && pwd)
 # shellcheck source=tests/lint/lib.sh
@@ -14,11 +15,11 @@ files=$(list '*.c')
 database=$build/compile_commands.json
 for file in $files; do
 	grep -qF "/${file#./}\"" "$database" ||
-		fail "$file: is not built, says $database"
+		fail "$file: is missing from $database"
 done
-# One at a time: clang-tidy 14 mistakes va_list in the second of several files.
-# gcc's own flags mean nothing to clang-tidy.
-# shellcheck disable=SC2086 # No name has a blank.
+# Check one file per process: clang-tidy 14 reports false va_list errors from
+# the second file on. It does not know gcc's warning flags.
+# shellcheck disable=SC2086 # No name contains a space.
 echo $files | tr ' ' '\n' |
 	xargs -r -P "$(nproc)" -n 1 clang-tidy --quiet -p "$build" \
 		--extra-arg=-Wno-unknown-warning-option \

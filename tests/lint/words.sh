@@ -1,11 +1,12 @@
 #!/bin/sh
 #
-# Nothing in the tree is left undone by its own words, or of one machine only.
+# Checks that the tree has no markers of unfinished work and no paths that are
+# specific to one machine.
 
 # shellcheck source=tests/lint/lib.sh
 . "$(dirname "$0")/lib.sh"
 
-# must_find_nothing OPTION... FILE...: in these. That grep fails is no proof.
+# must_find_nothing OPTION... FILE...: fails if grep matches or has an error.
 must_find_nothing() {
 	status=0
 	grep -nH "$@" || status=$?
@@ -15,9 +16,9 @@ must_find_nothing() {
 files=$(text_files)
 files=$(echo "$files" | grep -v '^tests/lint/words.sh$')
 undone='\b(TODO|FIXME|XXX|HACK)\b'
-# A pattern that finds nothing where it must proves nothing.
+# Check that the pattern can match at all.
 echo "$undone" | grep -qE "$undone"
-# shellcheck disable=SC2086 # No name has a blank.
+# shellcheck disable=SC2086 # No name contains a space.
 must_find_nothing -E "$undone" $files
 # shellcheck disable=SC2086
 must_find_nothing -F -e "$top/" -e "/home/" $files

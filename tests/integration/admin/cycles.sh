@@ -1,9 +1,10 @@
 #!/bin/sh
 #
-# Mounting and unmounting, again and again, in each of the ways that there are:
-# no mount and no process stays behind, and the data directory does not grow.
+# Mounts and unmounts repeatedly, by SIGTERM, umount, fusermount3 and kill -9.
+# No mount or process may be left behind, and the data directory must not grow.
 #
-# Usage: cycles.sh [CYCLES [NODES]]: at least 8 of them, of the last node
+# Usage: cycles.sh [CYCLES [NODES]]
+#   CYCLES  at least 8; with several nodes, the last one is cycled
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -14,9 +15,9 @@ need_fuse
 CYCLES=${1:-20}
 NODES=${2:-1}
 
-# cycle N: one more key, and another way to end it.
+# cycle N: starts the node, adds a key, and ends the node in one of four ways.
 cycle() {
-	# shellcheck disable=SC2086 # They are options.
+	# shellcheck disable=SC2086 # A list of words.
 	launch --name "n$NODES" $NODE_OPTIONS
 	node_serves "$NODES" || return 1
 	in_shell sh 'echo "$2" >"$1/key-$2" && cat "$1/key-$2"' "$MNT" "$1" &&
@@ -30,7 +31,7 @@ cycle() {
 	not is_mounted "$MNT"
 }
 
-# What lasts: files that a start makes anew count the same each time.
+# Prints the number of files in the data directory.
 files() {
 	find "$DATA" -type f | wc -l
 }
@@ -49,7 +50,7 @@ has_not_grown() {
 	[ "$(files)" -le $(($(cat "$WORK/files") + 12)) ]
 }
 check "the data directory has not grown" has_not_grown
-check "there is nobody" not pgrep -f -- "--data-dir $DATA"
+check "no daemon is left" not pgrep -f -- "--data-dir $DATA"
 
 check "the other nodes stop" stop_cluster
 finish

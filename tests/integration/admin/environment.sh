@@ -1,7 +1,7 @@
 #!/bin/sh
 #
-# The daemon in an adverse environment: a log destination that blocks, and low
-# resource limits.
+# Runs the daemon in an adverse environment: with a log destination that blocks,
+# and with low resource limits.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -22,7 +22,7 @@ fill_fifo() {
 		dd if=/dev/zero of="$FIFO" bs=4096 oflag=nonblock
 }
 
-# The daemon's standard error is the FIFO.
+# Starts the daemon with the FIFO as its standard error.
 start_on_fifo() {
 	saved=$NODE_LOG
 	NODE_LOG=$FIFO
@@ -45,18 +45,18 @@ check "the log file is a full FIFO" start_node --log-file "$FIFO"
 check "the node serves" write v2
 cat <&7 >"$WORK/drained.log" &
 reader=$!
-note_pid "$reader"
+track_pid "$reader"
 check "a late reader gets the earlier lines" poll has_logged " info mounted "
 check "the node stops" stop_node
 check "the last line arrives" poll has_logged " info stopped exit-status=0"
 kill "$reader"
 wait "$reader" 2>/dev/null
-forget_pid "$reader"
+untrack_pid "$reader"
 exec 7<&-
 
 # ---- Resource limits ---------------------------------------------------
 
-# refuses_limit PRLIMIT-OPTION TEXT
+# refuses_limit PRLIMIT-OPTION TEXT: expects the start to fail under that limit.
 refuses_limit() {
 	NODE_PREFIX="prlimit $1"
 	refuses 1 "$2"

@@ -1,12 +1,13 @@
 #!/bin/sh
 #
-# The example of the library: five nodes in one process.
+# Runs examples/five_nodes.c, which starts five nodes in one process through the
+# library, and checks its output.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
-CALL_LIMIT=$((100 * PATIENCE))
-# Five ports that nobody has, not adjacent ones.
+CALL_LIMIT=$((100 * TIME_FACTOR))
+# The example gets five of these ports, in no particular order.
 FIRST=$(free_port 10)
 
 run_it() {
@@ -14,17 +15,18 @@ run_it() {
 		"$((FIRST + 9))" "$((FIRST + 4))" "$((FIRST + 6))"
 }
 
-said() {
-	grep -qxF -- "$1" "$WORK/said"
+printed() {
+	grep -qxF -- "$1" "$WORK/captured"
 }
 
 mkdir "$WORK/data"
-check "five nodes become one" run_it
-cp "$OUTPUT" "$WORK/said"
+check "five nodes form a cluster" run_it
+cp "$OUTPUT" "$WORK/captured"
 check "each joined through another one" \
-	grep -q "^n5 at .* joined through n4$" "$WORK/said"
-check "a value is read elsewhere" said "n5: get name = huffleraft"
-check "a key has directories above it" said "n2: get config/web/port = 8080"
-check "a deleted one is gone" said "n3: get name: No such file or directory"
+	grep -q "^n5 at .* joined through n4$" "$WORK/captured"
+check "a value is read elsewhere" printed "n5: get name = huffleraft"
+check "a key with parent directories is stored" \
+	printed "n2: get config/web/port = 8080"
+check "a deleted key is gone" printed "n3: get name: No such file or directory"
 
 finish

@@ -1,8 +1,8 @@
 #!/bin/sh
 #
-# mount(8) and fstab(5): the type huffleraft, its options, what is said when
-# something is wrong, and umount(8). In a mount namespace of its own, where
-# /sbin/mount.huffleraft is the daemon under test.
+# Tests mounting through mount(8) and fstab(5): the type huffleraft, its options
+# and error messages, and umount(8). The test has its own mount namespace, in
+# which /sbin/mount.huffleraft is the daemon under test.
 
 if [ -z "${NAMESPACE:-}" ]; then
 	export NAMESPACE=none
@@ -18,7 +18,7 @@ fi
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse
-[ "$NAMESPACE" = own ] || skip_all "no mount namespace may be made"
+[ "$NAMESPACE" = own ] || skip_all "cannot create a mount namespace"
 
 SBIN=$(readlink -f /sbin)
 mkdir "$WORK/sbin"
@@ -26,8 +26,8 @@ cp "$HUFFLERAFT" "$WORK/sbin/huffleraft"
 ln -s huffleraft "$WORK/sbin/mount.huffleraft"
 ln -s huffleraft "$WORK/sbin/mount.fuse.huffleraft"
 mount --bind "$WORK/sbin" "$SBIN" || skip_all "$SBIN cannot be covered"
-note_mount "$MNT"
-unset HUFFLERAFT_CONFIG # The file that mount options name.
+track_mount "$MNT"
+unset HUFFLERAFT_CONFIG # The mount options name the file.
 
 CONF=$WORK/kv.conf
 FSTAB=$WORK/fstab
@@ -37,22 +37,22 @@ cat >"$CONF" <<-END
 	request-timeout = 30s
 END
 
-# Of this story: no other process has its directory in its arguments so.
+# Prints the pids of this test's daemons, found by their mount point.
 daemon_pid() {
 	pgrep -f -- "mount[.a-z]*.huffleraft.* $MNT"
 }
 
-# Of what was started, for whoever cleans up.
-noted() {
+# Registers the running daemons for the cleanup.
+track_daemons() {
 	pid=$(daemon_pid) || return 1
 	for one in $pid; do
-		note_pid "$one"
+		track_pid "$one"
 	done
 }
 
 mounts() {
 	limit mount "$@" || return
-	noted
+	track_daemons
 }
 
 no_daemon() {
@@ -70,18 +70,18 @@ refused() {
 		no_daemon
 }
 
-line() {
+write_fstab() {
 	echo "kv $MNT huffleraft $1 0 0" >"$FSTAB"
 }
 
 # ---- A line of fstab ---------------------------------------------------
 
-line "_netdev,nofail,x-systemd.automount,noatime,conf=$CONF,bootstrap,$BASE"
-check "mount of a line" mounts -T "$FSTAB" "$MNT"
+write_fstab "_netdev,nofail,x-systemd.automount,noatime,conf=$CONF,bootstrap,$BASE"
+check "an fstab line is mounted" mounts -T "$FSTAB" "$MNT"
 check "the directory can be used" in_shell sh 'echo v1 >"$1"' "$MNT/key"
-check "it is shown as it is called there" is "kv fuse.huffleraft" \
+check "findmnt shows its source and type" is "kv fuse.huffleraft" \
 	findmnt -n -r -o SOURCE,FSTYPE "$MNT"
-check "the file's options are used" is of-the-file status_of name
+check "the configuration file's options are used" is of-the-file status_of name
 check "there is one daemon" is 1 sh -c 'echo "$1" | wc -w' sh "$(daemon_pid)"
 check "mount -a leaves it as it is" limit mount -a -T "$FSTAB"
 check "there is one mount" is 1 grep -cF " $MNT " /proc/self/mountinfo
@@ -90,23 +90,24 @@ check "mount -a mounts it" mounts -a -T "$FSTAB"
 check "the key is there" holds "$MNT/key" v1
 check "umount" unmounts
 
-# ---- By hand -----------------------------------------------------------
+# ---- mount -t ----------------------------------------------------------
 
 check "mount -t huffleraft" \
 	mounts -t huffleraft -o "conf=$CONF,$BASE,name=n1" kv "$MNT"
-check "an option beats the file" is n1 status_of name
+check "a mount option overrides the file" is n1 status_of name
 check "the key is there" holds "$MNT/key" v1
 exec 5<"$MNT/key"
-check "what is busy is not unmounted" fails_with "busy" limit umount "$MNT"
-check "and goes on" holds "$MNT/key" v1
+check "a busy mount is not unmounted" fails_with "busy" limit umount "$MNT"
+check "it still works" holds "$MNT/key" v1
 check "umount -l detaches it" limit umount -l "$MNT"
 check "it is gone" not is_mounted "$MNT"
-check "the open file is there still" is v1 limit cat <&5
+check "the open file still works" is v1 limit cat <&5
 exec 5<&-
 check "then the daemon ends" poll no_daemon
-check "mount -v says what" sh -c 'mount -v -t huffleraft -o "$1" kv "$2" |
+check "mount -v describes the mount" \
+	sh -c 'mount -v -t huffleraft -o "$1" kv "$2" |
 	grep -F "kv on $2, data in $3"' sh "$BASE" "$MNT" "$DATA"
-noted
+track_daemons
 check "umount" unmounts
 
 check "mount -o ro" mounts -t huffleraft -o "ro,noexec,$BASE" kv "$MNT"
@@ -117,14 +118,14 @@ check "mountinfo says so" grep -q " $MNT ro,.*noexec" /proc/self/mountinfo
 check "mount -o remount,rw" limit mount -o remount,rw "$MNT"
 check "it can be written" in_shell sh 'echo v1 >"$1"' "$MNT/key"
 exec 5>>"$MNT/key"
-check "not read-only while somebody writes" \
+check "remount,ro fails while a file is open for writing" \
 	exits_with 32 "busy" limit mount -o remount,ro "$MNT"
 exec 5>&-
 made_read_only() {
 	limit mount -o remount,ro "$MNT"
 }
 check "mount -o remount,ro" poll made_read_only
-check "it cannot" fails_with "Read-only file system" \
+check "it cannot be written" fails_with "Read-only file system" \
 	in_shell bash 'echo v2 >"$1"' "$MNT/key"
 check "mountinfo says so" \
 	grep -q " $MNT ro,nosuid,nodev" /proc/self/mountinfo
@@ -137,102 +138,108 @@ has_flags() {
 }
 check "mount -o nosymfollow, with a comma in quotes" mounts -t huffleraft \
 	-o "ro,noatime,nosymfollow,x-note=\"a,b\",$BASE" kv "$MNT"
-check "has these flags" has_flags ro,nosuid,nodev,noatime,nosymfollow
+check "the mount has these flags" has_flags ro,nosuid,nodev,noatime,nosymfollow
 check "a remount without mount(8)" limit "$HUFFLERAFT" --config /dev/null \
 	-o remount,noexec "$MNT"
-check "keeps the other flags" \
+check "the other flags are kept" \
 	has_flags ro,nosuid,nodev,noexec,noatime,nosymfollow
 check "mount -o remount,atime,exec" limit mount -o remount,atime,exec "$MNT"
-check "clears both" has_flags ro,nosuid,nodev,relatime,nosymfollow
+check "both flags are cleared" has_flags ro,nosuid,nodev,relatime,nosymfollow
 check "umount" unmounts
 
-unshare --mount sleep "$STORY_LIMIT" &
+unshare --mount sleep "$TEST_TIMEOUT" &
 OTHER=$!
-note_pid "$OTHER"
+track_pid "$OTHER"
 has_own_namespace() {
 	[ "$(readlink "/proc/$OTHER/ns/mnt")" != "$(readlink /proc/self/ns/mnt)" ]
 }
 check "another mount namespace" poll has_own_namespace
 check "mount -N" mounts -N "$OTHER" -t huffleraft -o "$BASE" kv "$MNT"
-check "mounts there" holds "/proc/$OTHER/root$MNT/key" v1
-check "and not here" not is_mounted "$MNT"
+check "the mount is in that namespace" holds "/proc/$OTHER/root$MNT/key" v1
+check "it is not in this namespace" not is_mounted "$MNT"
 check "umount -N" limit umount -N "$OTHER" "$MNT"
-check "ends the daemon" poll no_daemon
+check "the daemon ends" poll no_daemon
 kill "$OTHER"
 
-check "remount of nothing" refused 1 "is not mounted there" \
+check "a remount without a mount is refused" refused 1 "is not mounted there" \
 	-t huffleraft -o "remount,ro,$BASE" kv "$MNT"
-check "all that fstab knows" mounts -t huffleraft -o "defaults,auto,user,rw,\
+check "all generic fstab options are accepted" \
+	mounts -t huffleraft -o "defaults,auto,user,rw,\
 exec,suid,dev,async,nofail,relatime,comment=x,x-a,X-b=c,_netdev,$BASE" kv "$MNT"
 grep -F " $MNT " /proc/mounts >"$FSTAB"
 check "umount" unmounts
-check "the line of /proc/mounts" env "HUFFLERAFT_OPTIONS=$BASE" \
+check "the line from /proc/mounts can be mounted" \
+	env "HUFFLERAFT_OPTIONS=$BASE" \
 	mount -T "$FSTAB" "$MNT"
-noted
+track_daemons
 check "the key is there" holds "$MNT/key" v1
 check "umount" unmounts
 check "mount -f" limit mount -f -t huffleraft -o "$BASE" kv "$MNT"
-check "mounts nothing" not is_mounted "$MNT"
-check "nobody runs" no_daemon
+check "nothing is mounted" not is_mounted "$MNT"
+check "no daemon runs" no_daemon
 
-# ---- What is wrong -----------------------------------------------------
+# ---- Errors ------------------------------------------------------------
 
 check "an unknown option is named" refused 1 "unknown mount option 'sticky'" \
 	-t huffleraft -o "$BASE,sticky" kv "$MNT"
-check "with its value" refused 1 "unknown mount option 'data=x'" \
+check "an unknown option is named with its value" \
+	refused 1 "unknown mount option 'data=x'" \
 	-t huffleraft -o "$BASE,data=x" kv "$MNT"
-check "mount -s leaves it out" \
+check "mount -s ignores unknown options" \
 	mounts -s -t huffleraft -o "$BASE,sticky,data=x" kv "$MNT"
-check "another on the same directory" exits_with 32 "in use by process" \
+check "a second mount of the data directory is refused" \
+	exits_with 32 "in use by process" \
 	limit mount -t huffleraft -o "data-dir=$DATA" kv "$WORK/sbin"
 check "umount" unmounts
-check "a wrong value" refused 1 "request-timeout: '5' is not" \
+check "an invalid value is refused" refused 1 "request-timeout: '5' is not" \
 	-t huffleraft -o "$BASE,request-timeout=5" kv "$MNT"
-check "a file that is not there" refused 1 "$WORK/none" \
+check "a missing configuration file is refused" refused 1 "$WORK/none" \
 	-t huffleraft -o "$BASE,conf=$WORK/none" kv "$MNT"
-check "a data directory of others" refused 1 "not a data directory" \
+check "a foreign data directory is refused" refused 1 "not a data directory" \
 	-t huffleraft -o "data-dir=$WORK/sbin" kv "$MNT"
-line "conf=$CONF,sticky,$BASE"
-check "in a line as well" refused 1 "sticky" -T "$FSTAB" "$MNT"
+write_fstab "conf=$CONF,sticky,$BASE"
+check "an unknown option in fstab is refused" \
+	refused 1 "sticky" -T "$FSTAB" "$MNT"
 
 # ---- A dead mount ------------------------------------------------------
 
-# As under systemd. Before Linux 6.5, a private parent would keep the dead mount.
+# Make the parent mount shared, as systemd does. Before Linux 6.5, a private
+# parent would keep the dead mount.
 mount --make-shared "$(findmnt -n -o TARGET -T "$WORK" | tail -n 1)"
-line "conf=$CONF,$BASE"
-check "mount of a line" mounts -T "$FSTAB" "$MNT"
-check "kill -9" kill -KILL "$(daemon_pid)"
-dead() {
+write_fstab "conf=$CONF,$BASE"
+check "an fstab line is mounted" mounts -T "$FSTAB" "$MNT"
+check "the node is killed" kill -KILL "$(daemon_pid)"
+is_dead() {
 	fails_with "Transport endpoint is not connected" limit ls "$MNT"
 }
-check "the mount is dead" poll dead
-check "umount takes it away" limit umount "$MNT"
-check "mount of the line" mounts -T "$FSTAB" "$MNT"
+check "the mount is dead" poll is_dead
+check "umount removes it" limit umount "$MNT"
+check "the line is mounted again" mounts -T "$FSTAB" "$MNT"
 check "the key is there" holds "$MNT/key" v1
 exec 5<"$MNT/key"
 check "kill -9 with an open file" kill -KILL "$(daemon_pid)"
-check "the mount is dead" poll dead
+check "the mount is dead" poll is_dead
 check "mount over the dead mount" \
 	mounts -t huffleraft -o "conf=$CONF,$BASE" kv "$MNT"
 check "the key is there" holds "$MNT/key" v1
 check "there is one mount" is 1 grep -cF " $MNT " /proc/self/mountinfo
-check "the old descriptor is of the old mount" \
+check "the old descriptor still refers to the dead mount" \
 	fails_with "Transport endpoint is not connected" limit cat <&5
 exec 5<&-
 check "umount" unmounts
 
-# ---- One of three ------------------------------------------------------
+# ---- A member of a cluster ---------------------------------------------
 
-check "two other nodes" start_cluster 2
+check "two other nodes start" start_cluster 2
 select_node 3
-note_mount "$MNT"
+track_mount "$MNT"
 BASE="data-dir=$DATA,listen=$ADDRESS,log-file=$NODE_LOG"
-line "_netdev,conf=$CONF,join=$(address_of 2),$BASE"
+write_fstab "_netdev,conf=$CONF,join=$(address_of 2),$BASE"
 for start in first second; do
-	check "a value at another node" \
+	check "a value is written on another node" \
 		in_shell sh 'echo "$2" >"$1"' "$WORK/m1/key" "$start"
 	check "$start mount of a line that joins" mounts -T "$FSTAB" "$MNT"
-	check "it is one of three" all_connected 1 2 3
+	check "all three are connected" all_connected 1 2 3
 	check "the value is there" holds "$MNT/key" "$start"
 	check "umount" unmounts
 done

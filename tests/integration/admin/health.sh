@@ -1,7 +1,8 @@
 #!/bin/sh
 #
-# .health names an exhausted quota and the full disks of other members on every
-# node, and the log records elections and the loss and return of quorum.
+# Checks that .health reports an exhausted quota and other members' full disks
+# on every node, and that the log records elections and the loss and return of
+# quorum.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -13,18 +14,18 @@ need_fuse
 M1=$WORK/m1
 M2=$WORK/m2
 
-# both_say PATTERN
-both_say() {
+# both_report PATTERN: waits until .health matches on both nodes.
+both_report() {
 	poll limit grep -E -- "$1" "$M1/.health" &&
 		poll limit grep -E -- "$1" "$M2/.health"
 }
 
-# logged I PATTERN
+# logged I PATTERN: waits until node I's log matches.
 logged() {
 	poll grep -E -- "$2" "$WORK/n$1.log"
 }
 
-# write NAME BYTES
+# write NAME BYTES: writes that many zeros through node 2.
 write() {
 	limit dd if=/dev/zero of="$M2/$1" bs="$2" count=1 status=none
 }
@@ -32,21 +33,21 @@ write() {
 launch_node 1 --bootstrap --quota-bytes 100000 --max-inodes 4
 check "the leader starts with limits" node_becomes 1 leader
 check "a follower joins without them" join_node 2
-check "both are ok" both_say "^ok$"
+check "both are ok" both_report "^ok$"
 
 check "an oversized write is refused" fails_with "No space left" write a 200000
-check "that exhausts nothing" holds "$M2/.health" ok
+check "the refusal does not change .health" holds "$M2/.health" ok
 check "a write leaves a few bytes" write a 99000
 check "the next one is refused" fails_with "No space left" write b 4000
-check "both report the quota" both_say "^quota: 99000 of 100000 bytes"
+check "both report the quota" both_report "^quota: 99000 of 100000 bytes"
 check "the log has it" logged 2 "warning quota-reached "
 check "the file is removed" limit rm "$M2/a"
-check "both are ok again" both_say "^ok$"
+check "both are ok again" both_report "^ok$"
 
 check "the last inodes are used" limit mkdir "$M2/c" "$M2/d" "$M2/e"
-check "both report the quota" both_say "^quota: 4 of 4 inodes"
+check "both report the quota" both_report "^quota: 4 of 4 inodes"
 check "one is freed" limit rmdir "$M2/c"
-check "both are ok again" both_say "^ok$"
+check "both are ok again" both_report "^ok$"
 
 check "the log has the leader" \
 	logged 2 "info leader-changed .*address=$(address_of 1) "

@@ -1,6 +1,7 @@
 #!/bin/sh
 #
-# huffctl looks at a stopped node, and says what is wrong.
+# Tests huffctl on the data directory of a stopped node: its usage errors, and
+# its reports for intact and for corrupt data.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -23,10 +24,10 @@ check "two commands" exits_with 2 "too many arguments" ctl check dump
 check "without a directory" exits_with 2 "--data-dir is missing" ctl check
 check "a directory that is missing" exits_with 2 "No such file" \
 	ctl check --data-dir "$DATA"
-check "it is not made" not test -e "$DATA"
-check "a directory of somebody else" exits_with 2 "not a data directory" \
+check "it is not created" not test -e "$DATA"
+check "a foreign directory" exits_with 2 "not a data directory" \
 	ctl check --data-dir "$WORK"
-check "full output is a failure" in_shell sh \
+check "a failed write of the output is an error" in_shell sh \
 	'"$1" --help >/dev/full; [ $? = 1 ]' "$HUFFCTL"
 
 fill() {
@@ -38,74 +39,77 @@ fill() {
 	cd "$WORK" || return 1
 	return "$rv"
 }
-check "a node with some files" fill
-check "as long as it runs" exits_with 6 "in use by process $NODE_PID" \
+check "a node stores some files" fill
+check "a running node's directory is refused" \
+	exits_with 6 "in use by process $NODE_PID" \
 	ctl check --data-dir "$DATA"
-# A removed file goes when each node has said that nobody has it open.
+# A removed file is freed once every node has reported that it is not open.
 has_inodes() {
 	[ "$(df --output=iused "$MNT" | tail -n 1)" -eq "$1" ]
 }
-check "what was removed is gone" poll has_inodes 7
+check "removed files are freed" poll has_inodes 7
 check "it stops" stop_node
 
-# listing: all that a change would show in.
+# Prints every attribute that a change of the data directory would alter.
 listing() {
 	find "$DATA" -printf '%p %i %s %T@ %C@\n' | sort
 }
 listing >"$WORK/before"
-check "nothing is wrong" exits_with 0 ": 0 findings" ctl check --data-dir "$DATA"
+check "check finds nothing" \
+	exits_with 0 ": 0 findings" ctl check --data-dir "$DATA"
 check "it has 7 inodes" grep -q " 7 inodes, 6 names, 7 blocks, 100004 bytes" \
-	"$WORK/said"
-check "all is shown" in_shell sh \
+	"$WORK/captured"
+check "dump prints the records" in_shell sh \
 	'"$1" dump --data-dir "$2" >"$3" && grep -q "^dentry .*" "$3"' \
 	"$HUFFCTL" "$DATA" "$WORK/dump"
-check "all files hold what was written" exits_with 0 "db-1: all records" \
+check "verify finds all files intact" exits_with 0 "db-1: all records" \
 	ctl verify --data-dir "$DATA"
 check "verify names the vote" grep -q "^$DATA/vote: term [0-9]*, vote for [0-9a-f]*$" \
-	"$WORK/said"
+	"$WORK/captured"
 check "verify names the log" grep -q "^$DATA/log: entries 1 to [0-9]*$" \
-	"$WORK/said"
+	"$WORK/captured"
 check "nothing was changed" is "$(cat "$WORK/before")" listing
-check "a dump that cannot be written" in_shell sh \
+check "a failed write of the dump is an error" in_shell sh \
 	'"$1" dump --data-dir "$2" >/dev/full; [ $? = 1 ]' "$HUFFCTL" "$DATA"
 check "the node starts again" start_node
-check "with the value" holds "$MNT/a/b/key" v
-check "kill -9" kill_node
+check "it has the value" holds "$MNT/a/b/key" v
+check "the node is killed" kill_node
 listing >"$WORK/before"
-check "nothing is wrong after a crash" exits_with 0 ": 0 findings" \
+check "check finds nothing after a crash" exits_with 0 ": 0 findings" \
 	ctl check --data-dir "$DATA"
-check "nor is a file damaged" exits_with 0 "db-1: all records" \
+check "verify finds nothing after a crash" exits_with 0 "db-1: all records" \
 	ctl verify --data-dir "$DATA"
-check "the traces of the crash are left alone" is "$(cat "$WORK/before")" listing
+check "huffctl does not modify a crashed node's files" \
+	is "$(cat "$WORK/before")" listing
 
 check "the node starts, and stops" eval 'start_node && stop_node'
-check "a wrong number of links" "$TOOLS/spoil_links" "$DB" small
-check "is found" exits_with 4 ": 2 links, but 1 names" \
+check "a link count is corrupted" "$TOOLS/spoil_links" "$DB" small
+check "check reports it" exits_with 4 ": 2 links, but 1 names" \
 	ctl check --data-dir "$DATA"
-check "as one finding" grep -q ": 1 findings" "$WORK/said"
+check "it is one finding" grep -q ": 1 findings" "$WORK/captured"
 
-# A byte in the middle of the largest table.
-spoil_table() {
+# Overwrites four bytes inside the largest table.
+corrupt_table() {
 	table=$(find "$DB" -name '*.sst' -printf '%s %p\n' | sort -n |
 		tail -n 1 | cut -d ' ' -f 2)
 	printf '\377\377\377\377' |
 		dd of="$table" bs=1 seek=$(($(stat -c %s "$table") / 3)) \
 			conv=notrunc status=none
 }
-check "a table is damaged" spoil_table
-check "and named" exits_with 4 "$table" ctl check --data-dir "$DATA"
-check "also when it is dumped" exits_with 4 "$table" \
+check "a table is corrupted" corrupt_table
+check "check names it" exits_with 4 "$table" ctl check --data-dir "$DATA"
+check "dump names it" exits_with 4 "$table" \
 	ctl dump --data-dir "$DATA"
-check "also when files are verified" exits_with 4 "$table" \
+check "verify names it" exits_with 4 "$table" \
 	ctl verify --data-dir "$DATA"
 
 mv "$DATA/log" "$WORK/log" && mkdir "$DATA/log"
-check "a log that is gone is damage" exits_with 4 "$DATA/log: no segment" \
+check "a missing log is corruption" exits_with 4 "$DATA/log: no segment" \
 	ctl verify --data-dir "$DATA"
 rmdir "$DATA/log" && mv "$WORK/log" "$DATA/log"
 
-# A byte of the log and both copies of the vote.
-spoil_log_and_vote() {
+# Overwrites a byte of the log and of both copies of the vote.
+corrupt_log_and_vote() {
 	log_file=$DATA/log/$(find "$DATA/log" -name 'log-*' -printf '%f\n' |
 		sort | head -n 1)
 	printf '\377' | dd of="$log_file" bs=1 seek=4110 conv=notrunc status=none &&
@@ -114,17 +118,19 @@ spoil_log_and_vote() {
 				conv=notrunc status=none || return 1
 		done
 }
-check "log and vote are damaged as well" spoil_log_and_vote
-check "verify names the log, and where" exits_with 4 \
+check "the log and the vote are corrupted too" corrupt_log_and_vote
+check "verify names the log and the offset" exits_with 4 \
 	"$log_file: corrupt at offset 4096" ctl verify --data-dir "$DATA"
-check "and the vote" grep -q "$DATA/vote: corrupt" "$WORK/said"
-check "and the table" grep -q "$table" "$WORK/said"
+check "verify names the vote" grep -q "$DATA/vote: corrupt" "$WORK/captured"
+check "verify names the table" grep -q "$table" "$WORK/captured"
 mv "$DATA/current" "$WORK/current"
-check "no current database" exits_with 4 "$DATA/current: missing" \
+check "a missing file 'current' is corruption" \
+	exits_with 4 "$DATA/current: missing" \
 	ctl check --data-dir "$DATA"
 mv "$WORK/current" "$DATA/current"
 sed -i 's/format = 1/format = 2/' "$DATA/identity"
-check "an identity that was changed" exits_with 4 "$DATA/identity: corrupt" \
+check "a modified identity is corruption" \
+	exits_with 4 "$DATA/identity: corrupt" \
 	ctl check --data-dir "$DATA"
 
 finish

@@ -1,7 +1,7 @@
 #!/bin/sh
 #
-# Nodes with the RocksDB of Debian 12 and of Debian 13 use each other's
-# snapshots.
+# Checks that nodes with the RocksDB of Debian 12 and of Debian 13 can install
+# each other's snapshots.
 #
 # RocksDB's C interface is the same in both versions, so this machine's daemon
 # runs with the loader and the libraries of Debian 13, unpacked in $TRIXIE_ROOT.
@@ -35,7 +35,7 @@ has_version() {
 	grep -qF "rocksdb_version=$2" "$WORK/d$1"/db-*/OPTIONS-*
 }
 
-# The log then no longer holds all entries.
+# Writes until the node's first log segment has been deleted.
 write_until_compacted() {
 	head -c 8M /dev/urandom >"$WORK/value" || return 1
 	for _ in $(seq 100); do

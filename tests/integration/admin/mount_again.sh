@@ -1,7 +1,8 @@
 #!/bin/sh
 #
-# umount(8) does not wait for the daemon. A start that follows at once waits for
-# the old daemon to close the data directory, however slow its disk is.
+# Checks that a start right after an unmount waits for the old daemon to close
+# the data directory, however slow its disk is. umount(8) does not wait for the
+# daemon.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -9,7 +10,8 @@
 need_fuse
 need_bad_disk
 
-# unmount_and_start SECONDS: the disk answers no sync for that long.
+# unmount_and_start SECONDS: unmounts and starts again while syncs hang for that
+# long.
 unmount_and_start() {
 	old=$NODE_PID
 	in_shell sh 'head -c 10M /dev/urandom >"$1/value"' "$MNT" &&
@@ -18,7 +20,7 @@ unmount_and_start() {
 	sleep "$1"
 	rm "$SLOWSYNC"
 	wait "$old" || return 1
-	forget_pid "$old"
+	untrack_pid "$old"
 	wait_for_state leader
 }
 
@@ -30,6 +32,6 @@ check "a running daemon is not waited for" within 10000 \
 	limit "$HUFFCTL" verify --data-dir "$DATA"
 check "the node is unmounted" limit fusermount3 -u "$MNT"
 check "huffctl waits for it too" limit "$HUFFCTL" verify --data-dir "$DATA"
-check "the daemon has ended well" ends_with 0
+check "the daemon has exited with status 0" ends_with 0
 
 finish

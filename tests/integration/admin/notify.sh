@@ -1,7 +1,8 @@
 #!/bin/sh
 #
-# A supervisor that gives NOTIFY_SOCKET is told when the directory can be used,
-# when the daemon begins to stop, and why it failed; as systemd is.
+# Tests sd_notify(3) messages. A supervisor that sets NOTIFY_SOCKET, as systemd
+# does, learns when the mount is usable, when the daemon begins to stop, and why
+# it failed.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -11,52 +12,53 @@ need_fuse
 ldd "$HUFFLERAFT" | grep -q libsystemd ||
 	skip_all "the daemon was built without libsystemd"
 
-TOLD=$WORK/told
+NOTIFICATIONS=$WORK/notifications
 
-# The supervisor: a line for each one it is told, and whether there is a mount.
+# Starts a supervisor that records each line that it receives, and whether the
+# directory was mounted at that moment.
 supervise() {
 	python3 -c 'import os, socket, sys
-path, told, mount = sys.argv[1:]
+path, output, mount = sys.argv[1:]
 with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as s:
     s.bind(path)
     while True:
         lines = s.recv(4096).decode().splitlines()
         with open("/proc/self/mountinfo", encoding="utf-8") as f:
             is_mounted = " " + mount + " " in f.read()
-        with open(told, "a", encoding="utf-8") as f:
+        with open(output, "a", encoding="utf-8") as f:
             for line in lines:
                 f.write(line + (" mounted\n" if is_mounted else "\n"))' \
-		"$WORK/notify" "$TOLD" "$MNT" &
+		"$WORK/notify" "$NOTIFICATIONS" "$MNT" &
 	SUPERVISOR=$!
-	note_pid "$SUPERVISOR"
+	track_pid "$SUPERVISOR"
 	poll test -S "$WORK/notify"
 }
 
-is_told_that() {
-	poll grep -qxF -- "$1" "$TOLD" || {
-		cat "$TOLD"
+has_received() {
+	poll grep -qxF -- "$1" "$NOTIFICATIONS" || {
+		cat "$NOTIFICATIONS"
 		return 1
 	}
 }
 
-: >"$TOLD"
+: >"$NOTIFICATIONS"
 check "there is a supervisor" supervise
 NOTIFY_SOCKET=$WORK/notify
 export NOTIFY_SOCKET
 check "the node starts" start_node
-check "it is told that the directory can be used" is_told_that "READY=1 mounted"
-check "and by which process" is_told_that "MAINPID=$NODE_PID mounted"
-check "it is told nothing of an end" not grep -q STOPPING "$TOLD"
+check "READY arrives after the mount" has_received "READY=1 mounted"
+check "MAINPID names the daemon" has_received "MAINPID=$NODE_PID mounted"
+check "STOPPING has not arrived" not grep -q STOPPING "$NOTIFICATIONS"
 check "the node stops" stop_node
-check "it is told so" poll grep -q "^STOPPING=1" "$TOLD"
-: >"$TOLD"
+check "STOPPING arrives" poll grep -q "^STOPPING=1" "$NOTIFICATIONS"
+: >"$NOTIFICATIONS"
 mkdir "$WORK/data2"
 : >"$WORK/data2/other"
 check "a node that cannot start says why" \
 	exits_with 2 "not a data directory" limit "$HUFFLERAFT" -f \
 	--data-dir "$WORK/data2" --listen "$ADDRESS" --name n2 "$MNT"
-check "to the supervisor, too" \
-	poll grep -q "^STATUS=.*data2: not a data directory" "$TOLD"
-check "and does not say that it is ready" not grep -q READY "$TOLD"
+check "STATUS carries the reason" \
+	poll grep -q "^STATUS=.*data2: not a data directory" "$NOTIFICATIONS"
+check "READY does not arrive" not grep -q READY "$NOTIFICATIONS"
 
 finish

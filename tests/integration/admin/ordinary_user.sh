@@ -1,14 +1,14 @@
 #!/bin/sh
 #
-# A user who is not root has a directory of his own: mounts it, writes to it,
-# and finds it after a crash and a clean end. Root makes itself nobody for that,
-# with a /dev/fuse that nobody may use.
+# Runs a node as an unprivileged user, who mounts, writes, and finds the data
+# again after a crash and after a clean stop. When started as root, the test
+# switches to the user nobody and gives it a world-writable /dev/fuse.
 
 if [ "$(id -u)" = 0 ] && [ -z "${AS_USER:-}" ]; then
 	home=$(mktemp -d "${TMPDIR:-/tmp}/huffleraft-user-XXXXXX")
 	trap 'rm -rf "$home"' EXIT
 	trap 'exit 1' INT TERM HUP
-	# The tree and the build may be where nobody can look.
+	# That user may not be able to read the source tree or the build.
 	mkdir "$home/lib" "$home/tmp"
 	cp "$(dirname "$0")/../lib/lib.sh" "$0" "$home/lib"
 	[ -z "${HUFFLERAFT:-}" ] || cp "$HUFFLERAFT" "$home/huffleraft"
@@ -17,7 +17,7 @@ if [ "$(id -u)" = 0 ] && [ -z "${AS_USER:-}" ]; then
 	if mknod -m 666 "$home/fuse" c 10 229 2>/dev/null; then
 		chmod 666 "$home/fuse"
 		export AS_USER=true
-		# shellcheck disable=SC2016 # For the other shell.
+		# shellcheck disable=SC2016 # The inner shell expands it.
 		unshare -m sh -c 'mount --bind "$1/fuse" /dev/fuse &&
 			exec setpriv --reuid 65534 --regid 65534 --clear-groups \
 				env HOME="$1/tmp" TMPDIR="$1/tmp" \
@@ -31,7 +31,7 @@ fi
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse
-[ "$(id -u)" != 0 ] || skip_all "cannot be another user than root"
+[ "$(id -u)" != 0 ] || skip_all "cannot switch to an unprivileged user"
 
 OWNER=$(id -u):$(id -g)
 
@@ -45,26 +45,29 @@ owner_of() {
 
 check "the node starts" start_node
 check "the directory is the user's" is "$OWNER" owner_of "$MNT"
-check "a key" write "$MNT/key" v1
+check "a key is written" write "$MNT/key" v1
 check "it is the user's" is "$OWNER" owner_of "$MNT/key"
-check "a directory" limit mkdir "$MNT/dir"
-check "the user may add members: nobody is there" \
+check "a directory is created" limit mkdir "$MNT/dir"
+check "the user may request a join" \
 	fails_with "Connection refused" limit mkdir "$MNT/.join/127.0.0.1:1"
-check "and say who leads" in_shell sh 'echo n1 >"$1"' "$MNT/.leader"
-check "kill -9" kill_node
+check "the user may transfer leadership" \
+	in_shell sh 'echo n1 >"$1"' "$MNT/.leader"
+check "the node is killed" kill_node
 if ! grep -q '^user_allow_other' /etc/fuse.conf; then
 	check "fusermount3 refuses an option" refuses 1 "refused" -o allow_other
 	check "the directory is covered by a dead mount again" \
 		fails_with "Transport endpoint is not connected" limit ls "$MNT"
 fi
-check "an option for root only" refuses 1 "need root" -o nosymfollow
+check "an option that needs root is refused" \
+	refuses 1 "need root" -o nosymfollow
 check "the node replaces its dead mount" start_node
 check "there is one mount" is 1 grep -cF " $MNT " /proc/self/mountinfo
-check "the log admits the gap" poll grep "mountpoint-uncovered" "$NODE_LOG"
+check "the log reports that the mount point was uncovered" \
+	poll grep "mountpoint-uncovered" "$NODE_LOG"
 check "the key is there" holds "$MNT/key" v1
 check "the mode of the root is changed" limit chmod 700 "$MNT"
-check "a restart" restart_node
-check "which leaves it so" is 700 limit stat -c %a "$MNT"
+check "the node restarts" restart_node
+check "the mode has survived" is 700 limit stat -c %a "$MNT"
 check "the key is there" holds "$MNT/key" v1
 check "the user unmounts" limit fusermount3 -u "$MNT"
 check "the node has ended" ends_with 0

@@ -30,7 +30,7 @@ END
 chmod +x "$TREE/examples/quickstart.sh" "$TREE/.ci/install" "$WORK/bin/meson"
 PATH=$WORK/bin:$PATH
 for i in 1 2 3; do
-	note_mount "$NODES/m$i"
+	track_mount "$NODES/m$i"
 done
 
 # quickstart [VARIABLE=VALUE...]: runs the script and keeps its output.
@@ -60,7 +60,7 @@ check "a node is killed" kill -KILL "$crashed"
 check "it exits" poll has_ended "$crashed"
 sleep 3600 &
 bystander=$!
-note_pid "$bystander"
+track_pid "$bystander"
 echo "$bystander" >"$NODES/d3/LOCK"
 check "--stop removes the mounts, dead or alive, and the data" stops
 check "the running nodes exit" poll has_ended "$running"

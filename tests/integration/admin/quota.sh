@@ -1,7 +1,8 @@
 #!/bin/sh
 #
-# --quota-bytes and --max-inodes: df shows them, what goes beyond them is
-# refused, and what makes room works. In a cluster it is the leader's.
+# Tests --quota-bytes and --max-inodes. df shows the limits, changes that exceed
+# them are refused, and changes that free space still work. In a cluster the
+# leader's limits apply.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -12,8 +13,8 @@ need_fuse
 
 MIB=1048576
 
-# df_says DIR FIELD VALUE
-df_says() {
+# df_shows DIR FIELD VALUE: expects that value in a column of df(1).
+df_shows() {
 	is "$3" df_of "$1" "$2"
 }
 
@@ -36,82 +37,84 @@ fill() {
 	done
 }
 
-# The rules, on the mount DIR; the limits are 4 MiB and 12 inodes.
+# check_limits DIR: checks a mount that is limited to 4 MiB and 12 inodes.
 check_limits() {
 	dir=$1
-	check "df shows the quota" df_says "$dir" size $((4 * MIB))
-	check "of which nothing is used" df_says "$dir" used 0
-	check "df -i shows the inodes" df_says "$dir" itotal 12
-	check "of which the root is one" df_says "$dir" iavail 11
-	check "four files of a MiB each" fill "$dir"
-	check "are all that there is room for" df_says "$dir" avail 0
+	check "df shows the quota" df_shows "$dir" size $((4 * MIB))
+	check "no space is used" df_shows "$dir" used 0
+	check "df -i shows the inodes" df_shows "$dir" itotal 12
+	check "the root uses one inode" df_shows "$dir" iavail 11
+	check "four files of 1 MiB are written" fill "$dir"
+	check "no space is left" df_shows "$dir" avail 0
 	check "a byte more is refused" \
 		fails_with "No space left on device" append "$dir/f1" 1
-	check "as .error says" \
+	check ".error says why" \
 		limit grep -q "write /f1: not applied: --quota-bytes" "$dir/.error"
-	check "the file is as it was" is "$MIB" limit stat -c %s "$dir/f1"
+	check "the file is unchanged" is "$MIB" limit stat -c %s "$dir/f1"
 	check "a new value is refused" \
 		fails_with "No space left on device" write "$dir/new" value
-	check "and is not there" limit test ! -e "$dir/new"
-	check "so is growing by truncate" \
+	check "the new file does not exist" limit test ! -e "$dir/new"
+	check "growing by truncate is refused" \
 		fails_with "No space left on device" limit truncate -s 2M "$dir/f1"
-	check "so is a symbolic link" \
+	check "a symbolic link is refused" \
 		fails_with "No space left on device" limit ln -s f1 "$dir/l"
-	check "an empty file is not" limit touch "$dir/empty"
-	check "nor is a directory" limit mkdir "$dir/d"
-	check "nor another name" limit ln "$dir/f1" "$dir/d/f1"
-	check "nor a rename" limit mv "$dir/f4" "$dir/d/f4"
+	check "an empty file can be created" limit touch "$dir/empty"
+	check "a directory can be created" limit mkdir "$dir/d"
+	check "a hard link can be created" limit ln "$dir/f1" "$dir/d/f1"
+	check "a rename works" limit mv "$dir/f4" "$dir/d/f4"
 	check "overwriting works" limit dd if=/dev/zero of="$dir/f1" bs=1M \
 		count=1 conv=notrunc status=none
-	check "so does a smaller value" write "$dir/f2" small
-	check "now there is room" append "$dir/f3" 1000
-	check "cutting off works" limit truncate -s 0 "$dir/f3"
-	check "so does rm" limit rm "$dir/f1" "$dir/d/f1"
-	check "its space is free" poll df_says "$dir" used $((MIB + 4096))
+	check "writing a smaller value works" write "$dir/f2" small
+	check "the freed space can be used" append "$dir/f3" 1000
+	check "shrinking by truncate works" limit truncate -s 0 "$dir/f3"
+	check "rm works" limit rm "$dir/f1" "$dir/d/f1"
+	check "its space is free" poll df_shows "$dir" used $((MIB + 4096))
 
-	check "files up to the limit" in_shell bash \
+	check "files are created up to the limit" in_shell bash \
 		'for i in 1 2 3 4 5 6; do touch "$1/i$i" || exit 1; done' "$dir"
-	check "all inodes are used" df_says "$dir" iavail 0
-	check "one more is refused" \
+	check "all inodes are used" df_shows "$dir" iavail 0
+	check "another directory is refused" \
 		fails_with "No space left on device" limit mkdir "$dir/more"
-	check "so is a file" \
+	check "another file is refused" \
 		fails_with "No space left on device" limit touch "$dir/more"
-	check "its directory can be changed all the same" in_shell sh \
+	check "a refused deferred creation does not block its directory" \
+		in_shell sh \
 		'exec 3>"$1/more" && chmod 755 "$1" && ! echo v >&3' "$dir"
-	check "another name is not" limit ln "$dir/i1" "$dir/i1b"
-	check "after rm" limit rm "$dir/i1" "$dir/i1b" "$dir/i2"
-	check "there is room" poll limit mkdir "$dir/more"
+	check "a hard link can be created" limit ln "$dir/i1" "$dir/i1b"
+	check "two files are removed" limit rm "$dir/i1" "$dir/i1b" "$dir/i2"
+	check "the freed inodes can be used" poll limit mkdir "$dir/more"
 }
 
 # ---- One node ---------------------------------------------------------
 
 LIMITS="--quota-bytes 4MiB --max-inodes 12"
-# shellcheck disable=SC2086 # Two options.
-check "a node with little room" start_node $LIMITS
+# shellcheck disable=SC2086 # A list of words.
+check "a node starts with small limits" start_node $LIMITS
 check_limits "$MNT"
-check "it starts with less" restart_node --quota-bytes 4K --max-inodes 3
-check "df shows that" df_says "$MNT" size 4096
-check "and that nothing is left" df_says "$MNT" avail 0
+check "it restarts with limits below its usage" \
+	restart_node --quota-bytes 4K --max-inodes 3
+check "df shows the new quota" df_shows "$MNT" size 4096
+check "df shows no free space" df_shows "$MNT" avail 0
 check "a file can be read" limit cmp -n 1000000 "$MNT/d/f4" /dev/zero
-check "and be cut off" limit truncate -s 100 "$MNT/d/f4"
-check "but not grow" \
+check "it can shrink" limit truncate -s 100 "$MNT/d/f4"
+check "it cannot grow" \
 	fails_with "No space left on device" limit truncate -s 5000 "$MNT/d/f4"
-check "and be removed" limit rm -r "$MNT/d"
+check "it can be removed" limit rm -r "$MNT/d"
 check "it starts without limits" restart_node --quota-bytes 0 --max-inodes 0
-check "and takes what it could not" append "$MNT/big" $((5 * MIB))
+check "a larger file can be written" append "$MNT/big" $((5 * MIB))
 check "df shows the disk" [ "$(df_of "$MNT" size)" -gt $((5 * MIB)) ]
 check "the node stops" stop_node
 
-# ---- Three nodes, of which the leader counts --------------------------
+# ---- Three nodes: the leader's limits apply ---------------------------
 
 start_limited() {
-	# shellcheck disable=SC2086 # Two options.
+	# shellcheck disable=SC2086 # A list of words.
 	start_cluster 1 $LIMITS &&
 		join_node 2 --quota-bytes 1MiB --max-inodes 0 &&
 		join_node 3 --quota-bytes 1MiB --max-inodes 0
 }
 
-# Filled through all of them at the same time, to the last byte.
+# Fills the quota to the last byte, through all nodes at once.
 fill_everywhere() {
 	pids=
 	for i in 1 2 3; do
@@ -136,13 +139,13 @@ same_everywhere() {
 		[ "$(sizes "$WORK/m1")" = "$(sizes "$WORK/m3")" ]
 }
 
-check "three nodes with different limits" start_limited
-check "are filled through all of them" fill_everywhere
-check "and are the same" same_everywhere
-check "a follower refuses" fails_with "No space left on device" \
+check "three nodes start with different limits" start_limited
+check "the leader's quota is filled through all of them" fill_everywhere
+check "all have the same files" same_everywhere
+check "a follower refuses a write" fails_with "No space left on device" \
 	append "$WORK/m2/log2" 1
-check "and removes" limit rm "$WORK/m3/log1"
-check "which makes room on the others" poll append "$WORK/m2/log2" 4096
+check "a follower removes a file" limit rm "$WORK/m3/log1"
+check "another node can use the freed space" poll append "$WORK/m2/log2" 4096
 check "all nodes stop" stop_cluster
 
 finish

@@ -1,8 +1,9 @@
 #!/bin/sh
 #
-# A data directory that a release wrote opens whole: every kind of file, extended
-# attributes, hard links, and changes that were only in the log when the daemon
-# was killed. tests/compat/make_fixture.sh describes the contents.
+# Opens a data directory that a released version wrote, and checks that nothing
+# is lost: every kind of file, extended attributes, hard links, and changes that
+# were only in the log when the daemon was killed. tests/compat/make_fixture.sh
+# describes the contents.
 #
 # Usage: released_data.sh COMMIT
 

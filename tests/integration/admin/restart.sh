@@ -1,7 +1,7 @@
 #!/bin/sh
 #
-# Starting and stopping: what is there afterwards, what a second start and a
-# wrong one say, and what the exit statuses are.
+# Tests starting and stopping one node: data survives, a second or an invalid
+# start is refused with an explanation, and the exit statuses are right.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -12,7 +12,7 @@ write() {
 	in_shell sh 'echo "$2" >"$1"' "$1" "$2"
 }
 
-# daemon [OPTION...]: started as the manual says, without -f.
+# daemon [OPTION...]: starts the daemon as the manual does, without -f.
 daemon() {
 	limit "$HUFFLERAFT" --data-dir "$DATA" --listen "$ADDRESS" --name n1 \
 		"$@"
@@ -22,12 +22,12 @@ daemon_pid() {
 	pgrep -f -- "--data-dir $DATA --listen"
 }
 
-# In the background it is not our child.
+# Starts a node in the background, where it is not a child of this shell.
 daemonised() {
-	# Without the pipe of this test, or it would be held for ever.
+	# Log to a file: the daemon would otherwise keep the test's pipe open.
 	daemon --bootstrap --log-file "$NODE_LOG" "$MNT" || return 1
 	pid=$(daemon_pid) || return 1
-	note_pid "$pid"
+	track_pid "$pid"
 	write "$MNT/key" daemon && holds "$MNT/key" daemon
 }
 
@@ -40,9 +40,10 @@ ends_unmounted() {
 }
 
 check "the node starts" start_node
-check "a key" write "$MNT/key" v1
-check "a directory" limit mkdir -p "$MNT/dir/sub"
-check "a large value" in_shell sh 'head -c 3000000 /dev/zero >"$1"' "$MNT/big"
+check "a key is written" write "$MNT/key" v1
+check "a directory is created" limit mkdir -p "$MNT/dir/sub"
+check "a large value is written" \
+	in_shell sh 'head -c 3000000 /dev/zero >"$1"' "$MNT/big"
 check "SIGTERM ends it with status 0" stop_node
 check "the mount is gone" not is_mounted "$MNT"
 check "the node starts again" start_node
@@ -50,8 +51,8 @@ check "the key is there" holds "$MNT/key" v1
 check "the directory is there" limit test -d "$MNT/dir/sub"
 check "the large value is there" is 3000000 limit stat -c %s "$MNT/big"
 
-check "another key" write "$MNT/key2" v2
-check "kill -9" kill_node
+check "another key is written" write "$MNT/key2" v2
+check "the node is killed" kill_node
 check "the mount is dead" \
 	fails_with "Transport endpoint is not connected" limit ls "$MNT"
 check "the node replaces the dead mount" start_node
@@ -73,22 +74,22 @@ check "a second start on the port is refused" \
 	exits_with 6 "cannot listen on $ADDRESS: Address already in use" \
 	limit "$HUFFLERAFT" --bootstrap --data-dir "$WORK/data3" \
 	--listen "$ADDRESS" --name n3 "$WORK/mnt2"
-check "a second start of the same line is refused" \
+check "a second start with the same command line is refused" \
 	exits_with 6 "$DATA: in use by process" daemon --bootstrap "$MNT"
 freeze "$NODE_PID"
-check "a start on the mount of a daemon that does not answer ends, too" \
+check "a start on the mount of a frozen daemon is refused" \
 	exits_with 6 "does not answer" \
 	limit "$HUFFLERAFT" --bootstrap --data-dir "$WORK/data4" \
 	--listen "127.0.0.1:$(free_port 1)" --name n4 "$MNT"
 kill -CONT "$NODE_PID"
-check "the first goes on" holds "$MNT/key2" v2
+check "the first node still works" holds "$MNT/key2" v2
 
 check "an unknown option" exits_with 2 "--nonsense" daemon --nonsense "$MNT"
 check "no mount point" exits_with 2 "MOUNTPOINT" daemon
 check "a mount point that is not there" \
 	exits_with 2 "$WORK/nowhere" limit "$HUFFLERAFT" --bootstrap \
 	--data-dir "$WORK/data3" "$WORK/nowhere"
-check "a value that is none" \
+check "an invalid value" \
 	exits_with 2 "request-timeout" daemon --request-timeout 5 "$MNT"
 check "a bad combination" exits_with 2 "heartbeat" daemon \
 	--election-timeout 100ms --heartbeat-interval 100ms "$MNT"
@@ -105,29 +106,29 @@ check "SIGTERM with an open file ends it, too" stop_node
 exec 8<&-
 check "the mount is gone again" not is_mounted "$MNT"
 
-check "fusermount3 -u ends a node" start_node
+check "the node starts again" start_node
 check "it can be unmounted" limit fusermount3 -u "$MNT"
-check "that is status 0" ends_with 0
+check "the daemon exits with status 0" ends_with 0
 
 check "in the background: ready when it returns" daemonised
 check "in the background: fusermount3 -u ends it" ends_unmounted
-forget_pid "$pid"
+untrack_pid "$pid"
 
 ADDRESS=127.0.0.1:$(free_port 1)
-check "another address is no other node" start_node
-check "and has the data" holds "$MNT/key" daemon
+check "the node starts at another address" start_node
+check "it has its data" holds "$MNT/key" daemon
 check "the address is the new one" is "$ADDRESS" status_of address
 check "it stops" stop_node
 
-# Foreign files: not ours to touch.
+# The daemon must not touch a directory with unrelated files.
 mkdir "$WORK/foreign"
 echo precious >"$WORK/foreign/thesis"
 DATA=$WORK/foreign
-check "a directory with files of others is refused" \
+check "a directory with unrelated files is refused" \
 	refuses 2 "$WORK/foreign" --bootstrap
-check "and left alone" is thesis ls "$WORK/foreign"
+check "it is unchanged" is thesis ls "$WORK/foreign"
 
-# Nobody made a cluster here.
+# A node that belongs to no cluster.
 DATA=$WORK/unjoined
 launch
 check "without --bootstrap a node is unjoined" wait_for_state unjoined

@@ -1,11 +1,12 @@
 #!/bin/sh
 #
-# A rolling restart: each node of three is stopped and started again, while
-# programs write and read on the mounts of the two others. No call fails.
+# Tests a rolling restart: each of three nodes is stopped and started while
+# clients write and read on the other two. No call may fail.
 #
 # Usage: rolling.sh [ROUNDS]
-#   from 5 rounds on, alone on the machine, with the time-outs that
-#   the nodes have by themselves
+#
+# With 5 rounds or more, the nodes use their default timeouts, so the test needs
+# the machine to itself.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -18,8 +19,8 @@ need_fuse
 ROUNDS=${1:-1}
 [ "$ROUNDS" -lt 5 ] || NODE_OPTIONS=
 
-# One that leads at the time lets another one lead before anything else.
-hands_over() {
+# Checks in the log that a stopping leader first transferred leadership.
+transferred_before_stopping() {
 	grep -E 'stopping|handed-over|stopped' "$WORK/n$1.log" | tail -n 3 |
 		grep -o 'stopping\|handed-over\|stopped' |
 		tr '\n' ' ' >"$WORK/order"
@@ -27,16 +28,17 @@ hands_over() {
 	[ "$(cat "$WORK/order")" = "stopping handed-over stopped " ]
 }
 
-check "three nodes" start_cluster 3
+check "three nodes start" start_cluster 3
 [ "$FAILED" = 0 ] || finish
 round=0
 while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	round=$((round + 1))
 	for i in 1 2 3; do
-		# Two followers, and always a leader.
+		# Restart n1 and n2 as the leader, and n3 as a follower.
 		[ "$i" = 3 ] || check "n$i leads" transfer_leadership_to "$i"
 		restart_under_load "$i" "r$round.n$i"
-		[ "$i" = 3 ] || check "it had handed over first" hands_over "$i"
+		[ "$i" = 3 ] || check "it transferred leadership first" \
+			transferred_before_stopping "$i"
 	done
 done
 for i in 1 2 3; do

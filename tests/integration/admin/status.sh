@@ -1,7 +1,7 @@
 #!/bin/sh
 #
-# .status and .status.json: what they say is true, they are found by name only,
-# and nobody can change them.
+# Tests .status, .status.json and .health on one node. Their fields are right,
+# they do not appear in listings, and they cannot be changed.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -36,16 +36,16 @@ same_in_json() {
 print(json.load(open(sys.argv[1]))[sys.argv[2]])' "$MNT/.status.json" "$1"
 }
 
-# health_says WORD: it is the first word of one of the reasons.
-health_says() {
+# health_reports WORD: succeeds if a line of .health has that reason.
+health_reports() {
 	limit grep "^$1: " "$MNT/.health"
 }
 
-start_blank_node() {
+start_unjoined_node() {
 	launch && poll has_state unjoined
 }
 
-# A thousand times while the node works: never torn.
+# Reads .status.json a thousand times under load. Every read must parse.
 answers_under_load() {
 	limit "$TOOLS/loadcheck" load -j 4 -t 2000 "$WORK/journal" "$MNT/load" &
 	loader=$!
@@ -68,7 +68,7 @@ check "the address" is "$ADDRESS" status_of address
 check "the quorum" is "yes, 1 of 1 voters reachable" status_of quorum
 check "no trouble" is none status_of trouble
 check "the applied index grows by a write" grows
-check "nothing is behind" is 0 status_of lag
+check "the lag is 0" is 0 status_of lag
 check ".health is ok" holds "$MNT/.health" ok
 check "it cannot be written" \
 	fails_with "Permission denied" in_shell sh 'echo v >"$1"' "$MNT/.health"
@@ -79,31 +79,33 @@ done
 id=$(status_of id)
 
 check "they are not listed" is key limit ls -A "$MNT"
-check "nor found" is "$MNT
+check "find does not list them" is "$MNT
 $MNT/key" limit find "$MNT"
-check "nor packed" is "./
+check "tar does not archive them" is "./
 ./key" in_shell sh 'tar c -C "$1" . | tar t' "$MNT"
 check "they cannot be written" \
 	fails_with "Permission denied" in_shell sh 'echo v >"$1"' "$MNT/.status"
 check "they cannot be removed" \
 	fails_with "Operation not permitted" limit rm -f "$MNT/.status"
 check "they are still there" is leader status_of state
-check "names that are kept cannot be made" \
+check "a reserved name cannot be created" \
 	fails_with "Operation not permitted" limit mkdir "$MNT/.watch"
-check "other names with a dot can" in_shell sh 'echo v >"$1"' "$MNT/.bashrc"
-check "the same names elsewhere can" limit mkdir -p "$MNT/dir/.watch"
-check "they are not elsewhere" \
+check "other names with a dot can be created" \
+	in_shell sh 'echo v >"$1"' "$MNT/.bashrc"
+check "reserved names are allowed in subdirectories" \
+	limit mkdir -p "$MNT/dir/.watch"
+check "subdirectories have no control files" \
 	fails_with "No such file" limit cat "$MNT/dir/.status"
 
-check "a directory for a load" limit mkdir "$MNT/load"
+check "a directory for the load is created" limit mkdir "$MNT/load"
 check "they answer under load" answers_under_load
-check "a restart" restart_node
-check "the node is the same" is "$id" status_of id
-check "its health is ok still" holds "$MNT/.health" ok
+check "the node restarts" restart_node
+check "the node keeps its ID" is "$id" status_of id
+check ".health is still ok" holds "$MNT/.health" ok
 check "the node stops" stop_node
 
 rm -r "$DATA"
-check "a node of no cluster starts" start_blank_node
-check ".health says so" health_says unjoined
+check "a node without a cluster starts" start_unjoined_node
+check ".health says so" health_reports unjoined
 
 finish

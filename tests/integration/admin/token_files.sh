@@ -1,7 +1,7 @@
 #!/bin/sh
 #
-# Token files that end in LF, in CRLF or in nothing hold the same token,
-# whichever node dials.
+# Checks that token files that end in LF, in CRLF or without a line ending yield
+# the same token, whichever node dials.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -16,12 +16,12 @@ printf '0123456789abcdef' >"$WORK/bare"
 printf '0123456789abcdeg\r\n' >"$WORK/other"
 
 launch_node 1 --bootstrap --cluster-token-file "$WORK/crlf"
-check "a node with CRLF" node_becomes 1 leader
-check "it adds one with LF" join_node 2 --cluster-token-file "$WORK/lf"
+check "a node starts with CRLF" node_becomes 1 leader
+check "it adds a node with LF" join_node 2 --cluster-token-file "$WORK/lf"
 launch_node 3 --join "$(address_of 1)" --cluster-token-file "$WORK/bare"
-check "one without a line end asks it to be added" all_connected 1 2 3
+check "a node without a line ending joins by --join" all_connected 1 2 3
 launch_node 4 --cluster-token-file "$WORK/other"
-check "a node with another token" node_becomes 4 unjoined
+check "a node starts with another token" node_becomes 4 unjoined
 check "it is refused" fails_with "Key was rejected" \
 	limit mkdir "$WORK/m2/.join/$(address_of 4)"
 check "the nodes stop" stop_cluster

@@ -1,10 +1,12 @@
 #!/bin/sh
 #
-# A cluster of a released version is upgraded one node at a time under writes,
-# and downgraded in the same way. While the versions are mixed, each of them
-# leads, survives the other one's crash, and sends the other one a snapshot.
+# Upgrades a cluster of a released version one node at a time under writes, and
+# downgrades it in the same way. While the versions are mixed, each of them
+# leads, survives the other's crash, and sends the other a snapshot.
 #
-# Usage: upgrade.sh COMMIT      The release is built below $RELEASES.
+# Usage: upgrade.sh COMMIT
+#
+# The release is built below $RELEASES.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -21,7 +23,7 @@ OLD=$RELEASE/build/fs/huffleraft
 NEW=$HUFFLERAFT
 SNAPSHOT_MIB=160 # More than the leader's log retains for an absent follower.
 
-# The release took a carriage return for a part of the token.
+# The release treated a carriage return as part of the token.
 (umask 077 && printf 'a token of a released cluster\r\n' >"$WORK/token")
 NODE_OPTIONS="$NODE_OPTIONS --cluster-token-file $WORK/token"
 
@@ -45,7 +47,7 @@ is_healthy() {
 	limit grep -qx ok "$WORK/m$1/.health"
 }
 
-# replace I DAEMON NAME
+# replace I DAEMON NAME: restarts node I under load with that program.
 replace() {
 	HUFFLERAFT=$2
 	restart_under_load "$1" "$3.n$1"
@@ -59,9 +61,9 @@ leads_mixed_cluster() {
 	check "n$1 leads" transfer_leadership_to "$1"
 	check "its lock excludes the other version" lock_excludes "$1" $((3 - $1))
 	start_load "$1" "crash.n$1"
-	check "programs are at work on the other nodes" load_goes_on
+	check "clients are running on the other nodes" load_makes_progress
 	check "n$1 is killed" kill_node_of "$1"
-	check "the programs go on" load_goes_on
+	check "the clients still make progress" load_makes_progress
 	launch_node "$1"
 	check "n$1 returns" all_connected 1 2 3
 	stop_load
@@ -72,7 +74,8 @@ has_installed_snapshot() {
 	new_log | grep -q 'checkpoint-installed.*result="done"'
 }
 
-# gets_snapshot I DAEMON LEADER
+# gets_snapshot I DAEMON LEADER: makes node I fall behind and install a
+# snapshot.
 gets_snapshot() {
 	HUFFLERAFT=$2
 	transfer_leadership_to "$3" && stop_node_of "$1" &&
@@ -104,7 +107,7 @@ replace 3 "$NEW" upgrade
 for i in 1 2 3; do
 	replace "$i" "$OLD" downgrade
 done
-# What the new version left in a data directory is out of date by now.
+# Upgrade again: files that only the new version maintains are now out of date.
 for i in 3 2 1; do
 	replace "$i" "$NEW" again
 done

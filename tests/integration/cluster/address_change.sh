@@ -1,8 +1,8 @@
 #!/bin/sh
 #
-# A node that restarts with another address, and its old data, is found by the
-# others, and all of them know it by the new one: a follower, the leader, two
-# that swap their ports.
+# Restarts nodes with their old data at a new address: a follower, the leader, a
+# node under repair, and two nodes that swap ports. The other members must find
+# each node and list its new address.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -14,14 +14,14 @@ M1=$WORK/m1 M2=$WORK/m2 M3=$WORK/m3
 A1=$(address_of 1) A2=$(address_of 2) A3=$(address_of 3)
 B1=$(address_of 7) B3=$(address_of 9)
 
-# move_node I ADDRESS: stops it, and starts it there.
+# move_node I ADDRESS: restarts node I at that address.
 move_node() {
 	stop_node_of "$1" || return 1
 	launch_node "$1" --listen "$2" --join "$A1,$A2,$A3"
 	node_serves "$1"
 }
 
-# lists I ADDRESS...: the members, as this node knows them.
+# lists I ADDRESS...: succeeds if node I lists exactly these members.
 lists() {
 	dir=$WORK/m$1/.join
 	shift
@@ -37,36 +37,38 @@ all_list() {
 	done
 }
 
-check "three nodes" start_cluster 3
+check "three nodes start" start_cluster 3
 [ "$FAILED" = 0 ] || finish
-check "a value" in_shell sh 'echo v1 >"$1/k"' "$M3"
+check "a value is written" in_shell sh 'echo v1 >"$1/k"' "$M3"
 check "the third moves" move_node 3 "$B3"
-check "all list it where it is" all_list "$A1" "$A2" "$B3"
-check "its directory is there" is voter limit cat "$M2/.join/$B3/role"
-check "the old one is not" fails_with "No such file" \
+check "all list its new address" all_list "$A1" "$A2" "$B3"
+check ".join has the new address" is voter limit cat "$M2/.join/$B3/role"
+check ".join no longer has the old address" fails_with "No such file" \
 	limit cat "$M2/.join/$A3/role"
-check ".members has it" limit grep -q "\"$B3\"" "$M1/.members"
-check "it has what was written" holds "$M3/k" v1
-check "and takes part" in_shell sh 'echo v2 >"$1/k"' "$M3"
-check "read elsewhere" holds "$M1/k" v2
+check ".members has the new address" limit grep -q "\"$B3\"" "$M1/.members"
+check "it has the earlier value" holds "$M3/k" v1
+check "it accepts a write" in_shell sh 'echo v2 >"$1/k"' "$M3"
+check "the write is visible on another node" holds "$M1/k" v2
 
 # ---- The leader -------------------------------------------------------
 
 check "all are connected" all_connected 1 2 3
-check "the first leads" in_shell bash 'echo n1 >"$1/.leader"' "$M2"
+check "leadership is transferred to n1" \
+	in_shell bash 'echo n1 >"$1/.leader"' "$M2"
 check "n1 leads" node_becomes 1 leader
 check "it moves" move_node 1 "$B1"
-check "all list it where it is, too" all_list "$B1" "$A2" "$B3"
+check "all list its new address" all_list "$B1" "$A2" "$B3"
 check "all are connected again" all_connected 1 2 3
-check "it leads again" in_shell bash 'echo n1 >"$1/.leader"' "$M2"
+check "leadership is transferred to n1 again" \
+	in_shell bash 'echo n1 >"$1/.leader"' "$M2"
 leader_is() {
 	[ "$(limit cat "$1/.leader")" = "$2" ]
 }
 check ".leader has the new address" poll leader_is "$M3" "n1 $B1"
 leads_from() {
-	node_says "$1" leader | grep -q " $2\$"
+	status_field "$1" leader | grep -q " $2\$"
 }
-check ".status has it" poll leads_from 2 "$B1"
+check ".status has the new address" poll leads_from 2 "$B1"
 
 # ---- Under repair -----------------------------------------------------
 
@@ -79,7 +81,7 @@ with socket.create_server(("127.0.0.1", int(sys.argv[1]))):
     print("listening", flush=True)
     time.sleep(3600)' "${B3#*:}" >"$WORK/silent" &
 	silent=$!
-	note_pid "$silent"
+	track_pid "$silent"
 	poll grep -q listening "$WORK/silent" || return 1
 	launch_node 3 --listen "$(address_of 8)" --join "$B1,$A2"
 	node_serves 3 && kill "$silent" && poll has_ended "$silent" &&
@@ -91,7 +93,7 @@ repair_events() {
 }
 check "a node with a corrupt database moves" moves_without_database
 check "it has the value" holds "$M3/k" v2
-check "all list it there" all_list "$B1" "$A2" "$(address_of 8)"
+check "all list its new address" all_list "$B1" "$A2" "$(address_of 8)"
 check "it has saved its address" poll grep -qF "$(address_of 8)" "$WORK/d3/address"
 check "it moves back" move_node 3 "$B3"
 check "all list it as before" all_list "$B1" "$A2" "$B3"
@@ -102,14 +104,14 @@ new_machine() {
 	launch_node 4 --listen "$A3"
 	node_becomes 4 unjoined
 }
-check "another machine comes at an old address" new_machine
+check "a new node starts at an old address" new_machine
 check "it can join" limit mkdir "$M2/.join/$A3"
 check "it votes" is voter limit cat "$M1/.join/$A3/role"
-check "it is removed by it" limit rmdir "$M3/.join/$A3"
-check "it says so" node_becomes 4 removed
+check "it is removed by that address" limit rmdir "$M3/.join/$A3"
+check "it reports its removal" node_becomes 4 removed
 check "it stops" stop_node_of 4
 
-# ---- Two swap theirs --------------------------------------------------
+# ---- Two nodes swap addresses -----------------------------------------
 
 swap() {
 	stop_node_of 2 && stop_node_of 3 || return 1
@@ -124,11 +126,11 @@ print(*sorted(m["name"] + " " + m["address"] for m in json.load(sys.stdin)))' \
 		<"$WORK/m$1/.members")" = "n1 $B1 n2 $B3 n3 $A2" ]
 }
 for i in 1 2 3; do
-	check "n$i knows who is where" poll is_at "$i"
+	check "n$i has the address of each member" poll is_at "$i"
 done
 check "a member is removed by its new address" limit rmdir "$M1/.join/$A2"
-check "it was the right one" node_becomes 3 removed
-check "the others go on" in_shell sh 'echo v3 >"$1/k"' "$M2"
+check "the right member is removed" node_becomes 3 removed
+check "the others accept writes" in_shell sh 'echo v3 >"$1/k"' "$M2"
 check "all stop" stop_cluster
 
 finish

@@ -1,7 +1,7 @@
 #!/bin/sh
 #
-# Nodes that listen, join and connect by an IPv6 address, by a name, and by an
-# IPv4 address are one cluster.
+# Forms one cluster from nodes that listen, join and connect by an IPv6 address,
+# by a host name and by an IPv4 address.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -23,7 +23,7 @@ bootstrap() {
 	launch_node 1 --bootstrap --listen "$A1"
 	node_becomes 1 leader
 }
-blank() {
+start_unjoined() {
 	launch_node 2 --listen "$A2"
 	node_becomes 2 unjoined
 }
@@ -31,38 +31,39 @@ joins() {
 	launch_node 3 --listen "$A3" --join "$A2,$A1"
 	node_serves 3
 }
-check "a node at an IPv6 address" bootstrap
-check "one at a name" blank
+check "a node starts at an IPv6 address" bootstrap
+check "a node starts at a host name" start_unjoined
 check "it joins by its name" limit mkdir "$M1/.join/$A2"
 check "it serves" node_serves 2
-check "one at an IPv4 address joins through the name" joins
+check "a node at an IPv4 address joins through the name" joins
 check "all are connected" all_connected 1 2 3
-check "each is listed by its own" \
+check "each member is listed by its own address" \
 	is "$(printf '%s\n' "$A1" "$A2" "$A3" | sort)" in_shell sh \
 	'ls "$1/.join" | sort' "$M2"
-check "a value" in_shell sh 'echo v1 >"$1/k"' "$M2"
-check "read at IPv6" holds "$M1/k" v1
-check "read at IPv4" holds "$M3/k" v1
-check "the leader's address" limit grep -qF "$A1" "$M3/.leader"
-leads() {
+check "a value is written" in_shell sh 'echo v1 >"$1/k"' "$M2"
+check "the IPv6 node reads it" holds "$M1/k" v1
+check "the IPv4 node reads it" holds "$M3/k" v1
+check ".leader has the IPv6 address" limit grep -qF "$A1" "$M3/.leader"
+transfer_leadership() {
 	in_shell bash 'echo "$2" >"$1/.leader"' "$M3" "$A2" &&
 		node_becomes 2 leader
 }
-check "leadership goes to the name" leads
-check "the one at IPv6 is killed" kill_node_of 1
-check "the others go on" in_shell sh 'echo v2 >"$1/k"' "$M3"
-again() {
+check "leadership is transferred by host name" transfer_leadership
+check "the IPv6 node is killed" kill_node_of 1
+check "the others accept writes" in_shell sh 'echo v2 >"$1/k"' "$M3"
+restart_first() {
 	launch_node 1 --listen "$A1"
 	node_serves 1
 }
-check "it comes back" again
-check "and has it" holds "$M1/k" v2
+check "it comes back" restart_first
+check "it has the new value" holds "$M1/k" v2
 check "all are connected again" all_connected 1 2 3
 check "it is removed by its address" limit rmdir "$M2/.join/$A1"
-check "and says so" node_becomes 1 removed
-check "what is no address" fails_with "Invalid argument" \
+check "it reports its removal" node_becomes 1 removed
+check "an invalid address is refused" fails_with "Invalid argument" \
 	limit mkdir "$M2/.join/::1:$((BASE_PORT + 4))"
-check "nobody there" fails_with "Connection refused" \
+check "an address without a listener is refused" \
+	fails_with "Connection refused" \
 	limit mkdir "$M2/.join/[::1]:$((BASE_PORT + 4))"
 check "all stop" stop_cluster
 

@@ -1,23 +1,24 @@
 #!/bin/sh
 #
-# A node that was away for longer than the log reaches, and one that comes when
-# the log has long been cut, get the database itself; also when sender or
-# receiver is killed meanwhile.
+# Tests snapshot transfer. A node that is further behind than the leader's log,
+# or that joins after compaction, must receive a snapshot. This must also work
+# when the sender or the receiver is killed meanwhile, or the sender's database
+# is corrupt.
 #
 # Usage: catchup.sh [MEBIBYTES]
 
 # shellcheck source=tests/integration/lib/lib.sh
-STORY_LIMIT=${STORY_LIMIT:-1200}
+TEST_TIMEOUT=${TEST_TIMEOUT:-1200}
 . "$(dirname "$0")/../lib/lib.sh"
 # shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 
 need_fuse
 SIZE=${1:-160}
-CALL_LIMIT=$((120 * PATIENCE))
+CALL_LIMIT=$((120 * TIME_FACTOR))
 M1=$WORK/m1 M3=$WORK/m3
 
-# fill DIR MEBIBYTES: files that do not compress, of 1 MiB.
+# fill DIR MEBIBYTES: creates incompressible files of 1 MiB.
 fill() {
 	mkdir -p "$1" || return 1
 	n=0
@@ -41,38 +42,38 @@ installed() {
 		-ge "$2" ]
 }
 
-# Until it has applied as much as the first node had by now.
+# Succeeds once the node has applied the index in $WANTED.
 has_caught_up() {
-	[ "$(node_says "$1" applied)" -ge "$WANTED" ]
+	[ "$(status_field "$1" applied)" -ge "$WANTED" ]
 }
 catches_up() {
-	WANTED=$(node_says 1 applied)
+	WANTED=$(status_field 1 applied)
 	poll has_caught_up "$1"
 }
 
-check "three nodes" start_cluster 3
+check "three nodes start" start_cluster 3
 [ "$FAILED" = 0 ] || finish
-check "a file that will go" in_shell sh 'echo doomed >"$1/doomed"' "$M1"
+check "a file is created" in_shell sh 'echo doomed >"$1/doomed"' "$M1"
 check "the third is killed" kill_node_of 3
 check "meanwhile $SIZE MiB are written" fill "$M1/big" "$SIZE"
-check "and a file is removed" limit rm "$M1/doomed"
+check "the first file is removed" limit rm "$M1/doomed"
 launch_node 3
-check "the third gets a checkpoint" poll installed 3 1
-check "and serves" node_serves 3
-check "and catches up" catches_up 3
+check "the third installs a snapshot" poll installed 3 1
+check "it serves" node_serves 3
+check "it catches up" catches_up 3
 check "the removed file is gone" fails_with "No such file" \
 	limit cat "$M3/doomed"
-check "all is the same" same 1 3
-check "it takes part" in_shell sh 'echo back >"$1/k"' "$M3"
-check "kill -9 of it" kill_node_of 3
+check "its tree is identical" same 1 3
+check "it accepts a write" in_shell sh 'echo back >"$1/k"' "$M3"
+check "it is killed" kill_node_of 3
 launch_node 3
-check "it starts from what was installed" node_serves 3
-check "without another one" not installed 3 2
-check "the last value" holds "$M3/k" back
+check "it starts from the installed snapshot" node_serves 3
+check "it needs no second snapshot" not installed 3 2
+check "it has the last value" holds "$M3/k" back
 
 launch_node 4
-check "a fourth one waits" node_becomes 4 unjoined
-# More is written meanwhile than the log keeps for everybody.
+check "a fourth node starts unjoined" node_becomes 4 unjoined
+# Write more during the transfer than the log normally retains.
 head -c 16M /dev/urandom >"$WORK/value"
 overwrites() {
 	while [ ! -e "$WORK/enough" ]; do
@@ -81,23 +82,23 @@ overwrites() {
 }
 overwrites &
 writer=$!
-note_pid "$writer"
-check "it joins, by a checkpoint" limit mkdir "$M1/.join/$(address_of 4)"
-check "it was one" installed 4 1
+track_pid "$writer"
+check "it joins" limit mkdir "$M1/.join/$(address_of 4)"
+check "it has installed a snapshot" installed 4 1
 : >"$WORK/enough"
-check "what was written meanwhile succeeded" wait "$writer"
-forget_pid "$writer"
-check "all is the same there" same 1 4
+check "the concurrent writes succeeded" wait "$writer"
+untrack_pid "$writer"
+check "its tree is identical" same 1 4
 
-# ---- Killed on the way ------------------------------------------------
+# ---- Killed during a transfer -----------------------------------------
 
 has_logged() {
 	new_log | grep -q "$1"
 }
 
-# kill_on_the_way RECEIVER VICTIM: starts the one, and kills the other before the
-# checkpoint is installed.
-kill_on_the_way() {
+# kill_during_transfer RECEIVER VICTIM: starts the receiver, and kills the
+# victim before the snapshot is installed.
+kill_during_transfer() {
 	select_node "$1"
 	mark_log
 	launch_node "$1"
@@ -107,37 +108,38 @@ kill_on_the_way() {
 
 check "the fourth is killed" kill_node_of 4
 check "more is written" fill "$M1/more" "$SIZE"
-check "it is killed while a checkpoint arrives" kill_on_the_way 4 4
+check "it is killed while it receives a snapshot" kill_during_transfer 4 4
 launch_node 4
 check "it starts again, and catches up" catches_up 4
-check "all is the same again" same 1 4
+check "its tree is identical" same 1 4
 check "the third is killed" kill_node_of 3
-check "still more" fill "$M1/third" "$SIZE"
+check "more is written" fill "$M1/third" "$SIZE"
 leader=$(leader_number 1 2)
-check "the sender of its checkpoint is killed" kill_on_the_way 3 "$leader"
+check "the sender of its snapshot is killed" kill_during_transfer 3 "$leader"
 launch_node "$leader"
-check "which comes back" node_serves "$leader"
-check "the third catches up all the same" catches_up 3
-check "and has all" same 1 3
-check "nothing is left of unfinished ones" is 4 \
+check "the sender comes back" node_serves "$leader"
+check "the third still catches up" catches_up 3
+check "its tree is identical" same 1 3
+check "no partial snapshot is left" is 4 \
 	in_shell sh 'ls -d "$1"/d[1-4]/db-* | wc -l' "$WORK"
 
-# ---- Rotten at the sender ---------------------------------------------
+# ---- Corruption at the sender -----------------------------------------
 
-# The oldest large table: of keys that nobody writes any more.
+# Prints the oldest large table, whose keys are no longer written.
 table_of() {
 	find "$WORK/d$1"/db-* -maxdepth 1 -name '*.sst' -size +2M | sort |
 		head -n 1
 }
 
-# What compaction does is over: it would meet the damage first.
+# Succeeds once RocksDB's compaction is idle. It would otherwise find the
+# corruption before the transfer does.
 is_settled() {
 	[ -z "$(find "$WORK/d$1" -name '*.sst' -newermt '-3 seconds')" ]
 }
-spoil() {
+corrupt_table() {
 	poll is_settled "$1" || return 1
-	ROTTEN=$(table_of "$1")
-	python3 - "$ROTTEN" <<-'END'
+	CORRUPT_TABLE=$(table_of "$1")
+	python3 - "$CORRUPT_TABLE" <<-'END'
 		import os, sys
 		with open(sys.argv[1], "r+b") as f:
 		    at = os.path.getsize(sys.argv[1]) // 2
@@ -146,9 +148,9 @@ spoil() {
 		    f.seek(at)
 		    f.write(bytes([byte ^ 4]))
 	END
-	echo "spoiled: $ROTTEN"
+	echo "corrupted: $CORRUPT_TABLE"
 }
-damage_is_found() {
+corruption_is_detected() {
 	grep -q 'checkpoint-damaged.*\.sst' "$WORK/n3.log"
 }
 
@@ -160,26 +162,26 @@ check "the third is killed once more" kill_node_of 3
 check "much more is written" fill "$M1/fourth" "$SIZE"
 sender=$(leader_number 1 2)
 other=$((3 - sender))
-check "a bit of the leader's database turns" spoil "$sender"
+check "a bit of the leader's database is flipped" corrupt_table "$sender"
 INSTALLED=$(grep -c 'checkpoint-installed.*result="done"' "$WORK/n3.log")
 db=$(basename "$WORK"/d3/db-*)
 launch_node 3
-check "the third finds what it gets damaged" poll damage_is_found
+check "the third detects a corrupt snapshot" poll corruption_is_detected
 NODE_PID=$(pid_of "$sender")
-check "the leader looks, and ends" ends_with 4
+check "the leader verifies its database and exits" ends_with 4
 rm -f "$WORK/n$sender.pid"
-check "it names the file" grep -q "failed.*$(basename "$ROTTEN")" \
+check "it names the file" grep -q "failed.*$(basename "$CORRUPT_TABLE")" \
 	"$WORK/n$sender.log"
-check "the third gets a good one from the other" \
+check "the third installs a good snapshot from the other node" \
 	poll installed 3 $((INSTALLED + 1))
-check "until then it had kept its own" grep -q "checkpoint-abandoned" \
+check "it had abandoned the corrupt snapshot" grep -q "checkpoint-abandoned" \
 	"$WORK/n3.log"
 check "it serves" node_serves 3
-check "all is the same" same "$other" 3
-check "which is a new database" not test -e "$WORK/d3/$db"
-check "the damaged one is removed" \
+check "its tree is identical" same "$other" 3
+check "it has a new database" not test -e "$WORK/d3/$db"
+check "the corrupt member is removed" \
 	limit rmdir "$WORK/m3/.join/$(address_of "$sender")"
-check "nothing is left of what was refused" is 3 \
+check "nothing is left of the refused snapshot" is 3 \
 	in_shell sh 'ls -d "$1"/d[1-4]/db-* | wc -l' "$WORK"
 check "all stop" stop_cluster
 

@@ -1,7 +1,7 @@
 #!/bin/sh
 #
-# Three nodes are one directory: joining, reading what was written elsewhere,
-# leaving, handing over, stopping and starting again.
+# Tests the basic operation of a three-node cluster: joining, linearizable reads
+# across nodes, leadership transfer, removal of members, and restarts.
 #
 # Usage: cluster.sh [PAIRS]
 
@@ -20,70 +20,75 @@ bootstrap() {
 	node_becomes 1 leader
 }
 
-blank() {
+start_unjoined() {
 	launch_node "$1"
 	node_becomes "$1" unjoined
 }
 
-check "the first node makes a cluster" bootstrap
-check "a second one waits to be joined" blank 2
+check "the first node bootstraps a cluster" bootstrap
+check "a second node starts unjoined" start_unjoined 2
 check "it refuses writes" fails_with "Read-only file system" \
 	in_shell bash 'echo x >"$1/k"' "$M2"
-check "a third one" blank 3
-check "a value from before" in_shell sh 'echo before >"$1/old"' "$M1"
+check "a third node starts unjoined" start_unjoined 3
+check "a value is written before the joins" \
+	in_shell sh 'echo before >"$1/old"' "$M1"
 check "the second joins" limit mkdir "$M1/.join/$A2"
 check "the third joins through the second" limit mkdir "$M2/.join/$A3"
 check "the second votes" is "voter" limit cat "$M3/.join/$A2/role"
 check "all are listed" is "$(printf '%s\n' "$A1" "$A2" "$A3" | sort)" \
 	limit ls "$M3/.join"
-check "the leader is told" is "n1 $A1" limit cat "$M3/.leader"
+check ".leader names the leader" is "n1 $A1" limit cat "$M3/.leader"
 check "the members are JSON" limit python3 -m json.tool "$M2/.members"
 check "an id has 16 digits" limit grep -qE '^[0-9a-f]{16}$' "$M1/.join/$A3/id"
-check "the third knows what was there before" holds "$M3/old" before
+check "the third has the earlier value" holds "$M3/old" before
 
-# is_right FROM OF STATE: what is said there of that member.
-is_right() {
+# describes_member I J STATE: checks node J's directory in node I's .join.
+describes_member() {
 	dir="$WORK/m$1/.join/$(address_of "$2")"
-	[ "$(limit cat "$dir/id")" = "$(node_says "$2" id)" ] &&
+	[ "$(limit cat "$dir/id")" = "$(status_field "$2" id)" ] &&
 		[ "$(limit cat "$dir/role")" = voter ] &&
 		[ "$(limit cat "$dir/state")" = "$3" ] &&
 		[ "$(limit cat "$dir/match")" -ge "$COMMITTED" ] &&
 		limit grep -qE '^[0-9]{1,4}ms$' "$dir/last_contact"
 }
-COMMITTED=$(node_says 1 commit)
+COMMITTED=$(status_field 1 commit)
 for i in 1 2 3; do
-	check "n$i knows all of the leader" poll is_right "$i" 1 leader
-	check "and of the second" poll is_right "$i" 2 follower
-	check "and of the third" poll is_right "$i" 3 follower
+	check "n$i describes the leader" poll describes_member "$i" 1 leader
+	check "n$i describes the second node" \
+		poll describes_member "$i" 2 follower
+	check "n$i describes the third node" \
+		poll describes_member "$i" 3 follower
 done
 
-# ---- What cannot be joined --------------------------------------------
+# ---- Joins that are refused -------------------------------------------
 
-check "a member is there already" fails_with "File exists" \
+check "an existing member cannot be added" fails_with "File exists" \
 	limit mkdir "$M3/.join/$A2"
-check "which mkdir -p takes for success" limit mkdir -p "$M3/.join/$A2"
-check "no address" fails_with "Invalid argument" limit mkdir "$M1/.join/nonsense"
-check "nobody is there" fails_with "Connection refused" \
+check "mkdir -p of an existing member succeeds" limit mkdir -p "$M3/.join/$A2"
+check "an invalid address is refused" \
+	fails_with "Invalid argument" limit mkdir "$M1/.join/nonsense"
+check "an address without a listener is refused" \
+	fails_with "Connection refused" \
 	limit mkdir "$M2/.join/$(address_of 9)"
 other_cluster() {
 	launch_node 7 --bootstrap
 	node_becomes 7 leader
 }
-check "a node of another cluster" other_cluster
-check "is refused" fails_with "Directory not empty" \
+check "a node of another cluster starts" other_cluster
+check "it cannot be added" fails_with "Directory not empty" \
 	limit mkdir "$M1/.join/$(address_of 7)"
-check "which .error explains" limit grep -q \
+check ".error says why" limit grep -q \
 	"join /.join/$(address_of 7): that node is of another cluster" "$M1/.error"
-check "and goes on" in_shell sh 'echo x >"$1/x"' "$WORK/m7"
+check "the other cluster still works" in_shell sh 'echo x >"$1/x"' "$WORK/m7"
 check "it stops" stop_node_of 7
-check "no other names in .join" fails_with "not permitted" \
+check "no file can be created in .join" fails_with "not permitted" \
 	limit touch "$M1/.join/file"
-check "nor in a member's directory" fails_with "." \
+check "nothing can be created in a member's directory" fails_with "." \
 	limit mkdir "$M1/.join/$A2/x"
 
 # ---- One directory ----------------------------------------------------
 
-check "what one wrote the others read at once" limit "$TOOLS/pairs" \
+check "a write is visible on the other nodes at once" limit "$TOOLS/pairs" \
 	-n "$PAIRS" k "$M1" "$M2" "$M3"
 echo "# $(tail -n 1 "$OUTPUT")"
 append_lines() {
@@ -101,34 +106,35 @@ appends() {
 	append_lines 3 && wait "$first" && wait "$second"
 }
 check "all append to one file" appends
-check "no line is lost or double" is 180 \
+check "no line is lost" is 180 \
 	in_shell sh 'sort -u "$1/lines" | wc -l' "$M2"
-check "and there are no others" is 180 in_shell sh 'wc -l <"$1/lines"' "$M3"
-check "a tree" limit mkdir -p "$M2/a/b"
-check "what one looked at before is not taken for what is there now" \
+check "no line is duplicated" is 180 in_shell sh 'wc -l <"$1/lines"' "$M3"
+check "a tree is created" limit mkdir -p "$M2/a/b"
+check "a lookup never returns an earlier state" \
 	limit "$TOOLS/looks" -n "$PAIRS" "$M1/a" "$M3/a"
-check "a binary value" in_shell sh \
+check "a binary value is written" in_shell sh \
 	'head -c 3000000 /dev/urandom >"$1/blob" && cp "$1/blob" "$2/a/b/c"' \
 	"$WORK" "$M2"
-check "is the same elsewhere" limit cmp "$WORK/blob" "$M3/a/b/c"
-check "renamed here" limit mv "$M1/a/b/c" "$M1/c"
-check "moved there" limit cmp "$WORK/blob" "$M2/c"
-check "removed there" limit rm "$M3/c"
-check "gone here" fails_with "No such file" limit cat "$M1/c"
+check "it is the same on another node" limit cmp "$WORK/blob" "$M3/a/b/c"
+check "it is renamed" limit mv "$M1/a/b/c" "$M1/c"
+check "another node has the new name" limit cmp "$WORK/blob" "$M2/c"
+check "a third node removes it" limit rm "$M3/c"
+check "it is gone on the first" fails_with "No such file" limit cat "$M1/c"
 
 put() {
 	limit cp "$WORK/$1" "$M1/text"
 }
 
-# What COMMAND makes of a file is what it makes of one of its versions, while
-# these alternate. On the node of the writer the kernel itself says in between
-# that the size is 0 (O_TRUNC), and both commands ask for it.
-always_whole() {
+# reads_complete_versions COMMAND...: checks that the command's output always
+# matches one version of a file while two versions alternate. It reads on
+# another node than the writer's: there the kernel itself briefly reports size 0
+# after O_TRUNC, and tac and tail both use the size.
+reads_complete_versions() {
 	"$@" "$WORK/a" >"$WORK/made.a" && "$@" "$WORK/b" >"$WORK/made.b" ||
 		return 1
 	(while put a && put b && [ ! -e "$WORK/enough" ]; do :; done) &
 	writer=$!
-	note_pid "$writer"
+	track_pid "$writer"
 	bad=0
 	for _ in $(seq 40); do
 		limit "$@" "$M2/text" >"$WORK/made" || {
@@ -140,83 +146,85 @@ always_whole() {
 	done
 	: >"$WORK/enough"
 	wait "$writer"
-	forget_pid "$writer"
+	untrack_pid "$writer"
 	rm "$WORK/enough"
 	[ "$bad" = 0 ]
 }
 for letter in a b; do
 	yes "a line of $letter" | head -c 900000 >"$WORK/$letter"
 done
-check "a value of lines" put a
-check "tac prints whole versions" always_whole tac
-check "tail -c prints ends of whole versions" always_whole tail -c 500000
+check "a text file is written" put a
+check "tac prints whole versions" reads_complete_versions tac
+check "tail -c prints ends of whole versions" \
+	reads_complete_versions tail -c 500000
 check "inode numbers are the same" is "$(limit stat -c %i "$M1/k")" \
 	limit stat -c %i "$M3/k"
 
 # ---- Leadership and membership ----------------------------------------
 
-check "leadership is handed over" in_shell bash 'echo n3 >"$1/.leader"' "$M2"
+check "leadership is transferred" in_shell bash 'echo n3 >"$1/.leader"' "$M2"
 check "n3 leads" node_becomes 3 leader
-check "an unknown name" fails_with "Invalid argument" \
+check "a transfer to an unknown name is refused" fails_with "Invalid argument" \
 	in_shell bash 'echo nobody >"$1/.leader"' "$M1"
-check "writing goes on" in_shell sh 'echo v2 >"$1/k"' "$M1"
-check "a leader that stops hands over first" stop_node_of 3
+check "writes continue" in_shell sh 'echo v2 >"$1/k"' "$M1"
+check "a leader that stops transfers leadership first" stop_node_of 3
 check "the next write does not wait" in_shell sh 'echo v3 >"$1/k"' "$M1"
-check "with one of three gone none can be removed" \
+check "with one of three nodes down, no member can be removed" \
 	fails_with "Device or resource busy" limit rmdir "$M1/.join/$A2"
-check "nor is the lead handed to that one" \
+check "a transfer to the stopped node fails" \
 	fails_with "Resource temporarily unavailable" \
 	in_shell bash 'echo n3 >"$1/.leader"' "$M1"
-check "which .error explains" limit grep -q \
+check ".error says why" limit grep -q \
 	"hand over to n3: it did not take over: it lags, or is away" "$M1/.error"
-again() {
+start_again() {
 	launch_node "$@" && node_serves "$1"
 }
-check "it comes back" again 3
+check "it comes back" start_again 3
 check "all are connected again" all_connected 1 2 3
-check "and knows what it missed" holds "$M3/k" v3
-check "the first leads" in_shell bash 'echo n1 >"$1/.leader"' "$M2"
+check "it has the write that it missed" holds "$M3/k" v3
+check "leadership is transferred to n1" \
+	in_shell bash 'echo n1 >"$1/.leader"' "$M2"
 check "it removes itself" limit rmdir "$M1/.join/$A1"
-check "and says so" node_becomes 1 removed
+check "it reports its removal" node_becomes 1 removed
 check "two are left" is 2 in_shell sh 'ls "$1/.join" | wc -l' "$M2"
-check "they go on" in_shell sh 'echo two >"$1/k"' "$M3"
-check "the removed one does not" fails_with "Read-only file system" \
+check "they accept writes" in_shell sh 'echo two >"$1/k"' "$M3"
+check "the removed node refuses writes" fails_with "Read-only file system" \
 	in_shell bash 'echo x >"$1/k"' "$M1"
-check "nor does it come back unwiped" fails_with "Directory not empty" \
+check "it cannot rejoin with its old data" fails_with "Directory not empty" \
 	limit mkdir "$M2/.join/$A1"
-check "which .error explains" limit grep -q \
+check ".error says why" limit grep -q \
 	"not applied: this node was removed from its cluster" "$M1/.error"
 check "the removed one stops" stop_node_of 1
-leaves() {
+exits_as_removed() {
 	launch_node 1 --exit-on-remove
 	NODE_PID=$(pid_of 1)
 	ends_with 3
 }
-check "started with --exit-on-remove it ends with status 3" leaves
-check "and says why" grep -q "exit-status=3.*removed from the cluster" \
+check "started with --exit-on-remove it ends with status 3" exits_as_removed
+check "its log says why" grep -q "exit-status=3.*removed from the cluster" \
 	"$WORK/n1.log"
 check "its mount is gone" not is_mounted "$M1"
 rm -rf "$WORK/d1"
-check "wiped" blank 1
+check "it starts without its data" start_unjoined 1
 check "it joins again" limit mkdir "$M2/.join/$A1"
-check "and has all" holds "$M1/k" two
+check "it has the current value" holds "$M1/k" two
 restarts_to_leave() {
 	stop_node_of 3 && launch_node 3 --exit-on-remove && node_serves 3 &&
 		all_connected 1 2 3
 }
-check "one is started with --exit-on-remove" restarts_to_leave
+check "a node restarts with --exit-on-remove" restarts_to_leave
 check "it is removed" limit rmdir "$M2/.join/$A3"
 NODE_PID=$(pid_of 3)
-check "and ends with status 3" ends_with 3
+check "it exits with status 3" ends_with 3
 rm -rf "$WORK/d3" "$WORK/n3.pid"
-check "wiped, too" blank 3
-check "it joins again, too" limit mkdir "$M2/.join/$A3"
+check "it starts without its data" start_unjoined 3
+check "it joins again" limit mkdir "$M2/.join/$A3"
 
-# ---- All at once ------------------------------------------------------
+# ---- All nodes crash --------------------------------------------------
 
-check "kill -9 of the first" kill_node_of 1
-check "and the second" kill_node_of 2
-check "and the third" kill_node_of 3
+check "the first is killed" kill_node_of 1
+check "the second is killed" kill_node_of 2
+check "the third is killed" kill_node_of 3
 all_again() {
 	for i in 1 2 3; do
 		launch_node "$i"
@@ -226,8 +234,9 @@ all_again() {
 	done
 }
 check "all start again" all_again
-check "the value" holds "$M2/k" two
-check "the lines" is 180 in_shell sh 'sort -u "$1/lines" | wc -l' "$M3"
+check "the value has survived" holds "$M2/k" two
+check "the lines have survived" \
+	is 180 in_shell sh 'sort -u "$1/lines" | wc -l' "$M3"
 check "all stop" stop_cluster
 
 finish

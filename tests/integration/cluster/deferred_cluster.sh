@@ -1,8 +1,8 @@
 #!/bin/sh
 #
-# Files that a program has opened to replace them, and not written to, as another
-# node sees them. And one that the other node makes first: it keeps its owner's
-# rights, and what is done to its name is done to it.
+# Tests deferred creation and truncation as another node sees them. If the other
+# node creates the same file first, that file's permissions apply, and rm and mv
+# act on that file.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -11,7 +11,8 @@
 
 need_fuse
 
-# The file is made on the second node while somebody's own is not committed.
+# Creates a private file on node 2 while another user's creation of the same
+# name is still deferred on node 1. That user's write must fail.
 late_write() {
 	# shellcheck disable=SC2016 # $1 and $2 are the inner shell's.
 	limit setpriv --reuid 5 --regid 5 --clear-groups bash -c \
@@ -26,51 +27,51 @@ late_write() {
 	cat "$WORK/late"
 	grep -q "Permission denied" "$WORK/late"
 }
-make_both() {
+create_on_both() {
 	exec 7>"$WORK/m1/d/$1"
 	echo theirs >"$WORK/m2/d/$1"
 }
 
 mkdir -m 777 "$WORK/open"
 chmod 755 "$WORK"
-check "two nodes" start_cluster 2
+check "two nodes start" start_cluster 2
 [ "$FAILED" = 0 ] || finish
-check "a directory for all" limit mkdir -m 777 "$WORK/m1/d"
-check "who may not write to the file is refused" late_write x
-check "and it is as it was" holds "$WORK/m1/d/x" secret
-check "a file that both make" make_both y
+check "a world-writable directory is created" limit mkdir -m 777 "$WORK/m1/d"
+check "a deferred write without permission is refused" late_write x
+check "the file is unchanged" holds "$WORK/m1/d/x" secret
+check "both nodes create a file" create_on_both y
 check "rm" limit rm "$WORK/m1/d/y"
 exec 7>&-
-check "closed, it is gone" limit test ! -e "$WORK/m2/d/y"
-check "another one" make_both z
+check "it is gone after the close" limit test ! -e "$WORK/m2/d/y"
+check "both nodes create another file" create_on_both z
 check "mv" limit mv "$WORK/m1/d/z" "$WORK/m1/d/to"
 exec 7>&-
-check "closed, the old name is gone" limit test ! -e "$WORK/m2/d/z"
-check "the new one has the value" holds "$WORK/m2/d/to" theirs
+check "the old name is gone after the close" limit test ! -e "$WORK/m2/d/z"
+check "the new name has the value" holds "$WORK/m2/d/to" theirs
 
-# ---- Held ---------------------------------------------------------------
+# ---- Open and unwritten -------------------------------------------------
 
-check "a value" eval 'echo old >"$WORK/m1/k"'
+check "a value is written" eval 'echo old >"$WORK/m1/k"'
 exec 7>"$WORK/m1/k" 6>"$WORK/m1/new"
-check "a new name comes by itself" poll test -e "$WORK/m2/new"
+check "a new file appears without a write" poll test -e "$WORK/m2/new"
 check "it is empty" is "" limit cat "$WORK/m2/new"
-check "what was there before is not" holds "$WORK/m2/k" old
+check "a truncated file keeps its old value" holds "$WORK/m2/k" old
 check "the other node writes to both" \
 	eval 'echo "a longer value" | tee "$WORK/m2/k" >"$WORK/m2/new"'
-check "the first bytes" eval 'echo short >&7; echo short >&6'
-check "replace all" holds "$WORK/m2/k" short
-check "also of the new one" holds "$WORK/m2/new" short
+check "the opener writes to both" eval 'echo short >&7; echo short >&6'
+check "its write replaces the existing file's value" holds "$WORK/m2/k" short
+check "its write replaces the new file's value" holds "$WORK/m2/new" short
 exec 7>&- 6>&-
 exec 7>"$WORK/m1/k"
 check "the other node writes" eval 'echo theirs >"$WORK/m2/k"'
 exec 7>&-
-check "closed without a byte, that stays" holds "$WORK/m1/k" theirs
+check "a close without a write keeps that value" holds "$WORK/m1/k" theirs
 exec 7>"$WORK/m1/k"
 check "the node is killed" kill_node_of 1
 exec 7>&-
 launch_node 1
-check "and starts again" node_serves 1
-check "the value is what it was" holds "$WORK/m1/k" theirs
+check "it starts again" node_serves 1
+check "the value is unchanged" holds "$WORK/m1/k" theirs
 check "all stop" stop_cluster
 
 finish

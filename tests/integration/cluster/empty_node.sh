@@ -1,7 +1,8 @@
 #!/bin/sh
 #
-# A node without data never presents its empty tree as the cluster's. Reads wait
-# or fail until it has caught up, and .health says why it is not admitted.
+# Checks that a node without data never presents its empty tree as the
+# cluster's. Reads must wait or fail until it has caught up, and .health must
+# say why it is not admitted.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -15,17 +16,17 @@ M3=$WORK/m3
 SHORT="--request-timeout 300ms --election-timeout 300ms
 	--heartbeat-interval 50ms"
 
-# health_says I PATTERN
-health_says() {
+# health_matches I PATTERN: matches node I's .health.
+health_matches() {
 	limit grep -E -- "$2" "$WORK/m$1/.health"
 }
 
-# start_empty I [OPTION...]: its calls time out soon.
+# start_empty I [OPTION...]: starts node I without data and with short timeouts.
 start_empty() {
 	number=$1
 	shift
 	rm -rf "$WORK/d$number"
-	# shellcheck disable=SC2086 # They are options.
+	# shellcheck disable=SC2086 # A list of words.
 	launch_node "$number" $SHORT "$@" && node_becomes "$number" unjoined
 }
 
@@ -53,7 +54,7 @@ check "it starts empty with --join" \
 	start_empty 3 --join "$(address_of 1),$(address_of 9)"
 check "it shows no tree" shows_no_tree
 check ".health names the old member and the remedy" \
-	poll health_says 3 "^unjoined: .*another member has this address.*rmdir"
+	poll health_matches 3 "^unjoined: .*another member has this address.*rmdir"
 check "it stops" stop_node_of 3
 
 check "it starts empty with --bootstrap --join" \
@@ -63,32 +64,33 @@ check "it stops" stop_node_of 3
 
 check "it starts empty with a dead --join" start_empty 3 --join "$(address_of 9)"
 check "it shows no tree" shows_no_tree
-check ".health says that nobody answers" \
-	poll health_says 3 "^unjoined: .*$(address_of 9).*no answer"
+check ".health reports that no member answers" \
+	poll health_matches 3 "^unjoined: .*$(address_of 9).*no answer"
 check "it stops" stop_node_of 3
 
 (umask 077 && echo "a token of another cluster" >"$WORK/token")
 check "it starts empty with another token" start_empty 3 \
 	--join "$(address_of 1)" --cluster-token-file "$WORK/token"
-check ".health names the token" poll health_says 3 "^unjoined: .*token differs"
+check ".health names the token" \
+	poll health_matches 3 "^unjoined: .*token differs"
 check "it stops" stop_node_of 3
 
 rm -rf "$WORK/d3"
 launch_node 3 --bootstrap
 check "with --bootstrap alone it creates a cluster" node_becomes 3 leader
-check ".health reports the old one" poll health_says 3 "^other-cluster: "
+check ".health reports the old one" poll health_matches 3 "^other-cluster: "
 check "it stops" stop_node_of 3
 
 rm -rf "$WORK/d3"
 launch_node 3 --bootstrap --join "$(address_of 9)"
-check "so it does with a dead --join" node_becomes 3 leader
-check ".health reports the old one" poll health_says 3 "^other-cluster: "
+check "it also creates a cluster with a dead --join" node_becomes 3 leader
+check ".health reports the old one" poll health_matches 3 "^other-cluster: "
 check "it shows no tree" shows_no_tree
 check "it stops" stop_node_of 3
 
 check "it starts empty without --join" start_empty 3
 check ".health says that the old cluster dials it" \
-	poll health_says 3 "^unjoined: .*lists a member at this address"
+	poll health_matches 3 "^unjoined: .*lists a member at this address"
 check "it shows no tree" shows_no_tree
 check "the old member is removed" limit rmdir "$M1/.join/$(address_of 3)"
 check "the node is added" limit mkdir "$M1/.join/$(address_of 3)"

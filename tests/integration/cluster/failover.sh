@@ -1,15 +1,16 @@
 #!/bin/sh
 #
-# The leader is killed while a follower appends: every line that was
-# acknowledged is there once. A minority refuses.
+# Kills the leader while a follower appends, and checks that every acknowledged
+# line is stored exactly once. Then checks that a minority refuses reads and
+# writes.
 #
 # Usage: failover.sh [ROUNDS]
 #
-# With 20 rounds or more all nodes have the settings that they have by themselves,
-# and it is judged how long the gap is and how soon a minority refuses.
+# With 20 rounds or more, the nodes use their default timeouts, and the test
+# also bounds the failover time and the time until a minority refuses a call.
 
 # shellcheck source=tests/integration/lib/lib.sh
-STORY_LIMIT=${STORY_LIMIT:-1200}
+TEST_TIMEOUT=${TEST_TIMEOUT:-1200}
 . "$(dirname "$0")/../lib/lib.sh"
 # shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
@@ -19,12 +20,12 @@ ROUNDS=${1:-3}
 GAP_MS_MAX=3000
 GAP_MS_MEDIAN_MAX=1000
 ROUNDS_OF_MEDIAN=20
-BOUND_MS=11000 # The request timeout, 10 s, and one more.
-NODE_OPTIONS="$PATIENT_OPTIONS --request-timeout 10s"
+BOUND_MS=11000 # The request timeout of 10 s, plus a second.
+NODE_OPTIONS="$RELAXED_OPTIONS --request-timeout 10s"
 [ "$ROUNDS" -lt "$ROUNDS_OF_MEDIAN" ] || NODE_OPTIONS=
 
-# append FILE: numbers until $WORK/stop is there; notes each that returned 0 and
-# when it began and ended, and what else was said than it may be.
+# append FILE: appends numbered lines until $WORK/stop exists. Records each
+# acknowledged line with its start and end time, and any unexpected error.
 append() {
 	n=0
 	while [ ! -e "$WORK/stop" ]; do
@@ -51,14 +52,14 @@ has_grown() {
 	[ "$(wc -l <"$WORK/acknowledged")" -gt "$1" ]
 }
 
-# gap_ms KILLED DEAD: from just before the kill until a line was acknowledged that
-# was begun when the leader was dead.
+# gap_ms KILLED DEAD: prints the time from just before the kill to the first
+# acknowledged append that began after the leader had exited.
 gap_ms() {
 	awk -v killed="$1" -v dead="$2" '$1 >= dead { print $2 - killed; exit }' \
 		"$WORK/times"
 }
 
-# gap_is_below PERCENT MS: of all rounds.
+# gap_is_below PERCENT MS: checks that percentile of the gaps of all rounds.
 gap_is_below() {
 	sort -n "$WORK/gaps" | awk -v percent="$1" -v limit="$2" '
 		{ gaps[NR] = $1 }
@@ -69,15 +70,15 @@ gap_is_below() {
 		}'
 }
 
-# One more line is acknowledged than were at this moment.
-goes_on() {
+# Waits until another line is acknowledged.
+makes_progress() {
 	poll has_grown "$(wc -l <"$WORK/acknowledged")"
 }
 
 : >"$WORK/acknowledged"
 : >"$WORK/unexpected"
 : >"$WORK/gaps"
-check "three nodes" start_cluster 3
+check "three nodes start" start_cluster 3
 [ "$FAILED" = 0 ] || finish
 ROUND=0
 while [ "$ROUND" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
@@ -87,20 +88,21 @@ while [ "$ROUND" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	rm -f "$WORK/stop" "$WORK/times"
 	append "$WORK/m$follower/log" &
 	appender=$!
-	note_pid "$appender"
-	check "round $ROUND: lines are appended at n$follower" goes_on
+	track_pid "$appender"
+	check "round $ROUND: lines are appended at n$follower" makes_progress
 	killed=$(now_ms)
 	check "round $ROUND: the leader n$leader is killed" kill_node_of "$leader"
 	dead=$(now_ms)
-	check "round $ROUND: it goes on" goes_on
-	check "round $ROUND: with a line that was begun since" goes_on
+	check "round $ROUND: an append completes" makes_progress
+	check "round $ROUND: an append that began after the kill completes" \
+		makes_progress
 	: >"$WORK/stop"
 	wait "$appender"
-	forget_pid "$appender"
+	untrack_pid "$appender"
 	gap_ms "$killed" "$dead" >>"$WORK/gaps"
 	echo "# after $(tail -n 1 "$WORK/gaps") ms"
 	launch_node "$leader"
-	check "round $ROUND: the killed one comes back" node_serves "$leader"
+	check "round $ROUND: the killed node comes back" node_serves "$leader"
 	for i in 1 2 3; do
 		check "round $ROUND: n$i has every line once" \
 			is_complete "$WORK/m$i/log"
@@ -109,16 +111,16 @@ done
 if [ "$ROUNDS" -ge "$ROUNDS_OF_MEDIAN" ]; then
 	check "every gap was short" gap_is_below 100 "$GAP_MS_MAX"
 	echo "# at most $(head -n 1 "$OUTPUT")"
-	check "most were shorter" gap_is_below 50 "$GAP_MS_MEDIAN_MAX"
+	check "the median gap was short" gap_is_below 50 "$GAP_MS_MEDIAN_MAX"
 	echo "# median $(head -n 1 "$OUTPUT")"
 fi
-check "nobody was told anything else" test ! -s "$WORK/unexpected"
+check "no append failed with an unexpected error" test ! -s "$WORK/unexpected"
 
 # ---- A minority -------------------------------------------------------
 
-check "a value" in_shell sh 'echo safe >"$1/k"' "$WORK/m1"
-check "one is killed" kill_node_of 2
-check "and another one" kill_node_of 3
+check "a value is written" in_shell sh 'echo safe >"$1/k"' "$WORK/m1"
+check "a node is killed" kill_node_of 2
+check "a second node is killed" kill_node_of 3
 in_time() {
 	if [ "$ROUNDS" -ge "$ROUNDS_OF_MEDIAN" ]; then
 		within "$BOUND_MS" "$@"
@@ -127,26 +129,26 @@ in_time() {
 	fi
 }
 has_no_quorum() {
-	node_says 1 quorum | grep -q '^no'
+	status_field 1 quorum | grep -q '^no'
 }
-check ".status knows" poll has_no_quorum
+check ".status reports no quorum" poll has_no_quorum
 check "a write is refused" in_time fails_with "Read-only file system" \
 	in_shell bash 'echo v >"$1/k"' "$WORK/m1"
-check "and .error says why" limit grep -Eq \
+check ".error says why" limit grep -Eq \
 	'(change|write) /k: not applied: no leader since [0-9.]+s; reachable 1 of 3 voters: n1 ok, n2 connection refused, n3 connection refused' \
 	"$WORK/m1/.error"
-check "a read cannot be proved fresh" in_time fails_with "timed out" \
+check "a read times out" in_time fails_with "timed out" \
 	limit cat "$WORK/m1/k"
-check "which .error says, too" limit grep -Eq \
+check ".error says why" limit grep -Eq \
 	': freshness not proved: no leader since ' "$WORK/m1/.error"
-check ".status is still there" node_says 1 state
+check ".status is still there" status_field 1 state
 back() {
 	launch_node 2 && node_serves 2 && node_serves 1
 }
-check "with a second one it goes on" back
+check "service resumes when a second node returns" back
 check "nothing was changed" holds "$WORK/m1/k" safe
-check "a write" in_shell sh 'echo on >"$1/k"' "$WORK/m2"
-check "read at the other" holds "$WORK/m1/k" on
+check "a write succeeds" in_shell sh 'echo on >"$1/k"' "$WORK/m2"
+check "the other node reads it" holds "$WORK/m1/k" on
 check "all stop" stop_cluster
 
 finish

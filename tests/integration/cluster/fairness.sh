@@ -1,9 +1,11 @@
 #!/bin/sh
 #
-# Programs write as much as the cluster takes: on every node each gets its turn,
-# and so do small calls; and a node that is slower than the others keeps up.
+# Saturates a cluster with writers. The writers on every node must make
+# progress, small calls must still succeed, and a slow node must keep up without
+# a snapshot.
 #
-# Usage: crowd.sh [MEBIBYTES]: of each of 24 writers
+# Usage: fairness.sh [MEBIBYTES]
+#   MEBIBYTES  the amount for each of the 24 writers
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -12,27 +14,27 @@
 
 need_fuse
 
-NODE_OPTIONS= # The time-outs that users have.
-CALL_LIMIT=$STORY_LIMIT
+NODE_OPTIONS= # Use the default timeouts.
+CALL_LIMIT=$TEST_TIMEOUT
 
-# crowd I: eight writers at this node; ends when they have.
-crowd() {
+# run_writers I: runs eight writers on node I and waits for them.
+run_writers() {
 	seq 8 | limit xargs -P 8 -I {} dd if="$WORK/value" of="$WORK/m$1/$1.{}" \
 		bs=1M status=none
 }
 
-# small_calls I
+# small_calls I: writes, locks and reads a small file on node I.
 small_calls() {
 	in_shell sh 'echo "$2" >"$1" && flock "$1" grep -qx "$2" "$1"' \
 		"$WORK/m$1/small" "$1"
 }
 
-all_get_their_turn() {
+all_make_progress() {
 	bad=0
 	set --
 	for number in 1 2 3; do
-		crowd "$number" &
-		note_pid "$!"
+		run_writers "$number" &
+		track_pid "$!"
 		set -- "$@" "$!"
 	done
 	for writers in "$@"; do
@@ -40,30 +42,30 @@ all_get_their_turn() {
 			small_calls 1 && small_calls 2 && small_calls 3 || bad=1
 		done
 		wait "$writers" || bad=1
-		forget_pid "$writers"
+		untrack_pid "$writers"
 	done
 	return "$bad"
 }
 
-# The last node runs for a quarter of the time.
+# Writes while node 3 is stopped for three quarters of the time.
 write_beside_a_slow_node() {
-	crowd 1 &
+	run_writers 1 &
 	writers=$!
-	note_pid "$writers"
+	track_pid "$writers"
 	until has_ended "$writers"; do
 		kill -STOP "$(pid_of 3)" && sleep 0.3
 		kill -CONT "$(pid_of 3)" && sleep 0.1
 	done
-	forget_pid "$writers"
+	untrack_pid "$writers"
 	wait "$writers" && small_calls 3
 }
 
 head -c "${1:-80}M" /dev/urandom >"$WORK/value"
-check "three nodes" start_cluster 3
-check "one of them is slow" write_beside_a_slow_node
-check "it needs no checkpoint" not grep checkpoint- "$WORK/n3.log"
-check "no call fails" all_get_their_turn
-check "all values are whole" \
+check "three nodes start" start_cluster 3
+check "writes succeed while one node is slow" write_beside_a_slow_node
+check "the slow node needs no snapshot" not grep checkpoint- "$WORK/n3.log"
+check "no call fails" all_make_progress
+check "all values are complete" \
 	limit diff --from-file "$WORK/value" "$WORK"/m2/[1-3].[1-8]
 check "all stop" stop_cluster
 

@@ -1,11 +1,11 @@
 #!/bin/sh
 #
-# A cluster grows from one node to five, shrinks to one again, and grows to three
-# once more while it is written to: nothing that was acknowledged is lost,
-# appended lines are there once. Half of those that go are followers, half lead
-# at the time; those that come back have lost their data.
+# Grows a cluster from one node to five, shrinks it to one and grows it to
+# three, all under write load. No acknowledged write may be lost or duplicated.
+# Both followers and leaders are removed, and nodes rejoin without their data.
 #
-# Usage: grow.sh [MILLISECONDS]   of load beside each change
+# Usage: grow.sh [MILLISECONDS]
+#   MILLISECONDS  the duration of the load during each change
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -17,19 +17,19 @@ LOAD_MS=${1:-1500}
 JOURNAL=$WORK/journal
 round=0
 
-# mounts I...
+# mounts I...: prints the mount points of these nodes.
 mounts() {
 	for number in "$@"; do
 		echo "$WORK/m$number"
 	done
 }
 
-# beside "I..." COMMAND...: while the mounts of these are written to.
-beside() {
+# under_load "I..." COMMAND...: runs the command while writing to these nodes.
+under_load() {
 	numbers=$1
 	shift
 	round=$((round + 1))
-	# shellcheck disable=SC2046,SC2086 # They are words.
+	# shellcheck disable=SC2046,SC2086 # A list of words.
 	limit "$TOOLS/loadcheck" load -j 4 -t "$LOAD_MS" -S "$round" \
 		"$JOURNAL" $(mounts $numbers) >"$WORK/load.out" 2>&1 &
 	load=$!
@@ -41,32 +41,32 @@ beside() {
 	[ "$rv" = 0 ] && [ "$loaded" = 0 ]
 }
 
-# all_is_there I: at the mount of this one.
-all_is_there() {
+# has_all_writes I: verifies node I's mount against the load's journal.
+has_all_writes() {
 	limit "$TOOLS/loadcheck" verify "$WORK/m$1" "$JOURNAL"
 }
 
-# joins I MEMBER: through this member.
+# joins I MEMBER: starts node I and adds it through that member.
 joins() {
 	launch_node "$1" && node_becomes "$1" unjoined &&
 		limit mkdir "$WORK/m$2/.join/$(address_of "$1")" &&
 		node_serves "$1"
 }
 
-# leaves I MEMBER
+# leaves I MEMBER: removes node I through that member.
 leaves() {
 	limit rmdir "$WORK/m$2/.join/$(address_of "$1")" &&
 		node_becomes "$1" removed
 }
 
-# leads I MEMBER: is made to.
+# leads I MEMBER: transfers leadership to node I through that member.
 leads() {
 	in_shell bash 'echo "$2" >"$1/.leader"' "$WORK/m$2" "n$1" &&
 		node_becomes "$1" leader
 }
 
-# joins_anew I MEMBER: one that was removed, with nothing.
-joins_anew() {
+# rejoins_empty I MEMBER: deletes a removed node's data and adds it again.
+rejoins_empty() {
 	stop_node_of "$1" && rm -rf "$WORK/d$1" && joins "$1" "$2"
 }
 
@@ -79,37 +79,37 @@ members_are() {
 	done
 }
 
-check "one node" start_cluster 1
-check "a second joins, through the first" beside 1 joins 2 1
-check "a third, through the second" beside "1 2" joins 3 2
-check "all is there, at the third" all_is_there 3
-check "a fourth, through the third" beside "1 2 3" joins 4 3
-check "a fifth, through the fourth" beside "1 2 3" joins 5 4
-check "they are five" poll members_are 5 1 2 3 4 5
-check "all is there, at the fifth" all_is_there 5
+check "one node starts" start_cluster 1
+check "a second joins, through the first" under_load 1 joins 2 1
+check "a third joins, through the second" under_load "1 2" joins 3 2
+check "the third has all writes" has_all_writes 3
+check "a fourth joins, through the third" under_load "1 2 3" joins 4 3
+check "a fifth joins, through the fourth" under_load "1 2 3" joins 5 4
+check "all list five members" poll members_are 5 1 2 3 4 5
+check "the fifth has all writes" has_all_writes 5
 
 check "the first leads" leads 1 2
-check "a follower goes" beside "1 2 4 5" leaves 3 2
-check "the leader goes" beside "2 4 5" leaves 1 1
-check "they are three" poll members_are 3 2 4 5
-check "all is there, at the fourth" all_is_there 4
+check "a follower is removed" under_load "1 2 4 5" leaves 3 2
+check "the leader removes itself" under_load "2 4 5" leaves 1 1
+check "all list three members" poll members_are 3 2 4 5
+check "the fourth has all writes" has_all_writes 4
 check "the fifth leads" leads 5 2
-check "it goes, asked at another one" beside "2 4" leaves 5 4
+check "it is removed through another node" under_load "2 4" leaves 5 4
 check "the fourth leads" leads 4 2
-check "it goes" beside 2 leaves 4 4
-check "one is left" poll members_are 1 2
-check "which leads" node_becomes 2 leader
-check "it goes on" beside 2 true
-check "all is there" all_is_there 2
-check "those that went take nothing" fails_with "Read-only file system" \
+check "it removes itself" under_load 2 leaves 4 4
+check "one member is left" poll members_are 1 2
+check "it leads" node_becomes 2 leader
+check "it accepts writes" under_load 2 true
+check "it has all writes" has_all_writes 2
+check "a removed node refuses writes" fails_with "Read-only file system" \
 	in_shell bash 'echo v >"$1"' "$WORK/m1/k"
 
-check "the first comes back, wiped" beside 2 joins_anew 1 2
-check "the third, through the first" beside "1 2" joins_anew 3 1
-check "they are three again" poll members_are 3 1 2 3
-check "they go on" beside "1 2 3" true
+check "the first rejoins without its data" under_load 2 rejoins_empty 1 2
+check "the third rejoins, through the first" under_load "1 2" rejoins_empty 3 1
+check "all list three members" poll members_are 3 1 2 3
+check "all accept writes" under_load "1 2 3" true
 for i in 1 2 3; do
-	check "all is there, at node $i" all_is_there "$i"
+	check "node $i has all writes" has_all_writes "$i"
 done
 check "they all stop" stop_cluster
 

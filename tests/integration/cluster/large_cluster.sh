@@ -1,7 +1,8 @@
 #!/bin/sh
 #
-# A value that is much larger than a daemon may become, through three nodes:
-# written at a follower, read at the others, and removed from all disks.
+# Replicates a value that is larger than a daemon's memory budget through three
+# nodes. Checks each node's peak memory, and that removing the value frees every
+# disk.
 #
 # Usage: large_cluster.sh [MEBIBYTES]
 
@@ -13,12 +14,12 @@
 need_fuse
 
 MEBIBYTES=${1:-512}
-# However large it is. What large_value.sh allows, and at the leader what it is
-# sending.
+# Independent of the value's size: the budget of posix/large_value.sh, plus the
+# leader's send buffers.
 MEMORY_KIB_MAX=$((300 * 1000))
-# With nothing in it: log, ballast, and 256 MiB of what was removed.
+# An empty node: the log, the ballast, and up to 256 MiB of removed data.
 DATA_KIB_MAX=$((600 * 1024))
-CALL_LIMIT=$STORY_LIMIT
+CALL_LIMIT=$TEST_TIMEOUT
 
 is_small() {
 	memory=$(memory_kib "$(pid_of "$1")")
@@ -26,14 +27,14 @@ is_small() {
 	[ -n "$SANITIZER" ] || [ "$memory" -le "$MEMORY_KIB_MAX" ]
 }
 
-gives_room_back() {
+frees_space() {
 	data=$(kibibytes "$WORK/d$1")
 	echo "$data KiB, allowed $DATA_KIB_MAX"
 	[ "$data" -le "$DATA_KIB_MAX" ]
 }
 
 head -c "${MEBIBYTES}M" /dev/urandom >"$WORK/value"
-check "three nodes" start_cluster 3
+check "three nodes start" start_cluster 3
 leader=$(leader_number 1 2 3)
 for where in $((leader % 3 + 1)) "$leader"; do
 	check "$MEBIBYTES MiB are written at n$where" \
@@ -49,7 +50,7 @@ for i in 1 2 3; do
 done
 check "both are removed" in_shell sh 'rm "$1"/value*' "$WORK/m1"
 for i in 1 2 3; do
-	check "n$i gives their room back" poll gives_room_back "$i"
+	check "n$i frees their space" poll frees_space "$i"
 	echo "# $(tail -n 1 "$OUTPUT")"
 done
 check "all stop" stop_cluster

@@ -1,10 +1,14 @@
 #!/bin/sh
 #
-# Joining that cannot work says why and costs nothing; joining works while
-# another member is down, and by --join alone; the same command line starts a
-# node for the first time and every other time; who was removed disturbs nobody;
-# a join goes on when the node died in the middle of it, and can be repeated when
-# the leader did.
+# Tests membership changes under failures, with each node in its own network
+# namespace:
+#
+# - a join that cannot work reports why and changes nothing;
+# - a join works while another member is down, and through --join alone;
+# - one command line serves for a node's first start and for every restart;
+# - a removed node does not disturb the cluster;
+# - a join completes if the new node crashes meanwhile, and can be repeated if
+#   the leader does.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -18,31 +22,33 @@ need_net 5
 M1=$WORK/m1 M2=$WORK/m2 M3=$WORK/m3
 NODE_OPTIONS="$NODE_OPTIONS --request-timeout 10s" # Some calls wait for it.
 
-blank() {
+start_unjoined() {
 	launch_node "$1" && node_becomes "$1" unjoined
 }
 
-joins() {
+join_fails_with() {
 	fails_with "$1" limit mkdir "$M1/.join/$(address_of "$2")"
 }
 
-check "a cluster of one" start_cluster 1 --join "$(address_of 2),$(address_of 3)"
+check "a cluster of one starts" \
+	start_cluster 1 --join "$(address_of 2),$(address_of 3)"
 [ "$FAILED" = 0 ] || finish
 
 # ---- Errors -------------------------------------------------------------
 
-check "a machine that there is not" joins "No route to host" 99
-check "a machine that does not answer" cut 1 5
-blank_5() {
-	blank 5
+check "a join of a missing host fails" join_fails_with "No route to host" 99
+check "packets to node 5 are dropped" cut 1 5
+start_unjoined_5() {
+	start_unjoined 5
 }
-check "is there" blank_5
-check "and is given up" joins "Connection timed out" 5
-check "healed" heal
+check "node 5 starts unjoined" start_unjoined_5
+check "its join times out" join_fails_with "Connection timed out" 5
+check "the network is healed" heal
 
-# stranger SCRIPT: something else that listens at node 4's address.
-stranger() {
-	: >"$WORK/stranger"
+# start_other_server STATEMENT: listens at node 4's address, and runs the Python
+# statement for each connection `c`.
+start_other_server() {
+	: >"$WORK/server"
 	ip netns exec "${PREFIX}4" python3 -c '
 import os, socket
 s = socket.socket()
@@ -53,46 +59,48 @@ print("listening", flush=True)
 while True:
     c, _ = s.accept()
     '"$1"'
-' >"$WORK/stranger" &
-	STRANGER=$!
-	note_pid "$STRANGER"
-	poll grep -q listening "$WORK/stranger"
+' >"$WORK/server" &
+	OTHER_SERVER=$!
+	track_pid "$OTHER_SERVER"
+	poll grep -q listening "$WORK/server"
 }
 
-stranger_ends() {
-	kill -KILL "$STRANGER"
-	wait "$STRANGER"
-	forget_pid "$STRANGER"
+stop_other_server() {
+	kill -KILL "$OTHER_SERVER"
+	wait "$OTHER_SERVER"
+	untrack_pid "$OTHER_SERVER"
 	return 0
 }
 
-check "another program listens there" stranger \
+check "an HTTP server listens at node 4's address" start_other_server \
 	'c.sendall(b"HTTP/1.1 400 Bad Request\r\n\r\n" * 20)'
-check "which is told" joins "Protocol error" 4
-check "it ends" stranger_ends
-check "one that says nothing" stranger 'held = globals().setdefault("h", []); held.append(c)'
-check "is given up, too" joins "Connection timed out" 4
-check "it ends, too" stranger_ends
+check "its join fails with a protocol error" join_fails_with "Protocol error" 4
+check "the server stops" stop_other_server
+check "a silent server listens there" \
+	start_other_server 'held = globals().setdefault("h", []); held.append(c)'
+check "its join times out" join_fails_with "Connection timed out" 4
+check "the server stops" stop_other_server
 
 check "no failure has changed the members" is "$(address_of 1)" \
 	limit ls "$M1/.join"
 
 # ---- Joining while one is down ------------------------------------------
 
-check "a second one" blank 2
-check "joins" limit mkdir "$M1/.join/$(address_of 2)"
-# A node that does not answer holds the operation for a while. Nobody is at node
-# 3's address yet, so what is asked too early changes nothing, but may be what the
-# first one is refused for: that asks until it is its turn. The other asks at
-# another mount: the kernel makes one directory at a time in a directory.
-has_its_turn() {
+check "a second node starts unjoined" start_unjoined 2
+check "it joins" limit mkdir "$M1/.join/$(address_of 2)"
+# A join of the frozen node 4 stays in progress for a while, and a second join
+# must then fail with EBUSY. Node 3 is not running, so a second join that comes
+# too early changes nothing. It may make the first one fail with EBUSY, which
+# therefore retries. The two use different mounts, because the kernel serialises
+# mkdir(2) within a directory.
+join_4_is_not_busy() {
 	limit mkdir "$M1/.join/$(address_of 4)" 2>"$WORK/first" ||
 		not grep -q "Device or resource busy" "$WORK/first"
 }
-busy() {
-	blank 4 || return 1
+second_join_is_busy() {
+	start_unjoined 4 || return 1
 	freeze "$(pid_of 4)"
-	poll has_its_turn &
+	poll join_4_is_not_busy &
 	first=$!
 	poll fails_with "Device or resource busy" \
 		limit mkdir "$M2/.join/$(address_of 3)"
@@ -102,8 +110,8 @@ busy() {
 	cat "$WORK/first"
 	return "$found"
 }
-check "while one joins no other does" busy
-# While it is being added, or somebody else, it cannot be removed.
+check "a second concurrent join is refused" second_join_is_busy
+# Removal fails while any join is in progress, so callers poll this.
 is_out_4() {
 	not limit test -e "$M1/.join/$(address_of 4)" ||
 		limit rmdir "$M1/.join/$(address_of 4)"
@@ -118,18 +126,18 @@ check "node 4 is gone again" leaves_4
 has_role_4() {
 	is "$1" limit cat "$M1/.join/$(address_of 4)/role"
 }
-# It acknowledges nothing as long as its log cannot be written.
+# Leaves node 4 a standby: it acknowledges no entry while its log hangs.
 becomes_standby() {
-	blank 4 || return 1
+	start_unjoined 4 || return 1
 	printf LOG >"$SLOWSYNC"
-	# Not by limit: the shell that runs a function here would ignore SIGINT.
+	# Avoid limit(): a function in the background would ignore SIGINT.
 	timeout -k 1 "$CALL_LIMIT" mkdir "$M2/.join/$(address_of 4)" &
-	asked=$!
+	join_pid=$!
 	poll has_role_4 standby
 }
 interrupted() {
-	kill -INT "$asked"
-	wait "$asked"
+	kill -INT "$join_pid"
+	wait "$join_pid"
 	[ $? = 130 ]
 }
 dies() {
@@ -144,31 +152,31 @@ dies_early() {
 	check "Ctrl-C ends the call" interrupted
 	check "the node is killed" dies
 	launch_node 4
-	check "it joins all the same when it is back" poll has_role_4 voter
-	check "it is gone" leaves_4
+	check "it becomes a voter after its restart" poll has_role_4 voter
+	check "it is removed" leaves_4
 
-	check "another one does not vote yet" becomes_standby
+	check "another node is added, but does not vote yet" becomes_standby
 	check "it is killed" dies
-	check "and loses its data" loses_data
+	check "it loses its data" loses_data
 	launch_node 4 # It may be added before it is seen unjoined.
-	check "it comes back with none, and the waiting call adds it" wait "$asked"
-	check "and it votes" has_role_4 voter
-	check "it is gone, too" leaves_4
+	check "it restarts empty, and the waiting call adds it" wait "$join_pid"
+	check "it becomes a voter" has_role_4 voter
+	check "it is removed" leaves_4
 	NODE_PRELOAD=
 }
-# (What is preloaded must come behind the runtime of a sanitizer, and cannot.)
+# A library cannot be preloaded under a sanitizer.
 [ -n "$SANITIZER" ] || dies_early
 
-check "a third one" blank 3
-check "joins, through the second" limit mkdir "$M2/.join/$(address_of 3)"
+check "a third node starts unjoined" start_unjoined 3
+check "it joins through the second" limit mkdir "$M2/.join/$(address_of 3)"
 check "the second is killed" kill_node_of 2
-check "a fourth joins all the same" limit mkdir "$M3/.join/$(address_of 5)"
-check "and votes" is voter limit cat "$M1/.join/$(address_of 5)/role"
-check "a value" in_shell sh 'echo v >"$1/k"' "$M3"
+check "a fourth node still joins" limit mkdir "$M3/.join/$(address_of 5)"
+check "it becomes a voter" is voter limit cat "$M1/.join/$(address_of 5)/role"
+check "a value is written" in_shell sh 'echo v >"$1/k"' "$M3"
 
-# What is told of a member, at a follower, once they have met: two that dial each
-# other at once keep one of the connections.
-tells() {
+# Checks node 5's directory in a follower's .join. Poll this: two nodes that
+# dial each other at once first have to drop one of the connections.
+describes_node_5() {
 	dir=$M3/.join/$(address_of 5)
 	limit grep -qE '^[0-9a-f]{16}$' "$dir/id" &&
 		limit grep -qx voter "$dir/role" &&
@@ -176,7 +184,7 @@ tells() {
 		limit grep -qE '^[0-9]+$' "$dir/match" &&
 		limit grep -qE '^[0-9]+ms$' "$dir/last_contact"
 }
-check "a follower tells all about it" poll tells
+check "a follower describes the new member" poll describes_node_5
 
 # ---- The same command line ----------------------------------------------
 
@@ -185,7 +193,7 @@ joined() {
 	node_reads 4 && limit test -e "$M1/.join/$(address_of 4)"
 }
 check "node 4 becomes a member by --join alone" poll joined
-check "and has the value" poll holds "$WORK/m4/k" v
+check "it has the value" poll holds "$WORK/m4/k" v
 end_all() {
 	for i in 1 3 4 5; do
 		stop_node_of "$i" || return 1
@@ -201,53 +209,56 @@ start_again() {
 		node_serves "$i" || return 1
 	done
 }
-check "all start with the line they began with" start_again
-check "they are one cluster still" all_connected 1 2 3 4 5
-check "the value" holds "$M2/k" v
+check "all restart with their original command lines" start_again
+check "they are still one cluster" all_connected 1 2 3 4 5
+check "the value has survived" holds "$M2/k" v
 
-# The disk of the data directory is not mounted, or is a new one.
-check "one stops" stop_node_of 4
-check "and loses its data" mv "$WORK/d4" "$WORK/d4.lost"
+# Simulate a data disk that is not mounted or was replaced.
+check "a node stops" stop_node_of 4
+check "it loses its data" mv "$WORK/d4" "$WORK/d4.lost"
 launch_node 4 --bootstrap --join "$(address_of 2),$(address_of 1)"
-check "it makes no cluster of its own" node_becomes 4 unjoined
-check "it says what is in its way" poll \
+check "it does not bootstrap a second cluster" node_becomes 4 unjoined
+check "it logs why it cannot join" poll \
 	grep -q "join-failed.*has this address" "$WORK/n4.log"
-check "the lost one is removed" limit rmdir "$M1/.join/$(address_of 4)"
+check "the old member is removed" limit rmdir "$M1/.join/$(address_of 4)"
 check "then it becomes a member" poll joined
-check "and has the value again" poll holds "$WORK/m4/k" v
-# Until it votes nobody else is added or removed.
+check "it has the value again" poll holds "$WORK/m4/k" v
+# No other membership change is possible until it is a voter.
 check "they are one cluster again" all_connected 1 2 3 4 5
 
 # ---- Removed --------------------------------------------------------------
 
-# The one that leads stays.
+# Remove only followers.
 leader=$(leader_number 1 2 3 4 5)
 victim=$((leader % 5 + 1))
 term_of() {
-	node_says "$1" term
+	status_field "$1" term
 }
-check "one is killed, and removed while it is down" kill_node_of "$victim"
-check "removed" limit rmdir "$WORK/m$leader/.join/$(address_of "$victim")"
+check "a follower is killed" kill_node_of "$victim"
+check "it is removed while it is down" \
+	limit rmdir "$WORK/m$leader/.join/$(address_of "$victim")"
 second=$((victim % 5 + 1))
-check "another one is removed while it runs" limit rmdir \
+check "another follower is removed while it runs" limit rmdir \
 	"$WORK/m$leader/.join/$(address_of "$second")"
-check "it says so" node_becomes "$second" removed
-check "and shows nothing old" fails_with "timed out" limit ls "$WORK/m$second"
-# Ticks of 10 ms that a node has computed for.
+check "it reports its removal" node_becomes "$second" removed
+check "it serves no stale reads" \
+	fails_with "timed out" limit ls "$WORK/m$second"
+# Prints a node's CPU time in ticks of 10 ms.
 ticks_of() {
 	sed 's/.*) //' "/proc/$(pid_of "$1")/stat" | awk '{ print $12 + $13 }'
 }
-# In any second: it may still have had to do.
+# Poll this: the node may still have work to finish.
 is_idle() {
 	ticks=$(ticks_of "$1")
 	sleep 1
 	[ $(($(ticks_of "$1") - ticks)) -lt 20 ]
 }
-check "and has nothing to do" poll is_idle "$second"
+check "it is idle" poll is_idle "$second"
 launch_node "$victim"
-check "the first one learns it when it starts" node_becomes "$victim" removed
-# More than three election timeouts of writing. A machine that stands still may
-# disturb them as well, but not each time.
+check "the killed node learns of its removal when it starts" \
+	node_becomes "$victim" removed
+# Writes for more than three election timeouts and expects no new term. Poll
+# this: a stall of the machine can also cause an election, but not every time.
 undisturbed() {
 	TERM_BEFORE=$(term_of "$leader")
 	until=$(($(now_ms) + 10000))
@@ -260,47 +271,48 @@ undisturbed() {
 }
 check "neither disturbs the others" poll undisturbed
 
-# ---- The leader dies while one joins ----------------------------------------
+# ---- The leader dies during a join ------------------------------------------
 
-# members I: the numbers of those that it knows.
+# members I: prints the numbers of the members that node I lists.
 members() {
 	limit ls "$WORK/m$1/.join" | sed 's/^10\.77\.0\.\(.\):8740$/\1/'
 }
-# Sets leader, others: those that follow it, and member: one of these.
+# Sets $leader, $others (its followers) and $member (one of the followers).
 finds_leader() {
-	# shellcheck disable=SC2046 # They are numbers.
+	# shellcheck disable=SC2046 # A list of words.
 	leader=$(leader_number $(members "$leader")) &&
 		others=$(members "$leader" | grep -vx "$leader") &&
 		member=${others%%[!0-9]*}
 }
-blank_again() {
-	stop_node_of "$1" && rm -rf "$WORK/d$1" && blank "$1"
+restart_empty() {
+	stop_node_of "$1" && rm -rf "$WORK/d$1" && start_unjoined "$1"
 }
-# asks MEMBER I: it to add I, without waiting for it. What comes of it is open.
-asks() {
+# request_join MEMBER I: adds node I in the background. Any outcome is allowed.
+request_join() {
 	limit mkdir "$WORK/m$1/.join/$(address_of "$2")" &
-	asked=$!
+	join_pid=$!
 }
-# It is under way, or has ended already: then the machine stood still.
-is_under_way() {
-	"$@" || has_ended "$asked"
+# Succeeds if the command does, or if the join has already ended because the
+# machine stalled.
+succeeds_or_join_ended() {
+	"$@" || has_ended "$join_pid"
 }
-# The kernel of a node that is paused has taken the connection.
-is_called() {
+# Succeeds once the kernel has accepted a connection for the frozen node.
+has_connection() {
 	in_net "$1" ss -Htn "sport = :8740" | grep -q .
 }
-has_heard_of_it() {
+has_left_unjoined() {
 	not node_is "$1" unjoined
 }
-# joins_after_all MEMBER I: now, if it has not in spite of all.
-joins_after_all() {
-	wait "$asked"
+# retry_join MEMBER I: adds node I, unless the first attempt has done so.
+retry_join() {
+	wait "$join_pid"
 	limit mkdir "$WORK/m$1/.join/$(address_of "$2")" 2>"$WORK/again" &&
 		return
 	cat "$WORK/again"
 	grep -q "File exists" "$WORK/again"
 }
-# agree I...: each has all of them as voters, and none says that it was removed.
+# agrees I N: succeeds if node I lists N voters and is not removed.
 agrees() {
 	[ "$(limit cat "$WORK/m$1"/.join/*/role | sort | uniq -c | xargs)" = \
 		"$2 voter" ] && not node_is "$1" removed
@@ -311,44 +323,49 @@ agree() {
 	done
 }
 
-check "one that was removed begins anew" blank_again "$second"
-check "one leads" poll finds_leader
-dies_before_it_answers() {
+check "a removed node restarts without its data" restart_empty "$second"
+check "there is a leader" poll finds_leader
+leader_dies_while_connecting() {
 	freeze "$(pid_of "$second")"
-	asks "$member" "$second"
-	poll is_under_way is_called "$second" && kill_node_of "$leader"
+	request_join "$member" "$second"
+	poll succeeds_or_join_ended has_connection "$second" &&
+		kill_node_of "$leader"
 	rv=$?
 	kill -CONT "$(pid_of "$second")"
 	return "$rv"
 }
-check "the leader dies when it has called on it" dies_before_it_answers
-check "it can be asked for again" poll joins_after_all "$member" "$second"
+check "the leader dies after it has connected to the new node" \
+	leader_dies_while_connecting
+check "the join can be repeated" poll retry_join "$member" "$second"
 launch_node "$leader"
-# shellcheck disable=SC2086 # They are numbers.
+# shellcheck disable=SC2086 # A list of words.
 check "all agree" agree "$leader" "$second" $others
 
-check "the other one that was removed begins anew" blank_again "$victim"
+check "the other removed node restarts without its data" restart_empty "$victim"
 mark_log
-check "one leads" poll finds_leader
-# Nobody but the new one gets the entry that adds it.
-dies_before_others_know() {
+check "there is a leader" poll finds_leader
+# Only the new node receives the entry that adds it.
+leader_dies_before_commit() {
 	for i in $others; do
 		cut "$leader" "$i" || return 1
 	done
-	asks "$leader" "$victim"
-	poll is_under_way has_heard_of_it "$victim" && kill_node_of "$leader"
+	request_join "$leader" "$victim"
+	poll succeeds_or_join_ended has_left_unjoined "$victim" &&
+		kill_node_of "$leader"
 }
-# By the next leader, who does not know it. Or nobody had told it anything.
-is_sent_away() {
+# Succeeds if the next leader has rejected the new node, or if the new node
+# never received the entry.
+is_rejected() {
 	new_log | grep -q 'peer-lost.*Identifier removed' ||
 		node_is "$victim" unjoined
 }
-check "the leader dies when only the new one knows" dies_before_others_know
-check "the next one does not know it" poll is_sent_away
-check "it can be asked for again" poll joins_after_all "$member" "$victim"
-check "healed" heal
+check "the leader dies when only the new node has the entry" \
+	leader_dies_before_commit
+check "the next leader does not know the new node" poll is_rejected
+check "the join can be repeated" poll retry_join "$member" "$victim"
+check "the network is healed" heal
 launch_node "$leader"
-# shellcheck disable=SC2086 # They are numbers.
+# shellcheck disable=SC2086 # A list of words.
 check "all agree" agree "$leader" "$victim" $others
 
 # ---- No quorum --------------------------------------------------------------
@@ -358,9 +375,9 @@ lose_quorum() {
 		kill_node_of "$i" || return 1
 	done
 }
-check "one leads" poll finds_leader
+check "there is a leader" poll finds_leader
 check "the other members are killed" lose_quorum
-check "without a quorum nobody joins" \
+check "a join fails without a quorum" \
 	fails_with "Read-only file system|timed out" \
 	limit mkdir "$WORK/m$leader/.join/$(address_of 99)"
 check "all stop" stop_cluster

@@ -1,7 +1,8 @@
 #!/bin/sh
 #
-# Members that are known by name connect although a name server is down, a
-# failed lookup is reported as such, and addresses are judged as they resolve.
+# Tests members that are addressed by host name. They must connect although a
+# name server is down, and report a failed lookup as such. Checks for loopback
+# and wildcard addresses must use the resolved address.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -36,7 +37,7 @@ while True:
     if is_ipv4:
         reply += bytes([0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4, 127, 0, 0, 1])
     good.sendto(reply, client)' "$WORK/listening" &
-note_pid $!
+track_pid $!
 check "the name servers start" poll test -e "$WORK/listening"
 
 name_of() {
@@ -51,7 +52,7 @@ restart() {
 	stop_node_of "$1" && launch_node "$1" --advertise "$(name_of "$1")" &&
 		node_serves "$1"
 }
-# Neither node has an address from an earlier connection then.
+# After this, neither node has an address from an earlier connection.
 restart_both() {
 	stop_cluster && launch_node 1 --advertise "$(name_of 1)" "$@" &&
 		launch_node 2 --advertise "$(name_of 2)" "$@"

@@ -1,7 +1,8 @@
 #!/bin/sh
 #
-# A file that is removed on one node lives on for the programs that have it open
-# on another: each node keeps it as long as its own need it. A directory does not.
+# Tests orphan inodes across nodes. A file that is removed on one node stays
+# usable for programs that have it open on another, and each node frees it after
+# its own last close. A removed directory does not stay usable.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -12,7 +13,7 @@ need_fuse
 
 SIZE=8000000
 
-# What node $1 has in use, in KiB.
+# used I: prints the space in use on node I, in KiB.
 used() {
 	limit df --output=used -k "$WORK/m$1" | tail -n 1 | tr -d ' '
 }
@@ -37,27 +38,28 @@ appends() {
 head -c "$SIZE" /dev/urandom >"$WORK/big"
 echo more >"$WORK/more"
 
-check "three nodes" start_cluster 3
+check "three nodes start" start_cluster 3
 [ "$FAILED" = 0 ] || finish
-check "a file" limit cp "$WORK/big" "$WORK/m1/f"
-check "is open on two nodes" open_file "$WORK/m2/f" "$WORK/m3/f"
-check "and removed on the third" limit rm "$WORK/m1/f"
+check "a file is created" limit cp "$WORK/big" "$WORK/m1/f"
+check "it is opened on two nodes" open_file "$WORK/m2/f" "$WORK/m3/f"
+check "it is removed on the third" limit rm "$WORK/m1/f"
 check "its name is gone" limit test ! -e "$WORK/m2/f"
-check "where nobody has it open, its space comes back" poll has_space 1
-check "not where it is open" has_file 2
-check "there it can be read" reads "$WORK/big"
-check "what is written on one node" appends
-check "is read on the other" reads "$WORK/more"
+check "the node without an open descriptor frees its space" poll has_space 1
+check "a node that has it open keeps it" has_file 2
+check "that node can read it" reads "$WORK/big"
+check "one node appends to it" appends
+check "the other node reads the new data" reads "$WORK/more"
 exec 4>&-
-check "each gives its space back by itself" poll has_space 3
-check "the other has it still" has_file 2
-check "kill -9 of that one" kill_node_of 2
+check "a node frees it after its own last close" poll has_space 3
+check "the other node still has it" has_file 2
+check "that node is killed" kill_node_of 2
 exec 3<&-
 launch_node 2
 check "it starts again" node_serves 2
-check "its space comes back" poll has_space 2
+check "it frees the space" poll has_space 2
 
-# in_removed DIR COMMAND...: in it, after node 1 has removed it.
+# in_removed DIR COMMAND...: runs the command in DIR after node 1 has removed
+# it, and expects ESTALE.
 in_removed() {
 	cd "$1" && limit rmdir "$WORK/m1/${1##*/}" || return 1
 	shift
@@ -65,9 +67,10 @@ in_removed() {
 	rv=$?
 	cd / && return "$rv"
 }
-check "two directories" limit mkdir "$WORK/m1/d1" "$WORK/m1/d2"
-check "whoever is in a removed one cannot list it" in_removed "$WORK/m2/d1" ls
-check "nor make a file there" in_removed "$WORK/m2/d2" touch x
+check "two directories are created" limit mkdir "$WORK/m1/d1" "$WORK/m1/d2"
+check "a removed working directory cannot be listed" in_removed "$WORK/m2/d1" ls
+check "no file can be created in a removed working directory" \
+	in_removed "$WORK/m2/d2" touch x
 check "all stop" stop_cluster
 
 finish

@@ -1,7 +1,7 @@
 #!/bin/sh
 #
-# A member that finds no quorum mounts after a minute at most, also when its
-# request timeout is longer.
+# Checks that a member without a quorum mounts after a minute at most, even if
+# its request timeout is longer.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -14,7 +14,7 @@ WAIT_LIMIT=$((WAIT_LIMIT + 60))
 check "two nodes start" start_cluster 2
 check "both stop" stop_cluster
 launch_node 1 --request-timeout 10m
-check "one alone mounts" unless_gone 1 is_mounted "$MNT"
+check "one node mounts alone" poll_while_running 1 is_mounted "$MNT"
 check "its log says why" poll grep " warning no-quorum " "$NODE_LOG"
 check "it stops" stop_cluster
 finish

@@ -1,7 +1,8 @@
 #!/bin/sh
 #
-# Extended attributes are the same on all nodes at once, and gone with their
-# file: on each node, not before the last descriptor there is closed.
+# Tests extended attributes across nodes. A change is visible everywhere at
+# once, and each node frees the attributes of a removed file after its own last
+# close.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -14,32 +15,32 @@ need_fuse
 command -v rsync >/dev/null || skip_all "there is no rsync"
 M1=$WORK/m1 M2=$WORK/m2 M3=$WORK/m3
 ROUNDS=20
-LARGE=65536 # Bytes of a value, at most.
+LARGE=65536 # The largest value, in bytes.
 
-check "a node" start_cluster 1 --session-timeout 2s
-check "a tree" x tree "$M1/tree"
-check "a second node" join_node 2 --session-timeout 2s
-check "a third one" join_node 3 --session-timeout 2s
-check "has all that was there before" same_attributes "$M1" "$M3"
-check "what is set on one is seen on all, at once" \
+check "a node starts" start_cluster 1 --session-timeout 2s
+check "a tree is created" x tree "$M1/tree"
+check "a second node joins" join_node 2 --session-timeout 2s
+check "a third node joins" join_node 3 --session-timeout 2s
+check "it has the earlier attributes" same_attributes "$M1" "$M3"
+check "a change is visible on all nodes at once" \
 	x agree "$ROUNDS" "$M1/tree/file0" "$M2/tree/file0" "$M3/tree/file0"
-check "of those that create one at once, one wins" \
+check "exactly one concurrent XATTR_CREATE succeeds" \
 	x race "$ROUNDS" "$M1/tree/file0" "$M2/tree/file0" "$M3/tree/file0"
-check "rsync -aX from one to another" limit rsync -aX "$M2/tree/" "$M3/far"
-check "copies all" same_attributes "$M1/tree" "$M1/far"
+check "rsync -aX between two nodes" limit rsync -aX "$M2/tree/" "$M3/far"
+check "all attributes are copied" same_attributes "$M1/tree" "$M1/far"
 
-# ---- Their end --------------------------------------------------------
+# ---- Attributes of removed files --------------------------------------
 
-# What the file system says is in use, in KiB.
+# used DIR: prints the space in use according to statfs(2), in KiB.
 used() {
 	limit df --output=used -k "$1" | tail -n 1 | tr -d ' '
 }
 
-leaves() {
+uses_at_most() {
 	[ "$(used "$1")" -le "$2" ]
 }
 
-takes() {
+uses_at_least() {
 	[ "$(used "$1")" -ge "$2" ]
 }
 
@@ -50,7 +51,7 @@ large_file() {
 		done
 }
 
-# hold NODE: a program there has the file open, until descriptor 3 is closed.
+# hold NODE: keeps the file open on that node until descriptor 3 is closed.
 hold() {
 	rm -f "$WORK/orders"
 	mkfifo "$WORK/orders"
@@ -58,7 +59,7 @@ hold() {
 	python3 "$TOOL" hold "$WORK/m$1/held" \
 		<"$WORK/orders" >"$WORK/held" 2>&1 &
 	HOLDER=$!
-	note_pid "$HOLDER"
+	track_pid "$HOLDER"
 	exec 3>"$WORK/orders"
 	poll grep -qx open "$WORK/held"
 }
@@ -68,39 +69,41 @@ holder_sets() {
 	poll grep -qx "$1" "$WORK/held"
 }
 
-let_go() {
+release_holder() {
 	exec 3>&-
 	wait "$HOLDER"
-	forget_pid "$HOLDER"
+	untrack_pid "$HOLDER"
 }
 
 before=$(used "$M1")
 full=$((before + 4 * LARGE / 1024))
-check "a file with large ones" large_file
-check "they take space" takes "$M1" "$full"
+check "a file with large attributes is created" large_file
+check "they take space" uses_at_least "$M1" "$full"
 check "it is open on another node" hold 2
-check "and removed" limit rm "$M1/held"
-check "it keeps them" holder_sets one
-check "which take space there" takes "$M2" "$full"
-check "but not where nobody has it open" poll leaves "$M1" $((before + 8))
-let_go
-check "closed, it gives its space back" poll leaves "$M2" $((before + 8))
+check "it is removed" limit rm "$M1/held"
+check "its attributes can still be set there" holder_sets one
+check "they still take space there" uses_at_least "$M2" "$full"
+check "a node without an open descriptor frees them" \
+	poll uses_at_most "$M1" $((before + 8))
+release_holder
+check "the close frees their space" poll uses_at_most "$M2" $((before + 8))
 
-check "once more" large_file
+check "the file is created again" large_file
 check "it is open on another node" hold 2
-check "removed" limit rm "$M3/held"
-check "its space is still taken there" takes "$M2" "$full"
-check "when that node is killed" kill_node_of 2
-let_go
-check "the others have theirs back" poll leaves "$M1" $((before + 8))
+check "it is removed" limit rm "$M3/held"
+check "its space is still taken there" uses_at_least "$M2" "$full"
+check "that node is killed" kill_node_of 2
+release_holder
+check "the other nodes have freed the space" \
+	poll uses_at_most "$M1" $((before + 8))
 
-# ---- No majority ------------------------------------------------------
+# ---- No quorum --------------------------------------------------------
 
 check "another node is killed" kill_node_of 3
-check "an attribute is not set" \
+check "setxattr fails" \
 	fails_with EROFS x set "$M1/tree/file0" user.late 1
-check "nor read" fails_with ETIMEDOUT x get "$M1" user.none
-check "what does not exist is known without" \
+check "getxattr times out" fails_with ETIMEDOUT x get "$M1" user.none
+check "an unsupported name is refused without a quorum" \
 	fails_with ENOTSUP x get "$M1" security.selinux
 
 finish

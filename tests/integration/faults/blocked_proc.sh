@@ -1,9 +1,12 @@
 #!/bin/sh
 #
-# The daemon keeps serving, and stops, while reads of /proc block for ever. The
-# test covers /proc/PID of each caller with a directory of FIFOs.
+# Checks that the daemon keeps serving, and can stop, while its reads of /proc
+# block for ever. The test covers /proc/PID of each caller with a directory of
+# FIFOs.
 #
-# Usage: blocked_proc.sh [timed]: with "timed", also checks the delays.
+# Usage: blocked_proc.sh [timed]
+#
+# With "timed", the test also bounds the delays.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"

@@ -1,7 +1,8 @@
 #!/bin/sh
 #
-# The disk fails under a load: the node says so and ends, nothing that it could
-# not write was acknowledged, and when the disk works again all is there.
+# Makes the disk return EIO under load. The node must log the error and exit
+# without acknowledging anything that it could not write. Once the disk works
+# again, every acknowledged write must be there.
 #
 # Usage: broken_disk.sh [ROUNDS]
 
@@ -23,7 +24,7 @@ fail_under_load() {
 	timeout -k 1 "$CALL_LIMIT" "$TOOLS/loadcheck" load -j 8 -t 30000 \
 		-S "$1" "$JOURNAL" "$LOAD" >"$WORK/load" 2>&1 &
 	loader=$!
-	note_pid "$loader"
+	track_pid "$loader"
 	before=$(stat -c %s "$JOURNAL" 2>/dev/null || echo 0)
 	poll grows "$JOURNAL" "$((before + 20000))" || return 1
 	printf EIO >"$SLOWSYNC"
@@ -31,13 +32,13 @@ fail_under_load() {
 	ended=$?
 	wait "$loader"
 	loaded=$?
-	forget_pid "$loader"
+	untrack_pid "$loader"
 	rm "$SLOWSYNC"
 	cat "$WORK/load"
 	[ "$ended" = 0 ] && [ "$loaded" = 0 ]
 }
 
-says_why() {
+logged_the_error() {
 	new_log | grep 'Input/output error'
 }
 
@@ -46,21 +47,21 @@ verifies() {
 }
 
 check "the node starts" start_node
-check "a directory for the load" limit mkdir "$LOAD"
+check "a directory for the load is created" limit mkdir "$LOAD"
 round=0
 while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	round=$((round + 1))
 	mark_log
 	check "round $round: the node ends when its disk fails" \
 		fail_under_load "$round"
-	check "round $round: it has said why" says_why
+	check "round $round: it has logged the error" logged_the_error
 	check "round $round: its mount is dead" \
 		fails_with "not connected" limit ls "$MNT"
 	check "round $round: the node starts on a disk that works" start_node
-	check "round $round: all that was acknowledged is there" verifies
+	check "round $round: every acknowledged write is there" verifies
 	echo "# $(tail -n 1 "$OUTPUT")"
 done
-check "kill -9" kill_node
+check "the node is killed" kill_node
 printf EIO >"$SLOWSYNC"
 check "it does not start on a disk that fails" refuses 1 "Input/output error"
 

@@ -1,7 +1,8 @@
 #!/bin/sh
 #
-# The data directory is on btrfs, where overwriting needs free space unless
-# copy-on-write is off, and where statvfs(3) does not show a quota.
+# Tests a full disk with the data directory on btrfs, where overwriting needs
+# free space unless copy-on-write is off, and where statvfs(3) does not show a
+# quota.
 #
 # Usage: btrfs.sh [QUOTA]
 
@@ -16,7 +17,7 @@ DATA=$DISK/volume/data
 	truncate -s 1G "$DISK.image" && mkfs.btrfs -q "$DISK.image" &&
 		mkdir "$DISK" && mount -o loop,commit=2 "$DISK.image" "$DISK"
 } >"$OUTPUT" 2>&1 || skip_all "no btrfs can be mounted here"
-note_mount "$DISK"
+track_mount "$DISK"
 btrfs -q subvolume create "$DISK/volume"
 
 is_nocow() {
@@ -59,8 +60,8 @@ check "it has a ballast" poll test -s "$DATA/ballast"
 for name in vote synced log/log-0000000000000001; do
 	check "$name is overwritten in place" is_nocow "$DATA/$name"
 done
-check "a file" in_shell sh 'echo v >"$1/file"' "$MNT"
-check "another file takes all space, and that of the ballast" poll fill_disk
+check "a file is created" in_shell sh 'echo v >"$1/file"' "$MNT"
+check "another file takes all space, including the ballast's" poll fill_disk
 check "rm works" limit rm "$MNT/file"
 check "the other file is removed" rm "$DISK/else"
 check "writing works again" poll write_key v1

@@ -1,23 +1,26 @@
 #!/bin/sh
 #
-# Loads on all mounts of a cluster while nodes are killed, paused, cut off, one
-# way, in halves, and all at once: there is an order that explains what all
-# clients saw (tests/tools/history), none hangs, the majority goes on, nothing
-# that was acknowledged is lost, appended lines are there once, and in the end
-# all nodes are equal, record by record.
+# Runs clients on all mounts of a cluster while nodes are killed, paused and
+# partitioned at random. Then checks that:
+#
+# - the clients' history is linearizable (tests/tools/linearizability);
+# - no call hangs, and a majority keeps making progress;
+# - no acknowledged write is lost or duplicated;
+# - all nodes end with the same records.
 #
 # Usage: chaos.sh [ROW [ROUNDS [NODES [SEED]]]]
+#   ROW        the kind of fault: crash, pause, network, stop or all (default)
 #
-# ROW  what befalls them: crash, pause, network, stop, or all of it (default)
-# The environment: PAUSE_MAX, the longest pause in tenths of a second (40); GAP,
-# the milliseconds that a majority may be without a success; KEEP, a directory
-# for the history, the journal and the logs of a failure.
+# Environment:
+#   PAUSE_MAX  the longest pause, in tenths of a second (default: 40)
+#   GAP        the milliseconds that a majority may go without a success
+#   KEEP       a directory for the history, journal and logs of a failed run
 
 ROW=${1:-all}
 ROUNDS=${2:-10}
 NODES=${3:-3}
 PAUSE_MAX=${PAUSE_MAX:-40}
-STORY_LIMIT=${STORY_LIMIT:-$((ROUNDS * (10 + PAUSE_MAX / 10) + 300))}
+TEST_TIMEOUT=${TEST_TIMEOUT:-$((ROUNDS * (10 + PAUSE_MAX / 10) + 300))}
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 # shellcheck source=tests/integration/lib/cluster_lib.sh
@@ -31,16 +34,18 @@ NODE_OPTIONS="--request-timeout 3s --insecure"
 SEED=${4:-$(od -An -N2 -tu2 /dev/urandom | tr -d ' ')}
 JOURNAL=$WORK/journal
 HISTORY=$WORK/history
-CALL_LIMIT=$((120 * PATIENCE)) # Of a verification.
-GAP=${GAP:-$((6000 * PATIENCE))}
-# Milliseconds of a call: the request timeout, a second, and what a busy machine
-# adds.
-BOUND=$(((3000 + 1000) * PATIENCE + 1500))
-CUT_MAX=60 # Tenths of a second: longer than BOUND, for calls that wait for it.
+CALL_LIMIT=$((120 * TIME_FACTOR)) # For one verification.
+GAP=${GAP:-$((6000 * TIME_FACTOR))}
+# The longest allowed call in milliseconds: the request timeout, a second, and a
+# margin for a busy machine.
+BOUND=$(((3000 + 1000) * TIME_FACTOR + 1500))
+# The longest partition, in tenths of a second. It exceeds BOUND, to expose
+# calls that wait for the partition to heal.
+CUT_MAX=60
 ALL=$(seq "$NODES")
 MAJORITY=$((NODES / 2 + 1))
 
-# random LIMIT: sets $random. One number after the other, by the seed.
+# random LIMIT: sets $random to the seed's next number below LIMIT.
 # Source: the MINSTD generator of Park and Miller (1988).
 STATE=$((SEED + 1))
 random() {
@@ -57,7 +62,7 @@ launches() {
 	launch_node "$@" --bootstrap
 }
 
-# signal_all SIGNAL STATUS: to all at once.
+# signal_all SIGNAL STATUS: signals all nodes at once and expects that status.
 signal_all() {
 	for i in $ALL; do
 		kill "-$1" "$(pid_of "$i")" || return 1
@@ -70,14 +75,14 @@ signal_all() {
 	NODE_PID=
 }
 
-# ---- What befalls them --------------------------------------------------
+# ---- Faults -------------------------------------------------------------
 
-# event WORD [NODE]: for clients.py.
+# event WORD [NODE]: records a fault for clients.py.
 event() {
 	echo "$(date +%s%N) $*" >>"$HISTORY.events"
 }
 
-# pause TENTHS: of seconds. That the load goes on meanwhile is the point.
+# pause TENTHS: lets the load run for that many tenths of a second.
 pause() {
 	sleep "$(($1 / 10)).$(($1 % 10))"
 }
@@ -131,7 +136,7 @@ fault_pause() {
 }
 
 fault_pause_leader() {
-	# shellcheck disable=SC2086 # They are numbers.
+	# shellcheck disable=SC2086 # A list of words.
 	node=$(leader_number $ALL) || random_node
 	pause_node "$node"
 }
@@ -153,7 +158,7 @@ fault_pause_all() {
 }
 
 fault_alone() {
-	# shellcheck disable=SC2086 # They are numbers.
+	# shellcheck disable=SC2086 # A list of words.
 	node=$(leader_number $ALL) || random_node
 	random "$CUT_MAX"
 	echo "n$node is cut off"
@@ -168,13 +173,13 @@ fault_one_way() {
 	random "$((NODES - 1))"
 	to=$(((from + random) % NODES + 1))
 	random "$CUT_MAX"
-	echo "n$to does not hear n$from"
+	echo "packets from n$from to n$to are dropped"
 	cut "$from" "$to"
 	pause "$((random + 5))"
 	heal
 }
 
-# The last ones cannot talk to the first ones.
+# Splits the cluster into a majority and a minority.
 fault_split() {
 	echo "a majority and a minority"
 	for i in $(seq "$MAJORITY"); do
@@ -187,10 +192,10 @@ fault_split() {
 	heal
 }
 
-# The halves see one node only, and it sees all.
+# Splits the cluster into halves that are connected only through one node.
 fault_bridge() {
 	random_node
-	echo "n$node alone is seen by all"
+	echo "n$node bridges two halves"
 	half=$(((NODES - 1) / 2))
 	a=
 	b=
@@ -214,7 +219,7 @@ fault_bridge() {
 }
 
 fault_flap() {
-	# shellcheck disable=SC2086 # They are numbers.
+	# shellcheck disable=SC2086 # A list of words.
 	node=$(leader_number $ALL) || random_node
 	echo "n$node is cut off again and again"
 	for i in 1 2 3 4; do
@@ -240,8 +245,7 @@ all_serve() {
 	done
 }
 
-# One fault, and the way back to a cluster that is whole: not more than
-# RECOVERY_MS after it.
+# Injects one random fault of the row and waits until all nodes serve again.
 one_fault() {
 	case $ROW in
 	crash) random 10 ;;
@@ -266,27 +270,28 @@ one_fault() {
 	esac && all_serve
 }
 
-# ---- Afterwards ---------------------------------------------------------
+# ---- Verification -------------------------------------------------------
 
 verifies() {
 	limit "$TOOLS/loadcheck" verify "$WORK/m$1/load" "$JOURNAL"
 }
 
-keep() {
+save_artifacts() {
 	[ -z "${KEEP:-}" ] || [ "$FAILED" = 0 ] ||
 		cp -r "$JOURNAL" "$HISTORY"* "$WORK"/n*.log "$KEEP"
 }
 
-# All have applied the same, and do not go on.
+# Succeeds if all nodes have applied the commit index and it has stopped moving.
 is_quiet() {
-	before=$(node_says 1 commit)
+	before=$(status_field 1 commit)
 	for i in $ALL; do
-		[ "$(node_says "$i" applied)" = "$before" ] || return 1
+		[ "$(status_field "$i" applied)" = "$before" ] || return 1
 	done
-	[ "$(node_says 1 commit)" = "$before" ]
+	[ "$(status_field 1 commit)" = "$before" ]
 }
 
-# Equal, but for what stopping itself adds: entries without commands.
+# Compares the file system records of all nodes. Other records may differ,
+# because stopping adds entries without commands.
 are_equal() {
 	for i in $ALL; do
 		"$HUFFCTL" check --data-dir "$WORK/d$i" || return 1
@@ -309,27 +314,27 @@ pause | network) kill_ms=0 ;;
 	;;
 esac
 echo "# seed $SEED: chaos.sh $ROW $ROUNDS $NODES $SEED"
-check "$NODES nodes in namespaces" start_cluster "$NODES"
+check "$NODES nodes start in network namespaces" start_cluster "$NODES"
 [ "$FAILED" = 0 ] || finish
-check "a directory for the load" limit mkdir "$WORK/m1/load"
-check "and one for the clients" limit mkdir "$WORK/m1/clients"
+check "a directory for the load is created" limit mkdir "$WORK/m1/load"
+check "a directory for the clients is created" limit mkdir "$WORK/m1/clients"
 dirs=
 client_dirs=
 for i in $ALL; do
 	dirs="$dirs $WORK/m$i/load"
 	client_dirs="$client_dirs $WORK/m$i/clients"
 done
-# shellcheck disable=SC2086 # They are directories.
-"$TOOLS/loadcheck" load -w -j "$NODES" -t $((STORY_LIMIT * 1000)) \
+# shellcheck disable=SC2086 # A list of words.
+"$TOOLS/loadcheck" load -w -j "$NODES" -t $((TEST_TIMEOUT * 1000)) \
 	-S $((SEED + 1)) "$JOURNAL" $dirs >"$WORK/load" 2>&1 &
 LOADER=$!
-note_pid "$LOADER"
+track_pid "$LOADER"
 # shellcheck disable=SC2086
-timeout -k 1 "$STORY_LIMIT" python3 "$(dirname "$0")/../lib/clients.py" \
+timeout -k 1 "$TEST_TIMEOUT" python3 "$(dirname "$0")/../lib/clients.py" \
 	--seed "$SEED" --bound "$BOUND" --gap "$GAP" --kill "$kill_ms" \
-	--limit "$STORY_LIMIT" "$HISTORY" $client_dirs >"$WORK/clients" 2>&1 &
+	--limit "$TEST_TIMEOUT" "$HISTORY" $client_dirs >"$WORK/clients" 2>&1 &
 CLIENTS=$!
-note_pid "$CLIENTS"
+track_pid "$CLIENTS"
 has_begun() {
 	grep -q '^done .* 0 ' "$JOURNAL" && grep -q ' ok ' "$HISTORY.d"/*
 }
@@ -346,38 +351,38 @@ load_ends() {
 	kill -TERM "$LOADER"
 	wait "$LOADER"
 	rv=$?
-	forget_pid "$LOADER"
+	untrack_pid "$LOADER"
 	cat "$WORK/load"
 	return "$rv"
 }
-check "the load ends well" load_ends
+check "the load ends without an error" load_ends
 echo "# $(tail -n 1 "$OUTPUT")"
-# shellcheck disable=SC2086 # They are numbers.
+# shellcheck disable=SC2086 # A list of words.
 check "all are connected" all_connected $ALL
 clients_end() {
 	: >"$HISTORY.stop"
 	wait "$CLIENTS"
 	rv=$?
-	forget_pid "$CLIENTS"
+	untrack_pid "$CLIENTS"
 	cat "$WORK/clients"
 	return "$rv"
 }
-check "no client hangs, and the majority goes on" clients_end
+check "no client hangs, and the majority makes progress" clients_end
 echo "# $(head -n 1 "$OUTPUT")"
 is_linearizable() {
 	timeout -k 1 600 "$TOOLS/history" "$HISTORY"
 }
-check "an order explains what they saw" is_linearizable
+check "the history is linearizable" is_linearizable
 echo "# $(tail -n 1 "$OUTPUT")"
 for i in $ALL; do
-	check "n$i has all that was acknowledged" verifies "$i"
+	check "n$i has every acknowledged write" verifies "$i"
 done
 echo "# $(tail -n 1 "$OUTPUT")"
-check "nothing goes on" poll is_quiet
+check "the cluster is idle" poll is_quiet
 check "all stop" signal_all TERM 0
-check "all are equal" are_equal
+check "all have the same records" are_equal
 echo "# $(tail -n 1 "$OUTPUT")"
-keep
+save_artifacts
 check_net_gone
 
 finish

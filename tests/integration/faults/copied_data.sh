@@ -1,7 +1,7 @@
 #!/bin/sh
 #
-# A clone of a running member and a member restored from an older copy are both
-# quarantined, and neither disturbs the cluster.
+# Checks that a clone of a running member and a member restored from an older
+# copy are both quarantined, and that neither disturbs the cluster.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -17,13 +17,13 @@ NODE_OPTIONS="$NODE_OPTIONS --disk-reserve 1M"
 check "three nodes start" start_cluster 3
 [ "$FAILED" = 0 ] || finish
 
-# ---- Clones: of the leader and of both followers, so of every id order ----
+# ---- Clones of all three members, which covers every order of IDs ---------
 
-# hold_lock I: until the test kills the holder.
+# hold_lock I: holds a lock on node I until the test kills $HOLDER.
 hold_lock() {
 	flock -F "$WORK/m$1/lock$1" sh -c ': >"$1"; exec sleep 1000' sh "$WORK/held$1" &
 	HOLDER=$!
-	note_pid "$HOLDER"
+	track_pid "$HOLDER"
 	poll test -e "$WORK/held$1"
 }
 is_locked() {
@@ -41,13 +41,14 @@ for original in 1 2 3; do
 	check "the original can write" write_values "$original" k
 	check ".join does not list the clone" not test -e "$M1/.join/$(address_of 4)"
 	check "the clone stops" stop_node_of 4
-	kill "$HOLDER" && forget_pid "$HOLDER"
+	kill "$HOLDER" && untrack_pid "$HOLDER"
 done
 
 # ---- A follower restored from an older copy -------------------------------
 
 has_acknowledged() {
-	[ "$(limit cat "$M1/.join/$(address_of 3)/match")" -ge "$(node_says 1 commit)" ]
+	[ "$(limit cat "$M1/.join/$(address_of 3)/match")" -ge \
+		"$(status_field 1 commit)" ]
 }
 check "a follower is copied" clone_data 3 old
 check "more is written" write_values 3 k

@@ -1,8 +1,8 @@
 #!/bin/sh
 #
-# Copied data directories in cases that take a timeout to decide: clones that
-# cannot ask their original, members that move while their old connection is
-# half open, and a rollback that no running member can detect.
+# Tests copied data directories in cases that take a timeout to decide: clones
+# that cannot reach their original, members that move while their old connection
+# is half open, and a rollback that no running member can detect.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -35,7 +35,7 @@ check "a third node joins" join_node 3
 check "all are connected" all_connected 1 2 3
 [ "$FAILED" = 0 ] || finish
 
-# ---- The members refuse a clone that cannot ask its original --------------
+# ---- The members refuse a clone that cannot reach its original ------------
 
 is_undisturbed() {
 	write_values "$1" k && all_connected 1 2 3 &&
@@ -81,10 +81,10 @@ rolled_back_alone() {
 }
 check "it is quarantined" rolled_back_alone
 check "it has not removed the others" write_values 2 k
-check "nor the moved one" write_values 5 k
+check "it has not removed the moved member" write_values 5 k
 check "it stops" stop_node_of 1
 check "the intact directory is put back" copy_data intact d1
-check "that one is accepted" start_again 1
+check "the intact directory is accepted" start_again 1
 
 # ---- A rollback that only a stopped member could have detected ------------
 

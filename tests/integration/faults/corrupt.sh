@@ -1,8 +1,8 @@
 #!/bin/sh
 #
-# One bit of a file of a stopped node is turned: the node does not start, or
-# ends when it meets it, with status 4 and the file's name. It never serves
-# anything wrong.
+# Flips one bit in each kind of file of a stopped one-node cluster. The node
+# must exit with status 4 and name the file, either at startup or when it reads
+# the corrupt data. It must never serve a wrong value.
 #
 # Usage: corrupt.sh [SEED]
 
@@ -15,8 +15,8 @@ SEED=${1:-$(od -An -N2 -tu2 /dev/urandom | tr -d ' ')}
 GOOD=$WORK/good
 KEYS=300
 
-# flip FILE FROM TO: one bit between these parts (in per cent) of what of the
-# file is in use, by the seed; of a byte that is not zero.
+# flip FILE FROM TO: flips a random bit between FROM and TO per cent of the
+# file.
 flip() {
 	SEED=$((SEED + 1))
 	python3 "$(dirname "$0")/../lib/corrupt_file.py" "$SEED" flip "$@"
@@ -28,7 +28,7 @@ write_keys() {
 	done' "$MNT" "$KEYS"
 }
 
-# Every key that can be read is right.
+# Succeeds if every key that can be read has the right value.
 keys_are_right() {
 	in_shell bash 'for i in $(seq $2); do
 		value=$(cat "$1/key$i" 2>/dev/null) || continue
@@ -38,37 +38,38 @@ keys_are_right() {
 	done' "$MNT" "$KEYS"
 }
 
-restored() {
+restore_data() {
 	[ -z "$NODE_PID" ] || kill_node >"$OUTPUT"
 	rm -rf "$DATA"
 	cp -a --sparse=always "$GOOD" "$DATA"
 }
 
-# The file of the log that has most in it.
+# Prints the log segment that holds the most data.
 log_file() {
 	for file in "$DATA"/log/*; do
 		echo "$(tr -d '\0' <"$file" | wc -c) $file"
 	done | sort -n | tail -n 1 | cut -d ' ' -f 2
 }
 
-# It does not start.
+# refused NAME FILE FROM TO: flips a bit and expects the start to fail.
 refused() {
 	name=$1
 	file=$2
 	shift 2
-	restored
+	restore_data
 	what=$(flip "$DATA/$file" "$@")
 	echo "# $what"
 	check "$name: the node does not start" \
 		refuses 4 "$(basename "$file")" --bootstrap
 }
 
-# It does not start, or ends when the damage is met.
-met() {
+# Expects status 4, at startup or when the node reads the corrupt data.
+fails_on_corruption() {
 	launch --bootstrap
 	if wait_for_state leader; then
 		keys_are_right || return 1
-		# What was read may not have met it: what is written now does.
+		# The reads may have missed the corrupt block; these writes
+		# reach it.
 		write_keys
 		kill -TERM "$NODE_PID"
 		ends_with 4
@@ -78,9 +79,9 @@ met() {
 	fi
 }
 
-# It does not start, or misses nothing: a last record that looks cut off is what
-# a crash leaves as well, and the log has what came after it.
-refused_or_whole() {
+# Expects the start to fail, or all keys to be there. A corrupt last record of
+# the manifest looks like a crash, and the Raft log has the entries after it.
+refused_or_complete() {
 	launch --bootstrap
 	if wait_for_state leader; then
 		keys_are_right && is "$KEYS" in_shell sh 'ls "$1" | wc -l' "$MNT"
@@ -99,11 +100,11 @@ log=log/$(basename "$(log_file)")
 db=$(basename "$(find "$DATA" -maxdepth 1 -name 'db-*' | head -n 1)")
 sst=$(cd "$DATA" && find "$db" -name '*.sst' -size +0 -printf '%s %p\n' |
 	sort -n | tail -n 1 | cut -d ' ' -f 2)
-check "there is a log to spoil" test -s "$DATA/$log"
-check "there is a table to spoil" test -s "$DATA/${sst:-none}"
+check "there is a log to corrupt" test -s "$DATA/$log"
+check "there is a table to corrupt" test -s "$DATA/${sst:-none}"
 
 check "an untouched copy starts" start_node
-check "and is right" keys_are_right
+check "its keys are right" keys_are_right
 check "it stops" stop_node
 
 refused "log, first quarter" "$log" 0 25
@@ -113,8 +114,8 @@ refused "log, near the end" "$log" 75 95
 refused "identity" identity 0 100
 refused "current" current 0 90
 
-# One of the two copies may be what a torn write left; both may not.
-restored
+# One bad copy of the vote could be a torn write, so corrupt both.
+restore_data
 flip "$DATA/vote" 0 5 >"$OUTPUT"
 python3 - "$DATA/vote" <<-'END' >>"$OUTPUT"
 	import sys
@@ -128,35 +129,36 @@ END
 check "vote: the node does not start" refuses 4 vote --bootstrap
 
 refused "RocksDB's CURRENT" "$db/CURRENT" 0 90
-restored
+restore_data
 manifest=$(cd "$DATA" && find "$db" -name 'MANIFEST-*' | head -n 1)
 what=$(flip "$DATA/$manifest" 10 90)
 echo "# $what"
-check "RocksDB's manifest: the node does not start, or misses nothing" \
-	refused_or_whole
+check "RocksDB's manifest: the node does not start, or loses nothing" \
+	refused_or_complete
 
 for part in 0 30 60; do
-	restored
+	restore_data
 	what=$(flip "$DATA/$sst" "$part" $((part + 20)))
 	echo "# $what"
 	mark_log
-	check "table: nothing wrong is served, and the node ends" met
-	new_log >"$WORK/met"
-	check "table: it is named" grep -qF "$(basename "$sst")" "$WORK/met"
+	check "table: nothing wrong is served, and the node ends" \
+		fails_on_corruption
+	new_log >"$WORK/new_log"
+	check "table: it is named" grep -qF "$(basename "$sst")" "$WORK/new_log"
 done
 
-# A file that is gone is damage too.
-restored
+# A missing file is corruption too.
+restore_data
 rm "$DATA/$sst"
 check "a missing table: the node does not start" \
 	refuses 4 "$(basename "$sst")" --bootstrap
-restored
+restore_data
 rm "$DATA/identity"
 check "a missing identity: the node does not start" \
 	refuses 4 identity --bootstrap
 
-restored
+restore_data
 check "the good copy still starts" start_node
-check "and is right" keys_are_right
+check "its keys are right" keys_are_right
 
 finish

@@ -1,14 +1,14 @@
 #!/bin/sh
 #
-# Rot: every kind of file of a stopped member of three x every kind of damage,
-# while the others are written to. The member comes back with the content of the
-# others, or ends with status 4 and names the file; never anything else. What
-# is wrong with its database it repairs; with a damaged identity, vote or log it
-# talks to nobody.
+# Applies every kind of corruption to every kind of file of a stopped member,
+# while the other two members take writes. The member must either return with
+# the same contents as the others, or exit with status 4 and name the file. It
+# repairs a corrupt database from a snapshot. With a corrupt identity, vote or
+# log it must not connect to any peer.
 #
-# Usage: rot.sh [--full] [--seed SEED] [--rounds N]
+# Usage: corruption_matrix.sh [--full] [--seed SEED] [--rounds N]
 #
-# One bit of files of a node alone is turned in corrupt.sh.
+# corrupt.sh covers a one-node cluster.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -30,23 +30,23 @@ while [ $# -gt 0 ]; do
 		continue
 		;;
 	*)
-		echo "Bail out! usage: rot.sh [--full] [--seed S] [--rounds N]"
+		echo "Bail out! usage: $0 [--full] [--seed S] [--rounds N]"
 		exit 2
 		;;
 	esac
 	shift 2
 done
 
-SPOIL=$(dirname "$0")/../lib/corrupt_file.py
+CORRUPT_FILE=$(dirname "$0")/../lib/corrupt_file.py
 M1=$WORK/m1 M3=$WORK/m3 D3=$WORK/d3 LOG3=$WORK/n3.log
-SAVED=$WORK/saved # The third node's data, as it stopped.
-OLD=$WORK/old     # As it stopped before that.
+SAVED=$WORK/saved # The third node's data at its last stop.
+OLD=$WORK/old     # Its data at the stop before that.
 KEYS=60
-TRIED=0 BACK=0 REPAIRED=0 REFUSED=0 MET=0
+TRIED=0 BACK=0 REPAIRED=0 REFUSED=0 FOUND_LATE=0
 
 # ---- Writing ----------------------------------------------------------
 
-# Lines and keys until the file `end` is there; none while `pause` is.
+# Writes lines and keys until the file `end` exists, except while `pause` does.
 start_writer() {
 	cat >"$WORK/writer.py" <<-'END'
 		import os, sys, time
@@ -68,14 +68,14 @@ start_writer() {
 		    time.sleep(0.02)
 	END
 	python3 "$WORK/writer.py" "$M1" "$WORK" >"$WORK/writer.out" 2>&1 &
-	note_pid "$!"
+	track_pid "$!"
 }
 
 lines_written() {
 	limit wc -l <"$M1/written"
 }
 
-# equal: both mounts hold the same, to the byte, while nobody writes.
+# Pauses the writer and checks that nodes 1 and 3 have identical files.
 equal() {
 	rm -f "$WORK/paused"
 	: >"$WORK/pause"
@@ -103,8 +103,8 @@ equal() {
 
 # ---- The third node ---------------------------------------------------
 
-# What it said since it was started last.
-said() {
+# has_logged PATTERN: searches node 3's log since its last start.
+has_logged() {
 	tail -n "+$((LOG_LINES + 1))" "$LOG3" | grep -qE -- "$1"
 }
 
@@ -121,7 +121,7 @@ ended_or_serves() {
 	third_has_ended || { node_reads 3 && ! node_is 3 repairing; }
 }
 
-# The status that it ended with.
+# Reaps node 3 and prints its exit status.
 collect_third() {
 	NODE_PID=$(pid_of 3)
 	collect_node
@@ -130,13 +130,14 @@ collect_third() {
 	echo "exit status $NODE_STATUS"
 }
 
-# Status 4 and the file's name; or what the file does not fit to, if it is in
-# itself as it was written.
+# is_named FILE: expects status 4 and a log line that names the file. A file
+# that is intact but outdated is reported as not matching the others instead.
 is_named() {
-	[ "$NODE_STATUS" = 4 ] && said "failed.*reason=.*($1|belong together)"
+	[ "$NODE_STATUS" = 4 ] &&
+		has_logged "failed.*reason=.*($1|belong together)"
 }
 
-# What stopped is kept; what was kept before is old.
+# Stops node 3 and copies its data to $SAVED. The previous copy becomes $OLD.
 stop_third() {
 	stop_node_of 3 || return 1
 	rm -rf "$OLD"
@@ -153,20 +154,20 @@ database() {
 	head -n 1 "$1/current"
 }
 
-# The segment that has most in it: others are made ahead.
+# Prints the log segment that holds the most data; the others are preallocated.
 fullest() {
 	for segment in "$1"/log/*; do
 		echo "$(tr -d '\0' <"$segment" | wc -c) log/${segment##*/}"
 	done | sort -n | tail -n 1 | cut -d ' ' -f 2
 }
 
-# largest DIR PATTERN: the largest such file of it, by its relative path.
+# largest DIR PATTERN: prints the relative path of the largest matching file.
 largest() {
 	(cd "$1" && find . -path "$2" -type f -printf '%s %P\n') | sort -n |
 		tail -n 1 | cut -d ' ' -f 2
 }
 
-# path_of DIR KIND: the file of this kind, in this copy.
+# path_of DIR KIND: prints the relative path of that kind of file in DIR.
 path_of() {
 	db=$(database "$1")
 	case $2 in
@@ -181,37 +182,40 @@ path_of() {
 
 # ---- Cases ------------------------------------------------------------
 
-# Comes back with equal content, if need be after it was met while it ran.
+# Expects node 3 to have the same contents as node 1. It may first find the
+# corruption while serving, exit, and repair itself at the next start.
 comes_back() {
 	if ! equal; then
 		poll third_has_ended || return 1
 		collect_third
-		MET=$((MET + 1))
-		is_named "$spoiled" || return 1
+		FOUND_LATE=$((FOUND_LATE + 1))
+		is_named "$corrupted" || return 1
 		start_third
 		poll ended_or_serves || return 1
-		! third_has_ended && said 'repaired' && equal
+		! third_has_ended && has_logged 'repaired' && equal
 	fi
 }
 
-# rots KIND DAMAGE MUST: MUST is "back", "refused" or "any" of both.
-rots() {
+# survives_corruption KIND MUTATION MUST: corrupts a file and starts node 3.
+# MUST is the required outcome: "back", "refused", or "any" for either.
+survives_corruption() {
 	kind=$1
-	damage=$2
+	mutation=$2
 	must=$3
 	SEED=$((SEED + 1))
 	TRIED=$((TRIED + 1))
 	file=$(path_of "$D3" "$kind")
-	spoiled=$(basename "$file")
+	corrupted=$(basename "$file")
 	if [ ! -e "$D3/$file" ]; then
 		echo "there is no $kind: '$file'"
 		return 1
 	fi
-	if [ "$damage" = old ]; then
-		python3 "$SPOIL" "$SEED" old "$D3/$file" \
+	if [ "$mutation" = old ]; then
+		python3 "$CORRUPT_FILE" "$SEED" old "$D3/$file" \
 			"$OLD/$(path_of "$OLD" "$kind")" || return 1
 	else
-		python3 "$SPOIL" "$SEED" "$damage" "$D3/$file" || return 1
+		python3 "$CORRUPT_FILE" "$SEED" "$mutation" "$D3/$file" ||
+			return 1
 	fi
 	start_third
 	poll ended_or_serves || {
@@ -225,23 +229,23 @@ rots() {
 		}
 		comes_back || return 1
 		BACK=$((BACK + 1))
-		! said 'repaired' || REPAIRED=$((REPAIRED + 1))
+		! has_logged 'repaired' || REPAIRED=$((REPAIRED + 1))
 		return 0
 	fi
 	collect_third
-	is_named "$spoiled" || return 1
-	! said 'peer-connected' || return 1
+	is_named "$corrupted" || return 1
+	! has_logged 'peer-connected' || return 1
 	REFUSED=$((REFUSED + 1))
 	put_back
 	[ "$must" != back ] && start_third &&
 		poll ended_or_serves && ! third_has_ended
 }
 
-# rot KIND DAMAGE MUST
-rot() {
-	check "$1: $2" rots "$@"
+# check_case KIND MUTATION MUST: runs one case and leaves node 3 stopped.
+check_case() {
+	check "$1: $2" survives_corruption "$@"
 	if [ ! -e "$WORK/n3.pid" ] || third_has_ended; then
-		# Of a case that failed: the next one shall be tried.
+		# Recover from a failed case, so that the next one can run.
 		put_back
 		start_third
 		poll ended_or_serves
@@ -249,7 +253,7 @@ rot() {
 	stop_third >"$OUTPUT" 2>&1 || check "it stops after that" false
 }
 
-# chosen KIND DAMAGE: all with --full, else two damages of each kind.
+# chosen KIND MUTATION: selects every case with --full, else two for each kind.
 chosen() {
 	[ "$FULL" = true ] || case " $(printf '%s\n' flip zero cut empty remove |
 		shuf -n 2 --random-source="$WORK/random.$1" | tr '\n' ' ')" in
@@ -258,47 +262,49 @@ chosen() {
 	esac
 }
 
-# A damaged database is replaced; all else that is needed is refused.
+# A corrupt database is replaced. Any other required file prevents the start.
 one_round() {
-	for damage in flip zero cut empty remove; do
+	for mutation in flip zero cut empty remove; do
 		for case in sst:back manifest:back rocksdb-current:back \
 			options:back members:back identity:refused \
 			current:refused log:refused address:refused vote:any; do
 			kind=${case%:*}
 			must=${case#*:}
-			case $kind:$damage in
+			case $kind:$mutation in
 			address:remove) must=back ;;
 			vote:remove) must=refused ;;
-			# It may hit the last marker, which holds no entry.
+			# This may hit the last marker, which holds no entry.
 			log:flip | log:zero) must=any ;;
 			esac
-			! chosen "$kind" "$damage" || rot "$kind" "$damage" "$must"
+			! chosen "$kind" "$mutation" ||
+				check_case "$kind" "$mutation" "$must"
 		done
 	done
 	for kind in $OLD_KINDS; do
-		rot "$kind" old back
+		check_case "$kind" old back
 	done
-	# What is right in itself, but too old: only the others know.
-	rot log old refused
-	rot vote old any
-	rot current old back
+	# These files are intact but outdated, which only other files can
+	# reveal.
+	check_case log old refused
+	check_case vote old any
+	check_case current old back
 }
 
-# ---- The story --------------------------------------------------------
+# ---- The test ---------------------------------------------------------
 
 echo "# seed $SEED, rounds $ROUNDS, full $FULL"
-check "three nodes" start_cluster 3
+check "three nodes start" start_cluster 3
 [ "$FAILED" = 0 ] || finish
 check "keys are written" in_shell sh 'i=0; while [ $i -lt $2 ]; do
 	head -c 20000 /dev/urandom >"$1/key$i" || exit 1
 	i=$((i + 1))
 done' "$M1" "$KEYS"
 start_writer
-check "somebody writes" poll test -e "$M1/written"
-check "all is the same" equal
+check "the writer has started" poll test -e "$M1/written"
+check "nodes 1 and 3 have the same files" equal
 check "the third stops" stop_third
 
-# Lost as a whole, in words.
+# Follow one repair in detail.
 start_third
 check "it starts again" poll ended_or_serves
 check "it stops" stop_third
@@ -306,27 +312,27 @@ rm "$D3/$(path_of "$D3" manifest)"
 before=$(lines_written)
 start_third
 check "without a manifest it comes back" poll ended_or_serves
-check "it was repaired" said 'repaired'
-check "it says what was wrong" said 'database-damaged.*MANIFEST'
-check "all is the same" equal
+check "it was repaired" has_logged 'repaired'
+check "it logs what was corrupt" has_logged 'database-damaged.*MANIFEST'
+check "it has the same files" equal
 more_written() {
 	[ "$(lines_written)" -gt "$before" ]
 }
-check "the others go on" poll more_written
-check "the damaged database is gone" \
+check "the others accept writes" poll more_written
+check "the corrupt database is gone" \
 	test "$(find "$D3" -maxdepth 1 -name 'db-*' | wc -l)" = 1
-check "a change of its own" in_shell sh 'echo here >"$1/k"' "$M3"
-check "is everywhere" holds "$M1/k" here
+check "it accepts a write" in_shell sh 'echo here >"$1/k"' "$M3"
+check "the write is visible on node 1" holds "$M1/k" here
 check "it stops" stop_third
 
-# What a repair that was killed has left.
+# Simulate the leftovers of a repair that was killed.
 cp -a "$D3/$(database "$D3")" "$D3/stand-in.tmp"
 mkdir "$D3/db-4000000000"
-echo rot >"$D3/db-4000000000/000001.sst"
+echo corrupt >"$D3/db-4000000000/000001.sst"
 start_third
 check "leftovers do no harm" poll ended_or_serves
-check "and are gone" not test -e "$D3/db-4000000000"
-check "all is the same" equal
+check "the leftovers are removed" not test -e "$D3/db-4000000000"
+check "it has the same files" equal
 check "it stops" stop_third
 
 OLD_KINDS="sst rocksdb-current"
@@ -348,10 +354,10 @@ done
 
 : >"$WORK/end"
 start_third
-check "it starts at last" poll ended_or_serves
+check "it starts a last time" poll ended_or_serves
 check "each kind of outcome was seen" \
 	test "$REPAIRED" -gt 0 -a "$REFUSED" -gt 0
 check "the cluster stops" stop_cluster
 echo "# tried $TRIED, came back $BACK, of these repaired $REPAIRED," \
-	"met while serving $MET, refused $REFUSED"
+	"found while serving $FOUND_LATE, refused $REFUSED"
 finish

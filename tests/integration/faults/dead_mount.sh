@@ -1,11 +1,11 @@
 #!/bin/sh
 #
-# Replacing a dead mount never uncovers the directory below it: with private and
-# shared mount propagation, with and without MOVE_MOUNT_BENEATH, and when the
-# new start fails.
+# Checks that replacing a dead mount never uncovers the directory below it: with
+# private and shared mount propagation, with and without MOVE_MOUNT_BENEATH, and
+# when the new start fails.
 #
 # Usage: dead_mount.sh RESTARTS PART...
-# Parts: native old_kernel failed_starts directory_below orphaned_start
+#   PART  native, old_kernel, failed_starts, directory_below or orphaned_start
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -15,16 +15,17 @@ RESTARTS=$1
 shift
 HELPER=$(cd "$(dirname "$0")/../lib" && pwd)/dead_mount.py
 
-# new_parent NAME PROPAGATION: a new file system with the mount point in it. A
-# slave mount of it stands for the mount namespace of a service.
+# new_parent NAME PROPAGATION: creates a file system that holds the mount point.
+# A slave mount of it stands for the mount namespace of a service.
 new_parent() {
 	PARENT=$WORK/$1
 	MNT=$PARENT/mnt
 	mkdir "$PARENT" "$PARENT-slave" &&
-		mount -t tmpfs tmpfs "$PARENT" && note_mount "$PARENT" &&
+		mount -t tmpfs tmpfs "$PARENT" && track_mount "$PARENT" &&
 		mount "--make-$2" "$PARENT" && mkdir "$MNT" &&
 		mount --bind "$PARENT" "$PARENT-slave" &&
-		note_mount "$PARENT-slave" && mount --make-slave "$PARENT-slave"
+		track_mount "$PARENT-slave" &&
+		mount --make-slave "$PARENT-slave"
 }
 
 mounts_at() {
@@ -40,14 +41,14 @@ start_probe() {
 	rm -f "$WORK/stop"
 	python3 "$HELPER" probe "$1" "$WORK/stop" >"$WORK/exposed" &
 	PROBE=$!
-	note_pid "$PROBE"
+	track_pid "$PROBE"
 	poll limit test -e "$MNT/probe"
 }
 
 saw_nothing() {
 	: >"$WORK/stop"
 	wait "$PROBE"
-	forget_pid "$PROBE"
+	untrack_pid "$PROBE"
 	is 0 cat "$WORK/exposed"
 }
 
@@ -65,7 +66,8 @@ is_dead() {
 	fails_with "Transport endpoint is not connected" limit ls "$MNT"
 }
 
-# scenario NAME PROPAGATION MOUNTS: MOUNTS is the most that may be stacked.
+# scenario NAME PROPAGATION MOUNTS: crashes and restarts a node under a probe.
+# At most MOUNTS mounts may end up stacked.
 scenario() {
 	check "$1: a mount point" new_parent "$1" "$2"
 	seen=$MNT
@@ -77,7 +79,8 @@ scenario() {
 	check "$1: the program never saw the directory below" saw_nothing
 	check "$1: it sees the new mount" holds "$seen/key" v
 	check "$1: mounts do not pile up" has_at_most "$3" "$MNT"
-	check "$1: nor do their copies" has_at_most "$3" "$PARENT-slave/mnt"
+	check "$1: their propagated copies do not pile up" \
+		has_at_most "$3" "$PARENT-slave/mnt"
 	if [ "$2" = shared ]; then
 		check "$1: umount" limit umount "$MNT"
 		check "$1: it ends the daemon" ends_with 0
@@ -111,7 +114,7 @@ old_kernel() {
 
 failed_starts() {
 	check "the node starts" start_node
-	check "kill -9" kill_node
+	check "the node is killed" kill_node
 	check "a bad option" refuses 2 "nonsense" -o nonsense
 	check "a mount option that the kernel refuses" \
 		refuses 1 "cannot mount" -o context=nonsense
@@ -133,7 +136,7 @@ directory_below() {
 			fails_with "not permitted" touch "$MNT/other"
 	fi
 	check "the node starts on it" start_node
-	check "and warns of the hidden file" poll grep \
+	check "it warns of the hidden file" poll grep \
 		"warning mountpoint-not-empty mountpoint=$MNT hidden=stray" \
 		"$NODE_LOG"
 	check "the mount accepts writes" limit touch "$MNT/other"
@@ -166,7 +169,7 @@ start_and_interrupt() {
 orphaned_start() {
 	check "a mount point" new_parent orphaned private
 	check "the node starts" start_node
-	check "kill -9" kill_node
+	check "the node is killed" kill_node
 	check "a start that fails after mounting" start_and_interrupt
 	check "the mount is still dead" is_dead
 }

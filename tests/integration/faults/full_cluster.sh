@@ -1,7 +1,8 @@
 #!/bin/sh
 #
-# Of three nodes one has a full disk: the others go on, also when it led. With
-# two that are full, writes say so on all mounts, and rm works.
+# Tests full disks in a three-node cluster. With one full disk writes continue,
+# even if that node was the leader. With two, writes fail with ENOSPC on all
+# mounts, and rm still works.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -10,14 +11,14 @@
 
 need_fuse
 
-# restart_with RESERVE I
+# restart_with RESERVE I: restarts node I with that --disk-reserve.
 restart_with() {
 	stop_node_of "$2" || return 1
 	launch_node "$2" --disk-reserve "$1"
 	node_serves "$2" && all_connected 1 2 3
 }
 
-# No disk has that.
+# A huge reserve makes the node treat its disk as full.
 fill_disk_of() {
 	restart_with 1000TiB "$1"
 }
@@ -38,22 +39,24 @@ leads() {
 	[ "$(leader_number 1 2 3)" = "$1" ]
 }
 
-check "three nodes" start_cluster 3
+check "three nodes start" start_cluster 3
 check "the third one's disk is full" fill_disk_of 3
-check "it says so" poll is_full 3
+check "its .status reports that" poll is_full 3
 check "writing works on all mounts" write_everywhere one
-check "the full one is to lead" in_shell sh 'echo n3 >"$1"' "$WORK/m1/.leader"
+check "leadership is transferred to the full node" \
+	in_shell sh 'echo n3 >"$1"' "$WORK/m1/.leader"
 check "writing works on all mounts meanwhile" write_everywhere two
-check "another one leads" poll not leads 3
+check "another node takes over" poll not leads 3
 
 check "the second one's disk is full, too" fill_disk_of 2
-check "it says so as well" poll is_full 2
+check "its .status reports that" poll is_full 2
 for i in 1 2 3; do
-	check "n$i: a write says so" poll fails_with "No space left on device" \
+	check "n$i: a write fails with ENOSPC" \
+		poll fails_with "No space left on device" \
 		in_shell bash 'echo v >"$1"' "$WORK/m$i/key"
 	check "n$i: rm works" limit rm "$WORK/m$i/one.$i"
 done
-check "the second one has room again" restart_with 1MiB 2
+check "the second one has free space again" restart_with 1MiB 2
 check "writing works again" poll write_everywhere three
 check "all nodes stop" stop_cluster
 

@@ -1,8 +1,8 @@
 #!/bin/sh
 #
-# The disk of the log does not answer: nothing is acknowledged, every call
-# returns in time or can be killed, .status answers; when the disk is back all
-# goes on.
+# Makes the disk of one node hang. No change may be acknowledged, every call
+# must return in time or be killable, and .status must still answer. When the
+# disk recovers, the node must too.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -10,17 +10,17 @@
 need_fuse
 need_bad_disk
 
-BOUND=3000 # Milliseconds, of a call: the request timeout and a second.
+BOUND=3000 # The longest allowed call in ms: the request timeout and a second.
 TRIES=0
 
-# try TEXT SCRIPT: begins it, all of them at once, so that one does not wait
-# for the other's time to pass. Each has its own file or directory: the kernel
-# lets one change of a directory after the other.
+# try TEXT SCRIPT: starts the script in the background, so that all timeouts run
+# concurrently. Each script has its own directory, because the kernel serialises
+# changes within one.
 try() {
 	TRIES=$((TRIES + 1))
 	dir=$MNT/d$TRIES
 	echo "none 99999" >"$WORK/try.$TRIES.end"
-	# It looks at the clock itself: starting it is not what is measured.
+	# The script times itself, which excludes its startup.
 	in_shell bash "begin=\${EPOCHREALTIME/./}
 		($2)
 		status=\$?
@@ -30,9 +30,10 @@ try() {
 	eval "try_pid_$TRIES=$!"
 }
 
-# judged NUMBER: it returned in time, and a change has not said yes. "Read-only
-# file system" says that it will never be made: that is looked at in the end.
-judged() {
+# failed_in_time NUMBER TEXT: checks that the script returned in time, and that
+# a change did not succeed. EROFS promises that the change will never be
+# applied, which refused_are_not_applied checks later.
+failed_in_time() {
 	read -r status took <"$WORK/try.$1.end"
 	echo "status $status after $took ms: $(cat "$WORK/try.$1.said")"
 	[ "$took" -le "$BOUND" ] || return 1
@@ -51,37 +52,38 @@ prepare() {
 	done' "$MNT"
 }
 
-# kept TEXT TEST...: if that try was refused, the test holds.
-kept() {
+# if_refused TEXT TEST...: if that script got EROFS, the test must hold.
+if_refused() {
 	number=$(grep -lxF -- "$1" "$WORK"/try.*.text) || return 1
 	shift
 	! grep -q "Read-only file system" "${number%.text}.said" || limit "$@"
 }
 
-none_made() {
+refused_are_not_applied() {
 	for try in "$WORK"/try.*.text; do
 		dir=$MNT/d$(basename "$try" .text | tr -dc '0-9')
 		case $(cat "$try") in
-		mkdir) kept mkdir [ ! -e "$dir/dir" ] ;;
-		rmdir) kept rmdir [ -d "$dir/sub" ] ;;
-		rm) kept rm [ -f "$dir/key" ] ;;
-		mv) kept mv [ ! -e "$dir/key2" ] ;;
-		O_EXCL) kept O_EXCL [ ! -e "$dir/x" ] ;;
-		"echo > new") kept "echo > new" [ ! -e "$dir/new" ] ;;
-		"echo >>") kept "echo >>" grep -qx v1 "$dir/key" ;;
+		mkdir) if_refused mkdir [ ! -e "$dir/dir" ] ;;
+		rmdir) if_refused rmdir [ -d "$dir/sub" ] ;;
+		rm) if_refused rm [ -f "$dir/key" ] ;;
+		mv) if_refused mv [ ! -e "$dir/key2" ] ;;
+		O_EXCL) if_refused O_EXCL [ ! -e "$dir/x" ] ;;
+		"echo > new") if_refused "echo > new" [ ! -e "$dir/new" ] ;;
+		"echo >>") if_refused "echo >>" grep -qx v1 "$dir/key" ;;
 		esac || {
-			echo "made: $(cat "$try")"
+			echo "applied: $(cat "$try")"
 			return 1
 		}
 	done
 }
 
-# health_says WORD: it is the first word of one of the reasons.
-health_says() {
+# health_reports WORD: succeeds if a line of .health has that reason.
+health_reports() {
 	timeout -k 1 2 grep "^$1: " "$MNT/.health"
 }
 
-# Holds for changes and reads alike: not one process waits in vain.
+# killed SCRIPT: starts the script and expects SIGKILL to end it within a
+# second.
 killed() {
 	in_shell bash "$1" "$MNT/d20" &
 	victim=$!
@@ -108,7 +110,7 @@ wait_for() {
 }
 
 check "the node starts" start_node --request-timeout 2s
-check "keys are made" prepare
+check "keys are created" prepare
 
 : >"$SLOWSYNC"
 try "echo >" 'echo v2 >"$1/key"'
@@ -130,25 +132,25 @@ try "read: df" 'df "$1"'
 check ".status answers meanwhile" within 1000 status_of state
 check ".status.json answers meanwhile" \
 	within 1000 timeout 2 cp "$MNT/.status.json" "$WORK/status.json"
-check ".health says that the disk is slow" poll health_says slow-disk
-check "it is JSON" python3 -m json.tool "$WORK/status.json"
+check ".health says that the disk is slow" poll health_reports slow-disk
+check ".status.json is valid JSON" python3 -m json.tool "$WORK/status.json"
 number=0
 while [ "$number" -lt "$TRIES" ]; do
 	number=$((number + 1))
 	eval "wait \$try_pid_$number"
 	text=$(cat "$WORK/try.$number.text")
-	[ "$text" != ": >" ] || continue # Nobody tells a shell about close(2).
-	check "$text returns in time, and not with a lie" \
-		judged "$number" "$text"
+	[ "$text" != ": >" ] || continue # A shell ignores errors of close(2).
+	check "$text returns in time without a false success" \
+		failed_in_time "$number" "$text"
 done
 check ".status still answers" within 1000 status_of state
 
 rm "$SLOWSYNC"
-check "it goes on when the disk does" \
+check "writes resume when the disk recovers" \
 	poll in_shell bash 'echo v3 >"$1/d1/key"' "$MNT"
-check "what was written is read" holds "$MNT/d1/key" v3
+check "the new value is read" holds "$MNT/d1/key" v3
 check ".health is ok again" poll holds "$MNT/.health" ok
-check "all keys are whole" in_shell bash 'for i in 2 3 4 5 6; do
+check "all keys are intact" in_shell bash 'for i in 2 3 4 5 6; do
 	for file in "$1/d$i"/*; do
 		[ -d "$file" ] || case $(cat "$file") in
 		v1 | v2 | v1?v2 | "") ;;
@@ -156,10 +158,11 @@ check "all keys are whole" in_shell bash 'for i in 2 3 4 5 6; do
 		esac
 	done
 done' "$MNT"
-check "nothing that was refused was made all the same" none_made
+check "no refused change was applied" refused_are_not_applied
 check "the node stops" stop_node
 
-check "the node starts with a long time limit" start_node --request-timeout 60s
+check "the node starts with a long request timeout" \
+	start_node --request-timeout 60s
 : >"$SLOWSYNC"
 check "a waiting echo can be killed" killed 'echo v >"$1/key"'
 check "a waiting mkdir can be killed" killed 'mkdir "$1/dir2"'
@@ -167,20 +170,20 @@ check "a waiting rm can be killed" killed 'rm "$1/key"'
 check "a waiting mv can be killed" killed 'mv "$1/sub" "$1/sub2"'
 check ".status answers" within 1000 status_of state
 rm "$SLOWSYNC"
-check "it goes on" poll in_shell bash 'echo v4 >"$1/d1/key"' "$MNT"
-check "what was written is read" holds "$MNT/d1/key" v4
-check "kill -9" kill_node
+check "writes resume" poll in_shell bash 'echo v4 >"$1/d1/key"' "$MNT"
+check "the new value is read" holds "$MNT/d1/key" v4
+check "the node is killed" kill_node
 check "the node starts again" start_node
-check "what was acknowledged is there" holds "$MNT/d1/key" v4
+check "the acknowledged write has survived" holds "$MNT/d1/key" v4
 
-# It cannot be made durable, and nothing answers: the daemon does not wait.
+# A clean stop needs the disk. The daemon gives up instead of waiting for ever.
 : >"$SLOWSYNC"
 kill -TERM "$NODE_PID"
-check "SIGTERM ends it with status 1 all the same" ends_with 1
-check "it has said why" grep -q "stop-abandoned" "$NODE_LOG"
+check "SIGTERM still ends it, with status 1" ends_with 1
+check "it has logged why" grep -q "stop-abandoned" "$NODE_LOG"
 check "the mount is gone" not is_mounted "$MNT"
 rm "$SLOWSYNC"
 check "the node starts again" start_node
-check "what was acknowledged is still there" holds "$MNT/d1/key" v4
+check "the acknowledged write has survived" holds "$MNT/d1/key" v4
 
 finish

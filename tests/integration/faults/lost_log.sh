@@ -1,7 +1,8 @@
 #!/bin/sh
 #
-# A killed node loses a part of its log, or another file. The daemon and huffctl
-# both end with status 4 and name the file, and nothing is mounted.
+# Removes or truncates part of a killed node's log, or another of its files.
+# Both the daemon and huffctl must exit with status 4 and name the file, and
+# nothing may be mounted.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -26,7 +27,7 @@ crash() {
 	kill_node && unmount "$MNT"
 }
 
-# zero_last_pages COUNT FILE
+# zero_last_pages COUNT FILE: zeroes the last COUNT pages that are in use.
 zero_last_pages() {
 	python3 -c 'import sys
 with open(sys.argv[2], "r+b") as f:
@@ -39,7 +40,7 @@ with open(sys.argv[2], "r+b") as f:
     f.write(bytes(size))' "$@"
 }
 
-# put_back_old PATH
+# put_back_old PATH: replaces the file with its copy in $OLD.
 put_back_old() {
 	rm -r "$1" && cp -a "$OLD/${1#"$DATA"/}" "$1"
 }
@@ -68,7 +69,7 @@ check "it stops" stop_node
 cp -a "$DATA" "$OLD"
 check "the node starts again" start
 check "more values are written" write_values 17 150
-check "kill -9" crash
+check "the node is killed" crash
 
 for size in 0 4096 8192; do
 	check "a segment truncated to $size bytes" \

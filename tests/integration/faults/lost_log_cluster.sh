@@ -1,7 +1,7 @@
 #!/bin/sh
 #
-# One of the two nodes that hold the last writes loses the end of its log. It
-# must not form a quorum with the third node, which would spread the loss.
+# Removes the end of the log on one of the two nodes that hold the last writes.
+# That node must not form a quorum with the third, which would spread the loss.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -35,26 +35,26 @@ third_is_refused() {
 	refuses 4 "$SEGMENT"
 }
 
-check "three nodes" start_cluster 3
-for damage in truncated zeroed missing; do
-	check "$damage: n2 stops" stop_node_of 2
-	check "$damage: n1 and n3 take writes" write_values "$damage"
-	check "$damage: n1 is killed" kill_node_of 1
-	check "$damage: n3 is killed" kill_node_of 3
+check "three nodes start" start_cluster 3
+for loss in truncated zeroed missing; do
+	check "$loss: n2 stops" stop_node_of 2
+	check "$loss: n1 and n3 take writes" write_values "$loss"
+	check "$loss: n1 is killed" kill_node_of 1
+	check "$loss: n3 is killed" kill_node_of 3
 	cp -a "$SEGMENT" "$WORK/intact"
-	check "$damage: the segment of n3 is damaged" "$damage"
+	check "$loss: the segment of n3 loses its end" "$loss"
 	launch_node 2
-	check "$damage: n3 does not start" third_is_refused
+	check "$loss: n3 does not start" third_is_refused
 	[ "$FAILED" = 0 ] || break
 	launch_node 1
 	for i in 1 2; do
-		check "$damage: n$i serves" node_serves "$i"
-		check "$damage: n$i has the last value" \
-			holds "$WORK/m$i/key" "${damage}50"
+		check "$loss: n$i serves" node_serves "$i"
+		check "$loss: n$i has the last value" \
+			holds "$WORK/m$i/key" "${loss}50"
 	done
 	mv "$WORK/intact" "$SEGMENT"
 	launch_node 3
-	check "$damage: n3 starts with its intact log" node_serves 3
+	check "$loss: n3 starts with its intact log" node_serves 3
 done
 check "the nodes stop" stop_cluster
 

@@ -1,13 +1,14 @@
 #!/bin/sh
 #
-# Three nodes in three network namespaces: one is cut off, the leader is cut
-# off, one direction is cut, the leader is paused. The majority goes on, the
-# minority refuses, nobody serves an old value, and in the end all is the same.
+# Runs three nodes in network namespaces, and in turn isolates the leader,
+# isolates a follower, cuts one direction and pauses the leader. The majority
+# must continue, the minority must refuse writes, no node may serve a stale
+# value, and all must agree afterwards.
 #
 # Usage: partition.sh [ROUNDS]
 
 # shellcheck source=tests/integration/lib/lib.sh
-STORY_LIMIT=${STORY_LIMIT:-1200}
+TEST_TIMEOUT=${TEST_TIMEOUT:-1200}
 . "$(dirname "$0")/../lib/lib.sh"
 # shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
@@ -24,13 +25,12 @@ writes() {
 	in_shell bash 'echo "$2" >"$1/k"' "$WORK/m$1" "$2" 2>/dev/null
 }
 
-# Some call fails while another one is elected.
+# Retries, because a write may fail during an election.
 writes_soon() {
 	poll writes "$1" "$2"
 }
 
-# never_old I VALUE TIMES: what node I says is VALUE or an error, never what was
-# there before.
+# never_old I VALUE TIMES: expects each read on node I to return VALUE or fail.
 never_old() {
 	tries=0
 	while [ "$tries" -lt "$3" ]; do
@@ -43,16 +43,15 @@ never_old() {
 	done
 }
 
-# start_reading I: programs that read all the time from now on, at node I. Each
-# value that they are given goes into $WORK/reads, with the time at which the
-# call began and that at which it returned.
+# start_reading I: starts four readers on node I. They append each value to
+# $WORK/reads, with the start and end time of the call.
 start_reading() {
 	: >"$WORK/reads"
 	rm -f "$WORK/enough"
 	READERS=
 	while [ "$(echo "$READERS" | wc -w)" -lt 4 ]; do
 		read_always "$1" &
-		note_pid "$!"
+		track_pid "$!"
 		READERS="$READERS $!"
 	done
 }
@@ -69,12 +68,12 @@ has_read() {
 	grep -q " $1 " "$WORK/reads"
 }
 
-# sees_nothing_old VALUE TIME: no read that began after TIME, when VALUE had
-# been written, found another one; some found it.
+# sees_nothing_old VALUE TIME: stops the readers. Some read must have returned
+# VALUE, and so must every successful read that began after TIME.
 sees_nothing_old() {
 	poll has_read "$1"
 	: >"$WORK/enough"
-	# shellcheck disable=SC2086 # They are numbers.
+	# shellcheck disable=SC2086 # A list of words.
 	wait $READERS
 	grep -q " $1 " "$WORK/reads" || return 1
 	awk -v value="$1" -v time="$2" \
@@ -82,7 +81,7 @@ sees_nothing_old() {
 		END { exit wrong }' "$WORK/reads"
 }
 
-# In time, request-timeout being 3 s.
+# Expects EROFS soon after the request timeout of 3 s.
 refuses_writes() {
 	within 4500 fails_with "Read-only file system" \
 		in_shell bash 'echo x >"$1/never"' "$WORK/m$1"
@@ -104,8 +103,8 @@ all_have() {
 	done
 }
 
-# A program of n1's that maps a file. What it reads it writes there, and waits
-# until that is kept.
+# Starts a program that maps a file on node 1. For each line of input it stores
+# the first letter, calls msync(2) and prints the result.
 start_mapping() {
 	rm -f "$WORK/map.in"
 	mkfifo "$WORK/map.in"
@@ -120,12 +119,13 @@ for line in sys.stdin:
         print("refused", line[0:1], errno.errorcode[e.errno], flush=True)' \
 		"$WORK/m1/k" <"$WORK/map.in" >"$WORK/map.out" 2>&1 &
 	MAPPER=$!
-	note_pid "$MAPPER"
+	track_pid "$MAPPER"
 	exec 4>"$WORK/map.in"
 }
 
-# msync_says LETTER ANSWER
-msync_says() {
+# msync_returns LETTER RESULT: has that program store a letter, and expects
+# "kept" or "refused".
+msync_returns() {
 	echo "$1" >&4
 	poll grep "$2 $1" "$WORK/map.out"
 }
@@ -139,14 +139,16 @@ while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	leader=$(leader_number 1 2 3)
 	other=$((leader % 3 + 1))
 	third=$((other % 3 + 1))
-	check "round $round: a value" writes_soon "$other" "a$round"
+	check "round $round: a value is written" writes_soon "$other" "a$round"
 
 	check "round $round: the leader n$leader is cut off" alone "$leader"
-	check "round $round: the others go on" writes_soon "$other" "b$round"
-	check "round $round: at both" holds "$WORK/m$third/k" "b$round"
+	check "round $round: the others accept writes" \
+		writes_soon "$other" "b$round"
+	check "round $round: the third node has the new value" \
+		holds "$WORK/m$third/k" "b$round"
 	check "round $round: it serves no old value" never_old "$leader" "b$round" 2
-	check "round $round: and refuses writes" refuses_writes "$leader"
-	check "round $round: healed" heal
+	check "round $round: it refuses writes" refuses_writes "$leader"
+	check "round $round: the network is healed" heal
 	check "round $round: it is connected again" all_connected 1 2 3
 	check "round $round: all have the value" all_have "b$round"
 
@@ -154,17 +156,20 @@ while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	other=$((leader % 3 + 1))
 	third=$((other % 3 + 1))
 	check "round $round: a follower, n$other, is cut off" alone "$other"
-	check "round $round: the others do not mind" writes_soon "$third" "c$round"
+	check "round $round: the others accept writes" \
+		writes_soon "$third" "c$round"
 	check "round $round: it serves no old value" never_old "$other" "c$round" 2
-	check "round $round: healed" heal
+	check "round $round: the network is healed" heal
 	check "round $round: it is connected again" all_connected 1 2 3
 	check "round $round: all have the value" all_have "c$round"
 
 	leader=$(leader_number 1 2 3)
 	other=$((leader % 3 + 1))
-	check "round $round: n$leader does not hear n$other" cut "$other" "$leader"
-	check "round $round: writing goes on" writes_soon "$((other % 3 + 1))" "d$round"
-	check "round $round: healed" heal
+	check "round $round: packets from n$other to n$leader are dropped" \
+		cut "$other" "$leader"
+	check "round $round: writes continue" \
+		writes_soon "$((other % 3 + 1))" "d$round"
+	check "round $round: the network is healed" heal
 	check "round $round: all are connected" all_connected 1 2 3
 	check "round $round: all have the value" all_have "d$round"
 
@@ -173,35 +178,36 @@ while [ "$round" -lt "$ROUNDS" ] && [ "$FAILED" = 0 ]; do
 	start_reading "$leader"
 	check "round $round: programs read at the leader" poll has_read "d$round"
 	check "round $round: the leader is paused" freeze "$(pid_of "$leader")"
-	check "round $round: the others go on" writes_soon "$other" "e$round"
+	check "round $round: the others accept writes" \
+		writes_soon "$other" "e$round"
 	written=$(now_ms)
-	check "round $round: it wakes up" kill -CONT "$(pid_of "$leader")"
-	check "round $round: and serves no old value" \
+	check "round $round: it resumes" kill -CONT "$(pid_of "$leader")"
+	check "round $round: it serves no old value" \
 		sees_nothing_old "e$round" "$written"
 	check "round $round: all are connected" all_connected 1 2 3
 	check "round $round: all have the value" all_have "e$round"
 done
-check "what was refused was not made" limit test ! -e "$WORK/m1/never"
+check "the refused writes were not applied" limit test ! -e "$WORK/m1/never"
 
-# ---- A minority can be left -------------------------------------------
+# ---- Calls on an isolated node return ---------------------------------
 
 MAPPER=
 if can_map "$WORK/m1"; then
 	start_mapping
-	check "a program maps a file at n1" msync_says a kept
+	check "a program maps a file at n1" msync_returns a kept
 else
-	skip "a program maps a file" "this kernel does not"
+	skip "a program maps a file" "no shared mappings on this kernel"
 fi
 check "n1 is cut off" alone 1
 if [ -n "$MAPPER" ]; then
-	check "msync comes to an end, with an error" within 4500 \
-		msync_says b refused
+	check "msync fails in time" within 4500 \
+		msync_returns b refused
 	exec 4>&-
 	check "the program ends" wait "$MAPPER"
-	forget_pid "$MAPPER"
+	untrack_pid "$MAPPER"
 fi
 for call in stat ls df; do
-	check "$call comes to an end" within 4500 ends "$call" "$WORK/m1/k"
+	check "$call returns in time" within 4500 ends "$call" "$WORK/m1/k"
 done
 check "it can be unmounted" within 4500 unmounts 1
 check "all others stop" stop_cluster

@@ -1,8 +1,9 @@
 #!/bin/sh
 #
-# Strangers at the port: rubbish, half a frame, a gigabyte, a thousand idle
-# connections, the wrong token and the wrong cluster cost themselves, and
-# nothing else.
+# Connects to the cluster port with invalid traffic: random bytes, half a frame,
+# a huge frame length, a thousand idle connections, the wrong token and the
+# wrong cluster. The node must drop these connections without disturbing the
+# cluster, using much memory or flooding its log.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -18,8 +19,9 @@ echo "a secret of this cluster" >"$WORK/token"
 echo "a secret of another cluster" >"$WORK/wrong"
 umask 022
 
-# stranger SCRIPT: python, with connect() at hand.
-stranger() {
+# run_client SCRIPT: runs Python code that connects to node 1 with these
+# helpers.
+run_client() {
 	limit python3 -c '
 import os, socket, sys
 port = int(sys.argv[1])
@@ -44,8 +46,8 @@ def receive(s, n):
 def frame(s):
     header = receive(s, 16)
     return header[4], receive(s, int.from_bytes(header[:4], "little"))
-# A client, a node of another cluster, and one of version 9: each its HELLO, the
-# frame around it and its checksum.
+# Complete HELLO frames, with header and checksum: of a client, of a node of
+# another cluster, and of a node with protocol version 9.
 body = ("0700000000000000" "30313233343536373839616263646566"
         "0b003132372e302e302e313a31" "010078")
 hellos = {
@@ -65,7 +67,7 @@ def is_refused(name, error):
 '"$1" "$((BASE_PORT + 1))"
 }
 
-goes_on() {
+cluster_works() {
 	in_shell sh 'echo "$2" >"$1/k"' "$M1" "$1" && holds "$M2/k" "$1" &&
 		node_is 1 leader
 }
@@ -76,18 +78,19 @@ has_grown_little() {
 	[ $((now - MEMORY)) -lt "$MEMORY_KIB_MAX" ]
 }
 
-check "two nodes with a token" \
+check "two nodes start with a token" \
 	start_cluster 2 --cluster-token-file "$WORK/token"
 [ "$FAILED" = 0 ] || finish
 MEMORY=$(memory_kib "$(pid_of 1)")
-check "rubbish is cut off" stranger '
+check "a connection with random bytes is closed" run_client '
 for i in range(20):
     s = connect()
     s.sendall(os.urandom(5000))
     ends(s)
 '
-# Each is refused, and has a moment to read why: many are there at once.
-check "so is that of a thousand, 64 KiB each" stranger '
+# A refused connection stays open briefly so that the client can read the error.
+# Many are therefore open at once.
+check "a thousand connections with 64 KiB each are closed" run_client '
 rubbish = os.urandom(65536)
 refused = []
 for i in range(20):
@@ -100,32 +103,32 @@ for i in range(20):
 for s in refused:
     ends(s)
 '
-check "http is cut off" stranger '
+check "an HTTP connection is closed" run_client '
 s = connect()
 s.sendall(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n" * 100)
 ends(s)
 '
-check "a gigabyte is not waited for" stranger '
+check "a frame length of a gigabyte is refused" run_client '
 s = connect()
 s.sendall(b"\0\0\0\x40\x01\0\0\0" + b"x" * 8)
 ends(s)
 '
-check "half a frame has its time" stranger '
+check "half a frame times out" run_client '
 s = connect()
 s.sendall(b"\x40\0\0\0\x01\0\0\0" + b"x" * 10)
 ends(s)
 '
-check "they go on" goes_on v1
-check "a node of another cluster is refused" stranger '
+check "the cluster still works" cluster_works v1
+check "a node of another cluster is refused" run_client '
 import errno
 is_refused("foreign", errno.ENOTEMPTY)
 '
-check "one of another version is refused" stranger '
+check "a node of another protocol version is refused" run_client '
 import errno
 is_refused("newer", errno.EPROTO)
 '
-# What huffleraft-protocol(7) says, by a second implementation.
-check "the proof is what the manual says" stranger '
+# Checks huffleraft-protocol(7) against an independent implementation.
+check "the token's HMAC matches the manual" run_client '
 import hashlib, hmac
 def fields(hello):
     fixed, texts = hello[4:39], hello[39:]
@@ -144,20 +147,22 @@ assert kind == 2, kind
 text = b"a" + fields(mine[16:]) + fields(theirs)
 token = b"a secret of this cluster"
 assert proof == hmac.new(token, text, hashlib.sha256).digest(), proof
-# What it said cannot be said again by us.
+# The node must not accept its own HMAC back.
 s.sendall(bytes.fromhex("2000000002000000" + "00" * 8) + proof)
 ends(s)
 '
-check "they do not flood the log" test \
+check "the refusals do not flood the log" test \
 	"$(grep -c connection-refused "$WORK/n1.log")" -lt 200
-# turned_away REASON N: so many strangers, in lines that each count some.
-turned_away() {
+# logged_refusals REASON N: succeeds if the summary lines of the log count at
+# least N connections for that reason.
+logged_refusals() {
 	sed -n "s/.*connection-refused.* connections=\([0-9]*\) reason=\"$1\"/\1/p" \
 		"$WORK/n1.log" | awk '{ n += $1 } END { print NR, n; exit n < '"$2"' }'
 }
-check "half a frame, too" poll turned_away "it did not say who it is" 1
+check "the half frame is logged" \
+	poll logged_refusals "it did not say who it is" 1
 
-# They are held while the others go on.
+# Opens a thousand connections and keeps them idle until close_idle.
 hold_idle() {
 	python3 -c '
 import resource, socket, sys, time
@@ -167,57 +172,59 @@ held = [socket.create_connection(("127.0.0.1", int(sys.argv[1])), 5)
 print("holding", flush=True)
 sys.stdin.read()' "$((BASE_PORT + 1))" <"$WORK/fifo" >"$WORK/idle" 2>&1 &
 	IDLE=$!
-	note_pid "$IDLE"
+	track_pid "$IDLE"
 	exec 8>"$WORK/fifo"
 	poll grep -q holding "$WORK/idle"
 }
-let_go() {
+close_idle() {
 	exec 8>&-
 	wait "$IDLE"
 	rv=$?
-	forget_pid "$IDLE"
+	untrack_pid "$IDLE"
 	return "$rv"
 }
 mkfifo "$WORK/fifo"
-check "a thousand idle connections" hold_idle
-check "they go on beside these" goes_on v2
+check "a thousand idle connections are opened" hold_idle
+check "the cluster still works" cluster_works v2
 if [ -z "$SANITIZER" ]; then
 	check "the memory has not grown much" has_grown_little
 fi
-check "the log counts those that had to go" \
-	poll turned_away "too many strangers" 900
-check "in a few lines" test \
+check "the log counts the dropped connections" \
+	poll logged_refusals "too many strangers" 900
+check "the log uses few lines for them" test \
 	"$(grep -c "too many strangers" "$WORK/n1.log")" -lt 100
-check "the idle ones end" let_go
+check "the idle connections are closed" close_idle
 
-launch_blank() {
+start_unjoined() {
 	launch_node "$@"
 	node_becomes "$1" unjoined
 }
-check "a node with another token" launch_blank 3 \
+check "a node starts with another token" start_unjoined 3 \
 	--cluster-token-file "$WORK/wrong"
-check "cannot join" fails_with "Key was rejected by service" \
+check "it cannot join" fails_with "Key was rejected by service" \
 	limit mkdir "$M1/.join/$(address_of 3)"
 check "it stops" stop_node_of 3
-check "a node without a token" launch_blank 4 --join "$(address_of 1)"
+check "a node starts without a token" start_unjoined 4 --join "$(address_of 1)"
 is_refused() {
 	grep -q 'join-failed' "$WORK/n4.log"
 }
-check "is not let in" poll is_refused
+check "its join is refused" poll is_refused
 check "it is still not a member" node_is 4 unjoined
-check "nor are there others than two" is 2 in_shell sh 'ls "$1/.join" | wc -l' "$M1"
+check "there are still two members" \
+	is 2 in_shell sh 'ls "$1/.join" | wc -l' "$M1"
 check "it stops" stop_node_of 4
-check "a token that others can read" in_shell sh 'chmod 644 "$1"' "$WORK/wrong"
-check "is refused" exits_with 2 "chmod 600" limit "$HUFFLERAFT" -f \
+check "a token file is made world-readable" \
+	in_shell sh 'chmod 644 "$1"' "$WORK/wrong"
+check "the file is refused" exits_with 2 "chmod 600" limit "$HUFFLERAFT" -f \
 	--data-dir "$WORK/d5" --listen "$(address_of 5)" --name n5 \
 	--cluster-token-file "$WORK/wrong" "$M1"
-check "an open port without a token" exits_with 2 "--insecure" \
+check "a public port without a token is refused" exits_with 2 "--insecure" \
 	limit "$HUFFLERAFT" -f --data-dir "$WORK/d5" \
 	--listen "0.0.0.0:$((BASE_PORT + 5))" --name n5 \
 	--advertise "$(address_of 5)" "$M1"
 check "the token is not in the logs" not grep -r "a secret" "$WORK"/n1.log \
 	"$WORK"/n2.log
-check "they go on in the end" goes_on v3
+check "the cluster still works" cluster_works v3
 check "all stop" stop_cluster
 check "each refused connection was logged or counted" awk '
 / connection-refused / { n++ }

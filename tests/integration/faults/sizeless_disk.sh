@@ -1,7 +1,7 @@
 #!/bin/sh
 #
-# The data directory is on a file system that reports no size. The node must not
-# take it for a full one.
+# Puts the data directory on ramfs, which reports a size of zero. The node must
+# not treat it as a full disk.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -11,7 +11,7 @@ need_fuse
 mkdir "$WORK/disk"
 mount -t ramfs ramfs "$WORK/disk" 2>"$OUTPUT" ||
 	skip_all "no ramfs can be mounted here"
-note_mount "$WORK/disk"
+track_mount "$WORK/disk"
 DATA=$WORK/disk/data
 
 has_free_space() {

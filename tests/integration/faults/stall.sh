@@ -1,8 +1,8 @@
 #!/bin/sh
 #
-# Frozen disks and lost quorum: calls that queue behind a kernel inode lock all
-# end within about one request timeout, .health names the cause on every node
-# that cannot serve, and the node recovers by itself.
+# Tests hung disks and lost quorum. Calls that queue behind a kernel inode lock
+# must all end within about one request timeout. .health must name the cause on
+# every node that cannot serve, and the nodes must recover by themselves.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -19,19 +19,20 @@ prefix_of() {
 	echo "env SLOWSYNC=$WORK/slow$1"
 }
 
-# freeze_disk I...
+# freeze_disk I...: makes the disks of these nodes hang.
 freeze_disk() {
 	for i in "$@"; do
 		: >"$WORK/slow$i"
 	done
 }
 
-# health_says I PATTERN
-health_says() {
+# health_matches I PATTERN: matches node I's .health.
+health_matches() {
 	limit grep -E -- "$2" "$WORK/m$1/.health"
 }
 
-# five_fail I COMMAND: five instances at once in the directory d; $i numbers them.
+# five_fail I COMMAND: runs five instances at once on node I and expects all to
+# fail in time. In the command, $1 is the directory d and $i the instance.
 five_fail() {
 	within "$BOUND" in_shell bash "for i in 1 2 3 4 5; do
 		($2) 2>\$2.\$i &
@@ -40,7 +41,7 @@ five_fail() {
 		is 5 grep -cE "timed out|Read-only file system" "$WORK/errors"
 }
 
-# refused_are_absent: no directory exists whose mkdir failed with EROFS.
+# Succeeds if no directory exists whose mkdir failed with EROFS.
 refused_are_absent() {
 	sed -n "s/.*‘\(.*\)’: Read-only file system/\1/p" "$WORK/errors" >"$WORK/refused"
 	[ -s "$WORK/refused" ] || return 1
@@ -49,7 +50,7 @@ refused_are_absent() {
 	done <"$WORK/refused"
 }
 
-# recovers I...: the disks work again.
+# recovers I...: releases all disks and waits until these nodes take writes.
 recovers() {
 	rm -f "$WORK"/slow[123]
 	for i in "$@"; do
@@ -82,7 +83,7 @@ check "all are connected" all_connected 1 2 3
 check "n1 leads" poll first_leads
 freeze_disk 2 3
 check "frozen majority: five mkdir fail in time" five_fail 1 'mkdir "$1/b$i"'
-check "the leader reports it" health_says 1 "^stalled: "
+check "the leader reports it" health_matches 1 "^stalled: "
 check "reads still work there" holds "$WORK/m1/d/k" v
 check "all recover" recovers 1 2 3
 check "a mkdir that got EROFS is not applied" refused_are_absent
@@ -92,15 +93,17 @@ freeze_disk 1
 # The followers commit the entries that the leader has already sent.
 in_shell sh 'mkdir "$1/c1"; mkdir "$1/c2"' "$WORK/m2/d" 2>/dev/null
 check "frozen leader: five mkdir fail in time" five_fail 2 'mkdir "$1/d$i"'
-check "that follower reports it" health_says 2 "^stalled: "
-check "so does an idle one" poll health_says 3 "^stalled: the leader's disk"
+check "that follower reports it" health_matches 2 "^stalled: "
+check "an idle follower reports it too" \
+	poll health_matches 3 "^stalled: the leader's disk"
 check "all recover" recovers 1 2 3
 
 check "n1 leads" poll first_leads
 freeze_disk 3
 check "frozen follower: the others write" in_shell sh 'echo v >"$1"' "$WORK/m1/d/k"
 check "five lookups in the root fail in time" five_fail 3 'mkdir "${1%/d}/e$i"'
-check "it reports that it is behind" health_says 3 "^stalled: .*applied nothing"
+check "it reports that it is behind" \
+	health_matches 3 "^stalled: .*applied nothing"
 check "the leader is ok" holds "$WORK/m1/.health" ok
 check "all recover" recovers 1 2 3
 
@@ -108,7 +111,7 @@ check "all recover" recovers 1 2 3
 check "n1 leads" poll first_leads
 freeze_disk 3
 check "n2 takes over" poll in_shell sh 'echo n2 >"$1"' "$WORK/m1/.leader"
-check "frozen vote: .health reports it" poll health_says 3 "^blocked: "
+check "frozen vote: .health reports it" poll health_matches 3 "^blocked: "
 check "five lookups fail in time" five_fail 3 'cat "$1/f$i"'
 check "five mkdir fail in time" five_fail 3 'mkdir "$1/f$i"'
 check "all recover" recovers 1 2 3

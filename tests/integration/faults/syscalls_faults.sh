@@ -1,9 +1,11 @@
 #!/bin/sh
 #
-# sendfile(2) and copy_file_range(2) without a quorum, after a snapshot install,
-# and while the reader or the daemon is killed. No process may remain stuck.
+# Tests sendfile(2) and copy_file_range(2) without a quorum, after a snapshot
+# install, and while the reader or the daemon is killed. No process may remain
+# stuck.
 #
-# Usage: syscalls_faults.sh [KILLS]: of a daemon that is invalidating pages (5).
+# Usage: syscalls_faults.sh [KILLS]
+#   KILLS  how often to kill a daemon that is invalidating pages (default: 5)
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -19,21 +21,21 @@ export PYTHONPATH PYTHONDONTWRITEBYTECODE=1
 NEWLINE='
 '
 
-# snippet CODE [ARGUMENT...]: Python with the helpers of syscalls.py.
+# snippet CODE [ARGUMENT...]: runs Python code with the helpers of syscalls.py.
 snippet() {
 	code=$1
 	shift
 	limit python3 -c "from syscalls import *$NEWLINE$code" "$@"
 }
 
-# start_snippet CODE: the same in the background, as the process $STARTED.
+# start_snippet CODE: runs such code in the background, as process $STARTED.
 start_snippet() {
 	python3 -c "from syscalls import *$NEWLINE$1" >>"$WORK/snippets" 2>&1 &
 	STARTED=$!
-	note_pid "$STARTED"
+	track_pid "$STARTED"
 }
 
-# sends DESCRIPTOR VALUE
+# sends DESCRIPTOR VALUE: expects sendfile(2) of that descriptor to yield VALUE.
 sends() {
 	is "$2" snippet "print(sent($1).decode())"
 }
@@ -44,7 +46,7 @@ reap() {
 		return 1
 	}
 	wait "$1" 2>/dev/null
-	forget_pid "$1"
+	untrack_pid "$1"
 }
 
 kill_and_reap() {
@@ -69,7 +71,8 @@ restart_second() {
 }
 
 check "the nodes start" start_cluster 3
-check "files" snippet "put('$M1/small', b'v1'); put('$M1/target', b'old')
+check "files are created" \
+	snippet "put('$M1/small', b'v1'); put('$M1/target', b'old')
 put('$M1/large', os.urandom(MIB))"
 
 # ---- Without a quorum --------------------------------------------------
@@ -89,7 +92,7 @@ check "a sendfile waits" poll waits_in_the_kernel "$STARTED"
 check "its process can be killed" within 5000 kill_and_reap "$STARTED"
 check "the cached value is no longer served" \
 	poll snippet 'fails(errno.ETIMEDOUT, sent, 5)'
-check "nor is the start of the large file" poll snippet \
+check "the start of the large file is no longer served" poll snippet \
 	'fails(errno.ETIMEDOUT, os.sendfile, os.memfd_create("out"), 6, 0, 1)'
 check "the lookup ends" reap "$lookup"
 check "the quorum returns" regain_quorum
@@ -120,19 +123,19 @@ exec 5<&- 6>&-
 check "the target was not truncated" holds "$M1/target" old
 
 # After a short count the kernel would clip the next call to its cached size.
-check "a slow copy is whole after one call" snippet "
+check "a slow copy completes in one call" snippet "
 import signal, threading
 put('$M2/two', os.urandom(2 * MIB))
 source = os.open('$M2/two', os.O_RDONLY)
 target = os.open('$M2/copy', os.O_WRONLY | os.O_CREAT | os.O_EXCL)
-def tell_others(number):
+def signal_others(number):
     os.kill($(pid_of 1), number)
     os.kill($(pid_of 3), number)
-tell_others(signal.SIGSTOP)
-threading.Timer(0.7, tell_others, [signal.SIGCONT]).start()
+signal_others(signal.SIGSTOP)
+threading.Timer(0.7, signal_others, [signal.SIGCONT]).start()
 equal(os.copy_file_range(source, target, 4 * MIB), 2 * MIB)"
 
-# One process does it all: each close(2) would wait for the stopped daemon.
+# Use a single process: each close(2) would wait for the stopped daemon.
 check "a copy to or from a file whose lock was lost is refused" snippet "
 import signal
 plain = os.open('$M2/large', os.O_RDWR)
@@ -169,7 +172,7 @@ exec 5<&-
 # ---- Killed while it invalidates ---------------------------------------
 
 has_applied() {
-	[ "$(node_says 2 applied)" -ge "$1" ]
+	[ "$(status_field 2 applied)" -ge "$1" ]
 }
 
 killed_under_load() {
@@ -178,7 +181,7 @@ killed_under_load() {
 while True: sent(5)'
 	reader=$STARTED
 	exec 5<&-
-	poll has_applied $(($(node_says 2 applied) + 40)) && kill_node_of 2 &&
+	poll has_applied $(($(status_field 2 applied) + 40)) && kill_node_of 2 &&
 		kill_and_reap "$reader" && restart_second
 }
 

@@ -1,51 +1,55 @@
 # shellcheck shell=sh
-# shellcheck disable=SC2034 # Variables of the stories.
-# Library of the stories about -o cache; to be sourced after cluster_lib.sh.
+# shellcheck disable=SC2034 # The tests use these variables.
+# Helpers for the tests of -o cache; source after cluster_lib.sh.
 
 need_fuse
 M1=$WORK/m1 M2=$WORK/m2 M3=$WORK/m3
 COHERENT=$(dirname "$0")/../lib/coherent.py
-KEEP=600 # Seconds: whatever is seen sooner was not waited for.
-SOON=$((10 * PATIENCE)) # Seconds for what was dropped, on a busy machine.
+CACHE_SECONDS=600 # So long that no cache entry expires during a test.
+# Seconds that an invalidation may take on a busy machine.
+INVALIDATION_LIMIT=$((10 * TIME_FACTOR))
 
-# start_caching_cluster: three nodes. A kernel that cannot drop names keeps
-# none: then there is nothing to see.
+# Starts three nodes with -o cache. Ends the test if the kernel cannot
+# invalidate names, because the daemon then does not let it cache any.
 start_caching_cluster() {
-	check "three nodes that keep names and attributes" \
-		start_cluster 3 -o "cache=$KEEP"
+	check "three nodes start with -o cache" \
+		start_cluster 3 -o "cache=$CACHE_SECONDS"
 	[ "$FAILED" = 0 ] || finish
 	if grep -q cache-of-names "$WORK/n2.log"; then
-		echo "# this kernel keeps no names"
+		echo "# this kernel cannot cache names"
 		finish
 	fi
-	check "a name" limit touch "$M1/probe"
-	check "it is remembered" remember "$M2/probe"
+	check "a file is created" limit touch "$M1/probe"
+	check "node 2's kernel caches it" load_into_cache "$M2/probe"
 }
 
-# Whether node 2's kernel answers for a path by itself.
-is_kept() {
+# is_cached PATH: succeeds if stat(2) returns while node 2's daemon is stopped.
+is_cached() {
 	freeze "$(pid_of 2)"
 	timeout -k 1 0.3 stat "$1" >/dev/null 2>&1
 	rv=$?
 	kill -CONT "$(pid_of 2)"
-	# Whoever waits is answered before the next one asks.
+	# Let the daemon answer the pending lookup before the next attempt.
 	timeout -k 1 5 stat "$1" >/dev/null
 	return "$rv"
 }
 
-# remember PATH: until it does.
-remember() {
-	limit stat "$1" && poll is_kept "$1"
+# load_into_cache PATH: waits until node 2's kernel has cached the path.
+load_into_cache() {
+	limit stat "$1" && poll is_cached "$1"
 }
 
+# shows FORMAT PATH VALUE: succeeds if stat(1) prints VALUE for FORMAT.
 shows() {
 	[ "$(limit stat -c "$1" "$2")" = "$3" ]
 }
 
+# gone NAME: succeeds if NAME does not exist on node 2.
 gone() {
 	not limit stat "$M2/$1" >/dev/null 2>&1
 }
 
+# descriptor_shows SIZE: succeeds if the file on descriptor 5 has that size.
 descriptor_shows() {
 	[ "$(limit stat -L -c %s "/proc/$$/fd/5")" = "$1" ]
 }

@@ -1,44 +1,48 @@
 #!/usr/bin/env python3
-"""Clients that change, read and lock files on several mounts of one directory.
+"""Runs random clients on several mounts and records a history of their calls.
 
-clients.py [OPTION...] OUT DIR...   DIR of node 1, of node 2...: the same
+Usage: clients.py [OPTION...] OUT DIR...
 
-Writes OUT, a history as tests/tools/history reads it. Goes on until OUT.stop is
-there, which says that nothing befalls the nodes any more; then each file is
-read once more on each mount.
+Each DIR is the same directory on another node, starting with node 1. OUT is
+the history, in the format of tests/tools/linearizability/history.c. The clients
+run until the file OUT.stop exists, which means that the faults have ended. Then
+every file is read once more on each mount.
 
-OUT.events says what befell them, a line each: NANOSECONDS of the real time, and
+The caller lists the faults in OUT.events. Each line has the real time in
+nanoseconds, followed by one of:
 
-  pause NODE, resume NODE    its calls cannot return in between
-  lost, back                 there is no majority in between
+  pause NODE, resume NODE    calls on that node cannot return in between
+  lost, back                 there is no quorum in between
 
---clients N  how many (two for each DIR)
---seed N     of what they do
---bound MS   what one call may take, but for a pause of its node
---gap MS     how long no change may succeed, but for the time without a majority
---kill MS    about how often a client is killed (never)
---limit S    the most that all of it may take
+--clients N  the number of clients (default: two for each DIR)
+--seed N     the seed of their operations
+--bound MS   the longest allowed call, not counting pauses of its node
+--gap MS     the longest allowed time without a successful change, not counting
+             time without a quorum
+--kill MS    the mean interval at which a client is killed (default: never)
+--limit S    the time limit of the whole run
 
-Exit status: 0; 1 if a call took longer, nothing succeeded for longer, or a call
-failed as none should.
+Exit status: 1 if a bound was exceeded or a call failed with an unexpected
+error, otherwise 0.
 
-Each client is a process: that it hangs or is killed concerns no other. What it
-is about to do it notes in OUT.d/SLOT.now, so that whoever finds it dead knows.
+Each client is a process, so it can hang or be killed without affecting the
+others. It writes its next operation to OUT.d/NUMBER.now, so that the parent can
+complete the history of a killed client.
 
-Files are used so that what one of these operations does happens at once:
+Each kind of file is used only in ways that keep every operation atomic:
 
-  rG.I        set by O_TRUNC and one write, appended to, never removed; by one
-              client of each mount: others of that mount would see the file
-              truncated, which is then published
-  aG.0        appended to
-  nG.sI nG.cI replaced by a rename of a new file, made by O_EXCL, removed, and
-              renamed: those of all to that of one client, and back by it. (A
-              kernel takes a rename for done if both names are the same file,
-              and looks at one after the other.)
-  lG.0 pG.0   locked by flock(2), by fcntl(2)
+  rG.I        Replaced by O_TRUNC and one write, appended to, never removed.
+              Only one client on each mount uses it: an access by another would
+              commit the deferred truncation.
+  aG.0        Appended to.
+  nG.sI nG.cI Replaced by renaming a new file, created with O_EXCL, removed and
+              renamed. Renames go between a shared name (s) and the client's own
+              name (c), because the kernel looks up the two names one after the
+              other and skips the rename if it finds the same file twice.
+  lG.0 pG.0   Locked with flock(2) and with fcntl(2), respectively.
 
-G goes up with the time: files are used for a while only, so that the search for
-the order of what was done to one has an end.
+The generation G grows with time. Each file is therefore used only briefly,
+which bounds the linearizability checker's search.
 """
 
 import argparse
@@ -53,27 +57,28 @@ import sys
 import time
 
 GENERATION_NS = 2_000_000_000
-GENERATIONS = 4  # In use at a time.
-PACE_S = 0.03  # The longest time between two calls.
-WAIT_S = 1.0  # The longest time for a lock.
-# A truncated file that nobody writes is published empty after 100 ms.
-FOLD_NS = 60_000_000
-SLOW_NS = 500_000_000  # Calls that are looked at.
+GENERATIONS = 4  # The number of generations in use at a time.
+THINK_TIME_S = 0.03  # The longest pause between two operations.
+WAIT_S = 1.0  # The longest wait for a lock.
+# After a write that took longer than this, the history allows for the
+# truncation to have been committed on its own.
+DEFERRAL_NS = 60_000_000
+SLOW_NS = 500_000_000  # Calls that take longer are recorded.
 REFUSALS = {errno.EROFS, errno.ENOSPC, errno.ESTALE, errno.ENOTCONN}
-# A kernel whose daemon has just been killed may say EIO.
+# The kernel may return EIO just after the daemon was killed.
 UNKNOWN = {errno.ETIMEDOUT, errno.ECONNABORTED, errno.EINTR, errno.EIO}
 GONE = {errno.ENOTCONN, errno.ECONNABORTED, errno.EIO}
 SLOT_BYTES = 8
-LOOK_S = 20  # Until a mount can be looked at in the end.
-HUNG_MAX = 10  # It ends with more.
+FINAL_READ_S = 20  # How long the final reads wait for a mount.
+HUNG_MAX = 10  # The run ends after more hangs than this.
 
 
-class Waited(Exception):
+class LockTimeout(Exception):
     pass
 
 
 def interrupt(_signal, _frame):
-    raise Waited
+    raise LockTimeout
 
 
 def outcome(error):
@@ -81,7 +86,7 @@ def outcome(error):
 
 
 class Client:
-    """One process; `number` is its own, `slot` that of its files."""
+    """A client process. `number` is unique; a replacement inherits `slot`."""
 
     def __init__(self, args, slots, slot, number, node):
         self.args, self.slots, self.slot = args, slots, slot
@@ -90,7 +95,7 @@ class Client:
         self.folder = None
         self.random = random.Random(args.seed * 100003 + number)
         self.count = 0
-        self.known = set()  # Files that are never removed, and are there.
+        self.known = set()  # Files that exist and are never removed.
         self.out = os.open(f"{args.out}.d/{number}", os.O_WRONLY | os.O_CREAT
                            | os.O_APPEND, 0o644)
         self.now = os.open(f"{args.out}.d/{number}.now",
@@ -99,15 +104,16 @@ class Client:
     def line(self, *words):
         os.write(self.out, (" ".join(map(str, words)) + "\n").encode())
 
-    def note(self, begin, end, result, *what):
+    def record(self, begin, end, result, *what):
         self.line(begin, end, self.number, result, *what)
 
-    def intend(self, begin, *what):
+    def record_intent(self, begin, *what):
         text = " ".join(map(str, (begin, *what)))
         os.pwrite(self.now, text.ljust(255).encode() + b"\n", 0)
 
     def call(self, function, *arguments):
-        """One call on the mount. The parent sees for how long it has lasted."""
+        """Makes a call, and publishes its start time for the parent to
+        watch."""
         begin = time.monotonic_ns()
         struct.pack_into("q", self.slots, self.slot * SLOT_BYTES, begin)
         try:
@@ -115,7 +121,7 @@ class Client:
         except OSError as error:
             if error.errno not in REFUSALS | UNKNOWN | {
                     errno.ENOENT, errno.EEXIST, errno.EAGAIN, errno.EACCES}:
-                self.odd(function, error)
+                self.anomaly(function, error)
             raise
         finally:
             end = time.monotonic_ns()
@@ -124,8 +130,8 @@ class Client:
                 self.line("#", "call", begin, end, self.node + 1,
                           function.__name__)
 
-    def odd(self, what, error):
-        self.line("#", "odd", self.number, getattr(what, "__name__", what),
+    def anomaly(self, what, error):
+        self.line("#", "anomaly", self.number, getattr(what, "__name__", what),
                   error)
 
     def token(self):
@@ -133,7 +139,8 @@ class Client:
         return f"{self.number}.{self.count}"
 
     def open_folder(self):
-        """By a descriptor: never what lies below a mount that has gone."""
+        """Opens the directory. Calls are relative to the descriptor, so that
+        they never reach the directory below a mount that has gone."""
         if self.folder is not None:
             os.close(self.folder)
             self.folder = None
@@ -146,7 +153,7 @@ class Client:
                 if self.folder is None:
                     os.close(folder)
         except OSError:
-            time.sleep(0.05)  # Until its daemon is started again.
+            time.sleep(0.05)  # Wait for the daemon to restart.
         return self.folder is not None
 
     def open(self, key, flags):
@@ -165,36 +172,36 @@ class Client:
         try:
             self.call(os.close, fd)
         except OSError:
-            pass  # Of what was written all is known.
+            pass  # The outcome of every write is already recorded.
 
     # ---- Values --------------------------------------------------------
 
     def write(self, what, flags, side, key):
-        """`side` is what opening the file does if nothing is written."""
+        """`side` is the effect of the open alone, if nothing is written."""
         token = self.token()
         begin = time.monotonic_ns()
-        self.intend(begin, what, key, token)
+        self.record_intent(begin, what, key, token)
         try:
             fd = self.open(key, os.O_WRONLY | os.O_CREAT | flags)
         except OSError as error:
             if error.errno == errno.ENOENT:
-                self.odd(what, error)
-            self.note(begin, "-", "refused", what, key, token)
+                self.anomaly(what, error)
+            self.record(begin, "-", "refused", what, key, token)
             if outcome(error) != "refused":
-                self.note(begin, "-", "maybe", side, key)
+                self.record(begin, "-", "maybe", side, key)
             return error
         failure = None
         data = token.encode() + b"\n"
         try:
             if self.call(os.write, fd, data) != len(data):
-                self.odd(what, "is not all written")
+                self.anomaly(what, "short write")
             end, result = time.monotonic_ns(), "ok"
         except OSError as error:
             end, result, failure = "-", outcome(error), error
-        self.note(begin, end, result, what, key, token)
-        if (result != "ok" or end - begin > FOLD_NS
+        self.record(begin, end, result, what, key, token)
+        if (result != "ok" or end - begin > DEFERRAL_NS
                 or (side == "touch" and key not in self.known)):
-            self.note(begin, end, "maybe", side, key)
+            self.record(begin, end, "maybe", side, key)
         if result == "ok":
             self.known.add(key)
         self.close(fd)
@@ -208,12 +215,12 @@ class Client:
 
     def read(self, key):
         begin = time.monotonic_ns()
-        self.intend(begin, "read", key)
+        self.record_intent(begin, "read", key)
         try:
             fd = self.open(key, os.O_RDONLY)
         except OSError as error:
             if error.errno == errno.ENOENT:
-                self.note(begin, time.monotonic_ns(), "none", "read", key)
+                self.record(begin, time.monotonic_ns(), "none", "read", key)
                 return None
             return error
         failure = None
@@ -223,7 +230,7 @@ class Client:
             tokens = data.decode(errors="backslashreplace").split()
             if data and not data.endswith(b"\n"):
                 tokens.append("torn!")
-            self.note(begin, end, "ok", "read", key, *tokens)
+            self.record(begin, end, "ok", "read", key, *tokens)
             self.known.add(key)
         except OSError as error:
             failure = error
@@ -233,20 +240,21 @@ class Client:
     # ---- Names ---------------------------------------------------------
 
     def change(self, what, function, arguments, other=None):
-        """One call that is one operation; `other` is a result that it has."""
+        """Records a call that is one operation. `other` maps an expected errno
+        to its result in the history."""
         begin = time.monotonic_ns()
-        self.intend(begin, *what)
+        self.record_intent(begin, *what)
         try:
             made = self.call(function, *arguments)
-            self.note(begin, time.monotonic_ns(), "ok", *what)
+            self.record(begin, time.monotonic_ns(), "ok", *what)
             return made
         except OSError as error:
             end = time.monotonic_ns()
             if other is not None and error.errno == other[0]:
-                self.note(begin, end, other[1], *what)
+                self.record(begin, end, other[1], *what)
                 return None
             result = outcome(error)
-            self.note(begin, "-", result, *what)
+            self.record(begin, "-", result, *what)
             return error
 
     def put(self, key):
@@ -286,61 +294,61 @@ class Client:
 
     def lock(self, key):
         take = fcntl.flock if key[0] == "l" else fcntl.lockf
-        is_alone = self.random.randrange(3) > 0
+        is_exclusive = self.random.randrange(3) > 0
         waits = self.random.randrange(2) == 0
         try:
             fd = self.open(key, os.O_RDWR | os.O_CREAT)
         except OSError as error:
             return error
         failure = self.locked(
-            take, fd, ("lock" if is_alone else "share", key),
-            (fcntl.LOCK_EX if is_alone else fcntl.LOCK_SH)
+            take, fd, ("lock" if is_exclusive else "share", key),
+            (fcntl.LOCK_EX if is_exclusive else fcntl.LOCK_SH)
             | (0 if waits else fcntl.LOCK_NB))
         self.close(fd)
         return failure
 
     def locked(self, take, fd, what, flags):
         begin = time.monotonic_ns()
-        self.intend(begin, *what)
+        self.record_intent(begin, *what)
         try:
             signal.setitimer(signal.ITIMER_REAL, WAIT_S)
             try:
                 self.call(take, fd, flags)
             finally:
                 signal.setitimer(signal.ITIMER_REAL, 0)
-        except Waited:
-            # It may have been given before that was known.
-            self.note(begin, "-", "maybe", *what)
-            self.note(begin, "-", "maybe", "unlock", what[1])
+        except LockTimeout:
+            # The lock may have been granted just before the timeout.
+            self.record(begin, "-", "maybe", *what)
+            self.record(begin, "-", "maybe", "unlock", what[1])
             return None
         except OSError as error:
             if error.errno in (errno.EAGAIN, errno.EACCES):
-                self.note(begin, time.monotonic_ns(), "busy", *what)
+                self.record(begin, time.monotonic_ns(), "busy", *what)
                 return None
-            self.note(begin, "-", outcome(error), *what)
+            self.record(begin, "-", outcome(error), *what)
             if outcome(error) != "refused":
-                self.note(begin, "-", "maybe", "unlock", what[1])
+                self.record(begin, "-", "maybe", "unlock", what[1])
             return error
-        self.note(begin, time.monotonic_ns(), "ok", *what)
-        time.sleep(self.random.random() * PACE_S)
+        self.record(begin, time.monotonic_ns(), "ok", *what)
+        time.sleep(self.random.random() * THINK_TIME_S)
         unlock = time.monotonic_ns()
-        self.intend(unlock, "unlock", what[1])
+        self.record_intent(unlock, "unlock", what[1])
         try:
             self.call(take, fd, fcntl.LOCK_UN)
-            self.note(unlock, time.monotonic_ns(), "ok", "unlock", what[1])
+            self.record(unlock, time.monotonic_ns(), "ok", "unlock", what[1])
         except OSError as error:
-            # Since when it was lost is not known.
-            self.note(begin, "-", "maybe", "unlock", what[1])
+            # The lock may have been lost at any time since it was requested.
+            self.record(begin, "-", "maybe", "unlock", what[1])
             return error
         return None
 
-    # ---- All of it -----------------------------------------------------
+    # ---- Main loop -----------------------------------------------------
 
     def step(self):
         r = self.random
         g = time.monotonic_ns() // GENERATION_NS - r.randrange(GENERATIONS)
         shared, own = f"n{g}.s{r.randrange(2)}", f"n{g}.c{self.slot}"
-        is_first = self.slot < len(self.args.dirs)  # Of its mount.
+        is_first = self.slot < len(self.args.dirs)  # First of its mount.
         what = r.randrange(100 if is_first else 52) + (0 if is_first else 48)
         if what < 25:
             return self.read(f"r{g}.{r.randrange(3)}")
@@ -373,23 +381,23 @@ class Client:
             error = self.step()
             if error is not None and error.errno in GONE:
                 self.open_folder()
-            time.sleep(self.random.random() * PACE_S)
+            time.sleep(self.random.random() * THINK_TIME_S)
 
-    def look(self, keys):
-        """All of them once more, in an order of its own."""
+    def read_all(self, keys):
+        """Reads every file once more, in random order."""
         keys = list(keys)
         self.random.shuffle(keys)
-        deadline = time.monotonic() + LOOK_S
+        deadline = time.monotonic() + FINAL_READ_S
         while self.folder is None and time.monotonic() < deadline:
             self.open_folder()
         if self.folder is None:
-            self.odd("read", "the mount cannot be had")
+            self.anomaly("read", "the mount is unavailable")
             return
         failed = 0
         for key in keys:
             error = self.read(key)
             if error is not None:
-                self.odd("read", error)
+                self.anomaly("read", error)
                 failed += 1
             if failed == HUNG_MAX:
                 break
@@ -403,7 +411,7 @@ class Parent:
         self.args = args
         self.n = args.clients or 2 * len(args.dirs)
         self.slots = mmap.mmap(-1, (self.n + len(args.dirs) + 1) * SLOT_BYTES)
-        self.pids = {}  # Of a slot: process and client number.
+        self.pids = {}  # slot: (pid, client number)
         self.numbers = 0
         self.hung = []
         self.killed = 0
@@ -420,7 +428,7 @@ class Parent:
                 signal.signal(signal.SIGALRM, interrupt)
                 run(Client(self.args, self.slots, slot, number, node))
                 status = 0
-            except BaseException as error:  # It must not go on as a parent.
+            except BaseException as error:  # Never return into the parent.
                 print(f"client {number}: {error!r}", file=sys.stderr)
             finally:
                 os._exit(status)
@@ -438,7 +446,7 @@ class Parent:
         struct.pack_into("q", self.slots, slot * SLOT_BYTES, 0)
 
     def watch(self):
-        """Ends clients that hang, by far; true if one did."""
+        """Kills clients whose call far exceeds the bound; true if any did."""
         now = time.monotonic_ns()
         found = False
         pauses = self.spans("pause", "resume")
@@ -469,7 +477,7 @@ class Parent:
         next_kill = time.monotonic()
         while not os.path.exists(self.args.out + ".stop"):
             if self.is_late():
-                self.hung.append(f"there was no end after {self.args.limit} s")
+                self.hung.append(f"still running after {self.args.limit} s")
                 break
             if len(self.hung) > HUNG_MAX:
                 break
@@ -502,15 +510,15 @@ class Parent:
                     self.hung.append(f"client {self.pids[slot][1]} is late")
                     self.end(slot)
 
-    def look(self, keys):
-        """Every mount shows every file once more."""
+    def read_all(self, keys):
+        """Reads every file once more on every mount."""
         for i in range(len(self.args.dirs)):
-            # As many as are a multiple of the nodes are before it.
+            # Round down to a slot of node 1, then add the node's offset.
             slot = self.n - self.n % len(self.args.dirs) + i
-            self.start(slot, lambda c: c.look(keys))
+            self.start(slot, lambda c: c.read_all(keys))
         self.wait()
 
-    # ---- What is known then --------------------------------------------
+    # ---- Evaluation ----------------------------------------------------
 
     def lines(self):
         for number in range(self.numbers):
@@ -525,7 +533,7 @@ class Parent:
             yield from unfinished(number, mine, intended)
 
     def spans(self, first, last):
-        """(BEGIN, END, NODE) of what OUT.events says, in monotonic time."""
+        """Returns (BEGIN, END, NODE) from OUT.events, in monotonic time."""
         offset = time.time_ns() - time.monotonic_ns()
         opened, found = {}, []
         try:
@@ -543,11 +551,11 @@ class Parent:
         now = time.monotonic_ns()
         return found + [(at, now, node) for node, at in opened.items()]
 
-    def judge(self, lines):
-        """Prints what was found; false if it is not as it should be."""
+    def evaluate(self, lines):
+        """Prints a summary; returns false if a requirement was violated."""
         pauses = self.spans("pause", "resume")
         lost = self.spans("lost", "back")
-        counts, ends, slow, odd = {}, [self.began, self.ended], [], []
+        counts, ends, slow, anomaly = {}, [self.began, self.ended], [], []
         longest, changes = 0, 0
         for line in lines:
             words = line.split()
@@ -558,8 +566,8 @@ class Parent:
                 longest = max(longest, took)
                 if took > self.args.bound:
                     slow.append(f"{took} ms: {words[5]} at node {node}")
-            elif words[:2] == ["#", "odd"]:
-                odd.append(line)
+            elif words[:2] == ["#", "anomaly"]:
+                anomaly.append(line)
             elif words[0] != "#":
                 counts[words[3]] = counts.get(words[3], 0) + 1
                 if words[3] == "ok" and words[4] != "read":
@@ -572,19 +580,19 @@ class Parent:
         print(" ".join(f"{n} {what}," for what, n in sorted(counts.items())),
               f"the longest call {max(longest, SLOW_NS // 10**6)} ms,",
               f"{gap} ms without a change {(at - self.began) / 10**9:.1f} s",
-              f"after the begin, {self.killed} clients killed")
-        for text in (self.hung + slow + odd)[:40]:
+              f"after the start, {self.killed} clients killed")
+        for text in (self.hung + slow + anomaly)[:40]:
             print(text)
         if gap > self.args.gap:
             print(f"nothing succeeded for {gap} ms")
         if changes == 0:
             print("nothing was changed")
-        return not (self.hung or slow or odd or gap > self.args.gap
+        return not (self.hung or slow or anomaly or gap > self.args.gap
                     or changes == 0)
 
 
 def overlap(spans, begin, end, node):
-    """How much of these spans of that node is between begin and end."""
+    """Returns how much of the node's spans lies between begin and end."""
     return sum(max(0, min(end, b) - max(begin, a))
                for a, b, n in spans if n == node)
 
@@ -601,7 +609,7 @@ def files_of(lines):
 
 
 def unfinished(number, lines, intended):
-    """What a client was about to do, and what it held, when it was killed."""
+    """Yields "maybe" events for a killed client's last call and held locks."""
     held = {}
     begun = set()
     for line in lines:
@@ -642,7 +650,7 @@ def main():
     parent = Parent(args)
     try:
         parent.load()
-        parent.look(files_of(parent.lines()))
+        parent.read_all(files_of(parent.lines()))
         lines = list(parent.lines())
     finally:
         for slot in list(parent.pids):
@@ -650,7 +658,7 @@ def main():
     with open(args.out, "w", encoding="utf-8") as out:
         out.writelines(line + "\n" for line in lines
                        if not line.startswith("# call"))
-    sys.exit(0 if parent.judge(lines) else 1)
+    sys.exit(0 if parent.evaluate(lines) else 1)
 
 
 main()

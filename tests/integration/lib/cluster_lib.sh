@@ -1,9 +1,9 @@
 # shellcheck shell=sh
-# shellcheck disable=SC2034 # Variables of lib.sh.
-# Library of the stories of several nodes; to be sourced after lib.sh.
+# shellcheck disable=SC2034 # lib.sh uses these variables.
+# Helpers for tests that run several nodes; source after lib.sh.
 #
-# Node I has the mount $WORK/mI, the data $WORK/dI, the log $WORK/nI.log and the
-# address 127.0.0.1:(BASE_PORT + I): adjacent ports.
+# Node I has the mount point $WORK/mI, the data directory $WORK/dI, the log
+# $WORK/nI.log and the address 127.0.0.1:(BASE_PORT + I).
 
 BASE_PORT=$(($(free_port 10) - 1))
 
@@ -11,7 +11,7 @@ address_of() {
 	echo "127.0.0.1:$((BASE_PORT + $1))"
 }
 
-# Words in front of the command of node I.
+# prefix_of I: prints a command that wraps node I's daemon. Tests override it.
 prefix_of() {
 	:
 }
@@ -20,7 +20,7 @@ pid_of() {
 	cat "$WORK/n$1.pid"
 }
 
-# select_node I: lib.sh's functions are about this one from now on.
+# select_node I: makes the functions of lib.sh act on node I.
 select_node() {
 	NODE_PREFIX=$(prefix_of "$1")
 	MNT=$WORK/m$1
@@ -31,79 +31,83 @@ select_node() {
 	[ -e "$NODE_LOG" ] || : >"$NODE_LOG"
 }
 
-# Of every node. A machine that stands still for a second elects nobody, and no
-# call fails for that. A story about failures has options of its own.
-PATIENT_OPTIONS="--request-timeout 30s --election-timeout 3000ms
+# Options for every node. With these timeouts, a machine that stalls for a
+# second causes neither an election nor a failed call. Tests of failures set
+# their own.
+RELAXED_OPTIONS="--request-timeout 30s --election-timeout 3000ms
 	--heartbeat-interval 300ms"
-NODE_OPTIONS=$PATIENT_OPTIONS
+NODE_OPTIONS=$RELAXED_OPTIONS
 
-# launch_node I [OPTION...]: without waiting for it. A member that finds no other
-# is mounted after the request timeout only.
+# launch_node I [OPTION...]: starts node I without waiting for it. A member that
+# reaches no other node mounts only after the request timeout.
 launch_node() {
 	select_node "$1"
 	name=n$1
 	number=$1
 	shift
-	# shellcheck disable=SC2086 # They are options.
+	# shellcheck disable=SC2086 # A list of words.
 	launch --name "$name" $NODE_OPTIONS "$@"
 	echo "$NODE_PID" >"$WORK/n$number.pid"
 	NODE_PID=
 }
 
-# unless_gone I COMMAND...: until it succeeds, as long as the node runs.
-unless_gone() {
+# poll_while_running I COMMAND...: like poll, but fails once node I has exited.
+poll_while_running() {
 	GONE=false
-	poll succeeds_or_gone "$@" && [ "$GONE" = false ]
+	poll succeeds_or_exited "$@" && [ "$GONE" = false ]
 }
-succeeds_or_gone() {
+succeeds_or_exited() {
 	watched=$WORK/n$1.pid
 	shift
 	"$@" && return
 	[ -e "$watched" ] && has_ended "$(cat "$watched")" && GONE=true
 }
 
-# node_is I STATE
+# node_is I STATE: succeeds if node I's .status shows that state.
 node_is() {
 	limit grep -qx "state: $2" "$WORK/m$1/.status" 2>/dev/null
 }
 
-# node_says I KEY: of its .status.
-node_says() {
+# status_field I KEY: prints a field of node I's .status.
+status_field() {
 	limit sed -n "s/^$2: //p" "$WORK/m$1/.status"
 }
 
+# node_becomes I STATE: waits until node I is in that state.
 node_becomes() {
-	unless_gone "$1" node_is "$1" "$2" || {
+	poll_while_running "$1" node_is "$1" "$2" || {
 		limit cat "$WORK/m$1/.status"
 		tail -n 20 "$WORK/n$1.log"
 		return 1
 	}
 }
 
-# It answers reads, so it knows a leader.
+# node_reads I: succeeds if node I serves a read, which requires a leader.
 node_reads() {
 	[ -e "$WORK/m$1/.status" ] &&
 		limit ls "$WORK/m$1" >/dev/null 2>&1
 }
 
+# node_serves I: waits until node I serves a read.
 node_serves() {
-	unless_gone "$1" node_reads "$1" || {
+	poll_while_running "$1" node_reads "$1" || {
 		tail -n 20 "$WORK/n$1.log"
 		return 1
 	}
 }
 
-# all_connected I...: each of them reaches all others.
+# is_connected I N: succeeds if node I reaches all of N voters.
 is_connected() {
-	[ "$(node_says "$1" quorum)" = "yes, $2 of $2 voters reachable" ]
+	[ "$(status_field "$1" quorum)" = "yes, $2 of $2 voters reachable" ]
 }
+# all_connected I...: waits until each of these nodes reaches all the others.
 all_connected() {
 	for number in "$@"; do
 		poll is_connected "$number" "$#" || return 1
 	done
 }
 
-# end_node I SIGNAL STATUS
+# end_node I SIGNAL STATUS: signals node I and expects that exit status.
 end_node() {
 	NODE_PID=$(pid_of "$1")
 	kill "-$2" "$NODE_PID" && ends_with "$3"
@@ -121,7 +125,7 @@ stop_node_of() {
 	end_node "$1" TERM 0
 }
 
-# The number of the node that leads, as the others see it.
+# leader_number I...: prints the first of these nodes whose state is leader.
 leader_number() {
 	for i in "$@"; do
 		if node_is "$i" leader; then
@@ -132,14 +136,14 @@ leader_number() {
 	return 1
 }
 
-# join_node I [OPTION...]: a new one, through the first.
+# join_node I [OPTION...]: starts a new node and adds it through node 1.
 join_node() {
 	launch_node "$@" && node_becomes "$1" unjoined &&
 		limit mkdir "$WORK/m1/.join/$(address_of "$1")" &&
 		node_serves "$1"
 }
 
-# start_cluster N [OPTION...]: N voters that reach each other, with these options.
+# start_cluster N [OPTION...]: starts N voters and waits until they connect.
 start_cluster() {
 	voters=$1
 	shift
@@ -147,13 +151,13 @@ start_cluster() {
 	for i in $(seq 2 "$voters"); do
 		join_node "$i" "$@" || return 1
 	done
-	# shellcheck disable=SC2046 # They are numbers.
+	# shellcheck disable=SC2046 # A list of words.
 	all_connected $(seq "$voters")
 }
 
-# start_nodes N: for a story that is told of one node, and of several. lib.sh's
-# functions are about the last; $ELSEWHERE is the mount of the one before it, if
-# there is one.
+# start_nodes N: starts a cluster for a test that runs with one node or several.
+# The functions of lib.sh then act on node N. $ELSEWHERE is the mount point of
+# node N - 1, or of node 1 if there is no other.
 start_nodes() {
 	start_cluster "$1" || return 1
 	ELSEWHERE=$WORK/m$(($1 > 1 ? $1 - 1 : 1))
@@ -161,7 +165,7 @@ start_nodes() {
 	rm "$WORK/n$1.pid"
 }
 
-# Stops what still runs; each must end well.
+# Stops the nodes that still run. Each must exit with status 0.
 stop_cluster() {
 	for file in "$WORK"/n*.pid; do
 		[ -e "$file" ] || continue
@@ -170,8 +174,8 @@ stop_cluster() {
 	done
 }
 
-# can_map MOUNTPOINT: shared. The kernel's answer is looked at: an old one maps
-# nothing that is read past its cache.
+# can_map MOUNTPOINT: succeeds if the kernel supports shared mappings there. Old
+# kernels refuse them with ENODEV for files that use direct I/O.
 can_map() {
 	in_shell sh 'echo value >"$1/probe"' "$1" || return 0
 	limit python3 -c 'import errno, mmap, os, sys

@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""Names and attributes on several mounts; run by the stories about cache.
+"""Workloads and checks for the tests of -o cache.
 
-coherent.py own DIR ROUNDS         what this mount did it sees at once
-coherent.py delay DIR1 DIR2 MS     half of what is done in DIR1 is seen in
-                                   DIR2, the same directory, in so many ms
-coherent.py change DIR SEED        changes names and files until killed
-coherent.py look DIR               keeps looking at all there is until killed
-coherent.py equal SECONDS DIR...   all of them soon show the same
+coherent.py own DIR ROUNDS         check that a mount sees its own changes
+coherent.py delay DIR1 DIR2 MS     check that the median delay until DIR2 shows
+                                   a change made in DIR1 is at most MS
+coherent.py change DIR SEED        change names and files until killed
+coherent.py stat DIR               stat all names until killed
+coherent.py equal SECONDS DIR...   check that all DIRs agree within SECONDS
 """
 
 import os
@@ -18,7 +18,7 @@ NAMES = [f"n{i}" for i in range(12)]
 
 
 def own(directory, rounds):
-    """Each step with the kernel's memory filled just before it."""
+    """Makes each change right after a stat(2) has filled the kernel cache."""
     path = directory + "/own"
     other = directory + "/other"
     os.mkdir(directory + "/sub")
@@ -61,8 +61,8 @@ def own(directory, rounds):
     assert not os.path.exists(directory + "/sub")
 
 
-def seen(path, wanted):
-    """After how many milliseconds stat(2) shows that."""
+def wait_for(path, wanted):
+    """Returns the milliseconds until stat(2) satisfies `wanted`."""
     begin = time.monotonic()
     while not wanted(os.stat(path)):
         assert time.monotonic() - begin < 60, path
@@ -75,16 +75,18 @@ def delay(here, there, limit_ms):
     for n in range(20):
         with open(here + "/delay", "a") as file:
             file.write("x")
-        delays.append(seen(there + "/delay", lambda st: st.st_size == n + 1))
+        delays.append(wait_for(there + "/delay",
+                               lambda st: st.st_size == n + 1))
         with open(here + "/other", "w") as file:
             file.write("other")
         ino = os.stat(here + "/other").st_ino
         os.rename(here + "/other", here + "/name")
         if n > 0:
-            delays.append(seen(there + "/name", lambda st: st.st_ino == ino))
+            delays.append(wait_for(there + "/name",
+                                   lambda st: st.st_ino == ino))
         for path in there + "/delay", there + "/name":
             for _ in range(3):
-                os.stat(path)  # They are remembered.
+                os.stat(path)  # Fill the kernel cache.
     delays.sort()
     print("ms:", *(f"{d:.1f}" for d in delays))
     assert delays[len(delays) // 2] <= limit_ms
@@ -117,8 +119,8 @@ def change(directory, seed):
             pass
 
 
-def shown(directory):
-    """What stat(2) says of each name."""
+def stat_all(directory):
+    """Returns the attributes of each name, or None if it does not exist."""
     found = {}
     for name in NAMES + ["."]:
         try:
@@ -130,26 +132,26 @@ def shown(directory):
     return found
 
 
-def look(directory):
+def stat_forever(directory):
     while True:
         try:
-            shown(directory)
+            stat_all(directory)
         except OSError:
             pass
-        time.sleep(0.001)  # Others are to get a turn.
+        time.sleep(0.001)  # Let other processes run.
 
 
 def equal(seconds, directories):
-    """Looks once only at a time, as programs do: nothing is refreshed."""
+    """Polls with plain stat(2), which does not refresh the kernel cache."""
     deadline = time.monotonic() + seconds
     while True:
-        all_shown = [shown(directory) for directory in directories]
-        wrong = [d for d, s in zip(directories, all_shown)
-                 if s != all_shown[0]]
+        all_stats = [stat_all(directory) for directory in directories]
+        wrong = [d for d, s in zip(directories, all_stats)
+                 if s != all_stats[0]]
         if not wrong:
             return
         if time.monotonic() > deadline:
-            for directory, what in zip(directories, all_shown):
+            for directory, what in zip(directories, all_stats):
                 print(directory, what)
             sys.exit(1)
         time.sleep(0.02)
@@ -163,8 +165,8 @@ def main():
         delay(arguments[0], arguments[1], float(arguments[2]))
     elif what == "change":
         change(arguments[0], int(arguments[1]))
-    elif what == "look":
-        look(arguments[0])
+    elif what == "stat":
+        stat_forever(arguments[0])
     elif what == "equal":
         equal(float(arguments[0]), arguments[1:])
     else:

@@ -14,26 +14,28 @@ clone_data() {
 	return "$copied"
 }
 
-# start_again I [OPTION...]
+# start_again I [OPTION...]: starts node I and waits until it serves reads.
 start_again() {
 	launch_node "$@" && node_serves "$1"
 }
 
+# health_is I TEXT: succeeds if a line of node I's .health begins with TEXT.
 health_is() {
 	limit grep -q "^$2" "$WORK/m$1/.health"
 }
 
-# starts_quarantined I REASON [OPTION...]
+# starts_quarantined I REASON [OPTION...]: starts node I and expects it to
+# quarantine itself for that reason and to refuse reads.
 starts_quarantined() {
 	copy=$1 reason=$2
 	shift 2
 	launch_node "$copy" "$@" && node_becomes "$copy" quarantined &&
 		health_is "$copy" "$reason: " &&
-		node_says "$copy" trouble | grep -q "^$reason: " &&
+		status_field "$copy" trouble | grep -q "^$reason: " &&
 		not limit ls "$WORK/m$copy"
 }
 
-# has_logged PATTERN I...: one of these nodes has.
+# has_logged PATTERN I...: succeeds if the log of one of these nodes matches.
 has_logged() {
 	pattern=$1
 	shift
@@ -43,7 +45,7 @@ has_logged() {
 	return 1
 }
 
-# write_values I KEY: leaves v20 in the key.
+# write_values I KEY: writes v1 to v20 to the key through node I.
 write_values() {
 	in_shell sh 'for i in $(seq 20); do echo "v$i" >"$1" || exit; done' \
 		"$WORK/m$1/$2"

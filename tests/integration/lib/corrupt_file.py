@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""Damages a file of a node.
+"""Corrupts a file of a node and prints what it did.
 
-Usage: spoil.py SEED flip|zero|cut FILE [LOW HIGH]
-       spoil.py SEED empty|remove FILE
-       spoil.py SEED old FILE COPY
+Usage: corrupt_file.py SEED flip|zero|cut FILE [LOW HIGH]
+       corrupt_file.py SEED empty|remove FILE
+       corrupt_file.py SEED old FILE COPY
 
-Where, the seed decides: between LOW and HIGH per cent of what of the file is in
-use (its last zeros are not). Says what it has done.
+The seed selects a non-zero byte between LOW and HIGH per cent of the file, not
+counting trailing zeros. "old" replaces the file with an earlier COPY.
 """
 import os
 import random
@@ -17,7 +17,7 @@ PAGE = 4096
 
 
 def flip(path, data, at, rng):
-    """One bit, of a byte that is not zero."""
+    """Flips one bit of the byte at offset `at`."""
     bit = rng.randrange(8)
     with open(path, "r+b") as f:
         f.seek(at)
@@ -26,7 +26,7 @@ def flip(path, data, at, rng):
 
 
 def zero(path, data, at):
-    """The page of this byte."""
+    """Zeroes the page that contains offset `at`."""
     first = at - at % PAGE
     n = min(PAGE, len(data) - first)
     with open(path, "r+b") as f:
@@ -40,13 +40,13 @@ def main():
     rng = random.Random(int(seed))
     if what == "remove":
         os.remove(path)
-        said = "removed"
+        description = "removed"
     elif what == "empty":
         os.truncate(path, 0)
-        said = "emptied"
+        description = "emptied"
     elif what == "old":
         shutil.copyfile(sys.argv[4], path)
-        said = "as it was"
+        description = "as it was"
     else:
         with open(path, "rb") as f:
             data = f.read().rstrip(b"\0")
@@ -55,15 +55,15 @@ def main():
         at = rng.choice([i for i in range(low, max(high, low + 1))
                          if data[i] != 0])
         if what == "flip":
-            said = flip(path, data, at, rng)
+            description = flip(path, data, at, rng)
         elif what == "zero":
-            said = zero(path, data, at)
+            description = zero(path, data, at)
         elif what == "cut":
             os.truncate(path, at)
-            said = "cut at %d of %d" % (at, len(data))
+            description = "cut at %d of %d" % (at, len(data))
         else:
             sys.exit(__doc__)
-    print("%s: %s" % (path, said))
+    print("%s: %s" % (path, description))
 
 
 main()

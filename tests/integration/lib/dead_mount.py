@@ -1,4 +1,4 @@
-"""Programs for dead_mount.sh.
+"""Helper programs for faults/dead_mount.sh.
 
 probe DIR STOP    create files in DIR and look up DIR/key until the file STOP
                   exists; print how often the directory below was visible

@@ -1,20 +1,22 @@
 #!/bin/sh
 #
-# Runs a story where nothing is in its way and nothing of it stays behind: it has
-# its own processes, mounts, ports and, in memory, files. All of them end with
-# this process, and this process with its parent, also by kill -9.
+# Runs a test in its own pid, mount and network namespaces, with its temporary
+# files on a tmpfs. Tests therefore cannot disturb each other and leave nothing
+# behind: the namespaces end with this process, and this process ends with its
+# parent, even after kill -9.
 #
 # Usage: isolated.sh COMMAND [ARGUMENT...]
 #
-# REAL_DISK=true  temporary files where they always are
+# REAL_DISK=true keeps temporary files in the usual directory.
 #
-# Only root may do that. What others run has to clean up after itself.
+# Isolation needs root. For other users the command runs directly and has to
+# clean up after itself.
 
 set -u
 
 case ${1:-} in
 --bound)
-	# The parent may have ended before setpriv(1) had bound us to it.
+	# The parent may have exited before setpriv(1) set the death signal.
 	[ "$2" = "$PPID" ] || exit 1
 	shift 2
 	OUTSIDE=$$ exec unshare --mount --pid --net --fork --kill-child \
@@ -22,17 +24,18 @@ case ${1:-} in
 	;;
 --inside)
 	shift
-	# This is still /proc of the outside, where the same may have happened.
+	# The same race exists for unshare(1). /proc is still the outer one
+	# here.
 	[ -e "/proc/$OUTSIDE/exe" ] || exit 1
 	unset OUTSIDE
 	mount -t proc proc /proc && ip link set lo up || exit 1
-	# ip-netns(8) keeps its mounts in /run, and would show them to everybody.
+	# ip-netns(8) keeps its mounts in /run, which other tests must not see.
 	mount -t tmpfs -o mode=755 tmpfs /run || exit 1
 	if [ "${REAL_DISK:-false}" = false ]; then
 		mkdir -m 1777 /run/tmp
 		export TMPDIR=/run/tmp
 	fi
-	# Not by exec: signals do not reach the first process.
+	# No exec: pid 1 of a namespace ignores signals that it does not handle.
 	"$@"
 	exit
 	;;

@@ -1,39 +1,42 @@
 # shellcheck shell=sh
-# Library of the stories in this directory: checks that print TAP, a node, a
-# directory of its own, and the certainty that nothing of it stays behind.
+# The base library of the integration tests. It provides checks that print TAP,
+# a temporary directory ($WORK), functions that start and stop one node, and a
+# cleanup that removes every process, mount and file when the test exits.
 #
 # Environment:
-#   HUFFLERAFT  the daemon; TOOLS  the folder of the programs of tests/tools
-#   CI=true     what cannot be tried is a failure, not skipped
-#   PATIENCE    a factor for the time limits of calls and waits
-#   SANITIZER   "address" or "thread" if the daemon was built so
-#   ORDINARY=true  no daemon: the mount point is an ordinary directory, to see
-#               what an ordinary file system does in its place
+#   HUFFLERAFT     the daemon
+#   TOOLS          the directory of the programs built from tests/tools
+#   CI=true        a check that cannot run fails instead of being skipped
+#   TEST_TIMEOUT   the time limit of the whole test, in seconds
+#   TIME_FACTOR    multiplies the time limits of calls and waits
+#   SANITIZER      "address" or "thread" if the daemon was built with one
+#   ORDINARY=true  start no daemon and use an ordinary directory as the mount
+#                  point, to see how a local file system behaves
 #
-# A call on the mount may hang when the daemon is wrong. So whatever touches
-# the mount runs under limit(), and a watchdog kills the node and unmounts when
-# the whole story takes too long: then every call returns.
+# A bug in the daemon can make any call on the mount hang, so commands that
+# touch the mount run under limit(). When the whole test times out, a watchdog
+# kills the nodes and unmounts, which makes every pending call return.
 
 set -u
 export LC_ALL=C.UTF-8 HUFFLERAFT_CONFIG=/dev/null
 unset POSIXLY_CORRECT
 
-: "${HUFFLERAFT:=}" "${TOOLS:?run the stories with meson test}"
+: "${HUFFLERAFT:=}" "${TOOLS:?run the tests with meson test}"
 : "${CI:=false}" "${SANITIZER:=}" "${ORDINARY:=false}"
 
-STORY=$(basename "$0" .sh)
-STORY_LIMIT=${STORY_LIMIT:-290} # Seconds; before meson's own limit.
-# Daemons of sanitizers are slow.
-PATIENCE=${PATIENCE:-1}
-[ -z "$SANITIZER" ] || PATIENCE=3
-# Seconds. They are there for what hangs, and far above the worst pause of a busy
-# machine: a story must not fail because somebody else was at work.
-CALL_LIMIT=$((60 * PATIENCE)) # That a call on the mount may take.
-WAIT_LIMIT=$((60 * PATIENCE)) # That is waited for anything: see poll().
+TEST_NAME=$(basename "$0" .sh)
+TEST_TIMEOUT=${TEST_TIMEOUT:-290} # Expires before meson's own timeout.
+# Sanitizers slow the daemon down.
+TIME_FACTOR=${TIME_FACTOR:-1}
+[ -z "$SANITIZER" ] || TIME_FACTOR=3
+# These limits, in seconds, only detect hangs. They are far above the longest
+# stall of a busy machine, so that load does not fail a test.
+CALL_LIMIT=$((60 * TIME_FACTOR)) # For one command: see limit().
+WAIT_LIMIT=$((60 * TIME_FACTOR)) # For one condition: see poll().
 
 COUNT=0
 FAILED=0
-WORK=$(mktemp -d "${TMPDIR:-/tmp}/huffleraft-$STORY-XXXXXX")
+WORK=$(mktemp -d "${TMPDIR:-/tmp}/huffleraft-$TEST_NAME-XXXXXX")
 MNT=$WORK/mnt
 DATA=$WORK/data
 OUTPUT=$WORK/output
@@ -41,24 +44,25 @@ NODE_LOG=$WORK/node.log
 NODE_PID=
 NODE_STATUS=
 NODE_PRELOAD=
-NODE_PREFIX= # Words in front of its command.
+NODE_PREFIX= # A command that wraps the daemon.
 mkdir "$MNT" "$WORK/pids" "$WORK/mounts"
 : >"$NODE_LOG"
 
-# ---- Ending -----------------------------------------------------------
+# ---- Cleanup ----------------------------------------------------------
 
-# Processes and mounts that the story made are noted as files, because the
-# watchdog is another process and must know of them too.
-note_pid() {
+# track_pid PID: has the cleanup kill this process. Processes and mounts are
+# recorded as files, because the watchdog is another process and needs them too.
+track_pid() {
 	: >"$WORK/pids/$1"
 }
 
-forget_pid() {
+untrack_pid() {
 	rm -f "$WORK/pids/$1"
 }
 
-# note_mount DIR: with a number in front, the last is unmounted first.
-note_mount() {
+# track_mount DIR: has the cleanup unmount DIR. The record is named after the
+# time, so that the latest mount is unmounted first.
+track_mount() {
 	printf '%s' "$1" >"$WORK/mounts/$(date +%s%N)"
 }
 
@@ -69,15 +73,15 @@ is_mounted() {
 kill_all() {
 	for file in "$WORK"/pids/*; do
 		[ -e "$file" ] || continue
-		# timeout(1) leads a group, in which is what it started.
+		# timeout(1) leads a process group that includes its command.
 		kill -KILL "-${file##*/}" 2>/dev/null ||
 			kill -KILL "${file##*/}" 2>/dev/null
 		rm -f "$file"
 	done
 }
 
-# unmount DIR: whatever still uses it. fusermount3(1) is for those who are not
-# root and for mounts of FUSE, umount(8) for the others.
+# unmount DIR: unmounts lazily, even if DIR is in use. fusermount3(1) handles
+# FUSE mounts and needs no root; umount(8) handles the others.
 unmount() {
 	fusermount3 -u -z -q "$1" 2>/dev/null || umount -l "$1" 2>/dev/null
 }
@@ -91,7 +95,7 @@ unmount_all() {
 	done
 }
 
-# Whether a child is no more, or a zombie that waits for us.
+# has_ended PID: succeeds if the process is gone or a zombie.
 has_ended() {
 	{ read -r line <"/proc/$1/stat"; } 2>/dev/null || return 0
 	case ${line##*) } in
@@ -100,31 +104,32 @@ has_ended() {
 	return 1
 }
 
-# freeze PID...: until none of its threads runs any more, which may take a moment
-# on a busy machine. kill -CONT lets it go on.
+# freeze PID...: sends SIGSTOP and waits until every thread has stopped, which
+# can take a moment on a busy machine. Resume with kill -CONT.
 freeze() {
 	kill -STOP "$@" || return 1
 	for frozen in "$@"; do
-		poll stands_still "$frozen" || return 1
+		poll is_stopped "$frozen" || return 1
 	done
 }
-stands_still() {
+is_stopped() {
 	! grep -h "^State:" /proc/"$1"/task/*/status | grep -qv "T (stopped)"
 }
 
-# A node whose process is gone cannot hold anybody any more.
+# The exit handler. It kills the nodes before it unmounts, which releases any
+# process that is blocked in a call on a mount.
 clean_up() {
 	status=$?
 	trap - EXIT
-	trap '' INT TERM HUP # Once is enough.
-	# It ends what it waits with, if it is left the time. What it is told before
-	# it listens is lost.
+	trap '' INT TERM HUP # Do not interrupt the cleanup.
+	# SIGTERM lets the watchdog end its sleep(1). Repeat the signal, because
+	# it is lost if it arrives before the watchdog has set its trap.
 	[ -z "${WATCHDOG:-}" ] || until has_ended "$WATCHDOG"; do
 		kill "$WATCHDOG" 2>/dev/null
 		sleep 0.01
 	done
 	kill_all
-	# A loop in the background that nobody noted would be waited for for ever.
+	# An untracked background loop would block the wait below for ever.
 	jobs -p >"$WORK/jobs"
 	while read -r pid; do
 		kill -KILL "$pid" 2>/dev/null
@@ -139,9 +144,9 @@ clean_up() {
 start_watchdog() {
 	(
 		trap '[ -z "${!:-}" ] || kill "$!" 2>/dev/null; exit 0' TERM
-		sleep "$STORY_LIMIT" &
+		sleep "$TEST_TIMEOUT" &
 		wait "$!"
-		echo "Bail out! $STORY took more than $STORY_LIMIT s"
+		echo "Bail out! $TEST_NAME took more than $TEST_TIMEOUT s"
 		tail -n 5 "$NODE_LOG" | sed 's/^/# /'
 		kill_all
 		! is_mounted "$MNT" || unmount "$MNT"
@@ -156,8 +161,9 @@ start_watchdog
 
 # ---- Checks -----------------------------------------------------------
 
-# check TEXT COMMAND...: a test. Functions run in this shell: what they set
-# stays set.
+# check TEXT COMMAND...: runs the command and prints one TAP result, with the
+# command's output if it fails. A function runs in this shell, so variables that
+# it sets stay set.
 check() {
 	COUNT=$((COUNT + 1))
 	description=$1
@@ -172,32 +178,34 @@ check() {
 	fi
 }
 
-# A test that could not be tried. In CI that is a failure.
+# skip TEXT REASON: reports a check that cannot run here. With CI=true it fails.
 skip() {
 	COUNT=$((COUNT + 1))
 	if [ "$CI" = true ]; then
 		FAILED=$((FAILED + 1))
-		echo "not ok $COUNT - $1: could not be tried: $2"
+		echo "not ok $COUNT - $1: could not run: $2"
 	else
 		echo "ok $COUNT - $1 # SKIP $2"
 	fi
-	echo "$STORY: SKIPPED: $1: $2" >&2
+	echo "$TEST_NAME: SKIPPED: $1: $2" >&2
 }
 
+# skip_all REASON: ends a test that cannot run here. With CI=true it fails.
 skip_all() {
 	if [ "$CI" = true ]; then
 		echo "Bail out! $1"
 		exit 1
 	fi
-	echo "$STORY: SKIPPED: $1" >&2
+	echo "$TEST_NAME: SKIPPED: $1" >&2
 	echo "1..0 # SKIP $1"
 	exit 0
 }
 
+# Stops the node, prints the TAP plan and exits. Every test ends with this.
 finish() {
 	[ -z "$NODE_PID" ] || check "the node stops at the end" stop_node
 	if [ -n "$SANITIZER" ] && [ -n "$HUFFLERAFT" ]; then
-		check "no sanitizer complains" sanitizers_are_silent
+		check "no sanitizer reports an error" sanitizers_are_silent
 	fi
 	if [ "$COUNT" = 0 ]; then
 		echo "Bail out! nothing was checked"
@@ -212,12 +220,12 @@ sanitizers_are_silent() {
 	! grep -E -A 30 'Sanitizer|runtime error:' "$WORK"/*.log
 }
 
-# limit COMMAND...: as a program, and not longer than CALL_LIMIT seconds.
+# limit COMMAND...: runs a program (not a function) for at most CALL_LIMIT s.
 limit() {
 	timeout -k 1 "$CALL_LIMIT" "$@"
 }
 
-# in_shell SHELL SCRIPT [ARGUMENT...]: the same for a line of shell.
+# in_shell SHELL SCRIPT [ARGUMENT...]: runs a shell script under limit().
 in_shell() {
 	shell=$1
 	script=$2
@@ -225,50 +233,52 @@ in_shell() {
 	limit "$shell" -c "$script" "$shell" "$@"
 }
 
-# fails_with PATTERN COMMAND...: it fails, and says so in such words.
+# fails_with PATTERN COMMAND...: expects the command to fail with output that
+# matches the extended regular expression.
 fails_with() {
 	text=$1
 	shift
-	is_told "$text" || return 1
-	if "$@" >"$WORK/said" 2>&1; then
+	require_pattern "$text" || return 1
+	if "$@" >"$WORK/captured" 2>&1; then
 		echo "this succeeded: $*"
 		return 1
 	fi
-	cat "$WORK/said"
-	grep -qE -- "$text" "$WORK/said"
+	cat "$WORK/captured"
+	grep -qE -- "$text" "$WORK/captured"
 }
 
-# An empty pattern is found in everything.
-is_told() {
+# Rejects an empty pattern, which would match any output.
+require_pattern() {
 	[ -n "$1" ] || {
-		echo "what is expected to be said?"
+		echo "the expected message is empty"
 		return 1
 	}
 }
 
-# exits_with STATUS TEXT COMMAND...
+# exits_with STATUS TEXT COMMAND...: expects that exit status, and output that
+# contains TEXT.
 exits_with() {
 	expected=$1
 	text=$2
 	shift 2
-	is_told "$text" || return 1
-	"$@" >"$WORK/said" 2>&1
+	require_pattern "$text" || return 1
+	"$@" >"$WORK/captured" 2>&1
 	status=$?
-	cat "$WORK/said"
+	cat "$WORK/captured"
 	echo "exit status: $status, expected $expected"
-	[ "$status" = "$expected" ] && grep -qF -- "$text" "$WORK/said"
+	[ "$status" = "$expected" ] && grep -qF -- "$text" "$WORK/captured"
 }
 
 not() {
 	! "$@"
 }
 
-# poll COMMAND...: until it succeeds, or has not for WAIT_LIMIT seconds.
+# poll COMMAND...: retries until the command succeeds, for at most WAIT_LIMIT s.
 poll() {
 	deadline=$(($(now_ms) + WAIT_LIMIT * 1000))
 	until "$@"; do
 		if [ "$(now_ms)" -gt "$deadline" ]; then
-			echo "still not: $*"
+			echo "timed out waiting for: $*"
 			return 1
 		fi
 		sleep "$POLL_PERIOD"
@@ -280,7 +290,7 @@ now_ms() {
 	echo $(($(date +%s%N) / 1000000))
 }
 
-# within MILLISECONDS COMMAND...: succeeds, and in time.
+# within MILLISECONDS COMMAND...: expects the command to succeed in that time.
 within() {
 	bound=$1
 	shift
@@ -292,7 +302,7 @@ within() {
 	[ "$rv" = 0 ] && [ "$took" -le "$bound" ]
 }
 
-# is EXPECTED COMMAND...: prints exactly this (but for newlines at the end).
+# is EXPECTED COMMAND...: expects exactly this output, ignoring final newlines.
 is() {
 	expected=$1
 	shift
@@ -301,7 +311,7 @@ is() {
 	[ "$found" = "$expected" ]
 }
 
-# holds FILE VALUE: what `echo VALUE` leaves.
+# holds FILE VALUE: expects the file to contain VALUE, ignoring final newlines.
 holds() {
 	is "$2" limit cat "$1"
 }
@@ -314,8 +324,9 @@ need_fuse() {
 	[ -w /dev/fuse ] || skip_all "/dev/fuse cannot be opened"
 }
 
-# free_port N: the first of N ports in a row that nobody has. Not of those
-# that the kernel gives to connections: it might do so while a node is down.
+# free_port N: prints the first of N consecutive free ports. They lie below the
+# ephemeral range, so the kernel cannot assign one to a connection while a node
+# is down.
 free_port() {
 	python3 -c 'import random, socket, sys
 def free(port):
@@ -334,31 +345,32 @@ while True:
         break' "$1"
 }
 
-# launch [OPTION...]: the daemon, without waiting for it. A node of its own
-# directory keeps its address.
+# launch [OPTION...]: starts the daemon without waiting for it. A restarted node
+# keeps its address.
 launch() {
 	[ -n "${ADDRESS:-}" ] || ADDRESS=127.0.0.1:$(free_port 1)
-	is_noted "$MNT" || note_mount "$MNT"
-	# shellcheck disable=SC2086 # NODE_PREFIX are words.
+	is_tracked_mount "$MNT" || track_mount "$MNT"
+	# shellcheck disable=SC2086 # NODE_PREFIX is a list of words.
 	env ${NODE_PRELOAD:+"LD_PRELOAD=$NODE_PRELOAD"} $NODE_PREFIX \
 		"$HUFFLERAFT" -f --data-dir "$DATA" --listen "$ADDRESS" \
 		--name n1 "$@" "$MNT" >>"$NODE_LOG" 2>&1 &
 	NODE_PID=$!
 	NODE_STATUS=
-	note_pid "$NODE_PID"
+	track_pid "$NODE_PID"
 }
 
-is_noted() {
+is_tracked_mount() {
 	grep -rqxF -- "$1" "$WORK/mounts"
 }
 
-# start_node [OPTION...]: until it serves.
+# start_node [OPTION...]: starts a cluster of one and waits until it leads.
 start_node() {
 	[ "$ORDINARY" = false ] || return 0
 	launch --bootstrap "$@"
 	wait_for_state leader
 }
 
+# wait_for_state STATE: waits until .status shows it. Fails if the node exits.
 wait_for_state() {
 	poll has_state_or_ended "$1" || {
 		limit cat "$MNT/.status"
@@ -376,13 +388,14 @@ has_state_or_ended() {
 	has_state "$1" || has_ended "$NODE_PID"
 }
 
+# status_of KEY: prints a field of .status.
 status_of() {
 	limit sed -n "s/^$1: //p" "$MNT/.status"
 }
 
-# one_entry PREPARE COMMAND...: the command, after PREPARE, is one entry of the log.
-# Now and then the node reserves numbers for new files, which is an entry, too:
-# then both are done again.
+# one_entry PREPARE COMMAND...: runs PREPARE, then expects the command to add
+# exactly one log entry. Both are retried, because the node occasionally adds an
+# entry of its own to reserve inode numbers.
 one_entry() {
 	prepare=$1
 	shift
@@ -401,14 +414,15 @@ has_state() {
 	limit grep -qx "state: $1" "$MNT/.status" 2>/dev/null
 }
 
+# Reaps the node's process and leaves its exit status in NODE_STATUS.
 collect_node() {
 	wait "$NODE_PID" 2>/dev/null
 	NODE_STATUS=$?
-	forget_pid "$NODE_PID"
+	untrack_pid "$NODE_PID"
 	NODE_PID=
 }
 
-# ends_with STATUS: the node, by itself or because it was asked to.
+# ends_with STATUS: waits until the node exits and expects that status.
 ends_with() {
 	poll has_ended "$NODE_PID" || return 1
 	collect_node
@@ -421,7 +435,7 @@ stop_node() {
 	kill -TERM "$NODE_PID" && ends_with 0
 }
 
-# Nothing is lost by this. The mount stays, dead.
+# Kills the node with SIGKILL, which leaves a dead mount behind.
 kill_node() {
 	[ "$ORDINARY" = false ] || return 0
 	kill -KILL "$NODE_PID" && ends_with 137
@@ -432,12 +446,13 @@ restart_node() {
 	stop_node && start_node "$@"
 }
 
-# refuses STATUS TEXT [OPTION...]: a node that does not start at all.
+# refuses STATUS TEXT [OPTION...]: expects the node to fail at startup, with
+# that exit status and TEXT in its log.
 refuses() {
 	expected=$1
 	text=$2
 	shift 2
-	is_told "$text" || return 1
+	require_pattern "$text" || return 1
 	mark_log
 	launch "$@"
 	ends_with "$expected"
@@ -446,8 +461,8 @@ refuses() {
 	[ "$ended" = 0 ] && new_log | grep -qF -- "$text"
 }
 
-# mark_log: new_log prints what the node's log has from here on. A log is never
-# emptied: at the end it is searched for what sanitizers say.
+# Records the end of the node's log; new_log prints what was added since. Logs
+# are never truncated, because finish searches them for sanitizer reports.
 mark_log() {
 	LOG_MARK=$(wc -c <"$NODE_LOG")
 }
@@ -456,44 +471,48 @@ new_log() {
 	tail -c "+$((LOG_MARK + 1))" "$NODE_LOG"
 }
 
-# memory_kib PID: the most that it ever had, not only now.
+# memory_kib PID: prints the peak resident memory of the process.
 memory_kib() {
 	sed -n 's/^VmHWM:[^0-9]*\([0-9]*\).*/\1/p' "/proc/$1/status"
 }
 
 # ---- Disks ------------------------------------------------------------
 
-# make_disk MEBIBYTES DIR [OPTIONS [BLOCK]]: an ext4 of that size, with blocks of
-# so many bytes, mounted there with these options. False if this user may not.
-make_disk() {
+# create_disk MEBIBYTES DIR [OPTIONS [BLOCK]]: mounts a new ext4 file system on
+# DIR, with these mount options and this block size. Fails if the user may not
+# mount a loop device.
+create_disk() {
 	truncate -s "$1M" "$2.image" &&
 		mkfs.ext4 -q -F -m 0 ${4:+-b "$4"} "$2.image" &&
 		mkdir -p "$2" &&
 		mount -o "loop${3:+,$3}" "$2.image" "$2" &&
-		note_mount "$2"
+		track_mount "$2"
 }
 
-# need_own_disk MEBIBYTES: the data is on a disk that can be filled, DISK.
+# need_own_disk MEBIBYTES: puts the data directory on a small file system,
+# $DISK, that the test can fill.
 need_own_disk() {
 	DISK=$WORK/disk
-	make_disk "$1" "$DISK" >"$OUTPUT" 2>&1 ||
+	create_disk "$1" "$DISK" >"$OUTPUT" 2>&1 ||
 		skip_all "no loop device can be mounted here"
 	DATA=$DISK/data
 }
 
-# The node's disk does what the file SLOWSYNC says: see tests/lib/preload/slowsync.c.
+# Preloads tests/lib/preload/slowsync.c into the nodes. The file $SLOWSYNC then
+# makes their disk hang or fail.
 need_bad_disk() {
 	[ -z "$SANITIZER" ] ||
-		skip_all "the runtime of a sanitizer must come first"
+		skip_all "a library cannot be preloaded under a sanitizer"
 	SLOWSYNC=$WORK/slowsync
 	NODE_PRELOAD=$TOOLS/slowsync.so
 	export SLOWSYNC
 }
 
-# take_rest MEBIBYTES: somebody else's file leaves so many on the node's disk, also
-# of what the node gives back. To be tried until it holds: the node looks only
+# fill_disk_leaving MEBIBYTES: grows an unrelated file until $DISK has only that
+# much free space. Succeeds once the node has released its ballast and that
+# space is taken too. Call it repeatedly: the node checks its free space only
 # when it is written to.
-take_rest() {
+fill_disk_leaving() {
 	given=$(find "$DATA/ballast" -empty)
 	free=$(df --output=avail -m "$DISK" | tail -n 1)
 	if [ "$free" -gt "$1" ]; then
@@ -503,7 +522,7 @@ take_rest() {
 	[ "$free" -le "$1" ] && [ -n "$given" ]
 }
 
-# kibibytes DIR: on disk.
+# kibibytes DIR: prints the disk usage of DIR.
 kibibytes() {
 	du -sk "$1" | cut -f 1
 }

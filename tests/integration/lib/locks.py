@@ -1,8 +1,11 @@
 #!/usr/bin/env python3
-"""What the stories of locks need and flock(1) cannot do.
+"""Lock operations and test cases that flock(1) cannot express.
 
-Usage: locks.py COMMAND ARGUMENT...; see the functions. Prints what happened,
-and fails when something is not as it must be.
+Usage: locks.py COMMAND ARGUMENT...
+
+COMMANDS, at the end, maps each command to a function. The arguments `a` and `b`
+are the same file on two mounts, or on one. A command prints what happened and
+fails if an expectation is not met.
 """
 
 import errno
@@ -23,7 +26,7 @@ FLOCKS = {"shared": fcntl.LOCK_SH, "exclusive": fcntl.LOCK_EX,
           "unlock": fcntl.LOCK_UN}
 
 
-class Late(Exception):
+class Alarm(Exception):
     pass
 
 
@@ -62,33 +65,33 @@ def until(condition, seconds=60):
     deadline = time.monotonic() + seconds
     while not condition():
         if time.monotonic() > deadline:
-            raise SystemExit("still not")
+            raise SystemExit("timed out")
         time.sleep(0.005)
 
 
 def waits(pid):
-    """It waits in the kernel for the daemon."""
+    """Returns true if the process is blocked in a FUSE request."""
     with open(f"/proc/{pid}/wchan") as f:
         where = f.read()
     return "fuse" in where or where.startswith("request_wait")
 
 
 def will_wait():
-    """Said by a child before a call that has to wait."""
-    os.write(ABOUT[1], b"x")
+    """Announces that this child's next call will block."""
+    os.write(ABOUT_TO_WAIT[1], b"x")
 
 
 def until_waits(pid):
-    """The child does wait in that call."""
-    os.read(ABOUT[0], 1)
+    """Waits until the child blocks in the call that it announced."""
+    os.read(ABOUT_TO_WAIT[0], 1)
     until(lambda: waits(pid))
 
 
-ABOUT = os.pipe()
+ABOUT_TO_WAIT = os.pipe()
 
 
 def run(function, *arguments):
-    """In a child of its own; its number."""
+    """Runs the function in a child process and returns its pid."""
     pid = os.fork()
     if pid != 0:
         return pid
@@ -109,13 +112,13 @@ def must_end(pid, status=0):
 
 def alarm_in(seconds):
     def handler(*_):
-        raise Late()
+        raise Alarm()
     signal.signal(signal.SIGALRM, handler)
     signal.setitimer(signal.ITIMER_REAL, seconds)
 
 
 def hold(path, kind, type_="exclusive"):
-    """Locks, says "locked", and keeps it until it is killed."""
+    """Takes the lock, prints "locked", and holds it until killed."""
     fd = opened(path)
     lock(fd, kind, type_)
     say("locked")
@@ -128,11 +131,11 @@ def try_(path, kind, type_="exclusive"):
 
 
 def take(path, kind, text=None):
-    """Says "waits" and "locked", and makes the text the file's contents."""
+    """Prints "waits" if it blocks, then "locked", and writes any `text`."""
     fd = opened(path)
     pid = os.getpid()
     if is_busy(fd, kind, "exclusive"):
-        run(say_that_it_waits, pid)
+        run(report_waiting, pid)
     lock(fd, kind, "exclusive")
     say("locked")
     if text is not None:
@@ -140,13 +143,13 @@ def take(path, kind, text=None):
         os.pwrite(fd, text.encode() + b"\n", 0)
 
 
-def say_that_it_waits(pid):
+def report_waiting(pid):
     until(lambda: waits(pid))
     say("waits")
 
 
 def queue(n, *mounts):
-    """n that wait on all mounts in turn are served in the order of asking."""
+    """Checks that n waiters, spread over the mounts, are served in order."""
     n = int(n)
     log = mounts[0] + "/queue.log"
     first = opened(mounts[0] + "/queue")
@@ -165,7 +168,7 @@ def queue(n, *mounts):
         mount = mounts[i % len(mounts)]
         pid = run(take_turn, i, mount)
         until_waits(pid)
-        for _ in range(2):  # What it asked for goes before these.
+        for _ in range(2):  # These commit after the waiter's lock request.
             with open(mount + f"/queue.{i % len(mounts)}", "w") as f:
                 f.write("x")
         children.append(pid)
@@ -200,12 +203,12 @@ def ranges(a, b, kind):
     until_waits(pid)
     time.sleep(0.2)
     lock(fd, kind, "unlock", False, 0, 9)
-    os.close(fd)  # The rest.
+    os.close(fd)  # Releases the remaining ranges.
     must_end(pid)
 
 
 def upgrade(a, b, kind):
-    """Made stronger when alone, made weaker at any time."""
+    """A sole holder can upgrade its lock, and any holder can downgrade it."""
     one = opened(a)
     lock(one, kind, "shared", False)
     lock(one, kind, "exclusive", False)
@@ -225,7 +228,7 @@ def upgrade(a, b, kind):
 
 
 def both_upgrade(a, b):
-    """Two that have it shared both want it: one after the other has it."""
+    """Two holders of a shared lock both upgrade, and each succeeds in turn."""
     ready, go = os.pipe(), os.pipe()
 
     def one(path):
@@ -245,7 +248,7 @@ def both_upgrade(a, b):
 
 
 def who(a, b, is_far):
-    """F_GETLK says which range, and the process if it is one of ours."""
+    """F_GETLK reports the range, and the pid only for a local holder."""
     fd = opened(a)
     lock(fd, "posix", "exclusive", False, 5, 10)
 
@@ -256,11 +259,11 @@ def who(a, b, is_far):
         assert getlk(opened(b), "shared", 0, 5)[0] == fcntl.F_UNLCK
 
     must_end(run(other, os.getpid()))
-    assert getlk(fd, "exclusive")[0] == fcntl.F_UNLCK  # Its own.
+    assert getlk(fd, "exclusive")[0] == fcntl.F_UNLCK  # Ignores own locks.
 
 
 def ofd(a, b):
-    """Of an open file description: two in one process are two."""
+    """OFD locks of two descriptions conflict, even within one process."""
     one, two = opened(a), opened(a)
     lock(one, "ofd", "exclusive", False)
     assert is_busy(two, "ofd", "shared")
@@ -295,7 +298,7 @@ def run_busy(path, kind):
 
 
 def interrupt(a, b, kind):
-    """A signal ends the waiting, and nobody is in the way afterwards."""
+    """A signal cancels a wait, and the request then blocks no other."""
     fd = opened(a)
     lock(fd, kind, "shared", False)
 
@@ -304,7 +307,7 @@ def interrupt(a, b, kind):
         try:
             alarm_in(0.3)
             lock(mine, kind, "exclusive")
-        except Late:
+        except Alarm:
             assert not is_busy(mine, kind, "shared")
             return
         raise SystemExit("it was granted")
@@ -313,7 +316,7 @@ def interrupt(a, b, kind):
 
 
 def killed_waiter(a, b, kind):
-    """One that is killed while it waits is out of the queue at once."""
+    """A waiter that is killed leaves the queue."""
     fd = opened(a)
     lock(fd, kind, "shared", False)
 
@@ -339,7 +342,7 @@ def run_shared_busy(path, kind):
 
 
 def killed_holder(a, b, kind):
-    """The locks of one that is killed are free."""
+    """The locks of a killed process are released within a second."""
     ready = os.pipe()
 
     def holder():
@@ -363,7 +366,7 @@ def killed_holder(a, b, kind):
 
 
 def no_deadlock(a, b):
-    """Two that wait for each other wait; nobody is told EDEADLK."""
+    """Two processes that wait for each other block without EDEADLK."""
 
     def other():
         fd = opened(b)
@@ -379,14 +382,14 @@ def no_deadlock(a, b):
         alarm_in(0.5)
         lock(fd, "posix", "exclusive", True, 10, 10)
         raise SystemExit("it was granted")
-    except Late:
+    except Alarm:
         pass
     lock(fd, "posix", "unlock")
     must_end(pid)
 
 
 def with_file(mount, times):
-    """Counts under a lock whose file the holder removes, again and again."""
+    """Increments a counter under a lock whose file each holder removes."""
     path = mount + "/removed"
     for _ in range(int(times)):
         while True:
@@ -414,7 +417,8 @@ def add_one(path):
 
 
 def fenced(path, ready, go):
-    """Has a lock when its node is paused. Prints what comes of it then."""
+    """Holds a lock while its node is paused, then prints the result of each
+    further call."""
     fd = opened(path)
     lock(fd, "flock", "exclusive")
     os.write(fd, b"first\n")
@@ -439,7 +443,7 @@ def fenced(path, ready, go):
 
 
 def writer(path, ready, go):
-    """Writes under a lock while its node is paused: it waits for an answer."""
+    """Writes under a lock while its node is paused, and prints the result."""
     fd = opened(path)
     lock(fd, "posix", "exclusive")
     with open(ready, "w"):
@@ -453,7 +457,7 @@ def writer(path, ready, go):
 
 
 def mapper(path, ready, go):
-    """Stores through a mapping what it has locked through another descriptor."""
+    """Writes through a mapping while another descriptor holds the lock."""
     fd = opened(path)
     os.pwrite(fd, b"first\n", 0)
     mapping = mmap.mmap(fd, 6)
@@ -473,10 +477,10 @@ def mapper(path, ready, go):
 
 
 def fails(path, *expected):
-    """Waiting for the lock ends with one of these errors."""
+    """Waits for the lock and expects one of these errors."""
     fd = opened(path)
     assert is_busy(fd, "flock", "exclusive")
-    run(say_that_it_waits, os.getpid())
+    run(report_waiting, os.getpid())
     begin = time.monotonic()
     try:
         lock(fd, "flock", "exclusive")

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""What a mapping promises; run by mmap.sh. Usage: mappings.py RULE A B
+"""The cases of posix/mmap.sh. Usage: mappings.py CASE A B
 
-A and B are the same directory on two mounts, or on one.
+A and B are the same directory on two mounts, or on one. Every function with the
+parameters (a, b) is a case.
 """
 
 import mmap
@@ -12,7 +13,7 @@ import sys
 PAGE = mmap.PAGESIZE
 
 
-def make(path, data):
+def write_file(path, data):
     with open(path, "wb") as file:
         file.write(data)
 
@@ -23,7 +24,7 @@ def value(path):
 
 
 def mapped(path, prot=mmap.PROT_READ, flags=mmap.MAP_SHARED, size=0):
-    """The mapping; its descriptor is its own."""
+    """Maps the file through a descriptor of its own."""
     writes = prot & mmap.PROT_WRITE and flags == mmap.MAP_SHARED
     fd = os.open(path, os.O_RDWR if writes else os.O_RDONLY)
     try:
@@ -40,13 +41,13 @@ def equal(found, expected):
 
 
 def a_value_can_be_mapped(a, b):
-    make(a + "/k", b"value\n")
+    write_file(a + "/k", b"value\n")
     for flags in (mmap.MAP_SHARED, mmap.MAP_PRIVATE):
         equal(mapped(b + "/k", flags=flags)[:], b"value\n")
 
 
 def a_private_mapping_changes_nothing(a, b):
-    make(a + "/k", b"value\n")
+    write_file(a + "/k", b"value\n")
     m = mapped(b + "/k", prot=WRITE, flags=mmap.MAP_PRIVATE)
     m[0:5] = b"VALUE"
     equal(m[:], b"VALUE\n")
@@ -54,16 +55,16 @@ def a_private_mapping_changes_nothing(a, b):
     equal(value(a + "/k"), b"value\n")
 
 
-def what_was_flushed_is_read_elsewhere(a, b):
+def flushed_pages_are_visible_elsewhere(a, b):
     data = bytearray(os.urandom(3 * 1024 * 1024 + 17))
-    make(a + "/k", data)
+    write_file(a + "/k", data)
     m = mapped(a + "/k", prot=WRITE)
     for at in (0, 1, PAGE - 1, 10 * PAGE, len(data) - 1):
         m[at] = data[at] = data[at] ^ 0xFF
     m[100000:300000] = data[100000:300000] = os.urandom(200000)
     m.flush()
     equal(value(b + "/k") == data, True)
-    # The mapping goes on.
+    # The mapping is still usable after a flush.
     m[5] = data[5] = data[5] ^ 0xFF
     m.flush()
     equal(value(b + "/k") == data, True)
@@ -71,31 +72,31 @@ def what_was_flushed_is_read_elsewhere(a, b):
     equal(os.stat(b + "/k").st_size, len(data))
 
 
-def what_is_unmapped_is_written(a, b):
-    make(a + "/k", b"0123456789")
+def unmapping_writes_dirty_pages(a, b):
+    write_file(a + "/k", b"0123456789")
     m = mapped(a + "/k", prot=WRITE)
     m[0] = ord("x")
     m.close()
     equal(value(b + "/k"), b"x123456789")
 
 
-def a_process_that_is_killed_has_written(a, b):
-    make(a + "/k", b"0123456789")
-    told, tell = os.pipe()
+def pages_of_a_killed_process_are_written(a, b):
+    write_file(a + "/k", b"0123456789")
+    ready_r, ready_w = os.pipe()
     child = os.fork()
     if child == 0:
         m = mapped(a + "/k", prot=WRITE)
         m[0] = ord("x")
-        os.write(tell, b".")
+        os.write(ready_w, b".")
         signal.pause()
-    os.read(told, 1)
+    os.read(ready_r, 1)
     os.kill(child, signal.SIGKILL)
     os.waitpid(child, 0)
     equal(value(b + "/k"), b"x123456789")
 
 
-def a_later_mapping_is_of_the_newest_value(a, b):
-    make(a + "/k", b"first." + bytes(2 * PAGE))
+def a_later_mapping_has_the_newest_value(a, b):
+    write_file(a + "/k", b"first." + bytes(2 * PAGE))
     fd = os.open(b + "/k", os.O_RDWR)
     early = mapped(b + "/k")
     equal(early[0:6], b"first.")
@@ -105,18 +106,18 @@ def a_later_mapping_is_of_the_newest_value(a, b):
             file.write(new)
             file.seek(PAGE)
             file.write(new)
-        # Through a descriptor from before, and through a new one.
+        # Map through an old descriptor and through a new one.
         with mmap.mmap(fd, 3 * PAGE - PAGE) as m:
             equal(m[0:6], new)
             equal(m[PAGE : PAGE + 6], new)
         with mapped(b + "/k", flags=mmap.MAP_PRIVATE) as m:
             equal(m[0:6], new)
-        equal(early[0:6], new)  # Opening it has made it new as well.
+        equal(early[0:6], new)  # The open has refreshed this mapping too.
     os.close(fd)
 
 
-def a_later_mapping_is_of_the_newest_size(a, b):
-    make(a + "/k", bytes(100))
+def a_later_mapping_has_the_newest_size(a, b):
+    write_file(a + "/k", bytes(100))
     equal(len(mapped(b + "/k")), 100)
     with open(a + "/k", "ab") as file:
         file.write(b"x" * (2 * PAGE))
@@ -128,22 +129,22 @@ def a_later_mapping_is_of_the_newest_size(a, b):
 
 
 def read_and_write_see_the_mapping_of_this_node(a, b):
-    make(a + "/k", bytes(PAGE))
+    write_file(a + "/k", bytes(PAGE))
     m = mapped(a + "/k", prot=WRITE)
     fd = os.open(a + "/k", os.O_RDWR)
     for n in range(20):
         text = b"%06d" % n
         m[0:6] = text
         equal(os.pread(fd, 6, 0), text)
-        equal(value(b + "/k")[0:6], text)  # pread() has written it.
+        equal(value(b + "/k")[0:6], text)  # pread() wrote the page back.
         os.pwrite(fd, text[::-1], 100)
         equal(m[100:106], text[::-1])
     os.close(fd)
 
 
 def two_processes_share_a_mapping(a, b):
-    del b  # Of one node only.
-    make(a + "/k", bytes(PAGE))
+    del b  # Pages are shared only within one node.
+    write_file(a + "/k", bytes(PAGE))
     m = mapped(a + "/k", prot=WRITE)
     child = os.fork()
     if child == 0:
@@ -157,8 +158,8 @@ def two_processes_share_a_mapping(a, b):
     equal(m[1], 2)
 
 
-def a_page_does_not_make_a_file_longer(a, b):
-    make(a + "/k", b"x" * 5000)
+def writeback_does_not_extend_a_file(a, b):
+    write_file(a + "/k", b"x" * 5000)
     m = mapped(a + "/k", prot=WRITE)
     m[4999] = ord("y")
     m.flush()
@@ -167,9 +168,9 @@ def a_page_does_not_make_a_file_longer(a, b):
         equal(value(directory + "/k"), b"x" * 4999 + b"y")
 
 
-def a_page_does_not_undo_a_truncation(a, b):
+def writeback_does_not_undo_a_truncation(a, b):
     for size in (0, 100, PAGE, PAGE + 100):
-        make(a + "/k", b"x" * (3 * PAGE))
+        write_file(a + "/k", b"x" * (3 * PAGE))
         m = mapped(a + "/k", prot=WRITE)
         for at in range(0, 3 * PAGE, 10):
             m[at] = ord("y")
@@ -182,8 +183,8 @@ def a_page_does_not_undo_a_truncation(a, b):
                   + b"yxxxxxxxxx"[: size % 10])
 
 
-def a_page_of_an_append_only_descriptor_is_no_append(a, b):
-    make(a + "/k", b"0123456789")
+def writeback_ignores_o_append(a, b):
+    write_file(a + "/k", b"0123456789")
     fd = os.open(a + "/k", os.O_RDWR | os.O_APPEND)
     m = mmap.mmap(fd, 10)
     os.write(fd, b"more")
@@ -193,7 +194,7 @@ def a_page_of_an_append_only_descriptor_is_no_append(a, b):
     equal(value(b + "/k"), b"x123456789more")
 
 
-def a_new_file_is_made_large_and_filled(a, b):
+def a_new_file_is_extended_and_filled(a, b):
     fd = os.open(a + "/new", os.O_RDWR | os.O_CREAT | os.O_TRUNC)
     os.ftruncate(fd, 1024 * 1024)
     m = mmap.mmap(fd, 1024 * 1024)
@@ -207,9 +208,9 @@ def a_new_file_is_made_large_and_filled(a, b):
 
 
 def a_file_is_replaced_under_its_mapping(a, b):
-    make(a + "/k", b"old value")
+    write_file(a + "/k", b"old value")
     m = mapped(a + "/k", prot=WRITE)
-    make(b + "/k2", b"new value")
+    write_file(b + "/k2", b"new value")
     os.rename(b + "/k2", b + "/k")
     m[0:3] = b"OLD"
     m.flush()
@@ -218,7 +219,7 @@ def a_file_is_replaced_under_its_mapping(a, b):
 
 
 def an_unlinked_file_stays_mapped(a, b):
-    make(a + "/gone", b"x" * (2 * PAGE))
+    write_file(a + "/gone", b"x" * (2 * PAGE))
     m = mapped(a + "/gone", prot=WRITE)
     os.unlink(b + "/gone")
     m[PAGE] = ord("y")
@@ -228,8 +229,8 @@ def an_unlinked_file_stays_mapped(a, b):
     equal(os.path.exists(a + "/gone"), False)
 
 
-def a_mapping_needs_the_right_to_write(a, b):
-    make(a + "/k", b"value")
+def a_writable_mapping_needs_write_access(a, b):
+    write_file(a + "/k", b"value")
     fd = os.open(b + "/k", os.O_RDONLY)
     try:
         mmap.mmap(fd, 5, flags=mmap.MAP_SHARED, prot=WRITE)

@@ -1,24 +1,24 @@
 # shellcheck shell=sh
-# shellcheck disable=SC2034 # Variables of lib.sh.
-# Library of the stories whose nodes live in network namespaces of their own;
-# to be sourced after cluster_lib.sh.
+# shellcheck disable=SC2034 # cluster_lib.sh uses these variables.
+# Helpers for tests that partition the network; source after cluster_lib.sh.
 #
-# Node I has the address 10.77.0.I, port 8740, in the namespace ${PREFIX}I; a
-# bridge in the namespace ${PREFIX}0 joins them. Whatever way the story ends,
-# they go.
+# Node I runs in the network namespace ${PREFIX}I with the address
+# 10.77.0.I:8740. A bridge in the namespace ${PREFIX}0 connects the nodes. The
+# namespaces are removed however the test ends.
 
 PREFIX=hr$$
 BRIDGE=${PREFIX}b
-NET_NODES= # The numbers of the nodes that there is a namespace for.
+NET_NODES= # The numbers of the nodes that have a namespace.
 
+# in_net I COMMAND...: runs the command in node I's namespace.
 in_net() {
 	name=$1
 	shift
 	ip netns exec "$PREFIX$name" "$@"
 }
 
-# make_net N: for the nodes 1 to N.
-make_net() {
+# create_net N: creates the bridge and the namespaces of nodes 1 to N.
+create_net() {
 	NET_NODES=$(seq "$1")
 	ip netns add "${PREFIX}0" &&
 		in_net 0 ip link add "$BRIDGE" type bridge &&
@@ -40,7 +40,7 @@ remove_net() {
 		ip netns delete "$PREFIX$i" 2>/dev/null
 	done
 }
-# The status with which the story ends stays what it is.
+# The exit handler. It preserves the test's exit status for clean_up.
 clean_up_net() {
 	status=$?
 	remove_net
@@ -49,21 +49,21 @@ clean_up_net() {
 }
 trap clean_up_net EXIT
 
-# need_net N: what make_net() does; a story that cannot have it ends.
+# need_net N: creates the network, or skips the test if that is not permitted.
 need_net() {
-	make_net "$1" >"$WORK/net" 2>&1 ||
+	create_net "$1" >"$WORK/net" 2>&1 ||
 		skip_all "no network namespaces: $(cat "$WORK/net")"
 }
 
-# The last check of a story: nothing of it stays behind.
+# Removes the network and checks that it is gone. Call it just before finish.
 check_net_gone() {
 	remove_net
 	trap clean_up EXIT
-	check "no namespace stays behind" not sh -c \
+	check "no namespace is left behind" not sh -c \
 		"ip netns list | grep '^$PREFIX'"
 }
 
-# cut I J: what I sends does not reach J.
+# cut I J: drops the packets from node I to node J.
 cut() {
 	in_net "$2" nft add table inet cut &&
 		in_net "$2" nft add chain inet cut in \
@@ -71,7 +71,7 @@ cut() {
 		in_net "$2" nft add rule inet cut in ip saddr "10.77.0.$1" drop
 }
 
-# alone I: nothing to it and from it.
+# alone I: drops all packets to and from node I.
 alone() {
 	for j in $NET_NODES; do
 		[ "$j" = "$1" ] || { cut "$1" "$j" && cut "$j" "$1"; } ||
@@ -79,6 +79,7 @@ alone() {
 	done
 }
 
+# Removes all packet filters.
 heal() {
 	for i in $NET_NODES; do
 		in_net "$i" nft flush ruleset || return 1
@@ -91,7 +92,8 @@ address_of() {
 	echo "10.77.0.$1:8740"
 }
 
-# The namespace of a process is not that of its mount's users.
+# ip-netns(8) also creates a mount namespace. The daemon returns to the test's,
+# so that the test sees its mount.
 prefix_of() {
 	echo "ip netns exec $PREFIX$1 nsenter --mount=/proc/$$/ns/mnt"
 }

@@ -1,38 +1,39 @@
 # shellcheck shell=sh
-# The checks of tests/tools/posix.py as tests; to be sourced after lib.sh.
+# Reports the cases of tests/tools/posix.py as checks; source after lib.sh.
 
 POSIX=$(dirname "$0")/../../tools/posix.py
 
-# What a check said, which is what it came to.
-posix_said() {
-	cat "$WORK/posix_said"
+# report_posix_result RESULT: prints a case's output and succeeds if it passed.
+report_posix_result() {
+	cat "$WORK/posix_case"
 	[ "$1" = ok ]
 }
 
-# check_posix GROUP DIR...: all checks of the group, in these directories.
+# check_posix GROUP DIR...: runs all cases of the group in these directories.
 check_posix() {
 	group=$1
-	timeout -k 1 "$STORY_LIMIT" python3 "$POSIX" "$@" >"$WORK/posix" 2>&1
-	: >"$WORK/posix_said"
-	while read -r verdict name; do
-		case $verdict in
+	timeout -k 1 "$TEST_TIMEOUT" python3 "$POSIX" "$@" >"$WORK/posix" 2>&1
+	: >"$WORK/posix_case"
+	while read -r result name; do
+		case $result in
 		ok | not)
-			check "$(echo "${name#ok }" | tr _ ' ')" posix_said "$verdict"
-			: >"$WORK/posix_said"
+			check "$(echo "${name#ok }" | tr _ ' ')" \
+				report_posix_result "$result"
+			: >"$WORK/posix_case"
 			;;
-		*) echo "$verdict $name" >>"$WORK/posix_said" ;;
+		*) echo "$result $name" >>"$WORK/posix_case" ;;
 		esac
 	done <"$WORK/posix"
-	check "that was all about $group" grep "^# of $group" "$WORK/posix_said"
+	check "all cases of $group ran" grep "^# of $group" "$WORK/posix_case"
 }
 
-# check_users DIR...: what other users may do.
+# check_users DIR...: runs the cases that act as other users.
 check_users() {
 	if [ "$(id -u)" != 0 ]; then
-		skip "what other users may do" "this needs root"
+		skip "permissions of other users" "this needs root"
 		return
 	fi
-	# They must get to the mounts.
+	# Other users must be able to reach the mount points.
 	chmod 755 "$WORK"
 	check_posix users "$@"
 }

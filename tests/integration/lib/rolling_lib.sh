@@ -1,9 +1,10 @@
 # shellcheck shell=sh
-# Rolling restarts of three nodes under load; source it after cluster_lib.sh.
+# Helpers that restart three nodes in turn under load; source after
+# cluster_lib.sh.
 
-# use MOUNT NAME: appends and reads back until $WORK/stop is there. Notes what
-# was acknowledged, what was refused, and the longest time that a call took.
-use() {
+# run_client MOUNT NAME: appends, writes and reads back until $WORK/stop exists.
+# Records the acknowledged lines, the failed calls and the slowest append.
+run_client() {
 	n=0
 	longest=0
 	while [ ! -e "$WORK/stop" ]; do
@@ -29,31 +30,32 @@ acknowledged() {
 has_grown() {
 	[ "$(acknowledged "$1")" -gt "$2" ]
 }
-goes_on() {
+makes_progress() {
 	poll has_grown "$1" "$(acknowledged "$1")"
 }
 
+# is_complete FILE: succeeds if FILE has exactly the acknowledged lines.
 is_complete() {
 	sort "$WORK"/acknowledged.* >"$WORK/wanted"
 	limit sort "$1" >"$WORK/found" && cmp "$WORK/wanted" "$WORK/found"
 }
 
-# start_load I NAME: programs write and read on the two nodes other than I.
+# start_load I NAME: starts a client on each of the two nodes other than I.
 start_load() {
 	rm -f "$WORK/stop"
 	LOAD_NAMES=
 	LOAD_PIDS=
 	for other in $(($1 % 3 + 1)) $((($1 + 1) % 3 + 1)); do
-		use "$WORK/m$other" "$2.m$other" &
-		note_pid "$!"
+		run_client "$WORK/m$other" "$2.m$other" &
+		track_pid "$!"
 		LOAD_PIDS="$LOAD_PIDS $!"
 		LOAD_NAMES="$LOAD_NAMES $2.m$other"
 	done
 }
 
-load_goes_on() {
+load_makes_progress() {
 	for load in $LOAD_NAMES; do
-		goes_on "$load" || return 1
+		makes_progress "$load" || return 1
 	done
 }
 
@@ -61,7 +63,7 @@ stop_load() {
 	: >"$WORK/stop"
 	for load in $LOAD_PIDS; do
 		wait "$load"
-		forget_pid "$load"
+		untrack_pid "$load"
 	done
 	for load in $LOAD_NAMES; do
 		echo "# longest call of $load: $(cat "$WORK/longest.$load") ms"
@@ -77,13 +79,14 @@ transfer_leadership_to() {
 		node_becomes "$1" leader
 }
 
-# restart_under_load I NAME: no call on the other two nodes fails meanwhile.
+# restart_under_load I NAME: restarts node I and checks that no call on the
+# other two nodes fails meanwhile.
 restart_under_load() {
 	start_load "$1" "$2"
-	check "programs are at work on the other nodes" load_goes_on
+	check "clients are running on the other nodes" load_makes_progress
 	check "n$1 is restarted" restart "$1"
 	check "all are connected again" all_connected 1 2 3
-	check "the programs have gone on" load_goes_on
+	check "the clients still make progress" load_makes_progress
 	stop_load
 	check "no call has failed" not grep . "$WORK/refused"
 }

@@ -1,16 +1,18 @@
 #!/usr/bin/env python3
-"""A name that stands for another directory when it is removed; see dead.sh.
+"""Races rmdir or rename with a remote move; see posix/stale_directory.sh.
 
-dead.py late DIR1 DIR2 HOW FILE [S] an answer to DIR1's LOOKUP is kept back by
-                                    slowreply.so; HOW: rmdir or rename. After S
-                                    seconds at most all is well.
-dead.py stopped DIR1 DIR2 HOW PID   the same, with DIR1's node stopped
-dead.py raced DIR1 DIR2 HOW ROUNDS  the same, by chance
-dead.py needless DIR1 DIR2          what the kernel is not wrong about
+DIR1 and DIR2 are one directory on two mounts. The second mount moves a
+non-empty directory `d` to `x/e` and creates a new, empty `d`. The first mount
+removes the new `d` while its kernel still associates that name with the old
+directory. The moved directory must remain usable. HOW is rmdir or rename.
 
-DIR1 and DIR2 are one directory on two mounts. A directory `d` with names in it
-is moved to `x/e` by the second, which makes another `d`. That one the first
-removes, with what it knew of the other.
+Usage: stale_directory.py CASE DIR1 DIR2 [ARGUMENT...]
+
+  late HOW FILE [S]  slowreply.so, controlled by FILE, delays the reply to a
+                     LOOKUP of DIR1; `e` may take S seconds to become usable
+  stopped HOW PID    DIR1's node, PID, is stopped during the move
+  raced HOW ROUNDS   the two mounts race without synchronisation
+  needless           without a race, open directories are not disturbed
 """
 
 import ctypes
@@ -21,7 +23,7 @@ import sys
 import threading
 import time
 
-LOOKUP_LEN = 144  # Bytes of the answer.
+LOOKUP_LEN = 144  # The size of a LOOKUP reply in bytes.
 NAMES = [f"n{i}" for i in range(5)]
 LIMIT_S = 10
 RENAME_EXCHANGE = 2
@@ -36,7 +38,7 @@ def wait(text, condition, limit_s=LIMIT_S):
 
 
 class Scene:
-    """The directories; is_known: `d` is open on the first mount."""
+    """Creates the directories. With is_known, the first mount opens `d`."""
 
     def __init__(self, one, two, is_known=True):
         self.one, self.two = one, two
@@ -62,22 +64,22 @@ class Scene:
             os.rename("s", "d", src_dir_fd=self.dir, dst_dir_fd=self.dir)
 
     def replace(self):
-        """On the second mount."""
+        """Moves `d` away and creates a new one, on the second mount."""
         os.rename(self.two + "/d", self.two + "/x/e")
         os.mkdir(self.two + "/d")
 
-    def is_whole(self):
-        """Walks through `x` only: the kernel holds the lock of the other."""
+    def is_complete(self):
+        """Lists `e` through `x`, because the kernel has locked the parent."""
         e = os.open("e", os.O_RDONLY, dir_fd=self.x)
         names = os.listdir(e)
         os.close(e)
         return sorted(names) == NAMES
 
-    def look(self, text, patience=0):
-        """What is in `e`, by its path, the first and every time."""
+    def check_moved(self, text, wait_s=0):
+        """Checks that `e` is usable by its path, from the first try on."""
         assert sorted(os.listdir(self.two + "/x/e")) == NAMES
-        if patience > 0:
-            wait("names", self.is_whole, patience)
+        if wait_s > 0:
+            wait("names", self.is_complete, wait_s)
         for _ in range(2):
             found = sorted(os.listdir(self.e))
             assert found == NAMES, f"{text}: e has {found}"
@@ -100,12 +102,12 @@ class Scene:
 
 
 class Removal(threading.Thread):
-    """The call of the first mount, while other things happen."""
+    """Removes `d` on the first mount, in the background."""
 
     def __init__(self, scene, how, tries=False):
         super().__init__(daemon=True)
         self.scene, self.how = scene, how
-        self.tries = tries  # Until something empty is there.
+        self.tries = tries  # Retry until `d` is empty.
         self.error = None
         self.tid = None
 
@@ -136,7 +138,7 @@ class Removal(threading.Thread):
         assert not self.is_alive(), "it does not return"
 
 
-def late(one, two, how, file, patience="0"):
+def late(one, two, how, file, wait_s="0"):
     held = file + ".held"
 
     def hold():
@@ -152,12 +154,12 @@ def late(one, two, how, file, patience="0"):
     try:
         wait("LOOKUP", lambda: os.path.exists(held))
         if how == "rename":
-            hold()  # That was of the old name.
+            hold()  # The first LOOKUP was for the source name.
             os.unlink(held)
             wait("second LOOKUP", lambda: os.path.exists(held))
         scene.replace()
-        for _ in range(10):  # If it may, the kernel then keeps the name.
-            assert scene.is_whole()
+        for _ in range(10):  # Let the kernel cache the name, if it may.
+            assert scene.is_complete()
             time.sleep(0.02)
     finally:
         for name in (file, held):
@@ -166,12 +168,12 @@ def late(one, two, how, file, patience="0"):
     removal.end()
     if removal.error is not None:
         raise removal.error
-    scene.look(how, int(patience))
+    scene.check_moved(how, int(wait_s))
     scene.end()
 
 
-def stop_when_kept(scene, pid):
-    """Stops the node when the kernel can do without it."""
+def stop_when_cached(scene, pid):
+    """Stops the node once the kernel can resolve `d` from its cache."""
 
     def need():
         os.access(".", os.W_OK | os.X_OK, dir_fd=scene.dir)
@@ -187,15 +189,15 @@ def stop_when_kept(scene, pid):
         if not needing.is_alive():
             return
         os.kill(pid, signal.SIGCONT)
-        assert time.monotonic() < deadline, "the kernel does not keep the name"
+        assert time.monotonic() < deadline, "the kernel has not cached the name"
         needing.join(LIMIT_S)
 
 
 def stopped(one, two, how, pid):
-    """For names that the kernel keeps, so that there is no LOOKUP."""
+    """Covers names that the kernel has cached, so that it sends no LOOKUP."""
     scene = Scene(one, two)
     scene.prepare(how)
-    stop_when_kept(scene, int(pid))
+    stop_when_cached(scene, int(pid))
     try:
         removal = Removal(scene, how)
         removal.start()
@@ -206,7 +208,7 @@ def stopped(one, two, how, pid):
     removal.end()
     if removal.error is not None:
         raise removal.error
-    scene.look(how)
+    scene.check_moved(how)
     scene.end()
 
 
@@ -216,7 +218,7 @@ def exchange(path, other):
 
 
 def raced(one, two, how, rounds):
-    """`d` and an empty `e` change places until the empty one is removed."""
+    """Exchanges `d` with an empty `e` until the empty one is removed."""
     for n in range(int(rounds)):
         scene = Scene(one, two)
         scene.prepare(how)
@@ -232,12 +234,12 @@ def raced(one, two, how, rounds):
             os.rename(two + "/d", two + "/x/e")
         elif os.path.exists(two + "/d/" + NAMES[0]):
             assert exchange(two + "/d", two + "/x/e") == 0
-        scene.look(f"{how}, round {n}")
+        scene.check_moved(f"{how}, round {n}")
         scene.end()
 
 
 def needless(one, two):
-    """Who has a directory open that was moved before goes on with it."""
+    """A directory that was moved earlier stays usable through a descriptor."""
     scene = Scene(one, two)
     os.rename("d", "x/d", src_dir_fd=scene.dir, dst_dir_fd=scene.dir)
     os.mkdir("d", dir_fd=scene.dir)
@@ -247,7 +249,7 @@ def needless(one, two):
         scene.replace()
         os.stat(one + "/d")
         os.rmdir("d", dir_fd=scene.dir)
-        scene.look("needless")
+        scene.check_moved("needless")
         assert sorted(os.listdir(scene.open)) == NAMES
         os.rename(two + "/x/e", two + "/d")
         os.stat(one + "/d")

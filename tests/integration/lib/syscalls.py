@@ -68,7 +68,7 @@ def applied(mount):
 
 
 def takes_entries(mount, expected, action):
-    """Tries again, because a node also makes entries of its own."""
+    """Counts the action's log entries. Retries, as a node adds some too."""
     for _ in range(5):
         before = applied(mount)
         action()
@@ -172,7 +172,7 @@ def test_an_unaligned_write_of_1020_kib_is_one_entry(a, b):
 
 
 def sent(fd):
-    """The whole file through sendfile(2), without fstat(2)."""
+    """Reads the whole file through sendfile(2), without fstat(2)."""
     with open(os.memfd_create("sent"), "r+b") as out:
         done = 0
         while (n := os.sendfile(out.fileno(), fd, done, 8 * MIB)) > 0:

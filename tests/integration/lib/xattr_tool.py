@@ -1,21 +1,23 @@
 #!/usr/bin/env python3
-"""Extended attributes, for the stories: prints what is asked for; ends with
-the name of the error that a call failed with.
+"""Extended attribute operations and test cases for the integration tests.
+
+If a call fails, the program exits with the name of its errno.
 
     set PATH NAME VALUE [create|replace]
     get PATH NAME
     remove PATH NAME
-    list PATH             a name a line
-    all DIRECTORY         every attribute of what is in it
-    fill PATH NAME BYTES  a value of so many bytes
-    length PATH NAME
-    as_nobody COMMAND...  the same as another user
-    table DIRECTORY       a table of calls has the results that Linux gives
-    make PATH             what is set while the file is being written, stays
-    agree ROUNDS PATH...  one file by several paths: each sees what others set
-    race ROUNDS PATH...   ... and of those that create one at once, one wins
-    tree DIRECTORY        files with attributes, to be copied
-    hold PATH             opens it; for each line of input, one of attributes
+    list PATH             print one name per line
+    all DIRECTORY         print every attribute in the tree
+    fill PATH NAME BYTES  set a random value of that size
+    length PATH NAME      print the size of a value
+    as_nobody COMMAND...  run one of these commands as the user nobody
+    table DIRECTORY       check a table of calls against Linux's results
+    make PATH             check that attributes set before the first write stay
+    agree ROUNDS PATH...  check that all paths of one file see each change
+    race ROUNDS PATH...   check that one of several XATTR_CREATE calls wins
+    tree DIRECTORY        create a tree of files with attributes
+    hold PATH             keep the file open, and set and get an attribute for
+                          each line of input
 """
 import errno
 import os

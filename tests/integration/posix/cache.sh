@@ -1,61 +1,63 @@
 #!/bin/sh
 #
-# -o cache=SECONDS on one node: without it the kernel asks each time, with it it
-# answers by itself, and what programs see of what they do is as on ext4.
+# Tests -o cache=SECONDS on one node. Without the option the kernel sends a
+# request for every lookup. With it the kernel answers from its cache, and
+# programs still see their own changes as they would on ext4.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse
 COHERENT=$(dirname "$0")/../lib/coherent.py
-KEEP=600 # Seconds: nothing is dropped for its age here.
+CACHE_SECONDS=600 # So long that no cache entry expires.
 FILES=100
 LOCAL=$WORK/local
-if ! make_disk 128 "$LOCAL" noatime 4096; then
+if ! create_disk 128 "$LOCAL" noatime 4096; then
 	skip_all "no disk can be mounted here"
 fi
 
-# What is preloaded does not go with a sanitizer.
+# A library cannot be preloaded under a sanitizer.
 if [ -z "$SANITIZER" ]; then
 	export COUNTOPS="$WORK/ops"
 	NODE_PRELOAD=$TOOLS/countops.so
 fi
 
-# Of <linux/fuse.h>: LOOKUP and GETATTR.
-asked() {
+# Prints the number of LOOKUP and GETATTR requests so far. The counters are
+# indexed by the opcodes of <linux/fuse.h>.
+request_count() {
 	lookups=$(od -An -t u8 -j 8 -N 8 "$COUNTOPS" | tr -d ' ')
 	getattrs=$(od -An -t u8 -j 24 -N 8 "$COUNTOPS" | tr -d ' ')
 	echo $((lookups + getattrs))
 }
 
-# asks COMMAND...: prints how often the kernel asked for it.
-asks() {
-	from=$(asked)
+# requests_for COMMAND...: prints how many such requests the command causes.
+requests_for() {
+	from=$(request_count)
 	limit "$@" >"$WORK/shown" || return 1
-	echo $(($(asked) - from))
+	echo $(($(request_count) - from))
 }
 
-make_files() {
+create_files() {
 	mkdir "$MNT/files" &&
 		for i in $(seq "$FILES"); do
 			echo "$i" >"$MNT/files/$i" || return 1
 		done
 }
 
-# is_strict: each file is asked for each time.
+# Succeeds if every listing causes a request for each file.
 is_strict() {
 	for _ in 1 2 3; do
-		n=$(asks ls -l "$MNT/files") || return 1
-		echo "asked $n times"
+		n=$(requests_for ls -l "$MNT/files") || return 1
+		echo "$n requests"
 		[ "$n" -ge "$FILES" ] || return 1
 	done
 }
 
-# The first time by name, the second for attributes, then no more; some are for
-# the way to it, or somebody else's.
-is_remembered() {
-	n=$(asks ls -l "$MNT/files") || return 1
-	echo "asked $n times"
+# Succeeds once the kernel has cached both names and attributes, which takes two
+# listings. A few requests remain, for the path or from other processes.
+is_served_from_cache() {
+	n=$(requests_for ls -l "$MNT/files") || return 1
+	echo "$n requests"
 	[ "$n" -le 5 ]
 }
 
@@ -63,41 +65,42 @@ counted() {
 	[ -n "$SANITIZER" ] || check "$@"
 }
 
-check "a node" start_node
+check "the node starts" start_node
 [ "$FAILED" = 0 ] || finish
-check "files" make_files
-counted "by default the kernel asks each time" is_strict
+check "files are created" create_files
+counted "by default every lookup reaches the daemon" is_strict
 check "restart with cache=0" restart_node -o cache=0
-counted "so it does with 0" is_strict
+counted "with cache=0 every lookup reaches the daemon" is_strict
 
-check "restart with cache" restart_node -o "cache=$KEEP"
-# A kernel that cannot drop names keeps none: then there is nothing to see.
+check "restart with cache" restart_node -o "cache=$CACHE_SECONDS"
+# If the kernel cannot invalidate names, the daemon does not let it cache any.
 if grep -q cache-of-names "$NODE_LOG"; then
-	echo "# this kernel keeps no names"
+	echo "# this kernel cannot cache names"
 	finish
 fi
-counted "then it knows" poll is_remembered
-check "it lists all" [ "$(limit stat "$MNT"/files/* | grep -c File:)" = "$FILES" ]
-check "one is changed" in_shell sh 'echo longer >>"$1"/7' "$MNT/files"
+counted "the kernel answers from its cache" poll is_served_from_cache
+check "all files are listed" \
+	[ "$(limit stat "$MNT"/files/* | grep -c File:)" = "$FILES" ]
+check "one file is changed" in_shell sh 'echo longer >>"$1"/7' "$MNT/files"
 check "its new size is seen" is 9 limit stat -c %s "$MNT/files/7"
-counted "all others are still known" poll is_remembered
+counted "the other files are still cached" poll is_served_from_cache
 
-check "what a program does it sees at once" \
+check "a program sees its own changes at once" \
 	limit python3 "$COHERENT" own "$MNT" 20
 compares() {
-	timeout -k 1 $((60 * PATIENCE)) "$TOOLS/compare" -n 200 -t 20 -S 3 \
+	timeout -k 1 $((60 * TIME_FACTOR)) "$TOOLS/compare" -n 200 -t 20 -S 3 \
 		-m 197 "$LOCAL" "$MNT"
 }
-check "calls come to the same as on ext4" compares
+check "calls have the same results as on ext4" compares
 sed 's/^/# /' "$OUTPUT"
 
-# What the kernel is being told when the node is asked to stop does not hold it.
+# Pending invalidations must not block the shutdown.
 python3 "$COHERENT" change "$MNT/files" 1 2>/dev/null &
-CHANGES=$!
-note_pid "$CHANGES"
-python3 "$COHERENT" look "$MNT/files" 2>/dev/null &
-LOOKS=$!
-note_pid "$LOOKS"
+WRITER=$!
+track_pid "$WRITER"
+python3 "$COHERENT" stat "$MNT/files" 2>/dev/null &
+READER=$!
+track_pid "$READER"
 applied() {
 	limit sed -n 's/^applied: //p' "$MNT/.status"
 }
@@ -105,15 +108,16 @@ BEFORE=$(applied)
 is_changed() {
 	[ "$(applied)" -gt $((BEFORE + 20)) ]
 }
-check "much is changed" poll is_changed
-check "the node stops while much is changed" stop_node
-for pid in "$CHANGES" "$LOOKS"; do
+check "changes are in progress" poll is_changed
+check "the node stops during the changes" stop_node
+for pid in "$WRITER" "$READER"; do
 	kill -KILL "$pid"
 	wait "$pid" 2>/dev/null
-	forget_pid "$pid"
+	untrack_pid "$pid"
 done
-check "nothing is wrong in its database" \
+check "the database is consistent" \
 	timeout -k 1 60 "$HUFFCTL" check --data-dir "$DATA"
-check "no number of seconds" refuses 2 "not a number of seconds" -o cache=x
+check "an invalid cache time is refused" \
+	refuses 2 "not a number of seconds" -o cache=x
 
 finish

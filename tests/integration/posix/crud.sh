@@ -1,14 +1,14 @@
 #!/bin/sh
 #
-# Files and directories: made, read, changed, listed, removed; empty is not
-# absent; any bytes as values and nearly any as names.
+# Tests creating, reading, changing, listing and removing files and directories
+# on one node, including empty and binary values and unusual names.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse
 
-# So many that the kernel asks for the list in several parts.
+# Enough entries that a listing takes several READDIR requests.
 ENTRIES=2000
 GIB=1073741824
 
@@ -16,7 +16,7 @@ write() {
 	in_shell sh 'echo "$2" >"$1"' "$1" "$2"
 }
 
-# A name as it is, not as options or patterns.
+# round_trip NAME: creates, reads, lists and removes a file of that exact name.
 round_trip() {
 	name=$1
 	write "$MNT/$name" "value of $name" &&
@@ -38,7 +38,7 @@ all_bytes_round_trip() {
 	limit cp "$WORK/bytes" "$MNT/bytes" && limit cmp "$WORK/bytes" "$MNT/bytes"
 }
 
-make_many() {
+create_many() {
 	limit python3 - "$1" "$ENTRIES" <<-'END'
 		import os, sys
 		os.mkdir(sys.argv[1])
@@ -47,7 +47,7 @@ make_many() {
 	END
 }
 
-# Each name once, while others come and go.
+# Checks that a listing has each name once while other names come and go.
 lists_each_once() {
 	limit python3 - "$1" "$ENTRIES" <<-'END'
 		import os, sys
@@ -89,7 +89,7 @@ write_byte() {
 
 check "the node starts" start_node
 
-check "a key is made" write "$MNT/key" v1
+check "a key is created" write "$MNT/key" v1
 check "it is read" holds "$MNT/key" v1
 check "it is replaced" write "$MNT/key" v2
 check "the new value is read" holds "$MNT/key" v2
@@ -100,11 +100,11 @@ check "it is listed" is key limit ls "$MNT"
 check "it is removed" limit rm "$MNT/key"
 check "it is absent" \
 	fails_with "No such file or directory" limit cat "$MNT/key"
-check "what is absent cannot be removed" \
+check "an absent key cannot be removed" \
 	fails_with "No such file or directory" limit rm "$MNT/key"
 check "nothing is listed" is "" limit ls "$MNT"
 
-check "an empty key is made" in_shell sh ': >"$1"' "$MNT/empty"
+check "an empty key is created" in_shell sh ': >"$1"' "$MNT/empty"
 check "it exists" limit test -f "$MNT/empty"
 check "it is empty" is 0 limit stat -c %s "$MNT/empty"
 check "it reads as nothing" is "" limit cat "$MNT/empty"
@@ -118,23 +118,24 @@ check "5 MiB survive" bytes_round_trip 5242880
 check "a shorter value leaves nothing of the longer one" bytes_round_trip 10
 check "holes are zeros" sparse "$MNT/sparse"
 
-# The default of --max-value-bytes, and a hole but for the last byte.
-check "a value of 1 GiB is made" limit truncate -s "$GIB" "$MNT/largest"
+# 1 GiB is the default of --max-value-bytes. The file is a hole except for its
+# last byte.
+check "a value of 1 GiB is created" limit truncate -s "$GIB" "$MNT/largest"
 check "its last byte is written" write_byte "$MNT/largest" $((GIB - 1)) z
-check "and read" is z limit tail -c 1 "$MNT/largest"
+check "its last byte is read" is z limit tail -c 1 "$MNT/largest"
 check "a byte more is refused" \
 	fails_with "File too large" write_byte "$MNT/largest" "$GIB" y
-check "also by truncate" \
+check "truncate beyond the limit is refused" \
 	fails_with "File too large" limit truncate -s $((GIB + 1)) "$MNT/largest"
-check "its size is as it was" is "$GIB" limit stat -c %s "$MNT/largest"
-check "so is its last byte" is z limit tail -c 1 "$MNT/largest"
+check "its size is unchanged" is "$GIB" limit stat -c %s "$MNT/largest"
+check "its last byte is unchanged" is z limit tail -c 1 "$MNT/largest"
 check "it is removed" limit rm "$MNT/largest"
 
 for name in 'a b' '%41' 'é' '-n' '*' '?x#y' '~' '$HOME' '"' "'" ' ' '...' \
 	'back\slash' '日本語' 'new
 line'; do
 	if [ "$name" = 'new
-line' ]; then # ls -1 cannot tell it from two names.
+line' ]; then # ls -1 would print it as two names.
 		check "a name with a newline is a name" write "$MNT/$name" 1
 		check "it is removed" limit rm "$MNT/$name"
 	else
@@ -147,51 +148,52 @@ check "a name of 85 letters of 3 bytes" \
 check "a name of 256 bytes is refused" \
 	fails_with "File name too long" write "$MNT/$(printf '%0256d' 7)" v
 
-check "directories are made" limit mkdir -p "$MNT/a/b"
-check "a key in them" write "$MNT/a/b/c" 1
+check "directories are created" limit mkdir -p "$MNT/a/b"
+check "a key is created in them" write "$MNT/a/b/c" 1
 check "a directory that is not empty stays" \
 	fails_with "Directory not empty" limit rmdir "$MNT/a/b"
 check "a key with slashes is removed" limit rm "$MNT/a/b/c"
-check "and only that" is "" limit ls "$MNT/a/b"
+check "its directory is empty" is "" limit ls "$MNT/a/b"
 check "its directory is still there" is b limit ls "$MNT/a"
-check "a name that is taken" fails_with "File exists" limit mkdir "$MNT/a/b"
+check "mkdir of an existing name fails" \
+	fails_with "File exists" limit mkdir "$MNT/a/b"
 check "an empty directory is removed" limit rmdir "$MNT/a/b"
-check "a directory is no file" \
+check "a directory cannot be written" \
 	fails_with "s a directory" write "$MNT/a" v
-check "a file is no directory" \
+check "a file cannot be used as a directory" \
 	fails_with "Not a directory" limit ls "$MNT/empty/x"
-check "a directory's mode" limit mkdir -m 0700 "$MNT/private"
-check "is kept" is 700 limit stat -c %a "$MNT/private"
+check "mkdir with a mode" limit mkdir -m 0700 "$MNT/private"
+check "the mode is stored" is 700 limit stat -c %a "$MNT/private"
 check "chmod" limit chmod 0640 "$MNT/empty"
-check "is kept too" is 640 limit stat -c %a "$MNT/empty"
+check "the new mode is stored" is 640 limit stat -c %a "$MNT/empty"
 check "mtime can be set" limit touch -d @1234567890 "$MNT/empty"
-check "and read" is 1234567890 limit stat -c %Y "$MNT/empty"
+check "mtime is stored" is 1234567890 limit stat -c %Y "$MNT/empty"
 
-check "O_EXCL makes what is absent" in_shell sh 'set -C; echo 1 >"$1"' "$MNT/x"
-check "O_EXCL refuses what exists" \
+check "O_EXCL creates a new file" in_shell sh 'set -C; echo 1 >"$1"' "$MNT/x"
+check "O_EXCL refuses an existing file" \
 	not in_shell sh 'set -C; echo 2 >"$1"' "$MNT/x"
-check "and leaves it" holds "$MNT/x" 1
+check "the existing file is unchanged" holds "$MNT/x" 1
 check "truncate makes it longer" limit truncate -s 5 "$MNT/x"
-check "by zeros" is "1 \n \0 \0 \0" \
+check "the extension reads as zeros" is "1 \n \0 \0 \0" \
 	in_shell sh 'od -An -c "$1" | tr -s " " | sed "s/^ //"' "$MNT/x"
 check "truncate makes it shorter" limit truncate -s 1 "$MNT/x"
 check "df answers" limit df "$MNT"
 
-check "$ENTRIES entries are made" make_many "$MNT/many"
+check "$ENTRIES entries are created" create_many "$MNT/many"
 check "all of them are listed" is "$ENTRIES" \
 	in_shell sh 'ls "$1" | wc -l' "$MNT/many"
-check "each once while others come and go" lists_each_once "$MNT/many"
+check "each is listed once while others come and go" lists_each_once "$MNT/many"
 check "they are removed" remove_many "$MNT/many"
-check "all of them" limit test ! -e "$MNT/many"
+check "their directory is gone" limit test ! -e "$MNT/many"
 
-# ---- Values are nobody's business -----------------------------------------
+# ---- Values are never logged ----------------------------------------------
 
 logs_no_value() {
 	write "$MNT/secret" "$1" && holds "$MNT/secret" "$1" &&
 		not grep -F "$1" "$NODE_LOG"
 }
 check "the node stops" stop_node
-check "and starts with all that can be logged" start_node --log-level debug
+check "the node starts with debug logging" start_node --log-level debug
 check "no value is logged" logs_no_value "word-$$"
 
 finish

@@ -1,15 +1,16 @@
 #!/bin/sh
 #
-# A change that failed says so, in words, to whoever made it: bash, dash and
-# programs. And what "not applied" says is true.
+# Checks that a failed change is reported to bash, dash and other programs with
+# the right error, that .error explains it, and that a change reported as not
+# applied has no effect.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
 
 need_fuse
 
-# said NAME TEXT: how each of them reports a failed `echo v > k`. dash knows
-# no better text for any errno of a write.
+# echo_fails NAME TEXT: checks how each program reports a failed write. dash
+# prints "I/O error" for every errno of write(2).
 echo_fails() {
 	for shell in bash dash; do
 		text=$2
@@ -31,7 +32,7 @@ f.write("v2")
 f.close()' "$MNT/key"
 }
 
-# Of errors at open(2), the shells tell the text.
+# open_fails NAME TEXT FILE: both shells print the errno of a failed open(2).
 open_fails() {
 	for shell in bash dash; do
 		check "$1: $shell's echo fails" \
@@ -48,13 +49,13 @@ names_fail() {
 }
 
 untouched() {
-	check "$1: the value is as it was" holds "$MNT/key" v1
+	check "$1: the value is unchanged" holds "$MNT/key" v1
 	check "$1: nothing else is there" is "dir key" \
 		in_shell sh 'cd "$1" && echo *' "$MNT"
 }
 
-# tells TEXT: a regular expression of what .error says.
-tells() {
+# error_matches PATTERN: matches .error against an extended regular expression.
+error_matches() {
 	limit cat "$MNT/.error" >"$WORK/error" && cat "$WORK/error" &&
 		grep -Eq -- "$1" "$WORK/error"
 }
@@ -62,9 +63,9 @@ tells() {
 echo v2 >"$WORK/v2"
 
 check "a node starts" start_node
-check "nobody was refused anything yet" is "" limit cat "$MNT/.error"
-check "a key is made" in_shell sh 'echo v1 >"$1"' "$MNT/key"
-check "a directory is made" limit mkdir "$MNT/dir"
+check ".error is empty at first" is "" limit cat "$MNT/.error"
+check "a key is created" in_shell sh 'echo v1 >"$1"' "$MNT/key"
+check "a directory is created" limit mkdir "$MNT/dir"
 
 for name in .config .log .history .version .alarm .checksum; do
 	check "$name is an ordinary name" in_shell sh \
@@ -72,31 +73,34 @@ for name in .config .log .history .version .alarm .checksum; do
 done
 check "a reserved name is refused" \
 	fails_with "Operation not permitted" limit mkdir "$MNT/.ctl"
-check ".error says why" tells "mkdir /.ctl: not applied: this name is reserved"
-check "so is a rename to one" \
+check ".error says why" \
+	error_matches "mkdir /.ctl: not applied: this name is reserved"
+check "a rename to a reserved name is refused" \
 	fails_with "Operation not permitted" limit mv "$MNT/key" "$MNT/.watch"
-check ".error says why" tells "/.watch: not applied: this name is reserved"
+check ".error says why" \
+	error_matches "/.watch: not applied: this name is reserved"
 check "a control file keeps its mode" \
 	fails_with "Operation not permitted" limit chmod 600 "$MNT/.status"
-check ".error says why" tells "not applied: control files cannot be changed"
+check ".error says why" \
+	error_matches "not applied: control files cannot be changed"
 
-# Nothing listed here goes through: the disk is "full".
+# A huge reserve makes the node treat its disk as full.
 check "the node starts with a reserve that no disk has" \
 	restart_node --disk-reserve 1000TiB
-check "its status says so" \
+check ".status reports a full disk" \
 	poll limit grep -q 'free-bytes.*full' "$MNT/.status"
 echo_fails "full disk" "No space left on device"
 check "full disk: mkdir fails" \
 	fails_with "No space left on device" limit mkdir "$MNT/dir2"
-check "full disk: .error says whose" \
-	tells "mkdir /dir2: not applied: this node's disk is full"
+check "full disk: .error names the node" \
+	error_matches "mkdir /dir2: not applied: this node's disk is full"
 untouched "full disk"
 check "full disk: a key can be removed" limit rm "$MNT/key"
 check "full disk: it is gone" limit test ! -e "$MNT/key"
 
-check "the node starts with a small limit of values" \
+check "the node starts with a small --max-value-bytes" \
 	restart_node --max-value-bytes 1000
-check "a key is made again" in_shell sh 'echo v1 >"$1"' "$MNT/key"
+check "the key is created again" in_shell sh 'echo v1 >"$1"' "$MNT/key"
 for shell in bash dash; do
 	text="File too large"
 	[ "$shell" = bash ] || text="I/O error"
@@ -108,14 +112,14 @@ done
 check "too large: truncate fails" \
 	fails_with "File too large" limit truncate -s 1001 "$MNT/key"
 check "too large: .error says why" \
-	tells 'Z set attributes of /key: not applied: larger than --max-value-bytes'
+	error_matches 'Z set attributes of /key: not applied: larger than --max-value-bytes'
 chmod 711 "$WORK"
-check "another user was refused nothing" \
+check "another user's .error is empty" \
 	is "" limit setpriv --reuid 65534 --clear-groups cat "$MNT/.error"
 untouched "too large"
-check "a value of the limit is right" \
+check "a value of exactly the limit is accepted" \
 	in_shell sh 'printf "%01000d" 1 >"$1"' "$MNT/key"
-check "and back" in_shell sh 'echo v1 >"$1"' "$MNT/key"
+check "the old value is restored" in_shell sh 'echo v1 >"$1"' "$MNT/key"
 
 check "the node starts read-only" restart_node -o ro
 open_fails "read-only" "Read-only file system" key
@@ -123,8 +127,8 @@ names_fail "read-only" "Read-only file system"
 untouched "read-only"
 
 disks_fail() {
-	# The disk does not answer: the outcome is not known; of what still
-	# waited to be written it is: not made.
+	# While the disk hangs, a change that is being written has an unknown
+	# outcome. A change that was still queued is not applied.
 	HANGING="Connection timed out|Read-only file system"
 	need_bad_disk
 	check "the node starts with a disk that can hang" \
@@ -134,8 +138,8 @@ disks_fail() {
 	names_fail "hanging disk" "$HANGING"
 	rm "$SLOWSYNC"
 
-	# The disk is broken: the node ends, and has never said yes.
-	check "it goes on when the disk does" poll in_shell sh \
+	# When the disk fails, the node exits without acknowledging the write.
+	check "writes resume when the disk recovers" poll in_shell sh \
 		'mkdir -p "$1/dir" && echo v1 >"$1/key"' "$MNT"
 	printf EIO >"$SLOWSYNC"
 	check "broken disk: echo fails" \
@@ -146,21 +150,21 @@ disks_fail() {
 		not in_shell bash 'echo v2 >"$1"' "$MNT/key"
 	rm "$SLOWSYNC"
 	check "the node starts on a good disk" start_node
-	check "its data is whole" in_shell sh \
+	check "the key has the old or the new value" in_shell sh \
 		'case $(cat "$1") in v1 | v2) ;; *) exit 1 ;; esac' "$MNT/key"
 }
 
-# (What is preloaded must come behind the runtime of a sanitizer, and cannot.)
+# A library cannot be preloaded under a sanitizer.
 [ -n "$SANITIZER" ] || disks_fail
 check "the node stops" stop_node
 
-# Nobody made a cluster of this directory.
+# A node that belongs to no cluster.
 DATA=$WORK/unjoined
 launch
 check "a node without --bootstrap starts" wait_for_state unjoined
 open_fails "unjoined" "Read-only file system" new
 check "unjoined: .error says why" \
-	tells 'create /new: not applied: this node is not a member of a cluster'
+	error_matches 'create /new: not applied: this node is not a member of a cluster'
 check "unjoined: the root is empty" is "" limit ls "$MNT"
 
 finish

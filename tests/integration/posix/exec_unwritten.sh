@@ -1,8 +1,8 @@
 #!/bin/sh
 #
-# Programs call execve(2) while they have a truncated or new file open and
-# unwritten. Before Linux 6.1.189 and 6.12.111, reading /proc of such a program
-# blocks until the daemon has answered its FLUSH.
+# Checks that execve(2) does not deadlock while the program has a truncated or
+# new file open and unwritten. Before Linux 6.1.189 and 6.12.111, reading /proc
+# of such a program blocks until the daemon has answered its FLUSH.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -13,16 +13,16 @@ need_fuse
 # open a file PREFIX0 to PREFIX7 and then call execve(2) at the same time.
 exec_together() {
 	limit python3 -c 'import os, sys
-opened, tell = os.pipe()
+opened, notify = os.pipe()
 go, start = os.pipe()
 for i in range(8):
     if os.fork() == 0:
         os.close(start)
         os.open(sys.argv[1] + str(i), os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
-        os.write(tell, b".")
+        os.write(notify, b".")
         os.read(go, 1)
         os.execv("/bin/true", ["true"])
-os.close(tell)
+os.close(notify)
 for i in range(8):
     assert os.read(opened, 1) == b"."
 os.close(start)

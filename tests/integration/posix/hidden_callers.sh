@@ -1,9 +1,10 @@
 #!/bin/sh
 #
-# A deferred truncation does not expose an empty value or corrupt the new one,
-# whatever /proc shows of the caller. Node 1 can inspect its callers, and is
-# mounted below /dev. Node 2 has its own pid namespace and the /proc of the outer
-# one. Node 3 lacks CAP_SYS_PTRACE.
+# Checks that a deferred truncation neither exposes an empty value nor corrupts
+# the new one, even if the daemon cannot inspect the calling process in /proc.
+#
+# Node 1 can inspect its callers, and is also mounted below /dev. Node 2 has its
+# own pid namespace and the /proc of the outer one. Node 3 lacks CAP_SYS_PTRACE.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -43,7 +44,7 @@ def hold():
 exec(sys.argv[3])' "$file" "$OTHER" "$statements"
 }
 
-# replaces FILE STATEMENTS [PREFIX...]: they leave exactly "new".
+# replaces FILE STATEMENTS [PREFIX...]: expects the statements to leave "new".
 replaces() {
 	run_python "$@" && printf new | limit cmp - "$K"
 }
@@ -123,11 +124,13 @@ WRITE='os.write(fd, b"new")'
 
 OTHER=$WORK/m3/k
 check "a mount below /dev keeps the old value" mount_below_dev
-check "so does a caller that leaves its mount namespace" replaces "$K" "
+check "the old value stays if the caller leaves its mount namespace" \
+	replaces "$K" "
 CLONE_NEWNS = 0x20000
 assert libc.unshare(CLONE_NEWNS) == 0
 hold(); $WRITE"
-check "so does a caller whose main thread has exited" replaces "$K" "
+check "the old value stays if the caller's main thread has exited" \
+	replaces "$K" "
 def rest():
     try:
         hold(); $WRITE
@@ -135,7 +138,7 @@ def rest():
         os._exit(0)
 threading.Thread(target=rest).start()
 libc.pthread_exit(None)"
-check "so does a caller with many sockets" replaces "$K" "
+check "the old value stays if the caller has many sockets" replaces "$K" "
 import fcntl, resource
 limit = min(resource.getrlimit(resource.RLIMIT_NOFILE)[1], 20000)
 resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))

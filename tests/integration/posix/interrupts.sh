@@ -1,10 +1,13 @@
 #!/bin/sh
 #
-# A program that waits for the mount can be ended: by Ctrl-C, by kill, by
-# kill -9. None is left in a state (D) that not even that ends.
+# Checks that SIGINT, SIGTERM and SIGKILL end a program that is blocked in a
+# call on the mount, so that no process stays in uninterruptible sleep (state
+# D).
 #
-# Usage: interrupts.sh [NODES]: one, whose disk does not answer; or several, of
-# which all but one stand still, so that reading waits, too.
+# Usage: interrupts.sh [NODES]
+#
+# With one node, its disk hangs. With several, all but one are stopped, so that
+# reads block too.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -15,13 +18,14 @@ need_fuse
 need_bad_disk
 
 NODES=${1:-1}
-NODE_OPTIONS="--request-timeout 600s" # In all: calls after a loss have less.
+# Long, because calls get only part of it after quorum is lost.
+NODE_OPTIONS="--request-timeout 600s"
 CHANGES="write append create mkdir unlink rename chmod truncate symlink link
 	setxattr fsync close"
 READS="stat read ls readlink getxattr"
 
-# Ctrl-C reaches the program and not the story; a shell that is not interactive
-# starts what is in the background with it ignored, python turns it on again.
+# Makes one call. A non-interactive shell starts background jobs with SIGINT
+# ignored, so the program restores the default action.
 CALLS='
 import os, signal, sys
 signal.signal(signal.SIGINT, signal.SIG_DFL)
@@ -73,7 +77,7 @@ state() {
 	sed 's/.*) \(.\).*/\1/' "/proc/$1/stat" 2>/dev/null
 }
 
-# It has been waiting in the kernel, not on its way there.
+# waits PID: succeeds if the process is blocked in a FUSE request.
 waits() {
 	case $(cat "/proc/$1/wchan" 2>/dev/null) in
 	*fuse* | request_wait*) return 0 ;;
@@ -81,12 +85,13 @@ waits() {
 	return 1
 }
 
-# ends CALL SIGNAL DIRECTORY
-ends() {
+# signal_ends_call CALL SIGNAL DIRECTORY: signals a program that is blocked in
+# the call, and expects it to end.
+signal_ends_call() {
 	: >"$WORK/call"
 	python3 -c "$CALLS" "$1" "$MNT/$3" >"$WORK/call" 2>&1 &
 	pid=$!
-	note_pid "$pid"
+	track_pid "$pid"
 	poll grep -q begins "$WORK/call" || return 1
 	poll waits "$pid" || {
 		echo "it does not wait: state $(state "$pid")," \
@@ -101,15 +106,15 @@ ends() {
 	}
 	wait "$pid"
 	status=$?
-	forget_pid "$pid"
+	untrack_pid "$pid"
 	echo "status $status"
 	[ "$status" -gt 128 ]
 }
 
 # ---- Signals that a program handles --------------------------------------
 
-# A thousand times a second, and each call is of libc itself: nothing is tried
-# again.
+# Receives a thousand signals a second. It calls libc directly, because Python
+# would retry after EINTR.
 HANDLER='
 import ctypes, os, signal, sys
 libc = ctypes.CDLL(None, use_errno=True)
@@ -145,27 +150,27 @@ print(signals, "signals")
 sys.exit(0 if signals > 100 else "too few signals")
 '
 
-# One that is told while a call waits, and not ended.
+# Handles a signal during a blocked call. The call must return, but not at once.
 HANDLED='
 import os, signal, sys, time
-class Told(Exception):
+class Signalled(Exception):
     pass
-def tell(*_):
-    raise Told
-signal.signal(signal.SIGALRM, tell)
+def on_alarm(*_):
+    raise Signalled
+signal.signal(signal.SIGALRM, on_alarm)
 for _ in range(50):
     begin = time.monotonic()
     try:
         signal.setitimer(signal.ITIMER_REAL, 0.3)
         os.mkdir(sys.argv[1])
-        sys.exit("it was not told")
-    except Told:
+        sys.exit("the call was not interrupted")
+    except Signalled:
         took = time.monotonic() - begin
-        print("told after", took)
+        print("interrupted after", took)
         if took > 1:
             sys.exit(0)
-    # A busy machine may not have come to the call yet.
-sys.exit("it was told too early")
+    # A busy machine may not have reached the call yet.
+sys.exit("the call was interrupted too early")
 '
 
 prepare() {
@@ -177,7 +182,7 @@ prepare() {
 
 begin() {
 	if [ "$NODES" = 1 ]; then
-		# shellcheck disable=SC2086 # They are options.
+		# shellcheck disable=SC2086 # A list of words.
 		start_node $NODE_OPTIONS
 		return
 	fi
@@ -193,26 +198,26 @@ others() {
 	done
 }
 
-# Nothing that the node needs answers.
+# Makes the disk hang, or stops the other nodes.
 hang() {
 	if [ "$NODES" = 1 ]; then
 		: >"$SLOWSYNC"
 	else
-		# shellcheck disable=SC2046 # They are numbers.
+		# shellcheck disable=SC2046 # A list of words.
 		freeze $(others)
 	fi
 }
 
-go_on() {
+resume() {
 	if [ "$NODES" = 1 ]; then
 		rm "$SLOWSYNC"
 	else
-		# shellcheck disable=SC2046 # They are numbers.
+		# shellcheck disable=SC2046 # A list of words.
 		kill -CONT $(others)
 	fi
 }
 
-# A program that has a lock: its end gives it back.
+# Holds a lock until it is killed.
 HOLDS='
 import fcntl, sys, time
 with open(sys.argv[1], "r+") as file:
@@ -225,7 +230,7 @@ hold() {
 	: >"$WORK/holder"
 	python3 -c "$HOLDS" "$1" >"$WORK/holder" 2>&1 &
 	holder=$!
-	note_pid "$holder"
+	track_pid "$holder"
 	poll grep -q holds "$WORK/holder"
 }
 
@@ -235,15 +240,15 @@ holder_ends() {
 		echo "state $(state "$holder"), wchan $(cat "/proc/$holder/wchan")"
 		return 1
 	}
-	forget_pid "$holder"
+	untrack_pid "$holder"
 }
 
-nobody_is_stuck() {
+no_process_is_stuck() {
 	ps -eo state=,pid=,args= >"$WORK/ps"
 	not grep "^D.*$MNT" "$WORK/ps"
 }
 
-keys_are_whole() {
+keys_are_intact() {
 	in_shell sh 'for file in "$1"/*/key*; do
 		case $(cat "$file") in
 		old | new | o | "" | old?new) ;;
@@ -252,30 +257,31 @@ keys_are_whole() {
 	done' "$MNT"
 }
 
-check "a cluster of $NODES" begin
-check "keys are made" prepare
-check "signals that are handled interrupt nothing" \
+check "a cluster of $NODES starts" begin
+check "keys are created" prepare
+check "handled signals do not interrupt calls" \
 	limit python3 -c "$HANDLER" "$MNT/d1"
 check "a program locks a key" hold "$MNT/d1/key"
-check "all stands still" hang
-check "SIGKILL ends who has a lock" holder_ends
+check "the disk or the other nodes hang" hang
+check "SIGKILL ends the lock holder" holder_ends
 [ "$NODES" = 1 ] || CHANGES="$CHANGES $READS"
 number=0
 for signal in INT TERM KILL; do
 	for call in $CHANGES; do
 		number=$((number + 1))
-		check "SIG$signal ends a waiting $call" ends "$call" "$signal" "d$number"
+		check "SIG$signal ends a waiting $call" \
+			signal_ends_call "$call" "$signal" "d$number"
 	done
 done
-check "a call that is stuck is given up after a signal" \
-	limit python3 -c "$HANDLED" "$MNT/d1/told"
-check "nobody is stuck" nobody_is_stuck
+check "a blocked call returns after a handled signal" \
+	limit python3 -c "$HANDLED" "$MNT/d1/signalled"
+check "no process is stuck" no_process_is_stuck
 check ".status answers" limit grep "^state: " "$MNT/.status"
-go_on
-check "when it answers all goes on" \
+resume
+check "writes resume after the hang" \
 	poll in_shell sh 'echo v >"$1"' "$MNT/key"
 check "the lock is free" hold "$MNT/d1/key"
-check "SIGKILL ends who has it" holder_ends
-check "all keys are whole" keys_are_whole
+check "SIGKILL ends the new lock holder" holder_ends
+check "all keys are intact" keys_are_intact
 
 finish

@@ -1,7 +1,7 @@
 #!/bin/sh
 #
-# A value that is much larger than the daemon may become: written, read back,
-# cut, made longer, replaced and removed.
+# Writes, reads, truncates, extends, replaces and removes a value that is larger
+# than the daemon's memory budget, and checks the daemon's peak memory.
 #
 # Usage: large_value.sh [MEBIBYTES]
 
@@ -12,13 +12,13 @@ need_fuse
 
 MEBIBYTES=${1:-256}
 SIZE=$((MEBIBYTES * 1024 * 1024))
-# 64 MiB of commands under way, as much that is not applied yet, 32 MiB each of
-# RocksDB's cache and of what it has not written yet, and the program itself.
+# The budget: 64 MiB of commands in flight, 64 MiB not yet applied, 32 MiB each
+# for RocksDB's block cache and memtables, and the program itself.
 MEMORY_KIB_MAX=$((200 * 1000))
-CALL_LIMIT=$STORY_LIMIT
+CALL_LIMIT=$TEST_TIMEOUT
 
-# of_pattern BYTES: a value of which each block of 4 KiB is another one.
-of_pattern() {
+# print_pattern BYTES: prints a value in which every 4 KiB block is different.
+print_pattern() {
 	python3 -c 'import sys
 left = int(sys.argv[1])
 number = 0
@@ -30,7 +30,7 @@ while left > 0:
 }
 
 is_small() {
-	[ -z "$SANITIZER" ] || return 0 # Its own bytes are many more.
+	[ -z "$SANITIZER" ] || return 0 # A sanitizer uses far more memory.
 	[ "$ORDINARY" = false ] || return 0
 	memory=$(memory_kib "$NODE_PID")
 	echo "$memory KiB, allowed $MEMORY_KIB_MAX"
@@ -53,18 +53,18 @@ write_it() {
 	limit sh -c 'exec cat "$1" >"$2"' sh "$WORK/value" "$MNT/key"
 }
 
-# Until the blocks are gone: what the store counts, not what it has on disk.
+# Checks the usage that the store reports, not the size of the data directory.
 is_empty_again() {
 	used=$(df -k --output=used "$MNT" | tail -n 1)
 	echo "$used KiB in use"
 	[ "$used" -lt 1024 ]
 }
 
-of_pattern "$SIZE" >"$WORK/value"
+print_pattern "$SIZE" >"$WORK/value"
 check "the node starts" start_node --disk-reserve 1M
 check "$MEBIBYTES MiB are written" timed write_it
 echo "# in $took ms"
-check "they are there" has_size "$SIZE"
+check "the size is right" has_size "$SIZE"
 check "they are read back" timed limit cmp "$WORK/value" "$MNT/key"
 echo "# in $took ms"
 check "the daemon stayed small" is_small
@@ -75,24 +75,24 @@ check "a part in the middle is replaced" in_shell sh '
 	"$MNT/key" $((SIZE / 2 + 4093))
 printf middle | dd of="$WORK/value" bs=1 seek=$((SIZE / 2 + 4093)) \
 	conv=notrunc status=none
-check "and nothing else" limit cmp "$WORK/value" "$MNT/key"
+check "the rest is unchanged" limit cmp "$WORK/value" "$MNT/key"
 
-check "kill -9" kill_node
+check "the node is killed" kill_node
 check "the node starts again" start_node --disk-reserve 1M
 check "the value is there" limit cmp "$WORK/value" "$MNT/key"
 
 CUT=$((SIZE / 3 + 1))
-check "it is cut" limit truncate -s "$CUT" "$MNT/key"
+check "the value is truncated" limit truncate -s "$CUT" "$MNT/key"
 truncate -s "$CUT" "$WORK/value"
-check "what is left is right" limit cmp "$WORK/value" "$MNT/key"
-check "it is made longer" limit truncate -s "$SIZE" "$MNT/key"
+check "the remainder is right" limit cmp "$WORK/value" "$MNT/key"
+check "the value is extended" limit truncate -s "$SIZE" "$MNT/key"
 truncate -s "$SIZE" "$WORK/value"
-check "by zeros" limit cmp "$WORK/value" "$MNT/key"
+check "the extension reads as zeros" limit cmp "$WORK/value" "$MNT/key"
 check "it is replaced by a short one" in_shell sh 'echo short >"$1"' "$MNT/key"
-check "which is all there is" holds "$MNT/key" short
+check "only the short value remains" holds "$MNT/key" short
 check "it is written again" write_it
 check "it is removed" limit rm "$MNT/key"
-check "and takes no room" poll is_empty_again
+check "its space is freed" poll is_empty_again
 check "the daemon stayed small" is_small
 echo "# $(cat "$OUTPUT")"
 

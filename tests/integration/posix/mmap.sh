@@ -1,10 +1,11 @@
 #!/bin/sh
 #
-# Files are mapped: private and shared, read and written, on one node and on
-# two; and with that, programs run from the mount, SQLite in both of its modes,
-# and git.
+# Tests private and shared mappings on one node and across two, and the programs
+# that depend on them: executables, SQLite with a rollback journal and in WAL
+# mode, and git.
 #
-# Usage: mmap.sh [NODES]: 3, or 1, which is "the other node", too.
+# Usage: mmap.sh [NODES]
+#   NODES  3 (the default) or 1, in which case both mounts are the same
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -16,7 +17,7 @@ NODES=${1:-3}
 M1=$WORK/m1 M2=$WORK/m$((NODES > 1 ? 2 : 1))
 MAPPINGS=$(dirname "$0")/../lib/mappings.py
 
-# rule NAME: of mappings.py, on one mount and on two.
+# rule NAME: runs a case of mappings.py on one mount and across two.
 rule() {
 	text=$(echo "$1" | tr _ ' ')
 	check "$text" limit python3 "$MAPPINGS" "$1" "$M1" "$M1"
@@ -26,7 +27,7 @@ rule() {
 }
 
 check "the nodes start" start_cluster "$NODES"
-can_map "$M1" || skip_all "this kernel maps nothing shared that is read past its cache"
+can_map "$M1" || skip_all "this kernel has no shared mappings with direct I/O"
 rules=$(sed -n 's/^def \([a-z]*_[a-z_]*\)(a, b).*/\1/p' "$MAPPINGS")
 [ -n "$rules" ] || echo "Bail out! no rules"
 for name in $rules; do
@@ -39,36 +40,38 @@ check "a program is copied" limit cp "$(command -v sha256sum)" "$M1/program"
 check "a library is copied" limit cp "$(ldd "$(command -v sqlite3)" |
 	sed -n 's/.*libsqlite3.* => \([^ ]*\).*/\1/p')" "$M1/libsqlite3.so.0"
 check "it runs on the other node" limit "$M2/program" --version
-check "with that library" limit env LD_LIBRARY_PATH="$M2" sqlite3 :memory: \
+check "a program loads the library from the mount" \
+	limit env LD_LIBRARY_PATH="$M2" sqlite3 :memory: \
 	'select 1'
 : >"$WORK/fifo.out"
 mkfifo "$WORK/fifo"
 "$M2/program" <"$WORK/fifo" >"$WORK/fifo.out" 2>&1 &
 program=$!
-note_pid "$program"
+track_pid "$program"
 exec 4>"$WORK/fifo"
 check "it is replaced while it runs" in_shell sh \
 	'cp "$1" "$2/program.new" && mv "$2/program.new" "$2/program"' \
 	/bin/true "$M1"
 echo value >&4
 exec 4>&-
-ends_well() {
+exits_successfully() {
 	wait "$program"
 }
-check "it runs to its end" ends_well
-forget_pid "$program"
-check "it was the old one" is "$(echo value | sha256sum)" cat "$WORK/fifo.out"
-check "the next is the new one" is "" limit "$M2/program"
+check "it runs to its end" exits_successfully
+untrack_pid "$program"
+check "the old program produced the output" \
+	is "$(echo value | sha256sum)" cat "$WORK/fifo.out"
+check "the next run uses the new program" is "" limit "$M2/program"
 
 # ---- SQLite ------------------------------------------------------------
 
-# sql MOUNT STATEMENT: in the database of the mode at hand.
+# sql MOUNT STATEMENT: runs the statement in the database of journal mode $mode.
 sql() {
 	limit sqlite3 -bail -cmd '.timeout 10000' "$1/$mode.db" "$2"
 }
 
 for mode in delete truncate persist; do
-	check "$mode: the journal's mode" is "$mode" sql "$M1" \
+	check "$mode: the journal mode is set" is "$mode" sql "$M1" \
 		"pragma journal_mode=$mode; create table t(n integer, text);"
 	check "$mode: rows from both mounts" eval 'for n in 1 2 3 4 5; do
 		sql "$M1" "insert into t values($n, randomblob(5000))" &&
@@ -80,13 +83,13 @@ for mode in delete truncate persist; do
 	for mount in "$M1" "$M2"; do
 		check "$mode: all rows are there" is "10|530" sql "$mount" \
 			"select count(*), sum(n) from t"
-		check "$mode: and whole, read through a mapping" \
+		check "$mode: the integrity check passes through a mapping" \
 			is "$(printf '1000000\nok')" sql "$mount" \
 			"pragma mmap_size=1000000; pragma integrity_check"
 	done
 done
 
-# writers MOUNT...: one on each, at the same time.
+# writers MOUNT...: inserts rows on all of these mounts concurrently.
 writers() {
 	pids=
 	for mount in "$@"; do
@@ -110,31 +113,32 @@ writers() {
 number=0
 
 mode=wal
-check "wal: the journal's mode" is wal sql "$M1" \
+check "wal: the journal mode is set" is wal sql "$M1" \
 	"pragma journal_mode=wal; create table t(n integer, text);"
 mkfifo "$WORK/wal"
 sqlite3 "$M1/wal.db" <"$WORK/wal" >"$WORK/wal.out" 2>&1 &
 reader=$!
-note_pid "$reader"
+track_pid "$reader"
 exec 4>"$WORK/wal"
 echo "begin; select count(*) from t;" >&4
-check "wal: a reader stays, and with it the shared memory" \
+check "wal: a reader keeps a transaction open" \
 	poll grep -q 0 "$WORK/wal.out"
-check "wal: it is mapped" grep -q "$M1/wal.db-shm" "/proc/$reader/maps"
+check "wal: the reader has mapped the WAL index" \
+	grep -q "$M1/wal.db-shm" "/proc/$reader/maps"
 check "wal: four writers" writers "$M1" "$M1" "$M1" "$M1"
-check "wal: the rows" is "80|840|4" sql "$M1" \
+check "wal: all rows are there" is "80|840|4" sql "$M1" \
 	"select count(*), sum(n), count(distinct text) from t"
 echo "select 'as', count(*) from t; commit; select 'now', count(*) from t;" >&4
 exec 4>&-
-ends_well() {
+exits_successfully() {
 	wait "$reader"
 }
-check "wal: the reader ends" ends_well
-forget_pid "$reader"
-check "wal: it has read one state" is "0 as|0 now|80" \
+check "wal: the reader ends" exits_successfully
+untrack_pid "$reader"
+check "wal: the reader saw one consistent state" is "0 as|0 now|80" \
 	in_shell sh 'echo $(cat "$1")' "$WORK/wal.out"
-check "wal: the database is whole" is ok sql "$M1" "pragma integrity_check"
-check "wal: and on the other node, after the last has closed it" \
+check "wal: the integrity check passes" is ok sql "$M1" "pragma integrity_check"
+check "wal: the other node can open it after the last close" \
 	is "80" sql "$M2" "select count(*) from t"
 
 # ---- git ---------------------------------------------------------------
@@ -159,16 +163,17 @@ check "git: a commit" in_tree "$M1/g" 'git add . && git commit -qm one'
 check "git: another, on the other node" in_tree "$M2/g" \
 	'echo more >>shell/lib.sh && git commit -qam two && git rm -qr shell &&
 	git commit -qm three && git revert --no-edit HEAD'
-check "git: packed" in_tree "$M1/g" 'git gc -q'
-check "git: whole" in_tree "$M2/g" 'git fsck --strict --full'
+check "git: gc" in_tree "$M1/g" 'git gc -q'
+check "git: fsck" in_tree "$M2/g" 'git fsck --strict --full'
 check "git: nothing is changed" is "" in_tree "$M2/g" 'git status --short'
 check "git: a clone" in_tree "$M2" 'git clone -q g g2'
-check "git: the same" limit diff -r -x .git "$M1/g" "$M1/g2"
+check "git: the clone is identical" limit diff -r -x .git "$M1/g" "$M1/g2"
 check "git: four commits" is 4 in_tree "$M1/g2" 'git rev-list --count HEAD'
 
 # ---- Crashes -----------------------------------------------------------
 
-check "flushed pages survive kill -9" limit python3 -c 'import mmap, os, sys
+check "pages are flushed and their node is killed" \
+	limit python3 -c 'import mmap, os, sys
 fd = os.open(sys.argv[1], os.O_RDWR | os.O_CREAT)
 os.ftruncate(fd, 20000)
 m = mmap.mmap(fd, 20000)
@@ -176,10 +181,10 @@ m[15000:15005] = b"value"
 m.flush()
 os.kill(int(sys.argv[2]), 9)' "$M1/crash" "$(pid_of 1)"
 NODE_PID=$(pid_of 1)
-check "of the node they were made on" ends_with 137
+check "the node has exited" ends_with 137
 rm -f "$WORK/n1.pid"
 [ "$NODES" != 1 ] || launch_node 1
-check "they are there" poll is value in_shell sh \
+check "the flushed pages survive" poll is value in_shell sh \
 	'tail -c +15001 "$1" | head -c 5' "$M2/crash"
 
 check "the nodes stop" stop_cluster

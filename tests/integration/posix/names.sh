@@ -1,11 +1,12 @@
 #!/bin/sh
 #
-# Names, links, renaming, times, listing and owners are as POSIX and Linux have
-# them, on one node. What is tried is in tests/tools/posix.py.
+# Checks POSIX and Linux semantics of names, links, rename, times, listings and
+# ownership on one node. The cases are in tests/tools/posix.py.
 #
-# Usage: names.sh [NAMES]: the size of the large directory, above 1000
+# Usage: names.sh [NAMES]
+#   NAMES  the number of entries in the large directory, above 1000
 #
-# ORDINARY=true shows what an ordinary file system makes of it.
+# ORDINARY=true runs the same cases on a local file system.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -27,19 +28,20 @@ check_users "$MNT"
 
 # ---- After a crash ----------------------------------------------------
 
-facts() {
+list_attributes() {
 	limit find "$MNT" -printf '%P %i %n %M %U %G %s %T@ %C@ %l\n' | sort
 }
 
 as_before() {
-	facts >"$WORK/after" && diff "$WORK/before" "$WORK/after"
+	list_attributes >"$WORK/after" && diff "$WORK/before" "$WORK/after"
 }
 
-check "everything that is there now" facts
-facts >"$WORK/before"
-check "is something" [ "$(wc -l <"$WORK/before")" -gt 1000 ]
+check "the tree can be listed" list_attributes
+list_attributes >"$WORK/before"
+check "the listing has more than 1000 names" \
+	[ "$(wc -l <"$WORK/before")" -gt 1000 ]
 check "the node is killed" kill_node
-check "and started again" start_node
-check "all of it is the same" as_before
+check "the node starts again" start_node
+check "the tree is unchanged" as_before
 
 finish

@@ -1,7 +1,8 @@
 #!/bin/sh
 #
-# A new file whose creation waits for the first write: other programs on its
-# machine find it, and the creation is deferred right after quorum returns too.
+# Tests the deferred creation of a file, which waits for the first write. Other
+# programs on the same machine must find the file meanwhile, and creation must
+# also be deferred right after quorum returns.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -16,11 +17,11 @@ opened() {
 	sh -c "exec 3$2\"\$1\"; : >\"\$2\"; exec sleep 3600" \
 		sh "$WORK/m1/$1" "$WORK/opened" &
 	OPENER=$!
-	note_pid "$OPENER"
+	track_pid "$OPENER"
 	poll test -e "$WORK/opened"
 }
 
-# while_open NAME REDIRECTION COMMAND...
+# while_open NAME REDIRECTION COMMAND...: runs the command during such an open.
 while_open() {
 	opened "$1" "$2" || return 1
 	shift 2
@@ -28,7 +29,7 @@ while_open() {
 	rv=$?
 	kill "$OPENER"
 	wait "$OPENER"
-	forget_pid "$OPENER"
+	untrack_pid "$OPENER"
 	return "$rv"
 }
 
@@ -42,11 +43,11 @@ reader_gets_first_write() {
 	limit python3 -c 'import itertools, os, sys, time
 for attempt in itertools.count():
     path = sys.argv[1] + str(attempt)
-    opened, tell = os.pipe()
+    opened, notify = os.pipe()
     begin = time.monotonic()
     if os.fork() == 0:
         fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
-        os.write(tell, b".")
+        os.write(notify, b".")
         time.sleep(0.3)
         os.write(fd, b"v")
         os._exit(time.monotonic() - begin > 0.9)

@@ -1,7 +1,7 @@
 #!/bin/sh
 #
-# A file that is removed while programs have it open lives on for them, and
-# only for them; then its space comes back.
+# Tests orphan inodes on one node. A file that is removed while open stays
+# usable through its descriptors, and its space is freed after the last close.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -10,19 +10,19 @@ need_fuse
 
 SIZE=8000000
 
-# What the file system says is in use, in KiB.
+# Prints the space in use according to statfs(2), in KiB.
 used() {
 	limit df --output=used -k "$MNT" | tail -n 1 | tr -d ' '
 }
 
-# Of KiB in use, more or less: a smaller file may go meanwhile, or come.
+# The tolerance in KiB: small files may come or go meanwhile.
 SLACK=64
 
-takes() {
+uses_at_least() {
 	[ "$(used)" -ge $(($1 - SLACK)) ]
 }
 
-leaves() {
+uses_at_most() {
 	[ "$(used)" -le $(($1 + SLACK)) ]
 }
 
@@ -41,46 +41,46 @@ appends() {
 
 check "the node starts" start_node
 echo contents >"$WORK/contents"
-check "a file" limit cp "$WORK/contents" "$MNT/f"
-check "is opened" open_file "$MNT/f"
-check "is removed" limit rm "$MNT/f"
+check "a file is created" limit cp "$WORK/contents" "$MNT/f"
+check "it is opened" open_file "$MNT/f"
+check "it is removed" limit rm "$MNT/f"
 check "its name is gone" limit test ! -e "$MNT/f"
 check "it can be read" reads "$WORK/contents"
 check "it can be written" appends
 echo more >"$WORK/more"
-check "what was written can be read" reads "$WORK/more"
-check "another file of that name" in_shell sh 'echo other >"$1"' "$MNT/f"
-check "is another" holds "$MNT/f" other
-check "it can be written again" appends
-check "the other is as it was" holds "$MNT/f" other
-check "what was written can be read" reads "$WORK/more"
+check "the appended data can be read" reads "$WORK/more"
+check "a new file takes the same name" in_shell sh 'echo other >"$1"' "$MNT/f"
+check "the name refers to the new file" holds "$MNT/f" other
+check "the orphan can still be written" appends
+check "the new file is unchanged" holds "$MNT/f" other
+check "the appended data can be read" reads "$WORK/more"
 exec 3<&- 4>&-
 
 before=$(used)
 head -c "$SIZE" /dev/urandom >"$WORK/big"
-check "a large file" limit cp "$WORK/big" "$MNT/big"
-check "takes space" takes $((before + SIZE / 1024))
-check "is opened" open_file "$MNT/big"
-check "is removed" limit rm "$MNT/big"
+check "a large file is created" limit cp "$WORK/big" "$MNT/big"
+check "it takes space" uses_at_least $((before + SIZE / 1024))
+check "it is opened" open_file "$MNT/big"
+check "it is removed" limit rm "$MNT/big"
 check "it can be read" reads "$WORK/big"
-check "it still takes space" takes $((before + SIZE / 1024))
+check "it still takes space" uses_at_least $((before + SIZE / 1024))
 exec 3<&- 4>&-
-check "closed, it gives its space back" poll leaves "$before"
+check "its space is freed after the close" poll uses_at_most "$before"
 
-check "a file is replaced by mv" in_shell sh 'echo old >"$1/g"' "$MNT"
+check "a file is created" in_shell sh 'echo old >"$1/g"' "$MNT"
 echo old >"$WORK/old"
-check "while it is open" open_file "$MNT/g"
-check "by another" in_shell sh 'echo new >"$1/h" && mv "$1/h" "$1/g"' "$MNT"
-check "the open one is as it was" reads "$WORK/old"
-check "the name is the other" holds "$MNT/g" new
+check "it is opened" open_file "$MNT/g"
+check "mv replaces it" in_shell sh 'echo new >"$1/h" && mv "$1/h" "$1/g"' "$MNT"
+check "the open file is unchanged" reads "$WORK/old"
+check "the name refers to the new file" holds "$MNT/g" new
 exec 3<&- 4>&-
 
-check "a file is open" limit cp "$WORK/big" "$MNT/big"
-check "and removed" open_file "$MNT/big"
-check "when the node is killed" limit rm "$MNT/big"
-check "kill -9" kill_node
+check "a large file is created" limit cp "$WORK/big" "$MNT/big"
+check "it is opened" open_file "$MNT/big"
+check "it is removed" limit rm "$MNT/big"
+check "the node is killed while the orphan is open" kill_node
 exec 3<&- 4>&-
 check "the node starts" start_node
-check "its space comes back" poll leaves "$before"
+check "the orphan's space is freed" poll uses_at_most "$before"
 
 finish

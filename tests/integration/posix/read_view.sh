@@ -1,10 +1,12 @@
 #!/bin/sh
 #
-# A program that reads slowly reads one version, forwards or backwards, however
-# often the value is replaced meanwhile; one that begins again, or reads here and
-# there, reads the new one.
+# Tests read views. A program that reads a file sequentially, forwards or
+# backwards, sees one version however often the value is replaced. A program
+# that starts again or reads at random offsets sees the newest version.
 #
-# Usage: snapshot_read.sh [NODES]: of several, one is read and another written to.
+# Usage: read_view.sh [NODES]
+#
+# With several nodes, one is read and another is written.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -28,7 +30,7 @@ begin_reading() {
 	limit dd bs=65536 count=1 status=none <&3 >"$WORK/read"
 }
 
-read_on() {
+read_next_block() {
 	limit dd bs=65536 count=1 status=none <&3 >>"$WORK/read"
 }
 
@@ -41,14 +43,14 @@ read_is() {
 	cmp "$WORK/$1" "$WORK/read"
 }
 
-# Readers all the time while versions alternate: each sees a whole one.
+# Alternates three versions under four readers, which must see complete ones.
 many_readers() {
 	pids=
 	for reader in 1 2 3 4; do
 		"$TOOLS/watch_value" -t 3600 "$MNT/key" "$WORK/a" "$WORK/b" "$WORK/c" \
 			>"$WORK/watch.$reader" 2>&1 &
 		pids="$pids $!"
-		note_pid "$!"
+		track_pid "$!"
 	done
 	for reader in 1 2 3 4; do
 		poll grep -q watching "$WORK/watch.$reader"
@@ -60,14 +62,14 @@ many_readers() {
 	for pid in $pids; do
 		kill -TERM "$pid"
 		wait "$pid" || bad=1
-		forget_pid "$pid"
+		untrack_pid "$pid"
 	done
 	cat "$WORK"/watch.*
 	return "$bad"
 }
 
 # Reads blocks in the given order, and replaces the value after each one.
-reading_on_is_of_one_version() {
+sequential_reads_see_one_version() {
 	limit python3 -c 'import os, sys
 key, size, order = sys.argv[1], int(sys.argv[2]), sys.argv[3]
 block = 65536
@@ -95,10 +97,10 @@ for offset in size - 1, 0, 5, 4, 9:
 		"$MNT/key" "$SIZE" "$1" "$ELSEWHERE/key"
 }
 
-# bash reads a block for each line, and goes back to where the line ends.
-lines_are_of_one_version() {
+# bash reads a block for each line and then seeks back to the end of the line.
+lines_come_from_one_version() {
 	limit seq 100 >"$MNT/key"
-	# shellcheck disable=SC2016 # For the other shell.
+	# shellcheck disable=SC2016 # The inner shell expands it.
 	limit bash -c 'while read -r line; do
 		echo "$line"
 		echo "another value" >"$2"
@@ -118,36 +120,37 @@ version a "$SIZE"
 version b "$SIZE"
 version c 100
 check "the nodes start" start_nodes "${1:-1}"
-check "a large value" put a
+check "a large value is written" put a
 check "a reader begins" begin_reading
 check "it is replaced by another" put b
-check "the reader goes on" read_on
+check "the reader continues" read_next_block
 check "it is replaced by a short one" put c
-check "the reader goes on" read_on
+check "the reader continues" read_next_block
 check "it is removed" limit rm "$ELSEWHERE/key"
-check "the reader comes to the end" read_rest
+check "the reader reaches the end" read_rest
 check "it has read the first version" read_is a
 
-check "a value" put b
+check "a value is written" put b
 check "a reader begins" begin_reading
 check "lines are added" in_shell sh 'echo added >>"$1"' "$ELSEWHERE/key"
 check "the value is made shorter" limit truncate -s 10 "$ELSEWHERE/key"
-check "the reader comes to the end" read_rest
-check "it has read the version before" read_is b
+check "the reader reaches the end" read_rest
+check "it has read the earlier version" read_is b
 
-check "a short value" put c
+check "a short value is written" put c
 exec 3<"$MNT/key"
 : >"$WORK/read"
-check "is read to its end" limit dd bs=65536 count=2 status=none of="$WORK/read" <&3
-check "is read" read_is c
+check "it is read to its end" \
+	limit dd bs=65536 count=2 status=none of="$WORK/read" <&3
+check "the reader got that value" read_is c
 check "a line is added" in_shell sh 'echo added >>"$1"' "$ELSEWHERE/key"
-check "whoever reads on, as tail -f does" is added limit cat <&3
+check "a read past the old end returns the new line" is added limit cat <&3
 exec 3<&-
 
-# It reads as much as there is, and does not ask for the end.
+# tail reads exactly as many bytes as the file has, so it never reads at EOF.
 tail -f -s 0.1 "$MNT/key" >"$WORK/read" &
 tail=$!
-note_pid "$tail"
+track_pid "$tail"
 check "tail -f shows what is there" poll grep -q 'added$' "$WORK/read"
 for line in one two three; do
 	check "a line is added" in_shell sh "echo $line >>\"\$1\"" "$ELSEWHERE/key"
@@ -155,19 +158,19 @@ for line in one two three; do
 done
 kill "$tail"
 wait "$tail" 2>/dev/null || true
-forget_pid "$tail"
+untrack_pid "$tail"
 
 for order in forwards backwards; do
-	check "blocks that are read $order are of one version" \
-		reading_on_is_of_one_version "$order"
+	check "blocks read $order come from one version" \
+		sequential_reads_see_one_version "$order"
 done
-check "so are lines that bash reads" lines_are_of_one_version
-check "a loop that has its list open for both reads what it adds" \
+check "lines that bash reads come from one version" lines_come_from_one_version
+check "a loop over a file opened read-write sees what it appends" \
 	is 12345 work_list
 version a "$SIZE"
 version b "$SIZE"
-check "a value" put a
-check "readers and a writer: only whole versions" many_readers
+check "a value is written" put a
+check "concurrent readers see only complete versions" many_readers
 
 check "the other nodes stop" stop_cluster
 finish

@@ -1,8 +1,8 @@
 #!/bin/sh
 #
-# Ways to read and write a file other than read(2) and write(2), across two
-# nodes: copy_file_range, sendfile, mappings, file handles, and SQLite's WAL
-# mode. The cases are the test_ functions of syscalls.py.
+# Tests ways to access a file other than read(2) and write(2), across two nodes:
+# copy_file_range, sendfile, mappings, file handles, and SQLite's WAL mode. The
+# cases are the test_ functions of lib/syscalls.py.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"

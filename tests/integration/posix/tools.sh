@@ -1,15 +1,16 @@
 #!/bin/sh
 #
-# The tools that people use, on the mounts: whatever they say and leave behind
-# is what they say and leave behind on this machine's own file system.
+# Runs common tools (tar, rsync, git, editors, SQLite, fio and others) on the
+# mounts, and checks that their output and files match those on a local file
+# system.
 #
 # Usage: tools.sh [NODES [LENGTH]]
-#   NODES   3; with 1 everything is done through one mount
-#   LENGTH  short; "long": all of python's tests and of the project's programs,
-#           a minute of each stress
+#   NODES   3 (the default), or 1 to do everything through one mount
+#   LENGTH  short (the default) or long, which runs all of Python's tests,
+#           builds the whole project and runs each stress test for a minute
 
 # shellcheck source=tests/integration/lib/lib.sh
-STORY_LIMIT=${STORY_LIMIT:-3600}
+TEST_TIMEOUT=${TEST_TIMEOUT:-3600}
 . "$(dirname "$0")/../lib/lib.sh"
 # shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
@@ -18,30 +19,30 @@ need_fuse
 NODES=${1:-3}
 LENGTH=${2:-short}
 TOP=$(cd "$(dirname "$0")/../../.." && pwd)
-HERE=$WORK/m1       # One node's mount,
-THERE=$WORK/m$NODES # another's,
-LOCAL=$WORK/local   # and an ordinary directory: of ext4, if root says so.
+HERE=$WORK/m1       # The first node's mount.
+THERE=$WORK/m$NODES # The last node's mount.
+LOCAL=$WORK/local   # A local directory, on ext4 if one can be mounted.
 case $LENGTH in
 short)
-	CALL_LIMIT=$((300 * PATIENCE))
+	CALL_LIMIT=$((300 * TIME_FACTOR))
 	STRESS_SECONDS=3
 	FIO_SIZE=8m
 	TARGET=tests/tools/storm
 	ROWS=20
-	# Tests of python. Those take long here: they look up very many names,
-	# and each is a question to the cluster;
-	LEFT_OUT="*_many_open_files* *test_fd_leak* *test_selflink*
+	# These tests of Python are slow here: they look up very many names, and
+	# each lookup needs a read barrier.
+	EXCLUDED="*_many_open_files* *test_fd_leak* *test_selflink*
 		*test_recursive_glob* *.test_modes*"
-	# and these repeat for each format what others of them do for one.
-	LEFT_OUT="$LEFT_OUT *TestMH* *TestMMDF* *TestBabyl* *TestMbox*
+	# These repeat other tests for each further file format.
+	EXCLUDED="$EXCLUDED *TestMH* *TestMMDF* *TestBabyl* *TestMbox*
 		*test_unpack_archive_*"
 	;;
 long)
-	CALL_LIMIT=$((1200 * PATIENCE))
+	CALL_LIMIT=$((1200 * TIME_FACTOR))
 	STRESS_SECONDS=60
 	FIO_SIZE=128m
 	TARGET=all
-	LEFT_OUT=
+	EXCLUDED=
 	ROWS=200
 	;;
 *)
@@ -49,38 +50,38 @@ long)
 	exit 2
 	;;
 esac
-make_disk 4096 "$LOCAL" >"$OUTPUT" 2>&1 || mkdir -p "$LOCAL"
+create_disk 4096 "$LOCAL" >"$OUTPUT" 2>&1 || mkdir -p "$LOCAL"
 echo "# compared with $(stat -f -c %T "$LOCAL")"
 for tool in dbench dpkg-deb ed fio git meson ninja /usr/bin/python3 rsync \
 	sqlite3 stress-ng vim; do
 	command -v "$tool" >"$OUTPUT" || skip_all "$tool is missing"
 done
 
-# Tools take their time: who kills the story need not wait for them. So the
-# shell waits for a child of the background, which a signal interrupts.
+# Overrides limit() of lib.sh. It runs the tool in the background, so that a
+# signal interrupts the wait and the test can end without waiting for the tool.
 limit() {
 	timeout -k 1 "$CALL_LIMIT" "$@" &
 	tool=$!
-	note_pid "$tool"
+	track_pid "$tool"
 	wait "$tool"
 	rv=$?
-	forget_pid "$tool"
+	untrack_pid "$tool"
 	return "$rv"
 }
 
-# Some start groups of their own, which they end when they are asked to.
-ends_tools() {
+# Sends SIGTERM first, because some tools start process groups of their own and
+# only stop them on that signal.
+stop_tools() {
 	for file in "$WORK"/pids/*; do
 		grep -qsx timeout "/proc/${file##*/}/comm" || continue
 		kill -TERM "-${file##*/}" 2>/dev/null &&
 			poll has_ended "${file##*/}"
 	done
 }
-trap 'ends_tools >&2; exit 1' INT TERM HUP
+trap 'stop_tools >&2; exit 1' INT TERM HUP
 
-# everywhere SCRIPT [ARGUMENT...]: of shell, in the ordinary directory and in
-# the mount, with the same words. What it prints must be the same, and is not
-# nothing.
+# everywhere SCRIPT [ARGUMENT]: runs a shell script in the local directory and
+# in the mount. The outputs must be equal and not empty.
 everywhere() {
 	for place in "$LOCAL" "$HERE"; do
 		limit env -C "$place" sh -ec "$1" sh "${2:-}" \
@@ -93,17 +94,18 @@ everywhere() {
 	[ -s "$WORK/local.out" ] && diff "$WORK/local.out" "$WORK/m1.out"
 }
 
-# facts DIR: a line for each file in it.
-facts() {
+# list_attributes DIR: prints one line for each file in the tree.
+list_attributes() {
 	limit find "$1" -mindepth 1 \
 		-printf '%P %y %n %m %U %G %T@ %l ' \
 		\( -type f -printf '%s\n' -o -printf '\n' \)
 }
 
-# same NAME: what is there is the same in all places, and not nothing.
+# same NAME: checks that this tree is non-empty and equal in the local directory
+# and on both mounts.
 same() {
 	for place in "$LOCAL" "$HERE" "$THERE"; do
-		facts "$place/$1" >"$WORK/facts" &&
+		list_attributes "$place/$1" >"$WORK/facts" &&
 			sort "$WORK/facts" >"$WORK/facts.${place##*/}" || return 1
 	done
 	[ -s "$WORK/facts.local" ] &&
@@ -113,18 +115,18 @@ same() {
 		contents_are "$LOCAL/$1" "$THERE/$1"
 }
 
-# diff(1) says of two FIFOs that they differ.
+# Compares two trees, except for the FIFO: diff(1) reports any two as different.
 contents_are() {
 	limit diff -r --no-dereference --exclude=fifo "$1" "$2"
 }
 
-check "$NODES nodes" start_cluster "$NODES"
+check "$NODES nodes start" start_cluster "$NODES"
 [ "$FAILED" = 0 ] || finish
 
 # ---- Copying ----------------------------------------------------------
 
-# A tree with something of everything.
-make_tree() {
+# Creates a tree with every kind of file and attribute.
+create_tree() {
 	mkdir -p "$1/sub dir/deep" &&
 		cp -r "$TOP/fs" "$TOP/cluster" "$TOP/store" "$1" &&
 		ln "$1/fs/daemon/main.c" "$1/sub dir/linked.c" &&
@@ -145,15 +147,16 @@ os.setxattr(sys.argv[1], "user.color", b"blue")' "$1/empty" &&
 		touch -h -d '2001-02-03 04:05:06.123456789' "$1/empty" "$1/fifo" \
 			"$1/dangling" "$1/sub dir"
 }
-check "a tree" make_tree "$LOCAL/tree"
+check "a tree is created" create_tree "$LOCAL/tree"
 check "tar" in_shell sh 'cd "$1" && tar cf - --xattrs tree |
 	tar xf - --xattrs --numeric-owner -C "$2"' "$LOCAL" "$HERE"
 check "all of it is there" same tree
-check "and its attributes" is blue limit python3 -c 'import os, sys
+check "extended attributes are preserved" \
+	is blue limit python3 -c 'import os, sys
 print(os.getxattr(sys.argv[1], "user.color").decode())' "$THERE/tree/empty"
 check "tar compares it" in_shell sh \
 	'cd "$1" && tar cf - --xattrs tree | tar df - -C "$2"' "$LOCAL" "$THERE"
-check "tar takes the same back" eval '
+check "tar recreates the same archive" eval '
 	in_shell sh "cd \"\$1\" && tar cf - --sort=name tree" "$LOCAL" \
 		>"$WORK/one.tar" &&
 	in_shell sh "cd \"\$1\" && tar cf - --sort=name tree" "$THERE" \
@@ -164,11 +167,13 @@ check "cp -a into the mount" limit cp -a "$LOCAL/copied" "$HERE"
 check "all of it is there" same copied
 check "cp -a within the mount" in_shell sh \
 	'cp -a "$1/copied" "$1/again" && mv "$1/again" "$1/moved"' "$HERE"
-check "is the same" contents_are "$LOCAL/copied" "$THERE/moved"
+check "the copy is identical" contents_are "$LOCAL/copied" "$THERE/moved"
 check "rsync" limit rsync -aHAX "$LOCAL/tree/" "$HERE/synced"
-check "has nothing to do then" is "" limit rsync -aHAXi "$LOCAL/tree/" \
+check "a second rsync finds no difference" \
+	is "" limit rsync -aHAXi "$LOCAL/tree/" \
 	"$HERE/synced/"
-check "nor at another mount, by the content" is "" limit rsync -aHAXic \
+check "rsync by checksum finds none on another mount" \
+	is "" limit rsync -aHAXic \
 	"$LOCAL/tree/" "$THERE/synced/"
 changes_tree() {
 	echo changed >>"$LOCAL/tree/fs/daemon/main.c" &&
@@ -178,7 +183,7 @@ changes_tree() {
 check "the tree changes" changes_tree
 check "rsync --delete, at another mount" limit rsync -aHAX --delete \
 	"$LOCAL/tree/" "$THERE/synced"
-check "has nothing to do then" is "" limit rsync -aHAXic --delete \
+check "a second rsync finds no difference" is "" limit rsync -aHAXic --delete \
 	"$LOCAL/tree/" "$HERE/synced/"
 check "rsync --inplace --append" limit rsync -aHAX --inplace --no-whole-file \
 	"$LOCAL/tree/" "$HERE/copied/"
@@ -232,7 +237,7 @@ check "git clone" everywhere "
 "
 check "another node sees the same repository" is "" \
 	limit git -c safe.directory='*' -C "$THERE/repository" status --porcelain
-check "and pushes to it" in_shell sh '
+check "another node pushes to it" in_shell sh '
 	cd "$1/packed" && git checkout -q -b pushed &&
 	git -c user.name=n -c user.email=n@example.org \
 		commit -q --allow-empty -m pushed &&
@@ -248,19 +253,20 @@ check "git worktree, grep, archive" everywhere "
 
 # ---- Building ---------------------------------------------------------
 
-export CCACHE_DISABLE=1 # It would begin with nothing.
+export CCACHE_DISABLE=1 # The cache would be empty anyway.
 
 check "the project is copied" in_shell sh \
 	'mkdir "$2/project" && cp -r "$1/meson.build" "$1/fs" "$1/cluster" \
-	"$1/store" "$1/tests" "$1/examples" "$2/project"' \
+	"$1/store" "$1/tests" "$1/examples" "$1/docs" "$1/README.md" \
+	"$2/project"' \
 	"$TOP" "$HERE"
-check "and configured in the mount" in_shell sh \
+check "it is configured in the mount" in_shell sh \
 	'cd "$1/project" && meson setup build -Dbuildtype=plain' "$HERE"
-check "and built, at another one" limit ninja -C "$THERE/project/build" \
+check "it is built on another mount" limit ninja -C "$THERE/project/build" \
 	"$TARGET"
-check "what was built runs" limit "$HERE/project/build/tests/tools/storm" \
+check "a built program runs" limit "$HERE/project/build/tests/tools/storm" \
 	tree "$HERE/project/examples"
-check "nothing is to be done then" in_shell sh \
+check "a second build has no work to do" in_shell sh \
 	'ninja -C "$1/project/build" "$2" | grep "no work to do"' \
 	"$HERE" "$TARGET"
 check "make" everywhere '
@@ -293,7 +299,8 @@ check "vim, with its swap file and undo" everywhere '
 		</dev/null >vim.out 2>&1
 	head -n 2 numbers
 	ls -A | grep -c "un~"'
-check "what they left is the same" limit diff "$LOCAL/numbers" "$THERE/numbers"
+check "the edited file is the same on another node" \
+	limit diff "$LOCAL/numbers" "$THERE/numbers"
 
 # ---- Packages ---------------------------------------------------------
 
@@ -317,7 +324,7 @@ check "zip and unzip of python" everywhere '
 
 # ---- A database -------------------------------------------------------
 
-# inserts MOUNT MODE WORD
+# inserts MOUNT MODE WORD: inserts $ROWS rows into the database of that mode.
 inserts() {
 	in_shell sh 'for i in $(seq "$3"); do
 		sqlite3 -cmd ".timeout 60000" "$1" \
@@ -325,12 +332,12 @@ inserts() {
 	done' "$1/$2.db" "$3" "$ROWS"
 }
 
-# Rows by two processes on two mounts at once. The index of a write-ahead log
-# is memory that writers share, so these must be on one machine, says SQLite.
+# Inserts rows from two processes at once. They use two mounts, except in WAL
+# mode: the WAL index is shared memory, so SQLite requires a single machine.
 both_insert() {
 	inserts "$HERE" "$1" one &
 	first=$!
-	note_pid "$first"
+	track_pid "$first"
 	if [ "$1" = wal ]; then
 		inserts "$HERE" "$1" other
 	else
@@ -339,7 +346,7 @@ both_insert() {
 	second=$?
 	wait "$first"
 	first_rv=$?
-	forget_pid "$first"
+	untrack_pid "$first"
 	echo "they ended with $first_rv and $second"
 	[ "$first_rv" = 0 ] && [ "$second" = 0 ]
 }
@@ -354,15 +361,15 @@ done
 
 # ---- Python's own tests of the file system ----------------------------
 
-# python_tests DIR RESULTS: what each of them came to. That some fail is for
-# the next check.
+# python_tests DIR RESULTS: writes the result of each test to RESULTS. Failures
+# are left to python_results_match.
 python_tests() {
 	results=$2
 	mkdir "$1/python" || return 1
 	set -- -C "$1/python" "TMPDIR=$1/python" /usr/bin/python3 -m test \
 		--tempdir "$1/python" --timeout "$CALL_LIMIT" -v
 	set -f
-	for pattern in $LEFT_OUT; do
+	for pattern in $EXCLUDED; do
 		set -- "$@" --ignore "$pattern"
 	done
 	set +f
@@ -376,22 +383,21 @@ python_tests() {
 	[ "$(grep -c '^Ran ' "$results.all")" = 7 ]
 }
 
-# What passes in the ordinary directory passes in the mount, what is left out
-# there is left out here.
-python_says_the_same() {
+# Every test that passes or is skipped locally must do the same on the mount.
+python_results_match() {
 	grep -vE ' \.\.\. (FAIL|ERROR)$' "$WORK/python.local" >"$WORK/python.good"
 	[ "$(wc -l <"$WORK/python.good")" -gt 500 ] &&
 		is "" comm -23 "$WORK/python.good" "$WORK/python.mount"
 }
 check "python's tests in an ordinary directory" python_tests "$LOCAL" \
 	"$WORK/python.local"
-check "and in the mount" python_tests "$HERE" "$WORK/python.mount"
-check "come to the same" python_says_the_same
+check "python's tests in the mount" python_tests "$HERE" "$WORK/python.mount"
+check "the results match" python_results_match
 
 # ---- Stress -----------------------------------------------------------
 
-# fio_says NAME DIR [OPTION...]
-fio_says() {
+# run_fio NAME DIR [OPTION...]: runs a verifying random-write job.
+run_fio() {
 	name=$1
 	dir=$2
 	shift 2
@@ -403,23 +409,23 @@ fio_says() {
 }
 fio_writes() {
 	set -- --bs=3k-70k --size="$FIO_SIZE" --numjobs=2 --ioengine=psync
-	mkdir "$HERE/fio" && fio_says blocks "$HERE/fio" --do_verify=1 "$@" &&
-		fio_says blocks "$THERE/fio" --verify_only "$@"
+	mkdir "$HERE/fio" && run_fio blocks "$HERE/fio" --do_verify=1 "$@" &&
+		run_fio blocks "$THERE/fio" --verify_only "$@"
 }
 fio_maps() {
 	set -- --bs=4k --size=2m --ioengine=mmap
-	fio_says mapped "$HERE/fio" --do_verify=1 "$@" &&
-		fio_says mapped "$THERE/fio" --verify_only "$@"
+	run_fio mapped "$HERE/fio" --do_verify=1 "$@" &&
+		run_fio mapped "$THERE/fio" --verify_only "$@"
 }
 check "fio verifies what it wrote, at two mounts" fio_writes
-check "and through mappings" fio_maps
+check "fio verifies writes through mappings" fio_maps
 check "dbench" in_shell sh '
 	mkdir -p "$1/dbench" &&
 	dbench -t "$3" -D "$1/dbench" 4 >"$2" 2>&1 && grep ^Throughput "$2"' \
 	"$HERE" "$WORK/dbench.out" "$STRESS_SECONDS"
 
-# Those of its class "filesystem" that do something on a file system of this
-# kind; not mknod, which makes devices.
+# The stressors of stress-ng's class "filesystem" that apply here. mknod is
+# excluded, because it creates device files.
 STRESSORS="access chattr chdir chmod chown copy-file dentry dir dirdeep dirmany
 	dnotify dup fallocate fcntl file-ioctl filename flock fpunch fsize fstat
 	getdent handle hdd inode-flags inotify iomix link lease locka lockf
@@ -447,6 +453,6 @@ consistent() {
 		"$HUFFCTL" check --data-dir "$WORK/d$number" || return 1
 	done
 }
-check "what they keep is consistent" consistent
+check "their databases are consistent" consistent
 
 finish

@@ -1,14 +1,16 @@
 #!/bin/sh
 #
-# Every way in which a shell and its tools write a file, in bash and dash,
-# while a reader looks: it sees the value before or the one after, never an
-# empty one and never a mixed one, but for forms whose value is empty.
+# Writes a file in every common way, from bash and dash, while a reader polls
+# it. The reader must see the old or the new value. It must never see a mixed
+# value, nor an empty one unless the command writes an empty value.
 #
-# The reader is shown to find what it must on an ordinary directory first.
+# The test first shows on a local file that the reader detects each violation.
 #
-# Usage: write_forms.sh [NODES [pid|ptrace]]: of several, the third is written to,
-# and the second read. With "pid" the third has its own pid namespace, with
-# "ptrace" it lacks CAP_SYS_PTRACE: it cannot inspect its callers.
+# Usage: write_forms.sh [NODES [pid|ptrace]]
+#
+# With several nodes, node 3 is written and node 2 is read. Node 3 cannot
+# inspect its callers with "pid" (it has its own pid namespace) or with "ptrace"
+# (it lacks CAP_SYS_PTRACE).
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -39,18 +41,18 @@ fi
 
 FORM_ROUNDS=4
 ROUNDS=$FORM_ROUNDS
-# A reader that looked less often has seen nothing. A form is repeated until its
-# reader has seen enough, but not begun again after so many seconds (-1: never).
-LOOKS=20
+# The reader needs MIN_READS reads for its result to count. A form is repeated
+# until then, but not started again after REPEAT_S seconds (-1: never repeated).
+MIN_READS=20
 REPEAT_S=60
 LONG=$(printf '%0300d' 4)
 
 # watch OPTIONS FILE ALLOWED...: starts the reader.
 watch() {
 	: >"$WORK/watch" # The child may open it after the first poll.
-	"$TOOLS/watch_value" -t 3600 -n "$LOOKS" "$@" >"$WORK/watch" 2>&1 &
+	"$TOOLS/watch_value" -t 3600 -n "$MIN_READS" "$@" >"$WORK/watch" 2>&1 &
 	WATCHER=$!
-	note_pid "$WATCHER"
+	track_pid "$WATCHER"
 	poll grep -q watching "$WORK/watch"
 }
 
@@ -58,13 +60,14 @@ watch_ends() {
 	kill -TERM "$WATCHER"
 	wait "$WATCHER"
 	watched=$?
-	forget_pid "$WATCHER"
+	untrack_pid "$WATCHER"
 	cat "$WORK/watch"
 	return "$watched"
 }
 
-# watched OPTIONS SHELL SCRIPT ALLOWED...: runs it ROUNDS times, $k being the
-# file and $seen the same as the reader has it, and again if the reader needs that.
+# watched OPTIONS SHELL SCRIPT ALLOWED...: runs the script ROUNDS times under
+# the reader, and again if the reader needs more reads. In the script, $k is the
+# file and $seen is the reader's path to it.
 watched() {
 	watch_options=$1
 	shell=$2
@@ -90,8 +93,8 @@ watched() {
 	watch_ends && [ "$form" = 0 ]
 }
 
-# patient COMMAND...: once more if a form says that it was later than it must be.
-patient() {
+# retry_if_late COMMAND...: retries a failure if the form reports it ran late.
+retry_if_late() {
 	for _ in 1 2 3 4 5; do
 		rm -f "$WORK/late"
 		"$@" && return
@@ -100,8 +103,9 @@ patient() {
 	return 1
 }
 
-# paused FORM: with $p seconds in it. A new file waits for its first bytes for
-# NEW_MS, so on a machine that is too slow for that the form says that it is.
+# paused FORM: prints a script that runs FORM with a pause of $p seconds. A new
+# file waits only NEW_MS for its first write, so the script creates $work/late
+# if the machine was too slow for that.
 paused() {
 	cat <<-END
 		case \$v in
@@ -121,12 +125,12 @@ value() {
 	printf '%s\n' "$2" >"$WORK/$1"
 }
 
-# replaces NAME SCRIPT: SCRIPT writes $v over an old value, each round short
-# and long. Who reads after it has the new one.
+# replaces NAME SCRIPT: checks a SCRIPT that writes $v over an existing value,
+# alternating a short and a long one. A read after it must return the new value.
 replaces() {
 	for shell in bash dash; do
 		cp "$WORK/short" "$K"
-		check "$shell: $1" patient watched -v "$shell" "
+		check "$shell: $1" retry_if_late watched -v "$shell" "
 			for v in short \$long; do
 				$2
 				[ \$? = 0 ] &&
@@ -137,11 +141,12 @@ replaces() {
 	done
 }
 
-# makes NAME SCRIPT [OPTIONS]: the same of a key that is absent.
-makes() {
+# creates NAME SCRIPT [OPTIONS]: like replaces, for a key that does not exist.
+creates() {
 	for shell in bash dash; do
 		rm -f "$K"
-		check "$shell: $1: new" patient watched "-v ${3:--a}" "$shell" "
+		check "$shell: $1: new" \
+			retry_if_late watched "-v ${3:--a}" "$shell" "
 			v=short; $2
 			[ \$? = 0 ] && rm \"\$k\" || exit 1
 			v=\$long; $2
@@ -152,11 +157,12 @@ makes() {
 
 both() {
 	replaces "$@"
-	makes "$@"
+	creates "$@"
 }
 
-# empties NAME SCRIPT: the value is empty afterwards, and was the old one
-# before. Nothing else. For a hidden caller, that is so shortly after the close.
+# empties NAME SCRIPT: checks that the reader sees only the old value and then
+# an empty one. For a hidden caller, the value becomes empty shortly after the
+# close.
 empties() {
 	is_empty='{ [ -f "$seen" ] && [ ! -s "$seen" ]; }'
 	[ -z "$HIDDEN" ] || is_empty="until $is_empty; do sleep 0.01; done"
@@ -175,7 +181,7 @@ empties() {
 	done
 }
 
-# finds TEXT OPTIONS SCRIPT: the reader says so.
+# finds TEXT OPTIONS SCRIPT: expects the reader to report this violation.
 finds() {
 	fails_with "$1" watched "$2" sh "$3" "$WORK/short" "$WORK/long"
 }
@@ -204,14 +210,14 @@ appends_lose_nothing() {
 value short short
 value long "$LONG"
 
-# ---- The reader bites ---------------------------------------------------
+# ---- The reader detects violations --------------------------------------
 
 K=$WORK/ordinary
 SEEN=$K
 cp "$WORK/short" "$K"
 ROUNDS=3
 REPEAT_S=0
-check "the reader finds that it looked too little" \
+check "the reader reports too few reads" \
 	finds "wrong: too few looks" '-n 1000000000' 'cat "$k"'
 check "the reader finds that it did not see a value" \
 	finds "wrong: not seen: value2" -v 'cat "$k"'
@@ -227,7 +233,7 @@ check "the reader finds a mixed value of an ordinary file" \
 check "the reader finds an absent ordinary file" \
 	finds "wrong: absent" "" \
 	'rm "$k"; sleep 0.05; echo short >"$k"'
-check "the reader is content with mv over an ordinary file" \
+check "the reader accepts mv over an ordinary file" \
 	watched "" sh 'echo "$long" >"$k.new"; mv "$k.new" "$k"' \
 	"$WORK/short" "$WORK/long"
 ROUNDS=$FORM_ROUNDS
@@ -257,9 +263,9 @@ cp_form='case $v in
 	*) cp "$work/long" "$k" ;;
 	esac'
 replaces 'cp file k' "$cp_form"
-# cp makes what is not there with O_EXCL, which is a lock and so takes place at
-# once; its bytes follow.
-makes 'cp file k' "$cp_form" "-a -e"
+# cp creates a missing file with O_EXCL. That can serve as a lock, so it is not
+# deferred, and the file is empty until the data follows.
+creates 'cp file k' "$cp_form" "-a -e"
 both 'exec 7> k' 'exec 7>"$k"; echo "$v" >&7; exec 7>&-'
 replaces 'dd of=k' 'echo "$v" | dd of="$k" status=none'
 replaces 'sed -i k' 'sed -i "s/.*/$v/" "$k"'
@@ -272,7 +278,7 @@ both '(sleep; echo) > k' "$(paused '(sleep $p; echo "$v") >"$k"')"
 both 'exec 7> k; sleep; echo >&7' \
 	"$(paused 'exec 7>"$k"; sleep $p; echo "$v" >&7; exec 7>&-')"
 
-# A descriptor is its process's, whichever thread has opened it.
+# A descriptor belongs to the process, whichever thread opened it.
 both 'python: a thread opens, and ends' "$(paused 'python3 -c "import os, sys
 import threading, time
 fds = []
@@ -285,15 +291,15 @@ os.close(os.dup(fds[0]))
 time.sleep(float(sys.argv[3]))
 os.write(fds[0], sys.argv[2].encode() + b\"\\n\")" "$k" "$v" $p')"
 
-# However long it takes, the old value is there until the new one comes: also
-# when the one who opened the file has closed a descriptor of it, has another one
-# to read it, or leaves the writing to somebody else.
+# The old value stays until the write, however long that takes. This also holds
+# if the opener closes a duplicate, has the file open for reading too, or leaves
+# the write to a child.
 for shell in bash dash; do
 	while read -r form; do
 		cp "$WORK/short" "$K"
 		check "$shell: $form" watched -v "$shell" "p=$HOLD_S; $form" \
 			"$WORK/short" "$WORK/long"
-		check "$shell: and the new value in the end" \
+		check "$shell: the new value is stored" \
 			cmp "$WORK/long" "$SEEN"
 	done <<-'END'
 		(sleep $p; echo "$long") >"$k"
@@ -303,9 +309,9 @@ for shell in bash dash; do
 	END
 done
 
-# What the opener has let go of is published, though something that it started
-# has the file open still.
-let_go() {
+# The opener's last close commits the truncation, even if a child still has the
+# file open.
+close_commits_truncation() {
 	in_shell "$1" 'exec 8<"$1" 7>"$1"; sleep 3600 & echo $! >"$2"
 		exec 7>&-; [ ! -s "$1" ]' "$K" "$WORK/sleeper"
 	rv=$?
@@ -315,10 +321,11 @@ let_go() {
 for shell in bash dash; do
 	[ -z "$HIDDEN" ] || break # The truncation waits for the release.
 	cp "$WORK/short" "$K"
-	check "$shell: exec 7> k; sleep & exec 7>&- empties it" let_go "$shell"
+	check "$shell: exec 7> k; sleep & exec 7>&- empties it" \
+		close_commits_truncation "$shell"
 done
 
-# A new file has no old value: it is there after 2 s, without bytes.
+# A new file has no old value to show, so it appears empty after 2 s.
 rm -f "$K"
 check "exec 7> k; sleep 3: new: is empty within 2 s" \
 	watched "-v -a -s" sh \
@@ -343,10 +350,10 @@ empties 'printf "" > k' 'printf "" >"$k"'
 empties 'python: open, close' \
 	'python3 -c "import sys; open(sys.argv[1], \"w\").close()" "$k"'
 
-# ---- A file that is open, and what the shell starts then ------------------
+# ---- Commands that run while a new file is open ---------------------------
 
-# starts SCRIPT...: after `exec 3>k`, which makes it. The shell goes on: it must
-# not become the program.
+# starts SCRIPT: runs the script after `exec 3>k` has created the file. The
+# final ":" keeps the shell from replacing itself with the program.
 starts() {
 	for shell in bash dash; do
 		rm -f "$K"
@@ -366,14 +373,14 @@ starts 'cmp "$k" /dev/null'
 
 echo shirt >"$WORK/shirt"
 cp "$WORK/short" "$K"
-check "dd conv=notrunc changes a part at once" watched -v sh '
+check "dd conv=notrunc changes a part atomically" watched -v sh '
 	printf i | dd of="$k" bs=1 seek=2 conv=notrunc status=none || exit 1
 	printf o | dd of="$k" bs=1 seek=2 conv=notrunc status=none || exit 1' \
 	"$WORK/short" "$WORK/shirt"
 check "dd conv=notrunc leaves the rest" holds "$K" short
 printf sho >"$WORK/cut"
 printf 'sho\0\0\0' >"$WORK/zeros"
-check "truncate -s cuts and grows at once" watched -v sh '
+check "truncate -s shrinks and extends atomically" watched -v sh '
 	truncate -s 3 "$k" || exit 1
 	truncate -s 6 "$k" || exit 1' \
 	"$WORK/short" "$WORK/cut" "$WORK/zeros"
@@ -382,28 +389,29 @@ echo one >"$WORK/one"
 printf 'one\ntwo\n' >"$WORK/two"
 for shell in bash dash; do
 	cp "$WORK/short" "$K"
-	check "$shell: { echo; echo; } > k is the one, then both" \
+	check "$shell: { echo; echo; } > k shows one line, then both" \
 		watched "" "$shell" '{ echo one; echo two; } >"$k"' \
 		"$WORK/short" "$WORK/one" "$WORK/two"
-	check "$shell: and both in the end" cmp "$WORK/two" "$SEEN"
-	# Of bash these are two writes.
+	check "$shell: both lines are stored" cmp "$WORK/two" "$SEEN"
+	# bash makes two writes here.
 	cp "$WORK/short" "$K"
-	check "$shell: so does printf 'one\\ntwo\\n' > k" \
+	check "$shell: printf 'one\\ntwo\\n' > k shows whole lines" \
 		watched "" "$shell" 'printf "one\ntwo\n" >"$k"' \
 		"$WORK/short" "$WORK/one" "$WORK/two"
-	check "$shell: and leaves both" cmp "$WORK/two" "$SEEN"
+	check "$shell: both lines are stored" cmp "$WORK/two" "$SEEN"
 done
 cp "$WORK/one" "$K"
-# It cannot be done again. The reader looks once before it and once after.
-LOOKS=2
+# An append cannot be repeated, so the reader needs only one read before it and
+# one after.
+MIN_READS=2
 REPEAT_S=-1
-check ">> adds at once" watched -v sh 'echo two >>"$k"' \
+check ">> appends atomically" watched -v sh 'echo two >>"$k"' \
 	"$WORK/one" "$WORK/two"
 check ">> leaves both" cmp "$WORK/two" "$SEEN"
 cp "$WORK/short" "$K"
 ROUNDS=2
 REPEAT_S=60
-LOOKS=20
+MIN_READS=20
 check "python r+: truncate is a change of its own" watched "-v -s" sh '
 	for word in shirt short; do
 		python3 -c "import sys, time
@@ -414,7 +422,8 @@ f.write(sys.argv[2] + \"\n\")
 f.close()" "$k" $word || exit 1
 	done' "$WORK/short" "$WORK/shirt"
 
-# What was opened to be replaced, and is not written to, takes nothing away.
+# A descriptor that was opened with O_TRUNC and never written must not erase a
+# later value.
 cp "$WORK/short" "$K"
 later_value_stays() {
 	in_shell "$1" 'exec 7>"$1"; echo shirt >"$1"; exec 7>&-' "$K" &&

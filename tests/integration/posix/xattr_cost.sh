@@ -1,8 +1,8 @@
 #!/bin/sh
 #
-# Attributes that do not exist here are asked for all the time, by tools and by
-# the kernel. What that costs is counted in requests: reading and writing cost
-# none, ls -l one or two for the whole directory.
+# Counts the FUSE requests for extended attributes, which tools and the kernel
+# query constantly. Reading and writing must cause none, and ls -l at most two
+# for a whole directory.
 #
 # Usage: xattr_cost.sh [NODES]
 
@@ -17,18 +17,18 @@ FILES=200
 export COUNTOPS="$WORK/ops"
 NODE_PRELOAD=$TOOLS/countops.so
 
-# Of <linux/fuse.h>.
+# Opcodes from <linux/fuse.h>.
 WRITE=16
 SETXATTR=21
 GETXATTR=22
 LISTXATTR=23
 
-# count OPCODE: how many requests there were.
+# count OPCODE: prints the number of such requests so far.
 count() {
 	od -An -t u8 -j $(($1 * 8)) -N 8 "$COUNTOPS" | tr -d ' '
 }
 
-# costs MOST OPCODE COMMAND...: it succeeds with so many such requests at most.
+# costs MOST OPCODE COMMAND...: expects success with at most MOST such requests.
 costs() {
 	most=$1
 	opcode=$2
@@ -40,7 +40,8 @@ costs() {
 	[ "$n" -le "$most" ]
 }
 
-# The counter sees what it should: the same, with so many at least.
+# counts LEAST OPCODE COMMAND...: expects at least LEAST requests, which shows
+# that the counter works.
 counts() {
 	not costs $(($1 - 1)) "$2" "$3" "$4" "$5" "$6"
 }
@@ -60,32 +61,35 @@ local_files() {
 }
 
 check "the nodes start" start_nodes "${1:-1}"
-check "files elsewhere" local_files
+check "local files are created" local_files
 check "cp -r" limit cp -r "$WORK/local" "$MNT/files"
 check "requests are counted" counts "$FILES" "$WRITE" \
 	limit cp -r "$WORK/local" "$MNT/counted"
 
-check "ls -l asks the node twice at most" \
+check "ls -l sends at most two GETXATTR" \
 	costs 2 "$GETXATTR" limit ls -l "$MNT/files"
-check "ls -l --color as well" \
+check "ls -l --color sends at most two GETXATTR" \
 	costs 2 "$GETXATTR" limit ls -l --color=always "$MNT/files"
-check "and never for a list" \
+check "ls -l --color sends no LISTXATTR" \
 	costs 0 "$LISTXATTR" limit ls -l --color=always "$MNT/files"
-check "writing never asks" costs 0 "$GETXATTR" write_lines "$MNT/lines"
-check "nor does cat" costs 0 "$GETXATTR" \
+check "writing sends no GETXATTR" costs 0 "$GETXATTR" write_lines "$MNT/lines"
+check "cat sends no GETXATTR" costs 0 "$GETXATTR" \
 	in_shell sh 'cat "$1"/*' "$MNT/files"
-check "nor do tar and find" costs 0 "$GETXATTR" in_shell sh \
+check "tar and find send no GETXATTR" costs 0 "$GETXATTR" in_shell sh \
 	'tar cf /dev/null -C "$1" . && find "$1" -size +0' "$MNT/files"
 
-# Files are asked for their ACL once each, by cp, and refused at once.
-check "cp -a to the node asks it nothing" costs 2 "$GETXATTR" \
+# cp gets or sets the ACL of each file once, which the daemon refuses at once.
+check "cp -a to the mount sends at most two GETXATTR" costs 2 "$GETXATTR" \
 	limit cp -a "$WORK/local" "$MNT/to"
-check "and sets an ACL once a file, in vain" costs $((FILES + 2)) "$SETXATTR" \
+check "cp -a to the mount sends one SETXATTR per file" \
+	costs $((FILES + 2)) "$SETXATTR" \
 	limit cp -a "$WORK/local" "$MNT/to2"
-check "cp -a from the node asks once a file" costs $((FILES + 4)) "$GETXATTR" \
+check "cp -a from the mount sends one GETXATTR per file" \
+	costs $((FILES + 4)) "$GETXATTR" \
 	limit cp -a "$MNT/files" "$WORK/from"
-# How long the list is, and the list.
-check "and for its attributes twice" costs $((FILES * 2 + 4)) "$LISTXATTR" \
+# One request for the length of the list, and one for the list.
+check "cp -a from the mount sends two LISTXATTR per file" \
+	costs $((FILES * 2 + 4)) "$LISTXATTR" \
 	limit cp -a "$MNT/files" "$WORK/from2"
 
 check "the other nodes stop" stop_cluster

@@ -1,6 +1,6 @@
 /*
- * See dead.h. The askers are a table of fixed size: a thread whose number falls
- * on the same place as another's takes it. The lock is held for a few
+ * See generation.h. The askers are a table of fixed size: a thread whose number
+ * falls on the same place as another's takes it. The lock is held for a few
  * instructions.
  *
  * Failure modes: none.
@@ -17,145 +17,146 @@
 #include "store/format/command.h"
 
 /* The last LOOKUP of a thread; ino 0: it was told of no directory. */
-struct dead_asker {
+struct last_lookup {
 	pid_t tid;
 	uint64_t parent;
 	uint64_t ino;
 	char name[COMMAND_NAME_MAX + 1];
 };
 
-struct dead_renewed {
+struct bumped_inode {
 	UT_hash_handle hh;
 	uint64_t ino;
 	uint64_t generation;
 };
 
-void dead_init(struct dead *dead)
+void generation_init(struct generations *generations)
 {
-	mutex_init(&dead->lock);
-	dead->askers = check_calloc(DEAD_ASKERS_MAX, sizeof(dead->askers[0]));
-	dead->generation = DEAD_GENERATION;
+	mutex_init(&generations->lock);
+	generations->lookups = check_calloc(GENERATION_THREADS_MAX,
+					    sizeof(generations->lookups[0]));
+	generations->generation = GENERATION_FIRST;
 }
 
 /* The analyser takes uthash's links for dangling. NOLINTBEGIN(*-analyzer-*) */
-static void drop(struct dead *dead, struct dead_renewed *renewed)
-	REQUIRES(dead->lock)
+static void drop(struct generations *generations, struct bumped_inode *bumped)
+	REQUIRES(generations->lock)
 {
-	HASH_DEL(dead->renewed, renewed);
-	free(renewed);
-	atomic_fetch_sub(&dead->renewed_n, 1);
+	HASH_DEL(generations->bumped, bumped);
+	free(bumped);
+	atomic_fetch_sub(&generations->bumped_n, 1);
 }
 /* NOLINTEND(*-analyzer-*) */
 
-void dead_fini(struct dead *dead)
+void generation_fini(struct generations *generations)
 {
-	mutex_lock(&dead->lock);
-	while (dead->renewed != NULL) {
-		drop(dead, dead->renewed);
+	mutex_lock(&generations->lock);
+	while (generations->bumped != NULL) {
+		drop(generations, generations->bumped);
 	}
-	free(dead->askers);
-	mutex_unlock(&dead->lock);
-	mutex_fini(&dead->lock);
+	free(generations->lookups);
+	mutex_unlock(&generations->lock);
+	mutex_fini(&generations->lock);
 }
 
-static struct dead_asker *place_of(struct dead *dead, pid_t tid)
-	REQUIRES(dead->lock)
+static struct last_lookup *slot_of(struct generations *generations, pid_t tid)
+	REQUIRES(generations->lock)
 {
-	return &dead->askers[(unsigned)tid % DEAD_ASKERS_MAX];
+	return &generations->lookups[(unsigned)tid % GENERATION_THREADS_MAX];
 }
 
-void dead_asked(struct dead *dead, pid_t tid)
+void generation_lookup_begin(struct generations *generations, pid_t tid)
 {
-	struct dead_asker *asker;
+	struct last_lookup *lookup;
 
-	mutex_lock(&dead->lock);
-	asker = place_of(dead, tid);
-	asker->tid = tid;
-	asker->ino = 0;
-	mutex_unlock(&dead->lock);
+	mutex_lock(&generations->lock);
+	lookup = slot_of(generations, tid);
+	lookup->tid = tid;
+	lookup->ino = 0;
+	mutex_unlock(&generations->lock);
 }
 
-void dead_told(struct dead *dead, pid_t tid, uint64_t parent, const char *name,
-	       uint64_t ino)
+void generation_lookup_end(struct generations *generations, pid_t tid,
+			   uint64_t parent, const char *name, uint64_t ino)
 {
 	size_t len = strlen(name);
-	struct dead_asker *asker;
+	struct last_lookup *lookup;
 
 	CHECK(len <= COMMAND_NAME_MAX);
-	mutex_lock(&dead->lock);
-	asker = place_of(dead, tid);
-	asker->tid = tid;
-	asker->parent = parent;
-	asker->ino = ino;
-	memcpy(asker->name, name, len + 1);
-	mutex_unlock(&dead->lock);
+	mutex_lock(&generations->lock);
+	lookup = slot_of(generations, tid);
+	lookup->tid = tid;
+	lookup->parent = parent;
+	lookup->ino = ino;
+	memcpy(lookup->name, name, len + 1);
+	mutex_unlock(&generations->lock);
 }
 
-uint64_t dead_believed(struct dead *dead, pid_t tid, uint64_t parent,
-		       const char *name)
+uint64_t generation_last_lookup(struct generations *generations, pid_t tid,
+				uint64_t parent, const char *name)
 {
-	const struct dead_asker *asker;
+	const struct last_lookup *lookup;
 	uint64_t ino = 0;
 
-	mutex_lock(&dead->lock);
-	asker = place_of(dead, tid);
-	if (asker->tid == tid && asker->parent == parent &&
-	    strcmp(asker->name, name) == 0) {
-		ino = asker->ino;
+	mutex_lock(&generations->lock);
+	lookup = slot_of(generations, tid);
+	if (lookup->tid == tid && lookup->parent == parent &&
+	    strcmp(lookup->name, name) == 0) {
+		ino = lookup->ino;
 	}
-	mutex_unlock(&dead->lock);
+	mutex_unlock(&generations->lock);
 	return ino;
 }
 
-void dead_renew(struct dead *dead, uint64_t ino)
+void generation_bump(struct generations *generations, uint64_t ino)
 {
-	struct dead_renewed *renewed = check_calloc(1, sizeof(*renewed));
-	struct dead_renewed *before;
+	struct bumped_inode *bumped = check_calloc(1, sizeof(*bumped));
+	struct bumped_inode *before;
 
-	mutex_lock(&dead->lock);
-	HASH_FIND(hh, dead->renewed, &ino, sizeof(ino), before);
+	mutex_lock(&generations->lock);
+	HASH_FIND(hh, generations->bumped, &ino, sizeof(ino), before);
 	if (before == NULL &&
-	    atomic_load(&dead->renewed_n) == DEAD_RENEWED_MAX) {
-		before = dead->renewed;
+	    atomic_load(&generations->bumped_n) == GENERATION_BUMPED_MAX) {
+		before = generations->bumped;
 	}
 	if (before != NULL) {
-		drop(dead, before);
+		drop(generations, before);
 	}
-	renewed->ino = ino;
-	renewed->generation = ++dead->generation;
-	HASH_ADD(hh, dead->renewed, ino, sizeof(ino), renewed);
-	atomic_fetch_add(&dead->renewed_n, 1);
-	mutex_unlock(&dead->lock);
+	bumped->ino = ino;
+	bumped->generation = ++generations->generation;
+	HASH_ADD(hh, generations->bumped, ino, sizeof(ino), bumped);
+	atomic_fetch_add(&generations->bumped_n, 1);
+	mutex_unlock(&generations->lock);
 }
 
-void dead_forget(struct dead *dead, uint64_t ino)
+void generation_forget(struct generations *generations, uint64_t ino)
 {
-	struct dead_renewed *renewed;
+	struct bumped_inode *bumped;
 
-	if (atomic_load(&dead->renewed_n) == 0) {
+	if (atomic_load(&generations->bumped_n) == 0) {
 		return;
 	}
-	mutex_lock(&dead->lock);
-	HASH_FIND(hh, dead->renewed, &ino, sizeof(ino), renewed);
-	if (renewed != NULL) {
-		drop(dead, renewed);
+	mutex_lock(&generations->lock);
+	HASH_FIND(hh, generations->bumped, &ino, sizeof(ino), bumped);
+	if (bumped != NULL) {
+		drop(generations, bumped);
 	}
-	mutex_unlock(&dead->lock);
+	mutex_unlock(&generations->lock);
 }
 
-uint64_t dead_generation(struct dead *dead, uint64_t ino)
+uint64_t generation_of(struct generations *generations, uint64_t ino)
 {
-	uint64_t generation = DEAD_GENERATION;
-	struct dead_renewed *renewed;
+	uint64_t generation = GENERATION_FIRST;
+	struct bumped_inode *bumped;
 
-	if (atomic_load(&dead->renewed_n) == 0) {
+	if (atomic_load(&generations->bumped_n) == 0) {
 		return generation; /* As ever, almost. */
 	}
-	mutex_lock(&dead->lock);
-	HASH_FIND(hh, dead->renewed, &ino, sizeof(ino), renewed);
-	if (renewed != NULL) {
-		generation = renewed->generation;
+	mutex_lock(&generations->lock);
+	HASH_FIND(hh, generations->bumped, &ino, sizeof(ino), bumped);
+	if (bumped != NULL) {
+		generation = bumped->generation;
 	}
-	mutex_unlock(&dead->lock);
+	mutex_unlock(&generations->lock);
 	return generation;
 }

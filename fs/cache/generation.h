@@ -16,18 +16,18 @@
  * aside and makes a new one for that number. So such an X gets a new generation
  * in this mount before the kernel is answered:
  *
- *   FUSE worker    dead_asked()      a LOOKUP comes
- *   FUSE worker    dead_told()       and is answered: X
- *   FUSE worker    dead_believed()   RMDIR or RENAME comes: the kernel means X
- *   apply thread   dead_renew()      it was done, and X is there still
- *   FUSE worker    dead_generation() of whatever a LOOKUP answers
+ *   FUSE worker   generation_lookup_begin()  a LOOKUP arrives
+ *   FUSE worker   generation_lookup_end()    it is answered with X
+ *   FUSE worker   generation_last_lookup()   RMDIR or RENAME: it means X
+ *   apply thread  generation_bump()          it succeeded, but X still exists
+ *   FUSE worker   generation_of()            for each reply to LOOKUP
  *
  * Each thread of a program has one call under way, and the LOOKUP of what it
  * removes is the last of that call. So what the last LOOKUP of a thread was
  * told is what the kernel means, and no directory gets a new generation without
  * need: that would take it from whoever has it open. If the kernel keeps names
- * (notify.h) there may have been no LOOKUP: then it is what it keeps; and all
- * that it keeps is dropped, so that it asks for X again.
+ * (invalidate.h) there may have been no LOOKUP: then it is what it keeps; and
+ * all that it keeps is dropped, so that it asks for X again.
  *
  * What remains. Who had X open, or is in it, while that happened finds it empty
  * or gets EIO, and must open it again. So does, once, a call whose LOOKUP of X
@@ -48,45 +48,45 @@
 
 enum {
 	/* Numbers are never used again, so all begin with the same. */
-	DEAD_GENERATION = 1,
+	GENERATION_FIRST = 1,
 	/* Threads whose last LOOKUP is known; 280 bytes each. */
-	DEAD_ASKERS_MAX = 256,
+	GENERATION_THREADS_MAX = 256,
 	/*
 	 * Directories that got a new generation; the oldest gets its first one
 	 * again, with which the kernel makes one more inode for it.
 	 */
-	DEAD_RENEWED_MAX = 1024,
+	GENERATION_BUMPED_MAX = 1024,
 };
 
-struct dead_asker;
-struct dead_renewed;
+struct last_lookup;
+struct bumped_inode;
 
-struct dead {
+struct generations {
 	struct mutex lock;
-	struct dead_asker *askers GUARDED_BY(lock);    /* By thread. */
-	struct dead_renewed *renewed GUARDED_BY(lock); /* Oldest first. */
-	uint64_t generation GUARDED_BY(lock);          /* The newest. */
-	_Atomic unsigned renewed_n;
+	struct last_lookup *lookups GUARDED_BY(lock); /* By thread. */
+	struct bumped_inode *bumped GUARDED_BY(lock); /* Oldest first. */
+	uint64_t generation GUARDED_BY(lock);         /* The newest. */
+	_Atomic unsigned bumped_n;
 };
 
-void dead_init(struct dead *dead);
-void dead_fini(struct dead *dead);
+void generation_init(struct generations *generations);
+void generation_fini(struct generations *generations);
 
 /* A LOOKUP by this thread has come. Thread: any. */
-void dead_asked(struct dead *dead, pid_t tid);
+void generation_lookup_begin(struct generations *generations, pid_t tid);
 /* It is about to be told of this directory. Thread: any. */
-void dead_told(struct dead *dead, pid_t tid, uint64_t parent, const char *name,
-	       uint64_t ino);
+void generation_lookup_end(struct generations *generations, pid_t tid,
+			   uint64_t parent, const char *name, uint64_t ino);
 /*
  * The directory that the kernel believes to stand at the name, when a call of
  * this thread removes it; 0: none. Thread: any.
  */
-uint64_t dead_believed(struct dead *dead, pid_t tid, uint64_t parent,
-		       const char *name);
+uint64_t generation_last_lookup(struct generations *generations, pid_t tid,
+				uint64_t parent, const char *name);
 
 /* The directory gets a new generation. Thread: any. */
-void dead_renew(struct dead *dead, uint64_t ino);
+void generation_bump(struct generations *generations, uint64_t ino);
 /* There is no such directory any more. Thread: any. */
-void dead_forget(struct dead *dead, uint64_t ino);
+void generation_forget(struct generations *generations, uint64_t ino);
 /* Of any inode. Thread: any. */
-uint64_t dead_generation(struct dead *dead, uint64_t ino);
+uint64_t generation_of(struct generations *generations, uint64_t ino);

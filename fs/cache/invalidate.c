@@ -1,5 +1,5 @@
 /*
- * See notify.h. The life of a record:
+ * See invalidate.h. The life of a record:
  *
  *   begin          answers or changes of it are under way
  *   end            it was told, and may be kept; or it is freed
@@ -22,9 +22,13 @@
 #include <string.h>
 #include <unistd.h>
 
-#include <linux/fuse.h>
+#define FUSE_USE_VERSION 314
 
-#include "fs/ops/context.h"
+#include <fuse_lowlevel.h>
+#include <linux/fuse.h>
+#include <uthash.h>
+#include <utlist.h>
+
 #include "store/base/check.h"
 
 enum {
@@ -33,18 +37,18 @@ enum {
 	FREED_AT_ONCE_MAX = 4,
 };
 
-struct kept {
+struct cache_record {
 	UT_hash_handle hh;
-	struct kept *prev; /* By age. */
-	struct kept *next;
-	struct kept *queue_prev;
-	struct kept *queue_next;
+	struct cache_record *prev; /* By age. */
+	struct cache_record *next;
+	struct cache_record *queue_prev;
+	struct cache_record *queue_next;
 	uint64_t until_ms; /* The kernel keeps it no longer. */
 	uint64_t epoch;    /* When it was begun last. */
-	uint64_t told;     /* What the name stands for; 0: nothing was told. */
-	unsigned answers;  /* Under way. */
+	uint64_t target;   /* What the name stands for; 0: nothing was told. */
+	unsigned replies;  /* Under way. */
 	unsigned changes;  /* Through this mount, under way. */
-	bool mixed;        /* The kernel may have been told something else. */
+	bool ambiguous;    /* The kernel may have been told something else. */
 	bool changed;      /* Since it was told. */
 	bool queued;
 	uint16_t name_len; /* 0: attributes. */
@@ -53,355 +57,368 @@ struct kept {
 	char name[];
 };
 
-_Static_assert(offsetof(struct kept, name) ==
-		       offsetof(struct kept, ino) + sizeof(uint64_t),
+_Static_assert(offsetof(struct cache_record, name) ==
+		       offsetof(struct cache_record, ino) + sizeof(uint64_t),
 	       "the key has no gap");
 
 /* What is to be dropped. */
 struct victim {
 	uint64_t ino;
-	uint64_t told; /* 0: it is not known. */
+	uint64_t target; /* 0: it is not known. */
 	uint16_t name_len;
 	char name[COMMAND_NAME_MAX];
 };
 
-void notify_init(struct notify *notify, unsigned keep_s)
+void invalidate_init(struct invalidator *inv, unsigned cache_s)
 {
-	notify->keep_s = keep_s;
-	mutex_init(&notify->lock);
-	cond_init(&notify->cond);
+	inv->cache_s = cache_s;
+	mutex_init(&inv->lock);
+	cond_init(&inv->cond);
 }
 
 /* ---- Records -------------------------------------------------------- */
 
-static struct kept *kept_find(struct notify *n, uint64_t ino, const char *name,
-			      size_t name_len) REQUIRES(n->lock)
+static struct cache_record *record_find(struct invalidator *inv, uint64_t ino,
+					const char *name, size_t name_len)
+	REQUIRES(inv->lock)
 {
 	uint8_t key[sizeof(ino) + COMMAND_NAME_MAX];
-	struct kept *kept;
+	struct cache_record *record;
 
 	CHECK(name_len <= COMMAND_NAME_MAX);
 	memcpy(key, &ino, sizeof(ino));
 	if (name_len > 0) {
 		memcpy(key + sizeof(ino), name, name_len);
 	}
-	HASH_FIND(hh, n->by_key, key, sizeof(ino) + name_len, kept);
-	return kept;
+	HASH_FIND(hh, inv->by_key, key, sizeof(ino) + name_len, record);
+	return record;
 }
 
 /* The analyser takes uthash's links for dangling. NOLINTBEGIN(*-analyzer-*) */
-static void kept_free(struct notify *n, struct kept *kept) REQUIRES(n->lock)
+static void record_free(struct invalidator *inv, struct cache_record *record)
+	REQUIRES(inv->lock)
 {
-	HASH_DELETE(hh, n->by_key, kept);
-	DL_DELETE(n->by_age, kept);
-	if (kept->queued) {
-		DL_DELETE2(n->queue, kept, queue_prev, queue_next);
+	HASH_DELETE(hh, inv->by_key, record);
+	DL_DELETE(inv->by_age, record);
+	if (record->queued) {
+		DL_DELETE2(inv->queue, record, queue_prev, queue_next);
 	}
-	free(kept);
-	n->kept_n--;
+	free(record);
+	inv->records_n--;
 }
 /* NOLINTEND(*-analyzer-*) */
 
-static bool is_under_way(const struct kept *kept)
+static bool is_in_flight(const struct cache_record *record)
 {
-	return kept->answers > 0 || kept->changes > 0;
+	return record->replies > 0 || record->changes > 0;
 }
 
 /* Those that the kernel cannot be keeping any more. */
-static void free_old(struct notify *n, uint64_t now_ms) REQUIRES(n->lock)
+static void free_old(struct invalidator *inv, uint64_t now_ms)
+	REQUIRES(inv->lock)
 {
-	struct kept *kept;
-	struct kept *tmp;
+	struct cache_record *record;
+	struct cache_record *tmp;
 	unsigned seen = 0;
 
-	DL_FOREACH_SAFE (n->by_age, kept, tmp) {
-		if (now_ms < kept->until_ms || seen++ == FREED_AT_ONCE_MAX) {
+	DL_FOREACH_SAFE (inv->by_age, record, tmp) {
+		if (now_ms < record->until_ms || seen++ == FREED_AT_ONCE_MAX) {
 			return;
 		}
-		if (!is_under_way(kept)) {
-			kept_free(n, kept);
+		if (!is_in_flight(record)) {
+			record_free(inv, record);
 		}
 	}
 }
 
 /* NULL: too many are there, or no memory. */
-static struct kept *kept_new(struct notify *n, uint64_t ino, const char *name,
-			     size_t name_len) REQUIRES(n->lock)
+static struct cache_record *record_new(struct invalidator *inv, uint64_t ino,
+				       const char *name, size_t name_len)
+	REQUIRES(inv->lock)
 {
-	struct kept *kept;
+	struct cache_record *record;
 
-	if (n->kept_n >= NOTIFY_KEPT_MAX) {
+	if (inv->records_n >= INVALIDATE_RECORDS_MAX) {
 		return NULL;
 	}
-	kept = calloc(1, sizeof(*kept) + name_len);
-	if (kept == NULL) {
+	record = calloc(1, sizeof(*record) + name_len);
+	if (record == NULL) {
 		return NULL;
 	}
-	kept->ino = ino;
-	kept->name_len = (uint16_t)name_len;
+	record->ino = ino;
+	record->name_len = (uint16_t)name_len;
 	if (name_len > 0) {
-		memcpy(kept->name, name, name_len);
+		memcpy(record->name, name, name_len);
 	}
-	HASH_ADD_KEYPTR(hh, n->by_key, &kept->ino, sizeof(ino) + name_len,
-			kept);
-	DL_APPEND(n->by_age, kept);
-	n->kept_n++;
-	return kept;
+	HASH_ADD_KEYPTR(hh, inv->by_key, &record->ino, sizeof(ino) + name_len,
+			record);
+	DL_APPEND(inv->by_age, record);
+	inv->records_n++;
+	return record;
 }
 
-static void enqueue(struct notify *n, struct kept *kept) REQUIRES(n->lock)
+static void enqueue(struct invalidator *inv, struct cache_record *record)
+	REQUIRES(inv->lock)
 {
-	if (!kept->queued) {
-		kept->queued = true;
-		DL_APPEND2(n->queue, kept, queue_prev, queue_next);
-		cond_signal(&n->cond);
+	if (!record->queued) {
+		record->queued = true;
+		DL_APPEND2(inv->queue, record, queue_prev, queue_next);
+		cond_signal(&inv->cond);
 	}
 }
 
 /* It is used once more. */
-static void renew(struct notify *n, struct kept *kept, uint64_t now_ms)
-	REQUIRES(n->lock)
+static void touch(struct invalidator *inv, struct cache_record *record,
+		  uint64_t now_ms) REQUIRES(inv->lock)
 {
-	if (kept->epoch != n->epoch && kept->name_len > 0 &&
-	    !is_under_way(kept)) {
-		kept->told = 0; /* It was dropped. */
-		kept->mixed = false;
+	if (record->epoch != inv->epoch && record->name_len > 0 &&
+	    !is_in_flight(record)) {
+		record->target = 0; /* It was dropped. */
+		record->ambiguous = false;
 	}
-	kept->epoch = n->epoch;
-	kept->until_ms = now_ms + n->keep_s * 1000ULL + NOTIFY_LATE_MS;
-	DL_DELETE(n->by_age, kept);
-	DL_APPEND(n->by_age, kept);
+	record->epoch = inv->epoch;
+	record->until_ms = now_ms + inv->cache_s * 1000ULL + INVALIDATE_LATE_MS;
+	DL_DELETE(inv->by_age, record);
+	DL_APPEND(inv->by_age, record);
 }
 
 /* Nothing is under way any more, perhaps. */
-static void settle(struct notify *n, struct kept *kept) REQUIRES(n->lock)
+static void update(struct invalidator *inv, struct cache_record *record)
+	REQUIRES(inv->lock)
 {
-	if (!is_under_way(kept) && kept->told == 0 && !kept->mixed) {
-		kept_free(n, kept); /* Nothing was told. */
-	} else if (kept->changed && kept->changes == 0) {
-		enqueue(n, kept);
+	if (!is_in_flight(record) && record->target == 0 &&
+	    !record->ambiguous) {
+		record_free(inv, record); /* Nothing was told. */
+	} else if (record->changed && record->changes == 0) {
+		enqueue(inv, record);
 	}
 }
 
-void notify_fini(struct notify *notify)
+void invalidate_fini(struct invalidator *inv)
 {
-	mutex_lock(&notify->lock);
-	while (notify->by_age != NULL) {
-		kept_free(notify, notify->by_age);
+	mutex_lock(&inv->lock);
+	while (inv->by_age != NULL) {
+		record_free(inv, inv->by_age);
 	}
-	mutex_unlock(&notify->lock);
-	cond_fini(&notify->cond);
-	mutex_fini(&notify->lock);
+	mutex_unlock(&inv->lock);
+	cond_fini(&inv->cond);
+	mutex_fini(&inv->lock);
 }
 
 /* ---- Answers and changes -------------------------------------------- */
 
-void notify_begin(struct notify *notify, struct keep *keep, uint64_t ino,
-		  const char *name)
+void invalidate_reply_begin(struct invalidator *inv, struct cache_ref *ref,
+			    uint64_t ino, const char *name)
 {
 	size_t name_len = name == NULL ? 0 : strlen(name);
-	struct kept *kept = NULL;
+	struct cache_record *record = NULL;
 	uint64_t now_ms;
 
-	*keep = (struct keep){.kept = NULL};
-	if (notify->keep_s == 0) {
+	*ref = (struct cache_ref){.record = NULL};
+	if (inv->cache_s == 0) {
 		return;
 	}
 	now_ms = clock_ms();
-	mutex_lock(&notify->lock);
-	free_old(notify, now_ms);
-	if (notify->has_contact && (name == NULL || notify->keeps_names)) {
-		kept = kept_find(notify, ino, name, name_len);
-		if (kept == NULL) {
-			kept = kept_new(notify, ino, name, name_len);
+	mutex_lock(&inv->lock);
+	free_old(inv, now_ms);
+	if (inv->has_contact && (name == NULL || inv->caches_names)) {
+		record = record_find(inv, ino, name, name_len);
+		if (record == NULL) {
+			record = record_new(inv, ino, name, name_len);
 		}
 	}
-	if (kept != NULL) {
-		renew(notify, kept, now_ms);
-		kept->answers++;
+	if (record != NULL) {
+		touch(inv, record, now_ms);
+		record->replies++;
 	}
-	mutex_unlock(&notify->lock);
-	keep->kept = kept;
+	mutex_unlock(&inv->lock);
+	ref->record = record;
 }
 
-double notify_end(struct notify *notify, struct keep *keep, uint64_t told)
+double invalidate_reply_end(struct invalidator *inv, struct cache_ref *ref,
+			    uint64_t target)
 {
-	struct kept *kept = keep->kept;
+	struct cache_record *record = ref->record;
 
-	if (kept == NULL) {
+	if (record == NULL) {
 		return 0;
 	}
-	mutex_lock(&notify->lock);
-	kept->answers--;
-	if (told != 0) {
-		kept->mixed = kept->mixed || kept->changes > 0 ||
-			      (kept->told != 0 && kept->told != told);
-		kept->told = told;
+	mutex_lock(&inv->lock);
+	record->replies--;
+	if (target != 0) {
+		record->ambiguous =
+			record->ambiguous || record->changes > 0 ||
+			(record->target != 0 && record->target != target);
+		record->target = target;
 	}
-	settle(notify, kept);
-	mutex_unlock(&notify->lock);
-	return told == 0 ? 0 : notify->keep_s;
+	update(inv, record);
+	mutex_unlock(&inv->lock);
+	return target == 0 ? 0 : inv->cache_s;
 }
 
-void notify_change_begin(struct notify *notify, struct keep *keep,
-			 uint64_t parent, const char *name, bool keeps)
+void invalidate_change_begin(struct invalidator *inv, struct cache_ref *ref,
+			     uint64_t parent, const char *name, bool may_cache)
 {
 	size_t name_len = strlen(name);
-	struct kept *kept = NULL;
+	struct cache_record *record = NULL;
 
-	*keep = (struct keep){.kept = NULL};
-	if (notify->keep_s == 0) {
+	*ref = (struct cache_ref){.record = NULL};
+	if (inv->cache_s == 0) {
 		return;
 	}
-	mutex_lock(&notify->lock);
-	if (notify->keeps_names) {
-		kept = kept_find(notify, parent, name, name_len);
+	mutex_lock(&inv->lock);
+	if (inv->caches_names) {
+		record = record_find(inv, parent, name, name_len);
 	}
-	if (kept == NULL && keeps && notify->keeps_names) {
-		kept = kept_new(notify, parent, name, name_len);
-		keep->untracked = kept == NULL;
+	if (record == NULL && may_cache && inv->caches_names) {
+		record = record_new(inv, parent, name, name_len);
+		ref->untracked = record == NULL;
 	}
-	if (kept != NULL) {
-		keep->told = kept->told; /* Dropped while the call came? */
-		keep->mixed = kept->mixed || kept->answers > 0;
-		renew(notify, kept, clock_ms());
-		kept->changes++;
+	if (record != NULL) {
+		ref->target = record->target; /* Dropped while the call came? */
+		ref->ambiguous = record->ambiguous || record->replies > 0;
+		touch(inv, record, clock_ms());
+		record->changes++;
 	}
-	mutex_unlock(&notify->lock);
-	keep->kept = kept;
+	mutex_unlock(&inv->lock);
+	ref->record = record;
 }
 
 /*
  * The kernel now takes a name to stand for `told`, or 0: it keeps nothing of
- * it. is_sure: not for anything else.
+ * it. is_certain: not for anything else.
  */
-static void end_change(struct notify *n, struct kept *kept, uint64_t told,
-		       bool is_sure) REQUIRES(n->lock)
+static void end_change(struct invalidator *inv, struct cache_record *record,
+		       uint64_t target, bool is_certain) REQUIRES(inv->lock)
 {
-	kept->told = told;
+	record->target = target;
 	/* Which of two was first for the kernel we do not know. */
-	kept->mixed = !is_sure || is_under_way(kept);
-	kept->changed = kept->changed || !is_sure;
-	settle(n, kept);
+	record->ambiguous = !is_certain || is_in_flight(record);
+	record->changed = record->changed || !is_certain;
+	update(inv, record);
 }
 
-void notify_removal_end(struct notify *notify, struct keep *keep, bool made)
+void invalidate_removal_end(struct invalidator *inv, struct cache_ref *ref,
+			    bool removed)
 {
-	struct kept *kept = keep->kept;
+	struct cache_record *record = ref->record;
 
-	if (kept == NULL) {
+	if (record == NULL) {
 		return;
 	}
-	mutex_lock(&notify->lock);
-	kept->changes--;
-	if (made) {
-		end_change(notify, kept, 0, true);
+	mutex_lock(&inv->lock);
+	record->changes--;
+	if (removed) {
+		end_change(inv, record, 0, true);
 	} else {
-		settle(notify, kept);
+		update(inv, record);
 	}
-	mutex_unlock(&notify->lock);
+	mutex_unlock(&inv->lock);
 }
 
 /*
  * Whether the kernel can have kept nothing else of it. If the name was changed
  * on another node a moment ago, it takes along what the name stood for before.
  */
-static bool stands_for(const struct kept *kept, uint64_t told)
+static bool resolves_only_to(const struct cache_record *record, uint64_t target)
 {
-	return kept == NULL || (kept->answers == 0 && !kept->mixed &&
-				(kept->told == 0 || kept->told == told));
+	return record == NULL ||
+	       (record->replies == 0 && !record->ambiguous &&
+		(record->target == 0 || record->target == target));
 }
 
-void notify_rename_end(struct notify *notify, struct keep *old_name,
-		       struct keep *new_name, enum notify_rename how,
-		       uint64_t told)
+void invalidate_rename_end(struct invalidator *inv, struct cache_ref *old_name,
+			   struct cache_ref *new_name,
+			   enum invalidate_rename how, uint64_t target)
 {
-	struct kept *from = old_name->kept;
-	struct kept *to = new_name->kept;
-	bool is_sure;
+	struct cache_record *from = old_name->record;
+	struct cache_record *to = new_name->record;
+	bool is_certain;
 
-	if (how != NOTIFY_FAILED &&
+	if (how != INVALIDATE_RENAME_FAILED &&
 	    (old_name->untracked || new_name->untracked)) {
-		notify_changed(notify, NULL);
+		invalidate_changed(inv, NULL);
 	}
-	mutex_lock(&notify->lock);
-	is_sure = how == NOTIFY_MOVED && stands_for(from, told);
+	mutex_lock(&inv->lock);
+	is_certain = how == INVALIDATE_RENAME_MOVED &&
+		     resolves_only_to(from, target);
 	if (from != NULL) {
 		from->changes--;
 	}
 	if (to != NULL) {
 		to->changes--;
 	}
-	if (from != NULL && how != NOTIFY_FAILED) {
-		end_change(notify, from, 0, how == NOTIFY_MOVED);
+	if (from != NULL && how != INVALIDATE_RENAME_FAILED) {
+		end_change(inv, from, 0, how == INVALIDATE_RENAME_MOVED);
 	} else if (from != NULL) {
-		settle(notify, from);
+		update(inv, from);
 	}
-	if (to != NULL && how != NOTIFY_FAILED) {
-		end_change(notify, to, told, is_sure);
+	if (to != NULL && how != INVALIDATE_RENAME_FAILED) {
+		end_change(inv, to, target, is_certain);
 	} else if (to != NULL) {
-		settle(notify, to);
+		update(inv, to);
 	}
-	mutex_unlock(&notify->lock);
+	mutex_unlock(&inv->lock);
 }
 
 /* ---- News ----------------------------------------------------------- */
 
-void notify_changed(struct notify *notify, const struct store_change *change)
+void invalidate_changed(struct invalidator *inv,
+			const struct store_change *change)
 {
-	struct kept *kept;
+	struct cache_record *record;
 
-	if (notify->keep_s == 0) {
+	if (inv->cache_s == 0) {
 		return;
 	}
-	mutex_lock(&notify->lock);
+	mutex_lock(&inv->lock);
 	if (change == NULL) {
-		notify->drops_all = true;
-		cond_signal(&notify->cond);
-		kept = NULL;
+		inv->all_stale = true;
+		cond_signal(&inv->cond);
+		record = NULL;
 	} else {
-		kept = kept_find(notify, change->ino, change->name,
-				 change->name_len);
+		record = record_find(inv, change->ino, change->name,
+				     change->name_len);
 	}
-	if (kept != NULL) {
-		kept->changed = true;
-		if (kept->changes == 0) {
-			enqueue(notify, kept);
+	if (record != NULL) {
+		record->changed = true;
+		if (record->changes == 0) {
+			enqueue(inv, record);
 		}
 	}
-	mutex_unlock(&notify->lock);
+	mutex_unlock(&inv->lock);
 }
 
-void notify_contact(struct notify *notify, bool has_contact)
+void invalidate_set_contact(struct invalidator *inv, bool has_contact)
 {
-	mutex_lock(&notify->lock);
-	if (notify->has_contact && !has_contact) {
-		notify->drops_all = true;
-		cond_signal(&notify->cond);
+	mutex_lock(&inv->lock);
+	if (inv->has_contact && !has_contact) {
+		inv->all_stale = true;
+		cond_signal(&inv->cond);
 	}
-	notify->has_contact = has_contact && !notify->stopping;
-	mutex_unlock(&notify->lock);
+	inv->has_contact = has_contact && !inv->stopping;
+	mutex_unlock(&inv->lock);
 }
 
-bool notify_kernel(struct notify *notify, unsigned proto_minor)
+bool invalidate_set_protocol(struct invalidator *inv, unsigned proto_minor)
 {
-	bool keeps_names = proto_minor >= EPOCH_MINOR;
+	bool caches_names = proto_minor >= EPOCH_MINOR;
 
-	mutex_lock(&notify->lock);
-	notify->keeps_names = keeps_names;
-	mutex_unlock(&notify->lock);
-	return keeps_names;
+	mutex_lock(&inv->lock);
+	inv->caches_names = caches_names;
+	mutex_unlock(&inv->lock);
+	return caches_names;
 }
 
 /* ---- The notify thread ---------------------------------------------- */
 
-static void drop_attributes(struct notify *n, uint64_t ino)
+static void invalidate_attributes(struct invalidator *inv, uint64_t ino)
 {
 	/* -1: of the attributes alone. An error: it keeps none. */
-	(void)fuse_lowlevel_notify_inval_inode(n->session, ino, -1, 0);
+	(void)fuse_lowlevel_notify_inval_inode(inv->session, ino, -1, 0);
 }
 
-static void drop_names(struct notify *n)
+static void invalidate_names(struct invalidator *inv)
 {
 	const struct fuse_out_header header = {
 		.len = sizeof(header),
@@ -409,150 +426,154 @@ static void drop_names(struct notify *n)
 	};
 	ssize_t written;
 
-	mutex_lock(&n->lock);
-	n->epoch++; /* Before the kernel's, for what is begun in between. */
-	mutex_unlock(&n->lock);
-	written = write(fuse_session_fd(n->session), &header, sizeof(header));
+	mutex_lock(&inv->lock);
+	inv->epoch++; /* Before the kernel's, for what is begun in between. */
+	mutex_unlock(&inv->lock);
+	written = write(fuse_session_fd(inv->session), &header, sizeof(header));
 	(void)written; /* It fails when the mount is gone. */
 }
 
 /* Whether the kernel may be keeping something else than what is true. */
-static bool is_wrong(struct notify *n, const struct victim *victim)
+static bool is_stale(struct invalidator *inv, const struct victim *victim)
 {
 	struct inode inode;
 
-	return victim->told == 0 ||
-	       store_lookup(n->store, NULL, victim->ino, victim->name,
+	return victim->target == 0 ||
+	       store_lookup(inv->store, NULL, victim->ino, victim->name,
 			    victim->name_len, &inode) != 0 ||
-	       inode.ino != victim->told;
+	       inode.ino != victim->target;
 }
 
 /* Takes the head of the queue. False: there is nothing to drop. */
-static bool take_head(struct notify *n, struct victim *out) REQUIRES(n->lock)
+static bool take_head(struct invalidator *inv, struct victim *out)
+	REQUIRES(inv->lock)
 {
-	struct kept *kept = n->queue;
-	bool is_name = kept->name_len > 0;
+	struct cache_record *record = inv->queue;
+	bool is_name = record->name_len > 0;
 
-	DL_DELETE2(n->queue, kept, queue_prev, queue_next);
-	kept->queued = false;
-	if (kept->changes > 0) {
+	DL_DELETE2(inv->queue, record, queue_prev, queue_next);
+	record->queued = false;
+	if (record->changes > 0) {
 		return false; /* It is queued again when those end. */
 	}
-	kept->changed = false;
-	out->ino = kept->ino;
-	out->told = kept->mixed || kept->answers > 0 ? 0 : kept->told;
-	out->name_len = kept->name_len;
-	memcpy(out->name, kept->name, kept->name_len);
-	if (is_name && kept->epoch == n->epoch) {
+	record->changed = false;
+	out->ino = record->ino;
+	out->target =
+		record->ambiguous || record->replies > 0 ? 0 : record->target;
+	out->name_len = record->name_len;
+	memcpy(out->name, record->name, record->name_len);
+	if (is_name && record->epoch == inv->epoch) {
 		return true; /* The record stays: it may stand for the same. */
 	}
-	if (!is_under_way(kept)) {
-		kept_free(n, kept);
+	if (!is_in_flight(record)) {
+		record_free(inv, record);
 	}
 	return !is_name;
 }
 
-static unsigned take(struct notify *n, struct victim *victims) REQUIRES(n->lock)
+static unsigned take_batch(struct invalidator *inv, struct victim *victims)
+	REQUIRES(inv->lock)
 {
 	unsigned taken = 0;
 
-	while (taken < NOTIFY_BATCH_MAX && n->queue != NULL) {
-		taken += take_head(n, &victims[taken]) ? 1 : 0;
+	while (taken < INVALIDATE_BATCH_MAX && inv->queue != NULL) {
+		taken += take_head(inv, &victims[taken]) ? 1 : 0;
 	}
 	return taken;
 }
 
-static void drop(struct notify *n, const struct victim *victims, unsigned count)
+static void invalidate_batch(struct invalidator *inv,
+			     const struct victim *victims, unsigned count)
 {
 	bool names = false;
 
 	for (unsigned i = 0; i < count; i++) {
 		if (victims[i].name_len == 0) {
-			drop_attributes(n, victims[i].ino);
+			invalidate_attributes(inv, victims[i].ino);
 		} else {
-			names = names || is_wrong(n, &victims[i]);
+			names = names || is_stale(inv, &victims[i]);
 		}
 	}
 	if (names) {
-		drop_names(n);
+		invalidate_names(inv);
 	}
 }
 
 /* Of names there is nothing to queue: they go all at once. */
-static void queue_attributes(struct notify *n) REQUIRES(n->lock)
+static void queue_attributes(struct invalidator *inv) REQUIRES(inv->lock)
 {
-	struct kept *kept;
+	struct cache_record *record;
 
-	DL_FOREACH (n->by_age, kept) {
-		if (kept->name_len == 0) {
-			kept->changed = true;
-			enqueue(n, kept);
+	DL_FOREACH (inv->by_age, record) {
+		if (record->name_len == 0) {
+			record->changed = true;
+			enqueue(inv, record);
 		}
 	}
 }
 
-static void *notify_main(void *arg)
+static void *invalidate_main(void *arg)
 {
-	struct notify *n = arg;
+	struct invalidator *inv = arg;
 	struct victim *victims =
-		check_calloc(NOTIFY_BATCH_MAX, sizeof(victims[0]));
+		check_calloc(INVALIDATE_BATCH_MAX, sizeof(victims[0]));
 
-	mutex_lock(&n->lock);
-	while (!n->stopping) {
-		bool all = n->drops_all;
-		bool names = all && n->keeps_names;
+	mutex_lock(&inv->lock);
+	while (!inv->stopping) {
+		bool all = inv->all_stale;
+		bool names = all && inv->caches_names;
 		unsigned count;
 
 		if (all) {
-			n->drops_all = false;
-			queue_attributes(n);
+			inv->all_stale = false;
+			queue_attributes(inv);
 		}
-		count = take(n, victims);
-		if (count == 0 && !names && n->queue == NULL) {
-			cond_wait(&n->cond, &n->lock);
+		count = take_batch(inv, victims);
+		if (count == 0 && !names && inv->queue == NULL) {
+			cond_wait(&inv->cond, &inv->lock);
 			continue;
 		}
-		mutex_unlock(&n->lock);
+		mutex_unlock(&inv->lock);
 		if (names) {
-			drop_names(n);
+			invalidate_names(inv);
 		}
-		drop(n, victims, count);
-		mutex_lock(&n->lock);
+		invalidate_batch(inv, victims, count);
+		mutex_lock(&inv->lock);
 	}
-	mutex_unlock(&n->lock);
+	mutex_unlock(&inv->lock);
 	free(victims);
 	return NULL;
 }
 
-int notify_start(struct notify *notify, struct fuse_session *session,
-		 struct store *store)
+int invalidate_start(struct invalidator *inv, struct fuse_session *session,
+		     struct store *store)
 {
 	int rv;
 
-	if (notify->keep_s == 0) {
+	if (inv->cache_s == 0) {
 		return 0;
 	}
-	notify->session = session;
-	notify->store = store;
-	rv = thread_start(&notify->thread, "fs-notify", notify_main, notify);
-	mutex_lock(&notify->lock);
-	notify->runs = rv == 0;
-	mutex_unlock(&notify->lock);
+	inv->session = session;
+	inv->store = store;
+	rv = thread_start(&inv->thread, "fs-notify", invalidate_main, inv);
+	mutex_lock(&inv->lock);
+	inv->running = rv == 0;
+	mutex_unlock(&inv->lock);
 	return rv;
 }
 
-void notify_stop(struct notify *notify)
+void invalidate_stop(struct invalidator *inv)
 {
-	bool runs;
+	bool running;
 
-	mutex_lock(&notify->lock);
-	notify->has_contact = false;
-	notify->stopping = true;
-	runs = notify->runs;
-	notify->runs = false;
-	mutex_unlock(&notify->lock);
-	cond_signal(&notify->cond);
-	if (runs) {
-		(void)pthread_join(notify->thread, NULL);
+	mutex_lock(&inv->lock);
+	inv->has_contact = false;
+	inv->stopping = true;
+	running = inv->running;
+	inv->running = false;
+	mutex_unlock(&inv->lock);
+	cond_signal(&inv->cond);
+	if (running) {
+		(void)pthread_join(inv->thread, NULL);
 	}
 }

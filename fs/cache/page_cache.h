@@ -13,7 +13,7 @@
  *
  * One copy needs several READs. So that they return one version, they share a
  * read view, and invalidation waits until the file has had no page READ or
- * GETATTR for PAGES_QUIET_MS, but no longer than PAGES_DELAY_MAX_MS.
+ * GETATTR for PAGE_CACHE_QUIET_MS, but no longer than PAGE_CACHE_DELAY_MAX_MS.
  *
  * Invalidation must not wait for this process. It sleeps uninterruptibly on
  * every page that is being read or written back. If the daemon is killed then,
@@ -34,20 +34,22 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "fs/file/read_view.h"
 #include "store/base/thread.h"
 #include "store/store.h"
 
 enum {
-	PAGES_QUIET_MS = 50,
-	PAGES_DELAY_MAX_MS = 1000,
+	PAGE_CACHE_QUIET_MS = 50,
+	PAGE_CACHE_DELAY_MAX_MS = 1000,
 };
 
 struct cached_file;
-struct fs;
-struct request;
-struct snapshot;
 
-struct pages {
+struct page_cache {
+	struct files *files; /* Constant. */
+
+	/* Constant while the thread runs. */
+	struct fuse_session *session;
 	pthread_t thread;
 
 	struct mutex lock; /* May be held while files.lock is taken. */
@@ -56,53 +58,69 @@ struct pages {
 	struct cached_file *queue GUARDED_BY(lock);  /* Work for the thread. */
 	uint64_t wake_ms GUARDED_BY(lock); /* When the thread looks at it. */
 	bool lost_contact GUARDED_BY(lock);
-	bool runs GUARDED_BY(lock);
+	bool running GUARDED_BY(lock);
 };
 
-void pages_init(struct pages *pages);
-void pages_fini(struct pages *pages);
+void page_cache_init(struct page_cache *cache, struct files *files);
+void page_cache_fini(struct page_cache *cache);
 
 /* Starts the thread. Errors: -EAGAIN. */
-int pages_start(struct fs *fs);
+int page_cache_start(struct page_cache *cache, struct fuse_session *session);
 /* Ends the thread, if it runs. READs must still be answered meanwhile. */
-void pages_stop(struct fs *fs);
+void page_cache_stop(struct page_cache *cache);
 
 /*
  * OPEN or CREATE is about to be answered; RELEASE has arrived, or that answer
  * failed. `flags` are those of open(2).
  */
-void pages_open(struct fs *fs, uint64_t ino, int flags);
-void pages_release(struct fs *fs, uint64_t ino, int flags);
+void page_cache_open(struct page_cache *cache, uint64_t ino, int flags);
+void page_cache_release(struct page_cache *cache, uint64_t ino, int flags);
 
 /*
  * A GETATTR has arrived; it is about to be answered with `size`. A notification
  * in between would make the kernel discard that answer.
  */
-void pages_getattr_begin(struct fs *fs, uint64_t ino);
-void pages_getattr_end(struct fs *fs, uint64_t ino, uint64_t size);
+void page_cache_getattr_begin(struct page_cache *cache, uint64_t ino);
+void page_cache_getattr_end(struct page_cache *cache, uint64_t ino,
+			    uint64_t size);
 
 /*
  * The kernel cuts a read off at its cached `size`. If it was given that size
  * just now, and a longer value has replaced the file in `newest`, this returns
  * a view of the whole earlier value and fills *out. Otherwise it returns NULL.
- * Owns: snapshot_put().
+ * Owns: read_view_put().
  */
-struct snapshot *pages_uncut_view(struct fs *fs, uint64_t ino,
-				  const struct snapshot *newest, uint64_t size,
-				  struct inode *out);
+struct read_view *page_cache_uncut_view(struct page_cache *cache, uint64_t ino,
+					const struct read_view *newest,
+					uint64_t size, struct inode *out);
 
 /* As store_config.changed_cb. Does not block. */
-void pages_changed(struct fs *fs, const struct store_change *change);
+void page_cache_changed(struct page_cache *cache,
+			const struct store_change *change);
 
 /* Whether this node can rely on receiving every change. */
-void pages_contact(struct fs *fs, bool has_contact);
+void page_cache_set_contact(struct page_cache *cache, bool has_contact);
 
 /*
  * Updates the cached pages and size of `ino` without delay. True: step(r, 0)
  * follows on a helper thread. False: there is nothing to wait for.
  */
-bool pages_sync(struct request *r, uint64_t ino,
-		void (*step)(struct request *r, int status));
+bool page_cache_sync(struct page_cache *cache, struct request *r, uint64_t ino,
+		     request_step step);
 
-/* Answers a READ of r->size bytes at r->offset of r->ino for the page cache. */
-void pages_read(struct request *r);
+/*
+ * Begins a page READ and returns the view to answer it from. If it returns
+ * NULL, the caller passes the read barrier and then calls
+ * page_cache_read_view(). Owns: read_view_put().
+ */
+struct read_view *page_cache_read_begin(struct page_cache *cache,
+					struct io_request *io);
+struct read_view *page_cache_read_view(struct page_cache *cache,
+				       const struct io_request *io);
+
+/*
+ * Ends a page READ after its reply. The kernel has received the pages below
+ * offset `end` of the version `inode`. `inode` is NULL if the READ failed.
+ */
+void page_cache_read_end(struct page_cache *cache, uint64_t ino, uint64_t end,
+			 const struct inode *inode);

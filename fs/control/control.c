@@ -3,9 +3,9 @@
  * the node keeps in memory, and read from the handle: whoever reads slowly
  * reads one state.
  *
- *   number - FS_VIRTUAL_INO
+ *   number - CONTROL_INO_MIN
  *   0..            files of the root, and .join
- *   MEMBERS_BEGIN  MEMBER_NUMBERS for each address: the directory, its files
+ *   MEMBERS_BEGIN  INOS_PER_MEMBER for each address: the directory, its files
  *
  * Failure modes: no memory.
  * Thread: any.
@@ -21,8 +21,8 @@
 #include <unistd.h>
 
 #include "fs/control/health.h"
+#include "fs/control/last_error.h"
 #include "fs/control/status.h"
-#include "fs/ops/context.h"
 #include "store/base/check.h"
 
 enum control_file {
@@ -36,7 +36,7 @@ enum control_file {
 	CONTROL_N,
 };
 
-enum { MEMBERS_BEGIN = 4096, MEMBER_NUMBERS = 16 };
+enum { MEMBERS_BEGIN = 4096, INOS_PER_MEMBER = 16 };
 
 static const char *const control_names[CONTROL_N] = {
 	[CONTROL_STATUS] = ".status",   [CONTROL_STATUS_JSON] = ".status.json",
@@ -66,10 +66,16 @@ bool control_is_reserved(uint64_t parent, const char *name)
 	return false;
 }
 
-void control_init(struct control *control)
+void control_init(struct control *control, struct last_errors *last_errors)
 {
 	memset(control, 0, sizeof(*control));
+	control->last_errors = last_errors;
 	mutex_init(&control->lock);
+}
+
+void control_attach(struct control *control, struct node *node)
+{
+	control->node = node;
 }
 
 void control_fini(struct control *control)
@@ -79,9 +85,8 @@ void control_fini(struct control *control)
 
 /* ---- Numbers ---------------------------------------------------------- */
 
-static uint64_t number_of(struct fs *fs, const char *address)
+static uint64_t member_ino(struct control *control, const char *address)
 {
-	struct control *control = &fs->control;
 	unsigned slot;
 	unsigned n;
 
@@ -98,20 +103,21 @@ static uint64_t number_of(struct fs *fs, const char *address)
 			       sizeof(control->addresses[slot]), "%s", address);
 	}
 	mutex_unlock(&control->lock);
-	return FS_VIRTUAL_INO + MEMBERS_BEGIN + (uint64_t)slot * MEMBER_NUMBERS;
+	return CONTROL_INO_MIN + MEMBERS_BEGIN +
+	       (uint64_t)slot * INOS_PER_MEMBER;
 }
 
 /* What the number stands for: a member, and which file of its (-1: none). */
-struct place {
+struct member_file {
 	struct node_member member;
 	int field;
 };
 
-static int find_address(struct fs *fs, const char *address,
+static int find_address(struct control *control, const char *address,
 			struct node_member *out)
 {
 	struct node_member members[NODE_MEMBERS_MAX];
-	unsigned n = node_members(fs->node, members);
+	unsigned n = node_members(control->node, members);
 	unsigned i;
 
 	for (i = 0; i < n; i++) {
@@ -123,34 +129,34 @@ static int find_address(struct fs *fs, const char *address,
 	return -ENOENT;
 }
 
-static int find_place(struct fs *fs, uint64_t ino, struct place *out)
+static int find_member_file(struct control *control, uint64_t ino,
+			    struct member_file *out)
 {
-	struct control *control = &fs->control;
 	char address[NODE_ADDRESS_MAX] = "";
 	uint64_t slot;
 
-	if (ino < FS_VIRTUAL_INO + MEMBERS_BEGIN) {
+	if (ino < CONTROL_INO_MIN + MEMBERS_BEGIN) {
 		return -ENOENT;
 	}
-	slot = (ino - FS_VIRTUAL_INO - MEMBERS_BEGIN) / MEMBER_NUMBERS;
-	out->field = (int)((ino - FS_VIRTUAL_INO) % MEMBER_NUMBERS) - 1;
+	slot = (ino - CONTROL_INO_MIN - MEMBERS_BEGIN) / INOS_PER_MEMBER;
+	out->field = (int)((ino - CONTROL_INO_MIN) % INOS_PER_MEMBER) - 1;
 	if (slot >= CONTROL_ADDRESSES || out->field >= STATUS_FIELDS) {
 		return -ENOENT;
 	}
 	mutex_lock(&control->lock);
 	memcpy(address, control->addresses[slot], sizeof(address));
 	mutex_unlock(&control->lock);
-	return find_address(fs, address, &out->member);
+	return find_address(control, address, &out->member);
 }
 
 bool control_is_join(uint64_t ino)
 {
-	return ino == FS_VIRTUAL_INO + CONTROL_JOIN;
+	return ino == CONTROL_INO_MIN + CONTROL_JOIN;
 }
 
 bool control_is_leader(uint64_t ino)
 {
-	return ino == FS_VIRTUAL_INO + CONTROL_LEADER;
+	return ino == CONTROL_INO_MIN + CONTROL_LEADER;
 }
 
 static uint64_t find_field(uint64_t dir, const char *name)
@@ -165,18 +171,20 @@ static uint64_t find_field(uint64_t dir, const char *name)
 	return 0;
 }
 
-uint64_t control_find(struct fs *fs, uint64_t parent, const char *name)
+uint64_t control_find(struct control *control, uint64_t parent,
+		      const char *name)
 {
 	struct node_member member;
-	struct place place;
+	struct member_file file;
 
 	if (control_is_join(parent)) {
-		return find_address(fs, name, &member) == 0
-			       ? number_of(fs, name)
+		return find_address(control, name, &member) == 0
+			       ? member_ino(control, name)
 			       : 0;
 	}
-	if (parent >= FS_VIRTUAL_INO) {
-		return find_place(fs, parent, &place) == 0 && place.field < 0
+	if (parent >= CONTROL_INO_MIN) {
+		return find_member_file(control, parent, &file) == 0 &&
+				       file.field < 0
 			       ? find_field(parent, name)
 			       : 0;
 	}
@@ -185,7 +193,7 @@ uint64_t control_find(struct fs *fs, uint64_t parent, const char *name)
 	}
 	for (unsigned i = 0; i < CONTROL_N; i++) {
 		if (strcmp(name, control_names[i]) == 0) {
-			return FS_VIRTUAL_INO + i;
+			return CONTROL_INO_MIN + i;
 		}
 	}
 	return 0;
@@ -210,21 +218,21 @@ static void fill_attributes(uint64_t ino, uint32_t mode, struct inode *out)
 	};
 }
 
-int control_getattr(struct fs *fs, uint64_t ino, struct inode *out)
+int control_getattr(struct control *control, uint64_t ino, struct inode *out)
 {
-	struct place place;
+	struct member_file file;
 	uint32_t mode = S_IFREG | 0444;
 	int rv;
 
-	if (ino < FS_VIRTUAL_INO) {
+	if (ino < CONTROL_INO_MIN) {
 		return -ENOENT;
 	}
-	if (ino - FS_VIRTUAL_INO >= CONTROL_N) {
-		rv = find_place(fs, ino, &place);
+	if (ino - CONTROL_INO_MIN >= CONTROL_N) {
+		rv = find_member_file(control, ino, &file);
 		if (rv != 0) {
 			return rv;
 		}
-		mode = place.field < 0 ? S_IFDIR | 0555 : mode;
+		mode = file.field < 0 ? S_IFDIR | 0555 : mode;
 	} else if (control_is_join(ino)) {
 		mode = S_IFDIR | 0755;
 	} else if (control_is_leader(ino)) {
@@ -234,33 +242,37 @@ int control_getattr(struct fs *fs, uint64_t ino, struct inode *out)
 	return 0;
 }
 
-void control_member(struct fs *fs, const char *address, struct inode *out)
+void control_member(struct control *control, const char *address,
+		    struct inode *out)
 {
-	fill_attributes(number_of(fs, address), S_IFDIR | 0555, out);
+	fill_attributes(member_ino(control, address), S_IFDIR | 0555, out);
 }
 
 /* ---- Contents --------------------------------------------------------- */
 
-static char *make_text(struct fs *fs, uid_t uid, enum control_file file)
+static char *format_text(struct control *control, uid_t uid,
+			 enum control_file file)
 {
 	struct node_member members[NODE_MEMBERS_MAX];
 	struct node_status status;
 
 	switch (file) {
 	case CONTROL_STATUS:
-		node_status(fs->node, &status);
+		node_status(control->node, &status);
 		return status_text(&status);
 	case CONTROL_STATUS_JSON:
-		node_status(fs->node, &status);
+		node_status(control->node, &status);
 		return status_json(&status);
 	case CONTROL_MEMBERS:
-		return status_members(members, node_members(fs->node, members));
+		return status_members(members,
+				      node_members(control->node, members));
 	case CONTROL_LEADER:
-		return status_leader(members, node_members(fs->node, members));
+		return status_leader(members,
+				     node_members(control->node, members));
 	case CONTROL_ERROR:
-		return refusals_text(&fs->refusals, uid);
+		return last_error_text(control->last_errors, uid);
 	case CONTROL_HEALTH:
-		node_status(fs->node, &status);
+		node_status(control->node, &status);
 		return health_text(&status);
 	case CONTROL_JOIN:
 	case CONTROL_N:
@@ -269,12 +281,12 @@ static char *make_text(struct fs *fs, uid_t uid, enum control_file file)
 	UNREACHABLE("a directory has no text");
 }
 
-int control_read(struct fs *fs, uint64_t ino, uid_t uid, char **text,
+int control_read(struct control *control, uint64_t ino, uid_t uid, char **text,
 		 size_t *len)
 {
 	struct inode inode;
-	struct place place;
-	int rv = control_getattr(fs, ino, &inode);
+	struct member_file file;
+	int rv = control_getattr(control, ino, &inode);
 
 	if (rv != 0) {
 		return rv;
@@ -282,16 +294,16 @@ int control_read(struct fs *fs, uint64_t ino, uid_t uid, char **text,
 	if (S_ISDIR(inode.mode)) {
 		return -EISDIR;
 	}
-	if (ino - FS_VIRTUAL_INO < CONTROL_N) {
-		*text = make_text(fs, uid,
-				  (enum control_file)(ino - FS_VIRTUAL_INO));
+	if (ino - CONTROL_INO_MIN < CONTROL_N) {
+		*text = format_text(control, uid,
+				    (enum control_file)(ino - CONTROL_INO_MIN));
 	} else {
-		rv = find_place(fs, ino, &place);
+		rv = find_member_file(control, ino, &file);
 		if (rv != 0) {
 			return rv;
 		}
-		*text = status_field_text(&place.member,
-					  (enum status_field)place.field);
+		*text = status_field_text(&file.member,
+					  (enum status_field)file.field);
 	}
 	if (*text == NULL) {
 		return -ENOMEM;
@@ -300,30 +312,30 @@ int control_read(struct fs *fs, uint64_t ino, uid_t uid, char **text,
 	return 0;
 }
 
-int control_list(struct fs *fs, uint64_t ino,
+int control_list(struct control *control, uint64_t ino,
 		 struct control_name out[CONTROL_NAMES_MAX])
 {
 	struct node_member members[NODE_MEMBERS_MAX];
-	struct place place;
+	struct member_file file;
 	int n;
 	int i;
 
 	_Static_assert((int)STATUS_FIELDS <= (int)CONTROL_NAMES_MAX,
 		       "both kinds of directory fit");
 	if (control_is_join(ino)) {
-		n = (int)node_members(fs->node, members);
+		n = (int)node_members(control->node, members);
 		for (i = 0; i < n; i++) {
-			out[i].ino = number_of(fs, members[i].address);
+			out[i].ino = member_ino(control, members[i].address);
 			out[i].type = S_IFDIR;
 			(void)snprintf(out[i].name, sizeof(out[i].name), "%s",
 				       members[i].address);
 		}
 		return n;
 	}
-	if (find_place(fs, ino, &place) != 0) {
+	if (find_member_file(control, ino, &file) != 0) {
 		return -ENOENT;
 	}
-	if (place.field >= 0) {
+	if (file.field >= 0) {
 		return -ENOTDIR;
 	}
 	for (i = 0; i < STATUS_FIELDS; i++) {

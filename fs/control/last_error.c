@@ -14,12 +14,13 @@
 #include <string.h>
 #include <time.h>
 
-#include "fs/ops/context.h"
+#include "cluster/node/node.h"
+#include "fs/control/control.h"
 
 enum { PATH_TEXT_MAX = 4096 };
 
 static const char *const verb_names[VERB_N] = {
-	[VERB_LOOK_UP] = "look up",
+	[VERB_LOOKUP] = "look up",
 	[VERB_STAT] = "stat",
 	[VERB_OPEN] = "open",
 	[VERB_READ] = "read",
@@ -42,36 +43,37 @@ static const char *const verb_names[VERB_N] = {
 	[VERB_LINK] = "link",
 	[VERB_JOIN] = "join",
 	[VERB_LEAVE] = "leave",
-	[VERB_HAND_OVER] = "hand over to",
+	[VERB_TRANSFER] = "hand over to",
 	[VERB_LOCK] = "lock",
 };
 
-void refusals_init(struct refusals *refusals)
+void last_error_init(struct last_errors *last_errors)
 {
-	memset(refusals, 0, sizeof(*refusals));
-	mutex_init(&refusals->lock);
+	memset(last_errors, 0, sizeof(*last_errors));
+	mutex_init(&last_errors->lock);
 }
 
-void refusals_fini(struct refusals *refusals)
+void last_error_fini(struct last_errors *last_errors)
 {
-	for (unsigned i = 0; i < REFUSAL_USERS_MAX; i++) {
-		free(refusals->users[i].text);
+	for (unsigned i = 0; i < LAST_ERROR_USERS_MAX; i++) {
+		free(last_errors->users[i].text);
 	}
-	mutex_fini(&refusals->lock);
+	mutex_fini(&last_errors->lock);
 }
 
 /* ---- Paths ------------------------------------------------------------ */
 
-void refusals_name(struct refusals *refusals, uint64_t ino, uint64_t parent,
-		   const char *name)
+void last_error_note_name(struct last_errors *last_errors, uint64_t ino,
+			  uint64_t parent, const char *name)
 {
-	struct refusal_name *slot = &refusals->names[ino % REFUSAL_NAMES];
+	struct last_error_name *slot =
+		&last_errors->names[ino % LAST_ERROR_NAMES];
 
-	mutex_lock(&refusals->lock);
+	mutex_lock(&last_errors->lock);
 	slot->ino = ino;
 	slot->parent = parent;
 	(void)snprintf(slot->name, sizeof(slot->name), "%s", name);
-	mutex_unlock(&refusals->lock);
+	mutex_unlock(&last_errors->lock);
 }
 
 /* What a terminal would obey is shown as in /proc/mounts: \012. */
@@ -89,49 +91,47 @@ static void put_name(FILE *f, const char *name)
 }
 
 /* The way from the root down to `ino`, as far as it is known. */
-static void put_directory(FILE *f, const struct refusals *refusals,
-			  uint64_t ino) REQUIRES(refusals->lock);
-
-static void put_directory(FILE *f, const struct refusals *refusals,
-			  uint64_t ino)
+static void put_directory(FILE *f, const struct last_errors *last_errors,
+			  uint64_t ino) REQUIRES(last_errors->lock)
 {
-	const struct refusal_name *way[REFUSAL_DEPTH_MAX];
+	const struct last_error_name *ancestors[LAST_ERROR_DEPTH_MAX];
 	unsigned n = 0;
 
-	while (ino != STORE_ROOT_INO && n < REFUSAL_DEPTH_MAX) {
-		way[n] = &refusals->names[ino % REFUSAL_NAMES];
-		if (way[n]->ino != ino) {
+	while (ino != STORE_ROOT_INO && n < LAST_ERROR_DEPTH_MAX) {
+		ancestors[n] = &last_errors->names[ino % LAST_ERROR_NAMES];
+		if (ancestors[n]->ino != ino) {
 			(void)fputs("/...", f);
 			break;
 		}
-		ino = way[n++]->parent;
+		ino = ancestors[n++]->parent;
 	}
 	while (n > 0) {
 		(void)fputc('/', f);
-		put_name(f, way[--n]->name);
+		put_name(f, ancestors[--n]->name);
 	}
 }
 
-static void put_path(FILE *f, struct refusals *refusals,
-		     const struct refused *refused)
+static void put_path(FILE *f, struct last_errors *last_errors,
+		     const struct failed_call *call)
 {
-	if (refused->verb == VERB_HAND_OVER && refused->name != NULL) {
-		put_name(f, refused->name); /* A member, and no file. */
+	if (call->verb == VERB_TRANSFER && call->name != NULL) {
+		put_name(f, call->name); /* A member, and no file. */
 		return;
 	}
-	mutex_lock(&refusals->lock);
-	put_directory(f, refusals, refused->ino);
-	mutex_unlock(&refusals->lock);
-	if (refused->name != NULL) {
+	mutex_lock(&last_errors->lock);
+	put_directory(f, last_errors, call->ino);
+	mutex_unlock(&last_errors->lock);
+	if (call->name != NULL) {
 		(void)fputc('/', f);
-		put_name(f, refused->name);
-	} else if (refused->ino == STORE_ROOT_INO) {
+		put_name(f, call->name);
+	} else if (call->ino == STORE_ROOT_INO) {
 		(void)fputc('/', f);
 	}
 }
 
 /* NULL: no memory. */
-static char *path_of(struct refusals *refusals, const struct refused *refused)
+static char *path_of(struct last_errors *last_errors,
+		     const struct failed_call *call)
 {
 	char *text = NULL;
 	size_t len = 0;
@@ -140,7 +140,7 @@ static char *path_of(struct refusals *refusals, const struct refused *refused)
 	if (f == NULL) {
 		return NULL;
 	}
-	put_path(f, refusals, refused);
+	put_path(f, last_errors, call);
 	if (fclose(f) != 0) {
 		free(text);
 		return NULL;
@@ -194,8 +194,8 @@ static void put_voters(FILE *f, const struct node_status *status,
 }
 
 /* Why the cluster did not do it. */
-static void put_unserved(FILE *f, const struct node_status *status,
-			 const struct node_member *members, unsigned n)
+static void put_unavailable(FILE *f, const struct node_status *status,
+			    const struct node_member *members, unsigned n)
 {
 	switch (status->state) {
 	case NODE_UNJOINED:
@@ -237,13 +237,13 @@ static void put_unserved(FILE *f, const struct node_status *status,
 	put_voters(f, status, members, n);
 }
 
-static const char *no_space(const struct refused *refused,
+static const char *no_space(const struct failed_call *call,
 			    const struct node_status *status)
 {
 	if (status->disk_full) {
 		return "not applied: this node's disk is full";
 	}
-	if (refused->verb == VERB_SETXATTR) {
+	if (call->verb == VERB_SETXATTR) {
 		return "not applied: the file has too many attributes, "
 		       "--quota-bytes is reached, or members' disks are full";
 	}
@@ -253,7 +253,7 @@ static const char *no_space(const struct refused *refused,
 
 static void put_invalid(FILE *f, enum verb verb)
 {
-	if (verb == VERB_LEAVE || verb == VERB_HAND_OVER) {
+	if (verb == VERB_LEAVE || verb == VERB_TRANSFER) {
 		(void)fputs("no voter has this name, or more than one has it: "
 			    "its address says which is meant",
 			    f);
@@ -262,9 +262,9 @@ static void put_invalid(FILE *f, enum verb verb)
 	}
 }
 
-static void put_not_now(FILE *f, enum verb verb)
+static void put_try_again(FILE *f, enum verb verb)
 {
-	if (verb == VERB_HAND_OVER) {
+	if (verb == VERB_TRANSFER) {
 		(void)fputs("it did not take over: it lags, or is away", f);
 	} else if (verb == VERB_JOIN) {
 		(void)fputs("that node has only begun to start: try again", f);
@@ -273,61 +273,60 @@ static void put_not_now(FILE *f, enum verb verb)
 	}
 }
 
-static void put_not_permitted(FILE *f, const struct refused *refused)
+static void put_not_permitted(FILE *f, const struct failed_call *call)
 {
-	if (refused->name != NULL &&
-	    control_is_reserved(refused->ino, refused->name)) {
+	if (call->name != NULL && control_is_reserved(call->ino, call->name)) {
 		(void)fputs("not applied: this name is reserved for control "
 			    "files in the root of the mount",
 			    f);
-	} else if (refused->ino >= FS_VIRTUAL_INO) {
+	} else if (call->ino >= CONTROL_INO_MIN) {
 		(void)fputs("not applied: control files cannot be changed", f);
 	} else {
 		put_error(f, -EPERM);
 	}
 }
 
-static void put_unanswered(FILE *f, const struct refused *refused,
-			   const struct node_status *status,
-			   const struct node_member *members, unsigned n)
+static void put_timed_out(FILE *f, const struct failed_call *call,
+			  const struct node_status *status,
+			  const struct node_member *members, unsigned n)
 {
-	if (refused->verb == VERB_JOIN && status->has_quorum) {
+	if (call->verb == VERB_JOIN && status->has_quorum) {
 		(void)fputs("that node does not answer, or does not catch up",
 			    f);
 		return;
 	}
-	(void)fputs(refused->verb >= VERB_CHANGE ? "outcome unknown: "
-						 : "freshness not proved: ",
+	(void)fputs(call->verb >= VERB_CHANGE ? "outcome unknown: "
+					      : "freshness not proved: ",
 		    f);
-	put_unserved(f, status, members, n);
+	put_unavailable(f, status, members, n);
 }
 
-static void put_stale(FILE *f, const struct refused *refused)
+static void put_stale(FILE *f, const struct failed_call *call)
 {
 	(void)fputs("the file is gone, or this node was cut off for longer "
 		    "than --session-timeout and has lost its locks",
 		    f);
-	if (refused->verb == VERB_WRITE) {
+	if (call->verb == VERB_WRITE) {
 		(void)fputs(", or the first write after O_TRUNC was at the old "
 			    "size of the file",
 			    f);
 	}
 }
 
-static void put_reason(FILE *f, const struct refused *refused,
+static void put_reason(FILE *f, const struct failed_call *call,
 		       const struct node_status *status,
 		       const struct node_member *members, unsigned n)
 {
-	switch (refused->status) {
+	switch (call->status) {
 	case -EROFS:
 		(void)fputs("not applied: ", f);
-		put_unserved(f, status, members, n);
+		put_unavailable(f, status, members, n);
 		break;
 	case -ETIMEDOUT:
-		put_unanswered(f, refused, status, members, n);
+		put_timed_out(f, call, status, members, n);
 		break;
 	case -ENOSPC:
-		(void)fputs(no_space(refused, status), f);
+		(void)fputs(no_space(call, status), f);
 		break;
 	case -EFBIG:
 		(void)fputs("not applied: larger than --max-value-bytes", f);
@@ -339,13 +338,13 @@ static void put_reason(FILE *f, const struct refused *refused,
 							: "damaged");
 		break;
 	case -ENOTEMPTY:
-		(void)fputs(refused->verb == VERB_JOIN
+		(void)fputs(call->verb == VERB_JOIN
 				    ? "that node is of another cluster"
 				    : "directory not empty",
 			    f);
 		break;
 	case -EBUSY:
-		(void)fputs(refused->verb == VERB_LOCK
+		(void)fputs(call->verb == VERB_LOCK
 				    ? "another node has this SQLite database "
 				      "open in WAL mode, which works on one "
 				      "node at a time; use journal_mode=DELETE"
@@ -354,23 +353,23 @@ static void put_reason(FILE *f, const struct refused *refused,
 			    f);
 		break;
 	case -EINVAL:
-		put_invalid(f, refused->verb);
+		put_invalid(f, call->verb);
 		break;
 	case -EAGAIN:
-		put_not_now(f, refused->verb);
+		put_try_again(f, call->verb);
 		break;
 	case -EPERM:
-		put_not_permitted(f, refused);
+		put_not_permitted(f, call);
 		break;
 	case -EMLINK:
-		(void)fputs(refused->verb == VERB_JOIN
+		(void)fputs(call->verb == VERB_JOIN
 				    ? "the cluster has 9 members, which is the "
 				      "most there may be"
 				    : "too many links",
 			    f);
 		break;
 	case -ESTALE:
-		put_stale(f, refused);
+		put_stale(f, call);
 		break;
 	case -ENOLCK:
 		(void)fputs("too many locks", f);
@@ -382,14 +381,14 @@ static void put_reason(FILE *f, const struct refused *refused,
 		(void)fputs("that node has another cluster token", f);
 		break;
 	default:
-		put_error(f, refused->status);
+		put_error(f, call->status);
 		break;
 	}
 }
 
-char *refusal_line(const char *path, const struct refused *refused,
-		   const struct node_status *status,
-		   const struct node_member *members, unsigned n)
+char *last_error_format(const char *path, const struct failed_call *call,
+			const struct node_status *status,
+			const struct node_member *members, unsigned n)
 {
 	time_t now = time(NULL);
 	char stamp[32];
@@ -403,8 +402,8 @@ char *refusal_line(const char *path, const struct refused *refused,
 	}
 	(void)strftime(stamp, sizeof(stamp), "%Y-%m-%dT%H:%M:%SZ",
 		       gmtime_r(&now, &tm));
-	(void)fprintf(f, "%s %s %s: ", stamp, verb_names[refused->verb], path);
-	put_reason(f, refused, status, members, n);
+	(void)fprintf(f, "%s %s %s: ", stamp, verb_names[call->verb], path);
+	put_reason(f, call, status, members, n);
 	(void)fputc('\n', f);
 	if (fclose(f) != 0) {
 		free(text);
@@ -415,7 +414,7 @@ char *refusal_line(const char *path, const struct refused *refused,
 
 /* ---- Users ------------------------------------------------------------ */
 
-static bool is_refusal(int status)
+static bool is_reportable(int status)
 {
 	return status < 0 && status != -ENOENT && status != -EINTR &&
 	       status != -ENODATA && status != -ERANGE &&
@@ -423,15 +422,13 @@ static bool is_refusal(int status)
 }
 
 /* The user's slot, or the one that is longest unused. */
-static struct refusal *slot_of(struct refusals *refusals, uid_t uid)
-	REQUIRES(refusals->lock);
-
-static struct refusal *slot_of(struct refusals *refusals, uid_t uid)
+static struct last_error *slot_of(struct last_errors *last_errors, uid_t uid)
+	REQUIRES(last_errors->lock)
 {
-	struct refusal *oldest = &refusals->users[0];
+	struct last_error *oldest = &last_errors->users[0];
 
-	for (unsigned i = 0; i < REFUSAL_USERS_MAX; i++) {
-		struct refusal *slot = &refusals->users[i];
+	for (unsigned i = 0; i < LAST_ERROR_USERS_MAX; i++) {
+		struct last_error *slot = &last_errors->users[i];
 
 		if (slot->order != 0 && slot->uid == uid) {
 			return slot;
@@ -443,51 +440,51 @@ static struct refusal *slot_of(struct refusals *refusals, uid_t uid)
 	return oldest;
 }
 
-void refusals_note(struct fs *fs, const struct refused *refused)
+void last_error_record(struct last_errors *last_errors, struct node *node,
+		       const struct failed_call *call)
 {
-	struct refusals *refusals = &fs->refusals;
 	struct node_member members[NODE_MEMBERS_MAX];
 	struct node_status status;
-	struct refusal *slot;
+	struct last_error *slot;
 	char *line = NULL;
 	char *path;
 
-	if (!is_refusal(refused->status) ||
-	    (refused->verb == VERB_LOCK && refused->status == -EAGAIN)) {
+	if (!is_reportable(call->status) ||
+	    (call->verb == VERB_LOCK && call->status == -EAGAIN)) {
 		return;
 	}
-	node_status(fs->node, &status);
-	path = path_of(refusals, refused);
+	node_status(node, &status);
+	path = path_of(last_errors, call);
 	if (path != NULL) {
-		line = refusal_line(path, refused, &status, members,
-				    node_members(fs->node, members));
+		line = last_error_format(path, call, &status, members,
+					 node_members(node, members));
 		free(path);
 	}
 	if (line == NULL) {
 		return;
 	}
-	mutex_lock(&refusals->lock);
-	slot = slot_of(refusals, refused->uid);
+	mutex_lock(&last_errors->lock);
+	slot = slot_of(last_errors, call->uid);
 	free(slot->text);
-	slot->uid = refused->uid;
-	slot->order = ++refusals->last_order;
+	slot->uid = call->uid;
+	slot->order = ++last_errors->last_order;
 	slot->text = line;
-	mutex_unlock(&refusals->lock);
+	mutex_unlock(&last_errors->lock);
 }
 
-char *refusals_text(struct refusals *refusals, uid_t uid)
+char *last_error_text(struct last_errors *last_errors, uid_t uid)
 {
 	const char *found = "";
 	char *text;
 
-	mutex_lock(&refusals->lock);
-	for (unsigned i = 0; i < REFUSAL_USERS_MAX; i++) {
-		if (refusals->users[i].order != 0 &&
-		    refusals->users[i].uid == uid) {
-			found = refusals->users[i].text;
+	mutex_lock(&last_errors->lock);
+	for (unsigned i = 0; i < LAST_ERROR_USERS_MAX; i++) {
+		if (last_errors->users[i].order != 0 &&
+		    last_errors->users[i].uid == uid) {
+			found = last_errors->users[i].text;
 		}
 	}
 	text = strdup(found);
-	mutex_unlock(&refusals->lock);
+	mutex_unlock(&last_errors->lock);
 	return text;
 }

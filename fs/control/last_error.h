@@ -18,45 +18,46 @@
 #include "store/base/thread.h"
 #include "store/format/command.h"
 
-struct fs;
+struct node;
 struct node_member;
 struct node_status;
 
 enum {
-	REFUSAL_USERS_MAX = 64, /* Who was refused longest ago is forgotten. */
-	REFUSAL_NAMES = 256,
-	REFUSAL_DEPTH_MAX = 64,
+	LAST_ERROR_USERS_MAX =
+		64, /* Who was refused longest ago is forgotten. */
+	LAST_ERROR_NAMES = 256,
+	LAST_ERROR_DEPTH_MAX = 64,
 };
 
-struct refusal_name {
+struct last_error_name {
 	uint64_t ino; /* 0: unused. */
 	uint64_t parent;
 	char name[COMMAND_NAME_MAX + 1];
 };
 
-struct refusal {
+struct last_error {
 	uid_t uid;
 	uint64_t order; /* Counts up; 0: unused. */
 	char *text;
 };
 
-struct refusals {
+struct last_errors {
 	struct mutex lock;
-	struct refusal users[REFUSAL_USERS_MAX] GUARDED_BY(lock);
+	struct last_error users[LAST_ERROR_USERS_MAX] GUARDED_BY(lock);
 	uint64_t last_order GUARDED_BY(lock);
-	struct refusal_name names[REFUSAL_NAMES] GUARDED_BY(lock);
+	struct last_error_name names[LAST_ERROR_NAMES] GUARDED_BY(lock);
 };
 
-void refusals_init(struct refusals *refusals);
-void refusals_fini(struct refusals *refusals);
+void last_error_init(struct last_errors *last_errors);
+void last_error_fini(struct last_errors *last_errors);
 
 /* The kernel was told that this is the inode's name. */
-void refusals_name(struct refusals *refusals, uint64_t ino, uint64_t parent,
-		   const char *name);
+void last_error_note_name(struct last_errors *last_errors, uint64_t ino,
+			  uint64_t parent, const char *name);
 
 /* What the user did. */
 enum verb {
-	VERB_LOOK_UP,
+	VERB_LOOKUP,
 	VERB_STAT,
 	VERB_OPEN,
 	VERB_READ,
@@ -79,13 +80,13 @@ enum verb {
 	VERB_LINK,
 	VERB_JOIN,
 	VERB_LEAVE,
-	VERB_HAND_OVER,
+	VERB_TRANSFER,
 	VERB_LOCK,
 	VERB_N,
 };
 
-/* What was refused. Of VERB_HAND_OVER the name is a member's. */
-struct refused {
+/* What was refused. Of VERB_TRANSFER the name is a member's. */
+struct failed_call {
 	enum verb verb;
 	uid_t uid;
 	uint64_t ino;     /* Of the file, or of the directory of... */
@@ -97,15 +98,16 @@ struct refused {
  * Remembers it, with the reason as it is now. What is an answer and no refusal
  * (-ENOENT, -EINTR...) is left out.
  */
-void refusals_note(struct fs *fs, const struct refused *refused);
+void last_error_record(struct last_errors *last_errors, struct node *node,
+		       const struct failed_call *call);
 
 /* The user's last refusal, a line; "" there was none. Owns: the caller. */
-char *refusals_text(struct refusals *refusals, uid_t uid);
+char *last_error_text(struct last_errors *last_errors, uid_t uid);
 
 /*
  * The line, given what the node says of itself. NULL: no memory. Owns: the
  * caller.
  */
-char *refusal_line(const char *path, const struct refused *refused,
-		   const struct node_status *status,
-		   const struct node_member *members, unsigned n);
+char *last_error_format(const char *path, const struct failed_call *call,
+			const struct node_status *status,
+			const struct node_member *members, unsigned n);

@@ -65,7 +65,7 @@ struct app {
 	struct log_sink sink;
 	struct mountpoint mountpoint;
 	struct node *node;
-	struct fs *fs;
+	struct mount *mount;
 	struct proposal root_chown;
 	uint8_t token[TOKEN_MAX];
 	size_t token_len;
@@ -116,21 +116,21 @@ static bool is_open_cb(void *ctx, uint64_t ino)
 {
 	struct app *a = ctx;
 
-	return fs_is_open(a->fs, ino);
+	return mount_is_open(a->mount, ino);
 }
 
 static void grant_cb(void *ctx, uint64_t session, uint64_t seq)
 {
 	struct app *a = ctx;
 
-	fs_granted(a->fs, session, seq);
+	mount_granted(a->mount, session, seq);
 }
 
 static void changed_cb(void *ctx, const struct store_change *change)
 {
 	struct app *a = ctx;
 
-	fs_changed(a->fs, change);
+	mount_changed(a->mount, change);
 }
 
 static void node_fault_cb(void *ctx, const struct err *err)
@@ -408,7 +408,7 @@ static int start(struct app *a, struct err *err)
 	if (rv != 0) {
 		return rv;
 	}
-	a->fs = fs_new(o, logger);
+	a->mount = mount_new(o, logger);
 	rv = open_node(a, err);
 	if (rv != 0) {
 		return rv;
@@ -420,8 +420,8 @@ static int start(struct app *a, struct err *err)
 	if (rv != 0) {
 		return rv;
 	}
-	fs_on_unmounted(a->fs, unmounted_cb, a);
-	rv = fs_mount(a->fs, a->node, &a->mountpoint, err);
+	mount_on_unmounted(a->mount, unmounted_cb, a);
+	rv = mount_start(a->mount, a->node, &a->mountpoint, err);
 	if (rv != 0) {
 		return rv;
 	}
@@ -523,10 +523,10 @@ static void stop(struct app *a)
 		 * leader even if the unmount blocks.
 		 */
 		node_leave(a->node);
-		fs_unmount(a->fs);
+		mount_stop(a->mount);
 	}
 	node_close(a->node);
-	fs_free(a->fs);
+	mount_free(a->mount);
 	mutex_lock(&a->mutex);
 	a->has_stopped = true;
 	cond_signal(&a->cond);
@@ -538,13 +538,13 @@ static void stop(struct app *a)
 
 /*
  * Exits after a node failure, without unmounting. The node has failed all
- * pending requests or is about to; fs_drain() lets their replies reach the
+ * pending requests or is about to; mount_drain() lets their replies reach the
  * kernel.
  */
 static void exit_after_fault(struct app *a)
 {
 	daemonize_notify_stopping();
-	fs_drain(a->fs, DRAIN_TIMEOUT_MS);
+	mount_drain(a->mount, DRAIN_TIMEOUT_MS);
 	logger_event(&a->sink.logger, LOGGER_INFO, "stopped",
 		     "exit-status=%d mount=left-dead",
 		     (int)a->exit_reason.exit_status);

@@ -1,11 +1,11 @@
 /*
  * Folds going out: with a WRITE, or published empty.
  *
- *   WRITE          fold_write_begin()   CREATE with data, or WRITE + REPLACE
- *   any            (cluster)            fold_write_end()
+ *   WRITE        deferred_write_begin()  CREATE with data, or WRITE + REPLACE
+ *   any          deferred_write_end()    after the proposal
  *
- *   FLUSH, tick..  fold_publish()       a request that nobody waits for
- *   any            publish_done()       wakes the requests that wait
+ *   FLUSH, tick  deferred_commit()       starts a background request
+ *   any          commit_done()           wakes the parked requests
  *
  * A creation by a handle that also truncates is one command: create the file or
  * replace what is there. Without O_TRUNC (`>> key`) it is an exclusive
@@ -28,13 +28,118 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <string.h>
 #include <sys/stat.h>
 
 #include "fs/file/lock_owner.h"
-#include "fs/file/park.h"
+#include "fs/proc/caller.h"
 #include "store/base/check.h"
 
-static void publish_done(struct request *p, int status);
+enum { COMMITS_PER_TICK_MAX = 64 };
+
+/* Keeps the IDs of parked requests apart from those that the node assigns. */
+static const uint64_t parked_bit = UINT64_C(1) << 63;
+
+/* Commits a deferred create, or the deferred truncation of base.handle. */
+struct commit_request {
+	struct request base;
+	struct files *files;
+	struct file *file;
+	bool keeps_truncates; /* After the create, truncations stay deferred. */
+};
+
+static struct commit_request *commit_of(struct request *commit)
+{
+	return CONTAINER_OF(commit, struct commit_request, base);
+}
+
+static void commit_done(struct request *commit, int status);
+
+/* ---- Parked requests ------------------------------------------------ */
+
+/* Ends the wait with -EINTR. Nothing was proposed, so `abandon` is moot. */
+static void park_cancel(void *ctx, uint64_t id, bool abandon)
+{
+	struct files *files = ctx;
+	struct request *r = NULL;
+	struct work **at;
+
+	(void)abandon;
+	mutex_lock(&files->lock);
+	for (at = &files->parked; *at != NULL; at = &(*at)->next) {
+		r = CONTAINER_OF(*at, struct request, work);
+		if (r->id == id) {
+			*at = r->work.next;
+			break;
+		}
+		r = NULL;
+	}
+	mutex_unlock(&files->lock);
+	if (r != NULL) {
+		request_wake(r, -EINTR);
+	}
+}
+
+/*
+ * Makes r wait until the create or truncation of `file` has ended, or until r
+ * is cancelled. After unlocking, the caller must call request_watch().
+ */
+static void park(struct files *files, const struct file *file,
+		 struct request *r, request_step step) REQUIRES(files->lock)
+{
+	files->parks++;
+	request_park(r, step, parked_bit | files->parks,
+		     (struct request_cancel){park_cancel, files});
+	r->parked_on = file;
+	r->work.next = files->parked;
+	files->parked = &r->work;
+}
+
+/*
+ * Removes the requests that wait for `file` and returns them, oldest first.
+ * With a handle, it takes only the requests of that handle.
+ */
+static struct work *park_take(struct files *files, const struct file *file,
+			      const struct handle *handle) REQUIRES(files->lock)
+{
+	struct work **at = &files->parked;
+	struct work *taken = NULL;
+
+	while (*at != NULL) {
+		struct work *work = *at;
+		const struct request *r =
+			CONTAINER_OF(work, struct request, work);
+
+		if (r->parked_on == file &&
+		    (handle == NULL || r->handle == handle)) {
+			*at = work->next;
+			work->next = taken;
+			taken = work;
+		} else {
+			at = &work->next;
+		}
+	}
+	return taken;
+}
+
+/* Resumes the requests from park_take(). Called without files->lock. */
+static void park_wake(struct work *waiters, int status)
+{
+	while (waiters != NULL) {
+		struct request *r = CONTAINER_OF(waiters, struct request, work);
+
+		waiters = waiters->next;
+		request_wake(r, status);
+	}
+}
+
+void deferred_sleep(struct files *files, struct request *r, request_step step)
+{
+	mutex_lock(&files->lock);
+	park(files, NULL, r, step);
+	mutex_unlock(&files->lock);
+	request_watch(r);
+}
 
 /* ---- Ends of commands ----------------------------------------------- */
 
@@ -42,11 +147,11 @@ static void publish_done(struct request *p, int status);
  * The provisional file is what `inode` says. `handle` wrote, or is NULL: then
  * nothing is folded any more, or if it is `held`, only truncations are.
  */
-static void become_real(struct files *files, struct file *file,
-			const struct inode *inode, struct handle *handle,
-			bool held) REQUIRES(files->lock)
+static void mark_committed(struct files *files, struct file *file,
+			   const struct inode *inode, struct handle *handle,
+			   bool keeps_truncates) REQUIRES(files->lock)
 {
-	bool truncations_wait = handle != NULL || held;
+	bool truncations_wait = handle != NULL || keeps_truncates;
 	bool is_alias = inode->ino != file->ino;
 	struct handle *h;
 
@@ -57,15 +162,15 @@ static void become_real(struct files *files, struct file *file,
 		file->real->opens += file->opens;
 	} else if (file->lookups > 0) {
 		file->lookups = 0;
-		files->special_n--;
+		files->looked_up_n--;
 		file_put(files, file); /* The caller has a reference. */
 	}
 	DL_FOREACH (file->handles, h) {
 		h->unreadable =
-			is_alias && !inode_allows(inode, file->made.uid,
+			is_alias && !inode_allows(inode, file->attr.uid,
 						  file->gid, INODE_READ);
 		if (!truncations_wait || handle == h || !h->truncate) {
-			handle_unfold(files, h);
+			handle_clear_deferred(files, h);
 		}
 	}
 	if (is_alias) {
@@ -75,13 +180,13 @@ static void become_real(struct files *files, struct file *file,
 }
 
 /* It was not published, and nobody waited for it. */
-static void put_off(struct files *files, struct handle *handle,
-		    const struct request *r, int status) REQUIRES(files->lock)
+static void postpone(struct files *files, struct handle *handle,
+		     const struct request *r, int status) REQUIRES(files->lock)
 {
 	if (status == -ENOSPC) {
-		handle->due_ms = clock_ms() + FOLD_FULL_MS;
-	} else if (r->refused && handle->pending) {
-		handle_hold_fold(files, handle, status);
+		handle->due_ms = clock_ms() + DEFERRED_RETRY_FULL_MS;
+	} else if (r->rejected && handle->pending) {
+		handle_suspend_deferred(files, handle, status);
 	}
 }
 
@@ -89,7 +194,7 @@ static void put_off(struct files *files, struct handle *handle,
  * Whether the creation may end with what somebody made in its place. Nobody has
  * asked that file's mode: to the kernel this one is new, and the caller's.
  */
-static int check_found(const struct file *file, const struct inode *inode)
+static int check_existing(const struct file *file, const struct inode *inode)
 {
 	if (inode->mode == 0) {
 		return -ESTALE; /* Removed since, and then the answer came. */
@@ -100,7 +205,7 @@ static int check_found(const struct file *file, const struct inode *inode)
 	if (inode->ino == file->ino) {
 		return 0; /* Made before, and the answer was lost. */
 	}
-	return inode_allows(inode, file->made.uid, file->gid, INODE_WRITE)
+	return inode_allows(inode, file->attr.uid, file->gid, INODE_WRITE)
 		       ? 0
 		       : -EACCES;
 }
@@ -109,9 +214,9 @@ static int check_found(const struct file *file, const struct inode *inode)
  * Too large, too much, a lock was lost: it is of what this one asked for, and
  * whoever waited for it to end may be told something else.
  */
-static bool is_own_fault(const struct request *r, int status)
+static bool is_request_specific(const struct request *r, int status)
 {
-	return r->refused || status == -ESTALE;
+	return r->rejected || status == -ESTALE;
 }
 
 /*
@@ -119,65 +224,66 @@ static bool is_own_fault(const struct request *r, int status)
  * stands for now, or stood for when it was refused. Returns what is to be said
  * of it.
  */
-static int end_create(const struct request *r, struct file *file,
-		      struct handle *handle, int status)
+static int end_create(struct files *files, const struct request *r,
+		      struct file *file, struct handle *handle,
+		      bool keeps_truncates, int status)
 {
-	struct fs *fs = r->fs;
 	struct work *waiters;
 	struct handle *h;
 
 	if (status == -EEXIST) {
-		status = check_found(file, &r->inode);
+		status = check_existing(file, &r->inode);
 	}
-	mutex_lock(&fs->files.lock);
+	mutex_lock(&files->lock);
 	file->creating = false;
 	if (status == 0) {
-		become_real(&fs->files, file, &r->inode, handle, r->held);
+		mark_committed(files, file, &r->inode, handle, keeps_truncates);
 	} else {
 		if (handle != NULL) {
-			handle_hold_fold(&fs->files, handle, 0);
+			handle_suspend_deferred(files, handle, 0);
 		}
 		DL_FOREACH (file->handles, h) {
-			put_off(&fs->files, h, r, status);
+			postpone(files, h, r, status);
 		}
-		file_forget_unmade(&fs->files, file);
+		file_discard_provisional(files, file);
 	}
-	waiters = park_take(&fs->files, file, NULL);
-	mutex_unlock(&fs->files.lock);
+	waiters = park_take(files, file, NULL);
+	mutex_unlock(&files->lock);
 	/* After a WRITE they try it without its bytes. */
-	park_wake(waiters,
-		  handle != NULL && is_own_fault(r, status) ? 0 : status);
+	park_wake(waiters, handle != NULL && is_request_specific(r, status)
+				   ? 0
+				   : status);
 	return status;
 }
 
 /* A truncation has ended, with a WRITE or only to publish. */
-static void end_replace(const struct request *r, bool is_write, int status)
+static void end_truncate(struct files *files, const struct request *r,
+			 bool is_write, int status)
 {
-	struct fs *fs = r->fs;
 	struct handle *handle = r->handle;
 	const struct file *file;
 	struct work *others;
 	struct work *own;
-	bool goes_on;
+	bool may_continue;
 
-	mutex_lock(&fs->files.lock);
-	handle->folding = false;
+	mutex_lock(&files->lock);
+	handle->committing = false;
 	if (status == 0 || status == -ESTALE) {
 		/* A lock was lost: what was to be done under it is not. */
-		handle_unfold(&fs->files, handle);
+		handle_clear_deferred(files, handle);
 	} else if (is_write) {
-		handle_hold_fold(&fs->files, handle, 0);
+		handle_suspend_deferred(files, handle, 0);
 	} else {
-		put_off(&fs->files, handle, r, status);
+		postpone(files, handle, r, status);
 	}
 	/* Unless it is to be published still, and would be waited for again. */
-	goes_on = is_own_fault(r, status) && !handle->pending;
+	may_continue = is_request_specific(r, status) && !handle->pending;
 	file = file_real(handle->file);
-	own = park_take(&fs->files, file, handle);
-	others = park_take(&fs->files, file, NULL);
-	mutex_unlock(&fs->files.lock);
-	park_wake(own, goes_on && is_write ? 0 : status);
-	park_wake(others, goes_on ? 0 : status);
+	own = park_take(files, file, handle);
+	others = park_take(files, file, NULL);
+	mutex_unlock(&files->lock);
+	park_wake(own, may_continue && is_write ? 0 : status);
+	park_wake(others, may_continue ? 0 : status);
 }
 
 /* ---- Publishing ----------------------------------------------------- */
@@ -190,13 +296,13 @@ static void fill_create(const struct file *file, bool exclusive,
 	c->parent = file->name.parent;
 	c->name = file->name.bytes;
 	c->name_len = file->name_len;
-	c->mode = file->made.mode & 07777;
-	c->uid = file->made.uid;
+	c->mode = file->attr.mode & 07777;
+	c->uid = file->attr.uid;
 	c->gid = file->gid;
 	if (exclusive) {
 		c->flags = COMMAND_EXCLUSIVE;
 	} else { /* Its maker may truncate what another one made. */
-		c->flags = file->made.uid == 0 ? 0 : COMMAND_KILL_SUID;
+		c->flags = file->attr.uid == 0 ? 0 : COMMAND_KILL_SUID;
 	}
 }
 
@@ -220,104 +326,133 @@ static bool truncates(const struct file *file)
 	return false;
 }
 
-static void give_up(struct fs *fs, struct request *p)
-{
-	mutex_lock(&fs->files.lock);
-	if (p->handle != NULL) {
-		handle_put(&fs->files, p->handle);
-	}
-	file_put(&fs->files, p->file);
-	mutex_unlock(&fs->files.lock);
-	request_free(p);
-}
-
 /*
  * The request that publishes what `handle` folded; `handle` NULL: the creation
  * of `file`. NULL: nothing to do, or it is under way.
  */
-static struct request *publish_new(struct fs *fs, struct file *file,
-				   struct handle *handle)
-	REQUIRES(fs->files.lock)
+static struct request *commit_new(struct files *files, struct file *file,
+				  struct handle *handle) REQUIRES(files->lock)
 {
-	struct request *p;
+	struct request *commit;
 	struct command *c;
 
-	if (file->provisional
-		    ? file->creating
-		    : handle == NULL || handle->folding || !handle->truncate) {
+	if (file->provisional ? file->creating
+			      : handle == NULL || handle->committing ||
+					!handle->truncate) {
 		return NULL;
 	}
-	p = request_new(fs, NULL, VERB_WRITE, 0);
-	if (p == NULL) {
+	commit = request_new_embedded(files->requests, NULL, VERB_WRITE,
+				      sizeof(struct commit_request), 0);
+	if (commit == NULL) {
 		return NULL; /* No memory: it stays folded. */
 	}
-	c = &p->proposal.command;
-	p->file = file;
+	c = &commit->proposal.command;
+	commit_of(commit)->files = files;
+	commit_of(commit)->file = file;
 	file->refs++;
 	if (file->provisional) {
 		file->creating = true;
 		fill_create(file, true, c);
-		return p;
+		return commit;
 	}
-	p->handle = handle;
+	commit->handle = handle;
 	handle->refs++;
-	handle->folding = true;
+	handle->committing = true;
 	c->type = COMMAND_TRUNCATE;
-	c->target = handle->seen;
+	c->target = handle->seen_written;
 	c->flags = handle->kill_suid ? COMMAND_KILL_SUID : 0;
 	c->ino = file_real(file)->ino;
-	p->proposal.fence = handle_fence_locked(&fs->files, handle, 0);
-	return p;
+	commit->proposal.fence = lock_owner_io_fence_locked(files, handle, 0);
+	return commit;
 }
 
-static void publish_send(struct request *p)
+static void commit_send(struct request *commit)
 {
-	if (p != NULL) {
-		request_propose(p, publish_done);
+	if (commit != NULL) {
+		request_propose(commit, commit_done);
 	}
 }
 
-static void publish_done(struct request *p, int status)
+static void commit_done(struct request *commit, int status)
 {
-	struct fs *fs = p->fs;
+	struct files *files = commit_of(commit)->files;
+	struct file *file = commit_of(commit)->file;
 
-	if (p->handle != NULL) {
-		end_replace(p, false, status);
+	if (commit->handle != NULL) {
+		end_truncate(files, commit, false, status);
 	} else {
-		(void)end_create(p, p->file, NULL, status);
+		(void)end_create(files, commit, file, NULL,
+				 commit_of(commit)->keeps_truncates, status);
 	}
-	give_up(fs, p);
+	mutex_lock(&files->lock);
+	if (commit->handle != NULL) {
+		handle_put(files, commit->handle);
+	}
+	file_put(files, file);
+	mutex_unlock(&files->lock);
+	request_free(commit);
 }
 
-void fold_publish(struct fs *fs, struct handle *handle)
+void deferred_commit(struct files *files, struct handle *handle)
 {
-	struct request *p = NULL;
+	struct request *commit = NULL;
 
-	mutex_lock(&fs->files.lock);
+	mutex_lock(&files->lock);
 	if (handle->pending) {
-		p = publish_new(fs, handle->file, handle);
+		commit = commit_new(files, handle->file, handle);
 	}
-	mutex_unlock(&fs->files.lock);
-	publish_send(p);
+	mutex_unlock(&files->lock);
+	commit_send(commit);
 }
 
-void fold_publish_new(struct fs *fs, struct handle *handle)
+/*
+ * Its program may still write: commits the name if that is new, with no bytes.
+ * Truncations go on waiting. Does not wait.
+ */
+static void commit_create_only(struct files *files, struct handle *handle)
 {
-	struct request *p = NULL;
+	struct request *commit = NULL;
 
-	mutex_lock(&fs->files.lock);
+	mutex_lock(&files->lock);
 	if (handle->pending && handle->file->provisional) {
-		p = publish_new(fs, handle->file, NULL);
+		commit = commit_new(files, handle->file, NULL);
 	}
-	if (p != NULL) {
-		p->held = true;
+	if (commit != NULL) {
+		commit_of(commit)->keeps_truncates = true;
 	}
-	mutex_unlock(&fs->files.lock);
-	publish_send(p);
+	mutex_unlock(&files->lock);
+	commit_send(commit);
+}
+
+void deferred_tick(struct files *files)
+{
+	struct handle *due[COMMITS_PER_TICK_MAX];
+	uint64_t now_ms = clock_ms();
+	struct handle *h;
+	unsigned n = 0;
+
+	mutex_lock(&files->lock);
+	DL_FOREACH2(files->deferred, h, deferred_next)
+	{
+		if (n < COMMITS_PER_TICK_MAX && h->file->provisional &&
+		    now_ms >= h->due_ms) {
+			h->due_ms = now_ms + DEFERRED_RETRY_MS;
+			h->refs++;
+			due[n++] = h;
+		}
+	}
+	mutex_unlock(&files->lock);
+
+	for (unsigned i = 0; i < n; i++) {
+		commit_create_only(files, due[i]);
+		mutex_lock(&files->lock);
+		handle_put(files, due[i]);
+		mutex_unlock(&files->lock);
+	}
 }
 
 /* Of a provisional file: it is on its way, or goes by itself. */
-static bool is_coming(const struct file *file)
+static bool will_be_committed(const struct file *file)
 {
 	const struct handle *h;
 
@@ -329,196 +464,216 @@ static bool is_coming(const struct file *file)
 	return file->creating;
 }
 
-void fold_publish_name(struct fs *fs, const struct file_name *name)
+void deferred_commit_name(struct files *files, const struct file_name *name)
 {
-	struct request *p = NULL;
+	struct request *commit = NULL;
 	struct file *file;
 
-	mutex_lock(&fs->files.lock);
-	file = file_find_named(&fs->files, name);
-	if (file != NULL && is_coming(file)) {
-		p = publish_new(fs, file, NULL);
+	mutex_lock(&files->lock);
+	file = file_find_named(files, name);
+	if (file != NULL && will_be_committed(file)) {
+		commit = commit_new(files, file, NULL);
 	}
-	mutex_unlock(&fs->files.lock);
-	publish_send(p);
+	mutex_unlock(&files->lock);
+	commit_send(commit);
 }
 
-static void publish_send_all(struct work *list)
+static void commit_send_all(struct work *list)
 {
 	while (list != NULL) {
-		struct request *p = CONTAINER_OF(list, struct request, work);
+		struct request *commit =
+			CONTAINER_OF(list, struct request, work);
 
 		list = list->next;
-		publish_send(p);
+		commit_send(commit);
 	}
 }
 
-void fold_publish_in(struct fs *fs, uint64_t parent)
+void deferred_commit_dir(struct files *files, uint64_t parent)
 {
 	struct work *list = NULL;
 	struct file *file;
 	struct file *tmp;
 
-	mutex_lock(&fs->files.lock);
-	HASH_ITER (hh_name, fs->files.by_name, file, tmp) {
-		struct request *p = NULL;
+	mutex_lock(&files->lock);
+	HASH_ITER (hh_name, files->by_name, file, tmp) {
+		struct request *commit = NULL;
 
-		if (file->name.parent == parent && is_coming(file)) {
-			p = publish_new(fs, file, NULL);
+		if (file->name.parent == parent && will_be_committed(file)) {
+			commit = commit_new(files, file, NULL);
 		}
-		if (p != NULL) {
-			p->work.next = list;
-			list = &p->work;
+		if (commit != NULL) {
+			commit->work.next = list;
+			list = &commit->work;
 		}
 	}
-	mutex_unlock(&fs->files.lock);
-	publish_send_all(list);
+	mutex_unlock(&files->lock);
+	commit_send_all(list);
 }
 
-bool fold_publish_wait(struct fs *fs, struct handle *handle, struct request *r,
-		       request_step step)
+bool deferred_commit_wait(struct files *files, struct handle *handle,
+			  struct request *r, request_step step)
 {
-	struct request *p = NULL;
+	struct request *commit = NULL;
 	bool parked = false;
 	struct file *file;
-	int untold;
+	int unreported_error;
 
-	mutex_lock(&fs->files.lock);
+	mutex_lock(&files->lock);
 	file = file_real(handle->file);
-	untold = handle->untold;
-	handle->untold = 0;
+	unreported_error = handle->unreported_error;
+	handle->unreported_error = 0;
 	if (handle->pending) {
-		p = publish_new(fs, file, handle);
-		parked = file->creating || handle->folding;
+		commit = commit_new(files, file, handle);
+		parked = file->creating || handle->committing;
 	}
 	if (parked) {
-		park(&fs->files, file, r, step);
+		park(files, file, r, step);
 	}
-	mutex_unlock(&fs->files.lock);
-	publish_send(p);
+	mutex_unlock(&files->lock);
+	commit_send(commit);
 	if (parked) {
 		request_watch(r);
-	} else if (untold != 0) {
-		request_post(r, step, untold);
+	} else if (unreported_error != 0) {
+		request_post(r, step, unreported_error);
 	}
-	return parked || untold != 0;
+	return parked || unreported_error != 0;
 }
 
-void fold_hold(struct fs *fs, struct handle *handle)
+bool deferred_is_pending(struct files *files, const struct handle *handle,
+			 struct caller_flush *flush)
 {
-	mutex_lock(&fs->files.lock);
-	handle_hold_fold(&fs->files, handle, 0);
-	mutex_unlock(&fs->files.lock);
+	bool pending;
+
+	mutex_lock(&files->lock);
+	pending = handle->pending || handle->unreported_error != 0;
+	flush->opener = handle->process;
+	flush->inos[0] = handle->file->ino;
+	flush->inos[1] = file_real(handle->file)->ino;
+	mutex_unlock(&files->lock);
+	return pending;
+}
+
+void deferred_suspend(struct files *files, struct handle *handle)
+{
+	mutex_lock(&files->lock);
+	handle_suspend_deferred(files, handle, 0);
+	mutex_unlock(&files->lock);
 }
 
 /* Truncations of that process, or of all (0), are put on *list. */
-static bool publish_process(struct fs *fs, struct file *file, pid_t process,
-			    struct work **list) REQUIRES(fs->files.lock)
+static bool commit_truncates(struct files *files, struct file *file,
+			     pid_t process, struct work **list)
+	REQUIRES(files->lock)
 {
 	bool busy = false;
 	struct handle *h;
 
 	DL_FOREACH (file->handles, h) {
-		struct request *p;
+		struct request *commit;
 
 		if (!h->truncate || !h->pending ||
 		    (process != 0 && h->process != process)) {
 			continue;
 		}
-		p = publish_new(fs, file, h);
-		if (p != NULL) {
-			p->work.next = *list;
-			*list = &p->work;
+		commit = commit_new(files, file, h);
+		if (commit != NULL) {
+			commit->work.next = *list;
+			*list = &commit->work;
 		}
-		busy = busy || h->folding;
+		busy = busy || h->committing;
 	}
 	return busy;
 }
 
-bool fold_settle(struct fs *fs, uint64_t ino, enum fold_whose whose,
-		 struct request *r, request_step step)
+bool deferred_resolve(struct files *files, uint64_t ino,
+		      enum deferred_scope scope, struct request *r,
+		      request_step step)
 {
-	struct request *p = NULL;
+	struct request *commit = NULL;
 	struct work *list = NULL;
 	struct file *file;
 	pid_t process = 0;
 	bool parked = false;
 
-	mutex_lock(&fs->files.lock);
-	file = find_real(&fs->files, ino);
+	mutex_lock(&files->lock);
+	file = find_real(files, ino);
 	if (file == NULL || !truncates(file)) {
-		whose = FOLD_OF_NOBODY;
+		scope = DEFERRED_CREATE_ONLY;
 	}
-	mutex_unlock(&fs->files.lock);
+	mutex_unlock(&files->lock);
 	if (file == NULL) {
 		return false;
 	}
-	if (whose == FOLD_OF_CALLER) {
+	if (scope == DEFERRED_OF_CALLER) {
 		process = caller_pid(r->tid); /* Not under the lock. */
-		whose = process == 0 ? FOLD_OF_NOBODY : whose;
+		scope = process == 0 ? DEFERRED_CREATE_ONLY : scope;
 	}
 
-	mutex_lock(&fs->files.lock);
-	file = find_real(&fs->files, ino);
+	mutex_lock(&files->lock);
+	file = find_real(files, ino);
 	if (file != NULL && file->provisional) {
-		p = publish_new(fs, file, NULL);
+		commit = commit_new(files, file, NULL);
 		parked = file->creating;
-	} else if (file != NULL && whose != FOLD_OF_NOBODY) {
-		parked = publish_process(fs, file, process, &list);
+	} else if (file != NULL && scope != DEFERRED_CREATE_ONLY) {
+		parked = commit_truncates(files, file, process, &list);
 	}
 	if (parked) {
-		park(&fs->files, file, r, step);
+		park(files, file, r, step);
 	}
-	mutex_unlock(&fs->files.lock);
-	publish_send(p);
-	publish_send_all(list);
+	mutex_unlock(&files->lock);
+	commit_send(commit);
+	commit_send_all(list);
 	if (parked) {
 		request_watch(r);
 	}
 	return parked;
 }
 
-bool fold_settle_reader(struct fs *fs, struct request *r, request_step step)
+bool deferred_resolve_for_read(struct files *files, struct request *r,
+			       request_step step)
 {
 	const struct handle *h = r->handle;
 	bool others;
 
-	mutex_lock(&fs->files.lock);
-	others = fs->files.folds != NULL && !h->truncate &&
+	mutex_lock(&files->lock);
+	others = files->deferred != NULL && !h->truncate &&
 		 !h->file->provisional && truncates(file_real(h->file));
-	mutex_unlock(&fs->files.lock);
-	return others && fold_settle(fs, h->file->ino, FOLD_OF_CALLER, r, step);
+	mutex_unlock(&files->lock);
+	return others && deferred_resolve(files, h->file->ino,
+					  DEFERRED_OF_CALLER, r, step);
 }
 
-static void first_write_awaited(struct request *r, int status);
+static void first_write_resumed(struct request *r, int status);
 
 /*
  * Parks r until the provisional file is committed: by its first write, or
- * without bytes once the wait that fold.h describes is over. Returns false if r
- * was not parked. The caller passes *out to publish_send().
+ * without bytes once the wait that deferred.h describes is over. Returns false
+ * if r was not parked. The caller passes *out to commit_send().
  */
-static bool await_first_write(struct fs *fs, struct file *file,
+static bool await_first_write(struct files *files, struct file *file,
 			      struct request *r, request_step step,
-			      struct request **out) REQUIRES(fs->files.lock)
+			      struct request **out) REQUIRES(files->lock)
 {
 	/* A caller without a pid may be the opener, and wait for itself. */
-	uint64_t wait_ms = truncates(file) && r->tid != 0 ? FOLD_WAIT_LONG_MS
-							  : FOLD_WAIT_SHORT_MS;
+	uint64_t wait_ms = truncates(file) && r->tid != 0
+				   ? DEFERRED_WAIT_LONG_MS
+				   : DEFERRED_WAIT_SHORT_MS;
 
 	*out = NULL;
-	if (!file->creating && clock_ms() < file->made_ms + wait_ms) {
-		r->patience_ms = file->made_ms + wait_ms;
+	if (!file->creating && clock_ms() < file->created_ms + wait_ms) {
+		r->deadline_ms = file->created_ms + wait_ms;
 	} else {
-		*out = publish_new(fs, file, NULL);
+		*out = commit_new(files, file, NULL);
 		if (!file->creating) {
 			return false; /* No memory. */
 		}
 	}
 	if (*out != NULL) {
-		(*out)->held = true;
+		commit_of(*out)->keeps_truncates = true;
 	}
-	r->after = step;
-	park(&fs->files, file, r, first_write_awaited);
+	r->resume = step;
+	park(files, file, r, first_write_resumed);
 	return true;
 }
 
@@ -526,44 +681,46 @@ static bool await_first_write(struct fs *fs, struct file *file,
  * -EINTR also comes from the tick when the wait is over, and from a first write
  * that was interrupted. The caller then looks again.
  */
-static void first_write_awaited(struct request *r, int status)
+static void first_write_resumed(struct request *r, int status)
 {
-	bool is_over = r->patience_ms != 0 && clock_ms() >= r->patience_ms;
+	bool is_over = r->deadline_ms != 0 && clock_ms() >= r->deadline_ms;
 
 	if (status == -EINTR && (is_over || r->interrupted_ms == 0)) {
 		status = 0;
 	}
-	r->patience_ms = 0;
-	r->after(r, status);
+	r->deadline_ms = 0;
+	r->resume(r, status);
 }
 
 /*
  * True if r has to wait for the provisional file. Files created after r's first
  * look do not count, so that the wait ends in a busy directory.
  */
-static bool precedes(const struct file *file, struct request *r)
+static bool predates_wait(const struct file *file, struct request *r)
 {
-	if (r->first_look_ms == 0) {
-		r->first_look_ms = clock_ms();
+	if (r->wait_started_ms == 0) {
+		r->wait_started_ms = clock_ms();
 	}
-	return is_coming(file) && file->made_ms <= r->first_look_ms;
+	return will_be_committed(file) &&
+	       file->created_ms <= r->wait_started_ms;
 }
 
-bool fold_await_name(struct fs *fs, struct request *r, request_step step)
+bool deferred_await_name(struct files *files, struct request *r,
+			 request_step step)
 {
 	const struct command *c = &r->proposal.command;
 	struct file_name name = {.parent = c->parent};
-	struct request *p = NULL;
+	struct request *commit = NULL;
 	struct file *file;
 	bool parked;
 
 	memcpy(name.bytes, c->name, c->name_len);
-	mutex_lock(&fs->files.lock);
-	file = file_find_named(&fs->files, &name);
-	parked = file != NULL && precedes(file, r) &&
-		 await_first_write(fs, file, r, step, &p);
-	mutex_unlock(&fs->files.lock);
-	publish_send(p);
+	mutex_lock(&files->lock);
+	file = file_find_named(files, &name);
+	parked = file != NULL && predates_wait(file, r) &&
+		 await_first_write(files, file, r, step, &commit);
+	mutex_unlock(&files->lock);
+	commit_send(commit);
 	if (parked) {
 		request_watch(r);
 	}
@@ -574,53 +731,53 @@ bool fold_await_name(struct fs *fs, struct request *r, request_step step)
  * A provisional file in the directory that r has to wait for, or NULL. With a
  * `line`, only files that one of its processes created count.
  */
-static struct file *find_made_in(struct fs *fs, uint64_t parent,
-				 struct request *r,
-				 const struct caller_ancestry *line)
-	REQUIRES(fs->files.lock)
+static struct file *find_provisional_in(struct files *files, uint64_t parent,
+					struct request *r,
+					const struct caller_ancestry *ancestry)
+	REQUIRES(files->lock)
 {
 	struct file *file;
 	struct file *tmp;
 
-	HASH_ITER (hh_name, fs->files.by_name, file, tmp) {
-		if (file->name.parent == parent && precedes(file, r) &&
-		    (line == NULL || file_is_opened_in(file, line))) {
+	HASH_ITER (hh_name, files->by_name, file, tmp) {
+		if (file->name.parent == parent && predates_wait(file, r) &&
+		    (ancestry == NULL || file_is_opened_in(file, ancestry))) {
 			return file;
 		}
 	}
 	return NULL;
 }
 
-bool fold_settle_in(struct fs *fs, uint64_t parent, struct request *r,
-		    request_step step)
+bool deferred_await_dir(struct files *files, uint64_t parent, struct request *r,
+			request_step step)
 {
-	struct request *p = NULL;
-	struct caller_ancestry line;
+	struct request *commit = NULL;
+	struct caller_ancestry ancestry;
 	struct file *file;
 	bool parked;
 
-	mutex_lock(&fs->files.lock);
-	file = find_made_in(fs, parent, r, NULL);
-	mutex_unlock(&fs->files.lock);
+	mutex_lock(&files->lock);
+	file = find_provisional_in(files, parent, r, NULL);
+	mutex_unlock(&files->lock);
 	if (file == NULL) {
 		return false;
 	}
-	caller_get_ancestry(r->tid, &line); /* Not under the lock. */
-	mutex_lock(&fs->files.lock);
-	file = find_made_in(fs, parent, r, &line);
+	caller_get_ancestry(r->tid, &ancestry); /* Not under the lock. */
+	mutex_lock(&files->lock);
+	file = find_provisional_in(files, parent, r, &ancestry);
 	if (file != NULL) {
-		p = publish_new(fs, file, NULL);
+		commit = commit_new(files, file, NULL);
 		parked = file->creating;
 		if (parked) {
-			park(&fs->files, file, r, step);
+			park(files, file, r, step);
 		}
 	} else {
-		file = find_made_in(fs, parent, r, NULL);
+		file = find_provisional_in(files, parent, r, NULL);
 		parked = file != NULL &&
-			 await_first_write(fs, file, r, step, &p);
+			 await_first_write(files, file, r, step, &commit);
 	}
-	mutex_unlock(&fs->files.lock);
-	publish_send(p);
+	mutex_unlock(&files->lock);
+	commit_send(commit);
 	if (parked) {
 		request_watch(r);
 	}
@@ -653,7 +810,7 @@ static int64_t truncated_at(const struct file *file, pid_t process,
 }
 
 /* The same of files made in a directory. */
-static int64_t made_at(struct files *files, uint64_t parent, pid_t process)
+static int64_t created_at(struct files *files, uint64_t parent, pid_t process)
 	REQUIRES(files->lock)
 {
 	int64_t time_ns = 0;
@@ -663,8 +820,8 @@ static int64_t made_at(struct files *files, uint64_t parent, pid_t process)
 	HASH_ITER (hh_name, files->by_name, file, tmp) {
 		if (file->name.parent == parent &&
 		    (process == 0 || file_is_opened_by(file, process)) &&
-		    file->made.mtime_ns > time_ns) {
-			time_ns = file->made.mtime_ns;
+		    file->attr.mtime_ns > time_ns) {
+			time_ns = file->attr.mtime_ns;
 		}
 	}
 	return time_ns;
@@ -674,56 +831,58 @@ static int64_t made_at(struct files *files, uint64_t parent, pid_t process)
  * When the process changed the file or directory in a way that is folded. As
  * truncated_at().
  */
-static int64_t changed_at(struct fs *fs, uint64_t ino,
+static int64_t changed_at(struct files *files, uint64_t ino,
 			  const struct inode *inode, pid_t process,
 			  bool *by_user)
 {
 	struct file *file = NULL;
 	int64_t time_ns = 0;
 
-	mutex_lock(&fs->files.lock);
+	mutex_lock(&files->lock);
 	if (S_ISDIR(inode->mode)) {
-		time_ns = made_at(&fs->files, ino, process);
-	} else if (fs->files.folds != NULL) {
-		file = find_real(&fs->files, ino);
+		time_ns = created_at(files, ino, process);
+	} else if (files->deferred != NULL) {
+		file = find_real(files, ino);
 	}
 	if (file != NULL) {
 		time_ns = truncated_at(file, process, by_user);
 	}
-	mutex_unlock(&fs->files.lock);
+	mutex_unlock(&files->lock);
 	return time_ns;
 }
 
 /* See follows_old_size(). */
-static void note_reported_size(struct fs *fs, uint64_t ino, uint64_t size)
+static void note_reported_size(struct files *files, uint64_t ino, uint64_t size)
 {
 	struct file *file;
 	struct handle *h;
 
-	mutex_lock(&fs->files.lock);
-	file = find_real(&fs->files, ino);
+	mutex_lock(&files->lock);
+	file = find_real(files, ino);
 	DL_FOREACH (file == NULL ? NULL : file->handles, h) {
 		h->reported_size = size;
 	}
-	mutex_unlock(&fs->files.lock);
+	mutex_unlock(&files->lock);
 }
 
-bool files_overlay(struct fs *fs, uint64_t ino, pid_t tid, struct inode *inode)
+bool deferred_overlay(struct files *files, uint64_t ino, pid_t tid,
+		      struct inode *inode)
 {
 	bool by_any_user = false;
 	bool by_user = false;
-	int64_t time_ns = changed_at(fs, ino, inode, 0, &by_any_user);
+	int64_t time_ns = changed_at(files, ino, inode, 0, &by_any_user);
 	pid_t process;
 
 	if (time_ns == 0) {
 		return true;
 	}
 	process = caller_pid(tid);
-	time_ns = process == 0 ? 0
-			       : changed_at(fs, ino, inode, process, &by_user);
+	time_ns = process == 0
+			  ? 0
+			  : changed_at(files, ino, inode, process, &by_user);
 	if (time_ns == 0) {
 		if (inode->size != 0) {
-			note_reported_size(fs, ino, inode->size);
+			note_reported_size(files, ino, inode->size);
 		}
 		return false;
 	}
@@ -740,96 +899,107 @@ bool files_overlay(struct fs *fs, uint64_t ino, pid_t tid, struct inode *inode)
 
 /* ---- Writing -------------------------------------------------------- */
 
-enum fold_way { FOLD_GO, FOLD_PARK, FOLD_PUBLISH, FOLD_SETTLE, FOLD_LOOK };
+enum write_action {
+	WRITE_PROPOSE,
+	WRITE_PARK,
+	WRITE_COMMIT_OWN,
+	WRITE_COMMIT_OTHERS,
+	WRITE_RECHECK
+};
 
 /*
  * Of a mapping: on any of the inode's handles that may write. It is no write
  * of that handle's program, so it takes no fold with it, but comes after it, as
  * all that changes bytes on this node does.
  */
-static enum fold_way choose_page_way(struct fs *fs, struct request *r)
-	REQUIRES(fs->files.lock)
+static enum write_action plan_page_write(struct files *files,
+					 struct io_request *io)
+	REQUIRES(files->lock)
 {
+	struct request *r = &io->base;
 	struct handle *h = r->handle;
 	struct file *file = h->file;
 	struct command *c = &r->proposal.command;
 
-	if (file->creating || h->folding) {
-		return FOLD_PARK;
+	if (file->creating || h->committing) {
+		return WRITE_PARK;
 	}
 	if (file->provisional || h->truncate) {
-		handle_fold(&fs->files, h);
-		return FOLD_PUBLISH;
+		handle_defer(files, h);
+		return WRITE_COMMIT_OWN;
 	}
 	c->type = COMMAND_WRITE;
 	c->flags = COMMAND_WITHIN;
-	c->offset = r->offset;
+	c->offset = io->offset;
 	c->ino = file_real(file)->ino;
-	return FOLD_GO;
+	return WRITE_PROPOSE;
 }
 
-static enum fold_way choose_way(struct fs *fs, struct request *r)
-	REQUIRES(fs->files.lock)
+static enum write_action plan_write(struct files *files, struct io_request *io)
+	REQUIRES(files->lock)
 {
+	struct request *r = &io->base;
 	struct handle *h = r->handle;
 	struct file *file = h->file;
 	struct command *c = &r->proposal.command;
-	bool append = (r->open_flags & O_APPEND) != 0;
-	bool first = append || r->offset == 0;
+	bool append = (io->open_flags & O_APPEND) != 0;
+	bool first = append || io->offset == 0;
 	bool again = h->truncate && !h->pending; /* It was refused before. */
 
 	c->type = COMMAND_WRITE;
 	c->flags = r->uid == 0 ? 0 : COMMAND_KILL_SUID;
-	c->offset = append ? 0 : r->offset;
+	c->offset = append ? 0 : io->offset;
 	c->ino = file_real(file)->ino;
-	if (file->creating || h->folding) {
-		return FOLD_PARK;
+	if (file->creating || h->committing) {
+		return WRITE_PARK;
 	}
 	if (!first && (file->provisional || h->truncate)) {
-		handle_fold(&fs->files, h);
-		return FOLD_PUBLISH;
+		handle_defer(files, h);
+		return WRITE_COMMIT_OWN;
 	}
 	if (file->provisional) {
 		fill_create(file, !h->truncate || again, c);
 		c->flags |= r->uid == 0 ? 0 : COMMAND_KILL_SUID;
 		file->creating = true;
 	} else if (again) {
-		return FOLD_LOOK;
+		return WRITE_RECHECK;
 	} else if (h->truncate) {
 		c->flags |= COMMAND_REPLACE;
-		h->folding = true;
+		h->committing = true;
 	} else {
 		c->flags |= append ? COMMAND_APPEND : 0;
-		return truncates(file_real(file)) ? FOLD_SETTLE : FOLD_GO;
+		return truncates(file_real(file)) ? WRITE_COMMIT_OTHERS
+						  : WRITE_PROPOSE;
 	}
-	return FOLD_GO;
+	return WRITE_PROPOSE;
 }
 
 /*
  * A truncation that was refused is tried again if nobody has written since it
  * was asked for. That may be long ago, and this node was perhaps cut off.
  */
-static void write_look(struct request *r, int status)
+static void recheck_truncate(struct request *r, int status)
 {
-	struct fs *fs = r->fs;
+	struct files *files = io_request_of(r)->files;
 	struct handle *h = r->handle;
 	struct inode inode = {0};
 
-	if (status != 0 && (status != -EINTR || fs_has_no_cluster(fs))) {
+	if (status != 0 &&
+	    (status != -EINTR || requests_node_is_unjoined(r->requests))) {
 		status = -EROFS; /* Nothing was sent. */
 	}
 	if (status == 0) {
-		status = store_getattr(fs->store, NULL, handle_ino(fs, h),
+		status = store_getattr(files->store, NULL, handle_ino(files, h),
 				       &inode);
 	}
-	mutex_lock(&fs->files.lock);
-	if (status == 0 && inode.written == h->seen) {
-		handle_fold(&fs->files, h);
+	mutex_lock(&files->lock);
+	if (status == 0 && inode.written == h->seen_written) {
+		handle_defer(files, h);
 	} else if (status == 0) {
-		handle_unfold(&fs->files, h);
+		handle_clear_deferred(files, h);
 	}
-	mutex_unlock(&fs->files.lock);
-	r->after(r, status);
+	mutex_unlock(&files->lock);
+	r->resume(r, status);
 }
 
 /*
@@ -842,71 +1012,79 @@ static void write_look(struct request *r, int status)
  * lseek(2) has a handle, but returns the size that the kernel heard last, which
  * may be from the reply to another caller.
  */
-static bool follows_old_size(struct fs *fs, const struct request *r)
+static bool follows_old_size(struct files *files, const struct io_request *io)
 {
+	const struct request *r = &io->base;
 	const struct handle *h = r->handle;
 	bool at_old_size;
 	pid_t opener;
 
-	if (r->offset == 0 || r->page || (r->open_flags & O_APPEND) != 0) {
+	if (io->offset == 0 || io->page || (io->open_flags & O_APPEND) != 0) {
 		return false;
 	}
-	mutex_lock(&fs->files.lock);
-	at_old_size = h->truncate && h->reported_size == r->offset;
+	mutex_lock(&files->lock);
+	at_old_size = h->truncate && h->reported_size == io->offset;
 	opener = h->seeked_end ? 0 : h->process;
-	mutex_unlock(&fs->files.lock);
+	mutex_unlock(&files->lock);
 	return at_old_size && (opener == 0 || caller_pid(r->tid) != opener);
 }
 
-bool fold_write_begin(struct fs *fs, struct request *r, request_step step)
+bool deferred_write_begin(struct files *files, struct io_request *io,
+			  request_step step)
 {
+	struct request *r = &io->base;
 	struct file *file = r->handle->file;
-	enum fold_way way;
+	enum write_action action;
 
-	if (follows_old_size(fs, r)) {
+	if (follows_old_size(files, io)) {
 		request_post(r, step, -ESTALE);
 		return false;
 	}
-	mutex_lock(&fs->files.lock);
-	way = r->page ? choose_page_way(fs, r) : choose_way(fs, r);
-	if (way == FOLD_PARK) {
-		park(&fs->files, file_real(file), r, step);
+	mutex_lock(&files->lock);
+	action = io->page ? plan_page_write(files, io) : plan_write(files, io);
+	if (action == WRITE_PARK) {
+		park(files, file_real(file), r, step);
 	}
-	mutex_unlock(&fs->files.lock);
-	switch (way) {
-	case FOLD_PARK:
+	mutex_unlock(&files->lock);
+	switch (action) {
+	case WRITE_PARK:
 		request_watch(r);
 		return false;
-	case FOLD_PUBLISH:
-		if (!fold_publish_wait(fs, r->handle, r, step)) {
+	case WRITE_COMMIT_OWN:
+		if (!deferred_commit_wait(files, r->handle, r, step)) {
 			request_post(r, step, -ENOMEM);
 		}
 		return false;
-	case FOLD_SETTLE:
-		return !fold_settle(fs, file->ino, FOLD_OF_ALL, r, step);
-	case FOLD_LOOK:
-		r->after = step;
-		request_gate(r, write_look);
+	case WRITE_COMMIT_OTHERS:
+		return !deferred_resolve(files, file->ino, DEFERRED_OF_ALL, r,
+					 step);
+	case WRITE_RECHECK:
+		io->files = files;
+		r->resume = step;
+		request_read_barrier(r, recheck_truncate);
 		return false;
-	case FOLD_GO:
+	case WRITE_PROPOSE:
 	default:
 		return true;
 	}
 }
 
-bool fold_write_end(struct request *r, int status, request_step step)
+bool deferred_write_end(struct files *files, struct io_request *io, int status,
+			request_step step)
 {
+	struct request *r = &io->base;
 	const struct command *c = &r->proposal.command;
 
 	if (c->type == COMMAND_CREATE) {
-		int rv = end_create(r, r->handle->file, r->handle, status);
+		int rv = end_create(files, r, r->handle->file, r->handle, false,
+				    status);
 
 		if (status == -EEXIST) {
 			request_post(r, step, rv);
 			return false;
 		}
 	} else if ((c->flags & COMMAND_REPLACE) != 0) {
-		end_replace(r, true, status);
+		end_truncate(files, r, true, status);
 	}
 	return true;
 }

@@ -1,44 +1,76 @@
 /*
- * Folds going out: with a WRITE, or published empty. The rules are in handle.h.
+ * Deferred creates and truncations.
+ *
+ * An O_TRUNC and a creation change nothing by themselves: they wait
+ * in the handle and go out with its first WRITE as one
+ * command, so that nobody sees the file empty in between. Meanwhile
+ *
+ *   - the handle, and the process that opened the file, see it empty;
+ *   - its descendants find a file that it made: `exec 3>f; chmod 600 f`;
+ *   - other local callers that look up or list a new file wait for its first
+ *     write, and commit the file if none comes: see deferred_await_name();
+ *   - everybody else, here as on other nodes, sees what is committed: the old
+ *     value, or no such name.
+ *
+ * A fold without a WRITE is published, as an empty value, unless somebody on
+ * any node has written to the file since it was opened,
+ *
+ *   - at a FLUSH by the opening process, if /proc proves that the process has
+ *     no descriptor left and was not killed;
+ *   - at FSYNC and RELEASE, which are all that remains if /proc does not say;
+ *   - before another use by the same process that depends on it, and before a
+ *     change of the same name, or of bytes of the file, by anybody here.
+ *
+ * Time publishes no truncation, even after days: readers of
+ * `(sleep 9999; echo v) > key` see the old value until v comes. A new name has
+ * no old value: it is committed after DEFERRED_CREATE_MS, with no bytes, and
+ * the truncation goes on waiting.
+ *
+ * If publishing by time fails it is tried again, for want of room every
+ * DEFERRED_RETRY_FULL_MS; but not if it was refused: then the next FLUSH or
+ * FSYNC says so.
  */
 #pragma once
 
-#include "fs/request/request.h"
+#include "fs/file/handle.h"
 
-/* Publishes what is folded into the handle. Does not wait. Thread: any. */
-void fold_publish(struct fs *fs, struct handle *handle);
+struct caller_flush;
 
 /*
- * Its program may still write: commits the name if that is new, with no bytes.
- * Truncations go on waiting. Does not wait.
+ * Returns true if a FLUSH of the handle has a deferred change to commit or an
+ * error to report. Fills in the opener and the inode numbers of *flush.
  */
-void fold_publish_new(struct fs *fs, struct handle *handle);
+bool deferred_is_pending(struct files *files, const struct handle *handle,
+			 struct caller_flush *flush);
+
+/* Publishes what is folded into the handle. Does not wait. Thread: any. */
+void deferred_commit(struct files *files, struct handle *handle);
 
 /* Publishes a file of this name if it is provisional. Does not wait. */
-void fold_publish_name(struct fs *fs, const struct file_name *name);
+void deferred_commit_name(struct files *files, const struct file_name *name);
 
 /* Publishes the provisional files in a directory. Does not wait. */
-void fold_publish_in(struct fs *fs, uint64_t parent);
+void deferred_commit_dir(struct files *files, uint64_t parent);
 
 /*
  * A program was told that its change failed: what is folded into the handle is
  * not published without another WRITE.
  */
-void fold_hold(struct fs *fs, struct handle *handle);
+void deferred_suspend(struct files *files, struct handle *handle);
 
 /*
  * Publishes what is folded into the handle and parks r until that has ended:
  * step(r, status) comes on a helper thread, also if that was refused before and
  * nobody was told. False: nothing is folded, r is the caller's.
  */
-bool fold_publish_wait(struct fs *fs, struct handle *handle, struct request *r,
-		       request_step step);
+bool deferred_commit_wait(struct files *files, struct handle *handle,
+			  struct request *r, request_step step);
 
 /* Whose truncations of a file are published. */
-enum fold_whose {
-	FOLD_OF_NOBODY,
-	FOLD_OF_CALLER, /* Those of its process, which must see them. */
-	FOLD_OF_ALL,    /* On this node. */
+enum deferred_scope {
+	DEFERRED_CREATE_ONLY,
+	DEFERRED_OF_CALLER, /* Those of its process, which must see them. */
+	DEFERRED_OF_ALL,    /* On this node. */
 };
 
 /*
@@ -47,32 +79,35 @@ enum fold_whose {
  * Parks r until that has ended. False: there is nothing to wait for, r is the
  * caller's.
  */
-bool fold_settle(struct fs *fs, uint64_t ino, enum fold_whose whose,
-		 struct request *r, request_step step);
+bool deferred_resolve(struct files *files, uint64_t ino,
+		      enum deferred_scope scope, struct request *r,
+		      request_step step);
 
 /*
  * Before r reads: the caller's process must see what it truncated by another
  * descriptor. What is folded into r->handle itself is just empty. The rest is
- * as of fold_settle().
+ * as of deferred_resolve().
  */
-bool fold_settle_reader(struct fs *fs, struct request *r, request_step step);
+bool deferred_resolve_for_read(struct files *files, struct request *r,
+			       request_step step);
 
 /*
  * For the LOOKUP r by a caller that is not known to have created the file. If
  * the name is provisional, parks r until the first write has committed the
- * file, or until it is time to commit it without bytes: FOLD_WAIT_LONG_MS after
- * an open with O_TRUNC, whose value should not be seen empty, and
- * FOLD_WAIT_SHORT_MS after any other. On status 0, `step` calls this function
- * again. False: there is nothing to wait for, r is the caller's.
+ * file, or until it is time to commit it without bytes: DEFERRED_WAIT_LONG_MS
+ * after an open with O_TRUNC, whose value should not be seen empty, and
+ * DEFERRED_WAIT_SHORT_MS after any other. On status 0, `step` calls this
+ * function again. False: there is nothing to wait for, r is the caller's.
  */
-bool fold_await_name(struct fs *fs, struct request *r, request_step step);
+bool deferred_await_name(struct files *files, struct request *r,
+			 request_step step);
 
 /*
  * The same for all provisional files in a directory. A file that the caller's
  * process or one of its ancestors created is committed at once.
  */
-bool fold_settle_in(struct fs *fs, uint64_t parent, struct request *r,
-		    request_step step);
+bool deferred_await_dir(struct files *files, uint64_t parent, struct request *r,
+			request_step step);
 
 /*
  * Shows the process of `tid` what it did: the files that it truncated are empty
@@ -80,17 +115,33 @@ bool fold_settle_in(struct fs *fs, uint64_t parent, struct request *r,
  * what is in *inode is not for everybody, or will not be when the fold is
  * published.
  */
-bool files_overlay(struct fs *fs, uint64_t ino, pid_t tid, struct inode *inode);
+bool deferred_overlay(struct files *files, uint64_t ino, pid_t tid,
+		      struct inode *inode);
 
 /*
- * Makes r's command out of r->handle, r->offset, r->open_flags, r->page and the
- * command's data: CREATE or WRITE. False: r is parked, step comes later.
+ * Builds the command, CREATE or WRITE, from the arguments in `io` and the
+ * command's data. False: the request is parked, step comes later.
  */
-bool fold_write_begin(struct fs *fs, struct request *r, request_step step);
+bool deferred_write_begin(struct files *files, struct io_request *io,
+			  request_step step);
 
 /*
  * The command has ended with this status or verdict. True: it counts, answer
  * with it. False: the name was made by somebody else meanwhile; step comes
  * later, on a helper thread: begin again.
  */
-bool fold_write_end(struct request *r, int status, request_step step);
+bool deferred_write_end(struct files *files, struct io_request *io, int status,
+			request_step step);
+
+/*
+ * Parks r until its deadline passes or it is interrupted. In both cases
+ * step(r, -EINTR) follows on the work queue.
+ */
+void deferred_sleep(struct files *files, struct request *r, request_step step);
+
+/*
+ * Commits the new files that have had no write for DEFERRED_CREATE_MS. It never
+ * commits a truncation, because only a FLUSH or a RELEASE shows that no write
+ * will follow. Thread: the tick.
+ */
+void deferred_tick(struct files *files);

@@ -4,10 +4,10 @@
  *   OPEN      handle_open()     counted, before the store is looked at
  *   CREATE    handle_create()   a provisional number, nothing committed
  *   (apply)   files_are_open()  it has no name: may it go?
- *   RELEASE   handle_close()    publishes what is still folded
+ *   RELEASE   handle_close()    called by release_handle()
  *   FORGET    files_forget()    the last one ends an alias
  *
- * What they read is in view.c, what is folded into them in fold.c.
+ * What they read is in read_view.c, what is deferred in deferred.c.
  *
  * One lock guards all of it: it is held for a few instructions, never while
  * the store, the node or libfuse is called.
@@ -23,14 +23,18 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "fs/file/deferred.h"
-#include "fs/file/lock_owner.h"
-#include "fs/ops/context.h"
+#include "fs/proc/caller.h"
 #include "store/base/check.h"
 
-void files_init(struct files *files)
+void files_init(struct files *files, struct requests *requests)
 {
+	files->requests = requests;
 	mutex_init(&files->lock);
+}
+
+void files_attach(struct files *files, struct store *store)
+{
+	files->store = store;
 }
 
 void files_fini(struct files *files)
@@ -102,42 +106,42 @@ struct file *file_find_named(struct files *files, const struct file_name *name)
 	return file;
 }
 
-uint64_t files_real(struct fs *fs, uint64_t ino)
+uint64_t files_real_ino(struct files *files, uint64_t ino)
 {
 	struct file *file;
 
-	mutex_lock(&fs->files.lock);
-	file = file_find(&fs->files, ino);
+	mutex_lock(&files->lock);
+	file = file_find(files, ino);
 	if (file != NULL) {
 		ino = file_real(file)->ino;
 	}
-	mutex_unlock(&fs->files.lock);
+	mutex_unlock(&files->lock);
 	return ino;
 }
 
-uint64_t handle_ino(struct fs *fs, const struct handle *handle)
+uint64_t handle_ino(struct files *files, const struct handle *handle)
 {
 	uint64_t ino;
 
-	mutex_lock(&fs->files.lock);
+	mutex_lock(&files->lock);
 	ino = file_real(handle->file)->ino;
-	mutex_unlock(&fs->files.lock);
+	mutex_unlock(&files->lock);
 	return ino;
 }
 
-bool files_made(struct fs *fs, uint64_t ino, struct inode *out)
+bool files_get_provisional(struct files *files, uint64_t ino, struct inode *out)
 {
 	struct file *file;
-	bool made;
+	bool attr;
 
-	mutex_lock(&fs->files.lock);
-	file = file_find(&fs->files, ino);
-	made = file != NULL && file->provisional;
-	if (made) {
-		*out = file->made;
+	mutex_lock(&files->lock);
+	file = file_find(files, ino);
+	attr = file != NULL && file->provisional;
+	if (attr) {
+		*out = file->attr;
 	}
-	mutex_unlock(&fs->files.lock);
-	return made;
+	mutex_unlock(&files->lock);
+	return attr;
 }
 
 bool file_is_opened_by(const struct file *file, pid_t process)
@@ -153,10 +157,10 @@ bool file_is_opened_by(const struct file *file, pid_t process)
 }
 
 bool file_is_opened_in(const struct file *file,
-		       const struct caller_ancestry *line)
+		       const struct caller_ancestry *ancestry)
 {
-	for (unsigned i = 0; i < line->n; i++) {
-		if (file_is_opened_by(file, line->processes[i])) {
+	for (unsigned i = 0; i < ancestry->n; i++) {
+		if (file_is_opened_by(file, ancestry->processes[i])) {
 			return true;
 		}
 	}
@@ -168,55 +172,54 @@ static void add_lookup(struct files *files, struct file *file)
 	REQUIRES(files->lock)
 {
 	if (file->lookups == 0) {
-		files->special_n++;
+		files->looked_up_n++;
 		file->refs++;
 	}
 	file->lookups++;
 }
 
-bool files_made_by(struct fs *fs, const struct file_name *name, pid_t tid,
-		   struct inode *out)
+bool files_lookup_provisional(struct files *files, const struct file_name *name,
+			      pid_t tid, struct inode *out)
 {
-	struct caller_ancestry line;
+	struct caller_ancestry ancestry;
 	struct file *file;
-	bool made;
+	bool attr;
 
-	mutex_lock(&fs->files.lock);
-	made = file_find_named(&fs->files, name) != NULL;
-	mutex_unlock(&fs->files.lock);
-	if (!made) {
+	mutex_lock(&files->lock);
+	attr = file_find_named(files, name) != NULL;
+	mutex_unlock(&files->lock);
+	if (!attr) {
 		return false;
 	}
-	caller_get_ancestry(tid, &line); /* Not under the lock. */
-	mutex_lock(&fs->files.lock);
-	file = file_find_named(&fs->files, name);
-	made = file != NULL && file_is_opened_in(file, &line);
-	if (made) {
-		add_lookup(&fs->files, file);
-		*out = file->made;
+	caller_get_ancestry(tid, &ancestry); /* Not under the lock. */
+	mutex_lock(&files->lock);
+	file = file_find_named(files, name);
+	attr = file != NULL && file_is_opened_in(file, &ancestry);
+	if (attr) {
+		add_lookup(files, file);
+		*out = file->attr;
 	}
-	mutex_unlock(&fs->files.lock);
-	return made;
+	mutex_unlock(&files->lock);
+	return attr;
 }
 
-bool files_opened_by(struct fs *fs, uint64_t ino, pid_t tid)
+bool files_opened_by(struct files *files, uint64_t ino, pid_t tid)
 {
 	const struct handle *handle = NULL;
 	struct file *file;
 
-	mutex_lock(&fs->files.lock);
-	file = file_find(&fs->files, ino);
+	mutex_lock(&files->lock);
+	file = file_find(files, ino);
 	if (file != NULL) {
 		file = file_real(file);
 		DL_SEARCH_SCALAR(file->handles, handle, tid, tid);
 	}
-	mutex_unlock(&fs->files.lock);
+	mutex_unlock(&files->lock);
 	return handle != NULL;
 }
 
-void files_told(struct fs *fs, const struct inode *inode)
+void files_note_lookup(struct files *files, const struct inode *inode)
 {
-	struct files *files = &fs->files;
 	struct file *file;
 
 	if (!S_ISFIFO(inode->mode) && !S_ISSOCK(inode->mode)) {
@@ -235,18 +238,17 @@ static bool is_in_use(const struct file *file)
 	return file->opens > 0 || (file->lookups > 0 && !file->provisional);
 }
 
-void files_forget(struct fs *fs, uint64_t ino, uint64_t lookups)
+void files_forget(struct files *files, uint64_t ino, uint64_t lookups)
 {
-	struct files *files = &fs->files;
 	struct file *file;
 
 	mutex_lock(&files->lock);
-	file = files->special_n == 0 ? NULL : file_find(files, ino);
+	file = files->looked_up_n == 0 ? NULL : file_find(files, ino);
 	if (file != NULL && file->lookups > 0) {
 		file->lookups -=
 			lookups < file->lookups ? lookups : file->lookups;
 		if (file->lookups == 0) {
-			files->special_n--;
+			files->looked_up_n--;
 			file_put(files, file);
 		}
 	}
@@ -255,9 +257,8 @@ void files_forget(struct fs *fs, uint64_t ino, uint64_t lookups)
 
 /* ---- Files without a name -------------------------------------------- */
 
-bool files_are_open(struct fs *fs, uint64_t ino)
+bool files_are_open(struct files *files, uint64_t ino)
 {
-	struct files *files = &fs->files;
 	const struct file *file;
 	bool open;
 
@@ -265,7 +266,7 @@ bool files_are_open(struct fs *fs, uint64_t ino)
 	file = file_find(files, ino);
 	open = file != NULL && is_in_use(file);
 	if (!open) {
-		files->going = ino;
+		files->deleting_ino = ino;
 	}
 	mutex_unlock(&files->lock);
 	return open;
@@ -280,7 +281,7 @@ static struct handle *handle_new(struct files *files, struct file *file,
 
 	handle->file = file;
 	handle->tid = tid;
-	handle->late = files->going == file_real(file)->ino;
+	handle->opened_late = files->deleting_ino == file_real(file)->ino;
 	handle->refs = 1;
 	handle->view_size = UINT64_MAX;
 	DL_APPEND(file_real(file)->handles, handle);
@@ -291,9 +292,8 @@ static struct handle *handle_new(struct files *files, struct file *file,
 	return handle;
 }
 
-struct handle *handle_open(struct fs *fs, uint64_t ino, pid_t tid)
+struct handle *handle_open(struct files *files, uint64_t ino, pid_t tid)
 {
-	struct files *files = &fs->files;
 	struct handle *handle;
 
 	mutex_lock(&files->lock);
@@ -304,39 +304,38 @@ struct handle *handle_open(struct fs *fs, uint64_t ino, pid_t tid)
 
 /* It is in no store yet, where the kernel would have found whose it is. */
 static bool may_open(const struct file *file, int flags,
-		     const struct fuse_ctx *who)
+		     const struct fuse_ctx *caller)
 {
 	bool reads = (flags & O_ACCMODE) == O_RDWR;
 
-	return file->made.uid == who->uid && file->gid == who->gid &&
-	       inode_allows(&file->made, who->uid, who->gid,
+	return file->attr.uid == caller->uid && file->gid == caller->gid &&
+	       inode_allows(&file->attr, caller->uid, caller->gid,
 			    INODE_WRITE | (reads ? INODE_READ : 0));
 }
 
-struct handle *handle_create(struct fs *fs, const struct file_name *name,
-			     const struct inode *made, int flags,
-			     const struct fuse_ctx *who, struct inode *out)
+struct handle *handle_create(struct files *files, const struct file_name *name,
+			     const struct inode *attr, int flags,
+			     const struct fuse_ctx *caller, struct inode *out)
 {
-	struct files *files = &fs->files;
-	pid_t process = caller_pid(who->pid);
+	pid_t process = caller_pid(caller->pid);
 	bool truncate = (flags & O_TRUNC) != 0;
 	struct handle *handle;
 	struct file *file;
 
 	mutex_lock(&files->lock);
 	file = file_find_named(files, name);
-	if (file != NULL && !may_open(file, flags, who)) {
+	if (file != NULL && !may_open(file, flags, caller)) {
 		mutex_unlock(&files->lock);
 		return NULL;
 	}
 	if (file != NULL) {
 		file->refs++;
 	} else {
-		file = file_get(files, made->ino);
+		file = file_get(files, attr->ino);
 		file->provisional = true;
-		file->made = *made;
-		file->made_ms = clock_ms();
-		file->gid = who->gid;
+		file->attr = *attr;
+		file->created_ms = clock_ms();
+		file->gid = caller->gid;
 		file->name = *name;
 		file->name_len = (uint16_t)strlen(name->bytes);
 		HASH_ADD(hh_name, files->by_name, name,
@@ -344,42 +343,45 @@ struct handle *handle_create(struct fs *fs, const struct file_name *name,
 			 file);
 	}
 	add_lookup(files, file);
-	handle = handle_new(files, file, who->pid);
+	handle = handle_new(files, file, caller->pid);
 	handle->process = process;
 	handle->truncate = truncate;
-	handle->truncated_ns = truncate ? made->mtime_ns : 0;
-	handle_fold(files, handle);
-	*out = file->made;
+	handle->truncated_ns = truncate ? attr->mtime_ns : 0;
+	handle_defer(files, handle);
+	*out = file->attr;
 	mutex_unlock(&files->lock);
 	return handle;
 }
 
-void handle_fold(struct files *files, struct handle *handle)
+void handle_defer(struct files *files, struct handle *handle)
 {
 	if (!handle->pending) {
 		handle->pending = true;
-		handle->untold = 0;
-		handle->due_ms = clock_ms() + FOLD_HELD_MS;
-		DL_APPEND2(files->folds, handle, fold_prev, fold_next);
+		handle->unreported_error = 0;
+		handle->due_ms = clock_ms() + DEFERRED_CREATE_MS;
+		DL_APPEND2(files->deferred, handle, deferred_prev,
+			   deferred_next);
 	}
 }
 
-void handle_hold_fold(struct files *files, struct handle *handle, int untold)
+void handle_suspend_deferred(struct files *files, struct handle *handle,
+			     int unreported_error)
 {
-	handle->untold = untold;
+	handle->unreported_error = unreported_error;
 	if (handle->pending) {
 		handle->pending = false;
-		DL_DELETE2(files->folds, handle, fold_prev, fold_next);
+		DL_DELETE2(files->deferred, handle, deferred_prev,
+			   deferred_next);
 	}
 }
 
-void handle_unfold(struct files *files, struct handle *handle)
+void handle_clear_deferred(struct files *files, struct handle *handle)
 {
 	handle->truncate = false;
-	handle_hold_fold(files, handle, 0);
+	handle_suspend_deferred(files, handle, 0);
 }
 
-void file_forget_unmade(struct files *files, struct file *file)
+void file_discard_provisional(struct files *files, struct file *file)
 {
 	if (file->provisional && !file->creating && file->opens == 0) {
 		HASH_DELETE(hh_name, files->by_name, file);
@@ -387,29 +389,29 @@ void file_forget_unmade(struct files *files, struct file *file)
 	}
 }
 
-void handle_truncate(struct fs *fs, struct handle *handle, uint64_t seen,
-		     bool kill_suid)
+void handle_truncate(struct files *files, struct handle *handle,
+		     uint64_t seen_written, bool kill_suid)
 {
 	pid_t process = caller_pid(handle->tid);
 
-	mutex_lock(&fs->files.lock);
+	mutex_lock(&files->lock);
 	handle->process = process;
 	handle->truncate = true;
 	handle->truncated_ns = clock_realtime_ns();
-	handle->seen = seen;
+	handle->seen_written = seen_written;
 	handle->kill_suid = kill_suid;
-	handle_fold(&fs->files, handle);
-	mutex_unlock(&fs->files.lock);
+	handle_defer(files, handle);
+	mutex_unlock(&files->lock);
 }
 
-bool handle_seek_end(struct fs *fs, struct handle *handle)
+bool handle_seek_end(struct files *files, struct handle *handle)
 {
 	bool truncate;
 
-	mutex_lock(&fs->files.lock);
+	mutex_lock(&files->lock);
 	handle->seeked_end = true;
 	truncate = handle->truncate;
-	mutex_unlock(&fs->files.lock);
+	mutex_unlock(&files->lock);
 	return truncate;
 }
 
@@ -436,67 +438,80 @@ static void file_close(struct files *files, struct file *file)
 	}
 }
 
-struct handle *handle_open_virtual(struct fs *fs, char *text, size_t text_len)
+struct handle *handle_open_control(struct files *files, char *text,
+				   size_t text_len)
 {
 	struct handle *handle = check_calloc(1, sizeof(*handle));
 
 	handle->text = text;
 	handle->text_len = text_len;
-	mutex_lock(&fs->files.lock);
-	DL_APPEND(fs->files.virtuals, handle);
-	mutex_unlock(&fs->files.lock);
+	mutex_lock(&files->lock);
+	DL_APPEND(files->control_handles, handle);
+	mutex_unlock(&files->lock);
 	return handle;
 }
 
-static void close_virtual(struct fs *fs, struct handle *handle)
+static void close_control(struct files *files, struct handle *handle)
 {
-	mutex_lock(&fs->files.lock);
-	DL_DELETE(fs->files.virtuals, handle);
-	mutex_unlock(&fs->files.lock);
+	mutex_lock(&files->lock);
+	DL_DELETE(files->control_handles, handle);
+	mutex_unlock(&files->lock);
 	free(handle->text);
 	free(handle);
 }
 
-void handle_close(struct fs *fs, struct handle *handle)
+struct read_view *handle_drop_view(struct files *files, struct handle *handle)
 {
-	struct files *files = &fs->files;
-	struct snapshot *snapshot;
+	struct read_view *view = handle->view;
+
+	(void)files; /* For the analysis of locks. */
+	handle->view_size = UINT64_MAX;
+	if (view != NULL) {
+		handle->view = NULL;
+		view->owner = NULL;
+	}
+	return view;
+}
+
+struct read_view *handle_close(struct files *files, struct handle *handle)
+{
+	struct read_view *view;
 
 	if (handle->file == NULL) {
-		close_virtual(fs, handle);
-		return;
+		close_control(files, handle);
+		return NULL;
 	}
-	fold_publish(fs, handle); /* Takes what it needs of the handle. */
-	lockers_close(fs, handle);
-
 	mutex_lock(&files->lock);
-	handle_unfold(files, handle);
-	snapshot = handle_drop_view(files, handle);
+	handle_clear_deferred(files, handle);
+	view = handle_drop_view(files, handle);
 	DL_DELETE(file_real(handle->file)->handles, handle);
 	file_close(files, handle->file);
-	file_forget_unmade(files, handle->file);
+	file_discard_provisional(files, handle->file);
 	handle_put(files, handle);
 	mutex_unlock(&files->lock);
-	snapshot_put(fs, snapshot);
+	return view;
 }
 
 /* ---- The end -------------------------------------------------------- */
 
-/* Any handle that is open still, or NULL. */
-static struct handle *any_handle(struct fs *fs)
+struct handle *files_abandon_handle(struct files *files)
 {
 	struct handle *found;
 	struct file *file;
 	struct file *tmp;
 
-	mutex_lock(&fs->files.lock);
-	found = fs->files.virtuals;
-	HASH_ITER (hh, fs->files.by_ino, file, tmp) {
+	mutex_lock(&files->lock);
+	found = files->control_handles;
+	HASH_ITER (hh, files->by_ino, file, tmp) {
 		if (found == NULL) {
 			found = file->handles;
 		}
 	}
-	mutex_unlock(&fs->files.lock);
+	if (found != NULL && found->file != NULL) {
+		handle_clear_deferred(files, found);
+		found->file->creating = true; /* Prevents a commit. */
+	}
+	mutex_unlock(&files->lock);
 	return found;
 }
 
@@ -506,7 +521,7 @@ static struct file *any_looked_up(struct files *files) REQUIRES(files->lock)
 	struct file *file = NULL;
 	struct file *tmp;
 
-	if (files->special_n == 0) {
+	if (files->looked_up_n == 0) {
 		return NULL;
 	}
 	HASH_ITER (hh, files->by_ino, file, tmp) {
@@ -518,21 +533,10 @@ static struct file *any_looked_up(struct files *files) REQUIRES(files->lock)
 }
 /* NOLINTEND(*-analyzer-*) */
 
-void files_end(struct fs *fs)
+void files_forget_all(struct files *files)
 {
-	struct files *files = &fs->files;
-	struct handle *handle;
 	struct file *file;
 
-	while ((handle = any_handle(fs)) != NULL) {
-		if (handle->file != NULL) {
-			mutex_lock(&files->lock);
-			handle_unfold(files, handle); /* Nobody waits. */
-			handle->file->creating = true;
-			mutex_unlock(&files->lock);
-		}
-		handle_close(fs, handle);
-	}
 	/*
 	 * What is left the kernel had looked up, or is being published: that
 	 * lets go of it when it has ended.
@@ -540,7 +544,7 @@ void files_end(struct fs *fs)
 	mutex_lock(&files->lock);
 	while ((file = any_looked_up(files)) != NULL) {
 		file->lookups = 0;
-		files->special_n--;
+		files->looked_up_n--;
 		file_put(files, file);
 	}
 	mutex_unlock(&files->lock);

@@ -7,310 +7,303 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "fs/ops/context.h"
 #include "store/base/check.h"
 
 /* Matches no session: those of two are mixed, one of them has ended. */
 #define FENCE_LOST UINT64_MAX
 
-static struct locker *find(const struct files *files, struct file *file,
-			   uint64_t owner, uint8_t kind) REQUIRES(files->lock)
+static struct lock_owner *find(const struct files *files, struct file *file,
+			       uint64_t kernel_id, uint8_t kind)
+	REQUIRES(files->lock)
 {
-	struct locker *locker;
+	struct lock_owner *owner;
 
 	(void)files; /* For the analysis of locks. */
-	DL_FOREACH (file_real(file)->lockers, locker) {
-		if (locker->owner == owner && locker->kind == kind) {
-			return locker;
+	DL_FOREACH (file_real(file)->lock_owners, owner) {
+		if (owner->kernel_id == kernel_id && owner->kind == kind) {
+			return owner;
 		}
 	}
 	return NULL;
 }
 
-static void add_use(struct handle *handle, struct locker *locker)
+static void add_ref(struct handle *handle, struct lock_owner *owner)
 {
-	struct locker_use *use;
+	struct lock_owner_ref *ref;
 
-	LL_FOREACH(handle->uses, use)
+	LL_FOREACH(handle->owner_refs, ref)
 	{
-		if (use->locker == locker) {
+		if (ref->owner == owner) {
 			return;
 		}
 	}
-	use = check_calloc(1, sizeof(*use));
-	use->locker = locker;
-	LL_PREPEND(handle->uses, use);
-	locker->handles++;
+	ref = check_calloc(1, sizeof(*ref));
+	ref->owner = owner;
+	LL_PREPEND(handle->owner_refs, ref);
+	owner->handles++;
 }
 
-struct locker *locker_begin(struct fs *fs, struct handle *handle,
-			    uint64_t owner, uint8_t kind)
+struct lock_owner *lock_owner_begin(struct files *files, struct handle *handle,
+				    uint64_t kernel_id, uint8_t kind)
 {
-	struct files *files = &fs->files;
-	struct locker *locker;
+	struct lock_owner *owner;
 	struct file *file;
 
 	mutex_lock(&files->lock);
-	locker = find(files, handle->file, owner, kind);
-	if (locker == NULL) {
+	owner = find(files, handle->file, kernel_id, kind);
+	if (owner == NULL) {
 		file = file_real(handle->file);
-		locker = check_calloc(1, sizeof(*locker));
-		locker->owner = owner;
-		locker->number = ++files->last_locker;
-		locker->ino = file->ino;
-		locker->kind = kind;
-		DL_APPEND(file->lockers, locker);
+		owner = check_calloc(1, sizeof(*owner));
+		owner->kernel_id = kernel_id;
+		owner->id = ++files->last_owner_id;
+		owner->ino = file->ino;
+		owner->kind = kind;
+		DL_APPEND(file->lock_owners, owner);
 	}
-	add_use(handle, locker);
-	locker->requests++;
+	add_ref(handle, owner);
+	owner->requests++;
 	mutex_unlock(&files->lock);
-	return locker;
+	return owner;
 }
 
-struct locker *locker_begin_unlock(struct fs *fs, const struct handle *handle,
-				   uint64_t owner, uint8_t kind)
+struct lock_owner *lock_owner_begin_unlock(struct files *files,
+					   const struct handle *handle,
+					   uint64_t kernel_id, uint8_t kind)
 {
-	struct locker *locker;
+	struct lock_owner *owner;
 
-	mutex_lock(&fs->files.lock);
-	locker = find(&fs->files, handle->file, owner, kind);
-	if (locker != NULL && locker->session == 0 && locker->requests == 0) {
-		locker = NULL;
+	mutex_lock(&files->lock);
+	owner = find(files, handle->file, kernel_id, kind);
+	if (owner != NULL && owner->session == 0 && owner->requests == 0) {
+		owner = NULL;
 	}
-	if (locker != NULL) {
-		locker->requests++;
+	if (owner != NULL) {
+		owner->requests++;
 	}
-	mutex_unlock(&fs->files.lock);
-	return locker;
+	mutex_unlock(&files->lock);
+	return owner;
 }
 
-static struct locker_rest rest_of(const struct locker *locker)
+static struct lock_identity identity_of(const struct lock_owner *owner)
 {
-	return (struct locker_rest){
-		.ino = locker->ino,
-		.number = locker->number,
-		.session = locker->session,
-		.kind = locker->kind,
+	return (struct lock_identity){
+		.ino = owner->ino,
+		.id = owner->id,
+		.session = owner->session,
+		.kind = owner->kind,
 	};
 }
 
-static void note(struct locker *locker, enum locker_news news, uint64_t session)
+static void apply_outcome(struct lock_owner *owner, enum lock_outcome outcome,
+			  uint64_t session)
 {
-	switch (news) {
-	case LOCKER_HOLDS:
-		locker->session = session;
-		locker->granted = true;
+	switch (outcome) {
+	case LOCK_OUTCOME_HELD:
+		owner->session = session;
+		owner->granted = true;
 		break;
-	case LOCKER_MAY_HOLD:
-		if (!locker->granted) {
-			locker->session = session;
+	case LOCK_OUTCOME_UNKNOWN:
+		if (!owner->granted) {
+			owner->session = session;
 		}
 		break;
-	case LOCKER_FREE:
-		if (locker->requests == 1) {
-			locker->session = 0;
-			locker->granted = false;
+	case LOCK_OUTCOME_RELEASED:
+		if (owner->requests == 1) {
+			owner->session = 0;
+			owner->granted = false;
 		}
 		break;
-	case LOCKER_SAME:
+	case LOCK_OUTCOME_UNCHANGED:
 		break;
 	}
 }
 
-bool locker_end(struct fs *fs, struct locker *locker, enum locker_news news,
-		uint64_t session, struct locker_rest *rest)
+bool lock_owner_end(struct files *files, struct lock_owner *owner,
+		    enum lock_outcome outcome, uint64_t session,
+		    struct lock_identity *identity)
 {
 	bool must_unlock = false;
 	bool unused;
 
-	mutex_lock(&fs->files.lock);
-	note(locker, news, session);
-	locker->requests--;
-	unused = locker->requests == 0 && locker->handles == 0;
-	if (unused && locker->session != 0) {
-		*rest = rest_of(locker);
+	mutex_lock(&files->lock);
+	apply_outcome(owner, outcome, session);
+	owner->requests--;
+	unused = owner->requests == 0 && owner->handles == 0;
+	if (unused && owner->session != 0) {
+		*identity = identity_of(owner);
 		must_unlock = true;
 	}
-	mutex_unlock(&fs->files.lock);
+	mutex_unlock(&files->lock);
 	if (unused) {
-		free(locker);
+		free(owner);
 	}
 	return must_unlock;
 }
 
-bool locker_renew(struct fs *fs, struct locker *locker,
-		  struct locker_rest *rest)
+bool lock_owner_renew(struct files *files, struct lock_owner *owner,
+		      struct lock_identity *identity)
 {
 	bool alone;
 
-	mutex_lock(&fs->files.lock);
-	alone = locker->requests == 1 && locker->session != 0;
+	mutex_lock(&files->lock);
+	alone = owner->requests == 1 && owner->session != 0;
 	if (alone) {
-		*rest = rest_of(locker);
-		locker->number = ++fs->files.last_locker;
-		locker->session = 0;
-		locker->granted = false;
+		*identity = identity_of(owner);
+		owner->id = ++files->last_owner_id;
+		owner->session = 0;
+		owner->granted = false;
 	}
-	mutex_unlock(&fs->files.lock);
+	mutex_unlock(&files->lock);
 	return alone;
 }
 
-struct locker_rest locker_identity(struct fs *fs, const struct handle *handle,
-				   uint64_t owner, uint8_t kind)
+struct lock_identity lock_owner_identity(struct files *files,
+					 const struct handle *handle,
+					 uint64_t kernel_id, uint8_t kind)
 {
-	struct locker_rest rest = {.kind = kind};
-	const struct locker *locker;
+	struct lock_identity identity = {.kind = kind};
+	const struct lock_owner *owner;
 
-	mutex_lock(&fs->files.lock);
-	locker = find(&fs->files, handle->file, owner, kind);
-	if (locker != NULL) {
-		rest = rest_of(locker);
+	mutex_lock(&files->lock);
+	owner = find(files, handle->file, kernel_id, kind);
+	if (owner != NULL) {
+		identity = identity_of(owner);
 	}
-	mutex_unlock(&fs->files.lock);
-	return rest;
+	mutex_unlock(&files->lock);
+	return identity;
 }
 
 /* ---- The fence ------------------------------------------------------ */
 
-static uint64_t join(uint64_t fence, const struct locker *locker)
+static uint64_t merge_fence(uint64_t fence, const struct lock_owner *owner)
 {
-	if (!locker->granted || fence == locker->session) {
+	if (!owner->granted || fence == owner->session) {
 		return fence;
 	}
-	return fence == 0 ? locker->session : FENCE_LOST;
+	return fence == 0 ? owner->session : FENCE_LOST;
 }
 
-uint64_t handle_fence_locked(const struct files *files,
-			     const struct handle *handle, uint64_t owner)
+uint64_t lock_owner_io_fence_locked(const struct files *files,
+				    const struct handle *handle,
+				    uint64_t kernel_id)
 {
-	const struct locker_use *use;
-	const struct locker *locker;
+	const struct lock_owner_ref *ref;
+	const struct lock_owner *owner;
 	uint64_t fence = 0;
 
 	(void)files; /* For the analysis of locks. */
-	LL_FOREACH(handle->uses, use)
+	LL_FOREACH(handle->owner_refs, ref)
 	{
-		fence = join(fence, use->locker);
+		fence = merge_fence(fence, ref->owner);
 	}
-	DL_FOREACH (file_real(handle->file)->lockers, locker) {
-		if (owner != 0 && locker->owner == owner &&
-		    locker->kind == LOCK_KIND_POSIX) {
-			fence = join(fence, locker);
+	DL_FOREACH (file_real(handle->file)->lock_owners, owner) {
+		if (kernel_id != 0 && owner->kernel_id == kernel_id &&
+		    owner->kind == LOCK_KIND_POSIX) {
+			fence = merge_fence(fence, owner);
 		}
 	}
 	return fence;
 }
 
-uint64_t handle_fence(struct fs *fs, const struct handle *handle,
-		      uint64_t owner)
+uint64_t lock_owner_io_fence(struct files *files, const struct handle *handle,
+			     uint64_t kernel_id)
 {
 	uint64_t fence;
 
-	mutex_lock(&fs->files.lock);
-	fence = handle_fence_locked(&fs->files, handle, owner);
-	mutex_unlock(&fs->files.lock);
+	mutex_lock(&files->lock);
+	fence = lock_owner_io_fence_locked(files, handle, kernel_id);
+	mutex_unlock(&files->lock);
 	return fence;
 }
 
-uint64_t handle_page_fence(struct fs *fs, const struct handle *handle)
+uint64_t lock_owner_page_fence(struct files *files, const struct handle *handle)
 {
-	const struct locker *locker;
+	const struct lock_owner *owner;
 	uint64_t fence = 0;
 
-	mutex_lock(&fs->files.lock);
-	DL_FOREACH (file_real(handle->file)->lockers, locker) {
-		fence = join(fence, locker);
+	mutex_lock(&files->lock);
+	DL_FOREACH (file_real(handle->file)->lock_owners, owner) {
+		fence = merge_fence(fence, owner);
 	}
-	mutex_unlock(&fs->files.lock);
+	mutex_unlock(&files->lock);
 	return fence;
 }
 
-uint64_t handle_copy_fence(struct fs *fs, const struct handle *handle)
+uint64_t lock_owner_copy_fence(struct files *files, const struct handle *handle)
 {
-	const struct locker *locker;
+	const struct lock_owner *owner;
 	uint64_t fence;
 
-	mutex_lock(&fs->files.lock);
-	fence = handle_fence_locked(&fs->files, handle, 0);
-	DL_FOREACH (file_real(handle->file)->lockers, locker) {
-		if (locker->kind == LOCK_KIND_POSIX) {
-			fence = join(fence, locker);
+	mutex_lock(&files->lock);
+	fence = lock_owner_io_fence_locked(files, handle, 0);
+	DL_FOREACH (file_real(handle->file)->lock_owners, owner) {
+		if (owner->kind == LOCK_KIND_POSIX) {
+			fence = merge_fence(fence, owner);
 		}
 	}
-	mutex_unlock(&fs->files.lock);
+	mutex_unlock(&files->lock);
 	return fence;
 }
 
-uint64_t locker_fence(struct fs *fs, const struct handle *handle,
-		      const struct locker *locker)
+uint64_t lock_owner_lock_fence(struct files *files, const struct handle *handle,
+			       const struct lock_owner *owner)
 {
 	uint64_t fence;
 
-	mutex_lock(&fs->files.lock);
-	fence = join(handle_fence_locked(&fs->files, handle, 0), locker);
-	mutex_unlock(&fs->files.lock);
+	mutex_lock(&files->lock);
+	fence = merge_fence(lock_owner_io_fence_locked(files, handle, 0),
+			    owner);
+	mutex_unlock(&files->lock);
 	return fence;
 }
 
-int fence_check(struct fs *fs, uint64_t fence)
+int lock_owner_check_fence(struct files *files, uint64_t fence)
 {
 	uint64_t seq;
-	int rv = fence == 0 ? 0 : store_session(fs->store, fence, &seq);
+	int rv = fence == 0 ? 0 : store_session(files->store, fence, &seq);
 
 	return rv == -ENOENT ? -ESTALE : rv;
 }
 
-bool handle_is_locked(struct fs *fs, const struct handle *handle)
+bool lock_owner_any_on_file(struct files *files, const struct handle *handle)
 {
-	const struct locker *locker;
+	const struct lock_owner *owner;
 	bool locked = false;
 
-	mutex_lock(&fs->files.lock);
-	DL_FOREACH (file_real(handle->file)->lockers, locker) {
-		locked = locked || locker->session != 0;
+	mutex_lock(&files->lock);
+	DL_FOREACH (file_real(handle->file)->lock_owners, owner) {
+		locked = locked || owner->session != 0;
 	}
-	mutex_unlock(&fs->files.lock);
+	mutex_unlock(&files->lock);
 	return locked;
 }
 
 /* ---- The end -------------------------------------------------------- */
 
-/* Takes one use out of the handle. False: there was none. */
-static bool close_one(struct fs *fs, struct handle *handle,
-		      struct locker_rest *rest)
+bool lock_owner_detach(struct files *files, struct handle *handle,
+		       struct lock_identity *identity)
 {
-	struct locker_use *use;
-	struct locker *unused = NULL;
+	struct lock_owner_ref *ref;
+	struct lock_owner *unused = NULL;
 
-	*rest = (struct locker_rest){0};
-	mutex_lock(&fs->files.lock);
-	use = handle->uses;
-	if (use != NULL) {
-		struct locker *locker = use->locker;
+	*identity = (struct lock_identity){0};
+	mutex_lock(&files->lock);
+	ref = handle->owner_refs;
+	if (ref != NULL) {
+		struct lock_owner *owner = ref->owner;
 
-		handle->uses = use->next;
-		locker->handles--;
-		if (locker->handles == 0) {
-			DL_DELETE(file_real(handle->file)->lockers, locker);
-			if (locker->requests == 0) {
-				*rest = rest_of(locker);
-				unused = locker;
+		handle->owner_refs = ref->next;
+		owner->handles--;
+		if (owner->handles == 0) {
+			DL_DELETE(file_real(handle->file)->lock_owners, owner);
+			if (owner->requests == 0) {
+				*identity = identity_of(owner);
+				unused = owner;
 			}
 		}
 	}
-	mutex_unlock(&fs->files.lock);
+	mutex_unlock(&files->lock);
 	free(unused);
-	free(use);
-	return use != NULL;
-}
-
-void lockers_close(struct fs *fs, struct handle *handle)
-{
-	struct locker_rest rest;
-
-	while (close_one(fs, handle, &rest)) {
-		if (rest.session != 0) {
-			errand_unlock(fs, &rest, true);
-		}
-	}
+	free(ref);
+	return ref != NULL;
 }

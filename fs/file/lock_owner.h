@@ -31,94 +31,105 @@
 
 #include "fs/file/handle.h"
 
-struct locker {
-	struct locker *prev; /* On the same file. */
-	struct locker *next;
-	uint64_t owner;   /* The kernel's number for it, */
-	uint64_t number;  /* and ours. */
-	uint64_t ino;     /* Of the file, in the store. */
-	uint64_t session; /* In which it may hold locks; 0: it holds none. */
-	bool granted;     /* It knows of one. */
+struct lock_owner {
+	struct lock_owner *prev; /* On the same file. */
+	struct lock_owner *next;
+	uint64_t kernel_id; /* The kernel's number for it, */
+	uint64_t id;        /* and ours. */
+	uint64_t ino;       /* Of the file, in the store. */
+	uint64_t session;   /* In which it may hold locks; 0: it holds none. */
+	bool granted;       /* It knows of one. */
 	uint8_t kind;
 	unsigned handles;  /* That it used. */
 	unsigned requests; /* Under way. */
 };
 
 /* In a handle's list of who used it. */
-struct locker_use {
-	struct locker_use *next;
-	struct locker *locker;
+struct lock_owner_ref {
+	struct lock_owner_ref *next;
+	struct lock_owner *owner;
 };
 
 /* What has to be unlocked for an owner that is no more. */
-struct locker_rest {
+struct lock_identity {
 	uint64_t ino;
-	uint64_t number;
+	uint64_t id;
 	uint64_t session;
 	uint8_t kind;
 };
 
-/* A request of this owner begins; it ends with locker_end(). */
-struct locker *locker_begin(struct fs *fs, struct handle *handle,
-			    uint64_t owner, uint8_t kind);
+/* A request of this owner begins; it ends with lock_owner_end(). */
+struct lock_owner *lock_owner_begin(struct files *files, struct handle *handle,
+				    uint64_t kernel_id, uint8_t kind);
 /* The same if the owner may hold anything, or asks for it; else NULL. */
-struct locker *locker_begin_unlock(struct fs *fs, const struct handle *handle,
-				   uint64_t owner, uint8_t kind);
+struct lock_owner *lock_owner_begin_unlock(struct files *files,
+					   const struct handle *handle,
+					   uint64_t kernel_id, uint8_t kind);
 
-enum locker_news {
-	LOCKER_SAME,
-	LOCKER_HOLDS,    /* In this session. */
-	LOCKER_MAY_HOLD, /* Nobody knows. */
-	LOCKER_FREE,     /* Nothing any more, unless it asks for another. */
+enum lock_outcome {
+	LOCK_OUTCOME_UNCHANGED,
+	LOCK_OUTCOME_HELD,    /* In this session. */
+	LOCK_OUTCOME_UNKNOWN, /* Nobody knows. */
+	/* Nothing any more, unless it asks for another. */
+	LOCK_OUTCOME_RELEASED,
 };
 
 /*
  * The request has ended. True: nobody will unlock what it has now but the
- * caller; *rest is filled. Frees the locker if it is not used any more.
+ * caller; *identity is filled. Frees the locker if it is not used any more.
  */
-bool locker_end(struct fs *fs, struct locker *locker, enum locker_news news,
-		uint64_t session, struct locker_rest *rest);
+bool lock_owner_end(struct files *files, struct lock_owner *owner,
+		    enum lock_outcome outcome, uint64_t session,
+		    struct lock_identity *identity);
 
 /*
  * The locker could not be told to be unlocked: it begins anew with another
  * number, and the caller sees to the old one. False: it has requests under the
  * old one, so closing will do it.
  */
-bool locker_renew(struct fs *fs, struct locker *locker,
-		  struct locker_rest *rest);
+bool lock_owner_renew(struct files *files, struct lock_owner *owner,
+		      struct lock_identity *identity);
 
 /* How the cluster knows it; session 0: not at all. */
-struct locker_rest locker_identity(struct fs *fs, const struct handle *handle,
-				   uint64_t owner, uint8_t kind);
+struct lock_identity lock_owner_identity(struct files *files,
+					 const struct handle *handle,
+					 uint64_t kernel_id, uint8_t kind);
 
 /*
  * The session that reads and writes of this handle by this process (as the
  * kernel names it; 0: whoever it is) are bound to; 0: none.
  */
-uint64_t handle_fence(struct fs *fs, const struct handle *handle,
-		      uint64_t owner);
-uint64_t handle_fence_locked(const struct files *files,
-			     const struct handle *handle, uint64_t owner)
-	REQUIRES(files->lock);
+uint64_t lock_owner_io_fence(struct files *files, const struct handle *handle,
+			     uint64_t kernel_id);
+uint64_t lock_owner_io_fence_locked(const struct files *files,
+				    const struct handle *handle,
+				    uint64_t kernel_id) REQUIRES(files->lock);
 /* That pages of mappings are bound to. */
-uint64_t handle_page_fence(struct fs *fs, const struct handle *handle);
+uint64_t lock_owner_page_fence(struct files *files,
+			       const struct handle *handle);
 /*
  * The fence of COPY_FILE_RANGE, which names no lock owner: the handle's locks
  * and all POSIX locks of this node on the file.
  */
-uint64_t handle_copy_fence(struct fs *fs, const struct handle *handle);
+uint64_t lock_owner_copy_fence(struct files *files,
+			       const struct handle *handle);
 /* That requests of the locker through the handle are bound to. */
-uint64_t locker_fence(struct fs *fs, const struct handle *handle,
-		      const struct locker *locker);
+uint64_t lock_owner_lock_fence(struct files *files, const struct handle *handle,
+			       const struct lock_owner *owner);
 
 /*
  * After a read whose handle had this fence: -ESTALE if the session has ended,
  * else the locks were held all the while. Errors: -EBADMSG, -EIO.
  */
-int fence_check(struct fs *fs, uint64_t fence);
+int lock_owner_check_fence(struct files *files, uint64_t fence);
 
 /* Whether programs of this node have locks on the file. */
-bool handle_is_locked(struct fs *fs, const struct handle *handle);
+bool lock_owner_any_on_file(struct files *files, const struct handle *handle);
 
-/* The handle is closed: unlocks what nobody else can any more. */
-void lockers_close(struct fs *fs, struct handle *handle);
+/*
+ * Removes one lock owner from a handle that is being closed. Returns false if
+ * none is left. If identity->session is not 0, the caller must release the
+ * locks of that owner, which has no other handle.
+ */
+bool lock_owner_detach(struct files *files, struct handle *handle,
+		       struct lock_identity *identity);

@@ -1,5 +1,5 @@
 /*
- * What open files read: the snapshot rule, which handle.h states.
+ * What open files read: the snapshot rule, which read_view.h states.
  *
  *   none --READ, after the gate--> view --begins again, or end--> none
  *    ^                              |
@@ -15,119 +15,107 @@
  * Failure modes: -ESTALE, and what the store reports.
  * Thread: any.
  */
+#include "fs/file/read_view.h"
+
 #include <errno.h>
 #include <stddef.h>
 #include <stdlib.h>
 
-#include "fs/file/handle.h"
-#include "fs/ops/context.h"
-#include "fs/request/request.h"
+#include "fs/proc/caller.h"
 #include "store/base/check.h"
 
 enum {
-	SNAPSHOTS_DROPPED_MAX = 64,
+	EXPIRED_PER_TICK_MAX = 64,
 	/* What was added to a younger view comes after the end. */
-	VIEW_YOUNG_MS = 100,
+	READ_VIEW_YOUNG_MS = 100,
 };
 
-struct snapshot *handle_drop_view(struct files *files, struct handle *handle)
-{
-	struct snapshot *snapshot = handle->snapshot;
-
-	(void)files; /* For the analysis of locks. */
-	handle->view_size = UINT64_MAX;
-	if (snapshot != NULL) {
-		handle->snapshot = NULL;
-		snapshot->owner = NULL;
-	}
-	return snapshot;
-}
-
-void snapshot_put(struct fs *fs, struct snapshot *snapshot)
+void read_view_put(struct files *files, struct read_view *view)
 {
 	bool last;
 
-	if (snapshot == NULL) {
+	if (view == NULL) {
 		return;
 	}
-	mutex_lock(&fs->files.lock);
-	snapshot->refs--;
-	last = snapshot->refs == 0;
+	mutex_lock(&files->lock);
+	view->refs--;
+	last = view->refs == 0;
 	if (last) {
-		DL_DELETE(fs->files.snapshots, snapshot);
+		DL_DELETE(files->views, view);
 	}
-	mutex_unlock(&fs->files.lock);
+	mutex_unlock(&files->lock);
 	if (last) {
-		store_view_close(fs->store, snapshot->view);
-		free(snapshot);
+		store_view_close(files->store, view->state);
+		free(view);
 	}
 }
 
-struct snapshot *snapshot_get(struct fs *fs, struct snapshot *snapshot)
+struct read_view *read_view_get(struct files *files, struct read_view *view)
 {
-	mutex_lock(&fs->files.lock);
-	snapshot->refs++;
-	mutex_unlock(&fs->files.lock);
-	return snapshot;
+	mutex_lock(&files->lock);
+	view->refs++;
+	mutex_unlock(&files->lock);
+	return view;
 }
 
-struct snapshot *snapshot_new(struct fs *fs)
+struct read_view *read_view_new(struct files *files)
 {
-	struct snapshot *snapshot = check_calloc(1, sizeof(*snapshot));
+	struct read_view *view = check_calloc(1, sizeof(*view));
 
-	snapshot->view = store_view_open(fs->store);
-	snapshot->refs = 1;
-	snapshot->opened_ms = clock_ms();
-	mutex_lock(&fs->files.lock);
-	DL_APPEND(fs->files.snapshots, snapshot);
-	mutex_unlock(&fs->files.lock);
-	return snapshot;
+	view->state = store_view_open(files->store);
+	view->refs = 1;
+	view->opened_ms = clock_ms();
+	mutex_lock(&files->lock);
+	DL_APPEND(files->views, view);
+	mutex_unlock(&files->lock);
+	return view;
 }
 
 /* The next READ is the first one of another view. */
-static struct snapshot *renew(struct files *files, struct handle *handle)
+static struct read_view *reset(struct files *files, struct handle *handle)
 	REQUIRES(files->lock)
 {
 	handle->view_epoch++;
 	handle->view_began = false;
-	handle->view_left = false;
+	handle->view_released = false;
 	return handle_drop_view(files, handle);
 }
 
 /* The next READ may go on from what the view showed of the file: `inode`. */
-static struct snapshot *leave(struct files *files, struct handle *handle,
-			      const struct inode *inode) REQUIRES(files->lock)
+static struct read_view *release(struct files *files, struct handle *handle,
+				 const struct inode *inode)
+	REQUIRES(files->lock)
 {
-	handle->view_left = true;
+	handle->view_released = true;
 	handle->view_end = inode->size;
 	handle->view_rewritten = inode->rewritten;
 	return handle_drop_view(files, handle);
 }
 
-void handle_renew_view(struct fs *fs, struct handle *handle)
+void read_view_reset(struct files *files, struct handle *handle)
 {
-	struct snapshot *dropped;
+	struct read_view *dropped;
 
-	mutex_lock(&fs->files.lock);
-	dropped = renew(&fs->files, handle);
-	mutex_unlock(&fs->files.lock);
-	snapshot_put(fs, dropped);
+	mutex_lock(&files->lock);
+	dropped = reset(files, handle);
+	mutex_unlock(&files->lock);
+	read_view_put(files, dropped);
 }
 
-void handle_end_view_at(struct fs *fs, struct handle *handle,
-			const struct inode *inode)
+void read_view_release_at(struct files *files, struct handle *handle,
+			  const struct inode *inode)
 {
-	struct snapshot *dropped;
+	struct read_view *dropped;
 
-	mutex_lock(&fs->files.lock);
+	mutex_lock(&files->lock);
 	handle->view_epoch++;
-	dropped = leave(&fs->files, handle, inode);
-	mutex_unlock(&fs->files.lock);
-	snapshot_put(fs, dropped);
+	dropped = release(files, handle, inode);
+	mutex_unlock(&files->lock);
+	read_view_put(files, dropped);
 }
 
-bool handle_reads_on(const struct handle *handle, uint64_t offset, size_t size,
-		     pid_t tid)
+bool read_view_continues(const struct handle *handle, uint64_t offset,
+			 size_t size, pid_t tid)
 {
 	uint64_t from = atomic_load(&handle->last_from);
 	uint64_t to = atomic_load(&handle->last_to);
@@ -142,7 +130,7 @@ bool handle_reads_on(const struct handle *handle, uint64_t offset, size_t size,
 	return !caller_may_use_offset(tid);
 }
 
-void handle_has_read(struct handle *handle, uint64_t offset, size_t n)
+void read_view_note_read(struct handle *handle, uint64_t offset, size_t n)
 {
 	if (n > 0) {
 		atomic_store(&handle->last_from, offset);
@@ -150,276 +138,278 @@ void handle_has_read(struct handle *handle, uint64_t offset, size_t n)
 	}
 }
 
-void views_note_size(struct fs *fs, uint64_t ino, uint64_t size)
+void read_view_note_size(struct files *files, uint64_t ino, uint64_t size)
 {
 	const struct handle *handle;
 	const struct file *file;
 
-	mutex_lock(&fs->files.lock);
-	file = file_find(&fs->files, ino);
+	mutex_lock(&files->lock);
+	file = file_find(files, ino);
 	DL_FOREACH (file == NULL ? NULL : file->handles, handle) {
-		if (handle->snapshot != NULL &&
-		    handle->snapshot->stat_size < size) {
-			handle->snapshot->stat_size = size;
+		if (handle->view != NULL && handle->view->stat_size < size) {
+			handle->view->stat_size = size;
 		}
 	}
-	mutex_unlock(&fs->files.lock);
+	mutex_unlock(&files->lock);
 }
 
 /* No read barrier is needed: the GETATTR has passed it. */
-void handle_extend_view(struct fs *fs, struct handle *handle, uint64_t end)
+void read_view_extend(struct files *files, struct handle *handle, uint64_t end)
 {
-	struct snapshot *dropped = NULL;
-	struct snapshot *old = NULL;
-	struct snapshot *newest;
+	struct read_view *dropped = NULL;
+	struct read_view *old = NULL;
+	struct read_view *newest;
 	struct inode before;
 	struct inode now;
 	uint64_t ino;
 	bool appended;
 
-	mutex_lock(&fs->files.lock);
+	mutex_lock(&files->lock);
 	ino = file_real(handle->file)->ino;
-	if (handle->snapshot != NULL && end > handle->view_size &&
-	    handle->snapshot->stat_size > handle->view_size) {
-		old = handle->snapshot;
+	if (handle->view != NULL && end > handle->view_size &&
+	    handle->view->stat_size > handle->view_size) {
+		old = handle->view;
 		old->refs++;
 	}
-	mutex_unlock(&fs->files.lock);
+	mutex_unlock(&files->lock);
 	if (old == NULL) {
 		return;
 	}
-	newest = snapshot_new(fs);
-	appended = store_getattr(fs->store, old->view, ino, &before) == 0 &&
-		   store_getattr(fs->store, newest->view, ino, &now) == 0 &&
+	newest = read_view_new(files);
+	appended = store_getattr(files->store, old->state, ino, &before) == 0 &&
+		   store_getattr(files->store, newest->state, ino, &now) == 0 &&
 		   now.rewritten == before.rewritten;
-	mutex_lock(&fs->files.lock);
-	if (appended && handle->snapshot == old) {
-		dropped = handle_drop_view(&fs->files, handle);
+	mutex_lock(&files->lock);
+	if (appended && handle->view == old) {
+		dropped = handle_drop_view(files, handle);
 		newest->owner = handle;
 		newest->refs++;
-		handle->snapshot = newest;
+		handle->view = newest;
 		handle->view_size = now.size;
 	}
-	mutex_unlock(&fs->files.lock);
-	snapshot_put(fs, dropped);
-	snapshot_put(fs, newest);
-	snapshot_put(fs, old);
+	mutex_unlock(&files->lock);
+	read_view_put(files, dropped);
+	read_view_put(files, newest);
+	read_view_put(files, old);
 }
 
 /*
  * A READ where the view ends. Passing the gate to learn that there is no more
  * would cost every reader a round: what this node has is enough to tell.
  */
-static enum handle_read end_view(struct fs *fs, struct handle *handle,
-				 struct snapshot *snapshot, unsigned *epoch)
+static enum read_source read_at_end(struct files *files, struct handle *handle,
+				    struct read_view *view, unsigned *epoch)
 {
-	uint64_t ino = handle_ino(fs, handle);
-	struct snapshot *dropped = NULL;
+	uint64_t ino = handle_ino(files, handle);
+	struct read_view *dropped = NULL;
 	struct inode before;
 	struct inode now;
 	bool has_grown;
 
 	has_grown =
-		clock_ms() >= snapshot->opened_ms + VIEW_YOUNG_MS &&
-		store_getattr(fs->store, snapshot->view, ino, &before) == 0 &&
-		store_getattr(fs->store, NULL, ino, &now) == 0 &&
+		clock_ms() >= view->opened_ms + READ_VIEW_YOUNG_MS &&
+		store_getattr(files->store, view->state, ino, &before) == 0 &&
+		store_getattr(files->store, NULL, ino, &now) == 0 &&
 		now.rewritten == before.rewritten && now.size > before.size;
-	mutex_lock(&fs->files.lock);
-	if (handle->snapshot == snapshot && has_grown) {
+	mutex_lock(&files->lock);
+	if (handle->view == view && has_grown) {
 		handle->view_epoch++;
-		dropped = leave(&fs->files, handle, &before);
-	} else if (handle->snapshot == snapshot) {
-		dropped = renew(&fs->files, handle);
+		dropped = release(files, handle, &before);
+	} else if (handle->view == view) {
+		dropped = reset(files, handle);
 	}
 	*epoch = handle->view_epoch;
-	mutex_unlock(&fs->files.lock);
-	snapshot_put(fs, dropped);
-	snapshot_put(fs, snapshot);
-	return has_grown ? HANDLE_READ_NEW : HANDLE_READ_EMPTY;
+	mutex_unlock(&files->lock);
+	read_view_put(files, dropped);
+	read_view_put(files, view);
+	return has_grown ? READ_AFTER_BARRIER : READ_EMPTY;
 }
 
-enum handle_read handle_read_begin(struct fs *fs, struct handle *handle,
-				   uint64_t offset, struct snapshot **out,
-				   unsigned *epoch)
+enum read_source read_view_begin(struct files *files, struct handle *handle,
+				 uint64_t offset, struct read_view **out,
+				 unsigned *epoch)
 {
-	enum handle_read how = HANDLE_READ_NEW;
-	struct snapshot *dropped = NULL;
-	struct snapshot *ended = NULL;
+	enum read_source source = READ_AFTER_BARRIER;
+	struct read_view *dropped = NULL;
+	struct read_view *ended = NULL;
 
 	*out = NULL;
-	mutex_lock(&fs->files.lock);
+	mutex_lock(&files->lock);
 	if (handle->keeps_view && offset == 0) {
 		if (handle->view_began) {
-			dropped = renew(&fs->files, handle);
+			dropped = reset(files, handle);
 		}
 		handle->view_began = true;
 	}
 	if (handle->unreadable) {
-		how = HANDLE_READ_NOT;
+		source = READ_DENIED;
 	} else if (handle->truncate || handle->file->provisional) {
-		how = HANDLE_READ_EMPTY;
-	} else if (handle->snapshot != NULL && offset >= handle->view_size) {
-		handle->snapshot->refs++;
-		ended = handle->snapshot;
-	} else if (handle->snapshot != NULL) {
-		handle->snapshot->refs++;
-		*out = handle->snapshot;
-		how = HANDLE_READ_VIEW;
+		source = READ_EMPTY;
+	} else if (handle->view != NULL && offset >= handle->view_size) {
+		handle->view->refs++;
+		ended = handle->view;
+	} else if (handle->view != NULL) {
+		handle->view->refs++;
+		*out = handle->view;
+		source = READ_FROM_VIEW;
 	}
 	*epoch = handle->view_epoch;
-	mutex_unlock(&fs->files.lock);
-	snapshot_put(fs, dropped);
-	return ended != NULL ? end_view(fs, handle, ended, epoch) : how;
+	mutex_unlock(&files->lock);
+	read_view_put(files, dropped);
+	return ended != NULL ? read_at_end(files, handle, ended, epoch)
+			     : source;
 }
 
-enum handle_read handle_read_page(struct fs *fs, const struct handle *handle)
+enum read_source read_view_begin_page(struct files *files,
+				      const struct handle *handle)
 {
-	enum handle_read how = HANDLE_READ_NEW;
+	enum read_source source = READ_AFTER_BARRIER;
 
-	mutex_lock(&fs->files.lock);
+	mutex_lock(&files->lock);
 	if (handle->unreadable) {
-		how = HANDLE_READ_NOT;
+		source = READ_DENIED;
 	} else if (handle->truncate || handle->file->provisional) {
-		how = HANDLE_READ_EMPTY;
+		source = READ_EMPTY;
 	}
-	mutex_unlock(&fs->files.lock);
-	return how;
+	mutex_unlock(&files->lock);
+	return source;
 }
 
 /* 0: a READ at `offset` may be of the file in `snapshot`. */
-static int check_left(struct fs *fs, struct handle *handle, uint64_t offset,
-		      unsigned epoch, const struct snapshot *snapshot)
+static int check_released(struct files *files, struct handle *handle,
+			  uint64_t offset, unsigned epoch,
+			  const struct read_view *view)
 {
-	struct snapshot *dropped = NULL;
+	struct read_view *dropped = NULL;
 	struct inode inode;
 	uint64_t rewritten;
 	uint64_t end;
-	bool left;
+	bool released;
 	int rv;
 
-	mutex_lock(&fs->files.lock);
-	left = handle->view_left && handle->view_epoch == epoch;
+	mutex_lock(&files->lock);
+	released = handle->view_released && handle->view_epoch == epoch;
 	end = handle->view_end;
 	rewritten = handle->view_rewritten;
-	mutex_unlock(&fs->files.lock);
-	if (!left) {
+	mutex_unlock(&files->lock);
+	if (!released) {
 		return 0;
 	}
-	rv = store_getattr(fs->store, snapshot->view, handle_ino(fs, handle),
+	rv = store_getattr(files->store, view->state, handle_ino(files, handle),
 			   &inode);
 	if (rv == 0 && inode.rewritten != rewritten) {
 		rv = offset < end ? -ESTALE : -ENODATA;
 	}
-	mutex_lock(&fs->files.lock);
-	if (!handle->view_left || handle->view_epoch != epoch) {
+	mutex_lock(&files->lock);
+	if (!handle->view_released || handle->view_epoch != epoch) {
 		rv = 0; /* Another READ has a view by now. */
 	} else if (rv == -ENODATA) {
-		dropped = renew(&fs->files, handle);
+		dropped = reset(files, handle);
 	}
-	mutex_unlock(&fs->files.lock);
-	snapshot_put(fs, dropped);
+	mutex_unlock(&files->lock);
+	read_view_put(files, dropped);
 	return request_ino_status(rv);
 }
 
-int handle_view(struct fs *fs, struct handle *handle, uint64_t offset,
-		unsigned epoch, struct snapshot **out)
+int read_view_acquire(struct files *files, struct handle *handle,
+		      uint64_t offset, unsigned epoch, struct read_view **out)
 {
-	struct snapshot *unused = NULL;
-	struct snapshot *snapshot;
+	struct read_view *unused = NULL;
+	struct read_view *view;
 	int rv;
 
 	*out = NULL;
 	if (!handle->keeps_view) {
 		return 0;
 	}
-	snapshot = snapshot_new(fs);
-	rv = check_left(fs, handle, offset, epoch, snapshot);
+	view = read_view_new(files);
+	rv = check_released(files, handle, offset, epoch, view);
 	if (rv != 0) {
-		snapshot_put(fs, snapshot);
+		read_view_put(files, view);
 		return rv;
 	}
-	mutex_lock(&fs->files.lock);
-	if (handle->view_epoch == epoch && handle->snapshot == NULL) {
-		snapshot->owner = handle;
-		snapshot->refs++;
-		handle->snapshot = snapshot;
-		handle->view_left = false;
+	mutex_lock(&files->lock);
+	if (handle->view_epoch == epoch && handle->view == NULL) {
+		view->owner = handle;
+		view->refs++;
+		handle->view = view;
+		handle->view_released = false;
 	} else if (handle->view_epoch == epoch) {
 		/* Another READ came first. */
-		unused = snapshot;
-		snapshot = handle->snapshot;
-		snapshot->refs++;
+		unused = view;
+		view = handle->view;
+		view->refs++;
 	}
-	mutex_unlock(&fs->files.lock);
-	snapshot_put(fs, unused);
-	*out = snapshot;
+	mutex_unlock(&files->lock);
+	read_view_put(files, unused);
+	*out = view;
 	return 0;
 }
 
-void handle_read_end(struct fs *fs, struct handle *handle, unsigned epoch,
-		     ssize_t n, uint64_t size, struct snapshot *snapshot)
+void read_view_end(struct files *files, struct handle *handle, unsigned epoch,
+		   ssize_t n, uint64_t size, struct read_view *view)
 {
-	struct snapshot *dropped = NULL;
+	struct read_view *dropped = NULL;
 
-	if (snapshot == NULL) {
+	if (view == NULL) {
 		return;
 	}
-	mutex_lock(&fs->files.lock);
+	mutex_lock(&files->lock);
 	if (handle->view_epoch == epoch && n == 0) {
-		dropped = renew(&fs->files, handle);
-	} else if (handle->snapshot == snapshot && n > 0) {
+		dropped = reset(files, handle);
+	} else if (handle->view == view && n > 0) {
 		handle->view_size = size;
 	}
-	mutex_unlock(&fs->files.lock);
-	snapshot_put(fs, dropped);
-	snapshot_put(fs, snapshot);
+	mutex_unlock(&files->lock);
+	read_view_put(files, dropped);
+	read_view_put(files, view);
 }
 
 /* Takes the handle's view away, and notes what it showed. */
-static void age(struct fs *fs, struct snapshot *snapshot, uint64_t ino)
+static void expire(struct files *files, struct read_view *view, uint64_t ino)
 {
-	struct snapshot *dropped = NULL;
+	struct read_view *dropped = NULL;
 	struct inode inode;
 
-	if (store_getattr(fs->store, snapshot->view, ino, &inode) != 0) {
+	if (store_getattr(files->store, view->state, ino, &inode) != 0) {
 		inode = (struct inode){.size = UINT64_MAX,
 				       .rewritten = UINT64_MAX}; /* Of none. */
 	}
-	mutex_lock(&fs->files.lock);
-	if (snapshot->owner != NULL) {
-		dropped = leave(&fs->files, snapshot->owner, &inode);
+	mutex_lock(&files->lock);
+	if (view->owner != NULL) {
+		dropped = release(files, view->owner, &inode);
 	}
-	mutex_unlock(&fs->files.lock);
-	snapshot_put(fs, dropped);
-	snapshot_put(fs, snapshot);
+	mutex_unlock(&files->lock);
+	read_view_put(files, dropped);
+	read_view_put(files, view);
 }
 
-void snapshots_tick(struct fs *fs)
+void read_view_tick(struct files *files)
 {
 	struct {
-		struct snapshot *snapshot;
+		struct read_view *view;
 		uint64_t ino;
-	} old[SNAPSHOTS_DROPPED_MAX];
+	} old[EXPIRED_PER_TICK_MAX];
 	uint64_t now_ms = clock_ms();
-	struct snapshot *snapshot;
+	struct read_view *view;
 	unsigned n = 0;
 
-	mutex_lock(&fs->files.lock);
-	DL_FOREACH (fs->files.snapshots, snapshot) {
+	mutex_lock(&files->lock);
+	DL_FOREACH (files->views, view) {
 		/* Oldest first. */
-		if (n == SNAPSHOTS_DROPPED_MAX ||
-		    snapshot->opened_ms + VIEW_AGE_MAX_MS > now_ms) {
+		if (n == EXPIRED_PER_TICK_MAX ||
+		    view->opened_ms + READ_VIEW_AGE_MAX_MS > now_ms) {
 			break;
 		}
-		if (snapshot->owner != NULL) {
-			snapshot->refs++;
-			old[n].snapshot = snapshot;
-			old[n].ino = file_real(snapshot->owner->file)->ino;
+		if (view->owner != NULL) {
+			view->refs++;
+			old[n].view = view;
+			old[n].ino = file_real(view->owner->file)->ino;
 			n++;
 		}
 	}
-	mutex_unlock(&fs->files.lock);
+	mutex_unlock(&files->lock);
 	for (unsigned i = 0; i < n; i++) {
-		age(fs, old[i].snapshot, old[i].ino);
+		expire(files, old[i].view, old[i].ino);
 	}
 }

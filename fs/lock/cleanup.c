@@ -1,10 +1,10 @@
 /*
  * Errands: requests that nobody waits for.
  *
- *   any      errand_unlock(), errand_cancel()
- *   any      errand_go()       propose it
- *   any      errand_done()     told, or to be told later
- *   tick     errands_tick()    later
+ *   any   cleanup_unlock()   or cleanup_cancel()
+ *   any   cleanup_propose()  proposes the command
+ *   any   cleanup_done()     finishes, or schedules a retry
+ *   tick  cleanups_tick()    retries
  *
  * Commands of a session may be applied in another order than they were
  * proposed in, if one was lost on its way and is told again. That does no harm:
@@ -20,157 +20,181 @@
 #include <stdlib.h>
 
 #include "fs/file/lock_owner.h"
-#include "fs/lock/waiter.h"
 #include "fs/request/request.h"
 #include "store/base/check.h"
 
-struct errand {
-	struct errand *next;
+struct cleanup {
+	struct cleanup *next;
 	struct command command;
 	uint64_t session;
 	uint64_t due_ms;
 };
 
-static void errand_go(struct request *r, int status);
-static void errand_done(struct request *r, int status);
+/* One attempt. */
+struct cleanup_request {
+	struct request base;
+	struct cleanups *cleanups;
+	uint64_t waiter_id; /* For cancelled_cb; 0: do not call it. */
+};
 
-void errands_init(struct errands *errands)
+static struct cleanup_request *attempt_of(struct request *r)
 {
-	*errands = (struct errands){0};
-	mutex_init(&errands->lock);
+	return CONTAINER_OF(r, struct cleanup_request, base);
 }
 
-void errands_fini(struct errands *errands)
-{
-	struct errand *errand;
+static void cleanup_propose(struct request *r, int status);
+static void cleanup_done(struct request *r, int status);
 
-	while ((errand = errands->later) != NULL) {
-		errands->later = errand->next;
-		free(errand);
+void cleanups_init(struct cleanups *cleanups, struct requests *requests,
+		   cleanup_cancelled_cb cancelled_cb, void *ctx)
+{
+	*cleanups = (struct cleanups){
+		.requests = requests,
+		.cancelled_cb = cancelled_cb,
+		.ctx = ctx,
+	};
+	mutex_init(&cleanups->lock);
+}
+
+void cleanups_fini(struct cleanups *cleanups)
+{
+	struct cleanup *cleanup;
+
+	while ((cleanup = cleanups->retries) != NULL) {
+		cleanups->retries = cleanup->next;
+		free(cleanup);
 	}
-	mutex_fini(&errands->lock);
+	mutex_fini(&cleanups->lock);
 }
 
-static struct request *errand_new(struct fs *fs, const struct command *command,
-				  uint64_t session)
+static struct request *cleanup_new(struct cleanups *cleanups,
+				   const struct command *command,
+				   uint64_t session)
 {
-	struct request *r = request_new(fs, NULL, VERB_LOCK, 0);
+	struct request *r =
+		request_new_embedded(cleanups->requests, NULL, VERB_LOCK,
+				     sizeof(struct cleanup_request), 0);
 
 	if (r != NULL) {
+		attempt_of(r)->cleanups = cleanups;
 		r->proposal.command = *command;
 		r->proposal.fence = session;
 	}
 	return r;
 }
 
-void errand_unlock(struct fs *fs, const struct locker_rest *rest, bool gone)
+void cleanup_unlock(struct cleanups *cleanups,
+		    const struct lock_identity *identity, bool gone)
 {
 	const struct command command = {
 		.type = COMMAND_LOCK,
-		.ino = rest->ino,
+		.ino = identity->ino,
 		.flags = gone ? COMMAND_LOCK_GONE : 0,
-		.lock = {.owner = rest->number,
+		.lock = {.owner = identity->id,
 			 .end = LOCK_END_MAX,
-			 .kind = rest->kind,
+			 .kind = identity->kind,
 			 .type = LOCK_TYPE_UNLOCK},
 	};
-	struct request *r = errand_new(fs, &command, rest->session);
+	struct request *r = cleanup_new(cleanups, &command, identity->session);
 
 	if (r != NULL) {
-		errand_go(r, 0);
+		cleanup_propose(r, 0);
 	}
 }
 
-void errand_cancel(struct fs *fs, const struct command *lock, uint64_t ticket)
+void cleanup_cancel(struct cleanups *cleanups, const struct command *lock,
+		    uint64_t id)
 {
 	const struct command command = {
 		.type = COMMAND_LOCK_CANCEL,
 		.ino = lock->ino,
 		.target = lock->seq,
 	};
-	struct request *r = errand_new(fs, &command, lock->session);
+	struct request *r = cleanup_new(cleanups, &command, lock->session);
 
 	if (r != NULL) {
-		r->wait_ticket = ticket;
-		request_post(r, errand_go, 0);
+		attempt_of(r)->waiter_id = id;
+		request_post(r, cleanup_propose, 0);
 	}
 }
 
-static void errand_go(struct request *r, int status)
+static void cleanup_propose(struct request *r, int status)
 {
 	(void)status; /* Always 0. */
-	request_propose(r, errand_done);
+	request_propose(r, cleanup_done);
 }
 
 /* Refusals say that there is nothing to be done, ESTALE that it was. */
-static bool is_to_be_told(int status)
+static bool needs_retry(int status)
 {
 	return status == -EROFS || status == -ETIMEDOUT || status == -ENOSPC;
 }
 
-static void errand_done(struct request *r, int status)
+static void cleanup_done(struct request *r, int status)
 {
-	struct errands *errands = &r->fs->errands;
-	struct errand *errand = NULL;
+	struct cleanups *cleanups = attempt_of(r)->cleanups;
+	uint64_t id = attempt_of(r)->waiter_id;
+	struct cleanup *cleanup = NULL;
 
-	if (r->wait_ticket != 0) {
-		waits_cancelled(r->fs, r->wait_ticket, status, r->value == 1);
+	if (id != 0) {
+		cleanups->cancelled_cb(cleanups->ctx, id, status,
+				       r->value == 1);
 	}
-	if (is_to_be_told(status)) {
-		errand = check_calloc(1, sizeof(*errand));
-		errand->command = r->proposal.command;
-		errand->session = r->proposal.fence;
-		errand->due_ms = clock_ms() + ERRAND_RETRY_MS;
-		mutex_lock(&errands->lock);
-		if (!errands->closing) {
-			LL_PREPEND(errands->later, errand);
-			errand = NULL;
+	if (needs_retry(status)) {
+		cleanup = check_calloc(1, sizeof(*cleanup));
+		cleanup->command = r->proposal.command;
+		cleanup->session = r->proposal.fence;
+		cleanup->due_ms = clock_ms() + CLEANUP_RETRY_MS;
+		mutex_lock(&cleanups->lock);
+		if (!cleanups->closing) {
+			LL_PREPEND(cleanups->retries, cleanup);
+			cleanup = NULL;
 		}
-		mutex_unlock(&errands->lock);
+		mutex_unlock(&cleanups->lock);
 	}
-	free(errand);
+	free(cleanup);
 	request_free(r);
 }
 
 /* One that is due, or NULL. */
-static struct errand *take_due(struct errands *errands, uint64_t now_ms)
+static struct cleanup *take_due(struct cleanups *cleanups, uint64_t now_ms)
 {
-	struct errand *found = NULL;
-	struct errand *errand;
+	struct cleanup *found = NULL;
+	struct cleanup *cleanup;
 
-	mutex_lock(&errands->lock);
-	LL_FOREACH(errands->later, errand)
+	mutex_lock(&cleanups->lock);
+	LL_FOREACH(cleanups->retries, cleanup)
 	{
-		if (errand->due_ms <= now_ms) {
-			found = errand;
+		if (cleanup->due_ms <= now_ms) {
+			found = cleanup;
 			break;
 		}
 	}
 	if (found != NULL) {
-		LL_DELETE(errands->later, found);
+		LL_DELETE(cleanups->retries, found);
 	}
-	mutex_unlock(&errands->lock);
+	mutex_unlock(&cleanups->lock);
 	return found;
 }
 
-void errands_tick(struct fs *fs)
+void cleanups_tick(struct cleanups *cleanups)
 {
 	uint64_t now_ms = clock_ms();
-	struct errand *errand;
+	struct cleanup *cleanup;
 	struct request *r;
 
-	while ((errand = take_due(&fs->errands, now_ms)) != NULL) {
-		r = errand_new(fs, &errand->command, errand->session);
-		free(errand);
+	while ((cleanup = take_due(cleanups, now_ms)) != NULL) {
+		r = cleanup_new(cleanups, &cleanup->command, cleanup->session);
+		free(cleanup);
 		if (r != NULL) {
-			errand_go(r, 0);
+			cleanup_propose(r, 0);
 		}
 	}
 }
 
-void errands_end(struct fs *fs)
+void cleanups_shutdown(struct cleanups *cleanups)
 {
-	mutex_lock(&fs->errands.lock);
-	fs->errands.closing = true;
-	mutex_unlock(&fs->errands.lock);
+	mutex_lock(&cleanups->lock);
+	cleanups->closing = true;
+	mutex_unlock(&cleanups->lock);
 }

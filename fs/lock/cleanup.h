@@ -13,35 +13,50 @@
 #include "store/base/thread.h"
 #include "store/format/command.h"
 
-enum { ERRAND_RETRY_MS = 1000 };
+enum { CLEANUP_RETRY_MS = 1000 };
 
-struct fs;
-struct locker_rest;
-struct errand;
+struct lock_identity;
+struct requests;
+struct cleanup;
 
-struct errands {
+/*
+ * Reports the first attempt of cleanup_cancel(). With status 0, `waited` is
+ * true if the request was still queued, and false if it had been granted.
+ */
+typedef void (*cleanup_cancelled_cb)(void *ctx, uint64_t id, int status,
+				     bool waited);
+
+struct cleanups {
+	/* Constant. */
+	struct requests *requests;
+	cleanup_cancelled_cb cancelled_cb;
+	void *ctx;
+
 	struct mutex lock;
-	struct errand *later GUARDED_BY(lock); /* To be tried again. */
-	bool closing GUARDED_BY(lock);         /* Not any more. */
+	struct cleanup *retries GUARDED_BY(lock); /* To be tried again. */
+	bool closing GUARDED_BY(lock);            /* Not any more. */
 };
 
-void errands_init(struct errands *errands);
-void errands_fini(struct errands *errands);
+void cleanups_init(struct cleanups *cleanups, struct requests *requests,
+		   cleanup_cancelled_cb cancelled_cb, void *ctx);
+void cleanups_fini(struct cleanups *cleanups);
 
 /*
  * Unlocks what is left of an owner. `gone`: it will ask for nothing more, and
  * what it has asked for is dropped as well.
  */
-void errand_unlock(struct fs *fs, const struct locker_rest *rest, bool gone);
+void cleanup_unlock(struct cleanups *cleanups,
+		    const struct lock_identity *identity, bool gone);
 
 /*
  * A request does not wait any more: the LOCK of this command, as it was
- * proposed. If `ticket` is not 0, waits_cancelled() hears what came of it.
+ * proposed. If `ticket` is not 0, cancelled_cb receives the result.
  * Proposes on a helper thread: the caller may be called by libfuse.
  */
-void errand_cancel(struct fs *fs, const struct command *lock, uint64_t ticket);
+void cleanup_cancel(struct cleanups *cleanups, const struct command *lock,
+		    uint64_t id);
 
 /* Tries again what is due. Thread: the tick. */
-void errands_tick(struct fs *fs);
+void cleanups_tick(struct cleanups *cleanups);
 /* What fails from now on is not tried again. */
-void errands_end(struct fs *fs);
+void cleanups_shutdown(struct cleanups *cleanups);

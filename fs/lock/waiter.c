@@ -20,206 +20,177 @@
 #include <stdlib.h>
 
 #include "fs/lock/cleanup.h"
-#include "fs/ops/lock.h"
-#include "fs/request/request.h"
+#include "fs/proc/caller.h"
 #include "store/base/check.h"
-
-/* The command that asked. */
-struct wait_command {
-	uint64_t session;
-	uint64_t seq;
-};
-
-struct wait {
-	struct request *r;
-	uint64_t ticket;
-	struct wait_command command;
-	uint64_t installs; /* Of checkpoints, when it was last looked for. */
-	bool interrupted;  /* Its cancel is under way. */
-	int status;
-	_Atomic int parties;
-	UT_hash_handle hh_ticket;
-	UT_hash_handle hh_command;
-};
 
 static void probe_done(struct work *work);
 
-static void probe_gate_cb(struct read_barrier *gate, int status)
+static void probe_barrier_cb(struct read_barrier *barrier, int status)
 {
-	struct waits *waits = CONTAINER_OF(gate, struct waits, gate);
+	struct waiters *waiters =
+		CONTAINER_OF(barrier, struct waiters, barrier);
 
-	waits->status = status;
-	sweep_post(&waits->fs->sweep, &waits->work);
+	waiters->status = status;
+	workqueue_post(&waiters->requests->workqueue, &waiters->work);
 }
 
-void waits_init(struct waits *waits, struct fs *fs)
+void waiters_init(struct waiters *waiters, struct requests *requests,
+		  struct cleanups *cleanups)
 {
-	*waits = (struct waits){.fs = fs};
-	mutex_init(&waits->lock);
-	waits->gate.cb = probe_gate_cb;
-	waits->work.run = probe_done;
+	*waiters = (struct waiters){.requests = requests, .cleanups = cleanups};
+	mutex_init(&waiters->lock);
+	waiters->barrier.cb = probe_barrier_cb;
+	waiters->work.run = probe_done;
 }
 
-void waits_fini(struct waits *waits)
+void waiters_fini(struct waiters *waiters)
 {
-	mutex_fini(&waits->lock);
+	mutex_fini(&waiters->lock);
 }
 
 /* ---- One wait ------------------------------------------------------- */
 
-static struct wait *find(struct waits *waits, uint64_t ticket)
-	REQUIRES(waits->lock)
+static struct waiter *find(struct waiters *waiters, uint64_t id)
+	REQUIRES(waiters->lock)
 {
-	struct wait *wait;
+	struct waiter *waiter;
 
-	HASH_FIND(hh_ticket, waits->by_ticket, &ticket, sizeof(ticket), wait);
-	return wait;
+	HASH_FIND(hh_id, waiters->by_id, &id, sizeof(id), waiter);
+	return waiter;
 }
 
 /* The analyser takes uthash's links for dangling. NOLINTBEGIN(*-analyzer-*) */
-static void take_out(struct waits *waits, struct wait *wait)
-	REQUIRES(waits->lock)
+static void unlink_waiter(struct waiters *waiters, struct waiter *waiter)
+	REQUIRES(waiters->lock)
 {
-	HASH_DELETE(hh_ticket, waits->by_ticket, wait);
-	HASH_DELETE(hh_command, waits->by_command, wait);
+	HASH_DELETE(hh_id, waiters->by_id, waiter);
+	HASH_DELETE(hh_command, waiters->by_command, waiter);
 }
 /* NOLINTEND(*-analyzer-*) */
 
-static void arrive(struct wait *wait)
+static void arrive(struct waiter *waiter)
 {
-	if (atomic_fetch_sub(&wait->parties, 1) == 1) {
-		lock_end(wait->r, wait->status);
+	if (atomic_fetch_sub(&waiter->parties, 1) == 1) {
+		waiter->done(waiter->r, waiter->status);
 	}
 }
 
 /* By whoever has taken it out. */
-static void end(struct wait *wait, int status)
+static void finish(struct waiter *waiter, int status)
 {
-	wait->status = status;
-	arrive(wait);
+	waiter->status = status;
+	arrive(waiter);
 }
 
-int wait_prepare(struct request *r)
+void waiter_prepare(struct waiter *waiter, struct request *r, request_step done)
 {
-	r->wait = calloc(1, sizeof(*r->wait));
-	if (r->wait == NULL) {
-		return -ENOMEM;
-	}
-	r->wait->r = r;
-	atomic_init(&r->wait->parties, 2);
-	return 0;
+	waiter->r = r;
+	waiter->done = done;
+	atomic_init(&waiter->parties, 2);
 }
 
-void wait_begin(struct request *r)
+void waiter_begin(struct waiters *waiters, struct waiter *waiter)
 {
+	const struct request *r = waiter->r;
 	const struct command *c = &r->proposal.command;
-	struct waits *waits = &r->fs->waits;
-	struct wait *wait = r->wait;
 
 	if (r->status != 0 || r->value != LOCK_QUEUED) {
 		return;
 	}
-	wait->ticket = r->ticket;
-	wait->command = (struct wait_command){c->session, c->seq};
-	wait->installs = store_installs(r->fs->store);
-	mutex_lock(&waits->lock);
-	HASH_ADD(hh_ticket, waits->by_ticket, ticket, sizeof(wait->ticket),
-		 wait);
-	HASH_ADD(hh_command, waits->by_command, command, sizeof(wait->command),
-		 wait);
-	mutex_unlock(&waits->lock);
+	waiter->id = r->id;
+	waiter->command = (struct waiter_key){c->session, c->seq};
+	waiter->installs = store_installs(waiters->requests->store);
+	mutex_lock(&waiters->lock);
+	HASH_ADD(hh_id, waiters->by_id, id, sizeof(waiter->id), waiter);
+	HASH_ADD(hh_command, waiters->by_command, command,
+		 sizeof(waiter->command), waiter);
+	mutex_unlock(&waiters->lock);
 }
 
-/* By libfuse, with its lock held: see request.c. */
-static void interrupt_cb(fuse_req_t req, void *data)
+void waiters_interrupt(struct waiters *waiters, uint64_t id)
 {
-	struct fs *fs = fuse_req_userdata(req);
-	uint64_t ticket = (uintptr_t)data;
-	struct waits *waits = &fs->waits;
 	struct command lock = {0};
-	struct wait *wait;
+	struct waiter *waiter;
 
-	mutex_lock(&waits->lock);
-	wait = find(waits, ticket);
-	if (wait != NULL && !wait->interrupted) {
-		wait->interrupted = true;
-		lock = wait->r->proposal.command;
+	mutex_lock(&waiters->lock);
+	waiter = find(waiters, id);
+	if (waiter != NULL && !waiter->interrupted) {
+		waiter->interrupted = true;
+		lock = waiter->r->proposal.command;
 	}
-	mutex_unlock(&waits->lock);
+	mutex_unlock(&waiters->lock);
 	if (lock.seq != 0) {
-		errand_cancel(fs, &lock, ticket);
+		cleanup_cancel(waiters->cleanups, &lock, id);
 	}
 }
 
 /* Takes out one that nobody else does; NULL: somebody has. */
-static struct wait *take(struct waits *waits, uint64_t ticket)
+static struct waiter *take(struct waiters *waiters, uint64_t id)
 {
-	struct wait *wait;
+	struct waiter *waiter;
 
-	mutex_lock(&waits->lock);
-	wait = find(waits, ticket);
-	if (wait != NULL) {
-		take_out(waits, wait);
+	mutex_lock(&waiters->lock);
+	waiter = find(waiters, id);
+	if (waiter != NULL) {
+		unlink_waiter(waiters, waiter);
 	}
-	mutex_unlock(&waits->lock);
-	return wait;
+	mutex_unlock(&waiters->lock);
+	return waiter;
 }
 
 /* Ends it though its place in the queue is kept, and sees to that. */
-static void give_up(struct fs *fs, uint64_t ticket, int status)
+static void abort_wait(struct waiters *waiters, uint64_t id, int status)
 {
-	struct wait *wait = take(&fs->waits, ticket);
+	struct waiter *waiter = take(waiters, id);
 
-	if (wait != NULL) {
-		if (!wait->interrupted) {
-			errand_cancel(fs, &wait->r->proposal.command, 0);
+	if (waiter != NULL) {
+		if (!waiter->interrupted) {
+			cleanup_cancel(waiters->cleanups,
+				       &waiter->r->proposal.command, 0);
 		}
-		end(wait, status);
+		finish(waiter, status);
 	}
 }
 
-void wait_watch(struct request *r)
+void waiter_watch(struct waiters *waiters, struct waiter *waiter)
 {
-	struct waits *waits = &r->fs->waits;
-	struct fs *fs = r->fs;
-	uint64_t ticket = r->ticket;
+	uint64_t id = waiter->r->id;
 	bool closing;
 
-	fuse_req_interrupt_func(r->req, interrupt_cb, fs_pointer(ticket));
-	arrive(r->wait); /* r may be gone now. */
-	mutex_lock(&waits->lock);
-	closing = waits->closing;
-	mutex_unlock(&waits->lock);
+	arrive(waiter); /* It may be freed now. */
+	mutex_lock(&waiters->lock);
+	closing = waiters->closing;
+	mutex_unlock(&waiters->lock);
 	if (closing) {
-		give_up(fs, ticket, -ETIMEDOUT);
+		abort_wait(waiters, id, -ETIMEDOUT);
 	}
 }
 
 /* Both halves of the key are set. NOLINTBEGIN(*-analyzer-core.Undefined*) */
-void waits_granted(struct fs *fs, uint64_t session, uint64_t seq)
+void waiters_granted(struct waiters *waiters, uint64_t session, uint64_t seq)
 {
-	const struct wait_command command = {session, seq};
-	struct waits *waits = &fs->waits;
-	struct wait *wait;
+	const struct waiter_key command = {session, seq};
+	struct waiter *waiter;
 
-	mutex_lock(&waits->lock);
-	HASH_FIND(hh_command, waits->by_command, &command, sizeof(command),
-		  wait);
-	if (wait != NULL) {
-		take_out(waits, wait);
+	mutex_lock(&waiters->lock);
+	HASH_FIND(hh_command, waiters->by_command, &command, sizeof(command),
+		  waiter);
+	if (waiter != NULL) {
+		unlink_waiter(waiters, waiter);
 	}
-	mutex_unlock(&waits->lock);
-	if (wait != NULL) {
-		end(wait, 0);
+	mutex_unlock(&waiters->lock);
+	if (waiter != NULL) {
+		finish(waiter, 0);
 	}
 }
 /* NOLINTEND(*-analyzer-core.Undefined*) */
 
-void waits_cancelled(struct fs *fs, uint64_t ticket, int status, bool waited)
+void waiters_cancelled(struct waiters *waiters, uint64_t id, int status,
+		       bool waited)
 {
-	struct wait *wait = take(&fs->waits, ticket);
+	struct waiter *waiter = take(waiters, id);
 
-	if (wait == NULL) {
+	if (waiter == NULL) {
 		return;
 	}
 	if (status == 0) {
@@ -227,183 +198,181 @@ void waits_cancelled(struct fs *fs, uint64_t ticket, int status, bool waited)
 	} else if (status != -ESTALE) {
 		status = -ETIMEDOUT; /* The errand goes on. */
 	}
-	end(wait, status);
+	finish(waiter, status);
 }
 
 /* ---- All of them ---------------------------------------------------- */
 
 /* What is looked at outside the lock. */
-struct waiting {
-	uint64_t ticket;
+struct waiter_copy {
+	uint64_t id;
 	uint64_t ino;
-	struct wait_command command;
+	struct waiter_key command;
 	uint64_t installs;
 	pid_t tid;
 	bool interrupted;
 };
 
 /* Those up to this ticket; the caller frees *out. */
-static unsigned list(struct waits *waits, uint64_t newest, struct waiting **out)
+static unsigned copy_waiters(struct waiters *waiters, uint64_t newest_id,
+			     struct waiter_copy **out)
 {
-	struct wait *wait;
-	struct wait *tmp;
+	struct waiter *waiter;
+	struct waiter *tmp;
 	unsigned n = 0;
 
-	mutex_lock(&waits->lock);
-	*out = check_calloc(HASH_CNT(hh_ticket, waits->by_ticket) + 1,
-			    sizeof(**out));
-	HASH_ITER (hh_ticket, waits->by_ticket, wait, tmp) {
-		if (wait->ticket <= newest) {
-			(*out)[n++] = (struct waiting){
-				.ticket = wait->ticket,
-				.ino = wait->r->proposal.command.ino,
-				.command = wait->command,
-				.installs = wait->installs,
-				.tid = wait->r->tid,
-				.interrupted = wait->interrupted,
+	mutex_lock(&waiters->lock);
+	*out = check_calloc(HASH_CNT(hh_id, waiters->by_id) + 1, sizeof(**out));
+	HASH_ITER (hh_id, waiters->by_id, waiter, tmp) {
+		if (waiter->id <= newest_id) {
+			(*out)[n++] = (struct waiter_copy){
+				.id = waiter->id,
+				.ino = waiter->r->proposal.command.ino,
+				.command = waiter->command,
+				.installs = waiter->installs,
+				.tid = waiter->r->tid,
+				.interrupted = waiter->interrupted,
 			};
 		}
 	}
-	mutex_unlock(&waits->lock);
+	mutex_unlock(&waiters->lock);
 	return n;
 }
 
-void waits_end(struct fs *fs)
+void waiters_shutdown(struct waiters *waiters)
 {
-	struct waits *waits = &fs->waits;
-	struct waiting *waiting;
+	struct waiter_copy *copies;
 	unsigned n;
 
-	mutex_lock(&waits->lock);
-	waits->closing = true;
-	mutex_unlock(&waits->lock);
-	n = list(waits, UINT64_MAX, &waiting);
+	mutex_lock(&waiters->lock);
+	waiters->closing = true;
+	mutex_unlock(&waiters->lock);
+	n = copy_waiters(waiters, UINT64_MAX, &copies);
 	while (n > 0) {
 		n--;
-		give_up(fs, waiting[n].ticket, -ETIMEDOUT);
+		abort_wait(waiters, copies[n].id, -ETIMEDOUT);
 	}
-	free(waiting);
+	free(copies);
 }
 
 /* A process that is being killed does not wait for its cancel either. */
-static void end_dying(struct fs *fs)
+static void end_dying(struct waiters *waiters)
 {
-	struct waiting *waiting;
-	unsigned n = list(&fs->waits, UINT64_MAX, &waiting);
+	struct waiter_copy *copies;
+	unsigned n = copy_waiters(waiters, UINT64_MAX, &copies);
 	unsigned i;
 
 	for (i = 0; i < n; i++) {
-		if (waiting[i].interrupted && caller_is_dying(waiting[i].tid)) {
-			give_up(fs, waiting[i].ticket, -EINTR);
+		if (copies[i].interrupted && caller_is_dying(copies[i].tid)) {
+			abort_wait(waiters, copies[i].id, -EINTR);
 		}
 	}
-	free(waiting);
+	free(copies);
 }
 
 /* ---- The probe ------------------------------------------------------ */
 
 /* Sees whether it waits still; it did when checkpoints were `installs`. */
-static void look_for(struct fs *fs, const struct waiting *w, uint64_t installs)
+static void check_granted(struct waiters *waiters, const struct waiter_copy *w,
+			  uint64_t installs)
 {
-	struct waits *waits = &fs->waits;
-	struct wait *wait = NULL;
-	int rv = store_lock_waits(fs->store, w->ino, w->command.session,
-				  w->command.seq);
+	struct waiter *waiter = NULL;
+	int rv = store_lock_waits(waiters->requests->store, w->ino,
+				  w->command.session, w->command.seq);
 
 	if (rv < 0) {
-		node_damaged(fs->node);
+		node_damaged(waiters->requests->node);
 		return;
 	}
-	mutex_lock(&waits->lock);
-	wait = find(waits, w->ticket);
-	if (wait != NULL && rv == 1) {
-		wait->installs = installs;
-		wait = NULL;
+	mutex_lock(&waiters->lock);
+	waiter = find(waiters, w->id);
+	if (waiter != NULL && rv == 1) {
+		waiter->installs = installs;
+		waiter = NULL;
 	}
-	if (wait != NULL && wait->interrupted) {
-		wait = NULL; /* Its cancel may be why; that will tell. */
+	if (waiter != NULL && waiter->interrupted) {
+		waiter = NULL; /* Its cancel may be why; that will tell. */
 	}
-	if (wait != NULL) {
-		take_out(waits, wait);
+	if (waiter != NULL) {
+		unlink_waiter(waiters, waiter);
 	}
-	mutex_unlock(&waits->lock);
-	if (wait != NULL) {
-		end(wait, 0);
+	mutex_unlock(&waiters->lock);
+	if (waiter != NULL) {
+		finish(waiter, 0);
 	}
 }
 
 /* Behind the gate: what this node has applied is as new as it must be. */
-static void look_at_all(struct fs *fs, const struct waiting *waiting,
-			unsigned n)
+static void check_all(struct waiters *waiters, const struct waiter_copy *copies,
+		      unsigned n)
 {
-	uint64_t installs = store_installs(fs->store);
+	uint64_t installs = store_installs(waiters->requests->store);
 	uint64_t session = 0;
 	uint64_t seq;
 	int rv = 0;
 	unsigned i;
 
 	for (i = 0; i < n; i++) {
-		const struct waiting *w = &waiting[i];
+		const struct waiter_copy *w = &copies[i];
 
 		if (w->command.session != session) {
 			session = w->command.session;
-			rv = store_session(fs->store, session, &seq);
+			rv = store_session(waiters->requests->store, session,
+					   &seq);
 		}
 		if (rv == -ENOENT) {
-			give_up(fs, w->ticket, -ESTALE);
+			abort_wait(waiters, w->id, -ESTALE);
 		} else if (rv != 0) {
-			node_damaged(fs->node);
+			node_damaged(waiters->requests->node);
 			return;
 		} else if (w->installs != installs) {
-			look_for(fs, w, installs);
+			check_granted(waiters, w, installs);
 		}
 	}
 }
 
 static void probe_done(struct work *work)
 {
-	struct waits *waits = CONTAINER_OF(work, struct waits, work);
-	struct fs *fs = waits->fs;
-	struct waiting *waiting;
-	unsigned n = list(waits, waits->newest, &waiting);
+	struct waiters *waiters = CONTAINER_OF(work, struct waiters, work);
+	struct waiter_copy *copies;
+	unsigned n = copy_waiters(waiters, waiters->newest_id, &copies);
 	unsigned i;
 
-	if (waits->status == 0) {
-		look_at_all(fs, waiting, n);
+	if (waiters->status == 0) {
+		check_all(waiters, copies, n);
 	}
-	for (i = 0; i < n && waits->status != 0; i++) {
-		give_up(fs, waiting[i].ticket, -ETIMEDOUT);
+	for (i = 0; i < n && waiters->status != 0; i++) {
+		abort_wait(waiters, copies[i].id, -ETIMEDOUT);
 	}
-	free(waiting);
-	mutex_lock(&waits->lock);
-	waits->probing = false;
-	waits->next_probe_ms = clock_ms() + WAITS_PROBE_MS;
-	mutex_unlock(&waits->lock);
+	free(copies);
+	mutex_lock(&waiters->lock);
+	waiters->probing = false;
+	waiters->next_probe_ms = clock_ms() + WAITERS_PROBE_MS;
+	mutex_unlock(&waiters->lock);
 }
 
-void waits_tick(struct fs *fs)
+void waiters_tick(struct waiters *waiters)
 {
-	struct waits *waits = &fs->waits;
 	uint64_t now_ms = clock_ms();
 	bool probe;
 	bool any;
 
-	mutex_lock(&waits->lock);
-	any = waits->by_ticket != NULL;
-	probe = any && !waits->closing && !waits->probing &&
-		now_ms >= waits->next_probe_ms;
-	waits->probing = waits->probing || probe;
-	mutex_unlock(&waits->lock);
+	mutex_lock(&waiters->lock);
+	any = waiters->by_id != NULL;
+	probe = any && !waiters->closing && !waiters->probing &&
+		now_ms >= waiters->next_probe_ms;
+	waiters->probing = waiters->probing || probe;
+	mutex_unlock(&waiters->lock);
 	if (any) {
-		end_dying(fs);
+		end_dying(waiters);
 	}
 	if (!probe) {
 		return;
 	}
-	waits->newest = node_ticket(fs->node);
-	waits->gate.request_id = 0;
-	if (node_gate(fs->node, &waits->gate)) {
-		waits->status = 0;
-		probe_done(&waits->work);
+	waiters->newest_id = node_ticket(waiters->requests->node);
+	waiters->barrier.request_id = 0;
+	if (node_gate(waiters->requests->node, &waiters->barrier)) {
+		waiters->status = 0;
+		probe_done(&waiters->work);
 	}
 }

@@ -1,14 +1,14 @@
 /*
  * Requests that wait for their turn at a lock. They hold no thread.
  *
- *   any            wait_prepare()      before the LOCK is proposed
- *   apply          wait_begin()        it was queued
- *   any            wait_watch()        from now on it may be interrupted
- *     apply          waits_granted()     its turn has come
- *     (libfuse)      interrupted         LOCK_CANCEL; waits_cancelled() says
- *                                        what came first
- *     helper         the probe           no cluster, or no session any more
- *   any            lock_end(r, status)
+ *   any           waiter_prepare()     before the LOCK is proposed
+ *   apply         waiter_begin()       the LOCK was queued
+ *   any           waiter_watch()       the wait can now be interrupted
+ *     apply       waiters_granted()    the lock was granted
+ *     libfuse     waiters_interrupt()  proposes LOCK_CANCEL
+ *     any         waiters_cancelled()  reports whether the grant came first
+ *     work queue  probe_done()         the quorum or the session is lost
+ *   any           done(r, status)
  *
  * No time limits the wait itself: the others may hold the lock for as long as
  * they like. But it must not go on for ever when the cluster has gone: so as
@@ -20,55 +20,87 @@
 
 #include <uthash.h>
 
-#include "cluster/node/node.h"
-#include "fs/request/workqueue.h"
+#include "fs/request/request.h"
 #include "store/base/thread.h"
 
-enum { WAITS_PROBE_MS = 500 };
+enum { WAITERS_PROBE_MS = 500 };
 
-struct fs;
-struct request;
-struct wait;
+struct cleanups;
 
-struct waits {
+/* The command that asked. */
+struct waiter_key {
+	uint64_t session;
+	uint64_t seq;
+};
+
+/* The wait of one request, embedded in it. The fields are private. */
+struct waiter {
+	struct request *r;
+	request_step done;
+	uint64_t id;
+	struct waiter_key command;
+	uint64_t installs; /* Of checkpoints, when it was last looked for. */
+	bool interrupted;  /* Its cancel is under way. */
+	int status;
+	_Atomic int parties;
+	UT_hash_handle hh_id;
+	UT_hash_handle hh_command;
+};
+
+struct waiters {
+	/* Constant. */
+	struct requests *requests;
+	struct cleanups *cleanups;
+
 	struct mutex lock;
-	struct wait *by_ticket GUARDED_BY(lock);
-	struct wait *by_command GUARDED_BY(lock);
+	struct waiter *by_id GUARDED_BY(lock);
+	struct waiter *by_command GUARDED_BY(lock);
 	bool closing GUARDED_BY(lock);
 
 	/* The probe; `probing` says whose it is. */
-	struct fs *fs;
-	struct read_barrier gate;
+	struct read_barrier barrier;
 	struct work work;
 	int status;
-	uint64_t newest; /* Ticket: those up to it were waiting before. */
+	uint64_t newest_id; /* Ticket: those up to it were waiting before. */
 	bool probing GUARDED_BY(lock);
 	uint64_t next_probe_ms GUARDED_BY(lock);
 };
 
-void waits_init(struct waits *waits, struct fs *fs);
-void waits_fini(struct waits *waits);
-
-/* Makes r->wait: r may have to wait. -ENOMEM. */
-int wait_prepare(struct request *r);
-
-/* The LOCK ended where it was applied; begins if it was queued. */
-void wait_begin(struct request *r);
+void waiters_init(struct waiters *waiters, struct requests *requests,
+		  struct cleanups *cleanups);
+void waiters_fini(struct waiters *waiters);
 
 /*
- * r was queued; r->req is ours to touch until this call. lock_end(r, status)
- * comes once, perhaps from inside.
+ * Prepares the wait of r. If r is queued, done(r, status) follows once, with 0
+ * (granted), -EINTR (cancelled), -ETIMEDOUT or -ESTALE.
  */
-void wait_watch(struct request *r);
+void waiter_prepare(struct waiter *waiter, struct request *r,
+		    request_step done);
+
+/* The LOCK ended where it was applied; begins if it was queued. */
+void waiter_begin(struct waiters *waiters, struct waiter *waiter);
+
+/*
+ * Hands the queued request over, after the caller has registered its interrupt
+ * function with libfuse. `done` may be called before this function returns.
+ */
+void waiter_watch(struct waiters *waiters, struct waiter *waiter);
+
+/*
+ * Starts to cancel the wait with this request ID, unless it has ended. May be
+ * called with libfuse's lock held.
+ */
+void waiters_interrupt(struct waiters *waiters, uint64_t id);
 
 /* Node's grant_cb. Thread: apply. */
-void waits_granted(struct fs *fs, uint64_t session, uint64_t seq);
+void waiters_granted(struct waiters *waiters, uint64_t session, uint64_t seq);
 
 /* What came of a cancel: `waited`: it had not been granted. */
-void waits_cancelled(struct fs *fs, uint64_t ticket, int status, bool waited);
+void waiters_cancelled(struct waiters *waiters, uint64_t id, int status,
+		       bool waited);
 
 /* Probes, and looks who is dying. Thread: the tick. */
-void waits_tick(struct fs *fs);
+void waiters_tick(struct waiters *waiters);
 
 /* Ends all, and each that begins later: -ETIMEDOUT. Thread: any. */
-void waits_end(struct fs *fs);
+void waiters_shutdown(struct waiters *waiters);

@@ -23,21 +23,16 @@
 
 #include <sys/uio.h>
 
-struct fuse_session;
-
-struct channel {
-	_Atomic uint64_t init; /* Number of the INIT request; 0: none yet. */
-	atomic_bool may_map;   /* The kernel can map what is opened so. */
+struct init_flags {
+	_Atomic uint64_t
+		init_unique;    /* Number of the INIT request; 0: none yet. */
+	atomic_bool allow_mmap; /* The kernel can map what is opened so. */
 	atomic_bool parallel_dirops; /* The kernel offers it. */
 };
 
-/*
- * From now on the session's messages pass through the channel; the session's
- * userdata is the struct fs that it is in. To be called after
- * fuse_session_mount(). Errors: -ENOMEM.
- */
-int channel_attach(struct fuse_session *session);
+/* Inspects each message from the kernel, and records what INIT offers. */
+void init_flags_inspect(struct init_flags *flags, const void *bytes,
+			size_t len);
 
-/* For the tests: a message of the kernel's, and an answer of libfuse's. */
-void channel_look(struct channel *channel, const void *bytes, size_t len);
-void channel_amend(struct channel *channel, struct iovec *iov, int n);
+/* Inspects each reply of libfuse, and adds our flags to the reply to INIT. */
+void init_flags_amend(struct init_flags *flags, struct iovec *iov, int n);

@@ -1,11 +1,11 @@
 /*
  * The mount: the operation table, the session, its workers.
  *
- *   fs_mount()     replaces a dead mount, mounts, starts the workers, waits
+ *   mount_start()  replaces a dead mount, mounts, starts the workers, waits
  *                  until the kernel's INIT is answered
  *   worker_main()  receive a request, process it; nothing in it waits for
  *                  the cluster
- *   fs_unmount()   detach, let what is under way be answered, end the workers
+ *   mount_stop()   detach, let what is under way be answered, end the workers
  *
  * A detached mount lives on while programs hold files open in it; its workers
  * then sleep in read(2) for ever. So they are cancelled, which they allow only
@@ -16,6 +16,8 @@
  * Thread: any but the workers, one at a time, for all exported functions but
  * those that are struct node_config's callbacks.
  */
+#include "fs/mount/mount.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -25,16 +27,35 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "fs/file/due.h"
+#include "fs/mount/init_flags.h"
 #include "fs/mount/mountpoint.h"
-#include "fs/ops/context.h"
-#include "fs/request/request.h"
+#include "fs/ops/handlers.h"
 #include "store/base/check.h"
 
 enum {
 	INIT_TIMEOUT_MS = 10 * 1000,
 	DETACH_WAIT_MS = 500,
 	MOUNT_ARG_MAX = OPTIONS_PATH_MAX + 256,
+};
+
+struct mount {
+	struct fs fs;
+
+	/* Constant once mounted. */
+	struct mountpoint *mountpoint;
+	struct fuse_session *session;
+	void (*unmounted_cb)(void *ctx);
+	void *unmounted_ctx;
+	pthread_t workers[MOUNT_WORKERS];
+	unsigned workers_n;
+
+	struct init_flags init_flags;
+
+	struct mutex lock;
+	struct cond cond;
+	bool initialised GUARDED_BY(lock); /* The kernel's INIT was answered. */
+	bool unmounting GUARDED_BY(lock);
+	unsigned running GUARDED_BY(lock); /* Workers that have not ended. */
 };
 
 static void fs_op_init(void *userdata, struct fuse_conn_info *conn);
@@ -77,200 +98,70 @@ static const struct fuse_lowlevel_ops fs_ops = {
 	.removexattr = fs_op_removexattr,
 };
 
-/* ---- Shared by the operations --------------------------------------- */
-
-static struct timespec to_timespec(int64_t time_ns)
-{
-	const int64_t second_ns = 1000000000;
-	struct timespec t = {
-		.tv_sec = time_ns / second_ns,
-		.tv_nsec = time_ns % second_ns,
-	};
-
-	if (t.tv_nsec < 0) {
-		t.tv_sec--;
-		t.tv_nsec += second_ns;
-	}
-	return t;
-}
-
-void fs_fill_stat(struct stat *out, const struct inode *inode)
-{
-	*out = (struct stat){
-		.st_ino = inode->ino,
-		.st_mode = inode->mode,
-		.st_nlink = inode->nlink,
-		.st_uid = inode->uid,
-		.st_gid = inode->gid,
-		.st_size = (off_t)inode->size,
-		.st_blksize = FS_BLOCK_BYTES,
-		.st_blocks = (blkcnt_t)((inode->size + 511) / 512),
-		.st_atim = to_timespec(inode->atime_ns),
-		.st_mtim = to_timespec(inode->mtime_ns),
-		.st_ctim = to_timespec(inode->ctime_ns),
-	};
-}
-
-void fs_fill_entry(struct fuse_entry_param *out, const struct inode *inode)
-{
-	*out = (struct fuse_entry_param){
-		.ino = inode->ino,
-		.generation = DEAD_GENERATION,
-	};
-	fs_fill_stat(&out->attr, inode);
-}
-
-void fs_reply_entry(struct fs *fs, fuse_req_t req, const struct inode *inode,
-		    double keep_s)
-{
-	struct fuse_entry_param entry;
-
-	fs_fill_entry(&entry, inode);
-	entry.generation = dead_generation(&fs->dead, inode->ino);
-	entry.entry_timeout = keep_s;
-	files_told(fs, inode);
-	if (fuse_reply_entry(req, &entry) != 0) {
-		files_forget(fs, inode->ino, 1); /* It was interrupted. */
-	}
-}
-
-bool fs_has_no_cluster(struct fs *fs)
-{
-	struct node_status status;
-
-	node_status(fs->node, &status);
-	return status.state == NODE_UNJOINED;
-}
-
-int fs_check_writable(struct fs *fs)
-{
-	struct node_status status;
-
-	node_status(fs->node, &status);
-	switch (status.state) {
-	case NODE_UNJOINED:
-	case NODE_REMOVED:
-	case NODE_UPGRADE_REQUIRED:
-	case NODE_REPAIRING:
-	case NODE_QUARANTINED:
-	case NODE_FAILED:
-		return -EROFS;
-	default:
-		return 0;
-	}
-}
-
 /* ---- Life ----------------------------------------------------------- */
 
-/*
- * A leader that others do not hear, and whoever knows no leader, may be behind
- * without knowing.
- */
-static bool has_contact(struct fs *fs)
+/* The session's userdata is fs.requests: see struct requests. */
+static struct mount *mount_of(void *userdata)
 {
-	struct node_status status;
-
-	node_status(fs->node, &status);
-	switch (status.state) {
-	case NODE_LEADER:
-		return status.has_quorum;
-	case NODE_FOLLOWER:
-		return status.leader_id != 0;
-	default:
-		return false;
-	}
+	return CONTAINER_OF(userdata, struct mount, fs.requests);
 }
 
-static void fs_tick(void *ctx)
+static bool is_idle(struct mount *mount)
 {
-	struct fs *fs = ctx;
-	bool contact = has_contact(fs);
-
-	notify_contact(&fs->notify, contact);
-	pages_contact(fs, contact);
-	requests_tick(fs);
-	folds_tick(fs);
-	snapshots_tick(fs);
-	listings_let_go(fs, LISTING_IDLE_MS);
-	waits_tick(fs);
-	errands_tick(fs);
+	return atomic_load(&mount->fs.requests.in_flight) == 0;
 }
 
-struct fs *fs_new(const struct options *options, const struct logger *logger)
+struct mount *mount_new(const struct options *options,
+			const struct logger *logger)
 {
-	struct fs *fs = check_calloc(1, sizeof(*fs));
+	struct mount *mount = check_calloc(1, sizeof(*mount));
 
-	fs->options = options;
-	fs->logger = *logger;
-	notify_init(&fs->notify, options->cache_s);
-	pages_init(&fs->pages);
-	wal_init(&fs->wal);
-	dead_init(&fs->dead);
-	proofs_init(&fs->proofs);
-	files_init(&fs->files);
-	control_init(&fs->control);
-	refusals_init(&fs->refusals);
-	sweep_init(&fs->sweep, fs_tick, fs);
-	waits_init(&fs->waits, fs);
-	errands_init(&fs->errands);
-	mutex_init(&fs->flights_lock);
-	mutex_init(&fs->lock);
-	cond_init(&fs->cond);
-	return fs;
+	fs_init(&mount->fs, options, logger);
+	mutex_init(&mount->lock);
+	cond_init(&mount->cond);
+	return mount;
 }
 
-void fs_free(struct fs *fs)
+void mount_free(struct mount *mount)
 {
-	if (fs == NULL) {
+	if (mount == NULL) {
 		return;
 	}
-	if (atomic_load(&fs->requests_n) > 0 || fs->sweep.threads_n > 0) {
+	if (!is_idle(mount) || mount->fs.requests.workqueue.threads_n > 0) {
 		return; /* The node was late to answer some, or never does. */
 	}
-	cond_fini(&fs->cond);
-	mutex_fini(&fs->lock);
-	mutex_fini(&fs->flights_lock);
-	sweep_fini(&fs->sweep);
-	waits_fini(&fs->waits);
-	errands_fini(&fs->errands);
-	control_fini(&fs->control);
-	refusals_fini(&fs->refusals);
-	files_fini(&fs->files);
-	proofs_fini(&fs->proofs);
-	dead_fini(&fs->dead);
-	wal_fini(&fs->wal);
-	pages_fini(&fs->pages);
-	notify_fini(&fs->notify);
-	free(fs);
+	cond_fini(&mount->cond);
+	mutex_fini(&mount->lock);
+	fs_fini(&mount->fs);
+	free(mount);
 }
 
-bool fs_is_open(struct fs *fs, uint64_t ino)
+bool mount_is_open(struct mount *mount, uint64_t ino)
 {
-	return files_are_open(fs, ino);
+	return files_are_open(&mount->fs.files, ino);
 }
 
-void fs_granted(struct fs *fs, uint64_t session, uint64_t seq)
+void mount_granted(struct mount *mount, uint64_t session, uint64_t seq)
 {
-	waits_granted(fs, session, seq);
+	waiters_granted(&mount->fs.waiters, session, seq);
 }
 
-void fs_changed(struct fs *fs, const struct store_change *change)
+void mount_changed(struct mount *mount, const struct store_change *change)
 {
-	notify_changed(&fs->notify, change);
-	pages_changed(fs, change);
+	fs_note_change(&mount->fs, change);
 }
 
-void fs_on_unmounted(struct fs *fs, void (*cb)(void *ctx), void *ctx)
+void mount_on_unmounted(struct mount *mount, void (*cb)(void *ctx), void *ctx)
 {
-	fs->unmounted_cb = cb;
-	fs->unmounted_ctx = ctx;
+	mount->unmounted_cb = cb;
+	mount->unmounted_ctx = ctx;
 }
 
 static void fs_op_init(void *userdata, struct fuse_conn_info *conn)
 {
-	struct fs *fs = userdata;
+	struct mount *mount = mount_of(userdata);
 
-	conn->max_background = FS_BACKGROUND_MAX;
+	conn->max_background = MOUNT_BACKGROUND_MAX;
 	conn->max_write = COMMAND_DATA_MAX;
 	conn->want |= conn->capable &
 		      (FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_EXPORT_SUPPORT);
@@ -282,30 +173,32 @@ static void fs_op_init(void *userdata, struct fuse_conn_info *conn)
 	conn->want &=
 		~(unsigned)(FUSE_CAP_HANDLE_KILLPRIV |
 			    FUSE_CAP_WRITEBACK_CACHE | FUSE_CAP_SPLICE_READ);
-	if (!notify_kernel(&fs->notify, conn->proto_minor) &&
-	    fs->options->cache_s > 0) {
-		logger_event(&fs->logger, LOGGER_WARNING, "cache-of-names",
+	if (!invalidate_set_protocol(&mount->fs.invalidator,
+				     conn->proto_minor) &&
+	    mount->fs.options->cache_s > 0) {
+		logger_event(&mount->fs.logger, LOGGER_WARNING,
+			     "cache-of-names",
 			     "result=\"the kernel is too old\"");
 	}
-	mutex_lock(&fs->lock);
-	fs->initialised = true;
-	mutex_unlock(&fs->lock);
-	cond_broadcast(&fs->cond);
+	mutex_lock(&mount->lock);
+	mount->initialised = true;
+	mutex_unlock(&mount->lock);
+	cond_broadcast(&mount->cond);
 }
 
 /* ---- Workers -------------------------------------------------------- */
 
-static void worker_ends(struct fs *fs)
+static void worker_exited(struct mount *mount)
 {
-	bool tell;
+	bool notify;
 
-	mutex_lock(&fs->lock);
-	fs->running--;
-	tell = fs->running == 0 && !fs->unmounting;
-	mutex_unlock(&fs->lock);
-	cond_broadcast(&fs->cond);
-	if (tell && fs->unmounted_cb != NULL) {
-		fs->unmounted_cb(fs->unmounted_ctx);
+	mutex_lock(&mount->lock);
+	mount->running--;
+	notify = mount->running == 0 && !mount->unmounting;
+	mutex_unlock(&mount->lock);
+	cond_broadcast(&mount->cond);
+	if (notify && mount->unmounted_cb != NULL) {
+		mount->unmounted_cb(mount->unmounted_ctx);
 	}
 }
 
@@ -317,21 +210,21 @@ static void free_buf(void *arg)
 }
 
 /* -1: this was the last. */
-static int receive(struct fs *fs, struct fuse_buf *buf)
+static int receive(struct mount *mount, struct fuse_buf *buf)
 {
 	int n;
 	int old;
 
 	(void)pthread_setcancelstate(PTHREAD_CANCEL_ENABLE, &old);
-	n = fuse_session_receive_buf(fs->session, buf);
+	n = fuse_session_receive_buf(mount->session, buf);
 	(void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &old);
 	return n;
 }
 
-static void serve(struct fs *fs, struct fuse_buf *buf)
+static void serve(struct mount *mount, struct fuse_buf *buf)
 {
-	while (!fuse_session_exited(fs->session)) {
-		int n = receive(fs, buf);
+	while (!fuse_session_exited(mount->session)) {
+		int n = receive(mount, buf);
 
 		if (n == -EINTR || n == -EAGAIN) {
 			continue;
@@ -339,120 +232,121 @@ static void serve(struct fs *fs, struct fuse_buf *buf)
 		if (n <= 0) {
 			break;
 		}
-		node_gather(fs->node);
-		fuse_session_process_buf(fs->session, buf);
-		node_help(fs->node);
+		node_gather(mount->fs.node);
+		fuse_session_process_buf(mount->session, buf);
+		node_help(mount->fs.node);
 	}
 }
 
 static void *worker_main(void *arg)
 {
-	struct fs *fs = arg;
+	struct mount *mount = arg;
 	struct fuse_buf buf = {0};
 	int old;
 
 	(void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &old);
 	pthread_cleanup_push(free_buf, &buf);
-	serve(fs, &buf);
-	worker_ends(fs);
+	serve(mount, &buf);
+	worker_exited(mount);
 	pthread_cleanup_pop(1);
 	return NULL;
 }
 
-static int start_workers(struct fs *fs)
+static int start_workers(struct mount *mount)
 {
 	int rv = 0;
 
-	mutex_lock(&fs->lock);
-	fs->running = FS_WORKERS;
-	mutex_unlock(&fs->lock);
-	while (rv == 0 && fs->workers_n < FS_WORKERS) {
-		rv = thread_start(&fs->workers[fs->workers_n], "fs-worker",
-				  worker_main, fs);
+	mutex_lock(&mount->lock);
+	mount->running = MOUNT_WORKERS;
+	mutex_unlock(&mount->lock);
+	while (rv == 0 && mount->workers_n < MOUNT_WORKERS) {
+		rv = thread_start(&mount->workers[mount->workers_n],
+				  "fs-worker", worker_main, mount);
 		if (rv == 0) {
-			fs->workers_n++;
+			mount->workers_n++;
 		}
 	}
 	return rv;
 }
 
-static void join_workers(struct fs *fs)
+static void join_workers(struct mount *mount)
 {
-	while (fs->workers_n > 0) {
-		fs->workers_n--;
-		(void)pthread_join(fs->workers[fs->workers_n], NULL);
+	while (mount->workers_n > 0) {
+		mount->workers_n--;
+		(void)pthread_join(mount->workers[mount->workers_n], NULL);
 	}
 }
 
-static int wait_initialised(struct fs *fs)
+static int wait_initialised(struct mount *mount)
 {
 	uint64_t deadline_ms = clock_ms() + INIT_TIMEOUT_MS;
 	int rv = 0;
 
-	mutex_lock(&fs->lock);
-	while (rv == 0 && !fs->initialised) {
-		rv = fs->running == 0 ? -EIO
-				      : cond_wait_until(&fs->cond, &fs->lock,
-							deadline_ms);
+	mutex_lock(&mount->lock);
+	while (rv == 0 && !mount->initialised) {
+		rv = mount->running == 0
+			     ? -EIO
+			     : cond_wait_until(&mount->cond, &mount->lock,
+					       deadline_ms);
 	}
-	mutex_unlock(&fs->lock);
+	mutex_unlock(&mount->lock);
 	return rv;
 }
 
 /* ---- Unmounting ----------------------------------------------------- */
 
 /* True once the kernel has given the connection up. */
-static bool is_disconnected(struct fs *fs)
+static bool is_disconnected(struct mount *mount)
 {
-	struct pollfd fd = {.fd = fuse_session_fd(fs->session)};
+	struct pollfd fd = {.fd = fuse_session_fd(mount->session)};
 
 	return poll(&fd, 1, 0) == 1 && (fd.revents & POLLERR) != 0;
 }
 
 /* Waits until the workers have ended by themselves. */
-static bool wait_workers(struct fs *fs, uint64_t deadline_ms)
+static bool wait_workers(struct mount *mount, uint64_t deadline_ms)
 {
 	bool ended;
 
-	mutex_lock(&fs->lock);
-	while (fs->running > 0 &&
-	       cond_wait_until(&fs->cond, &fs->lock, deadline_ms) == 0) {
+	mutex_lock(&mount->lock);
+	while (mount->running > 0 &&
+	       cond_wait_until(&mount->cond, &mount->lock, deadline_ms) == 0) {
 	}
-	ended = fs->running == 0;
-	mutex_unlock(&fs->lock);
+	ended = mount->running == 0;
+	mutex_unlock(&mount->lock);
 	return ended;
 }
 
-void fs_drain(struct fs *fs, unsigned timeout_ms)
+void mount_drain(struct mount *mount, unsigned timeout_ms)
 {
 	const struct timespec pause = {.tv_nsec = 5000000};
 	uint64_t deadline_ms = clock_ms() + timeout_ms;
 
-	while (atomic_load(&fs->requests_n) > 0 && clock_ms() < deadline_ms) {
+	while (!is_idle(mount) && clock_ms() < deadline_ms) {
 		(void)nanosleep(&pause, NULL);
 	}
 }
 
 /* Until nothing is under way, or the node must have answered it. */
-static void wait_answers(struct fs *fs)
+static void wait_replies(struct mount *mount)
 {
-	fs_drain(fs, fs->options->request_timeout_ms + 1000);
+	mount_drain(mount, mount->fs.options->request_timeout_ms + 1000);
 }
 
-static void end_workers(struct fs *fs)
+static void end_workers(struct mount *mount)
 {
-	bool ended = wait_workers(fs, clock_ms() + DETACH_WAIT_MS);
+	bool ended = wait_workers(mount, clock_ms() + DETACH_WAIT_MS);
 
-	wait_answers(fs);
+	wait_replies(mount);
 	if (!ended) {
-		fuse_session_exit(fs->session);
-		for (unsigned i = 0; i < fs->workers_n; i++) {
-			(void)pthread_cancel(fs->workers[i]);
+		fuse_session_exit(mount->session);
+		for (unsigned i = 0; i < mount->workers_n; i++) {
+			(void)pthread_cancel(mount->workers[i]);
 		}
 	}
-	join_workers(fs);
+	join_workers(mount);
 	if (!ended) {
-		wait_answers(fs); /* What they have begun meanwhile. */
+		wait_replies(mount); /* What they have begun meanwhile. */
 	}
 }
 
@@ -461,55 +355,55 @@ static void end_workers(struct fs *fs)
  * the path once more, and so perhaps what lies below, unless its descriptor
  * tells that there is nothing to unmount: so does a pipe without a reader.
  */
-static void disconnect(struct fs *fs)
+static void disconnect(struct mount *mount)
 {
-	int fd = fuse_session_fd(fs->session);
+	int fd = fuse_session_fd(mount->session);
 	int pipe_fds[2];
 
-	if (!is_disconnected(fs) && pipe2(pipe_fds, O_CLOEXEC) == 0) {
+	if (!is_disconnected(mount) && pipe2(pipe_fds, O_CLOEXEC) == 0) {
 		(void)close(pipe_fds[0]); /* Nothing was written. */
 		(void)dup3(pipe_fds[1], fd, O_CLOEXEC); /* Both are open. */
 		(void)close(pipe_fds[1]);
 	}
-	if (is_disconnected(fs)) {
-		fuse_session_unmount(fs->session);
+	if (is_disconnected(mount)) {
+		fuse_session_unmount(mount->session);
 	}
 	/* Answers that are still to come go through it. */
-	if (atomic_load(&fs->requests_n) == 0) {
-		fuse_session_destroy(fs->session);
+	if (is_idle(mount)) {
+		fuse_session_destroy(mount->session);
 	}
-	fs->session = NULL;
+	mount->session = NULL;
 }
 
-void fs_unmount(struct fs *fs)
+void mount_stop(struct mount *mount)
 {
 	bool ended;
 
-	if (fs == NULL || fs->session == NULL) {
+	if (mount == NULL || mount->session == NULL) {
 		return;
 	}
-	mutex_lock(&fs->lock);
-	fs->unmounting = true;
+	mutex_lock(&mount->lock);
+	mount->unmounting = true;
 	/* Without workers it was mounted, but never served. */
-	ended = fs->workers_n > 0 && fs->running == 0;
-	mutex_unlock(&fs->lock);
-	if (!ended && !is_disconnected(fs)) {
-		mountpoint_unmount(fs->mountpoint, false);
+	ended = mount->workers_n > 0 && mount->running == 0;
+	mutex_unlock(&mount->lock);
+	if (!ended && !is_disconnected(mount)) {
+		mountpoint_unmount(mount->mountpoint, false);
 	}
-	notify_stop(&fs->notify);
-	pages_stop(fs);
-	waits_end(fs);
-	requests_end(fs);
-	errands_end(fs);
-	end_workers(fs);
-	disconnect(fs);
-	if (atomic_load(&fs->requests_n) > 0) {
+	invalidate_stop(&mount->fs.invalidator);
+	page_cache_stop(&mount->fs.page_cache);
+	waiters_shutdown(&mount->fs.waiters);
+	requests_shutdown(&mount->fs.requests);
+	cleanups_shutdown(&mount->fs.cleanups);
+	end_workers(mount);
+	disconnect(mount);
+	if (!is_idle(mount)) {
 		return; /* They hold on to all that is below; so be it. */
 	}
-	files_end(fs);
-	listings_end(fs);
-	wait_answers(fs);
-	sweep_stop(&fs->sweep);
+	release_all(&mount->fs);
+	readdir_close_all(&mount->fs);
+	wait_replies(mount);
+	workqueue_stop(&mount->fs.requests.workqueue);
 }
 
 /* ---- Mounting ------------------------------------------------------- */
@@ -530,23 +424,24 @@ static void put_option(char *out, size_t size, const char *key,
 	out[used] = '\0';
 }
 
-static void make_options(const struct options *o, char *out, size_t size)
+static void format_options(const struct options *o, char *out, size_t size)
 {
 	(void)snprintf(out, size, "%s,nosuid,nodev", o->mount_options);
 	put_option(out, size, "subtype", MOUNT_SUBTYPE);
 	put_option(out, size, "fsname", o->source);
 }
 
-static int session_new(struct fs *fs, struct err *err)
+static int session_new(struct mount *mount, struct err *err)
 {
 	char options[MOUNT_ARG_MAX];
 	char *argv[] = {(char *)MOUNT_SUBTYPE, (char *)"-o", options, NULL};
 	struct fuse_args args = FUSE_ARGS_INIT(3, argv);
 
-	make_options(fs->options, options, sizeof(options));
-	fs->session = fuse_session_new(&args, &fs_ops, sizeof(fs_ops), fs);
+	format_options(mount->fs.options, options, sizeof(options));
+	mount->session = fuse_session_new(&args, &fs_ops, sizeof(fs_ops),
+					  &mount->fs.requests);
 	fuse_opt_free_args(&args);
-	if (fs->session == NULL) {
+	if (mount->session == NULL) {
 		err_set(err, ERR_EXIT_USAGE, "mount options refused: %s",
 			options);
 		return -EINVAL;
@@ -554,62 +449,84 @@ static int session_new(struct fs *fs, struct err *err)
 	return 0;
 }
 
-static int mount_session(struct fs *fs, struct err *err)
+static ssize_t session_read(int fd, void *buf, size_t len, void *userdata)
 {
-	const char *path = fs->options->mountpoint;
-	int rv = mountpoint_mount(fs->mountpoint, fs->session, err);
+	ssize_t n = read(fd, buf, len);
+
+	if (n > 0) {
+		init_flags_inspect(&mount_of(userdata)->init_flags, buf,
+				   (size_t)n);
+	}
+	return n;
+}
+
+static ssize_t session_writev(int fd, struct iovec *iov, int n, void *userdata)
+{
+	init_flags_amend(&mount_of(userdata)->init_flags, iov, n);
+	return writev(fd, iov, n);
+}
+
+static int mount_session(struct mount *mount, struct err *err)
+{
+	static const struct fuse_custom_io io = {
+		.read = session_read,
+		.writev = session_writev,
+	};
+	const char *path = mount->fs.options->mountpoint;
+	int rv = mountpoint_mount(mount->mountpoint, mount->session, err);
 
 	if (rv != 0) {
 		return rv;
 	}
-	fs->device = fs->mountpoint->device;
-	if (channel_attach(fs->session) != 0) {
+	mount->fs.device = mount->mountpoint->device;
+	if (fuse_session_custom_io(mount->session, &io,
+				   fuse_session_fd(mount->session)) != 0) {
 		err_set(err, ERR_EXIT_FAILURE, "cannot mount on %s: no memory",
 			path);
-		mountpoint_unmount(fs->mountpoint, false);
+		mountpoint_unmount(mount->mountpoint, false);
 		return -ENOMEM;
 	}
 	return 0;
 }
 
-int fs_mount(struct fs *fs, struct node *node, struct mountpoint *mountpoint,
-	     struct err *err)
+int mount_start(struct mount *mount, struct node *node,
+		struct mountpoint *mountpoint, struct err *err)
 {
-	int rv = mountpoint_check(fs->options->mountpoint, err);
+	int rv = mountpoint_check(mount->fs.options->mountpoint, err);
 
 	if (rv != 0) {
 		return rv;
 	}
-	fs->store = node_store(node);
-	fs->node = node;
-	fs->mountpoint = mountpoint;
-	rv = session_new(fs, err);
+	fs_attach(&mount->fs, node);
+	mount->mountpoint = mountpoint;
+	rv = session_new(mount, err);
 	if (rv != 0) {
 		return rv;
 	}
-	rv = mount_session(fs, err);
+	rv = mount_session(mount, err);
 	if (rv != 0) {
-		fuse_session_destroy(fs->session);
-		fs->session = NULL;
+		fuse_session_destroy(mount->session);
+		mount->session = NULL;
 		return rv;
 	}
-	rv = notify_start(&fs->notify, fs->session, fs->store);
+	rv = invalidate_start(&mount->fs.invalidator, mount->session,
+			      mount->fs.store);
 	if (rv == 0) {
-		rv = pages_start(fs);
+		rv = page_cache_start(&mount->fs.page_cache, mount->session);
 	}
 	if (rv == 0) {
-		rv = sweep_start(&fs->sweep);
+		rv = workqueue_start(&mount->fs.requests.workqueue);
 	}
 	if (rv == 0) {
-		rv = start_workers(fs);
+		rv = start_workers(mount);
 	}
 	if (rv == 0) {
-		rv = wait_initialised(fs);
+		rv = wait_initialised(mount);
 	}
 	if (rv != 0) {
 		err_set(err, ERR_EXIT_FAILURE, "mounting on %s failed: %s",
-			fs->options->mountpoint, strerror(-rv));
-		fs_unmount(fs);
+			mount->fs.options->mountpoint, strerror(-rv));
+		mount_stop(mount);
 	}
 	return rv;
 }

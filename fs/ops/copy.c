@@ -17,37 +17,34 @@
  * Thread: FUSE workers, helpers, and the threads that end a proposal.
  */
 #include <errno.h>
-#include <stddef.h>
 
 #include "fs/file/deferred.h"
 #include "fs/file/lock_owner.h"
-#include "fs/ops/context.h"
-#include "fs/request/request.h"
+#include "fs/file/read_view.h"
+#include "fs/ops/handlers.h"
+#include "fs/ops/reply.h"
 
 enum { COPY_BYTES_MAX = 1 << 30 }; /* The answer has a count of 32 bits. */
 
-/* Lies in r->bytes. r->offset and r->size describe the part being written. */
+/* io.offset and io.size describe the part being written; r->bytes holds it. */
 struct copy {
+	struct io_request io;
 	struct handle *source;
 	struct handle *target;
-	struct snapshot *view;
+	struct read_view *view;
 	uint64_t source_ino; /* As the kernel knows it. */
 	uint64_t from;       /* Offset in the source of the first byte. */
 	size_t len;
 	size_t done;
-	uint8_t part[];
 };
-
-_Static_assert(offsetof(struct request, bytes) % _Alignof(struct copy) == 0,
-	       "a request can hold a copy");
 
 static struct copy *copy_of(struct request *r)
 {
-	return (void *)r->bytes;
+	return CONTAINER_OF(r, struct copy, io.base);
 }
 
 static void copy_start(struct request *r, int status);
-static void copy_gated(struct request *r, int status);
+static void copy_after_barrier(struct request *r, int status);
 static void copy_next(struct request *r, int status);
 static void write_start(struct request *r, int status);
 static void write_done(struct request *r, int status);
@@ -58,32 +55,32 @@ void fs_op_copy_file_range(fuse_req_t req, fuse_ino_t ino_in, off_t off_in,
 			   off_t off_out, struct fuse_file_info *fi_out,
 			   size_t len, int flags)
 {
-	struct handle *source = fs_pointer(fi_in->fh);
-	struct handle *target = fs_pointer(fi_out->fh);
+	struct handle *source = handle_of(fi_in);
+	struct handle *target = handle_of(fi_out);
 	size_t part_max = len < COMMAND_DATA_MAX ? len : COMMAND_DATA_MAX;
 	struct request *r;
+	struct copy *c;
 
-	(void)ino_out; /* The handle knows. */
-	(void)flags;   /* The kernel accepts none, and refuses O_APPEND. */
+	(void)flags; /* The kernel accepts none, and refuses O_APPEND. */
 	if (source->file == NULL || target->file == NULL) {
 		/* A control file: the kernel falls back to READ and WRITE. */
 		(void)fuse_reply_err(req, EOPNOTSUPP);
 		return;
 	}
-	r = request_new(fuse_req_userdata(req), req, VERB_WRITE,
-			sizeof(struct copy) + part_max);
-	if (r == NULL) {
+	c = request_new_embedded(&fs_of_req(req)->requests, req, VERB_WRITE,
+				 sizeof(*c), part_max);
+	if (c == NULL) {
 		return;
 	}
-	*copy_of(r) = (struct copy){
-		.source = source,
-		.target = target,
-		.source_ino = ino_in,
-		.from = (uint64_t)off_in,
-		.len = len < COPY_BYTES_MAX ? len : COPY_BYTES_MAX,
-	};
+	c->source = source;
+	c->target = target;
+	c->source_ino = ino_in;
+	c->from = (uint64_t)off_in;
+	c->len = len < COPY_BYTES_MAX ? len : COPY_BYTES_MAX;
+	r = &c->io.base;
+	r->ino = ino_out;
 	r->handle = source;
-	r->offset = (uint64_t)off_out;
+	c->io.offset = (uint64_t)off_out;
 	copy_start(r, 0);
 }
 
@@ -92,21 +89,20 @@ static void copy_end(struct request *r, int status)
 {
 	struct copy *c = copy_of(r);
 
-	snapshot_put(r->fs, c->view);
+	read_view_put(&fs_of(r)->files, c->view);
 	if (status == -ETIMEDOUT || (status != 0 && c->done == 0)) {
 		r->handle = c->target;
 		request_reply(r, request_ino_status(status));
 		return;
 	}
-	handle_has_read(c->source, c->from, c->done);
-	(void)fuse_reply_write(r->req, c->done);
-	request_free(r);
+	read_view_note_read(c->source, c->from, c->done);
+	reply_written(r, c->done);
 }
 
 /* Nothing was proposed, so the target must not be truncated later either. */
-static void copy_refuse(struct request *r, int status)
+static void copy_fail(struct request *r, int status)
 {
-	fold_hold(r->fs, copy_of(r)->target);
+	deferred_suspend(&fs_of(r)->files, copy_of(r)->target);
 	copy_end(r, status == -ETIMEDOUT ? -EROFS : status);
 }
 
@@ -119,20 +115,20 @@ static void copy_refuse(struct request *r, int status)
  */
 static bool use_uncut_view(struct request *r)
 {
-	struct fs *fs = r->fs;
+	struct fs *fs = fs_of(r);
 	struct copy *c = copy_of(r);
-	struct snapshot *uncut = NULL;
+	struct read_view *uncut = NULL;
 	struct inode inode;
 
-	if (c->from == 0 && handle_copy_fence(fs, c->source) == 0) {
-		uncut = pages_uncut_view(fs, c->source_ino, c->view, c->len,
-					 &inode);
+	if (c->from == 0 && lock_owner_copy_fence(&fs->files, c->source) == 0) {
+		uncut = page_cache_uncut_view(&fs->page_cache, c->source_ino,
+					      c->view, c->len, &inode);
 	}
 	if (uncut == NULL) {
 		return false;
 	}
-	handle_end_view_at(fs, c->source, &inode);
-	snapshot_put(fs, c->view);
+	read_view_release_at(&fs->files, c->source, &inode);
+	read_view_put(&fs->files, c->view);
 	c->view = uncut;
 	return true;
 }
@@ -140,82 +136,84 @@ static bool use_uncut_view(struct request *r)
 /* Clips the copy to the size that the source has in the view, and begins. */
 static void copy_from_view(struct request *r)
 {
-	struct fs *fs = r->fs;
+	struct fs *fs = fs_of(r);
 	struct copy *c = copy_of(r);
 	struct inode inode;
-	int rv = store_getattr(fs->store, c->view->view,
-			       handle_ino(fs, c->source), &inode);
+	int rv = store_getattr(fs->store, c->view->state,
+			       handle_ino(&fs->files, c->source), &inode);
 
 	if (rv != 0) {
-		copy_refuse(r, rv);
+		copy_fail(r, rv);
 		return;
 	}
 	if (inode.size < c->from + c->len) {
 		c->len = inode.size > c->from ? inode.size - c->from : 0;
 	}
-	handle_read_end(fs, c->source, r->view_epoch, (ssize_t)c->len,
-			inode.size, snapshot_get(fs, c->view));
+	read_view_end(&fs->files, c->source, c->io.view_epoch, (ssize_t)c->len,
+		      inode.size, read_view_get(&fs->files, c->view));
 	r->handle = c->target;
 	/* The kernel clips each call to its cached size, which may be old. */
 	if (c->from + c->len >= inode.size ||
-	    !pages_sync(r, c->source_ino, copy_next)) {
+	    !page_cache_sync(&fs->page_cache, r, c->source_ino, copy_next)) {
 		copy_next(r, 0);
 	}
 }
 
 static void copy_start(struct request *r, int status)
 {
-	struct fs *fs = r->fs;
+	struct fs *fs = fs_of(r);
 	struct copy *c = copy_of(r);
 
 	if (status != 0) {
-		copy_refuse(r, status);
+		copy_fail(r, status);
 		return;
 	}
-	if (fold_settle_reader(fs, r, copy_start)) {
+	if (deferred_resolve_for_read(&fs->files, r, copy_start)) {
 		return;
 	}
-	if (handle_copy_fence(fs, c->source) != 0 ||
+	if (lock_owner_copy_fence(&fs->files, c->source) != 0 ||
 	    c->from != atomic_load(&c->source->last_to)) {
-		handle_renew_view(fs, c->source);
+		read_view_reset(&fs->files, c->source);
 	}
-	handle_extend_view(fs, c->source, c->from + c->len);
-	switch (handle_read_begin(fs, c->source, c->from, &c->view,
-				  &r->view_epoch)) {
-	case HANDLE_READ_NEW:
-		request_gate(r, copy_gated);
+	read_view_extend(&fs->files, c->source, c->from + c->len);
+	switch (read_view_begin(&fs->files, c->source, c->from, &c->view,
+				&c->io.view_epoch)) {
+	case READ_AFTER_BARRIER:
+		request_read_barrier(r, copy_after_barrier);
 		break;
-	case HANDLE_READ_VIEW:
+	case READ_FROM_VIEW:
 		copy_from_view(r);
 		break;
-	case HANDLE_READ_EMPTY:
+	case READ_EMPTY:
 		copy_end(r, 0);
 		break;
-	case HANDLE_READ_NOT:
-		copy_refuse(r, -EACCES);
+	case READ_DENIED:
+		copy_fail(r, -EACCES);
 		break;
 	}
 }
 
-static void copy_gated(struct request *r, int status)
+static void copy_after_barrier(struct request *r, int status)
 {
+	struct fs *fs = fs_of(r);
 	struct copy *c = copy_of(r);
 	int rv = request_read_status(r, status);
 
 	if (rv == 0) {
-		rv = handle_view(r->fs, c->source, c->from, r->view_epoch,
-				 &c->view);
+		rv = read_view_acquire(&fs->files, c->source, c->from,
+				       c->io.view_epoch, &c->view);
 	}
 	if (rv == -ENODATA) {
 		copy_end(r, 0);
 		return;
 	}
 	if (rv != 0) {
-		copy_refuse(r, rv);
+		copy_fail(r, rv);
 		return;
 	}
 	if (c->view == NULL) {
-		c->view = snapshot_new(r->fs); /* The handle keeps none. */
+		/* The handle keeps none. */
+		c->view = read_view_new(&fs->files);
 	}
 	if (use_uncut_view(r)) {
 		r->handle = c->target;
@@ -227,28 +225,31 @@ static void copy_gated(struct request *r, int status)
 
 static void copy_next(struct request *r, int status)
 {
-	struct fs *fs = r->fs;
+	struct fs *fs = fs_of(r);
 	struct copy *c = copy_of(r);
 	size_t left = c->len - c->done;
 	ssize_t n;
 
 	(void)status; /* Always 0. */
-	n = store_read(fs->store, c->view->view, handle_ino(fs, c->source),
-		       c->from + c->done, c->part,
+	n = store_read(fs->store, c->view->state,
+		       handle_ino(&fs->files, c->source), c->from + c->done,
+		       r->bytes,
 		       left < COMMAND_DATA_MAX ? left : COMMAND_DATA_MAX, NULL);
 	if (n >= 0) {
-		int rv = fence_check(fs, handle_copy_fence(fs, c->source));
+		int rv = lock_owner_check_fence(
+			&fs->files,
+			lock_owner_copy_fence(&fs->files, c->source));
 
 		n = rv != 0 ? rv : n;
 	}
 	if (n < 0) {
-		copy_refuse(r, (int)n);
+		copy_fail(r, (int)n);
 	} else if (n == 0) {
 		copy_end(r, 0);
 	} else {
-		r->size = (size_t)n;
+		c->io.size = (size_t)n;
 		r->proposal.command = (struct command){
-			.data = c->part,
+			.data = r->bytes,
 			.data_len = (uint32_t)n,
 		};
 		write_start(r, 0);
@@ -259,13 +260,15 @@ static void copy_next(struct request *r, int status)
 
 static void write_start(struct request *r, int status)
 {
+	struct fs *fs = fs_of(r);
+
 	if (status != 0) {
-		fold_hold(r->fs, r->handle);
+		deferred_suspend(&fs->files, r->handle);
 		copy_end(r, status);
 		return;
 	}
-	r->proposal.fence = handle_copy_fence(r->fs, r->handle);
-	if (fold_write_begin(r->fs, r, write_start)) {
+	r->proposal.fence = lock_owner_copy_fence(&fs->files, r->handle);
+	if (deferred_write_begin(&fs->files, io_request_of(r), write_start)) {
 		request_propose(r, write_done);
 	}
 }
@@ -274,12 +277,13 @@ static void write_done(struct request *r, int status)
 {
 	struct copy *c = copy_of(r);
 
-	if (!fold_write_end(r, status, write_start)) {
+	if (!deferred_write_end(&fs_of(r)->files, &c->io, status,
+				write_start)) {
 		return;
 	}
 	if (status == 0) {
-		c->done += r->size;
-		r->offset += r->size;
+		c->done += c->io.size;
+		c->io.offset += c->io.size;
 	}
 	/* This thread must not use the database, not even to close a view. */
 	request_post(r,

@@ -1,44 +1,53 @@
 /*
  * Locks: flock(2) and fcntl(2).
  *
- *   FUSE worker    fs_op_flock(), fs_op_setlk()   who asks, for what
- *   any            lock_start()      what was folded goes out before; propose
- *   apply, loop    lock_proposed()   granted, or busy, or it waits: see wait.h
- *   any            lock_end()        answer
+ *   FUSE worker  fs_op_setlk()    or fs_op_flock(): decodes the request
+ *   any          lock_start()     commits deferred changes, then proposes
+ *   apply, loop  lock_proposed()  granted, busy or queued (waiter.h)
+ *   any          lock_end()       replies
  *
- *   FUSE worker    fs_op_getlk()     gated, then from the store
- *   FUSE worker    lock_flush()      close(2) by a process with POSIX locks
+ *   FUSE worker  fs_op_getlk()    reads after the read barrier
  *
- * The rules are those of store/fsm/lock.c; who asks is in locker.h. A lock that
- * is granted is a moment of its own: what the handle had in view of before is
- * dropped, so that what is read under the lock is what others wrote before.
+ * The rules are those of store/fsm/lock.c; who asks is in lock_owner.h. A lock
+ * that is granted is a moment of its own: what the handle had in view of before
+ * is dropped, so that what is read under the lock is what others wrote before.
  *
  * Failure modes: -EROFS (not locked), -ETIMEDOUT (unknown: unlock it or close),
  * -ESTALE (the session has ended, and with it the locks of the handle), -EAGAIN
- * (somebody else has it), -EINTR, -ENOLCK (too many), -EBUSY (see wal.h).
- * Never -EDEADLK.
- * Thread: FUSE workers, helpers, and the threads that end a proposal.
+ * (somebody else has it), -EINTR, -ENOLCK (too many), -EBUSY (see
+ * sqlite_wal.h). Never -EDEADLK. Thread: FUSE workers, helpers, and the threads
+ * that end a proposal.
  */
-#include "fs/ops/lock.h"
-
 #include <errno.h>
 #include <fcntl.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 
 #include "fs/file/deferred.h"
 #include "fs/file/lock_owner.h"
-#include "fs/lock/cleanup.h"
-#include "fs/lock/waiter.h"
-#include "fs/request/request.h"
+#include "fs/file/read_view.h"
+#include "fs/ops/handlers.h"
 #include "store/base/check.h"
 
+struct lock_request {
+	struct request base;
+	struct lock_owner *owner;
+	struct waiter waiter; /* Used only with COMMAND_LOCK_WAIT. */
+	int wal_status; /* Of check_wal_users(), reported after the unlock. */
+};
+
+static struct lock_request *lock_of(struct request *r)
+{
+	return CONTAINER_OF(r, struct lock_request, base);
+}
+
 static void lock_start(struct request *r, int status);
+static void lock_applied(struct request *r);
 static void lock_proposed(struct request *r, int status);
+static void lock_end(struct request *r, int status);
 static void unlock_start(struct request *r, int status);
 static void unlock_done(struct request *r, int status);
-static void getlk_gated(struct request *r, int status);
+static void getlk_after_barrier(struct request *r, int status);
 
 /* ---- What the kernel asks for --------------------------------------- */
 
@@ -72,19 +81,20 @@ static int range_of(const struct flock *in, uint64_t owner,
 }
 
 /* A request for this lock, or NULL: it was refused. */
-static struct request *lock_request(fuse_req_t req, fuse_ino_t ino,
-				    const struct fuse_file_info *fi,
-				    const struct store_lock *lock)
+static struct request *new_lock_request(fuse_req_t req, fuse_ino_t ino,
+					const struct fuse_file_info *fi,
+					const struct store_lock *lock)
 {
-	struct handle *handle = fs_pointer(fi->fh);
+	struct handle *handle = handle_of(fi);
 	struct request *r;
 
 	if (handle->file == NULL) {
 		/* Of a virtual file. */
-		request_refuse(req, VERB_LOCK, ino, NULL, -EOPNOTSUPP);
+		request_reject(req, VERB_LOCK, ino, NULL, -EOPNOTSUPP);
 		return NULL;
 	}
-	r = request_new(fuse_req_userdata(req), req, VERB_LOCK, 0);
+	r = request_new_embedded(&fs_of_req(req)->requests, req, VERB_LOCK,
+				 sizeof(struct lock_request), 0);
 	if (r != NULL) {
 		r->ino = ino;
 		r->handle = handle;
@@ -94,10 +104,11 @@ static struct request *lock_request(fuse_req_t req, fuse_ino_t ino,
 	return r;
 }
 
-static void ask(fuse_req_t req, fuse_ino_t ino, const struct fuse_file_info *fi,
-		const struct store_lock *lock, bool may_wait)
+static void set_lock(fuse_req_t req, fuse_ino_t ino,
+		     const struct fuse_file_info *fi,
+		     const struct store_lock *lock, bool may_wait)
 {
-	struct request *r = lock_request(req, ino, fi, lock);
+	struct request *r = new_lock_request(req, ino, fi, lock);
 
 	if (r == NULL) {
 		return;
@@ -108,11 +119,8 @@ static void ask(fuse_req_t req, fuse_ino_t ino, const struct fuse_file_info *fi,
 	}
 	if (may_wait) {
 		r->proposal.command.flags = COMMAND_LOCK_WAIT;
-		r->ended = wait_begin;
-		if (wait_prepare(r) != 0) {
-			request_reply(r, -ENOMEM);
-			return;
-		}
+		r->result_cb = lock_applied;
+		waiter_prepare(&lock_of(r)->waiter, r, lock_end);
 	}
 	lock_start(r, 0);
 }
@@ -131,7 +139,7 @@ void fs_op_flock(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,
 					 : LOCK_TYPE_UNLOCK,
 	};
 
-	ask(req, ino, fi, &lock, (op & LOCK_NB) == 0);
+	set_lock(req, ino, fi, &lock, (op & LOCK_NB) == 0);
 }
 
 void fs_op_setlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,
@@ -140,89 +148,112 @@ void fs_op_setlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,
 	struct store_lock lock;
 
 	if (range_of(wanted, fi->lock_owner, &lock) != 0) {
-		request_refuse(req, VERB_LOCK, ino, NULL, -EINVAL);
+		request_reject(req, VERB_LOCK, ino, NULL, -EINVAL);
 		return;
 	}
-	ask(req, ino, fi, &lock, sleep != 0);
+	set_lock(req, ino, fi, &lock, sleep != 0);
 }
 
 /* ---- Locking -------------------------------------------------------- */
 
 static void lock_start(struct request *r, int status)
 {
+	struct fs *fs = fs_of(r);
+	struct lock_request *lock = lock_of(r);
 	struct command *c = &r->proposal.command;
 
 	if (status != 0) {
-		free(r->wait);
 		request_reply(r, status);
 		return;
 	}
-	if (fold_settle(r->fs, r->ino, FOLD_OF_CALLER, r, lock_start)) {
+	if (deferred_resolve(&fs->files, r->ino, DEFERRED_OF_CALLER, r,
+			     lock_start)) {
 		return;
 	}
-	r->locker = locker_begin(r->fs, r->handle, c->lock.owner, c->lock.kind);
-	r->proposal.fence = locker_fence(r->fs, r->handle, r->locker);
-	c->ino = r->locker->ino;
-	c->lock.owner = r->locker->number;
+	lock->owner = lock_owner_begin(&fs->files, r->handle, c->lock.owner,
+				       c->lock.kind);
+	r->proposal.fence =
+		lock_owner_lock_fence(&fs->files, r->handle, lock->owner);
+	c->ino = lock->owner->ino;
+	c->lock.owner = lock->owner->id;
 	request_propose(r, lock_proposed);
+}
+
+/* Registers a queued request before a later entry can grant it. */
+static void lock_applied(struct request *r)
+{
+	waiter_begin(&fs_of(r)->waiters, &lock_of(r)->waiter);
+}
+
+/* libfuse calls this with its own lock held: see request.c. */
+static void lock_interrupt_cb(fuse_req_t req, void *id)
+{
+	waiters_interrupt(&fs_of_req(req)->waiters, (uintptr_t)id);
 }
 
 static void lock_proposed(struct request *r, int status)
 {
+	struct fs *fs = fs_of(r);
 	const struct command *c = &r->proposal.command;
 
 	if (status == 0 && r->value == LOCK_QUEUED) {
-		wait_watch(r);
+		fuse_req_interrupt_func(r->req, lock_interrupt_cb,
+					pointer_from_u64(r->id));
+		waiter_watch(&fs->waiters, &lock_of(r)->waiter);
 		return;
 	}
 	/* One that was never sent has a number that another may get. */
 	if ((status == -ETIMEDOUT || status == -EINTR) &&
 	    r->proposal.submitted && (c->flags & COMMAND_LOCK_WAIT) != 0) {
-		errand_cancel(r->fs, c, 0); /* It may be in the queue. */
+		/* It may be in the queue. */
+		cleanup_cancel(&fs->cleanups, c, 0);
 	}
 	lock_end(r, status);
 }
 
-static enum locker_news news_of(const struct request *r, int status)
+static enum lock_outcome outcome_of(const struct request *r, int status)
 {
 	switch (status) {
 	case -EAGAIN:
 		/* Of an flock: what it had before it has lost. */
 		return r->proposal.command.lock.kind == LOCK_KIND_FLOCK
-			       ? LOCKER_FREE
-			       : LOCKER_SAME;
+			       ? LOCK_OUTCOME_RELEASED
+			       : LOCK_OUTCOME_UNCHANGED;
 	case -ETIMEDOUT:
 	case -EINTR:
-		return r->proposal.submitted ? LOCKER_MAY_HOLD : LOCKER_SAME;
+		return r->proposal.submitted ? LOCK_OUTCOME_UNKNOWN
+					     : LOCK_OUTCOME_UNCHANGED;
 	default:
-		return LOCKER_SAME;
+		return LOCK_OUTCOME_UNCHANGED;
 	}
 }
 
 /* Answers, having unlocked what nobody else can any more. */
-static void reply(struct request *r, enum locker_news news, int status)
+static void reply(struct request *r, enum lock_outcome outcome, int status)
 {
-	struct locker_rest rest;
+	struct fs *fs = fs_of(r);
+	struct lock_identity identity;
 
-	if (locker_end(r->fs, r->locker, news, r->proposal.command.session,
-		       &rest)) {
-		errand_unlock(r->fs, &rest, true);
+	if (lock_owner_end(&fs->files, lock_of(r)->owner, outcome,
+			   r->proposal.command.session, &identity)) {
+		cleanup_unlock(&fs->cleanups, &identity, true);
 	}
-	free(r->wait);
 	request_reply(r, request_ino_status(status));
 }
 
 static void reply_granted(struct request *r, int status)
 {
 	(void)status; /* Always 0. */
-	reply(r, LOCKER_HOLDS, 0);
+	reply(r, LOCK_OUTCOME_HELD, 0);
 }
 
 /* Reads under the lock must see all that was written before it. */
 static void grant(struct request *r)
 {
-	handle_renew_view(r->fs, r->handle);
-	if (!pages_sync(r, r->ino, reply_granted)) {
+	struct fs *fs = fs_of(r);
+
+	read_view_reset(&fs->files, r->handle);
+	if (!page_cache_sync(&fs->page_cache, r, r->ino, reply_granted)) {
 		reply_granted(r, 0);
 	}
 }
@@ -230,11 +261,12 @@ static void grant(struct request *r)
 /* -EBUSY if a session other than `own` has a lock on this range. */
 static int check_wal_users(struct request *r, uint64_t own)
 {
+	struct fs *fs = fs_of(r);
 	struct store_lock range = r->proposal.command.lock;
 	int rv;
 
 	range.session = own;
-	rv = store_lock_elsewhere(r->fs->store, handle_ino(r->fs, r->handle),
+	rv = store_lock_elsewhere(fs->store, handle_ino(&fs->files, r->handle),
 				  &range);
 	return rv == 1 ? -EBUSY : rv;
 }
@@ -243,24 +275,25 @@ static int check_wal_users(struct request *r, uint64_t own)
 static void wal_unlocked(struct request *r, int status)
 {
 	(void)status;
-	reply(r, LOCKER_MAY_HOLD, r->published);
+	reply(r, LOCK_OUTCOME_UNKNOWN, lock_of(r)->wal_status);
 }
 
 /*
- * See wal.h. The check follows the grant, so of two nodes that race at least
- * one sees the other's lock.
+ * See sqlite_wal.h. The check follows the grant, so of two nodes that race at
+ * least one sees the other's lock.
  */
 static void wal_granted(struct request *r, int status)
 {
+	struct lock_request *lock = lock_of(r);
 	struct command *c = &r->proposal.command;
 
 	(void)status; /* Always 0. */
-	r->published = check_wal_users(r, c->session);
-	if (r->published == 0) {
+	lock->wal_status = check_wal_users(r, c->session);
+	if (lock->wal_status == 0) {
 		grant(r);
 		return;
 	}
-	r->ended = NULL;
+	r->result_cb = NULL;
 	r->uninterruptible = true;
 	r->proposal.fence = c->session;
 	c->flags = 0;
@@ -268,7 +301,11 @@ static void wal_granted(struct request *r, int status)
 	request_propose(r, wal_unlocked);
 }
 
-void lock_end(struct request *r, int status)
+/*
+ * Answers a LOCK. `status` is 0 with r->value LOCK_GRANTED or LOCK_BUSY, the
+ * error of the proposal, or the result of the wait.
+ */
+static void lock_end(struct request *r, int status)
 {
 	const struct store_lock *lock = &r->proposal.command.lock;
 
@@ -276,8 +313,8 @@ void lock_end(struct request *r, int status)
 		status = -EAGAIN;
 	}
 	if (status != 0) {
-		reply(r, news_of(r, status), status);
-	} else if (wal_is_user_lock(&r->fs->wal, r->ino, lock)) {
+		reply(r, outcome_of(r, status), status);
+	} else if (sqlite_wal_is_user_lock(&fs_of(r)->wal, r->ino, lock)) {
 		request_post(r, wal_granted, 0); /* It reads the database. */
 	} else {
 		grant(r);
@@ -293,6 +330,8 @@ static bool is_whole(const struct store_lock *lock)
 
 static void unlock_start(struct request *r, int status)
 {
+	struct fs *fs = fs_of(r);
+	struct lock_request *lock = lock_of(r);
 	struct command *c = &r->proposal.command;
 
 	/* What cannot go out any more under the lock does not matter now. */
@@ -301,68 +340,30 @@ static void unlock_start(struct request *r, int status)
 		return;
 	}
 	if (status == 0 &&
-	    fold_settle(r->fs, r->ino, FOLD_OF_CALLER, r, unlock_start)) {
+	    deferred_resolve(&fs->files, r->ino, DEFERRED_OF_CALLER, r,
+			     unlock_start)) {
 		return;
 	}
-	r->locker = locker_begin_unlock(r->fs, r->handle, c->lock.owner,
-					c->lock.kind);
-	if (r->locker == NULL) {
+	lock->owner = lock_owner_begin_unlock(&fs->files, r->handle,
+					      c->lock.owner, c->lock.kind);
+	if (lock->owner == NULL) {
 		request_reply(r, 0);
 		return;
 	}
-	r->proposal.fence = r->locker->session;
-	c->ino = r->locker->ino;
-	c->lock.owner = r->locker->number;
+	r->proposal.fence = lock->owner->session;
+	c->ino = lock->owner->ino;
+	c->lock.owner = lock->owner->id;
 	request_propose(r, unlock_done);
 }
 
 /* ESTALE: it was lost before, which is told, and over with that. */
 static void unlock_done(struct request *r, int status)
 {
-	bool free_now = (status == 0 || status == -ESTALE) &&
+	bool released = (status == 0 || status == -ESTALE) &&
 			is_whole(&r->proposal.command.lock);
 
-	reply(r, free_now ? LOCKER_FREE : LOCKER_SAME, status);
-}
-
-static void flush_done(struct request *r, int status)
-{
-	struct locker_rest rest;
-
-	if (status != 0 && status != -ESTALE &&
-	    locker_renew(r->fs, r->locker, &rest)) {
-		errand_unlock(r->fs, &rest, false);
-	}
-	if (locker_end(r->fs, r->locker,
-		       status == 0 || status == -ESTALE ? LOCKER_FREE
-							: LOCKER_SAME,
-		       0, &rest)) {
-		errand_unlock(r->fs, &rest, true);
-	}
-	/* Closing does not fail of this: an errand sees to it. */
-	r->after(r, 0);
-}
-
-bool lock_flush(struct request *r, uint64_t owner,
-		void (*step)(struct request *r, int status))
-{
-	r->locker =
-		locker_begin_unlock(r->fs, r->handle, owner, LOCK_KIND_POSIX);
-	if (r->locker == NULL) {
-		return false;
-	}
-	r->after = step;
-	r->proposal.fence = r->locker->session;
-	r->proposal.command = (struct command){
-		.type = COMMAND_LOCK,
-		.ino = r->locker->ino,
-		.lock = {.owner = r->locker->number,
-			 .end = LOCK_END_MAX,
-			 .kind = LOCK_KIND_POSIX,
-			 .type = LOCK_TYPE_UNLOCK},
-	};
-	request_propose(r, flush_done);
-	return true;
+	reply(r, released ? LOCK_OUTCOME_RELEASED : LOCK_OUTCOME_UNCHANGED,
+	      status);
 }
 
 /* ---- F_GETLK -------------------------------------------------------- */
@@ -389,45 +390,47 @@ void fs_op_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,
 {
 	struct store_lock lock;
 	struct request *r;
-	struct inode made;
+	struct inode attr;
 
 	if (range_of(wanted, fi->lock_owner, &lock) != 0) {
-		request_refuse(req, VERB_LOCK, ino, NULL, -EINVAL);
+		request_reject(req, VERB_LOCK, ino, NULL, -EINVAL);
 		return;
 	}
-	r = lock_request(req, ino, fi, &lock);
+	r = new_lock_request(req, ino, fi, &lock);
 	if (r == NULL) {
 		return;
 	}
-	if (files_made(r->fs, ino, &made)) {
+	if (files_get_provisional(&fs_of(r)->files, ino, &attr)) {
 		reply_lock(r, NULL); /* Nobody else knows it yet. */
 		return;
 	}
-	request_gate(r, getlk_gated);
+	request_read_barrier(r, getlk_after_barrier);
 }
 
-static void getlk_gated(struct request *r, int status)
+static void getlk_after_barrier(struct request *r, int status)
 {
+	struct fs *fs = fs_of(r);
 	struct store_lock want = r->proposal.command.lock;
-	struct locker_rest self =
-		locker_identity(r->fs, r->handle, want.owner, want.kind);
+	struct lock_identity self = lock_owner_identity(&fs->files, r->handle,
+							want.owner, want.kind);
 	struct store_lock found = {0};
 	int rv = request_read_status(r, status);
 
 	want.session = self.session;
-	want.owner = self.number;
+	want.owner = self.id;
 	if (rv == 0) {
-		rv = store_lock_test(r->fs->store, handle_ino(r->fs, r->handle),
-				     &want, &found);
+		rv = store_lock_test(fs->store,
+				     handle_ino(&fs->files, r->handle), &want,
+				     &found);
 	}
-	if (rv == 1 && !node_is_own_session(r->fs->node, found.session)) {
+	if (rv == 1 && !node_is_own_session(fs->node, found.session)) {
 		found.pid = 0; /* A number of another machine's. */
 		/*
 		 * SQLite trusts an index that has a user, even if that user's
 		 * node fails before the lock is requested.
 		 */
 		if (found.type == LOCK_TYPE_SHARED &&
-		    wal_is_user_lock(&r->fs->wal, r->ino, &want)) {
+		    sqlite_wal_is_user_lock(&fs->wal, r->ino, &want)) {
 			rv = -EBUSY;
 		}
 	}

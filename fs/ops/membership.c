@@ -13,8 +13,13 @@
 #include <errno.h>
 #include <string.h>
 
-#include "fs/ops/context.h"
-#include "fs/request/request.h"
+#include "fs/ops/handlers.h"
+#include "fs/ops/reply.h"
+
+struct transfer_request {
+	struct request base;
+	size_t size; /* Of the WRITE to .leader. */
+};
 
 static void reply_joined(struct request *r, int status)
 {
@@ -25,8 +30,8 @@ static void reply_joined(struct request *r, int status)
 		request_reply(r, status);
 		return;
 	}
-	control_member(r->fs, (const char *)r->bytes, &inode);
-	fs_fill_entry(&entry, &inode);
+	control_member(&fs_of(r)->control, r->proposal.command.name, &inode);
+	reply_fill_entry(&entry, &inode);
 	(void)fuse_reply_entry(r->req, &entry);
 	request_free(r);
 }
@@ -34,7 +39,7 @@ static void reply_joined(struct request *r, int status)
 static void start(fuse_req_t req, enum verb verb, uint64_t parent,
 		  const char *address)
 {
-	struct request *r = request_new(fuse_req_userdata(req), req, verb,
+	struct request *r = request_new(&fs_of_req(req)->requests, req, verb,
 					strlen(address) + 1);
 
 	if (r == NULL) {
@@ -42,54 +47,59 @@ static void start(fuse_req_t req, enum verb verb, uint64_t parent,
 	}
 	request_set_name(r, parent, address);
 	if (verb == VERB_JOIN) {
-		request_change(r, NODE_ADD, r->proposal.command.name,
-			       reply_joined);
+		request_change_members(r, NODE_ADD, r->proposal.command.name,
+				       reply_joined);
 	} else {
-		request_change(r, NODE_REMOVE, r->proposal.command.name,
-			       request_reply);
+		request_change_members(r, NODE_REMOVE, r->proposal.command.name,
+				       request_reply);
 	}
 }
 
-void fs_join(fuse_req_t req, uint64_t parent, const char *address)
+void membership_op_join(fuse_req_t req, uint64_t parent, const char *address)
 {
 	start(req, VERB_JOIN, parent, address);
 }
 
-void fs_leave(fuse_req_t req, uint64_t parent, const char *address)
+void membership_op_leave(fuse_req_t req, uint64_t parent, const char *address)
 {
 	start(req, VERB_LEAVE, parent, address);
 }
 
-static void reply_handed_over(struct request *r, int status)
+static void reply_transferred(struct request *r, int status)
 {
 	if (status != 0) {
 		request_reply(r, status);
 		return;
 	}
-	(void)fuse_reply_write(r->req, r->size);
-	request_free(r);
+	reply_written(r, CONTAINER_OF(r, struct transfer_request, base)->size);
 }
 
-void fs_hand_over(fuse_req_t req, uint64_t ino, const char *buf, size_t size)
+void membership_op_transfer(fuse_req_t req, uint64_t ino, const char *buf,
+			    size_t size)
 {
 	char name[NODE_ADDRESS_MAX];
-	struct request *r;
+	struct transfer_request *transfer;
 	size_t len = size;
 
 	while (len > 0 && isspace((unsigned char)buf[len - 1])) {
 		len--;
 	}
 	if (len == 0 || len >= sizeof(name) || memchr(buf, '\0', len) != NULL) {
-		request_refuse(req, VERB_HAND_OVER, ino, NULL, -EINVAL);
+		request_reject(req, VERB_TRANSFER, ino, NULL, -EINVAL);
 		return;
 	}
 	memcpy(name, buf, len);
 	name[len] = '\0';
-	r = request_new(fuse_req_userdata(req), req, VERB_HAND_OVER, len + 1);
-	if (r != NULL) {
-		r->size = size;
+	transfer =
+		request_new_embedded(&fs_of_req(req)->requests, req,
+				     VERB_TRANSFER, sizeof(*transfer), len + 1);
+	if (transfer != NULL) {
+		struct request *r = &transfer->base;
+
+		transfer->size = size;
 		request_set_name(r, ino, name);
-		request_change(r, NODE_TRANSFER, r->proposal.command.name,
-			       reply_handed_over);
+		request_change_members(r, NODE_TRANSFER,
+				       r->proposal.command.name,
+				       reply_transferred);
 	}
 }

@@ -1,8 +1,8 @@
 /*
  * Operations that change the tree and attributes.
  *
- *   FUSE worker    fs_op_mkdir()        encode the command, propose it
- *   apply, loop    reply_made()         the entry was applied, or was not
+ *   FUSE worker  fs_op_mkdir()    encodes the command and proposes it
+ *   apply, loop  reply_created()  replies with the result
  *
  * The worker does not wait: libfuse allows the reply to come later and from
  * another thread, so four workers do not mean four changes in flight.
@@ -20,18 +20,31 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "fs/control/control.h"
 #include "fs/file/deferred.h"
 #include "fs/file/lock_owner.h"
-#include "fs/ops/context.h"
+#include "fs/ops/handlers.h"
+#include "fs/ops/reply.h"
 #include "fs/proc/caller.h"
-#include "fs/request/request.h"
 #include "store/base/check.h"
 
 enum {
 	/* Two names, or one and where it leads, ended. */
-	NAMES_ROOM = COMMAND_NAME_MAX + 1 + COMMAND_TARGET_MAX + 1,
+	NAMES_BYTES = COMMAND_NAME_MAX + 1 + COMMAND_TARGET_MAX + 1,
 };
+
+/* A change to one name, or to two for a rename. */
+struct name_request {
+	struct request base;
+	struct cache_ref ref;     /* The name that is removed or renamed. */
+	struct cache_ref new_ref; /* The new name of a rename. */
+	/* The directory that the kernel thinks is removed; see generation.h. */
+	uint64_t assumed_ino;
+};
+
+static struct name_request *name_request_of(struct request *r)
+{
+	return CONTAINER_OF(r, struct name_request, base);
+}
 
 static void removal_done(struct request *r, int status);
 static void rmdir_done(struct request *r, int status);
@@ -41,55 +54,45 @@ static void setattr_start(struct request *r, int status);
 static void setattr_propose(struct request *r, int status);
 static void setattr_done(struct request *r, int status);
 
-int fs_check_name(uint64_t parent, const char *name)
-{
-	if (parent >= FS_VIRTUAL_INO) {
-		return -EPERM;
-	}
-	if (strlen(name) > COMMAND_NAME_MAX) {
-		return -ENAMETOOLONG;
-	}
-	return control_is_reserved(parent, name) ? -EPERM : 0;
-}
-
-static void publish_name(struct fs *fs, uint64_t parent, const char *name)
+static void commit_name(struct fs *fs, uint64_t parent, const char *name)
 {
 	struct file_name key = {.parent = parent};
 
 	memcpy(key.bytes, name, strlen(name) + 1);
-	fold_publish_name(fs, &key);
+	deferred_commit_name(&fs->files, &key);
 }
 
 /* If it is a directory: what was made in it here keeps it from going. */
-static void publish_below(struct fs *fs, uint64_t parent, const char *name)
+static void commit_children(struct fs *fs, uint64_t parent, const char *name)
 {
 	struct inode dir;
 	int rv =
 		store_lookup(fs->store, NULL, parent, name, strlen(name), &dir);
 
 	if (rv == 0 && S_ISDIR(dir.mode)) {
-		fold_publish_in(fs, dir.ino);
+		deferred_commit_dir(&fs->files, dir.ino);
 	}
 }
 
 /* A request about one name, or NULL: it was refused. */
-static struct request *name_request(fuse_req_t req, uint64_t parent,
-				    const char *name, enum verb verb,
-				    enum command_type type)
+static struct request *new_name_request(fuse_req_t req, uint64_t parent,
+					const char *name, enum verb verb,
+					enum command_type type)
 {
-	struct fs *fs = fuse_req_userdata(req);
+	struct fs *fs = fs_of_req(req);
 	struct request *r;
 	int rv = fs_check_name(parent, name);
 
 	if (rv != 0) {
-		request_refuse(req, verb, parent, name, rv);
+		request_reject(req, verb, parent, name, rv);
 		return NULL;
 	}
-	r = request_new(fs, req, verb, NAMES_ROOM);
+	r = request_new_embedded(&fs->requests, req, verb,
+				 sizeof(struct name_request), NAMES_BYTES);
 	if (r == NULL) {
 		return NULL;
 	}
-	publish_name(fs, parent, name);
+	commit_name(fs, parent, name);
 	request_set_name(r, parent, name);
 	r->proposal.command.type = type;
 	r->proposal.command.uid = r->uid;
@@ -98,13 +101,13 @@ static struct request *name_request(fuse_req_t req, uint64_t parent,
 }
 
 /* What it needed was there by number: the directory, or the file to link to. */
-static void reply_made(struct request *r, int status)
+static void reply_created(struct request *r, int status)
 {
 	if (status != 0) {
 		request_reply(r, request_ino_status(status));
 		return;
 	}
-	fs_reply_entry(r->fs, r->req, &r->inode, 0);
+	reply_entry(fs_of(r), r->req, &r->inode, 0);
 	request_free(r);
 }
 
@@ -114,13 +117,13 @@ void fs_op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name,
 	struct request *r;
 
 	if (control_is_join(parent)) {
-		fs_join(req, parent, name);
+		membership_op_join(req, parent, name);
 		return;
 	}
-	r = name_request(req, parent, name, VERB_MKDIR, COMMAND_MKDIR);
+	r = new_name_request(req, parent, name, VERB_MKDIR, COMMAND_MKDIR);
 	if (r != NULL) {
 		r->proposal.command.mode = mode & 07777;
-		request_propose(r, reply_made);
+		request_propose(r, reply_created);
 	}
 }
 
@@ -131,10 +134,10 @@ void fs_op_mknod(fuse_req_t req, fuse_ino_t parent, const char *name,
 
 	(void)rdev; /* Of devices: there are none here. */
 	if (S_ISCHR(mode) || S_ISBLK(mode)) {
-		request_refuse(req, VERB_MKNOD, parent, name, -EOPNOTSUPP);
+		request_reject(req, VERB_MKNOD, parent, name, -EOPNOTSUPP);
 		return;
 	}
-	r = name_request(req, parent, name, VERB_MKNOD, COMMAND_MKNOD);
+	r = new_name_request(req, parent, name, VERB_MKNOD, COMMAND_MKNOD);
 	if (r == NULL) {
 		return;
 	}
@@ -144,38 +147,40 @@ void fs_op_mknod(fuse_req_t req, fuse_ino_t parent, const char *name,
 		mode &= 07777;
 	}
 	r->proposal.command.mode = mode;
-	r->proposal.command.ino = node_take_ino(r->fs->node);
-	request_propose(r, reply_made);
+	r->proposal.command.ino = node_take_ino(fs_of(r)->node);
+	request_propose(r, reply_created);
 }
 
 static void propose_removal(struct request *r, request_step step)
 {
 	const struct command *c = &r->proposal.command;
 
-	notify_change_begin(&r->fs->notify, &r->keep, c->parent, c->name,
-			    false);
+	invalidate_change_begin(&fs_of(r)->invalidator,
+				&name_request_of(r)->ref, c->parent, c->name,
+				false);
 	request_propose(r, step);
 }
 
 /*
  * The kernel now takes this directory for removed. That it is there still is
- * no longer to be changed, but it can be found again: see dead.h.
+ * no longer to be changed, but it can be found again: see generation.h.
  */
 static void check_removed(struct request *r, uint64_t ino)
 {
+	struct fs *fs = fs_of(r);
 	struct inode inode;
 	int rv;
 
 	if (ino == 0) {
 		return;
 	}
-	rv = store_getattr(r->fs->store, NULL, ino, &inode);
+	rv = store_getattr(fs->store, NULL, ino, &inode);
 	if (rv == -ENOENT) {
-		dead_forget(&r->fs->dead, ino);
+		generation_forget(&fs->generations, ino);
 	} else if (rv != 0 || S_ISDIR(inode.mode)) {
-		dead_renew(&r->fs->dead, ino);
+		generation_bump(&fs->generations, ino);
 		/* The kernel may be keeping where it is now. */
-		notify_changed(&r->fs->notify, NULL);
+		invalidate_changed(&fs->invalidator, NULL);
 	}
 }
 
@@ -183,14 +188,15 @@ static void removal_done(struct request *r, int status)
 {
 	const struct command *c = &r->proposal.command;
 
-	notify_removal_end(&r->fs->notify, &r->keep, status == 0);
-	request_reply(r, request_name_status(r->fs, c->parent, status));
+	invalidate_removal_end(&fs_of(r)->invalidator, &name_request_of(r)->ref,
+			       status == 0);
+	request_reply(r, request_name_status(r, c->parent, status));
 }
 
 void fs_op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-	struct request *r =
-		name_request(req, parent, name, VERB_UNLINK, COMMAND_UNLINK);
+	struct request *r = new_name_request(req, parent, name, VERB_UNLINK,
+					     COMMAND_UNLINK);
 
 	if (r != NULL) {
 		propose_removal(r, removal_done);
@@ -202,13 +208,14 @@ void fs_op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 	struct request *r;
 
 	if (control_is_join(parent)) {
-		fs_leave(req, parent, name);
+		membership_op_leave(req, parent, name);
 		return;
 	}
-	r = name_request(req, parent, name, VERB_RMDIR, COMMAND_RMDIR);
+	r = new_name_request(req, parent, name, VERB_RMDIR, COMMAND_RMDIR);
 	if (r != NULL) {
-		publish_below(r->fs, parent, name);
-		r->believed = dead_believed(&r->fs->dead, r->tid, parent, name);
+		commit_children(fs_of(r), parent, name);
+		name_request_of(r)->assumed_ino = generation_last_lookup(
+			&fs_of(r)->generations, r->tid, parent, name);
 		propose_removal(r, rmdir_done);
 	}
 }
@@ -216,13 +223,15 @@ void fs_op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 /* What is kept of a name is newer than what a thread was told of it. */
 static void rmdir_done(struct request *r, int status)
 {
-	uint64_t kept = r->keep.told;
+	struct name_request *names = name_request_of(r);
+	uint64_t cached = names->ref.target;
 
 	if (status == 0) {
-		listings_removed(r->fs, &r->inode);
-		check_removed(r, kept != 0 ? kept : r->believed);
-		if (kept != 0 && kept != r->believed && r->keep.mixed) {
-			check_removed(r, r->believed);
+		readdir_note_removed(fs_of(r), &r->inode);
+		check_removed(r, cached != 0 ? cached : names->assumed_ino);
+		if (cached != 0 && cached != names->assumed_ino &&
+		    names->ref.ambiguous) {
+			check_removed(r, names->assumed_ino);
 		}
 	}
 	removal_done(r, status);
@@ -231,7 +240,9 @@ static void rmdir_done(struct request *r, int status)
 void fs_op_rename(fuse_req_t req, fuse_ino_t parent, const char *name,
 		  fuse_ino_t new_parent, const char *new_name, unsigned flags)
 {
+	struct fs *fs = fs_of_req(req);
 	int rv = fs_check_name(new_parent, new_name);
+	struct name_request *names;
 	struct request *r;
 	struct command *c;
 
@@ -240,48 +251,52 @@ void fs_op_rename(fuse_req_t req, fuse_ino_t parent, const char *name,
 		rv = -EINVAL;
 	}
 	if (rv != 0) {
-		request_refuse(req, VERB_RENAME, new_parent, new_name, rv);
+		request_reject(req, VERB_RENAME, new_parent, new_name, rv);
 		return;
 	}
-	r = name_request(req, parent, name, VERB_RENAME, COMMAND_RENAME);
+	r = new_name_request(req, parent, name, VERB_RENAME, COMMAND_RENAME);
 	if (r == NULL) {
 		return;
 	}
-	publish_name(r->fs, new_parent, new_name);
+	commit_name(fs, new_parent, new_name);
 	if (flags == 0) { /* Else nothing is replaced. */
-		publish_below(r->fs, new_parent, new_name);
+		commit_children(fs, new_parent, new_name);
 	}
+	names = name_request_of(r);
 	c = &r->proposal.command;
 	c->new_parent = new_parent;
 	c->new_name_len = (uint16_t)strlen(new_name);
 	c->new_name = request_copy(r, new_name, strlen(new_name) + 1);
 	c->flags = (flags & RENAME_NOREPLACE) != 0 ? COMMAND_NOREPLACE : 0;
 	c->flags |= (flags & RENAME_EXCHANGE) != 0 ? COMMAND_EXCHANGE : 0;
-	notify_change_begin(&r->fs->notify, &r->keep, c->parent, c->name,
-			    (flags & RENAME_EXCHANGE) != 0);
-	notify_change_begin(&r->fs->notify, &r->new_keep, c->new_parent,
-			    c->new_name, true);
+	invalidate_change_begin(&fs->invalidator, &names->ref, c->parent,
+				c->name, (flags & RENAME_EXCHANGE) != 0);
+	invalidate_change_begin(&fs->invalidator, &names->new_ref,
+				c->new_parent, c->new_name, true);
 	/* Of what is to be replaced the kernel asks in any case. */
-	r->believed = dead_believed(&r->fs->dead, r->tid, new_parent, new_name);
+	names->assumed_ino = generation_last_lookup(&fs->generations, r->tid,
+						    new_parent, new_name);
 	request_propose(r, rename_done);
 }
 
 static void rename_done(struct request *r, int status)
 {
+	struct name_request *names = name_request_of(r);
 	const struct command *c = &r->proposal.command;
 	bool exchange = (c->flags & COMMAND_EXCHANGE) != 0;
-	enum notify_rename how = NOTIFY_FAILED;
+	enum invalidate_rename how = INVALIDATE_RENAME_FAILED;
 
 	if (status == 0) {
-		how = exchange ? NOTIFY_EXCHANGED : NOTIFY_MOVED;
+		how = exchange ? INVALIDATE_RENAME_EXCHANGED
+			       : INVALIDATE_RENAME_MOVED;
 	}
-	if (how == NOTIFY_MOVED) {
-		check_removed(r, r->believed);
+	if (how == INVALIDATE_RENAME_MOVED) {
+		check_removed(r, names->assumed_ino);
 	}
-	notify_rename_end(&r->fs->notify, &r->keep, &r->new_keep, how,
-			  r->inode.ino);
-	status = request_name_status(r->fs, c->parent, status);
-	status = request_name_status(r->fs, c->new_parent, status);
+	invalidate_rename_end(&fs_of(r)->invalidator, &names->ref,
+			      &names->new_ref, how, r->inode.ino);
+	status = request_name_status(r, c->parent, status);
+	status = request_name_status(r, c->new_parent, status);
 	request_reply(r, status);
 }
 
@@ -292,16 +307,16 @@ void fs_op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent,
 	struct request *r;
 
 	if (len == 0 || len > COMMAND_TARGET_MAX) {
-		request_refuse(req, VERB_SYMLINK, parent, name,
+		request_reject(req, VERB_SYMLINK, parent, name,
 			       len == 0 ? -ENOENT : -ENAMETOOLONG);
 		return;
 	}
-	r = name_request(req, parent, name, VERB_SYMLINK, COMMAND_SYMLINK);
+	r = new_name_request(req, parent, name, VERB_SYMLINK, COMMAND_SYMLINK);
 	if (r != NULL) {
 		r->proposal.command.data = request_copy(r, target, len);
 		r->proposal.command.data_len = (uint32_t)len;
-		r->proposal.command.ino = node_take_ino(r->fs->node);
-		request_propose(r, reply_made);
+		r->proposal.command.ino = node_take_ino(fs_of(r)->node);
+		request_propose(r, reply_created);
 	}
 }
 
@@ -310,12 +325,13 @@ void fs_op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t new_parent,
 {
 	struct request *r;
 
-	if (ino >= FS_VIRTUAL_INO) {
+	if (ino >= CONTROL_INO_MIN) {
 		/* As of another file system: ln and cp -l know what to do. */
-		request_refuse(req, VERB_LINK, new_parent, new_name, -EXDEV);
+		request_reject(req, VERB_LINK, new_parent, new_name, -EXDEV);
 		return;
 	}
-	r = name_request(req, new_parent, new_name, VERB_LINK, COMMAND_LINK);
+	r = new_name_request(req, new_parent, new_name, VERB_LINK,
+			     COMMAND_LINK);
 	if (r != NULL) {
 		r->ino = ino;
 		link_start(r, 0);
@@ -324,16 +340,19 @@ void fs_op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t new_parent,
 
 static void link_start(struct request *r, int status)
 {
+	struct fs *fs = fs_of(r);
+
 	if (status != 0) {
-		reply_made(r, status);
+		reply_created(r, status);
 		return;
 	}
 	/* A file that is not committed has no number that others know. */
-	if (fold_settle(r->fs, r->ino, FOLD_OF_NOBODY, r, link_start)) {
+	if (deferred_resolve(&fs->files, r->ino, DEFERRED_CREATE_ONLY, r,
+			     link_start)) {
 		return;
 	}
-	r->proposal.command.ino = files_real(r->fs, r->ino);
-	request_propose(r, reply_made);
+	r->proposal.command.ino = files_real_ino(&fs->files, r->ino);
+	request_propose(r, reply_created);
 }
 
 /* ---- SETATTR -------------------------------------------------------- */
@@ -387,33 +406,23 @@ static void setattr_fill(struct command *c, const struct stat *attr, int to_set)
 	c->mtime_ns = time_ns(&attr->st_mtim);
 }
 
-static void reply_setattr(struct request *r, struct inode *inode)
-{
-	struct stat st;
-
-	(void)files_overlay(r->fs, r->ino, r->tid, inode); /* Not kept. */
-	fs_fill_stat(&st, inode);
-	(void)fuse_reply_attr(r->req, &st, 0);
-	request_free(r);
-}
-
 void fs_op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr,
 		   int to_set, struct fuse_file_info *fi)
 {
-	struct fs *fs = fuse_req_userdata(req);
+	struct fs *fs = fs_of_req(req);
 	struct request *r;
 
-	if (ino >= FS_VIRTUAL_INO) {
-		request_refuse(req, VERB_SETATTR, ino, NULL, -EPERM);
+	if (ino >= CONTROL_INO_MIN) {
+		request_reject(req, VERB_SETATTR, ino, NULL, -EPERM);
 		return;
 	}
-	r = request_new(fs, req, VERB_SETATTR, 0);
+	r = request_new(&fs->requests, req, VERB_SETATTR, 0);
 	if (r == NULL) {
 		return;
 	}
 	r->ino = ino;
 	if (fi != NULL) {
-		r->handle = fs_pointer(fi->fh);
+		r->handle = handle_of(fi);
 	}
 	setattr_fill(&r->proposal.command, attr, to_set);
 	setattr_start(r, 0);
@@ -438,7 +447,7 @@ static bool must_own(const struct request *r)
 		return false; /* No mere owner may: the kernel knows more. */
 	}
 	return c->ino != r->ino ||
-	       store_getattr(r->fs->store, NULL, c->ino, &inode) != 0 ||
+	       store_getattr(fs_of(r)->store, NULL, c->ino, &inode) != 0 ||
 	       inode.uid == r->uid ||
 	       caller_lacks_capability(
 		       r->tid, is_chown ? CAP_CHOWN : CAP_FOWNER, inode.uid);
@@ -461,24 +470,27 @@ static bool sets_contents(const struct command *c)
 
 static void setattr_start(struct request *r, int status)
 {
+	struct fs *fs = fs_of(r);
 	const struct command *c = &r->proposal.command;
 	bool contents = sets_contents(c);
 
 	if (status != 0) {
 		if (r->handle != NULL) {
-			fold_hold(r->fs, r->handle); /* It says: not changed. */
+			/* It says: not changed. */
+			deferred_suspend(&fs->files, r->handle);
 		}
 		request_reply(r, request_ino_status(status));
 		return;
 	}
 	if (contents && r->handle != NULL &&
-	    fold_publish_wait(r->fs, r->handle, r, setattr_start)) {
+	    deferred_commit_wait(&fs->files, r->handle, r, setattr_start)) {
 		return;
 	}
-	if (fold_settle(r->fs, r->ino,
-			contents || sets_special_bits(c) ? FOLD_OF_ALL
-							 : FOLD_OF_NOBODY,
-			r, setattr_start)) {
+	if (deferred_resolve(&fs->files, r->ino,
+			     contents || sets_special_bits(c)
+				     ? DEFERRED_OF_ALL
+				     : DEFERRED_CREATE_ONLY,
+			     r, setattr_start)) {
 		return;
 	}
 	setattr_propose(r, 0);
@@ -490,22 +502,25 @@ static void setattr_start(struct request *r, int status)
  */
 static void setattr_propose(struct request *r, int status)
 {
+	struct fs *fs = fs_of(r);
 	struct command *c = &r->proposal.command;
 
 	if (status == -EINTR || status == -EROFS || status == -ETIMEDOUT) {
 		request_reply(r, status); /* It has waited long enough. */
 		return;
 	}
-	if (status == 0 && fold_settle_in(r->fs, r->ino, r, setattr_propose)) {
+	if (status == 0 &&
+	    deferred_await_dir(&fs->files, r->ino, r, setattr_propose)) {
 		return;
 	}
-	c->ino = files_real(r->fs, r->ino);
+	c->ino = files_real_ino(&fs->files, r->ino);
 	if (must_own(r)) {
 		c->flags |= COMMAND_BY_USER;
 		c->uid = r->uid;
 	}
 	if (sets_contents(c) && r->handle != NULL) {
-		r->proposal.fence = handle_fence(r->fs, r->handle, 0);
+		r->proposal.fence =
+			lock_owner_io_fence(&fs->files, r->handle, 0);
 	}
 	request_propose(r, setattr_done);
 }
@@ -517,14 +532,14 @@ static void setattr_propose(struct request *r, int status)
 void fs_op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset,
 		     off_t length, struct fuse_file_info *fi)
 {
-	struct handle *handle = fs_pointer(fi->fh);
+	struct handle *handle = handle_of(fi);
 	struct request *r;
 
 	if (mode != 0 || handle->file == NULL) {
 		(void)fuse_reply_err(req, EOPNOTSUPP);
 		return;
 	}
-	r = request_new(fuse_req_userdata(req), req, VERB_WRITE, 0);
+	r = request_new(&fs_of_req(req)->requests, req, VERB_WRITE, 0);
 	if (r == NULL) {
 		return;
 	}
@@ -548,5 +563,7 @@ static void setattr_done(struct request *r, int status)
 		request_reply(r, request_ino_status(status));
 		return;
 	}
-	reply_setattr(r, &r->inode);
+	/* Not cached. */
+	(void)deferred_overlay(&fs_of(r)->files, r->ino, r->tid, &r->inode);
+	reply_attr(r, &r->inode, 0);
 }

@@ -1,14 +1,14 @@
 /*
  * Operations that only look: gated, then answered from the store.
  *
- *   FUSE worker    fs_op_lookup()    virtual and provisional names at once
- *   FUSE worker    request_gate()    freshness is proved: lookup_gated() now,
- *   helper         lookup_gated()    or later, or -ETIMEDOUT
+ *   FUSE worker    fs_op_lookup()          control and provisional names
+ *   FUSE worker    request_read_barrier()  passes at once, later, or times out
+ *   worker, queue  lookup_after_barrier()  reads the store and replies
  *
- * What the kernel may keep of it, and for how long, is for notify.h to say.
+ * What the kernel may keep of it, and for how long, is for invalidate.h to say.
  *
  * The root's attributes must be had at any time, since every path to a virtual
- * file leads through it: if their freshness is not proved in ROOT_PATIENCE_MS
+ * file leads through it: if their freshness is not proved in ROOT_TIMEOUT_MS
  * they come from this node's own state.
  *
  * Failure modes: -ETIMEDOUT when freshness cannot be proved; -EIO, -EBADMSG
@@ -22,59 +22,62 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
-#include "fs/control/control.h"
 #include "fs/file/deferred.h"
 #include "fs/file/lock_owner.h"
-#include "fs/ops/context.h"
-#include "fs/request/request.h"
+#include "fs/file/read_view.h"
+#include "fs/ops/handlers.h"
+#include "fs/ops/reply.h"
+#include "fs/proc/caller.h"
 #include "store/base/check.h"
 
 enum {
-	ROOT_PATIENCE_MS = 300,
+	ROOT_TIMEOUT_MS = 300,
 	/* After that was in vain: do not try for so long. */
 	ROOT_LOCAL_MS = 2000,
 	STATFS_BLOCK_BYTES = 4096,
 };
 
 static void lookup_start(struct request *r, int status);
-static void lookup_gated(struct request *r, int status);
+static void lookup_after_barrier(struct request *r, int status);
 static void getattr_start(struct request *r, int status);
-static void getattr_gated(struct request *r, int status);
-static void getattr_answer(struct request *r, bool is_fresh);
-static void readlink_gated(struct request *r, int status);
+static void getattr_after_barrier(struct request *r, int status);
+static void getattr_reply(struct request *r, bool confirmed);
+static void readlink_after_barrier(struct request *r, int status);
 static void open_start(struct request *r, int status);
-static void open_gated(struct request *r, int status);
+static void open_after_barrier(struct request *r, int status);
 static void open_truncated(struct request *r, int status);
 static void read_start(struct request *r, int status);
-static void read_gated(struct request *r, int status);
-static void empty_gated(struct request *r, int status);
+static void read_after_barrier(struct request *r, int status);
+static void empty_after_barrier(struct request *r, int status);
 
 /* ---- LOOKUP --------------------------------------------------------- */
 
 static bool lookup_local(struct fs *fs, fuse_req_t req, uint64_t parent,
 			 const char *name)
 {
-	uint64_t ino = control_find(fs, parent, name);
+	uint64_t ino = control_find(&fs->control, parent, name);
 	struct file_name key = {.parent = parent};
 	struct inode inode;
 
 	if (ino != 0) {
-		if (control_getattr(fs, ino, &inode) == 0) {
-			refusals_name(&fs->refusals, ino, parent, name);
-			fs_reply_entry(fs, req, &inode, 0);
+		if (control_getattr(&fs->control, ino, &inode) == 0) {
+			last_error_note_name(&fs->last_errors, ino, parent,
+					     name);
+			reply_entry(fs, req, &inode, 0);
 		} else {
 			(void)fuse_reply_err(req, ENOENT); /* Just left. */
 		}
 		return true;
 	}
-	if (parent >= FS_VIRTUAL_INO || control_is_reserved(parent, name)) {
+	if (parent >= CONTROL_INO_MIN || control_is_reserved(parent, name)) {
 		(void)fuse_reply_err(req, ENOENT);
 		return true;
 	}
 	memcpy(key.bytes, name, strlen(name) + 1);
-	if (files_made_by(fs, &key, fuse_req_ctx(req)->pid, &inode)) {
-		wal_lookup(&fs->wal, inode.ino, name);
-		fs_reply_entry(fs, req, &inode, 0);
+	if (files_lookup_provisional(&fs->files, &key, fuse_req_ctx(req)->pid,
+				     &inode)) {
+		sqlite_wal_lookup(&fs->wal, inode.ino, name);
+		reply_entry(fs, req, &inode, 0);
 		return true;
 	}
 	return false;
@@ -85,10 +88,11 @@ static bool lookup_local(struct fs *fs, fuse_req_t req, uint64_t parent,
  * name_to_handle_at(2) whose inode it has evicted. Inode numbers are never
  * reused, so a handle stays valid for as long as the file has a name.
  */
-static void lookup_dots_gated(struct request *r, int status)
+static void lookup_dots_after_barrier(struct request *r, int status)
 {
+	struct fs *fs = fs_of(r);
 	const struct command *c = &r->proposal.command;
-	struct store *store = r->fs->store;
+	struct store *store = fs->store;
 	struct inode inode;
 	int rv = request_read_status(r, status);
 
@@ -105,34 +109,35 @@ static void lookup_dots_gated(struct request *r, int status)
 		request_reply(r, rv);
 		return;
 	}
-	fs_reply_entry(r->fs, r->req, &inode, 0);
+	reply_entry(fs, r->req, &inode, 0);
 	request_free(r);
 }
 
 void fs_op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-	struct fs *fs = fuse_req_userdata(req);
+	struct fs *fs = fs_of_req(req);
 	size_t len = strlen(name);
 	struct request *r;
 
 	if (len > COMMAND_NAME_MAX) {
-		request_refuse(req, VERB_LOOK_UP, parent, name, -ENAMETOOLONG);
+		request_reject(req, VERB_LOOKUP, parent, name, -ENAMETOOLONG);
 		return;
 	}
-	dead_asked(&fs->dead, fuse_req_ctx(req)->pid);
+	generation_lookup_begin(&fs->generations, fuse_req_ctx(req)->pid);
 	if (lookup_local(fs, req, parent, name)) {
 		return;
 	}
-	r = request_new(fs, req, VERB_LOOK_UP, len + 1);
+	r = request_new(&fs->requests, req, VERB_LOOKUP, len + 1);
 	if (r == NULL) {
 		return;
 	}
 	request_set_name(r, parent, name);
 	if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0) {
-		/* It may be the first request of its call: see proof.h. */
-		request_gate(r, lookup_dots_gated);
+		/* It may be the first request of its call: see barrier_reuse.h.
+		 */
+		request_read_barrier(r, lookup_dots_after_barrier);
 	} else {
-		request_take_proof(r, 0);
+		request_reuse_barrier(r, 0);
 		lookup_start(r, 0);
 	}
 }
@@ -142,58 +147,65 @@ static void lookup_start(struct request *r, int status)
 {
 	if (status == -EINTR) {
 		request_reply(r, status);
-	} else if (status != 0 || !fold_await_name(r->fs, r, lookup_start)) {
-		request_gate(r, lookup_gated);
+	} else if (status != 0 ||
+		   !deferred_await_name(&fs_of(r)->files, r, lookup_start)) {
+		request_read_barrier(r, lookup_after_barrier);
 	}
 }
 
-static void lookup_gated(struct request *r, int status)
+static void lookup_after_barrier(struct request *r, int status)
 {
+	struct fs *fs = fs_of(r);
 	const struct command *c = &r->proposal.command;
-	struct keep keep = {0};
+	struct cache_ref ref = {0};
 	struct inode inode;
-	double keep_s;
+	double cache_s;
 	int rv = request_read_status(r, status);
 
 	if (status == 0) {
-		notify_begin(&r->fs->notify, &keep, c->parent, c->name);
+		invalidate_reply_begin(&fs->invalidator, &ref, c->parent,
+				       c->name);
 	}
 	if (rv == 0) {
-		rv = store_lookup(r->fs->store, NULL, c->parent, c->name,
+		rv = store_lookup(fs->store, NULL, c->parent, c->name,
 				  c->name_len, &inode);
 	}
-	keep_s = notify_end(&r->fs->notify, &keep, rv == 0 ? inode.ino : 0);
-	request_keep_proof(r, rv == 0 && !S_ISDIR(inode.mode) ? inode.ino : 0);
+	cache_s = invalidate_reply_end(&fs->invalidator, &ref,
+				       rv == 0 ? inode.ino : 0);
+	request_record_barrier(r,
+			       rv == 0 && !S_ISDIR(inode.mode) ? inode.ino : 0);
 	if (rv != 0) {
-		request_reply(r, request_name_status(r->fs, c->parent, rv));
+		request_reply(r, request_name_status(r, c->parent, rv));
 		return;
 	}
 	if (S_ISDIR(inode.mode)) {
-		dead_told(&r->fs->dead, r->tid, c->parent, c->name, inode.ino);
+		generation_lookup_end(&fs->generations, r->tid, c->parent,
+				      c->name, inode.ino);
 	}
-	refusals_name(&r->fs->refusals, inode.ino, c->parent, c->name);
-	wal_lookup(&r->fs->wal, inode.ino, c->name);
-	(void)files_overlay(r->fs, inode.ino, r->tid, &inode); /* Not kept. */
-	fs_reply_entry(r->fs, r->req, &inode, keep_s);
+	last_error_note_name(&fs->last_errors, inode.ino, c->parent, c->name);
+	sqlite_wal_lookup(&fs->wal, inode.ino, c->name);
+	/* Not kept. */
+	(void)deferred_overlay(&fs->files, inode.ino, r->tid, &inode);
+	reply_entry(fs, r->req, &inode, cache_s);
 	request_free(r);
 }
 
 static void forget(struct fs *fs, uint64_t ino, uint64_t lookups)
 {
-	files_forget(fs, ino, lookups);
-	wal_forget(&fs->wal, ino, lookups);
+	files_forget(&fs->files, ino, lookups);
+	sqlite_wal_forget(&fs->wal, ino, lookups);
 }
 
 void fs_op_forget(fuse_req_t req, fuse_ino_t ino, uint64_t lookups)
 {
-	forget(fuse_req_userdata(req), ino, lookups);
+	forget(fs_of_req(req), ino, lookups);
 	fuse_reply_none(req);
 }
 
 void fs_op_forget_multi(fuse_req_t req, size_t n,
 			struct fuse_forget_data *forgets)
 {
-	struct fs *fs = fuse_req_userdata(req);
+	struct fs *fs = fs_of_req(req);
 
 	for (size_t i = 0; i < n; i++) {
 		forget(fs, forgets[i].ino, forgets[i].nlookup);
@@ -203,40 +215,31 @@ void fs_op_forget_multi(fuse_req_t req, size_t n,
 
 /* ---- GETATTR -------------------------------------------------------- */
 
-static void reply_attr(struct request *r, const struct inode *inode,
-		       double keep_s)
-{
-	struct stat st;
-
-	fs_fill_stat(&st, inode);
-	(void)fuse_reply_attr(r->req, &st, keep_s);
-	request_free(r);
-}
-
 void fs_op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
 	struct request *r =
-		request_new(fuse_req_userdata(req), req, VERB_STAT, 0);
+		request_new(&fs_of_req(req)->requests, req, VERB_STAT, 0);
 
 	if (r == NULL) {
 		return;
 	}
 	/* The kernel sends the handle for lseek(2), but not for fstat(2). */
-	r->handle = fi == NULL ? NULL : fs_pointer(fi->fh);
+	r->handle = fi == NULL ? NULL : handle_of(fi);
 	r->ino = ino;
-	pages_getattr_begin(r->fs, ino);
-	request_take_proof(r, ino);
+	page_cache_getattr_begin(&fs_of(r)->page_cache, ino);
+	request_reuse_barrier(r, ino);
 	getattr_start(r, 0);
 }
 
 static void getattr_start(struct request *r, int status)
 {
+	struct fs *fs = fs_of(r);
 	struct inode inode;
 	int rv;
 
 	(void)status; /* Always 0. */
-	if (r->ino >= FS_VIRTUAL_INO) {
-		rv = control_getattr(r->fs, r->ino, &inode);
+	if (r->ino >= CONTROL_INO_MIN) {
+		rv = control_getattr(&fs->control, r->ino, &inode);
 		if (rv != 0) {
 			request_reply(r, rv);
 		} else {
@@ -244,20 +247,20 @@ static void getattr_start(struct request *r, int status)
 		}
 		return;
 	}
-	if (files_made(r->fs, r->ino, &inode)) {
+	if (files_get_provisional(&fs->files, r->ino, &inode)) {
 		reply_attr(r, &inode, 0);
 		return;
 	}
 	if (r->ino == STORE_ROOT_INO) {
 		uint64_t now_ms = clock_ms();
 
-		if (now_ms < atomic_load(&r->fs->root_local_until_ms)) {
-			getattr_answer(r, false);
+		if (now_ms < atomic_load(&fs->root_local_until_ms)) {
+			getattr_reply(r, false);
 			return;
 		}
-		r->patience_ms = now_ms + ROOT_PATIENCE_MS;
+		r->deadline_ms = now_ms + ROOT_TIMEOUT_MS;
 	}
-	request_gate(r, getattr_gated);
+	request_read_barrier(r, getattr_after_barrier);
 }
 
 /*
@@ -268,11 +271,11 @@ static void getattr_start(struct request *r, int status)
  */
 static bool is_own_creation(struct request *r)
 {
-	return files_opened_by(r->fs, r->ino, r->tid) &&
+	return files_opened_by(&fs_of(r)->files, r->ino, r->tid) &&
 	       caller_is_opening(r->tid);
 }
 
-static void getattr_gated(struct request *r, int status)
+static void getattr_after_barrier(struct request *r, int status)
 {
 	int rv = request_read_status(r, status);
 
@@ -280,7 +283,7 @@ static void getattr_gated(struct request *r, int status)
 		rv = 0;
 	}
 	if (rv != 0 && r->ino == STORE_ROOT_INO) {
-		atomic_store(&r->fs->root_local_until_ms,
+		atomic_store(&fs_of(r)->root_local_until_ms,
 			     clock_ms() + ROOT_LOCAL_MS);
 		rv = 0;
 	}
@@ -288,46 +291,48 @@ static void getattr_gated(struct request *r, int status)
 		request_reply(r, rv);
 		return;
 	}
-	getattr_answer(r, status == 0);
+	getattr_reply(r, status == 0);
 }
 
-/* is_fresh: that the store has the newest was proved. */
-static void getattr_answer(struct request *r, bool is_fresh)
+/* confirmed: that the store has the newest was proved. */
+static void getattr_reply(struct request *r, bool confirmed)
 {
-	struct fs *fs = r->fs;
-	uint64_t ino = files_real(fs, r->ino);
-	bool may_keep = ino == r->ino;
-	struct keep keep = {0};
+	struct fs *fs = fs_of(r);
+	uint64_t ino = files_real_ino(&fs->files, r->ino);
+	bool may_cache = ino == r->ino;
+	struct cache_ref ref = {0};
 	struct inode inode;
-	double keep_s;
+	double cache_s;
 	int rv;
 
-	if (is_fresh) {
-		notify_begin(&fs->notify, &keep, ino, NULL);
+	if (confirmed) {
+		invalidate_reply_begin(&fs->invalidator, &ref, ino, NULL);
 	}
 	rv = store_getattr(fs->store, NULL, ino, &inode);
-	if (rv == -ENOENT && listings_find_removed(fs, r->ino, &inode)) {
-		may_keep = false;
+	if (rv == -ENOENT && readdir_find_removed(fs, r->ino, &inode)) {
+		may_cache = false;
 		rv = 0; /* A directory that somebody has open still. */
 	}
-	if (rv == 0 && r->handle != NULL && handle_seek_end(fs, r->handle)) {
+	if (rv == 0 && r->handle != NULL &&
+	    handle_seek_end(&fs->files, r->handle)) {
 		inode.size = 0;
-		may_keep = false;
+		may_cache = false;
 	}
-	if (rv == 0 && !files_overlay(fs, r->ino, r->tid, &inode)) {
-		may_keep = false;
+	if (rv == 0 && !deferred_overlay(&fs->files, r->ino, r->tid, &inode)) {
+		may_cache = false;
 	}
-	keep_s = notify_end(&fs->notify, &keep, rv == 0 && may_keep ? ino : 0);
-	request_keep_proof(r, 0);
+	cache_s = invalidate_reply_end(&fs->invalidator, &ref,
+				       rv == 0 && may_cache ? ino : 0);
+	request_record_barrier(r, 0);
 	if (rv != 0) {
 		request_reply(r, request_ino_status(rv));
 		return;
 	}
 	if (S_ISREG(inode.mode)) {
-		views_note_size(fs, ino, inode.size);
-		pages_getattr_end(fs, r->ino, inode.size);
+		read_view_note_size(&fs->files, ino, inode.size);
+		page_cache_getattr_end(&fs->page_cache, r->ino, inode.size);
 	}
-	reply_attr(r, &inode, keep_s);
+	reply_attr(r, &inode, cache_s);
 }
 
 /* ---- READLINK ------------------------------------------------------- */
@@ -335,21 +340,21 @@ static void getattr_answer(struct request *r, bool is_fresh)
 void fs_op_readlink(fuse_req_t req, fuse_ino_t ino)
 {
 	struct request *r =
-		request_new(fuse_req_userdata(req), req, VERB_READ, 0);
+		request_new(&fs_of_req(req)->requests, req, VERB_READ, 0);
 
 	if (r != NULL) {
 		r->ino = ino;
-		request_gate(r, readlink_gated);
+		request_read_barrier(r, readlink_after_barrier);
 	}
 }
 
-static void readlink_gated(struct request *r, int status)
+static void readlink_after_barrier(struct request *r, int status)
 {
 	char target[COMMAND_TARGET_MAX + 1];
 	int rv = request_read_status(r, status);
 
 	if (rv == 0) {
-		rv = store_readlink(r->fs->store, NULL, r->ino, target);
+		rv = store_readlink(fs_of(r)->store, NULL, r->ino, target);
 	}
 	if (rv != 0) {
 		request_reply(r, request_ino_status(rv));
@@ -361,7 +366,7 @@ static void readlink_gated(struct request *r, int status)
 
 /* ---- OPEN ----------------------------------------------------------- */
 
-static void open_virtual(struct fs *fs, fuse_req_t req, uint64_t ino,
+static void open_control(struct fs *fs, fuse_req_t req, uint64_t ino,
 			 struct fuse_file_info *fi)
 {
 	struct handle *handle;
@@ -370,72 +375,78 @@ static void open_virtual(struct fs *fs, fuse_req_t req, uint64_t ino,
 	int rv;
 
 	if ((fi->flags & O_ACCMODE) != O_RDONLY && !control_is_leader(ino)) {
-		request_refuse(req, VERB_OPEN, ino, NULL, -EACCES);
+		request_reject(req, VERB_OPEN, ino, NULL, -EACCES);
 		return;
 	}
-	rv = control_read(fs, ino, fuse_req_ctx(req)->uid, &text, &len);
+	rv = control_read(&fs->control, ino, fuse_req_ctx(req)->uid, &text,
+			  &len);
 	if (rv != 0) {
 		(void)fuse_reply_err(req, -rv);
 		return;
 	}
-	handle = handle_open_virtual(fs, text, len);
+	handle = handle_open_control(&fs->files, text, len);
 	fi->fh = (uintptr_t)handle;
 	fi->direct_io = 1;
 	fi->noflush = 1;
 	if (fuse_reply_open(req, fi) != 0) {
-		handle_close(fs, handle); /* It was interrupted. */
+		release_handle(fs, handle); /* It was interrupted. */
 	}
 }
 
 void fs_op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
-	struct fs *fs = fuse_req_userdata(req);
+	struct fs *fs = fs_of_req(req);
 	struct request *r;
 	int rv = 0;
 
-	if (ino >= FS_VIRTUAL_INO) {
-		open_virtual(fs, req, ino, fi);
+	if (ino >= CONTROL_INO_MIN) {
+		open_control(fs, req, ino, fi);
 		return;
 	}
 	if ((fi->flags & O_ACCMODE) != O_RDONLY) {
 		rv = fs_check_writable(fs);
 	}
 	if (rv != 0) {
-		request_refuse(req, VERB_OPEN, ino, NULL, rv);
+		request_reject(req, VERB_OPEN, ino, NULL, rv);
 		return;
 	}
-	r = request_new(fs, req, VERB_OPEN, 0);
+	r = request_new_embedded(&fs->requests, req, VERB_OPEN,
+				 sizeof(struct open_request), 0);
 	if (r != NULL) {
 		r->ino = ino;
-		r->open_flags = fi->flags;
+		open_request_of(r)->open_flags = fi->flags;
 		open_start(r, 0);
 	}
 }
 
 static void open_start(struct request *r, int status)
 {
-	enum fold_whose whose = (r->open_flags & O_TRUNC) == 0 ? FOLD_OF_CALLER
-							       : FOLD_OF_NOBODY;
+	struct fs *fs = fs_of(r);
+	enum deferred_scope scope =
+		(open_request_of(r)->open_flags & O_TRUNC) == 0
+			? DEFERRED_OF_CALLER
+			: DEFERRED_CREATE_ONLY;
 
 	if (status != 0) {
 		request_reply(r, status);
 		return;
 	}
-	if (fold_settle(r->fs, r->ino, whose, r, open_start)) {
+	if (deferred_resolve(&fs->files, r->ino, scope, r, open_start)) {
 		return;
 	}
-	r->handle = handle_open(r->fs, r->ino, r->tid);
-	if (r->fs->options->cache_s == 0) {
-		open_gated(r, 0); /* Its LOOKUP has passed the gate. */
+	r->handle = handle_open(&fs->files, r->ino, r->tid);
+	if (fs->options->cache_s == 0) {
+		open_after_barrier(r, 0); /* Its LOOKUP has passed the gate. */
 	} else {
-		request_gate(r, open_gated);
+		request_read_barrier(r, open_after_barrier);
 	}
 }
 
 static int open_check(struct request *r, struct inode *inode)
 {
-	int rv = store_getattr(r->fs->store, NULL, handle_ino(r->fs, r->handle),
-			       inode);
+	struct fs *fs = fs_of(r);
+	int rv = store_getattr(fs->store, NULL,
+			       handle_ino(&fs->files, r->handle), inode);
 
 	if (rv == 0 && S_ISDIR(inode->mode)) {
 		return -EISDIR;
@@ -445,7 +456,7 @@ static int open_check(struct request *r, struct inode *inode)
 	 * when it hears ESTALE, but once only: so it may have this one, if it
 	 * is still to be had.
 	 */
-	if (rv == 0 && inode->nlink == 0 && r->handle->late) {
+	if (rv == 0 && inode->nlink == 0 && r->handle->opened_late) {
 		return -ESTALE;
 	}
 	return request_ino_status(rv);
@@ -453,23 +464,27 @@ static int open_check(struct request *r, struct inode *inode)
 
 static void open_reply(struct request *r, bool noflush)
 {
+	struct fs *fs = fs_of(r);
+	struct open_request *args = open_request_of(r);
 	const struct fuse_file_info fi = {
-		.flags = r->open_flags,
+		.flags = args->open_flags,
 		.fh = (uintptr_t)r->handle,
 		.direct_io = 1,
 		.noflush = noflush,
 	};
 
-	pages_open(r->fs, r->ino, r->open_flags);
+	page_cache_open(&fs->page_cache, r->ino, args->open_flags);
 	if (fuse_reply_open(r->req, &fi) != 0) {
-		pages_release(r->fs, r->ino, r->open_flags);
-		handle_close(r->fs, r->handle); /* It was interrupted. */
+		page_cache_release(&fs->page_cache, r->ino, args->open_flags);
+		release_handle(fs, r->handle); /* It was interrupted. */
 	}
 	request_free(r);
 }
 
-static void open_gated(struct request *r, int status)
+static void open_after_barrier(struct request *r, int status)
 {
+	struct fs *fs = fs_of(r);
+	struct open_request *args = open_request_of(r);
 	bool noflush = false;
 	struct inode inode = {0};
 	int rv = request_read_status(r, status);
@@ -478,30 +493,35 @@ static void open_gated(struct request *r, int status)
 		rv = open_check(r, &inode);
 	}
 	if (rv != 0) {
-		handle_close(r->fs, r->handle);
+		release_handle(fs, r->handle);
 		request_reply(r, rv);
 		return;
 	}
-	if ((r->open_flags & O_TRUNC) != 0) {
-		handle_truncate(r->fs, r->handle, inode.written, r->uid != 0);
+	if ((args->open_flags & O_TRUNC) != 0) {
+		handle_truncate(&fs->files, r->handle, inode.written,
+				r->uid != 0);
 		/* There will be no first bytes that it could wait for. */
-		if ((r->open_flags & O_ACCMODE) == O_RDONLY &&
-		    fold_publish_wait(r->fs, r->handle, r, open_truncated)) {
+		if ((args->open_flags & O_ACCMODE) == O_RDONLY &&
+		    deferred_commit_wait(&fs->files, r->handle, r,
+					 open_truncated)) {
 			return;
 		}
-	} else if ((r->open_flags & O_ACCMODE) == O_RDONLY) {
+	} else if ((args->open_flags & O_ACCMODE) == O_RDONLY) {
 		r->handle->keeps_view = true;
 		/* Closing it would take POSIX locks along. */
-		noflush = !handle_is_locked(r->fs, r->handle);
+		noflush = !lock_owner_any_on_file(&fs->files, r->handle);
 	}
 	open_reply(r, noflush);
 }
 
 static void open_truncated(struct request *r, int status)
 {
+	struct fs *fs = fs_of(r);
+
 	if (status != 0) {
-		fold_hold(r->fs, r->handle); /* It says: not changed. */
-		handle_close(r->fs, r->handle);
+		/* It says: not changed. */
+		deferred_suspend(&fs->files, r->handle);
+		release_handle(fs, r->handle);
 		request_reply(r, request_ino_status(status));
 		return;
 	}
@@ -510,7 +530,7 @@ static void open_truncated(struct request *r, int status)
 
 /* ---- READ ----------------------------------------------------------- */
 
-static void read_virtual(fuse_req_t req, const struct handle *handle,
+static void read_control(fuse_req_t req, const struct handle *handle,
 			 size_t size, uint64_t offset)
 {
 	size_t left;
@@ -529,32 +549,31 @@ static void read_virtual(fuse_req_t req, const struct handle *handle,
 	free(copy);
 }
 
-/* Reads and answers; takes `snapshot`. NULL: the newest state. */
-static void read_from(struct request *r, struct snapshot *snapshot)
+/* Reads and answers; takes `view`. NULL: the newest state. */
+static void read_from(struct request *r, struct read_view *view)
 {
-	struct fs *fs = r->fs;
-	uint64_t ino = handle_ino(fs, r->handle);
+	struct io_request *io = io_request_of(r);
+	struct fs *fs = fs_of(r);
+	uint64_t ino = handle_ino(&fs->files, r->handle);
 	uint64_t size = 0;
-	char *buf = malloc(r->size);
+	char *buf = malloc(io->size);
 	ssize_t n = -ENOMEM;
 
 	if (buf != NULL) {
-		n = store_read(fs->store,
-			       snapshot == NULL ? NULL : snapshot->view, ino,
-			       r->offset, buf, r->size, &size);
+		n = store_read(fs->store, view == NULL ? NULL : view->state,
+			       ino, io->offset, buf, io->size, &size);
 	}
 	if (n >= 0) {
-		int rv = fence_check(fs, r->fence);
+		int rv = lock_owner_check_fence(&fs->files, io->fence);
 
 		n = rv != 0 ? rv : n;
 	}
-	handle_read_end(fs, r->handle, r->view_epoch, n, size, snapshot);
+	read_view_end(&fs->files, r->handle, io->view_epoch, n, size, view);
 	if (n < 0) {
 		request_reply(r, request_ino_status((int)n));
 	} else {
-		handle_has_read(r->handle, r->offset, (size_t)n);
-		(void)fuse_reply_buf(r->req, buf, (size_t)n);
-		request_free(r);
+		read_view_note_read(r->handle, io->offset, (size_t)n);
+		reply_data(r, buf, (size_t)n);
 	}
 	free(buf);
 }
@@ -562,54 +581,110 @@ static void read_from(struct request *r, struct snapshot *snapshot)
 void fs_op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
 		struct fuse_file_info *fi)
 {
-	struct fs *fs = fuse_req_userdata(req);
-	struct handle *handle = fs_pointer(fi->fh);
+	struct fs *fs = fs_of_req(req);
+	struct handle *handle = handle_of(fi);
+	struct io_request *io;
 	struct request *r;
 
 	if (handle->file == NULL) {
-		read_virtual(req, handle, size, (uint64_t)offset);
+		read_control(req, handle, size, (uint64_t)offset);
 		return;
 	}
-	r = request_new(fs, req, VERB_READ, 0);
-	if (r == NULL) {
+	io = request_new_embedded(&fs->requests, req, VERB_READ, sizeof(*io),
+				  0);
+	if (io == NULL) {
 		return;
 	}
+	r = &io->base;
 	r->ino = ino;
 	r->handle = handle;
-	r->offset = (uint64_t)offset;
-	r->size = size;
-	r->owner = fi->lock_owner;
+	io->offset = (uint64_t)offset;
+	io->size = size;
+	io->lock_owner = fi->lock_owner;
 	/* read(2) is on behalf of somebody; a page is nobody's. */
-	r->page = fi->lock_owner == 0;
+	io->page = fi->lock_owner == 0;
 	read_start(r, 0);
 }
 
-/* There is nothing at its offset. */
-static void reply_end(struct request *r)
+static void page_fail(struct request *r, int status)
 {
-	(void)fuse_reply_buf(r->req, NULL, 0);
-	request_free(r);
+	struct fs *fs = fs_of(r);
+	uint64_t ino = r->ino;
+
+	request_reply(r, request_ino_status(status));
+	page_cache_read_end(&fs->page_cache, ino, 0, NULL);
+}
+
+/* Answers a page READ from `view`, and releases the view. */
+static void page_from(struct request *r, struct read_view *view)
+{
+	struct io_request *io = io_request_of(r);
+	struct fs *fs = fs_of(r);
+	char *buf = malloc(io->size);
+	struct inode inode = {0};
+	ssize_t n = buf == NULL
+			    ? -ENOMEM
+			    : store_getattr(fs->store, view->state,
+					    files_real_ino(&fs->files, r->ino),
+					    &inode);
+
+	if (n == 0) {
+		n = store_read(fs->store, view->state, inode.ino, io->offset,
+			       buf, io->size, NULL);
+	}
+	read_view_put(&fs->files, view);
+	if (n < 0) {
+		page_fail(r, (int)n);
+	} else {
+		(void)fuse_reply_buf(r->req, buf, (size_t)n);
+		page_cache_read_end(&fs->page_cache, r->ino,
+				    io->offset + io->size, &inode);
+		request_free(r);
+	}
+	free(buf);
+}
+
+static void page_after_barrier(struct request *r, int status)
+{
+	int rv = request_read_status(r, status);
+
+	if (rv != 0) {
+		page_fail(r, rv);
+	} else {
+		page_from(r, page_cache_read_view(&fs_of(r)->page_cache,
+						  io_request_of(r)));
+	}
 }
 
 static void read_page(struct request *r)
 {
-	enum handle_read how = handle_read_page(r->fs, r->handle);
+	struct fs *fs = fs_of(r);
+	enum read_source source = read_view_begin_page(&fs->files, r->handle);
+	struct read_view *view;
 
-	if (how == HANDLE_READ_NEW) {
-		pages_read(r);
-	} else if (how == HANDLE_READ_NOT) {
+	if (source == READ_DENIED) {
 		request_reply(r, -EACCES);
+		return;
+	}
+	if (source == READ_EMPTY) {
+		reply_data(r, NULL, 0);
+		return;
+	}
+	view = page_cache_read_begin(&fs->page_cache, io_request_of(r));
+	if (view != NULL) {
+		page_from(r, view);
 	} else {
-		reply_end(r);
+		request_read_barrier(r, page_after_barrier);
 	}
 }
 
 static void read_start(struct request *r, int status)
 {
-	struct fs *fs = r->fs;
+	struct io_request *io = io_request_of(r);
+	struct fs *fs = fs_of(r);
 	struct handle *handle = r->handle;
-	struct snapshot *snapshot = NULL;
-	enum handle_read how;
+	struct read_view *view = NULL;
+	enum read_source source;
 
 	if (status == -EROFS) {
 		status = -ETIMEDOUT; /* It is a read that cannot be shown. */
@@ -618,71 +693,73 @@ static void read_start(struct request *r, int status)
 		request_reply(r, request_ino_status(status));
 		return;
 	}
-	if (fold_settle_reader(fs, r, read_start)) {
+	if (deferred_resolve_for_read(&fs->files, r, read_start)) {
 		return;
 	}
-	if (r->page) {
+	if (io->page) {
 		read_page(r);
 		return;
 	}
-	r->fence = handle_fence(fs, handle, r->owner);
-	if (r->fence != 0 ||
-	    !handle_reads_on(handle, r->offset, r->size, r->tid)) {
+	io->fence = lock_owner_io_fence(&fs->files, handle, io->lock_owner);
+	if (io->fence != 0 ||
+	    !read_view_continues(handle, io->offset, io->size, r->tid)) {
 		/* Under a lock it is the newest that counts, too. */
-		handle_renew_view(fs, handle);
+		read_view_reset(&fs->files, handle);
 	}
-	handle_extend_view(fs, handle, r->offset + r->size);
-	how = handle_read_begin(fs, handle, r->offset, &snapshot,
-				&r->view_epoch);
-	if (how == HANDLE_READ_NEW) {
-		request_gate(r, read_gated);
-	} else if (how == HANDLE_READ_VIEW) {
-		read_from(r, snapshot);
-	} else if (how == HANDLE_READ_NOT) {
+	read_view_extend(&fs->files, handle, io->offset + io->size);
+	source = read_view_begin(&fs->files, handle, io->offset, &view,
+				 &io->view_epoch);
+	if (source == READ_AFTER_BARRIER) {
+		request_read_barrier(r, read_after_barrier);
+	} else if (source == READ_FROM_VIEW) {
+		read_from(r, view);
+	} else if (source == READ_DENIED) {
 		request_reply(r, -EACCES);
-	} else if (r->fence != 0) {
-		request_gate(r, empty_gated);
+	} else if (io->fence != 0) {
+		request_read_barrier(r, empty_after_barrier);
 	} else {
-		reply_end(r);
+		reply_data(r, NULL, 0);
 	}
 }
 
 /* What is folded is empty, if the lock is still there. */
-static void empty_gated(struct request *r, int status)
+static void empty_after_barrier(struct request *r, int status)
 {
 	int rv = request_read_status(r, status);
 
 	if (rv == 0) {
-		rv = fence_check(r->fs, r->fence);
+		rv = lock_owner_check_fence(&fs_of(r)->files,
+					    io_request_of(r)->fence);
 	}
 	if (rv != 0) {
 		request_reply(r, rv);
 		return;
 	}
-	reply_end(r);
+	reply_data(r, NULL, 0);
 }
 
-static void read_gated(struct request *r, int status)
+static void read_after_barrier(struct request *r, int status)
 {
-	struct snapshot *snapshot = NULL;
+	struct io_request *io = io_request_of(r);
+	struct read_view *view = NULL;
 	int rv = request_read_status(r, status);
 
 	if (rv == 0) {
-		rv = handle_view(r->fs, r->handle, r->offset, r->view_epoch,
-				 &snapshot);
+		rv = read_view_acquire(&fs_of(r)->files, r->handle, io->offset,
+				       io->view_epoch, &view);
 	}
 	if (rv == -ENODATA) {
-		reply_end(r);
+		reply_data(r, NULL, 0);
 	} else if (rv != 0) {
 		request_reply(r, rv);
 	} else {
-		read_from(r, snapshot);
+		read_from(r, view);
 	}
 }
 
 /* ---- STATFS --------------------------------------------------------- */
 
-static uint64_t rest(uint64_t of, uint64_t used)
+static uint64_t remaining(uint64_t of, uint64_t used)
 {
 	return of > used ? of - used : 0;
 }
@@ -693,7 +770,7 @@ static uint64_t rest(uint64_t of, uint64_t used)
  */
 void fs_op_statfs(fuse_req_t req, fuse_ino_t ino)
 {
-	struct fs *fs = fuse_req_userdata(req);
+	struct fs *fs = fs_of_req(req);
 	const struct options *o = fs->options;
 	struct node_status status;
 	struct store_usage usage;
@@ -708,18 +785,18 @@ void fs_op_statfs(fuse_req_t req, fuse_ino_t ino)
 	store_usage(fs->store, &usage);
 	bytes = usage.bytes + usage.nameless_bytes;
 	inodes = usage.inodes + usage.nameless_inodes;
-	left = rest(status.disk_free_bytes, o->disk_reserve_bytes);
+	left = remaining(status.disk_free_bytes, o->disk_reserve_bytes);
 	quota = o->quota_bytes != 0 ? o->quota_bytes : bytes + left;
 	out.f_bsize = STATFS_BLOCK_BYTES;
 	out.f_frsize = STATFS_BLOCK_BYTES;
 	out.f_blocks = quota / STATFS_BLOCK_BYTES;
-	out.f_bfree = rest(quota, bytes) / STATFS_BLOCK_BYTES;
+	out.f_bfree = remaining(quota, bytes) / STATFS_BLOCK_BYTES;
 	left /= STATFS_BLOCK_BYTES;
 	out.f_bavail = left < out.f_bfree ? left : out.f_bfree;
 	/* Without a limit, as many as there are blocks. */
 	out.f_files =
 		o->inodes_max != 0 ? o->inodes_max : inodes + out.f_bavail;
-	out.f_ffree = rest(out.f_files, inodes);
+	out.f_ffree = remaining(out.f_files, inodes);
 	out.f_favail = out.f_ffree;
 	out.f_namemax = COMMAND_NAME_MAX;
 	(void)fuse_reply_statfs(req, &out);

@@ -1,9 +1,9 @@
 /*
  * Directories: a handle is a walk over one state of the directory.
  *
- *   OPENDIR                      is it there?
- *   READDIR, offset 0   (gate)   listing_renew()   pins the newest state
- *   READDIR                      list_fill()       offsets are positions
+ *   OPENDIR                              checks that it exists
+ *   READDIR, offset 0  listing_rewind()  pins the state after the read barrier
+ *   READDIR            list_fill()       offsets are positions
  *
  * The kernel's offset is the position after an entry: 1 is after ".", 2 after
  * "..", n + 2 after the n-th name. As long as the state is pinned telldir(3)
@@ -32,17 +32,18 @@
 #include <sys/stat.h>
 
 #include "fs/file/deferred.h"
-#include "fs/ops/context.h"
+#include "fs/ops/handlers.h"
 #include "fs/ops/readdir_cookie.h"
-#include "fs/request/request.h"
+#include "fs/ops/reply.h"
 #include "store/base/check.h"
 
 enum { DOTS_N = 2 };
 
 struct listing {
-	struct listing *prev; /* Among all that are open; under fs->lock. */
+	/* Among all that are open; under listings.lock. */
+	struct listing *prev;
 	struct listing *next;
-	struct inode known; /* What it is, or was last; under fs->lock. */
+	struct inode attr; /* What it is, or was last; under listings.lock. */
 	struct mutex lock;
 	uint64_t ino;
 	/* Of a virtual directory, all that is in it; else NULL. Constant. */
@@ -51,17 +52,29 @@ struct listing {
 	_Atomic uint64_t used_ms; /* When it was read from last. */
 	struct inode self GUARDED_BY(lock);
 	struct store_dir *dir GUARDED_BY(lock); /* NULL: it was let go. */
-	bool counts GUARDED_BY(lock);       /* Numbers are positions in dir. */
+	bool exact GUARDED_BY(lock);        /* Numbers are positions in dir. */
 	uint64_t position GUARDED_BY(lock); /* The last number taken from it. */
-	uint64_t most GUARDED_BY(lock);     /* The highest that was given. */
-	struct marks marks GUARDED_BY(lock);
+	uint64_t highest GUARDED_BY(lock);  /* The highest that was given. */
+	struct readdir_cookies cookies GUARDED_BY(lock);
 	/* The last name that was told, and its number. */
-	uint64_t told GUARDED_BY(lock);
-	size_t told_len GUARDED_BY(lock);
-	char told_name[COMMAND_NAME_MAX] GUARDED_BY(lock);
-	bool holds GUARDED_BY(lock); /* `held` was taken and not told. */
-	struct store_dirent held GUARDED_BY(lock);
+	uint64_t last_number GUARDED_BY(lock);
+	size_t last_len GUARDED_BY(lock);
+	char last_name[COMMAND_NAME_MAX] GUARDED_BY(lock);
+	bool has_pending GUARDED_BY(lock); /* `held` was taken and not told. */
+	struct store_dirent pending GUARDED_BY(lock);
 };
+
+struct readdir_request {
+	struct request base;
+	struct listing *listing;
+	uint64_t offset;
+	size_t size;
+};
+
+static struct readdir_request *readdir_of(struct request *r)
+{
+	return CONTAINER_OF(r, struct readdir_request, base);
+}
 
 /* One answer being filled. */
 struct list_buf {
@@ -71,40 +84,40 @@ struct list_buf {
 	size_t used;
 };
 
-static void opendir_gated(struct request *r, int status);
+static void opendir_after_barrier(struct request *r, int status);
 static void readdir_start(struct request *r, int status);
-static void readdir_gated(struct request *r, int status);
+static void readdir_after_barrier(struct request *r, int status);
 static void list_reply(struct request *r);
 
 static struct listing *listing_of(const struct fuse_file_info *fi)
 {
-	return fs_pointer(fi->fh);
+	return pointer_from_u64(fi->fh);
 }
 
 static void listing_free(struct fs *fs, struct listing *l)
 {
-	mutex_lock(&fs->lock);
-	DL_DELETE(fs->listings, l);
-	mutex_unlock(&fs->lock);
+	mutex_lock(&fs->listings.lock);
+	DL_DELETE(fs->listings.head, l);
+	mutex_unlock(&fs->listings.lock);
 	mutex_lock(&l->lock);
 	store_dir_close(l->dir);
-	marks_clear(&l->marks);
+	readdir_cookie_clear(&l->cookies);
 	mutex_unlock(&l->lock);
 	mutex_fini(&l->lock);
 	free(l->names);
 	free(l);
 }
 
-void listings_let_go(struct fs *fs, uint64_t idle_ms)
+void readdir_unpin_idle(struct fs *fs, uint64_t idle_ms)
 {
 	uint64_t now_ms = clock_ms();
 	struct listing *l;
 
-	mutex_lock(&fs->lock);
-	DL_FOREACH (fs->listings, l) {
+	mutex_lock(&fs->listings.lock);
+	DL_FOREACH (fs->listings.head, l) {
 		/*
 		 * One that is being read is left alone: all others wait for
-		 * fs->lock, and would wait for its disk as well.
+		 * listings.lock, and would wait for its disk as well.
 		 */
 		if (atomic_load(&l->used_ms) + idle_ms > now_ms ||
 		    !mutex_trylock(&l->lock)) {
@@ -114,20 +127,20 @@ void listings_let_go(struct fs *fs, uint64_t idle_ms)
 		l->dir = NULL;
 		mutex_unlock(&l->lock);
 	}
-	mutex_unlock(&fs->lock);
+	mutex_unlock(&fs->listings.lock);
 }
 
 static struct listing *any_listing(struct fs *fs)
 {
 	struct listing *l;
 
-	mutex_lock(&fs->lock);
-	l = fs->listings;
-	mutex_unlock(&fs->lock);
+	mutex_lock(&fs->listings.lock);
+	l = fs->listings.head;
+	mutex_unlock(&fs->listings.lock);
 	return l;
 }
 
-void listings_end(struct fs *fs)
+void readdir_close_all(struct fs *fs)
 {
 	struct listing *l;
 
@@ -138,11 +151,11 @@ void listings_end(struct fs *fs)
 
 /* A listing of that directory, or NULL. */
 static struct listing *find_listing(struct fs *fs, uint64_t ino)
-	REQUIRES(fs->lock)
+	REQUIRES(fs->listings.lock)
 {
 	struct listing *l;
 
-	DL_FOREACH (fs->listings, l) {
+	DL_FOREACH (fs->listings.head, l) {
 		if (l->ino == ino && l->names == NULL) {
 			return l;
 		}
@@ -150,32 +163,32 @@ static struct listing *find_listing(struct fs *fs, uint64_t ino)
 	return NULL;
 }
 
-void listings_removed(struct fs *fs, const struct inode *inode)
+void readdir_note_removed(struct fs *fs, const struct inode *inode)
 {
 	struct listing *l;
 
-	mutex_lock(&fs->lock);
+	mutex_lock(&fs->listings.lock);
 	l = find_listing(fs, inode->ino);
 	if (l != NULL) {
-		l->known = *inode;
+		l->attr = *inode;
 	}
-	mutex_unlock(&fs->lock);
+	mutex_unlock(&fs->listings.lock);
 }
 
-bool listings_find_removed(struct fs *fs, uint64_t ino, struct inode *out)
+bool readdir_find_removed(struct fs *fs, uint64_t ino, struct inode *out)
 {
 	struct listing *l;
 
-	mutex_lock(&fs->lock);
+	mutex_lock(&fs->listings.lock);
 	l = find_listing(fs, ino);
-	if (l != NULL && l->known.nlink != 0) {
-		l->known.nlink = 0;
-		l->known.ctime_ns = clock_realtime_ns();
+	if (l != NULL && l->attr.nlink != 0) {
+		l->attr.nlink = 0;
+		l->attr.ctime_ns = clock_realtime_ns();
 	}
 	if (l != NULL) {
-		*out = l->known;
+		*out = l->attr;
 	}
-	mutex_unlock(&fs->lock);
+	mutex_unlock(&fs->listings.lock);
 	return l != NULL;
 }
 
@@ -198,20 +211,20 @@ static int listing_pin(struct fs *fs, struct listing *l) REQUIRES(l->lock)
 	l->dir = dir;
 	l->self = self;
 	l->position = 0;
-	l->holds = false;
+	l->has_pending = false;
 	return 0;
 }
 
 /* From the beginning, as if it were opened again. */
-static int listing_renew(struct fs *fs, struct listing *l) REQUIRES(l->lock)
+static int listing_rewind(struct fs *fs, struct listing *l) REQUIRES(l->lock)
 {
 	int rv = listing_pin(fs, l);
 
 	if (rv == 0) {
-		l->counts = true;
-		l->told = 0;
-		l->most = 0;
-		marks_clear(&l->marks);
+		l->exact = true;
+		l->last_number = 0;
+		l->highest = 0;
+		readdir_cookie_clear(&l->cookies);
 	}
 	return rv;
 }
@@ -225,17 +238,17 @@ static struct listing *listing_new(struct fs *fs, uint64_t ino)
 	mutex_init(&l->lock);
 	l->ino = ino;
 	atomic_init(&l->used_ms, clock_ms());
-	mutex_lock(&fs->lock);
-	DL_APPEND(fs->listings, l);
-	mutex_unlock(&fs->lock);
+	mutex_lock(&fs->listings.lock);
+	DL_APPEND(fs->listings.head, l);
+	mutex_unlock(&fs->listings.lock);
 	return l;
 }
 
-static void open_virtual_dir(struct fs *fs, fuse_req_t req, uint64_t ino,
+static void open_control_dir(struct fs *fs, fuse_req_t req, uint64_t ino,
 			     struct fuse_file_info *fi)
 {
 	struct control_name names[CONTROL_NAMES_MAX];
-	int n = control_list(fs, ino, names);
+	int n = control_list(&fs->control, ino, names);
 	struct listing *l;
 
 	if (n < 0) {
@@ -256,45 +269,48 @@ void fs_op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
 	struct request *r;
 
-	if (ino >= FS_VIRTUAL_INO) {
-		open_virtual_dir(fuse_req_userdata(req), req, ino, fi);
+	if (ino >= CONTROL_INO_MIN) {
+		open_control_dir(fs_of_req(req), req, ino, fi);
 		return;
 	}
-	r = request_new(fuse_req_userdata(req), req, VERB_LIST, 0);
+	r = request_new_embedded(&fs_of_req(req)->requests, req, VERB_LIST,
+				 sizeof(struct open_request), 0);
 	if (r == NULL) {
 		return;
 	}
 	r->ino = ino;
-	r->open_flags = fi->flags;
-	if (r->fs->options->cache_s == 0) {
-		opendir_gated(r, 0); /* Its LOOKUP has passed the gate. */
+	open_request_of(r)->open_flags = fi->flags;
+	if (fs_of(r)->options->cache_s == 0) {
+		/* Its LOOKUP has passed the gate. */
+		opendir_after_barrier(r, 0);
 	} else {
-		request_gate(r, opendir_gated);
+		request_read_barrier(r, opendir_after_barrier);
 	}
 }
 
-static void opendir_gated(struct request *r, int status)
+static void opendir_after_barrier(struct request *r, int status)
 {
-	struct fuse_file_info fi = {.flags = r->open_flags};
+	struct fs *fs = fs_of(r);
+	struct fuse_file_info fi = {.flags = open_request_of(r)->open_flags};
 	struct inode self;
 	struct listing *l;
 	int rv = request_read_status(r, status);
 
 	if (rv == 0) {
 		rv = request_ino_status(
-			store_getattr(r->fs->store, NULL, r->ino, &self));
+			store_getattr(fs->store, NULL, r->ino, &self));
 	}
 	if (rv != 0) {
 		request_reply(r, rv);
 		return;
 	}
-	l = listing_new(r->fs, r->ino);
-	mutex_lock(&r->fs->lock);
-	l->known = self;
-	mutex_unlock(&r->fs->lock);
+	l = listing_new(fs, r->ino);
+	mutex_lock(&fs->listings.lock);
+	l->attr = self;
+	mutex_unlock(&fs->listings.lock);
 	fi.fh = (uintptr_t)l;
 	if (fuse_reply_open(r->req, &fi) != 0) {
-		listing_free(r->fs, l); /* It was interrupted. */
+		listing_free(fs, l); /* It was interrupted. */
 	}
 	request_free(r);
 }
@@ -302,7 +318,7 @@ static void opendir_gated(struct request *r, int status)
 void fs_op_releasedir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
 	(void)ino; /* The handle knows. */
-	listing_free(fuse_req_userdata(req), listing_of(fi));
+	listing_free(fs_of_req(req), listing_of(fi));
 	(void)fuse_reply_err(req, 0);
 }
 
@@ -312,8 +328,8 @@ void fs_op_fsyncdir(fuse_req_t req, fuse_ino_t ino, int datasync,
 	(void)ino;
 	(void)datasync;
 	(void)fi;
-	(void)fuse_reply_err(req,
-			     0); /* Names are durable when they are made. */
+	/* Names are durable when they are made. */
+	(void)fuse_reply_err(req, 0);
 }
 
 /* ---- READDIR -------------------------------------------------------- */
@@ -351,11 +367,11 @@ static bool list_add_name(struct listing *l, struct list_buf *b)
 	REQUIRES(l->lock)
 {
 	const struct stat st = {
-		.st_ino = l->held.ino,
-		.st_mode = l->held.type,
+		.st_ino = l->pending.ino,
+		.st_mode = l->pending.type,
 	};
 
-	return list_add(b, l->held.name, &st, (off_t)(l->position + DOTS_N));
+	return list_add(b, l->pending.name, &st, (off_t)(l->position + DOTS_N));
 }
 
 /* Goes behind the name that had the number n in a state that was let go. */
@@ -364,17 +380,17 @@ static int list_seek_name(struct listing *l, uint64_t n) REQUIRES(l->lock)
 	char name[COMMAND_NAME_MAX];
 	size_t len = 0;
 
-	if (n > 0 && n == l->told) {
-		len = l->told_len;
-		memcpy(name, l->told_name, len);
+	if (n > 0 && n == l->last_number) {
+		len = l->last_len;
+		memcpy(name, l->last_name, len);
 	} else if (n > 0) {
-		marks_find(&l->marks, n, name, &len);
+		readdir_cookie_find(&l->cookies, n, name, &len);
 	}
-	if (n != l->most) {
-		l->most++;
-		marks_add(&l->marks, l->most, name, len, true);
+	if (n != l->highest) {
+		l->highest++;
+		readdir_cookie_add(&l->cookies, l->highest, name, len, true);
 	}
-	l->position = l->most;
+	l->position = l->highest;
 	return store_dir_seek_name(l->dir, name, len, l->position);
 }
 
@@ -383,7 +399,7 @@ static int list_seek(struct fs *fs, struct listing *l, uint64_t offset)
 	REQUIRES(l->lock)
 {
 	uint64_t n = offset <= DOTS_N ? 0 : offset - DOTS_N;
-	uint64_t at = l->position - (l->holds ? 1 : 0);
+	uint64_t at = l->position - (l->has_pending ? 1 : 0);
 
 	if (l->dir == NULL) {
 		int rv = listing_pin(fs, l);
@@ -391,12 +407,12 @@ static int list_seek(struct fs *fs, struct listing *l, uint64_t offset)
 		if (rv != 0) {
 			return rv;
 		}
-		l->counts = l->most == 0;
+		l->exact = l->highest == 0;
 	} else if (at == n) {
 		return 0;
 	}
-	l->holds = false;
-	if (!l->counts) {
+	l->has_pending = false;
+	if (!l->exact) {
 		return list_seek_name(l, n);
 	}
 	l->position = n;
@@ -404,7 +420,7 @@ static int list_seek(struct fs *fs, struct listing *l, uint64_t offset)
 }
 
 /* Of a virtual directory. */
-static void list_fill_virtual(struct listing *l, struct list_buf *b,
+static void list_fill_control(struct listing *l, struct list_buf *b,
 			      uint64_t offset) REQUIRES(l->lock)
 {
 	for (; offset < DOTS_N; offset++) {
@@ -431,7 +447,7 @@ static int list_fill(struct fs *fs, struct listing *l, struct list_buf *b,
 	int rv;
 
 	if (l->names != NULL) {
-		list_fill_virtual(l, b, offset);
+		list_fill_control(l, b, offset);
 		return 0;
 	}
 	rv = list_seek(fs, l, offset);
@@ -442,25 +458,25 @@ static int list_fill(struct fs *fs, struct listing *l, struct list_buf *b,
 		offset++;
 	}
 	while (rv == 0) {
-		if (!l->holds) {
-			rv = store_dir_next(l->dir, &l->held);
+		if (!l->has_pending) {
+			rv = store_dir_next(l->dir, &l->pending);
 			if (rv <= 0) {
 				break;
 			}
-			l->holds = true;
+			l->has_pending = true;
 			l->position++;
 		}
 		if (!list_add_name(l, b)) {
 			return 0;
 		}
-		l->holds = false;
-		l->told = l->position;
-		l->told_len = l->held.name_len;
-		memcpy(l->told_name, l->held.name, l->held.name_len);
-		if (l->told > l->most) {
-			l->most = l->told;
-			marks_add(&l->marks, l->told, l->told_name, l->told_len,
-				  false);
+		l->has_pending = false;
+		l->last_number = l->position;
+		l->last_len = l->pending.name_len;
+		memcpy(l->last_name, l->pending.name, l->pending.name_len);
+		if (l->last_number > l->highest) {
+			l->highest = l->last_number;
+			readdir_cookie_add(&l->cookies, l->last_number,
+					   l->last_name, l->last_len, false);
 		}
 		rv = 0;
 	}
@@ -469,27 +485,27 @@ static int list_fill(struct fs *fs, struct listing *l, struct list_buf *b,
 
 static void list_reply(struct request *r)
 {
-	struct listing *l = r->dir;
+	struct readdir_request *args = readdir_of(r);
+	struct listing *l = args->listing;
 	struct list_buf b = {
 		.req = r->req,
-		.size = r->size,
+		.size = args->size,
 	};
 	int rv;
 
-	b.bytes = malloc(r->size);
+	b.bytes = malloc(args->size);
 	if (b.bytes == NULL) {
 		request_reply(r, -ENOMEM);
 		return;
 	}
 	atomic_store(&l->used_ms, clock_ms());
 	mutex_lock(&l->lock);
-	rv = list_fill(r->fs, l, &b, r->offset);
+	rv = list_fill(fs_of(r), l, &b, args->offset);
 	mutex_unlock(&l->lock);
 	if (rv < 0 && b.used == 0) {
 		request_reply(r, rv);
 	} else {
-		(void)fuse_reply_buf(r->req, b.bytes, b.used);
-		request_free(r);
+		reply_data(r, b.bytes, b.used);
 	}
 	free(b.bytes);
 }
@@ -497,46 +513,48 @@ static void list_reply(struct request *r)
 void fs_op_readdir(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
 		   struct fuse_file_info *fi)
 {
-	struct request *r =
-		request_new(fuse_req_userdata(req), req, VERB_LIST, 0);
+	struct readdir_request *args = request_new_embedded(
+		&fs_of_req(req)->requests, req, VERB_LIST, sizeof(*args), 0);
 	struct listing *l = listing_of(fi);
 	bool pinned;
 
 	(void)ino; /* The handle knows. */
-	if (r == NULL) {
+	if (args == NULL) {
 		return;
 	}
-	r->dir = l;
-	r->size = size;
-	r->offset = (uint64_t)offset;
+	args->listing = l;
+	args->size = size;
+	args->offset = (uint64_t)offset;
 	mutex_lock(&l->lock);
 	pinned = l->names != NULL || (offset != 0 && l->dir != NULL);
 	mutex_unlock(&l->lock);
 	if (pinned) {
-		list_reply(r);
+		list_reply(&args->base);
 	} else {
-		readdir_start(r, 0);
+		readdir_start(&args->base, 0);
 	}
 }
 
 /* A file that could not be made is not there: that is no error of this call. */
 static void readdir_start(struct request *r, int status)
 {
-	struct listing *l = r->dir;
+	struct listing *l = readdir_of(r)->listing;
 
-	if (status != 0 || !fold_settle_in(r->fs, l->ino, r, readdir_start)) {
-		request_gate(r, readdir_gated);
+	if (status != 0 ||
+	    !deferred_await_dir(&fs_of(r)->files, l->ino, r, readdir_start)) {
+		request_read_barrier(r, readdir_after_barrier);
 	}
 }
 
-static void readdir_gated(struct request *r, int status)
+static void readdir_after_barrier(struct request *r, int status)
 {
-	struct listing *l = r->dir;
+	struct readdir_request *args = readdir_of(r);
+	struct listing *l = args->listing;
 	int rv = request_read_status(r, status);
 
-	if (rv == 0 && r->offset == 0) {
+	if (rv == 0 && args->offset == 0) {
 		mutex_lock(&l->lock);
-		rv = listing_renew(r->fs, l);
+		rv = listing_rewind(fs_of(r), l);
 		mutex_unlock(&l->lock);
 	}
 	if (rv != 0) {

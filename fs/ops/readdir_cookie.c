@@ -13,102 +13,104 @@
 
 #include "store/base/check.h"
 
-enum { MARKS_BYTES_MIN = 512 /* Any mark fits. */ };
+enum { READDIR_COOKIE_BYTES_MIN = 512 /* Any mark fits. */ };
 
-struct mark {
+struct cookie {
 	uint64_t number;
 	uint16_t len;
-	bool begins;
+	bool restarts;
 };
 
-static struct mark mark_at(const struct marks *marks, size_t at)
+static struct cookie cookie_at(const struct readdir_cookies *cookies, size_t at)
 {
-	struct mark mark;
+	struct cookie cookie;
 
-	memcpy(&mark, marks->bytes + at, sizeof(mark));
-	return mark;
+	memcpy(&cookie, cookies->bytes + at, sizeof(cookie));
+	return cookie;
 }
 
-static size_t size_of(const struct mark *mark)
+static size_t size_of(const struct cookie *cookie)
 {
-	return sizeof(*mark) + mark->len;
+	return sizeof(*cookie) + cookie->len;
 }
 
 /* Forgets every other number; if that is not enough, the oldest. */
-static void thin_out(struct marks *marks)
+static void thin_out(struct readdir_cookies *cookies)
 {
-	size_t used = marks->used;
+	size_t used = cookies->used;
 	size_t from = 0;
 	size_t to = 0;
 	size_t size;
 
-	marks->skip = marks->skip * 2 + 1;
+	cookies->skip = cookies->skip * 2 + 1;
 	for (size_t at = 0; at < used; at += size) {
-		struct mark mark = mark_at(marks, at);
+		struct cookie cookie = cookie_at(cookies, at);
 
-		size = size_of(&mark);
-		if (mark.begins || (mark.number & marks->skip) == 0) {
-			memmove(marks->bytes + to, marks->bytes + at, size);
+		size = size_of(&cookie);
+		if (cookie.restarts || (cookie.number & cookies->skip) == 0) {
+			memmove(cookies->bytes + to, cookies->bytes + at, size);
 			to += size;
 		}
 	}
-	while (to - from > MARKS_BYTES_MAX * 3 / 4) {
-		struct mark mark = mark_at(marks, from);
+	while (to - from > READDIR_COOKIE_BYTES_MAX * 3 / 4) {
+		struct cookie cookie = cookie_at(cookies, from);
 
-		from += size_of(&mark);
+		from += size_of(&cookie);
 	}
-	memmove(marks->bytes, marks->bytes + from, to - from);
-	marks->used = to - from;
+	memmove(cookies->bytes, cookies->bytes + from, to - from);
+	cookies->used = to - from;
 }
 
-void marks_add(struct marks *marks, uint64_t number, const char *name,
-	       size_t len, bool begins)
+void readdir_cookie_add(struct readdir_cookies *cookies, uint64_t number,
+			const char *name, size_t len, bool restarts)
 {
-	const struct mark mark = {
-		.number = number, .len = (uint16_t)len, .begins = begins};
-	size_t size = size_of(&mark);
+	const struct cookie cookie = {
+		.number = number, .len = (uint16_t)len, .restarts = restarts};
+	size_t size = size_of(&cookie);
 
-	if (!begins && (number & marks->skip) != 0) {
+	if (!restarts && (number & cookies->skip) != 0) {
 		return;
 	}
-	if (marks->used + size > MARKS_BYTES_MAX) {
-		thin_out(marks);
+	if (cookies->used + size > READDIR_COOKIE_BYTES_MAX) {
+		thin_out(cookies);
 	}
-	if (marks->used + size > marks->room) {
-		marks->room =
-			marks->room == 0 ? MARKS_BYTES_MIN : marks->room * 2;
-		marks->bytes = check_realloc(marks->bytes, marks->room);
+	if (cookies->used + size > cookies->capacity) {
+		cookies->capacity = cookies->capacity == 0
+					    ? READDIR_COOKIE_BYTES_MIN
+					    : cookies->capacity * 2;
+		cookies->bytes =
+			check_realloc(cookies->bytes, cookies->capacity);
 	}
-	memcpy(marks->bytes + marks->used, &mark, sizeof(mark));
-	memcpy(marks->bytes + marks->used + sizeof(mark), name, len);
-	marks->used += size;
+	memcpy(cookies->bytes + cookies->used, &cookie, sizeof(cookie));
+	memcpy(cookies->bytes + cookies->used + sizeof(cookie), name, len);
+	cookies->used += size;
 }
 
-void marks_find(const struct marks *marks, uint64_t number, char *name,
-		size_t *len)
+void readdir_cookie_find(const struct readdir_cookies *cookies, uint64_t number,
+			 char *name, size_t *len)
 {
-	struct mark found = {0};
+	struct cookie found = {0};
 	size_t from = 0;
 	size_t at = 0;
 
-	while (at < marks->used) {
-		struct mark mark = mark_at(marks, at);
+	while (at < cookies->used) {
+		struct cookie cookie = cookie_at(cookies, at);
 
-		if (mark.number > number) {
+		if (cookie.number > number) {
 			break;
 		}
-		found = mark;
-		from = at + sizeof(mark);
-		at += size_of(&mark);
+		found = cookie;
+		from = at + sizeof(cookie);
+		at += size_of(&cookie);
 	}
 	*len = found.len;
 	if (found.len > 0) {
-		memcpy(name, marks->bytes + from, found.len);
+		memcpy(name, cookies->bytes + from, found.len);
 	}
 }
 
-void marks_clear(struct marks *marks)
+void readdir_cookie_clear(struct readdir_cookies *cookies)
 {
-	free(marks->bytes);
-	*marks = (struct marks){0};
+	free(cookies->bytes);
+	*cookies = (struct readdir_cookies){0};
 }

@@ -1,12 +1,11 @@
 /*
  * Extended attributes.
  *
- *   FUSE worker    fs_op_getxattr()      names that cannot be here: at once
- *   FUSE worker    request_gate()        freshness is proved: the next now,
- *   helper         getxattr_gated()      or later, or -ETIMEDOUT
+ *   FUSE worker    fs_op_getxattr()          rejects unsupported names at once
+ *   worker, queue  getxattr_after_barrier()  reads the store and replies
  *
- *   FUSE worker    fs_op_setxattr()      encode the command, propose it
- *   apply, loop    request_reply()       the entry was applied, or was not
+ *   FUSE worker    fs_op_setxattr()          proposes the command
+ *   apply, loop    change_done()             replies with the result
  *
  * cp(1), ls(1) and the kernel itself ask for attributes of `security` and
  * `system` all the time. These do not exist here, and so the answer costs
@@ -23,31 +22,45 @@
 #include <sys/xattr.h>
 
 #include "fs/file/deferred.h"
-#include "fs/ops/context.h"
-#include "fs/request/request.h"
+#include "fs/ops/handlers.h"
+#include "fs/proc/caller.h"
 #include "store/base/check.h"
 
-static void getxattr_gated(struct request *r, int status);
-static void listxattr_gated(struct request *r, int status);
+/* A GETXATTR or a LISTXATTR. */
+struct xattr_request {
+	struct request base;
+	size_t size; /* Of the caller's buffer. */
+};
+
+static struct xattr_request *xattr_of(struct request *r)
+{
+	return CONTAINER_OF(r, struct xattr_request, base);
+}
+
+static void getxattr_after_barrier(struct request *r, int status);
+static void listxattr_after_barrier(struct request *r, int status);
 static void change_start(struct request *r, int status);
 static void change_done(struct request *r, int status);
 
 /* ---- Reading -------------------------------------------------------- */
 
 /* Virtual files and those that are not committed yet have none. */
-static bool has_none(struct fs *fs, uint64_t ino)
+static bool has_no_xattrs(struct fs *fs, uint64_t ino)
 {
 	struct inode inode;
 
-	return ino >= FS_VIRTUAL_INO || files_made(fs, ino, &inode);
+	return ino >= CONTROL_INO_MIN ||
+	       files_get_provisional(&fs->files, ino, &inode);
 }
 
 /* As getxattr(2): with no room, how much would be needed. */
 static void reply_bytes(struct request *r, const char *bytes, size_t len)
 {
-	if (r->size == 0) {
+	struct xattr_request *xattr = xattr_of(r);
+
+	if (xattr->size == 0) {
 		(void)fuse_reply_xattr(r->req, len);
-	} else if (len > r->size) {
+	} else if (len > xattr->size) {
 		(void)fuse_reply_err(r->req, ERANGE);
 	} else {
 		(void)fuse_reply_buf(r->req, bytes, len);
@@ -58,38 +71,42 @@ static void reply_bytes(struct request *r, const char *bytes, size_t len)
 void fs_op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
 		    size_t size)
 {
-	struct fs *fs = fuse_req_userdata(req);
+	struct fs *fs = fs_of_req(req);
 	size_t len = strlen(name);
 	int rv = store_xattr_check(name, len);
 	struct request *r;
 
-	if (rv == 0 && has_none(fs, ino)) {
+	if (rv == 0 && has_no_xattrs(fs, ino)) {
 		rv = -ENODATA;
 	}
 	if (rv != 0) {
 		(void)fuse_reply_err(req, -rv);
 		return;
 	}
-	r = request_new(fs, req, VERB_GETXATTR, len + 1);
+	r = request_new_embedded(&fs->requests, req, VERB_GETXATTR,
+				 sizeof(struct xattr_request), len + 1);
 	if (r == NULL) {
 		return;
 	}
 	r->ino = ino;
-	r->size = size;
+	xattr_of(r)->size = size;
 	r->proposal.command.name = request_copy(r, name, len + 1);
-	request_gate(r, getxattr_gated);
+	request_read_barrier(r, getxattr_after_barrier);
 }
 
-static void getxattr_gated(struct request *r, int status)
+static void getxattr_after_barrier(struct request *r, int status)
 {
-	size_t room = r->size < COMMAND_XATTR_MAX ? r->size : COMMAND_XATTR_MAX;
-	char *buf = malloc(room > 0 ? room : 1);
+	struct fs *fs = fs_of(r);
+	struct xattr_request *xattr = xattr_of(r);
+	size_t value_max = xattr->size < COMMAND_XATTR_MAX ? xattr->size
+							   : COMMAND_XATTR_MAX;
+	char *buf = malloc(value_max > 0 ? value_max : 1);
 	ssize_t n = buf == NULL ? -ENOMEM : request_read_status(r, status);
 
 	if (n == 0) {
-		n = store_getxattr(r->fs->store, NULL,
-				   files_real(r->fs, r->ino),
-				   r->proposal.command.name, buf, room);
+		n = store_getxattr(fs->store, NULL,
+				   files_real_ino(&fs->files, r->ino),
+				   r->proposal.command.name, buf, value_max);
 	}
 	if (n < 0) {
 		request_reply(r, request_ino_status((int)n));
@@ -101,55 +118,58 @@ static void getxattr_gated(struct request *r, int status)
 
 void fs_op_listxattr(fuse_req_t req, fuse_ino_t ino, size_t size)
 {
-	struct fs *fs = fuse_req_userdata(req);
-	struct request *r = request_new(fs, req, VERB_LISTXATTR, 0);
+	struct fs *fs = fs_of_req(req);
+	struct request *r =
+		request_new_embedded(&fs->requests, req, VERB_LISTXATTR,
+				     sizeof(struct xattr_request), 0);
 
 	if (r == NULL) {
 		return;
 	}
 	r->ino = ino;
-	r->size = size;
-	if (has_none(fs, ino)) {
+	xattr_of(r)->size = size;
+	if (has_no_xattrs(fs, ino)) {
 		reply_bytes(r, "", 0);
 		return;
 	}
-	request_gate(r, listxattr_gated);
+	request_read_barrier(r, listxattr_after_barrier);
 }
 
 /* Leaves out what this caller may not read; returns what is left of `len`. */
 static size_t hide_trusted(const struct request *r, char *list, size_t len)
 {
-	bool asked = false;
-	bool may = false;
-	size_t kept = 0;
+	bool checked = false;
+	bool is_admin = false;
+	size_t used = 0;
 	size_t at;
 	size_t n;
 
 	for (at = 0; at < len; at += n) {
 		n = strlen(list + at) + 1;
 		if (store_xattr_is_trusted(list + at)) {
-			if (!asked) {
-				may = caller_is_admin(r->tid);
-				asked = true;
+			if (!checked) {
+				is_admin = caller_is_admin(r->tid);
+				checked = true;
 			}
-			if (!may) {
+			if (!is_admin) {
 				continue;
 			}
 		}
-		memmove(list + kept, list + at, n);
-		kept += n;
+		memmove(list + used, list + at, n);
+		used += n;
 	}
-	return kept;
+	return used;
 }
 
-static void listxattr_gated(struct request *r, int status)
+static void listxattr_after_barrier(struct request *r, int status)
 {
+	struct fs *fs = fs_of(r);
 	char *list = malloc(STORE_XATTR_LIST_MAX);
 	ssize_t n = list == NULL ? -ENOMEM : request_read_status(r, status);
 
 	if (n == 0) {
-		n = store_listxattr(r->fs->store, NULL,
-				    files_real(r->fs, r->ino), list);
+		n = store_listxattr(fs->store, NULL,
+				    files_real_ino(&fs->files, r->ino), list);
 	}
 	if (n < 0) {
 		request_reply(r, request_ino_status((int)n));
@@ -163,24 +183,25 @@ static void listxattr_gated(struct request *r, int status)
 
 /* A request about one attribute, or NULL: it was refused. */
 static struct request *change_new(fuse_req_t req, uint64_t ino,
-				  const char *name, size_t room, enum verb verb)
+				  const char *name, size_t value_max,
+				  enum verb verb)
 {
-	struct fs *fs = fuse_req_userdata(req);
+	struct fs *fs = fs_of_req(req);
 	size_t len = strlen(name);
 	int rv = store_xattr_check(name, len);
 	struct request *r;
 
-	if (rv == 0 && ino >= FS_VIRTUAL_INO) {
+	if (rv == 0 && ino >= CONTROL_INO_MIN) {
 		rv = -EOPNOTSUPP;
 	}
-	if (rv == 0 && room > COMMAND_XATTR_MAX) {
+	if (rv == 0 && value_max > COMMAND_XATTR_MAX) {
 		rv = -E2BIG;
 	}
 	if (rv != 0) {
-		request_refuse(req, verb, ino, NULL, rv);
+		request_reject(req, verb, ino, NULL, rv);
 		return NULL;
 	}
-	r = request_new(fs, req, verb, len + room);
+	r = request_new(&fs->requests, req, verb, len + value_max);
 	if (r != NULL) {
 		r->ino = ino;
 		r->proposal.command.name = request_copy(r, name, len);
@@ -219,12 +240,15 @@ void fs_op_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name)
 
 static void change_start(struct request *r, int status)
 {
+	struct fs *fs = fs_of(r);
+
 	if (status != 0) {
 		change_done(r, status);
 		return;
 	}
-	if (!fold_settle(r->fs, r->ino, FOLD_OF_NOBODY, r, change_start)) {
-		r->proposal.command.ino = files_real(r->fs, r->ino);
+	if (!deferred_resolve(&fs->files, r->ino, DEFERRED_CREATE_ONLY, r,
+			      change_start)) {
+		r->proposal.command.ino = files_real_ino(&fs->files, r->ino);
 		request_propose(r, change_done);
 	}
 }

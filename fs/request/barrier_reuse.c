@@ -1,6 +1,7 @@
 /*
- * See proof.h. The table has a fixed size: a thread whose number falls on the
- * same place as another's takes it, and that one's next request is proved anew.
+ * See barrier_reuse.h. The table has a fixed size: a thread whose number falls
+ * on the same place as another's takes it, and that one's next request is
+ * proved anew.
  *
  * Failure modes: a thread that /proc does not show goes without.
  * Thread: any.
@@ -17,35 +18,36 @@
 #include "store/base/check.h"
 
 /* The last request of a thread, if it was proved. */
-struct proof {
+struct last_barrier {
 	pid_t tid;
 	uint64_t found;
 	struct caller_syscall call; /* If something was found. */
 };
 
-void proofs_init(struct proofs *proofs)
+void barrier_reuse_init(struct barrier_reuse *reuse)
 {
-	mutex_init(&proofs->lock);
-	proofs->table = check_calloc(PROOFS_MAX, sizeof(proofs->table[0]));
+	mutex_init(&reuse->lock);
+	reuse->table = check_calloc(BARRIER_REUSE_THREADS_MAX,
+				    sizeof(reuse->table[0]));
 }
 
-void proofs_fini(struct proofs *proofs)
+void barrier_reuse_fini(struct barrier_reuse *reuse)
 {
-	free(proofs->table);
-	mutex_fini(&proofs->lock);
+	free(reuse->table);
+	mutex_fini(&reuse->lock);
 }
 
-static struct proof *place_of(struct proofs *proofs, pid_t tid)
-	REQUIRES(proofs->lock)
+static struct last_barrier *slot_of(struct barrier_reuse *reuse, pid_t tid)
+	REQUIRES(reuse->lock)
 {
-	return &proofs->table[(unsigned)tid % PROOFS_MAX];
+	return &reuse->table[(unsigned)tid % BARRIER_REUSE_THREADS_MAX];
 }
 
 /*
  * True for a call that asks for the attributes of what its path leads to; it
  * fails before only if every call that looks the same would, for that file.
  */
-static bool asks_for_attributes(const struct caller_syscall *call)
+static bool always_sends_getattr(const struct caller_syscall *call)
 {
 	switch (call->number) {
 #ifdef SYS_open
@@ -67,17 +69,17 @@ static bool asks_for_attributes(const struct caller_syscall *call)
 	}
 }
 
-bool proof_take(struct proofs *proofs, pid_t tid, uint64_t ino)
+bool barrier_reuse_take(struct barrier_reuse *reuse, pid_t tid, uint64_t ino)
 {
 	struct caller_syscall call;
-	struct proof last;
+	struct last_barrier last;
 
-	mutex_lock(&proofs->lock);
-	last = *place_of(proofs, tid);
+	mutex_lock(&reuse->lock);
+	last = *slot_of(reuse, tid);
 	if (last.tid == tid) {
-		place_of(proofs, tid)->tid = 0;
+		slot_of(reuse, tid)->tid = 0;
 	}
-	mutex_unlock(&proofs->lock);
+	mutex_unlock(&reuse->lock);
 	if (last.tid != tid || tid <= 0) {
 		return false;
 	}
@@ -86,15 +88,16 @@ bool proof_take(struct proofs *proofs, pid_t tid, uint64_t ino)
 		memcmp(&call, &last.call, sizeof(call)) == 0);
 }
 
-void proof_keep(struct proofs *proofs, pid_t tid, uint64_t found)
+void barrier_reuse_record(struct barrier_reuse *reuse, pid_t tid,
+			  uint64_t found)
 {
-	struct proof proof = {.tid = tid, .found = found};
+	struct last_barrier entry = {.tid = tid, .found = found};
 
-	if (found != 0 && !(caller_get_syscall(tid, &proof.call) &&
-			    asks_for_attributes(&proof.call))) {
-		proof.found = 0;
+	if (found != 0 && !(caller_get_syscall(tid, &entry.call) &&
+			    always_sends_getattr(&entry.call))) {
+		entry.found = 0;
 	}
-	mutex_lock(&proofs->lock);
-	*place_of(proofs, tid) = proof;
-	mutex_unlock(&proofs->lock);
+	mutex_lock(&reuse->lock);
+	*slot_of(reuse, tid) = entry;
+	mutex_unlock(&reuse->lock);
 }

@@ -21,12 +21,12 @@
  *                    it was in then, as far as /proc shows it: the number, the
  *                    arguments, the stack. The next call may look the same; but
  *                    it does not begin with this GETATTR, since the one before
- *                    it ended without: proof.c has the list of calls for which
- *                    that holds. It does not for directories, in which calls
- *                    begin.
+ *                    it ended without: barrier_reuse.c has the list of calls
+ *                    for which that holds. It does not for directories, in
+ *                    which calls begin.
  *
  * All of this is of no use, and not true, where the kernel keeps attributes
- * (notify.h).
+ * (invalidate.h).
  */
 #pragma once
 
@@ -37,26 +37,27 @@
 #include "store/base/thread.h"
 
 /* Threads whose last request is known; 100 bytes each. */
-enum { PROOFS_MAX = 256 };
+enum { BARRIER_REUSE_THREADS_MAX = 256 };
 
-struct proof;
+struct last_barrier;
 
-struct proofs {
+struct barrier_reuse {
 	struct mutex lock;
-	struct proof *table GUARDED_BY(lock); /* By thread. */
+	struct last_barrier *table GUARDED_BY(lock); /* By thread. */
 };
 
-void proofs_init(struct proofs *proofs);
-void proofs_fini(struct proofs *proofs);
+void barrier_reuse_init(struct barrier_reuse *reuse);
+void barrier_reuse_fini(struct barrier_reuse *reuse);
 
 /*
  * A LOOKUP (ino 0) or a GETATTR of `ino` by this thread has come. True: it
  * needs no proof of its own. Thread: any.
  */
-bool proof_take(struct proofs *proofs, pid_t tid, uint64_t ino);
+bool barrier_reuse_take(struct barrier_reuse *reuse, pid_t tid, uint64_t ino);
 
 /*
  * It had a proof, or needed none, and is about to be answered. `found`: what a
  * LOOKUP found, if that is no directory; else 0. Thread: any.
  */
-void proof_keep(struct proofs *proofs, pid_t tid, uint64_t found);
+void barrier_reuse_record(struct barrier_reuse *reuse, pid_t tid,
+			  uint64_t found);

@@ -20,19 +20,48 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/file/park.h"
 #include "fs/proc/caller.h"
 #include "store/base/check.h"
 
 static void run_step(struct work *work);
-static void request_gate_cb(struct read_barrier *gate, int status);
+static void request_barrier_cb(struct read_barrier *barrier, int status);
 static void request_proposal_cb(struct proposal *proposal, int status,
 				const struct command_result *result);
 
-struct request *request_new(struct fs *fs, fuse_req_t req, enum verb verb,
-			    size_t room)
+void requests_init(struct requests *requests, struct last_errors *last_errors,
+		   bool reuses_barriers, void (*tick)(void *ctx), void *ctx)
 {
-	struct request *r = malloc(sizeof(*r) + room);
+	requests->last_errors = last_errors;
+	requests->reuses_barriers = reuses_barriers;
+	workqueue_init(&requests->workqueue, tick, ctx);
+	barrier_reuse_init(&requests->barrier_reuse);
+	mutex_init(&requests->lock);
+}
+
+void requests_fini(struct requests *requests)
+{
+	mutex_fini(&requests->lock);
+	barrier_reuse_fini(&requests->barrier_reuse);
+	workqueue_fini(&requests->workqueue);
+}
+
+void requests_attach(struct requests *requests, struct node *node)
+{
+	requests->node = node;
+	requests->store = node_store(node);
+}
+
+struct request *request_new(struct requests *requests, fuse_req_t req,
+			    enum verb verb, size_t capacity)
+{
+	return request_new_embedded(requests, req, verb, sizeof(struct request),
+				    capacity);
+}
+
+void *request_new_embedded(struct requests *requests, fuse_req_t req,
+			   enum verb verb, size_t size, size_t capacity)
+{
+	struct request *r = malloc(size + capacity);
 
 	if (r == NULL) {
 		if (req != NULL) {
@@ -40,13 +69,14 @@ struct request *request_new(struct fs *fs, fuse_req_t req, enum verb verb,
 		}
 		return NULL;
 	}
-	memset(r, 0, sizeof(*r));
-	r->fs = fs;
+	memset(r, 0, size);
+	r->bytes = (uint8_t *)r + size;
+	r->requests = requests;
 	r->req = req;
 	r->verb = verb;
-	r->room = room;
-	r->gate.cb = request_gate_cb;
-	r->gate.awaits_uninitialised = true;
+	r->capacity = capacity;
+	r->barrier.cb = request_barrier_cb;
+	r->barrier.awaits_uninitialised = true;
 	r->proposal.cb = request_proposal_cb;
 	if (req != NULL) {
 		const struct fuse_ctx *ctx = fuse_req_ctx(req);
@@ -55,23 +85,23 @@ struct request *request_new(struct fs *fs, fuse_req_t req, enum verb verb,
 		r->uid = ctx->uid;
 		r->gid = ctx->gid;
 	}
-	atomic_fetch_add(&fs->requests_n, 1);
+	atomic_fetch_add(&requests->in_flight, 1);
 	return r;
 }
 
 void request_free(struct request *r)
 {
-	struct fs *fs = r->fs;
+	struct requests *requests = r->requests;
 
 	free(r);
-	atomic_fetch_sub(&fs->requests_n, 1);
+	atomic_fetch_sub(&requests->in_flight, 1);
 }
 
 void *request_copy(struct request *r, const void *src, size_t len)
 {
 	uint8_t *copy = r->bytes + r->used;
 
-	CHECK(len <= r->room - r->used);
+	CHECK(len <= r->capacity - r->used);
 	if (len > 0) {
 		memcpy(copy, src, len);
 	}
@@ -91,31 +121,29 @@ void request_set_name(struct request *r, uint64_t parent, const char *name)
 
 /* ---- Interrupts ----------------------------------------------------- */
 
-static void withdraw(struct fs *fs, uint64_t ticket, bool abandon)
+static void cancel_in_node(void *node, uint64_t id, bool abandon)
 {
-	if (!park_withdraw(fs, ticket)) {
-		node_withdraw(fs->node, ticket, abandon);
-	}
+	node_withdraw(node, id, abandon);
 }
 
 static void interrupt_cb(fuse_req_t req, void *data)
 {
-	struct fs *fs = fuse_req_userdata(req);
-	uint64_t ticket = (uintptr_t)data;
+	struct requests *requests = fuse_req_userdata(req);
+	uint64_t id = (uintptr_t)data;
 	struct request *r;
+	struct request_cancel cancel = {0};
 	pid_t tid = 0;
-	bool flying = false;
 
-	mutex_lock(&fs->flights_lock);
-	HASH_FIND(hh, fs->flights, &ticket, sizeof(ticket), r);
+	mutex_lock(&requests->lock);
+	HASH_FIND(hh, requests->watched, &id, sizeof(id), r);
 	if (r != NULL) {
 		r->interrupted_ms = clock_ms();
 		tid = r->tid;
-		flying = true;
+		cancel = r->cancel;
 	}
-	mutex_unlock(&fs->flights_lock);
-	if (flying && caller_is_dying(tid)) {
-		withdraw(fs, ticket, true);
+	mutex_unlock(&requests->lock);
+	if (cancel.cb != NULL && caller_is_dying(tid)) {
+		cancel.cb(cancel.ctx, id, true);
 	}
 }
 
@@ -125,125 +153,139 @@ static bool arrive(struct request *r)
 	return atomic_fetch_sub(&r->parties, 1) == 1;
 }
 
-static void take_off(struct request *r)
+static void begin_wait(struct request *r)
 {
-	r->ticket = node_ticket(r->fs->node);
-	r->gate.request_id = r->ticket;
-	r->proposal.request_id = r->ticket;
+	r->id = node_ticket(r->requests->node);
+	r->barrier.request_id = r->id;
+	r->proposal.request_id = r->id;
+	r->cancel = (struct request_cancel){cancel_in_node, r->requests->node};
 	atomic_store(&r->parties, 2);
 }
 
 static void watch(struct request *r)
 {
-	struct fs *fs = r->fs;
+	struct requests *requests = r->requests;
 
 	if (r->req == NULL || r->uninterruptible) {
 		return;
 	}
-	mutex_lock(&fs->flights_lock);
-	HASH_ADD(hh, fs->flights, ticket, sizeof(r->ticket), r);
-	r->flying = true;
-	mutex_unlock(&fs->flights_lock);
-	fuse_req_interrupt_func(r->req, interrupt_cb, fs_pointer(r->ticket));
+	mutex_lock(&requests->lock);
+	HASH_ADD(hh, requests->watched, id, sizeof(r->id), r);
+	r->is_watched = true;
+	mutex_unlock(&requests->lock);
+	fuse_req_interrupt_func(r->req, interrupt_cb, pointer_from_u64(r->id));
 }
 
-static void land(struct request *r)
+static void unwatch(struct request *r)
 {
-	struct fs *fs = r->fs;
+	struct requests *requests = r->requests;
 
-	mutex_lock(&fs->flights_lock);
-	if (r->flying) {
-		HASH_DELETE(hh, fs->flights, r);
-		r->flying = false;
+	mutex_lock(&requests->lock);
+	if (r->is_watched) {
+		HASH_DELETE(hh, requests->watched, r);
+		r->is_watched = false;
 	}
-	mutex_unlock(&fs->flights_lock);
+	mutex_unlock(&requests->lock);
 }
 
 /* What is looked at outside the lock. */
-struct flight {
-	uint64_t ticket;
+struct overdue {
+	uint64_t id;
+	struct request_cancel cancel;
 	pid_t tid;
-	bool impatient; /* Whatever became of it. */
-	bool tired;     /* Of waiting after a signal. */
+	bool expired;    /* Whatever became of it. */
+	bool grace_over; /* Of waiting after a signal. */
 };
 
 /* A change of members takes as long as it needs, all else has a time limit. */
-static bool is_endless(const struct request *r)
+static bool has_no_timeout(const struct request *r)
 {
 	return r->verb == VERB_JOIN || r->verb == VERB_LEAVE ||
-	       r->verb == VERB_HAND_OVER;
+	       r->verb == VERB_TRANSFER;
 }
 
 /* Those that were interrupted or wait too long; the caller frees *out. */
-static unsigned list(struct fs *fs, struct flight **out)
+static unsigned collect_overdue(struct requests *requests, struct overdue **out)
 {
 	uint64_t now_ms = clock_ms();
 	struct request *r;
 	struct request *tmp;
 	unsigned n = 0;
 
-	mutex_lock(&fs->flights_lock);
-	*out = check_calloc(HASH_COUNT(fs->flights) + 1, sizeof(**out));
-	HASH_ITER (hh, fs->flights, r, tmp) {
-		bool impatient =
-			(r->patience_ms != 0 && now_ms >= r->patience_ms) ||
-			(fs->ending && is_endless(r));
+	mutex_lock(&requests->lock);
+	*out = check_calloc(HASH_COUNT(requests->watched) + 1, sizeof(**out));
+	HASH_ITER (hh, requests->watched, r, tmp) {
+		bool expired =
+			(r->deadline_ms != 0 && now_ms >= r->deadline_ms) ||
+			(requests->closing && has_no_timeout(r));
 
-		if (r->interrupted_ms != 0 || impatient) {
-			(*out)[n++] = (struct flight){
-				.ticket = r->ticket,
+		if (r->interrupted_ms != 0 || expired) {
+			(*out)[n++] = (struct overdue){
+				.id = r->id,
+				.cancel = r->cancel,
 				.tid = r->tid,
-				.impatient = impatient,
-				.tired =
-					now_ms >= r->interrupted_ms +
-							  INTERRUPT_PATIENCE_MS,
+				.expired = expired,
+				.grace_over =
+					now_ms >=
+					r->interrupted_ms + INTERRUPT_GRACE_MS,
 			};
 		}
 	}
-	mutex_unlock(&fs->flights_lock);
+	mutex_unlock(&requests->lock);
 	return n;
 }
 
-void requests_tick(struct fs *fs)
+void requests_tick(struct requests *requests)
 {
-	struct flight *found;
-	unsigned n = list(fs, &found);
+	struct overdue *found;
+	unsigned n = collect_overdue(requests, &found);
 	unsigned i;
 
 	for (i = 0; i < n; i++) {
 		bool abandon =
-			found[i].impatient || caller_is_dying(found[i].tid);
+			found[i].expired || caller_is_dying(found[i].tid);
 
-		if (abandon || found[i].tired) {
-			withdraw(fs, found[i].ticket, abandon);
+		if (abandon || found[i].grace_over) {
+			found[i].cancel.cb(found[i].cancel.ctx, found[i].id,
+					   abandon);
 		}
 	}
 	free(found);
 }
 
-void requests_end(struct fs *fs)
+void requests_shutdown(struct requests *requests)
 {
-	mutex_lock(&fs->flights_lock);
-	fs->ending = true;
-	mutex_unlock(&fs->flights_lock);
+	mutex_lock(&requests->lock);
+	requests->closing = true;
+	mutex_unlock(&requests->lock);
 }
 
 /* ---- Several requests of one call ------------------------------------ */
 
-void request_take_proof(struct request *r, uint64_t ino)
+void request_reuse_barrier(struct request *r, uint64_t ino)
 {
-	r->proved = r->fs->options->cache_s == 0 &&
-		    proof_take(&r->fs->proofs, r->tid, ino);
+	r->confirmed =
+		r->requests->reuses_barriers &&
+		barrier_reuse_take(&r->requests->barrier_reuse, r->tid, ino);
 }
 
-void request_keep_proof(struct request *r, uint64_t found)
+void request_record_barrier(struct request *r, uint64_t found)
 {
-	if (r->proved && r->fs->options->cache_s == 0) {
-		proof_keep(&r->fs->proofs, r->tid, found);
+	if (r->confirmed && r->requests->reuses_barriers) {
+		barrier_reuse_record(&r->requests->barrier_reuse, r->tid,
+				     found);
 	}
 }
 
 /* ---- Waiting for the node ------------------------------------------- */
+
+bool requests_node_is_unjoined(struct requests *requests)
+{
+	struct node_status status;
+
+	node_status(requests->node, &status);
+	return status.state == NODE_UNJOINED;
+}
 
 /*
  * Every path to a control file needs the attributes of the root, so a node
@@ -252,36 +294,36 @@ void request_keep_proof(struct request *r, uint64_t found)
 static bool is_unjoined_root(const struct request *r)
 {
 	return r->verb == VERB_STAT && r->ino == STORE_ROOT_INO &&
-	       fs_has_no_cluster(r->fs);
+	       requests_node_is_unjoined(r->requests);
 }
 
-void request_gate(struct request *r, request_step step)
+void request_read_barrier(struct request *r, request_step step)
 {
 	r->step = step;
 	r->work.run = run_step;
-	take_off(r);
-	if (r->proved || node_gate(r->fs->node, &r->gate)) {
+	begin_wait(r);
+	if (r->confirmed || node_gate(r->requests->node, &r->barrier)) {
 		step(r, 0);
 		return;
 	}
 	watch(r);
 	if (is_unjoined_root(r)) {
-		node_withdraw(r->fs->node, r->ticket, true);
+		node_withdraw(r->requests->node, r->id, true);
 	}
 	if (arrive(r)) {
 		run_step(&r->work);
 	}
 }
 
-static void request_gate_cb(struct read_barrier *gate, int status)
+static void request_barrier_cb(struct read_barrier *barrier, int status)
 {
-	struct request *r = CONTAINER_OF(gate, struct request, gate);
+	struct request *r = CONTAINER_OF(barrier, struct request, barrier);
 
 	r->status = status;
-	r->proved = status == 0;
+	r->confirmed = status == 0;
 	if (arrive(r)) {
 		/* This thread must not read the database. */
-		sweep_post(&r->fs->sweep, &r->work);
+		workqueue_post(&r->requests->workqueue, &r->work);
 	}
 }
 
@@ -289,21 +331,22 @@ static void run_step(struct work *work)
 {
 	struct request *r = CONTAINER_OF(work, struct request, work);
 
-	land(r);
+	unwatch(r);
 	r->step(r, r->status);
 }
 
-static bool is_uninitialised(struct fs *fs)
+static bool is_uninitialised(struct requests *requests)
 {
 	struct node_status status;
 
-	node_status(fs->node, &status);
+	node_status(requests->node, &status);
 	return status.uninitialised;
 }
 
 int request_read_status(const struct request *r, int status)
 {
-	if (status != 0 && (is_unjoined_root(r) || is_uninitialised(r->fs))) {
+	if (status != 0 &&
+	    (is_unjoined_root(r) || is_uninitialised(r->requests))) {
 		return 0;
 	}
 	if (status == -ETIMEDOUT && caller_is_modifying(r->tid)) {
@@ -315,8 +358,8 @@ int request_read_status(const struct request *r, int status)
 void request_propose(struct request *r, request_step step)
 {
 	r->step = step;
-	take_off(r);
-	node_propose(r->fs->node, &r->proposal);
+	begin_wait(r);
+	node_propose(r->requests->node, &r->proposal);
 	watch(r);
 	if (arrive(r)) {
 		run_step(&r->work);
@@ -329,14 +372,14 @@ static void request_proposal_cb(struct proposal *proposal, int status,
 	struct request *r = CONTAINER_OF(proposal, struct request, proposal);
 
 	r->status = status;
-	r->refused = status == 0 && result->verdict != 0;
+	r->rejected = status == 0 && result->verdict != 0;
 	if (status == 0) {
 		r->status = result->verdict;
 		r->inode = result->inode;
 		r->value = result->value;
 	}
-	if (r->ended != NULL) {
-		r->ended(r);
+	if (r->result_cb != NULL) {
+		r->result_cb(r);
 	}
 	if (arrive(r)) {
 		run_step(&r->work);
@@ -349,12 +392,12 @@ static void request_change_cb(void *ctx, int status)
 
 	r->status = status;
 	if (arrive(r)) {
-		sweep_post(&r->fs->sweep, &r->work);
+		workqueue_post(&r->requests->workqueue, &r->work);
 	}
 }
 
-void request_change(struct request *r, enum node_change_op op,
-		    const char *argument, request_step step)
+void request_change_members(struct request *r, enum node_change_op op,
+			    const char *argument, request_step step)
 {
 	struct node_change change = {
 		.op = op,
@@ -365,9 +408,9 @@ void request_change(struct request *r, enum node_change_op op,
 
 	r->step = step;
 	r->work.run = run_step;
-	take_off(r);
-	change.ticket = r->ticket;
-	node_change(r->fs->node, &change);
+	begin_wait(r);
+	change.ticket = r->id;
+	node_change(r->requests->node, &change);
 	watch(r);
 	if (arrive(r)) {
 		run_step(&r->work);
@@ -379,16 +422,18 @@ void request_post(struct request *r, request_step step, int status)
 	r->step = step;
 	r->status = status;
 	r->work.run = run_step;
-	sweep_post(&r->fs->sweep, &r->work);
+	workqueue_post(&r->requests->workqueue, &r->work);
 }
 
 /* ---- Waiting for others ---------------------------------------------- */
 
-void request_park(struct request *r, request_step step, uint64_t ticket)
+void request_park(struct request *r, request_step step, uint64_t id,
+		  struct request_cancel cancel)
 {
 	r->step = step;
 	r->work.run = run_step;
-	r->ticket = ticket;
+	r->id = id;
+	r->cancel = cancel;
 	atomic_store(&r->parties, 2);
 }
 
@@ -396,7 +441,7 @@ void request_watch(struct request *r)
 {
 	watch(r);
 	if (arrive(r)) {
-		sweep_post(&r->fs->sweep, &r->work);
+		workqueue_post(&r->requests->workqueue, &r->work);
 	}
 }
 
@@ -404,7 +449,7 @@ void request_wake(struct request *r, int status)
 {
 	r->status = status;
 	if (arrive(r)) {
-		sweep_post(&r->fs->sweep, &r->work);
+		workqueue_post(&r->requests->workqueue, &r->work);
 	}
 }
 
@@ -415,57 +460,57 @@ int request_ino_status(int status)
 	return status == -ENOENT ? -ESTALE : status;
 }
 
-int request_name_status(struct fs *fs, uint64_t parent, int status)
+int request_name_status(const struct request *r, uint64_t parent, int status)
 {
 	struct inode dir;
 
-	return status == -ENOENT && store_getattr(fs->store, NULL, parent,
-						  &dir) == -ENOENT
+	return status == -ENOENT && store_getattr(r->requests->store, NULL,
+						  parent, &dir) == -ENOENT
 		       ? -ESTALE
 		       : status;
 }
 
 /* A damaged record is an I/O error to programs; the node must know of it. */
-static int tell_damage(struct fs *fs, int status)
+static int report_corruption(struct requests *requests, int status)
 {
 	if (status != -EBADMSG) {
 		return status;
 	}
-	node_damaged(fs->node);
+	node_damaged(requests->node);
 	return -EIO;
 }
 
-void request_refuse(fuse_req_t req, enum verb verb, uint64_t ino,
+void request_reject(fuse_req_t req, enum verb verb, uint64_t ino,
 		    const char *name, int status)
 {
-	struct fs *fs = fuse_req_userdata(req);
-	const struct refused refused = {
+	struct requests *requests = fuse_req_userdata(req);
+	const struct failed_call call = {
 		.verb = verb,
 		.uid = fuse_req_ctx(req)->uid,
 		.ino = ino,
 		.name = name,
-		.status = tell_damage(fs, status),
+		.status = report_corruption(requests, status),
 	};
 
-	if (refused.status != -ESTALE) { /* See is_repeated(). */
-		refusals_note(fs, &refused);
+	if (call.status != -ESTALE) { /* See kernel_retries(). */
+		last_error_record(requests->last_errors, requests->node, &call);
 	}
-	(void)fuse_reply_err(req, -refused.status);
+	(void)fuse_reply_err(req, -call.status);
 }
 
 /*
  * The kernel looks for the name again, repeats the call, and the program hears
  * nothing of it. Of an open file it can look for nothing.
  */
-static bool is_repeated(const struct request *r, int status)
+static bool kernel_retries(const struct request *r, int status)
 {
 	return status == -ESTALE && (r->handle == NULL || r->verb == VERB_OPEN);
 }
 
-static void note_refusal(struct request *r, int status)
+static void record_error(struct request *r, int status)
 {
 	const struct command *c = &r->proposal.command;
-	struct refused refused = {
+	struct failed_call call = {
 		.verb = r->verb,
 		.uid = r->uid,
 		.ino = r->ino,
@@ -474,23 +519,22 @@ static void note_refusal(struct request *r, int status)
 
 	if (status == -EROFS && r->verb < VERB_CHANGE) {
 		/* The look-up before it: request_read_status() knew. */
-		refused.verb = VERB_CHANGE;
+		call.verb = VERB_CHANGE;
 	}
-	if (c->name_len > 0 && r->ino == 0) {
-		refused.ino = c->parent;
-		refused.name = c->name;
-	} else if (r->ino == 0 && r->handle != NULL) {
-		refused.ino = handle_ino(r->fs, r->handle);
+	/* A write has a name if it creates its file. */
+	if (c->name_len > 0 && (r->ino == 0 || r->verb == VERB_WRITE)) {
+		call.ino = c->parent;
+		call.name = c->name;
 	}
-	refusals_note(r->fs, &refused);
+	last_error_record(r->requests->last_errors, r->requests->node, &call);
 }
 
 void request_reply(struct request *r, int status)
 {
-	status = tell_damage(r->fs, status);
+	status = report_corruption(r->requests, status);
 	if (r->req != NULL) {
-		if (status != 0 && !is_repeated(r, status)) {
-			note_refusal(r, status);
+		if (status != 0 && !kernel_retries(r, status)) {
+			record_error(r, status);
 		}
 		(void)fuse_reply_err(r->req, -status);
 	}

@@ -1,8 +1,8 @@
 /*
  * Helper threads: a queue of work and a tick.
  *
- *   loop, apply    sweep_post()   queue it
- *   helper         sweep_main()   run it; once in a while, the tick
+ *   loop, apply  workqueue_post()  queues the work
+ *   work queue   workqueue_main()  runs it, and the tick when it is due
  *
  * The tick runs outside the lock on whichever helper finds it due, so that the
  * others go on with the queue.
@@ -16,115 +16,115 @@
 
 #include "store/base/check.h"
 
-void sweep_init(struct sweep *sweep, void (*tick)(void *ctx), void *ctx)
+void workqueue_init(struct workqueue *queue, void (*tick)(void *ctx), void *ctx)
 {
-	sweep->ctx = ctx;
-	sweep->tick = tick;
-	mutex_init(&sweep->lock);
-	cond_init(&sweep->cond);
+	queue->ctx = ctx;
+	queue->tick = tick;
+	mutex_init(&queue->lock);
+	cond_init(&queue->cond);
 }
 
-static bool take_tick(struct sweep *sweep) REQUIRES(sweep->lock)
+static bool take_tick(struct workqueue *queue) REQUIRES(queue->lock)
 {
-	if (sweep->ticking || sweep->stopping ||
-	    clock_ms() < sweep->next_tick_ms) {
+	if (queue->ticking || queue->stopping ||
+	    clock_ms() < queue->next_tick_ms) {
 		return false;
 	}
-	sweep->ticking = true;
+	queue->ticking = true;
 	return true;
 }
 
-static struct work *take_work(struct sweep *sweep) REQUIRES(sweep->lock)
+static struct work *take_work(struct workqueue *queue) REQUIRES(queue->lock)
 {
-	struct work *work = sweep->head;
+	struct work *work = queue->head;
 
 	if (work != NULL) {
-		sweep->head = work->next;
-		if (sweep->head == NULL) {
-			sweep->tail = NULL;
+		queue->head = work->next;
+		if (queue->head == NULL) {
+			queue->tail = NULL;
 		}
 	}
 	return work;
 }
 
-static void sweep_once(struct sweep *sweep) REQUIRES(sweep->lock)
+static void run_once(struct workqueue *queue) REQUIRES(queue->lock)
 {
 	struct work *work;
 
-	if (take_tick(sweep)) {
-		mutex_unlock(&sweep->lock);
-		sweep->tick(sweep->ctx);
-		mutex_lock(&sweep->lock);
-		sweep->ticking = false;
-		sweep->next_tick_ms = clock_ms() + SWEEP_TICK_MS;
+	if (take_tick(queue)) {
+		mutex_unlock(&queue->lock);
+		queue->tick(queue->ctx);
+		mutex_lock(&queue->lock);
+		queue->ticking = false;
+		queue->next_tick_ms = clock_ms() + WORKQUEUE_TICK_MS;
 		return;
 	}
-	work = take_work(sweep);
+	work = take_work(queue);
 	if (work != NULL) {
-		mutex_unlock(&sweep->lock);
+		mutex_unlock(&queue->lock);
 		work->run(work);
-		mutex_lock(&sweep->lock);
+		mutex_lock(&queue->lock);
 		return;
 	}
-	(void)cond_wait_until(&sweep->cond, &sweep->lock,
-			      clock_ms() + SWEEP_TICK_MS);
+	(void)cond_wait_until(&queue->cond, &queue->lock,
+			      clock_ms() + WORKQUEUE_TICK_MS);
 }
 
-static void *sweep_main(void *arg)
+static void *workqueue_main(void *arg)
 {
-	struct sweep *sweep = arg;
+	struct workqueue *queue = arg;
 
-	mutex_lock(&sweep->lock);
-	while (!sweep->stopping || sweep->head != NULL) {
-		sweep_once(sweep);
+	mutex_lock(&queue->lock);
+	while (!queue->stopping || queue->head != NULL) {
+		run_once(queue);
 	}
-	mutex_unlock(&sweep->lock);
+	mutex_unlock(&queue->lock);
 	return NULL;
 }
 
-int sweep_start(struct sweep *sweep)
+int workqueue_start(struct workqueue *queue)
 {
 	int rv = 0;
 
-	while (rv == 0 && sweep->threads_n < SWEEP_THREADS) {
-		rv = thread_start(&sweep->threads[sweep->threads_n],
-				  "fs-helper", sweep_main, sweep);
+	while (rv == 0 && queue->threads_n < WORKQUEUE_THREADS) {
+		rv = thread_start(&queue->threads[queue->threads_n],
+				  "fs-helper", workqueue_main, queue);
 		if (rv == 0) {
-			sweep->threads_n++;
+			queue->threads_n++;
 		}
 	}
 	return rv;
 }
 
-void sweep_post(struct sweep *sweep, struct work *work)
+void workqueue_post(struct workqueue *queue, struct work *work)
 {
 	work->next = NULL;
-	mutex_lock(&sweep->lock);
-	if (sweep->tail == NULL) {
-		sweep->head = work;
+	mutex_lock(&queue->lock);
+	if (queue->tail == NULL) {
+		queue->head = work;
 	} else {
-		sweep->tail->next = work;
+		queue->tail->next = work;
 	}
-	sweep->tail = work;
+	queue->tail = work;
 	/* Under the lock: once it is free the work may be the last. */
-	cond_signal(&sweep->cond);
-	mutex_unlock(&sweep->lock);
+	cond_signal(&queue->cond);
+	mutex_unlock(&queue->lock);
 }
 
-void sweep_stop(struct sweep *sweep)
+void workqueue_stop(struct workqueue *queue)
 {
-	mutex_lock(&sweep->lock);
-	sweep->stopping = true;
-	mutex_unlock(&sweep->lock);
-	cond_broadcast(&sweep->cond);
-	while (sweep->threads_n > 0) {
-		sweep->threads_n--;
-		(void)pthread_join(sweep->threads[sweep->threads_n], NULL);
+	mutex_lock(&queue->lock);
+	queue->stopping = true;
+	mutex_unlock(&queue->lock);
+	cond_broadcast(&queue->cond);
+	while (queue->threads_n > 0) {
+		queue->threads_n--;
+		(void)pthread_join(queue->threads[queue->threads_n], NULL);
 	}
 }
 
-void sweep_fini(struct sweep *sweep)
+void workqueue_fini(struct workqueue *queue)
 {
-	cond_fini(&sweep->cond);
-	mutex_fini(&sweep->lock);
+	cond_fini(&queue->cond);
+	mutex_fini(&queue->lock);
 }

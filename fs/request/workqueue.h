@@ -4,7 +4,7 @@
  *
  * Work is queued by the loop and the apply thread, which must neither block
  * nor read the database (a parked read may go on), and there is a tick for what
- * depends on time (see struct sweep's tick).
+ * depends on time (see struct workqueue's tick).
  */
 #pragma once
 
@@ -14,8 +14,8 @@
 #include "store/base/thread.h"
 
 enum {
-	SWEEP_THREADS = 2,
-	SWEEP_TICK_MS = 100,
+	WORKQUEUE_THREADS = 2,
+	WORKQUEUE_TICK_MS = 100,
 };
 
 /* Embedded in what is to be worked on. `run` may free it. */
@@ -24,10 +24,10 @@ struct work {
 	void (*run)(struct work *work);
 };
 
-struct sweep {
+struct workqueue {
 	/* Constant. */
 	void *ctx;
-	void (*tick)(void *ctx); /* Every SWEEP_TICK_MS; one at a time. */
+	void (*tick)(void *ctx); /* Every WORKQUEUE_TICK_MS; one at a time. */
 
 	/* Shared. */
 	struct mutex lock;
@@ -37,18 +37,19 @@ struct sweep {
 	uint64_t next_tick_ms GUARDED_BY(lock);
 	bool ticking GUARDED_BY(lock);
 	bool stopping GUARDED_BY(lock);
-	pthread_t threads[SWEEP_THREADS];
+	pthread_t threads[WORKQUEUE_THREADS];
 	unsigned threads_n;
 };
 
-void sweep_init(struct sweep *sweep, void (*tick)(void *ctx), void *ctx);
+void workqueue_init(struct workqueue *queue, void (*tick)(void *ctx),
+		    void *ctx);
 
-/* Starts the threads. Errors: -EAGAIN; sweep_stop() what was started. */
-int sweep_start(struct sweep *sweep);
+/* Starts the threads. Errors: -EAGAIN; workqueue_stop() what was started. */
+int workqueue_start(struct workqueue *queue);
 
 /* Runs work->run(work) on a helper thread, soon. Thread: any. */
-void sweep_post(struct sweep *sweep, struct work *work);
+void workqueue_post(struct workqueue *queue, struct work *work);
 
 /* Does what is queued, then ends the threads. Thread: any but the helpers. */
-void sweep_stop(struct sweep *sweep);
-void sweep_fini(struct sweep *sweep);
+void workqueue_stop(struct workqueue *queue);
+void workqueue_fini(struct workqueue *queue);

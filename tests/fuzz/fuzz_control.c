@@ -16,7 +16,7 @@
 #include <jansson.h>
 
 #include "fs/control/control.h"
-#include "fs/ops/context.h"
+#include "fs/control/last_error.h"
 #include "store/base/check.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -84,21 +84,21 @@ static void get_members(struct fuzz_input *in)
 
 /* ---- What is made of it ----------------------------------------------- */
 
-static void read_one(struct fs *fs, uint64_t ino, bool is_json)
+static void read_one(struct control *control, uint64_t ino, bool is_json)
 {
 	struct inode inode;
 	char *text = NULL;
 	size_t len;
 	json_t *root;
-	int rv = control_getattr(fs, ino, &inode);
+	int rv = control_getattr(control, ino, &inode);
 
 	if (rv != 0) {
 		CHECK(rv == -ENOENT);
-		CHECK(control_read(fs, ino, 0, &text, &len) == -ENOENT);
+		CHECK(control_read(control, ino, 0, &text, &len) == -ENOENT);
 		return;
 	}
 	CHECK(inode.ino == ino && inode.size == 0);
-	rv = control_read(fs, ino, 0, &text, &len);
+	rv = control_read(control, ino, 0, &text, &len);
 	CHECK(rv == (S_ISDIR(inode.mode) ? -EISDIR : 0));
 	if (rv == 0) {
 		CHECK(strlen(text) == len);
@@ -111,26 +111,27 @@ static void read_one(struct fs *fs, uint64_t ino, bool is_json)
 }
 
 /* All names of a directory lead to what they say. */
-static void list(struct fs *fs, uint64_t dir)
+static void list(struct control *control, uint64_t dir)
 {
 	struct control_name names[CONTROL_NAMES_MAX];
 	struct inode inode;
-	int n = control_list(fs, dir, names);
+	int n = control_list(control, dir, names);
 	int i;
 
 	CHECK(n <= CONTROL_NAMES_MAX);
 	for (i = 0; i < n; i++) {
-		CHECK(names[i].ino >= FS_VIRTUAL_INO);
+		CHECK(names[i].ino >= CONTROL_INO_MIN);
 		CHECK(strlen(names[i].name) < sizeof(names[i].name));
-		CHECK(control_find(fs, dir, names[i].name) == names[i].ino);
-		CHECK(control_getattr(fs, names[i].ino, &inode) == 0);
+		CHECK(control_find(control, dir, names[i].name) ==
+		      names[i].ino);
+		CHECK(control_getattr(control, names[i].ino, &inode) == 0);
 		CHECK((inode.mode & S_IFMT) == names[i].type);
-		read_one(fs, names[i].ino, false);
+		read_one(control, names[i].ino, false);
 		fuzz_accept();
 	}
 }
 
-static void look_up(struct fs *fs, struct fuzz_input *in)
+static void look_up(struct control *control, struct fuzz_input *in)
 {
 	uint64_t ino = STORE_ROOT_INO;
 	uint64_t child;
@@ -139,11 +140,11 @@ static void look_up(struct fs *fs, struct fuzz_input *in)
 
 	for (i = 0; i < DEPTH_MAX && in->left > 0; i++) {
 		name = fuzz_text(in);
-		child = control_find(fs, ino, name);
+		child = control_find(control, ino, name);
 		if (child != 0) {
 			CHECK(ino != STORE_ROOT_INO ||
 			      control_is_reserved(ino, name));
-			read_one(fs, child,
+			read_one(control, child,
 				 strcmp(name, ".status.json") == 0 ||
 					 strcmp(name, ".members") == 0);
 			ino = child;
@@ -152,25 +153,29 @@ static void look_up(struct fs *fs, struct fuzz_input *in)
 		}
 		free(name);
 	}
-	read_one(fs, FS_VIRTUAL_INO + fuzz_u16(in), false);
+	read_one(control, CONTROL_INO_MIN + fuzz_u16(in), false);
 }
 
 void fuzz_one(const uint8_t *data, size_t size)
 {
-	static const struct options options;
-	static const struct logger logger = {.fd = -1};
+	static struct last_errors last_errors;
+	static struct control instance;
 	struct fuzz_input in = {data, size};
-	struct fs *fs = fs_new(&options, &logger);
+	struct control *control = &instance;
 	static const char *const json[] = {".status.json", ".members"};
 	size_t i;
 
+	last_error_init(&last_errors);
+	control_init(control, &last_errors);
 	get_members(&in);
 	for (i = 0; i < ARRAY_SIZE(json); i++) {
-		read_one(fs, control_find(fs, STORE_ROOT_INO, json[i]), true);
+		read_one(control,
+			 control_find(control, STORE_ROOT_INO, json[i]), true);
 	}
-	list(fs, control_find(fs, STORE_ROOT_INO, ".join"));
-	look_up(fs, &in);
-	fs_free(fs);
+	list(control, control_find(control, STORE_ROOT_INO, ".join"));
+	look_up(control, &in);
+	control_fini(control);
+	last_error_fini(&last_errors);
 }
 
 void fuzz_make_seeds(void)

@@ -12,7 +12,7 @@
 . "$(dirname "$0")/lib.sh"
 
 LAYERS='
-fs/daemon fs/mount fs/ops fs/lock fs/file fs/request fs/control fs/cache
+fs/daemon fs/mount fs/ops fs/lock fs/cache fs/file fs/request fs/control
 fs/config fs/proc
 cluster/api cluster cluster/huffctl cluster/node cluster/quarantine
 cluster/membership cluster/snapshot cluster/replica cluster/client cluster/raft

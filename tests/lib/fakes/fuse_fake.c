@@ -117,7 +117,7 @@ int fuse_reply_lock(fuse_req_t req, const struct flock *lock)
 
 void *fuse_req_userdata(fuse_req_t req)
 {
-	return req->fs;
+	return &req->fs->requests;
 }
 
 const struct fuse_ctx *fuse_req_ctx(fuse_req_t req)
@@ -142,7 +142,7 @@ void fuse_req_interrupt_func(fuse_req_t req, fuse_interrupt_func_t func,
 }
 
 /* What the kernel was told to drop. */
-static atomic_uint dropped;
+static atomic_uint invalidations;
 static int epoch_fds[2];
 
 int fuse_lowlevel_notify_inval_inode(struct fuse_session *se, fuse_ino_t ino,
@@ -152,7 +152,7 @@ int fuse_lowlevel_notify_inval_inode(struct fuse_session *se, fuse_ino_t ino,
 	(void)ino;
 	(void)off;
 	(void)len;
-	(void)atomic_fetch_add(&dropped, 1);
+	(void)atomic_fetch_add(&invalidations, 1);
 	return 0;
 }
 
@@ -162,9 +162,9 @@ int fuse_session_fd(struct fuse_session *se)
 	return epoch_fds[1];
 }
 
-unsigned fuse_fake_dropped(void)
+unsigned fuse_fake_invalidations(void)
 {
-	return atomic_load(&dropped);
+	return atomic_load(&invalidations);
 }
 
 unsigned fuse_fake_epochs(void)
@@ -183,22 +183,22 @@ static void changed(void *ctx, const struct store_change *change)
 {
 	struct fuse_fake *f = ctx;
 
-	fs_changed(f->fs, change);
+	fs_note_change(f->fs, change);
 }
 
 static bool is_open(void *ctx, uint64_t ino)
 {
 	struct fuse_fake *f = ctx;
 
-	return fs_is_open(f->fs, ino);
+	return files_are_open(&f->fs->files, ino);
 }
 
 static void granted(void *ctx, uint64_t session, uint64_t seq)
 {
 	struct fuse_fake *f = ctx;
 
-	if (!atomic_load(&f->deaf)) {
-		fs_granted(f->fs, session, seq);
+	if (!atomic_load(&f->ignores_grants)) {
+		waiters_granted(&f->fs->waiters, session, seq);
 	}
 }
 
@@ -245,15 +245,15 @@ static int set_up(void **state, unsigned cache_s)
 		init_request(&f->others[i]);
 	}
 	CHECK(pipe2(epoch_fds, O_CLOEXEC | O_NONBLOCK) == 0);
-	f->fs = fs_new(&f->options, &f->logger);
+	f->fs = check_calloc(1, sizeof(*f->fs));
+	fs_init(f->fs, &f->options, &f->logger);
 	config.ctx = f;
 	assert_int_equal(node_open(&f->node, &config, &err), 0);
 	assert_int_equal(node_wait_serving(f->node, DEADLINE_MS), 0);
-	f->fs->node = f->node;
-	f->fs->store = node_store(f->node);
-	CHECK(notify_kernel(&f->fs->notify, FAKE_MINOR));
-	CHECK(notify_start(&f->fs->notify, NULL, f->fs->store) == 0);
-	CHECK(sweep_start(&f->fs->sweep) == 0);
+	fs_attach(f->fs, f->node);
+	CHECK(invalidate_set_protocol(&f->fs->invalidator, FAKE_MINOR));
+	CHECK(invalidate_start(&f->fs->invalidator, NULL, f->fs->store) == 0);
+	CHECK(workqueue_start(&f->fs->requests.workqueue) == 0);
 	*state = f;
 	return 0;
 }
@@ -273,14 +273,15 @@ int fuse_fake_tear_down(void **state)
 	struct fuse_fake *f = *state;
 	unsigned i;
 
-	notify_stop(&f->fs->notify);
-	waits_end(f->fs);
-	errands_end(f->fs);
-	files_end(f->fs);
-	listings_end(f->fs);
-	sweep_stop(&f->fs->sweep);
+	invalidate_stop(&f->fs->invalidator);
+	waiters_shutdown(&f->fs->waiters);
+	cleanups_shutdown(&f->fs->cleanups);
+	release_all(f->fs);
+	readdir_close_all(f->fs);
+	workqueue_stop(&f->fs->requests.workqueue);
 	node_close(f->node);
-	fs_free(f->fs);
+	fs_fini(f->fs);
+	free(f->fs);
 	(void)close(epoch_fds[0]);
 	(void)close(epoch_fds[1]);
 	fini_request(&f->req);
@@ -292,20 +293,20 @@ int fuse_fake_tear_down(void **state)
 	return 0;
 }
 
-void fuse_fake_hold_tick(struct fuse_fake *f)
+void fuse_fake_stop_tick(struct fuse_fake *f)
 {
-	struct sweep *sweep = &f->fs->sweep;
+	struct workqueue *queue = &f->fs->requests.workqueue;
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
 
-	mutex_lock(&sweep->lock);
-	while (sweep->ticking) { /* Its end sets the next one. */
-		mutex_unlock(&sweep->lock);
+	mutex_lock(&queue->lock);
+	while (queue->ticking) { /* Its end sets the next one. */
+		mutex_unlock(&queue->lock);
 		assert_true(clock_ms() < deadline_ms);
 		(void)poll(NULL, 0, 1);
-		mutex_lock(&sweep->lock);
+		mutex_lock(&queue->lock);
 	}
-	sweep->next_tick_ms = UINT64_MAX;
-	mutex_unlock(&sweep->lock);
+	queue->next_tick_ms = UINT64_MAX;
+	mutex_unlock(&queue->lock);
 }
 
 static fuse_req_t begin(struct fuse_fake *f, struct fuse_req *req)
@@ -386,33 +387,34 @@ void fuse_fake_interrupt(struct fuse_fake *f, unsigned i)
 	}
 }
 
-struct elsewhere {
+struct remote_change {
 	struct proposal proposal;
-	atomic_int verdict;
+	atomic_int code;
 };
 
-static void elsewhere_cb(struct proposal *p, int status,
-			 const struct command_result *result)
+static void remote_change_cb(struct proposal *p, int status,
+			     const struct command_result *result)
 {
-	struct elsewhere *e = CONTAINER_OF(p, struct elsewhere, proposal);
+	struct remote_change *e =
+		CONTAINER_OF(p, struct remote_change, proposal);
 
-	atomic_store(&e->verdict, status != 0 ? status : result->verdict);
+	atomic_store(&e->code, status != 0 ? status : result->verdict);
 }
 
-int fuse_fake_elsewhere(struct fuse_fake *f, const struct command *command)
+int fuse_fake_apply_remote(struct fuse_fake *f, const struct command *command)
 {
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
-	struct elsewhere e = {
-		.proposal = {.cb = elsewhere_cb, .command = *command},
-		.verdict = 1,
+	struct remote_change e = {
+		.proposal = {.cb = remote_change_cb, .command = *command},
+		.code = 1,
 	};
 
 	node_propose(f->node, &e.proposal);
-	while (atomic_load(&e.verdict) == 1) {
+	while (atomic_load(&e.code) == 1) {
 		assert_true(clock_ms() < deadline_ms);
 		(void)poll(NULL, 0, 1);
 	}
-	return atomic_load(&e.verdict);
+	return atomic_load(&e.code);
 }
 
 uint64_t fuse_fake_file(struct fuse_fake *f, const char *name,

@@ -4,7 +4,8 @@
  */
 #pragma once
 
-#include "fs/ops/context.h"
+#include "fs/file/read_view.h"
+#include "fs/ops/handlers.h"
 #include "tests/lib/fixtures/tempdir.h"
 
 enum {
@@ -46,8 +47,9 @@ struct fuse_fake {
 	struct options options;
 	struct fs *fs;
 	struct node *node;
-	atomic_bool deaf;    /* Does not hear of locks that are granted. */
-	struct fuse_req req; /* The newest one. */
+	/* Does not hear of locks that are granted. */
+	atomic_bool ignores_grants;
+	struct fuse_req req;                 /* The newest one. */
 	struct fuse_req others[FAKE_OTHERS]; /* That wait meanwhile. */
 };
 
@@ -58,14 +60,14 @@ int fuse_fake_tear_down(void **state);
 int fuse_fake_set_up_caching(void **state);
 
 /* How often the kernel was told to drop attributes; names, since asked last. */
-unsigned fuse_fake_dropped(void);
+unsigned fuse_fake_invalidations(void);
 unsigned fuse_fake_epochs(void);
 
 /*
  * From now on nothing happens because time passes: what is folded stays folded
  * until a request publishes it.
  */
-void fuse_fake_hold_tick(struct fuse_fake *f);
+void fuse_fake_stop_tick(struct fuse_fake *f);
 
 /* A new request, of root; the answer of the one before is forgotten. */
 fuse_req_t fuse_fake_request(struct fuse_fake *f);
@@ -89,7 +91,7 @@ void fuse_fake_interrupt(struct fuse_fake *f, unsigned i);
 
 /* Another node changes something: the mount knows nothing of it. Its verdict.
  */
-int fuse_fake_elsewhere(struct fuse_fake *f, const struct command *command);
+int fuse_fake_apply_remote(struct fuse_fake *f, const struct command *command);
 
 /* Makes a file with this value as `echo` does, or replaces it; its number. */
 uint64_t fuse_fake_file(struct fuse_fake *f, const char *name,

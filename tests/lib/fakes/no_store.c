@@ -14,10 +14,10 @@
 #include "cluster/node/node.h"
 #include "store/store.h"
 
-bool node_gate(struct node *node, struct read_barrier *gate)
+bool node_gate(struct node *node, struct read_barrier *barrier)
 {
 	(void)node;
-	(void)gate;
+	(void)barrier;
 	return true;
 }
 

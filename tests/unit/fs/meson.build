@@ -18,7 +18,7 @@ requests_wrapped = [
   'store_installs',
   'store_lock_waits',
   'store_session',
-  'sweep_post',
+  'workqueue_post',
 ]
 
 # Operations of the mount without a kernel: it defines libfuse's answers.
@@ -40,15 +40,15 @@ no_store_lib = static_library(
 )
 no_store_dep = declare_dependency(link_with: no_store_lib)
 
-# Folds of open files, over that.
-folds_lib = static_library(
-  'folds',
-  '../../lib/fixtures/fold_fixture.c',
+# Open files with deferred changes, on top of no_store.
+deferred_lib = static_library(
+  'deferred_fixture',
+  '../../lib/fixtures/deferred_fixture.c',
   include_directories: root,
   dependencies: [cmocka_dep, fs_dep],
 )
-folds_dep = declare_dependency(link_with: folds_lib)
-folds_wrapped = ['clock_ms', 'store_getattr', 'node_gate']
+deferred_dep = declare_dependency(link_with: deferred_lib)
+deferred_wrapped = ['clock_ms', 'store_getattr', 'node_gate']
 
 unit_tests += {
   'fs/cache/generation': {'deps': [fs_dep]},
@@ -69,18 +69,17 @@ unit_tests += {
     'deps': [cluster_dep, fs_dep],
     'programs': {'HUFFLERAFT': huffleraft},
   },
-  'fs/file/deferred': {'deps': [fake_dep, fs_dep, cluster_dep]},
-  'fs/file/due': {
-    'deps': [folds_dep, fs_dep, no_store_dep],
-    'wrap': folds_wrapped,
+  'fs/file/deferred': {
+    'deps': [deferred_dep, fs_dep, no_store_dep],
+    'wrap': deferred_wrapped,
   },
   'fs/file/handle': {
-    'deps': [folds_dep, fs_dep, no_store_dep],
-    'wrap': folds_wrapped,
+    'deps': [deferred_dep, fs_dep, no_store_dep],
+    'wrap': deferred_wrapped,
   },
   'fs/file/lock_owner': {
     'deps': [requests_dep, fs_dep, no_store_dep],
-    'wrap': requests_wrapped + ['errand_unlock'],
+    'wrap': requests_wrapped + ['cleanup_unlock'],
   },
   'fs/file/read_view': {
     'deps': [fake_dep, fs_dep, cluster_dep],
@@ -88,11 +87,11 @@ unit_tests += {
   },
   'fs/lock/cleanup': {
     'deps': [requests_dep, fs_dep, no_store_dep],
-    'wrap': requests_wrapped + ['waits_cancelled'],
+    'wrap': requests_wrapped + ['waiters_cancelled'],
   },
   'fs/lock/waiter': {
     'deps': [requests_dep, fs_dep, no_store_dep],
-    'wrap': requests_wrapped + ['errand_cancel', 'lock_end'],
+    'wrap': requests_wrapped + ['cleanup_cancel'],
   },
   'fs/mount/init_flags': {'deps': [fs_dep]},
   'fs/mount/mount': {
@@ -101,8 +100,8 @@ unit_tests += {
       'mountpoint_check',
       'mountpoint_mount',
       'mountpoint_unmount',
-      'notify_contact',
-      'notify_start',
+      'invalidate_set_contact',
+      'invalidate_start',
       'thread_start',
     ],
   },
@@ -110,6 +109,7 @@ unit_tests += {
     'deps': [fs_dep],
     'wrap': ['clock_ms', 'umount2'],
   },
+  'fs/ops/deferred_visibility': {'deps': [fake_dep, fs_dep, cluster_dep]},
   'fs/ops/lock': {'deps': [fake_dep, fs_dep, cluster_dep]},
   'fs/ops/membership': {'deps': [fake_dep, fs_dep, cluster_dep]},
   'fs/ops/namespace': {'deps': [fake_dep, fs_dep, cluster_dep]},

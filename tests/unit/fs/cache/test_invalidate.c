@@ -1,6 +1,6 @@
 /*
- * fs/notify: what is dropped and what is not, over a kernel that notes what it
- * is told, or does not answer, and a store with one name.
+ * fs/cache/invalidate: what is dropped and what is not, over a kernel that
+ * notes what it is told, or does not answer, and a store with one name.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -17,11 +17,12 @@
 
 #include <linux/fuse.h>
 
-#include "fs/ops/context.h"
+#include "fs/cache/invalidate.h"
+#include "fs/request/request.h"
 #include "store/base/check.h"
 
 enum {
-	KEEP_S = 10,
+	CACHE_S = 10,
 	EPOCHS = 44, /* A kernel that has them. */
 	DEADLINE_MS = 60000,
 	PARENT = 7,
@@ -32,7 +33,7 @@ enum {
 };
 
 struct fixture {
-	struct notify notify;
+	struct invalidator invalidator;
 	int pipe_fds[2];
 	struct mutex lock;
 	struct cond cond;
@@ -100,10 +101,10 @@ static int set_up(void **state)
 	mutex_init(&f->lock);
 	cond_init(&f->cond);
 	assert_int_equal(pipe2(f->pipe_fds, O_NONBLOCK | O_CLOEXEC), 0);
-	notify_init(&f->notify, KEEP_S);
-	assert_int_equal(notify_start(&f->notify, NULL, NULL), 0);
-	assert_true(notify_kernel(&f->notify, EPOCHS));
-	notify_contact(&f->notify, true);
+	invalidate_init(&f->invalidator, CACHE_S);
+	assert_int_equal(invalidate_start(&f->invalidator, NULL, NULL), 0);
+	assert_true(invalidate_set_protocol(&f->invalidator, EPOCHS));
+	invalidate_set_contact(&f->invalidator, true);
 	*state = f;
 	return 0;
 }
@@ -112,8 +113,8 @@ static int tear_down(void **state)
 {
 	struct fixture *f = *state;
 
-	notify_stop(&f->notify);
-	notify_fini(&f->notify);
+	invalidate_stop(&f->invalidator);
+	invalidate_fini(&f->invalidator);
 	cond_fini(&f->cond);
 	mutex_fini(&f->lock);
 	(void)close(f->pipe_fds[0]);
@@ -143,34 +144,34 @@ static void wait_hanging(struct fixture *f)
 	assert_int_equal(rv, 0);
 }
 
-static void stands_for(struct fixture *f, uint64_t ino)
+static void resolves_only_to(struct fixture *f, uint64_t ino)
 {
 	mutex_lock(&f->lock);
 	f->there = ino;
 	mutex_unlock(&f->lock);
 }
 
-static double keep_attributes(struct fixture *f, uint64_t ino)
+static double cache_attributes(struct fixture *f, uint64_t ino)
 {
-	struct keep keep;
+	struct cache_ref ref;
 
-	notify_begin(&f->notify, &keep, ino, NULL);
-	return notify_end(&f->notify, &keep, ino);
+	invalidate_reply_begin(&f->invalidator, &ref, ino, NULL);
+	return invalidate_reply_end(&f->invalidator, &ref, ino);
 }
 
-static double keep_name(struct fixture *f, const char *name, uint64_t ino)
+static double cache_name(struct fixture *f, const char *name, uint64_t ino)
 {
-	struct keep keep;
+	struct cache_ref ref;
 
-	notify_begin(&f->notify, &keep, PARENT, name);
-	return notify_end(&f->notify, &keep, ino);
+	invalidate_reply_begin(&f->invalidator, &ref, PARENT, name);
+	return invalidate_reply_end(&f->invalidator, &ref, ino);
 }
 
 static void change_inode(struct fixture *f, uint64_t ino)
 {
 	const struct store_change change = {.ino = ino};
 
-	notify_changed(&f->notify, &change);
+	invalidate_changed(&f->invalidator, &change);
 }
 
 static void change_name(struct fixture *f, const char *name)
@@ -181,7 +182,7 @@ static void change_name(struct fixture *f, const char *name)
 		.name_len = strlen(name),
 	};
 
-	notify_changed(&f->notify, &change);
+	invalidate_changed(&f->invalidator, &change);
 }
 
 /* Until all that was queued so far is dropped. */
@@ -196,7 +197,7 @@ static void settle(struct fixture *f)
 	mutex_unlock(&f->lock);
 	/* One to be dropped with the rest, and one after it. */
 	for (unsigned i = 1; i <= 2; i++) {
-		assert_true(keep_attributes(f, LAST_INO) > 0);
+		assert_true(cache_attributes(f, LAST_INO) > 0);
 		change_inode(f, LAST_INO);
 		mutex_lock(&f->lock);
 		while (f->dropped[LAST_INO] < before + i && rv == 0) {
@@ -234,25 +235,26 @@ static unsigned epochs(struct fixture *f)
 
 /* rename("b", "a") through this mount. */
 struct moving {
-	struct keep from;
-	struct keep to;
+	struct cache_ref from;
+	struct cache_ref to;
 };
 
 static void begin_rename(struct fixture *f, struct moving *m, bool exchange)
 {
-	notify_change_begin(&f->notify, &m->from, PARENT, "b", exchange);
-	notify_change_begin(&f->notify, &m->to, PARENT, "a", true);
+	invalidate_change_begin(&f->invalidator, &m->from, PARENT, "b",
+				exchange);
+	invalidate_change_begin(&f->invalidator, &m->to, PARENT, "a", true);
 }
 
 static void end_rename(struct fixture *f, struct moving *m,
-		       enum notify_rename how, uint64_t ino)
+		       enum invalidate_rename how, uint64_t ino)
 {
-	if (how != NOTIFY_FAILED) {
+	if (how != INVALIDATE_RENAME_FAILED) {
 		change_name(f, "b");
 		change_name(f, "a");
-		stands_for(f, ino);
+		resolves_only_to(f, ino);
 	}
-	notify_rename_end(&f->notify, &m->from, &m->to, how, ino);
+	invalidate_rename_end(&f->invalidator, &m->from, &m->to, how, ino);
 	settle(f);
 }
 
@@ -262,14 +264,14 @@ static void what_changes_is_dropped_once(void **state)
 {
 	struct fixture *f = *state;
 
-	assert_true(keep_attributes(f, INO) == (double)KEEP_S);
+	assert_true(cache_attributes(f, INO) == (double)CACHE_S);
 	change_inode(f, INO);
 	settle(f);
 	assert_int_equal(dropped(f, INO), 1);
 	change_inode(f, INO); /* The kernel has nothing of it any more. */
 	settle(f);
 	assert_int_equal(dropped(f, INO), 1);
-	assert_true(keep_attributes(f, INO) == (double)KEEP_S);
+	assert_true(cache_attributes(f, INO) == (double)CACHE_S);
 	change_inode(f, INO);
 	settle(f);
 	assert_int_equal(dropped(f, INO), 2);
@@ -279,11 +281,11 @@ static void what_changes_is_dropped_once(void **state)
 static void what_was_not_told_is_not_dropped(void **state)
 {
 	struct fixture *f = *state;
-	struct keep keep;
+	struct cache_ref ref;
 
-	assert_true(keep_attributes(f, INO) > 0);
-	notify_begin(&f->notify, &keep, OTHER_INO, NULL);
-	assert_true(notify_end(&f->notify, &keep, 0) <= 0);
+	assert_true(cache_attributes(f, INO) > 0);
+	invalidate_reply_begin(&f->invalidator, &ref, OTHER_INO, NULL);
+	assert_true(invalidate_reply_end(&f->invalidator, &ref, 0) <= 0);
 	change_inode(f, OTHER_INO);
 	change_name(f, "a");
 	settle(f);
@@ -296,21 +298,21 @@ static void what_was_not_told_is_not_dropped(void **state)
 static void a_change_during_the_answer_is_not_lost(void **state)
 {
 	struct fixture *f = *state;
-	struct keep keep;
-	struct keep second;
+	struct cache_ref ref;
+	struct cache_ref second;
 
-	notify_begin(&f->notify, &keep, INO, NULL);
-	notify_begin(&f->notify, &second, INO, NULL);
+	invalidate_reply_begin(&f->invalidator, &ref, INO, NULL);
+	invalidate_reply_begin(&f->invalidator, &second, INO, NULL);
 	change_inode(f, INO);
-	assert_true(notify_end(&f->notify, &keep, INO) > 0);
-	assert_true(notify_end(&f->notify, &second, INO) > 0);
+	assert_true(invalidate_reply_end(&f->invalidator, &ref, INO) > 0);
+	assert_true(invalidate_reply_end(&f->invalidator, &second, INO) > 0);
 	settle(f);
 	assert_true(dropped(f, INO) >= 1);
 
-	stands_for(f, OTHER_INO);
-	notify_begin(&f->notify, &keep, PARENT, "a");
+	resolves_only_to(f, OTHER_INO);
+	invalidate_reply_begin(&f->invalidator, &ref, PARENT, "a");
 	change_name(f, "a");
-	assert_true(notify_end(&f->notify, &keep, INO) > 0);
+	assert_true(invalidate_reply_end(&f->invalidator, &ref, INO) > 0);
 	settle(f);
 	assert_int_equal(epochs(f), 1);
 }
@@ -320,15 +322,15 @@ static void a_kernel_that_hangs_holds_nobody(void **state)
 {
 	struct fixture *f = *state;
 
-	assert_true(keep_attributes(f, INO) > 0);
+	assert_true(cache_attributes(f, INO) > 0);
 	hang(f, true);
 	change_inode(f, INO);
 	wait_hanging(f);
-	assert_true(keep_attributes(f, OTHER_INO) > 0);
+	assert_true(cache_attributes(f, OTHER_INO) > 0);
 	for (unsigned i = 0; i < 1000; i++) {
 		change_inode(f, OTHER_INO);
 	}
-	notify_contact(&f->notify, true);
+	invalidate_set_contact(&f->invalidator, true);
 	hang(f, false);
 	settle(f);
 	assert_int_equal(dropped(f, INO), 1);
@@ -339,13 +341,13 @@ static void only_so_much_is_kept(void **state)
 {
 	struct fixture *f = *state;
 
-	for (unsigned i = 0; i < NOTIFY_KEPT_MAX; i++) {
-		assert_true(keep_attributes(f, FAR_INO + i) > 0);
+	for (unsigned i = 0; i < INVALIDATE_RECORDS_MAX; i++) {
+		assert_true(cache_attributes(f, FAR_INO + i) > 0);
 	}
-	assert_true(keep_attributes(f, INO) <= 0);
-	assert_true(keep_name(f, "a", INO) <= 0);
+	assert_true(cache_attributes(f, INO) <= 0);
+	assert_true(cache_name(f, "a", INO) <= 0);
 	/* What is kept already still is. */
-	assert_true(keep_attributes(f, FAR_INO) > 0);
+	assert_true(cache_attributes(f, FAR_INO) > 0);
 }
 
 /* What the kernel moves it keeps, whether there is room for a record or not. */
@@ -354,18 +356,18 @@ static void a_name_that_nothing_is_known_of_drops_all(void **state)
 	struct fixture *f = *state;
 	struct moving m;
 
-	assert_true(keep_attributes(f, INO) > 0);
-	assert_true(keep_attributes(f, LAST_INO) > 0);
-	for (unsigned i = 2; i < NOTIFY_KEPT_MAX; i++) {
-		assert_true(keep_attributes(f, FAR_INO + i) > 0);
+	assert_true(cache_attributes(f, INO) > 0);
+	assert_true(cache_attributes(f, LAST_INO) > 0);
+	for (unsigned i = 2; i < INVALIDATE_RECORDS_MAX; i++) {
+		assert_true(cache_attributes(f, FAR_INO + i) > 0);
 	}
 	begin_rename(f, &m, false);
-	end_rename(f, &m, NOTIFY_FAILED, 0);
+	end_rename(f, &m, INVALIDATE_RENAME_FAILED, 0);
 	assert_int_equal(epochs(f), 0);
 	assert_int_equal(dropped(f, INO), 0);
-	assert_true(keep_attributes(f, LAST_INO) > 0);
+	assert_true(cache_attributes(f, LAST_INO) > 0);
 	begin_rename(f, &m, false);
-	end_rename(f, &m, NOTIFY_MOVED, OTHER_INO);
+	end_rename(f, &m, INVALIDATE_RENAME_MOVED, OTHER_INO);
 	assert_int_equal(epochs(f), 1);
 	assert_int_equal(dropped(f, INO), 1);
 }
@@ -376,12 +378,12 @@ static void a_name_that_stands_for_something_else_drops_all(void **state)
 {
 	struct fixture *f = *state;
 
-	stands_for(f, INO);
-	assert_true(keep_name(f, "a", INO) == (double)KEEP_S);
+	resolves_only_to(f, INO);
+	assert_true(cache_name(f, "a", INO) == (double)CACHE_S);
 	change_name(f, "a"); /* To what it was. */
 	settle(f);
 	assert_int_equal(epochs(f), 0);
-	stands_for(f, OTHER_INO);
+	resolves_only_to(f, OTHER_INO);
 	change_name(f, "a");
 	settle(f);
 	assert_int_equal(epochs(f), 1);
@@ -389,8 +391,8 @@ static void a_name_that_stands_for_something_else_drops_all(void **state)
 	settle(f);
 	assert_int_equal(epochs(f), 0);
 
-	assert_true(keep_name(f, "a", OTHER_INO) > 0);
-	stands_for(f, 0);
+	assert_true(cache_name(f, "a", OTHER_INO) > 0);
+	resolves_only_to(f, 0);
 	change_name(f, "a");
 	settle(f);
 	assert_int_equal(epochs(f), 1);
@@ -400,14 +402,14 @@ static void a_name_that_stands_for_something_else_drops_all(void **state)
 static void a_name_that_was_told_twice_is_dropped_to_be_sure(void **state)
 {
 	struct fixture *f = *state;
-	struct keep old;
-	struct keep new;
+	struct cache_ref old;
+	struct cache_ref new;
 
-	notify_begin(&f->notify, &old, PARENT, "a");
-	notify_begin(&f->notify, &new, PARENT, "a");
-	assert_true(notify_end(&f->notify, &new, OTHER_INO) > 0);
-	assert_true(notify_end(&f->notify, &old, INO) > 0);
-	stands_for(f, OTHER_INO);
+	invalidate_reply_begin(&f->invalidator, &old, PARENT, "a");
+	invalidate_reply_begin(&f->invalidator, &new, PARENT, "a");
+	assert_true(invalidate_reply_end(&f->invalidator, &new, OTHER_INO) > 0);
+	assert_true(invalidate_reply_end(&f->invalidator, &old, INO) > 0);
+	resolves_only_to(f, OTHER_INO);
 	change_name(f, "a");
 	settle(f);
 	assert_int_equal(epochs(f), 1);
@@ -418,15 +420,15 @@ static void a_kernel_without_epochs_keeps_no_names(void **state)
 	struct fixture *f = *state;
 	struct moving m;
 
-	assert_false(notify_kernel(&f->notify, EPOCHS - 1));
-	assert_true(keep_name(f, "a", INO) <= 0);
-	assert_true(keep_attributes(f, INO) > 0);
+	assert_false(invalidate_set_protocol(&f->invalidator, EPOCHS - 1));
+	assert_true(cache_name(f, "a", INO) <= 0);
+	assert_true(cache_attributes(f, INO) > 0);
 	begin_rename(f, &m, false);
-	end_rename(f, &m, NOTIFY_MOVED, OTHER_INO);
-	stands_for(f, OTHER_INO);
+	end_rename(f, &m, INVALIDATE_RENAME_MOVED, OTHER_INO);
+	resolves_only_to(f, OTHER_INO);
 	change_name(f, "a");
-	notify_contact(&f->notify, false);
-	notify_contact(&f->notify, true);
+	invalidate_set_contact(&f->invalidator, false);
+	invalidate_set_contact(&f->invalidator, true);
 	settle(f);
 	assert_int_equal(dropped(f, INO), 1);
 	assert_int_equal(epochs(f), 0);
@@ -434,23 +436,23 @@ static void a_kernel_without_epochs_keeps_no_names(void **state)
 
 /* ---- Changes through this mount ------------------------------------- */
 
-static void begin_removal(struct fixture *f, struct keep *keep)
+static void begin_removal(struct fixture *f, struct cache_ref *ref)
 {
-	notify_change_begin(&f->notify, keep, PARENT, "a", false);
+	invalidate_change_begin(&f->invalidator, ref, PARENT, "a", false);
 }
 
 static void a_removal_that_the_kernel_made_drops_nothing(void **state)
 {
 	struct fixture *f = *state;
-	struct keep keep;
+	struct cache_ref ref;
 
-	stands_for(f, INO);
-	assert_true(keep_name(f, "a", INO) > 0);
-	begin_removal(f, &keep);
-	stands_for(f, 0);
+	resolves_only_to(f, INO);
+	assert_true(cache_name(f, "a", INO) > 0);
+	begin_removal(f, &ref);
+	resolves_only_to(f, 0);
 	change_name(f, "a"); /* It is applied. */
 	settle(f);
-	notify_removal_end(&f->notify, &keep, true);
+	invalidate_removal_end(&f->invalidator, &ref, true);
 	settle(f);
 	assert_int_equal(epochs(f), 0);
 }
@@ -459,42 +461,42 @@ static void a_removal_that_the_kernel_made_drops_nothing(void **state)
 static void a_removal_knows_what_was_kept(void **state)
 {
 	struct fixture *f = *state;
-	struct keep keep;
+	struct cache_ref ref;
 
-	begin_removal(f, &keep);
-	assert_int_equal(keep.told, 0);
-	notify_removal_end(&f->notify, &keep, true);
-	stands_for(f, INO);
-	assert_true(keep_name(f, "a", INO) > 0);
-	begin_removal(f, &keep);
-	assert_int_equal(keep.told, INO);
-	notify_removal_end(&f->notify, &keep, false);
+	begin_removal(f, &ref);
+	assert_int_equal(ref.target, 0);
+	invalidate_removal_end(&f->invalidator, &ref, true);
+	resolves_only_to(f, INO);
+	assert_true(cache_name(f, "a", INO) > 0);
+	begin_removal(f, &ref);
+	assert_int_equal(ref.target, INO);
+	invalidate_removal_end(&f->invalidator, &ref, false);
 	/* It is dropped while the call is on its way to us. */
-	stands_for(f, INO + 1);
+	resolves_only_to(f, INO + 1);
 	change_name(f, "a");
 	settle(f);
 	assert_int_equal(epochs(f), 1);
-	begin_removal(f, &keep);
-	assert_int_equal(keep.told, INO);
-	notify_removal_end(&f->notify, &keep, true);
-	begin_removal(f, &keep);
-	assert_int_equal(keep.told, 0);
-	notify_removal_end(&f->notify, &keep, false);
+	begin_removal(f, &ref);
+	assert_int_equal(ref.target, INO);
+	invalidate_removal_end(&f->invalidator, &ref, true);
+	begin_removal(f, &ref);
+	assert_int_equal(ref.target, 0);
+	invalidate_removal_end(&f->invalidator, &ref, false);
 }
 
 /* The caller was told that it is not known whether; then it is made. */
 static void a_removal_that_came_late_is_dropped(void **state)
 {
 	struct fixture *f = *state;
-	struct keep keep;
+	struct cache_ref ref;
 
-	stands_for(f, INO);
-	assert_true(keep_name(f, "a", INO) > 0);
-	begin_removal(f, &keep);
-	notify_removal_end(&f->notify, &keep, false);
+	resolves_only_to(f, INO);
+	assert_true(cache_name(f, "a", INO) > 0);
+	begin_removal(f, &ref);
+	invalidate_removal_end(&f->invalidator, &ref, false);
 	settle(f);
 	assert_int_equal(epochs(f), 0);
-	stands_for(f, 0);
+	resolves_only_to(f, 0);
 	change_name(f, "a");
 	settle(f);
 	assert_int_equal(epochs(f), 1);
@@ -505,21 +507,21 @@ static void a_moved_name_is_kept_and_watched(void **state)
 	struct fixture *f = *state;
 	struct moving m;
 
-	assert_true(keep_name(f, "a", INO) > 0);
-	assert_true(keep_name(f, "b", OTHER_INO) > 0);
+	assert_true(cache_name(f, "a", INO) > 0);
+	assert_true(cache_name(f, "b", OTHER_INO) > 0);
 	begin_rename(f, &m, false);
-	end_rename(f, &m, NOTIFY_MOVED, OTHER_INO);
+	end_rename(f, &m, INVALIDATE_RENAME_MOVED, OTHER_INO);
 	assert_int_equal(epochs(f), 0);
-	stands_for(f, INO); /* Somebody else's. */
+	resolves_only_to(f, INO); /* Somebody else's. */
 	change_name(f, "a");
 	settle(f);
 	assert_int_equal(epochs(f), 1);
 
 	/* Nothing was kept of either. */
 	begin_rename(f, &m, false);
-	end_rename(f, &m, NOTIFY_MOVED, OTHER_INO);
+	end_rename(f, &m, INVALIDATE_RENAME_MOVED, OTHER_INO);
 	assert_int_equal(epochs(f), 0);
-	stands_for(f, INO);
+	resolves_only_to(f, INO);
 	change_name(f, "a");
 	settle(f);
 	assert_int_equal(epochs(f), 1);
@@ -530,14 +532,14 @@ static void a_rename_that_failed_changes_nothing(void **state)
 	struct fixture *f = *state;
 	struct moving m;
 
-	stands_for(f, INO);
-	assert_true(keep_name(f, "a", INO) > 0);
+	resolves_only_to(f, INO);
+	assert_true(cache_name(f, "a", INO) > 0);
 	begin_rename(f, &m, false);
-	end_rename(f, &m, NOTIFY_FAILED, 0);
+	end_rename(f, &m, INVALIDATE_RENAME_FAILED, 0);
 	change_name(f, "a");
 	settle(f);
 	assert_int_equal(epochs(f), 0);
-	stands_for(f, OTHER_INO);
+	resolves_only_to(f, OTHER_INO);
 	change_name(f, "a");
 	settle(f);
 	assert_int_equal(epochs(f), 1);
@@ -551,9 +553,10 @@ static void somebody_elses_change_meanwhile_is_not_lost(void **state)
 	begin_rename(f, &m, false);
 	change_name(f, "b"); /* Ours is applied, */
 	change_name(f, "a");
-	stands_for(f, INO);
+	resolves_only_to(f, INO);
 	change_name(f, "a"); /* then theirs. */
-	notify_rename_end(&f->notify, &m.from, &m.to, NOTIFY_MOVED, OTHER_INO);
+	invalidate_rename_end(&f->invalidator, &m.from, &m.to,
+			      INVALIDATE_RENAME_MOVED, OTHER_INO);
 	settle(f);
 	assert_int_equal(epochs(f), 1);
 }
@@ -563,32 +566,33 @@ static void what_the_kernel_moves_may_be_something_else(void **state)
 {
 	struct fixture *f = *state;
 	struct moving m;
-	struct keep look;
+	struct cache_ref look;
 
-	assert_true(keep_name(f, "b", INO) > 0);
+	assert_true(cache_name(f, "b", INO) > 0);
 	begin_rename(f, &m, false);
 	change_name(f, "b"); /* Theirs. */
-	end_rename(f, &m, NOTIFY_MOVED, OTHER_INO);
+	end_rename(f, &m, INVALIDATE_RENAME_MOVED, OTHER_INO);
 	assert_int_equal(epochs(f), 1);
 
 	/* To another name of the same file: the store has nothing to do. */
-	assert_true(keep_name(f, "b", INO) > 0);
+	assert_true(cache_name(f, "b", INO) > 0);
 	begin_rename(f, &m, false);
-	stands_for(f, OTHER_INO);
-	notify_rename_end(&f->notify, &m.from, &m.to, NOTIFY_MOVED, OTHER_INO);
+	resolves_only_to(f, OTHER_INO);
+	invalidate_rename_end(&f->invalidator, &m.from, &m.to,
+			      INVALIDATE_RENAME_MOVED, OTHER_INO);
 	settle(f);
 	assert_int_equal(epochs(f), 1);
 
 	/* It is just being told. */
-	notify_begin(&f->notify, &look, PARENT, "b");
+	invalidate_reply_begin(&f->invalidator, &look, PARENT, "b");
 	begin_rename(f, &m, false);
-	end_rename(f, &m, NOTIFY_MOVED, OTHER_INO);
+	end_rename(f, &m, INVALIDATE_RENAME_MOVED, OTHER_INO);
 	assert_int_equal(epochs(f), 1);
-	(void)notify_end(&f->notify, &look, INO);
+	(void)invalidate_reply_end(&f->invalidator, &look, INO);
 	settle(f);
 
 	begin_rename(f, &m, true);
-	end_rename(f, &m, NOTIFY_EXCHANGED, OTHER_INO);
+	end_rename(f, &m, INVALIDATE_RENAME_EXCHANGED, OTHER_INO);
 	assert_int_equal(epochs(f), 1);
 }
 
@@ -599,23 +603,23 @@ static void without_contact_nothing_is_kept(void **state)
 	struct fixture *f = *state;
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
 	const struct timespec pause = {.tv_nsec = 1000000};
-	struct keep keep;
+	struct cache_ref ref;
 
-	stands_for(f, INO);
-	assert_true(keep_attributes(f, INO) > 0);
-	assert_true(keep_name(f, "a", INO) > 0);
-	notify_begin(&f->notify, &keep, OTHER_INO, NULL);
-	notify_contact(&f->notify, false);
-	assert_true(keep_attributes(f, INO) <= 0);
-	assert_true(keep_name(f, "a", INO) <= 0);
-	(void)notify_end(&f->notify, &keep, OTHER_INO);
+	resolves_only_to(f, INO);
+	assert_true(cache_attributes(f, INO) > 0);
+	assert_true(cache_name(f, "a", INO) > 0);
+	invalidate_reply_begin(&f->invalidator, &ref, OTHER_INO, NULL);
+	invalidate_set_contact(&f->invalidator, false);
+	assert_true(cache_attributes(f, INO) <= 0);
+	assert_true(cache_name(f, "a", INO) <= 0);
+	(void)invalidate_reply_end(&f->invalidator, &ref, OTHER_INO);
 	while (dropped(f, INO) == 0 || dropped(f, OTHER_INO) == 0) {
 		assert_true(clock_ms() < deadline_ms);
 		(void)nanosleep(&pause, NULL);
 	}
-	notify_contact(&f->notify, false); /* As before. */
-	notify_contact(&f->notify, true);
-	assert_true(keep_attributes(f, INO) > 0);
+	invalidate_set_contact(&f->invalidator, false); /* As before. */
+	invalidate_set_contact(&f->invalidator, true);
+	assert_true(cache_attributes(f, INO) > 0);
 	settle(f);
 	assert_int_equal(epochs(f), 1);
 	assert_int_equal(dropped(f, INO), 1);
@@ -625,14 +629,14 @@ static void another_database_drops_all(void **state)
 {
 	struct fixture *f = *state;
 
-	stands_for(f, INO);
-	assert_true(keep_name(f, "a", INO) > 0);
-	for (unsigned ino = 1; ino <= 2 * NOTIFY_BATCH_MAX; ino++) {
-		assert_true(keep_attributes(f, ino) > 0);
+	resolves_only_to(f, INO);
+	assert_true(cache_name(f, "a", INO) > 0);
+	for (unsigned ino = 1; ino <= 2 * INVALIDATE_BATCH_MAX; ino++) {
+		assert_true(cache_attributes(f, ino) > 0);
 	}
-	notify_changed(&f->notify, NULL);
+	invalidate_changed(&f->invalidator, NULL);
 	settle(f);
-	for (unsigned ino = 1; ino <= 2 * NOTIFY_BATCH_MAX; ino++) {
+	for (unsigned ino = 1; ino <= 2 * INVALIDATE_BATCH_MAX; ino++) {
 		assert_int_equal(dropped(f, ino), 1);
 	}
 	assert_int_equal(epochs(f), 1);
@@ -640,23 +644,24 @@ static void another_database_drops_all(void **state)
 
 static void off_is_off(void **state)
 {
-	struct notify notify = {0};
-	struct keep keep;
+	struct invalidator invalidator = {0};
+	struct cache_ref ref;
 
 	(void)state;
-	notify_init(&notify, 0);
-	assert_int_equal(notify_start(&notify, NULL, NULL), 0);
-	(void)notify_kernel(&notify, EPOCHS);
-	notify_contact(&notify, true);
-	notify_begin(&notify, &keep, INO, NULL);
-	assert_true(notify_end(&notify, &keep, INO) <= 0);
-	notify_change_begin(&notify, &keep, PARENT, "a", true);
-	notify_rename_end(&notify, &keep, &keep, NOTIFY_MOVED, INO);
-	notify_removal_end(&notify, &keep, true);
-	notify_changed(&notify, NULL);
-	notify_contact(&notify, false);
-	notify_stop(&notify);
-	notify_fini(&notify);
+	invalidate_init(&invalidator, 0);
+	assert_int_equal(invalidate_start(&invalidator, NULL, NULL), 0);
+	(void)invalidate_set_protocol(&invalidator, EPOCHS);
+	invalidate_set_contact(&invalidator, true);
+	invalidate_reply_begin(&invalidator, &ref, INO, NULL);
+	assert_true(invalidate_reply_end(&invalidator, &ref, INO) <= 0);
+	invalidate_change_begin(&invalidator, &ref, PARENT, "a", true);
+	invalidate_rename_end(&invalidator, &ref, &ref, INVALIDATE_RENAME_MOVED,
+			      INO);
+	invalidate_removal_end(&invalidator, &ref, true);
+	invalidate_changed(&invalidator, NULL);
+	invalidate_set_contact(&invalidator, false);
+	invalidate_stop(&invalidator);
+	invalidate_fini(&invalidator);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)

@@ -1,6 +1,6 @@
 /*
  * The virtual files, of a real node without a mount. (The operations of the
- * mount itself, read.c, readdir.c, mutate.c, write.c and request.c, need the
+ * mount itself, read.c, readdir.c, namespace.c, write.c and request.c, need the
  * kernel's requests: the stories in tests/integration are their tests.)
  */
 #include <setjmp.h>
@@ -18,8 +18,9 @@
 
 #include <jansson.h>
 
+#include "cluster/node/node.h"
 #include "fs/control/control.h"
-#include "fs/ops/context.h"
+#include "fs/control/last_error.h"
 #include "store/base/check.h"
 #include "tests/lib/fixtures/tempdir.h"
 
@@ -28,8 +29,8 @@ enum { DEADLINE_MS = 60000, ROOT = STORE_ROOT_INO };
 struct fixture {
 	char dir[TEMPDIR_MAX];
 	struct logger logger;
-	struct options options;
-	struct fs *fs;
+	struct last_errors last_errors;
+	struct control control;
 	struct node *node;
 };
 
@@ -51,11 +52,11 @@ static int set_up(void **state)
 		.heartbeat_ms = 100,
 		.logger = &f->logger,
 	};
-	f->fs = fs_new(&f->options, &f->logger);
+	last_error_init(&f->last_errors);
+	control_init(&f->control, &f->last_errors);
 	assert_int_equal(node_open(&f->node, &config, &err), 0);
 	assert_int_equal(node_wait_serving(f->node, DEADLINE_MS), 0);
-	f->fs->node = f->node;
-	f->fs->store = node_store(f->node);
+	control_attach(&f->control, f->node);
 	*state = f;
 	return 0;
 }
@@ -65,7 +66,8 @@ static int tear_down(void **state)
 	struct fixture *f = *state;
 
 	node_close(f->node);
-	fs_free(f->fs);
+	control_fini(&f->control);
+	last_error_fini(&f->last_errors);
 	tempdir_remove(f->dir);
 	free(f);
 	return 0;
@@ -75,7 +77,8 @@ static char *read_file(struct fixture *f, const char *name, size_t *len)
 {
 	char *text;
 
-	assert_int_equal(control_read(f->fs, control_find(f->fs, ROOT, name), 0,
+	assert_int_equal(control_read(&f->control,
+				      control_find(&f->control, ROOT, name), 0,
 				      &text, len),
 			 0);
 	assert_int_equal(strlen(text), *len);
@@ -117,44 +120,47 @@ static void they_are_in_the_root_only(void **state)
 {
 	struct fixture *f = *state;
 	struct inode inode;
-	uint64_t ino = control_find(f->fs, ROOT, ".status");
+	uint64_t ino = control_find(&f->control, ROOT, ".status");
 
-	assert_true(ino >= FS_VIRTUAL_INO);
-	assert_int_equal(control_getattr(f->fs, ino, &inode), 0);
+	assert_true(ino >= CONTROL_INO_MIN);
+	assert_int_equal(control_getattr(&f->control, ino, &inode), 0);
 	assert_true(S_ISREG(inode.mode));
 	assert_int_equal(inode.mode & 0222, 0);
-	assert_int_equal(control_find(f->fs, ROOT + 1, ".status"), 0);
-	assert_int_equal(control_find(f->fs, ROOT, "status"), 0);
-	assert_int_equal(control_getattr(f->fs, FS_VIRTUAL_INO + 1000, &inode),
-			 -ENOENT);
+	assert_int_equal(control_find(&f->control, ROOT + 1, ".status"), 0);
+	assert_int_equal(control_find(&f->control, ROOT, "status"), 0);
+	assert_int_equal(
+		control_getattr(&f->control, CONTROL_INO_MIN + 1000, &inode),
+		-ENOENT);
 }
 
 static void members_are_directories(void **state)
 {
 	struct fixture *f = *state;
-	uint64_t join = control_find(f->fs, ROOT, ".join");
-	uint64_t dir = control_find(f->fs, join, "127.0.0.1:8740");
+	uint64_t join = control_find(&f->control, ROOT, ".join");
+	uint64_t dir = control_find(&f->control, join, "127.0.0.1:8740");
 	struct control_name names[CONTROL_NAMES_MAX];
 	struct inode inode;
 	size_t len;
 	char *text;
 
 	assert_true(control_is_join(join));
-	assert_int_equal(control_list(f->fs, join, names), 1);
+	assert_int_equal(control_list(&f->control, join, names), 1);
 	assert_string_equal(names[0].name, "127.0.0.1:8740");
 	assert_int_equal(names[0].ino, dir);
-	assert_int_equal(control_getattr(f->fs, dir, &inode), 0);
+	assert_int_equal(control_getattr(&f->control, dir, &inode), 0);
 	assert_true(S_ISDIR(inode.mode));
-	assert_int_equal(control_list(f->fs, dir, names), 5);
-	assert_int_equal(control_read(f->fs, dir, 0, &text, &len), -EISDIR);
-	assert_int_equal(control_read(f->fs, control_find(f->fs, dir, "role"),
-				      0, &text, &len),
+	assert_int_equal(control_list(&f->control, dir, names), 5);
+	assert_int_equal(control_read(&f->control, dir, 0, &text, &len),
+			 -EISDIR);
+	assert_int_equal(control_read(&f->control,
+				      control_find(&f->control, dir, "role"), 0,
+				      &text, &len),
 			 0);
 	assert_string_equal(text, "voter\n");
 	free(text);
-	assert_int_equal(control_find(f->fs, dir, "roles"), 0);
-	assert_int_equal(control_find(f->fs, join, "127.0.0.1:1"), 0);
-	assert_int_equal(control_list(f->fs, dir + 1, names), -ENOTDIR);
+	assert_int_equal(control_find(&f->control, dir, "roles"), 0);
+	assert_int_equal(control_find(&f->control, join, "127.0.0.1:1"), 0);
+	assert_int_equal(control_list(&f->control, dir + 1, names), -ENOTDIR);
 }
 
 static void the_leader_and_the_members_are_told(void **state)
@@ -193,10 +199,11 @@ static void the_health_of_a_node_that_leads_is_ok(void **state)
 		free(text);
 		(void)poll(NULL, 0, 5);
 	}
-	assert_int_equal(control_getattr(f->fs,
-					 control_find(f->fs, ROOT, ".health"),
-					 &inode),
-			 0);
+	assert_int_equal(
+		control_getattr(&f->control,
+				control_find(&f->control, ROOT, ".health"),
+				&inode),
+		0);
 	assert_int_equal(inode.mode, S_IFREG | 0444);
 }
 

@@ -12,7 +12,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/ops/context.h"
+#include "cluster/node/node.h"
+#include "fs/control/last_error.h"
 #include "store/base/check.h"
 #include "tests/lib/fixtures/tempdir.h"
 
@@ -23,8 +24,7 @@ enum { DEADLINE_MS = 60000, ROOT = STORE_ROOT_INO };
 struct fixture {
 	char dir[TEMPDIR_MAX];
 	struct logger logger;
-	struct options options;
-	struct fs *fs;
+	struct last_errors last_errors;
 	struct node *node;
 };
 
@@ -45,10 +45,9 @@ static int set_up(void **state)
 		.heartbeat_ms = 100,
 		.logger = &f->logger,
 	};
-	f->fs = fs_new(&f->options, &f->logger);
+	last_error_init(&f->last_errors);
 	assert_int_equal(node_open(&f->node, &config, &err), 0);
 	assert_int_equal(node_wait_serving(f->node, DEADLINE_MS), 0);
-	f->fs->node = f->node;
 	*state = f;
 	return 0;
 }
@@ -58,7 +57,7 @@ static int tear_down(void **state)
 	struct fixture *f = *state;
 
 	node_close(f->node);
-	fs_free(f->fs);
+	last_error_fini(&f->last_errors);
 	tempdir_remove(f->dir);
 	free(f);
 	return 0;
@@ -101,13 +100,13 @@ static void fill_minority(struct node_status *status,
 
 static void it_names_who_cannot_be_reached(void **state)
 {
-	const struct refused refused = {.verb = VERB_WRITE, .status = -EROFS};
+	const struct failed_call call = {.verb = VERB_WRITE, .status = -EROFS};
 	struct node_status status;
 	struct node_member members[3];
 
 	(void)state;
 	fill_minority(&status, members);
-	assert_says(refusal_line("/app.conf", &refused, &status, members, 3),
+	assert_says(last_error_format("/app.conf", &call, &status, members, 3),
 		    STAMP "write /app.conf: not applied: no leader since 8.2s; "
 			  "reachable 1 of 3 voters: n1 ok, n2 no route to "
 			  "host, n3 not connected\n$");
@@ -115,23 +114,23 @@ static void it_names_who_cannot_be_reached(void **state)
 
 static void it_says_what_is_known_of_the_outcome(void **state)
 {
-	struct refused refused = {.verb = VERB_WRITE, .status = -ETIMEDOUT};
+	struct failed_call call = {.verb = VERB_WRITE, .status = -ETIMEDOUT};
 	struct node_status status;
 	struct node_member members[3];
 
 	(void)state;
 	fill_minority(&status, members);
-	assert_says(refusal_line("/k", &refused, &status, members, 3),
+	assert_says(last_error_format("/k", &call, &status, members, 3),
 		    "write /k: outcome unknown: no leader");
-	refused.verb = VERB_READ;
-	assert_says(refusal_line("/k", &refused, &status, members, 3),
+	call.verb = VERB_READ;
+	assert_says(last_error_format("/k", &call, &status, members, 3),
 		    "read /k: freshness not proved: no leader");
 	status.has_quorum = true;
-	assert_says(refusal_line("/k", &refused, &status, members, 3),
+	assert_says(last_error_format("/k", &call, &status, members, 3),
 		    "no majority answered within 10.0s");
 	status.has_quorum = false;
 	status.leader_id = 2;
-	assert_says(refusal_line("/k", &refused, &status, members, 3),
+	assert_says(last_error_format("/k", &call, &status, members, 3),
 		    "the leader has no quorum since 8.2s");
 }
 
@@ -155,8 +154,8 @@ static void every_state_and_error_has_its_words(void **state)
 		{VERB_RMDIR, -ENOTEMPTY, NODE_LEADER, "directory not empty"},
 		{VERB_LEAVE, -EBUSY, NODE_LEADER, "quorum would be lost"},
 		{VERB_LEAVE, -EINVAL, NODE_LEADER, "more than one"},
-		{VERB_HAND_OVER, -EINVAL, NODE_LEADER, "more than one"},
-		{VERB_HAND_OVER, -EAGAIN, NODE_LEADER, "it lags, or is away"},
+		{VERB_TRANSFER, -EINVAL, NODE_LEADER, "more than one"},
+		{VERB_TRANSFER, -EAGAIN, NODE_LEADER, "it lags, or is away"},
 		{VERB_JOIN, -EAGAIN, NODE_LEADER, "only begun to start"},
 		{VERB_JOIN, -EINVAL, NODE_LEADER, "invalid argument"},
 		{VERB_JOIN, -EKEYREJECTED, NODE_LEADER, "cluster token"},
@@ -169,32 +168,32 @@ static void every_state_and_error_has_its_words(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
-		const struct refused refused = {.verb = cases[i].verb,
-						.status = cases[i].status};
+		const struct failed_call call = {.verb = cases[i].verb,
+						 .status = cases[i].status};
 
 		status.state = cases[i].state;
-		assert_says(refusal_line("/k", &refused, &status, NULL, 0),
+		assert_says(last_error_format("/k", &call, &status, NULL, 0),
 			    cases[i].text);
 	}
 }
 
 static void the_other_node_is_to_blame_for_a_join_in_vain(void **state)
 {
-	const struct refused refused = {.verb = VERB_JOIN,
-					.status = -ETIMEDOUT};
+	const struct failed_call call = {.verb = VERB_JOIN,
+					 .status = -ETIMEDOUT};
 	struct node_status status = {.state = NODE_LEADER, .has_quorum = true};
 
 	(void)state;
-	assert_says(refusal_line("/k", &refused, &status, NULL, 0),
+	assert_says(last_error_format("/k", &call, &status, NULL, 0),
 		    "that node does not answer");
 	status.has_quorum = false;
-	assert_says(refusal_line("/k", &refused, &status, NULL, 0),
+	assert_says(last_error_format("/k", &call, &status, NULL, 0),
 		    "outcome unknown: no leader");
 }
 
 static void note(struct fixture *f, uid_t uid, uint64_t ino, const char *name)
 {
-	const struct refused refused = {
+	const struct failed_call call = {
 		.verb = VERB_MKDIR,
 		.uid = uid,
 		.ino = ino,
@@ -202,23 +201,23 @@ static void note(struct fixture *f, uid_t uid, uint64_t ino, const char *name)
 		.status = -EROFS,
 	};
 
-	refusals_note(f->fs, &refused);
+	last_error_record(&f->last_errors, f->node, &call);
 }
 
 static void a_user_sees_the_last_of_his_own(void **state)
 {
 	struct fixture *f = *state;
-	struct refusals *r = &f->fs->refusals;
+	struct last_errors *r = &f->last_errors;
 
-	assert_says(refusals_text(r, 1000), "^$");
+	assert_says(last_error_text(r, 1000), "^$");
 	note(f, 1000, ROOT, "a");
 	note(f, 1000, ROOT, "b");
 	note(f, 1001, ROOT, "c");
-	assert_says(refusals_text(r, 1000),
+	assert_says(last_error_text(r, 1000),
 		    STAMP "mkdir /b: not applied: this node is not a member "
 			  "of a cluster yet\n$");
-	assert_says(refusals_text(r, 1001), "mkdir /c: ");
-	assert_says(refusals_text(r, 0), "^$");
+	assert_says(last_error_text(r, 1001), "mkdir /c: ");
+	assert_says(last_error_text(r, 0), "^$");
 }
 
 static void what_is_an_answer_is_no_refusal(void **state)
@@ -228,47 +227,46 @@ static void what_is_an_answer_is_no_refusal(void **state)
 	struct fixture *f = *state;
 
 	for (size_t i = 0; i < ARRAY_SIZE(answers); i++) {
-		const struct refused refused = {.verb = VERB_LOOK_UP,
-						.ino = ROOT,
-						.status = answers[i]};
+		const struct failed_call call = {
+			.verb = VERB_LOOKUP, .ino = ROOT, .status = answers[i]};
 
-		refusals_note(f->fs, &refused);
+		last_error_record(&f->last_errors, f->node, &call);
 	}
-	assert_says(refusals_text(&f->fs->refusals, 0), "^$");
+	assert_says(last_error_text(&f->last_errors, 0), "^$");
 }
 
 static void paths_are_shown_as_far_as_they_are_known(void **state)
 {
 	struct fixture *f = *state;
-	struct refusals *r = &f->fs->refusals;
+	struct last_errors *r = &f->last_errors;
 
-	refusals_name(r, 10, ROOT, "etc");
-	refusals_name(r, 11, 10, "a\n\\b");
+	last_error_note_name(r, 10, ROOT, "etc");
+	last_error_note_name(r, 11, 10, "a\n\\b");
 	note(f, 0, 11, "new");
-	assert_says(refusals_text(r, 0), "mkdir /etc/a\\\\012\\\\134b/new: ");
+	assert_says(last_error_text(r, 0), "mkdir /etc/a\\\\012\\\\134b/new: ");
 	note(f, 0, 11, NULL);
-	assert_says(refusals_text(r, 0), "mkdir /etc/a\\\\012\\\\134b: ");
+	assert_says(last_error_text(r, 0), "mkdir /etc/a\\\\012\\\\134b: ");
 	note(f, 0, ROOT, NULL);
-	assert_says(refusals_text(r, 0), "mkdir /: ");
+	assert_says(last_error_text(r, 0), "mkdir /: ");
 	/* Another file's name has taken the place of the directory's. */
-	refusals_name(r, 10 + REFUSAL_NAMES, ROOT, "x");
+	last_error_note_name(r, 10 + LAST_ERROR_NAMES, ROOT, "x");
 	note(f, 0, 11, "new");
-	assert_says(refusals_text(r, 0), "mkdir /\\.\\.\\./a");
+	assert_says(last_error_text(r, 0), "mkdir /\\.\\.\\./a");
 }
 
 static void circles_and_long_ways_end(void **state)
 {
 	struct fixture *f = *state;
-	struct refusals *r = &f->fs->refusals;
+	struct last_errors *r = &f->last_errors;
 	char name[COMMAND_NAME_MAX + 1];
 	char *text;
 
 	memset(name, 'n', COMMAND_NAME_MAX);
 	name[COMMAND_NAME_MAX] = '\0';
-	refusals_name(r, 10, 11, name);
-	refusals_name(r, 11, 10, name);
+	last_error_note_name(r, 10, 11, name);
+	last_error_note_name(r, 11, 10, name);
 	note(f, 0, 10, name);
-	text = refusals_text(r, 0);
+	text = last_error_text(r, 0);
 	assert_true(strlen(text) < 4096 + 256);
 	assert_says(text, "\\.\\.\\.: not applied");
 }
@@ -276,18 +274,18 @@ static void circles_and_long_ways_end(void **state)
 static void the_oldest_user_is_forgotten(void **state)
 {
 	struct fixture *f = *state;
-	struct refusals *r = &f->fs->refusals;
+	struct last_errors *r = &f->last_errors;
 	uid_t uid;
 
-	for (uid = 1; uid <= REFUSAL_USERS_MAX; uid++) {
+	for (uid = 1; uid <= LAST_ERROR_USERS_MAX; uid++) {
 		note(f, uid, ROOT, "k");
 	}
 	note(f, 1, ROOT, "again");
 	note(f, 1000, ROOT, "k");
-	assert_says(refusals_text(r, 1), "/again: ");
-	assert_says(refusals_text(r, 2), "^$");
-	assert_says(refusals_text(r, 3), "/k: ");
-	assert_says(refusals_text(r, 1000), "/k: ");
+	assert_says(last_error_text(r, 1), "/again: ");
+	assert_says(last_error_text(r, 2), "^$");
+	assert_says(last_error_text(r, 3), "/k: ");
+	assert_says(last_error_text(r, 1000), "/k: ");
 }
 
 int main(void)

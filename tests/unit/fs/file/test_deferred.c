@@ -1,562 +1,548 @@
 /*
- * fs/fold: what a process sees of the files and directories that it changed in
- * a way that is folded, without a kernel.
+ * fs/file/deferred: how writes, closes and the timer commit deferred creates
+ * and truncations. The test decides the result of each proposal.
  */
-#include <errno.h>
-#include <fcntl.h>
 #include <setjmp.h>
-#include <signal.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <sys/stat.h>
-#include <sys/wait.h>
-#include <unistd.h>
 
 #include <cmocka.h>
 
-#include "store/base/check.h"
-#include "tests/lib/fakes/fuse_fake.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
-enum {
-	ROOT = STORE_ROOT_INO,
-	NAMES_MAX = 256,
-	DIRENT_HEADER = 24,
-	CHILD_S = 60,
-};
+#include "tests/lib/fixtures/deferred_fixture.h"
 
-static struct fuse_file_info create(struct fuse_fake *f, uint64_t parent,
-				    const char *name)
+/* ---- Folds ---------------------------------------------------------- */
+
+static void the_first_write_replaces_what_was_truncated(void **state)
 {
-	struct fuse_file_info fi = {.flags = O_CREAT | O_WRONLY};
+	struct deferred_fixture *f = *state;
+	struct handle *h = handle_open(&f->fs->files, INO, getpid());
 
-	assert_int_equal(FAKE(f, fs_op_create, parent, name, 0644, &fi), 0);
-	return f->req.fi;
-}
+	handle_truncate(&f->fs->files, h, SEEN, false);
+	assert_int_equal(f->proposed_n, 0);
+	deferred_fixture_write(f, h, 0, O_WRONLY);
+	assert_int_equal(deferred_fixture_proposed(f)->type, COMMAND_WRITE);
+	assert_int_equal(deferred_fixture_proposed(f)->flags & COMMAND_REPLACE,
+			 COMMAND_REPLACE);
+	deferred_fixture_apply(f, 0, INO);
 
-/* The same by a user, with these flags. */
-static struct fuse_file_info create_as(struct fuse_fake *f, uid_t uid,
-				       int flags, mode_t mode)
-{
-	struct fuse_file_info fi = {.flags = O_CREAT | flags};
-	fuse_req_t req = fuse_fake_request(f);
-
-	req->ctx.uid = uid;
-	req->ctx.gid = uid;
-	fs_op_create(req, ROOT, "x", mode, &fi);
-	assert_int_equal(fuse_fake_wait(f), 0);
-	return f->req.fi;
-}
-
-static int write_as(struct fuse_fake *f, uid_t uid, const char *value,
-		    struct fuse_file_info *fi)
-{
-	fuse_req_t req = fuse_fake_request(f);
-
-	req->ctx.uid = uid;
-	req->ctx.gid = uid;
-	fs_op_write(req, 0, value, strlen(value), 0, fi);
-	return fuse_fake_wait(f);
-}
-
-/* Another node makes root's file "x" with a secret in it; its number. */
-static uint64_t make_elsewhere(struct fuse_fake *f, mode_t mode)
-{
-	const struct command c = {.type = COMMAND_CREATE,
-				  .parent = ROOT,
-				  .name = "x",
-				  .name_len = 1,
-				  .mode = mode,
-				  .flags = COMMAND_EXCLUSIVE,
-				  .data = (const uint8_t *)"secret",
-				  .data_len = 6};
-	struct inode inode;
-
-	assert_int_equal(fuse_fake_elsewhere(f, &c), 0);
-	assert_int_equal(store_lookup(f->fs->store, NULL, ROOT, "x", 1, &inode),
+	deferred_fixture_write(f, h, 3, O_WRONLY);
+	assert_int_equal(deferred_fixture_proposed(f)->flags & COMMAND_REPLACE,
 			 0);
-	return inode.ino;
+	assert_int_equal(deferred_fixture_proposed(f)->offset, 3);
+	deferred_fixture_apply(f, 0, INO);
+	release_handle(f->fs, h);
+	assert_int_equal(f->proposed_n, 0);
 }
 
-static void release(struct fuse_fake *f, struct fuse_file_info *fi)
+static void a_failed_replacement_is_tried_again_by_the_next_write(void **state)
 {
-	assert_int_equal(FAKE(f, fs_op_release, 0, fi), 0);
+	struct deferred_fixture *f = *state;
+	struct handle *h = handle_open(&f->fs->files, INO, getpid());
+
+	handle_truncate(&f->fs->files, h, SEEN, false);
+	deferred_fixture_write(f, h, 0, O_WRONLY);
+	deferred_fixture_apply(f, -ENOSPC, INO);
+	assert_int_equal(f->last_status, -ENOSPC);
+	deferred_fixture_write(f, h, 0, O_WRONLY);
+	assert_int_equal(deferred_fixture_proposed(f)->flags & COMMAND_REPLACE,
+			 COMMAND_REPLACE);
+	deferred_fixture_apply(f, 0, INO);
+	release_handle(f->fs, h);
 }
 
-static bool is_committed(struct fuse_fake *f, uint64_t parent, const char *name)
+/* It was refused, and the program comes back to it much later. */
+static void a_refused_replacement_destroys_no_newer_value(void **state)
 {
-	struct inode inode;
+	struct deferred_fixture *f = *state;
+	struct handle *h = handle_open(&f->fs->files, INO, getpid());
 
-	return store_lookup(f->fs->store, NULL, parent, name, strlen(name),
-			    &inode) == 0;
-}
-
-static uint64_t make_dir(struct fuse_fake *f)
-{
-	assert_int_equal(FAKE(f, fs_op_mkdir, ROOT, "d", 0755), 0);
-	return f->req.entry.ino;
-}
-
-/* The names in the directory, from its beginning. */
-static void list(struct fuse_fake *f, struct fuse_file_info *fi, char *out)
-{
-	size_t at = 0;
-	size_t used = 0;
-	uint32_t len;
-
-	assert_int_equal(FAKE(f, fs_op_readdir, ROOT, 4096, 0, fi), 0);
-	for (out[0] = '\0'; at < f->req.len;
-	     at += ((size_t)DIRENT_HEADER + len + 7) / 8 * 8) {
-		/* struct fuse_dirent: ino, off, namelen, type, name. */
-		memcpy(&len, f->req.bytes + at + 16, sizeof(len));
-		used += (size_t)snprintf(out + used, NAMES_MAX - used, "%.*s ",
-					 (int)len,
-					 f->req.bytes + at + DIRENT_HEADER);
-	}
-}
-
-static void assert_holds(struct fuse_fake *f, struct fuse_file_info *fi,
-			 const char *value)
-{
-	assert_int_equal(FAKE(f, fs_op_read, 0, 100, 0, fi), 0);
-	assert_int_equal(f->req.len, strlen(value));
-	assert_memory_equal(f->req.bytes, value, strlen(value));
-}
-
-/* r = open(k, O_RDWR), w = open(k, O_TRUNC): read(r) says what fstat(r) does.
- */
-static void a_process_reads_what_it_truncated(void **state)
-{
-	static const int flags[] = {O_RDWR, O_RDONLY};
-	struct fuse_fake *f = *state;
-	uint64_t ino = fuse_fake_file(f, "k", "old value");
-	size_t i;
-
-	fuse_fake_hold_tick(f);
-	for (i = 0; i < ARRAY_SIZE(flags); i++) {
-		struct fuse_file_info r = {.flags = flags[i]};
-		struct fuse_file_info w = {.flags = O_RDWR | O_TRUNC};
-		fuse_req_t req;
-
-		assert_int_equal(fuse_fake_file(f, "k", "old value"), ino);
-		assert_int_equal(FAKE(f, fs_op_open, ino, &r), 0);
-		r = f->req.fi;
-		assert_int_equal(FAKE(f, fs_op_open, ino, &w), 0);
-		w = f->req.fi;
-		assert_holds(f, &w, ""); /* That alone changes nothing. */
-		req = fuse_fake_request(f);
-		req->ctx.pid = getppid();
-		fs_op_read(req, ino, 100, 0, &r);
-		assert_int_equal(fuse_fake_wait(f), 0);
-		assert_int_equal(f->req.len, 9);
-		assert_holds(f, &r, "");
-		release(f, &w);
-		release(f, &r);
-	}
-}
-
-/* open(k, O_RDONLY | O_TRUNC): nothing can be written that it could wait for.
- */
-static void what_is_truncated_to_be_read_is_empty_at_once(void **state)
-{
-	struct fuse_fake *f = *state;
-	uint64_t ino = fuse_fake_file(f, "k", "old value");
-	struct fuse_file_info fi = {.flags = O_RDONLY | O_TRUNC};
-
-	fuse_fake_hold_tick(f);
-	assert_int_equal(FAKE(f, fs_op_open, ino, &fi), 0);
-	fi = f->req.fi;
-	fuse_fake_assert_reads(f, ino, "");
-	release(f, &fi);
-}
-
-/* Made, and not written to: committed when the directory is opened. */
-static void a_process_lists_the_files_that_it_makes(void **state)
-{
-	struct fuse_fake *f = *state;
-	struct fuse_file_info x;
-	struct fuse_file_info y;
-	struct fuse_file_info z;
-	struct fuse_file_info fi = {.flags = O_RDONLY | O_DIRECTORY};
-	char names[NAMES_MAX];
-
-	fuse_fake_hold_tick(f);
-	x = create(f, ROOT, "x");
-	y = create(f, ROOT, "y");
-	assert_false(is_committed(f, ROOT, "x"));
-	assert_int_equal(FAKE(f, fs_op_opendir, ROOT, &fi), 0);
-	fi = f->req.fi;
-	list(f, &fi, names);
-	assert_string_equal(names, ". .. x y ");
-	z = create(f, ROOT, "z");
-	list(f, &fi, names);
-	assert_string_equal(names, ". .. x y z ");
-	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &fi), 0);
-	release(f, &x);
-	release(f, &y);
-	release(f, &z);
-}
-
-/* exec 3>x; chmod 600 x; ls */
-static void what_a_process_starts_finds_the_files_that_it_makes(void **state)
-{
-	struct fuse_fake *f = *state;
-	struct fuse_file_info fi = {.flags = O_RDONLY | O_DIRECTORY};
-	struct fuse_file_info x;
-	char names[NAMES_MAX];
-	pid_t child = fork();
-	fuse_req_t req;
-
-	if (child == 0) {
-		(void)alarm(CHILD_S); /* Whatever becomes of the test. */
-		(void)pause();
-		_exit(0);
-	}
-	assert_true(child > 0);
-	fuse_fake_hold_tick(f);
-	x = create(f, ROOT, "x");
-	req = fuse_fake_request(f);
-	req->ctx.pid = child;
-	fs_op_lookup(req, ROOT, "x");
-	assert_int_equal(fuse_fake_wait(f), 0);
-	assert_false(is_committed(f, ROOT, "x"));
-	req = fuse_fake_request(f);
-	req->ctx.pid = child;
-	fs_op_opendir(req, ROOT, &fi);
-	assert_int_equal(fuse_fake_wait(f), 0);
-	fi = f->req.fi;
-	list(f, &fi, names);
-	assert_string_equal(names, ". .. x ");
-	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &fi), 0);
-	release(f, &x);
-	assert_int_equal(kill(child, SIGKILL), 0);
-	assert_int_equal(waitpid(child, NULL, 0), child);
-}
-
-/* The file has been open for longer than a caller waits for its first write. */
-static void age(struct fuse_fake *f, const struct fuse_file_info *fi)
-{
-	struct handle *handle = fs_pointer(fi->fh);
-
-	mutex_lock(&f->fs->files.lock);
-	handle->file->made_ms -= FOLD_WAIT_LONG_MS;
-	mutex_unlock(&f->fs->files.lock);
-}
-
-/* (exec 3>x 4>y; sleep 9) & chmod 600 x; ls */
-static void other_processes_commit_an_unwritten_file(void **state)
-{
-	struct fuse_fake *f = *state;
-	struct fuse_file_info fi = {.flags = O_RDONLY | O_DIRECTORY};
-	struct fuse_file_info x;
-	struct fuse_file_info y;
-	fuse_req_t req;
-
-	fuse_fake_hold_tick(f);
-	x = create(f, ROOT, "x");
-	y = create(f, ROOT, "y");
-	age(f, &x);
-	age(f, &y);
-	req = fuse_fake_request(f);
-	req->ctx.pid = getppid();
-	fs_op_lookup(req, ROOT, "x");
-	assert_int_equal(fuse_fake_wait(f), 0);
-	assert_true(is_committed(f, ROOT, "x"));
-
-	req = fuse_fake_request(f);
-	req->ctx.pid = getppid();
-	fs_op_opendir(req, ROOT, &fi);
-	assert_int_equal(fuse_fake_wait(f), 0);
-	fi = f->req.fi;
-	assert_false(is_committed(f, ROOT, "y"));
-	req = fuse_fake_request(f);
-	req->ctx.pid = getppid();
-	fs_op_readdir(req, ROOT, 4096, 0, &fi);
-	assert_int_equal(fuse_fake_wait(f), 0);
-	assert_true(is_committed(f, ROOT, "y"));
-	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &fi), 0);
-	release(f, &x);
-	release(f, &y);
-}
-
-/* Another caller's stat(2) can replace the size that lseek(2) returns. */
-static void a_write_at_the_old_size_after_lseek_is_refused(void **state)
-{
-	struct fuse_fake *f = *state;
-	uint64_t ino = fuse_fake_file(f, "k", "value");
-	struct fuse_file_info fi = {.flags = O_WRONLY | O_TRUNC};
-	fuse_req_t req;
-
-	assert_int_equal(FAKE(f, fs_op_open, ino, &fi), 0);
-	fi = f->req.fi;
-	assert_int_equal(FAKE(f, fs_op_getattr, ino, &fi), 0);
-	assert_int_equal(f->req.attr.st_size, 0);
-	req = fuse_fake_request(f);
-	req->ctx.pid = getppid();
-	fs_op_getattr(req, ino, NULL);
-	assert_int_equal(fuse_fake_wait(f), 0);
-	assert_int_equal(f->req.attr.st_size, 5);
-	assert_int_equal(FAKE(f, fs_op_write, ino, "new", 3, 5, &fi), ESTALE);
-	release(f, &fi);
-	fuse_fake_assert_reads(f, ino, "value");
-}
-
-/* The kernel may apply the reply to the stat(2) and discard the later one. */
-static void a_later_lseek_does_not_hide_the_old_size(void **state)
-{
-	struct fuse_fake *f = *state;
-	uint64_t ino = fuse_fake_file(f, "k", "value");
-	struct fuse_file_info fi = {.flags = O_WRONLY | O_TRUNC};
-
-	assert_int_equal(FAKE(f, fs_op_open, ino, &fi), 0);
-	fi = f->req.fi;
-	for (int has_handle = 0; has_handle <= 1; has_handle++) {
-		fuse_req_t req = fuse_fake_request(f);
-
-		req->ctx.pid = getppid();
-		fs_op_getattr(req, ino, has_handle ? &fi : NULL);
-		assert_int_equal(fuse_fake_wait(f), 0);
-	}
-	assert_int_equal(FAKE(f, fs_op_write, ino, "new", 3, 5, &fi), ESTALE);
-	release(f, &fi);
-	fuse_fake_assert_reads(f, ino, "value");
-}
-
-static void a_process_sees_the_times_that_it_changes(void **state)
-{
-	struct fuse_fake *f = *state;
-	uint64_t dir = make_dir(f);
-	uint64_t ino = fuse_fake_file(f, "k", "value");
-	struct stat old = {.st_mtim = {.tv_sec = 5}};
-	struct fuse_file_info fi = {.flags = O_WRONLY | O_TRUNC};
-	struct fuse_file_info x;
-	struct inode inode;
-
-	fuse_fake_hold_tick(f);
-	assert_int_equal(
-		FAKE(f, fs_op_setattr, ino, &old, FUSE_SET_ATTR_MTIME, NULL),
-		0);
-	assert_int_equal(FAKE(f, fs_op_open, ino, &fi), 0);
-	fi = f->req.fi;
-	assert_int_equal(FAKE(f, fs_op_getattr, ino, NULL), 0);
-	assert_int_equal(f->req.attr.st_size, 0);
-	assert_true(f->req.attr.st_mtim.tv_sec > 5);
-	assert_int_equal(store_getattr(f->fs->store, NULL, ino, &inode), 0);
-	assert_int_equal(inode.mtime_ns, 5000000000);
-
-	assert_int_equal(
-		FAKE(f, fs_op_setattr, dir, &old, FUSE_SET_ATTR_MTIME, NULL),
-		0);
-	x = create(f, dir, "x");
-	assert_int_equal(FAKE(f, fs_op_getattr, dir, NULL), 0);
-	assert_true(f->req.attr.st_mtim.tv_sec > 5);
-	assert_int_equal(store_getattr(f->fs->store, NULL, dir, &inode), 0);
-	assert_int_equal(inode.mtime_ns, 5000000000);
-	release(f, &fi);
-	release(f, &x);
-}
-
-/* As `tar` does: the times of a directory are set last, and stay. */
-static void
-attributes_of_a_directory_come_after_what_is_made_in_it(void **state)
-{
-	struct fuse_fake *f = *state;
-	uint64_t dir = make_dir(f);
-	struct stat st = {
-		.st_mode = 02755, .st_gid = 7, .st_mtim = {.tv_sec = 5}};
-	struct fuse_file_info x;
-
-	assert_int_equal(
-		FAKE(f, fs_op_setattr, dir, &st, FUSE_SET_ATTR_MODE, NULL), 0);
-	x = create(f, dir, "x");
-	assert_int_equal(FAKE(f, fs_op_setattr, dir, &st,
-			      FUSE_SET_ATTR_GID | FUSE_SET_ATTR_MTIME, NULL),
+	handle_truncate(&f->fs->files, h, SEEN, false);
+	deferred_fixture_write(f, h, 0, O_WRONLY);
+	deferred_fixture_apply(f, -EROFS, INO);
+	f->written = SEEN + 1;
+	deferred_fixture_write(f, h, 0, O_WRONLY);
+	assert_int_equal(deferred_fixture_proposed(f)->type, COMMAND_WRITE);
+	assert_int_equal(deferred_fixture_proposed(f)->flags & COMMAND_REPLACE,
 			 0);
-	assert_true(is_committed(f, dir, "x"));
-	assert_int_equal(FAKE(f, fs_op_getattr, dir, NULL), 0);
-	assert_int_equal(f->req.attr.st_mtim.tv_sec, 5);
-	assert_int_equal(f->req.attr.st_gid, 7);
-	assert_int_equal(FAKE(f, fs_op_lookup, dir, "x"), 0);
-	assert_int_equal(f->req.entry.attr.st_gid, 0);
-	release(f, &x);
+	deferred_fixture_apply(f, 0, INO);
+	release_handle(f->fs, h);
+	assert_int_equal(f->proposed_n, 0);
 }
 
-/* ---- Names that others made first ----------------------------------- */
-
-static void a_file_made_elsewhere_is_not_replaced_by_who_may_not(void **state)
+static void a_refused_creation_destroys_no_newer_value(void **state)
 {
-	struct fuse_fake *f = *state;
-	struct fuse_file_info fi = create_as(f, 5, O_WRONLY | O_TRUNC, 0666);
-	uint64_t ino;
+	struct deferred_fixture *f = *state;
+	struct handle *h = deferred_fixture_create(f, true);
 
-	ino = make_elsewhere(f, 0600);
-	assert_int_equal(write_as(f, 5, "v", &fi), EACCES);
-	assert_int_equal(write_as(f, 5, "v", &fi), EACCES);
-	release(f, &fi);
-	fuse_fake_assert_reads(f, ino, "secret");
+	deferred_fixture_write(f, h, 0, O_WRONLY);
+	deferred_fixture_apply(f, -EROFS, 0);
+	deferred_fixture_write(f, h, 0, O_WRONLY);
+	assert_int_equal(deferred_fixture_proposed(f)->flags,
+			 COMMAND_EXCLUSIVE);
+	deferred_fixture_apply(f, -EEXIST, OTHER_INO);
+	deferred_fixture_run_queue(f);
+	assert_int_equal(deferred_fixture_proposed(f)->type, COMMAND_WRITE);
+	assert_int_equal(deferred_fixture_proposed(f)->ino, OTHER_INO);
+	assert_int_equal(deferred_fixture_proposed(f)->flags & COMMAND_REPLACE,
+			 0);
+	deferred_fixture_apply(f, 0, OTHER_INO);
+	release_handle(f->fs, h);
 }
 
-static void a_file_made_elsewhere_is_not_read_by_who_may_not(void **state)
+/* Whether there is a newer value cannot be known: nothing was changed. */
+static void a_refused_replacement_waits_until_the_node_is_fresh(void **state)
 {
-	static const mode_t modes[] = {0600, 0622};
-	struct fuse_fake *f = *state;
-	size_t i;
+	struct deferred_fixture *f = *state;
+	struct handle *h = handle_open(&f->fs->files, INO, getpid());
 
-	for (i = 0; i < ARRAY_SIZE(modes); i++) {
-		struct fuse_file_info fi = create_as(f, 5, O_RDWR, 0666);
-		bool may_write = modes[i] == 0622;
+	handle_truncate(&f->fs->files, h, SEEN, false);
+	deferred_fixture_write(f, h, 0, O_WRONLY);
+	deferred_fixture_apply(f, -EROFS, INO);
+	f->is_partitioned = true;
+	deferred_fixture_write(f, h, 0, O_WRONLY);
+	assert_int_equal(f->proposed_n, 0);
+	assert_non_null(f->barrier);
+	f->barrier->cb(f->barrier, -ETIMEDOUT);
+	deferred_fixture_run_queue(f);
+	assert_int_equal(f->last_status, -EROFS);
+	assert_int_equal(f->proposed_n, 0);
+	release_handle(f->fs, h);
+	assert_int_equal(f->proposed_n, 0);
+}
 
-		(void)make_elsewhere(f, modes[i]);
-		assert_int_equal(FAKE(f, fs_op_fsync, 0, 0, &fi),
-				 may_write ? 0 : EACCES);
-		assert_int_equal(FAKE(f, fs_op_read, 0, 100, 0, &fi),
-				 may_write ? EACCES : 0);
-		assert_int_equal(f->req.len, 0);
-		fi.lock_owner = 0; /* A page of a mapping. */
-		assert_int_equal(FAKE(f, fs_op_read, 0, 100, 0, &fi),
-				 may_write ? EACCES : 0);
-		assert_int_equal(f->req.len, 0);
-		release(f, &fi);
-		assert_int_equal(FAKE(f, fs_op_unlink, ROOT, "x"), 0);
+static void a_truncation_without_a_write_is_published_at_release(void **state)
+{
+	struct deferred_fixture *f = *state;
+	struct handle *h = handle_open(&f->fs->files, INO, getpid());
+
+	handle_truncate(&f->fs->files, h, SEEN, false);
+	release_handle(f->fs, h);
+	assert_int_equal(deferred_fixture_proposed(f)->type, COMMAND_TRUNCATE);
+	assert_int_equal(deferred_fixture_proposed(f)->flags, 0);
+	assert_int_equal(deferred_fixture_proposed(f)->target, SEEN);
+	deferred_fixture_apply(f, 0, INO);
+}
+
+static void a_truncation_by_somebody_clears_set_user_id(void **state)
+{
+	struct deferred_fixture *f = *state;
+	const struct file_name name = {.parent = 1, .bytes = "new"};
+	const struct inode made = {
+		.ino = INO, .mode = S_IFREG | 0600, .uid = 5};
+	const struct fuse_ctx who = {.pid = getpid(), .uid = 5};
+	struct handle *h = handle_open(&f->fs->files, INO, getpid());
+	struct inode out;
+
+	handle_truncate(&f->fs->files, h, SEEN, true);
+	release_handle(f->fs, h);
+	assert_int_equal(deferred_fixture_proposed(f)->flags,
+			 COMMAND_KILL_SUID);
+	deferred_fixture_apply(f, 0, INO);
+	/* What another node made meanwhile is left alone. */
+	h = handle_create(&f->fs->files, &name, &made, O_WRONLY | O_TRUNC, &who,
+			  &out);
+	release_handle(f->fs, h);
+	assert_int_equal(deferred_fixture_proposed(f)->type, COMMAND_CREATE);
+	assert_int_equal(deferred_fixture_proposed(f)->flags,
+			 COMMAND_EXCLUSIVE);
+	deferred_fixture_apply(f, 0, INO);
+}
+
+static void the_process_that_truncated_sees_it_and_no_other(void **state)
+{
+	struct deferred_fixture *f = *state;
+	struct handle *h = handle_open(&f->fs->files, INO, getpid());
+	struct inode inode = {.ino = INO, .mode = S_IFREG | 04755, .size = 5};
+
+	handle_truncate(&f->fs->files, h, SEEN, true);
+	assert_false(deferred_overlay(&f->fs->files, INO, getppid(), &inode));
+	assert_int_equal(inode.size, 5);
+	assert_int_equal(inode.mode, S_IFREG | 04755);
+	assert_false(deferred_overlay(&f->fs->files, INO, getpid(), &inode));
+	assert_int_equal(inode.size, 0);
+	assert_int_equal(inode.mode, S_IFREG | 0755);
+	release_handle(f->fs, h);
+	deferred_fixture_apply(f, 0, INO);
+}
+
+static void a_new_file_is_created_with_its_first_bytes(void **state)
+{
+	struct deferred_fixture *f = *state;
+	const struct file_name name = {.parent = 1, .bytes = "new"};
+	struct handle *h = deferred_fixture_create(f, true);
+	struct inode inode;
+
+	assert_true(files_get_provisional(&f->fs->files, INO, &inode));
+	assert_true(files_lookup_provisional(&f->fs->files, &name, getpid(),
+					     &inode));
+	assert_false(files_lookup_provisional(&f->fs->files, &name, getppid(),
+					      &inode));
+	deferred_fixture_write(f, h, 0, O_WRONLY);
+	assert_int_equal(deferred_fixture_proposed(f)->type, COMMAND_CREATE);
+	assert_int_equal(deferred_fixture_proposed(f)->flags, 0);
+	deferred_fixture_apply(f, 0, INO);
+	assert_false(files_get_provisional(&f->fs->files, INO, &inode));
+	assert_int_equal(handle_ino(&f->fs->files, h), INO);
+	release_handle(f->fs, h);
+}
+
+static void a_name_made_elsewhere_first_makes_the_number_an_alias(void **state)
+{
+	struct deferred_fixture *f = *state;
+	struct handle *h = deferred_fixture_create(f, true);
+
+	deferred_fixture_write(f, h, 0, O_WRONLY);
+	deferred_fixture_apply(f, 0, OTHER_INO);
+	assert_int_equal(handle_ino(&f->fs->files, h), OTHER_INO);
+	assert_int_equal(files_real_ino(&f->fs->files, INO), OTHER_INO);
+
+	assert_true(files_are_open(&f->fs->files, OTHER_INO));
+	release_handle(f->fs, h);
+	assert_false(files_are_open(&f->fs->files, OTHER_INO));
+	assert_int_equal(files_real_ino(&f->fs->files, INO), OTHER_INO);
+	files_forget(&f->fs->files, INO, 1);
+	assert_int_equal(files_real_ino(&f->fs->files, INO), INO);
+}
+
+static void an_append_to_a_name_made_elsewhere_destroys_nothing(void **state)
+{
+	struct deferred_fixture *f = *state;
+	struct handle *h = deferred_fixture_create(f, false);
+
+	deferred_fixture_write(f, h, 0, O_WRONLY | O_APPEND);
+	assert_int_equal(deferred_fixture_proposed(f)->flags,
+			 COMMAND_EXCLUSIVE);
+	deferred_fixture_apply(f, -EEXIST, OTHER_INO);
+	deferred_fixture_run_queue(f);
+	assert_int_equal(files_real_ino(&f->fs->files, INO), OTHER_INO);
+	assert_int_equal(deferred_fixture_proposed(f)->ino, OTHER_INO);
+	assert_int_equal(deferred_fixture_proposed(f)->flags &
+				 ~(uint32_t)COMMAND_KILL_SUID,
+			 COMMAND_APPEND);
+	deferred_fixture_apply(f, 0, OTHER_INO);
+	release_handle(f->fs, h);
+}
+
+/* The answer to the first try was lost. */
+static void a_name_that_is_this_file_already_is_no_refusal(void **state)
+{
+	const struct file_name name = {.parent = 1, .bytes = "new"};
+	const struct inode made = {
+		.ino = INO, .mode = S_IFREG | 0444, .uid = 5};
+	const struct fuse_ctx who = {.pid = getpid(), .uid = 5};
+	struct deferred_fixture *f = *state;
+	struct inode out;
+	struct handle *h = handle_create(&f->fs->files, &name, &made, O_WRONLY,
+					 &who, &out);
+
+	deferred_fixture_write(f, h, 0, O_WRONLY | O_APPEND);
+	deferred_fixture_fail(f, -ETIMEDOUT);
+	deferred_fixture_write(f, h, 0, O_WRONLY | O_APPEND);
+	deferred_fixture_apply(f, -EEXIST, INO);
+	deferred_fixture_run_queue(f);
+	assert_int_equal(deferred_fixture_proposed(f)->type, COMMAND_WRITE);
+	assert_int_equal(deferred_fixture_proposed(f)->ino, INO);
+	deferred_fixture_apply(f, 0, INO);
+	assert_int_equal(f->last_status, 0);
+	release_handle(f->fs, h);
+}
+
+/* Made elsewhere, and removed before the answer was repeated. */
+static void a_name_that_came_and_went_is_stale(void **state)
+{
+	struct deferred_fixture *f = *state;
+	struct handle *h = deferred_fixture_create(f, false);
+
+	deferred_fixture_write(f, h, 0, O_WRONLY | O_APPEND);
+	deferred_fixture_apply(f, -EEXIST, 0);
+	deferred_fixture_run_queue(f);
+	assert_int_equal(f->last_status, -ESTALE);
+	release_handle(f->fs, h);
+	assert_int_equal(f->proposed_n, 0);
+}
+
+static void a_write_waits_for_a_publication_under_way(void **state)
+{
+	struct deferred_fixture *f = *state;
+	struct handle *h = deferred_fixture_create(f, true);
+
+	deferred_commit(&f->fs->files, h);
+	deferred_fixture_write(f, h, 0, O_WRONLY);
+	assert_int_equal(f->proposed_n, 1);
+	deferred_fixture_apply(f, 0, INO);
+	deferred_fixture_run_queue(f);
+	assert_int_equal(deferred_fixture_proposed(f)->type, COMMAND_WRITE);
+	assert_int_equal(deferred_fixture_proposed(f)->flags & COMMAND_REPLACE,
+			 0);
+	deferred_fixture_apply(f, 0, INO);
+	release_handle(f->fs, h);
+}
+
+static void a_creation_that_failed_is_forgotten_with_its_handle(void **state)
+{
+	struct deferred_fixture *f = *state;
+	struct handle *h = deferred_fixture_create(f, true);
+	struct inode inode;
+
+	release_handle(f->fs, h);
+	deferred_fixture_apply(f, -ENOENT, 0);
+	assert_false(files_get_provisional(&f->fs->files, INO, &inode));
+}
+
+/* ---- Pages of mappings ---------------------------------------------- */
+
+/* The handle is any that may write. */
+static void write_page(struct deferred_fixture *f, struct handle *h,
+		       uint64_t offset)
+{
+	struct request *r =
+		request_new_embedded(&f->fs->requests, NULL, VERB_WRITE,
+				     sizeof(struct io_request), 0);
+
+	r->handle = h;
+	io_request_of(r)->offset = offset;
+	io_request_of(r)->page = true;
+	deferred_fixture_write_start(r, 0);
+}
+
+static void a_page_is_written_where_it_is(void **state)
+{
+	struct deferred_fixture *f = *state;
+	struct handle *h = handle_open(&f->fs->files, INO, getpid());
+
+	write_page(f, h, 4096);
+	assert_int_equal(deferred_fixture_proposed(f)->type, COMMAND_WRITE);
+	assert_int_equal(deferred_fixture_proposed(f)->flags, COMMAND_WITHIN);
+	assert_int_equal(deferred_fixture_proposed(f)->offset, 4096);
+	assert_int_equal(deferred_fixture_proposed(f)->ino, INO);
+	deferred_fixture_apply(f, 0, INO);
+	assert_int_equal(f->last_status, 0);
+	release_handle(f->fs, h);
+}
+
+static void a_page_takes_no_fold_with_it(void **state)
+{
+	struct deferred_fixture *f = *state;
+	struct handle *h = handle_open(&f->fs->files, INO, getpid());
+
+	handle_truncate(&f->fs->files, h, SEEN, false);
+	write_page(f, h, 0);
+	assert_int_equal(deferred_fixture_proposed(f)->type, COMMAND_TRUNCATE);
+	deferred_fixture_apply(f, 0, INO);
+	deferred_fixture_run_queue(f);
+	assert_int_equal(deferred_fixture_proposed(f)->flags, COMMAND_WITHIN);
+	deferred_fixture_apply(f, 0, INO);
+	release_handle(f->fs, h);
+	assert_int_equal(f->proposed_n, 0);
+}
+
+static void a_page_of_a_new_file_waits_for_its_creation(void **state)
+{
+	struct deferred_fixture *f = *state;
+	struct handle *h = deferred_fixture_create(f, true);
+
+	write_page(f, h, 0);
+	assert_int_equal(deferred_fixture_proposed(f)->type, COMMAND_CREATE);
+	assert_int_equal(deferred_fixture_proposed(f)->data_len, 0);
+	write_page(f, h, 4096);
+	deferred_fixture_apply(f, 0, OTHER_INO);
+	deferred_fixture_run_queue(f);
+	assert_int_equal(f->proposed_n, 2);
+	for (unsigned i = 0; i < 2; i++) {
+		assert_int_equal(f->proposed[0]->command.flags, COMMAND_WITHIN);
+		assert_int_equal(f->proposed[0]->command.ino, OTHER_INO);
+		deferred_fixture_apply(f, 0, OTHER_INO);
+	}
+	release_handle(f->fs, h);
+}
+
+/* ---- The timer ------------------------------------------------------ */
+
+static const uint64_t year_ms = UINT64_C(365) * 24 * 3600 * 1000;
+
+static void tick_at(struct deferred_fixture *f, uint64_t ms)
+{
+	f->now_ms = 1000 + ms;
+	deferred_tick(&f->fs->files);
+}
+
+/* (sleep 9999999; echo v) >k: k stays what it was. */
+static void time_publishes_no_truncation(void **state)
+{
+	const pid_t openers[] = {getpid(), 0};
+	struct deferred_fixture *f = *state;
+
+	for (unsigned i = 0; i < 2; i++) {
+		struct handle *h = handle_open(&f->fs->files, INO, openers[i]);
+
+		handle_truncate(&f->fs->files, h, SEEN, false);
+		for (uint64_t ms = DEFERRED_RETRY_MS; ms < year_ms; ms *= 2) {
+			tick_at(f, ms);
+		}
+		assert_int_equal(f->proposed_n, 0);
+		deferred_fixture_write(f, h, 0, O_WRONLY);
+		assert_int_equal(deferred_fixture_proposed(f)->flags &
+					 COMMAND_REPLACE,
+				 COMMAND_REPLACE);
+		deferred_fixture_apply(f, 0, INO);
+		release_handle(f->fs, h);
+		assert_int_equal(f->proposed_n, 0);
+		f->now_ms = 1000;
 	}
 }
 
-/* fchmod(2): the kernel believes that the file is the caller's. */
-static void a_file_made_elsewhere_keeps_its_owner(void **state)
+/* The name is there, with no bytes; the first ones still replace all. */
+static void a_new_file_that_is_held_is_made_after_a_while(void **state)
 {
-	struct fuse_fake *f = *state;
-	struct fuse_file_info fi = create_as(f, 5, O_WRONLY, 0600);
-	uint64_t alias = f->req.entry.ino;
-	struct stat st = {.st_mode = 0777, .st_size = 3};
-	uint64_t ino = make_elsewhere(f, 0666);
-	fuse_req_t req = fuse_fake_request(f);
+	static const uint64_t made[] = {INO, OTHER_INO};
+	struct deferred_fixture *f = *state;
 
-	req->ctx.uid = 5;
-	fs_op_setattr(req, alias, &st, FUSE_SET_ATTR_MODE, &fi);
-	assert_int_equal(fuse_fake_wait(f), EPERM);
-	req = fuse_fake_request(f);
-	req->ctx.uid = 5;
-	fs_op_setattr(req, alias, &st, FUSE_SET_ATTR_SIZE, &fi);
-	assert_int_equal(fuse_fake_wait(f), 0);
-	release(f, &fi);
-	fuse_fake_assert_reads(f, ino, "sec");
-	assert_int_equal(FAKE(f, fs_op_getattr, ino, NULL), 0);
-	assert_int_equal(f->req.attr.st_mode, S_IFREG | 0666);
+	for (unsigned i = 0; i < 2; i++) {
+		struct handle *h = deferred_fixture_create(f, true);
+
+		tick_at(f, DEFERRED_CREATE_MS - 1);
+		assert_int_equal(f->proposed_n, 0);
+		tick_at(f, DEFERRED_CREATE_MS);
+		assert_int_equal(deferred_fixture_proposed(f)->type,
+				 COMMAND_CREATE);
+		assert_int_equal(deferred_fixture_proposed(f)->flags,
+				 COMMAND_EXCLUSIVE);
+		deferred_fixture_apply(f, made[i] == INO ? 0 : -EEXIST,
+				       made[i]);
+		tick_at(f, year_ms);
+		assert_int_equal(f->proposed_n, 0);
+		deferred_fixture_write(f, h, 0, O_WRONLY);
+		assert_int_equal(deferred_fixture_proposed(f)->ino, made[i]);
+		assert_int_equal(deferred_fixture_proposed(f)->flags &
+					 COMMAND_REPLACE,
+				 COMMAND_REPLACE);
+		deferred_fixture_apply(f, 0, made[i]);
+		release_handle(f->fs, h);
+		files_forget(&f->fs->files, INO, 1);
+		assert_int_equal(f->proposed_n, 0);
+		f->now_ms = 1000;
+	}
 }
 
-/* exec 7>x; then one is made elsewhere, which is the one that `rm x` removes.
- */
-static void a_name_made_elsewhere_stays_removed(void **state)
+/* Nobody has written to it: what others wrote meanwhile stays. */
+static void a_file_made_by_time_takes_nothing_away_at_the_end(void **state)
 {
-	struct fuse_fake *f = *state;
-	struct fuse_file_info fi = create(f, ROOT, "x");
-	uint64_t ino;
+	struct deferred_fixture *f = *state;
+	struct handle *h = deferred_fixture_create(f, true);
 
-	(void)make_elsewhere(f, 0600);
-	assert_int_equal(FAKE(f, fs_op_unlink, ROOT, "x"), 0);
-	assert_int_equal(FAKE(f, fs_op_fsync, 0, 0, &fi), 0);
-	assert_false(is_committed(f, ROOT, "x"));
-	release(f, &fi);
-
-	fi = create(f, ROOT, "x");
-	ino = make_elsewhere(f, 0600);
-	assert_int_equal(FAKE(f, fs_op_rename, ROOT, "x", ROOT, "z", 0), 0);
-	assert_int_equal(FAKE(f, fs_op_fsync, 0, 0, &fi), 0);
-	assert_false(is_committed(f, ROOT, "x"));
-	fi.flags = O_WRONLY | O_APPEND;
-	assert_int_equal(FAKE(f, fs_op_write, 0, "!", 1, 0, &fi), 0);
-	release(f, &fi);
-	fuse_fake_assert_reads(f, ino, "secret!");
+	tick_at(f, DEFERRED_CREATE_MS);
+	deferred_fixture_apply(f, 0, INO);
+	release_handle(f->fs, h);
+	assert_int_equal(deferred_fixture_proposed(f)->type, COMMAND_TRUNCATE);
+	/* No file's. */
+	assert_int_equal(deferred_fixture_proposed(f)->target, 0);
+	deferred_fixture_apply(f, 0, INO);
 }
 
-/* exec 7>>x, made elsewhere first; : >/dev/fd/7; echo >>x */
-static void
-a_truncation_by_an_alias_comes_before_what_others_write(void **state)
+static void a_write_meanwhile_is_the_value(void **state)
 {
-	struct fuse_fake *f = *state;
-	struct fuse_file_info fi = create(f, ROOT, "x");
-	uint64_t alias = f->req.entry.ino;
-	uint64_t ino = make_elsewhere(f, 0600);
-	struct fuse_file_info cut = {.flags = O_WRONLY | O_TRUNC};
-	struct fuse_file_info add = {.flags = O_WRONLY | O_APPEND};
-	fuse_req_t req;
+	struct deferred_fixture *f = *state;
+	struct handle *h = deferred_fixture_create(f, true);
 
-	assert_int_equal(FAKE(f, fs_op_fsync, 0, 0, &fi), 0);
-	fuse_fake_hold_tick(f);
-	assert_int_equal(FAKE(f, fs_op_open, alias, &cut), 0);
-	cut = f->req.fi;
-	assert_int_equal(FAKE(f, fs_op_getattr, ino, NULL), 0);
-	assert_int_equal(f->req.attr.st_size, 0);
-	req = fuse_fake_request(f);
-	req->ctx.pid = getppid(); /* Who opens it himself publishes it. */
-	fs_op_open(req, ino, &add);
-	assert_int_equal(fuse_fake_wait(f), 0);
-	add = f->req.fi;
-	add.flags = O_WRONLY | O_APPEND;
-	assert_int_equal(FAKE(f, fs_op_write, ino, "1", 1, 0, &add), 0);
-	release(f, &cut);
-	release(f, &add);
-	release(f, &fi);
-	fuse_fake_assert_reads(f, ino, "1");
+	tick_at(f, DEFERRED_RETRY_MS);
+	tick_at(f, DEFERRED_CREATE_MS - 1);
+	deferred_fixture_write(f, h, 0, O_WRONLY);
+	assert_int_equal(deferred_fixture_proposed(f)->type, COMMAND_CREATE);
+	deferred_fixture_apply(f, 0, INO);
+	tick_at(f, DEFERRED_CREATE_MS);
+	assert_int_equal(f->proposed_n, 0);
+	release_handle(f->fs, h);
+	assert_int_equal(f->proposed_n, 0);
 }
 
-/* (umask 222; sleep 1; echo v) >x: to the kernel there is no such name yet. */
-static void a_file_being_made_is_opened_as_its_mode_allows(void **state)
+static void what_could_not_be_published_is_tried_again(void **state)
 {
-	struct fuse_fake *f = *state;
-	struct fuse_file_info fi = create_as(f, 5, O_WRONLY, 0444);
-	struct fuse_file_info other = {.flags = O_CREAT | O_WRONLY};
-	fuse_req_t req = fuse_fake_request(f);
+	struct deferred_fixture *f = *state;
+	struct handle *h = deferred_fixture_create(f, false);
 
-	req->ctx.uid = 5;
-	req->ctx.gid = 5;
-	fs_op_create(req, ROOT, "x", 0644, &other);
-	assert_int_equal(fuse_fake_wait(f), ESTALE); /* It looks again. */
-	assert_int_equal(write_as(f, 5, "v", &fi), 0);
-	release(f, &fi);
+	tick_at(f, DEFERRED_CREATE_MS);
+	deferred_fixture_fail(f, -EROFS);
+	tick_at(f, DEFERRED_CREATE_MS + DEFERRED_RETRY_MS - 1);
+	assert_int_equal(f->proposed_n, 0);
+	tick_at(f, DEFERRED_CREATE_MS + DEFERRED_RETRY_MS);
+	assert_int_equal(deferred_fixture_proposed(f)->type, COMMAND_CREATE);
+	deferred_fixture_apply(f, 0, INO);
+	release_handle(f->fs, h);
 }
 
-/* The kernel says 0 of one that has no number here: in another namespace. */
-static void who_is_unknown_finds_what_it_made(void **state)
+/* sleep 9999 >d/x; elsewhere `rmdir d`. */
+static void what_is_refused_is_not_tried_again(void **state)
 {
-	struct fuse_fake *f = *state;
-	struct fuse_file_info fi = {.flags = O_CREAT | O_WRONLY};
-	fuse_req_t req = fuse_fake_request(f);
+	struct deferred_fixture *f = *state;
+	struct handle *made[] = {deferred_fixture_create(f, true),
+				 deferred_fixture_create(f, false)};
 
-	req->ctx.pid = 0;
-	fs_op_create(req, ROOT, "x", 0644, &fi);
-	assert_int_equal(fuse_fake_wait(f), 0);
-	fi = f->req.fi;
-	assert_true(is_committed(f, ROOT, "x"));
-	release(f, &fi);
+	tick_at(f, DEFERRED_CREATE_MS);
+	deferred_fixture_apply(f, -EISDIR, 0);
+	tick_at(f, DEFERRED_CREATE_MS + DEFERRED_RETRY_FULL_MS);
+	release_handle(f->fs, made[0]);
+	release_handle(f->fs, made[1]);
+	assert_int_equal(f->proposed_n, 0);
 }
 
-#define TEST(name)                                                             \
-	cmocka_unit_test_setup_teardown(name, fuse_fake_set_up,                \
-					fuse_fake_tear_down)
+static void what_finds_no_room_waits_for_it(void **state)
+{
+	struct deferred_fixture *f = *state;
+	struct handle *h = deferred_fixture_create(f, true);
+
+	tick_at(f, DEFERRED_RETRY_MS);
+	tick_at(f, DEFERRED_CREATE_MS);
+	deferred_fixture_apply(f, -ENOSPC, 0);
+	tick_at(f, DEFERRED_CREATE_MS + DEFERRED_RETRY_FULL_MS - 1);
+	assert_int_equal(f->proposed_n, 0);
+	tick_at(f, DEFERRED_CREATE_MS + DEFERRED_RETRY_FULL_MS);
+	deferred_fixture_apply(f, 0, INO);
+	release_handle(f->fs, h);
+	deferred_fixture_apply(f, 0, INO); /* See above. */
+}
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(a_process_reads_what_it_truncated),
-		TEST(what_is_truncated_to_be_read_is_empty_at_once),
-		TEST(a_process_lists_the_files_that_it_makes),
-		TEST(what_a_process_starts_finds_the_files_that_it_makes),
-		TEST(other_processes_commit_an_unwritten_file),
-		TEST(a_write_at_the_old_size_after_lseek_is_refused),
-		TEST(a_later_lseek_does_not_hide_the_old_size),
-		TEST(a_process_sees_the_times_that_it_changes),
-		TEST(attributes_of_a_directory_come_after_what_is_made_in_it),
-		TEST(a_file_made_elsewhere_is_not_replaced_by_who_may_not),
-		TEST(a_file_made_elsewhere_is_not_read_by_who_may_not),
-		TEST(a_file_made_elsewhere_keeps_its_owner),
-		TEST(a_name_made_elsewhere_stays_removed),
-		TEST(a_truncation_by_an_alias_comes_before_what_others_write),
-		TEST(a_file_being_made_is_opened_as_its_mode_allows),
-		TEST(who_is_unknown_finds_what_it_made),
+		DEFERRED_TEST(the_first_write_replaces_what_was_truncated),
+		DEFERRED_TEST(
+			a_failed_replacement_is_tried_again_by_the_next_write),
+		DEFERRED_TEST(a_refused_replacement_destroys_no_newer_value),
+		DEFERRED_TEST(a_refused_creation_destroys_no_newer_value),
+		DEFERRED_TEST(
+			a_refused_replacement_waits_until_the_node_is_fresh),
+		DEFERRED_TEST(
+			a_truncation_without_a_write_is_published_at_release),
+		DEFERRED_TEST(a_truncation_by_somebody_clears_set_user_id),
+		DEFERRED_TEST(the_process_that_truncated_sees_it_and_no_other),
+		DEFERRED_TEST(a_new_file_is_created_with_its_first_bytes),
+		DEFERRED_TEST(
+			a_name_made_elsewhere_first_makes_the_number_an_alias),
+		DEFERRED_TEST(
+			an_append_to_a_name_made_elsewhere_destroys_nothing),
+		DEFERRED_TEST(a_name_that_is_this_file_already_is_no_refusal),
+		DEFERRED_TEST(a_name_that_came_and_went_is_stale),
+		DEFERRED_TEST(a_write_waits_for_a_publication_under_way),
+		DEFERRED_TEST(
+			a_creation_that_failed_is_forgotten_with_its_handle),
+		DEFERRED_TEST(a_page_is_written_where_it_is),
+		DEFERRED_TEST(a_page_takes_no_fold_with_it),
+		DEFERRED_TEST(a_page_of_a_new_file_waits_for_its_creation),
+		DEFERRED_TEST(time_publishes_no_truncation),
+		DEFERRED_TEST(a_new_file_that_is_held_is_made_after_a_while),
+		DEFERRED_TEST(
+			a_file_made_by_time_takes_nothing_away_at_the_end),
+		DEFERRED_TEST(a_write_meanwhile_is_the_value),
+		DEFERRED_TEST(what_could_not_be_published_is_tried_again),
+		DEFERRED_TEST(what_is_refused_is_not_tried_again),
+		DEFERRED_TEST(what_finds_no_room_waits_for_it),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,5 @@
-/* fs/locker: who has locks through this node, and what they are bound to. */
+/* fs/file/lock_owner: who has locks through this node, and what they are bound
+ * to. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -20,44 +21,46 @@ enum {
 	NEW_SESSION = SESSION + 1,
 };
 
-/* What errand_unlock() was asked for. */
+/* What cleanup_unlock() was asked for. */
 static unsigned unlocked_n;
-static struct locker_rest unlocked;
+static struct lock_identity unlocked;
 
 /* The linker puts it in the place of the real one (--wrap). */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
-void __wrap_errand_unlock(struct fs *fs, const struct locker_rest *rest,
-			  bool gone);
+void __wrap_cleanup_unlock(struct cleanups *cleanups,
+			   const struct lock_identity *identity, bool gone);
 
-void __wrap_errand_unlock(struct fs *fs, const struct locker_rest *rest,
-			  bool gone)
+void __wrap_cleanup_unlock(struct cleanups *cleanups,
+			   const struct lock_identity *identity, bool gone)
 {
-	(void)fs;
+	(void)cleanups;
 	assert_true(gone);
 	unlocked_n++;
-	unlocked = *rest;
+	unlocked = *identity;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
 static struct handle *open_it(struct request_fixture *f)
 {
 	unlocked_n = 0;
-	return handle_open(f->fs, INO, TID);
+	return handle_open(&f->fs->files, INO, TID);
 }
 
-static void end(struct request_fixture *f, struct locker *locker,
-		enum locker_news news, uint64_t session)
+static void end(struct request_fixture *f, struct lock_owner *holder,
+		enum lock_outcome outcome, uint64_t session)
 {
-	struct locker_rest rest;
+	struct lock_identity identity;
 
-	assert_false(locker_end(f->fs, locker, news, session, &rest));
+	assert_false(lock_owner_end(&f->fs->files, holder, outcome, session,
+				    &identity));
 }
 
 /* A request that ends so. */
 static void lock(struct request_fixture *f, struct handle *handle,
 		 uint64_t owner, uint8_t kind, uint64_t session)
 {
-	end(f, locker_begin(f->fs, handle, owner, kind), LOCKER_HOLDS, session);
+	end(f, lock_owner_begin(&f->fs->files, handle, owner, kind),
+	    LOCK_OUTCOME_HELD, session);
 }
 
 /* ---- Who is who ------------------------------------------------------- */
@@ -67,27 +70,29 @@ static void an_owner_is_one_on_all_handles_of_the_file(void **state)
 	struct request_fixture *f = *state;
 	struct handle *a = open_it(f);
 	struct handle *b = open_it(f);
-	struct handle *elsewhere = handle_open(f->fs, INO + 1, TID);
-	struct locker *locker = locker_begin(f->fs, a, OWNER, POSIX);
-	struct locker *others[3];
+	struct handle *elsewhere = handle_open(&f->fs->files, INO + 1, TID);
+	struct lock_owner *holder =
+		lock_owner_begin(&f->fs->files, a, OWNER, POSIX);
+	struct lock_owner *others[3];
 	unsigned i;
 
-	assert_ptr_equal(locker_begin(f->fs, b, OWNER, POSIX), locker);
-	assert_int_equal(locker->ino, INO);
-	others[0] = locker_begin(f->fs, a, OTHER, POSIX);
-	others[1] = locker_begin(f->fs, a, OWNER, FLOCK);
-	others[2] = locker_begin(f->fs, elsewhere, OWNER, POSIX);
+	assert_ptr_equal(lock_owner_begin(&f->fs->files, b, OWNER, POSIX),
+			 holder);
+	assert_int_equal(holder->ino, INO);
+	others[0] = lock_owner_begin(&f->fs->files, a, OTHER, POSIX);
+	others[1] = lock_owner_begin(&f->fs->files, a, OWNER, FLOCK);
+	others[2] = lock_owner_begin(&f->fs->files, elsewhere, OWNER, POSIX);
 	for (i = 0; i < 3; i++) {
-		assert_ptr_not_equal(others[i], locker);
-		assert_int_not_equal(others[i]->number, locker->number);
-		end(f, others[i], LOCKER_SAME, 0);
+		assert_ptr_not_equal(others[i], holder);
+		assert_int_not_equal(others[i]->id, holder->id);
+		end(f, others[i], LOCK_OUTCOME_UNCHANGED, 0);
 	}
 	assert_int_equal(others[2]->ino, INO + 1);
-	end(f, locker, LOCKER_SAME, 0);
-	end(f, locker, LOCKER_SAME, 0);
-	handle_close(f->fs, a);
-	handle_close(f->fs, b);
-	handle_close(f->fs, elsewhere);
+	end(f, holder, LOCK_OUTCOME_UNCHANGED, 0);
+	end(f, holder, LOCK_OUTCOME_UNCHANGED, 0);
+	release_handle(f->fs, a);
+	release_handle(f->fs, b);
+	release_handle(f->fs, elsewhere);
 	assert_int_equal(unlocked_n, 0); /* They held nothing. */
 }
 
@@ -99,36 +104,40 @@ static void a_number_is_not_used_again(void **state)
 	uint64_t number;
 
 	lock(f, handle, OWNER, FLOCK, SESSION);
-	number = locker_identity(f->fs, handle, OWNER, FLOCK).number;
+	number = lock_owner_identity(&f->fs->files, handle, OWNER, FLOCK).id;
 	assert_int_not_equal(number, 0);
-	handle_close(f->fs, handle);
-	assert_int_equal(unlocked.number, number);
+	release_handle(f->fs, handle);
+	assert_int_equal(unlocked.id, number);
 	handle = open_it(f);
 	lock(f, handle, OWNER, FLOCK, SESSION);
-	assert_true(locker_identity(f->fs, handle, OWNER, FLOCK).number >
-		    number);
-	handle_close(f->fs, handle);
+	assert_true(
+		lock_owner_identity(&f->fs->files, handle, OWNER, FLOCK).id >
+		number);
+	release_handle(f->fs, handle);
 }
 
 static void who_holds_nothing_has_nothing_to_unlock(void **state)
 {
 	struct request_fixture *f = *state;
 	struct handle *handle = open_it(f);
-	struct locker *locker;
+	struct lock_owner *holder;
 
-	assert_null(locker_begin_unlock(f->fs, handle, OWNER, FLOCK));
-	locker = locker_begin(f->fs, handle, OWNER, FLOCK);
+	assert_null(
+		lock_owner_begin_unlock(&f->fs->files, handle, OWNER, FLOCK));
+	holder = lock_owner_begin(&f->fs->files, handle, OWNER, FLOCK);
 	/* What is under way may come to hold something. */
-	assert_ptr_equal(locker_begin_unlock(f->fs, handle, OWNER, FLOCK),
-			 locker);
-	end(f, locker, LOCKER_SAME, 0);
-	end(f, locker, LOCKER_SAME, 0);
-	assert_null(locker_begin_unlock(f->fs, handle, OWNER, FLOCK));
+	assert_ptr_equal(
+		lock_owner_begin_unlock(&f->fs->files, handle, OWNER, FLOCK),
+		holder);
+	end(f, holder, LOCK_OUTCOME_UNCHANGED, 0);
+	end(f, holder, LOCK_OUTCOME_UNCHANGED, 0);
+	assert_null(
+		lock_owner_begin_unlock(&f->fs->files, handle, OWNER, FLOCK));
 	lock(f, handle, OWNER, FLOCK, SESSION);
-	locker = locker_begin_unlock(f->fs, handle, OWNER, FLOCK);
-	assert_non_null(locker);
-	end(f, locker, LOCKER_FREE, 0);
-	handle_close(f->fs, handle);
+	holder = lock_owner_begin_unlock(&f->fs->files, handle, OWNER, FLOCK);
+	assert_non_null(holder);
+	end(f, holder, LOCK_OUTCOME_RELEASED, 0);
+	release_handle(f->fs, handle);
 	assert_int_equal(unlocked_n, 0);
 }
 
@@ -138,20 +147,22 @@ static void what_is_known_stands_against_what_is_not(void **state)
 {
 	struct request_fixture *f = *state;
 	struct handle *handle = open_it(f);
-	struct locker *locker = locker_begin(f->fs, handle, OWNER, FLOCK);
+	struct lock_owner *holder =
+		lock_owner_begin(&f->fs->files, handle, OWNER, FLOCK);
 
-	end(f, locker, LOCKER_MAY_HOLD, SESSION);
-	assert_int_equal(locker->session, SESSION);
-	assert_false(locker->granted);
-	assert_true(handle_is_locked(f->fs, handle));
-	assert_int_equal(handle_fence(f->fs, handle, 0), 0);
+	end(f, holder, LOCK_OUTCOME_UNKNOWN, SESSION);
+	assert_int_equal(holder->session, SESSION);
+	assert_false(holder->granted);
+	assert_true(lock_owner_any_on_file(&f->fs->files, handle));
+	assert_int_equal(lock_owner_io_fence(&f->fs->files, handle, 0), 0);
 	lock(f, handle, OWNER, FLOCK, NEW_SESSION);
-	assert_true(locker->granted);
-	assert_int_equal(handle_fence(f->fs, handle, 0), NEW_SESSION);
-	locker = locker_begin(f->fs, handle, OWNER, FLOCK);
-	end(f, locker, LOCKER_MAY_HOLD, SESSION);
-	assert_int_equal(locker->session, NEW_SESSION);
-	handle_close(f->fs, handle);
+	assert_true(holder->granted);
+	assert_int_equal(lock_owner_io_fence(&f->fs->files, handle, 0),
+			 NEW_SESSION);
+	holder = lock_owner_begin(&f->fs->files, handle, OWNER, FLOCK);
+	end(f, holder, LOCK_OUTCOME_UNKNOWN, SESSION);
+	assert_int_equal(holder->session, NEW_SESSION);
+	release_handle(f->fs, handle);
 	assert_int_equal(unlocked_n, 1);
 }
 
@@ -160,45 +171,49 @@ static void free_is_who_asks_for_nothing_more(void **state)
 {
 	struct request_fixture *f = *state;
 	struct handle *handle = open_it(f);
-	struct locker *locker;
+	struct lock_owner *holder;
 
 	lock(f, handle, OWNER, POSIX, SESSION);
-	locker = locker_begin(f->fs, handle, OWNER, POSIX);
-	assert_ptr_equal(locker_begin_unlock(f->fs, handle, OWNER, POSIX),
-			 locker);
-	end(f, locker, LOCKER_FREE, 0);
-	assert_int_equal(locker->session, SESSION);
-	end(f, locker, LOCKER_FREE, 0);
-	assert_int_equal(locker->session, 0);
-	assert_false(handle_is_locked(f->fs, handle));
-	handle_close(f->fs, handle);
+	holder = lock_owner_begin(&f->fs->files, handle, OWNER, POSIX);
+	assert_ptr_equal(
+		lock_owner_begin_unlock(&f->fs->files, handle, OWNER, POSIX),
+		holder);
+	end(f, holder, LOCK_OUTCOME_RELEASED, 0);
+	assert_int_equal(holder->session, SESSION);
+	end(f, holder, LOCK_OUTCOME_RELEASED, 0);
+	assert_int_equal(holder->session, 0);
+	assert_false(lock_owner_any_on_file(&f->fs->files, handle));
+	release_handle(f->fs, handle);
 }
 
 static void what_was_granted_after_closing_is_given_back(void **state)
 {
 	struct request_fixture *f = *state;
 	struct handle *handle = open_it(f);
-	struct locker *locker = locker_begin(f->fs, handle, OWNER, FLOCK);
-	uint64_t number = locker->number;
-	struct locker_rest rest = {0};
+	struct lock_owner *holder =
+		lock_owner_begin(&f->fs->files, handle, OWNER, FLOCK);
+	uint64_t number = holder->id;
+	struct lock_identity identity = {0};
 
-	handle_close(f->fs, handle);
+	release_handle(f->fs, handle);
 	assert_int_equal(unlocked_n, 0);
-	assert_true(locker_end(f->fs, locker, LOCKER_HOLDS, SESSION, &rest));
-	assert_int_equal(rest.ino, INO);
-	assert_int_equal(rest.number, number);
-	assert_int_equal(rest.session, SESSION);
-	assert_int_equal(rest.kind, FLOCK);
+	assert_true(lock_owner_end(&f->fs->files, holder, LOCK_OUTCOME_HELD,
+				   SESSION, &identity));
+	assert_int_equal(identity.ino, INO);
+	assert_int_equal(identity.id, number);
+	assert_int_equal(identity.session, SESSION);
+	assert_int_equal(identity.kind, FLOCK);
 }
 
 static void what_was_refused_after_closing_is_nothing(void **state)
 {
 	struct request_fixture *f = *state;
 	struct handle *handle = open_it(f);
-	struct locker *locker = locker_begin(f->fs, handle, OWNER, FLOCK);
+	struct lock_owner *holder =
+		lock_owner_begin(&f->fs->files, handle, OWNER, FLOCK);
 
-	handle_close(f->fs, handle);
-	end(f, locker, LOCKER_SAME, 0);
+	release_handle(f->fs, handle);
+	end(f, holder, LOCK_OUTCOME_UNCHANGED, 0);
 }
 
 /* The last handle that it used; not those that it did not use. */
@@ -213,10 +228,10 @@ static void closing_gives_back_what_no_other_handle_can(void **state)
 	lock(f, a, OWNER, POSIX, SESSION); /* It is one use all the same. */
 	lock(f, b, OWNER, POSIX, SESSION);
 	lock(f, b, OTHER, FLOCK, SESSION);
-	handle_close(f->fs, unrelated);
-	handle_close(f->fs, a);
+	release_handle(f->fs, unrelated);
+	release_handle(f->fs, a);
 	assert_int_equal(unlocked_n, 0);
-	handle_close(f->fs, b);
+	release_handle(f->fs, b);
 	assert_int_equal(unlocked_n, 2);
 }
 
@@ -225,25 +240,27 @@ static void one_that_is_renewed_begins_anew(void **state)
 {
 	struct request_fixture *f = *state;
 	struct handle *handle = open_it(f);
-	struct locker_rest rest = {0};
-	struct locker *locker;
+	struct lock_identity identity = {0};
+	struct lock_owner *holder;
 	uint64_t number;
 
 	lock(f, handle, OWNER, POSIX, SESSION);
-	locker = locker_begin_unlock(f->fs, handle, OWNER, POSIX);
-	number = locker->number;
-	(void)locker_begin(f->fs, handle, OWNER, POSIX);
-	assert_false(locker_renew(f->fs, locker, &rest)); /* It goes by it. */
-	end(f, locker, LOCKER_SAME, 0);
-	assert_true(locker_renew(f->fs, locker, &rest));
-	assert_int_equal(rest.number, number);
-	assert_int_equal(rest.session, SESSION);
-	assert_true(locker->number > number);
-	assert_int_equal(locker->session, 0);
-	assert_false(locker->granted);
-	assert_false(locker_renew(f->fs, locker, &rest)); /* Nothing left. */
-	end(f, locker, LOCKER_SAME, 0);
-	handle_close(f->fs, handle);
+	holder = lock_owner_begin_unlock(&f->fs->files, handle, OWNER, POSIX);
+	number = holder->id;
+	(void)lock_owner_begin(&f->fs->files, handle, OWNER, POSIX);
+	/* It goes by it. */
+	assert_false(lock_owner_renew(&f->fs->files, holder, &identity));
+	end(f, holder, LOCK_OUTCOME_UNCHANGED, 0);
+	assert_true(lock_owner_renew(&f->fs->files, holder, &identity));
+	assert_int_equal(identity.id, number);
+	assert_int_equal(identity.session, SESSION);
+	assert_true(holder->id > number);
+	assert_int_equal(holder->session, 0);
+	assert_false(holder->granted);
+	/* Nothing left. */
+	assert_false(lock_owner_renew(&f->fs->files, holder, &identity));
+	end(f, holder, LOCK_OUTCOME_UNCHANGED, 0);
+	release_handle(f->fs, handle);
 	assert_int_equal(unlocked_n, 0);
 }
 
@@ -251,16 +268,16 @@ static void who_is_not_known_has_no_identity(void **state)
 {
 	struct request_fixture *f = *state;
 	struct handle *handle = open_it(f);
-	struct locker_rest rest;
+	struct lock_identity identity;
 
 	lock(f, handle, OWNER, POSIX, SESSION);
-	rest = locker_identity(f->fs, handle, OWNER, POSIX);
-	assert_int_equal(rest.session, SESSION);
-	rest = locker_identity(f->fs, handle, OTHER, POSIX);
-	assert_int_equal(rest.session, 0);
-	assert_int_equal(rest.number, 0);
-	assert_int_equal(rest.kind, POSIX);
-	handle_close(f->fs, handle);
+	identity = lock_owner_identity(&f->fs->files, handle, OWNER, POSIX);
+	assert_int_equal(identity.session, SESSION);
+	identity = lock_owner_identity(&f->fs->files, handle, OTHER, POSIX);
+	assert_int_equal(identity.session, 0);
+	assert_int_equal(identity.id, 0);
+	assert_int_equal(identity.kind, POSIX);
+	release_handle(f->fs, handle);
 }
 
 /* ---- The fence -------------------------------------------------------- */
@@ -271,13 +288,13 @@ static void a_handle_is_bound_to_the_session_of_its_locks(void **state)
 	struct handle *a = open_it(f);
 	struct handle *b = open_it(f);
 
-	assert_int_equal(handle_fence(f->fs, a, OWNER), 0);
+	assert_int_equal(lock_owner_io_fence(&f->fs->files, a, OWNER), 0);
 	lock(f, a, OWNER, FLOCK, SESSION);
-	assert_int_equal(handle_fence(f->fs, a, 0), SESSION);
-	assert_int_equal(handle_fence(f->fs, a, OTHER), SESSION);
-	assert_int_equal(handle_fence(f->fs, b, OWNER), 0);
-	handle_close(f->fs, a);
-	handle_close(f->fs, b);
+	assert_int_equal(lock_owner_io_fence(&f->fs->files, a, 0), SESSION);
+	assert_int_equal(lock_owner_io_fence(&f->fs->files, a, OTHER), SESSION);
+	assert_int_equal(lock_owner_io_fence(&f->fs->files, b, OWNER), 0);
+	release_handle(f->fs, a);
+	release_handle(f->fs, b);
 }
 
 static void a_process_with_ranges_is_bound_in_all_its_handles(void **state)
@@ -287,11 +304,11 @@ static void a_process_with_ranges_is_bound_in_all_its_handles(void **state)
 	struct handle *b = open_it(f);
 
 	lock(f, a, OWNER, POSIX, SESSION);
-	assert_int_equal(handle_fence(f->fs, b, OWNER), SESSION);
-	assert_int_equal(handle_fence(f->fs, b, OTHER), 0);
-	assert_int_equal(handle_fence(f->fs, b, 0), 0);
-	handle_close(f->fs, a);
-	handle_close(f->fs, b);
+	assert_int_equal(lock_owner_io_fence(&f->fs->files, b, OWNER), SESSION);
+	assert_int_equal(lock_owner_io_fence(&f->fs->files, b, OTHER), 0);
+	assert_int_equal(lock_owner_io_fence(&f->fs->files, b, 0), 0);
+	release_handle(f->fs, a);
+	release_handle(f->fs, b);
 }
 
 /* One of both has ended: no session is good for both. */
@@ -300,32 +317,40 @@ static void locks_of_two_sessions_are_a_lost_one(void **state)
 	struct request_fixture *f = *state;
 	struct handle *a = open_it(f);
 	struct handle *b = open_it(f);
-	struct locker *locker;
+	struct lock_owner *holder;
 
 	lock(f, a, OWNER, FLOCK, NEW_SESSION);
 	lock(f, a, OTHER, FLOCK, SESSION);
-	assert_int_equal(fence_check(f->fs, handle_fence(f->fs, a, 0)),
+	assert_int_equal(lock_owner_check_fence(
+				 &f->fs->files,
+				 lock_owner_io_fence(&f->fs->files, a, 0)),
 			 -ESTALE);
-	locker = locker_begin(f->fs, b, OWNER, FLOCK);
-	assert_int_equal(locker_fence(f->fs, b, locker), NEW_SESSION);
-	end(f, locker, LOCKER_SAME, 0);
+	holder = lock_owner_begin(&f->fs->files, b, OWNER, FLOCK);
+	assert_int_equal(lock_owner_lock_fence(&f->fs->files, b, holder),
+			 NEW_SESSION);
+	end(f, holder, LOCK_OUTCOME_UNCHANGED, 0);
 	lock(f, b, OTHER, FLOCK, SESSION);
-	assert_int_equal(fence_check(f->fs, locker_fence(f->fs, b, locker)),
-			 -ESTALE);
-	handle_close(f->fs, a);
-	handle_close(f->fs, b);
+	assert_int_equal(
+		lock_owner_check_fence(
+			&f->fs->files,
+			lock_owner_lock_fence(&f->fs->files, b, holder)),
+		-ESTALE);
+	release_handle(f->fs, a);
+	release_handle(f->fs, b);
 }
 
 static void the_fence_stands_as_long_as_the_session(void **state)
 {
 	struct request_fixture *f = *state;
 
-	assert_int_equal(fence_check(f->fs, SESSION), 0);
+	assert_int_equal(lock_owner_check_fence(&f->fs->files, SESSION), 0);
 	f->session_rv = -EIO;
-	assert_int_equal(fence_check(f->fs, SESSION), -EIO);
+	assert_int_equal(lock_owner_check_fence(&f->fs->files, SESSION), -EIO);
 	f->session_rv = -ENOENT;
-	assert_int_equal(fence_check(f->fs, SESSION), -ESTALE);
-	assert_int_equal(fence_check(f->fs, 0), 0); /* There is none. */
+	assert_int_equal(lock_owner_check_fence(&f->fs->files, SESSION),
+			 -ESTALE);
+	/* There is none. */
+	assert_int_equal(lock_owner_check_fence(&f->fs->files, 0), 0);
 }
 
 int main(void)

@@ -116,13 +116,13 @@ static void add(struct fuse_fake *f, uint64_t ino, const char *text)
 		.data_len = (uint32_t)strlen(text),
 	};
 
-	assert_int_equal(fuse_fake_elsewhere(f, &append), 0);
+	assert_int_equal(fuse_fake_apply_remote(f, &append), 0);
 }
 
 static void grow_old(struct fuse_fake *f)
 {
-	atomic_fetch_add(&skew_ms, VIEW_AGE_MAX_MS);
-	snapshots_tick(f->fs);
+	atomic_fetch_add(&skew_ms, READ_VIEW_AGE_MAX_MS);
+	read_view_tick(&f->fs->files);
 }
 
 /* tail -f reads as much as there is, and never asks for the end. */
@@ -141,7 +141,7 @@ static void what_was_added_is_read_on(void **state)
 	add(f, ino, "def");
 	assert_read(f, ino, &fi, 3, 9, "def");
 	grow_old(f);
-	assert_int_equal(fuse_fake_elsewhere(f, &protect), 0);
+	assert_int_equal(fuse_fake_apply_remote(f, &protect), 0);
 	add(f, ino, "gh");
 	assert_read(f, ino, &fi, 6, 2, "gh");
 	add(f, ino, "i");
@@ -162,7 +162,7 @@ static void what_was_added_just_now_comes_after_the_end(void **state)
 	assert_read(f, ino, &fi, 0, 9, "abc");
 	add(f, ino, "def");
 	/* However long that took. */
-	atomic_fetch_sub(&skew_ms, VIEW_AGE_MAX_MS);
+	atomic_fetch_sub(&skew_ms, READ_VIEW_AGE_MAX_MS);
 	assert_read(f, ino, &fi, 3, 9, "");
 	assert_read(f, ino, &fi, 3, 9, "def");
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
@@ -177,7 +177,8 @@ static void appended_bytes_are_read_once_getattr_reports_them(void **state)
 	assert_read(f, ino, &fi, 0, 3, "abc");
 	add(f, ino, "def");
 	assert_int_equal(FAKE(f, fs_op_getattr, ino, NULL), 0);
-	atomic_fetch_sub(&skew_ms, VIEW_AGE_MAX_MS); /* The view is young. */
+	/* The view is young. */
+	atomic_fetch_sub(&skew_ms, READ_VIEW_AGE_MAX_MS);
 	assert_read(f, ino, &fi, 3, 2, "de");
 	atomic_store(&skew_ms, 0);
 	add(f, ino, "gh");
@@ -227,8 +228,8 @@ static void who_asks_again_sees_what_was_written(void **state)
 	(void)fuse_fake_file(f, "k", "abcdefghijkl");
 	assert_read(f, ino, &fi, 4, 2, "EF"); /* It goes on. */
 	assert_read(f, ino, &fi, 2, 2, "cd");
-	atomic_store(&skew_ms, VIEW_AGE_MAX_MS);
-	snapshots_tick(f->fs);
+	atomic_store(&skew_ms, READ_VIEW_AGE_MAX_MS);
+	read_view_tick(&f->fs->files);
 	(void)fuse_fake_file(f, "k", "ABCDEFGHIJKL");
 	assert_read(f, ino, &fi, 2, 2, "CD");
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
@@ -299,11 +300,11 @@ static void a_file_that_was_created_to_be_read_keeps_its_view(void **state)
 
 static unsigned count_views(struct fuse_fake *f)
 {
-	const struct snapshot *snapshot;
+	const struct read_view *view;
 	unsigned n = 0;
 
 	mutex_lock(&f->fs->files.lock);
-	DL_FOREACH (f->fs->files.snapshots, snapshot) {
+	DL_FOREACH (f->fs->files.views, view) {
 		n++;
 	}
 	mutex_unlock(&f->fs->files.lock);
@@ -323,33 +324,35 @@ static void assert_views(struct fuse_fake *f, unsigned expected)
 
 static struct handle *open_to_read(struct fuse_fake *f)
 {
-	struct handle *h = handle_open(f->fs, file(f), getpid());
+	struct handle *h = handle_open(&f->fs->files, file(f), getpid());
 
 	h->keeps_view = true;
 	return h;
 }
 
 /* A READ of `n` bytes of a file of `size`. Returns what it was read from. */
-static struct snapshot *read_at(struct fuse_fake *f, struct handle *h,
-				uint64_t offset, ssize_t n, uint64_t size)
+static struct read_view *read_at(struct fuse_fake *f, struct handle *h,
+				 uint64_t offset, ssize_t n, uint64_t size)
 {
-	struct snapshot *s;
+	struct read_view *s;
 	unsigned epoch;
 
-	switch (handle_read_begin(f->fs, h, offset, &s, &epoch)) {
-	case HANDLE_READ_NEW:
-		assert_int_equal(handle_view(f->fs, h, offset, epoch, &s), 0);
+	switch (read_view_begin(&f->fs->files, h, offset, &s, &epoch)) {
+	case READ_AFTER_BARRIER:
+		assert_int_equal(
+			read_view_acquire(&f->fs->files, h, offset, epoch, &s),
+			0);
 		break;
-	case HANDLE_READ_VIEW:
+	case READ_FROM_VIEW:
 		break;
-	case HANDLE_READ_NOT:
+	case READ_DENIED:
 		fail();
 		break;
-	case HANDLE_READ_EMPTY:
+	case READ_EMPTY:
 		assert_int_equal(n, 0);
 		return NULL;
 	}
-	handle_read_end(f->fs, h, epoch, n, size, s);
+	read_view_end(&f->fs->files, h, epoch, n, size, s);
 	return s;
 }
 
@@ -357,14 +360,14 @@ static void all_reads_of_an_open_are_of_one_view(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct handle *h = open_to_read(f);
-	struct snapshot *first = read_at(f, h, 0, 10, 50);
+	struct read_view *first = read_at(f, h, 0, 10, 50);
 
 	assert_non_null(first);
 	assert_ptr_equal(read_at(f, h, 10, 10, 50), first);
 	assert_ptr_equal(read_at(f, h, 40, 10, 50), first); /* To the end. */
 	assert_ptr_equal(read_at(f, h, 20, 10, 50), first); /* And back. */
 	assert_views(f, 1);
-	handle_close(f->fs, h);
+	release_handle(f->fs, h);
 	assert_views(f, 0);
 }
 
@@ -373,12 +376,12 @@ static void a_file_read_backwards_is_of_one_view(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct handle *h = open_to_read(f);
-	struct snapshot *last = read_at(f, h, 40, 10, 50);
+	struct read_view *last = read_at(f, h, 40, 10, 50);
 
 	assert_ptr_equal(read_at(f, h, 20, 20, 50), last);
 	assert_ptr_equal(read_at(f, h, 0, 20, 50), last);
 	assert_views(f, 1);
-	handle_close(f->fs, h);
+	release_handle(f->fs, h);
 }
 
 static void whoever_begins_again_reads_the_newest(void **state)
@@ -386,16 +389,16 @@ static void whoever_begins_again_reads_the_newest(void **state)
 	struct fuse_fake *f = *state;
 	struct handle *h = open_to_read(f);
 	unsigned epoch;
-	struct snapshot *s;
+	struct read_view *s;
 
 	(void)read_at(f, h, 0, 10, 50);
-	assert_int_equal(handle_read_begin(f->fs, h, 0, &s, &epoch),
-			 HANDLE_READ_NEW);
+	assert_int_equal(read_view_begin(&f->fs->files, h, 0, &s, &epoch),
+			 READ_AFTER_BARRIER);
 	assert_views(f, 0);
-	assert_int_equal(handle_view(f->fs, h, 0, epoch, &s), 0);
-	handle_read_end(f->fs, h, epoch, 10, 50, s);
+	assert_int_equal(read_view_acquire(&f->fs->files, h, 0, epoch, &s), 0);
+	read_view_end(&f->fs->files, h, epoch, 10, 50, s);
 	assert_ptr_equal(read_at(f, h, 10, 10, 50), s);
-	handle_close(f->fs, h);
+	release_handle(f->fs, h);
 }
 
 static void the_end_is_told_once_and_then_looked_for_again(void **state)
@@ -403,31 +406,31 @@ static void the_end_is_told_once_and_then_looked_for_again(void **state)
 	struct fuse_fake *f = *state;
 	struct handle *h = open_to_read(f);
 	unsigned epoch;
-	struct snapshot *s;
+	struct read_view *s;
 
 	(void)read_at(f, h, 0, 10, 10);
 	assert_views(f, 1);
-	assert_int_equal(handle_read_begin(f->fs, h, 10, &s, &epoch),
-			 HANDLE_READ_EMPTY);
+	assert_int_equal(read_view_begin(&f->fs->files, h, 10, &s, &epoch),
+			 READ_EMPTY);
 	assert_views(f, 0);
-	assert_int_equal(handle_read_begin(f->fs, h, 10, &s, &epoch),
-			 HANDLE_READ_NEW);
-	assert_int_equal(handle_view(f->fs, h, 10, epoch, &s), 0);
-	handle_read_end(f->fs, h, epoch, 0, 10, s); /* Still nothing. */
+	assert_int_equal(read_view_begin(&f->fs->files, h, 10, &s, &epoch),
+			 READ_AFTER_BARRIER);
+	assert_int_equal(read_view_acquire(&f->fs->files, h, 10, epoch, &s), 0);
+	read_view_end(&f->fs->files, h, epoch, 0, 10, s); /* Still nothing. */
 	assert_views(f, 0);
 	assert_non_null(read_at(f, h, 10, 5, 15)); /* Something was added. */
-	handle_close(f->fs, h);
+	release_handle(f->fs, h);
 }
 
 static void a_handle_that_writes_reads_the_newest_each_time(void **state)
 {
 	struct fuse_fake *f = *state;
-	struct handle *h = handle_open(f->fs, file(f), getpid());
+	struct handle *h = handle_open(&f->fs->files, file(f), getpid());
 
 	assert_null(read_at(f, h, 0, 10, 50));
 	assert_null(read_at(f, h, 10, 10, 50));
 	assert_views(f, 0);
-	handle_close(f->fs, h);
+	release_handle(f->fs, h);
 }
 
 /* Two threads, or a large read in parts: both had passed the gate. */
@@ -435,25 +438,27 @@ static void first_reads_at_once_share_one_view(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct handle *h = open_to_read(f);
-	struct snapshot *s[2];
+	struct read_view *s[2];
 	unsigned epoch[2];
 
 	for (int i = 0; i < 2; i++) {
-		assert_int_equal(handle_read_begin(f->fs, h, (uint64_t)i * 10,
-						   &s[i], &epoch[i]),
-				 HANDLE_READ_NEW);
+		assert_int_equal(read_view_begin(&f->fs->files, h,
+						 (uint64_t)i * 10, &s[i],
+						 &epoch[i]),
+				 READ_AFTER_BARRIER);
 	}
 	for (int i = 1; i >= 0; i--) {
-		assert_int_equal(handle_view(f->fs, h, (uint64_t)i * 10,
-					     epoch[i], &s[i]),
+		assert_int_equal(read_view_acquire(&f->fs->files, h,
+						   (uint64_t)i * 10, epoch[i],
+						   &s[i]),
 				 0);
 	}
 	assert_ptr_equal(s[0], s[1]);
 	for (int i = 0; i < 2; i++) {
-		handle_read_end(f->fs, h, epoch[i], 10, 50, s[i]);
+		read_view_end(&f->fs->files, h, epoch[i], 10, 50, s[i]);
 	}
 	assert_views(f, 1);
-	handle_close(f->fs, h);
+	release_handle(f->fs, h);
 }
 
 /* What it was passed for may be older than what the others ask for. */
@@ -461,24 +466,26 @@ static void a_read_that_comes_late_is_not_what_others_read(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct handle *h = open_to_read(f);
-	struct snapshot *late;
+	struct read_view *late;
 	unsigned epoch;
 
-	assert_int_equal(handle_read_begin(f->fs, h, 30, &late, &epoch),
-			 HANDLE_READ_NEW);
+	assert_int_equal(read_view_begin(&f->fs->files, h, 30, &late, &epoch),
+			 READ_AFTER_BARRIER);
 	(void)read_at(f, h, 0, 50, 50);
 	assert_null(read_at(f, h, 50, 0, 50));
-	assert_int_equal(handle_view(f->fs, h, 30, epoch, &late), 0);
+	assert_int_equal(read_view_acquire(&f->fs->files, h, 30, epoch, &late),
+			 0);
 	assert_ptr_not_equal(read_at(f, h, 0, 10, 50), late);
-	handle_read_end(f->fs, h, epoch, 0, 50, late); /* Of another epoch. */
+	/* Of another epoch. */
+	read_view_end(&f->fs->files, h, epoch, 0, 50, late);
 	assert_views(f, 1);
-	handle_close(f->fs, h);
+	release_handle(f->fs, h);
 }
 
 static void age_at(struct fuse_fake *f, uint64_t ms)
 {
 	atomic_store(&skew_ms, ms);
-	snapshots_tick(f->fs); /* Beside that of the helpers. */
+	read_view_tick(&f->fs->files); /* Beside that of the helpers. */
 }
 
 static void an_old_view_of_an_unchanged_file_is_renewed(void **state)
@@ -487,53 +494,56 @@ static void an_old_view_of_an_unchanged_file_is_renewed(void **state)
 	struct handle *h = open_to_read(f);
 
 	(void)read_at(f, h, 0, 10, 50);
-	age_at(f, VIEW_AGE_MAX_MS / 2);
+	age_at(f, READ_VIEW_AGE_MAX_MS / 2);
 	assert_views(f, 1);
-	age_at(f, VIEW_AGE_MAX_MS);
+	age_at(f, READ_VIEW_AGE_MAX_MS);
 	assert_views(f, 0);
 	assert_non_null(read_at(f, h, 10, 10, 50));
 	assert_views(f, 1);
-	age_at(f, VIEW_AGE_MAX_MS + VIEW_AGE_MAX_MS / 2);
+	age_at(f, READ_VIEW_AGE_MAX_MS + READ_VIEW_AGE_MAX_MS / 2);
 	assert_views(f, 1);
-	handle_close(f->fs, h);
+	release_handle(f->fs, h);
 }
 
 static void a_slow_reader_does_not_go_on_in_another_value(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct handle *h = open_to_read(f);
-	struct snapshot *s;
+	struct read_view *s;
 	unsigned epoch;
 
 	(void)read_at(f, h, 0, 10, 50);
-	age_at(f, VIEW_AGE_MAX_MS);
+	age_at(f, READ_VIEW_AGE_MAX_MS);
 	(void)fuse_fake_file(f, "k", "another");
 	for (int i = 0; i < 2; i++) {
-		assert_int_equal(handle_read_begin(f->fs, h, 10, &s, &epoch),
-				 HANDLE_READ_NEW);
-		assert_int_equal(handle_view(f->fs, h, 10, epoch, &s), -ESTALE);
+		assert_int_equal(
+			read_view_begin(&f->fs->files, h, 10, &s, &epoch),
+			READ_AFTER_BARRIER);
+		assert_int_equal(
+			read_view_acquire(&f->fs->files, h, 10, epoch, &s),
+			-ESTALE);
 		assert_views(f, 0);
 	}
 	assert_non_null(read_at(f, h, 0, 10, 50)); /* It begins again. */
 	assert_non_null(read_at(f, h, 10, 10, 50));
-	handle_close(f->fs, h);
+	release_handle(f->fs, h);
 }
 
 static void a_view_that_is_being_read_is_closed_by_its_reader(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct handle *h = open_to_read(f);
-	struct snapshot *s;
+	struct read_view *s;
 	unsigned epoch;
 
 	(void)read_at(f, h, 0, 10, 50);
-	assert_int_equal(handle_read_begin(f->fs, h, 10, &s, &epoch),
-			 HANDLE_READ_VIEW);
-	age_at(f, VIEW_AGE_MAX_MS);
+	assert_int_equal(read_view_begin(&f->fs->files, h, 10, &s, &epoch),
+			 READ_FROM_VIEW);
+	age_at(f, READ_VIEW_AGE_MAX_MS);
 	assert_views(f, 1);
-	handle_read_end(f->fs, h, epoch, 10, 50, s);
+	read_view_end(&f->fs->files, h, epoch, 10, 50, s);
 	assert_views(f, 0);
-	handle_close(f->fs, h);
+	release_handle(f->fs, h);
 }
 
 #define TEST(name)                                                             \

@@ -1,4 +1,5 @@
-/* fs/errand: what the cluster has to be told though nobody waits for it. */
+/* fs/lock/cleanup: what the cluster has to be told though nobody waits for it.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -13,43 +14,43 @@
 #include "fs/lock/cleanup.h"
 #include "tests/lib/fixtures/request_fixture.h"
 
-enum { NUMBER = 9, SEQ = 33, TICKET = 55 };
+enum { NUMBER = 9, SEQ = 33, WAITER_ID = 55 };
 
-/* What waits_cancelled() was told last. */
+/* What waiters_cancelled() was told last. */
 static struct {
-	uint64_t ticket;
+	uint64_t id;
 	int status;
 	bool waited;
-} told;
+} reported;
 
 /* The linker puts it in the place of the real one (--wrap). */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
-void __wrap_waits_cancelled(struct fs *fs, uint64_t ticket, int status,
-			    bool waited);
+void __wrap_waiters_cancelled(struct waiters *waiters, uint64_t id, int status,
+			      bool waited);
 
-void __wrap_waits_cancelled(struct fs *fs, uint64_t ticket, int status,
-			    bool waited)
+void __wrap_waiters_cancelled(struct waiters *waiters, uint64_t id, int status,
+			      bool waited)
 {
-	(void)fs;
-	told.ticket = ticket;
-	told.status = status;
-	told.waited = waited;
+	(void)waiters;
+	reported.id = id;
+	reported.status = status;
+	reported.waited = waited;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
 static void unlock(struct request_fixture *f, bool gone)
 {
-	const struct locker_rest rest = {
+	const struct lock_identity identity = {
 		.ino = INO,
-		.number = NUMBER,
+		.id = NUMBER,
 		.session = SESSION,
 		.kind = LOCK_KIND_POSIX,
 	};
 
-	errand_unlock(f->fs, &rest, gone);
+	cleanup_unlock(&f->fs->cleanups, &identity, gone);
 }
 
-static void cancel(struct request_fixture *f, uint64_t ticket)
+static void cancel(struct request_fixture *f, uint64_t id)
 {
 	const struct command lock = {
 		.type = COMMAND_LOCK,
@@ -58,10 +59,10 @@ static void cancel(struct request_fixture *f, uint64_t ticket)
 		.seq = SEQ,
 	};
 
-	told.ticket = 0;
-	errand_cancel(f->fs, &lock, ticket);
+	reported.id = 0;
+	cleanup_cancel(&f->fs->cleanups, &lock, id);
 	assert_int_equal(f->proposed_n, 0); /* libfuse's lock is held. */
-	request_fixture_help(f);
+	request_fixture_run_queue(f);
 }
 
 static void assert_unlocks(const struct request_fixture *f, uint32_t flags)
@@ -84,7 +85,7 @@ static void assert_unlocks(const struct request_fixture *f, uint32_t flags)
 static void tick_after(struct request_fixture *f, uint64_t ms)
 {
 	f->clock_ms += ms;
-	errands_tick(f->fs);
+	cleanups_tick(&f->fs->cleanups);
 }
 
 static void an_owner_is_unlocked_whole(void **state)
@@ -97,7 +98,7 @@ static void an_owner_is_unlocked_whole(void **state)
 	unlock(f, true);
 	assert_unlocks(f, COMMAND_LOCK_GONE);
 	request_fixture_apply(f, 0, LOCK_GRANTED);
-	tick_after(f, ERRAND_RETRY_MS);
+	tick_after(f, CLEANUP_RETRY_MS);
 	assert_int_equal(f->proposed_n, 0); /* It was told. */
 }
 
@@ -106,7 +107,7 @@ static void a_cancel_names_the_request(void **state)
 	struct request_fixture *f = *state;
 	const struct proposal *p;
 
-	cancel(f, TICKET);
+	cancel(f, WAITER_ID);
 	assert_int_equal(f->proposed_n, 1);
 	p = f->proposed[0];
 	assert_int_equal(p->command.type, COMMAND_LOCK_CANCEL);
@@ -114,13 +115,13 @@ static void a_cancel_names_the_request(void **state)
 	assert_int_equal(p->command.target, SEQ);
 	assert_int_equal(p->fence, SESSION);
 	request_fixture_apply(f, 0, 1);
-	assert_int_equal(told.ticket, TICKET);
-	assert_int_equal(told.status, 0);
-	assert_true(told.waited);
-	cancel(f, TICKET);
+	assert_int_equal(reported.id, WAITER_ID);
+	assert_int_equal(reported.status, 0);
+	assert_true(reported.waited);
+	cancel(f, WAITER_ID);
 	request_fixture_apply(f, 0, 0);
-	assert_int_equal(told.ticket, TICKET);
-	assert_false(told.waited);
+	assert_int_equal(reported.id, WAITER_ID);
+	assert_false(reported.waited);
 }
 
 static void nobody_hears_of_a_cancel_without_a_ticket(void **state)
@@ -129,7 +130,7 @@ static void nobody_hears_of_a_cancel_without_a_ticket(void **state)
 
 	cancel(f, 0);
 	request_fixture_apply(f, 0, 1);
-	assert_int_equal(told.ticket, 0);
+	assert_int_equal(reported.id, 0);
 }
 
 static void what_was_not_told_is_told_later(void **state)
@@ -141,7 +142,7 @@ static void what_was_not_told_is_told_later(void **state)
 	unlock(f, true);
 	for (i = 0; i < sizeof(failures) / sizeof(failures[0]); i++) {
 		request_fixture_end(f, failures[i]);
-		tick_after(f, ERRAND_RETRY_MS - 1);
+		tick_after(f, CLEANUP_RETRY_MS - 1);
 		assert_int_equal(f->proposed_n, 0);
 		tick_after(f, 1);
 		assert_unlocks(f, COMMAND_LOCK_GONE);
@@ -152,14 +153,14 @@ static void what_was_not_told_is_told_later(void **state)
 /* -ENOENT: nothing is there to be unlocked; -ESTALE: nor is the session. */
 static void what_there_is_nothing_to_tell_of_is_over(void **state)
 {
-	static const int refusals[] = {-ENOENT, -ESTALE, -EINVAL};
+	static const int last_errors[] = {-ENOENT, -ESTALE, -EINVAL};
 	struct request_fixture *f = *state;
 	size_t i;
 
-	for (i = 0; i < sizeof(refusals) / sizeof(refusals[0]); i++) {
+	for (i = 0; i < sizeof(last_errors) / sizeof(last_errors[0]); i++) {
 		unlock(f, true);
-		request_fixture_apply(f, refusals[i], 0);
-		tick_after(f, ERRAND_RETRY_MS);
+		request_fixture_apply(f, last_errors[i], 0);
+		tick_after(f, CLEANUP_RETRY_MS);
 		assert_int_equal(f->proposed_n, 0);
 	}
 }
@@ -169,16 +170,16 @@ static void a_cancel_goes_on_by_itself(void **state)
 {
 	struct request_fixture *f = *state;
 
-	cancel(f, TICKET);
+	cancel(f, WAITER_ID);
 	request_fixture_end(f, -ETIMEDOUT);
-	assert_int_equal(told.ticket, TICKET);
-	assert_int_equal(told.status, -ETIMEDOUT);
-	told.ticket = 0;
-	tick_after(f, ERRAND_RETRY_MS);
+	assert_int_equal(reported.id, WAITER_ID);
+	assert_int_equal(reported.status, -ETIMEDOUT);
+	reported.id = 0;
+	tick_after(f, CLEANUP_RETRY_MS);
 	assert_int_equal(f->proposed_n, 1);
 	assert_int_equal(f->proposed[0]->command.target, SEQ);
 	request_fixture_apply(f, 0, 1);
-	assert_int_equal(told.ticket, 0);
+	assert_int_equal(reported.id, 0);
 }
 
 static void one_tick_tells_all_that_are_due(void **state)
@@ -192,7 +193,7 @@ static void one_tick_tells_all_that_are_due(void **state)
 	f->clock_ms += 1;
 	cancel(f, 0);
 	request_fixture_end(f, -EROFS);
-	tick_after(f, ERRAND_RETRY_MS - 1);
+	tick_after(f, CLEANUP_RETRY_MS - 1);
 	assert_int_equal(f->proposed_n, 2);
 	tick_after(f, 1);
 	assert_int_equal(f->proposed_n, 3);
@@ -209,12 +210,12 @@ static void after_the_end_nothing_is_tried_again(void **state)
 	unlock(f, true);
 	unlock(f, true);
 	request_fixture_end(f, -EROFS);
-	errands_end(f->fs);
+	cleanups_shutdown(&f->fs->cleanups);
 	request_fixture_end(f, -EROFS);
-	tick_after(f, ERRAND_RETRY_MS);
+	tick_after(f, CLEANUP_RETRY_MS);
 	assert_int_equal(f->proposed_n, 1); /* The one from before. */
 	request_fixture_end(f, -EROFS);
-	tick_after(f, ERRAND_RETRY_MS);
+	tick_after(f, CLEANUP_RETRY_MS);
 	assert_int_equal(f->proposed_n, 0);
 }
 

@@ -1,4 +1,4 @@
-/* fs/wait: requests that wait for their turn at a lock. */
+/* fs/lock/waiter: requests that wait for their turn at a lock. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,83 +11,99 @@
 
 #include "fs/lock/cleanup.h"
 #include "fs/lock/waiter.h"
-#include "fs/ops/lock.h"
 #include "fs/request/request.h"
 #include "tests/lib/fixtures/request_fixture.h"
 
 /* ---- Those beside it -------------------------------------------------- */
 
-/* What errand_cancel() was asked for. */
+/* What cleanup_cancel() was asked for. */
 static unsigned cancels_n;
 static uint64_t cancelled_seq;
-static uint64_t cancelled_ticket;
+static uint64_t cancelled_id;
 
 /* The linker puts them in the place of the real ones (--wrap). */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
-void __wrap_lock_end(struct request *r, int status);
-void __wrap_errand_cancel(struct fs *fs, const struct command *lock,
-			  uint64_t ticket);
+void __wrap_cleanup_cancel(struct cleanups *cleanups,
+			   const struct command *lock, uint64_t id);
 
-void __wrap_lock_end(struct request *r, int status)
+void __wrap_cleanup_cancel(struct cleanups *cleanups,
+			   const struct command *lock, uint64_t id)
 {
-	free(r->wait);
-	request_reply(r, status);
-}
-
-void __wrap_errand_cancel(struct fs *fs, const struct command *lock,
-			  uint64_t ticket)
-{
-	(void)fs;
+	(void)cleanups;
 	assert_int_equal(lock->ino, INO);
 	assert_int_equal(lock->session, SESSION);
 	cancels_n++;
 	cancelled_seq = lock->seq;
-	cancelled_ticket = ticket;
+	cancelled_id = id;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
 /* ---- Waiting ---------------------------------------------------------- */
 
 /* As the kernel knows it, and the cluster. */
-struct waiter {
-	uint64_t ticket;
+struct asked {
+	uint64_t id;
 	uint64_t seq;
 };
+
+/* What fs/ops/lock.c does around a wait. */
+struct waiting_request {
+	struct request base;
+	struct waiter waiter;
+};
+
+static struct waiter *wait_of(struct request *r)
+{
+	return &CONTAINER_OF(r, struct waiting_request, base)->waiter;
+}
+
+static void applied(struct request *r)
+{
+	waiter_begin(&fs_of(r)->waiters, wait_of(r));
+}
+
+static void interrupt_cb(fuse_req_t req, void *id)
+{
+	waiters_interrupt(&fs_of_req(req)->waiters, (uintptr_t)id);
+}
 
 static void proposed(struct request *r, int status)
 {
 	assert_int_equal(status, 0);
 	if (r->value == LOCK_QUEUED) {
-		wait_watch(r);
+		fuse_req_interrupt_func(r->req, interrupt_cb,
+					pointer_from_u64(r->id));
+		waiter_watch(&fs_of(r)->waiters, wait_of(r));
 	} else {
-		lock_end(r, status);
+		request_reply(r, status);
 	}
 }
 
 /* The i-th one asks for a lock. */
-static struct waiter ask(struct request_fixture *f, unsigned i,
-			 void (*ended)(struct request *r))
+static struct asked ask(struct request_fixture *f, unsigned i,
+			void (*ended)(struct request *r))
 {
-	struct request *r =
-		request_new(f->fs, request_fixture_ask(f, i), VERB_LOCK, 0);
-	struct waiter w;
+	struct request *r = request_new_embedded(
+		&f->fs->requests, request_fixture_request(f, i), VERB_LOCK,
+		sizeof(struct waiting_request), 0);
+	struct asked w;
 
 	cancels_n = 0;
 	assert_non_null(r);
-	assert_int_equal(wait_prepare(r), 0);
+	waiter_prepare(wait_of(r), r, request_reply);
 	r->proposal.command.type = COMMAND_LOCK;
 	r->proposal.command.ino = INO;
-	r->ended = ended;
+	r->result_cb = ended;
 	request_propose(r, proposed);
-	w.ticket = r->ticket;
+	w.id = r->id;
 	w.seq = r->proposal.command.seq;
 	return w;
 }
 
 /* It is queued. */
-static struct waiter enqueue(struct request_fixture *f, unsigned i)
+static struct asked enqueue(struct request_fixture *f, unsigned i)
 {
-	struct waiter w = ask(f, i, wait_begin);
+	struct asked w = ask(f, i, applied);
 
 	request_fixture_apply(f, 0, LOCK_QUEUED);
 	assert_int_equal(f->req[i].error, NOT_ANSWERED);
@@ -105,16 +121,16 @@ static bool is_waiting(struct request_fixture *f, unsigned i)
 static void a_grant_is_for_the_one_it_names(void **state)
 {
 	struct request_fixture *f = *state;
-	struct waiter w = enqueue(f, 0);
-	struct waiter other = enqueue(f, 1);
+	struct asked w = enqueue(f, 0);
+	struct asked other = enqueue(f, 1);
 
-	waits_granted(f->fs, SESSION + 1, w.seq);
-	waits_granted(f->fs, SESSION, other.seq + 1);
+	waiters_granted(&f->fs->waiters, SESSION + 1, w.seq);
+	waiters_granted(&f->fs->waiters, SESSION, other.seq + 1);
 	assert_true(is_waiting(f, 0));
-	waits_granted(f->fs, SESSION, w.seq);
+	waiters_granted(&f->fs->waiters, SESSION, w.seq);
 	assert_int_equal(f->req[0].error, 0);
 	assert_true(is_waiting(f, 1));
-	waits_granted(f->fs, SESSION, other.seq);
+	waiters_granted(&f->fs->waiters, SESSION, other.seq);
 	assert_int_equal(f->req[1].error, 0);
 	assert_int_equal(cancels_n, 0);
 }
@@ -122,18 +138,18 @@ static void a_grant_is_for_the_one_it_names(void **state)
 static void who_is_not_queued_does_not_wait(void **state)
 {
 	struct request_fixture *f = *state;
-	struct waiter w = ask(f, 0, wait_begin);
+	struct asked w = ask(f, 0, applied);
 
 	request_fixture_apply(f, 0, LOCK_BUSY);
 	assert_int_equal(f->req[0].error, 0);
-	waits_granted(f->fs, SESSION, w.seq); /* Finds nothing. */
-	waits_cancelled(f->fs, w.ticket, 0, true);
+	waiters_granted(&f->fs->waiters, SESSION, w.seq); /* Finds nothing. */
+	waiters_cancelled(&f->fs->waiters, w.id, 0, true);
 }
 
 static void grant_at_once(struct request *r)
 {
-	wait_begin(r);
-	waits_granted(r->fs, SESSION, r->proposal.command.seq);
+	applied(r);
+	waiters_granted(&fs_of(r)->waiters, SESSION, r->proposal.command.seq);
 	/* Who asked has not yet said that it may be interrupted. */
 	assert_int_equal(r->req->error, NOT_ANSWERED);
 }
@@ -150,15 +166,15 @@ static void a_grant_may_come_before_the_watching(void **state)
 /* ---- Interrupts ------------------------------------------------------- */
 
 /* Begins to wait, and is interrupted: it goes on until the cancel is known. */
-static struct waiter interrupted(struct request_fixture *f)
+static struct asked interrupted(struct request_fixture *f)
 {
-	struct waiter w = enqueue(f, 0);
+	struct asked w = enqueue(f, 0);
 
 	request_fixture_interrupt(f, 0);
 	request_fixture_interrupt(f, 0); /* Once is enough. */
 	assert_int_equal(cancels_n, 1);
 	assert_int_equal(cancelled_seq, w.seq);
-	assert_int_equal(cancelled_ticket, w.ticket);
+	assert_int_equal(cancelled_id, w.id);
 	assert_true(is_waiting(f, 0));
 	return w;
 }
@@ -177,27 +193,27 @@ static void what_the_state_decides_is_told(void **state)
 		{-ETIMEDOUT, false, ETIMEDOUT},
 	};
 	struct request_fixture *f = *state;
-	struct waiter w;
+	struct asked w;
 	size_t i;
 
 	for (i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
 		w = interrupted(f);
-		waits_cancelled(f->fs, w.ticket, cases[i].status,
-				cases[i].waited);
+		waiters_cancelled(&f->fs->waiters, w.id, cases[i].status,
+				  cases[i].waited);
 		assert_int_equal(f->req[0].error, cases[i].error);
-		waits_cancelled(f->fs, w.ticket, cases[i].status,
-				cases[i].waited);
+		waiters_cancelled(&f->fs->waiters, w.id, cases[i].status,
+				  cases[i].waited);
 	}
 }
 
 static void an_interrupt_after_the_grant_finds_nothing(void **state)
 {
 	struct request_fixture *f = *state;
-	struct waiter w = enqueue(f, 0);
+	struct asked w = enqueue(f, 0);
 	fuse_interrupt_func_t interrupt = f->req[0].interrupt;
 	void *data = f->req[0].interrupt_data;
 
-	waits_granted(f->fs, SESSION, w.seq);
+	waiters_granted(&f->fs->waiters, SESSION, w.seq);
 	interrupt(&f->req[0], data);
 	assert_int_equal(cancels_n, 0);
 }
@@ -208,11 +224,11 @@ static void who_dies_does_not_wait_for_the_cancel(void **state)
 	struct request_fixture *f = *state;
 
 	(void)interrupted(f);
-	waits_tick(f->fs);
-	assert_int_equal(f->looked_n, 1);
+	waiters_tick(&f->fs->waiters);
+	assert_int_equal(f->inspected_n, 1);
 	assert_true(is_waiting(f, 0));
 	f->dying = true;
-	waits_tick(f->fs);
+	waiters_tick(&f->fs->waiters);
 	assert_int_equal(f->req[0].error, EINTR);
 	assert_int_equal(cancels_n, 1); /* Which is under way. */
 }
@@ -227,7 +243,7 @@ static void so_it_is_for_all_who_die(void **state)
 		request_fixture_interrupt(f, i);
 	}
 	f->dying = true;
-	waits_tick(f->fs);
+	waiters_tick(&f->fs->waiters);
 	for (i = 0; i < REQUESTS; i++) {
 		assert_int_equal(f->req[i].error, EINTR);
 	}
@@ -236,12 +252,12 @@ static void so_it_is_for_all_who_die(void **state)
 static void who_was_not_interrupted_is_not_looked_at(void **state)
 {
 	struct request_fixture *f = *state;
-	struct waiter w = enqueue(f, 0);
+	struct asked w = enqueue(f, 0);
 
 	f->dying = true;
-	waits_tick(f->fs);
-	assert_int_equal(f->looked_n, 0);
-	waits_granted(f->fs, SESSION, w.seq);
+	waiters_tick(&f->fs->waiters);
+	assert_int_equal(f->inspected_n, 0);
+	waiters_granted(&f->fs->waiters, SESSION, w.seq);
 }
 
 /* ---- The probe -------------------------------------------------------- */
@@ -250,52 +266,52 @@ static void without_anybody_there_is_no_probe(void **state)
 {
 	struct request_fixture *f = *state;
 
-	waits_tick(f->fs);
-	assert_null(f->gate);
+	waiters_tick(&f->fs->waiters);
+	assert_null(f->barrier);
 }
 
 static void probes_come_one_at_a_time_and_not_too_often(void **state)
 {
 	struct request_fixture *f = *state;
-	struct waiter w = enqueue(f, 0);
+	struct asked w = enqueue(f, 0);
 	struct read_barrier *first;
 
-	waits_tick(f->fs);
-	first = f->gate;
-	f->gate = NULL;
-	f->clock_ms += WAITS_PROBE_MS;
-	waits_tick(f->fs); /* The first has no answer yet. */
-	assert_null(f->gate);
-	f->gate = first;
-	request_fixture_gate(f, 0);
-	request_fixture_help(f);
-	f->clock_ms += WAITS_PROBE_MS - 1;
-	waits_tick(f->fs);
-	assert_null(f->gate);
+	waiters_tick(&f->fs->waiters);
+	first = f->barrier;
+	f->barrier = NULL;
+	f->clock_ms += WAITERS_PROBE_MS;
+	waiters_tick(&f->fs->waiters); /* The first has no answer yet. */
+	assert_null(f->barrier);
+	f->barrier = first;
+	request_fixture_end_barrier(f, 0);
+	request_fixture_run_queue(f);
+	f->clock_ms += WAITERS_PROBE_MS - 1;
+	waiters_tick(&f->fs->waiters);
+	assert_null(f->barrier);
 	f->clock_ms += 1;
-	waits_tick(f->fs);
-	request_fixture_gate(f, 0);
-	request_fixture_help(f);
+	waiters_tick(&f->fs->waiters);
+	request_fixture_end_barrier(f, 0);
+	request_fixture_run_queue(f);
 	assert_true(is_waiting(f, 0));
-	waits_granted(f->fs, SESSION, w.seq);
+	waiters_granted(&f->fs->waiters, SESSION, w.seq);
 }
 
 static void without_a_cluster_the_wait_ends(void **state)
 {
 	struct request_fixture *f = *state;
-	struct waiter first = enqueue(f, 0);
-	struct waiter later;
+	struct asked first = enqueue(f, 0);
+	struct asked later;
 
-	waits_tick(f->fs);
+	waiters_tick(&f->fs->waiters);
 	later = enqueue(f, 1); /* Which may have got through. */
-	request_fixture_gate(f, -ETIMEDOUT);
-	request_fixture_help(f);
+	request_fixture_end_barrier(f, -ETIMEDOUT);
+	request_fixture_run_queue(f);
 	assert_int_equal(f->req[0].error, ETIMEDOUT);
 	assert_int_equal(cancels_n, 1);
 	assert_int_equal(cancelled_seq, first.seq);
-	assert_int_equal(cancelled_ticket, 0); /* Nobody wants to hear of it. */
+	assert_int_equal(cancelled_id, 0); /* Nobody wants to hear of it. */
 	assert_true(is_waiting(f, 1));
-	waits_granted(f->fs, SESSION, later.seq);
+	waiters_granted(&f->fs->waiters, SESSION, later.seq);
 }
 
 static void the_end_of_the_session_is_the_end_of_its_queueing(void **state)
@@ -304,9 +320,9 @@ static void the_end_of_the_session_is_the_end_of_its_queueing(void **state)
 
 	(void)enqueue(f, 0);
 	(void)enqueue(f, 1);
-	f->gate_opens = true;
+	f->barrier_passes = true;
 	f->session_rv = -ENOENT;
-	waits_tick(f->fs);
+	waiters_tick(&f->fs->waiters);
 	assert_int_equal(f->req[0].error, ESTALE);
 	assert_int_equal(f->req[1].error, ESTALE);
 }
@@ -317,12 +333,13 @@ static void a_grant_that_nobody_told_is_found(void **state)
 	struct request_fixture *f = *state;
 
 	(void)enqueue(f, 0);
-	f->gate_opens = true;
-	waits_tick(f->fs); /* Without a checkpoint it is not looked for. */
+	f->barrier_passes = true;
+	waiters_tick(&f->fs->waiters); /* Without a checkpoint it is not looked
+					  for. */
 	assert_true(is_waiting(f, 0));
 	f->installs++;
-	f->clock_ms += WAITS_PROBE_MS;
-	waits_tick(f->fs);
+	f->clock_ms += WAITERS_PROBE_MS;
+	waiters_tick(&f->fs->waiters);
 	assert_int_equal(f->req[0].error, 0);
 	assert_int_equal(cancels_n, 0);
 }
@@ -330,51 +347,51 @@ static void a_grant_that_nobody_told_is_found(void **state)
 static void each_checkpoint_is_looked_at_once(void **state)
 {
 	struct request_fixture *f = *state;
-	struct waiter w = enqueue(f, 0);
+	struct asked w = enqueue(f, 0);
 
-	f->gate_opens = true;
+	f->barrier_passes = true;
 	f->installs++;
 	f->waits_rv = 1; /* It waits still. */
-	waits_tick(f->fs);
+	waiters_tick(&f->fs->waiters);
 	assert_true(is_waiting(f, 0));
 	f->waits_rv = -EBADMSG; /* Nobody asks. */
-	f->clock_ms += WAITS_PROBE_MS;
-	waits_tick(f->fs);
+	f->clock_ms += WAITERS_PROBE_MS;
+	waiters_tick(&f->fs->waiters);
 	assert_int_equal(f->damaged, 0);
 	assert_true(is_waiting(f, 0));
-	waits_granted(f->fs, SESSION, w.seq);
+	waiters_granted(&f->fs->waiters, SESSION, w.seq);
 }
 
 /* That it does not wait may be the doing of the cancel. */
 static void of_an_interrupted_one_the_cancel_tells(void **state)
 {
 	struct request_fixture *f = *state;
-	struct waiter w = interrupted(f);
+	struct asked w = interrupted(f);
 
-	f->gate_opens = true;
+	f->barrier_passes = true;
 	f->installs++;
-	waits_tick(f->fs);
+	waiters_tick(&f->fs->waiters);
 	assert_true(is_waiting(f, 0));
-	waits_cancelled(f->fs, w.ticket, 0, true);
+	waiters_cancelled(&f->fs->waiters, w.id, 0, true);
 	assert_int_equal(f->req[0].error, EINTR);
 }
 
 static void damage_ends_the_node(void **state)
 {
 	struct request_fixture *f = *state;
-	struct waiter w = enqueue(f, 0);
+	struct asked w = enqueue(f, 0);
 
-	f->gate_opens = true;
+	f->barrier_passes = true;
 	f->installs++;
 	f->waits_rv = -EBADMSG;
-	waits_tick(f->fs);
+	waiters_tick(&f->fs->waiters);
 	assert_int_equal(f->damaged, 1);
 	f->session_rv = -EIO;
-	f->clock_ms += WAITS_PROBE_MS;
-	waits_tick(f->fs);
+	f->clock_ms += WAITERS_PROBE_MS;
+	waiters_tick(&f->fs->waiters);
 	assert_int_equal(f->damaged, 2);
 	assert_true(is_waiting(f, 0));
-	waits_granted(f->fs, SESSION, w.seq);
+	waiters_granted(&f->fs->waiters, SESSION, w.seq);
 }
 
 /* ---- The end ---------------------------------------------------------- */
@@ -385,11 +402,11 @@ static void the_end_is_the_end_of_all(void **state)
 
 	(void)enqueue(f, 0);
 	(void)enqueue(f, 1);
-	waits_end(f->fs);
+	waiters_shutdown(&f->fs->waiters);
 	assert_int_equal(f->req[0].error, ETIMEDOUT);
 	assert_int_equal(f->req[1].error, ETIMEDOUT);
 	assert_int_equal(cancels_n, 2);
-	(void)ask(f, 2, wait_begin);
+	(void)ask(f, 2, applied);
 	request_fixture_apply(f, 0, LOCK_QUEUED);
 	assert_int_equal(f->req[2].error, ETIMEDOUT);
 	assert_int_equal(cancels_n, 1);

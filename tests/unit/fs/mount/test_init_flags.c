@@ -1,4 +1,4 @@
-/* fs/channel: what is made of INIT, byte by byte. */
+/* fs/mount/init_flags: what is made of INIT, byte by byte. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -19,7 +19,7 @@ struct request_bytes {
 };
 
 /* The kernel's INIT, with these bits. */
-static void look(struct channel *channel, uint32_t flags, uint32_t flags2)
+static void look(struct init_flags *init, uint32_t flags, uint32_t flags2)
 {
 	struct request_bytes bytes = {
 		.header = {.len = sizeof(bytes),
@@ -31,98 +31,98 @@ static void look(struct channel *channel, uint32_t flags, uint32_t flags2)
 		       .flags2 = flags2},
 	};
 
-	channel_look(channel, &bytes, sizeof(bytes));
+	init_flags_inspect(init, &bytes, sizeof(bytes));
 }
 
 /* libfuse's answer to `unique`, as it comes out. */
-static struct fuse_init_out amended(struct channel *channel, uint64_t unique,
+static struct fuse_init_out amended(struct init_flags *init, uint64_t unique,
 				    int error)
 {
 	struct fuse_out_header header = {.unique = unique, .error = error};
 	struct fuse_init_out out = {.major = 7, .minor = 38, .flags = FLAGS};
 	struct iovec iov[] = {{&header, sizeof(header)}, {&out, sizeof(out)}};
 
-	channel_amend(channel, iov, 2);
+	init_flags_amend(init, iov, 2);
 	return out;
 }
 
 static void mappings_are_asked_for_where_they_are_offered(void **state)
 {
-	struct channel channel = {0};
+	struct init_flags init = {0};
 	struct fuse_init_out out;
 
 	(void)state;
-	look(&channel, FUSE_INIT_EXT, ALLOW_MMAP);
-	out = amended(&channel, UNIQUE, 0);
+	look(&init, FUSE_INIT_EXT, ALLOW_MMAP);
+	out = amended(&init, UNIQUE, 0);
 	assert_int_equal(out.flags, FLAGS | FUSE_INIT_EXT);
 	assert_int_equal(out.flags2, ALLOW_MMAP);
 	assert_int_equal(out.minor, 38);
 	/* Once: the number may come again. */
-	out = amended(&channel, UNIQUE, 0);
+	out = amended(&init, UNIQUE, 0);
 	assert_int_equal(out.flags2, 0);
 }
 
 static void an_older_kernel_is_asked_for_nothing(void **state)
 {
-	struct channel channel = {0};
+	struct init_flags init = {0};
 
 	(void)state;
-	look(&channel, FUSE_INIT_EXT, ~(uint32_t)ALLOW_MMAP);
-	assert_int_equal(amended(&channel, UNIQUE, 0).flags, FLAGS);
+	look(&init, FUSE_INIT_EXT, ~(uint32_t)ALLOW_MMAP);
+	assert_int_equal(amended(&init, UNIQUE, 0).flags, FLAGS);
 	/* Not a bit of this word before there were two. */
-	look(&channel, 0, ALLOW_MMAP);
-	assert_int_equal(amended(&channel, UNIQUE, 0).flags, FLAGS);
+	look(&init, 0, ALLOW_MMAP);
+	assert_int_equal(amended(&init, UNIQUE, 0).flags, FLAGS);
 }
 
 static void parallel_lookups_do_not_depend_on_mappings(void **state)
 {
-	struct channel channel = {0};
+	struct init_flags init = {0};
 	struct request_bytes bytes = {
 		.header = {.opcode = FUSE_INIT, .unique = UNIQUE},
 		.in = {.flags = FUSE_PARALLEL_DIROPS},
 	};
 
 	(void)state;
-	look(&channel, FUSE_INIT_EXT | FUSE_PARALLEL_DIROPS, 0);
-	assert_int_equal(amended(&channel, UNIQUE, 0).flags,
+	look(&init, FUSE_INIT_EXT | FUSE_PARALLEL_DIROPS, 0);
+	assert_int_equal(amended(&init, UNIQUE, 0).flags,
 			 FLAGS | FUSE_PARALLEL_DIROPS);
 	/* The short request of a kernel without flags2. */
-	channel_look(&channel, &bytes,
-		     offsetof(struct request_bytes, in.flags2));
-	assert_int_equal(amended(&channel, UNIQUE, 0).flags,
+	init_flags_inspect(&init, &bytes,
+			   offsetof(struct request_bytes, in.flags2));
+	assert_int_equal(amended(&init, UNIQUE, 0).flags,
 			 FLAGS | FUSE_PARALLEL_DIROPS);
 }
 
 static void an_unaligned_buffer_gets_one_more_page(void **state)
 {
-	struct channel channel = {0};
+	struct init_flags init = {0};
 	struct fuse_out_header header = {.unique = UNIQUE};
 	struct fuse_init_out out = {.flags = FUSE_MAX_PAGES, .max_pages = 16};
 	struct iovec iov[] = {{&header, sizeof(header)}, {&out, sizeof(out)}};
 
 	(void)state;
-	look(&channel, FUSE_MAX_PAGES, 0);
-	channel_amend(&channel, iov, 2);
+	look(&init, FUSE_MAX_PAGES, 0);
+	init_flags_amend(&init, iov, 2);
 	assert_int_equal(out.max_pages, 17);
 }
 
 static void other_messages_are_left_alone(void **state)
 {
-	struct channel channel = {0};
+	struct init_flags init = {0};
 	struct request_bytes bytes = {
 		.header = {.opcode = FUSE_GETATTR, .unique = UNIQUE}};
 
 	(void)state;
 	bytes.in.flags = FUSE_INIT_EXT;
 	bytes.in.flags2 = ALLOW_MMAP;
-	channel_look(&channel, &bytes, sizeof(bytes));
-	assert_int_equal(amended(&channel, UNIQUE, 0).flags, FLAGS);
+	init_flags_inspect(&init, &bytes, sizeof(bytes));
+	assert_int_equal(amended(&init, UNIQUE, 0).flags, FLAGS);
 	bytes.header.opcode = FUSE_INIT;
-	channel_look(&channel, &bytes, sizeof(bytes.header) + 1);
-	assert_int_equal(amended(&channel, UNIQUE, 0).flags, FLAGS);
-	look(&channel, FUSE_INIT_EXT, ALLOW_MMAP);
-	assert_int_equal(amended(&channel, UNIQUE + 1, 0).flags, FLAGS);
-	assert_int_equal(amended(&channel, UNIQUE, -71).flags, FLAGS);
+	init_flags_inspect(&init, &bytes, sizeof(bytes.header) + 1);
+	assert_int_equal(amended(&init, UNIQUE, 0).flags, FLAGS);
+	look(&init, FUSE_INIT_EXT, ALLOW_MMAP);
+	assert_int_equal(amended(&init, UNIQUE + 1, 0).flags, FLAGS);
+	assert_int_equal(amended(&init, UNIQUE, -71).flags, FLAGS);
 }
 
 int main(void)

@@ -20,8 +20,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "fs/mount/mount.h"
 #include "fs/mount/mountpoint.h"
-#include "fs/ops/context.h"
+#include "fs/ops/handlers.h"
+#include "fs/ops/reply.h"
 #include "store/base/check.h"
 
 enum {
@@ -44,7 +46,8 @@ struct fixture {
 	struct options options;
 	struct mountpoint mountpoint;
 	struct logger logger;
-	struct fs *fs;
+	struct mount *mount;
+	struct fs *fs; /* Of that mount. */
 	struct err err;
 	struct fuse_session session;
 	struct fuse_conn_info conn;
@@ -115,7 +118,8 @@ static struct fuse_session *make_session(const struct fuse_args *args,
 	if (now->refuse_options) {
 		return NULL;
 	}
-	now->session.fs = userdata;
+	assert_ptr_equal(userdata, &now->fs->requests);
+	now->session.fs = now->fs;
 	now->session.ops = *op;
 	now->session.fd = -1;
 	atomic_store(&now->session.exited, false);
@@ -202,7 +206,7 @@ int fuse_session_receive_buf(struct fuse_session *se, struct fuse_buf *buf)
 	if (buf->mem == NULL) {
 		buf->mem = malloc(MESSAGE_MAX);
 	}
-	n = se->io.read(se->fd, buf->mem, MESSAGE_MAX, se->fs);
+	n = se->io.read(se->fd, buf->mem, MESSAGE_MAX, &se->fs->requests);
 	buf->size = n > 0 ? (size_t)n : 0;
 	return n < 0 ? -errno : (int)n;
 }
@@ -211,7 +215,7 @@ void fuse_session_process_buf(struct fuse_session *se,
 			      const struct fuse_buf *buf)
 {
 	if (buf->size == 4 && memcmp(buf->mem, "INIT", 4) == 0) {
-		se->ops.init(se->fs, &now->conn);
+		se->ops.init(&se->fs->requests, &now->conn);
 	} else {
 		atomic_fetch_add(&now->served, 1);
 	}
@@ -228,14 +232,14 @@ static void *answer_soon(void *arg)
 	struct fs *fs = arg;
 
 	(void)nanosleep(&moment, NULL);
-	(void)atomic_fetch_sub(&fs->requests_n, 1);
+	(void)atomic_fetch_sub(&fs->requests.in_flight, 1);
 	return NULL;
 }
 
 void fuse_session_exit(struct fuse_session *se)
 {
 	if (now->calling) {
-		(void)atomic_fetch_add(&se->fs->requests_n, 1);
+		(void)atomic_fetch_add(&se->fs->requests.in_flight, 1);
 		assert_int_equal(pthread_create(&now->answerer, NULL,
 						answer_soon, se->fs),
 				 0);
@@ -258,7 +262,7 @@ void fuse_session_unmount(struct fuse_session *se)
 /* All answers go through it. */
 void fuse_session_destroy(struct fuse_session *se)
 {
-	assert_int_equal(atomic_load(&se->fs->requests_n), 0);
+	assert_int_equal(atomic_load(&se->fs->requests.in_flight), 0);
 	if (se->fd >= 0) {
 		(void)close(se->fd);
 		se->fd = -1;
@@ -298,9 +302,10 @@ int __wrap_mountpoint_check(const char *path, struct err *err);
 int __wrap_mountpoint_mount(struct mountpoint *mp, struct fuse_session *session,
 			    struct err *err);
 void __wrap_mountpoint_unmount(const struct mountpoint *mp, bool force);
-int __wrap_notify_start(struct notify *notify, struct fuse_session *session,
-			struct store *store);
-void __wrap_notify_contact(struct notify *notify, bool has_contact);
+int __wrap_invalidate_start(struct invalidator *notify,
+			    struct fuse_session *session, struct store *store);
+void __wrap_invalidate_set_contact(struct invalidator *notify,
+				   bool has_contact);
 int __real_thread_start(pthread_t *out, const char *name, void *(*fn)(void *),
 			void *arg);
 int __wrap_thread_start(pthread_t *out, const char *name, void *(*fn)(void *),
@@ -338,8 +343,8 @@ void __wrap_mountpoint_unmount(const struct mountpoint *mp, bool force)
 	}
 }
 
-int __wrap_notify_start(struct notify *notify, struct fuse_session *session,
-			struct store *store)
+int __wrap_invalidate_start(struct invalidator *notify,
+			    struct fuse_session *session, struct store *store)
 {
 	(void)notify;
 	(void)store;
@@ -347,7 +352,7 @@ int __wrap_notify_start(struct notify *notify, struct fuse_session *session,
 	return 0;
 }
 
-void __wrap_notify_contact(struct notify *notify, bool has_contact)
+void __wrap_invalidate_set_contact(struct invalidator *notify, bool has_contact)
 {
 	(void)notify;
 	atomic_store(&now->contact, has_contact);
@@ -365,6 +370,12 @@ int __wrap_thread_start(pthread_t *out, const char *name, void *(*fn)(void *),
 
 /* ---- Fixture ---------------------------------------------------------- */
 
+static void new_mount(struct fixture *f)
+{
+	f->mount = mount_new(&f->options, &f->logger);
+	f->fs = (void *)f->mount; /* Its first member; make_session() checks. */
+}
+
 static int set_up(void **state)
 {
 	struct fixture *f = check_calloc(1, sizeof(*f));
@@ -381,7 +392,7 @@ static int set_up(void **state)
 	(void)snprintf(f->options.source, sizeof(f->options.source), "n1");
 	(void)snprintf(f->options.mount_options,
 		       sizeof(f->options.mount_options), "default_permissions");
-	f->fs = fs_new(&f->options, &f->logger);
+	new_mount(f);
 	*state = f;
 	return 0;
 }
@@ -391,7 +402,7 @@ static int tear_down(void **state)
 	struct fixture *f = *state;
 
 	assert_int_equal(f->sessions, 0);
-	fs_free(f->fs);
+	mount_free(f->mount);
 	if (f->kernel_fd >= 0) {
 		(void)close(f->kernel_fd);
 	}
@@ -405,8 +416,8 @@ static int mount_it(struct fixture *f)
 {
 	memset(&f->err, 0, sizeof(f->err));
 	/* Never followed: the node is in this file. */
-	return fs_mount(f->fs, (struct node *)(void *)f, &f->mountpoint,
-			&f->err);
+	return mount_start(f->mount, (struct node *)(void *)f, &f->mountpoint,
+			   &f->err);
 }
 
 static void unmounted_cb(void *ctx)
@@ -454,7 +465,7 @@ static void attributes_are_as_stat_wants_them(void **state)
 	struct fuse_entry_param entry;
 
 	(void)state;
-	fs_fill_entry(&entry, &inode);
+	reply_fill_entry(&entry, &inode);
 	assert_int_equal(entry.ino, 7);
 	assert_true(entry.generation != 0);
 	assert_true(entry.attr_timeout == 0);
@@ -481,20 +492,19 @@ static void a_name_that_was_not_told_is_not_known(void **state)
 	struct fixture *f = *state;
 	unsigned n;
 
-	f->fs->node = (struct node *)(void *)f;
 	f->reply_rv = -ENOENT;
-	fs_reply_entry(f->fs, NULL, &fifo, 0);
+	reply_entry(f->fs, NULL, &fifo, 0);
 	mutex_lock(&f->fs->files.lock);
-	n = f->fs->files.special_n;
+	n = f->fs->files.looked_up_n;
 	mutex_unlock(&f->fs->files.lock);
 	assert_int_equal(n, 0);
 	f->reply_rv = 0;
-	fs_reply_entry(f->fs, NULL, &fifo, 0);
+	reply_entry(f->fs, NULL, &fifo, 0);
 	mutex_lock(&f->fs->files.lock);
-	n = f->fs->files.special_n;
+	n = f->fs->files.looked_up_n;
 	mutex_unlock(&f->fs->files.lock);
 	assert_int_equal(n, 1);
-	files_end(f->fs);
+	release_all(f->fs);
 }
 
 static void who_will_not_come_back_writes_nothing(void **state)
@@ -515,7 +525,7 @@ static void who_will_not_come_back_writes_nothing(void **state)
 	for (i = 0; i < ARRAY_SIZE(cases); i++) {
 		atomic_store(&f->state, (int)cases[i].state);
 		assert_int_equal(fs_check_writable(f->fs), cases[i].rv);
-		assert_int_equal(fs_has_no_cluster(f->fs),
+		assert_int_equal(requests_node_is_unjoined(&f->fs->requests),
 				 cases[i].state == NODE_UNJOINED);
 	}
 }
@@ -526,7 +536,7 @@ static void a_mount_serves_and_is_unmounted(void **state)
 {
 	struct fixture *f = *state;
 
-	fs_on_unmounted(f->fs, unmounted_cb, f);
+	mount_on_unmounted(f->mount, unmounted_cb, f);
 	atomic_store(&f->interruptions, 4);
 	assert_int_equal(mount_it(f), 0);
 	assert_int_equal(f->mounts, 1);
@@ -534,12 +544,12 @@ static void a_mount_serves_and_is_unmounted(void **state)
 	kernel_sends("a");
 	kernel_sends("b");
 	await(&f->served, 2);
-	fs_unmount(f->fs);
+	mount_stop(f->mount);
 	assert_int_equal(f->detached, 1);
 	assert_int_equal(f->mounts, 0);
 	assert_int_equal(f->sessions, 0);
 	assert_int_equal(atomic_load(&f->unmounted), 0); /* By ourselves. */
-	fs_unmount(f->fs);
+	mount_stop(f->mount);
 	assert_int_equal(f->detached, 1);
 }
 
@@ -547,10 +557,10 @@ static void what_was_not_mounted_is_not_unmounted(void **state)
 {
 	struct fixture *f = *state;
 
-	fs_unmount(NULL);
-	fs_unmount(f->fs);
+	mount_stop(NULL);
+	mount_stop(f->mount);
 	assert_int_equal(f->detached, 0);
-	fs_free(NULL);
+	mount_free(NULL);
 }
 
 static void the_kernel_is_asked_for_what_is_wanted(void **state)
@@ -563,9 +573,9 @@ static void the_kernel_is_asked_for_what_is_wanted(void **state)
 	assert_int_equal(mount_it(f), 0);
 	assert_int_equal(f->conn.want,
 			 FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_ASYNC_READ);
-	assert_int_equal(f->conn.max_background, FS_BACKGROUND_MAX);
+	assert_int_equal(f->conn.max_background, MOUNT_BACKGROUND_MAX);
 	assert_int_equal(f->conn.max_write, COMMAND_DATA_MAX);
-	fs_unmount(f->fs);
+	mount_stop(f->mount);
 }
 
 static void read_log(struct fixture *f, char *out, size_t size)
@@ -581,14 +591,14 @@ static void a_kernel_that_keeps_no_names_is_told_of(void **state)
 	char text[1024];
 
 	assert_int_equal(mount_it(f), 0);
-	fs_unmount(f->fs);
+	mount_stop(f->mount);
 	read_log(f, text, sizeof(text));
 	assert_null(strstr(text, "cache-of-names")); /* Nobody asked. */
-	fs_free(f->fs);
+	mount_free(f->mount);
 	f->options.cache_s = 10;
-	f->fs = fs_new(&f->options, &f->logger);
+	new_mount(f);
 	assert_int_equal(mount_it(f), 0);
-	fs_unmount(f->fs);
+	mount_stop(f->mount);
 	read_log(f, text, sizeof(text));
 	assert_non_null(strstr(text, " warning cache-of-names "));
 }
@@ -601,8 +611,7 @@ static void libfuse_gets_options_that_it_can_take_apart(void **state)
 	assert_string_equal(f->session_options,
 			    "default_permissions,nosuid,nodev,"
 			    "subtype=huffleraft,fsname=n1");
-	fs_unmount(f->fs);
-	f->fs->unmounting = false;
+	mount_stop(f->mount);
 	(void)snprintf(f->options.mount_options,
 		       sizeof(f->options.mount_options),
 		       "default_permissions,allow_other,ro");
@@ -661,8 +670,8 @@ static void a_mount_that_never_began_is_no_mount(void **state)
 /* The first helper, the first worker, the last one. */
 static void without_threads_the_mount_is_undone(void **state)
 {
-	static const int failing[] = {1, SWEEP_THREADS + 1,
-				      SWEEP_THREADS + FS_WORKERS};
+	static const int failing[] = {1, WORKQUEUE_THREADS + 1,
+				      WORKQUEUE_THREADS + MOUNT_WORKERS};
 	struct fixture *f = *state;
 	size_t i;
 
@@ -673,8 +682,8 @@ static void without_threads_the_mount_is_undone(void **state)
 		assert_int_equal(f->err.exit_status, ERR_EXIT_FAILURE);
 		assert_int_equal(f->detached, 1);
 		assert_int_equal(f->mounts, 0);
-		fs_free(f->fs);
-		f->fs = fs_new(&f->options, &f->logger);
+		mount_free(f->mount);
+		new_mount(f);
 	}
 }
 
@@ -684,11 +693,11 @@ static void who_unmounts_from_outside_is_noticed(void **state)
 {
 	struct fixture *f = *state;
 
-	fs_on_unmounted(f->fs, unmounted_cb, f);
+	mount_on_unmounted(f->mount, unmounted_cb, f);
 	assert_int_equal(mount_it(f), 0);
 	kernel_ends();
 	await(&f->unmounted, 1);
-	fs_unmount(f->fs);
+	mount_stop(f->mount);
 	/* What is at that path now is not ours. */
 	assert_int_equal(f->detached, 0);
 	assert_int_equal(atomic_load(&f->unmounted), 1);
@@ -701,7 +710,7 @@ static void a_busy_mount_is_left_to_its_programs(void **state)
 
 	f->busy = true;
 	assert_int_equal(mount_it(f), 0);
-	fs_unmount(f->fs);
+	mount_stop(f->mount);
 	assert_int_equal(f->detached, 1);
 	assert_true(atomic_load(&f->session.exited));
 	assert_int_equal(f->sessions, 0);
@@ -714,7 +723,7 @@ static void the_last_call_is_answered(void **state)
 	f->busy = true;
 	f->calling = true;
 	assert_int_equal(mount_it(f), 0);
-	fs_unmount(f->fs);
+	mount_stop(f->mount);
 	assert_int_equal(f->sessions, 0);
 	assert_int_equal(pthread_join(f->answerer, NULL), 0);
 }
@@ -725,14 +734,14 @@ static void what_is_never_answered_does_not_hold_the_end(void **state)
 	struct fixture *f = *state;
 
 	assert_int_equal(mount_it(f), 0);
-	(void)atomic_fetch_add(&f->fs->requests_n, 1);
-	fs_unmount(f->fs);
+	(void)atomic_fetch_add(&f->fs->requests.in_flight, 1);
+	mount_stop(f->mount);
 	assert_int_equal(f->sessions, 1);
-	fs_free(f->fs); /* It must still be there: */
-	assert_int_equal(atomic_fetch_sub(&f->fs->requests_n, 1), 1);
+	mount_free(f->mount); /* It must still be there: */
+	assert_int_equal(atomic_fetch_sub(&f->fs->requests.in_flight, 1), 1);
 	fuse_session_destroy(&f->session);
-	sweep_stop(&f->fs->sweep);
-	files_end(f->fs);
+	workqueue_stop(&f->fs->requests.workqueue);
+	release_all(f->fs);
 }
 
 static void draining_ends_with_the_last_request_or_in_time(void **state)
@@ -740,13 +749,13 @@ static void draining_ends_with_the_last_request_or_in_time(void **state)
 	struct fixture *f = *state;
 	uint64_t began_ms = clock_ms();
 
-	fs_drain(f->fs, DEADLINE_MS);
+	mount_drain(f->mount, DEADLINE_MS);
 	assert_true(clock_ms() - began_ms < DEADLINE_MS / 2);
-	(void)atomic_fetch_add(&f->fs->requests_n, 1);
+	(void)atomic_fetch_add(&f->fs->requests.in_flight, 1);
 	began_ms = clock_ms();
-	fs_drain(f->fs, 20);
+	mount_drain(f->mount, 20);
 	assert_true(clock_ms() - began_ms >= 20);
-	(void)atomic_fetch_sub(&f->fs->requests_n, 1);
+	(void)atomic_fetch_sub(&f->fs->requests.in_flight, 1);
 }
 
 /* ---- The tick --------------------------------------------------------- */
@@ -767,7 +776,7 @@ static void the_tick_says_whether_changes_are_heard_of(void **state)
 	await_contact(f, true);
 	atomic_store(&f->state, NODE_CANDIDATE);
 	await_contact(f, false);
-	fs_unmount(f->fs);
+	mount_stop(f->mount);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)

@@ -76,9 +76,9 @@ static bool is_waiting(struct fuse_fake *f)
 {
 	bool any;
 
-	mutex_lock(&f->fs->waits.lock);
-	any = f->fs->waits.by_ticket != NULL;
-	mutex_unlock(&f->fs->waits.lock);
+	mutex_lock(&f->fs->waiters.lock);
+	any = f->fs->waiters.by_id != NULL;
+	mutex_unlock(&f->fs->waiters.lock);
 	return any;
 }
 
@@ -99,20 +99,20 @@ static void wait_for_lock(struct fuse_fake *f, unsigned i,
 /* Until those who wait have been looked at. */
 static void await_probe(struct fuse_fake *f)
 {
-	struct waits *waits = &f->fs->waits;
+	struct waiters *waiters = &f->fs->waiters;
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
 	uint64_t before_ms;
 	uint64_t next_ms;
 
-	mutex_lock(&waits->lock);
-	before_ms = waits->next_probe_ms;
-	mutex_unlock(&waits->lock);
+	mutex_lock(&waiters->lock);
+	before_ms = waiters->next_probe_ms;
+	mutex_unlock(&waiters->lock);
 	do {
 		assert_true(clock_ms() < deadline_ms);
 		(void)poll(NULL, 0, 1);
-		mutex_lock(&waits->lock);
-		next_ms = waits->next_probe_ms;
-		mutex_unlock(&waits->lock);
+		mutex_lock(&waiters->lock);
+		next_ms = waiters->next_probe_ms;
+		mutex_unlock(&waiters->lock);
 	} while (next_ms == before_ms);
 }
 
@@ -440,7 +440,7 @@ static void a_lost_lock_is_not_told_to_others(void **state)
 	struct open_file b;
 	fuse_req_t req;
 
-	fuse_fake_hold_tick(f);
+	fuse_fake_stop_tick(f);
 	req = fuse_fake_request(f);
 	req->ctx.pid = getppid();
 	fs_op_open(req, ino, &a.fi);
@@ -507,7 +507,7 @@ static void a_fold_is_lost_with_the_lock(void **state)
 	struct open_file a;
 	fuse_req_t req;
 
-	fuse_fake_hold_tick(f);
+	fuse_fake_stop_tick(f);
 	a = open_as(f, "k", 1, O_RDWR | O_TRUNC);
 	req = fuse_fake_request(f);
 	req->ctx.pid = getppid(); /* flock(1) is another process. */
@@ -606,7 +606,7 @@ static void a_grant_that_was_missed_is_found(void **state)
 	b = open_as(f, "k", 2, O_RDWR);
 	assert_int_equal(flock_it(f, &a, LOCK_EX), 0);
 	wait_for_lock(f, 0, &b, LOCK_EX);
-	atomic_store(&f->deaf, true);
+	atomic_store(&f->ignores_grants, true);
 	/* It waits still, for all that is known of checkpoints. */
 	(void)atomic_fetch_add(&f->fs->store->installs, 1);
 	await_probe(f); /* One may have begun before. */
@@ -631,7 +631,7 @@ static void the_end_of_the_mount_ends_the_waiting(void **state)
 	b = open_as(f, "k", 2, O_RDWR);
 	assert_int_equal(flock_it(f, &a, LOCK_EX), 0);
 	wait_for_lock(f, 0, &b, LOCK_EX);
-	waits_end(f->fs);
+	waiters_shutdown(&f->fs->waiters);
 	assert_int_equal(fuse_fake_wait_other(f, 0), ETIMEDOUT);
 	fs_op_flock(fuse_fake_other(f, 0), b.ino, &b.fi, LOCK_EX);
 	assert_int_equal(fuse_fake_wait_other(f, 0), ETIMEDOUT);
@@ -651,9 +651,9 @@ static void what_was_granted_at_the_end_is_given_back(void **state)
 	b = open_as(f, "k", 2, O_RDWR);
 	assert_int_equal(flock_it(f, &a, LOCK_EX), 0);
 	wait_for_lock(f, 0, &b, LOCK_EX);
-	atomic_store(&f->deaf, true);
+	atomic_store(&f->ignores_grants, true);
 	assert_int_equal(flock_it(f, &a, LOCK_UN), 0);
-	waits_end(f->fs);
+	waiters_shutdown(&f->fs->waiters);
 	(void)fuse_fake_wait_other(f, 0);
 	close_file(f, &b);
 	assert_int_equal(flock_it(f, &a, LOCK_EX | LOCK_NB), 0);
@@ -669,14 +669,14 @@ static void a_wal_index_is_known_until_it_is_forgotten(void **state)
 	uint64_t other = fuse_fake_file(f, "db-shm.old", "");
 	uint64_t ino = fuse_fake_file(f, "my-db-shm", "");
 
-	assert_false(wal_is_user_lock(&f->fs->wal, other, &lock));
+	assert_false(sqlite_wal_is_user_lock(&f->fs->wal, other, &lock));
 	assert_int_equal(FAKE(f, fs_op_forget, ino, 100), 0);
 	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "my-db-shm"), 0);
 	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "my-db-shm"), 0);
 	assert_int_equal(FAKE(f, fs_op_forget, ino, 1), 0);
-	assert_true(wal_is_user_lock(&f->fs->wal, ino, &lock));
+	assert_true(sqlite_wal_is_user_lock(&f->fs->wal, ino, &lock));
 	assert_int_equal(FAKE(f, fs_op_forget, ino, 1), 0);
-	assert_false(wal_is_user_lock(&f->fs->wal, ino, &lock));
+	assert_false(sqlite_wal_is_user_lock(&f->fs->wal, ino, &lock));
 }
 
 #define TEST(name)                                                             \

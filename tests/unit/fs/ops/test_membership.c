@@ -45,7 +45,7 @@ static void joining_says_what_is_wrong(void **state)
 /* Of who was to lead, not of the file that this was written to. */
 static void assert_blames(struct fuse_fake *f, const char *member)
 {
-	char *text = refusals_text(&f->fs->refusals, 0);
+	char *text = last_error_text(&f->fs->last_errors, 0);
 	char wanted[64];
 
 	(void)snprintf(wanted, sizeof(wanted),

@@ -1,4 +1,4 @@
-/* fs/mutate: changes of the tree and of attributes, without a kernel. */
+/* fs/ops/namespace: changes of the tree and of attributes, without a kernel. */
 #include <errno.h>
 #include <fcntl.h>
 #include <setjmp.h>
@@ -69,7 +69,7 @@ static uint64_t move_away(struct fuse_fake *f)
 	assert_int_equal(FAKE(f, fs_op_mkdir, dir, "in", 0755), 0);
 	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "d"), 0);
 	assert_int_equal(f->req.entry.ino, dir);
-	assert_int_equal(f->req.entry.generation, DEAD_GENERATION);
+	assert_int_equal(f->req.entry.generation, GENERATION_FIRST);
 	assert_int_equal(FAKE(f, fs_op_rename, ROOT, "d", ROOT, "e", 0), 0);
 	assert_int_equal(FAKE(f, fs_op_mkdir, ROOT, "d", 0755), 0);
 	return dir;
@@ -90,13 +90,14 @@ static void what_the_kernel_takes_for_removed_is_found_again(void **state)
 
 	assert_int_equal(FAKE(f, fs_op_rmdir, ROOT, "d"), 0);
 	first = generation(f, "e", dir);
-	assert_true(first != DEAD_GENERATION);
+	assert_true(first != GENERATION_FIRST);
 	assert_int_equal(generation(f, "e", dir), first);
 	/* What it rightly takes for removed is forgotten. */
 	assert_int_equal(FAKE(f, fs_op_rmdir, dir, "in"), 0);
 	assert_int_equal(generation(f, "e", dir), first);
 	assert_int_equal(FAKE(f, fs_op_rmdir, ROOT, "e"), 0);
-	assert_int_equal(dead_generation(&f->fs->dead, dir), DEAD_GENERATION);
+	assert_int_equal(generation_of(&f->fs->generations, dir),
+			 GENERATION_FIRST);
 }
 
 static void so_is_what_it_takes_for_replaced(void **state)
@@ -106,7 +107,7 @@ static void so_is_what_it_takes_for_replaced(void **state)
 
 	assert_int_equal(FAKE(f, fs_op_mkdir, ROOT, "s", 0755), 0);
 	assert_int_equal(FAKE(f, fs_op_rename, ROOT, "s", ROOT, "d", 0), 0);
-	assert_true(generation(f, "e", dir) != DEAD_GENERATION);
+	assert_true(generation(f, "e", dir) != GENERATION_FIRST);
 }
 
 static void what_it_is_right_about_stays_as_it_is(void **state)
@@ -126,16 +127,16 @@ static void what_it_is_right_about_stays_as_it_is(void **state)
 	assert_int_equal(
 		FAKE(f, fs_op_rename, ROOT, "e", ROOT, "d", RENAME_EXCHANGE),
 		0);
-	assert_int_equal(generation(f, "d", dir), DEAD_GENERATION);
-	assert_int_equal(generation(f, "e", other), DEAD_GENERATION);
+	assert_int_equal(generation(f, "d", dir), GENERATION_FIRST);
+	assert_int_equal(generation(f, "e", other), GENERATION_FIRST);
 	assert_int_equal(FAKE(f, fs_op_rmdir, ROOT, "e"), 0);
-	assert_int_equal(generation(f, "d", dir), DEAD_GENERATION);
+	assert_int_equal(generation(f, "d", dir), GENERATION_FIRST);
 	/* It takes what stands there for a file, or for nothing. */
 	assert_int_equal(FAKE(f, fs_op_rename, ROOT, "d", ROOT, "e", 0), 0);
 	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "d"), ENOENT);
 	assert_int_equal(FAKE(f, fs_op_mkdir, ROOT, "d", 0755), 0);
 	assert_int_equal(FAKE(f, fs_op_rmdir, ROOT, "d"), 0);
-	assert_int_equal(generation(f, "e", dir), DEAD_GENERATION);
+	assert_int_equal(generation(f, "e", dir), GENERATION_FIRST);
 }
 
 /* Another thread has asked since, and the kernel keeps what it was told. */
@@ -146,9 +147,9 @@ static void what_is_kept_of_a_name_is_what_is_meant(void **state)
 
 	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "d"), 0);
 	assert_true(f->req.entry.ino != dir);
-	dead_told(&f->fs->dead, getpid(), ROOT, "d", dir);
+	generation_lookup_end(&f->fs->generations, getpid(), ROOT, "d", dir);
 	assert_int_equal(FAKE(f, fs_op_rmdir, ROOT, "d"), 0);
-	assert_int_equal(generation(f, "e", dir), DEAD_GENERATION);
+	assert_int_equal(generation(f, "e", dir), GENERATION_FIRST);
 }
 
 static void reserved_names_are_refused(void **state)
@@ -258,7 +259,7 @@ static void a_file_gets_another_name(void **state)
 static void what_is_gone_is_stale(void **state)
 {
 	struct fuse_fake *f = *state;
-	struct handle *handle = handle_open(f->fs, 99, getpid());
+	struct handle *handle = handle_open(&f->fs->files, 99, getpid());
 	struct fuse_file_info fi = {.fh = (uintptr_t)handle};
 	struct stat st = {.st_size = 2};
 
@@ -269,7 +270,7 @@ static void what_is_gone_is_stale(void **state)
 		FAKE(f, fs_op_setattr, 99, &st, FUSE_SET_ATTR_SIZE, &fi),
 		ESTALE);
 	assert_int_equal(FAKE(f, fs_op_fallocate, 99, 0, 0, 2, &fi), ESTALE);
-	handle_close(f->fs, handle);
+	release_handle(f->fs, handle);
 }
 
 static void so_is_all_in_a_directory_that_is_gone(void **state)

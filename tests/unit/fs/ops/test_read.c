@@ -14,36 +14,37 @@
 
 #include <cmocka.h>
 
+#include "fs/proc/caller.h"
 #include "store/base/check.h"
 #include "tests/lib/fakes/fuse_fake.h"
 
 enum { ROOT = STORE_ROOT_INO, DEADLINE_MS = 60000 };
 
 /* How many have come to the read gate. */
-static _Atomic unsigned gated_n;
-static bool is_follower; /* Which is never fresh without asking. */
-static bool holds_gate;  /* The next one stays closed, in held_gate. */
-static struct read_barrier *held_gate;
+static _Atomic unsigned barriers_n;
+static bool is_follower;   /* Which is never fresh without asking. */
+static bool holds_barrier; /* The next one stays closed, in held_barrier. */
+static struct read_barrier *held_barrier;
 
 /* The linker puts the first in the place of the second (--wrap). */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
-bool __wrap_node_gate(struct node *node, struct read_barrier *gate);
-bool __real_node_gate(struct node *node, struct read_barrier *gate);
+bool __wrap_node_gate(struct node *node, struct read_barrier *barrier);
+bool __real_node_gate(struct node *node, struct read_barrier *barrier);
 bool __wrap_caller_get_syscall(pid_t tid, struct caller_syscall *out);
 
-bool __wrap_node_gate(struct node *node, struct read_barrier *gate)
+bool __wrap_node_gate(struct node *node, struct read_barrier *barrier)
 {
-	atomic_fetch_add(&gated_n, 1);
-	if (holds_gate) {
-		holds_gate = false;
-		held_gate = gate;
+	atomic_fetch_add(&barriers_n, 1);
+	if (holds_barrier) {
+		holds_barrier = false;
+		held_barrier = barrier;
 		return false;
 	}
 	if (is_follower) {
-		gate->cb(gate, 0);
+		barrier->cb(barrier, 0);
 		return false;
 	}
-	return __real_node_gate(node, gate);
+	return __real_node_gate(node, barrier);
 }
 
 /* Whoever asks is in the same call all the time. */
@@ -72,17 +73,17 @@ static void a_value_is_found_and_read(void **state)
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
 }
 
-static bool is_gated(struct fuse_fake *f, uint64_t ino, int flags)
+static bool uses_barrier(struct fuse_fake *f, uint64_t ino, int flags)
 {
 	struct fuse_file_info fi = {.flags = flags};
-	unsigned before = atomic_load(&gated_n);
-	bool gated;
+	unsigned before = atomic_load(&barriers_n);
+	bool barriers;
 
 	assert_int_equal(FAKE(f, fs_op_open, ino, &fi), 0);
-	gated = atomic_load(&gated_n) != before;
+	barriers = atomic_load(&barriers_n) != before;
 	fi = f->req.fi;
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
-	return gated;
+	return barriers;
 }
 
 /* The kernel has just looked the name up, which was fresh. */
@@ -91,9 +92,9 @@ static void opening_does_not_prove_freshness_again(void **state)
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "value");
 
-	assert_false(is_gated(f, ino, O_RDONLY));
-	assert_false(is_gated(f, ino, O_WRONLY | O_APPEND));
-	assert_false(is_gated(f, ino, O_WRONLY | O_TRUNC));
+	assert_false(uses_barrier(f, ino, O_RDONLY));
+	assert_false(uses_barrier(f, ino, O_WRONLY | O_APPEND));
+	assert_false(uses_barrier(f, ino, O_WRONLY | O_TRUNC));
 }
 
 static void but_it_does_if_the_kernel_keeps_names(void **state)
@@ -101,14 +102,14 @@ static void but_it_does_if_the_kernel_keeps_names(void **state)
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "value");
 
-	assert_true(is_gated(f, ino, O_RDONLY));
+	assert_true(uses_barrier(f, ino, O_RDONLY));
 }
 
 /* How many proofs open("k") takes, and an fstat(2) after it. */
 static unsigned proofs_of_a_walk(struct fuse_fake *f)
 {
 	uint64_t ino = fuse_fake_file(f, "k", "value");
-	unsigned before = atomic_load(&gated_n);
+	unsigned before = atomic_load(&barriers_n);
 
 	is_follower = true;
 	assert_int_equal(FAKE(f, fs_op_getattr, ROOT, NULL), 0);
@@ -116,7 +117,7 @@ static unsigned proofs_of_a_walk(struct fuse_fake *f)
 	assert_int_equal(FAKE(f, fs_op_getattr, ino, NULL), 0);
 	assert_int_equal(FAKE(f, fs_op_getattr, ino, NULL), 0);
 	is_follower = false;
-	return atomic_load(&gated_n) - before;
+	return atomic_load(&barriers_n) - before;
 }
 
 static void a_call_takes_one_proof(void **state)
@@ -250,14 +251,15 @@ static void statfs_shows_the_limits(void **state)
 
 /* ---- What may be kept ------------------------------------------------ */
 
-static double kept_name(struct fuse_fake *f, uint64_t parent, const char *name)
+static double cached_name(struct fuse_fake *f, uint64_t parent,
+			  const char *name)
 {
 	assert_int_equal(FAKE(f, fs_op_lookup, parent, name), 0);
-	assert_true(f->req.entry.attr_timeout <= 0); /* See notify.h. */
+	assert_true(f->req.entry.attr_timeout <= 0); /* See invalidate.h. */
 	return f->req.entry.entry_timeout;
 }
 
-static double kept_attributes(struct fuse_fake *f, uint64_t ino)
+static double cached_attributes(struct fuse_fake *f, uint64_t ino)
 {
 	assert_int_equal(FAKE(f, fs_op_getattr, ino, NULL), 0);
 	return f->req.attr_timeout;
@@ -268,7 +270,7 @@ static void wait_contact(struct fuse_fake *f)
 {
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
 
-	while (kept_attributes(f, ROOT) <= 0) {
+	while (cached_attributes(f, ROOT) <= 0) {
 		assert_true(clock_ms() < deadline_ms);
 		(void)poll(NULL, 0, 5);
 	}
@@ -279,8 +281,8 @@ static void nothing_is_kept_unless_asked_for(void **state)
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "value");
 
-	assert_true(kept_name(f, ROOT, "k") <= 0);
-	assert_true(kept_attributes(f, ino) <= 0);
+	assert_true(cached_name(f, ROOT, "k") <= 0);
+	assert_true(cached_attributes(f, ino) <= 0);
 }
 
 static void what_the_store_says_is_kept(void **state)
@@ -289,17 +291,17 @@ static void what_the_store_says_is_kept(void **state)
 	uint64_t ino = fuse_fake_file(f, "k", "value");
 
 	wait_contact(f);
-	assert_true(kept_name(f, ROOT, "k") == (double)FAKE_CACHE_S);
-	assert_true(kept_attributes(f, ino) == (double)FAKE_CACHE_S);
-	assert_true(kept_name(f, ROOT, ".status") <= 0);
-	assert_true(kept_attributes(f, f->req.entry.ino) <= 0);
+	assert_true(cached_name(f, ROOT, "k") == (double)FAKE_CACHE_S);
+	assert_true(cached_attributes(f, ino) == (double)FAKE_CACHE_S);
+	assert_true(cached_name(f, ROOT, ".status") <= 0);
+	assert_true(cached_attributes(f, f->req.entry.ino) <= 0);
 	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "none"), ENOENT);
 }
 
 /* It was not published meanwhile, as happens on a machine that is busy. */
-static bool is_folded(struct fuse_fake *f, const struct fuse_file_info *fi)
+static bool is_deferred(struct fuse_fake *f, const struct fuse_file_info *fi)
 {
-	const struct handle *handle = fs_pointer(fi->fh);
+	const struct handle *handle = handle_of(fi);
 	bool folded;
 
 	mutex_lock(&f->fs->files.lock);
@@ -322,17 +324,17 @@ static void what_only_some_are_told_is_not_kept(void **state)
 	fi = f->req.fi;
 	assert_true(f->req.entry.entry_timeout <= 0);
 	assert_true(f->req.entry.attr_timeout <= 0);
-	kept = kept_attributes(f, made) > 0;
-	assert_false(kept && is_folded(f, &fi));
-	kept = kept_attributes(f, ROOT) > 0;
-	assert_false(kept && is_folded(f, &fi));
+	kept = cached_attributes(f, made) > 0;
+	assert_false(kept && is_deferred(f, &fi));
+	kept = cached_attributes(f, ROOT) > 0;
+	assert_false(kept && is_deferred(f, &fi));
 	assert_int_equal(FAKE(f, fs_op_release, made, &fi), 0);
 
 	fi = (struct fuse_file_info){.flags = O_WRONLY | O_TRUNC};
 	assert_int_equal(FAKE(f, fs_op_open, ino, &fi), 0);
 	fi = f->req.fi;
-	kept = kept_attributes(f, ino) > 0;
-	assert_false(kept && is_folded(f, &fi));
+	kept = cached_attributes(f, ino) > 0;
+	assert_false(kept && is_deferred(f, &fi));
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
 }
 
@@ -352,18 +354,19 @@ static void move_and_remove(struct fuse_fake *f)
 	uint64_t other = fuse_fake_file(f, "other", "value");
 	unsigned before;
 
-	assert_true(kept_name(f, ROOT, "k") > 0);
+	assert_true(cached_name(f, ROOT, "k") > 0);
 	assert_int_equal(FAKE(f, fs_op_rename, ROOT, "other", ROOT, "k", 0), 0);
-	assert_true(kept_name(f, ROOT, "k") > 0);
+	assert_true(cached_name(f, ROOT, "k") > 0);
 	assert_int_equal(f->req.entry.ino, other);
 	assert_int_equal(FAKE(f, fs_op_unlink, ROOT, "k"), 0);
 	(void)fuse_fake_file(f, "k", "value");
 	(void)fuse_fake_file(f, "l", "value");
-	assert_true(kept_attributes(f, ROOT) > 0);
-	before = fuse_fake_dropped();
-	assert_true(kept_name(f, ROOT, "k") > 0);
+	assert_true(cached_attributes(f, ROOT) > 0);
+	before = fuse_fake_invalidations();
+	assert_true(cached_name(f, ROOT, "k") > 0);
 	assert_int_equal(FAKE(f, fs_op_unlink, ROOT, "k"), 0);
-	await(fuse_fake_dropped, before); /* The root's; so it was done. */
+	/* The root's; so it was done. */
+	await(fuse_fake_invalidations, before);
 	(void)fuse_fake_file(f, "k", "value");
 }
 
@@ -375,10 +378,10 @@ static void what_is_changed_is_dropped(void **state)
 	unsigned before;
 
 	wait_contact(f);
-	assert_true(kept_attributes(f, ino) > 0);
-	before = fuse_fake_dropped();
+	assert_true(cached_attributes(f, ino) > 0);
+	before = fuse_fake_invalidations();
 	(void)fuse_fake_file(f, "k", "longer value");
-	await(fuse_fake_dropped, before);
+	await(fuse_fake_invalidations, before);
 
 	do { /* The notify thread may look when a name is another one's. */
 		assert_true(clock_ms() < deadline_ms);
@@ -386,7 +389,7 @@ static void what_is_changed_is_dropped(void **state)
 		move_and_remove(f);
 	} while (fuse_fake_epochs() > 0);
 	/* But not all of what becomes of two names that change places. */
-	assert_true(kept_name(f, ROOT, "k") > 0);
+	assert_true(cached_name(f, ROOT, "k") > 0);
 	assert_int_equal(
 		FAKE(f, fs_op_rename, ROOT, "k", ROOT, "l", RENAME_EXCHANGE),
 		0);
@@ -424,8 +427,8 @@ static struct fuse_file_info open_file(struct fuse_fake *f, uint64_t ino,
 /* Gives the thread the time to invalidate, which it must not do. */
 static void assert_not_invalidated(unsigned before)
 {
-	(void)poll(NULL, 0, 4 * PAGES_QUIET_MS);
-	assert_int_equal(fuse_fake_dropped(), before);
+	(void)poll(NULL, 0, 4 * PAGE_CACHE_QUIET_MS);
+	assert_int_equal(fuse_fake_invalidations(), before);
 }
 
 /* Else a daemon that is killed could wait for its own answer for ever. */
@@ -440,30 +443,30 @@ static void invalidation_waits_for_page_reads_and_writers(void **state)
 				       .data_len = 1};
 	struct fuse_file_info reader;
 	struct fuse_file_info writer;
-	unsigned before = fuse_fake_dropped();
+	unsigned before = fuse_fake_invalidations();
 
-	fuse_fake_hold_tick(f);
-	pages_contact(f->fs, true);
-	assert_int_equal(pages_start(f->fs), 0);
+	fuse_fake_stop_tick(f);
+	page_cache_set_contact(&f->fs->page_cache, true);
+	assert_int_equal(page_cache_start(&f->fs->page_cache, NULL), 0);
 	reader = open_file(f, ino, O_RDONLY);
 	assert_int_equal(FAKE(f, fs_op_read, ino, 4096, 0, &reader), 0);
-	holds_gate = true;
+	holds_barrier = true;
 	fs_op_read(fuse_fake_other(f, 0), ino, 4096, 0, &reader);
-	assert_int_equal(fuse_fake_elsewhere(f, &append), 0);
+	assert_int_equal(fuse_fake_apply_remote(f, &append), 0);
 	assert_not_invalidated(before);
-	held_gate->cb(held_gate, -EIO);
+	held_barrier->cb(held_barrier, -EIO);
 	assert_int_equal(fuse_fake_wait_other(f, 0), EIO);
-	await(fuse_fake_dropped, before);
+	await(fuse_fake_invalidations, before);
 
 	writer = open_file(f, ino, O_RDWR);
 	assert_int_equal(FAKE(f, fs_op_read, ino, 4096, 0, &reader), 0);
-	before = fuse_fake_dropped();
-	assert_int_equal(fuse_fake_elsewhere(f, &append), 0);
+	before = fuse_fake_invalidations();
+	assert_int_equal(fuse_fake_apply_remote(f, &append), 0);
 	assert_not_invalidated(before);
 	assert_int_equal(FAKE(f, fs_op_release, ino, &writer), 0);
-	await(fuse_fake_dropped, before);
+	await(fuse_fake_invalidations, before);
 
-	pages_stop(f->fs);
+	page_cache_stop(&f->fs->page_cache);
 	assert_int_equal(atomic_load(&stored_size), 4);
 	assert_int_equal(FAKE(f, fs_op_release, ino, &reader), 0);
 }

@@ -216,20 +216,20 @@ static void a_listing_that_rested_goes_on_behind_the_last_name(void **state)
 	fi = open_dir(f, ROOT);
 	list(f, &fi, ROOT, 140, &next, names);
 	assert_string_equal(names, ".\n..\nb\nd\n");
-	listings_let_go(f->fs,
-			UINT64_C(60) * 1000); /* It did not rest for so long. */
-	listings_let_go(f->fs, 0);
-	listings_let_go(f->fs, 0);
+	/* It did not rest for so long. */
+	readdir_unpin_idle(f->fs, UINT64_C(60) * 1000);
+	readdir_unpin_idle(f->fs, 0);
+	readdir_unpin_idle(f->fs, 0);
 	(void)fuse_fake_file(f, "a", "1");
 	(void)fuse_fake_file(f, "c", "1");
 	(void)fuse_fake_file(f, "e", "1");
 	assert_int_equal(FAKE(f, fs_op_unlink, ROOT, "d"), 0);
 	list(f, &fi, ROOT, 40, &next, names);
 	assert_string_equal(names, ".\n..\nb\nd\ne\n");
-	listings_let_go(f->fs, 0);
+	readdir_unpin_idle(f->fs, 0);
 	list(f, &fi, ROOT, 4096, &next, names);
 	assert_string_equal(names, ".\n..\nb\nd\ne\nf\n");
-	listings_let_go(f->fs, 0);
+	readdir_unpin_idle(f->fs, 0);
 	list(f, &fi, ROOT, 4096, &next, names);
 	assert_string_equal(names, ".\n..\nb\nd\ne\nf\n");
 	/* From the beginning it is all new. */
@@ -240,7 +240,7 @@ static void a_listing_that_rested_goes_on_behind_the_last_name(void **state)
 	/* And one that was let go before it was read. */
 	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &fi), 0);
 	fi = open_dir(f, ROOT);
-	listings_let_go(f->fs, 0);
+	readdir_unpin_idle(f->fs, 0);
 	names[0] = '\0';
 	next = 0;
 	list(f, &fi, ROOT, 4096, &next, names);
@@ -268,7 +268,7 @@ static void a_listing_that_rested_goes_back_to_any_name(void **state)
 		after[i] = next;
 	}
 	assert_string_equal(names, "b\nd\nf\nh\n");
-	listings_let_go(f->fs, 0);
+	readdir_unpin_idle(f->fs, 0);
 	assert_int_equal(FAKE(f, fs_op_unlink, ROOT, "b"), 0);
 	assert_int_equal(FAKE(f, fs_op_unlink, ROOT, "d"), 0);
 
@@ -296,7 +296,7 @@ static void a_listing_that_rested_goes_back_to_any_name(void **state)
 		next = after[3];
 		list(f, &fi, ROOT, 4096, &next, names);
 		assert_string_equal(names, "");
-		listings_let_go(f->fs, 0);
+		readdir_unpin_idle(f->fs, 0);
 	}
 	names[0] = '\0';
 	next = 1;
@@ -332,7 +332,7 @@ static void a_listing_that_forgets_a_place_leaves_nothing_out(void **state)
 		assert_true(told[i] <= 1 && names[0] != '\0');
 		after[i] = next;
 		next = after[0];
-		listings_let_go(f->fs, 0);
+		readdir_unpin_idle(f->fs, 0);
 	}
 	for (i = 0; i < PLACES; i++) {
 		names[0] = '\0';
@@ -393,7 +393,7 @@ static void a_listing_that_is_being_read_does_not_rest(void **state)
 	while (!atomic_load(&is_reading)) {
 		(void)poll(NULL, 0, 1);
 	}
-	listings_let_go(f->fs, 0);
+	readdir_unpin_idle(f->fs, 0);
 	(void)alarm(0);
 	atomic_store(&hangs, false);
 	assert_int_equal(pthread_join(thread, NULL), 0);

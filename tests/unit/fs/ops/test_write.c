@@ -34,8 +34,8 @@ static void a_new_file_has_the_value_in_one_change(void **state)
 		node_status(f->node, &after);
 	} while (after.applied != before.applied + 1);
 	fuse_fake_assert_reads(f, ino, "v1");
-	assert_int_equal(fuse_fake_file(f, "k", "v2"),
-			 ino); /* The same file. */
+	/* The same file. */
+	assert_int_equal(fuse_fake_file(f, "k", "v2"), ino);
 	fuse_fake_assert_reads(f, ino, "v2");
 }
 
@@ -64,7 +64,7 @@ static void change_elsewhere(struct fuse_fake *f, enum command_type type)
 					.name_len = 1,
 					.mode = 0755};
 
-	assert_int_equal(fuse_fake_elsewhere(f, &command), 0);
+	assert_int_equal(fuse_fake_apply_remote(f, &command), 0);
 }
 
 static void what_was_refused_is_not_done_later(void **state)
@@ -93,7 +93,7 @@ static void what_nobody_heard_of_is_told_once(void **state)
 	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_CREAT | O_WRONLY};
 
-	fuse_fake_hold_tick(f);
+	fuse_fake_stop_tick(f);
 	assert_int_equal(FAKE(f, fs_op_create, ROOT, "k", 0600, &fi), 0);
 	fi = f->req.fi;
 	change_elsewhere(f, COMMAND_MKDIR);

@@ -12,6 +12,7 @@
 
 #include <cmocka.h>
 
+#include "fs/proc/caller.h"
 #include "store/base/check.h"
 #include "tests/lib/fakes/fuse_fake.h"
 
@@ -146,7 +147,7 @@ static void a_file_that_is_not_made_yet_is_made_for_one(void **state)
 	struct inode inode;
 	uint64_t ino;
 
-	fuse_fake_hold_tick(f);
+	fuse_fake_stop_tick(f);
 	assert_int_equal(FAKE(f, fs_op_create, ROOT, "a", 0644, &fi), 0);
 	fi = f->req.fi;
 	ino = f->req.entry.ino;
@@ -217,14 +218,14 @@ static void a_refusal_names_the_file(void **state)
 	assert_int_equal(
 		FAKE(f, fs_op_setxattr, ino, "user.a", "1", 1, XATTR_REPLACE),
 		ENODATA);
-	text = refusals_text(&f->fs->refusals, 0);
+	text = last_error_text(&f->fs->last_errors, 0);
 	assert_string_equal(text, ""); /* That was an answer. */
 	free(text);
 	assert_int_equal(set(f, ino, "user.a", "1"), 0);
 	assert_int_equal(
 		FAKE(f, fs_op_setxattr, ino, "user.a", "1", 1, XATTR_CREATE),
 		EEXIST);
-	text = refusals_text(&f->fs->refusals, 0);
+	text = last_error_text(&f->fs->last_errors, 0);
 	assert_non_null(strstr(text, " set an attribute of /a: file exists"));
 	free(text);
 }

@@ -31,50 +31,51 @@ bool __wrap_caller_get_syscall(pid_t tid, struct caller_syscall *out)
 
 static int set_up(void **state)
 {
-	static struct proofs proofs;
+	static struct barrier_reuse reuse;
 
-	proofs_init(&proofs);
+	barrier_reuse_init(&reuse);
 	in = (struct caller_syscall){.number = SYS_openat, .stack = 1};
 	is_visible = true;
-	*state = &proofs;
+	*state = &reuse;
 	return 0;
 }
 
 static int tear_down(void **state)
 {
-	proofs_fini(*state);
+	barrier_reuse_fini(*state);
 	return 0;
 }
 
 static void a_lookup_goes_on_after_a_proof(void **state)
 {
-	assert_false(proof_take(*state, TID, 0));
-	proof_keep(*state, TID, 0);
-	assert_true(proof_take(*state, TID, 0));
+	assert_false(barrier_reuse_take(*state, TID, 0));
+	barrier_reuse_record(*state, TID, 0);
+	assert_true(barrier_reuse_take(*state, TID, 0));
 }
 
 static void a_request_without_proof_ends_it(void **state)
 {
-	proof_keep(*state, TID, 0);
-	assert_false(proof_take(*state, TID, KEY));
-	assert_false(proof_take(*state, TID, 0));
+	barrier_reuse_record(*state, TID, 0);
+	assert_false(barrier_reuse_take(*state, TID, KEY));
+	assert_false(barrier_reuse_take(*state, TID, 0));
 }
 
 static void each_thread_has_its_own(void **state)
 {
-	proof_keep(*state, TID, 0);
-	assert_false(proof_take(*state, TID + 1, 0));
-	assert_false(proof_take(*state, TID + PROOFS_MAX, 0));
-	assert_true(proof_take(*state, TID, 0));
+	barrier_reuse_record(*state, TID, 0);
+	assert_false(barrier_reuse_take(*state, TID + 1, 0));
+	assert_false(
+		barrier_reuse_take(*state, TID + BARRIER_REUSE_THREADS_MAX, 0));
+	assert_true(barrier_reuse_take(*state, TID, 0));
 	/* Of another pid namespace: it could be anybody. */
-	proof_keep(*state, 0, 0);
-	assert_false(proof_take(*state, 0, 0));
+	barrier_reuse_record(*state, 0, 0);
+	assert_false(barrier_reuse_take(*state, 0, 0));
 }
 
-static bool finds_and_asks(struct proofs *proofs, uint64_t ino)
+static bool finds_and_asks(struct barrier_reuse *reuse, uint64_t ino)
 {
-	proof_keep(proofs, TID, KEY);
-	return proof_take(proofs, TID, ino);
+	barrier_reuse_record(reuse, TID, KEY);
+	return barrier_reuse_take(reuse, TID, ino);
 }
 
 static void attributes_of_what_was_found_in_this_call(void **state)
@@ -87,15 +88,15 @@ static void attributes_of_what_was_found_in_this_call(void **state)
 
 static void but_not_in_the_next_call(void **state)
 {
-	proof_keep(*state, TID, KEY);
+	barrier_reuse_record(*state, TID, KEY);
 	in.stack++;
-	assert_false(proof_take(*state, TID, KEY));
-	proof_keep(*state, TID, KEY);
+	assert_false(barrier_reuse_take(*state, TID, KEY));
+	barrier_reuse_record(*state, TID, KEY);
 	in.args[5]++;
-	assert_false(proof_take(*state, TID, KEY));
-	proof_keep(*state, TID, KEY);
+	assert_false(barrier_reuse_take(*state, TID, KEY));
+	barrier_reuse_record(*state, TID, KEY);
 	is_visible = false;
-	assert_false(proof_take(*state, TID, KEY));
+	assert_false(barrier_reuse_take(*state, TID, KEY));
 	assert_false(finds_and_asks(*state, KEY));
 }
 

@@ -23,8 +23,8 @@ static int stepped; /* How the last step was called. */
 static struct request *begin(struct request_fixture *f, unsigned i,
 			     enum verb verb)
 {
-	struct request *r =
-		request_new(f->fs, request_fixture_ask(f, i), verb, 64);
+	struct request *r = request_new(
+		&f->fs->requests, request_fixture_request(f, i), verb, 64);
 
 	assert_non_null(r);
 	r->ino = INO;
@@ -49,10 +49,10 @@ static void it_knows_who_asks(void **state)
 	assert_int_equal(r->tid, TID);
 	assert_int_equal(r->uid, UID);
 	assert_int_equal(r->gid, UID + 1);
-	assert_int_equal(atomic_load(&f->fs->requests_n), 1);
+	assert_int_equal(atomic_load(&f->fs->requests.in_flight), 1);
 	request_reply(r, 0);
 	assert_int_equal(f->req[0].error, 0);
-	assert_int_equal(atomic_load(&f->fs->requests_n), 0);
+	assert_int_equal(atomic_load(&f->fs->requests.in_flight), 0);
 }
 
 static void names_and_data_are_copied(void **state)
@@ -83,8 +83,8 @@ static void an_open_gate_is_passed_at_once(void **state)
 {
 	struct request_fixture *f = *state;
 
-	f->gate_opens = true;
-	request_gate(begin(f, 0, VERB_READ), step);
+	f->barrier_passes = true;
+	request_read_barrier(begin(f, 0, VERB_READ), step);
 	assert_int_equal(stepped, 0);
 	assert_int_equal(f->req[0].error, 0);
 	assert_null(f->req[0].interrupt);
@@ -95,12 +95,12 @@ static void behind_the_gate_a_helper_goes_on(void **state)
 {
 	struct request_fixture *f = *state;
 
-	request_gate(begin(f, 0, VERB_READ), step);
-	assert_non_null(f->gate);
+	request_read_barrier(begin(f, 0, VERB_READ), step);
+	assert_non_null(f->barrier);
 	assert_non_null(f->req[0].interrupt);
-	request_fixture_gate(f, 0);
+	request_fixture_end_barrier(f, 0);
 	assert_int_equal(stepped, NOT_YET);
-	request_fixture_help(f);
+	request_fixture_run_queue(f);
 	assert_int_equal(stepped, 0);
 	assert_int_equal(f->req[0].error, 0);
 }
@@ -109,9 +109,9 @@ static void a_gate_that_stays_shut_is_an_error(void **state)
 {
 	struct request_fixture *f = *state;
 
-	request_gate(begin(f, 0, VERB_READ), step);
-	request_fixture_gate(f, -ETIMEDOUT);
-	request_fixture_help(f);
+	request_read_barrier(begin(f, 0, VERB_READ), step);
+	request_fixture_end_barrier(f, -ETIMEDOUT);
+	request_fixture_run_queue(f);
 	assert_int_equal(stepped, -ETIMEDOUT);
 	assert_int_equal(f->req[0].error, ETIMEDOUT);
 }
@@ -123,13 +123,13 @@ static void the_root_of_an_unjoined_node_does_not_wait(void **state)
 
 	r->ino = STORE_ROOT_INO;
 	f->state = NODE_UNJOINED;
-	request_gate(r, step);
-	assert_int_equal(f->withdrawn_n, 1);
-	assert_int_equal(f->withdrawn[0], f->gate->request_id);
+	request_read_barrier(r, step);
+	assert_int_equal(f->cancelled_n, 1);
+	assert_int_equal(f->cancelled[0], f->barrier->request_id);
 	assert_true(f->abandoned[0]);
 	assert_int_equal(request_read_status(r, -EINTR), 0);
-	request_fixture_gate(f, -EINTR);
-	request_fixture_help(f);
+	request_fixture_end_barrier(f, -EINTR);
+	request_fixture_run_queue(f);
 	assert_int_equal(stepped, -EINTR);
 }
 
@@ -140,20 +140,20 @@ static void only_an_uninitialised_node_shows_its_empty_tree(void **state)
 
 	r->ino = STORE_ROOT_INO;
 	f->state = NODE_UNJOINED;
-	request_gate(r, step);
-	assert_int_equal(f->withdrawn_n, 0);
+	request_read_barrier(r, step);
+	assert_int_equal(f->cancelled_n, 0);
 	assert_int_equal(request_read_status(r, -ETIMEDOUT), -ETIMEDOUT);
 	f->uninitialised = true;
 	assert_int_equal(request_read_status(r, -ETIMEDOUT), 0);
-	request_fixture_gate(f, -ETIMEDOUT);
-	request_fixture_help(f);
+	request_fixture_end_barrier(f, -ETIMEDOUT);
+	request_fixture_run_queue(f);
 }
 
 /* Of a look-up before a change all that can be said is: not applied. */
 static void a_shut_gate_keeps_changes_out(void **state)
 {
 	struct request_fixture *f = *state;
-	struct request *r = begin(f, 0, VERB_LOOK_UP);
+	struct request *r = begin(f, 0, VERB_LOOKUP);
 
 	assert_int_equal(request_read_status(r, -ETIMEDOUT), -ETIMEDOUT);
 	f->wants_change = true;
@@ -187,7 +187,7 @@ static void a_proposal_ends_with_its_result(void **state)
 	struct request *r = begin(f, 0, VERB_MKDIR);
 
 	told = false;
-	r->ended = ended;
+	r->result_cb = ended;
 	request_propose(r, step_of_applied);
 	request_fixture_apply(f, 0, 5);
 	assert_true(told);
@@ -211,7 +211,7 @@ static void a_refusal_is_its_status(void **state)
 static void one_of_our_own_has_no_answer(void **state)
 {
 	struct request_fixture *f = *state;
-	struct request *r = request_new(f->fs, NULL, VERB_LOCK, 0);
+	struct request *r = request_new(&f->fs->requests, NULL, VERB_LOCK, 0);
 
 	stepped = NOT_YET;
 	request_propose(r, step);
@@ -225,13 +225,13 @@ static void a_change_of_members_ends_on_a_helper(void **state)
 	struct request_fixture *f = *state;
 	struct request *r = begin(f, 0, VERB_JOIN);
 
-	request_change(r, NODE_ADD, "h2:1", step);
+	request_change_members(r, NODE_ADD, "h2:1", step);
 	assert_int_equal(f->change.op, NODE_ADD);
 	assert_string_equal(f->change.argument, "h2:1");
-	assert_int_equal(f->change.ticket, r->ticket);
+	assert_int_equal(f->change.ticket, r->id);
 	f->change.cb(f->change.ctx, -EEXIST);
 	assert_int_equal(stepped, NOT_YET);
-	request_fixture_help(f);
+	request_fixture_run_queue(f);
 	assert_int_equal(f->req[0].error, EEXIST);
 }
 
@@ -245,8 +245,8 @@ static void who_dies_is_withdrawn_at_once(void **state)
 	request_propose(r, step);
 	f->dying = true;
 	request_fixture_interrupt(f, 0);
-	assert_int_equal(f->withdrawn_n, 1);
-	assert_int_equal(f->withdrawn[0], r->ticket);
+	assert_int_equal(f->cancelled_n, 1);
+	assert_int_equal(f->cancelled[0], r->id);
 	assert_true(f->abandoned[0]);
 	request_fixture_end(f, -EINTR);
 	assert_int_equal(f->req[0].error, EINTR);
@@ -261,9 +261,9 @@ static void who_dies_before_it_is_handed_in_is_withdrawn_too(void **state)
 	f->dying = true;
 	f->req[0].interrupted = true;
 	request_propose(r, step);
-	assert_int_equal(f->withdrawn_n, 1);
-	assert_int_equal(f->withdrawn[0], r->ticket);
-	assert_int_equal(f->handed_in_n, 1);
+	assert_int_equal(f->cancelled_n, 1);
+	assert_int_equal(f->cancelled[0], r->id);
+	assert_int_equal(f->proposed_at_cancel, 1);
 	request_fixture_end(f, -EINTR);
 	assert_int_equal(f->req[0].error, EINTR);
 }
@@ -275,21 +275,21 @@ static void who_lives_has_patience(void **state)
 	struct request *r = begin(f, 0, VERB_MKDIR);
 
 	request_propose(r, step);
-	requests_tick(f->fs);
-	assert_int_equal(f->looked_n, 0); /* Nobody was interrupted. */
+	requests_tick(&f->fs->requests);
+	assert_int_equal(f->inspected_n, 0); /* Nobody was interrupted. */
 	request_fixture_interrupt(f, 0);
-	f->clock_ms += INTERRUPT_PATIENCE_MS - 1;
-	requests_tick(f->fs);
-	assert_int_equal(f->withdrawn_n, 0);
+	f->clock_ms += INTERRUPT_GRACE_MS - 1;
+	requests_tick(&f->fs->requests);
+	assert_int_equal(f->cancelled_n, 0);
 	f->clock_ms += 1;
-	requests_tick(f->fs);
-	assert_int_equal(f->withdrawn_n, 1);
-	assert_int_equal(f->withdrawn[0], r->ticket);
+	requests_tick(&f->fs->requests);
+	assert_int_equal(f->cancelled_n, 1);
+	assert_int_equal(f->cancelled[0], r->id);
 	assert_false(f->abandoned[0]); /* If it is in no entry yet. */
 	request_fixture_apply(f, 0, 0);
 	assert_int_equal(f->req[0].error, 0);
-	requests_tick(f->fs);
-	assert_int_equal(f->withdrawn_n, 1);
+	requests_tick(&f->fs->requests);
+	assert_int_equal(f->cancelled_n, 1);
 }
 
 /* The kernel tells of the first signal only; the second one kills. */
@@ -300,8 +300,8 @@ static void the_tick_sees_who_came_to_die(void **state)
 	request_propose(begin(f, 0, VERB_MKDIR), step);
 	request_fixture_interrupt(f, 0);
 	f->dying = true;
-	requests_tick(f->fs);
-	assert_int_equal(f->withdrawn_n, 1);
+	requests_tick(&f->fs->requests);
+	assert_int_equal(f->cancelled_n, 1);
 	assert_true(f->abandoned[0]);
 	request_fixture_end(f, -EINTR);
 }
@@ -317,8 +317,8 @@ static void the_tick_sees_all_of_them(void **state)
 		request_fixture_interrupt(f, i);
 	}
 	f->dying = true;
-	requests_tick(f->fs);
-	assert_int_equal(f->withdrawn_n, REQUESTS);
+	requests_tick(&f->fs->requests);
+	assert_int_equal(f->cancelled_n, REQUESTS);
 	for (i = 0; i < REQUESTS; i++) {
 		stepped = NOT_YET;
 		request_fixture_end(f, -EINTR);
@@ -330,14 +330,14 @@ static void patience_has_an_end(void **state)
 	struct request_fixture *f = *state;
 	struct request *r = begin(f, 0, VERB_CLOSE);
 
-	r->patience_ms = f->clock_ms + 50;
+	r->deadline_ms = f->clock_ms + 50;
 	request_propose(r, step);
 	f->clock_ms += 49;
-	requests_tick(f->fs);
-	assert_int_equal(f->withdrawn_n, 0);
+	requests_tick(&f->fs->requests);
+	assert_int_equal(f->cancelled_n, 0);
 	f->clock_ms += 1;
-	requests_tick(f->fs);
-	assert_int_equal(f->withdrawn_n, 1);
+	requests_tick(&f->fs->requests);
+	assert_int_equal(f->cancelled_n, 1);
 	assert_true(f->abandoned[0]);
 	request_fixture_end(f, -ETIMEDOUT);
 }
@@ -349,11 +349,11 @@ static void who_waits_for_a_member_is_sent_away_at_the_end(void **state)
 
 	request_propose(begin(f, 0, VERB_MKDIR), step);
 	request_propose(begin(f, 1, VERB_JOIN), step);
-	requests_tick(f->fs);
-	assert_int_equal(f->withdrawn_n, 0);
-	requests_end(f->fs);
-	requests_tick(f->fs);
-	assert_int_equal(f->withdrawn_n, 1);
+	requests_tick(&f->fs->requests);
+	assert_int_equal(f->cancelled_n, 0);
+	requests_shutdown(&f->fs->requests);
+	requests_tick(&f->fs->requests);
+	assert_int_equal(f->cancelled_n, 1);
 	assert_true(f->abandoned[0]);
 	request_fixture_apply(f, 0, 0);
 	stepped = NOT_YET;
@@ -365,31 +365,32 @@ static void who_waits_for_a_member_is_sent_away_at_the_end(void **state)
 static void who_waits_for_a_fold_is_withdrawn_too(void **state)
 {
 	struct request_fixture *f = *state;
-	struct handle *handle = handle_open(f->fs, INO, TID);
+	struct handle *handle = handle_open(&f->fs->files, INO, TID);
 	unsigned i;
 
-	handle_truncate(f->fs, handle, 0, false);
-	fold_publish(f->fs, handle);
+	handle_truncate(&f->fs->files, handle, 0, false);
+	deferred_commit(&f->fs->files, handle);
 	for (i = 0; i < 3; i++) {
-		assert_true(fold_publish_wait(
-			f->fs, handle, begin(f, i, VERB_WRITE), request_reply));
+		assert_true(deferred_commit_wait(&f->fs->files, handle,
+						 begin(f, i, VERB_WRITE),
+						 request_reply));
 	}
 	f->dying = true;
 	request_fixture_interrupt(f, 1);
-	request_fixture_help(f);
+	request_fixture_run_queue(f);
 	assert_int_equal(f->req[1].error, EINTR);
 	f->dying = false;
 	request_fixture_interrupt(f, 2);
-	f->clock_ms += INTERRUPT_PATIENCE_MS;
-	requests_tick(f->fs);
-	request_fixture_help(f);
+	f->clock_ms += INTERRUPT_GRACE_MS;
+	requests_tick(&f->fs->requests);
+	request_fixture_run_queue(f);
 	assert_int_equal(f->req[2].error, EINTR);
-	assert_int_equal(f->withdrawn_n, 0); /* The node had none of them. */
+	assert_int_equal(f->cancelled_n, 0); /* The node had none of them. */
 	assert_int_equal(f->req[0].error, NOT_ANSWERED);
 	request_fixture_apply(f, 0, 0);
-	request_fixture_help(f);
+	request_fixture_run_queue(f);
 	assert_int_equal(f->req[0].error, 0);
-	handle_close(f->fs, handle);
+	release_handle(f->fs, handle);
 }
 
 static void write_ended(struct request *r, int status);
@@ -398,14 +399,16 @@ static void write_begins(struct request *r, int status)
 {
 	if (status != 0) {
 		request_reply(r, status);
-	} else if (fold_write_begin(r->fs, r, write_begins)) {
+	} else if (deferred_write_begin(&fs_of(r)->files, io_request_of(r),
+					write_begins)) {
 		request_propose(r, write_ended);
 	}
 }
 
 static void write_ended(struct request *r, int status)
 {
-	if (fold_write_end(r, status, write_begins)) {
+	if (deferred_write_end(&fs_of(r)->files, io_request_of(r), status,
+			       write_begins)) {
 		request_reply(r, status);
 	}
 }
@@ -413,11 +416,12 @@ static void write_ended(struct request *r, int status)
 static void write_by(struct request_fixture *f, unsigned i,
 		     struct handle *handle)
 {
-	struct request *r =
-		request_new(f->fs, request_fixture_ask(f, i), VERB_WRITE, 0);
+	struct request *r = request_new_embedded(
+		&f->fs->requests, request_fixture_request(f, i), VERB_WRITE,
+		sizeof(struct io_request), 0);
 
 	r->handle = handle;
-	r->open_flags = O_APPEND;
+	io_request_of(r)->open_flags = O_APPEND;
 	write_begins(r, 0);
 }
 
@@ -425,21 +429,21 @@ static void write_by(struct request_fixture *f, unsigned i,
 static void what_is_refused_to_one_is_not_to_others(void **state)
 {
 	struct request_fixture *f = *state;
-	struct handle *one = handle_open(f->fs, INO, TID);
-	struct handle *two = handle_open(f->fs, INO, TID);
+	struct handle *one = handle_open(&f->fs->files, INO, TID);
+	struct handle *two = handle_open(&f->fs->files, INO, TID);
 
-	handle_truncate(f->fs, one, 0, false);
+	handle_truncate(&f->fs->files, one, 0, false);
 	write_by(f, 0, one);
 	write_by(f, 1, two);
 	assert_int_equal(f->proposed_n, 1);
 	request_fixture_apply(f, -EFBIG, 0);
 	assert_int_equal(f->req[0].error, EFBIG);
-	request_fixture_help(f);
+	request_fixture_run_queue(f);
 	assert_int_equal(f->proposed_n, 1);
 	request_fixture_apply(f, 0, 0);
 	assert_int_equal(f->req[1].error, 0);
-	handle_close(f->fs, one);
-	handle_close(f->fs, two);
+	release_handle(f->fs, one);
+	release_handle(f->fs, two);
 }
 
 static void some_are_not_interrupted(void **state)
@@ -467,16 +471,17 @@ static void an_interrupt_that_is_late_finds_nothing(void **state)
 	request_fixture_apply(f, 0, 0);
 	f->dying = true;
 	interrupt(&f->req[0], data);
-	assert_int_equal(f->withdrawn_n, 0);
-	assert_int_equal(f->looked_n, 0);
+	assert_int_equal(f->cancelled_n, 0);
+	assert_int_equal(f->inspected_n, 0);
 }
 
 /* ---- Answers ---------------------------------------------------------- */
 
 /* What this user is told has these words; NULL: it is nothing. */
-static void assert_told(struct request_fixture *f, uid_t uid, const char *words)
+static void assert_last_error(struct request_fixture *f, uid_t uid,
+			      const char *words)
 {
-	char *text = refusals_text(&f->fs->refusals, uid);
+	char *text = last_error_text(&f->fs->last_errors, uid);
 
 	if (words == NULL) {
 		assert_string_equal(text, "");
@@ -490,46 +495,46 @@ static void a_refusal_is_remembered_for_its_user(void **state)
 {
 	struct request_fixture *f = *state;
 
-	request_refuse(request_fixture_ask(f, 0), VERB_MKDIR, 1, "a", -EROFS);
+	request_reject(request_fixture_request(f, 0), VERB_MKDIR, 1, "a",
+		       -EROFS);
 	assert_int_equal(f->req[0].error, EROFS);
-	assert_told(f, UID, " mkdir /a: ");
-	assert_told(f, UID + 1, NULL);
+	assert_last_error(f, UID, " mkdir /a: ");
+	assert_last_error(f, UID + 1, NULL);
 }
 
 /* The look-up before it failed; what the user did was more than that. */
 static void a_refused_lookup_before_a_change_is_told_as_one(void **state)
 {
 	struct request_fixture *f = *state;
-	struct request *r = begin(f, 0, VERB_LOOK_UP);
+	struct request *r = begin(f, 0, VERB_LOOKUP);
 
 	r->ino = 0;
 	request_set_name(r, 1, "a");
 	request_reply(r, -EROFS);
 	assert_int_equal(f->req[0].error, EROFS);
-	assert_told(f, UID, " change /a: ");
+	assert_last_error(f, UID, " change /a: ");
 }
 
-static void of_an_open_file_the_handle_knows_which(void **state)
+static void an_error_on_an_open_file_names_its_path(void **state)
 {
 	struct request_fixture *f = *state;
-	struct handle *handle = handle_open(f->fs, INO, TID);
+	struct handle *handle = handle_open(&f->fs->files, INO, TID);
 	struct request *r = begin(f, 0, VERB_WRITE);
 
-	refusals_name(&f->fs->refusals, INO, 1, "open");
-	r->ino = 0;
+	last_error_note_name(&f->fs->last_errors, INO, 1, "open");
 	r->handle = handle;
 	request_reply(r, -EROFS);
-	assert_told(f, UID, " write /open: ");
-	handle_close(f->fs, handle);
+	assert_last_error(f, UID, " write /open: ");
+	release_handle(f->fs, handle);
 }
 
 /* For ESTALE the kernel looks for the name again, and repeats the call. */
 static void what_is_repeated_was_not_refused(void **state)
 {
-	static const enum verb verbs[] = {VERB_LOOK_UP, VERB_STAT, VERB_LIST,
+	static const enum verb verbs[] = {VERB_LOOKUP, VERB_STAT, VERB_LIST,
 					  VERB_SETATTR, VERB_MKDIR};
 	struct request_fixture *f = *state;
-	struct handle *handle = handle_open(f->fs, INO, TID);
+	struct handle *handle = handle_open(&f->fs->files, INO, TID);
 	struct request *r;
 	size_t i;
 
@@ -537,17 +542,18 @@ static void what_is_repeated_was_not_refused(void **state)
 		request_reply(begin(f, 0, verbs[i]), -ESTALE);
 		assert_int_equal(f->req[0].error, ESTALE);
 	}
-	request_refuse(request_fixture_ask(f, 0), VERB_CREATE, 1, "a", -ESTALE);
+	request_reject(request_fixture_request(f, 0), VERB_CREATE, 1, "a",
+		       -ESTALE);
 	r = begin(f, 0, VERB_OPEN);
 	r->handle = handle;
 	request_reply(r, -ESTALE);
-	assert_told(f, UID, NULL);
+	assert_last_error(f, UID, NULL);
 	/* Of an open file there is nothing to look for. */
 	r = begin(f, 0, VERB_SETATTR);
 	r->handle = handle;
 	request_reply(r, -ESTALE);
-	assert_told(f, UID, " set attributes of ");
-	handle_close(f->fs, handle);
+	assert_last_error(f, UID, " set attributes of ");
+	release_handle(f->fs, handle);
 }
 
 static void damage_is_an_io_error_and_ends_the_node(void **state)
@@ -563,9 +569,9 @@ static void damage_is_an_io_error_and_ends_the_node(void **state)
 static void so_it_is_to_a_call_that_is_refused_at_once(void **state)
 {
 	struct request_fixture *f = *state;
-	fuse_req_t req = request_fixture_ask(f, 0);
+	fuse_req_t req = request_fixture_request(f, 0);
 
-	request_refuse(req, VERB_CREATE, 1, "a", -EBADMSG);
+	request_reject(req, VERB_CREATE, 1, "a", -EBADMSG);
 	assert_int_equal(f->req[0].error, EIO);
 	assert_int_equal(f->damaged, 1);
 }
@@ -576,7 +582,7 @@ static void what_is_posted_runs_on_a_helper(void **state)
 
 	request_post(begin(f, 0, VERB_READ), step, -EAGAIN);
 	assert_int_equal(stepped, NOT_YET);
-	request_fixture_help(f);
+	request_fixture_run_queue(f);
 	assert_int_equal(f->req[0].error, EAGAIN);
 }
 
@@ -608,7 +614,7 @@ int main(void)
 		REQUEST_TEST(an_interrupt_that_is_late_finds_nothing),
 		REQUEST_TEST(a_refusal_is_remembered_for_its_user),
 		REQUEST_TEST(a_refused_lookup_before_a_change_is_told_as_one),
-		REQUEST_TEST(of_an_open_file_the_handle_knows_which),
+		REQUEST_TEST(an_error_on_an_open_file_names_its_path),
 		REQUEST_TEST(what_is_repeated_was_not_refused),
 		REQUEST_TEST(damage_is_an_io_error_and_ends_the_node),
 		REQUEST_TEST(so_it_is_to_a_call_that_is_refused_at_once),

@@ -14,7 +14,7 @@
 enum { DEADLINE_MS = 60000, MANY = 1000 };
 
 struct fixture {
-	struct sweep sweep;
+	struct workqueue queue;
 	_Atomic unsigned done;
 	_Atomic unsigned ticks;
 	_Atomic unsigned ticking;
@@ -49,8 +49,8 @@ static int set_up(void **state)
 {
 	struct fixture *f = check_calloc(1, sizeof(*f));
 
-	sweep_init(&f->sweep, tick, f);
-	assert_int_equal(sweep_start(&f->sweep), 0);
+	workqueue_init(&f->queue, tick, f);
+	assert_int_equal(workqueue_start(&f->queue), 0);
 	*state = f;
 	return 0;
 }
@@ -59,8 +59,8 @@ static int tear_down(void **state)
 {
 	struct fixture *f = *state;
 
-	sweep_stop(&f->sweep);
-	sweep_fini(&f->sweep);
+	workqueue_stop(&f->queue);
+	workqueue_fini(&f->queue);
 	free(f);
 	return 0;
 }
@@ -71,7 +71,7 @@ static void post(struct fixture *f)
 
 	item->work.run = run;
 	item->f = f;
-	sweep_post(&f->sweep, &item->work);
+	workqueue_post(&f->queue, &item->work);
 }
 
 static void each_work_is_done_once(void **state)
@@ -97,7 +97,7 @@ static void stopping_does_what_is_queued(void **state)
 	for (i = 0; i < MANY; i++) {
 		post(f);
 	}
-	sweep_stop(&f->sweep);
+	workqueue_stop(&f->queue);
 	assert_int_equal(f->done, MANY);
 }
 

@@ -23,19 +23,19 @@
 
 struct wal_index;
 
-struct wal_indexes {
+struct sqlite_wal {
 	struct mutex lock;
 	struct wal_index *by_ino GUARDED_BY(lock);
 };
 
-void wal_init(struct wal_indexes *indexes);
-void wal_fini(struct wal_indexes *indexes);
+void sqlite_wal_init(struct sqlite_wal *wal);
+void sqlite_wal_fini(struct sqlite_wal *wal);
 
 /* A LOOKUP or CREATE of `name` is about to be answered with `ino`. */
-void wal_lookup(struct wal_indexes *indexes, uint64_t ino, const char *name);
+void sqlite_wal_lookup(struct sqlite_wal *wal, uint64_t ino, const char *name);
 /* FORGET. */
-void wal_forget(struct wal_indexes *indexes, uint64_t ino, uint64_t lookups);
+void sqlite_wal_forget(struct sqlite_wal *wal, uint64_t ino, uint64_t lookups);
 
 /* Whether `lock` is on the byte that marks the users of a WAL index. */
-bool wal_is_user_lock(struct wal_indexes *indexes, uint64_t ino,
-		      const struct store_lock *lock);
+bool sqlite_wal_is_user_lock(struct sqlite_wal *wal, uint64_t ino,
+			     const struct store_lock *lock);

@@ -1,0 +1,129 @@
+/*
+ * Connects the modules of the mount to each other, and drives their timers.
+ *
+ * Thread: any; fs_tick() runs on the work queue.
+ */
+#include "fs/ops/context.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "fs/file/deferred.h"
+#include "fs/ops/handlers.h"
+
+/*
+ * A leader that others do not hear, and whoever knows no leader, may be behind
+ * without knowing.
+ */
+static bool has_contact(struct fs *fs)
+{
+	struct node_status status;
+
+	node_status(fs->node, &status);
+	switch (status.state) {
+	case NODE_LEADER:
+		return status.has_quorum;
+	case NODE_FOLLOWER:
+		return status.leader_id != 0;
+	default:
+		return false;
+	}
+}
+
+static void fs_tick(void *ctx)
+{
+	struct fs *fs = ctx;
+	bool contact = has_contact(fs);
+
+	invalidate_set_contact(&fs->invalidator, contact);
+	page_cache_set_contact(&fs->page_cache, contact);
+	requests_tick(&fs->requests);
+	deferred_tick(&fs->files);
+	read_view_tick(&fs->files);
+	readdir_unpin_idle(fs, LISTING_IDLE_MS);
+	waiters_tick(&fs->waiters);
+	cleanups_tick(&fs->cleanups);
+}
+
+static void cancelled_cb(void *waiters, uint64_t id, int status, bool waited)
+{
+	waiters_cancelled(waiters, id, status, waited);
+}
+
+void fs_init(struct fs *fs, const struct options *options,
+	     const struct logger *logger)
+{
+	fs->options = options;
+	fs->logger = *logger;
+	last_error_init(&fs->last_errors);
+	control_init(&fs->control, &fs->last_errors);
+	requests_init(&fs->requests, &fs->last_errors, options->cache_s == 0,
+		      fs_tick, fs);
+	files_init(&fs->files, &fs->requests);
+	invalidate_init(&fs->invalidator, options->cache_s);
+	page_cache_init(&fs->page_cache, &fs->files);
+	generation_init(&fs->generations);
+	cleanups_init(&fs->cleanups, &fs->requests, cancelled_cb, &fs->waiters);
+	waiters_init(&fs->waiters, &fs->requests, &fs->cleanups);
+	sqlite_wal_init(&fs->wal);
+	mutex_init(&fs->listings.lock);
+}
+
+void fs_fini(struct fs *fs)
+{
+	mutex_fini(&fs->listings.lock);
+	sqlite_wal_fini(&fs->wal);
+	waiters_fini(&fs->waiters);
+	cleanups_fini(&fs->cleanups);
+	generation_fini(&fs->generations);
+	page_cache_fini(&fs->page_cache);
+	invalidate_fini(&fs->invalidator);
+	files_fini(&fs->files);
+	requests_fini(&fs->requests);
+	control_fini(&fs->control);
+	last_error_fini(&fs->last_errors);
+}
+
+void fs_attach(struct fs *fs, struct node *node)
+{
+	fs->node = node;
+	fs->store = node_store(node);
+	control_attach(&fs->control, node);
+	requests_attach(&fs->requests, node);
+	files_attach(&fs->files, fs->store);
+}
+
+void fs_note_change(struct fs *fs, const struct store_change *change)
+{
+	invalidate_changed(&fs->invalidator, change);
+	page_cache_changed(&fs->page_cache, change);
+}
+
+int fs_check_name(uint64_t parent, const char *name)
+{
+	if (parent >= CONTROL_INO_MIN) {
+		return -EPERM;
+	}
+	if (strlen(name) > COMMAND_NAME_MAX) {
+		return -ENAMETOOLONG;
+	}
+	return control_is_reserved(parent, name) ? -EPERM : 0;
+}
+
+int fs_check_writable(struct fs *fs)
+{
+	struct node_status status;
+
+	node_status(fs->node, &status);
+	switch (status.state) {
+	case NODE_UNJOINED:
+	case NODE_REMOVED:
+	case NODE_UPGRADE_REQUIRED:
+	case NODE_REPAIRING:
+	case NODE_QUARANTINED:
+	case NODE_FAILED:
+		return -EROFS;
+	default:
+		return 0;
+	}
+}

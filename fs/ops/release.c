@@ -1,0 +1,237 @@
+/*
+ * FLUSH, FSYNC and RELEASE: commits the deferred changes of a handle and
+ * releases its locks, in this order, so that a change made under a lock is
+ * applied while the lock is held.
+ *
+ *   FUSE worker  fs_op_flush()      inspects the caller
+ *   work queue   flush_inspected()  commits at the opener's last close
+ *   any          flush_committed()  releases the caller's POSIX locks
+ *   any          flush_unlocked()   replies
+ *
+ *   FUSE worker  fs_op_release()    replies at once, then release_handle()
+ *
+ * Failure modes: those of write.c. RELEASE cannot report an error.
+ * Thread: FUSE workers, the work queue, and the threads that end a proposal or
+ * an inspection.
+ */
+#include <errno.h>
+
+#include "fs/file/deferred.h"
+#include "fs/file/lock_owner.h"
+#include "fs/ops/handlers.h"
+#include "fs/proc/caller.h"
+
+struct flush_request {
+	struct request base;
+	uint64_t kernel_id; /* The lock owner that the kernel names. */
+	struct lock_owner *owner;
+	int commit_status; /* The result of the commit, reported after the
+			    * unlock.
+			    */
+};
+
+static struct flush_request *flush_of(struct request *r)
+{
+	return CONTAINER_OF(r, struct flush_request, base);
+}
+
+static void reply_committed(struct request *r, int status)
+{
+	if (status != 0) {
+		/* RELEASE comes later. */
+		deferred_suspend(&fs_of(r)->files, r->handle);
+	}
+	request_reply(r, request_ino_status(status));
+}
+
+/* A failed unlock does not fail close(2): it is retried in the background. */
+static void flush_unlocked(struct request *r, int status)
+{
+	struct flush_request *flush = flush_of(r);
+	struct fs *fs = fs_of(r);
+	bool released = status == 0 || status == -ESTALE;
+	struct lock_identity identity;
+
+	if (!released &&
+	    lock_owner_renew(&fs->files, flush->owner, &identity)) {
+		cleanup_unlock(&fs->cleanups, &identity, false);
+	}
+	if (lock_owner_end(&fs->files, flush->owner,
+			   released ? LOCK_OUTCOME_RELEASED
+				    : LOCK_OUTCOME_UNCHANGED,
+			   0, &identity)) {
+		cleanup_unlock(&fs->cleanups, &identity, true);
+	}
+	reply_committed(r, flush->commit_status);
+}
+
+/* Closing any descriptor of a file releases the process's POSIX locks on it. */
+static void flush_committed(struct request *r, int status)
+{
+	struct flush_request *flush = flush_of(r);
+	struct lock_owner *owner = lock_owner_begin_unlock(
+		&fs_of(r)->files, r->handle, flush->kernel_id, LOCK_KIND_POSIX);
+
+	if (owner == NULL) {
+		reply_committed(r, status);
+		return;
+	}
+	flush->owner = owner;
+	flush->commit_status = status;
+	r->proposal.fence = owner->session;
+	r->proposal.command = (struct command){
+		.type = COMMAND_LOCK,
+		.ino = owner->ino,
+		.lock = {.owner = owner->id,
+			 .end = LOCK_END_MAX,
+			 .kind = LOCK_KIND_POSIX,
+			 .type = LOCK_TYPE_UNLOCK},
+	};
+	request_propose(r, flush_unlocked);
+}
+
+static void warn_once(struct fs *fs, atomic_bool *warned, const char *reason)
+{
+	if (!atomic_exchange(warned, true)) {
+		logger_event(&fs->logger, LOGGER_WARNING,
+			     "caller-not-inspectable",
+			     "reason=\"%s\" effect=\"a truncation without a "
+			     "write commits after close, even if the program "
+			     "was killed\"",
+			     reason);
+	}
+}
+
+/* Without proof that this was the opener's last FLUSH, RELEASE publishes. */
+static void flush_inspected(struct request *r, int result)
+{
+	struct fs *fs = fs_of(r);
+
+	switch ((enum caller_flush_result)result) {
+	case CALLER_STILL_OPEN:
+		break;
+	case CALLER_LAST_CLOSE:
+		if (deferred_commit_wait(&fs->files, r->handle, r,
+					 flush_committed)) {
+			return;
+		}
+		break;
+	case CALLER_KILLED:
+		/* It never came to its value. */
+		deferred_suspend(&fs->files, r->handle);
+		break;
+	case CALLER_NOT_VISIBLE:
+		warn_once(fs, &fs->warned_not_visible,
+			  "the daemon needs the caller's pid namespace, its "
+			  "/proc and CAP_SYS_PTRACE");
+		break;
+	case CALLER_TIMED_OUT:
+		warn_once(fs, &fs->warned_timed_out, "reading /proc timed out");
+		break;
+	}
+	flush_committed(r, 0);
+}
+
+/* The rest may inspect the caller again, which this thread must not wait for.
+ */
+static void inspected_cb(void *ctx, enum caller_flush_result result)
+{
+	request_post(ctx, flush_inspected, (int)result);
+}
+
+/*
+ * Shells send a FLUSH before the first WRITE (open, dup2, close), and every
+ * child that inherited the descriptor sends one. Only the opener's last is the
+ * end of a value that was never written.
+ */
+void fs_op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
+{
+	struct fs *fs = fs_of_req(req);
+	struct handle *handle = handle_of(fi);
+	struct caller_flush flush = {.tid = fuse_req_ctx(req)->pid};
+	struct request *r;
+	bool pending;
+
+	if (handle->file == NULL) {
+		(void)fuse_reply_err(req, 0);
+		return;
+	}
+	pending = deferred_is_pending(&fs->files, handle, &flush);
+	if (!pending && !lock_owner_any_on_file(&fs->files, handle)) {
+		(void)fuse_reply_err(req, 0);
+		return;
+	}
+	r = request_new_embedded(&fs->requests, req, VERB_CLOSE,
+				 sizeof(struct flush_request), 0);
+	if (r == NULL) {
+		return;
+	}
+	r->ino = ino;
+	r->handle = handle;
+	flush_of(r)->kernel_id = fi->lock_owner;
+	if (pending) {
+		flush.device = fs->device;
+		caller_check_flush(&flush, inspected_cb, r);
+	} else {
+		flush_committed(r, 0);
+	}
+}
+
+void fs_op_fsync(fuse_req_t req, fuse_ino_t ino, int datasync,
+		 struct fuse_file_info *fi)
+{
+	struct fs *fs = fs_of_req(req);
+	struct handle *handle = handle_of(fi);
+	struct request *r;
+
+	(void)datasync; /* What was written is durable already. */
+	if (handle->file == NULL) {
+		(void)fuse_reply_err(req, 0);
+		return;
+	}
+	r = request_new(&fs->requests, req, VERB_CLOSE, 0);
+	if (r == NULL) {
+		return;
+	}
+	r->ino = ino;
+	r->handle = handle;
+	if (!deferred_commit_wait(&fs->files, handle, r, reply_committed)) {
+		request_reply(r, 0);
+	}
+}
+
+void fs_op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
+{
+	struct fs *fs = fs_of_req(req);
+	struct handle *handle = handle_of(fi);
+
+	page_cache_release(&fs->page_cache, ino, fi->flags);
+	(void)fuse_reply_err(req, 0);
+	release_handle(fs, handle);
+}
+
+void release_handle(struct fs *fs, struct handle *handle)
+{
+	struct lock_identity identity;
+
+	if (handle->file != NULL) {
+		/* Takes its own references. */
+		deferred_commit(&fs->files, handle);
+		while (lock_owner_detach(&fs->files, handle, &identity)) {
+			if (identity.session != 0) {
+				cleanup_unlock(&fs->cleanups, &identity, true);
+			}
+		}
+	}
+	read_view_put(&fs->files, handle_close(&fs->files, handle));
+}
+
+void release_all(struct fs *fs)
+{
+	struct handle *handle;
+
+	while ((handle = files_abandon_handle(&fs->files)) != NULL) {
+		release_handle(fs, handle);
+	}
+	files_forget_all(&fs->files);
+}

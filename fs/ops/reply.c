@@ -1,0 +1,86 @@
+/*
+ * Converts inodes to the kernel's structures and sends successful replies.
+ */
+#include "fs/ops/reply.h"
+
+#include <sys/stat.h>
+
+/* st_blksize. It makes cp(1) and others write up to 1 MiB in one call. */
+enum { BLOCK_BYTES = 1024 * 1024 };
+
+static struct timespec to_timespec(int64_t time_ns)
+{
+	const int64_t second_ns = 1000000000;
+	struct timespec t = {
+		.tv_sec = time_ns / second_ns,
+		.tv_nsec = time_ns % second_ns,
+	};
+
+	if (t.tv_nsec < 0) {
+		t.tv_sec--;
+		t.tv_nsec += second_ns;
+	}
+	return t;
+}
+
+static void fill_stat(struct stat *out, const struct inode *inode)
+{
+	*out = (struct stat){
+		.st_ino = inode->ino,
+		.st_mode = inode->mode,
+		.st_nlink = inode->nlink,
+		.st_uid = inode->uid,
+		.st_gid = inode->gid,
+		.st_size = (off_t)inode->size,
+		.st_blksize = BLOCK_BYTES,
+		.st_blocks = (blkcnt_t)((inode->size + 511) / 512),
+		.st_atim = to_timespec(inode->atime_ns),
+		.st_mtim = to_timespec(inode->mtime_ns),
+		.st_ctim = to_timespec(inode->ctime_ns),
+	};
+}
+
+void reply_fill_entry(struct fuse_entry_param *out, const struct inode *inode)
+{
+	*out = (struct fuse_entry_param){
+		.ino = inode->ino,
+		.generation = GENERATION_FIRST,
+	};
+	fill_stat(&out->attr, inode);
+}
+
+void reply_entry(struct fs *fs, fuse_req_t req, const struct inode *inode,
+		 double cache_s)
+{
+	struct fuse_entry_param entry;
+
+	reply_fill_entry(&entry, inode);
+	entry.generation = generation_of(&fs->generations, inode->ino);
+	entry.entry_timeout = cache_s;
+	files_note_lookup(&fs->files, inode);
+	if (fuse_reply_entry(req, &entry) != 0) {
+		/* It was interrupted. */
+		files_forget(&fs->files, inode->ino, 1);
+	}
+}
+
+void reply_attr(struct request *r, const struct inode *inode, double cache_s)
+{
+	struct stat st;
+
+	fill_stat(&st, inode);
+	(void)fuse_reply_attr(r->req, &st, cache_s);
+	request_free(r);
+}
+
+void reply_data(struct request *r, const char *buf, size_t size)
+{
+	(void)fuse_reply_buf(r->req, buf, size);
+	request_free(r);
+}
+
+void reply_written(struct request *r, size_t size)
+{
+	(void)fuse_reply_write(r->req, size);
+	request_free(r);
+}

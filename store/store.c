@@ -1,6 +1,6 @@
 /*
- * Opening and closing the store, and what it says when something is wrong.
- * Thread: any.
+ * Opens, initialises, replaces and closes the store.
+ * Thread: any but the loop.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -9,53 +9,11 @@
 #include <sys/stat.h>
 
 #include "store/base/bytes.h"
-#include "store/state/store_i.h"
+#include "store/fsm/rules.h"
 
 enum { ROOT_MODE = 0755 };
 
-/* ---- Faults --------------------------------------------------------- */
-
-void store_set_fault(struct store *store, const struct err *err)
-{
-	mutex_lock(&store->fault_lock);
-	store->fault = *err;
-	mutex_unlock(&store->fault_lock);
-}
-
-void store_fault(struct store *store, struct err *out)
-{
-	mutex_lock(&store->fault_lock);
-	*out = store->fault;
-	mutex_unlock(&store->fault_lock);
-}
-
-int store_failed(struct store *store, int rv, const struct err *err)
-{
-	if (rv < 0 && rv != -ENOENT) {
-		store_set_fault(store, err);
-	}
-	return rv;
-}
-
-int store_damaged(struct store *store, enum family family,
-		  const struct key *key)
-{
-	char hex[2 * KEY_MAX + 1] = "";
-	size_t i;
-
-	for (i = 0; i < key->len; i++) {
-		(void)snprintf(hex + 2 * i, 3, "%02x", key->bytes[i]);
-	}
-	mutex_lock(&store->fault_lock);
-	err_set(&store->fault, ERR_EXIT_CORRUPT, "%s: damaged record: %s %s",
-		store->dir, family_names[family], hex);
-	mutex_unlock(&store->fault_lock);
-	return -EBADMSG;
-}
-
-/* ---- What is in it -------------------------------------------------- */
-
-/* Copies a small record of `meta`; *len 0 if there is none. */
+/* Copies a small `meta` record to `buf`. Sets *len to 0 if it is missing. */
 static int get_meta(struct store *store, const struct key *key, void *buf,
 		    size_t size, size_t *len)
 {
@@ -70,13 +28,13 @@ static int get_meta(struct store *store, const struct key *key, void *buf,
 		memcpy(buf, value.bytes, value.len);
 		*len = value.len;
 	} else {
-		rv = store_damaged(store, FAMILY_META, key);
+		rv = store_note_corruption(store, FAMILY_META, key);
 	}
 	db_value_free(&value);
 	return rv;
 }
 
-/* 1: there is no record at all; 0: there is; or an error. */
+/* Returns 1 if the database has no records, 0 if it has some, or an error. */
 static int is_empty(struct store *store)
 {
 	struct db_iter *iter =
@@ -86,19 +44,19 @@ static int is_empty(struct store *store)
 	int rv = db_iter_next(iter, &record, &err);
 
 	db_iter_close(iter);
-	return rv < 0 ? store_failed(store, rv, &err) : 1 - rv;
+	return rv < 0 ? store_note_error(store, rv, &err) : 1 - rv;
 }
 
 static void put(struct db_batch *batch, enum family family,
 		const struct key *key, const void *value, size_t len)
 {
-	uint8_t whole[WHOLE_KEY_MAX];
-	size_t whole_len = key_whole(whole, family, key);
+	uint8_t encoded[ENCODED_KEY_MAX];
+	size_t encoded_len = key_encode(encoded, family, key);
 
-	db_batch_put(batch, whole, whole_len, value, len);
+	db_batch_put(batch, encoded, encoded_len, value, len);
 }
 
-/* The records of a new database. */
+/* Writes the initial records of a new database. */
 static int create_tree(struct store *store)
 {
 	const struct record_state state = {
@@ -127,7 +85,7 @@ static int create_tree(struct store *store)
 	    record_inode_encode(&root, record));
 	rv = db_write(store->newest.database->db, batch, &err);
 	db_batch_free(batch);
-	return store_failed(store, rv, &err);
+	return store_note_error(store, rv, &err);
 }
 
 static int check_format(struct store *store, bool *is_new)
@@ -151,7 +109,7 @@ static int check_format(struct store *store, bool *is_new)
 		return rv < 0 ? rv : 0;
 	}
 	if (len != sizeof(record) || version == 0) {
-		return store_damaged(store, FAMILY_META, &key);
+		return store_note_corruption(store, FAMILY_META, &key);
 	}
 	return version == STORE_FORMAT_VERSION ? 0 : -EOPNOTSUPP;
 }
@@ -169,7 +127,7 @@ int store_read_applied_index(struct store *store, uint64_t *out)
 	/* A database that was never flushed has no records. */
 	if (rv == 0 && len > 0 &&
 	    record_state_decode(&state, record, len) != 0) {
-		return store_damaged(store, FAMILY_META, &key);
+		return store_note_corruption(store, FAMILY_META, &key);
 	}
 	*out = state.index;
 	return rv;
@@ -189,7 +147,7 @@ static int load_state(struct store *store)
 		return rv;
 	}
 	if (record_state_decode(&store->state, record, len) != 0) {
-		return store_damaged(store, FAMILY_META, &key);
+		return store_note_corruption(store, FAMILY_META, &key);
 	}
 	atomic_init(&store->applied_index, store->state.index);
 	atomic_init(&store->applied_term, store->state.term);
@@ -198,12 +156,12 @@ static int load_state(struct store *store)
 	rv = store_getattr(store, NULL, STORE_ROOT_INO, &root);
 	if (rv == -ENOENT || (rv == 0 && !S_ISDIR(root.mode))) {
 		key_inode(&key, STORE_ROOT_INO);
-		return store_damaged(store, FAMILY_INODE, &key);
+		return store_note_corruption(store, FAMILY_INODE, &key);
 	}
 	if (rv == 0) {
 		rv = session_load(store);
 	}
-	return rv != 0 ? rv : nameless_clear(store);
+	return rv != 0 ? rv : orphan_delete_all(store);
 }
 
 static int load(struct store *store, struct err *err)
@@ -213,8 +171,9 @@ static int load(struct store *store, struct err *err)
 
 	if (rv == -EOPNOTSUPP) {
 		err_set(err, ERR_EXIT_MISMATCH,
-			"%s: its format is newer than version %d", store->dir,
-			STORE_FORMAT_VERSION);
+			"%s: the format is newer than version %d; upgrade "
+			"huffleraft",
+			store->dir, STORE_FORMAT_VERSION);
 		return rv;
 	}
 	if (rv == 0 && is_new && !store->config.read_only) {
@@ -229,47 +188,13 @@ static int load(struct store *store, struct err *err)
 	return rv;
 }
 
-static void database_close(struct database *database)
-{
-	db_close(database->db);
-	if (database->obsolete) {
-		/* What is left is removed at the next start. */
-		(void)db_remove(database->dir);
-	}
-	free(database->dir);
-	free(database);
-}
-
-struct database *database_ref(struct store *store)
-{
-	struct database *database;
-
-	mutex_lock(&store->database_lock);
-	database = store->database;
-	database->refs++;
-	mutex_unlock(&store->database_lock);
-	return database;
-}
-
-void database_unref(struct store *store, struct database *database)
-{
-	bool is_last;
-
-	mutex_lock(&store->database_lock);
-	is_last = --database->refs == 0;
-	mutex_unlock(&store->database_lock);
-	if (is_last) {
-		database_close(database);
-	}
-}
-
-/* Opens what is in store->dir. */
+/* Opens the database in store->dir. */
 static int open_database(struct store *store, struct err *err)
 {
 	const struct store_config *config = &store->config;
 	const struct db_config db_config = {
 		.dir = store->dir,
-		.use = config->read_only ? DB_LOOK : DB_CHANGE,
+		.mode = config->read_only ? DB_READ_ONLY : DB_READ_WRITE,
 		.cache_bytes = config->cache_bytes != 0 ? config->cache_bytes
 							: STORE_CACHE_BYTES,
 		.buffer_bytes = config->write_buffer_bytes != 0
@@ -297,7 +222,7 @@ static struct store *new_store(const struct store_config *config)
 
 	(void)snprintf(store->dir, sizeof(store->dir), "%s", config->dir);
 	store->config = *config;
-	store->config.dir = NULL; /* The caller's. */
+	store->config.dir = NULL; /* Only borrowed. */
 	mutex_init(&store->fault_lock);
 	mutex_init(&store->database_lock);
 	mutex_init(&store->compact_lock);
@@ -311,15 +236,15 @@ int store_open(struct store **out, const struct store_config *config,
 	char copy[STORE_PATH_MAX];
 	int rv;
 
-	/* Room for the names of files in it. */
+	/* Leave space for the names of files in the directory. */
 	if (strlen(config->dir) > STORE_PATH_MAX - 128) {
 		err_set(err, ERR_EXIT_USAGE, "%s: path too long", config->dir);
 		return -ENAMETOOLONG;
 	}
 	store = new_store(config);
 	if (!config->read_only) {
-		snapshot_path(store->dir, copy);
-		(void)db_remove(copy); /* Left behind by a crash. */
+		checkpoint_path(store->dir, copy);
+		(void)db_remove(copy); /* A crash may have left a checkpoint. */
 	}
 	rv = open_database(store, err);
 	if (rv == 0) {
@@ -342,7 +267,8 @@ int store_replace(struct store *store, const char *dir, struct err *err)
 	int rv;
 
 	config.dir = dir;
-	config.rewrite_tables = false; /* The sender would time out. */
+	config.rewrite_tables =
+		false; /* The snapshot's sender would time out. */
 	rv = store_open(&fresh, &config, err);
 	if (rv != 0) {
 		return rv;
@@ -355,9 +281,9 @@ int store_replace(struct store *store, const char *dir, struct err *err)
 	store->sessions = fresh->sessions;
 	fresh->sessions = sessions;
 	store->state = fresh->state;
-	nameless_unload(store); /* Whoever has them open hears ESTALE. */
-	atomic_store(&store->nameless_bytes, 0);
-	atomic_store(&store->nameless_inodes, 0);
+	orphan_unload(store); /* Their open descriptors now get ESTALE. */
+	atomic_store(&store->orphan_bytes, 0);
+	atomic_store(&store->orphan_inodes, 0);
 	mutex_lock(&store->database_lock);
 	old = store->database;
 	store->database = fresh->database;
@@ -378,7 +304,7 @@ int store_replace(struct store *store, const char *dir, struct err *err)
 	return 0;
 }
 
-uint64_t store_installs(const struct store *store)
+uint64_t store_install_count(const struct store *store)
 {
 	return atomic_load(&store->installs);
 }
@@ -394,14 +320,14 @@ void store_close(struct store *store)
 		return;
 	}
 	CHECK(atomic_load(&store->views) == 0);
-	if (store->copied != NULL) {
-		database_unref(store, store->copied);
+	if (store->checkpoint_source != NULL) {
+		database_unref(store, store->checkpoint_source);
 	}
 	if (store->database != NULL) {
 		database_unref(store, store->database);
 	}
 	session_unload(store);
-	nameless_unload(store);
+	orphan_unload(store);
 	free(store->grants);
 	mutex_fini(&store->database_lock);
 	mutex_fini(&store->fault_lock);

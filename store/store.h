@@ -1,27 +1,24 @@
 /*
- * The replicated state: a tree of files in a database.
+ * The replicated state machine: a file tree, client sessions and file locks,
+ * stored in a key-value database. It does not depend on Raft, FUSE or the
+ * network.
  *
- * The database changes only through store_apply(), which turns one committed
- * entry of the log into one write batch that holds the entry's index as well:
- * whatever moment a crash picks, the database is the state after some entry,
- * and the entries after it are applied again from the log. Reads run on any
- * thread beside it.
+ * Replicated state changes only through store_apply(), which turns one
+ * committed log entry into one atomic write batch that also holds the entry's
+ * index. The same entries produce the same records on every node; store_dump()
+ * prints them for comparison. Reads may run concurrently on any thread.
  *
- * After a crash the database is as of its last store_flush(), or a later flush
- * of its own; entries up to store_applied_index() as seen after opening need
- * not be in the log.
+ * After a crash the database is in the state of its last flush, whether by
+ * store_flush() or by RocksDB itself, and later entries are replayed from the
+ * log. The log need not retain entries up to the store_applied_index() seen
+ * after opening.
  *
- * Equal entries make equal databases, byte for byte: store_dump() shows it.
- *
- * Files without a name. An unlinked file stays readable and writable through
- * open descriptors on every node. Since each node has all data, each looks
- * after its own descriptors: the last unlink moves the inode to a list that is
- * no part of the replicated state, and store_sweep() deletes what nobody has
- * open here. Commands for such an inode are applied by the nodes that have it
- * still; nothing replicated depends on whether they do, nor does store_dump()
- * show it.
- *
- * It knows neither raft nor FUSE nor the network.
+ * An orphan inode is a file whose last link was removed. It stays readable and
+ * writable through open descriptors on every node. The last unlink moves the
+ * inode out of the replicated state into a local list, and store_sweep()
+ * deletes it once this node has no descriptor for it. Nodes that still have the
+ * orphan apply commands to it, but no replicated state depends on the outcome,
+ * and store_dump() omits it.
  */
 #pragma once
 
@@ -41,42 +38,47 @@ enum {
 	STORE_ROOT_INO = 1,
 	STORE_FORMAT_VERSION = 1,
 	STORE_SESSIONS_MAX = 1024,
-	STORE_LINKS_MAX = 65000, /* Names of one file: as ext4. */
-	/* Bytes of the names of an inode's attributes, each ended by NUL. */
+	STORE_LINKS_MAX = 65000, /* Hard links per file, as in ext4. */
+	/* Total length of an inode's NUL-terminated attribute names. */
 	STORE_XATTR_LIST_MAX = 64 * 1024,
-	/* Locks held, and three for each that is waited for, in all. */
+	/* Locks on all files. A waiting request counts as three. */
 	STORE_LOCKS_MAX = 65536,
-	/* Who has just looked a file up can still open it when it is gone. */
-	STORE_NAMELESS_MS = 1000,
+	/*
+	 * Minimum life of an orphan, so that an open() still succeeds if the
+	 * file is unlinked just after its lookup.
+	 */
+	STORE_ORPHAN_GRACE_MS = 1000,
 };
 
 struct store;
 
-/* Attributes of an inode, the same on all nodes. */
+/* Inode attributes. They are identical on all nodes. */
 struct inode {
 	uint64_t ino;
-	uint64_t parent; /* Of a directory; 0 for all else. */
-	uint32_t mode;   /* Type and permissions, as st_mode. */
+	uint64_t parent; /* Parent of a directory, otherwise 0. */
+	uint32_t mode;   /* Type and permissions, as in st_mode. */
 	uint32_t uid;
 	uint32_t gid;
 	uint32_t nlink;
-	uint64_t size;    /* Bytes. */
-	uint64_t change;  /* Index of the entry that changed it last. */
-	uint64_t written; /* The same of its bytes: of a file. */
-	/* The same of bytes that it had before: not by adding to its end. */
+	uint64_t size;   /* In bytes. */
+	uint64_t change; /* Index of the last entry that changed the inode. */
+	/* Index of the last entry that changed the contents. */
+	uint64_t written;
+	/* Index of the last entry that overwrote or removed existing bytes. */
 	uint64_t rewritten;
-	int64_t atime_ns; /* Since the epoch, as the leader's clock said. */
+	int64_t atime_ns; /* Times since the epoch, by the leader's clock. */
 	int64_t mtime_ns;
 	int64_t ctime_ns;
 };
 
-/* As in each digit of a mode. */
+/* Permission bits, as in each octal digit of a mode. */
 enum { INODE_READ = 4, INODE_WRITE = 2 };
 
 /*
- * Whether the file's mode allows this user all of `want`. Of the user's groups
- * one is known: if that is not the file's another one may be, so only what both
- * the group and all others may do is allowed.
+ * Returns whether the inode's mode grants the user every permission in `want`.
+ * Only the primary group is known. If it is not the file's group, a
+ * supplementary group might be, so both the group bits and the other bits must
+ * grant the permission.
  */
 static inline bool inode_allows(const struct inode *inode, uint32_t uid,
 				uint32_t gid, uint32_t want)
@@ -90,7 +92,10 @@ static inline bool inode_allows(const struct inode *inode, uint32_t uid,
 	return uid == 0 || (bits & want) == want;
 }
 
-/* As Linux: set-group-id without group execution is something else. */
+/*
+ * Clears the set-user-ID and set-group-ID bits. Like Linux, it keeps
+ * set-group-ID if the group has no execute permission.
+ */
 static inline void inode_kill_suid(struct inode *inode)
 {
 	inode->mode &= ~(uint32_t)S_ISUID;
@@ -99,146 +104,147 @@ static inline void inode_kill_suid(struct inode *inode)
 	}
 }
 
-/* What an entry has changed, for whoever keeps copies of it. */
+/* An inode or directory entry that has changed, for cache invalidation. */
 struct store_change {
-	uint64_t ino;     /* The inode; with a name, its directory. */
-	const char *name; /* Not NUL-terminated; NULL: the inode itself. */
+	uint64_t ino;     /* The inode, or the directory that holds `name`. */
+	const char *name; /* Not NUL-terminated. NULL if the inode changed. */
 	size_t name_len;
 };
 
 struct store_config {
-	const char *dir;           /* Of the database; made if it is missing. */
-	size_t cache_bytes;        /* Block cache; 0 means 32 MiB. */
-	size_t write_buffer_bytes; /* All memtables; 0 means 32 MiB. */
+	const char *dir;           /* Database directory, created if missing. */
+	size_t cache_bytes;        /* Block cache size; 0 means 32 MiB. */
+	size_t write_buffer_bytes; /* Total memtable size; 0 means 32 MiB. */
 	/*
-	 * Only to look at: it must exist, and nothing in `dir` is changed. For
-	 * store_dump(), views and check_run(); nothing may be applied. What
-	 * apply keeps in memory is not read, so that much may be damaged.
+	 * Opens an existing database without modifying `dir`, for store_dump(),
+	 * views and fsck_run(). Entries must not be applied. The state that
+	 * applying needs in memory is not loaded, so corruption there does not
+	 * prevent opening.
 	 */
 	bool read_only;
-	bool rewrite_tables;         /* See db.h; not for store_replace(). */
-	const struct logger *logger; /* NULL: nothing is logged. */
+	bool rewrite_tables;         /* See db.h. Ignored by store_replace(). */
+	const struct logger *logger; /* NULL disables logging. */
 
 	/*
-	 * An inode, or what a name stands for, was changed, and reads see it.
-	 * NULL: another database has come, so anything may be changed. Runs on
-	 * the thread of store_apply() or store_replace(), before these return;
-	 * must not block. NULL: nobody asks.
+	 * Optional. Called for each changed inode or directory entry, once
+	 * reads see the change. `change` is NULL if the whole database was
+	 * replaced. Runs inside store_apply() or store_replace() and must not
+	 * block.
 	 */
 	void (*changed_cb)(void *ctx, const struct store_change *change);
 	/*
-	 * Whether a program of this node has the file open, which has no name
-	 * any more; if not, it is gone before this is asked again. Runs on the
-	 * thread of store_sweep(); must not block. NULL: nobody has any.
+	 * Optional. Returns whether the orphan inode is open on this node. If
+	 * it is not, or the callback is NULL, the orphan is deleted before the
+	 * next call. Runs inside store_sweep() and must not block.
 	 */
 	bool (*is_open_cb)(void *ctx, uint64_t ino);
 	void *ctx;
 };
 
 /*
- * Opens the database, making an empty one (a root directory, mode 0755, owned
- * by root, times 0) where there is none.
+ * Opens the database, or creates one with an empty root directory (mode 0755,
+ * owned by root, all times 0).
  *
  * Errors, with `err` filled:
- *   -EBADMSG     damaged; err->exit_status is ERR_EXIT_CORRUPT and the text
- *                names the file.
- *   -EOPNOTSUPP  a newer format; ERR_EXIT_MISMATCH.
+ *   -EBADMSG     corruption (ERR_EXIT_CORRUPT); the text names the file.
+ *   -EOPNOTSUPP  the format is too new (ERR_EXIT_MISMATCH).
  *   -EIO, -ENOSPC, -ENOMEM...
- * Owns: store_close() it. Thread: any, not the loop.
+ * Owns: the caller, until store_close(). Thread: any but the loop.
  */
 int store_open(struct store **out, const struct store_config *config,
 	       struct err *err) OFF_LOOP;
 
 /*
- * Flushes what can be flushed and closes. NULL is accepted. That all views and
- * directories are closed is the caller's business (CHECK).
+ * Flushes the store if possible and closes it. Accepts NULL. All views and
+ * directory iterators must be closed first.
  */
 void store_close(struct store *store) OFF_LOOP;
 
 /*
- * Why a call failed with -EBADMSG, -EIO or -ENOSPC last: the text names the
- * file that is damaged, or the record. An empty text: none did. Thread: any.
+ * Returns the cause of the most recent -EBADMSG, -EIO or -ENOSPC. The text
+ * names the corrupt file or record, and is empty if no call has failed.
  */
 void store_fault(struct store *store, struct err *out) ANY_THREAD;
 
-/* What became of one command of an entry. */
+/* The outcome of one command. */
 struct command_result {
-	uint64_t session; /* Of the command, */
-	uint64_t seq;     /* and its number in it. */
-	uint64_t ended;   /* A session that it ended, or its own, if that */
-			  /* had ended before; else 0. */
-	int verdict;      /* 0, or a negative errno: refused, no change. */
-	bool duplicate;   /* Applied earlier; this is the stored answer. */
+	uint64_t session; /* The session that sent the command. */
+	uint64_t seq;     /* The command's sequence number. */
 	/*
-	 * It was for an inode that has no name, or is none: verdict, value and
-	 * inode are this node's own. The stored answer is that it was done.
+	 * The session that this command ended, or the sender's session if that
+	 * had already ended. Otherwise 0.
 	 */
-	bool nameless;
-	uint64_t value; /* As the command's type says. */
+	uint64_t ended;
+	int code; /* 0, or a negative errno: refused, nothing changed. */
+	/* A retry: this is the result stored the first time. */
+	bool duplicate;
 	/*
-	 * The inode made, changed or removed, afterwards. Of a CREATE that is
-	 * refused because of what has the name: that.
+	 * The target inode is an orphan or does not exist. `code`, `value` and
+	 * `inode` then apply to this node only, and the stored result is
+	 * success on all nodes.
+	 */
+	bool orphan;
+	uint64_t value; /* The meaning depends on the command type. */
+	/*
+	 * The created, changed or removed inode, after the command. If a CREATE
+	 * is refused because of an existing inode, that inode.
 	 */
 	struct inode inode;
 };
 
-/* What became of a LOCK: command_result.value. */
+/* The command_result.value of a LOCK command. */
 enum lock_result {
-	LOCK_GRANTED = 0, /* Or unlocked. */
-	LOCK_QUEUED = 1,  /* It waits; see store_grants(). */
-	/* Somebody else has it. A flock that was to be converted is lost. */
+	LOCK_GRANTED = 0, /* Also the result of an unlock. */
+	LOCK_QUEUED = 1,  /* Waiting; see store_grants(). */
+	/* A conflicting lock exists. A failed flock upgrade loses its lock. */
 	LOCK_BUSY = 2,
 };
 
 /*
- * Applies the next entry.
+ * Applies the next committed entry. An entry at or below store_applied_index()
+ * is ignored and sets *n to 0. Skipping an index is a bug in the caller
+ * (CHECK).
  *
- * @results  room for COMMAND_BATCH_MAX; results[i] is of the i-th command.
- * @n        how many there were; 0 for BARRIER and CHANGE entries.
+ * `results` must have space for COMMAND_BATCH_MAX results and receives one per
+ * command. *n is their number, 0 for BARRIER and CHANGE entries. Any command
+ * can have these result codes:
+ *   -ESTALE      its session does not exist or has ended.
+ *   -EALREADY    it is below the session's floor: applied and acknowledged.
  *
- * Besides the rules' own, a verdict is -ESTALE: the session does not exist, or
- * ended; -EALREADY: below the session's floor, so applied and answered before.
- *
- * An entry at or below store_applied_index() changes nothing and has n = 0.
- * A gap is a mistake of the caller's (CHECK).
- *
- * Errors, after each of which nothing was changed:
- *   -EBADMSG     the entry or a record it needs is damaged.
- *   -EOPNOTSUPP  a command that is newer than this program: stop applying,
- *                state `upgrade-required`.
+ * Errors, none of which changes the database:
+ *   -EBADMSG     the entry, or a record that it needs, is corrupt.
+ *   -EOPNOTSUPP  a command is newer than this program. The node must stop
+ *                applying and enter the state `upgrade-required`.
  *   -EIO         RocksDB failed.
- *   -ECANCELED   it has no room, and nobody waits: store_stop_waiting().
- * After a fault of the database (all but a bad or newer entry) the store
- * applies nothing more: store_close() it and open it again to go on.
+ *   -ECANCELED   the disk is full and store_stop_waiting() was called.
+ * After any error except an undecodable or newer entry, the store applies
+ * nothing more until it is closed and opened again.
  */
 int store_apply(struct store *store, const struct entry *entry,
 		struct command_result *results, uint32_t *n) ON_APPLY;
 
 /*
- * On a full disk both store_apply() and store_sweep() wait until there is room,
- * however long that takes. From now on they do not: to be called before whoever
- * applies is to end.
+ * Makes store_apply() and store_sweep() fail with -ECANCELED on a full disk.
+ * Until then they wait indefinitely for free space. Call it before stopping the
+ * apply thread.
  */
 void store_stop_waiting(struct store *store) ANY_THREAD;
 
 /*
- * Deletes files that have had no name for STORE_NAMELESS_MS and that nobody has
- * open here, a few at a time. To be called after each entry, and when it says.
- *
- * @now_ms   of any clock that does not go back.
- * @next_ms  when to call it again; 0: after the next entry.
- *
- * Errors: -EBADMSG, -EIO, -ECANCELED, as of store_apply().
+ * Deletes a limited number of orphan inodes that are older than
+ * STORE_ORPHAN_GRACE_MS and not open on this node. Call it after each entry,
+ * and at *next_ms unless that is 0. `now_ms` may come from any monotonic clock.
+ * Errors: -EBADMSG, -EIO, -ECANCELED, as for store_apply().
  */
 int store_sweep(struct store *store, uint64_t now_ms,
 		uint64_t *next_ms) ON_APPLY;
 
 /*
- * The LOCKs that had been queued and that the last entry applied has granted,
- * by session and seq, in that order. Valid until the next store_apply().
+ * Returns the queued LOCK commands that the last applied entry granted, in the
+ * order of granting. The array is valid until the next store_apply().
  *
- * Who missed an entry, because a checkpoint came in its place, asks
- * store_lock_waits().
+ * Entries covered by an installed snapshot report no grants. After an
+ * installation, check each waiting request with store_lock_is_waiting().
  */
 struct store_grant {
 	uint64_t session;
@@ -248,78 +254,82 @@ struct store_grant {
 const struct store_grant *store_grants(const struct store *store,
 				       size_t *n) ON_APPLY;
 
-/* Index and term of the last entry applied; 0 before the first. Thread: any. */
+/* Return the index and term of the last applied entry, or 0. */
 uint64_t store_applied_index(const struct store *store) ANY_THREAD;
 uint64_t store_applied_term(const struct store *store) ANY_THREAD;
 
 /*
- * The applied index of a store that was opened `read_only`, from its database.
+ * Reads the applied index from the database, for a store opened `read_only`.
  * Errors: -EBADMSG, -EIO; see store_fault().
  */
 int store_read_applied_index(struct store *store, uint64_t *out);
 
 /*
- * The members as of the last CHANGE entry applied.
- * Errors: -ENOENT none yet. Owns: the caller frees *buf. Thread: any.
+ * Returns the index and the encoded Raft configuration of the last applied
+ * CHANGE entry.
+ * Errors: -ENOENT if there is none. Owns: the caller frees *buf.
  */
 int store_membership(struct store *store, uint64_t *index, void **buf,
 		     size_t *len) ANY_THREAD;
 
 /*
- * Makes everything that was applied before the call durable; *index is an
- * applied index that the durable state has reached. Takes as long as the disk
- * does. Errors: -EIO, -ENOSPC. Thread: any but loop and apply (a pool thread),
- * one at a time.
+ * Makes all entries applied before the call durable. The durable state includes
+ * at least *index. Blocks on disk I/O.
+ * Errors: -EIO, -ENOSPC.
+ * Thread: a pool thread (not loop or apply), one call at a time.
  */
 int store_flush(struct store *store, uint64_t *index) OFF_LOOP;
 
 /*
- * Gives the disk the room back that removed content takes: it compacts the
- * content, which takes as long as there is content that was not compacted, and
- * for that long some room. False: some is left for another call, for want of
- * that room, now or in a recent call, or because a view is open that has the
- * content.
- * Thread: as store_flush(), but beside it.
+ * Compacts file contents to release the disk space of deleted data. The
+ * duration grows with the uncompacted data, and some free space is needed
+ * meanwhile. Returns false if work is left for another call, because free space
+ * is short now or was in a recent call, or because an open view pins deleted
+ * data.
+ * Thread: a pool thread, one call at a time; may overlap store_flush().
  */
 bool store_reclaim(struct store *store) OFF_LOOP;
 
 /*
- * About how many bytes of files it would give back.
- * Thread: as store_reclaim(): RocksDB's lock is taken.
+ * Estimates how many bytes store_reclaim() would release.
+ * Thread: a pool thread, because it takes RocksDB's lock.
  */
 uint64_t store_reclaimable(struct store *store) OFF_LOOP;
 
-/* Ends it early, and those that come. Waits a moment. Thread: as above. */
+/* Cancels the running store_reclaim() and all later ones. Blocks briefly. */
 void store_reclaim_stop(struct store *store) OFF_LOOP;
 
 /*
- * Whether the database may compact by itself; it begins without, after an
- * installation, too. It does so while the disk has room for what that takes,
- * which store_flush() looks at. Thread: as store_reclaim().
+ * Controls RocksDB's automatic compaction, which is off after store_open() and
+ * store_replace(). When it is on, it still runs only while the disk has enough
+ * free space; store_flush() rechecks that.
+ * Thread: a pool thread.
  */
-enum store_compacting {
-	STORE_COMPACT_NOT,
-	STORE_COMPACT_NOW,
+enum store_auto_compaction {
+	STORE_COMPACT_OFF,
+	STORE_COMPACT_ON,
 	/*
-	 * The disk is left to writers. It becomes STORE_COMPACT_NOW when a
-	 * little more than 1 GiB waits, or the disk has not room in plenty.
+	 * Leaves the disk bandwidth to writers. Changes to STORE_COMPACT_ON
+	 * when the backlog is a little over 1 GiB or free space is no longer
+	 * plentiful.
 	 */
-	STORE_COMPACT_LATER,
+	STORE_COMPACT_DEFERRED,
 };
-void store_compact_itself(struct store *store,
-			  enum store_compacting wanted) OFF_LOOP;
+void store_set_auto_compaction(struct store *store,
+			       enum store_auto_compaction wanted) OFF_LOOP;
 
 /*
- * Bytes a millisecond that writers should keep to, for compacting to catch up;
- * 0: any. As of the last store_flush() or store_compact_itself(). Thread: any.
+ * Returns the write rate, in bytes per millisecond, at which compaction can
+ * catch up, or 0 for no limit. Updated by store_flush() and
+ * store_set_auto_compaction(). Thread: any.
  */
-unsigned store_pace(struct store *store);
+unsigned store_throttle_rate(struct store *store);
 
 /*
- * Makes a copy of the database in a directory of its own, whose files are links
- * to the same data, and opens that directory. It has applied *index or more.
- * There is one at a time. It stays until store_checkpoint_end(), also if
- * store_replace() comes meanwhile. Takes as long as a flush.
+ * Creates a RocksDB checkpoint, a hard-linked copy of the database, and opens
+ * its directory. The checkpoint includes at least entry *index. Only one can
+ * exist at a time. It lasts until store_checkpoint_end(), even across
+ * store_replace(). Takes as long as a flush.
  * Errors: -EIO, -ENOSPC. Owns: the caller closes *dir_fd.
  * Thread: as store_flush().
  */
@@ -328,107 +338,108 @@ int store_checkpoint(struct store *store, int *dir_fd,
 void store_checkpoint_end(struct store *store) OFF_LOOP;
 
 /*
- * Opens the database in `dir`, all of which is durable, in the place of the
- * present one, whose files are removed when the last view of it is closed.
- * Nothing may be applied or flushed meanwhile; reads go on. Errors, after which
- * nothing has changed: those of store_open(). Thread: any but the loop.
+ * Installs a snapshot: switches to the database in `dir`, which must be fully
+ * durable. The old database is deleted when its last view is closed. Reads may
+ * continue during the call, but applying and flushing must not.
+ * Errors: as store_open(); the store is then unchanged.
  */
 int store_replace(struct store *store, const char *dir,
 		  struct err *err) OFF_LOOP;
 
 /*
- * The highest sequence number of the session's that was applied.
- * Errors: -ENOENT no such session, or it ended. Thread: any.
+ * Returns the highest applied sequence number of a session.
+ * Errors: -ENOENT if the session does not exist or has ended.
  */
 int store_session(struct store *store, uint64_t session,
 		  uint64_t *last_seq) ANY_THREAD;
 
 struct store_session_info {
 	uint64_t session;
-	uint64_t node_id; /* Of the node that opened it. */
+	uint64_t node_id; /* The node that opened the session. */
 };
 
 /*
- * All sessions, STORE_SESSIONS_MAX at most, in the order of their numbers.
- * Errors: -EBADMSG, -EIO. Thread: any but the loop (it reads the database).
+ * Lists all sessions in order of ID. `out` must have space for
+ * STORE_SESSIONS_MAX.
+ * Errors: -EBADMSG, -EIO.
  */
 int store_sessions(struct store *store, struct store_session_info *out,
 		   size_t *n) OFF_LOOP;
 
 /*
- * A view is the state at one moment, for reads that belong together. NULL in
- * its place is the newest state. It pins old versions in the database: hold it
- * for seconds, not for hours. Thread: any; a view may move between threads.
+ * A read view freezes the state, so that several reads are consistent with each
+ * other. Passing NULL as a view reads the latest state. A view pins old
+ * versions of records, so hold it for seconds, not hours. It may move between
+ * threads.
  */
 struct store_view;
 
 struct store_view *store_view_open(struct store *store) ANY_THREAD;
 void store_view_close(struct store *store, struct store_view *view) ANY_THREAD;
 
-/* Errors: -ENOENT, -EBADMSG (damaged record), -EIO. Thread: any. */
+/* Reads an inode's attributes. Errors: -ENOENT, -EBADMSG, -EIO. */
 int store_getattr(struct store *store, const struct store_view *view,
 		  uint64_t ino, struct inode *out) ANY_THREAD;
 
 /*
- * The inode called `name` in directory `parent`.
- * Errors: -ENOENT, -ENOTDIR, -ENAMETOOLONG, -EBADMSG, -EIO. Thread: any.
+ * Looks up `name` in the directory `parent`.
+ * Errors: -ENOENT, -ENOTDIR, -ENAMETOOLONG, -EBADMSG, -EIO.
  */
 int store_lookup(struct store *store, const struct store_view *view,
 		 uint64_t parent, const char *name, size_t name_len,
 		 struct inode *out) ANY_THREAD;
 
 /*
- * Reads up to `len` bytes at `offset` into buf; holes are zeros.
- * Returns the number of bytes, 0 at or after the end, or
- * -ENOENT, -EISDIR, -EBADMSG, -EIO. *size, if not NULL, is the file's size in
- * the same state. Thread: any.
+ * Reads up to `len` bytes at `offset`; holes read as zeros. Returns the number
+ * of bytes, 0 at or past the end. *size, if not NULL, receives the file size
+ * from the same state.
+ * Errors: -ENOENT, -EISDIR, -EINVAL (other file types), -EBADMSG, -EIO.
  */
 ssize_t store_read(struct store *store, const struct store_view *view,
 		   uint64_t ino, uint64_t offset, void *buf, size_t len,
 		   uint64_t *size) ANY_THREAD;
 
 /*
- * Where a symbolic link leads, with a NUL behind it.
- * Errors: -ENOENT, -EINVAL it is none, -EBADMSG, -EIO. Thread: any.
+ * Reads the target of a symbolic link as a NUL-terminated string.
+ * Errors: -ENOENT, -EINVAL (not a symbolic link), -EBADMSG, -EIO.
  */
 int store_readlink(struct store *store, const struct store_view *view,
 		   uint64_t ino, char out[COMMAND_TARGET_MAX + 1]) ANY_THREAD;
 
 /*
- * Extended attributes.
- *
- * store_xattr_check(): whether there may be attributes of this name.
- * Errors: -EOPNOTSUPP neither `user.` nor `trusted.`; -EINVAL nothing else;
- * -ERANGE more than COMMAND_NAME_MAX bytes. Thread: any.
+ * Validates the name of an extended attribute.
+ * Errors:
+ *   -EOPNOTSUPP  the prefix is neither `user.` nor `trusted.`.
+ *   -EINVAL      nothing follows the prefix.
+ *   -ERANGE      the name is longer than COMMAND_NAME_MAX bytes.
  */
 int store_xattr_check(const char *name, size_t len) ANY_THREAD;
-/* May an inode of this mode have it? */
-bool store_xattr_fits(uint32_t mode, const char *name, size_t len) ANY_THREAD;
-/* Is it one that only administrators may know of? */
+/* Returns whether an inode of this type may have the attribute. */
+bool store_xattr_allowed(uint32_t mode, const char *name,
+			 size_t len) ANY_THREAD;
+/* Returns whether the name is in `trusted.`, which only root may see. */
 bool store_xattr_is_trusted(const char *name) ANY_THREAD;
 
 /*
- * Returns the length of the value, which is in buf if that has room for it.
- * Errors: those of store_xattr_check(); -ENODATA there is no such attribute;
- * -ENOENT, -EBADMSG, -EIO. Thread: any.
+ * Returns the length of an attribute's value, and copies it to `buf` if it
+ * fits.
+ * Errors: those of store_xattr_check(), -ENODATA (no such attribute), -ENOENT,
+ * -EBADMSG, -EIO.
  */
 ssize_t store_getxattr(struct store *store, const struct store_view *view,
 		       uint64_t ino, const char *name, void *buf,
 		       size_t size) ANY_THREAD;
 
 /*
- * Puts the names of all attributes into buf, each ended by NUL, in the order of
- * their bytes; returns how many bytes these are.
- * Errors: -ENOENT, -EBADMSG, -EIO. Thread: any.
+ * Copies all attribute names to `buf`, NUL-terminated and in byte order, and
+ * returns their total length.
+ * Errors: -ENOENT, -EBADMSG, -EIO.
  */
 ssize_t store_listxattr(struct store *store, const struct store_view *view,
 			uint64_t ino,
 			char buf[STORE_XATTR_LIST_MAX]) ANY_THREAD;
 
-/*
- * Walks a directory in the order of the names' bytes ("." and ".." are not
- * among them).
- */
+/* Iterates over a directory in byte order, without "." and "..". */
 struct store_dir;
 
 struct store_dirent {
@@ -438,65 +449,64 @@ struct store_dirent {
 	uint16_t name_len;
 };
 
-/* The walk sees the state at the time of the call, pinned until closed. */
+/* Opens an iterator, which holds its own read view until it is closed. */
 int store_dir_open(struct store *store, uint64_t ino,
 		   struct store_dir **out) ANY_THREAD;
-/* 1 and *out filled, 0 at the end, or -EBADMSG, -EIO. */
+/* Returns 1 and fills *out, 0 at the end, or -EBADMSG or -EIO. */
 int store_dir_next(struct store_dir *dir, struct store_dirent *out) ANY_THREAD;
-/* Back to the position after the first n names, in the same state. */
+/* Moves to the position after the first `n` names. */
 int store_dir_seek(struct store_dir *dir, uint64_t n) ANY_THREAD;
-/* To the first name that comes after this one: the position after n names. */
+/* Moves to the first name greater than `name`, and calls that position `n`. */
 int store_dir_seek_name(struct store_dir *dir, const char *name,
 			size_t name_len, uint64_t n) ANY_THREAD;
 void store_dir_close(struct store_dir *dir) ANY_THREAD;
 
 /*
- * Whether somebody else's lock stands in the way of this one, and which.
- * Returns 1 and *out filled, or 0, or -EBADMSG, -EIO. Thread: any.
+ * Looks for a lock of another owner that conflicts with `want`. Returns 1 and
+ * fills *out, 0 if there is none, or -EBADMSG or -EIO.
  */
 int store_lock_test(struct store *store, uint64_t ino,
 		    const struct store_lock *want,
 		    struct store_lock *out) ANY_THREAD;
 
 /*
- * Whether a session other than range->session holds a lock of that kind in the
- * range: 1, 0, -EBADMSG or -EIO. Thread: any.
+ * Returns 1 if a session other than range->session holds a lock of the same
+ * kind that overlaps the range, 0 if not, or -EBADMSG or -EIO.
  */
-int store_lock_elsewhere(struct store *store, uint64_t ino,
-			 const struct store_lock *range) ANY_THREAD;
+int store_lock_held_by_others(struct store *store, uint64_t ino,
+			      const struct store_lock *range) ANY_THREAD;
 
 /*
- * Whether a LOCK with the result LOCK_QUEUED waits still: 1, or 0 (it was
- * granted or cancelled, or its session has ended), or -EBADMSG, -EIO.
- * Thread: any.
+ * Returns 1 if a LOCK command with the result LOCK_QUEUED is still waiting, 0
+ * if it was granted or cancelled or its session has ended, or -EBADMSG or -EIO.
  */
-int store_lock_waits(struct store *store, uint64_t ino, uint64_t session,
-		     uint64_t seq) ANY_THREAD;
+int store_lock_is_waiting(struct store *store, uint64_t ino, uint64_t session,
+			  uint64_t seq) ANY_THREAD;
 
 /*
- * How often a checkpoint was put in the place of the state (store_replace()),
- * so that entries were not seen one by one. Thread: any.
+ * Returns how many snapshots store_replace() has installed. A change means that
+ * entries were skipped instead of being applied one by one.
  */
-uint64_t store_installs(const struct store *store) ANY_THREAD;
+uint64_t store_install_count(const struct store *store) ANY_THREAD;
 
-/* Counters of the state, for statfs(2). Kept by apply; cheap to read. */
+/* Usage counters for statfs(2). They are kept in memory and cheap to read. */
 struct store_usage {
-	/* Of the sizes of files and symbolic links, and of all attributes. */
+	/* Total size of files, symbolic links and extended attributes. */
 	uint64_t bytes;
-	uint64_t inodes; /* Of every type. */
-	/* The same of what has no name and is here still: this node's own. */
-	uint64_t nameless_bytes;
-	uint64_t nameless_inodes;
+	uint64_t inodes; /* Inodes of all types. */
+	/* This node's orphan inodes, which the counters above exclude. */
+	uint64_t orphan_bytes;
+	uint64_t orphan_inodes;
 };
 
 void store_usage(struct store *store, struct store_usage *out) ANY_THREAD;
 
-/* Bytes of the database's files on disk. Thread: any. */
+/* Returns the size of the database's table files. */
 uint64_t store_disk_bytes(struct store *store) ANY_THREAD;
 
 /*
- * Writes every record of the replicated state as text, in order: equal states
- * give equal text.
- * Errors: -EIO. Thread: any.
+ * Writes every replicated record to `fd` as text, in key order. Equal states
+ * produce identical output.
+ * Errors: -EBADMSG, -EIO.
  */
 int store_dump(struct store *store, int fd) OFF_LOOP;

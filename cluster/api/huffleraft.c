@@ -313,7 +313,7 @@ static void change_done_cb(struct proposal *p, int status,
 {
 	struct operation *op = CONTAINER_OF(p, struct operation, proposal);
 
-	status = status == 0 ? result->verdict : status;
+	status = status == 0 ? result->code : status;
 	if (status == -ENOENT && op->type == COMMAND_CREATE && op->at > 0 &&
 	    ++op->attempts < ATTEMPTS_MAX) {
 		start_change_barrier(op);
@@ -327,7 +327,7 @@ static void mkdir_done_cb(struct proposal *p, int status,
 {
 	struct operation *op = CONTAINER_OF(p, struct operation, proposal);
 
-	status = status == 0 ? result->verdict : status;
+	status = status == 0 ? result->code : status;
 	if (status == 0 || status == -EEXIST ||
 	    (status == -ENOENT && op->attempts < ATTEMPTS_MAX)) {
 		start_change_barrier(op);

@@ -606,7 +606,7 @@ void propose_applied(struct propose *propose,
 		if (has_ended) {
 			propose->io.session_lost(propose->io.ctx, session);
 		}
-		if (has_ended && result->verdict != 0) {
+		if (has_ended && result->code != 0) {
 			continue; /* propose_new_session() handles it. */
 		}
 		p = result->session == session

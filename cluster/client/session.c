@@ -161,11 +161,11 @@ static void proposal_done(struct proposal *p, int status,
 	bool opened = false;
 	bool more;
 
-	if (status == 0 && result->verdict != 0) {
+	if (status == 0 && result->code != 0) {
 		logger_event(session->logger, LOGGER_WARNING,
 			     "session-command-refused", "type=%d verdict=%d",
-			     p->command.type, result->verdict);
-		status = result->verdict;
+			     p->command.type, result->code);
+		status = result->code;
 	}
 	mutex_lock(&session->lock);
 	session->busy = false;

@@ -128,7 +128,7 @@ static int flush_output(int status)
 
 /* ---- Subcommands ----------------------------------------------------- */
 
-/* A check_found_cb. */
+/* A fsck_found_cb. */
 static void print_finding(void *ctx, const char *record, const char *problem)
 {
 	(void)ctx;
@@ -137,14 +137,14 @@ static void print_finding(void *ctx, const char *record, const char *problem)
 
 static int run_check(const struct arguments *arguments)
 {
-	struct check_counts counts;
+	struct fsck_counts counts;
 	struct stopped_node s;
 	int status = stopped_open(&s, arguments);
 
 	if (status != 0) {
 		return status;
 	}
-	if (check_run(s.store, print_finding, NULL, &counts) != 0) {
+	if (fsck_run(s.store, print_finding, NULL, &counts) != 0) {
 		status = flush_output(fail_with_store_error(&s));
 	} else {
 		(void)printf(
@@ -249,7 +249,7 @@ static int verify_database(const struct datadir *datadir,
 		return fail(&err);
 	}
 	do {
-		rv = store_verify_some(verify, VERIFY_STEP_BYTES, &err);
+		rv = store_verify_step(verify, VERIFY_STEP_BYTES, &err);
 	} while (rv > 0);
 	store_verify_close(verify);
 	if (rv == 0) {

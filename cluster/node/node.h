@@ -60,8 +60,8 @@ struct node_config {
 	/*
 	 * A LOCK of this node's with the result LOCK_QUEUED was granted: the
 	 * one with this number in this session. Not told if a checkpoint took
-	 * the place of the entry that did it: store_lock_waits() knows. Runs on
-	 * the apply thread; must not block. NULL: nobody asks.
+	 * the place of the entry that did it: store_lock_is_waiting() knows.
+	 * Runs on the apply thread; must not block. NULL: nobody asks.
 	 */
 	void (*grant_cb)(void *ctx, uint64_t session, uint64_t seq);
 	/*

@@ -23,7 +23,7 @@ static bool is_nearly_reached(uint64_t bytes, uint64_t limit)
 static bool has_enospc(const struct command_result *results, uint32_t n)
 {
 	for (uint32_t i = 0; i < n; i++) {
-		if (results[i].verdict == -ENOSPC && !results[i].duplicate) {
+		if (results[i].code == -ENOSPC && !results[i].duplicate) {
 			return true;
 		}
 	}

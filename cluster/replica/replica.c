@@ -282,7 +282,7 @@ static void keep_pace(struct node *node)
 {
 	struct pace_facts facts = {
 		.log_first = log_first(node->log),
-		.store_pace = store_pace(node->store),
+		.store_throttle_rate = store_throttle_rate(node->store),
 		.waiting = propose_queued_bytes(&node->propose),
 		.timeout_ms = node->config.request_timeout_ms,
 	};
@@ -375,7 +375,7 @@ void driver_log_told(void *ctx)
 	loop_run_inline(&node->loop);
 	if (node->claimed) {
 		node->claimed = false;
-		applier_help(node->applier);
+		applier_run_claimed(node->applier);
 	}
 }
 

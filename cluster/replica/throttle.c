@@ -52,7 +52,9 @@ bool pace_offered(struct pace *pace, const struct entry *entry, uint64_t now_ms)
 void pace_pay(struct pace *pace, const struct pace_facts *facts)
 {
 	uint64_t bytes = pace->unpaid;
-	uint64_t ms = facts->store_pace == 0 ? 0 : bytes / facts->store_pace;
+	uint64_t ms = facts->store_throttle_rate == 0
+			      ? 0
+			      : bytes / facts->store_throttle_rate;
 	uint64_t most_ms = facts->timeout_ms / TIMEOUT_PARTS * bytes /
 			   MAX(facts->waiting, bytes);
 

@@ -40,9 +40,9 @@ struct pace {
 struct pace_facts {
 	struct consensus_view view;
 	uint64_t log_first;
-	unsigned store_pace; /* See store_pace(). */
-	uint64_t waiting;    /* Bytes in line at the leader; */
-	unsigned timeout_ms; /* how long they may wait. */
+	unsigned store_throttle_rate; /* See store_throttle_rate(). */
+	uint64_t waiting;             /* Bytes in line at the leader; */
+	unsigned timeout_ms;          /* how long they may wait. */
 };
 
 /* This node has offered an entry. True: pace_pay() is due. */

@@ -232,7 +232,7 @@ static void itself_work(uv_work_t *work)
 {
 	struct compaction *compaction = work->data;
 
-	store_compact_itself(compaction->config.store, compaction->itself);
+	store_set_auto_compaction(compaction->config.store, compaction->itself);
 }
 
 static void itself_told_cb(uv_work_t *work, int status)
@@ -247,13 +247,13 @@ static void itself_told_cb(uv_work_t *work, int status)
 
 static void tell_itself(struct compaction *compaction)
 {
-	enum store_compacting wanted = STORE_COMPACT_NOW;
+	enum store_auto_compaction wanted = STORE_COMPACT_ON;
 
 	if (compaction->full) {
-		wanted = STORE_COMPACT_NOT;
+		wanted = STORE_COMPACT_OFF;
 	} else if (compaction->bursts && uv_now(&compaction->config.loop->uv) <
 						 compaction->burst_until_ms) {
-		wanted = STORE_COMPACT_LATER;
+		wanted = STORE_COMPACT_DEFERRED;
 	}
 	if (compaction->telling || compaction->closing ||
 	    (compaction->told && compaction->itself == wanted)) {
@@ -274,13 +274,13 @@ void compaction_disk_full(struct compaction *compaction, bool full)
 	if (full) {
 		store_usage(compaction->config.store, &usage);
 		/* What has no name goes a while after it was removed. */
-		note_full(compaction, usage.bytes + usage.nameless_bytes);
+		note_full(compaction, usage.bytes + usage.orphan_bytes);
 	} else if (compaction->full) {
 		compaction->full = false;
 		compaction->told_no_room = false;
 	}
-	if (compaction->itself == STORE_COMPACT_NOW &&
-	    store_pace(compaction->config.store) != 0) {
+	if (compaction->itself == STORE_COMPACT_ON &&
+	    store_throttle_rate(compaction->config.store) != 0) {
 		compaction->told = false; /* It may have caught up. */
 	}
 	tell_itself(compaction);

@@ -80,7 +80,7 @@ struct compaction {
 	bool reclaims_full; /* It was begun on a full disk; */
 	bool removed;       /* what was removed there is not back yet. */
 	/* The same while `telling`: the database compacts by itself. */
-	enum store_compacting itself;
+	enum store_auto_compaction itself;
 };
 
 void compaction_init(struct compaction *compaction,

@@ -149,7 +149,7 @@ static void verify_work(uv_work_t *work)
 		rv = store_verify_open(&r->verify, r->dir, &r->err);
 	}
 	if (rv == 0) {
-		rv = store_verify_some(r->verify, VERIFY_BYTES, &r->err);
+		rv = store_verify_step(r->verify, VERIFY_BYTES, &r->err);
 		r->verified = rv == 0;
 	}
 	if (rv <= 0) {

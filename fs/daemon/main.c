@@ -348,7 +348,7 @@ static void root_chown_cb(struct proposal *p, int status,
 
 	mutex_lock(&a->mutex);
 	a->root_chown_done = true;
-	a->root_chown_status = status == 0 ? result->verdict : status;
+	a->root_chown_status = status == 0 ? result->code : status;
 	cond_signal(&a->cond);
 	mutex_unlock(&a->mutex);
 }

@@ -929,7 +929,7 @@ static enum write_action plan_page_write(struct files *files,
 		return WRITE_COMMIT_OWN;
 	}
 	c->type = COMMAND_WRITE;
-	c->flags = COMMAND_WITHIN;
+	c->flags = COMMAND_NO_EXTEND;
 	c->offset = io->offset;
 	c->ino = file_real(file)->ino;
 	return WRITE_PROPOSE;

@@ -89,7 +89,7 @@ void cleanup_unlock(struct cleanups *cleanups,
 	const struct command command = {
 		.type = COMMAND_LOCK,
 		.ino = identity->ino,
-		.flags = gone ? COMMAND_LOCK_GONE : 0,
+		.flags = gone ? COMMAND_LOCK_OWNER_GONE : 0,
 		.lock = {.owner = identity->id,
 			 .end = LOCK_END_MAX,
 			 .kind = identity->kind,

@@ -99,7 +99,7 @@ void waiter_begin(struct waiters *waiters, struct waiter *waiter)
 	}
 	waiter->id = r->id;
 	waiter->command = (struct waiter_key){c->session, c->seq};
-	waiter->installs = store_installs(waiters->requests->store);
+	waiter->installs = store_install_count(waiters->requests->store);
 	mutex_lock(&waiters->lock);
 	HASH_ADD(hh_id, waiters->by_id, id, sizeof(waiter->id), waiter);
 	HASH_ADD(hh_command, waiters->by_command, command,
@@ -277,8 +277,8 @@ static void check_granted(struct waiters *waiters, const struct waiter_copy *w,
 			  uint64_t installs)
 {
 	struct waiter *waiter = NULL;
-	int rv = store_lock_waits(waiters->requests->store, w->ino,
-				  w->command.session, w->command.seq);
+	int rv = store_lock_is_waiting(waiters->requests->store, w->ino,
+				       w->command.session, w->command.seq);
 
 	if (rv < 0) {
 		node_damaged(waiters->requests->node);
@@ -306,7 +306,7 @@ static void check_granted(struct waiters *waiters, const struct waiter_copy *w,
 static void check_all(struct waiters *waiters, const struct waiter_copy *copies,
 		      unsigned n)
 {
-	uint64_t installs = store_installs(waiters->requests->store);
+	uint64_t installs = store_install_count(waiters->requests->store);
 	uint64_t session = 0;
 	uint64_t seq;
 	int rv = 0;

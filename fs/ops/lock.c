@@ -266,8 +266,8 @@ static int check_wal_users(struct request *r, uint64_t own)
 	int rv;
 
 	range.session = own;
-	rv = store_lock_elsewhere(fs->store, handle_ino(&fs->files, r->handle),
-				  &range);
+	rv = store_lock_held_by_others(
+		fs->store, handle_ino(&fs->files, r->handle), &range);
 	return rv == 1 ? -EBUSY : rv;
 }
 

@@ -783,8 +783,8 @@ void fs_op_statfs(fuse_req_t req, fuse_ino_t ino)
 	(void)ino; /* One tree. */
 	node_status(fs->node, &status);
 	store_usage(fs->store, &usage);
-	bytes = usage.bytes + usage.nameless_bytes;
-	inodes = usage.inodes + usage.nameless_inodes;
+	bytes = usage.bytes + usage.orphan_bytes;
+	inodes = usage.inodes + usage.orphan_inodes;
 	left = remaining(status.disk_free_bytes, o->disk_reserve_bytes);
 	quota = o->quota_bytes != 0 ? o->quota_bytes : bytes + left;
 	out.f_bsize = STATFS_BLOCK_BYTES;

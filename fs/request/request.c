@@ -372,9 +372,9 @@ static void request_proposal_cb(struct proposal *proposal, int status,
 	struct request *r = CONTAINER_OF(proposal, struct request, proposal);
 
 	r->status = status;
-	r->rejected = status == 0 && result->verdict != 0;
+	r->rejected = status == 0 && result->code != 0;
 	if (status == 0) {
-		r->status = result->verdict;
+		r->status = result->code;
 		r->inode = result->inode;
 		r->value = result->value;
 	}

@@ -1,12 +1,13 @@
 /*
- * Bytes on disk and on the wire: bounded cursors over little-endian integers.
+ * Bounds-checked cursors that read and write little-endian integers, for the
+ * disk and wire formats.
  *
- * A cursor never runs past its end. Reading or writing too much sets `failed`
- * and yields zeros, so that a decoder may read a whole record and look at
- * `failed` once. Database keys are big-endian, because their order counts:
- * bytes_put_be64() and bytes_get_be64().
+ * Reading or writing past the end sets `failed` and yields zeros, so a decoder
+ * can read a whole record and check `failed` once. Database keys use
+ * bytes_put_be64() and bytes_get_be64(), because big-endian numbers sort
+ * correctly.
  *
- * Thread: any; a cursor belongs to one thread at a time.
+ * Thread: any, one at a time per cursor.
  */
 #pragma once
 
@@ -38,7 +39,7 @@ static inline struct bytes_writer bytes_writer_init(void *buf, size_t size)
 	return (struct bytes_writer){.at = buf, .left = size};
 }
 
-/* The next `len` bytes in place, or NULL if there are not so many. */
+/* Consumes `len` bytes and returns them in place, or NULL if too few remain. */
 static inline const uint8_t *bytes_get(struct bytes_reader *r, size_t len)
 {
 	const uint8_t *at = r->at;

@@ -1,6 +1,6 @@
 /*
- * What happens when an assumption of our own is wrong: one line on stderr,
- * then abort(). Thread: any.
+ * Reports a failed assertion on stderr and aborts; allocators that abort when
+ * memory runs out. Thread: any.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -45,4 +45,12 @@ char *check_strdup(const char *s)
 
 	CHECK(copy != NULL);
 	return copy;
+}
+
+void check_grow(void **array, size_t n, size_t *size, size_t item_size)
+{
+	if (n == *size) {
+		*size = *size * 2 + 16;
+		*array = check_realloc(*array, *size * item_size);
+	}
 }

@@ -1,10 +1,9 @@
 /*
- * Checks of our own assumptions. They stay on in release builds: a process
- * that has stopped is better than one that goes on from a state its author
- * thought impossible.
+ * Assertions. They stay enabled in release builds, because stopping is safer
+ * than continuing from an impossible state.
  *
- * Never CHECK what comes from outside (input, disk, network): that is refused
- * with an error.
+ * Never CHECK external input (arguments, disk, network); return an error
+ * instead.
  */
 #pragma once
 
@@ -20,8 +19,8 @@
 #define UNREACHABLE(why) check_failed("unreachable: " why, __FILE__, __LINE__)
 
 /*
- * The structure whose member `member` is at `pointer`. (Versions of
- * clang-format do not agree on the minus.)
+ * Returns the structure whose `member` is at `pointer`. Formatting is off
+ * because versions of clang-format disagree about the minus.
  */
 /* clang-format off */
 #define CONTAINER_OF(pointer, type, member)                                    \
@@ -30,16 +29,19 @@
 
 #define ARRAY_SIZE(array) (sizeof(array) / sizeof((array)[0]))
 
-/* Says on stderr which assumption was wrong, and aborts. Thread: any. */
+/* Prints the failed condition to stderr and aborts. Thread: any. */
 _Noreturn void check_failed(const char *what, const char *file, int line);
 
 /*
- * malloc, calloc and realloc that do not fail: a daemon that cannot get a few
- * bytes stops, and is started again by its supervisor. For sizes that somebody
- * outside chose use malloc() and answer ENOMEM. Owns: the caller frees.
+ * Allocators that abort on failure, after which a supervisor restarts the
+ * daemon. For sizes that come from outside, use malloc() and return ENOMEM.
+ * Owns: the caller frees.
  */
 void *check_malloc(size_t size) __attribute__((malloc, returns_nonnull));
 void *check_calloc(size_t n, size_t size)
 	__attribute__((malloc, returns_nonnull));
 void *check_realloc(void *old, size_t size) __attribute__((returns_nonnull));
 char *check_strdup(const char *s) __attribute__((malloc, returns_nonnull));
+
+/* Grows an array with `n` of `*size` items in use, to hold one more. */
+void check_grow(void **array, size_t n, size_t *size, size_t item_size);

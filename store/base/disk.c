@@ -89,7 +89,7 @@ static uint64_t qgroup_left(const char *dir)
 	if (fd < 0) {
 		return UINT64_MAX;
 	}
-	pending = read_number(fd, "rsv_data"); /* Written and not committed. */
+	pending = read_number(fd, "rsv_data"); /* Written, not yet committed. */
 	referenced = left_below(read_number(fd, "max_referenced"),
 				read_number(fd, "referenced") + pending);
 	exclusive = left_below(read_number(fd, "max_exclusive"),

@@ -1,6 +1,4 @@
-/*
- * Filling a struct err. Thread: any.
- */
+/* Formats the message of a struct err. Thread: any. */
 #include <stdarg.h>
 #include <stdio.h>
 

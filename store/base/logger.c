@@ -1,8 +1,9 @@
 /*
- * One write(2) an event, so that lines of several threads do not mix.
+ * Formats and rate-limits log lines. Each line is one write(2), so that lines
+ * from different threads do not interleave.
  *
- * A struct logger is copied by value, so the rate limits are kept in one table
- * of the process. Its lock is never held during a write.
+ * A struct logger is copied by value, so the rate limits live in one
+ * process-wide table. Its lock is never held during a write.
  *
  * Thread: any.
  */
@@ -23,16 +24,17 @@ enum { LINE_MAX_BYTES = 1024, EVENT_MAX_BYTES = 48, LIMITS_MAX = 256 };
 
 /* The rate limit of one event, with one format, on one descriptor. */
 struct limit {
-	const char *format; /* Only compared; NULL: the slot is free. */
+	const char *format; /* Compared by address; NULL marks a free slot. */
 	char event[EVENT_MAX_BYTES];
 	int fd;
 	enum logger_level level;
 	uint64_t window_ms; /* When the window began. */
 	unsigned written;
-	uint32_t hashes[LOGGER_LINES_MAX]; /* Of the written lines. */
+	uint32_t hashes[LOGGER_LINES_MAX]; /* Hashes of the written lines. */
 	uint64_t suppressed;               /* Lines not reported yet. */
-	uint64_t suppressed_ms;            /* The last such line; 0: none. */
-	uint64_t report_ms;                /* The earliest next report. */
+	/* When the last one was suppressed, or 0. */
+	uint64_t suppressed_ms;
+	uint64_t report_ms; /* The earliest next report. */
 };
 
 static struct mutex limits_lock = {PTHREAD_MUTEX_INITIALIZER};
@@ -98,7 +100,10 @@ static uint32_t hash_text(const char *text)
 	return hash;
 }
 
-/* NULL: every slot belongs to an event that is in its window or unreported. */
+/*
+ * Finds or allocates an event's slot. Returns NULL if every slot is within its
+ * window or has unreported lines.
+ */
 static struct limit *find_limit(int fd, const char *event, const char *format,
 				uint64_t now_ms) REQUIRES(limits_lock)
 {

@@ -1,14 +1,13 @@
 /*
- * The diagnostics log: one line an event, for people and their tools.
+ * The diagnostic log (not the Raft log), with one line per event:
  *
  *   2026-11-24T01:30:00.123Z info leader-changed leader=n1 term=3
  *
- * Event names are stable, so that they may be searched for. Values of keys and
- * secrets are never logged. (cluster/log/log.h is another log: the replicated
- * one.)
+ * Event names are stable, so that tools can search for them. File contents and
+ * secrets are never logged.
  *
- * Each event is rate-limited on its own, unless the level is LOGGER_DEBUG. The
- * event log-suppressed reports how many lines were left out.
+ * Each event is rate-limited separately, unless the level is LOGGER_DEBUG. The
+ * event log-suppressed reports how many lines were omitted.
  */
 #pragma once
 
@@ -23,15 +22,15 @@ enum logger_level {
 
 enum {
 	LOGGER_WINDOW_MS = 60000,
-	LOGGER_LINES_MAX = 50, /* Of one event in a window. */
+	LOGGER_LINES_MAX = 50, /* Lines per event and window. */
 	/* Beyond this many lines, or in a flood, duplicates are omitted. */
 	LOGGER_REPEATS_MAX = 10,
 	LOGGER_REPORT_MS = 2000, /* From the start of a flood to its report. */
 };
 
 /*
- * Where a node's events go. Copied by value; whoever made it keeps `fd` open
- * for as long as anybody may log. fd -1 discards everything.
+ * A log destination, copied by value. Its creator keeps `fd` open while any
+ * copy is in use. An fd of -1 discards everything.
  */
 struct logger {
 	int fd;
@@ -39,9 +38,9 @@ struct logger {
 };
 
 /*
- * Writes one line. `event` is a fixed word-with-dashes; `format` makes the
- * key=value pairs and may be "". Control characters in it are replaced, the
- * line is cut at 1 KiB, an error of write(2) is ignored. Thread: any.
+ * Writes one line. `event` is a fixed, hyphenated name. `format` produces the
+ * key=value pairs and may be "". Control characters are replaced, the line is
+ * truncated to 1 KiB, and write errors are ignored. Thread: any.
  */
 void logger_event(const struct logger *logger, enum logger_level level,
 		  const char *event, const char *format, ...)
@@ -54,8 +53,5 @@ void logger_event(const struct logger *logger, enum logger_level level,
  */
 void logger_flush(const struct logger *logger, bool final);
 
-/*
- * The level called `name` ("error", "warning", "info", "debug").
- * Errors: -EINVAL there is none of that name. Thread: any.
- */
+/* Parses "error", "warning", "info" or "debug", or returns -EINVAL. */
 int logger_level_parse(const char *name, enum logger_level *out);

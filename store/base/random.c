@@ -1,4 +1,4 @@
-/* Randomness, by getrandom(2). Thread: any. */
+/* Random numbers from getrandom(2). Thread: any. */
 #include <sys/random.h>
 
 #include "store/base/check.h"
@@ -6,7 +6,7 @@
 
 void random_bytes(void *out, size_t len)
 {
-	/* So few bytes are never given in part. */
+	/* getrandom(2) never returns a short count for up to 256 bytes. */
 	CHECK(len <= 256 && getrandom(out, len, 0) == (ssize_t)len);
 }
 

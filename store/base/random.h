@@ -1,13 +1,11 @@
-/*
- * Randomness for numbers that must never be used twice: ids, nonces, sessions.
- */
+/* Random values that must be unique: node IDs, nonces and session IDs. */
 #pragma once
 
 #include <stddef.h>
 #include <stdint.h>
 
-/* From the kernel's source, which never fails once it is up. Thread: any. */
+/* Fills `out` with at most 256 bytes from the kernel. Thread: any. */
 void random_bytes(void *out, size_t len);
 
-/* A number that is not 0. Thread: any. */
+/* Returns a random non-zero number. Thread: any. */
 uint64_t random_id(void);

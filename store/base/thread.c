@@ -1,6 +1,6 @@
 /*
- * Thread roles, and pthreads as the analysis of clang wants to see them. What
- * pthreads refuses here is a mistake of ours, so it is CHECKed.
+ * Thread roles, clocks, and pthread wrappers for clang's thread-safety
+ * analysis. A pthread error here can only be a bug, so it is CHECKed.
  * Thread: any.
  */
 #include <errno.h>
@@ -11,7 +11,7 @@
 #include "store/base/check.h"
 #include "store/base/thread.h"
 
-/* The annotations tell clang what pthreads does; it cannot see it itself. */
+/* Clang cannot analyse these bodies; it relies on the header's annotations. */
 #define NOT_ANALYSED THREAD_ATTRIBUTE(no_thread_safety_analysis)
 
 struct thread_role thread_role_loop;

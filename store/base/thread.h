@@ -1,16 +1,16 @@
 /*
- * Threads: who may call what, in a form that the compiler checks.
+ * Thread roles and mutexes, annotated for clang -Wthread-safety.
  *
- * Some things of a node are one thread's at a time: raft, sockets and timers
- * belong to whoever is in the loop; writing to the store to whoever applies;
- * writing to the log to the log writer. That is the role of a thread. It may
- * play another's for a while. A prototype marked ON_LOOP may be called in the
- * loop only; clang -Wthread-safety refuses other calls, and assert_on_loop()
- * as the first statement of a callback tells it (and checks) that a library
- * calls us on the right side. OFF_LOOP may block and so must not be called
- * from the loop. ANY_THREAD is documentation.
+ * Three roles each own part of a node. The loop owns Raft, sockets and timers,
+ * the apply role writes the store, and the log writer writes the log. One
+ * thread at a time has each role, and a thread may take on another role
+ * temporarily.
  *
- * The same analysis needs to know about mutexes, hence struct mutex.
+ *   ON_LOOP           the caller must have the loop role; clang checks this
+ *   OFF_LOOP          may block, so the loop must not call it
+ *   ANY_THREAD        documentation only
+ *   assert_on_loop()  first statement of a library callback: checks the role
+ *                     at run time and declares it to clang
  */
 #pragma once
 
@@ -24,7 +24,7 @@
 #define THREAD_ATTRIBUTE(x)
 #endif
 
-/* A thread of this role; the objects exist for the analysis alone. */
+/* A role. The analysis treats each of these objects as a capability. */
 struct THREAD_ATTRIBUTE(capability("thread")) thread_role {
 	char unused;
 };
@@ -40,13 +40,13 @@ extern struct thread_role thread_role_log_writer;
 #define OFF_LOOP THREAD_ATTRIBUTE(locks_excluded(thread_role_loop))
 #define ANY_THREAD
 
-/* A member guarded by another member: clang 14 cannot check that in C. */
+/* Documentation only: clang 14 cannot check a mutex member in C. */
 #define GUARDED_BY(m)
 #define REQUIRES(m) THREAD_ATTRIBUTE(requires_capability(m))
 
 /*
- * Say what the calling thread is; a thread has one role, the last one said.
- * (A test may be all of them in turn.)
+ * Set the calling thread's role, replacing the previous one. A test may take
+ * each role in turn.
  */
 void thread_become_loop(void)
 	THREAD_ATTRIBUTE(assert_capability(thread_role_loop));
@@ -55,11 +55,11 @@ void thread_become_apply(void)
 void thread_become_log_writer(void)
 	THREAD_ATTRIBUTE(assert_capability(thread_role_log_writer));
 
-/* Who does another's work for a while takes its own role up again behind it. */
+/* Save and restore the role around work done in another role. */
 const struct thread_role *thread_role(void);
 void thread_set_role(const struct thread_role *role);
 
-/* CHECK that the calling thread is what it must be. */
+/* CHECK the calling thread's role. */
 void assert_on_loop(void) THREAD_ATTRIBUTE(assert_capability(thread_role_loop));
 void assert_on_apply(void)
 	THREAD_ATTRIBUTE(assert_capability(thread_role_apply));
@@ -80,7 +80,7 @@ void mutex_init(struct mutex *mutex);
 void mutex_fini(struct mutex *mutex);
 void mutex_lock(struct mutex *mutex)
 	THREAD_ATTRIBUTE(acquire_capability(*mutex));
-/* False: somebody has it. */
+/* Returns false if the mutex is held. */
 bool mutex_trylock(struct mutex *mutex)
 	THREAD_ATTRIBUTE(try_acquire_capability(true, *mutex));
 void mutex_unlock(struct mutex *mutex)

@@ -1,28 +1,27 @@
 /*
- * The database below the store: a map of bytes to bytes, in the order of the
- * keys' bytes, in a directory of its own.
+ * An ordered key-value database in its own directory: the interface between the
+ * store and RocksDB.
  *
  *   db_open()
- *     db_get()  db_iter_...()       any thread, of now or of a snapshot
- *     db_write()                    one batch, all of it or nothing
- *     db_flush()  db_checkpoint()   what was written by then is durable
+ *     db_get()  db_iter_...()       read the latest state or a snapshot
+ *     db_write()                    write one batch atomically
+ *     db_flush()  db_checkpoint()   make earlier writes durable
  *   db_close()
  *
- * Nothing is durable but by a flush, one that was asked for or one of the
- * database's own: after a crash it is as it was after some batch, that of the
- * last flush or a later one.
+ * There is no write-ahead log, so only a flush, explicit or automatic, makes
+ * writes durable. After a crash the database is in the state after some batch,
+ * no older than the last flush.
  *
- * Only the files db*.c know RocksDB. The simulator has a map of its own
- * behind this header (tests/lib/fakes/db_map.c), since nobody outside can say
- * when RocksDB's threads do what.
+ * Only store/db/ uses RocksDB. The simulator links another implementation,
+ * tests/lib/fakes/db_map.c, because RocksDB's threads are not deterministic.
  *
  * Functions that can fail fill `err`, if it is not NULL, with a text that names
- * the directory, and the file if that is known:
- *   -EBADMSG  a file is damaged, or missing.
- *   -ENOSPC   there is no room.
- *   -EIO      anything else.
+ * the directory and, if known, the file:
+ *   -EBADMSG  a file is corrupt or missing.
+ *   -ENOSPC   the disk is full.
+ *   -EIO      any other error.
  *
- * Thread: any, if nothing else is said.
+ * Thread: any, unless stated otherwise.
  */
 #pragma once
 
@@ -38,60 +37,65 @@ struct db_snapshot;
 struct db_iter;
 struct db_batch;
 
-enum db_use {
-	DB_CHANGE, /* It is made if it is missing. */
-	DB_LOOK,   /* It must exist; nothing in it is changed. */
+enum db_mode {
+	DB_READ_WRITE, /* Creates the database if it is missing. */
+	DB_READ_ONLY,  /* The database must exist and is not modified. */
 	/*
-	 * As DB_LOOK, to read every byte once. Walks read what is hidden as
-	 * well: records that newer ones replace, and deleted ones.
+	 * Read-only, for reading every block once. Iterators also read the
+	 * blocks of overwritten and deleted records.
 	 */
 	DB_VERIFY,
 };
 
 struct db_config {
 	const char *dir; /* At most DB_DIR_MAX bytes. */
-	enum db_use use;
-	size_t cache_bytes;  /* Of what was read. */
-	size_t buffer_bytes; /* Of what was not flushed. */
-	bool rewrite_tables; /* Those of another format; may take 20 s. */
-	const struct logger *logger; /* NULL: nothing is logged. */
+	enum db_mode mode;
+	size_t cache_bytes;  /* Block cache size. */
+	size_t buffer_bytes; /* Memtable size. */
+	bool rewrite_tables; /* Convert other table formats; may take 20 s. */
+	const struct logger *logger; /* NULL disables logging. */
 };
 
 enum { DB_DIR_MAX = 4000 };
 
 /*
- * Errors besides: -EBUSY somebody has it open; -EOPNOTSUPP a newer program or a
- * newer RocksDB made it; -ENAMETOOLONG. Owns: db_close() it.
+ * Opens a database. Errors, in addition: -EBUSY (already open), -EOPNOTSUPP
+ * (written by a newer program or a newer RocksDB), -ENAMETOOLONG.
+ * Owns: the caller, until db_close().
  */
 int db_open(struct db **out, const struct db_config *config, struct err *err);
 
-/* What was not flushed may be lost. All that was opened in it is closed. */
+/*
+ * Closes the database; unflushed writes may be lost. Close all snapshots and
+ * iterators first.
+ */
 void db_close(struct db *db);
 
-/* Removes a database that nobody has open, if it exists. Errors: -EIO... */
+/* Deletes a closed database if it exists. Returns 0 or a negative errno. */
 int db_remove(const char *dir);
 
 /* ---- Reading --------------------------------------------------------- */
 
-/* Nothing that is written from now on is seen by it. Owns: close it. */
+/* Freezes the current state for reading. The caller closes the snapshot. */
 struct db_snapshot *db_snapshot_open(struct db *db);
 void db_snapshot_close(struct db *db, struct db_snapshot *snapshot);
 
-/* Bytes that stay where they are until db_value_free(). */
+/* A value, pinned in memory until db_value_free(). */
 struct db_value {
 	const uint8_t *bytes;
 	size_t len;
 	void *pin;
 };
 
-/* `at` NULL: of now. Errors besides: -ENOENT. */
+/* Reads a value at the snapshot `at`, or the latest if NULL. May be -ENOENT. */
 int db_get(struct db *db, const struct db_snapshot *at, const void *key,
 	   size_t key_len, struct db_value *out, struct err *err);
 void db_value_free(struct db_value *value);
 
 /*
- * A walk over the keys that begin with `prefix`; it stands before the first.
- * It sees one state: that of `at`, or of now.
+ * Opens an iterator over the keys with `prefix`, positioned before the first.
+ * It sees the snapshot `at`, or if that is NULL, the state at the time of the
+ * call.
  */
 struct db_iter *db_iter_open(struct db *db, const struct db_snapshot *at,
 			     const void *prefix, size_t prefix_len);
@@ -105,91 +109,96 @@ struct db_record {
 };
 
 /*
- * Goes to the next record. Returns 1: *out has it, until the next call; 0:
- * there is none; or an error.
+ * Returns 1 and the next record, which is valid until the next call; 0 at the
+ * end; or an error.
  */
 int db_iter_next(struct db_iter *iter, struct db_record *out, struct err *err);
 
-/* Before the first key that is not less than this one, which has the prefix. */
+/* Moves before the first key >= `key`, which must have the prefix. */
 void db_iter_seek(struct db_iter *iter, const void *key, size_t key_len);
 
 /* ---- Writing --------------------------------------------------------- */
 
-/* Changes come in the order in which they were put in. */
+/* The changes in a batch take effect in the order they were added. */
 struct db_batch *db_batch_new(void);
 void db_batch_free(struct db_batch *batch);
 void db_batch_put(struct db_batch *batch, const void *key, size_t key_len,
 		  const void *value, size_t len);
 void db_batch_delete(struct db_batch *batch, const void *key, size_t key_len);
 /*
- * All keys from `first` on that are less than `end`, of the same length. Every
- * read looks at such deletions until they are compacted: for many keys only.
+ * Deletes the keys in [first, end); both bounds have `key_len` bytes. A range
+ * deletion slows every read until it is compacted, so use it only for many
+ * keys.
  */
 void db_batch_delete_range(struct db_batch *batch, const void *first,
 			   const void *end, size_t key_len);
 
-/* One at a time. After an error nothing was written. */
+/* Writes a batch; on error nothing is written. One call at a time. */
 int db_write(struct db *db, const struct db_batch *batch, struct err *err);
 
 /* ---- Disk ------------------------------------------------------------ */
 
-/* What a flush would have to write, at the most: about. */
+/* Returns an approximate upper bound on the bytes that a flush would write. */
 uint64_t db_unflushed_bytes(struct db *db);
 
-/* Makes all durable that was written before the call. */
+/* Makes all earlier writes durable. */
 int db_flush(struct db *db, struct err *err);
 
 /*
- * Makes a copy in `dir`, which does not exist, of a state that is not older
- * than the call. Its files are links to the same data where they can be.
+ * Creates a copy of the database, including all earlier writes, in `dir`, which
+ * must not exist. Files are hard-linked where possible.
  */
 int db_checkpoint(struct db *db, const char *dir, struct err *err);
 
-/* Bytes of its files; and, about, of what keys that begin with `first` take. */
+/*
+ * Return the size of all table files, and the approximate size of the keys
+ * whose first byte is `first`.
+ */
 uint64_t db_disk_bytes(struct db *db);
 uint64_t db_disk_bytes_of(struct db *db, uint8_t first);
 
 /*
- * A number that grows with each write; and whether a snapshot is open that was
- * made before it had come so far.
+ * db_sequence() returns a number that grows with each write.
+ * db_has_snapshot_before() returns whether an open snapshot is older than that.
  */
 uint64_t db_sequence(struct db *db);
 bool db_has_snapshot_before(struct db *db, uint64_t sequence);
 
 /*
- * Before db_compact(), by the same thread. False: one has failed, and it takes
- * some seconds more until another can run. It may flush, and delete keys that
- * begin with 0xff: those are its own.
+ * Must precede db_compact(), on the same thread. Returns false for some seconds
+ * after a failed compaction, while RocksDB recovers. It may flush, and may
+ * delete keys that begin with 0xff, which are reserved for it.
  */
 bool db_compact_prepare(struct db *db);
 
 /*
- * Gives back the room of what was deleted or replaced below keys that begin
- * with `first`. Takes as long as there is some, and some room meanwhile.
- * False: it failed, or anything else did since db_compact_prepare().
+ * Compacts the keys whose first byte is `first`, to release the space of
+ * deleted and overwritten records. Blocks until it is done and needs temporary
+ * space. Returns false if any compaction or flush failed since
+ * db_compact_prepare().
  */
 enum db_compact {
-	DB_COMPACT_NEW, /* Not what a snapshot kept from an earlier one. */
-	DB_COMPACT_ALL, /* That, too: all is written anew. */
+	DB_COMPACT_NEW, /* Skips data that a snapshot pinned earlier. */
+	DB_COMPACT_ALL, /* Rewrites all tables, including that data. */
 };
 bool db_compact(struct db *db, uint8_t first, enum db_compact what);
-/* Ends that early, and those that come; which is no failure. */
+/* Cancels the running db_compact() and later ones. That is not a failure. */
 void db_compact_stop(struct db *db);
 
-/* Whether it does so by itself when enough was written; it begins without. */
-enum db_itself {
-	DB_ITSELF_NOT,
-	/* Writes get slower with each flush from DB_STRICT_FILES on; */
-	DB_ITSELF_STRICT,
-	DB_ITSELF_LENIENT, /* from DB_LENIENT_FILES on. */
+/* Modes of automatic compaction. It is off after db_open(). */
+enum db_auto_compaction {
+	DB_AUTO_OFF,
+	DB_AUTO_STRICT,  /* Slows writes from DB_STRICT_FILES on. */
+	DB_AUTO_LENIENT, /* Slows writes from DB_LENIENT_FILES on. */
 };
-void db_compact_itself(struct db *db, enum db_itself how);
+void db_set_auto_compaction(struct db *db, enum db_auto_compaction how);
 
-/* What waits for the next one that it begins by itself. */
+/* The input of the next automatic compaction. */
 struct db_backlog {
-	uint64_t bytes;       /* About the room that it takes, at most. */
-	unsigned files;       /* One a flush; a read looks at each. */
-	uint64_t files_bytes; /* They are compacted in one piece. */
+	uint64_t bytes; /* Approximate upper bound on the space needed. */
+	/* Level-0 files: one per flush; each slows reads. */
+	unsigned files;
+	uint64_t files_bytes; /* Their size. They are compacted together. */
 };
 struct db_backlog db_backlog(struct db *db);
 

@@ -1,6 +1,4 @@
-/*
- * What db.c, db_compact.c and db_table.c share.
- */
+/* struct db and the functions that rocksdb.c and table_format.c share. */
 #pragma once
 
 #include <limits.h>
@@ -12,7 +10,7 @@
 
 struct db {
 	char *dir;
-	enum db_use use;
+	enum db_mode mode;
 	rocksdb_t *db;
 	rocksdb_options_t *options;
 	rocksdb_block_based_table_options_t *table_options;
@@ -22,18 +20,11 @@ struct db {
 	struct logger logger;
 	_Atomic uint64_t failures_logged;
 
-	/* Of whoever calls db_compact_prepare(). */
-	uint64_t failures;   /* So many were seen to; */
-	uint64_t relents_ms; /* by then that has worked. */
+	/* Owned by the caller of db_compact_prepare(). */
+	uint64_t failures; /* Failures already handled. */
+	uint64_t
+		recovered_ms; /* When recovery from the last one is complete. */
 };
-
-struct db_setting {
-	const char *name;
-	size_t value;
-};
-
-/* Of an open database. They are set, if not written down. */
-void db_change_options(struct db *db, const struct db_setting *all, int n);
 
 /*
  * Returns how many flushes and compactions have failed or were refused since
@@ -41,17 +32,17 @@ void db_change_options(struct db *db, const struct db_setting *all, int n);
  */
 uint64_t db_log_failures(struct db *db);
 
-/* ---- db_table.c ------------------------------------------------------ */
+/* ---- table_format.c -------------------------------------------------- */
 
 enum { DB_TABLE_PATH_MAX = DB_DIR_MAX + NAME_MAX + 2 };
 
 void db_table_pin_format(rocksdb_block_based_table_options_t *options);
 
-/* Whether `dir` has a table that matches; `out` then holds its path. */
+/* Finds a table in `dir` that matches, and writes its path to `out`. */
 bool db_table_find(const char *dir, bool (*matches)(const char *path),
 		   char out[DB_TABLE_PATH_MAX]);
 bool db_table_is_truncated(const char *path);
-/* Whether the table has a newer format than the pinned one. */
+/* Returns whether the table has a newer format than the pinned one. */
 bool db_table_is_newer(const char *path);
 
 /*

@@ -1,16 +1,18 @@
 /*
- * The database is RocksDB's, with one column family and without its log. One
- * family, because the C API flushes one at a time: with several, a crash could
- * leave each of them as of another moment.
+ * Implements db.h on RocksDB, with one column family and no write-ahead log.
+ * The C API flushes one column family at a time, so with several a crash could
+ * leave each at a different log index.
  *
- * Failure modes: what RocksDB says is translated here, once. After a flush that
- * found no room it refuses all writes; every 5 s it tries that flush again.
- * It never recovers from EDQUOT, which is therefore -EIO and not -ENOSPC.
+ * RocksDB's error strings become errno values here. After a flush runs out of
+ * space, RocksDB refuses all writes and retries the flush every 5 s. It never
+ * recovers from EDQUOT, which is therefore reported as -EIO, not -ENOSPC.
  *
- * Thread: any. RocksDB starts threads of its own when it is opened.
+ * Thread: any; db_compact_prepare() and db_compact() one at a time. RocksDB
+ * starts its own threads on open.
  */
 #include <dirent.h>
 #include <errno.h>
+#include <inttypes.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,17 +21,20 @@
 
 #include <rocksdb/c.h>
 
+#include "store/base/bytes.h"
 #include "store/base/check.h"
+#include "store/base/disk.h"
+#include "store/base/thread.h"
 #include "store/db/db_i.h"
 
 enum {
 	BLOOM_BITS = 10,
 	TABLE_BYTES = 16 * 1024 * 1024,
-	/* What is new is merged with all of the first level. */
+	/* Size of level 1, all of which each level-0 compaction rewrites. */
 	LEVEL_BYTES = 16 * 1024 * 1024,
-	/* So small that a compaction finds room on a nearly full disk. */
+	/* Small enough for a compaction to fit on a nearly full disk. */
 	COMPACTION_BYTES = 64 * 1024 * 1024,
-	/* Of a new table; else the disk is busy with all of it at its end. */
+	/* Sync new tables incrementally, to avoid a burst of I/O at the end. */
 	SYNC_BYTES = 1024 * 1024,
 	BACKGROUND_JOBS = 2,
 	OPEN_FILES_MAX = 256,
@@ -37,9 +42,14 @@ enum {
 	INFO_LOG_FILES = 2,
 	MANIFEST_BYTES = 4 * 1024 * 1024,
 	READ_AHEAD_BYTES = 2 * 1024 * 1024,
-	/* With less free space it does not try a flush again. */
-	ROOM_BYTES = 1024 * 1024,
+	/* RocksDB retries a failed flush only with this much free space. */
+	FLUSH_RETRY_BYTES = 1024 * 1024,
 	SETTINGS_MAX = 3,
+	/* Writes stop this many level-0 files after they begin to slow. */
+	STOP_FILES = 16,
+	BOTTOM_FORCE_OPTIMIZED = 3, /* The C API has no name for it. */
+	/* RocksDB has rechecked the free space by then. */
+	RECOVERY_MS = 7000,
 };
 
 struct db_snapshot {
@@ -51,23 +61,23 @@ struct db_iter {
 	struct db *db;
 	rocksdb_readoptions_t *options;
 	rocksdb_iterator_t *it;
-	bool on_record; /* The one that was told last. */
+	bool on_record; /* The current record was already returned. */
 	size_t prefix_len;
-	uint8_t *end;     /* After all keys with the prefix; */
-	uint8_t prefix[]; /* RocksDB borrows both. */
+	uint8_t *end;     /* Upper bound of the keys with the prefix. */
+	uint8_t prefix[]; /* RocksDB borrows `prefix` and `end`. */
 };
 
 struct db_batch {
 	rocksdb_writebatch_t *batch;
 };
 
-/* ---- What RocksDB says ---------------------------------------------- */
+/* ---- Errors --------------------------------------------------------- */
 
-static int translate(const char *message)
+static int errno_of_message(const char *message)
 {
 	if (strncmp(message, "Corruption", 10) == 0 ||
 	    strstr(message, "No such file or directory") != NULL) {
-		return -EBADMSG; /* A file that is gone is damage, too. */
+		return -EBADMSG; /* A missing file is corruption too. */
 	}
 	if (strstr(message, "No space left on device") != NULL) {
 		return -ENOSPC;
@@ -76,11 +86,11 @@ static int translate(const char *message)
 }
 
 /*
- * The file to look at. RocksDB tries the name that LevelDB gave its tables
- * last, and names that; and it names the manifest that does not exist, not the
- * file that says so.
+ * Rewrites an error message to name the right file. For a missing table,
+ * RocksDB reports the legacy name .ldb instead of .sst. For a missing manifest,
+ * it does not mention CURRENT, which may be the corrupt file.
  */
-static void name_file(const char *message, char *out, size_t size)
+static void clarify_message(const char *message, char *out, size_t size)
 {
 	char *ending;
 
@@ -98,8 +108,8 @@ static void name_file(const char *message, char *out, size_t size)
 	}
 }
 
-/* Frees the message; NULL is 0. */
-static int result(const struct db *db, char *message, struct err *err)
+/* Converts a RocksDB error message to an errno and frees it. NULL gives 0. */
+static int convert_error(const struct db *db, char *message, struct err *err)
 {
 	char text[ERR_TEXT_MAX];
 	int rv;
@@ -107,8 +117,8 @@ static int result(const struct db *db, char *message, struct err *err)
 	if (message == NULL) {
 		return 0;
 	}
-	rv = translate(message);
-	name_file(message, text, sizeof(text));
+	rv = errno_of_message(message);
+	clarify_message(message, text, sizeof(text));
 	err_set(err, rv == -EBADMSG ? ERR_EXIT_CORRUPT : ERR_EXIT_FAILURE,
 		"%s: %s", db->dir, text);
 	rocksdb_free(message);
@@ -118,9 +128,9 @@ static int result(const struct db *db, char *message, struct err *err)
 /* ---- Opening -------------------------------------------------------- */
 
 /*
- * RocksDB makes a new database where CURRENT is missing, over the files of an
- * old one: those must not be there then. A manifest alone is what a crash
- * leaves of a database that was being made; nothing was ever flushed to it.
+ * Fails if there are tables but no CURRENT, because RocksDB would create an
+ * empty database over them. A manifest without tables is harmless: it remains
+ * from a crash during creation, before any flush.
  */
 static int check_current(const struct db *db, struct err *err)
 {
@@ -130,7 +140,7 @@ static int check_current(const struct db *db, struct err *err)
 	bool others = false;
 
 	if (dir == NULL) {
-		if (errno == ENOENT && db->use == DB_CHANGE) {
+		if (errno == ENOENT && db->mode == DB_READ_WRITE) {
 			return 0;
 		}
 		err_set(err,
@@ -148,15 +158,22 @@ static int check_current(const struct db *db, struct err *err)
 	(void)closedir(dir);
 	if (others && !current) {
 		err_set(err, ERR_EXIT_CORRUPT,
-			"%s/CURRENT: missing, but there are other files of a "
-			"database",
+			"%s/CURRENT: missing, although the database has table "
+			"files",
 			db->dir);
 		return -EBADMSG;
 	}
 	return 0;
 }
 
-void db_change_options(struct db *db, const struct db_setting *all, int n)
+struct db_setting {
+	const char *name;
+	size_t value;
+};
+
+/* Changes options of the open database. They take effect even if RocksDB cannot
+ * save them. */
+static void change_options(struct db *db, const struct db_setting *all, int n)
 {
 	char texts[SETTINGS_MAX][24];
 	const char *names[SETTINGS_MAX];
@@ -175,32 +192,33 @@ void db_change_options(struct db *db, const struct db_setting *all, int n)
 
 static void set_options(struct db *db, const struct db_config *config)
 {
-	const size_t room = ROOM_BYTES;
+	const size_t retry_bytes = FLUSH_RETRY_BYTES;
 	rocksdb_options_t *o = db->options;
 
 	rocksdb_options_set_create_if_missing(o, 1);
 	rocksdb_options_set_paranoid_checks(o, 1);
 	rocksdb_options_set_db_write_buffer_size(o, config->buffer_bytes);
 	/*
-	 * Not as large as it is to be: RocksDB takes what this is while it
-	 * opens for what must be free before it tries a failed flush again,
-	 * however little there is to flush. See db_open().
+	 * Open with a small write buffer; db_open() enlarges it afterwards.
+	 * RocksDB takes the size at open as the free space that it needs before
+	 * retrying a failed flush, however small the flush is.
 	 */
 	rocksdb_options_set_write_buffer_size(
-		o, config->buffer_bytes < room ? config->buffer_bytes : room);
+		o, config->buffer_bytes < retry_bytes ? config->buffer_bytes
+						      : retry_bytes);
 	rocksdb_options_set_max_open_files(o, OPEN_FILES_MAX);
 	rocksdb_options_set_max_background_jobs(o, BACKGROUND_JOBS);
 	rocksdb_options_set_disable_auto_compactions(o, 1);
 	rocksdb_options_set_target_file_size_base(o, TABLE_BYTES);
 	rocksdb_options_set_max_bytes_for_level_base(o, LEVEL_BYTES);
 	rocksdb_options_set_max_compaction_bytes(o, COMPACTION_BYTES);
-	/* As RocksDB 7 has it: db_backlog() counts on it. */
+	/* RocksDB 7's default, which db_backlog() relies on. */
 	rocksdb_options_set_level_compaction_dynamic_level_bytes(o, 0);
 	rocksdb_options_set_max_manifest_file_size(o, MANIFEST_BYTES);
 	/*
-	 * Debian's build has asserts on: the next line of RocksDB's own log
-	 * after one that a full disk refused aborts the process. So it gets no
-	 * lines once it is open; errors come to us as results.
+	 * Debian builds RocksDB with assertions. If a write to its info log
+	 * fails on a full disk, the next one aborts the process. So log only
+	 * the headers at open; errors still reach us as return values.
 	 */
 	rocksdb_options_set_info_log_level(o, INFO_LOG_HEADERS);
 	rocksdb_options_set_keep_log_file_num(o, INFO_LOG_FILES);
@@ -211,8 +229,8 @@ static void set_options(struct db *db, const struct db_config *config)
 	rocksdb_options_set_avoid_unnecessary_blocking_io(o, 1);
 	rocksdb_options_set_compression(o, rocksdb_lz4_compression);
 	rocksdb_options_set_bytes_per_sync(o, SYNC_BYTES);
-	if (db->use == DB_VERIFY) {
-		/* Else it leaps over records that newer ones replace. */
+	if (db->mode == DB_VERIFY) {
+		/* Do not seek past overwritten records. */
 		rocksdb_options_set_max_sequential_skip_in_iterations(
 			o, UINT64_MAX);
 	}
@@ -239,7 +257,7 @@ static char *open_rocksdb(struct db *db)
 {
 	char *message = NULL;
 	rocksdb_t *opened =
-		db->use == DB_CHANGE
+		db->mode == DB_READ_WRITE
 			? rocksdb_open(db->options, db->dir, &message)
 			: rocksdb_open_for_read_only(db->options, db->dir, 0,
 						     &message);
@@ -248,12 +266,12 @@ static char *open_rocksdb(struct db *db)
 	return message;
 }
 
-/* From its beginning: the path that follows may hold any word. */
+/* Matches only the start, because the path in the message may hold any text. */
 static bool is_locked(const char *message)
 {
 	static const char *const all[] = {
-		"IO error: While lock file", /* By another process; */
-		"IO error: lock hold by",    /* by this one. */
+		"IO error: While lock file", /* Held by another process. */
+		"IO error: lock hold by",    /* Held by this process. */
 	};
 	size_t i;
 
@@ -286,18 +304,19 @@ static int open_failed(struct db *db, char *message, struct err *err)
 		why = ERR_EXIT_IN_USE;
 		rv = -EBUSY;
 	} else {
-		rv = result(db, message, err);
+		rv = convert_error(db, message, err);
 		/* RocksDB does not name a truncated table. */
 		if (rv == -EBADMSG && err != NULL &&
 		    strstr(err->text, ".sst") == NULL &&
 		    db_table_find(db->dir, db_table_is_truncated, path)) {
-			err_set(err, ERR_EXIT_CORRUPT, "%s: damaged: cut",
-				path);
+			err_set(err, ERR_EXIT_CORRUPT,
+				"%s: corrupt: the table is truncated", path);
 		}
 		return rv;
 	}
 	err_set(err, why, "%s: %s: %s", db->dir,
-		rv == -EBUSY ? "in use" : "made by another version", message);
+		rv == -EBUSY ? "in use" : "written by another version",
+		message);
 	rocksdb_free(message);
 	return rv;
 }
@@ -307,11 +326,11 @@ static rocksdb_readoptions_t *new_readoptions(const struct db *db)
 	rocksdb_readoptions_t *options = rocksdb_readoptions_create();
 
 	rocksdb_readoptions_set_verify_checksums(options, 1);
-	if (db->use == DB_VERIFY) {
+	if (db->mode == DB_VERIFY) {
 		rocksdb_readoptions_set_fill_cache(options, 0);
 		rocksdb_readoptions_set_readahead_size(options,
 						       READ_AHEAD_BYTES);
-		/* Else it leaps over the blocks that one hides. */
+		/* Also read the blocks that a range deletion covers. */
 		rocksdb_readoptions_set_ignore_range_deletions(options, 1);
 	}
 	return options;
@@ -329,7 +348,7 @@ int db_open(struct db **out, const struct db_config *config, struct err *err)
 	}
 	db = check_calloc(1, sizeof(*db));
 	db->dir = check_strdup(config->dir);
-	db->use = config->use;
+	db->mode = config->mode;
 	db->logger = config->logger != NULL ? *config->logger
 					    : (struct logger){.fd = -1};
 	db->options = rocksdb_options_create();
@@ -356,11 +375,11 @@ int db_open(struct db **out, const struct db_config *config, struct err *err)
 		db_close(db);
 		return rv;
 	}
-	if (config->use == DB_CHANGE) {
+	if (config->mode == DB_READ_WRITE) {
 		const struct db_setting buffer = {"write_buffer_size",
 						  config->buffer_bytes};
 
-		db_change_options(db, &buffer, 1);
+		change_options(db, &buffer, 1);
 	}
 	if (config->rewrite_tables) {
 		db_table_rewrite(db);
@@ -414,7 +433,7 @@ int db_remove(const char *dir)
 	char staging[DB_DIR_MAX + 8];
 	int rv = remove_dir(dir);
 
-	/* A checkpoint is made under this name and renamed. */
+	/* RocksDB builds a checkpoint under this name, then renames it. */
 	(void)snprintf(staging, sizeof(staging), "%s.tmp", dir);
 	return rv != 0 ? rv : remove_dir(staging);
 }
@@ -438,7 +457,6 @@ void db_snapshot_close(struct db *db, struct db_snapshot *snapshot)
 	free(snapshot);
 }
 
-/* What a read needs, and what it gives. */
 /* NOLINTNEXTLINE(readability-function-size) */
 int db_get(struct db *db, const struct db_snapshot *at, const void *key,
 	   size_t key_len, struct db_value *out, struct err *err)
@@ -449,7 +467,8 @@ int db_get(struct db *db, const struct db_snapshot *at, const void *key,
 		&message);
 
 	if (slice == NULL) {
-		return message == NULL ? -ENOENT : result(db, message, err);
+		return message == NULL ? -ENOENT
+				       : convert_error(db, message, err);
 	}
 	out->pin = slice;
 	out->bytes =
@@ -462,8 +481,8 @@ void db_value_free(struct db_value *value)
 	rocksdb_pinnableslice_destroy(value->pin);
 }
 
-/* The first key after all that begin with the prefix. False: there is none. */
-static bool make_end(uint8_t *end, const void *prefix, size_t *len)
+/* Computes the first key after all keys with the prefix, if there is one. */
+static bool prefix_upper_bound(uint8_t *end, const void *prefix, size_t *len)
 {
 	memcpy(end, prefix, *len);
 	while (*len > 0 && end[*len - 1] == UINT8_MAX) {
@@ -487,7 +506,7 @@ struct db_iter *db_iter_open(struct db *db, const struct db_snapshot *at,
 	iter->end = iter->prefix + prefix_len;
 	if (prefix_len > 0) {
 		memcpy(iter->prefix, prefix, prefix_len);
-		if (make_end(iter->end, prefix, &end_len)) {
+		if (prefix_upper_bound(iter->end, prefix, &end_len)) {
 			rocksdb_readoptions_set_iterate_upper_bound(
 				iter->options, (const char *)iter->end,
 				end_len);
@@ -527,7 +546,7 @@ int db_iter_next(struct db_iter *iter, struct db_record *out, struct err *err)
 	iter->on_record = rocksdb_iter_valid(iter->it);
 	if (!iter->on_record) {
 		rocksdb_iter_get_error(iter->it, &message);
-		return result(iter->db, message, err);
+		return convert_error(iter->db, message, err);
 	}
 	out->key = (const uint8_t *)rocksdb_iter_key(iter->it, &out->key_len);
 	out->value = (const uint8_t *)rocksdb_iter_value(iter->it, &out->len);
@@ -573,18 +592,23 @@ int db_write(struct db *db, const struct db_batch *batch, struct err *err)
 	char *message = NULL;
 
 	rocksdb_write(db->db, db->no_wal, batch->batch, &message);
-	return result(db, message, err);
+	return convert_error(db, message, err);
 }
 
 /* ---- Disk ------------------------------------------------------------ */
 
+/* Returns an integer property, or 0 if RocksDB does not provide it. */
+static uint64_t property(struct db *db, const char *name)
+{
+	uint64_t value = 0;
+
+	(void)rocksdb_property_int(db->db, name, &value);
+	return value;
+}
+
 uint64_t db_unflushed_bytes(struct db *db)
 {
-	uint64_t bytes = 0;
-
-	(void)rocksdb_property_int(db->db, "rocksdb.cur-size-all-mem-tables",
-				   &bytes); /* Else it stays 0. */
-	return bytes;
+	return property(db, "rocksdb.cur-size-all-mem-tables");
 }
 
 int db_flush(struct db *db, struct err *err)
@@ -594,7 +618,7 @@ int db_flush(struct db *db, struct err *err)
 
 	rocksdb_flush(db->db, options, &message);
 	rocksdb_flushoptions_destroy(options);
-	return result(db, message, err);
+	return convert_error(db, message, err);
 }
 
 int db_checkpoint(struct db *db, const char *dir, struct err *err)
@@ -607,16 +631,12 @@ int db_checkpoint(struct db *db, const char *dir, struct err *err)
 		rocksdb_checkpoint_create(checkpoint, dir, 0, &message);
 		rocksdb_checkpoint_object_destroy(checkpoint);
 	}
-	return result(db, message, err);
+	return convert_error(db, message, err);
 }
 
 uint64_t db_disk_bytes(struct db *db)
 {
-	uint64_t bytes = 0;
-
-	(void)rocksdb_property_int(db->db, "rocksdb.total-sst-files-size",
-				   &bytes); /* Else it stays 0. */
-	return bytes;
+	return property(db, "rocksdb.total-sst-files-size");
 }
 
 uint64_t db_disk_bytes_of(struct db *db, uint8_t first)
@@ -631,7 +651,7 @@ uint64_t db_disk_bytes_of(struct db *db, uint8_t first)
 	CHECK(first < UINT8_MAX);
 	rocksdb_approximate_sizes(db->db, 1, &start, &len, &end, &len, &bytes,
 				  &message);
-	rocksdb_free(message); /* Nobody acts on it: the next read will. */
+	rocksdb_free(message); /* The next read will report the error. */
 	return bytes;
 }
 
@@ -642,9 +662,150 @@ uint64_t db_sequence(struct db *db)
 
 bool db_has_snapshot_before(struct db *db, uint64_t sequence)
 {
-	uint64_t oldest = 0;
+	uint64_t oldest = property(db, "rocksdb.oldest-snapshot-sequence");
 
-	(void)rocksdb_property_int(db->db, "rocksdb.oldest-snapshot-sequence",
-				   &oldest); /* 0: there is none. */
 	return oldest != 0 && oldest < sequence;
+}
+
+/* ---- Compaction ------------------------------------------------------ */
+
+/* The C API reports neither which job failed nor why. */
+uint64_t db_log_failures(struct db *db)
+{
+	uint64_t logged = atomic_load(&db->failures_logged);
+	uint64_t failures = property(db, "rocksdb.background-errors");
+	uint64_t free_bytes = 0;
+
+	if (failures > logged &&
+	    atomic_compare_exchange_strong(&db->failures_logged, &logged,
+					   failures)) {
+		(void)disk_free_bytes(db->dir, &free_bytes);
+		logger_event(&db->logger, LOGGER_WARNING, "compaction-failed",
+			     "dir=%s free_bytes=%" PRIu64 " reason=\"%" PRIu64
+			     " compactions or flushes failed\"",
+			     db->dir, free_bytes, failures - logged);
+	}
+	return failures;
+}
+
+static void log_error(struct db *db, const char *reason)
+{
+	logger_event(&db->logger, LOGGER_WARNING, "compaction-failed",
+		     "dir=%s reason=\"%s\"", db->dir, reason);
+}
+
+/*
+ * Runs a tiny compaction, so that RocksDB accepts compactions again.
+ *
+ * After a compaction runs out of space, RocksDB refuses any whose input would
+ * not fit twice, even if it would write nothing. It recovers only when a check,
+ * run every 5 s, finds that the input of the last started compaction would fit.
+ * On a full disk that never happens, and the C API cannot reset the state.
+ *
+ * The input here is one file that holds the deletion of a key after all others.
+ * If a concurrent write lands in that file, all level-0 files are compacted
+ * with it or the attempt fails. The next attempt uses a higher key.
+ */
+static void run_tiny_compaction(struct db *db)
+{
+	uint8_t bytes[1 + sizeof(uint64_t)] = {UINT8_MAX};
+	const char *key = (const char *)bytes;
+	char *message = NULL;
+	struct err err;
+
+	if (db_flush(db, &err) != 0) {
+		log_error(db, err.text);
+		return; /* RocksDB recovers when the flush succeeds. */
+	}
+	bytes_put_be64(bytes + 1, db_sequence(db));
+	rocksdb_delete(db->db, db->no_wal, key, sizeof(bytes), &message);
+	if (message != NULL) {
+		log_error(db, message);
+		rocksdb_free(message);
+		return;
+	}
+	rocksdb_compact_range(db->db, key, sizeof(bytes), key, sizeof(bytes));
+	(void)db_log_failures(db);
+}
+
+bool db_compact_prepare(struct db *db)
+{
+	uint64_t failures = db_log_failures(db);
+
+	if (failures != db->failures) {
+		db->failures = failures;
+		run_tiny_compaction(db);
+		db->recovered_ms = clock_ms() + RECOVERY_MS;
+	}
+	return clock_ms() >= db->recovered_ms;
+}
+
+/*
+ * RocksDB ignores range deletions when it chooses what to compact, and compacts
+ * nothing while there are no writes. Without a manual compaction, space would
+ * be released only after many writes, and on a full disk never.
+ */
+bool db_compact(struct db *db, uint8_t first, enum db_compact what)
+{
+	const uint8_t after = first + 1;
+	rocksdb_compactoptions_t *options = rocksdb_compactoptions_create();
+
+	CHECK(first < UINT8_MAX);
+	/* Exclusive mode would wait for automatic compactions and block them.
+	 */
+	rocksdb_compactoptions_set_exclusive_manual_compaction(options, 0);
+	if (what == DB_COMPACT_ALL) {
+		rocksdb_compactoptions_set_bottommost_level_compaction(
+			options, BOTTOM_FORCE_OPTIMIZED);
+	}
+	rocksdb_compact_range_opt(db->db, options, (const char *)&first, 1,
+				  (const char *)&after, 1);
+	rocksdb_compactoptions_destroy(options);
+	return db_log_failures(db) == db->failures;
+}
+
+void db_compact_stop(struct db *db)
+{
+	rocksdb_disable_manual_compaction(db->db);
+}
+
+void db_set_auto_compaction(struct db *db, enum db_auto_compaction how)
+{
+	const size_t files =
+		how == DB_AUTO_LENIENT ? DB_LENIENT_FILES : DB_STRICT_FILES;
+	const struct db_setting all[] = {
+		{"disable_auto_compactions", how == DB_AUTO_OFF},
+		{"level0_slowdown_writes_trigger", files},
+		{"level0_stop_writes_trigger", files + STOP_FILES},
+	};
+
+	change_options(db, all, ARRAY_SIZE(all));
+}
+
+struct db_backlog db_backlog(struct db *db)
+{
+	const rocksdb_livefiles_t *files = rocksdb_livefiles(db->db);
+	int count = rocksdb_livefiles_count(files);
+	struct db_backlog backlog = {0};
+	int i;
+
+	/* Runs before each flush, so log failed automatic compactions here. */
+	(void)db_log_failures(db);
+	/*
+	 * Count level 0 and level 1, which it overlaps. Compactions of deeper
+	 * levels are smaller, bounded by COMPACTION_BYTES.
+	 */
+	for (i = 0; i < count; i++) {
+		int level = rocksdb_livefiles_level(files, i);
+
+		if (level <= 1) {
+			backlog.bytes += rocksdb_livefiles_size(files, i);
+		}
+		if (level == 0) {
+			backlog.files++;
+			backlog.files_bytes += rocksdb_livefiles_size(files, i);
+		}
+	}
+	rocksdb_livefiles_destroy(files);
+	return backlog;
 }

@@ -69,7 +69,7 @@ static uint32_t format_of(const uint8_t footer[FOOTER_BYTES])
 	return bytes_get_u32(&r);
 }
 
-/* Formats from 6 on have a second magic number; a corrupt format 5 has not. */
+/* Formats from 6 on have a second magic number, unlike a corrupt format 5. */
 bool db_table_is_newer(const char *path)
 {
 	static const uint8_t magic[] = {0x3e, 0x00, 0x7a, 0x00};
@@ -100,7 +100,7 @@ bool db_table_find(const char *dir, bool (*matches)(const char *path),
 	return found;
 }
 
-/* False also for a table that a compaction has removed. */
+/* Also returns false for a table that a compaction has just removed. */
 static bool has_other_format(const struct db *db,
 			     const rocksdb_livefiles_t *files, int i)
 {

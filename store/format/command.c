@@ -1,6 +1,7 @@
 /*
- * Batches of commands. A table says which fields each type of command has;
- * they stand in the order of `enum field`. Thread: any.
+ * Encodes and decodes command batches. The table `shapes` lists the fields of
+ * each command type, which are encoded in the order of `enum field`.
+ * Thread: any.
  */
 #include <errno.h>
 #include <string.h>
@@ -10,12 +11,12 @@
 #include "store/format/command.h"
 
 enum {
-	COMMAND_VERSION = 2, /* There is none before it. */
-	LENGTH_LEN = 4,      /* The length before each command. */
+	COMMAND_VERSION = 2, /* Also the oldest valid version. */
+	LENGTH_LEN = 4,      /* The length prefix of each command. */
 	COMMON_LEN = 1 + 3 * 8,
 };
 
-/* The order on the wire. */
+/* In encoding order. */
 enum field {
 	FIELD_FLAGS = 1 << 0,
 	FIELD_NODE_ID = 1 << 1,
@@ -35,7 +36,7 @@ enum field {
 
 static const struct shape {
 	unsigned fields;
-	uint32_t flags; /* Those that the type knows. */
+	uint32_t flags; /* The flags valid for this type. */
 } shapes[] = {
 	[COMMAND_SESSION_OPEN] = {FIELD_NODE_ID, 0},
 	[COMMAND_SESSION_EXPIRE] = {FIELD_TARGET, 0},
@@ -45,7 +46,7 @@ static const struct shape {
 			    COMMAND_EXCLUSIVE | COMMAND_KILL_SUID},
 	[COMMAND_WRITE] = {FIELD_FLAGS | FIELD_INO | FIELD_OFFSET | FIELD_DATA,
 			   COMMAND_REPLACE | COMMAND_APPEND |
-				   COMMAND_KILL_SUID | COMMAND_WITHIN},
+				   COMMAND_KILL_SUID | COMMAND_NO_EXTEND},
 	[COMMAND_SETATTR] = {FIELD_FLAGS | FIELD_INO | FIELD_OWNER | FIELD_SET,
 			     COMMAND_GROW | COMMAND_BY_USER},
 	[COMMAND_MKDIR] = {FIELD_PARENT | FIELD_OWNER | FIELD_NAME, 0},
@@ -64,7 +65,7 @@ static const struct shape {
 			      COMMAND_XATTR_CREATE | COMMAND_XATTR_REPLACE},
 	[COMMAND_REMOVEXATTR] = {FIELD_INO | FIELD_NAME, 0},
 	[COMMAND_LOCK] = {FIELD_FLAGS | FIELD_INO | FIELD_LOCK,
-			  COMMAND_LOCK_WAIT | COMMAND_LOCK_GONE},
+			  COMMAND_LOCK_WAIT | COMMAND_LOCK_OWNER_GONE},
 	[COMMAND_LOCK_CANCEL] = {FIELD_TARGET | FIELD_INO, 0},
 	[COMMAND_TRUNCATE] = {FIELD_FLAGS | FIELD_TARGET | FIELD_INO,
 			      COMMAND_KILL_SUID},
@@ -139,8 +140,8 @@ void command_batch_begin(struct command_batch *batch, uint8_t *buf, size_t size)
 	batch->limits = (struct command_limits){0};
 }
 
-static void put_numbers(struct bytes_writer *w, const struct command *c,
-			unsigned fields)
+static void put_fixed_fields(struct bytes_writer *w, const struct command *c,
+			     unsigned fields)
 {
 	if ((fields & FIELD_FLAGS) != 0) {
 		bytes_put_u32(w, c->flags);
@@ -204,7 +205,7 @@ void command_batch_add(struct command_batch *batch,
 	bytes_put_u64(&w, command->session);
 	bytes_put_u64(&w, command->seq);
 	bytes_put_u64(&w, command->floor);
-	put_numbers(&w, command, shape->fields);
+	put_fixed_fields(&w, command, shape->fields);
 	if ((shape->fields & FIELD_NAME) != 0) {
 		bytes_put_u16(&w, command->name_len);
 		bytes_put(&w, command->name, command->name_len);
@@ -259,7 +260,7 @@ int command_reader_init(struct command_reader *reader, const void *buf,
 	limits.value_max = bytes_get_u64(&r);
 	limits.bytes_max = bytes_get_u64(&r);
 	limits.inodes_max = bytes_get_u64(&r);
-	/* Each command takes space: an honest count fits what is left. */
+	/* Reject a count that cannot fit in the remaining bytes. */
 	if (r.failed || reserved != 0 || n > COMMAND_BATCH_MAX ||
 	    n > r.left / (LENGTH_LEN + COMMON_LEN) || (n == 0 && r.left > 0)) {
 		return -EBADMSG;
@@ -272,8 +273,8 @@ int command_reader_init(struct command_reader *reader, const void *buf,
 	return 0;
 }
 
-static void get_numbers(struct bytes_reader *r, struct command *c,
-			unsigned fields)
+static void get_fixed_fields(struct bytes_reader *r, struct command *c,
+			     unsigned fields)
 {
 	if ((fields & FIELD_FLAGS) != 0) {
 		c->flags = bytes_get_u32(r);
@@ -357,7 +358,7 @@ static void get_data(struct bytes_reader *r, struct command *c)
 	}
 }
 
-/* Returns false if it is of a kind or type that is newer than we are. */
+/* Decodes a lock. Returns false if its kind or type is from a newer version. */
 static bool get_lock(struct bytes_reader *r, struct store_lock *lock)
 {
 	lock->kind = bytes_get_u8(r);
@@ -375,7 +376,7 @@ static bool get_lock(struct bytes_reader *r, struct store_lock *lock)
 	return true;
 }
 
-/* Reads one command of `len` bytes, its length field not included. */
+/* Decodes one command, which `r` spans exactly, without its length prefix. */
 static int get_command(struct bytes_reader *r, struct command *c)
 {
 	unsigned type = bytes_get_u8(r);
@@ -393,7 +394,7 @@ static int get_command(struct bytes_reader *r, struct command *c)
 	c->session = bytes_get_u64(r);
 	c->seq = bytes_get_u64(r);
 	c->floor = bytes_get_u64(r);
-	get_numbers(r, c, shape->fields);
+	get_fixed_fields(r, c, shape->fields);
 	if ((shape->fields & FIELD_NAME) != 0) {
 		c->name = get_name(r, c->type, &c->name_len);
 	}
@@ -410,7 +411,7 @@ static int get_command(struct bytes_reader *r, struct command *c)
 	    c->floor > c->seq || c->count > COMMAND_RESERVE_MAX) {
 		return -EBADMSG;
 	}
-	/* A flag that we do not know changes what the command means. */
+	/* An unknown flag may change the command's meaning. */
 	if ((c->flags & ~shape->flags) != 0 || (c->set & ~known_set) != 0 ||
 	    is_newer) {
 		return -EOPNOTSUPP;
@@ -437,7 +438,7 @@ int command_reader_next(struct command_reader *reader, struct command *out)
 		return rv;
 	}
 	if (reader->n == 1 && r.left > 0) {
-		return -EBADMSG; /* More bytes than commands. */
+		return -EBADMSG; /* Trailing bytes. */
 	}
 	reader->at = r.at;
 	reader->left = r.left;

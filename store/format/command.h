@@ -1,13 +1,13 @@
 /*
- * The commands of the log: bytes to structs and back.
+ * Encodes and decodes the commands of the replicated log.
  *
- * An entry of type ENTRY_COMMAND is a batch: a header {version, number of
- * commands, time of the leader's clock, its limits}, then the commands, each
- * with its length. A command says which session sent it, its number there, and
- * the lowest number that the session still waits for an answer to. The bytes
- * are described in huffleraft-format(5) and never reused.
+ * An ENTRY_COMMAND entry holds a batch: a header (version, command count, the
+ * leader's time and limits) followed by length-prefixed commands. Each command
+ * carries a session ID and a sequence number, so that a retried command is
+ * applied only once. huffleraft-format(5) specifies the encoding.
  *
- * Decoding trusts nothing. Decoded names and data point into the entry.
+ * The decoder validates every field. Decoded names and data point into the
+ * entry.
  *
  * Thread: any.
  */
@@ -18,107 +18,134 @@
 #include <stdint.h>
 
 enum {
-	COMMAND_NAME_MAX = 255,            /* Bytes of a name. */
-	COMMAND_TARGET_MAX = 4095,         /* Bytes a symbolic link leads by. */
-	COMMAND_XATTR_MAX = 64 * 1024,     /* Bytes of an attribute. */
-	COMMAND_DATA_MAX = 1024 * 1024,    /* Bytes that one command writes. */
+	COMMAND_NAME_MAX = 255,            /* Bytes in a name. */
+	COMMAND_TARGET_MAX = 4095,         /* Bytes in a symlink target. */
+	COMMAND_XATTR_MAX = 64 * 1024,     /* Bytes in an xattr value. */
+	COMMAND_DATA_MAX = 1024 * 1024,    /* Data bytes in one command. */
 	COMMAND_BATCH_MAX = 4096,          /* Commands in one entry. */
-	COMMAND_RESERVE_MAX = 1024 * 1024, /* Inode numbers in one RESERVE. */
+	COMMAND_RESERVE_MAX = 1024 * 1024, /* Count in one INO_RESERVE. */
 };
 
 /*
- * These numbers are on disk and on the wire. Fields each one uses, besides
- * session, seq and floor; the rules themselves are in the files that rules.h
- * names:
+ * Command types. The values are part of the disk and wire formats and are never
+ * reused. Each comment lists the fields of struct command that the type uses
+ * besides session, seq and floor. store/fsm/ implements the commands.
  */
 enum command_type {
-	/* node_id. Expires every other session of that node. */
+	/*
+	 * Opens the session and ends all other sessions of the same node.
+	 * Fields: node_id.
+	 */
 	COMMAND_SESSION_OPEN = 1,
 	/* 2 is reserved. */
-	/* target: the session that ends. */
+	/*
+	 * Ends a session.
+	 * Fields: target (the session ID).
+	 */
 	COMMAND_SESSION_EXPIRE = 3,
-	/* count inode numbers for this session. Result: value = the first. */
+	/*
+	 * Reserves a range of inode numbers for the session.
+	 * Fields: count.
+	 * Result: value is the first number.
+	 */
 	COMMAND_INO_RESERVE = 4,
 	/*
-	 * parent, name, mode (permissions and S_ISUID.., S_IFREG implied), uid,
-	 * gid, ino, data, flags EXCLUSIVE. Without EXCLUSIVE an existing
-	 * regular file that uid and gid may write to has its contents replaced
-	 * by data and keeps its number. ino is of a range that the session
-	 * reserved lately and not used yet; if it is not, or is 0, the state
-	 * chooses. Result: inode = the file's real one.
+	 * Creates a regular file with initial contents. Without EXCLUSIVE, an
+	 * existing regular file that uid and gid may write to gets the new
+	 * contents and keeps its inode number.
+	 * `ino` should be an unused number from one of the session's recent
+	 * reservations. Otherwise, or if it is 0, a number is allocated.
+	 * Fields: parent, name, mode (no type bits), uid, gid, ino, data, flags
+	 * (EXCLUSIVE, KILL_SUID).
+	 * Result: inode is the actual file.
 	 */
 	COMMAND_CREATE = 5,
 	/*
-	 * ino, data, and one of flags REPLACE (the contents are data), APPEND
-	 * (offset is ignored), WITHIN (at offset, without what would lie past
-	 * the end of the file), or none (at offset); KILL_SUID. Result: value =
-	 * the offset written at.
+	 * Writes `data` at `offset`. At most one of the flags REPLACE, APPEND
+	 * and NO_EXTEND may be set.
+	 * Fields: ino, offset, data, flags (also KILL_SUID).
+	 * Result: value is the offset used.
 	 */
 	COMMAND_WRITE = 6,
 	/*
-	 * ino, set (which of:) mode, uid, gid, size, atime_ns, mtime_ns; flags
-	 * GROW (of a change of size), BY_USER (-EPERM unless uid is the owner,
-	 * or a write would change as much).
+	 * Changes the attributes that `set` selects.
+	 * Fields: ino, set, mode, uid, gid, size, atime_ns, mtime_ns, flags
+	 * (GROW, BY_USER).
 	 */
 	COMMAND_SETATTR = 7,
-	/* parent, name, mode, uid, gid. */
+	/* Fields: parent, name, mode, uid, gid. */
 	COMMAND_MKDIR = 8,
-	/* parent, name. */
+	/* Fields of both: parent, name. */
 	COMMAND_UNLINK = 9,
 	COMMAND_RMDIR = 10,
-	/* parent, name, new_parent, new_name, flags NOREPLACE or EXCHANGE. */
+	/* Fields: parent, name, new_parent, new_name, flags. */
 	COMMAND_RENAME = 11,
 	/*
-	 * ino, target: what inode.written was when this was asked for; flag
-	 * KILL_SUID. Empties the file, unless it was written to since.
+	 * Empties a file, unless it was written after the caller saw it.
+	 * Fields: ino, target (the expected inode.written), flags (KILL_SUID).
 	 */
 	COMMAND_TRUNCATE = 12,
 	/*
-	 * parent, name, uid, gid, ino as for CREATE, data: where the link
-	 * leads, 1 to COMMAND_TARGET_MAX bytes without NUL. Its mode is 0777.
+	 * Creates a symbolic link with mode 0777.
+	 * Fields: parent, name, uid, gid, ino (as for CREATE), data (the
+	 * target: 1 to COMMAND_TARGET_MAX bytes without NUL).
 	 */
 	COMMAND_SYMLINK = 13,
-	/* ino, of what is no directory; parent, name: one more of its names. */
+	/*
+	 * Adds a hard link to a non-directory.
+	 * Fields: ino, parent, name.
+	 */
 	COMMAND_LINK = 14,
 	/*
-	 * parent, name, mode (with S_IFIFO or S_IFSOCK), uid, gid, ino as for
-	 * CREATE. Other types are refused: -EOPNOTSUPP, -EINVAL.
+	 * Creates a FIFO or socket. Devices get -EOPNOTSUPP and other types
+	 * -EINVAL.
+	 * Fields: parent, name, mode (with the type), uid, gid, ino (as for
+	 * CREATE).
 	 */
 	COMMAND_MKNOD = 15,
 	/*
-	 * ino, name (of an extended attribute: it may hold '/'), data, flags
-	 * XATTR_CREATE (it must not exist) or XATTR_REPLACE (it must).
+	 * Sets an extended attribute.
+	 * Fields: ino, name (may contain '/'), data, flags (XATTR_CREATE or
+	 * XATTR_REPLACE).
 	 */
 	COMMAND_SETXATTR = 16,
-	/* ino, name. */
+	/* Fields: ino, name. */
 	COMMAND_REMOVEXATTR = 17,
 	/*
-	 * ino, lock (of this session), flags WAIT, GONE. Result: value is an
-	 * enum lock_result. See lock.c for the rules.
+	 * Acquires or releases a lock for the session; see store/fsm/lock.c.
+	 * Fields: ino, lock, flags (LOCK_WAIT, LOCK_OWNER_GONE).
+	 * Result: value is an enum lock_result.
 	 */
 	COMMAND_LOCK = 18,
 	/*
-	 * ino, target: the seq of a LOCK of this session that shall not wait
-	 * any more. Result: value = 1, or 0: it does not wait; it was granted.
+	 * Cancels a queued LOCK of the session.
+	 * Fields: ino, target (the seq of the LOCK).
+	 * Result: value is 1 if it was cancelled, 0 if it had already been
+	 * granted.
 	 */
 	COMMAND_LOCK_CANCEL = 19,
 };
 
 enum command_flag {
-	COMMAND_EXCLUSIVE = 1 << 0,
-	COMMAND_REPLACE = 1 << 1,
-	COMMAND_APPEND = 1 << 2,
-	COMMAND_KILL_SUID = 1 << 3, /* A write by one who is not root. */
-	COMMAND_NOREPLACE = 1 << 4,
-	COMMAND_EXCHANGE = 1 << 5,
+	COMMAND_EXCLUSIVE = 1 << 0, /* Fail if the name exists. */
+	COMMAND_REPLACE = 1 << 1,   /* Replace the whole contents. */
+	COMMAND_APPEND = 1 << 2,    /* Write at the end of the file. */
+	COMMAND_KILL_SUID = 1 << 3, /* Unprivileged: clear set-ID bits. */
+	COMMAND_NOREPLACE = 1 << 4, /* RENAME_NOREPLACE */
+	COMMAND_EXCHANGE = 1 << 5,  /* RENAME_EXCHANGE */
 	COMMAND_XATTR_CREATE = 1 << 6,
 	COMMAND_XATTR_REPLACE = 1 << 7,
-	COMMAND_LOCK_WAIT = 1 << 8, /* It may wait for its turn. */
-	/* Of an unlock: the owner is no more, what it waits for goes too. */
-	COMMAND_LOCK_GONE = 1 << 9,
-	COMMAND_WITHIN = 1 << 20,  /* A page of a mapping. */
-	COMMAND_GROW = 1 << 21,    /* Set the size only if it is larger. */
-	COMMAND_BY_USER = 1 << 22, /* uid asks, who has no privilege. */
+	COMMAND_LOCK_WAIT = 1 << 8, /* Queue the request on a conflict. */
+	/* With an unlock: also cancel the owner's queued requests. */
+	COMMAND_LOCK_OWNER_GONE = 1 << 9,
+	/* Discard data past the end of the file, for mmap write-back. */
+	COMMAND_NO_EXTEND = 1 << 20,
+	COMMAND_GROW = 1 << 21, /* Never reduce the size. */
+	/*
+	 * `uid` is an unprivileged caller. Unless it owns the file, the command
+	 * may change only what a write would, or it fails with -EPERM.
+	 */
+	COMMAND_BY_USER = 1 << 22,
 };
 
 enum command_set {
@@ -128,47 +155,47 @@ enum command_set {
 	COMMAND_SET_SIZE = 1 << 3,
 	COMMAND_SET_ATIME = 1 << 4,
 	COMMAND_SET_MTIME = 1 << 5,
-	COMMAND_SET_ATIME_NOW = 1 << 6, /* The entry's time. */
+	COMMAND_SET_ATIME_NOW = 1 << 6, /* Use the entry's timestamp. */
 	COMMAND_SET_MTIME_NOW = 1 << 7,
-	/* What one need not own the file for. */
+	/* Changes that do not require owning the file. */
 	COMMAND_SET_BY_WRITERS = COMMAND_SET_SIZE | COMMAND_SET_ATIME_NOW |
 				 COMMAND_SET_MTIME_NOW,
 };
 
-/* These numbers are on disk and on the wire. */
+/* The values of both enums are part of the disk and wire formats. */
 enum lock_kind {
-	LOCK_KIND_FLOCK = 1, /* flock(2): of an open file, on all of it. */
-	LOCK_KIND_POSIX = 2, /* fcntl(2), of either sort: on ranges. */
+	LOCK_KIND_FLOCK = 1, /* flock(2): the whole file. */
+	LOCK_KIND_POSIX = 2, /* fcntl(2), process or OFD: a byte range. */
 };
 
 enum lock_type {
 	LOCK_TYPE_SHARED = 1,
 	LOCK_TYPE_EXCLUSIVE = 2,
-	LOCK_TYPE_UNLOCK = 3, /* Asked for only. */
+	LOCK_TYPE_UNLOCK = 3, /* Only in requests. */
 };
 
-/* The last byte that a file may have: "to the end of it". */
+/* The largest file offset. A lock that ends here extends to end of file. */
 #define LOCK_END_MAX ((uint64_t)INT64_MAX)
 
-/* A lock that somebody holds, or asks for. */
+/* A held or requested file lock. */
 struct store_lock {
-	uint64_t session; /* In a command 0: it has its own. */
-	uint64_t owner;   /* Any number; means something in its session. */
+	uint64_t session; /* 0 in a command, whose own session applies. */
+	uint64_t owner;   /* Identifies the owner within the session. */
 	uint64_t start;
-	uint64_t end; /* The last byte of it. */
-	uint32_t pid; /* Of its process, on the session's node. */
+	uint64_t end; /* Inclusive. */
+	uint32_t pid; /* Process ID on the session's node. */
 	uint8_t kind;
 	uint8_t type;
 };
 
-/* Kind, type and range are such that there may be. */
+/* Returns whether the kind, type and range are valid together. */
 bool lock_is_valid(const struct store_lock *lock);
 
 struct command {
 	enum command_type type;
-	uint64_t session; /* Random, not 0. */
-	uint64_t seq;     /* From 1, one up for each command of the session. */
-	uint64_t floor;   /* Lowest seq the session has no answer to; <= seq. */
+	uint64_t session; /* Random session ID, never 0. */
+	uint64_t seq;     /* Sequence number in the session, starting at 1. */
+	uint64_t floor;   /* Lowest seq still awaiting a result; <= seq. */
 
 	uint64_t ino;
 	uint64_t parent;
@@ -194,30 +221,31 @@ struct command {
 	struct store_lock lock;
 };
 
-/* What a directory may have as a name; it need not be NUL-terminated. */
+/* Returns whether `name`, which needs no NUL, is valid in a directory. */
 bool command_is_name(const char *name, size_t len);
 
-/* Bytes that the command takes in a batch, its length field included. */
+/* Returns the encoded size of a command, including its length prefix. */
 size_t command_size(const struct command *command);
 
-/*
- * Writes a batch. command_batch_begin() leaves room for the header, each
- * command_batch_add() writes one command, command_batch_end() fills the header
- * in and returns the bytes used. The buffer has room for COMMAND_HEADER and
- * every command_size(); that it has not is a mistake of the caller's.
- */
+/* Size of the batch header in bytes. */
 enum { COMMAND_HEADER = 40 };
 
 /*
- * The leader's limits, so that all members refuse the same commands; 0: none,
- * but for value_max 1 GiB.
+ * The leader's limits. They travel in each batch so that all nodes refuse the
+ * same commands. 0 means unlimited, or 1 GiB for value_max.
  */
 struct command_limits {
-	uint64_t value_max;  /* Bytes of a file. */
-	uint64_t bytes_max;  /* Of all files together. */
-	uint64_t inodes_max; /* Files, directories and whatever else has one. */
+	uint64_t value_max;  /* Size of one file in bytes. */
+	uint64_t bytes_max;  /* Total size of all files. */
+	uint64_t inodes_max; /* Number of inodes of all types. */
 };
 
+/*
+ * Encodes a batch: call command_batch_begin(), then command_batch_add() for
+ * each command, then command_batch_end(), which fills in the header and returns
+ * the total length. The buffer must hold COMMAND_HEADER plus every
+ * command_size().
+ */
 struct command_batch {
 	uint8_t *buf;
 	size_t size;
@@ -233,19 +261,19 @@ void command_batch_add(struct command_batch *batch,
 size_t command_batch_end(struct command_batch *batch, int64_t time_ns);
 
 /*
- * Reads a batch: command_reader_init(), then command_reader_next() n times.
- * Every field is checked for its bounds: names are 1 to COMMAND_NAME_MAX bytes
- * without '/' and NUL and are not "." or ".." (those of attributes: without
- * NUL), data at most COMMAND_DATA_MAX.
+ * Decodes a batch: call command_reader_init(), then command_reader_next() until
+ * `n` is 0. Names must be 1 to COMMAND_NAME_MAX bytes without NUL. File names
+ * must also contain no '/' and not be "." or "..". Data is at most
+ * COMMAND_DATA_MAX bytes.
  *
  * Errors:
- *   -EBADMSG     the bytes are no batch: damage, or a peer's fault.
- *   -EOPNOTSUPP  a version or a type of command that is newer than we are.
+ *   -EBADMSG     the batch is malformed: corruption or a faulty peer.
+ *   -EOPNOTSUPP  its version, a type or a flag is newer than this program.
  */
 struct command_reader {
 	const uint8_t *at;
 	size_t left;
-	uint32_t n; /* Commands still to come. */
+	uint32_t n; /* Commands not yet read. */
 	int64_t time_ns;
 	struct command_limits limits;
 };

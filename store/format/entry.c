@@ -1,6 +1,4 @@
-/*
- * Reference counting of log entries. Thread: any.
- */
+/* Reference counting of log entries. Thread: any. */
 #include <stdlib.h>
 
 #include "store/base/check.h"

@@ -1,10 +1,10 @@
 /*
- * One entry of the replicated log, in memory.
+ * A reference-counted Raft log entry in memory.
  *
- * Written once, before anybody else sees it; then shared by the consensus
- * core, the log writer, the apply thread and the senders, each holding a
- * reference. What the bytes mean: COMMAND see store/format/command.h, BARRIER
- * none, CHANGE an encoded configuration of the members, opaque to store/.
+ * An entry is immutable once shared. The Raft core, the log writer, the apply
+ * thread and the senders each hold a reference. A COMMAND entry holds a batch
+ * (command.h), a BARRIER entry is empty, and a CHANGE entry holds a Raft
+ * configuration, which store/ treats as opaque.
  */
 #pragma once
 
@@ -13,11 +13,11 @@
 #include <stdint.h>
 
 enum {
-	/* The largest entry: one write(2) of 1 MiB and what goes with it. */
+	/* Enough for one write(2) of 1 MiB and its headers. */
 	ENTRY_LEN_MAX = 1024 * 1024 + 64 * 1024,
 };
 
-/* These numbers are on disk and on the wire. */
+/* The values are part of the disk and wire formats. */
 enum entry_type {
 	ENTRY_COMMAND = 1,
 	ENTRY_BARRIER = 2,
@@ -34,13 +34,14 @@ struct entry {
 };
 
 /*
- * A new entry with one reference, its index, term and data not yet set.
+ * Allocates an entry with one reference. The caller sets its index, term and
+ * data.
  * Owns: the caller, until entry_unref(). Thread: any.
  */
 struct entry *entry_new(enum entry_type type, uint32_t len);
 
-/* One more reference to the same entry. Thread: any. */
+/* Takes another reference and returns the entry. Thread: any. */
 struct entry *entry_ref(struct entry *entry);
 
-/* Gives a reference back; NULL is accepted. Thread: any. */
+/* Releases a reference. Accepts NULL. Thread: any. */
 void entry_unref(struct entry *entry);

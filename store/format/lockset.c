@@ -1,6 +1,6 @@
 /*
- * The locks on one file. Small arrays that are walked: a file has a handful of
- * locks, and there is a limit. Thread: any.
+ * The locks of one file, in arrays that are searched linearly. A file usually
+ * has few locks, and LOCKSET_WEIGHT_MAX bounds the rest. Thread: any.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -16,7 +16,7 @@ void lockset_fini(struct lockset *set)
 	free(set->waiting);
 }
 
-/* ---- Bytes ---------------------------------------------------------- */
+/* ---- Encoding ------------------------------------------------------- */
 
 static void get_lock(struct bytes_reader *r, struct store_lock *out)
 {
@@ -126,7 +126,7 @@ void lockset_encode(const struct lockset *set, uint8_t *out)
 	CHECK(!w.failed && w.left == 0);
 }
 
-/* ---- Looking -------------------------------------------------------- */
+/* ---- Queries -------------------------------------------------------- */
 
 size_t lockset_weight(const struct lockset *set)
 {
@@ -155,8 +155,8 @@ const struct store_lock *lockset_conflict(const struct lockset *set,
 	return NULL;
 }
 
-const struct store_lock *lockset_of(const struct lockset *set,
-				    const struct store_lock *owner)
+const struct store_lock *lockset_find_owner(const struct lockset *set,
+					    const struct store_lock *owner)
 {
 	size_t i;
 
@@ -178,7 +178,7 @@ bool lockset_must_wait(const struct lockset *set, const struct store_lock *want,
 	}
 	for (i = 0; i < n; i++) {
 		if (are_in_conflict(&set->waiting[i].lock, want)) {
-			return lockset_of(set, want) == NULL;
+			return lockset_find_owner(set, want) == NULL;
 		}
 	}
 	return false;
@@ -201,7 +201,8 @@ bool lockset_has_session(const struct lockset *set, uint64_t session)
 	return false;
 }
 
-bool lockset_waits(const struct lockset *set, uint64_t session, uint64_t seq)
+bool lockset_is_waiting(const struct lockset *set, uint64_t session,
+			uint64_t seq)
 {
 	size_t i;
 
@@ -216,7 +217,7 @@ bool lockset_waits(const struct lockset *set, uint64_t session, uint64_t seq)
 
 /* ---- Changing ------------------------------------------------------- */
 
-/* Adds a range behind the last one of the same owner, or to it. */
+/* Appends a range, or extends the last one if adjacent and of equal type. */
 static void add_range(struct store_lock *ranges, size_t *n,
 		      const struct store_lock *range)
 {
@@ -232,11 +233,13 @@ static void add_range(struct store_lock *ranges, size_t *n,
 }
 
 /*
- * The owner's ranges, in order: what is left of them before the range, the
- * range, what is left behind it. `out` has room for n + 2.
+ * Overlays `want` on one owner's sorted ranges. Writes the parts before it,
+ * `want` itself and the parts after it to `out`, which must hold n + 2 ranges.
+ * Returns their number.
  */
-static size_t cut_in(const struct store_lock *old, size_t n,
-		     const struct store_lock *want, struct store_lock *out)
+static size_t overlay_range(const struct store_lock *old, size_t n,
+			    const struct store_lock *want,
+			    struct store_lock *out)
 {
 	struct store_lock part;
 	size_t m = 0;
@@ -273,15 +276,15 @@ static void reserve_held(struct lockset *set, size_t n)
 	}
 }
 
-/* Replaces n held ones at `at` by m others, for which there is room. */
+/* Replaces `n` held locks at `at` with `m` others, in reserved capacity. */
 static void splice(struct lockset *set, size_t at, size_t n,
 		   const struct store_lock *others, size_t m)
 {
-	size_t behind = set->n_held - at - n;
+	size_t n_after = set->n_held - at - n;
 
-	if (behind > 0) {
+	if (n_after > 0) {
 		memmove(&set->held[at + m], &set->held[at + n],
-			behind * sizeof(set->held[0]));
+			n_after * sizeof(set->held[0]));
 	}
 	if (m > 0) {
 		memcpy(&set->held[at], others, m * sizeof(others[0]));
@@ -292,7 +295,7 @@ static void splice(struct lockset *set, size_t at, size_t n,
 bool lockset_put(struct lockset *set, const struct store_lock *want)
 {
 	struct store_lock *ranges;
-	bool weaker = false;
+	bool is_weaker = false;
 	size_t first = 0;
 	size_t end;
 
@@ -306,17 +309,17 @@ bool lockset_put(struct lockset *set, const struct store_lock *want)
 	     end++) {
 		const struct store_lock *old = &set->held[end];
 
-		weaker = weaker ||
-			 (old->start <= want->end && want->start <= old->end &&
-			  (want->type == LOCK_TYPE_UNLOCK ||
-			   (want->type == LOCK_TYPE_SHARED &&
-			    old->type == LOCK_TYPE_EXCLUSIVE)));
+		is_weaker = is_weaker || (old->start <= want->end &&
+					  want->start <= old->end &&
+					  (want->type == LOCK_TYPE_UNLOCK ||
+					   (want->type == LOCK_TYPE_SHARED &&
+					    old->type == LOCK_TYPE_EXCLUSIVE)));
 	}
 	ranges = check_calloc(end - first + 2, sizeof(ranges[0]));
 	splice(set, first, end - first, ranges,
-	       cut_in(&set->held[first], end - first, want, ranges));
+	       overlay_range(&set->held[first], end - first, want, ranges));
 	free(ranges);
-	return weaker;
+	return is_weaker;
 }
 
 void lockset_enqueue(struct lockset *set, const struct lockset_waiter *waiter)
@@ -391,7 +394,7 @@ void lockset_grant(struct lockset *set,
 
 	while (again) {
 		const size_t n = set->n_waiting;
-		size_t kept = 0; /* Those before this one that go on waiting. */
+		size_t kept = 0; /* Earlier requests that still wait. */
 		size_t i;
 
 		again = false;
@@ -403,8 +406,8 @@ void lockset_grant(struct lockset *set,
 				continue;
 			}
 			/*
-			 * One before it may be free now: a range got weaker,
-			 * or is of the same owner, who holds something now.
+			 * This may unblock an earlier request, by downgrading a
+			 * range or by making its owner a holder.
 			 */
 			(void)lockset_put(set, &waiter.lock);
 			again = true;

@@ -1,18 +1,18 @@
 /*
- * The locks on one file: who holds what, and who waits for what, in the order
- * in which they asked. No database and no time: a record in, a record out.
+ * The held locks and the queue of waiting requests of one file. This is a pure
+ * data structure with an encoding; it uses neither the database nor a clock.
  *
- * An owner is {session, owner, kind}. What an owner holds of kind POSIX is a
- * set of ranges, each shared or exclusive, that do not overlap; ranges that
- * touch and are of one type are one. A lock of kind FLOCK is on the whole file.
- * The kinds know nothing of each other.
+ * An owner is identified by {session, owner, kind}. An owner's POSIX locks are
+ * non-overlapping shared or exclusive ranges, and adjacent ranges of the same
+ * type are merged. A FLOCK lock covers the whole file. Locks of different kinds
+ * never conflict.
  *
- * A request waits for those who hold what it conflicts with, and for the
- * requests before it that it conflicts with: so a row of readers cannot keep a
- * writer out. Who holds a lock on the file already waits only for those who
- * hold: else it might wait for somebody who waits for it.
+ * A request waits for conflicting holders and for earlier conflicting requests,
+ * so that a stream of readers cannot starve a writer. An owner that already
+ * holds a lock on the file waits only for holders, because an earlier request
+ * may be waiting for that owner.
  *
- * Thread: any; a set belongs to one at a time.
+ * Thread: any, one at a time per set.
  */
 #pragma once
 
@@ -26,31 +26,31 @@ enum {
 	LOCKSET_HEADER_LEN = 8,
 	LOCKSET_HELD_LEN = 38,
 	LOCKSET_WAITING_LEN = 46,
-	/* A waiting one counts for what it may become, see lockset_weight(). */
+	/* Granting a request can split a range, which adds up to two locks. */
 	LOCKSET_WAITING_WEIGHT = 3,
 	LOCKSET_WEIGHT_MAX = 4096,
 };
 
 struct lockset_waiter {
 	struct store_lock lock;
-	uint64_t seq; /* Of the command that asked, in its session. */
+	uint64_t seq; /* Sequence number of the LOCK command. */
 };
 
 struct lockset {
-	struct store_lock *held; /* By kind, session, owner, start. */
+	struct store_lock *held; /* Sorted by kind, session, owner, start. */
 	size_t n_held;
 	size_t size_held;
-	struct lockset_waiter *waiting; /* First come, first served. */
+	struct lockset_waiter *waiting; /* In arrival order. */
 	size_t n_waiting;
 	size_t size_waiting;
 };
 
-/* An empty one is {0}. */
+/* Frees a set. A zero-initialised set is valid and empty. */
 void lockset_fini(struct lockset *set);
 
 /*
- * Errors: -EBADMSG; the set is to be lockset_fini()ed all the same. An empty
- * set has no bytes.
+ * Decodes a set, or returns -EBADMSG. Call lockset_fini() in either case. An
+ * empty set has no encoding; its lockset_len() is 0.
  */
 int lockset_decode(struct lockset *out, const void *buf, size_t len);
 size_t lockset_len(const struct lockset *set);
@@ -58,41 +58,43 @@ size_t lockset_len(const struct lockset *set);
 void lockset_encode(const struct lockset *set, uint8_t *out);
 
 /*
- * What the set counts for: granting never makes it more, and it is at most
- * LOCKSET_WEIGHT_MAX on disk. Setting a range makes it more by two at most.
+ * Returns the set's cost against the lock limits, at most LOCKSET_WEIGHT_MAX in
+ * a stored set. Granting never increases it, and lockset_put() adds at most
+ * two.
  */
 size_t lockset_weight(const struct lockset *set);
 
-/* A lock of somebody else's that stands in the way, or NULL. */
+/* Returns another owner's lock that conflicts with `want`, or NULL. */
 const struct store_lock *lockset_conflict(const struct lockset *set,
 					  const struct store_lock *want);
 
-/* Whether a request has to wait that the first `n` waiting came before. */
+/* Returns whether a request queued behind the first `n` waiters must wait. */
 bool lockset_must_wait(const struct lockset *set, const struct store_lock *want,
 		       size_t n);
 
-/* What the owner holds, or NULL; of ranges, the first one. */
-const struct store_lock *lockset_of(const struct lockset *set,
-				    const struct store_lock *owner);
+/* Returns the first lock that the owner holds, or NULL. */
+const struct store_lock *lockset_find_owner(const struct lockset *set,
+					    const struct store_lock *owner);
 bool lockset_has_session(const struct lockset *set, uint64_t session);
-bool lockset_waits(const struct lockset *set, uint64_t session, uint64_t seq);
+bool lockset_is_waiting(const struct lockset *set, uint64_t session,
+			uint64_t seq);
 
 /*
- * Sets the range of this owner to want->type, LOCK_TYPE_UNLOCK included,
- * whatever others hold. True: something became weaker, so that others may get
- * what they wait for.
+ * Sets the owner's range to want->type, which may be LOCK_TYPE_UNLOCK, without
+ * checking for conflicts. Returns true if a lock was released or downgraded,
+ * which may unblock waiters.
  */
 bool lockset_put(struct lockset *set, const struct store_lock *want);
 
 void lockset_enqueue(struct lockset *set, const struct lockset_waiter *waiter);
-/* False: it does not wait. */
+/* Removes a waiting request. Returns false if it was not waiting. */
 bool lockset_cancel(struct lockset *set, uint64_t session, uint64_t seq);
-/* Drops what the owner waits for. */
+/* Removes all waiting requests of an owner. */
 void lockset_cancel_all(struct lockset *set, const struct store_lock *owner);
-/* Drops everything of a session. */
+/* Removes all locks and waiting requests of a session. */
 void lockset_drop_session(struct lockset *set, uint64_t session);
 
-/* Gives those who wait what they may have now, and tells of each. */
+/* Grants every request that need not wait, and calls `granted` for each. */
 void lockset_grant(struct lockset *set,
 		   void (*granted)(void *ctx,
 				   const struct lockset_waiter *waiter),

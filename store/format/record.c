@@ -1,6 +1,4 @@
-/*
- * Database keys and records. Thread: any.
- */
+/* Encodes and decodes the keys and records of the database. Thread: any. */
 #include <errno.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -11,15 +9,15 @@
 
 const char *const family_names[FAMILY_COUNT] = {
 	[FAMILY_META] = "meta",       [FAMILY_INODE] = "inode",
-	[FAMILY_DENTRY] = "dentry",   [FAMILY_NAMELESS] = "nameless",
+	[FAMILY_DENTRY] = "dentry",   [FAMILY_ORPHAN] = "nameless",
 	[FAMILY_SESSION] = "session", [FAMILY_XATTR] = "xattr",
 	[FAMILY_LOCK] = "lock",       [FAMILY_DATA] = "data",
 };
 
 /* ---- Keys ----------------------------------------------------------- */
 
-size_t key_whole(uint8_t out[WHOLE_KEY_MAX], enum family family,
-		 const struct key *key)
+size_t key_encode(uint8_t out[ENCODED_KEY_MAX], enum family family,
+		  const struct key *key)
 {
 	out[0] = (uint8_t)family;
 	memcpy(out + 1, key->bytes, key->len);
@@ -58,26 +56,20 @@ void key_inode(struct key *key, uint64_t ino)
 	key->len = 8;
 }
 
-static void key_name(struct key *key, uint64_t id, const char *name,
-		     size_t name_len)
+void key_dentry(struct key *key, uint64_t parent, const char *name,
+		size_t name_len)
 {
 	CHECK(name_len <= COMMAND_NAME_MAX);
-	bytes_put_be64(key->bytes, id);
+	bytes_put_be64(key->bytes, parent);
 	if (name_len > 0) {
 		memcpy(key->bytes + 8, name, name_len);
 	}
 	key->len = 8 + name_len;
 }
 
-void key_dentry(struct key *key, uint64_t parent, const char *name,
-		size_t name_len)
-{
-	key_name(key, parent, name, name_len);
-}
-
 void key_xattr(struct key *key, uint64_t ino, const char *name, size_t name_len)
 {
-	key_name(key, ino, name, name_len);
+	key_dentry(key, ino, name, name_len); /* The same layout. */
 }
 
 void key_block(struct key *key, uint64_t ino, uint32_t block)
@@ -110,8 +102,7 @@ int compare_ids(const void *a, const void *b)
 	return x < y ? -1 : x > y;
 }
 
-static void key_pair(struct key *key, enum key_kind kind, uint64_t id,
-		     uint64_t part)
+void key_pair(struct key *key, enum key_kind kind, uint64_t id, uint64_t part)
 {
 	key_of(key, kind, id);
 	bytes_put_be64(key->bytes + 9, part);
@@ -123,9 +114,9 @@ void key_results(struct key *key, uint64_t session, uint64_t seq)
 	key_pair(key, KEY_RESULTS, session, seq / RESULTS_PER_RECORD);
 }
 
-void key_numbers(struct key *key, uint64_t first, uint64_t nth)
+void key_ino_bitmap(struct key *key, uint64_t first, uint64_t nth)
 {
-	key_pair(key, KEY_NUMBERS, first, nth / NUMBERS_PER_RECORD);
+	key_pair(key, KEY_INO_BITMAP, first, nth / INOS_PER_BITMAP);
 }
 
 void key_locked(struct key *key, uint64_t session, uint64_t ino)
@@ -135,7 +126,7 @@ void key_locked(struct key *key, uint64_t session, uint64_t ino)
 
 /* ---- Records -------------------------------------------------------- */
 
-/* The whole record was read, and was not shorter than it should be. */
+/* Returns 0 if the record was consumed exactly, otherwise -EBADMSG. */
 static int reader_end(const struct bytes_reader *r)
 {
 	return r->failed || r->left > 0 ? -EBADMSG : 0;
@@ -175,7 +166,7 @@ bool record_type_is_known(uint32_t mode)
 	       S_ISFIFO(mode) || S_ISSOCK(mode);
 }
 
-/* Whether its contents, or where it leads, are in the record. */
+/* Returns whether the record holds the file's contents or a symlink target. */
 static bool has_data(const struct inode *attr)
 {
 	return S_ISLNK(attr->mode) ||
@@ -272,7 +263,7 @@ int record_dentry_decode(struct record_dentry *out, const void *buf, size_t len)
 	out->ino = bytes_get_u64(&r);
 	type = bytes_get_u8(&r);
 	out->type = (uint32_t)type << 12;
-	/* S_ISREG() and the like do not look at what is above the type. */
+	/* S_ISREG() and its relatives ignore bits above the type. */
 	if (type > S_IFMT >> 12 || !record_type_is_known(out->type)) {
 		return -EBADMSG;
 	}
@@ -297,7 +288,7 @@ int record_xattrs_decode(struct record_xattrs *out, const void *buf, size_t len)
 	out->n = bytes_get_u32(&r);
 	out->list_len = bytes_get_u32(&r);
 	out->bytes = bytes_get_u64(&r);
-	/* Each name takes two bytes of the list at least. */
+	/* Each name takes at least two bytes of the list. */
 	if (out->n == 0 || out->list_len > STORE_XATTR_LIST_MAX ||
 	    out->list_len / 2 < out->n || out->bytes < out->list_len - out->n) {
 		return -EBADMSG;
@@ -348,7 +339,7 @@ void record_result_encode(const struct record_result *result,
 	struct bytes_writer w = bytes_writer_init(out, RECORD_RESULT_LEN);
 
 	bytes_put_u8(&w, (uint8_t)(result->seq % RESULTS_PER_RECORD));
-	bytes_put_u32(&w, (uint32_t)result->verdict);
+	bytes_put_u32(&w, (uint32_t)result->code);
 	bytes_put_u64(&w, result->ino);
 	bytes_put_u64(&w, result->value);
 	CHECK(!w.failed && w.left == 0);
@@ -392,10 +383,10 @@ int record_results_decode(struct record_results *out, uint64_t seq,
 		uint8_t slot = bytes_get_u8(&r);
 
 		result->seq = base + slot;
-		result->verdict = (int32_t)bytes_get_u32(&r);
+		result->code = (int32_t)bytes_get_u32(&r);
 		result->ino = bytes_get_u64(&r);
 		result->value = bytes_get_u64(&r);
-		if (slot >= RESULTS_PER_RECORD || result->verdict > 0 ||
+		if (slot >= RESULTS_PER_RECORD || result->code > 0 ||
 		    (out->n > 0 && result->seq <= result[-1].seq)) {
 			return -EBADMSG;
 		}

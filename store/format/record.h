@@ -1,10 +1,10 @@
 /*
- * Database keys and records: bytes to structs and back. The bytes themselves
- * are described in huffleraft-format(5).
+ * Encodes and decodes the keys and records of the database.
+ * huffleraft-format(5) specifies the encoding.
  *
- * Keys are big-endian, so that their order is the order of their numbers;
- * records are little-endian. Decoding trusts nothing: what is too short, too
- * long or out of range is -EBADMSG, and *out is then undefined.
+ * Numbers in keys are big-endian, so that keys sort numerically. Numbers in
+ * records are little-endian. Every decoder returns -EBADMSG for input that is
+ * too short, too long or out of range, and leaves *out undefined.
  *
  * Thread: any.
  */
@@ -17,16 +17,16 @@
 #include "store/store.h"
 
 /*
- * Kinds of records: the first byte of their keys in the database. The contents
- * of files come last: those of a new file are then behind all that there is,
- * and compactions write them again less often.
+ * The kind of a record, stored as the first byte of its key. These are not
+ * RocksDB column families. Data blocks come last so that a new file's blocks
+ * sort after all existing keys, and compaction rewrites them less often.
  */
 enum family {
 	FAMILY_META = 0,
 	FAMILY_INODE = 1,
 	FAMILY_DENTRY = 2,
-	/* Inodes without a name, which are this node's own; see nameless.c. */
-	FAMILY_NAMELESS = 3,
+	/* Orphan inodes, local to this node; see store/fsm/orphan.c. */
+	FAMILY_ORPHAN = 3,
 	FAMILY_SESSION = 4, /* Sessions and their results. */
 	FAMILY_XATTR = 5,   /* Extended attributes. */
 	FAMILY_LOCK = 6,    /* See lockset.h. */
@@ -37,19 +37,18 @@ enum family {
 extern const char *const family_names[FAMILY_COUNT];
 
 enum {
-	/* Contents up to this size lie in the inode record, others in blocks.
-	 */
+	/* Files up to this size are stored inside the inode record. */
 	INLINE_MAX = 2048,
-	/* Bytes of a block of contents; the last one of a file is shorter. */
+	/* Size of a data block. A stored block may be shorter. */
 	BLOCK_SIZE = 16 * 1024,
 
 	KEY_MAX = 8 + COMMAND_NAME_MAX,
-	WHOLE_KEY_MAX = 1 + KEY_MAX, /* With its family. */
-	/* Results of a session in one record: those of seq / 64. */
+	ENCODED_KEY_MAX = 1 + KEY_MAX, /* With the family byte. */
+	/* A session's results are grouped into records by seq / 64. */
 	RESULTS_PER_RECORD = 64,
-	/* Marks of used inode numbers in one record. */
-	NUMBERS_PER_RECORD = 1024,
-	/* Ranges of reserved numbers that a session may use. */
+	/* Bits in one record of the bitmap of used inode numbers. */
+	INOS_PER_BITMAP = 1024,
+	/* Reserved ranges of inode numbers that a session keeps. */
 	RANGE_COUNT = 2,
 
 	RECORD_STATE_LEN = 40,
@@ -59,23 +58,24 @@ enum {
 	RECORD_RESULT_LEN = 21,
 	RECORD_RESULTS_MAX = RESULTS_PER_RECORD * RECORD_RESULT_LEN,
 	RECORD_XATTRS_LEN = 16,
-	RECORD_NUMBERS_LEN = NUMBERS_PER_RECORD / 8,
+	RECORD_INO_BITMAP_LEN = INOS_PER_BITMAP / 8,
 	RECORD_LOCKS_LEN = 8,
 	RECORD_INODE_MAX = 72 + COMMAND_TARGET_MAX,
 };
 
 /* ---- Keys ----------------------------------------------------------- */
 
+/* A key within a family. */
 struct key {
 	size_t len;
 	uint8_t bytes[KEY_MAX];
 };
 
-/* The key as the database has it; returns its length. */
-size_t key_whole(uint8_t out[WHOLE_KEY_MAX], enum family family,
-		 const struct key *key);
+/* Writes the database key, family byte first, and returns its length. */
+size_t key_encode(uint8_t out[ENCODED_KEY_MAX], enum family family,
+		  const struct key *key);
 
-/* meta: the records of the same names, see huffleraft-format(5). */
+/* Build the keys of the four `meta` records. */
 void key_state(struct key *key);
 void key_format(struct key *key);
 void key_members(struct key *key);
@@ -83,48 +83,50 @@ void key_locks(struct key *key);
 
 void key_inode(struct key *key, uint64_t ino);
 
-/* With no name, the prefix of all names of a directory. */
+/* An empty name gives the prefix of all entries of the directory. */
 void key_dentry(struct key *key, uint64_t parent, const char *name,
 		size_t name_len);
 
 void key_block(struct key *key, uint64_t ino, uint32_t block);
 
-/* With no name, the record of the totals, which is also the prefix. */
+/* An empty name gives the key of the totals, which is also the prefix. */
 void key_xattr(struct key *key, uint64_t ino, const char *name,
 	       size_t name_len);
 
-/* In the family `session`, by their first byte. */
+/* The first byte of a key in FAMILY_SESSION. */
 enum key_kind {
-	KEY_ENDED = 'e',
-	KEY_LOCKED = 'l',
-	KEY_NUMBERS = 'n',
-	KEY_RESULTS = 'r',
-	KEY_SESSION = 's',
+	KEY_ENDED = 'e',      /* Tombstone of an ended session. */
+	KEY_LOCKED = 'l',     /* Index of the files that a session locks. */
+	KEY_INO_BITMAP = 'n', /* Used inode numbers of a reserved range. */
+	KEY_RESULTS = 'r',    /* Stored results, for retried commands. */
+	KEY_SESSION = 's',    /* The session itself. */
 };
 
-/* All keys of a kind begin with this. */
+/* Builds the prefix of all keys of a kind. */
 void key_kind(struct key *key, enum key_kind kind);
-/* ENDED and SESSION: a session; the others: a prefix. */
+/* Builds a full key for KEY_ENDED and KEY_SESSION, a prefix for other kinds. */
 void key_of(struct key *key, enum key_kind kind, uint64_t id);
-/* Of sessions or inodes, ascending: for qsort() and bsearch(). */
+/* Builds a full key of the other kinds. */
+void key_pair(struct key *key, enum key_kind kind, uint64_t id, uint64_t part);
+/* Compares two uint64_t, for qsort() and bsearch(). */
 int compare_ids(const void *a, const void *b);
 void key_results(struct key *key, uint64_t session, uint64_t seq);
-/* `first` of a range of reserved numbers, and which number of it. */
-void key_numbers(struct key *key, uint64_t first, uint64_t nth);
-/* The session holds or awaits a lock on this inode. */
+/* Builds the key of the bitmap for inode `first + nth` of a reserved range. */
+void key_ino_bitmap(struct key *key, uint64_t first, uint64_t nth);
+/* Builds the key that marks `ino` as locked or awaited by a session. */
 void key_locked(struct key *key, uint64_t session, uint64_t ino);
 
 /* ---- Records -------------------------------------------------------- */
 
-/* Types of inodes that there are: S_IFREG... */
+/* Returns whether the file type in `mode` is supported. */
 bool record_type_is_known(uint32_t mode);
 
-/* meta, "state": what each entry changes. */
+/* The `meta` record "state", which every entry rewrites. */
 struct record_state {
-	uint64_t index; /* Of the last entry applied. */
+	uint64_t index; /* Index and term of the last applied entry. */
 	uint64_t term;
-	uint64_t next_ino; /* The next number not given to anybody. */
-	uint64_t bytes;    /* Sizes of files, and their extended attributes. */
+	uint64_t next_ino; /* Lowest inode number not yet allocated. */
+	uint64_t bytes;    /* Total size of files, symlinks and attributes. */
 	uint64_t inodes;
 };
 
@@ -132,11 +134,11 @@ void record_state_encode(const struct record_state *state,
 			 uint8_t out[RECORD_STATE_LEN]);
 int record_state_decode(struct record_state *out, const void *buf, size_t len);
 
-/* An inode with what only the database knows. */
+/* An inode's attributes and the fields internal to the store. */
 struct record_inode {
 	struct inode attr;
-	uint64_t names; /* Of a directory: how many it has. */
-	/* Of a file of at most INLINE_MAX bytes, or where a link leads. */
+	uint64_t names; /* Number of entries in a directory. */
+	/* Inline contents (up to INLINE_MAX bytes) or a symlink target. */
 	const uint8_t *data;
 };
 
@@ -157,13 +159,14 @@ int record_dentry_decode(struct record_dentry *out, const void *buf,
 			 size_t len);
 
 /*
- * What all extended attributes of an inode come to; there is none for an inode
- * without any. An attribute's own record is its value.
+ * Totals of an inode's extended attributes. The record exists only if the inode
+ * has attributes. Each attribute has its own record, which holds just the
+ * value.
  */
 struct record_xattrs {
 	uint32_t n;
-	uint32_t list_len; /* Of the list of their names, each ended by NUL. */
-	uint64_t bytes;    /* Of names and values. */
+	uint32_t list_len; /* Total length of the NUL-terminated names. */
+	uint64_t bytes;    /* Total length of names and values. */
 };
 
 void record_xattrs_encode(const struct record_xattrs *xattrs,
@@ -173,15 +176,15 @@ int record_xattrs_decode(struct record_xattrs *out, const void *buf,
 
 struct record_range {
 	uint64_t first;
-	uint64_t count; /* 0: there is none. */
+	uint64_t count; /* 0 if the slot is unused. */
 };
 
 struct record_session {
 	uint64_t node_id;
 	uint64_t last_seq; /* Highest seq applied. */
-	uint64_t floor;    /* Results below it are forgotten. */
-	uint64_t opened;   /* Index of the entry. */
-	struct record_range ranges[RANGE_COUNT]; /* Older ones first. */
+	uint64_t floor;    /* Results below this seq are discarded. */
+	uint64_t opened;   /* Index of the entry that opened the session. */
+	struct record_range ranges[RANGE_COUNT]; /* Oldest first. */
 };
 
 void record_session_encode(const struct record_session *session,
@@ -189,15 +192,18 @@ void record_session_encode(const struct record_session *session,
 int record_session_decode(struct record_session *out, const void *buf,
 			  size_t len);
 
-/* What a command of a session came to. */
+/* The stored result of a command, returned if the command is retried. */
 struct record_result {
 	uint64_t seq;
-	int32_t verdict;
+	int32_t code;
 	uint64_t ino;
 	uint64_t value;
 };
 
-/* Results of one record, ascending by seq; `seq` is any of the record's. */
+/*
+ * One record of results, sorted by seq. The decoder's `seq` is any sequence
+ * number that maps to the record.
+ */
 struct record_results {
 	uint32_t n;
 	struct record_result results[RESULTS_PER_RECORD];
@@ -210,6 +216,9 @@ int record_results_decode(struct record_results *out, uint64_t seq,
 
 void record_result_encode(const struct record_result *result,
 			  uint8_t out[RECORD_RESULT_LEN]);
-/* Whether a result may just be added behind, nothing being below the floor. */
+/*
+ * Returns whether the result for `seq` can be appended to an encoded record: it
+ * sorts last, and no stored result is below `floor`.
+ */
 bool record_results_appendable(const uint8_t *buf, size_t len, uint64_t floor,
 			       uint64_t seq);

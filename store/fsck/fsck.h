@@ -1,25 +1,22 @@
 /*
- * Whether the records of a database fit together.
+ * The integrity check behind `huffctl check`. It verifies that each key and
+ * record is encoded as huffleraft-format(5) specifies, and these invariants:
  *
- * Each record by itself: its key and its bytes are as huffleraft-format(5) has
- * them. And what they say of each other:
+ *   dentries  point to an inode of their type; a directory has exactly one,
+ *             records the right parent and is reachable from the root
+ *   inodes    have the right link and entry counts and at least one link;
+ *             numbers are below next_ino, and marked as used if reserved
+ *   blocks    belong to a regular file and lie within its size
+ *   xattrs    belong to an inode and match its totals
+ *   sessions  own all results and inode bitmaps, and have no tombstone
+ *   locks     are on regular files and indexed by a live session; held
+ *             locks do not conflict, and no request waits needlessly
+ *   counters  equal the sums over all records
  *
- *   names       lead to an inode of their type; a directory has one, and knows
- *               the directory that it is in; all directories hang on the root
- *   inodes      have as many names as links; directories count theirs right;
- *               have at least one; numbers are below the next one, and marked
- *               as used where a session reserved them
- *   contents    belong to a file that is large enough for them
- *   attributes  belong to an inode, and come to what its totals say
- *   sessions    own all results and marks that there are; none has ended
- *   locks       are of files, and of sessions that exist and find them; none
- *               excludes another, and nobody waits who need not
- *   counters    are the sums
+ * Orphan inodes are local to the node and deleted at its next start, so each is
+ * checked on its own and not counted.
  *
- * What has no name is this node's own and is deleted at its next start: it is
- * looked at by itself only, and counted nowhere.
- *
- * It needs 64 bytes of memory for each inode, and 24 for each lock.
+ * The check needs 64 bytes of memory per inode and 24 per lock.
  */
 #pragma once
 
@@ -27,25 +24,28 @@
 
 #include "store/store.h"
 
-/* `record` names it, as in: inode 17, dentry 1/"name", data 17 block 3. */
-typedef void (*check_found_cb)(void *ctx, const char *record,
-			       const char *problem);
+/*
+ * Receives a finding. `record` is a label such as: inode 17, dentry 1/"name",
+ * data 17 block 3.
+ */
+typedef void (*fsck_found_cb)(void *ctx, const char *record,
+			      const char *problem);
 
-struct check_counts {
+struct fsck_counts {
 	uint64_t findings;
-	uint64_t index; /* Of the last entry that was applied. */
+	uint64_t index; /* Index of the last applied entry. */
 	uint64_t inodes;
 	uint64_t names;
 	uint64_t blocks;
-	uint64_t bytes; /* Sum of the files' sizes and of all attributes. */
+	uint64_t bytes; /* Total size of files and attributes. */
 };
 
 /*
- * Looks at all records, in the state of the moment of the call, and tells
- * found_cb what is wrong, one record at a time. An empty database is right.
+ * Checks all records in one read view and calls found_cb for each finding. An
+ * empty database is valid. May run concurrently with applying.
  *
- * Errors: -EBADMSG RocksDB cannot read it, -EIO, see store_fault(); what was
- * found before was told. Thread: any but the loop, beside apply.
+ * Errors: -EBADMSG (RocksDB cannot read a table), -EIO; see store_fault().
+ * Earlier findings have been reported by then.
  */
-int check_run(struct store *store, check_found_cb found_cb, void *ctx,
-	      struct check_counts *out) OFF_LOOP;
+int fsck_run(struct store *store, fsck_found_cb found_cb, void *ctx,
+	     struct fsck_counts *out) OFF_LOOP;

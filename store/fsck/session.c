@@ -1,25 +1,27 @@
 /*
- * The check of sessions, and of what belongs to them. Thread: any but the loop.
+ * Checks sessions and the records that belong to them: reserved inode ranges,
+ * stored results, tombstones and file locks. Thread: any but the loop.
  */
-#include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 
 #include "store/base/bytes.h"
+#include "store/format/lockset.h"
 #include "store/fsck/fsck_i.h"
 
-enum { ID_KEY_LEN = 9, PAIR_KEY_LEN = 17, ENDED_LEN = 8 };
+enum { ID_KEY_LEN = 9, PAIR_KEY_LEN = 17, LOCK_KEY_LEN = 8, ENDED_LEN = 8 };
 
 /* ---- Sessions -------------------------------------------------------- */
 
-bool check_has_session(const struct check *c, uint64_t id)
+static bool has_session(const struct fsck *f, uint64_t id)
 {
-	return c->sessions_n > 0 && bsearch(&id, c->sessions, c->sessions_n,
+	return f->sessions_n > 0 && bsearch(&id, f->sessions, f->sessions_n,
 					    sizeof(id), compare_ids) != NULL;
 }
 
-static void add_ranges(struct check *c, const struct check_record *r,
-		       uint64_t id, const struct record_session *session)
+static void add_ranges(struct fsck *f, const struct walk *r, uint64_t id,
+		       const struct record_session *session)
 {
 	int i;
 
@@ -29,17 +31,17 @@ static void add_ranges(struct check *c, const struct check_record *r,
 		if (range->count == 0) {
 			continue;
 		}
-		if (c->has_state &&
-		    (range->first > c->state.next_ino ||
-		     range->count > c->state.next_ino - range->first)) {
-			check_found(c, r->family, &r->key,
-				    "has the numbers from %" PRIu64
-				    ", the next is %" PRIu64,
-				    range->first, c->state.next_ino);
+		if (f->has_state &&
+		    (range->first > f->state.next_ino ||
+		     range->count > f->state.next_ino - range->first)) {
+			FSCK_REPORT(f, r,
+				    "reserves inodes from %" PRIu64
+				    ", but the next free is %" PRIu64,
+				    range->first, f->state.next_ino);
 		}
-		check_grow((void **)&c->ranges, c->ranges_n, &c->ranges_size,
-			   sizeof(c->ranges[0]));
-		c->ranges[c->ranges_n++] = (struct check_range){
+		check_grow((void **)&f->ranges, f->ranges_n, &f->ranges_size,
+			   sizeof(f->ranges[0]));
+		f->ranges[f->ranges_n++] = (struct fsck_range){
 			.session = id,
 			.first = range->first,
 			.count = range->count,
@@ -47,185 +49,337 @@ static void add_ranges(struct check *c, const struct check_record *r,
 	}
 }
 
-static void add_session(struct check *c, const struct check_record *r)
+static void add_session(struct fsck *f, const struct walk *r)
 {
 	struct record_session session;
 	uint64_t id;
 
 	if (r->key_len != ID_KEY_LEN) {
-		check_found(c, r->family, &r->key, "damaged key");
+		FSCK_REPORT(f, r, "corrupt key");
 		return;
 	}
 	id = bytes_get_be64(r->key.bytes + 1);
-	check_grow((void **)&c->sessions, c->sessions_n, &c->sessions_size,
-		   sizeof(c->sessions[0]));
-	c->sessions[c->sessions_n++] = id;
+	check_grow((void **)&f->sessions, f->sessions_n, &f->sessions_size,
+		   sizeof(f->sessions[0]));
+	f->sessions[f->sessions_n++] = id;
 	if (record_session_decode(&session, r->value, r->len) != 0) {
-		check_found(c, r->family, &r->key, "damaged");
+		FSCK_REPORT(f, r, "corrupt");
 		return;
 	}
 	if (session.node_id == 0 || session.floor > session.last_seq + 1) {
-		check_found(c, r->family, &r->key,
+		FSCK_REPORT(f, r,
 			    "node %016" PRIx64 ", floor %" PRIu64
 			    ", last command %" PRIu64,
 			    session.node_id, session.floor, session.last_seq);
 	}
-	if (c->has_state && session.opened > c->state.index) {
-		check_found(c, r->family, &r->key,
+	if (f->has_state && session.opened > f->state.index) {
+		FSCK_REPORT(f, r,
 			    "opened by entry %" PRIu64
 			    ", which was not applied",
 			    session.opened);
 	}
-	add_ranges(c, r, id, &session);
+	add_ranges(f, r, id, &session);
 }
 
-static int compare_ranges(const void *a, const void *b)
-{
-	uint64_t x = ((const struct check_range *)a)->first;
-	uint64_t y = ((const struct check_range *)b)->first;
-
-	return x < y ? -1 : x > y;
-}
-
-/* No number may be given by two. */
-static void check_ranges(struct check *c)
+/* Sorts the reserved ranges and checks that they do not overlap. */
+static void check_ranges(struct fsck *f)
 {
 	struct key key;
 	size_t i;
 
-	if (c->ranges_n == 0) {
+	if (f->ranges_n == 0) {
 		return;
 	}
-	qsort(c->ranges, c->ranges_n, sizeof(c->ranges[0]), compare_ranges);
-	for (i = 1; i < c->ranges_n; i++) {
-		const struct check_range *before = &c->ranges[i - 1];
+	qsort(f->ranges, f->ranges_n, sizeof(f->ranges[0]), compare_ids);
+	for (i = 1; i < f->ranges_n; i++) {
+		const struct fsck_range *before = &f->ranges[i - 1];
 
-		if (c->ranges[i].first - before->first < before->count) {
-			key_of(&key, KEY_SESSION, c->ranges[i].session);
-			check_found(c, FAMILY_SESSION, &key,
-				    "its number %" PRIu64
-				    " is also of session %016" PRIx64,
-				    c->ranges[i].first, before->session);
+		if (f->ranges[i].first - before->first < before->count) {
+			key_of(&key, KEY_SESSION, f->ranges[i].session);
+			fsck_report(f, FAMILY_SESSION, &key,
+				    "inode number %" PRIu64
+				    " is also reserved by session %016" PRIx64,
+				    f->ranges[i].first, before->session);
 		}
 	}
 }
 
-int check_sessions(struct check *c)
+int fsck_sessions(struct fsck *f)
 {
 	struct key prefix;
 	int rv;
 
 	key_kind(&prefix, KEY_SESSION);
-	rv = check_walk(c, FAMILY_SESSION, &prefix, add_session);
-	check_ranges(c);
+	rv = fsck_scan(f, FAMILY_SESSION, &prefix, add_session);
+	check_ranges(f);
 	return rv;
 }
 
-const struct check_range *check_find_range(const struct check *c, uint64_t ino)
+/* ---- Locks ----------------------------------------------------------- */
+
+static void add_locked(struct fsck *f, uint64_t session, uint64_t ino)
 {
-	size_t low = 0;
-	size_t high = c->ranges_n;
-
-	/* The last one that does not begin after it. */
-	while (low < high) {
-		size_t middle = (low + high) / 2;
-
-		if (c->ranges[middle].first <= ino) {
-			low = middle + 1;
-		} else {
-			high = middle;
-		}
-	}
-	if (low == 0 ||
-	    ino - c->ranges[low - 1].first >= c->ranges[low - 1].count) {
-		return NULL;
-	}
-	return &c->ranges[low - 1];
+	check_grow((void **)&f->locked, f->locked_n, &f->locked_size,
+		   sizeof(f->locked[0]));
+	f->locked[f->locked_n++] =
+		(struct fsck_locked){.session = session, .ino = ino};
 }
 
-/* ---- What belongs to them -------------------------------------------- */
+static void add_set(struct fsck *f, const struct lockset *set, uint64_t ino)
+{
+	size_t i;
 
-static void check_results(struct check *c, const struct check_record *r)
+	for (i = 0; i < set->n_held; i++) {
+		add_locked(f, set->held[i].session, ino);
+	}
+	for (i = 0; i < set->n_waiting; i++) {
+		add_locked(f, set->waiting[i].lock.session, ino);
+	}
+	f->lock_weight += lockset_weight(set);
+}
+
+/* Checks that held locks do not conflict and no request waits needlessly. */
+static void check_set(struct fsck *f, const struct walk *r,
+		      const struct lockset *set)
+{
+	bool is_valid = true;
+	size_t i;
+
+	for (i = 0; is_valid && i < set->n_held; i++) {
+		is_valid = lockset_conflict(set, &set->held[i]) == NULL;
+	}
+	if (!is_valid) {
+		FSCK_REPORT(f, r, "conflicting locks are held");
+	}
+	is_valid = true;
+	for (i = 0; is_valid && i < set->n_waiting; i++) {
+		is_valid = lockset_must_wait(set, &set->waiting[i].lock, i);
+	}
+	if (!is_valid) {
+		FSCK_REPORT(f, r, "a request waits without a conflict");
+	}
+}
+
+static void check_lock_record(struct fsck *f, const struct walk *r)
+{
+	const struct fsck_inode *inode;
+	struct lockset set;
+	uint64_t ino;
+
+	if (r->key_len != LOCK_KEY_LEN) {
+		FSCK_REPORT(f, r, "corrupt key");
+		return;
+	}
+	ino = bytes_get_be64(r->key.bytes);
+	inode = fsck_find_inode(f, ino);
+	if (inode == NULL) { /* It may be an orphan. */
+		if (ino == 0 || (f->has_state && ino >= f->state.next_ino)) {
+			FSCK_REPORT(f, r, "the inode was never allocated");
+		}
+	} else if (inode->mode != 0 && !S_ISREG(inode->mode)) {
+		FSCK_REPORT(f, r, "not a regular file");
+	}
+	if (lockset_decode(&set, r->value, r->len) == 0) {
+		check_set(f, r, &set);
+		add_set(f, &set, ino);
+	} else {
+		FSCK_REPORT(f, r, "corrupt");
+		f->has_lock_weight = false;
+		add_locked(f, 0, ino); /* Its sessions are unknown. */
+	}
+	lockset_fini(&set);
+}
+
+static int compare_locked(const void *a, const void *b)
+{
+	const struct fsck_locked *x = a;
+	const struct fsck_locked *y = b;
+
+	if (x->ino != y->ino) {
+		return x->ino < y->ino ? -1 : 1;
+	}
+	return x->session < y->session ? -1 : x->session > y->session;
+}
+
+static struct fsck_locked *find_locked(const struct fsck *f, uint64_t session,
+				       uint64_t ino)
+{
+	const struct fsck_locked wanted = {.session = session, .ino = ino};
+
+	if (f->locked_n == 0) {
+		return NULL;
+	}
+	return bsearch(&wanted, f->locked, f->locked_n, sizeof(wanted),
+		       compare_locked);
+}
+
+/* Sorts the table and removes duplicates. */
+static void sort_locked(struct fsck *f)
+{
+	size_t n = 0;
+	size_t i;
+
+	if (f->locked_n == 0) {
+		return;
+	}
+	qsort(f->locked, f->locked_n, sizeof(f->locked[0]), compare_locked);
+	for (i = 1; i < f->locked_n; i++) {
+		if (compare_locked(&f->locked[n], &f->locked[i]) != 0) {
+			f->locked[++n] = f->locked[i];
+		}
+	}
+	f->locked_n = n + 1;
+}
+
+static void check_weight(struct fsck *f)
+{
+	struct key key;
+
+	if (f->has_lock_weight && f->lock_weight != f->lock_total) {
+		key_locks(&key);
+		fsck_report(f, FAMILY_META, &key,
+			    "says %" PRIu64 ", the locks count %" PRIu64,
+			    f->lock_total, f->lock_weight);
+	}
+}
+
+int fsck_locks(struct fsck *f)
+{
+	int rv = fsck_scan(f, FAMILY_LOCK, NULL, check_lock_record);
+
+	sort_locked(f);
+	if (rv == 0) {
+		check_weight(f);
+	}
+	return rv;
+}
+
+/* Checks a KEY_LOCKED record against the table of locked files. */
+static void check_lock_key(struct fsck *f, const struct walk *r)
+{
+	uint64_t session = bytes_get_be64(r->key.bytes + 1);
+	uint64_t ino = bytes_get_be64(r->key.bytes + 9);
+	struct fsck_locked *locked = find_locked(f, session, ino);
+
+	if (r->len != 0) {
+		FSCK_REPORT(f, r, "corrupt");
+	}
+	if (locked != NULL) {
+		locked->is_seen = true;
+	} else if (find_locked(f, 0, ino) == NULL) {
+		FSCK_REPORT(f, r, "the session has no lock there");
+	}
+}
+
+int fsck_locks_end(struct fsck *f)
+{
+	struct key key;
+	size_t i;
+
+	for (i = 0; i < f->locked_n; i++) {
+		const struct fsck_locked *locked = &f->locked[i];
+
+		if (locked->session == 0) {
+			continue;
+		}
+		key_inode(&key, locked->ino);
+		if (!has_session(f, locked->session)) {
+			fsck_report(f, FAMILY_LOCK, &key,
+				    "there is no session %016" PRIx64,
+				    locked->session);
+		}
+		if (!locked->is_seen) {
+			fsck_report(f, FAMILY_LOCK, &key,
+				    "session %016" PRIx64
+				    " has no key for its locks",
+				    locked->session);
+		}
+	}
+	return 0;
+}
+
+/* ---- Records that belong to a session -------------------------------- */
+
+static void check_results(struct fsck *f, const struct walk *r)
 {
 	uint64_t id = bytes_get_be64(r->key.bytes + 1);
 	uint64_t part = bytes_get_be64(r->key.bytes + 9);
 	struct record_results results;
 
-	if (!check_has_session(c, id)) {
-		check_found(c, r->family, &r->key, "there is no such session");
+	if (!has_session(f, id)) {
+		FSCK_REPORT(f, r, "there is no such session");
 	} else if (part > UINT64_MAX / RESULTS_PER_RECORD ||
 		   record_results_decode(&results, part * RESULTS_PER_RECORD,
 					 r->value, r->len) != 0 ||
 		   results.n == 0) {
-		check_found(c, r->family, &r->key, "damaged");
+		FSCK_REPORT(f, r, "corrupt");
 	}
 }
 
-static void check_numbers(struct check *c, const struct check_record *r)
+static void check_bitmap_record(struct fsck *f, const struct walk *r)
 {
 	uint64_t first = bytes_get_be64(r->key.bytes + 1);
 	uint64_t part = bytes_get_be64(r->key.bytes + 9);
-	const struct check_range *range = check_find_range(c, first);
+	const struct fsck_range *range = fsck_find_range(f, first);
 
 	if (range == NULL || range->first != first ||
-	    part > (range->count - 1) / NUMBERS_PER_RECORD) {
-		check_found(c, r->family, &r->key,
-			    "no session has these numbers");
-	} else if (r->len != RECORD_NUMBERS_LEN) {
-		check_found(c, r->family, &r->key, "damaged");
+	    part > (range->count - 1) / INOS_PER_BITMAP) {
+		FSCK_REPORT(f, r, "no session reserved these inodes");
+	} else if (r->len != RECORD_INO_BITMAP_LEN) {
+		FSCK_REPORT(f, r, "corrupt");
 	}
 }
 
-static void check_ended(struct check *c, const struct check_record *r)
+static void check_tombstone(struct fsck *f, const struct walk *r)
 {
 	struct bytes_reader reader = bytes_reader_init(r->value, r->len);
 	uint64_t index = bytes_get_u64(&reader);
 
 	if (r->len != ENDED_LEN) {
-		check_found(c, r->family, &r->key, "damaged");
-	} else if (c->has_state && index > c->state.index) {
-		check_found(c, r->family, &r->key,
-			    "by entry %" PRIu64 ", which was not applied",
+		FSCK_REPORT(f, r, "corrupt");
+	} else if (f->has_state && index > f->state.index) {
+		FSCK_REPORT(f, r,
+			    "ended by entry %" PRIu64 ", which was not applied",
 			    index);
 	}
-	if (check_has_session(c, bytes_get_be64(r->key.bytes + 1))) {
-		check_found(c, r->family, &r->key, "the session exists");
+	if (has_session(f, bytes_get_be64(r->key.bytes + 1))) {
+		FSCK_REPORT(f, r, "the session exists");
 	}
 }
 
-static void check_of_session(struct check *c, const struct check_record *r)
+static void check_session_record(struct fsck *f, const struct walk *r)
 {
 	uint8_t kind = r->key.len == 0 ? 0 : r->key.bytes[0];
-	bool is_pair = kind == KEY_RESULTS || kind == KEY_NUMBERS ||
+	bool is_pair = kind == KEY_RESULTS || kind == KEY_INO_BITMAP ||
 		       kind == KEY_LOCKED;
 
 	if (kind == KEY_SESSION) {
-		return; /* By check_sessions(). */
+		return; /* Checked by fsck_sessions(). */
 	}
 	if (r->key_len != (is_pair ? PAIR_KEY_LEN : ID_KEY_LEN)) {
-		check_found(c, r->family, &r->key, "damaged key");
+		FSCK_REPORT(f, r, "corrupt key");
 		return;
 	}
 	switch (kind) {
 	case KEY_RESULTS:
-		check_results(c, r);
+		check_results(f, r);
 		break;
-	case KEY_NUMBERS:
-		check_numbers(c, r);
+	case KEY_INO_BITMAP:
+		check_bitmap_record(f, r);
 		break;
 	case KEY_LOCKED:
-		check_locked(c, r);
+		check_lock_key(f, r);
 		break;
 	case KEY_ENDED:
-		check_ended(c, r);
+		check_tombstone(f, r);
 		break;
 	default:
-		check_found(c, r->family, &r->key, "no such record");
+		FSCK_REPORT(f, r, "unknown record");
 		break;
 	}
 }
 
-int check_session_records(struct check *c)
+int fsck_session_records(struct fsck *f)
 {
-	return check_walk(c, FAMILY_SESSION, NULL, check_of_session);
+	return fsck_scan(f, FAMILY_SESSION, NULL, check_session_record);
 }

@@ -1,6 +1,6 @@
 /*
- * Every record is walked over. The walk reads what is hidden as well: records
- * that newer ones replace, deleted ones; so no block is left out.
+ * Verifies checksums by iterating over a database opened as DB_VERIFY. That
+ * mode also reads overwritten and deleted records, so no block is skipped.
  *
  * Thread: any but the loop.
  */
@@ -12,8 +12,8 @@
 #include "store/state/store_i.h"
 
 enum {
-	CACHE_BYTES = 4 * 1024 * 1024, /* Indexes and filters. */
-	PIECE_BYTES = 64 * 1024 * 1024,
+	CACHE_BYTES = 4 * 1024 * 1024, /* For indexes and filters. */
+	STEP_BYTES = 64 * 1024 * 1024,
 };
 
 struct store_verify {
@@ -26,7 +26,7 @@ int store_verify_open(struct store_verify **out, const char *dir,
 {
 	const struct db_config config = {
 		.dir = dir,
-		.use = DB_VERIFY,
+		.mode = DB_VERIFY,
 		.cache_bytes = CACHE_BYTES,
 	};
 	struct store_verify *verify;
@@ -43,7 +43,7 @@ int store_verify_open(struct store_verify **out, const char *dir,
 	return 0;
 }
 
-int store_verify_some(struct store_verify *verify, size_t bytes,
+int store_verify_step(struct store_verify *verify, size_t bytes,
 		      struct err *err)
 {
 	struct db_record record;
@@ -68,10 +68,13 @@ void store_verify_close(struct store_verify *verify)
 	free(verify);
 }
 
-/* The copy's files are those of the database by another name. */
-static void name_own_file(char text[ERR_TEXT_MAX])
+/*
+ * Removes the checkpoint's subdirectory from the paths in an error text. The
+ * checkpoint's files are hard links to the database's own.
+ */
+static void strip_checkpoint_dir(char text[ERR_TEXT_MAX])
 {
-	static const char copy[] = "/" SNAPSHOT_COPY;
+	static const char copy[] = "/" CHECKPOINT_DIR;
 	char *at = text;
 
 	while ((at = strstr(at, copy)) != NULL) {
@@ -102,18 +105,18 @@ int store_verify_checkpoint(struct store *store)
 	struct err err;
 	int rv;
 
-	CHECK(store->copied != NULL);
-	snapshot_path(store->copied->dir, path);
+	CHECK(store->checkpoint_source != NULL);
+	checkpoint_path(store->checkpoint_source->dir, path);
 	rv = store_verify_open(&verify, path, &err);
 	if (rv == 0) {
 		do {
-			rv = store_verify_some(verify, PIECE_BYTES, &err);
+			rv = store_verify_step(verify, STEP_BYTES, &err);
 		} while (rv > 0);
 	}
-	if (rv == -EBADMSG && is_replaced(store, store->copied)) {
+	if (rv == -EBADMSG && is_replaced(store, store->checkpoint_source)) {
 		rv = -ESTALE;
 	} else if (rv == -EBADMSG) {
-		name_own_file(err.text);
+		strip_checkpoint_dir(err.text);
 		store_set_fault(store, &err);
 	}
 	store_verify_close(verify);

@@ -1,12 +1,13 @@
 /*
- * The apply thread and its queue; or whoever has claimed it, in its place.
+ * The apply thread and its queue of committed entries.
  *
- * One thread at a time is `busy`: it takes the whole queue at once, so that
- * whoever pushes hardly ever meets it at the lock, and looks again before it
- * ends. While there are files without a name the thread wakes by itself to
- * delete them. After a fault entries are taken still, and only given back.
+ * One thread at a time is `busy`: the apply thread, or a thread that called
+ * applier_claim(). It takes the whole queue at once, which keeps lock
+ * contention low, and checks for new entries before it clears the flag. While
+ * there are orphan inodes, the apply thread also wakes on a timer to sweep
+ * them. After a fault, queued entries are released without being applied.
  *
- * Thread: push from one at a time; the rest as named.
+ * Thread: see applier.h.
  */
 #include <stdlib.h>
 
@@ -23,7 +24,7 @@ struct applier {
 	struct applier_config config;
 	pthread_t thread;
 
-	/* Owned by whoever is `busy`. */
+	/* Owned by the thread that set `busy`. */
 	struct command_result *results;
 	uint64_t sweep_ms; /* When the next sweep is due, or 0. */
 	bool faulted;
@@ -31,12 +32,13 @@ struct applier {
 	atomic_size_t bytes; /* Queued, or being applied. */
 
 	struct mutex lock;
-	struct cond cond; /* For the thread. */
+	struct cond cond; /* Wakes the apply thread. */
 	struct queued *first GUARDED_BY(lock);
 	struct queued *last GUARDED_BY(lock);
-	bool busy GUARDED_BY(lock); /* Somebody applies, and looks again. */
+	bool busy GUARDED_BY(lock); /* A thread is applying. */
 	bool closing GUARDED_BY(lock);
-	uint64_t sleeps_until_ms GUARDED_BY(lock); /* The thread; 0: longer. */
+	/* The apply thread's wake-up time, or 0 if it has none. */
+	uint64_t sleeps_until_ms GUARDED_BY(lock);
 };
 
 static void *applier_run(void *arg);
@@ -53,7 +55,7 @@ int applier_open(struct applier **out, const struct applier_config *config)
 		check_calloc(COMMAND_BATCH_MAX, sizeof(applier->results[0]));
 	mutex_init(&applier->lock);
 	cond_init(&applier->cond);
-	applier->busy = true; /* Until the thread has begun. */
+	applier->busy = true; /* Until the thread has started. */
 	rv = thread_start(&applier->thread, "apply", applier_run, applier);
 	if (rv != 0) {
 		cond_fini(&applier->cond);
@@ -92,9 +94,7 @@ void applier_push(struct applier *applier, struct entry *entry)
 	mutex_unlock(&applier->lock);
 }
 
-static struct queued *take(struct applier *applier) REQUIRES(applier->lock);
-
-static struct queued *take(struct applier *applier)
+static struct queued *take(struct applier *applier) REQUIRES(applier->lock)
 {
 	struct queued *all = applier->first;
 
@@ -103,13 +103,12 @@ static struct queued *take(struct applier *applier)
 }
 
 /*
- * Applies them, or sweeps if there are none. Who `helps` has other work, and
- * there may be much to delete: when that is due the thread does it.
+ * Applies the entries, or only sweeps if there are none. A sweep that is due
+ * may be slow, so a thread that `claimed` the applier leaves it to the apply
+ * thread.
  */
 static void work(struct applier *applier, struct queued *queued,
-		 bool helps) ON_APPLY;
-
-static void work(struct applier *applier, struct queued *queued, bool helps)
+		 bool claimed) ON_APPLY
 {
 	struct queued *next;
 
@@ -123,7 +122,7 @@ static void work(struct applier *applier, struct queued *queued, bool helps)
 				       entry_bytes(queued->entry));
 		entry_unref(queued->entry);
 		free(queued);
-		if (!helps || applier->sweep_ms == 0 ||
+		if (!claimed || applier->sweep_ms == 0 ||
 		    applier->sweep_ms > clock_ms()) {
 			sweep(applier);
 		}
@@ -133,8 +132,8 @@ static void work(struct applier *applier, struct queued *queued, bool helps)
 /* ---- The thread ------------------------------------------------------- */
 
 /*
- * All that is queued: nothing, if a sweep is due before something comes.
- * Returns false if it is closing and nothing is left.
+ * Waits for entries and takes them all. *all is NULL if a sweep became due
+ * first. Returns false if the applier is closing and the queue is empty.
  */
 static bool next_work(struct applier *applier, struct queued **all)
 {
@@ -167,13 +166,13 @@ static void *applier_run(void *arg)
 	struct queued *queued = NULL;
 
 	thread_become_apply();
-	do { /* First a sweep: the applier before has left some. */
+	do { /* Sweep first: an earlier applier may have left orphans. */
 		work(applier, queued, false);
 	} while (next_work(applier, &queued));
 	return NULL;
 }
 
-/* ---- Helpers ---------------------------------------------------------- */
+/* ---- Applying on another thread ---------------------------------------- */
 
 bool applier_claim(struct applier *applier)
 {
@@ -186,10 +185,8 @@ bool applier_claim(struct applier *applier)
 	return claimed;
 }
 
-/* There is something to do before the thread would wake. */
-static bool is_wanted(const struct applier *applier) REQUIRES(applier->lock);
-
-static bool is_wanted(const struct applier *applier)
+/* Returns whether the apply thread has work before its next wake-up. */
+static bool has_work_due(const struct applier *applier) REQUIRES(applier->lock)
 {
 	return applier->first != NULL || applier->closing ||
 	       (applier->sweep_ms != 0 &&
@@ -197,13 +194,13 @@ static bool is_wanted(const struct applier *applier)
 		 applier->sweep_ms < applier->sleeps_until_ms));
 }
 
-void applier_help(struct applier *applier)
+void applier_run_claimed(struct applier *applier)
 {
 	const struct thread_role *role = thread_role();
 	struct queued *queued = NULL;
 
 	mutex_lock(&applier->lock);
-	if (applier_queued_bytes(applier) <= APPLIER_HELP_BYTES_MAX) {
+	if (applier_queued_bytes(applier) <= APPLIER_CLAIM_BYTES_MAX) {
 		queued = take(applier);
 	}
 	mutex_unlock(&applier->lock);
@@ -214,7 +211,7 @@ void applier_help(struct applier *applier)
 	}
 	mutex_lock(&applier->lock);
 	applier->busy = false;
-	if (is_wanted(applier)) {
+	if (has_work_due(applier)) {
 		cond_signal(&applier->cond);
 	}
 	mutex_unlock(&applier->lock);

@@ -1,14 +1,15 @@
 /*
- * The apply thread: takes committed entries in order, applies them to the
- * store, tells whoever waits.
+ * The apply thread: applies committed entries to the store in log order and
+ * reports their results.
  *
- *   in the loop    applier_push()     an entry is committed and on disk here
- *   apply thread   store_apply()      one write batch
- *   apply thread   applied_cb         answers FUSE requests, wakes readers
- *   apply thread   store_sweep()      between entries, and when it is due
+ *   loop           applier_push()   the entry is committed and durable here
+ *   apply thread   store_apply()    writes one batch
+ *   apply thread   applied_cb       replies to requests, wakes readers
+ *   apply thread   store_sweep()    between entries, and on a timer
  *
- * Another thread can take its place for a moment: applier_claim(). What is said
- * of the apply thread, here and elsewhere, is said of whoever applies.
+ * To save a thread switch, another thread can apply entries itself after
+ * applier_claim(). "The apply thread", here and elsewhere, includes such a
+ * thread.
  */
 #pragma once
 
@@ -18,47 +19,49 @@ struct applier;
 
 enum {
 	APPLIER_QUEUE_BYTES_MAX = 64 * 1024 * 1024,
-	/* A helper has other work, and leaves more than that to the thread. */
-	APPLIER_HELP_BYTES_MAX = 64 * 1024,
+	/* A claiming thread leaves a longer queue to the apply thread. */
+	APPLIER_CLAIM_BYTES_MAX = 64 * 1024,
 };
 
 struct applier_config {
 	struct store *store;
 	void *ctx;
 	/*
-	 * The entry was applied. Runs on the apply thread; must not block.
-	 * `results` are valid during the call. Also called for entries without
-	 * commands (n = 0).
+	 * Called after each entry, including those without commands (n = 0).
+	 * `results` is valid during the call. Runs on the apply thread and must
+	 * not block.
 	 */
 	void (*applied_cb)(void *ctx, const struct entry *entry,
 			   const struct command_result *results, uint32_t n);
 	/*
-	 * store_apply() failed with rv, or store_sweep(), then entry is NULL:
-	 * nothing more will be applied. Called once, on the apply thread.
+	 * Called once, on the apply thread, when store_apply() or store_sweep()
+	 * fails with `rv`. `entry` is NULL for a sweep. Nothing more is
+	 * applied.
 	 */
 	void (*fault_cb)(void *ctx, const struct entry *entry, int rv);
 };
 
-/* Starts the thread. Errors: -EAGAIN. Owns: applier_close() it. */
+/* Starts the thread, which runs until applier_close(). Errors: -EAGAIN. */
 int applier_open(struct applier **out, const struct applier_config *config);
 
 /*
- * Queues an entry, taking a reference of its own. Entries come in the order of
- * their indexes. Never blocks: whoever pushes watches applier_queued_bytes().
+ * Queues an entry and takes a reference to it. Entries must come in index
+ * order. Never blocks, so the caller must limit applier_queued_bytes().
  * Thread: one at a time.
  */
 void applier_push(struct applier *applier, struct entry *entry);
 
 /*
- * Lends a hand: the calling thread applies what is queued from now on, with
- * applier_help(), which it calls soon, whatever happens: closing waits for it.
- * False: somebody else applies already.
+ * Reserves the applying of queued entries for the calling thread. Returns false
+ * if another thread is applying. After true, the caller must call
+ * applier_run_claimed() soon and unconditionally, because applier_close() waits
+ * for it.
  */
 bool applier_claim(struct applier *applier) ANY_THREAD;
-void applier_help(struct applier *applier) OFF_LOOP;
+void applier_run_claimed(struct applier *applier) OFF_LOOP;
 
-/* Bytes of the entries pushed and not yet applied. Thread: any. */
+/* Returns the size of the entries pushed and not yet applied. Thread: any. */
 size_t applier_queued_bytes(const struct applier *applier);
 
-/* Applies what is queued, then ends the thread. NULL is accepted. */
+/* Applies the queued entries and stops the thread. Accepts NULL. */
 void applier_close(struct applier *applier) OFF_LOOP;

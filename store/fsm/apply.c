@@ -1,15 +1,15 @@
 /*
- * One entry in, one write batch out.
+ * Applies one log entry to the store as one atomic write batch.
  *
  *   store_apply()
- *     check_batch()     all of it is understood, or nothing is done
- *     apply_command()   each in turn: its session, then its rule
- *     txn_commit()      the changes and the entry's index at once
- *     publish()         for the readers of other threads
+ *     check_batch()     decodes every command before changing anything
+ *     apply_command()   per command: deduplicates it, then runs its rule
+ *     txn_commit()      writes the changes together with the entry's index
+ *     publish()         updates the counters that other threads read
  *
- * A fault in the middle (a damaged record, an error of RocksDB) leaves the
- * database as it was, but not what is kept in memory: the store then applies
- * nothing more until it is opened again.
+ * A fault part-way (a corrupt record, a RocksDB error) leaves the database
+ * unchanged but the in-memory state inconsistent. The store then applies
+ * nothing more until it is reopened.
  *
  * Thread: apply.
  */
@@ -64,8 +64,8 @@ static int dispatch(struct txn *txn, struct session *session,
 	UNREACHABLE("command_reader_next() lets no other type through");
 }
 
-/* Changes an inode by its number, so it may have lost its name before. */
-static bool is_by_number(enum command_type type)
+/* Returns whether the command targets an inode, which may be an orphan. */
+static bool targets_inode(enum command_type type)
 {
 	return type == COMMAND_WRITE || type == COMMAND_SETATTR ||
 	       type == COMMAND_TRUNCATE || type == COMMAND_SETXATTR ||
@@ -73,35 +73,34 @@ static bool is_by_number(enum command_type type)
 }
 
 /*
- * Nodes where nobody had it open do not have the inode any more: nothing that
- * is the same on all of them may depend on what comes of this.
+ * Applies a command to an orphan inode. Other nodes may have deleted the orphan
+ * already, so the outcome must not affect replicated state.
  */
-static int change_nameless(struct txn *txn, struct session *session,
+static int apply_to_orphan(struct txn *txn, struct session *session,
 			   const struct command *cmd,
 			   struct command_result *out)
 {
 	const struct record_state before = txn->state;
 	int rv;
 
-	out->verdict = 0;
-	out->nameless = true;
-	txn->nameless = true;
+	out->code = 0;
+	out->orphan = true;
+	txn->see_orphans = true;
 	rv = dispatch(txn, session, cmd, out);
-	txn->nameless = false;
-	nameless_count(txn->store, txn->state.bytes, before.bytes);
+	txn->see_orphans = false;
+	orphan_count_bytes(txn->store, txn->state.bytes, before.bytes);
 	txn->state = before;
 	return rv;
 }
 
-static int change(struct txn *txn, struct session *session,
-		  const struct command *cmd, struct command_result *out)
+static int run_rule(struct txn *txn, struct session *session,
+		    const struct command *cmd, struct command_result *out)
 {
 	int rv = dispatch(txn, session, cmd, out);
 
-	/* By number, that says that there is no such inode. */
-	if (rv == REFUSED && out->verdict == -ENOENT &&
-	    is_by_number(cmd->type)) {
-		rv = change_nameless(txn, session, cmd, out);
+	/* The inode is not in the tree, but may be an orphan. */
+	if (rv == REFUSED && out->code == -ENOENT && targets_inode(cmd->type)) {
+		rv = apply_to_orphan(txn, session, cmd, out);
 	}
 	return rv;
 }
@@ -110,7 +109,7 @@ static int change(struct txn *txn, struct session *session,
 static int apply_command(struct txn *txn, const struct command *cmd,
 			 struct command_result *out)
 {
-	static const struct command_result done = {.verdict = 0};
+	static const struct command_result done = {.code = 0};
 	struct session *session;
 	bool apply;
 	int refused;
@@ -130,20 +129,21 @@ static int apply_command(struct txn *txn, const struct command *cmd,
 	}
 	rv = session_admit(txn, session, cmd, out, &apply);
 	if (rv == 0 && !apply && cmd->type == COMMAND_LOCK) {
-		rv = lock_answer_again(txn, cmd, out);
+		rv = lock_refresh_result(txn, cmd, out);
 	}
 	if (rv != 0 || !apply) {
 		return rv;
 	}
-	refused = change(txn, session, cmd, out);
+	refused = run_rule(txn, session, cmd, out);
 	if (refused < 0) {
 		return refused;
 	}
-	CHECK((refused == REFUSED) == (out->verdict != 0));
-	session = session_find(txn, cmd->session); /* It may have ended. */
-	return session == NULL ? 0
-			       : session_keep(txn, session, cmd,
-					      out->nameless ? &done : out);
+	CHECK((refused == REFUSED) == (out->code != 0));
+	session = session_find(txn, cmd->session); /* The command may end it. */
+	return session == NULL
+		       ? 0
+		       : session_store_result(txn, session, cmd,
+					      out->orphan ? &done : out);
 }
 
 static int check_batch(struct command_reader reader)
@@ -162,7 +162,7 @@ static uint64_t limit(uint64_t value, uint64_t most)
 	return value == 0 || value > most ? most : value;
 }
 
-/* Those of the entry, or else what numbers can count. */
+/* Sets the entry's limits, applying the defaults and the hard limits. */
 static void set_limits(struct txn *txn, const struct command_limits *limits)
 {
 	uint64_t value_max =
@@ -219,7 +219,7 @@ static void publish(struct store *store, const struct record_state *state)
 			      memory_order_relaxed);
 	atomic_store_explicit(&store->applied_term, state->term,
 			      memory_order_relaxed);
-	/* Who sees the index sees what the entry did. */
+	/* Release order: a reader that sees the index also sees the changes. */
 	atomic_store_explicit(&store->applied_index, state->index,
 			      memory_order_release);
 }
@@ -245,7 +245,7 @@ static int apply_entry(struct store *store, const struct entry *entry,
 	if (rv == 0) {
 		publish(store, &txn.state);
 		if (store->config.changed_cb != NULL) {
-			txn_tell(&txn);
+			txn_notify_changes(&txn);
 		}
 	} else {
 		store->failed = rv;

@@ -1,13 +1,18 @@
 /*
- * The bytes of files. Thread: apply.
+ * File contents. A file of up to INLINE_MAX bytes is stored in its inode
+ * record, a larger one in blocks of BLOCK_SIZE. Missing blocks and the missing
+ * tail of a short block read as zeros. Nothing is stored past the end of a
+ * file, so extending a file exposes only zeros.
+ *
+ * Thread: apply.
  */
 #include <errno.h>
 #include <string.h>
 
 #include "store/base/check.h"
-#include "store/fsm/content.h"
+#include "store/fsm/rules.h"
 
-/* How many blocks a file of this size has, holes included. */
+/* Returns the number of blocks in a file of this size, including holes. */
 static uint32_t block_count(uint64_t size)
 {
 	if (size <= INLINE_MAX) {
@@ -16,7 +21,7 @@ static uint32_t block_count(uint64_t size)
 	return (uint32_t)((size + BLOCK_SIZE - 1) / BLOCK_SIZE);
 }
 
-/* The first `kept` bytes are as they were. */
+/* Records a new size after a change that left the first `kept` bytes intact. */
 static void set_size(struct txn *txn, struct record_inode *inode, uint64_t kept,
 		     uint64_t size)
 {
@@ -48,7 +53,7 @@ void content_replace(struct txn *txn, struct record_inode *inode,
 	set_size(txn, inode, 0, len);
 }
 
-/* The file is about to outgrow its inode record: its bytes become block 0. */
+/* Moves inline contents to block 0 before the file outgrows its inode. */
 static void spill(struct txn *txn, const struct record_inode *inode)
 {
 	struct key key;
@@ -78,7 +83,7 @@ static int write_block(struct txn *txn, uint64_t ino, uint64_t offset,
 	}
 	rv = txn_get(txn, FAMILY_DATA, &key, &old, &size);
 	if (rv == 0 && size > BLOCK_SIZE) {
-		return store_damaged(txn->store, FAMILY_DATA, &key);
+		return store_note_corruption(txn->store, FAMILY_DATA, &key);
 	}
 	if (rv == 0 || rv == -ENOENT) {
 		size = size > from + len ? size : from + len;
@@ -113,9 +118,9 @@ int content_write(struct txn *txn, struct record_inode *inode, uint64_t offset,
 	}
 	spill(txn, inode);
 	for (done = 0; rv == 0 && done < len;) {
-		size_t room =
+		size_t block_left =
 			BLOCK_SIZE - (size_t)((offset + done) % BLOCK_SIZE);
-		size_t n = len - done < room ? len - done : room;
+		size_t n = len - done < block_left ? len - done : block_left;
 
 		rv = write_block(txn, inode->attr.ino, offset + done,
 				 data + done, n);
@@ -126,7 +131,7 @@ int content_write(struct txn *txn, struct record_inode *inode, uint64_t offset,
 	return rv;
 }
 
-/* Cuts a file that had blocks down to a size that needs none. */
+/* Copies the first `size` bytes of block 0 into the inode record. */
 static int shrink_to_inline(struct txn *txn, struct record_inode *inode,
 			    size_t size)
 {
@@ -149,8 +154,8 @@ static int shrink_to_inline(struct txn *txn, struct record_inode *inode,
 	return 0;
 }
 
-/* Nothing may be stored past the end. */
-static int cut_last_block(struct txn *txn, uint64_t ino, uint64_t size)
+/* Truncates the last block: nothing may be stored past the end of file. */
+static int truncate_last_block(struct txn *txn, uint64_t ino, uint64_t size)
 {
 	size_t tail = (size_t)(size % BLOCK_SIZE);
 	const uint8_t *old;
@@ -178,7 +183,7 @@ int content_resize(struct txn *txn, struct record_inode *inode, uint64_t size)
 	if (size > INLINE_MAX) {
 		spill(txn, inode);
 		if (size < old_size) {
-			rv = cut_last_block(txn, inode->attr.ino, size);
+			rv = truncate_last_block(txn, inode->attr.ino, size);
 		}
 		inode->data = NULL;
 	} else if (old_size > INLINE_MAX) {

@@ -1,9 +1,7 @@
 /*
- * Names of what is neither a directory nor a file of its own: symbolic links,
- * further names of a file, and FIFOs and sockets, which are no more than names
- * here: what is sent through them stays within one machine.
- *
- * The rules are those of symlink(2), link(2) and mknod(2).
+ * The SYMLINK, LINK and MKNOD commands, with the semantics of symlink(2),
+ * link(2) and mknod(2). Only the name and attributes of a FIFO or socket are
+ * replicated; data sent through it stays on one machine.
  * Thread: apply.
  */
 #include <errno.h>
@@ -16,13 +14,13 @@ int links_symlink(struct txn *txn, struct session *session,
 {
 	struct record_inode link;
 	struct record_inode dir;
-	int rv = tree_get_place(txn, cmd, &dir, out);
+	int rv = tree_prepare_create(txn, cmd, &dir, out);
 
 	if (rv == 0) {
-		rv = tree_check_inodes(txn, out);
+		rv = tree_check_inode_limit(txn, out);
 	}
-	if (rv == 0) {
-		rv = tree_check_bytes(txn, 0, cmd->data_len, out);
+	if (rv == 0 && txn_exceeds_quota(txn, 0, cmd->data_len)) {
+		rv = refuse(out, -ENOSPC);
 	}
 	if (rv == 0) {
 		rv = tree_new_inode(txn, session, cmd, &dir, S_IFLNK | 0777,
@@ -34,12 +32,12 @@ int links_symlink(struct txn *txn, struct session *session,
 	link.attr.size = cmd->data_len;
 	link.data = cmd->data;
 	txn->state.bytes += cmd->data_len;
-	tree_add_name(txn, cmd, &dir, &link);
+	tree_add_link(txn, cmd, &dir, &link);
 	out->inode = link.attr;
 	return 0;
 }
 
-/* In the order in which Linux looks. */
+/* Reads the inode to link to, checking errors in the same order as Linux. */
 static int get_linkable(struct txn *txn, uint64_t ino,
 			struct record_inode *inode, struct command_result *out)
 {
@@ -62,7 +60,7 @@ int links_link(struct txn *txn, const struct command *cmd,
 {
 	struct record_inode inode;
 	struct record_inode dir;
-	int rv = tree_get_place(txn, cmd, &dir, out);
+	int rv = tree_prepare_create(txn, cmd, &dir, out);
 
 	if (rv == 0) {
 		rv = get_linkable(txn, cmd->ino, &inode, out);
@@ -72,7 +70,7 @@ int links_link(struct txn *txn, const struct command *cmd,
 	}
 	inode.attr.nlink++;
 	inode.attr.ctime_ns = txn->time_ns;
-	tree_add_name(txn, cmd, &dir, &inode);
+	tree_add_link(txn, cmd, &dir, &inode);
 	out->inode = inode.attr;
 	return 0;
 }
@@ -91,9 +89,9 @@ int links_mknod(struct txn *txn, struct session *session,
 	if (type != S_IFIFO && type != S_IFSOCK) {
 		return refuse(out, -EINVAL);
 	}
-	rv = tree_get_place(txn, cmd, &dir, out);
+	rv = tree_prepare_create(txn, cmd, &dir, out);
 	if (rv == 0) {
-		rv = tree_check_inodes(txn, out);
+		rv = tree_check_inode_limit(txn, out);
 	}
 	if (rv == 0) {
 		rv = tree_new_inode(txn, session, cmd, &dir,
@@ -102,7 +100,7 @@ int links_mknod(struct txn *txn, struct session *session,
 	if (rv != 0) {
 		return rv;
 	}
-	tree_add_name(txn, cmd, &dir, &node);
+	tree_add_link(txn, cmd, &dir, &node);
 	out->inode = node.attr;
 	return 0;
 }

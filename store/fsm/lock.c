@@ -1,27 +1,25 @@
 /*
- * LOCK and LOCK_CANCEL, as flock(2) and fcntl(2) have it between nodes.
+ * Cluster-wide flock(2) and fcntl(2) locks: the LOCK and LOCK_CANCEL commands.
  *
- *   LOCK         granted, or queued, or busy
- *   (apply)      an unlock, a weaker lock, a cancel, the end of a session:
- *                whoever waits and may now is granted, in the order of asking;
- *                store_grants() tells
+ * A LOCK is granted, queued or busy. An unlock, a downgrade, a cancellation or
+ * the end of a session grants queued requests in arrival order, and
+ * store_grants() reports them. Deadlocks are not detected, so EDEADLK never
+ * occurs.
  *
- * An owner is a number of a session: with the session go its locks, so those of
- * a node that died, or that was cut off for too long, are free again. What that
- * node still sends is refused, since its session is no more: nothing that was
- * written under a lock comes in after the lock was lost.
+ * Locks belong to a session and end with it, which frees the locks of a node
+ * that crashed or was partitioned for too long. This also fences that node: its
+ * commands are refused, so a write sent under a lock cannot be applied after
+ * the lock was lost.
  *
- * flock: a lock made stronger is let go first, and then asked for like a new
- * one (as Linux does it: two that both have it shared would wait for each other
- * for ever); one made weaker stays all the time.
+ * A flock upgrade releases the lock first and then requests a new one, as in
+ * Linux; otherwise two shared holders that both upgrade would deadlock. A
+ * downgrade is atomic.
  *
- * Who waits for whom across files is not looked at: nobody is told EDEADLK.
+ * One record per file holds its lockset. A key per session and file finds the
+ * locks when the session ends, and the `meta` record "locks" holds the total
+ * weight for STORE_LOCKS_MAX.
  *
- * The record of a file has all its locks. Beside it there is a key for each
- * session in it, to find them when the session ends, and the sum of all sets'
- * weights, for the limit.
- *
- * Thread: apply, but for store_lock_test() and store_lock_waits().
+ * Thread: apply; the store_lock_*() queries run on any thread.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -33,11 +31,11 @@
 #include "store/format/lockset.h"
 #include "store/fsm/rules.h"
 
-/* The locks of one file, on their way from record to record. */
+/* The decoded locks of one file. */
 struct file_locks {
 	uint64_t ino;
 	struct lockset set;
-	size_t weight; /* As it was read. */
+	size_t weight; /* The weight when it was read. */
 };
 
 /* ---- Records -------------------------------------------------------- */
@@ -59,7 +57,7 @@ static int get_total(struct txn *txn, uint64_t *total)
 	r = bytes_reader_init(value, len);
 	*total = bytes_get_u64(&r);
 	return r.failed || r.left > 0
-		       ? store_damaged(txn->store, FAMILY_META, &key)
+		       ? store_note_corruption(txn->store, FAMILY_META, &key)
 		       : 0;
 }
 
@@ -74,8 +72,8 @@ static void put_total(struct txn *txn, uint64_t total)
 	txn_put(txn, FAMILY_META, &key, record, sizeof(record));
 }
 
-/* To be file_close()d in any case. */
-static int file_open(struct txn *txn, uint64_t ino, struct file_locks *file)
+/* Reads a file's locks. Call lockset_fini() on file->set even on error. */
+static int file_get(struct txn *txn, uint64_t ino, struct file_locks *file)
 {
 	const uint8_t *value;
 	struct key key;
@@ -89,20 +87,15 @@ static int file_open(struct txn *txn, uint64_t ino, struct file_locks *file)
 		return rv == -ENOENT ? 0 : rv;
 	}
 	if (lockset_decode(&file->set, value, len) != 0) {
-		return store_damaged(txn->store, FAMILY_LOCK, &key);
+		return store_note_corruption(txn->store, FAMILY_LOCK, &key);
 	}
 	file->weight = lockset_weight(&file->set);
 	return 0;
 }
 
-static void file_close(struct file_locks *file)
-{
-	lockset_fini(&file->set);
-}
-
-/* Whether there is room for so much more. */
-static int check_room(struct txn *txn, const struct file_locks *file,
-		      size_t weight, struct command_result *out)
+/* Refuses with -ENOLCK if growing to `weight` would exceed a lock limit. */
+static int check_lock_limits(struct txn *txn, const struct file_locks *file,
+			     size_t weight, struct command_result *out)
 {
 	uint64_t total;
 	int rv;
@@ -120,7 +113,7 @@ static int check_room(struct txn *txn, const struct file_locks *file,
 		       : 0;
 }
 
-/* Puts what has become of the file's locks; `session` is whose may have. */
+/* Writes a file's locks, and updates the total and the key of `session`. */
 static int file_put(struct txn *txn, const struct file_locks *file,
 		    uint64_t session)
 {
@@ -162,12 +155,8 @@ static void granted(void *ctx, const struct lockset_waiter *waiter)
 {
 	struct store *store = ctx;
 
-	if (store->n_grants == store->size_grants) {
-		store->size_grants = store->size_grants * 2 + 16;
-		store->grants = check_realloc(store->grants,
-					      store->size_grants *
-						      sizeof(store->grants[0]));
-	}
+	check_grow((void **)&store->grants, store->n_grants,
+		   &store->size_grants, sizeof(store->grants[0]));
 	store->grants[store->n_grants++] = (struct store_grant){
 		.session = waiter->lock.session,
 		.seq = waiter->seq,
@@ -189,9 +178,9 @@ const struct store_grant *store_grants(const struct store *store, size_t *n)
 /* ---- LOCK ----------------------------------------------------------- */
 
 /*
- * Locks are of regular files: the kernel keeps those of others to itself. What
- * has no name any more can be locked as well, but only who has it open knows
- * what it is.
+ * Checks that the inode can be locked. Only regular files can, since the kernel
+ * handles locks on other types locally. An orphan is accepted unchecked,
+ * because only the nodes that have it open know its type.
  */
 static int check_inode(struct txn *txn, uint64_t ino,
 		       struct command_result *out)
@@ -201,7 +190,7 @@ static int check_inode(struct txn *txn, uint64_t ino,
 
 	if (rv == -ENOENT) {
 		return ino == 0 || ino >= txn->state.next_ino
-			       ? refuse(out, -ENOENT) /* There never was. */
+			       ? refuse(out, -ENOENT) /* Never allocated. */
 			       : 0;
 	}
 	if (rv == 0 && !S_ISREG(inode.attr.mode)) {
@@ -217,23 +206,23 @@ static int unlock(struct txn *txn, struct file_locks *file,
 	bool freed = lockset_put(&file->set, want);
 	int rv;
 
-	if ((cmd->flags & COMMAND_LOCK_GONE) != 0) {
+	if ((cmd->flags & COMMAND_LOCK_OWNER_GONE) != 0) {
 		lockset_cancel_all(&file->set, want);
 		freed = true;
 	}
-	/* A hole in the middle makes two of one. */
-	rv = check_room(txn, file, lockset_weight(&file->set), out);
+	/* Unlocking the middle of a range splits it in two. */
+	rv = check_lock_limits(txn, file, lockset_weight(&file->set), out);
 	if (rv == 0 && freed) {
 		grant(txn, file);
 	}
 	return rv;
 }
 
-static enum lock_result ask(struct txn *txn, struct file_locks *file,
-			    const struct command *cmd,
-			    const struct store_lock *want)
+static enum lock_result request_lock(struct txn *txn, struct file_locks *file,
+				     const struct command *cmd,
+				     const struct store_lock *want)
 {
-	const struct store_lock *own = lockset_of(&file->set, want);
+	const struct store_lock *own = lockset_find_owner(&file->set, want);
 	const struct lockset_waiter waiter = {*want, cmd->seq};
 	struct store_lock weak;
 
@@ -244,12 +233,13 @@ static enum lock_result ask(struct txn *txn, struct file_locks *file,
 		if (want->type == LOCK_TYPE_EXCLUSIVE) {
 			weak = *want;
 			weak.type = LOCK_TYPE_UNLOCK;
-			(void)lockset_put(&file->set, &weak); /* It is. */
+			/* Always returns true. */
+			(void)lockset_put(&file->set, &weak);
 			grant(txn, file);
 		}
 	}
 	if (!lockset_must_wait(&file->set, want, file->set.n_waiting)) {
-		/* Who holds something need not stand in line any more. */
+		/* A holder's other requests may now skip the queue. */
 		(void)lockset_put(&file->set, want);
 		grant(txn, file);
 		return LOCK_GRANTED;
@@ -275,21 +265,21 @@ int lock_apply(struct txn *txn, const struct command *cmd,
 	if (rv != 0) {
 		return rv;
 	}
-	rv = file_open(txn, cmd->ino, &file);
+	rv = file_get(txn, cmd->ino, &file);
 	if (rv == 0 && want.type == LOCK_TYPE_UNLOCK) {
 		rv = unlock(txn, &file, cmd, &want, out);
 	} else if (rv == 0) {
-		/* Before it is known how much it takes: it may change much. */
-		rv = check_room(txn, &file,
-				file.weight + LOCKSET_WAITING_WEIGHT, out);
+		/* Check the worst case first: a request cannot be undone. */
+		rv = check_lock_limits(
+			txn, &file, file.weight + LOCKSET_WAITING_WEIGHT, out);
 		if (rv == 0) {
-			out->value = ask(txn, &file, cmd, &want);
+			out->value = request_lock(txn, &file, cmd, &want);
 		}
 	}
 	if (rv == 0) {
 		rv = file_put(txn, &file, cmd->session);
 	}
-	file_close(&file);
+	lockset_fini(&file.set);
 	return rv;
 }
 
@@ -297,52 +287,52 @@ int lock_cancel(struct txn *txn, const struct command *cmd,
 		struct command_result *out)
 {
 	struct file_locks file;
-	int rv = file_open(txn, cmd->ino, &file);
+	int rv = file_get(txn, cmd->ino, &file);
 
 	if (rv == 0 && lockset_cancel(&file.set, cmd->session, cmd->target)) {
 		out->value = 1;
 		grant(txn, &file);
 		rv = file_put(txn, &file, cmd->session);
 	}
-	file_close(&file);
+	lockset_fini(&file.set);
 	return rv;
 }
 
-int lock_answer_again(struct txn *txn, const struct command *cmd,
-		      struct command_result *out)
+int lock_refresh_result(struct txn *txn, const struct command *cmd,
+			struct command_result *out)
 {
 	struct file_locks file;
 	int rv;
 
-	if (out->verdict != 0 || out->value != LOCK_QUEUED) {
+	if (out->code != 0 || out->value != LOCK_QUEUED) {
 		return 0;
 	}
-	rv = file_open(txn, cmd->ino, &file);
-	/* Who cancels a request does not ask for it again. */
-	if (rv == 0 && !lockset_waits(&file.set, cmd->session, cmd->seq)) {
+	rv = file_get(txn, cmd->ino, &file);
+	/* A cancelled request is never retried, so this one was granted. */
+	if (rv == 0 && !lockset_is_waiting(&file.set, cmd->session, cmd->seq)) {
 		out->value = LOCK_GRANTED;
 	}
-	file_close(&file);
+	lockset_fini(&file.set);
 	return rv;
 }
 
-/* ---- Ends ----------------------------------------------------------- */
+/* ---- End of a session ----------------------------------------------- */
 
-static int forget_session_at(struct txn *txn, uint64_t session, uint64_t ino)
+static int release_session_on(struct txn *txn, uint64_t session, uint64_t ino)
 {
 	struct file_locks file;
-	int rv = file_open(txn, ino, &file);
+	int rv = file_get(txn, ino, &file);
 
 	if (rv == 0) {
 		lockset_drop_session(&file.set, session);
 		grant(txn, &file);
 		rv = file_put(txn, &file, session);
 	}
-	file_close(&file);
+	lockset_fini(&file.set);
 	return rv;
 }
 
-int lock_forget_session(struct txn *txn, uint64_t session)
+int lock_release_session(struct txn *txn, uint64_t session)
 {
 	struct key prefix;
 	uint64_t *inos;
@@ -356,7 +346,7 @@ int lock_forget_session(struct txn *txn, uint64_t session)
 		return rv;
 	}
 	for (i = 0; rv == 0 && i < n; i++) {
-		rv = forget_session_at(txn, session, inos[i]);
+		rv = release_session_on(txn, session, inos[i]);
 	}
 	free(inos);
 	return rv;
@@ -364,7 +354,7 @@ int lock_forget_session(struct txn *txn, uint64_t session)
 
 /* ---- Reading -------------------------------------------------------- */
 
-/* To be lockset_fini()ed in any case. */
+/* Reads a file's latest locks. Call lockset_fini() even on error. */
 static int read_set(struct store *store, uint64_t ino, struct lockset *out)
 {
 	struct store_view newest;
@@ -380,7 +370,7 @@ static int read_set(struct store *store, uint64_t ino, struct lockset *out)
 		rv = lockset_decode(out, value.bytes, value.len);
 		db_value_free(&value);
 		if (rv != 0) {
-			rv = store_damaged(store, FAMILY_LOCK, &key);
+			rv = store_note_corruption(store, FAMILY_LOCK, &key);
 		}
 	}
 	view_newest_close(store, &newest);
@@ -405,8 +395,8 @@ int store_lock_test(struct store *store, uint64_t ino,
 	return rv;
 }
 
-int store_lock_elsewhere(struct store *store, uint64_t ino,
-			 const struct store_lock *range)
+int store_lock_held_by_others(struct store *store, uint64_t ino,
+			      const struct store_lock *range)
 {
 	struct lockset set;
 	int rv = read_set(store, ino, &set);
@@ -422,14 +412,14 @@ int store_lock_elsewhere(struct store *store, uint64_t ino,
 	return rv;
 }
 
-int store_lock_waits(struct store *store, uint64_t ino, uint64_t session,
-		     uint64_t seq)
+int store_lock_is_waiting(struct store *store, uint64_t ino, uint64_t session,
+			  uint64_t seq)
 {
 	struct lockset set;
 	int rv = read_set(store, ino, &set);
 
 	if (rv == 0) {
-		rv = lockset_waits(&set, session, seq) ? 1 : 0;
+		rv = lockset_is_waiting(&set, session, seq) ? 1 : 0;
 	}
 	lockset_fini(&set);
 	return rv;

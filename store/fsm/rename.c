@@ -1,5 +1,6 @@
 /*
- * RENAME, as rename(2) and renameat2(2) have it. Thread: apply.
+ * The RENAME command, with the semantics of rename(2) and renameat2(2).
+ * Thread: apply.
  */
 #include <errno.h>
 #include <sys/stat.h>
@@ -7,7 +8,7 @@
 #include "store/base/check.h"
 #include "store/fsm/rules.h"
 
-/* One of the two names, and what it stands for. */
+/* The source or destination of a rename. */
 struct side {
 	uint64_t parent;
 	const char *name;
@@ -17,16 +18,16 @@ struct side {
 	bool exists;
 };
 
-/* Finds what the name stands for; side->exists if anything. */
+/* Looks up the name and its inode, and sets side->exists. */
 static int side_get(struct txn *txn, struct side *side,
 		    struct command_result *out)
 {
-	int rv = tree_get_name(txn, side->parent, side->name, side->name_len,
-			       &side->dentry, out);
+	int rv = tree_get_dentry(txn, side->parent, side->name, side->name_len,
+				 &side->dentry, out);
 
 	side->exists = rv == 0;
 	if (rv == 0) {
-		return tree_get_named(txn, &side->dentry, &side->inode);
+		return tree_get_child(txn, &side->dentry, &side->inode);
 	}
 	return rv;
 }
@@ -36,9 +37,9 @@ static bool side_is_dir(const struct side *side)
 	return S_ISDIR(side->inode.attr.mode);
 }
 
-/* Refused with the verdict if the directory is `ino` or below it. */
-static int check_not_below(struct txn *txn, uint64_t dir, uint64_t ino,
-			   int verdict, struct command_result *out)
+/* Refuses with `code` if `dir` is `ino` or one of its descendants. */
+static int check_not_descendant(struct txn *txn, uint64_t dir, uint64_t ino,
+				int code, struct command_result *out)
 {
 	struct record_inode inode;
 	struct key key;
@@ -53,17 +54,18 @@ static int check_not_below(struct txn *txn, uint64_t dir, uint64_t ino,
 		if (rv == -ENOENT || steps++ > txn->state.inodes ||
 		    (rv == 0 && !S_ISDIR(inode.attr.mode))) {
 			key_inode(&key, dir);
-			return store_damaged(txn->store, FAMILY_INODE, &key);
+			return store_note_corruption(txn->store, FAMILY_INODE,
+						     &key);
 		}
 		if (rv != 0) {
 			return rv;
 		}
 		dir = inode.attr.parent;
 	}
-	return refuse(out, verdict);
+	return refuse(out, code);
 }
 
-/* In the order in which Linux looks. */
+/* Validates the rename, checking errors in the same order as Linux. */
 static int check(struct txn *txn, const struct command *cmd,
 		 const struct side *from, const struct side *to,
 		 struct command_result *out)
@@ -78,12 +80,12 @@ static int check(struct txn *txn, const struct command *cmd,
 		return refuse(out, -ENOENT);
 	}
 	if (side_is_dir(from)) {
-		rv = check_not_below(txn, to->parent, from->inode.attr.ino,
-				     -EINVAL, out);
+		rv = check_not_descendant(txn, to->parent, from->inode.attr.ino,
+					  -EINVAL, out);
 	}
 	if (rv == 0 && to->exists && side_is_dir(to) && to->inode.names > 0) {
-		rv = check_not_below(txn, from->parent, to->inode.attr.ino,
-				     exchange ? -EINVAL : -ENOTEMPTY, out);
+		rv = check_not_descendant(txn, from->parent, to->inode.attr.ino,
+					  exchange ? -EINVAL : -ENOTEMPTY, out);
 	}
 	if (rv != 0 || exchange || !to->exists ||
 	    to->inode.attr.ino == from->inode.attr.ino) {
@@ -99,25 +101,25 @@ static int check(struct txn *txn, const struct command *cmd,
 						      : 0;
 }
 
-/* Puts the inode under the other side's name. */
-static void move(struct txn *txn, struct side *what, const struct side *where)
+/* Links the inode of `moved` under the name of `dest`. */
+static void move(struct txn *txn, struct side *moved, const struct side *dest)
 {
-	if (side_is_dir(what)) {
-		what->inode.attr.parent = where->parent;
+	if (side_is_dir(moved)) {
+		moved->inode.attr.parent = dest->parent;
 	}
-	what->inode.attr.ctime_ns = txn->time_ns;
-	txn_put_inode(txn, &what->inode);
-	tree_put_name(txn, where->parent, where->name, where->name_len,
-		      &what->inode);
+	moved->inode.attr.ctime_ns = txn->time_ns;
+	txn_put_inode(txn, &moved->inode);
+	tree_put_dentry(txn, dest->parent, dest->name, dest->name_len,
+			&moved->inode);
 }
 
-/* Reads the directory again: both may be the same one. */
+/* Updates a parent's counts. Rereads it, since both parents may be the same. */
 static void adjust_dir(struct txn *txn, uint64_t ino, int names, int dirs)
 {
 	struct record_inode dir;
 	int rv = txn_get_inode(txn, ino, &dir);
 
-	CHECK(rv == 0); /* It was read before. */
+	CHECK(rv == 0); /* Already in the transaction. */
 	dir.names += (uint64_t)(int64_t)names;
 	dir.attr.nlink += (uint32_t)dirs;
 	tree_touch_dir(txn, &dir);
@@ -130,12 +132,12 @@ static int do_rename(struct txn *txn, struct side *from, struct side *to)
 	int rv;
 
 	if (to->exists) {
-		rv = tree_lose_name(txn, &to->inode);
+		rv = tree_drop_link(txn, &to->inode);
 		if (rv != 0) {
 			return rv;
 		}
 	}
-	tree_delete_name(txn, from->parent, from->name, from->name_len);
+	tree_delete_dentry(txn, from->parent, from->name, from->name_len);
 	move(txn, from, to);
 	adjust_dir(txn, from->parent, -1, -moved_dirs);
 	adjust_dir(txn, to->parent, to->exists ? 0 : 1, moved_dirs - lost_dirs);
@@ -182,13 +184,14 @@ int tree_rename(struct txn *txn, const struct command *cmd,
 	if (rv < 0) {
 		return rv;
 	}
-	out->verdict = 0; /* The new name may be free. */
+	out->code = 0; /* The destination need not exist. */
 	rv = check(txn, cmd, &from, &to, out);
 	if (rv != 0) {
 		return rv;
 	}
 	if (to.exists && to.inode.attr.ino == from.inode.attr.ino) {
-		out->inode = from.inode.attr; /* Two names of one file. */
+		/* Two links to one file: do nothing. */
+		out->inode = from.inode.attr;
 		return 0;
 	}
 	if ((cmd->flags & COMMAND_EXCHANGE) != 0) {

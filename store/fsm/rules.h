@@ -1,11 +1,10 @@
 /*
- * The rules of the replicated state, one function a command: tree.c, rename.c
- * and links.c for files and directories, xattr.c for their extended attributes,
- * session.c for sessions, nameless.c for files without a name, lock.c for
- * locks.
+ * The rules of the state machine: one function per command type, and the
+ * helpers that they share. Private to store/.
  *
- * Each returns 0, or REFUSED with the reason in out->verdict and nothing
- * changed, or a fault: -EBADMSG, -EIO.
+ * A rule returns 0 on success, REFUSED with a negative errno in out->code and
+ * nothing changed, or a fault (-EBADMSG, -EIO) that stops applying. A helper
+ * that takes `out` returns the same. Rules must be deterministic.
  *
  * Thread: apply.
  */
@@ -15,13 +14,13 @@
 
 enum {
 	REFUSED = 1,
-	MODE_BITS = 07777, /* Of a mode, without the type. */
+	MODE_BITS = 07777, /* The mode bits other than the file type. */
 };
 
-/* For `return refuse(out, -EEXIST)`. */
-static inline int refuse(struct command_result *out, int verdict)
+/* Sets the result code and returns REFUSED. */
+static inline int refuse(struct command_result *out, int code)
 {
-	out->verdict = verdict;
+	out->code = code;
 	return REFUSED;
 }
 
@@ -51,46 +50,54 @@ int links_link(struct txn *txn, const struct command *cmd,
 int links_mknod(struct txn *txn, struct session *session,
 		const struct command *cmd, struct command_result *out);
 
-/* For the others. A directory, or refused: -ENOENT, -ENOTDIR. */
+/* Reads a directory's inode. Refuses with -ENOENT or -ENOTDIR. */
 int tree_get_dir(struct txn *txn, uint64_t ino, struct record_inode *dir,
 		 struct command_result *out);
-/* Refused: -ENOENT. */
-int tree_get_name(struct txn *txn, uint64_t parent, const char *name,
-		  size_t name_len, struct record_dentry *dentry,
-		  struct command_result *out);
-/* The inode that a name stands for: it must exist. */
-int tree_get_named(struct txn *txn, const struct record_dentry *dentry,
+/* Reads a directory entry. Refuses with -ENOENT. */
+int tree_get_dentry(struct txn *txn, uint64_t parent, const char *name,
+		    size_t name_len, struct record_dentry *dentry,
+		    struct command_result *out);
+/* Reads the inode of a directory entry. A missing inode is corruption. */
+int tree_get_child(struct txn *txn, const struct record_dentry *dentry,
 		   struct record_inode *inode);
-void tree_put_name(struct txn *txn, uint64_t parent, const char *name,
-		   size_t name_len, const struct record_inode *inode);
-void tree_delete_name(struct txn *txn, uint64_t parent, const char *name,
-		      size_t name_len);
-/* The directory of the command, where its name must be free: -EEXIST. */
-int tree_get_place(struct txn *txn, const struct command *cmd,
-		   struct record_inode *dir, struct command_result *out);
-/* Refused with -ENOSPC: there may not be one more inode. */
-int tree_check_inodes(struct txn *txn, struct command_result *out);
+void tree_put_dentry(struct txn *txn, uint64_t parent, const char *name,
+		     size_t name_len, const struct record_inode *inode);
+void tree_delete_dentry(struct txn *txn, uint64_t parent, const char *name,
+			size_t name_len);
+/* Reads cmd->parent, and refuses with -EEXIST if it contains cmd->name. */
+int tree_prepare_create(struct txn *txn, const struct command *cmd,
+			struct record_inode *dir, struct command_result *out);
+/* Refuses with -ENOSPC if the inode limit is reached. */
+int tree_check_inode_limit(struct txn *txn, struct command_result *out);
 /*
- * The same: a file may not grow to this size. What is beyond the limit already
- * may shrink.
- */
-int tree_check_bytes(struct txn *txn, uint64_t old_size, uint64_t size,
-		     struct command_result *out);
-/*
- * A new inode, of the type and mode given, that the command's name in `dir`
- * will stand for; the caller puts it. Its number is the command's, or chosen
- * here; `session` NULL: in any case.
+ * Initialises an inode that will be created in `dir`; the caller writes it. Its
+ * number is cmd->ino if `session` has reserved that, otherwise the next free
+ * one. `session` may be NULL.
  */
 int tree_new_inode(struct txn *txn, const struct session *session,
 		   const struct command *cmd, const struct record_inode *dir,
 		   uint32_t mode, struct record_inode *out);
-/* Puts both, and the command's name for the inode. */
-void tree_add_name(struct txn *txn, const struct command *cmd,
+/* Links the inode into `dir` as cmd->name, and writes both inodes. */
+void tree_add_link(struct txn *txn, const struct command *cmd,
 		   struct record_inode *dir, struct record_inode *inode);
-/* A directory's names are not the same any more. Puts it. */
+/* Updates a directory's mtime and ctime and writes it. */
 void tree_touch_dir(struct txn *txn, struct record_inode *dir);
-/* One of the names of a file, or the name of an empty directory, is gone. */
-int tree_lose_name(struct txn *txn, struct record_inode *inode);
+/* Removes one link from a file, or deletes an empty directory's inode. */
+int tree_drop_link(struct txn *txn, struct record_inode *inode);
+
+/* ---- File contents -------------------------------------------------- */
+
+/*
+ * These update the size, the contents and txn->state.bytes. The caller checks
+ * the limits first, and calls txn_put_inode() before the next call, because
+ * inode->data may point to the transaction's scratch buffer. content_replace()
+ * borrows `data` until txn_end(). Errors: -EBADMSG, -EIO.
+ */
+void content_replace(struct txn *txn, struct record_inode *inode,
+		     const uint8_t *data, size_t len);
+int content_write(struct txn *txn, struct record_inode *inode, uint64_t offset,
+		  const uint8_t *data, size_t len);
+int content_resize(struct txn *txn, struct record_inode *inode, uint64_t size);
 
 /* ---- Extended attributes -------------------------------------------- */
 
@@ -98,29 +105,34 @@ int xattr_set(struct txn *txn, const struct command *cmd,
 	      struct command_result *out);
 int xattr_remove(struct txn *txn, const struct command *cmd,
 		 struct command_result *out);
-/* The inode goes: so do its attributes. Errors: -EBADMSG, -EIO. */
+/* Deletes all attributes of an inode. Errors: -EBADMSG, -EIO. */
 int xattr_remove_all(struct txn *txn, uint64_t ino);
-/* What they count for. Errors: -EBADMSG, -EIO. */
+/* Returns the total size of an inode's attributes. Errors: -EBADMSG, -EIO. */
 int xattr_bytes(struct txn *txn, uint64_t ino, uint64_t *bytes);
 
 /* ---- Sessions ------------------------------------------------------- */
 
-/* The session, or NULL: there is none of this number (any more). */
+/* Load and free store->sessions, when the store opens and closes. */
+int session_load(struct store *store);
+void session_unload(struct store *store);
+
+/* Returns the session, or NULL if it does not exist or has ended. */
 struct session *session_find(struct txn *txn, uint64_t id);
 
 /*
- * Whether a command is to be applied: *apply. If not, *out says what became of
- * it earlier. Moves the session's floor.
+ * Raises the session's floor and deduplicates a command. Sets *apply if the
+ * command is new; otherwise fills *out with its earlier result.
  */
 int session_admit(struct txn *txn, struct session *session,
 		  const struct command *cmd, struct command_result *out,
 		  bool *apply);
 
-/* Keeps the result of a command that was applied. */
-int session_keep(struct txn *txn, struct session *session,
-		 const struct command *cmd, const struct command_result *out);
+/* Stores the result of an applied command, for retries. */
+int session_store_result(struct txn *txn, struct session *session,
+			 const struct command *cmd,
+			 const struct command_result *out);
 
-/* Puts the sessions that were changed into the transaction. */
+/* Writes the changed sessions to the transaction. */
 void session_put_dirty(struct txn *txn);
 
 int session_open(struct txn *txn, const struct command *cmd,
@@ -131,21 +143,25 @@ int session_reserve(struct txn *txn, struct session *session,
 		    const struct command *cmd, struct command_result *out);
 
 /*
- * Marks a number of a range that the session reserved as used. *may_use false:
- * it is in none (any more), or was used.
+ * Marks a reserved inode number as used. Sets *may_use to false if it was
+ * already used or is not in one of the session's current ranges.
  */
-int session_use_number(struct txn *txn, const struct session *session,
-		       uint64_t ino, bool *may_use);
+int session_claim_ino(struct txn *txn, const struct session *session,
+		      uint64_t ino, bool *may_use);
 
-/* ---- Files without a name -------------------------------------------- */
+/* ---- Orphan inodes --------------------------------------------------- */
 
 /*
- * The last name is gone: the inode is this node's own from now on, and counted
- * no more. The caller does not put it. Errors: -EBADMSG, -EIO.
+ * Turns an inode without links into an orphan, writes it, and removes it from
+ * the replicated usage counters. Errors: -EBADMSG, -EIO.
  */
-int nameless_add(struct txn *txn, struct record_inode *inode);
-/* One that is here has grown by so much, or shrunk. */
-void nameless_count(struct store *store, uint64_t more, uint64_t less);
+int orphan_add(struct txn *txn, struct record_inode *inode);
+/* Adds `more` to the total size of orphans and subtracts `less`. */
+void orphan_count_bytes(struct store *store, uint64_t more, uint64_t less);
+/* Deletes all orphans from the database, when the store opens. */
+int orphan_delete_all(struct store *store);
+/* Frees the sweep queue. */
+void orphan_unload(struct store *store);
 
 /* ---- Locks ---------------------------------------------------------- */
 
@@ -154,10 +170,10 @@ int lock_apply(struct txn *txn, const struct command *cmd,
 int lock_cancel(struct txn *txn, const struct command *cmd,
 		struct command_result *out);
 /*
- * The LOCK was applied earlier, and *out has the answer of then: brings it up
- * to date if it was to wait.
+ * Updates the stored result of a retried LOCK: LOCK_QUEUED becomes LOCK_GRANTED
+ * if the request no longer waits.
  */
-int lock_answer_again(struct txn *txn, const struct command *cmd,
-		      struct command_result *out);
-/* A session ends, and with it all that it held and waited for. */
-int lock_forget_session(struct txn *txn, uint64_t session);
+int lock_refresh_result(struct txn *txn, const struct command *cmd,
+			struct command_result *out);
+/* Releases all locks and waiting requests of a session that is ending. */
+int lock_release_session(struct txn *txn, uint64_t session);

@@ -1,16 +1,16 @@
 /*
- * Sessions: who may send commands, each applied once, and the inode numbers
- * that a session may give to files itself.
+ * Client sessions, which make each command apply exactly once and hold reserved
+ * ranges of inode numbers. A command is classified by its sequence number:
  *
- *   seq > last_seq         new
- *   a result is stored     applied before; that is the answer
- *   seq >= floor           new: it was overtaken by others of its session
- *   else                   -EALREADY: applied, and the answer was heard
+ *   seq > last_seq       new
+ *   seq < floor          -EALREADY: applied, and the client has the result
+ *   a result is stored   a retry: the stored result is returned
+ *   otherwise            new: later commands of the session overtook it
  *
- * Sessions are few, so the apply thread keeps them all in memory; the database
- * has the same after each entry. A session that ended leaves its number behind
- * for a while: its SESSION_OPEN, proposed twice and applied the second time
- * late, would otherwise bring it back to life without its results.
+ * Sessions are few, so the apply thread keeps all of them in memory and writes
+ * the changed ones with each entry. An ended session leaves a tombstone for a
+ * while. Without it, a delayed duplicate of SESSION_OPEN would revive the
+ * session without its results.
  *
  * Thread: apply.
  */
@@ -23,9 +23,9 @@
 #include "store/fsm/rules.h"
 
 enum {
-	/* Entries after which nothing of an ended session comes any more. */
-	ENDED_KEPT = 1 << 20,
-	ENDED_LOOKED_AT = 16,
+	/* Entries for which a tombstone is kept; no duplicate arrives later. */
+	TOMBSTONE_ENTRIES = 1 << 20,
+	TOMBSTONE_SCAN_MAX = 16,
 };
 
 /* ---- Opening the store ---------------------------------------------- */
@@ -68,7 +68,7 @@ void session_unload(struct store *store)
 	}
 }
 
-/* ---- Each command once ---------------------------------------------- */
+/* ---- Deduplication -------------------------------------------------- */
 
 struct session *session_find(struct txn *txn, uint64_t id)
 {
@@ -78,7 +78,29 @@ struct session *session_find(struct txn *txn, uint64_t id)
 	return session;
 }
 
-/* Deletes the records of results that lie wholly below the floor. */
+/* Deletes the records with the keys {kind, id, part} for all part < end. */
+static int delete_parts(struct txn *txn, enum key_kind kind, uint64_t id,
+			uint64_t end)
+{
+	struct key key;
+	uint64_t *parts;
+	size_t n;
+	int rv;
+
+	key_of(&key, kind, id);
+	rv = txn_list(txn, &key, &parts, &n);
+	if (rv != 0) {
+		return rv;
+	}
+	for (size_t i = 0; i < n && parts[i] < end; i++) {
+		key_pair(&key, kind, id, parts[i]);
+		txn_delete(txn, FAMILY_SESSION, &key);
+	}
+	free(parts);
+	return 0;
+}
+
+/* Deletes the result records that lie entirely below the floor. */
 static int drop_results(struct txn *txn, const struct session *session,
 			uint64_t old_floor)
 {
@@ -86,10 +108,6 @@ static int drop_results(struct txn *txn, const struct session *session,
 	uint64_t last = session->record.last_seq / RESULTS_PER_RECORD;
 	uint64_t end = session->record.floor / RESULTS_PER_RECORD;
 	struct key key;
-	uint64_t *ids;
-	size_t n;
-	size_t i;
-	int rv;
 
 	if (end > last + 1) {
 		end = last + 1;
@@ -97,24 +115,13 @@ static int drop_results(struct txn *txn, const struct session *session,
 	if (from >= end) {
 		return 0;
 	}
-	if (end - from <= COMMAND_BATCH_MAX) {
-		for (; from < end; from++) {
-			key_results(&key, session->id,
-				    from * RESULTS_PER_RECORD);
-			txn_delete(txn, FAMILY_SESSION, &key);
-		}
-		return 0;
+	if (end - from > COMMAND_BATCH_MAX) {
+		return delete_parts(txn, KEY_RESULTS, session->id, end);
 	}
-	key_of(&key, KEY_RESULTS, session->id);
-	rv = txn_list(txn, &key, &ids, &n);
-	if (rv != 0) {
-		return rv;
-	}
-	for (i = 0; i < n && ids[i] < end; i++) {
-		key_results(&key, session->id, ids[i] * RESULTS_PER_RECORD);
+	for (; from < end; from++) {
+		key_pair(&key, KEY_RESULTS, session->id, from);
 		txn_delete(txn, FAMILY_SESSION, &key);
 	}
-	free(ids);
 	return 0;
 }
 
@@ -145,20 +152,20 @@ static int get_results(struct txn *txn, const struct session *session,
 		return 0;
 	}
 	if (rv == 0 && record_results_decode(results, seq, value, len) != 0) {
-		return store_damaged(txn->store, FAMILY_SESSION, &key);
+		return store_note_corruption(txn->store, FAMILY_SESSION, &key);
 	}
 	return rv;
 }
 
-/* What the command came to when it was applied. */
-static int answer_again(struct txn *txn, const struct record_result *result,
-			struct command_result *out)
+/* Fills *out from the stored result of a retried command. */
+static int replay_result(struct txn *txn, const struct record_result *result,
+			 struct command_result *out)
 {
 	struct record_inode inode;
 	int rv;
 
 	out->duplicate = true;
-	out->verdict = result->verdict;
+	out->code = result->code;
 	out->value = result->value;
 	if (result->ino == 0) {
 		return 0;
@@ -191,7 +198,7 @@ int session_admit(struct txn *txn, struct session *session,
 	}
 	if (cmd->seq < session->record.floor) {
 		out->duplicate = true;
-		out->verdict = -EALREADY;
+		out->code = -EALREADY;
 		return 0;
 	}
 	rv = get_results(txn, session, cmd->seq, &results);
@@ -200,14 +207,14 @@ int session_admit(struct txn *txn, struct session *session,
 	}
 	for (i = 0; i < results.n; i++) {
 		if (results.results[i].seq == cmd->seq) {
-			return answer_again(txn, &results.results[i], out);
+			return replay_result(txn, &results.results[i], out);
 		}
 	}
 	*apply = true;
 	return 0;
 }
 
-/* Inserts it in order, leaving out what is below the floor. */
+/* Inserts a result in order and drops those below the floor. */
 static void insert_result(struct record_results *results,
 			  const struct record_result *result, uint64_t floor)
 {
@@ -230,12 +237,13 @@ static void insert_result(struct record_results *results,
 	}
 }
 
-int session_keep(struct txn *txn, struct session *session,
-		 const struct command *cmd, const struct command_result *out)
+int session_store_result(struct txn *txn, struct session *session,
+			 const struct command *cmd,
+			 const struct command_result *out)
 {
 	const struct record_result result = {
 		.seq = cmd->seq,
-		.verdict = out->verdict,
+		.code = out->code,
 		.ino = out->inode.ino,
 		.value = out->value,
 	};
@@ -255,7 +263,7 @@ int session_keep(struct txn *txn, struct session *session,
 	rv = txn_get(txn, FAMILY_SESSION, &key, &old, &len);
 	if (rv == 0 && record_results_appendable(
 			       old, len, session->record.floor, cmd->seq)) {
-		/* The usual case: one more of this entry. */
+		/* Fast path: append to the encoded record. */
 		rv = txn_edit(txn, FAMILY_SESSION, &key,
 			      len + RECORD_RESULT_LEN, &value);
 		if (rv == 0) {
@@ -295,29 +303,13 @@ void session_put_dirty(struct txn *txn)
 
 /* ---- Opening and ending --------------------------------------------- */
 
-/* Forgets which numbers of a range were used: nobody may use it any more. */
+/* Deletes the bitmap of a reserved range that can no longer be used. */
 static int drop_range(struct txn *txn, const struct record_range *range)
 {
-	struct key key;
-	uint64_t *ids;
-	size_t n;
-	size_t i;
-	int rv;
-
 	if (range->count == 0) {
 		return 0;
 	}
-	key_of(&key, KEY_NUMBERS, range->first);
-	rv = txn_list(txn, &key, &ids, &n);
-	if (rv != 0) {
-		return rv;
-	}
-	for (i = 0; i < n; i++) {
-		key_numbers(&key, range->first, ids[i] * NUMBERS_PER_RECORD);
-		txn_delete(txn, FAMILY_SESSION, &key);
-	}
-	free(ids);
-	return 0;
+	return delete_parts(txn, KEY_INO_BITMAP, range->first, UINT64_MAX);
 }
 
 /* Ends a session and frees it. */
@@ -326,26 +318,16 @@ static int session_end(struct txn *txn, struct session *session)
 	uint8_t ended[8];
 	struct bytes_writer w = bytes_writer_init(ended, sizeof(ended));
 	struct key key;
-	uint64_t *ids;
-	size_t n;
-	size_t i;
-	int rv;
+	int rv = delete_parts(txn, KEY_RESULTS, session->id, UINT64_MAX);
 
-	key_of(&key, KEY_RESULTS, session->id);
-	rv = txn_list(txn, &key, &ids, &n);
 	if (rv != 0) {
 		return rv;
 	}
-	for (i = 0; i < n; i++) {
-		key_results(&key, session->id, ids[i] * RESULTS_PER_RECORD);
-		txn_delete(txn, FAMILY_SESSION, &key);
-	}
-	free(ids);
-	for (i = 0; rv == 0 && i < RANGE_COUNT; i++) {
+	for (int i = 0; rv == 0 && i < RANGE_COUNT; i++) {
 		rv = drop_range(txn, &session->record.ranges[i]);
 	}
 	if (rv == 0) {
-		rv = lock_forget_session(txn, session->id);
+		rv = lock_release_session(txn, session->id);
 	}
 	key_of(&key, KEY_SESSION, session->id);
 	txn_delete(txn, FAMILY_SESSION, &key);
@@ -373,8 +355,8 @@ static int expire_others_of_node(struct txn *txn, uint64_t node_id)
 	return rv;
 }
 
-/* 0: it has ended; -ENOENT: not that it is known. */
-static int find_ended(struct txn *txn, uint64_t session)
+/* Returns 0 if the session has a tombstone, -ENOENT if not, or a fault. */
+static int find_tombstone(struct txn *txn, uint64_t session)
 {
 	const uint8_t *value;
 	struct key key;
@@ -384,27 +366,27 @@ static int find_ended(struct txn *txn, uint64_t session)
 	return txn_get(txn, FAMILY_SESSION, &key, &value, &len);
 }
 
-/* A record of when a session ended: is it worth remembering? */
-static int look_at_ended(struct txn *txn, const struct walk *walk)
+/* Deletes the tombstone at `walk` if it is old enough. */
+static int prune_tombstone(struct txn *txn, const struct walk *walk)
 {
 	struct bytes_reader r = bytes_reader_init(walk->value, walk->len);
 	uint64_t index = bytes_get_u64(&r);
 
 	if (r.failed || r.left > 0) {
-		return store_damaged(txn->store, FAMILY_SESSION, &walk->key);
+		return store_note_corruption(txn->store, FAMILY_SESSION,
+					     &walk->key);
 	}
-	if (txn->index - index > ENDED_KEPT) {
+	if (txn->index - index > TOMBSTONE_ENTRIES) {
 		txn_delete(txn, FAMILY_SESSION, &walk->key);
 	}
 	return 0;
 }
 
 /*
- * Sessions that ended long ago need not be remembered. There may be many, of a
- * node that starts again and again; so a few are looked at each time: those
- * whose numbers follow that of the new session, which may be any.
+ * Deletes old tombstones. A node that keeps restarting leaves many, so each
+ * call examines only a few: those that follow the new session's random ID.
  */
-static int prune_ended(struct txn *txn, uint64_t session)
+static int prune_tombstones(struct txn *txn, uint64_t session)
 {
 	struct store *store = txn->store;
 	struct walk walk;
@@ -416,12 +398,12 @@ static int prune_ended(struct txn *txn, uint64_t session)
 	walk_begin(&walk, store, &store->newest, FAMILY_SESSION, &key);
 	key_of(&key, KEY_ENDED, session);
 	walk_seek(&walk, &key);
-	for (i = 0; rv == 0 && i < ENDED_LOOKED_AT; i++) {
+	for (i = 0; rv == 0 && i < TOMBSTONE_SCAN_MAX; i++) {
 		rv = walk_next(&walk);
 		if (rv <= 0) {
 			break;
 		}
-		rv = look_at_ended(txn, &walk);
+		rv = prune_tombstone(txn, &walk);
 	}
 	walk_end(&walk);
 	return rv;
@@ -440,15 +422,15 @@ int session_open(struct txn *txn, const struct command *cmd,
 		}
 		rv = session_admit(txn, session, cmd, out, &apply);
 		if (rv == 0 && apply) {
-			rv = session_keep(txn, session, cmd, out);
+			rv = session_store_result(txn, session, cmd, out);
 		}
-		out->verdict = 0; /* It is open, and that was asked for. */
+		out->code = 0; /* Opening an open session succeeds. */
 		return rv;
 	}
 	if (cmd->node_id == 0) {
 		return refuse(out, -EINVAL);
 	}
-	rv = find_ended(txn, cmd->session);
+	rv = find_tombstone(txn, cmd->session);
 	if (rv == 0) {
 		out->ended = cmd->session;
 		return refuse(out, -ESTALE);
@@ -461,9 +443,9 @@ int session_open(struct txn *txn, const struct command *cmd,
 		return rv;
 	}
 	if (HASH_COUNT(txn->store->sessions) >= STORE_SESSIONS_MAX) {
-		return refuse(out, -EUSERS); /* So none was expired. */
+		return refuse(out, -EUSERS); /* No session was ended above. */
 	}
-	rv = prune_ended(txn, cmd->session);
+	rv = prune_tombstones(txn, cmd->session);
 	if (rv != 0) {
 		return rv;
 	}
@@ -471,7 +453,7 @@ int session_open(struct txn *txn, const struct command *cmd,
 	session->record.node_id = cmd->node_id;
 	session->record.opened = txn->index;
 	session->record.floor = cmd->floor;
-	return session_keep(txn, session, cmd, out);
+	return session_store_result(txn, session, cmd, out);
 }
 
 int session_expire(struct txn *txn, const struct command *cmd,
@@ -512,13 +494,13 @@ int session_reserve(struct txn *txn, struct session *session,
 	return 0;
 }
 
-int session_use_number(struct txn *txn, const struct session *session,
-		       uint64_t ino, bool *may_use)
+int session_claim_ino(struct txn *txn, const struct session *session,
+		      uint64_t ino, bool *may_use)
 {
 	const struct record_range *range = NULL;
 	const uint8_t *old;
 	struct key key;
-	uint8_t *marks;
+	uint8_t *bitmap;
 	uint64_t nth;
 	size_t len;
 	int rv;
@@ -536,21 +518,21 @@ int session_use_number(struct txn *txn, const struct session *session,
 		return 0;
 	}
 	nth = ino - range->first;
-	key_numbers(&key, range->first, nth);
-	nth %= NUMBERS_PER_RECORD;
+	key_ino_bitmap(&key, range->first, nth);
+	nth %= INOS_PER_BITMAP;
 	rv = txn_get(txn, FAMILY_SESSION, &key, &old, &len);
-	if (rv == 0 && len != RECORD_NUMBERS_LEN) {
-		return store_damaged(txn->store, FAMILY_SESSION, &key);
+	if (rv == 0 && len != RECORD_INO_BITMAP_LEN) {
+		return store_note_corruption(txn->store, FAMILY_SESSION, &key);
 	}
 	if (rv == 0 && (old[nth / 8] >> (nth % 8) & 1) != 0) {
 		return 0;
 	}
 	if (rv == 0 || rv == -ENOENT) {
-		rv = txn_edit(txn, FAMILY_SESSION, &key, RECORD_NUMBERS_LEN,
-			      &marks);
+		rv = txn_edit(txn, FAMILY_SESSION, &key, RECORD_INO_BITMAP_LEN,
+			      &bitmap);
 	}
 	if (rv == 0) {
-		marks[nth / 8] |= (uint8_t)(1U << (nth % 8));
+		bitmap[nth / 8] |= (uint8_t)(1U << (nth % 8));
 		*may_use = true;
 	}
 	return rv;

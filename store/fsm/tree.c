@@ -1,15 +1,14 @@
 /*
- * The rules of files and directories, as POSIX and Linux have them. What a
- * command asks for is checked completely before anything is changed.
+ * The commands that create, remove and modify files and directories, with POSIX
+ * and Linux semantics. Each command is fully validated before anything changes.
  * Thread: apply.
  */
 #include <errno.h>
 #include <sys/stat.h>
 
-#include "store/fsm/content.h"
 #include "store/fsm/rules.h"
 
-/* ---- What the others use too ---------------------------------------- */
+/* ---- Shared helpers ------------------------------------------------- */
 
 int tree_get_dir(struct txn *txn, uint64_t ino, struct record_inode *dir,
 		 struct command_result *out)
@@ -25,9 +24,9 @@ int tree_get_dir(struct txn *txn, uint64_t ino, struct record_inode *dir,
 	return rv;
 }
 
-int tree_get_name(struct txn *txn, uint64_t parent, const char *name,
-		  size_t name_len, struct record_dentry *dentry,
-		  struct command_result *out)
+int tree_get_dentry(struct txn *txn, uint64_t parent, const char *name,
+		    size_t name_len, struct record_dentry *dentry,
+		    struct command_result *out)
 {
 	const uint8_t *value;
 	struct key key;
@@ -40,12 +39,12 @@ int tree_get_name(struct txn *txn, uint64_t parent, const char *name,
 		return refuse(out, -ENOENT);
 	}
 	if (rv == 0 && record_dentry_decode(dentry, value, len) != 0) {
-		return store_damaged(txn->store, FAMILY_DENTRY, &key);
+		return store_note_corruption(txn->store, FAMILY_DENTRY, &key);
 	}
 	return rv;
 }
 
-int tree_get_named(struct txn *txn, const struct record_dentry *dentry,
+int tree_get_child(struct txn *txn, const struct record_dentry *dentry,
 		   struct record_inode *inode)
 {
 	struct key key;
@@ -54,13 +53,13 @@ int tree_get_named(struct txn *txn, const struct record_dentry *dentry,
 	if (rv == -ENOENT ||
 	    (rv == 0 && (inode->attr.mode & S_IFMT) != dentry->type)) {
 		key_inode(&key, dentry->ino);
-		return store_damaged(txn->store, FAMILY_INODE, &key);
+		return store_note_corruption(txn->store, FAMILY_INODE, &key);
 	}
 	return rv;
 }
 
-void tree_put_name(struct txn *txn, uint64_t parent, const char *name,
-		   size_t name_len, const struct record_inode *inode)
+void tree_put_dentry(struct txn *txn, uint64_t parent, const char *name,
+		     size_t name_len, const struct record_inode *inode)
 {
 	const struct record_dentry dentry = {
 		.ino = inode->attr.ino,
@@ -74,8 +73,8 @@ void tree_put_name(struct txn *txn, uint64_t parent, const char *name,
 	txn_put(txn, FAMILY_DENTRY, &key, record, sizeof(record));
 }
 
-void tree_delete_name(struct txn *txn, uint64_t parent, const char *name,
-		      size_t name_len)
+void tree_delete_dentry(struct txn *txn, uint64_t parent, const char *name,
+			size_t name_len)
 {
 	struct key key;
 
@@ -106,7 +105,7 @@ static int remove_dir(struct txn *txn, struct record_inode *dir)
 	return 0;
 }
 
-int tree_lose_name(struct txn *txn, struct record_inode *inode)
+int tree_drop_link(struct txn *txn, struct record_inode *inode)
 {
 	inode->attr.ctime_ns = txn->time_ns;
 	if (S_ISDIR(inode->attr.mode)) {
@@ -114,14 +113,14 @@ int tree_lose_name(struct txn *txn, struct record_inode *inode)
 	}
 	inode->attr.nlink--;
 	if (inode->attr.nlink == 0) {
-		return nameless_add(txn, inode);
+		return orphan_add(txn, inode);
 	}
 	txn_put_inode(txn, inode);
 	return 0;
 }
 
-int tree_get_place(struct txn *txn, const struct command *cmd,
-		   struct record_inode *dir, struct command_result *out)
+int tree_prepare_create(struct txn *txn, const struct command *cmd,
+			struct record_inode *dir, struct command_result *out)
 {
 	struct record_dentry dentry;
 	int rv = tree_get_dir(txn, cmd->parent, dir, out);
@@ -129,29 +128,18 @@ int tree_get_place(struct txn *txn, const struct command *cmd,
 	if (rv != 0) {
 		return rv;
 	}
-	rv = tree_get_name(txn, cmd->parent, cmd->name, cmd->name_len, &dentry,
-			   out);
+	rv = tree_get_dentry(txn, cmd->parent, cmd->name, cmd->name_len,
+			     &dentry, out);
 	if (rv == REFUSED) {
-		out->verdict = 0; /* That there is none is what it needs. */
+		out->code = 0; /* The name is free, as required. */
 		return 0;
 	}
 	return rv < 0 ? rv : refuse(out, -EEXIST);
 }
 
-int tree_check_inodes(struct txn *txn, struct command_result *out)
+int tree_check_inode_limit(struct txn *txn, struct command_result *out)
 {
 	return txn->state.inodes >= txn->limits.inodes_max
-		       ? refuse(out, -ENOSPC)
-		       : 0;
-}
-
-int tree_check_bytes(struct txn *txn, uint64_t old_size, uint64_t size,
-		     struct command_result *out)
-{
-	/* Less than 0 of a file without a name, which does not count. */
-	uint64_t others = txn->state.bytes - old_size;
-
-	return size > old_size && others + size > txn->limits.bytes_max
 		       ? refuse(out, -ENOSPC)
 		       : 0;
 }
@@ -164,7 +152,7 @@ int tree_new_inode(struct txn *txn, const struct session *session,
 	int rv = 0;
 
 	if (session != NULL && cmd->ino != 0) {
-		rv = session_use_number(txn, session, cmd->ino, &may_use);
+		rv = session_claim_ino(txn, session, cmd->ino, &may_use);
 	}
 	if (rv != 0) {
 		return rv;
@@ -186,29 +174,33 @@ int tree_new_inode(struct txn *txn, const struct session *session,
 	return 0;
 }
 
-void tree_add_name(struct txn *txn, const struct command *cmd,
+void tree_add_link(struct txn *txn, const struct command *cmd,
 		   struct record_inode *dir, struct record_inode *inode)
 {
 	txn_put_inode(txn, inode);
-	tree_put_name(txn, cmd->parent, cmd->name, cmd->name_len, inode);
+	tree_put_dentry(txn, cmd->parent, cmd->name, cmd->name_len, inode);
 	dir->names++;
 	dir->attr.nlink += S_ISDIR(inode->attr.mode) ? 1 : 0;
 	tree_touch_dir(txn, dir);
 }
 
-/* ---- Making --------------------------------------------------------- */
+/* ---- Creating ------------------------------------------------------- */
 
-/* A file may be larger than the limits, which may change, but not become so. */
+/*
+ * Checks the size limits. Limits can be lowered, so a file may already exceed
+ * them; only growth is refused.
+ */
 static int check_size(struct txn *txn, uint64_t old_size, uint64_t size,
 		      struct command_result *out)
 {
 	if (size > old_size && size > txn->limits.value_max) {
 		return refuse(out, -EFBIG);
 	}
-	return tree_check_bytes(txn, old_size, size, out);
+	return txn_exceeds_quota(txn, old_size, size) ? refuse(out, -ENOSPC)
+						      : 0;
 }
 
-/* The inode of a file whose contents this command has changed. */
+/* Updates the times and set-ID bits after a write, and writes the inode. */
 static void put_written(struct txn *txn, struct record_inode *inode,
 			const struct command *cmd)
 {
@@ -220,15 +212,14 @@ static void put_written(struct txn *txn, struct record_inode *inode,
 	txn_put_inode(txn, inode);
 }
 
-/* CREATE of a name that exists. */
-static int create_over(struct txn *txn, const struct command *cmd,
-		       const struct record_dentry *dentry,
-		       struct command_result *out)
+/* Handles a CREATE whose name already exists. */
+static int create_existing(struct txn *txn, const struct command *cmd,
+			   const struct record_dentry *dentry,
+			   struct command_result *out)
 {
 	struct record_inode inode;
-	int rv;
+	int rv = tree_get_child(txn, dentry, &inode);
 
-	rv = tree_get_named(txn, dentry, &inode);
 	if (rv != 0) {
 		return rv;
 	}
@@ -240,7 +231,7 @@ static int create_over(struct txn *txn, const struct command *cmd,
 		return refuse(out, dentry->type == S_IFDIR ? -EISDIR : -EEXIST);
 	}
 	if (!inode_allows(&inode.attr, cmd->uid, cmd->gid, INODE_WRITE)) {
-		/* Its kernel saw no such name, and so could not ask. */
+		/* The caller's kernel saw no file to check access to. */
 		return refuse(out, -EACCES);
 	}
 	rv = check_size(txn, inode.attr.size, cmd->data_len, out);
@@ -264,16 +255,16 @@ int tree_create(struct txn *txn, struct session *session,
 	if (rv != 0) {
 		return rv;
 	}
-	rv = tree_get_name(txn, cmd->parent, cmd->name, cmd->name_len, &dentry,
-			   out);
+	rv = tree_get_dentry(txn, cmd->parent, cmd->name, cmd->name_len,
+			     &dentry, out);
 	if (rv == 0) {
-		return create_over(txn, cmd, &dentry, out);
+		return create_existing(txn, cmd, &dentry, out);
 	}
 	if (rv < 0) {
 		return rv;
 	}
-	out->verdict = 0; /* That there is no such name is what it needs. */
-	rv = tree_check_inodes(txn, out);
+	out->code = 0; /* The name is free, as required. */
+	rv = tree_check_inode_limit(txn, out);
 	if (rv == 0) {
 		rv = check_size(txn, 0, cmd->data_len, out);
 	}
@@ -288,7 +279,7 @@ int tree_create(struct txn *txn, struct session *session,
 	if (cmd->data_len > 0 && (cmd->flags & COMMAND_KILL_SUID) != 0) {
 		inode_kill_suid(&child.attr);
 	}
-	tree_add_name(txn, cmd, &dir, &child);
+	tree_add_link(txn, cmd, &dir, &child);
 	out->inode = child.attr;
 	return 0;
 }
@@ -298,10 +289,10 @@ int tree_mkdir(struct txn *txn, const struct command *cmd,
 {
 	struct record_inode child;
 	struct record_inode dir;
-	int rv = tree_get_place(txn, cmd, &dir, out);
+	int rv = tree_prepare_create(txn, cmd, &dir, out);
 
 	if (rv == 0) {
-		rv = tree_check_inodes(txn, out);
+		rv = tree_check_inode_limit(txn, out);
 	}
 	if (rv == 0) {
 		rv = tree_new_inode(txn, NULL, cmd, &dir,
@@ -314,7 +305,7 @@ int tree_mkdir(struct txn *txn, const struct command *cmd,
 	}
 	child.attr.parent = cmd->parent;
 	child.attr.nlink = 2;
-	tree_add_name(txn, cmd, &dir, &child);
+	tree_add_link(txn, cmd, &dir, &child);
 	out->inode = child.attr;
 	return 0;
 }
@@ -330,8 +321,8 @@ static int remove_name(struct txn *txn, const struct command *cmd, bool is_dir,
 	int rv = tree_get_dir(txn, cmd->parent, &dir, out);
 
 	if (rv == 0) {
-		rv = tree_get_name(txn, cmd->parent, cmd->name, cmd->name_len,
-				   &dentry, out);
+		rv = tree_get_dentry(txn, cmd->parent, cmd->name, cmd->name_len,
+				     &dentry, out);
 	}
 	if (rv != 0) {
 		return rv;
@@ -339,18 +330,18 @@ static int remove_name(struct txn *txn, const struct command *cmd, bool is_dir,
 	if (is_dir != (dentry.type == S_IFDIR)) {
 		return refuse(out, is_dir ? -ENOTDIR : -EISDIR);
 	}
-	rv = tree_get_named(txn, &dentry, &inode);
+	rv = tree_get_child(txn, &dentry, &inode);
 	if (rv != 0) {
 		return rv;
 	}
 	if (is_dir && inode.names > 0) {
 		return refuse(out, -ENOTEMPTY);
 	}
-	tree_delete_name(txn, cmd->parent, cmd->name, cmd->name_len);
+	tree_delete_dentry(txn, cmd->parent, cmd->name, cmd->name_len);
 	dir.names--;
 	dir.attr.nlink -= is_dir ? 1 : 0;
 	tree_touch_dir(txn, &dir);
-	rv = tree_lose_name(txn, &inode);
+	rv = tree_drop_link(txn, &inode);
 	out->inode = inode.attr;
 	return rv;
 }
@@ -369,7 +360,7 @@ int tree_rmdir(struct txn *txn, const struct command *cmd,
 
 /* ---- Changing ------------------------------------------------------- */
 
-/* A file to be written to. */
+/* Reads the inode of a regular file, and refuses other types. */
 static int get_file(struct txn *txn, uint64_t ino, struct record_inode *inode,
 		    struct command_result *out)
 {
@@ -386,10 +377,10 @@ static int get_file(struct txn *txn, uint64_t ino, struct record_inode *inode,
 }
 
 /*
- * A page of a mapping is as long as the file was for the kernel that wrote it;
- * meanwhile it may have become shorter.
+ * Clips a write to the file size. The file may have shrunk since the writing
+ * kernel mapped the page.
  */
-static void cut_to_file(struct command *cmd, uint64_t size)
+static void clip_to_file(struct command *cmd, uint64_t size)
 {
 	uint64_t left = cmd->offset < size ? size - cmd->offset : 0;
 
@@ -402,9 +393,9 @@ int tree_write(struct txn *txn, const struct command *cmd,
 	       struct command_result *out)
 {
 	const uint32_t how = cmd->flags & (COMMAND_REPLACE | COMMAND_APPEND |
-					   COMMAND_WITHIN);
+					   COMMAND_NO_EXTEND);
 	struct record_inode inode;
-	struct command within;
+	struct command clipped;
 	uint64_t offset = 0;
 	int rv = get_file(txn, cmd->ino, &inode, out);
 
@@ -412,19 +403,20 @@ int tree_write(struct txn *txn, const struct command *cmd,
 		return rv;
 	}
 	if ((how & (how - 1)) != 0) {
-		return refuse(out, -EINVAL); /* One at most. */
+		/* The flags are mutually exclusive. */
+		return refuse(out, -EINVAL);
 	}
-	if (how == COMMAND_WITHIN) {
-		within = *cmd;
-		cut_to_file(&within, inode.attr.size);
-		cmd = &within;
+	if (how == COMMAND_NO_EXTEND) {
+		clipped = *cmd;
+		clip_to_file(&clipped, inode.attr.size);
+		cmd = &clipped;
 	}
 	if (how != COMMAND_REPLACE) {
 		offset = how == COMMAND_APPEND ? inode.attr.size : cmd->offset;
 	}
 	out->value = offset;
 	if (cmd->data_len == 0 && how != COMMAND_REPLACE) {
-		out->inode = inode.attr; /* As write(2) of no bytes. */
+		out->inode = inode.attr; /* Like write(2) of 0 bytes. */
 		return 0;
 	}
 	if (offset > UINT64_MAX - cmd->data_len) {
@@ -480,7 +472,7 @@ static int set_size(struct txn *txn, const struct command *cmd,
 	}
 	rv = check_size(txn, old_size, size, out);
 	if (rv == 0) {
-		/* Also if it is the size that it has, as ext4. */
+		/* Like ext4, update mtime even if the size is unchanged. */
 		inode->attr.mtime_ns = txn->time_ns;
 		rv = content_resize(txn, inode, size);
 	}
@@ -497,7 +489,7 @@ static void set_owner_and_mode(const struct command *cmd, struct inode *attr)
 	}
 	if ((cmd->set & (COMMAND_SET_UID | COMMAND_SET_GID)) != 0 &&
 	    !S_ISDIR(attr->mode)) {
-		inode_kill_suid(attr); /* As chown(2), whoever calls it. */
+		inode_kill_suid(attr); /* Like chown(2), even for root. */
 	}
 	if ((cmd->set & COMMAND_SET_MODE) != 0) {
 		attr->mode = (attr->mode & S_IFMT) | (cmd->mode & MODE_BITS);
@@ -522,8 +514,12 @@ static void set_times(const struct txn *txn, const struct command *cmd,
 	attr->ctime_ns = txn->time_ns;
 }
 
-/* No more than a write changes: the size, times to now, fewer set-id bits. */
-static bool is_as_writing(const struct command *cmd, const struct inode *attr)
+/*
+ * Returns whether the command changes only what a write could: it sets the
+ * size, sets times to now, or clears set-ID bits.
+ */
+static bool is_write_equivalent(const struct command *cmd,
+				const struct inode *attr)
 {
 	uint32_t may = COMMAND_SET_BY_WRITERS;
 	uint32_t changed = (cmd->mode ^ attr->mode) & MODE_BITS;
@@ -545,7 +541,7 @@ int tree_setattr(struct txn *txn, const struct command *cmd,
 		return rv == -ENOENT ? refuse(out, -ENOENT) : rv;
 	}
 	if ((cmd->flags & COMMAND_BY_USER) != 0 && cmd->uid != inode.attr.uid &&
-	    !is_as_writing(cmd, &inode.attr)) {
+	    !is_write_equivalent(cmd, &inode.attr)) {
 		return refuse(out, -EPERM);
 	}
 	if ((cmd->set & COMMAND_SET_SIZE) != 0) {
@@ -554,7 +550,7 @@ int tree_setattr(struct txn *txn, const struct command *cmd,
 	if (rv != 0) {
 		return rv;
 	}
-	/* Also with nothing to set, chown(2) to nobody changes the ctime. */
+	/* Like chown(-1, -1), an empty `set` still changes the ctime. */
 	set_owner_and_mode(cmd, &inode.attr);
 	set_times(txn, cmd, &inode.attr);
 	txn_put_inode(txn, &inode);

@@ -1,17 +1,17 @@
 /*
- * Extended attributes, as setxattr(2) and ext4 have them: the rules of their
- * commands, and reading them beside the apply thread.
+ * Extended attributes, with the semantics of setxattr(2) on ext4: the SETXATTR
+ * and REMOVEXATTR commands, and the read functions.
  *
- * An attribute is a record of its own, whose key is the inode's number and the
- * name. A record at the number alone holds the totals, so that an inode without
- * attributes is known by one key, no list becomes longer than listxattr(2) can
- * return, and the bytes can be subtracted when the inode goes.
+ * Each attribute is one record, keyed by inode number and name. A record keyed
+ * by the inode number alone holds the totals. It shows with one read whether an
+ * inode has attributes, keeps the list within the limit of listxattr(2), and
+ * gives the size to subtract when the inode is deleted.
  *
- * Namespaces are `user`, of files and directories, and `trusted`; who may use
- * them is decided by the kernel before it asks. All others do not exist here:
- * a capability or an ACL that was stored and not obeyed would be a lie.
+ * Only the namespaces `user` (on files and directories) and `trusted` are
+ * supported, and the kernel checks access to them. Others are refused, because
+ * stored ACLs and capabilities would not be enforced.
  *
- * Thread: apply for the rules, any for reading.
+ * Thread: apply for the commands, any for reading.
  */
 #include <errno.h>
 #include <string.h>
@@ -49,7 +49,7 @@ int store_xattr_check(const char *name, size_t len)
 	return len == prefix_len ? -EINVAL : 0;
 }
 
-bool store_xattr_fits(uint32_t mode, const char *name, size_t len)
+bool store_xattr_allowed(uint32_t mode, const char *name, size_t len)
 {
 	return S_ISREG(mode) || S_ISDIR(mode) ||
 	       !begins_with(name, len, user_prefix);
@@ -62,7 +62,7 @@ bool store_xattr_is_trusted(const char *name)
 
 /* ---- Totals --------------------------------------------------------- */
 
-/* All 0 if there are none. */
+/* Reads an inode's totals, which are 0 if it has no attributes. */
 static int get_totals(struct txn *txn, uint64_t ino,
 		      struct record_xattrs *totals)
 {
@@ -78,7 +78,7 @@ static int get_totals(struct txn *txn, uint64_t ino,
 		return 0;
 	}
 	if (rv == 0 && record_xattrs_decode(totals, value, len) != 0) {
-		return store_damaged(txn->store, FAMILY_XATTR, &key);
+		return store_note_corruption(txn->store, FAMILY_XATTR, &key);
 	}
 	return rv;
 }
@@ -107,43 +107,44 @@ static void count_bytes(struct txn *txn, struct record_xattrs *totals,
 
 /* ---- Rules ---------------------------------------------------------- */
 
-/* What a command is about. */
-struct place {
+/* The inode and attribute that a command changes. */
+struct xattr_change {
 	struct record_inode inode;
 	struct record_xattrs totals;
 	struct key key;
-	size_t old_len; /* Of the value that there is. */
+	size_t old_len; /* Length of the current value. */
 	bool exists;
 };
 
 static int find_attribute(struct txn *txn, const struct command *cmd,
-			  struct place *place)
+			  struct xattr_change *change)
 {
 	const uint8_t *value;
-	int rv = get_totals(txn, cmd->ino, &place->totals);
+	int rv = get_totals(txn, cmd->ino, &change->totals);
 
 	if (rv != 0) {
 		return rv;
 	}
-	key_xattr(&place->key, cmd->ino, cmd->name, cmd->name_len);
-	place->exists = false;
-	place->old_len = 0;
-	rv = txn_get(txn, FAMILY_XATTR, &place->key, &value, &place->old_len);
+	key_xattr(&change->key, cmd->ino, cmd->name, cmd->name_len);
+	change->exists = false;
+	change->old_len = 0;
+	rv = txn_get(txn, FAMILY_XATTR, &change->key, &value, &change->old_len);
 	if (rv == -ENOENT) {
 		return 0;
 	}
 	if (rv == 0 &&
-	    (place->old_len > COMMAND_XATTR_MAX || place->totals.n == 0 ||
-	     place->totals.bytes < cmd->name_len + place->old_len)) {
-		return store_damaged(txn->store, FAMILY_XATTR, &place->key);
+	    (change->old_len > COMMAND_XATTR_MAX || change->totals.n == 0 ||
+	     change->totals.bytes < cmd->name_len + change->old_len)) {
+		return store_note_corruption(txn->store, FAMILY_XATTR,
+					     &change->key);
 	}
-	place->exists = rv == 0;
+	change->exists = rv == 0;
 	return rv;
 }
 
-/* Finds inode and attribute, or refuses. */
+/* Validates the command and looks up its inode and attribute. */
 static int begin_change(struct txn *txn, const struct command *cmd,
-			struct place *place, struct command_result *out)
+			struct xattr_change *change, struct command_result *out)
 {
 	int rv = store_xattr_check(cmd->name, cmd->name_len);
 
@@ -153,92 +154,89 @@ static int begin_change(struct txn *txn, const struct command *cmd,
 	if (rv != 0) {
 		return refuse(out, rv);
 	}
-	rv = txn_get_inode(txn, cmd->ino, &place->inode);
+	rv = txn_get_inode(txn, cmd->ino, &change->inode);
 	if (rv == -ENOENT) {
 		return refuse(out, -ENOENT);
 	}
-	if (rv == 0 && !store_xattr_fits(place->inode.attr.mode, cmd->name,
-					 cmd->name_len)) {
+	if (rv == 0 && !store_xattr_allowed(change->inode.attr.mode, cmd->name,
+					    cmd->name_len)) {
 		return refuse(out, -EPERM);
 	}
-	return rv != 0 ? rv : find_attribute(txn, cmd, place);
+	return rv != 0 ? rv : find_attribute(txn, cmd, change);
 }
 
-/* In the list of names, and in the quota. */
-static int check_room(struct txn *txn, const struct command *cmd,
-		      const struct place *place, struct command_result *out)
+/* Returns whether the list of names or the total size would exceed its limit.
+ */
+static bool exceeds_limits(const struct txn *txn, const struct command *cmd,
+			   const struct xattr_change *change)
 {
-	if (place->exists) {
-		return tree_check_bytes(txn, place->old_len, cmd->data_len,
-					out);
+	if (change->exists) {
+		return txn_exceeds_quota(txn, change->old_len, cmd->data_len);
 	}
-	if (cmd->name_len + 1U >
-	    STORE_XATTR_LIST_MAX - place->totals.list_len) {
-		return refuse(out, -ENOSPC);
-	}
-	return tree_check_bytes(txn, 0, (uint64_t)cmd->name_len + cmd->data_len,
-				out);
+	return cmd->name_len + 1U >
+		       STORE_XATTR_LIST_MAX - change->totals.list_len ||
+	       txn_exceeds_quota(txn, 0,
+				 (uint64_t)cmd->name_len + cmd->data_len);
 }
 
-static void end_change(struct txn *txn, struct place *place,
+static void end_change(struct txn *txn, struct xattr_change *change,
 		       struct command_result *out)
 {
-	put_totals(txn, place->inode.attr.ino, &place->totals);
-	place->inode.attr.ctime_ns = txn->time_ns;
-	txn_put_inode(txn, &place->inode);
-	out->inode = place->inode.attr;
+	put_totals(txn, change->inode.attr.ino, &change->totals);
+	change->inode.attr.ctime_ns = txn->time_ns;
+	txn_put_inode(txn, &change->inode);
+	out->inode = change->inode.attr;
 }
 
 int xattr_set(struct txn *txn, const struct command *cmd,
 	      struct command_result *out)
 {
-	struct place place;
-	int rv = begin_change(txn, cmd, &place, out);
+	struct xattr_change change;
+	int rv = begin_change(txn, cmd, &change, out);
 
 	if (rv != 0) {
 		return rv;
 	}
-	if (place.exists && (cmd->flags & COMMAND_XATTR_CREATE) != 0) {
+	if (change.exists && (cmd->flags & COMMAND_XATTR_CREATE) != 0) {
 		return refuse(out, -EEXIST);
 	}
-	if (!place.exists && (cmd->flags & COMMAND_XATTR_REPLACE) != 0) {
+	if (!change.exists && (cmd->flags & COMMAND_XATTR_REPLACE) != 0) {
 		return refuse(out, -ENODATA);
 	}
-	rv = check_room(txn, cmd, &place, out);
-	if (rv != 0) {
-		return rv;
+	if (exceeds_limits(txn, cmd, &change)) {
+		return refuse(out, -ENOSPC);
 	}
-	if (place.exists) {
-		count_bytes(txn, &place.totals, cmd->data_len, place.old_len);
+	if (change.exists) {
+		count_bytes(txn, &change.totals, cmd->data_len, change.old_len);
 	} else {
-		place.totals.n++;
-		place.totals.list_len += cmd->name_len + 1U;
-		count_bytes(txn, &place.totals,
+		change.totals.n++;
+		change.totals.list_len += cmd->name_len + 1U;
+		count_bytes(txn, &change.totals,
 			    (uint64_t)cmd->name_len + cmd->data_len, 0);
 	}
-	txn_put_borrowed(txn, FAMILY_XATTR, &place.key, cmd->data,
+	txn_put_borrowed(txn, FAMILY_XATTR, &change.key, cmd->data,
 			 cmd->data_len);
-	end_change(txn, &place, out);
+	end_change(txn, &change, out);
 	return 0;
 }
 
 int xattr_remove(struct txn *txn, const struct command *cmd,
 		 struct command_result *out)
 {
-	struct place place;
-	int rv = begin_change(txn, cmd, &place, out);
+	struct xattr_change change;
+	int rv = begin_change(txn, cmd, &change, out);
 
 	if (rv != 0) {
 		return rv;
 	}
-	if (!place.exists) {
+	if (!change.exists) {
 		return refuse(out, -ENODATA);
 	}
-	place.totals.n--;
-	place.totals.list_len -= cmd->name_len + 1U;
-	count_bytes(txn, &place.totals, 0, cmd->name_len + place.old_len);
-	txn_delete(txn, FAMILY_XATTR, &place.key);
-	end_change(txn, &place, out);
+	change.totals.n--;
+	change.totals.list_len -= cmd->name_len + 1U;
+	count_bytes(txn, &change.totals, 0, cmd->name_len + change.old_len);
+	txn_delete(txn, FAMILY_XATTR, &change.key);
+	end_change(txn, &change, out);
 	return 0;
 }
 
@@ -266,8 +264,8 @@ int xattr_remove_all(struct txn *txn, uint64_t ino)
 /* ---- Reading -------------------------------------------------------- */
 
 /*
- * One record: the length of its value, which is in buf if it fits there.
- * -ENODATA: there is no such record.
+ * Returns the length of a record's value, and copies it to `buf` if it fits.
+ * Returns -ENODATA if the record does not exist.
  */
 static ssize_t get_record(struct store *store, const struct store_view *view,
 			  const struct key *key, void *buf, size_t size)
@@ -281,7 +279,7 @@ static ssize_t get_record(struct store *store, const struct store_view *view,
 	}
 	n = (ssize_t)value.len;
 	if (value.len > COMMAND_XATTR_MAX) {
-		n = store_damaged(store, FAMILY_XATTR, key);
+		n = store_note_corruption(store, FAMILY_XATTR, key);
 	} else if (value.len > 0 && value.len <= size) {
 		memcpy(buf, value.bytes, value.len);
 	}
@@ -317,7 +315,7 @@ ssize_t store_getxattr(struct store *store, const struct store_view *view,
 	return n;
 }
 
-/* `prefix` is the key of the totals, which come first. */
+/* Lists the names. `prefix` is the key of the totals, which are skipped. */
 static ssize_t list_names(struct store *store, const struct store_view *view,
 			  const struct key *prefix, char *buf)
 {
@@ -326,7 +324,7 @@ static ssize_t list_names(struct store *store, const struct store_view *view,
 	size_t len;
 	int rv;
 
-	/* A walk sees one state, also without a snapshot. */
+	/* An iterator is consistent even without a snapshot. */
 	walk_begin(&walk, store, view, FAMILY_XATTR, prefix);
 	while ((rv = walk_next(&walk)) > 0) {
 		len = walk.key_len - prefix->len;
@@ -335,7 +333,8 @@ static ssize_t list_names(struct store *store, const struct store_view *view,
 		}
 		if (len > COMMAND_NAME_MAX ||
 		    len + 1 > STORE_XATTR_LIST_MAX - used) {
-			rv = store_damaged(store, FAMILY_XATTR, &walk.key);
+			rv = store_note_corruption(store, FAMILY_XATTR,
+						   &walk.key);
 			break;
 		}
 		memcpy(buf + used, walk.key.bytes + prefix->len, len);

@@ -1,23 +1,104 @@
 /*
- * Records as the database has them: the family is the first byte of a key.
+ * Low-level record access: references to the open database, point reads, prefix
+ * scans, and recording the last error for store_fault().
  * Thread: any.
  */
 #include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "store/state/store_i.h"
 
+/* ---- References ----------------------------------------------------- */
+
+static void database_close(struct database *database)
+{
+	db_close(database->db);
+	if (database->obsolete) {
+		/* The next start removes anything that remains. */
+		(void)db_remove(database->dir);
+	}
+	free(database->dir);
+	free(database);
+}
+
+struct database *database_ref(struct store *store)
+{
+	struct database *database;
+
+	mutex_lock(&store->database_lock);
+	database = store->database;
+	database->refs++;
+	mutex_unlock(&store->database_lock);
+	return database;
+}
+
+void database_unref(struct store *store, struct database *database)
+{
+	bool is_last;
+
+	mutex_lock(&store->database_lock);
+	is_last = --database->refs == 0;
+	mutex_unlock(&store->database_lock);
+	if (is_last) {
+		database_close(database);
+	}
+}
+
+/* ---- Faults --------------------------------------------------------- */
+
+void store_set_fault(struct store *store, const struct err *err)
+{
+	mutex_lock(&store->fault_lock);
+	store->fault = *err;
+	mutex_unlock(&store->fault_lock);
+}
+
+void store_fault(struct store *store, struct err *out)
+{
+	mutex_lock(&store->fault_lock);
+	*out = store->fault;
+	mutex_unlock(&store->fault_lock);
+}
+
+int store_note_error(struct store *store, int rv, const struct err *err)
+{
+	if (rv < 0 && rv != -ENOENT) {
+		store_set_fault(store, err);
+	}
+	return rv;
+}
+
+int store_note_corruption(struct store *store, enum family family,
+			  const struct key *key)
+{
+	char hex[2 * KEY_MAX + 1] = "";
+	size_t i;
+
+	for (i = 0; i < key->len; i++) {
+		(void)snprintf(hex + 2 * i, 3, "%02x", key->bytes[i]);
+	}
+	mutex_lock(&store->fault_lock);
+	err_set(&store->fault, ERR_EXIT_CORRUPT, "%s: corrupt record: %s %s",
+		store->dir, family_names[family], hex);
+	mutex_unlock(&store->fault_lock);
+	return -EBADMSG;
+}
+
+/* ---- Records -------------------------------------------------------- */
+
 int store_get(struct store *store, const struct store_view *view,
 	      enum family family, const struct key *key, struct db_value *out)
 {
-	uint8_t whole[WHOLE_KEY_MAX];
-	size_t len = key_whole(whole, family, key);
+	uint8_t encoded[ENCODED_KEY_MAX];
+	size_t len = key_encode(encoded, family, key);
 	struct err err;
 
-	return store_failed(store,
-			    db_get(view->database->db, view->snapshot, whole,
-				   len, out, &err),
-			    &err);
+	return store_note_error(store,
+				db_get(view->database->db, view->snapshot,
+				       encoded, len, out, &err),
+				&err);
 }
 
 void walk_begin(struct walk *walk, struct store *store,
@@ -25,13 +106,14 @@ void walk_begin(struct walk *walk, struct store *store,
 		const struct key *prefix)
 {
 	static const struct key all = {.len = 0};
-	uint8_t whole[WHOLE_KEY_MAX];
-	size_t len = key_whole(whole, family, prefix == NULL ? &all : prefix);
+	uint8_t encoded[ENCODED_KEY_MAX];
+	size_t len =
+		key_encode(encoded, family, prefix == NULL ? &all : prefix);
 
 	walk->store = store;
 	walk->family = family;
 	walk->iter =
-		db_iter_open(view->database->db, view->snapshot, whole, len);
+		db_iter_open(view->database->db, view->snapshot, encoded, len);
 }
 
 int walk_next(struct walk *walk)
@@ -41,7 +123,7 @@ int walk_next(struct walk *walk)
 	int rv = db_iter_next(walk->iter, &record, &err);
 
 	if (rv <= 0) {
-		return store_failed(walk->store, rv, &err);
+		return store_note_error(walk->store, rv, &err);
 	}
 	walk->key_len = record.key_len - 1;
 	walk->key.len = walk->key_len < KEY_MAX ? walk->key_len : KEY_MAX;
@@ -53,10 +135,10 @@ int walk_next(struct walk *walk)
 
 void walk_seek(struct walk *walk, const struct key *key)
 {
-	uint8_t whole[WHOLE_KEY_MAX];
-	size_t len = key_whole(whole, walk->family, key);
+	uint8_t encoded[ENCODED_KEY_MAX];
+	size_t len = key_encode(encoded, walk->family, key);
 
-	db_iter_seek(walk->iter, whole, len);
+	db_iter_seek(walk->iter, encoded, len);
 }
 
 void walk_end(struct walk *walk)

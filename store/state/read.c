@@ -1,8 +1,9 @@
 /*
- * Reading the state beside the apply thread.
+ * The read side of store.h. Reads run concurrently with the apply thread.
  *
- * What one call reads belongs to one moment: a single record is that by
- * itself, for more the call takes a snapshot unless the caller has a view.
+ * Each call sees one consistent state. Reading a single record is atomic. A
+ * call that needs several records takes a database snapshot, unless the caller
+ * passed a view.
  *
  * Thread: any.
  */
@@ -18,8 +19,8 @@ struct store_dir {
 	struct store *store;
 	struct store_view view;
 	struct walk walk;
-	uint64_t position; /* Names that came before. */
-	struct key first;  /* Before the first name. */
+	uint64_t position; /* Number of names before the next one. */
+	struct key first;  /* Key prefix; sorts before the first name. */
 	char name[COMMAND_NAME_MAX + 1];
 };
 
@@ -65,7 +66,7 @@ void view_newest_close(struct store *store, struct store_view *view)
 
 /* ---- Inodes and names ----------------------------------------------- */
 
-/* The inode's record; inode->data lies in *value, which the caller frees. */
+/* Reads an inode. inode->data points into *value, which the caller frees. */
 static int get_inode(struct store *store, const struct store_view *view,
 		     uint64_t ino, struct record_inode *inode,
 		     struct db_value *value)
@@ -76,8 +77,9 @@ static int get_inode(struct store *store, const struct store_view *view,
 
 	key_inode(&key, ino);
 	rv = store_get(store, view, family, &key, value);
-	if (rv == -ENOENT) { /* It moves one way only: this order finds it. */
-		family = FAMILY_NAMELESS;
+	/* Inodes only move to FAMILY_ORPHAN, so check it second. */
+	if (rv == -ENOENT) {
+		family = FAMILY_ORPHAN;
 		rv = store_get(store, view, family, &key, value);
 	}
 	if (rv != 0) {
@@ -85,7 +87,7 @@ static int get_inode(struct store *store, const struct store_view *view,
 	}
 	if (record_inode_decode(inode, ino, value->bytes, value->len) != 0) {
 		db_value_free(value);
-		return store_damaged(store, family, &key);
+		return store_note_corruption(store, family, &key);
 	}
 	return 0;
 }
@@ -121,7 +123,7 @@ static int check_dir(struct store *store, const struct store_view *view,
 	return rv == 0 && !S_ISDIR(dir.mode) ? -ENOTDIR : rv;
 }
 
-/* The names and inodes of a view are those of one moment. */
+/* Looks up a name. `view` must have a snapshot. */
 static int lookup(struct store *store, const struct store_view *view,
 		  const struct key *key, struct inode *out)
 {
@@ -139,11 +141,12 @@ static int lookup(struct store *store, const struct store_view *view,
 	rv = record_dentry_decode(&dentry, value.bytes, value.len);
 	db_value_free(&value);
 	if (rv != 0) {
-		return store_damaged(store, FAMILY_DENTRY, key);
+		return store_note_corruption(store, FAMILY_DENTRY, key);
 	}
 	rv = store_getattr(store, view, dentry.ino, out);
-	/* A name without its inode is damage. */
-	return rv == -ENOENT ? store_damaged(store, FAMILY_DENTRY, key) : rv;
+	/* A directory entry without an inode is corruption. */
+	return rv == -ENOENT ? store_note_corruption(store, FAMILY_DENTRY, key)
+			     : rv;
 }
 
 int store_lookup(struct store *store, const struct store_view *view,
@@ -200,7 +203,7 @@ int store_readlink(struct store *store, const struct store_view *view,
 
 /* ---- Contents ------------------------------------------------------- */
 
-/* Reads from one block; what is not there is zeros. */
+/* Reads part of one block. Missing bytes read as zeros. */
 static int read_block(struct store *store, const struct store_view *view,
 		      uint64_t ino, uint64_t offset, uint8_t *to, size_t len)
 {
@@ -214,7 +217,7 @@ static int read_block(struct store *store, const struct store_view *view,
 	rv = store_get(store, view, FAMILY_DATA, &key, &value);
 	if (rv == 0) {
 		if (value.len > BLOCK_SIZE) {
-			rv = store_damaged(store, FAMILY_DATA, &key);
+			rv = store_note_corruption(store, FAMILY_DATA, &key);
 		} else if (value.len > from) {
 			n = value.len - from < len ? value.len - from : len;
 			memcpy(to, value.bytes + from, n);
@@ -243,8 +246,9 @@ static int read_blocks(struct store *store, const struct store_view *view,
 }
 
 /*
- * As store_read(); -EAGAIN: the contents are in other records than the inode,
- * and without a view they may be of another moment.
+ * Reads file contents like store_read(). Returns -EAGAIN if they are in data
+ * blocks and `view` has no snapshot, because the blocks could then be newer
+ * than the inode.
  */
 static ssize_t read_file(struct store *store, const struct store_view *view,
 			 const struct record_inode *inode, uint64_t offset,
@@ -273,7 +277,6 @@ static ssize_t read_file(struct store *store, const struct store_view *view,
 	return rv == 0 ? (ssize_t)len : rv;
 }
 
-/* As many parameters as pread(2), and what the state and the answer need. */
 /* NOLINTNEXTLINE(readability-function-size) */
 ssize_t store_read(struct store *store, const struct store_view *view,
 		   uint64_t ino, uint64_t offset, void *buf, size_t len,
@@ -339,7 +342,8 @@ int store_dir_next(struct store_dir *dir, struct store_dirent *out)
 	}
 	if (walk->key_len <= 8 || walk->key_len > KEY_MAX ||
 	    record_dentry_decode(&dentry, walk->value, walk->len) != 0) {
-		return store_damaged(dir->store, FAMILY_DENTRY, &walk->key);
+		return store_note_corruption(dir->store, FAMILY_DENTRY,
+					     &walk->key);
 	}
 	out->name_len = (uint16_t)(walk->key.len - 8);
 	memcpy(dir->name, walk->key.bytes + 8, out->name_len);
@@ -378,7 +382,7 @@ int store_dir_seek_name(struct store_dir *dir, const char *name,
 	rv = walk_next(&dir->walk);
 	if (rv > 0 && (dir->walk.key_len != key.len ||
 		       memcmp(dir->walk.key.bytes, key.bytes, key.len) != 0)) {
-		walk_seek(&dir->walk, &key); /* It was the one after. */
+		walk_seek(&dir->walk, &key); /* Do not skip a greater name. */
 	}
 	return rv < 0 ? rv : 0;
 }
@@ -395,35 +399,27 @@ void store_dir_close(struct store_dir *dir)
 
 /* ---- Sessions ------------------------------------------------------- */
 
-static int get_session(struct store *store, const struct store_view *view,
-		       uint64_t id, struct record_session *out)
-{
-	struct db_value value;
-	struct key key;
-	int rv;
-
-	key_of(&key, KEY_SESSION, id);
-	rv = store_get(store, view, FAMILY_SESSION, &key, &value);
-	if (rv != 0) {
-		return rv;
-	}
-	rv = record_session_decode(out, value.bytes, value.len);
-	db_value_free(&value);
-	return rv == 0 ? 0 : store_damaged(store, FAMILY_SESSION, &key);
-}
-
 int store_session(struct store *store, uint64_t session, uint64_t *last_seq)
 {
 	struct record_session record;
 	struct store_view view;
+	struct db_value value;
+	struct key key;
 	int rv;
 
+	key_of(&key, KEY_SESSION, session);
 	view_newest(store, &view);
-	rv = get_session(store, &view, session, &record);
-	view_newest_close(store, &view);
+	rv = store_get(store, &view, FAMILY_SESSION, &key, &value);
 	if (rv == 0) {
-		*last_seq = record.last_seq;
+		if (record_session_decode(&record, value.bytes, value.len) ==
+		    0) {
+			*last_seq = record.last_seq;
+		} else {
+			rv = store_note_corruption(store, FAMILY_SESSION, &key);
+		}
+		db_value_free(&value);
 	}
+	view_newest_close(store, &view);
 	return rv;
 }
 
@@ -436,7 +432,8 @@ int session_next(struct walk *walk, uint64_t *id, struct record_session *out)
 	}
 	if (walk->key_len != 9 ||
 	    record_session_decode(out, walk->value, walk->len) != 0) {
-		return store_damaged(walk->store, FAMILY_SESSION, &walk->key);
+		return store_note_corruption(walk->store, FAMILY_SESSION,
+					     &walk->key);
 	}
 	*id = bytes_get_be64(walk->key.bytes + 1);
 	return 1;
@@ -469,7 +466,48 @@ int store_sessions(struct store *store, struct store_session_info *out,
 	return 0;
 }
 
-/* ---- Of the whole --------------------------------------------------- */
+/* ---- Orphan inodes -------------------------------------------------- */
+
+int orphan_list_read(struct store *store, const struct store_view *view,
+		     struct orphan_list *list)
+{
+	struct walk walk;
+	int rv;
+
+	*list = (struct orphan_list){.n = 0};
+	walk_begin(&walk, store, view, FAMILY_ORPHAN, NULL);
+	while ((rv = walk_next(&walk)) > 0) {
+		if (walk.key_len != 8) {
+			rv = store_note_corruption(store, FAMILY_ORPHAN,
+						   &walk.key);
+			break;
+		}
+		check_grow((void **)&list->inos, list->n, &list->size,
+			   sizeof(uint64_t));
+		list->inos[list->n++] = bytes_get_be64(walk.key.bytes);
+	}
+	walk_end(&walk);
+	return rv;
+}
+
+bool orphan_list_owns(const struct orphan_list *list, enum family family,
+		      const struct key *key)
+{
+	uint64_t ino;
+
+	if (family == FAMILY_ORPHAN) {
+		return true;
+	}
+	if ((family != FAMILY_DATA && family != FAMILY_XATTR) || list->n == 0 ||
+	    key->len < 8) {
+		return false;
+	}
+	ino = bytes_get_be64(key->bytes);
+	return bsearch(&ino, list->inos, list->n, sizeof(ino), compare_ids) !=
+	       NULL;
+}
+
+/* ---- Whole-store state ---------------------------------------------- */
 
 uint64_t store_applied_index(const struct store *store)
 {
@@ -496,7 +534,7 @@ static int get_membership(struct store *store, const struct store_view *view,
 		return rv;
 	}
 	if (value.len < 8 || value.len - 8 > ENTRY_LEN_MAX) {
-		rv = store_damaged(store, FAMILY_META, &key);
+		rv = store_note_corruption(store, FAMILY_META, &key);
 	} else {
 		r = bytes_reader_init(value.bytes, value.len);
 		*index = bytes_get_u64(&r);
@@ -526,10 +564,10 @@ void store_usage(struct store *store, struct store_usage *out)
 		atomic_load_explicit(&store->usage_bytes, memory_order_relaxed);
 	out->inodes = atomic_load_explicit(&store->usage_inodes,
 					   memory_order_relaxed);
-	out->nameless_bytes = atomic_load_explicit(&store->nameless_bytes,
-						   memory_order_relaxed);
-	out->nameless_inodes = atomic_load_explicit(&store->nameless_inodes,
-						    memory_order_relaxed);
+	out->orphan_bytes = atomic_load_explicit(&store->orphan_bytes,
+						 memory_order_relaxed);
+	out->orphan_inodes = atomic_load_explicit(&store->orphan_inodes,
+						  memory_order_relaxed);
 }
 
 uint64_t store_disk_bytes(struct store *store)

@@ -1,7 +1,4 @@
-/*
- * struct store, and what the sources of store/ tell each other. Private to
- * store/.
- */
+/* struct store and low-level record access. Private to store/. */
 #pragma once
 
 #include <stdatomic.h>
@@ -19,88 +16,90 @@ enum {
 	STORE_WRITE_BUFFER_BYTES = 32 * 1024 * 1024,
 	STORE_VALUE_BYTES = 1024 * 1024 * 1024,
 	STORE_PATH_MAX = 4096,
-	/* Numbers below are for the system; 1 is the root. */
+	/* The first inode number to allocate; 1 is the root. */
 	STORE_FIRST_INO = 2,
 };
 
-/* No file may be larger, whatever is configured: its blocks are counted. */
+/* Hard limit on a file's size, so that block numbers fit in 32 bits. */
 #define STORE_VALUE_BYTES_LIMIT ((uint64_t)1 << 40)
-/* Nor all files together, so that their sum is a number; */
+/* Hard limit on the total size, so that the sum cannot overflow. */
 #define STORE_BYTES_LIMIT ((uint64_t)1 << 60)
-/* nor may there be more of them, so that a directory's links are one. */
+/* Hard limit on inodes, so that a directory's link count fits in 32 bits. */
 #define STORE_INODES_LIMIT ((uint64_t)1 << 31)
 
-/* A session as the apply thread keeps it; the database has the same. */
+/* The apply thread's in-memory copy of a session record. */
 struct session {
 	uint64_t id;
 	struct record_session record;
-	bool dirty; /* Not in the database yet. */
+	bool dirty; /* Changed, and not yet put into the transaction. */
 	UT_hash_handle hh;
 };
 
 /*
- * An open database. It is replaced when a checkpoint is installed; the old one
- * is closed when the last view of it is, and the copy that was made of it.
+ * An open, reference-counted database. Installing a snapshot replaces it. The
+ * old one stays open until its views and its checkpoint are closed.
  */
 struct database {
 	struct db *db;
 	char *dir;
-	unsigned refs; /* Under store->database_lock. */
-	bool obsolete; /* The directory is to be removed in the end. */
-	enum db_itself compacts; /* Under store->compact_lock. */
-	atomic_bool put_off;     /* That was, since it was opened. */
-	/* Blocks, or holes, deleted since it was opened and not reclaimed. */
-	atomic_uint_fast64_t dropped;
+	unsigned refs; /* Guarded by store->database_lock. */
+	bool obsolete; /* Delete the directory on close. */
+	/* Guarded by store->compact_lock. */
+	enum db_auto_compaction auto_compaction;
+	atomic_bool was_deferred; /* Compaction was deferred since opening. */
+	/* Blocks (including holes) deleted since opening, not yet reclaimed. */
+	atomic_uint_fast64_t deleted_blocks;
 
-	/* Of whoever calls store_reclaim(). */
-	uint64_t awaited;       /* db_sequence() when it began to wait, or 0; */
-	uint64_t due;           /* `dropped` at that time. */
-	bool kept;              /* A view kept something from the last one. */
-	uint64_t pause_ms;      /* After the last one, if it failed; else 0. */
-	uint64_t retry_ms;      /* When that ends. */
-	uint64_t tried_free;    /* It began with so many bytes free, */
-	uint64_t tried_dropped; /* and this `dropped`. */
+	/* Owned by the caller of store_reclaim(). */
+	uint64_t wait_sequence; /* Waiting for views older than this, or 0. */
+	uint64_t wait_deleted_blocks; /* deleted_blocks when the wait began. */
+	bool was_pinned; /* A view pinned data during the last compaction. */
+	uint64_t backoff_ms; /* Backoff after a failed compaction, or 0. */
+	uint64_t retry_ms;   /* When the backoff ends. */
+	/* Free space and deleted_blocks when the last compaction began. */
+	uint64_t attempt_free_bytes;
+	uint64_t attempt_deleted_blocks;
 };
 
-/* What is read, and as of when. */
 struct store_view {
 	struct database *database;
-	struct db_snapshot *snapshot; /* NULL: now. */
+	struct db_snapshot *snapshot; /* NULL reads the latest state. */
 };
 
-/* Has no name any more; the database has its record. */
-struct nameless {
+/* An orphan inode in the queue of store_sweep(). */
+struct orphan {
 	uint64_t ino;
-	uint64_t due_ms; /* When to ask whether it is open; 0: not known yet. */
-	struct nameless *prev;
-	struct nameless *next;
+	/* When to check whether it is open; 0 if not yet set. */
+	uint64_t due_ms;
+	struct orphan *prev;
+	struct orphan *next;
 };
 
 struct store {
 	/* Constant. */
-	struct store_config config; /* But for `dir`. */
+	struct store_config config; /* config.dir is NULL; see `dir` below. */
 
 	/*
-	 * Owned by the apply thread once the store is open. `newest` is for
-	 * its own reads; others take a reference, see view_newest().
+	 * Owned by the apply thread once the store is open. Only that thread
+	 * may read through `newest`; other threads call view_newest().
 	 */
 	struct store_view newest;
 	struct session *sessions;
 	struct record_state state;
-	int failed; /* What stopped it; 0 as long as it works. */
-	struct store_grant *grants; /* Of the last entry. */
+	int failed;                 /* The error that stopped applying, or 0. */
+	struct store_grant *grants; /* Locks granted by the last entry. */
 	size_t n_grants;
 	size_t size_grants;
-	struct nameless *nameless; /* The next one to be asked for first. */
+	struct orphan *orphans; /* Sweep queue, earliest due first. */
 
 	/* Written by the apply thread, read by any. */
 	atomic_uint_fast64_t applied_index;
 	atomic_uint_fast64_t applied_term;
 	atomic_uint_fast64_t usage_bytes;
 	atomic_uint_fast64_t usage_inodes;
-	atomic_uint_fast64_t nameless_bytes;
-	atomic_uint_fast64_t nameless_inodes;
-	atomic_uint_fast64_t sweeps; /* That have deleted something. */
+	atomic_uint_fast64_t orphan_bytes;
+	atomic_uint_fast64_t orphan_inodes;
+	atomic_uint_fast64_t sweeps; /* Orphans deleted so far. */
 
 	atomic_uint_fast64_t installs; /* Written by store_replace(). */
 	atomic_uint views;             /* Open views and directories. */
@@ -110,15 +109,15 @@ struct store {
 	struct database *database GUARDED_BY(database_lock);
 
 	struct mutex compact_lock;
-	enum store_compacting compact_wanted GUARDED_BY(compact_lock);
-	atomic_uint pace; /* Written under it. */
+	enum store_auto_compaction compact_wanted GUARDED_BY(compact_lock);
+	atomic_uint throttle_rate; /* Written under compact_lock. */
 
-	/* Of whoever calls store_flush(), one at a time. */
+	/* Owned by the caller of store_flush(). */
 	atomic_uint_fast64_t flushed_index;
 	atomic_uint_fast64_t flushed_sweeps;
 
-	/* Of whoever calls store_checkpoint(): what it is of, until its end. */
-	struct database *copied;
+	/* The source of the current checkpoint. Owned by its creator. */
+	struct database *checkpoint_source;
 
 	struct mutex fault_lock;
 	char dir[STORE_PATH_MAX] GUARDED_BY(fault_lock);
@@ -126,94 +125,83 @@ struct store {
 };
 
 /*
- * Keeps for store_fault() why a call of the database failed. Returns rv, which
- * may be no fault: 0, -ENOENT, 1. Thread: any.
+ * Saves `err` for store_fault() if `rv` is an error other than -ENOENT. Returns
+ * `rv`. Thread: any.
  */
-int store_failed(struct store *store, int rv, const struct err *err);
+int store_note_error(struct store *store, int rv, const struct err *err);
+
+/* Saves a corrupt record for store_fault(). Returns -EBADMSG. Thread: any. */
+int store_note_corruption(struct store *store, enum family family,
+			  const struct key *key);
 
 /*
- * Notes that the record of a key is damaged, for store_fault().
- * Returns -EBADMSG. Thread: any.
- */
-int store_damaged(struct store *store, enum family family,
-		  const struct key *key);
-
-/*
- * Reads one record, which the caller frees. Errors: -ENOENT, -EBADMSG, -EIO.
- * Thread: any.
+ * Reads one record. The caller frees it with db_value_free().
+ * Errors: -ENOENT, -EBADMSG, -EIO. Thread: any.
  */
 int store_get(struct store *store, const struct store_view *view,
 	      enum family family, const struct key *key, struct db_value *out);
 
 /*
- * A walk over the records of a family, in the order of their keys:
+ * An iterator over the records of a family, in key order:
  *
  *   walk_begin()  while ((rv = walk_next()) > 0) {...}  walk_end()
  *
- * Thread: any; one at a time.
+ * Thread: any, one at a time.
  */
 struct walk {
-	/* The record. A key longer than KEY_MAX is cut; key_len is as it is. */
+	enum family family;
+	/* The current record. `key` is truncated to KEY_MAX; key_len is not. */
 	struct key key;
 	size_t key_len;
-	const uint8_t *value; /* Until the next call. */
+	const uint8_t *value; /* Valid until the next call. */
 	size_t len;
 
-	/* Its own. */
+	/* Private. */
 	struct store *store;
-	enum family family;
 	struct db_iter *iter;
 };
 
-/* `prefix` NULL: all of the family. The view stays open until walk_end(). */
+/* A NULL `prefix` selects the whole family. `view` must outlive the walk. */
 void walk_begin(struct walk *walk, struct store *store,
 		const struct store_view *view, enum family family,
 		const struct key *prefix);
-/* 1: it has the next record; 0: there is none; -EBADMSG, -EIO. */
+/* Returns 1 at the next record, 0 at the end, or -EBADMSG or -EIO. */
 int walk_next(struct walk *walk);
-/* What comes next is the first record whose key is not less than this. */
+/* Makes the first record whose key is not less than `key` the next one. */
 void walk_seek(struct walk *walk, const struct key *key);
 void walk_end(struct walk *walk);
 
-/* A view of the newest state, whatever that is: one record at a time. */
+/* Opens a view without a snapshot, in which each read sees the latest state. */
 void view_newest(struct store *store, struct store_view *view);
 void view_newest_close(struct store *store, struct store_view *view);
 
-/* One reference less, or more; the last one closes. */
+/* Take and release a reference. Releasing the last one closes the database. */
 struct database *database_ref(struct store *store);
 void database_unref(struct store *store, struct database *database);
 
-/* What store_fault() says from now on. Thread: any. */
+/* Sets the error that store_fault() returns. Thread: any. */
 void store_set_fault(struct store *store, const struct err *err);
 
-/*
- * The next session of a walk over those with KEY_SESSION: 1, 0 at the end, or
- * -EBADMSG, -EIO.
- */
+/* Decodes the next record of a KEY_SESSION walk. Returns as walk_next(). */
 int session_next(struct walk *walk, uint64_t *id, struct record_session *out);
-/* Fills store->sessions when the store is opened. */
-int session_load(struct store *store);
-void session_unload(struct store *store);
-
-/* Deletes all files without a name, when the store is opened. */
-int nameless_clear(struct store *store);
-/* Frees what is kept in memory of them. */
-void nameless_unload(struct store *store);
-
-/* The inodes without a name, ascending. */
-struct nameless_list {
+/* The numbers of all orphan inodes, in ascending order. */
+struct orphan_list {
 	uint64_t *inos;
 	size_t n;
 	size_t size;
 };
 
-/* Errors: -EBADMSG, -EIO. Owns: the caller frees list->inos, in any case. */
-int nameless_get_list(struct store *store, const struct store_view *view,
-		      struct nameless_list *list);
-/* Whether a record is of one of them: it is not replicated. */
-bool nameless_is_own(const struct nameless_list *list, enum family family,
-		     const struct key *key);
+/* Errors: -EBADMSG, -EIO. Owns: the caller frees list->inos, even on error. */
+int orphan_list_read(struct store *store, const struct store_view *view,
+		     struct orphan_list *list);
+/* Returns whether a record belongs to an orphan, and so is not replicated. */
+bool orphan_list_owns(const struct orphan_list *list, enum family family,
+		      const struct key *key);
 
-/* Where store_checkpoint() puts its copy: in the database's own directory. */
-#define SNAPSHOT_COPY "copy"
-void snapshot_path(const char *dir, char path[STORE_PATH_MAX]);
+/* Returns -ENOSPC, and saves it as the fault, if a flush might not fit. */
+int compaction_check_flush_space(struct store *store,
+				 struct database *database);
+
+/* The subdirectory of the database in which store_checkpoint() works. */
+#define CHECKPOINT_DIR "copy"
+void checkpoint_path(const char *dir, char path[STORE_PATH_MAX]);

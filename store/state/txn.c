@@ -1,11 +1,11 @@
 /*
- * Transactions: a hash table of records over the database.
+ * The write set of one log entry, as a hash table of records over the database.
  *
- * A record's bytes are borrowed from the entry, or in a buffer of its own that
- * txn_edit() changes in place. Blocks of contents that were dropped are noted
- * in an item of the inode's number; a block that is not in the table and lies
- * in such a range is not looked for in the database. When the transaction is
- * committed these ranges go into the batch first, the rest after them.
+ * A value is either borrowed from the entry or held in a buffer that txn_edit()
+ * changes in place. Deleted data blocks are tracked as one range per inode, in
+ * an item whose key is the inode number alone. A block in that range and not in
+ * the table does not exist, whatever the database holds. txn_commit() writes
+ * the range deletions first, so that later writes to those blocks survive.
  *
  * Thread: apply.
  */
@@ -19,31 +19,31 @@
 #include "store/state/txn.h"
 
 enum {
-	/* Up to so many blocks are deleted one by one, not as a range. */
+	/* More blocks than this are deleted with a range deletion. */
 	DROP_ONE_BY_ONE_MAX = 1024,
-	/* So many are looked up in the table, else all of it is gone over. */
+	/* For more blocks than this, scan the table instead of probing it. */
 	DROP_LOOK_UP_MAX = 64,
-	ROOM_POLL_MS = 100,
+	DISK_FULL_POLL_MS = 100,
 };
 
 enum item_kind {
-	ITEM_CLEAN,   /* As in the database. */
+	ITEM_CLEAN,   /* Same as in the database. */
 	ITEM_ABSENT,  /* Not in the database. */
 	ITEM_PUT,     /* To be written. */
 	ITEM_DELETED, /* To be deleted. */
-	ITEM_DROPPED, /* No record: blocks to be deleted, see drop_first. */
+	ITEM_DROPPED, /* Not a record: delete blocks [drop_first, drop_end). */
 };
 
 struct txn_item {
 	enum item_kind kind;
 	const uint8_t *value;
 	size_t len;
-	uint8_t *owned;  /* NULL, or the buffer that value points to. */
-	size_t capacity; /* Of `owned`. */
+	uint8_t *owned;  /* A buffer that `value` may point to, or NULL. */
+	size_t capacity; /* Size of `owned`. */
 	uint32_t drop_first;
 	uint32_t drop_end;
 	UT_hash_handle hh;
-	uint8_t key[]; /* With its family. */
+	uint8_t key[]; /* Includes the family byte. */
 };
 
 /* ---- The table ------------------------------------------------------ */
@@ -52,10 +52,10 @@ static struct txn_item *item_find(struct txn *txn, enum family family,
 				  const struct key *key)
 {
 	struct txn_item *item = NULL;
-	uint8_t whole[WHOLE_KEY_MAX];
-	size_t len = key_whole(whole, family, key);
+	uint8_t encoded[ENCODED_KEY_MAX];
+	size_t len = key_encode(encoded, family, key);
 
-	HASH_FIND(hh, txn->items, whole, (unsigned)len, item);
+	HASH_FIND(hh, txn->items, encoded, (unsigned)len, item);
 	return item;
 }
 
@@ -63,7 +63,7 @@ static struct txn_item *item_add(struct txn *txn, enum family family,
 				 const struct key *key)
 {
 	struct txn_item *item = check_malloc(sizeof(*item) + 1 + key->len);
-	unsigned len = (unsigned)key_whole(item->key, family, key);
+	unsigned len = (unsigned)key_encode(item->key, family, key);
 
 	item->kind = ITEM_ABSENT;
 	item->value = NULL;
@@ -104,7 +104,7 @@ void txn_begin(struct txn *txn, struct store *store, uint64_t index)
 	txn->time_ns = 0;
 	txn->limits = (struct command_limits){0};
 	txn->state = store->state;
-	txn->nameless = false;
+	txn->see_orphans = false;
 	txn->items = NULL;
 }
 
@@ -113,7 +113,7 @@ void txn_end(struct txn *txn)
 	struct txn_item *item;
 	struct txn_item *next;
 
-	/* Freed one by one only after the table itself is gone. */
+	/* HASH_CLEAR reads the first item, so free the items afterwards. */
 	item = txn->items;
 	HASH_CLEAR(hh, txn->items);
 	for (; item != NULL; item = next) {
@@ -143,7 +143,7 @@ static bool is_dropped(struct txn *txn, enum family family,
 	       block < drop->drop_end;
 }
 
-/* The item of a key, read from the database if it is not in the table. */
+/* Returns the item for a key, loading it from the database if necessary. */
 static int item_get(struct txn *txn, enum family family, const struct key *key,
 		    struct txn_item **out)
 {
@@ -249,12 +249,7 @@ int txn_edit(struct txn *txn, enum family family, const struct key *key,
 
 void txn_delete(struct txn *txn, enum family family, const struct key *key)
 {
-	struct txn_item *item = item_find(txn, family, key);
-
-	if (item == NULL) {
-		item = item_add(txn, family, key);
-	}
-	item->kind = ITEM_DELETED;
+	item_for_put(txn, family, key)->kind = ITEM_DELETED;
 }
 
 /* ---- Dropping blocks ------------------------------------------------ */
@@ -310,9 +305,9 @@ void txn_drop_blocks(struct txn *txn, uint64_t ino, uint32_t first,
 		return;
 	}
 	/*
-	 * One range for both. What lies between two that do not touch was past
-	 * the end of the file when the upper one was dropped: nothing in the
-	 * database, and what was written since is in the table.
+	 * Merge the two ranges. A gap between them lay past the end of the file
+	 * when the upper range was dropped, so the database has no blocks
+	 * there. Blocks written since then are in the table.
 	 */
 	if (first < drop->drop_first) {
 		drop->drop_first = first;
@@ -325,33 +320,33 @@ void txn_drop_blocks(struct txn *txn, uint64_t ino, uint32_t first,
 static void batch_drop(struct db_batch *batch, const struct txn_item *drop)
 {
 	uint64_t ino = bytes_get_be64(drop->key + 1);
-	uint8_t first[WHOLE_KEY_MAX];
-	uint8_t end[WHOLE_KEY_MAX];
+	uint8_t first[ENCODED_KEY_MAX];
+	uint8_t end[ENCODED_KEY_MAX];
 	struct key key;
 	uint32_t block;
 	size_t len;
 
 	if (drop->drop_end - drop->drop_first > DROP_ONE_BY_ONE_MAX) {
 		key_block(&key, ino, drop->drop_first);
-		(void)key_whole(first, FAMILY_DATA, &key);
+		(void)key_encode(first, FAMILY_DATA, &key);
 		key_block(&key, ino, drop->drop_end);
-		len = key_whole(end, FAMILY_DATA, &key);
+		len = key_encode(end, FAMILY_DATA, &key);
 		db_batch_delete_range(batch, first, end, len);
 		return;
 	}
 	for (block = drop->drop_first; block < drop->drop_end; block++) {
 		key_block(&key, ino, block);
-		len = key_whole(first, FAMILY_DATA, &key);
+		len = key_encode(first, FAMILY_DATA, &key);
 		db_batch_delete(batch, first, len);
 	}
 }
 
 /* ---- Dropping attributes -------------------------------------------- */
 
-static void drop_from_table_all(struct txn *txn, const struct key *totals)
+static void drop_xattrs_from_table(struct txn *txn, const struct key *totals)
 {
-	uint8_t prefix[WHOLE_KEY_MAX];
-	size_t len = key_whole(prefix, FAMILY_XATTR, totals);
+	uint8_t prefix[ENCODED_KEY_MAX];
+	size_t len = key_encode(prefix, FAMILY_XATTR, totals);
 	struct txn_item *item;
 
 	for (item = txn->items; item != NULL; item = item->hh.next) {
@@ -376,7 +371,7 @@ int txn_drop_xattrs(struct txn *txn, uint64_t ino)
 		return rv;
 	}
 	if (item->kind == ITEM_PUT) {
-		drop_from_table_all(txn, &key); /* Some are of this entry. */
+		drop_xattrs_from_table(txn, &key); /* This entry added some. */
 	}
 	walk_begin(&walk, store, &store->newest, FAMILY_XATTR, &key);
 	while ((rv = walk_next(&walk)) > 0) {
@@ -396,11 +391,7 @@ struct id_list {
 
 static void list_add(struct id_list *list, const uint8_t *id)
 {
-	if (list->n == list->size) {
-		list->size = list->size * 2 + 16;
-		list->ids = check_realloc(list->ids,
-					  list->size * sizeof(list->ids[0]));
-	}
+	check_grow((void **)&list->ids, list->n, &list->size, sizeof(uint64_t));
 	list->ids[list->n++] = bytes_get_be64(id);
 }
 
@@ -414,7 +405,8 @@ static int list_database(struct txn *txn, const struct key *prefix,
 	walk_begin(&walk, store, &store->newest, FAMILY_SESSION, prefix);
 	while ((rv = walk_next(&walk)) > 0) {
 		if (walk.key_len != prefix->len + 8) {
-			rv = store_damaged(store, FAMILY_SESSION, &walk.key);
+			rv = store_note_corruption(store, FAMILY_SESSION,
+						   &walk.key);
 			break;
 		}
 		if (item_find(txn, FAMILY_SESSION, &walk.key) == NULL) {
@@ -463,15 +455,15 @@ int txn_get_inode(struct txn *txn, uint64_t ino, struct record_inode *out)
 
 	key_inode(&key, ino);
 	rv = txn_get(txn, family, &key, &value, &len);
-	if (rv == -ENOENT && txn->nameless) {
-		family = FAMILY_NAMELESS;
+	if (rv == -ENOENT && txn->see_orphans) {
+		family = FAMILY_ORPHAN;
 		rv = txn_get(txn, family, &key, &value, &len);
 	}
 	if (rv != 0) {
 		return rv;
 	}
 	rv = record_inode_decode(out, ino, value, len);
-	return rv == 0 ? 0 : store_damaged(txn->store, family, &key);
+	return rv == 0 ? 0 : store_note_corruption(txn->store, family, &key);
 }
 
 void txn_put_inode(struct txn *txn, struct record_inode *inode)
@@ -483,13 +475,21 @@ void txn_put_inode(struct txn *txn, struct record_inode *inode)
 	inode->attr.change = txn->index;
 	key_inode(&key, inode->attr.ino);
 	len = record_inode_encode(inode, record);
-	txn_put(txn, inode->attr.nlink == 0 ? FAMILY_NAMELESS : FAMILY_INODE,
+	txn_put(txn, inode->attr.nlink == 0 ? FAMILY_ORPHAN : FAMILY_INODE,
 		&key, record, len);
 }
 
-/* ---- The end -------------------------------------------------------- */
+bool txn_exceeds_quota(const struct txn *txn, uint64_t old_size, uint64_t size)
+{
+	/* May wrap for an orphan, whose size is not in the total. */
+	uint64_t others = txn->state.bytes - old_size;
 
-void txn_tell(const struct txn *txn)
+	return size > old_size && others + size > txn->limits.bytes_max;
+}
+
+/* ---- Commit --------------------------------------------------------- */
+
+void txn_notify_changes(const struct txn *txn)
 {
 	const struct store_config *config = &txn->store->config;
 	const struct txn_item *item;
@@ -507,7 +507,7 @@ void txn_tell(const struct txn *txn)
 			change.name = (const char *)key + 8;
 			change.name_len = key_len - 8;
 		} else if (item->key[0] != FAMILY_INODE &&
-			   item->key[0] != FAMILY_NAMELESS) {
+			   item->key[0] != FAMILY_ORPHAN) {
 			continue;
 		}
 		change.ino = bytes_get_be64(key);
@@ -516,20 +516,19 @@ void txn_tell(const struct txn *txn)
 }
 
 /*
- * Writes it. RocksDB refuses all writes after a flush of it found no room, and
- * sees only some seconds after there is room that there is. Nothing is written
- * until then, so it is tried again.
+ * Writes the batch, retrying while the disk is full. After a flush runs out of
+ * space, RocksDB refuses all writes until some seconds after space is freed.
  */
 static int write_batch(struct store *store, const struct db_batch *batch)
 {
-	const struct timespec pause = {.tv_nsec = ROOM_POLL_MS * 1000000L};
+	const struct timespec pause = {.tv_nsec = DISK_FULL_POLL_MS * 1000000L};
 	struct err err;
 	int rv;
 
 	for (;;) {
 		rv = db_write(store->newest.database->db, batch, &err);
 		if (rv != -ENOSPC) {
-			return store_failed(store, rv, &err);
+			return store_note_error(store, rv, &err);
 		}
 		if (atomic_load(&store->closing)) {
 			return -ECANCELED;
@@ -544,7 +543,7 @@ int txn_commit(struct txn *txn)
 	struct db_batch *batch = db_batch_new();
 	const struct txn_item *item;
 	uint8_t state[RECORD_STATE_LEN];
-	uint64_t dropped = 0;
+	uint64_t deleted_blocks = 0;
 	struct key key;
 	int rv;
 
@@ -554,7 +553,7 @@ int txn_commit(struct txn *txn)
 	for (item = txn->items; item != NULL; item = item->hh.next) {
 		if (item->kind == ITEM_DROPPED) {
 			batch_drop(batch, item);
-			dropped += item->drop_end - item->drop_first;
+			deleted_blocks += item->drop_end - item->drop_first;
 		}
 	}
 	for (item = txn->items; item != NULL; item = item->hh.next) {
@@ -568,7 +567,8 @@ int txn_commit(struct txn *txn)
 	rv = write_batch(txn->store, batch);
 	db_batch_free(batch);
 	if (rv == 0) {
-		(void)atomic_fetch_add(&database->dropped, dropped);
+		(void)atomic_fetch_add(&database->deleted_blocks,
+				       deleted_blocks);
 	}
 	return rv;
 }

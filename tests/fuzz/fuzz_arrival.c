@@ -58,7 +58,7 @@ void __wrap_transfer_queue_work(struct transfer *t, uv_work_t *work,
 				uv_work_cb work_cb, uv_after_work_cb done_cb);
 int __wrap_store_verify_open(struct store_verify **out, const char *dir,
 			     struct err *err);
-int __wrap_store_verify_some(struct store_verify *verify, size_t bytes,
+int __wrap_store_verify_step(struct store_verify *verify, size_t bytes,
 			     struct err *err);
 void __wrap_store_verify_close(struct store_verify *verify);
 
@@ -103,7 +103,7 @@ int __wrap_store_verify_open(struct store_verify **out, const char *dir,
 	return 0;
 }
 
-int __wrap_store_verify_some(struct store_verify *verify, size_t bytes,
+int __wrap_store_verify_step(struct store_verify *verify, size_t bytes,
 			     struct err *err)
 {
 	static const int verdicts[] = {0, -EBADMSG, 1, -EIO};

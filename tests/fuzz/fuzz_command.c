@@ -1,6 +1,6 @@
 /*
- * store/command: a batch of commands. What is decoded encodes to the same
- * bytes, and there are as many commands as the header says.
+ * Fuzzes the command decoder. An accepted batch must re-encode to the same
+ * bytes and hold as many commands as its header says.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -72,7 +72,7 @@ void fuzz_one(const uint8_t *data, size_t size)
 
 /* ---- Seeds ------------------------------------------------------------ */
 
-/* All fields that any type has. */
+/* Returns a command with every field set. */
 static struct command full_command(enum command_type type)
 {
 	return (struct command){

@@ -1,11 +1,10 @@
 /*
- * store/read and store/check: a database in which some records are not what
- * they should be. Reading it answers, or says that it is damaged; what it
- * answers has its bounds.
+ * Fuzzes the store's read functions and the integrity check with corrupt
+ * records. Each call must return a result within its bounds or an expected
+ * error.
  *
- *   0     records: family, kind of the key, an inode, length, the record
- *
- * The records lie over those of a small tree, which are put back afterwards.
+ * The input is a sequence of {family, key variant, inode, length, value}. These
+ * records overwrite those of a small tree, which are restored afterwards.
  */
 #include <errno.h>
 #include <stdbool.h>
@@ -23,7 +22,7 @@
 
 enum {
 	RECORDS_MAX = 8,
-	INOS = 6, /* Of the tree, and some that there are not. */
+	INOS = 6, /* Includes some that do not exist. */
 	READ_BYTES = 64 * 1024,
 	NAMES_MAX = 64,
 };
@@ -31,7 +30,7 @@ enum {
 struct record {
 	enum family family;
 	struct key key;
-	uint8_t *before; /* NULL: there was none. */
+	uint8_t *before; /* NULL if the record did not exist. */
 	size_t before_len;
 };
 
@@ -80,7 +79,7 @@ static void make_key(struct fuzz_input *in, struct record *r)
 	case FAMILY_XATTR:
 		key_xattr(&r->key, ino, "user.a", what % 2 == 0 ? 0 : 6);
 		break;
-	default: /* FAMILY_INODE, _LOCK and _NAMELESS. */
+	default: /* FAMILY_INODE, _LOCK and _ORPHAN. */
 		key_inode(&r->key, ino);
 		break;
 	}
@@ -161,7 +160,7 @@ static void read_inode(uint64_t ino)
 	check_rv(store_getxattr(s, NULL, ino, "user.a", buf, READ_BYTES),
 		 COMMAND_XATTR_MAX);
 	check_rv(store_lock_test(s, ino, &want, &lock), 1);
-	check_rv(store_lock_waits(s, ino, FIXTURE_SESSION, 1), 1);
+	check_rv(store_lock_is_waiting(s, ino, FIXTURE_SESSION, 1), 1);
 	walk(ino);
 	free(list);
 	free(buf);
@@ -177,7 +176,7 @@ static void read_all(void)
 {
 	static struct store_session_info sessions[STORE_SESSIONS_MAX];
 	struct store *s = fixture->store;
-	struct check_counts counts;
+	struct fsck_counts counts;
 	void *members = NULL;
 	uint64_t number;
 	uint64_t ino;
@@ -191,7 +190,7 @@ static void read_all(void)
 	if (store_membership(s, &number, &members, &n) == 0) {
 		free(members);
 	}
-	check_rv(check_run(s, found_cb, NULL, &counts), 0);
+	check_rv(fsck_run(s, found_cb, NULL, &counts), 0);
 }
 
 void fuzz_one(const uint8_t *data, size_t size)

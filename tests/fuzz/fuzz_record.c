@@ -1,9 +1,6 @@
 /*
- * store/key and store/lockset: the records of the database. What is decoded
- * encodes to the same bytes.
- *
- *   0  1  which record
- *   1     its bytes
+ * Fuzzes the record and lockset decoders. An accepted record must re-encode to
+ * the same bytes. The first input byte selects the decoder.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -118,7 +115,9 @@ static void granted(void *ctx, const struct lockset_waiter *waiter)
 	(*(size_t *)ctx)++;
 }
 
-/* What is made of it later is a record that is taken again. */
+/*
+ * Checks that granting locks in a decoded set gives a set that decodes again.
+ */
 static void use_lockset(struct lockset *set)
 {
 	size_t waiting = set->n_waiting;

@@ -33,7 +33,7 @@ fuzz_wrapped = {
     'peers_send',
     'store_verify_close',
     'store_verify_open',
-    'store_verify_some',
+    'store_verify_step',
     'transfer_queue_work',
   ],
   'control': ['node_members', 'node_status'],

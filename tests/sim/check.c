@@ -233,11 +233,11 @@ static void applied(struct sim_host *host, struct store *store,
 
 	/* What becomes of a file without a name is each node's own business. */
 	for (i = 0; i < n; i++) {
-		hash = results[i].nameless ? n : hash;
+		hash = results[i].orphan ? n : hash;
 	}
 	for (i = 0; i < n; i++) {
 		const uint64_t what[] = {
-			(uint64_t)(int64_t)results[i].verdict,
+			(uint64_t)(int64_t)results[i].code,
 			results[i].value,
 			results[i].inode.ino,
 			results[i].inode.size,
@@ -245,7 +245,7 @@ static void applied(struct sim_host *host, struct store *store,
 			(uint64_t)results[i].inode.mtime_ns,
 		};
 
-		hash = results[i].nameless
+		hash = results[i].orphan
 			       ? hash + 1
 			       : XXH3_64bits_withSeed(what, sizeof(what), hash);
 	}
@@ -267,17 +267,17 @@ static void applied(struct sim_host *host, struct store *store,
 /* Of all that the nodes have alike. */
 static uint64_t hash_all(struct store *store)
 {
-	struct nameless_list own;
+	struct orphan_list own;
 	uint64_t hash = 0;
 	struct walk walk;
 	int family;
 
-	CHECK(nameless_get_list(store, &store->newest, &own) == 0);
+	CHECK(orphan_list_read(store, &store->newest, &own) == 0);
 	for (family = 0; family < FAMILY_COUNT; family++) {
 		walk_begin(&walk, store, &store->newest, (enum family)family,
 			   NULL);
 		while (walk_next(&walk) > 0) {
-			if (nameless_is_own(&own, walk.family, &walk.key)) {
+			if (orphan_list_owns(&own, walk.family, &walk.key)) {
 				continue;
 			}
 			hash = XXH3_64bits_withSeed(walk.key.bytes,

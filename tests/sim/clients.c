@@ -92,11 +92,11 @@ static void changed(struct proposal *p, int status,
 	/* After the session's end, what a retry finds is not known. */
 	if (is_lost(client) || status == -ETIMEDOUT ||
 	    (status == 0 &&
-	     (result->verdict == -ESTALE || result->verdict == -EALREADY))) {
+	     (result->code == -ESTALE || result->code == -EALREADY))) {
 		looks_changes[client->number].outcome = UNKNOWN;
 		count.unknown++;
 		looks_note_effects(client, 0, NULL);
-	} else if (status == 0 && result->verdict == 0) {
+	} else if (status == 0 && result->code == 0) {
 		note_done(client, result);
 	} else {
 		note_refused(client);
@@ -419,7 +419,7 @@ bool clients_none_is_nameless(struct node *node)
 	struct store_usage usage;
 
 	store_usage(node_store(node), &usage);
-	return usage.nameless_inodes == 0;
+	return usage.orphan_inodes == 0;
 }
 
 void clients_check_end(struct node *node)

@@ -17,7 +17,7 @@ enum { HOLDS_MAX = 16 };
 struct hold {
 	struct sim_event event;
 	struct machine *machine; /* NULL: it is free. */
-	uint64_t installs;       /* store_installs(), when it was opened. */
+	uint64_t installs; /* store_install_count(), when it was opened. */
 	uint64_t ino;
 	uint64_t token; /* What is in it. */
 };
@@ -53,7 +53,8 @@ static void let_go(struct sim_event *event)
 		return;
 	}
 	before = sim_enter(hold->machine->host);
-	if (store_installs(node_store(hold->machine->node)) == hold->installs) {
+	if (store_install_count(node_store(hold->machine->node)) ==
+	    hold->installs) {
 		look(hold);
 	}
 	hold->machine = NULL;
@@ -73,7 +74,7 @@ void holds_begin(struct machine *m, uint64_t ino, uint64_t token,
 		}
 		*hold = (struct hold){
 			.machine = m,
-			.installs = store_installs(node_store(m->node)),
+			.installs = store_install_count(node_store(m->node)),
 			.ino = ino,
 			.token = token,
 		};

@@ -151,7 +151,7 @@ bool applier_claim(struct applier *applier)
 	return false;
 }
 
-void applier_help(struct applier *applier)
+void applier_run_claimed(struct applier *applier)
 {
 	(void)applier;
 }

@@ -12,7 +12,7 @@ subdir('fs')
 
 test_support_lib = static_library(
   'test_support',
-  '../lib/fixtures/damage.c',
+  '../lib/fixtures/corruption.c',
   '../lib/fixtures/db_contract.c',
   '../lib/fixtures/loopback.c',
   '../lib/fixtures/program.c',

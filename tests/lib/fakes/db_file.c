@@ -1,4 +1,6 @@
-/* See db_file.h. Thread: any. */
+/*
+ * Checksummed files for the fake database in db_map.c. Thread: any.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -37,7 +39,7 @@ int db_file_write(const char *dir, const char *name, const void *bytes,
 	if (fd < 0) {
 		return db_file_failed(dir, name, errno, err);
 	}
-	errno = ENOSPC; /* What a short write does not say. */
+	errno = ENOSPC; /* A short write does not set errno. */
 	if (write(fd, bytes, len) != (ssize_t)len ||
 	    write(fd, &sum, sizeof(sum)) != sizeof(sum) || fsync(fd) != 0) {
 		error = errno;

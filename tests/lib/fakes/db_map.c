@@ -1,14 +1,13 @@
 /*
- * store/db/db.h without RocksDB: an ordered map in memory. Nothing happens in
- * it but what is asked for, at the moment when it is asked for; so the
- * simulator can repeat it.
+ * Implements store/db/db.h as an ordered map in memory. Unlike RocksDB it has
+ * no background threads, so the simulator can replay a run exactly.
  *
- *   records   an array in the order of the keys, each with its versions, newest
- *             first; old ones stay while anybody may read them
- *   files     as of the last flush: a table for each first byte of a key, and
- *             CURRENT, which names the tables and is put in its place last
+ *   records   an array sorted by key; each record has its versions, newest
+ *             first, and old ones stay while a reader may need them
+ *   files     the last flush: one table per first key byte, and CURRENT,
+ *             which lists the tables and is renamed into place last
  *
- * What was not flushed is lost when it is closed, as in a crash.
+ * Closing loses unflushed writes, like a crash.
  *
  * Thread: one.
  */
@@ -30,11 +29,11 @@
 
 enum { KINDS = 256, NAME_SIZE = 32 };
 
-/* Of a record: its value since a batch. */
+/* The value that a record has from one batch on. */
 struct version {
 	struct version *older;
 	uint64_t batch;
-	unsigned refs; /* The record's, and those of values that were got. */
+	unsigned refs; /* One for the record, one per unfreed db_value. */
 	bool deleted;
 	size_t len;
 	uint8_t value[];
@@ -48,20 +47,20 @@ struct record {
 
 /* The records whose keys begin with the same byte. */
 struct kind {
-	uint64_t table; /* Number of its file; 0: it has none. */
+	uint64_t table; /* File number, or 0 if there is no table. */
 	uint64_t table_bytes;
 	bool changed; /* Since the last flush. */
 };
 
 struct db {
-	struct db *next; /* Of those that are open. */
+	struct db *next; /* List of open databases. */
 	char *dir;
-	enum db_use use;
+	enum db_mode mode;
 	struct record **records;
 	size_t n;
 	size_t capacity;
-	uint64_t batch;   /* The last one. */
-	unsigned readers; /* Snapshots and walks. */
+	uint64_t batch;   /* Number of the last batch. */
+	unsigned readers; /* Open snapshots and iterators. */
 	uint64_t last_table;
 	struct kind kinds[KINDS];
 };
@@ -73,7 +72,7 @@ struct db_snapshot {
 struct db_iter {
 	struct db *db;
 	uint64_t batch;
-	struct record **records; /* Those that are left. */
+	struct record **records; /* The records found by the last seek. */
 	size_t next;
 	size_t n;
 	size_t prefix_len;
@@ -105,7 +104,7 @@ uint64_t db_map_written(void)
 
 /* ---- Records --------------------------------------------------------- */
 
-/* As memcmp(3), which takes no NULL. */
+/* Like memcmp(3), but accepts NULL and different lengths. */
 static int compare(const uint8_t *a, size_t a_len, const uint8_t *b,
 		   size_t b_len)
 {
@@ -115,7 +114,7 @@ static int compare(const uint8_t *a, size_t a_len, const uint8_t *b,
 	return order != 0 ? order : (a_len > b_len) - (a_len < b_len);
 }
 
-/* The place of the first record whose key is not less. */
+/* Returns the position of the first record whose key is not less than `key`. */
 static size_t find(const struct db *db, const uint8_t *key, size_t key_len)
 {
 	size_t from = 0;
@@ -141,7 +140,7 @@ static bool is_at(const struct db *db, size_t i, const uint8_t *key,
 				    db->records[i]->key_len, key, key_len) == 0;
 }
 
-/* NULL: there was none then. */
+/* Returns the version visible at `batch`, or NULL. */
 static struct version *version_at(const struct record *record, uint64_t batch)
 {
 	struct version *v = record->newest;
@@ -176,7 +175,7 @@ static void free_record(struct record *record)
 	free(record);
 }
 
-/* What nobody can read any more. */
+/* Frees old versions and deleted records, unless there are readers. */
 static void sweep(struct db *db)
 {
 	size_t kept = 0;
@@ -258,7 +257,7 @@ static void table_name(uint64_t number, char out[NAME_SIZE])
 		       (unsigned long long)number);
 }
 
-/* From now on these tables are what there is. */
+/* Atomically makes these tables the durable state. */
 static int write_current(const char *dir, const struct kind kinds[KINDS],
 			 struct err *err)
 {
@@ -344,7 +343,7 @@ static int read_table(struct db *db, struct kind *kind, struct err *err)
 	return 0;
 }
 
-/* Removes tables that CURRENT does not name; they are in nobody's way. */
+/* Removes the tables that CURRENT no longer lists. A leftover is harmless. */
 static void remove_tables(const struct db *db, const struct kind *old,
 			  const struct kind *new)
 {
@@ -391,7 +390,7 @@ static int load(struct db *db, struct err *err)
 	return rv;
 }
 
-/* As RocksDB: what has tables is not new. */
+/* Like RocksDB, treats a directory with tables as an existing database. */
 static bool has_tables(const char *dir)
 {
 	struct dirent **names;
@@ -414,7 +413,7 @@ static bool is_open(const char *dir)
 	const struct db *db;
 
 	for (db = all_open; db != NULL; db = db->next) {
-		if (db->use == DB_CHANGE && strcmp(db->dir, dir) == 0) {
+		if (db->mode == DB_READ_WRITE && strcmp(db->dir, dir) == 0) {
 			return true;
 		}
 	}
@@ -427,7 +426,7 @@ static int open_files(struct db *db, struct err *err)
 	int rv = 0;
 
 	(void)snprintf(path, sizeof(path), "%s/CURRENT", db->dir);
-	if (db->use == DB_CHANGE && access(path, F_OK) != 0 &&
+	if (db->mode == DB_READ_WRITE && access(path, F_OK) != 0 &&
 	    !has_tables(db->dir)) {
 		if (mkdir(db->dir, 0755) != 0 && errno != EEXIST) {
 			return db_file_failed(db->dir, "", errno, err);
@@ -446,13 +445,13 @@ int db_open(struct db **out, const struct db_config *config, struct err *err)
 		err_set(err, ERR_EXIT_USAGE, "%s: path too long", config->dir);
 		return -ENAMETOOLONG;
 	}
-	if (config->use == DB_CHANGE && is_open(config->dir)) {
+	if (config->mode == DB_READ_WRITE && is_open(config->dir)) {
 		err_set(err, ERR_EXIT_IN_USE, "%s: in use", config->dir);
 		return -EBUSY;
 	}
 	db = check_calloc(1, sizeof(*db));
 	db->dir = check_strdup(config->dir);
-	db->use = config->use;
+	db->mode = config->mode;
 	db->next = all_open;
 	all_open = db;
 	rv = open_files(db, err);
@@ -576,7 +575,10 @@ void db_iter_close(struct db_iter *iter)
 	free(iter);
 }
 
-/* Those that come later are not seen by it, and none goes before it does. */
+/*
+ * Copies the record pointers: later records are invisible to the iterator, and
+ * none is freed while it is open.
+ */
 void db_iter_seek(struct db_iter *iter, const void *key, size_t key_len)
 {
 	const struct db *db = iter->db;
@@ -632,7 +634,6 @@ void db_batch_free(struct db_batch *batch)
 	free(batch);
 }
 
-/* What is changed, and to what or up to where. */
 /* NOLINTNEXTLINE(readability-function-size) */
 static void add(struct db_batch *batch, enum change_kind kind, const void *key,
 		size_t key_len, const void *value, size_t len)
@@ -693,7 +694,7 @@ int db_write(struct db *db, const struct db_batch *batch, struct err *err)
 	size_t i;
 
 	(void)err;
-	CHECK(db->use == DB_CHANGE);
+	CHECK(db->mode == DB_READ_WRITE);
 	db->batch++;
 	written = 0;
 	for (i = 0; i < batch->n; i++) {
@@ -732,7 +733,7 @@ int db_flush(struct db *db, struct err *err)
 		rv = write_current(db->dir, kinds, err);
 	}
 	if (rv != 0) {
-		return rv; /* What was written is in nobody's way. */
+		return rv; /* Unlisted tables are harmless. */
 	}
 	remove_tables(db, db->kinds, kinds);
 	memcpy(db->kinds, kinds, sizeof(kinds));

@@ -1,7 +1,9 @@
-/* What store/db/db.h has no word for; see db_map.c. */
+/*
+ * What the fake database in db_map.c offers beyond store/db/db.h.
+ */
 #pragma once
 
 #include <stdint.h>
 
-/* A hash of what is in the batch that was written last, in any order. */
+/* Returns an order-independent hash of the last written batch. */
 uint64_t db_map_written(void);

@@ -1,7 +1,6 @@
 /*
- * What store/db/db.h has for RocksDB's sake, and tests/lib/fakes/db_map.c has
- * no need of: its disk is never full, and a flush writes nothing that was
- * deleted.
+ * Stubs for the compaction functions of store/db/db.h. The fake database in
+ * db_map.c needs none: its disk is never full, and a flush drops deleted data.
  */
 #include "store/db/db.h"
 
@@ -43,7 +42,7 @@ void db_compact_stop(struct db *db)
 	(void)db;
 }
 
-void db_compact_itself(struct db *db, enum db_itself how)
+void db_set_auto_compaction(struct db *db, enum db_auto_compaction how)
 {
 	(void)db;
 	(void)how;

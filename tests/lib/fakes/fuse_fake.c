@@ -398,7 +398,7 @@ static void remote_change_cb(struct proposal *p, int status,
 	struct remote_change *e =
 		CONTAINER_OF(p, struct remote_change, proposal);
 
-	atomic_store(&e->code, status != 0 ? status : result->verdict);
+	atomic_store(&e->code, status != 0 ? status : result->code);
 }
 
 int fuse_fake_apply_remote(struct fuse_fake *f, const struct command *command)

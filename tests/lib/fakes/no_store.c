@@ -97,8 +97,8 @@ int store_session(struct store *store, uint64_t session, uint64_t *last_seq)
 	return 0;
 }
 
-int store_lock_elsewhere(struct store *store, uint64_t ino,
-			 const struct store_lock *range)
+int store_lock_held_by_others(struct store *store, uint64_t ino,
+			      const struct store_lock *range)
 {
 	(void)store;
 	(void)ino;
@@ -116,8 +116,8 @@ int store_lock_test(struct store *store, uint64_t ino,
 	return 0;
 }
 
-int store_lock_waits(struct store *store, uint64_t ino, uint64_t session,
-		     uint64_t seq)
+int store_lock_is_waiting(struct store *store, uint64_t ino, uint64_t session,
+			  uint64_t seq)
 {
 	(void)store;
 	(void)ino;
@@ -126,7 +126,7 @@ int store_lock_waits(struct store *store, uint64_t ino, uint64_t session,
 	return 0;
 }
 
-uint64_t store_installs(const struct store *store)
+uint64_t store_install_count(const struct store *store)
 {
 	(void)store;
 	return 0;

@@ -15,8 +15,8 @@ requests_wrapped = [
   'node_withdraw',
   'caller_is_dying',
   'caller_is_modifying',
-  'store_installs',
-  'store_lock_waits',
+  'store_install_count',
+  'store_lock_is_waiting',
   'store_session',
   'workqueue_post',
 ]

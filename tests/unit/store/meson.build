@@ -1,4 +1,4 @@
-# What stands in for store/db.
+# An in-memory replacement for store/db, also used by the simulator.
 db_map_lib = static_library(
   'db_map',
   '../../lib/fakes/db_file.c',
@@ -30,8 +30,8 @@ unit_tests += {
   'store/format/entry': {'deps': [store_dep]},
   'store/format/lockset': {'deps': [store_dep]},
   'store/format/record': {'deps': [store_dep]},
+  'store/fsck/dump': {'deps': [store_dep]},
   'store/fsck/fsck': {'deps': [store_dep]},
-  'store/fsck/lock': {'deps': [store_dep]},
   'store/fsck/session': {'deps': [store_dep]},
   'store/fsck/tree': {'deps': [store_dep]},
   'store/fsck/verify': {'deps': [store_dep]},
@@ -46,13 +46,14 @@ unit_tests += {
   'store/fsm/session': {'deps': [store_dep]},
   'store/fsm/tree': {'deps': [store_dep]},
   'store/fsm/xattr': {'deps': [store_dep]},
+  'store/state/checkpoint': {'deps': [store_dep]},
   'store/state/compaction': {
     'deps': [store_dep],
     'wrap': [
       'clock_ms',
       'db_backlog',
       'db_compact',
-      'db_compact_itself',
+      'db_set_auto_compaction',
       'disk_free_bytes',
     ],
   },

@@ -1,4 +1,6 @@
-/* store/store: opening, closing, and what is refused because it is damaged. */
+/*
+ * Tests opening, replacing and closing a store, and detecting corruption.
+ */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -46,7 +48,7 @@ static int try_open(struct store_fixture *f, struct err *err)
 	return store_open(&f->store, &f->config, err);
 }
 
-/* ---- A sound one ---------------------------------------------------- */
+/* ---- An intact store ------------------------------------------------ */
 
 static void a_new_store_has_a_root(void **state)
 {
@@ -74,7 +76,7 @@ static void a_new_store_has_a_root(void **state)
 	fixture_free(f);
 }
 
-static void a_new_store_is_these_records(void **state)
+static void a_new_store_matches_the_golden_dump(void **state)
 {
 	struct store_fixture *f = fixture_new_closed();
 	char *dump;
@@ -98,7 +100,7 @@ static void a_new_store_is_these_records(void **state)
 	fixture_free(f);
 }
 
-static void it_is_the_same_after_closing(void **state)
+static void the_state_survives_reopening(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t index;
@@ -117,7 +119,7 @@ static void it_is_the_same_after_closing(void **state)
 	free(after);
 }
 
-static void two_cannot_open_it(void **state)
+static void a_second_open_fails(void **state)
 {
 	struct store_fixture *f = *state;
 	struct store *second;
@@ -128,7 +130,7 @@ static void two_cannot_open_it(void **state)
 	assert_non_null(strstr(err.text, f->db));
 }
 
-static void a_path_that_cannot_be_is_an_error(void **state)
+static void an_invalid_path_is_an_error(void **state)
 {
 	struct store_fixture *f = *state;
 	char dir[PATH_MAX + 100];
@@ -144,7 +146,7 @@ static void a_path_that_cannot_be_is_an_error(void **state)
 	assert_int_equal(try_open(f, &err), -ENAMETOOLONG);
 }
 
-/* Copies the files of a directory that is open. */
+/* Copies the files of an open directory. */
 static void copy_dir(int dir_fd, const char *to)
 {
 	char command[1024];
@@ -155,23 +157,23 @@ static void copy_dir(int dir_fd, const char *to)
 	assert_int_equal(system(command), 0);
 }
 
-static void note_all(void *ctx, const struct store_change *change)
+static void count_replacements(void *ctx, const struct store_change *change)
 {
 	*(unsigned *)ctx += change == NULL ? 1 : 0;
 }
 
-static void that_anything_may_have_changed_is_told(void **state)
+static void replacing_the_database_calls_changed_cb(void **state)
 {
 	struct store_fixture *f = *state;
 	char copy[TEMPDIR_MAX + 16];
-	unsigned told = 0;
+	unsigned n_replaced = 0;
 	uint64_t index = 0;
 	struct err err;
 	int fd = -1;
 
 	fixture_close(f);
-	f->config.changed_cb = note_all;
-	f->config.ctx = &told;
+	f->config.changed_cb = count_replacements;
+	f->config.ctx = &n_replaced;
 	fixture_open(f);
 	(void)snprintf(copy, sizeof(copy), "%s/db-2", f->dir);
 	assert_int_equal(mkdir(copy, 0700), 0);
@@ -180,12 +182,12 @@ static void that_anything_may_have_changed_is_told(void **state)
 	assert_int_equal(close(fd), 0);
 	store_checkpoint_end(f->store);
 	(void)fixture_create(f, STORE_ROOT_INO, "later", "x");
-	assert_int_equal(told, 0);
+	assert_int_equal(n_replaced, 0);
 	assert_int_equal(store_replace(f->store, copy, &err), 0);
-	assert_int_equal(told, 1);
+	assert_int_equal(n_replaced, 1);
 }
 
-static void a_checkpoint_takes_the_place_of_another_state(void **state)
+static void a_snapshot_replaces_the_state(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t kept = fixture_create(f, STORE_ROOT_INO, "kept", "as it was");
@@ -208,7 +210,7 @@ static void a_checkpoint_takes_the_place_of_another_state(void **state)
 	store_checkpoint_end(f->store);
 	before = fixture_dump(f->store);
 
-	/* What happens meanwhile is gone afterwards, but not for a view. */
+	/* The replacement discards later changes, except in an open view. */
 	(void)fixture_create(f, STORE_ROOT_INO, "later", "x");
 	(void)fixture_write(f, kept, 0, "changed", 7, COMMAND_REPLACE);
 	view = store_view_open(f->store);
@@ -224,21 +226,22 @@ static void a_checkpoint_takes_the_place_of_another_state(void **state)
 	assert_memory_equal(buf, "changed", 7);
 	assert_int_equal(access(f->db, F_OK), 0);
 	store_view_close(f->store, view);
-	assert_int_not_equal(access(f->db, F_OK), 0); /* The last reader. */
+	/* The last view removed the old database. */
+	assert_int_not_equal(access(f->db, F_OK), 0);
 	after = fixture_dump(f->store);
 	assert_string_equal(before, after);
 	free(before);
 	free(after);
 
-	/* It goes on from there. */
+	/* Applying continues from the snapshot's index. */
 	f->index = index;
 	f->seq -= 2;
 	(void)fixture_create(f, STORE_ROOT_INO, "new", "v");
 	fixture_assert_contents(f, kept, "as it was", 9);
 }
 
-/* It is being sent to another node, and that is not over. */
-static void a_checkpoint_outlives_the_state_that_it_is_of(void **state)
+/* The checkpoint may still be in transit to another node. */
+static void a_checkpoint_outlives_its_replaced_database(void **state)
 {
 	struct store_fixture *f = *state;
 	char copy[TEMPDIR_MAX + 16];
@@ -258,7 +261,7 @@ static void a_checkpoint_outlives_the_state_that_it_is_of(void **state)
 	assert_int_not_equal(access(f->db, F_OK), 0);
 }
 
-static void what_is_no_database_does_not_take_the_place(void **state)
+static void an_invalid_snapshot_changes_nothing(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, STORE_ROOT_INO, "k", "v");
@@ -279,7 +282,7 @@ static void what_is_no_database_does_not_take_the_place(void **state)
 	(void)fixture_create(f, STORE_ROOT_INO, "k2", "v2");
 }
 
-static void closing_under_a_reader_is_a_mistake(void **state)
+static void closing_with_an_open_view_aborts(void **state)
 {
 	struct store_fixture *f = *state;
 	struct store_view *view = store_view_open(f->store);
@@ -302,9 +305,9 @@ static void closing_under_a_reader_is_a_mistake(void **state)
 	store_view_close(f->store, view);
 }
 
-/* ---- Records that somebody else wrote ------------------------------- */
+/* ---- Invalid records ------------------------------------------------ */
 
-/* Puts a record into a closed store, past all rules. */
+/* Writes a raw record into a closed store. */
 static void put_record(struct store_fixture *f, enum family family,
 		       const struct key *key, const char *value, size_t len)
 {
@@ -342,7 +345,7 @@ static void a_newer_format_is_refused(void **state)
 	assert_open_fails(f, -EBADMSG, ERR_EXIT_CORRUPT, "meta 666f726d6174");
 }
 
-static void damaged_records_of_the_state_are_refused(void **state)
+static void corrupt_core_records_prevent_opening(void **state)
 {
 	struct store_fixture *f = *state;
 	struct key key;
@@ -361,7 +364,7 @@ static void damaged_records_of_the_state_are_refused(void **state)
 	assert_open_fails(f, -EBADMSG, ERR_EXIT_CORRUPT, "meta 7374617465");
 }
 
-static void a_damaged_record_is_an_error_for_its_reader(void **state)
+static void a_corrupt_record_fails_only_its_readers(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t good = fixture_create(f, ROOT, "good", "g");
@@ -385,10 +388,10 @@ static void a_damaged_record_is_an_error_for_its_reader(void **state)
 	fixture_assert_contents(f, good, "g", 1);
 	store_fault(f->store, &err);
 	assert_int_equal(err.exit_status, ERR_EXIT_CORRUPT);
-	assert_non_null(strstr(err.text, "damaged record: inode 000"));
+	assert_non_null(strstr(err.text, "corrupt record: inode 000"));
 }
 
-static void apply_stops_at_a_damaged_record(void **state)
+static void applying_stops_at_a_corrupt_record(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t bad = fixture_create(f, ROOT, "bad", "b");
@@ -413,7 +416,7 @@ static void apply_stops_at_a_damaged_record(void **state)
 	assert_int_equal(fixture_apply(f, fixture_entry(f, cmds, 1)), -EBADMSG);
 }
 
-static void a_name_without_its_inode_is_damage(void **state)
+static void a_dentry_without_an_inode_is_corruption(void **state)
 {
 	struct store_fixture *f = *state;
 	struct inode inode;
@@ -427,9 +430,9 @@ static void a_name_without_its_inode_is_damage(void **state)
 			 -EBADMSG);
 }
 
-/* ---- Files that were damaged ---------------------------------------- */
+/* ---- Corrupt files -------------------------------------------------- */
 
-/* The path of the n-th file whose name begins or ends so; false: no more. */
+/* Finds the n-th file whose name contains `part`. Returns false if none. */
 static bool find_file(struct store_fixture *f, const char *part, size_t n,
 		      char path[PATH_MAX])
 {
@@ -495,7 +498,7 @@ static void a_missing_file_is_named(void **state)
 	assert_open_fails(f, -EBADMSG, ERR_EXIT_CORRUPT, ".sst");
 }
 
-static void a_cut_file_is_named(void **state)
+static void a_truncated_file_is_named(void **state)
 {
 	struct store_fixture *f = *state;
 	char path[PATH_MAX];
@@ -517,8 +520,8 @@ static void a_missing_current_does_not_make_a_new_database(void **state)
 	assert_open_fails(f, -EBADMSG, ERR_EXIT_CORRUPT, "CURRENT");
 }
 
-/* As after a crash at the first start: CURRENT is what RocksDB makes last. */
-static void a_database_that_was_being_made_is_made_again(void **state)
+/* Simulates a crash during the first start: RocksDB creates CURRENT last. */
+static void an_interrupted_creation_starts_again(void **state)
 {
 	struct store_fixture *f = *state;
 	char path[PATH_MAX];
@@ -534,19 +537,19 @@ static void a_database_that_was_being_made_is_made_again(void **state)
 	assert_int_equal(store_applied_index(f->store), 0);
 }
 
-static void a_damaged_manifest_is_refused(void **state)
+static void a_corrupt_manifest_is_refused(void **state)
 {
 	struct store_fixture *f = *state;
 	char path[PATH_MAX];
 
 	fill(f);
 	assert_true(find_file(f, "MANIFEST", 0, path));
-	flip(path, 10); /* Of what its first checksum is of. */
+	flip(path, 10); /* Inside the first checksummed record. */
 	assert_open_fails(f, -EBADMSG, ERR_EXIT_CORRUPT, f->db);
 }
 
-/* The path is in what RocksDB says, and here it has "lock" in it. */
-static void damage_is_not_taken_for_a_lock(void **state)
+/* RocksDB's message includes the path, which here contains "lock". */
+static void corruption_is_not_mistaken_for_a_lock(void **state)
 {
 	struct store_fixture *f = *state;
 	char path[PATH_MAX];
@@ -562,7 +565,7 @@ static void damage_is_not_taken_for_a_lock(void **state)
 	f->config.dir = f->db;
 }
 
-/* Whatever byte of whatever table is wrong: right answers, or an error. */
+/* With any table byte corrupted, reads return correct data or an error. */
 static void a_flipped_bit_is_never_served(void **state)
 {
 	struct store_fixture *f = *state;
@@ -607,25 +610,25 @@ static void a_flipped_bit_is_never_served(void **state)
 			assert_true(rv == 0 || rv == -EBADMSG);
 			if (rv != 0) {
 				refused++;
-				/* Of some, RocksDB names the list of them. */
+				/* For some, RocksDB names the manifest. */
 				assert_true(strstr(err.text, ".sst") != NULL ||
 					    strstr(err.text, "/MANIFEST-") !=
 						    NULL);
 			}
-			/* What was opened may have been written anew. */
+			/* Opening may have rewritten files. */
 			tempdir_remove(f->db);
 			tempdir_copy(good, f->db);
 		}
 	}
 	assert_true(rounds > 20);
 	assert_true(refused > rounds / 4);
-	fixture_open(f); /* All is well again. */
+	fixture_open(f); /* The restored copy is intact. */
 	free(before);
 }
 
-/* ---- A disk that refuses to write ----------------------------------- */
+/* ---- Write errors --------------------------------------------------- */
 
-static void what_could_not_be_written_is_not_there(void **state)
+static void a_failed_flush_leaves_a_consistent_state(void **state)
 {
 	struct store_fixture *f = *state;
 	const struct rlimit small = {512, RLIM_INFINITY};
@@ -658,29 +661,29 @@ static void what_could_not_be_written_is_not_there(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(a_checkpoint_takes_the_place_of_another_state),
-		TEST(that_anything_may_have_changed_is_told),
-		TEST(a_checkpoint_outlives_the_state_that_it_is_of),
-		TEST(what_is_no_database_does_not_take_the_place),
+		TEST(a_snapshot_replaces_the_state),
+		TEST(replacing_the_database_calls_changed_cb),
+		TEST(a_checkpoint_outlives_its_replaced_database),
+		TEST(an_invalid_snapshot_changes_nothing),
 		cmocka_unit_test(a_new_store_has_a_root),
-		cmocka_unit_test(a_new_store_is_these_records),
-		TEST(it_is_the_same_after_closing),
-		TEST(two_cannot_open_it),
-		TEST(a_path_that_cannot_be_is_an_error),
-		TEST(closing_under_a_reader_is_a_mistake),
+		cmocka_unit_test(a_new_store_matches_the_golden_dump),
+		TEST(the_state_survives_reopening),
+		TEST(a_second_open_fails),
+		TEST(an_invalid_path_is_an_error),
+		TEST(closing_with_an_open_view_aborts),
 		TEST(a_newer_format_is_refused),
-		TEST(damaged_records_of_the_state_are_refused),
-		TEST(a_damaged_record_is_an_error_for_its_reader),
-		TEST(apply_stops_at_a_damaged_record),
-		TEST(a_name_without_its_inode_is_damage),
+		TEST(corrupt_core_records_prevent_opening),
+		TEST(a_corrupt_record_fails_only_its_readers),
+		TEST(applying_stops_at_a_corrupt_record),
+		TEST(a_dentry_without_an_inode_is_corruption),
 		TEST(a_missing_file_is_named),
-		TEST(a_cut_file_is_named),
+		TEST(a_truncated_file_is_named),
 		TEST(a_missing_current_does_not_make_a_new_database),
-		TEST(a_database_that_was_being_made_is_made_again),
-		TEST(a_damaged_manifest_is_refused),
-		TEST(damage_is_not_taken_for_a_lock),
+		TEST(an_interrupted_creation_starts_again),
+		TEST(a_corrupt_manifest_is_refused),
+		TEST(corruption_is_not_mistaken_for_a_lock),
 		TEST(a_flipped_bit_is_never_served),
-		TEST(what_could_not_be_written_is_not_there),
+		TEST(a_failed_flush_leaves_a_consistent_state),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -464,7 +464,7 @@ static void proposed(struct proposal *p, int status,
 	struct renamer *r = CONTAINER_OF(p, struct renamer, proposal);
 
 	mutex_lock(&r->lock);
-	r->status = status == 0 ? result->verdict : status;
+	r->status = status == 0 ? result->code : status;
 	r->done = true;
 	cond_signal(&r->cond);
 	mutex_unlock(&r->lock);

@@ -18,14 +18,14 @@
 
 #include "cluster/disk/datadir.h"
 #include "store/base/check.h"
-#include "tests/lib/fixtures/damage.h"
+#include "tests/lib/fixtures/corruption.h"
 #include "tests/lib/fixtures/program.h"
 
 enum { ARGS_MAX = 6, PATH_BYTES = TEMPDIR_MAX + 16 };
 
 struct fixture {
-	struct damage *damage; /* The store that provides the database. */
-	char path[PATH_BYTES]; /* The data directory. */
+	struct corruption *damage; /* The store that provides the database. */
+	char path[PATH_BYTES];     /* The data directory. */
 	struct datadir datadir;
 	struct program program;
 };
@@ -35,7 +35,7 @@ static int set_up(void **state)
 	struct fixture *f = check_calloc(1, sizeof(*f));
 	void *damage;
 
-	assert_int_equal(damage_set_up(&damage), 0);
+	assert_int_equal(corruption_set_up(&damage), 0);
 	f->damage = damage;
 	f->datadir.lock_fd = -1;
 	(void)snprintf(f->path, sizeof(f->path), "%s/data", f->damage->f->dir);
@@ -49,7 +49,7 @@ static int tear_down(void **state)
 	void *damage = f->damage;
 
 	datadir_close(&f->datadir);
-	assert_int_equal(damage_tear_down(&damage), 0);
+	assert_int_equal(corruption_tear_down(&damage), 0);
 	free(f);
 	return 0;
 }
@@ -152,10 +152,10 @@ static void help_and_version_are_printed(void **state)
 static void a_sound_database_has_no_findings(void **state)
 {
 	struct fixture *f = *state;
-	const struct check_counts *counts = &f->damage->counts;
+	const struct fsck_counts *counts = &f->damage->counts;
 	char want[DATADIR_PATH_MAX + 256];
 
-	damage_finds(f->damage, "");
+	corruption_expect(f->damage, "");
 	create_stopped(f);
 	assert_int_equal(run(f, "check"), 0);
 	(void)snprintf(want, sizeof(want),
@@ -168,36 +168,36 @@ static void a_sound_database_has_no_findings(void **state)
 	assert_string_equal(f->program.err, "");
 }
 
-/* A check_found_cb that collects the expected output. */
+/* A fsck_found_cb that collects the expected output. */
 static void collect_finding(void *ctx, const char *record, const char *problem)
 {
 	char *want = ctx;
 	size_t used = strlen(want);
 
-	(void)snprintf(want + used, DAMAGE_TEXT_MAX - used, "%s: %s\n", record,
-		       problem);
+	(void)snprintf(want + used, CORRUPTION_TEXT_MAX - used, "%s: %s\n",
+		       record, problem);
 }
 
 static void findings_are_printed_and_set_the_status(void **state)
 {
 	struct fixture *f = *state;
-	char want[DAMAGE_TEXT_MAX] = "";
-	struct check_counts counts;
+	char want[CORRUPTION_TEXT_MAX] = "";
+	struct fsck_counts counts;
 	struct key key;
 
 	key_dentry(&key, STORE_ROOT_INO, "small", 5);
-	damage_delete(f->damage, FAMILY_DENTRY, &key);
+	corruption_delete(f->damage, FAMILY_DENTRY, &key);
 	assert_int_equal(
-		check_run(f->damage->f->store, collect_finding, want, &counts),
+		fsck_run(f->damage->f->store, collect_finding, want, &counts),
 		0);
 	assert_true(counts.findings > 0);
 	create_stopped(f);
 	assert_int_equal(run(f, "check"), ERR_EXIT_CORRUPT);
 	assert_string_equal(f->program.err, "");
 	assert_int_equal(strncmp(f->program.out, want, strlen(want)), 0);
-	assert_non_null(
-		strstr(f->program.out + strlen(want),
-		       damage_text(": %llu findings\n", U(counts.findings))));
+	assert_non_null(strstr(
+		f->program.out + strlen(want),
+		corruption_text(": %llu findings\n", U(counts.findings))));
 }
 
 static void the_dump_matches_the_store(void **state)
@@ -234,8 +234,8 @@ static void a_running_node_is_refused(void **state)
 
 	create_locked(f);
 	assert_int_equal(run(f, "check"), ERR_EXIT_IN_USE);
-	assert_complains(&f->program,
-			 damage_text("in use by process %ld", (long)getpid()));
+	assert_complains(&f->program, corruption_text("in use by process %ld",
+						      (long)getpid()));
 	datadir_close(&f->datadir);
 	assert_int_equal(run(f, "check"), 0);
 }
@@ -266,7 +266,7 @@ static void a_newer_format_is_refused(void **state)
 	struct key key;
 
 	key_format(&key);
-	damage_put(f->damage, FAMILY_META, &key, "\2\0\0\0", 4);
+	corruption_put(f->damage, FAMILY_META, &key, "\2\0\0\0", 4);
 	create_stopped(f);
 	assert_int_equal(run(f, "check"), ERR_EXIT_MISMATCH);
 	assert_complains(&f->program, "newer");

@@ -102,7 +102,7 @@ static int make_directory(struct node_fixture *f, const char *name)
 	set_mkdir(&w, name);
 	propose(f, &w);
 	status = finish(&w);
-	return status != 0 ? status : w.result.verdict;
+	return status != 0 ? status : w.result.code;
 }
 
 static bool exists(struct node_fixture *f, const char *name)
@@ -198,7 +198,7 @@ static void many_at_once_are_all_answered(void **state)
 	}
 	for (i = 0; i < MANY; i++) {
 		assert_int_equal(finish(&all[i]), 0);
-		assert_int_equal(all[i].result.verdict, 0);
+		assert_int_equal(all[i].result.code, 0);
 		assert_true(exists(f, names[i]));
 	}
 	free(all);
@@ -222,7 +222,7 @@ static void a_file_above_the_limit_is_refused(void **state)
 	c->data_len = 4;
 	propose(f, &w);
 	assert_int_equal(finish(&w), 0);
-	assert_int_equal(w.result.verdict, -EFBIG);
+	assert_int_equal(w.result.code, -EFBIG);
 	assert_false(exists(f, "k"));
 }
 
@@ -248,7 +248,7 @@ static void replace_large(struct node_fixture *f, const uint8_t *data)
 	set_create(&w, "k", data, COMMAND_DATA_MAX);
 	propose(f, &w);
 	assert_int_equal(finish(&w), 0);
-	assert_int_equal(w.result.verdict, 0);
+	assert_int_equal(w.result.code, 0);
 }
 
 /*
@@ -300,7 +300,7 @@ static void removed_files_are_released(void **state)
 	w.proposal.command.type = COMMAND_UNLINK;
 	propose(f, &w);
 	assert_int_equal(finish(&w), 0);
-	assert_int_equal(w.result.verdict, 0);
+	assert_int_equal(w.result.code, 0);
 	deadline_ms = clock_ms() + NODE_DEADLINE_MS;
 	do {
 		(void)poll(NULL, 0, 1);

@@ -18,7 +18,7 @@ static struct node_quota apply(struct quota *quota, uint64_t bytes_max,
 {
 	const struct command command = {
 		.type = COMMAND_SESSION_OPEN, .session = 1, .seq = 1};
-	const struct command_result result = {.verdict = verdict};
+	const struct command_result result = {.code = verdict};
 	size_t size = COMMAND_HEADER + command_size(&command);
 	struct entry *entry = entry_new(ENTRY_COMMAND, (uint32_t)size);
 	struct command_batch batch;

@@ -62,9 +62,9 @@ void __wrap_consensus_view(const struct consensus *c,
 	}
 }
 
-unsigned __wrap_store_pace(struct store *store);
+unsigned __wrap_store_throttle_rate(struct store *store);
 
-unsigned __wrap_store_pace(struct store *store)
+unsigned __wrap_store_throttle_rate(struct store *store)
 {
 	(void)store;
 	return pace;
@@ -103,7 +103,7 @@ static void proposed_cb(struct proposal *p, int status,
 {
 	struct waiting *w = CONTAINER_OF(p, struct waiting, proposal);
 
-	w->verdict = result == NULL ? 0 : result->verdict;
+	w->verdict = result == NULL ? 0 : result->code;
 	atomic_store(&w->status, status);
 }
 

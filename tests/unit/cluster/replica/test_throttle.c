@@ -80,9 +80,9 @@ static void a_standby_is_not_waited_for(void **state)
 static void the_slower_of_voter_and_database_counts(void **state)
 {
 	(void)state;
-	facts.store_pace = PACE_LAGGING / 2;
+	facts.store_throttle_rate = PACE_LAGGING / 2;
 	assert_int_equal(offer(), 2 * SLOW_MS);
-	facts.store_pace = PACE_LAGGING * 2;
+	facts.store_throttle_rate = PACE_LAGGING * 2;
 	assert_int_equal(offer(), SLOW_MS);
 	other->match = last;
 	assert_int_equal(offer(), SLOW_MS / 2);

@@ -41,7 +41,7 @@ struct fixture {
 	atomic_uint reclaims;
 	atomic_uint reclaim_stops;
 	atomic_uint tellings;
-	_Atomic enum store_compacting itself;
+	_Atomic enum store_auto_compaction itself;
 	uint64_t reclaimable;
 	unsigned compactions;
 	uint64_t compact_index;
@@ -57,11 +57,11 @@ uint64_t __wrap_store_applied_index(struct store *store);
 int __wrap_store_flush(struct store *store, uint64_t *index);
 void __wrap_store_usage(struct store *store, struct store_usage *out);
 uint64_t __wrap_store_disk_bytes(struct store *store);
-unsigned __wrap_store_pace(struct store *store);
+unsigned __wrap_store_throttle_rate(struct store *store);
 bool __wrap_store_reclaim(struct store *store);
 void __wrap_store_reclaim_stop(struct store *store);
-void __wrap_store_compact_itself(struct store *store,
-				 enum store_compacting wanted);
+void __wrap_store_set_auto_compaction(struct store *store,
+				      enum store_auto_compaction wanted);
 uint64_t __wrap_store_reclaimable(struct store *store);
 int __wrap_consensus_compact(struct consensus *c, uint64_t index,
 			     unsigned trailing, uint64_t *forget,
@@ -96,7 +96,7 @@ uint64_t __wrap_store_disk_bytes(struct store *store)
 	return now->used;
 }
 
-unsigned __wrap_store_pace(struct store *store)
+unsigned __wrap_store_throttle_rate(struct store *store)
 {
 	(void)store;
 	return now->pace;
@@ -121,8 +121,8 @@ void __wrap_store_reclaim_stop(struct store *store)
 	now->reclaim_stops++;
 }
 
-void __wrap_store_compact_itself(struct store *store,
-				 enum store_compacting wanted)
+void __wrap_store_set_auto_compaction(struct store *store,
+				      enum store_auto_compaction wanted)
 {
 	(void)store;
 	now->tellings++;
@@ -499,15 +499,15 @@ static void the_database_compacts_by_itself_while_there_is_room(void **state)
 	compaction_disk_full(&f->compaction, true); /* Before it was told. */
 	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
 	assert_int_equal(f->tellings, 2);
-	assert_int_equal(f->itself, STORE_COMPACT_NOT);
+	assert_int_equal(f->itself, STORE_COMPACT_OFF);
 	has_room(f);
-	assert_int_equal(f->itself, STORE_COMPACT_NOW);
+	assert_int_equal(f->itself, STORE_COMPACT_ON);
 	has_room(f);
 	assert_int_equal(f->tellings, 3);
 	compaction_installed(&f->compaction, 100); /* Another database. */
 	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
 	assert_int_equal(f->tellings, 4);
-	assert_int_equal(f->itself, STORE_COMPACT_NOW);
+	assert_int_equal(f->itself, STORE_COMPACT_ON);
 }
 
 static void that_is_put_off_until_a_burst_ends(void **state)
@@ -517,17 +517,17 @@ static void that_is_put_off_until_a_burst_ends(void **state)
 	assert_on_loop();
 	commit(f, 110, INTERVAL);
 	has_room(f);
-	assert_int_equal(f->itself, STORE_COMPACT_NOW);
+	assert_int_equal(f->itself, STORE_COMPACT_ON);
 	compaction_note(&f->compaction, INTERVAL);
 	compaction_note(&f->compaction, INTERVAL);
 	f->compaction.burst_until_ms = UINT64_MAX; /* However slow this is. */
 	has_room(f);
-	assert_int_equal(f->itself, STORE_COMPACT_LATER);
+	assert_int_equal(f->itself, STORE_COMPACT_DEFERRED);
 	full_with(f, 1000);
-	assert_int_equal(f->itself, STORE_COMPACT_NOT);
+	assert_int_equal(f->itself, STORE_COMPACT_OFF);
 	f->compaction.burst_until_ms = uv_now(&f->loop.uv);
 	has_room(f);
-	assert_int_equal(f->itself, STORE_COMPACT_NOW);
+	assert_int_equal(f->itself, STORE_COMPACT_ON);
 }
 
 /* Else the next writer would be held back for what is long done. */

@@ -319,7 +319,8 @@ static void a_page_is_written_where_it_is(void **state)
 
 	write_page(f, h, 4096);
 	assert_int_equal(deferred_fixture_proposed(f)->type, COMMAND_WRITE);
-	assert_int_equal(deferred_fixture_proposed(f)->flags, COMMAND_WITHIN);
+	assert_int_equal(deferred_fixture_proposed(f)->flags,
+			 COMMAND_NO_EXTEND);
 	assert_int_equal(deferred_fixture_proposed(f)->offset, 4096);
 	assert_int_equal(deferred_fixture_proposed(f)->ino, INO);
 	deferred_fixture_apply(f, 0, INO);
@@ -337,7 +338,8 @@ static void a_page_takes_no_fold_with_it(void **state)
 	assert_int_equal(deferred_fixture_proposed(f)->type, COMMAND_TRUNCATE);
 	deferred_fixture_apply(f, 0, INO);
 	deferred_fixture_run_queue(f);
-	assert_int_equal(deferred_fixture_proposed(f)->flags, COMMAND_WITHIN);
+	assert_int_equal(deferred_fixture_proposed(f)->flags,
+			 COMMAND_NO_EXTEND);
 	deferred_fixture_apply(f, 0, INO);
 	release_handle(f->fs, h);
 	assert_int_equal(f->proposed_n, 0);
@@ -356,7 +358,8 @@ static void a_page_of_a_new_file_waits_for_its_creation(void **state)
 	deferred_fixture_run_queue(f);
 	assert_int_equal(f->proposed_n, 2);
 	for (unsigned i = 0; i < 2; i++) {
-		assert_int_equal(f->proposed[0]->command.flags, COMMAND_WITHIN);
+		assert_int_equal(f->proposed[0]->command.flags,
+				 COMMAND_NO_EXTEND);
 		assert_int_equal(f->proposed[0]->command.ino, OTHER_INO);
 		deferred_fixture_apply(f, 0, OTHER_INO);
 	}

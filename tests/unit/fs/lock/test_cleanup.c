@@ -96,7 +96,7 @@ static void an_owner_is_unlocked_whole(void **state)
 	assert_unlocks(f, 0);
 	request_fixture_apply(f, 0, LOCK_GRANTED);
 	unlock(f, true);
-	assert_unlocks(f, COMMAND_LOCK_GONE);
+	assert_unlocks(f, COMMAND_LOCK_OWNER_GONE);
 	request_fixture_apply(f, 0, LOCK_GRANTED);
 	tick_after(f, CLEANUP_RETRY_MS);
 	assert_int_equal(f->proposed_n, 0); /* It was told. */
@@ -145,7 +145,7 @@ static void what_was_not_told_is_told_later(void **state)
 		tick_after(f, CLEANUP_RETRY_MS - 1);
 		assert_int_equal(f->proposed_n, 0);
 		tick_after(f, 1);
-		assert_unlocks(f, COMMAND_LOCK_GONE);
+		assert_unlocks(f, COMMAND_LOCK_OWNER_GONE);
 	}
 	request_fixture_apply(f, 0, LOCK_GRANTED);
 }

@@ -1,6 +1,6 @@
 /*
- * store/base: cursors over bytes, error texts, log lines, checks, randomness,
- * threads.
+ * Tests the primitives of store/base: byte cursors, error texts, log lines,
+ * assertions, random numbers and threads.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -79,7 +79,7 @@ static void big_endian_keys_sort_as_their_numbers(void **state)
 	assert_int_equal(bytes_get_be64(b), 0x100);
 }
 
-static void an_error_text_is_cut_not_overrun(void **state)
+static void a_long_error_text_is_truncated(void **state)
 {
 	char text[2 * ERR_TEXT_MAX];
 	struct err err;
@@ -90,10 +90,10 @@ static void an_error_text_is_cut_not_overrun(void **state)
 	err_set(&err, ERR_EXIT_CORRUPT, "%s", text);
 	assert_int_equal(err.exit_status, ERR_EXIT_CORRUPT);
 	assert_int_equal(strlen(err.text), ERR_TEXT_MAX - 1);
-	err_set(NULL, ERR_EXIT_FAILURE, "nobody wants to know");
+	err_set(NULL, ERR_EXIT_FAILURE, "ignored");
 }
 
-static void a_log_line_has_one_line(void **state)
+static void a_log_line_has_no_control_characters(void **state)
 {
 	char line[2048];
 	struct logger logger = {.level = LOGGER_INFO};
@@ -115,8 +115,8 @@ static void a_log_line_has_one_line(void **state)
 	(void)close(fds[1]);
 }
 
-/* Of a disk that is full, and of nobody at the other end of the pipe. */
-static void a_log_that_cannot_be_written_stops_nobody(void **state)
+/* Logs to a full disk and to a pipe without a reader. */
+static void log_write_errors_are_ignored(void **state)
 {
 	struct logger logger = {.level = LOGGER_INFO};
 	int fds[2];
@@ -136,7 +136,7 @@ static void a_log_that_cannot_be_written_stops_nobody(void **state)
 	logger_event(&logger, LOGGER_ERROR, "lost", "%s", "");
 }
 
-static void a_long_log_line_is_cut(void **state)
+static void a_long_log_line_is_truncated(void **state)
 {
 	struct logger logger = {.level = LOGGER_INFO};
 	char text[4000];
@@ -170,11 +170,11 @@ static void levels_have_names(void **state)
 
 /* ---- Checks --------------------------------------------------------- */
 
-/* Runs it in a child, which must abort; what it said on stderr. */
+/* Runs `body` in a child, which must abort and print `text` to stderr. */
 static void assert_aborts(void (*body)(void), const char *text)
 {
 	const struct rlimit no_core = {0, 0};
-	char said[512];
+	char output[512];
 	int status;
 	ssize_t n;
 	int fds[2];
@@ -191,13 +191,13 @@ static void assert_aborts(void (*body)(void), const char *text)
 		_exit(0);
 	}
 	(void)close(fds[1]);
-	n = read(fds[0], said, sizeof(said) - 1);
+	n = read(fds[0], output, sizeof(output) - 1);
 	assert_true(n >= 0);
-	said[n] = '\0';
+	output[n] = '\0';
 	(void)close(fds[0]);
 	assert_int_equal(waitpid(pid, &status, 0), pid);
 	assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT);
-	assert_non_null(strstr(said, text));
+	assert_non_null(strstr(output, text));
 }
 
 static void fail_check(void)
@@ -216,24 +216,24 @@ static void wrong_thread(void)
 	assert_on_loop();
 }
 
-static void a_name_that_does_not_fit(void)
+static void start_with_long_name(void)
 {
 	pthread_t thread;
 
 	(void)thread_start(&thread, "sixteen-letters!", NULL, NULL);
 }
 
-static void a_mistake_of_our_own_ends_the_process(void **state)
+static void a_failed_check_aborts(void **state)
 {
 	(void)state;
 	assert_aborts(fail_check, "test_base.c");
 	assert_aborts(fail_check, "check failed: 1 + 1 == 3\n");
 	assert_aborts(reach_the_unreachable, "unreachable: here\n");
 	assert_aborts(wrong_thread, "thread.c");
-	assert_aborts(a_name_that_does_not_fit, "thread.c");
+	assert_aborts(start_with_long_name, "thread.c");
 }
 
-static void memory_is_there_or_the_process_is_not(void **state)
+static void checked_allocators_never_return_null(void **state)
 {
 	uint8_t *p = check_calloc(0, 0);
 	char *copy = check_strdup("copy");
@@ -272,14 +272,14 @@ static void ids_are_random_and_never_0(void **state)
 	for (i = 0; i < (int)sizeof(bytes); i++) {
 		zeros += bytes[i] == 0 ? 1 : 0;
 	}
-	assert_true(zeros < 32); /* One is to be expected. */
+	assert_true(zeros < 32); /* One zero byte is expected on average. */
 }
 
 /* ---- Threads -------------------------------------------------------- */
 
-static bool no_threads; /* As when the machine has no more. */
+static bool no_threads; /* Makes pthread_create() fail. */
 
-/* The linker puts it in the place of the real one (--wrap). */
+/* Replaces the real function through the linker's --wrap. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 int __real_pthread_create(pthread_t *thread, const pthread_attr_t *attr,
 			  void *(*fn)(void *), void *arg);
@@ -299,8 +299,8 @@ static void *do_nothing(void *arg)
 	return arg;
 }
 
-/* What was blocked for the new thread is not left so. */
-static void a_thread_that_cannot_start_leaves_nothing(void **state)
+/* The caller's signal mask is restored after the failure. */
+static void a_failed_thread_start_restores_the_signal_mask(void **state)
 {
 	sigset_t blocked;
 	pthread_t thread;
@@ -331,7 +331,7 @@ static void a_role_belongs_to_its_thread(void **state)
 	assert_int_equal(thread_start(&thread, "loop", become_loop, NULL), 0);
 	assert_int_equal(pthread_join(thread, NULL), 0);
 	assert_on_apply();
-	thread_become_loop(); /* The last one said. */
+	thread_become_loop(); /* The last role set applies. */
 	assert_on_loop();
 }
 
@@ -384,7 +384,7 @@ static void *count(void *arg)
 	return NULL;
 }
 
-static void a_mutex_keeps_threads_apart(void **state)
+static void a_mutex_excludes_other_threads(void **state)
 {
 	struct counter c = {0};
 	pthread_t threads[4];
@@ -409,7 +409,7 @@ static void a_mutex_keeps_threads_apart(void **state)
 		assert_int_equal(pthread_join(threads[i], NULL), 0);
 	}
 	assert_int_equal(c.n, 40000);
-	/* Signals are for the thread that asks for them. */
+	/* New threads block signals, and the creating thread does not. */
 	assert_true(c.signals_blocked);
 	(void)pthread_sigmask(SIG_SETMASK, NULL, &blocked);
 	assert_int_equal(sigismember(&blocked, SIGTERM), 0);
@@ -423,18 +423,19 @@ int main(void)
 		cmocka_unit_test(integers_are_little_endian),
 		cmocka_unit_test(a_cursor_never_passes_its_end),
 		cmocka_unit_test(big_endian_keys_sort_as_their_numbers),
-		cmocka_unit_test(an_error_text_is_cut_not_overrun),
-		cmocka_unit_test(a_log_line_has_one_line),
-		cmocka_unit_test(a_log_that_cannot_be_written_stops_nobody),
-		cmocka_unit_test(a_long_log_line_is_cut),
+		cmocka_unit_test(a_long_error_text_is_truncated),
+		cmocka_unit_test(a_log_line_has_no_control_characters),
+		cmocka_unit_test(log_write_errors_are_ignored),
+		cmocka_unit_test(a_long_log_line_is_truncated),
 		cmocka_unit_test(levels_have_names),
-		cmocka_unit_test(a_mistake_of_our_own_ends_the_process),
-		cmocka_unit_test(memory_is_there_or_the_process_is_not),
+		cmocka_unit_test(a_failed_check_aborts),
+		cmocka_unit_test(checked_allocators_never_return_null),
 		cmocka_unit_test(ids_are_random_and_never_0),
-		cmocka_unit_test(a_thread_that_cannot_start_leaves_nothing),
+		cmocka_unit_test(
+			a_failed_thread_start_restores_the_signal_mask),
 		cmocka_unit_test(a_role_belongs_to_its_thread),
 		cmocka_unit_test(a_wait_ends_at_its_deadline),
-		cmocka_unit_test(a_mutex_keeps_threads_apart),
+		cmocka_unit_test(a_mutex_excludes_other_threads),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

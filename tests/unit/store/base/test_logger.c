@@ -1,4 +1,6 @@
-/* store/base/logger: rate limits, with a simulated clock. */
+/*
+ * Tests the logger's rate limits with a simulated clock.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -46,7 +48,7 @@ static void emit(const char *event, unsigned value)
 	logger_event(&logger, LOGGER_WARNING, event, "value=%u", value);
 }
 
-/* The lines with this text; a line that ends in "lines=N" counts N times. */
+/* Counts the lines with this text. A line with "lines=N" counts N times. */
 static unsigned long count(const char *text)
 {
 	unsigned long n = 0;

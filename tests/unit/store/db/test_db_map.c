@@ -1,6 +1,6 @@
 /*
- * tests/lib/db_map: the contract of store/db/db.h, and what the simulator needs
- * besides: a crash loses all that was not flushed, and nothing else.
+ * Tests the simulator's fake database: it meets the contract of store/db/db.h,
+ * and a crash loses exactly the unflushed writes.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -23,7 +23,7 @@ static void put(struct db *db, const char *key)
 	db_batch_free(batch);
 }
 
-static void what_was_not_flushed_is_lost(void **state)
+static void unflushed_writes_are_lost(void **state)
 {
 	char dir[TEMPDIR_MAX];
 	const struct db_config config = {.dir = dir};
@@ -51,7 +51,7 @@ static void what_was_not_flushed_is_lost(void **state)
 	tempdir_remove(dir);
 }
 
-static void a_batch_has_a_hash_of_its_own(void **state)
+static void the_batch_hash_depends_only_on_its_contents(void **state)
 {
 	char dir[TEMPDIR_MAX];
 	const struct db_config config = {.dir = dir};
@@ -74,8 +74,8 @@ static void a_batch_has_a_hash_of_its_own(void **state)
 int main(void)
 {
 	const struct CMUnitTest more[DB_CONTRACT_MORE] = {
-		cmocka_unit_test(what_was_not_flushed_is_lost),
-		cmocka_unit_test(a_batch_has_a_hash_of_its_own),
+		cmocka_unit_test(unflushed_writes_are_lost),
+		cmocka_unit_test(the_batch_hash_depends_only_on_its_contents),
 	};
 
 	return db_contract_run(more);

@@ -1,6 +1,6 @@
 /*
- * store/db: its contract, and what RocksDB says put into our words. That files
- * are damaged is for test_store.c.
+ * Tests the RocksDB backend: the contract of db.h, error translation,
+ * compaction and table formats. test_store.c covers corrupt files.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -22,9 +22,9 @@
 #include "tests/lib/fixtures/db_contract.h"
 #include "tests/lib/fixtures/tempdir.h"
 
-static const char *said; /* NULL: the real one answers. */
+static const char *injected; /* Injected error message, or NULL. */
 
-/* The linker puts it in the place of the real one (--wrap). */
+/* Replaces the real function through the linker's --wrap. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 void __wrap_rocksdb_write(rocksdb_t *db, const rocksdb_writeoptions_t *options,
 			  rocksdb_writebatch_t *batch, char **message);
@@ -34,14 +34,14 @@ void __real_rocksdb_write(rocksdb_t *db, const rocksdb_writeoptions_t *options,
 void __wrap_rocksdb_write(rocksdb_t *db, const rocksdb_writeoptions_t *options,
 			  rocksdb_writebatch_t *batch, char **message)
 {
-	if (said == NULL) {
+	if (injected == NULL) {
 		__real_rocksdb_write(db, options, batch, message);
 	} else {
-		*message = strdup(said);
+		*message = strdup(injected);
 	}
 }
 
-static uint64_t failures; /* That RocksDB counts, besides the real ones. */
+static uint64_t failures; /* Added to RocksDB's background errors. */
 
 int __wrap_rocksdb_property_int(rocksdb_t *db, const char *name, uint64_t *out);
 int __real_rocksdb_property_int(rocksdb_t *db, const char *name, uint64_t *out);
@@ -63,10 +63,10 @@ uint64_t __wrap_clock_ms(void)
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
-static void what_rocksdb_says_is_translated(void **state)
+static void rocksdb_errors_are_translated(void **state)
 {
 	static const struct {
-		const char *said;
+		const char *injected;
 		int rv;
 		enum err_exit exit_status;
 		const char *text;
@@ -93,21 +93,21 @@ static void what_rocksdb_says_is_translated(void **state)
 	tempdir_create(dir);
 	assert_int_equal(db_open(&db, &config, &err), 0);
 	for (i = 0; i < ARRAY_SIZE(all); i++) {
-		said = all[i].said;
+		injected = all[i].injected;
 		assert_int_equal(db_write(db, batch, &err), all[i].rv);
 		assert_int_equal(err.exit_status, all[i].exit_status);
 		assert_non_null(strstr(err.text, all[i].text));
 		assert_non_null(strstr(err.text, dir));
 	}
-	said = NULL;
+	injected = NULL;
 	assert_int_equal(db_write(db, batch, &err), 0);
 	db_batch_free(batch);
 	db_close(db);
 	tempdir_remove(dir);
 }
 
-/* RocksDB opens with a smaller buffer than the one that it is to have. */
-static void what_fits_into_the_buffer_stays_there(void **state)
+/* db_open() starts with a small write buffer and must enlarge it. */
+static void the_write_buffer_has_its_configured_size(void **state)
 {
 	static const char value[64 * 1024];
 	char dir[TEMPDIR_MAX];
@@ -131,7 +131,7 @@ static void what_fits_into_the_buffer_stays_there(void **state)
 	tempdir_remove(dir);
 }
 
-/* RocksDB has written this line into the newest file of its options. */
+/* Asserts that RocksDB's newest OPTIONS file contains this line. */
 static void assert_option(const char *dir, const char *line)
 {
 	char text[TEMPDIR_MAX + 64];
@@ -149,7 +149,7 @@ static void assert_option(const char *dir, const char *line)
 	globfree(&found);
 }
 
-static void a_backlog_is_counted_and_worked_off(void **state)
+static void a_backlog_is_counted_and_compacted(void **state)
 {
 	static const char value[64 * 1024];
 	char dir[TEMPDIR_MAX];
@@ -161,9 +161,9 @@ static void a_backlog_is_counted_and_worked_off(void **state)
 	(void)state;
 	tempdir_create(dir);
 	assert_int_equal(db_open(&db, &config, &err), 0);
-	db_compact_itself(db, DB_ITSELF_STRICT);
+	db_set_auto_compaction(db, DB_AUTO_STRICT);
 	assert_option(dir, "level0_stop_writes_trigger=36\n");
-	db_compact_itself(db, DB_ITSELF_NOT);
+	db_set_auto_compaction(db, DB_AUTO_OFF);
 	db_batch_put(batch, "k", 1, value, sizeof(value));
 	for (int i = 0; i < DB_LENIENT_FILES / 2; i++) {
 		assert_int_equal(db_write(db, batch, &err), 0);
@@ -171,7 +171,7 @@ static void a_backlog_is_counted_and_worked_off(void **state)
 	}
 	assert_int_equal(db_backlog(db).files, DB_LENIENT_FILES / 2);
 	assert_int_equal(db_backlog(db).bytes, db_disk_bytes(db));
-	db_compact_itself(db, DB_ITSELF_LENIENT);
+	db_set_auto_compaction(db, DB_AUTO_LENIENT);
 	assert_option(dir, "level0_slowdown_writes_trigger=160\n");
 	assert_option(dir, "level0_stop_writes_trigger=176\n");
 	assert_int_equal(db_write(db, batch, &err), 0);
@@ -184,8 +184,10 @@ static void a_backlog_is_counted_and_worked_off(void **state)
 	tempdir_remove(dir);
 }
 
-/* That RocksDB relents then takes a full disk:
- * tests/integration/faults/full_backlog.sh. */
+/*
+ * Testing that RocksDB then recovers needs a full disk; see
+ * tests/integration/faults/full_backlog.sh.
+ */
 static void after_a_failure_a_tiny_compaction_comes_first(void **state)
 {
 	char dir[TEMPDIR_MAX];
@@ -206,7 +208,8 @@ static void after_a_failure_a_tiny_compaction_comes_first(void **state)
 	assert_false(db_compact_prepare(db));
 	assert_int_equal(db_sequence(db), 2);
 	assert_int_equal(db_flush(db, NULL), 0);
-	assert_int_equal(db_backlog(db).files, 1); /* Ours alone. */
+	/* Only the test's own table remains. */
+	assert_int_equal(db_backlog(db).files, 1);
 	now_ms += 5000;
 	assert_true(db_compact_prepare(db));
 	assert_true(db_compact(db, 'k', DB_COMPACT_NEW));
@@ -226,7 +229,7 @@ static void put_key(struct db *db, char key)
 	db_batch_free(batch);
 }
 
-/* Whether the pipe of a logger holds a line with this text. Empties it. */
+/* Drains a logger's pipe and returns whether it held this text. */
 static bool has_logged(int fd, const char *text)
 {
 	char lines[4096] = "";
@@ -256,7 +259,7 @@ static void failed_compactions_are_logged_once(void **state)
 	assert_true(has_logged(fds[0], "warning compaction-failed"));
 	(void)db_backlog(db);
 	assert_false(has_logged(fds[0], "compaction-failed"));
-	failures = 2; /* One of RocksDB's own. */
+	failures = 2; /* An automatic compaction fails. */
 	(void)db_backlog(db);
 	assert_true(has_logged(fds[0], "compaction-failed"));
 
@@ -330,7 +333,7 @@ static void tables_have_the_pinned_format(void **state)
 	tempdir_remove(dir);
 }
 
-/* Makes TABLES tables of one key each below level 0, with RocksDB alone. */
+/* Writes TABLES one-key tables below level 0, using RocksDB directly. */
 static void write_tables(const char *dir, int format)
 {
 	rocksdb_block_based_table_options_t *table =
@@ -383,7 +386,7 @@ static void tables_of_another_format_are_rewritten(void **state)
 	tempdir_remove(dir);
 }
 
-/* The last table is one that RocksDB does not open by itself. */
+/* Patches the last table, which RocksDB does not read when it opens. */
 static void an_unsupported_format_is_not_corruption(void **state)
 {
 	char dir[TEMPDIR_MAX];
@@ -402,7 +405,8 @@ static void an_unsupported_format_is_not_corruption(void **state)
 	patch_footer(last, FORMAT_AT, "\x45\0\0\0"); /* A flipped bit. */
 	assert_int_equal(db_open(&db, &config, &err), -EBADMSG);
 	patch_footer(last, 1, "\x3e\0\x7a\0"); /* As in formats from 6 on. */
-	for (config.use = DB_CHANGE; config.use <= DB_VERIFY; config.use++) {
+	for (config.mode = DB_READ_WRITE; config.mode <= DB_VERIFY;
+	     config.mode++) {
 		assert_int_equal(db_open(&db, &config, &err), -EOPNOTSUPP);
 		assert_int_equal(err.exit_status, ERR_EXIT_MISMATCH);
 		assert_non_null(strstr(err.text, last));
@@ -411,7 +415,7 @@ static void an_unsupported_format_is_not_corruption(void **state)
 	tempdir_remove(dir);
 }
 
-/* As versions before this one made them. */
+/* Earlier versions used several column families. */
 static void several_column_families_are_refused(void **state)
 {
 	char dir[TEMPDIR_MAX];
@@ -441,9 +445,9 @@ static void several_column_families_are_refused(void **state)
 int main(void)
 {
 	const struct CMUnitTest more[DB_CONTRACT_MORE] = {
-		cmocka_unit_test(what_rocksdb_says_is_translated),
-		cmocka_unit_test(what_fits_into_the_buffer_stays_there),
-		cmocka_unit_test(a_backlog_is_counted_and_worked_off),
+		cmocka_unit_test(rocksdb_errors_are_translated),
+		cmocka_unit_test(the_write_buffer_has_its_configured_size),
+		cmocka_unit_test(a_backlog_is_counted_and_compacted),
 		cmocka_unit_test(after_a_failure_a_tiny_compaction_comes_first),
 		cmocka_unit_test(failed_compactions_are_logged_once),
 		cmocka_unit_test(tables_have_the_pinned_format),

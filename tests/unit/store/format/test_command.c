@@ -1,4 +1,7 @@
-/* store/command: batches of commands are these bytes, and no others decode. */
+/*
+ * Tests the command encoding against golden bytes, and that invalid batches are
+ * rejected.
+ */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -157,7 +160,7 @@ static const struct golden {
 				 "0600757365722e61"},
 	{{.type = COMMAND_WRITE,
 	  FROM,
-	  .flags = COMMAND_WITHIN,
+	  .flags = COMMAND_NO_EXTEND,
 	  .ino = 5,
 	  .offset = 4096,
 	  DATA("v")},
@@ -203,7 +206,7 @@ static const struct golden {
 	"0400000000000000"                                                     \
 	"0500000000000000"
 
-/* Where the first command is, and the parts of it that all have. */
+/* Offsets of the first command and its common fields. */
 enum {
 	AT = COMMAND_HEADER + 4,
 	TYPE_AT = AT,
@@ -257,7 +260,7 @@ static void assert_same(const struct command *got, const struct command *want)
 	assert_memory_equal(&a, &b, sizeof(a));
 }
 
-/* Decodes all of a batch: 0, or the first error. */
+/* Decodes a whole batch and returns 0 or the first error. */
 static int decode(const uint8_t *buf, size_t len)
 {
 	struct command_reader reader;
@@ -270,7 +273,7 @@ static int decode(const uint8_t *buf, size_t len)
 	return rv;
 }
 
-/* The same from memory of that size, so that ASan sees a step too far. */
+/* Decodes from a buffer of the exact size, so that ASan detects overreads. */
 static int decode_exact(const uint8_t *buf, size_t len)
 {
 	uint8_t *exact = check_malloc(len > 0 ? len : 1);
@@ -284,7 +287,7 @@ static int decode_exact(const uint8_t *buf, size_t len)
 
 /* ---- Golden --------------------------------------------------------- */
 
-static void commands_are_these_bytes(void **state)
+static void commands_match_the_golden_bytes(void **state)
 {
 	struct command_reader reader;
 	struct command got;
@@ -350,7 +353,7 @@ static void a_batch_may_be_empty(void **state)
 	free(buf);
 }
 
-/* ---- What does not decode ------------------------------------------- */
+/* ---- Invalid input -------------------------------------------------- */
 
 /* Encodes, changes one byte, and decodes. */
 static int decode_changed(const struct command *cmd, size_t at, uint8_t byte)
@@ -366,7 +369,7 @@ static int decode_changed(const struct command *cmd, size_t at, uint8_t byte)
 	return rv;
 }
 
-static void a_cut_batch_is_refused(void **state)
+static void a_truncated_batch_is_refused(void **state)
 {
 	size_t i;
 	size_t cut;
@@ -396,7 +399,7 @@ static void bytes_after_the_last_command_are_refused(void **state)
 	free(buf);
 }
 
-static void a_newer_version_or_type_is_told_from_damage(void **state)
+static void a_newer_version_or_type_is_not_corruption(void **state)
 {
 	const struct command *open = &goldens[0].command;
 	const struct command *create = &goldens[3].command;
@@ -410,12 +413,12 @@ static void a_newer_version_or_type_is_told_from_damage(void **state)
 	assert_int_equal(decode_changed(open, TYPE_AT, 2), -EOPNOTSUPP);
 	assert_int_equal(decode_changed(open, TYPE_AT, NEXT_TYPE), -EOPNOTSUPP);
 	assert_int_equal(decode_changed(open, TYPE_AT, 255), -EOPNOTSUPP);
-	/* A flag of another type, and one that nobody knows. */
+	/* A flag of another type, and an undefined flag. */
 	assert_int_equal(decode_changed(create, FIELDS_AT, COMMAND_APPEND),
 			 -EOPNOTSUPP);
 	assert_int_equal(decode_changed(create, FIELDS_AT + 3, 0x80),
 			 -EOPNOTSUPP);
-	/* Behind flags, ino and owner. */
+	/* `set` follows flags, ino and owner. */
 	assert_int_equal(decode_changed(setattr, FIELDS_AT + 24 + 1, 1),
 			 -EOPNOTSUPP);
 }
@@ -434,7 +437,7 @@ static int decode_lock(struct store_lock lock)
 	return rv;
 }
 
-static void a_lock_is_of_a_kind_and_a_range(void **state)
+static void lock_kind_type_and_range_are_validated(void **state)
 {
 	struct store_lock lock = {.kind = LOCK_KIND_POSIX,
 				  .type = LOCK_TYPE_UNLOCK,
@@ -458,12 +461,13 @@ static void a_lock_is_of_a_kind_and_a_range(void **state)
 	lock.kind = 3;
 	assert_int_equal(decode_lock(lock), -EOPNOTSUPP);
 	lock.kind = LOCK_KIND_FLOCK;
-	assert_int_equal(decode_lock(lock), -EBADMSG); /* Not all of it. */
+	/* A flock must cover the whole file. */
+	assert_int_equal(decode_lock(lock), -EBADMSG);
 	lock.start = 0;
 	assert_int_equal(decode_lock(lock), 0);
 }
 
-static void sessions_and_numbers_are_never_zero(void **state)
+static void session_seq_and_floor_are_validated(void **state)
 {
 	struct command cmd = goldens[1].command;
 
@@ -492,7 +496,7 @@ static int decode_name(enum command_type type, const char *name, size_t len)
 	return rv;
 }
 
-static void only_names_that_a_directory_may_have_decode(void **state)
+static void file_names_are_validated(void **state)
 {
 	const enum command_type type = COMMAND_UNLINK;
 	char longest[COMMAND_NAME_MAX + 1];
@@ -573,7 +577,7 @@ static int decode_target(const uint8_t *target, uint32_t len)
 	return rv;
 }
 
-static void only_targets_that_a_link_may_have_decode(void **state)
+static void symlink_targets_are_validated(void **state)
 {
 	uint8_t longest[COMMAND_TARGET_MAX + 1];
 
@@ -589,7 +593,7 @@ static void only_targets_that_a_link_may_have_decode(void **state)
 	assert_int_equal(decode_target(longest, 1), 0);
 }
 
-static void a_count_that_cannot_be_is_refused_at_once(void **state)
+static void an_impossible_command_count_is_refused(void **state)
 {
 	(void)state;
 	assert_int_equal(decode_changed(&goldens[0].command, 4, 2), -EBADMSG);
@@ -599,7 +603,7 @@ static void a_count_that_cannot_be_is_refused_at_once(void **state)
 	assert_int_equal(decode_changed(&goldens[0].command, 2, 1), -EBADMSG);
 }
 
-static void damaged_batches_never_crash(void **state)
+static void corrupt_batches_never_crash(void **state)
 {
 	struct command cmds[ARRAY_SIZE(goldens)];
 	unsigned seed = 1;
@@ -633,20 +637,20 @@ static void damaged_batches_never_crash(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(commands_are_these_bytes),
+		cmocka_unit_test(commands_match_the_golden_bytes),
 		cmocka_unit_test(a_batch_holds_many_commands),
 		cmocka_unit_test(a_batch_may_be_empty),
-		cmocka_unit_test(a_cut_batch_is_refused),
+		cmocka_unit_test(a_truncated_batch_is_refused),
 		cmocka_unit_test(bytes_after_the_last_command_are_refused),
-		cmocka_unit_test(a_newer_version_or_type_is_told_from_damage),
-		cmocka_unit_test(a_lock_is_of_a_kind_and_a_range),
-		cmocka_unit_test(sessions_and_numbers_are_never_zero),
-		cmocka_unit_test(only_names_that_a_directory_may_have_decode),
+		cmocka_unit_test(a_newer_version_or_type_is_not_corruption),
+		cmocka_unit_test(lock_kind_type_and_range_are_validated),
+		cmocka_unit_test(session_seq_and_floor_are_validated),
+		cmocka_unit_test(file_names_are_validated),
 		cmocka_unit_test(names_of_attributes_may_hold_slashes),
 		cmocka_unit_test(lengths_have_a_limit),
-		cmocka_unit_test(only_targets_that_a_link_may_have_decode),
-		cmocka_unit_test(a_count_that_cannot_be_is_refused_at_once),
-		cmocka_unit_test(damaged_batches_never_crash),
+		cmocka_unit_test(symlink_targets_are_validated),
+		cmocka_unit_test(an_impossible_command_count_is_refused),
+		cmocka_unit_test(corrupt_batches_never_crash),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,6 @@
-/* store/entry: counted references, by any thread. */
+/*
+ * Tests the reference counting of log entries, also across threads.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -25,11 +27,11 @@ static void a_new_entry_has_one_reference(void **state)
 	assert_int_equal(entry->refs, 2);
 	entry_unref(entry);
 	assert_memory_equal(entry->data, "12345", 5);
-	entry_unref(entry); /* The sanitizers see that it goes now. */
+	entry_unref(entry); /* The sanitizers check that this frees it. */
 	entry_unref(NULL);
 }
 
-static void an_entry_may_be_empty_or_as_large_as_any(void **state)
+static void an_entry_may_be_empty_or_of_maximum_size(void **state)
 {
 	struct entry *entry = entry_new(ENTRY_BARRIER, 0);
 
@@ -41,7 +43,7 @@ static void an_entry_may_be_empty_or_as_large_as_any(void **state)
 	entry_unref(entry);
 }
 
-static void *hold_and_let_go(void *arg)
+static void *ref_and_unref(void *arg)
 {
 	struct entry *entry = arg;
 
@@ -52,7 +54,7 @@ static void *hold_and_let_go(void *arg)
 	return NULL;
 }
 
-static void threads_share_it(void **state)
+static void reference_counting_is_thread_safe(void **state)
 {
 	struct entry *entry = entry_new(ENTRY_COMMAND, 8);
 	pthread_t threads[THREADS];
@@ -60,8 +62,7 @@ static void threads_share_it(void **state)
 	(void)state;
 	for (int i = 0; i < THREADS; i++) {
 		assert_int_equal(thread_start(&threads[i], "holder",
-					      hold_and_let_go,
-					      entry_ref(entry)),
+					      ref_and_unref, entry_ref(entry)),
 				 0);
 	}
 	for (int i = 0; i < THREADS; i++) {
@@ -75,8 +76,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_new_entry_has_one_reference),
-		cmocka_unit_test(an_entry_may_be_empty_or_as_large_as_any),
-		cmocka_unit_test(threads_share_it),
+		cmocka_unit_test(an_entry_may_be_empty_or_of_maximum_size),
+		cmocka_unit_test(reference_counting_is_thread_safe),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,6 @@
-/* store/lockset: ranges, conflicts, turns; and its bytes. */
+/*
+ * Tests the lockset: ranges, conflicts, queue order and encoding.
+ */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -45,7 +47,7 @@ static struct store_lock range_of(uint64_t owner, uint8_t type, uint64_t start,
 
 static void put(struct lockset *set, struct store_lock lock)
 {
-	(void)lockset_put(set, &lock); /* Others are looked at elsewhere. */
+	(void)lockset_put(set, &lock); /* Another test checks the result. */
 }
 
 static void enqueue(struct lockset *set, struct store_lock lock, uint64_t seq)
@@ -55,7 +57,7 @@ static void enqueue(struct lockset *set, struct store_lock lock, uint64_t seq)
 	lockset_enqueue(set, &waiter);
 }
 
-/* "S0-4 X5-9 ": what owner 1 holds, and others with their number in front. */
+/* Formats the held locks as "S0-4 X5-9 ". Owners other than 1 get a prefix. */
 static const char *text_of(const struct lockset *set)
 {
 	static char text[1024];
@@ -82,7 +84,7 @@ static const char *text_of(const struct lockset *set)
 
 /* ---- Ranges --------------------------------------------------------- */
 
-static void a_range_is_cut_into_what_was_there(void **state)
+static void a_new_range_splits_and_merges_existing_ones(void **state)
 {
 	static const struct {
 		uint8_t type;
@@ -115,7 +117,7 @@ static void a_range_is_cut_into_what_was_there(void **state)
 	lockset_fini(&set);
 }
 
-static void owners_and_kinds_know_nothing_of_each_other(void **state)
+static void conflicts_depend_on_owner_kind_and_range(void **state)
 {
 	struct lockset set = {0};
 	struct store_lock want;
@@ -135,14 +137,14 @@ static void owners_and_kinds_know_nothing_of_each_other(void **state)
 	assert_int_equal(lockset_conflict(&set, &want)->owner, 3);
 	want = flock_of(2, SHARED);
 	assert_int_equal(lockset_conflict(&set, &want)->kind, FLOCK);
-	/* The same number of another session is somebody else. */
+	/* The same owner number in another session is another owner. */
 	want = range_of(1, SHARED, 10, 10);
 	want.session = 2;
 	assert_int_equal(lockset_conflict(&set, &want)->session, 1);
 	lockset_fini(&set);
 }
 
-static void it_is_told_what_got_weaker(void **state)
+static void put_reports_unlocks_and_downgrades(void **state)
 {
 	struct store_lock lock = range_of(1, EXCLUSIVE, 0, 9);
 	struct lockset set = {0};
@@ -162,7 +164,7 @@ static void it_is_told_what_got_weaker(void **state)
 	lockset_fini(&set);
 }
 
-/* ---- Turns ---------------------------------------------------------- */
+/* ---- Queue order ---------------------------------------------------- */
 
 struct granted {
 	uint64_t seqs[64];
@@ -184,8 +186,8 @@ static struct granted grant(struct lockset *set)
 	return granted;
 }
 
-/* Its owner would wait for one that waits for it. */
-static void whoever_has_come_to_hold_does_not_stand_in_line(void **state)
+/* Otherwise the owner would wait for a request that waits for it. */
+static void a_new_holder_skips_the_queue(void **state)
 {
 	struct lockset set = {0};
 	struct granted granted;
@@ -240,8 +242,8 @@ static void readers_do_not_overtake_a_writer(void **state)
 	lockset_fini(&set);
 }
 
-/* Else it would wait for one who waits for it. */
-static void who_holds_waits_for_holders_only(void **state)
+/* Otherwise the holder would wait for a request that waits for it. */
+static void a_holder_waits_only_for_other_holders(void **state)
 {
 	struct lockset set = {0};
 	struct store_lock want;
@@ -258,8 +260,8 @@ static void who_holds_waits_for_holders_only(void **state)
 	lockset_fini(&set);
 }
 
-/* 3 gets 10-19 and thereby lets 2, who came before it, have a part of 0-9. */
-static void a_weaker_range_lets_an_earlier_one_in(void **state)
+/* Granting owner 3 downgrades 0-9, which unblocks the earlier owner 2. */
+static void a_downgrade_unblocks_an_earlier_request(void **state)
 {
 	struct lockset set = {0};
 	struct granted granted;
@@ -278,7 +280,7 @@ static void a_weaker_range_lets_an_earlier_one_in(void **state)
 	lockset_fini(&set);
 }
 
-static void a_cancelled_one_lets_those_behind_it_in(void **state)
+static void cancelling_unblocks_later_requests(void **state)
 {
 	struct lockset set = {0};
 	struct granted granted;
@@ -289,11 +291,11 @@ static void a_cancelled_one_lets_those_behind_it_in(void **state)
 	enqueue(&set, flock_of(2, EXCLUSIVE), 2);
 	enqueue(&set, flock_of(3, SHARED), 3);
 	enqueue(&set, flock_of(4, SHARED), 4);
-	assert_false(lockset_cancel(&set, 2, 2)); /* Not of that session. */
+	assert_false(lockset_cancel(&set, 2, 2)); /* Wrong session. */
 	assert_false(lockset_cancel(&set, 1, 9));
-	assert_true(lockset_waits(&set, 1, 2));
+	assert_true(lockset_is_waiting(&set, 1, 2));
 	assert_true(lockset_cancel(&set, 1, 2));
-	assert_false(lockset_waits(&set, 1, 2));
+	assert_false(lockset_is_waiting(&set, 1, 2));
 	lockset_cancel_all(&set, &owner);
 	granted = grant(&set);
 	assert_int_equal(granted.n, 1);
@@ -313,7 +315,7 @@ static uint64_t next_random(uint64_t *state)
 	return *state >> 33;
 }
 
-/* What the set says of each byte, one by one. */
+/* Compares the set with a per-byte model. */
 static void assert_is_model(const struct lockset *set,
 			    uint8_t model[MODEL_OWNERS][MODEL_BYTES])
 {
@@ -336,7 +338,7 @@ static void assert_is_model(const struct lockset *set,
 	assert_memory_equal(found, model, sizeof(found));
 }
 
-static void random_ranges_are_as_bytes_one_by_one(void **state)
+static void random_ranges_match_a_per_byte_model(void **state)
 {
 	uint8_t model[MODEL_OWNERS][MODEL_BYTES] = {{0}};
 	struct lockset set = {0};
@@ -373,19 +375,19 @@ static void random_ranges_are_as_bytes_one_by_one(void **state)
 	lockset_fini(&set);
 }
 
-/* ---- Bytes ---------------------------------------------------------- */
+/* ---- Encoding ------------------------------------------------------- */
 
 static const uint8_t golden[] = {
 	1, 0, 0, 0, 1, 0, 0, 0,
 	/* Held: session, owner, start, end, pid, kind, type. */
 	2, 1, 0, 0, 0, 0, 0, 0, 4, 3, 0, 0, 0, 0, 0, 0, 6, 5, 0, 0, 0, 0, 0, 0,
 	8, 7, 0, 0, 0, 0, 0, 0, 10, 9, 0, 0, 2, 1,
-	/* Waiting: the same, seq. */
+	/* Waiting: the same fields, then seq. */
 	12, 11, 0, 0, 0, 0, 0, 0, 14, 13, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0,
 	0, 255, 255, 255, 255, 255, 255, 255, 127, 16, 15, 0, 0, 1, 2, 18, 17,
 	0, 0, 0, 0, 0, 0};
 
-static void a_record_is_these_bytes(void **state)
+static void a_lockset_matches_the_golden_bytes(void **state)
 {
 	const struct store_lock held = {
 		.session = 0x0102,
@@ -418,7 +420,7 @@ static void a_record_is_these_bytes(void **state)
 	assert_int_equal(lockset_decode(&got, golden, sizeof(golden)), 0);
 	assert_int_equal(got.n_held, 1);
 	assert_int_equal(got.n_waiting, 1);
-	/* What it was made of, again: the structures have gaps. */
+	/* Compare by encoding again, because the structs have padding. */
 	memset(bytes, 0, sizeof(bytes));
 	lockset_encode(&got, bytes);
 	assert_memory_equal(bytes, golden, sizeof(golden));
@@ -439,7 +441,7 @@ static int decode(const uint8_t *bytes, size_t len)
 	return rv;
 }
 
-static void other_bytes_are_damage(void **state)
+static void corrupt_locksets_are_refused(void **state)
 {
 	static const struct {
 		size_t at;
@@ -467,7 +469,7 @@ static void other_bytes_are_damage(void **state)
 		}
 		assert_int_equal(decode(bytes, sizeof(golden)), -EBADMSG);
 	}
-	/* No session, and an empty set. */
+	/* Session 0, then an empty set. */
 	memcpy(bytes, golden, sizeof(golden));
 	bytes[8] = bytes[9] = 0;
 	assert_int_equal(decode(bytes, sizeof(golden)), -EBADMSG);
@@ -475,7 +477,7 @@ static void other_bytes_are_damage(void **state)
 	assert_int_equal(decode(bytes, LOCKSET_HEADER_LEN), -EBADMSG);
 }
 
-static void held_ones_out_of_order_are_damage(void **state)
+static void unsorted_or_overlapping_locks_are_refused(void **state)
 {
 	struct lockset set = {0};
 	struct store_lock swap;
@@ -503,19 +505,18 @@ static void held_ones_out_of_order_are_damage(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_range_is_cut_into_what_was_there),
-		cmocka_unit_test(owners_and_kinds_know_nothing_of_each_other),
-		cmocka_unit_test(it_is_told_what_got_weaker),
-		cmocka_unit_test(
-			whoever_has_come_to_hold_does_not_stand_in_line),
+		cmocka_unit_test(a_new_range_splits_and_merges_existing_ones),
+		cmocka_unit_test(conflicts_depend_on_owner_kind_and_range),
+		cmocka_unit_test(put_reports_unlocks_and_downgrades),
+		cmocka_unit_test(a_new_holder_skips_the_queue),
 		cmocka_unit_test(readers_do_not_overtake_a_writer),
-		cmocka_unit_test(who_holds_waits_for_holders_only),
-		cmocka_unit_test(a_weaker_range_lets_an_earlier_one_in),
-		cmocka_unit_test(a_cancelled_one_lets_those_behind_it_in),
-		cmocka_unit_test(random_ranges_are_as_bytes_one_by_one),
-		cmocka_unit_test(a_record_is_these_bytes),
-		cmocka_unit_test(other_bytes_are_damage),
-		cmocka_unit_test(held_ones_out_of_order_are_damage),
+		cmocka_unit_test(a_holder_waits_only_for_other_holders),
+		cmocka_unit_test(a_downgrade_unblocks_an_earlier_request),
+		cmocka_unit_test(cancelling_unblocks_later_requests),
+		cmocka_unit_test(random_ranges_match_a_per_byte_model),
+		cmocka_unit_test(a_lockset_matches_the_golden_bytes),
+		cmocka_unit_test(corrupt_locksets_are_refused),
+		cmocka_unit_test(unsorted_or_overlapping_locks_are_refused),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,7 @@
-/* store/key: every key and record is these bytes, and no others decode. */
+/*
+ * Tests the key and record encodings against golden bytes, and that invalid
+ * records are rejected.
+ */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -33,7 +36,7 @@ static void assert_key(const struct key *key, const char *want)
 
 /* ---- Golden --------------------------------------------------------- */
 
-static void keys_are_these_bytes(void **state)
+static void keys_match_the_golden_bytes(void **state)
 {
 	struct key key;
 
@@ -62,24 +65,24 @@ static void keys_are_these_bytes(void **state)
 	assert_key(&key, "650000000000005e55");
 	key_results(&key, 0x5e55, 129);
 	assert_key(&key, "720000000000005e550000000000000002");
-	key_numbers(&key, 0x100, 1024);
+	key_ino_bitmap(&key, 0x100, 1024);
 	assert_key(&key, "6e00000000000001000000000000000001");
 	key_locked(&key, 0x5e55, 9);
 	assert_key(&key, "6c0000000000005e550000000000000009");
 }
 
-static void the_first_byte_is_the_kind(void **state)
+static void the_first_key_byte_is_the_family(void **state)
 {
 	static const struct {
 		const char *name;
-		const char *whole;
+		const char *encoded;
 	} kinds[] = {
 		{"meta", "007374617465"},    {"inode", "017374617465"},
 		{"dentry", "027374617465"},  {"nameless", "037374617465"},
 		{"session", "047374617465"}, {"xattr", "057374617465"},
 		{"lock", "067374617465"},    {"data", "077374617465"},
 	};
-	uint8_t whole[WHOLE_KEY_MAX];
+	uint8_t encoded[ENCODED_KEY_MAX];
 	struct key key;
 	int i;
 
@@ -88,8 +91,8 @@ static void the_first_byte_is_the_kind(void **state)
 	assert_int_equal(ARRAY_SIZE(kinds), FAMILY_COUNT);
 	for (i = 0; i < FAMILY_COUNT; i++) {
 		assert_string_equal(family_names[i], kinds[i].name);
-		assert_hex(whole, key_whole(whole, (enum family)i, &key),
-			   kinds[i].whole);
+		assert_hex(encoded, key_encode(encoded, (enum family)i, &key),
+			   kinds[i].encoded);
 	}
 }
 
@@ -101,7 +104,7 @@ static const struct record_state a_state = {
 	.inodes = 0x0807060504030201,
 };
 
-static void the_state_record_is_these_bytes(void **state)
+static void the_state_matches_the_golden_bytes(void **state)
 {
 	uint8_t buf[RECORD_STATE_LEN];
 	struct record_state got;
@@ -170,7 +173,7 @@ static const char a_dir_hex[] = "ed410000"
 				"0400000000000000"
 				"1100000000000000";
 
-static void inode_records_are_these_bytes(void **state)
+static void inodes_match_the_golden_bytes(void **state)
 {
 	uint8_t buf[RECORD_INODE_MAX];
 	struct record_inode got;
@@ -251,8 +254,8 @@ static void fifos_and_sockets_are_empty(void **state)
 	}
 }
 
-/* The sizes and types that such records cannot have. */
-static void special_inodes_that_cannot_be_are_damage(void **state)
+/* Invalid combinations of type and size. */
+static void invalid_special_inodes_are_refused(void **state)
 {
 	const struct record_inode bad[] = {
 		special(S_IFLNK | 0777, 3, "a\0b"),
@@ -300,7 +303,7 @@ static void a_large_file_has_no_bytes_in_its_record(void **state)
 	assert_null(large.data);
 }
 
-static void dentry_records_are_these_bytes(void **state)
+static void dentries_match_the_golden_bytes(void **state)
 {
 	struct record_dentry dentry = {.ino = 0x0102, .type = S_IFREG};
 	uint8_t buf[RECORD_DENTRY_LEN];
@@ -323,12 +326,12 @@ static void dentry_records_are_these_bytes(void **state)
 	buf[8] = 2; /* A character device. */
 	assert_int_equal(record_dentry_decode(&got, buf, sizeof(buf)),
 			 -EBADMSG);
-	buf[8] = 0xf8; /* A file, and bits that no type has. */
+	buf[8] = 0xf8; /* A regular file with undefined type bits. */
 	assert_int_equal(record_dentry_decode(&got, buf, sizeof(buf)),
 			 -EBADMSG);
 }
 
-static void attribute_totals_are_these_bytes(void **state)
+static void xattr_totals_match_the_golden_bytes(void **state)
 {
 	struct record_xattrs totals = {.n = 2, .list_len = 16, .bytes = 0x0114};
 	uint8_t buf[RECORD_XATTRS_LEN];
@@ -352,7 +355,7 @@ static const struct record_session a_session = {
 	.ranges = {{.first = 5, .count = 6}, {.first = 7, .count = 8}},
 };
 
-static void session_records_are_these_bytes(void **state)
+static void sessions_match_the_golden_bytes(void **state)
 {
 	uint8_t buf[RECORD_SESSION_LEN];
 	struct record_session got;
@@ -374,11 +377,11 @@ static void session_records_are_these_bytes(void **state)
 
 static const struct record_results two_results = {
 	.n = 2,
-	.results = {{.seq = 64, .verdict = 0, .ino = 1, .value = 2},
-		    {.seq = 127, .verdict = -EEXIST}},
+	.results = {{.seq = 64, .code = 0, .ino = 1, .value = 2},
+		    {.seq = 127, .code = -EEXIST}},
 };
 
-static void result_records_are_these_bytes(void **state)
+static void results_match_the_golden_bytes(void **state)
 {
 	uint8_t buf[RECORD_RESULTS_MAX];
 	uint8_t again[RECORD_RESULTS_MAX];
@@ -403,7 +406,7 @@ static void result_records_are_these_bytes(void **state)
 	assert_memory_equal(again, buf, len);
 }
 
-static void a_result_is_appended_only_where_it_belongs(void **state)
+static void a_result_is_appendable_only_in_order(void **state)
 {
 	uint8_t buf[RECORD_RESULTS_MAX];
 	struct record_results results = {.n = 1, .results = {{.seq = 70}}};
@@ -418,9 +421,9 @@ static void a_result_is_appended_only_where_it_belongs(void **state)
 	assert_false(record_results_appendable(buf, 0, 60, 71));
 }
 
-/* ---- What does not decode ------------------------------------------- */
+/* ---- Invalid input -------------------------------------------------- */
 
-/* Every record but its right length is refused. */
+/* Asserts that only the exact length decodes. */
 #define ASSERT_LENGTH(decode, out, buf, len)                                   \
 	do {                                                                   \
 		size_t l;                                                      \
@@ -476,7 +479,7 @@ static void records_of_a_wrong_length_are_refused(void **state)
 	ASSERT_LENGTH(record_xattrs_decode, &xattrs, buf, RECORD_XATTRS_LEN);
 }
 
-static void attribute_totals_that_cannot_be_are_refused(void **state)
+static void impossible_xattr_totals_are_refused(void **state)
 {
 	static const struct record_xattrs wrong[] = {
 		{.n = 0, .list_len = 0, .bytes = 0},
@@ -510,12 +513,12 @@ static void results_out_of_order_are_refused(void **state)
 	len = record_results_encode(&results, buf);
 	assert_int_equal(record_results_decode(&results, 64, buf, len),
 			 -EBADMSG);
-	buf[0] = RESULTS_PER_RECORD; /* A slot that there is not. */
+	buf[0] = RESULTS_PER_RECORD; /* Slot out of range. */
 	assert_int_equal(
 		record_results_decode(&results, 64, buf, RECORD_RESULT_LEN),
 		-EBADMSG);
 	buf[0] = 0;
-	buf[1] = 1; /* A verdict above 0. */
+	buf[1] = 1; /* A positive result code. */
 	assert_int_equal(
 		record_results_decode(&results, 64, buf, RECORD_RESULT_LEN),
 		-EBADMSG);
@@ -569,21 +572,21 @@ static void random_bytes_never_crash_a_decoder(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(keys_are_these_bytes),
-		cmocka_unit_test(the_first_byte_is_the_kind),
-		cmocka_unit_test(the_state_record_is_these_bytes),
-		cmocka_unit_test(inode_records_are_these_bytes),
+		cmocka_unit_test(keys_match_the_golden_bytes),
+		cmocka_unit_test(the_first_key_byte_is_the_family),
+		cmocka_unit_test(the_state_matches_the_golden_bytes),
+		cmocka_unit_test(inodes_match_the_golden_bytes),
 		cmocka_unit_test(a_large_file_has_no_bytes_in_its_record),
 		cmocka_unit_test(a_symbolic_link_has_its_target_in_its_record),
 		cmocka_unit_test(fifos_and_sockets_are_empty),
-		cmocka_unit_test(special_inodes_that_cannot_be_are_damage),
-		cmocka_unit_test(dentry_records_are_these_bytes),
-		cmocka_unit_test(attribute_totals_are_these_bytes),
-		cmocka_unit_test(session_records_are_these_bytes),
-		cmocka_unit_test(result_records_are_these_bytes),
-		cmocka_unit_test(a_result_is_appended_only_where_it_belongs),
+		cmocka_unit_test(invalid_special_inodes_are_refused),
+		cmocka_unit_test(dentries_match_the_golden_bytes),
+		cmocka_unit_test(xattr_totals_match_the_golden_bytes),
+		cmocka_unit_test(sessions_match_the_golden_bytes),
+		cmocka_unit_test(results_match_the_golden_bytes),
+		cmocka_unit_test(a_result_is_appendable_only_in_order),
 		cmocka_unit_test(records_of_a_wrong_length_are_refused),
-		cmocka_unit_test(attribute_totals_that_cannot_be_are_refused),
+		cmocka_unit_test(impossible_xattr_totals_are_refused),
 		cmocka_unit_test(results_out_of_order_are_refused),
 		cmocka_unit_test(an_inode_of_another_type_is_refused),
 		cmocka_unit_test(random_bytes_never_crash_a_decoder),

@@ -1,5 +1,5 @@
 /*
- * store/verify: whatever bit of a table is turned, it is found.
+ * Tests that verification finds a flipped bit or a missing file in any table.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -33,7 +33,7 @@ struct table {
 	off_t size;
 };
 
-/* Tables in which newer records hide older ones, and some are deleted. */
+/* Builds tables with overwritten and deleted records. */
 static int set_up(void **state)
 {
 	struct store_fixture *f = fixture_new();
@@ -89,7 +89,7 @@ static int verify(const char *dir, struct err *err)
 		return rv;
 	}
 	do {
-		rv = store_verify_some(v, PIECE, err);
+		rv = store_verify_step(v, PIECE, err);
 		pieces++;
 	} while (rv > 0);
 	store_verify_close(v);
@@ -137,7 +137,7 @@ static void flip(const struct store_fixture *f, const struct table *table,
 	(void)close(fd);
 }
 
-static void a_whole_database_is_well(void **state)
+static void an_intact_database_passes(void **state)
 {
 	struct store_fixture *f = *state;
 	struct err err;
@@ -146,7 +146,7 @@ static void a_whole_database_is_well(void **state)
 
 	fixture_close(f);
 	assert_int_equal(verify(f->db, &err), 0);
-	/* Nor was it changed. */
+	/* Verifying did not change it. */
 	fixture_open(f);
 	after = fixture_dump(f->store);
 	assert_string_equal(before, after);
@@ -155,10 +155,10 @@ static void a_whole_database_is_well(void **state)
 }
 
 /*
- * Anywhere in its first nine tenths: data. Behind them is what opening reads,
- * and what nothing depends on.
+ * Flips bits in the first nine tenths of a table, which hold data blocks. The
+ * rest holds metadata that is read on open or never used.
  */
-static void a_turned_bit_is_found_in_any_table(void **state)
+static void a_flipped_bit_is_found_in_any_table(void **state)
 {
 	struct store_fixture *f = *state;
 	struct table tables[TABLES_MAX] = {0};
@@ -191,16 +191,16 @@ static void a_turned_bit_is_found_in_any_table(void **state)
 			flip(f, &tables[i], at);
 		}
 	}
-	/* Also in the one whose records are all replaced. */
+	/* That includes the table whose records were all overwritten. */
 	assert_true(large >= 2);
 	assert_int_equal(verify(f->db, &err), 0);
 }
 
 /*
- * A compaction reads it still, and the database takes no writes if it cannot.
- * So many blocks are deleted as a range.
+ * Compaction still reads blocks covered by a range deletion, and RocksDB
+ * refuses writes if they are corrupt.
  */
-static void a_turned_bit_is_found_in_what_was_deleted(void **state)
+static void a_flipped_bit_is_found_in_deleted_data(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, STORE_ROOT_INO, "large", "");
@@ -237,7 +237,7 @@ static void a_turned_bit_is_found_in_what_was_deleted(void **state)
 	fail();
 }
 
-static void what_is_missing_is_damage(void **state)
+static void a_missing_file_is_corruption(void **state)
 {
 	struct store_fixture *f = *state;
 	struct table tables[TABLES_MAX] = {0};
@@ -256,8 +256,8 @@ static void what_is_missing_is_damage(void **state)
 	assert_non_null(strstr(err.text, "CURRENT"));
 }
 
-/* The one who sent it looks at its own. */
-static void a_copy_is_damaged_where_the_database_is(void **state)
+/* The sender of a corrupt snapshot verifies its own checkpoint this way. */
+static void verifying_a_checkpoint_verifies_the_database(void **state)
 {
 	struct store_fixture *f = *state;
 	struct table tables[TABLES_MAX] = {0};
@@ -275,7 +275,7 @@ static void a_copy_is_damaged_where_the_database_is(void **state)
 	(void)snprintf(other, sizeof(other), "%s/db-2", f->dir);
 	tempdir_copy(copy, other);
 	n = list_tables(f, tables);
-	/* Some may have been made by a compaction since. */
+	/* Skip tables that a compaction created after the checkpoint. */
 	for (i = 0; i < n && (tables[i].size < PIECE ||
 			      faccessat(fd, tables[i].name, F_OK, 0) != 0);
 	     i++) {
@@ -288,7 +288,7 @@ static void a_copy_is_damaged_where_the_database_is(void **state)
 	assert_non_null(strstr(err.text, tables[i].name));
 	assert_null(strstr(err.text, "/copy"));
 
-	/* It is no damage of the database that has come in its place. */
+	/* Corruption of a replaced database is not reported as current. */
 	assert_int_equal(store_replace(f->store, other, &err), 0);
 	assert_int_equal(store_verify_checkpoint(f->store), -ESTALE);
 	(void)close(fd);
@@ -300,11 +300,11 @@ static void a_copy_is_damaged_where_the_database_is(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(a_whole_database_is_well),
-		TEST(a_turned_bit_is_found_in_any_table),
-		TEST(a_turned_bit_is_found_in_what_was_deleted),
-		TEST(what_is_missing_is_damage),
-		TEST(a_copy_is_damaged_where_the_database_is),
+		TEST(an_intact_database_passes),
+		TEST(a_flipped_bit_is_found_in_any_table),
+		TEST(a_flipped_bit_is_found_in_deleted_data),
+		TEST(a_missing_file_is_corruption),
+		TEST(verifying_a_checkpoint_verifies_the_database),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,6 +1,6 @@
 /*
- * store/check_xattr: extended attributes are spoilt in turn; that is found and
- * named, and nothing else.
+ * Corrupts extended attributes one at a time, and tests that the integrity
+ * check reports exactly the expected findings.
  */
 #include <errno.h>
 #include <setjmp.h>
@@ -14,82 +14,85 @@
 
 #include "store/base/check.h"
 #include "store/state/store_i.h"
-#include "tests/lib/fixtures/damage.h"
+#include "tests/lib/fixtures/corruption.h"
 
-enum { FILES = DAMAGE_LARGE + 3, ATTRIBUTES = 6 + 2 + 8 + 1 + 9 };
+enum { FILES = LARGE_FILE_BYTES + 3, ATTRIBUTES = 6 + 2 + 8 + 1 + 9 };
 
-/* Two on "small", one on "dir". */
+/* Sets two attributes on "small" and one on "dir". */
 static int set_up(void **state)
 {
-	struct damage *d;
+	struct corruption *c;
 
-	(void)damage_set_up(state);
-	d = *state;
-	assert_int_equal(fixture_setxattr(d->f, d->small, "user.a", "12", 2, 0),
+	(void)corruption_set_up(state);
+	c = *state;
+	assert_int_equal(fixture_setxattr(c->f, c->small, "user.a", "12", 2, 0),
 			 0);
 	assert_int_equal(
-		fixture_setxattr(d->f, d->small, "user.b/c", "1", 1, 0), 0);
-	assert_int_equal(fixture_setxattr(d->f, d->dir, "trusted.a", "", 0, 0),
+		fixture_setxattr(c->f, c->small, "user.b/c", "1", 1, 0), 0);
+	assert_int_equal(fixture_setxattr(c->f, c->dir, "trusted.a", "", 0, 0),
 			 0);
 	return 0;
 }
 
 #define TEST(name)                                                             \
-	cmocka_unit_test_setup_teardown(name, set_up, damage_tear_down)
+	cmocka_unit_test_setup_teardown(name, set_up, corruption_tear_down)
 
-static void right_ones_are_right(void **state)
+static void valid_attributes_have_no_findings(void **state)
 {
-	struct damage *d = *state;
+	struct corruption *c = *state;
 
-	damage_finds(d, "");
-	assert_int_equal(d->counts.bytes, FILES + ATTRIBUTES);
+	corruption_expect(c, "");
+	assert_int_equal(c->counts.bytes, FILES + ATTRIBUTES);
 }
 
-static void one_that_is_missing(void **state)
+static void a_missing_attribute_is_found(void **state)
 {
-	struct damage *d = *state;
+	struct corruption *c = *state;
 	struct key key;
 
-	key_xattr(&key, d->small, "user.a", 6);
-	damage_remove(
-		d, FAMILY_XATTR, &key,
-		damage_text(
+	key_xattr(&key, c->small, "user.a", 6);
+	corruption_remove(
+		c, FAMILY_XATTR, &key,
+		corruption_text(
 			"xattr %llu: says 2 attributes, a list of 16 and "
 			"17 bytes; there are 1, 9 and 9\n"
 			"meta \"state\": says %d bytes, the files have %d\n",
-			U(d->small), FILES + ATTRIBUTES,
+			U(c->small), FILES + ATTRIBUTES,
 			FILES + ATTRIBUTES - 8));
-	damage_cut(d, FAMILY_XATTR, &key,
-		   damage_text(
-			   "xattr %llu: says 2 attributes, a list of 16 and "
-			   "17 bytes; there are 2, 16 and 16\n"
-			   "meta \"state\": says %d bytes, the files have %d\n",
-			   U(d->small), FILES + ATTRIBUTES,
-			   FILES + ATTRIBUTES - 1));
+	corruption_truncate(
+		c, FAMILY_XATTR, &key,
+		corruption_text(
+			"xattr %llu: says 2 attributes, a list of 16 and "
+			"17 bytes; there are 2, 16 and 16\n"
+			"meta \"state\": says %d bytes, the files have %d\n",
+			U(c->small), FILES + ATTRIBUTES,
+			FILES + ATTRIBUTES - 1));
 }
 
-static void totals_that_are_wrong(void **state)
+static void wrong_totals_are_found(void **state)
 {
-	struct damage *d = *state;
+	struct corruption *c = *state;
 	struct key key;
 
-	key_xattr(&key, d->dir, NULL, 0);
-	damage_remove(d, FAMILY_XATTR, &key,
-		      damage_text("xattr %llu: missing\n", U(d->dir)));
-	damage_cut(d, FAMILY_XATTR, &key,
-		   damage_text("xattr %llu: damaged\n", U(d->dir)));
-	key_xattr(&key, d->dir, "trusted.a", 9);
-	damage_remove(
-		d, FAMILY_XATTR, &key,
-		damage_text(
+	key_xattr(&key, c->dir, NULL, 0);
+	corruption_remove(c, FAMILY_XATTR, &key,
+			  corruption_text("xattr %llu: missing\n", U(c->dir)));
+	corruption_truncate(
+		c, FAMILY_XATTR, &key,
+		corruption_text("xattr %llu: corrupt\n", U(c->dir)));
+	key_xattr(&key, c->dir, "trusted.a", 9);
+	corruption_remove(
+		c, FAMILY_XATTR, &key,
+		corruption_text(
 			"xattr %llu: says 1 attributes, a list of 10 and 9 "
 			"bytes; there are 0, 0 and 0\n"
 			"meta \"state\": says %d bytes, the files have %d\n",
-			U(d->dir), FILES + ATTRIBUTES, FILES + ATTRIBUTES - 9));
+			U(c->dir), FILES + ATTRIBUTES, FILES + ATTRIBUTES - 9));
 }
 
-/* One more, of this name and length, on an inode that has none. */
-static void add(struct damage *d, uint64_t ino, const char *name, size_t len)
+/* Writes a raw attribute and its totals for an inode that has none. */
+static void add(struct corruption *c, uint64_t ino, const char *name,
+		size_t len)
 {
 	uint8_t record[RECORD_XATTRS_LEN];
 	struct record_xattrs totals = {
@@ -102,68 +105,73 @@ static void add(struct damage *d, uint64_t ino, const char *name, size_t len)
 
 	record_xattrs_encode(&totals, record);
 	key_xattr(&key, ino, NULL, 0);
-	damage_put(d, FAMILY_XATTR, &key, record, sizeof(record));
+	corruption_put(c, FAMILY_XATTR, &key, record, sizeof(record));
 	key_xattr(&key, ino, name, strlen(name));
-	damage_put(d, FAMILY_XATTR, &key, value, len);
+	corruption_put(c, FAMILY_XATTR, &key, value, len);
 	free(value);
 }
 
 static const char *wrong_sum(size_t more)
 {
-	return damage_text(
+	return corruption_text(
 		"meta \"state\": says %d bytes, the files have %zu\n",
 		FILES + ATTRIBUTES, FILES + ATTRIBUTES + more);
 }
 
-static void one_that_cannot_be(void **state)
+static void an_unsupported_name_is_found(void **state)
 {
-	struct damage *d = *state;
+	struct corruption *c = *state;
 
-	add(d, d->large, "security.a", 1);
-	damage_finds(d,
-		     damage_text("xattr %llu/\"security.a\": damaged key\n%s",
-				 U(d->large), wrong_sum(11)));
+	add(c, c->large, "security.a", 1);
+	corruption_expect(
+		c, corruption_text("xattr %llu/\"security.a\": corrupt key\n%s",
+				   U(c->large), wrong_sum(11)));
 }
 
-static void one_that_is_too_long(void **state)
+static void an_oversized_value_is_found(void **state)
 {
-	struct damage *d = *state;
+	struct corruption *c = *state;
 
-	add(d, d->large, "user.a", COMMAND_XATTR_MAX + 1);
-	damage_finds(d, damage_text("xattr %llu/\"user.a\": damaged: %d "
-				    "bytes\n%s",
-				    U(d->large), COMMAND_XATTR_MAX + 1,
-				    wrong_sum(COMMAND_XATTR_MAX + 7)));
+	add(c, c->large, "user.a", COMMAND_XATTR_MAX + 1);
+	corruption_expect(c,
+			  corruption_text("xattr %llu/\"user.a\": corrupt: %d "
+					  "bytes\n%s",
+					  U(c->large), COMMAND_XATTR_MAX + 1,
+					  wrong_sum(COMMAND_XATTR_MAX + 7)));
 }
 
-static void one_without_an_inode(void **state)
+static void an_attribute_without_an_inode_is_found(void **state)
 {
-	struct damage *d = *state;
+	struct corruption *c = *state;
 
-	add(d, 999, "user.a", 1);
-	damage_finds(d, damage_text("xattr 999: there is no inode 999\n%s",
-				    wrong_sum(7)));
+	add(c, 999, "user.a", 1);
+	corruption_expect(
+		c, corruption_text("xattr 999: there is no inode 999\n%s",
+				   wrong_sum(7)));
 }
 
-static void a_key_that_is_too_short(void **state)
+static void a_short_key_is_found(void **state)
 {
-	struct damage *d = *state;
-	struct damage_record record = {.len = 1};
+	struct corruption *c = *state;
+	struct raw_record record = {.len = 1};
 	struct key key;
 
 	key_xattr(&key, 1, NULL, 0);
 	key.len = 7;
-	damage_replace(d, FAMILY_XATTR, &key, &record,
-		       "xattr key 00000000000000: damaged key\n");
+	corruption_replace(c, FAMILY_XATTR, &key, &record,
+			   "xattr key 00000000000000: corrupt key\n");
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(right_ones_are_right),    TEST(one_that_is_missing),
-		TEST(totals_that_are_wrong),   TEST(one_that_cannot_be),
-		TEST(one_that_is_too_long),    TEST(one_without_an_inode),
-		TEST(a_key_that_is_too_short),
+		TEST(valid_attributes_have_no_findings),
+		TEST(a_missing_attribute_is_found),
+		TEST(wrong_totals_are_found),
+		TEST(an_unsupported_name_is_found),
+		TEST(an_oversized_value_is_found),
+		TEST(an_attribute_without_an_inode_is_found),
+		TEST(a_short_key_is_found),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

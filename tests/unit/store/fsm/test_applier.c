@@ -1,4 +1,6 @@
-/* store/applier: committed entries reach the store in order, on one thread. */
+/*
+ * Tests that the applier applies entries in order, on one thread at a time.
+ */
 #include <errno.h>
 #include <poll.h>
 #include <setjmp.h>
@@ -16,7 +18,7 @@
 
 enum { ROOT = STORE_ROOT_INO, DEADLINE_MS = 60000 };
 
-/* What the callbacks were told; CHECK, since they run on another thread. */
+/* Records the callbacks. They use CHECK because they run on another thread. */
 struct watch {
 	struct store_fixture *f;
 	struct applier *applier;
@@ -24,12 +26,12 @@ struct watch {
 	struct cond cond;
 	uint64_t last_index;
 	uint32_t commands;
-	int last_verdict;
+	int last_code;
 	int faults;
 	int fault;
 	uint64_t fault_index;
-	pthread_t by;      /* Who has applied the last one. */
-	pthread_t deletes; /* Who has asked whether a file is open. */
+	pthread_t applied_by; /* The thread that applied the last entry. */
+	pthread_t swept_by;   /* The thread that last called is_open_cb. */
 };
 
 static void applied(void *ctx, const struct entry *entry,
@@ -43,9 +45,9 @@ static void applied(void *ctx, const struct entry *entry,
 	CHECK(store_applied_index(w->f->store) == entry->index);
 	CHECK(w->faults == 0);
 	w->last_index = entry->index;
-	w->by = pthread_self();
+	w->applied_by = pthread_self();
 	w->commands += n;
-	w->last_verdict = n > 0 ? results[n - 1].verdict : 0;
+	w->last_code = n > 0 ? results[n - 1].code : 0;
 	cond_signal(&w->cond);
 	mutex_unlock(&w->lock);
 }
@@ -69,7 +71,7 @@ static bool is_open(void *ctx, uint64_t ino)
 
 	(void)ino;
 	mutex_lock(&w->lock);
-	w->deletes = pthread_self();
+	w->swept_by = pthread_self();
 	mutex_unlock(&w->lock);
 	return false;
 }
@@ -133,7 +135,7 @@ static void wait_for(struct watch *w, uint64_t index)
 	assert_int_equal(rv, 0);
 }
 
-static void an_entry_is_applied_and_told(void **state)
+static void an_entry_is_applied_and_reported(void **state)
 {
 	struct watch *w = *state;
 	struct entry *entry = mkdir_entry(w, "d");
@@ -141,7 +143,7 @@ static void an_entry_is_applied_and_told(void **state)
 	applier_push(w->applier, entry);
 	wait_for(w, entry->index);
 	assert_int_equal(w->commands, 1);
-	assert_int_equal(w->last_verdict, 0);
+	assert_int_equal(w->last_code, 0);
 	assert_true(fixture_lookup(w->f, ROOT, "d") != 0);
 	applier_close(w->applier);
 	w->applier = NULL;
@@ -176,13 +178,14 @@ static void claim(struct watch *w)
 {
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
 
-	while (!applier_claim(w->applier)) { /* Its thread begins, or ends. */
+	/* The apply thread is still busy. */
+	while (!applier_claim(w->applier)) {
 		assert_true(clock_ms() < deadline_ms);
 		(void)poll(NULL, 0, 1);
 	}
 }
 
-/* A file is made, and has no name any more. */
+/* Returns an entry that creates and unlinks a file. */
 static struct entry *unlink_entry(struct watch *w)
 {
 	struct command cmds[] = {
@@ -208,22 +211,22 @@ static void wait_until_deleted(struct watch *w)
 		assert_true(clock_ms() < deadline_ms);
 		(void)poll(NULL, 0, 1);
 		store_usage(w->f->store, &usage);
-	} while (usage.nameless_inodes > 0);
+	} while (usage.orphan_inodes > 0);
 }
 
-/* Nothing comes any more, but there is something to be done. */
-static void delete_without_name(struct watch *w, bool helps)
+/* The orphan must be swept although no further entry arrives. */
+static void assert_orphan_is_swept(struct watch *w, bool is_claimed)
 {
 	struct entry *entry = unlink_entry(w);
 	struct store_usage usage;
 
-	if (helps) {
+	if (is_claimed) {
 		claim(w);
 	}
 	applier_push(w->applier, entry);
 	entry_unref(entry);
-	if (helps) {
-		applier_help(w->applier);
+	if (is_claimed) {
+		applier_run_claimed(w->applier);
 	}
 	wait_for(w, w->f->index);
 	wait_until_deleted(w);
@@ -231,10 +234,11 @@ static void delete_without_name(struct watch *w, bool helps)
 	assert_int_equal(usage.inodes, 1);
 }
 
-static void an_idle_thread_deletes_what_has_no_name(void **state)
+static void an_idle_thread_sweeps_orphans(void **state)
 {
-	delete_without_name(*state, false);
-	delete_without_name(*state, true); /* It slept without an end. */
+	assert_orphan_is_swept(*state, false);
+	/* The thread sleeps without a deadline. */
+	assert_orphan_is_swept(*state, true);
 }
 
 static void queued_bytes_are_counted(void **state)
@@ -256,7 +260,7 @@ static void queued_bytes_are_counted(void **state)
 	entry_unref(entry);
 }
 
-static void a_fault_is_told_once_and_stops_it(void **state)
+static void a_fault_is_reported_once_and_stops_applying(void **state)
 {
 	struct watch *w = *state;
 	struct entry *bad = mkdir_entry(w, "a");
@@ -280,9 +284,9 @@ static void a_fault_is_told_once_and_stops_it(void **state)
 	entry_unref(next);
 }
 
-/* ---- Helping ------------------------------------------------------------ */
+/* ---- Claiming ---------------------------------------------------------- */
 
-static void who_has_claimed_applies(void **state)
+static void the_claiming_thread_applies(void **state)
 {
 	struct watch *w = *state;
 	struct entry *entry = mkdir_entry(w, "d");
@@ -292,21 +296,21 @@ static void who_has_claimed_applies(void **state)
 	applier_push(w->applier, entry);
 	assert_int_equal(w->last_index, 0);
 	thread_become_log_writer();
-	applier_help(w->applier);
+	applier_run_claimed(w->applier);
 	assert_ptr_equal(thread_role(), &thread_role_log_writer);
 	assert_int_equal(w->last_index, entry->index);
-	assert_true(pthread_equal(w->by, pthread_self()));
+	assert_true(pthread_equal(w->applied_by, pthread_self()));
 	entry_unref(entry);
 
 	entry = mkdir_entry(w, "e");
-	applier_push(w->applier, entry); /* As ever. */
+	applier_push(w->applier, entry); /* Not claimed this time. */
 	wait_for(w, entry->index);
-	assert_false(pthread_equal(w->by, pthread_self()));
+	assert_false(pthread_equal(w->applied_by, pthread_self()));
 	entry_unref(entry);
 }
 
-/* There may be many files, and who helps has other work. */
-static void who_helps_deletes_nothing(void **state)
+/* A sweep may be slow, and the claiming thread has other work. */
+static void the_claiming_thread_does_not_sweep(void **state)
 {
 	struct watch *w = *state;
 	struct entry *entry = unlink_entry(w);
@@ -315,20 +319,20 @@ static void who_helps_deletes_nothing(void **state)
 	claim(w);
 	applier_push(w->applier, entry);
 	entry_unref(entry);
-	applier_help(w->applier);
+	applier_run_claimed(w->applier);
 	claim(w);
-	due_ms = clock_ms() + STORE_NAMELESS_MS;
+	due_ms = clock_ms() + STORE_ORPHAN_GRACE_MS;
 	while (clock_ms() <= due_ms) {
 		(void)poll(NULL, 0, 10);
 	}
 	entry = mkdir_entry(w, "d");
 	applier_push(w->applier, entry);
-	applier_help(w->applier);
+	applier_run_claimed(w->applier);
 	assert_int_equal(w->last_index, entry->index);
 	entry_unref(entry);
 	wait_until_deleted(w);
 	mutex_lock(&w->lock);
-	assert_false(pthread_equal(w->deletes, pthread_self()));
+	assert_false(pthread_equal(w->swept_by, pthread_self()));
 	mutex_unlock(&w->lock);
 }
 
@@ -343,7 +347,7 @@ static void *push_and_close(void *arg)
 	return NULL;
 }
 
-static void closing_waits_for_who_has_claimed(void **state)
+static void closing_waits_for_the_claiming_thread(void **state)
 {
 	struct watch *w = *state;
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
@@ -355,14 +359,14 @@ static void closing_waits_for_who_has_claimed(void **state)
 		assert_true(clock_ms() < deadline_ms);
 		(void)poll(NULL, 0, 1);
 	}
-	applier_help(w->applier);
+	applier_run_claimed(w->applier);
 	assert_int_equal(pthread_join(thread, NULL), 0);
 	w->applier = NULL;
 	assert_int_equal(w->last_index, w->f->index);
-	assert_true(pthread_equal(w->by, pthread_self()));
+	assert_true(pthread_equal(w->applied_by, pthread_self()));
 }
 
-static void closing_an_idle_one_is_fine(void **state)
+static void closing_an_idle_or_null_applier_succeeds(void **state)
 {
 	(void)state;
 	applier_close(NULL);
@@ -371,15 +375,15 @@ static void closing_an_idle_one_is_fine(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(an_entry_is_applied_and_told),
+		TEST(an_entry_is_applied_and_reported),
 		TEST(closing_applies_what_is_queued),
-		TEST(an_idle_thread_deletes_what_has_no_name),
+		TEST(an_idle_thread_sweeps_orphans),
 		TEST(queued_bytes_are_counted),
-		TEST(a_fault_is_told_once_and_stops_it),
-		TEST(who_has_claimed_applies),
-		TEST(who_helps_deletes_nothing),
-		TEST(closing_waits_for_who_has_claimed),
-		TEST(closing_an_idle_one_is_fine),
+		TEST(a_fault_is_reported_once_and_stops_applying),
+		TEST(the_claiming_thread_applies),
+		TEST(the_claiming_thread_does_not_sweep),
+		TEST(closing_waits_for_the_claiming_thread),
+		TEST(closing_an_idle_or_null_applier_succeeds),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,7 @@
-/* store/apply: entries in order, each once, all or nothing, always the same. */
+/*
+ * Tests that entries are applied in order, once, atomically and
+ * deterministically.
+ */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -71,19 +74,19 @@ static void commands_of_an_entry_see_those_before_them(void **state)
 
 	assert_int_equal(fixture_apply(f, fixture_entry(f, cmds, 4)), 0);
 	assert_int_equal(f->n, 4);
-	assert_int_equal(f->results[0].verdict, 0);
+	assert_int_equal(f->results[0].code, 0);
 	assert_int_equal(f->results[0].inode.ino, FIRST_INO);
-	assert_int_equal(f->results[1].verdict, 0);
-	assert_int_equal(f->results[2].verdict, 0);
+	assert_int_equal(f->results[1].code, 0);
+	assert_int_equal(f->results[2].code, 0);
 	assert_int_equal(f->results[2].value, 3);
 	assert_int_equal(f->results[2].inode.size, 6);
-	assert_int_equal(f->results[3].verdict, -ENOTEMPTY);
+	assert_int_equal(f->results[3].code, -ENOTEMPTY);
 	fixture_assert_contents(f, FIRST_INO + 1, "onetwo", 6);
 	assert_int_equal(f->results[2].inode.change, f->index);
 	assert_int_equal(f->results[2].inode.mtime_ns, f->time_ns);
 }
 
-static void the_index_and_term_go_with_the_entry(void **state)
+static void the_applied_index_and_term_are_stored(void **state)
 {
 	struct store_fixture *f = *state;
 	struct entry *entry = entry_new(ENTRY_BARRIER, 0);
@@ -122,7 +125,7 @@ static void a_change_entry_is_kept_with_its_index(void **state)
 	fixture_assert_record(f, "meta 6d656d62657273 0200000000000000612c62");
 }
 
-/* After a crash the log holds entries that the database has already. */
+/* After a crash, the log replays entries that the database already has. */
 static void a_replayed_entry_changes_nothing(void **state)
 {
 	struct store_fixture *f = *state;
@@ -146,7 +149,7 @@ static void a_replayed_entry_changes_nothing(void **state)
 	free(after);
 }
 
-/* ---- What is refused ------------------------------------------------ */
+/* ---- Rejected entries ----------------------------------------------- */
 
 static void assert_refused_whole(struct store_fixture *f, struct entry *entry,
 				 int want)
@@ -160,7 +163,7 @@ static void assert_refused_whole(struct store_fixture *f, struct entry *entry,
 	assert_int_equal(store_applied_index(f->store), f->index - 1);
 	free(before);
 	free(after);
-	f->index--; /* The next entry takes its place. */
+	f->index--; /* Reuse the index for the next entry. */
 	(void)fixture_create(f, STORE_ROOT_INO, "after", "");
 }
 
@@ -182,11 +185,11 @@ static void a_newer_command_stops_the_whole_entry(void **state)
 	struct store_fixture *f = *state;
 	struct entry *entry = two_commands(f);
 
-	entry->data[entry->len - 29] = 200; /* The type of the last one. */
+	entry->data[entry->len - 29] = 200; /* The last command's type. */
 	assert_refused_whole(f, entry, -EOPNOTSUPP);
 }
 
-static void a_newer_batch_is_not_touched(void **state)
+static void a_newer_batch_version_changes_nothing(void **state)
 {
 	struct store_fixture *f = *state;
 	struct entry *entry = two_commands(f);
@@ -195,7 +198,7 @@ static void a_newer_batch_is_not_touched(void **state)
 	assert_refused_whole(f, entry, -EOPNOTSUPP);
 }
 
-static void a_newer_type_of_entry_is_not_touched(void **state)
+static void a_newer_entry_type_changes_nothing(void **state)
 {
 	struct store_fixture *f = *state;
 	struct entry *entry = two_commands(f);
@@ -204,7 +207,7 @@ static void a_newer_type_of_entry_is_not_touched(void **state)
 	assert_refused_whole(f, entry, -EOPNOTSUPP);
 }
 
-static void a_damaged_batch_is_not_touched(void **state)
+static void a_corrupt_batch_changes_nothing(void **state)
 {
 	struct store_fixture *f = *state;
 	struct entry *entry = two_commands(f);
@@ -213,7 +216,7 @@ static void a_damaged_batch_is_not_touched(void **state)
 	assert_refused_whole(f, entry, -EBADMSG);
 }
 
-/* ---- The same everywhere -------------------------------------------- */
+/* ---- Determinism ---------------------------------------------------- */
 
 static void assert_grants_equal(const struct store *a, const struct store *b)
 {
@@ -230,7 +233,7 @@ static void assert_grants_equal(const struct store *a, const struct store *b)
 	}
 }
 
-/* Applies entry to one store and its copy to the other; results are equal. */
+/* Applies a random entry to both stores and compares the results. */
 static void apply_to_both(struct store_fixture *a, struct store_fixture *b,
 			  struct store_random *r)
 {
@@ -247,11 +250,11 @@ static void apply_to_both(struct store_fixture *a, struct store_fixture *b,
 		assert_int_equal(x->session, y->session);
 		assert_int_equal(x->seq, y->seq);
 		assert_int_equal(x->ended, y->ended);
-		assert_int_equal(x->nameless, y->nameless);
-		if (x->nameless) {
-			continue; /* One of them may not have it any more. */
+		assert_int_equal(x->orphan, y->orphan);
+		if (x->orphan) {
+			continue; /* One store may have swept the orphan. */
 		}
-		assert_int_equal(x->verdict, y->verdict);
+		assert_int_equal(x->code, y->code);
 		assert_int_equal(x->duplicate, y->duplicate);
 		assert_int_equal(x->value, y->value);
 		assert_memory_equal(&x->inode, &y->inode, sizeof(x->inode));
@@ -302,31 +305,31 @@ static void equal_entries_make_equal_stores(void **state)
 	run_two_stores(3, 700);
 }
 
-/* A store, and all entries that it was given. */
+/* A store and all entries applied to it. */
 struct history {
 	struct store_fixture *store;
-	struct entry **entries; /* Number i has index i + 1. */
+	struct entry **entries; /* entries[i] has index i + 1. */
 	uint64_t n;
 	char flushed[TEMPDIR_MAX + 16]; /* The database as of the last flush. */
 	uint64_t flushed_index;
-	bool is_kept; /* There is one. */
+	bool has_copy; /* `flushed` exists. */
 	unsigned restarts;
-	unsigned replayed; /* Entries that were not new to it. */
+	unsigned replayed; /* Entries that were already applied. */
 };
 
-static void keep_flushed(struct history *h)
+static void save_flushed_copy(struct history *h)
 {
 	fixture_close(h->store);
-	if (h->is_kept) {
+	if (h->has_copy) {
 		tempdir_remove(h->flushed);
 	}
 	tempdir_copy(h->store->db, h->flushed);
 	fixture_open(h->store);
 	h->flushed_index = store_applied_index(h->store->store);
-	h->is_kept = true;
+	h->has_copy = true;
 }
 
-/* What was not flushed is gone. */
+/* Simulates a crash by restoring the flushed copy. */
 static void lose_unflushed(struct history *h)
 {
 	fixture_close(h->store);
@@ -337,7 +340,7 @@ static void lose_unflushed(struct history *h)
 			 h->flushed_index);
 }
 
-/* As after a start: the log has what the store lacks, and more before that. */
+/* Replays the log as after a restart, from some already applied index. */
 static void replay(struct history *h, struct store_random *r)
 {
 	uint64_t applied = store_applied_index(h->store->store);
@@ -352,7 +355,7 @@ static void replay(struct history *h, struct store_random *r)
 	h->restarts++;
 }
 
-static void restart_somehow(struct history *h, struct store_random *chance)
+static void restart_randomly(struct history *h, struct store_random *chance)
 {
 	switch (random_below(chance, 4)) {
 	case 0:
@@ -365,14 +368,14 @@ static void restart_somehow(struct history *h, struct store_random *chance)
 		replay(h, chance);
 		break;
 	case 2:
-		keep_flushed(h);
+		save_flushed_copy(h);
 		break;
 	default:
 		break;
 	}
 }
 
-/* One store is never restarted, the other again and again, in each way. */
+/* Compares a store that never restarts with one that restarts in every way. */
 static void run_with_restarts(uint64_t seed, unsigned entries)
 {
 	struct store_fixture *steady = fixture_new_closed();
@@ -388,7 +391,7 @@ static void run_with_restarts(uint64_t seed, unsigned entries)
 	random_init(chance, seed + 1000);
 	fixture_open(steady);
 	fixture_open(h.store);
-	keep_flushed(&h);
+	save_flushed_copy(&h);
 	while (h.n < entries) {
 		h.entries[h.n] = random_entry(r);
 		assert_int_equal(
@@ -398,7 +401,7 @@ static void run_with_restarts(uint64_t seed, unsigned entries)
 		h.n++;
 		random_learn(r, steady->results, steady->n);
 		if (h.n % 20 == 0) {
-			restart_somehow(&h, chance);
+			restart_randomly(&h, chance);
 		}
 	}
 	assert_dumps_equal(steady->store, h.store->store);
@@ -425,10 +428,10 @@ static void stores_are_equal_however_they_were_restarted(void **state)
 	}
 }
 
-/* Every verdict and every type must have come up: else the test is blind. */
+/* The random tests are only useful if they reach every type and result code. */
 static void random_entries_reach_every_rule(void **state)
 {
-	static const int verdicts[] = {
+	static const int codes[] = {
 		0,          -EEXIST, -ENOENT,     -EISDIR,  -ENOTDIR,
 		-ENOTEMPTY, -EFBIG,  -EINVAL,     -ESTALE,  -EALREADY,
 		-ENOSPC,    -EPERM,  -EOPNOTSUPP, -ENODATA,
@@ -438,7 +441,7 @@ static void random_entries_reach_every_rule(void **state)
 	unsigned types = 0;
 	unsigned seen = 0;
 	unsigned duplicates = 0;
-	unsigned nameless = 0;
+	unsigned orphan = 0;
 	size_t grants = 0;
 	uint32_t j;
 	size_t k;
@@ -452,98 +455,96 @@ static void random_entries_reach_every_rule(void **state)
 		for (j = 0; j < f->n; j++) {
 			const struct command_result *result = &f->results[j];
 
-			if (result->verdict == 0) {
+			if (result->code == 0) {
 				types |= 1U << r->cmds[j].type;
 			}
-			for (k = 0; k < ARRAY_SIZE(verdicts); k++) {
-				seen |= (verdicts[k] == result->verdict ? 1U
-									: 0U)
+			for (k = 0; k < ARRAY_SIZE(codes); k++) {
+				seen |= (codes[k] == result->code ? 1U : 0U)
 					<< k;
 			}
 			duplicates += result->duplicate ? 1 : 0;
-			nameless += result->nameless && result->verdict == 0
-					    ? 1
-					    : 0;
+			orphan += result->orphan && result->code == 0 ? 1 : 0;
 		}
 		random_learn(r, f->results, f->n);
 		(void)fixture_grants(f->store, &k);
 		grants += k;
 	}
-	assert_int_equal(seen, (1U << ARRAY_SIZE(verdicts)) - 1);
+	assert_int_equal(seen, (1U << ARRAY_SIZE(codes)) - 1);
 	types |= 1U << 2; /* That number is reserved. */
 	assert_int_equal(types, (1U << (COMMAND_LOCK_CANCEL + 1)) - 2);
 	assert_true(duplicates > 20);
 	assert_true(grants > 10);
-	assert_true(nameless > 10);
+	assert_true(orphan > 10);
 	free(r);
 	fixture_free(f);
 }
 
-/* ---- What was changed ----------------------------------------------- */
+/* ---- Change notifications ------------------------------------------- */
 
-struct told {
+struct changes {
 	struct store_fixture *f;
-	char text[256]; /* " 2" an inode, " 1/k" a name in directory 1. */
+	char text[256]; /* " 2" for an inode, " 1/k" for a name. */
 };
 
 /* struct store_config's changed_cb. */
 static void note_change(void *ctx, const struct store_change *change)
 {
-	struct told *told = ctx;
-	size_t used = strlen(told->text);
+	struct changes *changes = ctx;
+	size_t used = strlen(changes->text);
 
-	(void)snprintf(told->text + used, sizeof(told->text) - used,
+	(void)snprintf(changes->text + used, sizeof(changes->text) - used,
 		       " %llu%s%.*s", (unsigned long long)change->ino,
 		       change->name == NULL ? "" : "/", (int)change->name_len,
 		       change->name == NULL ? "" : change->name);
-	/* It can be read already. */
-	assert_int_equal(store_applied_index(told->f->store), told->f->index);
+	/* The change is already visible. */
+	assert_int_equal(store_applied_index(changes->f->store),
+			 changes->f->index);
 }
 
-static void assert_told(struct told *told, const char *text)
+static void assert_changes(struct changes *changes, const char *text)
 {
-	assert_string_equal(told->text, text);
-	told->text[0] = '\0';
+	assert_string_equal(changes->text, text);
+	changes->text[0] = '\0';
 }
 
-static void what_an_entry_changes_is_told(void **state)
+static void changed_inodes_and_names_are_reported(void **state)
 {
 	struct store_fixture *f = fixture_new_closed();
-	struct told told = {.f = f};
+	struct changes changes = {.f = f};
 	uint64_t ino;
 
 	(void)state;
 	f->config.changed_cb = note_change;
-	f->config.ctx = &told;
+	f->config.ctx = &changes;
 	fixture_open(f);
 	assert_int_equal(
 		fixture_run(f, (struct command){.type = COMMAND_SESSION_OPEN,
 						.node_id = FIXTURE_NODE}),
 		0);
-	assert_told(&told, ""); /* Sessions are nobody's business. */
+	assert_changes(&changes, ""); /* Session changes are not reported. */
 	ino = fixture_create(f, STORE_ROOT_INO, "k", "value");
 	assert_int_equal(ino, 2);
-	assert_told(&told, " 1 1/k 2");
+	assert_changes(&changes, " 1 1/k 2");
 	assert_int_equal(fixture_write(f, ino, 0, "x", 1, 0), 0);
-	assert_told(&told, " 2");
+	assert_changes(&changes, " 2");
 	assert_int_equal(fixture_rename(f, STORE_ROOT_INO, "k", STORE_ROOT_INO,
 					"k2", COMMAND_NOREPLACE),
 			 0);
-	assert_non_null(strstr(told.text, " 1/k2"));
-	assert_non_null(strstr(told.text, " 1/k "));
-	told.text[0] = '\0';
-	/* All names of a file show that there is one more. */
+	assert_non_null(strstr(changes.text, " 1/k2"));
+	assert_non_null(strstr(changes.text, " 1/k "));
+	changes.text[0] = '\0';
+	/* A new link also changes the inode. */
 	assert_int_equal(fixture_link(f, ino, STORE_ROOT_INO, "l"), 0);
-	assert_non_null(strstr(told.text, " 1/l"));
-	assert_non_null(strstr(told.text, " 2"));
-	told.text[0] = '\0';
+	assert_non_null(strstr(changes.text, " 1/l"));
+	assert_non_null(strstr(changes.text, " 2"));
+	changes.text[0] = '\0';
 	assert_int_equal(fixture_unlink(f, STORE_ROOT_INO, "l"), 0);
-	assert_non_null(strstr(told.text, " 1/l"));
-	assert_non_null(strstr(told.text, " 2"));
-	told.text[0] = '\0';
-	/* Refused. */
+	assert_non_null(strstr(changes.text, " 1/l"));
+	assert_non_null(strstr(changes.text, " 2"));
+	changes.text[0] = '\0';
+	/* A refused command reports nothing. */
 	assert_int_equal(fixture_unlink(f, STORE_ROOT_INO, "none"), -ENOENT);
-	assert_told(&told, "");
+	assert_changes(&changes, "");
 	fixture_free(f);
 }
 
@@ -551,17 +552,17 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(commands_of_an_entry_see_those_before_them),
-		TEST(the_index_and_term_go_with_the_entry),
+		TEST(the_applied_index_and_term_are_stored),
 		TEST(a_change_entry_is_kept_with_its_index),
 		TEST(a_replayed_entry_changes_nothing),
 		TEST(a_newer_command_stops_the_whole_entry),
-		TEST(a_newer_batch_is_not_touched),
-		TEST(a_newer_type_of_entry_is_not_touched),
-		TEST(a_damaged_batch_is_not_touched),
+		TEST(a_newer_batch_version_changes_nothing),
+		TEST(a_newer_entry_type_changes_nothing),
+		TEST(a_corrupt_batch_changes_nothing),
 		cmocka_unit_test(equal_entries_make_equal_stores),
 		cmocka_unit_test(stores_are_equal_however_they_were_restarted),
 		cmocka_unit_test(random_entries_reach_every_rule),
-		cmocka_unit_test(what_an_entry_changes_is_told),
+		cmocka_unit_test(changed_inodes_and_names_are_reported),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

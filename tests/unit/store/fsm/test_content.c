@@ -1,4 +1,6 @@
-/* store/content: the bytes of files, inline and in blocks, against a model. */
+/*
+ * Tests file contents, inline and in blocks, also against a model.
+ */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -43,7 +45,7 @@ static uint8_t *pattern(size_t len, uint8_t first)
 	return data;
 }
 
-/* Sizes around every boundary survive, also a restart. */
+/* Checks sizes around every boundary, also after a restart. */
 static void contents_of_every_size_come_back(void **state)
 {
 	static const size_t sizes[] = {
@@ -105,8 +107,8 @@ static void a_write_past_the_end_leaves_zeros_between(void **state)
 	free(want);
 }
 
-/* Whoever reads a file that is only added to may go on in the newest state. */
-static void adding_to_a_file_rewrites_nothing(void **state)
+/* So the reader of an append-only file can continue in the latest state. */
+static void appending_does_not_count_as_rewriting(void **state)
 {
 	static const struct {
 		uint64_t offset;
@@ -116,7 +118,7 @@ static void adding_to_a_file_rewrites_nothing(void **state)
 		      {MODEL_MAX, 0, false},
 		      {2, 0, true},
 		      {0, COMMAND_REPLACE, true},
-		      {0, COMMAND_WITHIN, true},
+		      {0, COMMAND_NO_EXTEND, true},
 		      {0, COMMAND_APPEND, false}};
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, STORE_ROOT_INO, "k", "");
@@ -139,8 +141,8 @@ static void adding_to_a_file_rewrites_nothing(void **state)
 	assert_int_equal(now.rewritten, now.written);
 }
 
-/* A page of a mapping changes the bytes there are, and no size. */
-static void a_page_is_written_within_the_file(void **state)
+/* Writing back a mapped page changes existing bytes, but never the size. */
+static void a_no_extend_write_keeps_the_size(void **state)
 {
 	static const uint64_t sizes[] = {0, 10, INLINE_MAX, INLINE_MAX + 100,
 					 BLOCK_SIZE + 10};
@@ -157,17 +159,17 @@ static void a_page_is_written_within_the_file(void **state)
 		uint8_t *want = pattern(MODEL_MAX, 1);
 
 		(void)fixture_write(f, ino, 0, data, sizes[i], COMMAND_REPLACE);
-		assert_int_equal(
-			fixture_write(f, ino, at, page, 4096, COMMAND_WITHIN),
-			0);
+		assert_int_equal(fixture_write(f, ino, at, page, 4096,
+					       COMMAND_NO_EXTEND),
+				 0);
 		memcpy(want + at, page, n);
 		fixture_assert_contents(f, ino, want, sizes[i]);
 		/* One past the end, and far away. */
 		assert_int_equal(fixture_write(f, ino, sizes[i], page, 4096,
-					       COMMAND_WITHIN),
+					       COMMAND_NO_EXTEND),
 				 0);
 		assert_int_equal(fixture_write(f, ino, UINT64_MAX, page, 4096,
-					       COMMAND_WITHIN),
+					       COMMAND_NO_EXTEND),
 				 0);
 		fixture_assert_contents(f, ino, want, sizes[i]);
 		free(want);
@@ -176,8 +178,8 @@ static void a_page_is_written_within_the_file(void **state)
 	free(data);
 }
 
-/* What was cut off does not come back when the file grows again. */
-static void a_cut_tail_is_gone(void **state)
+/* Truncated bytes must not reappear when the file grows. */
+static void truncated_bytes_read_as_zeros(void **state)
 {
 	static const uint64_t cuts[] = {3, INLINE_MAX + 3, BLOCK_SIZE + 3};
 	struct store_fixture *f = *state;
@@ -229,7 +231,7 @@ static void a_value_above_the_limit_is_refused_and_unchanged(void **state)
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, STORE_ROOT_INO, "k", "0123456789");
 
-	f->limits.value_max = 12; /* As the leader says. */
+	f->limits.value_max = 12; /* The leader's limit. */
 	assert_int_equal(fixture_write(f, ino, 0, "abc", 3, COMMAND_APPEND),
 			 -EFBIG);
 	assert_int_equal(fixture_write(f, ino, 11, "ab", 2, 0), -EFBIG);
@@ -241,12 +243,12 @@ static void a_value_above_the_limit_is_refused_and_unchanged(void **state)
 	fixture_assert_contents(f, ino, "0123456789", 10);
 	assert_int_equal(fixture_write(f, ino, 0, "ab", 2, COMMAND_APPEND), 0);
 	fixture_assert_contents(f, ino, "0123456789ab", 12);
-	f->limits.value_max = 0; /* The store's own again. */
+	f->limits.value_max = 0; /* The default limit. */
 	assert_int_equal(fixture_resize(f, ino, 13), 0);
 }
 
-/* The limit may have been lowered since. */
-static void what_is_above_the_limit_can_be_written_within(void **state)
+/* The limit may have been lowered after the file was written. */
+static void an_oversized_file_can_change_but_not_grow(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, STORE_ROOT_INO, "k", "0123456789");
@@ -327,7 +329,7 @@ static void model_resize(struct model *m, size_t size)
 	m->size = size;
 }
 
-/* One random command, done to the model as well. */
+/* Generates a random command and applies it to the model. */
 static void step(struct store_random *r, struct model *m, uint64_t ino,
 		 const uint8_t *pool, struct command *cmd)
 {
@@ -386,7 +388,7 @@ static void random_changes_match_a_model(void **state)
 		assert_int_equal(fixture_apply(f, fixture_entry(f, cmds, n)),
 				 0);
 		for (i = 0; i < n; i++) {
-			assert_int_equal(f->results[i].verdict, 0);
+			assert_int_equal(f->results[i].code, 0);
 		}
 		fixture_assert_contents(f, ino, m->bytes, m->size);
 		if (round % 100 == 0) {
@@ -398,8 +400,7 @@ static void random_changes_match_a_model(void **state)
 	free(r);
 }
 
-/* A file of more blocks than are deleted one by one. */
-static void a_large_file_is_cut_and_grows_again(void **state)
+static void a_large_file_is_truncated_and_grows_again(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, STORE_ROOT_INO, "big", "");
@@ -435,15 +436,15 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(contents_of_every_size_come_back),
 		TEST(a_write_past_the_end_leaves_zeros_between),
-		TEST(adding_to_a_file_rewrites_nothing),
-		TEST(a_page_is_written_within_the_file),
-		TEST(a_cut_tail_is_gone),
+		TEST(appending_does_not_count_as_rewriting),
+		TEST(a_no_extend_write_keeps_the_size),
+		TEST(truncated_bytes_read_as_zeros),
 		TEST(a_large_hole_takes_no_space),
 		TEST(a_value_above_the_limit_is_refused_and_unchanged),
-		TEST(what_is_above_the_limit_can_be_written_within),
+		TEST(an_oversized_file_can_change_but_not_grow),
 		TEST(appends_of_one_entry_follow_each_other),
 		TEST(random_changes_match_a_model),
-		TEST(a_large_file_is_cut_and_grows_again),
+		TEST(a_large_file_is_truncated_and_grows_again),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

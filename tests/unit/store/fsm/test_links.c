@@ -1,4 +1,6 @@
-/* store/links: symlink(2), link(2), mknod(2), case by case. */
+/*
+ * Tests the SYMLINK, LINK and MKNOD commands.
+ */
 #include <endian.h>
 #include <errno.h>
 #include <setjmp.h>
@@ -61,8 +63,8 @@ static struct command mknod_command(uint64_t parent, const char *name,
 	return cmd;
 }
 
-static void assert_leads_to(struct store_fixture *f, uint64_t ino,
-			    const char *target)
+static void assert_target(struct store_fixture *f, uint64_t ino,
+			  const char *target)
 {
 	char found[COMMAND_TARGET_MAX + 1];
 
@@ -81,7 +83,7 @@ static uint64_t bytes_used(struct store_fixture *f)
 
 /* ---- SYMLINK -------------------------------------------------------- */
 
-static void a_symbolic_link_has_what_the_command_says(void **state)
+static void a_symbolic_link_gets_the_given_attributes(void **state)
 {
 	struct store_fixture *f = *state;
 	struct command cmd = symlink_command(ROOT, "l", "../some where/else");
@@ -89,7 +91,7 @@ static void a_symbolic_link_has_what_the_command_says(void **state)
 
 	cmd.uid = 10;
 	cmd.gid = 20;
-	cmd.mode = 04000; /* It has one mode only. */
+	cmd.mode = 04000; /* Ignored: the mode is always 0777. */
 	assert_int_equal(fixture_run(f, cmd), 0);
 	inode = fixture_getattr(f, fixture_lookup(f, ROOT, "l"));
 	assert_memory_equal(&inode, &f->results[0].inode, sizeof(inode));
@@ -98,7 +100,7 @@ static void a_symbolic_link_has_what_the_command_says(void **state)
 	assert_int_equal(inode.gid, 20);
 	assert_int_equal(inode.nlink, 1);
 	assert_int_equal(inode.mtime_ns, f->time_ns);
-	assert_leads_to(f, inode.ino, "../some where/else");
+	assert_target(f, inode.ino, "../some where/else");
 	assert_int_equal(fixture_getattr(f, ROOT).mtime_ns, f->time_ns);
 	assert_int_equal(fixture_getattr(f, ROOT).nlink, 2);
 	assert_int_equal(bytes_used(f), 18);
@@ -113,7 +115,7 @@ static void the_longest_target_survives(void **state)
 	memset(target, 't', COMMAND_TARGET_MAX);
 	target[COMMAND_TARGET_MAX] = '\0';
 	ino = fixture_symlink(f, ROOT, "l", target);
-	/* Changes of the inode do not lose it. */
+	/* The target survives changes to the inode. */
 	assert_int_equal(
 		fixture_run(f, (struct command){.type = COMMAND_SETATTR,
 						.ino = ino,
@@ -123,7 +125,7 @@ static void the_longest_target_survives(void **state)
 	assert_int_equal(fixture_link(f, ino, ROOT, "l2"), 0);
 	fixture_close(f);
 	fixture_open(f);
-	assert_leads_to(f, ino, target);
+	assert_target(f, ino, target);
 	assert_int_equal(fixture_getattr(f, ino).uid, 4);
 	assert_int_equal(fixture_getattr(f, ino).nlink, 2);
 }
@@ -149,10 +151,10 @@ static void a_symbolic_link_is_neither_file_nor_directory(void **state)
 	assert_int_equal(store_readlink(f->store, NULL, ROOT, target), -EINVAL);
 	assert_int_equal(store_readlink(f->store, NULL, NOWHERE, target),
 			 -ENOENT);
-	assert_leads_to(f, link, "k");
+	assert_target(f, link, "k");
 }
 
-/* Who has looked it up may still follow it. */
+/* A caller that has looked it up can still follow it. */
 static void a_symbolic_link_outlives_its_last_name(void **state)
 {
 	struct store_fixture *f = *state;
@@ -162,10 +164,10 @@ static void a_symbolic_link_outlives_its_last_name(void **state)
 	assert_int_equal(fixture_link(f, link, ROOT, "l2"), 0);
 	assert_int_equal(fixture_unlink(f, ROOT, "l"), 0);
 	assert_int_equal(f->results[0].inode.nlink, 1);
-	assert_leads_to(f, link, "here");
+	assert_target(f, link, "here");
 	assert_int_equal(fixture_unlink(f, ROOT, "l2"), 0);
 	assert_int_equal(f->results[0].inode.nlink, 0);
-	assert_leads_to(f, link, "here");
+	assert_target(f, link, "here");
 	assert_int_equal(bytes_used(f), 0);
 	fixture_sweep(f);
 	assert_int_equal(store_getattr(f->store, NULL, link, &gone), -ENOENT);
@@ -173,7 +175,7 @@ static void a_symbolic_link_outlives_its_last_name(void **state)
 
 /* ---- LINK ----------------------------------------------------------- */
 
-static void a_file_has_as_many_names_as_it_is_given(void **state)
+static void hard_links_share_one_inode(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "a", "one");
@@ -202,7 +204,7 @@ static void a_file_has_as_many_names_as_it_is_given(void **state)
 	assert_int_equal(f->results[0].inode.nlink, 0);
 }
 
-static void only_what_has_a_name_gets_another(void **state)
+static void link_refuses_invalid_targets_and_orphans(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "a", "one");
@@ -216,7 +218,7 @@ static void only_what_has_a_name_gets_another(void **state)
 	assert_int_equal(fixture_link(f, ino, NOWHERE, "b"), -ENOENT);
 	assert_int_equal(fixture_link(f, ino, ino, "b"), -ENOTDIR);
 	assert_int_equal(fixture_unlink(f, ROOT, "a"), 0);
-	/* Open somewhere, it lives on; a name it does not get. */
+	/* An orphan cannot be linked again. */
 	assert_int_equal(fixture_link(f, ino, ROOT, "b"), -ENOENT);
 	assert_int_equal(fixture_lookup(f, ROOT, "b"), 0);
 	assert_int_equal(fixture_getattr(f, ino).nlink, 0);
@@ -244,7 +246,7 @@ static void links_have_a_limit(void **state)
 		}
 		assert_int_equal(fixture_apply(f, fixture_entry(f, cmds, n)),
 				 0);
-		assert_int_equal(f->results[n - 1].verdict, 0);
+		assert_int_equal(f->results[n - 1].code, 0);
 		done += n;
 	}
 	assert_int_equal(fixture_getattr(f, ino).nlink, STORE_LINKS_MAX);
@@ -257,7 +259,7 @@ static void links_have_a_limit(void **state)
 
 /* ---- MKNOD ---------------------------------------------------------- */
 
-static void fifos_and_sockets_are_names(void **state)
+static void fifos_and_sockets_have_no_contents(void **state)
 {
 	static const uint32_t types[] = {S_IFIFO, S_IFSOCK};
 	struct store_fixture *f = *state;
@@ -287,7 +289,7 @@ static void fifos_and_sockets_are_names(void **state)
 	}
 }
 
-static void other_nodes_are_refused(void **state)
+static void mknod_refuses_other_types(void **state)
 {
 	struct store_fixture *f = *state;
 
@@ -305,9 +307,9 @@ static void other_nodes_are_refused(void **state)
 	assert_int_equal(fixture_lookup(f, ROOT, "n"), 0);
 }
 
-/* ---- All of them ---------------------------------------------------- */
+/* ---- Common rules --------------------------------------------------- */
 
-static void numbers_may_be_those_that_were_reserved(void **state)
+static void reserved_inode_numbers_are_used(void **state)
 {
 	struct store_fixture *f = *state;
 	struct command link = symlink_command(ROOT, "l", "k");
@@ -325,7 +327,7 @@ static void numbers_may_be_those_that_were_reserved(void **state)
 	assert_int_equal(f->results[0].inode.ino, first + 3);
 	assert_int_equal(fixture_run(f, fifo), 0);
 	assert_int_equal(f->results[0].inode.ino, first + 5);
-	link.name = "l2"; /* The same number again: another is chosen. */
+	link.name = "l2"; /* A reused number is replaced. */
 	link.name_len = 2;
 	assert_int_equal(fixture_run(f, link), 0);
 	assert_true(f->results[0].inode.ino >= first + 8);
@@ -348,20 +350,20 @@ static void a_setgid_directory_gives_its_group(void **state)
 			 0);
 	assert_int_equal(f->results[0].inode.gid, 77);
 	assert_int_equal(f->results[0].inode.mode, S_IFIFO | 0644);
-	/* What only gets a name keeps its own. */
+	/* A hard link keeps its group. */
 	assert_int_equal(
 		fixture_link(f, fixture_create(f, ROOT, "k", ""), d, "k"), 0);
 	assert_int_equal(f->results[0].inode.gid, 0);
 }
 
-static void names_need_a_directory_where_they_are_free(void **state)
+static void a_new_name_needs_a_directory_and_must_be_free(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t file = fixture_create(f, ROOT, "k", "");
 	const struct {
 		uint64_t parent;
 		const char *name;
-		int verdict;
+		int code;
 	} cases[] = {
 		{file, "x", -ENOTDIR},
 		{NOWHERE, "x", -ENOENT},
@@ -373,29 +375,29 @@ static void names_need_a_directory_where_they_are_free(void **state)
 		assert_int_equal(
 			fixture_run(f, symlink_command(cases[i].parent,
 						       cases[i].name, "t")),
-			cases[i].verdict);
+			cases[i].code);
 		assert_int_equal(
 			fixture_run(f, mknod_command(cases[i].parent,
 						     cases[i].name, S_IFIFO)),
-			cases[i].verdict);
+			cases[i].code);
 	}
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(a_symbolic_link_has_what_the_command_says),
+		TEST(a_symbolic_link_gets_the_given_attributes),
 		TEST(the_longest_target_survives),
 		TEST(a_symbolic_link_is_neither_file_nor_directory),
 		TEST(a_symbolic_link_outlives_its_last_name),
-		TEST(a_file_has_as_many_names_as_it_is_given),
-		TEST(only_what_has_a_name_gets_another),
+		TEST(hard_links_share_one_inode),
+		TEST(link_refuses_invalid_targets_and_orphans),
 		TEST(links_have_a_limit),
-		TEST(fifos_and_sockets_are_names),
-		TEST(other_nodes_are_refused),
-		TEST(numbers_may_be_those_that_were_reserved),
+		TEST(fifos_and_sockets_have_no_contents),
+		TEST(mknod_refuses_other_types),
+		TEST(reserved_inode_numbers_are_used),
 		TEST(a_setgid_directory_gives_its_group),
-		TEST(names_need_a_directory_where_they_are_free),
+		TEST(a_new_name_needs_a_directory_and_must_be_free),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,6 @@
-/* store/lock: who gets which lock when, between sessions. */
+/*
+ * Tests granting, queueing and releasing file locks between sessions.
+ */
 #include <endian.h>
 #include <errno.h>
 #include <setjmp.h>
@@ -24,11 +26,11 @@ enum {
 	EXCLUSIVE = LOCK_TYPE_EXCLUSIVE,
 	UNLOCK = LOCK_TYPE_UNLOCK,
 	WAIT = COMMAND_LOCK_WAIT,
-	GONE = COMMAND_LOCK_GONE,
+	GONE = COMMAND_LOCK_OWNER_GONE,
 	QUEUE = 100,
 };
 
-/* A session of a node of its own. */
+/* A session on its own node. */
 struct party {
 	uint64_t session;
 	uint64_t seq;
@@ -133,7 +135,7 @@ static size_t grants(struct store_fixture *f)
 	return n;
 }
 
-/* The last entry let in this one, and nobody else. */
+/* Asserts that the last entry granted exactly this request. */
 static void assert_granted(struct store_fixture *f, const struct party *p,
 			   uint64_t seq)
 {
@@ -176,7 +178,7 @@ static void an_exclusive_lock_excludes_all(void **state)
 	assert_int_equal(grants(f), 0);
 }
 
-static void shared_locks_go_together_but_not_past_a_writer(void **state)
+static void shared_locks_do_not_overtake_a_writer(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
@@ -197,8 +199,8 @@ static void shared_locks_go_together_but_not_past_a_writer(void **state)
 	assert_granted(f, &p[1], p[1].seq);
 }
 
-/* As Linux: it is let go, and then asked for again. */
-static void a_lock_made_stronger_is_let_go_first(void **state)
+/* As in Linux, an upgrade is an unlock followed by a new request. */
+static void a_flock_upgrade_releases_the_lock_first(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
@@ -211,7 +213,7 @@ static void a_lock_made_stronger_is_let_go_first(void **state)
 	assert_int_equal(flock_it(f, &p[0], ino, SHARED, 0), LOCK_GRANTED);
 	assert_int_equal(flock_it(f, &p[1], ino, SHARED, 0), LOCK_GRANTED);
 
-	/* Both want it: neither waits for the other's shared one. */
+	/* Both upgrade; neither waits for the other's shared lock. */
 	assert_int_equal(flock_it(f, &p[0], ino, EXCLUSIVE, WAIT), LOCK_QUEUED);
 	first = p[0].seq;
 	assert_int_equal(flock_it(f, &p[1], ino, EXCLUSIVE, WAIT), LOCK_QUEUED);
@@ -220,13 +222,13 @@ static void a_lock_made_stronger_is_let_go_first(void **state)
 	assert_granted(f, &p[1], p[1].seq);
 	assert_int_equal(flock_it(f, &p[1], ino, SHARED, 0), LOCK_GRANTED);
 
-	/* Without waiting it is lost if somebody else has it, too. */
+	/* A non-blocking upgrade that fails loses the lock. */
 	assert_int_equal(flock_it(f, &p[0], ino, SHARED, 0), LOCK_GRANTED);
 	assert_int_equal(flock_it(f, &p[1], ino, EXCLUSIVE, 0), LOCK_BUSY);
 	assert_int_equal(flock_it(f, &p[0], ino, EXCLUSIVE, 0), LOCK_GRANTED);
 }
 
-static void a_lock_made_weaker_is_kept(void **state)
+static void a_flock_downgrade_is_atomic(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
@@ -246,7 +248,7 @@ static void a_lock_made_weaker_is_kept(void **state)
 	assert_granted(f, &p[2], writer);
 }
 
-static void a_hundred_get_their_turn_in_order(void **state)
+static void waiters_are_granted_in_arrival_order(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
@@ -260,12 +262,12 @@ static void a_hundred_get_their_turn_in_order(void **state)
 	l.owner = 1000;
 	assert_int_equal(lock(f, &p[0], ino, l, 0), 0);
 	for (i = 0; i < QUEUE; i++) {
-		struct party *asks = &p[i % 3];
+		struct party *requester = &p[i % 3];
 
 		l.owner = (uint64_t)i;
-		assert_int_equal(lock(f, asks, ino, l, WAIT), 0);
+		assert_int_equal(lock(f, requester, ino, l, WAIT), 0);
 		assert_int_equal(f->results[0].value, LOCK_QUEUED);
-		seqs[i] = asks->seq;
+		seqs[i] = requester->seq;
 		if (i == QUEUE / 2) {
 			fixture_close(f);
 			fixture_open(f);
@@ -282,7 +284,7 @@ static void a_hundred_get_their_turn_in_order(void **state)
 
 /* ---- fcntl ---------------------------------------------------------- */
 
-static void whoever_is_let_in_lets_in_what_he_waits_for(void **state)
+static void a_new_holder_skips_the_queue(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
@@ -320,7 +322,7 @@ static void ranges_exclude_where_they_overlap(void **state)
 			 LOCK_GRANTED);
 	assert_int_equal(lock_range(f, &p[1], ino, range(SHARED, 19, 20), 0),
 			 LOCK_BUSY);
-	/* An flock is another thing. */
+	/* A flock does not conflict with POSIX locks. */
 	assert_int_equal(flock_it(f, &p[2], ino, EXCLUSIVE, 0), LOCK_GRANTED);
 
 	want = range(SHARED, 5, 15);
@@ -339,7 +341,7 @@ static void ranges_exclude_where_they_overlap(void **state)
 	assert_int_equal(store_lock_test(f->store, 999, &want, &found), 0);
 }
 
-static void a_range_may_be_made_stronger_in_place(void **state)
+static void a_range_upgrade_keeps_the_shared_lock(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
@@ -357,7 +359,7 @@ static void a_range_may_be_made_stronger_in_place(void **state)
 		lock_range(f, &p[0], ino, range(EXCLUSIVE, 0, 4), WAIT),
 		LOCK_QUEUED);
 	first = p[0].seq;
-	/* It is still shared with whoever waits. */
+	/* The waiting owner keeps its shared lock. */
 	assert_int_equal(lock_range(f, &p[2], ino, range(EXCLUSIVE, 9, 9), 0),
 			 LOCK_BUSY);
 	assert_int_equal(lock_range(f, &p[1], ino, range(UNLOCK, 0, 3), 0),
@@ -372,9 +374,9 @@ static void a_range_may_be_made_stronger_in_place(void **state)
 			 LOCK_GRANTED);
 }
 
-/* ---- Cancelling and asking again ------------------------------------ */
+/* ---- Cancellation and retries --------------------------------------- */
 
-static void a_cancelled_request_is_out_of_the_way(void **state)
+static void cancelling_unblocks_later_requests(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
@@ -389,21 +391,22 @@ static void a_cancelled_request_is_out_of_the_way(void **state)
 	writer = p[1].seq;
 	assert_int_equal(flock_it(f, &p[2], ino, SHARED, WAIT), LOCK_QUEUED);
 	reader = p[2].seq;
-	assert_int_equal(cancel(f, &p[2], ino, writer), 0); /* Not its own. */
-	assert_int_equal(store_lock_waits(f->store, ino, p[1].session, writer),
-			 1);
+	/* Another session's request. */
+	assert_int_equal(cancel(f, &p[2], ino, writer), 0);
+	assert_int_equal(
+		store_lock_is_waiting(f->store, ino, p[1].session, writer), 1);
 	assert_int_equal(cancel(f, &p[1], ino, writer), 1);
 	assert_granted(f, &p[2], reader);
-	assert_int_equal(store_lock_waits(f->store, ino, p[1].session, writer),
-			 0);
+	assert_int_equal(
+		store_lock_is_waiting(f->store, ino, p[1].session, writer), 0);
 	assert_int_equal(cancel(f, &p[1], ino, writer), 0);
-	/* Too late: it was granted, and stays so. */
+	/* Cancelling a granted request does not release the lock. */
 	assert_int_equal(cancel(f, &p[2], ino, reader), 0);
 	assert_int_equal(flock_it(f, &p[1], ino, EXCLUSIVE, 0), LOCK_BUSY);
 	assert_int_equal(cancel(f, &p[0], 999, 1), 0);
 }
 
-static void an_owner_that_is_gone_waits_no_more(void **state)
+static void owner_gone_cancels_waiting_requests(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
@@ -413,14 +416,14 @@ static void an_owner_that_is_gone_waits_no_more(void **state)
 	assert_int_equal(flock_it(f, &p[0], ino, SHARED, 0), LOCK_GRANTED);
 	assert_int_equal(flock_it(f, &p[1], ino, EXCLUSIVE, WAIT), LOCK_QUEUED);
 	assert_int_equal(flock_it(f, &p[2], ino, SHARED, WAIT), LOCK_QUEUED);
-	/* An unlock by another thread does not end the waiting. */
+	/* A plain unlock, as by another thread, does not cancel the request. */
 	assert_int_equal(flock_it(f, &p[1], ino, UNLOCK, 0), LOCK_GRANTED);
 	assert_int_equal(grants(f), 0);
 	assert_int_equal(flock_it(f, &p[1], ino, UNLOCK, GONE), LOCK_GRANTED);
 	assert_granted(f, &p[2], p[2].seq);
 }
 
-static void a_request_that_comes_twice_is_told_how_it_stands(void **state)
+static void a_retried_request_gets_its_current_state(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
@@ -445,7 +448,7 @@ static void a_request_that_comes_twice_is_told_how_it_stands(void **state)
 
 /* ---- Sessions ------------------------------------------------------- */
 
-static void with_a_session_go_its_locks(void **state)
+static void ending_a_session_releases_its_locks(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t a = fixture_create(f, ROOT, "a", "");
@@ -469,15 +472,15 @@ static void with_a_session_go_its_locks(void **state)
 	assert_int_equal(granted[0].seq, p[1].seq);
 	assert_int_equal(granted[1].session, p[2].session);
 	assert_int_equal(granted[1].seq, p[2].seq - 1);
-	/* The one that waits goes as well. */
+	/* Ending a session also removes its waiting requests. */
 	expire(f, &p[2]);
 	assert_int_equal(grants(f), 0);
 	assert_int_equal(flock_it(f, &p[1], a, UNLOCK, 0), LOCK_GRANTED);
 	assert_int_equal(grants(f), 0);
 }
 
-/* Nothing that was written under a lock comes in after it was lost. */
-static void what_an_ended_session_sends_is_refused(void **state)
+/* Fencing: a write sent under a lock is not applied after the lock was lost. */
+static void commands_of_an_ended_session_are_refused(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "kept");
@@ -500,7 +503,7 @@ static void what_an_ended_session_sends_is_refused(void **state)
 	assert_int_equal(lock_range(f, &p[1], ino, l, 0), LOCK_GRANTED);
 }
 
-static void a_node_that_starts_again_has_no_locks(void **state)
+static void a_restarted_node_loses_its_locks(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
@@ -517,8 +520,8 @@ static void a_node_that_starts_again_has_no_locks(void **state)
 
 /* ---- Files ---------------------------------------------------------- */
 
-/* Whether a node still has it or not: all must decide alike. */
-static void an_unlinked_file_is_locked_as_before(void **state)
+/* All nodes must decide alike, whether or not they have swept the orphan. */
+static void an_orphan_can_be_locked(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
@@ -605,14 +608,15 @@ static void a_restart_changes_nothing(void **state)
 	free(before);
 	free(after);
 	assert_int_equal(grants(f), 0);
-	assert_int_equal(store_lock_waits(f->store, ino, p[1].session, seq), 1);
+	assert_int_equal(
+		store_lock_is_waiting(f->store, ino, p[1].session, seq), 1);
 	assert_int_equal(flock_it(f, &p[0], ino, UNLOCK, 0), LOCK_GRANTED);
 	assert_granted(f, &p[1], seq);
 }
 
 /* ---- Limits --------------------------------------------------------- */
 
-/* Fills an entry with LOCKs; the verdict of the last one. */
+/* Applies n LOCKs in one entry and returns the last result code. */
 static int lock_many(struct store_fixture *f, uint64_t ino, uint32_t n,
 		     uint32_t flags, bool apart)
 {
@@ -627,10 +631,10 @@ static int lock_many(struct store_fixture *f, uint64_t ino, uint32_t n,
 		cmds[i].lock.owner = apart ? 7 : i;
 	}
 	assert_int_equal(fixture_apply(f, fixture_entry(f, cmds, n)), 0);
-	return f->results[n - 1].verdict;
+	return f->results[n - 1].code;
 }
 
-static void a_file_has_so_many_waiting(void **state)
+static void waiters_per_file_are_limited(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
@@ -639,15 +643,15 @@ static void a_file_has_so_many_waiting(void **state)
 	assert_int_equal(lock_many(f, ino, 1001, WAIT, false), 0);
 	assert_int_equal(f->results[1000].value, LOCK_QUEUED);
 	assert_int_equal(lock_many(f, ino, 1001, WAIT, false), -ENOLCK);
-	for (i = 0; f->results[i].verdict == 0; i++) {
+	for (i = 0; f->results[i].code == 0; i++) {
 	}
-	/* The first one has it already. */
+	/* The first request is for a lock already held. */
 	assert_int_equal(1 + 3 * (1000 + i - 1), LOCKSET_WEIGHT_MAX);
-	/* All of it in one go. */
+	/* Releases all of them at once. */
 	expire(f, &(struct party){.session = f->session});
 }
 
-static void a_file_has_so_many_ranges(void **state)
+static void ranges_per_file_are_limited(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
@@ -656,10 +660,10 @@ static void a_file_has_so_many_ranges(void **state)
 
 	assert_int_equal(lock_many(f, ino, COMMAND_BATCH_MAX, 0, true),
 			 -ENOLCK);
-	for (i = 0; f->results[i].verdict == 0; i++) {
+	for (i = 0; f->results[i].code == 0; i++) {
 	}
 	assert_int_equal(i, LOCKSET_WEIGHT_MAX - 2);
-	/* What makes less of it goes on. */
+	/* Commands that reduce the count still succeed. */
 	assert_int_equal(lock(f, &self, ino, range(UNLOCK, 0, 1), 0), 0);
 	assert_int_equal(lock(f, &self, ino, range(EXCLUSIVE, 100, 1000), 0),
 			 0);
@@ -669,7 +673,7 @@ static void a_file_has_so_many_ranges(void **state)
 	assert_int_equal(lock(f, &self, ino, range(SHARED, 0, 1), 0), 0);
 }
 
-static void a_hole_needs_room(void **state)
+static void splitting_a_range_counts_against_the_limit(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
@@ -693,10 +697,10 @@ static void a_hole_needs_room(void **state)
 		lock(f, &self, ino, range(UNLOCK, at + 90, at + 99), 0), 0);
 }
 
-static void there_are_so_many_in_all(void **state)
+static void the_total_number_of_locks_is_limited(void **state)
 {
 	struct store_fixture *f = *state;
-	const uint32_t each = 100; /* A file with more takes longer. */
+	const uint32_t each = 100; /* More per file would be slow. */
 	char name[16];
 	uint64_t ino = 0;
 	uint32_t i;
@@ -708,7 +712,7 @@ static void there_are_so_many_in_all(void **state)
 	}
 	ino = fixture_create(f, ROOT, "last", "");
 	assert_int_equal(lock_many(f, ino, each, 0, true), -ENOLCK);
-	for (i = 0; f->results[i].verdict == 0; i++) {
+	for (i = 0; f->results[i].code == 0; i++) {
 	}
 	assert_int_equal(i, STORE_LOCKS_MAX % each - 2);
 	expire(f, &(struct party){.session = f->session});
@@ -718,26 +722,26 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(an_exclusive_lock_excludes_all),
-		TEST(whoever_is_let_in_lets_in_what_he_waits_for),
-		TEST(shared_locks_go_together_but_not_past_a_writer),
-		TEST(a_lock_made_stronger_is_let_go_first),
-		TEST(a_lock_made_weaker_is_kept),
-		TEST(a_hundred_get_their_turn_in_order),
+		TEST(a_new_holder_skips_the_queue),
+		TEST(shared_locks_do_not_overtake_a_writer),
+		TEST(a_flock_upgrade_releases_the_lock_first),
+		TEST(a_flock_downgrade_is_atomic),
+		TEST(waiters_are_granted_in_arrival_order),
 		TEST(ranges_exclude_where_they_overlap),
-		TEST(a_range_may_be_made_stronger_in_place),
-		TEST(a_cancelled_request_is_out_of_the_way),
-		TEST(an_owner_that_is_gone_waits_no_more),
-		TEST(a_request_that_comes_twice_is_told_how_it_stands),
-		TEST(with_a_session_go_its_locks),
-		TEST(what_an_ended_session_sends_is_refused),
-		TEST(a_node_that_starts_again_has_no_locks),
-		TEST(an_unlinked_file_is_locked_as_before),
+		TEST(a_range_upgrade_keeps_the_shared_lock),
+		TEST(cancelling_unblocks_later_requests),
+		TEST(owner_gone_cancels_waiting_requests),
+		TEST(a_retried_request_gets_its_current_state),
+		TEST(ending_a_session_releases_its_locks),
+		TEST(commands_of_an_ended_session_are_refused),
+		TEST(a_restarted_node_loses_its_locks),
+		TEST(an_orphan_can_be_locked),
 		TEST(commands_of_one_entry_see_each_other),
 		TEST(a_restart_changes_nothing),
-		TEST(a_file_has_so_many_waiting),
-		TEST(a_file_has_so_many_ranges),
-		TEST(a_hole_needs_room),
-		TEST(there_are_so_many_in_all),
+		TEST(waiters_per_file_are_limited),
+		TEST(ranges_per_file_are_limited),
+		TEST(splitting_a_range_counts_against_the_limit),
+		TEST(the_total_number_of_locks_is_limited),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,7 @@
-/* store/nameless: files without a name, as long as somebody has them open. */
+/*
+ * Tests that orphan inodes live while they are open, and never affect
+ * replicated state.
+ */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -16,11 +19,11 @@
 
 enum { ROOT = STORE_ROOT_INO, MANY = 2000 };
 
-/* Two nodes that get the same entries. */
+/* Two nodes that apply the same entries. */
 struct nodes {
 	struct store_fixture *here;
 	struct store_fixture *there;
-	uint64_t open; /* What a program has open here, or 0. */
+	uint64_t open; /* The inode that is open on `here`, or 0. */
 	unsigned asked;
 };
 
@@ -70,16 +73,16 @@ static bool exists(struct store_fixture *f, uint64_t ino)
 }
 
 static void assert_usage(struct store_fixture *f, uint64_t bytes,
-			 uint64_t inodes, uint64_t nameless_bytes,
-			 uint64_t nameless_inodes)
+			 uint64_t inodes, uint64_t orphan_bytes,
+			 uint64_t orphan_inodes)
 {
 	struct store_usage usage;
 
 	store_usage(f->store, &usage);
 	assert_int_equal(usage.bytes, bytes);
 	assert_int_equal(usage.inodes, inodes);
-	assert_int_equal(usage.nameless_bytes, nameless_bytes);
-	assert_int_equal(usage.nameless_inodes, nameless_inodes);
+	assert_int_equal(usage.orphan_bytes, orphan_bytes);
+	assert_int_equal(usage.orphan_inodes, orphan_inodes);
 }
 
 static void assert_same_state(struct nodes *n)
@@ -92,7 +95,7 @@ static void assert_same_state(struct nodes *n)
 	free(there);
 }
 
-/* On both; the file is open here. Returns its number. */
+/* Creates an orphan on both nodes, open on `here`. Returns its number. */
 static uint64_t create_and_unlink(struct nodes *n, const char *data)
 {
 	uint64_t ino = fixture_create(n->here, ROOT, "k", data);
@@ -104,13 +107,13 @@ static uint64_t create_and_unlink(struct nodes *n, const char *data)
 	return ino;
 }
 
-/* The verdicts of the command here and there, and of it once more. */
+/* Runs a command on both nodes, then retries it and compares the results. */
 static void run_on_both(struct nodes *n, struct command cmd, int here)
 {
 	assert_int_equal(fixture_run(n->here, cmd), here);
-	assert_true(n->here->results[0].nameless);
+	assert_true(n->here->results[0].orphan);
 	assert_int_equal(fixture_run(n->there, cmd), -ENOENT);
-	assert_true(n->there->results[0].nameless);
+	assert_true(n->there->results[0].orphan);
 
 	cmd.session = FIXTURE_SESSION;
 	cmd.seq = n->here->seq;
@@ -123,7 +126,7 @@ static void run_on_both(struct nodes *n, struct command cmd, int here)
 	assert_same_state(n);
 }
 
-static void an_open_file_is_read_and_written(void **state)
+static void an_open_orphan_is_read_and_written(void **state)
 {
 	struct nodes *n = *state;
 	struct store_fixture *f = n->here;
@@ -151,7 +154,7 @@ static void an_open_file_is_read_and_written(void **state)
 	assert_int_equal(fixture_write(f, ino, 0, "d", 1, 0), -ENOENT);
 }
 
-static void a_file_is_kept_for_a_while(void **state)
+static void an_orphan_is_kept_for_the_grace_period(void **state)
 {
 	struct nodes *n = *state;
 	struct store_fixture *f = n->there;
@@ -160,16 +163,16 @@ static void a_file_is_kept_for_a_while(void **state)
 
 	assert_on_apply();
 	assert_int_equal(store_sweep(f->store, 500, &next_ms), 0);
-	assert_int_equal(next_ms, 500 + STORE_NAMELESS_MS);
+	assert_int_equal(next_ms, 500 + STORE_ORPHAN_GRACE_MS);
 	assert_int_equal(store_sweep(f->store, next_ms - 1, &next_ms), 0);
-	assert_int_equal(next_ms, 500 + STORE_NAMELESS_MS);
+	assert_int_equal(next_ms, 500 + STORE_ORPHAN_GRACE_MS);
 	assert_true(exists(f, ino));
 	assert_int_equal(store_sweep(f->store, next_ms, &next_ms), 0);
 	assert_int_equal(next_ms, 0);
 	assert_false(exists(f, ino));
 }
 
-static void what_changes_it_is_done_everywhere(void **state)
+static void changing_an_orphan_keeps_the_replicas_equal(void **state)
 {
 	struct nodes *n = *state;
 	uint64_t ino = create_and_unlink(n, "abc");
@@ -187,7 +190,7 @@ static void what_changes_it_is_done_everywhere(void **state)
 	run_on_both(n, cmd, 0);
 	fixture_assert_contents(n->here, ino, "abcde", 5);
 
-	/* In blocks: these are no part of the state either. */
+	/* Its data blocks are not replicated state either. */
 	cmd.data = large;
 	cmd.data_len = COMMAND_DATA_MAX;
 	run_on_both(n, cmd, 0);
@@ -216,7 +219,7 @@ static void what_changes_it_is_done_everywhere(void **state)
 	free(large);
 }
 
-static void it_gets_no_name_and_may_be_locked(void **state)
+static void an_orphan_can_be_locked_but_not_linked(void **state)
 {
 	struct nodes *n = *state;
 	uint64_t ino = create_and_unlink(n, "abc");
@@ -235,8 +238,8 @@ static void it_gets_no_name_and_may_be_locked(void **state)
 	assert_same_state(n);
 }
 
-/* What it has is counted no more, but it must not grow beyond what is free. */
-static void it_is_in_no_quota(void **state)
+/* An orphan's size is not counted, but it cannot grow beyond the free quota. */
+static void an_orphan_does_not_count_against_the_quota(void **state)
 {
 	struct nodes *n = *state;
 	uint64_t ino;
@@ -260,7 +263,7 @@ static void it_is_in_no_quota(void **state)
 	assert_same_state(n);
 }
 
-static void a_restart_ends_the_list(void **state)
+static void a_restart_deletes_all_orphans(void **state)
 {
 	struct nodes *n = *state;
 	struct store_fixture *f = n->here;
@@ -275,8 +278,8 @@ static void a_restart_ends_the_list(void **state)
 	assert_usage(f, 0, 1, 0, 0);
 }
 
-/* The database of a node that had files open comes to another one. */
-static void an_installation_ends_the_list(void **state)
+/* The snapshot comes from a node that had an orphan open. */
+static void installing_a_snapshot_deletes_all_orphans(void **state)
 {
 	struct nodes *n = *state;
 	struct store_fixture *f = n->there;
@@ -294,8 +297,7 @@ static void an_installation_ends_the_list(void **state)
 	fixture_open(n->here);
 }
 
-/* Its blocks and attributes, too. */
-static void nothing_of_it_stays(void **state)
+static void sweeping_deletes_blocks_and_attributes(void **state)
 {
 	struct nodes *n = *state;
 	struct store_fixture *f = n->here;
@@ -312,7 +314,7 @@ static void nothing_of_it_stays(void **state)
 	fixture_sweep(f);
 	assert_usage(f, 0, 1, 0, 0);
 	view = store_view_open(f->store);
-	for (int family = FAMILY_NAMELESS; family < FAMILY_COUNT; family++) {
+	for (int family = FAMILY_ORPHAN; family < FAMILY_COUNT; family++) {
 		walk_begin(&walk, f->store, view, (enum family)family, NULL);
 		assert_int_equal(walk_next(&walk),
 				 family == FAMILY_SESSION ? 1 : 0);
@@ -322,7 +324,7 @@ static void nothing_of_it_stays(void **state)
 	free(data);
 }
 
-static void many_go_a_few_at_a_time(void **state)
+static void a_sweep_is_limited_by_count(void **state)
 {
 	struct nodes *n = *state;
 	struct store_fixture *f = n->here;
@@ -336,15 +338,15 @@ static void many_go_a_few_at_a_time(void **state)
 	assert_on_apply();
 	assert_int_equal(store_sweep(f->store, 0, &next_ms), 0);
 	for (calls = 0; next_ms != 0; calls++) {
-		assert_int_equal(next_ms, STORE_NAMELESS_MS);
+		assert_int_equal(next_ms, STORE_ORPHAN_GRACE_MS);
 		assert_int_equal(store_sweep(f->store, next_ms, &next_ms), 0);
 	}
 	assert_in_range(calls, 2, MANY / 2);
 	assert_usage(f, 0, 1, 0, 0);
 }
 
-/* Entries wait for as long as their blocks take. */
-static void large_ones_go_fewer_at_a_time(void **state)
+/* Entries wait while the blocks are deleted. */
+static void a_sweep_is_limited_by_size(void **state)
 {
 	struct nodes *n = *state;
 	struct store_fixture *f = n->here;
@@ -369,16 +371,16 @@ static void large_ones_go_fewer_at_a_time(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(an_open_file_is_read_and_written),
-		TEST(a_file_is_kept_for_a_while),
-		TEST(what_changes_it_is_done_everywhere),
-		TEST(it_gets_no_name_and_may_be_locked),
-		TEST(it_is_in_no_quota),
-		TEST(a_restart_ends_the_list),
-		TEST(an_installation_ends_the_list),
-		TEST(nothing_of_it_stays),
-		TEST(many_go_a_few_at_a_time),
-		TEST(large_ones_go_fewer_at_a_time),
+		TEST(an_open_orphan_is_read_and_written),
+		TEST(an_orphan_is_kept_for_the_grace_period),
+		TEST(changing_an_orphan_keeps_the_replicas_equal),
+		TEST(an_orphan_can_be_locked_but_not_linked),
+		TEST(an_orphan_does_not_count_against_the_quota),
+		TEST(a_restart_deletes_all_orphans),
+		TEST(installing_a_snapshot_deletes_all_orphans),
+		TEST(sweeping_deletes_blocks_and_attributes),
+		TEST(a_sweep_is_limited_by_count),
+		TEST(a_sweep_is_limited_by_size),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

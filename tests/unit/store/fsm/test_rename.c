@@ -1,4 +1,6 @@
-/* store/rename: renameat2(2), case by case. */
+/*
+ * Tests the RENAME command against the semantics of renameat2(2).
+ */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -14,7 +16,7 @@
 
 enum { ROOT = STORE_ROOT_INO };
 
-/* a and b are files, d is an empty directory, e one with a file `in`. */
+/* a and b are files, d is an empty directory, and e contains the file `in`. */
 struct tree {
 	struct store_fixture *f;
 	uint64_t a;
@@ -76,7 +78,7 @@ static void a_file_replaces_a_file(void **state)
 	fixture_assert_contents(t->f, t->b, "B", 1);
 }
 
-static void a_directory_moves_with_what_is_in_it(void **state)
+static void a_directory_moves_with_its_contents(void **state)
 {
 	struct tree *t = *state;
 
@@ -113,13 +115,13 @@ static void files_and_directories_do_not_replace_each_other(void **state)
 			 -ENOTDIR);
 	assert_int_equal(fixture_rename(t->f, ROOT, "a", ROOT, "e", 0),
 			 -EISDIR);
-	/* Over one that it is in, there is something before that. */
+	/* Renaming over an ancestor gives ENOTEMPTY, not EISDIR. */
 	assert_int_equal(fixture_rename(t->f, t->e, "in", ROOT, "e", 0),
 			 -ENOTEMPTY);
 }
 
-/* Two names of one file: POSIX has it that both stay. */
-static void a_name_over_another_of_the_same_file_is_nothing(void **state)
+/* POSIX requires that both links remain. */
+static void renaming_onto_a_link_to_the_same_file_does_nothing(void **state)
 {
 	static const uint32_t flags[] = {0, COMMAND_EXCHANGE};
 	struct tree *t = *state;
@@ -145,7 +147,7 @@ static void a_name_over_another_of_the_same_file_is_nothing(void **state)
 		-EEXIST);
 }
 
-static void what_is_replaced_keeps_its_other_names(void **state)
+static void a_replaced_file_keeps_its_other_links(void **state)
 {
 	struct tree *t = *state;
 
@@ -178,7 +180,7 @@ static void symbolic_links_are_renamed_themselves(void **state)
 	assert_int_equal(fixture_lookup(t->f, t->e, "in"), t->b);
 }
 
-static void what_is_missing_is_enoent(void **state)
+static void a_missing_source_or_parent_is_refused(void **state)
 {
 	struct tree *t = *state;
 
@@ -204,7 +206,7 @@ static void a_directory_does_not_move_below_itself(void **state)
 	assert_int_equal(
 		fixture_rename(t->f, ROOT, "d", deep, "x", COMMAND_EXCHANGE),
 		-ENOENT);
-	/* The other way round it is not empty. */
+	/* In the other direction, the destination is not empty. */
 	assert_int_equal(fixture_rename(t->f, t->d, "deep", ROOT, "d", 0),
 			 -ENOTEMPTY);
 	assert_int_equal(
@@ -249,7 +251,7 @@ static void noreplace_replaces_nothing(void **state)
 			 -EINVAL);
 }
 
-static void exchange_swaps_whatever_the_two_are(void **state)
+static void exchange_swaps_inodes_of_any_type(void **state)
 {
 	struct tree *t = *state;
 
@@ -274,17 +276,17 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(a_file_moves),
 		TEST(a_file_replaces_a_file),
-		TEST(a_directory_moves_with_what_is_in_it),
+		TEST(a_directory_moves_with_its_contents),
 		TEST(a_directory_replaces_an_empty_one_only),
 		TEST(files_and_directories_do_not_replace_each_other),
-		TEST(a_name_over_another_of_the_same_file_is_nothing),
-		TEST(what_is_replaced_keeps_its_other_names),
+		TEST(renaming_onto_a_link_to_the_same_file_does_nothing),
+		TEST(a_replaced_file_keeps_its_other_links),
 		TEST(symbolic_links_are_renamed_themselves),
-		TEST(what_is_missing_is_enoent),
+		TEST(a_missing_source_or_parent_is_refused),
 		TEST(a_directory_does_not_move_below_itself),
 		TEST(the_same_name_is_left_alone),
 		TEST(noreplace_replaces_nothing),
-		TEST(exchange_swaps_whatever_the_two_are),
+		TEST(exchange_swaps_inodes_of_any_type),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,6 @@
-/* store/session: each command once; numbers that a session may give away. */
+/*
+ * Tests sessions: deduplication, opening and ending, and inode reservations.
+ */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -42,7 +44,7 @@ static int open_as(struct store_fixture *f, uint64_t session, uint64_t node_id)
 					       .node_id = node_id});
 }
 
-/* Appends "x" to a file, as a certain command. */
+/* Appends "x" to a file, with the given session, seq and floor. */
 static int append(struct store_fixture *f, uint64_t session, uint64_t seq,
 		  uint64_t floor, uint64_t ino)
 {
@@ -61,9 +63,9 @@ static uint64_t size_of(struct store_fixture *f, uint64_t ino)
 	return fixture_getattr(f, ino).size;
 }
 
-/* ---- Once ----------------------------------------------------------- */
+/* ---- Deduplication -------------------------------------------------- */
 
-static void a_command_that_comes_twice_is_applied_once(void **state)
+static void a_retried_command_is_applied_once(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "ab");
@@ -76,11 +78,12 @@ static void a_command_that_comes_twice_is_applied_once(void **state)
 	assert_true(f->results[0].duplicate);
 	assert_int_equal(f->results[0].value, 2);
 	assert_int_equal(f->results[0].inode.ino, ino);
-	assert_int_equal(f->results[0].inode.size, 4); /* As it is now. */
+	/* The current attributes. */
+	assert_int_equal(f->results[0].inode.size, 4);
 	assert_int_equal(size_of(f, ino), 4);
 }
 
-static void the_answer_survives_a_restart(void **state)
+static void stored_results_survive_a_restart(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "ab");
@@ -101,7 +104,7 @@ static void the_answer_survives_a_restart(void **state)
 	assert_int_equal(store_session(f->store, OTHER, &last_seq), -ENOENT);
 }
 
-static void twice_in_one_entry_is_once_too(void **state)
+static void a_duplicate_within_an_entry_is_applied_once(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
@@ -137,7 +140,7 @@ static void an_overtaken_command_is_new(void **state)
 	assert_int_equal(size_of(f, ino), 3);
 }
 
-static void below_the_floor_everything_was_answered(void **state)
+static void a_command_below_the_floor_gets_ealready(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
@@ -183,10 +186,10 @@ static void results_below_the_floor_are_deleted(void **state)
 					   .data_len = 1};
 	}
 	assert_int_equal(fixture_apply(f, fixture_entry(f, cmds, 300)), 0);
-	assert_int_equal(count_keys(f, "session 72"), 7); /* 0, 1 to 6. */
+	assert_int_equal(count_keys(f, "session 72"), 7); /* Records 0 to 6. */
 	assert_int_equal(append(f, f->session, 400, 400, ino), 0);
 	assert_int_equal(count_keys(f, "session 72"), 1);
-	/* A jump of numbers costs no more than what is there. */
+	/* A huge jump in seq visits only the existing records. */
 	assert_int_equal(append(f, f->session, UINT64_C(1) << 60, 401, ino), 0);
 	assert_int_equal(append(f, f->session, (UINT64_C(1) << 60) + 100,
 				(UINT64_C(1) << 60) + 100, ino),
@@ -196,7 +199,7 @@ static void results_below_the_floor_are_deleted(void **state)
 
 /* ---- Opening and ending --------------------------------------------- */
 
-static void a_stranger_is_refused(void **state)
+static void an_unknown_session_is_refused(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
@@ -209,7 +212,7 @@ static void a_stranger_is_refused(void **state)
 	assert_int_equal(count_keys(f, "session 73"), 1);
 }
 
-static void opening_again_is_fine_for_the_same_node(void **state)
+static void only_the_same_node_may_reopen_a_session(void **state)
 {
 	struct store_fixture *f = *state;
 
@@ -240,7 +243,7 @@ static void a_new_session_ends_the_node_s_old_one(void **state)
 	assert_int_equal(append(f, f->session, 50, 50, ino), -ESTALE);
 	assert_int_equal(append(f, OTHER, 2, 2, ino), 0);
 	assert_int_equal(count_keys(f, "session 72"), 1);
-	/* An open of the old one that was under way still comes too late. */
+	/* A delayed SESSION_OPEN does not revive the old session. */
 	assert_int_equal(open_as(f, f->session, FIXTURE_NODE), -ESTALE);
 	assert_int_equal(f->results[0].ended, f->session);
 	assert_int_equal(append(f, OTHER, 3, 3, ino), 0);
@@ -250,7 +253,7 @@ static void a_new_session_ends_the_node_s_old_one(void **state)
 	assert_int_equal(open_as(f, f->session, FIXTURE_NODE), -ESTALE);
 }
 
-static void an_expired_session_leaves_nothing_but_its_end(void **state)
+static void an_expired_session_leaves_only_a_tombstone(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
@@ -267,10 +270,12 @@ static void an_expired_session_leaves_nothing_but_its_end(void **state)
 		0);
 	assert_int_equal(fixture_run(f, cmd), 0);
 	assert_int_equal(f->results[0].ended, OTHER);
-	assert_int_equal(count_keys(f, "00000007e4"), 1); /* "e" alone. */
+	/* Only the tombstone. */
+	assert_int_equal(count_keys(f, "00000007e4"), 1);
 	assert_int_equal(append(f, OTHER, 4, 1, ino), -ESTALE);
 	assert_int_equal(fixture_run(f, cmd), -ESTALE);
-	assert_int_equal(f->results[0].ended, 0); /* Not by this one. */
+	/* This command ended no session. */
+	assert_int_equal(f->results[0].ended, 0);
 }
 
 static void a_session_may_end_itself(void **state)
@@ -299,13 +304,13 @@ static void sessions_have_a_maximum(void **state)
 					   .node_id = 0x10000 + i};
 	}
 	assert_int_equal(fixture_apply(f, fixture_entry(f, cmds, 1024)), 0);
-	assert_int_equal(f->results[1022].verdict, 0);
-	assert_int_equal(f->results[1023].verdict, -EUSERS);
-	/* A node that has one may always have a new one. */
+	assert_int_equal(f->results[1022].code, 0);
+	assert_int_equal(f->results[1023].code, -EUSERS);
+	/* A node can always replace its own session. */
 	assert_int_equal(open_as(f, OTHER, FIXTURE_NODE), 0);
 }
 
-static void put_ended(struct db *db, uint64_t session, uint64_t index)
+static void put_tombstone(struct db *db, uint64_t session, uint64_t index)
 {
 	uint8_t record[8];
 	struct bytes_writer w = bytes_writer_init(record, sizeof(record));
@@ -316,10 +321,11 @@ static void put_ended(struct db *db, uint64_t session, uint64_t index)
 	records_put(db, FAMILY_SESSION, &key, record, sizeof(record));
 }
 
-/* So that an open takes no longer where a node starts again and again. */
-static void what_ended_long_ago_is_forgotten_by_and_by(void **state)
+/* Pruning is incremental, so that many restarts do not slow SESSION_OPEN. */
+static void old_tombstones_are_pruned_incrementally(void **state)
 {
-	const uint64_t step = UINT64_MAX / 256; /* Sessions are anywhere. */
+	/* Spreads the session IDs evenly. */
+	const uint64_t step = UINT64_MAX / 256;
 	struct store_fixture *f = *state;
 	uint8_t record[RECORD_STATE_LEN];
 	struct record_state all;
@@ -340,9 +346,9 @@ static void what_ended_long_ago_is_forgotten_by_and_by(void **state)
 	record_state_encode(&all, record);
 	records_put(db, FAMILY_META, &key, record, sizeof(record));
 	for (i = 1; i <= 200; i++) {
-		put_ended(db, i * step, 1);
+		put_tombstone(db, i * step, 1);
 	}
-	put_ended(db, 201 * step, f->index);
+	put_tombstone(db, 201 * step, f->index);
 	db_close(db);
 	fixture_open(f);
 	assert_int_equal(open_as(f, 100 * step - 1, 5), 0);
@@ -350,7 +356,7 @@ static void what_ended_long_ago_is_forgotten_by_and_by(void **state)
 	for (i = 1; i <= 200; i++) {
 		assert_int_equal(open_as(f, i * step - 2, 5), 0);
 	}
-	/* The one of late, and those of the sessions of this node. */
+	/* The recent tombstone, and those of this node's sessions. */
 	assert_int_equal(count_keys(f, "session 65"), 1 + 200);
 }
 
@@ -376,7 +382,7 @@ static int create_numbered(struct store_fixture *f, const char *name,
 					    .ino = ino});
 }
 
-/* The file is made, with a number that the state chose. */
+/* Asserts that the file is created with an inode number other than `ino`. */
 static void assert_not_used(struct store_fixture *f, const char *name,
 			    uint64_t ino)
 {
@@ -386,7 +392,7 @@ static void assert_not_used(struct store_fixture *f, const char *name,
 			 f->results[0].inode.ino);
 }
 
-static void a_session_numbers_files_from_its_range(void **state)
+static void a_session_uses_inode_numbers_from_its_range(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t first = reserve(f, 2000);
@@ -394,13 +400,13 @@ static void a_session_numbers_files_from_its_range(void **state)
 	assert_int_equal(create_numbered(f, "a", first), 0);
 	assert_int_equal(f->results[0].inode.ino, first);
 	assert_int_equal(create_numbered(f, "b", first + 1999), 0);
-	/* The state's own choice goes on behind the range. */
+	/* Automatic allocation continues after the range. */
 	assert_int_equal(fixture_create(f, ROOT, "c", ""), first + 2000);
 	assert_not_used(f, "d", first + 2500);
 	assert_not_used(f, "e", first - 1);
 }
 
-static void a_number_is_used_once(void **state)
+static void an_inode_number_is_used_once(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t first = reserve(f, 10);
@@ -411,14 +417,14 @@ static void a_number_is_used_once(void **state)
 	fixture_close(f);
 	fixture_open(f);
 	assert_not_used(f, "b2", first);
-	/* Over a name that exists the number is not used. */
+	/* Creating over an existing file does not use up the number. */
 	assert_int_equal(create_numbered(f, "c", first + 1), 0);
 	assert_int_equal(create_numbered(f, "c", first + 2), 0);
 	assert_int_equal(f->results[0].inode.ino, first + 1);
 	assert_int_equal(create_numbered(f, "d", first + 2), 0);
 }
 
-static void the_last_two_ranges_are_good(void **state)
+static void the_last_two_ranges_stay_valid(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t first = reserve(f, 10);
@@ -436,7 +442,7 @@ static void the_last_two_ranges_are_good(void **state)
 	assert_int_equal(count_keys(f, "session 6e"), 2);
 }
 
-static void a_range_is_its_session_s_own(void **state)
+static void another_session_cannot_use_a_range(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t first = reserve(f, 10);
@@ -457,12 +463,12 @@ static void a_range_is_its_session_s_own(void **state)
 		-EINVAL);
 }
 
-/* ---- Bytes ---------------------------------------------------------- */
+/* ---- Encoding ------------------------------------------------------- */
 
-static void numbers_that_were_used_are_these_bits(void **state)
+static void the_inode_bitmap_matches_the_golden_bytes(void **state)
 {
 	struct store_fixture *f = *state;
-	/* Numbers 2 to 2001; place 0 of the range, 9, and 1024 + 1. */
+	/* Reserves 2 to 2001, and uses offsets 0, 9 and 1024 + 1. */
 	uint64_t first = reserve(f, 2000);
 
 	assert_int_equal(first, 2);
@@ -481,7 +487,7 @@ static void numbers_that_were_used_are_these_bits(void **state)
 				 "0200" ZEROS_126);
 }
 
-static void the_end_of_a_session_is_these_bytes(void **state)
+static void a_tombstone_matches_the_golden_bytes(void **state)
 {
 	struct store_fixture *f = *state;
 	struct command cmd = {.type = COMMAND_SESSION_EXPIRE, .target = OTHER};
@@ -495,25 +501,25 @@ static void the_end_of_a_session_is_these_bytes(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(a_command_that_comes_twice_is_applied_once),
-		TEST(the_answer_survives_a_restart),
-		TEST(twice_in_one_entry_is_once_too),
+		TEST(a_retried_command_is_applied_once),
+		TEST(stored_results_survive_a_restart),
+		TEST(a_duplicate_within_an_entry_is_applied_once),
 		TEST(an_overtaken_command_is_new),
-		TEST(below_the_floor_everything_was_answered),
+		TEST(a_command_below_the_floor_gets_ealready),
 		TEST(results_below_the_floor_are_deleted),
-		TEST(a_stranger_is_refused),
-		TEST(opening_again_is_fine_for_the_same_node),
+		TEST(an_unknown_session_is_refused),
+		TEST(only_the_same_node_may_reopen_a_session),
 		TEST(a_new_session_ends_the_node_s_old_one),
-		TEST(an_expired_session_leaves_nothing_but_its_end),
+		TEST(an_expired_session_leaves_only_a_tombstone),
 		TEST(a_session_may_end_itself),
 		TEST(sessions_have_a_maximum),
-		TEST(what_ended_long_ago_is_forgotten_by_and_by),
-		TEST(a_session_numbers_files_from_its_range),
-		TEST(a_number_is_used_once),
-		TEST(the_last_two_ranges_are_good),
-		TEST(a_range_is_its_session_s_own),
-		TEST(numbers_that_were_used_are_these_bits),
-		TEST(the_end_of_a_session_is_these_bytes),
+		TEST(old_tombstones_are_pruned_incrementally),
+		TEST(a_session_uses_inode_numbers_from_its_range),
+		TEST(an_inode_number_is_used_once),
+		TEST(the_last_two_ranges_stay_valid),
+		TEST(another_session_cannot_use_a_range),
+		TEST(the_inode_bitmap_matches_the_golden_bytes),
+		TEST(a_tombstone_matches_the_golden_bytes),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

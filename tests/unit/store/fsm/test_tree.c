@@ -1,4 +1,6 @@
-/* store/tree: the rules of files and directories. */
+/*
+ * Tests the commands that create, remove and modify files and directories.
+ */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -41,14 +43,14 @@ static struct command named(enum command_type type, uint64_t parent,
 
 /* ---- CREATE --------------------------------------------------------- */
 
-static void a_new_file_has_what_the_command_says(void **state)
+static void a_new_file_gets_the_given_attributes(void **state)
 {
 	struct store_fixture *f = *state;
 	struct command cmd = named(COMMAND_CREATE, ROOT, "k");
 	struct inode inode;
 	struct inode root;
 
-	cmd.mode = S_IFDIR | 04751; /* The type is not the command's. */
+	cmd.mode = S_IFDIR | 04751; /* The type bits are ignored. */
 	cmd.uid = 10;
 	cmd.gid = 20;
 	cmd.data = (const uint8_t *)"v\n";
@@ -95,14 +97,14 @@ static void create_over_a_file_replaces_its_contents(void **state)
 	assert_int_equal(fixture_getattr(f, ROOT).mtime_ns, root.mtime_ns);
 }
 
-/* Whoever sends it saw no such name, so nobody has asked the file's mode. */
-static void create_over_a_file_needs_the_right_to_write(void **state)
+/* The sender's kernel saw no file, so it checked no permissions. */
+static void create_over_a_file_needs_write_permission(void **state)
 {
 	static const struct {
 		uint32_t mode;
 		uint32_t uid;
 		uint32_t gid;
-		int verdict;
+		int code;
 	} cases[] = {
 		{0000, 0, 0, 0},
 		{0200, 5, 0, 0},
@@ -111,7 +113,7 @@ static void create_over_a_file_needs_the_right_to_write(void **state)
 		{0757, 6, 7, -EACCES},
 		{0022, 6, 8, 0},
 		{0775, 6, 8, -EACCES},
-		{0002, 6, 8, -EACCES}, /* 7 may be another group of theirs. */
+		{0002, 6, 8, -EACCES}, /* The user may also be in group 7. */
 	};
 	struct store_fixture *f = *state;
 	struct command cmd = named(COMMAND_CREATE, ROOT, "k");
@@ -130,7 +132,7 @@ static void create_over_a_file_needs_the_right_to_write(void **state)
 		assert_int_equal(fixture_run(f, set), 0);
 		cmd.uid = cases[i].uid;
 		cmd.gid = cases[i].gid;
-		assert_int_equal(fixture_run(f, cmd), cases[i].verdict);
+		assert_int_equal(fixture_run(f, cmd), cases[i].code);
 	}
 	cmd.uid = 0;
 	cmd.data_len = 0;
@@ -153,7 +155,7 @@ static void exclusive_create_refuses_any_name_that_exists(void **state)
 	cmd.data = (const uint8_t *)"x";
 	cmd.data_len = 1;
 	assert_int_equal(fixture_run(f, cmd), -EEXIST);
-	assert_int_equal(f->results[0].inode.ino, ino); /* What is there. */
+	assert_int_equal(f->results[0].inode.ino, ino); /* The existing file. */
 	fixture_assert_contents(f, ino, "", 0);
 	(void)fixture_mkdir(f, ROOT, "d");
 	cmd.name = "d";
@@ -178,7 +180,7 @@ static void names_need_a_directory(void **state)
 	}
 }
 
-static void a_create_larger_than_the_limit_makes_nothing(void **state)
+static void a_create_above_the_size_limit_creates_nothing(void **state)
 {
 	struct store_fixture *f = *state;
 	struct command cmd = named(COMMAND_CREATE, ROOT, "k");
@@ -190,7 +192,7 @@ static void a_create_larger_than_the_limit_makes_nothing(void **state)
 	assert_int_equal(fixture_lookup(f, ROOT, "k"), 0);
 }
 
-static void numbers_are_never_used_again(void **state)
+static void inode_numbers_are_never_reused(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t a = fixture_create(f, ROOT, "a", "");
@@ -275,7 +277,7 @@ static void a_setgid_directory_passes_its_group_on(void **state)
 
 /* ---- WRITE ---------------------------------------------------------- */
 
-static void a_write_says_where_it_wrote(void **state)
+static void a_write_returns_its_offset(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "abc");
@@ -300,7 +302,7 @@ static void a_write_of_nothing_changes_nothing(void **state)
 	assert_int_equal(fixture_write(f, ino, 0, "", 0, COMMAND_APPEND), 0);
 	after = fixture_getattr(f, ino);
 	assert_memory_equal(&before, &after, sizeof(before));
-	/* To replace by nothing is something. */
+	/* Replacing with nothing empties the file. */
 	assert_int_equal(fixture_write(f, ino, 0, "", 0, COMMAND_REPLACE), 0);
 	fixture_assert_contents(f, ino, "", 0);
 }
@@ -316,7 +318,7 @@ static void only_files_are_written_to(void **state)
 				       COMMAND_APPEND | COMMAND_REPLACE),
 			 -EINVAL);
 	assert_int_equal(fixture_write(f, ino, 0, "x", 1,
-				       COMMAND_WITHIN | COMMAND_REPLACE),
+				       COMMAND_NO_EXTEND | COMMAND_REPLACE),
 			 -EINVAL);
 	assert_int_equal(fixture_resize(f, ROOT, 0), -EISDIR);
 	assert_int_equal(fixture_resize(f, NOWHERE, 0), -ENOENT);
@@ -334,7 +336,7 @@ static uint64_t create_mode(struct store_fixture *f, const char *name,
 	return f->results[0].inode.ino;
 }
 
-static void a_write_by_somebody_else_clears_set_user_id(void **state)
+static void an_unprivileged_write_clears_set_user_id(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = create_mode(f, "k", 06755);
@@ -344,7 +346,7 @@ static void a_write_by_somebody_else_clears_set_user_id(void **state)
 	assert_int_equal(fixture_write(f, ino, 0, "x", 1, COMMAND_KILL_SUID),
 			 0);
 	assert_int_equal(f->results[0].inode.mode, S_IFREG | 0755);
-	/* Without group execution S_ISGID is no privilege. */
+	/* S_ISGID is kept without group execute permission. */
 	ino = create_mode(f, "l", 06745);
 	assert_int_equal(fixture_write(f, ino, 0, "x", 1, COMMAND_KILL_SUID),
 			 0);
@@ -366,15 +368,18 @@ static void other_changes_clear_set_user_id_as_linux_does(void **state)
 	cmd.ino = create_mode(f, "l", 06755);
 	cmd.set = COMMAND_SET_SIZE;
 	assert_int_equal(fixture_run(f, cmd), 0);
-	/* Linux says the mode, too, when it is to lose that. */
+	/*
+	 * Linux sends the new mode itself when a truncate must clear the bits.
+	 */
 	assert_int_equal(f->results[0].inode.mode, S_IFREG | 06755);
 
-	cmd.set = COMMAND_SET_GID | COMMAND_SET_MODE; /* The mode is said. */
+	/* An explicit mode wins. */
+	cmd.set = COMMAND_SET_GID | COMMAND_SET_MODE;
 	cmd.mode = 06711;
 	assert_int_equal(fixture_run(f, cmd), 0);
 	assert_int_equal(f->results[0].inode.mode, S_IFREG | 06711);
 
-	/* Of a directory it means something else. */
+	/* A directory keeps its set-group-ID bit. */
 	cmd.ino = fixture_mkdir(f, ROOT, "d");
 	cmd.set = COMMAND_SET_MODE;
 	cmd.mode = 02755;
@@ -389,7 +394,7 @@ static void other_changes_clear_set_user_id_as_linux_does(void **state)
 	assert_int_equal(fixture_run(f, cmd), 0);
 	assert_int_equal(f->results[0].inode.mode, S_IFREG | 0755);
 
-	/* A new file loses it by its first bytes, which come with it. */
+	/* A new file loses the bits only if the CREATE carries data. */
 	cmd = named(COMMAND_CREATE, ROOT, "n");
 	cmd.mode = 06755;
 	cmd.flags = COMMAND_KILL_SUID;
@@ -404,7 +409,7 @@ static void other_changes_clear_set_user_id_as_linux_does(void **state)
 
 /* ---- SETATTR -------------------------------------------------------- */
 
-static void setattr_sets_what_it_says_and_no_more(void **state)
+static void setattr_changes_only_the_selected_attributes(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "abc");
@@ -418,7 +423,7 @@ static void setattr_sets_what_it_says_and_no_more(void **state)
 			      .mtime_ns = 6};
 	struct inode want = fixture_getattr(f, ino);
 
-	/* Nothing is set: chown(2) to nobody changes the ctime all the same. */
+	/* Like chown(-1, -1), an empty `set` still changes the ctime. */
 	assert_int_equal(fixture_run(f, cmd), 0);
 	want.ctime_ns = f->time_ns;
 	want.change = f->index;
@@ -482,7 +487,7 @@ static void a_file_is_emptied_unless_it_was_written_since(void **state)
 	assert_int_equal(fixture_run(f, cmd), -EISDIR);
 }
 
-static void the_size_that_it_has_changes_the_times(void **state)
+static void truncating_to_the_same_size_updates_the_times(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "abc");
@@ -495,7 +500,7 @@ static void the_size_that_it_has_changes_the_times(void **state)
 	fixture_assert_contents(f, ino, "abc", 3);
 }
 
-static void a_file_can_be_made_longer_only(void **state)
+static void the_grow_flag_never_shrinks_a_file(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "abc");
@@ -512,13 +517,13 @@ static void a_file_can_be_made_longer_only(void **state)
 	fixture_assert_contents(f, ino, "abc\0\0", 5);
 }
 
-static void a_user_changes_of_anothers_file_what_a_write_would(void **state)
+static void a_non_owner_may_change_only_what_a_write_would(void **state)
 {
 	static const struct {
 		uint32_t uid;
 		uint32_t set;
 		uint32_t mode;
-		int verdict;
+		int code;
 	} steps[] = {
 		{5, COMMAND_SET_MODE, 04755, 0},
 		{6, COMMAND_SET_MODE, 04757, -EPERM},
@@ -542,7 +547,7 @@ static void a_user_changes_of_anothers_file_what_a_write_would(void **state)
 		cmd.uid = steps[i].uid;
 		cmd.set = steps[i].set;
 		cmd.mode = steps[i].mode;
-		assert_int_equal(fixture_run(f, cmd), steps[i].verdict);
+		assert_int_equal(fixture_run(f, cmd), steps[i].code);
 	}
 	assert_int_equal(fixture_getattr(f, cmd.ino).mode, S_IFREG | 0755);
 	assert_int_equal(fixture_getattr(f, cmd.ino).uid, 5);
@@ -579,14 +584,14 @@ static void files_grow_up_to_the_quota(void **state)
 	assert_int_equal(
 		fixture_write(f, ino, 0, "12345678901", 11, COMMAND_REPLACE),
 		-ENOSPC);
-	/* What is empty has room. */
+	/* Empty files and directories still fit. */
 	create.data_len = 0;
 	assert_int_equal(fixture_run(f, create), 0);
 	(void)fixture_mkdir(f, ROOT, "d");
 }
 
-/* It may have been lowered since. */
-static void what_is_above_the_quota_can_shrink(void **state)
+/* The quota may have been lowered after the files were written. */
+static void files_above_the_quota_can_shrink(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "a", "1234567890");
@@ -607,7 +612,7 @@ static void what_is_above_the_quota_can_shrink(void **state)
 	assert_int_equal(fixture_link(f, ino, ROOT, "a2"), 0);
 	assert_int_equal(fixture_unlink(f, ROOT, "a2"), 0);
 	assert_int_equal(fixture_unlink(f, ROOT, "c"), 0);
-	/* What has no name is not counted any more. */
+	/* Orphans do not count. */
 	assert_int_equal(fixture_resize(f, ino, 8), 0);
 	assert_int_equal(fixture_resize(f, ino, 9), -ENOSPC);
 }
@@ -621,7 +626,7 @@ static void inodes_have_a_limit(void **state)
 	struct command cmd;
 	size_t i;
 
-	f->limits.inodes_max = 3; /* The root, a, one more. */
+	f->limits.inodes_max = 3; /* The root, "a" and one more. */
 	for (i = 0; i < sizeof(types) / sizeof(types[0]); i++) {
 		cmd = named(types[i], ROOT, "b");
 		cmd.mode = S_IFIFO;
@@ -629,7 +634,7 @@ static void inodes_have_a_limit(void **state)
 		cmd.data_len = 1;
 		(void)fixture_mkdir(f, ROOT, "last");
 		assert_int_equal(fixture_run(f, cmd), -ENOSPC);
-		/* That it exists matters more. */
+		/* EEXIST takes precedence over ENOSPC. */
 		cmd.name = "last";
 		cmd.name_len = 4;
 		cmd.flags = COMMAND_EXCLUSIVE;
@@ -666,28 +671,28 @@ static void usage_counts_bytes_and_inodes(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(a_new_file_has_what_the_command_says),
+		TEST(a_new_file_gets_the_given_attributes),
 		TEST(create_over_a_file_replaces_its_contents),
-		TEST(create_over_a_file_needs_the_right_to_write),
+		TEST(create_over_a_file_needs_write_permission),
 		TEST(exclusive_create_refuses_any_name_that_exists),
 		TEST(names_need_a_directory),
-		TEST(a_create_larger_than_the_limit_makes_nothing),
-		TEST(numbers_are_never_used_again),
+		TEST(a_create_above_the_size_limit_creates_nothing),
+		TEST(inode_numbers_are_never_reused),
 		TEST(directories_count_their_subdirectories),
 		TEST(only_an_empty_directory_is_removed),
 		TEST(a_setgid_directory_passes_its_group_on),
-		TEST(a_write_says_where_it_wrote),
+		TEST(a_write_returns_its_offset),
 		TEST(a_write_of_nothing_changes_nothing),
 		TEST(only_files_are_written_to),
-		TEST(a_write_by_somebody_else_clears_set_user_id),
+		TEST(an_unprivileged_write_clears_set_user_id),
 		TEST(other_changes_clear_set_user_id_as_linux_does),
-		TEST(setattr_sets_what_it_says_and_no_more),
+		TEST(setattr_changes_only_the_selected_attributes),
 		TEST(a_file_is_emptied_unless_it_was_written_since),
-		TEST(the_size_that_it_has_changes_the_times),
-		TEST(a_file_can_be_made_longer_only),
-		TEST(a_user_changes_of_anothers_file_what_a_write_would),
+		TEST(truncating_to_the_same_size_updates_the_times),
+		TEST(the_grow_flag_never_shrinks_a_file),
+		TEST(a_non_owner_may_change_only_what_a_write_would),
 		TEST(files_grow_up_to_the_quota),
-		TEST(what_is_above_the_quota_can_shrink),
+		TEST(files_above_the_quota_can_shrink),
 		TEST(inodes_have_a_limit),
 		TEST(usage_counts_bytes_and_inodes),
 	};

@@ -1,4 +1,6 @@
-/* store/xattr: extended attributes, their limits, and their end. */
+/*
+ * Tests extended attributes: commands, reads, limits and deletion.
+ */
 #include <endian.h>
 #include <errno.h>
 #include <setjmp.h>
@@ -57,7 +59,7 @@ static ssize_t get(struct store_fixture *f, uint64_t ino, const char *name)
 	return store_getxattr(f->store, NULL, ino, name, NULL, 0);
 }
 
-/* The names with a blank after each; the caller frees it. */
+/* Returns the names, each followed by a space. The caller frees the string. */
 static char *list(struct store_fixture *f, uint64_t ino)
 {
 	char *buf = check_malloc(STORE_XATTR_LIST_MAX + 1);
@@ -90,7 +92,7 @@ static uint64_t bytes_used(struct store_fixture *f)
 	return usage.bytes;
 }
 
-/* Nothing of the family is left. */
+/* Asserts that no xattr record remains. */
 static void assert_no_records(struct store_fixture *f)
 {
 	char *dump = fixture_dump(f->store);
@@ -99,7 +101,7 @@ static void assert_no_records(struct store_fixture *f)
 	free(dump);
 }
 
-/* ---- What they are -------------------------------------------------- */
+/* ---- Commands and reads --------------------------------------------- */
 
 static void attributes_are_set_read_listed_and_removed(void **state)
 {
@@ -131,7 +133,7 @@ static void attributes_are_set_read_listed_and_removed(void **state)
 	fixture_assert_contents(f, ino, "abc", 3);
 }
 
-static void a_view_keeps_what_it_saw(void **state)
+static void a_view_ignores_later_changes(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
@@ -188,7 +190,7 @@ static void a_change_that_is_refused_changes_nothing(void **state)
 	assert_no_records(f);
 }
 
-static void flags_say_whether_it_must_exist(void **state)
+static void create_and_replace_flags_are_enforced(void **state)
 {
 	struct store_fixture *f = *state;
 	const uint32_t both = COMMAND_XATTR_CREATE | COMMAND_XATTR_REPLACE;
@@ -214,7 +216,7 @@ static void flags_say_whether_it_must_exist(void **state)
 	assert_value(f, ino, "user.a", "2");
 }
 
-static void replacing_the_contents_keeps_them(void **state)
+static void attributes_survive_overwrite_and_rename(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "abc");
@@ -227,7 +229,7 @@ static void replacing_the_contents_keeps_them(void **state)
 
 /* ---- Limits --------------------------------------------------------- */
 
-static void other_namespaces_do_not_exist(void **state)
+static void other_namespaces_are_unsupported(void **state)
 {
 	static const char *const names[] = {"security.capability",
 					    "system.posix_acl_access",
@@ -250,8 +252,8 @@ static void other_namespaces_do_not_exist(void **state)
 	assert_int_equal(get(f, ino, "trusted."), -EINVAL);
 }
 
-/* Permissions of such names mean something else, as Linux has it. */
-static void users_have_them_on_files_and_directories_only(void **state)
+/* As in Linux, where the permission bits of other types mean something else. */
+static void user_attributes_need_a_file_or_directory(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t link = fixture_symlink(f, ROOT, "l", "k");
@@ -276,7 +278,7 @@ static void users_have_them_on_files_and_directories_only(void **state)
 	assert_int_equal(get(f, link, "trusted.a"), -ENOENT);
 }
 
-static void they_grow_up_to_the_quota(void **state)
+static void attributes_count_against_the_quota(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "123");
@@ -308,25 +310,27 @@ static void names_and_values_have_a_limit(void **state)
 	assert_int_equal(get(f, ino, name), -ERANGE);
 }
 
-/* So that listxattr(2), which returns 64 KiB at most, can always do so. */
+/* The list must fit in the 64 KiB that listxattr(2) can return. */
 static void the_list_of_names_has_a_limit(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
 	char name[COMMAND_NAME_MAX + 1] = "user.";
 	uint32_t n = 0;
-	int verdict = 0;
+	int code = 0;
 
 	memset(name + 5, 'n', COMMAND_NAME_MAX - 5);
-	while (verdict == 0) {
+	while (code == 0) {
 		(void)snprintf(name, sizeof(name), "user.%03u", n);
 		name[8] = 'n';
-		verdict = set(f, ino, name, "v");
-		n += verdict == 0 ? 1 : 0;
+		code = set(f, ino, name, "v");
+		n += code == 0 ? 1 : 0;
 	}
-	assert_int_equal(verdict, -ENOSPC);
+	assert_int_equal(code, -ENOSPC);
 	assert_int_equal(n, STORE_XATTR_LIST_MAX / (COMMAND_NAME_MAX + 1));
-	/* What is there may still be replaced, and makes room when it goes. */
+	/*
+	 * An existing attribute can be replaced, and removing it frees space.
+	 */
 	name[7] = '0';
 	assert_int_equal(set(f, ino, name, "other"), 0);
 	assert_int_equal(set(f, ino, "user.a", "v"), -ENOSPC);
@@ -334,7 +338,7 @@ static void the_list_of_names_has_a_limit(void **state)
 	assert_int_equal(set(f, ino, "user.a", "v"), 0);
 }
 
-static void an_inode_that_does_not_exist_has_none(void **state)
+static void a_missing_inode_gives_enoent(void **state)
 {
 	struct store_fixture *f = *state;
 	char *names = check_malloc(STORE_XATTR_LIST_MAX);
@@ -346,9 +350,9 @@ static void an_inode_that_does_not_exist_has_none(void **state)
 	free(names);
 }
 
-/* ---- Their space, and their end ------------------------------------- */
+/* ---- Accounting and deletion ---------------------------------------- */
 
-static void their_bytes_are_counted(void **state)
+static void attribute_bytes_are_counted(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "abc");
@@ -377,7 +381,7 @@ static void set_many(struct store_fixture *f, uint64_t ino, int n)
 	}
 }
 
-static void they_live_as_long_as_a_file_without_a_name(void **state)
+static void an_orphan_keeps_its_attributes(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
@@ -393,7 +397,7 @@ static void they_live_as_long_as_a_file_without_a_name(void **state)
 	assert_no_records(f);
 }
 
-static void few_and_many_go_with_the_inode(void **state)
+static void attributes_are_deleted_with_the_inode(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t few = fixture_create(f, ROOT, "few", "");
@@ -419,8 +423,8 @@ static void few_and_many_go_with_the_inode(void **state)
 	assert_no_records(f);
 }
 
-/* All in one entry: what is not in the database yet must not get there. */
-static void what_was_just_set_goes_with_the_inode(void **state)
+/* Sets attributes and unlinks the file in one entry. */
+static void attributes_set_in_the_same_entry_are_deleted(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "");
@@ -443,9 +447,9 @@ static void what_was_just_set_goes_with_the_inode(void **state)
 
 	assert_int_equal(set(f, ino, "user.old", "1"), 0);
 	assert_int_equal(fixture_apply(f, fixture_entry(f, cmds, 3)), 0);
-	assert_int_equal(f->results[0].verdict, 0);
-	assert_int_equal(f->results[1].verdict, 0);
-	assert_int_equal(f->results[2].verdict, 0);
+	assert_int_equal(f->results[0].code, 0);
+	assert_int_equal(f->results[1].code, 0);
+	assert_int_equal(f->results[2].code, 0);
 	assert_int_equal(bytes_used(f), 0);
 	assert_list(f, ino, "user.late user.new user.old ");
 	fixture_sweep(f);
@@ -470,11 +474,11 @@ static void commands_of_an_entry_see_each_other(void **state)
 	struct command cmds[] = {set_it, set_it, remove_it, remove_it, set_it};
 
 	assert_int_equal(fixture_apply(f, fixture_entry(f, cmds, 5)), 0);
-	assert_int_equal(f->results[0].verdict, 0);
-	assert_int_equal(f->results[1].verdict, -EEXIST);
-	assert_int_equal(f->results[2].verdict, 0);
-	assert_int_equal(f->results[3].verdict, -ENODATA);
-	assert_int_equal(f->results[4].verdict, 0);
+	assert_int_equal(f->results[0].code, 0);
+	assert_int_equal(f->results[1].code, -EEXIST);
+	assert_int_equal(f->results[2].code, 0);
+	assert_int_equal(f->results[3].code, -ENODATA);
+	assert_int_equal(f->results[4].code, 0);
 	assert_list(f, ino, "user.a ");
 }
 
@@ -482,21 +486,21 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(attributes_are_set_read_listed_and_removed),
-		TEST(a_view_keeps_what_it_saw),
+		TEST(a_view_ignores_later_changes),
 		TEST(only_the_change_time_changes),
 		TEST(a_change_that_is_refused_changes_nothing),
-		TEST(flags_say_whether_it_must_exist),
-		TEST(replacing_the_contents_keeps_them),
-		TEST(other_namespaces_do_not_exist),
-		TEST(users_have_them_on_files_and_directories_only),
-		TEST(they_grow_up_to_the_quota),
+		TEST(create_and_replace_flags_are_enforced),
+		TEST(attributes_survive_overwrite_and_rename),
+		TEST(other_namespaces_are_unsupported),
+		TEST(user_attributes_need_a_file_or_directory),
+		TEST(attributes_count_against_the_quota),
 		TEST(names_and_values_have_a_limit),
 		TEST(the_list_of_names_has_a_limit),
-		TEST(an_inode_that_does_not_exist_has_none),
-		TEST(their_bytes_are_counted),
-		TEST(they_live_as_long_as_a_file_without_a_name),
-		TEST(few_and_many_go_with_the_inode),
-		TEST(what_was_just_set_goes_with_the_inode),
+		TEST(a_missing_inode_gives_enoent),
+		TEST(attribute_bytes_are_counted),
+		TEST(an_orphan_keeps_its_attributes),
+		TEST(attributes_are_deleted_with_the_inode),
+		TEST(attributes_set_in_the_same_entry_are_deleted),
 		TEST(commands_of_an_entry_see_each_other),
 	};
 

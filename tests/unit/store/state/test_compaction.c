@@ -1,9 +1,10 @@
 /*
- * store/snapshot: what was flushed survives a crash, and after a crash all
- * records are as of one and the same entry.
+ * Tests flushing, space reclamation and the choice of compaction mode. Flushed
+ * state survives a crash, and after a crash all records are from the same
+ * entry.
  *
- * The process that crashes is this program again, started with arguments: a
- * fork alone would have RocksDB's threads missing.
+ * The crashing process is this program, executed again with arguments, because
+ * a plain fork would lack RocksDB's threads.
  */
 #include <errno.h>
 #include <setjmp.h>
@@ -31,9 +32,9 @@ enum {
 	LARGE_WRITES = 90000,
 };
 
-static uint64_t free_bytes = UINT64_MAX; /* The disk does not tell. */
+static uint64_t free_bytes = UINT64_MAX; /* UINT64_MAX means unknown. */
 
-/* The linker puts it in the place of the real one (--wrap). */
+/* These replace the real functions through the linker's --wrap. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 int __wrap_disk_free_bytes(const char *path, uint64_t *out);
 
@@ -44,17 +45,17 @@ int __wrap_disk_free_bytes(const char *path, uint64_t *out)
 	return free_bytes == UINT64_MAX ? -EIO : 0;
 }
 
-static int compacts = -1; /* As the database was told last. */
+static int last_mode = -1; /* The last mode that was set. */
 
-void __wrap_db_compact_itself(struct db *db, enum db_itself how);
+void __wrap_db_set_auto_compaction(struct db *db, enum db_auto_compaction how);
 
-void __wrap_db_compact_itself(struct db *db, enum db_itself how)
+void __wrap_db_set_auto_compaction(struct db *db, enum db_auto_compaction how)
 {
 	(void)db;
-	compacts = (int)how;
+	last_mode = (int)how;
 }
 
-static const struct db_backlog *backlog; /* NULL: the real one. */
+static const struct db_backlog *backlog; /* NULL uses the real backlog. */
 
 struct db_backlog __wrap_db_backlog(struct db *db);
 struct db_backlog __real_db_backlog(struct db *db);
@@ -73,8 +74,8 @@ uint64_t __wrap_clock_ms(void)
 	return now_ms;
 }
 
-static unsigned failures_left; /* Of compactions. */
-static bool fails_late;        /* When the work is done. */
+static unsigned failures_left; /* Compactions that will fail. */
+static bool fails_late;        /* They fail after doing their work. */
 
 bool __wrap_db_compact(struct db *db, uint8_t first, enum db_compact what);
 bool __real_db_compact(struct db *db, uint8_t first, enum db_compact what);
@@ -112,9 +113,9 @@ static int tear_down(void **state)
 
 struct crash {
 	uint64_t seed;
-	uint64_t entries;  /* To be applied before the crash. */
+	uint64_t entries;  /* Entries to apply before the crash. */
 	uint64_t flush_at; /* store_flush() after this entry; 0: never. */
-	size_t buffers;    /* Write buffers, bytes. */
+	size_t buffers;    /* Write buffer size in bytes. */
 };
 
 static void feed(struct store_fixture *f, struct store_random *r,
@@ -126,7 +127,7 @@ static void feed(struct store_fixture *f, struct store_random *r,
 	}
 }
 
-/* Never returns. Arguments as run_and_crash() has them. */
+/* Applies entries and kills itself. run_and_crash() passes the arguments. */
 static void crash_main(char **argv)
 {
 	struct store_fixture *f = check_calloc(1, sizeof(*f));
@@ -157,7 +158,7 @@ static void run_and_crash(struct store_fixture *f, const struct crash *crash)
 	char entries[32];
 	char flush_at[32];
 	char buffers[32];
-	char *args[] = {(char *)"test_snapshot",
+	char *args[] = {(char *)"test_compaction",
 			(char *)"crash",
 			f->db,
 			seed,
@@ -186,8 +187,8 @@ static void run_and_crash(struct store_fixture *f, const struct crash *crash)
 }
 
 /*
- * The store is as if the entries up to its index had been applied and nothing
- * else, and goes on from there. Returns that index.
+ * Asserts that the store equals a reference that applied exactly the entries up
+ * to its index, and that both then continue alike. Returns that index.
  */
 static uint64_t assert_state_of_an_entry(struct store_fixture *f,
 					 const struct crash *crash)
@@ -227,7 +228,7 @@ static uint64_t assert_state_of_an_entry(struct store_fixture *f,
 
 /* ---- Tests ---------------------------------------------------------- */
 
-static void what_was_flushed_survives_a_crash(void **state)
+static void flushed_entries_survive_a_crash(void **state)
 {
 	struct store_fixture *f = *state;
 	const struct crash crash = {
@@ -255,7 +256,7 @@ static void without_a_flush_a_crash_leaves_an_empty_store(void **state)
 }
 
 /* RocksDB flushes by itself when its buffers are full. */
-static void a_flush_of_its_own_is_the_state_of_an_entry(void **state)
+static void an_automatic_flush_ends_at_an_entry_boundary(void **state)
 {
 	uint64_t flushed = 0;
 	uint64_t seed;
@@ -273,10 +274,10 @@ static void a_flush_of_its_own_is_the_state_of_an_entry(void **state)
 		flushed += assert_state_of_an_entry(f, &crash) > 0 ? 1 : 0;
 		fixture_free(f);
 	}
-	assert_true(flushed >= 4); /* Else nothing was tried. */
+	assert_true(flushed >= 4); /* Otherwise the test proves nothing. */
 }
 
-static void a_flush_tells_what_it_reached(void **state)
+static void a_flush_returns_the_durable_index(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t index = 99;
@@ -303,8 +304,8 @@ static void open_with_session(struct store_fixture *f)
 	assert_int_equal(fixture_run(f, open), 0);
 }
 
-/* It would fail, and RocksDB take no writes after that: no removals either. */
-static void on_a_full_disk_no_flush_is_begun(void **state)
+/* The flush would fail, and RocksDB would then refuse even deletions. */
+static void no_flush_starts_on_a_full_disk(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t index = 99;
@@ -324,8 +325,8 @@ static void on_a_full_disk_no_flush_is_begun(void **state)
 	assert_true(store_disk_bytes(f->store) > 0);
 }
 
-/* A file of 3 MB that cannot be compressed. */
-static uint64_t make_large(struct store_fixture *f, const char *name)
+/* Creates an incompressible file of 3 MB. */
+static uint64_t create_large(struct store_fixture *f, const char *name)
 {
 	static uint8_t data[100000];
 	uint64_t ino = fixture_create(f, STORE_ROOT_INO, name, "");
@@ -344,14 +345,14 @@ static uint64_t make_large(struct store_fixture *f, const char *name)
 	return ino;
 }
 
-static void what_was_removed_needs_no_room(void **state)
+static void deleted_data_needs_no_flush_space(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t index;
 	uint64_t ino;
 
 	open_with_session(f);
-	ino = make_large(f, "a");
+	ino = create_large(f, "a");
 	free_bytes = 2 << 20;
 	assert_int_equal(store_flush(f->store, &index), -ENOSPC);
 	assert_int_equal(fixture_resize(f, ino, 0), 0);
@@ -359,14 +360,14 @@ static void what_was_removed_needs_no_room(void **state)
 	assert_true(store_disk_bytes(f->store) < 1 << 20);
 }
 
-/* Until it is gone here, too, it is written like all else. */
-static void what_lost_its_name_needs_room_still(void **state)
+/* An orphan is flushed like any other file until it is swept. */
+static void an_orphan_still_needs_flush_space(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t index;
 
 	open_with_session(f);
-	(void)make_large(f, "a");
+	(void)create_large(f, "a");
 	free_bytes = 2 << 20;
 	assert_int_equal(fixture_unlink(f, STORE_ROOT_INO, "a"), 0);
 	assert_int_equal(store_flush(f->store, &index), -ENOSPC);
@@ -375,16 +376,16 @@ static void what_lost_its_name_needs_room_still(void **state)
 	assert_true(store_disk_bytes(f->store) < 1 << 20);
 }
 
-/* What is left is written anew first. */
-static void reclaiming_without_room_is_not_begun(void **state)
+/* The compaction needs space for a copy of the live data. */
+static void reclaiming_does_not_start_without_space(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t index;
 	uint64_t ino;
 
 	open_with_session(f);
-	ino = make_large(f, "a");
-	(void)make_large(f, "b");
+	ino = create_large(f, "a");
+	(void)create_large(f, "b");
 	assert_int_equal(store_flush(f->store, &index), 0);
 	assert_int_equal(fixture_resize(f, ino, 0), 0);
 	assert_int_equal(store_flush(f->store, &index), 0);
@@ -396,13 +397,13 @@ static void reclaiming_without_room_is_not_begun(void **state)
 	assert_in_range(store_disk_bytes(f->store), 3000000, 4000000);
 }
 
-/* A file of 3 MB is on disk, and then emptied; `view` is opened in between. */
+/* Flushes a 3 MB file, opens `view` if not NULL, and empties the file. */
 static void remove_large(struct store_fixture *f, struct store_view **view)
 {
-	uint64_t ino = make_large(f, "a");
+	uint64_t ino = create_large(f, "a");
 	uint64_t index;
 
-	/* So long that its blocks are deleted as one range. */
+	/* Make it long enough for a range deletion. */
 	assert_int_equal(fixture_resize(f, ino, 100 << 20), 0);
 	assert_int_equal(store_flush(f->store, &index), 0);
 	if (view != NULL) {
@@ -421,7 +422,7 @@ static void open_with_holes(struct store_fixture *f)
 	assert_int_equal(fixture_resize(f, ino, 100 << 20), 0);
 }
 
-static void holes_do_not_hide_what_was_removed(void **state)
+static void holes_do_not_hide_deleted_data(void **state)
 {
 	struct store_fixture *f = *state;
 
@@ -433,7 +434,7 @@ static void holes_do_not_hide_what_was_removed(void **state)
 	assert_true(store_disk_bytes(f->store) < 1 << 20);
 }
 
-static void what_a_view_kept_is_reclaimed_after_it(void **state)
+static void pinned_data_is_reclaimed_after_the_view_closes(void **state)
 {
 	struct store_fixture *f = *state;
 	struct store_view *older;
@@ -449,8 +450,8 @@ static void what_a_view_kept_is_reclaimed_after_it(void **state)
 	assert_true(store_disk_bytes(f->store) < 1 << 20);
 }
 
-/* Of two files one is reclaimed; a view keeps the other, and is closed. */
-static void reclaim_beside_readers(struct store_fixture *f)
+/* Deletes two files and reclaims one while a view pins the other. */
+static void reclaim_with_open_views(struct store_fixture *f)
 {
 	struct store_view *older;
 	struct store_view *newer;
@@ -471,17 +472,17 @@ static void assert_reclaims_all(struct store_fixture *f)
 	assert_true(store_disk_bytes(f->store) < 1 << 20);
 }
 
-static void readers_without_a_pause_do_not_put_it_off(void **state)
+static void continuous_readers_do_not_block_reclaiming(void **state)
 {
 	open_with_holes(*state);
-	reclaim_beside_readers(*state);
+	reclaim_with_open_views(*state);
 	assert_reclaims_all(*state);
 }
 
-static void what_a_view_kept_is_found_after_a_restart(void **state)
+static void pinned_data_is_reclaimed_after_a_restart(void **state)
 {
 	open_with_session(*state);
-	reclaim_beside_readers(*state);
+	reclaim_with_open_views(*state);
 	fixture_close(*state);
 	fixture_open(*state);
 	assert_reclaims_all(*state);
@@ -495,14 +496,14 @@ static void assert_fails_once(struct store_fixture *f)
 	assert_false(store_reclaim(f->store));
 }
 
-static void what_failed_is_tried_again_when_it_has_a_chance(void **state)
+static void a_failed_compaction_is_retried_when_space_is_freed(void **state)
 {
 	struct store_fixture *f = *state;
 
 	open_with_holes(f);
 	free_bytes = 80 << 20;
 	assert_fails_once(f);
-	assert_int_equal(fixture_resize(f, make_large(f, "little"), 0), 0);
+	assert_int_equal(fixture_resize(f, create_large(f, "little"), 0), 0);
 	assert_false(store_reclaim(f->store));
 	remove_large(f, NULL);
 	assert_fails_once(f);
@@ -512,8 +513,8 @@ static void what_failed_is_tried_again_when_it_has_a_chance(void **state)
 	assert_reclaims_all(f);
 }
 
-/* Somebody else may have filled the disk for a moment. */
-static void what_failed_is_tried_again_ever_more_rarely(void **state)
+/* Another process may have filled the disk only briefly. */
+static void a_failed_compaction_is_retried_with_backoff(void **state)
 {
 	static const uint64_t pauses[] = {30, 90, 210, 450, 930, 1890, 3600};
 	struct store_fixture *f = *state;
@@ -533,46 +534,46 @@ static void what_failed_is_tried_again_ever_more_rarely(void **state)
 	assert_true(store_reclaim(f->store));
 }
 
-static void what_a_view_kept_from_a_failed_one_is_reclaimed(void **state)
+static void data_pinned_in_a_failed_compaction_is_reclaimed(void **state)
 {
 	open_with_holes(*state);
 	failures_left = 1;
 	fails_late = true;
-	reclaim_beside_readers(*state);
+	reclaim_with_open_views(*state);
 	fails_late = false;
 	now_ms += 30000;
 	assert_reclaims_all(*state);
 }
 
-static void it_compacts_by_itself_while_there_is_room(void **state)
+static void automatic_compaction_follows_the_free_space(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t index;
 	uint64_t ino;
 
 	open_with_session(f);
-	ino = make_large(f, "a");
+	ino = create_large(f, "a");
 	assert_int_equal(store_flush(f->store, &index), 0);
-	compacts = -1;
+	last_mode = -1;
 	free_bytes = (64 << 20) + 2000000;
-	store_compact_itself(f->store, STORE_COMPACT_NOW);
-	assert_int_equal(compacts, -1);
+	store_set_auto_compaction(f->store, STORE_COMPACT_ON);
+	assert_int_equal(last_mode, -1);
 	free_bytes = (64 << 20) + 4000000;
 	assert_int_equal(fixture_write(f, ino, 0, "a", 1, 0), 0);
 	assert_int_equal(store_flush(f->store, &index), 0);
-	assert_int_equal(compacts, DB_ITSELF_STRICT);
+	assert_int_equal(last_mode, DB_AUTO_STRICT);
 	free_bytes = (64 << 20) + 2000000;
 	assert_int_equal(fixture_write(f, ino, 0, "b", 1, 0), 0);
 	assert_int_equal(store_flush(f->store, &index), 0);
-	assert_int_equal(compacts, DB_ITSELF_NOT);
+	assert_int_equal(last_mode, DB_AUTO_OFF);
 	assert_int_equal(fixture_resize(f, ino, 0), 0);
 	assert_int_equal(store_flush(f->store, &index), 0);
-	assert_int_equal(compacts, DB_ITSELF_STRICT);
-	store_compact_itself(f->store, STORE_COMPACT_NOT);
-	assert_int_equal(compacts, DB_ITSELF_NOT);
+	assert_int_equal(last_mode, DB_AUTO_STRICT);
+	store_set_auto_compaction(f->store, STORE_COMPACT_OFF);
+	assert_int_equal(last_mode, DB_AUTO_OFF);
 }
 
-static void no_reclaiming_begins_that_a_backlog_dooms(void **state)
+static void reclaiming_waits_until_the_backlog_fits(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t inos[30];
@@ -580,9 +581,9 @@ static void no_reclaiming_begins_that_a_backlog_dooms(void **state)
 
 	open_with_session(f);
 	free_bytes = 8ULL << 30;
-	store_compact_itself(f->store, STORE_COMPACT_LATER);
+	store_set_auto_compaction(f->store, STORE_COMPACT_DEFERRED);
 	for (unsigned i = 0; i < ARRAY_SIZE(inos); i++) {
-		inos[i] = make_large(f, (char[]){(char)('A' + i), '\0'});
+		inos[i] = create_large(f, (char[]){(char)('A' + i), '\0'});
 	}
 	assert_int_equal(store_flush(f->store, &index), 0);
 	free_bytes = 87000000;
@@ -592,131 +593,89 @@ static void no_reclaiming_begins_that_a_backlog_dooms(void **state)
 	}
 	assert_true(store_reclaim(f->store));
 	assert_in_range(store_disk_bytes(f->store), 84000000, 85000000);
-	free_bytes = 70000000; /* What is compacted is no backlog. */
+	free_bytes = 70000000; /* Compacted data is no longer a backlog. */
 	assert_true(store_reclaim(f->store));
 }
 
-static void compacting_is_put_off_within_bounds(void **state)
+static void compaction_is_deferred_within_limits(void **state)
 {
 	enum { MIB = 1 << 20 };
 	static const struct {
 		struct db_backlog backlog;
 		unsigned free_gib;
-		bool is_asked; /* To put it off; else only flushed. */
-		enum db_itself then;
-		unsigned pace;
+		bool defers; /* Request deferral before the flush. */
+		enum db_auto_compaction mode;
+		unsigned throttle_rate;
 	} steps[] = {
-		{{0, 0, 0}, 7, true, DB_ITSELF_LENIENT, 0},
-		{{0, 0, 0}, 8, true, DB_ITSELF_NOT, 0},
-		{{1100ULL * MIB, 79, 0}, 8, false, DB_ITSELF_NOT, 0},
-		{{1200ULL * MIB, 60, 0}, 8, false, DB_ITSELF_LENIENT, 25600},
-		{{500ULL * MIB, 3, 0}, 8, true, DB_ITSELF_LENIENT, 0},
-		{{MIB, 3, 0}, 8, false, DB_ITSELF_LENIENT, 0},
-		{{MIB, 20, 0}, 8, true, DB_ITSELF_LENIENT, 35840},
-		{{MIB, 3, 0}, 8, true, DB_ITSELF_NOT, 0},
-		{{MIB, 80, 0}, 8, false, DB_ITSELF_LENIENT, 20480},
-		{{MIB, 170, 0}, 8, false, DB_ITSELF_LENIENT, 4096},
-		{{MIB, 3, 0}, 8, true, DB_ITSELF_NOT, 0},
-		{{MIB, 60, 0}, 4, false, DB_ITSELF_LENIENT, 25600},
-		{{MIB, 60, 0}, 3, false, DB_ITSELF_LENIENT, 25600},
-		{{MIB, 3, 0}, 3, false, DB_ITSELF_STRICT, 0},
-		{{MIB, 20, 0}, 3, false, DB_ITSELF_STRICT, 35840},
+		{{0, 0, 0}, 7, true, DB_AUTO_LENIENT, 0},
+		{{0, 0, 0}, 8, true, DB_AUTO_OFF, 0},
+		{{1100ULL * MIB, 79, 0}, 8, false, DB_AUTO_OFF, 0},
+		{{1200ULL * MIB, 60, 0}, 8, false, DB_AUTO_LENIENT, 25600},
+		{{500ULL * MIB, 3, 0}, 8, true, DB_AUTO_LENIENT, 0},
+		{{MIB, 3, 0}, 8, false, DB_AUTO_LENIENT, 0},
+		{{MIB, 20, 0}, 8, true, DB_AUTO_LENIENT, 35840},
+		{{MIB, 3, 0}, 8, true, DB_AUTO_OFF, 0},
+		{{MIB, 80, 0}, 8, false, DB_AUTO_LENIENT, 20480},
+		{{MIB, 170, 0}, 8, false, DB_AUTO_LENIENT, 4096},
+		{{MIB, 3, 0}, 8, true, DB_AUTO_OFF, 0},
+		{{MIB, 60, 0}, 4, false, DB_AUTO_LENIENT, 25600},
+		{{MIB, 60, 0}, 3, false, DB_AUTO_LENIENT, 25600},
+		{{MIB, 3, 0}, 3, false, DB_AUTO_STRICT, 0},
+		{{MIB, 20, 0}, 3, false, DB_AUTO_STRICT, 35840},
 	};
 	struct store_fixture *f = *state;
 	uint64_t index;
 	uint64_t ino;
 
 	open_with_session(f);
-	ino = make_large(f, "a");
+	ino = create_large(f, "a");
 	for (size_t i = 0; i < ARRAY_SIZE(steps); i++) {
 		backlog = &steps[i].backlog;
 		free_bytes = (uint64_t)steps[i].free_gib << 30;
-		if (steps[i].is_asked) {
-			store_compact_itself(f->store, STORE_COMPACT_LATER);
+		if (steps[i].defers) {
+			store_set_auto_compaction(f->store,
+						  STORE_COMPACT_DEFERRED);
 		}
 		assert_int_equal(fixture_write(f, ino, 0, "a", 1, 0), 0);
 		assert_int_equal(store_flush(f->store, &index), 0);
-		assert_int_equal(compacts, steps[i].then);
-		assert_int_equal(store_pace(f->store), steps[i].pace);
+		assert_int_equal(last_mode, steps[i].mode);
+		assert_int_equal(store_throttle_rate(f->store),
+				 steps[i].throttle_rate);
 	}
 }
 
-static void nothing_is_put_off_on_a_disk_that_does_not_tell(void **state)
+static void compaction_is_not_deferred_if_space_is_unknown(void **state)
 {
 	struct store_fixture *f = *state;
 
 	fixture_open(f);
-	compacts = -1;
-	store_compact_itself(f->store, STORE_COMPACT_LATER);
-	assert_int_equal(compacts, DB_ITSELF_STRICT);
-}
-
-/* A crash in the middle of a checkpoint leaves its directory there. */
-static void a_leftover_of_a_checkpoint_is_removed(void **state)
-{
-	struct store_fixture *f = *state;
-	char path[TEMPDIR_MAX + 48];
-	struct stat st;
-	uint64_t index;
-	FILE *file;
-	int fd;
-
-	fixture_open(f);
-	fixture_close(f);
-	(void)snprintf(path, sizeof(path), "%s/copy.tmp", f->db);
-	assert_int_equal(mkdir(path, 0700), 0);
-	(void)snprintf(path, sizeof(path), "%s/copy.tmp/000001.sst", f->db);
-	file = fopen(path, "w");
-	assert_non_null(file);
-	(void)fclose(file);
-	fixture_open(f);
-	assert_int_equal(stat(path, &st), -1);
-	(void)snprintf(path, sizeof(path), "%s/copy", f->db);
-	assert_int_equal(mkdir(path, 0700), 0);
-	assert_int_equal(store_checkpoint(f->store, &fd, &index), 0);
-	assert_int_equal(close(fd), 0);
-	store_checkpoint_end(f->store);
-	assert_int_equal(stat(path, &st), -1);
-}
-
-static void a_dump_that_cannot_be_written_says_so(void **state)
-{
-	struct store_fixture *f = *state;
-	int fds[2];
-
-	fixture_open(f);
-	assert_int_equal(pipe(fds), 0);
-	(void)close(fds[0]);
-	(void)signal(SIGPIPE, SIG_IGN);
-	assert_int_equal(store_dump(f->store, fds[1]), -EIO);
-	(void)close(fds[1]);
-	assert_int_equal(store_dump(f->store, -1), -EIO);
+	last_mode = -1;
+	store_set_auto_compaction(f->store, STORE_COMPACT_DEFERRED);
+	assert_int_equal(last_mode, DB_AUTO_STRICT);
 }
 
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(what_was_flushed_survives_a_crash),
+		TEST(flushed_entries_survive_a_crash),
 		TEST(without_a_flush_a_crash_leaves_an_empty_store),
-		cmocka_unit_test(a_flush_of_its_own_is_the_state_of_an_entry),
-		TEST(a_flush_tells_what_it_reached),
-		TEST(on_a_full_disk_no_flush_is_begun),
-		TEST(what_was_removed_needs_no_room),
-		TEST(what_lost_its_name_needs_room_still),
-		TEST(reclaiming_without_room_is_not_begun),
-		TEST(holes_do_not_hide_what_was_removed),
-		TEST(what_a_view_kept_is_reclaimed_after_it),
-		TEST(readers_without_a_pause_do_not_put_it_off),
-		TEST(what_a_view_kept_is_found_after_a_restart),
-		TEST(what_failed_is_tried_again_when_it_has_a_chance),
-		TEST(what_failed_is_tried_again_ever_more_rarely),
-		TEST(what_a_view_kept_from_a_failed_one_is_reclaimed),
-		TEST(it_compacts_by_itself_while_there_is_room),
-		TEST(no_reclaiming_begins_that_a_backlog_dooms),
-		TEST(compacting_is_put_off_within_bounds),
-		TEST(nothing_is_put_off_on_a_disk_that_does_not_tell),
-		TEST(a_leftover_of_a_checkpoint_is_removed),
-		TEST(a_dump_that_cannot_be_written_says_so),
+		cmocka_unit_test(an_automatic_flush_ends_at_an_entry_boundary),
+		TEST(a_flush_returns_the_durable_index),
+		TEST(no_flush_starts_on_a_full_disk),
+		TEST(deleted_data_needs_no_flush_space),
+		TEST(an_orphan_still_needs_flush_space),
+		TEST(reclaiming_does_not_start_without_space),
+		TEST(holes_do_not_hide_deleted_data),
+		TEST(pinned_data_is_reclaimed_after_the_view_closes),
+		TEST(continuous_readers_do_not_block_reclaiming),
+		TEST(pinned_data_is_reclaimed_after_a_restart),
+		TEST(a_failed_compaction_is_retried_when_space_is_freed),
+		TEST(a_failed_compaction_is_retried_with_backoff),
+		TEST(data_pinned_in_a_failed_compaction_is_reclaimed),
+		TEST(automatic_compaction_follows_the_free_space),
+		TEST(reclaiming_waits_until_the_backlog_fits),
+		TEST(compaction_is_deferred_within_limits),
+		TEST(compaction_is_not_deferred_if_space_is_unknown),
 	};
 
 	if (argc == 7 && strcmp(argv[1], "crash") == 0) {

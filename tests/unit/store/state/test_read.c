@@ -1,4 +1,6 @@
-/* store/read: views, names, directories, beside the apply thread. */
+/*
+ * Tests read views, lookups, directory iterators and concurrent reads.
+ */
 #include <errno.h>
 #include <pthread.h>
 #include <setjmp.h>
@@ -59,7 +61,7 @@ static void a_view_does_not_change(void **state)
 	fixture_assert_contents(f, ino, "newer", 5);
 }
 
-static void reads_say_what_is_wrong(void **state)
+static void reads_return_the_right_errors(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "abc");
@@ -90,7 +92,7 @@ static void reads_say_what_is_wrong(void **state)
 	assert_int_equal(store_dir_open(f->store, ino, &dir), -ENOTDIR);
 }
 
-static void a_read_ends_where_the_file_does(void **state)
+static void a_read_stops_at_the_end_of_the_file(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = fixture_create(f, ROOT, "k", "abc");
@@ -143,7 +145,8 @@ static void a_directory_is_walked_in_order(void **state)
 	uint64_t aa = fixture_mkdir(f, d, "aa");
 	struct store_dir *dir;
 
-	(void)fixture_create(f, e, "0", ""); /* Of the next directory. */
+	/* Sorts right after the entries of d. */
+	(void)fixture_create(f, e, "0", "");
 	assert_int_equal(store_dir_open(f->store, d, &dir), 0);
 	assert_next(dir, "a", a, S_IFREG);
 	assert_next(dir, "aa", aa, S_IFDIR);
@@ -157,7 +160,9 @@ static void a_directory_is_walked_in_order(void **state)
 	assert_next(dir, "\xc3\xa9", c, S_IFREG);
 	assert_int_equal(store_dir_seek(dir, 1000), 0);
 	assert_end(dir);
-	/* By a name, whether there is one or not; numbers go on from it. */
+	/*
+	 * Seek to names that exist and that do not; positions continue from n.
+	 */
 	assert_int_equal(store_dir_seek_name(dir, "a", 1, 1), 0);
 	assert_next(dir, "aa", aa, S_IFDIR);
 	assert_int_equal(store_dir_seek_name(dir, "ab", 2, 7), 0);
@@ -184,7 +189,7 @@ static void an_empty_directory_has_no_names(void **state)
 	store_dir_close(NULL);
 }
 
-static void a_walk_sees_the_state_it_began_in(void **state)
+static void a_directory_iterator_ignores_later_changes(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t a = fixture_create(f, ROOT, "a", "abc");
@@ -227,7 +232,7 @@ static void names_of_every_length_are_walked(void **state)
 	store_dir_close(dir);
 }
 
-/* ---- Beside the apply thread ---------------------------------------- */
+/* ---- Concurrent with applying --------------------------------------- */
 
 struct reader {
 	struct store *store;
@@ -236,7 +241,7 @@ struct reader {
 	atomic_uint reads;
 };
 
-/* A file holds one byte only, many times: mixed bytes are a torn read. */
+/* The file always repeats a single byte, so mixed bytes mean a torn read. */
 static void check_one_read(struct reader *reader, uint8_t *buf, size_t size)
 {
 	uint64_t file_size = 0;
@@ -299,11 +304,11 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(a_view_does_not_change),
-		TEST(reads_say_what_is_wrong),
-		TEST(a_read_ends_where_the_file_does),
+		TEST(reads_return_the_right_errors),
+		TEST(a_read_stops_at_the_end_of_the_file),
 		TEST(a_directory_is_walked_in_order),
 		TEST(an_empty_directory_has_no_names),
-		TEST(a_walk_sees_the_state_it_began_in),
+		TEST(a_directory_iterator_ignores_later_changes),
 		TEST(names_of_every_length_are_walked),
 		TEST(a_reader_never_sees_half_a_change),
 	};

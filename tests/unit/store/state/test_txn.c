@@ -1,6 +1,5 @@
 /*
- * store/txn: a transaction sees its own changes, and the database sees all of
- * them or none.
+ * Tests that a transaction reads its own writes and commits atomically.
  */
 #include <errno.h>
 #include <setjmp.h>
@@ -23,11 +22,11 @@ struct fixture {
 	struct txn txn;
 };
 
-/* Writes that are refused, one after the other, and for which reason. */
-static unsigned refusals;
-static int reason;
+/* How many of the next writes fail, and with which error. */
+static unsigned failures_left;
+static int write_error;
 
-/* The linker puts it in the place of the real one (--wrap). */
+/* Replaces the real function through the linker's --wrap. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 int __wrap_db_write(struct db *db, const struct db_batch *batch,
 		    struct err *err);
@@ -37,12 +36,12 @@ int __real_db_write(struct db *db, const struct db_batch *batch,
 int __wrap_db_write(struct db *db, const struct db_batch *batch,
 		    struct err *err)
 {
-	if (refusals == 0) {
+	if (failures_left == 0) {
 		return __real_db_write(db, batch, err);
 	}
-	refusals--;
+	failures_left--;
 	err_set(err, ERR_EXIT_FAILURE, "refused");
-	return reason;
+	return write_error;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
@@ -99,7 +98,7 @@ static struct key block_key(uint64_t ino, uint32_t block)
 	return key;
 }
 
-/* value NULL: there is none. */
+/* A NULL `value` asserts that the record does not exist. */
 static void assert_value(struct fixture *f, enum family family, struct key key,
 			 const char *value)
 {
@@ -133,7 +132,7 @@ static void a_transaction_sees_its_own_changes(void **state)
 	assert_value(f, FAMILY_SESSION, key, "one");
 	put(f, FAMILY_SESSION, key, "two, longer");
 	assert_value(f, FAMILY_SESSION, key, "two, longer");
-	assert_value(f, FAMILY_META, key, NULL); /* Of another family. */
+	assert_value(f, FAMILY_META, key, NULL); /* Same key, other family. */
 	txn_delete(&f->txn, FAMILY_SESSION, &key);
 	assert_value(f, FAMILY_SESSION, key, NULL);
 	put(f, FAMILY_SESSION, key, "");
@@ -209,8 +208,8 @@ static void a_borrowed_value_is_not_copied_until_it_is_changed(void **state)
 	txn_end(&f->txn);
 }
 
-/* What was cut off does not come back. */
-static void an_edit_cuts_and_fills_with_zeros(void **state)
+/* Truncated bytes must not reappear. */
+static void an_edit_truncates_and_pads_with_zeros(void **state)
 {
 	struct fixture *f = *state;
 	struct key key = block_key(INO, 0);
@@ -218,7 +217,7 @@ static void an_edit_cuts_and_fills_with_zeros(void **state)
 
 	begin(f);
 	assert_int_equal(txn_edit(&f->txn, FAMILY_DATA, &key, 2, &edited), 0);
-	assert_memory_equal(edited, "\0\0", 2); /* There was none. */
+	assert_memory_equal(edited, "\0\0", 2); /* The record was missing. */
 	put(f, FAMILY_DATA, key, "abcdef");
 	commit(f);
 	begin(f);
@@ -235,8 +234,8 @@ static void an_edit_cuts_and_fills_with_zeros(void **state)
 	txn_end(&f->txn);
 }
 
-/* Blocks 0 to n - 1 in the database. */
-static void make_blocks(struct fixture *f, uint64_t ino, uint32_t n)
+/* Commits blocks 0 to n - 1. */
+static void commit_blocks(struct fixture *f, uint64_t ino, uint32_t n)
 {
 	begin(f);
 	for (uint32_t i = 0; i < n; i++) {
@@ -245,11 +244,11 @@ static void make_blocks(struct fixture *f, uint64_t ino, uint32_t n)
 	commit(f);
 }
 
-/* Few are deleted one by one, many as a range: the same must come of it. */
+/* Drops n blocks. The result must not depend on the deletion method. */
 static void drop(struct fixture *f, uint32_t n)
 {
-	make_blocks(f, INO, n + 2);
-	make_blocks(f, OTHER_INO, n + 2);
+	commit_blocks(f, INO, n + 2);
+	commit_blocks(f, OTHER_INO, n + 2);
 	begin(f);
 	put(f, FAMILY_DATA, block_key(INO, 2), "written before");
 	txn_drop_blocks(&f->txn, INO, 1, n + 1);
@@ -258,7 +257,7 @@ static void drop(struct fixture *f, uint32_t n)
 	assert_value(f, FAMILY_DATA, block_key(INO, 2), NULL);
 	assert_value(f, FAMILY_DATA, block_key(INO, n + 1), "old");
 	put(f, FAMILY_DATA, block_key(INO, 3), "written after");
-	txn_drop_blocks(&f->txn, INO, n, n); /* Nothing. */
+	txn_drop_blocks(&f->txn, INO, n, n); /* An empty range. */
 	commit(f);
 	begin(f);
 	for (uint32_t i = 0; i < n + 2; i++) {
@@ -272,7 +271,7 @@ static void drop(struct fixture *f, uint32_t n)
 	commit(f);
 }
 
-static void blocks_are_dropped_few_and_many(void **state)
+static void small_and_large_block_ranges_are_dropped(void **state)
 {
 	drop(*state, 5);
 	drop(*state, 64);
@@ -280,11 +279,11 @@ static void blocks_are_dropped_few_and_many(void **state)
 	drop(*state, MANY);
 }
 
-static void two_drops_are_one_of_both(void **state)
+static void two_dropped_ranges_are_merged(void **state)
 {
 	struct fixture *f = *state;
 
-	make_blocks(f, INO, 10);
+	commit_blocks(f, INO, 10);
 	begin(f);
 	txn_drop_blocks(&f->txn, INO, 5, 10);
 	put(f, FAMILY_DATA, block_key(INO, 7), "new");
@@ -302,7 +301,7 @@ static void two_drops_are_one_of_both(void **state)
 	txn_end(&f->txn);
 }
 
-static void a_list_is_of_both_and_in_order(void **state)
+static void a_list_merges_database_and_transaction_in_order(void **state)
 {
 	struct fixture *f = *state;
 	struct key prefix;
@@ -324,7 +323,7 @@ static void a_list_is_of_both_and_in_order(void **state)
 	txn_delete(&f->txn, FAMILY_SESSION, &key);
 	put(f, FAMILY_SESSION, ended_key(300), "again");
 	put(f, FAMILY_SESSION, ended_key(4), "");
-	key_of(&key, KEY_SESSION, 5); /* Of another kind. */
+	key_of(&key, KEY_SESSION, 5); /* A different prefix. */
 	put(f, FAMILY_SESSION, key, "");
 	assert_int_equal(txn_list(&f->txn, &prefix, &ids, &n), 0);
 	assert_int_equal(n, 3);
@@ -333,7 +332,7 @@ static void a_list_is_of_both_and_in_order(void **state)
 	txn_end(&f->txn);
 }
 
-static void a_key_of_a_wrong_length_is_damage(void **state)
+static void a_key_of_the_wrong_length_is_corruption(void **state)
 {
 	struct fixture *f = *state;
 	struct key key = ended_key(300);
@@ -355,7 +354,7 @@ static void a_key_of_a_wrong_length_is_damage(void **state)
 	assert_non_null(strstr(err.text, "session"));
 }
 
-static void an_inode_is_kept_with_its_change(void **state)
+static void writing_an_inode_sets_its_change_index(void **state)
 {
 	struct fixture *f = *state;
 	struct record_inode inode = {
@@ -380,7 +379,7 @@ static void an_inode_is_kept_with_its_change(void **state)
 	txn_end(&f->txn);
 }
 
-static void a_damaged_inode_is_told(void **state)
+static void a_corrupt_inode_is_reported(void **state)
 {
 	struct fixture *f = *state;
 	struct record_inode got;
@@ -398,52 +397,52 @@ static void a_damaged_inode_is_told(void **state)
 	assert_int_equal(err.exit_status, ERR_EXIT_CORRUPT);
 }
 
-/* A change that the database refuses twice. */
-static void begin_refused(struct fixture *f, int why)
+/* Begins a transaction whose first two writes fail with `why`. */
+static void begin_with_failing_writes(struct fixture *f, int why)
 {
 	struct key key;
 
 	key_inode(&key, INO);
 	begin(f);
 	put(f, FAMILY_INODE, key, "short");
-	reason = why;
-	refusals = 2;
+	write_error = why;
+	failures_left = 2;
 }
 
-/* RocksDB learns only after a while that there is room again. */
-static void a_disk_that_was_full_is_waited_for(void **state)
+/* RocksDB notices free space only after a delay. */
+static void a_commit_waits_for_free_space(void **state)
 {
 	struct fixture *f = *state;
 	struct record_inode got;
 
-	begin_refused(f, -ENOSPC);
+	begin_with_failing_writes(f, -ENOSPC);
 	commit(f);
-	assert_int_equal(refusals, 0);
+	assert_int_equal(failures_left, 0);
 	begin(f);
 	assert_int_equal(txn_get_inode(&f->txn, INO, &got), -EBADMSG);
 	txn_end(&f->txn);
 }
 
-static void a_full_disk_is_not_waited_for_at_the_end(void **state)
+static void stop_waiting_cancels_a_commit_on_a_full_disk(void **state)
 {
 	struct fixture *f = *state;
 
-	begin_refused(f, -ENOSPC);
+	begin_with_failing_writes(f, -ENOSPC);
 	store_stop_waiting(f->store->store);
 	assert_int_equal(txn_commit(&f->txn), -ECANCELED);
-	assert_int_equal(refusals, 1);
-	refusals = 0;
+	assert_int_equal(failures_left, 1);
+	failures_left = 0;
 	txn_end(&f->txn);
 }
 
-static void another_error_is_told_at_once(void **state)
+static void other_write_errors_are_not_retried(void **state)
 {
 	struct fixture *f = *state;
 
-	begin_refused(f, -EIO);
+	begin_with_failing_writes(f, -EIO);
 	assert_int_equal(txn_commit(&f->txn), -EIO);
-	assert_int_equal(refusals, 1);
-	refusals = 0;
+	assert_int_equal(failures_left, 1);
+	failures_left = 0;
 	txn_end(&f->txn);
 }
 
@@ -454,16 +453,16 @@ int main(void)
 		TEST(without_a_commit_nothing_is_written),
 		TEST(a_commit_writes_all_families),
 		TEST(a_borrowed_value_is_not_copied_until_it_is_changed),
-		TEST(an_edit_cuts_and_fills_with_zeros),
-		TEST(blocks_are_dropped_few_and_many),
-		TEST(two_drops_are_one_of_both),
-		TEST(a_list_is_of_both_and_in_order),
-		TEST(a_key_of_a_wrong_length_is_damage),
-		TEST(an_inode_is_kept_with_its_change),
-		TEST(a_damaged_inode_is_told),
-		TEST(a_disk_that_was_full_is_waited_for),
-		TEST(a_full_disk_is_not_waited_for_at_the_end),
-		TEST(another_error_is_told_at_once),
+		TEST(an_edit_truncates_and_pads_with_zeros),
+		TEST(small_and_large_block_ranges_are_dropped),
+		TEST(two_dropped_ranges_are_merged),
+		TEST(a_list_merges_database_and_transaction_in_order),
+		TEST(a_key_of_the_wrong_length_is_corruption),
+		TEST(writing_an_inode_sets_its_change_index),
+		TEST(a_corrupt_inode_is_reported),
+		TEST(a_commit_waits_for_free_space),
+		TEST(stop_waiting_cancels_a_commit_on_a_full_disk),
+		TEST(other_write_errors_are_not_retried),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

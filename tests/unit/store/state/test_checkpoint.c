@@ -1,0 +1,54 @@
+/*
+ * Tests that the remains of an interrupted checkpoint are removed. test_store.c
+ * covers installing a checkpoint.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "tests/lib/fixtures/store_fixture.h"
+
+/* A crash in the middle of a checkpoint leaves its directory there. */
+static void a_stale_checkpoint_is_removed(void **state)
+{
+	struct store_fixture *f = fixture_new_closed();
+	char path[TEMPDIR_MAX + 48];
+	struct stat st;
+	uint64_t index;
+	FILE *file;
+	int fd;
+
+	(void)state;
+	fixture_open(f);
+	fixture_close(f);
+	(void)snprintf(path, sizeof(path), "%s/copy.tmp", f->db);
+	assert_int_equal(mkdir(path, 0700), 0);
+	(void)snprintf(path, sizeof(path), "%s/copy.tmp/000001.sst", f->db);
+	file = fopen(path, "w");
+	assert_non_null(file);
+	(void)fclose(file);
+	fixture_open(f);
+	assert_int_equal(stat(path, &st), -1);
+	(void)snprintf(path, sizeof(path), "%s/copy", f->db);
+	assert_int_equal(mkdir(path, 0700), 0);
+	assert_int_equal(store_checkpoint(f->store, &fd, &index), 0);
+	assert_int_equal(close(fd), 0);
+	store_checkpoint_end(f->store);
+	assert_int_equal(stat(path, &st), -1);
+	fixture_free(f);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_stale_checkpoint_is_removed),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -68,7 +68,7 @@ void moved_init(struct node *node)
 	node->moved.timer.data = node;
 }
 
-/* member_stop() has answered what was asked. */
+/* membership_stop() has answered what was asked. */
 void moved_stop(struct node *node)
 {
 	uv_close((uv_handle_t *)&node->moved.timer, NULL);
@@ -76,7 +76,7 @@ void moved_stop(struct node *node)
 
 /* ---- Saying it -------------------------------------------------------- */
 
-static void asked_cb(struct member_asked *asked, int status)
+static void asked_cb(struct membership_request *asked, int status)
 {
 	struct node *node = CONTAINER_OF(asked, struct node, moved.asked);
 
@@ -100,14 +100,14 @@ static void ask(struct node *node) ON_LOOP;
 
 static void ask(struct node *node)
 {
-	struct member_asked *asked = &node->moved.asked;
+	struct membership_request *asked = &node->moved.asked;
 
 	memset(asked, 0, sizeof(*asked));
-	asked->request.op = WIRE_MEMBER_MOVE;
-	memcpy(asked->request.argument, node->identity.address, WIRE_TEXT);
+	asked->message.op = WIRE_MEMBER_MOVE;
+	memcpy(asked->message.argument, node->identity.address, WIRE_TEXT);
 	asked->cb = asked_cb;
 	node->moved.asking = true;
-	member_ask(&node->member, asked);
+	membership_submit(&node->membership, asked);
 }
 
 /* ---- Remembering it --------------------------------------------------- */

@@ -9,7 +9,7 @@
  *       hello_cb()       it says whether it belongs to a cluster
  *       up_cb(), ended_cb()   it has said all, or is not there
  *
- * Nobody is waited for longer than LINK_HANDSHAKE_MS.
+ * Nobody is waited for longer than CONNECTION_HANDSHAKE_MS.
  */
 #include <stdlib.h>
 
@@ -18,7 +18,7 @@
 
 struct founder {
 	struct node *node;
-	struct link_config config; /* Of all links; constant. */
+	struct connection_config config; /* Of all links; constant. */
 
 	struct mutex lock;
 	struct cond answered;
@@ -34,11 +34,11 @@ static void end_link(struct founder *founder)
 	mutex_unlock(&founder->lock);
 }
 
-static int hello_cb(void *ctx, struct link *link)
+static int hello_cb(void *ctx, struct connection *connection)
 {
 	struct founder *founder = ctx;
 
-	if (link->hello.cluster_id != 0) {
+	if (connection->hello.cluster_id != 0) {
 		mutex_lock(&founder->lock);
 		founder->first = false;
 		mutex_unlock(&founder->lock);
@@ -46,32 +46,33 @@ static int hello_cb(void *ctx, struct link *link)
 	return 0;
 }
 
-static void up_cb(void *ctx, struct link *link)
+static void up_cb(void *ctx, struct connection *connection)
 {
 	assert_on_loop();
-	link_close(link, 0);
+	connection_close(connection, 0);
 	end_link(ctx);
 }
 
-static void ended_cb(void *ctx, struct link *link, int error)
+static void ended_cb(void *ctx, struct connection *connection, int error)
 {
-	(void)link;
+	(void)connection;
 	(void)error;
 	end_link(ctx);
 }
 
 /* They have nothing to say after up_cb(). */
-static void message_cb(void *ctx, struct link *link, struct wire_message *m)
+static void message_cb(void *ctx, struct connection *connection,
+		       struct wire_message *m)
 {
 	(void)ctx;
-	(void)link;
+	(void)connection;
 	(void)m;
 }
 
-static void room_cb(void *ctx, struct link *link)
+static void room_cb(void *ctx, struct connection *connection)
 {
 	(void)ctx;
-	(void)link;
+	(void)connection;
 }
 
 static void dial_all(void *arg)
@@ -84,7 +85,7 @@ static void dial_all(void *arg)
 	mutex_lock(&founder->lock);
 	while (*at != '\0') {
 		at = joining_split(at, address);
-		(void)link_dial(&founder->config, address, WIRE_CLIENT);
+		(void)connection_dial(&founder->config, address, WIRE_CLIENT);
 		founder->awaited++;
 	}
 	mutex_unlock(&founder->lock);
@@ -101,7 +102,7 @@ bool founder_is_first(struct node *node)
 			   .hello_cb = hello_cb,
 			   .up_cb = up_cb,
 			   .message_cb = message_cb,
-			   .room_cb = room_cb,
+			   .drain_cb = room_cb,
 			   .ended_cb = ended_cb},
 		.first = true,
 	};

@@ -1,15 +1,21 @@
 /*
- * See member.h for the paths.
+ * Both sides of a membership change: the leader that runs it and the requester
+ * that waits for it.
  *
- *   IDLE -> INVITING -> ADDING -> CATCHING -> IDLE
- *               ^------ REPLACING <---'
- *   IDLE -> GATHERING -> REMOVING | LEAVING -> IDLE
- *   IDLE -> HANDING_OVER -> IDLE
+ * The leader's phases:
  *
- * member_tick() looks at the configuration and takes the next step; it runs
- * after every change and every MEMBER_TICK_MS while an operation is under way.
- * When leadership is lost the operation ends with MEMBER_NOT_LEADING, and
- * whoever asked asks the next leader.
+ *   add       IDLE -> INVITING -> ADDING -> CATCHING_UP -> IDLE
+ *                         ^------ REPLACING <---'
+ *   remove    IDLE -> AWAITING_QUORUM -> REMOVING or STEPPING_DOWN -> IDLE
+ *   transfer  IDLE -> TRANSFERRING -> IDLE
+ *
+ * tick() inspects the configuration and takes the next step. It runs after
+ * every change, and every MEMBERSHIP_TICK_MS while work is pending.
+ *
+ * If the leader loses leadership, the operation ends with NOT_LEADER and the
+ * requester retries with the next leader. A request that finds no leader within
+ * the request timeout fails with -EROFS if no leader ever received it, and
+ * otherwise with -ETIMEDOUT.
  *
  * Thread: loop.
  */
@@ -18,83 +24,70 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cluster/membership/member_i.h"
+#include <utlist.h>
+
+#include "cluster/membership/change.h"
 #include "cluster/net/address.h"
 #include "store/base/check.h"
 
-/* How a text means a member. The more certain one counts. */
-enum likeness {
-	UNLIKE,
-	CALLED_SO,   /* Several may have this name. */
-	MOVED_THERE, /* It says so; the list does not yet. */
-	LISTED_SO,   /* By its address or id. */
+enum {
+	/* The answer that makes a requester retry with the next leader. */
+	NOT_LEADER = -ENOLINK,
+	/* How long a successful change may take to reach the requester. */
+	VISIBLE_WAIT_MS = 2000,
 };
 
-static void tell(struct member *member, uint64_t origin,
-		 const struct wire_member *request, int status) ON_LOOP;
-static enum likeness likeness(struct member *member,
-			      const struct consensus_member *m,
-			      const char *text) ON_LOOP;
-static bool is_reachable(struct member *member, uint64_t id) ON_LOOP;
-static void start_add(struct member *member,
-		      const struct consensus_view *view) ON_LOOP;
-static void start_remove(struct member *member,
-			 const struct consensus_view *view) ON_LOOP;
-static void start_transfer(struct member *member,
-			   const struct consensus_view *view) ON_LOOP;
-static int move(struct member *member, const struct consensus_view *view,
-		uint64_t id, const char *address) ON_LOOP;
-static void start_move(struct member *member, const struct consensus_view *view,
-		       uint64_t peer,
-		       const struct wire_member *request) ON_LOOP;
-static void tick_add(struct member *member,
-		     const struct consensus_view *view) ON_LOOP;
-static void tick_gather(struct member *member,
-			const struct consensus_view *view) ON_LOOP;
-static void tick_remove(struct member *member,
-			const struct consensus_view *view) ON_LOOP;
-static void finish(struct member *member, int status) ON_LOOP;
-static bool quorum_survives(struct member *member,
-			    const struct consensus_view *view,
-			    uint64_t without) ON_LOOP;
-static void tick_leader(struct member *member,
+/* How a text identifies a member, from the weakest match to the strongest. */
+enum match {
+	MATCH_NONE,
+	MATCH_NAME,       /* By name, which need not be unique. */
+	MATCH_ADVERTISED, /* By an address not yet in the configuration. */
+	MATCH_CONFIGURED, /* By its id or configured address. */
+};
+
+static void tick_remove(struct membership *m,
 			const struct consensus_view *view) ON_LOOP;
 
-static void invited_cb(void *ctx, int error,
-		       const struct wire_hello *hello) ON_LOOP;
+static void tick(struct membership *m) ON_LOOP;
+static void on_answer(struct membership *m, uint64_t id, int status) ON_LOOP;
 
-static struct consensus *consensus_of(const struct member *member)
+static struct consensus *consensus_of(const struct membership *m)
 {
-	return *member->config.consensus;
+	return *m->config.consensus;
 }
 
-/* ---- At the leader ---------------------------------------------------- */
-
-static void tell(struct member *member, uint64_t origin,
-		 const struct wire_member *request, int status)
+static uint64_t now_ms(const struct membership *m)
 {
-	struct wire_message m = {.type = WIRE_MEMBER_ANSWER};
+	return uv_now(&m->config.loop->uv);
+}
+
+/* ---- Leader side ------------------------------------------------------ */
+
+static void send_answer(struct membership *m, uint64_t origin,
+			const struct wire_member *message, int status) ON_LOOP
+{
+	struct wire_message frame = {.type = WIRE_MEMBER_ANSWER};
 
 	if (origin == 0) {
-		asker_answered(member, request->id, status);
+		on_answer(m, message->id, status);
 		return;
 	}
-	m.member.id = request->id;
-	m.member.op = request->op;
-	m.member.error = (uint32_t)-status;
-	(void)peers_send(member->config.peers, origin, &m, NULL);
+	frame.member.id = message->id;
+	frame.member.op = message->op;
+	frame.member.error = (uint32_t)-status;
+	(void)peers_send(m->config.peers, origin, &frame, NULL);
 }
 
-static void finish(struct member *member, int status)
+static void finish(struct membership *m, int status) ON_LOOP
 {
-	CHECK(member->phase != MEMBER_IDLE);
-	logger_event(member->config.logger, LOGGER_INFO, "member-operation",
-		     "op=%d argument=%s result=\"%s\"", member->request.op,
-		     member->request.argument,
+	CHECK(m->phase != MEMBERSHIP_IDLE);
+	logger_event(m->config.logger, LOGGER_INFO, "member-operation",
+		     "op=%d argument=%s result=\"%s\"", m->operation.op,
+		     m->operation.argument,
 		     status == 0 ? "done" : strerror(-status));
-	member->phase = MEMBER_IDLE;
-	peers_uninvite(member->config.peers); /* Without the lead it goes on. */
-	tell(member, member->origin, &member->request, status);
+	m->phase = MEMBERSHIP_IDLE;
+	peers_cancel_invite(m->config.peers);
+	send_answer(m, m->origin, &m->operation, status);
 }
 
 static const struct consensus_member *
@@ -110,50 +103,55 @@ find_member(const struct consensus_view *view, uint64_t id)
 	return NULL;
 }
 
-static enum likeness likeness(struct member *member,
-			      const struct consensus_member *m,
-			      const char *text)
+static enum match match_member(struct membership *m,
+			       const struct consensus_member *member,
+			       const char *text) ON_LOOP
 {
-	const struct link_identity *self =
-		member->config.peers->config.identity;
-	const struct peer *peer = peers_find(member->config.peers, m->id);
+	const struct connection_identity *self =
+		m->config.peers->config.identity;
+	const struct peer *peer = peers_find(m->config.peers, member->id);
 	const char *address = "";
 	const char *name = "";
 	char id[17];
 
-	if (m->id == self->node_id) {
+	if (member->id == self->node_id) {
 		address = self->address;
 		name = self->name;
 	} else if (peer != NULL) {
 		address = peer->address;
 		name = peer->name;
 	}
-	(void)snprintf(id, sizeof(id), "%016" PRIx64, m->id);
-	if (strcmp(m->address, text) == 0 || strcmp(id, text) == 0) {
-		return LISTED_SO;
+	(void)snprintf(id, sizeof(id), "%016" PRIx64, member->id);
+	if (strcmp(member->address, text) == 0 || strcmp(id, text) == 0) {
+		return MATCH_CONFIGURED;
 	}
 	if (strcmp(address, text) == 0) {
-		return MOVED_THERE;
+		return MATCH_ADVERTISED;
 	}
-	return strcmp(name, text) == 0 ? CALLED_SO : UNLIKE;
+	return strcmp(name, text) == 0 ? MATCH_NAME : MATCH_NONE;
 }
 
-int member_find(struct member *member, const struct consensus_view *view,
-		const char *text, const struct consensus_member **out)
+/*
+ * Finds a member by address, id or name.
+ * Errors: -ENOENT, or -EINVAL if several members match equally well.
+ */
+static int resolve_member(struct membership *m,
+			  const struct consensus_view *view, const char *text,
+			  const struct consensus_member **out) ON_LOOP
 {
 	const struct consensus_member *found = NULL;
-	enum likeness most = UNLIKE;
+	enum match best = MATCH_NONE;
 	bool several = false;
 	unsigned i;
 
 	for (i = 0; i < view->n_members; i++) {
-		enum likeness how = likeness(member, &view->members[i], text);
+		enum match match = match_member(m, &view->members[i], text);
 
-		if (how > most) {
-			most = how;
+		if (match > best) {
+			best = match;
 			found = &view->members[i];
 			several = false;
-		} else if (how != UNLIKE && how == most) {
+		} else if (match != MATCH_NONE && match == best) {
 			several = true;
 		}
 	}
@@ -167,95 +165,98 @@ int member_find(struct member *member, const struct consensus_view *view,
 	return 0;
 }
 
-static bool is_reachable(struct member *member, uint64_t id)
+static bool is_reachable(struct membership *m, uint64_t id) ON_LOOP
 {
-	return id == member->config.node_id ||
-	       peers_is_up(member->config.peers, id);
+	return id == m->config.node_id || peers_is_up(m->config.peers, id);
 }
 
-/* Whether the voters without this one can go on. */
-static bool quorum_survives(struct member *member,
-			    const struct consensus_view *view, uint64_t without)
+/* Returns whether a quorum of the voters other than `without` is reachable. */
+static bool quorum_survives(struct membership *m,
+			    const struct consensus_view *view,
+			    uint64_t without) ON_LOOP
 {
 	unsigned reachable = 0;
 	unsigned voters = 0;
 	unsigned i;
 
 	for (i = 0; i < view->n_members; i++) {
-		const struct consensus_member *m = &view->members[i];
+		const struct consensus_member *member = &view->members[i];
 
-		if (!m->voter || m->id == without) {
+		if (!member->voter || member->id == without) {
 			continue;
 		}
 		voters++;
-		reachable += is_reachable(member, m->id) ? 1 : 0;
+		reachable += is_reachable(m, member->id) ? 1 : 0;
 	}
 	return voters > 0 && reachable > voters / 2;
 }
 
-static void progressed(struct member *member, uint64_t progress)
+static void note_progress(struct membership *m, uint64_t progress)
 {
-	if (progress != member->progress) {
-		member->progress = progress;
-		member->progress_ms = member_now_ms(member);
+	if (progress != m->progress) {
+		m->progress = progress;
+		m->progress_ms = now_ms(m);
 	}
 }
 
-static void invited_cb(void *ctx, int error, const struct wire_hello *hello)
+static void invited_cb(void *ctx, int error,
+		       const struct wire_hello *hello) ON_LOOP
 {
-	struct member *member = ctx;
+	struct membership *m = ctx;
 	struct consensus_view view;
 	const struct consensus_member *found;
 
 	if (error != 0) {
-		finish(member, error);
+		finish(m, error);
 		return;
 	}
-	consensus_view(consensus_of(member), &view);
+	consensus_view(consensus_of(m), &view);
 	found = find_member(&view, hello->node_id);
 	if (found != NULL && found->voter) {
-		finish(member, member->request.again ? 0 : -EEXIST);
+		finish(m, m->operation.is_retry ? 0 : -EEXIST);
 		return;
 	}
-	member->target = hello->node_id;
-	member->phase = MEMBER_ADDING;
-	member->progress_ms = member_now_ms(member);
-	member_tick(member);
+	m->target = hello->node_id;
+	m->phase = MEMBERSHIP_ADDING;
+	m->progress_ms = now_ms(m);
+	tick(m);
 }
 
-static void start_add(struct member *member, const struct consensus_view *view)
+static void start_add(struct membership *m,
+		      const struct consensus_view *view) ON_LOOP
 {
 	const struct consensus_member *found = NULL;
 	char host[ADDRESS_MAX];
 	char port[ADDRESS_PORT_MAX];
-	int rv = member_find(member, view, member->request.argument, &found);
+	int rv = resolve_member(m, view, m->operation.argument, &found);
 
 	if (rv == -EINVAL) {
-		finish(member, rv);
+		finish(m, rv);
 		return;
 	}
 	if (found != NULL && found->voter) {
-		finish(member, member->request.again ? 0 : -EEXIST);
+		finish(m, m->operation.is_retry ? 0 : -EEXIST);
 		return;
 	}
 	if (found != NULL) {
-		member->target = found->id;
-		member->phase = MEMBER_CATCHING;
+		m->target = found->id;
+		m->phase = MEMBERSHIP_CATCHING_UP;
 		return;
 	}
-	if (address_split(member->request.argument, host, port) != 0) {
-		finish(member, -EINVAL);
+	if (address_split(m->operation.argument, host, port) != 0) {
+		finish(m, -EINVAL);
 		return;
 	}
 	if (view->n_members >= CONSENSUS_VOTERS_MAX) {
-		finish(member, -EMLINK); /* All that are members are to vote. */
+		/* Every standby will become a voter. */
+		finish(m, -EMLINK);
 		return;
 	}
-	member->phase = MEMBER_INVITING;
-	rv = peers_invite(member->config.peers, member->request.argument,
-			  invited_cb, member);
+	m->phase = MEMBERSHIP_INVITING;
+	rv = peers_invite(m->config.peers, m->operation.argument, invited_cb,
+			  m);
 	if (rv != 0) {
-		finish(member, rv);
+		finish(m, rv);
 	}
 }
 
@@ -265,83 +266,87 @@ static bool is_id(const char *text)
 }
 
 /*
- * A member that was known is asked for by its id. So an id that is not there
- * has been removed; but a name may be one that this node has not heard yet.
+ * Starts a removal. Requesters identify a known member by its id, so on a retry
+ * an unknown id means that the removal has already happened. An unknown name
+ * does not: this node may not have learned it yet.
  */
-static void start_remove(struct member *member,
-			 const struct consensus_view *view)
+static void start_remove(struct membership *m,
+			 const struct consensus_view *view) ON_LOOP
 {
 	const struct consensus_member *found = NULL;
-	const struct wire_member *request = &member->request;
-	int rv = member_find(member, view, request->argument, &found);
+	const struct wire_member *message = &m->operation;
+	int rv = resolve_member(m, view, message->argument, &found);
 
-	if (rv == -ENOENT && request->again && is_id(request->argument)) {
+	if (rv == -ENOENT && message->is_retry && is_id(message->argument)) {
 		rv = 0;
 	}
 	if (found == NULL) {
-		finish(member, rv);
+		finish(m, rv);
 		return;
 	}
-	member->target = found->id;
-	member->phase = MEMBER_GATHERING;
+	m->target = found->id;
+	m->phase = MEMBERSHIP_AWAITING_QUORUM;
 }
 
-static void start_transfer(struct member *member,
-			   const struct consensus_view *view)
+static void start_transfer(struct membership *m,
+			   const struct consensus_view *view) ON_LOOP
 {
 	const struct consensus_member *found = NULL;
-	int rv = member_find(member, view, member->request.argument, &found);
+	int rv = resolve_member(m, view, m->operation.argument, &found);
 
 	if (rv != 0 || !found->voter) {
-		finish(member, -EINVAL);
-	} else if (found->id == member->config.node_id) {
-		finish(member, 0);
+		finish(m, -EINVAL);
+	} else if (found->id == m->config.node_id) {
+		finish(m, 0);
 	} else {
-		member->target = found->id;
-		member->phase = MEMBER_HANDING_OVER;
-		rv = consensus_transfer(consensus_of(member), found->id,
-					member_now_ms(member));
+		m->target = found->id;
+		m->phase = MEMBERSHIP_TRANSFERRING;
+		rv = consensus_transfer(consensus_of(m), found->id, now_ms(m));
 		if (rv != 0) {
-			finish(member, rv == -ENOENT ? -EINVAL : rv);
+			finish(m, rv == -ENOENT ? -EINVAL : rv);
 		}
 	}
 }
 
-/* Takes it for a fault only if the vote could not be saved. */
-static void note_fault(struct member *member, int rv)
+/* Reports -EIO, a failure to save the vote, as a fault of the node. */
+static void report_fault(struct membership *m, int rv)
 {
 	if (rv == -EIO) {
-		member->config.fault_cb(member->config.ctx, rv);
+		m->config.fault_cb(m->config.ctx, rv);
 	}
-}
-
-/* What it says of itself, if it is connected; else what the list says. */
-static const char *said_address(struct member *member,
-				const struct consensus_member *m) ON_LOOP;
-
-static const char *said_address(struct member *member,
-				const struct consensus_member *m)
-{
-	const struct peer *peer = peers_find(member->config.peers, m->id);
-	const char *said = m->address;
-	char host[ADDRESS_MAX];
-	char port[ADDRESS_PORT_MAX];
-
-	if (m->id == member->config.node_id) {
-		said = member->config.peers->config.identity->address;
-	} else if (peer != NULL && peer->link != NULL) {
-		said = peer->address;
-	}
-	return address_split(said, host, port) == 0 ? said : m->address;
 }
 
 /*
- * A member has another address. Whoever had that one before, and is connected
- * from elsewhere, moves along: two may have swapped theirs. It asks again until
- * its own list of members shows it, so this one needs no phases.
+ * Returns the address that a connected member advertises, or else its
+ * configured address.
  */
-static int move(struct member *member, const struct consensus_view *view,
-		uint64_t id, const char *address)
+static const char *
+advertised_address(struct membership *m,
+		   const struct consensus_member *member) ON_LOOP
+{
+	const struct peer *peer = peers_find(m->config.peers, member->id);
+	const char *address = member->address;
+	char host[ADDRESS_MAX];
+	char port[ADDRESS_PORT_MAX];
+
+	if (member->id == m->config.node_id) {
+		address = m->config.peers->config.identity->address;
+	} else if (peer != NULL && peer->connection != NULL) {
+		address = peer->address;
+	}
+	return address_split(address, host, port) == 0 ? address
+						       : member->address;
+}
+
+/*
+ * Changes a member's address in the configuration. If another member is listed
+ * at the new address but advertises a different one, it is updated too, because
+ * two members may have swapped addresses. No phases are needed: the requester
+ * retries until its own configuration shows the change.
+ */
+static int change_address(struct membership *m,
+			  const struct consensus_view *view, uint64_t id,
+			  const char *address) ON_LOOP
 {
 	const char *addresses[CONSENSUS_MEMBERS_MAX];
 	unsigned n = view->n_members;
@@ -370,244 +375,237 @@ static int move(struct member *member, const struct consensus_view *view,
 		if (i == n) {
 			break;
 		}
-		addresses[i] = said_address(member, &view->members[i]);
+		addresses[i] = advertised_address(m, &view->members[i]);
 		at = i;
 	}
-	return consensus_readdress(consensus_of(member), addresses,
-				   member_now_ms(member));
+	return consensus_readdress(consensus_of(m), addresses, now_ms(m));
 }
 
-static void start_move(struct member *member, const struct consensus_view *view,
-		       uint64_t peer, const struct wire_member *request)
+static void start_move(struct membership *m, const struct consensus_view *view,
+		       uint64_t peer, const struct wire_member *message) ON_LOOP
 {
-	uint64_t id = peer == 0 ? member->config.node_id : peer;
+	uint64_t id = peer == 0 ? m->config.node_id : peer;
 	char host[ADDRESS_MAX];
 	char port[ADDRESS_PORT_MAX];
 	int rv = -EINVAL;
 
-	if (address_split(request->argument, host, port) == 0) {
-		rv = move(member, view, id, request->argument);
+	if (address_split(message->argument, host, port) == 0) {
+		rv = change_address(m, view, id, message->argument);
 	}
-	note_fault(member, rv);
-	tell(member, peer, request, rv);
+	report_fault(m, rv);
+	send_answer(m, peer, message, rv);
 }
 
-/* The same, asked for over another connection, or by somebody else. */
-static void take_over(struct member *member, uint64_t peer,
-		      const struct wire_member *request) ON_LOOP;
-
-static void take_over(struct member *member, uint64_t peer,
-		      const struct wire_member *request)
+/*
+ * Attaches a retry of the current operation to it, so that the answer goes to
+ * the latest requester. A different, earlier requester gets -EBUSY.
+ */
+static void take_over(struct membership *m, uint64_t peer,
+		      const struct wire_member *message) ON_LOOP
 {
-	uint64_t origin = member->origin;
-	const struct wire_member before = member->request;
+	uint64_t origin = m->origin;
+	const struct wire_member before = m->operation;
 
-	member->origin = peer;
-	member->request.id = request->id;
-	if (origin != peer || before.id != request->id) {
-		tell(member, origin, &before, -EBUSY); /* One is answered. */
+	m->origin = peer;
+	m->operation.id = message->id;
+	if (origin != peer || before.id != message->id) {
+		send_answer(m, origin, &before, -EBUSY);
 	}
 }
 
-void member_requested(struct member *member, uint64_t peer,
-		      const struct wire_member *request)
+void membership_on_request(struct membership *m, uint64_t peer,
+			   const struct wire_member *message)
 {
 	struct consensus_view view;
 	int rv = 0;
 
-	consensus_view(consensus_of(member), &view);
+	consensus_view(consensus_of(m), &view);
 	if (!view.established) {
-		rv = MEMBER_NOT_LEADING;
-	} else if (request->op == WIRE_MEMBER_MOVE) {
-		start_move(member, &view, peer, request);
+		rv = NOT_LEADER;
+	} else if (message->op == WIRE_MEMBER_MOVE) {
+		start_move(m, &view, peer, message);
 		return;
-	} else if (member->phase != MEMBER_IDLE && request->again &&
-		   request->op == member->request.op &&
-		   strcmp(request->argument, member->request.argument) == 0) {
-		take_over(member, peer, request);
+	} else if (m->phase != MEMBERSHIP_IDLE && message->is_retry &&
+		   message->op == m->operation.op &&
+		   strcmp(message->argument, m->operation.argument) == 0) {
+		take_over(m, peer, message);
 		return;
-	} else if (member->phase != MEMBER_IDLE) {
+	} else if (m->phase != MEMBERSHIP_IDLE) {
 		rv = -EBUSY;
 	}
 	if (rv != 0) {
-		tell(member, peer, request, rv);
+		send_answer(m, peer, message, rv);
 		return;
 	}
-	member->request = *request;
-	member->origin = peer;
-	member->progress = 0;
-	member->progress_ms = member_now_ms(member);
-	member->phase = MEMBER_INVITING; /* Not idle, for finish(). */
-	switch (request->op) {
+	m->operation = *message;
+	m->origin = peer;
+	m->progress = 0;
+	m->progress_ms = now_ms(m);
+	m->phase = MEMBERSHIP_INVITING; /* finish() requires a phase. */
+	switch (message->op) {
 	case WIRE_MEMBER_ADD:
-		start_add(member, &view);
+		start_add(m, &view);
 		break;
 	case WIRE_MEMBER_REMOVE:
-		start_remove(member, &view);
+		start_remove(m, &view);
 		break;
 	case WIRE_MEMBER_TRANSFER:
-		start_transfer(member, &view);
+		start_transfer(m, &view);
 		break;
 	default:
-		finish(member, -EINVAL);
+		finish(m, -EINVAL);
 		break;
 	}
-	member_tick(member);
+	tick(m);
 }
 
-static void tick_add(struct member *member, const struct consensus_view *view)
+static void tick_add(struct membership *m,
+		     const struct consensus_view *view) ON_LOOP
 {
-	const struct consensus_member *found =
-		find_member(view, member->target);
+	const struct consensus_member *found = find_member(view, m->target);
 	int rv;
 
-	if (found == NULL && member->phase == MEMBER_CATCHING) {
-		finish(member, -ENOENT); /* Removed by somebody. */
+	if (found == NULL && m->phase == MEMBERSHIP_CATCHING_UP) {
+		finish(m, -ENOENT); /* Removed in the meantime. */
 		return;
 	}
 	if (found == NULL) {
 		const struct peer *peer =
-			peers_find(member->config.peers, member->target);
+			peers_find(m->config.peers, m->target);
 
 		if (peer == NULL) {
-			finish(member, -ECONNRESET);
+			finish(m, -ECONNRESET);
 			return;
 		}
-		rv = consensus_add(consensus_of(member), member->target,
-				   member->request.argument,
-				   member_now_ms(member));
+		rv = consensus_add(consensus_of(m), m->target,
+				   m->operation.argument, now_ms(m));
 		if (rv != 0 && rv != -EBUSY && rv != -EAGAIN) {
-			note_fault(member, rv);
-			finish(member, rv);
+			report_fault(m, rv);
+			finish(m, rv);
 		}
 		return;
 	}
-	member->phase = MEMBER_CATCHING;
+	m->phase = MEMBERSHIP_CATCHING_UP;
 	if (found->voter && !view->changing) {
-		finish(member, 0);
+		finish(m, 0);
 		return;
 	}
-	progressed(member, found->match + member->config.streamed_cb(
-						  member->config.ctx));
-	if (member_now_ms(member) - member->progress_ms > MEMBER_STALLED_MS) {
+	note_progress(m, found->match +
+				 m->config.snapshot_progress_cb(m->config.ctx));
+	if (now_ms(m) - m->progress_ms > MEMBERSHIP_STALLED_MS) {
 		if (!found->voter) {
-			(void)consensus_remove(consensus_of(member), found->id,
-					       member_now_ms(member));
+			(void)consensus_remove(consensus_of(m), found->id,
+					       now_ms(m));
 		}
-		finish(member, -ETIMEDOUT);
+		finish(m, -ETIMEDOUT);
 	}
 }
 
-/* A leader that shall go. */
-static void leave(struct member *member) ON_LOOP;
-
-static void leave(struct member *member)
+/* Transfers leadership to any voter, so that this node can be removed. */
+static void step_down(struct membership *m) ON_LOOP
 {
-	member->phase = MEMBER_LEAVING;
-	member->progress_ms = member_now_ms(member);
-	if (consensus_transfer(consensus_of(member), 0,
-			       member_now_ms(member)) != 0) {
-		finish(member, -EBUSY);
+	m->phase = MEMBERSHIP_STEPPING_DOWN;
+	m->progress_ms = now_ms(m);
+	if (consensus_transfer(consensus_of(m), 0, now_ms(m)) != 0) {
+		finish(m, -EBUSY);
 	}
 }
 
 /*
- * Members that have joined just now are connected to who led then, but perhaps
- * not yet to each other, and one of them may be the leader that is asked next.
+ * Waits until a quorum of the remaining voters is connected, then starts the
+ * removal. Members that have just joined are connected to the leader that added
+ * them, but perhaps not yet to its successor.
  */
-static void tick_gather(struct member *member,
-			const struct consensus_view *view)
+static void tick_await_quorum(struct membership *m,
+			      const struct consensus_view *view) ON_LOOP
 {
 	bool is_alone = view->n_members == 1;
 
-	if (!quorum_survives(member, view, member->target)) {
-		if (is_alone || member_now_ms(member) - member->progress_ms >=
-					MEMBER_GATHER_MS) {
-			finish(member, -EBUSY);
+	if (!quorum_survives(m, view, m->target)) {
+		if (is_alone ||
+		    now_ms(m) - m->progress_ms >= MEMBERSHIP_CONNECT_WAIT_MS) {
+			finish(m, -EBUSY);
 		}
-	} else if (member->target == member->config.node_id) {
-		leave(member);
+	} else if (m->target == m->config.node_id) {
+		step_down(m);
 	} else {
-		member->phase = MEMBER_REMOVING;
-		tick_remove(member, view);
+		m->phase = MEMBERSHIP_REMOVING;
+		tick_remove(m, view);
 	}
 }
 
-static void tick_remove(struct member *member,
-			const struct consensus_view *view)
+static void tick_remove(struct membership *m, const struct consensus_view *view)
 {
 	int rv = 0;
 
-	if (find_member(view, member->target) != NULL) {
-		rv = consensus_remove(consensus_of(member), member->target,
-				      member_now_ms(member));
+	if (find_member(view, m->target) != NULL) {
+		rv = consensus_remove(consensus_of(m), m->target, now_ms(m));
 	} else if (!view->changing) {
-		finish(member, 0); /* It may be the one that waits for it. */
-		peers_exclude(member->config.peers, member->target, view->term);
+		finish(m, 0); /* Answer first: it may be the requester. */
+		peers_exclude(m->config.peers, m->target, view->term);
 		return;
 	}
 	if (rv != 0 && rv != -EBUSY && rv != -EAGAIN) {
-		note_fault(member, rv);
-		finish(member, rv);
-	} else if (member_now_ms(member) - member->progress_ms >
-		   MEMBER_STALLED_MS) {
-		finish(member, -ETIMEDOUT);
+		report_fault(m, rv);
+		finish(m, rv);
+	} else if (now_ms(m) - m->progress_ms > MEMBERSHIP_STALLED_MS) {
+		finish(m, -ETIMEDOUT);
 	}
 }
 
 /*
- * A node without a cluster, or of another one, answers at its address: its data
- * is gone. One that only restarts says nothing of the kind.
+ * Returns whether a member has lost its data: the node at its address has no
+ * cluster, or a different one. A member that is merely restarting never refuses
+ * with ENOTEMPTY.
  */
-static bool is_wiped(struct member *member, uint64_t id) ON_LOOP;
-
-static bool is_wiped(struct member *member, uint64_t id)
+static bool is_wiped(struct membership *m, uint64_t id) ON_LOOP
 {
-	const struct peer *peer = peers_find(member->config.peers, id);
+	const struct peer *peer = peers_find(m->config.peers, id);
 
-	return peer != NULL && peer->link == NULL && peer->error == -ENOTEMPTY;
+	return peer != NULL && peer->connection == NULL &&
+	       peer->error == -ENOTEMPTY;
 }
 
 /*
- * It votes when it has caught up. One that was wiped never will, and is in the
- * way of the node that has its address now; whoever waits for it means that.
+ * Promotes a standby that has caught up, or removes one that has been wiped. A
+ * wiped standby can never catch up, and it blocks the address for the new node
+ * there. An ADD that waits for it then continues with that new node.
  */
-static int settle_standby(struct member *member, uint64_t id) ON_LOOP;
-
-static int settle_standby(struct member *member, uint64_t id)
+static int promote_or_remove(struct membership *m, uint64_t id) ON_LOOP
 {
-	struct consensus *consensus = consensus_of(member);
+	struct consensus *consensus = consensus_of(m);
 	int rv;
 
-	if (!is_wiped(member, id)) {
-		return consensus_promote(consensus, id, member_now_ms(member));
+	if (!is_wiped(m, id)) {
+		return consensus_promote(consensus, id, now_ms(m));
 	}
-	rv = consensus_remove(consensus, id, member_now_ms(member));
+	rv = consensus_remove(consensus, id, now_ms(m));
 	if (rv != 0) {
 		return rv;
 	}
-	logger_event(member->config.logger, LOGGER_WARNING, "standby-removed",
-		     "member=%016" PRIx64 " reason=\"its data is gone\"", id);
-	if (member->phase == MEMBER_CATCHING && member->target == id) {
-		member->phase = MEMBER_REPLACING;
+	logger_event(m->config.logger, LOGGER_WARNING, "standby-removed",
+		     "member=%016" PRIx64 " reason=\"it has lost its data\"",
+		     id);
+	if (m->phase == MEMBERSHIP_CATCHING_UP && m->target == id) {
+		m->phase = MEMBERSHIP_REPLACING;
 	}
 	return 0;
 }
 
-/* One at a time, whoever asked for it; some may never catch up. */
-static void settle_standbys(struct member *member,
-			    const struct consensus_view *view) ON_LOOP;
-
-static void settle_standbys(struct member *member,
-			    const struct consensus_view *view)
+/*
+ * Promotes or removes at most one standby, whether or not a request is waiting
+ * for it. Standbys that lag are skipped, because they may never catch up.
+ */
+static void tick_standbys(struct membership *m,
+			  const struct consensus_view *view) ON_LOOP
 {
 	int rv = view->changing ? 0 : -EBUSY;
 	unsigned i;
 
 	for (i = 0; rv != 0 && rv != -EIO && i < view->n_members; i++) {
 		if (!view->members[i].voter) {
-			rv = settle_standby(member, view->members[i].id);
-			note_fault(member, rv);
+			rv = promote_or_remove(m, view->members[i].id);
+			report_fault(m, rv);
 		}
 	}
 }
@@ -624,116 +622,379 @@ static bool has_standby(const struct consensus_view *view)
 	return false;
 }
 
-static void tick_leader(struct member *member,
-			const struct consensus_view *view)
+static void tick_leader(struct membership *m,
+			const struct consensus_view *view) ON_LOOP
 {
-	switch (member->phase) {
-	case MEMBER_IDLE:
-	case MEMBER_INVITING:
+	switch (m->phase) {
+	case MEMBERSHIP_IDLE:
+	case MEMBERSHIP_INVITING:
 		break;
-	case MEMBER_ADDING:
-	case MEMBER_CATCHING:
-		tick_add(member, view);
+	case MEMBERSHIP_ADDING:
+	case MEMBERSHIP_CATCHING_UP:
+		tick_add(m, view);
 		break;
-	case MEMBER_REPLACING:
-		/* The next leader must not find the old one and the new. */
+	case MEMBERSHIP_REPLACING:
+		/*
+		 * Invite only once the removal is committed, so that the next
+		 * leader cannot find both nodes.
+		 */
 		if (!view->changing) {
-			start_add(member, view);
+			start_add(m, view);
 		}
 		break;
-	case MEMBER_GATHERING:
-		tick_gather(member, view);
+	case MEMBERSHIP_AWAITING_QUORUM:
+		tick_await_quorum(m, view);
 		break;
-	case MEMBER_REMOVING:
-		tick_remove(member, view);
+	case MEMBERSHIP_REMOVING:
+		tick_remove(m, view);
 		break;
-	case MEMBER_LEAVING:
-	case MEMBER_HANDING_OVER:
-		/* Still leading after so long: it did not want it. */
-		if (member_now_ms(member) - member->progress_ms >
-		    2 * (uint64_t)member->config.election_timeout_ms) {
-			finish(member, member->phase == MEMBER_LEAVING
-					       ? -EBUSY
-					       : -EAGAIN);
+	case MEMBERSHIP_STEPPING_DOWN:
+	case MEMBERSHIP_TRANSFERRING:
+		/* This node still leads, so the transfer has failed. */
+		if (now_ms(m) - m->progress_ms >
+		    2 * (uint64_t)m->config.election_timeout_ms) {
+			finish(m, m->phase == MEMBERSHIP_STEPPING_DOWN
+					  ? -EBUSY
+					  : -EAGAIN);
 		}
 		break;
 	}
-	settle_standbys(member, view);
+	tick_standbys(m, view);
 }
 
-/* ---- Both ------------------------------------------------------------- */
+/* ---- Requester side --------------------------------------------------- */
+
+static void complete(struct membership *m, struct membership_request *request,
+		     int status)
+{
+	DL_DELETE(m->requests, request);
+	m->n_requests--;
+	request->cb(request, status);
+}
+
+static struct membership_request *find_request(struct membership *m,
+					       uint64_t id)
+{
+	struct membership_request *request;
+
+	DL_FOREACH (m->requests, request) {
+		if (request->message.id == id) {
+			return request;
+		}
+	}
+	return NULL;
+}
+
+/* Marks a request as held by no leader, so that it is sent again. */
+static void requeue(struct membership *m, struct membership_request *request)
+{
+	if (request->done) {
+		return;
+	}
+	request->sent = false;
+	if (request->waiting_since_ms == 0) {
+		request->waiting_since_ms = now_ms(m);
+	}
+}
+
+/*
+ * Handles a "not leader" answer by scheduling a retry. A non-member never
+ * learns the new leader, so the timeout keeps running across retries until the
+ * leader changes.
+ */
+static void on_not_leader(struct membership *m,
+			  struct membership_request *request)
+{
+	requeue(m, request);
+	request->redirected = true;
+}
+
+/* Returns whether this node's configuration shows the requested change. */
+static bool is_visible(struct membership *m,
+		       const struct membership_request *request) ON_LOOP
+{
+	const struct consensus_member *found = NULL;
+	struct consensus_view view;
+
+	consensus_view(*m->config.consensus, &view);
+	(void)resolve_member(m, &view, request->message.argument, &found);
+	switch (request->message.op) {
+	case WIRE_MEMBER_ADD:
+		return found != NULL && found->voter;
+	case WIRE_MEMBER_REMOVE:
+		/* A removed node never receives its own removal. */
+		return found == NULL || found->id == m->config.node_id;
+	default:
+		return true;
+	}
+}
+
+/*
+ * Handles the leader's final answer. Success is reported only once the change
+ * is visible on this node, or after VISIBLE_WAIT_MS.
+ */
+static void on_result(struct membership *m, struct membership_request *request,
+		      int status) ON_LOOP
+{
+	if (status != 0 || is_visible(m, request)) {
+		complete(m, request, status);
+	} else {
+		request->done = true;
+		request->waiting_since_ms = now_ms(m);
+	}
+}
+
+static void on_answer(struct membership *m, uint64_t id, int status)
+{
+	struct membership_request *request = find_request(m, id);
+
+	if (request != NULL && status == NOT_LEADER) {
+		on_not_leader(m, request);
+	} else if (request != NULL) {
+		on_result(m, request, status);
+	}
+}
+
+static bool knows_all_names(struct membership *m,
+			    const struct consensus_view *view) ON_LOOP
+{
+	unsigned i;
+
+	for (i = 0; i < view->n_members; i++) {
+		uint64_t id = view->members[i].id;
+		const struct peer *peer = peers_find(m->config.peers, id);
+
+		if (id != m->config.node_id &&
+		    (peer == NULL || peer->name[0] == '\0')) {
+			return false;
+		}
+	}
+	return true;
+}
+
+/*
+ * Replaces a member's name or address in a request by its id before the request
+ * is first sent. By the time of a retry, the name or address may belong to
+ * another node, and a new leader that does not know the name yet would consider
+ * the member removed. Returns false if the request should wait because some
+ * names are still unknown.
+ */
+static bool pin_member_id(struct membership *m,
+			  struct membership_request *request) ON_LOOP
+{
+	struct wire_member *message = &request->message;
+	const struct consensus_member *found;
+	struct consensus_view view;
+	int rv;
+
+	if (message->is_retry || (message->op != WIRE_MEMBER_REMOVE &&
+				  message->op != WIRE_MEMBER_TRANSFER)) {
+		return true;
+	}
+	consensus_view(*m->config.consensus, &view);
+	rv = resolve_member(m, &view, message->argument, &found);
+	if (rv == 0) {
+		(void)snprintf(message->argument, sizeof(message->argument),
+			       "%016" PRIx64, found->id);
+	}
+	return rv != -ENOENT || knows_all_names(m, &view) ||
+	       now_ms(m) - request->waiting_since_ms >=
+		       MEMBERSHIP_CONNECT_WAIT_MS;
+}
+
+static void send_request(struct membership *m,
+			 struct membership_request *request) ON_LOOP
+{
+	struct wire_message frame = {.type = WIRE_MEMBER_REQUEST};
+	uint64_t leader = m->leader;
+	bool is_local = leader == m->config.node_id;
+
+	frame.member = request->message;
+	if (!is_local && (leader == 0 ||
+			  !peers_send(m->config.peers, leader, &frame, NULL))) {
+		return;
+	}
+	request->sent = true;
+	request->waiting_since_ms =
+		request->redirected ? request->waiting_since_ms : 0;
+	if (is_local) {
+		membership_on_request(m, 0, &frame.member);
+		/* May have completed. */
+		request = find_request(m, frame.member.id);
+	}
+	if (request != NULL && request->sent) {
+		request->message.is_retry = true;
+	}
+}
+
+/* Completes a request that has timed out, and returns whether it did. */
+static bool expire(struct membership *m, struct membership_request *request)
+{
+	uint64_t waited_ms = now_ms(m) - request->waiting_since_ms;
+
+	if (request->done && waited_ms >= VISIBLE_WAIT_MS) {
+		complete(m, request, 0);
+		return true;
+	}
+	if (!request->sent && waited_ms >= m->config.request_timeout_ms) {
+		complete(m, request,
+			 request->message.is_retry ? -ETIMEDOUT : -EROFS);
+		return true;
+	}
+	return false;
+}
+
+static void tick_requests(struct membership *m) ON_LOOP
+{
+	struct membership_request *request;
+	struct membership_request *next;
+
+	DL_FOREACH_SAFE (m->requests, request, next) {
+		if (request->done && is_visible(m, request)) {
+			complete(m, request, 0);
+		} else if (!expire(m, request) && !request->sent &&
+			   pin_member_id(m, request)) {
+			send_request(m, request);
+			/* Callbacks may have freed `next`. */
+			return;
+		}
+	}
+}
+
+/* Runs timeouts while Raft is suspended and no leader can be reached. */
+static void tick_suspended(struct membership *m) ON_LOOP
+{
+	struct membership_request *request;
+	struct membership_request *next;
+
+	DL_FOREACH_SAFE (m->requests, request, next) {
+		requeue(m, request);
+		(void)expire(m, request);
+	}
+}
+
+void membership_submit(struct membership *m, struct membership_request *request)
+{
+	request->message.id = ++m->next_id;
+	request->sent = false;
+	request->done = false;
+	request->redirected = false;
+	request->waiting_since_ms = now_ms(m);
+	DL_APPEND(m->requests, request);
+	m->n_requests++;
+	if (m->closing) {
+		complete(m, request, -EROFS);
+	} else if (m->n_requests > MEMBERSHIP_REQUESTS_MAX) {
+		complete(m, request, -EBUSY);
+	} else {
+		tick(m);
+	}
+}
+
+void membership_on_answer(struct membership *m,
+			  const struct wire_member *answer)
+{
+	const struct membership_request *request = find_request(m, answer->id);
+
+	if (request != NULL && request->sent) {
+		on_answer(m, answer->id, -(int)(answer->error & 0xfff));
+	}
+}
+
+void membership_cancel(struct membership *m, uint64_t request_id)
+{
+	struct membership_request *request;
+
+	DL_FOREACH (m->requests, request) {
+		if (request->request_id == request_id) {
+			complete(m, request, -EINTR);
+			return;
+		}
+	}
+}
+
+/* ---- Timer and lifecycle ---------------------------------------------- */
 
 static void timer_cb(uv_timer_t *timer)
 {
-	struct member *member = timer->data;
+	struct membership *m = timer->data;
 
 	assert_on_loop();
-	member_tick(member);
+	tick(m);
 }
 
-static void start_timer(struct member *member)
+static void start_timer(struct membership *m)
 {
-	if (!uv_is_active((uv_handle_t *)&member->timer)) {
-		CHECK(uv_timer_start(&member->timer, timer_cb, MEMBER_TICK_MS,
+	if (!uv_is_active((uv_handle_t *)&m->timer)) {
+		CHECK(uv_timer_start(&m->timer, timer_cb, MEMBERSHIP_TICK_MS,
 				     0) == 0);
 	}
 }
 
-void member_tick(struct member *member)
+static void tick(struct membership *m)
 {
 	struct consensus_view view;
 	bool busy;
 
-	if (member->closing) {
+	if (m->closing) {
 		return;
 	}
-	if (consensus_of(member) == NULL) {
-		/* A checkpoint is being installed, which may take long. */
-		asker_tick_alone(member);
-		if (member->asked != NULL) {
-			start_timer(member);
+	if (consensus_of(m) == NULL) {
+		/* A snapshot is being installed, which may take long. */
+		tick_suspended(m);
+		if (m->requests != NULL) {
+			start_timer(m);
 		}
 		return;
 	}
-	consensus_view(consensus_of(member), &view);
+	consensus_view(consensus_of(m), &view);
 	if (view.established) {
-		tick_leader(member, &view);
-	} else if (member->phase != MEMBER_IDLE) {
-		/* Of a transfer, too: it is not known who leads now. */
-		finish(member, MEMBER_NOT_LEADING);
+		tick_leader(m, &view);
+	} else if (m->phase != MEMBERSHIP_IDLE) {
+		/* A transfer ends this way too: the next leader confirms it. */
+		finish(m, NOT_LEADER);
 	}
-	asker_tick(member);
-	busy = member->phase != MEMBER_IDLE || member->asked != NULL ||
+	tick_requests(m);
+	busy = m->phase != MEMBERSHIP_IDLE || m->requests != NULL ||
 	       (view.established && has_standby(&view));
 	if (busy) {
-		start_timer(member);
+		start_timer(m);
 	}
 }
 
-void member_changed(struct member *member, uint64_t term, uint64_t leader,
-		    uint64_t epoch)
+void membership_update(struct membership *m, uint64_t term, uint64_t leader,
+		       uint64_t epoch)
 {
-	const uint64_t key[3] = {term, leader, epoch};
+	struct membership_request *request;
 
-	if (memcmp(key, member->target_key, sizeof(key)) != 0) {
-		memcpy(member->target_key, key, sizeof(key));
-		asker_begin_anew(member);
+	if (term != m->term || leader != m->leader || epoch != m->epoch) {
+		m->term = term;
+		m->leader = leader;
+		m->epoch = epoch;
+		DL_FOREACH (m->requests, request) {
+			requeue(m, request);
+			request->redirected = false;
+		}
 	}
-	member_tick(member);
+	tick(m);
 }
 
-void member_init(struct member *member, const struct member_config *config)
+void membership_init(struct membership *m,
+		     const struct membership_config *config)
 {
-	memset(member, 0, sizeof(*member));
-	member->config = *config;
-	CHECK(uv_timer_init(&config->loop->uv, &member->timer) == 0);
-	member->timer.data = member;
+	memset(m, 0, sizeof(*m));
+	m->config = *config;
+	CHECK(uv_timer_init(&config->loop->uv, &m->timer) == 0);
+	m->timer.data = m;
 }
 
-void member_stop(struct member *member)
+void membership_stop(struct membership *m)
 {
-	member->closing = true;
-	member->phase = MEMBER_IDLE;
-	asker_stop(member);
-	uv_close((uv_handle_t *)&member->timer, NULL);
+	m->closing = true;
+	m->phase = MEMBERSHIP_IDLE;
+	while (m->requests != NULL) {
+		complete(m, m->requests,
+			 m->requests->message.is_retry ? -ETIMEDOUT : -EROFS);
+	}
+	uv_close((uv_handle_t *)&m->timer, NULL);
 }

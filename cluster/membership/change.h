@@ -1,25 +1,27 @@
 /*
- * Members: joining, leaving, handing over leadership.
+ * Membership changes: adding and removing members, changing a member's address,
+ * and transferring leadership.
  *
- *   asker    member_ask()       this node's users, or a client's connection
- *               | MEMBER_REQUEST (nothing, if this node leads)
- *   leader   member_requested() one operation at a time
- *               |
- *            ADD      invite the address -> CHANGE(+standby) -> it catches up
- *                     -> CHANGE(voter)
- *            REMOVE   CHANGE(-id); a leader that shall go hands over first,
- *                     and the asker asks the next one
- *            TRANSFER
- *            MOVE     CHANGE(the asker's address); not of a client
- *               | MEMBER_ANSWER
- *   asker    cb
+ * Any node can submit a request. It is forwarded to the leader, which runs one
+ * operation at a time, and is sent again if the leader changes.
  *
- * The configuration is touched only after the node that shall join has
- * answered: a typing error cannot cost the quorum. A standby that was left
- * behind by a leader that failed is made a voter by the next one; or removed,
- * if its data is gone by then.
+ *   requester  membership_submit()       for a local user or a client
+ *                 | MEMBER_REQUEST       (a direct call on the leader)
+ *   leader     membership_on_request()
+ *                 |  ADD       invite the node, add it as a standby, and
+ *                 |            promote it to voter once it has caught up
+ *                 |  REMOVE    remove the member; a leader first transfers
+ *                 |            leadership, and the next leader removes it
+ *                 |  TRANSFER  transfer leadership
+ *                 |  MOVE      change the requester's address (members only)
+ *                 | MEMBER_ANSWER
+ *   requester  request->cb
  *
- * Source: Ongaro, "Consensus: Bridging Theory and Practice" (2014), section 4.
+ * The configuration changes only after the new node has answered, so a mistyped
+ * address cannot cost the quorum. If a leader fails and leaves a standby
+ * behind, the next leader promotes it, or removes it if it has lost its data.
+ *
+ * Source: Ongaro, "Consensus: Bridging Theory and Practice" (2014), chapter 4.
  *
  * Thread: loop.
  */
@@ -33,42 +35,53 @@
 #include "cluster/raft/consensus.h"
 
 enum {
-	MEMBER_TICK_MS = 50, /* While an operation is under way. */
-	/* A node that joins and makes no progress for so long has failed. */
-	MEMBER_STALLED_MS = 30000,
+	MEMBERSHIP_TICK_MS = 50, /* Polling interval while work is pending. */
+	/* An operation fails after this long without progress. */
+	MEMBERSHIP_STALLED_MS = 30000,
 	/*
-	 * So long the voters that a removal leaves have to be connected to the
-	 * leader: one that does not dial does so after PEERS_PATIENCE_MS.
+	 * How long to wait for connections to the other members before a
+	 * removal. It allows for PEERS_DIAL_DELAY_MS.
 	 */
-	MEMBER_GATHER_MS = 1000,
-	MEMBER_ASKED_MAX = 64,
+	MEMBERSHIP_CONNECT_WAIT_MS = 1000,
+	MEMBERSHIP_REQUESTS_MAX = 64,
 };
 
-struct member_asked;
+struct membership_request;
 /*
- * 0, or a negative errno: -EEXIST, -ENOENT, -EBUSY (another operation, or the
- * quorum would be lost), -EINVAL (also: the name of several), -EAGAIN (a
- * transfer: the other one lags), the errors of peers_invite(), -EROFS (not
- * done), -ETIMEDOUT (unknown), -EMLINK (there are CONSENSUS_VOTERS_MAX).
+ * Reports the result of a request: 0 or a negative errno.
+ *
+ *   -EEXIST     the node is already a voter
+ *   -ENOENT     there is no such member
+ *   -EBUSY      another operation is running, or the quorum would be lost
+ *   -EINVAL     the argument is invalid, or several members have that name
+ *   -EAGAIN     the target of a leadership transfer lags
+ *   -EMLINK     the cluster already has CONSENSUS_VOTERS_MAX members
+ *   -EROFS      no leader received the request, so it had no effect
+ *   -ETIMEDOUT  the outcome is unknown
+ *   -EINTR      the request was cancelled
+ *
+ * The errors of peers_invite() are also possible.
  */
-typedef void (*member_cb)(struct member_asked *asked, int status);
+typedef void (*membership_cb)(struct membership_request *request, int status);
 
-/* One request; the caller's memory until cb. */
-struct member_asked {
-	struct wire_member request; /* op and argument are the caller's. */
-	member_cb cb;
-	uint64_t ticket; /* 0, or a number to withdraw it by. */
+/* A request submitted on this node. It must stay valid until cb is called. */
+struct membership_request {
+	struct wire_member message; /* The caller sets op and argument. */
+	membership_cb cb;
+	uint64_t request_id; /* For membership_cancel(), or 0. */
 
 	/* Private. */
-	struct member_asked *prev;
-	struct member_asked *next;
+	struct membership_request *prev;
+	struct membership_request *next;
 	bool sent;
-	bool done;            /* It only waits to see it, too. */
-	bool refused;         /* By whom it asks: that one leads no longer. */
-	uint64_t unserved_ms; /* Since when no leader has it; 0: one has. */
+	/* Succeeded, but not yet in the local configuration. */
+	bool done;
+	bool redirected; /* The presumed leader answered "not leader". */
+	/* When the current wait began, or 0 while a leader has the request. */
+	uint64_t waiting_since_ms;
 };
 
-struct member_config {
+struct membership_config {
 	struct loop *loop;
 	struct consensus **consensus;
 	struct peers *peers;
@@ -77,63 +90,73 @@ struct member_config {
 	unsigned request_timeout_ms;
 	unsigned election_timeout_ms;
 	void *ctx;
-	/* See transfer_sent(). */
-	uint64_t (*streamed_cb)(void *ctx);
+	/* Returns snapshot_sender_progress(). */
+	uint64_t (*snapshot_progress_cb)(void *ctx);
 	void (*fault_cb)(void *ctx, int rv);
 };
 
-enum member_phase {
-	MEMBER_IDLE,
-	MEMBER_INVITING,
-	MEMBER_ADDING,    /* Invited; not yet in the configuration. */
-	MEMBER_CATCHING,  /* A standby. */
-	MEMBER_REPLACING, /* It was wiped, and is removed: then again. */
-	MEMBER_GATHERING, /* May this one go? The others have to be here. */
-	MEMBER_REMOVING,
-	MEMBER_LEAVING, /* This leader has to hand over. */
-	MEMBER_HANDING_OVER,
+enum membership_phase {
+	MEMBERSHIP_IDLE,
+	MEMBERSHIP_INVITING,
+	MEMBERSHIP_ADDING,      /* Invited, but not yet in the configuration. */
+	MEMBERSHIP_CATCHING_UP, /* Added as a standby. */
+	MEMBERSHIP_REPLACING,   /* Removing a wiped standby, to invite anew. */
+	MEMBERSHIP_AWAITING_QUORUM, /* Waiting for the remaining voters. */
+	MEMBERSHIP_REMOVING,
+	MEMBERSHIP_STEPPING_DOWN, /* Transferring, to be removed. */
+	MEMBERSHIP_TRANSFERRING,
 };
 
-struct member {
-	struct member_config config;
+struct membership {
+	struct membership_config config;
 	uv_timer_t timer;
 	bool closing;
 
-	/* At the leader: the operation under way. */
-	enum member_phase phase;
-	struct wire_member request;
-	uint64_t origin; /* The peer that asked; 0: this node. */
-	uint64_t target;
-	uint64_t progress; /* A number that grows while there is some. */
+	/* Leader side: the current operation. */
+	enum membership_phase phase;
+	struct wire_member operation;
+	uint64_t origin;   /* The requesting peer, or 0 for this node. */
+	uint64_t target;   /* The member that the operation is about. */
+	uint64_t progress; /* Changes while a standby is catching up. */
 	uint64_t progress_ms;
 
-	/* At the asker. */
-	struct member_asked *asked; /* Oldest first. */
-	unsigned asked_n;
+	/* Requester side. */
+	struct membership_request *requests; /* Oldest first. */
+	unsigned n_requests;
 	uint64_t next_id;
-	uint64_t target_key[3]; /* Term, leader, epoch: as asked last. */
+	/* From the last membership_update(). */
+	uint64_t term;
+	uint64_t leader;
+	uint64_t epoch;
 };
 
-void member_init(struct member *member,
-		 const struct member_config *config) ON_LOOP;
-/* Answers what waits. */
-void member_stop(struct member *member) ON_LOOP;
-
-/* Asks; asked->cb comes later, once. */
-void member_ask(struct member *member, struct member_asked *asked) ON_LOOP;
-
-/* It is answered -EINTR; it may be done all the same. */
-void member_withdraw(struct member *member, uint64_t ticket) ON_LOOP;
-
-/* Messages. */
-void member_requested(struct member *member, uint64_t peer,
-		      const struct wire_member *request) ON_LOOP;
-void member_answered(struct member *member,
-		     const struct wire_member *answer) ON_LOOP;
+void membership_init(struct membership *membership,
+		     const struct membership_config *config) ON_LOOP;
+/* Fails all pending requests and closes the timer. */
+void membership_stop(struct membership *membership) ON_LOOP;
 
 /*
- * Role, members, leader or connections have changed. `leader` is 0 when none
- * is connected; this node's id when it leads.
+ * Submits a request. request->cb is called once, possibly from inside this
+ * call.
  */
-void member_changed(struct member *member, uint64_t term, uint64_t leader,
-		    uint64_t epoch) ON_LOOP;
+void membership_submit(struct membership *membership,
+		       struct membership_request *request) ON_LOOP;
+
+/* Completes a request with -EINTR. The operation may still take effect. */
+void membership_cancel(struct membership *membership,
+		       uint64_t request_id) ON_LOOP;
+
+/* Handles a MEMBER_REQUEST from `peer`, which is 0 for this node. */
+void membership_on_request(struct membership *membership, uint64_t peer,
+			   const struct wire_member *message) ON_LOOP;
+/* Handles a MEMBER_ANSWER. */
+void membership_on_answer(struct membership *membership,
+			  const struct wire_member *answer) ON_LOOP;
+
+/*
+ * Reports a change of role, configuration, leader or connections. `leader` is
+ * this node's id if it leads, and 0 if no leader is connected. `epoch` is that
+ * of the connection to the leader.
+ */
+void membership_update(struct membership *membership, uint64_t term,
+		       uint64_t leader, uint64_t epoch) ON_LOOP;

@@ -17,7 +17,7 @@ enum {
 	/* A running cluster dials each absent member within this time. */
 	JOIN_DIAL_WAIT_MS = 2 * PEERS_RETRY_MAX_MS,
 	/* After this silence, a foreign cluster has stopped dialling. */
-	JOIN_FOREIGN_MS = 2 * LINK_HANDSHAKE_MS,
+	JOIN_FOREIGN_MS = 2 * CONNECTION_HANDSHAKE_MS,
 };
 
 /* ---- Being invited ---------------------------------------------------- */
@@ -235,12 +235,12 @@ static void join_cb(uv_timer_t *timer)
 		peers_probe(&node->peers, next_join(node));
 		return;
 	}
-	if (node->peers.ask != NULL) {
+	if (node->peers.client != NULL) {
 		return; /* join_address must name the member that answers. */
 	}
 	memcpy(request.argument, node->identity.address, WIRE_TEXT);
-	(void)peers_ask(&node->peers, next_join(node), &request, asked_cb,
-			node);
+	(void)peers_request(&node->peers, next_join(node), &request, asked_cb,
+			    node);
 }
 
 void joining_start(struct node *node)

@@ -1,4 +1,6 @@
 /*
+ * Parsing and classification of HOST:PORT addresses.
+ *
  * Thread: any.
  */
 #include "cluster/net/address.h"

@@ -1,6 +1,7 @@
 /*
- * Addresses as text: HOST:PORT, where HOST is a name, an IPv4 address, or an
- * IPv6 address in square brackets. Nothing is looked up.
+ * Parses and classifies network addresses of the form HOST:PORT. HOST is a
+ * name, an IPv4 address, or an IPv6 address in square brackets. No function
+ * here queries DNS.
  *
  * Thread: any.
  */
@@ -10,23 +11,25 @@
 #include <sys/socket.h>
 
 enum {
-	ADDRESS_MAX = 256, /* Bytes, with the NUL. */
+	ADDRESS_MAX = 256, /* Bytes, including the NUL. */
 	ADDRESS_PORT_MAX = 8,
 };
 
 /*
- * Splits it; the host is without the brackets of IPv6. Errors: -EINVAL.
+ * Splits an address into host and port, and strips the brackets from an IPv6
+ * host.
+ * Errors: -EINVAL.
  */
 int address_split(const char *address, char host[ADDRESS_MAX],
 		  char port[ADDRESS_PORT_MAX]);
 
 /*
- * Of an address that address_split() takes: only this machine can reach it.
- * "localhost" is taken at its word, no other name is.
+ * Returns whether the host is a numeric loopback address or "localhost".
+ * Returns false for every other name and for a malformed address.
  */
 bool address_is_loopback(const char *address);
 
-/* It stands for all addresses of a machine: 0.0.0.0 or [::]. */
+/* Returns whether the host is 0.0.0.0 or [::]. */
 bool address_is_wildcard(const char *address);
 
 /*
@@ -35,9 +38,12 @@ bool address_is_wildcard(const char *address);
  */
 bool address_parse(const char *address, struct sockaddr_storage *out);
 
-/* The checks above for a resolved address, including IPv4-mapped ones. */
+/* Apply the two checks above to a socket address, which may be IPv4-mapped. */
 bool address_resolved_is_loopback(const struct sockaddr *address);
 bool address_resolved_is_wildcard(const struct sockaddr *address);
 
-/* What the wire takes for an address or a name: printable, without blanks. */
+/*
+ * Returns whether the text is printable ASCII without spaces, as the wire
+ * protocol requires of addresses and node names.
+ */
 bool address_is_plain(const char *text);

@@ -1,18 +1,17 @@
 /*
- * The life of a link:
+ * Sets up a connection, runs its handshake and splits its input into frames.
  *
- *   link_dial()      resolved_cb()      opened()       frames: on_hello()
- *   look the name -> try_next()      -> HELLO       ->   on_proof() -> up
- *      up            each address in
- *                    turn, until one
- *                    answers
- *   link_accept()  ------------------------------------> the same
+ *   connection_dial() -> resolved_cb() -> try_next() -> open_cb() sends HELLO
+ *     looks up the name                   each address       |
+ *                                         in turn            v
+ *   connection_accept() ------------------------> on_hello() -> on_auth() -> up
  *
  * A numeric address needs no lookup. While a lookup is slow, the fallback
  * address is tried once a second.
  *
- * Every end goes through finish(): the owner hears of it once, and the memory
- * goes when libuv has let go of the last handle.
+ * Every way of ending goes through connection_close(). The memory is freed once
+ * no lookup is pending, no frame is being delivered, and libuv has closed the
+ * timer.
  *
  * Thread: loop.
  */
@@ -32,350 +31,330 @@
 #include "store/base/check.h"
 #include "store/base/random.h"
 
-enum { BUF_MIN = 4096, BUF_KEPT = 256 * 1024 };
+enum { BUF_MIN = 4096, BUF_RETAINED_MAX = 256 * 1024 };
 
-static void send_now(struct link *link, const struct wire_message *m,
-		     struct entry *const *entries) ON_LOOP;
-static void finish(struct link *link, int error) ON_LOOP;
-static void fail_attempt(struct link *link, int error) ON_LOOP;
-static void wait_for_lookup(struct link *link) ON_LOOP;
-static void opened(void *ctx) ON_LOOP;
-static void send_hello(struct link *link) ON_LOOP;
-static void send_proof(struct link *link) ON_LOOP;
-static void arrived(void *ctx, const uint8_t *bytes, size_t len) ON_LOOP;
-static void take_frames(struct link *link, const uint8_t *bytes,
-			size_t len) ON_LOOP;
-static size_t take_frame(struct link *link, const uint8_t *bytes, size_t len,
-			 size_t *wanted) ON_LOOP;
-static void on_message(struct link *link, struct wire_message *m) ON_LOOP;
-static void on_hello(struct link *link, const struct wire_hello *hello) ON_LOOP;
-static void on_proof(struct link *link, const uint8_t mac[WIRE_MAC]) ON_LOOP;
-static void has_room(void *ctx);
-static void broken(void *ctx, int rv) ON_LOOP;
+static void fail_attempt(struct connection *c, int error) ON_LOOP;
+static void wait_for_lookup(struct connection *c) ON_LOOP;
+static void open_cb(void *ctx) ON_LOOP;
+static void data_cb(void *ctx, const uint8_t *bytes, size_t len) ON_LOOP;
+static void drain_cb(void *ctx);
+static void stream_ended_cb(void *ctx, int rv) ON_LOOP;
 
-/* ---- The end ---------------------------------------------------------- */
+/* ---- Closing ---------------------------------------------------------- */
 
 static void timer_closed_cb(uv_handle_t *handle)
 {
-	struct link *link = handle->data;
+	struct connection *c = handle->data;
 
-	uv_freeaddrinfo(link->found);
-	free(link->buf);
-	free(link);
+	uv_freeaddrinfo(c->found);
+	free(c->buf);
+	free(c);
 }
 
-static void release(struct link *link)
+static void release(struct connection *c)
 {
-	if (!link->looking_up && !link->inside &&
-	    !uv_is_closing((uv_handle_t *)&link->timer)) {
-		uv_close((uv_handle_t *)&link->timer, timer_closed_cb);
+	if (!c->looking_up && !c->delivering &&
+	    !uv_is_closing((uv_handle_t *)&c->timer)) {
+		uv_close((uv_handle_t *)&c->timer, timer_closed_cb);
 	}
 }
 
-static void send_now(struct link *link, const struct wire_message *m,
-		     struct entry *const *entries)
+static void send_now(struct connection *c, const struct wire_message *m,
+		     struct entry *const *entries) ON_LOOP
 {
 	struct wire_frame frame = wire_encode(m, entries);
 
-	stream_write(link->stream, frame.bytes, frame.len);
+	tcp_write(c->stream, frame.bytes, frame.len);
 }
 
-void link_close(struct link *link, uint32_t refused)
+void connection_close(struct connection *c, uint32_t refused)
 {
 	const struct wire_message m = {.type = WIRE_REFUSED,
 				       .refused = refused};
 
-	if (link->closed) {
+	if (c->closed) {
 		return;
 	}
-	link->closed = true;
-	link->is_up = false;
-	if (link->stream != NULL && refused != 0) {
-		send_now(link, &m, NULL);
-		stream_close_gently(link->stream, LINK_LINGER_MS);
-	} else if (link->stream != NULL) {
-		stream_close(link->stream);
+	c->closed = true;
+	c->is_up = false;
+	if (c->stream != NULL && refused != 0) {
+		send_now(c, &m, NULL);
+		tcp_close_linger(c->stream, CONNECTION_LINGER_MS);
+	} else if (c->stream != NULL) {
+		tcp_close(c->stream);
 	}
-	link->stream = NULL;
-	if (link->looking_up) {
-		(void)uv_cancel((uv_req_t *)&link->lookup);
+	c->stream = NULL;
+	if (c->looking_up) {
+		(void)uv_cancel((uv_req_t *)&c->lookup);
 	}
-	release(link);
+	release(c);
 }
 
-static void finish(struct link *link, int error)
+static void finish(struct connection *c, int error) ON_LOOP
 {
-	if (!link->closed) {
-		link->config.ended_cb(link->config.ctx, link, error);
-		link_close(link, 0);
+	if (!c->closed) {
+		c->config.ended_cb(c->config.ctx, c, error);
+		connection_close(c, 0);
 	}
 }
 
-void link_refuse(struct link *link, int error, const char *why)
+void connection_refuse(struct connection *c, int error, const char *why)
 {
-	logger_event(link->config.logger, LOGGER_WARNING, "connection-refused",
+	logger_event(c->config.logger, LOGGER_WARNING, "connection-refused",
 		     "peer=%016llx address=%s reason=\"%s\"",
-		     (unsigned long long)link->hello.node_id,
-		     link->hello.address[0] == '\0' ? "unknown"
-						    : link->hello.address,
+		     (unsigned long long)c->hello.node_id,
+		     c->hello.address[0] == '\0' ? "unknown" : c->hello.address,
 		     why);
-	if (!link->closed) {
-		link->config.ended_cb(link->config.ctx, link, -error);
-		link_close(link, (uint32_t)error);
+	if (!c->closed) {
+		c->config.ended_cb(c->config.ctx, c, -error);
+		connection_close(c, (uint32_t)error);
 	}
 }
 
 static void timer_cb(uv_timer_t *timer)
 {
-	struct link *link = timer->data;
+	struct connection *c = timer->data;
 
 	assert_on_loop();
-	if (link->looking_up && !link->opened) {
-		wait_for_lookup(link);
+	if (c->looking_up && !c->opened) {
+		wait_for_lookup(c);
 	} else {
-		fail_attempt(link, -ETIMEDOUT);
+		fail_attempt(c, -ETIMEDOUT);
 	}
 }
 
-/* ---- Beginning -------------------------------------------------------- */
+/* ---- Dialling and accepting ------------------------------------------- */
 
-static struct link *new_link(const struct link_config *config)
+static struct connection *new_connection(const struct connection_config *config)
 {
-	struct link *link = check_calloc(1, sizeof(*link));
-	const struct link_identity *self = config->identity;
+	struct connection *c = check_calloc(1, sizeof(*c));
+	const struct connection_identity *self = config->identity;
 
-	link->config = *config;
-	link->own = (struct wire_hello){
+	c->config = *config;
+	c->own = (struct wire_hello){
 		.version = WIRE_VERSION,
 		.cluster_id = self->cluster_id,
 		.node_id = self->node_id,
 	};
-	memcpy(link->own.address, self->address, WIRE_TEXT);
-	memcpy(link->own.name, self->name, WIRE_TEXT);
-	random_bytes(link->own.nonce, WIRE_NONCE);
-	link->heard_ms = uv_now(config->uv);
-	link->deadline_ms = link->heard_ms + LINK_HANDSHAKE_MS;
-	CHECK(uv_timer_init(config->uv, &link->timer) == 0);
-	link->timer.data = link;
-	CHECK(uv_timer_start(&link->timer, timer_cb, LINK_HANDSHAKE_MS, 0) ==
+	memcpy(c->own.address, self->address, WIRE_TEXT);
+	memcpy(c->own.name, self->name, WIRE_TEXT);
+	random_bytes(c->own.nonce, WIRE_NONCE);
+	c->received_ms = uv_now(config->uv);
+	c->deadline_ms = c->received_ms + CONNECTION_HANDSHAKE_MS;
+	CHECK(uv_timer_init(config->uv, &c->timer) == 0);
+	c->timer.data = c;
+	CHECK(uv_timer_start(&c->timer, timer_cb, CONNECTION_HANDSHAKE_MS, 0) ==
 	      0);
-	return link;
+	return c;
 }
 
-static struct stream_config stream_config_of(struct link *link)
+static struct tcp_config tcp_config_of(struct connection *c)
 {
-	return (struct stream_config){
-		.uv = link->config.uv,
-		.ctx = link,
-		.open_cb = opened,
-		.data_cb = arrived,
-		.room_cb = has_room,
-		.broken_cb = broken,
+	return (struct tcp_config){
+		.uv = c->config.uv,
+		.ctx = c,
+		.open_cb = open_cb,
+		.data_cb = data_cb,
+		.drain_cb = drain_cb,
+		.ended_cb = stream_ended_cb,
 	};
 }
 
-static void start_timer(struct link *link, uint64_t at_most_ms)
+static void start_timer(struct connection *c, uint64_t at_most_ms)
 {
-	uint64_t now_ms = uv_now(link->config.uv);
+	uint64_t now_ms = uv_now(c->config.uv);
 	uint64_t left_ms =
-		link->deadline_ms > now_ms ? link->deadline_ms - now_ms : 0;
+		c->deadline_ms > now_ms ? c->deadline_ms - now_ms : 0;
 
-	CHECK(uv_timer_start(&link->timer, timer_cb,
+	CHECK(uv_timer_start(&c->timer, timer_cb,
 			     left_ms < at_most_ms ? left_ms : at_most_ms,
 			     0) == 0);
 }
 
 /* Returns 0 if the attempt has started. */
-static int try_address(struct link *link, const struct sockaddr *address,
-		       bool is_last) ON_LOOP;
-
-static int try_address(struct link *link, const struct sockaddr *address,
-		       bool is_last)
+static int try_address(struct connection *c, const struct sockaddr *address,
+		       bool is_last) ON_LOOP
 {
-	const struct stream_config config = stream_config_of(link);
-	int rv = stream_connect(&link->stream, &config, address);
+	const struct tcp_config config = tcp_config_of(c);
+	int rv = tcp_connect(&c->stream, &config, address);
 
 	if (rv == 0) {
-		memcpy(&link->target, address,
+		memcpy(&c->target, address,
 		       address->sa_family == AF_INET6
 			       ? sizeof(struct sockaddr_in6)
 			       : sizeof(struct sockaddr_in));
-		start_timer(link,
-			    is_last ? LINK_HANDSHAKE_MS : LINK_ATTEMPT_MS);
+		start_timer(c, is_last ? CONNECTION_HANDSHAKE_MS
+				       : CONNECTION_ATTEMPT_MS);
 	}
 	return rv;
 }
 
-/* `error`: why the one before was no good. */
-static void try_next(struct link *link, int error) ON_LOOP;
-
-static void try_next(struct link *link, int error)
+/* Tries the remaining addresses. `error` is why the previous attempt failed. */
+static void try_next(struct connection *c, int error) ON_LOOP
 {
 	const struct sockaddr *address;
 
-	while (link->next != NULL) {
-		address = link->next->ai_addr;
-		link->next = link->next->ai_next;
-		error = try_address(link, address, link->next == NULL);
+	while (c->next != NULL) {
+		address = c->next->ai_addr;
+		c->next = c->next->ai_next;
+		error = try_address(c, address, c->next == NULL);
 		if (error == 0) {
 			return;
 		}
 	}
-	if (link->found == NULL && link->direct.ss_family != AF_UNSPEC) {
-		error = try_address(link, (struct sockaddr *)&link->direct,
-				    true);
-		link->direct.ss_family = AF_UNSPEC;
+	if (c->found == NULL && c->direct.ss_family != AF_UNSPEC) {
+		error = try_address(c, (struct sockaddr *)&c->direct, true);
+		c->direct.ss_family = AF_UNSPEC;
 		if (error == 0) {
 			return;
 		}
 	}
-	finish(link, link->lookup_rv != 0 ? link->lookup_rv : error);
+	finish(c, c->lookup_rv != 0 ? c->lookup_rv : error);
 }
 
-static void end_attempt(struct link *link) ON_LOOP;
-
-static void end_attempt(struct link *link)
+static void end_attempt(struct connection *c) ON_LOOP
 {
-	if (link->stream != NULL) {
-		stream_close(link->stream);
-		link->stream = NULL;
+	if (c->stream != NULL) {
+		tcp_close(c->stream);
+		c->stream = NULL;
 	}
 }
 
-/* It broke, or took too long: there may be another address. */
-static void fail_attempt(struct link *link, int error)
+/* Handles an error or timeout. While dialling, moves on to the next address. */
+static void fail_attempt(struct connection *c, int error)
 {
-	if (link->opened || !link->dialled) {
-		finish(link, error);
+	if (c->opened || !c->dialled) {
+		finish(c, error);
 		return;
 	}
-	end_attempt(link);
-	if (!link->looking_up) {
-		try_next(link, error);
+	end_attempt(c);
+	if (!c->looking_up) {
+		try_next(c, error);
 	} /* Otherwise the timer or the lookup continues. */
 }
 
-static void fail_lookup(struct link *link, int status)
+static void fail_lookup(struct connection *c, int status)
 {
-	link->lookup_rv = status == UV_EINVAL ? -EINVAL : -LINK_LOOKUP_FAILED;
-	logger_event(link->config.logger, LOGGER_WARNING, "lookup-failed",
-		     "host=%s reason=\"%s\"", link->host, uv_strerror(status));
+	c->lookup_rv =
+		status == UV_EINVAL ? -EINVAL : -CONNECTION_LOOKUP_FAILED;
+	logger_event(c->config.logger, LOGGER_WARNING, "lookup-failed",
+		     "host=%s reason=\"%s\"", c->host, uv_strerror(status));
 }
 
-/* Runs every LINK_ATTEMPT_MS until the lookup ends. */
-static void wait_for_lookup(struct link *link)
+/* Runs every CONNECTION_ATTEMPT_MS until the lookup ends. */
+static void wait_for_lookup(struct connection *c)
 {
-	end_attempt(link);
-	if (uv_now(link->config.uv) >= link->deadline_ms) {
-		fail_lookup(link, UV_ETIMEDOUT);
-		finish(link, link->lookup_rv);
+	end_attempt(c);
+	if (uv_now(c->config.uv) >= c->deadline_ms) {
+		fail_lookup(c, UV_ETIMEDOUT);
+		finish(c, c->lookup_rv);
 		return;
 	}
-	if (link->direct.ss_family != AF_UNSPEC) {
-		(void)try_address(link, (struct sockaddr *)&link->direct,
-				  false);
+	if (c->direct.ss_family != AF_UNSPEC) {
+		(void)try_address(c, (struct sockaddr *)&c->direct, false);
 	}
-	start_timer(link, LINK_ATTEMPT_MS);
+	start_timer(c, CONNECTION_ATTEMPT_MS);
 }
 
-static void start_handshake_clock(struct link *link)
+static void start_handshake_clock(struct connection *c)
 {
-	link->heard_ms = uv_now(link->config.uv);
-	link->deadline_ms = link->heard_ms + LINK_HANDSHAKE_MS;
+	c->received_ms = uv_now(c->config.uv);
+	c->deadline_ms = c->received_ms + CONNECTION_HANDSHAKE_MS;
 }
 
 static void resolved_cb(uv_getaddrinfo_t *request, int status,
 			struct addrinfo *found)
 {
-	struct link *link = CONTAINER_OF(request, struct link, lookup);
+	struct connection *c = CONTAINER_OF(request, struct connection, lookup);
 
 	assert_on_loop();
-	link->looking_up = false;
-	link->found = found;
-	if (link->closed) {
-		release(link);
+	c->looking_up = false;
+	c->found = found;
+	if (c->closed) {
+		release(c);
 		return;
 	}
-	if (link->opened) {
+	if (c->opened) {
 		return; /* The fallback address was faster. */
 	}
 	if (status != 0) {
-		fail_lookup(link, status);
+		fail_lookup(c, status);
 	}
-	end_attempt(link);
-	start_handshake_clock(link);
-	link->next = found;
-	try_next(link, -EHOSTUNREACH);
+	end_attempt(c);
+	start_handshake_clock(c);
+	c->next = found;
+	try_next(c, -EHOSTUNREACH);
 }
 
-struct link *link_dial(const struct link_config *config, const char *address,
-		       enum wire_purpose purpose)
+struct connection *connection_dial(const struct connection_config *config,
+				   const char *address,
+				   enum wire_purpose purpose)
 {
 	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM,
 				       .ai_flags = AI_NUMERICSERV};
-	struct link *link = new_link(config);
+	struct connection *c = new_connection(config);
 	char port[ADDRESS_PORT_MAX] = "";
-	int rv = address_split(address, link->host, port);
+	int rv = address_split(address, c->host, port);
 
-	link->dialled = true;
-	link->purpose = (uint8_t)purpose;
-	link->own.purpose = (uint8_t)purpose;
-	/* A numeric address must not queue behind slow lookups in the pool. */
-	if (rv == 0 && !address_parse(address, &link->direct)) {
-		rv = uv_getaddrinfo(config->uv, &link->lookup, resolved_cb,
-				    link->host, port, &hints);
-		link->looking_up = rv == 0;
+	c->dialled = true;
+	c->purpose = (uint8_t)purpose;
+	c->own.purpose = (uint8_t)purpose;
+	/* A numeric address must not wait behind slow lookups. */
+	if (rv == 0 && !address_parse(address, &c->direct)) {
+		rv = uv_getaddrinfo(config->uv, &c->lookup, resolved_cb,
+				    c->host, port, &hints);
+		c->looking_up = rv == 0;
 	}
-	link->lookup_rv = rv;
-	if (link->looking_up) {
-		link->deadline_ms = link->heard_ms + LINK_LOOKUP_MS;
+	c->lookup_rv = rv;
+	if (c->looking_up) {
+		c->deadline_ms = c->received_ms + CONNECTION_LOOKUP_MS;
 	}
 	/* The timer continues: no callback comes from inside this call. */
-	start_timer(link, link->looking_up ? LINK_ATTEMPT_MS : 0);
-	return link;
+	start_timer(c, c->looking_up ? CONNECTION_ATTEMPT_MS : 0);
+	return c;
 }
 
-void link_set_fallback(struct link *link,
-		       const struct sockaddr_storage *address)
+void connection_set_fallback(struct connection *c,
+			     const struct sockaddr_storage *address)
 {
-	if (link->looking_up) {
-		link->direct = *address;
+	if (c->looking_up) {
+		c->direct = *address;
 	}
 }
 
-struct link *link_accept(const struct link_config *config,
-			 uv_stream_t *listener)
+struct connection *connection_accept(const struct connection_config *config,
+				     uv_stream_t *listener)
 {
-	struct link *link = new_link(config);
-	const struct stream_config stream = stream_config_of(link);
+	struct connection *c = new_connection(config);
+	const struct tcp_config stream = tcp_config_of(c);
 
-	if (stream_accept(&link->stream, &stream, listener) != 0) {
-		link_close(link, 0);
+	if (tcp_accept(&c->stream, &stream, listener) != 0) {
+		connection_close(c, 0);
 		return NULL;
 	}
-	return link;
+	return c;
 }
 
-/* ---- Who is there ----------------------------------------------------- */
+/* ---- Handshake -------------------------------------------------------- */
 
-static void send_hello(struct link *link)
+static void send_hello(struct connection *c) ON_LOOP
 {
 	struct wire_message m = {.type = WIRE_HELLO};
 
-	m.hello = link->own;
-	send_now(link, &m, NULL);
+	m.hello = c->own;
+	send_now(c, &m, NULL);
 }
 
-static void opened(void *ctx)
+static void open_cb(void *ctx)
 {
-	struct link *link = ctx;
+	struct connection *c = ctx;
 
-	link->opened = true;
-	if (link->looking_up) {
-		start_handshake_clock(link);
+	c->opened = true;
+	if (c->looking_up) {
+		start_handshake_clock(c);
 	}
-	start_timer(link, LINK_HANDSHAKE_MS);
-	send_hello(link);
+	start_timer(c, CONNECTION_HANDSHAKE_MS);
+	send_hello(c);
 }
 
 static void mac_hello(struct bytes_writer *w, const struct wire_hello *hello)
@@ -389,14 +368,14 @@ static void mac_hello(struct bytes_writer *w, const struct wire_hello *hello)
 	bytes_put(w, hello->name, WIRE_TEXT);
 }
 
-/* What the side that dialled, or the other one, has to say as its proof. */
-static void make_proof(const struct link *link, bool of_dialler,
-		       uint8_t mac[WIRE_MAC])
+/* Computes the MAC that the dialler, or else the acceptor, must send. */
+static void compute_mac(const struct connection *c, bool for_dialler,
+			uint8_t mac[WIRE_MAC])
 {
-	const struct link_identity *self = link->config.identity;
+	const struct connection_identity *self = c->config.identity;
 	uint8_t text[1 + 2 * (2 + 1 + 8 + 8 + WIRE_NONCE + 2 * WIRE_TEXT)];
 	struct bytes_writer w = bytes_writer_init(text, sizeof(text));
-	uint8_t key[LINK_TOKEN_MAX + 1];
+	uint8_t key[CONNECTION_TOKEN_MAX + 1];
 	size_t key_len = self->token_len;
 	unsigned len = WIRE_MAC;
 
@@ -405,174 +384,177 @@ static void make_proof(const struct link *link, bool of_dialler,
 		return;
 	}
 	memcpy(key, self->token, key_len);
-	if (link->toggles_cr) {
+	if (c->toggles_cr) {
 		key[key_len] = '\r';
 		key_len = key[key_len - 1] == '\r' ? key_len - 1 : key_len + 1;
 	}
-	bytes_put_u8(&w, of_dialler ? 'd' : 'a');
-	mac_hello(&w, link->dialled ? &link->own : &link->hello);
-	mac_hello(&w, link->dialled ? &link->hello : &link->own);
+	bytes_put_u8(&w, for_dialler ? 'd' : 'a');
+	mac_hello(&w, c->dialled ? &c->own : &c->hello);
+	mac_hello(&w, c->dialled ? &c->hello : &c->own);
 	CHECK(!w.failed && w.left == 0);
 	CHECK(HMAC(EVP_sha256(), key, (int)key_len, text, sizeof(text), mac,
 		   &len) != NULL &&
 	      len == WIRE_MAC);
 }
 
-static void send_proof(struct link *link)
+static void send_auth(struct connection *c) ON_LOOP
 {
-	struct wire_message m = {.type = WIRE_PROOF};
+	struct wire_message m = {.type = WIRE_AUTH};
 
-	make_proof(link, link->dialled, m.mac);
-	send_now(link, &m, NULL);
+	compute_mac(c, c->dialled, m.mac);
+	send_now(c, &m, NULL);
 }
 
-static void on_hello(struct link *link, const struct wire_hello *hello)
+static void on_hello(struct connection *c,
+		     const struct wire_hello *hello) ON_LOOP
 {
 	int error = 0;
 
-	link->heard_hello = true;
-	link->hello = *hello;
-	if (!link->dialled) {
-		link->purpose = hello->purpose;
+	c->has_hello = true;
+	c->hello = *hello;
+	if (!c->dialled) {
+		c->purpose = hello->purpose;
 	}
 	if (hello->version != WIRE_VERSION || hello->node_id == 0 ||
-	    link->purpose < WIRE_PEER || link->purpose > WIRE_CLIENT) {
-		link_refuse(link, EPROTO, "another version of the protocol");
+	    c->purpose < WIRE_PEER || c->purpose > WIRE_CLIENT) {
+		connection_refuse(c, EPROTO, "incompatible protocol version");
 		return;
 	}
-	error = link->config.hello_cb(link->config.ctx, link);
+	error = c->config.hello_cb(c->config.ctx, c);
 	if (error < 0) {
-		link->config.ended_cb(link->config.ctx, link, error);
-		link_close(link, (uint32_t)-error);
+		c->config.ended_cb(c->config.ctx, c, error);
+		connection_close(c, (uint32_t)-error);
 		return;
 	}
 	if (error != 0) {
-		link_refuse(link, error, strerror(error));
+		connection_refuse(c, error, strerror(error));
 		return;
 	}
-	if (!link->dialled) {
-		/* It answers for what it was asked for. */
-		link->own.purpose = link->purpose;
-		send_hello(link);
-		send_proof(link);
+	if (!c->dialled) {
+		/* The reply echoes the dialler's purpose. */
+		c->own.purpose = c->purpose;
+		send_hello(c);
+		send_auth(c);
 	}
 }
 
-static void on_proof(struct link *link, const uint8_t mac[WIRE_MAC])
+static void on_auth(struct connection *c, const uint8_t mac[WIRE_MAC]) ON_LOOP
 {
-	uint8_t wanted[WIRE_MAC];
+	uint8_t expected[WIRE_MAC];
 
-	make_proof(link, !link->dialled, wanted);
-	if (link->dialled && CRYPTO_memcmp(mac, wanted, WIRE_MAC) != 0) {
+	compute_mac(c, !c->dialled, expected);
+	if (c->dialled && CRYPTO_memcmp(mac, expected, WIRE_MAC) != 0) {
 		/*
 		 * A token read from a file with CRLF ends in CR. The acceptor
-		 * proves first, so the dialler adopts the acceptor's form.
+		 * sends AUTH first, so the dialler adopts the acceptor's form.
 		 */
-		link->toggles_cr = true;
-		make_proof(link, false, wanted);
+		c->toggles_cr = true;
+		compute_mac(c, false, expected);
 	}
-	if (CRYPTO_memcmp(mac, wanted, WIRE_MAC) != 0) {
-		link_refuse(link, EKEYREJECTED, "the token is another one");
+	if (CRYPTO_memcmp(mac, expected, WIRE_MAC) != 0) {
+		connection_refuse(c, EKEYREJECTED, "the tokens do not match");
 		return;
 	}
-	if (link->dialled) {
-		send_proof(link);
+	if (c->dialled) {
+		send_auth(c);
 	}
-	CHECK(uv_timer_stop(&link->timer) == 0);
-	link->is_up = true;
-	link->config.up_cb(link->config.ctx, link);
+	CHECK(uv_timer_stop(&c->timer) == 0);
+	c->is_up = true;
+	c->config.up_cb(c->config.ctx, c);
 }
 
 /* ---- Frames ----------------------------------------------------------- */
 
-static void on_message(struct link *link, struct wire_message *m)
+static void on_message(struct connection *c, struct wire_message *m) ON_LOOP
 {
 	if (m->type == WIRE_REFUSED) {
-		finish(link, m->refused > 0 && m->refused < 4096
-				     ? (int)m->refused
-				     : EPROTO);
-	} else if (link->is_up && m->type != WIRE_HELLO &&
-		   m->type != WIRE_PROOF) {
-		link->config.message_cb(link->config.ctx, link, m);
-	} else if (m->type == WIRE_HELLO && !link->heard_hello) {
-		on_hello(link, &m->hello);
-	} else if (m->type == WIRE_PROOF && link->heard_hello && !link->is_up) {
-		on_proof(link, m->mac);
+		finish(c, m->refused > 0 && m->refused < 4096 ? (int)m->refused
+							      : EPROTO);
+	} else if (c->is_up && m->type != WIRE_HELLO && m->type != WIRE_AUTH) {
+		c->config.message_cb(c->config.ctx, c, m);
+	} else if (m->type == WIRE_HELLO && !c->has_hello) {
+		on_hello(c, &m->hello);
+	} else if (m->type == WIRE_AUTH && c->has_hello && !c->is_up) {
+		on_auth(c, m->mac);
 	} else {
-		link_refuse(link, EPROTO, "a message out of its turn");
+		connection_refuse(c, EPROTO, "unexpected message");
 	}
 }
 
-static void keep(struct link *link, const uint8_t *bytes, size_t len,
-		 size_t wanted)
+static void buffer_bytes(struct connection *c, const uint8_t *bytes, size_t len,
+			 size_t wanted)
 {
-	if (wanted > link->size) {
-		link->size = wanted > BUF_MIN ? wanted : BUF_MIN;
-		link->buf = check_realloc(link->buf, link->size);
+	if (wanted > c->size) {
+		c->size = wanted > BUF_MIN ? wanted : BUF_MIN;
+		c->buf = check_realloc(c->buf, c->size);
 	}
-	memcpy(link->buf + link->len, bytes, len);
-	link->len += len;
+	memcpy(c->buf + c->len, bytes, len);
+	c->len += len;
 }
 
-/* A large frame is rare: its room is not kept for each link. */
-static void shrink(struct link *link)
+/* Frees a large buffer after use, because large frames are rare. */
+static void shrink_buffer(struct connection *c)
 {
-	if (link->size > BUF_KEPT) {
-		free(link->buf);
-		link->buf = NULL;
-		link->size = 0;
+	if (c->size > BUF_RETAINED_MAX) {
+		free(c->buf);
+		c->buf = NULL;
+		c->size = 0;
 	}
 }
 
-static size_t body_max(const struct link *link)
+static size_t body_max(const struct connection *c)
 {
-	return link->is_peer ? WIRE_BODY_MAX : WIRE_STRANGER_MAX;
+	return c->is_peer ? WIRE_BODY_MAX : WIRE_NON_PEER_BODY_MAX;
 }
 
-/* Handles one frame; returns the bytes it took, 0: more are needed. */
-static size_t take_frame(struct link *link, const uint8_t *bytes, size_t len,
-			 size_t *wanted)
+/*
+ * Handles one frame and returns its length, or 0 if it is incomplete or
+ * invalid.
+ */
+static size_t take_frame(struct connection *c, const uint8_t *bytes, size_t len,
+			 size_t *wanted) ON_LOOP
 {
 	struct wire_message m;
-	ptrdiff_t n = wire_decode(bytes, len, body_max(link), &m, wanted);
+	ptrdiff_t n = wire_decode(bytes, len, body_max(c), &m, wanted);
 
 	if (n < 0) {
-		link_refuse(link, EPROTO, "no frame of this protocol");
+		connection_refuse(c, EPROTO, "malformed frame");
 		return 0;
 	}
 	if (n > 0) {
-		on_message(link, &m);
+		on_message(c, &m);
 	}
 	return (size_t)n;
 }
 
-/* First what is kept of an unfinished frame, then straight from the bytes. */
-static void take_frames(struct link *link, const uint8_t *bytes, size_t len)
+/* Completes the buffered frame, then decodes the rest without copying. */
+static void take_frames(struct connection *c, const uint8_t *bytes,
+			size_t len) ON_LOOP
 {
 	size_t wanted = 0;
 	size_t part;
 	size_t n;
 
-	while (!link->closed && link->len > 0) {
-		n = take_frame(link, link->buf, link->len, &wanted);
+	while (!c->closed && c->len > 0) {
+		n = take_frame(c, c->buf, c->len, &wanted);
 		if (n > 0) {
-			CHECK(n == link->len);
-			link->len = 0;
-			shrink(link);
-		} else if (link->closed || len == 0) {
+			CHECK(n == c->len);
+			c->len = 0;
+			shrink_buffer(c);
+		} else if (c->closed || len == 0) {
 			return;
 		} else {
-			part = wanted - link->len;
+			part = wanted - c->len;
 			part = part < len ? part : len;
-			keep(link, bytes, part, wanted);
+			buffer_bytes(c, bytes, part, wanted);
 			bytes += part;
 			len -= part;
 		}
 	}
-	while (!link->closed && len > 0) {
-		n = take_frame(link, bytes, len, &wanted);
-		if (n == 0 && !link->closed) {
-			keep(link, bytes, len, wanted);
+	while (!c->closed && len > 0) {
+		n = take_frame(c, bytes, len, &wanted);
+		if (n == 0 && !c->closed) {
+			buffer_bytes(c, bytes, len, wanted);
 			return;
 		}
 		bytes += n;
@@ -580,49 +562,48 @@ static void take_frames(struct link *link, const uint8_t *bytes, size_t len)
 	}
 }
 
-static void arrived(void *ctx, const uint8_t *bytes, size_t len)
+static void data_cb(void *ctx, const uint8_t *bytes, size_t len)
 {
-	struct link *link = ctx;
+	struct connection *c = ctx;
 
-	link->heard_ms = uv_now(link->config.uv);
-	link->inside = true;
-	take_frames(link, bytes, len);
-	link->inside = false;
-	if (link->closed) {
-		release(link);
+	c->received_ms = uv_now(c->config.uv);
+	c->delivering = true;
+	take_frames(c, bytes, len);
+	c->delivering = false;
+	if (c->closed) {
+		release(c);
 	}
 }
 
-static void has_room(void *ctx)
+static void drain_cb(void *ctx)
 {
-	struct link *link = ctx;
+	struct connection *c = ctx;
 
-	if (link->is_up) {
-		link->config.room_cb(link->config.ctx, link);
+	if (c->is_up) {
+		c->config.drain_cb(c->config.ctx, c);
 	}
 }
 
-static void broken(void *ctx, int rv)
+static void stream_ended_cb(void *ctx, int rv)
 {
 	fail_attempt(ctx, rv);
 }
 
-void link_send(struct link *link, const struct wire_message *m,
-	       struct entry *const *entries)
+void connection_send(struct connection *c, const struct wire_message *m,
+		     struct entry *const *entries)
 {
-	if (!link->closed) {
-		CHECK(link->is_up);
-		send_now(link, m, entries);
+	if (!c->closed) {
+		CHECK(c->is_up);
+		send_now(c, m, entries);
 	}
 }
 
-bool link_is_full(const struct link *link)
+bool connection_is_full(const struct connection *c)
 {
-	return !link->closed &&
-	       stream_queued(link->stream) >= STREAM_FULL_BYTES;
+	return !c->closed && tcp_queued_bytes(c->stream) >= TCP_FULL_BYTES;
 }
 
-bool link_has_unsent(const struct link *link)
+bool connection_has_unsent(const struct connection *c)
 {
-	return !link->closed && stream_queued(link->stream) > 0;
+	return !c->closed && tcp_queued_bytes(c->stream) > 0;
 }

@@ -1,21 +1,21 @@
 /*
- * One connection between two nodes: frames on a stream, and the proof of who
- * is there before anything else is believed.
+ * An authenticated connection between two nodes, carrying frames over TCP. The
+ * owner receives no messages until the handshake has finished:
  *
- *   dialled                         accepted
+ *   dialler                          acceptor
  *      HELLO  ---------------------->
- *             <----------------------  HELLO, PROOF      (or REFUSED)
- *      PROOF  ---------------------->
- *                 up            up
+ *             <----------------------  HELLO, AUTH  (or REFUSED)
+ *      AUTH   ---------------------->
+ *        up                            up
  *
- * PROOF is HMAC-SHA256 under the cluster's token of both HELLOs and the side
- * that speaks; so nobody without the token gets further, and no recorded
- * connection can be played again: both sides brought a fresh nonce. (A
- * challenge and response in both directions as in ISO/IEC 9798-4.)
+ * AUTH is an HMAC-SHA256 of the sender's role and both HELLOs, keyed with the
+ * cluster's token. Each HELLO contains a fresh nonce, so a recorded handshake
+ * cannot be replayed. This is mutual challenge-response authentication as in
+ * ISO/IEC 9798-4.
  *
- * A stranger costs its connection and a line in the log: it has
- * LINK_HANDSHAKE_MS; and without a token everybody is proved, so the bodies of
- * all that are no peers are limited to WIRE_STRANGER_MAX.
+ * The cost of an unknown caller is bounded: it must finish the handshake within
+ * CONNECTION_HANDSHAKE_MS. Without a token any caller passes authentication, so
+ * bodies are limited to WIRE_NON_PEER_BODY_MAX until the owner sets is_peer.
  *
  * Thread: loop.
  */
@@ -32,126 +32,132 @@
 #include "store/base/logger.h"
 
 enum {
-	LINK_HANDSHAKE_MS = 5000, /* Starts after the name lookup. */
+	CONNECTION_HANDSHAKE_MS = 5000, /* Starts after the name lookup. */
 	/* The resolver waits 5 seconds for each name server that is down. */
-	LINK_LOOKUP_MS = 30000,
-	LINK_LOOKUP_FAILED = ENXIO, /* Resolver errors have no errno. */
-	/* An address of several that does not answer: the next one's turn. */
-	LINK_ATTEMPT_MS = 1000,
-	LINK_TOKEN_MAX = 4096, /* Bytes; NODE_TOKEN_MAX. */
-	LINK_LINGER_MS = 200,
+	CONNECTION_LOOKUP_MS = 30000,
+	CONNECTION_LOOKUP_FAILED = ENXIO, /* Resolver errors have no errno. */
+	/* Timeout for each address of a name, except the last. */
+	CONNECTION_ATTEMPT_MS = 1000,
+	CONNECTION_TOKEN_MAX = 4096, /* Bytes; equals NODE_TOKEN_MAX. */
+	CONNECTION_LINGER_MS = 200,
 };
 
-struct link;
+struct connection;
 
-/* Who this node is; the same for all its links. Outlives them. */
-struct link_identity {
-	uint64_t cluster_id; /* 0: of none yet. */
+/* This node's identity. It is shared by all connections and outlives them. */
+struct connection_identity {
+	uint64_t cluster_id; /* 0 if the node has no cluster yet. */
 	uint64_t node_id;
 	char address[WIRE_TEXT];
 	char name[WIRE_TEXT];
-	uint8_t token[LINK_TOKEN_MAX];
-	size_t token_len; /* 0: there is none. */
+	uint8_t token[CONNECTION_TOKEN_MAX];
+	size_t token_len; /* 0 if there is no token. */
 };
 
-struct link_config {
+struct connection_config {
 	uv_loop_t *uv;
 	const struct logger *logger;
-	const struct link_identity *identity;
+	const struct connection_identity *identity;
 	void *ctx;
 	/*
-	 * The other side says who it is (it is not proved yet, if it
-	 * dialled). Returns 0, or a positive errno to refuse it with; a
-	 * negative one refuses it without a line in the log.
+	 * Called when the remote HELLO arrives, before it is authenticated.
+	 * Returns 0 to continue, a positive errno to refuse the connection, or
+	 * a negative errno to refuse it without logging.
 	 */
-	int (*hello_cb)(void *ctx, struct link *link);
-	/* It is proved. */
-	void (*up_cb)(void *ctx, struct link *link);
-	/* A message; after up_cb only. It is gone when this returns. */
-	void (*message_cb)(void *ctx, struct link *link,
+	int (*hello_cb)(void *ctx, struct connection *c);
+	/* Called when the remote side is authenticated. */
+	void (*up_cb)(void *ctx, struct connection *c);
+	/* Delivers a message, valid only during the call. Follows up_cb. */
+	void (*message_cb)(void *ctx, struct connection *c,
 			   struct wire_message *m);
-	/* It is not full any more; see link_is_full(). */
-	void (*room_cb)(void *ctx, struct link *link);
+	/* Called when connection_is_full() has become false again. */
+	void (*drain_cb)(void *ctx, struct connection *c);
 	/*
-	 * It ended: 0 by the other side, -errno; positive: the errno that the
-	 * other side refused us with. Once, unless link_close() was called
-	 * before; the link is freed afterwards.
+	 * Called once when the connection ends, unless the owner has called
+	 * connection_close(). The connection is freed afterwards. error is 0 if
+	 * the remote side closed, a positive errno if it sent REFUSED, and a
+	 * negative errno otherwise.
 	 */
-	void (*ended_cb)(void *ctx, struct link *link, int error);
+	void (*ended_cb)(void *ctx, struct connection *c, int error);
 };
 
-struct link {
+struct connection {
 	/* For the owner's use. */
 	void *data;
-	/* Of the owner: a member. Others have nothing long to say. */
+	/* Set by the owner to allow bodies up to WIRE_BODY_MAX. */
 	bool is_peer;
-	/* Read only. */
-	bool dialled; /* By us. */
+
+	/* Read-only for the owner. */
+	bool dialled; /* This node opened the connection. */
 	bool is_up;
 	uint8_t purpose;         /* enum wire_purpose */
-	struct wire_hello hello; /* Of the other side; after hello_cb. */
-	uint64_t heard_ms;       /* uv_now() when the last bytes came. */
-	bool opened;             /* Dialled, and the TCP connection was made. */
-	struct sockaddr_storage target; /* Dialled: the address tried last. */
-	uint64_t deadline_ms;           /* To be up by then. */
+	struct wire_hello hello; /* The remote HELLO, valid from hello_cb on. */
+	uint64_t received_ms;    /* uv_now() when bytes last arrived. */
+	bool opened;             /* Dialled, and TCP has connected. */
+	struct sockaddr_storage target; /* The address dialled last. */
+	uint64_t deadline_ms;           /* The handshake must finish by then. */
 
 	/* Private. */
-	struct link_config config;
-	struct stream *stream;
+	struct connection_config config;
+	struct tcp_stream *stream;
 	uv_timer_t timer;
 	uv_getaddrinfo_t lookup;
 	char host[ADDRESS_MAX];
 	bool looking_up;
-	int lookup_rv; /* Why it cannot be looked up; or 0. */
-	/* An address that needs no lookup; AF_UNSPEC: none. */
+	int lookup_rv; /* The error of the name lookup, or 0. */
+	/* The numeric or fallback address, or AF_UNSPEC. */
 	struct sockaddr_storage direct;
-	struct addrinfo *found;      /* What the name stands for. */
-	const struct addrinfo *next; /* Of these, to be tried next. */
+	struct addrinfo *found;      /* The result of the lookup. */
+	const struct addrinfo *next; /* The next address in `found` to try. */
 	bool closed;
-	bool inside; /* A callback of the owner's runs. */
+	bool delivering; /* Frames are being delivered, so do not free it. */
 	struct wire_hello own;
-	bool heard_hello;
-	bool toggles_cr; /* Proofs add or drop a CR at the end of the token. */
-	uint8_t *buf;    /* The beginning of a frame. */
+	bool has_hello;
+	bool toggles_cr; /* AUTH adds or drops a CR at the end of the token. */
+	uint8_t *buf;    /* Holds an incomplete frame. */
 	size_t len;
 	size_t size;
 };
 
 /*
- * Dials HOST:PORT (or [IPV6]:PORT), all addresses that the name stands for, one
- * after the other; everything else comes by callbacks, never from inside this
- * call. Owns: nobody; see ended_cb and link_close().
+ * Dials HOST:PORT, trying each address of HOST in turn. The outcome is reported
+ * through the callbacks, never from inside this call.
+ * Owns: the connection frees itself after ended_cb or connection_close().
  */
-struct link *link_dial(const struct link_config *config, const char *address,
-		       enum wire_purpose purpose) ON_LOOP;
+struct connection *connection_dial(const struct connection_config *config,
+				   const char *address,
+				   enum wire_purpose purpose) ON_LOOP;
 
 /*
- * Directly after link_dial(): an address to try while the name lookup is slow,
- * and after it has failed. AF_UNSPEC is ignored.
+ * Sets an address to try while the name lookup is slow and after it has failed.
+ * Call it directly after connection_dial(). AF_UNSPEC is ignored.
  */
-void link_set_fallback(struct link *link,
-		       const struct sockaddr_storage *address) ON_LOOP;
+void connection_set_fallback(struct connection *c,
+			     const struct sockaddr_storage *address) ON_LOOP;
 
-/* Takes one connection from the listener, if there is one. NULL: there is not.
- */
-struct link *link_accept(const struct link_config *config,
-			 uv_stream_t *listener) ON_LOOP;
+/* Accepts a pending connection, or returns NULL if there is none. */
+struct connection *connection_accept(const struct connection_config *config,
+				     uv_stream_t *listener) ON_LOOP;
 
-/* To be called when the link is up only. */
-void link_send(struct link *link, const struct wire_message *m,
-	       struct entry *const *entries) ON_LOOP;
+/* Sends a message. The connection must be up, or closed (a no-op). */
+void connection_send(struct connection *c, const struct wire_message *m,
+		     struct entry *const *entries) ON_LOOP;
 
-/* STREAM_FULL_BYTES or more were sent and wait: room_cb comes. */
-bool link_is_full(const struct link *link) ON_LOOP;
+/* Returns whether TCP_FULL_BYTES are queued. If so, drain_cb will follow. */
+bool connection_is_full(const struct connection *c) ON_LOOP;
 
-/* Something was sent and waits: the other side does not read. */
-bool link_has_unsent(const struct link *link) ON_LOOP;
+/* Returns whether bytes are queued because the remote side is not reading. */
+bool connection_has_unsent(const struct connection *c) ON_LOOP;
 
 /*
- * Ends it because of `error`, a positive errno: the other side, the log (`why`)
- * and ended_cb (-error) are told.
+ * Refuses the connection with `error`, a positive errno: logs `why`, calls
+ * ended_cb with -error, and sends REFUSED.
  */
-void link_refuse(struct link *link, int error, const char *why) ON_LOOP;
+void connection_refuse(struct connection *c, int error,
+		       const char *why) ON_LOOP;
 
-/* Ends it without ended_cb; says why first, if refused is not 0. */
-void link_close(struct link *link, uint32_t refused) ON_LOOP;
+/*
+ * Closes the connection without calling ended_cb. Sends REFUSED first if
+ * `refused`, a positive errno, is not 0.
+ */
+void connection_close(struct connection *c, uint32_t refused) ON_LOOP;

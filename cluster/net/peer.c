@@ -1,47 +1,35 @@
 /*
- * Connections, from the first word to the last:
+ * The peer table, the listener, and the routing of each connection by its
+ * purpose.
  *
- *   tick()  dial() ------.                                .-> up_cb
- *                        |-> link -> on_hello() -> on_up()|-> client_cb
- *   stranger_accept_cb() '           admitted?            '-> adopt_cb, then
- *                                                             peers_adopted()
+ *   dial() ------.                           .-> peer:       up_cb
+ *                |-> on_hello() -> on_up() --|-> client:     client_cb
+ *   accept_cb() -'                           '-> invitation: adopt_cb, then
+ *                                                            peers_adopted()
  *
- * Everything that was accepted is a stranger until it is up.
+ * An accepted connection stays in the `inbound` list until it becomes a peer's
+ * connection or ends. A periodic timer dials, sends heartbeats and closes
+ * silent connections.
  *
  * Thread: loop.
  */
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include <utlist.h>
 
 #include "cluster/net/peer.h"
-#include "cluster/net/stranger.h"
 #include "store/base/check.h"
 
 enum { BACKLOG = 128 };
-
-static void end_invite(struct peers *peers, int error,
-		       const struct wire_hello *hello);
-static void end_ask(struct peers *peers, int error);
-
-static struct peer *add_peer(struct peers *peers, uint64_t id) ON_LOOP;
-static void become_peer(struct peers *peers, struct link *link) ON_LOOP;
-static int on_hello(void *ctx, struct link *link) ON_LOOP;
-static void on_up(void *ctx, struct link *link) ON_LOOP;
-static void on_message(void *ctx, struct link *link,
-		       struct wire_message *m) ON_LOOP;
-static void on_ended(void *ctx, struct link *link, int error) ON_LOOP;
-static void dial(struct peers *peers, struct peer *peer) ON_LOOP;
-static void drop_idle_clients(struct peers *peers) ON_LOOP;
-static void drop_unanswered(struct peers *peers) ON_LOOP;
 
 static uint64_t now_ms(const struct peers *peers)
 {
 	return uv_now(peers->config.uv);
 }
 
-/* ---- The table ------------------------------------------------------- */
+/* ---- The peer table --------------------------------------------------- */
 
 struct peer *peers_find(struct peers *peers, uint64_t id)
 {
@@ -55,7 +43,7 @@ struct peer *peers_find(struct peers *peers, uint64_t id)
 	return NULL;
 }
 
-static struct peer *add_peer(struct peers *peers, uint64_t id)
+static struct peer *add_peer(struct peers *peers, uint64_t id) ON_LOOP
 {
 	struct peer *peer = peers_find(peers, id);
 	size_t i;
@@ -66,7 +54,7 @@ static struct peer *add_peer(struct peers *peers, uint64_t id)
 			*peer = (struct peer){
 				.id = id,
 				.lost_ms = now_ms(peers),
-				.heard_ms = UINT64_MAX, /* Never. */
+				.received_ms = UINT64_MAX, /* Never. */
 				.retry_ms = PEERS_RETRY_MS,
 			};
 		}
@@ -74,9 +62,10 @@ static struct peer *add_peer(struct peers *peers, uint64_t id)
 	return peer;
 }
 
-static void forget_unwanted(struct peer *peer)
+static void release_if_unused(struct peer *peer)
 {
-	if (!peer->wanted && peer->link == NULL && peer->dialling == NULL) {
+	if (!peer->is_member && peer->connection == NULL &&
+	    peer->dialling == NULL) {
 		peer->id = 0;
 	}
 }
@@ -89,10 +78,10 @@ static void copy_text(char out[WIRE_TEXT], const char *text)
 	memset(out + len, 0, WIRE_TEXT - len);
 }
 
-static void lost(struct peers *peers, struct peer *peer, int error)
+static void on_peer_lost(struct peers *peers, struct peer *peer, int error)
 {
-	peer->heard_ms = peer->link->heard_ms;
-	peer->link = NULL;
+	peer->received_ms = peer->connection->received_ms;
+	peer->connection = NULL;
 	peer->lost_ms = now_ms(peers);
 	peer->retry_at_ms = peer->lost_ms;
 	peer->retry_ms = PEERS_RETRY_MS;
@@ -102,21 +91,21 @@ static void lost(struct peers *peers, struct peer *peer, int error)
 		     (unsigned long long)peer->id, peer->address,
 		     error == 0 ? "closed by peer" : strerror(-error));
 	peers->config.down_cb(peers->config.ctx, peer);
-	forget_unwanted(peer);
+	release_if_unused(peer);
 }
 
-/* The one that both sides keep when there are two. */
-static bool is_preferred(const struct peers *peers, const struct link *link)
+/* Returns whether the lower id dialled: that connection wins a tie. */
+static bool is_preferred(const struct peers *peers, const struct connection *c)
 {
 	uint64_t self = peers->config.identity->node_id;
 
-	return link->dialled == (self < link->hello.node_id);
+	return c->dialled == (self < c->hello.node_id);
 }
 
-static bool is_silent(const struct peers *peers, const struct link *link,
+static bool is_silent(const struct peers *peers, const struct connection *c,
 		      uint64_t limit_ms)
 {
-	return link != NULL && now_ms(peers) - link->heard_ms > limit_ms;
+	return c != NULL && now_ms(peers) - c->received_ms > limit_ms;
 }
 
 static void log_duplicate(const struct peers *peers, uint64_t id,
@@ -135,87 +124,88 @@ static void log_duplicate(const struct peers *peers, uint64_t id,
  * silent, so that member succeeds with one of its next attempts.
  */
 static int arbitrate(struct peers *peers, struct peer *peer,
-		     const struct link *link)
+		     const struct connection *c)
 {
-	const struct link *old = peer->link;
-	bool same = strcmp(old->hello.address, link->hello.address) == 0;
+	const struct connection *old = peer->connection;
+	bool same = strcmp(old->hello.address, c->hello.address) == 0;
 
 	if (is_silent(peers, old, PEERS_STALE_MS)) {
 		return 0;
 	}
 	/* Both sides dialled at once. */
-	if (same && old->dialled != link->dialled &&
+	if (same && old->dialled != c->dialled &&
 	    now_ms(peers) < old->deadline_ms) {
-		return is_preferred(peers, link) ? 0 : EALREADY;
+		return is_preferred(peers, c) ? 0 : EALREADY;
 	}
-	if (link->purpose == WIRE_INVITE) {
-		return EALREADY; /* A member under another name is no clone. */
+	if (c->purpose == WIRE_INVITE) {
+		/* A member was invited at a second address: not a clone. */
+		return EALREADY;
 	}
 	if (peer->contested_ms == 0 ||
 	    now_ms(peers) - peer->contested_ms > PEERS_CONTEST_MS) {
 		peer->contested_ms = now_ms(peers);
 	}
-	if (old->heard_ms < peer->contested_ms + PEERS_DUPLICATE_MS) {
+	if (old->received_ms < peer->contested_ms + PEERS_DUPLICATE_MS) {
 		return EALREADY;
 	}
-	log_duplicate(peers, peer->id, link->hello.address, peer->address);
+	log_duplicate(peers, peer->id, c->hello.address, peer->address);
 	return same ? PEERS_DUPLICATE_ADDRESS : PEERS_DUPLICATE;
 }
 
-/* A link that is proved becomes the peer's. */
-static void become_peer(struct peers *peers, struct link *link)
+/* Makes an authenticated connection the peer's connection, or refuses it. */
+static void become_peer(struct peers *peers, struct connection *c) ON_LOOP
 {
-	struct peer *peer = add_peer(peers, link->hello.node_id);
+	struct peer *peer = add_peer(peers, c->hello.node_id);
 	int error = peers->isolated;
 
 	if (peer == NULL) {
-		peers->probe = peers->probe == link ? NULL : peers->probe;
-		link_close(link, EBUSY);
+		peers->probe = peers->probe == c ? NULL : peers->probe;
+		connection_close(c, EBUSY);
 		return;
 	}
-	if (peer->dialling == link) {
+	if (peer->dialling == c) {
 		peer->dialling = NULL;
 	}
-	if (peers->probe == link) {
+	if (peers->probe == c) {
 		peers->probe = NULL;
 	}
-	if (error == 0 && peer->link != NULL) {
-		error = arbitrate(peers, peer, link);
+	if (error == 0 && peer->connection != NULL) {
+		error = arbitrate(peers, peer, c);
 	}
 	if (error != 0) {
-		link_close(link, (uint32_t)error);
-		forget_unwanted(peer);
+		connection_close(c, (uint32_t)error);
+		release_if_unused(peer);
 		return;
 	}
-	if (peer->link != NULL) {
-		/* Replaced: its other end has made a new one. */
-		link_close(peer->link, 0);
-		peer->link = NULL;
+	if (peer->connection != NULL) {
+		/* The remote side has reconnected: drop the old connection. */
+		connection_close(peer->connection, 0);
+		peer->connection = NULL;
 		peers->config.down_cb(peers->config.ctx, peer);
 	}
-	link->data = peer;
-	link->is_peer = true;
-	peer->link = link;
+	c->data = peer;
+	c->is_peer = true;
+	peer->connection = c;
 	peer->epoch = ++peers->next_epoch;
 	peer->retry_ms = PEERS_RETRY_MS;
 	peer->error = 0;
 	peer->term = 0;
 	peer->disk_full = false;
-	peer->has_news = false;
+	peer->has_status = false;
 	peer->contested_ms = 0;
-	if (link->dialled) {
-		peer->resolved = link->target;
-	} else if (strcmp(peer->address, link->hello.address) != 0) {
+	if (c->dialled) {
+		peer->resolved = c->target;
+	} else if (strcmp(peer->address, c->hello.address) != 0) {
 		peer->resolved.ss_family = AF_UNSPEC;
 	}
-	copy_text(peer->address, link->hello.address);
-	copy_text(peer->name, link->hello.name);
+	copy_text(peer->address, c->hello.address);
+	copy_text(peer->name, c->hello.name);
 	logger_event(peers->config.logger, LOGGER_INFO, "peer-connected",
 		     "peer=%016llx name=%s address=%s dialled=%d",
 		     (unsigned long long)peer->id, peer->name, peer->address,
-		     link->dialled);
+		     c->dialled);
 	peers->config.up_cb(peers->config.ctx, peer);
-	peers->news_ms = 0; /* It wants to know how we are. */
+	peers->status_ms = 0; /* Send STATUS at the next tick. */
 }
 
 bool peers_send(struct peers *peers, uint64_t id, const struct wire_message *m,
@@ -223,189 +213,316 @@ bool peers_send(struct peers *peers, uint64_t id, const struct wire_message *m,
 {
 	struct peer *peer = peers_find(peers, id);
 
-	if (peer == NULL || peer->link == NULL) {
+	if (peer == NULL || peer->connection == NULL) {
 		return false;
 	}
-	link_send(peer->link, m, entries);
+	connection_send(peer->connection, m, entries);
 	return true;
 }
 
-/* ---- Links ------------------------------------------------------------ */
+/* ---- Inbound connections that are not peers --------------------------- */
 
-static int on_hello(void *ctx, struct link *link)
+static struct inbound *find_inbound(struct peers *peers,
+				    const struct connection *c) ON_LOOP
+{
+	struct inbound *inbound;
+
+	DL_FOREACH (peers->inbound, inbound) {
+		if (inbound->connection == c) {
+			return inbound;
+		}
+	}
+	return NULL;
+}
+
+/* Unlinks and frees the entry. Does not close its connection. */
+static void remove_inbound(struct peers *peers, struct inbound *inbound) ON_LOOP
+{
+	DL_DELETE(peers->inbound, inbound);
+	peers->inbound_n--;
+	free(inbound);
+}
+
+/*
+ * Logs the drops since the last such line, at a limited rate, so that a flood
+ * of connections cannot fill the log.
+ */
+static void log_drops(struct peers *peers) ON_LOOP
+{
+
+	if (peers->drops == 0 ||
+	    now_ms(peers) - peers->drops_logged_ms < PEERS_DROP_LOG_MS) {
+		return;
+	}
+	logger_event(peers->config.logger, LOGGER_WARNING, "connection-refused",
+		     "address=unknown connections=%u reason=\"%s\"",
+		     peers->drops, peers->drop_reason);
+	peers->drops = 0;
+	peers->drops_logged_ms = now_ms(peers);
+}
+
+/* Counts a connection that was dropped without a REFUSED frame. */
+static void count_drop(struct peers *peers, const char *why) ON_LOOP
+{
+	peers->drops++;
+	peers->drop_reason = why;
+	log_drops(peers);
+}
+
+/* Closes the oldest inbound connection, preferring an unauthenticated one. */
+static void evict_inbound(struct peers *peers) ON_LOOP
+{
+	struct inbound *inbound;
+
+	DL_FOREACH (peers->inbound, inbound) {
+		if (!inbound->connection->is_up) {
+			break;
+		}
+	}
+	inbound = inbound == NULL ? peers->inbound : inbound;
+	connection_close(inbound->connection, 0);
+	remove_inbound(peers, inbound);
+	count_drop(peers, "too many non-peer connections");
+}
+
+static void accept_cb(uv_stream_t *listener, int status)
+{
+	struct peers *peers = listener->data;
+	struct inbound *inbound;
+	struct connection *c;
+
+	assert_on_loop();
+	if (status != 0 || peers->closing) {
+		return;
+	}
+	c = connection_accept(&peers->connection_config, listener);
+	if (c == NULL) {
+		return;
+	}
+	if (peers->inbound_n >= PEERS_INBOUND_MAX) {
+		evict_inbound(peers);
+	}
+	inbound = check_calloc(1, sizeof(*inbound));
+	inbound->connection = c;
+	DL_APPEND(peers->inbound, inbound);
+	peers->inbound_n++;
+}
+
+/*
+ * Delivers a client's request. Refuses a client that has a request or an
+ * unread answer outstanding, because either could pile up without limit.
+ */
+static void on_client_request(struct peers *peers, struct inbound *inbound,
+			      const struct wire_member *request) ON_LOOP
+{
+	if (inbound->has_request ||
+	    connection_has_unsent(inbound->connection)) {
+		connection_refuse(
+			inbound->connection, EPROTO,
+			"request sent before the last answer was read");
+		return;
+	}
+	inbound->has_request = true;
+	peers->config.client_cb(peers->config.ctx, inbound->client, request);
+}
+
+void peers_answer_client(struct peers *peers, uint64_t client, uint64_t id,
+			 int error)
+{
+	struct wire_message m = {.type = WIRE_MEMBER_ANSWER};
+	struct inbound *inbound;
+
+	m.member.id = id;
+	m.member.error = (uint32_t)-error;
+	DL_FOREACH (peers->inbound, inbound) {
+		if (inbound->client == client) {
+			inbound->has_request = false;
+			connection_send(inbound->connection, &m, NULL);
+			return;
+		}
+	}
+}
+
+/* ---- Connection callbacks --------------------------------------------- */
+
+static int on_hello(void *ctx, struct connection *c) ON_LOOP
 {
 	struct peers *peers = ctx;
-	const struct link_identity *self = peers->config.identity;
-	const struct wire_hello *hello = &link->hello;
-	const struct peer *peer = link->data;
+	const struct connection_identity *self = peers->config.identity;
+	const struct wire_hello *hello = &c->hello;
+	const struct peer *peer = c->data;
 
-	if (peers->isolated != 0 && link->purpose != WIRE_CLIENT) {
+	if (peers->isolated != 0 && c->purpose != WIRE_CLIENT) {
 		return -peers->isolated; /* Members try again every second. */
 	}
 	if (hello->node_id == self->node_id) {
-		return link->purpose == WIRE_INVITE ? EEXIST : EINVAL;
+		return c->purpose == WIRE_INVITE ? EEXIST : EINVAL;
 	}
 	if (peer != NULL && peer->id != hello->node_id) {
-		return ESTALE; /* Another node lives there now. */
+		return ESTALE; /* Another node has taken over that address. */
 	}
-	if (link == peers->probe) {
-		peer = peers_find((struct peers *)peers, hello->node_id);
-		if (peer != NULL && peer->link != NULL) {
+	if (c == peers->probe) {
+		peer = peers_find(peers, hello->node_id);
+		if (peer != NULL && peer->connection != NULL) {
 			return EALREADY;
 		}
 	}
-	switch ((enum wire_purpose)link->purpose) {
+	switch ((enum wire_purpose)c->purpose) {
 	case WIRE_PEER:
 		if (hello->cluster_id != self->cluster_id ||
 		    self->cluster_id == 0) {
-			if (!link->dialled) {
+			if (!c->dialled) {
 				copy_text(peers->foreign_address,
 					  hello->address);
 				peers->foreign_ms = now_ms(peers);
 			}
 			return ENOTEMPTY;
 		}
-		/* Who is a member is said to those who are proved. */
+		/* admit_cb runs only after authentication. */
 		return 0;
 	case WIRE_INVITE:
-		if (link->dialled
+		if (c->dialled
 			    ? hello->cluster_id != 0 &&
 				      hello->cluster_id != self->cluster_id
 			    : self->cluster_id != 0 &&
 				      hello->cluster_id != self->cluster_id) {
 			return ENOTEMPTY;
 		}
-		if (!link->dialled && hello->cluster_id == 0) {
+		if (!c->dialled && hello->cluster_id == 0) {
 			return EPROTO;
 		}
-		return peers->config.admit_cb(peers->config.ctx, link);
+		return peers->config.admit_cb(peers->config.ctx, c);
 	case WIRE_CLIENT:
 		return 0;
 	}
 	return EPROTO;
 }
 
-/* On a link that we accepted; another may have invited us first. */
+/*
+ * Returns whether an incoming invitation is still acceptable. Another cluster
+ * may have invited this node first.
+ */
 static bool is_of_our_cluster(const struct peers *peers,
-			      const struct link *link)
+			      const struct connection *c)
 {
 	uint64_t own = peers->config.identity->cluster_id;
 
-	return own == 0 || own == link->hello.cluster_id;
+	return own == 0 || own == c->hello.cluster_id;
 }
 
-static void on_up(void *ctx, struct link *link)
+static void on_up(void *ctx, struct connection *c) ON_LOOP
 {
 	struct peers *peers = ctx;
-	struct stranger *stranger = stranger_find(peers, link);
+	struct inbound *inbound = find_inbound(peers, c);
 	struct wire_message m = {.type = WIRE_MEMBER_REQUEST};
 	int error;
 
-	if (link->purpose == WIRE_CLIENT && stranger != NULL) {
-		stranger->client = ++peers->next_client;
-	} else if (link->purpose == WIRE_CLIENT) {
+	if (c->purpose == WIRE_CLIENT && inbound != NULL) {
+		inbound->client = ++peers->next_client;
+	} else if (c->purpose == WIRE_CLIENT) {
 		m.member = peers->request;
-		link_send(link, &m, NULL);
-	} else if (link->purpose == WIRE_INVITE && stranger != NULL) {
-		/* It may have been removed since it said hello. */
-		error = is_of_our_cluster(peers, link)
-				? peers->config.admit_cb(peers->config.ctx,
-							 link)
+		connection_send(c, &m, NULL);
+	} else if (c->purpose == WIRE_INVITE && inbound != NULL) {
+		/* This node may have been removed since the HELLO. */
+		error = is_of_our_cluster(peers, c)
+				? peers->config.admit_cb(peers->config.ctx, c)
 				: ENOTEMPTY;
 		if (error != 0) {
-			link_refuse(link, error, strerror(error));
+			connection_refuse(c, error, strerror(error));
 			return;
 		}
-		stranger->adopting = true;
-		peers->config.adopt_cb(peers->config.ctx,
-				       link->hello.cluster_id);
-	} else if (link->purpose == WIRE_PEER) {
-		error = peers->config.admit_cb(peers->config.ctx, link);
+		inbound->adopting = true;
+		peers->config.adopt_cb(peers->config.ctx, c->hello.cluster_id);
+	} else if (c->purpose == WIRE_PEER) {
+		error = peers->config.admit_cb(peers->config.ctx, c);
 		if (error != 0) {
-			link_refuse(link, error, strerror(error));
+			connection_refuse(c, error, strerror(error));
 			return;
 		}
-		if (stranger != NULL) {
-			stranger_remove(peers, stranger);
+		if (inbound != NULL) {
+			remove_inbound(peers, inbound);
 		}
-		become_peer(peers, link);
+		become_peer(peers, c);
 	}
-	/* One that we invited answers with ADOPTED. */
+	/* An outgoing invitation now waits for ADOPTED. */
 }
 
 void peers_adopted(struct peers *peers, int rv)
 {
 	const struct wire_message m = {.type = WIRE_ADOPTED};
-	struct stranger *stranger;
-	struct stranger *next;
-	struct link *link;
+	struct inbound *inbound;
+	struct inbound *next;
+	struct connection *c;
 	int error;
 
-	DL_FOREACH_SAFE (peers->strangers, stranger, next) {
-		if (!stranger->adopting) {
+	DL_FOREACH_SAFE (peers->inbound, inbound, next) {
+		if (!inbound->adopting) {
 			continue;
 		}
-		link = stranger->link;
-		stranger_remove(peers, stranger);
+		c = inbound->connection;
+		remove_inbound(peers, inbound);
 		error = -rv;
-		if (error == 0 && !is_of_our_cluster(peers, link)) {
+		if (error == 0 && !is_of_our_cluster(peers, c)) {
 			error = ENOTEMPTY;
 		}
 		if (error != 0) {
-			link_close(link, (uint32_t)error);
+			connection_close(c, (uint32_t)error);
 			continue;
 		}
-		link_send(link, &m, NULL);
-		become_peer(peers, link);
+		connection_send(c, &m, NULL);
+		become_peer(peers, c);
 	}
 }
 
-static void hear_news(struct peers *peers, struct peer *peer,
-		      const struct wire_news *news)
+static void on_status(struct peers *peers, struct peer *peer,
+		      const struct wire_status *status)
 {
-	peer->disk_full = news->disk_full;
-	peer->has_news = true;
-	peers->config.told_cb(peers->config.ctx, peer, news);
+	peer->disk_full = status->disk_full;
+	peer->has_status = true;
+	peers->config.status_cb(peers->config.ctx, peer, status);
 }
 
-static void on_message(void *ctx, struct link *link, struct wire_message *m)
+static void on_message(void *ctx, struct connection *c,
+		       struct wire_message *m) ON_LOOP
 {
 	struct peers *peers = ctx;
-	struct peer *peer = link->data;
-	struct stranger *stranger = stranger_find(peers, link);
+	struct peer *peer = c->data;
+	struct inbound *inbound = find_inbound(peers, c);
 
-	if (link == peers->invite && m->type == WIRE_ADOPTED) {
-		struct wire_hello hello = link->hello;
+	if (c == peers->invite && m->type == WIRE_ADOPTED) {
+		struct wire_hello hello = c->hello;
 
 		peers->invite = NULL;
-		become_peer(peers, link);
-		end_invite(peers, 0, &hello);
-	} else if (link == peers->ask && m->type == WIRE_MEMBER_ANSWER) {
-		peers->ask = NULL;
-		link_close(link, 0);
-		end_ask(peers, -(int)(m->member.error & 0xfff));
-	} else if (stranger != NULL && stranger->client != 0 &&
+		become_peer(peers, c);
+		peers->invited_cb(peers->invited_ctx, 0, &hello);
+	} else if (c == peers->client && m->type == WIRE_MEMBER_ANSWER) {
+		peers->client = NULL;
+		connection_close(c, 0);
+		peers->answer_cb(peers->answer_ctx,
+				 -(int)(m->member.error & 0xfff));
+	} else if (inbound != NULL && inbound->client != 0 &&
 		   m->type == WIRE_MEMBER_REQUEST) {
-		stranger_ask(peers, stranger, &m->member);
-	} else if (peer != NULL && peer->link == link && m->type == WIRE_NEWS) {
-		hear_news(peers, peer, &m->news);
-	} else if (peer != NULL && peer->link == link) {
+		on_client_request(peers, inbound, &m->member);
+	} else if (peer != NULL && peer->connection == c &&
+		   m->type == WIRE_STATUS) {
+		on_status(peers, peer, &m->status);
+	} else if (peer != NULL && peer->connection == c) {
 		peer->term = m->type == WIRE_PING ? m->ping.term : peer->term;
 		peers->config.message_cb(peers->config.ctx, peer, m);
 	}
 }
 
-static void on_room(void *ctx, struct link *link)
+static void on_drain(void *ctx, struct connection *c)
 {
 	struct peers *peers = ctx;
-	struct peer *peer = link->data;
+	struct peer *peer = c->data;
 
-	if (peer != NULL && peer->link == link) {
-		peers->config.room_cb(peers->config.ctx, peer);
+	if (peer != NULL && peer->connection == c) {
+		peers->config.drain_cb(peers->config.ctx, peer);
 	}
 }
 
-/* Logs that a member refuses because it is quarantined, once in a row. */
+/* Logs that a member is quarantined, unless its last refusal said the same. */
 static void log_quarantined(const struct peers *peers, const struct peer *peer,
 			    int refused)
 {
@@ -422,73 +539,74 @@ static void log_quarantined(const struct peers *peers, const struct peer *peer,
 	}
 }
 
-/* The error of an invitation or a request whose connection has ended. */
+/* Returns the error for an invitation or request whose connection has ended. */
 static int request_error(int error)
 {
-	if (error == -LINK_LOOKUP_FAILED) {
+	if (error == -CONNECTION_LOOKUP_FAILED) {
 		return -EHOSTUNREACH;
 	}
 	return error == 0 ? -ECONNRESET : error;
 }
 
-/* An attempt of ours, or of theirs, has failed; or the connection is lost. */
-static void on_ended(void *ctx, struct link *link, int error)
+/* Handles the end of any connection, whether established or not. */
+static void on_ended(void *ctx, struct connection *c, int error) ON_LOOP
 {
 	struct peers *peers = ctx;
-	struct peer *peer = link->data;
-	struct stranger *stranger = stranger_find(peers, link);
+	struct peer *peer = c->data;
+	struct inbound *inbound = find_inbound(peers, c);
 	int refused = error > 0 ? error : 0;
-	uint64_t term = peer != NULL && peer->link == link ? peer->term : 0;
+	uint64_t term = peer != NULL && peer->connection == c ? peer->term : 0;
 
 	error = error > 0 ? -error : error;
-	if (link->is_up && link->purpose == WIRE_CLIENT &&
+	if (c->is_up && c->purpose == WIRE_CLIENT &&
 	    refused == PEERS_DUPLICATE) {
-		/* A copy of this node has found it; see duplicate.c. */
+		/* A clone of this node has detected it; see duplicate.c. */
 		log_duplicate(peers, peers->config.identity->node_id,
-			      link->hello.address,
+			      c->hello.address,
 			      peers->config.identity->address);
 		refused = 0;
 	}
-	if (stranger != NULL) {
-		stranger_remove(peers, stranger);
-		if (!link->is_up && refused == 0 && error == -ETIMEDOUT) {
-			stranger_turn_away(peers, "it did not say who it is");
+	if (inbound != NULL) {
+		remove_inbound(peers, inbound);
+		if (!c->is_up && refused == 0 && error == -ETIMEDOUT) {
+			count_drop(peers, "handshake timed out");
 		}
-	} else if (link == peers->invite) {
+	} else if (c == peers->invite) {
 		peers->invite = NULL;
-		end_invite(peers, request_error(error), NULL);
-	} else if (link == peers->ask) {
-		peers->ask = NULL;
-		end_ask(peers, request_error(error));
-	} else if (link == peers->probe) {
+		peers->invited_cb(peers->invited_ctx, request_error(error),
+				  NULL);
+	} else if (c == peers->client) {
+		peers->client = NULL;
+		peers->answer_cb(peers->answer_ctx, request_error(error));
+	} else if (c == peers->probe) {
 		peers->probe = NULL;
-	} else if (peer != NULL && peer->dialling == link) {
+	} else if (peer != NULL && peer->dialling == c) {
 		log_quarantined(peers, peer, refused);
-		if (link->opened) {
+		if (c->opened) {
 			/* The address may belong to another machine now. */
 			peer->resolved.ss_family = AF_UNSPEC;
 		}
 		peer->dialling = NULL;
 		peer->error = error;
-		forget_unwanted(peer);
-	} else if (peer != NULL && peer->link == link) {
+		release_if_unused(peer);
+	} else if (peer != NULL && peer->connection == c) {
 		log_quarantined(peers, peer, refused);
-		lost(peers, peer, error);
+		on_peer_lost(peers, peer, error);
 	}
-	if (refused != 0 && link->is_up) {
-		peers->config.refused_cb(peers->config.ctx, link->hello.node_id,
+	if (refused != 0 && c->is_up) {
+		peers->config.refused_cb(peers->config.ctx, c->hello.node_id,
 					 refused, term);
 	}
 }
 
-/* ---- Dialling --------------------------------------------------------- */
+/* ---- Dialling and heartbeats ------------------------------------------ */
 
-static void dial(struct peers *peers, struct peer *peer)
+static void dial(struct peers *peers, struct peer *peer) ON_LOOP
 {
-	peer->dialling =
-		link_dial(&peers->link_config, peer->address, WIRE_PEER);
+	peer->dialling = connection_dial(&peers->connection_config,
+					 peer->address, WIRE_PEER);
 	peer->dialling->data = peer;
-	link_set_fallback(peer->dialling, &peer->resolved);
+	connection_set_fallback(peer->dialling, &peer->resolved);
 	peer->retry_at_ms = now_ms(peers) + peer->retry_ms;
 	peer->retry_ms = peer->retry_ms * 2 < PEERS_RETRY_MAX_MS
 				 ? peer->retry_ms * 2
@@ -498,73 +616,76 @@ static void dial(struct peers *peers, struct peer *peer)
 void peers_probe(struct peers *peers, const char *address)
 {
 	if (peers->probe == NULL && !peers->closing && peers->isolated == 0) {
-		peers->probe =
-			link_dial(&peers->link_config, address, WIRE_PEER);
+		peers->probe = connection_dial(&peers->connection_config,
+					       address, WIRE_PEER);
 	}
 }
 
 static bool must_dial(const struct peers *peers, const struct peer *peer)
 {
-	uint64_t patience_ms = peers->config.identity->node_id < peer->id
-				       ? 0
-				       : PEERS_PATIENCE_MS;
+	uint64_t delay_ms = peers->config.identity->node_id < peer->id
+				    ? 0
+				    : PEERS_DIAL_DELAY_MS;
 
-	return peers->isolated == 0 && peer->wanted && peer->link == NULL &&
-	       peer->dialling == NULL && now_ms(peers) >= peer->retry_at_ms &&
-	       now_ms(peers) >= peer->lost_ms + patience_ms;
+	return peers->isolated == 0 && peer->is_member &&
+	       peer->connection == NULL && peer->dialling == NULL &&
+	       now_ms(peers) >= peer->retry_at_ms &&
+	       now_ms(peers) >= peer->lost_ms + delay_ms;
 }
 
-void peers_tell(struct peers *peers)
+void peers_send_status(struct peers *peers)
 {
-	struct wire_message m = {.type = WIRE_NEWS};
+	struct wire_message m = {.type = WIRE_STATUS};
 	size_t i;
 
-	peers->news_ms = now_ms(peers);
-	peers->news_due = false;
-	peers->config.news_cb(peers->config.ctx, &m.news);
+	peers->status_ms = now_ms(peers);
+	peers->status_due = false;
+	peers->config.fill_status_cb(peers->config.ctx, &m.status);
 	for (i = 0; i < PEERS_MAX; i++) {
-		if (peers->slots[i].id != 0 && peers->slots[i].link != NULL) {
-			link_send(peers->slots[i].link, &m, NULL);
+		if (peers->slots[i].id != 0 &&
+		    peers->slots[i].connection != NULL) {
+			connection_send(peers->slots[i].connection, &m, NULL);
 		}
 	}
 }
 
-void peers_tell_soon(struct peers *peers)
+void peers_send_status_soon(struct peers *peers)
 {
-	if (now_ms(peers) - peers->news_ms >= PEERS_NEWS_MIN_MS) {
-		peers_tell(peers);
+	if (now_ms(peers) - peers->status_ms >= PEERS_STATUS_MIN_MS) {
+		peers_send_status(peers);
 	} else {
-		peers->news_due = true;
+		peers->status_due = true;
 	}
 }
 
-static void drop_idle_clients(struct peers *peers)
+static void drop_idle_clients(struct peers *peers) ON_LOOP
 {
-	struct stranger *stranger;
-	struct stranger *next;
+	struct inbound *inbound;
+	struct inbound *next;
 
-	DL_FOREACH_SAFE (peers->strangers, stranger, next) {
-		if (stranger->client != 0 &&
-		    is_silent(peers, stranger->link, PEERS_CLIENT_IDLE_MS)) {
-			link_close(stranger->link, 0);
-			stranger_remove(peers, stranger);
+	DL_FOREACH_SAFE (peers->inbound, inbound, next) {
+		if (inbound->client != 0 &&
+		    is_silent(peers, inbound->connection,
+			      PEERS_CLIENT_IDLE_MS)) {
+			connection_close(inbound->connection, 0);
+			remove_inbound(peers, inbound);
 		}
 	}
 }
 
-/* Whoever was to answer may be gone without a word. */
-static void drop_unanswered(struct peers *peers)
+/* Times out an invitation or request: the remote machine may have vanished. */
+static void expire_unanswered(struct peers *peers) ON_LOOP
 {
 	if (is_silent(peers, peers->invite, PEERS_SILENCE_MS) &&
 	    peers->invite->opened) {
-		link_close(peers->invite, 0);
+		connection_close(peers->invite, 0);
 		peers->invite = NULL;
-		end_invite(peers, -ETIMEDOUT, NULL);
+		peers->invited_cb(peers->invited_ctx, -ETIMEDOUT, NULL);
 	}
-	if (is_silent(peers, peers->ask, PEERS_CLIENT_IDLE_MS)) {
-		link_close(peers->ask, 0);
-		peers->ask = NULL;
-		end_ask(peers, -ETIMEDOUT);
+	if (is_silent(peers, peers->client, PEERS_CLIENT_IDLE_MS)) {
+		connection_close(peers->client, 0);
+		peers->client = NULL;
+		peers->answer_cb(peers->answer_ctx, -ETIMEDOUT);
 	}
 }
 
@@ -580,24 +701,28 @@ static void timer_cb(uv_timer_t *timer)
 		if (peer->id == 0) {
 			continue;
 		}
-		if (is_silent(peers, peer->link, PEERS_SILENCE_MS)) {
-			link_close(peer->link, 0);
-			lost(peers, peer, -ETIMEDOUT);
+		if (is_silent(peers, peer->connection, PEERS_SILENCE_MS)) {
+			connection_close(peer->connection, 0);
+			on_peer_lost(peers, peer, -ETIMEDOUT);
 		} else if (must_dial(peers, peer)) {
 			dial(peers, peer);
 		}
 	}
-	if (peers->news_due ||
-	    now_ms(peers) - peers->news_ms >= PEERS_NEWS_MS) {
-		peers_tell(peers);
+	if (peers->status_due ||
+	    now_ms(peers) - peers->status_ms >= PEERS_STATUS_MS) {
+		peers_send_status(peers);
 	}
 	drop_idle_clients(peers);
-	drop_unanswered(peers);
-	stranger_log_refused(peers);
+	expire_unanswered(peers);
+	log_drops(peers);
 }
 
-/* What it says itself is newer; but a list that has changed is newer still. */
-static void hear_address(struct peer *peer, const char *listed)
+/*
+ * Records a peer's address from the Raft configuration. The address in its
+ * HELLO takes precedence, unless the configured one changes while the peer is
+ * disconnected.
+ */
+static void set_listed_address(struct peer *peer, const char *listed)
 {
 	char text[WIRE_TEXT];
 
@@ -606,7 +731,7 @@ static void hear_address(struct peer *peer, const char *listed)
 		return;
 	}
 	memcpy(peer->listed, text, WIRE_TEXT);
-	if (peer->link == NULL) {
+	if (peer->connection == NULL) {
 		memcpy(peer->address, text, WIRE_TEXT);
 		peer->resolved.ss_family = AF_UNSPEC;
 		peer->retry_ms = PEERS_RETRY_MS;
@@ -622,7 +747,7 @@ void peers_set_members(struct peers *peers, const struct peer_address *members,
 	size_t i;
 
 	for (i = 0; i < PEERS_MAX; i++) {
-		peers->slots[i].wanted = false;
+		peers->slots[i].is_member = false;
 	}
 	for (i = 0; i < n; i++) {
 		if (members[i].id == self) {
@@ -630,18 +755,20 @@ void peers_set_members(struct peers *peers, const struct peer_address *members,
 		}
 		peer = add_peer(peers, members[i].id);
 		if (peer == NULL) {
-			continue; /* There are more slots than members. */
+			/* Not expected: PEERS_MAX exceeds the members. */
+			continue;
 		}
-		peer->wanted = true;
-		hear_address(peer, members[i].address);
+		peer->is_member = true;
+		set_listed_address(peer, members[i].address);
 	}
 	for (i = 0; i < PEERS_MAX; i++) {
 		peer = &peers->slots[i];
-		if (peer->id != 0 && !peer->wanted && peer->dialling != NULL) {
-			link_close(peer->dialling, 0);
+		if (peer->id != 0 && !peer->is_member &&
+		    peer->dialling != NULL) {
+			connection_close(peer->dialling, 0);
 			peer->dialling = NULL;
 		}
-		forget_unwanted(peer);
+		release_if_unused(peer);
 	}
 }
 
@@ -649,9 +776,9 @@ void peers_refuse(struct peers *peers, uint64_t id, uint32_t error)
 {
 	struct peer *peer = peers_find(peers, id);
 
-	if (peer != NULL && peer->link != NULL) {
-		link_close(peer->link, error);
-		lost(peers, peer, -(int)error);
+	if (peer != NULL && peer->connection != NULL) {
+		connection_close(peer->connection, error);
+		on_peer_lost(peers, peer, -(int)error);
 	}
 }
 
@@ -681,40 +808,32 @@ int peers_invite(struct peers *peers, const char *address, peers_invited_cb cb,
 	}
 	peers->invited_cb = cb;
 	peers->invited_ctx = ctx;
-	peers->invite = link_dial(&peers->link_config, address, WIRE_INVITE);
+	peers->invite = connection_dial(&peers->connection_config, address,
+					WIRE_INVITE);
 	return 0;
 }
 
-void peers_uninvite(struct peers *peers)
+void peers_cancel_invite(struct peers *peers)
 {
 	if (peers->invite != NULL) {
-		link_close(peers->invite, 0);
+		connection_close(peers->invite, 0);
 		peers->invite = NULL;
 	}
 }
 
-static void end_invite(struct peers *peers, int error,
-		       const struct wire_hello *hello)
+int peers_request(struct peers *peers, const char *address,
+		  const struct wire_member *request, peers_answer_cb cb,
+		  void *ctx)
 {
-	peers->invited_cb(peers->invited_ctx, error, hello);
-}
-
-int peers_ask(struct peers *peers, const char *address,
-	      const struct wire_member *request, peers_asked_cb cb, void *ctx)
-{
-	if (peers->ask != NULL || peers->closing || peers->isolated != 0) {
+	if (peers->client != NULL || peers->closing || peers->isolated != 0) {
 		return -EBUSY;
 	}
 	peers->request = *request;
-	peers->asked_cb = cb;
-	peers->asked_ctx = ctx;
-	peers->ask = link_dial(&peers->link_config, address, WIRE_CLIENT);
+	peers->answer_cb = cb;
+	peers->answer_ctx = ctx;
+	peers->client = connection_dial(&peers->connection_config, address,
+					WIRE_CLIENT);
 	return 0;
-}
-
-static void end_ask(struct peers *peers, int error)
-{
-	peers->asked_cb(peers->asked_ctx, error);
 }
 
 /* ---- Opening and closing ---------------------------------------------- */
@@ -729,7 +848,7 @@ static int start_listening(struct peers *peers, const struct sockaddr *address)
 	rv = uv_tcp_bind(&peers->listener, address, 0);
 	if (rv == 0) {
 		rv = uv_listen((uv_stream_t *)&peers->listener, BACKLOG,
-			       stranger_accept_cb);
+			       accept_cb);
 	}
 	return rv;
 }
@@ -741,7 +860,7 @@ int peers_start(struct peers *peers, const struct peers_config *config,
 
 	memset(peers, 0, sizeof(*peers));
 	peers->config = *config;
-	peers->link_config = (struct link_config){
+	peers->connection_config = (struct connection_config){
 		.uv = config->uv,
 		.logger = config->logger,
 		.identity = config->identity,
@@ -749,7 +868,7 @@ int peers_start(struct peers *peers, const struct peers_config *config,
 		.hello_cb = on_hello,
 		.up_cb = on_up,
 		.message_cb = on_message,
-		.room_cb = on_room,
+		.drain_cb = on_drain,
 		.ended_cb = on_ended,
 	};
 	CHECK(uv_timer_init(config->uv, &peers->timer) == 0);
@@ -767,34 +886,34 @@ int peers_start(struct peers *peers, const struct peers_config *config,
 
 void peers_stop(struct peers *peers)
 {
-	struct stranger *stranger;
+	struct inbound *inbound;
 	size_t i;
 
 	if (peers->closing) {
 		return;
 	}
 	peers->closing = true;
-	while ((stranger = peers->strangers) != NULL) {
-		link_close(stranger->link, 0);
-		stranger_remove(peers, stranger);
+	while ((inbound = peers->inbound) != NULL) {
+		connection_close(inbound->connection, 0);
+		remove_inbound(peers, inbound);
 	}
 	for (i = 0; i < PEERS_MAX; i++) {
-		if (peers->slots[i].link != NULL) {
-			link_close(peers->slots[i].link, 0);
+		if (peers->slots[i].connection != NULL) {
+			connection_close(peers->slots[i].connection, 0);
 		}
 		if (peers->slots[i].dialling != NULL) {
-			link_close(peers->slots[i].dialling, 0);
+			connection_close(peers->slots[i].dialling, 0);
 		}
 		peers->slots[i] = (struct peer){0};
 	}
-	peers_uninvite(peers);
+	peers_cancel_invite(peers);
 	if (peers->probe != NULL) {
-		link_close(peers->probe, 0);
+		connection_close(peers->probe, 0);
 		peers->probe = NULL;
 	}
-	if (peers->ask != NULL) {
-		link_close(peers->ask, 0);
-		peers->ask = NULL;
+	if (peers->client != NULL) {
+		connection_close(peers->client, 0);
+		peers->client = NULL;
 	}
 	if (peers->listening) {
 		uv_close((uv_handle_t *)&peers->listener, NULL);

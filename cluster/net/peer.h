@@ -1,17 +1,18 @@
 /*
- * The other nodes: one connection to each, made again when it is lost.
+ * Maintains one connection to each other member and reconnects when it is lost.
  *
- * Of two nodes the one with the lower id dials; the other dials only when it
- * has waited in vain (its partner may not know its address). Should both
- * connections be made, both sides keep the one that the lower id dialled. Each
- * connection has an epoch, which counts up: nothing of an old one is taken for
- * the new one's.
+ * Of two nodes, the one with the lower id dials. The other dials only after a
+ * delay, in case the first does not know its address. If both connect, both
+ * keep the connection that the lower id dialled. Each connection gets a new,
+ * higher epoch, so that callers can distinguish it from earlier connections to
+ * the same peer.
  *
- * A second connection with a member's id does not replace one that is alive: it
+ * A second connection with a member's id never replaces a live one, because it
  * may come from a copy of that member's data directory (duplicate.h).
  *
- * Besides peers there are strangers that ask to be let in, and clients that
- * have a request; each kind is limited in number.
+ * The module also handles connections that do not belong to a peer: handshakes
+ * in progress, invitations to join a cluster, and clients with a membership
+ * request. Their number is limited.
  *
  * Thread: loop.
  */
@@ -28,29 +29,30 @@
 enum {
 	PEERS_MAX = 32,
 	PEERS_TICK_MS = 250,
-	PEERS_NEWS_MS = 1000,    /* A sign of life on each connection. */
-	PEERS_SILENCE_MS = 5000, /* Without any, it is given up. */
-	/* The shortest interval of peers_tell_soon(). */
-	PEERS_NEWS_MIN_MS = 50,
+	PEERS_STATUS_MS = 1000, /* Interval of the STATUS heartbeat. */
+	/* A connection silent for this long is closed. */
+	PEERS_SILENCE_MS = 5000,
+	/* The shortest interval of peers_send_status_soon(). */
+	PEERS_STATUS_MIN_MS = 50,
 	/* After this much silence, a new connection may replace an old one. */
 	PEERS_STALE_MS = 2500,
-	/* Two connections that stay alive for this long have two senders. */
+	/* Two nodes that use one id for this long are treated as clones. */
 	PEERS_DUPLICATE_MS = 2000,
-	/* An attempt this long after the first one starts a new contest. */
+	/* Clone detection restarts if it has not concluded in this time. */
 	PEERS_CONTEST_MS = 10000,
-	PEERS_RETRY_MS = 100, /* The first try again; then doubled. */
+	PEERS_RETRY_MS = 100, /* Delay before redialling; doubles each time. */
 	PEERS_RETRY_MAX_MS = 1000,
-	PEERS_PATIENCE_MS = 500,  /* Of the one that need not dial. */
-	PEERS_STRANGERS_MAX = 64, /* The oldest one has to go. */
+	PEERS_DIAL_DELAY_MS = 500, /* The higher id waits this long to dial. */
+	PEERS_INBOUND_MAX = 64,    /* Beyond this, the oldest is evicted. */
 	PEERS_CLIENT_IDLE_MS = 120000,
-	PEERS_TURNED_AWAY_MS = 1000, /* Between two lines in the log. */
+	PEERS_DROP_LOG_MS = 1000, /* Rate limit for logging drops. */
 };
 
 /* Error numbers of REFUSED; see huffleraft-protocol(7). */
 enum {
 	/* Another node has the receiver's id, and another address. */
 	PEERS_DUPLICATE = ENOTUNIQ,
-	/* Another node has the receiver's id and advertises its address. */
+	/* Another node has both the receiver's id and its address. */
 	PEERS_DUPLICATE_ADDRESS = EADDRINUSE,
 	/* The sender is quarantined after a rollback, or for another cause. */
 	PEERS_ROLLED_BACK = ENOTRECOVERABLE,
@@ -63,187 +65,196 @@ struct peer_address {
 };
 
 struct peer {
-	uint64_t id; /* 0: the slot is free. */
+	uint64_t id; /* 0 if the slot is free. */
 	uint64_t epoch;
 	char address[WIRE_TEXT];
-	char listed[WIRE_TEXT]; /* As the list of members said last. */
-	char name[WIRE_TEXT];   /* As it said last; "" unknown. */
-	struct link *link;      /* Up; NULL: not connected. */
-	struct link *dialling;
-	bool wanted; /* A member: to be dialled. */
+	char listed[WIRE_TEXT]; /* Its address in the Raft configuration. */
+	char name[WIRE_TEXT];   /* From its last HELLO; "" if unknown. */
+	struct connection *connection; /* NULL unless connected and up. */
+	struct connection *dialling;
+	bool is_member; /* Only members are dialled. */
 	bool disk_full;
 	uint64_t retry_at_ms;
 	unsigned retry_ms;
 	uint64_t lost_ms;
-	uint64_t heard_ms; /* While it is not connected: when last. */
-	int error;         /* Of the last try: negative errno, or 0. */
-	uint64_t term;     /* Of its last PING on this connection, or 0. */
-	bool has_news;     /* NEWS has arrived on this connection. */
-	/* When a second connection first competed with this one; or 0. */
+	uint64_t received_ms; /* While disconnected: the last contact. */
+	int error;            /* Negative errno of the last failure, or 0. */
+	/* The term of its last PING on this connection, or 0. */
+	uint64_t term;
+	bool has_status; /* STATUS has arrived on this connection. */
+	/* When a second connection first competed with this one, or 0. */
 	uint64_t contested_ms;
-	/* Where `address` was last reached; AF_UNSPEC: unknown. */
+	/* What `address` resolved to when last reached, or AF_UNSPEC. */
 	struct sockaddr_storage resolved;
 };
 
 struct peers_config {
 	uv_loop_t *uv;
 	const struct logger *logger;
-	struct link_identity *identity;
+	struct connection_identity *identity;
 	void *ctx;
 	/*
-	 * May it be a peer (it is proved), or invite or be invited (it is
-	 * not yet)? 0, or a positive errno to refuse it.
+	 * Decides whether to accept a connection. For a peer it is called after
+	 * authentication, for an invitation when the HELLO arrives (and, on the
+	 * invited node, again after authentication). Returns 0, or a positive
+	 * errno to refuse the connection.
 	 */
-	int (*admit_cb)(void *ctx, const struct link *link);
+	int (*admit_cb)(void *ctx, const struct connection *connection);
 	/*
-	 * We are invited into this cluster: make that durable, then call
-	 * peers_adopted().
+	 * Called when this node is invited into a cluster. The callee must save
+	 * the cluster id durably and then call peers_adopted().
 	 */
 	void (*adopt_cb)(void *ctx, uint64_t cluster_id);
 	void (*up_cb)(void *ctx, const struct peer *peer);
 	void (*down_cb)(void *ctx, const struct peer *peer);
 	void (*message_cb)(void *ctx, struct peer *peer,
 			   struct wire_message *m);
-	void (*room_cb)(void *ctx, struct peer *peer);
+	void (*drain_cb)(void *ctx, struct peer *peer);
 	/*
-	 * A request of a client; answer with peers_answer_client(). It has no
-	 * other one until then.
+	 * Delivers a client's request. Answer it with peers_answer_client().
+	 * The client cannot send another request until then.
 	 */
 	void (*client_cb)(void *ctx, uint64_t client,
 			  const struct wire_member *request);
 	/*
-	 * This node, which is proved, does not want us: a positive errno.
-	 * term: of its last PING on this connection, or 0.
+	 * Called when the authenticated node `id` refuses this node with a
+	 * positive errno. `term` is the term of its last PING, or 0.
 	 */
 	void (*refused_cb)(void *ctx, uint64_t id, int error, uint64_t term);
-	/* The peer's sign of life; peer->disk_full is what it says. */
-	void (*told_cb)(void *ctx, const struct peer *peer,
-			const struct wire_news *news);
-	/* What a sign of life says. */
-	void (*news_cb)(void *ctx, struct wire_news *news);
+	/* Delivers a peer's STATUS, after peer->disk_full has been updated. */
+	void (*status_cb)(void *ctx, const struct peer *peer,
+			  const struct wire_status *status);
+	/* Fills in an outgoing STATUS. */
+	void (*fill_status_cb)(void *ctx, struct wire_status *status);
 };
 
-/* The end of an invitation or request; error: 0 or negative errno. */
+/* Report the result of an invitation or request: 0 or a negative errno. */
 typedef void (*peers_invited_cb)(void *ctx, int error,
 				 const struct wire_hello *hello);
-typedef void (*peers_asked_cb)(void *ctx, int error);
+typedef void (*peers_answer_cb)(void *ctx, int error);
 
-struct stranger {
-	struct link *link;
-	uint64_t client; /* Not 0: it is up, and this is its number. */
-	bool asking;     /* It has a request that is not answered. */
-	bool adopting;
-	struct stranger *prev;
-	struct stranger *next;
+/* An accepted connection that does not belong to a peer, or not yet. */
+struct inbound {
+	struct connection *connection;
+	uint64_t client;  /* The id of an authenticated client, otherwise 0. */
+	bool has_request; /* Its request has not been answered yet. */
+	bool adopting;    /* An invitation that waits for peers_adopted(). */
+	struct inbound *prev;
+	struct inbound *next;
 };
 
 struct peers {
 	struct peers_config config;
-	struct link_config link_config;
+	struct connection_config connection_config;
 	uv_tcp_t listener;
 	bool listening;
 	uv_timer_t timer;
 	bool closing;
 	uint64_t next_epoch;
 	uint64_t next_client;
-	uint64_t news_ms;
-	bool news_due;
-	int isolated; /* The error of peers_isolate(); or 0. */
+	uint64_t status_ms;
+	bool status_due;
+	int isolated; /* The error passed to peers_isolate(), or 0. */
 	struct peer slots[PEERS_MAX];
-	struct stranger *strangers; /* Accepted, oldest first. */
-	unsigned strangers_n;
-	unsigned turned_away; /* Strangers that no line in the log tells of. */
-	const char *turned_away_why; /* The last one of them. */
-	uint64_t turned_away_ms;     /* When there was such a line. */
-	/* The last foreign node that dialled; not authenticated. */
+	struct inbound *inbound; /* Oldest first. */
+	unsigned inbound_n;
+	unsigned drops; /* Dropped inbound connections not yet logged. */
+	const char *drop_reason;  /* The reason for the latest drop. */
+	uint64_t drops_logged_ms; /* When drops were last logged. */
+	/* The last caller from another cluster. It was not authenticated. */
 	char foreign_address[WIRE_TEXT];
-	uint64_t foreign_ms; /* 0: none has dialled. */
+	uint64_t foreign_ms; /* Time of that call, or 0. */
 
-	struct link *invite;
+	struct connection *invite;
 	peers_invited_cb invited_cb;
 	void *invited_ctx;
-	struct link *probe; /* To an address, whoever is there. */
-	struct link *ask;
+	struct connection *probe;  /* To an address whose node id is unknown. */
+	struct connection *client; /* Opened by peers_request(). */
 	struct wire_member request;
-	peers_asked_cb asked_cb;
-	void *asked_ctx;
+	peers_answer_cb answer_cb;
+	void *answer_ctx;
 };
 
 /*
- * Listens on HOST:PORT (looked up already); NULL: does not listen.
- * Errors: -EADDRINUSE, -EADDRNOTAVAIL, ... Owns: peers_stop().
+ * Starts the module and listens on `address`, unless that is NULL.
+ * Errors: those of bind(2) and listen(2), such as -EADDRINUSE.
+ * Owns: the caller, until peers_stop().
  */
 int peers_start(struct peers *peers, const struct peers_config *config,
 		const struct sockaddr *address) ON_LOOP;
 
-/* Closes everything; no callback comes any more. */
+/* Closes all connections. No callback runs afterwards. */
 void peers_stop(struct peers *peers) ON_LOOP;
 
-/* These are the members (this node may be among them). */
+/* Sets the members to stay connected to. The list may include this node. */
 void peers_set_members(struct peers *peers, const struct peer_address *members,
 		       size_t n) ON_LOOP;
 
-/* Tells a peer that it is refused, and closes. */
+/* Sends REFUSED with a positive errno to a peer and disconnects it. */
 void peers_refuse(struct peers *peers, uint64_t id, uint32_t error) ON_LOOP;
 
-/* As the leader of this term: tells a peer that it is no member, and closes. */
+/*
+ * Notifies a peer that it is not a member, and disconnects it. Only the leader
+ * of `term` may call this.
+ */
 void peers_exclude(struct peers *peers, uint64_t id, uint64_t term) ON_LOOP;
 
-/* A sign of life to all, now. */
-void peers_tell(struct peers *peers) ON_LOOP;
+/* Sends STATUS to all peers now. */
+void peers_send_status(struct peers *peers) ON_LOOP;
 
-/* The same, but at the next tick if the last one was sent a moment ago. */
-void peers_tell_soon(struct peers *peers) ON_LOOP;
+/* Sends STATUS now, or at the next tick if one was sent a moment ago. */
+void peers_send_status_soon(struct peers *peers) ON_LOOP;
 
 /*
- * Closes all peer connections with this error, a positive errno, and neither
- * makes nor accepts new ones. Clients can still connect.
+ * Refuses all peers with `error`, a positive errno, and stops dialling and
+ * accepting them. Clients can still connect.
  */
 void peers_isolate(struct peers *peers, int error) ON_LOOP;
 
-/* Dials a peer whose id is not known. Nothing, if one is being dialled. */
+/* Dials a peer whose id is unknown. Does nothing while a probe is in flight. */
 void peers_probe(struct peers *peers, const char *address) ON_LOOP;
 
+/* Returns the peer with this id, connected or not, or NULL. */
 struct peer *peers_find(struct peers *peers, uint64_t id) ON_LOOP;
 
-/* Whether it is connected. This node is not, to itself. */
-static inline bool peers_is_up(struct peers *peers, uint64_t id) ON_LOOP;
-
-static inline bool peers_is_up(struct peers *peers, uint64_t id)
+/* Returns whether the peer is connected. Returns false for this node's id. */
+static inline bool peers_is_up(struct peers *peers, uint64_t id) ON_LOOP
 {
 	const struct peer *peer = peers_find(peers, id);
 
-	return peer != NULL && peer->link != NULL;
+	return peer != NULL && peer->connection != NULL;
 }
 
-/* False: there is no connection, nothing was sent. */
+/* Sends a message. Returns false if the peer is not connected. */
 bool peers_send(struct peers *peers, uint64_t id, const struct wire_message *m,
 		struct entry *const *entries) ON_LOOP;
 
 /*
- * Answers config.adopt_cb; rv: 0, and the identity says which cluster, or
- * negative errno. Those who invited us into another one are refused.
+ * Completes adopt_cb. rv is a negative errno, or 0 once the identity holds the
+ * new cluster id. Pending invitations into any other cluster are refused.
  */
 void peers_adopted(struct peers *peers, int rv) ON_LOOP;
 
 /*
- * Calls on the node at this address to join this one's cluster. It has adopted
- * the cluster, and is connected as a peer, when cb says 0. One at a time.
- * Errors: -EBUSY. Through cb: -EINVAL no address, -ECONNREFUSED,
- * -EHOSTUNREACH, -ETIMEDOUT, -ENOTEMPTY it is of another cluster,
- * -EKEYREJECTED, -EPROTO.
+ * Invites the node at `address` into this node's cluster. When cb reports 0,
+ * that node has adopted the cluster and is connected as a peer.
+ * Errors: -EBUSY if another invitation is in flight. Through cb: -EINVAL
+ * (malformed address), -ECONNREFUSED, -EHOSTUNREACH, -ETIMEDOUT, -ENOTEMPTY (it
+ * belongs to another cluster), -EKEYREJECTED, -EPROTO.
  */
 int peers_invite(struct peers *peers, const char *address, peers_invited_cb cb,
 		 void *ctx) ON_LOOP;
-/* Ends that, if it goes on, without its callback. */
-void peers_uninvite(struct peers *peers) ON_LOOP;
+/* Cancels the invitation in flight, if any, without calling its callback. */
+void peers_cancel_invite(struct peers *peers) ON_LOOP;
 
 /*
- * Asks the node at this address, whoever it is. One at a time, -EBUSY. Through
- * cb: as above, or what it answered.
+ * Connects to `address` as a client and sends a membership request.
+ * Errors: -EBUSY if another request is in flight. Through cb: those of
+ * peers_invite(), or the error in the answer.
  */
-int peers_ask(struct peers *peers, const char *address,
-	      const struct wire_member *request, peers_asked_cb cb,
-	      void *ctx) ON_LOOP;
+int peers_request(struct peers *peers, const char *address,
+		  const struct wire_member *request, peers_answer_cb cb,
+		  void *ctx) ON_LOOP;
+/* Answers request `id` of a client with 0 or a negative errno. */
 void peers_answer_client(struct peers *peers, uint64_t client, uint64_t id,
 			 int error) ON_LOOP;

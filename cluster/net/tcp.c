@@ -1,9 +1,9 @@
 /*
- * TCP for stream.h.
+ * TCP streams on top of libuv.
  *
- * A connection whose other end went away without a word is found out by the
- * kernel (TCP_USER_TIMEOUT) when something waits to be acknowledged; silence
- * is the business of whoever expects signs of life.
+ * If the remote machine disappears while data is unacknowledged, the kernel
+ * ends the connection (TCP_USER_TIMEOUT). An idle connection is not probed
+ * here: peer.c detects that case by missing heartbeats.
  *
  * Thread: loop.
  */
@@ -18,38 +18,38 @@
 
 enum {
 	READ_BYTES = 64 * 1024,
-	UNHEARD_BYTES = 512,
-	/* Sent and not acknowledged for so long: the connection is dead. */
+	DISCARD_BYTES = 512,
+	/* The connection fails if sent data is unacknowledged for this long. */
 	UNACKNOWLEDGED_MS = 10000,
 };
 
-struct stream {
-	struct stream_config config;
+struct tcp_stream {
+	struct tcp_config config;
 	uv_tcp_t tcp;
 	uv_timer_t linger;
 	uv_connect_t connect;
-	uint8_t *buf; /* NULL: nothing came yet, or data_cb has it. */
-	char unheard[UNHEARD_BYTES]; /* What comes after closing. */
+	uint8_t *buf; /* NULL before the first read and during data_cb. */
+	char discard[DISCARD_BYTES]; /* Input after closing. */
 	unsigned open_handles;
-	bool full;    /* room_cb is to come. */
-	bool closing; /* No callback any more. */
+	bool full;    /* drain_cb is due. */
+	bool closing; /* Callbacks are suppressed. */
 };
 
-struct writing {
+struct write_request {
 	uv_write_t request;
 	uint8_t *bytes;
 };
 
-static void broken(struct stream *stream, int rv)
+static void report_end(struct tcp_stream *stream, int rv)
 {
 	if (!stream->closing) {
-		stream->config.broken_cb(stream->config.ctx, rv);
+		stream->config.ended_cb(stream->config.ctx, rv);
 	}
 }
 
-static struct stream *new_stream(const struct stream_config *config)
+static struct tcp_stream *new_stream(const struct tcp_config *config)
 {
-	struct stream *stream = check_calloc(1, sizeof(*stream));
+	struct tcp_stream *stream = check_calloc(1, sizeof(*stream));
 
 	stream->config = *config;
 	CHECK(uv_tcp_init(config->uv, &stream->tcp) == 0);
@@ -60,14 +60,14 @@ static struct stream *new_stream(const struct stream_config *config)
 	return stream;
 }
 
-static void tune(struct stream *stream)
+static void set_options(struct tcp_stream *stream)
 {
 	int timeout_ms = UNACKNOWLEDGED_MS;
 	int fd;
 
 	(void)uv_tcp_nodelay(&stream->tcp, 1);
 	if (uv_fileno((uv_handle_t *)&stream->tcp, &fd) == 0) {
-		/* Only makes it notice sooner. */
+		/* A failure only delays the detection of a dead peer. */
 		(void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms,
 				 sizeof(timeout_ms));
 	}
@@ -75,11 +75,11 @@ static void tune(struct stream *stream)
 
 static void alloc_cb(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
 {
-	struct stream *stream = handle->data;
+	struct tcp_stream *stream = handle->data;
 
 	(void)suggested;
 	if (stream->closing) {
-		*buf = uv_buf_init(stream->unheard, UNHEARD_BYTES);
+		*buf = uv_buf_init(stream->discard, DISCARD_BYTES);
 		return;
 	}
 	if (stream->buf == NULL) {
@@ -91,7 +91,7 @@ static void alloc_cb(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
 
 static void read_cb(uv_stream_t *tcp, ssize_t n, const uv_buf_t *buf)
 {
-	struct stream *stream = tcp->data;
+	struct tcp_stream *stream = tcp->data;
 	uint8_t *bytes = stream->buf;
 
 	(void)buf;
@@ -100,7 +100,7 @@ static void read_cb(uv_stream_t *tcp, ssize_t n, const uv_buf_t *buf)
 		return;
 	}
 	if (n > 0) {
-		/* It may close the stream, and go on reading them. */
+		/* Detach the buffer: data_cb may use it after tcp_close(). */
 		stream->buf = NULL;
 		stream->config.data_cb(stream->config.ctx, bytes, (size_t)n);
 		if (stream->closing) {
@@ -109,19 +109,20 @@ static void read_cb(uv_stream_t *tcp, ssize_t n, const uv_buf_t *buf)
 			stream->buf = bytes;
 		}
 	} else if (n < 0) {
-		broken(stream, n == UV_EOF ? 0 : (int)n);
+		report_end(stream, n == UV_EOF ? 0 : (int)n);
 	}
 }
 
-static int start_reading(struct stream *stream)
+static int start_reading(struct tcp_stream *stream)
 {
-	tune(stream);
+	set_options(stream);
 	return uv_read_start((uv_stream_t *)&stream->tcp, alloc_cb, read_cb);
 }
 
 static void connect_cb(uv_connect_t *request, int status)
 {
-	struct stream *stream = CONTAINER_OF(request, struct stream, connect);
+	struct tcp_stream *stream =
+		CONTAINER_OF(request, struct tcp_stream, connect);
 
 	assert_on_loop();
 	if (stream->closing) {
@@ -131,32 +132,32 @@ static void connect_cb(uv_connect_t *request, int status)
 		status = start_reading(stream);
 	}
 	if (status != 0) {
-		broken(stream, status);
+		report_end(stream, status);
 		return;
 	}
 	stream->config.open_cb(stream->config.ctx);
 }
 
-int stream_connect(struct stream **out, const struct stream_config *config,
-		   const struct sockaddr *address)
+int tcp_connect(struct tcp_stream **out, const struct tcp_config *config,
+		const struct sockaddr *address)
 {
-	struct stream *stream = new_stream(config);
+	struct tcp_stream *stream = new_stream(config);
 	int rv;
 
 	rv = uv_tcp_connect(&stream->connect, &stream->tcp, address,
 			    connect_cb);
 	if (rv != 0) {
-		stream_close(stream);
+		tcp_close(stream);
 		return rv;
 	}
 	*out = stream;
 	return 0;
 }
 
-int stream_accept(struct stream **out, const struct stream_config *config,
-		  uv_stream_t *listener)
+int tcp_accept(struct tcp_stream **out, const struct tcp_config *config,
+	       uv_stream_t *listener)
 {
-	struct stream *stream = new_stream(config);
+	struct tcp_stream *stream = new_stream(config);
 	int rv;
 
 	rv = uv_accept(listener, (uv_stream_t *)&stream->tcp);
@@ -164,7 +165,7 @@ int stream_accept(struct stream **out, const struct stream_config *config,
 		rv = start_reading(stream);
 	}
 	if (rv != 0) {
-		stream_close(stream);
+		tcp_close(stream);
 		return rv;
 	}
 	*out = stream;
@@ -173,27 +174,27 @@ int stream_accept(struct stream **out, const struct stream_config *config,
 
 static void write_cb(uv_write_t *request, int status)
 {
-	struct writing *writing =
-		CONTAINER_OF(request, struct writing, request);
-	struct stream *stream = request->handle->data;
+	struct write_request *pending =
+		CONTAINER_OF(request, struct write_request, request);
+	struct tcp_stream *stream = request->handle->data;
 
 	assert_on_loop();
-	free(writing->bytes);
-	free(writing);
+	free(pending->bytes);
+	free(pending);
 	if (stream->closing) {
 		return;
 	}
 	if (status != 0) {
-		broken(stream, status);
-	} else if (stream->full && stream_queued(stream) < STREAM_FULL_BYTES) {
+		report_end(stream, status);
+	} else if (stream->full && tcp_queued_bytes(stream) < TCP_FULL_BYTES) {
 		stream->full = false;
-		stream->config.room_cb(stream->config.ctx);
+		stream->config.drain_cb(stream->config.ctx);
 	}
 }
 
-void stream_write(struct stream *stream, uint8_t *bytes, size_t len)
+void tcp_write(struct tcp_stream *stream, uint8_t *bytes, size_t len)
 {
-	struct writing *writing;
+	struct write_request *pending;
 	uv_buf_t buf = uv_buf_init((char *)bytes, (unsigned)len);
 	int sent;
 
@@ -201,7 +202,7 @@ void stream_write(struct stream *stream, uint8_t *bytes, size_t len)
 		free(bytes);
 		return;
 	}
-	/* As a rule the kernel takes it all, and nothing comes back. */
+	/* Usually the kernel accepts everything, so no request is needed. */
 	sent = uv_try_write((uv_stream_t *)&stream->tcp, &buf, 1);
 	if (sent == (int)len) {
 		free(bytes);
@@ -211,20 +212,20 @@ void stream_write(struct stream *stream, uint8_t *bytes, size_t len)
 		buf.base += sent;
 		buf.len -= (size_t)sent;
 	}
-	writing = check_malloc(sizeof(*writing));
-	writing->bytes = bytes;
-	if (uv_write(&writing->request, (uv_stream_t *)&stream->tcp, &buf, 1,
+	pending = check_malloc(sizeof(*pending));
+	pending->bytes = bytes;
+	if (uv_write(&pending->request, (uv_stream_t *)&stream->tcp, &buf, 1,
 		     write_cb) != 0) {
-		/* Not connected any more: reading will say so, too. */
+		/* The connection is gone. read_cb() will report that. */
 		free(bytes);
-		free(writing);
+		free(pending);
 	}
-	if (stream_queued(stream) >= STREAM_FULL_BYTES) {
+	if (tcp_queued_bytes(stream) >= TCP_FULL_BYTES) {
 		stream->full = true;
 	}
 }
 
-size_t stream_queued(const struct stream *stream)
+size_t tcp_queued_bytes(const struct tcp_stream *stream)
 {
 	return uv_stream_get_write_queue_size(
 		(const uv_stream_t *)&stream->tcp);
@@ -232,14 +233,14 @@ size_t stream_queued(const struct stream *stream)
 
 static void handle_closed_cb(uv_handle_t *handle)
 {
-	struct stream *stream = handle->data;
+	struct tcp_stream *stream = handle->data;
 
 	if (--stream->open_handles == 0) {
 		free(stream);
 	}
 }
 
-static void close_handles(struct stream *stream)
+static void close_handles(struct tcp_stream *stream)
 {
 	if (!uv_is_closing((uv_handle_t *)&stream->tcp)) {
 		uv_close((uv_handle_t *)&stream->tcp, handle_closed_cb);
@@ -247,17 +248,17 @@ static void close_handles(struct stream *stream)
 	}
 }
 
-/* No callback any more, and no room for what they would be told. */
-static void fall_silent(struct stream *stream)
+/* Suppresses all further callbacks and frees the read buffer. */
+static void stop_callbacks(struct tcp_stream *stream)
 {
 	stream->closing = true;
 	free(stream->buf);
 	stream->buf = NULL;
 }
 
-void stream_close(struct stream *stream)
+void tcp_close(struct tcp_stream *stream)
 {
-	fall_silent(stream);
+	stop_callbacks(stream);
 	close_handles(stream);
 }
 
@@ -266,13 +267,14 @@ static void linger_cb(uv_timer_t *timer)
 	close_handles(timer->data);
 }
 
-void stream_close_gently(struct stream *stream, unsigned linger_ms)
+void tcp_close_linger(struct tcp_stream *stream, unsigned linger_ms)
 {
 	/*
-	 * It goes on reading: bytes left unread make the kernel reset the
-	 * connection, and what we said last would be lost. There may be any
-	 * number of these, so each has to be small.
+	 * Keep reading: unread bytes would make the kernel reset the
+	 * connection, and the last frame that was sent would be lost. The
+	 * number of lingering streams is not limited, so each one reads into a
+	 * small buffer.
 	 */
-	fall_silent(stream);
+	stop_callbacks(stream);
 	CHECK(uv_timer_start(&stream->linger, linger_cb, linger_ms, 0) == 0);
 }

@@ -1,6 +1,6 @@
 /*
- * A stream of bytes to another process: TCP, through libuv. TLS would stand
- * behind the same few calls.
+ * A byte stream to another process, over TCP and libuv. It has a write queue
+ * with back-pressure and knows nothing about frames.
  *
  * Thread: loop.
  */
@@ -15,49 +15,52 @@
 #include "store/base/thread.h"
 
 enum {
-	/* So much waits to be sent, and whoever can wait should. */
-	STREAM_FULL_BYTES = 4 * 1024 * 1024,
+	/* Senders that can wait should pause once this much is queued. */
+	TCP_FULL_BYTES = 4 * 1024 * 1024,
 };
 
-struct stream;
+struct tcp_stream;
 
-struct stream_config {
+struct tcp_config {
 	uv_loop_t *uv;
 	void *ctx;
-	/* The connection was made. Not for one that was accepted. */
+	/* Called when tcp_connect() succeeds. Not called after tcp_accept(). */
 	void (*open_cb)(void *ctx);
-	/* Bytes came; they are gone when this returns. */
+	/* Delivers received bytes, which are valid only during the call. */
 	void (*data_cb)(void *ctx, const uint8_t *bytes, size_t len);
-	/* Less than STREAM_FULL_BYTES are queued again, after it was more. */
-	void (*room_cb)(void *ctx);
+	/* Called when a full write queue has dropped below TCP_FULL_BYTES. */
+	void (*drain_cb)(void *ctx);
 	/*
-	 * It broke: -errno, or 0, the other side ended it. Once; the owner
-	 * calls stream_close() then, which it may do at any time before, too.
+	 * Called when the stream ends: rv is 0 at end of file, otherwise a
+	 * negative errno. The owner must then call tcp_close(), which it may
+	 * also do at any earlier time.
 	 */
-	void (*broken_cb)(void *ctx, int rv);
+	void (*ended_cb)(void *ctx, int rv);
 };
 
 /*
- * Connects. Errors: -errno, at once; later ones go to broken_cb.
- * Owns: stream_close().
+ * Starts to connect.
+ * Errors: a negative errno. Later errors go to ended_cb.
+ * Owns: the caller, until tcp_close().
  */
-int stream_connect(struct stream **out, const struct stream_config *config,
-		   const struct sockaddr *address) ON_LOOP;
+int tcp_connect(struct tcp_stream **out, const struct tcp_config *config,
+		const struct sockaddr *address) ON_LOOP;
 
-/* Takes a connection from a listener that has one. As above. */
-int stream_accept(struct stream **out, const struct stream_config *config,
-		  uv_stream_t *listener) ON_LOOP;
+/* Accepts a pending connection. Errors and ownership as for tcp_connect(). */
+int tcp_accept(struct tcp_stream **out, const struct tcp_config *config,
+	       uv_stream_t *listener) ON_LOOP;
 
 /*
- * Writes, in order; takes `bytes` (free()). Never fails at once: what cannot
- * be written is lost with the connection, and broken_cb says so.
+ * Queues bytes for sending, in order. Never fails directly: a write error ends
+ * the stream and is reported through ended_cb.
+ * Owns: takes `bytes` and frees them with free().
  */
-void stream_write(struct stream *stream, uint8_t *bytes, size_t len) ON_LOOP;
+void tcp_write(struct tcp_stream *stream, uint8_t *bytes, size_t len) ON_LOOP;
 
-/* Bytes written that the kernel has not taken yet. */
-size_t stream_queued(const struct stream *stream) ON_LOOP;
+/* Returns the number of bytes that the kernel has not accepted yet. */
+size_t tcp_queued_bytes(const struct tcp_stream *stream) ON_LOOP;
 
-/* No callback comes after this. What is queued is lost. */
-void stream_close(struct stream *stream) ON_LOOP;
-/* The same, but what is queued has linger_ms to leave. */
-void stream_close_gently(struct stream *stream, unsigned linger_ms) ON_LOOP;
+/* Closes the stream and discards queued bytes. No callback runs afterwards. */
+void tcp_close(struct tcp_stream *stream) ON_LOOP;
+/* Like tcp_close(), but keeps sending queued bytes for linger_ms. */
+void tcp_close_linger(struct tcp_stream *stream, unsigned linger_ms) ON_LOOP;

@@ -1,7 +1,7 @@
 /*
- * Each message is written and read by one function of the same name, in the
- * order of its fields; integers are little-endian, a text is its length (two
- * bytes) and its bytes.
+ * The frame codec. For each message, a put function and a matching get function
+ * handle the fields in wire order. Integers are little-endian. A text is a
+ * two-byte length followed by its bytes.
  *
  * Thread: any.
  */
@@ -27,7 +27,7 @@ static void put_text(struct bytes_writer *w, const char *text)
 	bytes_put(w, text, len);
 }
 
-/* Printable ASCII without spaces; may be empty. */
+/* Reads a text: printable ASCII without spaces, possibly empty. */
 static void get_text(struct bytes_reader *r, char out[WIRE_TEXT])
 {
 	size_t len = bytes_get_u16(r);
@@ -69,7 +69,7 @@ static void put_hello(struct bytes_writer *w, const struct wire_hello *m)
 	put_text(w, m->name);
 }
 
-/* What a later version says behind these fields is not for us to judge. */
+/* Ignores trailing fields if the sender has a newer protocol version. */
 static void get_hello(struct bytes_reader *r, struct wire_hello *m)
 {
 	const uint8_t *first = bytes_get(r, sizeof(magic));
@@ -98,7 +98,7 @@ static void put_member(struct bytes_writer *w, const struct wire_member *m)
 {
 	bytes_put_u64(w, m->id);
 	bytes_put_u8(w, m->op);
-	bytes_put_u8(w, m->again);
+	bytes_put_u8(w, m->is_retry);
 	bytes_put_u32(w, m->error);
 	put_text(w, m->argument);
 }
@@ -107,12 +107,12 @@ static void get_member(struct bytes_reader *r, struct wire_member *m)
 {
 	m->id = bytes_get_u64(r);
 	m->op = bytes_get_u8(r);
-	m->again = get_bool(r);
+	m->is_retry = get_bool(r);
 	m->error = bytes_get_u32(r);
 	get_text(r, m->argument);
 }
 
-static void put_news(struct bytes_writer *w, const struct wire_news *m)
+static void put_status(struct bytes_writer *w, const struct wire_status *m)
 {
 	uint8_t i;
 
@@ -124,7 +124,7 @@ static void put_news(struct bytes_writer *w, const struct wire_news *m)
 	}
 }
 
-static void get_news(struct bytes_reader *r, struct wire_news *m)
+static void get_status(struct bytes_reader *r, struct wire_status *m)
 {
 	uint8_t n;
 	uint8_t i;
@@ -142,8 +142,7 @@ static void get_news(struct bytes_reader *r, struct wire_news *m)
 	}
 }
 
-static void put_checkpoint(struct bytes_writer *w,
-			   const struct wire_checkpoint *m)
+static void put_snapshot(struct bytes_writer *w, const struct wire_snapshot *m)
 {
 	bytes_put_u64(w, m->stream);
 	bytes_put_u64(w, m->index);
@@ -151,7 +150,7 @@ static void put_checkpoint(struct bytes_writer *w,
 	put_text(w, m->name);
 }
 
-static void get_checkpoint(struct bytes_reader *r, struct wire_checkpoint *m)
+static void get_snapshot(struct bytes_reader *r, struct wire_snapshot *m)
 {
 	m->stream = bytes_get_u64(r);
 	m->index = bytes_get_u64(r);
@@ -159,9 +158,7 @@ static void get_checkpoint(struct bytes_reader *r, struct wire_checkpoint *m)
 	get_text(r, m->name);
 }
 
-/* Several numbers in a row. */
-static void put_numbers(struct bytes_writer *w, const uint64_t *numbers,
-			size_t n)
+static void put_u64s(struct bytes_writer *w, const uint64_t *numbers, size_t n)
 {
 	size_t i;
 
@@ -170,15 +167,14 @@ static void put_numbers(struct bytes_writer *w, const uint64_t *numbers,
 	}
 }
 
-/* Messages of raft. */
 static void put_raft(struct bytes_writer *w, const struct wire_message *m)
 {
 	switch (m->type) {
 	case WIRE_VOTE:
-		put_numbers(w,
-			    (uint64_t[]){m->vote.term, m->vote.candidate,
-					 m->vote.last_index, m->vote.last_term},
-			    4);
+		put_u64s(w,
+			 (uint64_t[]){m->vote.term, m->vote.candidate,
+				      m->vote.last_index, m->vote.last_term},
+			 4);
 		bytes_put_u8(w, m->vote.disrupt_leader);
 		bytes_put_u8(w, m->vote.pre_vote);
 		break;
@@ -188,28 +184,28 @@ static void put_raft(struct bytes_writer *w, const struct wire_message *m)
 		bytes_put_u8(w, m->vote_result.pre_vote);
 		break;
 	case WIRE_APPEND:
-		put_numbers(w,
-			    (uint64_t[]){m->append.term, m->append.prev_index,
-					 m->append.prev_term, m->append.commit},
-			    4);
+		put_u64s(w,
+			 (uint64_t[]){m->append.term, m->append.prev_index,
+				      m->append.prev_term, m->append.commit},
+			 4);
 		bytes_put_u32(w, m->append.n);
 		break;
 	case WIRE_APPEND_RESULT:
-		put_numbers(w,
-			    (uint64_t[]){m->append_result.term,
-					 m->append_result.rejected,
-					 m->append_result.last_index},
-			    3);
+		put_u64s(w,
+			 (uint64_t[]){m->append_result.term,
+				      m->append_result.rejected,
+				      m->append_result.last_index},
+			 3);
 		break;
 	case WIRE_TIMEOUT_NOW:
-		put_numbers(w,
-			    (uint64_t[]){m->timeout_now.term,
-					 m->timeout_now.last_index,
-					 m->timeout_now.last_term},
-			    3);
+		put_u64s(w,
+			 (uint64_t[]){m->timeout_now.term,
+				      m->timeout_now.last_index,
+				      m->timeout_now.last_term},
+			 3);
 		break;
 	default:
-		UNREACHABLE("a message of raft");
+		UNREACHABLE("not a Raft message");
 	}
 }
 
@@ -219,7 +215,7 @@ static void put_fields(struct bytes_writer *w, const struct wire_message *m)
 	case WIRE_HELLO:
 		put_hello(w, &m->hello);
 		break;
-	case WIRE_PROOF:
+	case WIRE_AUTH:
 		bytes_put(w, m->mac, WIRE_MAC);
 		break;
 	case WIRE_REFUSED:
@@ -235,7 +231,7 @@ static void put_fields(struct bytes_writer *w, const struct wire_message *m)
 		put_raft(w, m);
 		break;
 	case WIRE_FORWARD:
-	case WIRE_CHECKPOINT_CHUNK:
+	case WIRE_SNAPSHOT_CHUNK:
 		break;
 	case WIRE_FORWARD_REFUSED:
 		bytes_put_u64(w, m->forward_refused.session);
@@ -259,15 +255,15 @@ static void put_fields(struct bytes_writer *w, const struct wire_message *m)
 	case WIRE_MEMBER_ANSWER:
 		put_member(w, &m->member);
 		break;
-	case WIRE_NEWS:
-		put_news(w, &m->news);
+	case WIRE_STATUS:
+		put_status(w, &m->status);
 		break;
-	case WIRE_CHECKPOINT_BEGIN:
-	case WIRE_CHECKPOINT_FILE:
-	case WIRE_CHECKPOINT_END:
-	case WIRE_CHECKPOINT_ACK:
-	case WIRE_CHECKPOINT_REQUEST:
-		put_checkpoint(w, &m->checkpoint);
+	case WIRE_SNAPSHOT_BEGIN:
+	case WIRE_SNAPSHOT_FILE:
+	case WIRE_SNAPSHOT_END:
+	case WIRE_SNAPSHOT_ACK:
+	case WIRE_SNAPSHOT_REQUEST:
+		put_snapshot(w, &m->snapshot);
 		break;
 	}
 }
@@ -307,7 +303,7 @@ static void get_raft(struct bytes_reader *r, struct wire_message *m)
 		m->timeout_now.last_term = bytes_get_u64(r);
 		break;
 	default:
-		UNREACHABLE("a message of raft");
+		UNREACHABLE("not a Raft message");
 	}
 }
 
@@ -319,7 +315,7 @@ static void get_fields(struct bytes_reader *r, struct wire_message *m)
 	case WIRE_HELLO:
 		get_hello(r, &m->hello);
 		break;
-	case WIRE_PROOF:
+	case WIRE_AUTH:
 		mac = bytes_get(r, WIRE_MAC);
 		if (mac != NULL) {
 			memcpy(m->mac, mac, WIRE_MAC);
@@ -361,18 +357,18 @@ static void get_fields(struct bytes_reader *r, struct wire_message *m)
 	case WIRE_MEMBER_ANSWER:
 		get_member(r, &m->member);
 		break;
-	case WIRE_NEWS:
-		get_news(r, &m->news);
+	case WIRE_STATUS:
+		get_status(r, &m->status);
 		break;
-	case WIRE_CHECKPOINT_CHUNK:
+	case WIRE_SNAPSHOT_CHUNK:
 		r->failed = r->failed || r->left > WIRE_CHUNK_MAX;
 		break;
-	case WIRE_CHECKPOINT_BEGIN:
-	case WIRE_CHECKPOINT_FILE:
-	case WIRE_CHECKPOINT_END:
-	case WIRE_CHECKPOINT_ACK:
-	case WIRE_CHECKPOINT_REQUEST:
-		get_checkpoint(r, &m->checkpoint);
+	case WIRE_SNAPSHOT_BEGIN:
+	case WIRE_SNAPSHOT_FILE:
+	case WIRE_SNAPSHOT_END:
+	case WIRE_SNAPSHOT_ACK:
+	case WIRE_SNAPSHOT_REQUEST:
+		get_snapshot(r, &m->snapshot);
 		break;
 	default:
 		r->failed = true;
@@ -380,14 +376,14 @@ static void get_fields(struct bytes_reader *r, struct wire_message *m)
 	}
 }
 
-/* Only these may be followed by bytes of any length. */
+/* Returns whether variable-length data may follow the fields of this type. */
 static bool has_data(enum wire_type type)
 {
 	return type == WIRE_APPEND || type == WIRE_FORWARD ||
-	       type == WIRE_CHECKPOINT_CHUNK;
+	       type == WIRE_SNAPSHOT_CHUNK;
 }
 
-/* Length and type are the seed: they are under the checksum, too. */
+/* Seeds the hash with length and type, so that it covers them too. */
 static uint64_t checksum_of(const uint8_t *frame, size_t body_len)
 {
 	struct bytes_reader r = bytes_reader_init(frame, 8);

@@ -1,14 +1,16 @@
 /*
- * Frames between nodes: bytes to structs and back, no I/O.
+ * Encodes and decodes the frames that nodes exchange. It does no I/O.
  *
- *   0   4  bytes of the body
- *   4   1  type
- *   5   3  zero
- *   8   8  XXH3-64 of the body; the eight bytes before are the seed
- *   16     the body
+ *   offset  bytes
+ *   0       4      length of the body
+ *   4       1      type
+ *   5       3      zero
+ *   8       8      XXH3-64 of the body, seeded with the first eight bytes
+ *   16             body
  *
- * huffleraft-protocol(7) has every byte. Decoding trusts nothing: a length is
- * looked at before anything is allocated, and every field before it is used.
+ * huffleraft-protocol(7) specifies every frame. The decoder treats its input as
+ * untrusted: it checks each length before anything is allocated, and each field
+ * before it is used.
  *
  * Thread: any.
  */
@@ -24,20 +26,29 @@ enum {
 	WIRE_VERSION = 1,
 	WIRE_HEADER = 16,
 	WIRE_BODY_MAX = 2 * 1024 * 1024,
-	WIRE_STRANGER_MAX = 1024, /* Of a body, from anybody but a peer. */
+	WIRE_NON_PEER_BODY_MAX = 1024, /* From any sender but a peer. */
 	WIRE_NONCE = 16,
 	WIRE_MAC = 32,
-	WIRE_TEXT = 256, /* An address, a name; with its NUL. */
+	WIRE_TEXT = 256, /* Size of an address or name, including the NUL. */
 	WIRE_ENTRIES_MAX = 4096,
 	WIRE_CHUNK_MAX = 256 * 1024,
 	WIRE_MATCHES_MAX = 16,
 };
 
-/* These numbers are never used for anything else. */
+/* Limits on which the sender and the receiver of a snapshot both rely. */
+enum {
+	/* The sender pauses when this many bytes are unacknowledged. */
+	WIRE_SNAPSHOT_WINDOW_BYTES = 2 * 1024 * 1024,
+	/* A transfer is considered dead after this much silence. */
+	WIRE_SNAPSHOT_TIMEOUT_MS = 30000,
+	WIRE_SNAPSHOT_NAME_MAX = 64, /* Size of a file name, with the NUL. */
+};
+
+/* Frame types. The numbers are part of the protocol and are never reused. */
 enum wire_type {
-	/* Who is there, and the proof. */
+	/* Handshake. */
 	WIRE_HELLO = 1,
-	WIRE_PROOF = 2,
+	WIRE_AUTH = 2,
 	WIRE_REFUSED = 3,
 	WIRE_ADOPTED = 4,
 	/* Raft. */
@@ -46,42 +57,42 @@ enum wire_type {
 	WIRE_APPEND = 18,
 	WIRE_APPEND_RESULT = 19,
 	WIRE_TIMEOUT_NOW = 20,
-	/* Commands on their way to the leader: data is a batch (command.h). */
+	/* Commands forwarded to the leader. The data is a batch (command.h). */
 	WIRE_FORWARD = 32,
 	WIRE_FORWARD_REFUSED = 33,
-	/* Reads. */
+	/* ReadIndex. */
 	WIRE_READ_REQUEST = 40,
 	WIRE_READ_ANSWER = 41,
 	WIRE_PING = 42,
 	WIRE_PONG = 43,
-	/* Members. */
+	/* Membership changes. */
 	WIRE_MEMBER_REQUEST = 48,
 	WIRE_MEMBER_ANSWER = 49,
-	/* A sign of life. */
-	WIRE_NEWS = 56,
-	/* The database, for one that lacks what the log has forgotten. */
-	WIRE_CHECKPOINT_BEGIN = 64,
-	WIRE_CHECKPOINT_FILE = 65,
-	WIRE_CHECKPOINT_CHUNK = 66,
-	WIRE_CHECKPOINT_END = 67,
-	WIRE_CHECKPOINT_ACK = 68,
-	WIRE_CHECKPOINT_REQUEST = 69,
+	/* Heartbeat between any two peers. */
+	WIRE_STATUS = 56,
+	/* Snapshot transfer. */
+	WIRE_SNAPSHOT_BEGIN = 64,
+	WIRE_SNAPSHOT_FILE = 65,
+	WIRE_SNAPSHOT_CHUNK = 66,
+	WIRE_SNAPSHOT_END = 67,
+	WIRE_SNAPSHOT_ACK = 68,
+	WIRE_SNAPSHOT_REQUEST = 69,
 };
 
-/* What a connection is made for. */
+/* Why a connection was opened. */
 enum wire_purpose {
-	WIRE_PEER = 1,   /* Two nodes of one cluster. */
-	WIRE_INVITE = 2, /* A cluster calls on a node to join it. */
-	WIRE_CLIENT = 3, /* Member requests only. */
+	WIRE_PEER = 1,   /* Between two nodes of one cluster. */
+	WIRE_INVITE = 2, /* A leader invites a node into its cluster. */
+	WIRE_CLIENT = 3, /* For membership requests only. */
 };
 
 struct wire_hello {
 	uint16_t version;
-	uint8_t purpose; /* enum wire_purpose; of the side that dialled. */
+	uint8_t purpose; /* enum wire_purpose, chosen by the dialler. */
 	uint64_t cluster_id;
 	uint64_t node_id;
 	uint8_t nonce[WIRE_NONCE];
-	char address[WIRE_TEXT]; /* Where the sender can be dialled. */
+	char address[WIRE_TEXT]; /* The sender's advertised address. */
 	char name[WIRE_TEXT];
 };
 
@@ -105,7 +116,7 @@ struct wire_append {
 	uint64_t prev_index;
 	uint64_t prev_term;
 	uint64_t commit;
-	uint32_t n; /* Entries that follow, see wire_append_next(). */
+	uint32_t n; /* Number of entries that follow; see wire_append_next(). */
 };
 
 struct wire_append_result {
@@ -126,10 +137,9 @@ struct wire_forward_refused {
 	uint32_t error; /* A positive errno. */
 };
 
-/* Of a read: `id` is the asker's; of a PING: a count of the leader's. */
 struct wire_read_request {
-	uint64_t id;
-	uint64_t term; /* The sender's. */
+	uint64_t id;   /* Chosen by the sender and echoed in the answer. */
+	uint64_t term; /* The sender's current term. */
 };
 
 struct wire_read {
@@ -139,21 +149,21 @@ struct wire_read {
 
 struct wire_ping {
 	uint64_t term;
-	uint64_t id;
+	uint64_t id; /* Chosen by the leader and echoed in the PONG. */
 };
 
 enum wire_member_op {
 	WIRE_MEMBER_ADD = 1,
 	WIRE_MEMBER_REMOVE = 2,
 	WIRE_MEMBER_TRANSFER = 3,
-	WIRE_MEMBER_MOVE = 4, /* The asker itself has another address. */
+	WIRE_MEMBER_MOVE = 4, /* The sender's own address has changed. */
 };
 
 struct wire_member {
-	uint64_t id;    /* The asker's number for it. */
-	uint8_t op;     /* enum wire_member_op; of a request. */
-	bool again;     /* It was asked before: done already is success. */
-	uint32_t error; /* A positive errno or 0; of an answer. */
+	uint64_t id;    /* Chosen by the requester and echoed in the answer. */
+	uint8_t op;     /* enum wire_member_op. */
+	bool is_retry;  /* Sent before, so "already done" counts as success. */
+	uint32_t error; /* In an answer: 0 or a positive errno. */
 	char argument[WIRE_TEXT];
 };
 
@@ -162,28 +172,29 @@ struct wire_match {
 	uint64_t index;
 };
 
-struct wire_news {
+struct wire_status {
 	bool disk_full;
-	/* Of a leader: how much of the log it knows each member to have. */
+	/* The match index of each member, if the sender is the leader. */
 	uint8_t n_matches;
 	struct wire_match matches[WIRE_MATCHES_MAX];
 };
 
 /*
- * In the place of the bytes that were written: it is installed, or not wanted;
- * it is damaged.
+ * Special values of `size` in a SNAPSHOT_ACK. END means that the snapshot was
+ * installed or declined, CORRUPT that it failed verification.
  */
 #define WIRE_ACK_END     UINT64_MAX
-#define WIRE_ACK_DAMAGED (UINT64_MAX - 1)
+#define WIRE_ACK_CORRUPT (UINT64_MAX - 1)
 
 /*
- * BEGIN: stream, index; FILE: size, name; ACK: stream, size; END: stream;
- * REQUEST: the least index that is of use.
+ * The body of all snapshot frames except CHUNK. BEGIN uses stream and index,
+ * FILE uses size and name, END uses stream, and ACK uses stream and size.
+ * REQUEST uses index, for the lowest snapshot index that would be useful.
  */
-struct wire_checkpoint {
-	uint64_t stream;
+struct wire_snapshot {
+	uint64_t stream; /* Identifies one transfer. */
 	uint64_t index;
-	uint64_t size; /* Of the file; or bytes of the stream written so far. */
+	uint64_t size; /* FILE: the file's size. ACK: bytes written so far. */
 	char name[WIRE_TEXT];
 };
 
@@ -191,7 +202,7 @@ struct wire_message {
 	enum wire_type type;
 	union {
 		struct wire_hello hello;
-		uint8_t mac[WIRE_MAC]; /* PROOF; zeros: there is no token. */
+		uint8_t mac[WIRE_MAC]; /* AUTH; all zero without a token. */
 		uint32_t refused;      /* A positive errno. */
 		struct wire_vote vote;
 		struct wire_vote_result vote_result;
@@ -203,39 +214,41 @@ struct wire_message {
 		struct wire_read read;
 		struct wire_ping ping;
 		struct wire_member member;
-		struct wire_news news;
-		struct wire_checkpoint checkpoint;
+		struct wire_status status;
+		struct wire_snapshot snapshot;
 	};
-	/* What follows the fields: commands, a chunk, the bytes of entries. */
+	/* The rest of the body: commands, a snapshot chunk, or log entries. */
 	const uint8_t *data;
 	size_t data_len;
 };
 
-/* A frame to be sent. Owns: free() the bytes. */
+/* An encoded frame. Owns: the holder frees `bytes` with free(). */
 struct wire_frame {
 	uint8_t *bytes;
 	size_t len;
 };
 
 /*
- * Makes a frame. `entries`: m->append.n of them, for WIRE_APPEND; else NULL.
- * That it fits WIRE_BODY_MAX is the caller's business (CHECK).
+ * Encodes a message. For WIRE_APPEND, `entries` holds m->append.n entries,
+ * otherwise it is NULL. Aborts if the body exceeds WIRE_BODY_MAX.
  */
 struct wire_frame wire_encode(const struct wire_message *m,
 			      struct entry *const *entries);
 
 /*
- * Reads the frame at the beginning of buf, if all of it is there; out->data
- * points into buf. Returns the bytes it took, 0: more are needed (*wanted in
- * all, at least), or -EBADMSG: no frame of this protocol, or a body longer
- * than body_max.
+ * Decodes the frame at the start of buf and returns its length. out->data
+ * points into buf. Returns 0 if the frame is incomplete, and then *wanted is a
+ * lower bound for its length.
+ * Errors: -EBADMSG if the frame is malformed or its body exceeds body_max.
  */
 ptrdiff_t wire_decode(const uint8_t *buf, size_t len, size_t body_max,
 		      struct wire_message *out, size_t *wanted);
 
 /*
- * The next entry behind a WIRE_APPEND: advances m->data. Called append.n times.
- * `index` is what the entry is given. Errors: -EBADMSG. Owns: the caller.
+ * Decodes the next entry of a WIRE_APPEND, gives it `index`, and advances
+ * m->data. Call it m->append.n times.
+ * Errors: -EBADMSG.
+ * Owns: the caller holds a reference to *out.
  */
 int wire_append_next(struct wire_message *m, uint64_t index,
 		     struct entry **out);

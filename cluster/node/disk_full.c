@@ -25,8 +25,8 @@ static const struct peer *find_voter(struct node *node,
 {
 	const struct peer *peer = peers_find(&node->peers, member->id);
 
-	return member->voter && peer != NULL && peer->link != NULL ? peer
-								   : NULL;
+	return member->voter && peer != NULL && peer->connection != NULL ? peer
+									 : NULL;
 }
 
 /*
@@ -110,7 +110,7 @@ static void tell(struct node *node, bool full)
 		     full ? "disk-full" : "disk-has-room-again",
 		     "free_bytes=%llu",
 		     (unsigned long long)atomic_load(&node->space.free_bytes));
-	peers_tell(&node->peers);
+	peers_send_status(&node->peers);
 }
 
 void full_look(struct node *node, const struct consensus_view *view)

@@ -42,13 +42,14 @@ static void read_requested(struct node *node, uint64_t id,
 static void message_cb(void *ctx, struct peer *peer,
 		       struct wire_message *m) ON_LOOP;
 static void up_cb(void *ctx, const struct peer *peer) ON_LOOP;
-static void client_answer_cb(struct member_asked *asked, int status) ON_LOOP;
+static void client_answer_cb(struct membership_request *asked,
+			     int status) ON_LOOP;
 static void client_cb(void *ctx, uint64_t client,
 		      const struct wire_member *request) ON_LOOP;
 
 static void down_cb(void *ctx, const struct peer *peer) ON_LOOP;
 static void told_cb(void *ctx, const struct peer *peer,
-		    const struct wire_news *news) ON_LOOP;
+		    const struct wire_status *news) ON_LOOP;
 static void refused_cb(void *ctx, uint64_t id, int error,
 		       uint64_t term) ON_LOOP;
 
@@ -122,7 +123,8 @@ bool traffic_send(void *ctx, uint64_t id, const struct raft_message *m,
 		return true;
 	}
 	peer = peers_find(&node->peers, id);
-	return peer->link == NULL || !link_is_full(peer->link);
+	return peer->connection == NULL ||
+	       !connection_is_full(peer->connection);
 }
 
 /* Entries that have to be read from the log for a peer. */
@@ -166,7 +168,7 @@ static void fetch_done_cb(uv_work_t *work, int status)
 	assert_on_loop();
 	(void)status; /* Cancelled: nothing was read. */
 	if (!node->closing && node->consensus != NULL && peer != NULL &&
-	    peer->link != NULL && peer->epoch == fetch->epoch) {
+	    peer->connection != NULL && peer->epoch == fetch->epoch) {
 		driver_handle(node,
 			      consensus_fetched(node->consensus, fetch->peer,
 						fetch->first, fetch->entries,
@@ -482,22 +484,25 @@ static void message_cb(void *ctx, struct peer *peer, struct wire_message *m)
 					m->ping.id);
 		break;
 	case WIRE_MEMBER_REQUEST:
-		member_requested(&node->member, id, &m->member);
+		membership_on_request(&node->membership, id, &m->member);
 		break;
 	case WIRE_MEMBER_ANSWER:
-		member_answered(&node->member, &m->member);
+		membership_on_answer(&node->membership, &m->member);
 		break;
-	case WIRE_CHECKPOINT_REQUEST:
-		repair_asked(node, peer, m->checkpoint.index);
+	case WIRE_SNAPSHOT_REQUEST:
+		repair_asked(node, peer, m->snapshot.index);
 		break;
-	case WIRE_CHECKPOINT_BEGIN:
-	case WIRE_CHECKPOINT_FILE:
-	case WIRE_CHECKPOINT_CHUNK:
-	case WIRE_CHECKPOINT_END:
-	case WIRE_CHECKPOINT_ACK:
-		if (transfer_message(&node->transfer, peer, m) != 0) {
+	case WIRE_SNAPSHOT_BEGIN:
+	case WIRE_SNAPSHOT_FILE:
+	case WIRE_SNAPSHOT_CHUNK:
+	case WIRE_SNAPSHOT_END:
+		if (snapshot_receiver_on_message(&node->receiver, peer, m) !=
+		    0) {
 			peers_refuse(&node->peers, id, EPROTO);
 		}
+		break;
+	case WIRE_SNAPSHOT_ACK:
+		snapshot_sender_on_ack(&node->sender, peer, &m->snapshot);
 		break;
 	default:
 		peers_refuse(&node->peers, id, EPROTO);
@@ -530,7 +535,8 @@ static void down_cb(void *ctx, const struct peer *peer)
 	struct node *node = ctx;
 
 	node->role_changed = true;
-	transfer_lost(&node->transfer, peer->id);
+	snapshot_sender_peer_lost(&node->sender, peer->id);
+	snapshot_receiver_peer_lost(&node->receiver, peer->id);
 	if (node->consensus != NULL) {
 		consensus_connected(node->consensus, peer->id, 0);
 		rollback_update(node);
@@ -544,7 +550,7 @@ void traffic_reconnect(struct node *node)
 	for (i = 0; i < PEERS_MAX; i++) {
 		const struct peer *peer = &node->peers.slots[i];
 
-		if (peer->id != 0 && peer->link != NULL) {
+		if (peer->id != 0 && peer->connection != NULL) {
 			consensus_connected(node->consensus, peer->id,
 					    peer->epoch);
 		}
@@ -553,7 +559,7 @@ void traffic_reconnect(struct node *node)
 
 /* Only the leader knows how far each member is. */
 static void told_cb(void *ctx, const struct peer *peer,
-		    const struct wire_news *news)
+		    const struct wire_status *news)
 {
 	struct node *node = ctx;
 
@@ -578,16 +584,17 @@ static void room_cb(void *ctx, struct peer *peer)
 	}
 }
 
-static int admit_cb(void *ctx, const struct link *link)
+static int admit_cb(void *ctx, const struct connection *connection)
 {
 	const struct node *node = ctx;
 
 	if (node->consensus == NULL &&
-	    (!node->repair.begun || link->purpose != WIRE_PEER)) {
+	    (!node->repair.begun || connection->purpose != WIRE_PEER)) {
 		return EAGAIN;
 	}
 	/* One that was removed has to be wiped before it comes back. */
-	return link->purpose == WIRE_INVITE && !link->dialled && node->removed
+	return connection->purpose == WIRE_INVITE && !connection->dialled &&
+			       node->removed
 		       ? ENOTEMPTY
 		       : 0;
 }
@@ -632,7 +639,7 @@ static void refused_cb(void *ctx, uint64_t id, int error, uint64_t term)
 	node->role_changed = true;
 }
 
-static void news_cb(void *ctx, struct wire_news *news)
+static void news_cb(void *ctx, struct wire_status *news)
 {
 	struct node *node = ctx;
 	struct consensus_view view;
@@ -665,13 +672,13 @@ static void news_cb(void *ctx, struct wire_news *news)
 /* ---- Clients ---------------------------------------------------------- */
 
 struct client_asked {
-	struct member_asked asked;
+	struct membership_request asked;
 	struct node *node;
 	uint64_t client;
 	uint64_t id;
 };
 
-static void client_answer_cb(struct member_asked *asked, int status)
+static void client_answer_cb(struct membership_request *asked, int status)
 {
 	struct client_asked *c =
 		CONTAINER_OF(asked, struct client_asked, asked);
@@ -691,14 +698,14 @@ static void client_cb(void *ctx, uint64_t client,
 	c->node = node;
 	c->client = client;
 	c->id = request->id;
-	c->asked.request = *request;
+	c->asked.message = *request;
 	c->asked.cb = client_answer_cb;
 	if (node->consensus == NULL || node->quarantine.active) {
 		client_answer_cb(&c->asked, -EAGAIN);
 	} else if (request->op == WIRE_MEMBER_MOVE) {
 		client_answer_cb(&c->asked, -EINVAL); /* It is no member. */
 	} else {
-		member_ask(&node->member, &c->asked);
+		membership_submit(&node->membership, &c->asked);
 	}
 }
 
@@ -740,11 +747,11 @@ int traffic_start(struct node *node, const struct sockaddr *address)
 		.up_cb = up_cb,
 		.down_cb = down_cb,
 		.message_cb = message_cb,
-		.room_cb = room_cb,
-		.told_cb = told_cb,
+		.drain_cb = room_cb,
+		.status_cb = told_cb,
 		.client_cb = client_cb,
 		.refused_cb = refused_cb,
-		.news_cb = news_cb,
+		.fill_status_cb = news_cb,
 	};
 	int rv = peers_start(&node->peers, &config, address);
 

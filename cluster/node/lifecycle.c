@@ -97,7 +97,7 @@ static void init_compaction(struct node *node)
 		.consensus = &node->consensus,
 		.logger = &node->logger,
 		.fault_cb = driver_flush_fault,
-		.hold_cb = hold_log,
+		.retain_cb = hold_log,
 		.ctx = node,
 		.interval_bytes = node->config.checkpoint_bytes,
 	};
@@ -127,7 +127,7 @@ static void init_membership(struct node *node)
 		.node_id = node->datadir.node_id,
 		.session_timeout_ms = node->config.session_timeout_ms,
 	};
-	const struct member_config member = {
+	const struct membership_config member = {
 		.loop = &node->loop,
 		.consensus = &node->consensus,
 		.peers = &node->peers,
@@ -136,25 +136,32 @@ static void init_membership(struct node *node)
 		.request_timeout_ms = node->config.request_timeout_ms,
 		.election_timeout_ms = node->config.election_timeout_ms,
 		.ctx = node,
-		.streamed_cb = driver_streamed,
+		.snapshot_progress_cb = driver_streamed,
 		.fault_cb = driver_flush_fault,
 	};
-	const struct transfer_config transfer = {
+	const struct snapshot_sender_config sender = {
 		.loop = &node->loop,
 		.store = node->store,
+		.peers = &node->peers,
+		.logger = &node->logger,
+		.ctx = node,
+		.corrupt_cb = driver_flush_fault,
+	};
+	const struct snapshot_receiver_config receiver = {
+		.loop = &node->loop,
 		.datadir = &node->datadir,
 		.peers = &node->peers,
 		.logger = &node->logger,
 		.ctx = node,
 		.wanted_cb = install_wanted,
-		.arrived_cb = install_arrived,
-		.damaged_cb = driver_flush_fault,
+		.received_cb = install_arrived,
 	};
 
 	session_init(&node->session, &session);
 	session_expiry_init(&node->liveness, &liveness);
-	member_init(&node->member, &member);
-	transfer_init(&node->transfer, &transfer);
+	membership_init(&node->membership, &member);
+	snapshot_sender_init(&node->sender, &sender);
+	snapshot_receiver_init(&node->receiver, &receiver);
 }
 
 static void init_loop_side(void *arg)
@@ -399,7 +406,7 @@ static bool is_blank(const struct node *node)
 
 static void set_identity(struct node *node)
 {
-	struct link_identity *identity = &node->identity;
+	struct connection_identity *identity = &node->identity;
 
 	identity->cluster_id = node->datadir.cluster_id;
 	identity->node_id = node->datadir.node_id;
@@ -409,7 +416,7 @@ static void set_identity(struct node *node)
 		       node->name);
 	identity->token_len = node->config.token_len;
 	if (node->config.token_len > 0) {
-		CHECK(node->config.token_len <= LINK_TOKEN_MAX);
+		CHECK(node->config.token_len <= CONNECTION_TOKEN_MAX);
 		memcpy(identity->token, node->config.token,
 		       node->config.token_len);
 	}
@@ -656,9 +663,10 @@ static void refuse_all(void *arg)
 	session_stop(&node->session);
 	compaction_stop(&node->compaction);
 	session_expiry_stop(&node->liveness);
-	member_stop(&node->member);
+	membership_stop(&node->membership);
 	moved_stop(node);
-	transfer_stop(&node->transfer);
+	snapshot_sender_stop(&node->sender);
+	snapshot_receiver_stop(&node->receiver);
 	if (node->traffic_ready) {
 		traffic_stop(node);
 	}

@@ -115,14 +115,14 @@ bool node_gate(struct node *node, struct read_barrier *gate)
 }
 
 struct change {
-	struct member_asked asked;
+	struct membership_request asked;
 	struct loop_task task;
 	struct node *node;
 	struct node_change change;
 	char argument[WIRE_TEXT];
 };
 
-static void change_done(struct member_asked *asked, int status)
+static void change_done(struct membership_request *asked, int status)
 {
 	struct change *c = CONTAINER_OF(asked, struct change, asked);
 
@@ -158,7 +158,7 @@ static void add_change(struct loop_task *task)
 	} else if (c->node->saving_vote || !may_ask(c->node)) {
 		change_done(&c->asked, -EROFS);
 	} else {
-		member_ask(&c->node->member, &c->asked);
+		membership_submit(&c->node->membership, &c->asked);
 	}
 }
 
@@ -175,9 +175,9 @@ void node_change(struct node *node, const struct node_change *change)
 		memcpy(c->argument, change->argument,
 		       strlen(change->argument) + 1);
 	}
-	c->asked.request.op = (uint8_t)change->op;
-	memcpy(c->asked.request.argument, c->argument, sizeof(c->argument));
-	c->asked.ticket = change->ticket;
+	c->asked.message.op = (uint8_t)change->op;
+	memcpy(c->asked.message.argument, c->argument, sizeof(c->argument));
+	c->asked.request_id = change->ticket;
 	c->asked.cb = change_done;
 	loop_post(&node->loop, &c->task, add_change);
 }
@@ -196,7 +196,7 @@ static void withdraw(struct loop_task *task)
 	assert_on_loop();
 	propose_cancel(&w->node->propose, w->ticket, w->abandon);
 	read_index_cancel(&w->node->readindex, w->ticket);
-	member_withdraw(&w->node->member, w->ticket);
+	membership_cancel(&w->node->membership, w->ticket);
 	free(w);
 }
 

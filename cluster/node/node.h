@@ -183,8 +183,8 @@ enum node_change_op {
 
 /*
  * A change of the members. Done (status 0) when this node knows the members
- * that it has led to. Errors: see member_cb in member.h, and -EINTR: withdrawn,
- * it may go on all the same.
+ * that it has led to. Errors: see membership_cb in member.h, and -EINTR:
+ * withdrawn, it may go on all the same.
  */
 struct node_change {
 	enum node_change_op op;

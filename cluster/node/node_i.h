@@ -30,6 +30,7 @@
 #include "cluster/raft/consensus.h"
 #include "cluster/replica/throttle.h"
 #include "cluster/snapshot/compaction.h"
+#include "cluster/snapshot/receive.h"
 #include "cluster/snapshot/send.h"
 #include "store/fsm/applier.h"
 
@@ -47,7 +48,7 @@ struct moved {
 	bool asking;
 	int error; /* What asking said last. */
 	uv_timer_t timer;
-	struct member_asked asked;
+	struct membership_request asked;
 	uv_work_t work;
 	struct datadir datadir; /* A copy: others read the node's. */
 	int rv;
@@ -105,13 +106,14 @@ struct node {
 	struct session session;
 	struct session_expiry liveness;
 	struct peers peers;
-	struct link_identity identity;
-	struct member member;
+	struct connection_identity identity;
+	struct membership membership;
 	struct moved moved;
 	struct repair repair;
 	struct rollback rollback;
 	struct quarantine quarantine;
-	struct transfer transfer;
+	struct snapshot_sender sender;
+	struct snapshot_receiver receiver;
 	bool install_waits;      /* For a flush that is under way. */
 	struct install *install; /* Waits for the log; or NULL. */
 	uv_timer_t join_timer;
@@ -262,7 +264,7 @@ void repair_begin(void *node) ON_LOOP;
 uint64_t repair_least(const struct node *node);
 /* NEWS of a peer. */
 void repair_told(struct node *node, const struct peer *peer,
-		 const struct wire_news *news) ON_LOOP;
+		 const struct wire_status *news) ON_LOOP;
 /* A peer's CHECKPOINT_REQUEST. */
 void repair_asked(struct node *node, const struct peer *peer,
 		  uint64_t index) ON_LOOP;
@@ -334,7 +336,7 @@ void driver_database_fault(struct node *node, int rv) ANY_THREAD;
 void driver_flush_fault(void *ctx, int rv);
 /* Errors: -EIO, the node has failed. */
 int driver_save_vote(void *ctx, uint64_t term, uint64_t voted_for);
-/* See transfer_sent(). */
+/* See snapshot_sender_progress(). */
 uint64_t driver_streamed(void *ctx);
 
 int driver_submit(void *ctx, struct entry *entry);

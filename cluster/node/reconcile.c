@@ -97,9 +97,10 @@ static void fill_member(struct node *node, const struct consensus_view *view,
 		(void)snprintf(out->name, sizeof(out->name), "%.*s",
 			       NODE_NAME_MAX - 1, peer->name);
 		out->error = peer->error;
-		out->last_contact_ms = peer->link != NULL
-					       ? (int64_t)peer->link->heard_ms
-					       : (int64_t)peer->heard_ms;
+		out->last_contact_ms =
+			peer->connection != NULL
+				? (int64_t)peer->connection->received_ms
+				: (int64_t)peer->received_ms;
 	}
 }
 
@@ -166,7 +167,7 @@ static void set_leader(struct node *node, const struct consensus_view *view)
 		if (view->established) {
 			reading.role = READ_INDEX_LEADER;
 		}
-	} else if (peer != NULL && peer->link != NULL) {
+	} else if (peer != NULL && peer->connection != NULL) {
 		leader = view->leader;
 		epoch = peer->epoch;
 		propose_set_target(&node->propose, PROPOSE_FORWARD, view->term,
@@ -218,10 +219,10 @@ static void refuse_removed(struct node *node, const struct consensus_view *view)
 		const struct peer *peer = &node->peers.slots[i];
 
 		/* Its first NEWS may show that this node was rolled back. */
-		if (peer->id != 0 && peer->link != NULL && !peer->wanted &&
-		    peer->has_news &&
-		    (node->member.phase == MEMBER_IDLE ||
-		     peer->id != node->member.target)) {
+		if (peer->id != 0 && peer->connection != NULL &&
+		    !peer->is_member && peer->has_status &&
+		    (node->membership.phase == MEMBERSHIP_IDLE ||
+		     peer->id != node->membership.target)) {
 			peers_exclude(&node->peers, peer->id, view->term);
 		}
 	}
@@ -270,8 +271,8 @@ static bool is_cluster_full(struct node *node,
 	for (unsigned i = 0; i < view->n_members; i++) {
 		const struct consensus_member *member = &view->members[i];
 		const struct peer *peer = peers_find(&node->peers, member->id);
-		bool is_full =
-			peer != NULL && peer->link != NULL && peer->disk_full;
+		bool is_full = peer != NULL && peer->connection != NULL &&
+			       peer->disk_full;
 
 		if (is_full && member->id == view->leader) {
 			return true;
@@ -365,8 +366,8 @@ void driver_publish(struct node *node)
 	status->disk_full = node->log_full || node->space.full;
 	fill_members(node, status, &view);
 	status->cluster_full = is_cluster_full(node, &view);
-	status->in_snapshot = node->transfer.receiving.active &&
-			      leader_stored(node) > view.last;
+	status->in_snapshot =
+		node->receiver.active && leader_stored(node) > view.last;
 	cond_broadcast(&node->serving_cond);
 	mutex_unlock(&node->lock);
 	driver_publish_delays(node);
@@ -378,8 +379,9 @@ void driver_publish(struct node *node)
 		       is_stopped || view.role == CONSENSUS_IDLE ? -EROFS : 0);
 	tell_removed(node);
 	/* Last: what it answers shows in what was just told. */
-	member_changed(&node->member, view.term, node->propose.target_leader,
-		       node->propose.target_epoch);
+	membership_update(&node->membership, view.term,
+			  node->propose.target_leader,
+			  node->propose.target_epoch);
 	moved_look(node, &view);
 	repair_note_members(node, &view);
 }

@@ -13,35 +13,35 @@ enum { EVIDENCE_MAX = WIRE_TEXT + 64 };
 
 struct check {
 	struct node *node;
-	struct link_identity identity;
-	struct link *link; /* NULL once it has ended. */
-	bool done;         /* Guarded by node->lock. */
+	struct connection_identity identity;
+	struct connection *connection; /* NULL once it has ended. */
+	bool done;                     /* Guarded by node->lock. */
 };
 
 static void end_check(struct check *check)
 {
-	check->link = NULL;
+	check->connection = NULL;
 	mutex_lock(&check->node->lock);
 	check->done = true;
 	cond_broadcast(&check->node->serving_cond);
 	mutex_unlock(&check->node->lock);
 }
 
-static int hello_cb(void *ctx, struct link *link)
+static int hello_cb(void *ctx, struct connection *connection)
 {
 	(void)ctx;
-	(void)link;
+	(void)connection;
 	return 0;
 }
 
-static void up_cb(void *ctx, struct link *link)
+static void up_cb(void *ctx, struct connection *connection)
 {
 	struct check *check = ctx;
 	struct node *node = check->node;
 	char evidence[EVIDENCE_MAX];
 	/* The previous address may be another name for this very node. */
-	bool is_clone = link->hello.node_id == node->identity.node_id &&
-			strcmp(link->hello.address, node->address) != 0;
+	bool is_clone = connection->hello.node_id == node->identity.node_id &&
+			strcmp(connection->hello.address, node->address) != 0;
 
 	assert_on_loop();
 	if (is_clone) {
@@ -50,13 +50,13 @@ static void up_cb(void *ctx, struct link *link)
 			       node->datadir.address);
 		quarantine_enter(node, QUARANTINE_CLONE, evidence);
 	}
-	link_close(link, is_clone ? PEERS_DUPLICATE : 0);
+	connection_close(connection, is_clone ? PEERS_DUPLICATE : 0);
 	end_check(check);
 }
 
-static void ended_cb(void *ctx, struct link *link, int error)
+static void ended_cb(void *ctx, struct connection *connection, int error)
 {
-	(void)link;
+	(void)connection;
 	(void)error;
 	end_check(ctx);
 }
@@ -66,7 +66,7 @@ static void dial(void *arg)
 	struct check *check = arg;
 	struct node *node = check->node;
 	/* The link is closed as soon as it is up: no message arrives. */
-	const struct link_config config = {
+	const struct connection_config config = {
 		.uv = &node->loop.uv,
 		.logger = &node->logger,
 		.identity = &check->identity,
@@ -84,7 +84,8 @@ static void dial(void *arg)
 	/* The original would refuse its own id before sending its proof. */
 	check->identity = node->identity;
 	check->identity.node_id = node->identity.node_id == 1 ? 2 : 1;
-	check->link = link_dial(&config, node->datadir.address, WIRE_CLIENT);
+	check->connection =
+		connection_dial(&config, node->datadir.address, WIRE_CLIENT);
 }
 
 static void hang_up(void *arg)
@@ -92,8 +93,8 @@ static void hang_up(void *arg)
 	struct check *check = arg;
 
 	assert_on_loop();
-	if (check->link != NULL) {
-		link_close(check->link, 0);
+	if (check->connection != NULL) {
+		connection_close(check->connection, 0);
 	}
 }
 
@@ -116,7 +117,7 @@ void duplicate_check(struct node *node)
 static bool has_peer(const struct node *node)
 {
 	for (size_t i = 0; i < PEERS_MAX; i++) {
-		if (node->peers.slots[i].link != NULL) {
+		if (node->peers.slots[i].connection != NULL) {
 			return true;
 		}
 	}

@@ -28,7 +28,7 @@ static uint64_t floor_of(const struct rollback *r, uint64_t id)
  * Takes the match indexes and the commit index of one leader in one term, and
  * forgets nodes that are no longer members. Returns true if a floor rose.
  */
-static bool raise_floors(struct rollback *r, const struct wire_news *news,
+static bool raise_floors(struct rollback *r, const struct wire_status *news,
 			 uint64_t commit)
 {
 	struct wire_match floors[ROLLBACK_FLOORS_MAX];
@@ -69,15 +69,15 @@ static void merge_floor(struct rollback *r, const struct wire_match *floor)
 void rollback_connected(struct node *node, const struct peer *peer)
 {
 	const struct rollback *r = &node->rollback;
-	struct wire_message m = {.type = WIRE_NEWS};
+	struct wire_message m = {.type = WIRE_STATUS};
 
 	if (r->n_floors == 0) {
 		return;
 	}
-	m.news.disk_full = node->log_full || node->space.full;
+	m.status.disk_full = node->log_full || node->space.full;
 	/* The first element has id 0, which marks the rest as floors. */
-	m.news.n_matches = (uint8_t)(1 + r->n_floors);
-	memcpy(&m.news.matches[1], r->floors,
+	m.status.n_matches = (uint8_t)(1 + r->n_floors);
+	memcpy(&m.status.matches[1], r->floors,
 	       r->n_floors * sizeof(r->floors[0]));
 	(void)peers_send(&node->peers, peer->id, &m, NULL);
 }
@@ -85,7 +85,7 @@ void rollback_connected(struct node *node, const struct peer *peer)
 void rollback_update(struct node *node)
 {
 	struct consensus_view view;
-	struct wire_news news;
+	struct wire_status news;
 
 	consensus_view(node->consensus, &view);
 	if (view.role != CONSENSUS_LEADER) {
@@ -101,7 +101,7 @@ void rollback_update(struct node *node)
 	}
 	/* Only followers can report a rollback after this leader is gone. */
 	if (raise_floors(&node->rollback, &news, view.commit)) {
-		peers_tell_soon(&node->peers);
+		peers_send_status_soon(&node->peers);
 	}
 }
 
@@ -176,7 +176,7 @@ static void follow_leader(struct node *node, const struct peer *peer)
  * is of that term, so the later commit index applies to it too.
  */
 bool rollback_on_news(struct node *node, const struct peer *peer,
-		      const struct wire_news *news)
+		      const struct wire_status *news)
 {
 	if (news->n_matches > 0 && news->matches[0].id == 0) {
 		for (unsigned i = 1; i < news->n_matches; i++) {

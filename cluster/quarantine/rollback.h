@@ -41,7 +41,7 @@ struct rollback {
 	uint64_t epoch;
 	uint64_t term;
 	uint64_t commit;
-	struct wire_news news;
+	struct wire_status news;
 };
 
 /* Sends a newly connected peer the floors. */
@@ -54,7 +54,7 @@ void rollback_update(struct node *node) ON_LOOP;
 
 /* Returns true if the frame carried floors instead of match indexes. */
 bool rollback_on_news(struct node *node, const struct peer *peer,
-		      const struct wire_news *news) ON_LOOP;
+		      const struct wire_status *news) ON_LOOP;
 
 /* Call it before the consensus core sees the frame. */
 void rollback_on_append(struct node *node, const struct peer *peer,

@@ -183,7 +183,7 @@ uint64_t driver_streamed(void *ctx)
 	struct node *node = ctx;
 
 	assert_on_loop();
-	return transfer_sent(&node->transfer);
+	return snapshot_sender_progress(&node->sender);
 }
 
 static uint64_t io_append(void *ctx, struct entry *const *entries, size_t n)
@@ -203,7 +203,7 @@ static void io_checkpoint(void *ctx, uint64_t peer)
 	struct node *node = ctx;
 
 	assert_on_loop();
-	transfer_send(&node->transfer, peer);
+	snapshot_sender_start(&node->sender, peer);
 }
 
 /*
@@ -231,7 +231,7 @@ static void io_commit(void *ctx, struct entry *entry)
 		node->claimed = true;
 	}
 	applier_push(node->applier, entry);
-	compaction_note(&node->compaction, sizeof(*entry) + entry->len);
+	compaction_committed(&node->compaction, sizeof(*entry) + entry->len);
 	space_add_written(&node->space, entry->len);
 }
 

@@ -1,34 +1,34 @@
 /*
- * Compaction.
+ * Schedules database flushes, log compaction and space reclamation.
  *
- *   in the loop   compaction_note()   enough was committed
- *   pool thread   flush_work()        store_flush(): as long as the disk takes
- *   in the loop   flush_done_cb()     the core and the log may forget
+ *   loop     compaction_committed()   an interval has been committed
+ *   worker   flush_work()             makes the database durable
+ *   loop     flush_done_cb()          compacts the Raft log
  *
- * What is forgotten lies one interval back, so that a member that was away for
- * a moment still finds in the log what it lacks. A flush that finds no room is
- * tried again after the next interval; nothing is forgotten meanwhile.
+ * The log is only discarded up to the previous flush, so that a member that was
+ * briefly away can catch up without a snapshot. If a flush fails with ENOSPC,
+ * the log is kept and the flush is retried.
  *
- * A byte goes to the disk three times: into the log, by a flush, and when the
- * database compacts by itself. The third is not needed for it to be durable, so
- * during a burst the store is asked to put it off.
+ * Each byte is written three times: to the log, by a flush, and by RocksDB's
+ * background compaction. Durability does not need the third write, so it is
+ * postponed during a burst of writes.
  *
- * When the disk becomes full it is flushed, while there is room for that still.
- * From then on the entries that removed something are too few to make an
- * interval, so it is flushed after any that made the content less; when that is
- * done reclaim_work() compacts it, on another pool thread: the log is not to
- * wait for it. Not at the same time: a compaction takes room before it gives
- * room back, and the flush would find none. For the same reason what nobody
- * removed from is not compacted; unless the files have grown well beyond it,
- * as they have after a compaction that failed. Nor does the database compact by
- * itself then, itself_work() tells it.
+ * RocksDB ignores deleted data when it chooses what to compact. Therefore
+ * reclaim_work() periodically checks whether much has been deleted, and if so
+ * compacts the database. It runs on its own worker thread, so that it does not
+ * delay log compaction.
  *
- * While there is room reclaim_work() looks now and then whether much was
- * removed: RocksDB does not count that when it chooses what to compact. If the
- * disk becomes full meanwhile, it is flushed all the same: that is when there
- * still is room for both.
+ * On a full disk:
+ * - The database is flushed at once, while there is still space for that, even
+ *   if a reclaim that started earlier is running.
+ * - Deletions are too small to fill an interval, so each drop in usage triggers
+ *   a flush and then a reclaim. The two do not overlap: a reclaim uses space
+ *   before it frees any, which would make the flush fail.
+ * - For the same reason, background compaction is turned off, and without a
+ *   deletion a reclaim runs only if the files are much larger than their
+ *   content, as they are after a failed compaction.
  *
- * Thread: loop, but for the works.
+ * Thread: loop, except for the *_work() functions.
  */
 #include <errno.h>
 #include <string.h>
@@ -38,7 +38,7 @@
 #include "store/base/check.h"
 
 _Static_assert(COMPACTION_INTERVAL_BYTES / PACE_LAGGING < COMPACTION_BURST_MS,
-	       "a burst goes on while the leader waits for a voter");
+	       "a burst must outlast an interval at the throttled write rate");
 
 void compaction_init(struct compaction *compaction,
 		     const struct compaction_config *config)
@@ -51,12 +51,11 @@ void compaction_init(struct compaction *compaction,
 	compaction->work.data = compaction;
 	compaction->reclaim_work.data = compaction;
 	compaction->reclaim_stop_work.data = compaction;
-	compaction->itself_work.data = compaction;
+	compaction->mode_work.data = compaction;
 	compaction->previous_index = store_applied_index(config->store);
 }
 
-static void forget(struct compaction *compaction) ON_LOOP;
-static void tell_itself(struct compaction *compaction) ON_LOOP;
+static void update_mode(struct compaction *compaction) ON_LOOP;
 
 static void flush_work(uv_work_t *work)
 {
@@ -66,16 +65,17 @@ static void flush_work(uv_work_t *work)
 				     &compaction->flushed_index);
 }
 
-static void forget(struct compaction *compaction)
+static void compact_log(struct compaction *compaction) ON_LOOP
 {
 	uint64_t index = compaction->flushed_index;
 	uint64_t keep_from = compaction->previous_index;
-	uint64_t held = compaction->config.hold_cb(compaction->config.ctx);
+	uint64_t retained =
+		compaction->config.retain_cb(compaction->config.ctx);
 	uint64_t up_to = 0;
 	int rv;
 
-	if (held != 0 && held < index) {
-		index = held;
+	if (retained != 0 && retained < index) {
+		index = retained;
 	}
 	if (index <= keep_from || *compaction->config.consensus == NULL) {
 		return;
@@ -84,7 +84,8 @@ static void forget(struct compaction *compaction)
 			       (unsigned)(index - keep_from), &up_to,
 			       uv_now(&compaction->config.loop->uv));
 	if (rv != 0) {
-		return; /* Installing: the next interval will do. */
+		/* A snapshot is being installed. Retry next interval. */
+		return;
 	}
 	compaction->previous_index = index;
 	if (up_to != 0) {
@@ -95,9 +96,7 @@ static void forget(struct compaction *compaction)
 		     (unsigned long long)up_to);
 }
 
-static void wait_for(struct compaction *compaction, uint64_t ms) ON_LOOP;
-
-static void wait_for(struct compaction *compaction, uint64_t ms)
+static void delay_work(struct compaction *compaction, uint64_t ms) ON_LOOP
 {
 	compaction->wait_until_ms = uv_now(&compaction->config.loop->uv) + ms;
 }
@@ -107,74 +106,70 @@ static void flush_done_cb(uv_work_t *work, int status)
 	struct compaction *compaction = work->data;
 
 	assert_on_loop();
-	compaction->running = false;
+	compaction->flushing = false;
 	if (compaction->closing || status != 0) {
 		return;
 	}
 	if (compaction->rv == 0) {
-		compaction->told_no_room = false;
-		forget(compaction);
+		compaction->logged_no_space = false;
+		compact_log(compaction);
 	} else if (compaction->rv == -ENOSPC) {
 		compaction->flush_due = true;
-		wait_for(compaction, COMPACTION_RETRY_MS);
-		if (!compaction->told_no_room) {
+		delay_work(compaction, COMPACTION_RETRY_MS);
+		if (!compaction->logged_no_space) {
 			logger_event(compaction->config.logger, LOGGER_WARNING,
 				     "flush-failed", "reason=\"no space\"");
 		}
-		compaction->told_no_room = true;
+		compaction->logged_no_space = true;
 	} else {
 		compaction->config.fault_cb(compaction->config.ctx,
 					    compaction->rv);
 	}
 }
 
-static void flush(struct compaction *compaction) ON_LOOP;
-
-static void flush(struct compaction *compaction)
+static void flush(struct compaction *compaction) ON_LOOP
 {
-	if (compaction->running || compaction->closing) {
+	if (compaction->flushing || compaction->closing) {
 		return;
 	}
 	compaction->bytes = 0;
-	compaction->running = true;
+	compaction->flushing = true;
 	CHECK(uv_queue_work(&compaction->config.loop->uv, &compaction->work,
 			    flush_work, flush_done_cb) == 0);
 }
 
-static void note_interval(struct compaction *compaction) ON_LOOP;
-
-static void note_interval(struct compaction *compaction)
+static void detect_burst(struct compaction *compaction) ON_LOOP
 {
 	uint64_t now_ms = uv_now(&compaction->config.loop->uv);
 
-	compaction->bursts = now_ms < compaction->burst_until_ms;
+	compaction->in_burst = now_ms < compaction->burst_until_ms;
 	compaction->burst_until_ms = now_ms + COMPACTION_BURST_MS;
-	if (compaction->bursts) {
-		tell_itself(compaction);
+	if (compaction->in_burst) {
+		update_mode(compaction);
 	}
 }
 
-void compaction_note(struct compaction *compaction, size_t bytes)
+void compaction_committed(struct compaction *compaction, size_t bytes)
 {
 	compaction->bytes += bytes;
 	if (compaction->bytes >= compaction->config.interval_bytes) {
-		note_interval(compaction);
+		detect_burst(compaction);
 		flush(compaction);
 	}
 }
 
-/* ---- Room ----------------------------------------------------------- */
+/* ---- Reclaiming space ------------------------------------------------- */
 
 static void reclaim_work(uv_work_t *work)
 {
 	struct compaction *compaction = work->data;
 	struct store *store = compaction->config.store;
-	uint64_t left_alone = compaction->reclaims_full
-				      ? COMPACTION_RECLAIM_BYTES_MIN
-				      : COMPACTION_REMOVED_BYTES_MIN;
+	uint64_t threshold = compaction->reclaim_on_full
+				     ? COMPACTION_RECLAIM_BYTES_MIN
+				     : COMPACTION_REMOVED_BYTES_MIN;
 	bool is_wanted = compaction->removed ||
 			 store_reclaimable(store) >
-				 left_alone + store_disk_bytes(store) / 4;
+				 threshold + store_disk_bytes(store) / 4;
 
 	if (is_wanted && store_reclaim(store)) {
 		compaction->removed = false;
@@ -185,23 +180,21 @@ static void reclaim_done_cb(uv_work_t *work, int status)
 {
 	struct compaction *compaction = work->data;
 
-	(void)status; /* It was never cancelled. */
+	(void)status; /* Never cancelled. */
 	assert_on_loop();
 	compaction->reclaiming = false;
 	if (!compaction->reclaim_due) {
 		compaction->reclaim_due =
 			compaction->removed && compaction->full;
-		wait_for(compaction, compaction->reclaim_due
-					     ? COMPACTION_RETRY_MS
-					     : COMPACTION_RECLAIM_MS);
+		delay_work(compaction, compaction->reclaim_due
+					       ? COMPACTION_RETRY_MS
+					       : COMPACTION_RECLAIM_MS);
 	}
 }
 
-static void reclaim(struct compaction *compaction) ON_LOOP;
-
-static void reclaim(struct compaction *compaction)
+static void reclaim(struct compaction *compaction) ON_LOOP
 {
-	compaction->reclaims_full = compaction->full;
+	compaction->reclaim_on_full = compaction->full;
 	compaction->removed = compaction->reclaim_due;
 	compaction->reclaim_due = false;
 	compaction->reclaiming = true;
@@ -210,10 +203,12 @@ static void reclaim(struct compaction *compaction)
 			    reclaim_done_cb) == 0);
 }
 
-/* What is due since it was told the last time. */
-static void note_full(struct compaction *compaction, uint64_t usage) ON_LOOP;
-
-static void note_full(struct compaction *compaction, uint64_t usage)
+/*
+ * Schedules a flush when the disk has just become full, and a flush and a
+ * reclaim when usage has dropped since the last call.
+ */
+static void schedule_when_full(struct compaction *compaction,
+			       uint64_t usage) ON_LOOP
 {
 	if (!compaction->full) {
 		compaction->full = true;
@@ -228,43 +223,48 @@ static void note_full(struct compaction *compaction, uint64_t usage)
 	compaction->full_usage = usage;
 }
 
-static void itself_work(uv_work_t *work)
+static void mode_work(uv_work_t *work)
 {
 	struct compaction *compaction = work->data;
 
-	store_set_auto_compaction(compaction->config.store, compaction->itself);
+	store_set_auto_compaction(compaction->config.store, compaction->mode);
 }
 
-static void itself_told_cb(uv_work_t *work, int status)
+static void mode_done_cb(uv_work_t *work, int status)
 {
 	struct compaction *compaction = work->data;
 
 	(void)status;
 	assert_on_loop();
-	compaction->telling = false;
-	tell_itself(compaction);
+	compaction->setting_mode = false;
+	update_mode(compaction);
 }
 
-static void tell_itself(struct compaction *compaction)
+/*
+ * Sets RocksDB's background compaction: off on a full disk, postponed during a
+ * burst, and otherwise on.
+ */
+static void update_mode(struct compaction *compaction)
 {
 	enum store_auto_compaction wanted = STORE_COMPACT_ON;
 
 	if (compaction->full) {
 		wanted = STORE_COMPACT_OFF;
-	} else if (compaction->bursts && uv_now(&compaction->config.loop->uv) <
-						 compaction->burst_until_ms) {
+	} else if (compaction->in_burst &&
+		   uv_now(&compaction->config.loop->uv) <
+			   compaction->burst_until_ms) {
 		wanted = STORE_COMPACT_DEFERRED;
 	}
-	if (compaction->telling || compaction->closing ||
-	    (compaction->told && compaction->itself == wanted)) {
+	if (compaction->setting_mode || compaction->closing ||
+	    (compaction->mode_is_set && compaction->mode == wanted)) {
 		return;
 	}
-	compaction->itself = wanted;
-	compaction->told = true;
-	compaction->telling = true;
+	compaction->mode = wanted;
+	compaction->mode_is_set = true;
+	compaction->setting_mode = true;
 	CHECK(uv_queue_work(&compaction->config.loop->uv,
-			    &compaction->itself_work, itself_work,
-			    itself_told_cb) == 0);
+			    &compaction->mode_work, mode_work,
+			    mode_done_cb) == 0);
 }
 
 void compaction_disk_full(struct compaction *compaction, bool full)
@@ -273,19 +273,21 @@ void compaction_disk_full(struct compaction *compaction, bool full)
 
 	if (full) {
 		store_usage(compaction->config.store, &usage);
-		/* What has no name goes a while after it was removed. */
-		note_full(compaction, usage.bytes + usage.orphan_bytes);
+		/* Orphan inodes are freed some time after their unlink. */
+		schedule_when_full(compaction,
+				   usage.bytes + usage.orphan_bytes);
 	} else if (compaction->full) {
 		compaction->full = false;
-		compaction->told_no_room = false;
+		compaction->logged_no_space = false;
 	}
-	if (compaction->itself == STORE_COMPACT_ON &&
+	if (compaction->mode == STORE_COMPACT_ON &&
 	    store_throttle_rate(compaction->config.store) != 0) {
-		compaction->told = false; /* It may have caught up. */
+		compaction->mode_is_set =
+			false; /* Refresh the throttle rate. */
 	}
-	tell_itself(compaction);
-	if (compaction->running || compaction->closing ||
-	    (compaction->reclaiming && compaction->reclaims_full) ||
+	update_mode(compaction);
+	if (compaction->flushing || compaction->closing ||
+	    (compaction->reclaiming && compaction->reclaim_on_full) ||
 	    uv_now(&compaction->config.loop->uv) < compaction->wait_until_ms) {
 		return;
 	}
@@ -314,8 +316,8 @@ void compaction_installed(struct compaction *compaction, uint64_t index)
 {
 	compaction->previous_index = index;
 	compaction->bytes = 0;
-	compaction->told = false;
-	tell_itself(compaction);
+	compaction->mode_is_set = false;
+	update_mode(compaction);
 }
 
 void compaction_stop(struct compaction *compaction)

@@ -1,7 +1,10 @@
 /*
- * Compaction: the database is made durable now and then, so that the log
- * behind it can be forgotten, and the room of what was removed is given back
- * when it is much. On a full disk both are done at once.
+ * Compacts the Raft log and reclaims space in the database.
+ *
+ * The database is flushed at intervals, after which the log entries that it
+ * covers can be discarded. When much has been deleted, the database is
+ * compacted to free that space. On a full disk both happen without waiting for
+ * the usual thresholds.
  */
 #pragma once
 
@@ -16,19 +19,24 @@
 
 enum {
 	/*
-	 * Bytes of entries after which the database is flushed. The log keeps
-	 * about twice as much: one interval is trailing, for members that lag.
+	 * The database is flushed after this many bytes of entries. The log
+	 * holds about twice as much, because one more interval is retained for
+	 * members that lag.
 	 */
 	COMPACTION_INTERVAL_BYTES = 32 * 1024 * 1024,
-	/* Intervals this close are a burst. */
+	/* Intervals that end within this time of each other form a burst. */
 	COMPACTION_BURST_MS = 2500,
-	/* On a full disk: before what could not be done is tried again. */
+	/* Delay before retrying a flush or reclaim that lacked space. */
 	COMPACTION_RETRY_MS = 1000,
-	/* Before what was removed is looked at again. */
+	/* Interval between checks for reclaimable space. */
 	COMPACTION_RECLAIM_MS = 10 * 1000,
-	/* Less than this, and a quarter of the database, is left alone: */
+	/*
+	 * Space is reclaimed once the reclaimable bytes exceed this minimum
+	 * plus a quarter of the database's size.
+	 */
 	COMPACTION_REMOVED_BYTES_MIN = 256 * 1024 * 1024,
-	COMPACTION_RECLAIM_BYTES_MIN = 16 * 1024 * 1024, /* on a full disk. */
+	/* The same minimum on a full disk. */
+	COMPACTION_RECLAIM_BYTES_MIN = 16 * 1024 * 1024,
 };
 
 struct compaction_config {
@@ -37,15 +45,15 @@ struct compaction_config {
 	struct log *log;
 	struct consensus **consensus;
 	const struct logger *logger;
-	/* The database could not be flushed for another reason than space. */
+	/* Called when a flush fails with an error other than -ENOSPC. */
 	void (*fault_cb)(void *ctx, int rv);
 	/*
-	 * What is behind this index is still needed, and the core must not
-	 * compact it; 0: all may go. Called while no flush runs.
+	 * Returns the index after which log entries must be retained, or 0 if
+	 * there is no such limit. Called while no flush is running.
 	 */
-	uint64_t (*hold_cb)(void *ctx);
+	uint64_t (*retain_cb)(void *ctx);
 	void *ctx;
-	uint64_t interval_bytes; /* 0: COMPACTION_INTERVAL_BYTES. */
+	uint64_t interval_bytes; /* 0 selects COMPACTION_INTERVAL_BYTES. */
 };
 
 struct compaction {
@@ -54,53 +62,58 @@ struct compaction {
 
 	/* Owned by the loop. */
 	uv_work_t work;
-	bool running;
+	bool flushing;
 	bool closing;
-	uint64_t bytes;          /* Committed since the last flush began. */
-	uint64_t previous_index; /* So far the core has compacted. */
-	uint64_t burst_until_ms; /* The next interval is of a burst; */
-	bool bursts;             /* the last one was. */
+	uint64_t bytes; /* Committed since the last flush began. */
+	/* The index last passed to consensus_compact(). */
+	uint64_t previous_index;
+	uint64_t burst_until_ms; /* An interval ending by then is in a burst. */
+	bool in_burst;           /* The last interval was part of a burst. */
 	uv_work_t reclaim_work;
 	uv_work_t reclaim_stop_work;
-	uv_work_t itself_work;
+	uv_work_t mode_work;
 	bool reclaiming;
-	bool telling;
-	bool told; /* `itself`, to the database that there is now. */
-	bool full; /* As it was told last; what follows is of a full disk. */
+	bool setting_mode;
+	bool mode_is_set; /* `mode` has been set on the current database. */
+	bool full;        /* The last value passed to compaction_disk_full(). */
 	bool flush_due;
 	bool reclaim_due;
-	bool told_no_room;   /* By the last flush. */
-	uint64_t full_usage; /* In use when it was told last. */
+	bool logged_no_space; /* A flush has logged its ENOSPC. */
+	/* Bytes stored at the last check of a full disk. */
+	uint64_t full_usage;
 	uint64_t wait_until_ms;
 
-	/* Of the pool thread while `running`. */
+	/* Owned by the worker thread while `flushing`. */
 	uint64_t flushed_index;
 	int rv;
-	/* The same while `reclaiming`: */
-	bool reclaims_full; /* It was begun on a full disk; */
-	bool removed;       /* what was removed there is not back yet. */
-	/* The same while `telling`: the database compacts by itself. */
-	enum store_auto_compaction itself;
+
+	/* Owned by the worker thread while `reclaiming`. */
+	bool reclaim_on_full; /* This reclaim started on a full disk. */
+	/* Data deleted on a full disk is not reclaimed yet. */
+	bool removed;
+
+	/* RocksDB's background compaction. Constant while `setting_mode`. */
+	enum store_auto_compaction mode;
 };
 
 void compaction_init(struct compaction *compaction,
 		     const struct compaction_config *config) ON_LOOP;
 
-/* Entries of this many bytes were committed. Thread: loop. */
-void compaction_note(struct compaction *compaction, size_t bytes) ON_LOOP;
+/* Counts committed bytes and starts a flush at the end of an interval. */
+void compaction_committed(struct compaction *compaction, size_t bytes) ON_LOOP;
 
 /*
- * The disk is full, or it is not. To be told again and again: what was removed
- * since is reclaimed, and the end of a burst is noticed. Thread: loop.
+ * Reports whether the disk is full. Must be called periodically: it also starts
+ * due flushes and reclaims, and detects the end of a burst.
  */
 void compaction_disk_full(struct compaction *compaction, bool full) ON_LOOP;
 
-/* The database was replaced by one that goes to this index. */
+/* Restarts the accounting after a snapshot at `index` has been installed. */
 void compaction_installed(struct compaction *compaction,
 			  uint64_t index) ON_LOOP;
 
 /*
- * Nothing new begins; the loop ends after a flush that is running. Reclaiming
- * ends early.
+ * Starts no further work and interrupts a running reclaim. A running flush
+ * keeps the loop alive until it ends.
  */
 void compaction_stop(struct compaction *compaction) ON_LOOP;

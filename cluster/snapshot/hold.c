@@ -24,7 +24,7 @@ static void look_after_follower(struct node *node) ON_LOOP;
 
 static void look_after_follower(struct node *node)
 {
-	struct transfer *t = &node->transfer;
+	struct snapshot_sender *t = &node->sender;
 	struct consensus_view view;
 	bool lacks = false;
 	unsigned i;
@@ -32,7 +32,8 @@ static void look_after_follower(struct node *node)
 	consensus_view(node->consensus, &view);
 	for (i = 0; i < view.n_members; i++) {
 		if (view.members[i].id == t->follower) {
-			transfer_followed(t, view.members[i].match);
+			snapshot_sender_follower_matched(t,
+							 view.members[i].match);
 			lacks = view.role == CONSENSUS_LEADER &&
 				t->follower_index + 1 >= log_first(node->log) &&
 				(view.members[i].match < t->follower_index ||
@@ -41,7 +42,7 @@ static void look_after_follower(struct node *node)
 		}
 	}
 	if (!lacks) {
-		transfer_left(t);
+		snapshot_sender_release_follower(t);
 	}
 }
 
@@ -62,10 +63,10 @@ uint64_t hold_log(void *ctx)
 	uint64_t index;
 
 	assert_on_loop();
-	if (node->transfer.follower != 0 && node->consensus != NULL) {
+	if (node->sender.follower != 0 && node->consensus != NULL) {
 		look_after_follower(node);
 	}
-	index = transfer_holds(&node->transfer);
+	index = snapshot_sender_retained_index(&node->sender);
 	return index != 0 && log_disk_bytes(node->log) < bytes_max(node) ? index
 									 : 0;
 }

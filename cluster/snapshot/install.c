@@ -170,8 +170,8 @@ static void finish(struct install *install)
 		     install->rv == 0 ? "done" : strerror(-install->rv));
 	if (!node->closing) {
 		/* What was not installed is removed, but not what is named. */
-		transfer_installed(&node->transfer,
-				   install->switched ? 0 : install->rv);
+		snapshot_receiver_installed(
+			&node->receiver, install->switched ? 0 : install->rv);
 	}
 	set_installing(node, false);
 	free(install);
@@ -285,7 +285,7 @@ static void begin(struct node *node)
 	struct install *install;
 
 	if (node->closing || atomic_load(&node->faulted)) {
-		transfer_installed(&node->transfer, -ECANCELED);
+		snapshot_receiver_installed(&node->receiver, -ECANCELED);
 		return;
 	}
 	install = check_calloc(1, sizeof(*install));
@@ -316,7 +316,7 @@ void install_arrived(void *ctx)
 void install_tick(struct node *node)
 {
 	/* The database is flushed, and `current` written, by one at a time. */
-	if (node->install_waits && !node->compaction.running &&
+	if (node->install_waits && !node->compaction.flushing &&
 	    !node->fit_saving &&
 	    (node->consensus != NULL || node->repair.active)) {
 		node->install_waits = false;

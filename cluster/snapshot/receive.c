@@ -1,9 +1,13 @@
 /*
- * The side that receives a checkpoint; see transfer.h. What arrives is given to
- * the pool as one piece of work at a time; given up while the pool works, it is
- * cleaned up when that is done.
+ * Writes a received snapshot to disk and verifies it.
  *
- * Thread: loop, but for the functions *_work().
+ *   enqueue() -> write_work() ... -> verify_work() ... -> received_cb
+ *
+ * Frames are queued on the loop and written in batches by a worker thread, one
+ * job at a time. A transfer that is aborted during a job is cleaned up when the
+ * job returns.
+ *
+ * Thread: loop, except for the *_work() functions.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -14,18 +18,27 @@
 #include <unistd.h>
 
 #include "cluster/disk/file.h"
-#include "cluster/snapshot/transfer_i.h"
+#include "cluster/snapshot/receive.h"
 #include "store/base/check.h"
 
 enum {
-	QUEUE_BYTES_MAX = 4 * TRANSFER_WINDOW_BYTES,
-	/* Read at a time, of what is verified; then the sender hears of it. */
+	QUEUE_BYTES_MAX = 4 * WIRE_SNAPSHOT_WINDOW_BYTES,
+	/* Bytes verified per job. The sender gets an ACK after each job. */
 	VERIFY_BYTES = 32 * 1024 * 1024,
 };
 
-/* ---- The pool --------------------------------------------------------- */
+/* A queued BEGIN, FILE, CHUNK or END. */
+struct snapshot_frame {
+	struct snapshot_frame *next;
+	enum wire_type type;
+	char name[WIRE_SNAPSHOT_NAME_MAX];
+	size_t len;
+	uint8_t bytes[];
+};
 
-static int close_file(struct receiving *r)
+/* ---- Worker thread ---------------------------------------------------- */
+
+static int close_file(struct snapshot_receiver *r)
 {
 	int rv = 0;
 
@@ -37,7 +50,7 @@ static int close_file(struct receiving *r)
 	return rv;
 }
 
-static int begin_dir(struct receiving *r)
+static int begin_dir(struct snapshot_receiver *r)
 {
 	int rv = close_file(r);
 
@@ -52,7 +65,7 @@ static int begin_dir(struct receiving *r)
 	return rv == 0 ? file_sync_parent(r->dir) : rv;
 }
 
-/* A file of RocksDB's, and nothing else: no path, no dot in front. */
+/* Accepts only names like RocksDB's: no path and no leading dot. */
 static bool is_file_name(const char *name)
 {
 	size_t i;
@@ -64,11 +77,10 @@ static bool is_file_name(const char *name)
 			return false;
 		}
 	}
-	return i > 0 && name[0] != '.' &&
-	       i < sizeof(((struct arriving *)0)->name);
+	return i > 0 && name[0] != '.' && i < WIRE_SNAPSHOT_NAME_MAX;
 }
 
-static int begin_file(struct receiving *r, const char *name)
+static int begin_file(struct snapshot_receiver *r, const char *name)
 {
 	char path[DATADIR_PATH_MAX + 80];
 	int rv = close_file(r);
@@ -83,19 +95,21 @@ static int begin_file(struct receiving *r, const char *name)
 	return r->fd < 0 ? -errno : 0;
 }
 
-static int write_chunk(struct receiving *r, const struct arriving *a)
+static int write_chunk(struct snapshot_receiver *r,
+		       const struct snapshot_frame *frame)
 {
 	int rv = r->fd < 0 ? -EPROTO
-			   : file_write(r->fd, a->bytes, a->len, r->offset);
+			   : file_write(r->fd, frame->bytes, frame->len,
+					r->offset);
 
 	if (rv == 0) {
-		r->offset += a->len;
-		r->written += a->len;
+		r->offset += frame->len;
+		r->written += frame->len;
 	}
 	return rv;
 }
 
-static int finish_dir(struct receiving *r)
+static int finish_dir(struct snapshot_receiver *r)
 {
 	char inside[DATADIR_PATH_MAX + 8];
 	int rv = close_file(r);
@@ -111,15 +125,16 @@ static int finish_dir(struct receiving *r)
 	return rv;
 }
 
-static int do_arriving(struct receiving *r, const struct arriving *a)
+static int write_frame(struct snapshot_receiver *r,
+		       const struct snapshot_frame *frame)
 {
-	switch (a->type) {
-	case WIRE_CHECKPOINT_BEGIN:
+	switch (frame->type) {
+	case WIRE_SNAPSHOT_BEGIN:
 		return begin_dir(r);
-	case WIRE_CHECKPOINT_FILE:
-		return begin_file(r, a->name);
-	case WIRE_CHECKPOINT_CHUNK:
-		return write_chunk(r, a);
+	case WIRE_SNAPSHOT_FILE:
+		return begin_file(r, frame->name);
+	case WIRE_SNAPSHOT_CHUNK:
+		return write_chunk(r, frame);
 	default:
 		return finish_dir(r);
 	}
@@ -127,22 +142,22 @@ static int do_arriving(struct receiving *r, const struct arriving *a)
 
 static void write_work(uv_work_t *work)
 {
-	struct receiving *r = &((struct transfer *)work->data)->receiving;
-	struct arriving *a;
+	struct snapshot_receiver *r = work->data;
+	struct snapshot_frame *frame;
 
-	while ((a = r->taken) != NULL) {
-		r->taken = a->next;
+	while ((frame = r->batch) != NULL) {
+		r->batch = frame->next;
 		if (r->rv == 0) {
-			r->rv = do_arriving(r, a);
+			r->rv = write_frame(r, frame);
 		}
-		free(a);
+		free(frame);
 	}
 }
 
-/* What the sender had may have rotted on its disk, or just now on this one. */
+/* Verifies the next VERIFY_BYTES of the received database. */
 static void verify_work(uv_work_t *work)
 {
-	struct receiving *r = &((struct transfer *)work->data)->receiving;
+	struct snapshot_receiver *r = work->data;
 	int rv = 0;
 
 	if (r->verify == NULL) {
@@ -161,277 +176,253 @@ static void verify_work(uv_work_t *work)
 
 static void abandon_work(uv_work_t *work)
 {
-	struct receiving *r = &((struct transfer *)work->data)->receiving;
+	struct snapshot_receiver *r = work->data;
 
 	store_verify_close(r->verify);
 	r->verify = NULL;
 	(void)close_file(r);
-	(void)datadir_remove_db(r->dir); /* Else the next start will. */
+	(void)datadir_remove_db(r->dir); /* Also removed at startup. */
 }
 
-/* ---- The loop --------------------------------------------------------- */
+/* ---- Loop ------------------------------------------------------------- */
 
-static void start_writing(struct transfer *t) ON_LOOP;
-
-static void free_queue(struct receiving *r)
+static void queue_work(struct snapshot_receiver *r, uv_work_cb work_cb,
+		       uv_after_work_cb done_cb)
 {
-	struct arriving *a;
+	r->working = true;
+	CHECK(uv_queue_work(&r->config.loop->uv, &r->work, work_cb, done_cb) ==
+	      0);
+}
 
-	while ((a = r->queue) != NULL) {
-		r->queue = a->next;
-		free(a);
+static void start_writing(struct snapshot_receiver *r) ON_LOOP;
+
+static void free_queue(struct snapshot_receiver *r)
+{
+	struct snapshot_frame *frame;
+
+	while ((frame = r->queue) != NULL) {
+		r->queue = frame->next;
+		free(frame);
 	}
 	r->queue_end = &r->queue;
 	r->queue_bytes = 0;
 }
 
-static void ack(struct transfer *t, uint64_t peer, uint64_t stream,
-		uint64_t size) ON_LOOP;
-
-static void ack(struct transfer *t, uint64_t peer, uint64_t stream,
-		uint64_t size)
+static void send_ack_to(struct snapshot_receiver *r, uint64_t peer,
+			uint64_t stream, uint64_t size) ON_LOOP
 {
-	struct wire_message m = {.type = WIRE_CHECKPOINT_ACK};
+	struct wire_message m = {.type = WIRE_SNAPSHOT_ACK};
 
-	m.checkpoint.stream = stream;
-	m.checkpoint.size = size;
-	(void)peers_send(t->config.peers, peer, &m, NULL);
+	m.snapshot.stream = stream;
+	m.snapshot.size = size;
+	(void)peers_send(r->config.peers, peer, &m, NULL);
 }
 
-static void send_ack(struct transfer *t, uint64_t size) ON_LOOP;
-
-static void send_ack(struct transfer *t, uint64_t size)
+static void send_ack(struct snapshot_receiver *r, uint64_t size) ON_LOOP
 {
-	const struct receiving *r = &t->receiving;
-	const struct peer *peer = peers_find(t->config.peers, r->peer);
+	const struct peer *peer = peers_find(r->config.peers, r->peer);
 
 	if (peer != NULL && peer->epoch == r->epoch) {
-		ack(t, r->peer, r->stream, size);
+		send_ack_to(r, r->peer, r->stream, size);
 	}
 }
 
 static void abandon_done_cb(uv_work_t *work, int status)
 {
-	struct transfer *t = work->data;
+	struct snapshot_receiver *r = work->data;
 
 	assert_on_loop();
 	(void)status;
-	t->receiving.working = false;
-	t->receiving.active = false;
+	r->working = false;
+	r->active = false;
 }
 
-static void abandon(struct transfer *t, int rv) ON_LOOP;
-
-static void abandon(struct transfer *t, int rv)
+static void abandon(struct snapshot_receiver *r, int rv) ON_LOOP
 {
-	struct receiving *r = &t->receiving;
-
 	free_queue(r);
-	r->doomed = true;
+	r->aborted = true;
 	if (r->working) {
 		return;
 	}
-	logger_event(t->config.logger, LOGGER_WARNING, "checkpoint-abandoned",
+	logger_event(r->config.logger, LOGGER_WARNING, "checkpoint-abandoned",
 		     "peer=%016llx reason=\"%s\"", (unsigned long long)r->peer,
 		     strerror(-rv));
-	r->working = true;
-	transfer_queue_work(t, &r->work, abandon_work, abandon_done_cb);
+	queue_work(r, abandon_work, abandon_done_cb);
 }
 
-static void verify_done_cb(uv_work_t *work, int status) ON_LOOP;
-
-static void start_verifying(struct transfer *t) ON_LOOP;
-
-static void start_verifying(struct transfer *t)
+static void fail_transfer(struct snapshot_receiver *r,
+			  uint64_t ack_size) ON_LOOP
 {
-	t->receiving.working = true;
-	transfer_queue_work(t, &t->receiving.work, verify_work, verify_done_cb);
+	send_ack(r, ack_size);
+	abandon(r, r->rv != 0 ? r->rv : -ECONNRESET);
 }
 
-static void give_up(struct transfer *t, uint64_t why) ON_LOOP;
-
-static void give_up(struct transfer *t, uint64_t why)
+static void verify_done_cb(uv_work_t *work, int status) ON_LOOP
 {
-	struct receiving *r = &t->receiving;
-
-	send_ack(t, why);
-	abandon(t, r->rv != 0 ? r->rv : -ECONNRESET);
-}
-
-static void verify_done_cb(uv_work_t *work, int status)
-{
-	struct transfer *t = work->data;
-	struct receiving *r = &t->receiving;
+	struct snapshot_receiver *r = work->data;
 
 	assert_on_loop();
 	(void)status;
 	r->working = false;
 	if (r->rv == -EBADMSG || r->rv == -EOPNOTSUPP) {
-		logger_event(t->config.logger, LOGGER_ERROR,
+		logger_event(r->config.logger, LOGGER_ERROR,
 			     r->rv == -EBADMSG ? "checkpoint-damaged"
 					       : "checkpoint-unsupported",
 			     "peer=%016llx reason=\"%s\"",
 			     (unsigned long long)r->peer, r->err.text);
-		give_up(t, WIRE_ACK_DAMAGED);
-	} else if (r->doomed || t->closing || r->rv != 0) {
-		give_up(t, WIRE_ACK_END);
+		fail_transfer(r, WIRE_ACK_CORRUPT);
+	} else if (r->aborted || r->closing || r->rv != 0) {
+		fail_transfer(r, WIRE_ACK_END);
 	} else if (!r->verified) {
-		send_ack(t, r->written); /* It gets on. */
-		start_verifying(t);
+		send_ack(r, r->written); /* Prevents the sender's timeout. */
+		queue_work(r, verify_work, verify_done_cb);
 	} else {
-		r->given = true;
-		r->working = true; /* Until transfer_installed(). */
-		t->config.arrived_cb(t->config.ctx);
+		r->installing = true;
+		r->working = true; /* Until the installation ends. */
+		r->config.received_cb(r->config.ctx);
 	}
 }
 
 static void write_done_cb(uv_work_t *work, int status)
 {
-	struct transfer *t = work->data;
-	struct receiving *r = &t->receiving;
+	struct snapshot_receiver *r = work->data;
 
 	assert_on_loop();
 	(void)status;
 	r->working = false;
-	if (r->doomed || t->closing || r->rv != 0) {
-		give_up(t, WIRE_ACK_END);
+	if (r->aborted || r->closing || r->rv != 0) {
+		fail_transfer(r, WIRE_ACK_END);
 	} else if (r->complete) {
-		start_verifying(t);
+		queue_work(r, verify_work, verify_done_cb);
 	} else {
-		send_ack(t, r->written);
-		start_writing(t);
+		send_ack(r, r->written);
+		start_writing(r);
 	}
 }
 
-static void start_writing(struct transfer *t)
+static void start_writing(struct snapshot_receiver *r)
 {
-	struct receiving *r = &t->receiving;
-
 	if (r->working || r->queue == NULL) {
 		return;
 	}
-	r->taken = r->queue;
+	r->batch = r->queue;
 	r->queue = NULL;
 	r->queue_end = &r->queue;
 	r->queue_bytes = 0;
-	r->working = true;
-	transfer_queue_work(t, &r->work, write_work, write_done_cb);
+	queue_work(r, write_work, write_done_cb);
 }
 
-void transfer_installed(struct transfer *t, int rv)
+void snapshot_receiver_installed(struct snapshot_receiver *r, int rv)
 {
-	struct receiving *r = &t->receiving;
-
-	send_ack(t, WIRE_ACK_END);
+	send_ack(r, WIRE_ACK_END);
 	r->working = false;
 	if (rv != 0) {
-		abandon(t, rv);
+		abandon(r, rv);
 	} else {
 		r->active = false;
 	}
 }
 
-static void enqueue(struct transfer *t, const struct wire_message *m) ON_LOOP;
-
-static void enqueue(struct transfer *t, const struct wire_message *m)
+static void enqueue(struct snapshot_receiver *r,
+		    const struct wire_message *m) ON_LOOP
 {
-	struct receiving *r = &t->receiving;
-	size_t len = m->type == WIRE_CHECKPOINT_CHUNK ? m->data_len : 0;
-	struct arriving *a = check_calloc(1, sizeof(*a) + len);
+	size_t len = m->type == WIRE_SNAPSHOT_CHUNK ? m->data_len : 0;
+	struct snapshot_frame *frame = check_calloc(1, sizeof(*frame) + len);
 
-	a->type = m->type;
-	a->len = len;
+	frame->type = m->type;
+	frame->len = len;
 	if (len > 0) {
-		memcpy(a->bytes, m->data, len);
-	} else if (m->type == WIRE_CHECKPOINT_FILE) {
-		/* is_file_name() said that it is shorter. */
-		memcpy(a->name, m->checkpoint.name, sizeof(a->name) - 1);
+		memcpy(frame->bytes, m->data, len);
+	} else if (m->type == WIRE_SNAPSHOT_FILE) {
+		/* is_file_name() has checked that it fits. */
+		memcpy(frame->name, m->snapshot.name, sizeof(frame->name) - 1);
 	}
-	*r->queue_end = a;
-	r->queue_end = &a->next;
-	r->queue_bytes += sizeof(*a) + len;
-	start_writing(t);
+	*r->queue_end = frame;
+	r->queue_end = &frame->next;
+	r->queue_bytes += sizeof(*frame) + len;
+	start_writing(r);
 }
 
-static void on_begin(struct transfer *t, const struct peer *peer,
-		     const struct wire_message *m) ON_LOOP;
-
-static void on_begin(struct transfer *t, const struct peer *peer,
-		     const struct wire_message *m)
+static void on_begin(struct snapshot_receiver *r, const struct peer *peer,
+		     const struct wire_message *m) ON_LOOP
 {
-	struct receiving *r = &t->receiving;
-
 	if (r->active) {
-		/* It is asked for again when this one is out of the way. */
-		ack(t, peer->id, m->checkpoint.stream, WIRE_ACK_END);
-		if (!r->ended && !r->doomed) {
-			abandon(t, -ECONNRESET);
+		/* Busy: decline the new transfer. Its sender will retry. */
+		send_ack_to(r, peer->id, m->snapshot.stream, WIRE_ACK_END);
+		if (!r->ended && !r->aborted) {
+			abandon(r, -ECONNRESET);
 		}
 		return;
 	}
 	r->peer = peer->id;
 	r->epoch = peer->epoch;
-	r->stream = m->checkpoint.stream;
-	if (!t->config.wanted_cb(t->config.ctx, m->checkpoint.index)) {
-		send_ack(t, WIRE_ACK_END);
+	r->stream = m->snapshot.stream;
+	if (!r->config.wanted_cb(r->config.ctx, m->snapshot.index)) {
+		send_ack(r, WIRE_ACK_END);
 		return;
 	}
 	r->active = true;
-	r->doomed = false;
+	r->aborted = false;
 	r->ended = false;
-	r->given = false;
+	r->installing = false;
 	r->complete = false;
 	r->verified = false;
 	r->rv = 0;
 	r->fd = -1;
 	r->written = 0;
-	datadir_next_db(t->config.datadir, r->dir);
-	logger_event(t->config.logger, LOGGER_INFO, "checkpoint-arrives",
+	datadir_next_db(r->config.datadir, r->dir);
+	logger_event(r->config.logger, LOGGER_INFO, "checkpoint-arrives",
 		     "peer=%016llx index=%llu", (unsigned long long)peer->id,
-		     (unsigned long long)m->checkpoint.index);
-	enqueue(t, m);
+		     (unsigned long long)m->snapshot.index);
+	enqueue(r, m);
 }
 
-int arrival_message(struct transfer *t, const struct peer *peer,
-		    const struct wire_message *m)
+int snapshot_receiver_on_message(struct snapshot_receiver *r,
+				 const struct peer *peer,
+				 const struct wire_message *m)
 {
-	struct receiving *r = &t->receiving;
-
-	if (m->type == WIRE_CHECKPOINT_BEGIN) {
-		on_begin(t, peer, m);
+	if (r->closing) {
+		return 0;
+	}
+	if (m->type == WIRE_SNAPSHOT_BEGIN) {
+		on_begin(r, peer, m);
 		return 0;
 	}
 	if (!r->active || peer->id != r->peer || peer->epoch != r->epoch ||
-	    r->doomed || r->ended) {
-		return 0; /* Of one that was given up, or not begun. */
+	    r->aborted || r->ended) {
+		return 0; /* Belongs to an aborted or declined transfer. */
 	}
 	if (r->queue_bytes > QUEUE_BYTES_MAX ||
-	    (m->type == WIRE_CHECKPOINT_FILE &&
-	     !is_file_name(m->checkpoint.name))) {
+	    (m->type == WIRE_SNAPSHOT_FILE &&
+	     !is_file_name(m->snapshot.name))) {
 		return -EPROTO;
 	}
-	r->ended = m->type == WIRE_CHECKPOINT_END;
-	enqueue(t, m);
+	r->ended = m->type == WIRE_SNAPSHOT_END;
+	enqueue(r, m);
 	return 0;
 }
 
-void arrival_lost(struct transfer *t, uint64_t peer)
+void snapshot_receiver_peer_lost(struct snapshot_receiver *r, uint64_t peer)
 {
-	if (t->receiving.active && t->receiving.peer == peer &&
-	    !t->receiving.ended) {
-		abandon(t, -ECONNRESET);
+	if (r->active && r->peer == peer && !r->ended) {
+		abandon(r, -ECONNRESET);
 	}
 }
 
-void arrival_init(struct transfer *t)
+void snapshot_receiver_init(struct snapshot_receiver *r,
+			    const struct snapshot_receiver_config *config)
 {
-	t->receiving.queue_end = &t->receiving.queue;
-	t->receiving.fd = -1;
+	memset(r, 0, sizeof(*r));
+	r->config = *config;
+	r->work.data = r;
+	r->queue_end = &r->queue;
+	r->fd = -1;
 }
 
-void arrival_stop(struct transfer *t)
+void snapshot_receiver_stop(struct snapshot_receiver *r)
 {
-	if (t->receiving.active && !t->receiving.given) {
-		abandon(t, -ECANCELED);
+	r->closing = true;
+	if (r->active && !r->installing) {
+		abandon(r, -ECANCELED);
 	}
 }

@@ -322,16 +322,16 @@ uint64_t repair_least(const struct node *node)
 /* A stream that its sender has given up says nothing any more. */
 static bool is_arriving(const struct node *node, uint64_t now_ms)
 {
-	const struct receiving *r = &node->transfer.receiving;
+	const struct snapshot_receiver *r = &node->receiver;
 
 	return r->active && (r->ended || now_ms - node->repair.heard_ms <
-						 TRANSFER_STALLED_MS);
+						 WIRE_SNAPSHOT_TIMEOUT_MS);
 }
 
 void repair_told(struct node *node, const struct peer *peer,
-		 const struct wire_news *news)
+		 const struct wire_status *news)
 {
-	struct wire_message m = {.type = WIRE_CHECKPOINT_REQUEST};
+	struct wire_message m = {.type = WIRE_SNAPSHOT_REQUEST};
 	uint64_t now_ms = uv_now(&node->loop.uv);
 
 	if (!node->repair.active || node->removed || node->closing) {
@@ -343,7 +343,7 @@ void repair_told(struct node *node, const struct peer *peer,
 		return;
 	}
 	if (!is_arriving(node, now_ms)) {
-		m.checkpoint.index = repair_least(node);
+		m.snapshot.index = repair_least(node);
 		(void)peers_send(&node->peers, peer->id, &m, NULL);
 	}
 }
@@ -353,19 +353,19 @@ void repair_asked(struct node *node, const struct peer *peer, uint64_t index)
 	if (!atomic_load(&node->faulted) &&
 	    !atomic_load(&node->upgrade_required) &&
 	    store_applied_index(node->store) >= index) {
-		transfer_send(&node->transfer, peer->id);
+		snapshot_sender_start(&node->sender, peer->id);
 	}
 }
 
 void repair_heard(struct node *node, const struct peer *peer,
 		  const struct wire_message *m)
 {
-	if (!node->repair.active || m->type < WIRE_CHECKPOINT_BEGIN ||
-	    m->type > WIRE_CHECKPOINT_END) {
+	if (!node->repair.active || m->type < WIRE_SNAPSHOT_BEGIN ||
+	    m->type > WIRE_SNAPSHOT_END) {
 		return;
 	}
 	node->repair.heard_ms = uv_now(&node->loop.uv);
-	if (transfer_message(&node->transfer, peer, m) != 0) {
+	if (snapshot_receiver_on_message(&node->receiver, peer, m) != 0) {
 		peers_refuse(&node->peers, peer->id, EPROTO);
 	}
 }

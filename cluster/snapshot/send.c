@@ -1,9 +1,14 @@
 /*
- * The side that sends; see transfer.h. It gives the pool one piece of work at a
- * time, and goes on in the callback; given up while the pool works, it is
- * cleaned up when that is done.
+ * The snapshot sender's state machine:
  *
- * Thread: loop, but for the functions *_work().
+ *   IDLE -> CHECKPOINTING -> STREAMING -> AWAITING_ACK -> CLEANING -> IDLE
+ *                                              '-> VERIFYING -^
+ *
+ * A failure in any phase leads to CLEANING. At most one job runs on a worker
+ * thread at a time. A transfer that is aborted during a job is cleaned up when
+ * the job returns.
+ *
+ * Thread: loop, except for the *_work() functions.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -14,31 +19,33 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "cluster/snapshot/transfer_i.h"
+#include "cluster/snapshot/send.h"
 #include "store/base/check.h"
+#include "store/fsck/verify.h"
 
 enum { TICK_MS = 1000 };
 
-static uint64_t now_ms(const struct transfer *t)
+static uint64_t now_ms(const struct snapshot_sender *s)
 {
-	return uv_now(&t->config.loop->uv);
+	return uv_now(&s->config.loop->uv);
 }
 
-void transfer_queue_work(struct transfer *t, uv_work_t *work,
-			 uv_work_cb work_cb, uv_after_work_cb done_cb)
+static void queue_work(struct snapshot_sender *s, uv_work_cb work_cb,
+		       uv_after_work_cb done_cb)
 {
-	work->data = t;
-	CHECK(uv_queue_work(&t->config.loop->uv, work, work_cb, done_cb) == 0);
+	s->working = true;
+	CHECK(uv_queue_work(&s->config.loop->uv, &s->work, work_cb, done_cb) ==
+	      0);
 }
 
-/* ---- The pool --------------------------------------------------------- */
+/* ---- Worker thread ---------------------------------------------------- */
 
-static int add_file(struct sending *s, const char *name)
+static int add_file(struct snapshot_sender *s, const char *name)
 {
 	struct stat st;
 
 	if (strlen(name) >= sizeof(s->files[0].name) ||
-	    s->n_files == TRANSFER_FILES_MAX) {
+	    s->n_files == SNAPSHOT_FILES_MAX) {
 		return -EOVERFLOW;
 	}
 	if (fstatat(s->dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) != 0) {
@@ -52,7 +59,7 @@ static int add_file(struct sending *s, const char *name)
 	return 0;
 }
 
-static int list_files(struct sending *s)
+static int list_files(struct snapshot_sender *s)
 {
 	int fd = openat(s->dir_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	DIR *dir = fd < 0 ? NULL : fdopendir(fd);
@@ -70,7 +77,7 @@ static int list_files(struct sending *s)
 		errno = 0;
 		entry = readdir(dir);
 		if (entry == NULL) {
-			rv = -errno; /* 0: that was all. */
+			rv = -errno; /* 0 at the end of the directory. */
 		} else if (entry->d_name[0] != '.') {
 			rv = add_file(s, entry->d_name);
 		}
@@ -79,21 +86,20 @@ static int list_files(struct sending *s)
 	return rv;
 }
 
-static void copy_work(uv_work_t *work)
+static void checkpoint_work(uv_work_t *work)
 {
-	struct transfer *t = work->data;
-	struct sending *s = &t->sending;
+	struct snapshot_sender *s = work->data;
 
-	s->rv = store_checkpoint(t->config.store, &s->dir_fd, &s->index);
+	s->rv = store_checkpoint(s->config.store, &s->dir_fd, &s->index);
 	if (s->rv == 0) {
 		s->rv = list_files(s);
 	}
 }
 
-/* The next bytes of the file, or of the next one. */
+/* Reads the next chunk, opening the next file if none is open. */
 static void read_work(uv_work_t *work)
 {
-	struct sending *s = &((struct transfer *)work->data)->sending;
+	struct snapshot_sender *s = work->data;
 	ssize_t n;
 
 	s->chunk_len = 0;
@@ -120,8 +126,7 @@ static void read_work(uv_work_t *work)
 
 static void clean_work(uv_work_t *work)
 {
-	struct transfer *t = work->data;
-	struct sending *s = &t->sending;
+	struct snapshot_sender *s = work->data;
 
 	if (s->fd >= 0) {
 		(void)close(s->fd);
@@ -129,17 +134,16 @@ static void clean_work(uv_work_t *work)
 	if (s->dir_fd >= 0) {
 		(void)close(s->dir_fd);
 	}
-	store_checkpoint_end(t->config.store);
+	store_checkpoint_end(s->config.store);
 }
 
-/* ---- The loop --------------------------------------------------------- */
+/* ---- Loop ------------------------------------------------------------- */
 
-static void send_more(struct transfer *t) ON_LOOP;
+static void send_more(struct snapshot_sender *s) ON_LOOP;
 
 static void clean_done_cb(uv_work_t *work, int status)
 {
-	struct transfer *t = work->data;
-	struct sending *s = &t->sending;
+	struct snapshot_sender *s = work->data;
 
 	assert_on_loop();
 	(void)status; /* Never cancelled. */
@@ -149,127 +153,111 @@ static void clean_done_cb(uv_work_t *work, int status)
 	s->chunk = NULL;
 	s->n_files = 0;
 	s->working = false;
-	s->phase = SENDING_IDLE;
+	s->phase = SENDER_IDLE;
 	s->peer = 0;
 }
 
-/* Of the last stream on this connection, or NULL. */
-static const struct pause *find_pause(const struct transfer *t, uint64_t peer,
-				      uint64_t epoch)
+/* Returns the record of the last transfer on this connection, or NULL. */
+static const struct snapshot_pause *find_pause(const struct snapshot_sender *s,
+					       uint64_t peer, uint64_t epoch)
 {
 	size_t i;
 
-	for (i = 0; i < ARRAY_SIZE(t->pauses); i++) {
-		if (t->pauses[i].peer == peer && t->pauses[i].epoch == epoch) {
-			return &t->pauses[i];
+	for (i = 0; i < ARRAY_SIZE(s->pauses); i++) {
+		if (s->pauses[i].peer == peer && s->pauses[i].epoch == epoch) {
+			return &s->pauses[i];
 		}
 	}
 	return NULL;
 }
 
-static void begin_pause(struct transfer *t) ON_LOOP;
-
-static void begin_pause(struct transfer *t)
+static void begin_pause(struct snapshot_sender *s) ON_LOOP
 {
-	const struct sending *s = &t->sending;
-	const struct pause *last = find_pause(t, s->peer, s->epoch);
-	size_t at = last == NULL ? 0 : (size_t)(last - t->pauses);
-	uint64_t refused_at = s->refused_at;
+	const struct snapshot_pause *last = find_pause(s, s->peer, s->epoch);
+	size_t at = last == NULL ? 0 : (size_t)(last - s->pauses);
+	uint64_t declined_at = s->declined_at;
 	size_t i;
 
-	if (last != NULL && last->refused_at > refused_at) {
-		refused_at = last->refused_at;
+	if (last != NULL && last->declined_at > declined_at) {
+		declined_at = last->declined_at;
 	}
-	/* In the place of the one that ends first. */
-	for (i = 1; last == NULL && i < ARRAY_SIZE(t->pauses); i++) {
-		if (t->pauses[i].until_ms < t->pauses[at].until_ms) {
+	/* Without an existing record, reuse the one that expires first. */
+	for (i = 1; last == NULL && i < ARRAY_SIZE(s->pauses); i++) {
+		if (s->pauses[i].until_ms < s->pauses[at].until_ms) {
 			at = i;
 		}
 	}
-	t->pauses[at] = (struct pause){
+	s->pauses[at] = (struct snapshot_pause){
 		.peer = s->peer,
 		.epoch = s->epoch,
-		.until_ms = now_ms(t) + TRANSFER_PAUSE_MS,
-		.refused_at = refused_at,
+		.until_ms = now_ms(s) + SNAPSHOT_PAUSE_MS,
+		.declined_at = declined_at,
 	};
 }
 
-/* Ends it, for this reason (0: it is done). */
-static void end_sending(struct transfer *t, int rv) ON_LOOP;
-
-static void end_sending(struct transfer *t, int rv)
+/* Ends the transfer with 0 or a negative errno, and starts the cleanup. */
+static void end_transfer(struct snapshot_sender *s, int rv) ON_LOOP
 {
-	struct sending *s = &t->sending;
-
-	if (s->phase == SENDING_IDLE || s->phase == SENDING_CLEANING) {
+	if (s->phase == SENDER_IDLE || s->phase == SENDER_CLEANING) {
 		return;
 	}
 	if (s->working) {
-		s->doomed = true;
+		s->aborted = true;
 		return;
 	}
-	logger_event(t->config.logger, rv == 0 ? LOGGER_INFO : LOGGER_WARNING,
+	logger_event(s->config.logger, rv == 0 ? LOGGER_INFO : LOGGER_WARNING,
 		     "checkpoint-sent",
 		     "peer=%016llx index=%llu bytes=%llu ms=%llu result=\"%s\"",
 		     (unsigned long long)s->peer, (unsigned long long)s->index,
 		     (unsigned long long)s->sent,
-		     (unsigned long long)(now_ms(t) - s->began_ms),
+		     (unsigned long long)(now_ms(s) - s->began_ms),
 		     rv == 0 ? "done" : strerror(-rv));
-	if (!t->closing) {
+	if (!s->closing) {
 		(void)uv_timer_stop(&s->timer);
 	}
-	begin_pause(t);
-	s->phase = SENDING_CLEANING;
-	s->working = true;
-	transfer_queue_work(t, &s->work, clean_work, clean_done_cb);
+	begin_pause(s);
+	s->phase = SENDER_CLEANING;
+	queue_work(s, clean_work, clean_done_cb);
 }
 
-/* False: the connection is another one, or none. */
-static bool send_frame(struct transfer *t,
-		       const struct wire_message *m) ON_LOOP;
-
-static bool send_frame(struct transfer *t, const struct wire_message *m)
+/* Returns false if the transfer's connection was lost or replaced. */
+static bool send_frame(struct snapshot_sender *s,
+		       const struct wire_message *m) ON_LOOP
 {
-	struct sending *s = &t->sending;
-	const struct peer *peer = peers_find(t->config.peers, s->peer);
+	const struct peer *peer = peers_find(s->config.peers, s->peer);
 
 	return peer != NULL && peer->epoch == s->epoch &&
-	       peers_send(t->config.peers, s->peer, m, NULL);
+	       peers_send(s->config.peers, s->peer, m, NULL);
 }
 
-static bool send_header(struct transfer *t, enum wire_type type,
-			const char *name, uint64_t size) ON_LOOP;
-
-static bool send_header(struct transfer *t, enum wire_type type,
-			const char *name, uint64_t size)
+static bool send_header(struct snapshot_sender *s, enum wire_type type,
+			const char *name, uint64_t size) ON_LOOP
 {
 	struct wire_message m = {.type = type};
 
-	m.checkpoint.stream = t->sending.stream;
-	m.checkpoint.index = t->sending.index;
-	m.checkpoint.size = size;
-	(void)snprintf(m.checkpoint.name, sizeof(m.checkpoint.name), "%s",
-		       name);
-	return send_frame(t, &m);
+	m.snapshot.stream = s->stream;
+	m.snapshot.index = s->index;
+	m.snapshot.size = size;
+	(void)snprintf(m.snapshot.name, sizeof(m.snapshot.name), "%s", name);
+	return send_frame(s, &m);
 }
 
 static void read_done_cb(uv_work_t *work, int status)
 {
-	struct transfer *t = work->data;
-	struct sending *s = &t->sending;
-	struct wire_message m = {.type = WIRE_CHECKPOINT_CHUNK,
+	struct snapshot_sender *s = work->data;
+	struct wire_message m = {.type = WIRE_SNAPSHOT_CHUNK,
 				 .data = s->chunk,
 				 .data_len = s->chunk_len};
 
 	assert_on_loop();
 	(void)status;
 	s->working = false;
-	if (s->doomed || t->closing || s->rv != 0) {
-		end_sending(t, s->rv != 0 ? s->rv : -ECONNRESET);
+	if (s->aborted || s->closing || s->rv != 0) {
+		end_transfer(s, s->rv != 0 ? s->rv : -ECONNRESET);
 		return;
 	}
-	if (s->chunk_len > 0 && !send_frame(t, &m)) {
-		end_sending(t, -ECONNRESET);
+	if (s->chunk_len > 0 && !send_frame(s, &m)) {
+		end_transfer(s, -ECONNRESET);
 		return;
 	}
 	s->sent += s->chunk_len;
@@ -279,117 +267,109 @@ static void read_done_cb(uv_work_t *work, int status)
 		s->fd = -1;
 		s->next_file++;
 	}
-	send_more(t);
+	send_more(s);
 }
 
-/* Milliseconds until the rate allows more. */
-static uint64_t too_fast_ms(const struct transfer *t)
+/* Returns the milliseconds until the rate limit allows the next chunk. */
+static uint64_t rate_delay_ms(const struct snapshot_sender *s)
 {
-	const struct sending *s = &t->sending;
-	uint64_t due_ms = s->sent * 1000 / TRANSFER_RATE;
-	uint64_t taken_ms = now_ms(t) - s->began_ms;
+	uint64_t due_ms = s->sent * 1000 / SNAPSHOT_SEND_RATE;
+	uint64_t taken_ms = now_ms(s) - s->began_ms;
 
 	return due_ms > taken_ms ? due_ms - taken_ms : 0;
 }
 
-static void rate_cb(uv_timer_t *timer)
+static void timer_cb(uv_timer_t *timer)
 {
-	struct transfer *t = timer->data;
-	struct sending *s = &t->sending;
+	struct snapshot_sender *s = timer->data;
 
 	assert_on_loop();
-	if (now_ms(t) - s->heard_ms > TRANSFER_STALLED_MS) {
-		end_sending(t, -ETIMEDOUT);
-	} else if (s->phase == SENDING_ENDING) {
-		CHECK(uv_timer_start(&s->timer, rate_cb, TICK_MS, 0) == 0);
+	if (now_ms(s) - s->last_ack_ms > WIRE_SNAPSHOT_TIMEOUT_MS) {
+		end_transfer(s, -ETIMEDOUT);
+	} else if (s->phase == SENDER_AWAITING_ACK) {
+		CHECK(uv_timer_start(&s->timer, timer_cb, TICK_MS, 0) == 0);
 	} else {
-		send_more(t);
+		send_more(s);
 	}
 }
 
-static void send_more(struct transfer *t)
+static void send_more(struct snapshot_sender *s)
 {
-	struct sending *s = &t->sending;
-	uint64_t wait_ms = too_fast_ms(t);
+	uint64_t wait_ms = rate_delay_ms(s);
 
-	if (s->phase != SENDING_FILES || s->working) {
+	if (s->phase != SENDER_STREAMING || s->working) {
 		return;
 	}
-	CHECK(uv_timer_start(&s->timer, rate_cb,
+	CHECK(uv_timer_start(&s->timer, timer_cb,
 			     wait_ms > 0 ? wait_ms : TICK_MS, 0) == 0);
-	if (wait_ms > 0 || s->sent - s->acked >= TRANSFER_WINDOW_BYTES) {
+	if (wait_ms > 0 || s->sent - s->acked >= WIRE_SNAPSHOT_WINDOW_BYTES) {
 		return;
 	}
 	if (s->next_file == s->n_files) {
-		s->phase = SENDING_ENDING;
-		if (!send_header(t, WIRE_CHECKPOINT_END, "", 0)) {
-			end_sending(t, -ECONNRESET);
+		s->phase = SENDER_AWAITING_ACK;
+		if (!send_header(s, WIRE_SNAPSHOT_END, "", 0)) {
+			end_transfer(s, -ECONNRESET);
 		}
 		return;
 	}
 	if (s->fd < 0) {
 		s->left = s->files[s->next_file].size;
-		if (!send_header(t, WIRE_CHECKPOINT_FILE,
+		if (!send_header(s, WIRE_SNAPSHOT_FILE,
 				 s->files[s->next_file].name, s->left)) {
-			end_sending(t, -ECONNRESET);
+			end_transfer(s, -ECONNRESET);
 			return;
 		}
 	}
-	s->working = true;
-	transfer_queue_work(t, &s->work, read_work, read_done_cb);
+	queue_work(s, read_work, read_done_cb);
 }
 
-/* Removed meanwhile, it would not find itself in what was copied. */
-static bool is_member(const struct transfer *t, uint64_t id) ON_LOOP;
-
-static bool is_member(const struct transfer *t, uint64_t id)
+/* A peer that was removed meanwhile would not find itself in the snapshot. */
+static bool is_member(const struct snapshot_sender *s, uint64_t id) ON_LOOP
 {
-	const struct peer *peer = peers_find(t->config.peers, id);
+	const struct peer *peer = peers_find(s->config.peers, id);
 
-	return peer != NULL && peer->wanted;
+	return peer != NULL && peer->is_member;
 }
 
-static void copy_done_cb(uv_work_t *work, int status)
+static void checkpoint_done_cb(uv_work_t *work, int status)
 {
-	struct transfer *t = work->data;
-	struct sending *s = &t->sending;
+	struct snapshot_sender *s = work->data;
 
 	assert_on_loop();
 	(void)status;
 	s->working = false;
-	if (s->doomed || t->closing || s->rv != 0 || !is_member(t, s->peer)) {
-		end_sending(t, s->rv != 0 ? s->rv : -ECONNRESET);
+	if (s->aborted || s->closing || s->rv != 0 || !is_member(s, s->peer)) {
+		end_transfer(s, s->rv != 0 ? s->rv : -ECONNRESET);
 		return;
 	}
-	s->phase = SENDING_FILES;
-	s->began_ms = now_ms(t);
-	s->heard_ms = now_ms(t);
-	if (!send_header(t, WIRE_CHECKPOINT_BEGIN, "", 0)) {
-		end_sending(t, -ECONNRESET);
+	s->phase = SENDER_STREAMING;
+	s->began_ms = now_ms(s);
+	s->last_ack_ms = now_ms(s);
+	if (!send_header(s, WIRE_SNAPSHOT_BEGIN, "", 0)) {
+		end_transfer(s, -ECONNRESET);
 		return;
 	}
-	send_more(t);
+	send_more(s);
 }
 
-void transfer_send(struct transfer *t, uint64_t peer)
+void snapshot_sender_start(struct snapshot_sender *s, uint64_t peer)
 {
-	struct sending *s = &t->sending;
-	const struct peer *found = peers_find(t->config.peers, peer);
-	const struct pause *pause;
+	const struct peer *found = peers_find(s->config.peers, peer);
+	const struct snapshot_pause *pause;
 
-	if (s->phase != SENDING_IDLE || t->closing || found == NULL ||
-	    found->link == NULL) {
+	if (s->phase != SENDER_IDLE || s->closing || found == NULL ||
+	    found->connection == NULL) {
 		return;
 	}
-	pause = find_pause(t, peer, found->epoch);
-	if (pause != NULL && now_ms(t) < pause->until_ms) {
+	pause = find_pause(s, peer, found->epoch);
+	if (pause != NULL && now_ms(s) < pause->until_ms) {
 		return;
 	}
-	s->phase = SENDING_COPYING;
+	s->phase = SENDER_CHECKPOINTING;
 	s->peer = peer;
 	s->epoch = found->epoch;
-	s->stream = ++t->next_stream;
-	s->begun_at = store_applied_index(t->config.store);
+	s->stream++;
+	s->start_index = store_applied_index(s->config.store);
 	s->index = 0;
 	s->dir_fd = -1;
 	s->fd = -1;
@@ -398,178 +378,152 @@ void transfer_send(struct transfer *t, uint64_t peer)
 	s->sent = 0;
 	s->acked = 0;
 	s->acks = 0;
-	s->refused_at = 0;
-	s->doomed = false;
-	s->began_ms = now_ms(t);
+	s->declined_at = 0;
+	s->aborted = false;
+	s->began_ms = now_ms(s);
 	s->chunk = check_malloc(WIRE_CHUNK_MAX);
-	s->working = true;
-	logger_event(t->config.logger, LOGGER_INFO, "checkpoint-begun",
+	logger_event(s->config.logger, LOGGER_INFO, "checkpoint-begun",
 		     "peer=%016llx", (unsigned long long)peer);
-	transfer_queue_work(t, &s->work, copy_work, copy_done_cb);
+	queue_work(s, checkpoint_work, checkpoint_done_cb);
 }
 
-static void check_work(uv_work_t *work)
+static void verify_work(uv_work_t *work)
 {
-	struct transfer *t = work->data;
+	struct snapshot_sender *s = work->data;
 
-	t->sending.rv = store_verify_checkpoint(t->config.store);
+	s->rv = store_verify_checkpoint(s->config.store);
 }
 
-static void check_done_cb(uv_work_t *work, int status)
+static void verify_done_cb(uv_work_t *work, int status)
 {
-	struct transfer *t = work->data;
-	struct sending *s = &t->sending;
+	struct snapshot_sender *s = work->data;
 
 	assert_on_loop();
 	(void)status;
 	s->working = false;
-	logger_event(t->config.logger, LOGGER_WARNING, "checkpoint-checked",
+	logger_event(s->config.logger, LOGGER_WARNING, "checkpoint-checked",
 		     "peer=%016llx here=\"%s\"", (unsigned long long)s->peer,
-		     s->rv == 0 ? "undamaged" : strerror(-s->rv));
+		     s->rv == 0 ? "intact" : strerror(-s->rv));
 	if (s->rv == -EBADMSG) {
-		t->config.damaged_cb(t->config.ctx, s->rv);
+		s->config.corrupt_cb(s->config.ctx, s->rv);
 	}
-	end_sending(t, -EBADMSG);
+	end_transfer(s, -EBADMSG);
 }
 
-/* The receiver found damage: on its disk, or on ours. */
-static void check(struct transfer *t) ON_LOOP;
-
-static void check(struct transfer *t)
+/* Checks whether corruption that the receiver found came from this disk. */
+static void start_verifying(struct snapshot_sender *s) ON_LOOP
 {
-	struct sending *s = &t->sending;
-
-	if (s->phase != SENDING_ENDING) {
-		end_sending(t, -EPROTO); /* It did not have all of it. */
+	if (s->phase != SENDER_AWAITING_ACK) {
+		/* The receiver cannot have verified a partial snapshot. */
+		end_transfer(s, -EPROTO);
 		return;
 	}
 	(void)uv_timer_stop(&s->timer);
-	s->phase = SENDING_CHECKING;
-	s->working = true;
-	transfer_queue_work(t, &s->work, check_work, check_done_cb);
+	s->phase = SENDER_VERIFYING;
+	queue_work(s, verify_work, verify_done_cb);
 }
 
-static void on_ack(struct transfer *t, const struct peer *peer,
-		   const struct wire_checkpoint *m) ON_LOOP;
-
-static void on_ack(struct transfer *t, const struct peer *peer,
-		   const struct wire_checkpoint *m)
+void snapshot_sender_on_ack(struct snapshot_sender *s, const struct peer *peer,
+			    const struct wire_snapshot *ack)
 {
-	struct sending *s = &t->sending;
-
-	if (s->phase == SENDING_IDLE || s->phase == SENDING_CHECKING ||
-	    s->phase == SENDING_CLEANING || peer->id != s->peer ||
-	    peer->epoch != s->epoch || m->stream != s->stream) {
+	if (s->closing || s->phase == SENDER_IDLE ||
+	    s->phase == SENDER_VERIFYING || s->phase == SENDER_CLEANING ||
+	    peer->id != s->peer || peer->epoch != s->epoch ||
+	    ack->stream != s->stream) {
 		return;
 	}
-	s->heard_ms = now_ms(t);
+	s->last_ack_ms = now_ms(s);
 	s->acks++;
-	if (m->size == WIRE_ACK_END) {
-		if (s->phase == SENDING_ENDING) {
-			t->follower = s->peer;
-			t->follower_index = s->index;
+	if (ack->size == WIRE_ACK_END) {
+		if (s->phase == SENDER_AWAITING_ACK) {
+			s->follower = s->peer;
+			s->follower_index = s->index;
 		} else {
-			s->refused_at = s->sent;
+			s->declined_at = s->sent;
 		}
-		end_sending(t, 0);
-	} else if (m->size == WIRE_ACK_DAMAGED) {
-		check(t);
-	} else if (m->size > s->acked && m->size <= s->sent) {
-		s->acked = m->size;
-		send_more(t);
+		end_transfer(s, 0);
+	} else if (ack->size == WIRE_ACK_CORRUPT) {
+		start_verifying(s);
+	} else if (ack->size > s->acked && ack->size <= s->sent) {
+		s->acked = ack->size;
+		send_more(s);
 	}
 }
 
-static uint64_t held_by_sending(const struct sending *s)
+static uint64_t retained_for_transfer(const struct snapshot_sender *s)
 {
 	switch (s->phase) {
-	case SENDING_FILES:
-	case SENDING_ENDING:
+	case SENDER_STREAMING:
+	case SENDER_AWAITING_ACK:
 		return s->index;
-	case SENDING_COPYING:
-		return s->begun_at;
-	case SENDING_IDLE:
-	case SENDING_CHECKING:
-	case SENDING_CLEANING:
+	case SENDER_CHECKPOINTING:
+		return s->start_index;
+	case SENDER_IDLE:
+	case SENDER_VERIFYING:
+	case SENDER_CLEANING:
 		break;
 	}
 	return 0;
 }
 
-uint64_t transfer_holds(const struct transfer *t)
+uint64_t snapshot_sender_retained_index(const struct snapshot_sender *s)
 {
-	uint64_t held = held_by_sending(&t->sending);
+	uint64_t retained = retained_for_transfer(s);
 
-	if (t->follower == 0 || (held != 0 && held < t->follower_index)) {
-		return held;
+	if (s->follower == 0 ||
+	    (retained != 0 && retained < s->follower_index)) {
+		return retained;
 	}
-	return t->follower_index;
+	return s->follower_index;
 }
 
-void transfer_followed(struct transfer *t, uint64_t index)
+void snapshot_sender_follower_matched(struct snapshot_sender *s, uint64_t index)
 {
-	if (index > t->follower_index) {
-		t->follower_index = index;
+	if (index > s->follower_index) {
+		s->follower_index = index;
 	}
 }
 
-void transfer_left(struct transfer *t)
+void snapshot_sender_release_follower(struct snapshot_sender *s)
 {
-	t->follower = 0;
+	s->follower = 0;
 }
 
-uint64_t transfer_sent(const struct transfer *t)
+uint64_t snapshot_sender_progress(const struct snapshot_sender *s)
 {
-	const struct sending *s = &t->sending;
-	const struct pause *last = find_pause(t, s->peer, s->epoch);
+	const struct snapshot_pause *last = find_pause(s, s->peer, s->epoch);
 
-	if (s->phase == SENDING_IDLE ||
-	    (last != NULL && last->refused_at != 0 &&
-	     s->sent <= last->refused_at)) {
+	if (s->phase == SENDER_IDLE ||
+	    (last != NULL && last->declined_at != 0 &&
+	     s->sent <= last->declined_at)) {
 		return 0;
 	}
 	return s->stream + s->sent + s->acks;
 }
 
-/* ---- Both sides ------------------------------------------------------- */
-
-int transfer_message(struct transfer *t, const struct peer *peer,
-		     const struct wire_message *m)
+void snapshot_sender_peer_lost(struct snapshot_sender *s, uint64_t peer)
 {
-	if (t->closing) {
-		return 0;
+	if (s->peer == peer) {
+		end_transfer(s, -ECONNRESET);
 	}
-	if (m->type == WIRE_CHECKPOINT_ACK) {
-		on_ack(t, peer, &m->checkpoint);
-		return 0;
+	if (s->follower == peer) {
+		s->follower = 0;
 	}
-	return arrival_message(t, peer, m);
 }
 
-void transfer_lost(struct transfer *t, uint64_t peer)
+void snapshot_sender_init(struct snapshot_sender *s,
+			  const struct snapshot_sender_config *config)
 {
-	if (t->sending.peer == peer) {
-		end_sending(t, -ECONNRESET);
-	}
-	if (t->follower == peer) {
-		t->follower = 0;
-	}
-	arrival_lost(t, peer);
+	memset(s, 0, sizeof(*s));
+	s->config = *config;
+	s->work.data = s;
+	CHECK(uv_timer_init(&config->loop->uv, &s->timer) == 0);
+	s->timer.data = s;
 }
 
-void transfer_init(struct transfer *t, const struct transfer_config *config)
+void snapshot_sender_stop(struct snapshot_sender *s)
 {
-	memset(t, 0, sizeof(*t));
-	t->config = *config;
-	arrival_init(t);
-	CHECK(uv_timer_init(&config->loop->uv, &t->sending.timer) == 0);
-	t->sending.timer.data = t;
-}
-
-void transfer_stop(struct transfer *t)
-{
-	t->closing = true;
-	uv_close((uv_handle_t *)&t->sending.timer, NULL);
-	end_sending(t, -ECANCELED);
-	arrival_stop(t);
+	s->closing = true;
+	uv_close((uv_handle_t *)&s->timer, NULL);
+	end_transfer(s, -ECANCELED);
 }

@@ -1,27 +1,25 @@
 /*
- * A checkpoint on its way: the database of one node, file by file, to another
- * that lacks what the log has forgotten.
+ * Sends a snapshot to a member that needs entries which the log no longer has,
+ * or whose database is corrupt. A snapshot is a RocksDB checkpoint, sent file
+ * by file.
  *
- *   sender                               receiver
- *   store_checkpoint() (pool)
- *   BEGIN index        ----------------> a new directory
- *   FILE name, CHUNK.. ----------------> written by the pool, in order
- *                      <---------------- ACK bytes
- *   END                ----------------> synced, and read as a whole: if it is
- *                                        what was written once, installed
- *                      <---------------- ACK end, or damaged
- *   damaged: is it so here? Then this
- *   node must not go on
+ *   sender                                receiver (receive.h)
+ *   creates a checkpoint
+ *   BEGIN index          --------------->  creates a directory
+ *   FILE name, CHUNK...  --------------->  writes the files
+ *                        <---------------  ACK bytes written
+ *   END                  --------------->  syncs, verifies and installs
+ *                        <---------------  ACK end, or ACK corrupt
  *
- * The frames' checksums tell what happens on the way, not what a table was
- * before: a block that has rotted on one disk must not come to the others.
+ * If the receiver reports corruption, the sender verifies its own checkpoint.
+ * If that is corrupt too, this node must not continue: see corrupt_cb.
  *
- * No more than TRANSFER_WINDOW_BYTES are under way, so neither side holds more
- * of it in memory, and messages of raft are never behind much of it. It goes no
- * faster than TRANSFER_RATE. A connection that is lost ends it, on both sides;
- * the core asks for another one.
+ * The sender pauses when WIRE_SNAPSHOT_WINDOW_BYTES are unacknowledged. That
+ * bounds the memory on both sides and the delay of Raft messages on the same
+ * connection. The rate is limited to SNAPSHOT_SEND_RATE. Losing the connection
+ * ends the transfer, and Raft then asks for a new one.
  *
- * Thread: loop; the pool for the files.
+ * Thread: loop. File I/O runs on worker threads.
  */
 #pragma once
 
@@ -29,174 +27,129 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "cluster/disk/datadir.h"
 #include "cluster/loop/loop.h"
 #include "cluster/net/peer.h"
 #include "store/base/logger.h"
-#include "store/fsck/verify.h"
 #include "store/store.h"
 
 enum {
-	TRANSFER_WINDOW_BYTES = 2 * 1024 * 1024,
-	TRANSFER_RATE = 200 * 1024 * 1024, /* Bytes a second. */
-	TRANSFER_STALLED_MS = 30000,
-	/* After a stream: before another one on the same connection. */
-	TRANSFER_PAUSE_MS = 10000,
-	TRANSFER_PAUSES_MAX = 16,
-	TRANSFER_FILES_MAX = 65536,
+	SNAPSHOT_SEND_RATE = 200 * 1024 * 1024, /* Bytes per second. */
+	/* Minimum time between two transfers on one connection. */
+	SNAPSHOT_PAUSE_MS = 10000,
+	SNAPSHOT_PAUSES_MAX = 16,
+	SNAPSHOT_FILES_MAX = 65536,
 };
 
-struct transfer_config {
+struct snapshot_sender_config {
 	struct loop *loop;
 	struct store *store;
-	const struct datadir *datadir;
 	struct peers *peers;
 	const struct logger *logger;
 	void *ctx;
-	/* May a stream of this index be of use? */
-	bool (*wanted_cb)(void *ctx, uint64_t index);
-	/* All is in datadir_next_db(), durable: install it. */
-	void (*arrived_cb)(void *ctx);
-	/* This node's database is damaged: see store_fault(). */
-	void (*damaged_cb)(void *ctx, int rv);
+	/* Called when this node's database is corrupt; see store_fault(). */
+	void (*corrupt_cb)(void *ctx, int rv);
 };
 
-enum sending_phase {
-	SENDING_IDLE,
-	SENDING_COPYING, /* The pool has the store make a checkpoint. */
-	SENDING_FILES,
-	SENDING_ENDING,   /* END was sent; its ACK is awaited. */
-	SENDING_CHECKING, /* The pool reads what was said to be damaged. */
-	SENDING_CLEANING,
+enum sender_phase {
+	SENDER_IDLE,
+	SENDER_CHECKPOINTING,
+	SENDER_STREAMING,
+	SENDER_AWAITING_ACK, /* END has been sent. */
+	SENDER_VERIFYING,    /* The receiver has reported corruption. */
+	SENDER_CLEANING,
 };
 
-struct sending_file {
-	char name[64];
+struct snapshot_file {
+	char name[WIRE_SNAPSHOT_NAME_MAX];
 	uint64_t size;
 };
 
-struct sending {
-	enum sending_phase phase;
+/* Delays the next transfer on one connection. */
+struct snapshot_pause {
 	uint64_t peer;
 	uint64_t epoch;
-	uint64_t stream;
-	uint64_t begun_at; /* What was applied before the copy was made. */
-	uint64_t index;    /* What the copy goes to. */
+	uint64_t until_ms;
+	uint64_t
+		declined_at; /* The maximum over this connection's transfers. */
+};
+
+struct snapshot_sender {
+	struct snapshot_sender_config config;
+	bool closing;
+	uv_timer_t timer; /* For the rate limit and the timeout. */
+	struct snapshot_pause pauses[SNAPSHOT_PAUSES_MAX];
+	/* The peer that got the last snapshot, until it catches up, or 0. */
+	uint64_t follower;
+	uint64_t follower_index; /* The last index that it has. */
+
+	/* The current transfer. */
+	enum sender_phase phase;
+	uint64_t peer;
+	uint64_t epoch;
+	uint64_t stream;      /* Increases with each transfer. */
+	uint64_t start_index; /* The applied index before the checkpoint. */
+	uint64_t index;       /* The index of the checkpoint. */
 	int dir_fd;
-	struct sending_file *files;
+	struct snapshot_file *files;
 	size_t n_files;
 	size_t next_file;
-	int fd;        /* Of the file being sent; -1: none. */
-	uint64_t left; /* Bytes of it that are not sent. */
-	uint64_t sent; /* Bytes of all. */
+	int fd;        /* The file being sent, or -1. */
+	uint64_t left; /* Unsent bytes of that file. */
+	uint64_t sent; /* Bytes sent, over all files. */
 	uint64_t acked;
 	uint64_t acks;
-	uint64_t refused_at; /* The receiver gave it up after so much; or 0. */
+	uint64_t declined_at; /* `sent` when the receiver declined, or 0. */
 	uint64_t began_ms;
-	uint64_t heard_ms;
+	uint64_t last_ack_ms;
 	uv_work_t work;
-	uv_timer_t timer; /* For the rate, and for one that stalls. */
 	bool working;
-	bool doomed; /* To be given up when the pool is done. */
+	bool aborted; /* End the transfer when the worker returns. */
 
-	/* Of the pool while `working`. */
+	/* Owned by the worker thread while `working`. */
 	uint8_t *chunk;
 	size_t chunk_len;
 	int rv;
 };
 
-/* What the pool is to do with the receiver's files. */
-struct arriving {
-	struct arriving *next;
-	enum wire_type type;
-	char name[64];
-	size_t len;
-	uint8_t bytes[];
-};
+void snapshot_sender_init(struct snapshot_sender *s,
+			  const struct snapshot_sender_config *config) ON_LOOP;
 
-struct receiving {
-	bool active;
-	uint64_t peer;
-	uint64_t epoch;
-	uint64_t stream;
-	struct arriving *queue; /* Not given to the pool yet. */
-	struct arriving **queue_end;
-	size_t queue_bytes;
-	uv_work_t work;
-	bool working;
-	bool doomed;
-	bool ended; /* END came: what follows is of another one. */
-	bool given; /* To be installed. */
-
-	/* Of the pool while `working`. */
-	struct arriving *taken;
-	char dir[DATADIR_PATH_MAX];
-	int fd;
-	uint64_t offset;  /* In the file. */
-	uint64_t written; /* Of all. */
-	bool complete;
-	struct store_verify *verify; /* What was received is being read. */
-	bool verified;
-	struct err err; /* What is wrong with it. */
-	int rv;
-};
-
-/* Nothing is sent on this connection for a while. */
-struct pause {
-	uint64_t peer;
-	uint64_t epoch;
-	uint64_t until_ms;
-	uint64_t refused_at; /* As of the stream that got furthest. */
-};
-
-struct transfer {
-	struct transfer_config config;
-	bool closing;
-	uint64_t next_stream;
-	struct sending sending;
-	struct receiving receiving;
-	struct pause pauses[TRANSFER_PAUSES_MAX];
-	/* Who was sent one last, until it has the log behind it; or 0. */
-	uint64_t follower;
-	uint64_t follower_index; /* So much it has. */
-};
-
-void transfer_init(struct transfer *transfer,
-		   const struct transfer_config *config) ON_LOOP;
-/* The loop ends after what the pool has in hand. */
-void transfer_stop(struct transfer *transfer) ON_LOOP;
+/* Aborts the current transfer. Its cleanup keeps the loop alive until done. */
+void snapshot_sender_stop(struct snapshot_sender *s) ON_LOOP;
 
 /*
- * This peer needs a checkpoint. Nothing, if one is being sent to anybody, or
- * was to this one on the same connection, just now: it may have no room for it,
- * or no use, and the core asks again with each heartbeat.
+ * Starts sending a snapshot to a connected peer. Does nothing while any
+ * transfer is running, or within SNAPSHOT_PAUSE_MS of the last one on this
+ * connection: the peer may have declined it or lack the space, and Raft asks
+ * again with every heartbeat.
  */
-void transfer_send(struct transfer *transfer, uint64_t peer) ON_LOOP;
+void snapshot_sender_start(struct snapshot_sender *s, uint64_t peer) ON_LOOP;
 
-/* CHECKPOINT_*. Errors: -EPROTO: it makes no sense. */
-int transfer_message(struct transfer *transfer, const struct peer *peer,
-		     const struct wire_message *m) ON_LOOP;
+/* Handles a SNAPSHOT_ACK. */
+void snapshot_sender_on_ack(struct snapshot_sender *s, const struct peer *peer,
+			    const struct wire_snapshot *ack) ON_LOOP;
 
-/* The connection is gone. */
-void transfer_lost(struct transfer *transfer, uint64_t peer) ON_LOOP;
-
-/* What arrived_cb was told of was installed (0), or was not. */
-void transfer_installed(struct transfer *transfer, int rv) ON_LOOP;
+/* Aborts a transfer to a disconnected peer and stops retaining log for it. */
+void snapshot_sender_peer_lost(struct snapshot_sender *s,
+			       uint64_t peer) ON_LOOP;
 
 /*
- * The log from here on is needed by one that a checkpoint is sent to, or was
- * sent to last; or 0.
+ * Returns the index after which the log must be retained for the receiver of
+ * the current transfer and for `follower`, or 0 if neither needs it.
  */
-uint64_t transfer_holds(const struct transfer *transfer) ON_LOOP;
+uint64_t
+snapshot_sender_retained_index(const struct snapshot_sender *s) ON_LOOP;
 
-/* The follower has told that it has this much of the log. */
-void transfer_followed(struct transfer *transfer, uint64_t index) ON_LOOP;
-/* The follower needs no more of the log than others, or is none any more. */
-void transfer_left(struct transfer *transfer) ON_LOOP;
+/* Records that `follower` has acknowledged the log up to `index`. */
+void snapshot_sender_follower_matched(struct snapshot_sender *s,
+				      uint64_t index) ON_LOOP;
+
+/* Stops retaining log for `follower`, which has caught up or was removed. */
+void snapshot_sender_release_follower(struct snapshot_sender *s) ON_LOOP;
 
 /*
- * A number that grows while the stream to a peer gets on: that one, and whoever
- * needs the next one, wait for it. 0: there is none, or it has not got further
- * yet than one that the peer has given up.
+ * Returns a number that grows while the current transfer makes progress, for
+ * callers that time out a stalled member. Returns 0 if there is no transfer, or
+ * if it has not yet got further than an earlier one that the peer declined.
  */
-uint64_t transfer_sent(const struct transfer *transfer) ON_LOOP;
+uint64_t snapshot_sender_progress(const struct snapshot_sender *s) ON_LOOP;

@@ -1,8 +1,8 @@
 /*
- * cluster/wire: a stream of frames. What is decoded encodes to the same bytes.
+ * Fuzzes the wire codec: every decoded frame must encode to the same bytes.
  *
- *   0  1  bit 0: checksums are put right; bit 1: only a handshake's sizes
- *   1     the stream
+ *   0  1  flags: REPAIR fixes checksums, HANDSHAKE applies the non-peer limit
+ *   1     a stream of frames
  */
 #include <errno.h>
 #include <stdbool.h>
@@ -16,7 +16,7 @@
 
 enum { REPAIR = 1 << 0, HANDSHAKE = 1 << 1, SEED_MAX = 1024 };
 
-/* All entries, none of which reaches beyond the frame. */
+/* Decodes the entries and checks that none extends beyond the frame. */
 static size_t take_entries(struct wire_message *m, struct entry **entries)
 {
 	const uint8_t *end = m->data + m->data_len;
@@ -54,7 +54,7 @@ static void on_frame(struct wire_message *m, const uint8_t *frame, size_t len)
 		n = take_entries(m, entries);
 		whole = n == m->append.n && m->data_len == 0;
 	}
-	/* Of a newer version more may follow than is understood. */
+	/* A newer version may have fields that the decoder skips. */
 	if (m->type == WIRE_HELLO && m->hello.version > WIRE_VERSION) {
 		whole = false;
 	}
@@ -82,8 +82,9 @@ void fuzz_one(const uint8_t *data, size_t size)
 			repair_frame(at, left);
 		}
 		n = wire_decode(at, left,
-				(flags & HANDSHAKE) != 0 ? WIRE_STRANGER_MAX
-							 : WIRE_BODY_MAX,
+				(flags & HANDSHAKE) != 0
+					? WIRE_NON_PEER_BODY_MAX
+					: WIRE_BODY_MAX,
 				&m, &wanted);
 		if (n > 0) {
 			CHECK((size_t)n == wanted && wanted <= left);
@@ -98,7 +99,6 @@ void fuzz_one(const uint8_t *data, size_t size)
 
 /* ---- Seeds ------------------------------------------------------------ */
 
-/* A stream. */
 struct seed {
 	uint8_t bytes[SEED_MAX];
 	size_t used;
@@ -154,25 +154,25 @@ static void seed_texts(void)
 	m.member = (struct wire_member){
 		.id = 1, .op = WIRE_MEMBER_ADD, .argument = "127.0.0.1:8741"};
 	add(&seed, &m, NULL);
-	m = (struct wire_message){.type = WIRE_CHECKPOINT_FILE};
-	m.checkpoint = (struct wire_checkpoint){
+	m = (struct wire_message){.type = WIRE_SNAPSHOT_FILE};
+	m.snapshot = (struct wire_snapshot){
 		.stream = 1, .size = 4096, .name = "000012.sst"};
 	add(&seed, &m, NULL);
-	m = (struct wire_message){.type = WIRE_NEWS};
-	m.news = (struct wire_news){.n_matches = 2,
-				    .matches = {{1, 100}, {2, 99}}};
+	m = (struct wire_message){.type = WIRE_STATUS};
+	m.status = (struct wire_status){.n_matches = 2,
+					.matches = {{1, 100}, {2, 99}}};
 	add(&seed, &m, NULL);
 	fuzz_seed("texts", seed.bytes, seed.used);
 }
 
 void fuzz_make_seeds(void)
 {
-	/* Those that are numbers alone. */
+	/* Types that need no text fields. */
 	static const enum wire_type types[] = {
-		WIRE_PROOF,       WIRE_REFUSED,     WIRE_ADOPTED,
+		WIRE_AUTH,        WIRE_REFUSED,     WIRE_ADOPTED,
 		WIRE_VOTE,        WIRE_VOTE_RESULT, WIRE_APPEND_RESULT,
 		WIRE_TIMEOUT_NOW, WIRE_FORWARD,     WIRE_FORWARD_REFUSED,
-		WIRE_READ_ANSWER, WIRE_PONG,        WIRE_CHECKPOINT_CHUNK,
+		WIRE_READ_ANSWER, WIRE_PONG,        WIRE_SNAPSHOT_CHUNK,
 	};
 	struct seed seed = {{REPAIR}, 1};
 	struct wire_message m;
@@ -180,7 +180,7 @@ void fuzz_make_seeds(void)
 
 	for (i = 0; i < ARRAY_SIZE(types); i++) {
 		m = (struct wire_message){.type = types[i]};
-		if (m.type == WIRE_FORWARD || m.type == WIRE_CHECKPOINT_CHUNK) {
+		if (m.type == WIRE_FORWARD || m.type == WIRE_SNAPSHOT_CHUNK) {
 			m.data = (const uint8_t *)"data";
 			m.data_len = 4;
 		}

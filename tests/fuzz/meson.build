@@ -7,14 +7,14 @@ fuzz_store_dep = declare_dependency(
 # A decoder a file. When tests/fuzz/run.sh builds them they are programs of
 # libFuzzer's, else tests that replay what is in corpus/.
 fuzz_targets = {
-  'arrival': [cluster_dep],
+  'snapshot_receive': [cluster_dep],
   'command': [store_dep],
   'configuration': [cluster_dep],
   'control': [fs_dep, cluster_dep],
   'database': [store_dep, fuzz_store_dep],
   'datadir': [cluster_dep],
   'frame': [cluster_dep],
-  'link': [cluster_dep],
+  'connection': [cluster_dep],
   'mount_options': [daemon_dep],
   'options': [daemon_dep],
   'record': [store_dep],
@@ -27,24 +27,24 @@ fuzz_targets = {
 
 # Calls that a target answers itself, in the place of those of a file it needs.
 fuzz_wrapped = {
-  'arrival': [
+  'snapshot_receive': [
     'fsync',
     'peers_find',
     'peers_send',
     'store_verify_close',
     'store_verify_open',
     'store_verify_step',
-    'transfer_queue_work',
+    'uv_queue_work',
   ],
   'control': ['node_members', 'node_status'],
-  'link': [
+  'connection': [
     'random_bytes',
-    'stream_accept',
-    'stream_close',
-    'stream_close_gently',
-    'stream_connect',
-    'stream_queued',
-    'stream_write',
+    'tcp_accept',
+    'tcp_close',
+    'tcp_close_linger',
+    'tcp_connect',
+    'tcp_queued_bytes',
+    'tcp_write',
     'uv_freeaddrinfo',
     'uv_getaddrinfo',
   ],

@@ -329,7 +329,7 @@ static bool first_is_connected_anew(void)
 {
 	const struct peer *peer = peer_of_first();
 
-	return peer != NULL && peer->link != NULL && peer->epoch != epoch;
+	return peer != NULL && peer->connection != NULL && peer->epoch != epoch;
 }
 
 /* The leader hears nothing of it for long, and then has a new connection. */

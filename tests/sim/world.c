@@ -65,8 +65,8 @@ static void worked(struct sim_host *host)
 	const struct machine *m = &machines[host->number];
 
 	if (machine_is_up(m) &&
-	    (m->node->installing || m->node->compaction.running ||
-	     m->node->transfer.sending.phase == SENDING_COPYING)) {
+	    (m->node->installing || m->node->compaction.flushing ||
+	     m->node->sender.phase == SENDER_CHECKPOINTING)) {
 		check_state(host, m->node->store);
 	}
 }

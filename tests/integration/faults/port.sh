@@ -160,7 +160,7 @@ logged_refusals() {
 		"$WORK/n1.log" | awk '{ n += $1 } END { print NR, n; exit n < '"$2"' }'
 }
 check "the half frame is logged" \
-	poll logged_refusals "it did not say who it is" 1
+	poll logged_refusals "handshake timed out" 1
 
 # Opens a thousand connections and keeps them idle until close_idle.
 hold_idle() {
@@ -190,9 +190,9 @@ if [ -z "$SANITIZER" ]; then
 	check "the memory has not grown much" has_grown_little
 fi
 check "the log counts the dropped connections" \
-	poll logged_refusals "too many strangers" 900
+	poll logged_refusals "too many non-peer connections" 900
 check "the log uses few lines for them" test \
-	"$(grep -c "too many strangers" "$WORK/n1.log")" -lt 100
+	"$(grep -c "too many non-peer connections" "$WORK/n1.log")" -lt 100
 check "the idle connections are closed" close_idle
 
 start_unjoined() {

@@ -1,5 +1,7 @@
 /*
- * Thread: any; names_fake_set() while nobody looks up.
+ * Replaces getaddrinfo(3) and freeaddrinfo(3) for the name NAMES_FAKE.
+ *
+ * Thread: any, but names_fake_set() must not run during a lookup.
  */
 #include <arpa/inet.h>
 #include <dlfcn.h>
@@ -13,13 +15,13 @@
 #include "store/base/check.h"
 #include "tests/lib/fakes/names_fake.h"
 
-/* The library calls them: they must be seen from outside the program. */
+/* libuv calls these functions, so the program must export them. */
 #define VISIBLE __attribute__((visibility("default")))
 
 enum { ADDRESSES_MAX = 8 };
 
 struct made {
-	struct addrinfo info; /* Its first member. */
+	struct addrinfo info; /* Must be first: it is passed to free(). */
 	struct sockaddr_in address;
 };
 
@@ -51,7 +53,7 @@ static struct addrinfo *make(const char *service, size_t i)
 	return &made->info;
 }
 
-/* One of ours has its address in the same memory. */
+/* Recognises a fake result by the position of its address. */
 static bool is_made(const struct addrinfo *info)
 {
 	return (const void *)info->ai_addr ==

@@ -1,6 +1,5 @@
 /*
- * A name that stands for several addresses, in a test program: getaddrinfo(3)
- * is replaced for it.
+ * A fake resolver for tests that need a host name with several addresses.
  */
 #pragma once
 
@@ -9,7 +8,7 @@
 #define NAMES_FAKE "several.test"
 
 /*
- * What NAMES_FAKE stands for from now on: IPv4 addresses, in this order. None:
- * the machine's name server does not answer.
+ * Sets the IPv4 addresses of NAMES_FAKE, in order. With n == 0, lookups fail as
+ * if the name server were down.
  */
 void names_fake_set(const char *const *addresses, size_t n);

@@ -9,7 +9,7 @@ harness_dep = declare_dependency(link_with: harness_lib, dependencies: raft_dep)
 
 # Parts of a node, without what is around them.
 fixture_deps = {}
-foreach name : ['member', 'node', 'peer', 'propose', 'traffic', 'transfer']
+foreach name : ['membership', 'node', 'peer', 'propose', 'traffic', 'sender']
   fixture_deps += {
     name: declare_dependency(
       link_with: static_library(
@@ -57,13 +57,13 @@ traffic_wrapped = [
   'consensus_view',
   'datadir_set_cluster',
   'driver_publish',
-  'link_is_full',
+  'connection_is_full',
   'log_queued_bytes',
   'log_read',
-  'member_ask',
+  'membership_submit',
   'peers_adopted',
   'peers_answer_client',
-  'peers_ask',
+  'peers_request',
   'peers_find',
   'peers_probe',
   'peers_refuse',
@@ -76,11 +76,11 @@ traffic_wrapped = [
   'read_index_pending_ping',
   'rollback_on_append',
   'rollback_update',
-  'transfer_message',
+  'snapshot_receiver_on_message',
 ]
 
-# What member_fixture.c answers.
-member_wrapped = [
+# What membership_fixture.c answers.
+membership_wrapped = [
   'consensus_add',
   'consensus_promote',
   'consensus_readdress',
@@ -90,7 +90,7 @@ member_wrapped = [
   'peers_exclude',
   'peers_find',
   'peers_invite',
-  'peers_uninvite',
+  'peers_cancel_invite',
   'peers_send',
   'uv_now',
 ]
@@ -142,15 +142,15 @@ unit_tests += {
   'cluster/loop/loop': {'deps': [cluster_dep]},
   'cluster/membership/address_change': {
     'deps': [cluster_dep],
-    'wrap': ['datadir_set_address', 'member_ask'],
+    'wrap': ['datadir_set_address', 'membership_submit'],
   },
-  'cluster/membership/asker': {
-    'deps': [fixture_deps['member']],
-    'wrap': member_wrapped,
+  'cluster/membership/request': {
+    'deps': [fixture_deps['membership']],
+    'wrap': membership_wrapped,
   },
   'cluster/membership/change': {
-    'deps': [fixture_deps['member']],
-    'wrap': member_wrapped,
+    'deps': [fixture_deps['membership']],
+    'wrap': membership_wrapped,
   },
   'cluster/membership/join': {
     'deps': [fixture_deps['traffic']],
@@ -234,7 +234,7 @@ unit_tests += {
       'start_consensus',
       'start_release',
       'store_replace',
-      'transfer_installed',
+      'snapshot_receiver_installed',
       'vote_term',
     ],
   },
@@ -247,7 +247,7 @@ unit_tests += {
     'wrap': ['repair_hints_save_members'],
   },
   'cluster/snapshot/send': {
-    'deps': [fixture_deps['transfer']],
+    'deps': [fixture_deps['sender']],
     'wrap': [
       'fdopendir',
       'peers_find',

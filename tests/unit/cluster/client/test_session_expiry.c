@@ -98,7 +98,8 @@ static void connect_peer(struct fixture *f, uint64_t id, bool connected)
 {
 	f->peers[id].id = id;
 	/* It is only compared with NULL. */
-	f->peers[id].link = connected ? (struct link *)(void *)f : NULL;
+	f->peers[id].connection =
+		connected ? (struct connection *)(void *)f : NULL;
 }
 
 static void open_session(struct fixture *f, uint64_t session, uint64_t node_id)

@@ -27,7 +27,7 @@ struct fixture {
 	struct err err;
 
 	/* What is asked, and answered. */
-	struct member_asked *asked;
+	struct membership_request *asked;
 	unsigned asked_n;
 	char saved[DATADIR_ADDRESS_MAX];
 	unsigned saves;
@@ -38,14 +38,16 @@ static struct fixture *now;
 
 /* The linker puts them in the place of the real ones (--wrap). */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
-void __wrap_member_ask(struct member *member, struct member_asked *asked);
+void __wrap_membership_submit(struct membership *member,
+			      struct membership_request *asked);
 int __wrap_datadir_set_address(struct datadir *datadir, const char *address,
 			       struct err *err);
 
-void __wrap_member_ask(struct member *member, struct member_asked *asked)
+void __wrap_membership_submit(struct membership *member,
+			      struct membership_request *asked)
 {
-	assert_ptr_equal(member, &now->node.member);
-	assert_int_equal(asked->request.op, WIRE_MEMBER_MOVE);
+	assert_ptr_equal(member, &now->node.membership);
+	assert_int_equal(asked->message.op, WIRE_MEMBER_MOVE);
 	assert_null(now->asked); /* One at a time. */
 	now->asked = asked;
 	now->asked_n++;
@@ -125,7 +127,7 @@ static void look(struct fixture *f)
 /* The members answer what was asked last. */
 static void answer(struct fixture *f, int status)
 {
-	struct member_asked *asked = f->asked;
+	struct membership_request *asked = f->asked;
 
 	assert_non_null(asked);
 	f->asked = NULL;
@@ -209,7 +211,7 @@ static void it_asks_until_the_list_has_it_and_saves_it(void **state)
 	thread_become_loop();
 	look(f);
 	assert_int_equal(f->asked_n, 1);
-	assert_string_equal(f->asked->request.argument, "h9:9");
+	assert_string_equal(f->asked->message.argument, "h9:9");
 	look(f); /* It is being asked. */
 	assert_int_equal(f->asked_n, 1);
 	answer(f, -EAGAIN);

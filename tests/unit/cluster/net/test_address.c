@@ -1,4 +1,6 @@
-/* cluster/address: hosts and ports, and who can reach them. */
+/*
+ * Tests the parsing and classification of HOST:PORT addresses.
+ */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -31,7 +33,7 @@ static void addresses_are_split(void **state)
 	}
 }
 
-static void wildcards_are_known(void **state)
+static void wildcards_are_recognised(void **state)
 {
 	(void)state;
 	assert_true(address_is_wildcard("0.0.0.0:8740"));
@@ -42,7 +44,7 @@ static void wildcards_are_known(void **state)
 	assert_false(address_is_wildcard("n1:8740"));
 }
 
-static void loopback_is_known(void **state)
+static void loopback_is_recognised(void **state)
 {
 	(void)state;
 	assert_true(address_is_loopback("127.0.0.1:8740"));
@@ -58,7 +60,7 @@ static void loopback_is_known(void **state)
 	assert_false(address_is_loopback("127.0.0.1"));
 }
 
-static void resolved_addresses_are_judged(void **state)
+static void resolved_addresses_are_classified(void **state)
 {
 	static const struct {
 		const char *text;
@@ -95,9 +97,9 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(addresses_are_split),
-		cmocka_unit_test(wildcards_are_known),
-		cmocka_unit_test(loopback_is_known),
-		cmocka_unit_test(resolved_addresses_are_judged),
+		cmocka_unit_test(wildcards_are_recognised),
+		cmocka_unit_test(loopback_is_recognised),
+		cmocka_unit_test(resolved_addresses_are_classified),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,6 @@
 /*
- * cluster/link and cluster/stream: two ends on loopback, in one loop.
+ * Tests dialling, name lookup and the handshake, with both ends of a connection
+ * on loopback in one loop.
  */
 #include <errno.h>
 #include <setjmp.h>
@@ -22,9 +23,9 @@
 enum { DEADLINE_MS = 60000, NOT_YET = 12345 };
 
 struct end {
-	struct link_identity identity;
-	struct link_config config;
-	struct link *link;
+	struct connection_identity identity;
+	struct connection_config config;
+	struct connection *connection;
 	int refuse;
 	int ended;
 	unsigned ups;
@@ -37,52 +38,54 @@ struct fixture {
 	uv_tcp_t listener;
 	uv_timer_t deadline;
 	char address[64];
+	int refusing[2]; /* 127.0.0.2 and .4, at the listener's port. */
 	struct logger logger;
 	struct end dialling;
 	struct end accepting;
 };
 
-static int hello_cb(void *ctx, struct link *link)
+static int hello_cb(void *ctx, struct connection *connection)
 {
 	struct end *end = ctx;
 
-	(void)link;
+	(void)connection;
 	return end->refuse;
 }
 
-static void up_cb(void *ctx, struct link *link)
+static void up_cb(void *ctx, struct connection *connection)
 {
 	struct end *end = ctx;
 
-	assert_true(link->is_up);
+	assert_true(connection->is_up);
 	end->ups++;
 }
 
-static void message_cb(void *ctx, struct link *link, struct wire_message *m)
+static void message_cb(void *ctx, struct connection *connection,
+		       struct wire_message *m)
 {
 	struct end *end = ctx;
 
-	(void)link;
+	(void)connection;
 	if (m->type == WIRE_PING) {
 		end->last = m->ping;
 	}
 	end->messages++;
 }
 
-static void room_cb(void *ctx, struct link *link)
+static void drain_cb(void *ctx, struct connection *connection)
 {
 	(void)ctx;
-	(void)link;
+	(void)connection;
 }
 
-static void ended_cb(void *ctx, struct link *link, int error)
+static void ended_cb(void *ctx, struct connection *connection, int error)
 {
 	struct end *end = ctx;
 
 	assert_int_equal(end->ended, NOT_YET); /* Once. */
-	assert_ptr_equal(link, end->link);
+	assert_ptr_equal(connection, end->connection);
 	end->ended = error;
-	end->link = NULL;
+	end->connection = NULL;
 }
 
 static void accept_cb(uv_stream_t *listener, int status)
@@ -91,10 +94,11 @@ static void accept_cb(uv_stream_t *listener, int status)
 
 	thread_become_loop();
 	assert_int_equal(status, 0);
-	f->accepting.link = link_accept(&f->accepting.config, listener);
+	f->accepting.connection =
+		connection_accept(&f->accepting.config, listener);
 }
 
-static void late_cb(uv_timer_t *timer)
+static void deadline_cb(uv_timer_t *timer)
 {
 	(void)timer;
 	fail_msg("it took too long");
@@ -107,7 +111,7 @@ static void init_end(struct fixture *f, struct end *end, uint64_t id)
 	strcpy(end->identity.address, "a:1");
 	strcpy(end->identity.name, "n");
 	end->ended = NOT_YET;
-	end->config = (struct link_config){
+	end->config = (struct connection_config){
 		.uv = &f->uv,
 		.logger = &f->logger,
 		.identity = &end->identity,
@@ -115,7 +119,7 @@ static void init_end(struct fixture *f, struct end *end, uint64_t id)
 		.hello_cb = hello_cb,
 		.up_cb = up_cb,
 		.message_cb = message_cb,
-		.room_cb = room_cb,
+		.drain_cb = drain_cb,
 		.ended_cb = ended_cb,
 	};
 }
@@ -131,7 +135,7 @@ static int set_up(void **state)
 	CHECK(uv_loop_init(&f->uv) == 0);
 	CHECK(uv_tcp_init(&f->uv, &f->listener) == 0);
 	CHECK(uv_timer_init(&f->uv, &f->deadline) == 0);
-	CHECK(uv_timer_start(&f->deadline, late_cb, DEADLINE_MS, 0) == 0);
+	CHECK(uv_timer_start(&f->deadline, deadline_cb, DEADLINE_MS, 0) == 0);
 	f->listener.data = f;
 	CHECK(uv_ip4_addr("127.0.0.1", 0, &address) == 0);
 	CHECK(uv_tcp_bind(&f->listener, (struct sockaddr *)&address, 0) == 0);
@@ -140,6 +144,12 @@ static int set_up(void **state)
 				 &len) == 0);
 	(void)snprintf(f->address, sizeof(f->address), "127.0.0.1:%u",
 		       ntohs(address.sin_port));
+	for (unsigned i = 0; i < 2; i++) {
+		address.sin_addr.s_addr = htonl(0x7f000002 + 2 * i);
+		f->refusing[i] = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+		CHECK(bind(f->refusing[i], (struct sockaddr *)&address,
+			   sizeof(address)) == 0);
+	}
 	init_end(f, &f->dialling, 1);
 	init_end(f, &f->accepting, 2);
 	*state = f;
@@ -151,16 +161,18 @@ static int tear_down(void **state)
 	struct fixture *f = *state;
 
 	thread_become_loop();
-	if (f->dialling.link != NULL) {
-		link_close(f->dialling.link, 0);
+	if (f->dialling.connection != NULL) {
+		connection_close(f->dialling.connection, 0);
 	}
-	if (f->accepting.link != NULL) {
-		link_close(f->accepting.link, 0);
+	if (f->accepting.connection != NULL) {
+		connection_close(f->accepting.connection, 0);
 	}
 	uv_close((uv_handle_t *)&f->listener, NULL);
 	uv_close((uv_handle_t *)&f->deadline, NULL);
 	CHECK(uv_run(&f->uv, UV_RUN_DEFAULT) == 0);
 	CHECK(uv_loop_close(&f->uv) == 0);
+	(void)close(f->refusing[0]);
+	(void)close(f->refusing[1]);
 	free(f);
 	return 0;
 }
@@ -185,15 +197,13 @@ static void set_token(struct end *end, const char *token)
 	memcpy(end->identity.token, token, strlen(token));
 }
 
-static void dial(struct fixture *f) ON_LOOP;
-
-static void dial(struct fixture *f)
+static void dial(struct fixture *f) ON_LOOP
 {
-	f->dialling.link =
-		link_dial(&f->dialling.config, f->address, WIRE_PEER);
+	f->dialling.connection =
+		connection_dial(&f->dialling.config, f->address, WIRE_PEER);
 }
 
-static void two_ends_come_up_and_speak(void **state)
+static void both_ends_authenticate_and_exchange_messages(void **state)
 {
 	struct fixture *f = *state;
 	struct wire_message m = {.type = WIRE_PING};
@@ -204,12 +214,12 @@ static void two_ends_come_up_and_speak(void **state)
 	set_token(&f->accepting, "a secret of theirs");
 	dial(f);
 	run_until_up(f);
-	assert_int_equal(f->dialling.link->hello.node_id, 2);
-	assert_int_equal(f->accepting.link->hello.node_id, 1);
-	assert_int_equal(f->accepting.link->purpose, WIRE_PEER);
+	assert_int_equal(f->dialling.connection->hello.node_id, 2);
+	assert_int_equal(f->accepting.connection->hello.node_id, 1);
+	assert_int_equal(f->accepting.connection->purpose, WIRE_PEER);
 	for (i = 1; i <= 1000; i++) {
 		m.ping.id = i;
-		link_send(f->dialling.link, &m, NULL);
+		connection_send(f->dialling.connection, &m, NULL);
 	}
 	while (f->accepting.messages < 1000) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
@@ -217,12 +227,12 @@ static void two_ends_come_up_and_speak(void **state)
 	assert_int_equal(f->accepting.last.id, 1000);
 }
 
-/* Without a token strangers come this far, and would take memory by that. */
-static void only_a_peer_has_much_to_say(void **state)
+/* Without a token any caller gets this far, and could waste memory. */
+static void only_a_peer_may_send_large_frames(void **state)
 {
 	static const uint8_t data[5000];
 	const struct wire_message m = {
-		.type = WIRE_CHECKPOINT_CHUNK,
+		.type = WIRE_SNAPSHOT_CHUNK,
 		.data = data,
 		.data_len = sizeof(data),
 	};
@@ -231,13 +241,13 @@ static void only_a_peer_has_much_to_say(void **state)
 	thread_become_loop();
 	dial(f);
 	run_until_up(f);
-	f->accepting.link->is_peer = true;
-	link_send(f->dialling.link, &m, NULL);
+	f->accepting.connection->is_peer = true;
+	connection_send(f->dialling.connection, &m, NULL);
 	while (f->accepting.messages < 1) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
 	}
-	f->accepting.link->is_peer = false;
-	link_send(f->dialling.link, &m, NULL);
+	f->accepting.connection->is_peer = false;
+	connection_send(f->dialling.connection, &m, NULL);
 	run_until_ended(f, &f->accepting);
 	assert_int_equal(f->accepting.messages, 1);
 }
@@ -251,7 +261,7 @@ static void the_dialler_drops_its_final_cr(void **state)
 	set_token(&f->accepting, "a secret of theirs");
 	dial(f);
 	run_until_up(f);
-	assert_true(f->dialling.link->toggles_cr);
+	assert_true(f->dialling.connection->toggles_cr);
 }
 
 /* An older dialler accepts only the form that the acceptor's file has. */
@@ -264,10 +274,10 @@ static void the_acceptor_keeps_its_final_cr(void **state)
 	set_token(&f->accepting, "a secret of theirs\r");
 	dial(f);
 	run_until_up(f);
-	assert_false(f->accepting.link->toggles_cr);
+	assert_false(f->accepting.connection->toggles_cr);
 }
 
-static void another_token_is_refused(void **state)
+static void a_wrong_token_is_refused(void **state)
 {
 	struct fixture *f = *state;
 
@@ -275,7 +285,7 @@ static void another_token_is_refused(void **state)
 	set_token(&f->dialling, "a secret of theirs");
 	set_token(&f->accepting, "a secret of others");
 	dial(f);
-	/* The one that dialled sees the wrong proof first. */
+	/* The dialler is the first to see a wrong MAC. */
 	run_until_ended(f, &f->dialling);
 	run_until_ended(f, &f->accepting);
 	assert_int_equal(f->dialling.ended, -EKEYREJECTED);
@@ -283,7 +293,7 @@ static void another_token_is_refused(void **state)
 	assert_int_equal(f->dialling.ups + f->accepting.ups, 0);
 }
 
-static void no_token_is_refused_by_one_who_has_one(void **state)
+static void a_missing_token_is_refused(void **state)
 {
 	struct fixture *f = *state;
 
@@ -294,7 +304,7 @@ static void no_token_is_refused_by_one_who_has_one(void **state)
 	assert_int_equal(f->accepting.ups, 0);
 }
 
-static void a_refusal_says_why(void **state)
+static void a_refusal_carries_its_errno(void **state)
 {
 	struct fixture *f = *state;
 
@@ -305,50 +315,49 @@ static void a_refusal_says_why(void **state)
 	assert_int_equal(f->dialling.ended, ENOTEMPTY);
 }
 
-static void nobody_there(void **state)
+static void a_closed_port_gives_econnrefused(void **state)
 {
 	struct fixture *f = *state;
 	char address[LOOPBACK_MAX];
 	int fd = loopback_hold(address); /* It does not listen. */
 
 	thread_become_loop();
-	f->dialling.link = link_dial(&f->dialling.config, address, WIRE_PEER);
+	f->dialling.connection =
+		connection_dial(&f->dialling.config, address, WIRE_PEER);
 	run_until_ended(f, &f->dialling);
 	assert_int_equal(f->dialling.ended, -ECONNREFUSED);
 	(void)close(fd);
 }
 
-static void what_is_no_address_is_said_to_be_none(void **state)
+static void a_malformed_address_gives_einval(void **state)
 {
 	struct fixture *f = *state;
 
 	thread_become_loop();
-	f->dialling.link =
-		link_dial(&f->dialling.config, "127.0.0.1", WIRE_PEER);
+	f->dialling.connection =
+		connection_dial(&f->dialling.config, "127.0.0.1", WIRE_PEER);
 	assert_int_equal(f->dialling.ended, NOT_YET);
 	run_until_ended(f, &f->dialling);
 	assert_int_equal(f->dialling.ended, -EINVAL);
 }
 
-/* The port of the listener, at a name. */
+/* Dials the listener's port under a name with these addresses. */
 static void dial_several(struct fixture *f, const char *const *addresses,
-			 size_t n) ON_LOOP;
-
-static void dial_several(struct fixture *f, const char *const *addresses,
-			 size_t n)
+			 size_t n) ON_LOOP
 {
 	char address[64];
 
 	names_fake_set(addresses, n);
 	(void)snprintf(address, sizeof(address), NAMES_FAKE "%s",
 		       strchr(f->address, ':'));
-	f->dialling.link = link_dial(&f->dialling.config, address, WIRE_PEER);
+	f->dialling.connection =
+		connection_dial(&f->dialling.config, address, WIRE_PEER);
 }
 
-/* Of IPv6 and IPv4, say, where only one is served. */
+/* For example IPv6 and IPv4, of which only one has a listener. */
 static void all_addresses_of_a_name_are_tried(void **state)
 {
-	static const char *const addresses[] = {"127.0.0.3", "127.0.0.2",
+	static const char *const addresses[] = {"127.0.0.4", "127.0.0.2",
 						"127.0.0.1", "127.0.0.4"};
 	struct fixture *f = *state;
 
@@ -358,9 +367,9 @@ static void all_addresses_of_a_name_are_tried(void **state)
 	assert_int_equal(f->dialling.ended, NOT_YET);
 }
 
-static void nobody_at_any_of_its_addresses(void **state)
+static void dialling_fails_when_every_address_fails(void **state)
 {
-	static const char *const addresses[] = {"127.0.0.3", "127.0.0.2"};
+	static const char *const addresses[] = {"127.0.0.4", "127.0.0.2"};
 	struct fixture *f = *state;
 
 	thread_become_loop();
@@ -376,7 +385,7 @@ static void a_failed_lookup_has_its_own_error(void **state)
 	thread_become_loop();
 	dial_several(f, NULL, 0);
 	run_until_ended(f, &f->dialling);
-	assert_int_equal(f->dialling.ended, -LINK_LOOKUP_FAILED);
+	assert_int_equal(f->dialling.ended, -CONNECTION_LOOKUP_FAILED);
 }
 
 static void the_fallback_replaces_a_failed_lookup(void **state)
@@ -387,7 +396,7 @@ static void the_fallback_replaces_a_failed_lookup(void **state)
 	thread_become_loop();
 	assert_true(address_parse(f->address, &fallback));
 	dial_several(f, NULL, 0);
-	link_set_fallback(f->dialling.link, &fallback);
+	connection_set_fallback(f->dialling.connection, &fallback);
 	run_until_up(f);
 }
 
@@ -397,12 +406,12 @@ static void a_numeric_address_is_not_looked_up(void **state)
 
 	thread_become_loop();
 	dial(f);
-	assert_false(f->dialling.link->looking_up);
+	assert_false(f->dialling.connection->looking_up);
 	run_until_up(f);
 }
 
-/* A listener that takes nobody in, whose queue is full. */
-static void open_deaf(const struct fixture *f, int fds[4])
+/* Opens a listener that never accepts and fills its backlog. */
+static void open_full_listener(const struct fixture *f, int fds[4])
 {
 	struct sockaddr_in address = {
 		.sin_family = AF_INET,
@@ -438,26 +447,26 @@ static void an_address_that_does_not_answer_costs_a_second(void **state)
 	int i;
 
 	thread_become_loop();
-	open_deaf(f, fds);
+	open_full_listener(f, fds);
 	began_ms = uv_now(&f->uv);
 	dial_several(f, addresses, 2);
 	run_until_up(f);
-	/* (More than LINK_HANDSHAKE_MS would have ended it.) */
-	assert_true(uv_now(&f->uv) - began_ms >= LINK_ATTEMPT_MS - 1);
+	/* CONNECTION_HANDSHAKE_MS is the implicit upper bound. */
+	assert_true(uv_now(&f->uv) - began_ms >= CONNECTION_ATTEMPT_MS - 1);
 	for (i = 0; i < 4; i++) {
 		(void)close(fds[i]);
 	}
 }
 
-static void an_end_that_leaves_is_noticed(void **state)
+static void a_remote_close_is_reported(void **state)
 {
 	struct fixture *f = *state;
 
 	thread_become_loop();
 	dial(f);
 	run_until_up(f);
-	link_close(f->dialling.link, 0);
-	f->dialling.link = NULL;
+	connection_close(f->dialling.connection, 0);
+	f->dialling.connection = NULL;
 	run_until_ended(f, &f->accepting);
 	assert_true(f->accepting.ended <= 0);
 }
@@ -467,22 +476,22 @@ static void an_end_that_leaves_is_noticed(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(two_ends_come_up_and_speak),
-		TEST(only_a_peer_has_much_to_say),
+		TEST(both_ends_authenticate_and_exchange_messages),
+		TEST(only_a_peer_may_send_large_frames),
 		TEST(the_dialler_drops_its_final_cr),
 		TEST(the_acceptor_keeps_its_final_cr),
-		TEST(another_token_is_refused),
-		TEST(no_token_is_refused_by_one_who_has_one),
-		TEST(a_refusal_says_why),
-		TEST(nobody_there),
-		TEST(what_is_no_address_is_said_to_be_none),
+		TEST(a_wrong_token_is_refused),
+		TEST(a_missing_token_is_refused),
+		TEST(a_refusal_carries_its_errno),
+		TEST(a_closed_port_gives_econnrefused),
+		TEST(a_malformed_address_gives_einval),
 		TEST(all_addresses_of_a_name_are_tried),
-		TEST(nobody_at_any_of_its_addresses),
+		TEST(dialling_fails_when_every_address_fails),
 		TEST(an_address_that_does_not_answer_costs_a_second),
 		TEST(a_failed_lookup_has_its_own_error),
 		TEST(the_fallback_replaces_a_failed_lookup),
 		TEST(a_numeric_address_is_not_looked_up),
-		TEST(an_end_that_leaves_is_noticed),
+		TEST(a_remote_close_is_reported),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,6 @@
-/* cluster/peer: invitations into a cluster, and requests to other nodes. */
+/*
+ * Tests invitations into a cluster and client requests (cluster/net/peer.c).
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -19,18 +21,15 @@ static void invited_cb(void *ctx, int error, const struct wire_hello *hello)
 	side->invited = error;
 }
 
-static void asked_cb(void *ctx, int error)
+static void answer_cb(void *ctx, int error)
 {
 	struct side *side = ctx;
 
-	side->asked = error;
+	side->answer = error;
 }
 
-/* What this side is told, when it is. */
-static int await_answer(struct peer_fixture *f,
-			const struct side *side) ON_LOOP;
-
-static int await_answer(struct peer_fixture *f, const struct side *side)
+/* Waits for the result of this side's invitation. */
+static int await_answer(struct peer_fixture *f, const struct side *side) ON_LOOP
 {
 	while (side->invited == NOT_YET) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
@@ -38,10 +37,8 @@ static int await_answer(struct peer_fixture *f, const struct side *side)
 	return side->invited;
 }
 
-/* It invites b, which has only heard the hello then. */
-static void begin_to_invite(struct peer_fixture *f, struct side *side) ON_LOOP;
-
-static void begin_to_invite(struct peer_fixture *f, struct side *side)
+/* Invites b and returns when b has received only the HELLO. */
+static void begin_to_invite(struct peer_fixture *f, struct side *side) ON_LOOP
 {
 	assert_int_equal(peers_invite(&side->peers, f->b.identity.address,
 				      invited_cb, side),
@@ -51,9 +48,7 @@ static void begin_to_invite(struct peer_fixture *f, struct side *side)
 	}
 }
 
-static int invite(struct peer_fixture *f, const char *address) ON_LOOP;
-
-static int invite(struct peer_fixture *f, const char *address)
+static int invite(struct peer_fixture *f, const char *address) ON_LOOP
 {
 	f->a.invited = NOT_YET;
 	assert_int_equal(peers_invite(&f->a.peers, address, invited_cb, &f->a),
@@ -63,7 +58,7 @@ static int invite(struct peer_fixture *f, const char *address)
 	return await_answer(f, &f->a);
 }
 
-static void a_blank_node_adopts_the_cluster(void **state)
+static void an_uninitialised_node_adopts_the_cluster(void **state)
 {
 	struct peer_fixture *f = *state;
 
@@ -71,16 +66,16 @@ static void a_blank_node_adopts_the_cluster(void **state)
 	f->b.identity.cluster_id = 0;
 	assert_int_equal(invite(f, f->b.identity.address), 0);
 	assert_int_equal(f->b.adopted, CLUSTER);
-	assert_non_null(peer_fixture_link(&f->a, 2));
-	assert_non_null(peer_fixture_link(&f->b, 1));
+	assert_non_null(peer_fixture_connection(&f->a, 2));
+	assert_non_null(peer_fixture_connection(&f->b, 1));
 }
 
-static void who_cannot_be_invited_says_why(void **state)
+static void a_failed_invitation_reports_its_cause(void **state)
 {
 	struct peer_fixture *f = *state;
 
 	thread_become_loop();
-	assert_int_equal(invite(f, "127.0.0.1:1"), -ECONNREFUSED);
+	assert_int_equal(invite(f, f->refusing), -ECONNREFUSED);
 	assert_int_equal(invite(f, f->a.identity.address), -EEXIST);
 	f->b.identity.cluster_id = CLUSTER + 1;
 	assert_int_equal(invite(f, f->b.identity.address), -ENOTEMPTY);
@@ -90,8 +85,8 @@ static void who_cannot_be_invited_says_why(void **state)
 	assert_int_equal(f->b.adopted, 0);
 }
 
-/* Both are proved before the first one is saved. */
-static void of_two_clusters_that_invite_it_has_one(void **state)
+/* Both inviters authenticate before the first cluster id is saved. */
+static void only_one_of_two_inviting_clusters_is_adopted(void **state)
 {
 	struct peer_fixture *f = *state;
 
@@ -112,12 +107,12 @@ static void of_two_clusters_that_invite_it_has_one(void **state)
 	peers_adopted(&f->b.peers, 0);
 	assert_int_equal(await_answer(f, &f->a), 0);
 	assert_int_equal(await_answer(f, &f->c), -ENOTEMPTY);
-	assert_non_null(peer_fixture_link(&f->b, 1));
-	assert_null(peer_fixture_link(&f->b, 3));
+	assert_non_null(peer_fixture_connection(&f->b, 1));
+	assert_null(peer_fixture_connection(&f->b, 3));
 }
 
-/* It was blank when the other one called, and is not when that is proved. */
-static void who_has_a_cluster_meanwhile_adopts_no_other(void **state)
+/* The node adopts a cluster between another inviter's HELLO and AUTH. */
+static void adoption_during_the_handshake_refuses_the_inviter(void **state)
 {
 	struct peer_fixture *f = *state;
 
@@ -128,11 +123,11 @@ static void who_has_a_cluster_meanwhile_adopts_no_other(void **state)
 	f->b.identity.cluster_id = CLUSTER;
 	assert_int_equal(await_answer(f, &f->c), -ENOTEMPTY);
 	assert_int_equal(f->b.adoptions, 0);
-	assert_null(peer_fixture_link(&f->b, 3));
+	assert_null(peer_fixture_connection(&f->b, 3));
 }
 
-/* It hears of its removal between the hello and the proof. */
-static void who_was_removed_meanwhile_is_not_adopted(void **state)
+/* The node learns of its removal between HELLO and AUTH. */
+static void removal_during_the_handshake_refuses_the_inviter(void **state)
 {
 	struct peer_fixture *f = *state;
 
@@ -142,7 +137,7 @@ static void who_was_removed_meanwhile_is_not_adopted(void **state)
 	f->b.admits = ENOTEMPTY;
 	assert_int_equal(await_answer(f, &f->a), -ENOTEMPTY);
 	assert_int_equal(f->b.adoptions, 0);
-	assert_null(peer_fixture_link(&f->b, 1));
+	assert_null(peer_fixture_connection(&f->b, 1));
 }
 
 static void a_client_is_answered(void **state)
@@ -151,48 +146,48 @@ static void a_client_is_answered(void **state)
 	struct peer_fixture *f = *state;
 
 	thread_become_loop();
-	assert_int_equal(peers_ask(&f->a.peers, f->b.identity.address, &request,
-				   asked_cb, &f->a),
+	assert_int_equal(peers_request(&f->a.peers, f->b.identity.address,
+				       &request, answer_cb, &f->a),
 			 0);
-	while (f->a.asked == NOT_YET) {
+	while (f->a.answer == NOT_YET) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
 	}
-	assert_int_equal(f->a.asked, -EBUSY);
+	assert_int_equal(f->a.answer, -EBUSY);
 }
 
-/* It has proved who it is, and waits for as long as it takes. */
-static void strangers_push_no_client_out(void **state)
+/* An authenticated client may wait long for its answer. */
+static void unauthenticated_callers_do_not_evict_a_client(void **state)
 {
 	const struct wire_member request = {.op = WIRE_MEMBER_ADD, .id = 5};
 	struct peer_fixture *f = *state;
-	int fds[2 * PEERS_STRANGERS_MAX];
+	int fds[2 * PEERS_INBOUND_MAX];
 	int i;
 
 	thread_become_loop();
 	f->b.mute = true;
-	assert_int_equal(peers_ask(&f->a.peers, f->b.identity.address, &request,
-				   asked_cb, &f->a),
+	assert_int_equal(peers_request(&f->a.peers, f->b.identity.address,
+				       &request, answer_cb, &f->a),
 			 0);
 	while (f->b.requests == 0) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
 	}
-	for (i = 0; i < 2 * PEERS_STRANGERS_MAX; i++) {
-		fds[i] = peer_fixture_stranger(&f->b);
+	for (i = 0; i < 2 * PEERS_INBOUND_MAX; i++) {
+		fds[i] = peer_fixture_raw_socket(&f->b);
 		(void)uv_run(&f->uv, UV_RUN_NOWAIT);
 	}
 	peer_fixture_until_closed(f, fds[0]);
 	peers_answer_client(&f->b.peers, 1, request.id, -EBUSY);
-	while (f->a.asked == NOT_YET) {
+	while (f->a.answer == NOT_YET) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
 	}
-	assert_int_equal(f->a.asked, -EBUSY);
-	for (i = 1; i < 2 * PEERS_STRANGERS_MAX; i++) {
+	assert_int_equal(f->a.answer, -EBUSY);
+	for (i = 1; i < 2 * PEERS_INBOUND_MAX; i++) {
 		(void)close(fds[i]);
 	}
 }
 
-/* As when its machine lost its power: nothing comes back, not even an end. */
-static void who_does_not_answer_is_given_up(void **state)
+/* As after a power failure: no answer arrives, and no end of file. */
+static void unanswered_invitations_and_requests_time_out(void **state)
 {
 	const struct wire_member request = {.op = WIRE_MEMBER_ADD, .id = 5};
 	struct peer_fixture *f = *state;
@@ -204,34 +199,34 @@ static void who_does_not_answer_is_given_up(void **state)
 	assert_int_equal(peers_invite(&f->a.peers, f->b.identity.address,
 				      invited_cb, &f->a),
 			 0);
-	assert_int_equal(peers_ask(&f->a.peers, f->b.identity.address, &request,
-				   asked_cb, &f->a),
+	assert_int_equal(peers_request(&f->a.peers, f->b.identity.address,
+				       &request, answer_cb, &f->a),
 			 0);
 	while (f->b.adopted == 0 || f->b.requests == 0) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
 	}
 	assert_int_equal(f->a.invited, NOT_YET);
-	assert_int_equal(f->a.asked, NOT_YET);
-	f->a.peers.invite->heard_ms -= PEERS_SILENCE_MS;
-	f->a.peers.ask->heard_ms -= PEERS_CLIENT_IDLE_MS;
-	while (f->a.invited == NOT_YET || f->a.asked == NOT_YET) {
+	assert_int_equal(f->a.answer, NOT_YET);
+	f->a.peers.invite->received_ms -= PEERS_SILENCE_MS;
+	f->a.peers.client->received_ms -= PEERS_CLIENT_IDLE_MS;
+	while (f->a.invited == NOT_YET || f->a.answer == NOT_YET) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
 	}
 	assert_int_equal(f->a.invited, -ETIMEDOUT);
-	assert_int_equal(f->a.asked, -ETIMEDOUT);
+	assert_int_equal(f->a.answer, -ETIMEDOUT);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		PEER_TEST(a_blank_node_adopts_the_cluster),
-		PEER_TEST(who_cannot_be_invited_says_why),
-		PEER_TEST(of_two_clusters_that_invite_it_has_one),
-		PEER_TEST(who_has_a_cluster_meanwhile_adopts_no_other),
-		PEER_TEST(who_was_removed_meanwhile_is_not_adopted),
+		PEER_TEST(an_uninitialised_node_adopts_the_cluster),
+		PEER_TEST(a_failed_invitation_reports_its_cause),
+		PEER_TEST(only_one_of_two_inviting_clusters_is_adopted),
+		PEER_TEST(adoption_during_the_handshake_refuses_the_inviter),
+		PEER_TEST(removal_during_the_handshake_refuses_the_inviter),
 		PEER_TEST(a_client_is_answered),
-		PEER_TEST(strangers_push_no_client_out),
-		PEER_TEST(who_does_not_answer_is_given_up),
+		PEER_TEST(unauthenticated_callers_do_not_evict_a_client),
+		PEER_TEST(unanswered_invitations_and_requests_time_out),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,6 +1,6 @@
 /*
- * cluster/peer and cluster/stranger: two nodes' tables of connections on
- * loopback, in one loop, and strangers.
+ * Tests the peer table on loopback: reconnecting, refusals, clones, and
+ * connections from non-peers.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -21,9 +21,7 @@
 
 enum { PINGS = 100 };
 
-static void know_each_other(struct peer_fixture *f) ON_LOOP;
-
-static void know_each_other(struct peer_fixture *f)
+static void set_members(struct peer_fixture *f) ON_LOOP
 {
 	const struct peer_address members[] = {{1, f->a.identity.address},
 					       {2, f->b.identity.address}};
@@ -32,13 +30,11 @@ static void know_each_other(struct peer_fixture *f)
 	peers_set_members(&f->b.peers, members, 2);
 }
 
-static void connect_them(struct peer_fixture *f) ON_LOOP;
-
-static void connect_them(struct peer_fixture *f)
+static void connect_members(struct peer_fixture *f) ON_LOOP
 {
-	know_each_other(f);
-	while (peer_fixture_link(&f->a, 2) == NULL ||
-	       peer_fixture_link(&f->b, 1) == NULL) {
+	set_members(f);
+	while (peer_fixture_connection(&f->a, 2) == NULL ||
+	       peer_fixture_connection(&f->b, 1) == NULL) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
 	}
 }
@@ -50,10 +46,10 @@ static void members_connect_and_keep_the_order(void **state)
 	unsigned i;
 
 	thread_become_loop();
-	connect_them(f);
-	/* The one with the lower id has dialled. */
-	assert_true(peer_fixture_link(&f->a, 2)->dialled);
-	assert_false(peer_fixture_link(&f->b, 1)->dialled);
+	connect_members(f);
+	/* The lower id has dialled. */
+	assert_true(peer_fixture_connection(&f->a, 2)->dialled);
+	assert_false(peer_fixture_connection(&f->b, 1)->dialled);
 	assert_string_equal(peers_find(&f->a.peers, 2)->name, "n2");
 	for (i = 0; i < PINGS; i++) {
 		m.ping.id = i;
@@ -65,12 +61,12 @@ static void members_connect_and_keep_the_order(void **state)
 	assert_false(peers_send(&f->a.peers, 3, &m, NULL));
 }
 
-static void a_lost_connection_is_made_again(void **state)
+static void a_lost_connection_is_redialled(void **state)
 {
 	struct peer_fixture *f = *state;
 
 	thread_become_loop();
-	connect_them(f);
+	connect_members(f);
 	peers_refuse(&f->a.peers, 2, EAGAIN);
 	while (f->a.ups < 2 || f->b.ups < 2) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
@@ -79,37 +75,38 @@ static void a_lost_connection_is_made_again(void **state)
 	assert_int_equal(f->b.refused_with, EAGAIN);
 }
 
-static void each_hears_how_the_other_is(void **state)
+static void peers_exchange_status(void **state)
 {
 	struct peer_fixture *f = *state;
 
 	thread_become_loop();
-	connect_them(f);
-	while (f->a.told.n_matches == 0 || f->b.told.n_matches == 0) {
+	connect_members(f);
+	while (f->a.last_status.n_matches == 0 ||
+	       f->b.last_status.n_matches == 0) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
 	}
-	assert_true(f->a.told.disk_full);
+	assert_true(f->a.last_status.disk_full);
 	assert_true(peers_find(&f->a.peers, 2)->disk_full);
-	assert_false(f->b.told.disk_full);
-	assert_int_equal(f->b.told.matches[0].id, 1);
-	assert_int_equal(f->b.told.matches[0].index, 42);
+	assert_false(f->b.last_status.disk_full);
+	assert_int_equal(f->b.last_status.matches[0].id, 1);
+	assert_int_equal(f->b.last_status.matches[0].index, 42);
 }
 
-static void the_other_side_dials_when_it_must(void **state)
+static void the_higher_id_dials_if_the_lower_cannot(void **state)
 {
 	struct peer_fixture *f = *state;
-	const struct peer_address wrong[] = {{2, "127.0.0.1:1"}};
+	const struct peer_address wrong[] = {{2, f->refusing}};
 	const struct peer_address right[] = {{1, f->a.identity.address}};
 
 	thread_become_loop();
 	peers_set_members(&f->a.peers, wrong, 1);
 	peers_set_members(&f->b.peers, right, 1);
-	while (peer_fixture_link(&f->a, 2) == NULL ||
-	       peer_fixture_link(&f->b, 1) == NULL) {
+	while (peer_fixture_connection(&f->a, 2) == NULL ||
+	       peer_fixture_connection(&f->b, 1) == NULL) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
 	}
-	assert_true(peer_fixture_link(&f->b, 1)->dialled);
-	/* What it says of itself is newer than the list of members. */
+	assert_true(peer_fixture_connection(&f->b, 1)->dialled);
+	/* The address in its HELLO overrides the configured one. */
 	assert_string_equal(peers_find(&f->a.peers, 2)->address,
 			    f->b.identity.address);
 }
@@ -117,7 +114,7 @@ static void the_other_side_dials_when_it_must(void **state)
 static void a_dead_address_is_an_error_of_the_peer(void **state)
 {
 	struct peer_fixture *f = *state;
-	const struct peer_address dead[] = {{2, "127.0.0.1:1"}};
+	const struct peer_address dead[] = {{2, f->refusing}};
 
 	thread_become_loop();
 	peers_set_members(&f->a.peers, dead, 1);
@@ -129,10 +126,10 @@ static void a_dead_address_is_an_error_of_the_peer(void **state)
 	assert_null(peers_find(&f->a.peers, 2));
 }
 
-static void a_list_that_has_changed_is_believed(void **state)
+static void a_changed_member_address_is_dialled(void **state)
 {
 	struct peer_fixture *f = *state;
-	const struct peer_address old[] = {{2, "127.0.0.1:1"}};
+	const struct peer_address old[] = {{2, f->refusing}};
 	const struct peer_address new[] = {{2, f->b.identity.address}};
 
 	thread_become_loop();
@@ -141,13 +138,13 @@ static void a_list_that_has_changed_is_believed(void **state)
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
 	}
 	peers_set_members(&f->a.peers, new, 1);
-	while (peer_fixture_link(&f->a, 2) == NULL) {
+	while (peer_fixture_connection(&f->a, 2) == NULL) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
 	}
 }
 
-/* It hears so when both have proved who they are. */
-static void one_that_is_no_member_hears_it(void **state)
+/* The refusal is sent after both sides have authenticated. */
+static void a_non_member_is_refused_with_eidrm(void **state)
 {
 	struct peer_fixture *f = *state;
 	const struct peer_address members[] = {{2, f->b.identity.address}};
@@ -162,16 +159,16 @@ static void one_that_is_no_member_hears_it(void **state)
 	assert_int_equal(f->a.refused_by, 2);
 	assert_int_equal(f->a.refused_term, 0);
 	assert_int_equal(f->b.ups, 0);
-	assert_null(peer_fixture_link(&f->b, 1));
+	assert_null(peer_fixture_connection(&f->b, 1));
 }
 
-static void the_one_that_dials_may_refuse_as_well(void **state)
+static void the_dialler_can_refuse_too(void **state)
 {
 	struct peer_fixture *f = *state;
 
 	thread_become_loop();
 	f->a.admits = EIDRM;
-	know_each_other(f);
+	set_members(f);
 	while (f->b.refused_with == 0) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
 	}
@@ -180,12 +177,12 @@ static void the_one_that_dials_may_refuse_as_well(void **state)
 	assert_int_equal(f->a.ups, 0);
 }
 
-static void one_that_is_excluded_hears_in_which_term(void **state)
+static void an_excluded_peer_learns_the_term(void **state)
 {
 	struct peer_fixture *f = *state;
 
 	thread_become_loop();
-	connect_them(f);
+	connect_members(f);
 	peers_exclude(&f->a.peers, 2, 7);
 	while (f->b.refused_with == 0) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
@@ -196,12 +193,9 @@ static void one_that_is_excluded_hears_in_which_term(void **state)
 
 /* ---- Two nodes with one id -------------------------------------------- */
 
-/* c dials `member` with the id of `original`. */
+/* Makes c dial `member` with the id of `original`. */
 static void start_clone(struct peer_fixture *f, const struct side *original,
-			const struct side *member) ON_LOOP;
-
-static void start_clone(struct peer_fixture *f, const struct side *original,
-			const struct side *member)
+			const struct side *member) ON_LOOP
 {
 	const struct peer_address members[] = {
 		{member->identity.node_id, member->identity.address}};
@@ -211,15 +205,12 @@ static void start_clone(struct peer_fixture *f, const struct side *original,
 }
 
 static void refuse_clone(struct peer_fixture *f, struct side *original,
-			 struct side *member) ON_LOOP;
-
-static void refuse_clone(struct peer_fixture *f, struct side *original,
-			 struct side *member)
+			 struct side *member) ON_LOOP
 {
 	uint64_t id = original->identity.node_id;
 	uint64_t epoch;
 
-	connect_them(f);
+	connect_members(f);
 	epoch = member->epoch;
 	start_clone(f, original, member);
 	while (f->c.refused_with != PEERS_DUPLICATE && member->epoch == epoch) {
@@ -252,17 +243,17 @@ static void a_moved_member_replaces_its_silent_connection(void **state)
 	const struct peer *moved;
 
 	thread_become_loop();
-	connect_them(f);
+	connect_members(f);
 	moved = peers_find(&f->a.peers, 2);
-	CHECK(uv_timer_stop(&f->b.peers.timer) == 0); /* No more NEWS. */
+	CHECK(uv_timer_stop(&f->b.peers.timer) == 0); /* No more STATUS. */
 	start_clone(f, &f->b, &f->a);
-	while (moved->link != NULL &&
+	while (moved->connection != NULL &&
 	       strcmp(moved->address, f->c.identity.address) != 0) {
 		assert_int_not_equal(f->c.refused_with, PEERS_DUPLICATE);
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
 	}
 	/* It did not have to wait until the old connection timed out. */
-	assert_non_null(moved->link);
+	assert_non_null(moved->connection);
 }
 
 static void an_isolated_node_refuses_its_peers(void **state)
@@ -271,10 +262,10 @@ static void an_isolated_node_refuses_its_peers(void **state)
 	struct peer *peer;
 
 	thread_become_loop();
-	connect_them(f);
+	connect_members(f);
 	peer = peers_find(&f->a.peers, 2);
 	peers_isolate(&f->b.peers, PEERS_ROLLED_BACK);
-	while (peer->link != NULL) {
+	while (peer->connection != NULL) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
 	}
 	assert_int_equal(peer->error, -PEERS_ROLLED_BACK);
@@ -287,9 +278,9 @@ static void an_isolated_node_refuses_its_peers(void **state)
 	assert_int_equal(f->b.ups, 1);
 }
 
-/* ---- Strangers -------------------------------------------------------- */
+/* ---- Non-peer connections --------------------------------------------- */
 
-static void say(int fd, const struct wire_message *m)
+static void write_frame(int fd, const struct wire_message *m)
 {
 	struct wire_frame frame = wire_encode(m, NULL);
 
@@ -297,7 +288,7 @@ static void say(int fd, const struct wire_message *m)
 	free(frame.bytes);
 }
 
-static void a_stranger_cannot_remove_a_member(void **state)
+static void an_unauthenticated_refusal_is_ignored(void **state)
 {
 	struct peer_fixture *f = *state;
 	struct wire_message hello = {.type = WIRE_HELLO};
@@ -306,9 +297,9 @@ static void a_stranger_cannot_remove_a_member(void **state)
 	int fd;
 
 	thread_become_loop();
-	connect_them(f);
+	connect_members(f);
 	memset(f->b.identity.token, 7, 20);
-	f->b.identity.token_len = 20; /* Which the stranger does not know. */
+	f->b.identity.token_len = 20; /* The caller does not know it. */
 	hello.hello = (struct wire_hello){
 		.version = WIRE_VERSION,
 		.purpose = WIRE_PEER,
@@ -317,37 +308,35 @@ static void a_stranger_cannot_remove_a_member(void **state)
 		.address = "a:1",
 		.name = "n1",
 	};
-	fd = peer_fixture_stranger(&f->b);
-	while (f->b.peers.strangers_n == 0) {
+	fd = peer_fixture_raw_socket(&f->b);
+	while (f->b.peers.inbound_n == 0) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
 	}
-	say(fd, &hello);
-	say(fd, &refused);
+	write_frame(fd, &hello);
+	write_frame(fd, &refused);
 	peer_fixture_until_closed(f, fd);
 	assert_int_equal(f->b.refused_with, 0);
-	/* The real one is still there. */
-	assert_non_null(peer_fixture_link(&f->b, 1));
+	/* The real member is still connected. */
+	assert_non_null(peer_fixture_connection(&f->b, 1));
 }
 
-/* A client of b that has proved who it is, as far as that needs no token. */
-static int call_as_client(struct peer_fixture *f) ON_LOOP;
-
-static int call_as_client(struct peer_fixture *f)
+/* Connects to b as a client and sends a handshake without a token. */
+static int connect_client(struct peer_fixture *f) ON_LOOP
 {
-	const struct wire_message proof = {.type = WIRE_PROOF};
+	const struct wire_message auth = {.type = WIRE_AUTH};
 	struct wire_message hello = {.type = WIRE_HELLO};
-	int fd = peer_fixture_stranger(&f->b);
+	int fd = peer_fixture_raw_socket(&f->b);
 
 	hello.hello = (struct wire_hello){
 		.version = WIRE_VERSION,
 		.purpose = WIRE_CLIENT,
 		.node_id = 9,
 	};
-	while (f->b.peers.strangers_n == 0) {
+	while (f->b.peers.inbound_n == 0) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
 	}
-	say(fd, &hello);
-	say(fd, &proof);
+	write_frame(fd, &hello);
+	write_frame(fd, &auth);
 	return fd;
 }
 
@@ -359,8 +348,8 @@ static void begin_log(struct peer_fixture *f)
 	f->logger.level = LOGGER_WARNING;
 }
 
-/* So many lines tell of strangers; *out: of how many strangers. */
-static unsigned lines_of_strangers(struct peer_fixture *f, unsigned *out)
+/* Returns the number of log lines about drops, and their total in *out. */
+static unsigned count_drop_lines(struct peer_fixture *f, unsigned *out)
 {
 	const char *number;
 	unsigned lines = 0;
@@ -393,7 +382,7 @@ static bool log_has(struct peer_fixture *f, const char *text)
 	return false;
 }
 
-static void a_client_asks_one_thing_at_a_time(void **state)
+static void a_client_may_have_only_one_request(void **state)
 {
 	const struct wire_message request = {.type = WIRE_MEMBER_REQUEST};
 	struct peer_fixture *f = *state;
@@ -402,23 +391,23 @@ static void a_client_asks_one_thing_at_a_time(void **state)
 	thread_become_loop();
 	begin_log(f);
 	f->b.mute = true;
-	fd = call_as_client(f);
-	say(fd, &request);
+	fd = connect_client(f);
+	write_frame(fd, &request);
 	while (f->b.requests == 0) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
 	}
 	assert_false(log_has(f, "connection-refused"));
-	say(fd, &request);
-	while (f->b.peers.strangers_n > 0 && f->b.requests == 1) {
+	write_frame(fd, &request);
+	while (f->b.peers.inbound_n > 0 && f->b.requests == 1) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
 	}
 	assert_int_equal(f->b.requests, 1);
-	assert_true(log_has(f, "asked before it had read its answer"));
+	assert_true(log_has(f, "before the last answer was read"));
 	peer_fixture_until_closed(f, fd);
 }
 
-/* What the kernel does not take of its answers is ours to keep. */
-static void a_client_reads_before_it_asks_again(void **state)
+/* Otherwise unread answers would pile up in the node's memory. */
+static void a_client_must_read_its_answers(void **state)
 {
 	const struct wire_message request = {.type = WIRE_MEMBER_REQUEST};
 	struct peer_fixture *f = *state;
@@ -428,93 +417,93 @@ static void a_client_reads_before_it_asks_again(void **state)
 
 	thread_become_loop();
 	begin_log(f);
-	fd = call_as_client(f);
+	fd = connect_client(f);
 	for (i = 1; i <= 3; i++) {
-		say(fd, &request);
+		write_frame(fd, &request);
 		while (f->b.requests < i) {
 			(void)uv_run(&f->uv, UV_RUN_ONCE);
 		}
 	}
 	assert_false(log_has(f, "connection-refused"));
-	while (stream_queued(peers->strangers->link->stream) == 0) {
-		peers_answer_client(peers, peers->strangers->client, 0, 0);
+	while (tcp_queued_bytes(peers->inbound->connection->stream) == 0) {
+		peers_answer_client(peers, peers->inbound->client, 0, 0);
 	}
-	say(fd, &request);
-	while (peers->strangers_n > 0 && f->b.requests == 3) {
+	write_frame(fd, &request);
+	while (peers->inbound_n > 0 && f->b.requests == 3) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
 	}
 	assert_int_equal(f->b.requests, 3);
-	assert_true(log_has(f, "asked before it had read its answer"));
+	assert_true(log_has(f, "before the last answer was read"));
 	peer_fixture_until_closed(f, fd);
 }
 
-static void who_says_nothing_is_counted_in_the_log(void **state)
+static void handshake_timeouts_are_counted_in_the_log(void **state)
 {
 	const char half[] = "\x40\0\0\0\x01\0\0\0half";
 	struct peer_fixture *f = *state;
 	struct peers *peers = &f->a.peers;
-	struct stranger *stranger;
-	unsigned told;
+	struct inbound *inbound;
+	unsigned drops;
 	int fds[3];
 	int i;
 
 	thread_become_loop();
 	begin_log(f);
 	for (i = 0; i < 3; i++) {
-		fds[i] = peer_fixture_stranger(&f->a);
+		fds[i] = peer_fixture_raw_socket(&f->a);
 	}
-	while (peers->strangers_n < 3) {
+	while (peers->inbound_n < 3) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
 	}
 	assert_int_equal(write(fds[0], half, sizeof(half)), sizeof(half));
-	while (peers->strangers->link->len == 0 &&
-	       peers->strangers->next->link->len == 0 &&
-	       peers->strangers->next->next->link->len == 0) {
+	while (peers->inbound->connection->len == 0 &&
+	       peers->inbound->next->connection->len == 0 &&
+	       peers->inbound->next->next->connection->len == 0) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
 	}
-	/* Their time is over. */
-	DL_FOREACH (peers->strangers, stranger) {
-		uv_timer_t *timer = &stranger->link->timer;
+	/* Expire their handshake timers. */
+	DL_FOREACH (peers->inbound, inbound) {
+		uv_timer_t *timer = &inbound->connection->timer;
 
 		CHECK(uv_timer_start(timer, timer->timer_cb, 0, 0) == 0);
 	}
-	while (peers->strangers_n > 0) {
+	while (peers->inbound_n > 0) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
 	}
-	/* The others within the same second. */
-	assert_int_equal(lines_of_strangers(f, &told), 1);
-	assert_int_equal(told, 1);
-	peers->turned_away_ms -= PEERS_TURNED_AWAY_MS;
-	while (peers->turned_away > 0) {
+	/* Only the first drop within a second is logged at once. */
+	assert_int_equal(count_drop_lines(f, &drops), 1);
+	assert_int_equal(drops, 1);
+	peers->drops_logged_ms -= PEERS_DROP_LOG_MS;
+	while (peers->drops > 0) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
 	}
-	assert_int_equal(lines_of_strangers(f, &told), 2);
-	assert_int_equal(told, 3);
+	assert_int_equal(count_drop_lines(f, &drops), 2);
+	assert_int_equal(drops, 3);
 	for (i = 0; i < 3; i++) {
 		(void)close(fds[i]);
 	}
 }
 
-static void strangers_are_limited(void **state)
+static void inbound_connections_are_limited(void **state)
 {
 	struct peer_fixture *f = *state;
-	int fds[2 * PEERS_STRANGERS_MAX];
-	unsigned told;
+	int fds[2 * PEERS_INBOUND_MAX];
+	unsigned drops;
 	int i;
 
 	thread_become_loop();
 	begin_log(f);
-	connect_them(f);
-	for (i = 0; i < 2 * PEERS_STRANGERS_MAX; i++) {
-		fds[i] = peer_fixture_stranger(&f->a);
+	connect_members(f);
+	for (i = 0; i < 2 * PEERS_INBOUND_MAX; i++) {
+		fds[i] = peer_fixture_raw_socket(&f->a);
 		(void)uv_run(&f->uv, UV_RUN_NOWAIT);
 	}
-	/* The oldest have made room. */
+	/* The oldest have been evicted. */
 	peer_fixture_until_closed(f, fds[0]);
-	assert_true(f->a.peers.strangers_n <= PEERS_STRANGERS_MAX);
-	assert_true(lines_of_strangers(f, &told) > 0);
-	assert_non_null(peer_fixture_link(&f->a, 2));
-	for (i = 1; i < 2 * PEERS_STRANGERS_MAX; i++) {
+	assert_true(f->a.peers.inbound_n <= PEERS_INBOUND_MAX);
+	assert_true(count_drop_lines(f, &drops) > 0);
+	assert_non_null(peer_fixture_connection(&f->a, 2));
+	for (i = 1; i < 2 * PEERS_INBOUND_MAX; i++) {
 		(void)close(fds[i]);
 	}
 }
@@ -523,23 +512,23 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		PEER_TEST(members_connect_and_keep_the_order),
-		PEER_TEST(a_lost_connection_is_made_again),
-		PEER_TEST(each_hears_how_the_other_is),
-		PEER_TEST(the_other_side_dials_when_it_must),
-		PEER_TEST(a_list_that_has_changed_is_believed),
+		PEER_TEST(a_lost_connection_is_redialled),
+		PEER_TEST(peers_exchange_status),
+		PEER_TEST(the_higher_id_dials_if_the_lower_cannot),
+		PEER_TEST(a_changed_member_address_is_dialled),
 		PEER_TEST(a_dead_address_is_an_error_of_the_peer),
-		PEER_TEST(one_that_is_no_member_hears_it),
-		PEER_TEST(the_one_that_dials_may_refuse_as_well),
-		PEER_TEST(one_that_is_excluded_hears_in_which_term),
+		PEER_TEST(a_non_member_is_refused_with_eidrm),
+		PEER_TEST(the_dialler_can_refuse_too),
+		PEER_TEST(an_excluded_peer_learns_the_term),
 		PEER_TEST(a_clone_with_the_lower_id_is_refused),
 		PEER_TEST(a_clone_with_the_higher_id_is_refused),
 		PEER_TEST(a_moved_member_replaces_its_silent_connection),
 		PEER_TEST(an_isolated_node_refuses_its_peers),
-		PEER_TEST(a_stranger_cannot_remove_a_member),
-		PEER_TEST(a_client_asks_one_thing_at_a_time),
-		PEER_TEST(a_client_reads_before_it_asks_again),
-		PEER_TEST(who_says_nothing_is_counted_in_the_log),
-		PEER_TEST(strangers_are_limited),
+		PEER_TEST(an_unauthenticated_refusal_is_ignored),
+		PEER_TEST(a_client_may_have_only_one_request),
+		PEER_TEST(a_client_must_read_its_answers),
+		PEER_TEST(handshake_timeouts_are_counted_in_the_log),
+		PEER_TEST(inbound_connections_are_limited),
 	};
 
 	cmocka_set_message_output(CM_OUTPUT_TAP);

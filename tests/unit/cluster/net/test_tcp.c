@@ -1,4 +1,6 @@
-/* cluster/stream: two ends of a connection on loopback, in one loop. */
+/*
+ * Tests TCP streams, with both ends on loopback in one loop.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -21,21 +23,22 @@
 enum {
 	DEADLINE_MS = 60000,
 	LINGER_MS = 20,
-	NOT_BROKEN = 12345,
+	NOT_ENDED = 12345,
 	LARGE = 8 * 1024 * 1024, /* More than the kernel takes at once. */
-	PERIOD = 251, /* Of the bytes: no multiple of it is a buffer's size. */
+	/* Period of the test pattern; it divides no buffer size. */
+	PERIOD = 251,
 };
 
-/* Whoever has an end. */
+/* One end of the stream. */
 struct side {
-	struct stream *stream;
+	struct tcp_stream *stream;
 	bool open;
-	unsigned roomy;
-	int broken;
-	unsigned breaks;
+	unsigned drains;
+	int end_rv;
+	unsigned ends;
 	size_t sent;
 	size_t received;
-	bool closes; /* At the first byte. */
+	bool closes; /* Closes when the first byte arrives. */
 };
 
 struct fixture {
@@ -63,8 +66,8 @@ static void data_cb(void *ctx, const uint8_t *bytes, size_t len)
 
 	assert_on_loop();
 	if (side->closes && side->stream != NULL) {
-		/* The bytes stay until this returns. */
-		stream_close(side->stream);
+		/* The bytes must stay valid until this returns. */
+		tcp_close(side->stream);
 		side->stream = NULL;
 	}
 	for (i = 0; i < len; i++) {
@@ -72,44 +75,44 @@ static void data_cb(void *ctx, const uint8_t *bytes, size_t len)
 	}
 }
 
-static void room_cb(void *ctx)
+static void drain_cb(void *ctx)
 {
 	struct side *side = ctx;
 
-	side->roomy++;
+	side->drains++;
 }
 
-static void broken_cb(void *ctx, int rv)
+static void ended_cb(void *ctx, int rv)
 {
 	struct side *side = ctx;
 
-	side->broken = rv;
-	side->breaks++;
+	side->end_rv = rv;
+	side->ends++;
 }
 
-static struct stream_config config_of(struct fixture *f, struct side *side)
+static struct tcp_config config_of(struct fixture *f, struct side *side)
 {
-	return (struct stream_config){
+	return (struct tcp_config){
 		.uv = &f->uv,
 		.ctx = side,
 		.open_cb = open_cb,
 		.data_cb = data_cb,
-		.room_cb = room_cb,
-		.broken_cb = broken_cb,
+		.drain_cb = drain_cb,
+		.ended_cb = ended_cb,
 	};
 }
 
 static void connection_cb(uv_stream_t *listener, int status)
 {
 	struct fixture *f = listener->data;
-	const struct stream_config config = config_of(f, &f->b);
+	const struct tcp_config config = config_of(f, &f->b);
 
 	assert_on_loop();
 	assert_int_equal(status, 0);
-	f->accept_rv = stream_accept(&f->b.stream, &config, listener);
+	f->accept_rv = tcp_accept(&f->b.stream, &config, listener);
 }
 
-static void too_late(uv_timer_t *timer)
+static void deadline_cb(uv_timer_t *timer)
 {
 	(void)timer;
 	fail_msg("%s", "nothing happens");
@@ -122,12 +125,12 @@ static int set_up(void **state)
 	int len = sizeof(f->address);
 
 	thread_become_loop();
-	f->a.broken = NOT_BROKEN;
-	f->b.broken = NOT_BROKEN;
+	f->a.end_rv = NOT_ENDED;
+	f->b.end_rv = NOT_ENDED;
 	assert_int_equal(uv_loop_init(&f->uv), 0);
 	assert_int_equal(uv_timer_init(&f->uv, &f->deadline), 0);
-	assert_int_equal(uv_timer_start(&f->deadline, too_late, DEADLINE_MS, 0),
-			 0);
+	assert_int_equal(
+		uv_timer_start(&f->deadline, deadline_cb, DEADLINE_MS, 0), 0);
 	assert_int_equal(uv_ip4_addr("127.0.0.1", 0, &f->address), 0);
 	assert_int_equal(uv_tcp_init(&f->uv, &f->listener), 0);
 	f->listener.data = f;
@@ -139,12 +142,10 @@ static int set_up(void **state)
 	return 0;
 }
 
-static void close_side(struct side *side) ON_LOOP;
-
-static void close_side(struct side *side)
+static void close_side(struct side *side) ON_LOOP
 {
 	if (side->stream != NULL) {
-		stream_close(side->stream);
+		tcp_close(side->stream);
 		side->stream = NULL;
 	}
 }
@@ -156,7 +157,7 @@ static void close_listener(struct fixture *f)
 	}
 }
 
-/* Everything that was opened closes: uv_loop_close() would say. */
+/* uv_loop_close() fails if a handle was left open. */
 static int tear_down(void **state)
 {
 	struct fixture *f = *state;
@@ -172,40 +173,34 @@ static int tear_down(void **state)
 	return 0;
 }
 
-static int start(struct fixture *f) ON_LOOP;
-
-static int start(struct fixture *f)
+static int start(struct fixture *f) ON_LOOP
 {
-	const struct stream_config config = config_of(f, &f->a);
+	const struct tcp_config config = config_of(f, &f->a);
 
-	return stream_connect(&f->a.stream, &config,
-			      (const struct sockaddr *)&f->address);
+	return tcp_connect(&f->a.stream, &config,
+			   (const struct sockaddr *)&f->address);
 }
 
-/* Both have an end, and it is open. */
-static void connect_both(struct fixture *f) ON_LOOP;
-
-static void connect_both(struct fixture *f)
+/* Connects a to b and waits until both ends are open. */
+static void connect_both(struct fixture *f) ON_LOOP
 {
 	assert_int_equal(start(f), 0);
-	assert_false(f->a.open); /* Never from inside. */
+	assert_false(f->a.open); /* No callback from inside the call. */
 	while (!f->a.open || f->b.stream == NULL) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
 	}
 	assert_int_equal(f->accept_rv, 0);
 }
 
-static void await_broken(struct fixture *f, const struct side *side)
+static void await_end(struct fixture *f, const struct side *side)
 {
-	while (side->breaks == 0) {
+	while (side->ends == 0) {
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
 	}
 }
 
-/* The next `len` bytes; the other side checks that it is they. */
-static void write_next(struct side *side, size_t len) ON_LOOP;
-
-static void write_next(struct side *side, size_t len)
+/* Writes the next `len` bytes of the pattern, which the receiver checks. */
+static void write_next(struct side *side, size_t len) ON_LOOP
 {
 	uint8_t *bytes = check_malloc(len);
 	size_t i;
@@ -213,7 +208,7 @@ static void write_next(struct side *side, size_t len)
 	for (i = 0; i < len; i++) {
 		bytes[i] = (uint8_t)(side->sent++ % PERIOD);
 	}
-	stream_write(side->stream, bytes, len);
+	tcp_write(side->stream, bytes, len);
 }
 
 /* ---- Bytes ------------------------------------------------------------ */
@@ -233,44 +228,45 @@ static void bytes_go_both_ways(void **state)
 	assert_int_equal(f->b.received, 7);
 	assert_int_equal(f->a.received, 5);
 	assert_false(f->b.open); /* It was accepted. */
-	assert_int_equal(f->a.breaks, 0);
+	assert_int_equal(f->a.ends, 0);
 }
 
-static void it_says_when_there_is_room_again(void **state)
+static void drain_cb_follows_a_full_queue(void **state)
 {
 	struct fixture *f = *state;
 
 	thread_become_loop();
 	connect_both(f);
-	write_next(&f->a, 1); /* Little: not told. */
-	while (stream_queued(f->a.stream) < STREAM_FULL_BYTES) {
+	write_next(&f->a, 1); /* A small write causes no drain_cb. */
+	while (tcp_queued_bytes(f->a.stream) < TCP_FULL_BYTES) {
 		write_next(&f->a, LARGE);
 	}
 	while (f->b.received < f->a.sent) {
-		assert_true(f->a.roomy == 0 ||
-			    stream_queued(f->a.stream) < STREAM_FULL_BYTES);
+		assert_true(f->a.drains == 0 ||
+			    tcp_queued_bytes(f->a.stream) < TCP_FULL_BYTES);
 		(void)uv_run(&f->uv, UV_RUN_ONCE);
 	}
-	assert_int_equal(f->a.roomy, 1); /* Not after each. */
+	assert_int_equal(f->a.drains, 1); /* Once, not after each write. */
 }
 
 /* ---- Ends ------------------------------------------------------------- */
 
-static void the_end_of_the_other_side_is_no_error(void **state)
+static void a_remote_close_is_not_an_error(void **state)
 {
 	struct fixture *f = *state;
 
 	thread_become_loop();
 	connect_both(f);
 	close_side(&f->b);
-	await_broken(f, &f->a);
-	assert_int_equal(f->a.broken, 0);
-	assert_int_equal(f->b.breaks, 0); /* It knows. */
+	await_end(f, &f->a);
+	assert_int_equal(f->a.end_rv, 0);
+	/* No callback for the side that closed. */
+	assert_int_equal(f->b.ends, 0);
 	close_side(&f->a);
-	assert_int_equal(f->a.breaks, 1);
+	assert_int_equal(f->a.ends, 1);
 }
 
-/* Bytes that nobody has read make the kernel reset the connection. */
+/* Closing with unread bytes makes the kernel reset the connection. */
 static void a_reset_is_an_error(void **state)
 {
 	struct fixture *f = *state;
@@ -279,11 +275,11 @@ static void a_reset_is_an_error(void **state)
 	connect_both(f);
 	write_next(&f->a, LARGE);
 	f->b.closes = true;
-	await_broken(f, &f->a);
-	assert_true(f->a.broken == -ECONNRESET || f->a.broken == -EPIPE);
+	await_end(f, &f->a);
+	assert_true(f->a.end_rv == -ECONNRESET || f->a.end_rv == -EPIPE);
 }
 
-static void nobody_there_is_an_error(void **state)
+static void a_closed_port_is_an_error(void **state)
 {
 	struct fixture *f = *state;
 	socklen_t len = sizeof(f->address);
@@ -294,13 +290,13 @@ static void nobody_there_is_an_error(void **state)
 	assert_int_equal(getsockname(fd, (struct sockaddr *)&f->address, &len),
 			 0);
 	assert_int_equal(start(f), 0);
-	await_broken(f, &f->a);
-	assert_int_equal(f->a.broken, -ECONNREFUSED);
+	await_end(f, &f->a);
+	assert_int_equal(f->a.end_rv, -ECONNREFUSED);
 	assert_false(f->a.open);
 	(void)close(fd);
 }
 
-static void what_is_no_address_is_refused_at_once(void **state)
+static void a_bad_address_family_fails_at_once(void **state)
 {
 	struct fixture *f = *state;
 
@@ -313,18 +309,18 @@ static void what_is_no_address_is_refused_at_once(void **state)
 static void without_a_connection_nothing_is_accepted(void **state)
 {
 	struct fixture *f = *state;
-	const struct stream_config config = config_of(f, &f->b);
+	const struct tcp_config config = config_of(f, &f->b);
 
 	thread_become_loop();
-	assert_int_equal(stream_accept(&f->b.stream, &config,
-				       (uv_stream_t *)&f->listener),
-			 -EAGAIN);
+	assert_int_equal(
+		tcp_accept(&f->b.stream, &config, (uv_stream_t *)&f->listener),
+		-EAGAIN);
 	assert_null(f->b.stream);
 }
 
 /* ---- Closing ---------------------------------------------------------- */
 
-static void after_closing_nothing_is_told(void **state)
+static void no_callback_runs_after_closing(void **state)
 {
 	struct fixture *f = *state;
 
@@ -335,10 +331,10 @@ static void after_closing_nothing_is_told(void **state)
 	uv_unref((uv_handle_t *)&f->deadline);
 	assert_int_equal(uv_run(&f->uv, UV_RUN_DEFAULT), 0);
 	assert_false(f->a.open);
-	assert_int_equal(f->a.breaks, 0);
+	assert_int_equal(f->a.ends, 0);
 }
 
-static void it_may_be_closed_by_what_it_says(void **state)
+static void data_cb_may_close_the_stream(void **state)
 {
 	struct fixture *f = *state;
 
@@ -346,13 +342,13 @@ static void it_may_be_closed_by_what_it_says(void **state)
 	connect_both(f);
 	f->b.closes = true;
 	write_next(&f->a, 1);
-	await_broken(f, &f->a);
+	await_end(f, &f->a);
 	assert_int_equal(f->b.received, 1);
-	assert_int_equal(f->b.breaks, 0);
+	assert_int_equal(f->b.ends, 0);
 }
 
-/* The last word gets through, and what comes meanwhile is left unheard. */
-static void closing_gently_lets_the_last_word_out(void **state)
+/* Queued bytes are delivered, and incoming bytes are discarded. */
+static void lingering_delivers_queued_bytes(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t began_ms;
@@ -361,16 +357,16 @@ static void closing_gently_lets_the_last_word_out(void **state)
 	connect_both(f);
 	write_next(&f->b, 1);
 	write_next(&f->a, 9);
-	stream_close_gently(f->a.stream, LINGER_MS);
-	write_next(&f->a, 1); /* It is closed to whoever writes. */
+	tcp_close_linger(f->a.stream, LINGER_MS);
+	write_next(&f->a, 1); /* Writes after closing are dropped. */
 	f->a.stream = NULL;
 	uv_update_time(&f->uv);
 	began_ms = uv_now(&f->uv);
-	await_broken(f, &f->b);
+	await_end(f, &f->b);
 	assert_int_equal(f->b.received, 9);
-	assert_int_equal(f->b.broken, 0);
+	assert_int_equal(f->b.end_rv, 0);
 	assert_int_equal(f->a.received, 0);
-	assert_int_equal(f->a.roomy, 0);
+	assert_int_equal(f->a.drains, 0);
 	uv_update_time(&f->uv);
 	assert_true(uv_now(&f->uv) - began_ms >= LINGER_MS - 1);
 }
@@ -381,10 +377,10 @@ static void closing_at_once_ends_the_lingering(void **state)
 
 	thread_become_loop();
 	connect_both(f);
-	stream_close_gently(f->a.stream, DEADLINE_MS);
+	tcp_close_linger(f->a.stream, DEADLINE_MS);
 	close_side(&f->a);
-	await_broken(f, &f->b);
-	assert_int_equal(f->b.broken, 0);
+	await_end(f, &f->b);
+	assert_int_equal(f->b.end_rv, 0);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -393,15 +389,15 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(bytes_go_both_ways),
-		TEST(it_says_when_there_is_room_again),
-		TEST(the_end_of_the_other_side_is_no_error),
+		TEST(drain_cb_follows_a_full_queue),
+		TEST(a_remote_close_is_not_an_error),
 		TEST(a_reset_is_an_error),
-		TEST(nobody_there_is_an_error),
-		TEST(what_is_no_address_is_refused_at_once),
+		TEST(a_closed_port_is_an_error),
+		TEST(a_bad_address_family_fails_at_once),
 		TEST(without_a_connection_nothing_is_accepted),
-		TEST(after_closing_nothing_is_told),
-		TEST(it_may_be_closed_by_what_it_says),
-		TEST(closing_gently_lets_the_last_word_out),
+		TEST(no_callback_runs_after_closing),
+		TEST(data_cb_may_close_the_stream),
+		TEST(lingering_delivers_queued_bytes),
 		TEST(closing_at_once_ends_the_lingering),
 	};
 

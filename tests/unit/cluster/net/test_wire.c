@@ -1,4 +1,6 @@
-/* cluster/wire: golden bytes, round trips, and everything that is refused. */
+/*
+ * Tests the wire codec: golden bytes, round trips and malformed frames.
+ */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -23,7 +25,7 @@ static const struct wire_message samples[] = {
 		   .nonce = "0123456789abcde",
 		   .address = "[::1]:8740",
 		   .name = "n1"}},
-	{.type = WIRE_PROOF, .mac = {1, 2, 3}},
+	{.type = WIRE_AUTH, .mac = {1, 2, 3}},
 	{.type = WIRE_REFUSED, .refused = EBUSY},
 	{.type = WIRE_ADOPTED},
 	{.type = WIRE_VOTE,
@@ -45,19 +47,18 @@ static const struct wire_message samples[] = {
 	{.type = WIRE_MEMBER_REQUEST,
 	 .member = {.id = 27, .op = WIRE_MEMBER_ADD, .argument = "h:1"}},
 	{.type = WIRE_MEMBER_ANSWER, .member = {.id = 28, .error = EEXIST}},
-	{.type = WIRE_NEWS, .news = {true, 2, {{1, 40}, {2, 39}}}},
-	{.type = WIRE_CHECKPOINT_BEGIN, .checkpoint = {29, 30, 31, ""}},
-	{.type = WIRE_CHECKPOINT_FILE, .checkpoint = {29, 0, 32, "CURRENT"}},
-	{.type = WIRE_CHECKPOINT_CHUNK,
+	{.type = WIRE_STATUS, .status = {true, 2, {{1, 40}, {2, 39}}}},
+	{.type = WIRE_SNAPSHOT_BEGIN, .snapshot = {29, 30, 31, ""}},
+	{.type = WIRE_SNAPSHOT_FILE, .snapshot = {29, 0, 32, "CURRENT"}},
+	{.type = WIRE_SNAPSHOT_CHUNK,
 	 .data = (const uint8_t *)"chunk",
 	 .data_len = 5},
-	{.type = WIRE_CHECKPOINT_END, .checkpoint = {29, 0, 0, ""}},
-	{.type = WIRE_CHECKPOINT_ACK, .checkpoint = {29, 0, 33, ""}},
-	{.type = WIRE_CHECKPOINT_REQUEST, .checkpoint = {0, 34, 0, ""}},
+	{.type = WIRE_SNAPSHOT_END, .snapshot = {29, 0, 0, ""}},
+	{.type = WIRE_SNAPSHOT_ACK, .snapshot = {29, 0, 33, ""}},
+	{.type = WIRE_SNAPSHOT_REQUEST, .snapshot = {0, 34, 0, ""}},
 };
 
-/* huffleraft-protocol(7) says so; another version may differ. In hexadecimal.
- */
+/* The samples in hexadecimal, as huffleraft-protocol(7) specifies them. */
 static const char *const golden[] = {
 	"3700000001000000f828e0c844253f674855464c010001887766554433221102"
 	"00000000000000303132333435363738396162636465000a005b3a3a315d3a38"
@@ -139,7 +140,7 @@ static void bytes_do_not_change(void **state)
 	entry_unref(entry);
 }
 
-static void every_message_comes_back(void **state)
+static void every_message_round_trips(void **state)
 {
 	struct wire_message m;
 	size_t wanted;
@@ -163,7 +164,7 @@ static void every_message_comes_back(void **state)
 	}
 }
 
-static void part_of_a_frame_wants_more(void **state)
+static void an_incomplete_frame_needs_more_bytes(void **state)
 {
 	struct wire_frame frame = wire_encode(&samples[0], NULL);
 	struct wire_message m;
@@ -193,8 +194,7 @@ static void a_flipped_bit_is_refused(void **state)
 
 		for (bit = 0; bit < frame.len * 8; bit++) {
 			frame.bytes[bit / 8] ^= (uint8_t)(1 << bit % 8);
-			/* A length that grew waits for bytes, or is too long.
-			 */
+			/* A larger length is incomplete or too long. */
 			assert_true(wire_decode(frame.bytes, frame.len,
 						WIRE_BODY_MAX, &m,
 						&wanted) <= 0);
@@ -204,7 +204,7 @@ static void a_flipped_bit_is_refused(void **state)
 	}
 }
 
-static void long_bodies_are_refused_before_they_come(void **state)
+static void long_bodies_are_refused_from_the_header(void **state)
 {
 	uint8_t header[WIRE_HEADER] = {0};
 	struct wire_message m;
@@ -217,18 +217,18 @@ static void long_bodies_are_refused_before_they_come(void **state)
 		wire_decode(header, sizeof(header), WIRE_BODY_MAX, &m, &wanted),
 		-EBADMSG);
 	header[3] = 0;
-	header[1] = 0x10; /* 4 KiB: too much for a stranger. */
-	assert_int_equal(wire_decode(header, sizeof(header), WIRE_STRANGER_MAX,
-				     &m, &wanted),
+	header[1] = 0x10; /* 4 KiB: too much for a non-peer. */
+	assert_int_equal(wire_decode(header, sizeof(header),
+				     WIRE_NON_PEER_BODY_MAX, &m, &wanted),
 			 -EBADMSG);
 }
 
-/* Bytes that a test made up, with a checksum that is right. */
+/* Builds a frame with an arbitrary body and a correct checksum. */
 static struct wire_frame seal(uint8_t type, const void *body, size_t len)
 {
-	/* A chunk has any bytes; then it is called something else. */
+	/* Encode a chunk, which can hold any bytes, then change its type. */
 	struct wire_message m = {
-		.type = WIRE_CHECKPOINT_CHUNK, .data = body, .data_len = len};
+		.type = WIRE_SNAPSHOT_CHUNK, .data = body, .data_len = len};
 	struct wire_frame frame = wire_encode(&m, NULL);
 	uint64_t seed;
 	uint64_t checksum;
@@ -240,7 +240,7 @@ static struct wire_frame seal(uint8_t type, const void *body, size_t len)
 	return frame;
 }
 
-static void assert_not_taken(uint8_t type, const void *body, size_t len)
+static void assert_refused(uint8_t type, const void *body, size_t len)
 {
 	struct wire_frame frame = seal(type, body, len);
 	struct wire_message m;
@@ -252,28 +252,28 @@ static void assert_not_taken(uint8_t type, const void *body, size_t len)
 	free(frame.bytes);
 }
 
-static void fields_that_cannot_be_are_refused(void **state)
+static void invalid_fields_are_refused(void **state)
 {
-	uint8_t news[2 + 17 * 16] = {2, 0};
+	uint8_t status[2 + 17 * 16] = {2, 0};
 	struct wire_frame frame;
 	struct wire_message m;
 	size_t wanted;
 
 	(void)state;
-	assert_not_taken(99, "x", 1); /* No such type. */
-	assert_not_taken(WIRE_NEWS, news, 2);
-	news[0] = 1;
-	frame = seal(WIRE_NEWS, news, 2);
+	assert_refused(99, "x", 1); /* No such type. */
+	assert_refused(WIRE_STATUS, status, 2);
+	status[0] = 1;
+	frame = seal(WIRE_STATUS, status, 2);
 	assert_int_equal(
 		wire_decode(frame.bytes, frame.len, WIRE_BODY_MAX, &m, &wanted),
 		frame.len);
 	free(frame.bytes);
-	news[1] = 17; /* More than there can be. */
-	assert_not_taken(WIRE_NEWS, news, sizeof(news));
-	news[1] = 2; /* More than there are. */
-	assert_not_taken(WIRE_NEWS, news, 2 + 16);
-	news[1] = 0; /* Fewer. */
-	assert_not_taken(WIRE_NEWS, news, 2 + 16);
+	status[1] = 17; /* More matches than allowed. */
+	assert_refused(WIRE_STATUS, status, sizeof(status));
+	status[1] = 2; /* More matches than the body holds. */
+	assert_refused(WIRE_STATUS, status, 2 + 16);
+	status[1] = 0; /* Fewer than the body holds. */
+	assert_refused(WIRE_STATUS, status, 2 + 16);
 }
 
 static void random_bytes_never_crash(void **state)
@@ -300,7 +300,7 @@ static void random_bytes_never_crash(void **state)
 	}
 }
 
-static void entries_travel_behind_their_message(void **state)
+static void entries_follow_the_append_fields(void **state)
 {
 	struct entry *entries[2];
 	struct wire_message m = {.type = WIRE_APPEND,
@@ -336,7 +336,7 @@ static void entries_travel_behind_their_message(void **state)
 	entry_unref(entries[1]);
 }
 
-static void impossible_entries_are_refused(void **state)
+static void invalid_entries_are_refused(void **state)
 {
 	static const uint8_t type_9[16] = {1, 0, 0, 0, 0, 0, 0, 0, 9};
 	static const uint8_t long_one[16] = {1, 0, 0, 0, 0,    0,    0,    0,
@@ -350,7 +350,7 @@ static void impossible_entries_are_refused(void **state)
 	assert_int_equal(wire_append_next(&m, 1, &entry), -EBADMSG);
 }
 
-static void texts_have_no_blanks_and_an_end(void **state)
+static void a_text_with_a_space_is_refused(void **state)
 {
 	struct wire_message m = samples[15];
 	struct wire_frame frame;
@@ -370,15 +370,15 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(bytes_do_not_change),
-		cmocka_unit_test(every_message_comes_back),
-		cmocka_unit_test(part_of_a_frame_wants_more),
+		cmocka_unit_test(every_message_round_trips),
+		cmocka_unit_test(an_incomplete_frame_needs_more_bytes),
 		cmocka_unit_test(a_flipped_bit_is_refused),
-		cmocka_unit_test(long_bodies_are_refused_before_they_come),
-		cmocka_unit_test(fields_that_cannot_be_are_refused),
+		cmocka_unit_test(long_bodies_are_refused_from_the_header),
+		cmocka_unit_test(invalid_fields_are_refused),
 		cmocka_unit_test(random_bytes_never_crash),
-		cmocka_unit_test(entries_travel_behind_their_message),
-		cmocka_unit_test(impossible_entries_are_refused),
-		cmocka_unit_test(texts_have_no_blanks_and_an_end),
+		cmocka_unit_test(entries_follow_the_append_fields),
+		cmocka_unit_test(invalid_entries_are_refused),
+		cmocka_unit_test(a_text_with_a_space_is_refused),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

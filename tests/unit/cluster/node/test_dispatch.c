@@ -208,10 +208,10 @@ static void a_full_line_is_told_and_when_there_is_room(void **state)
 	assert_true(traffic_send(&f->node, PEER, &m, NULL));
 	f->full = true;
 	assert_false(traffic_send(&f->node, PEER, &m, NULL));
-	f->on.room_cb(f->on.ctx, &f->peer);
+	f->on.drain_cb(f->on.ctx, &f->peer);
 	assert_int_equal(f->had_room, 1);
 	f->node.consensus = NULL; /* A checkpoint is being installed. */
-	f->on.room_cb(f->on.ctx, &f->peer);
+	f->on.drain_cb(f->on.ctx, &f->peer);
 	assert_int_equal(f->had_room, 1);
 }
 
@@ -225,7 +225,7 @@ static void what_nobody_understands_ends_the_connection(void **state)
 	assert_int_equal(f->refused, EPROTO);
 	f->refused = 0;
 	hear_type(f, WIRE_FORWARD);
-	hear_type(f, WIRE_CHECKPOINT_CHUNK);
+	hear_type(f, WIRE_SNAPSHOT_CHUNK);
 	assert_int_equal(f->refused, 0);
 	assert_int_equal(f->calls, 2);
 	f->forwarded_rv = -EBADMSG;
@@ -233,7 +233,7 @@ static void what_nobody_understands_ends_the_connection(void **state)
 	assert_int_equal(f->refused, EPROTO);
 	f->refused = 0;
 	f->transfer_rv = -EBADMSG;
-	hear_type(f, WIRE_CHECKPOINT_CHUNK);
+	hear_type(f, WIRE_SNAPSHOT_CHUNK);
 	assert_int_equal(f->refused, EPROTO);
 }
 
@@ -312,7 +312,7 @@ static void while_a_checkpoint_is_installed_nothing_is_heard(void **state)
 	f->on.up_cb(&f->node, &f->peer);
 	assert_int_equal(f->connected_epoch, 0);
 	assert_int_equal(f->sent_n, 0);
-	assert_int_equal(f->on.admit_cb(&f->node, &f->link), EAGAIN);
+	assert_int_equal(f->on.admit_cb(&f->node, &f->connection), EAGAIN);
 	f->on.client_cb(&f->node, 4, &request);
 	assert_int_equal(f->client_error, -EAGAIN);
 	assert_null(f->asked);
@@ -335,7 +335,7 @@ fetched_entries_are_for_the_connection_they_were_read_for(void **state)
 	traffic_fixture_work(f);
 	assert_int_equal(f->fetches, 1);
 	traffic_fetch(&f->node, PEER, 20, 3);
-	f->peer.link = NULL;
+	f->peer.connection = NULL;
 	traffic_fixture_work(f);
 	assert_int_equal(f->fetches, 1);
 }
@@ -366,8 +366,8 @@ static void only_a_member_is_removed_and_not_by_one_who_is_behind(void **state)
 	f->on.refused_cb(&f->node, PEER, EIDRM, TERM);
 	assert_false(f->node.removed);
 	f->view.leader = PEER;
-	f->link.purpose = WIRE_INVITE;
-	assert_int_equal(f->on.admit_cb(&f->node, &f->link), 0);
+	f->connection.purpose = WIRE_INVITE;
+	assert_int_equal(f->on.admit_cb(&f->node, &f->connection), 0);
 	/* It may have been invited by one that lost the lead then. */
 	f->view.admitted = false;
 	f->on.refused_cb(&f->node, PEER, EIDRM, TERM);
@@ -376,7 +376,7 @@ static void only_a_member_is_removed_and_not_by_one_who_is_behind(void **state)
 	f->on.refused_cb(&f->node, PEER, EIDRM, TERM);
 	assert_true(f->node.removed);
 	/* To come back it has to be wiped. */
-	assert_int_equal(f->on.admit_cb(&f->node, &f->link), ENOTEMPTY);
+	assert_int_equal(f->on.admit_cb(&f->node, &f->connection), ENOTEMPTY);
 }
 
 static void a_client_asks_for_members_but_not_to_move_one(void **state)
@@ -389,7 +389,7 @@ static void a_client_asks_for_members_but_not_to_move_one(void **state)
 	request.op = WIRE_MEMBER_REMOVE;
 	f->on.client_cb(&f->node, 4, &request);
 	assert_non_null(f->asked);
-	assert_int_equal(f->asked->request.op, WIRE_MEMBER_REMOVE);
+	assert_int_equal(f->asked->message.op, WIRE_MEMBER_REMOVE);
 	f->asked->cb(f->asked, -ENOENT);
 	assert_int_equal(f->client_error, -ENOENT);
 }
@@ -412,28 +412,28 @@ static void a_peer_that_comes_gets_the_ping_it_missed(void **state)
 static void the_leader_tells_how_far_each_is(void **state)
 {
 	struct traffic_fixture *f = *state;
-	struct wire_news news = {.n_matches = 0};
+	struct wire_status news = {.n_matches = 0};
 
 	f->view.n_members = 2;
 	f->view.stored = 50;
 	f->view.members[0] = (struct consensus_member){.id = SELF, .match = 1};
 	f->view.members[1] = (struct consensus_member){.id = PEER, .match = 30};
 	f->node.log_full = true;
-	f->on.news_cb(&f->node, &news);
+	f->on.fill_status_cb(&f->node, &news);
 	assert_int_equal(news.n_matches, 0); /* It does not know. */
 	assert_true(news.disk_full);
 	f->view.role = CONSENSUS_LEADER;
-	f->on.news_cb(&f->node, &news);
+	f->on.fill_status_cb(&f->node, &news);
 	assert_int_equal(news.n_matches, 2);
 	assert_int_equal(news.matches[0].index, 50);
 	assert_int_equal(news.matches[1].id, PEER);
 	assert_int_equal(news.matches[1].index, 30);
 	/* And is believed only as the leader. */
 	f->node.propose.target_leader = OTHER;
-	f->on.told_cb(&f->node, &f->peer, &news);
+	f->on.status_cb(&f->node, &f->peer, &news);
 	assert_int_equal(f->node.n_told_matches, 0);
 	f->node.propose.target_leader = PEER;
-	f->on.told_cb(&f->node, &f->peer, &news);
+	f->on.status_cb(&f->node, &f->peer, &news);
 	assert_int_equal(f->node.n_told_matches, 2);
 }
 

@@ -1,7 +1,7 @@
 /*
- * cluster/compaction: when the database is flushed, what is forgotten then, and
- * what becomes of a flush that fails. The store, the core and the log answer as
- * the test says; the loop and its pool are real.
+ * Tests when the database is flushed, how far the log is compacted, and how
+ * space is reclaimed. The store, Raft and the log are mocks. The loop and the
+ * worker threads are real.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -25,33 +25,33 @@ struct fixture {
 	struct compaction compaction;
 	struct loop loop;
 	struct logger logger;
-	struct consensus *consensus; /* Never followed. */
+	struct consensus *consensus; /* Never dereferenced. */
 
-	/* What they answer. */
+	/* What the mocks return. */
 	uint64_t applied;
 	int flush_rv;
 	int compact_rv;
-	uint64_t held;
+	uint64_t retained;
 	uint64_t used;
 	bool cannot_reclaim;
-	unsigned pace;
+	unsigned throttle_rate;
 
-	/* What they were asked. */
+	/* What the mocks were called with. */
 	atomic_uint flushes;
 	atomic_uint reclaims;
 	atomic_uint reclaim_stops;
-	atomic_uint tellings;
-	_Atomic enum store_auto_compaction itself;
+	atomic_uint mode_changes;
+	_Atomic enum store_auto_compaction mode;
 	uint64_t reclaimable;
 	unsigned compactions;
 	uint64_t compact_index;
-	uint64_t forgotten;
+	uint64_t discarded;
 	int fault;
 };
 
 static struct fixture *now;
 
-/* The linker puts them in the place of the real ones (--wrap). */
+/* The linker substitutes these for the real functions (--wrap). */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 uint64_t __wrap_store_applied_index(struct store *store);
 int __wrap_store_flush(struct store *store, uint64_t *index);
@@ -99,7 +99,7 @@ uint64_t __wrap_store_disk_bytes(struct store *store)
 unsigned __wrap_store_throttle_rate(struct store *store)
 {
 	(void)store;
-	return now->pace;
+	return now->throttle_rate;
 }
 
 bool __wrap_store_reclaim(struct store *store)
@@ -125,8 +125,8 @@ void __wrap_store_set_auto_compaction(struct store *store,
 				      enum store_auto_compaction wanted)
 {
 	(void)store;
-	now->tellings++;
-	now->itself = wanted;
+	now->mode_changes++;
+	now->mode = wanted;
 }
 
 int __wrap_consensus_compact(struct consensus *c, uint64_t index,
@@ -147,7 +147,7 @@ int __wrap_consensus_compact(struct consensus *c, uint64_t index,
 void __wrap_log_compact(struct log *log, uint64_t index)
 {
 	(void)log;
-	now->forgotten = index;
+	now->discarded = index;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
@@ -158,11 +158,11 @@ static void fault_cb(void *ctx, int rv)
 	f->fault = rv;
 }
 
-static uint64_t hold_cb(void *ctx)
+static uint64_t retain_cb(void *ctx)
 {
 	const struct fixture *f = ctx;
 
-	return f->held;
+	return f->retained;
 }
 
 static int set_up(void **state)
@@ -182,7 +182,7 @@ static int set_up(void **state)
 		.consensus = &f->consensus,
 		.logger = &f->logger,
 		.fault_cb = fault_cb,
-		.hold_cb = hold_cb,
+		.retain_cb = retain_cb,
 		.ctx = f,
 		.interval_bytes = INTERVAL,
 	};
@@ -201,17 +201,15 @@ static int tear_down(void **state)
 	return 0;
 }
 
-/* Entries were committed and applied, and what that began has ended. */
-static void commit(struct fixture *f, uint64_t applied, size_t bytes) ON_LOOP;
-
-static void commit(struct fixture *f, uint64_t applied, size_t bytes)
+/* Commits and applies entries, and waits for the resulting work. */
+static void commit(struct fixture *f, uint64_t applied, size_t bytes) ON_LOOP
 {
 	f->applied = applied;
-	compaction_note(&f->compaction, bytes);
+	compaction_committed(&f->compaction, bytes);
 	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
 }
 
-static void it_flushes_when_enough_was_committed(void **state)
+static void each_interval_triggers_a_flush(void **state)
 {
 	struct fixture *f = *state;
 
@@ -220,23 +218,23 @@ static void it_flushes_when_enough_was_committed(void **state)
 	assert_int_equal(f->flushes, 0);
 	commit(f, 111, 1);
 	assert_int_equal(f->flushes, 1);
-	commit(f, 120, INTERVAL - 1); /* Counted anew. */
+	commit(f, 120, INTERVAL - 1); /* The count has restarted. */
 	assert_int_equal(f->flushes, 1);
 	commit(f, 121, (size_t)10 * INTERVAL);
 	assert_int_equal(f->flushes, 2);
 }
 
-/* One interval stays, for members that were away for a moment. */
-static void what_was_flushed_the_time_before_is_forgotten(void **state)
+/* One interval is retained for members that were briefly away. */
+static void the_log_is_discarded_up_to_the_previous_flush(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
 	commit(f, 150, INTERVAL);
 	assert_int_equal(f->compact_index, 150);
-	assert_int_equal(f->forgotten, 100);
+	assert_int_equal(f->discarded, 100);
 	commit(f, 170, INTERVAL);
-	assert_int_equal(f->forgotten, 150);
+	assert_int_equal(f->discarded, 150);
 	commit(f, 170, INTERVAL); /* Nothing was applied meanwhile. */
 	assert_int_equal(f->flushes, 3);
 	assert_int_equal(f->compactions, 2);
@@ -248,9 +246,9 @@ static void only_one_flush_runs_at_a_time(void **state)
 
 	assert_on_loop();
 	f->applied = 150;
-	compaction_note(&f->compaction, INTERVAL);
-	compaction_note(&f->compaction, INTERVAL);
-	compaction_note(&f->compaction, INTERVAL);
+	compaction_committed(&f->compaction, INTERVAL);
+	compaction_committed(&f->compaction, INTERVAL);
+	compaction_committed(&f->compaction, INTERVAL);
 	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
 	assert_int_equal(f->flushes, 1);
 	/* What was committed while it ran counts for the next. */
@@ -259,32 +257,31 @@ static void only_one_flush_runs_at_a_time(void **state)
 }
 
 /*
- * A member gets a checkpoint of 142, and more from the log then. The core must
- * not compact what it has not got.
+ * A member receives a snapshot at index 142 and then needs the later entries.
  */
-static void what_a_member_needs_is_not_compacted(void **state)
+static void retained_entries_are_not_compacted(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	f->held = 142;
+	f->retained = 142;
 	commit(f, 150, INTERVAL);
 	assert_int_equal(f->compact_index, 142);
-	assert_int_equal(f->forgotten, 100);
+	assert_int_equal(f->discarded, 100);
 	commit(f, 200, INTERVAL);
 	assert_int_equal(f->compactions, 1);
-	f->held = 190;
+	f->retained = 190;
 	commit(f, 250, INTERVAL);
 	assert_int_equal(f->compact_index, 190);
-	assert_int_equal(f->forgotten, 142);
-	f->held = 0;
+	assert_int_equal(f->discarded, 142);
+	f->retained = 0;
 	commit(f, 300, INTERVAL);
 	assert_int_equal(f->compact_index, 300);
-	assert_int_equal(f->forgotten, 190);
+	assert_int_equal(f->discarded, 190);
 }
 
-/* Without room nothing is forgotten, and it is tried again. */
-static void a_full_disk_is_waited_for(void **state)
+/* The log is kept, and the flush is retried. */
+static void enospc_postpones_compaction(void **state)
 {
 	struct fixture *f = *state;
 
@@ -294,12 +291,12 @@ static void a_full_disk_is_waited_for(void **state)
 	commit(f, 160, INTERVAL);
 	assert_int_equal(f->flushes, 2);
 	assert_int_equal(f->compactions, 0);
-	assert_int_equal(f->forgotten, 0);
+	assert_int_equal(f->discarded, 0);
 	assert_int_equal(f->fault, 0);
 	f->flush_rv = 0;
 	commit(f, 170, INTERVAL);
 	assert_int_equal(f->compact_index, 170);
-	assert_int_equal(f->forgotten, 100);
+	assert_int_equal(f->discarded, 100);
 }
 
 static void a_flush_that_fails_is_a_fault(void **state)
@@ -313,19 +310,19 @@ static void a_flush_that_fails_is_a_fault(void **state)
 		commit(f, 150, INTERVAL);
 		assert_int_equal(f->fault, errors[i]);
 		assert_int_equal(f->compactions, 0);
-		assert_int_equal(f->forgotten, 0);
+		assert_int_equal(f->discarded, 0);
 	}
 }
 
-/* While a checkpoint of another node is installed, say. */
-static void a_core_that_refuses_is_asked_again(void **state)
+/* For example while a snapshot is being installed. */
+static void a_refused_compaction_is_retried(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
 	f->compact_rv = -EBUSY;
 	commit(f, 150, INTERVAL);
-	assert_int_equal(f->forgotten, 0);
+	assert_int_equal(f->discarded, 0);
 	assert_int_equal(f->fault, 0);
 	f->compact_rv = 0;
 	f->consensus = NULL;
@@ -333,79 +330,75 @@ static void a_core_that_refuses_is_asked_again(void **state)
 	assert_int_equal(f->compactions, 0);
 	f->consensus = (struct consensus *)(void *)f;
 	commit(f, 170, INTERVAL);
-	assert_int_equal(f->forgotten, 100);
+	assert_int_equal(f->discarded, 100);
 }
 
-static void after_another_database_was_installed_it_counts_anew(void **state)
+static void installing_a_snapshot_restarts_the_interval(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	compaction_note(&f->compaction, INTERVAL - 1);
+	compaction_committed(&f->compaction, INTERVAL - 1);
 	compaction_installed(&f->compaction, 500);
 	commit(f, 501, INTERVAL - 1);
 	assert_int_equal(f->flushes, 0);
 	commit(f, 510, 1);
-	assert_int_equal(f->forgotten, 500);
+	assert_int_equal(f->discarded, 500);
 }
 
-/* So many bytes are in use on the full disk, and what that began has ended. */
-static void full_with(struct fixture *f, uint64_t used) ON_LOOP;
-
-static void full_with(struct fixture *f, uint64_t used)
+/* Reports a full disk with this usage, and waits for the resulting work. */
+static void report_full(struct fixture *f, uint64_t used) ON_LOOP
 {
 	f->used = used;
 	compaction_disk_full(&f->compaction, true);
 	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
 }
 
-/* The disk has room, and what that began has ended. */
-static void has_room(struct fixture *f) ON_LOOP;
-
-static void has_room(struct fixture *f)
+/* Reports free space, and waits for the resulting work. */
+static void report_space(struct fixture *f) ON_LOOP
 {
 	compaction_disk_full(&f->compaction, false);
 	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
 }
 
-/* While there is room for it still. */
-static void what_becomes_full_is_flushed(void **state)
+/* The flush must run while there is still space for it. */
+static void a_full_disk_triggers_a_flush(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	has_room(f);
+	report_space(f);
 	assert_int_equal(f->flushes, 0);
 	f->applied = 150;
-	full_with(f, 1000);
+	report_full(f, 1000);
 	assert_int_equal(f->flushes, 1);
 	assert_int_equal(f->compact_index, 150);
-	full_with(f, 1000);
+	report_full(f, 1000);
 	assert_int_equal(f->flushes, 1);
-	has_room(f);
-	full_with(f, 5000); /* There was room for more in between. */
+	report_space(f);
+	report_full(f, 5000); /* Usage grew while there was space. */
 	assert_int_equal(f->flushes, 2);
-	full_with(f, 5000);
+	report_full(f, 5000);
 	assert_int_equal(f->reclaims, 0);
 }
 
-/* When the removal is on disk: compacting takes room, too. */
-static void what_is_removed_from_a_full_disk_is_reclaimed(void **state)
+/* The deletion is flushed first, because reclaiming needs space too. */
+static void deletions_on_a_full_disk_are_reclaimed(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	full_with(f, 1000);
-	full_with(f, 999);
+	report_full(f, 1000);
+	report_full(f, 999);
 	assert_int_equal(f->flushes, 2);
 	assert_int_equal(f->reclaims, 0);
-	full_with(f, 999);
+	report_full(f, 999);
 	assert_int_equal(f->reclaims, 1);
-	full_with(f, 1000);
-	full_with(f, 1000);
+	report_full(f, 1000);
+	report_full(f, 1000);
 	assert_int_equal(f->reclaims, 1);
-	full_with(f, 998);
-	full_with(f, 998);
+	report_full(f, 998);
+	report_full(f, 998);
 	assert_int_equal(f->flushes, 3);
 	assert_int_equal(f->reclaims, 2);
 	assert_int_equal(f->reclaim_stops, 0);
@@ -417,135 +410,136 @@ static void a_removal_stays_due_until_it_is_reclaimed(void **state)
 
 	assert_on_loop();
 	f->cannot_reclaim = true;
-	full_with(f, 1000);
-	full_with(f, 999);
-	full_with(f, 999);
+	report_full(f, 1000);
+	report_full(f, 999);
+	report_full(f, 999);
 	assert_int_equal(f->reclaims, 1);
 	f->cannot_reclaim = false;
 	for (int i = 0; i < 2; i++) {
 		f->compaction.wait_until_ms = 0;
-		full_with(f, 999);
+		report_full(f, 999);
 		assert_int_equal(f->reclaims, 2);
 	}
 }
 
-/* Beside readers some may be left each time: it would never end. */
-static void or_until_the_disk_has_room(void **state)
+/* With active readers, each reclaim may leave some behind, without end. */
+static void reclaim_retries_stop_when_space_is_free(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
 	f->cannot_reclaim = true;
-	full_with(f, 1000);
-	full_with(f, 999);
+	report_full(f, 1000);
+	report_full(f, 999);
 	for (int i = 0; i < 2; i++) {
 		f->compaction.wait_until_ms = 0;
-		has_room(f);
+		report_space(f);
 		assert_int_equal(f->reclaims, 1);
 	}
 }
 
-/* It takes room first, and the flush would find none. */
+/* A reclaim uses space before it frees any, so the flush would fail. */
 static void a_full_disk_is_not_flushed_while_it_is_reclaimed(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	full_with(f, 1000);
-	full_with(f, 900);
+	report_full(f, 1000);
+	report_full(f, 900);
 	compaction_disk_full(&f->compaction, true);
 	assert_true(f->compaction.reclaiming);
 	f->used = 800;
 	compaction_disk_full(&f->compaction, true);
-	assert_false(f->compaction.running);
+	assert_false(f->compaction.flushing);
 	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
 	assert_int_equal(f->reclaims, 1);
 	assert_int_equal(f->flushes, 2);
-	full_with(f, 800);
+	report_full(f, 800);
 	assert_int_equal(f->flushes, 3);
 }
 
-static void a_flush_that_found_no_room_is_tried_again(void **state)
+static void a_flush_is_retried_after_enospc(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	full_with(f, 1000);
+	report_full(f, 1000);
 	f->flush_rv = -ENOSPC;
-	full_with(f, 900);
-	full_with(f, 900); /* Not at once. */
+	report_full(f, 900);
+	report_full(f, 900); /* Not at once. */
 	assert_int_equal(f->flushes, 2);
 	assert_true(f->compaction.wait_until_ms <=
 		    uv_now(&f->loop.uv) + COMPACTION_RETRY_MS);
 	f->compaction.wait_until_ms = 0;
-	full_with(f, 900);
+	report_full(f, 900);
 	assert_int_equal(f->flushes, 3);
 	assert_int_equal(f->reclaims, 0);
 	f->flush_rv = 0;
 	f->compaction.wait_until_ms = 0;
-	full_with(f, 900);
-	full_with(f, 900);
+	report_full(f, 900);
+	report_full(f, 900);
 	assert_int_equal(f->flushes, 4);
 	assert_int_equal(f->reclaims, 1);
 }
 
-/* One of its own might take the room that removals need. */
-static void the_database_compacts_by_itself_while_there_is_room(void **state)
+/* A background compaction might use the space that deletions need. */
+static void background_compaction_is_off_on_a_full_disk(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
 	compaction_disk_full(&f->compaction, false);
-	compaction_disk_full(&f->compaction, true); /* Before it was told. */
+	/* Before the mode was set. */
+	compaction_disk_full(&f->compaction, true);
 	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
-	assert_int_equal(f->tellings, 2);
-	assert_int_equal(f->itself, STORE_COMPACT_OFF);
-	has_room(f);
-	assert_int_equal(f->itself, STORE_COMPACT_ON);
-	has_room(f);
-	assert_int_equal(f->tellings, 3);
+	assert_int_equal(f->mode_changes, 2);
+	assert_int_equal(f->mode, STORE_COMPACT_OFF);
+	report_space(f);
+	assert_int_equal(f->mode, STORE_COMPACT_ON);
+	report_space(f);
+	assert_int_equal(f->mode_changes, 3);
 	compaction_installed(&f->compaction, 100); /* Another database. */
 	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
-	assert_int_equal(f->tellings, 4);
-	assert_int_equal(f->itself, STORE_COMPACT_ON);
+	assert_int_equal(f->mode_changes, 4);
+	assert_int_equal(f->mode, STORE_COMPACT_ON);
 }
 
-static void that_is_put_off_until_a_burst_ends(void **state)
+static void background_compaction_is_postponed_in_a_burst(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
 	commit(f, 110, INTERVAL);
-	has_room(f);
-	assert_int_equal(f->itself, STORE_COMPACT_ON);
-	compaction_note(&f->compaction, INTERVAL);
-	compaction_note(&f->compaction, INTERVAL);
-	f->compaction.burst_until_ms = UINT64_MAX; /* However slow this is. */
-	has_room(f);
-	assert_int_equal(f->itself, STORE_COMPACT_DEFERRED);
-	full_with(f, 1000);
-	assert_int_equal(f->itself, STORE_COMPACT_OFF);
+	report_space(f);
+	assert_int_equal(f->mode, STORE_COMPACT_ON);
+	compaction_committed(&f->compaction, INTERVAL);
+	compaction_committed(&f->compaction, INTERVAL);
+	f->compaction.burst_until_ms = UINT64_MAX; /* Independent of timing. */
+	report_space(f);
+	assert_int_equal(f->mode, STORE_COMPACT_DEFERRED);
+	report_full(f, 1000);
+	assert_int_equal(f->mode, STORE_COMPACT_OFF);
 	f->compaction.burst_until_ms = uv_now(&f->loop.uv);
-	has_room(f);
-	assert_int_equal(f->itself, STORE_COMPACT_ON);
+	report_space(f);
+	assert_int_equal(f->mode, STORE_COMPACT_ON);
 }
 
-/* Else the next writer would be held back for what is long done. */
-static void a_store_that_is_behind_is_told_again(void **state)
+/* Otherwise the next writer would be throttled for a backlog that is gone. */
+static void the_throttle_rate_is_refreshed_while_not_zero(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	f->pace = 1;
-	has_room(f);
-	has_room(f);
-	f->pace = 0;
-	has_room(f);
-	assert_int_equal(f->tellings, 2);
+	f->throttle_rate = 1;
+	report_space(f);
+	report_space(f);
+	f->throttle_rate = 0;
+	report_space(f);
+	assert_int_equal(f->mode_changes, 2);
 }
 
-/* It may be tried for hours. */
-static void that_there_is_no_room_is_logged_once(void **state)
+/* The flush may be retried for hours. */
+static void enospc_is_logged_once(void **state)
 {
 	struct fixture *f = *state;
 	char line[512];
@@ -557,7 +551,7 @@ static void that_there_is_no_room_is_logged_once(void **state)
 	f->logger = (struct logger){fileno(file), LOGGER_INFO};
 	f->flush_rv = -ENOSPC;
 	for (unsigned i = 0; i < 3; i++) {
-		full_with(f, 1000);
+		report_full(f, 1000);
 		f->compaction.wait_until_ms = 0;
 	}
 	f->logger.fd = -1;
@@ -571,70 +565,70 @@ static void that_there_is_no_room_is_logged_once(void **state)
 	(void)fclose(file);
 }
 
-static void much_that_was_removed_is_reclaimed_from_any_disk(void **state)
+static void large_deletions_are_reclaimed_on_any_disk(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
 	f->used = 1000;
 	f->reclaimable = COMPACTION_REMOVED_BYTES_MIN + 250;
-	has_room(f);
+	report_space(f);
 	assert_int_equal(f->reclaims, 0);
 	f->reclaimable++;
-	has_room(f); /* Not at once. */
+	report_space(f); /* Not at once. */
 	assert_int_equal(f->reclaims, 0);
 	f->compaction.wait_until_ms = 0;
-	has_room(f);
+	report_space(f);
 	assert_int_equal(f->reclaims, 1);
 	assert_int_equal(f->flushes, 0);
 }
 
-/* One that failed, say; it does not tell. */
-static void what_was_not_reclaimed_is_tried_again(void **state)
+/* For example after a compaction that failed without reporting it. */
+static void leftover_space_is_reclaimed_later(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	full_with(f, 1000);
+	report_full(f, 1000);
 	f->reclaimable = COMPACTION_RECLAIM_BYTES_MIN + 250;
-	full_with(f, 1000);
+	report_full(f, 1000);
 	assert_int_equal(f->reclaims, 0);
 	f->reclaimable++;
 	f->compaction.wait_until_ms = 0;
-	full_with(f, 1000);
+	report_full(f, 1000);
 	assert_int_equal(f->reclaims, 1);
-	full_with(f, 1000); /* Not at once. */
+	report_full(f, 1000); /* Not at once. */
 	assert_int_equal(f->reclaims, 1);
 	assert_true(f->compaction.wait_until_ms <=
 		    uv_now(&f->loop.uv) + COMPACTION_RECLAIM_MS);
 	f->compaction.wait_until_ms = 0;
-	full_with(f, 1000);
+	report_full(f, 1000);
 	assert_int_equal(f->reclaims, 2);
 }
 
-static void reclaiming_ends_early_with_the_node(void **state)
+static void stopping_interrupts_a_reclaim(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	full_with(f, 1000);
-	full_with(f, 900);
+	report_full(f, 1000);
+	report_full(f, 900);
 	compaction_disk_full(&f->compaction, true);
 	compaction_stop(&f->compaction);
 	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
 	assert_int_equal(f->reclaim_stops, 1);
 	compaction_disk_full(&f->compaction, false);
-	full_with(f, 1);
+	report_full(f, 1);
 	assert_int_equal(f->reclaims, 1);
 }
 
-static void after_the_end_nothing_begins_and_nothing_is_forgotten(void **state)
+static void nothing_is_started_or_compacted_after_stopping(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
 	f->applied = 150;
-	compaction_note(&f->compaction, INTERVAL);
+	compaction_committed(&f->compaction, INTERVAL);
 	compaction_stop(&f->compaction);
 	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
 	assert_int_equal(f->flushes, 1);
@@ -648,28 +642,28 @@ static void after_the_end_nothing_begins_and_nothing_is_forgotten(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(it_flushes_when_enough_was_committed),
-		TEST(what_was_flushed_the_time_before_is_forgotten),
+		TEST(each_interval_triggers_a_flush),
+		TEST(the_log_is_discarded_up_to_the_previous_flush),
 		TEST(only_one_flush_runs_at_a_time),
-		TEST(what_a_member_needs_is_not_compacted),
-		TEST(a_full_disk_is_waited_for),
+		TEST(retained_entries_are_not_compacted),
+		TEST(enospc_postpones_compaction),
 		TEST(a_flush_that_fails_is_a_fault),
-		TEST(a_core_that_refuses_is_asked_again),
-		TEST(after_another_database_was_installed_it_counts_anew),
-		TEST(what_becomes_full_is_flushed),
-		TEST(what_is_removed_from_a_full_disk_is_reclaimed),
+		TEST(a_refused_compaction_is_retried),
+		TEST(installing_a_snapshot_restarts_the_interval),
+		TEST(a_full_disk_triggers_a_flush),
+		TEST(deletions_on_a_full_disk_are_reclaimed),
 		TEST(a_removal_stays_due_until_it_is_reclaimed),
-		TEST(or_until_the_disk_has_room),
+		TEST(reclaim_retries_stop_when_space_is_free),
 		TEST(a_full_disk_is_not_flushed_while_it_is_reclaimed),
-		TEST(a_flush_that_found_no_room_is_tried_again),
-		TEST(the_database_compacts_by_itself_while_there_is_room),
-		TEST(that_is_put_off_until_a_burst_ends),
-		TEST(a_store_that_is_behind_is_told_again),
-		TEST(that_there_is_no_room_is_logged_once),
-		TEST(much_that_was_removed_is_reclaimed_from_any_disk),
-		TEST(what_was_not_reclaimed_is_tried_again),
-		TEST(reclaiming_ends_early_with_the_node),
-		TEST(after_the_end_nothing_begins_and_nothing_is_forgotten),
+		TEST(a_flush_is_retried_after_enospc),
+		TEST(background_compaction_is_off_on_a_full_disk),
+		TEST(background_compaction_is_postponed_in_a_burst),
+		TEST(the_throttle_rate_is_refreshed_while_not_zero),
+		TEST(enospc_is_logged_once),
+		TEST(large_deletions_are_reclaimed_on_any_disk),
+		TEST(leftover_space_is_reclaimed_later),
+		TEST(stopping_interrupts_a_reclaim),
+		TEST(nothing_is_started_or_compacted_after_stopping),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

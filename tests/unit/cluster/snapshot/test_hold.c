@@ -68,8 +68,8 @@ static int set_up(void **state)
 	assert_non_null(f->node);
 	f->node->consensus = (struct consensus *)(void *)f;
 	f->node->compaction.flushed_index = 20;
-	f->node->transfer.follower = 2;
-	f->node->transfer.follower_index = 10;
+	f->node->sender.follower = 2;
+	f->node->sender.follower_index = 10;
 	f->view = (struct consensus_view){
 		.role = CONSENSUS_LEADER,
 		.n_members = 2,
@@ -109,7 +109,7 @@ static void it_is_kept_until_the_member_has_answered(void **state)
 {
 	struct fixture *f = *state;
 
-	f->node->transfer.follower_index = 25;
+	f->node->sender.follower_index = 25;
 	assert_int_equal(hold_log(f->node), 25);
 	f->view.members[1].match = 25;
 	assert_int_equal(hold_log(f->node), 0);

@@ -56,7 +56,7 @@ struct fixture {
 	unsigned cores;
 	unsigned released;
 	int fault;
-	int told; /* By transfer_installed(). */
+	int told; /* By snapshot_receiver_installed(). */
 };
 
 static struct fixture *now;
@@ -97,7 +97,8 @@ void __wrap_start_consensus(struct node *node, struct starting *starting);
 void __wrap_start_release(struct starting *starting);
 int __real_store_replace(struct store *store, const char *dir, struct err *err);
 int __wrap_store_replace(struct store *store, const char *dir, struct err *err);
-void __wrap_transfer_installed(struct transfer *transfer, int rv);
+void __wrap_snapshot_receiver_installed(struct snapshot_receiver *receiver,
+					int rv);
 uint64_t __wrap_vote_term(const struct vote *vote);
 
 void __wrap_applier_close(struct applier *applier)
@@ -243,9 +244,10 @@ int __wrap_store_replace(struct store *store, const char *dir, struct err *err)
 				    : __real_store_replace(store, dir, err);
 }
 
-void __wrap_transfer_installed(struct transfer *transfer, int rv)
+void __wrap_snapshot_receiver_installed(struct snapshot_receiver *receiver,
+					int rv)
 {
-	assert_ptr_equal(transfer, &now->node.transfer);
+	assert_ptr_equal(receiver, &now->node.receiver);
 	assert_int_equal(now->told, NOT_TOLD); /* Once. */
 	now->told = rv;
 }
@@ -473,10 +475,10 @@ static void it_waits_for_a_flush_and_for_the_core(void **state)
 
 	assert_on_loop();
 	arrive(f, 10);
-	f->node.compaction.running = true;
+	f->node.compaction.flushing = true;
 	install(f);
 	assert_int_equal(f->freed, 0);
-	f->node.compaction.running = false;
+	f->node.compaction.flushing = false;
 	f->node.consensus = NULL;
 	install_tick(&f->node);
 	settle(f);

@@ -1,6 +1,7 @@
 /*
- * cluster/arrival: a checkpoint that arrives: whole, or not as it should be.
- * The sender is the test; the loop, its pool and the files are real.
+ * Tests the snapshot receiver with complete, corrupt, malformed and interrupted
+ * transfers. The test plays the sender. The loop, the worker threads and the
+ * files are real.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -20,7 +21,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "cluster/snapshot/transfer_i.h"
+#include "cluster/snapshot/receive.h"
 #include "store/base/check.h"
 #include "tests/lib/fixtures/store_fixture.h"
 
@@ -30,42 +31,42 @@ enum {
 	EPOCH = 3,
 	INDEX = 50,
 	ACKS_MAX = 1024,
-	QUEUE_BYTES_MAX = 4 * TRANSFER_WINDOW_BYTES, /* As arrival.c has it. */
+	QUEUE_BYTES_MAX = 4 * WIRE_SNAPSHOT_WINDOW_BYTES, /* As in receive.c. */
 };
 
 struct fixture {
-	struct transfer transfer;
+	struct snapshot_receiver receiver;
 	struct loop loop;
 	struct logger logger;
 	struct datadir datadir;
 	char dir[TEMPDIR_MAX];
-	char db[DATADIR_PATH_MAX]; /* Where it is to arrive. */
+	char db[DATADIR_PATH_MAX]; /* The receiver's target directory. */
 	struct peer peer;
 	struct peer other;
 	bool connected;
 	bool wanted;
 	bool stopped;
-	unsigned files; /* Sent. */
+	unsigned files; /* Number of files sent. */
 
-	/* What it said. */
+	/* What the receiver sent and reported. */
 	struct {
 		uint64_t peer;
 		uint64_t stream;
 		uint64_t size;
 	} acks[ACKS_MAX];
 	unsigned n_acks;
-	unsigned arrived;
-	uint64_t asked_index;
+	unsigned received;
+	uint64_t offered_index;
 
-	/* fsync(2) fails when that many have been made; 0: never. */
+	/* The nth fsync(2) from now fails; 0 for none. */
 	atomic_uint fsyncs_left;
 };
 
 static struct fixture *now;
 
-/* ---- The rest of the node --------------------------------------------- */
+/* ---- Mocks ------------------------------------------------------------ */
 
-/* The linker puts them in the place of the real ones (--wrap). */
+/* The linker substitutes these for the real functions (--wrap). */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 struct peer *__wrap_peers_find(struct peers *peers, uint64_t id);
 bool __wrap_peers_send(struct peers *peers, uint64_t id,
@@ -89,11 +90,11 @@ bool __wrap_peers_send(struct peers *peers, uint64_t id,
 {
 	(void)peers;
 	assert_null(entries);
-	assert_int_equal(m->type, WIRE_CHECKPOINT_ACK);
+	assert_int_equal(m->type, WIRE_SNAPSHOT_ACK);
 	assert_true(now->n_acks < ACKS_MAX);
 	now->acks[now->n_acks].peer = id;
-	now->acks[now->n_acks].stream = m->checkpoint.stream;
-	now->acks[now->n_acks++].size = m->checkpoint.size;
+	now->acks[now->n_acks].stream = m->snapshot.stream;
+	now->acks[now->n_acks++].size = m->snapshot.size;
 	return true;
 }
 
@@ -111,21 +112,21 @@ static bool wanted_cb(void *ctx, uint64_t index)
 {
 	struct fixture *f = ctx;
 
-	f->asked_index = index;
+	f->offered_index = index;
 	return f->wanted;
 }
 
-static void arrived_cb(void *ctx)
+static void received_cb(void *ctx)
 {
 	struct fixture *f = ctx;
 
-	f->arrived++;
+	f->received++;
 }
 
 static int set_up(void **state)
 {
 	struct fixture *f = calloc(1, sizeof(*f));
-	struct transfer_config config;
+	struct snapshot_receiver_config config;
 
 	assert_non_null(f);
 	now = f;
@@ -140,20 +141,20 @@ static int set_up(void **state)
 	datadir_next_db(&f->datadir, f->db);
 	assert_int_equal(uv_loop_init(&f->loop.uv), 0);
 	thread_become_loop();
-	config = (struct transfer_config){
+	config = (struct snapshot_receiver_config){
 		.loop = &f->loop,
 		.datadir = &f->datadir,
 		.logger = &f->logger,
 		.ctx = f,
 		.wanted_cb = wanted_cb,
-		.arrived_cb = arrived_cb,
+		.received_cb = received_cb,
 	};
-	transfer_init(&f->transfer, &config);
+	snapshot_receiver_init(&f->receiver, &config);
 	*state = f;
 	return 0;
 }
 
-/* What the pool has in hand ends. */
+/* Waits for the worker threads. */
 static void settle(struct fixture *f)
 {
 	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
@@ -165,7 +166,7 @@ static int tear_down(void **state)
 
 	thread_become_loop();
 	if (!f->stopped) {
-		transfer_stop(&f->transfer);
+		snapshot_receiver_stop(&f->receiver);
 	}
 	settle(f);
 	assert_int_equal(uv_loop_close(&f->loop.uv), 0);
@@ -180,56 +181,55 @@ static int tear_down(void **state)
 
 static int begin(struct fixture *f, uint64_t stream)
 {
-	struct wire_message m = {.type = WIRE_CHECKPOINT_BEGIN};
+	struct wire_message m = {.type = WIRE_SNAPSHOT_BEGIN};
 
 	assert_on_loop();
-	m.checkpoint.stream = stream;
-	m.checkpoint.index = INDEX;
-	return transfer_message(&f->transfer, &f->peer, &m);
+	m.snapshot.stream = stream;
+	m.snapshot.index = INDEX;
+	return snapshot_receiver_on_message(&f->receiver, &f->peer, &m);
 }
 
 static int file(struct fixture *f, const char *name)
 {
-	struct wire_message m = {.type = WIRE_CHECKPOINT_FILE};
+	struct wire_message m = {.type = WIRE_SNAPSHOT_FILE};
 
 	assert_on_loop();
-	(void)snprintf(m.checkpoint.name, sizeof(m.checkpoint.name), "%s",
-		       name);
-	return transfer_message(&f->transfer, &f->peer, &m);
+	(void)snprintf(m.snapshot.name, sizeof(m.snapshot.name), "%s", name);
+	return snapshot_receiver_on_message(&f->receiver, &f->peer, &m);
 }
 
 static int chunk(struct fixture *f, const void *data, size_t len)
 {
 	struct wire_message m = {
-		.type = WIRE_CHECKPOINT_CHUNK, .data = data, .data_len = len};
+		.type = WIRE_SNAPSHOT_CHUNK, .data = data, .data_len = len};
 
 	assert_on_loop();
-	return transfer_message(&f->transfer, &f->peer, &m);
+	return snapshot_receiver_on_message(&f->receiver, &f->peer, &m);
 }
 
 static int end(struct fixture *f)
 {
-	struct wire_message m = {.type = WIRE_CHECKPOINT_END};
+	struct wire_message m = {.type = WIRE_SNAPSHOT_END};
 
 	assert_on_loop();
-	return transfer_message(&f->transfer, &f->peer, &m);
+	return snapshot_receiver_on_message(&f->receiver, &f->peer, &m);
 }
 
-/* What becomes of the database on its way. */
-enum spoilt { NOT_SPOILT, SPOILT_BYTE, SPOILT_CUT, SPOILT_MISSING };
+/* How to corrupt the table files. */
+enum corruption { INTACT, FLIPPED_BIT, TRUNCATED, MISSING };
 
-/* One byte in the middle of a table's first block, or its last bytes. */
-static size_t spoil(uint8_t *bytes, size_t len, enum spoilt how)
+/* Flips a bit in a table's first block, or cuts off its last bytes. */
+static size_t corrupt(uint8_t *bytes, size_t len, enum corruption how)
 {
 	assert_true(len > 32);
-	if (how == SPOILT_BYTE) {
+	if (how == FLIPPED_BIT) {
 		bytes[16] ^= 0x10;
 	}
-	return how == SPOILT_CUT ? len - 16 : len;
+	return how == TRUNCATED ? len - 16 : len;
 }
 
 static uint64_t send_file(struct fixture *f, int dir_fd, const char *name,
-			  enum spoilt how)
+			  enum corruption how)
 {
 	static uint8_t bytes[1024 * 1024];
 	int fd = openat(dir_fd, name, O_RDONLY | O_CLOEXEC);
@@ -241,11 +241,11 @@ static uint64_t send_file(struct fixture *f, int dir_fd, const char *name,
 	assert_in_range(n, 0, sizeof(bytes) - 1); /* A log may be empty. */
 	(void)close(fd);
 	len = (size_t)n;
-	if (how != NOT_SPOILT && strstr(name, ".sst") != NULL) {
-		if (how == SPOILT_MISSING) {
+	if (how != INTACT && strstr(name, ".sst") != NULL) {
+		if (how == MISSING) {
 			return 0;
 		}
-		len = spoil(bytes, len, how);
+		len = corrupt(bytes, len, how);
 	}
 	assert_int_equal(file(f, name), 0);
 	f->files++;
@@ -256,7 +256,7 @@ static uint64_t send_file(struct fixture *f, int dir_fd, const char *name,
 	return len;
 }
 
-static DIR *open_copy(struct store_fixture *source)
+static DIR *open_checkpoint(struct store_fixture *source)
 {
 	uint64_t index;
 	int dir_fd;
@@ -266,11 +266,11 @@ static DIR *open_copy(struct store_fixture *source)
 	return fdopendir(dir_fd);
 }
 
-/* All files of a small database. Returns the bytes. */
-static uint64_t send_database(struct fixture *f, enum spoilt how)
+/* Sends all files of a small database and returns their total size. */
+static uint64_t send_database(struct fixture *f, enum corruption how)
 {
 	struct store_fixture *source = fixture_new();
-	DIR *dir = open_copy(source);
+	DIR *dir = open_checkpoint(source);
 	const struct dirent *entry;
 	uint64_t bytes = 0;
 
@@ -285,7 +285,7 @@ static uint64_t send_database(struct fixture *f, enum spoilt how)
 	return bytes;
 }
 
-/* It has begun, and a file of it. */
+/* Starts a transfer and its first file. */
 static void begin_file(struct fixture *f, uint64_t stream)
 {
 	assert_on_loop();
@@ -293,7 +293,7 @@ static void begin_file(struct fixture *f, uint64_t stream)
 	assert_int_equal(file(f, "CURRENT"), 0);
 }
 
-static void send_all(struct fixture *f, uint64_t stream, enum spoilt how)
+static void send_all(struct fixture *f, uint64_t stream, enum corruption how)
 {
 	assert_on_loop();
 	assert_int_equal(begin(f, stream), 0);
@@ -301,9 +301,9 @@ static void send_all(struct fixture *f, uint64_t stream, enum spoilt how)
 	assert_int_equal(end(f), 0);
 }
 
-/* ---- Looking ---------------------------------------------------------- */
+/* ---- Assertions ------------------------------------------------------- */
 
-static bool is_there(const struct fixture *f)
+static bool dir_exists(const struct fixture *f)
 {
 	struct stat st;
 
@@ -327,24 +327,24 @@ static uint64_t last_ack(const struct fixture *f)
 	return f->acks[f->n_acks - 1].size;
 }
 
-/* It was given up: nothing of it is left, and the next one may come. */
-static void assert_given_up(struct fixture *f)
+/* Asserts that the transfer left no files and that the receiver is idle. */
+static void assert_aborted(struct fixture *f)
 {
-	assert_int_equal(f->arrived, 0);
-	assert_false(is_there(f));
-	assert_false(f->transfer.receiving.active);
+	assert_int_equal(f->received, 0);
+	assert_false(dir_exists(f));
+	assert_false(f->receiver.active);
 }
 
-/* The next one arrives. */
-static void assert_arrives(struct fixture *f, uint64_t stream)
+/* Asserts that a further snapshot is received. */
+static void assert_receives(struct fixture *f, uint64_t stream)
 {
-	unsigned arrived = f->arrived;
+	unsigned received = f->received;
 
 	assert_on_loop();
-	send_all(f, stream, NOT_SPOILT);
+	send_all(f, stream, INTACT);
 	settle(f);
-	assert_int_equal(f->arrived, arrived + 1);
-	transfer_installed(&f->transfer, 0);
+	assert_int_equal(f->received, received + 1);
+	snapshot_receiver_installed(&f->receiver, 0);
 }
 
 static void assert_has_file(struct fixture *f)
@@ -361,9 +361,9 @@ static void assert_has_file(struct fixture *f)
 	store_close(store);
 }
 
-/* ---- As it should be -------------------------------------------------- */
+/* ---- Normal operation ------------------------------------------------- */
 
-static void a_database_arrives(void **state)
+static void a_database_is_received(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t bytes;
@@ -371,13 +371,13 @@ static void a_database_arrives(void **state)
 
 	assert_on_loop();
 	assert_int_equal(begin(f, 5), 0);
-	assert_int_equal(f->asked_index, INDEX);
-	bytes = send_database(f, NOT_SPOILT);
+	assert_int_equal(f->offered_index, INDEX);
+	bytes = send_database(f, INTACT);
 	assert_int_equal(end(f), 0);
 	settle(f);
-	assert_int_equal(f->arrived, 1);
+	assert_int_equal(f->received, 1);
 	assert_int_equal(count_acks(f, WIRE_ACK_END), 0);
-	transfer_installed(&f->transfer, 0);
+	snapshot_receiver_installed(&f->receiver, 0);
 	assert_int_equal(last_ack(f), WIRE_ACK_END);
 	for (i = 0; i < f->n_acks; i++) {
 		assert_int_equal(f->acks[i].peer, PEER);
@@ -388,8 +388,8 @@ static void a_database_arrives(void **state)
 	assert_has_file(f);
 }
 
-/* So that the sender can go on. */
-static void what_was_written_is_acknowledged(void **state)
+/* The acknowledgements open the sender's window. */
+static void written_bytes_are_acknowledged(void **state)
 {
 	struct fixture *f = *state;
 	static const uint8_t bytes[3000];
@@ -404,10 +404,10 @@ static void what_was_written_is_acknowledged(void **state)
 	assert_int_equal(file(f, "000001.sst"), 0);
 	assert_int_equal(chunk(f, bytes, 1), 0);
 	settle(f);
-	assert_int_equal(last_ack(f), 3001); /* Of all files. */
+	assert_int_equal(last_ack(f), 3001); /* The total of all files. */
 }
 
-static void one_that_is_of_no_use_is_refused(void **state)
+static void an_unwanted_snapshot_is_declined(void **state)
 {
 	struct fixture *f = *state;
 
@@ -417,16 +417,16 @@ static void one_that_is_of_no_use_is_refused(void **state)
 	assert_int_equal(f->n_acks, 1);
 	assert_int_equal(f->acks[0].stream, 9);
 	assert_int_equal(f->acks[0].size, WIRE_ACK_END);
-	/* What was under way already. */
+	/* Frames that were already in flight. */
 	assert_int_equal(file(f, "CURRENT"), 0);
 	assert_int_equal(chunk(f, "x", 1), 0);
 	settle(f);
 	assert_int_equal(f->n_acks, 1);
-	assert_given_up(f);
+	assert_aborted(f);
 }
 
-/* A crash while another one arrived left it. */
-static void what_was_left_there_is_removed(void **state)
+/* A crash during an earlier transfer left the directory behind. */
+static void a_stale_directory_is_removed(void **state)
 {
 	struct fixture *f = *state;
 	char path[DATADIR_PATH_MAX + 16];
@@ -438,31 +438,30 @@ static void what_was_left_there_is_removed(void **state)
 	stale = fopen(path, "w");
 	assert_non_null(stale);
 	(void)fclose(stale);
-	assert_arrives(f, 1);
+	assert_receives(f, 1);
 	assert_int_not_equal(access(path, F_OK), 0);
 }
 
-static void one_that_cannot_be_installed_is_removed(void **state)
+static void a_failed_installation_removes_the_snapshot(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	send_all(f, 1, NOT_SPOILT);
+	send_all(f, 1, INTACT);
 	settle(f);
-	assert_int_equal(f->arrived, 1);
-	transfer_installed(&f->transfer, -EIO);
+	assert_int_equal(f->received, 1);
+	snapshot_receiver_installed(&f->receiver, -EIO);
 	settle(f);
 	assert_int_equal(last_ack(f), WIRE_ACK_END);
-	assert_false(is_there(f));
-	assert_arrives(f, 2);
+	assert_false(dir_exists(f));
+	assert_receives(f, 2);
 }
 
-/* ---- Damage ----------------------------------------------------------- */
+/* ---- Corruption ------------------------------------------------------- */
 
-static void a_damaged_one_is_not_installed(void **state)
+static void a_corrupt_snapshot_is_not_installed(void **state)
 {
-	static const enum spoilt how[] = {SPOILT_BYTE, SPOILT_CUT,
-					  SPOILT_MISSING};
+	static const enum corruption how[] = {FLIPPED_BIT, TRUNCATED, MISSING};
 	struct fixture *f = *state;
 	size_t i;
 
@@ -470,15 +469,15 @@ static void a_damaged_one_is_not_installed(void **state)
 	for (i = 0; i < ARRAY_SIZE(how); i++) {
 		send_all(f, i + 1, how[i]);
 		settle(f);
-		assert_int_equal(last_ack(f), WIRE_ACK_DAMAGED);
-		assert_int_equal(count_acks(f, WIRE_ACK_DAMAGED), i + 1);
+		assert_int_equal(last_ack(f), WIRE_ACK_CORRUPT);
+		assert_int_equal(count_acks(f, WIRE_ACK_CORRUPT), i + 1);
 		assert_int_equal(count_acks(f, WIRE_ACK_END), 0);
-		assert_given_up(f);
+		assert_aborted(f);
 	}
-	assert_arrives(f, 9);
+	assert_receives(f, 9);
 }
 
-static void nothing_is_not_a_database(void **state)
+static void an_empty_snapshot_is_not_installed(void **state)
 {
 	struct fixture *f = *state;
 
@@ -487,37 +486,39 @@ static void nothing_is_not_a_database(void **state)
 	assert_int_equal(end(f), 0);
 	settle(f);
 	assert_true(last_ack(f) == WIRE_ACK_END ||
-		    last_ack(f) == WIRE_ACK_DAMAGED);
-	assert_given_up(f);
+		    last_ack(f) == WIRE_ACK_CORRUPT);
+	assert_aborted(f);
 }
 
-/* Each fsync(2) in turn. */
-static void what_cannot_be_synced_is_not_installed(void **state)
+/* Fails each fsync(2) in turn. */
+static void an_fsync_failure_aborts_the_transfer(void **state)
 {
 	struct fixture *f = *state;
 	unsigned n;
 
 	assert_on_loop();
-	for (n = 1; f->arrived == 0; n++) {
+	for (n = 1; f->received == 0; n++) {
 		assert_in_range(n, 1, 100);
 		f->fsyncs_left = n;
 		f->n_acks = 0;
 		f->files = 0;
-		send_all(f, n, NOT_SPOILT);
+		send_all(f, n, INTACT);
 		settle(f);
 		if (f->fsyncs_left == 0) {
 			assert_int_equal(last_ack(f), WIRE_ACK_END);
-			assert_given_up(f);
+			assert_aborted(f);
 		}
 	}
-	/* The files, their directory, twice the one above: each failed once. */
+	/*
+	 * One fsync for each file, one for the directory, two for its parent.
+	 */
 	assert_int_equal(n - 2, f->files + 3);
-	transfer_installed(&f->transfer, 0);
+	snapshot_receiver_installed(&f->receiver, 0);
 }
 
-/* ---- Hostile ---------------------------------------------------------- */
+/* ---- Protocol violations ---------------------------------------------- */
 
-static void only_names_of_rocksdb_are_files(void **state)
+static void invalid_file_names_are_refused(void **state)
 {
 	static const char *const bad[] = {
 		"",        ".",   "..",   "../up",       "/tmp/x", "a/b",
@@ -543,7 +544,7 @@ static void only_names_of_rocksdb_are_files(void **state)
 	assert_int_equal(count_acks(f, WIRE_ACK_END), 0);
 }
 
-static void bytes_without_a_file_end_it(void **state)
+static void a_chunk_without_a_file_aborts_the_transfer(void **state)
 {
 	struct fixture *f = *state;
 
@@ -552,11 +553,11 @@ static void bytes_without_a_file_end_it(void **state)
 	assert_int_equal(chunk(f, "x", 1), 0);
 	settle(f);
 	assert_int_equal(last_ack(f), WIRE_ACK_END);
-	assert_given_up(f);
-	assert_arrives(f, 2);
+	assert_aborted(f);
+	assert_receives(f, 2);
 }
 
-static void the_same_file_twice_ends_it(void **state)
+static void a_duplicate_file_aborts_the_transfer(void **state)
 {
 	struct fixture *f = *state;
 
@@ -566,12 +567,12 @@ static void the_same_file_twice_ends_it(void **state)
 	assert_int_equal(chunk(f, "x", 1), 0);
 	settle(f);
 	assert_int_equal(last_ack(f), WIRE_ACK_END);
-	assert_given_up(f);
-	assert_arrives(f, 2);
+	assert_aborted(f);
+	assert_receives(f, 2);
 }
 
-/* The sender does not wait for what it was told. */
-static void too_much_at_once_is_refused(void **state)
+/* The sender ignores the window. */
+static void exceeding_the_queue_limit_is_refused(void **state)
 {
 	struct fixture *f = *state;
 	uint8_t *bytes = check_calloc(1, WIRE_CHUNK_MAX);
@@ -583,46 +584,48 @@ static void too_much_at_once_is_refused(void **state)
 		taken += WIRE_CHUNK_MAX;
 		assert_true(taken <= QUEUE_BYTES_MAX + WIRE_CHUNK_MAX);
 	}
-	/* One that keeps to the rules has twice the window in flight. */
-	assert_true(taken >= (size_t)2 * TRANSFER_WINDOW_BYTES);
+	/* The queue must have space for twice the window. */
+	assert_true(taken >= (size_t)2 * WIRE_SNAPSHOT_WINDOW_BYTES);
 	assert_int_equal(chunk(f, bytes, 1), -EPROTO);
 	free(bytes);
-	/* The connection is closed then. */
-	transfer_lost(&f->transfer, PEER);
+	/* The caller then closes the connection. */
+	snapshot_receiver_peer_lost(&f->receiver, PEER);
 	settle(f);
-	assert_given_up(f);
+	assert_aborted(f);
 
-	begin_file(f, 2); /* Frames without bytes are counted, too. */
+	begin_file(f, 2); /* Frames without data count too. */
 	for (taken = 0; file(f, "CURRENT") == 0; taken++) {
 		assert_true(taken < QUEUE_BYTES_MAX / 64);
 	}
-	transfer_lost(&f->transfer, PEER);
+	snapshot_receiver_peer_lost(&f->receiver, PEER);
 	settle(f);
-	assert_given_up(f);
+	assert_aborted(f);
 }
 
-static void only_the_connection_that_began_it_goes_on(void **state)
+static void frames_from_other_connections_are_ignored(void **state)
 {
-	struct wire_message m = {.type = WIRE_CHECKPOINT_CHUNK,
+	struct wire_message m = {.type = WIRE_SNAPSHOT_CHUNK,
 				 .data = (const uint8_t *)"wrong",
 				 .data_len = 5};
 	struct fixture *f = *state;
 
 	assert_on_loop();
 	begin_file(f, 1);
-	assert_int_equal(transfer_message(&f->transfer, &f->other, &m), 0);
+	assert_int_equal(
+		snapshot_receiver_on_message(&f->receiver, &f->other, &m), 0);
 	f->peer.epoch++;
-	assert_int_equal(transfer_message(&f->transfer, &f->peer, &m), 0);
+	assert_int_equal(
+		snapshot_receiver_on_message(&f->receiver, &f->peer, &m), 0);
 	f->peer.epoch--;
 	settle(f);
 	assert_int_equal(last_ack(f), 0); /* Nothing was written. */
-	assert_true(is_there(f));
-	transfer_lost(&f->transfer, OTHER);
+	assert_true(dir_exists(f));
+	snapshot_receiver_peer_lost(&f->receiver, OTHER);
 	settle(f);
-	assert_true(is_there(f));
+	assert_true(dir_exists(f));
 }
 
-/* ---- One that ends before it is whole --------------------------------- */
+/* ---- Interrupted transfers -------------------------------------------- */
 
 static void a_sender_that_dies_leaves_nothing(void **state)
 {
@@ -636,42 +639,43 @@ static void a_sender_that_dies_leaves_nothing(void **state)
 		f->n_acks = 0;
 		begin_file(f, i + 1);
 		assert_int_equal(chunk(f, "x", 1), 0);
-		if (settled) { /* Else while the pool writes. */
+		if (settled) { /* Otherwise the worker is still writing. */
 			settle(f);
 			f->n_acks = 0;
 		}
 		f->connected = false;
-		transfer_lost(&f->transfer, PEER);
-		transfer_lost(&f->transfer, PEER); /* Once is enough. */
+		snapshot_receiver_peer_lost(&f->receiver, PEER);
+		snapshot_receiver_peer_lost(&f->receiver,
+					    PEER); /* Repeating is harmless. */
 		assert_int_equal(chunk(f, "x", 1), 0);
 		settle(f);
-		assert_int_equal(f->n_acks, 0); /* There is nobody. */
-		assert_given_up(f);
+		assert_int_equal(f->n_acks, 0); /* There is no connection. */
+		assert_aborted(f);
 	}
 	f->connected = true;
 	f->peer.epoch++;
-	assert_arrives(f, 3);
+	assert_receives(f, 3);
 }
 
-/* Nobody hears the acknowledgements; all of it is there, though. */
-static void a_sender_that_dies_after_the_end_is_not_missed(void **state)
+/* The snapshot is complete, although no ACK can be delivered. */
+static void a_disconnect_after_end_does_not_abort(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	send_all(f, 1, NOT_SPOILT);
+	send_all(f, 1, INTACT);
 	f->connected = false;
-	transfer_lost(&f->transfer, PEER);
+	snapshot_receiver_peer_lost(&f->receiver, PEER);
 	settle(f);
 	assert_int_equal(f->n_acks, 0);
-	assert_int_equal(f->arrived, 1);
-	transfer_lost(&f->transfer, PEER);
-	transfer_installed(&f->transfer, 0);
-	assert_true(is_there(f));
+	assert_int_equal(f->received, 1);
+	snapshot_receiver_peer_lost(&f->receiver, PEER);
+	snapshot_receiver_installed(&f->receiver, 0);
+	assert_true(dir_exists(f));
 }
 
-/* The same peer by a new connection: the acknowledgement is not for it. */
-static void a_new_connection_hears_nothing_of_the_old_one(void **state)
+/* An ACK must not go to a new connection of the same peer. */
+static void acks_do_not_go_to_a_new_connection(void **state)
 {
 	struct fixture *f = *state;
 
@@ -682,7 +686,7 @@ static void a_new_connection_hears_nothing_of_the_old_one(void **state)
 	assert_int_equal(f->n_acks, 0);
 }
 
-static void another_one_takes_its_place_later(void **state)
+static void a_second_begin_aborts_both_transfers(void **state)
 {
 	struct fixture *f = *state;
 
@@ -693,47 +697,45 @@ static void another_one_takes_its_place_later(void **state)
 	assert_int_equal(f->acks[0].size, WIRE_ACK_END);
 	assert_int_equal(chunk(f, "of 2", 4), 0);
 	settle(f);
-	assert_given_up(f);
-	assert_arrives(f, 3);
+	assert_aborted(f);
+	assert_receives(f, 3);
 }
 
 /*
- * The sender gave up waiting, began again, and has sent more before it hears
- * that this node is still busy with the one before.
+ * The sender times out, starts again, and sends more frames before it learns
+ * that this node is still busy with the first snapshot.
  */
-static void what_follows_the_end_is_of_another_one(void **state)
+static void frames_after_end_are_ignored(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	send_all(f, 1, NOT_SPOILT);
-	assert_int_equal(begin(f, 2), 0); /* It is being written. */
+	send_all(f, 1, INTACT);
+	assert_int_equal(begin(f, 2), 0); /* The first is being written. */
 	assert_int_equal(last_ack(f), WIRE_ACK_END);
 	assert_int_equal(f->acks[f->n_acks - 1].stream, 2);
 	assert_int_equal(file(f, "of-2"), 0);
 	assert_int_equal(chunk(f, "of 2", 4), 0);
 	settle(f);
-	assert_int_equal(f->arrived, 1);
-	assert_int_equal(begin(f, 3), 0); /* It is being installed. */
+	assert_int_equal(f->received, 1);
+	assert_int_equal(begin(f, 3), 0); /* The first is being installed. */
 	assert_int_equal(file(f, "of-3"), 0);
 	assert_int_equal(chunk(f, "of 3", 4), 0);
-	transfer_installed(&f->transfer, 0);
-	assert_arrives(f, 4);
+	snapshot_receiver_installed(&f->receiver, 0);
+	assert_receives(f, 4);
 }
 
-/* ---- The end ---------------------------------------------------------- */
+/* ---- Stopping --------------------------------------------------------- */
 
-static void stop(struct fixture *f) ON_LOOP;
-
-static void stop(struct fixture *f)
+static void stop(struct fixture *f) ON_LOOP
 {
-	transfer_stop(&f->transfer);
+	snapshot_receiver_stop(&f->receiver);
 	f->stopped = true;
 	begin_file(f, 99);
 	settle(f);
 }
 
-static void stopped_in_the_middle_it_leaves_nothing(void **state)
+static void stopping_during_a_transfer_leaves_nothing(void **state)
 {
 	struct fixture *f = *state;
 
@@ -741,58 +743,58 @@ static void stopped_in_the_middle_it_leaves_nothing(void **state)
 	begin_file(f, 1);
 	assert_int_equal(chunk(f, "x", 1), 0);
 	stop(f);
-	assert_given_up(f);
+	assert_aborted(f);
 }
 
-static void stopped_after_the_end_it_leaves_nothing(void **state)
+static void stopping_after_end_leaves_nothing(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	send_all(f, 1, NOT_SPOILT);
+	send_all(f, 1, INTACT);
 	stop(f);
-	assert_given_up(f);
+	assert_aborted(f);
 }
 
-/* Whoever installs it has it in hand. */
-static void stopped_while_it_is_installed_it_stays(void **state)
+/* The installer owns the directory by then. */
+static void stopping_during_installation_keeps_the_files(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	send_all(f, 1, NOT_SPOILT);
+	send_all(f, 1, INTACT);
 	settle(f);
-	assert_int_equal(f->arrived, 1);
+	assert_int_equal(f->received, 1);
 	stop(f);
-	assert_true(is_there(f));
-	transfer_installed(&f->transfer, 0);
-	assert_true(is_there(f));
+	assert_true(dir_exists(f));
+	snapshot_receiver_installed(&f->receiver, 0);
+	assert_true(dir_exists(f));
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(a_database_arrives),
-		TEST(what_was_written_is_acknowledged),
-		TEST(one_that_is_of_no_use_is_refused),
-		TEST(what_was_left_there_is_removed),
-		TEST(one_that_cannot_be_installed_is_removed),
-		TEST(a_damaged_one_is_not_installed),
-		TEST(nothing_is_not_a_database),
-		TEST(what_cannot_be_synced_is_not_installed),
-		TEST(only_names_of_rocksdb_are_files),
-		TEST(bytes_without_a_file_end_it),
-		TEST(the_same_file_twice_ends_it),
-		TEST(too_much_at_once_is_refused),
-		TEST(only_the_connection_that_began_it_goes_on),
+		TEST(a_database_is_received),
+		TEST(written_bytes_are_acknowledged),
+		TEST(an_unwanted_snapshot_is_declined),
+		TEST(a_stale_directory_is_removed),
+		TEST(a_failed_installation_removes_the_snapshot),
+		TEST(a_corrupt_snapshot_is_not_installed),
+		TEST(an_empty_snapshot_is_not_installed),
+		TEST(an_fsync_failure_aborts_the_transfer),
+		TEST(invalid_file_names_are_refused),
+		TEST(a_chunk_without_a_file_aborts_the_transfer),
+		TEST(a_duplicate_file_aborts_the_transfer),
+		TEST(exceeding_the_queue_limit_is_refused),
+		TEST(frames_from_other_connections_are_ignored),
 		TEST(a_sender_that_dies_leaves_nothing),
-		TEST(a_sender_that_dies_after_the_end_is_not_missed),
-		TEST(a_new_connection_hears_nothing_of_the_old_one),
-		TEST(another_one_takes_its_place_later),
-		TEST(what_follows_the_end_is_of_another_one),
-		TEST(stopped_in_the_middle_it_leaves_nothing),
-		TEST(stopped_after_the_end_it_leaves_nothing),
-		TEST(stopped_while_it_is_installed_it_stays),
+		TEST(a_disconnect_after_end_does_not_abort),
+		TEST(acks_do_not_go_to_a_new_connection),
+		TEST(a_second_begin_aborts_both_transfers),
+		TEST(frames_after_end_are_ignored),
+		TEST(stopping_during_a_transfer_leaves_nothing),
+		TEST(stopping_after_end_leaves_nothing),
+		TEST(stopping_during_installation_keeps_the_files),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

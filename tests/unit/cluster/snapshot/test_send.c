@@ -1,6 +1,6 @@
 /*
- * cluster/transfer: a checkpoint that is sent: all of it, no faster than the
- * receiver wants, and cleaned up whatever ends it.
+ * Tests the snapshot sender: completeness, flow control, log retention, and
+ * cleanup after every kind of failure.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -18,33 +18,32 @@
 #include <unistd.h>
 
 #include "store/base/check.h"
-#include "tests/lib/fixtures/transfer_fixture.h"
+#include "tests/lib/fixtures/sender_fixture.h"
 
 #define TEST(name)                                                             \
-	cmocka_unit_test_setup_teardown(name, transfer_fixture_set_up,         \
-					transfer_fixture_tear_down)
+	cmocka_unit_test_setup_teardown(name, sender_fixture_set_up,           \
+					sender_fixture_tear_down)
 
 /* ---- The receiver ----------------------------------------------------- */
 
-static void send_to(struct transfer_fixture *f, uint64_t id) ON_LOOP;
-
-static void send_to(struct transfer_fixture *f, uint64_t id)
+static void send_to(struct sender_fixture *f, uint64_t id) ON_LOOP
 {
-	f->later_ms += TRANSFER_PAUSE_MS;         /* Since the last one. */
-	(void)uv_run(&f->loop.uv, UV_RUN_NOWAIT); /* What time is it? */
-	transfer_send(&f->transfer, id);
+	f->offset_ms += SNAPSHOT_PAUSE_MS;        /* Skip the pause. */
+	(void)uv_run(&f->loop.uv, UV_RUN_NOWAIT); /* Update the loop's clock. */
+	snapshot_sender_start(&f->sender, id);
 }
 
-/* It waits for the receiver, or there is nothing to do. */
-static bool is_waiting(const struct transfer_fixture *f)
+/* Returns whether the sender is idle or waits for the receiver. */
+static bool is_waiting(const struct sender_fixture *f)
 {
-	const struct sending *s = &f->transfer.sending;
+	const struct snapshot_sender *s = &f->sender;
 
-	return !s->working && (s->phase != SENDING_FILES ||
-			       s->sent - s->acked >= TRANSFER_WINDOW_BYTES);
+	return !s->working &&
+	       (s->phase != SENDER_STREAMING ||
+		s->sent - s->acked >= WIRE_SNAPSHOT_WINDOW_BYTES);
 }
 
-static void settle(struct transfer_fixture *f)
+static void settle(struct sender_fixture *f)
 {
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
 
@@ -54,51 +53,44 @@ static void settle(struct transfer_fixture *f)
 	}
 }
 
-static void settle_idle(struct transfer_fixture *f)
+static void settle_idle(struct sender_fixture *f)
 {
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
 
-	while (f->transfer.sending.phase != SENDING_IDLE) {
+	while (f->sender.phase != SENDER_IDLE) {
 		assert_true(clock_ms() < deadline_ms);
 		(void)uv_run(&f->loop.uv, UV_RUN_ONCE);
 	}
 }
 
-static void ack_of(struct transfer_fixture *f, const struct peer *peer,
-		   uint64_t stream, uint64_t size) ON_LOOP;
-
-static void ack_of(struct transfer_fixture *f, const struct peer *peer,
-		   uint64_t stream, uint64_t size)
+static void ack_of(struct sender_fixture *f, const struct peer *peer,
+		   uint64_t stream, uint64_t size) ON_LOOP
 {
-	struct wire_message m = {.type = WIRE_CHECKPOINT_ACK};
+	struct wire_message m = {.type = WIRE_SNAPSHOT_ACK};
 
-	m.checkpoint.stream = stream;
-	m.checkpoint.size = size;
-	assert_int_equal(transfer_message(&f->transfer, peer, &m), 0);
+	m.snapshot.stream = stream;
+	m.snapshot.size = size;
+	snapshot_sender_on_ack(&f->sender, peer, &m.snapshot);
 }
 
-/* As the receiver of what is being sent says it. */
-static void ack(struct transfer_fixture *f, uint64_t size) ON_LOOP;
-
-static void ack(struct transfer_fixture *f, uint64_t size)
+/* Acknowledges the current transfer as its receiver. */
+static void ack(struct sender_fixture *f, uint64_t size) ON_LOOP
 {
-	ack_of(f, &f->peer, f->transfer.sending.stream, size);
+	ack_of(f, &f->peer, f->sender.stream, size);
 }
 
-/* Sends all, to one who takes it as it comes, up to the END. */
-static void send_all(struct transfer_fixture *f) ON_LOOP;
-
-static void send_all(struct transfer_fixture *f)
+/* Sends a snapshot up to END, acknowledging all data. */
+static void send_all(struct sender_fixture *f) ON_LOOP
 {
 	send_to(f, PEER);
 	settle(f);
-	while (f->transfer.sending.phase == SENDING_FILES) {
+	while (f->sender.phase == SENDER_STREAMING) {
 		ack(f, f->bytes);
 		settle(f);
 	}
 }
 
-static void make_large(struct transfer_fixture *f)
+static void create_large_file(struct sender_fixture *f)
 {
 	uint64_t ino = fixture_create(f->source, STORE_ROOT_INO, "large", "");
 	uint8_t *data = check_malloc(LARGE);
@@ -120,18 +112,16 @@ static void make_large(struct transfer_fixture *f)
 	thread_become_loop();
 }
 
-static const struct wire_checkpoint *frame(const struct transfer_fixture *f,
-					   unsigned i, enum wire_type type)
+static const struct wire_snapshot *frame(const struct sender_fixture *f,
+					 unsigned i, enum wire_type type)
 {
 	assert_true(i < f->n);
 	assert_int_equal(f->frames[i].type, type);
-	return &f->frames[i].checkpoint;
+	return &f->frames[i].snapshot;
 }
 
-/* Nothing is under way, and the copy is no more. */
-static void assert_ended(struct transfer_fixture *f) ON_LOOP;
-
-static void assert_ended(struct transfer_fixture *f)
+/* Asserts that the transfer has ended and the checkpoint is deleted. */
+static void assert_ended(struct sender_fixture *f) ON_LOOP
 {
 	char path[TEMPDIR_MAX + 16];
 
@@ -139,12 +129,12 @@ static void assert_ended(struct transfer_fixture *f)
 	assert_int_equal(f->ends, f->checkpoints);
 	(void)snprintf(path, sizeof(path), "%s/copy", f->source->db);
 	assert_int_not_equal(access(path, F_OK), 0);
-	f->transfer.follower = 0; /* It has the log behind it, too. */
-	assert_int_equal(transfer_holds(&f->transfer), 0);
-	assert_int_equal(transfer_sent(&f->transfer), 0);
+	f->sender.follower = 0; /* As if the follower had caught up. */
+	assert_int_equal(snapshot_sender_retained_index(&f->sender), 0);
+	assert_int_equal(snapshot_sender_progress(&f->sender), 0);
 }
 
-static void assert_has_large(struct transfer_fixture *f)
+static void assert_has_large(struct sender_fixture *f)
 {
 	struct store_config config = {.dir = f->dir};
 	struct store *store;
@@ -158,63 +148,63 @@ static void assert_has_large(struct transfer_fixture *f)
 	store_close(store);
 }
 
-/* ---- As it should be -------------------------------------------------- */
+/* ---- Normal operation ------------------------------------------------- */
 
-static void what_is_sent_is_a_database(void **state)
+static void the_sent_files_form_a_database(void **state)
 {
-	struct transfer_fixture *f = *state;
-	const struct wire_checkpoint *m;
+	struct sender_fixture *f = *state;
+	const struct wire_snapshot *m;
 	uint64_t left = 0;
 	unsigned i;
 
 	assert_on_loop();
-	make_large(f);
+	create_large_file(f);
 	f->extra = ".hidden";
 	send_all(f);
-	m = frame(f, 0, WIRE_CHECKPOINT_BEGIN);
+	m = frame(f, 0, WIRE_SNAPSHOT_BEGIN);
 	assert_int_equal(m->index, f->source->index);
-	assert_int_equal(m->stream, f->transfer.sending.stream);
+	assert_int_equal(m->stream, f->sender.stream);
 	for (i = 1; i < f->n - 1; i++) {
-		if (f->frames[i].type == WIRE_CHECKPOINT_CHUNK) {
+		if (f->frames[i].type == WIRE_SNAPSHOT_CHUNK) {
 			assert_in_range(f->frames[i].data_len, 1, left);
 			left -= f->frames[i].data_len;
 			continue;
 		}
-		assert_int_equal(left, 0); /* As long as was said. */
-		m = frame(f, i, WIRE_CHECKPOINT_FILE);
+		assert_int_equal(left, 0); /* The announced size was exact. */
+		m = frame(f, i, WIRE_SNAPSHOT_FILE);
 		assert_int_not_equal(m->name[0], '.');
 		left = m->size;
 	}
 	assert_int_equal(left, 0);
-	(void)frame(f, f->n - 1, WIRE_CHECKPOINT_END);
+	(void)frame(f, f->n - 1, WIRE_SNAPSHOT_END);
 	ack(f, WIRE_ACK_END);
 	assert_ended(f);
 	assert_int_equal(f->verifies, 0);
 	assert_has_large(f);
 }
 
-static void no_more_than_the_window_is_under_way(void **state)
+static void the_window_limits_unacknowledged_bytes(void **state)
 {
-	struct transfer_fixture *f = *state;
+	struct sender_fixture *f = *state;
 	uint64_t sent;
 
 	assert_on_loop();
-	make_large(f);
+	create_large_file(f);
 	send_to(f, PEER);
 	settle(f);
 	sent = f->bytes;
-	assert_in_range(sent, TRANSFER_WINDOW_BYTES,
-			TRANSFER_WINDOW_BYTES + WIRE_CHUNK_MAX - 1);
+	assert_in_range(sent, WIRE_SNAPSHOT_WINDOW_BYTES,
+			WIRE_SNAPSHOT_WINDOW_BYTES + WIRE_CHUNK_MAX - 1);
 	/* Less than a chunk has arrived: the window is still full. */
-	ack(f, sent - TRANSFER_WINDOW_BYTES);
+	ack(f, sent - WIRE_SNAPSHOT_WINDOW_BYTES);
 	settle(f);
 	assert_int_equal(f->bytes, sent);
-	/* It knows more than it was sent; it forgets; it is not asked. */
+	/* Ignored: too large, too small, or of another transfer. */
 	ack(f, sent + 1);
 	ack(f, UINT64_MAX - 2);
 	ack(f, 0);
-	ack_of(f, &f->peer, f->transfer.sending.stream + 1, sent);
-	ack_of(f, &f->other, f->transfer.sending.stream, sent);
+	ack_of(f, &f->peer, f->sender.stream + 1, sent);
+	ack_of(f, &f->other, f->sender.stream, sent);
 	f->peer.epoch++;
 	ack(f, sent);
 	f->peer.epoch--;
@@ -223,134 +213,140 @@ static void no_more_than_the_window_is_under_way(void **state)
 	ack(f, sent);
 	settle(f);
 	assert_true(f->bytes > sent);
-	assert_true(f->bytes <= sent + TRANSFER_WINDOW_BYTES + WIRE_CHUNK_MAX);
+	assert_true(f->bytes <=
+		    sent + WIRE_SNAPSHOT_WINDOW_BYTES + WIRE_CHUNK_MAX);
 }
 
-/* While the clock stands, no more than belongs to the next moment. */
-static void it_goes_no_faster_than_the_rate(void **state)
+/*
+ * With the clock frozen, at most one millisecond's worth and a chunk is sent.
+ */
+static void the_rate_is_limited(void **state)
 {
-	struct transfer_fixture *f = *state;
+	struct sender_fixture *f = *state;
 	unsigned i;
 
 	assert_on_loop();
-	make_large(f);
-	f->stands_at_ms = 1000;
+	create_large_file(f);
+	f->frozen_ms = 1000;
 	send_to(f, PEER);
 	for (i = 0; i < 100; i++) {
 		(void)uv_run(&f->loop.uv, UV_RUN_ONCE);
 	}
-	assert_in_range(f->bytes, 1, WIRE_CHUNK_MAX + TRANSFER_RATE / 1000 - 1);
-	f->stands_at_ms = 2000;
+	assert_in_range(f->bytes, 1,
+			WIRE_CHUNK_MAX + SNAPSHOT_SEND_RATE / 1000 - 1);
+	f->frozen_ms = 2000;
 	settle(f);
-	assert_true(f->bytes >= TRANSFER_WINDOW_BYTES);
+	assert_true(f->bytes >= WIRE_SNAPSHOT_WINDOW_BYTES);
 }
 
-static void one_is_sent_at_a_time(void **state)
+static void only_one_snapshot_is_sent_at_a_time(void **state)
 {
-	struct transfer_fixture *f = *state;
+	struct sender_fixture *f = *state;
 	uint64_t stream;
 
 	assert_on_loop();
 	send_to(f, PEER);
-	stream = f->transfer.sending.stream;
+	stream = f->sender.stream;
 	send_to(f, OTHER);
 	send_to(f, PEER);
 	settle(f);
 	send_to(f, OTHER);
-	assert_int_equal(f->transfer.sending.peer, PEER);
-	assert_int_equal(f->transfer.sending.stream, stream);
+	assert_int_equal(f->sender.peer, PEER);
+	assert_int_equal(f->sender.stream, stream);
 	assert_int_equal(f->checkpoints, 1);
 	ack(f, WIRE_ACK_END);
-	transfer_send(&f->transfer, PEER); /* It is not cleaned up yet. */
+	snapshot_sender_start(&f->sender, PEER); /* Cleanup is still running. */
 	assert_ended(f);
 	assert_int_equal(f->checkpoints, 1);
 	send_to(f, PEER);
 	settle(f);
 	assert_int_equal(f->checkpoints, 2);
-	assert_int_not_equal(f->transfer.sending.stream, stream);
+	assert_int_not_equal(f->sender.stream, stream);
 }
 
-static void who_is_not_connected_is_sent_nothing(void **state)
+static void a_disconnected_peer_is_sent_nothing(void **state)
 {
-	struct transfer_fixture *f = *state;
+	struct sender_fixture *f = *state;
 
 	assert_on_loop();
-	f->peer.link = NULL;
+	f->peer.connection = NULL;
 	send_to(f, PEER);
 	f->connected = false;
 	send_to(f, PEER);
-	assert_int_equal(f->transfer.sending.phase, SENDING_IDLE);
+	assert_int_equal(f->sender.phase, SENDER_IDLE);
 	assert_int_equal(f->checkpoints, 0);
 }
 
-/* What the receiver needs next must not be forgotten. */
-static void the_log_behind_it_is_held(void **state)
+/* The receiver needs the entries that follow the snapshot. */
+static void the_log_is_retained_during_a_transfer(void **state)
 {
-	struct transfer_fixture *f = *state;
+	struct sender_fixture *f = *state;
 	uint64_t index = f->source->index;
 
 	assert_on_loop();
-	assert_int_equal(transfer_holds(&f->transfer), 0);
+	assert_int_equal(snapshot_sender_retained_index(&f->sender), 0);
 	send_to(f, PEER);
 	(void)fixture_create(f->source, STORE_ROOT_INO, "meanwhile", "");
 	thread_become_loop();
-	assert_int_equal(transfer_holds(&f->transfer), index);
+	assert_int_equal(snapshot_sender_retained_index(&f->sender), index);
 	settle(f);
 	(void)fixture_create(f->source, STORE_ROOT_INO, "later", "");
 	thread_become_loop();
-	assert_in_range(transfer_holds(&f->transfer), index, index + 1);
-	transfer_lost(&f->transfer, PEER);
-	assert_int_equal(transfer_holds(&f->transfer), 0);
+	assert_in_range(snapshot_sender_retained_index(&f->sender), index,
+			index + 1);
+	snapshot_sender_peer_lost(&f->sender, PEER);
+	assert_int_equal(snapshot_sender_retained_index(&f->sender), 0);
 }
 
-/* Much may have been written since the copy was made. */
-static void the_log_is_held_until_it_has_caught_up(void **state)
+/* Much may have been written since the checkpoint was created. */
+static void the_log_is_retained_until_the_follower_catches_up(void **state)
 {
-	struct transfer_fixture *f = *state;
+	struct sender_fixture *f = *state;
 	uint64_t index = f->source->index;
 
 	assert_on_loop();
 	send_all(f);
 	ack(f, WIRE_ACK_END);
 	settle(f);
-	assert_int_equal(f->transfer.follower, PEER);
-	assert_int_equal(transfer_holds(&f->transfer), index);
-	transfer_followed(&f->transfer, 0); /* It has not answered yet. */
-	assert_int_equal(transfer_holds(&f->transfer), index);
-	transfer_followed(&f->transfer, index + 5);
-	assert_int_equal(transfer_holds(&f->transfer), index + 5);
+	assert_int_equal(f->sender.follower, PEER);
+	assert_int_equal(snapshot_sender_retained_index(&f->sender), index);
+	snapshot_sender_follower_matched(&f->sender,
+					 0); /* It has not answered yet. */
+	assert_int_equal(snapshot_sender_retained_index(&f->sender), index);
+	snapshot_sender_follower_matched(&f->sender, index + 5);
+	assert_int_equal(snapshot_sender_retained_index(&f->sender), index + 5);
 	send_to(f, OTHER);
-	assert_int_equal(transfer_holds(&f->transfer), index);
-	transfer_lost(&f->transfer, OTHER);
+	assert_int_equal(snapshot_sender_retained_index(&f->sender), index);
+	snapshot_sender_peer_lost(&f->sender, OTHER);
 	settle(f);
-	assert_int_equal(transfer_holds(&f->transfer), index + 5);
-	transfer_lost(&f->transfer, PEER);
-	assert_int_equal(transfer_holds(&f->transfer), 0);
+	assert_int_equal(snapshot_sender_retained_index(&f->sender), index + 5);
+	snapshot_sender_peer_lost(&f->sender, PEER);
+	assert_int_equal(snapshot_sender_retained_index(&f->sender), 0);
 }
 
-/* So that the core knows one that gets on from one that does not. */
-static void what_gets_on_can_be_told(void **state)
+/* Callers use this to distinguish a slow transfer from a stalled one. */
+static void progress_is_reported(void **state)
 {
-	struct transfer_fixture *f = *state;
+	struct sender_fixture *f = *state;
 	uint64_t before;
 
 	assert_on_loop();
-	assert_int_equal(transfer_sent(&f->transfer), 0);
+	assert_int_equal(snapshot_sender_progress(&f->sender), 0);
 	send_to(f, PEER);
-	before = transfer_sent(&f->transfer);
+	before = snapshot_sender_progress(&f->sender);
 	assert_int_not_equal(before, 0);
 	settle(f);
-	assert_true(transfer_sent(&f->transfer) > before);
-	before = transfer_sent(&f->transfer);
-	ack(f, f->bytes); /* It reads what it has. */
-	assert_true(transfer_sent(&f->transfer) > before);
+	assert_true(snapshot_sender_progress(&f->sender) > before);
+	before = snapshot_sender_progress(&f->sender);
+	ack(f, f->bytes); /* The receiver is verifying. */
+	assert_true(snapshot_sender_progress(&f->sender) > before);
 }
 
-/* ---- What ends it ----------------------------------------------------- */
+/* ---- Failures --------------------------------------------------------- */
 
-static void each_frame_may_be_the_last(void **state)
+static void a_send_failure_at_any_frame_is_cleaned_up(void **state)
 {
-	struct transfer_fixture *f = *state;
+	struct sender_fixture *f = *state;
 	unsigned i;
 
 	assert_on_loop();
@@ -359,7 +355,7 @@ static void each_frame_may_be_the_last(void **state)
 		f->sends_left = i;
 		send_to(f, PEER);
 		settle(f);
-		if (f->transfer.sending.phase == SENDING_ENDING) {
+		if (f->sender.phase == SENDER_AWAITING_ACK) {
 			break;
 		}
 		assert_ended(f);
@@ -371,43 +367,43 @@ static void each_frame_may_be_the_last(void **state)
 	assert_ended(f);
 }
 
-static void a_connection_that_is_lost_ends_it(void **state)
+static void a_lost_connection_ends_the_transfer(void **state)
 {
-	struct transfer_fixture *f = *state;
+	struct sender_fixture *f = *state;
 	unsigned n;
 
 	assert_on_loop();
-	send_to(f, PEER); /* While it is copied. */
-	transfer_lost(&f->transfer, OTHER);
-	transfer_lost(&f->transfer, PEER);
-	transfer_lost(&f->transfer, PEER);
+	send_to(f, PEER); /* While the checkpoint is created. */
+	snapshot_sender_peer_lost(&f->sender, OTHER);
+	snapshot_sender_peer_lost(&f->sender, PEER);
+	snapshot_sender_peer_lost(&f->sender, PEER);
 	assert_ended(f);
 	assert_int_equal(f->n, 0);
 
-	make_large(f);
+	create_large_file(f);
 	send_to(f, PEER); /* While the window is full. */
 	settle(f);
 	n = f->n;
-	transfer_lost(&f->transfer, PEER);
+	snapshot_sender_peer_lost(&f->sender, PEER);
 	ack(f, f->bytes);
 	assert_ended(f);
 	assert_int_equal(f->n, n);
 
 	send_to(f, PEER); /* While a file is read. */
 	settle(f);
-	f->later_ms += 1000; /* It does not wait for the rate. */
-	ack(f, TRANSFER_WINDOW_BYTES);
-	assert_true(f->transfer.sending.working);
+	f->offset_ms += 1000; /* Skip the rate limit. */
+	ack(f, WIRE_SNAPSHOT_WINDOW_BYTES);
+	assert_true(f->sender.working);
 	n = f->n;
-	transfer_lost(&f->transfer, PEER);
+	snapshot_sender_peer_lost(&f->sender, PEER);
 	assert_ended(f);
 	assert_int_equal(f->n, n);
 }
 
-/* It was lost and made again before anybody said so. */
-static void nothing_of_it_goes_to_a_new_connection(void **state)
+/* The peer reconnected before the sender was notified of the loss. */
+static void a_transfer_does_not_continue_on_a_new_connection(void **state)
 {
-	struct transfer_fixture *f = *state;
+	struct sender_fixture *f = *state;
 
 	assert_on_loop();
 	send_to(f, PEER);
@@ -416,37 +412,38 @@ static void nothing_of_it_goes_to_a_new_connection(void **state)
 	assert_int_equal(f->n, 0);
 }
 
-static void a_receiver_that_says_nothing_is_given_up(void **state)
+static void a_silent_receiver_times_out(void **state)
 {
-	struct transfer_fixture *f = *state;
+	struct sender_fixture *f = *state;
 
 	assert_on_loop();
-	send_all(f); /* All is sent; it does not say that it is installed. */
-	f->stands_at_ms = uv_now(&f->loop.uv) + TRANSFER_STALLED_MS;
-	ack(f, 1); /* A sign of life. */
-	f->stands_at_ms += TRANSFER_STALLED_MS;
+	send_all(f); /* The final ACK never comes. */
+	f->frozen_ms = uv_now(&f->loop.uv) + WIRE_SNAPSHOT_TIMEOUT_MS;
+	ack(f, 1); /* Restarts the timeout. */
+	f->frozen_ms += WIRE_SNAPSHOT_TIMEOUT_MS;
 	(void)uv_run(&f->loop.uv, UV_RUN_ONCE);
-	assert_int_equal(f->transfer.sending.phase, SENDING_ENDING);
-	f->stands_at_ms++;
+	assert_int_equal(f->sender.phase, SENDER_AWAITING_ACK);
+	f->frozen_ms++;
 	assert_ended(f);
-	f->stands_at_ms = 0;
-	f->later_ms += 3 * (uint64_t)TRANSFER_STALLED_MS; /* It went on. */
+	f->frozen_ms = 0;
+	/* Keep time monotonic. */
+	f->offset_ms += 3 * (uint64_t)WIRE_SNAPSHOT_TIMEOUT_MS;
 
-	make_large(f);
+	create_large_file(f);
 	send_to(f, PEER);
 	settle(f);
-	assert_int_equal(f->transfer.sending.phase, SENDING_FILES);
-	f->later_ms += TRANSFER_STALLED_MS + 1;
+	assert_int_equal(f->sender.phase, SENDER_STREAMING);
+	f->offset_ms += WIRE_SNAPSHOT_TIMEOUT_MS + 1;
 	assert_ended(f);
 }
 
-static void one_that_is_not_wanted_ends_at_once(void **state)
+static void a_declined_transfer_ends_at_once(void **state)
 {
-	struct transfer_fixture *f = *state;
+	struct sender_fixture *f = *state;
 	unsigned n;
 
 	assert_on_loop();
-	make_large(f);
+	create_large_file(f);
 	send_to(f, PEER);
 	settle(f);
 	n = f->n;
@@ -455,64 +452,64 @@ static void one_that_is_not_wanted_ends_at_once(void **state)
 	assert_int_equal(f->n, n);
 }
 
-/* Or who joins would wait for ever for a node that has no room. */
-static void what_was_given_up_before_does_not_get_on(void **state)
+/* Otherwise adding a node that lacks disk space would never time out. */
+static void repeating_a_declined_transfer_is_not_progress(void **state)
 {
-	struct transfer_fixture *f = *state;
-	uint64_t refused_at;
+	struct sender_fixture *f = *state;
+	uint64_t declined_at;
 
 	assert_on_loop();
-	make_large(f);
+	create_large_file(f);
 	send_to(f, PEER);
 	settle(f);
-	refused_at = f->transfer.sending.sent;
+	declined_at = f->sender.sent;
 	ack(f, WIRE_ACK_END);
 	assert_ended(f);
 	send_to(f, PEER);
 	settle(f);
-	assert_int_equal(f->transfer.sending.sent, refused_at);
-	assert_int_equal(transfer_sent(&f->transfer), 0);
-	f->later_ms += 1000; /* It does not wait for the rate. */
-	ack(f, f->transfer.sending.sent);
+	assert_int_equal(f->sender.sent, declined_at);
+	assert_int_equal(snapshot_sender_progress(&f->sender), 0);
+	f->offset_ms += 1000; /* Skip the rate limit. */
+	ack(f, f->sender.sent);
 	settle(f);
-	assert_true(transfer_sent(&f->transfer) > refused_at);
+	assert_true(snapshot_sender_progress(&f->sender) > declined_at);
 	ack(f, WIRE_ACK_END);
 	assert_ended(f);
 }
 
-/* The core asks for another one with each heartbeat. */
-static void who_keeps_none_is_sent_one_now_and_then(void **state)
+/* Raft asks for a snapshot again with each heartbeat. */
+static void transfers_on_one_connection_are_spaced_out(void **state)
 {
-	struct transfer_fixture *f = *state;
+	struct sender_fixture *f = *state;
 
 	assert_on_loop();
 	send_to(f, PEER);
 	settle(f);
 	ack(f, WIRE_ACK_END);
 	assert_ended(f);
-	transfer_send(&f->transfer, PEER);
-	assert_int_equal(f->transfer.sending.phase, SENDING_IDLE);
-	transfer_send(&f->transfer, OTHER); /* It may want one. */
-	assert_int_equal(f->transfer.sending.peer, OTHER);
-	transfer_lost(&f->transfer, OTHER);
+	snapshot_sender_start(&f->sender, PEER);
+	assert_int_equal(f->sender.phase, SENDER_IDLE);
+	snapshot_sender_start(&f->sender, OTHER); /* The pause is per peer. */
+	assert_int_equal(f->sender.peer, OTHER);
+	snapshot_sender_peer_lost(&f->sender, OTHER);
 	assert_ended(f);
-	transfer_send(&f->transfer, PEER);
-	assert_int_equal(f->transfer.sending.phase, SENDING_IDLE);
-	f->later_ms += TRANSFER_PAUSE_MS;
-	transfer_send(&f->transfer, PEER);
-	assert_int_equal(f->transfer.sending.peer, PEER);
-	transfer_lost(&f->transfer, PEER);
+	snapshot_sender_start(&f->sender, PEER);
+	assert_int_equal(f->sender.phase, SENDER_IDLE);
+	f->offset_ms += SNAPSHOT_PAUSE_MS;
+	snapshot_sender_start(&f->sender, PEER);
+	assert_int_equal(f->sender.peer, PEER);
+	snapshot_sender_peer_lost(&f->sender, PEER);
 	assert_ended(f);
-	f->peer.epoch++; /* It was started anew, perhaps. */
-	transfer_send(&f->transfer, PEER);
-	assert_int_equal(f->transfer.sending.peer, PEER);
-	transfer_lost(&f->transfer, PEER);
+	f->peer.epoch++; /* A new connection ends the pause. */
+	snapshot_sender_start(&f->sender, PEER);
+	assert_int_equal(f->sender.peer, PEER);
+	snapshot_sender_peer_lost(&f->sender, PEER);
 	assert_ended(f);
 }
 
-static void without_a_copy_nothing_is_sent(void **state)
+static void nothing_is_sent_if_the_checkpoint_fails(void **state)
 {
-	struct transfer_fixture *f = *state;
+	struct sender_fixture *f = *state;
 
 	assert_on_loop();
 	f->checkpoint_rv = -ENOSPC;
@@ -522,24 +519,24 @@ static void without_a_copy_nothing_is_sent(void **state)
 	assert_int_equal(f->checkpoints, 1);
 	f->checkpoint_rv = 0;
 	send_all(f);
-	(void)frame(f, f->n - 1, WIRE_CHECKPOINT_END);
+	(void)frame(f, f->n - 1, WIRE_SNAPSHOT_END);
 }
 
-static void who_was_removed_meanwhile_is_sent_nothing(void **state)
+static void a_removed_member_is_sent_nothing(void **state)
 {
-	struct transfer_fixture *f = *state;
+	struct sender_fixture *f = *state;
 
 	assert_on_loop();
-	f->peer.wanted = false;
+	f->peer.is_member = false;
 	send_to(f, PEER);
 	assert_ended(f);
 	assert_int_equal(f->n, 0);
 	assert_int_equal(f->checkpoints, 1);
 }
 
-static void a_copy_that_cannot_be_listed_leaves_nothing_open(void **state)
+static void a_listing_failure_leaks_no_descriptor(void **state)
 {
-	struct transfer_fixture *f = *state;
+	struct sender_fixture *f = *state;
 	struct stat st;
 
 	assert_on_loop();
@@ -549,16 +546,17 @@ static void a_copy_that_cannot_be_listed_leaves_nothing_open(void **state)
 	assert_int_equal(f->n, 0);
 	assert_int_not_equal(f->listed_fd, 0);
 	if (fstat(f->listed_fd, &st) == 0) {
-		assert_false(S_ISDIR(st.st_mode)); /* It is another's now. */
+		/* The descriptor was reused. */
+		assert_false(S_ISDIR(st.st_mode));
 	}
 }
 
-static void a_file_that_has_no_place_in_a_frame_ends_it(void **state)
+static void an_overlong_file_name_ends_the_transfer(void **state)
 {
 	static const char name[] =
 		"a-name-of-sixty-four-bytes-that-no-receiver-would-take-"
 		"123456789";
-	struct transfer_fixture *f = *state;
+	struct sender_fixture *f = *state;
 
 	assert_on_loop();
 	assert_int_equal(strlen(name), 64);
@@ -568,123 +566,123 @@ static void a_file_that_has_no_place_in_a_frame_ends_it(void **state)
 	assert_int_equal(f->n, 0);
 	f->extra = name + 1;
 	send_all(f);
-	(void)frame(f, f->n - 1, WIRE_CHECKPOINT_END);
+	(void)frame(f, f->n - 1, WIRE_SNAPSHOT_END);
 }
 
-/* ---- Damage ----------------------------------------------------------- */
+/* ---- Corruption ------------------------------------------------------- */
 
-static void what_was_found_damaged_is_read_here(void **state)
+static void reported_corruption_is_verified_locally(void **state)
 {
-	struct transfer_fixture *f = *state;
+	struct sender_fixture *f = *state;
 
 	assert_on_loop();
-	send_all(f); /* It was the receiver's disk. */
-	ack(f, WIRE_ACK_DAMAGED);
-	ack(f, WIRE_ACK_DAMAGED);
-	assert_int_equal(f->transfer.sending.phase, SENDING_CHECKING);
+	send_all(f); /* The corruption was on the receiver's disk. */
+	ack(f, WIRE_ACK_CORRUPT);
+	ack(f, WIRE_ACK_CORRUPT);
+	assert_int_equal(f->sender.phase, SENDER_VERIFYING);
 	assert_ended(f);
 	assert_int_equal(f->verifies, 1);
-	assert_int_equal(f->damaged, 0);
+	assert_int_equal(f->corrupt_rv, 0);
 
-	f->verify_rv = -EIO; /* It could not be read. */
+	f->verify_rv = -EIO; /* A read error is not corruption. */
 	send_all(f);
-	ack(f, WIRE_ACK_DAMAGED);
+	ack(f, WIRE_ACK_CORRUPT);
 	assert_ended(f);
-	assert_int_equal(f->damaged, 0);
+	assert_int_equal(f->corrupt_rv, 0);
 
 	f->verify_rv = -EBADMSG;
 	send_all(f);
-	ack(f, WIRE_ACK_DAMAGED);
+	ack(f, WIRE_ACK_CORRUPT);
 	assert_ended(f);
 	assert_int_equal(f->verifies, 3);
-	assert_int_equal(f->damaged, -EBADMSG);
+	assert_int_equal(f->corrupt_rv, -EBADMSG);
 }
 
-/* Reading it all is work; it is not done for who has not got all of it. */
-static void damage_before_the_end_is_not_believed(void **state)
+/* Verification is expensive, so only a complete transfer can trigger it. */
+static void corruption_reported_before_end_is_not_verified(void **state)
 {
-	struct transfer_fixture *f = *state;
+	struct sender_fixture *f = *state;
 
 	assert_on_loop();
 	send_to(f, PEER);
-	ack(f, WIRE_ACK_DAMAGED); /* It is not copied yet. */
+	ack(f, WIRE_ACK_CORRUPT); /* The checkpoint does not exist yet. */
 	assert_ended(f);
-	make_large(f);
+	create_large_file(f);
 	send_to(f, PEER);
 	settle(f);
-	ack(f, WIRE_ACK_DAMAGED);
+	ack(f, WIRE_ACK_CORRUPT);
 	assert_ended(f);
 	assert_int_equal(f->verifies, 0);
 }
 
-/* ---- The end ---------------------------------------------------------- */
+/* ---- Stopping --------------------------------------------------------- */
 
-static void it_is_stopped_whatever_it_does(void **state)
+static void stopping_during_the_checkpoint_cleans_up(void **state)
 {
-	struct transfer_fixture *f = *state;
+	struct sender_fixture *f = *state;
 	unsigned n;
 
 	assert_on_loop();
 	send_to(f, PEER);
 	n = f->n;
-	transfer_fixture_stop(f);
-	assert_int_equal(f->transfer.sending.phase, SENDING_IDLE);
+	sender_fixture_stop(f);
+	assert_int_equal(f->sender.phase, SENDER_IDLE);
 	assert_int_equal(f->n, n);
 	assert_int_equal(f->ends, 1);
-	transfer_send(&f->transfer, PEER);
-	assert_int_equal(f->transfer.sending.phase, SENDING_IDLE);
+	snapshot_sender_start(&f->sender, PEER);
+	assert_int_equal(f->sender.phase, SENDER_IDLE);
 }
 
-static void it_is_stopped_while_it_waits(void **state)
+static void stopping_before_the_final_ack_cleans_up(void **state)
 {
-	struct transfer_fixture *f = *state;
+	struct sender_fixture *f = *state;
 
 	assert_on_loop();
 	send_all(f);
-	transfer_fixture_stop(f);
-	assert_int_equal(f->transfer.sending.phase, SENDING_IDLE);
+	sender_fixture_stop(f);
+	assert_int_equal(f->sender.phase, SENDER_IDLE);
 	assert_int_equal(f->ends, 1);
 }
 
-static void it_is_stopped_while_it_checks(void **state)
+static void stopping_during_verification_cleans_up(void **state)
 {
-	struct transfer_fixture *f = *state;
+	struct sender_fixture *f = *state;
 
 	assert_on_loop();
 	send_all(f);
-	ack(f, WIRE_ACK_DAMAGED);
-	transfer_fixture_stop(f);
-	assert_int_equal(f->transfer.sending.phase, SENDING_IDLE);
+	ack(f, WIRE_ACK_CORRUPT);
+	sender_fixture_stop(f);
+	assert_int_equal(f->sender.phase, SENDER_IDLE);
 	assert_int_equal(f->ends, 1);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(what_is_sent_is_a_database),
-		TEST(no_more_than_the_window_is_under_way),
-		TEST(it_goes_no_faster_than_the_rate),
-		TEST(one_is_sent_at_a_time),
-		TEST(who_is_not_connected_is_sent_nothing),
-		TEST(the_log_behind_it_is_held),
-		TEST(the_log_is_held_until_it_has_caught_up),
-		TEST(what_gets_on_can_be_told),
-		TEST(each_frame_may_be_the_last),
-		TEST(a_connection_that_is_lost_ends_it),
-		TEST(nothing_of_it_goes_to_a_new_connection),
-		TEST(a_receiver_that_says_nothing_is_given_up),
-		TEST(one_that_is_not_wanted_ends_at_once),
-		TEST(what_was_given_up_before_does_not_get_on),
-		TEST(who_keeps_none_is_sent_one_now_and_then),
-		TEST(without_a_copy_nothing_is_sent),
-		TEST(who_was_removed_meanwhile_is_sent_nothing),
-		TEST(a_copy_that_cannot_be_listed_leaves_nothing_open),
-		TEST(a_file_that_has_no_place_in_a_frame_ends_it),
-		TEST(what_was_found_damaged_is_read_here),
-		TEST(damage_before_the_end_is_not_believed),
-		TEST(it_is_stopped_whatever_it_does),
-		TEST(it_is_stopped_while_it_waits),
-		TEST(it_is_stopped_while_it_checks),
+		TEST(the_sent_files_form_a_database),
+		TEST(the_window_limits_unacknowledged_bytes),
+		TEST(the_rate_is_limited),
+		TEST(only_one_snapshot_is_sent_at_a_time),
+		TEST(a_disconnected_peer_is_sent_nothing),
+		TEST(the_log_is_retained_during_a_transfer),
+		TEST(the_log_is_retained_until_the_follower_catches_up),
+		TEST(progress_is_reported),
+		TEST(a_send_failure_at_any_frame_is_cleaned_up),
+		TEST(a_lost_connection_ends_the_transfer),
+		TEST(a_transfer_does_not_continue_on_a_new_connection),
+		TEST(a_silent_receiver_times_out),
+		TEST(a_declined_transfer_ends_at_once),
+		TEST(repeating_a_declined_transfer_is_not_progress),
+		TEST(transfers_on_one_connection_are_spaced_out),
+		TEST(nothing_is_sent_if_the_checkpoint_fails),
+		TEST(a_removed_member_is_sent_nothing),
+		TEST(a_listing_failure_leaks_no_descriptor),
+		TEST(an_overlong_file_name_ends_the_transfer),
+		TEST(reported_corruption_is_verified_locally),
+		TEST(corruption_reported_before_end_is_not_verified),
+		TEST(stopping_during_the_checkpoint_cleans_up),
+		TEST(stopping_before_the_final_ack_cleans_up),
+		TEST(stopping_during_verification_cleans_up),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

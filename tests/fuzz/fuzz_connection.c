@@ -1,11 +1,11 @@
 /*
- * cluster/link: what a stranger sends, in pieces. It has to say who it is
- * before anything else is believed; without the token it gets no further; and
- * it costs no more memory than one frame.
+ * Fuzzes a connection with bytes from an unknown caller, delivered in pieces.
+ * No message may be delivered before the handshake, authentication must fail
+ * without the token, and at most one frame may be buffered.
  *
  *   0  1  enum flag
- *   1  1  bytes of a piece, less one
- *   2     the stream
+ *   1  1  size of each piece, minus one
+ *   2     a stream of frames
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -17,16 +17,16 @@
 #include "tests/fuzz/repair.h"
 
 enum flag {
-	REPAIR = 1 << 0,  /* Checksums are put right. */
-	TOKEN = 1 << 1,   /* The cluster has one. */
-	DIALLED = 1 << 2, /* By us. */
-	REFUSE = 1 << 3,  /* hello_cb does. */
+	REPAIR = 1 << 0,  /* Fix the checksums. */
+	TOKEN = 1 << 1,   /* The cluster has a token. */
+	DIALLED = 1 << 2, /* This node dials. */
+	REFUSE = 1 << 3,  /* hello_cb refuses. */
 	CLOSE = 1 << 4,   /* The owner closes at the first message. */
 };
 
-/* The other side: what the fuzzer has. */
-struct stream {
-	struct stream_config config;
+/* The fake TCP stream. */
+struct tcp_stream {
+	struct tcp_config config;
 	bool open;
 };
 
@@ -34,53 +34,49 @@ static struct {
 	uint8_t flags;
 	uv_loop_t loop;
 	bool has_loop;
-	struct stream stream;
+	struct tcp_stream stream;
 	uv_getaddrinfo_cb resolved_cb;
 	uv_getaddrinfo_t *lookup;
-	bool heard; /* hello_cb was called. */
+	bool has_hello; /* hello_cb was called. */
 	bool up;
 	bool ended;
 } now;
 
-/* ---- The rest of the node --------------------------------------------- */
+/* ---- Mocks ------------------------------------------------------------ */
 
-/* The linker puts them in the place of the real ones (--wrap). */
+/* The linker substitutes these for the real functions (--wrap). */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
-int __wrap_stream_connect(struct stream **out,
-			  const struct stream_config *config,
-			  const struct sockaddr *address);
-int __wrap_stream_accept(struct stream **out,
-			 const struct stream_config *config,
-			 uv_stream_t *listener);
-void __wrap_stream_write(struct stream *stream, uint8_t *bytes, size_t len);
-size_t __wrap_stream_queued(const struct stream *stream);
-void __wrap_stream_close(struct stream *stream);
-void __wrap_stream_close_gently(struct stream *stream, unsigned linger_ms);
+int __wrap_tcp_connect(struct tcp_stream **out, const struct tcp_config *config,
+		       const struct sockaddr *address);
+int __wrap_tcp_accept(struct tcp_stream **out, const struct tcp_config *config,
+		      uv_stream_t *listener);
+void __wrap_tcp_write(struct tcp_stream *stream, uint8_t *bytes, size_t len);
+size_t __wrap_tcp_queued_bytes(const struct tcp_stream *stream);
+void __wrap_tcp_close(struct tcp_stream *stream);
+void __wrap_tcp_close_linger(struct tcp_stream *stream, unsigned linger_ms);
 void __wrap_random_bytes(void *out, size_t len);
 int __wrap_uv_getaddrinfo(uv_loop_t *loop, uv_getaddrinfo_t *request,
 			  uv_getaddrinfo_cb cb, const char *host,
 			  const char *port, const struct addrinfo *hints);
 void __wrap_uv_freeaddrinfo(struct addrinfo *found);
 
-int __wrap_stream_connect(struct stream **out,
-			  const struct stream_config *config,
-			  const struct sockaddr *address)
+int __wrap_tcp_connect(struct tcp_stream **out, const struct tcp_config *config,
+		       const struct sockaddr *address)
 {
 	(void)address;
-	now.stream = (struct stream){.config = *config, .open = true};
+	now.stream = (struct tcp_stream){.config = *config, .open = true};
 	*out = &now.stream;
 	return 0;
 }
 
-int __wrap_stream_accept(struct stream **out,
-			 const struct stream_config *config,
-			 uv_stream_t *listener)
+int __wrap_tcp_accept(struct tcp_stream **out, const struct tcp_config *config,
+		      uv_stream_t *listener)
 {
 	(void)listener;
-	return __wrap_stream_connect(out, config, NULL);
+	return __wrap_tcp_connect(out, config, NULL);
 }
 
-void __wrap_stream_write(struct stream *stream, uint8_t *bytes, size_t len)
+void __wrap_tcp_write(struct tcp_stream *stream, uint8_t *bytes, size_t len)
 {
 	struct wire_message m;
 	size_t wanted;
@@ -91,25 +87,25 @@ void __wrap_stream_write(struct stream *stream, uint8_t *bytes, size_t len)
 	free(bytes);
 }
 
-size_t __wrap_stream_queued(const struct stream *stream)
+size_t __wrap_tcp_queued_bytes(const struct tcp_stream *stream)
 {
 	CHECK(stream->open);
 	return 0;
 }
 
-void __wrap_stream_close(struct stream *stream)
+void __wrap_tcp_close(struct tcp_stream *stream)
 {
 	CHECK(stream == &now.stream && stream->open);
 	stream->open = false;
 }
 
-void __wrap_stream_close_gently(struct stream *stream, unsigned linger_ms)
+void __wrap_tcp_close_linger(struct tcp_stream *stream, unsigned linger_ms)
 {
 	(void)linger_ms;
-	__wrap_stream_close(stream);
+	__wrap_tcp_close(stream);
 }
 
-/* A nonce that is the same for each input. */
+/* Makes the nonce the same for every input. */
 void __wrap_random_bytes(void *out, size_t len)
 {
 	memset(out, 0x5a, len);
@@ -136,93 +132,94 @@ void __wrap_uv_freeaddrinfo(struct addrinfo *found)
 
 /* ---- The owner -------------------------------------------------------- */
 
-static int hello_cb(void *ctx, struct link *link)
+static int hello_cb(void *ctx, struct connection *connection)
 {
 	(void)ctx;
-	CHECK(!now.heard && !now.up && !now.ended);
-	CHECK(link->hello.version == WIRE_VERSION && link->hello.node_id != 0);
-	now.heard = true;
+	CHECK(!now.has_hello && !now.up && !now.ended);
+	CHECK(connection->hello.version == WIRE_VERSION &&
+	      connection->hello.node_id != 0);
+	now.has_hello = true;
 	return (now.flags & REFUSE) != 0 ? EPERM : 0;
 }
 
-static void up_cb(void *ctx, struct link *link)
+static void up_cb(void *ctx, struct connection *connection)
 {
 	(void)ctx;
-	CHECK(link->is_up && now.heard && !now.up && !now.ended);
-	/* Nobody guesses a proof. */
+	CHECK(connection->is_up && now.has_hello && !now.up && !now.ended);
+	/* The fuzzer cannot guess a valid MAC. */
 	CHECK((now.flags & TOKEN) == 0);
 	now.up = true;
 	fuzz_accept();
 }
 
-static void message_cb(void *ctx, struct link *link, struct wire_message *m)
+static void message_cb(void *ctx, struct connection *connection,
+		       struct wire_message *m)
 {
 	const struct wire_message pong = {.type = WIRE_PONG};
 
 	(void)ctx;
 	assert_on_loop();
 	CHECK(now.up && !now.ended);
-	CHECK(m->type != WIRE_HELLO && m->type != WIRE_PROOF);
+	CHECK(m->type != WIRE_HELLO && m->type != WIRE_AUTH);
 	if ((now.flags & CLOSE) != 0) {
 		now.ended = true;
-		link_close(link, 0);
+		connection_close(connection, 0);
 	}
-	link_send(link, &pong, NULL);
+	connection_send(connection, &pong, NULL);
 }
 
-static void room_cb(void *ctx, struct link *link)
+static void drain_cb(void *ctx, struct connection *connection)
 {
 	(void)ctx;
-	(void)link;
+	(void)connection;
 }
 
-static void ended_cb(void *ctx, struct link *link, int error)
+static void ended_cb(void *ctx, struct connection *connection, int error)
 {
 	(void)ctx;
-	(void)link;
+	(void)connection;
 	(void)error;
 	CHECK(!now.ended);
 	now.ended = true;
 }
 
-static struct link *open_link(const struct link_config *config) ON_LOOP;
-
-static struct link *open_link(const struct link_config *config)
+static struct connection *
+open_connection(const struct connection_config *config) ON_LOOP
 {
 	static struct sockaddr address;
 	static struct addrinfo found = {.ai_addr = &address};
-	struct link *link;
+	struct connection *connection;
 
 	if ((now.flags & DIALLED) == 0) {
-		return link_accept(config, NULL);
+		return connection_accept(config, NULL);
 	}
-	link = link_dial(config, "member.example:8740", WIRE_PEER);
+	connection = connection_dial(config, "member.example:8740", WIRE_PEER);
 	now.resolved_cb(now.lookup, 0, &found);
 	now.stream.config.open_cb(now.stream.config.ctx);
-	return link;
+	return connection;
 }
 
-static void feed(const struct link *link, uint8_t *bytes, size_t left,
-		 size_t piece)
+static void feed(const struct connection *connection, uint8_t *bytes,
+		 size_t left, size_t piece)
 {
 	size_t n;
 
 	while (left > 0 && now.stream.open) {
 		n = piece < left ? piece : left;
 		now.stream.config.data_cb(now.stream.config.ctx, bytes, n);
-		/* What is kept is one frame, of a size for who is there. */
-		CHECK(link->size <=
+		/* At most one frame of the allowed size is buffered. */
+		CHECK(connection->size <=
 		      WIRE_HEADER +
 			      (size_t)(now.up ? WIRE_BODY_MAX
-					      : WIRE_STRANGER_MAX) +
+					      : WIRE_NON_PEER_BODY_MAX) +
 			      4096);
-		CHECK(link->len <= link->size);
+		CHECK(connection->len <= connection->size);
 		bytes += n;
 		left -= n;
 	}
 }
 
-/* Each frame of the stream. */
+/* Fixes the checksum of each frame. */
 static void repair_all(uint8_t *bytes, size_t left)
 {
 	struct wire_message m;
@@ -240,18 +237,18 @@ static void repair_all(uint8_t *bytes, size_t left)
 void fuzz_one(const uint8_t *data, size_t size)
 {
 	static const struct logger logger = {.fd = -1};
-	static struct link_identity identity = {
+	static struct connection_identity identity = {
 		.cluster_id = 1, .node_id = 2, .name = "n1"};
 	struct fuzz_input in = {data, size};
-	struct link_config config = {.uv = &now.loop,
-				     .logger = &logger,
-				     .identity = &identity,
-				     .hello_cb = hello_cb,
-				     .up_cb = up_cb,
-				     .message_cb = message_cb,
-				     .room_cb = room_cb,
-				     .ended_cb = ended_cb};
-	struct link *link;
+	struct connection_config config = {.uv = &now.loop,
+					   .logger = &logger,
+					   .identity = &identity,
+					   .hello_cb = hello_cb,
+					   .up_cb = up_cb,
+					   .message_cb = message_cb,
+					   .drain_cb = drain_cb,
+					   .ended_cb = ended_cb};
+	struct connection *connection;
 	uint8_t *bytes;
 	size_t piece;
 
@@ -261,7 +258,7 @@ void fuzz_one(const uint8_t *data, size_t size)
 		now.has_loop = true;
 	}
 	now.flags = fuzz_u8(&in);
-	now.heard = false;
+	now.has_hello = false;
 	now.up = false;
 	now.ended = false;
 	identity.token_len = (now.flags & TOKEN) != 0 ? 16 : 0;
@@ -270,13 +267,13 @@ void fuzz_one(const uint8_t *data, size_t size)
 	if ((now.flags & REPAIR) != 0) {
 		repair_all(bytes, in.left);
 	}
-	link = open_link(&config);
-	feed(link, bytes, in.left, piece);
+	connection = open_connection(&config);
+	feed(connection, bytes, in.left, piece);
 	CHECK(now.stream.open != now.ended);
 	if (!now.ended) {
-		link_close(link, 0);
+		connection_close(connection, 0);
 	}
-	CHECK(uv_run(&now.loop, UV_RUN_DEFAULT) == 0); /* It is freed. */
+	CHECK(uv_run(&now.loop, UV_RUN_DEFAULT) == 0); /* Frees it. */
 	free(bytes);
 }
 
@@ -304,7 +301,7 @@ void fuzz_make_seeds(void)
 				      .address = "127.0.0.1:8741",
 				      .name = "n2"};
 	used = add(input, used, &m);
-	m = (struct wire_message){.type = WIRE_PROOF};
+	m = (struct wire_message){.type = WIRE_AUTH};
 	used = add(input, used, &m);
 	m = (struct wire_message){.type = WIRE_PING};
 	used = add(input, used, &m);

@@ -1,8 +1,8 @@
 /*
- * cluster/arrival: messages that carry a checkpoint. Nothing is written but
- * files in the directory of the next database, and no more than was sent.
+ * Fuzzes the snapshot receiver. It may only write regular files in the next
+ * database directory, and no more bytes than were sent.
  *
- *   0     steps: a frame of the fields below, or what the pool and the node do
+ * The input is a sequence of steps: a byte for enum step, then its arguments.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -12,7 +12,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "cluster/snapshot/transfer_i.h"
+#include "cluster/snapshot/receive.h"
 #include "store/base/check.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -21,41 +21,41 @@ enum step {
 	STEP_FILE,
 	STEP_CHUNK,
 	STEP_END,
-	STEP_POOL,      /* It does its work. */
-	STEP_INSTALLED, /* So the node says. */
+	STEP_POOL,      /* Runs the queued work. */
+	STEP_INSTALLED, /* Reports the result of the installation. */
 	STEP_LOST,
-	STEP_PEER, /* Another one goes on. */
+	STEP_PEER, /* Switches to another sender. */
 	STEP_N,
 };
 
 enum { PEERS = 2, STEPS_MAX = 64 };
 
 static struct {
-	struct transfer transfer;
+	struct snapshot_receiver receiver;
 	struct loop loop;
 	bool has_loop;
 	struct datadir datadir;
 	struct peer peers[PEERS];
-	uint8_t peer; /* That speaks. */
+	uint8_t peer; /* Index of the current sender. */
 	uv_work_t *work;
 	uv_work_cb work_cb;
 	uv_after_work_cb done_cb;
 	uint64_t sent;
-	unsigned arrived;
-	uint8_t verdict; /* What is found when it is verified. */
+	unsigned received;
+	uint8_t verify_result; /* Selects the result of verification. */
 } now;
 
-/* ---- The rest of the node --------------------------------------------- */
+/* ---- Mocks ------------------------------------------------------------ */
 
-/* The linker puts them in the place of the real ones (--wrap). */
+/* The linker substitutes these for the real functions (--wrap). */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 struct peer *__wrap_peers_find(struct peers *peers, uint64_t id);
 bool __wrap_peers_send(struct peers *peers, uint64_t id,
 		       const struct wire_message *m,
 		       struct entry *const *entries);
 int __wrap_fsync(int fd);
-void __wrap_transfer_queue_work(struct transfer *t, uv_work_t *work,
-				uv_work_cb work_cb, uv_after_work_cb done_cb);
+int __wrap_uv_queue_work(uv_loop_t *loop, uv_work_t *work, uv_work_cb work_cb,
+			 uv_after_work_cb done_cb);
 int __wrap_store_verify_open(struct store_verify **out, const char *dir,
 			     struct err *err);
 int __wrap_store_verify_step(struct store_verify *verify, size_t bytes,
@@ -74,7 +74,7 @@ bool __wrap_peers_send(struct peers *peers, uint64_t id,
 {
 	(void)peers;
 	(void)entries;
-	CHECK(id >= 1 && id <= PEERS && m->type == WIRE_CHECKPOINT_ACK);
+	CHECK(id >= 1 && id <= PEERS && m->type == WIRE_SNAPSHOT_ACK);
 	return true;
 }
 
@@ -84,21 +84,22 @@ int __wrap_fsync(int fd)
 	return 0;
 }
 
-void __wrap_transfer_queue_work(struct transfer *t, uv_work_t *work,
-				uv_work_cb work_cb, uv_after_work_cb done_cb)
+int __wrap_uv_queue_work(uv_loop_t *loop, uv_work_t *work, uv_work_cb work_cb,
+			 uv_after_work_cb done_cb)
 {
+	(void)loop;
 	CHECK(now.work == NULL); /* One at a time. */
-	work->data = t;
 	now.work = work;
 	now.work_cb = work_cb;
 	now.done_cb = done_cb;
+	return 0;
 }
 
 int __wrap_store_verify_open(struct store_verify **out, const char *dir,
 			     struct err *err)
 {
 	(void)err;
-	CHECK(strcmp(dir, now.transfer.receiving.dir) == 0);
+	CHECK(strcmp(dir, now.receiver.dir) == 0);
 	*out = (struct store_verify *)(void *)&now;
 	return 0;
 }
@@ -106,14 +107,14 @@ int __wrap_store_verify_open(struct store_verify **out, const char *dir,
 int __wrap_store_verify_step(struct store_verify *verify, size_t bytes,
 			     struct err *err)
 {
-	static const int verdicts[] = {0, -EBADMSG, 1, -EIO};
-	int rv = verdicts[now.verdict % ARRAY_SIZE(verdicts)];
+	static const int results[] = {0, -EBADMSG, 1, -EIO};
+	int rv = results[now.verify_result % ARRAY_SIZE(results)];
 
 	(void)verify;
 	(void)bytes;
-	now.verdict = 0; /* It ends. */
+	now.verify_result = 0; /* The next call finishes. */
 	if (rv < 0) {
-		err_set(err, ERR_EXIT_CORRUPT, "x: damaged");
+		err_set(err, ERR_EXIT_CORRUPT, "x: corrupt");
 	}
 	return rv;
 }
@@ -130,10 +131,10 @@ static bool wanted_cb(void *ctx, uint64_t index)
 	return index != 0;
 }
 
-static void arrived_cb(void *ctx)
+static void received_cb(void *ctx)
 {
 	(void)ctx;
-	now.arrived++;
+	now.received++;
 	fuzz_accept();
 }
 
@@ -150,7 +151,7 @@ static bool run_pool(void)
 	return true;
 }
 
-/* ---- What was written ------------------------------------------------- */
+/* ---- Checking the files ----------------------------------------------- */
 
 static uint64_t check_files(const char *path)
 {
@@ -191,33 +192,30 @@ static void check_written(void)
 
 /* ---- Steps ------------------------------------------------------------ */
 
-static void send_message(struct fuzz_input *in, enum step step) ON_LOOP;
-
-static void send_message(struct fuzz_input *in, enum step step)
+static void send_message(struct fuzz_input *in, enum step step) ON_LOOP
 {
-	struct wire_message m = {.type = WIRE_CHECKPOINT_BEGIN +
+	struct wire_message m = {.type = WIRE_SNAPSHOT_BEGIN +
 					 (enum wire_type)step};
 	const uint8_t *bytes;
 	size_t len;
 	int rv;
 
 	if (step == STEP_BEGIN) {
-		m.checkpoint.stream = fuzz_u8(in);
-		m.checkpoint.index = fuzz_u8(in);
+		m.snapshot.stream = fuzz_u8(in);
+		m.snapshot.index = fuzz_u8(in);
 	} else if (step == STEP_CHUNK) {
 		m.data = fuzz_bytes(in, fuzz_u8(in), &m.data_len);
 		now.sent += m.data_len;
 	} else if (step == STEP_FILE) {
 		bytes = fuzz_bytes(in, fuzz_u8(in), &len);
-		memcpy(m.checkpoint.name, bytes, len);
+		memcpy(m.snapshot.name, bytes, len);
 	}
-	rv = transfer_message(&now.transfer, &now.peers[now.peer], &m);
+	rv = snapshot_receiver_on_message(&now.receiver, &now.peers[now.peer],
+					  &m);
 	CHECK(rv == 0 || rv == -EPROTO);
 }
 
-static void do_step(struct fuzz_input *in, enum step step) ON_LOOP;
-
-static void do_step(struct fuzz_input *in, enum step step)
+static void do_step(struct fuzz_input *in, enum step step) ON_LOOP
 {
 	switch (step) {
 	case STEP_BEGIN:
@@ -227,19 +225,19 @@ static void do_step(struct fuzz_input *in, enum step step)
 		send_message(in, step);
 		break;
 	case STEP_POOL:
-		now.verdict = fuzz_u8(in);
+		now.verify_result = fuzz_u8(in);
 		(void)run_pool();
 		break;
 	case STEP_INSTALLED:
-		if (now.arrived > 0) {
-			now.arrived--;
-			transfer_installed(&now.transfer,
-					   fuzz_u8(in) % 2 == 0 ? 0 : -EIO);
+		if (now.received > 0) {
+			now.received--;
+			snapshot_receiver_installed(
+				&now.receiver, fuzz_u8(in) % 2 == 0 ? 0 : -EIO);
 		}
 		break;
 	case STEP_LOST:
 		now.peers[now.peer].epoch++;
-		transfer_lost(&now.transfer, now.peer + 1U);
+		snapshot_receiver_peer_lost(&now.receiver, now.peer + 1U);
 		break;
 	case STEP_PEER:
 		now.peer = fuzz_u8(in) % PEERS;
@@ -249,17 +247,15 @@ static void do_step(struct fuzz_input *in, enum step step)
 	}
 }
 
-static void begin(void) ON_LOOP;
-
-static void begin(void)
+static void begin(void) ON_LOOP
 {
 	static const struct logger logger = {.fd = -1};
-	const struct transfer_config config = {
+	const struct snapshot_receiver_config config = {
 		.loop = &now.loop,
 		.datadir = &now.datadir,
 		.logger = &logger,
 		.wanted_cb = wanted_cb,
-		.arrived_cb = arrived_cb,
+		.received_cb = received_cb,
 	};
 
 	if (!now.has_loop) {
@@ -275,9 +271,9 @@ static void begin(void)
 	now.peers[1] = (struct peer){.id = 2, .epoch = 1};
 	now.peer = 0;
 	now.sent = 0;
-	now.arrived = 0;
-	memset(&now.transfer, 0, sizeof(now.transfer));
-	transfer_init(&now.transfer, &config);
+	now.received = 0;
+	memset(&now.receiver, 0, sizeof(now.receiver));
+	snapshot_receiver_init(&now.receiver, &config);
 }
 
 void fuzz_one(const uint8_t *data, size_t size)
@@ -293,14 +289,14 @@ void fuzz_one(const uint8_t *data, size_t size)
 	while (run_pool()) {
 	}
 	check_written();
-	if (now.arrived > 0) {
-		transfer_installed(&now.transfer, 0);
+	if (now.received > 0) {
+		snapshot_receiver_installed(&now.receiver, 0);
 	}
-	transfer_stop(&now.transfer);
+	snapshot_receiver_stop(&now.receiver);
 	while (run_pool()) {
 	}
 	CHECK(uv_run(&now.loop.uv, UV_RUN_DEFAULT) == 0);
-	CHECK(!now.transfer.receiving.active);
+	CHECK(!now.receiver.active);
 }
 
 void fuzz_make_seeds(void)

@@ -243,7 +243,7 @@ static int begin_operation(struct huffle_node *h, const char *key,
 static int translate_read_error(struct operation *op, int rv)
 {
 	if (rv == -EBADMSG) {
-		node_damaged(op->h->node);
+		node_report_corruption(op->h->node);
 		return -EIO;
 	}
 	return rv;
@@ -393,7 +393,7 @@ static void start_change_barrier(struct operation *op)
 	memset(&op->barrier, 0, sizeof(op->barrier));
 	op->barrier.cb = change_barrier_cb;
 	op->status = 0;
-	if (node_gate(op->h->node, &op->barrier)) {
+	if (node_read_barrier(op->h->node, &op->barrier)) {
 		queue_for_worker(op, resolve_and_propose);
 	}
 }
@@ -522,7 +522,7 @@ int huffle_get_async(struct huffle_node *node, const char *key,
 	op->get_cb = cb;
 	op->ctx = ctx;
 	op->barrier.cb = get_barrier_cb;
-	if (node_gate(node->node, &op->barrier)) {
+	if (node_read_barrier(node->node, &op->barrier)) {
 		queue_for_worker(op, read_and_complete);
 	}
 	return 0;
@@ -559,7 +559,7 @@ static int change_members(struct huffle_node *h, enum node_change_op op,
 	const struct node_change request = {
 		.op = op,
 		.argument = argument,
-		.ticket = node_ticket(h->node),
+		.request_id = node_new_request_id(h->node),
 		.cb = change_members_cb,
 		.ctx = change,
 	};
@@ -568,7 +568,7 @@ static int change_members(struct huffle_node *h, enum node_change_op op,
 	change->h = h;
 	change->cb = cb;
 	change->ctx = ctx;
-	change->request_id = request.ticket;
+	change->request_id = request.request_id;
 	mutex_lock(&h->lock);
 	if (!h->closing) {
 		rv = 0;
@@ -929,7 +929,7 @@ void huffle_close(struct huffle_node *node)
 	node->closing = true;
 	/* Only membership changes need this: other calls time out. */
 	DL_FOREACH (node->changes, change) {
-		node_withdraw(node->node, change->request_id, false);
+		node_cancel(node->node, change->request_id, false);
 	}
 	while (node->in_flight > 0) {
 		cond_wait(&node->cond, &node->lock);

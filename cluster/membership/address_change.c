@@ -1,168 +1,137 @@
-/*
- * A node that was started with another address than before: the members shall
- * know it by the new one.
- *
- *   opening   moved_begin()   `address` in the data directory names another one
- *   loop      moved_look()    it is a member by another one: MEMBER_REQUEST to
- *                             the leader, again and again, until the committed
- *                             list of members has the new one
- *   pool      save_work()     which is written to the data directory
- *
- * What the list says need not be what the node says of itself: it may have been
- * added by another name of the same machine. That stands until the node moves,
- * which is why it remembers what it said.
- *
- * Others find the node meanwhile by what it says when it connects.
- *
- * Failure modes: the address is another member's, who is not connected: it is
- * logged and tried again. What cannot be saved is asked for once more after the
- * next start.
- * Thread: loop, but for moved_begin() and save_work().
- */
+/* Announces and saves a member's new address; see address_change.h. */
+#include "cluster/membership/address_change.h"
+
 #include <errno.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "cluster/net/address.h"
-#include "cluster/node/node_i.h"
-#include "store/base/check.h"
 
-enum { MOVED_RETRY_MS = 1000 };
+enum { RETRY_MS = 1000 };
 
-static void save_done_cb(uv_work_t *work, int status);
-
-int moved_begin(struct node *node, struct err *err)
+int address_change_detect(struct address_change *c, struct err *err)
 {
-	struct datadir *d = &node->datadir;
+	const char *address = c->replica->config.address;
+	struct datadir *d = c->replica->datadir;
 	struct sockaddr_storage numeric;
 
-	node->moved.pending = strcmp(d->address, node->address) != 0;
-	/* A node that already runs under such an address only warns. */
-	if (node->moved.pending && address_parse(node->address, &numeric) &&
+	if (strcmp(d->address, address) == 0) {
+		return 0; /* A wildcard that is in use causes only a warning. */
+	}
+	if (address_parse(address, &numeric) &&
 	    address_resolved_is_wildcard((struct sockaddr *)&numeric)) {
 		err_set(err, ERR_EXIT_USAGE,
 			"--advertise: '%s' is a wildcard, at which no other "
 			"machine can reach this one",
-			node->address);
+			address);
 		return -EINVAL;
 	}
-	if (node->moved.pending &&
-	    (d->address[0] == '\0' || d->cluster_id == 0)) {
-		/* Nobody knows it by another one. */
-		node->moved.pending = false;
-		return datadir_set_address(d, node->address, err);
-	}
-	return 0;
+	c->pending = d->address[0] != '\0' && d->cluster_id != 0;
+	return c->pending ? 0 : datadir_set_address(d, address, err);
 }
 
+void address_change_start(struct address_change *c)
+{
+	CHECK(uv_timer_init(&c->replica->loop->uv, &c->retry_timer) == 0);
+}
+
+void address_change_stop(struct address_change *c)
+{
+	uv_close((uv_handle_t *)&c->retry_timer, NULL);
+}
+
+/* The node reacts with address_change_update(). */
 static void retry_cb(uv_timer_t *timer)
 {
-	struct node *node = timer->data;
-
-	assert_on_loop();
-	node->role_changed = true;
+	replica_mark_changed(
+		CONTAINER_OF(timer, struct address_change, retry_timer)
+			->replica);
 }
 
-void moved_init(struct node *node)
+static void answer_cb(struct membership_request *request, int status)
 {
-	CHECK(uv_timer_init(&node->loop.uv, &node->moved.timer) == 0);
-	node->moved.timer.data = node;
-}
+	struct address_change *c =
+		CONTAINER_OF(request, struct address_change, request);
+	struct replica *r = c->replica;
 
-/* membership_stop() has answered what was asked. */
-void moved_stop(struct node *node)
-{
-	uv_close((uv_handle_t *)&node->moved.timer, NULL);
-}
-
-/* ---- Saying it -------------------------------------------------------- */
-
-static void asked_cb(struct membership_request *asked, int status)
-{
-	struct node *node = CONTAINER_OF(asked, struct node, moved.asked);
-
-	node->moved.asking = false;
-	/* All else passes: no leader, another change under way. */
-	if ((status == -EEXIST || status == -EINVAL) &&
-	    status != node->moved.error) {
-		logger_event(&node->logger, LOGGER_WARNING, "address-not-taken",
-			     "address=%s reason=\"%s\"", node->address,
+	c->in_flight = false;
+	/* Other errors are transient: no leader, or a change in progress. */
+	if ((status == -EEXIST || status == -EINVAL) && status != c->error) {
+		logger_event(r->logger, LOGGER_WARNING, "address-not-taken",
+			     "address=%s reason=\"%s\"", r->config.address,
 			     strerror(-status));
 	}
-	node->moved.error = status;
-	node->role_changed = true; /* The list may have the address already. */
-	if (!node->closing) {
-		CHECK(uv_timer_start(&node->moved.timer, retry_cb,
-				     MOVED_RETRY_MS, 0) == 0);
+	c->error = status;
+	replica_mark_changed(r); /* The change may be committed already. */
+	if (r->phase != REPLICA_CLOSING) {
+		CHECK(uv_timer_start(&c->retry_timer, retry_cb, RETRY_MS, 0) ==
+		      0);
 	}
 }
 
-static void ask(struct node *node) ON_LOOP;
-
-static void ask(struct node *node)
+static ON_LOOP void send_request(struct address_change *c)
 {
-	struct membership_request *asked = &node->moved.asked;
+	struct wire_member *message = &c->request.message;
 
-	memset(asked, 0, sizeof(*asked));
-	asked->message.op = WIRE_MEMBER_MOVE;
-	memcpy(asked->message.argument, node->identity.address, WIRE_TEXT);
-	asked->cb = asked_cb;
-	node->moved.asking = true;
-	membership_submit(&node->membership, asked);
+	c->request = (struct membership_request){.cb = answer_cb};
+	message->op = WIRE_MEMBER_MOVE;
+	(void)snprintf(message->argument, sizeof(message->argument), "%s",
+		       c->replica->config.address);
+	c->in_flight = true;
+	membership_submit(c->membership, &c->request);
 }
 
-/* ---- Remembering it --------------------------------------------------- */
-
-static void save_work(uv_work_t *work)
+static int save_work(struct job *job)
 {
-	struct node *node = CONTAINER_OF(work, struct node, moved.work);
+	struct address_change *c =
+		CONTAINER_OF(job, struct address_change, save_job);
 	struct err err;
 
-	node->moved.rv = datadir_set_address(&node->moved.datadir,
-					     node->identity.address, &err);
+	return datadir_set_address(&c->datadir, c->replica->config.address,
+				   &err);
 }
 
-static void save(struct node *node) ON_LOOP;
-
-static void save(struct node *node)
+static void save_done(struct job *job, int rv)
 {
-	logger_event(&node->logger, LOGGER_INFO, "address-changed",
-		     "from=%s to=%s", node->datadir.address, node->address);
-	node->moved.pending = false;
-	node->moved.datadir = node->datadir;
-	CHECK(uv_queue_work(&node->loop.uv, &node->moved.work, save_work,
-			    save_done_cb) == 0);
-}
+	struct address_change *c =
+		CONTAINER_OF(job, struct address_change, save_job);
 
-static void save_done_cb(uv_work_t *work, int status)
-{
-	struct node *node = CONTAINER_OF(work, struct node, moved.work);
-
-	assert_on_loop();
-	if (status != 0 || node->moved.rv != 0) {
-		logger_event(&node->logger, LOGGER_WARNING, "address-not-saved",
-			     "reason=\"%s\"", strerror(-node->moved.rv));
+	if (rv != 0) {
+		logger_event(c->replica->logger, LOGGER_WARNING,
+			     "address-not-saved", "reason=\"%s\"",
+			     strerror(-rv));
 	}
 }
 
-/* ---- Looking ---------------------------------------------------------- */
-
-void moved_look(struct node *node, const struct consensus_view *view)
+static ON_LOOP void save(struct address_change *c)
 {
-	unsigned i;
+	const struct replica *r = c->replica;
 
-	if (!node->moved.pending || node->moved.asking || node->removed) {
+	logger_event(r->logger, LOGGER_INFO, "address-changed", "from=%s to=%s",
+		     r->datadir->address, r->config.address);
+	c->pending = false;
+	c->datadir = *r->datadir;
+	job_start(&c->save_job, r->loop, save_work, save_done);
+}
+
+void address_change_update(struct address_change *c,
+			   const struct consensus_view *view)
+{
+	const struct replica *r = c->replica;
+
+	if (!c->pending || c->in_flight || r->removed) {
 		return;
 	}
-	for (i = 0; i < view->n_members; i++) {
-		if (view->members[i].id != node->datadir.node_id) {
+	for (unsigned i = 0; i < view->n_members; i++) {
+		if (view->members[i].id != r->datadir->node_id) {
 			continue;
 		}
-		if (strcmp(view->members[i].address, node->address) == 0) {
+		if (strcmp(view->members[i].address, r->config.address) == 0) {
 			if (!view->changing) {
-				save(node);
+				save(c);
 			}
-		} else if (!uv_is_active((uv_handle_t *)&node->moved.timer)) {
-			ask(node);
+		} else if (!uv_is_active((uv_handle_t *)&c->retry_timer)) {
+			send_request(c);
 		}
 		return;
 	}

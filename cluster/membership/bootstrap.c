@@ -1,47 +1,35 @@
 /*
- * Whether a node that is started with --bootstrap and --join makes a cluster.
- * Its data directory may be empty because the disk is not mounted, or is a new
- * one: then those that --join names belong to a cluster, and it asks them to be
- * let in, as without --bootstrap.
- *
- *   founder_is_first()   the thread that opens the node waits
- *     dial_all()         in the loop: a connection to each of them
- *       hello_cb()       it says whether it belongs to a cluster
- *       up_cb(), ended_cb()   it has said all, or is not there
- *
- * Nobody is waited for longer than CONNECTION_HANDSHAKE_MS.
+ * Dials every address of --join and reads the cluster id from its greeting; see
+ * bootstrap.h. The opening thread waits while the loop does that.
  */
-#include <stdlib.h>
+#include "cluster/membership/bootstrap.h"
 
-#include "cluster/node/node_i.h"
-#include "store/base/check.h"
-
-struct founder {
-	struct node *node;
-	struct connection_config config; /* Of all links; constant. */
+struct probe {
+	const char *addresses;
+	struct connection_config config; /* Of all connections. */
 
 	struct mutex lock;
 	struct cond answered;
-	unsigned awaited GUARDED_BY(lock); /* Links that have not ended. */
-	bool first GUARDED_BY(lock);
+	unsigned pending GUARDED_BY(lock); /* Open connections. */
+	bool found GUARDED_BY(lock);
 };
 
-static void end_link(struct founder *founder)
+static void end_connection(struct probe *probe)
 {
-	mutex_lock(&founder->lock);
-	founder->awaited--;
-	cond_signal(&founder->answered);
-	mutex_unlock(&founder->lock);
+	mutex_lock(&probe->lock);
+	probe->pending--;
+	cond_signal(&probe->answered);
+	mutex_unlock(&probe->lock);
 }
 
 static int hello_cb(void *ctx, struct connection *connection)
 {
-	struct founder *founder = ctx;
+	struct probe *probe = ctx;
 
 	if (connection->hello.cluster_id != 0) {
-		mutex_lock(&founder->lock);
-		founder->first = false;
-		mutex_unlock(&founder->lock);
+		mutex_lock(&probe->lock);
+		probe->found = true;
+		mutex_unlock(&probe->lock);
 	}
 	return 0;
 }
@@ -50,17 +38,17 @@ static void up_cb(void *ctx, struct connection *connection)
 {
 	assert_on_loop();
 	connection_close(connection, 0);
-	end_link(ctx);
+	end_connection(ctx);
 }
 
 static void ended_cb(void *ctx, struct connection *connection, int error)
 {
 	(void)connection;
 	(void)error;
-	end_link(ctx);
+	end_connection(ctx);
 }
 
-/* They have nothing to say after up_cb(). */
+/* up_cb() closes the connection, so these two are never needed. */
 static void message_cb(void *ctx, struct connection *connection,
 		       struct wire_message *m)
 {
@@ -77,54 +65,54 @@ static void room_cb(void *ctx, struct connection *connection)
 
 static void dial_all(void *arg)
 {
-	struct founder *founder = arg;
-	const char *at = founder->node->config.join;
-	char address[NODE_ADDRESS_MAX];
+	struct probe *probe = arg;
+	const char *at = probe->addresses;
+	char address[WIRE_TEXT];
 
 	assert_on_loop();
-	mutex_lock(&founder->lock);
+	mutex_lock(&probe->lock);
 	while (*at != '\0') {
-		at = joining_split(at, address);
-		(void)connection_dial(&founder->config, address, WIRE_CLIENT);
-		founder->awaited++;
+		at = join_split(at, address);
+		(void)connection_dial(&probe->config, address, WIRE_CLIENT);
+		probe->pending++;
 	}
-	mutex_unlock(&founder->lock);
+	mutex_unlock(&probe->lock);
 }
 
-bool founder_is_first(struct node *node)
+bool bootstrap_is_allowed(const struct join *join)
 {
-	struct founder founder = {
-		.node = node,
-		.config = {.uv = &node->loop.uv,
-			   .logger = &node->logger,
-			   .identity = &node->identity,
-			   .ctx = &founder,
+	const struct replica *r = join->replica;
+	struct probe probe = {
+		.addresses = join->addresses,
+		.config = {.uv = &r->loop->uv,
+			   .logger = r->logger,
+			   .identity = join->identity,
+			   .ctx = &probe,
 			   .hello_cb = hello_cb,
 			   .up_cb = up_cb,
 			   .message_cb = message_cb,
 			   .drain_cb = room_cb,
 			   .ended_cb = ended_cb},
-		.first = true,
 	};
-	bool first;
+	bool found;
 
-	if (node->config.join == NULL) {
+	if (join->addresses == NULL) {
 		return true;
 	}
-	mutex_init(&founder.lock);
-	cond_init(&founder.answered);
-	loop_call(&node->loop, dial_all, &founder);
-	mutex_lock(&founder.lock);
-	while (founder.awaited > 0) {
-		cond_wait(&founder.answered, &founder.lock);
+	mutex_init(&probe.lock);
+	cond_init(&probe.answered);
+	loop_call(r->loop, dial_all, &probe);
+	mutex_lock(&probe.lock);
+	while (probe.pending > 0) {
+		cond_wait(&probe.answered, &probe.lock);
 	}
-	first = founder.first;
-	mutex_unlock(&founder.lock);
-	cond_fini(&founder.answered);
-	mutex_fini(&founder.lock);
-	if (!first) {
-		logger_event(&node->logger, LOGGER_WARNING, "not-bootstrapped",
+	found = probe.found;
+	mutex_unlock(&probe.lock);
+	cond_fini(&probe.answered);
+	mutex_fini(&probe.lock);
+	if (found) {
+		logger_event(r->logger, LOGGER_WARNING, "not-bootstrapped",
 			     "reason=\"there is a cluster already\"");
 	}
-	return first;
+	return !found;
 }

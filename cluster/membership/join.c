@@ -1,16 +1,10 @@
-/*
- * How a node comes into a cluster: a member invites it, or it asks to be let
- * in, at the addresses of --join.
- *
- * Thread: loop, but for adopt_work().
- */
+/* Accepts an invitation and requests admission with --join; see join.h. */
+#include "cluster/membership/join.h"
+
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "cluster/node/node_i.h"
-#include "store/base/check.h"
 
 enum {
 	JOIN_RETRY_MS = 1000,
@@ -20,80 +14,102 @@ enum {
 	JOIN_FOREIGN_MS = 2 * CONNECTION_HANDSHAKE_MS,
 };
 
-/* ---- Being invited ---------------------------------------------------- */
-
-struct adopt {
-	uv_work_t work;
-	struct node *node;
-	struct datadir datadir; /* A copy: others read the node's. */
-	uint64_t cluster_id;
-	int rv;
-};
-
-static void adopt_work(uv_work_t *work)
+static uint64_t now_ms(const struct join *join)
 {
-	struct adopt *adopt = CONTAINER_OF(work, struct adopt, work);
+	return uv_now(&join->replica->loop->uv);
+}
+
+/* ---- The list of addresses --------------------------------------------- */
+
+const char *join_split(const char *list, char address[WIRE_TEXT])
+{
+	size_t len = strcspn(list, ",");
+
+	(void)snprintf(address, WIRE_TEXT, "%.*s", (int)len, list);
+	return list[len] == ',' ? list + len + 1 : list + len;
+}
+
+char *join_without_self(const char *list, const char *own)
+{
+	size_t size = strlen(list) + 1;
+	char *others = check_malloc(size);
+	char address[WIRE_TEXT];
+	size_t len = 0;
+
+	while (*list != '\0') {
+		list = join_split(list, address);
+		if (strcmp(address, own) != 0) {
+			len += (size_t)snprintf(others + len, size - len,
+						"%s%s", len == 0 ? "" : ",",
+						address);
+		}
+	}
+	if (len == 0) {
+		free(others);
+		others = NULL;
+	}
+	return others;
+}
+
+static const char *next_address(struct join *join)
+{
+	if (join->next == NULL || *join->next == '\0') {
+		join->next = join->addresses;
+	}
+	join->next = join_split(join->next, join->address);
+	return join->address;
+}
+
+/* ---- Accepting an invitation ------------------------------------------- */
+
+static int adopt_work(struct job *job)
+{
+	struct join *join = CONTAINER_OF(job, struct join, adopt_job);
 	struct err err;
 
-	adopt->rv =
-		datadir_set_cluster(&adopt->datadir, adopt->cluster_id, &err);
+	return datadir_set_cluster(&join->datadir, join->cluster_id, &err);
 }
 
-static void adopt_done_cb(uv_work_t *work, int status)
+static void adopt_done(struct job *job, int rv)
 {
-	struct adopt *adopt = CONTAINER_OF(work, struct adopt, work);
-	struct node *node = adopt->node;
+	struct join *join = CONTAINER_OF(job, struct join, adopt_job);
+	struct replica *r = join->replica;
 
 	assert_on_loop();
-	node->adopting = false;
-	if (!node->closing) {
-		if (status == 0 && adopt->rv == 0) {
-			node->identity.cluster_id = adopt->cluster_id;
-			mutex_lock(&node->lock);
-			node->datadir.cluster_id = adopt->cluster_id;
-			node->status.uninitialised = false;
-			/* Reads may wait a whole timeout for the catch-up. */
-			node->quorum_lost_ms = uv_now(&node->loop.uv);
-			mutex_unlock(&node->lock);
-			node->role_changed = true;
-		}
-		peers_adopted(&node->peers, status != 0 ? -EIO : adopt->rv);
-	}
-	free(adopt);
-}
-
-void joining_adopt(void *ctx, uint64_t cluster_id)
-{
-	struct node *node = ctx;
-	struct adopt *adopt;
-
-	if (node->identity.cluster_id == cluster_id) {
-		peers_adopted(&node->peers, 0);
+	if (r->phase == REPLICA_CLOSING) {
 		return;
 	}
-	if (node->adopting) {
-		return; /* Its end answers this one, too. */
+	if (rv == 0) {
+		join->identity->cluster_id = join->cluster_id;
+		r->datadir->cluster_id = join->cluster_id;
+		join->adopted_cb(join->ctx);
+		replica_mark_changed(r);
 	}
-	node->adopting = true;
-	adopt = check_calloc(1, sizeof(*adopt));
-	adopt->node = node;
-	adopt->datadir = node->datadir;
-	adopt->cluster_id = cluster_id;
-	CHECK(uv_queue_work(&node->loop.uv, &adopt->work, adopt_work,
-			    adopt_done_cb) == 0);
+	peers_adopted(r->peers, rv);
 }
 
-/* ---- Asking to be let in ---------------------------------------------- */
+void join_adopt(struct join *join, uint64_t cluster_id)
+{
+	struct replica *r = join->replica;
 
-/* A leader speaks to it: it is let in. */
-static bool has_leader(struct node *node) ON_LOOP;
+	if (join->identity->cluster_id == cluster_id) {
+		peers_adopted(r->peers, 0);
+	} else if (!join->adopt_job.running) {
+		/* The end of the job answers all invitations that wait. */
+		join->datadir = *r->datadir;
+		join->cluster_id = cluster_id;
+		job_start(&join->adopt_job, r->loop, adopt_work, adopt_done);
+	}
+}
 
-static bool has_leader(struct node *node)
+/* ---- Requesting admission ---------------------------------------------- */
+
+static ON_LOOP bool has_leader(const struct replica *r)
 {
 	struct consensus_view view = {.leader = 0};
 
-	if (node->consensus != NULL) {
-		consensus_view(node->consensus, &view);
+	if (r->phase == REPLICA_RUNNING) {
+		consensus_view(r->consensus, &view);
 	}
 	return view.leader != 0;
 }
@@ -141,218 +157,162 @@ static const char *join_remedy(int error)
  * The addresses of --join are tried in turn. The answer of one member is kept
  * while another is down, so that the reported reason does not alternate.
  */
-static bool replaces_join_error(const struct node *node, int error)
+static bool replaces_error(const struct join *join, int error)
 {
-	return node->join_error == 0 || error == 0 ||
-	       strcmp(node->join_address, node->join_error_address) == 0 ||
-	       (is_network_error(node->join_error) && !is_network_error(error));
+	return join->error == 0 || error == 0 ||
+	       strcmp(join->address, join->error_address) == 0 ||
+	       (is_network_error(join->error) && !is_network_error(error));
 }
 
-static void asked_cb(void *ctx, int error)
+static void answer_cb(void *ctx, int error)
 {
-	struct node *node = ctx;
+	struct join *join = ctx;
 
 	assert_on_loop();
-	if (has_leader(node)) {
-		return; /* With a large database nobody waits for the answer. */
-	}
-	if (error == node->join_error || !replaces_join_error(node, error)) {
+	if (has_leader(join->replica)) {
+		/* A long catch-up outlasts the connection of the request. */
 		return;
 	}
-	node->join_error = error;
-	memcpy(node->join_error_address, node->join_address,
-	       sizeof(node->join_error_address));
-	node->role_changed = true;
+	if (error == join->error || !replaces_error(join, error)) {
+		return;
+	}
+	join->error = error;
+	memcpy(join->error_address, join->address, sizeof(join->error_address));
+	replica_mark_changed(join->replica);
 	if (error != 0) {
-		logger_event(&node->logger, LOGGER_WARNING, "join-failed",
-			     "reason=\"%s\" error=\"%s\" address=%s",
-			     join_remedy(error), strerror(-error),
-			     node->join_address);
+		logger_event(
+			join->replica->logger, LOGGER_WARNING, "join-failed",
+			"reason=\"%s\" error=\"%s\" address=%s",
+			join_remedy(error), strerror(-error), join->address);
 	}
 }
 
-const char *joining_split(const char *list, char address[NODE_ADDRESS_MAX])
+static void timer_cb(uv_timer_t *timer)
 {
-	size_t len = strcspn(list, ",");
-
-	(void)snprintf(address, NODE_ADDRESS_MAX, "%.*s", (int)len, list);
-	return list[len] == ',' ? list + len + 1 : list + len;
-}
-
-char *joining_others(const char *list, const char *own)
-{
-	size_t size = strlen(list) + 1;
-	char *others = check_malloc(size);
-	char address[NODE_ADDRESS_MAX];
-	size_t len = 0;
-
-	while (*list != '\0') {
-		list = joining_split(list, address);
-		if (strcmp(address, own) != 0) {
-			len += (size_t)snprintf(others + len, size - len,
-						"%s%s", len == 0 ? "" : ",",
-						address);
-		}
-	}
-	if (len == 0) {
-		free(others);
-		others = NULL;
-	}
-	return others;
-}
-
-static const char *next_join(struct node *node)
-{
-	const char *at = node->join_next;
-
-	if (at == NULL || *at == '\0') {
-		at = node->config.join;
-	}
-	node->join_next = joining_split(at, node->join_address);
-	return node->join_address;
-}
-
-/* Each time at the next address, until this node is a member. */
-static void join_cb(uv_timer_t *timer)
-{
-	struct node *node = timer->data;
+	struct join *join = CONTAINER_OF(timer, struct join, timer);
 	struct wire_member request = {.id = 1, .op = WIRE_MEMBER_ADD};
+	struct replica *r = join->replica;
 	struct consensus_view view;
 
 	assert_on_loop();
-	if (node->repair.begun && !node->removed) {
-		peers_probe(&node->peers, next_join(node));
+	if (r->phase == REPLICA_REPAIRING && !r->removed) {
+		peers_probe(r->peers, next_address(join));
 	}
-	if (node->consensus == NULL) {
+	if (r->phase != REPLICA_RUNNING || r->removed) {
 		return;
 	}
-	consensus_view(node->consensus, &view);
-	if (node->removed || view.leader != 0) {
+	consensus_view(r->consensus, &view);
+	if (view.leader != 0) {
 		return;
 	}
 	if (view.role != CONSENSUS_IDLE) {
-		/* A member that knows nobody's address any more. */
-		peers_probe(&node->peers, next_join(node));
-		return;
+		/* A member, but the addresses that it knows may be outdated. */
+		peers_probe(r->peers, next_address(join));
+	} else if (r->peers->client == NULL) {
+		/* One at a time: `address` must name the member that answers.
+		 */
+		memcpy(request.argument, join->identity->address, WIRE_TEXT);
+		(void)peers_request(r->peers, next_address(join), &request,
+				    answer_cb, join);
 	}
-	if (node->peers.client != NULL) {
-		return; /* join_address must name the member that answers. */
-	}
-	memcpy(request.argument, node->identity.address, WIRE_TEXT);
-	(void)peers_request(&node->peers, next_join(node), &request, asked_cb,
-			    node);
 }
 
-void joining_start(struct node *node)
+void join_start(struct join *join)
 {
-	CHECK(uv_timer_init(&node->loop.uv, &node->join_timer) == 0);
-	node->join_timer.data = node;
-	node->listening_ms = uv_now(&node->loop.uv);
-	joining_now(node);
+	CHECK(uv_timer_init(&join->replica->loop->uv, &join->timer) == 0);
+	join->listening_ms = now_ms(join);
+	join_retry_now(join);
 }
 
-void joining_now(struct node *node)
+void join_retry_now(struct join *join)
 {
-	if (node->config.join != NULL) {
-		CHECK(uv_timer_start(&node->join_timer, join_cb, 0,
+	if (join->addresses != NULL) {
+		CHECK(uv_timer_start(&join->timer, timer_cb, 0,
 				     JOIN_RETRY_MS) == 0);
 	}
 }
 
-void joining_stop(struct node *node)
+void join_stop(struct join *join)
 {
-	uv_close((uv_handle_t *)&node->join_timer, NULL);
+	uv_close((uv_handle_t *)&join->timer, NULL);
 }
 
-/* ---- State before admission ------------------------------------------- */
+/* ---- State before admission -------------------------------------------- */
 
-bool joining_looks_new(const struct node *node)
+bool join_looks_new(const struct join *join)
 {
-	return node->identity.cluster_id == 0 && node->config.join == NULL &&
-	       node->peers.foreign_ms == 0;
+	return join->identity->cluster_id == 0 && join->addresses == NULL &&
+	       join->replica->peers->foreign_ms == 0;
 }
 
-/*
- * A member that has lost its data directory looks like a new node. The only
- * difference is that its cluster dials it, so the node listens for a while
- * before it takes itself for new.
- */
-bool joining_is_uninitialised(const struct node *node)
+bool join_is_uninitialised(const struct join *join)
 {
-	return joining_looks_new(node) &&
-	       uv_now(&node->loop.uv) - node->listening_ms >= JOIN_DIAL_WAIT_MS;
+	return join_looks_new(join) &&
+	       now_ms(join) - join->listening_ms >= JOIN_DIAL_WAIT_MS;
 }
 
-static bool is_listed_elsewhere(const struct node *node,
-				const struct consensus_view *view) ON_LOOP;
-
-static bool is_listed_elsewhere(const struct node *node,
+static bool is_listed_elsewhere(const struct join *join,
 				const struct consensus_view *view)
 {
-	return view->alone && node->peers.foreign_ms != 0 &&
-	       uv_now(&node->loop.uv) - node->peers.foreign_ms <
-		       JOIN_FOREIGN_MS;
+	const uint64_t foreign_ms = join->replica->peers->foreign_ms;
+
+	return view->alone && foreign_ms != 0 &&
+	       now_ms(join) - foreign_ms < JOIN_FOREIGN_MS;
 }
 
 /*
  * The dialling node is not authenticated, so it must not be able to stop a
  * stand-alone node. A node with --join is not meant to be one.
  */
-bool joining_is_second_cluster(const struct node *node,
-			       const struct consensus_view *view)
+bool join_is_second_cluster(const struct join *join,
+			    const struct consensus_view *view)
 {
-	return node->config.join != NULL && is_listed_elsewhere(node, view);
+	return join->addresses != NULL && is_listed_elsewhere(join, view);
 }
 
-static void explain_unjoined(struct node *node,
-			     const struct consensus_view *view,
-			     char out[NODE_ADMISSION_MAX]) ON_LOOP;
-
-static void explain_unjoined(struct node *node,
-			     const struct consensus_view *view,
-			     char out[NODE_ADMISSION_MAX])
+static ON_LOOP void explain_unjoined(const struct join *join,
+				     const struct consensus_view *view,
+				     char *out, size_t size)
 {
-	if (peers_is_up(&node->peers, view->leader)) {
-		(void)snprintf(out, NODE_ADMISSION_MAX,
-			       "it is catching up with the leader");
-	} else if (node->join_error != 0) {
-		(void)snprintf(out, NODE_ADMISSION_MAX,
-			       "joining through %s failed (%s): %s",
-			       node->join_error_address,
-			       strerror(-node->join_error),
-			       join_remedy(node->join_error));
-	} else if (node->config.join != NULL) {
-		(void)snprintf(out, NODE_ADMISSION_MAX,
+	if (peers_is_up(join->replica->peers, view->leader)) {
+		(void)snprintf(out, size, "it is catching up with the leader");
+	} else if (join->error != 0) {
+		(void)snprintf(out, size, "joining through %s failed (%s): %s",
+			       join->error_address, strerror(-join->error),
+			       join_remedy(join->error));
+	} else if (join->addresses != NULL) {
+		(void)snprintf(out, size,
 			       "it is waiting for an answer from the members "
 			       "in --join");
-	} else if (node->identity.cluster_id != 0) {
-		(void)snprintf(out, NODE_ADMISSION_MAX,
+	} else if (join->identity->cluster_id != 0) {
+		(void)snprintf(out, size,
 			       "a cluster has begun to add it: if that does "
 			       "not finish, run mkdir .join/%s on a member",
-			       node->address);
-	} else if (node->peers.foreign_ms != 0) {
-		(void)snprintf(out, NODE_ADMISSION_MAX,
+			       join->identity->address);
+	} else if (join->replica->peers->foreign_ms != 0) {
+		(void)snprintf(out, size,
 			       "%s lists a member at this address, but this "
 			       "node has no data: check that its disk is "
 			       "mounted, or run rmdir and then mkdir .join/%s "
 			       "on a member",
-			       node->peers.foreign_address, node->address);
+			       join->replica->peers->foreign_address,
+			       join->identity->address);
 	}
 }
 
-void joining_explain(struct node *node, const struct consensus_view *view,
-		     char out[NODE_ADMISSION_MAX])
+void join_explain(const struct join *join, const struct consensus_view *view,
+		  char *out, size_t size)
 {
 	out[0] = '\0';
 	if (view->role == CONSENSUS_IDLE) {
-		explain_unjoined(node, view, out);
-	} else if (is_listed_elsewhere(node, view)) {
-		(void)snprintf(out, NODE_ADMISSION_MAX,
+		explain_unjoined(join, view, out, size);
+	} else if (is_listed_elsewhere(join, view)) {
+		(void)snprintf(out, size,
 			       "%s lists this address as a member of another "
 			       "cluster; if this node has lost its data, "
 			       "--bootstrap has created a second cluster: stop "
 			       "the node, move its data directory away and "
 			       "start it with --join",
-			       node->peers.foreign_address);
+			       join->replica->peers->foreign_address);
 	}
 }

@@ -1,131 +1,109 @@
-/*
- * What a full disk means for the cluster. A full follower takes in less and
- * less; the others go on. Whoever leads refuses what needs room, for all: so a
- * leader that is full hands over to a member with room, and refuses only if
- * there is none.
- *
- *   full_look()              a disk is full, or no more
- *     consensus_transfer()   nothing is taken in until another one leads
- *
- * Thread: loop.
- */
-#include <errno.h>
+/* The cluster's reaction to full disks; see disk_full.h. */
+#include "cluster/node/disk_full.h"
 
-#include "cluster/node/node_i.h"
-
-/* From one attempt to hand over to the next. */
+/* Election timeouts between two attempts to transfer leadership. */
 enum { ATTEMPT_TIMEOUTS = 30 };
 
-/* A voter that is connected, not this node. */
-static const struct peer *
-find_voter(struct node *node, const struct consensus_member *member) ON_LOOP;
-
-static const struct peer *find_voter(struct node *node,
-				     const struct consensus_member *member)
+bool disk_full_here(const struct disk_full *d)
 {
-	const struct peer *peer = peers_find(&node->peers, member->id);
-
-	return member->voter && peer != NULL && peer->connection != NULL ? peer
-									 : NULL;
+	return d->replica->log_full || d->space->full;
 }
 
-/*
- * Of the voters, by what the others have said. This node's own disk is not
- * counted.
- */
-static bool majority_is_full(struct node *node,
-			     const struct consensus_view *view) ON_LOOP;
+static ON_LOOP bool peer_is_full(const struct disk_full *d, uint64_t id)
+{
+	return peers_is_up(d->replica->peers, id) &&
+	       peers_find(d->replica->peers, id)->disk_full;
+}
 
-static bool majority_is_full(struct node *node,
-			     const struct consensus_view *view)
+/* Does not count this node's own disk. */
+static ON_LOOP bool majority_is_full(const struct disk_full *d,
+				     const struct consensus_view *view)
 {
 	unsigned voters = 0;
 	unsigned full = 0;
-	unsigned i;
 
-	for (i = 0; i < view->n_members; i++) {
-		const struct peer *peer = find_voter(node, &view->members[i]);
-
-		voters += view->members[i].voter;
-		full += peer != NULL && peer->disk_full;
+	for (unsigned i = 0; i < view->n_members; i++) {
+		if (view->members[i].voter) {
+			voters++;
+			full += peer_is_full(d, view->members[i].id);
+		}
 	}
 	return voters > 0 && full >= voters - voters / 2;
 }
 
-/* The voter with room that has most of the log; 0: there is none. */
-static uint64_t find_heir(struct node *node,
-			  const struct consensus_view *view) ON_LOOP;
-
-static uint64_t find_heir(struct node *node, const struct consensus_view *view)
+bool disk_full_elsewhere(const struct disk_full *d,
+			 const struct consensus_view *view)
 {
-	const struct consensus_member *heir = NULL;
-	unsigned i;
-
-	for (i = 0; i < view->n_members; i++) {
-		const struct consensus_member *member = &view->members[i];
-		const struct peer *peer = find_voter(node, member);
-
-		if (peer != NULL && !peer->disk_full &&
-		    (heir == NULL || member->match > heir->match)) {
-			heir = member;
+	for (unsigned i = 0; i < view->n_members; i++) {
+		if (view->members[i].id == view->leader &&
+		    peer_is_full(d, view->leader)) {
+			return true;
 		}
 	}
-	return heir == NULL ? 0 : heir->id;
+	return majority_is_full(d, view);
+}
+
+/* Returns the connected voter with free space and the longest log, or 0. */
+static ON_LOOP uint64_t find_transferee(const struct disk_full *d,
+					const struct consensus_view *view)
+{
+	const struct consensus_member *best = NULL;
+
+	for (unsigned i = 0; i < view->n_members; i++) {
+		const struct consensus_member *m = &view->members[i];
+
+		if (m->voter && peers_is_up(d->replica->peers, m->id) &&
+		    !peer_is_full(d, m->id) &&
+		    (best == NULL || m->match > best->match)) {
+			best = m;
+		}
+	}
+	return best == NULL ? 0 : best->id;
 }
 
 /*
- * True if another one may lead soon: then nothing is refused. An attempt lasts
- * for an election timeout, and nothing is taken in meanwhile, not even what
- * makes room: so the next one is made only after a while.
+ * Returns true while a transfer is in progress. It lasts up to an election
+ * timeout and blocks all commands, even those that would free space. So a
+ * failed attempt is repeated only after a long pause.
  */
-static bool hands_over(struct node *node,
-		       const struct consensus_view *view) ON_LOOP;
-
-static bool hands_over(struct node *node, const struct consensus_view *view)
+static ON_LOOP bool transfer_leadership(struct disk_full *d,
+					const struct consensus_view *view)
 {
-	const uint64_t timeout_ms = node->config.election_timeout_ms;
-	uint64_t now_ms = uv_now(&node->loop.uv);
-	uint64_t heir = find_heir(node, view);
-	int rv;
+	const uint64_t timeout_ms = d->replica->config.election_timeout_ms;
+	const uint64_t now_ms = uv_now(&d->replica->loop->uv);
+	const uint64_t transferee = find_transferee(d, view);
 
-	if (heir == 0) {
-		node->relieved_ms = 0;
+	if (transferee == 0) {
+		d->transfer_ms = 0;
 		return false;
 	}
-	if (node->relieved_ms == 0 ||
-	    now_ms - node->relieved_ms >= ATTEMPT_TIMEOUTS * timeout_ms) {
-		node->relieved_ms = now_ms;
-		rv = consensus_transfer(node->consensus, heir, now_ms);
-		driver_handle(node, rv == -EIO ? rv : 0);
+	if (d->transfer_ms == 0 ||
+	    now_ms - d->transfer_ms >= ATTEMPT_TIMEOUTS * timeout_ms) {
+		d->transfer_ms = now_ms;
+		(void)replica_transfer_leadership(d->replica, transferee);
 	}
-	return now_ms - node->relieved_ms < timeout_ms;
+	return now_ms - d->transfer_ms < timeout_ms;
 }
 
-static void tell(struct node *node, bool full) ON_LOOP;
-
-static void tell(struct node *node, bool full)
+void disk_full_update(struct disk_full *d, const struct consensus_view *view)
 {
-	node->told_full = full;
-	logger_event(&node->logger, LOGGER_WARNING,
-		     full ? "disk-full" : "disk-has-room-again",
-		     "free_bytes=%llu",
-		     (unsigned long long)atomic_load(&node->space.free_bytes));
-	peers_send_status(&node->peers);
-}
+	struct replica *r = d->replica;
+	const bool full = disk_full_here(d);
+	const bool leads = r->propose.target == PROPOSE_LOCAL;
 
-void full_look(struct node *node, const struct consensus_view *view)
-{
-	bool full = node->log_full || node->space.full;
-	bool leads = node->propose.target == PROPOSE_LOCAL;
-
-	if (full != node->told_full) {
-		tell(node, full);
+	if (full != d->announced) {
+		d->announced = full;
+		logger_event(
+			r->logger, LOGGER_WARNING,
+			full ? "disk-full" : "disk-has-room-again",
+			"free_bytes=%llu",
+			(unsigned long long)atomic_load(&d->space->free_bytes));
+		peers_send_status(r->peers);
 	}
 	if (!full || !leads) {
-		node->relieved_ms = 0;
+		d->transfer_ms = 0;
 	}
-	node->propose.disk_full =
-		leads &&
-		(full ? !hands_over(node, view) : majority_is_full(node, view));
-	compaction_disk_full(&node->compaction, full);
+	propose_set_disk_full(&r->propose,
+			      leads && (full ? !transfer_leadership(d, view)
+					     : majority_is_full(d, view)));
 }

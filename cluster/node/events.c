@@ -1,10 +1,4 @@
-/*
- * Logs changes of the node's state: elections, leaders, quorum, members, stalls
- * and the quota. Only changes are logged, so a node that stays alone for hours
- * writes a few lines in all.
- *
- * Thread: loop.
- */
+/* Logs the changes of the published status; see events.h. */
 #include <inttypes.h>
 
 #include "cluster/node/node_i.h"
@@ -32,16 +26,16 @@ static void log_leader(struct node *node, const struct consensus_view *view)
 		     "leader=%016" PRIx64 " address=%s term=%" PRIu64
 		     " state=%s",
 		     view->leader,
-		     node->status.leader_address[0] == '\0'
+		     node->status.published.leader_address[0] == '\0'
 			     ? "unknown"
-			     : node->status.leader_address,
-		     view->term, node_state_name(node->status.state));
+			     : node->status.published.leader_address,
+		     view->term, node_state_name(node->status.published.state));
 }
 
 /* The short gap of a start or of an ordinary election is no loss of quorum. */
 static void log_quorum(struct node *node)
 {
-	const struct node_status *s = &node->status;
+	const struct node_status *s = &node->status.published;
 	struct events *logged = &node->events;
 	uint64_t now_ms = uv_now(&node->loop.uv);
 
@@ -58,9 +52,9 @@ static void log_quorum(struct node *node)
 	} else if (logged->quorum_lost_ms == 0 &&
 		   ((logged->had_quorum &&
 		     s->voters_reachable <= s->voters / 2) ||
-		    now_ms - node->quorum_lost_ms >=
+		    now_ms - node->status.quorum_lost_ms >=
 			    2 * (uint64_t)node->config.election_timeout_ms)) {
-		logged->quorum_lost_ms = node->quorum_lost_ms;
+		logged->quorum_lost_ms = node->status.quorum_lost_ms;
 		logger_event(&node->logger, LOGGER_WARNING, "quorum-lost",
 			     "reachable=%u voters=%u term=%" PRIu64,
 			     s->voters_reachable, s->voters, s->term);
@@ -70,7 +64,7 @@ static void log_quorum(struct node *node)
 static void log_members(struct node *node, const struct consensus_view *view)
 {
 	struct events *logged = &node->events;
-	unsigned voters = node->status.voters;
+	unsigned voters = node->status.published.voters;
 
 	if (logged->members != 0 &&
 	    (voters != logged->voters || view->n_members != logged->members)) {
@@ -84,9 +78,10 @@ static void log_members(struct node *node, const struct consensus_view *view)
 
 static void log_stall(struct node *node, const struct consensus_view *view)
 {
-	bool stalled = node->delays.write_ms != 0;
+	bool stalled = node->status.published.delays.write_ms != 0;
 
-	if (stalled != node->events.stalled && node->status.has_quorum) {
+	if (stalled != node->events.stalled &&
+	    node->status.published.has_quorum) {
 		node->events.stalled = stalled;
 		logger_event(&node->logger,
 			     stalled ? LOGGER_WARNING : LOGGER_INFO,
@@ -94,7 +89,7 @@ static void log_stall(struct node *node, const struct consensus_view *view)
 			     "last=%" PRIu64 " stored=%" PRIu64
 			     " commit=%" PRIu64 " applied=%" PRIu64,
 			     view->last, view->stored, view->commit,
-			     store_applied_index(node->store));
+			     store_applied_index(node->replica.store));
 	}
 }
 
@@ -104,7 +99,7 @@ static void log_quota(struct node *node)
 	struct node_quota quota;
 	bool exhausted;
 
-	store_usage(node->store, &usage);
+	store_usage(node->replica.store, &usage);
 	quota = quota_status(&node->quota, &usage);
 	exhausted = quota.bytes_exhausted || quota.inodes_exhausted;
 	if (exhausted != node->events.quota) {
@@ -121,7 +116,7 @@ static void log_quota(struct node *node)
 
 void events_log(struct node *node, const struct consensus_view *view)
 {
-	enum node_state state = node->status.state;
+	enum node_state state = node->status.published.state;
 
 	if (state != NODE_FOLLOWER && state != NODE_CANDIDATE &&
 	    state != NODE_LEADER) {

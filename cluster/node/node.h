@@ -1,8 +1,9 @@
 /*
- * One node: its data directory, log, database and threads; what the mount and
- * the library are built on. Several nodes may live in one process.
+ * One cluster node: its data directory, Raft log, database and threads. This is
+ * the interface that the mount and the library are built on. One process may
+ * run several nodes.
  *
- * A stand-alone node is a cluster of one voter; there is no other code path.
+ * A stand-alone node is a cluster of one voter; it has no code path of its own.
  */
 #pragma once
 
@@ -19,7 +20,7 @@
 enum {
 	NODE_NAME_MAX = 64,
 	NODE_ADDRESS_MAX = 256,
-	NODE_TOKEN_MIN = 16, /* Bytes; shorter ones can be guessed. */
+	NODE_TOKEN_MIN = 16, /* Bytes; a shorter token can be guessed. */
 	NODE_TOKEN_MAX = 4096,
 	NODE_ADMISSION_MAX = 768,
 };
@@ -29,173 +30,174 @@ struct node;
 struct node_config {
 	const char *data_dir;
 	const char *name;      /* 1 to NODE_NAME_MAX - 1 bytes. */
-	const char *advertise; /* HOST:PORT that others reach this node at. */
-	const char *listen;    /* HOST:PORT; NULL: nobody reaches it. */
-	/* Addresses of members, with commas; NULL or "": none. */
+	const char *advertise; /* The HOST:PORT that peers connect to. */
+	const char *listen;    /* HOST:PORT; NULL: do not listen. */
+	/* Addresses of members, separated by commas; NULL or "": none. */
 	const char *join;
 	const uint8_t *token; /* The cluster's secret. */
 	size_t token_len;     /* 0: none; at most NODE_TOKEN_MAX. */
-	bool bootstrap;       /* Make a cluster of one if there is none. */
+	bool bootstrap;       /* Create a cluster of one if there is none. */
 	unsigned request_timeout_ms;
 	unsigned election_timeout_ms;
 	unsigned heartbeat_ms;
-	unsigned session_timeout_ms; /* Of a node that nobody hears of. */
+	unsigned session_timeout_ms; /* Expires the session of a silent node. */
 	uint64_t value_max_bytes;
 	uint64_t quota_bytes; /* Of all files together; 0: no limit. */
-	uint64_t inodes_max;  /* The same of their number. */
-	/* Free space kept on the data disk, and the ballast's size. */
+	uint64_t inodes_max;  /* The number of files; 0: no limit. */
+	/* The free space to keep on the data disk, and the ballast's size. */
 	uint64_t disk_reserve_bytes;
 	const struct logger *logger;
-	/* Of the log, after which the database is flushed; 0: the usual. */
-	uint64_t checkpoint_bytes;
-	unsigned guards_off; /* As in consensus.h: for tests that show why. */
+	/* Log bytes between two flushes of the database; 0: the default. */
+	uint64_t flush_interval_bytes;
+	unsigned guards_off; /* For tests; see consensus_config. */
 
+	/* The callbacks must not block. All may be NULL. */
 	void *ctx;
 	/*
-	 * Whether this node's programs have a file open that has no name any
-	 * more, see store_config. Runs on the apply thread; must not block.
-	 * NULL: they have none.
+	 * Whether a program on this node has the orphan inode open; see
+	 * store_config. Thread: apply.
 	 */
 	bool (*is_open_cb)(void *ctx, uint64_t ino);
 	/*
-	 * A LOCK of this node's with the result LOCK_QUEUED was granted: the
-	 * one with this number in this session. Not told if a checkpoint took
-	 * the place of the entry that did it: store_lock_is_waiting() knows.
-	 * Runs on the apply thread; must not block. NULL: nobody asks.
+	 * A lock request that was answered with LOCK_QUEUED has been granted. A
+	 * grant inside an installed snapshot is not reported;
+	 * store_lock_is_waiting() finds it. Thread: apply.
 	 */
 	void (*grant_cb)(void *ctx, uint64_t session, uint64_t seq);
 	/*
-	 * Something was changed, see store_config. Runs on the apply thread and
-	 * on others, one at a time; must not block. NULL: nobody asks.
+	 * The tree has changed; see store_config. Thread: any, one call at a
+	 * time.
 	 */
 	void (*changed_cb)(void *ctx, const struct store_change *change);
 	/*
-	 * The cluster has removed this node, or had before it was started.
-	 * Called once, on the loop; must not block. NULL: nobody asks.
+	 * The cluster has removed this node, now or before it started. Called
+	 * once, on the loop.
 	 */
 	void (*removed_cb)(void *ctx);
 	/*
-	 * The node cannot go on: the process ends with err->exit_status. What
-	 * waits is answered; nothing is proposed or fresh any more. Called
-	 * once, on any thread.
+	 * The node has failed, and the process should exit with
+	 * err->exit_status. All requests fail from now on. Called once, on any
+	 * thread.
 	 */
 	void (*fault_cb)(void *ctx, const struct err *err);
 };
 
 /*
- * Opens everything, recovers, and starts the threads; returns when the state
- * of before is readable. Errors, with `err` filled: see err_exit.
- * Owns: node_close() it. Thread: any but the loop.
+ * Opens and recovers the node and starts its threads. Returns when the stored
+ * state is readable.
+ * Errors: `err` has the text and the exit status.
+ * Owns: node_close() it.
  */
 int node_open(struct node **out, const struct node_config *config,
 	      struct err *err) OFF_LOOP;
 
 /*
- * Lets another voter lead, if this node does and one is connected, so that the
- * others go on without a gap when this one is closed. Returns when it is done,
- * or after two election timeouts. All else goes on; it may come to lead again.
- * But calls that wait for room on a full disk are answered.
+ * Prepares a stop. If this node leads, it transfers leadership to a connected
+ * voter, so that the cluster needs no election timeout. Returns when that is
+ * done, or after two election timeouts. The node keeps running and may lead
+ * again, but requests no longer wait for free disk space.
  */
 void node_leave(struct node *node) OFF_LOOP;
 
 /*
- * Hands over, too. Answers what is under way (or lets it run into -EROFS and
- * -ETIMEDOUT), stops the threads, makes the state durable. NULL is accepted.
+ * Calls node_leave(), fails the requests in flight (-EROFS, -ETIMEDOUT), stops
+ * the threads and flushes the database. Accepts NULL.
  */
 void node_close(struct node *node) OFF_LOOP;
 
 /*
- * Waits until the node serves: it has a session, and for a lone voter, is the
- * leader and has applied its log. Returns at once (0) for a node that is no
- * member of a cluster and was not told to bootstrap one, and when the log has
- * commands of a newer version, or the database comes from the others: such a
- * node can be asked for its status only.
- * Errors: -ETIMEDOUT; -EIO: a fault came first, see fault_cb.
+ * Waits until the node can serve: it has a session and, if it is the only
+ * voter, has applied its log. Also returns 0 as soon as the node is known not
+ * to serve (see node_state_may_serve()) or has a problem with --join; its
+ * status then says why.
+ * Errors: -ETIMEDOUT; -EIO the node has failed, see fault_cb.
  */
 int node_wait_serving(struct node *node, unsigned timeout_ms) OFF_LOOP;
 
-/* For reads (store.h); never for store_apply(). */
+/* Returns the store, for reading only. */
 struct store *node_store(struct node *node) ANY_THREAD;
 
 /*
- * A read of the store met damage (-EBADMSG): the node must not go on serving,
- * see fault_cb.
+ * Reports that a read of the store returned -EBADMSG. The node fails; see
+ * fault_cb.
  */
-void node_damaged(struct node *node) ANY_THREAD;
+void node_report_corruption(struct node *node) ANY_THREAD;
 
 /*
- * A number for node_withdraw() to know a proposal or gate by; to be put into
- * p->ticket or gate->ticket before it is handed in. Never 0, never used again.
+ * Returns a new ID, never 0, by which node_cancel() can find a request. Put
+ * it into the proposal, read barrier or change before submitting that.
  */
-uint64_t node_ticket(struct node *node) ANY_THREAD;
+uint64_t node_new_request_id(struct node *node) ANY_THREAD;
 
 /*
- * Proposes p->command. p->cb comes exactly once, perhaps on another thread
- * before this returns, but never from inside this call. p->ticket is 0 or from
- * node_ticket().
+ * Proposes p->command. p->cb runs exactly once. It may run on another thread
+ * before this call returns, but never inside it.
  */
 void node_propose(struct node *node, struct proposal *p) ANY_THREAD;
 
 /*
- * Saves waking another thread: what this one proposes or asks between these two
- * is sent off by the second, if nobody else is about to. Callbacks may come
- * from inside that one: of anything, so it is to be called without a lock that
- * they take. Nothing may be waited for in between. Thread: see
- * loop_run_inline().
+ * Avoid a thread switch: requests submitted between these two calls do not wake
+ * the loop thread. The second call runs the loop itself, unless another thread
+ * is doing so. It may therefore run any callback, and the caller must hold no
+ * lock that a callback takes. The caller must not wait for a request in
+ * between. Thread: see loop_run_inline().
  */
-void node_gather(struct node *node) OFF_LOOP;
-void node_help(struct node *node) OFF_LOOP;
+void node_defer_wakeup(struct node *node) OFF_LOOP;
+void node_run_inline(struct node *node) OFF_LOOP;
 
 /*
- * Withdraws the proposal or gate of this ticket, if it is not in an entry yet:
- * its callback comes with -EINTR. With `abandon` it comes in any case, and the
- * outcome is unknown. Nothing happens if it was answered already: that is why
- * it goes by number.
+ * Cancels a request that has not been sent yet; its callback gets -EINTR. With
+ * `abandon` it also cancels one that was sent, whose outcome is then unknown.
+ * Does nothing if the request has completed, which is why it takes an ID and
+ * not a pointer.
  */
-void node_withdraw(struct node *node, uint64_t ticket, bool abandon) ANY_THREAD;
+void node_cancel(struct node *node, uint64_t request_id,
+		 bool abandon) ANY_THREAD;
 
-/* Whether commands of this node are sent in this session now. */
+/* Whether `session` is this node's current session. */
 bool node_is_own_session(struct node *node, uint64_t session) ANY_THREAD;
 
 /*
- * A block of inode numbers that only this node may give to new files, for
- * COMMAND_CREATE. Taken from a stock that is refilled ahead of need.
- * Returns a number, or 0: the stock is empty just now (let the command choose:
- * ino 0).
+ * Returns an inode number for COMMAND_CREATE from a range that this node has
+ * reserved, or 0 if the range is empty just now. With 0 the state machine
+ * chooses the number.
  */
 uint64_t node_take_ino(struct node *node) ANY_THREAD;
 
 /*
- * The read gate. A read that begins after node_gate() said yes sees every
- * change that returned anywhere before the call.
+ * Makes a read linearizable: a read of the store that begins after the barrier
+ * sees every write that completed, on any node, before this call.
  *
- * true: now, go on. False: gate->cb comes exactly once, later: status 0, or
- * -ETIMEDOUT: freshness could not be proved in time; -EINTR: withdrawn.
- * The callback runs on the loop or the apply thread: it must not block.
+ * Returns true if the read may begin at once. Otherwise barrier->cb runs
+ * exactly once, later, on the loop or the apply thread, and must not block. Its
+ * status is 0, -ETIMEDOUT (no confirmation from a quorum in time) or -EINTR
+ * (cancelled).
  */
-bool node_gate(struct node *node, struct read_barrier *gate) ANY_THREAD;
+bool node_read_barrier(struct node *node,
+		       struct read_barrier *barrier) ANY_THREAD;
 
 enum node_change_op {
-	NODE_ADD = 1,      /* argument: HOST:PORT of a blank node. */
-	NODE_REMOVE = 2,   /* An address, id or name of a member. */
-	NODE_TRANSFER = 3, /* Leadership to that member. */
+	NODE_ADD = 1,      /* argument: HOST:PORT of an empty node. */
+	NODE_REMOVE = 2,   /* argument: a member's address, id or name. */
+	NODE_TRANSFER = 3, /* Transfer leadership; argument: a member. */
 };
 
 /*
- * A change of the members. Done (status 0) when this node knows the members
- * that it has led to. Errors: see membership_cb in member.h, and -EINTR:
- * withdrawn, it may go on all the same.
+ * A membership change or leadership transfer. It completes with status 0 when
+ * this node has learnt the new configuration.
+ * Errors: see membership_cb in membership/change.h; -EINTR cancelled, but it
+ * may still take effect.
  */
 struct node_change {
 	enum node_change_op op;
 	const char *argument;
-	uint64_t ticket; /* 0, or from node_ticket(). */
-	/* Once, later, on the loop; must not block. */
+	uint64_t request_id; /* 0, or from node_new_request_id(). */
+	/* Runs once, later, on the loop; must not block. */
 	void (*cb)(void *ctx, int status);
 	void *ctx;
 };
 
-/* Asks the leader for it. What it points to is copied. */
+/* Sends the request to the leader. Copies `change` and its argument. */
 void node_change(struct node *node,
 		 const struct node_change *change) ANY_THREAD;
 
@@ -206,18 +208,29 @@ enum node_state {
 	NODE_CANDIDATE,
 	NODE_LEADER,
 	NODE_REMOVED,
-	NODE_UPGRADE_REQUIRED, /* The log has commands newer than we are. */
-	NODE_REPAIRING, /* Its database is damaged; it waits for another. */
+	NODE_UPGRADE_REQUIRED, /* The log has a command of a newer version. */
+	/* It waits for a replacement of its corrupt database. */
+	NODE_REPAIRING,
 	NODE_FAILED,
 	NODE_QUARANTINED, /* Its data directory is a copy; see `reason`. */
 };
 
-/* What the state is called in .status: "leader", "upgrade-required"... */
+/* False if requests cannot succeed in this state, however long they wait. */
+static inline bool node_state_may_serve(enum node_state state)
+{
+	return state == NODE_STARTING || state == NODE_FOLLOWER ||
+	       state == NODE_CANDIDATE || state == NODE_LEADER;
+}
+
+/* Takes no lock, so it is cheap enough for every request. */
+enum node_state node_state(struct node *node) ANY_THREAD;
+
+/* Returns the state's name in .status: "leader", "upgrade-required"... */
 const char *node_state_name(enum node_state state);
 
 /*
- * Conditions that delay requests although there is a quorum; 0: none. In a
- * node_status they are durations, inside the node they are start times.
+ * Conditions that delay requests although there is a quorum; 0: none.
+ * node_status() returns durations; inside the node they are start times.
  */
 struct node_delays {
 	uint64_t read_ms;       /* Committed entries are not applied. */
@@ -252,15 +265,15 @@ struct node_status {
 	unsigned voters;
 	unsigned voters_reachable; /* This node included. */
 	bool has_quorum;
-	uint64_t no_quorum_ms; /* For how long; 0: there is one. */
+	uint64_t no_quorum_ms; /* Time without a quorum, or 0. */
 	bool disk_full;
-	char reason[256]; /* Of the last trouble, or "". */
-	bool damaged;     /* It failed, since its data is damaged. */
+	char reason[256]; /* The cause of a fault, repair or quarantine. */
+	bool corrupt;     /* The fault is data corruption. */
 	uint64_t db_bytes;
 	uint64_t log_bytes;
 	uint64_t disk_free_bytes;
-	uint64_t pending;      /* Proposals not answered yet. */
-	uint64_t log_waits_ms; /* For its disk, for how long; or 0. */
+	uint64_t pending;      /* Proposals in flight. */
+	uint64_t log_stall_ms; /* Time without log progress, or 0. */
 	unsigned request_timeout_ms;
 	uint64_t loop_idle_ms; /* Since the event loop's last round. */
 	struct node_delays delays;
@@ -280,19 +293,19 @@ enum { NODE_MEMBERS_MAX = 15 };
 
 struct node_member {
 	uint64_t id;
-	char name[NODE_NAME_MAX]; /* "" until it was connected. */
+	char name[NODE_NAME_MAX]; /* "" until the first connection. */
 	char address[NODE_ADDRESS_MAX];
-	bool voter; /* Else a standby that catches up. */
+	bool voter; /* Otherwise a standby that catches up. */
 	bool leader;
 	bool reachable;
-	int error;      /* Of the last try to reach it: negative errno, or 0. */
-	uint64_t match; /* Index that the leader knows it to have; 0: none. */
+	int error;      /* Of the last dial: a negative errno, or 0. */
+	uint64_t match; /* Its match index at the leader; 0: unknown. */
 	int64_t last_contact_ms; /* Ago; -1: never. */
 };
 
-/* The members as of a second ago at most. Never blocks. Returns how many. */
+/* Copies the members, at most a second old, and returns their number. */
 unsigned node_members(struct node *node,
 		      struct node_member out[NODE_MEMBERS_MAX]) ANY_THREAD;
 
-/* Never blocks. */
+/* Does not wait for the loop, but queries the database for its size. */
 void node_status(struct node *node, struct node_status *out) ANY_THREAD;

@@ -1,6 +1,7 @@
 /*
- * See progress.h. Each condition ends without a new request, so a node that
- * refuses all requests cannot keep itself in that state.
+ * Tracks stalls and lag; see progress.h. Each condition can end without a new
+ * request, so a node that refuses all requests cannot keep itself in that
+ * state.
  *
  * Thread: loop.
  */

@@ -3,9 +3,9 @@
  * thread or the commit index has stalled, or it is far behind the leader.
  *
  * The result goes to the node's status, and shortens the deadlines of new
- * requests as the loss of the leader does (deadline.h). The kernel passes calls
- * on one inode to the daemon one at a time; without the shorter deadlines each
- * of them would wait for a whole request timeout.
+ * requests as the loss of the leader does (client/deadline.h). The kernel
+ * passes calls on one inode to the daemon one at a time; without the shorter
+ * deadlines each of them would wait for a whole request timeout.
  */
 #pragma once
 

@@ -1,7 +1,8 @@
 /*
- * See quota.h. Usage rarely reaches the byte limit exactly, because a write
- * that does not fit is refused whole. So the quota also counts as exhausted
- * from such a refusal until the usage changes.
+ * Tracks whether the quota is exhausted; see quota.h. Usage rarely reaches the
+ * byte limit exactly, because a write that does not fit is refused whole. So
+ * the quota also counts as exhausted from such a refusal until the usage
+ * changes.
  */
 #include <errno.h>
 #include <sys/param.h>

@@ -1,30 +1,29 @@
-/*
- * Thread: loop, except for duplicate_check().
- */
+/* Detects a clone of a running member; see duplicate.h. */
 #include "cluster/quarantine/duplicate.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "cluster/node/node_i.h"
-
 enum { EVIDENCE_MAX = WIRE_TEXT + 64 };
 
-struct check {
-	struct node *node;
+/* One connection to this node's previous address. */
+struct probe {
+	struct quarantine *quarantine;
 	struct connection_identity identity;
 	struct connection *connection; /* NULL once it has ended. */
-	bool done;                     /* Guarded by node->lock. */
+	struct mutex lock;
+	struct cond ended;
+	bool done GUARDED_BY(lock);
 };
 
-static void end_check(struct check *check)
+static void end_probe(struct probe *probe)
 {
-	check->connection = NULL;
-	mutex_lock(&check->node->lock);
-	check->done = true;
-	cond_broadcast(&check->node->serving_cond);
-	mutex_unlock(&check->node->lock);
+	probe->connection = NULL;
+	mutex_lock(&probe->lock);
+	probe->done = true;
+	cond_signal(&probe->ended);
+	mutex_unlock(&probe->lock);
 }
 
 static int hello_cb(void *ctx, struct connection *connection)
@@ -36,88 +35,91 @@ static int hello_cb(void *ctx, struct connection *connection)
 
 static void up_cb(void *ctx, struct connection *connection)
 {
-	struct check *check = ctx;
-	struct node *node = check->node;
+	struct probe *probe = ctx;
+	const struct datadir *datadir = probe->quarantine->replica->datadir;
 	char evidence[EVIDENCE_MAX];
 	/* The previous address may be another name for this very node. */
-	bool is_clone = connection->hello.node_id == node->identity.node_id &&
-			strcmp(connection->hello.address, node->address) != 0;
+	bool is_clone =
+		connection->hello.node_id == datadir->node_id &&
+		strcmp(connection->hello.address, probe->identity.address) != 0;
 
 	assert_on_loop();
 	if (is_clone) {
 		(void)snprintf(evidence, sizeof(evidence),
-			       "the original answers at %s",
-			       node->datadir.address);
-		quarantine_enter(node, QUARANTINE_CLONE, evidence);
+			       "the original answers at %s", datadir->address);
+		quarantine_enter(probe->quarantine, QUARANTINE_CLONE, evidence);
 	}
 	connection_close(connection, is_clone ? PEERS_DUPLICATE : 0);
-	end_check(check);
+	end_probe(probe);
 }
 
 static void ended_cb(void *ctx, struct connection *connection, int error)
 {
 	(void)connection;
 	(void)error;
-	end_check(ctx);
+	end_probe(ctx);
 }
 
 static void dial(void *arg)
 {
-	struct check *check = arg;
-	struct node *node = check->node;
-	/* The link is closed as soon as it is up: no message arrives. */
+	struct probe *probe = arg;
+	const struct replica *r = probe->quarantine->replica;
+	/* The connection is closed as soon as it is up: no message arrives. */
 	const struct connection_config config = {
-		.uv = &node->loop.uv,
-		.logger = &node->logger,
-		.identity = &check->identity,
-		.ctx = check,
+		.uv = &r->loop->uv,
+		.logger = r->logger,
+		.identity = &probe->identity,
+		.ctx = probe,
 		.hello_cb = hello_cb,
 		.up_cb = up_cb,
 		.ended_cb = ended_cb,
 	};
 
 	assert_on_loop();
-	if (!node->moved.pending || node->quarantine.active) {
-		end_check(check);
-		return;
+	if (probe->quarantine->active) {
+		end_probe(probe);
+	} else {
+		probe->connection = connection_dial(
+			&config, r->datadir->address, WIRE_CLIENT);
 	}
-	/* The original would refuse its own id before sending its proof. */
-	check->identity = node->identity;
-	check->identity.node_id = node->identity.node_id == 1 ? 2 : 1;
-	check->connection =
-		connection_dial(&config, node->datadir.address, WIRE_CLIENT);
 }
 
 static void hang_up(void *arg)
 {
-	struct check *check = arg;
+	struct probe *probe = arg;
 
 	assert_on_loop();
-	if (check->connection != NULL) {
-		connection_close(check->connection, 0);
+	if (probe->connection != NULL) {
+		connection_close(probe->connection, 0);
 	}
 }
 
-void duplicate_check(struct node *node)
+void duplicate_check(struct quarantine *q,
+		     const struct connection_identity *identity)
 {
 	uint64_t deadline_ms = clock_ms() + DUPLICATE_CHECK_MS;
-	struct check check = {.node = node};
+	struct probe probe = {.quarantine = q, .identity = *identity};
 	int rv = 0;
 
-	loop_call(&node->loop, dial, &check);
-	mutex_lock(&node->lock);
-	while (rv == 0 && !check.done) {
-		rv = cond_wait_until(&node->serving_cond, &node->lock,
-				     deadline_ms);
+	/* The original would refuse its own id before it authenticates. */
+	probe.identity.node_id = identity->node_id == 1 ? 2 : 1;
+	mutex_init(&probe.lock);
+	cond_init(&probe.ended);
+	loop_call(q->replica->loop, dial, &probe);
+	mutex_lock(&probe.lock);
+	while (rv == 0 && !probe.done) {
+		rv = cond_wait_until(&probe.ended, &probe.lock, deadline_ms);
 	}
-	mutex_unlock(&node->lock);
-	loop_call(&node->loop, hang_up, &check);
+	mutex_unlock(&probe.lock);
+	loop_call(q->replica->loop, hang_up, &probe);
+	cond_fini(&probe.ended);
+	mutex_fini(&probe.lock);
 }
 
-static bool has_peer(const struct node *node)
+static bool has_peer(const struct peers *peers)
 {
 	for (size_t i = 0; i < PEERS_MAX; i++) {
-		if (node->peers.slots[i].connection != NULL) {
+		if (peers->slots[i].connection != NULL) {
 			return true;
 		}
 	}
@@ -129,16 +131,18 @@ static bool has_peer(const struct node *node)
  * a new address yields. The other yields only if no member accepts it, so that
  * the cluster never loses both.
  */
-void duplicate_refused(struct node *node, uint64_t member, int error)
+void duplicate_refused(struct quarantine *q, uint64_t member, int error,
+		       bool moved)
 {
 	char evidence[EVIDENCE_MAX];
 
 	(void)snprintf(evidence, sizeof(evidence),
-		       "member %016" PRIx64 " hears another node with this id",
+		       "member %016" PRIx64
+		       " is connected to another node with this id",
 		       member);
-	if (error == PEERS_DUPLICATE && node->moved.pending) {
-		quarantine_enter(node, QUARANTINE_CLONE, evidence);
-	} else if (!has_peer(node)) {
-		quarantine_enter(node, QUARANTINE_DUPLICATE, evidence);
+	if (error == PEERS_DUPLICATE && moved) {
+		quarantine_enter(q, QUARANTINE_CLONE, evidence);
+	} else if (!has_peer(q->replica->peers)) {
+		quarantine_enter(q, QUARANTINE_DUPLICATE, evidence);
 	}
 }

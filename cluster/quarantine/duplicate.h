@@ -5,23 +5,24 @@
  *
  * A node that starts at a new address has either moved or been cloned, so it
  * first asks its previous address. If it cannot reach the original there, the
- * other members still refuse it while they hear the original (peer.c).
+ * other members still refuse it while connected to the original (net/peer.c).
  */
 #pragma once
 
-#include <stdint.h>
-
-#include "store/base/thread.h"
-
-struct node;
+#include "cluster/quarantine/quarantine.h"
 
 enum { DUPLICATE_CHECK_MS = 2000 };
 
 /*
- * Quarantines the node if its id answers at its previous address. Waits at most
- * DUPLICATE_CHECK_MS. Call it before the node has any peer.
+ * Quarantines a node at a new address if its id still answers at the previous
+ * one. Waits at most DUPLICATE_CHECK_MS. Call it before the node has any peer.
  */
-void duplicate_check(struct node *node) OFF_LOOP;
+void duplicate_check(struct quarantine *q,
+		     const struct connection_identity *identity) OFF_LOOP;
 
-/* Handles PEERS_DUPLICATE or PEERS_DUPLICATE_ADDRESS from a member. */
-void duplicate_refused(struct node *node, uint64_t member, int error) ON_LOOP;
+/*
+ * Handles PEERS_DUPLICATE or PEERS_DUPLICATE_ADDRESS from a member. `moved`:
+ * this node runs at a new address.
+ */
+void duplicate_refused(struct quarantine *q, uint64_t member, int error,
+		       bool moved) ON_LOOP;

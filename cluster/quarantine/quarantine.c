@@ -1,6 +1,4 @@
-/*
- * Thread: loop, except for quarantine_load() and save_work().
- */
+/* Isolates a node whose data directory is a copy; see quarantine.h. */
 #include "cluster/quarantine/quarantine.h"
 
 #include <errno.h>
@@ -8,8 +6,6 @@
 #include <string.h>
 
 #include "cluster/disk/file.h"
-#include "cluster/node/node_i.h"
-#include "store/base/check.h"
 
 #define MARKER "/quarantine"
 #define DUPLICATE_REASON                                                       \
@@ -17,7 +13,7 @@
 	"data directory is a copy; stop this node, empty its data directory "  \
 	"and add it as a new member"
 
-enum { REASON_MAX = sizeof(((struct node_status *)NULL)->reason) };
+enum { REASON_MAX = 256, MARKER_PATH_MAX = DATADIR_PATH_MAX + sizeof(MARKER) };
 
 /* The first word of each is the reason in .health. */
 static const char *const reasons[] = {
@@ -34,105 +30,87 @@ static const char *const reasons[] = {
 		"\"Copied and restored data directories\" in operations.md",
 };
 
-static void marker_path(const struct node *node,
-			char path[DATADIR_PATH_MAX + sizeof(MARKER)])
+const char *quarantine_reason(const struct quarantine *q)
 {
-	(void)snprintf(path, DATADIR_PATH_MAX + sizeof(MARKER), "%s" MARKER,
-		       node->datadir.path);
+	return reasons[q->cause];
 }
 
-static void isolate(struct node *node, enum quarantine_cause cause,
-		    const char *evidence) ON_LOOP;
-
-static void isolate(struct node *node, enum quarantine_cause cause,
-		    const char *evidence)
+static void marker_path(const struct quarantine *q, char path[MARKER_PATH_MAX])
 {
-	node->quarantine.active = true;
-	node->quarantine.cause = cause;
-	logger_event(&node->logger, LOGGER_ERROR, "quarantined",
-		     "evidence=\"%s\" reason=\"%s\"", evidence, reasons[cause]);
-	/* A node under repair has no consensus core and does not publish. */
-	mutex_lock(&node->lock);
-	if (node->status.state != NODE_FAILED) {
-		node->status.state = NODE_QUARANTINED;
-		(void)snprintf(node->status.reason, REASON_MAX, "%s",
-			       reasons[cause]);
-	}
-	cond_broadcast(&node->serving_cond);
-	mutex_unlock(&node->lock);
-	peers_isolate(&node->peers, cause == QUARANTINE_ROLLED_BACK
-					    ? PEERS_ROLLED_BACK
-					    : PEERS_QUARANTINED);
-	node->role_changed = true;
+	(void)snprintf(path, MARKER_PATH_MAX, "%s" MARKER,
+		       q->replica->datadir->path);
 }
 
-static void save_work(uv_work_t *work)
+/* `cause` must be set. */
+static ON_LOOP void isolate(struct quarantine *q, const char *evidence)
 {
-	struct node *node = CONTAINER_OF(work, struct node, quarantine.work);
-	char path[DATADIR_PATH_MAX + sizeof(MARKER)];
+	q->active = true;
+	logger_event(q->replica->logger, LOGGER_ERROR, "quarantined",
+		     "evidence=\"%s\" reason=\"%s\"", evidence,
+		     quarantine_reason(q));
+	q->entered_cb(q->ctx);
+	peers_isolate(q->replica->peers, q->cause == QUARANTINE_ROLLED_BACK
+						 ? PEERS_ROLLED_BACK
+						 : PEERS_QUARANTINED);
+	replica_mark_changed(q->replica);
+}
+
+static int save_work(struct job *job)
+{
+	struct quarantine *q = CONTAINER_OF(job, struct quarantine, save_job);
+	char path[MARKER_PATH_MAX];
 	char text[REASON_MAX + 1];
 
-	marker_path(node, path);
-	(void)snprintf(text, sizeof(text), "%s\n",
-		       reasons[node->quarantine.cause]);
-	node->quarantine.rv = file_replace(path, text, strlen(text));
+	marker_path(q, path);
+	(void)snprintf(text, sizeof(text), "%s\n", quarantine_reason(q));
+	return file_replace(path, text, strlen(text));
 }
 
 /* Without the file, the next start depends on the other members' evidence. */
-static void save_done_cb(uv_work_t *work, int status)
+static void save_done(struct job *job, int rv)
 {
-	struct node *node = CONTAINER_OF(work, struct node, quarantine.work);
-	int rv = status != 0 ? status : node->quarantine.rv;
+	struct quarantine *q = CONTAINER_OF(job, struct quarantine, save_job);
 
 	if (rv != 0) {
-		logger_event(&node->logger, LOGGER_ERROR,
+		logger_event(q->replica->logger, LOGGER_ERROR,
 			     "quarantine-not-saved", "reason=\"%s\"",
 			     strerror(-rv));
 	}
 }
 
-void quarantine_enter(struct node *node, enum quarantine_cause cause,
+void quarantine_enter(struct quarantine *q, enum quarantine_cause cause,
 		      const char *evidence)
 {
-	if (node->quarantine.active) {
+	if (q->active) {
 		return;
 	}
-	isolate(node, cause, evidence);
+	q->cause = cause;
+	isolate(q, evidence);
 	if (cause == QUARANTINE_ROLLED_BACK || cause == QUARANTINE_CLONE) {
-		CHECK(uv_queue_work(&node->loop.uv, &node->quarantine.work,
-				    save_work, save_done_cb) == 0);
+		job_start(&q->save_job, q->replica->loop, save_work, save_done);
 	}
 }
 
-struct restore {
-	struct node *node;
-	enum quarantine_cause cause;
-};
-
-static void restore_on_loop(void *arg)
+static void restore(void *arg)
 {
-	const struct restore *restore = arg;
-
 	assert_on_loop();
-	isolate(restore->node, restore->cause,
-		"the data directory contains the file 'quarantine'");
+	isolate(arg, "the data directory contains the file 'quarantine'");
 }
 
-void quarantine_load(struct node *node)
+void quarantine_load(struct quarantine *q)
 {
-	struct restore restore = {node, QUARANTINE_ROLLED_BACK};
-	char path[DATADIR_PATH_MAX + sizeof(MARKER)];
+	char path[MARKER_PATH_MAX];
 	char text[REASON_MAX + 1];
+	bool is_clone;
 	int rv;
 
-	marker_path(node, path);
+	marker_path(q, path);
 	rv = file_read_text(path, text, sizeof(text));
 	if (rv == -ENOENT) {
 		return;
 	}
-	if (rv == 0 && strncmp(text, DUPLICATE_REASON,
-			       strcspn(DUPLICATE_REASON, " ")) == 0) {
-		restore.cause = QUARANTINE_CLONE;
-	}
-	loop_call(&node->loop, restore_on_loop, &restore);
+	is_clone = rv == 0 && strncmp(text, DUPLICATE_REASON,
+				      strcspn(DUPLICATE_REASON, " ")) == 0;
+	q->cause = is_clone ? QUARANTINE_CLONE : QUARANTINE_ROLLED_BACK;
+	loop_call(q->replica->loop, restore, q);
 }

@@ -11,13 +11,8 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
-#include <uv.h>
-
-#include "store/base/thread.h"
-
-struct node;
+#include "cluster/loop/job.h"
+#include "cluster/replica/replica.h"
 
 enum quarantine_cause {
 	QUARANTINE_ROLLED_BACK, /* Permanent. */
@@ -28,18 +23,25 @@ enum quarantine_cause {
 };
 
 struct quarantine {
+	/* Constant; the caller sets them. */
+	struct replica *replica;
+	void (*entered_cb)(void *ctx);
+	void *ctx;
+
 	bool active;
 	enum quarantine_cause cause;
-	uv_work_t work;
-	int rv; /* Of writing the file. */
+	struct job save_job;
 };
 
 /* Restores a permanent quarantine. Call it before the node has any peer. */
-void quarantine_load(struct node *node) OFF_LOOP;
+void quarantine_load(struct quarantine *q) OFF_LOOP;
 
 /*
  * Closes all peer connections and logs `evidence`. Does nothing if the node is
  * already quarantined. Must not be called from a consensus callback.
  */
-void quarantine_enter(struct node *node, enum quarantine_cause cause,
+void quarantine_enter(struct quarantine *q, enum quarantine_cause cause,
 		      const char *evidence) ON_LOOP;
+
+/* Returns the cause and its remedy, as text for the status. */
+const char *quarantine_reason(const struct quarantine *q);

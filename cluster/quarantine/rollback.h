@@ -11,9 +11,9 @@
  * because a new leader may truncate uncommitted entries.
  *
  * The leader computes the floors from its own state, and followers from its
- * NEWS and APPEND frames. The first frame on each connection carries all
- * floors, so a node checks its own before it sees a vote request or an entry
- * from a node that has the evidence.
+ * status messages and APPEND frames. The first frame on each connection carries
+ * all floors, so a node checks its own before it sees a vote request or an
+ * entry from a node that has the evidence.
  *
  * Floors are kept in memory only. They survive a rolling restart, but not a
  * restart of all members at once.
@@ -22,40 +22,39 @@
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stdint.h>
-
-#include "cluster/net/wire.h"
-#include "store/base/thread.h"
-
-struct node;
-struct peer;
+#include "cluster/quarantine/quarantine.h"
 
 enum { ROLLBACK_FLOORS_MAX = WIRE_MATCHES_MAX - 1 };
 
 struct rollback {
+	/* Constant; the caller sets them. */
+	struct replica *replica;
+	struct quarantine *quarantine;
+
 	struct wire_match floors[ROLLBACK_FLOORS_MAX]; /* Of the members. */
 	unsigned n_floors;
 	uint64_t own_floor; /* As last checked against the log. */
-	/* The leader's last APPEND, and its last NEWS in the same term. */
+	/* The leader's last APPEND, and its last status message in the same
+	 * term. */
 	uint64_t epoch;
 	uint64_t term;
 	uint64_t commit;
-	struct wire_status news;
+	struct wire_status status;
 };
 
-/* Sends a newly connected peer the floors. */
-void rollback_connected(struct node *node, const struct peer *peer) ON_LOOP;
+/* Sends the floors to a newly connected peer, in a status message. */
+void rollback_connected(struct rollback *r, const struct peer *peer,
+			bool disk_full) ON_LOOP;
 
 /* Leader: updates the floors after an acknowledgement or a lost connection. */
-void rollback_update(struct node *node) ON_LOOP;
+void rollback_update(struct rollback *r) ON_LOOP;
 
 /* The next two may quarantine this node, which closes all connections. */
 
 /* Returns true if the frame carried floors instead of match indexes. */
-bool rollback_on_news(struct node *node, const struct peer *peer,
-		      const struct wire_status *news) ON_LOOP;
+bool rollback_on_status(struct rollback *r, const struct peer *peer,
+			const struct wire_status *status) ON_LOOP;
 
 /* Call it before the consensus core sees the frame. */
-void rollback_on_append(struct node *node, const struct peer *peer,
+void rollback_on_append(struct rollback *r, const struct peer *peer,
 			const struct wire_append *append) ON_LOOP;

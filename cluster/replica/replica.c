@@ -1,134 +1,93 @@
 /*
- * The loop's side of a node, which drives the consensus core: carries entries
- * and news between it, the log writer, the apply thread and whoever waits.
- *
- *   any thread     node_propose()
- *   in the loop    propose_flush() -> driver_submit() -> consensus
- *                  io_append() -> log
- *   log writer     driver_log_durable(), driver_log_told()
- *   in the loop    durable_task() -> consensus_persisted()
- *                  io_commit() -> applier
- *   applying       driver_applied() -> propose_applied() -> proposal_cb
- *
- * The thread that proposes is in the loop itself, if no other is (node_help()),
- * and so is the log writer with its news. In a cluster of one it also applies
- * what they have committed, so that a write wakes one thread on its way.
- *
- * A fault (a disk that fails, damage) is told once; what waits is answered, and
- * from then on nothing is proposed and no read is fresh, until the process
- * ends.
- *
- * Thread: each section says it.
+ * Carries entries between the consensus core, the log writer and the apply
+ * thread. replica.h draws the path of a write; rpc.c is the network side.
  */
+#include "cluster/replica/replica.h"
+
 #include <errno.h>
-#include <stdio.h>
 #include <string.h>
 
-#include "cluster/node/node_i.h"
-#include "store/base/check.h"
+#include "cluster/replica/rpc.h"
 #include "store/base/random.h"
 
-static void tell_grants(struct node *node) ON_APPLY;
-static void await_applied(struct node *node) ON_LOOP;
-
-/* ---- Faults --------------------------------------------------------- */
-
-/* Nothing will be committed any more: nobody has to wait for it. */
-static void answer_all(struct loop_task *task)
+static uint64_t now_ms(const struct replica *r)
 {
-	struct node *node = CONTAINER_OF(task, struct node, fault_task);
+	return uv_now(&r->loop->uv);
+}
+
+static ON_LOOP void start_timer_at(struct replica *r, uv_timer_t *timer,
+				   uv_timer_cb cb, uint64_t at_ms)
+{
+	uint64_t delay_ms = at_ms > now_ms(r) ? at_ms - now_ms(r) : 0;
+
+	CHECK(uv_timer_start(timer, cb, delay_ms, 0) == 0);
+}
+
+static ON_LOOP void expire_requests(struct replica *r)
+{
+	propose_expire(&r->propose, now_ms(r));
+	read_index_expire(&r->read_index, now_ms(r));
+}
+
+/* ---- Faults (any thread) ----------------------------------------------- */
+
+static ON_LOOP void abort_requests(struct replica *r)
+{
+	propose_close(&r->propose);
+	read_index_set_linearizable(&r->read_index, false);
+	read_index_refuse(&r->read_index, -ETIMEDOUT);
+}
+
+static void abort_task(struct loop_task *task)
+{
+	struct replica *r = CONTAINER_OF(task, struct replica, abort_task);
 
 	assert_on_loop();
-	propose_close(&node->propose);
-	read_index_set_linearizable(&node->readindex, false);
-	read_index_refuse(&node->readindex, -ETIMEDOUT);
-	node->role_changed = true; /* See driver_publish(). */
+	abort_requests(r);
+	replica_mark_changed(r);
 }
 
-void driver_fault(struct node *node, const struct err *err, bool of_database)
+static void fail(struct replica *r, const struct err *err,
+		 bool database_corrupt)
 {
-	if (atomic_exchange(&node->faulted, true)) {
-		return;
+	bool is_first;
+
+	mutex_lock(&r->lock);
+	is_first = !atomic_load(&r->faulted);
+	if (is_first) {
+		r->fault = *err;
+		atomic_store(&r->faulted, true);
+		cond_broadcast(&r->cond);
 	}
-	logger_event(&node->logger, LOGGER_ERROR, "node-failed",
-		     "reason=\"%s\"", err->text);
-	mutex_lock(&node->lock);
-	node->status.state = NODE_FAILED;
-	node->status.damaged = err->exit_status == ERR_EXIT_CORRUPT;
-	(void)snprintf(node->status.reason, sizeof(node->status.reason), "%.*s",
-		       (int)sizeof(node->status.reason) - 1, err->text);
-	cond_broadcast(&node->serving_cond);
-	mutex_unlock(&node->lock);
-	loop_post(&node->loop, &node->fault_task, answer_all);
-	if (of_database) {
-		repair_mark(node, err); /* Soon there is no process. */
-	}
-	if (node->config.fault_cb != NULL) {
-		node->config.fault_cb(node->config.ctx, err);
+	mutex_unlock(&r->lock);
+	if (is_first) {
+		logger_event(r->logger, LOGGER_ERROR, "node-failed",
+			     "reason=\"%s\"", err->text);
+		loop_post(r->loop, &r->abort_task, abort_task);
+		r->config.on->failed(r->config.ctx, database_corrupt);
 	}
 }
 
-void driver_log_fault(void *ctx, const struct err *err)
-{
-	driver_fault(ctx, err, false);
-}
-
-void driver_database_fault(struct node *node, int rv)
+void replica_fail_database(struct replica *r, int rv)
 {
 	struct err err = {.exit_status = ERR_EXIT_FAILURE};
-	bool is_named;
+	bool has_reason;
 
-	store_fault(node->store, &err);
-	is_named = err.text[0] != '\0';
-	if (!is_named) {
+	store_fault(r->store, &err);
+	has_reason = err.text[0] != '\0';
+	if (!has_reason) {
 		err_set(&err,
 			rv == -EBADMSG ? ERR_EXIT_CORRUPT : ERR_EXIT_FAILURE,
-			"%s: the database failed: %s", node->datadir.path,
+			"%s: the database failed: %s", r->datadir->path,
 			strerror(-rv));
 	}
-	driver_fault(node, &err,
-		     is_named && err.exit_status == ERR_EXIT_CORRUPT);
+	fail(r, &err, has_reason && err.exit_status == ERR_EXIT_CORRUPT);
 }
 
-void node_damaged(struct node *node)
-{
-	driver_database_fault(node, -EBADMSG);
-}
-
-void driver_flush_fault(void *ctx, int rv)
-{
-	driver_database_fault(ctx, rv);
-}
-
-static void post_wake(struct node *node)
-{
-	loop_post(&node->loop, &node->applied_task, driver_wake);
-}
-
-void driver_apply_fault(void *ctx, const struct entry *entry, int rv)
-{
-	struct node *node = ctx;
-
-	if (rv == -ECANCELED) {
-		/* The disk is full, and the node is being closed. */
-		loop_post(&node->loop, &node->fault_task, answer_all);
-		return;
-	}
-	if (rv == -EOPNOTSUPP) {
-		/* A newer member leads: stop, but let others read why. */
-		atomic_store(&node->upgrade_required, true);
-		logger_event(&node->logger, LOGGER_ERROR, "upgrade-required",
-			     "index=%llu", (unsigned long long)entry->index);
-		post_wake(node);
-		return;
-	}
-	driver_database_fault(node, rv);
-}
-
-/* ---- What the consensus core asks for (loop) ------------------------ */
+/* ---- Saving the vote (loop) -------------------------------------------- */
 
 struct vote_job {
-	struct node *node;
+	struct replica *replica;
 	uint64_t term;
 	uint64_t voted_for;
 	int rv;
@@ -139,7 +98,7 @@ static void save_vote_work(void *arg)
 	struct vote_job *job = arg;
 
 	thread_become_loop(); /* The waiting loop does not touch the vote. */
-	job->rv = vote_save(job->node->vote, job->term, job->voted_for);
+	job->rv = vote_save(job->replica->vote, job->term, job->voted_for);
 }
 
 /*
@@ -149,465 +108,678 @@ static void save_vote_work(void *arg)
  */
 static void save_vote_waiting(void *arg)
 {
-	struct node *node = ((struct vote_job *)arg)->node;
+	struct replica *r = ((struct vote_job *)arg)->replica;
 
 	assert_on_loop();
-	driver_publish_delays(node);
-	node_run_requests(node);
-	propose_expire(&node->propose, uv_now(&node->loop.uv));
-	read_index_expire(&node->readindex, uv_now(&node->loop.uv));
+	r->config.on->blocked(r->config.ctx);
+	expire_requests(r);
 }
 
-int driver_save_vote(void *ctx, uint64_t term, uint64_t voted_for)
+int replica_save_vote(struct replica *r, uint64_t term, uint64_t voted_for)
 {
-	struct node *node = ctx;
-	struct vote_job job = {node, term, voted_for, 0};
+	struct vote_job job = {r, term, voted_for, 0};
 	struct err err;
-	int rv;
 
-	assert_on_loop();
-	node->saving_vote = true;
-	loop_offload(&node->loop, save_vote_work, save_vote_waiting, &job);
-	node->saving_vote = false;
-	rv = job.rv;
-	if (rv != 0) {
+	r->saving_vote = true;
+	loop_offload(r->loop, save_vote_work, save_vote_waiting, &job);
+	r->saving_vote = false;
+	if (job.rv != 0) {
 		err_set(&err, ERR_EXIT_FAILURE, "%s: cannot be written: %s",
-			node->datadir.vote, strerror(-rv));
-		driver_fault(node, &err, false);
+			r->datadir->vote, strerror(-job.rv));
+		fail(r, &err, false);
 	}
-	return rv;
+	return job.rv;
 }
 
-uint64_t driver_streamed(void *ctx)
-{
-	struct node *node = ctx;
+/* ---- Callbacks of the consensus core (loop) ---------------------------- */
 
+static int io_save_vote(void *ctx, uint64_t term, uint64_t voted_for)
+{
 	assert_on_loop();
-	return snapshot_sender_progress(&node->sender);
+	return replica_save_vote(ctx, term, voted_for);
 }
 
 static uint64_t io_append(void *ctx, struct entry *const *entries, size_t n)
 {
-	struct node *node = ctx;
+	struct replica *r = ctx;
 
 	assert_on_loop();
-	node->log_job = log_append(node->log, entries, n);
-	if (atomic_load(&node->log_waits_ms) == 0) {
-		atomic_store(&node->log_waits_ms, uv_now(&node->loop.uv));
+	r->log_job = log_append(r->log, entries, n);
+	if (atomic_load(&r->log_busy_ms) == 0) {
+		atomic_store(&r->log_busy_ms, now_ms(r));
 	}
-	return node->log_job;
-}
-
-static void io_checkpoint(void *ctx, uint64_t peer)
-{
-	struct node *node = ctx;
-
-	assert_on_loop();
-	snapshot_sender_start(&node->sender, peer);
+	return r->log_job;
 }
 
 /*
- * The database may have to wait for room or for its own threads. Then the log
- * writer is not to wait with it: others may need this node's log to commit.
+ * Applying can block on a full disk or on RocksDB's compactions. The log writer
+ * may risk that only in a cluster of one: other members need this node's log to
+ * commit.
  */
-static bool writer_may_apply(const struct node *node) ON_LOOP;
-
-static bool writer_may_apply(const struct node *node)
+static ON_LOOP bool writer_may_apply(const struct replica *r)
 {
-	bool is_alone = node->fresh_at != 0;
+	bool is_alone = r->local_reads_at != 0;
 
-	return node->loop.owner_role == &thread_role_log_writer && is_alone &&
-	       !node->propose.disk_full && !node->claimed;
+	return r->loop->owner_role == &thread_role_log_writer && is_alone &&
+	       !r->propose.disk_full && !r->applier_claimed;
 }
 
 static void io_commit(void *ctx, struct entry *entry)
 {
-	struct node *node = ctx;
+	struct replica *r = ctx;
 
 	assert_on_loop();
-	atomic_store(&node->commit, entry->index);
-	propose_committed(&node->propose, entry->index);
-	if (writer_may_apply(node) && applier_claim(node->applier)) {
-		node->claimed = true;
+	atomic_store(&r->commit, entry->index);
+	propose_committed(&r->propose, entry->index);
+	if (writer_may_apply(r) && applier_claim(r->applier)) {
+		r->applier_claimed = true;
 	}
-	applier_push(node->applier, entry);
-	compaction_committed(&node->compaction, sizeof(*entry) + entry->len);
-	space_add_written(&node->space, entry->len);
+	applier_push(r->applier, entry);
+	r->config.on->committed(r->config.ctx, entry);
+}
+
+static void io_snapshot(void *ctx, uint64_t peer)
+{
+	struct replica *r = ctx;
+
+	r->config.on->snapshot_needed(r->config.ctx, peer);
 }
 
 static void raft_timer_cb(uv_timer_t *timer)
 {
-	struct node *node = timer->data;
+	struct replica *r = CONTAINER_OF(timer, struct replica, raft_timer);
 
 	assert_on_loop();
-	driver_handle(node, consensus_timeout(node->consensus,
-					      uv_now(&node->loop.uv)));
+	replica_check(r, consensus_timeout(r->consensus, now_ms(r)));
 }
 
 static void io_arm(void *ctx, uint64_t at_ms)
 {
-	struct node *node = ctx;
-	uint64_t now_ms = uv_now(&node->loop.uv);
+	struct replica *r = ctx;
 
 	assert_on_loop();
-	if (!node->closing) {
-		CHECK(uv_timer_start(&node->raft_timer, raft_timer_cb,
-				     at_ms > now_ms ? at_ms - now_ms : 0,
-				     0) == 0);
+	if (r->phase != REPLICA_CLOSING) {
+		start_timer_at(r, &r->raft_timer, raft_timer_cb, at_ms);
 	}
 }
 
 static void io_changed(void *ctx)
 {
-	struct node *node = ctx;
-
-	assert_on_loop();
-	node->role_changed = true;
+	replica_mark_changed(ctx);
 }
 
-const struct consensus_io driver_io_template = {
-	.save_vote = driver_save_vote,
-	.append = io_append,
-	.send = traffic_send,
-	.fetch = traffic_fetch,
-	.commit = io_commit,
-	.snapshot_needed = io_checkpoint,
-	.arm = io_arm,
-	.changed = io_changed,
-};
+/* ---- Proposals and sessions -------------------------------------------- */
 
-static void keep_pace(struct node *node) ON_LOOP;
-
-static void keep_pace(struct node *node)
+static ON_LOOP void apply_throttle(struct replica *r)
 {
-	struct pace_facts facts = {
-		.log_first = log_first(node->log),
-		.store_throttle_rate = store_throttle_rate(node->store),
-		.waiting = propose_queued_bytes(&node->propose),
-		.timeout_ms = node->config.request_timeout_ms,
+	struct throttle_input input = {
+		.log_first = log_first(r->log),
+		.store_throttle_rate = store_throttle_rate(r->store),
+		.waiting = propose_queued_bytes(&r->propose),
+		.timeout_ms = r->config.request_timeout_ms,
 	};
 
-	consensus_view(node->consensus, &facts.view);
-	pace_pay(&node->pace, &facts);
+	consensus_view(r->consensus, &input.view);
+	throttle_delay(&r->throttle, &input);
 }
 
-int driver_submit(void *ctx, struct entry *entry)
+static int submit(void *ctx, struct entry *entry)
 {
-	struct node *node = ctx;
+	struct replica *r = ctx;
 	int rv;
 
 	assert_on_loop();
-	rv = consensus_submit(node->consensus, &entry, 1,
-			      uv_now(&node->loop.uv));
-	if (rv == 0 &&
-	    pace_offered(&node->pace, entry, uv_now(&node->loop.uv))) {
-		keep_pace(node);
+	rv = consensus_submit(r->consensus, &entry, 1, now_ms(r));
+	if (rv == 0 && throttle_count(&r->throttle, entry, now_ms(r))) {
+		apply_throttle(r);
 	}
 	return rv;
 }
 
-/* ---- News from the log writer and the apply thread ------------------ */
-
-void driver_handle(struct node *node, int rv)
+static void session_task(struct loop_task *task)
 {
-	/* save_vote failed, and driver_save_vote() has said so. */
-	CHECK(rv == 0 || atomic_load(&node->faulted));
-}
-
-/* The log has got on; it has more to do, or not. */
-static void note_durable(struct node *node, uint64_t job) ON_LOOP;
-
-static void note_durable(struct node *node, uint64_t job)
-{
-	atomic_store(&node->log_waits_ms,
-		     job >= node->log_job ? 0 : uv_now(&node->loop.uv));
-}
-
-static void durable_task(struct loop_task *task)
-{
-	struct node *node = CONTAINER_OF(task, struct node, durable_task);
-	struct durable_news news;
+	struct replica *r = CONTAINER_OF(task, struct replica, session_task);
 
 	assert_on_loop();
-	mutex_lock(&node->lock);
-	news = node->news;
-	node->news.any = false;
-	mutex_unlock(&node->lock);
-	if (node->closing) {
+	if (r->phase == REPLICA_CLOSING ||
+	    atomic_load(&r->lost_session) != atomic_load(&r->propose.session)) {
+		return; /* The lost session was replaced already. */
+	}
+	logger_event(r->logger, LOGGER_WARNING, "session-lost", "%s",
+		     "the session expired; opening a new one");
+	propose_new_session(&r->propose, random_id());
+	session_restart(&r->session);
+}
+
+/* Thread: apply. */
+static void session_lost(void *ctx, uint64_t session)
+{
+	struct replica *r = ctx;
+
+	atomic_store(&r->lost_session, session);
+	loop_post(r->loop, &r->session_task, session_task);
+}
+
+/* ---- Callbacks of the log (log writer) --------------------------------- */
+
+static void report_task(struct loop_task *task)
+{
+	struct replica *r = CONTAINER_OF(task, struct replica, report_task);
+	struct log_report report;
+
+	assert_on_loop();
+	mutex_lock(&r->lock);
+	report = r->report;
+	r->report.advanced = false;
+	mutex_unlock(&r->lock);
+	if (r->phase == REPLICA_CLOSING) {
 		return;
 	}
-	if (news.any) {
-		note_durable(node, news.job);
-		fit_durable(node, news.job);
+	if (report.advanced) {
+		atomic_store(&r->log_busy_ms,
+			     report.job >= r->log_job ? 0 : now_ms(r));
+		r->config.on->persisted(r->config.ctx, report.job);
 	}
-	if (news.any && node->consensus != NULL) {
-		driver_handle(node,
-			      consensus_persisted(node->consensus, news.job,
-						  news.index,
-						  uv_now(&node->loop.uv)));
+	if (report.advanced && r->phase == REPLICA_RUNNING) {
+		replica_check(r, consensus_persisted(r->consensus, report.job,
+						     report.index, now_ms(r)));
 	}
-	if (node->log_full != news.full) {
-		node->log_full = news.full;
-		space_set_log_full(&node->space, news.full);
-		node->role_changed = true;
-	}
-}
-
-void driver_log_durable(void *ctx, uint64_t job, uint64_t index)
-{
-	struct node *node = ctx;
-
-	mutex_lock(&node->lock);
-	node->news.any = true;
-	node->news.job = job;
-	node->news.index = index;
-	cond_broadcast(&node->serving_cond);
-	mutex_unlock(&node->lock);
-}
-
-/* The log writer handles its own news, and applies what they have committed. */
-void driver_log_told(void *ctx)
-{
-	struct node *node = ctx;
-
-	loop_defer_wakeup(&node->loop);
-	loop_post(&node->loop, &node->durable_task, durable_task);
-	loop_run_inline(&node->loop);
-	if (node->claimed) {
-		node->claimed = false;
-		applier_run_claimed(node->applier);
+	if (r->log_full != report.full) {
+		r->log_full = report.full;
+		r->config.on->log_full_changed(r->config.ctx, report.full);
+		replica_mark_changed(r);
 	}
 }
 
-void driver_log_full(void *ctx, bool full)
+static void log_durable(void *ctx, uint64_t job, uint64_t index)
 {
-	struct node *node = ctx;
+	struct replica *r = ctx;
 
-	mutex_lock(&node->lock);
-	node->news.full = full;
-	mutex_unlock(&node->lock);
-	loop_post(&node->loop, &node->durable_task, durable_task);
+	mutex_lock(&r->lock);
+	r->report.advanced = true;
+	r->report.job = job;
+	r->report.index = index;
+	cond_broadcast(&r->cond);
+	mutex_unlock(&r->lock);
 }
 
-/* driver_idle() does what there is to do. */
-void driver_wake(struct loop_task *task)
+/* The log writer handles its own report, and may apply what that commits. */
+static void log_reported(void *ctx)
 {
-	struct node *node = CONTAINER_OF(task, struct node, applied_task);
+	struct replica *r = ctx;
+
+	loop_defer_wakeup(r->loop);
+	loop_post(r->loop, &r->report_task, report_task);
+	loop_run_inline(r->loop);
+	if (r->applier_claimed) {
+		r->applier_claimed = false;
+		applier_run_claimed(r->applier);
+	}
+}
+
+static void log_full_changed(void *ctx, bool full)
+{
+	struct replica *r = ctx;
+
+	mutex_lock(&r->lock);
+	r->report.full = full;
+	mutex_unlock(&r->lock);
+	loop_post(r->loop, &r->report_task, report_task);
+}
+
+static void log_failed(void *ctx, const struct err *err)
+{
+	fail(ctx, err, false);
+}
+
+/* ---- Callbacks of the applier (apply thread) --------------------------- */
+
+static ON_LOOP bool awaits_local_reads(const struct replica *r)
+{
+	return r->local_reads_at != 0 &&
+	       !read_index_is_linearizable(&r->read_index);
+}
+
+/* replica_poll() follows every task and does the rest. */
+static void wake_task(struct loop_task *task)
+{
+	struct replica *r = CONTAINER_OF(task, struct replica, wake_task);
 
 	assert_on_loop();
-	if (atomic_load(&node->upgrade_required) ||
-	    (node->fresh_at != 0 &&
-	     !read_index_is_linearizable(&node->readindex))) {
-		node->role_changed = true;
+	if (atomic_load(&r->upgrade_required) || awaits_local_reads(r)) {
+		replica_mark_changed(r);
 	}
 }
 
-/* After the answers: of one that was queued in this same entry, too. */
-static void tell_grants(struct node *node)
+static ON_APPLY void notify_grants(struct replica *r)
 {
-	const uint64_t session = atomic_load(&node->propose.session);
-	const struct store_grant *grants;
+	const uint64_t session = atomic_load(&r->propose.session);
 	size_t n;
-	size_t i;
+	const struct store_grant *grants = store_grants(r->store, &n);
 
-	grants = store_grants(node->store, &n);
-	for (i = 0; i < n && node->config.grant_cb != NULL; i++) {
+	for (size_t i = 0; i < n; i++) {
 		if (grants[i].session == session) {
-			node->config.grant_cb(node->config.ctx, session,
-					      grants[i].seq);
+			r->config.on->lock_granted(r->config.ctx, session,
+						   grants[i].seq);
 		}
 	}
 }
 
-void driver_applied(void *ctx, const struct entry *entry,
-		    const struct command_result *results, uint32_t n)
+static void entry_applied(void *ctx, const struct entry *entry,
+			  const struct command_result *results, uint32_t n)
 {
-	struct node *node = ctx;
-	struct store_usage usage;
+	struct replica *r = ctx;
 	uint64_t awaited;
 
 	assert_on_apply();
-	store_usage(node->store, &usage);
-	quota_applied(&node->quota, entry, results, n, &usage);
-	propose_applied(&node->propose, results, n);
-	tell_grants(node);
-	awaited = atomic_load(&node->awaited);
+	r->config.on->applied(r->config.ctx, entry, results, n);
+	propose_applied(&r->propose, results, n);
+	/* After the results: one entry may both queue and grant a lock. */
+	notify_grants(r);
+	awaited = atomic_load(&r->awaited);
 	if (awaited != 0 && entry->index >= awaited &&
-	    atomic_compare_exchange_strong(&node->awaited, &awaited, 0)) {
-		post_wake(node);
+	    atomic_compare_exchange_strong(&r->awaited, &awaited, 0)) {
+		loop_post(r->loop, &r->wake_task, wake_task);
 	}
 }
 
-static void new_session(struct loop_task *task)
+static void apply_failed(void *ctx, const struct entry *entry, int rv)
 {
-	struct node *node = CONTAINER_OF(task, struct node, session_task);
+	struct replica *r = ctx;
 
-	assert_on_loop();
-	atomic_store(&node->session_lost, false);
-	if (node->closing || atomic_load(&node->lost_session) !=
-				     atomic_load(&node->propose.session)) {
-		return; /* That was replaced already. */
-	}
-	logger_event(&node->logger, LOGGER_WARNING, "session-lost", "%s",
-		     "it had expired; another one is opened");
-	propose_new_session(&node->propose, random_id());
-	session_restart(&node->session);
-}
-
-/* On the apply thread: it was ended, or a command came back with it. */
-void driver_session_lost(void *ctx, uint64_t session)
-{
-	struct node *node = ctx;
-
-	atomic_store(&node->lost_session, session);
-	if (!atomic_exchange(&node->session_lost, true)) {
-		loop_post(&node->loop, &node->session_task, new_session);
+	if (rv == -ECANCELED) {
+		/* The node is closing while its disk is full. */
+		loop_post(r->loop, &r->abort_task, abort_task);
+	} else if (rv == -EOPNOTSUPP) {
+		/* The leader is newer. Stay up, so that the status says so. */
+		atomic_store(&r->upgrade_required, true);
+		logger_event(r->logger, LOGGER_ERROR, "upgrade-required",
+			     "index=%llu", (unsigned long long)entry->index);
+		loop_post(r->loop, &r->wake_task, wake_task);
+	} else {
+		replica_fail_database(r, rv);
 	}
 }
 
-void driver_session_opened(void *ctx)
+/* ---- The end of a loop round ------------------------------------------- */
+
+static void expire_timer_cb(uv_timer_t *timer)
 {
-	struct node *node = ctx;
-
-	mutex_lock(&node->lock);
-	node->session_open = true;
-	cond_broadcast(&node->serving_cond);
-	mutex_unlock(&node->lock);
-}
-
-/* ---- When the loop was busy ------------------------------------------ */
-
-void driver_space_looked(void *ctx)
-{
-	struct node *node = ctx;
-
 	assert_on_loop();
-	node->role_changed = true;
+	expire_requests(CONTAINER_OF(timer, struct replica, expire_timer));
 }
 
-static void expire_cb(uv_timer_t *timer)
+/* A timer that fires too early does no harm: the next round arms it again. */
+static ON_LOOP void arm_expiry(struct replica *r)
 {
-	struct node *node = timer->data;
-
-	assert_on_loop();
-	propose_expire(&node->propose, uv_now(&node->loop.uv));
-	read_index_expire(&node->readindex, uv_now(&node->loop.uv));
-}
-
-static void arm_expiry(struct node *node) ON_LOOP;
-
-static void arm_expiry(struct node *node)
-{
-	uint64_t a = propose_deadline_ms(&node->propose);
-	uint64_t b = read_index_deadline_ms(&node->readindex);
+	uint64_t a = propose_deadline_ms(&r->propose);
+	uint64_t b = read_index_deadline_ms(&r->read_index);
 	uint64_t at_ms = a == 0 || (b != 0 && b < a) ? b : a;
-	uint64_t now_ms = uv_now(&node->loop.uv);
 
-	if (at_ms == 0 || uv_is_active((uv_handle_t *)&node->expire_timer)) {
-		return; /* An early call does no harm, and arms again. */
+	if (at_ms != 0 && !uv_is_active((uv_handle_t *)&r->expire_timer)) {
+		start_timer_at(r, &r->expire_timer, expire_timer_cb, at_ms);
 	}
-	CHECK(uv_timer_start(&node->expire_timer, expire_cb,
-			     at_ms > now_ms ? at_ms - now_ms : 0, 0) == 0);
 }
 
-/* Asks to be woken when as much is applied as somebody waits for. */
-static void await_applied(struct node *node)
+static bool applier_is_full(const struct replica *r)
 {
-	uint64_t wanted = read_index_awaited(&node->readindex);
-	uint64_t applied = store_applied_index(node->store);
+	return applier_queued_bytes(r->applier) >= APPLIER_QUEUE_BYTES_MAX;
+}
 
-	if (node->fresh_at != 0 &&
-	    !read_index_is_linearizable(&node->readindex) &&
-	    (wanted == 0 || node->fresh_at < wanted)) {
-		wanted = node->fresh_at;
+/* Asks the apply thread for a wake-up at the lowest index that is awaited. */
+static ON_LOOP void await_applied(struct replica *r)
+{
+	uint64_t wanted = read_index_awaited(&r->read_index);
+	uint64_t applied = store_applied_index(r->store);
+
+	if (awaits_local_reads(r) &&
+	    (wanted == 0 || r->local_reads_at < wanted)) {
+		wanted = r->local_reads_at;
 	}
-	if (applier_queued_bytes(node->applier) >= APPLIER_QUEUE_BYTES_MAX &&
-	    (wanted == 0 || applied + 1 < wanted)) {
+	if (applier_is_full(r) && (wanted == 0 || applied + 1 < wanted)) {
 		wanted = applied + 1;
 	}
-	atomic_store(&node->awaited, wanted);
-	/* It may have been applied before that was said. */
-	if (wanted != 0 && store_applied_index(node->store) >= wanted &&
-	    atomic_exchange(&node->awaited, 0) != 0) {
-		post_wake(node);
+	atomic_store(&r->awaited, wanted);
+	/* The apply thread may have passed the index before it could see it. */
+	if (wanted != 0 && store_applied_index(r->store) >= wanted &&
+	    atomic_exchange(&r->awaited, 0) != 0) {
+		loop_post(r->loop, &r->wake_task, wake_task);
 	}
 }
 
-void driver_catch_up(struct node *node)
-{
-	if (node->role_changed) {
-		node->role_changed = false;
-		driver_publish(node);
-	}
-}
-
-/* driver_idle() does what there is to do. */
-static void soon_cb(uv_timer_t *timer)
+/* The timer only causes a loop round, which ends with replica_poll(). */
+static void poll_timer_cb(uv_timer_t *timer)
 {
 	(void)timer;
 }
 
-static void come_back_soon(struct node *node) ON_LOOP;
-
-static void come_back_soon(struct node *node)
+static ON_LOOP void poll_again_soon(struct replica *r)
 {
-	if (!uv_is_active((uv_handle_t *)&node->soon_timer)) {
-		CHECK(uv_timer_start(&node->soon_timer, soon_cb, 1, 0) == 0);
+	if (!uv_is_active((uv_handle_t *)&r->poll_timer)) {
+		start_timer_at(r, &r->poll_timer, poll_timer_cb, now_ms(r) + 1);
 	}
 }
 
-static void end_round(struct node *node)
+static ON_LOOP void flush(struct replica *r)
 {
-	uint64_t now_ms = uv_now(&node->loop.uv);
-
-	if (now_ms / 1000 != atomic_load(&node->loop_ms) / 1000) {
-		logger_flush(&node->logger, false);
+	if (now_ms(r) < r->throttle.next_ms) {
+		poll_again_soon(r);
+	} else if (!applier_is_full(r) && !atomic_load(&r->faulted)) {
+		propose_flush(&r->propose, clock_realtime_ns());
 	}
-	atomic_store(&node->loop_ms, now_ms);
-	if (node->peers.foreign_ms == now_ms) {
-		node->role_changed = true; /* This node's tree may be false. */
+	if (consensus_flush(r->consensus, now_ms(r))) {
+		poll_again_soon(r);
 	}
+	read_index_flush(&r->read_index, consensus_commit(r->consensus),
+			 store_applied_index(r->store));
+	/* No timer is needed: a leader gets here with every heartbeat. */
+	read_index_resend_ping(&r->read_index, now_ms(r),
+			       r->config.election_timeout_ms);
+	await_applied(r);
 }
 
-/* Everything that happened at once was handled. */
-void driver_idle(void *ctx)
+void replica_poll(struct replica *r)
 {
-	struct node *node = ctx;
+	replica_flush_changes(r);
+	if (r->phase == REPLICA_RUNNING) {
+		flush(r);
+	}
+	arm_expiry(r); /* Requests time out during an install too. */
+}
+
+/* ---- Role changes ------------------------------------------------------ */
+
+void replica_set_leader(struct replica *r, const struct consensus_view *view)
+{
+	const struct peer *peer = peers_find(r->peers, view->leader);
+	const bool leads = view->role == CONSENSUS_LEADER;
+	struct read_index_leader leader = {.role = READ_INDEX_NO_LEADER,
+					   .term = view->term};
+	enum propose_target target = PROPOSE_NO_LEADER;
+	uint64_t voters[READ_INDEX_VOTERS_MAX];
+	unsigned n_voters = 0;
+
+	for (unsigned i = 0; i < view->n_members; i++) {
+		if (view->members[i].voter) {
+			voters[n_voters++] = view->members[i].id;
+		}
+	}
+	if (leads) {
+		target = PROPOSE_LOCAL;
+		leader.id = r->datadir->node_id;
+		if (view->established) {
+			leader.role = READ_INDEX_LEADER;
+		}
+	} else if (peer != NULL && peer->connection != NULL) {
+		target = PROPOSE_FORWARD;
+		leader.id = view->leader;
+		leader.epoch = peer->epoch;
+		leader.role = READ_INDEX_FOLLOWER;
+	}
+	propose_set_target(&r->propose, target, view->term, leader.id,
+			   leader.epoch);
+	if (!leads) {
+		r->throttle = (struct apply_throttle){0};
+	}
+	read_index_set_leader(&r->read_index, &leader, voters, n_voters);
+	session_expiry_set_leading(&r->session_expiry,
+				   leads && view->established);
+}
+
+void replica_allow_local_reads(struct replica *r, bool allowed)
+{
+	if (!allowed) {
+		r->local_reads_at = 0;
+	} else if (r->local_reads_at == 0) {
+		r->local_reads_at = consensus_commit(r->consensus);
+	}
+	read_index_set_linearizable(&r->read_index,
+				    allowed && store_applied_index(r->store) >=
+						       r->local_reads_at);
+}
+
+int replica_transfer_leadership(struct replica *r, uint64_t id)
+{
+	int rv = -EAGAIN;
+
+	if (r->phase == REPLICA_RUNNING) {
+		rv = consensus_transfer(r->consensus, id, now_ms(r));
+		replica_check(r, rv == -EIO ? rv : 0);
+	}
+	return rv;
+}
+
+/* ---- Opening ----------------------------------------------------------- */
+
+void replica_init(struct replica *r)
+{
+	const struct propose_io propose_io = {
+		.ctx = r,
+		.submit = submit,
+		.forward = rpc_forward,
+		.refuse = rpc_refuse_forwarded,
+		.session_lost = session_lost,
+	};
+	const struct read_index_io read_index_io = {
+		.ctx = r,
+		.ping = rpc_ping_voters,
+		.request = rpc_request_read,
+		.answer = rpc_answer_read,
+	};
+
+	mutex_init(&r->lock);
+	cond_init(&r->cond);
+	propose_init(&r->propose, &propose_io, random_id(), &r->config.limits,
+		     r->config.request_timeout_ms);
+	read_index_init(&r->read_index, &read_index_io, r->datadir->node_id,
+			r->config.request_timeout_ms);
+}
+
+int replica_open_vote(struct replica *r, struct err *err)
+{
+	return vote_open(&r->vote, r->datadir->vote, err);
+}
+
+int replica_open_log(struct replica *r, struct err *err)
+{
+	const struct log_config config = {
+		.dir = r->datadir->log,
+		.must_exist = datadir_had_log(r->datadir),
+		.synced = r->datadir->synced,
+		.logger = r->logger,
+		.ctx = r,
+		.durable_cb = log_durable,
+		.after_durable_cb = log_reported,
+		.full_cb = log_full_changed,
+		.fault_cb = log_failed,
+	};
+
+	return log_open(&r->log, &config, err);
+}
+
+int replica_open_store(struct replica *r, const char *dir, struct err *err)
+{
+	struct store_config config = r->config.store;
+
+	config.dir = dir;
+	return store_open(&r->store, &config, err);
+}
+
+int replica_open_applier(struct replica *r)
+{
+	const struct applier_config config = {
+		.store = r->store,
+		.ctx = r,
+		.applied_cb = entry_applied,
+		.fault_cb = apply_failed,
+	};
+
+	return applier_open(&r->applier, &config);
+}
+
+void replica_attach(struct replica *r)
+{
+	const struct session_config session = {
+		.loop = r->loop,
+		.propose = &r->propose,
+		.logger = r->logger,
+		.node_id = r->datadir->node_id,
+		.open_cb = r->config.on->session_opened,
+		.ctx = r->config.ctx,
+	};
+	const struct session_expiry_config expiry = {
+		.loop = r->loop,
+		.store = r->store,
+		.peers = r->peers,
+		.propose = &r->propose,
+		.logger = r->logger,
+		.node_id = r->datadir->node_id,
+		.session_timeout_ms = r->config.session_timeout_ms,
+	};
+
+	CHECK(uv_timer_init(&r->loop->uv, &r->raft_timer) == 0);
+	CHECK(uv_timer_init(&r->loop->uv, &r->expire_timer) == 0);
+	CHECK(uv_timer_init(&r->loop->uv, &r->poll_timer) == 0);
+	session_init(&r->session, &session);
+	session_expiry_init(&r->session_expiry, &expiry);
+}
+
+static void append_bootstrap_entry(void *arg)
+{
+	struct replica *r = arg;
+	struct entry *entry = consensus_bootstrap_entry(r->datadir->node_id,
+							r->config.address);
 
 	assert_on_loop();
-	install_collect(node);
-	if (node->closing) {
-		return;
+	(void)log_append(r->log, &entry, 1);
+	entry_unref(entry);
+}
+
+int replica_bootstrap(struct replica *r, struct err *err)
+{
+	uint64_t deadline_ms = clock_ms() + r->config.request_timeout_ms;
+	bool is_durable;
+	int rv = 0;
+
+	loop_call(r->loop, append_bootstrap_entry, r);
+	mutex_lock(&r->lock);
+	while (rv == 0 && r->report.index == 0 && !atomic_load(&r->faulted)) {
+		rv = cond_wait_until(&r->cond, &r->lock, deadline_ms);
 	}
-	end_round(node);
-	if (node->consensus != NULL) {
-		install_tick(node);
+	is_durable = r->report.index != 0;
+	mutex_unlock(&r->lock);
+	if (!is_durable) {
+		err_set(err, ERR_EXIT_FAILURE,
+			"%s: the first entry could not be written",
+			r->datadir->log);
+		return -EIO;
 	}
-	if (node->consensus == NULL) {
-		if (node->status.has_quorum) {
-			driver_publish_delays(node); /* It installs. */
+	return 0;
+}
+
+int replica_start(struct replica *r, const struct consensus_start *stored)
+{
+	const struct consensus_config config = {
+		.id = r->datadir->node_id,
+		.address = r->config.address,
+		.seed = (unsigned)random_id(),
+		/* libraft waits for one to two times this. */
+		.election_timeout_ms = (r->config.election_timeout_ms + 1) / 2,
+		.heartbeat_ms = r->config.heartbeat_ms,
+		.logger = r->logger,
+		.io = {.ctx = r,
+		       .save_vote = io_save_vote,
+		       .append = io_append,
+		       .send = rpc_send,
+		       .fetch = rpc_fetch,
+		       .commit = io_commit,
+		       .snapshot_needed = io_snapshot,
+		       .arm = io_arm,
+		       .changed = io_changed},
+		.guards_off = r->config.guards_off,
+	};
+	const bool has_session = r->phase == REPLICA_INSTALLING;
+	int rv;
+
+	uv_update_time(&r->loop->uv);
+	rv = consensus_new(&r->consensus, &config, stored, now_ms(r));
+	if (rv != 0) {
+		return rv;
+	}
+	r->phase = REPLICA_RUNNING;
+	for (size_t i = 0; i < PEERS_MAX; i++) {
+		const struct peer *peer = &r->peers->slots[i];
+
+		if (peer->id != 0 && peer->connection != NULL) {
+			consensus_connected(r->consensus, peer->id,
+					    peer->epoch);
 		}
-		/* However long a checkpoint takes, nobody waits for ever. */
-		arm_expiry(node);
-		return;
 	}
-	driver_catch_up(node);
-	if (uv_now(&node->loop.uv) < node->pace.next_ms) {
-		come_back_soon(node);
-	} else if (applier_queued_bytes(node->applier) <
-			   APPLIER_QUEUE_BYTES_MAX &&
-		   !atomic_load(&node->faulted)) {
-		propose_flush(&node->propose, clock_realtime_ns());
+	r->config.on->started(r->config.ctx);
+	if (!has_session) {
+		session_start(&r->session);
 	}
-	if (consensus_flush(node->consensus, uv_now(&node->loop.uv))) {
-		come_back_soon(node);
+	return 0;
+}
+
+/* ---- Closing ----------------------------------------------------------- */
+
+static void free_consensus(void *arg)
+{
+	struct replica *r = arg;
+
+	assert_on_loop();
+	consensus_free(r->consensus);
+	r->consensus = NULL;
+}
+
+void replica_suspend(struct replica *r)
+{
+	const struct read_index_leader none = {.role = READ_INDEX_NO_LEADER};
+
+	if (r->phase == REPLICA_RUNNING) {
+		r->phase = REPLICA_INSTALLING;
 	}
-	read_index_flush(&node->readindex, consensus_commit(node->consensus),
-			 store_applied_index(node->store));
-	/* A leader comes by with every heartbeat. */
-	read_index_resend_ping(&node->readindex, uv_now(&node->loop.uv),
-			       node->config.election_timeout_ms);
-	await_applied(node);
-	arm_expiry(node);
-	driver_publish_delays(node);
+	free_consensus(r);
+	(void)uv_timer_stop(&r->raft_timer);
+	/* In this order: otherwise the proposals would be sent again. */
+	propose_set_target(&r->propose, PROPOSE_NO_LEADER, 0, 0, 0);
+	propose_entries_skipped(&r->propose);
+	read_index_set_leader(&r->read_index, &none, NULL, 0);
+}
+
+void replica_stop(struct replica *r)
+{
+	CHECK(r->phase == REPLICA_CLOSING);
+	session_stop(&r->session);
+	session_expiry_stop(&r->session_expiry);
+	abort_requests(r);
+	uv_close((uv_handle_t *)&r->raft_timer, NULL);
+	uv_close((uv_handle_t *)&r->expire_timer, NULL);
+	uv_close((uv_handle_t *)&r->poll_timer, NULL);
+}
+
+void replica_close(struct replica *r)
+{
+	mutex_lock(&r->lock);
+	while (r->fetches > 0) {
+		cond_wait(&r->cond, &r->lock);
+	}
+	mutex_unlock(&r->lock);
+	/* Both may still post tasks, which do nothing in CLOSING. */
+	log_close(r->log);
+	applier_close(r->applier);
+	loop_call(r->loop, free_consensus, r);
+}
+
+void replica_fini(struct replica *r)
+{
+	if (r->session.loop != NULL) {
+		session_fini(&r->session); /* replica_attach() has run. */
+	}
+	store_close(r->store);
+	vote_close(r->vote);
+	propose_fini(&r->propose);
+	cond_fini(&r->cond);
+	mutex_fini(&r->lock);
 }

@@ -1,66 +1,68 @@
 /*
- * Pace: an entry that was offered is paid for with time before the next one.
- *
- * Thread: loop.
+ * Computes the leader's delay between entries; see throttle.h.
  */
 #include <string.h>
 #include <sys/param.h>
 
 #include "cluster/replica/throttle.h"
 
-/* A line that keeps its length takes this part of the time-out at most. */
+/* Throttling a queue of constant length costs at most 1/4 of the timeout. */
 enum { TIMEOUT_PARTS = 4 };
 
-static void mark(struct pace *pace, const struct entry *entry)
+static void mark(struct apply_throttle *throttle, const struct entry *entry)
 {
-	pace->bytes += entry->len;
-	if (pace->bytes >= PACE_MARK_BYTES) {
-		pace->bytes = 0;
-		memmove(pace->marks, pace->marks + 1,
-			sizeof(pace->marks) - sizeof(pace->marks[0]));
-		pace->marks[PACE_MARKS - 1] = entry->index;
+	throttle->bytes += entry->len;
+	if (throttle->bytes >= THROTTLE_MARK_BYTES) {
+		throttle->bytes = 0;
+		memmove(throttle->marks, throttle->marks + 1,
+			sizeof(throttle->marks) - sizeof(throttle->marks[0]));
+		throttle->marks[THROTTLE_MARKS - 1] = entry->index;
 	}
 }
 
-/* Not one whom the log no longer reaches: it may be gone for good. */
-static bool voter_lags(const struct pace *pace, const struct pace_facts *facts)
+/* Ignores a voter whose entries are compacted: it may be down for good. */
+static bool voter_lags(const struct apply_throttle *throttle,
+		       const struct throttle_input *input)
 {
-	const struct consensus_view *view = &facts->view;
+	const struct consensus_view *view = &input->view;
 
 	for (unsigned i = 0; i < view->n_members; i++) {
 		const struct consensus_member *m = &view->members[i];
 
 		if (m->voter && m->id != view->leader &&
-		    m->match < pace->marks[0] &&
-		    m->match + 1 >= facts->log_first) {
+		    m->match < throttle->marks[0] &&
+		    m->match + 1 >= input->log_first) {
 			return true;
 		}
 	}
 	return false;
 }
 
-bool pace_offered(struct pace *pace, const struct entry *entry, uint64_t now_ms)
+bool throttle_count(struct apply_throttle *throttle, const struct entry *entry,
+		    uint64_t now_ms)
 {
-	mark(pace, entry);
-	if (pace->unpaid == 0) {
-		pace->since_ms = now_ms;
+	mark(throttle, entry);
+	if (throttle->pending_bytes == 0) {
+		throttle->since_ms = now_ms;
 	}
-	pace->unpaid += entry->len;
-	return pace->unpaid >= PACE_DUE_BYTES;
+	throttle->pending_bytes += entry->len;
+	return throttle->pending_bytes >= THROTTLE_BATCH_BYTES;
 }
 
-void pace_pay(struct pace *pace, const struct pace_facts *facts)
+void throttle_delay(struct apply_throttle *throttle,
+		    const struct throttle_input *input)
 {
-	uint64_t bytes = pace->unpaid;
-	uint64_t ms = facts->store_throttle_rate == 0
+	uint64_t bytes = throttle->pending_bytes;
+	uint64_t ms = input->store_throttle_rate == 0
 			      ? 0
-			      : bytes / facts->store_throttle_rate;
-	uint64_t most_ms = facts->timeout_ms / TIMEOUT_PARTS * bytes /
-			   MAX(facts->waiting, bytes);
+			      : bytes / input->store_throttle_rate;
+	uint64_t most_ms = input->timeout_ms / TIMEOUT_PARTS * bytes /
+			   MAX(input->waiting, bytes);
 
-	if (voter_lags(pace, facts)) {
-		ms = MAX(ms, bytes / PACE_LAGGING);
+	if (voter_lags(throttle, input)) {
+		ms = MAX(ms, bytes / THROTTLE_LAGGING_RATE);
 	}
-	pace->next_ms = MAX(pace->next_ms, pace->since_ms) + MIN(ms, most_ms);
-	pace->unpaid = 0;
+	throttle->next_ms =
+		MAX(throttle->next_ms, throttle->since_ms) + MIN(ms, most_ms);
+	throttle->pending_bytes = 0;
 }

@@ -1,12 +1,13 @@
 /*
- * Pace: the leader holds writes back, so that nobody is left behind.
+ * Write throttling: while a voter lags, or the database falls behind with its
+ * compactions, the leader delays the next entry.
  *
- * A majority commits, and the log is kept for a moment only. At full speed a
- * voter that is a little slower would soon need a checkpoint, and the calls at
- * its mount would fail meanwhile. So while one lags the leader goes slowly; it
- * never stops, and who cannot follow even then is left behind after all.
- * Small changes stand in the same line, so the longer that is the faster it
- * moves. What a follower has not forwarded yet is not seen.
+ * A majority is enough to commit, and the log is compacted soon afterwards. At
+ * full speed, a slightly slower voter would soon need a snapshot, and calls on
+ * its mount would fail meanwhile. The leader only slows down and never stops,
+ * so a voter that is slower still is left behind. Small writes wait in the same
+ * queue, so the delay shrinks as the queue grows. Commands that a follower has
+ * not forwarded yet do not count.
  *
  * Thread: loop.
  */
@@ -18,36 +19,39 @@
 #include "cluster/raft/consensus.h"
 
 enum {
-	/* Smaller entries are paid for together. */
-	PACE_DUE_BYTES = 256 * 1024,
-	/* Who lacks the oldest mark lags: by 16 to 24 MiB. */
-	PACE_MARKS = 3,
-	PACE_MARK_BYTES = 8 * 1024 * 1024,
-	/* Bytes a millisecond, while somebody lags. */
-	PACE_LAGGING = 16 * 1024,
+	/*
+	 * Smaller entries are summed up to this size before they cause a delay.
+	 */
+	THROTTLE_BATCH_BYTES = 256 * 1024,
+	/* A voter without the oldest marked entry lags by 16 to 24 MiB. */
+	THROTTLE_MARKS = 3,
+	THROTTLE_MARK_BYTES = 8 * 1024 * 1024,
+	/* The rate in bytes per millisecond while a voter lags. */
+	THROTTLE_LAGGING_RATE = 16 * 1024,
 };
 
-/* All zero when a node begins to lead. */
-struct pace {
-	uint64_t marks[PACE_MARKS]; /* Indexes, the oldest first. */
-	uint64_t bytes;             /* Since the newest. */
-	uint64_t unpaid;            /* Bytes that have cost no time yet; */
-	uint64_t since_ms;          /* when the first of them were offered. */
-	uint64_t next_ms;           /* No propose_flush() before. */
+/* All zero when a node becomes leader. */
+struct apply_throttle {
+	uint64_t marks[THROTTLE_MARKS]; /* Log indexes, oldest first. */
+	uint64_t bytes;                 /* Since the newest mark. */
+	uint64_t pending_bytes; /* Bytes that have caused no delay yet. */
+	uint64_t since_ms;      /* When the first of those was submitted. */
+	uint64_t next_ms;       /* The earliest next propose_flush(). */
 };
 
-/* What the pace depends on. */
-struct pace_facts {
+/* The inputs of the delay. */
+struct throttle_input {
 	struct consensus_view view;
 	uint64_t log_first;
 	unsigned store_throttle_rate; /* See store_throttle_rate(). */
-	uint64_t waiting;             /* Bytes in line at the leader; */
-	unsigned timeout_ms;          /* how long they may wait. */
+	uint64_t waiting;             /* Bytes queued at the leader. */
+	unsigned timeout_ms;          /* The request timeout. */
 };
 
-/* This node has offered an entry. True: pace_pay() is due. */
-bool pace_offered(struct pace *pace, const struct entry *entry,
-		  uint64_t now_ms);
+/* Counts a submitted entry. Returns true if throttle_delay() must follow. */
+bool throttle_count(struct apply_throttle *throttle, const struct entry *entry,
+		    uint64_t now_ms);
 
-/* Moves `next_ms` on for what was offered. */
-void pace_pay(struct pace *pace, const struct pace_facts *facts);
+/* Advances `next_ms` for the bytes that were counted. */
+void throttle_delay(struct apply_throttle *throttle,
+		    const struct throttle_input *input);

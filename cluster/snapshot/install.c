@@ -1,325 +1,400 @@
-/*
- * Installing a checkpoint: the database is replaced, and with it the log and
- * the core.
- *
- *   loop   install_arrived()  the files are here, durable: the core is freed,
- *                             so nothing is appended, applied or sent
- *   pool   look_work()        what has come can be opened, and goes this far
- *   loop   looked_cb()        the vote is of its term at least
- *   pool   swap_work()        the last entries are applied; `current` names the
- *                             new database from now on; it is opened
- *   loop   swap_done_cb()     the log forgets what the database has
- *   loop   install_collect()  once all that is left of the log is on disk,
- *   pool   collect_work()     it is read: the new core takes it for durable
- *   loop   collected()        a new core, as after a start
- *
- * A crash at any moment leaves the old database or the new one; the log may be
- * behind the new one then, which the next start knows from `current`. Reads go
- * on all the time, of the old database until it is replaced.
- *
- * A node whose database is damaged has no core before, and an empty database
- * in the place of the old one (repair.c); if installing fails it stays so.
- *
- * An entry of the old log that was acknowledged is in the new database, or
- * stays in the log: it is kept if it agrees with the database about the entry
- * where that ends. If it does not, what follows there was never committed.
- *
- * Thread: loop, but for the functions *_work().
- */
+/* Snapshot installation and log alignment; install.h lists the steps. */
+#include "cluster/snapshot/install.h"
+
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
-#include "cluster/node/node_i.h"
-#include "store/base/check.h"
+#include "cluster/replica/stored_state.h"
 
-struct install {
-	uv_work_t work;
-	struct node *node;
-	struct datadir datadir; /* A copy: others read the node's. */
-	char dir[DATADIR_PATH_MAX];
-	uint64_t index;
-	uint64_t term;
-	bool repairs;  /* There was no core, and no database; see repair.c. */
-	bool switched; /* `current` names the new one; see datadir_switch(). */
-	bool stuck;    /* There is no applier: the node cannot go on. */
-	struct err err;
-	struct starting starting;
-	int rv;
-};
+static int inspect_work(struct job *job);
+static void inspect_done(struct job *job, int rv);
+static int swap_work(struct job *job);
+static void swap_done(struct job *job, int rv);
+static int load_work(struct job *job);
+static void load_done(struct job *job, int rv);
 
-static void looked_cb(uv_work_t *work, int status);
-static void swap_done_cb(uv_work_t *work, int status);
-static void collect_done_cb(uv_work_t *work, int status);
-
-bool install_wanted(void *ctx, uint64_t index)
+void install_init(struct install *install, struct replica *replica,
+		  struct compaction *compaction,
+		  struct snapshot_receiver *receiver)
 {
-	struct node *node = ctx;
+	install->replica = replica;
+	install->compaction = compaction;
+	install->receiver = receiver;
+	mutex_init(&install->lock);
+	cond_init(&install->idle);
+}
 
-	if (node->closing || atomic_load(&node->faulted) ||
-	    atomic_load(&node->upgrade_required)) {
+void install_fini(struct install *install)
+{
+	cond_fini(&install->idle);
+	mutex_fini(&install->lock);
+}
+
+static void set_active(struct install *install, bool active)
+{
+	mutex_lock(&install->lock);
+	install->active = active;
+	cond_broadcast(&install->idle);
+	mutex_unlock(&install->lock);
+}
+
+bool install_is_active(struct install *install)
+{
+	bool active;
+
+	mutex_lock(&install->lock);
+	active = install->active;
+	mutex_unlock(&install->lock);
+	return active;
+}
+
+void install_wait(struct install *install)
+{
+	mutex_lock(&install->lock);
+	while (install->active) {
+		cond_wait(&install->idle, &install->lock);
+	}
+	mutex_unlock(&install->lock);
+}
+
+void install_database_path(struct install *install, char path[DATADIR_PATH_MAX])
+{
+	mutex_lock(&install->lock);
+	memcpy(path, install->replica->datadir->db, DATADIR_PATH_MAX);
+	mutex_unlock(&install->lock);
+}
+
+static bool is_ending(const struct replica *r)
+{
+	return r->phase == REPLICA_CLOSING || atomic_load(&r->faulted);
+}
+
+uint64_t install_repair_index(const struct replica *replica)
+{
+	uint64_t compacted = log_first(replica->log) - 1;
+
+	return MAX(compacted, replica->datadir->base_index);
+}
+
+bool install_wants(const struct install *install, uint64_t index)
+{
+	const struct replica *r = install->replica;
+
+	if (replica_is_halted(r)) {
 		return false;
 	}
-	if (node->repair.active) {
-		return index >= repair_least(node);
+	if (r->phase == REPLICA_REPAIRING) {
+		return index >= install_repair_index(r);
 	}
-	return node->consensus != NULL &&
-	       index > store_applied_index(node->store);
+	return r->phase == REPLICA_RUNNING &&
+	       index > store_applied_index(r->store);
 }
 
-static void set_installing(struct node *node, bool installing)
+/* ---- Aligning the log with the snapshot -------------------------------- */
+
+static bool log_has_last_entry(const struct replica *r)
 {
-	mutex_lock(&node->lock);
-	node->installing = installing;
-	cond_broadcast(&node->serving_cond);
-	mutex_unlock(&node->lock);
+	enum entry_type type;
+	uint64_t term;
+
+	return log_entry_info(r->log, r->datadir->base_index, &term, &type) ==
+		       0 &&
+	       term == r->datadir->base_term;
 }
 
-void install_wait(struct node *node)
+/* The log works in order: a later append shows that the change is durable. */
+static ON_LOOP void await_next_append(struct install *install)
 {
-	mutex_lock(&node->lock);
-	while (node->installing) {
-		cond_wait(&node->serving_cond, &node->lock);
+	install->aligned_at = install->replica->log_job + 1;
+}
+
+static ON_LOOP void align_log(struct install *install)
+{
+	struct replica *r = install->replica;
+	const uint64_t base = r->datadir->base_index;
+
+	await_next_append(install);
+	if (install->attempt.is_repair && log_first(r->log) > base) {
+		return; /* The log begins right after the snapshot. */
 	}
-	mutex_unlock(&node->lock);
+	if (log_has_last_entry(r)) {
+		log_compact(r->log, base);
+	} else {
+		log_reset(r->log, base);
+	}
 }
 
-/* ---- The database ----------------------------------------------------- */
-
-/* Opens it once, to see that it can be, and what it is. */
-static int look_at(struct install *install)
+static void reset_log(void *arg)
 {
+	struct install *install = arg;
+	struct replica *r = install->replica;
+
+	assert_on_loop();
+	log_reset(r->log, r->datadir->base_index);
+	await_next_append(install);
+}
+
+void install_recover(struct install *install)
+{
+	struct replica *r = install->replica;
+	struct err err;
+
+	if (r->datadir->base_index == 0 || r->datadir->log_aligned) {
+		return;
+	}
+	if (log_first(r->log) > r->datadir->base_index ||
+	    log_has_last_entry(r)) {
+		/* If this fails, the next start tries again. */
+		(void)datadir_set_log_aligned(r->datadir, &err);
+	} else {
+		loop_call(r->loop, reset_log, install);
+	}
+}
+
+static int record_work(struct job *job)
+{
+	struct install *install = CONTAINER_OF(job, struct install, record_job);
+	struct err err;
+
+	return datadir_set_log_aligned(&install->record, &err);
+}
+
+/* If `current` is unchanged, the next durable append tries again. */
+static void record_done(struct job *job, int rv)
+{
+	struct install *install = CONTAINER_OF(job, struct install, record_job);
+
+	(void)rv;
+	if (install->record.log_aligned) {
+		install->aligned_at = 0;
+		install->replica->datadir->log_aligned = true;
+	}
+}
+
+void install_persisted(struct install *install, uint64_t job)
+{
+	struct replica *r = install->replica;
+
+	if (install->aligned_at != 0 && job >= install->aligned_at &&
+	    !install->record_job.running && r->phase == REPLICA_RUNNING) {
+		install->record = *r->datadir;
+		job_start(&install->record_job, r->loop, record_work,
+			  record_done);
+	}
+}
+
+/* ---- The steps of an installation -------------------------------------- */
+
+static ON_LOOP void try_begin(struct install *install)
+{
+	struct install_attempt *a = &install->attempt;
+	struct replica *r = install->replica;
+
+	/* Only one job at a time may flush the database or write `current`. */
+	if (!install->pending || install->compaction->flushing ||
+	    install->record_job.running || r->phase == REPLICA_INSTALLING) {
+		return;
+	}
+	install->pending = false;
+	if (is_ending(r)) {
+		snapshot_receiver_installed(install->receiver, -ECANCELED);
+		return;
+	}
+	memset(a, 0, sizeof(*a));
+	a->is_repair = r->phase == REPLICA_REPAIRING;
+	a->datadir = *r->datadir;
+	datadir_next_db(r->datadir, a->dir);
+	set_active(install, true);
+	replica_suspend(r);
+	job_start(&install->job, r->loop, inspect_work, inspect_done);
+}
+
+void install_received(struct install *install)
+{
+	install->pending = true;
+	try_begin(install);
+}
+
+static ON_LOOP void finish(struct install *install)
+{
+	const struct install_attempt *a = &install->attempt;
+	struct replica *r = install->replica;
+
+	logger_event(r->logger, a->rv == 0 ? LOGGER_INFO : LOGGER_WARNING,
+		     "checkpoint-installed", "index=%llu result=\"%s\"",
+		     (unsigned long long)a->index,
+		     a->rv == 0 ? "done" : strerror(-a->rv));
+	if (r->phase != REPLICA_CLOSING) {
+		/* On an error the receiver deletes the snapshot's files. */
+		snapshot_receiver_installed(install->receiver,
+					    a->switched ? 0 : a->rv);
+	}
+	set_active(install, false);
+}
+
+static int inspect_work(struct job *job)
+{
+	struct install *install = CONTAINER_OF(job, struct install, job);
+	struct install_attempt *a = &install->attempt;
 	const struct store_config config = {
-		.dir = install->dir,
-		.logger = &install->node->logger,
+		.dir = a->dir,
+		.logger = install->replica->logger,
 	};
 	struct store *store;
-	int rv = store_open(&store, &config, &install->err);
+	struct err err;
+	int rv = store_open(&store, &config, &err);
 
-	if (rv != 0) {
-		return rv;
-	}
-	install->index = store_applied_index(store);
-	install->term = store_applied_term(store);
-	store_close(store);
-	return 0;
-}
-
-static void look_work(uv_work_t *work)
-{
-	struct install *install = CONTAINER_OF(work, struct install, work);
-
-	install->rv = look_at(install);
-}
-
-static int swap(struct install *install)
-{
-	struct node *node = install->node;
-	int rv = install->rv;
-
-	/*
-	 * Applies what was committed before; nothing comes any more. In any
-	 * case: the next core is told what of the log was applied.
-	 */
-	applier_close(node->applier);
-	node->applier = NULL;
-	if (rv != 0) {
-		return rv;
-	}
-	if (install->index <= store_applied_index(node->store)) {
-		rv = -EALREADY;
-	}
 	if (rv == 0) {
-		rv = datadir_switch(&install->datadir, install->index,
-				    install->term, &install->err);
-		install->switched =
-			strcmp(install->datadir.db, install->dir) == 0;
-	}
-	if (rv == 0) {
-		rv = store_replace(node->store, install->dir, &install->err);
-	}
-	if (rv == 0 && install->repairs) {
-		/* What is left is removed at the next start. */
-		(void)datadir_remove_db(node->repair.damaged_db);
+		a->index = store_applied_index(store);
+		a->term = store_applied_term(store);
+		store_close(store);
 	}
 	return rv;
 }
 
-static void swap_work(uv_work_t *work)
+/* The term of the vote must never be older than that of the database. */
+static ON_LOOP int check_snapshot(struct install *install)
 {
-	struct install *install = CONTAINER_OF(work, struct install, work);
-	struct node *node = install->node;
+	const struct install_attempt *a = &install->attempt;
+	struct replica *r = install->replica;
 
-	install->rv = swap(install);
-	if (node->applier == NULL && open_applier(node) != 0) {
-		install->rv = -EAGAIN;
-		install->stuck = true;
+	if (a->is_repair && a->index < install_repair_index(r)) {
+		return -EAGAIN;
 	}
-}
-
-static void finish(struct install *install) ON_LOOP;
-
-static void finish(struct install *install)
-{
-	struct node *node = install->node;
-
-	logger_event(&node->logger,
-		     install->rv == 0 ? LOGGER_INFO : LOGGER_WARNING,
-		     "checkpoint-installed", "index=%llu result=\"%s\"",
-		     (unsigned long long)install->index,
-		     install->rv == 0 ? "done" : strerror(-install->rv));
-	if (!node->closing) {
-		/* What was not installed is removed, but not what is named. */
-		snapshot_receiver_installed(
-			&node->receiver, install->switched ? 0 : install->rv);
+	if (a->term <= vote_term(r->vote)) {
+		return 0;
 	}
-	set_installing(node, false);
-	free(install);
+	/* A node under repair has no core that could learn the term. */
+	return a->is_repair ? replica_save_vote(r, a->term, 0) : -EAGAIN;
 }
 
-/* ---- The log and the core --------------------------------------------- */
-
-static void collect_work(uv_work_t *work)
+static void inspect_done(struct job *job, int rv)
 {
-	struct install *install = CONTAINER_OF(work, struct install, work);
-
-	install->starting.rv = start_collect(install->node, &install->starting);
-}
-
-static void looked_cb(uv_work_t *work, int status)
-{
-	struct install *install = CONTAINER_OF(work, struct install, work);
-	struct node *node = install->node;
+	struct install *install = CONTAINER_OF(job, struct install, job);
 
 	assert_on_loop();
-	(void)status;
-	if (install->rv == 0 && install->repairs) {
-		install->rv = install->index < repair_least(node)
-				      ? -EAGAIN
-				      : repair_raise_vote(node, install->term);
-	}
-	/* A vote never is of an older term than what was voted for. */
-	if (install->rv == 0 && install->term > vote_term(node->vote)) {
-		install->rv = -EAGAIN;
-	}
-	CHECK(uv_queue_work(&node->loop.uv, &install->work, swap_work,
-			    swap_done_cb) == 0);
+	install->attempt.rv = rv == 0 ? check_snapshot(install) : rv;
+	job_start(job, install->replica->loop, swap_work, swap_done);
 }
 
-static void swap_done_cb(uv_work_t *work, int status)
+static int swap(struct replica *r, struct install_attempt *a)
 {
-	struct install *install = CONTAINER_OF(work, struct install, work);
-	struct node *node = install->node;
+	struct err err;
+	int rv;
+
+	if (a->index <= store_applied_index(r->store)) {
+		return -EALREADY;
+	}
+	rv = datadir_switch(&a->datadir, a->index, a->term, &err);
+	a->switched = strcmp(a->datadir.db, a->dir) == 0;
+	if (rv == 0) {
+		rv = store_replace(r->store, a->dir, &err);
+	}
+	if (rv == 0 && a->is_repair) {
+		/* The corrupt database. The next start removes any rest. */
+		(void)datadir_remove_db(r->datadir->db);
+	}
+	return rv;
+}
+
+static int swap_work(struct job *job)
+{
+	struct install *install = CONTAINER_OF(job, struct install, job);
+	struct install_attempt *a = &install->attempt;
+	struct replica *r = install->replica;
+	int rv;
+
+	/*
+	 * Closing applies the queued entries. That is needed for a rejected
+	 * snapshot too: the next core starts from the applied index.
+	 */
+	applier_close(r->applier);
+	r->applier = NULL;
+	rv = a->rv == 0 ? swap(r, a) : a->rv;
+	a->no_applier = replica_open_applier(r) != 0;
+	return a->no_applier ? -EAGAIN : rv;
+}
+
+static ON_LOOP void try_load(struct install *install)
+{
+	struct replica *r = install->replica;
+
+	/* A node that ends starts no core, and its log may never drain. */
+	if (install->attempt.awaits_log &&
+	    (log_queued_bytes(r->log) == 0 || is_ending(r))) {
+		install->attempt.awaits_log = false;
+		job_start(&install->job, r->loop, load_work, load_done);
+	}
+}
+
+static void swap_done(struct job *job, int rv)
+{
+	struct install *install = CONTAINER_OF(job, struct install, job);
+	struct install_attempt *a = &install->attempt;
+	struct replica *r = install->replica;
 
 	assert_on_loop();
-	(void)status;
-	if (install->repairs && !install->switched && !install->stuck) {
-		finish(install); /* It is asked for again. */
+	a->rv = rv;
+	if (a->is_repair && !a->switched && !a->no_applier) {
+		finish(install); /* The repair requests another snapshot. */
 		return;
 	}
-	if (install->switched) {
-		mutex_lock(&node->lock);
-		memcpy(node->datadir.db, install->datadir.db,
-		       sizeof(node->datadir.db));
-		node->datadir.base_index = install->index;
-		node->datadir.base_term = install->term;
-		node->datadir.log_aligned = false;
-		mutex_unlock(&node->lock);
+	if (a->switched) {
+		mutex_lock(&install->lock);
+		memcpy(r->datadir->db, a->datadir.db, sizeof(r->datadir->db));
+		mutex_unlock(&install->lock);
+		r->datadir->base_index = a->index;
+		r->datadir->base_term = a->term;
+		r->datadir->log_aligned = false;
 	}
-	if (install->rv == 0) {
-		fit_installed(node, install->repairs);
-		compaction_installed(&node->compaction, install->index);
-	} else if (install->switched || install->stuck) {
-		driver_database_fault(node, install->rv);
+	if (rv == 0) {
+		align_log(install);
+		compaction_installed(install->compaction, a->index);
+	} else if (a->switched || a->no_applier) {
+		replica_fail_database(r, rv);
 	}
-	node->install = install;
-	install_collect(node);
+	a->awaits_log = true;
+	try_load(install);
 }
 
-void install_collect(struct node *node)
+void install_poll(struct install *install)
 {
-	struct install *install = node->install;
-
-	if (install == NULL) {
-		return;
+	try_load(install);
+	if (install->replica->phase == REPLICA_RUNNING) {
+		try_begin(install);
 	}
-	/* A node that ends makes no core, and its log may never get there. */
-	if (log_queued_bytes(node->log) > 0 && !node->closing &&
-	    !atomic_load(&node->faulted)) {
-		return;
-	}
-	node->install = NULL;
-	CHECK(uv_queue_work(&node->loop.uv, &install->work, collect_work,
-			    collect_done_cb) == 0);
 }
 
-static void collect_done_cb(uv_work_t *work, int status)
+static int load_work(struct job *job)
 {
-	struct install *install = CONTAINER_OF(work, struct install, work);
-	struct node *node = install->node;
+	struct install *install = CONTAINER_OF(job, struct install, job);
+	struct replica *r = install->replica;
+
+	return stored_state_load(&install->attempt.stored, r->vote, r->log,
+				 r->store);
+}
+
+static void load_done(struct job *job, int rv)
+{
+	struct install *install = CONTAINER_OF(job, struct install, job);
+	struct install_attempt *a = &install->attempt;
+	struct replica *r = install->replica;
 
 	assert_on_loop();
-	(void)status;
-	if (!node->closing && !atomic_load(&node->faulted)) {
-		if (install->starting.rv == 0) {
-			start_consensus(node, &install->starting);
+	if (!is_ending(r)) {
+		if (rv == 0) {
+			rv = replica_start(r, &a->stored);
 		}
-		if (install->starting.rv == 0 && install->repairs) {
-			repair_done(node);
-		}
-		if (install->starting.rv != 0) {
-			driver_database_fault(node, install->starting.rv);
+		if (rv != 0) {
+			replica_fail_database(r, rv);
+		} else if (a->is_repair) {
+			logger_event(r->logger, LOGGER_INFO, "repaired",
+				     "applied=%llu",
+				     (unsigned long long)store_applied_index(
+					     r->store));
 		}
 	}
-	start_release(&install->starting);
+	stored_state_free(&a->stored);
 	finish(install);
-}
-
-/* ---- Beginning -------------------------------------------------------- */
-
-static void begin(struct node *node) ON_LOOP;
-
-static void begin(struct node *node)
-{
-	const struct read_index_leader nobody = {.role = READ_INDEX_NO_LEADER};
-	struct install *install;
-
-	if (node->closing || atomic_load(&node->faulted)) {
-		snapshot_receiver_installed(&node->receiver, -ECANCELED);
-		return;
-	}
-	install = check_calloc(1, sizeof(*install));
-	install->node = node;
-	install->repairs = node->repair.active;
-	install->datadir = node->datadir;
-	datadir_next_db(&node->datadir, install->dir);
-	set_installing(node, true);
-	consensus_free(node->consensus);
-	node->consensus = NULL;
-	(void)uv_timer_stop(&node->raft_timer);
-	propose_set_target(&node->propose, PROPOSE_NO_LEADER, 0, 0, 0);
-	propose_entries_skipped(&node->propose);
-	read_index_set_leader(&node->readindex, &nobody, NULL, 0);
-	CHECK(uv_queue_work(&node->loop.uv, &install->work, look_work,
-			    looked_cb) == 0);
-}
-
-void install_arrived(void *ctx)
-{
-	struct node *node = ctx;
-
-	assert_on_loop();
-	node->install_waits = true;
-	install_tick(node);
-}
-
-void install_tick(struct node *node)
-{
-	/* The database is flushed, and `current` written, by one at a time. */
-	if (node->install_waits && !node->compaction.flushing &&
-	    !node->fit_saving &&
-	    (node->consensus != NULL || node->repair.active)) {
-		node->install_waits = false;
-		begin(node);
-	}
 }

@@ -37,7 +37,7 @@ static bool put_state(FILE *f, const struct node_status *s)
 {
 	switch (s->state) {
 	case NODE_FAILED:
-		put_detail(f, s->damaged ? "damaged: " : "failed: ", s->reason);
+		put_detail(f, s->corrupt ? "damaged: " : "failed: ", s->reason);
 		return true;
 	case NODE_UNJOINED:
 		(void)fputs("unjoined: this node is not a member of a cluster "
@@ -181,12 +181,12 @@ char *health_text(const struct node_status *s)
 			      "free; remove files or add space\n",
 			      s->disk_free_bytes);
 	}
-	if (!s->disk_full && s->log_waits_ms >= HEALTH_SLOW_DISK_MS) {
+	if (!s->disk_full && s->log_stall_ms >= HEALTH_SLOW_DISK_MS) {
 		(void)fprintf(
 			f,
 			"slow-disk: a log write has been waiting for this "
 			"node's disk for %.1fs\n",
-			seconds(s->log_waits_ms));
+			seconds(s->log_stall_ms));
 	}
 	if (s->state != NODE_FAILED && s->loop_idle_ms >= HEALTH_BLOCKED_MS) {
 		(void)fprintf(f,

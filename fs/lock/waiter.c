@@ -281,7 +281,7 @@ static void check_granted(struct waiters *waiters, const struct waiter_copy *w,
 				       w->command.session, w->command.seq);
 
 	if (rv < 0) {
-		node_damaged(waiters->requests->node);
+		node_report_corruption(waiters->requests->node);
 		return;
 	}
 	mutex_lock(&waiters->lock);
@@ -323,7 +323,7 @@ static void check_all(struct waiters *waiters, const struct waiter_copy *copies,
 		if (rv == -ENOENT) {
 			abort_wait(waiters, w->id, -ESTALE);
 		} else if (rv != 0) {
-			node_damaged(waiters->requests->node);
+			node_report_corruption(waiters->requests->node);
 			return;
 		} else if (w->installs != installs) {
 			check_granted(waiters, w, installs);
@@ -369,9 +369,9 @@ void waiters_tick(struct waiters *waiters)
 	if (!probe) {
 		return;
 	}
-	waiters->newest_id = node_ticket(waiters->requests->node);
+	waiters->newest_id = node_new_request_id(waiters->requests->node);
 	waiters->barrier.request_id = 0;
-	if (node_gate(waiters->requests->node, &waiters->barrier)) {
+	if (node_read_barrier(waiters->requests->node, &waiters->barrier)) {
 		waiters->status = 0;
 		probe_done(&waiters->work);
 	}

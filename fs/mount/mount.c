@@ -232,9 +232,9 @@ static void serve(struct mount *mount, struct fuse_buf *buf)
 		if (n <= 0) {
 			break;
 		}
-		node_gather(mount->fs.node);
+		node_defer_wakeup(mount->fs.node);
 		fuse_session_process_buf(mount->session, buf);
-		node_help(mount->fs.node);
+		node_run_inline(mount->fs.node);
 	}
 }
 

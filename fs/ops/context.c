@@ -112,18 +112,5 @@ int fs_check_name(uint64_t parent, const char *name)
 
 int fs_check_writable(struct fs *fs)
 {
-	struct node_status status;
-
-	node_status(fs->node, &status);
-	switch (status.state) {
-	case NODE_UNJOINED:
-	case NODE_REMOVED:
-	case NODE_UPGRADE_REQUIRED:
-	case NODE_REPAIRING:
-	case NODE_QUARANTINED:
-	case NODE_FAILED:
-		return -EROFS;
-	default:
-		return 0;
-	}
+	return node_state_may_serve(node_state(fs->node)) ? 0 : -EROFS;
 }

@@ -123,7 +123,7 @@ void request_set_name(struct request *r, uint64_t parent, const char *name)
 
 static void cancel_in_node(void *node, uint64_t id, bool abandon)
 {
-	node_withdraw(node, id, abandon);
+	node_cancel(node, id, abandon);
 }
 
 static void interrupt_cb(fuse_req_t req, void *data)
@@ -155,7 +155,7 @@ static bool arrive(struct request *r)
 
 static void begin_wait(struct request *r)
 {
-	r->id = node_ticket(r->requests->node);
+	r->id = node_new_request_id(r->requests->node);
 	r->barrier.request_id = r->id;
 	r->proposal.request_id = r->id;
 	r->cancel = (struct request_cancel){cancel_in_node, r->requests->node};
@@ -281,10 +281,7 @@ void request_record_barrier(struct request *r, uint64_t found)
 
 bool requests_node_is_unjoined(struct requests *requests)
 {
-	struct node_status status;
-
-	node_status(requests->node, &status);
-	return status.state == NODE_UNJOINED;
+	return node_state(requests->node) == NODE_UNJOINED;
 }
 
 /*
@@ -302,13 +299,13 @@ void request_read_barrier(struct request *r, request_step step)
 	r->step = step;
 	r->work.run = run_step;
 	begin_wait(r);
-	if (r->confirmed || node_gate(r->requests->node, &r->barrier)) {
+	if (r->confirmed || node_read_barrier(r->requests->node, &r->barrier)) {
 		step(r, 0);
 		return;
 	}
 	watch(r);
 	if (is_unjoined_root(r)) {
-		node_withdraw(r->requests->node, r->id, true);
+		node_cancel(r->requests->node, r->id, true);
 	}
 	if (arrive(r)) {
 		run_step(&r->work);
@@ -409,7 +406,7 @@ void request_change_members(struct request *r, enum node_change_op op,
 	r->step = step;
 	r->work.run = run_step;
 	begin_wait(r);
-	change.ticket = r->id;
+	change.request_id = r->id;
 	node_change(r->requests->node, &change);
 	watch(r);
 	if (arrive(r)) {
@@ -476,7 +473,7 @@ static int report_corruption(struct requests *requests, int status)
 	if (status != -EBADMSG) {
 		return status;
 	}
-	node_damaged(requests->node);
+	node_report_corruption(requests->node);
 	return -EIO;
 }
 

@@ -70,7 +70,7 @@ typedef void (*request_step)(struct request *r, int status);
 /*
  * Cancels a wait. `cb` receives a request ID and no pointer, because the wait
  * may end on another thread at the same time. `abandon` is as for
- * node_withdraw().
+ * node_cancel().
  */
 struct request_cancel {
 	void (*cb)(void *ctx, uint64_t id, bool abandon);

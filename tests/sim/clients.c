@@ -1,7 +1,8 @@
 /*
  * One operation of a client:
  *
- *   think -> begin() -> node_propose() or node_gate() -> changed(), gated()
+ *   think -> begin() -> node_propose() or node_read_barrier() -> changed(),
+ * gated()
  *
  * Every change has a number, and writes it: so what is read tells whose it is.
  *
@@ -337,7 +338,7 @@ static void begin_read(struct client *client)
 		client->done_n = looks_lists[client->at].done_n;
 	}
 	client->gate.cb = gated;
-	if (node_gate(client->machine->node, &client->gate)) {
+	if (node_read_barrier(client->machine->node, &client->gate)) {
 		gated(&client->gate, 0);
 	}
 }

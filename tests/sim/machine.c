@@ -160,10 +160,10 @@ static int open_node(struct machine *m, struct err *err)
 		.value_max_bytes = 1 << 30,
 		.disk_reserve_bytes = 1,
 		.logger = config.logger,
-		.checkpoint_bytes =
+		.flush_interval_bytes =
 			m == &machines[0] && config.founder_keeps_log
 				? 0
-				: config.checkpoint_bytes,
+				: config.flush_interval_bytes,
 		.guards_off = config.guards_off,
 		.ctx = m,
 		.is_open_cb = is_open_cb,
@@ -254,10 +254,10 @@ struct machine *machine_pick(void)
 
 bool machine_view(const struct machine *m, struct consensus_view *out)
 {
-	if (!machine_is_up(m) || m->node->consensus == NULL) {
+	if (!machine_is_up(m) || m->node->replica.consensus == NULL) {
 		return false;
 	}
-	consensus_view(m->node->consensus, out);
+	consensus_view(m->node->replica.consensus, out);
 	return true;
 }
 
@@ -311,7 +311,8 @@ bool machine_is_ignorant(const struct machine *m,
 	struct consensus_view view;
 	unsigned i;
 
-	if (!machine_view(m, &view) || !view.admitted || m->node->removed) {
+	if (!machine_view(m, &view) || !view.admitted ||
+	    m->node->replica.removed) {
 		return false;
 	}
 	for (i = 0; i < members->n_members; i++) {
@@ -330,8 +331,8 @@ int machine_call(struct machine *m, core_fn fn, const struct machine *about)
 	int rv = -EAGAIN;
 
 	thread_become_loop();
-	if (m->node->consensus != NULL) {
-		rv = fn(m->node->consensus, id, sim_host_ms(m->host));
+	if (m->node->replica.consensus != NULL) {
+		rv = fn(m->node->replica.consensus, id, sim_host_ms(m->host));
 		m->host->loop->idle_cb(m->host->loop->ctx);
 	}
 	thread_set_role(role);
@@ -352,7 +353,7 @@ static void describe(const struct machine *m)
 			      " last %" PRIu64 " applied %" PRIu64 "%s:",
 			      m->node->datadir.node_id, (int)view.role,
 			      view.term, view.leader, view.commit, view.last,
-			      store_applied_index(m->node->store),
+			      store_applied_index(m->node->replica.store),
 			      view.changing ? " changing" : "");
 		for (i = 0; i < view.n_members; i++) {
 			(void)fprintf(stderr, " %016" PRIx64 "%s",

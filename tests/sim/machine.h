@@ -32,7 +32,7 @@ extern struct machine machines[SIM_HOSTS_MAX];
 
 struct machines_config {
 	const struct logger *logger;
-	uint64_t checkpoint_bytes;
+	uint64_t flush_interval_bytes;
 	bool founder_keeps_log; /* It never makes a checkpoint. */
 	unsigned guards_off;
 	/* Of 1,000 starts, so many in which the power goes. */

@@ -228,7 +228,7 @@ const struct story restore_scenarios[] = {
 	{
 		.name = "behind the leader's snapshot",
 		.voters = 3,
-		.checkpoint_bytes = 1000,
+		.flush_interval_bytes = 1000,
 		.run = new_leader,
 	},
 	{.name = "under a new leader", .voters = 5, .run = new_leader},

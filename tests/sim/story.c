@@ -440,7 +440,7 @@ const struct story stories[] = {
 		.name = "compacted_prefix",
 		.guard = GUARD_COMPACTED_PREFIX,
 		.voters = 3,
-		.checkpoint_bytes = 1000,
+		.flush_interval_bytes = 1000,
 		.run = story_compacted_prefix,
 		.harm = "lacks nothing gets nothing|does not become whole|"
 			"check failed",

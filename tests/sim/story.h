@@ -9,7 +9,7 @@ struct story {
 	const char *name; /* Of the guard. */
 	unsigned guard;   /* enum consensus_guard */
 	unsigned voters;
-	unsigned checkpoint_bytes; /* 0: nothing is forgotten. */
+	unsigned flush_interval_bytes; /* 0: nothing is forgotten. */
 	void (*run)(void);
 	/* What is said of the life without the guard: one of these, by '|'. */
 	const char *harm;

@@ -56,7 +56,7 @@ static struct world_config config_of(uint64_t seed, const struct arguments *a)
 	static const struct {
 		uint64_t fault_max_us;
 		uint64_t duration_us;
-		uint64_t checkpoint_bytes;
+		uint64_t flush_interval_bytes;
 	} kinds[] = {
 		{2 * SECOND_US, 120 * SECOND_US, 2000},
 		{8 * SECOND_US, 300 * SECOND_US, 10000},
@@ -72,7 +72,7 @@ static struct world_config config_of(uint64_t seed, const struct arguments *a)
 		.think_max_us = (2 + seed % 5) * SECOND_US,
 		.fault_max_us = kinds[kind].fault_max_us,
 		.membership = seed / 4 % 2 == 0,
-		.checkpoint_bytes = kinds[kind].checkpoint_bytes,
+		.flush_interval_bytes = kinds[kind].flush_interval_bytes,
 		.duration_us = kinds[kind].duration_us,
 		.guards_off = a->guards_off,
 		.verbose = a->verbose,

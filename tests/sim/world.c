@@ -52,10 +52,10 @@ static void stepped(struct sim_host *host)
 			       host->number, (int)m->node->quarantine.cause);
 	}
 	if (machine_is_up(m)) {
-		check_leader(host, m->node->consensus);
+		check_leader(host, m->node->replica.consensus);
 	} else if (m->ending != NULL && !host->dying) {
 		/* It may lead, and remove somebody, as long as it is there. */
-		check_leader(host, m->ending->consensus);
+		check_leader(host, m->ending->replica.consensus);
 	}
 }
 
@@ -65,9 +65,9 @@ static void worked(struct sim_host *host)
 	const struct machine *m = &machines[host->number];
 
 	if (machine_is_up(m) &&
-	    (m->node->installing || m->node->compaction.flushing ||
+	    (m->node->install.active || m->node->compaction.flushing ||
 	     m->node->sender.phase == SENDER_CHECKPOINTING)) {
-		check_state(host, m->node->store);
+		check_state(host, m->node->replica.store);
 	}
 }
 
@@ -209,7 +209,7 @@ static bool is_converged(void)
 		if (m == NULL || !machine_view(m, &other) || other.changing ||
 		    other.leader != view.leader || other.term != view.term ||
 		    other.commit != view.last || other.last != view.last ||
-		    store_applied_index(m->node->store) != view.last ||
+		    store_applied_index(m->node->replica.store) != view.last ||
 		    !clients_none_is_nameless(m->node)) {
 			return false;
 		}
@@ -252,9 +252,9 @@ static void compare_members(void)
 	for (i = 0; i < view.n_members; i++) {
 		const struct machine *m = find_member(view.members[i].id);
 
-		check_state(m->host, m->node->store);
+		check_state(m->host, m->node->replica.store);
 	}
-	store_check(leader->node->store);
+	store_check(leader->node->replica.store);
 	clients_check_end(leader->node);
 }
 
@@ -262,7 +262,7 @@ static void set_up(const struct world_config *c, const char *dir)
 {
 	const struct machines_config machines_config = {
 		.logger = &logger,
-		.checkpoint_bytes = c->checkpoint_bytes,
+		.flush_interval_bytes = c->flush_interval_bytes,
 		.founder_keeps_log = c->story != NULL,
 		.guards_off = c->guards_off,
 		.die_at_start = c->fault_max_us > 0 ? DIE_AT_START : 0,

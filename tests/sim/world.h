@@ -17,7 +17,7 @@ struct world_config {
 	uint64_t fault_max_us; /* Between one fault and the next; 0: none. */
 	bool membership;       /* Nodes join, are removed, hand over. */
 	bool spares;           /* Machines that are no members are up, too. */
-	uint64_t checkpoint_bytes;
+	uint64_t flush_interval_bytes;
 	uint64_t duration_us;
 	/* What happens instead of chance, or NULL; see story.h. */
 	const struct story *story;

@@ -14,37 +14,37 @@
 #include "cluster/node/node.h"
 #include "store/store.h"
 
-bool node_gate(struct node *node, struct read_barrier *barrier)
+bool node_read_barrier(struct node *node, struct read_barrier *barrier)
 {
 	(void)node;
 	(void)barrier;
 	return true;
 }
 
-void node_gather(struct node *node)
+void node_defer_wakeup(struct node *node)
 {
 	(void)node;
 }
 
-void node_help(struct node *node)
+void node_run_inline(struct node *node)
 {
 	(void)node;
 }
 
-void node_withdraw(struct node *node, uint64_t ticket, bool abandon)
+void node_cancel(struct node *node, uint64_t ticket, bool abandon)
 {
 	(void)node;
 	(void)ticket;
 	(void)abandon;
 }
 
-uint64_t node_ticket(struct node *node)
+uint64_t node_new_request_id(struct node *node)
 {
 	(void)node;
 	return 1;
 }
 
-void node_damaged(struct node *node)
+void node_report_corruption(struct node *node)
 {
 	(void)node;
 	fail(); /* Nothing here reads damage. */

@@ -9,7 +9,7 @@ harness_dep = declare_dependency(link_with: harness_lib, dependencies: raft_dep)
 
 # Parts of a node, without what is around them.
 fixture_deps = {}
-foreach name : ['membership', 'node', 'peer', 'propose', 'traffic', 'sender']
+foreach name : ['membership', 'node', 'peer', 'propose', 'dispatch', 'sender']
   fixture_deps += {
     name: declare_dependency(
       link_with: static_library(
@@ -45,10 +45,11 @@ names_dep = declare_dependency(
   dependencies: cc.find_library('dl', required: false),
 )
 
-# What is around cluster/node/dispatch.c and cluster/membership/join.c.
-traffic_wrapped = [
+# The functions that dispatch_fixture.c replaces.
+dispatch_wrapped = [
   'applier_queued_bytes',
   'consensus_connected',
+  'consensus_note_request',
   'consensus_fetched',
   'consensus_has_diverged',
   'consensus_peer_writable',
@@ -56,7 +57,6 @@ traffic_wrapped = [
   'consensus_term',
   'consensus_view',
   'datadir_set_cluster',
-  'driver_publish',
   'connection_is_full',
   'log_queued_bytes',
   'log_read',
@@ -69,11 +69,11 @@ traffic_wrapped = [
   'peers_refuse',
   'peers_send',
   'peers_start',
-  'peers_stop',
   'propose_forwarded',
   'propose_refused',
   'read_index_receive_answer',
   'read_index_pending_ping',
+  'reconcile',
   'rollback_on_append',
   'rollback_update',
   'snapshot_receiver_on_message',
@@ -153,8 +153,8 @@ unit_tests += {
     'wrap': membership_wrapped,
   },
   'cluster/membership/join': {
-    'deps': [fixture_deps['traffic']],
-    'wrap': traffic_wrapped,
+    'deps': [fixture_deps['dispatch']],
+    'wrap': dispatch_wrapped,
   },
   'cluster/net/address': {'deps': [cluster_dep]},
   'cluster/net/connection': {'deps': [cluster_dep, names_dep]},
@@ -163,8 +163,8 @@ unit_tests += {
   'cluster/net/tcp': {'deps': [cluster_dep]},
   'cluster/net/wire': {'deps': [cluster_dep]},
   'cluster/node/dispatch': {
-    'deps': [fixture_deps['traffic']],
-    'wrap': traffic_wrapped,
+    'deps': [fixture_deps['dispatch']],
+    'wrap': dispatch_wrapped,
   },
   'cluster/node/lifecycle': {
     'deps': [fixture_deps['node']],
@@ -181,8 +181,10 @@ unit_tests += {
   'cluster/replica/replica': {
     'deps': [fixture_deps['node']],
     'wrap': [
+      'applier_open',
       'applier_queued_bytes',
       'consensus_view',
+      'log_open',
       'propose_queued_bytes',
       'store_throttle_rate',
     ],
@@ -204,8 +206,8 @@ unit_tests += {
       'store_usage',
     ],
   },
-  'cluster/snapshot/fit': {'deps': [huffleraft_dep]},
-  'cluster/snapshot/hold': {
+  'cluster/snapshot/install_restart': {'deps': [huffleraft_dep]},
+  'cluster/snapshot/retention': {
     'deps': [cluster_dep],
     'wrap': [
       'consensus_view',
@@ -220,20 +222,20 @@ unit_tests += {
       'applier_close',
       'compaction_installed',
       'consensus_free',
-      'driver_database_fault',
       'datadir_switch',
       'log_entry_info',
       'log_compact',
       'log_queued_bytes',
       'log_reset',
-      'open_applier',
       'propose_set_target',
       'propose_entries_skipped',
       'read_index_set_leader',
-      'start_collect',
-      'start_consensus',
-      'start_release',
+      'replica_fail_database',
+      'replica_open_applier',
+      'replica_start',
       'store_replace',
+      'stored_state_free',
+      'stored_state_load',
       'snapshot_receiver_installed',
       'vote_term',
     ],

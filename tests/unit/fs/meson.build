@@ -9,10 +9,10 @@ requests_dep = declare_dependency(link_with: requests_lib)
 requests_wrapped = [
   'clock_ms',
   'node_change',
-  'node_damaged',
-  'node_gate',
-  'node_ticket',
-  'node_withdraw',
+  'node_report_corruption',
+  'node_read_barrier',
+  'node_new_request_id',
+  'node_cancel',
   'caller_is_dying',
   'caller_is_modifying',
   'store_install_count',
@@ -48,7 +48,7 @@ deferred_lib = static_library(
   dependencies: [cmocka_dep, fs_dep],
 )
 deferred_dep = declare_dependency(link_with: deferred_lib)
-deferred_wrapped = ['clock_ms', 'store_getattr', 'node_gate']
+deferred_wrapped = ['clock_ms', 'store_getattr', 'node_read_barrier']
 
 unit_tests += {
   'fs/cache/generation': {'deps': [fs_dep]},
@@ -115,7 +115,7 @@ unit_tests += {
   'fs/ops/namespace': {'deps': [fake_dep, fs_dep, cluster_dep]},
   'fs/ops/read': {
     'deps': [fake_dep, fs_dep, cluster_dep],
-    'wrap': ['node_gate', 'caller_get_syscall'],
+    'wrap': ['node_read_barrier', 'caller_get_syscall'],
   },
   'fs/ops/readdir': {
     'deps': [fake_dep, fs_dep, cluster_dep],

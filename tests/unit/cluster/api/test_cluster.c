@@ -230,7 +230,7 @@ static void two_nodes_continue_when_the_leader_fails(void **state)
 	struct fixture *f = *state;
 	int leader = leader_of(f);
 
-	node_damaged(f->inner[leader]);
+	node_report_corruption(f->inner[leader]);
 	assert_int_equal(huffle_remove(f->nodes[leader], "n2"), -EROFS);
 	set(f, (leader + 1) % NODES, "k", "without");
 	assert_value(f, (leader + 2) % NODES, "k", "without");

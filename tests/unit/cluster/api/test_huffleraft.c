@@ -368,7 +368,7 @@ static void a_failed_node_returns_errors(void **state)
 	void *value = NULL;
 	size_t len = 0;
 
-	node_damaged(inner_node);
+	node_report_corruption(inner_node);
 	assert_int_equal(huffle_wait(f->node, READY_MS), -EIO);
 	assert_int_equal(huffle_wait(f->node, 0), -EIO);
 	assert_int_equal(huffle_set(f->node, "k", "v", 1), -EROFS);

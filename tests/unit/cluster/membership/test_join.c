@@ -1,4 +1,4 @@
-/* cluster/joining: how a node comes into a cluster. */
+/* Tests the new node's side of joining: --join requests and invitations. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,55 +11,55 @@
 #include <string.h>
 
 #include "store/base/check.h"
-#include "tests/lib/fixtures/traffic_fixture.h"
+#include "tests/lib/fixtures/dispatch_fixture.h"
 
-static void it_asks_one_after_the_other_to_be_let_in(void **state)
+static void the_addresses_are_tried_in_turn(void **state)
 {
 	static const char *const want[] = {"h2:2", "h3:3", "h2:2"};
-	struct traffic_fixture *f = *state;
+	struct dispatch_fixture *f = *state;
 	size_t i;
 
 	f->view.role = CONSENSUS_IDLE;
 	for (i = 0; i < ARRAY_SIZE(want); i++) {
-		f->node.join_timer.timer_cb(&f->node.join_timer);
+		f->node.join.timer.timer_cb(&f->node.join.timer);
 		assert_string_equal(f->join_address, want[i]);
 	}
-	/* A member that knows nobody's address any more looks for one. */
+	/* A member without a leader probes the addresses instead. */
 	f->view.role = CONSENSUS_FOLLOWER;
-	f->node.join_timer.timer_cb(&f->node.join_timer);
+	f->node.join.timer.timer_cb(&f->node.join.timer);
 	assert_string_equal(f->probed, "h3:3");
 	f->probed[0] = '\0';
 	f->view.leader = PEER;
-	f->node.join_timer.timer_cb(&f->node.join_timer);
+	f->node.join.timer.timer_cb(&f->node.join.timer);
 	f->view.leader = 0;
-	f->node.removed = true;
-	f->node.join_timer.timer_cb(&f->node.join_timer);
+	f->node.replica.removed = true;
+	f->node.join.timer.timer_cb(&f->node.join.timer);
 	assert_string_equal(f->probed, "");
 }
 
-/* It takes long if the database is large: the connection does not last. */
-static void who_is_let_in_needs_no_answer(void **state)
+/* The catch-up with a large database outlasts the request's connection. */
+static void an_error_is_ignored_once_there_is_a_leader(void **state)
 {
-	struct traffic_fixture *f = *state;
+	struct dispatch_fixture *f = *state;
 
 	f->view.role = CONSENSUS_IDLE;
-	f->node.join_timer.timer_cb(&f->node.join_timer);
+	f->node.join.timer.timer_cb(&f->node.join.timer);
 	f->joined_cb(f->joined_ctx, -EHOSTUNREACH);
-	assert_int_equal(f->node.join_error, -EHOSTUNREACH);
+	assert_int_equal(f->node.join.error, -EHOSTUNREACH);
 	f->view.leader = PEER;
 	f->joined_cb(f->joined_ctx, -ECONNRESET);
-	assert_int_equal(f->node.join_error, -EHOSTUNREACH);
+	assert_int_equal(f->node.join.error, -EHOSTUNREACH);
 }
 
-static void ask_with_result(struct traffic_fixture *f, int error)
+static void ask_with_result(struct dispatch_fixture *f, int error)
 {
-	f->node.join_timer.timer_cb(&f->node.join_timer);
+	f->node.join.timer.timer_cb(&f->node.join.timer);
 	f->joined_cb(f->joined_ctx, error);
 }
 
 static void an_answer_is_reported_while_another_member_is_down(void **state)
 {
-	struct traffic_fixture *f = *state;
+	struct dispatch_fixture *f = *state;
 	char text[NODE_ADMISSION_MAX];
 
 	thread_become_loop();
@@ -67,36 +67,37 @@ static void an_answer_is_reported_while_another_member_is_down(void **state)
 	ask_with_result(f, -ECONNREFUSED);
 	ask_with_result(f, -EEXIST);
 	ask_with_result(f, -ETIMEDOUT);
-	joining_explain(&f->node, &f->view, text);
+	join_explain(&f->node.join, &f->view, text, sizeof(text));
 	assert_non_null(strstr(text, "through h3:3"));
 	assert_non_null(strstr(text, "another member has this address"));
 	ask_with_result(f, -ECONNREFUSED);
-	joining_explain(&f->node, &f->view, text);
+	join_explain(&f->node.join, &f->view, text, sizeof(text));
 	assert_non_null(strstr(text, "no answer"));
 }
 
 static void only_a_node_without_a_cluster_is_uninitialised(void **state)
 {
-	struct node *node = &((struct traffic_fixture *)*state)->node;
-	const char *join = node->config.join;
+	struct node *node = &((struct dispatch_fixture *)*state)->node;
+	const char *join = node->join.addresses;
 
 	thread_become_loop();
-	node->config.join = NULL;
+	node->join.addresses = NULL;
 	node->identity.cluster_id = 0;
-	assert_false(joining_is_uninitialised(node)); /* Too early to tell. */
-	node->listening_ms -= 2 * (uint64_t)PEERS_RETRY_MAX_MS;
-	assert_true(joining_is_uninitialised(node));
+	assert_false(
+		join_is_uninitialised(&node->join)); /* Too early to tell. */
+	node->join.listening_ms -= 2 * (uint64_t)PEERS_RETRY_MAX_MS;
+	assert_true(join_is_uninitialised(&node->join));
 	node->peers.foreign_ms = 1;
-	assert_false(joining_is_uninitialised(node));
+	assert_false(join_is_uninitialised(&node->join));
 	node->peers.foreign_ms = 0;
 	node->identity.cluster_id = CLUSTER;
-	assert_false(joining_is_uninitialised(node));
+	assert_false(join_is_uninitialised(&node->join));
 	node->identity.cluster_id = 0;
-	node->config.join = join;
-	assert_false(joining_is_uninitialised(node));
+	node->join.addresses = join;
+	assert_false(join_is_uninitialised(&node->join));
 }
 
-static void it_does_not_ask_itself(void **state)
+static void the_own_address_is_skipped(void **state)
 {
 	static const struct {
 		const char *list;
@@ -114,7 +115,7 @@ static void it_does_not_ask_itself(void **state)
 
 	(void)state;
 	for (i = 0; i < ARRAY_SIZE(all); i++) {
-		others = joining_others(all[i].list, "h2:2");
+		others = join_without_self(all[i].list, "h2:2");
 		if (all[i].others == NULL) {
 			assert_null(others);
 		} else {
@@ -126,39 +127,39 @@ static void it_does_not_ask_itself(void **state)
 
 static void an_invitation_is_answered_when_it_is_durable(void **state)
 {
-	struct traffic_fixture *f = *state;
+	struct dispatch_fixture *f = *state;
 
 	thread_become_loop();
 	f->set_cluster_rv = -ENOSPC;
 	f->on.adopt_cb(&f->node, CLUSTER);
-	f->on.adopt_cb(&f->node, CLUSTER); /* Of another member. */
+	f->on.adopt_cb(&f->node, CLUSTER); /* From another member. */
 	assert_int_equal(f->adoptions, 0);
-	traffic_fixture_work(f);
+	dispatch_fixture_run_jobs(f);
 	assert_int_equal(f->adoptions, 1);
 	assert_int_equal(f->adopted, -ENOSPC);
 	assert_int_equal(f->node.identity.cluster_id, 0);
 	f->set_cluster_rv = 0;
 	f->on.adopt_cb(&f->node, CLUSTER);
-	traffic_fixture_work(f);
+	dispatch_fixture_run_jobs(f);
 	assert_int_equal(f->adopted, 0);
 	assert_int_equal(f->node.identity.cluster_id, CLUSTER);
 	assert_int_equal(f->node.datadir.cluster_id, CLUSTER);
-	f->on.adopt_cb(&f->node, CLUSTER); /* It is already. */
+	f->on.adopt_cb(&f->node, CLUSTER); /* Adopted already. */
 	assert_int_equal(f->adoptions, 3);
 }
 
 #define TEST(name)                                                             \
-	cmocka_unit_test_setup_teardown(name, traffic_fixture_set_up,          \
-					traffic_fixture_tear_down)
+	cmocka_unit_test_setup_teardown(name, dispatch_fixture_set_up,         \
+					dispatch_fixture_tear_down)
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(it_asks_one_after_the_other_to_be_let_in),
-		TEST(who_is_let_in_needs_no_answer),
+		TEST(the_addresses_are_tried_in_turn),
+		TEST(an_error_is_ignored_once_there_is_a_leader),
 		TEST(an_answer_is_reported_while_another_member_is_down),
 		TEST(only_a_node_without_a_cluster_is_uninitialised),
-		TEST(it_does_not_ask_itself),
+		TEST(the_own_address_is_skipped),
 		TEST(an_invitation_is_answered_when_it_is_durable),
 	};
 

@@ -1,7 +1,4 @@
-/*
- * cluster/open: opening and closing a node while others already, or still, work
- * for it.
- */
+/* Tests opening and closing a node while other threads are working for it. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -14,14 +11,15 @@
 #include <stdatomic.h>
 
 #include "cluster/node/node_i.h"
+#include "cluster/replica/rpc.h"
 #include "tests/lib/fixtures/node_fixture.h"
 
 enum { READING_MS = 200 };
 
-/* It says so before log_open() has returned. */
+/* The log reports a full disk before log_open() returns. */
 static bool log_is_full;
 
-/* A read of the log that takes so long. */
+/* A read of the log that lasts READING_MS is in progress. */
 static atomic_bool reading;
 static atomic_bool closed_meanwhile;
 
@@ -30,7 +28,7 @@ static void nothing(void *arg)
 	(void)arg;
 }
 
-/* The linker puts them in the place of the real ones (--wrap). */
+/* Linked in place of the real functions with --wrap. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 int __real_log_open(struct log **out, const struct log_config *config,
 		    struct err *err);
@@ -44,12 +42,12 @@ void __wrap_log_close(struct log *log);
 int __wrap_log_open(struct log **out, const struct log_config *config,
 		    struct err *err)
 {
-	struct node *node = config->ctx;
+	struct replica *replica = config->ctx;
 	int rv = __real_log_open(out, config, err);
 
 	if (log_is_full) {
-		config->full_cb(node, true);
-		loop_call(&node->loop, nothing, NULL); /* It was heard. */
+		config->full_cb(replica, true);
+		loop_call(replica->loop, nothing, NULL); /* It is handled. */
 	}
 	return rv;
 }
@@ -82,7 +80,7 @@ void __wrap_log_close(struct log *log)
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
-/* One that waits to be joined. */
+/* A node that waits for an invitation. */
 static int set_up(void **state)
 {
 	int rv = node_fixture_set_up(state);
@@ -92,7 +90,7 @@ static int set_up(void **state)
 	return rv;
 }
 
-static void a_log_without_room_is_heard_from_the_first_moment_on(void **state)
+static void a_full_disk_is_reported_while_the_log_opens(void **state)
 {
 	struct node_fixture *f = *state;
 	uint64_t deadline_ms = clock_ms() + NODE_DEADLINE_MS;
@@ -111,10 +109,10 @@ static void a_log_without_room_is_heard_from_the_first_moment_on(void **state)
 static void fetch_first(void *node)
 {
 	assert_on_loop();
-	traffic_fetch(node, 1, 1, 1);
+	rpc_fetch(&((struct node *)node)->replica, 1, 1, 1);
 }
 
-static void the_log_is_closed_when_nobody_reads_it(void **state)
+static void closing_waits_for_reads_of_the_log(void **state)
 {
 	struct node_fixture *f = *state;
 	uint64_t deadline_ms = clock_ms() + NODE_DEADLINE_MS;
@@ -136,8 +134,8 @@ static void the_log_is_closed_when_nobody_reads_it(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(a_log_without_room_is_heard_from_the_first_moment_on),
-		TEST(the_log_is_closed_when_nobody_reads_it),
+		TEST(a_full_disk_is_reported_while_the_log_opens),
+		TEST(closing_waits_for_reads_of_the_log),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

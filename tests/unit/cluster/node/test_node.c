@@ -366,10 +366,10 @@ static void a_change_cannot_be_withdrawn_after_it_was_made(void **state)
 
 	node_fixture_start(f);
 	set_mkdir(&w, "a");
-	w.proposal.request_id = node_ticket(f->node);
+	w.proposal.request_id = node_new_request_id(f->node);
 	propose(f, &w);
 	assert_int_equal(finish(&w), 0);
-	node_withdraw(f->node, w.proposal.request_id, true);
+	node_cancel(f->node, w.proposal.request_id, true);
 	assert_true(exists(f, "a"));
 	assert_int_equal(make_directory(f, "b"), 0);
 }
@@ -439,7 +439,7 @@ static void a_lone_leader_reads_without_asking(void **state)
 	struct read_barrier gate = {.cb = never_called};
 
 	node_fixture_start(f);
-	assert_true(node_gate(f->node, &gate));
+	assert_true(node_read_barrier(f->node, &gate));
 }
 
 /* ---- A log of a newer version --------------------------------------- */
@@ -545,7 +545,7 @@ static int pass_gate(struct node_fixture *f)
 	mutex_init(&w.lock);
 	cond_init(&w.cond);
 	mutex_lock(&w.lock);
-	if (node_gate(f->node, &w.gate)) {
+	if (node_read_barrier(f->node, &w.gate)) {
 		w.status = 0;
 	}
 	while (w.status == 1 && rv == 0) {

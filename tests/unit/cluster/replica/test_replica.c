@@ -1,6 +1,7 @@
 /*
- * cluster/driver: what becomes of a node that its log, its database or a newer
- * member stops. (What goes right is in test_node.c.)
+ * Tests the replica inside a real node: read barriers, throttling, sessions,
+ * and how a fault or an unknown command stops it. node/test_node.c tests the
+ * normal paths.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -21,7 +22,7 @@
 
 enum { NOT_YET = 1 };
 
-/* A proposal or a gate that somebody waits for. */
+/* A proposal or read barrier in flight. */
 struct waiting {
 	struct proposal proposal;
 	struct read_barrier gate;
@@ -30,14 +31,42 @@ struct waiting {
 };
 
 /* Owned by the loop. */
-static bool queue_is_full;                 /* Of what is to be applied. */
+static bool queue_is_full;                 /* The applier's queue. */
 static int queued_first;                   /* The type of the command. */
-static const struct consensus_view *shown; /* In the place of the true one. */
-static unsigned pace;                      /* Of the store. */
-static uint64_t line_bytes;                /* That wait to be proposed. */
+static const struct consensus_view *shown; /* Replaces the real view. */
+static unsigned throttle;                  /* Of the store. */
+static uint64_t queued_bytes;              /* Of queued proposals. */
 
-/* The linker puts it in the place of the real one (--wrap). */
+/* The callbacks that the replica gave to its log and its applier. */
+static struct log_config log_config;
+static struct applier_config applier_config;
+
+/* Linked in place of the real functions with --wrap. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+int __real_log_open(struct log **out, const struct log_config *config,
+		    struct err *err);
+int __wrap_log_open(struct log **out, const struct log_config *config,
+		    struct err *err);
+
+int __wrap_log_open(struct log **out, const struct log_config *config,
+		    struct err *err)
+{
+	log_config = *config;
+	return __real_log_open(out, config, err);
+}
+
+int __real_applier_open(struct applier **out,
+			const struct applier_config *config);
+int __wrap_applier_open(struct applier **out,
+			const struct applier_config *config);
+
+int __wrap_applier_open(struct applier **out,
+			const struct applier_config *config)
+{
+	applier_config = *config;
+	return __real_applier_open(out, config);
+}
+
 size_t __real_applier_queued_bytes(const struct applier *applier);
 size_t __wrap_applier_queued_bytes(const struct applier *applier);
 
@@ -67,7 +96,7 @@ unsigned __wrap_store_throttle_rate(struct store *store);
 unsigned __wrap_store_throttle_rate(struct store *store)
 {
 	(void)store;
-	return pace;
+	return throttle;
 }
 
 uint64_t __wrap_propose_queued_bytes(const struct propose *propose);
@@ -75,7 +104,7 @@ uint64_t __wrap_propose_queued_bytes(const struct propose *propose);
 uint64_t __wrap_propose_queued_bytes(const struct propose *propose)
 {
 	(void)propose;
-	return line_bytes;
+	return queued_bytes;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
@@ -107,7 +136,7 @@ static void proposed_cb(struct proposal *p, int status,
 	atomic_store(&w->status, status);
 }
 
-/* Makes a directory. */
+/* Creates a directory; returns the status or the result code. */
 static int change(struct node_fixture *f, const char *name)
 {
 	struct waiting w = {
@@ -126,19 +155,19 @@ static int change(struct node_fixture *f, const char *name)
 	return status != 0 ? status : w.verdict;
 }
 
-static void gated_cb(struct read_barrier *gate, int status)
+static void barrier_cb(struct read_barrier *gate, int status)
 {
 	struct waiting *w = CONTAINER_OF(gate, struct waiting, gate);
 
 	atomic_store(&w->status, status);
 }
 
-/* Whether a read may begin. */
-static int pass_gate(struct node_fixture *f)
+/* Returns the status of a read barrier. */
+static int pass_barrier(struct node_fixture *f)
 {
-	struct waiting w = {.gate = {.cb = gated_cb}, .status = NOT_YET};
+	struct waiting w = {.gate = {.cb = barrier_cb}, .status = NOT_YET};
 
-	return node_gate(f->node, &w.gate) ? 0 : await(&w);
+	return node_read_barrier(f->node, &w.gate) ? 0 : await(&w);
 }
 
 static void await_state(struct node_fixture *f, enum node_state state)
@@ -163,7 +192,7 @@ static uint64_t session_of(struct node_fixture *f)
 	return sessions[0].session;
 }
 
-/* ---- Reads ------------------------------------------------------------ */
+/* ---- Reads --------------------------------------------------------------- */
 
 struct round {
 	struct node *node;
@@ -188,7 +217,7 @@ static void hold_round(void *arg)
 	const struct read_index_leader leader = {.role = READ_INDEX_LEADER};
 	struct round *round = arg;
 	struct node *node = round->node;
-	struct read_index *r = &node->readindex;
+	struct read_index *r = &node->replica.read_index;
 	const struct read_index_io io = r->io;
 
 	assert_on_loop();
@@ -196,21 +225,21 @@ static void hold_round(void *arg)
 	read_index_set_linearizable(r, false);
 	read_index_set_leader(r, &leader, voters, ARRAY_SIZE(voters));
 	read_index_add(r, &round->reader.gate, uv_now(&node->loop.uv));
-	node->role_changed = false;
-	driver_idle(node);
+	node->replica.changed = false;
+	wiring_end_round(node);
 	r->pinged_ms -= node->config.election_timeout_ms;
-	node->role_changed = false;
-	driver_idle(node);
+	node->replica.changed = false;
+	wiring_end_round(node);
 	r->io = io;
-	node->role_changed = true; /* It is alone again. */
+	node->replica.changed = true; /* Back to a lone voter. */
 }
 
-static void a_round_that_nobody_answers_is_asked_again(void **state)
+static void an_unanswered_ping_is_repeated(void **state)
 {
 	struct node_fixture *f = *state;
 	struct round round = {
 		.node = f->node,
-		.reader = {.gate = {.cb = gated_cb}, .status = NOT_YET},
+		.reader = {.gate = {.cb = barrier_cb}, .status = NOT_YET},
 	};
 
 	pinging = &round;
@@ -219,89 +248,93 @@ static void a_round_that_nobody_answers_is_asked_again(void **state)
 	assert_int_equal(round.pings, 2);
 }
 
-struct coreless {
+struct suspended {
 	struct node *node;
 	struct waiting reader;
 	bool is_timed;
 };
 
-/* As a checkpoint that is being installed finds it. */
-static void take_core(void *arg)
+/* Imitates the state during a snapshot install. */
+static void suspend(void *arg)
 {
-	const struct read_index_leader nobody = {.role = READ_INDEX_NO_LEADER};
-	struct coreless *c = arg;
+	const struct read_index_leader no_leader = {
+		.role = READ_INDEX_NO_LEADER};
+	struct suspended *c = arg;
 	struct node *node = c->node;
-	struct consensus *core = node->consensus;
 
 	assert_on_loop();
-	node->consensus = NULL;
-	(void)uv_timer_stop(&node->expire_timer); /* It cannot fail. */
-	read_index_set_linearizable(&node->readindex, false);
-	read_index_set_leader(&node->readindex, &nobody, NULL, 0);
-	read_index_add(&node->readindex, &c->reader.gate,
+	node->replica.phase = REPLICA_INSTALLING;
+	(void)uv_timer_stop(&node->replica.expire_timer); /* It cannot fail. */
+	read_index_set_linearizable(&node->replica.read_index, false);
+	read_index_set_leader(&node->replica.read_index, &no_leader, NULL, 0);
+	read_index_add(&node->replica.read_index, &c->reader.gate,
 		       uv_now(&node->loop.uv));
-	driver_idle(node);
-	c->is_timed = uv_is_active((uv_handle_t *)&node->expire_timer);
-	node->consensus = core;
-	node->role_changed = true;
+	wiring_end_round(node);
+	c->is_timed = uv_is_active((uv_handle_t *)&node->replica.expire_timer);
+	node->replica.phase = REPLICA_RUNNING;
+	node->replica.changed = true;
 }
 
-static void without_a_core_a_read_is_given_up_in_time(void **state)
+static void a_read_can_time_out_during_an_install(void **state)
 {
 	struct node_fixture *f = *state;
-	struct coreless c = {
+	struct suspended c = {
 		.node = f->node,
-		.reader = {.gate = {.cb = gated_cb}, .status = NOT_YET},
+		.reader = {.gate = {.cb = barrier_cb}, .status = NOT_YET},
 	};
 
-	loop_call(&f->node->loop, take_core, &c);
-	assert_int_equal(await(&c.reader), 0); /* It was there again. */
+	loop_call(&f->node->loop, suspend, &c);
+	assert_int_equal(await(&c.reader), 0); /* The core is back. */
 	assert_true(c.is_timed);
 }
 
-/* Of a node that begins to serve while it applies a long log. */
+/* Imitates a node that starts to serve while it applies a long log. */
 static void wait_for_two(void *arg)
 {
 	struct node *node = arg;
-	uint64_t applied = store_applied_index(node->store);
+	uint64_t applied = store_applied_index(node->replica.store);
 
 	assert_on_loop();
-	read_index_set_linearizable(&node->readindex, false);
-	node->role_changed = false;
-	node->fresh_at = applied + 9;
+	read_index_set_linearizable(&node->replica.read_index, false);
+	node->replica.changed = false;
+	node->replica.local_reads_at = applied + 9;
 	queue_is_full = true;
-	driver_idle(node);
-	assert_int_equal(atomic_load(&node->awaited), applied + 1);
+	wiring_end_round(node);
+	assert_int_equal(atomic_load(&node->replica.awaited), applied + 1);
 	queue_is_full = false;
-	driver_idle(node);
-	assert_int_equal(atomic_load(&node->awaited), applied + 9);
-	node->fresh_at = applied;
-	driver_wake(&node->applied_task);
-	assert_true(node->role_changed);
+	wiring_end_round(node);
+	assert_int_equal(atomic_load(&node->replica.awaited), applied + 9);
+	/* The index is reached: the wake-up alone must allow local reads. */
+	node->replica.local_reads_at = applied;
+	wiring_end_round(node);
+	assert_false(node->replica.changed);
+	assert_true(atomic_load(&node->replica.wake_task.posted));
+	node->replica.wake_task.cb(&node->replica.wake_task);
+	assert_true(node->replica.changed);
 }
 
-static void reads_get_fresh_though_the_queue_was_full(void **state)
+static void local_reads_begin_after_a_full_apply_queue(void **state)
 {
 	struct node_fixture *f = *state;
 
 	loop_call(&f->node->loop, wait_for_two, f->node);
-	assert_int_equal(pass_gate(f), 0);
+	assert_int_equal(pass_barrier(f), 0);
 }
 
-/* ---- Pace ------------------------------------------------------------- */
+/* ---- Throttling ---------------------------------------------------------- */
 
-enum { DEBT_MS = 256 };
+enum { DELAY_MS = 256 };
 
-/* The next entry costs DEBT_MS, from now. */
-static void owe(void *arg)
+/* Makes the next entry cause a delay of DELAY_MS. */
+static void add_delay(void *arg)
 {
 	struct node *node = arg;
 
 	assert_on_loop();
 	uv_update_time(&node->loop.uv);
-	pace = PACE_DUE_BYTES / DEBT_MS;
-	node->pace.unpaid = PACE_DUE_BYTES - 1;
-	node->pace.since_ms = uv_now(&node->loop.uv);
+	throttle = THROTTLE_BATCH_BYTES / DELAY_MS;
+	node->replica.throttle.pending_bytes = THROTTLE_BATCH_BYTES - 1;
+	node->replica.throttle.since_ms = uv_now(&node->loop.uv);
 }
 
 static void follow(void *arg)
@@ -310,51 +343,52 @@ static void follow(void *arg)
 	struct node *node = arg;
 
 	assert_on_loop();
-	pace = 0;
+	throttle = 0;
 	shown = &view;
-	driver_publish(node);
+	reconcile(node);
 	shown = NULL;
-	assert_int_equal(node->pace.next_ms, 0);
+	assert_int_equal(node->replica.throttle.next_ms, 0);
 }
 
-static void the_pace_of_the_store_is_kept_while_it_leads(void **state)
+static void the_store_throttles_only_a_leader(void **state)
 {
 	struct node_fixture *f = *state;
 	uint64_t begun_ms = clock_ms();
 
-	loop_call(&f->node->loop, owe, f->node);
+	loop_call(&f->node->loop, add_delay, f->node);
 	assert_int_equal(change(f, "pays"), 0);
 	assert_int_equal(change(f, "waits"), 0);
-	assert_true(clock_ms() - begun_ms > DEBT_MS / 2);
+	assert_true(clock_ms() - begun_ms > DELAY_MS / 2);
 	loop_call(&f->node->loop, follow, f->node);
 }
 
-static void owe_with_endless_line(void *arg)
+static void add_delay_with_long_queue(void *arg)
 {
-	owe(arg);
-	line_bytes = UINT64_MAX;
+	add_delay(arg);
+	queued_bytes = UINT64_MAX;
 }
 
-static void assert_owes_nothing(void *arg)
+static void assert_no_delay(void *arg)
 {
 	struct node *node = arg;
 
 	assert_on_loop();
-	pace = 0;
-	line_bytes = 0;
-	assert_in_range(node->pace.next_ms, 1, uv_now(&node->loop.uv));
+	throttle = 0;
+	queued_bytes = 0;
+	assert_in_range(node->replica.throttle.next_ms, 1,
+			uv_now(&node->loop.uv));
 }
 
-static void the_pace_yields_to_a_long_line(void **state)
+static void a_long_queue_lifts_the_throttle(void **state)
 {
 	struct node_fixture *f = *state;
 
-	loop_call(&f->node->loop, owe_with_endless_line, f->node);
+	loop_call(&f->node->loop, add_delay_with_long_queue, f->node);
 	assert_int_equal(change(f, "pays"), 0);
-	loop_call(&f->node->loop, assert_owes_nothing, f->node);
+	loop_call(&f->node->loop, assert_no_delay, f->node);
 }
 
-/* ---- Members ---------------------------------------------------------- */
+/* ---- Members ------------------------------------------------------------- */
 
 static void learn_of_removal(void *arg)
 {
@@ -367,54 +401,54 @@ static void learn_of_removal(void *arg)
 
 	assert_on_loop();
 	shown = &view;
-	driver_publish(node);
+	reconcile(node);
 	view = (struct consensus_view){.role = CONSENSUS_IDLE, .commit = 9};
-	driver_publish(node);
+	reconcile(node);
 	shown = NULL;
-	assert_false(node->removed);
+	assert_false(node->replica.removed);
 }
 
 /*
- * A removed node is sent nothing any more. So who learns of its removal from
- * the log is being added again, and the log will say so, too.
+ * A removed node receives no entries. A node that finds its removal in the log
+ * is therefore being added again, and a later entry will say so.
  */
-static void who_reads_of_its_removal_is_not_removed(void **state)
+static void a_removal_in_the_log_does_not_remove_the_node(void **state)
 {
 	struct node_fixture *f = *state;
 
 	loop_call(&f->node->loop, learn_of_removal, f->node);
 }
 
-/* It hears the leader that adds it a moment before it is in the list. */
-static void hear_a_leader(void *arg)
+/* A new node has a leader a moment before it is in the configuration. */
+static void see_a_leader(void *arg)
 {
 	struct node *node = arg;
 	const struct consensus_view invited = {
 		.role = CONSENSUS_IDLE,
-		.leader = node->datadir.node_id, /* One that is connected. */
+		.leader = node->datadir.node_id, /* Always reachable. */
 	};
 	struct node_status status;
 
 	assert_on_loop();
 	shown = &invited;
-	driver_publish(node);
+	reconcile(node);
 	shown = NULL;
 	node_status(node, &status);
 	assert_int_equal(status.state, NODE_UNJOINED);
 	assert_false(status.has_quorum);
 }
 
-static void who_is_no_member_yet_has_no_quorum(void **state)
+static void a_node_that_is_not_a_member_yet_has_no_quorum(void **state)
 {
 	struct node_fixture *f = *state;
 
-	loop_call(&f->node->loop, hear_a_leader, f->node);
+	loop_call(&f->node->loop, see_a_leader, f->node);
 }
 
-/* ---- Faults ----------------------------------------------------------- */
+/* ---- Faults -------------------------------------------------------------- */
 
-/* Nothing is changed any more, no read is fresh, and nobody waits for it. */
-static void assert_ends_all(struct node_fixture *f, const char *reason)
+/* Checks that the node has failed and refuses all requests at once. */
+static void assert_failed(struct node_fixture *f, const char *reason)
 {
 	struct node_status status;
 
@@ -423,78 +457,78 @@ static void assert_ends_all(struct node_fixture *f, const char *reason)
 	assert_int_equal(status.state, NODE_FAILED);
 	assert_string_equal(status.reason, reason);
 	assert_int_equal(change(f, "after"), -EROFS);
-	assert_int_equal(pass_gate(f), -ETIMEDOUT);
+	assert_int_equal(pass_barrier(f), -ETIMEDOUT);
 	assert_int_equal(node_wait_serving(f->node, NODE_DEADLINE_MS), -EIO);
 }
 
-static void damage_ends_all_and_is_told_once(void **state)
+static void corruption_fails_the_node_and_is_reported_once(void **state)
 {
 	struct node_fixture *f = *state;
 	char reason[512];
 
 	assert_int_equal(change(f, "before"), 0);
-	assert_int_equal(pass_gate(f), 0);
-	node_damaged(f->node);
-	node_damaged(f->node);
+	assert_int_equal(pass_barrier(f), 0);
+	node_report_corruption(f->node);
+	node_report_corruption(f->node);
 	assert_int_equal(f->fault.exit_status, ERR_EXIT_CORRUPT);
 	assert_non_null(strstr(f->fault.text, f->dir));
 	(void)snprintf(reason, sizeof(reason), "%s", f->fault.text);
-	driver_flush_fault(f->node, -EIO);
-	assert_ends_all(f, reason);
+	replica_fail_database(&f->node->replica, -EIO);
+	assert_failed(f, reason);
 }
 
-static void a_disk_that_fails_is_no_damage(void **state)
+static void an_io_error_is_not_corruption(void **state)
 {
 	struct node_fixture *f = *state;
 
-	driver_flush_fault(f->node, -EIO);
+	replica_fail_database(&f->node->replica, -EIO);
 	assert_int_equal(f->fault.exit_status, ERR_EXIT_FAILURE);
 	assert_non_null(strstr(f->fault.text, strerror(EIO)));
-	assert_ends_all(f, f->fault.text);
+	assert_failed(f, f->fault.text);
 }
 
-/* It knows best which file it was. */
-static void what_the_log_says_is_told_as_it_is(void **state)
+/* Only the log knows the file's name. */
+static void a_fault_of_the_log_keeps_its_text(void **state)
 {
 	struct node_fixture *f = *state;
 	struct err err;
 
 	err_set(&err, ERR_EXIT_CORRUPT, "log/7: damaged");
-	driver_log_fault(f->node, &err);
+	log_config.fault_cb(log_config.ctx, &err);
 	assert_int_equal(f->fault.exit_status, ERR_EXIT_CORRUPT);
-	assert_ends_all(f, "log/7: damaged");
+	assert_failed(f, "log/7: damaged");
 }
 
-/* ---- What is no fault ------------------------------------------------- */
+/* ---- Conditions that are not faults -------------------------------------- */
 
-/* It stays, for others to read why; but for nothing else. */
+/* The node stays up only to report its state. */
 static void a_newer_command_stops_the_node_without_a_fault(void **state)
 {
 	struct node_fixture *f = *state;
 	struct entry *entry = entry_new(ENTRY_COMMAND, 0);
 
 	entry->index = 1000;
-	driver_apply_fault(f->node, entry, -EOPNOTSUPP);
+	applier_config.fault_cb(applier_config.ctx, entry, -EOPNOTSUPP);
 	entry_unref(entry);
 	await_state(f, NODE_UPGRADE_REQUIRED);
 	assert_int_equal(atomic_load(&f->faults), 0);
 	assert_int_equal(node_wait_serving(f->node, NODE_DEADLINE_MS), 0);
 }
 
-static void a_full_log_refuses_what_needs_room(void **state)
+static void a_full_log_refuses_writes_that_need_space(void **state)
 {
 	struct node_fixture *f = *state;
 	uint64_t deadline_ms = clock_ms() + NODE_DEADLINE_MS;
 	int rv;
 
-	driver_log_full(f->node, true);
+	log_config.full_cb(log_config.ctx, true);
 	do {
 		assert_true(clock_ms() < deadline_ms);
 		rv = change(f, "full");
-	} while (rv == -EEXIST || rv == 0); /* It was on its way. */
+	} while (rv == -EEXIST || rv == 0); /* Sent before the report. */
 	assert_int_equal(rv, -ENOSPC);
-	assert_int_equal(pass_gate(f), 0);
-	driver_log_full(f->node, false);
+	assert_int_equal(pass_barrier(f), 0);
+	log_config.full_cb(log_config.ctx, false);
 	do {
 		assert_true(clock_ms() < deadline_ms);
 		rv = change(f, "room");
@@ -503,19 +537,20 @@ static void a_full_log_refuses_what_needs_room(void **state)
 	assert_int_equal(atomic_load(&f->faults), 0);
 }
 
-/* Told twice, of the same one: there is one new session. */
+/* Two reports of the same loss open one new session. */
 static void a_lost_session_is_replaced(void **state)
 {
 	struct node_fixture *f = *state;
+	const struct propose_io *io = &f->node->replica.propose.io;
 	const uint64_t lost = session_of(f);
 	uint64_t deadline_ms = clock_ms() + NODE_DEADLINE_MS;
 
 	assert_true(node_is_own_session(f->node, lost));
-	driver_session_lost(f->node, lost + 1); /* That is none of its own. */
+	io->session_lost(io->ctx, lost + 1); /* Not its session. */
 	assert_int_equal(change(f, "a"), 0);
 	assert_true(node_is_own_session(f->node, lost));
-	driver_session_lost(f->node, lost);
-	driver_session_lost(f->node, lost);
+	io->session_lost(io->ctx, lost);
+	io->session_lost(io->ctx, lost);
 	while (node_is_own_session(f->node, lost)) {
 		assert_true(clock_ms() < deadline_ms);
 		(void)poll(NULL, 0, 1);
@@ -524,10 +559,10 @@ static void a_lost_session_is_replaced(void **state)
 	assert_int_equal(atomic_load(&f->faults), 0);
 }
 
-/* So that the next reservation is asked for by the test. */
+/* Waits until no reservation of inode numbers is in flight. */
 static void await_stock(struct node_fixture *f)
 {
-	struct session *session = &f->node->session;
+	struct session *session = &f->node->replica.session;
 	uint64_t deadline_ms = clock_ms() + NODE_DEADLINE_MS;
 	bool is_full;
 
@@ -540,24 +575,24 @@ static void await_stock(struct node_fixture *f)
 	} while (!is_full);
 }
 
-/* While inode numbers are asked for, but nothing was sent yet. */
+/* Loses the session while a reservation is queued but not sent. */
 static void lose_session(void *arg)
 {
 	struct node *node = arg;
-	struct session *session = &node->session;
+	struct session *session = &node->replica.session;
 
 	assert_on_loop();
 	mutex_lock(&session->lock);
 	session->spare = (struct session_range){0};
 	mutex_unlock(&session->lock);
 	session_start(session);
-	CHECK(node->propose.queue->command.type == COMMAND_INO_RESERVE);
-	propose_new_session(&node->propose, 77);
+	CHECK(node->replica.propose.queue->command.type == COMMAND_INO_RESERVE);
+	propose_new_session(&node->replica.propose, 77);
 	session_restart(session);
-	queued_first = (int)node->propose.queue->command.type;
+	queued_first = (int)node->replica.propose.queue->command.type;
 }
 
-static void numbers_that_are_asked_for_hold_up_no_new_session(void **state)
+static void a_queued_reservation_does_not_block_a_new_session(void **state)
 {
 	struct node_fixture *f = *state;
 
@@ -574,20 +609,20 @@ static void numbers_that_are_asked_for_hold_up_no_new_session(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(a_round_that_nobody_answers_is_asked_again),
-		TEST(without_a_core_a_read_is_given_up_in_time),
-		TEST(reads_get_fresh_though_the_queue_was_full),
-		TEST(the_pace_of_the_store_is_kept_while_it_leads),
-		TEST(the_pace_yields_to_a_long_line),
-		TEST(who_reads_of_its_removal_is_not_removed),
-		TEST(who_is_no_member_yet_has_no_quorum),
-		TEST(damage_ends_all_and_is_told_once),
-		TEST(a_disk_that_fails_is_no_damage),
-		TEST(what_the_log_says_is_told_as_it_is),
+		TEST(an_unanswered_ping_is_repeated),
+		TEST(a_read_can_time_out_during_an_install),
+		TEST(local_reads_begin_after_a_full_apply_queue),
+		TEST(the_store_throttles_only_a_leader),
+		TEST(a_long_queue_lifts_the_throttle),
+		TEST(a_removal_in_the_log_does_not_remove_the_node),
+		TEST(a_node_that_is_not_a_member_yet_has_no_quorum),
+		TEST(corruption_fails_the_node_and_is_reported_once),
+		TEST(an_io_error_is_not_corruption),
+		TEST(a_fault_of_the_log_keeps_its_text),
 		TEST(a_newer_command_stops_the_node_without_a_fault),
-		TEST(a_full_log_refuses_what_needs_room),
+		TEST(a_full_log_refuses_writes_that_need_space),
 		TEST(a_lost_session_is_replaced),
-		TEST(numbers_that_are_asked_for_hold_up_no_new_session),
+		TEST(a_queued_reservation_does_not_block_a_new_session),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -8,37 +8,37 @@
 
 #include "cluster/replica/throttle.h"
 
-enum { MIB = 1024 * 1024, SLOW_MS = MIB / PACE_LAGGING };
+enum { MIB = 1024 * 1024, SLOW_MS = MIB / THROTTLE_LAGGING_RATE };
 
-static struct pace pace;
-static struct pace_facts facts;
-static struct consensus_member *const other = &facts.view.members[1];
+static struct apply_throttle throttle;
+static struct throttle_input input;
+static struct consensus_member *const other = &input.view.members[1];
 static uint64_t last;
 
 static void offer_at(uint64_t now_ms, uint32_t len)
 {
 	const struct entry entry = {.index = ++last, .len = len};
 
-	if (pace_offered(&pace, &entry, now_ms)) {
-		pace_pay(&pace, &facts);
+	if (throttle_count(&throttle, &entry, now_ms)) {
+		throttle_delay(&throttle, &input);
 	}
 }
 
 /* Offers 1 MiB as soon as it may; returns the time that it costs. */
 static uint64_t offer(void)
 {
-	uint64_t now_ms = pace.next_ms;
+	uint64_t now_ms = throttle.next_ms;
 
 	offer_at(now_ms, MIB);
-	return pace.next_ms - now_ms;
+	return throttle.next_ms - now_ms;
 }
 
 /* The other voter has just come to lag. */
 static int set_up(void **state)
 {
 	(void)state;
-	pace = (struct pace){0};
-	facts = (struct pace_facts){
+	throttle = (struct apply_throttle){0};
+	input = (struct throttle_input){
 		.view = {.leader = 1,
 			 .n_members = 2,
 			 .members = {{.id = 1, .voter = true},
@@ -66,7 +66,7 @@ static void it_is_slow_until_the_voter_is_near(void **state)
 static void or_out_of_reach(void **state)
 {
 	(void)state;
-	facts.log_first = 2;
+	input.log_first = 2;
 	assert_int_equal(offer(), 0);
 }
 
@@ -80,9 +80,9 @@ static void a_standby_is_not_waited_for(void **state)
 static void the_slower_of_voter_and_database_counts(void **state)
 {
 	(void)state;
-	facts.store_throttle_rate = PACE_LAGGING / 2;
+	input.store_throttle_rate = THROTTLE_LAGGING_RATE / 2;
 	assert_int_equal(offer(), 2 * SLOW_MS);
-	facts.store_throttle_rate = PACE_LAGGING * 2;
+	input.store_throttle_rate = THROTTLE_LAGGING_RATE * 2;
 	assert_int_equal(offer(), SLOW_MS);
 	other->match = last;
 	assert_int_equal(offer(), SLOW_MS / 2);
@@ -93,7 +93,7 @@ static void debts_add_up_and_rest_earns_nothing(void **state)
 	(void)state;
 	offer_at(5000, MIB);
 	offer_at(5000, MIB);
-	assert_int_equal(pace.next_ms, 5000 + 2 * SLOW_MS);
+	assert_int_equal(throttle.next_ms, 5000 + 2 * SLOW_MS);
 }
 
 static void small_entries_cost_as_much(void **state)
@@ -102,25 +102,25 @@ static void small_entries_cost_as_much(void **state)
 	for (int i = 0; i < 1024; i++) {
 		offer_at(5000, 1024);
 	}
-	assert_int_equal(pace.next_ms, 5000 + SLOW_MS);
+	assert_int_equal(throttle.next_ms, 5000 + SLOW_MS);
 }
 
 static void but_nothing_when_they_come_slowly(void **state)
 {
 	(void)state;
 	for (uint64_t now_ms = 5000; now_ms < 6000; now_ms++) {
-		offer_at(now_ms, PACE_LAGGING / 2);
-		assert_true(pace.next_ms <= now_ms);
+		offer_at(now_ms, THROTTLE_LAGGING_RATE / 2);
+		assert_true(throttle.next_ms <= now_ms);
 	}
 }
 
 static void a_long_line_moves_faster(void **state)
 {
 	(void)state;
-	facts.waiting = 32ULL * MIB;
+	input.waiting = 32ULL * MIB;
 	assert_int_equal(offer(), SLOW_MS);
-	facts.waiting = 100ULL * MIB;
-	assert_int_equal(100 * offer(), facts.timeout_ms / 4);
+	input.waiting = 100ULL * MIB;
+	assert_int_equal(100 * offer(), input.timeout_ms / 4);
 }
 
 #define TEST(name) cmocka_unit_test_setup(name, set_up)

@@ -1,7 +1,7 @@
 /*
- * cluster/install: the database of another node takes the place of this one's,
- * or all is as before. Both databases, the data directory, the loop and its
- * pool are real; log and core are the test's.
+ * Tests snapshot installation: the received database replaces the local one, or
+ * nothing changes. Both databases, the data directory, the loop and its pool
+ * are real; the log and the consensus core are fakes.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -17,64 +17,70 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cluster/node/node_i.h"
+#include "cluster/snapshot/install.h"
 #include "store/base/check.h"
 #include "tests/lib/fixtures/store_fixture.h"
 
-enum { TERM = 1, NOT_TOLD = 1 };
+enum { TERM = 1, NOT_REPORTED = 1 };
 
 struct fixture {
-	struct node node;
+	struct loop loop;
+	struct datadir datadir;
+	struct logger logger;
+	struct replica replica;
+	struct compaction compaction;
+	struct snapshot_receiver receiver;
+	struct install install;
 	char dir[TEMPDIR_MAX];
 	char next_db[DATADIR_PATH_MAX];
 	char old_db[DATADIR_PATH_MAX];
-	struct store_fixture *old; /* This node's. */
-	uint64_t index;            /* Of what has arrived. */
+	struct store_fixture *old; /* The local database. */
+	uint64_t index;            /* Of the received snapshot. */
 
-	/* What they answer. */
+	/* Results of the fakes. */
 	uint64_t vote_term;
-	uint64_t log_term; /* Of the entry there; 0: the log has none. */
-	size_t queued;     /* What the log has not written yet. */
+	uint64_t log_term; /* At that index; 0: the log has no entry. */
+	size_t queued;     /* Bytes that the log has not written yet. */
 	unsigned left;     /* Entries that the applier has to apply yet. */
 	int switch_rv;
-	int sync_rv; /* Of the switch, when it was made. */
+	int sync_rv; /* Of the sync after a successful switch. */
 	int replace_rv;
 	int applier_rv;
-	int collect_rv;
+	int load_rv;
 	int core_rv;
 
-	/* What they were asked. */
+	/* Calls of the fakes. */
 	unsigned freed;
 	unsigned skipped;
-	unsigned nowhere;
-	unsigned unread;
+	unsigned leader_cleared;
+	unsigned reads_paused;
 	unsigned appliers_closed;
 	unsigned appliers_opened;
-	uint64_t forgotten;
+	uint64_t compacted;
 	uint64_t reset;
-	uint64_t counted;
+	uint64_t installed_index;
 	unsigned cores;
 	unsigned released;
 	int fault;
-	int told; /* By snapshot_receiver_installed(). */
+	int reported; /* The argument of snapshot_receiver_installed(). */
 };
 
-static struct fixture *now;
+static struct fixture *current;
 
-/* Something to point to, that is not followed. */
+/* A non-NULL pointer that is never dereferenced. */
 static void *something(void)
 {
-	return now;
+	return current;
 }
 
-/* ---- The rest of the node, in the pool with CHECK() ------------------- */
+/* ---- Fakes; those that run in the pool use CHECK() ----------------------- */
 
-/* The linker puts them in the place of the real ones (--wrap). */
+/* Linked in place of the real functions with --wrap. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 void __wrap_applier_close(struct applier *applier);
-void __wrap_compaction_installed(struct compaction *checkpoint, uint64_t index);
+void __wrap_compaction_installed(struct compaction *compaction, uint64_t index);
 void __wrap_consensus_free(struct consensus *c);
-void __wrap_driver_database_fault(struct node *node, int rv);
+void __wrap_replica_fail_database(struct replica *r, int rv);
 int __real_datadir_switch(struct datadir *datadir, uint64_t index,
 			  uint64_t term, struct err *err);
 int __wrap_datadir_switch(struct datadir *datadir, uint64_t index,
@@ -84,17 +90,20 @@ int __wrap_log_entry_info(const struct log *log, uint64_t index, uint64_t *term,
 void __wrap_log_compact(struct log *log, uint64_t index);
 size_t __wrap_log_queued_bytes(const struct log *log);
 void __wrap_log_reset(struct log *log, uint64_t index);
-int __wrap_open_applier(struct node *node);
+int __wrap_replica_open_applier(struct replica *r);
 void __wrap_propose_set_target(struct propose *propose,
 			       enum propose_target target, uint64_t term,
 			       uint64_t leader, uint64_t epoch);
 void __wrap_propose_entries_skipped(struct propose *propose);
-void __wrap_read_index_set_leader(struct read_index *readindex,
+void __wrap_read_index_set_leader(struct read_index *read_index,
 				  const struct read_index_leader *leader,
 				  const uint64_t *voters, unsigned n_voters);
-int __wrap_start_collect(struct node *node, struct starting *starting);
-void __wrap_start_consensus(struct node *node, struct starting *starting);
-void __wrap_start_release(struct starting *starting);
+int __wrap_stored_state_load(struct consensus_start *out,
+			     const struct vote *vote, struct log *log,
+			     struct store *store);
+int __wrap_replica_start(struct replica *r,
+			 const struct consensus_start *stored);
+void __wrap_stored_state_free(struct consensus_start *stored);
 int __real_store_replace(struct store *store, const char *dir, struct err *err);
 int __wrap_store_replace(struct store *store, const char *dir, struct err *err);
 void __wrap_snapshot_receiver_installed(struct snapshot_receiver *receiver,
@@ -104,53 +113,53 @@ uint64_t __wrap_vote_term(const struct vote *vote);
 void __wrap_applier_close(struct applier *applier)
 {
 	CHECK(applier != NULL);
-	now->appliers_closed++;
-	for (; now->left > 0; now->left--) {
-		(void)fixture_mkdir(now->old, STORE_ROOT_INO,
-				    now->left % 2 == 0 ? "even" : "odd");
+	current->appliers_closed++;
+	for (; current->left > 0; current->left--) {
+		(void)fixture_mkdir(current->old, STORE_ROOT_INO,
+				    current->left % 2 == 0 ? "even" : "odd");
 	}
 }
 
-void __wrap_compaction_installed(struct compaction *checkpoint, uint64_t index)
+void __wrap_compaction_installed(struct compaction *compaction, uint64_t index)
 {
-	assert_ptr_equal(checkpoint, &now->node.compaction);
-	now->counted = index;
+	assert_ptr_equal(compaction, &current->compaction);
+	current->installed_index = index;
 }
 
 void __wrap_consensus_free(struct consensus *c)
 {
 	assert_non_null(c);
-	now->freed++;
+	current->freed++;
 }
 
-void __wrap_driver_database_fault(struct node *node, int rv)
+void __wrap_replica_fail_database(struct replica *r, int rv)
 {
-	now->fault = rv;
-	atomic_store(&node->faulted, true);
+	current->fault = rv;
+	atomic_store(&r->faulted, true);
 }
 
 int __wrap_datadir_switch(struct datadir *datadir, uint64_t index,
 			  uint64_t term, struct err *err)
 {
-	/* What was committed is applied; nobody works on the database. */
-	CHECK(now->node.applier == NULL);
-	CHECK(now->node.consensus == NULL);
-	if (now->switch_rv != 0) {
-		return now->switch_rv;
+	/* The applier and the core must be stopped. */
+	CHECK(current->replica.applier == NULL);
+	CHECK(current->replica.consensus == NULL);
+	if (current->switch_rv != 0) {
+		return current->switch_rv;
 	}
 	assert_int_equal(__real_datadir_switch(datadir, index, term, err), 0);
-	return now->sync_rv;
+	return current->sync_rv;
 }
 
 int __wrap_log_entry_info(const struct log *log, uint64_t index, uint64_t *term,
 			  enum entry_type *type)
 {
 	(void)log;
-	assert_int_equal(index, now->index);
-	if (now->log_term == 0) {
+	assert_int_equal(index, current->index);
+	if (current->log_term == 0) {
 		return -ENOENT;
 	}
-	*term = now->log_term;
+	*term = current->log_term;
 	*type = ENTRY_COMMAND;
 	return 0;
 }
@@ -158,29 +167,29 @@ int __wrap_log_entry_info(const struct log *log, uint64_t index, uint64_t *term,
 void __wrap_log_compact(struct log *log, uint64_t index)
 {
 	(void)log;
-	now->forgotten = index;
+	current->compacted = index;
 }
 
 size_t __wrap_log_queued_bytes(const struct log *log)
 {
 	(void)log;
-	return now->queued;
+	return current->queued;
 }
 
 void __wrap_log_reset(struct log *log, uint64_t index)
 {
 	(void)log;
-	now->reset = index;
+	current->reset = index;
 }
 
-int __wrap_open_applier(struct node *node)
+int __wrap_replica_open_applier(struct replica *r)
 {
-	CHECK(node->applier == NULL);
-	if (now->applier_rv == 0) {
-		now->appliers_opened++;
-		node->applier = something();
+	CHECK(r->applier == NULL);
+	if (current->applier_rv == 0) {
+		current->appliers_opened++;
+		r->applier = something();
 	}
-	return now->applier_rv;
+	return current->applier_rv;
 }
 
 void __wrap_propose_set_target(struct propose *propose,
@@ -192,84 +201,96 @@ void __wrap_propose_set_target(struct propose *propose,
 	(void)leader;
 	(void)epoch;
 	assert_int_equal(target, PROPOSE_NO_LEADER);
-	now->nowhere++;
+	current->leader_cleared++;
 }
 
 void __wrap_propose_entries_skipped(struct propose *propose)
 {
 	(void)propose;
-	assert_int_equal(now->nowhere, 1); /* Else it would be sent again. */
-	now->skipped++;
+	assert_int_equal(current->leader_cleared,
+			 1); /* Or they would be resent. */
+	current->skipped++;
 }
 
-void __wrap_read_index_set_leader(struct read_index *readindex,
+void __wrap_read_index_set_leader(struct read_index *read_index,
 				  const struct read_index_leader *leader,
 				  const uint64_t *voters, unsigned n_voters)
 {
-	(void)readindex;
+	(void)read_index;
 	(void)voters;
 	(void)n_voters;
 	assert_int_equal(leader->role, READ_INDEX_NO_LEADER);
-	now->unread++;
+	current->reads_paused++;
 }
 
-int __wrap_start_collect(struct node *node, struct starting *starting)
+int __wrap_stored_state_load(struct consensus_start *out,
+			     const struct vote *vote, struct log *log,
+			     struct store *store)
 {
-	(void)starting;
-	CHECK(now->left == 0); /* It reads what is not applied, and no more. */
-	/* What it reads is taken for durable, unless there will be no core. */
-	CHECK(now->queued == 0 || node->closing || atomic_load(&node->faulted));
-	return now->collect_rv;
+	const struct replica *r = &current->replica;
+
+	(void)out;
+	(void)vote;
+	(void)log;
+	(void)store;
+	CHECK(current->left == 0); /* The applier must have drained. */
+	/* The log must be durable, unless no core will start. */
+	CHECK(current->queued == 0 || r->phase == REPLICA_CLOSING ||
+	      atomic_load(&r->faulted));
+	return current->load_rv;
 }
 
-void __wrap_start_consensus(struct node *node, struct starting *starting)
+int __wrap_replica_start(struct replica *r,
+			 const struct consensus_start *stored)
 {
-	assert_null(node->consensus);
-	now->cores++;
-	starting->rv = now->core_rv;
-	if (now->core_rv == 0) {
-		node->consensus = something();
+	(void)stored;
+	assert_null(r->consensus);
+	current->cores++;
+	if (current->core_rv == 0) {
+		r->consensus = something();
+		r->phase = REPLICA_RUNNING;
 	}
+	return current->core_rv;
 }
 
-void __wrap_start_release(struct starting *starting)
+void __wrap_stored_state_free(struct consensus_start *stored)
 {
-	(void)starting;
-	now->released++;
+	(void)stored;
+	current->released++;
 }
 
 int __wrap_store_replace(struct store *store, const char *dir, struct err *err)
 {
-	return now->replace_rv != 0 ? now->replace_rv
-				    : __real_store_replace(store, dir, err);
+	return current->replace_rv != 0 ? current->replace_rv
+					: __real_store_replace(store, dir, err);
 }
 
 void __wrap_snapshot_receiver_installed(struct snapshot_receiver *receiver,
 					int rv)
 {
-	assert_ptr_equal(receiver, &now->node.receiver);
-	assert_int_equal(now->told, NOT_TOLD); /* Once. */
-	now->told = rv;
+	assert_ptr_equal(receiver, &current->receiver);
+	assert_int_equal(current->reported, NOT_REPORTED); /* Once. */
+	current->reported = rv;
 }
 
 uint64_t __wrap_vote_term(const struct vote *vote)
 {
 	(void)vote;
-	return now->vote_term;
+	return current->vote_term;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
-/* ---- The databases ---------------------------------------------------- */
+/* ---- The databases ------------------------------------------------------- */
 
 static void open_old(struct fixture *f)
 {
 	struct err err = {.text = ""};
 
-	if (datadir_open(&f->node.datadir, f->dir, &err) != 0) {
+	if (datadir_open(&f->datadir, f->dir, &err) != 0) {
 		fail_msg("%s", err.text);
 	}
-	datadir_next_db(&f->node.datadir, f->next_db);
-	memcpy(f->old_db, f->node.datadir.db, sizeof(f->old_db));
+	datadir_next_db(&f->datadir, f->next_db);
+	memcpy(f->old_db, f->datadir.db, sizeof(f->old_db));
 	f->old = fixture_new_closed();
 	f->old->config.dir = f->old_db;
 	fixture_open(f->old);
@@ -279,11 +300,11 @@ static void open_old(struct fixture *f)
 					     .node_id = FIXTURE_NODE}),
 		0);
 	(void)fixture_mkdir(f->old, STORE_ROOT_INO, "of-the-old");
-	f->node.store = f->old->store;
+	f->replica.store = f->old->store;
 }
 
-/* What has arrived: as of this many entries. */
-static void arrive(struct fixture *f, unsigned entries)
+/* Provides a received snapshot with this many entries. */
+static void receive_snapshot(struct fixture *f, unsigned entries)
 {
 	struct store_fixture *sender = fixture_new();
 	char name[16];
@@ -309,43 +330,45 @@ static void arrive(struct fixture *f, unsigned entries)
 static int set_up(void **state)
 {
 	struct fixture *f = calloc(1, sizeof(*f));
-	struct node *node;
+	struct replica *r;
 
 	assert_non_null(f);
-	now = f;
-	node = &f->node;
+	current = f;
+	r = &f->replica;
 	tempdir_create(f->dir);
 	open_old(f);
 	f->vote_term = TERM;
-	f->told = NOT_TOLD;
-	node->logger.fd = -1;
-	node->consensus = something();
-	node->applier = something();
-	mutex_init(&node->lock);
-	cond_init(&node->serving_cond);
-	assert_int_equal(uv_loop_init(&node->loop.uv), 0);
+	f->reported = NOT_REPORTED;
+	f->logger.fd = -1;
+	r->logger = &f->logger;
+	r->loop = &f->loop;
+	r->datadir = &f->datadir;
+	r->phase = REPLICA_RUNNING;
+	r->consensus = something();
+	r->applier = something();
+	install_init(&f->install, r, &f->compaction, &f->receiver);
+	assert_int_equal(uv_loop_init(&f->loop.uv), 0);
 	thread_become_loop();
-	assert_int_equal(uv_timer_init(&node->loop.uv, &node->raft_timer), 0);
+	assert_int_equal(uv_timer_init(&f->loop.uv, &r->raft_timer), 0);
 	*state = f;
 	return 0;
 }
 
 static void settle(struct fixture *f)
 {
-	assert_int_equal(uv_run(&f->node.loop.uv, UV_RUN_DEFAULT), 0);
+	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
 }
 
 static int tear_down(void **state)
 {
 	struct fixture *f = *state;
 
-	uv_close((uv_handle_t *)&f->node.raft_timer, NULL);
+	uv_close((uv_handle_t *)&f->replica.raft_timer, NULL);
 	settle(f);
-	assert_int_equal(uv_loop_close(&f->node.loop.uv), 0);
-	cond_fini(&f->node.serving_cond);
-	mutex_fini(&f->node.lock);
+	assert_int_equal(uv_loop_close(&f->loop.uv), 0);
+	install_fini(&f->install);
 	fixture_free(f->old);
-	datadir_close(&f->node.datadir);
+	datadir_close(&f->datadir);
 	tempdir_remove(f->dir);
 	free(f);
 	return 0;
@@ -353,12 +376,12 @@ static int tear_down(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
-/* What has arrived is installed, as far as that goes. */
+/* Runs an installation as far as it gets. */
 static void install(struct fixture *f)
 {
-	install_arrived(&f->node);
+	install_received(&f->install);
 	settle(f);
-	install_wait(&f->node);
+	install_wait(&f->install);
 }
 
 static bool has(struct fixture *f, const char *name)
@@ -366,166 +389,166 @@ static bool has(struct fixture *f, const char *name)
 	return fixture_lookup(f->old, STORE_ROOT_INO, name) != 0;
 }
 
-/* What the next start would open. */
+/* Checks which database the next start would open. */
 static void assert_current(struct fixture *f, const char *db, uint64_t index)
 {
 	struct datadir again;
 	struct err err = {.text = ""};
 
-	datadir_close(&f->node.datadir);
+	datadir_close(&f->datadir);
 	if (datadir_open(&again, f->dir, &err) != 0) {
 		fail_msg("%s", err.text);
 	}
 	assert_string_equal(again.db, db);
 	assert_int_equal(again.base_index, index);
 	assert_int_equal(again.base_term, index == 0 ? 0 : TERM);
-	f->node.datadir.lock_fd = again.lock_fd;
+	f->datadir.lock_fd = again.lock_fd;
 }
 
-/* Nothing was changed, and the node goes on. */
-static void assert_as_before(struct fixture *f, int told)
+/* Checks that nothing has changed and that the node runs. */
+static void assert_as_before(struct fixture *f, int reported)
 {
-	assert_int_equal(f->told, told);
+	assert_int_equal(f->reported, reported);
 	assert_true(has(f, "of-the-old"));
 	assert_int_equal(f->fault, 0);
-	assert_int_equal(f->forgotten + f->reset + f->counted, 0);
-	assert_int_equal(f->node.datadir.base_index, 0);
-	assert_string_equal(f->node.datadir.db, f->old_db);
-	assert_non_null(f->node.applier);
-	assert_non_null(f->node.consensus);
+	assert_int_equal(f->compacted + f->reset + f->installed_index, 0);
+	assert_int_equal(f->datadir.base_index, 0);
+	assert_string_equal(f->datadir.db, f->old_db);
+	assert_non_null(f->replica.applier);
+	assert_non_null(f->replica.consensus);
 	assert_int_equal(f->cores, 1);
 	assert_int_equal(f->released, 1);
 	assert_current(f, f->old_db, 0);
 }
 
-/* ---- It is installed -------------------------------------------------- */
+/* ---- Successful installation --------------------------------------------- */
 
 static void the_new_database_is_in_use(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	arrive(f, 10);
-	install_arrived(&f->node);
-	/* At once: nothing is appended, applied, sent or promised now. */
+	receive_snapshot(f, 10);
+	install_received(&f->install);
+	/* The replica is suspended at once. */
 	assert_int_equal(f->freed, 1);
-	assert_null(f->node.consensus);
+	assert_null(f->replica.consensus);
 	assert_int_equal(f->skipped, 1);
-	assert_int_equal(f->unread, 1);
+	assert_int_equal(f->reads_paused, 1);
 	assert_true(has(f, "of-the-old"));
 	settle(f);
-	assert_int_equal(f->told, 0);
+	assert_int_equal(f->reported, 0);
 	assert_int_equal(f->fault, 0);
 	assert_false(has(f, "of-the-old"));
 	assert_true(has(f, "new-9"));
 	assert_int_equal(f->index, 10);
-	assert_int_equal(f->counted, 10);
-	assert_string_equal(f->node.datadir.db, f->next_db);
-	assert_int_equal(f->node.datadir.base_index, 10);
-	assert_int_equal(f->node.datadir.base_term, TERM);
-	assert_int_equal(f->node.fit_job, 1); /* Of the next append. */
+	assert_int_equal(f->installed_index, 10);
+	assert_string_equal(f->datadir.db, f->next_db);
+	assert_int_equal(f->datadir.base_index, 10);
+	assert_int_equal(f->datadir.base_term, TERM);
+	assert_int_equal(f->install.aligned_at, 1); /* Of the next append. */
 	assert_int_equal(f->appliers_closed, 1);
 	assert_int_equal(f->appliers_opened, 1);
-	assert_non_null(f->node.consensus);
-	assert_false(f->node.installing);
+	assert_non_null(f->replica.consensus);
+	assert_false(install_is_active(&f->install));
 	assert_current(f, f->next_db, 10);
 }
 
-/* What follows may have been acknowledged. */
-static void a_log_that_agrees_keeps_what_follows(void **state)
+/* Later entries may have been acknowledged. */
+static void a_matching_log_keeps_later_entries(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	arrive(f, 10);
+	receive_snapshot(f, 10);
 	f->log_term = TERM;
 	install(f);
-	assert_int_equal(f->forgotten, 10);
+	assert_int_equal(f->compacted, 10);
 	assert_int_equal(f->reset, 0);
 }
 
-/* What follows was never committed. */
-static void a_log_that_does_not_agree_begins_anew(void **state)
+/* Later entries were never committed. */
+static void a_conflicting_log_is_reset(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	arrive(f, 10);
+	receive_snapshot(f, 10);
 	f->log_term = TERM + 1;
 	install(f);
-	assert_int_equal(f->forgotten, 0);
+	assert_int_equal(f->compacted, 0);
 	assert_int_equal(f->reset, 10);
 }
 
-static void a_log_that_ends_before_begins_anew(void **state)
+static void a_log_that_ends_before_the_snapshot_is_reset(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	arrive(f, 10);
+	receive_snapshot(f, 10);
 	install(f);
-	assert_int_equal(f->forgotten, 0);
+	assert_int_equal(f->compacted, 0);
 	assert_int_equal(f->reset, 10);
 }
 
-/* The database is flushed by one at a time; a core has to be there. */
-static void it_waits_for_a_flush_and_for_the_core(void **state)
+/* Neither a flush nor another installation may be in progress. */
+static void it_waits_for_a_flush_and_for_another_install(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	arrive(f, 10);
-	f->node.compaction.flushing = true;
+	receive_snapshot(f, 10);
+	f->compaction.flushing = true;
 	install(f);
 	assert_int_equal(f->freed, 0);
-	f->node.compaction.flushing = false;
-	f->node.consensus = NULL;
-	install_tick(&f->node);
+	f->compaction.flushing = false;
+	f->replica.phase = REPLICA_INSTALLING;
+	install_poll(&f->install);
 	settle(f);
-	assert_int_equal(f->told, NOT_TOLD);
-	f->node.consensus = something();
-	install_tick(&f->node);
-	install_tick(&f->node);
+	assert_int_equal(f->reported, NOT_REPORTED);
+	f->replica.phase = REPLICA_RUNNING;
+	install_poll(&f->install);
+	install_poll(&f->install);
 	settle(f);
-	assert_int_equal(f->told, 0);
+	assert_int_equal(f->reported, 0);
 	assert_int_equal(f->freed, 1);
-	install_tick(&f->node); /* Nothing waits any more. */
+	install_poll(&f->install); /* Nothing waits any more. */
 	settle(f);
 	assert_int_equal(f->freed, 1);
 }
 
-/* ---- It is not -------------------------------------------------------- */
+/* ---- Rejected snapshots -------------------------------------------------- */
 
-static void one_that_is_not_newer_is_not_installed(void **state)
+static void an_old_snapshot_is_rejected(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	arrive(f, (unsigned)f->old->index);
+	receive_snapshot(f, (unsigned)f->old->index);
 	install(f);
 	assert_as_before(f, -EALREADY);
 }
 
-/* What was committed before is applied first, and may be as much. */
-static void one_that_is_not_newer_any_more_is_not_installed(void **state)
+/* Queued entries are applied first, and may reach the snapshot's index. */
+static void a_snapshot_that_the_applier_overtakes_is_rejected(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	arrive(f, (unsigned)f->old->index + 2);
+	receive_snapshot(f, (unsigned)f->old->index + 2);
 	f->left = 2;
 	install(f);
 	assert_true(has(f, "odd"));
 	assert_as_before(f, -EALREADY);
 }
 
-static void one_that_cannot_be_opened_is_not_installed(void **state)
+static void a_corrupt_snapshot_is_rejected(void **state)
 {
 	struct fixture *f = *state;
 	char path[DATADIR_PATH_MAX + 16];
 
 	assert_on_loop();
-	arrive(f, 10);
+	receive_snapshot(f, 10);
 	(void)snprintf(path, sizeof(path), "%s/CURRENT", f->next_db);
 	assert_int_equal(truncate(path, 3), 0);
 	f->left = 1;
@@ -533,105 +556,106 @@ static void one_that_cannot_be_opened_is_not_installed(void **state)
 	assert_as_before(f, -EBADMSG);
 }
 
-/* Else the core would be given a term that is older than its database's. */
-static void one_of_a_term_to_come_is_not_installed(void **state)
+/* The core must not start with a term older than its database's. */
+static void a_snapshot_of_a_later_term_is_rejected(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	arrive(f, 10);
+	receive_snapshot(f, 10);
 	f->vote_term = TERM - 1;
 	install(f);
 	assert_as_before(f, -EAGAIN);
 }
 
-static void without_room_it_is_not_installed(void **state)
+static void a_full_disk_rejects_the_snapshot(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	arrive(f, 10);
+	receive_snapshot(f, 10);
 	f->switch_rv = -ENOSPC;
 	install(f);
 	assert_int_equal(f->appliers_opened, 1);
 	assert_as_before(f, -ENOSPC);
 }
 
-/* ---- Faults ----------------------------------------------------------- */
+/* ---- Faults -------------------------------------------------------------- */
 
 static void assert_faulted(struct fixture *f, int fault)
 {
 	assert_int_equal(f->fault, fault);
-	assert_null(f->node.consensus);
+	assert_null(f->replica.consensus);
 	assert_int_equal(f->released, 1);
-	install_wait(&f->node);
+	install_wait(&f->install);
 }
 
 /*
- * `current` names it already: the node cannot go on with the old one, and what
- * it is told that was not installed, the transfer removes.
+ * `current` already names the new database, so the node cannot continue with
+ * the old one. The receiver gets 0, because it deletes the files after an
+ * error.
  */
-static void named_but_not_opened_is_a_fault(void **state)
+static void a_failed_open_after_the_switch_is_a_fault(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	arrive(f, 10);
+	receive_snapshot(f, 10);
 	f->replace_rv = -EIO;
 	install(f);
 	assert_faulted(f, -EIO);
-	assert_int_equal(f->told, 0);
+	assert_int_equal(f->reported, 0);
 	assert_int_equal(f->cores, 0);
-	assert_int_equal(f->forgotten + f->reset, 0);
+	assert_int_equal(f->compacted + f->reset, 0);
 	assert_current(f, f->next_db, 10);
 }
 
-/* Which of the two a power cut would leave is not known. */
-static void perhaps_named_is_a_fault(void **state)
+/* A power cut could leave `current` at either database. */
+static void a_failed_sync_of_the_switch_is_a_fault(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	arrive(f, 10);
+	receive_snapshot(f, 10);
 	f->sync_rv = -EIO;
 	install(f);
 	assert_faulted(f, -EIO);
-	assert_int_equal(f->told, 0);
+	assert_int_equal(f->reported, 0);
 	assert_int_equal(f->cores, 0);
-	assert_int_equal(f->forgotten + f->reset, 0);
+	assert_int_equal(f->compacted + f->reset, 0);
 	assert_int_equal(access(f->old_db, F_OK), 0);
 	assert_int_equal(access(f->next_db, F_OK), 0);
 	assert_current(f, f->next_db, 10);
 }
 
-static void without_an_applier_it_is_a_fault(void **state)
+static void a_failed_applier_start_is_a_fault(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	arrive(f, 10);
+	receive_snapshot(f, 10);
 	f->applier_rv = -EAGAIN;
 	install(f);
 	assert_faulted(f, -EAGAIN);
-	assert_int_equal(f->told, 0);
+	assert_int_equal(f->reported, 0);
 	assert_int_equal(f->cores, 0);
 	assert_current(f, f->next_db, 10);
 }
 
-/* Then it is the new one that nobody needs. */
-static void without_room_and_an_applier_it_is_a_fault(void **state)
+/* `current` is unchanged, so the receiver may delete the snapshot. */
+static void a_failed_applier_start_on_a_full_disk_is_a_fault(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	arrive(f, 10);
+	receive_snapshot(f, 10);
 	f->switch_rv = -ENOSPC;
 	f->applier_rv = -EAGAIN;
 	install(f);
 	assert_faulted(f, -EAGAIN);
-	assert_int_equal(f->told, -EAGAIN);
-	assert_string_equal(f->node.datadir.db, f->old_db);
-	assert_int_equal(f->node.datadir.base_index, 0);
+	assert_int_equal(f->reported, -EAGAIN);
+	assert_string_equal(f->datadir.db, f->old_db);
+	assert_int_equal(f->datadir.base_index, 0);
 	assert_current(f, f->old_db, 0);
 }
 
@@ -640,161 +664,161 @@ static void a_log_that_cannot_be_read_is_a_fault(void **state)
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	arrive(f, 10);
-	f->collect_rv = -EBADMSG;
+	receive_snapshot(f, 10);
+	f->load_rv = -EBADMSG;
 	install(f);
 	assert_faulted(f, -EBADMSG);
 	assert_int_equal(f->cores, 0);
 }
 
-static void a_core_that_cannot_be_made_is_a_fault(void **state)
+static void a_failed_replica_start_is_a_fault(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	arrive(f, 10);
+	receive_snapshot(f, 10);
 	f->core_rv = -EPROTO;
 	install(f);
 	assert_faulted(f, -EPROTO);
 	assert_int_equal(f->cores, 1);
 }
 
-/* ---- The end ---------------------------------------------------------- */
+/* ---- Closing ------------------------------------------------------------- */
 
-static void a_node_that_closes_begins_none(void **state)
+static void a_closing_node_installs_nothing(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	arrive(f, 10);
-	f->node.closing = true;
+	receive_snapshot(f, 10);
+	f->replica.phase = REPLICA_CLOSING;
 	install(f);
-	assert_int_equal(f->told, -ECANCELED);
+	assert_int_equal(f->reported, -ECANCELED);
 	assert_int_equal(f->freed, 0);
 	assert_current(f, f->old_db, 0);
 }
 
-static void a_node_with_a_fault_begins_none(void **state)
+static void a_failed_node_installs_nothing(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	arrive(f, 10);
-	atomic_store(&f->node.faulted, true);
+	receive_snapshot(f, 10);
+	atomic_store(&f->replica.faulted, true);
 	install(f);
-	assert_int_equal(f->told, -ECANCELED);
+	assert_int_equal(f->reported, -ECANCELED);
 	assert_int_equal(f->freed, 0);
 }
 
-static void a_node_that_closes_meanwhile_makes_no_core(void **state)
+static void closing_during_an_install_starts_no_core(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	arrive(f, 10);
-	install_arrived(&f->node);
-	f->node.closing = true;
+	receive_snapshot(f, 10);
+	install_received(&f->install);
+	f->replica.phase = REPLICA_CLOSING;
 	settle(f);
-	assert_false(f->node.installing);
-	assert_int_equal(f->told, NOT_TOLD); /* That has stopped. */
+	assert_false(install_is_active(&f->install));
+	assert_int_equal(f->reported,
+			 NOT_REPORTED); /* The receiver has stopped. */
 	assert_int_equal(f->cores, 0);
 	assert_int_equal(f->released, 1);
 	assert_current(f, f->next_db, 10);
 }
 
-/* What was acknowledged would be lost with the power. */
+/* Otherwise a power cut could lose acknowledged entries. */
 static void a_core_waits_until_the_log_is_on_disk(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	arrive(f, 10);
+	receive_snapshot(f, 10);
 	f->log_term = TERM;
 	f->queued = 1;
-	install_arrived(&f->node);
+	install_received(&f->install);
 	settle(f);
-	assert_int_equal(f->told, NOT_TOLD);
+	assert_int_equal(f->reported, NOT_REPORTED);
 	assert_int_equal(f->cores, 0);
-	install_collect(&f->node); /* The log has got on, but not there. */
+	install_poll(&f->install); /* The log is still not durable. */
 	settle(f);
 	assert_int_equal(f->cores, 0);
 	f->queued = 0;
-	install_collect(&f->node);
+	install_poll(&f->install);
 	settle(f);
-	assert_false(f->node.installing);
-	assert_int_equal(f->told, 0);
+	assert_false(install_is_active(&f->install));
+	assert_int_equal(f->reported, 0);
 	assert_int_equal(f->cores, 1);
-	install_collect(&f->node); /* Again, it does nothing. */
+	install_poll(&f->install); /* A further poll does nothing. */
 	settle(f);
 	assert_int_equal(f->cores, 1);
 }
 
-static void a_log_that_never_gets_there_holds_up_no_end(void **state)
+static void a_stuck_log_does_not_block_closing(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_on_loop();
-	arrive(f, 10);
+	receive_snapshot(f, 10);
 	f->queued = 1;
-	install_arrived(&f->node);
+	install_received(&f->install);
 	settle(f);
-	f->node.closing = true;
-	install_collect(&f->node);
+	f->replica.phase = REPLICA_CLOSING;
+	install_poll(&f->install);
 	settle(f);
-	assert_false(f->node.installing);
+	assert_false(install_is_active(&f->install));
 	assert_int_equal(f->cores, 0);
 	assert_int_equal(f->released, 1);
 }
 
-static void it_is_wanted_only_if_it_is_of_use(void **state)
+static void only_a_usable_snapshot_is_wanted(void **state)
 {
 	struct fixture *f = *state;
-	struct node *node = &f->node;
+	struct replica *r = &f->replica;
 
 	assert_on_loop();
-	assert_true(install_wanted(node, f->old->index + 1));
-	assert_false(install_wanted(node, f->old->index));
-	assert_false(install_wanted(node, 0));
-	node->consensus = NULL;
-	assert_false(install_wanted(node, UINT64_MAX));
-	node->consensus = something();
-	node->closing = true;
-	assert_false(install_wanted(node, UINT64_MAX));
-	node->closing = false;
-	atomic_store(&node->faulted, true);
-	assert_false(install_wanted(node, UINT64_MAX));
-	atomic_store(&node->faulted, false);
-	atomic_store(&node->upgrade_required, true);
-	assert_false(install_wanted(node, UINT64_MAX));
-	atomic_store(&node->upgrade_required, false);
-	assert_true(install_wanted(node, UINT64_MAX));
+	assert_true(install_wants(&f->install, f->old->index + 1));
+	assert_false(install_wants(&f->install, f->old->index));
+	assert_false(install_wants(&f->install, 0));
+	r->phase = REPLICA_INSTALLING;
+	assert_false(install_wants(&f->install, UINT64_MAX));
+	r->phase = REPLICA_CLOSING;
+	assert_false(install_wants(&f->install, UINT64_MAX));
+	r->phase = REPLICA_RUNNING;
+	atomic_store(&r->faulted, true);
+	assert_false(install_wants(&f->install, UINT64_MAX));
+	atomic_store(&r->faulted, false);
+	atomic_store(&r->upgrade_required, true);
+	assert_false(install_wants(&f->install, UINT64_MAX));
+	atomic_store(&r->upgrade_required, false);
+	assert_true(install_wants(&f->install, UINT64_MAX));
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(the_new_database_is_in_use),
-		TEST(a_log_that_agrees_keeps_what_follows),
-		TEST(a_log_that_does_not_agree_begins_anew),
-		TEST(a_log_that_ends_before_begins_anew),
-		TEST(it_waits_for_a_flush_and_for_the_core),
-		TEST(one_that_is_not_newer_is_not_installed),
-		TEST(one_that_is_not_newer_any_more_is_not_installed),
-		TEST(one_that_cannot_be_opened_is_not_installed),
-		TEST(one_of_a_term_to_come_is_not_installed),
-		TEST(without_room_it_is_not_installed),
-		TEST(named_but_not_opened_is_a_fault),
-		TEST(perhaps_named_is_a_fault),
-		TEST(without_an_applier_it_is_a_fault),
-		TEST(without_room_and_an_applier_it_is_a_fault),
+		TEST(a_matching_log_keeps_later_entries),
+		TEST(a_conflicting_log_is_reset),
+		TEST(a_log_that_ends_before_the_snapshot_is_reset),
+		TEST(it_waits_for_a_flush_and_for_another_install),
+		TEST(an_old_snapshot_is_rejected),
+		TEST(a_snapshot_that_the_applier_overtakes_is_rejected),
+		TEST(a_corrupt_snapshot_is_rejected),
+		TEST(a_snapshot_of_a_later_term_is_rejected),
+		TEST(a_full_disk_rejects_the_snapshot),
+		TEST(a_failed_open_after_the_switch_is_a_fault),
+		TEST(a_failed_sync_of_the_switch_is_a_fault),
+		TEST(a_failed_applier_start_is_a_fault),
+		TEST(a_failed_applier_start_on_a_full_disk_is_a_fault),
 		TEST(a_log_that_cannot_be_read_is_a_fault),
-		TEST(a_core_that_cannot_be_made_is_a_fault),
-		TEST(a_node_that_closes_begins_none),
-		TEST(a_node_with_a_fault_begins_none),
-		TEST(a_node_that_closes_meanwhile_makes_no_core),
+		TEST(a_failed_replica_start_is_a_fault),
+		TEST(a_closing_node_installs_nothing),
+		TEST(a_failed_node_installs_nothing),
+		TEST(closing_during_an_install_starts_no_core),
 		TEST(a_core_waits_until_the_log_is_on_disk),
-		TEST(a_log_that_never_gets_there_holds_up_no_end),
-		TEST(it_is_wanted_only_if_it_is_of_use),
+		TEST(a_stuck_log_does_not_block_closing),
+		TEST(only_a_usable_snapshot_is_wanted),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

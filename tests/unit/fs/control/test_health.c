@@ -103,7 +103,7 @@ static void corruption_differs_from_other_failures(void **state)
 	(void)state;
 	(void)snprintf(s.reason, sizeof(s.reason), "/d/log/1: no\nok");
 	assert_health(&s, "failed: /d/log/1: no?ok\n");
-	s.damaged = true;
+	s.corrupt = true;
 	assert_health(&s, "damaged: /d/log/1: no?ok\n");
 }
 
@@ -112,9 +112,9 @@ static void a_disk_is_slow_after_a_second(void **state)
 	struct node_status s = healthy_status(NODE_LEADER);
 
 	(void)state;
-	s.log_waits_ms = HEALTH_SLOW_DISK_MS - 1;
+	s.log_stall_ms = HEALTH_SLOW_DISK_MS - 1;
 	assert_health(&s, "ok\n");
-	s.log_waits_ms = 3400;
+	s.log_stall_ms = 3400;
 	assert_health(&s, "slow-disk: a log write has been waiting for this "
 			  "node's disk for 3.4s\n");
 }
@@ -126,7 +126,7 @@ static void a_full_disk_is_not_slow(void **state)
 
 	(void)state;
 	s.disk_full = true;
-	s.log_waits_ms = 3400;
+	s.log_stall_ms = 3400;
 	assert_health(&s, "disk-full: this node's disk has only 4096 bytes "
 			  "free; remove files or add space\n");
 }

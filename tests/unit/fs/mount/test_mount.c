@@ -289,6 +289,14 @@ void node_status(struct node *node, struct node_status *out)
 	};
 }
 
+enum node_state node_state(struct node *node)
+{
+	struct node_status status;
+
+	node_status(node, &status);
+	return status.state;
+}
+
 void node_propose(struct node *node, struct proposal *p)
 {
 	(void)node;

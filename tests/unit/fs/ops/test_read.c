@@ -28,11 +28,11 @@ static struct read_barrier *held_barrier;
 
 /* The linker puts the first in the place of the second (--wrap). */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
-bool __wrap_node_gate(struct node *node, struct read_barrier *barrier);
-bool __real_node_gate(struct node *node, struct read_barrier *barrier);
+bool __wrap_node_read_barrier(struct node *node, struct read_barrier *barrier);
+bool __real_node_read_barrier(struct node *node, struct read_barrier *barrier);
 bool __wrap_caller_get_syscall(pid_t tid, struct caller_syscall *out);
 
-bool __wrap_node_gate(struct node *node, struct read_barrier *barrier)
+bool __wrap_node_read_barrier(struct node *node, struct read_barrier *barrier)
 {
 	atomic_fetch_add(&barriers_n, 1);
 	if (holds_barrier) {
@@ -44,7 +44,7 @@ bool __wrap_node_gate(struct node *node, struct read_barrier *barrier)
 		barrier->cb(barrier, 0);
 		return false;
 	}
-	return __real_node_gate(node, barrier);
+	return __real_node_read_barrier(node, barrier);
 }
 
 /* Whoever asks is in the same call all the time. */

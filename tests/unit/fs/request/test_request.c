@@ -228,7 +228,7 @@ static void a_change_of_members_ends_on_a_helper(void **state)
 	request_change_members(r, NODE_ADD, "h2:1", step);
 	assert_int_equal(f->change.op, NODE_ADD);
 	assert_string_equal(f->change.argument, "h2:1");
-	assert_int_equal(f->change.ticket, r->id);
+	assert_int_equal(f->change.request_id, r->id);
 	f->change.cb(f->change.ctx, -EEXIST);
 	assert_int_equal(stepped, NOT_YET);
 	request_fixture_run_queue(f);

@@ -1,0 +1,69 @@
+/*
+ * The new node's side of joining a cluster; change.h is the leader's side.
+ *
+ * A node enters a cluster when the leader invites it. The node first saves the
+ * cluster id, then accepts the invitation. With --join it also asks the listed
+ * members to add it, one address each second, until it has a leader.
+ *
+ * Thread: loop.
+ */
+#pragma once
+
+#include "cluster/loop/job.h"
+#include "cluster/replica/replica.h"
+
+struct join {
+	/* Constant; the caller sets them. */
+	struct replica *replica;
+	struct connection_identity *identity;
+	const char *addresses; /* Of --join, with commas; or NULL. */
+	/* The node has saved the id of the cluster that invited it. */
+	void (*adopted_cb)(void *ctx);
+	void *ctx;
+
+	uv_timer_t timer;
+	uint64_t listening_ms;   /* When the port was opened. */
+	char address[WIRE_TEXT]; /* The member that was asked last. */
+	const char *next;        /* The rest of `addresses`. */
+	int error;               /* The most informative failure, or 0. */
+	char error_address[WIRE_TEXT];
+
+	struct job adopt_job;
+	struct datadir datadir; /* The copy of adopt_job. */
+	uint64_t cluster_id;
+};
+
+/* Copies the first address of a non-empty list and returns the rest. */
+const char *join_split(const char *list, char address[WIRE_TEXT]);
+
+/*
+ * Returns `list` without the node's own address, so that all nodes can be given
+ * the same list; NULL if nothing is left. Owns: free() it.
+ */
+char *join_without_self(const char *list, const char *own);
+
+/* Call it when the port is open. */
+void join_start(struct join *join) ON_LOOP;
+/* Makes the next request now instead of within a second. */
+void join_retry_now(struct join *join) ON_LOOP;
+void join_stop(struct join *join) ON_LOOP;
+
+/* Saves the id of an inviting cluster, then calls peers_adopted(). */
+void join_adopt(struct join *join, uint64_t cluster_id) ON_LOOP;
+
+/* The node has no cluster and no --join, and no cluster has dialled it. */
+bool join_looks_new(const struct join *join) ON_LOOP;
+
+/*
+ * The node has looked new for long enough to be trusted. A member that has lost
+ * its data directory looks new too, until its cluster dials it.
+ */
+bool join_is_uninitialised(const struct join *join) ON_LOOP;
+
+/* --bootstrap has created a cluster while those in --join were unreachable. */
+bool join_is_second_cluster(const struct join *join,
+			    const struct consensus_view *view) ON_LOOP;
+
+/* Describes a problem with joining and its remedy; "" if there is none. */
+void join_explain(const struct join *join, const struct consensus_view *view,
+		  char *out, size_t size) ON_LOOP;

@@ -1,0 +1,89 @@
+/* Resolves and checks the address of --listen; see listen_address.h. */
+#include "cluster/net/listen_address.h"
+
+#include <errno.h>
+#include <netdb.h>
+#include <netinet/in.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "cluster/net/address.h"
+
+/* Whether this machine has the address. The port may still be in use. */
+static bool is_local(const struct addrinfo *at)
+{
+	struct sockaddr_storage any_port = {0};
+	struct sockaddr *address = (struct sockaddr *)&any_port;
+	int fd = socket(at->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	bool local;
+
+	if (fd < 0) {
+		return false;
+	}
+	memcpy(&any_port, at->ai_addr, at->ai_addrlen);
+	if (address->sa_family == AF_INET) {
+		((struct sockaddr_in *)address)->sin_port = 0;
+	} else if (address->sa_family == AF_INET6) {
+		((struct sockaddr_in6 *)address)->sin6_port = 0;
+	}
+	local = bind(fd, address, at->ai_addrlen) == 0;
+	(void)close(fd);
+	return local;
+}
+
+int listen_address_resolve(const char *listen, struct sockaddr_storage *out,
+			   struct err *err)
+{
+	const struct addrinfo hints = {
+		.ai_socktype = SOCK_STREAM,
+		.ai_flags = AI_NUMERICSERV | AI_PASSIVE,
+	};
+	const struct addrinfo *chosen;
+	struct addrinfo *found;
+	char host[ADDRESS_MAX];
+	char port[ADDRESS_PORT_MAX];
+	int rv;
+
+	if (address_split(listen, host, port) != 0) {
+		err_set(err, ERR_EXIT_USAGE, "%s: is not HOST:PORT", listen);
+		return -EINVAL;
+	}
+	rv = getaddrinfo(host, port, &hints, &found);
+	if (rv != 0) {
+		/* EAI_AGAIN is no usage error: the network may not be up. */
+		err_set(err,
+			rv == EAI_AGAIN ? ERR_EXIT_FAILURE : ERR_EXIT_USAGE,
+			"%s: %s", listen, gai_strerror(rv));
+		return rv == EAI_AGAIN ? -EAGAIN : -EINVAL;
+	}
+	/* If none is local, binding the last one reports the error. */
+	chosen = found;
+	while (chosen->ai_next != NULL && !is_local(chosen)) {
+		chosen = chosen->ai_next;
+	}
+	memcpy(out, chosen->ai_addr, chosen->ai_addrlen);
+	freeaddrinfo(found);
+	return 0;
+}
+
+void listen_address_warn(const char *listen, const char *advertise,
+			 const struct sockaddr *resolved,
+			 const struct logger *logger)
+{
+	if (address_resolved_is_loopback(resolved) &&
+	    !address_is_loopback(listen)) {
+		logger_event(
+			logger, LOGGER_WARNING, "address-unreachable",
+			"address=%s reason=\"it resolves to a loopback "
+			"address, which other machines cannot reach; "
+			"check /etc/hosts or give --listen an IP address\"",
+			listen);
+	} else if (address_resolved_is_wildcard(resolved) &&
+		   strcmp(listen, advertise) == 0) {
+		logger_event(logger, LOGGER_WARNING, "address-unreachable",
+			     "address=%s reason=\"it resolves to a wildcard, "
+			     "which other machines cannot reach; give "
+			     "--advertise\"",
+			     listen);
+	}
+}

@@ -1,0 +1,23 @@
+/* Turns the text of --listen into the socket address that a node binds. */
+#pragma once
+
+#include <sys/socket.h>
+
+#include "store/base/err.h"
+#include "store/base/logger.h"
+#include "store/base/thread.h"
+
+/*
+ * Resolves HOST:PORT. If HOST has several addresses, takes the first one that
+ * this machine has.
+ *
+ * Errors, with `err` filled: -EINVAL malformed or unknown; -EAGAIN the resolver
+ * is not available yet.
+ */
+int listen_address_resolve(const char *listen, struct sockaddr_storage *out,
+			   struct err *err) OFF_LOOP;
+
+/* Logs a warning if a name hides that other machines cannot connect. */
+void listen_address_warn(const char *listen, const char *advertise,
+			 const struct sockaddr *resolved,
+			 const struct logger *logger);

@@ -1,0 +1,384 @@
+/* Publishes the node's status and serves it to other threads; see status.h. */
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "cluster/node/node_i.h"
+
+/* ---- Publishing (loop) ------------------------------------------------- */
+
+static void set_reason(struct node_status *out, const char *reason)
+{
+	(void)snprintf(out->reason, sizeof(out->reason), "%.*s",
+		       (int)sizeof(out->reason) - 1, reason);
+}
+
+/* Publishes `role` unless a condition overrides it. Call it with the lock. */
+static ON_LOOP void set_state(struct node *node, enum node_state role)
+{
+	const struct replica *r = &node->replica;
+	const bool repairing = r->phase == REPLICA_REPAIRING;
+	struct node_status *out = &node->status.published;
+
+	set_reason(out, repairing ? node->repair.reason.text : "");
+	if (atomic_load(&r->faulted)) {
+		out->state = NODE_FAILED;
+	} else if (node->quarantine.active) {
+		out->state = NODE_QUARANTINED;
+		set_reason(out, quarantine_reason(&node->quarantine));
+	} else if (atomic_load(&r->upgrade_required)) {
+		out->state = NODE_UPGRADE_REQUIRED;
+	} else if (r->removed) {
+		out->state = NODE_REMOVED;
+	} else {
+		out->state = repairing ? NODE_REPAIRING : role;
+	}
+	out->cluster_id = node->identity.cluster_id;
+	atomic_store(&node->status.state, out->state);
+	cond_broadcast(&node->status.changed);
+}
+
+void status_publish_state(struct node *node)
+{
+	mutex_lock(&node->status.lock);
+	set_state(node, node->status.published.state);
+	mutex_unlock(&node->status.lock);
+}
+
+void status_publish_adoption(struct node *node)
+{
+	struct status *status = &node->status;
+
+	mutex_lock(&status->lock);
+	status->published.cluster_id = node->identity.cluster_id;
+	status->published.uninitialised = false;
+	/* Reads may wait a whole timeout for the catch-up. */
+	status->quorum_lost_ms = uv_now(&node->loop.uv);
+	mutex_unlock(&status->lock);
+}
+
+/* Returns the match index that the leader reported for a member, or 0. */
+static uint64_t reported_match(const struct status *status, uint64_t id)
+{
+	for (unsigned i = 0; i < status->n_matches; i++) {
+		if (status->matches[i].id == id) {
+			return status->matches[i].index;
+		}
+	}
+	return 0;
+}
+
+/* Returns the durable index that the leader reported to this follower, or 0. */
+static uint64_t leader_stored(const struct node *node)
+{
+	const struct propose *propose = &node->replica.propose;
+
+	return propose->target == PROPOSE_FORWARD
+		       ? reported_match(&node->status, propose->target_leader)
+		       : 0;
+}
+
+static ON_LOOP bool is_reachable(struct node *node, uint64_t id)
+{
+	return id == node->identity.node_id || peers_is_up(&node->peers, id);
+}
+
+static ON_LOOP void fill_member(struct node *node,
+				const struct consensus_view *view,
+				const struct consensus_member *member,
+				struct node_member *out)
+{
+	const struct peer *peer = peers_find(&node->peers, member->id);
+	const char *name = "";
+
+	*out = (struct node_member){
+		.id = member->id,
+		.voter = member->voter,
+		.leader = member->id == view->leader,
+		.reachable = is_reachable(node, member->id),
+		.match = view->role == CONSENSUS_LEADER
+				 ? member->match
+				 : reported_match(&node->status, member->id),
+		.last_contact_ms = -1,
+	};
+	if (member->id == node->identity.node_id) {
+		name = node->identity.name;
+		out->match = view->stored;
+		out->last_contact_ms = (int64_t)uv_now(&node->loop.uv);
+	} else if (peer != NULL) {
+		name = peer->name;
+		out->error = peer->error;
+		out->last_contact_ms =
+			peer->connection != NULL
+				? (int64_t)peer->connection->received_ms
+				: (int64_t)peer->received_ms;
+	}
+	(void)snprintf(out->name, sizeof(out->name), "%.*s", NODE_NAME_MAX - 1,
+		       name);
+	(void)snprintf(out->address, sizeof(out->address), "%s",
+		       member->address);
+}
+
+static ON_LOOP void fill_members(struct node *node,
+				 const struct consensus_view *view)
+{
+	struct status *status = &node->status;
+	struct node_status *out = &status->published;
+
+	status->n_members = view->n_members;
+	out->voters = 0;
+	out->voters_reachable = 0;
+	out->leader_address[0] = '\0';
+	for (unsigned i = 0; i < view->n_members; i++) {
+		struct node_member *member = &status->members[i];
+
+		fill_member(node, view, &view->members[i], member);
+		out->voters += member->voter;
+		out->voters_reachable += member->voter && member->reachable;
+		if (member->leader) {
+			memcpy(out->leader_address, member->address,
+			       sizeof(out->leader_address));
+		}
+	}
+	/* A node that is being added has a leader before it is a member. */
+	out->has_quorum = view->role != CONSENSUS_IDLE && view->leader != 0 &&
+			  is_reachable(node, view->leader) &&
+			  (view->role != CONSENSUS_LEADER ||
+			   (view->established &&
+			    out->voters_reachable > out->voters / 2));
+	if (out->has_quorum) {
+		status->quorum_lost_ms = 0;
+	} else if (status->quorum_lost_ms == 0) {
+		status->quorum_lost_ms = uv_now(&node->loop.uv);
+	}
+}
+
+void status_publish(struct node *node, const struct consensus_view *view,
+		    bool uninitialised)
+{
+	static const enum node_state roles[] = {
+		[CONSENSUS_IDLE] = NODE_UNJOINED,
+		[CONSENSUS_FOLLOWER] = NODE_FOLLOWER,
+		[CONSENSUS_CANDIDATE] = NODE_CANDIDATE,
+		[CONSENSUS_LEADER] = NODE_LEADER,
+	};
+	struct status *status = &node->status;
+	struct node_status *out = &status->published;
+
+	mutex_lock(&status->lock);
+	status->reads_locally =
+		read_index_is_linearizable(&node->replica.read_index);
+	out->uninitialised = uninitialised;
+	join_explain(&node->join, view, out->admission, sizeof(out->admission));
+	out->leader_id = view->leader;
+	out->term = view->term;
+	out->disk_full = disk_full_here(&node->disk_full);
+	out->cluster_full = disk_full_elsewhere(&node->disk_full, view);
+	out->in_snapshot =
+		node->receiver.active && leader_stored(node) > view->last;
+	fill_members(node, view);
+	set_state(node, roles[view->role]);
+	mutex_unlock(&status->lock);
+	status_publish_delays(node);
+}
+
+void status_publish_delays(struct node *node)
+{
+	struct status *status = &node->status;
+	struct node_status *out = &status->published;
+	struct replica *r = &node->replica;
+	const bool running = r->phase == REPLICA_RUNNING;
+	const struct progress_input input = {
+		.now_ms = uv_now(&node->loop.uv),
+		.timeout_ms = node->config.request_timeout_ms,
+		.term = out->has_quorum ? out->term : 0,
+		.applied = store_applied_index(r->store),
+		.commit = running ? consensus_commit(r->consensus) : 0,
+		.log_last = log_last(r->log),
+		.leader_stored = leader_stored(node),
+		.expired_ms = r->propose.expired_ms,
+		.blocked = r->saving_vote,
+		.installing = !running,
+		.has_session = r->propose.session_open,
+	};
+	const struct node_delays delays =
+		progress_update(&status->progress, &input);
+
+	read_index_set_leader_lost(
+		&r->read_index,
+		progress_earlier(status->quorum_lost_ms, delays.read_ms));
+	propose_set_leader_lost(
+		&r->propose,
+		progress_earlier(status->quorum_lost_ms, delays.write_ms));
+	if (memcmp(&delays, &out->delays, sizeof(delays)) != 0) {
+		mutex_lock(&status->lock);
+		out->delays = delays;
+		mutex_unlock(&status->lock);
+		replica_mark_changed(r);
+	}
+}
+
+/* ---- Waiting ----------------------------------------------------------- */
+
+void status_session_opened(struct status *status)
+{
+	mutex_lock(&status->lock);
+	status->session_open = true;
+	cond_broadcast(&status->changed);
+	mutex_unlock(&status->lock);
+}
+
+void status_wake(struct status *status)
+{
+	mutex_lock(&status->lock);
+	cond_broadcast(&status->changed);
+	mutex_unlock(&status->lock);
+}
+
+/*
+ * An open session shows that a leader has applied a command of this node. A
+ * lone voter must also have applied its log.
+ */
+static bool is_serving(const struct status *status)
+{
+	return status->session_open &&
+	       (status->reads_locally || status->published.voters > 1);
+}
+
+/* The node will not serve soon, but its status says why. */
+static bool is_out_of_service(struct node *node)
+{
+	return !node_state_may_serve(node_state(node)) ||
+	       (node->join.addresses != NULL &&
+		node->status.published.admission[0] != '\0');
+}
+
+int node_wait_serving(struct node *node, unsigned timeout_ms)
+{
+	const uint64_t deadline_ms = clock_ms() + timeout_ms;
+	struct status *status = &node->status;
+	int rv = 0;
+
+	mutex_lock(&status->lock);
+	while (rv == 0 && !is_out_of_service(node) && !is_serving(status)) {
+		rv = cond_wait_until(&status->changed, &status->lock,
+				     deadline_ms);
+	}
+	mutex_unlock(&status->lock);
+	return node_state(node) == NODE_FAILED ? -EIO : rv;
+}
+
+int status_wait_stepped_down(struct node *node, uint64_t deadline_ms)
+{
+	struct status *status = &node->status;
+	int rv = 0;
+
+	mutex_lock(&status->lock);
+	while (rv == 0 && node_state(node) == NODE_LEADER) {
+		rv = cond_wait_until(&status->changed, &status->lock,
+				     deadline_ms);
+	}
+	mutex_unlock(&status->lock);
+	return rv;
+}
+
+/* ---- Reading (any thread) ---------------------------------------------- */
+
+/* A fault shows at once, without the loop. */
+enum node_state node_state(struct node *node)
+{
+	return atomic_load(&node->replica.faulted)
+		       ? NODE_FAILED
+		       : atomic_load(&node->status.state);
+}
+
+const char *node_state_name(enum node_state state)
+{
+	static const char *const names[] = {
+		[NODE_STARTING] = "starting",
+		[NODE_UNJOINED] = "unjoined",
+		[NODE_FOLLOWER] = "follower",
+		[NODE_CANDIDATE] = "candidate",
+		[NODE_LEADER] = "leader",
+		[NODE_REMOVED] = "removed",
+		[NODE_UPGRADE_REQUIRED] = "upgrade-required",
+		[NODE_REPAIRING] = "repairing",
+		[NODE_FAILED] = "failed",
+		[NODE_QUARANTINED] = "quarantined",
+	};
+
+	return names[state];
+}
+
+unsigned node_members(struct node *node,
+		      struct node_member out[NODE_MEMBERS_MAX])
+{
+	const int64_t now_ms = (int64_t)clock_ms();
+	unsigned n;
+
+	mutex_lock(&node->status.lock);
+	n = node->status.n_members;
+	memcpy(out, node->status.members, n * sizeof(out[0]));
+	mutex_unlock(&node->status.lock);
+	for (unsigned i = 0; i < n; i++) {
+		if (out[i].last_contact_ms >= 0) {
+			out[i].last_contact_ms =
+				MAX(now_ms - out[i].last_contact_ms, 0);
+		}
+	}
+	return n;
+}
+
+/* Turns a start time into a duration of at least 1; 0 stays 0. */
+static uint64_t elapsed_ms(uint64_t since_ms)
+{
+	uint64_t now_ms = clock_ms();
+
+	if (since_ms == 0) {
+		return 0;
+	}
+	return now_ms > since_ms ? now_ms - since_ms : 1;
+}
+
+void node_status(struct node *node, struct node_status *out)
+{
+	struct replica *r = &node->replica;
+	struct store_usage usage;
+
+	mutex_lock(&node->status.lock);
+	*out = node->status.published;
+	out->no_quorum_ms = elapsed_ms(node->status.quorum_lost_ms);
+	mutex_unlock(&node->status.lock);
+	if (atomic_load(&r->faulted)) {
+		out->state = NODE_FAILED;
+		out->corrupt = r->fault.exit_status == ERR_EXIT_CORRUPT;
+		set_reason(out, r->fault.text);
+	}
+	out->in_snapshot =
+		out->in_snapshot || install_is_active(&node->install);
+	out->delays = (struct node_delays){
+		.read_ms = elapsed_ms(out->delays.read_ms),
+		.write_ms = elapsed_ms(out->delays.write_ms),
+		.lag_ms = elapsed_ms(out->delays.lag_ms),
+		.leader_log_ms = elapsed_ms(out->delays.leader_log_ms),
+		.session_ms = elapsed_ms(out->delays.session_ms),
+	};
+	out->id = node->identity.node_id;
+	memcpy(out->name, node->identity.name, sizeof(out->name));
+	memcpy(out->address, node->identity.address, sizeof(out->address));
+	out->commit = atomic_load(&r->commit);
+	out->applied = store_applied_index(r->store);
+	out->commit = MAX(out->commit, out->applied);
+	out->log_first = log_first(r->log);
+	out->log_last = log_last(r->log);
+	out->db_bytes = store_disk_bytes(r->store);
+	out->log_bytes = log_disk_bytes(r->log);
+	out->disk_free_bytes = atomic_load(&node->space.free_bytes);
+	out->pending = atomic_load(&r->propose.n);
+	out->log_stall_ms = elapsed_ms(atomic_load(&r->log_busy_ms));
+	out->request_timeout_ms = node->config.request_timeout_ms;
+	out->loop_idle_ms = elapsed_ms(atomic_load(&node->status.loop_ms));
+	store_usage(r->store, &usage);
+	out->quota = quota_status(&node->quota, &usage);
+}

@@ -1,0 +1,324 @@
+/*
+ * Connects the modules of a node. Each module receives its dependencies here,
+ * and each event that a module reports is passed on to the modules that need
+ * it. dispatch.c does the same for the events of the network.
+ */
+#include "cluster/node/node_i.h"
+#include "cluster/snapshot/retention.h"
+
+/* ---- Events of the replica --------------------------------------------- */
+
+static void started(void *ctx)
+{
+	struct node *node = ctx;
+
+	assert_on_loop();
+	join_retry_now(&node->join);
+	reconcile(node);
+}
+
+static void state_changed(void *ctx)
+{
+	assert_on_loop();
+	reconcile(ctx);
+}
+
+static void persisted(void *ctx, uint64_t job)
+{
+	assert_on_loop();
+	install_persisted(&((struct node *)ctx)->install, job);
+}
+
+static void committed(void *ctx, const struct entry *entry)
+{
+	struct node *node = ctx;
+
+	assert_on_loop();
+	compaction_committed(&node->compaction, sizeof(*entry) + entry->len);
+	space_add_written(&node->space, entry->len);
+}
+
+static void applied(void *ctx, const struct entry *entry,
+		    const struct command_result *results, uint32_t n)
+{
+	struct node *node = ctx;
+	struct store_usage usage;
+
+	store_usage(node->replica.store, &usage);
+	quota_applied(&node->quota, entry, results, n, &usage);
+}
+
+static void lock_granted(void *ctx, uint64_t session, uint64_t seq)
+{
+	const struct node_config *config = &((struct node *)ctx)->config;
+
+	if (config->grant_cb != NULL) {
+		config->grant_cb(config->ctx, session, seq);
+	}
+}
+
+static void session_opened(void *ctx)
+{
+	status_session_opened(&((struct node *)ctx)->status);
+}
+
+static void snapshot_needed(void *ctx, uint64_t peer)
+{
+	assert_on_loop();
+	snapshot_sender_start(&((struct node *)ctx)->sender, peer);
+}
+
+static void log_full_changed(void *ctx, bool full)
+{
+	assert_on_loop();
+	space_set_log_full(&((struct node *)ctx)->space, full);
+}
+
+static void blocked(void *ctx)
+{
+	assert_on_loop();
+	status_publish_delays(ctx);
+	node_run_requests(ctx);
+}
+
+static void failed(void *ctx, bool database_corrupt)
+{
+	struct node *node = ctx;
+	const struct err *fault = &node->replica.fault;
+	char db[DATADIR_PATH_MAX];
+
+	status_wake(&node->status);
+	if (database_corrupt) {
+		/* Before fault_cb, which ends the process. */
+		install_database_path(&node->install, db);
+		repair_hints_mark_corrupt(&node->datadir, db, fault->text);
+	}
+	if (node->config.fault_cb != NULL) {
+		node->config.fault_cb(node->config.ctx, fault);
+	}
+}
+
+static const struct replica_callbacks replica_callbacks = {
+	.started = started,
+	.state_changed = state_changed,
+	.persisted = persisted,
+	.committed = committed,
+	.applied = applied,
+	.lock_granted = lock_granted,
+	.session_opened = session_opened,
+	.snapshot_needed = snapshot_needed,
+	.log_full_changed = log_full_changed,
+	.blocked = blocked,
+	.failed = failed,
+};
+
+/* ---- Events of the other modules (loop) -------------------------------- */
+
+static void space_checked(void *ctx)
+{
+	replica_mark_changed(&((struct node *)ctx)->replica);
+}
+
+static void database_failed(void *ctx, int rv)
+{
+	replica_fail_database(&((struct node *)ctx)->replica, rv);
+}
+
+static uint64_t retained_index(void *ctx)
+{
+	struct node *node = ctx;
+
+	assert_on_loop();
+	return retention_index(&node->compaction, &node->sender);
+}
+
+static uint64_t snapshot_progress(void *ctx)
+{
+	assert_on_loop();
+	return snapshot_sender_progress(&((struct node *)ctx)->sender);
+}
+
+static bool snapshot_wanted(void *ctx, uint64_t index)
+{
+	assert_on_loop();
+	return install_wants(&((struct node *)ctx)->install, index);
+}
+
+static void snapshot_received(void *ctx)
+{
+	assert_on_loop();
+	install_received(&((struct node *)ctx)->install);
+}
+
+static void cluster_adopted(void *ctx)
+{
+	assert_on_loop();
+	status_publish_adoption(ctx);
+}
+
+static void quarantined(void *ctx)
+{
+	assert_on_loop();
+	status_publish_state(ctx);
+}
+
+void wiring_end_round(void *ctx)
+{
+	struct node *node = ctx;
+	struct replica *r = &node->replica;
+	const uint64_t now_ms = uv_now(&node->loop.uv);
+
+	assert_on_loop();
+	install_poll(&node->install);
+	if (r->phase == REPLICA_CLOSING) {
+		return;
+	}
+	if (now_ms / 1000 != atomic_load(&node->status.loop_ms) / 1000) {
+		logger_flush(&node->logger, false);
+	}
+	atomic_store(&node->status.loop_ms, now_ms);
+	if (node->peers.foreign_ms == now_ms) {
+		/* Another cluster has dialled: an empty tree may be wrong. */
+		replica_mark_changed(r);
+	}
+	replica_poll(r);
+	if (r->phase == REPLICA_RUNNING || node->status.published.has_quorum) {
+		status_publish_delays(node);
+	}
+}
+
+/* ---- Dependencies ------------------------------------------------------ */
+
+static struct replica_config replica_config_of(struct node *node)
+{
+	const struct node_config *config = &node->config;
+
+	return (struct replica_config){
+		.address = node->identity.address,
+		.request_timeout_ms = config->request_timeout_ms,
+		.election_timeout_ms = config->election_timeout_ms,
+		.heartbeat_ms = config->heartbeat_ms,
+		.session_timeout_ms = config->session_timeout_ms,
+		.guards_off = config->guards_off,
+		.limits = {.value_max = config->value_max_bytes,
+			   .bytes_max = config->quota_bytes,
+			   .inodes_max = config->inodes_max},
+		.store = {.rewrite_tables = true,
+			  .logger = &node->logger,
+			  .changed_cb = config->changed_cb,
+			  .is_open_cb = config->is_open_cb,
+			  .ctx = config->ctx},
+		.on = &replica_callbacks,
+		.ctx = node,
+	};
+}
+
+void wiring_init(struct node *node)
+{
+	struct replica *r = &node->replica;
+
+	r->config = replica_config_of(node);
+	r->loop = &node->loop;
+	r->datadir = &node->datadir;
+	r->peers = &node->peers;
+	r->logger = &node->logger;
+	replica_init(r);
+	install_init(&node->install, r, &node->compaction, &node->receiver);
+	node->repair.replica = r;
+	node->repair.receiver = &node->receiver;
+	node->repair.has_join_addresses = node->config.join != NULL;
+	node->join.replica = r;
+	node->join.identity = &node->identity;
+	node->join.addresses = node->config.join;
+	node->join.adopted_cb = cluster_adopted;
+	node->join.ctx = node;
+	node->address_change.replica = r;
+	node->address_change.membership = &node->membership;
+	node->quarantine.replica = r;
+	node->quarantine.entered_cb = quarantined;
+	node->quarantine.ctx = node;
+	node->rollback.replica = r;
+	node->rollback.quarantine = &node->quarantine;
+	node->disk_full.replica = r;
+	node->disk_full.space = &node->space;
+	node->quota.bytes_max = node->config.quota_bytes;
+	node->quota.inodes_max = node->config.inodes_max;
+	mutex_init(&node->status.lock);
+	cond_init(&node->status.changed);
+}
+
+void wiring_fini(struct node *node)
+{
+	replica_fini(&node->replica);
+	install_fini(&node->install);
+	cond_fini(&node->status.changed);
+	mutex_fini(&node->status.lock);
+}
+
+void wiring_start_space(void *arg)
+{
+	struct node *node = arg;
+	const struct space_config config = {
+		.loop = &node->loop,
+		.path = node->datadir.path,
+		.reserve_bytes = node->config.disk_reserve_bytes,
+		.ballast = &node->ballast,
+		.checked_cb = space_checked,
+		.ctx = node,
+	};
+
+	assert_on_loop();
+	space_init(&node->space, &config);
+}
+
+void wiring_start(struct node *node)
+{
+	struct replica *r = &node->replica;
+	const struct membership_config membership = {
+		.loop = &node->loop,
+		.consensus = &r->consensus,
+		.peers = &node->peers,
+		.logger = &node->logger,
+		.node_id = node->datadir.node_id,
+		.request_timeout_ms = node->config.request_timeout_ms,
+		.election_timeout_ms = node->config.election_timeout_ms,
+		.ctx = node,
+		.snapshot_progress_cb = snapshot_progress,
+		.fault_cb = database_failed,
+	};
+	const struct snapshot_sender_config sender = {
+		.loop = &node->loop,
+		.store = r->store,
+		.peers = &node->peers,
+		.logger = &node->logger,
+		.ctx = node,
+		.corrupt_cb = database_failed,
+	};
+	const struct snapshot_receiver_config receiver = {
+		.loop = &node->loop,
+		.datadir = &node->datadir,
+		.peers = &node->peers,
+		.logger = &node->logger,
+		.ctx = node,
+		.wanted_cb = snapshot_wanted,
+		.received_cb = snapshot_received,
+	};
+	const struct compaction_config compaction = {
+		.loop = &node->loop,
+		.store = r->store,
+		.log = r->log,
+		.consensus = &r->consensus,
+		.logger = &node->logger,
+		.fault_cb = database_failed,
+		.retain_cb = retained_index,
+		.ctx = node,
+		.interval_bytes = node->config.flush_interval_bytes,
+	};
+
+	replica_attach(r);
+	membership_init(&node->membership, &membership);
+	snapshot_sender_init(&node->sender, &sender);
+	snapshot_receiver_init(&node->receiver, &receiver);
+	address_change_start(&node->address_change);
+	compaction_init(&node->compaction, &compaction);
+}

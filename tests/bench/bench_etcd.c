@@ -1,14 +1,15 @@
 /*
- * How fast an etcd server takes and gives values, for comparison.
+ * Measures the put and get throughput and latency of an etcd server, for
+ * comparison with huffleraft.
  *
- *   bench_etcd [-t SECONDS] [-j CLIENTS] PORT
+ *    bench_etcd [-t SECONDS] [-j CLIENTS] PORT
  *
- * Each client has a connection to 127.0.0.1:PORT of its own and puts VALUE_LEN
- * bytes to a key of its own, one after the other, and then gets them, through
- * the JSON gateway of etcd's third API; what the gateway costs is in the
- * figures. No get may be outdated: that is etcd's default.
+ * Each client has its own connection to 127.0.0.1:PORT and its own key, and
+ * keeps one request in flight. All clients first put VALUE_LEN bytes, then get
+ * them. Requests use the JSON gateway of the v3 API, so the figures include its
+ * overhead. Gets are linearizable, which is etcd's default.
  *
- * Thread: main; a thread for each client.
+ * Thread: main, and one thread per client.
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -30,15 +31,15 @@
 enum {
 	CLIENTS_MAX = 256,
 	SECONDS_MAX = 3600,
-	ANSWER_MAX = 4096,
-	/* A multiple of three: no padding in base64. Zeros are 'A'. */
+	RESPONSE_MAX = 4096,
+	/* A multiple of three needs no base64 padding. Zeros encode as 'A'. */
 	VALUE_LEN = 102,
 	VALUE_BASE64 = VALUE_LEN / 3 * 4,
 };
 
 struct client {
 	unsigned number;
-	bool puts; /* Or gets. */
+	bool puts; /* False for gets. */
 	uint16_t port;
 	uint64_t end_ns;
 	struct samples samples;
@@ -72,7 +73,7 @@ static size_t make_request(char *out, size_t size, const struct client *client)
 	memset(value, 'A', VALUE_BASE64);
 	value[VALUE_BASE64] = '\0';
 	(void)snprintf(key, sizeof(key), "k%03u", client->number % 1000);
-	/* Four characters of base64 are a key of three bytes. */
+	/* The four characters are valid base64 for a three-byte key. */
 	if (client->puts) {
 		(void)snprintf(body, sizeof(body),
 			       "{\"key\":\"%s\",\"value\":\"%s\"}", key, value);
@@ -87,8 +88,11 @@ static size_t make_request(char *out, size_t size, const struct client *client)
 				body);
 }
 
-/* True if buf holds a whole answer. Dies unless it says that all is well. */
-static bool is_whole(char *buf, size_t len)
+/*
+ * Returns true if `buf` holds a complete response. Exits unless its status is
+ * 200.
+ */
+static bool is_complete(char *buf, size_t len)
 {
 	char *end;
 	const char *length;
@@ -100,14 +104,14 @@ static bool is_whole(char *buf, size_t len)
 	}
 	length = strcasestr(buf, "\r\nContent-Length: ");
 	if (strncmp(buf, "HTTP/1.1 200", 12) != 0 || length == NULL) {
-		tool_die(0, "etcd answered: %s", buf);
+		tool_die(0, "unexpected response from etcd: %s", buf);
 	}
 	return len >= (size_t)(end + 4 - buf) + strtoul(length + 18, NULL, 10);
 }
 
-static void ask(int fd, const char *request, size_t len)
+static void round_trip(int fd, const char *request, size_t len)
 {
-	char answer[ANSWER_MAX + 1];
+	char response[RESPONSE_MAX + 1];
 	size_t have = 0;
 	ssize_t n;
 
@@ -115,12 +119,12 @@ static void ask(int fd, const char *request, size_t len)
 		tool_die(errno, "send");
 	}
 	do {
-		n = recv(fd, answer + have, ANSWER_MAX - have, 0);
+		n = recv(fd, response + have, RESPONSE_MAX - have, 0);
 		if (n <= 0) {
 			tool_die(n < 0 ? errno : ECONNRESET, "recv");
 		}
 		have += (size_t)n;
-	} while (!is_whole(answer, have));
+	} while (!is_complete(response, have));
 }
 
 static void *client_run(void *arg)
@@ -133,12 +137,12 @@ static void *client_run(void *arg)
 	uint64_t now_ns = before_ns;
 
 	while (now_ns < client->end_ns) {
-		ask(fd, request, len);
+		round_trip(fd, request, len);
 		now_ns = tool_now_ns();
 		samples_add(&client->samples, now_ns - before_ns);
 		before_ns = now_ns;
 	}
-	(void)close(fd); /* Nothing more is said. */
+	(void)close(fd); /* No request is in flight. */
 	return NULL;
 }
 

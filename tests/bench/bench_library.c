@@ -1,14 +1,15 @@
 /*
- * How fast three nodes take and give values through the library, beside how
- * fast their disk is, in one run.
+ * Measures set and get through the library on a three-node cluster.
  *
- *   bench_library [-t SECONDS] DIRECTORY PORT PORT PORT
+ *    bench_library [-t SECONDS] DIRECTORY PORT PORT PORT
  *
- * DIRECTORY is on the disk to be measured. Each node is a process; this one
- * has the leader. Values of VALUE_LEN bytes are set and got, first one after
- * the other, then with OUTSTANDING under way at any time. F as in bench_mount.
+ * DIRECTORY is on the disk to be measured. Each node runs in its own process,
+ * and this process hosts the leader. Values of VALUE_LEN bytes are set and
+ * read, first with one request in flight and then with OUTSTANDING. Rates are
+ * also given as multiples of F, the disk's rate of 4 KiB writes with
+ * fdatasync().
  *
- * Thread: main; callbacks come on the node's.
+ * Thread: main. Callbacks run on the node's threads.
  */
 #include <errno.h>
 #include <getopt.h>
@@ -24,7 +25,7 @@
 #include <unistd.h>
 
 #include "cluster/huffleraft.h"
-#include "tests/bench/cells.h"
+#include "tests/bench/measurement.h"
 #include "tests/bench/samples.h"
 #include "tests/tools/tool.h"
 
@@ -38,10 +39,10 @@ enum {
 
 struct slot;
 
-/* What is measured. */
+/* A library call to measure. */
 struct call {
 	const char *name;
-	void (*begin)(struct slot *slot); /* Ends in done(). */
+	void (*begin)(struct slot *slot); /* Completes in done(). */
 };
 
 struct load {
@@ -50,12 +51,12 @@ struct load {
 	uint64_t end_ns;
 	pthread_mutex_t lock;
 	pthread_cond_t over;
-	unsigned active; /* Under the lock, and all below. */
+	unsigned active; /* `lock` protects this and the fields below. */
 	int error;
 	struct samples samples;
 };
 
-/* One of those that are under way. */
+/* One request in flight. */
 struct slot {
 	struct load *load;
 	char key[16];
@@ -87,8 +88,9 @@ static struct huffle_node *open_node(const char *directory, unsigned number,
 	return node;
 }
 
-/* A node of its own process, until this one ends. */
-static void run_other(const char *directory, unsigned number, const char *port)
+/* Runs a node in a child process until SIGTERM or the parent's exit. */
+static void run_follower(const char *directory, unsigned number,
+			 const char *port)
 {
 	struct huffle_node *node;
 	sigset_t set;
@@ -99,7 +101,7 @@ static void run_other(const char *directory, unsigned number, const char *port)
 	(void)sigprocmask(SIG_BLOCK, &set, NULL);
 	(void)prctl(PR_SET_PDEATHSIG, SIGTERM);
 	node = open_node(directory, number, port);
-	(void)sigwait(&set, &caught); /* The set is right. */
+	(void)sigwait(&set, &caught); /* Cannot fail with a valid set. */
 	huffle_close(node);
 	_exit(0);
 }
@@ -113,7 +115,7 @@ static void end(struct load *load, int error)
 	pthread_mutex_unlock(&load->lock);
 }
 
-/* The next one follows, or the end. */
+/* Records the latency and starts the next request, unless time is up. */
 static void done(struct slot *slot, int status)
 {
 	struct load *load = slot->load;
@@ -173,7 +175,8 @@ static const struct call calls[] = {
 };
 
 static void run_load(struct huffle_node *node, const struct call *call,
-		     unsigned outstanding, uint64_t duration_ns, double floor)
+		     unsigned outstanding, uint64_t duration_ns,
+		     double sync_rate)
 {
 	static struct slot slots[OUTSTANDING];
 	uint64_t began_ns = tool_now_ns();
@@ -204,18 +207,18 @@ static void run_load(struct huffle_node *node, const struct call *call,
 	per_second = (double)load.samples.n * 1e9 /
 		     (double)(tool_now_ns() - began_ns);
 	printf("%-24s %7u %10.0f %8.2f %9.3f %9.3f\n", call->name, outstanding,
-	       per_second, per_second / floor,
+	       per_second, per_second / sync_rate,
 	       samples_percentile_ms(&load.samples, 50),
 	       samples_percentile_ms(&load.samples, 99));
 	samples_fini(&load.samples);
 }
 
-static double run_floor(const char *directory, uint64_t duration_ns)
+static double measure_sync_rate(const char *directory, uint64_t duration_ns)
 {
-	struct cell cell = {0};
+	struct measurement m = {0};
 
-	cell_run_floor(&cell, directory, duration_ns);
-	return cell.per_second;
+	measurement_run_sync(&m, directory, duration_ns);
+	return m.per_second;
 }
 
 static struct huffle_node *open_cluster(const char *directory, char **ports,
@@ -226,9 +229,9 @@ static struct huffle_node *open_cluster(const char *directory, char **ports,
 	int rv;
 
 	for (unsigned i = 1; i < NODES; i++) {
-		others[i - 1] = fork(); /* Before there are threads. */
+		others[i - 1] = fork(); /* Before any thread exists. */
 		if (others[i - 1] == 0) {
-			run_other(directory, i, ports[i]);
+			run_follower(directory, i, ports[i]);
 		}
 	}
 	node = open_node(directory, 0, ports[0]);
@@ -238,13 +241,13 @@ static struct huffle_node *open_cluster(const char *directory, char **ports,
 
 		(void)snprintf(address, sizeof(address), "127.0.0.1:%.5s",
 			       ports[i]);
-		do { /* It may not be listening yet, or not be ready. */
+		do { /* The node may not be listening or ready yet. */
 			rv = huffle_join(node, address);
 		} while ((rv == -ECONNREFUSED || rv == -EAGAIN) &&
 			 tool_now_ns() < end_ns);
 	}
 	if (rv != 0) {
-		tool_die(-rv, "three nodes");
+		tool_die(-rv, "cannot form the cluster");
 	}
 	return node;
 }
@@ -255,7 +258,7 @@ int main(int argc, char **argv)
 	pid_t others[NODES - 1];
 	struct huffle_node *node;
 	const char *directory;
-	double floor;
+	double sync_rate;
 	int option;
 
 	while ((option = getopt(argc, argv, "t:")) != -1) {
@@ -270,14 +273,15 @@ int main(int argc, char **argv)
 	}
 	directory = argv[optind];
 	node = open_cluster(directory, argv + optind + 1, others);
-	floor = run_floor(directory, duration_ns);
-	printf("F = %.0f/s\n%-24s %7s %10s %8s %9s %9s\n", floor, "operation",
-	       "at once", "ops/s", "x F", "p50 ms", "p99 ms");
+	sync_rate = measure_sync_rate(directory, duration_ns);
+	printf("F = %.0f/s\n%-24s %7s %10s %8s %9s %9s\n", sync_rate,
+	       "operation", "clients", "ops/s", "x F", "p50 ms", "p99 ms");
 	for (unsigned i = 0; i < sizeof(calls) / sizeof(calls[0]); i++) {
-		run_load(node, &calls[i], 1, duration_ns, floor);
-		run_load(node, &calls[i], OUTSTANDING, duration_ns, floor);
+		run_load(node, &calls[i], 1, duration_ns, sync_rate);
+		run_load(node, &calls[i], OUTSTANDING, duration_ns, sync_rate);
 	}
-	printf("F = %.0f/s afterwards\n", run_floor(directory, duration_ns));
+	printf("F = %.0f/s afterwards\n",
+	       measure_sync_rate(directory, duration_ns));
 	huffle_close(node);
 	for (unsigned i = 0; i < NODES - 1; i++) {
 		(void)kill(others[i], SIGTERM);

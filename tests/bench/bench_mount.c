@@ -1,15 +1,19 @@
 /*
- * How fast a mount is, beside how fast its disk is, in one run.
+ * Measures the throughput and latency of file operations on a mount.
  *
- *   bench_mount [-b] [-t SECONDS] [-p PID] [-j N,N...] [-o NAME,NAME...]
- *               DISK MOUNT
+ *    bench_mount [-b] [-t SECONDS] [-p PID] [-j N,N...] [-o NAME,NAME...]
+ *                DISK MOUNT
  *
- * DISK is a directory on the disk of the daemon's data: there, 4 KiB are
- * written and synced again and again. F is how often that goes in a second,
- * the mean of before and after. MOUNT is where the operations are done; any
- * directory will do. PID is the daemon: its CPU (100 % is one core) and memory
- * are shown too. -j: numbers of threads. -o: which operations. -b: each also
- * in DISK, right before, where nothing is synced.
+ *    DISK   a directory on the disk that holds the daemon's data
+ *    MOUNT  the directory to measure, on any file system
+ *    -b     also measure each operation in DISK, without syncing, as a baseline
+ *    -t     duration of each measurement
+ *    -p     also report the CPU (100 % is one core) and memory of this daemon
+ *    -j     thread counts
+ *    -o     operations (see operations.h; default: all)
+ *
+ * Rates are also given as multiples of F, the rate of 4 KiB writes with
+ * fdatasync() in DISK. F is the mean of one measurement before and one after.
  *
  * Thread: main.
  */
@@ -21,15 +25,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/bench/cells.h"
 #include "tests/bench/daemon_use.h"
+#include "tests/bench/measurement.h"
 #include "tests/tools/tool.h"
 
-enum { STEPS_MAX = 8, SECONDS_MAX = 3600 };
+enum { THREAD_COUNTS_MAX = 8, SECONDS_MAX = 3600 };
 
 struct row {
-	struct cell cell;
-	double beside_per_second; /* In DISK. */
+	struct measurement result;
+	double baseline_per_second; /* The rate in DISK. */
 	double cpu_percent;
 	double memory_mib;
 };
@@ -38,14 +42,14 @@ struct bench {
 	const char *disk;
 	const char *mount;
 	uint64_t duration_ns;
-	pid_t pid; /* 0: nobody's. */
-	unsigned steps[STEPS_MAX];
-	size_t steps_len;
-	struct field mounted;
-	struct field local; /* In DISK, if it is measured beside. */
-	bool beside;
+	pid_t pid; /* 0 without -p. */
+	unsigned thread_counts[THREAD_COUNTS_MAX];
+	size_t thread_counts_len;
+	struct bench_dir mounted;
+	struct bench_dir local; /* In DISK, with -b. */
+	bool baseline;
 	bool wanted[OPERATIONS];
-	struct row rows[OPERATIONS * STEPS_MAX];
+	struct row rows[OPERATIONS * THREAD_COUNTS_MAX];
 	size_t rows_len;
 };
 
@@ -56,17 +60,17 @@ static void run_row(struct bench *b, enum operation operation, unsigned threads)
 	struct daemon_use after = {0};
 	uint64_t begin_ns;
 
-	row->cell.operation = operation;
-	row->cell.threads = threads;
-	if (b->beside) {
-		cell_run(&row->cell, &b->local, b->duration_ns);
-		row->beside_per_second = row->cell.per_second;
+	row->result.operation = operation;
+	row->result.threads = threads;
+	if (b->baseline) {
+		measurement_run(&row->result, &b->local, b->duration_ns);
+		row->baseline_per_second = row->result.per_second;
 	}
 	if (b->pid != 0) {
 		daemon_use_get(b->pid, &before);
 	}
 	begin_ns = tool_now_ns();
-	cell_run(&row->cell, &b->mounted, b->duration_ns);
+	measurement_run(&row->result, &b->mounted, b->duration_ns);
 	if (b->pid != 0) {
 		daemon_use_get(b->pid, &after);
 	}
@@ -79,25 +83,26 @@ static void run_rows(struct bench *b)
 {
 	unsigned most = 0;
 
-	for (size_t i = 0; i < b->steps_len; i++) {
-		most = b->steps[i] > most ? b->steps[i] : most;
+	for (size_t i = 0; i < b->thread_counts_len; i++) {
+		most = b->thread_counts[i] > most ? b->thread_counts[i] : most;
 	}
-	field_open(&b->mounted, b->mount, most);
-	if (b->beside) {
-		field_open(&b->local, b->disk, most);
+	bench_dir_open(&b->mounted, b->mount, most);
+	if (b->baseline) {
+		bench_dir_open(&b->local, b->disk, most);
 	}
 	for (unsigned o = 0; o < OPERATIONS; o++) {
-		for (size_t i = 0; i < b->steps_len && b->wanted[o]; i++) {
-			run_row(b, (enum operation)o, b->steps[i]);
+		for (size_t i = 0; i < b->thread_counts_len && b->wanted[o];
+		     i++) {
+			run_row(b, (enum operation)o, b->thread_counts[i]);
 		}
 	}
-	field_close(&b->mounted);
-	if (b->beside) {
-		field_close(&b->local);
+	bench_dir_close(&b->mounted);
+	if (b->baseline) {
+		bench_dir_close(&b->local);
 	}
 }
 
-static void print_table(const struct bench *b, double floor)
+static void print_table(const struct bench *b, double sync_rate)
 {
 	struct daemon_use use;
 
@@ -106,22 +111,23 @@ static void print_table(const struct bench *b, double floor)
 	if (b->pid != 0) {
 		printf(" %6s %8s", "CPU %", "RSS MiB");
 	}
-	printf(b->beside ? " %12s %8s\n" : "\n", "beside ops/s", "of it");
+	printf(b->baseline ? " %12s %8s\n" : "\n", "local ops/s", "ratio");
 	for (size_t i = 0; i < b->rows_len; i++) {
 		const struct row *row = &b->rows[i];
-		const struct cell *cell = &row->cell;
+		const struct measurement *result = &row->result;
 
 		printf("%-10s %7u %10.0f %8.2f %9.3f %9.3f %9.3f",
-		       operation_name(cell->operation), cell->threads,
-		       cell->per_second, cell->per_second / floor, cell->p50_ms,
-		       cell->p99_ms, cell->max_ms);
+		       operation_name(result->operation), result->threads,
+		       result->per_second, result->per_second / sync_rate,
+		       result->p50_ms, result->p99_ms, result->max_ms);
 		if (b->pid != 0) {
 			printf(" %6.0f %8.1f", row->cpu_percent,
 			       row->memory_mib);
 		}
-		if (b->beside) {
-			printf(" %12.0f %7.0f%%", row->beside_per_second,
-			       cell->per_second * 100 / row->beside_per_second);
+		if (b->baseline) {
+			printf(" %12.0f %7.0f%%", row->baseline_per_second,
+			       result->per_second * 100 /
+				       row->baseline_per_second);
 		}
 		printf("\n");
 	}
@@ -132,19 +138,20 @@ static void print_table(const struct bench *b, double floor)
 	}
 }
 
-static void parse_steps(struct bench *b, char *list)
+static void parse_thread_counts(struct bench *b, char *list)
 {
 	char *rest = NULL;
 	char *word;
 
-	b->steps_len = 0;
+	b->thread_counts_len = 0;
 	for (word = strtok_r(list, ",", &rest); word != NULL;
 	     word = strtok_r(NULL, ",", &rest)) {
-		if (b->steps_len == STEPS_MAX) {
-			tool_die(0, "more than %d numbers", STEPS_MAX);
+		if (b->thread_counts_len == THREAD_COUNTS_MAX) {
+			tool_die(0, "more than %d thread counts",
+				 THREAD_COUNTS_MAX);
 		}
-		b->steps[b->steps_len++] =
-			(unsigned)tool_number(word, 1, CELL_THREADS_MAX);
+		b->thread_counts[b->thread_counts_len++] =
+			(unsigned)tool_number(word, 1, MEASUREMENT_THREADS_MAX);
 	}
 }
 
@@ -177,7 +184,7 @@ static void parse(struct bench *b, int argc, char **argv)
 	while ((option = getopt(argc, argv, "bt:p:j:o:")) != -1) {
 		switch (option) {
 		case 'b':
-			b->beside = true;
+			b->baseline = true;
 			break;
 		case 't':
 			b->duration_ns = tool_number(optarg, 1, SECONDS_MAX) *
@@ -187,7 +194,7 @@ static void parse(struct bench *b, int argc, char **argv)
 			b->pid = (pid_t)tool_number(optarg, 1, INT_MAX);
 			break;
 		case 'j':
-			parse_steps(b, optarg);
+			parse_thread_counts(b, optarg);
 			break;
 		case 'o':
 			parse_operations(b, optarg);
@@ -196,7 +203,7 @@ static void parse(struct bench *b, int argc, char **argv)
 			exit(2);
 		}
 	}
-	if (argc - optind != 2 || b->steps_len == 0) {
+	if (argc - optind != 2 || b->thread_counts_len == 0) {
 		tool_die(0, "usage: bench_mount [-b] [-t SECONDS] [-p PID] "
 			    "[-j N,N...] [-o NAME,NAME...] DISK MOUNT");
 	}
@@ -208,23 +215,23 @@ int main(int argc, char **argv)
 {
 	static struct bench bench = {
 		.duration_ns = UINT64_C(2500000000),
-		.steps = {1, 8, 64},
-		.steps_len = 3,
+		.thread_counts = {1, 8, 64},
+		.thread_counts_len = 3,
 	};
-	struct cell before = {0};
-	struct cell after = {0};
-	double floor;
+	struct measurement before = {0};
+	struct measurement after = {0};
+	double sync_rate;
 
 	memset(bench.wanted, true, sizeof(bench.wanted));
 	parse(&bench, argc, argv);
-	cell_run_floor(&before, bench.disk, bench.duration_ns);
+	measurement_run_sync(&before, bench.disk, bench.duration_ns);
 	run_rows(&bench);
-	cell_run_floor(&after, bench.disk, bench.duration_ns);
-	floor = (before.per_second + after.per_second) / 2;
+	measurement_run_sync(&after, bench.disk, bench.duration_ns);
+	sync_rate = (before.per_second + after.per_second) / 2;
 	printf("fdatasync of 4 KiB: F = %.0f/s (%.0f before, %.0f after); "
 	       "p50 %.3f ms, p99 %.3f ms\n\n",
-	       floor, before.per_second, after.per_second, after.p50_ms,
+	       sync_rate, before.per_second, after.per_second, after.p50_ms,
 	       after.p99_ms);
-	print_table(&bench, floor);
+	print_table(&bench, sync_rate);
 	return 0;
 }

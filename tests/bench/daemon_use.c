@@ -1,5 +1,5 @@
 /*
- * What a process takes of the machine, from /proc.
+ * Reads the CPU time and memory use of a process from /proc.
  *
  * Thread: any.
  */
@@ -26,26 +26,27 @@ static FILE *open_proc(pid_t pid, const char *name)
 	return file;
 }
 
-/* Fields 14 and 15 of the line, in ticks; see proc(5). */
+/* Reads utime and stime, fields 14 and 15, in clock ticks. See proc(5). */
 static void get_cpu(pid_t pid, struct daemon_use *out)
 {
-	enum { FIRST_BEHIND_NAME = 3, USER = 14, SYSTEM = 15 };
+	enum { FIRST_AFTER_NAME = 3, USER = 14, SYSTEM = 15 };
 	FILE *file = open_proc(pid, "stat");
-	char *words[SYSTEM - FIRST_BEHIND_NAME + 1];
+	char *words[SYSTEM - FIRST_AFTER_NAME + 1];
 	char line[1024] = "";
 	uint64_t user;
 	uint64_t system;
 	char *rest;
 
-	(void)fgets(line, sizeof(line), file); /* Empty if it fails. */
+	/* On failure, the empty line is rejected below. */
+	(void)fgets(line, sizeof(line), file);
 	(void)fclose(file);
 	rest = strrchr(line, ')');
 	if (rest == NULL ||
 	    tool_split(rest + 1, words, ARRAY_SIZE(words)) !=
 		    ARRAY_SIZE(words) ||
-	    !tool_parse(words[USER - FIRST_BEHIND_NAME], &user) ||
-	    !tool_parse(words[SYSTEM - FIRST_BEHIND_NAME], &system)) {
-		tool_die(0, "/proc/%ld/stat: not understood", (long)pid);
+	    !tool_parse(words[USER - FIRST_AFTER_NAME], &user) ||
+	    !tool_parse(words[SYSTEM - FIRST_AFTER_NAME], &system)) {
+		tool_die(0, "/proc/%ld/stat: cannot be parsed", (long)pid);
 	}
 	out->cpu_seconds =
 		(double)(user + system) / (double)sysconf(_SC_CLK_TCK);

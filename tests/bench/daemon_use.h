@@ -1,13 +1,15 @@
-/* What a process takes of the machine, from /proc. */
+/*
+ * Reads the CPU time and memory use of a process from /proc.
+ */
 #pragma once
 
 #include <sys/types.h>
 
 struct daemon_use {
-	double cpu_seconds; /* Since its start. */
+	double cpu_seconds; /* Since the process started. */
 	double memory_mib;
 	double memory_max_mib;
 };
 
-/* Dies if there is no such process. */
+/* Exits if the process does not exist. */
 void daemon_use_get(pid_t pid, struct daemon_use *out);

@@ -1,7 +1,7 @@
 # shellcheck shell=sh
-# shellcheck disable=SC2154 # Those two are set by whoever sources it.
-# Library of the programs that measure: what a story has, of the build in
-# $build; to be sourced when $top and $build are known.
+# shellcheck disable=SC2154 # The sourcing script sets $top and $build.
+# Common setup for the benchmark scripts: loads the integration test library for
+# the programs in $build. Set $top and $build before sourcing it.
 
 HUFFLERAFT=$build/fs/huffleraft
 TOOLS=$build/tests/tools
@@ -12,25 +12,25 @@ export HUFFLERAFT TOOLS
 
 need_fuse
 
-# fail TEXT: with what the last command said.
+# fail TEXT: prints TEXT and the last command's output, and exits.
 fail() {
 	echo "$1" >&2
 	cat "$OUTPUT" >&2
 	exit 1
 }
 
-# Where the figures that follow come from.
+# Prints the machine and date that the figures come from.
 print_machine() {
 	echo "$(nproc) processors, $(uname -r), data on $(df --output=fstype \
 		"$WORK" | tail -n 1), $(date -u +%F)"
 }
 
-# memory KEY I: of node I of a cluster; VmRSS, or VmHWM, the most since it was
-# started or since forget_peak, in MiB.
+# memory KEY I: prints the memory of node I in MiB. KEY is VmRSS for the current
+# use, or VmHWM for the peak since the start or since reset_peak.
 memory() {
 	awk -v key="$1:" '$1 == key { printf "%d", $2 / 1024 }' \
 		"/proc/$(pid_of "$2")/status"
 }
-forget_peak() {
+reset_peak() {
 	echo 5 >"/proc/$(pid_of "$1")/clear_refs"
 }

@@ -1,8 +1,8 @@
-# Not tests: tests/bench/run*.sh start daemons and measure.
+# Benchmark programs. They are not tests: tests/bench/run*.sh run them.
 bench_lib = static_library(
   'bench',
-  'cells.c',
   'daemon_use.c',
+  'measurement.c',
   'operations.c',
   'samples.c',
   include_directories: root,

@@ -1,5 +1,7 @@
 /*
- * What can be measured on a directory. Thread: any, one workplace each.
+ * The file operations that bench_mount measures, and the files they need.
+ *
+ * Thread: any. Each thread uses its own struct thread_dir.
  */
 #include "tests/bench/operations.h"
 
@@ -20,70 +22,70 @@ enum { BIG_LEN = 1024 * 1024, LIST_LEN = 1000, NAME_SIZE = 64 };
 
 static const char zeros[BIG_LEN];
 
-static void put(int folder, const char *path, int flags, size_t len)
+static void put(int dir_fd, const char *path, int flags, size_t len)
 {
-	int fd = openat(folder, path, O_WRONLY | O_CLOEXEC | flags, 0644);
+	int fd = openat(dir_fd, path, O_WRONLY | O_CLOEXEC | flags, 0644);
 
 	if (fd < 0 || write(fd, zeros, len) != (ssize_t)len || close(fd) != 0) {
 		tool_die(errno, "%s", path);
 	}
 }
 
-static void take_away(int folder, const char *path)
+static void remove_file(int dir_fd, const char *path)
 {
-	if (unlinkat(folder, path, 0) != 0) {
+	if (unlinkat(dir_fd, path, 0) != 0) {
 		tool_die(errno, "%s", path);
 	}
 }
 
 /* ---- The operations ------------------------------------------------- */
 
-static bool overwrite(struct workplace *place)
+static bool overwrite(struct thread_dir *td)
 {
-	put(place->folder, "key", O_TRUNC, OPERATION_VALUE_LEN);
+	put(td->dir_fd, "key", O_TRUNC, OPERATION_VALUE_LEN);
 	return true;
 }
 
-static bool write_open(struct workplace *place)
+static bool write_open(struct thread_dir *td)
 {
-	if (pwrite(place->fd, zeros, OPERATION_VALUE_LEN, 0) !=
+	if (pwrite(td->fd, zeros, OPERATION_VALUE_LEN, 0) !=
 	    OPERATION_VALUE_LEN) {
 		tool_die(errno, "write");
 	}
 	return true;
 }
 
-static bool create(struct workplace *place)
+static bool create(struct thread_dir *td)
 {
 	char name[NAME_SIZE];
 
-	(void)snprintf(name, sizeof(name), "new-%" PRIu64, place->made++);
-	put(place->folder, name, O_CREAT | O_TRUNC, OPERATION_VALUE_LEN);
+	(void)snprintf(name, sizeof(name), "new-%" PRIu64, td->created++);
+	put(td->dir_fd, name, O_CREAT | O_TRUNC, OPERATION_VALUE_LEN);
 	return true;
 }
 
-static bool append(struct workplace *place)
+static bool append(struct thread_dir *td)
 {
-	put(place->folder, "log", O_APPEND, OPERATION_VALUE_LEN);
+	put(td->dir_fd, "log", O_APPEND, OPERATION_VALUE_LEN);
 	return true;
 }
 
-static bool unlink_made(struct workplace *place)
+static bool unlink_created(struct thread_dir *td)
 {
 	char name[NAME_SIZE];
 
-	if (place->removed == place->made) {
+	if (td->removed == td->created) {
 		return false;
 	}
-	(void)snprintf(name, sizeof(name), "new-%" PRIu64, place->removed++);
-	take_away(place->folder, name);
+	(void)snprintf(name, sizeof(name), "new-%" PRIu64, td->removed++);
+	remove_file(td->dir_fd, name);
 	return true;
 }
 
-static bool read_key(struct workplace *place)
+static bool read_key(struct thread_dir *td)
 {
 	char buf[OPERATION_VALUE_LEN];
-	int fd = openat(place->folder, "key", O_RDONLY | O_CLOEXEC);
+	int fd = openat(td->dir_fd, "key", O_RDONLY | O_CLOEXEC);
 
 	if (fd < 0 || read(fd, buf, sizeof(buf)) <= 0 || close(fd) != 0) {
 		tool_die(errno, "key");
@@ -91,42 +93,42 @@ static bool read_key(struct workplace *place)
 	return true;
 }
 
-static bool stat_key(struct workplace *place)
+static bool stat_key(struct thread_dir *td)
 {
 	struct stat st;
 
-	if (fstatat(place->folder, "key", &st, 0) != 0) {
+	if (fstatat(td->dir_fd, "key", &st, 0) != 0) {
 		tool_die(errno, "key");
 	}
 	return true;
 }
 
-static bool replace(struct workplace *place)
+static bool replace(struct thread_dir *td)
 {
-	put(place->folder, "key.new", O_CREAT | O_EXCL, OPERATION_VALUE_LEN);
-	if (renameat(place->folder, "key.new", place->folder, "key") != 0) {
+	put(td->dir_fd, "key.new", O_CREAT | O_EXCL, OPERATION_VALUE_LEN);
+	if (renameat(td->dir_fd, "key.new", td->dir_fd, "key") != 0) {
 		tool_die(errno, "rename");
 	}
 	return true;
 }
 
-static bool lock(struct workplace *place)
+static bool lock(struct thread_dir *td)
 {
-	if (flock(place->fd, LOCK_EX) != 0 || flock(place->fd, LOCK_UN) != 0) {
+	if (flock(td->fd, LOCK_EX) != 0 || flock(td->fd, LOCK_UN) != 0) {
 		tool_die(errno, "flock");
 	}
 	return true;
 }
 
-static bool put_big(struct workplace *place)
+static bool put_big(struct thread_dir *td)
 {
-	put(place->folder, "big", O_CREAT | O_TRUNC, BIG_LEN);
+	put(td->dir_fd, "big", O_CREAT | O_TRUNC, BIG_LEN);
 	return true;
 }
 
-static bool list(struct workplace *place)
+static bool list(struct thread_dir *td)
 {
-	int fd = openat(place->folder, "../t0/list",
+	int fd = openat(td->dir_fd, "../t0/list",
 			O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	DIR *dir = fd < 0 ? NULL : fdopendir(fd);
 	const struct dirent *entry;
@@ -151,13 +153,13 @@ static bool list(struct workplace *place)
 
 static const struct {
 	const char *name;
-	bool (*perform)(struct workplace *place);
+	bool (*perform)(struct thread_dir *td);
 } operations[OPERATIONS] = {
 	[OPERATION_OVERWRITE] = {"overwrite", overwrite},
 	[OPERATION_WRITE] = {"write", write_open},
 	[OPERATION_CREATE] = {"create", create},
 	[OPERATION_APPEND] = {"append", append},
-	[OPERATION_UNLINK] = {"unlink", unlink_made},
+	[OPERATION_UNLINK] = {"unlink", unlink_created},
 	[OPERATION_READ] = {"read", read_key},
 	[OPERATION_STAT] = {"stat", stat_key},
 	[OPERATION_REPLACE] = {"replace", replace},
@@ -171,72 +173,72 @@ const char *operation_name(enum operation operation)
 	return operations[operation].name;
 }
 
-bool operation_perform(enum operation operation, struct workplace *place)
+bool operation_perform(enum operation operation, struct thread_dir *td)
 {
-	return operations[operation].perform(place);
+	return operations[operation].perform(td);
 }
 
-/* ---- Where ---------------------------------------------------------- */
+/* ---- Setup and cleanup ---------------------------------------------- */
 
-void workplace_open(struct workplace *place, const char *dir, unsigned number)
+void thread_dir_open(struct thread_dir *td, const char *dir, unsigned number)
 {
-	*place = (struct workplace){0};
-	(void)snprintf(place->dir, sizeof(place->dir), "%s/t%u", dir, number);
-	if (mkdir(place->dir, 0755) != 0) {
-		tool_die(errno, "%s", place->dir);
+	*td = (struct thread_dir){0};
+	(void)snprintf(td->dir, sizeof(td->dir), "%s/t%u", dir, number);
+	if (mkdir(td->dir, 0755) != 0) {
+		tool_die(errno, "%s", td->dir);
 	}
-	place->folder = open(place->dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
-	if (place->folder < 0) {
-		tool_die(errno, "%s", place->dir);
+	td->dir_fd = open(td->dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
+	if (td->dir_fd < 0) {
+		tool_die(errno, "%s", td->dir);
 	}
-	put(place->folder, "key", O_CREAT, OPERATION_VALUE_LEN);
-	put(place->folder, "log", O_CREAT, OPERATION_VALUE_LEN);
-	put(place->folder, "open", O_CREAT, OPERATION_VALUE_LEN);
-	place->fd = openat(place->folder, "open", O_WRONLY | O_CLOEXEC);
-	if (place->fd < 0) {
-		tool_die(errno, "%s/open", place->dir);
-	}
-}
-
-void workplace_close(struct workplace *place)
-{
-	(void)close(place->fd); /* All is written. */
-	while (unlink_made(place)) {
-	}
-	take_away(place->folder, "key");
-	take_away(place->folder, "log");
-	take_away(place->folder, "open");
-	if (unlinkat(place->folder, "big", 0) != 0 && errno != ENOENT) {
-		tool_die(errno, "%s/big", place->dir);
-	}
-	(void)close(place->folder);
-	if (rmdir(place->dir) != 0) {
-		tool_die(errno, "%s", place->dir);
+	put(td->dir_fd, "key", O_CREAT, OPERATION_VALUE_LEN);
+	put(td->dir_fd, "log", O_CREAT, OPERATION_VALUE_LEN);
+	put(td->dir_fd, "open", O_CREAT, OPERATION_VALUE_LEN);
+	td->fd = openat(td->dir_fd, "open", O_WRONLY | O_CLOEXEC);
+	if (td->fd < 0) {
+		tool_die(errno, "%s/open", td->dir);
 	}
 }
 
-void workplace_make_list(struct workplace *place)
+void thread_dir_close(struct thread_dir *td)
+{
+	(void)close(td->fd); /* All writes have completed. */
+	while (unlink_created(td)) {
+	}
+	remove_file(td->dir_fd, "key");
+	remove_file(td->dir_fd, "log");
+	remove_file(td->dir_fd, "open");
+	if (unlinkat(td->dir_fd, "big", 0) != 0 && errno != ENOENT) {
+		tool_die(errno, "%s/big", td->dir);
+	}
+	(void)close(td->dir_fd);
+	if (rmdir(td->dir) != 0) {
+		tool_die(errno, "%s", td->dir);
+	}
+}
+
+void thread_dir_create_list(struct thread_dir *td)
 {
 	char name[NAME_SIZE];
 
-	if (mkdirat(place->folder, "list", 0755) != 0) {
-		tool_die(errno, "%s/list", place->dir);
+	if (mkdirat(td->dir_fd, "list", 0755) != 0) {
+		tool_die(errno, "%s/list", td->dir);
 	}
 	for (unsigned i = 0; i < LIST_LEN; i++) {
 		(void)snprintf(name, sizeof(name), "list/file-%u", i);
-		put(place->folder, name, O_CREAT, OPERATION_VALUE_LEN);
+		put(td->dir_fd, name, O_CREAT, OPERATION_VALUE_LEN);
 	}
 }
 
-void workplace_remove_list(struct workplace *place)
+void thread_dir_remove_list(struct thread_dir *td)
 {
 	char name[NAME_SIZE];
 
 	for (unsigned i = 0; i < LIST_LEN; i++) {
 		(void)snprintf(name, sizeof(name), "list/file-%u", i);
-		take_away(place->folder, name);
+		remove_file(td->dir_fd, name);
 	}
-	if (unlinkat(place->folder, "list", AT_REMOVEDIR) != 0) {
-		tool_die(errno, "%s/list", place->dir);
+	if (unlinkat(td->dir_fd, "list", AT_REMOVEDIR) != 0) {
+		tool_die(errno, "%s/list", td->dir);
 	}
 }

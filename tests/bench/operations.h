@@ -1,9 +1,9 @@
 /*
- * What can be measured on a directory, one operation after the other.
+ * The file operations that bench_mount measures.
  *
- * Each thread has a folder of its own, since the kernel lets one change of a
- * directory after the other; and is "in" it, so that one name is looked up for
- * each operation, as for a key in the root of the mount.
+ * Each thread has its own directory, because the kernel serialises changes
+ * within a directory. Paths are relative to it, so an operation looks up one
+ * name, as it would for a key in the root of the mount.
  */
 #pragma once
 
@@ -15,13 +15,13 @@ enum operation {
 	OPERATION_WRITE,     /* write at offset 0 of an open file */
 	OPERATION_CREATE,    /* open(O_CREAT | O_TRUNC)...: `echo v > new` */
 	OPERATION_APPEND,    /* open(O_APPEND), write, close: `echo v >> log` */
-	OPERATION_UNLINK,    /* of the files that OPERATION_CREATE made */
+	OPERATION_UNLINK,    /* removes the files of OPERATION_CREATE */
 	OPERATION_READ,      /* open, read, close: `cat key` */
 	OPERATION_STAT,
 	OPERATION_REPLACE, /* open(O_EXCL), write, close, rename over the key */
 	OPERATION_LOCK,    /* flock(LOCK_EX), flock(LOCK_UN) of an open file */
 	OPERATION_BIG,     /* 1 MiB: open(O_TRUNC), write, close */
-	OPERATION_LIST,    /* 1000 names and what stat(2) says: `ls -l` */
+	OPERATION_LIST,    /* readdir and stat of 1000 names: `ls -l` */
 	OPERATIONS,
 };
 
@@ -29,24 +29,33 @@ enum { OPERATION_VALUE_LEN = 100 };
 
 const char *operation_name(enum operation operation);
 
-/* What one thread works with. */
-struct workplace {
+/* The directory and files of one thread. */
+struct thread_dir {
 	char dir[2048];
-	int folder; /* The same, open. */
-	int fd;     /* Of a file in it. */
-	uint64_t made;
+	int dir_fd; /* Descriptor of `dir`. */
+	int fd;     /* A file in `dir` that stays open. */
+	uint64_t created;
 	uint64_t removed;
 };
 
-/* Makes the folder, and what the operations need in it. Dies if it cannot. */
-void workplace_open(struct workplace *place, const char *dir, unsigned number);
+/*
+ * Creates the directory and the files that the operations need. Exits on
+ * failure.
+ */
+void thread_dir_open(struct thread_dir *td, const char *dir, unsigned number);
 
-/* Removes all of it. */
-void workplace_close(struct workplace *place);
+/* Removes the directory and its contents. */
+void thread_dir_close(struct thread_dir *td);
 
-/* The files of OPERATION_LIST: of number 0, for all; they are many. */
-void workplace_make_list(struct workplace *place);
-void workplace_remove_list(struct workplace *place);
+/*
+ * Create and remove the files for OPERATION_LIST. All threads list those of
+ * thread 0, because creating them is slow.
+ */
+void thread_dir_create_list(struct thread_dir *td);
+void thread_dir_remove_list(struct thread_dir *td);
 
-/* False: there is nothing more to do. Dies if it fails. */
-bool operation_perform(enum operation operation, struct workplace *place);
+/*
+ * Runs the operation once. Returns false if no work is left (no file to
+ * unlink). Exits on failure.
+ */
+bool operation_perform(enum operation operation, struct thread_dir *td);

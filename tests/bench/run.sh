@@ -1,18 +1,18 @@
 #!/bin/sh
 #
-# Three nodes on this machine, measured in one run: the mount at the leader and
-# at a follower, the library, what they cost when nothing is done; and three
-# members of etcd, if Debian's etcd-server is installed, beside them.
+# Benchmarks a three-node cluster on this machine: the mounts of the leader and
+# of a follower, idle cost, and the library. If etcd is installed (Debian's
+# etcd-server), a three-member etcd cluster is measured for comparison.
 #
 # Usage: tests/bench/run.sh [-b BUILD] [-d DIRECTORY] [-t SECONDS] [-i SECONDS]
 #                           [-x]
-#   BUILD      has been built (default: build)
-#   DIRECTORY  is on the disk to be measured (default: $TMPDIR or /tmp)
-#   -t         how long each figure is measured (default: 3)
-#   -i         how long nothing is done (default: 60)
-#   -x         only the mounts, and every operation: also renaming over others,
-#              locks, 1 MiB values, lists of 1000 files and the extraction of
-#              5000 by tar(1); each in an ordinary directory, too
+#   -b  build directory, already compiled (default: build)
+#   -d  directory on the disk to measure (default: $TMPDIR or /tmp)
+#   -t  duration of each measurement (default: 3)
+#   -i  duration of the idle measurement (default: 60)
+#   -x  measure only the mounts, but with every operation (adding stat, rename,
+#       locks, 1 MiB values, listing 1000 files and extracting 5000 with tar),
+#       each compared with a local directory
 
 top=$(cd "$(dirname "$0")/../.." && pwd)
 build=$top/build
@@ -36,7 +36,7 @@ done
 . "$top/tests/bench/tar_lib.sh"
 # shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$top/tests/integration/lib/cluster_lib.sh"
-NODE_OPTIONS= # What is measured is what they do by themselves.
+NODE_OPTIONS= # Measure the default configuration.
 
 mount_bench() {
 	node=$1
@@ -57,10 +57,11 @@ measure_mount() {
 	fi
 }
 
-# ticks I: of CPU time that the node has used; written I: bytes to disk.
+# ticks I: prints the CPU time of node I, in clock ticks.
 ticks() {
 	awk '{ print $14 + $15 }' "/proc/$(pid_of "$1")/stat"
 }
+# written I: prints the bytes that node I has written to disk.
 written() {
 	sed -n 's/^write_bytes: //p' "/proc/$(pid_of "$1")/io"
 }
@@ -97,12 +98,12 @@ start_etcd() {
 			--initial-cluster "${members#,}" >"$WORK/etcd$i.log" 2>&1 &
 		track_pid "$!"
 	done
-	poll etcd_leads
+	poll find_etcd_leader
 }
 
-# Sets $leads to the client port of the member that leads.
-etcd_leads() {
-	leads=$(python3 -c 'import json, sys, urllib.request
+# Sets $leader_port to the client port of the etcd leader.
+find_etcd_leader() {
+	leader_port=$(python3 -c 'import json, sys, urllib.request
 for i in range(3):
     url = "http://127.0.0.1:%d/v3/maintenance/status" % (int(sys.argv[1]) + i)
     try:
@@ -112,7 +113,7 @@ for i in range(3):
         continue
     if status.get("leader") == status["header"]["member_id"]:
         print(int(sys.argv[1]) + i)' "$port")
-	[ -n "$leads" ]
+	[ -n "$leader_port" ]
 }
 
 print_machine
@@ -125,19 +126,19 @@ if [ "$all" = true ]; then
 	stop_cluster >"$OUTPUT" || fail "the cluster does not stop"
 	exit 0
 fi
-printf '\n# Nothing is done\n'
+printf '\n# Idle\n'
 measure_idle
 stop_cluster >"$OUTPUT" || fail "the cluster does not stop"
-printf '\n# The library, one node a process\n'
+printf '\n# The library, one process per node\n'
 port=$(free_port 3)
 mkdir "$WORK/library"
 "$build/tests/bench/bench_library" -t "$seconds" "$WORK/library" \
 	"$port" "$((port + 1))" "$((port + 2))" || fail "bench_library"
 if command -v etcd >/dev/null; then
-	printf '\n# etcd, by its JSON gateway, at the leader\n'
+	printf '\n# etcd, through its JSON gateway, at the leader\n'
 	start_etcd >"$OUTPUT" 2>&1 || fail "etcd does not start"
-	"$build/tests/bench/bench_etcd" -t "$seconds" "$leads"
-	"$build/tests/bench/bench_etcd" -t "$seconds" -j 64 "$leads"
+	"$build/tests/bench/bench_etcd" -t "$seconds" "$leader_port"
+	"$build/tests/bench/bench_etcd" -t "$seconds" -j 64 "$leader_port"
 else
 	printf '\n# etcd is not installed: nothing to compare with\n'
 fi

@@ -1,14 +1,15 @@
 #!/bin/sh
 #
-# A node that has nothing gets a database of so many MiB while the cluster is
-# written to: how fast that is, what it costs writers, and how much memory.
+# Benchmarks a snapshot transfer to a node that has none of the data, while
+# clients keep writing. Reports the transfer rate, the writers' throughput
+# before and during the transfer, and peak memory.
 #
 # Usage: tests/bench/run_catchup.sh [-b BUILD] [-d DIRECTORY] [-m MEBIBYTES]
 #                                   [-t SECONDS]
-#   BUILD      has been built (default: build)
-#   DIRECTORY  is on the disk to be measured (default: $TMPDIR or /tmp)
-#   MEBIBYTES  of files that do not compress (default: 1024)
-#   SECONDS    that writers are measured; the transfer should fit (default: 15)
+#   -b  build directory, already compiled (default: build)
+#   -d  directory on the disk to measure (default: $TMPDIR or /tmp)
+#   -m  amount of incompressible data in the database (default: 1024)
+#   -t  how long the writers run; should cover the transfer (default: 15)
 
 top=$(cd "$(dirname "$0")/../.." && pwd)
 build=$top/build
@@ -28,8 +29,8 @@ done
 . "$top/tests/bench/lib.sh"
 # shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$top/tests/integration/lib/cluster_lib.sh"
-NODE_OPTIONS= # What is measured is what they do by themselves.
-WAIT_LIMIT=300 # Seconds: a large database takes its time.
+NODE_OPTIONS= # Measure the default configuration.
+WAIT_LIMIT=300 # Seconds. A large transfer is slow.
 
 fill() {
 	mkdir "$1" || return 1
@@ -53,19 +54,19 @@ print_machine
 start_cluster 3 >"$OUTPUT" || fail "the cluster does not start"
 stop_node_of 3 >"$OUTPUT" || fail "node 3 does not stop"
 leader=$(leader_number 1 2)
-fill "$WORK/m$leader/data" >"$OUTPUT" 2>&1 || fail "it cannot be filled"
+fill "$WORK/m$leader/data" >"$OUTPUT" 2>&1 || fail "cannot fill the database"
 printf '\n# Before\n'
 writers
-printf '\n# Meanwhile\n'
+printf '\n# During the transfer\n'
 before=$(memory VmRSS "$leader")
 writers >"$WORK/meanwhile" &
 load=$!
 track_pid "$load"
-poll writing >"$OUTPUT" || fail "nothing is written"
-forget_peak "$leader"
-: >"$WORK/n$leader.log" # What was sent before does not count.
+poll writing >"$OUTPUT" || fail "the writers did not start"
+reset_peak "$leader"
+: >"$WORK/n$leader.log" # Ignore earlier transfers.
 launch_node 3
-poll sent >"$OUTPUT" || fail "nothing was sent"
+poll sent >"$OUTPUT" || fail "no snapshot was sent"
 wait "$load"
 untrack_pid "$load"
 cat "$WORK/meanwhile"

@@ -1,20 +1,20 @@
 #!/bin/sh
 #
-# Starts a node on a fresh data directory and measures its mount.
+# Benchmarks the mount of a single node with a new data directory.
 #
 # Usage: tests/bench/run_node.sh [-b BUILD] [-d DIRECTORY] [-x] [OPTION...]
-#   BUILD      has been built (default: build)
-#   DIRECTORY  is on the disk to be measured (default: $TMPDIR or /tmp)
-#   -x         beside the ordinary directory: each operation, and then the
-#              extraction of 5000 files by tar(1)
-#   OPTION     of bench_mount: -t SECONDS, -j THREADS,..., -o OPERATION,...
+#   -b      build directory, already compiled (default: build)
+#   -d      directory on the disk to measure (default: $TMPDIR or /tmp)
+#   -x      compare each operation with a local directory, and also measure
+#           extracting 5000 files with tar
+#   OPTION  passed to bench_mount: -t SECONDS, -j THREADS,..., -o OPERATION,...
 
 top=$(cd "$(dirname "$0")/../.." && pwd)
 build=$top/build
-beside=
+baseline=
 while getopts b:d:xt:j:o: option; do
 	case $option in
-	x) beside=-b ;;
+	x) baseline=-b ;;
 	b) build=$(cd "$OPTARG" && pwd) || exit 2 ;;
 	d) TMPDIR=$OPTARG && export TMPDIR ;;
 	t | j | o) options="${options:-} -$option $OPTARG" ;;
@@ -30,8 +30,8 @@ done
 start_node >"$OUTPUT" || fail "the node does not start"
 print_machine
 # shellcheck disable=SC2086 # It is a list of options.
-"$build/tests/bench/bench_mount" $beside ${options:-} -p "$NODE_PID" "$WORK" "$MNT"
+"$build/tests/bench/bench_mount" $baseline ${options:-} -p "$NODE_PID" "$WORK" "$MNT"
 status=$?
-[ -z "$beside" ] || bench_tar "$MNT" || status=1
+[ -z "$baseline" ] || bench_tar "$MNT" || status=1
 stop_node || status=1
 exit "$status"

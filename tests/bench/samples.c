@@ -1,5 +1,5 @@
 /*
- * Times that operations took.
+ * Collects operation latencies and computes their percentiles.
  *
  * Thread: any, one at a time.
  */
@@ -11,7 +11,7 @@
 
 #include "tests/tools/tool.h"
 
-static void make_room(struct samples *samples, size_t more)
+static void reserve(struct samples *samples, size_t more)
 {
 	if (samples->size - samples->n >= more) {
 		return;
@@ -26,14 +26,14 @@ static void make_room(struct samples *samples, size_t more)
 
 void samples_add(struct samples *samples, uint64_t ns)
 {
-	make_room(samples, 1);
+	reserve(samples, 1);
 	samples->ns[samples->n++] = ns > UINT32_MAX ? UINT32_MAX : (uint32_t)ns;
 }
 
 void samples_move(struct samples *to, struct samples *from)
 {
 	if (from->n > 0) {
-		make_room(to, from->n);
+		reserve(to, from->n);
 		memcpy(to->ns + to->n, from->ns, from->n * sizeof(to->ns[0]));
 		to->n += from->n;
 	}

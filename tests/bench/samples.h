@@ -1,22 +1,24 @@
-/* Times that operations took, and what is said of them. */
+/*
+ * Collects operation latencies and computes their percentiles.
+ */
 #pragma once
 
 #include <stddef.h>
 #include <stdint.h>
 
-/* Begins as zeros. Owns: samples_fini() it. */
+/* Initialise with zeros, and release with samples_fini(). */
 struct samples {
-	uint32_t *ns; /* At most four seconds each. */
+	uint32_t *ns; /* Clamped to UINT32_MAX, about four seconds. */
 	size_t n;
 	size_t size;
 };
 
 void samples_add(struct samples *samples, uint64_t ns);
 
-/* Those of `from` are added to `to`; `from` is empty afterwards. */
+/* Appends the samples of `from` to `to`, and empties `from`. */
 void samples_move(struct samples *to, struct samples *from);
 
-/* The time that so many per cent did not exceed. Sorts them; n > 0. */
+/* Sorts the samples and returns the percentile. Exits if there are none. */
 double samples_percentile_ms(struct samples *samples, unsigned percent);
 
 void samples_fini(struct samples *samples);

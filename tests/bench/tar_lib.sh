@@ -1,8 +1,7 @@
 # shellcheck shell=sh
-# Library of the programs that measure: the extraction of 5000 files by tar(1).
-# To be sourced after lib.sh.
+# Benchmarks extracting 5000 files with tar(1). Source it after lib.sh.
 
-# An archive of 5000 files of 100 to 8000 bytes in 100 folders.
+# make_tar FILE: archives 5000 files of 100 to 8000 bytes in 100 directories.
 make_tar() {
 	python3 - "$1" <<'END'
 import io, random, sys, tarfile
@@ -15,8 +14,8 @@ with tarfile.open(sys.argv[1], "w") as tar:
 END
 }
 
-# extract DIR: prints how many milliseconds that takes. What is in the mount is
-# on the disk then, so the other is synced, too.
+# extract DIR: extracts the archive and prints the milliseconds taken. The time
+# includes a sync, because writes to the mount are always durable.
 extract() {
 	mkdir "$1/tar" || return 1
 	begin=$(now_ms)
@@ -25,20 +24,20 @@ extract() {
 	rm -r "$1/tar"
 }
 
-# median COLUMN: of the three times.
+# median COLUMN: prints the median of the three runs.
 median() {
 	cut -d ' ' -f "$1" "$WORK/times" | sort -n | sed -n 2p
 }
 
-# bench_tar MOUNT: there, and in an ordinary directory beside.
+# bench_tar MOUNT: prints the times for MOUNT and for a local directory.
 bench_tar() {
 	make_tar "$WORK/5000.tar" || return 1
-	mkdir -p "$WORK/beside"
+	mkdir -p "$WORK/baseline"
 	for _ in 1 2 3; do
-		here=$(extract "$1") && there=$(extract "$WORK/beside") ||
-			return 1
-		echo "$here $there"
+		mounted=$(extract "$1") || return 1
+		baseline=$(extract "$WORK/baseline") || return 1
+		echo "$mounted $baseline"
 	done >"$WORK/times"
 	echo
-	echo "5000 files by tar: $(median 1) ms, beside $(median 2) ms"
+	echo "5000 files by tar: $(median 1) ms, local directory $(median 2) ms"
 }

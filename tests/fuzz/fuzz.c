@@ -1,4 +1,9 @@
-/* See fuzz.h. Thread: main. */
+/*
+ * Support code for the fuzz targets: the libFuzzer entry point, temporary
+ * files, and a cursor that splits an input into values.
+ *
+ * Thread: main.
+ */
 #include <dirent.h>
 #include <fcntl.h>
 #include <ftw.h>
@@ -34,7 +39,7 @@ uint64_t fuzz_accepted(void)
 	return accepted;
 }
 
-/* NOLINTNEXTLINE(readability-identifier-naming): libFuzzer's. */
+/* NOLINTNEXTLINE(readability-identifier-naming): named by libFuzzer. */
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	fuzz_one(data, size);
@@ -179,7 +184,7 @@ char *fuzz_text(struct fuzz_input *in)
 	text[len] = '\0';
 	in->at += len;
 	in->left -= len;
-	if (in->left > 0) { /* The NUL. */
+	if (in->left > 0) { /* Skip the NUL. */
 		in->at++;
 		in->left--;
 	}

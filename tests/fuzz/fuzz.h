@@ -1,10 +1,12 @@
 /*
- * What the fuzz targets share. A target is one file fuzz_NAME.c with the two
- * functions below; tests/fuzz/run.sh builds it as a program of libFuzzer's, and
- * it is an ordinary test that replays tests/fuzz/corpus/NAME (replay.c).
+ * The interface between the fuzz targets and their drivers.
  *
- * A target that finds something wrong ends the process: by CHECK, or because a
- * sanitizer does. It keeps nothing from one input to the next.
+ * A target is a file fuzz_NAME.c that defines fuzz_one() and fuzz_make_seeds().
+ * It is built twice: with libFuzzer by tests/fuzz/run.sh, and with replay.c as
+ * an ordinary test that replays tests/fuzz/corpus/NAME.
+ *
+ * A target reports a bug by aborting, through CHECK or a sanitizer. It must
+ * keep no state between inputs.
  */
 #pragma once
 
@@ -13,42 +15,50 @@
 
 enum { FUZZ_PATH_MAX = 512 };
 
-/* The target's: one input. */
+/* Defined by the target. Runs one input. */
 void fuzz_one(const uint8_t *data, size_t size);
 
-/* The target's: calls fuzz_seed() with inputs made by the real encoders. */
+/*
+ * Defined by the target. Calls fuzz_seed() with inputs from the real encoders.
+ */
 void fuzz_make_seeds(void);
 
-/* An input to begin with, which fuzz_accept() must be called for. */
+/* Submits a seed input. fuzz_one() must call fuzz_accept() when it runs it. */
 void fuzz_seed(const char *name, const void *data, size_t size);
-/* Who hears of them. */
+/* Receives the seeds. Set by replay.c. */
 extern void (*fuzz_seed_cb)(const char *name, const void *data, size_t size);
 
-/* The decoder took what it was given: counted, so that a corpus is not idle. */
+/*
+ * Counts an input that the decoder accepted. replay.c uses the count to check
+ * that the seeds get past input validation.
+ */
 void fuzz_accept(void);
 uint64_t fuzz_accepted(void);
 
-/* The entry point of libFuzzer, for replay.c. */
-/* NOLINTNEXTLINE(readability-identifier-naming): its name for it. */
+/* The libFuzzer entry point, which replay.c calls too. */
+/* NOLINTNEXTLINE(readability-identifier-naming): named by libFuzzer. */
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-/* Memory of exactly this size, so that a sanitizer sees each step beyond. */
+/*
+ * Returns a heap copy of exactly `size` bytes, so that a sanitizer detects any
+ * overrun. The caller frees it.
+ */
 uint8_t *fuzz_copy(const uint8_t *data, size_t size);
 
-/* A directory of this process under $TMPDIR; removed when it ends well. */
+/* Returns this process's directory under $TMPDIR, removed on a normal exit. */
 const char *fuzz_dir(void);
-/* The path of a name in it. */
+/* Writes the path of `name` in fuzz_dir() to `path`. */
 void fuzz_path(char path[FUZZ_PATH_MAX], const char *name);
-/* A file with these bytes, mode 0600. */
+/* Creates or replaces a file with these bytes and mode 0600. */
 void fuzz_write(const char *path, const void *data, size_t size);
-/* Returns how many bytes it has, at most `size` of them. */
+/* Reads at most `size` bytes of a file, and returns the number read. */
 size_t fuzz_read(const char *path, void *out, size_t size);
-/* Empties it, whatever is in it. */
+/* Removes the contents of a directory recursively. */
 void fuzz_empty_dir(const char *path);
 
 /*
- * A cursor over the input, for targets that make something of it: behind the
- * end it yields zeros.
+ * A cursor for targets that split the input into values. Reading past the end
+ * yields zeros.
  */
 struct fuzz_input {
 	const uint8_t *at;
@@ -58,7 +68,7 @@ struct fuzz_input {
 uint8_t fuzz_u8(struct fuzz_input *in);
 uint16_t fuzz_u16(struct fuzz_input *in);
 uint64_t fuzz_u64(struct fuzz_input *in);
-/* At most `len` bytes; *out_len is how many there were. */
+/* Consumes up to `len` bytes, and stores their number in *out_len. */
 const uint8_t *fuzz_bytes(struct fuzz_input *in, size_t len, size_t *out_len);
-/* The same as a text, up to a NUL or the end; free() it. */
+/* Consumes a string up to a NUL or the end. The caller frees the result. */
 char *fuzz_text(struct fuzz_input *in);

@@ -1,11 +1,12 @@
 /*
- * A fuzz target as an ordinary program.
+ * Runs a fuzz target on its corpus as an ordinary test, without libFuzzer.
  *
- *   replay_NAME DIR          the inputs in DIR, as they are, cut off, and with
- *                            bits that flipped; speaks TAP
- *   replay_NAME --seeds DIR  makes the inputs anew that the real encoders make
+ *    replay_NAME DIR          run each input in DIR unchanged, truncated and
+ *                             with flipped bits; prints TAP
+ *    replay_NAME --seeds DIR  regenerate the seed inputs in DIR
  *
- * It fails if DIR holds nothing, or if what the encoders make is not taken.
+ * The test also fails if DIR is empty, or if the target rejects a seed that the
+ * real encoders produce.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -22,11 +23,11 @@
 
 enum {
 	INPUT_MAX = 64 * 1024,
-	VARIANTS = 64, /* Of each sort, of each input. */
+	VARIANTS = 64, /* Truncations and bit flips per input. */
 	PATH_LEN_MAX = PATH_MAX + 256,
 };
 
-static char directory[PATH_MAX]; /* A target may go elsewhere. */
+static char directory[PATH_MAX]; /* Absolute, since a target may chdir(). */
 static unsigned tests;
 static unsigned failed;
 
@@ -37,7 +38,7 @@ static void report(bool good, const char *what)
 	printf("%sok %u - %s\n", good ? "" : "not ", tests, what);
 }
 
-/* As it is, and what may have become of it. */
+/* Runs truncated copies of the input, and copies with one bit flipped. */
 static void run_variants(const uint8_t *data, size_t size)
 {
 	size_t step = size / VARIANTS + 1;
@@ -60,7 +61,7 @@ static void replay_file(const char *path)
 	uint8_t *copy = fuzz_copy(data, size);
 
 	CHECK(size < INPUT_MAX);
-	/* In case it is the last that is heard of it. */
+	/* Name the input first, in case it crashes the target. */
 	printf("# %s: %zu bytes\n", path, size);
 	(void)fflush(stdout);
 	(void)LLVMFuzzerTestOneInput(copy, size);
@@ -122,7 +123,7 @@ int main(int argc, char **argv)
 		(void)fprintf(stderr, "Usage: %s [--seeds] DIR\n", argv[0]);
 		return 2;
 	}
-	/* One that is not there has no inputs. */
+	/* A missing directory is reported as having no inputs. */
 	(void)realpath(argv[1], directory);
 	fuzz_seed_cb = try_seed;
 	fuzz_make_seeds();

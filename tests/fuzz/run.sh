@@ -1,22 +1,22 @@
 #!/usr/bin/env bash
 #
-# Fuzzes decoders: builds the targets of libFuzzer with clang and both
-# sanitizers, and runs each for a while, from its corpus in tests/fuzz/corpus
-# on. The last line is "N passed, N failed"; a target that found something has
-# failed, and says where the input is that shows it.
+# Builds the fuzz targets with libFuzzer, ASan and UBSan, and runs each one,
+# starting from its corpus in tests/fuzz/corpus. The last line of output is
+# "N passed, N failed". A failed target prints the path of the failing input.
 #
 # Usage: tests/fuzz/run.sh [-t SECONDS | -n RUNS] [-b SECONDS] [-j JOBS]
 #                          [-s SEED] [-c DIR] [TARGET...]
 #
-# -t  how long each target runs (default: 60)
-# -n  or how many inputs each one tries
-# -b  or how long all of them may take together, builds not included
-# -j  how many run side by side (default: one for each processor)
-# -s  the seed of all (default: a new one)
-# -c  where inputs are kept from one run to the next (default: nowhere)
+# -t  time per target (default: 60)
+# -n  number of inputs per target, instead of -t
+# -b  time budget for all targets, excluding the build, instead of -t
+# -j  targets to run in parallel (default: the number of processors)
+# -s  random seed for all targets (default: a new one)
+# -c  directory that keeps the corpus between runs (default: none)
 #
-# BUILD=DIR builds elsewhere than in build-fuzz/. Inputs that show a fault go to
-# BUILD/found: run BUILD/tests/fuzz/fuzz_TARGET with one of them as argument.
+# BUILD=DIR sets the build directory (default: build-fuzz). Failing inputs are
+# saved in BUILD/found. To reproduce a failure, run BUILD/tests/fuzz/fuzz_TARGET
+# with the input as its argument.
 
 set -euo pipefail
 
@@ -26,7 +26,7 @@ here=$top/tests/fuzz
 
 MEMORY_MB=2048
 INPUT_MAX=4096  # Bytes.
-INPUT_SECONDS=20 # One that takes longer hangs.
+INPUT_SECONDS=20 # A slower input counts as a hang.
 
 seconds=60
 runs=-1
@@ -75,11 +75,11 @@ work=$(mktemp -d -p /dev/shm 2>/dev/null || mktemp -d)
 trap 'rm -rf "$work"' EXIT
 mkdir -p "$build/found"
 export TMPDIR=$work
-export CMOCKA_TEST_ABORT=1 # What a fixture finds is found.
+export CMOCKA_TEST_ABORT=1 # Make a failed fixture assertion a crash.
 export ASAN_OPTIONS=detect_stack_use_after_return=1:quarantine_size_mb=16
 export UBSAN_OPTIONS=print_stacktrace=1
 
-# fuzz TARGET: leaves its exit status in $work/TARGET.status.
+# fuzz TARGET: runs it and writes its exit status to $work/TARGET.status.
 fuzz() {
 	local name=$1 corpus=${kept:-$work/corpus}/$1 status=0
 	mkdir -p "$corpus"
@@ -95,7 +95,7 @@ fuzz() {
 echo "seed $seed, ${#targets[@]} targets, $jobs at a time"
 for name in "${targets[@]}"; do
 	while [ "$(jobs -pr | wc -l)" -ge "$jobs" ]; do
-		wait -n || true # Who did not run has no status.
+		wait -n || true # Results come from the status files.
 	done
 	fuzz "$name" &
 done

@@ -146,17 +146,17 @@ integration_env = sanitizer_env + {
 time_factor = sanitizer == 'none' ? 1 : 3
 integration_depends = [
   compare,
+  corrupt_nlink,
   countops,
   history,
   huffctl,
   huffleraft,
   loadcheck,
-  looks,
   overwrite,
-  pairs,
+  read_after_write,
   slowreply,
   slowsync,
-  spoil_links,
+  stale_lookup,
   storm,
   watch_value,
 ]

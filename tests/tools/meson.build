@@ -1,4 +1,4 @@
-# Programs that the stories in tests/integration run.
+# Helper programs for the integration tests in tests/integration.
 tool_lib = static_library(
   'tool',
   'tool.c',
@@ -32,7 +32,7 @@ history_dep = declare_dependency(link_with: history_lib)
 
 history = executable(
   'history',
-  'linearizability/history.c',
+  'linearizability/main.c',
   include_directories: root,
   link_with: [history_lib, tool_lib],
 )
@@ -66,16 +66,16 @@ watch_value = executable(
   link_with: tool_lib,
 )
 
-pairs = executable(
-  'pairs',
-  'pairs.c',
+read_after_write = executable(
+  'read_after_write',
+  'read_after_write.c',
   include_directories: root,
   link_with: tool_lib,
 )
 
-looks = executable(
-  'looks',
-  'looks.c',
+stale_lookup = executable(
+  'stale_lookup',
+  'stale_lookup.c',
   include_directories: root,
   link_with: tool_lib,
 )
@@ -88,16 +88,16 @@ overwrite = executable(
   dependencies: threads_dep,
 )
 
-spoil_links = executable(
-  'spoil_links',
-  'spoil_links.c',
+corrupt_nlink = executable(
+  'corrupt_nlink',
+  'corrupt_nlink.c',
   '../lib/fixtures/records.c',
   include_directories: root,
   link_with: tool_lib,
   dependencies: store_dep,
 )
 
-# Not linked with a sanitizer's runtime: these are preloaded.
+# LD_PRELOAD libraries, which must not link a sanitizer runtime.
 slowsync = shared_module(
   'slowsync',
   '../lib/preload/slowsync.c',

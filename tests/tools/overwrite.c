@@ -1,11 +1,13 @@
 /*
- * Replaces the value of one file many times, by many threads.
+ * Overwrites one file COUNT times from many threads, and prints the rate.
  *
- *   overwrite [-j THREADS] [-l LEN] COUNT FILE
+ *    overwrite [-j THREADS] [-l LEN] COUNT FILE
  *
- * Each replacement is open(O_TRUNC), write(), close(), as a shell does it.
- * Prints how many it made a second. Exit status: 0, or 2.
- * Thread: main; its own.
+ * Each overwrite is open(O_TRUNC), write() of LEN bytes and close(), like a
+ * shell redirection.
+ *
+ * Exit status: 0 done, 2 error.
+ * Thread: main, which starts the writers.
  */
 #include <errno.h>
 #include <fcntl.h>

@@ -1,14 +1,13 @@
 #!/usr/bin/python3
-"""What POSIX and Linux say of names, links, times and owners, tried out.
+"""Checks POSIX and Linux semantics of names, links, timestamps and permissions.
 
 Usage: posix.py GROUP DIR [DIR...]
        posix.py NAME DIR [DIR...]
 
-Runs the checks of a group, or the one of this name, in directories that are the
-same directory on several mounts, beside each other: what is changed through one
-is looked at through another. Prints "ok NAME" or "not ok NAME" for each, and
-what was wrong in lines that begin with "# ". Those of the group "users" need
-root.
+Runs all checks in GROUP, or the check called NAME. The DIRs are the same
+directory on sibling mount points: a check makes changes through one mount and
+verifies them through another. Prints "ok NAME" or "not ok NAME" for each check,
+and failure details on lines starting with "# ". The group "users" needs root.
 """
 
 import ctypes
@@ -30,7 +29,7 @@ AT_FDCWD = -100
 RENAME_NOREPLACE, RENAME_EXCHANGE, RENAME_WHITEOUT = 1, 2, 4
 UTIME_NOW, UTIME_OMIT = (1 << 30) - 1, (1 << 30) - 2
 DEADLINE_S = 10
-CHECK_LIMIT_S = 100  # It may do many things on a machine that is busy.
+CHECK_LIMIT_S = 100  # Generous, for long checks on a busy machine.
 USER, GROUP = 65534, 65534  # nobody, nogroup
 OTHER_GROUP = 12345
 
@@ -45,11 +44,12 @@ def check(group):
     return add
 
 
-class Place:
-    """A directory of the check's own, on every mount."""
+class CheckDir:
+    """A check's private directory. a(), b() and c() give paths on three mounts."""
 
     def __init__(self, dirs, name):
-        # Relative: somebody else may not get down from the root.
+        # Use relative paths: other users may not be able to search the
+        # ancestors.
         os.chdir(os.path.dirname(os.path.abspath(dirs[0])))
         self.dirs = [os.fsencode(os.path.join(os.path.relpath(d), name)) for d in dirs]
         os.mkdir(self.dirs[0])
@@ -57,7 +57,7 @@ class Place:
         self.last = 0
 
     def on(self, i, *names):
-        """The path of a name, through one of the mounts."""
+        """Returns the path of `names` on mount i."""
         parts = [n if isinstance(n, bytes) else os.fsencode(n) for n in names]
         return b"/".join([self.dirs[i % len(self.dirs)]] + parts)
 
@@ -71,7 +71,7 @@ class Place:
         return self.on(2, *names)
 
     def tick(self):
-        """What is done from now on is later than what was done before."""
+        """Waits until the file system's clock has advanced since the last tick."""
         deadline = time.monotonic() + DEADLINE_S
         while True:
             write(self.a(".tick"), b"")
@@ -79,7 +79,7 @@ class Place:
             if now > self.last:
                 self.last = now
                 return now
-            assert time.monotonic() < deadline, "the clock stands still"
+            assert time.monotonic() < deadline, "the clock does not advance"
 
 
 def write(path, data=b"x", mode=0o666):
@@ -95,11 +95,11 @@ def read(path):
         return f.read()
 
 
-def same(found, wanted, what=""):
+def assert_equal(found, wanted, what=""):
     assert found == wanted, f"{what}: found {found!r}, wanted {wanted!r}"
 
 
-def fails(code, function, *args, **kwargs):
+def assert_fails(code, function, *args, **kwargs):
     codes = code if isinstance(code, tuple) else (code,)
     try:
         function(*args, **kwargs)
@@ -116,7 +116,7 @@ def rename(old, new, flags=0):
 
 
 def utimens(path, atime, mtime, follow=True):
-    """utimensat(2) with (seconds, nanoseconds), so that UTIME_OMIT can be said."""
+    """Calls utimensat(2) with (seconds, nanoseconds) pairs, which allows UTIME_OMIT."""
     times = struct.pack("=qqqq", *atime, *mtime)
     flags = 0 if follow else 0x100
     if LIBC.utimensat(AT_FDCWD, path, times, flags) != 0:
@@ -125,15 +125,15 @@ def utimens(path, atime, mtime, follow=True):
 
 
 def link_of_descriptor(fd, new):
-    """link(2) of an open file, whatever its names are by now."""
+    """Creates a hard link to an open file, whatever its current names are."""
     old = b"/proc/self/fd/%d" % fd
     if LIBC.linkat(AT_FDCWD, old, AT_FDCWD, new, 0x400) != 0:
         code = ctypes.get_errno()
         raise OSError(code, os.strerror(code), old, None, new)
 
 
-def facts(path):
-    """Attributes, but for those that differ between mounts and between reads."""
+def attributes(path):
+    """Returns the attributes that must be equal on all mounts and unchanged by reads."""
     st = os.lstat(path)
     return (
         f"mode {st.st_mode:o} ino {st.st_ino} links {st.st_nlink} uid {st.st_uid} gid {st.st_gid} "
@@ -153,7 +153,7 @@ def ino(path):
     return os.lstat(path).st_ino
 
 
-# What can be at a name. A name ending in "2" is another of the same kind.
+# The kinds of file that make() creates. "empty" and "full" are directories.
 KINDS = ("file", "empty", "full", "link", "fifo", "sock")
 
 
@@ -193,52 +193,52 @@ def remove(path):
 
 
 @check("links")
-def a_symbolic_link_leads_there(p):
+def a_symbolic_link_resolves_to_its_target(p):
     write(p.a("file"), b"value")
     os.symlink(b"file", p.a("link"))
-    same(os.readlink(p.b("link")), b"file")
-    same(read(p.c("link")), b"value")
+    assert_equal(os.readlink(p.b("link")), b"file")
+    assert_equal(read(p.c("link")), b"value")
     write(p.b("link"), b"other")
-    same(read(p.a("file")), b"other")
+    assert_equal(read(p.a("file")), b"other")
     st = os.lstat(p.c("link"))
-    same(stat.S_IFMT(st.st_mode), stat.S_IFLNK)
-    same(stat.S_IMODE(st.st_mode), 0o777)
-    same(st.st_size, 4)
-    same(st.st_nlink, 1)
-    fails(errno.EEXIST, os.symlink, b"x", p.b("link"))
-    fails(errno.ELOOP, os.open, p.b("link"), os.O_RDONLY | os.O_NOFOLLOW)
-    fails(errno.EINVAL, os.readlink, p.b("file"))
+    assert_equal(stat.S_IFMT(st.st_mode), stat.S_IFLNK)
+    assert_equal(stat.S_IMODE(st.st_mode), 0o777)
+    assert_equal(st.st_size, 4)
+    assert_equal(st.st_nlink, 1)
+    assert_fails(errno.EEXIST, os.symlink, b"x", p.b("link"))
+    assert_fails(errno.ELOOP, os.open, p.b("link"), os.O_RDONLY | os.O_NOFOLLOW)
+    assert_fails(errno.EINVAL, os.readlink, p.b("file"))
     os.unlink(p.c("link"))
     assert not exists(p.a("link"))
-    same(read(p.a("file")), b"other")
+    assert_equal(read(p.a("file")), b"other")
 
 
 @check("links")
-def a_symbolic_link_may_lead_nowhere(p):
+def a_symbolic_link_may_dangle(p):
     os.symlink(b"none", p.a("link"))
-    fails(errno.ENOENT, os.stat, p.b("link"))
-    fails(errno.ENOENT, read, p.b("link"))
-    # Writing makes what it leads to, not so if the name must be new.
-    fails(errno.EEXIST, os.open, p.b("link"), os.O_CREAT | os.O_EXCL | os.O_WRONLY)
+    assert_fails(errno.ENOENT, os.stat, p.b("link"))
+    assert_fails(errno.ENOENT, read, p.b("link"))
+    # O_CREAT creates the link's target, but not together with O_EXCL.
+    assert_fails(errno.EEXIST, os.open, p.b("link"), os.O_CREAT | os.O_EXCL | os.O_WRONLY)
     write(p.b("link"), b"made")
-    same(read(p.c("none")), b"made")
+    assert_equal(read(p.c("none")), b"made")
     assert stat.S_ISLNK(os.lstat(p.a("link")).st_mode)
 
 
 @check("links")
-def symbolic_links_lead_through_others_and_not_in_circles(p):
+def symbolic_link_chains_resolve_and_loops_fail(p):
     os.mkdir(p.a("d"))
     write(p.a("d", "f"), b"deep")
     os.symlink(b"d", p.a("1"))
     os.symlink(b"1", p.a("2"))
     os.symlink(os.path.abspath(p.b("2")), p.a("absolute"))
-    same(read(p.c("2", "f")), b"deep")
-    same(read(p.a("absolute", "f")), b"deep")
-    same(read(p.b("1", "..", "2", "f")), b"deep")
+    assert_equal(read(p.c("2", "f")), b"deep")
+    assert_equal(read(p.a("absolute", "f")), b"deep")
+    assert_equal(read(p.b("1", "..", "2", "f")), b"deep")
     os.symlink(b"y", p.a("x"))
     os.symlink(b"x", p.b("y"))
-    fails(errno.ELOOP, os.stat, p.c("x"))
-    fails(errno.ENOTDIR, os.rmdir, p.c("1"))
+    assert_fails(errno.ELOOP, os.stat, p.c("x"))
+    assert_fails(errno.ENOTDIR, os.rmdir, p.c("1"))
 
 
 @check("links")
@@ -248,45 +248,45 @@ def targets_are_any_bytes_up_to_4095(p):
         os.symlink(target, p.on(i, str(i)))
     for i, target in enumerate(targets):
         for j in range(3):
-            same(os.readlink(p.on(j, str(i))), target)
-            same(os.lstat(p.on(j, str(i))).st_size, len(target))
-    fails(errno.ENAMETOOLONG, os.symlink, b"t" * 4096, p.a("long"))
-    fails(errno.ENOENT, os.symlink, b"", p.a("empty"))
+            assert_equal(os.readlink(p.on(j, str(i))), target)
+            assert_equal(os.lstat(p.on(j, str(i))).st_size, len(target))
+    assert_fails(errno.ENAMETOOLONG, os.symlink, b"t" * 4096, p.a("long"))
+    assert_fails(errno.ENOENT, os.symlink, b"", p.a("empty"))
 
 
 @check("links")
 def attributes_of_a_symbolic_link_are_its_own(p):
     write(p.a("file"))
     os.symlink(b"file", p.a("link"))
-    before = facts(p.a("file"))
+    before = attributes(p.a("file"))
     if os.geteuid() == 0:
         os.chown(p.b("link"), 7, 8, follow_symlinks=False)
-        same((os.lstat(p.c("link")).st_uid, os.lstat(p.c("link")).st_gid), (7, 8))
+        assert_equal((os.lstat(p.c("link")).st_uid, os.lstat(p.c("link")).st_gid), (7, 8))
     utimens(p.b("link"), (5, 6), (7, 8), follow=False)
     st = os.lstat(p.a("link"))
-    same((st.st_atime_ns, st.st_mtime_ns), (5000000006, 7000000008))
-    same(facts(p.a("file")), before)
+    assert_equal((st.st_atime_ns, st.st_mtime_ns), (5000000006, 7000000008))
+    assert_equal(attributes(p.a("file")), before)
     utimens(p.b("link"), (1, 2), (3, 4))
-    same(os.stat(p.c("file")).st_mtime_ns, 3000000004)
+    assert_equal(os.stat(p.c("file")).st_mtime_ns, 3000000004)
 
 
 @check("links")
-def a_symbolic_link_is_replaced_at_once(p):
-    """`ln -sfn`, `mv -T`: whoever follows it finds the one or the other."""
+def a_symbolic_link_is_replaced_atomically(p):
+    """`ln -sfn`, `mv -T`: a reader always finds the old or the new target."""
     for name in (b"0", b"1"):
         os.mkdir(p.a(name))
         write(p.a(name, "f"), name)
     os.symlink(b"0", p.a("now"))
     stop = threading.Event()
-    wrong = []
+    errors = []
 
     def follow(path):
         while not stop.is_set():
             try:
                 if read(path) not in (b"0", b"1"):
-                    wrong.append("neither")
+                    errors.append("neither")
             except OSError as e:
-                wrong.append(repr(e))
+                errors.append(repr(e))
 
     threads = [threading.Thread(target=follow, args=(p.on(i, "now", "f"),)) for i in (1, 2)]
     for t in threads:
@@ -297,14 +297,14 @@ def a_symbolic_link_is_replaced_at_once(p):
     stop.set()
     for t in threads:
         t.join()
-    same(wrong, [])
+    assert_equal(errors, [])
 
 
 # ---- Hard links -------------------------------------------------------------
 
 
 @check("links")
-def a_file_has_several_names(p):
+def hard_links_share_one_inode(p):
     write(p.a("one"), b"value")
     os.mkdir(p.a("d"))
     p.tick()
@@ -312,119 +312,119 @@ def a_file_has_several_names(p):
     os.link(p.a("one"), p.a("d", "two"))
     for i in range(3):
         st = os.stat(p.on(i, "one"))
-        same(facts(p.on(i, "one")), facts(p.on(i, "d", "two")))
-        same(st.st_nlink, 2)
-        same(st.st_ino, before.st_ino)
-        same(st.st_mtime_ns, before.st_mtime_ns)
+        assert_equal(attributes(p.on(i, "one")), attributes(p.on(i, "d", "two")))
+        assert_equal(st.st_nlink, 2)
+        assert_equal(st.st_ino, before.st_ino)
+        assert_equal(st.st_mtime_ns, before.st_mtime_ns)
         assert st.st_ctime_ns > before.st_ctime_ns
     with open(p.b("one"), "ab") as f:
         f.write(b" and more")
-    same(read(p.c("d", "two")), b"value and more")
+    assert_equal(read(p.c("d", "two")), b"value and more")
     p.tick()
     before = os.stat(p.a("one"))
     os.unlink(p.b("one"))
     st = os.stat(p.c("d", "two"))
-    same(st.st_nlink, 1)
+    assert_equal(st.st_nlink, 1)
     assert st.st_ctime_ns > before.st_ctime_ns
-    same(read(p.a("d", "two")), b"value and more")
+    assert_equal(read(p.a("d", "two")), b"value and more")
     os.rename(p.a("d", "two"), p.a("one"))
     os.rmdir(p.b("d"))
 
 
 @check("links")
-def links_are_refused_as_link_says(p):
+def invalid_hard_links_fail(p):
     write(p.a("f"))
     os.mkdir(p.a("d"))
-    fails(errno.EEXIST, os.link, p.a("f"), p.a("f"))
-    fails(errno.EEXIST, os.link, p.a("f"), p.a("d"))
-    fails(errno.EPERM, os.link, p.b("d"), p.b("d2"))
-    fails(errno.ENOENT, os.link, p.b("none"), p.b("g"))
-    fails(errno.ENOENT, os.link, p.b("f"), p.b("none", "g"))
-    fails(errno.ENOTDIR, os.link, p.b("f"), p.b("f", "g"))
-    fails(errno.ENAMETOOLONG, os.link, p.b("f"), p.b("n" * 256))
-    same(os.stat(p.c("f")).st_nlink, 1)
+    assert_fails(errno.EEXIST, os.link, p.a("f"), p.a("f"))
+    assert_fails(errno.EEXIST, os.link, p.a("f"), p.a("d"))
+    assert_fails(errno.EPERM, os.link, p.b("d"), p.b("d2"))
+    assert_fails(errno.ENOENT, os.link, p.b("none"), p.b("g"))
+    assert_fails(errno.ENOENT, os.link, p.b("f"), p.b("none", "g"))
+    assert_fails(errno.ENOTDIR, os.link, p.b("f"), p.b("f", "g"))
+    assert_fails(errno.ENAMETOOLONG, os.link, p.b("f"), p.b("n" * 256))
+    assert_equal(os.stat(p.c("f")).st_nlink, 1)
 
 
 @check("links")
-def a_file_without_a_name_gets_none(p):
+def an_orphan_inode_cannot_be_linked(p):
     write(p.a("f"), b"kept")
     fd = os.open(p.b("f"), os.O_RDWR)
     os.link(p.a("f"), p.a("g"))
     os.unlink(p.c("f"))
     link_of_descriptor(fd, p.b("h"))
-    same(os.stat(p.a("h")).st_nlink, 2)
+    assert_equal(os.stat(p.a("h")).st_nlink, 2)
     os.unlink(p.a("g"))
     os.unlink(p.a("h"))
-    fails(errno.ENOENT, link_of_descriptor, fd, p.b("i"))
-    same(os.fstat(fd).st_nlink, 0)
-    same(os.read(fd, 10), b"kept")
+    assert_fails(errno.ENOENT, link_of_descriptor, fd, p.b("i"))
+    assert_equal(os.fstat(fd).st_nlink, 0)
+    assert_equal(os.read(fd, 10), b"kept")
     os.close(fd)
 
 
 @check("links")
-def what_was_just_made_gets_another_name(p):
-    """Before there was a write, and by the process that has it open."""
+def a_newly_created_file_can_be_linked(p):
+    """The creator links the file while its create is still deferred."""
     for i, flags in enumerate((0, os.O_TRUNC, os.O_EXCL, os.O_APPEND)):
         fd = os.open(p.a(f"f{i}"), os.O_CREAT | os.O_WRONLY | flags, 0o644)
         os.link(p.a(f"f{i}"), p.a(f"g{i}"))
         os.write(fd, b"later")
         os.close(fd)
-        same(read(p.b(f"g{i}")), b"later")
-        same(ino(p.b(f"g{i}")), ino(p.c(f"f{i}")))
-        same(os.stat(p.c(f"f{i}")).st_nlink, 2)
-    # The other way round: a new name over it.
+        assert_equal(read(p.b(f"g{i}")), b"later")
+        assert_equal(ino(p.b(f"g{i}")), ino(p.c(f"f{i}")))
+        assert_equal(os.stat(p.c(f"f{i}")).st_nlink, 2)
+    # Conversely, a link must not replace a file whose create is deferred.
     fd = os.open(p.a("h"), os.O_CREAT | os.O_WRONLY, 0o644)
-    fails(errno.EEXIST, os.link, p.a("f0"), p.a("h"))
+    assert_fails(errno.EEXIST, os.link, p.a("f0"), p.a("h"))
     os.close(fd)
 
 
 @check("links")
-def symbolic_links_and_fifos_have_several_names_too(p):
+def symbolic_links_and_fifos_can_be_hard_linked(p):
     os.symlink(b"there", p.a("link"))
     os.mkfifo(p.a("fifo"))
     for name in ("link", "fifo"):
         os.link(p.a(name), p.a(name + "2"), follow_symlinks=False)
-        same(ino(p.b(name)), ino(p.c(name + "2")))
-        same(os.lstat(p.b(name)).st_nlink, 2)
+        assert_equal(ino(p.b(name)), ino(p.c(name + "2")))
+        assert_equal(os.lstat(p.b(name)).st_nlink, 2)
         os.unlink(p.b(name))
-        same(os.lstat(p.c(name + "2")).st_nlink, 1)
-    same(os.readlink(p.a("link2")), b"there")
+        assert_equal(os.lstat(p.c(name + "2")).st_nlink, 1)
+    assert_equal(os.readlink(p.a("link2")), b"there")
 
 
 # ---- FIFOs and sockets ------------------------------------------------------
 
 
 @check("links")
-def a_fifo_connects_programs_of_a_machine(p):
+def a_fifo_connects_local_processes(p):
     os.mkfifo(p.a("fifo"), 0o600)
     st = os.lstat(p.b("fifo"))
-    same(st.st_mode, stat.S_IFIFO | 0o600)
-    same(st.st_size, 0)
+    assert_equal(st.st_mode, stat.S_IFIFO | 0o600)
+    assert_equal(st.st_size, 0)
     got = []
     reader = threading.Thread(target=lambda: got.append(read(p.c("fifo"))))
     reader.start()
     write(p.c("fifo"), b"through")
     reader.join(DEADLINE_S)
-    same(got, [b"through"])
-    fails(errno.EEXIST, os.mkfifo, p.b("fifo"))
+    assert_equal(got, [b"through"])
+    assert_fails(errno.EEXIST, os.mkfifo, p.b("fifo"))
 
 
 @check("links")
-def a_fifo_that_is_removed_works_for_those_who_have_it_open(p):
+def an_open_fifo_survives_unlink(p):
     os.mkfifo(p.a("fifo"))
     fd = os.open(p.a("fifo"), os.O_RDWR)
     os.unlink(p.a("fifo"))
-    time.sleep(0.3)  # Longer than others take to let go of it.
-    same(os.fstat(fd).st_nlink, 0)
+    time.sleep(0.3)  # Long enough for an unused orphan inode to be deleted.
+    assert_equal(os.fstat(fd).st_nlink, 0)
     os.write(fd, b"x")
-    same(os.read(fd, 1), b"x")
+    assert_equal(os.read(fd, 1), b"x")
     os.close(fd)
 
 
 @check("links")
-def a_socket_connects_programs_of_a_machine(p):
+def a_socket_connects_local_processes(p):
     p.dirs = [os.path.abspath(d) for d in p.dirs]
-    os.chdir(p.a())  # A socket's path must be short.
+    os.chdir(p.a())  # Socket paths are limited to 108 bytes.
     with socket.socket(socket.AF_UNIX) as server:
         server.bind(b"sock")
         server.listen()
@@ -432,27 +432,27 @@ def a_socket_connects_programs_of_a_machine(p):
         with socket.socket(socket.AF_UNIX) as client:
             client.connect(b"sock")
             client.send(b"hello")
-            same(server.accept()[0].recv(10), b"hello")
+            assert_equal(server.accept()[0].recv(10), b"hello")
         with socket.socket(socket.AF_UNIX) as other:
-            fails(errno.EADDRINUSE, other.bind, b"sock")
+            assert_fails(errno.EADDRINUSE, other.bind, b"sock")
     os.unlink(b"sock")
     assert not exists(p.c("sock"))
 
 
 @check("devices")
 def devices_are_refused(p):
-    fails(errno.EOPNOTSUPP, os.mknod, p.a("c"), stat.S_IFCHR | 0o600, os.makedev(1, 3))
-    fails(errno.EOPNOTSUPP, os.mknod, p.a("b"), stat.S_IFBLK | 0o600, os.makedev(7, 0))
+    assert_fails(errno.EOPNOTSUPP, os.mknod, p.a("c"), stat.S_IFCHR | 0o600, os.makedev(1, 3))
+    assert_fails(errno.EOPNOTSUPP, os.mknod, p.a("b"), stat.S_IFBLK | 0o600, os.makedev(7, 0))
     assert not exists(p.b("c"))
     os.mknod(p.a("f"), stat.S_IFREG | 0o600)
-    same(os.stat(p.b("f")).st_mode, stat.S_IFREG | 0o600)
+    assert_equal(os.stat(p.b("f")).st_mode, stat.S_IFREG | 0o600)
 
 
 # ---- Renaming ---------------------------------------------------------------
 
 
 def rename_result(old, new, flags):
-    """The errno of a rename of a name of this kind over another, or 0."""
+    """Returns the expected errno, or 0, for renaming kind `old` over kind `new`."""
     if new is None:
         return errno.ENOENT if flags == RENAME_EXCHANGE else 0
     if flags == RENAME_NOREPLACE:
@@ -476,17 +476,17 @@ def rename_case(p, old, new, flags):
     p.tick()
     numbers = (ino(p.b("from", "old")), ino(p.b("to", "new")) if new else 0)
     before = [os.stat(p.c(d)) for d in where]
-    facts_before = [facts(p.c(d)) for d in where]
+    attributes_before = [attributes(p.c(d)) for d in where]
     result = rename_result(old, new, flags)
     if result != 0:
-        fails(result, rename, p.b("from", "old"), p.b("to", "new"), flags)
-        same(ino(p.c("from", "old")), numbers[0])
-        same([facts(p.a(d)) for d in where], facts_before)
+        assert_fails(result, rename, p.b("from", "old"), p.b("to", "new"), flags)
+        assert_equal(ino(p.c("from", "old")), numbers[0])
+        assert_equal([attributes(p.a(d)) for d in where], attributes_before)
         return
     rename(p.b("from", "old"), p.b("to", "new"), flags)
-    same(ino(p.c("to", "new")), numbers[0])
+    assert_equal(ino(p.c("to", "new")), numbers[0])
     if flags == RENAME_EXCHANGE:
-        same(ino(p.c("from", "old")), numbers[1])
+        assert_equal(ino(p.c("from", "old")), numbers[1])
     else:
         assert not exists(p.a("from", "old"))
     links = [2, 2]
@@ -494,17 +494,17 @@ def rename_case(p, old, new, flags):
     links[0] += flags == RENAME_EXCHANGE and is_dir(new)
     for i, d in enumerate(where):
         after = os.stat(p.c(d))
-        same(after.st_nlink, links[i], "links of " + d)
+        assert_equal(after.st_nlink, links[i], "links of " + d)
         assert after.st_mtime_ns > before[i].st_mtime_ns
-        same(after.st_mtime_ns, after.st_ctime_ns)
+        assert_equal(after.st_mtime_ns, after.st_ctime_ns)
     assert os.lstat(p.c("to", "new")).st_ctime_ns > before[0].st_ctime_ns
     if is_dir(old):
-        same(ino(p.a("to", "new", "..")), ino(p.a("to")))
+        assert_equal(ino(p.a("to", "new", "..")), ino(p.a("to")))
 
 
 @check("rename")
-def anything_over_anything(p):
-    """Of every kind, over every kind and over nothing, with every flag."""
+def rename_handles_every_pair_of_kinds(p):
+    """Renames every kind over every kind and over a free name, with every flag."""
     for old in KINDS:
         for new in (None,) + KINDS:
             for flags in (0, RENAME_NOREPLACE, RENAME_EXCHANGE):
@@ -517,94 +517,94 @@ def anything_over_anything(p):
 
 
 @check("rename")
-def a_directory_does_not_come_into_itself(p):
+def a_directory_cannot_move_into_itself(p):
     os.makedirs(p.a("d", "e", "f"))
     write(p.a("d", "file"))
-    fails(errno.EINVAL, rename, p.a("d"), p.a("d", "x"))
-    fails(errno.EINVAL, rename, p.b("d"), p.b("d", "e", "x"))
-    fails(errno.EINVAL, rename, p.b("d"), p.b("d", "e", "f"))
-    fails(errno.ENOTEMPTY, rename, p.b("d", "e", "f"), p.b("d"))
-    fails(errno.ENOTEMPTY, rename, p.b("d", "file"), p.b("d"))
-    fails(errno.EINVAL, rename, p.c("d"), p.c("d", "e"), RENAME_EXCHANGE)
-    fails(errno.EINVAL, rename, p.c("d", "e"), p.c("d"), RENAME_EXCHANGE)
-    fails((errno.EBUSY, errno.EINVAL), rename, p.c("d", "."), p.c("x"))
-    fails((errno.EBUSY, errno.EINVAL), rename, p.c("d", "e", ".."), p.c("x"))
-    same(sorted(os.listdir(p.a("d"))), [b"e", b"file"])
+    assert_fails(errno.EINVAL, rename, p.a("d"), p.a("d", "x"))
+    assert_fails(errno.EINVAL, rename, p.b("d"), p.b("d", "e", "x"))
+    assert_fails(errno.EINVAL, rename, p.b("d"), p.b("d", "e", "f"))
+    assert_fails(errno.ENOTEMPTY, rename, p.b("d", "e", "f"), p.b("d"))
+    assert_fails(errno.ENOTEMPTY, rename, p.b("d", "file"), p.b("d"))
+    assert_fails(errno.EINVAL, rename, p.c("d"), p.c("d", "e"), RENAME_EXCHANGE)
+    assert_fails(errno.EINVAL, rename, p.c("d", "e"), p.c("d"), RENAME_EXCHANGE)
+    assert_fails((errno.EBUSY, errno.EINVAL), rename, p.c("d", "."), p.c("x"))
+    assert_fails((errno.EBUSY, errno.EINVAL), rename, p.c("d", "e", ".."), p.c("x"))
+    assert_equal(sorted(os.listdir(p.a("d"))), [b"e", b"file"])
 
 
 @check("rename")
-def what_cannot_be_renamed(p):
+def invalid_renames_fail(p):
     write(p.a("f"))
     os.mkdir(p.a("d"))
-    fails(errno.ENOENT, rename, p.b("none"), p.b("x"))
-    fails(errno.ENOENT, rename, p.b("f"), p.b("none", "x"))
-    fails(errno.ENOTDIR, rename, p.b("f", "x"), p.b("x"))
-    fails(errno.ENOTDIR, rename, p.b("f"), p.b("f", "x"))
-    fails(errno.ENOTDIR, rename, p.b("f"), p.b("x") + b"/")
-    fails(errno.ENAMETOOLONG, rename, p.b("f"), p.b("n" * 256))
-    fails(errno.EINVAL, rename, p.b("f"), p.b("x"), RENAME_NOREPLACE | RENAME_EXCHANGE)
-    fails(errno.EINVAL, rename, p.b("f"), p.b("x"), 1 << 9)
+    assert_fails(errno.ENOENT, rename, p.b("none"), p.b("x"))
+    assert_fails(errno.ENOENT, rename, p.b("f"), p.b("none", "x"))
+    assert_fails(errno.ENOTDIR, rename, p.b("f", "x"), p.b("x"))
+    assert_fails(errno.ENOTDIR, rename, p.b("f"), p.b("f", "x"))
+    assert_fails(errno.ENOTDIR, rename, p.b("f"), p.b("x") + b"/")
+    assert_fails(errno.ENAMETOOLONG, rename, p.b("f"), p.b("n" * 256))
+    assert_fails(errno.EINVAL, rename, p.b("f"), p.b("x"), RENAME_NOREPLACE | RENAME_EXCHANGE)
+    assert_fails(errno.EINVAL, rename, p.b("f"), p.b("x"), 1 << 9)
     rename(p.c("d"), p.c("e") + b"/")
-    same(sorted(os.listdir(p.a())), [b"e", b"f"])
+    assert_equal(sorted(os.listdir(p.a())), [b"e", b"f"])
 
 
 @check("rename")
-def two_names_of_a_file_both_stay(p):
+def rename_between_hard_links_keeps_both(p):
     write(p.a("one"))
     os.link(p.a("one"), p.a("two"))
-    before = facts(p.a("one"))
+    before = attributes(p.a("one"))
     for flags in (0, RENAME_EXCHANGE):
         rename(p.b("one"), p.b("two"), flags)
-        same(facts(p.c("one")), before)
-        same(facts(p.c("two")), before)
-    fails(errno.EEXIST, rename, p.b("one"), p.b("two"), RENAME_NOREPLACE)
+        assert_equal(attributes(p.c("one")), before)
+        assert_equal(attributes(p.c("two")), before)
+    assert_fails(errno.EEXIST, rename, p.b("one"), p.b("two"), RENAME_NOREPLACE)
     rename(p.b("one"), p.b("one"))
-    same(facts(p.c("one")), before)
+    assert_equal(attributes(p.c("one")), before)
 
 
 @check("rename")
-def what_is_replaced_lives_on_where_it_is_open(p):
+def an_open_file_survives_being_replaced(p):
     write(p.a("old"), b"old")
     write(p.a("new"), b"new")
     fd = os.open(p.b("old"), os.O_RDWR)
     rename(p.a("new"), p.a("old"))
-    same(os.fstat(fd).st_nlink, 0)
+    assert_equal(os.fstat(fd).st_nlink, 0)
     os.pwrite(fd, b"OLD", 0)
-    same(os.pread(fd, 10, 0), b"OLD")
-    same(read(p.c("old")), b"new")
+    assert_equal(os.pread(fd, 10, 0), b"OLD")
+    assert_equal(read(p.c("old")), b"new")
     os.close(fd)
 
 
 @check("rename")
-def dot_dot_is_where_it_was_moved_to(p):
+def dot_dot_follows_a_moved_directory(p):
     os.makedirs(p.a("x", "d", "sub"))
     os.mkdir(p.a("y"))
     for i in range(3):
-        same(ino(p.on(i, "x", "d", "..")), ino(p.on(i, "x")))
+        assert_equal(ino(p.on(i, "x", "d", "..")), ino(p.on(i, "x")))
     os.rename(p.b("x", "d"), p.b("y", "d"))
     for i in range(3):
-        same(ino(p.on(i, "y", "d", "..")), ino(p.on(i, "y")))
-        same(ino(p.on(i, "y", "d", "sub", "..", "..")), ino(p.on(i, "y")))
-        # As the directory itself says it.
+        assert_equal(ino(p.on(i, "y", "d", "..")), ino(p.on(i, "y")))
+        assert_equal(ino(p.on(i, "y", "d", "sub", "..", "..")), ino(p.on(i, "y")))
+        # readdir must agree.
         entries = dict(dirents(p.on(i, "y", "d")))
-        same(entries[b".."], ino(p.on(i, "y")))
-        same(entries[b"."], ino(p.on(i, "y", "d")))
-    same(os.stat(p.c("x")).st_nlink, 2)
-    same(os.stat(p.c("y")).st_nlink, 3)
+        assert_equal(entries[b".."], ino(p.on(i, "y")))
+        assert_equal(entries[b"."], ino(p.on(i, "y", "d")))
+    assert_equal(os.stat(p.c("x")).st_nlink, 2)
+    assert_equal(os.stat(p.c("y")).st_nlink, 3)
 
 
 @check("rename")
-def a_tree_is_exchanged_at_once(p):
-    """`mv --exchange stage live`: readers see all of the one or of the other."""
+def a_tree_is_exchanged_atomically(p):
+    """`mv --exchange stage live`: readers see one whole tree or the other."""
     for name in (b"live", b"stage"):
         os.mkdir(p.a(name))
         for part in (b"1", b"2"):
             write(p.a(name, part), name)
     stop = threading.Event()
-    wrong = []
+    errors = []
 
-    def look(path):
-        # A descriptor of the directory stays with it when it moves.
+    def read_tree(path):
+        # A directory descriptor follows the directory when it moves.
         while not stop.is_set():
             fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
             parts = []
@@ -614,9 +614,9 @@ def a_tree_is_exchanged_at_once(p):
                 os.close(f)
             os.close(fd)
             if parts[0] != parts[1]:
-                wrong.append(parts)
+                errors.append(parts)
 
-    threads = [threading.Thread(target=look, args=(p.on(i, "live"),)) for i in (1, 2)]
+    threads = [threading.Thread(target=read_tree, args=(p.on(i, "live"),)) for i in (1, 2)]
     for t in threads:
         t.start()
     for _ in range(50):
@@ -624,14 +624,15 @@ def a_tree_is_exchanged_at_once(p):
     stop.set()
     for t in threads:
         t.join()
-    same(wrong, [])
-    same(read(p.b("live", "1")), b"live")
+    assert_equal(errors, [])
+    assert_equal(read(p.b("live", "1")), b"live")
 
 
 # ---- Times ------------------------------------------------------------------
 
-# What an operation does to the times of the file (f) and its directory (d):
-# those that change. Made are: f and g, files; d2, a directory; l, a link.
+# For each operation, the timestamps that it must change on the file (f) and its
+# directory (d). The directory holds the files f and g, the directory d2 and the
+# symbolic link l.
 TIMES = {
     "write": (lambda p: os.pwrite(p.fd, b"y", 0), "f.mtime f.ctime"),
     "write nothing": (lambda p: os.pwrite(p.fd, b"", 0), ""),
@@ -669,24 +670,24 @@ TIMES = {
     "readlink": (lambda p: os.readlink(p.b("l")), ""),
     "list": (lambda p: os.listdir(p.b()), ""),
     "a refused rename": (
-        lambda p: fails(errno.EEXIST, rename, p.b("g"), p.b("f"), RENAME_NOREPLACE),
+        lambda p: assert_fails(errno.EEXIST, rename, p.b("g"), p.b("f"), RENAME_NOREPLACE),
         "",
     ),
     "a refused create": (
-        lambda p: fails(errno.EEXIST, os.open, p.b("f"), os.O_CREAT | os.O_EXCL),
+        lambda p: assert_fails(errno.EEXIST, os.open, p.b("f"), os.O_CREAT | os.O_EXCL),
         "",
     ),
-    "a refused rmdir": (lambda p: fails(errno.ENOTDIR, os.rmdir, p.b("f")), ""),
+    "a refused rmdir": (lambda p: assert_fails(errno.ENOTDIR, os.rmdir, p.b("f")), ""),
 }
 
 
 def empty(p):
-    """Who has another descriptor may be told a moment later."""
+    """Truncates f on open, then waits for the deferred truncate to become visible."""
     before = times_of(p)
     open_close(p.b("f"), os.O_WRONLY | os.O_TRUNC)
     deadline = time.monotonic() + DEADLINE_S
     while times_of(p) == before:
-        assert time.monotonic() < deadline, "it is not emptied"
+        assert time.monotonic() < deadline, "the truncate did not become visible"
 
 
 def append(path):
@@ -703,9 +704,9 @@ def times_of(p):
 
 
 @check("times")
-def operations_change_the_times_that_they_should(p):
-    """The file's are seen through a descriptor that was opened before."""
-    top = Place.__new__(Place)
+def operations_update_the_expected_timestamps(p):
+    """Reads the file's timestamps through a descriptor opened before the operation."""
+    top = CheckDir.__new__(CheckDir)
     top.last = 0
     for name, (operation, wanted) in TIMES.items():
         top.dirs = [d + b"/" + name.encode().replace(b" ", b"-") for d in p.dirs]
@@ -722,10 +723,10 @@ def operations_change_the_times_that_they_should(p):
         after = times_of(top)
         os.close(top.fd)
         changed = [t for t in before if after[t] != before[t]]
-        # A file system may note when it was read; this is not about that.
+        # Ignore atime after reads: a file system may or may not update it.
         if name in ("read", "list", "readlink"):
             changed = [t for t in changed if not t.endswith("atime")]
-        same(changed, sorted(wanted.split(), key=list(before).index), name)
+        assert_equal(changed, sorted(wanted.split(), key=list(before).index), name)
         for t in changed:
             assert after[t] > before[t], f"{name}: {t} went back"
 
@@ -738,29 +739,29 @@ def times_have_nanoseconds_and_are_the_same_everywhere(p):
             utimens(p.a("f"), (second, nano), (second - 5, 999999999 - nano))
             for i in range(3):
                 st = os.stat(p.on(i, "f"))
-                same(st.st_atime_ns, second * 10**9 + nano)
-                same(st.st_mtime_ns, (second - 5) * 10**9 + 999999999 - nano)
+                assert_equal(st.st_atime_ns, second * 10**9 + nano)
+                assert_equal(st.st_mtime_ns, (second - 5) * 10**9 + 999999999 - nano)
 
 
 @check("times")
-def a_new_thing_has_one_time(p):
+def a_new_inode_has_equal_timestamps(p):
     p.tick()
     for kind in KINDS:
         make(kind, p.b(kind))
         st = os.lstat(p.c(kind))
         if kind != "full":
-            same(st.st_atime_ns, st.st_mtime_ns)
-            same(st.st_mtime_ns, st.st_ctime_ns)
+            assert_equal(st.st_atime_ns, st.st_mtime_ns)
+            assert_equal(st.st_mtime_ns, st.st_ctime_ns)
         assert st.st_ctime_ns >= p.last
 
 
 @check("times")
-def times_that_cannot_be_kept_are_clamped(p):
+def out_of_range_timestamps_are_clamped(p):
     write(p.a("f"))
     for second in (2**62, -(2**62)):
         utimens(p.a("f"), (second, 0), (second, 0))
         found = {os.stat(p.on(i, "f")).st_mtime_ns for i in range(3)}
-        same(len(found), 1)
+        assert_equal(len(found), 1)
         found = found.pop()
         assert found != second * 10**9 and (found > 0) == (second > 0)
 
@@ -775,27 +776,27 @@ def names_are_any_bytes(p):
     for i, name in enumerate(names):
         write(p.on(i, name), name)
     for i in range(3):
-        same(sorted(os.listdir(p.on(i))), sorted(names))
+        assert_equal(sorted(os.listdir(p.on(i))), sorted(names))
     for i, name in enumerate(names):
-        same(read(p.on(i + 1, name)), name)
+        assert_equal(read(p.on(i + 1, name)), name)
         os.unlink(p.on(i + 2, name))
-    same(os.listdir(p.a()), [])
+    assert_equal(os.listdir(p.a()), [])
 
 
 @check("names")
-def a_name_has_255_bytes(p):
+def names_are_limited_to_255_bytes(p):
     for make_it in (write, os.mkdir, os.mkfifo, lambda n: os.symlink(b"x", n)):
         make_it(p.a(b"n" * 255))
         assert exists(p.b(b"n" * 255))
-        fails(errno.ENAMETOOLONG, make_it, p.b(b"n" * 256))
-        fails(errno.ENAMETOOLONG, os.stat, p.c(b"n" * 256))
+        assert_fails(errno.ENAMETOOLONG, make_it, p.b(b"n" * 256))
+        assert_fails(errno.ENAMETOOLONG, os.stat, p.c(b"n" * 256))
         remove(p.c(b"n" * 255))
 
 
 @check("names")
-def a_path_has_4095_bytes(p):
+def paths_are_limited_to_4095_bytes(p):
     def deep(base, length):
-        """A path of so many bytes, whose last name is a file."""
+        """Returns a file path of exactly `length` bytes."""
         path = base
         while length - len(path) > 200:
             path += b"/" + b"d" * 100
@@ -804,13 +805,13 @@ def a_path_has_4095_bytes(p):
     longest = deep(p.a(), 4095)
     os.makedirs(os.path.dirname(longest))
     write(longest, b"far down")
-    same(read(longest), b"far down")
-    fails(errno.ENAMETOOLONG, os.stat, deep(p.a(), 4096))
-    for i in range(3):  # As long as the others' prefixes allow.
+    assert_equal(read(longest), b"far down")
+    assert_fails(errno.ENAMETOOLONG, os.stat, deep(p.a(), 4096))
+    for i in range(3):  # The other mounts may have longer prefixes.
         path = p.on(i) + longest[len(p.a()) :]
         if len(path) <= 4095:
-            same(read(path), b"far down")
-    # Deeper than any path, step by step.
+            assert_equal(read(path), b"far down")
+    # Relative calls can build a tree deeper than PATH_MAX.
     fd = os.open(p.b(), os.O_RDONLY)
     for _ in range(60):
         os.mkdir(b"s" * 200, dir_fd=fd)
@@ -830,35 +831,35 @@ def attributes_are_the_same_everywhere(p):
         for i in (1, 2):
             st = os.lstat(p.on(i, path))
             for field in ("mode", "ino", "nlink", "uid", "gid", "size", "blocks"):
-                same(getattr(st, "st_" + field), getattr(first, "st_" + field), path)
+                assert_equal(getattr(st, "st_" + field), getattr(first, "st_" + field), path)
             for field in ("atime_ns", "mtime_ns", "ctime_ns"):
-                same(getattr(st, "st_" + field), getattr(first, "st_" + field), path)
+                assert_equal(getattr(st, "st_" + field), getattr(first, "st_" + field), path)
 
 
 @check("names")
-def a_file_that_is_removed_lives_on_where_it_is_open(p):
+def an_open_file_survives_unlink(p):
     write(p.a("f"), b"0123456789" * 1000)
     readers = [os.open(p.on(i, "f"), os.O_RDWR) for i in range(3)]
     os.unlink(p.b("f"))
     assert not exists(p.c("f"))
     for i, fd in enumerate(readers):
-        same(os.fstat(fd).st_nlink, 0)
+        assert_equal(os.fstat(fd).st_nlink, 0)
         os.pwrite(fd, b"%d" % i, i)
-    time.sleep(0.3)  # Longer than it takes to let go of one that is not open.
+    time.sleep(0.3)  # Long enough for an unused orphan inode to be deleted.
     for fd in readers:
-        same(os.pread(fd, 5, 0), b"01234")
-        same(os.fstat(fd).st_size, 10000)
+        assert_equal(os.pread(fd, 5, 0), b"01234")
+        assert_equal(os.fstat(fd).st_size, 10000)
     os.ftruncate(readers[0], 2)
-    same(os.pread(readers[2], 5, 0), b"01")
+    assert_equal(os.pread(readers[2], 5, 0), b"01")
     os.close(readers.pop(0))
     write(p.a("f"), b"another")
     for fd in readers:
-        same(os.pread(fd, 5, 0), b"01")
+        assert_equal(os.pread(fd, 5, 0), b"01")
         os.close(fd)
 
 
 @check("names")
-def what_makes_a_name_says_if_there_is_one(p):
+def invalid_creates_and_removals_fail(p):
     makers = [
         lambda n: os.mkdir(n),
         lambda n: os.mkfifo(n),
@@ -871,18 +872,18 @@ def what_makes_a_name_says_if_there_is_one(p):
         make(kind, p.a(kind))
     for maker in makers:
         for kind in KINDS:
-            fails(errno.EEXIST, maker, p.b(kind))
-        fails(errno.ENOENT, maker, p.b("none", "x"))
-        fails(errno.ENOTDIR, maker, p.b("file", "x"))
-    fails(errno.EISDIR, os.open, p.b("full"), os.O_WRONLY)
-    fails(errno.EISDIR, os.open, p.b("full"), os.O_WRONLY | os.O_CREAT)
-    fails(errno.ENXIO, os.open, p.b("sock"), os.O_RDONLY)
-    fails(errno.EISDIR, os.unlink, p.b("empty"))
-    fails(errno.ENOTDIR, os.rmdir, p.b("file"))
-    fails(errno.ENOTDIR, os.rmdir, p.b("link"))
-    fails(errno.ENOTEMPTY, os.rmdir, p.b("full"))
-    fails(errno.EINVAL, os.rmdir, p.b("empty", "."))
-    fails(errno.ENOTEMPTY, os.rmdir, p.b("full", ".."))
+            assert_fails(errno.EEXIST, maker, p.b(kind))
+        assert_fails(errno.ENOENT, maker, p.b("none", "x"))
+        assert_fails(errno.ENOTDIR, maker, p.b("file", "x"))
+    assert_fails(errno.EISDIR, os.open, p.b("full"), os.O_WRONLY)
+    assert_fails(errno.EISDIR, os.open, p.b("full"), os.O_WRONLY | os.O_CREAT)
+    assert_fails(errno.ENXIO, os.open, p.b("sock"), os.O_RDONLY)
+    assert_fails(errno.EISDIR, os.unlink, p.b("empty"))
+    assert_fails(errno.ENOTDIR, os.rmdir, p.b("file"))
+    assert_fails(errno.ENOTDIR, os.rmdir, p.b("link"))
+    assert_fails(errno.ENOTEMPTY, os.rmdir, p.b("full"))
+    assert_fails(errno.EINVAL, os.rmdir, p.b("empty", "."))
+    assert_fails(errno.ENOTEMPTY, os.rmdir, p.b("full", ".."))
 
 
 # ---- Listing ----------------------------------------------------------------
@@ -909,7 +910,7 @@ LIBC.rewinddir.restype = None
 
 
 class Stream:
-    """opendir(3) and the rest of it."""
+    """A directory stream: wraps opendir(3) and related functions."""
 
     def __init__(self, path):
         self.dir = LIBC.opendir(path)
@@ -952,7 +953,7 @@ def dirents(path):
 
 @check("listing")
 def many_names_are_listed_once_each(p):
-    """While others come and go: what was there all the time is told once."""
+    """A name that exists throughout is listed once, despite concurrent changes."""
     many = int(os.environ.get("MANY_NAMES", 10500))
     names = [b"%05d" % i for i in range(many)]
     parts = [threading.Thread(target=make_names, args=(p, names[i::8])) for i in range(8)]
@@ -961,7 +962,7 @@ def many_names_are_listed_once_each(p):
     for t in parts:
         t.join()
     for i in range(3):
-        same(sorted(os.listdir(p.on(i))), names)
+        assert_equal(sorted(os.listdir(p.on(i))), names)
     stay = names[1::2]
     stop = threading.Event()
 
@@ -976,9 +977,9 @@ def many_names_are_listed_once_each(p):
     changer.start()
     for i in range(6):
         found = os.listdir(p.on(i))
-        same(len(found), len(set(found)), "some twice")
-        same(sorted(set(found) & set(stay)), stay, "some lost")
-    # Slowly, from a position to the next.
+        assert_equal(len(found), len(set(found)), "duplicate names")
+        assert_equal(sorted(set(found) & set(stay)), stay, "missing names")
+    # Again, with frequent telldir() and seekdir() calls.
     stream = Stream(p.b())
     found = []
     while (entry := stream.next()) is not None:
@@ -988,8 +989,8 @@ def many_names_are_listed_once_each(p):
     stream.close()
     stop.set()
     changer.join()
-    same(len(found), len(set(found)), "some twice")
-    same(sorted(set(found) & set(stay)), stay, "some lost")
+    assert_equal(len(found), len(set(found)), "duplicate names")
+    assert_equal(sorted(set(found) & set(stay)), stay, "missing names")
 
 
 def make_names(p, names):
@@ -998,23 +999,23 @@ def make_names(p, names):
 
 
 @check("listing")
-def positions_lead_back(p):
+def seekdir_returns_to_telldir_positions(p):
     names = [b"%03d" % i for i in range(500)]
     for name in names:
         os.mknod(p.a(name), stat.S_IFREG | 0o644)
     stream = Stream(p.b())
-    places = []  # Positions, and the name behind each.
+    places = []  # Each position and the name read from it.
     while True:
         at = stream.tell()
         entry = stream.next()
         if entry is None:
             break
         places.append((at, entry.name))
-    same(len(places), 502)
+    assert_equal(len(places), 502)
     for at, name in places[::-7] + places[::11]:
         stream.seek(at)
-        same(stream.next().name, name)
-    # From the end, and although the directory is another by now.
+        assert_equal(stream.next().name, name)
+    # Positions stay valid, in reverse order too, after the directory changes.
     for name in names[::3]:
         os.unlink(p.c(name))
         write(p.c(b"0" + name))
@@ -1024,12 +1025,12 @@ def positions_lead_back(p):
         found = stream.next()
         assert name in gone or found.name == name, (found, name)
     stream.rewind()
-    same(sorted(stream.rest()), sorted(os.listdir(p.a())))
+    assert_equal(sorted(stream.rest()), sorted(os.listdir(p.a())))
     stream.close()
 
 
 @check("listing")
-def entries_say_number_and_type(p):
+def entries_report_inode_number_and_type(p):
     types = {"file": 8, "empty": 4, "full": 4, "link": 10, "fifo": 1, "sock": 12}
     for kind in KINDS:
         make(kind, p.a(kind))
@@ -1039,17 +1040,17 @@ def entries_say_number_and_type(p):
         found[entry.name] = (entry.ino, entry.type)
     stream.close()
     for kind in KINDS:
-        same(found.pop(kind.encode()), (ino(p.c(kind)), types[kind]), kind)
-    same(found.pop(b"."), (ino(p.c()), 4))
-    same(found.pop(b".."), (ino(p.c("..")), 4))
-    same(found, {})
+        assert_equal(found.pop(kind.encode()), (ino(p.c(kind)), types[kind]), kind)
+    assert_equal(found.pop(b"."), (ino(p.c()), 4))
+    assert_equal(found.pop(b".."), (ino(p.c("..")), 4))
+    assert_equal(found, {})
 
 
 # ---- Modes and groups -------------------------------------------------------
 
 
 @check("modes")
-def the_umask_is_taken_off(p):
+def the_umask_is_applied(p):
     for mask in (0, 0o022, 0o077, 0o777):
         old = os.umask(mask)
         try:
@@ -1065,7 +1066,7 @@ def the_umask_is_taken_off(p):
         finally:
             os.umask(old)
         for name, mode in (("f", 0o666), ("x", 0o777), ("d", 0o777), ("p", 0o666), ("n", 0o666)):
-            same(stat.S_IMODE(os.lstat(p.b(name)).st_mode), mode & ~mask, name)
+            assert_equal(stat.S_IMODE(os.lstat(p.b(name)).st_mode), mode & ~mask, name)
             remove(p.c(name))
 
 
@@ -1077,14 +1078,14 @@ def every_mode_is_kept(p):
         for name in ("f", "d"):
             os.chmod(p.a(name), mode)
             for i in range(3):
-                same(stat.S_IMODE(os.stat(p.on(i, name)).st_mode), mode)
+                assert_equal(stat.S_IMODE(os.stat(p.on(i, name)).st_mode), mode)
 
 
 # ---- Users ------------------------------------------------------------------
 
 
 def as_user(function, *args, uid=USER, gid=GROUP, groups=()):
-    """Runs it as somebody else; what it raises is raised here."""
+    """Runs `function` as another user, and re-raises EACCES and EPERM."""
     child = os.fork()
     if child == 0:
         status = 1
@@ -1108,7 +1109,7 @@ def as_user(function, *args, uid=USER, gid=GROUP, groups=()):
     if code in (2, 3):
         number = errno.EACCES if code == 2 else errno.EPERM
         raise OSError(number, os.strerror(number))
-    assert code == 0, "as the other user"
+    assert code == 0, "the call failed as the other user"
 
 
 def open_close(path, flags):
@@ -1116,7 +1117,7 @@ def open_close(path, flags):
 
 
 @check("users")
-def modes_say_who_reads_and_writes(p):
+def file_modes_control_access(p):
     owners = {"owner": (USER, 0), "group": (0, GROUP), "other": (0, 0)}
     shifts = {"owner": 6, "group": 3, "other": 0}
     write(p.a("f"))
@@ -1128,20 +1129,20 @@ def modes_say_who_reads_and_writes(p):
                 if bits & need == need:
                     as_user(open_close, p.c("f"), flags)
                 else:
-                    fails(errno.EACCES, as_user, open_close, p.c("f"), flags)
+                    assert_fails(errno.EACCES, as_user, open_close, p.c("f"), flags)
 
 
 @check("users")
-def a_group_that_one_is_in_counts(p):
+def supplementary_groups_grant_access(p):
     write(p.a("f"))
     os.chown(p.a("f"), 0, OTHER_GROUP)
     os.chmod(p.a("f"), 0o040)
-    fails(errno.EACCES, as_user, open_close, p.b("f"), os.O_RDONLY)
+    assert_fails(errno.EACCES, as_user, open_close, p.b("f"), os.O_RDONLY)
     as_user(open_close, p.b("f"), os.O_RDONLY, groups=(OTHER_GROUP,))
 
 
 @check("users")
-def directories_say_who_lists_and_changes(p):
+def directory_modes_control_access(p):
     os.mkdir(p.a("d"))
     write(p.a("d", "f"))
     os.chmod(p.a("d", "f"), 0o666)
@@ -1169,10 +1170,10 @@ def directories_say_who_lists_and_changes(p):
             if bits & need == need:
                 as_user(call)
             elif bits & 3 == 3 or n < 4:
-                fails(errno.EACCES, as_user, call)
+                assert_fails(errno.EACCES, as_user, call)
     os.chmod(p.c("d"), 0o700)
-    for i in range(3):  # A directory for secrets, on every node.
-        fails(errno.EACCES, as_user, os.stat, p.on(i, "d", "f"))
+    for i in range(3):  # A private directory is private on every node.
+        assert_fails(errno.EACCES, as_user, os.stat, p.on(i, "d", "f"))
 
 
 @check("users")
@@ -1183,42 +1184,43 @@ def in_a_sticky_directory_only_owners_remove(p):
         make(kind, p.a("d", kind))
         os.chmod(p.a("d", kind), 0o777, follow_symlinks=True) if kind != "link" else None
         take = os.rmdir if is_dir(kind) else os.unlink
-        fails((errno.EPERM, errno.EACCES), as_user, take, p.b("d", kind))
-        fails(errno.EPERM, as_user, rename, p.b("d", kind), p.b("d", "x"))
+        assert_fails((errno.EPERM, errno.EACCES), as_user, take, p.b("d", kind))
+        assert_fails(errno.EPERM, as_user, rename, p.b("d", kind), p.b("d", "x"))
     as_user(write, p.a("d", "own"))
     as_user(os.mkdir, p.a("d", "owndir"))
-    fails(errno.EPERM, as_user, rename, p.b("d", "own"), p.b("d", "file"))
-    fails(errno.EPERM, as_user, rename, p.b("d", "own"), p.b("d", "file"), RENAME_EXCHANGE)
+    assert_fails(errno.EPERM, as_user, rename, p.b("d", "own"), p.b("d", "file"))
+    assert_fails(errno.EPERM, as_user, rename, p.b("d", "own"), p.b("d", "file"), RENAME_EXCHANGE)
     as_user(rename, p.b("d", "own"), p.b("d", "own2"))
     as_user(os.unlink, p.c("d", "own2"))
     as_user(os.rmdir, p.c("d", "owndir"))
-    os.chown(p.a("d"), USER, GROUP)  # The owner of the directory may.
+    # The directory's owner may remove any entry.
+    os.chown(p.a("d"), USER, GROUP)
     as_user(os.unlink, p.b("d", "file"))
 
 
 @check("users")
-def attributes_are_for_owners(p):
+def only_the_owner_changes_attributes(p):
     write(p.a("f"))
     os.chmod(p.a("f"), 0o666)
-    fails(errno.EPERM, as_user, os.chmod, p.b("f"), 0o600)
-    fails(errno.EPERM, as_user, os.chown, p.b("f"), USER, -1)
-    fails(errno.EPERM, as_user, utimens, p.b("f"), (1, 0), (2, 0))
-    fails(errno.EPERM, as_user, utimens, p.b("f"), (0, UTIME_OMIT), (0, UTIME_NOW))
-    as_user(os.utime, p.b("f"))  # Who may write may say "now".
+    assert_fails(errno.EPERM, as_user, os.chmod, p.b("f"), 0o600)
+    assert_fails(errno.EPERM, as_user, os.chown, p.b("f"), USER, -1)
+    assert_fails(errno.EPERM, as_user, utimens, p.b("f"), (1, 0), (2, 0))
+    assert_fails(errno.EPERM, as_user, utimens, p.b("f"), (0, UTIME_OMIT), (0, UTIME_NOW))
+    as_user(os.utime, p.b("f"))  # Write permission allows setting the current time.
     os.chmod(p.a("f"), 0o644)
-    fails(errno.EACCES, as_user, os.utime, p.b("f"))
-    fails(errno.EACCES, as_user, os.truncate, p.b("f"), 0)
+    assert_fails(errno.EACCES, as_user, os.utime, p.b("f"))
+    assert_fails(errno.EACCES, as_user, os.truncate, p.b("f"), 0)
     os.chown(p.a("f"), USER, GROUP)
     as_user(os.chmod, p.b("f"), 0o640)
     as_user(utimens, p.b("f"), (1, 0), (2, 0))
-    fails(errno.EPERM, as_user, os.chown, p.b("f"), 0, -1)
-    fails(errno.EPERM, as_user, os.chown, p.b("f"), -1, OTHER_GROUP)
+    assert_fails(errno.EPERM, as_user, os.chown, p.b("f"), 0, -1)
+    assert_fails(errno.EPERM, as_user, os.chown, p.b("f"), -1, OTHER_GROUP)
     as_user(os.chown, p.b("f"), -1, OTHER_GROUP, groups=(OTHER_GROUP,))
-    same(os.stat(p.c("f")).st_gid, OTHER_GROUP)
+    assert_equal(os.stat(p.c("f")).st_gid, OTHER_GROUP)
 
 
 @check("users")
-def who_owned_an_open_file_has_no_say_any_more(p):
+def a_former_owner_cannot_change_an_open_file(p):
     changes = {
         "mode": lambda fd: os.fchmod(fd, 0o666),
         "owner": lambda fd: os.fchown(fd, USER, -1),
@@ -1230,26 +1232,26 @@ def who_owned_an_open_file_has_no_say_any_more(p):
         os.chown(p.a(name), USER, GROUP)
         fd = os.open(p.b(name), os.O_RDWR)
         os.chown(p.a(name), 0, 0)
-        before = facts(p.a(name))
-        fails(errno.EPERM, as_user, change, fd)
-        same(facts(p.a(name)), before, name)
-        as_user(os.ftruncate, fd, 0)  # It is open for writing still.
+        before = attributes(p.a(name))
+        assert_fails(errno.EPERM, as_user, change, fd)
+        assert_equal(attributes(p.a(name)), before, name)
+        as_user(os.ftruncate, fd, 0)  # The descriptor is still writable.
         os.close(fd)
 
 
 @check("users")
-def who_is_given_an_open_file_has_a_say_after_fstat(p):
+def a_new_owner_can_change_an_open_file_after_fstat(p):
     write(p.a("f"), mode=0o600)
     fd = os.open(p.b("f"), os.O_RDONLY)
     os.chown(p.a("f"), USER, GROUP)
     os.fstat(fd)
     as_user(os.fchmod, fd, 0o604)
     os.close(fd)
-    same(stat.S_IMODE(os.stat(p.c("f")).st_mode), 0o604)
+    assert_equal(stat.S_IMODE(os.stat(p.c("f")).st_mode), 0o604)
 
 
 @check("users")
-def a_capability_is_as_good_as_owning(p):
+def capabilities_override_ownership(p):
     def run_with(capability, *command):
         user = [f"--reuid={USER}", f"--regid={GROUP}", "--clear-groups"]
         may = [f"--inh-caps=+{capability}", f"--ambient-caps=+{capability}"]
@@ -1260,11 +1262,11 @@ def a_capability_is_as_good_as_owning(p):
     run_with("chown", "chown", "7:8")
     run_with("chown", "chown", str(USER))
     st = os.stat(p.c("f"))
-    same((stat.S_IMODE(st.st_mode), st.st_uid, st.st_gid), (0o604, USER, 8))
+    assert_equal((stat.S_IMODE(st.st_mode), st.st_uid, st.st_gid), (0o604, USER, 8))
 
 
 @check("users")
-def root_of_a_container_has_a_say_over_its_users_only(p):
+def container_root_changes_only_files_of_mapped_users(p):
     def change_in_container(fd):
         script = f"import os; print(flush=True); input(); os.fchmod({fd}, 0o604)"
         with subprocess.Popen(
@@ -1282,35 +1284,35 @@ def root_of_a_container_has_a_say_over_its_users_only(p):
         os.chown(p.a("f"), USER, GROUP)
         fd = os.open(p.b("f"), os.O_RDONLY)
         os.chown(p.a("f"), owner, -1)
-        said = change_in_container(fd)
+        stderr = change_in_container(fd)
         os.close(fd)
-        same(stat.S_IMODE(os.stat(p.c("f")).st_mode), mode, said)
+        assert_equal(stat.S_IMODE(os.stat(p.c("f")).st_mode), mode, stderr)
 
 
 @check("users")
-def what_is_made_is_its_makers(p):
+def a_new_inode_belongs_to_its_creator(p):
     for kind in KINDS:
         as_user(make, kind, p.a(kind))
         st = os.lstat(p.b(kind))
-        same((st.st_uid, st.st_gid), (USER, GROUP), kind)
+        assert_equal((st.st_uid, st.st_gid), (USER, GROUP), kind)
 
 
 @check("users")
-def a_setgid_directory_gives_its_group(p):
+def a_setgid_directory_passes_on_its_group(p):
     os.mkdir(p.a("d"))
     os.chown(p.a("d"), 0, OTHER_GROUP)
     os.chmod(p.a("d"), 0o2777)
     for kind in KINDS:
         as_user(make, kind, p.b("d", kind))
         st = os.lstat(p.c("d", kind))
-        same((st.st_uid, st.st_gid), (USER, OTHER_GROUP), kind)
-        same(st.st_mode & stat.S_ISGID, stat.S_ISGID if is_dir(kind) else 0, kind)
-    # It is not a way into a group that one is not in.
+        assert_equal((st.st_uid, st.st_gid), (USER, OTHER_GROUP), kind)
+        assert_equal(st.st_mode & stat.S_ISGID, stat.S_ISGID if is_dir(kind) else 0, kind)
+    # A user outside the file's group cannot set its set-group-ID bit.
     as_user(open_close, p.b("d", "x"), os.O_CREAT | os.O_WRONLY)
     as_user(os.chmod, p.b("d", "x"), 0o2755)
-    same(os.stat(p.c("d", "x")).st_mode & stat.S_ISGID, 0)
+    assert_equal(os.stat(p.c("d", "x")).st_mode & stat.S_ISGID, 0)
     as_user(os.chmod, p.b("d", "x"), 0o2755, groups=(OTHER_GROUP,))
-    same(os.stat(p.c("d", "x")).st_mode & stat.S_ISGID, stat.S_ISGID)
+    assert_equal(os.stat(p.c("d", "x")).st_mode & stat.S_ISGID, stat.S_ISGID)
 
 
 @check("users")
@@ -1333,15 +1335,15 @@ def writing_clears_set_user_id(p):
             os.chown(p.a(path), uid, gid)
             os.chmod(p.a(path), 0o6777)
             as_user(change, p.b(path))
-            same(stat.S_IMODE(os.stat(p.c(path)).st_mode), 0o777, change.__name__)
-    # Root may write without that.
+            assert_equal(stat.S_IMODE(os.stat(p.c(path)).st_mode), 0o777, change.__name__)
+    # A write by root keeps the bits.
     os.chmod(p.a("f00"), 0o6777)
     append(p.b("f00"))
-    same(stat.S_IMODE(os.stat(p.c("f00")).st_mode), 0o6777)
+    assert_equal(stat.S_IMODE(os.stat(p.c("f00")).st_mode), 0o6777)
 
 
 @check("users")
-def what_was_truncated_before_keeps_set_user_id(p):
+def set_user_id_set_after_a_truncate_survives_close(p):
     def make(path):
         fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o644)
         os.chmod(path, 0o6755)
@@ -1351,21 +1353,21 @@ def what_was_truncated_before_keeps_set_user_id(p):
     os.chmod(p.a("d"), 0o777)
     for _ in ("new", "old"):
         as_user(make, p.b("d", "f"))
-        same(stat.S_IMODE(os.stat(p.c("d", "f")).st_mode), 0o6755)
+        assert_equal(stat.S_IMODE(os.stat(p.c("d", "f")).st_mode), 0o6755)
         as_user(write, p.b("d", "f"))
-        same(stat.S_IMODE(os.stat(p.c("d", "f")).st_mode), 0o755)
+        assert_equal(stat.S_IMODE(os.stat(p.c("d", "f")).st_mode), 0o755)
 
 
 @check("users")
-def a_new_owner_clears_set_user_id(p):
+def chown_clears_set_user_id(p):
     write(p.a("f"))
     os.chmod(p.a("f"), 0o6755)
     os.chown(p.b("f"), USER, GROUP)
-    same(stat.S_IMODE(os.stat(p.c("f")).st_mode), 0o755)
+    assert_equal(stat.S_IMODE(os.stat(p.c("f")).st_mode), 0o755)
     os.mkdir(p.a("d"))
     os.chmod(p.a("d"), 0o2755)
     os.chown(p.b("d"), USER, GROUP)
-    same(stat.S_IMODE(os.stat(p.c("d")).st_mode), 0o2755)
+    assert_equal(stat.S_IMODE(os.stat(p.c("d")).st_mode), 0o2755)
 
 
 @check("users")
@@ -1375,8 +1377,8 @@ def a_directory_that_moves_must_be_writable(p):
     os.chmod(p.a("x"), 0o777)
     os.chmod(p.a("y"), 0o777)
     os.chmod(p.a("x", "d"), 0o755)
-    # Its ".." would change; its name alone may.
-    fails(errno.EACCES, as_user, rename, p.b("x", "d"), p.b("y", "d"))
+    # Moving it rewrites its "..". Renaming it in place does not.
+    assert_fails(errno.EACCES, as_user, rename, p.b("x", "d"), p.b("y", "d"))
     as_user(rename, p.b("x", "d"), p.b("x", "e"))
     os.chmod(p.a("x", "e"), 0o777)
     as_user(rename, p.b("x", "e"), p.b("y", "d"))
@@ -1386,7 +1388,7 @@ def a_directory_that_moves_must_be_writable(p):
 
 
 def run(name, dirs):
-    """In a process of its own, which may go where it likes."""
+    """Runs one check in a child process, so that it can change directory freely."""
     child = os.fork()
     if child == 0:
         os.dup2(1, 2)
@@ -1394,7 +1396,7 @@ def run(name, dirs):
         faulthandler.register(signal.SIGALRM, chain=True)
         status = 1
         try:
-            CHECKS[name][1](Place(dirs, name))
+            CHECKS[name][1](CheckDir(dirs, name))
             status = 0
         except (OSError, AssertionError):
             for line in traceback.format_exc().splitlines()[1:]:

@@ -1,5 +1,6 @@
 /*
- * What the small programs that test a mount have in common.
+ * Helpers shared by the test tools and benchmarks: fatal errors, number
+ * parsing, time, random numbers and file reading.
  *
  * Thread: any.
  */

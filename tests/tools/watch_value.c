@@ -1,19 +1,23 @@
 /*
- * Reads a file again and again and looks at what it sees: nothing but the
- * values that are allowed, ever.
+ * Reads a file in a loop and checks that it always holds one of the allowed
+ * values. Tests use it to show that a replacement is atomic.
  *
- *   watch_value [-a] [-e] [-s] [-v] [-n LOOKS] [-t SECONDS] FILE ALLOWED...
+ *    watch_value [-a] [-e] [-s] [-v] [-n READS] [-t SECONDS] FILE ALLOWED...
  *
- * ALLOWED are files that hold the values. -a: it may be absent. -e: it may be
- * empty; -s: it must be seen so. -v: each value must be seen. -n: it must look
- * so often at least (1).
+ *    ALLOWED  files that each hold one allowed value
+ *    -a       FILE may be absent
+ *    -e       FILE may be empty
+ *    -s       FILE must be seen empty at least once
+ *    -v       every allowed value must be seen at least once
+ *    -n       minimum number of reads (default: 1)
+ *    -t       time limit (default: 60)
  *
- * Prints "watching" after the first look, "enough" when it has seen all that it
- * must, and counts when SIGTERM or SIGINT ends it, after a last look, or the
- * time (60 seconds) does. A line for each kind of wrong thing: "empty",
- * "absent", "mixed", "not seen", "too few looks".
+ * Prints "watching" after the first read, and "enough" once -s, -v and -n are
+ * satisfied. On SIGTERM, SIGINT or the time limit it reads once more, then
+ * prints counts and a "wrong: ..." line for each kind of failure. "mixed" means
+ * contents that match no allowed value.
  *
- * Exit status: 0 right, 1 wrong, 2 could not be done, or never looked.
+ * Exit status: 0 passed, 1 failed, 2 error.
  * Thread: main.
  */
 #include <errno.h>
@@ -39,13 +43,13 @@ struct watch {
 	const char *path;
 	bool may_be_absent;
 	bool may_be_empty;
-	bool must_be_empty; /* At some time. */
+	bool must_be_empty; /* At least once. */
 	bool must_see_each;
-	uint64_t looks_min;
+	uint64_t reads_min;
 	struct allowed allowed[ALLOWED_MAX];
 	size_t n;
 	char *buf; /* VALUE_MAX bytes. */
-	uint64_t looks;
+	uint64_t reads;
 	uint64_t absent;
 	uint64_t empty;
 	uint64_t mixed;
@@ -53,19 +57,19 @@ struct watch {
 	ssize_t first_mixed_len;
 };
 
-static volatile sig_atomic_t is_over;
+static volatile sig_atomic_t stop_requested;
 
-static void end_cb(int number)
+static void stop_cb(int number)
 {
 	(void)number;
-	is_over = 1;
+	stop_requested = 1;
 }
 
-static void look(struct watch *w)
+static void read_once(struct watch *w)
 {
 	ssize_t len = tool_read_file(w->path, w->buf, VALUE_MAX);
 
-	w->looks++;
+	w->reads++;
 	if (len == -ENOENT) {
 		w->absent++;
 		return;
@@ -89,7 +93,7 @@ static void look(struct watch *w)
 	}
 }
 
-/* The first of the values that were not seen, or NULL. */
+/* Returns the first allowed value that was never read, or NULL. */
 static const struct allowed *first_unseen(const struct watch *w)
 {
 	for (size_t i = 0; i < w->n; i++) {
@@ -102,13 +106,13 @@ static const struct allowed *first_unseen(const struct watch *w)
 
 static bool has_seen_enough(const struct watch *w)
 {
-	return w->looks >= w->looks_min &&
+	return w->reads >= w->reads_min &&
 	       (!w->must_be_empty || w->empty > 0) &&
 	       (!w->must_see_each || first_unseen(w) == NULL);
 }
 
-/* What had to be seen, and was not. */
-static bool judge_unseen(const struct watch *w)
+/* Reports unmet -s, -v and -n requirements. Returns true if there are any. */
+static bool report_unseen(const struct watch *w)
 {
 	const struct allowed *unseen =
 		w->must_see_each ? first_unseen(w) : NULL;
@@ -120,18 +124,18 @@ static bool judge_unseen(const struct watch *w)
 	if (w->must_be_empty && w->empty == 0) {
 		printf("wrong: not seen: empty\n");
 	}
-	if (w->looks < w->looks_min) {
-		printf("wrong: too few looks: %" PRIu64 " of %" PRIu64 "\n",
-		       w->looks, w->looks_min);
+	if (w->reads < w->reads_min) {
+		printf("wrong: too few reads: %" PRIu64 " of %" PRIu64 "\n",
+		       w->reads, w->reads_min);
 	}
 	return !has_seen_enough(w);
 }
 
-static int judge(const struct watch *w)
+static int report(const struct watch *w)
 {
-	bool is_wrong = judge_unseen(w);
+	bool failed = report_unseen(w);
 
-	printf("looks=%" PRIu64, w->looks);
+	printf("reads=%" PRIu64, w->reads);
 	for (size_t i = 0; i < w->n; i++) {
 		printf(" value%zu=%" PRIu64, i + 1, w->allowed[i].times);
 	}
@@ -139,18 +143,18 @@ static int judge(const struct watch *w)
 	       w->absent, w->empty, w->mixed);
 	if (w->absent > 0 && !w->may_be_absent) {
 		printf("wrong: absent\n");
-		is_wrong = true;
+		failed = true;
 	}
 	if (w->empty > 0 && !w->may_be_empty) {
 		printf("wrong: empty\n");
-		is_wrong = true;
+		failed = true;
 	}
 	if (w->mixed > 0) {
 		printf("wrong: mixed, %zd bytes: %s\n", w->first_mixed_len,
 		       w->first_mixed);
-		is_wrong = true;
+		failed = true;
 	}
-	return is_wrong ? 1 : 0;
+	return failed ? 1 : 0;
 }
 
 static void load_allowed(struct watch *w, const char *path)
@@ -175,7 +179,7 @@ static uint64_t parse(struct watch *w, int argc, char **argv)
 	uint64_t seconds = 60;
 	int option;
 
-	w->looks_min = 1;
+	w->reads_min = 1;
 	while ((option = getopt(argc, argv, "aesvn:t:")) != -1) {
 		switch (option) {
 		case 'a':
@@ -192,7 +196,7 @@ static uint64_t parse(struct watch *w, int argc, char **argv)
 			w->must_see_each = true;
 			break;
 		case 'n':
-			w->looks_min = tool_number(optarg, 1, UINT64_MAX);
+			w->reads_min = tool_number(optarg, 1, UINT64_MAX);
 			break;
 		case 't':
 			seconds = tool_number(optarg, 1, 3600);
@@ -203,7 +207,7 @@ static uint64_t parse(struct watch *w, int argc, char **argv)
 	}
 	if (argc - optind < 2 || argc - optind - 1 > ALLOWED_MAX) {
 		tool_die(0, "usage: watch_value [-a] [-e] [-s] [-v] "
-			    "[-n LOOKS] [-t SECONDS] FILE ALLOWED...");
+			    "[-n READS] [-t SECONDS] FILE ALLOWED...");
 	}
 	w->path = argv[optind];
 	for (int i = optind + 1; i < argc; i++) {
@@ -215,7 +219,7 @@ static uint64_t parse(struct watch *w, int argc, char **argv)
 int main(int argc, char **argv)
 {
 	static struct watch watch;
-	struct sigaction action = {.sa_handler = end_cb};
+	struct sigaction action = {.sa_handler = stop_cb};
 	bool enough = false;
 	uint64_t end_ns;
 
@@ -228,17 +232,17 @@ int main(int argc, char **argv)
 	    sigaction(SIGINT, &action, NULL) != 0) {
 		tool_die(errno, "sigaction");
 	}
-	look(&watch);
+	read_once(&watch);
 	printf("watching\n");
 	(void)fflush(stdout);
-	while (!is_over && tool_now_ns() < end_ns) {
-		look(&watch);
+	while (!stop_requested && tool_now_ns() < end_ns) {
+		read_once(&watch);
 		if (!enough && has_seen_enough(&watch)) {
 			enough = true;
 			printf("enough\n");
 			(void)fflush(stdout);
 		}
 	}
-	look(&watch);
-	return judge(&watch);
+	read_once(&watch);
+	return report(&watch);
 }

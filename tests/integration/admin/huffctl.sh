@@ -83,7 +83,7 @@ check "huffctl does not modify a crashed node's files" \
 	is "$(cat "$WORK/before")" listing
 
 check "the node starts, and stops" eval 'start_node && stop_node'
-check "a link count is corrupted" "$TOOLS/spoil_links" "$DB" small
+check "a link count is corrupted" "$TOOLS/corrupt_nlink" "$DB" small
 check "check reports it" exits_with 4 ": 2 links, but 1 names" \
 	ctl check --data-dir "$DATA"
 check "it is one finding" grep -q ": 1 findings" "$WORK/captured"

@@ -88,7 +88,7 @@ check "nothing can be created in a member's directory" fails_with "." \
 
 # ---- One directory ----------------------------------------------------
 
-check "a write is visible on the other nodes at once" limit "$TOOLS/pairs" \
+check "a write is visible on the other nodes at once" limit "$TOOLS/read_after_write" \
 	-n "$PAIRS" k "$M1" "$M2" "$M3"
 echo "# $(tail -n 1 "$OUTPUT")"
 append_lines() {
@@ -111,7 +111,7 @@ check "no line is lost" is 180 \
 check "no line is duplicated" is 180 in_shell sh 'wc -l <"$1/lines"' "$M3"
 check "a tree is created" limit mkdir -p "$M2/a/b"
 check "a lookup never returns an earlier state" \
-	limit "$TOOLS/looks" -n "$PAIRS" "$M1/a" "$M3/a"
+	limit "$TOOLS/stale_lookup" -n "$PAIRS" "$M1/a" "$M3/a"
 check "a binary value is written" in_shell sh \
 	'head -c 3000000 /dev/urandom >"$1/blob" && cp "$1/blob" "$2/a/b/c"' \
 	"$WORK" "$M2"

@@ -86,16 +86,16 @@ check "an emptied key is found" finds "${key##*/}: empty, expected value"
 
 restore_directory
 corrupt_byte "$key"
-check "a corrupt key is found" finds "${key##*/}: damaged, expected value"
+check "a corrupt key is found" finds "${key##*/}: corrupt, expected value"
 
 restore_directory
 truncate -s -1 "$key"
-check "a truncated key is found" finds "${key##*/}: damaged, expected value"
+check "a truncated key is found" finds "${key##*/}: corrupt, expected value"
 
 restore_directory
 cp "$key" "$DIR/key-0-nobody"
 check "a key that was never created is found" \
-	finds "key-0-nobody: nobody made it"
+	finds "key-0-nobody: not in the journal"
 
 restore_directory
 log=$(some_log)
@@ -118,7 +118,7 @@ check "a half line is found" finds "a line that was never written"
 restore_directory
 tac "$log" >"$WORK/tac"
 cp "$WORK/tac" "$log"
-check "lines in the wrong order are found" finds "is behind"
+check "lines in the wrong order are found" finds "comes after"
 
 restore_directory
 rm "$log"

@@ -218,7 +218,7 @@ cp "$WORK/short" "$K"
 ROUNDS=3
 REPEAT_S=0
 check "the reader reports too few reads" \
-	finds "wrong: too few looks" '-n 1000000000' 'cat "$k"'
+	finds "wrong: too few reads" '-n 1000000000' 'cat "$k"'
 check "the reader finds that it did not see a value" \
 	finds "wrong: not seen: value2" -v 'cat "$k"'
 check "the reader finds that the value was never empty" \

@@ -1,8 +1,8 @@
 /*
- * Counts what the kernel asks of the daemon, for LD_PRELOAD: the file named by
- * the environment variable COUNTOPS becomes an array of numbers of 8 bytes, in
- * the order of the machine; that at place N is how many requests had opcode N
- * of <linux/fuse.h>.
+ * An LD_PRELOAD library that counts the FUSE requests the daemon receives.
+ *
+ * The file named by $COUNTOPS is mapped as an array of 64-bit counters in host
+ * byte order, indexed by the opcodes of <linux/fuse.h>.
  *
  * Thread: any.
  */
@@ -30,16 +30,16 @@ typedef void (*process_function)(struct fuse_session *se,
 
 static pthread_once_t once = PTHREAD_ONCE_INIT;
 static process_function process;
-static atomic_uint_fast64_t *counts; /* NULL: nothing is counted. */
+static atomic_uint_fast64_t *counts; /* NULL if counting is off. */
 
-static void begin(void)
+static void init(void)
 {
 	const char *path = getenv("COUNTOPS");
 	void *found = dlsym(RTLD_NEXT, "fuse_session_process_buf");
 	void *map = MAP_FAILED;
 	int fd;
 
-	/* POSIX has dlsym() return functions so. */
+	/* ISO C forbids casting void * to a function pointer. */
 	memcpy(&process, &found, sizeof(found));
 	fd = path == NULL ? -1 : open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 	if (fd < 0) {
@@ -49,7 +49,7 @@ static void begin(void)
 		map = mmap(NULL, OPS * sizeof(*counts), PROT_READ | PROT_WRITE,
 			   MAP_SHARED, fd, 0);
 	}
-	(void)close(fd); /* The mapping stays. */
+	(void)close(fd); /* The mapping stays valid. */
 	counts = map == MAP_FAILED ? NULL : map;
 }
 
@@ -58,7 +58,7 @@ EXPORT void fuse_session_process_buf(struct fuse_session *se,
 {
 	struct fuse_in_header header;
 
-	(void)pthread_once(&once, begin);
+	(void)pthread_once(&once, init);
 	if (counts != NULL && buf->size >= sizeof(header)) {
 		memcpy(&header, buf->mem, sizeof(header));
 		if (header.opcode < OPS) {

@@ -1,10 +1,13 @@
 /*
- * One answer to the kernel that comes late, for LD_PRELOAD. While there is a
- * file of the name in the environment variable SLOWREPLY, which holds a number,
- * the next answer of that many bytes is kept back: the file is renamed to
- * NAME.held then, and the answer goes out when that is gone. All others pass.
+ * An LD_PRELOAD library that delays one FUSE reply, so that tests can reproduce
+ * races with the kernel.
  *
- * FUSE answers begin with their length, so nothing else is taken for one.
+ * A test writes a length to the file named by $SLOWREPLY. The next reply of
+ * that many bytes renames the file to $SLOWREPLY.held and blocks until the test
+ * removes it. Other replies are not delayed.
+ *
+ * A FUSE reply starts with its own length, which distinguishes it from other
+ * writev() calls.
  *
  * Thread: any.
  */
@@ -24,8 +27,8 @@
 
 enum { PATH_LEN = 4096 };
 
-/* The length that is waited for; 0: none. */
-static size_t wanted(const char *path)
+/* Returns the length of the reply to delay, or 0 for none. */
+static size_t wanted_len(const char *path)
 {
 	char text[16] = "";
 	ssize_t n;
@@ -39,29 +42,29 @@ static size_t wanted(const char *path)
 	return n > 0 ? strtoul(text, NULL, 10) : 0;
 }
 
-static bool is_answer(const struct iovec *iov, int n, size_t len)
+static bool is_fuse_reply(const struct iovec *iov, int n, size_t len)
 {
-	uint32_t begin = 0;
+	uint32_t header_len = 0;
 	size_t sum = 0;
 
 	for (int i = 0; i < n; i++) {
 		sum += iov[i].iov_len;
 	}
-	if (sum != len || iov[0].iov_len < sizeof(begin)) {
+	if (sum != len || iov[0].iov_len < sizeof(header_len)) {
 		return false;
 	}
-	memcpy(&begin, iov[0].iov_base, sizeof(begin));
-	return begin == len;
+	memcpy(&header_len, iov[0].iov_base, sizeof(header_len));
+	return header_len == len;
 }
 
-static void hold(const char *path)
+static void delay_reply(const char *path)
 {
 	const struct timespec pause = {.tv_nsec = 5L * 1000 * 1000};
 	char held[PATH_LEN];
 
 	(void)snprintf(held, sizeof(held), "%s.held", path);
 	if (rename(path, held) != 0) {
-		return; /* Another thread's was first. */
+		return; /* Another thread took the file first. */
 	}
 	while (access(held, F_OK) == 0) {
 		(void)nanosleep(&pause, NULL);
@@ -73,13 +76,13 @@ EXPORT ssize_t writev(int fd, const struct iovec *iov, int n)
 	const char *path = getenv("SLOWREPLY");
 	void *found = dlsym(RTLD_NEXT, "writev");
 	ssize_t (*real)(int, const struct iovec *, int);
-	int before = errno;
-	size_t len = path == NULL ? 0 : wanted(path);
+	int saved_errno = errno;
+	size_t len = path == NULL ? 0 : wanted_len(path);
 
 	memcpy(&real, &found, sizeof(real));
-	if (len > 0 && n > 0 && is_answer(iov, n, len)) {
-		hold(path);
+	if (len > 0 && n > 0 && is_fuse_reply(iov, n, len)) {
+		delay_reply(path);
 	}
-	errno = before;
+	errno = saved_errno;
 	return real(fd, iov, n);
 }

@@ -1,13 +1,15 @@
 /*
- * A disk that does not answer, for LD_PRELOAD: while the file named by the
- * environment variable SLOWSYNC exists, fsync(), fdatasync() and the like wait;
- * or fail, when it holds "EIO". When it holds "LOG" only those of the log wait:
- * the node is there, and acknowledges nothing. When it holds "ENOSPC" they
- * work, but there is no room for the tables of RocksDB. The file's other
- * contents do not matter.
+ * An LD_PRELOAD library that simulates a stalled, failing or full disk. While
+ * the file named by $SLOWSYNC exists, its contents select the fault:
  *
- * Sees what goes through the C library only, which is all that the daemon and
- * RocksDB do.
+ *    EIO            fsync(), fdatasync() and similar calls fail
+ *    LOG            syncs of the Raft log block, so the node stays reachable
+ *                   but acknowledges no entries
+ *    ENOSPC         writes to RocksDB's table files fail; syncs work
+ *    anything else  all syncs block
+ *
+ * Only calls through the C library are intercepted. The daemon and RocksDB use
+ * no others.
  *
  * Thread: any.
  */
@@ -24,9 +26,15 @@
 
 #define EXPORT __attribute__((visibility("default")))
 
-enum state { STATE_GOOD, STATE_SLOW, STATE_BROKEN, STATE_LOG, STATE_FULL };
+enum fault {
+	FAULT_NONE,
+	FAULT_STALL,
+	FAULT_EIO,
+	FAULT_STALL_LOG,
+	FAULT_ENOSPC
+};
 
-static enum state look(void)
+static enum fault read_fault(void)
 {
 	const char *path = getenv("SLOWSYNC");
 	char word[8] = "";
@@ -35,17 +43,18 @@ static enum state look(void)
 
 	fd = path == NULL ? -1 : open(path, O_RDONLY | O_CLOEXEC);
 	if (fd < 0) {
-		return STATE_GOOD;
+		return FAULT_NONE;
 	}
 	n = read(fd, word, sizeof(word) - 1);
 	(void)close(fd); /* Only read. */
 	if (n > 0 && strcmp(word, "EIO") == 0) {
-		return STATE_BROKEN;
+		return FAULT_EIO;
 	}
 	if (n > 0 && strcmp(word, "LOG") == 0) {
-		return STATE_LOG;
+		return FAULT_STALL_LOG;
 	}
-	return n > 0 && strcmp(word, "ENOSPC") == 0 ? STATE_FULL : STATE_SLOW;
+	return n > 0 && strcmp(word, "ENOSPC") == 0 ? FAULT_ENOSPC
+						    : FAULT_STALL;
 }
 
 static bool path_has(int fd, const char *part)
@@ -60,24 +69,30 @@ static bool path_has(int fd, const char *part)
 	return strstr(path, part) != NULL;
 }
 
-/* True when the call is to fail. */
-static bool suffer(int fd)
+/*
+ * Blocks while syncs of `fd` are stalled. Returns true, with errno set, if the
+ * sync must fail.
+ */
+static bool inject_fault(int fd)
 {
 	const struct timespec pause = {.tv_nsec = 5L * 1000 * 1000};
-	enum state state = look();
-	int before = errno;
+	enum fault fault = read_fault();
+	int saved_errno = errno;
 
-	while (state == STATE_SLOW ||
-	       (state == STATE_LOG && path_has(fd, "/log/"))) {
+	while (fault == FAULT_STALL ||
+	       (fault == FAULT_STALL_LOG && path_has(fd, "/log/"))) {
 		(void)nanosleep(&pause, NULL);
-		state = look();
+		fault = read_fault();
 	}
-	errno = state == STATE_BROKEN ? EIO : before;
-	return state == STATE_BROKEN;
+	errno = fault == FAULT_EIO ? EIO : saved_errno;
+	return fault == FAULT_EIO;
 }
 
-/* The C library's own, of this name. POSIX has dlsym() return functions so. */
-static void find(const char *name, void *function)
+/*
+ * Stores the C library's function `name` in *function. Uses memcpy() because
+ * ISO C forbids casting void * to a function pointer.
+ */
+static void find_real(const char *name, void *function)
 {
 	void *found = dlsym(RTLD_NEXT, name);
 
@@ -88,24 +103,24 @@ EXPORT int fsync(int fd)
 {
 	int (*real)(int);
 
-	find("fsync", &real);
-	return suffer(fd) ? -1 : real(fd);
+	find_real("fsync", &real);
+	return inject_fault(fd) ? -1 : real(fd);
 }
 
 EXPORT int fdatasync(int fd)
 {
 	int (*real)(int);
 
-	find("fdatasync", &real);
-	return suffer(fd) ? -1 : real(fd);
+	find_real("fdatasync", &real);
+	return inject_fault(fd) ? -1 : real(fd);
 }
 
 EXPORT int syncfs(int fd)
 {
 	int (*real)(int);
 
-	find("syncfs", &real);
-	return suffer(fd) ? -1 : real(fd);
+	find_real("syncfs", &real);
+	return inject_fault(fd) ? -1 : real(fd);
 }
 
 EXPORT int sync_file_range(int fd, off64_t offset, off64_t len, unsigned flags)
@@ -114,9 +129,9 @@ EXPORT int sync_file_range(int fd, off64_t offset, off64_t len, unsigned flags)
 		SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WAIT_AFTER;
 	int (*real)(int, off64_t, off64_t, unsigned);
 
-	find("sync_file_range", &real);
-	/* One that only starts the writing is a hint. */
-	return (flags & waits) != 0 && suffer(fd)
+	find_real("sync_file_range", &real);
+	/* Without a wait flag, the call only starts writeback. */
+	return (flags & waits) != 0 && inject_fault(fd)
 		       ? -1
 		       : real(fd, offset, len, flags);
 }
@@ -124,13 +139,13 @@ EXPORT int sync_file_range(int fd, off64_t offset, off64_t len, unsigned flags)
 EXPORT ssize_t write(int fd, const void *bytes, size_t len)
 {
 	ssize_t (*real)(int, const void *, size_t);
-	int before = errno;
+	int saved_errno = errno;
 
-	if (look() == STATE_FULL && path_has(fd, ".sst")) {
+	if (read_fault() == FAULT_ENOSPC && path_has(fd, ".sst")) {
 		errno = ENOSPC;
 		return -1;
 	}
-	errno = before;
-	find("write", &real);
+	errno = saved_errno;
+	find_real("write", &real);
 	return real(fd, bytes, len);
 }

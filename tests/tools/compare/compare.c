@@ -1,21 +1,23 @@
 /*
- * Makes the same calls on two directories, and compares what comes of them.
+ * A differential test: runs the same system calls on a reference file system
+ * and on the mount, and compares the results. It must run as root.
  *
- *   compare [-n SEQUENCES] [-S SEED] [-t SECONDS] [-m STEP] [-x CALL]... [-v]
- *           LOCAL MOUNT
+ *    compare [-n SEQUENCES] [-S SEED] [-t SECONDS] [-m STEP] [-x CALL]... [-v]
+ *            LOCAL MOUNT
  *
- * LOCAL is on a file system that is known to be right. First each STEP-th call
- * of the matrix (compare_matrix.c) is made, 0: none; then random sequences, the
- * n-th with the seed SEED + n, until there were so many or the time is over.
- * At least a tenth of both is made however long it takes. -x leaves all calls
- * of that name out.
+ *    LOCAL  a directory on the reference file system
+ *    -m     first run every STEP-th call of matrix.c (default: 0, none)
+ *    -n     number of random sequences; sequence i uses the seed SEED + i
+ *    -t     time limit; a tenth of the matrix and of the sequences always runs
+ *    -x     skip all calls with this name
+ *    -v     print the seed of each sequence
  *
- * After each call result, errno and what it read are compared, in most
- * sequences also the attributes of what it was about; after each sequence the
- * whole tree. The first difference ends it: the seed and the shortest sequence
- * of calls that shows the difference are printed.
+ * The return value, errno and data are compared after each call, and in most
+ * sequences also the attributes of the affected files. The whole tree is
+ * compared after each sequence. At the first difference, the program prints the
+ * seed and a minimised sequence that reproduces it, and stops.
  *
- * Exit status: 0 no difference, 1 a difference, 2 could not be done.
+ * Exit status: 0 no difference, 1 a difference, 2 error.
  * Thread: main.
  */
 #include "tests/tools/compare/compare.h"
@@ -38,7 +40,7 @@ enum {
 	SEQUENCES_MAX = 10 * 1000 * 1000,
 	SECONDS_MAX = 7 * 24 * 3600,
 	DIFFERENCE_MAX = 4 * TEXT_MAX,
-	LEAST = 10, /* A part of what was asked for is made in any case. */
+	MIN_SHARE = 10, /* One part in this many runs despite the time limit. */
 };
 
 #define NS_PER_S ((uint64_t)1000000000)
@@ -52,13 +54,13 @@ struct compare {
 	uint64_t deadline_ns;
 	bool verbose;
 	bool excluded[OP_N];
-	uint64_t dirs_n; /* Names the directories of sequences. */
+	uint64_t dirs_n; /* Numbers the directory of each sequence. */
 	uint64_t calls_n;
 	uint64_t succeeded_n;
 	char difference[DIFFERENCE_MAX];
 };
 
-static int outside; /* The root directory of this program. */
+static int original_root; /* The original root directory. */
 
 /* ---- Directories of a sequence --------------------------------------- */
 
@@ -75,7 +77,7 @@ static int open_dir(int at, const char *path)
 void side_leave(void)
 {
 	op_as_root();
-	if (fchdir(outside) != 0 || chroot(".") != 0) {
+	if (fchdir(original_root) != 0 || chroot(".") != 0) {
 		tool_die(errno, "chroot");
 	}
 }
@@ -91,8 +93,9 @@ void side_enter(const struct side *side)
 }
 
 /*
- * The second directory is for paths that begin with "..". There is always
- * something in it, so that it cannot be removed.
+ * Creates the directories for one sequence. The outer one gives ".." a target
+ * inside the chroot. The inner one contains ".keep", so that no call can remove
+ * it.
  */
 static void side_begin(struct side *side, uint64_t number)
 {
@@ -117,7 +120,7 @@ static void side_begin(struct side *side, uint64_t number)
 	}
 }
 
-/* All that is in the directory; takes `fd`. */
+/* Removes the directory's contents recursively, and closes `fd`. */
 static void empty_dir(const char *where, int fd)
 {
 	DIR *dir = fdopendir(fd);
@@ -182,16 +185,16 @@ static const char *error_text(int error)
 	return error == 0 ? "success" : strerrorname_np(error);
 }
 
-static void differ(struct compare *c, const char *what, const char *local,
-		   const char *mount)
+static void record_difference(struct compare *c, const char *what,
+			      const char *local, const char *mount)
 {
 	(void)snprintf(c->difference, sizeof(c->difference),
-		       "%s\n  here:  %s\n  mount: %s", what, local, mount);
+		       "%s\n  local: %s\n  mount: %s", what, local, mount);
 }
 
-/* The first line in which they differ. */
-static void differ_lines(struct compare *c, const char *what, const char *local,
-			 const char *mount)
+/* Records the first line in which the two texts differ. */
+static void record_line_difference(struct compare *c, const char *what,
+				   const char *local, const char *mount)
 {
 	char lines[2][DIFFERENCE_MAX / 4];
 	size_t a = 0;
@@ -204,7 +207,7 @@ static void differ_lines(struct compare *c, const char *what, const char *local,
 		       (int)strcspn(local + a, "\n"), local + a);
 	(void)snprintf(lines[1], sizeof(lines[1]), "%.*s",
 		       (int)strcspn(mount + a, "\n"), mount + a);
-	differ(c, what, lines[0], lines[1]);
+	record_difference(c, what, lines[0], lines[1]);
 }
 
 static struct times *before_call(const struct sequence *s, const struct op *op,
@@ -214,25 +217,28 @@ static struct times *before_call(const struct sequence *s, const struct op *op,
 		return NULL;
 	}
 	side_enter(side);
-	return times_take(op, side);
+	return observe_times(op, side);
 }
 
-static void make_call(const struct op *op, struct side *side,
-		      struct result *out)
+static void run_on_side(const struct op *op, struct side *side,
+			struct result *out)
 {
 	side_enter(side);
 	op_run(op, side, out);
 }
 
-static void look_at(struct look *look, const struct op *op,
-		    const struct side *side, struct times *before)
+static void observe_side(struct observation *obs, const struct op *op,
+			 const struct side *side, struct times *before)
 {
-	look->used = 0;
+	obs->used = 0;
 	side_enter(side);
-	look_after(look, op, side, before);
+	observe_call(obs, op, side, before);
 }
 
-/* Others than those with O_PATH are compared: see compare_known.c. */
+/*
+ * Closes O_PATH descriptors of removed directories, on which the two sides are
+ * known to differ (see known.c).
+ */
 static void drop_removed_dirs(struct compare *c)
 {
 	struct stat st;
@@ -244,7 +250,7 @@ static void drop_removed_dirs(struct compare *c)
 		if (fd >= 0 && (fcntl(fd, F_GETFL) & O_PATH) != 0 &&
 		    fstat(fd, &st) == 0 && S_ISDIR(st.st_mode) &&
 		    st.st_nlink == 0) {
-			(void)close(fd); /* Nothing can be written to it. */
+			(void)close(fd); /* O_PATH: nothing to flush. */
 			(void)close(c->mount.fds[i]);
 			c->local.fds[i] = -1;
 			c->mount.fds[i] = -1;
@@ -252,12 +258,15 @@ static void drop_removed_dirs(struct compare *c)
 	}
 }
 
-/* Makes one call on both sides. False: they differ, see c->difference. */
+/*
+ * Runs one call on both sides. Returns false and sets c->difference if they
+ * differ.
+ */
 static bool call(struct compare *c, const struct sequence *s,
 		 const struct op *op, bool *succeeded)
 {
 	static struct result results[2];
-	static struct look looks[2];
+	static struct observation observations[2];
 	struct times *before[2];
 
 	*succeeded = false;
@@ -265,37 +274,42 @@ static bool call(struct compare *c, const struct sequence *s,
 		return true;
 	}
 	if (s->timed) {
-		look_wait_tick();
+		observe_wait_tick();
 	}
 	before[0] = before_call(s, op, &c->local);
 	before[1] = before_call(s, op, &c->mount);
-	make_call(op, &c->local, &results[0]);
-	make_call(op, &c->mount, &results[1]);
+	run_on_side(op, &c->local, &results[0]);
+	run_on_side(op, &c->mount, &results[1]);
 	c->calls_n++;
 	c->succeeded_n += results[0].error == 0 ? 1 : 0;
 	*succeeded = results[0].error == 0 || results[1].error == 0;
 	drop_removed_dirs(c);
 	if (s->observe) {
-		look_at(&looks[0], op, &c->local, before[0]);
-		look_at(&looks[1], op, &c->mount, before[1]);
+		observe_side(&observations[0], op, &c->local, before[0]);
+		observe_side(&observations[1], op, &c->mount, before[1]);
 	}
 	if (results[0].error != results[1].error) {
-		differ(c, "another error", error_text(results[0].error),
-		       error_text(results[1].error));
+		record_difference(c, "different errno",
+				  error_text(results[0].error),
+				  error_text(results[1].error));
 		return false;
 	}
 	if (strcmp(results[0].text, results[1].text) != 0) {
-		differ(c, "another result", results[0].text, results[1].text);
+		record_difference(c, "different result", results[0].text,
+				  results[1].text);
 		return false;
 	}
-	if (s->observe && strcmp(looks[0].text, looks[1].text) != 0) {
-		differ_lines(c, "another look", looks[0].text, looks[1].text);
+	if (s->observe &&
+	    strcmp(observations[0].text, observations[1].text) != 0) {
+		record_line_difference(c, "different attributes",
+				       observations[0].text,
+				       observations[1].text);
 		return false;
 	}
 	return true;
 }
 
-/* What is left of a sequence. */
+/* Compares the trees that a sequence left. Returns true if they are equal. */
 static bool compare_trees(struct compare *c)
 {
 	char *texts[2];
@@ -305,11 +319,12 @@ static bool compare_trees(struct compare *c)
 	side_leave();
 	close_slots(&c->local);
 	close_slots(&c->mount);
-	texts[0] = look_tree(&c->local);
-	texts[1] = look_tree(&c->mount);
+	texts[0] = observe_tree(&c->local);
+	texts[1] = observe_tree(&c->mount);
 	same = strcmp(texts[0], texts[1]) == 0;
 	if (!same) {
-		differ_lines(c, "another tree in the end", texts[0], texts[1]);
+		record_line_difference(c, "different final tree", texts[0],
+				       texts[1]);
 	}
 	free(texts[0]);
 	free(texts[1]);
@@ -336,8 +351,8 @@ static void end(struct compare *c)
 }
 
 /*
- * Runs a sequence. Returns how many of its calls were made before a difference
- * showed, s->n if it showed in the tree, or -1: there was none.
+ * Runs a sequence. Returns the number of calls up to the first difference, s->n
+ * if only the final trees differ, or -1 if nothing differs.
  */
 static long run(struct compare *c, const struct sequence *s)
 {
@@ -356,7 +371,7 @@ static long run(struct compare *c, const struct sequence *s)
 	return same ? -1 : (long)i;
 }
 
-/* ---- A difference ---------------------------------------------------- */
+/* ---- Reporting a difference ------------------------------------------ */
 
 static void drop(struct sequence *s, size_t at)
 {
@@ -366,8 +381,8 @@ static void drop(struct sequence *s, size_t at)
 }
 
 /*
- * Leaves out what is not needed to see a difference, whichever. Each round
- * makes it shorter, or is the last.
+ * Removes calls one at a time while some difference remains, until a whole pass
+ * removes none.
  */
 static void shrink(struct compare *c, struct sequence *s)
 {
@@ -379,13 +394,13 @@ static void shrink(struct compare *c, struct sequence *s)
 
 		again = false;
 		while (at > 0) {
-			long made;
+			long calls_n;
 
 			shorter = *s;
 			drop(&shorter, --at);
-			made = run(c, &shorter);
-			if (made >= 0) {
-				shorter.n = (size_t)made;
+			calls_n = run(c, &shorter);
+			if (calls_n >= 0) {
+				shorter.n = (size_t)calls_n;
 				*s = shorter;
 				again = true;
 				at = at < s->n ? at : s->n;
@@ -399,7 +414,7 @@ static void print_calls(const struct sequence *s)
 	char text[512];
 	size_t i;
 
-	printf("calls%s%s:\n", s->observe ? ", looked at" : "",
+	printf("calls%s%s:\n", s->observe ? ", observed" : "",
 	       s->timed ? ", timed" : "");
 	for (i = 0; i < s->n; i++) {
 		op_describe(&s->ops[i], text, sizeof(text));
@@ -407,34 +422,37 @@ static void print_calls(const struct sequence *s)
 	}
 }
 
-/* s differed after so many calls. */
-static void report(struct compare *c, struct sequence *s, long made)
+/* Shrinks and prints a sequence that differed after `calls_n` calls. */
+static void report(struct compare *c, struct sequence *s, long calls_n)
 {
 	long again;
 
-	printf("seed %" PRIu64 ": after %ld calls: %s\n", s->seed, made,
+	printf("seed %" PRIu64 ": after %ld calls: %s\n", s->seed, calls_n,
 	       c->difference);
-	s->n = (size_t)made;
+	s->n = (size_t)calls_n;
 	again = run(c, s);
 	if (again < 0) {
-		printf("not again: it does not depend on the calls alone\n");
+		printf("not reproducible: the calls alone do not cause it\n");
 	} else {
 		s->n = (size_t)again;
 		shrink(c, s);
-		printf("in short: %s\n", c->difference);
+		printf("minimised: %s\n", c->difference);
 	}
 	print_calls(s);
 }
 
-/* ---- All ------------------------------------------------------------- */
+/* ---- Main ------------------------------------------------------------ */
 
-/* Whether the n-th of so many may be left out because time is over. */
+/* Returns true if time is up and the minimum share of `of` items has run. */
 static bool is_late(const struct compare *c, uint64_t n, uint64_t of)
 {
-	return n >= of / LEAST && tool_now_ns() > c->deadline_ns;
+	return n >= of / MIN_SHARE && tool_now_ns() > c->deadline_ns;
 }
 
-/* Calls of the matrix from *next on, until one has changed something. */
+/*
+ * Creates the fixture and runs matrix calls from *next until one succeeds,
+ * because that call may have changed the fixture.
+ */
 static bool run_cells(struct compare *c, struct sequence *s, uint64_t *next)
 {
 	bool succeeded = false;
@@ -470,8 +488,8 @@ static int run_matrix(struct compare *c)
 			return 1;
 		}
 	}
-	printf("%" PRIu64 " of %" PRIu64 " calls on all kinds of names\n",
-	       next / c->step, (matrix_size() + c->step - 1) / c->step);
+	printf("%" PRIu64 " of %" PRIu64 " matrix calls\n", next / c->step,
+	       (matrix_size() + c->step - 1) / c->step);
 	return 0;
 }
 
@@ -479,17 +497,17 @@ static int run_random(struct compare *c)
 {
 	static struct sequence s;
 	uint64_t n;
-	long made;
+	long calls_n;
 
 	for (n = 0; n < c->sequences && !is_late(c, n, c->sequences); n++) {
-		sequence_make(&s, c->seed + n);
+		sequence_generate(&s, c->seed + n);
 		if (c->verbose) {
 			printf("seed %" PRIu64 "\n", s.seed);
 			(void)fflush(stdout);
 		}
-		made = run(c, &s);
-		if (made >= 0) {
-			report(c, &s, made);
+		calls_n = run(c, &s);
+		if (calls_n >= 0) {
+			report(c, &s, calls_n);
 			return 1;
 		}
 	}
@@ -500,12 +518,12 @@ static int run_random(struct compare *c)
 
 static int run_known(struct compare *c)
 {
-	unsigned wrong;
+	unsigned failures;
 
 	begin(c);
-	wrong = known_check(&c->local, &c->mount);
+	failures = known_check(&c->local, &c->mount);
 	end(c);
-	return wrong == 0 ? 0 : 1;
+	return failures == 0 ? 0 : 1;
 }
 
 static int run_all(struct compare *c)
@@ -518,8 +536,8 @@ static int run_all(struct compare *c)
 	if (rv == 0) {
 		rv = run_random(c);
 	}
-	printf("%" PRIu64 " calls on each, %" PRIu64 " succeeded\n", c->calls_n,
-	       c->succeeded_n);
+	printf("%" PRIu64 " calls on each side, %" PRIu64 " succeeded\n",
+	       c->calls_n, c->succeeded_n);
 	return rv;
 }
 
@@ -533,7 +551,7 @@ static void exclude(struct compare *c, const char *name)
 			return;
 		}
 	}
-	tool_die(0, "there is no call '%s'", name);
+	tool_die(0, "unknown call '%s'", name);
 }
 
 static _Noreturn void usage(void)
@@ -545,7 +563,7 @@ static _Noreturn void usage(void)
 int main(int argc, char **argv)
 {
 	static struct compare c = {
-		.local = {.name = "here"},
+		.local = {.name = "local"},
 		.mount = {.name = "mount"},
 		.sequences = 100,
 		.seed = 1,
@@ -581,10 +599,10 @@ int main(int argc, char **argv)
 		usage();
 	}
 	if (setgroups(0, NULL) != 0) {
-		tool_die(errno, "only root can be several users");
+		tool_die(errno, "compare must run as root");
 	}
 	c.deadline_ns = tool_now_ns() + seconds * NS_PER_S;
-	outside = open_dir(AT_FDCWD, "/");
+	original_root = open_dir(AT_FDCWD, "/");
 	c.local.root = open_dir(AT_FDCWD, argv[optind]);
 	c.mount.root = open_dir(AT_FDCWD, argv[optind + 1]);
 	return run_all(&c);

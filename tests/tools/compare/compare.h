@@ -1,14 +1,16 @@
 /*
- * Sequences of calls that are made on two directories side by side.
+ * Internal interface of compare, a differential test that runs the same system
+ * calls on a local file system and on the mount.
  *
- *   compare.c       runs them, shrinks the first one that differs
- *   compare_ops.c   what a call does, as a table
- *   compare_make.c  random calls
- *   compare_matrix.c  all calls on all kinds of names
- *   compare_look.c  what is seen of files, as text that can be compared
- *   compare_known.c differences that are meant
+ *    compare.c     runs sequences and shrinks the first one that differs
+ *    operations.c  executes and prints each kind of call
+ *    generate.c    generates random sequences
+ *    matrix.c      enumerates every call on every kind of name
+ *    observe.c     describes files as text that can be compared
+ *    known.c       lists and verifies the intended differences
  *
- * Thread: main; the calls change the user, side_enter() the root directory.
+ * Thread: main. Calls change the process's file system user ID, and
+ * side_enter() changes its root directory.
  */
 #pragma once
 
@@ -18,11 +20,11 @@
 #include <sys/stat.h>
 
 enum {
-	SLOTS_N = 4,         /* Descriptors that a sequence may hold open. */
-	SEQUENCE_MAX = 128,  /* Calls of a sequence. */
-	PATHS_BYTES = 65536, /* Of all paths of a sequence. */
+	SLOTS_N = 4,         /* Descriptors that a sequence can hold open. */
+	SEQUENCE_MAX = 128,  /* Calls in a sequence. */
+	PATHS_BYTES = 65536, /* Storage for the paths of a sequence. */
 	TEXT_MAX = 8192,
-	IO_MAX = 256 * 1024, /* Bytes of one read or write. */
+	IO_MAX = 256 * 1024, /* Bytes in one read or write. */
 };
 
 enum op_kind {
@@ -72,122 +74,128 @@ enum op_kind {
 	OP_N,
 };
 
-/* One call. Which of the fields it has says its row of the table. */
+/*
+ * One system call. The table in operations.c lists the fields that each kind
+ * uses.
+ */
 struct op {
 	enum op_kind kind;
 	int slot;
 	int slot2;
-	const char *path; /* NULL: it has none. */
+	const char *path; /* NULL if the call takes no path. */
 	const char *path2;
-	const char *name; /* Of an extended attribute. */
+	const char *name; /* The name of an extended attribute. */
 	int flags;
 	unsigned mode;
 	int64_t offset;
 	uint64_t len;
-	int times[2]; /* Kinds of times, see time_of(). */
+	int times[2]; /* Indices into the table in time_of(). */
 };
 
-/* How a sequence is run. */
+/* A sequence of calls and the options for running it. */
 struct sequence {
 	uint64_t seed;
-	bool observe; /* What a call may have changed is looked at each time. */
-	bool timed;   /* So is which of its times changed; the clock ticks. */
-	bool fifos;   /* There are such: no open(2) may wait. */
+	bool observe; /* Compare the affected files after each call. */
+	bool timed;   /* Also compare which timestamps each call changed. */
+	bool fifos;   /* FIFOs may exist, so open(2) must use O_NONBLOCK. */
 	size_t n;
 	struct op ops[SEQUENCE_MAX];
 	size_t paths_used;
 	char paths[PATHS_BYTES];
 };
 
-/* One of the two directories. */
+/* One of the two file systems being compared. */
 struct side {
 	const char *name;
-	int root;         /* Where the sequences make theirs. */
-	int outer;        /* While a sequence runs: its root directory. */
-	int dir;          /* And "w" in it, where its paths begin. */
-	int fds[SLOTS_N]; /* -1: closed. */
+	int root;         /* The directory given on the command line. */
+	int outer;        /* The chroot of the current sequence. */
+	int dir;          /* Its working directory, "w" in `outer`. */
+	int fds[SLOTS_N]; /* -1 if closed. */
 };
 
-/* What a call came to. */
+/* The result of a call. */
 struct result {
 	int error; /* errno, or 0. */
 	char text[TEXT_MAX];
 };
 
 /*
- * From now on paths begin in the side's directory, and none leads out of it;
- * and back to where the program began.
+ * side_enter() changes the root and working directories to the side's, so that
+ * no path can escape. side_leave() restores the original root.
  */
 void side_enter(const struct side *side);
 void side_leave(void);
 
-/* ---- compare_ops.c --------------------------------------------------- */
+/* ---- operations.c ---------------------------------------------------- */
 
 void op_run(const struct op *op, struct side *side, struct result *out);
-/* The call as text; a long path is cut. */
+/* Formats the call as text, abbreviating long paths. */
 void op_describe(const struct op *op, char *out, size_t size);
 const char *op_name(enum op_kind kind);
-/* The calls are made by root again, with the mask that programs begin with. */
+/* Makes root the calling user again, and restores the default umask. */
 void op_reset_process(void);
-/* What is not one of the calls is done by root. */
+/* Switch between root, for setup, and the user that the sequence selected. */
 void op_as_root(void);
 void op_as_caller(void);
 bool op_caller_is_root(void);
 
-/* ---- compare_make.c -------------------------------------------------- */
+/* ---- generate.c ------------------------------------------------------ */
 
-/* A path of n bytes through ".", and the NUL. */
+/* Writes a path of n bytes, padded with "./" components, and a NUL. */
 void path_fill(char *out, size_t n);
 
-/* A random sequence; it depends on the seed alone. */
-void sequence_make(struct sequence *s, uint64_t seed);
+/* Generates a random sequence that depends only on the seed. */
+void sequence_generate(struct sequence *s, uint64_t seed);
 
-/* ---- compare_matrix.c ------------------------------------------------ */
+/* ---- matrix.c -------------------------------------------------------- */
 
-/* The calls that make files of all kinds. */
+/* Sets `s` to the calls that create a file of every kind. */
 void matrix_fixture(struct sequence *s);
-/* How many calls there are to be made on them, and the n-th. */
+/* Return the number of calls in the matrix, and the call with this number. */
 uint64_t matrix_size(void);
 void matrix_cell(uint64_t number, struct op *out);
 
-/* ---- compare_look.c -------------------------------------------------- */
+/* ---- observe.c ------------------------------------------------------- */
 
-struct look {
+struct observation {
 	char text[TEXT_MAX];
 	size_t used;
 };
 
-void look_add(struct look *look, const char *format, ...)
+void observe_add(struct observation *obs, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
-/* Of attributes, without times that are as new as this program. */
-void look_stat(struct look *look, const struct stat *st);
+/* Appends the attributes, omitting timestamps taken from the current clock. */
+void observe_stat(struct observation *obs, const struct stat *st);
 
-/* Times of what a call may change, before it. */
+/* The timestamps of the files that a call may change, taken before it. */
 struct times;
 
-struct times *times_take(const struct op *op, const struct side *side);
-/* What is to be seen of these afterwards; `before` may be NULL; frees it. */
-void look_after(struct look *look, const struct op *op, const struct side *side,
-		struct times *before);
-
+struct times *observe_times(const struct op *op, const struct side *side);
 /*
- * All that is in the directory, in the order of names: a line each. The caller
- * frees it.
+ * Appends the state of the files that the call may have changed. If `before` is
+ * not NULL, also appends which timestamps changed, and frees `before`.
  */
-char *look_tree(const struct side *side);
-
-/* Waits until the clock that files are stamped with has moved. */
-void look_wait_tick(void);
-
-/* ---- compare_known.c ------------------------------------------------- */
+void observe_call(struct observation *obs, const struct op *op,
+		  const struct side *side, struct times *before);
 
 /*
- * Whether the call is one whose result is meant to differ in the state that the
- * local side is in: it is then left out.
+ * Returns a description of the side's whole tree, one line per name in sorted
+ * order. The caller frees it.
+ */
+char *observe_tree(const struct side *side);
+
+/* Waits until the clock used for file timestamps has advanced. */
+void observe_wait_tick(void);
+
+/* ---- known.c --------------------------------------------------------- */
+
+/*
+ * Returns true if the call would hit an intended difference, given the state of
+ * the local side. Such calls are skipped.
  */
 bool known_to_differ(const struct op *op, const struct side *local);
 /*
- * Shows that each of the differences exists, and prints them. Both sides are in
- * an empty directory. Returns how many of them do not exist (any more).
+ * Reproduces and prints each intended difference. Both sides must be in an
+ * empty directory. Returns the number that could not be reproduced.
  */
 unsigned known_check(struct side *local, struct side *mount);

@@ -1,12 +1,12 @@
 /*
- * Which calls are made.
+ * Generates random sequences of system calls for compare.
  *
- * Random ones: names are few and mostly such that exist by then, as far as the
- * one who makes them can know without making the calls. Nothing depends on what
- * a call came to, so that calls may be left out of a sequence and the others
- * stay what they are.
+ * Paths are drawn from a few names, preferring those that earlier calls
+ * probably created. Generation never depends on the result of a call, so calls
+ * can be removed from a sequence without changing the others.
  *
- * Not made are the calls whose results are meant to differ: compare_known.c.
+ * Calls with intended differences (known.c) are not generated, or are skipped
+ * when the sequence runs.
  *
  * Thread: main.
  */
@@ -22,57 +22,57 @@
 #include "tests/tools/tool.h"
 
 enum {
-	LIKELY_MAX = 24, /* Paths that may exist. */
+	LIKELY_MAX = 24, /* Remembered paths that probably exist. */
 	SHORT_PATH = 320,
 	NAME_MAX_BYTES = 255,
 	LONG_PATH_MAX = 4100,
-	USER = 1000, /* Besides root. */
+	USER = 1000, /* A non-root user ID. */
 	LENGTH_MIN = 10,
 	LENGTH_MAX = 60,
 };
 
 #define N(array) (sizeof(array) / sizeof((array)[0]))
 
-struct maker {
+struct generator {
 	struct sequence *s;
 	uint64_t random;
 	unsigned likely_n;
 	char likely[LIKELY_MAX][SHORT_PATH];
 };
 
-static uint64_t below(struct maker *m, uint64_t limit)
+static uint64_t random_below(struct generator *g, uint64_t limit)
 {
-	return (tool_random(&m->random) >> 11) % limit;
+	return (tool_random(&g->random) >> 11) % limit;
 }
 
-static bool chance(struct maker *m, unsigned percent)
+static bool chance(struct generator *g, unsigned percent)
 {
-	return below(m, 100) < percent;
+	return random_below(g, 100) < percent;
 }
 
-static int pick(struct maker *m, const int *values, size_t n)
+static int pick(struct generator *g, const int *values, size_t n)
 {
-	return values[below(m, n)];
+	return values[random_below(g, n)];
 }
 
-#define PICK(m, values) pick(m, values, N(values))
+#define PICK(g, values) pick(g, values, N(values))
 
 /* ---- Paths ----------------------------------------------------------- */
 
-static const char *keep_path(struct sequence *s, const char *path)
+static const char *store_path(struct sequence *s, const char *path)
 {
 	size_t len = strlen(path) + 1;
 	char *kept = s->paths + s->paths_used;
 
 	if (len > sizeof(s->paths) - s->paths_used) {
-		return "a"; /* Many long ones: this one is not. */
+		return "a"; /* Out of storage: use a short path. */
 	}
 	memcpy(kept, path, len);
 	s->paths_used += len;
 	return kept;
 }
 
-/* A name of n bytes. */
+/* Returns a name of n bytes in a static buffer. */
 static const char *long_name(size_t n)
 {
 	static char name[NAME_MAX_BYTES + 2];
@@ -103,7 +103,7 @@ static const char *long_path(size_t n)
 	return path;
 }
 
-static const char *any_name(struct maker *m)
+static const char *random_name(struct generator *g)
 {
 	static const char *const names[] = {"a", "b", "c", "d"};
 	static const char *const odd[] = {
@@ -111,37 +111,38 @@ static const char *any_name(struct maker *m)
 		"new\nline", "*",     "a.b",        "\xc3\xa4",
 	};
 
-	if (chance(m, 92)) {
-		return names[below(m, N(names))];
+	if (chance(g, 92)) {
+		return names[random_below(g, N(names))];
 	}
-	if (chance(m, 70)) {
-		return odd[below(m, N(odd))];
+	if (chance(g, 70)) {
+		return odd[random_below(g, N(odd))];
 	}
-	return long_name(NAME_MAX_BYTES + (chance(m, 40) ? 1 : 0));
+	return long_name(NAME_MAX_BYTES + (chance(g, 40) ? 1 : 0));
 }
 
-static void any_likely(struct maker *m, char out[SHORT_PATH])
+static void random_likely_path(struct generator *g, char out[SHORT_PATH])
 {
-	if (m->likely_n == 0) {
-		(void)snprintf(out, SHORT_PATH, "%s", any_name(m));
+	if (g->likely_n == 0) {
+		(void)snprintf(out, SHORT_PATH, "%s", random_name(g));
 	} else {
 		(void)snprintf(out, SHORT_PATH, "%s",
-			       m->likely[below(m, m->likely_n)]);
+			       g->likely[random_below(g, g->likely_n)]);
 	}
 }
 
-static void make_likely(struct maker *m, const char *path)
+static void remember_path(struct generator *g, const char *path)
 {
-	unsigned at = m->likely_n < LIKELY_MAX ? m->likely_n++
-					       : (unsigned)below(m, LIKELY_MAX);
+	unsigned at = g->likely_n < LIKELY_MAX
+			      ? g->likely_n++
+			      : (unsigned)random_below(g, LIKELY_MAX);
 
 	if (strlen(path) < SHORT_PATH) {
-		memcpy(m->likely[at], path, strlen(path) + 1);
+		memcpy(g->likely[at], path, strlen(path) + 1);
 	}
 }
 
-/* Another way to write a path. */
-static void decorate(struct maker *m, char path[SHORT_PATH + 64])
+/* Adds components such as ".", ".." or extra slashes to the path. */
+static void decorate(struct generator *g, char path[SHORT_PATH + 64])
 {
 	static const char *const forms[] = {
 		"%s/",     "%s/.",  "%s/..",   "%s//",
@@ -152,58 +153,60 @@ static void decorate(struct maker *m, char path[SHORT_PATH + 64])
 
 	memcpy(plain, path, SHORT_PATH);
 	plain[SHORT_PATH - 1] = '\0';
-	/* NOLINTNEXTLINE(clang-diagnostic-format-nonliteral): of these. */
-	(void)snprintf(path, SHORT_PATH + 64, forms[below(m, N(forms))], plain);
+	/* NOLINTNEXTLINE(clang-diagnostic-format-nonliteral): from forms[]. */
+	(void)snprintf(path, SHORT_PATH + 64, forms[random_below(g, N(forms))],
+		       plain);
 }
 
-static const char *odd_path(struct maker *m)
+static const char *odd_path(struct generator *g)
 {
 	static const char *const paths[] = {"",    "..",   ".",    "/",
 					    "./",  "../x", "/w/a", "../../w/b",
 					    "//w", "/x"};
 
-	if (chance(m, 80)) {
-		return paths[below(m, N(paths))];
+	if (chance(g, 80)) {
+		return paths[random_below(g, N(paths))];
 	}
-	return long_path(4093 + below(m, 6));
+	return long_path(4093 + random_below(g, 6));
 }
 
-/* A path; `is_new`: rather one that does not exist yet. */
-static const char *any_path(struct maker *m, bool is_new)
+/* Returns a random path, preferring one that does not exist if `is_new`. */
+static const char *random_path(struct generator *g, bool is_new)
 {
 	char path[SHORT_PATH + 64];
 	char dir[SHORT_PATH];
 
-	if (chance(m, 2)) {
-		return keep_path(m->s, odd_path(m));
+	if (chance(g, 2)) {
+		return store_path(g->s, odd_path(g));
 	}
-	any_likely(m, dir);
-	if (chance(m, is_new ? 20 : 75)) {
+	random_likely_path(g, dir);
+	if (chance(g, is_new ? 20 : 75)) {
 		(void)snprintf(path, sizeof(path), "%s", dir);
-	} else if (chance(m, 50) || strlen(dir) > 200) {
-		(void)snprintf(path, sizeof(path), "%s", any_name(m));
+	} else if (chance(g, 50) || strlen(dir) > 200) {
+		(void)snprintf(path, sizeof(path), "%s", random_name(g));
 	} else {
-		(void)snprintf(path, sizeof(path), "%s/%s", dir, any_name(m));
+		(void)snprintf(path, sizeof(path), "%s/%s", dir,
+			       random_name(g));
 		path[SHORT_PATH - 1] = '\0';
 	}
-	if (chance(m, 7)) {
-		decorate(m, path);
+	if (chance(g, 7)) {
+		decorate(g, path);
 	}
-	return keep_path(m->s, path);
+	return store_path(g->s, path);
 }
 
-static const char *any_target(struct maker *m)
+static const char *random_target(struct generator *g)
 {
 	static const char *const targets[] = {
 		"a", "b", "a/b",   "./c", "../w/b", "/nowhere",
 		"",  ".", "b/a/c", "..",  "/w/a",   "../..",
 	};
 
-	if (chance(m, 3)) {
-		return keep_path(m->s, long_path(4094 + below(m, 4)));
+	if (chance(g, 3)) {
+		return store_path(g->s, long_path(4094 + random_below(g, 4)));
 	}
-	return chance(m, 60) ? targets[below(m, N(targets))]
-			     : any_path(m, false);
+	return chance(g, 60) ? targets[random_below(g, N(targets))]
+			     : random_path(g, false);
 }
 
 /* ---- Numbers --------------------------------------------------------- */
@@ -217,31 +220,34 @@ static const int sizes[] = {0,     1,     3,     100,   2047,   2048,
 			    16385, 32768, 40000, 70000, 131072, 131073};
 static const int users[] = {0, 0, USER, USER + 1, -1, -1};
 
-static uint64_t any_len(struct maker *m)
+static uint64_t random_len(struct generator *g)
 {
-	return chance(m, 60) ? below(m, 300) : (uint64_t)PICK(m, sizes);
+	return chance(g, 60) ? random_below(g, 300) : (uint64_t)PICK(g, sizes);
 }
 
-static int64_t any_offset(struct maker *m)
+static int64_t random_offset(struct generator *g)
 {
-	if (chance(m, 97)) {
-		return (int64_t)any_len(m);
+	if (chance(g, 97)) {
+		return (int64_t)random_len(g);
 	}
-	/* Beyond what a file may have on either side, or none at all. */
-	return chance(m, 50) ? -1 : INT64_MAX - (int64_t)below(m, 3);
+	/* Negative, or beyond the maximum file size of both sides. */
+	return chance(g, 50) ? -1 : INT64_MAX - (int64_t)random_below(g, 3);
 }
 
-static int any_slot(struct maker *m)
+static int random_slot(struct generator *g)
 {
-	/* Mostly the first two. */
-	return (int)(chance(m, 80) ? below(m, 2) : below(m, SLOTS_N));
+	/*
+	 * Prefer the first two slots, so that calls often share a descriptor.
+	 */
+	return (int)(chance(g, 80) ? random_below(g, 2)
+				   : random_below(g, SLOTS_N));
 }
 
 /* ---- Calls ----------------------------------------------------------- */
 
-static void make_open(struct maker *m, struct op *op)
+static void generate_open(struct generator *g, struct op *op)
 {
-	static const int ways[] = {O_RDONLY, O_WRONLY, O_RDWR, O_RDWR};
+	static const int access_modes[] = {O_RDONLY, O_WRONLY, O_RDWR, O_RDWR};
 	static const struct {
 		int flag;
 		unsigned percent;
@@ -252,37 +258,37 @@ static void make_open(struct maker *m, struct op *op)
 	};
 	size_t i;
 
-	op->flags = PICK(m, ways);
+	op->flags = PICK(g, access_modes);
 	for (i = 0; i < N(flags); i++) {
-		op->flags |= chance(m, flags[i].percent) ? flags[i].flag : 0;
+		op->flags |= chance(g, flags[i].percent) ? flags[i].flag : 0;
 	}
-	if (m->s->fifos) {
+	if (g->s->fifos) {
 		op->flags |= O_NONBLOCK;
 	}
-	op->path = any_path(m, (op->flags & O_CREAT) != 0 && chance(m, 50));
-	op->mode = (unsigned)(chance(m, 60) ? 0644 : PICK(m, modes));
+	op->path = random_path(g, (op->flags & O_CREAT) != 0 && chance(g, 50));
+	op->mode = (unsigned)(chance(g, 60) ? 0644 : PICK(g, modes));
 	if ((op->flags & O_CREAT) != 0) {
-		make_likely(m, op->path);
+		remember_path(g, op->path);
 	}
 }
 
-static void make_new(struct maker *m, struct op *op)
+static void generate_create(struct generator *g, struct op *op)
 {
 	static const int types[] = {S_IFIFO, S_IFSOCK, S_IFREG, 0};
 
-	op->path = any_path(m, true);
-	op->mode = (unsigned)(chance(m, 70) ? 0755 : PICK(m, dir_modes));
+	op->path = random_path(g, true);
+	op->mode = (unsigned)(chance(g, 70) ? 0755 : PICK(g, dir_modes));
 	if (op->kind == OP_MKNOD) {
-		op->mode = (unsigned)PICK(m, modes) |
-			   (unsigned)(m->s->fifos ? PICK(m, types) : S_IFREG);
+		op->mode = (unsigned)PICK(g, modes) |
+			   (unsigned)(g->s->fifos ? PICK(g, types) : S_IFREG);
 	}
 	if (op->kind == OP_SYMLINK) {
-		op->path2 = any_target(m);
+		op->path2 = random_target(g);
 	}
-	make_likely(m, op->path);
+	remember_path(g, op->path);
 }
 
-static void make_two(struct maker *m, struct op *op)
+static void generate_two_paths(struct generator *g, struct op *op)
 {
 	static const int renames[] = {0,
 				      0,
@@ -294,46 +300,46 @@ static void make_two(struct maker *m, struct op *op)
 				      8};
 	static const int links[] = {0, 0, AT_SYMLINK_FOLLOW, 1};
 
-	op->path = any_path(m, false);
-	op->path2 = any_path(m, chance(m, 70));
-	op->flags = op->kind == OP_RENAME ? PICK(m, renames) : PICK(m, links);
-	make_likely(m, op->path2);
+	op->path = random_path(g, false);
+	op->path2 = random_path(g, chance(g, 70));
+	op->flags = op->kind == OP_RENAME ? PICK(g, renames) : PICK(g, links);
+	remember_path(g, op->path2);
 }
 
-static void make_path(struct maker *m, struct op *op)
+static void generate_path_call(struct generator *g, struct op *op)
 {
 	static const int accesses[] = {F_OK, R_OK, W_OK, X_OK, R_OK | W_OK, 99};
 
-	op->path = any_path(m, false);
-	op->mode = (unsigned)PICK(m, modes);
-	op->len = any_len(m);
-	op->offset = any_offset(m);
-	op->flags = op->kind == OP_ACCESS ? PICK(m, accesses) : 0;
+	op->path = random_path(g, false);
+	op->mode = (unsigned)PICK(g, modes);
+	op->len = random_len(g);
+	op->offset = random_offset(g);
+	op->flags = op->kind == OP_ACCESS ? PICK(g, accesses) : 0;
 	if (op->kind == OP_READLINK) {
-		op->len = chance(m, 80) ? 4096 : below(m, 4);
+		op->len = chance(g, 80) ? 4096 : random_below(g, 4);
 	}
 }
 
-static void make_owner(struct maker *m, struct op *op)
+static void generate_chown(struct generator *g, struct op *op)
 {
-	op->slot = any_slot(m);
-	op->path = op->kind == OP_FCHOWN ? NULL : any_path(m, false);
-	op->offset = PICK(m, users);
-	op->len = (uint64_t)PICK(m, users);
+	op->slot = random_slot(g);
+	op->path = op->kind == OP_FCHOWN ? NULL : random_path(g, false);
+	op->offset = PICK(g, users);
+	op->len = (uint64_t)PICK(g, users);
 }
 
-static void make_times(struct maker *m, struct op *op)
+static void generate_utimens(struct generator *g, struct op *op)
 {
-	op->slot = any_slot(m);
-	op->path = op->kind == OP_FUTIMENS ? NULL : any_path(m, false);
-	op->flags = op->kind == OP_UTIMENS && chance(m, 40)
+	op->slot = random_slot(g);
+	op->path = op->kind == OP_FUTIMENS ? NULL : random_path(g, false);
+	op->flags = op->kind == OP_UTIMENS && chance(g, 40)
 			    ? AT_SYMLINK_NOFOLLOW
 			    : 0;
-	op->times[0] = (int)below(m, 7);
-	op->times[1] = (int)below(m, 7);
+	op->times[0] = (int)random_below(g, 7);
+	op->times[1] = (int)random_below(g, 7);
 }
 
-static void make_xattr(struct maker *m, struct op *op)
+static void generate_xattr(struct generator *g, struct op *op)
 {
 	static const char *const names[] = {
 		"user.a", "user.b", "user.a", "user.c.d", "trusted.t",
@@ -342,99 +348,123 @@ static void make_xattr(struct maker *m, struct op *op)
 	static const int flags[] = {0, 0, XATTR_CREATE, XATTR_REPLACE, 3, 4};
 	bool is_slot = op->kind == OP_FGETXATTR || op->kind == OP_FSETXATTR;
 
-	op->slot = any_slot(m);
-	op->path = is_slot ? NULL : any_path(m, false);
-	op->name = chance(m, 90) ? names[below(m, N(names))]
-				 : odd[below(m, N(odd))];
-	if (chance(m, 3)) {
-		op->name = keep_path(m->s, long_name(NAME_MAX_BYTES + 1));
+	op->slot = random_slot(g);
+	op->path = is_slot ? NULL : random_path(g, false);
+	op->name = chance(g, 90) ? names[random_below(g, N(names))]
+				 : odd[random_below(g, N(odd))];
+	if (chance(g, 3)) {
+		op->name = store_path(g->s, long_name(NAME_MAX_BYTES + 1));
 	}
-	op->flags = PICK(m, flags);
-	op->mode = (unsigned)below(m, 256);
-	/* More would not fit into an inode of ext4, and more never does. */
-	op->len = chance(m, 95) ? below(m, 500) : 65537;
+	op->flags = PICK(g, flags);
+	op->mode = (unsigned)random_below(g, 256);
+	/*
+	 * Either small enough for ext4 to store, or over the limit of every
+	 * file system.
+	 */
+	op->len = chance(g, 95) ? random_below(g, 500) : 65537;
 	if (op->kind == OP_GETXATTR || op->kind == OP_FGETXATTR ||
 	    op->kind == OP_LISTXATTR) {
-		op->len = chance(m, 80) ? 4096 : below(m, 20);
+		op->len = chance(g, 80) ? 4096 : random_below(g, 20);
 	}
 }
 
-static void make_io(struct maker *m, struct op *op)
+static void generate_io(struct generator *g, struct op *op)
 {
 	static const int whences[] = {SEEK_SET, SEEK_CUR, SEEK_END, 9};
 
-	op->slot = any_slot(m);
-	op->slot2 = any_slot(m);
-	op->mode = (unsigned)below(m, 256);
-	op->len = any_len(m);
-	op->offset = any_offset(m);
+	op->slot = random_slot(g);
+	op->slot2 = random_slot(g);
+	op->mode = (unsigned)random_below(g, 256);
+	op->len = random_len(g);
+	op->offset = random_offset(g);
 	if (op->kind == OP_LSEEK) {
-		op->flags = PICK(m, whences);
-		/* How far one may go is the file system's business. */
-		op->offset = (int64_t)any_len(m);
-		op->offset -= chance(m, 20) ? 200 : 0;
+		op->flags = PICK(g, whences);
+		/* The maximum offset depends on the file system. */
+		op->offset = (int64_t)random_len(g);
+		op->offset -= chance(g, 20) ? 200 : 0;
 	} else if (op->kind == OP_FSYNC) {
-		op->flags = (int)below(m, 2);
+		op->flags = (int)random_below(g, 2);
 	} else if (op->kind == OP_FCHMOD) {
-		op->mode = (unsigned)PICK(m, modes);
+		op->mode = (unsigned)PICK(g, modes);
 	}
 }
 
-static void make_process(struct maker *m, struct op *op)
+static void generate_process_call(struct generator *g, struct op *op)
 {
 	static const int masks[] = {022, 0, 077, 0777, 02};
 	static const int ids[] = {0, 0, USER, USER + 1};
 
-	op->mode = (unsigned)(op->kind == OP_UMASK ? PICK(m, masks)
-						   : PICK(m, ids));
+	op->mode = (unsigned)(op->kind == OP_UMASK ? PICK(g, masks)
+						   : PICK(g, ids));
 }
 
 static const struct {
-	void (*make)(struct maker *m, struct op *op);
+	void (*generate)(struct generator *g, struct op *op);
 	unsigned weight;
-} makers[OP_N] = {
-	[OP_ACCESS] = {make_path, 1},       [OP_CHMOD] = {make_path, 3},
-	[OP_CHOWN] = {make_owner, 2},       [OP_CLOSE] = {make_io, 6},
-	[OP_COPY_RANGE] = {make_io, 1},     [OP_DUP] = {make_io, 2},
-	[OP_FALLOCATE] = {make_io, 2},      [OP_FCHMOD] = {make_io, 1},
-	[OP_FCHOWN] = {make_owner, 1},      [OP_FGETXATTR] = {make_xattr, 1},
-	[OP_FSETXATTR] = {make_xattr, 1},   [OP_FSTAT] = {make_io, 3},
-	[OP_FSYNC] = {make_io, 1},          [OP_FTRUNCATE] = {make_io, 4},
-	[OP_FUTIMENS] = {make_times, 1},    [OP_GETXATTR] = {make_xattr, 2},
-	[OP_LCHOWN] = {make_owner, 1},      [OP_LINK] = {make_two, 6},
-	[OP_LISTXATTR] = {make_xattr, 1},   [OP_LSEEK] = {make_io, 3},
-	[OP_LSTAT] = {make_path, 2},        [OP_MKDIR] = {make_new, 8},
-	[OP_MKNOD] = {make_new, 2},         [OP_OPEN] = {make_open, 20},
-	[OP_PREAD] = {make_io, 4},          [OP_PWRITE] = {make_io, 6},
-	[OP_READ] = {make_io, 4},           [OP_READDIR] = {make_path, 2},
-	[OP_READDIR_SLOT] = {make_io, 1},   [OP_READLINK] = {make_path, 2},
-	[OP_REMOVEXATTR] = {make_xattr, 1}, [OP_RENAME] = {make_two, 12},
-	[OP_RMDIR] = {make_path, 5},        [OP_SETXATTR] = {make_xattr, 3},
-	[OP_STAT] = {make_path, 3},         [OP_STATVFS] = {make_path, 1},
-	[OP_SYMLINK] = {make_new, 6},       [OP_TRUNCATE] = {make_path, 3},
-	[OP_UMASK] = {make_process, 1},     [OP_UNLINK] = {make_path, 8},
-	[OP_USER] = {make_process, 2},      [OP_UTIMENS] = {make_times, 3},
-	[OP_WRITE] = {make_io, 8},
+} generators[OP_N] = {
+	[OP_ACCESS] = {generate_path_call, 1},
+	[OP_CHMOD] = {generate_path_call, 3},
+	[OP_CHOWN] = {generate_chown, 2},
+	[OP_CLOSE] = {generate_io, 6},
+	[OP_COPY_RANGE] = {generate_io, 1},
+	[OP_DUP] = {generate_io, 2},
+	[OP_FALLOCATE] = {generate_io, 2},
+	[OP_FCHMOD] = {generate_io, 1},
+	[OP_FCHOWN] = {generate_chown, 1},
+	[OP_FGETXATTR] = {generate_xattr, 1},
+	[OP_FSETXATTR] = {generate_xattr, 1},
+	[OP_FSTAT] = {generate_io, 3},
+	[OP_FSYNC] = {generate_io, 1},
+	[OP_FTRUNCATE] = {generate_io, 4},
+	[OP_FUTIMENS] = {generate_utimens, 1},
+	[OP_GETXATTR] = {generate_xattr, 2},
+	[OP_LCHOWN] = {generate_chown, 1},
+	[OP_LINK] = {generate_two_paths, 6},
+	[OP_LISTXATTR] = {generate_xattr, 1},
+	[OP_LSEEK] = {generate_io, 3},
+	[OP_LSTAT] = {generate_path_call, 2},
+	[OP_MKDIR] = {generate_create, 8},
+	[OP_MKNOD] = {generate_create, 2},
+	[OP_OPEN] = {generate_open, 20},
+	[OP_PREAD] = {generate_io, 4},
+	[OP_PWRITE] = {generate_io, 6},
+	[OP_READ] = {generate_io, 4},
+	[OP_READDIR] = {generate_path_call, 2},
+	[OP_READDIR_SLOT] = {generate_io, 1},
+	[OP_READLINK] = {generate_path_call, 2},
+	[OP_REMOVEXATTR] = {generate_xattr, 1},
+	[OP_RENAME] = {generate_two_paths, 12},
+	[OP_RMDIR] = {generate_path_call, 5},
+	[OP_SETXATTR] = {generate_xattr, 3},
+	[OP_STAT] = {generate_path_call, 3},
+	[OP_STATVFS] = {generate_path_call, 1},
+	[OP_SYMLINK] = {generate_create, 6},
+	[OP_TRUNCATE] = {generate_path_call, 3},
+	[OP_UMASK] = {generate_process_call, 1},
+	[OP_UNLINK] = {generate_path_call, 8},
+	[OP_USER] = {generate_process_call, 2},
+	[OP_UTIMENS] = {generate_utimens, 3},
+	[OP_WRITE] = {generate_io, 8},
 };
 
-static enum op_kind any_kind(struct maker *m)
+static enum op_kind random_kind(struct generator *g)
 {
 	unsigned sum = 0;
 	unsigned at;
 	int i;
 
 	for (i = 0; i < OP_N; i++) {
-		sum += makers[i].weight;
+		sum += generators[i].weight;
 	}
-	at = (unsigned)below(m, sum);
-	for (i = 0; at >= makers[i].weight; i++) {
-		at -= makers[i].weight;
+	at = (unsigned)random_below(g, sum);
+	for (i = 0; at >= generators[i].weight; i++) {
+		at -= generators[i].weight;
 	}
 	return (enum op_kind)i;
 }
 
-/* An empty sequence of that seed. */
-static void begin(struct sequence *s, uint64_t seed)
+/* Initialises an empty sequence. */
+static void sequence_init(struct sequence *s, uint64_t seed)
 {
 	s->seed = seed;
 	s->observe = true;
@@ -452,26 +482,26 @@ static struct op *add_op(struct sequence *s, enum op_kind kind)
 	return op;
 }
 
-void sequence_make(struct sequence *s, uint64_t seed)
+void sequence_generate(struct sequence *s, uint64_t seed)
 {
-	struct maker m = {
+	struct generator g = {
 		.s = s,
 		.random = seed * UINT64_C(0x9e3779b97f4a7c15) + 1,
 	};
 	size_t length;
 
-	begin(s, seed);
-	if (m.random == 0) {
-		m.random = 1;
+	sequence_init(s, seed);
+	if (g.random == 0) {
+		g.random = 1;
 	}
-	s->observe = chance(&m, 60);
-	s->timed = s->observe && chance(&m, 30);
-	s->fifos = chance(&m, 30);
-	length = LENGTH_MIN + below(&m, LENGTH_MAX - LENGTH_MIN);
+	s->observe = chance(&g, 60);
+	s->timed = s->observe && chance(&g, 30);
+	s->fifos = chance(&g, 30);
+	length = LENGTH_MIN + random_below(&g, LENGTH_MAX - LENGTH_MIN);
 	while (s->n < length) {
-		enum op_kind kind = any_kind(&m);
+		enum op_kind kind = random_kind(&g);
 		struct op *op = add_op(s, kind);
 
-		makers[kind].make(&m, op);
+		generators[kind].generate(&g, op);
 	}
 }

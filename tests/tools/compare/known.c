@@ -1,9 +1,12 @@
 /*
- * Differences that are meant, with their reasons. None of these calls is made
- * in the sequences; here each is made, so that the list stays true.
+ * The intended differences between the mount and ext4, with their reasons.
  *
- * Besides, what compare_look.c does not look at; and reading, which changes no
- * time in the mount: the disk beside it is mounted with noatime.
+ * Sequences avoid these calls. known_check() runs each one instead, so that the
+ * list fails when it goes out of date.
+ *
+ * Two more differences are hidden elsewhere: observe.c omits some attributes,
+ * and the reference file system is mounted with noatime because reads never
+ * update timestamps on the mount.
  *
  * Thread: main.
  */
@@ -19,7 +22,7 @@
 
 #include "tests/tools/compare/compare.h"
 
-/* Each returns 0, or an errno; -1: it could not be prepared. */
+/* Each probe returns 0 or an errno, or -1 if its setup failed. */
 static int remove_open_dir(int *fd)
 {
 	if (mkdir("removed", 0755) != 0) {
@@ -41,7 +44,7 @@ static int removed_dir_chmod(void)
 	return rv;
 }
 
-/* A working directory is not open in the mount's eyes. */
+/* The daemon does not see a working directory as open. */
 static int removed_dir_stat(void)
 {
 	struct stat st;
@@ -60,7 +63,7 @@ static int make_device(void)
 	return mknod("device", S_IFCHR | 0600, makedev(1, 3)) == 0 ? 0 : errno;
 }
 
-static int make_unnamed(void)
+static int open_tmpfile(void)
 {
 	int fd = open(".", O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
 	int rv = fd >= 0 ? 0 : errno;
@@ -103,8 +106,8 @@ static int chown_nothing(void)
 	return rv;
 }
 
-/* 1: the bit is still there. */
-static int write_mark(void)
+/* Returns 1 if the set-group-ID bit survives the write. */
+static int write_setgid(void)
 {
 	int fd = open("mark", O_CREAT | O_WRONLY | O_CLOEXEC, 0600);
 	struct stat st = {.st_mode = 0};
@@ -124,7 +127,7 @@ static int write_mark(void)
 	return (st.st_mode & S_ISGID) != 0 ? 1 : 0;
 }
 
-/* 1: its mtime has not changed. */
+/* Returns 1 if the write leaves the FIFO's mtime unchanged. */
 static int write_fifo(void)
 {
 	const struct timespec old[2] = {{.tv_sec = 1}, {.tv_sec = 1}};
@@ -143,7 +146,7 @@ static int write_fifo(void)
 	return st.st_mtim.tv_sec == 1 ? 1 : 0;
 }
 
-/* 1: its mtime has changed once more, with no call in between. */
+/* Returns 1 if mtime changes again when the deferred truncate is committed. */
 static int truncate_open(void)
 {
 	struct stat before;
@@ -174,45 +177,41 @@ static const struct {
 	int local;
 	int mount;
 } known[] = {
-	{"fchmod(2) and the like on a directory that was removed",
-	 "there is nothing left that could have attributes", removed_dir_chmod,
-	 0, ESTALE},
-	{"stat(2) of a removed directory that is only the working directory, or "
-	 "of its O_PATH descriptor",
-	 "as in network file systems; of one that is open it works",
+	{"fchmod(2) and similar calls on a removed directory",
+	 "its inode no longer exists", removed_dir_chmod, 0, ESTALE},
+	{"stat(2) of a removed directory held only as a working directory or "
+	 "by O_PATH",
+	 "as on network file systems; it works if the directory is open",
 	 removed_dir_stat, 0, ESTALE},
-	{"devices",
-	 "they would be those of whatever machine the mount is on; it is nodev",
+	{"device nodes",
+	 "device numbers differ between machines, so the mount is nodev",
 	 make_device, 0, EOPNOTSUPP},
-	{"lseek(2) in a directory, but to its beginning",
-	 "positions are the file system's own; seekdir(3) takes those of "
-	 "telldir(3)",
+	{"lseek(2) in a directory, except to its start",
+	 "offsets are specific to the file system; use telldir(3) and "
+	 "seekdir(3)",
 	 seek_in_dir, EINVAL, 0},
-	{"chown(2) to nobody, of a file with a set-group-ID bit and of somebody "
-	 "else",
-	 "the kernel asks a FUSE file system only for what is to change",
+	{"chown(2) with -1, -1 on another user's set-group-ID file",
+	 "the kernel sends a FUSE file system only the attributes that change",
 	 chown_nothing, EPERM, 0},
-	{"write(2) by one of another group, to a file with a set-group-ID bit "
-	 "that its group may not execute",
-	 "it is no real set-group-ID bit, and FUSE leaves it alone", write_mark,
-	 0, 1},
+	{"write(2) from outside the group to a set-group-ID file without group "
+	 "execute permission",
+	 "the bit grants no privilege there, and FUSE does not clear it",
+	 write_setgid, 0, 1},
 	{"lseek(2) beyond 16 TiB",
-	 "that is the end of ext4; here it is write(2) that says EFBIG",
+	 "that is the limit of ext4; on the mount, write(2) fails with EFBIG",
 	 seek_far, EINVAL, 0},
-	{"the times of a FIFO that is written to",
-	 "the bytes never come by a file system, and nor do the times",
-	 write_fifo, 0, 1},
-	{"the times of a file that open(2) has truncated",
-	 "others see it empty, and since when, once it is written, closed or "
-	 "synced: see handle.h",
+	{"the timestamps of a FIFO after a write",
+	 "FIFO writes never reach the file system", write_fifo, 0, 1},
+	{"the timestamps of a file that open(2) has truncated",
+	 "the truncate is deferred until the file is written, closed or synced",
 	 truncate_open, 0, 1},
-	{"O_TMPFILE", "FUSE of this version has no such request", make_unnamed,
-	 0, EOPNOTSUPP},
+	{"O_TMPFILE", "this version of FUSE has no request for it",
+	 open_tmpfile, 0, EOPNOTSUPP},
 };
 
 unsigned known_check(struct side *local, struct side *mount)
 {
-	unsigned wrong = 0;
+	unsigned failures = 0;
 	size_t i;
 
 	for (i = 0; i < sizeof(known) / sizeof(known[0]); i++) {
@@ -225,16 +224,19 @@ unsigned known_check(struct side *local, struct side *mount)
 		printf("known difference: %s: %s\n", known[i].what,
 		       known[i].why);
 		if (found[0] != known[i].local || found[1] != known[i].mount) {
-			printf("  but here it is %s, in the mount %s\n",
+			printf("  not reproduced: local %s, mount %s\n",
 			       strerrorname_np(found[0]),
 			       strerrorname_np(found[1]));
-			wrong++;
+			failures++;
 		}
 	}
-	return wrong;
+	return failures;
 }
 
-/* What its descriptor is on matters. */
+/*
+ * Returns true if the call is known to differ on a descriptor with these
+ * attributes.
+ */
 static bool differs_on(const struct op *op, const struct stat *st)
 {
 	switch (op->kind) {

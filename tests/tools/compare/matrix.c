@@ -1,8 +1,9 @@
 /*
- * Files of all kinds, and all calls on all ways to name them.
+ * The exhaustive part of compare: a fixture with a file of every kind, and a
+ * matrix of every call on every way of naming those files.
  *
- * A cell is one call on one name, or on two. What has no path is called on each
- * of the descriptors that the files were opened with.
+ * A cell of the matrix is one call on one path, on a pair of paths, or on one
+ * of the fixture's descriptors.
  *
  * Thread: main.
  */
@@ -23,7 +24,7 @@
 static char path_4095[4095 + 1];
 static char path_4096[4096 + 1];
 
-/* All of these are made, in this order. */
+/* The calls that create the fixture, in order. */
 static const struct op fixture[] = {
 	{.kind = OP_OPEN,
 	 .slot = 0,
@@ -103,7 +104,7 @@ static const char *const paths[] = {
 	path_4096,
 };
 
-/* Each on every path. */
+/* Calls that run on every path. */
 static const struct op on_path[] = {
 	{.kind = OP_ACCESS, .flags = F_OK},
 	{.kind = OP_ACCESS, .flags = X_OK},
@@ -174,7 +175,7 @@ static const struct op on_path[] = {
 	{.kind = OP_UTIMENS, .times = {3, 4}, .flags = AT_SYMLINK_NOFOLLOW},
 };
 
-/* Each on every pair of paths. */
+/* Calls that run on every pair of paths. */
 static const struct op on_two[] = {
 	{.kind = OP_RENAME},
 	{.kind = OP_RENAME, .flags = RENAME_NOREPLACE},
@@ -183,7 +184,7 @@ static const struct op on_two[] = {
 	{.kind = OP_LINK, .flags = AT_SYMLINK_FOLLOW},
 };
 
-/* Each on every descriptor, and copies from each to each. */
+/* Calls that run on every descriptor. */
 static const struct op on_slot[] = {
 	{.kind = OP_READ, .len = 50},
 	{.kind = OP_READ, .len = 0},

@@ -1,11 +1,12 @@
 /*
- * What is seen of files, as text that is the same for equal files.
+ * Describes files as text that is identical for equivalent files on different
+ * file systems.
  *
- * Left out, because file systems may have it as they like: the size of a
- * directory, blocks, the block size, the device. Inode numbers are not
- * compared, but whether two names have the same one is. Times that were set to
- * something are compared; of others that they are of now, and, where that is
- * asked for, whether a call changed them.
+ * It omits what each file system may choose freely: directory sizes, block
+ * counts, block size and device. Inode numbers are replaced by serial numbers,
+ * which still show hard links. Explicitly set timestamps are printed. Those
+ * taken from the clock are not, but timed sequences report whether a call
+ * changed them.
  *
  * Thread: main.
  */
@@ -26,50 +27,52 @@
 #include "tests/tools/tool.h"
 
 enum {
-	PLACES_N = 6, /* Two paths, their directories, two descriptors. */
+	PLACES_N = 6, /* Two paths, their parents, two descriptors. */
 	DEPTH_MAX = 64,
 	NAMES_MAX = 1024,
 	INODES_MAX = 1024,
 	PATH_BYTES = 4096,
-	/* What is older was set by a call, what is newer made just now. */
+	/*
+	 * Older timestamps were set explicitly. Newer ones are from the clock.
+	 */
 	OLD_SECONDS = 1500000000,
 };
 
-void look_add(struct look *look, const char *format, ...)
+void observe_add(struct observation *obs, const char *format, ...)
 {
 	va_list args;
 	int n;
 
 	va_start(args, format);
-	n = vsnprintf(look->text + look->used, sizeof(look->text) - look->used,
+	n = vsnprintf(obs->text + obs->used, sizeof(obs->text) - obs->used,
 		      format, args);
 	va_end(args);
-	if (n < 0 || (size_t)n >= sizeof(look->text) - look->used) {
-		tool_die(0, "more to be seen than expected");
+	if (n < 0 || (size_t)n >= sizeof(obs->text) - obs->used) {
+		tool_die(0, "the observation is too long");
 	}
-	look->used += (size_t)n;
+	obs->used += (size_t)n;
 }
 
-static void add_time(struct look *look, const char *name,
+static void add_time(struct observation *obs, const char *name,
 		     const struct timespec *time)
 {
 	if (time->tv_sec < OLD_SECONDS) {
-		look_add(look, " %s %" PRId64 ".%09ld", name,
-			 (int64_t)time->tv_sec, time->tv_nsec);
+		observe_add(obs, " %s %" PRId64 ".%09ld", name,
+			    (int64_t)time->tv_sec, time->tv_nsec);
 	}
 }
 
-void look_stat(struct look *look, const struct stat *st)
+void observe_stat(struct observation *obs, const struct stat *st)
 {
-	look_add(look, "mode %o uid %u gid %u nlink %u", st->st_mode,
-		 st->st_uid, st->st_gid, (unsigned)st->st_nlink);
+	observe_add(obs, "mode %o uid %u gid %u nlink %u", st->st_mode,
+		    st->st_uid, st->st_gid, (unsigned)st->st_nlink);
 	if (!S_ISDIR(st->st_mode)) {
-		look_add(look, " size %" PRId64, (int64_t)st->st_size);
+		observe_add(obs, " size %" PRId64, (int64_t)st->st_size);
 	}
-	add_time(look, "atime", &st->st_atim);
-	add_time(look, "mtime", &st->st_mtim);
+	add_time(obs, "atime", &st->st_atim);
+	add_time(obs, "mtime", &st->st_mtim);
 	if (st->st_ctim.tv_sec < OLD_SECONDS) {
-		look_add(look, " ctime is old");
+		observe_add(obs, " ctime is old");
 	}
 }
 
@@ -80,7 +83,7 @@ struct times {
 	struct stat at[PLACES_N];
 };
 
-/* The directory that holds what the path names. */
+/* Writes the path of the parent directory to `out`. */
 static void parent_of(const char *path, char out[PATH_BYTES + 8])
 {
 	size_t len = strlen(path);
@@ -100,19 +103,22 @@ static void parent_of(const char *path, char out[PATH_BYTES + 8])
 }
 
 /*
- * What the mount has folded it publishes now and not in a moment: that would
- * change times once more. See compare_known.c.
+ * Commits the mount's deferred creates and truncates now. A later commit would
+ * change timestamps during another call (see known.c).
  */
-static void publish(const struct side *side)
+static void commit_deferred(const struct side *side)
 {
 	unsigned i;
 
 	for (i = 0; i < SLOTS_N; i++) {
-		(void)fsync(side->fds[i]); /* Of some kinds it cannot be. */
+		(void)fsync(side->fds[i]); /* Fails on some file types. */
 	}
 }
 
-/* 0, or -1 with errno. Symbolic links themselves are looked at. */
+/*
+ * Gets the attributes of one of the PLACES_N files, without following a final
+ * symbolic link. Returns 0, or -1 with errno set.
+ */
 static int stat_place(const struct op *op, const struct side *side,
 		      unsigned place, struct stat *st)
 {
@@ -134,7 +140,7 @@ static int stat_place(const struct op *op, const struct side *side,
 	return stat(parent, st);
 }
 
-struct times *times_take(const struct op *op, const struct side *side)
+struct times *observe_times(const struct op *op, const struct side *side)
 {
 	struct times *times = calloc(1, sizeof(*times));
 	unsigned i;
@@ -142,7 +148,7 @@ struct times *times_take(const struct op *op, const struct side *side)
 	if (times == NULL) {
 		tool_die(ENOMEM, "times");
 	}
-	publish(side);
+	commit_deferred(side);
 	for (i = 0; i < PLACES_N; i++) {
 		times->seen[i] = stat_place(op, side, i, &times->at[i]) == 0;
 	}
@@ -154,21 +160,22 @@ static bool differs(const struct timespec *a, const struct timespec *b)
 	return a->tv_sec != b->tv_sec || a->tv_nsec != b->tv_nsec;
 }
 
-static void add_changed(struct look *look, const struct stat *before,
+static void add_changed(struct observation *obs, const struct stat *before,
 			const struct stat *after)
 {
 	if (before->st_ino != after->st_ino) {
-		look_add(look, " another");
+		observe_add(obs, " replaced");
 		return;
 	}
-	look_add(look, "%s%s%s",
-		 differs(&before->st_atim, &after->st_atim) ? " atime!" : "",
-		 differs(&before->st_mtim, &after->st_mtim) ? " mtime!" : "",
-		 differs(&before->st_ctim, &after->st_ctim) ? " ctime!" : "");
+	observe_add(obs, "%s%s%s",
+		    differs(&before->st_atim, &after->st_atim) ? " atime!" : "",
+		    differs(&before->st_mtim, &after->st_mtim) ? " mtime!" : "",
+		    differs(&before->st_ctim, &after->st_ctim) ? " ctime!"
+							       : "");
 }
 
-void look_after(struct look *look, const struct op *op, const struct side *side,
-		struct times *before)
+void observe_call(struct observation *obs, const struct op *op,
+		  const struct side *side, struct times *before)
 {
 	static const char *const names[PLACES_N] = {
 		"path",          "its directory", "path 2",
@@ -178,28 +185,28 @@ void look_after(struct look *look, const struct op *op, const struct side *side,
 	unsigned i;
 
 	if (before != NULL) {
-		publish(side);
+		commit_deferred(side);
 	}
 	for (i = 0; i < PLACES_N; i++) {
-		look_add(look, "%s: ", names[i]);
+		observe_add(obs, "%s: ", names[i]);
 		if (stat_place(op, side, i, &st) != 0) {
-			look_add(look, "%s\n", strerrorname_np(errno));
+			observe_add(obs, "%s\n", strerrorname_np(errno));
 			continue;
 		}
-		look_stat(look, &st);
+		observe_stat(obs, &st);
 		if (before != NULL && before->seen[i]) {
-			add_changed(look, &before->at[i], &st);
+			add_changed(obs, &before->at[i], &st);
 		}
-		look_add(look, "\n");
+		observe_add(obs, "\n");
 	}
 	free(before);
 }
 
 /*
- * Files are stamped with a clock that ticks every few milliseconds: only after
- * that can a change be told from none.
+ * File timestamps come from a coarse clock that ticks every few milliseconds. A
+ * change within the same tick would be invisible.
  */
-void look_wait_tick(void)
+void observe_wait_tick(void)
 {
 	struct timespec begin;
 	struct timespec now;
@@ -217,11 +224,11 @@ void look_wait_tick(void)
 struct tree {
 	FILE *out;
 	size_t inodes_n;
-	uint64_t inodes[INODES_MAX]; /* In the order in which they were seen. */
+	uint64_t inodes[INODES_MAX]; /* In order of first appearance. */
 };
 
-/* A number that is the same for equal trees. */
-static size_t number_of(struct tree *t, uint64_t ino)
+/* Maps an inode number to a serial number that is equal in equal trees. */
+static size_t serial_number(struct tree *t, uint64_t ino)
 {
 	size_t i;
 
@@ -280,7 +287,7 @@ static void print_target(struct tree *t, int dir, const char *name)
 	}
 }
 
-/* Names and sums of the values of `user.` and `trusted.`, sorted. */
+/* Prints the sorted extended attributes: name, length and last byte. */
 static void print_xattrs(struct tree *t, int dir, const char *name)
 {
 	char path[PATH_BYTES + 64];
@@ -310,11 +317,11 @@ static void print_xattrs(struct tree *t, int dir, const char *name)
 static void print_one(struct tree *t, int dir, const char *path,
 		      const char *name, const struct stat *st)
 {
-	struct look look = {.used = 0};
+	struct observation obs = {.used = 0};
 
-	look_stat(&look, st);
+	observe_stat(&obs, st);
 	(void)fprintf(t->out, "%s/%s: inode %zu %s", path, name,
-		      number_of(t, st->st_ino), look.text);
+		      serial_number(t, st->st_ino), obs.text);
 	if (S_ISREG(st->st_mode)) {
 		print_contents(t, dir, name);
 	} else if (S_ISLNK(st->st_mode)) {
@@ -343,11 +350,11 @@ static size_t read_names(DIR *dir, char *names[NAMES_MAX])
 	return n;
 }
 
-/* Takes `fd`. */
+/* Prints the directory recursively, and closes `fd`. */
 static void print_dir(struct tree *t, int fd, const char *path, uint64_t parent)
 {
 	char *names[NAMES_MAX];
-	char below[PATH_BYTES];
+	char child[PATH_BYTES];
 	struct stat up;
 	struct stat st;
 	DIR *dir = fdopendir(fd);
@@ -374,21 +381,21 @@ static void print_dir(struct tree *t, int fd, const char *path, uint64_t parent)
 			print_one(t, fd, path, names[i], &st);
 		}
 		if (rv == 0 && S_ISDIR(st.st_mode)) {
-			if (snprintf(below, sizeof(below), "%s/%s", path,
-				     names[i]) >= (int)sizeof(below)) {
+			if (snprintf(child, sizeof(child), "%s/%s", path,
+				     names[i]) >= (int)sizeof(child)) {
 				tool_die(0, "a tree deeper than expected");
 			}
 			print_dir(t,
 				  openat(fd, names[i],
 					 O_RDONLY | O_DIRECTORY | O_CLOEXEC),
-				  below, up.st_ino);
+				  child, up.st_ino);
 		}
 		free(names[i]);
 	}
 	(void)closedir(dir);
 }
 
-char *look_tree(const struct side *side)
+char *observe_tree(const struct side *side)
 {
 	struct tree t = {.inodes_n = 0};
 	struct stat up;

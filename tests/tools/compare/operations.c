@@ -1,5 +1,8 @@
 /*
- * The calls, as a table: what each does, and how it is written down.
+ * Executes each kind of system call that compare uses, and formats calls and
+ * their results as text. One table maps each kind to its function and
+ * arguments.
+ *
  * Thread: main.
  */
 #include <dirent.h>
@@ -20,13 +23,13 @@
 #include "tests/tools/tool.h"
 
 enum {
-	NAMES_MAX = 256, /* Of a directory that is listed. */
+	NAMES_MAX = 256, /* Entries in a directory listing. */
 	XATTR_NAMES_MAX = 4096,
 	XATTR_VALUE_MAX = 65536,
 	DEFAULT_UMASK = 022,
 };
 
-/* Which fields of struct op a call has. */
+/* The fields of struct op that a call uses. */
 enum {
 	HAS_PATH = 1 << 0,
 	HAS_PATH2 = 1 << 1,
@@ -43,10 +46,10 @@ enum {
 
 static uint8_t buffer[IO_MAX];
 
-static void say(struct result *r, const char *format, ...)
+static void result_printf(struct result *r, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 
-static void say(struct result *r, const char *format, ...)
+static void result_printf(struct result *r, const char *format, ...)
 {
 	size_t used = strlen(r->text);
 	va_list args;
@@ -56,12 +59,15 @@ static void say(struct result *r, const char *format, ...)
 	va_end(args);
 }
 
-/* What a call returned: as errno, or as a number that is shown. */
-static int64_t judge(struct result *r, int64_t value)
+/*
+ * Records errno if `value` is negative, or the value if it is positive. Returns
+ * `value`.
+ */
+static int64_t record(struct result *r, int64_t value)
 {
 	r->error = value < 0 ? errno : 0;
 	if (value > 0) {
-		say(r, "%" PRId64, value);
+		result_printf(r, "%" PRId64, value);
 	}
 	return value;
 }
@@ -71,13 +77,15 @@ static int fd_of(const struct side *side, int slot)
 	return side->fds[slot];
 }
 
-/* Puts a descriptor, or -1, in the place of what was there. */
-static void keep(struct side *side, int slot, int fd, struct result *r)
+/*
+ * Stores `fd`, which may be -1, in a slot and closes the previous descriptor.
+ */
+static void set_slot(struct side *side, int slot, int fd, struct result *r)
 {
 	int error = fd < 0 ? errno : 0;
 
 	if (side->fds[slot] >= 0 && close(side->fds[slot]) != 0) {
-		say(r, " close: %s", strerrorname_np(errno));
+		result_printf(r, " close: %s", strerrorname_np(errno));
 	}
 	side->fds[slot] = fd;
 	r->error = error;
@@ -94,14 +102,15 @@ static uint64_t hash(const uint8_t *bytes, size_t len)
 	return sum;
 }
 
-static void say_bytes(struct result *r, int64_t len)
+static void record_bytes(struct result *r, int64_t len)
 {
-	if (judge(r, len) > 0) {
-		say(r, " bytes %016" PRIx64, hash(buffer, (size_t)len));
+	if (record(r, len) > 0) {
+		result_printf(r, " bytes %016" PRIx64,
+			      hash(buffer, (size_t)len));
 	}
 }
 
-/* Bytes that tell where they are from. */
+/* Fills the buffer with a pattern that depends on the call and the position. */
 static void fill(const struct op *o)
 {
 	uint64_t i;
@@ -116,50 +125,51 @@ static void fill(const struct op *o)
 static void run_access(const struct op *o, struct side *side, struct result *r)
 {
 	(void)side;
-	(void)judge(r, access(o->path, o->flags));
+	(void)record(r, access(o->path, o->flags));
 }
 
 static void run_link(const struct op *o, struct side *side, struct result *r)
 {
 	(void)side;
-	(void)judge(r, linkat(AT_FDCWD, o->path, AT_FDCWD, o->path2, o->flags));
+	(void)record(r,
+		     linkat(AT_FDCWD, o->path, AT_FDCWD, o->path2, o->flags));
 }
 
 static void run_mkdir(const struct op *o, struct side *side, struct result *r)
 {
 	(void)side;
-	(void)judge(r, mkdir(o->path, o->mode));
+	(void)record(r, mkdir(o->path, o->mode));
 }
 
 static void run_mknod(const struct op *o, struct side *side, struct result *r)
 {
 	(void)side;
-	(void)judge(r, mknod(o->path, o->mode, 0));
+	(void)record(r, mknod(o->path, o->mode, 0));
 }
 
 static void run_rename(const struct op *o, struct side *side, struct result *r)
 {
 	(void)side;
-	(void)judge(r, renameat2(AT_FDCWD, o->path, AT_FDCWD, o->path2,
-				 (unsigned)o->flags));
+	(void)record(r, renameat2(AT_FDCWD, o->path, AT_FDCWD, o->path2,
+				  (unsigned)o->flags));
 }
 
 static void run_rmdir(const struct op *o, struct side *side, struct result *r)
 {
 	(void)side;
-	(void)judge(r, rmdir(o->path));
+	(void)record(r, rmdir(o->path));
 }
 
 static void run_symlink(const struct op *o, struct side *side, struct result *r)
 {
 	(void)side;
-	(void)judge(r, symlink(o->path2, o->path));
+	(void)record(r, symlink(o->path2, o->path));
 }
 
 static void run_unlink(const struct op *o, struct side *side, struct result *r)
 {
 	(void)side;
-	(void)judge(r, unlink(o->path));
+	(void)record(r, unlink(o->path));
 }
 
 static int compare_names(const void *a, const void *b)
@@ -167,8 +177,8 @@ static int compare_names(const void *a, const void *b)
 	return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-/* The names in a directory, sorted, with their types; closes it. */
-static void list(DIR *dir, struct result *r)
+/* Records the directory's sorted names and types, and closes it. */
+static void record_listing(DIR *dir, struct result *r)
 {
 	char *names[NAMES_MAX];
 	const struct dirent *entry;
@@ -176,7 +186,7 @@ static void list(DIR *dir, struct result *r)
 	size_t i;
 
 	if (dir == NULL) {
-		(void)judge(r, -1);
+		(void)record(r, -1);
 		return;
 	}
 	errno = 0;
@@ -190,7 +200,7 @@ static void list(DIR *dir, struct result *r)
 	(void)closedir(dir);
 	qsort(names, n, sizeof(names[0]), compare_names);
 	for (i = 0; i < n; i++) {
-		say(r, " %s", names[i]);
+		result_printf(r, " %s", names[i]);
 		free(names[i]);
 	}
 }
@@ -198,7 +208,7 @@ static void list(DIR *dir, struct result *r)
 static void run_readdir(const struct op *o, struct side *side, struct result *r)
 {
 	(void)side;
-	list(opendir(o->path), r);
+	record_listing(opendir(o->path), r);
 }
 
 static void run_readdir_slot(const struct op *o, struct side *side,
@@ -214,7 +224,7 @@ static void run_readdir_slot(const struct op *o, struct side *side,
 		(void)close(fd);
 	}
 	errno = error;
-	list(dir, r);
+	record_listing(dir, r);
 }
 
 static void run_readlink(const struct op *o, struct side *side,
@@ -223,14 +233,14 @@ static void run_readlink(const struct op *o, struct side *side,
 	ssize_t n = readlink(o->path, (char *)buffer, (size_t)o->len);
 
 	(void)side;
-	if (judge(r, n) > 0) {
-		say(r, " '%.*s'", (int)n, (const char *)buffer);
+	if (record(r, n) > 0) {
+		result_printf(r, " '%.*s'", (int)n, (const char *)buffer);
 	}
 }
 
 /* ---- Attributes ------------------------------------------------------ */
 
-/* The kinds of times that are set; the numbers are those of op.times. */
+/* Returns the timestamp that a value of op.times stands for. */
 static struct timespec time_of(int kind)
 {
 	static const struct timespec times[] = {
@@ -240,7 +250,7 @@ static struct timespec time_of(int kind)
 		{1000000000, 123456789},
 		{1234567890, 999999999},
 		{-1, 500000000},
-		{2000, 1000000000}, /* No such nanosecond. */
+		{2000, 1000000000}, /* Invalid nanoseconds. */
 	};
 
 	return times[(size_t)kind % (sizeof(times) / sizeof(times[0]))];
@@ -249,31 +259,31 @@ static struct timespec time_of(int kind)
 static void run_chmod(const struct op *o, struct side *side, struct result *r)
 {
 	(void)side;
-	(void)judge(r, chmod(o->path, o->mode));
+	(void)record(r, chmod(o->path, o->mode));
 }
 
-/* The owner is the offset, the group the length; -1 leaves it. */
+/* `offset` holds the owner and `len` the group. -1 leaves either unchanged. */
 static void run_chown(const struct op *o, struct side *side, struct result *r)
 {
 	(void)side;
-	(void)judge(r, chown(o->path, (uid_t)o->offset, (gid_t)o->len));
+	(void)record(r, chown(o->path, (uid_t)o->offset, (gid_t)o->len));
 }
 
 static void run_lchown(const struct op *o, struct side *side, struct result *r)
 {
 	(void)side;
-	(void)judge(r, lchown(o->path, (uid_t)o->offset, (gid_t)o->len));
+	(void)record(r, lchown(o->path, (uid_t)o->offset, (gid_t)o->len));
 }
 
 static void run_fchmod(const struct op *o, struct side *side, struct result *r)
 {
-	(void)judge(r, fchmod(fd_of(side, o->slot), o->mode));
+	(void)record(r, fchmod(fd_of(side, o->slot), o->mode));
 }
 
 static void run_fchown(const struct op *o, struct side *side, struct result *r)
 {
-	(void)judge(r, fchown(fd_of(side, o->slot), (uid_t)o->offset,
-			      (gid_t)o->len));
+	(void)record(r, fchown(fd_of(side, o->slot), (uid_t)o->offset,
+			       (gid_t)o->len));
 }
 
 static void run_utimens(const struct op *o, struct side *side, struct result *r)
@@ -282,7 +292,7 @@ static void run_utimens(const struct op *o, struct side *side, struct result *r)
 					  time_of(o->times[1])};
 
 	(void)side;
-	(void)judge(r, utimensat(AT_FDCWD, o->path, times, o->flags));
+	(void)record(r, utimensat(AT_FDCWD, o->path, times, o->flags));
 }
 
 static void run_futimens(const struct op *o, struct side *side,
@@ -291,16 +301,16 @@ static void run_futimens(const struct op *o, struct side *side,
 	const struct timespec times[2] = {time_of(o->times[0]),
 					  time_of(o->times[1])};
 
-	(void)judge(r, futimens(fd_of(side, o->slot), times));
+	(void)record(r, futimens(fd_of(side, o->slot), times));
 }
 
-static void say_stat(struct result *r, int rv, const struct stat *st)
+static void record_stat(struct result *r, int rv, const struct stat *st)
 {
-	struct look look = {.used = 0};
+	struct observation obs = {.used = 0};
 
-	if (judge(r, rv) == 0) {
-		look_stat(&look, st);
-		say(r, "%s", look.text);
+	if (record(r, rv) == 0) {
+		observe_stat(&obs, st);
+		result_printf(r, "%s", obs.text);
 	}
 }
 
@@ -309,7 +319,7 @@ static void run_stat(const struct op *o, struct side *side, struct result *r)
 	struct stat st;
 
 	(void)side;
-	say_stat(r, stat(o->path, &st), &st);
+	record_stat(r, stat(o->path, &st), &st);
 }
 
 static void run_lstat(const struct op *o, struct side *side, struct result *r)
@@ -317,39 +327,40 @@ static void run_lstat(const struct op *o, struct side *side, struct result *r)
 	struct stat st;
 
 	(void)side;
-	say_stat(r, lstat(o->path, &st), &st);
+	record_stat(r, lstat(o->path, &st), &st);
 }
 
 static void run_fstat(const struct op *o, struct side *side, struct result *r)
 {
 	struct stat st;
 
-	say_stat(r, fstat(fd_of(side, o->slot), &st), &st);
+	record_stat(r, fstat(fd_of(side, o->slot), &st), &st);
 }
 
-/* How much there is differs; that it makes sense must hold on each. */
+/* The sizes differ between file systems, so only their sanity is compared. */
 static void run_statvfs(const struct op *o, struct side *side, struct result *r)
 {
 	struct statvfs v;
 
 	(void)side;
-	if (judge(r, statvfs(o->path, &v)) != 0) {
+	if (record(r, statvfs(o->path, &v)) != 0) {
 		return;
 	}
-	say(r, "name %lu%s%s%s%s", v.f_namemax,
-	    v.f_bsize == 0 || v.f_frsize == 0 ? " no block size" : "",
-	    v.f_bfree > v.f_blocks || v.f_bavail > v.f_bfree ? " free space"
-							     : "",
-	    v.f_ffree > v.f_files || v.f_favail > v.f_ffree ? " free inodes"
-							    : "",
-	    v.f_blocks == 0 ? " no blocks" : "");
+	result_printf(
+		r, "name %lu%s%s%s%s", v.f_namemax,
+		v.f_bsize == 0 || v.f_frsize == 0 ? " no block size" : "",
+		v.f_bfree > v.f_blocks || v.f_bavail > v.f_bfree ? " free space"
+								 : "",
+		v.f_ffree > v.f_files || v.f_favail > v.f_ffree ? " free inodes"
+								: "",
+		v.f_blocks == 0 ? " no blocks" : "");
 }
 
 static void run_truncate(const struct op *o, struct side *side,
 			 struct result *r)
 {
 	(void)side;
-	(void)judge(r, truncate(o->path, o->offset));
+	(void)record(r, truncate(o->path, o->offset));
 }
 
 static void run_umask(const struct op *o, struct side *side, struct result *r)
@@ -359,10 +370,10 @@ static void run_umask(const struct op *o, struct side *side, struct result *r)
 	(void)umask(o->mode);
 }
 
-static unsigned caller; /* Who makes the calls: a user and a group. */
+static unsigned caller; /* The user and group ID of the calls. */
 
-/* What sets them says nothing, and cannot fail for root. */
-static void become(unsigned user)
+/* setfsuid() and setfsgid() report no errors, and cannot fail for root. */
+static void set_fs_user(unsigned user)
 {
 	(void)setfsuid(0);
 	(void)setfsgid(user);
@@ -376,12 +387,12 @@ bool op_caller_is_root(void)
 
 void op_as_root(void)
 {
-	become(0);
+	set_fs_user(0);
 }
 
 void op_as_caller(void)
 {
-	become(caller);
+	set_fs_user(caller);
 }
 
 static void run_user(const struct op *o, struct side *side, struct result *r)
@@ -389,13 +400,13 @@ static void run_user(const struct op *o, struct side *side, struct result *r)
 	(void)side;
 	(void)r;
 	caller = o->mode;
-	become(caller);
+	set_fs_user(caller);
 }
 
 void op_reset_process(void)
 {
 	caller = 0;
-	become(caller);
+	set_fs_user(caller);
 	(void)umask(DEFAULT_UMASK);
 }
 
@@ -405,14 +416,14 @@ static void run_getxattr(const struct op *o, struct side *side,
 			 struct result *r)
 {
 	(void)side;
-	say_bytes(r, lgetxattr(o->path, o->name, buffer, (size_t)o->len));
+	record_bytes(r, lgetxattr(o->path, o->name, buffer, (size_t)o->len));
 }
 
 static void run_fgetxattr(const struct op *o, struct side *side,
 			  struct result *r)
 {
-	say_bytes(r, fgetxattr(fd_of(side, o->slot), o->name, buffer,
-			       (size_t)o->len));
+	record_bytes(r, fgetxattr(fd_of(side, o->slot), o->name, buffer,
+				  (size_t)o->len));
 }
 
 static void run_setxattr(const struct op *o, struct side *side,
@@ -420,23 +431,23 @@ static void run_setxattr(const struct op *o, struct side *side,
 {
 	(void)side;
 	fill(o);
-	(void)judge(r, lsetxattr(o->path, o->name, buffer, (size_t)o->len,
-				 o->flags));
+	(void)record(r, lsetxattr(o->path, o->name, buffer, (size_t)o->len,
+				  o->flags));
 }
 
 static void run_fsetxattr(const struct op *o, struct side *side,
 			  struct result *r)
 {
 	fill(o);
-	(void)judge(r, fsetxattr(fd_of(side, o->slot), o->name, buffer,
-				 (size_t)o->len, o->flags));
+	(void)record(r, fsetxattr(fd_of(side, o->slot), o->name, buffer,
+				  (size_t)o->len, o->flags));
 }
 
 static void run_removexattr(const struct op *o, struct side *side,
 			    struct result *r)
 {
 	(void)side;
-	(void)judge(r, lremovexattr(o->path, o->name));
+	(void)record(r, lremovexattr(o->path, o->name));
 }
 
 static void run_listxattr(const struct op *o, struct side *side,
@@ -449,7 +460,7 @@ static void run_listxattr(const struct op *o, struct side *side,
 	size_t i;
 
 	(void)side;
-	if (judge(r, n) <= 0 || o->len == 0) {
+	if (record(r, n) <= 0 || o->len == 0) {
 		return;
 	}
 	for (at = 0; at < n && names_n < NAMES_MAX;
@@ -458,7 +469,7 @@ static void run_listxattr(const struct op *o, struct side *side,
 	}
 	qsort(names, names_n, sizeof(names[0]), compare_names);
 	for (i = 0; i < names_n; i++) {
-		say(r, " %s", names[i]);
+		result_printf(r, " %s", names[i]);
 	}
 }
 
@@ -466,7 +477,8 @@ static void run_listxattr(const struct op *o, struct side *side,
 
 static void run_open(const struct op *o, struct side *side, struct result *r)
 {
-	keep(side, o->slot, open(o->path, o->flags | O_CLOEXEC, o->mode), r);
+	set_slot(side, o->slot, open(o->path, o->flags | O_CLOEXEC, o->mode),
+		 r);
 }
 
 static void run_close(const struct op *o, struct side *side, struct result *r)
@@ -474,69 +486,69 @@ static void run_close(const struct op *o, struct side *side, struct result *r)
 	int fd = fd_of(side, o->slot);
 
 	side->fds[o->slot] = -1;
-	(void)judge(r, close(fd));
+	(void)record(r, close(fd));
 }
 
 static void run_dup(const struct op *o, struct side *side, struct result *r)
 {
-	keep(side, o->slot2, dup(fd_of(side, o->slot)), r);
+	set_slot(side, o->slot2, dup(fd_of(side, o->slot)), r);
 }
 
 static void run_read(const struct op *o, struct side *side, struct result *r)
 {
-	say_bytes(r, read(fd_of(side, o->slot), buffer, (size_t)o->len));
+	record_bytes(r, read(fd_of(side, o->slot), buffer, (size_t)o->len));
 }
 
 static void run_pread(const struct op *o, struct side *side, struct result *r)
 {
-	say_bytes(r, pread(fd_of(side, o->slot), buffer, (size_t)o->len,
-			   o->offset));
+	record_bytes(r, pread(fd_of(side, o->slot), buffer, (size_t)o->len,
+			      o->offset));
 }
 
 static void run_write(const struct op *o, struct side *side, struct result *r)
 {
 	fill(o);
-	(void)judge(r, write(fd_of(side, o->slot), buffer, (size_t)o->len));
+	(void)record(r, write(fd_of(side, o->slot), buffer, (size_t)o->len));
 }
 
 static void run_pwrite(const struct op *o, struct side *side, struct result *r)
 {
 	fill(o);
-	(void)judge(r, pwrite(fd_of(side, o->slot), buffer, (size_t)o->len,
-			      o->offset));
+	(void)record(r, pwrite(fd_of(side, o->slot), buffer, (size_t)o->len,
+			       o->offset));
 }
 
 static void run_lseek(const struct op *o, struct side *side, struct result *r)
 {
-	(void)judge(r, lseek(fd_of(side, o->slot), o->offset, o->flags));
+	(void)record(r, lseek(fd_of(side, o->slot), o->offset, o->flags));
 }
 
 static void run_fsync(const struct op *o, struct side *side, struct result *r)
 {
 	int fd = fd_of(side, o->slot);
 
-	(void)judge(r, o->flags != 0 ? fdatasync(fd) : fsync(fd));
+	(void)record(r, o->flags != 0 ? fdatasync(fd) : fsync(fd));
 }
 
 static void run_ftruncate(const struct op *o, struct side *side,
 			  struct result *r)
 {
-	(void)judge(r, ftruncate(fd_of(side, o->slot), o->offset));
+	(void)record(r, ftruncate(fd_of(side, o->slot), o->offset));
 }
 
 static void run_fallocate(const struct op *o, struct side *side,
 			  struct result *r)
 {
-	(void)judge(r, fallocate(fd_of(side, o->slot), o->flags, o->offset,
-				 (off_t)o->len));
+	(void)record(r, fallocate(fd_of(side, o->slot), o->flags, o->offset,
+				  (off_t)o->len));
 }
 
 static void run_copy_range(const struct op *o, struct side *side,
 			   struct result *r)
 {
-	(void)judge(r, copy_file_range(fd_of(side, o->slot), NULL,
-				       fd_of(side, o->slot2), NULL,
-				       (size_t)o->len, 0));
+	(void)record(r, copy_file_range(fd_of(side, o->slot), NULL,
+					fd_of(side, o->slot2), NULL,
+					(size_t)o->len, 0));
 }
 
 /* ---- The table ------------------------------------------------------- */
@@ -615,7 +627,7 @@ const char *op_name(enum op_kind kind)
 	return table[kind].name;
 }
 
-/* ---- As text --------------------------------------------------------- */
+/* ---- Formatting calls ------------------------------------------------ */
 
 static void add(char *out, size_t size, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));

@@ -1,12 +1,14 @@
 /*
- * Cuts a history into groups of keys that do not depend on each other, and
- * searches each. A rename joins two keys; all others stand for themselves.
- * (Linearizability is local: the whole has an order if each of them has.)
+ * Splits a history into independent partitions and checks each one.
+ *
+ * Linearizability is a local property: a history is linearizable if the history
+ * of each object is. Keys connected by renames form one partition, and every
+ * other key forms its own, which keeps the searches small.
  *
  * Source: Herlihy, Wing, "Linearizability: A Correctness Condition for
  * Concurrent Objects" (1990), section 3.1.
  *
- * Thread: any one at a time.
+ * Thread: any, one at a time.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -15,7 +17,7 @@
 #include "tests/tools/linearizability/history.h"
 #include "tests/tools/tool.h"
 
-enum { EXPLAINED_MAX = 5 }; /* Groups; the others are counted. */
+enum { EXPLAINED_MAX = 5 }; /* Further violations are only counted. */
 
 #define NONE UINT32_MAX
 
@@ -29,88 +31,97 @@ static void *allocate(size_t n, size_t size)
 	return memory;
 }
 
-/* ---- What cannot matter ------------------------------------------------ */
+/* ---- Resolving indeterminate writes ------------------------------------ */
 
-/* Its files can only be written and read: nobody sees whether they exist. */
-static bool only_writes(const struct history_event *events, size_t n)
+/*
+ * Returns true if there is no exclusive create, unlink, rename or lock
+ * operation, so that only reads can observe a write.
+ */
+static bool has_only_reads_and_writes(const struct history_op *ops, size_t n)
 {
 	size_t i;
 
 	for (i = 0; i < n; i++) {
-		if (events[i].operation > HISTORY_APPEND &&
-		    events[i].operation != HISTORY_READ) {
+		if (ops[i].type > HISTORY_APPEND &&
+		    ops[i].type != HISTORY_READ) {
 			return false;
 		}
 	}
 	return true;
 }
 
-/* `events` are by their end: who sees a content first sees what is in it. */
-static void note_seen(struct history_group *group,
-		      const struct history_event *events, size_t n)
+/*
+ * Records in first_read_ns when each token was first read. `ops` is sorted by
+ * response time, so contents visited before need not be walked again.
+ */
+static void find_first_reads(struct history_partition *part,
+			     const struct history_op *ops, size_t n)
 {
-	struct contents *contents = history_contents(group->history);
+	struct contents *contents = history_contents(part->history);
 	uint32_t content;
 	uint32_t token;
 	size_t i;
 
-	contents_forget_visits(contents);
+	contents_reset_visits(contents);
 	for (i = 0; i < n; i++) {
-		group->seen_ns[events[i].token] = HISTORY_NEVER;
+		part->first_read_ns[ops[i].token] = HISTORY_NEVER;
 	}
 	for (i = 0; i < n; i++) {
-		for (content = events[i].content;
+		for (content = ops[i].content;
 		     content > CONTENT_EMPTY &&
 		     contents_visit(contents, content);
 		     content = contents_parent(contents, content)) {
 			token = contents_token(contents, content);
-			if (group->seen_ns[token] > events[i].end_ns) {
-				group->seen_ns[token] = events[i].end_ns;
+			if (part->first_read_ns[token] > ops[i].response_ns) {
+				part->first_read_ns[token] = ops[i].response_ns;
 			}
 		}
 	}
 }
 
 /*
- * A token that was read was written before that read ended, whatever its writer
- * was told. One that nobody read, and whose writer does not know, can be left
- * out of a group that only writes: in an order that has it no read stands
- * between it and the next write.
+ * Two rules narrow the search without changing its answer:
+ *
+ * - If a token was read, its write took effect before that read returned,
+ *   even if the write is indeterminate.
+ * - An indeterminate write that was never read can be dropped from a partition
+ *   of only reads and writes. In any linearization that contains it, no read
+ *   lies between it and the next overwrite.
  */
-enum history_verdict history_search_group(struct history_group *group,
-					  const struct history_event *events,
-					  size_t n)
+enum history_outcome history_search_partition(struct history_partition *part,
+					      const struct history_op *ops,
+					      size_t n)
 {
-	struct history_event *copy = allocate(n, sizeof(copy[0]));
-	bool can_drop = only_writes(events, n);
-	enum history_verdict verdict;
+	struct history_op *copy = allocate(n, sizeof(copy[0]));
+	bool can_drop = has_only_reads_and_writes(ops, n);
+	enum history_outcome outcome;
 	size_t kept = 0;
 	size_t i;
 
-	note_seen(group, events, n);
+	find_first_reads(part, ops, n);
 	for (i = 0; i < n; i++) {
-		struct history_event *event = &copy[kept];
-		uint64_t seen_ns = group->seen_ns[events[i].token];
+		struct history_op *op = &copy[kept];
+		uint64_t first_read_ns = part->first_read_ns[ops[i].token];
 
-		*event = events[i];
-		if (event->token != 0 && seen_ns != HISTORY_NEVER) {
-			event->result = HISTORY_OK;
-			if (event->end_ns > seen_ns) {
-				event->end_ns = seen_ns;
+		*op = ops[i];
+		if (op->token != 0 && first_read_ns != HISTORY_NEVER) {
+			op->result = HISTORY_OK;
+			if (op->response_ns > first_read_ns) {
+				op->response_ns = first_read_ns;
 			}
-		} else if (event->token != 0 && can_drop &&
-			   event->result == HISTORY_MAYBE) {
+		} else if (op->token != 0 && can_drop &&
+			   op->result == HISTORY_MAYBE) {
 			continue;
 		}
 		kept++;
 	}
-	verdict = history_search(history_contents(group->history), copy, kept,
-				 group->limits, &group->steps);
+	outcome = history_search(history_contents(part->history), copy, kept,
+				 part->limits, &part->steps);
 	free(copy);
-	return verdict;
+	return outcome;
 }
 
-/* ---- Groups ------------------------------------------------------------ */
+/* ---- Partitions -------------------------------------------------------- */
 
 static uint32_t find_root(uint32_t *parents, uint32_t key)
 {
@@ -121,21 +132,22 @@ static uint32_t find_root(uint32_t *parents, uint32_t key)
 	return key;
 }
 
-static uint32_t *join_keys(const struct history *history)
+/* Returns the representative key of each key's partition (union-find). */
+static uint32_t *partition_keys(const struct history *history)
 {
 	size_t keys = history_keys(history);
 	uint32_t *parents = allocate(keys, sizeof(parents[0]));
-	const struct history_event *events;
+	const struct history_op *ops;
 	size_t n;
 	size_t i;
 
 	for (i = 0; i < keys; i++) {
 		parents[i] = (uint32_t)i;
 	}
-	events = history_events(history, &n);
+	ops = history_ops(history, &n);
 	for (i = 0; i < n; i++) {
-		parents[find_root(parents, events[i].key)] =
-			find_root(parents, events[i].other);
+		parents[find_root(parents, ops[i].key)] =
+			find_root(parents, ops[i].target);
 	}
 	for (i = 0; i < keys; i++) {
 		parents[i] = find_root(parents, (uint32_t)i);
@@ -143,19 +155,22 @@ static uint32_t *join_keys(const struct history *history)
 	return parents;
 }
 
-static int compare_ends(const void *a, const void *b)
+static int compare_responses(const void *a, const void *b)
 {
-	const struct history_event *one = a;
-	const struct history_event *two = b;
+	const struct history_op *left = a;
+	const struct history_op *right = b;
 
-	if (one->end_ns != two->end_ns) {
-		return one->end_ns < two->end_ns ? -1 : 1;
+	if (left->response_ns != right->response_ns) {
+		return left->response_ns < right->response_ns ? -1 : 1;
 	}
-	return (one->line > two->line) - (one->line < two->line);
+	return (left->line > right->line) - (left->line < right->line);
 }
 
-/* Keys from 0 on, and of locks the clients. `numbers` has NONE for each key. */
-static void number_group(struct history_group *group, uint32_t *numbers)
+/*
+ * Renumbers the partition's keys and lock clients from 0. `numbers` maps old
+ * key numbers to new ones, and must hold NONE for this partition's keys.
+ */
+static void renumber(struct history_partition *part, uint32_t *numbers)
 {
 	uint32_t clients[HISTORY_LOCK_CLIENTS_MAX];
 	uint32_t clients_n = 0;
@@ -163,22 +178,22 @@ static void number_group(struct history_group *group, uint32_t *numbers)
 	uint32_t client;
 	size_t i;
 
-	for (i = 0; i < group->n; i++) {
-		struct history_event *event = &group->events[i];
+	for (i = 0; i < part->n; i++) {
+		struct history_op *op = &part->ops[i];
 
-		if (numbers[event->key] == NONE) {
-			numbers[event->key] = keys_n++;
+		if (numbers[op->key] == NONE) {
+			numbers[op->key] = keys_n++;
 		}
-		if (numbers[event->other] == NONE) {
-			numbers[event->other] = keys_n++;
+		if (numbers[op->target] == NONE) {
+			numbers[op->target] = keys_n++;
 		}
-		event->key = numbers[event->key];
-		event->other = numbers[event->other];
-		if (event->operation < HISTORY_LOCK) {
+		op->key = numbers[op->key];
+		op->target = numbers[op->target];
+		if (op->type < HISTORY_LOCK) {
 			continue;
 		}
 		for (client = 0;
-		     client < clients_n && clients[client] != event->client;
+		     client < clients_n && clients[client] != op->client;
 		     client++) {
 		}
 		if (client == clients_n) {
@@ -186,99 +201,104 @@ static void number_group(struct history_group *group, uint32_t *numbers)
 				tool_die(0,
 					 "line %zu: more than %d clients of "
 					 "one lock",
-					 event->line, HISTORY_LOCK_CLIENTS_MAX);
+					 op->line, HISTORY_LOCK_CLIENTS_MAX);
 			}
-			clients[clients_n++] = event->client;
+			clients[clients_n++] = op->client;
 		}
-		event->client = client;
+		op->client = client;
 	}
 }
 
-static void judge_group(struct history_group *group, FILE *out,
-			struct history_summary *summary)
+static void check_partition(struct history_partition *part, FILE *out,
+			    struct history_summary *summary)
 {
-	enum history_verdict verdict;
+	enum history_outcome outcome;
 
-	summary->groups++;
-	if (group->n > summary->group_max) {
-		summary->group_max = group->n;
+	summary->partitions++;
+	if (part->n > summary->partition_max) {
+		summary->partition_max = part->n;
 	}
-	qsort(group->events, group->n, sizeof(group->events[0]), compare_ends);
-	verdict = history_search_group(group, group->events, group->n);
-	if (verdict == HISTORY_UNDECIDED) {
+	qsort(part->ops, part->n, sizeof(part->ops[0]), compare_responses);
+	outcome = history_search_partition(part, part->ops, part->n);
+	if (outcome == HISTORY_UNDECIDED) {
 		summary->undecided++;
-		(void)fprintf(out, "undecided, with line %zu:\n",
-			      group->events[0].line);
-	} else if (verdict == HISTORY_WRONG &&
-		   summary->wrong++ < EXPLAINED_MAX) {
-		history_explain(group, out);
+		(void)fprintf(out,
+			      "undecided: the partition containing line %zu\n",
+			      part->ops[0].line);
+	} else if (outcome == HISTORY_VIOLATION &&
+		   summary->violations++ < EXPLAINED_MAX) {
+		history_explain(part, out);
 	}
-	summary->steps += group->steps;
+	summary->steps += part->steps;
 }
 
-/* Where each root's events begin among all; what was refused is not there. */
-static size_t *lay_out(const struct history_event *events, size_t n,
-		       const uint32_t *roots, size_t keys)
+/*
+ * Returns the offset of each partition in an array of operations grouped by
+ * representative key. Refused operations are not counted.
+ */
+static size_t *partition_offsets(const struct history_op *ops, size_t n,
+				 const uint32_t *roots, size_t keys)
 {
-	size_t *begins = allocate(keys + 1, sizeof(begins[0]));
+	size_t *offsets = allocate(keys + 1, sizeof(offsets[0]));
 	size_t i;
 
 	for (i = 0; i < n; i++) {
-		begins[roots[events[i].key] + 1] +=
-			events[i].result != HISTORY_REFUSED;
+		offsets[roots[ops[i].key] + 1] +=
+			ops[i].result != HISTORY_REFUSED;
 	}
 	for (i = 0; i < keys; i++) {
-		begins[i + 1] += begins[i];
+		offsets[i + 1] += offsets[i];
 	}
-	return begins;
+	return offsets;
 }
 
-enum history_verdict history_judge(struct history *history,
+enum history_outcome history_check(struct history *history,
 				   const struct history_limits *limits,
 				   FILE *out, struct history_summary *summary)
 {
 	size_t keys = history_keys(history);
-	uint32_t *roots = join_keys(history);
+	uint32_t *roots = partition_keys(history);
 	uint32_t *numbers = allocate(keys, sizeof(numbers[0]));
-	uint64_t *seen_ns =
-		allocate(history_tokens(history) + 1, sizeof(seen_ns[0]));
+	uint64_t *first_read_ns =
+		allocate(history_tokens(history) + 1, sizeof(first_read_ns[0]));
 	size_t n;
-	const struct history_event *events = history_events(history, &n);
-	struct history_event *sorted = allocate(n, sizeof(sorted[0]));
-	size_t *begins = lay_out(events, n, roots, keys);
+	const struct history_op *ops = history_ops(history, &n);
+	struct history_op *sorted = allocate(n, sizeof(sorted[0]));
+	size_t *offsets = partition_offsets(ops, n, roots, keys);
 	size_t *fill = allocate(keys + 1, sizeof(fill[0]));
 	size_t i;
 
-	*summary = (struct history_summary){.events = n};
+	*summary = (struct history_summary){.ops = n};
 	memset(numbers, 0xff, keys * sizeof(numbers[0]));
-	memcpy(fill, begins, (keys + 1) * sizeof(fill[0]));
+	memcpy(fill, offsets, (keys + 1) * sizeof(fill[0]));
 	for (i = 0; i < n; i++) {
-		if (events[i].result != HISTORY_REFUSED) {
-			sorted[fill[roots[events[i].key]]++] = events[i];
+		if (ops[i].result != HISTORY_REFUSED) {
+			sorted[fill[roots[ops[i].key]]++] = ops[i];
 		}
 	}
 	for (i = 0; i < keys; i++) {
-		struct history_group group = {
+		struct history_partition part = {
 			.history = history,
 			.limits = limits,
-			.events = sorted + begins[i],
-			.n = begins[i + 1] - begins[i],
-			.seen_ns = seen_ns,
+			.ops = sorted + offsets[i],
+			.n = offsets[i + 1] - offsets[i],
+			.first_read_ns = first_read_ns,
 		};
 
-		if (group.n != 0) {
-			number_group(&group, numbers);
-			judge_group(&group, out, summary);
+		if (part.n != 0) {
+			renumber(&part, numbers);
+			check_partition(&part, out, summary);
 		}
 	}
 	free(roots);
 	free(numbers);
-	free(seen_ns);
+	free(first_read_ns);
 	free(sorted);
-	free(begins);
+	free(offsets);
 	free(fill);
-	if (summary->wrong != 0) {
-		return HISTORY_WRONG;
+	if (summary->violations != 0) {
+		return HISTORY_VIOLATION;
 	}
-	return summary->undecided != 0 ? HISTORY_UNDECIDED : HISTORY_RIGHT;
+	return summary->undecided != 0 ? HISTORY_UNDECIDED
+				       : HISTORY_LINEARIZABLE;
 }

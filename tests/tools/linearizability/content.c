@@ -1,9 +1,11 @@
 /*
- * What a file can hold: a sequence of tokens. Each sequence that occurs has a
- * number, so that two of them are compared at no cost; it is kept as its last
- * token and the number of what is before it.
+ * Interns file contents, which are sequences of tokens, as integer IDs.
  *
- * Thread: any one at a time.
+ * Equal sequences get equal IDs, so the search compares and stores a file's
+ * contents as one word. The sequences form a trie: each entry holds its last
+ * token and the ID of the prefix before it.
+ *
+ * Thread: any, one at a time.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -22,12 +24,12 @@ struct contents {
 	struct content *all;
 	uint32_t n;
 	uint32_t size;
-	uint32_t *table; /* Numbers; 0: free. */
+	uint32_t *table; /* Hash table of IDs; 0 marks a free slot. */
 	uint32_t table_size;
 	uint32_t visit;
 };
 
-enum { CONTENTS_FIRST = 1024 }; /* A power of two. */
+enum { CONTENTS_INITIAL = 1024 }; /* A power of two. */
 
 static uint32_t *new_table(uint32_t size)
 {
@@ -55,11 +57,11 @@ struct contents *contents_new(void)
 	if (contents == NULL) {
 		tool_die(ENOMEM, "contents");
 	}
-	resize(contents, CONTENTS_FIRST);
+	resize(contents, CONTENTS_INITIAL);
 	memset(contents->all, 0, 2 * sizeof(contents->all[0]));
-	contents->n = 2; /* Absent and empty. */
+	contents->n = 2; /* CONTENT_ABSENT and CONTENT_EMPTY. */
 	contents->visit = 1;
-	contents->table_size = 2 * CONTENTS_FIRST;
+	contents->table_size = 2 * CONTENTS_INITIAL;
 	contents->table = new_table(contents->table_size);
 	return contents;
 }
@@ -74,9 +76,9 @@ void contents_free(struct contents *contents)
 	free(contents);
 }
 
-/* Where it is, or the free place where it would be. */
-static uint32_t *place(struct contents *contents, uint32_t parent,
-		       uint32_t token)
+/* Returns the entry's slot in the table, or the free slot to insert it in. */
+static uint32_t *find_slot(struct contents *contents, uint32_t parent,
+			   uint32_t token)
 {
 	uint64_t hash = ((uint64_t)parent << 32 | token) * 0x9E3779B97F4A7C15U;
 	uint32_t mask = contents->table_size - 1;
@@ -106,22 +108,22 @@ static void grow(struct contents *contents)
 	contents->table_size *= 2;
 	contents->table = new_table(contents->table_size);
 	for (i = 2; i < contents->n; i++) {
-		*place(contents, contents->all[i].parent,
-		       contents->all[i].token) = i;
+		*find_slot(contents, contents->all[i].parent,
+			   contents->all[i].token) = i;
 	}
 }
 
-uint32_t contents_with(struct contents *contents, uint32_t parent,
-		       uint32_t token)
+uint32_t contents_append(struct contents *contents, uint32_t parent,
+			 uint32_t token)
 {
-	uint32_t *found = place(contents, parent, token);
+	uint32_t *found = find_slot(contents, parent, token);
 
 	if (*found != 0) {
 		return *found;
 	}
 	if (contents->n == contents->size) {
 		grow(contents);
-		found = place(contents, parent, token);
+		found = find_slot(contents, parent, token);
 	}
 	contents->all[contents->n] = (struct content){
 		.parent = parent,
@@ -144,7 +146,7 @@ uint32_t contents_parent(const struct contents *contents, uint32_t content)
 uint32_t contents_without(struct contents *contents, uint32_t content,
 			  uint32_t token)
 {
-	uint32_t *behind = NULL; /* The tokens, the last one first. */
+	uint32_t *tokens = NULL; /* The remaining tokens, last first. */
 	uint32_t without;
 	size_t n = 0;
 	size_t size = 0;
@@ -156,18 +158,18 @@ uint32_t contents_without(struct contents *contents, uint32_t content,
 		}
 		if (n == size) {
 			size = 2 * size + 64;
-			behind = realloc(behind, size * sizeof(behind[0]));
-			if (behind == NULL) {
+			tokens = realloc(tokens, size * sizeof(tokens[0]));
+			if (tokens == NULL) {
 				tool_die(ENOMEM, "contents");
 			}
 		}
-		behind[n++] = contents_token(contents, content);
+		tokens[n++] = contents_token(contents, content);
 	}
 	without = content;
 	while (n > 0) {
-		without = contents_with(contents, without, behind[--n]);
+		without = contents_append(contents, without, tokens[--n]);
 	}
-	free(behind);
+	free(tokens);
 	return without;
 }
 
@@ -180,7 +182,7 @@ bool contents_visit(struct contents *contents, uint32_t content)
 	return true;
 }
 
-void contents_forget_visits(struct contents *contents)
+void contents_reset_visits(struct contents *contents)
 {
 	contents->visit++;
 }

@@ -1,22 +1,23 @@
 /*
- * Of a group of keys that has no order: the lines that show it, and as few of
- * them as can be found.
+ * Shrinks a partition that is not linearizable to a small counterexample.
  *
- * First the shortest beginning that has none: what has not ended by then only
- * may have happened. That is sound since the beginning of a right history is
- * right. Then one after the other is left out of which the same is true:
+ * A binary search first finds the shortest prefix that is not linearizable,
+ * treating operations still in flight at its end as indeterminate. This is
+ * sound because every prefix of a linearizable history is linearizable.
  *
- *   who only looks; who only looks at a lock comes first
- *   who writes a token that nobody who is left reads, if existence does not
- *     matter
- *   a token that was appended, also from what was read; its append then only
- *     makes the file
- *   one who does that when the file is there already
- *   a lock that was held from its beginning to its end, if nobody is refused it
+ * Then these are removed in turn. None of the removals can make a linearizable
+ * history non-linearizable, and each is kept only if the violation remains:
  *
- * and it is kept out if what remains still has no order.
+ * - read-only operations, starting with lock attempts that returned busy
+ * - writes whose token no remaining read returns, unless an operation depends
+ *   on whether the file exists
+ * - an appended token, from the append and from all reads; the append becomes a
+ *   touch
+ * - a touch of a file that already exists
+ * - a lock with its unlock, if no lock attempt returned busy
+ * - an indeterminate unlock by a client with no remaining lock
  *
- * Thread: any one at a time.
+ * Thread: any, one at a time.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -26,17 +27,18 @@
 #include "tests/tools/tool.h"
 
 enum {
-	SEARCHES_MAX = 20000, /* What is found by then has to do. */
+	SEARCHES_MAX = 20000, /* Shrinking stops after this many. */
 	LINES_MAX = 200,
 };
 
 struct explanation {
-	struct history_group *group;
-	struct history_event *events; /* By their end. */
+	struct history_partition *part;
+	/* The current counterexample, by response time. */
+	struct history_op *ops;
 	size_t n;
-	struct history_event *candidate; /* The same without some. */
+	struct history_op *candidate; /* A smaller history being tried. */
 	size_t candidate_n;
-	bool *is_out; /* For each event: left out of the candidate. */
+	bool *is_marked; /* For each operation: omit it from the candidate. */
 	uint64_t steps_max;
 	unsigned searches;
 };
@@ -51,99 +53,105 @@ static void *allocate(size_t n, size_t size)
 	return memory;
 }
 
-/* Not for ever: an explanation may be longer than it need be. */
-static bool is_wrong(struct explanation *e, const struct history_event *events,
-		     size_t n)
+/*
+ * Returns true if `ops` is proven not linearizable. Returns false once the
+ * search budget is spent, so a counterexample may not be minimal.
+ */
+static bool is_violation(struct explanation *e, const struct history_op *ops,
+			 size_t n)
 {
-	if (e->searches == SEARCHES_MAX || e->group->steps > e->steps_max) {
+	if (e->searches == SEARCHES_MAX || e->part->steps > e->steps_max) {
 		return false;
 	}
 	e->searches++;
-	return history_search_group(e->group, events, n) == HISTORY_WRONG;
+	return history_search_partition(e->part, ops, n) == HISTORY_VIOLATION;
 }
 
-/* ---- The beginning ----------------------------------------------------- */
+/* ---- The shortest prefix ----------------------------------------------- */
 
-/* What is known when the last of the first n to end has ended. */
-static void take_beginning(struct explanation *e, size_t n)
+/* Sets the candidate to the history as known at the n-th response. */
+static void take_prefix(struct explanation *e, size_t n)
 {
-	const struct history_group *group = e->group;
-	uint64_t now_ns = group->events[n - 1].end_ns;
+	const struct history_partition *part = e->part;
+	uint64_t now_ns = part->ops[n - 1].response_ns;
 	size_t i;
 
 	e->candidate_n = 0;
-	for (i = 0; i < group->n; i++) {
-		struct history_event *event = &e->candidate[e->candidate_n];
+	for (i = 0; i < part->n; i++) {
+		struct history_op *op = &e->candidate[e->candidate_n];
 
-		*event = group->events[i];
+		*op = part->ops[i];
 		if (i >= n) {
-			if (event->begin_ns > now_ns ||
-			    history_only_looks(event)) {
+			if (op->invoke_ns > now_ns ||
+			    history_is_read_only(op)) {
 				continue;
 			}
-			event->result = HISTORY_MAYBE;
-			event->end_ns = HISTORY_NEVER;
+			op->result = HISTORY_MAYBE;
+			op->response_ns = HISTORY_NEVER;
 		}
 		e->candidate_n++;
 	}
 }
 
-static void accept(struct explanation *e)
+static void accept_candidate(struct explanation *e)
 {
-	struct history_event *events = e->events;
+	struct history_op *ops = e->ops;
 
-	e->events = e->candidate;
+	e->ops = e->candidate;
 	e->n = e->candidate_n;
-	e->candidate = events;
+	e->candidate = ops;
 }
 
-static void find_beginning(struct explanation *e)
+static void find_shortest_prefix(struct explanation *e)
 {
-	size_t low = 0; /* Is right, or not known to be wrong. */
-	size_t high = e->group->n;
+	size_t low = 0; /* Longest prefix not known to be a violation. */
+	size_t high = e->part->n;
 
 	while (high - low > 1) {
 		size_t middle = low + (high - low) / 2;
 
-		take_beginning(e, middle);
-		if (is_wrong(e, e->candidate, e->candidate_n)) {
+		take_prefix(e, middle);
+		if (is_violation(e, e->candidate, e->candidate_n)) {
 			high = middle;
 		} else {
 			low = middle;
 		}
 	}
-	take_beginning(e, high);
-	accept(e);
+	take_prefix(e, high);
+	accept_candidate(e);
 }
 
-/* ---- Leaving out ------------------------------------------------------- */
+/* ---- Removing operations ----------------------------------------------- */
 
-/* Makes a candidate of those that are not out; true if it is kept. */
-static bool leave_out(struct explanation *e)
+/*
+ * Removes the marked operations and returns true if the violation remains
+ * without them.
+ */
+static bool try_remove(struct explanation *e)
 {
 	size_t i;
 
 	e->candidate_n = 0;
 	for (i = 0; i < e->n; i++) {
-		if (!e->is_out[i]) {
-			e->candidate[e->candidate_n++] = e->events[i];
+		if (!e->is_marked[i]) {
+			e->candidate[e->candidate_n++] = e->ops[i];
 		}
 	}
 	if (e->candidate_n == e->n ||
-	    !is_wrong(e, e->candidate, e->candidate_n)) {
+	    !is_violation(e, e->candidate, e->candidate_n)) {
 		return false;
 	}
-	accept(e);
+	accept_candidate(e);
 	return true;
 }
 
-static void mark_none(struct explanation *e)
+static void clear_marks(struct explanation *e)
 {
-	memset(e->is_out, 0, e->group->n * sizeof(e->is_out[0]));
+	memset(e->is_marked, 0, e->part->n * sizeof(e->is_marked[0]));
 }
 
-/* Half of them at a time, then a quarter... then each. */
-static void leave_out_looks(struct explanation *e, bool only_busy)
+/* Removes read-only operations in chunks that halve down to one. */
+static void remove_read_only(struct explanation *e, bool only_busy)
 {
 	size_t size;
 	size_t at;
@@ -153,42 +161,42 @@ static void leave_out_looks(struct explanation *e, bool only_busy)
 		for (at = e->n; at > 0;) {
 			size_t from = at > size ? at - size : 0;
 
-			mark_none(e);
+			clear_marks(e);
 			for (i = from; i < at; i++) {
-				e->is_out[i] =
-					history_only_looks(&e->events[i]) &&
+				e->is_marked[i] =
+					history_is_read_only(&e->ops[i]) &&
 					(!only_busy ||
-					 e->events[i].result == HISTORY_BUSY);
+					 e->ops[i].result == HISTORY_BUSY);
 			}
-			(void)leave_out(e);
+			(void)try_remove(e);
 			at = from;
 		}
 	}
 }
 
-static bool has(const struct explanation *e, unsigned operations)
+static bool has_any_type(const struct explanation *e, unsigned types)
 {
 	size_t i;
 
 	for (i = 0; i < e->n; i++) {
-		if ((operations >> e->events[i].operation & 1) != 0) {
+		if ((types >> e->ops[i].type & 1) != 0) {
 			return true;
 		}
 	}
 	return false;
 }
 
-#define NAMES_MATTER                                                           \
+#define NAMESPACE_TYPES                                                        \
 	(1U << HISTORY_CREATE | 1U << HISTORY_UNLINK | 1U << HISTORY_RENAME)
 
 static bool is_read(const struct explanation *e, uint32_t token)
 {
-	struct contents *contents = history_contents(e->group->history);
+	struct contents *contents = history_contents(e->part->history);
 	uint32_t content;
 	size_t i;
 
 	for (i = 0; i < e->n; i++) {
-		for (content = e->events[i].content; content > CONTENT_EMPTY;
+		for (content = e->ops[i].content; content > CONTENT_EMPTY;
 		     content = contents_parent(contents, content)) {
 			if (contents_token(contents, content) == token) {
 				return true;
@@ -198,132 +206,134 @@ static bool is_read(const struct explanation *e, uint32_t token)
 	return false;
 }
 
-static void leave_out_unread(struct explanation *e)
+static void remove_unread_writes(struct explanation *e)
 {
 	size_t i;
 
-	if (has(e, NAMES_MATTER)) {
+	if (has_any_type(e, NAMESPACE_TYPES)) {
 		return;
 	}
 	for (i = e->n; i > 0; i--) {
-		if (e->events[i - 1].token != 0 &&
-		    !is_read(e, e->events[i - 1].token)) {
-			mark_none(e);
-			e->is_out[i - 1] = true;
-			(void)leave_out(e);
+		if (e->ops[i - 1].token != 0 &&
+		    !is_read(e, e->ops[i - 1].token)) {
+			clear_marks(e);
+			e->is_marked[i - 1] = true;
+			(void)try_remove(e);
 		}
 	}
 }
 
-static void leave_out_tokens(struct explanation *e)
+static void remove_tokens(struct explanation *e)
 {
-	struct contents *contents = history_contents(e->group->history);
+	struct contents *contents = history_contents(e->part->history);
 	size_t i;
 	size_t j;
 
 	for (i = 0; i < e->n; i++) {
-		uint32_t token = e->events[i].token;
+		uint32_t token = e->ops[i].token;
 
-		if (e->events[i].operation != HISTORY_APPEND) {
+		if (e->ops[i].type != HISTORY_APPEND) {
 			continue;
 		}
-		memcpy(e->candidate, e->events, e->n * sizeof(e->events[0]));
+		memcpy(e->candidate, e->ops, e->n * sizeof(e->ops[0]));
 		e->candidate_n = e->n;
-		e->candidate[i].operation = HISTORY_TOUCH;
+		e->candidate[i].type = HISTORY_TOUCH;
 		e->candidate[i].token = 0;
 		for (j = 0; j < e->n; j++) {
 			e->candidate[j].content = contents_without(
-				contents, e->events[j].content, token);
+				contents, e->ops[j].content, token);
 		}
-		if (is_wrong(e, e->candidate, e->n)) {
-			accept(e);
+		if (is_violation(e, e->candidate, e->n)) {
+			accept_candidate(e);
 		}
 	}
 }
 
-/* Whether the file is there when that one begins. */
-static bool is_made_before(const struct explanation *e, size_t which)
+/* Returns true if a write created the file before ops[which] was invoked. */
+static bool exists_before(const struct explanation *e, size_t which)
 {
-	const struct history_event *event = &e->events[which];
+	const struct history_op *op = &e->ops[which];
 	size_t i;
 
 	for (i = 0; i < e->n; i++) {
-		const struct history_event *other = &e->events[i];
+		const struct history_op *earlier = &e->ops[i];
 
-		if (other->key == event->key &&
-		    other->operation <= HISTORY_APPEND &&
-		    other->result == HISTORY_OK &&
-		    other->end_ns < event->begin_ns) {
+		if (earlier->key == op->key &&
+		    earlier->type <= HISTORY_APPEND &&
+		    earlier->result == HISTORY_OK &&
+		    earlier->response_ns < op->invoke_ns) {
 			return true;
 		}
 	}
 	return false;
 }
 
-static void leave_out_touches(struct explanation *e)
+static void remove_touches(struct explanation *e)
 {
 	size_t i;
 
-	if (has(e, NAMES_MATTER)) {
+	if (has_any_type(e, NAMESPACE_TYPES)) {
 		return;
 	}
 	for (i = e->n; i > 0; i--) {
-		if (e->events[i - 1].operation == HISTORY_TOUCH &&
-		    is_made_before(e, i - 1)) {
-			mark_none(e);
-			e->is_out[i - 1] = true;
-			(void)leave_out(e);
+		if (e->ops[i - 1].type == HISTORY_TOUCH &&
+		    exists_before(e, i - 1)) {
+			clear_marks(e);
+			e->is_marked[i - 1] = true;
+			(void)try_remove(e);
 		}
 	}
 }
 
-static bool is_locking(const struct history_event *event)
+static bool is_locking(const struct history_op *op)
 {
-	return event->operation == HISTORY_LOCK ||
-	       event->operation == HISTORY_SHARE;
+	return op->type == HISTORY_LOCK || op->type == HISTORY_SHARE;
 }
 
-/* The unlock that its client made of it for sure, if it made one; else n. */
-static size_t unlock_of(const struct explanation *e, size_t lock)
+/*
+ * Returns the index of the successful unlock that released ops[lock], or n if
+ * there is none.
+ */
+static size_t find_unlock(const struct explanation *e, size_t lock)
 {
 	size_t found = e->n;
 	size_t i;
 
 	for (i = 0; i < e->n; i++) {
-		const struct history_event *event = &e->events[i];
+		const struct history_op *op = &e->ops[i];
 
-		if (event->client == e->events[lock].client &&
-		    event->result == HISTORY_OK && i != lock &&
-		    event->begin_ns >= e->events[lock].begin_ns &&
+		if (op->client == e->ops[lock].client &&
+		    op->result == HISTORY_OK && i != lock &&
+		    op->invoke_ns >= e->ops[lock].invoke_ns &&
 		    (found == e->n ||
-		     event->begin_ns < e->events[found].begin_ns)) {
+		     op->invoke_ns < e->ops[found].invoke_ns)) {
 			found = i;
 		}
 	}
-	return found < e->n && is_locking(&e->events[found]) ? e->n : found;
+	return found < e->n && is_locking(&e->ops[found]) ? e->n : found;
 }
 
-static void leave_out_locks(struct explanation *e)
+static void remove_locks(struct explanation *e)
 {
 	size_t i;
 	size_t j;
 
 	for (i = 0; i < e->n; i++) {
-		if (e->events[i].result == HISTORY_BUSY) {
+		if (e->ops[i].result == HISTORY_BUSY) {
 			return;
 		}
 	}
 	for (i = e->n; i > 0; i--) {
-		if (i > e->n || !is_locking(&e->events[i - 1])) {
+		if (i > e->n || !is_locking(&e->ops[i - 1])) {
 			continue;
 		}
-		mark_none(e);
-		e->is_out[i - 1] = true;
-		j = unlock_of(e, i - 1);
+		clear_marks(e);
+		e->is_marked[i - 1] = true;
+		j = find_unlock(e, i - 1);
 		if (j < e->n) {
-			e->is_out[j] = true;
+			e->is_marked[j] = true;
 		}
-		(void)leave_out(e);
+		(void)try_remove(e);
 	}
 }
 
@@ -332,26 +342,25 @@ static bool has_lock_of(const struct explanation *e, uint32_t client)
 	size_t i;
 
 	for (i = 0; i < e->n; i++) {
-		if (e->events[i].client == client &&
-		    is_locking(&e->events[i])) {
+		if (e->ops[i].client == client && is_locking(&e->ops[i])) {
 			return true;
 		}
 	}
 	return false;
 }
 
-/* An unlock that may have been, of what was not locked. */
-static void leave_out_unlocks(struct explanation *e)
+/* Removes indeterminate unlocks by clients that have no lock operation left. */
+static void remove_unlocks(struct explanation *e)
 {
 	size_t i;
 
 	for (i = e->n; i > 0; i--) {
-		if (e->events[i - 1].operation == HISTORY_UNLOCK &&
-		    e->events[i - 1].result == HISTORY_MAYBE &&
-		    !has_lock_of(e, e->events[i - 1].client)) {
-			mark_none(e);
-			e->is_out[i - 1] = true;
-			(void)leave_out(e);
+		if (e->ops[i - 1].type == HISTORY_UNLOCK &&
+		    e->ops[i - 1].result == HISTORY_MAYBE &&
+		    !has_lock_of(e, e->ops[i - 1].client)) {
+			clear_marks(e);
+			e->is_marked[i - 1] = true;
+			(void)try_remove(e);
 		}
 	}
 }
@@ -360,40 +369,42 @@ static void print(const struct explanation *e, FILE *out)
 {
 	size_t i;
 
-	(void)fprintf(out, "no order explains these lines, by their end "
-			   "(what is left out does not change that):\n");
+	(void)fprintf(out, "these operations, sorted by response time, "
+			   "have no linearization:\n");
 	for (i = 0; i < e->n; i++) {
 		if (i >= LINES_MAX && i + 1 < e->n) {
 			continue;
 		}
-		history_print(e->group->history, &e->events[i], out);
+		history_print(e->part->history, &e->ops[i], out);
 	}
 	if (e->n > LINES_MAX) {
-		(void)fprintf(out, "and %zu lines before the last one\n",
-			      e->n - LINES_MAX);
+		(void)fprintf(
+			out,
+			"%zu operations before the last one are not shown\n",
+			e->n - LINES_MAX);
 	}
 }
 
-void history_explain(struct history_group *group, FILE *out)
+void history_explain(struct history_partition *part, FILE *out)
 {
 	struct explanation e = {
-		.group = group,
-		.events = allocate(group->n, sizeof(e.events[0])),
-		.candidate = allocate(group->n, sizeof(e.events[0])),
-		.is_out = allocate(group->n, sizeof(e.is_out[0])),
-		.steps_max = group->steps + group->limits->steps,
+		.part = part,
+		.ops = allocate(part->n, sizeof(e.ops[0])),
+		.candidate = allocate(part->n, sizeof(e.ops[0])),
+		.is_marked = allocate(part->n, sizeof(e.is_marked[0])),
+		.steps_max = part->steps + part->limits->steps,
 	};
 
-	find_beginning(&e);
-	leave_out_looks(&e, true);
-	leave_out_looks(&e, false);
-	leave_out_unread(&e);
-	leave_out_tokens(&e);
-	leave_out_touches(&e);
-	leave_out_locks(&e);
-	leave_out_unlocks(&e);
+	find_shortest_prefix(&e);
+	remove_read_only(&e, true);
+	remove_read_only(&e, false);
+	remove_unread_writes(&e);
+	remove_tokens(&e);
+	remove_touches(&e);
+	remove_locks(&e);
+	remove_unlocks(&e);
 	print(&e, out);
-	free(e.events);
+	free(e.ops);
 	free(e.candidate);
-	free(e.is_out);
+	free(e.is_marked);
 }

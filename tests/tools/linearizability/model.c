@@ -1,87 +1,90 @@
 /*
- * What each operation does to a key, all at once. A key is a file or a lock.
+ * The sequential specification: the atomic effect of each operation on a key.
  *
- * A file is absent, or a sequence of tokens: its content's number. A lock is
- * the set of those who hold it, a bit for each client of the group, and a bit
- * that says that it is held by one alone.
+ * The state of a key is one word. For a file it is a content ID, or
+ * CONTENT_ABSENT. For a lock it has one bit for each client that holds it, plus
+ * LOCK_EXCLUSIVE.
  *
- * Thread: any one at a time.
+ * Thread: any, one at a time.
  */
 #include "tests/tools/linearizability/history.h"
 
-#define LOCK_ALONE (UINT64_C(1) << 63)
+#define LOCK_EXCLUSIVE (UINT64_C(1) << 63)
 
-_Static_assert(HISTORY_LOCK_CLIENTS_MAX < 63, "a bit each, and one more");
+_Static_assert(HISTORY_LOCK_CLIENTS_MAX < 63, "the top bit is LOCK_EXCLUSIVE");
 
-bool history_only_looks(const struct history_event *event)
+bool history_is_read_only(const struct history_op *op)
 {
-	return event->operation == HISTORY_READ ||
-	       (event->result != HISTORY_OK && event->result != HISTORY_MAYBE);
+	return op->type == HISTORY_READ ||
+	       (op->result != HISTORY_OK && op->result != HISTORY_MAYBE);
 }
 
-static bool step_lock(uint64_t *word, const struct history_event *event)
+static bool step_lock(uint64_t *word, const struct history_op *op)
 {
-	uint64_t me = UINT64_C(1) << event->client;
-	uint64_t others = *word & ~(me | LOCK_ALONE);
-	bool is_busy = others != 0 && (event->operation == HISTORY_LOCK ||
-				       (*word & LOCK_ALONE) != 0);
+	uint64_t self = UINT64_C(1) << op->client;
+	uint64_t others = *word & ~(self | LOCK_EXCLUSIVE);
+	bool is_busy = others != 0 && (op->type == HISTORY_LOCK ||
+				       (*word & LOCK_EXCLUSIVE) != 0);
 
-	if (event->operation == HISTORY_UNLOCK) {
-		if ((*word & me) == 0) {
+	if (op->type == HISTORY_UNLOCK) {
+		if ((*word & self) == 0) {
 			return false;
 		}
 		*word = others;
 		return true;
 	}
-	if (event->result == HISTORY_BUSY) {
-		/* Who waits for it alone stands before who would share it. */
+	if (op->result == HISTORY_BUSY) {
+		/*
+		 * Any other holder justifies busy, even for a shared request:
+		 * it may be queued behind an exclusive waiter.
+		 */
 		return others != 0;
 	}
 	if (is_busy) {
 		return false;
 	}
-	*word = event->operation == HISTORY_LOCK ? me | LOCK_ALONE
-						 : others | me;
+	*word = op->type == HISTORY_LOCK ? self | LOCK_EXCLUSIVE
+					 : others | self;
 	return true;
 }
 
-/* What needs a file that is there; `*other` is that of a rename. */
-static bool step_name(uint64_t *word, uint64_t *other,
-		      const struct history_event *event)
+/* Applies create, unlink or rename. `target` is the target of a rename. */
+static bool step_namespace(uint64_t *word, uint64_t *target,
+			   const struct history_op *op)
 {
-	bool is_there = *word != CONTENT_ABSENT;
+	bool exists = *word != CONTENT_ABSENT;
 	uint64_t content = *word;
 
-	if (event->result == HISTORY_NONE) {
-		return !is_there;
+	if (op->result == HISTORY_NONE) {
+		return !exists;
 	}
-	if (event->operation == HISTORY_CREATE) {
-		if (event->result == HISTORY_EXISTS) {
-			return is_there;
+	if (op->type == HISTORY_CREATE) {
+		if (op->result == HISTORY_EXISTS) {
+			return exists;
 		}
-		if (!is_there) {
+		if (!exists) {
 			*word = CONTENT_EMPTY;
 		}
-		return !is_there;
+		return !exists;
 	}
-	if (!is_there) {
+	if (!exists) {
 		return false;
 	}
 	*word = CONTENT_ABSENT;
-	if (event->operation == HISTORY_RENAME) {
-		*other = content;
+	if (op->type == HISTORY_RENAME) {
+		*target = content;
 	}
 	return true;
 }
 
 bool history_step(struct contents *contents, uint64_t *state,
-		  const struct history_event *event)
+		  const struct history_op *op)
 {
-	uint64_t *word = &state[event->key];
+	uint64_t *word = &state[op->key];
 
-	switch (event->operation) {
+	switch (op->type) {
 	case HISTORY_SET:
-		*word = contents_with(contents, CONTENT_EMPTY, event->token);
+		*word = contents_append(contents, CONTENT_EMPTY, op->token);
 		return true;
 	case HISTORY_EMPTY:
 		*word = CONTENT_EMPTY;
@@ -92,20 +95,20 @@ bool history_step(struct contents *contents, uint64_t *state,
 		}
 		return true;
 	case HISTORY_APPEND:
-		*word = contents_with(contents,
-				      *word == CONTENT_ABSENT ? CONTENT_EMPTY
-							      : (uint32_t)*word,
-				      event->token);
+		*word = contents_append(contents,
+					*word == CONTENT_ABSENT
+						? CONTENT_EMPTY
+						: (uint32_t)*word,
+					op->token);
 		return true;
 	case HISTORY_READ:
-		return *word == (event->result == HISTORY_NONE
-					 ? CONTENT_ABSENT
-					 : event->content);
+		return *word == (op->result == HISTORY_NONE ? CONTENT_ABSENT
+							    : op->content);
 	case HISTORY_LOCK:
 	case HISTORY_SHARE:
 	case HISTORY_UNLOCK:
-		return step_lock(word, event);
+		return step_lock(word, op);
 	default:
-		return step_name(word, &state[event->other], event);
+		return step_namespace(word, &state[op->target], op);
 	}
 }

@@ -1,9 +1,11 @@
 /*
- * Lines to events; history.c has the format. Nothing is believed: each line is
- * checked, and a token may be written once only, because by it a read tells
- * whose value it saw.
+ * Parses the lines of a history into operations, and prints operations in the
+ * same format, which main.c documents.
  *
- * Thread: any one at a time.
+ * Every line is validated. A token may be written only once, because the
+ * checker uses it to identify the write that a read observed.
+ *
+ * Thread: any, one at a time.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -17,12 +19,12 @@
 
 enum kind { KIND_NEW, KIND_FILE, KIND_LOCK };
 
-/* A key or a token. */
+/* An interned key or token. */
 struct name {
 	UT_hash_handle hh;
 	uint32_t number;
-	enum kind kind;  /* Of a key. */
-	bool is_written; /* A token. */
+	enum kind kind;  /* Keys only. */
+	bool is_written; /* Tokens only. */
 	char text[];
 };
 
@@ -30,7 +32,7 @@ struct numbered {
 	struct name *name;
 };
 
-/* Names by their text and, from 1 on, by their number. */
+/* A set of names, indexed by text and by number (from 1). */
 struct names {
 	struct name *by_text;
 	struct numbered *by_number;
@@ -42,25 +44,25 @@ struct history {
 	struct names keys;
 	struct names tokens;
 	struct contents *contents;
-	struct history_event *events;
+	struct history_op *ops;
 	size_t n;
 	size_t size;
 	size_t lines;
 };
 
-static const char *const operations[HISTORY_OPERATION_N] = {
+static const char *const type_names[HISTORY_OP_TYPE_N] = {
 	"set",    "empty",  "touch", "append", "create", "read",
 	"unlink", "rename", "lock",  "share",  "unlock",
 };
 
-static const char *const results[HISTORY_RESULT_N] = {
+static const char *const result_names[HISTORY_RESULT_N] = {
 	"ok", "maybe", "none", "exists", "busy", "refused",
 };
 
-/* For each operation, a bit for each result that it can have. */
+/* The valid results of each operation, as a bit mask. */
 #define R(result) (1U << HISTORY_##result)
 #define R_CHANGE  (R(OK) | R(MAYBE) | R(REFUSED))
-static const unsigned results_of[HISTORY_OPERATION_N] = {
+static const unsigned valid_results[HISTORY_OP_TYPE_N] = {
 	[HISTORY_SET] = R_CHANGE,
 	[HISTORY_EMPTY] = R_CHANGE,
 	[HISTORY_TOUCH] = R_CHANGE,
@@ -104,11 +106,11 @@ void history_free(struct history *history)
 	names_free(&history->keys);
 	names_free(&history->tokens);
 	contents_free(history->contents);
-	free(history->events);
+	free(history->ops);
 	free(history);
 }
 
-/* NULL if it is too long. */
+/* Interns `text`. Returns NULL if it is too long. */
 static struct name *names_get(struct names *names, const char *text)
 {
 	size_t len = strlen(text);
@@ -155,160 +157,155 @@ static char *next_word(char **rest)
 }
 
 static const char *add_key(struct history *history, const char *word,
-			   const struct history_event *event, uint32_t *out)
+			   const struct history_op *op, uint32_t *out)
 {
-	enum kind kind =
-		event->operation >= HISTORY_LOCK ? KIND_LOCK : KIND_FILE;
+	enum kind kind = op->type >= HISTORY_LOCK ? KIND_LOCK : KIND_FILE;
 	struct name *name;
 
 	if (word == NULL) {
-		return "there is no key";
+		return "missing key";
 	}
 	name = names_get(&history->keys, word);
 	if (name == NULL) {
 		return "the key is too long";
 	}
 	if (name->kind != KIND_NEW && name->kind != kind) {
-		return "the key is a lock and a file";
+		return "the key is used as both a lock and a file";
 	}
 	name->kind = kind;
 	*out = name->number - 1;
 	return NULL;
 }
 
-/* Of what writes, and of a read. */
+/* Parses the token of a write, or the tokens that a read returned. */
 static const char *add_tokens(struct history *history, char **rest,
-			      struct history_event *event)
+			      struct history_op *op)
 {
-	bool is_read = event->operation == HISTORY_READ;
+	bool is_read = op->type == HISTORY_READ;
 	char *word = next_word(rest);
 	struct name *name;
 
 	if (word == NULL && !is_read) {
-		return "there is no token";
+		return "missing token";
 	}
-	event->content = CONTENT_EMPTY;
+	op->content = CONTENT_EMPTY;
 	for (; word != NULL; word = next_word(rest)) {
 		name = names_get(&history->tokens, word);
 		if (name == NULL) {
 			return "a token is too long";
 		}
 		if (is_read) {
-			event->content =
-				contents_with(history->contents, event->content,
-					      name->number);
+			op->content = contents_append(
+				history->contents, op->content, name->number);
 			continue;
 		}
 		if (name->is_written) {
 			return "the token is written twice";
 		}
 		name->is_written = true;
-		event->token = name->number;
+		op->token = name->number;
 		break;
 	}
 	return NULL;
 }
 
-/* What stands behind the result. */
+/* Parses the words after the operation name. */
 static const char *add_arguments(struct history *history, char **rest,
-				 struct history_event *event)
+				 struct history_op *op)
 {
-	const char *wrong =
-		add_key(history, next_word(rest), event, &event->key);
+	const char *error = add_key(history, next_word(rest), op, &op->key);
 
-	event->other = event->key;
-	if (wrong == NULL && event->operation == HISTORY_RENAME) {
-		wrong = add_key(history, next_word(rest), event, &event->other);
-		if (wrong == NULL && event->other == event->key) {
-			wrong = "a key is renamed to itself";
+	op->target = op->key;
+	if (error == NULL && op->type == HISTORY_RENAME) {
+		error = add_key(history, next_word(rest), op, &op->target);
+		if (error == NULL && op->target == op->key) {
+			error = "a key is renamed to itself";
 		}
 	}
-	if (wrong == NULL && (event->operation == HISTORY_SET ||
-			      event->operation == HISTORY_APPEND ||
-			      (event->operation == HISTORY_READ &&
-			       event->result == HISTORY_OK))) {
-		wrong = add_tokens(history, rest, event);
+	if (error == NULL &&
+	    (op->type == HISTORY_SET || op->type == HISTORY_APPEND ||
+	     (op->type == HISTORY_READ && op->result == HISTORY_OK))) {
+		error = add_tokens(history, rest, op);
 	}
-	if (wrong == NULL && next_word(rest) != NULL) {
-		wrong = "there are words too many";
+	if (error == NULL && next_word(rest) != NULL) {
+		error = "too many words";
 	}
-	return wrong;
+	return error;
 }
 
-static const char *parse_times(const char *begin, const char *end,
-			       struct history_event *event)
+static const char *parse_times(const char *invoke, const char *response,
+			       struct history_op *op)
 {
-	if (begin == NULL || !tool_parse(begin, &event->begin_ns) ||
-	    event->begin_ns == HISTORY_NEVER) {
-		return "the begin is no time";
+	if (invoke == NULL || !tool_parse(invoke, &op->invoke_ns) ||
+	    op->invoke_ns == HISTORY_NEVER) {
+		return "invalid invocation time";
 	}
-	if (end != NULL && strcmp(end, "-") == 0) {
-		event->end_ns = HISTORY_NEVER;
+	if (response != NULL && strcmp(response, "-") == 0) {
+		op->response_ns = HISTORY_NEVER;
 		return NULL;
 	}
-	if (end == NULL || !tool_parse(end, &event->end_ns) ||
-	    event->end_ns < event->begin_ns || event->end_ns == HISTORY_NEVER) {
-		return "the end is no time after the begin";
+	if (response == NULL || !tool_parse(response, &op->response_ns) ||
+	    op->response_ns < op->invoke_ns ||
+	    op->response_ns == HISTORY_NEVER) {
+		return "invalid response time, or before the invocation";
 	}
 	return NULL;
 }
 
 const char *history_add(struct history *history, char *line)
 {
-	struct history_event event = {.line = ++history->lines};
+	struct history_op op = {.line = ++history->lines};
 	char *rest = NULL;
 	char *word = strtok_r(line, " \t\n", &rest);
-	const char *wrong;
+	const char *error;
 	uint64_t client;
 
 	if (word == NULL || word[0] == '#') {
 		return NULL;
 	}
-	wrong = parse_times(word, next_word(&rest), &event);
-	if (wrong != NULL) {
-		return wrong;
+	error = parse_times(word, next_word(&rest), &op);
+	if (error != NULL) {
+		return error;
 	}
 	word = next_word(&rest);
 	if (word == NULL || !tool_parse(word, &client) || client > UINT32_MAX) {
-		return "the client is no number";
+		return "invalid client number";
 	}
-	event.client = (uint32_t)client;
-	if (!find_word(next_word(&rest), results, HISTORY_RESULT_N,
-		       &event.result) ||
-	    !find_word(next_word(&rest), operations, HISTORY_OPERATION_N,
-		       &event.operation) ||
-	    (results_of[event.operation] >> event.result & 1) == 0) {
-		return "there is no such operation with this result";
+	op.client = (uint32_t)client;
+	if (!find_word(next_word(&rest), result_names, HISTORY_RESULT_N,
+		       &op.result) ||
+	    !find_word(next_word(&rest), type_names, HISTORY_OP_TYPE_N,
+		       &op.type) ||
+	    (valid_results[op.type] >> op.result & 1) == 0) {
+		return "invalid operation or result";
 	}
-	if (event.end_ns == HISTORY_NEVER && event.result != HISTORY_MAYBE &&
-	    event.result != HISTORY_REFUSED) {
-		return "what has a result has an end";
+	if (op.response_ns == HISTORY_NEVER && op.result != HISTORY_MAYBE &&
+	    op.result != HISTORY_REFUSED) {
+		return "this result requires a response time";
 	}
-	wrong = add_arguments(history, &rest, &event);
-	if (wrong != NULL) {
-		return wrong;
+	error = add_arguments(history, &rest, &op);
+	if (error != NULL) {
+		return error;
 	}
-	if (history->n == HISTORY_EVENTS_MAX) {
-		return "there are too many events";
+	if (history->n == HISTORY_OPS_MAX) {
+		return "too many operations";
 	}
 	if (history->n == history->size) {
 		history->size = 2 * history->size + 256;
-		history->events =
-			realloc(history->events,
-				history->size * sizeof(history->events[0]));
-		if (history->events == NULL) {
+		history->ops = realloc(history->ops,
+				       history->size * sizeof(history->ops[0]));
+		if (history->ops == NULL) {
 			tool_die(ENOMEM, "history");
 		}
 	}
-	history->events[history->n++] = event;
+	history->ops[history->n++] = op;
 	return NULL;
 }
 
-const struct history_event *history_events(const struct history *history,
-					   size_t *n)
+const struct history_op *history_ops(const struct history *history, size_t *n)
 {
 	*n = history->n;
-	return history->events;
+	return history->ops;
 }
 
 size_t history_keys(const struct history *history)
@@ -326,11 +323,11 @@ struct contents *history_contents(struct history *history)
 	return history->contents;
 }
 
-/* ---- And back ---------------------------------------------------------- */
+/* ---- Printing ---------------------------------------------------------- */
 
-/* The event of that line, with the numbers of the whole history. */
-static const struct history_event *of_line(const struct history *history,
-					   size_t line)
+/* Returns the operation as parsed from `line`, before any renumbering. */
+static const struct history_op *find_by_line(const struct history *history,
+					     size_t line)
 {
 	size_t low = 0;
 	size_t high = history->n;
@@ -338,13 +335,13 @@ static const struct history_event *of_line(const struct history *history,
 	while (high - low > 1) {
 		size_t middle = low + (high - low) / 2;
 
-		if (history->events[middle].line <= line) {
+		if (history->ops[middle].line <= line) {
 			low = middle;
 		} else {
 			high = middle;
 		}
 	}
-	return &history->events[low];
+	return &history->ops[low];
 }
 
 static const char *token_text(const struct history *history, uint32_t token)
@@ -377,28 +374,28 @@ static void print_content(const struct history *history, uint32_t content,
 	free(tokens);
 }
 
-void history_print(const struct history *history,
-		   const struct history_event *event, FILE *out)
+void history_print(const struct history *history, const struct history_op *op,
+		   FILE *out)
 {
-	const struct history_event *original = of_line(history, event->line);
+	const struct history_op *original = find_by_line(history, op->line);
 
-	(void)fprintf(out, "%6zu: %" PRIu64, event->line, event->begin_ns);
-	if (event->end_ns == HISTORY_NEVER) {
+	(void)fprintf(out, "%6zu: %" PRIu64, op->line, op->invoke_ns);
+	if (op->response_ns == HISTORY_NEVER) {
 		(void)fprintf(out, " -");
 	} else {
-		(void)fprintf(out, " %" PRIu64, event->end_ns);
+		(void)fprintf(out, " %" PRIu64, op->response_ns);
 	}
 	(void)fprintf(out, " %" PRIu32 " %s %s %s", original->client,
-		      results[event->result], operations[event->operation],
+		      result_names[op->result], type_names[op->type],
 		      history->keys.by_number[original->key].name->text);
-	if (event->operation == HISTORY_RENAME) {
+	if (op->type == HISTORY_RENAME) {
 		(void)fprintf(
 			out, " %s",
-			history->keys.by_number[original->other].name->text);
+			history->keys.by_number[original->target].name->text);
 	}
-	if (event->token != 0) {
-		(void)fprintf(out, " %s", token_text(history, event->token));
+	if (op->token != 0) {
+		(void)fprintf(out, " %s", token_text(history, op->token));
 	}
-	print_content(history, event->content, out);
+	print_content(history, op->content, out);
 	(void)fprintf(out, "\n");
 }

@@ -1,25 +1,28 @@
 /*
- * Looks for an order of the events of one group that the model accepts and in
- * which what had ended stands before what began after it.
+ * Searches for a linearization of one partition of a history.
  *
- * It places one event after the other, depth first: any event that began before
- * the first end of those that are not placed yet, if the model lets it happen.
- * Where none can, it takes the last one back. Of two ways to the same place,
- * that is to the same set of placed events and the same state, it goes on with
- * one only: those places are remembered. An event that may never have happened
- * need not be placed; one that could have happened only until its end is
- * skipped there, which is the same as placing it without an effect.
+ * The search is depth first. It appends one operation at a time to the
+ * linearization and backtracks when none fits. An operation may come next if
+ * the model accepts it and it was invoked no later than the earliest response
+ * among the remaining operations, which preserves real-time order.
  *
- *   events: | must be placed, or has an end: by their begin | the others |
- *                     ^ first of them that is not placed
+ * A configuration is the set of linearized operations plus the model state.
+ * Visited configurations are memoised and never explored twice.
  *
- * It always ends: each step adds a place to the memo, and their number and the
- * memory that they take are limited; beyond that it is undecided.
+ * An indeterminate operation with a response time may be skipped, that is,
+ * linearized without effect. One without a response time is optional and need
+ * not be linearized at all. The operations are sorted like this:
  *
- * Sources: Wing, Gong, "Testing and Verifying Concurrent Objects" (1993); Lowe,
+ *    ops: | required, by invocation time | optional, by invocation time |
+ *               ^ first: the earliest not yet linearized
+ *
+ * The problem is NP-complete, so steps and memory are limited. A search that
+ * reaches either limit is undecided.
+ *
+ * Source: Wing, Gong, "Testing and Verifying Concurrent Objects" (1993); Lowe,
  * "Testing for Linearizability" (2017).
  *
- * Thread: any one at a time.
+ * Thread: any, one at a time.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -28,18 +31,21 @@
 #include "tests/tools/linearizability/history.h"
 #include "tests/tools/tool.h"
 
-/* One that was placed, and what there was before it. */
+/* An undo record for one linearized operation. */
 struct move {
-	uint32_t event;
+	uint32_t op;
 	uint32_t first;
-	uint64_t key_was;
-	uint64_t other_was;
+	uint64_t old_key_state;
+	uint64_t old_target_state;
 	bool is_skip;
 };
 
-/* Places, each `words` long, and a table of their numbers from 1. */
+/*
+ * The set of visited configurations, each `words` words long. The hash table
+ * holds their indices plus 1, and 0 in a free slot.
+ */
 struct memo {
-	uint64_t *places;
+	uint64_t *configs;
 	size_t words;
 	size_t n;
 	size_t size;
@@ -50,20 +56,21 @@ struct memo {
 
 struct search {
 	struct contents *contents;
-	const struct history_event *events;
+	const struct history_op *ops;
 	size_t n;
-	size_t ending_n; /* Those in front: they must be placed or skipped. */
-	size_t placed_n; /* Of them. */
+	size_t required_n; /* Operations that must be linearized or skipped. */
+	size_t linearized_n; /* Required operations linearized so far. */
 	size_t first;
-	uint64_t *place; /* Now: a bit for each event, then the state. */
-	uint64_t *state; /* In it. */
+	/* The current configuration: a bit per operation, then the state. */
+	uint64_t *config;
+	uint64_t *state; /* Points into config. */
 	struct move *moves;
 	size_t moves_n;
 	struct memo memo;
-	bool is_full; /* The memo: nothing more can be known. */
+	bool is_full; /* The memo reached its memory limit. */
 };
 
-enum { MEMO_FIRST = 64, BITS = 64 }; /* The first is a power of two. */
+enum { MEMO_INITIAL = 64, BITS = 64 }; /* MEMO_INITIAL is a power of two. */
 
 static void *allocate(size_t n, size_t size)
 {
@@ -92,37 +99,38 @@ static uint64_t hash_words(const uint64_t *words, size_t n)
 	return hash;
 }
 
-static uint32_t *memo_find(const struct memo *memo, const uint64_t *place)
+static uint32_t *memo_find(const struct memo *memo, const uint64_t *config)
 {
 	size_t mask = memo->table_size - 1;
 	size_t i;
 
-	for (i = hash_words(place, memo->words) & mask; memo->table[i] != 0;
+	for (i = hash_words(config, memo->words) & mask; memo->table[i] != 0;
 	     i = (i + 1) & mask) {
-		const uint64_t *other =
-			&memo->places[(memo->table[i] - 1) * memo->words];
+		const uint64_t *visited =
+			&memo->configs[(memo->table[i] - 1) * memo->words];
 
-		if (memcmp(other, place, memo->words * sizeof(place[0])) == 0) {
+		if (memcmp(visited, config, memo->words * sizeof(config[0])) ==
+		    0) {
 			break;
 		}
 	}
 	return &memo->table[i];
 }
 
-/* False if it may not. */
+/* Doubles the memo. Returns false if that would exceed the limit. */
 static bool memo_grow(struct memo *memo)
 {
-	size_t size = memo->size == 0 ? MEMO_FIRST : 2 * memo->size;
-	size_t bytes = size * memo->words * sizeof(memo->places[0]) +
+	size_t size = memo->size == 0 ? MEMO_INITIAL : 2 * memo->size;
+	size_t bytes = size * memo->words * sizeof(memo->configs[0]) +
 		       2 * size * sizeof(memo->table[0]);
 	size_t i;
 
 	if (bytes > memo->bytes_max || size >= UINT32_MAX / 2) {
 		return false;
 	}
-	memo->places = realloc(memo->places,
-			       size * memo->words * sizeof(memo->places[0]));
-	if (memo->places == NULL) {
+	memo->configs = realloc(memo->configs,
+				size * memo->words * sizeof(memo->configs[0]));
+	if (memo->configs == NULL) {
 		tool_die(ENOMEM, "search");
 	}
 	free(memo->table);
@@ -130,13 +138,16 @@ static bool memo_grow(struct memo *memo)
 	memo->table_size = 2 * size;
 	memo->table = allocate(memo->table_size, sizeof(memo->table[0]));
 	for (i = 0; i < memo->n; i++) {
-		*memo_find(memo, &memo->places[i * memo->words]) =
+		*memo_find(memo, &memo->configs[i * memo->words]) =
 			(uint32_t)i + 1;
 	}
 	return true;
 }
 
-/* Whether it is new: if it was known, all that follows from it was tried. */
+/*
+ * Adds the current configuration. Returns false if it was already explored or
+ * the memo is full.
+ */
 static bool memo_add(struct search *s)
 {
 	struct memo *memo = &s->memo;
@@ -146,79 +157,86 @@ static bool memo_add(struct search *s)
 		s->is_full = true;
 		return false;
 	}
-	found = memo_find(memo, s->place);
+	found = memo_find(memo, s->config);
 	if (*found != 0) {
 		return false;
 	}
-	memcpy(&memo->places[memo->n * memo->words], s->place,
-	       memo->words * sizeof(s->place[0]));
+	memcpy(&memo->configs[memo->n * memo->words], s->config,
+	       memo->words * sizeof(s->config[0]));
 	*found = (uint32_t)++memo->n;
 	return true;
 }
 
 /* ---- Moves ------------------------------------------------------------- */
 
-static bool is_placed(const struct search *s, size_t i)
+static bool is_linearized(const struct search *s, size_t i)
 {
-	return (s->place[i / BITS] >> (i % BITS) & 1) != 0;
+	return (s->config[i / BITS] >> (i % BITS) & 1) != 0;
 }
 
 static void toggle(struct search *s, size_t i)
 {
-	s->place[i / BITS] ^= UINT64_C(1) << (i % BITS);
+	s->config[i / BITS] ^= UINT64_C(1) << (i % BITS);
 }
 
-static void take_back(struct search *s)
+static void undo_move(struct search *s)
 {
 	const struct move *move = &s->moves[--s->moves_n];
-	const struct history_event *event = &s->events[move->event];
+	const struct history_op *op = &s->ops[move->op];
 
-	s->state[event->other] = move->other_was;
-	s->state[event->key] = move->key_was;
-	toggle(s, move->event);
-	s->placed_n -= move->event < s->ending_n;
+	s->state[op->target] = move->old_target_state;
+	s->state[op->key] = move->old_key_state;
+	toggle(s, move->op);
+	s->linearized_n -= move->op < s->required_n;
 	s->first = move->first;
 }
 
-/* Places event i, or skips it; false if that leads nowhere. */
-static bool move_on(struct search *s, size_t i, bool is_skip)
+/*
+ * Linearizes or skips operation i. Returns false, changing nothing, if the
+ * model rejects it or memo_add() fails.
+ */
+static bool try_move(struct search *s, size_t i, bool is_skip)
 {
-	const struct history_event *event = &s->events[i];
+	const struct history_op *op = &s->ops[i];
 	struct move move = {
-		.event = (uint32_t)i,
+		.op = (uint32_t)i,
 		.first = (uint32_t)s->first,
-		.key_was = s->state[event->key],
-		.other_was = s->state[event->other],
+		.old_key_state = s->state[op->key],
+		.old_target_state = s->state[op->target],
 		.is_skip = is_skip,
 	};
 
-	if (!is_skip && !history_step(s->contents, s->state, event)) {
+	if (!is_skip && !history_step(s->contents, s->state, op)) {
 		return false;
 	}
 	s->moves[s->moves_n++] = move;
 	toggle(s, i);
-	s->placed_n += i < s->ending_n;
-	while (s->first < s->ending_n && is_placed(s, s->first)) {
+	s->linearized_n += i < s->required_n;
+	while (s->first < s->required_n && is_linearized(s, s->first)) {
 		s->first++;
 	}
 	if (!memo_add(s)) {
-		take_back(s);
+		undo_move(s);
 		return false;
 	}
 	return true;
 }
 
-/* Of those that are not placed, the one that ends first; none: n. */
-static size_t first_to_end(const struct search *s)
+/*
+ * Returns the remaining operation with the earliest response, or n if there is
+ * none.
+ */
+static size_t earliest_response(const struct search *s)
 {
 	size_t found = s->n;
-	uint64_t end_ns = HISTORY_NEVER;
+	uint64_t response_ns = HISTORY_NEVER;
 	size_t i;
 
-	for (i = s->first; i < s->ending_n && s->events[i].begin_ns <= end_ns;
-	     i++) {
-		if (!is_placed(s, i) && s->events[i].end_ns < end_ns) {
-			end_ns = s->events[i].end_ns;
+	for (i = s->first;
+	     i < s->required_n && s->ops[i].invoke_ns <= response_ns; i++) {
+		if (!is_linearized(s, i) &&
+		    s->ops[i].response_ns < response_ns) {
+			response_ns = s->ops[i].response_ns;
 			found = i;
 		}
 	}
@@ -226,38 +244,40 @@ static size_t first_to_end(const struct search *s)
 }
 
 /*
- * Makes the first move that can be made with an event from `from` on; n stands
- * for skipping the one that ends first. False if there is none.
+ * Makes the first possible move, trying operations from index `from`. Index n
+ * stands for skipping the operation with the earliest response. Returns false
+ * if no move is possible.
  */
 static bool find_move(struct search *s, size_t from)
 {
-	size_t ends = first_to_end(s);
-	uint64_t end_ns = s->events[ends].end_ns;
+	size_t earliest = earliest_response(s);
+	uint64_t response_ns = s->ops[earliest].response_ns;
 	size_t i;
 
 	for (i = from; i < s->n; i++) {
-		if (s->events[i].begin_ns > end_ns) {
-			if (i >= s->ending_n) {
+		if (s->ops[i].invoke_ns > response_ns) {
+			if (i >= s->required_n) {
 				break;
 			}
-			i = s->ending_n - 1; /* Go on with the others. */
+			/* Continue with the optional operations. */
+			i = s->required_n - 1;
 			continue;
 		}
-		if (!is_placed(s, i) && move_on(s, i, false)) {
+		if (!is_linearized(s, i) && try_move(s, i, false)) {
 			return true;
 		}
 	}
-	return from <= s->n && s->events[ends].result == HISTORY_MAYBE &&
-	       move_on(s, ends, true);
+	return from <= s->n && s->ops[earliest].result == HISTORY_MAYBE &&
+	       try_move(s, earliest, true);
 }
 
-static enum history_verdict run(struct search *s, uint64_t steps_max,
+static enum history_outcome run(struct search *s, uint64_t steps_max,
 				uint64_t *steps)
 {
 	size_t from = 0;
 	uint64_t left = steps_max;
 
-	while (s->placed_n < s->ending_n) {
+	while (s->linearized_n < s->required_n) {
 		if (left-- == 0) {
 			return HISTORY_UNDECIDED;
 		}
@@ -273,68 +293,68 @@ static enum history_verdict run(struct search *s, uint64_t steps_max,
 			return HISTORY_UNDECIDED;
 		}
 		if (s->moves_n == 0) {
-			return HISTORY_WRONG;
+			return HISTORY_VIOLATION;
 		}
-		from = s->moves[s->moves_n - 1].event + 1;
+		from = s->moves[s->moves_n - 1].op + 1;
 		if (s->moves[s->moves_n - 1].is_skip) {
 			from = s->n + 1;
 		}
-		take_back(s);
+		undo_move(s);
 	}
-	return HISTORY_RIGHT;
+	return HISTORY_LINEARIZABLE;
 }
 
-/* ---- Before and after it ----------------------------------------------- */
+/* ---- Setup ------------------------------------------------------------- */
 
-static bool need_not_end(const struct history_event *event)
+static bool is_optional(const struct history_op *op)
 {
-	return event->result == HISTORY_MAYBE && event->end_ns == HISTORY_NEVER;
+	return op->result == HISTORY_MAYBE && op->response_ns == HISTORY_NEVER;
 }
 
-static int compare_events(const void *a, const void *b)
+static int compare_ops(const void *a, const void *b)
 {
-	const struct history_event *one = a;
-	const struct history_event *two = b;
+	const struct history_op *left = a;
+	const struct history_op *right = b;
 
-	if (need_not_end(one) != need_not_end(two)) {
-		return need_not_end(one) ? 1 : -1;
+	if (is_optional(left) != is_optional(right)) {
+		return is_optional(left) ? 1 : -1;
 	}
-	if (one->begin_ns != two->begin_ns) {
-		return one->begin_ns < two->begin_ns ? -1 : 1;
+	if (left->invoke_ns != right->invoke_ns) {
+		return left->invoke_ns < right->invoke_ns ? -1 : 1;
 	}
-	return (one->line > two->line) - (one->line < two->line);
+	return (left->line > right->line) - (left->line < right->line);
 }
 
-enum history_verdict history_search(struct contents *contents,
-				    struct history_event *events, size_t n,
+enum history_outcome history_search(struct contents *contents,
+				    struct history_op *ops, size_t n,
 				    const struct history_limits *limits,
 				    uint64_t *steps)
 {
-	struct search s = {.contents = contents, .events = events, .n = n};
-	enum history_verdict verdict;
+	struct search s = {.contents = contents, .ops = ops, .n = n};
+	enum history_outcome outcome;
 	size_t bit_words = (n + BITS - 1) / BITS;
 	size_t keys = 0;
 	size_t i;
 
-	qsort(events, n, sizeof(events[0]), compare_events);
+	qsort(ops, n, sizeof(ops[0]), compare_ops);
 	for (i = 0; i < n; i++) {
-		s.ending_n += !need_not_end(&events[i]);
-		if (events[i].key >= keys) {
-			keys = events[i].key + 1;
+		s.required_n += !is_optional(&ops[i]);
+		if (ops[i].key >= keys) {
+			keys = ops[i].key + 1;
 		}
-		if (events[i].other >= keys) {
-			keys = events[i].other + 1;
+		if (ops[i].target >= keys) {
+			keys = ops[i].target + 1;
 		}
 	}
 	s.memo.words = bit_words + keys;
 	s.memo.bytes_max = limits->memo_bytes;
-	s.place = allocate(s.memo.words, sizeof(s.place[0]));
-	s.state = s.place + bit_words;
+	s.config = allocate(s.memo.words, sizeof(s.config[0]));
+	s.state = s.config + bit_words;
 	s.moves = allocate(n, sizeof(s.moves[0]));
-	verdict = run(&s, limits->steps, steps);
-	free(s.place);
+	outcome = run(&s, limits->steps, steps);
+	free(s.config);
 	free(s.moves);
-	free(s.memo.places);
+	free(s.memo.configs);
 	free(s.memo.table);
-	return verdict;
+	return outcome;
 }

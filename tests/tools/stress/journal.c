@@ -1,8 +1,8 @@
 /*
- * The journal of a load.
+ * Writes and parses the loadcheck journal. journal.h describes the format.
  *
- * Thread: any. A record is one write(2) with O_APPEND, so those of different
- * threads do not mix.
+ * Thread: any. Each record is one write(2) with O_APPEND, so records from
+ * different threads do not interleave.
  */
 #include "tests/tools/stress/journal.h"
 
@@ -122,7 +122,7 @@ static bool parse_operation(const char *text, enum operation *out)
 	return false;
 }
 
-/* words[6], of a RENAME, is NULL for the others. */
+/* words[6] is the new name of a rename, and NULL for other operations. */
 static bool parse_start(char **words, struct record *out)
 {
 	uint64_t thread;
@@ -150,7 +150,7 @@ static bool parse_start(char **words, struct record *out)
 
 static bool parse_line(char *line, struct record *out)
 {
-	char *words[8] = {0}; /* One more than there may be. */
+	char *words[8] = {0}; /* One spare, to detect extra words. */
 	size_t n = tool_split(line, words, 8);
 	uint64_t error;
 

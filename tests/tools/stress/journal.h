@@ -1,13 +1,13 @@
 /*
- * The journal of a load: what was begun, and what became of it. It is text,
- * on another file system than the one that is tested:
+ * The journal in which loadcheck records the start and the result of each
+ * operation. It is a text file, kept outside the file system under test:
  *
- *   start ID THREAD OPERATION NAME BODY_LEN [NEW_NAME]
- *   done ID ERRNO SEEN
+ *    start ID THREAD OPERATION NAME BODY_LEN [NEW_NAME]
+ *    done ID ERRNO SEEN
  *
- * SEEN is what a read found: the ID of the write whose value it is, or one of
- * absent, empty, bad; "-" for other operations. A last line without its end is
- * that of a writer that died, and is not looked at.
+ * For a read, SEEN is the ID of the write whose value it returned, or "absent",
+ * "empty" or "bad". For other operations it is "-". A last line without a
+ * newline comes from a writer that was killed, and is ignored.
  */
 #pragma once
 
@@ -18,35 +18,35 @@
 enum { JOURNAL_NAME_MAX = 64 };
 
 enum operation {
-	OPERATION_WRITE,  /* Replace, or make. */
-	OPERATION_APPEND, /* A line: the ID. */
-	OPERATION_CREATE, /* With O_EXCL; empty. */
+	OPERATION_WRITE,  /* Replaces or creates the file. */
+	OPERATION_APPEND, /* Appends a line containing the ID. */
+	OPERATION_CREATE, /* Creates an empty file with O_EXCL. */
 	OPERATION_UNLINK,
 	OPERATION_READ,
-	OPERATION_RENAME, /* To NEW_NAME, over what is there. */
+	OPERATION_RENAME, /* Renames to NEW_NAME, replacing it. */
 	OPERATION_N,
 };
 
-/* What a file can be, besides the value of write number 1, 2, 3... */
+/* States of a file. A positive state is the ID of the write that it holds. */
 enum {
-	SEEN_NOTHING = 0, /* Was not looked at. */
+	SEEN_NOTHING = 0, /* The operation was not a read. */
 	SEEN_ABSENT = -1,
 	SEEN_EMPTY = -2,
-	SEEN_BAD = -3, /* Torn, mixed, or of another file. */
+	SEEN_BAD = -3, /* Torn, mixed, or another file's value. */
 };
 
 struct record {
 	bool is_start;
 	uint64_t id;
 
-	/* Of a start. */
+	/* Start records only. */
 	unsigned thread;
 	enum operation operation;
 	char name[JOURNAL_NAME_MAX];
-	char new_name[JOURNAL_NAME_MAX]; /* "" unless it is a RENAME. */
+	char new_name[JOURNAL_NAME_MAX]; /* Empty except for a rename. */
 	size_t body_len;
 
-	/* Of an end. */
+	/* Done records only. */
 	int error;
 	int64_t seen;
 };
@@ -55,15 +55,15 @@ const char *operation_name(enum operation operation);
 
 struct journal {
 	int fd;
-	bool sync; /* Each record; for tests that take the power away. */
+	bool sync; /* Sync every record, for power-loss tests. */
 };
 
-/* All die on errors of the journal's own file system. */
+/* These functions exit the program on any I/O error. */
 void journal_open(struct journal *journal, const char *path, bool sync);
 void journal_close(struct journal *journal);
 void journal_write(const struct journal *journal, const struct record *record);
 
-/* Calls back for each record, in order. Dies on a line that is none. */
+/* Calls record_cb for each record in order. Exits on a malformed line. */
 void journal_read(const char *path,
 		  void (*record_cb)(void *ctx, const struct record *record),
 		  void *ctx);

@@ -1,13 +1,14 @@
 /*
- * A seeded load of changes and reads on a directory.
+ * The workload of loadcheck: threads that run seeded random operations on a
+ * directory and journal each one before it starts and after it returns.
  *
- * Keys belong to one thread each, so that the order of their changes is known;
- * files that are appended to belong to all. Each operation is in the journal
- * before it begins and after it returned.
+ * Each key file belongs to one thread, so the order of its changes is known.
+ * Append-only files are shared by all threads.
  *
- * Failure modes: an errno that the manual of the mount does not name, and a
- * short write, end the load with status 1.
- * Thread: load_run() starts its own.
+ * An errno that the mount does not document, or a short write, ends the
+ * workload with status 1.
+ *
+ * Thread: load_run() starts the workers.
  */
 #include "tests/tools/stress/load.h"
 
@@ -31,16 +32,17 @@
 
 enum { KEYS_PER_THREAD = 24, APPENDED_FILES = 3 };
 
-/* How long a mount may still answer after its daemon was killed. */
-#define GONE_NS ((uint64_t)5 * 1000000000)
+/* How long a mount may keep responding after its daemon was killed. */
+#define DISCONNECT_NS ((uint64_t)5 * 1000000000)
 
 struct load {
 	const struct load_config *config;
 	struct journal journal;
-	uint64_t run; /* Names the files that this run appends to. */
+	/* Makes the names of this run's append-only files unique. */
+	uint64_t run;
 	uint64_t end_ns;
 	atomic_ullong next_id;
-	atomic_bool gone; /* The file system has gone. */
+	atomic_bool disconnected; /* A mount lost its daemon. */
 	atomic_bool failed;
 	atomic_ullong outcomes[3];
 };
@@ -50,22 +52,22 @@ struct worker {
 	unsigned number;
 	const char *dir;
 	/*
-	 * The directory, open: one whose daemon has gone never turns into what
-	 * lies below the mount.
+	 * Operations go through this descriptor. Unlike a path, it cannot
+	 * resolve to the underlying directory after an unmount.
 	 */
-	int folder;
+	int dir_fd;
 	uint64_t random;
 	char *buf; /* VALUE_MAX bytes. */
 	pthread_t thread;
 };
 
-static volatile sig_atomic_t was_told_to_end;
+static volatile sig_atomic_t stop_requested;
 
 enum outcome load_outcome(int error)
 {
 	switch (error) {
 	case 0:
-		return OUTCOME_MADE;
+		return OUTCOME_APPLIED;
 	case EROFS:
 	case ENOSPC:
 	case EEXIST:
@@ -96,7 +98,10 @@ static bool is_expected(const struct record *start, int error)
 	}
 }
 
-/* Mostly small; one in sixteen is longer than a block of the database. */
+/*
+ * Returns a length that is usually small. One in sixteen is drawn from a range
+ * that spans many database blocks.
+ */
 static size_t random_body_len(uint64_t *random)
 {
 	uint64_t x = tool_random(random);
@@ -108,7 +113,7 @@ static void choose(struct worker *w, struct record *start)
 {
 	static const struct {
 		enum operation operation;
-		unsigned below; /* Per cent, added up. */
+		unsigned limit; /* Cumulative percentage. */
 	} choices[] = {
 		{OPERATION_WRITE, 30},  {OPERATION_APPEND, 60},
 		{OPERATION_CREATE, 70}, {OPERATION_UNLINK, 78},
@@ -118,7 +123,7 @@ static void choose(struct worker *w, struct record *start)
 	uint64_t x = tool_random(&w->random) >> 16;
 	unsigned i = 0;
 
-	while (percent >= choices[i].below) {
+	while (percent >= choices[i].limit) {
 		i++;
 	}
 	*start = (struct record){
@@ -138,7 +143,7 @@ static void choose(struct worker *w, struct record *start)
 	if (start->operation == OPERATION_WRITE) {
 		start->body_len = random_body_len(&w->random);
 	} else if (start->operation == OPERATION_RENAME) {
-		/* To another one. */
+		/* Pick a different key as the target. */
 		x += 1 + (x >> 8) % (KEYS_PER_THREAD - 1);
 		(void)snprintf(start->new_name, sizeof(start->new_name),
 			       "key-%u-%u", w->number,
@@ -146,8 +151,8 @@ static void choose(struct worker *w, struct record *start)
 	}
 }
 
-/* Returns an errno; the first that any of the three calls gave. */
-static int put(const char *path, int flags, const char *buf, size_t len)
+/* Opens, writes and closes. Returns the first errno, or 0. */
+static int write_file(const char *path, int flags, const char *buf, size_t len)
 {
 	int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | flags, 0644);
 	int error = 0;
@@ -160,7 +165,7 @@ static int put(const char *path, int flags, const char *buf, size_t len)
 	if (n < 0) {
 		error = errno;
 	} else if ((size_t)n != len) {
-		error = EMSGSIZE; /* One change, or none: never a part. */
+		error = EMSGSIZE; /* A write must be all or nothing. */
 	}
 	if (close(fd) != 0 && error == 0) {
 		error = errno;
@@ -174,21 +179,21 @@ static int perform(struct worker *w, const struct record *start, int64_t *seen)
 	char new_path[PATH_MAX];
 	size_t len;
 
-	(void)snprintf(path, sizeof(path), "/proc/self/fd/%d/%s", w->folder,
+	(void)snprintf(path, sizeof(path), "/proc/self/fd/%d/%s", w->dir_fd,
 		       start->name);
 	(void)snprintf(new_path, sizeof(new_path), "/proc/self/fd/%d/%s",
-		       w->folder, start->new_name);
+		       w->dir_fd, start->new_name);
 	switch (start->operation) {
 	case OPERATION_WRITE:
-		len = value_make(w->buf, start->name, start->id,
-				 start->body_len);
-		return put(path, O_TRUNC, w->buf, len);
+		len = value_generate(w->buf, start->name, start->id,
+				     start->body_len);
+		return write_file(path, O_TRUNC, w->buf, len);
 	case OPERATION_APPEND:
 		len = (size_t)snprintf(w->buf, VALUE_MAX, "%" PRIu64 "\n",
 				       start->id);
-		return put(path, O_APPEND, w->buf, len);
+		return write_file(path, O_APPEND, w->buf, len);
 	case OPERATION_CREATE:
-		return put(path, O_EXCL, NULL, 0);
+		return write_file(path, O_EXCL, NULL, 0);
 	case OPERATION_UNLINK:
 		return unlink(path) == 0 ? 0 : errno;
 	case OPERATION_READ:
@@ -202,17 +207,18 @@ static int perform(struct worker *w, const struct record *start, int64_t *seen)
 }
 
 /*
- * The kernel says EIO, too, when the daemon is killed while it is just copying
- * the request. Then nothing answers any more in a moment.
+ * Returns true if the mount disconnects within DISCONNECT_NS. The kernel
+ * returns EIO instead of ENOTCONN if the daemon is killed while it copies a
+ * request.
  */
-static bool is_gone_soon(const struct worker *w)
+static bool disconnects_soon(const struct worker *w)
 {
 	const struct timespec pause = {.tv_nsec = 10000000};
-	uint64_t deadline_ns = tool_now_ns() + GONE_NS;
+	uint64_t deadline_ns = tool_now_ns() + DISCONNECT_NS;
 	struct stat st;
 
 	while (tool_now_ns() < deadline_ns) {
-		if (fstatat(w->folder, "", &st, AT_EMPTY_PATH) != 0 &&
+		if (fstatat(w->dir_fd, "", &st, AT_EMPTY_PATH) != 0 &&
 		    (errno == ENOTCONN || errno == ECONNABORTED)) {
 			return true;
 		}
@@ -221,45 +227,45 @@ static bool is_gone_soon(const struct worker *w)
 	return false;
 }
 
-/* Opens the directory; false: it cannot be had. */
-static bool open_folder(struct worker *w)
+/* Opens or reopens the directory. Returns false if it is unavailable. */
+static bool open_dir(struct worker *w)
 {
 	struct stat st;
 	int fd = open(w->dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
 
 	if (fd >= 0 && fstatat(fd, "", &st, AT_EMPTY_PATH) != 0) {
-		(void)close(fd); /* Nothing was written by it. */
+		(void)close(fd); /* O_PATH: nothing to flush. */
 		fd = -1;
 	}
 	if (fd < 0) {
 		return false;
 	}
-	if (w->folder >= 0) {
-		(void)close(w->folder); /* Nothing was written by it. */
+	if (w->dir_fd >= 0) {
+		(void)close(w->dir_fd); /* O_PATH: nothing to flush. */
 	}
-	w->folder = fd;
+	w->dir_fd = fd;
 	return true;
 }
 
 static bool is_over(const struct load *load)
 {
-	return was_told_to_end != 0 || tool_now_ns() >= load->end_ns;
+	return stop_requested != 0 || tool_now_ns() >= load->end_ns;
 }
 
-/* Until it is there again, or the time is over. */
-static void wait_folder(struct worker *w)
+/* Retries until the directory is available or the run is over. */
+static void wait_for_dir(struct worker *w)
 {
 	const struct timespec pause = {.tv_nsec = 20000000};
 
-	while (!is_over(w->load) && !open_folder(w)) {
+	while (!is_over(w->load) && !open_dir(w)) {
 		(void)nanosleep(&pause, NULL);
 	}
 }
 
-static bool is_gone(const struct worker *w, int error)
+static bool is_disconnected(const struct worker *w, int error)
 {
 	return error == ENOTCONN || error == ECONNABORTED ||
-	       (error == EIO && is_gone_soon(w));
+	       (error == EIO && disconnects_soon(w));
 }
 
 static void *worker_run(void *arg)
@@ -269,21 +275,21 @@ static void *worker_run(void *arg)
 	struct record start;
 	struct record end;
 
-	if (w->folder < 0) {
-		wait_folder(w);
+	if (w->dir_fd < 0) {
+		wait_for_dir(w);
 	}
-	while (!load->gone && !load->failed && !is_over(load)) {
+	while (!load->disconnected && !load->failed && !is_over(load)) {
 		choose(w, &start);
 		journal_write(&load->journal, &start);
 		end = (struct record){.id = start.id};
 		end.error = perform(w, &start, &end.seen);
 		journal_write(&load->journal, &end);
 		atomic_fetch_add(&load->outcomes[load_outcome(end.error)], 1);
-		if (is_gone(w, end.error)) {
+		if (is_disconnected(w, end.error)) {
 			if (load->config->wait) {
-				wait_folder(w);
+				wait_for_dir(w);
 			} else {
-				load->gone = true;
+				load->disconnected = true;
 			}
 		} else if (!is_expected(&start, end.error)) {
 			(void)fprintf(stderr, "%s %s: %s\n",
@@ -295,7 +301,7 @@ static void *worker_run(void *arg)
 	return NULL;
 }
 
-static void note_id(void *ctx, const struct record *record)
+static void track_last_id(void *ctx, const struct record *record)
 {
 	uint64_t *last_id = ctx;
 
@@ -310,9 +316,9 @@ static void prepare_worker(struct worker *w, struct load *load, unsigned number)
 		.load = load,
 		.number = number,
 		.dir = load->config->dirs[number % load->config->dirs_n],
-		.folder = -1,
+		.dir_fd = -1,
 	};
-	if (!open_folder(w) && !load->config->wait) {
+	if (!open_dir(w) && !load->config->wait) {
 		tool_die(errno, "%s", w->dir);
 	}
 	w->random = load->config->seed +
@@ -335,16 +341,16 @@ static void start_worker(struct worker *w)
 	}
 }
 
-static void end_cb(int number)
+static void stop_cb(int number)
 {
 	(void)number;
-	was_told_to_end = 1;
+	stop_requested = 1;
 }
 
 int load_run(const struct load_config *config)
 {
 	const struct sigaction action = {
-		.sa_handler = end_cb,
+		.sa_handler = stop_cb,
 		.sa_flags = SA_RESTART,
 	};
 	static struct worker workers[LOAD_THREADS_MAX];
@@ -355,27 +361,30 @@ int load_run(const struct load_config *config)
 		tool_die(errno, "sigaction");
 	}
 	journal_open(&load.journal, config->journal, config->sync_journal);
-	journal_read(config->journal, note_id, &last_id);
+	journal_read(config->journal, track_last_id, &last_id);
 	load.run = last_id + 1;
 	load.next_id = last_id + 1;
 	load.end_ns = tool_now_ns() + (uint64_t)config->duration_ms * 1000000;
 	for (unsigned i = 0; i < config->threads; i++) {
 		prepare_worker(&workers[i], &load, i);
 	}
-	/* The file system may go as soon as the first of them has begun. */
+	/*
+	 * Start only after all workers have opened their directories: a test
+	 * may kill the daemon as soon as the first operation appears.
+	 */
 	for (unsigned i = 0; i < config->threads; i++) {
 		start_worker(&workers[i]);
 	}
 	for (unsigned i = 0; i < config->threads; i++) {
 		(void)pthread_join(workers[i].thread, NULL);
-		if (workers[i].folder >= 0) {
-			(void)close(workers[i].folder); /* Nothing is lost. */
+		if (workers[i].dir_fd >= 0) {
+			(void)close(workers[i].dir_fd); /* O_PATH. */
 		}
 		free(workers[i].buf);
 	}
 	journal_close(&load.journal);
-	printf("made=%llu refused=%llu unknown=%llu\n",
-	       (unsigned long long)load.outcomes[OUTCOME_MADE],
+	printf("applied=%llu refused=%llu unknown=%llu\n",
+	       (unsigned long long)load.outcomes[OUTCOME_APPLIED],
 	       (unsigned long long)load.outcomes[OUTCOME_REFUSED],
 	       (unsigned long long)load.outcomes[OUTCOME_UNKNOWN]);
 	return load.failed ? 1 : 0;

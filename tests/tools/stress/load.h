@@ -1,4 +1,6 @@
-/* A seeded load of changes and reads on a directory, kept in a journal. */
+/*
+ * The workload of loadcheck: seeded random operations, all journalled.
+ */
 #pragma once
 
 #include <stdbool.h>
@@ -8,30 +10,30 @@ enum { LOAD_THREADS_MAX = 256, LOAD_DIRS_MAX = 16 };
 
 struct load_config {
 	/*
-	 * They exist: the same directory, as different mounts show it. Thread i
-	 * is in the i-th of them, and so on.
+	 * The same existing directory on one or more mounts. Thread i uses
+	 * dirs[i % dirs_n].
 	 */
 	char *const *dirs;
 	unsigned dirs_n;
-	const char *journal; /* Made, or continued. */
-	uint64_t seed;       /* Not 0. */
+	const char *journal; /* Created, or appended to. */
+	uint64_t seed;       /* Must not be 0. */
 	unsigned threads;
 	unsigned duration_ms;
 	bool sync_journal;
-	bool wait; /* For a file system that has gone to come back. */
+	bool wait; /* Wait for a disconnected mount to return. */
 };
 
 /*
- * Runs until the time is over, SIGTERM or, unless it waits, the file system has
- * gone (ENOTCONN); prints counts. Returns 0, or 1 if a call failed in a way
- * that none should.
+ * Runs the workload and prints counts. Stops after the duration, on SIGTERM or,
+ * unless `wait` is set, when a mount disconnects (ENOTCONN). Returns 0, or 1 if
+ * a call failed with an unexpected error.
  */
 int load_run(const struct load_config *config);
 
 /*
- * What an errno of the mount says about the change: it was made, it was not
- * (and never will be), or either.
+ * What an errno implies about a change: it was applied, it was not and never
+ * will be, or either is possible.
  */
-enum outcome { OUTCOME_MADE, OUTCOME_REFUSED, OUTCOME_UNKNOWN };
+enum outcome { OUTCOME_APPLIED, OUTCOME_REFUSED, OUTCOME_UNKNOWN };
 
 enum outcome load_outcome(int error);

@@ -1,20 +1,21 @@
 /*
- * A load on a mounted directory, and the check that all of it that was
- * acknowledged is there.
+ * Checks that acknowledged changes survive crashes. `load` runs a random
+ * workload and journals it, and `verify` compares the directory with the
+ * journal.
  *
- *   loadcheck load [-j THREADS] [-t MILLISECONDS] [-S SEED] [-s] [-w]
- *                  JOURNAL DIR...
- *   loadcheck verify DIR JOURNAL
+ *    loadcheck load [-j THREADS] [-t MILLISECONDS] [-S SEED] [-s] [-w]
+ *                   JOURNAL DIR...
+ *    loadcheck verify DIR JOURNAL
  *
- * Several DIRs are the same directory in several mounts. -w: wait for a mount
- * whose daemon is gone to come back.
+ *    DIR...  the same directory on one or more mounts
+ *    -s      sync every journal record, for tests that cut the machine's power
+ *    -w      wait for a mount whose daemon has died to return
  *
- * The journal is continued by the next load, so that rounds of load, crash and
- * verify check everything from the first round on. Keep it on another file
- * system. -s syncs each of its records, for tests that take the power of the
- * whole machine away.
+ * Each load appends to the journal, so repeated rounds of load, crash and
+ * verify check everything since the first round. Keep the journal on another
+ * file system.
  *
- * Exit status: 0 right, 1 wrong, 2 could not be done.
+ * Exit status: 0 passed, 1 failed, 2 error.
  * Thread: main.
  */
 #include <errno.h>

@@ -1,17 +1,17 @@
 /*
- * Many processes on several mounts of one directory.
+ * A stress test that runs many processes on several mounts of one directory.
  *
- *   storm model [-j PROCESSES] [-t SECONDS] [-S SEED] DIR...
- *   storm names [-j PROCESSES] [-t SECONDS] [-S SEED] DIR...
- *   storm tree DIR
+ *    storm model [-j PROCESSES] [-t SECONDS] [-S SEED] DIR...
+ *    storm names [-j PROCESSES] [-t SECONDS] [-S SEED] DIR...
+ *    storm tree DIR
  *
- * Each DIR is the same directory, seen through another mount. The first checks
- * what is read against a model; the second makes, moves, links and removes
- * names at random. The third prints a tree, the same for equal ones, and says
- * what in it does not fit together.
+ * The DIRs are the same directory on different mounts. `model` checks every
+ * read against a model. `names` creates, renames, links and removes names at
+ * random. `tree` prints a tree in a form that can be compared between mounts,
+ * and reports inconsistencies in it.
  *
- * Exit status: 0 right, 1 wrong, 2 could not be done.
- * Thread: main, of each process.
+ * Exit status: 0 passed, 1 failed, 2 error.
+ * Thread: the main thread of each process.
  */
 #include "tests/tools/stress/storm.h"
 
@@ -30,18 +30,18 @@
 
 enum {
 	SECONDS_MAX = 24 * 3600,
-	/* A process that goes on for longer than that hangs. */
+	/* A process that overruns the deadline by this much has hung. */
 	HANG_SECONDS = 60,
 };
 
 #define NS_PER_S ((uint64_t)1000000000)
 
-uint64_t runner_below(struct runner *r, uint64_t limit)
+uint64_t runner_random(struct runner *r, uint64_t limit)
 {
 	return (tool_random(&r->random) >> 11) % limit;
 }
 
-bool runner_goes_on(const struct runner *r)
+bool runner_should_continue(const struct runner *r)
 {
 	return !atomic_load(&r->storm->failed) &&
 	       tool_now_ns() < r->storm->end_ns;
@@ -61,7 +61,7 @@ void runner_fail(const struct runner *r, const char *format, ...)
 	_exit(1);
 }
 
-void *storm_share(size_t size)
+void *storm_alloc_shared(size_t size)
 {
 	void *shared = mmap(NULL, size, PROT_READ | PROT_WRITE,
 			    MAP_SHARED | MAP_ANONYMOUS, -1, 0);
@@ -129,7 +129,7 @@ static _Noreturn void usage(void)
 
 static struct storm *parse(int argc, char **argv)
 {
-	struct storm *storm = storm_share(sizeof(*storm));
+	struct storm *storm = storm_alloc_shared(sizeof(*storm));
 	uint64_t seconds = 10;
 	int option;
 

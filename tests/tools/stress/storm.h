@@ -1,12 +1,13 @@
 /*
- * Many processes on several mounts of one directory.
+ * Internal interface of storm, a stress test that runs many processes on
+ * several mounts of one directory.
  *
- *   storm.c        starts the processes, each on one of the mounts
- *   storm_model.c  what they do is known: a model in shared memory
- *   storm_names.c  what they do is not: names made, moved and removed at once
- *   storm_tree.c   what is there afterwards, and whether it fits together
+ *    storm.c        parses arguments and forks the processes
+ *    storm_model.c  checks results against a model in shared memory
+ *    storm_names.c  races random namespace operations
+ *    storm_tree.c   prints the resulting tree and checks its consistency
  *
- * Thread: main, of each process.
+ * Thread: the main thread of each process.
  */
 #pragma once
 
@@ -17,7 +18,7 @@
 
 enum { PROCESSES_MAX = 64, MOUNTS_MAX = 8 };
 
-/* What all processes share; made before they are. */
+/* State shared by all processes, mapped before they are forked. */
 struct storm {
 	unsigned processes;
 	unsigned mounts_n;
@@ -25,34 +26,38 @@ struct storm {
 	uint64_t seed;
 	uint64_t end_ns;
 	atomic_bool failed;
-	atomic_ullong calls; /* That succeeded. */
+	atomic_ullong calls; /* Calls that succeeded. */
 	atomic_ullong refused;
 };
 
-/* One of the processes. */
+/* The private state of one process. */
 struct runner {
 	struct storm *storm;
 	unsigned number;
-	const char *dir; /* Of its mount. */
+	const char *dir; /* The directory on this process's mount. */
 	uint64_t random;
 };
 
-/* A number below `limit`. */
-uint64_t runner_below(struct runner *r, uint64_t limit);
-/* False: the time is over, or somebody failed. */
-bool runner_goes_on(const struct runner *r);
-/* Says what is wrong and ends the process; all others stop, too. */
+/* Returns a random number less than `limit`. */
+uint64_t runner_random(struct runner *r, uint64_t limit);
+/* Returns false once the time is up or any process has failed. */
+bool runner_should_continue(const struct runner *r);
+/* Prints the message, signals the other processes to stop, and exits. */
 _Noreturn void runner_fail(const struct runner *r, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 
-/* Memory that processes share, zeroed. */
-void *storm_share(size_t size);
+/* Returns zeroed memory that is shared with child processes. */
+void *storm_alloc_shared(size_t size);
 /*
- * Starts the processes, waits for them. Returns 0, or 1: one of them failed.
+ * Calls `run` in each process and waits for all of them. Returns 0, or 1 if any
+ * failed.
  */
 int storm_run(struct storm *storm, void (*run)(struct runner *r));
 
-/* The subcommands. The mounts are empty directories. Exit status. */
+/*
+ * The subcommands, which return an exit status. The first two need an empty
+ * directory.
+ */
 int storm_model(struct storm *storm);
 int storm_names(struct storm *storm);
 int storm_tree(const char *dir);

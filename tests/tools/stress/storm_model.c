@@ -1,20 +1,22 @@
 /*
- * What several processes read of what they write, against a model.
+ * `storm model`: checks concurrent operations on several mounts against a model
+ * in shared memory. It mixes four workloads:
  *
- *   values   a file has one writer, who knows what is in it. It says in shared
- *            memory which version it begins to write, and which it has written:
- *            what another one reads is a version that was written when it
- * began, or one that was begun by the time it ended; and never an older one
- *            than it has read before.
- *   lines    all append to the same files, each line once: afterwards all of
- *            them are there, once, those of a process in their order.
- *   locks    whoever makes a name that must not exist yet has a lock (open
- *            O_EXCL, mkdir, link, symlink, rename without replacing). Under it
- * a number in a file is raised, which is always the one in memory. tokens files
- * are moved between directories by all: each is in one of them, always.
+ * - Values. Each file has one writer, which records in the model when it begins
+ *   and completes each version. A read must return a version no older than the
+ *   last one completed before the read began, and no newer than the last one
+ *   begun before the read returned. A reader never goes back in time.
+ * - Lines. All processes append to the same files. At the end every line must
+ *   appear exactly once, and each process's lines in order.
+ * - Locks. A process takes a lock by creating a name exclusively (O_EXCL,
+ *   mkdir, link, symlink or RENAME_NOREPLACE). It then increments a counter
+ *   file, which must always match the counter in the model.
+ * - Tokens. All processes move token files between directories. At the end each
+ *   token must be in exactly one directory.
  *
- * Failure modes: no call may fail that is not part of the game.
- * Thread: main, of each process.
+ * Any error that losing a race does not explain fails the test.
+ *
+ * Thread: the main thread of each process.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -31,8 +33,8 @@
 #include "tests/tools/tool.h"
 
 enum {
-	FILES_N = 4,     /* Of each writer. */
-	VERSIONS_N = 64, /* That are remembered. */
+	FILES_N = 4,     /* Files per writer. */
+	VERSIONS_N = 64, /* Recent versions kept per file. */
 	VALUE_MAX = 40000,
 	LOGS_N = 2,
 	TOKENS_N = 8,
@@ -40,19 +42,20 @@ enum {
 	PATH_SIZE = PATH_MAX,
 };
 
-/* What a file holds in one of its versions. */
+/* The length and checksum of one version of a file. */
 struct version {
-	int64_t len; /* -1: there is no file. */
+	int64_t len; /* -1 if the file does not exist. */
 	uint64_t sum;
 };
 
 struct history {
-	atomic_ullong begun; /* The newest that somebody may see. */
-	atomic_ullong done;  /* The newest that everybody must see. */
+	atomic_ullong begun; /* The newest version that a read may return. */
+	/* The oldest version that a new read may return. */
+	atomic_ullong done;
 	struct version versions[VERSIONS_N];
 };
 
-/* Ways to make a name that must not exist. */
+/* Ways to create a name exclusively. */
 enum lock {
 	LOCK_EXCL,
 	LOCK_MKDIR,
@@ -64,52 +67,52 @@ enum lock {
 
 struct model {
 	struct history histories[PROCESSES_MAX][FILES_N];
-	atomic_ullong lines[PROCESSES_MAX][LOGS_N]; /* Appended. */
-	uint64_t numbers[LOCK_N]; /* Of those who have the lock. */
+	atomic_ullong lines[PROCESSES_MAX][LOGS_N]; /* Lines appended. */
+	uint64_t counters[LOCK_N]; /* Each is protected by its lock. */
 };
 
 static struct model *model;
 
-/* The value of a file, as its writer knows it. */
+/* The writer's copy of a file's contents. */
 struct value {
 	int64_t len;
 	uint8_t bytes[VALUE_MAX];
 };
 
-struct player {
+struct worker {
 	struct runner *r;
 	struct value values[FILES_N];
-	uint64_t seen[PROCESSES_MAX][FILES_N]; /* Versions read. */
+	uint64_t seen[PROCESSES_MAX][FILES_N]; /* Last version read. */
 	uint8_t buf[VALUE_MAX + 1];
 };
 
-static void path_of(const struct player *p, char out[PATH_SIZE],
+static void path_of(const struct worker *w, char out[PATH_SIZE],
 		    const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 
-static void path_of(const struct player *p, char out[PATH_SIZE],
+static void path_of(const struct worker *w, char out[PATH_SIZE],
 		    const char *format, ...)
 {
 	va_list args;
-	int n = snprintf(out, PATH_SIZE, "%s/", p->r->dir);
+	int n = snprintf(out, PATH_SIZE, "%s/", w->r->dir);
 
 	va_start(args, format);
 	(void)vsnprintf(out + n, (size_t)(PATH_SIZE - n), format, args);
 	va_end(args);
 }
 
-/* Ends the process if a call that must succeed did not. */
-static int64_t must(const struct player *p, int64_t rv, const char *call,
+/* Returns `rv`, or fails the test if it is negative. */
+static int64_t must(const struct worker *w, int64_t rv, const char *call,
 		    const char *path)
 {
 	if (rv < 0) {
-		runner_fail(p->r, "%s %s: %s", call, path, strerror(errno));
+		runner_fail(w->r, "%s %s: %s", call, path, strerror(errno));
 	}
-	atomic_fetch_add(&p->r->storm->calls, 1);
+	atomic_fetch_add(&w->r->storm->calls, 1);
 	return rv;
 }
 
-static uint64_t sum_of(const uint8_t *bytes, int64_t len)
+static uint64_t checksum(const uint8_t *bytes, int64_t len)
 {
 	uint64_t sum = UINT64_C(0xcbf29ce484222325); /* FNV-1a. */
 	int64_t i;
@@ -127,41 +130,41 @@ static struct history *history_of(unsigned process, unsigned file)
 	return &model->histories[process][file];
 }
 
-/* The next version is what `value` holds now. */
-static void begin_version(const struct player *p, unsigned file)
+/* Records the writer's copy as the next version, before it is written. */
+static void begin_version(const struct worker *w, unsigned file)
 {
-	struct history *h = history_of(p->r->number, file);
-	const struct value *v = &p->values[file];
+	struct history *h = history_of(w->r->number, file);
+	const struct value *v = &w->values[file];
 	uint64_t next = atomic_load(&h->begun) + 1;
 
 	h->versions[next % VERSIONS_N] = (struct version){
 		.len = v->len,
-		.sum = v->len < 0 ? 0 : sum_of(v->bytes, v->len),
+		.sum = v->len < 0 ? 0 : checksum(v->bytes, v->len),
 	};
 	atomic_store(&h->begun, next);
 }
 
-static void end_version(const struct player *p, unsigned file)
+static void end_version(const struct worker *w, unsigned file)
 {
-	struct history *h = history_of(p->r->number, file);
+	struct history *h = history_of(w->r->number, file);
 
 	atomic_store(&h->done, atomic_load(&h->begun));
 }
 
-static int64_t any_len(struct player *p)
+static int64_t random_len(struct worker *w)
 {
-	/* Around the sizes at which the database stores them otherwise. */
+	/* Sizes at which the database changes how it stores a value. */
 	static const int64_t sizes[] = {1, 2048, 2049, 16384, 16385, 32768};
 
-	if (runner_below(p->r, 3) > 0) {
-		return (int64_t)runner_below(p->r, 300) + 1;
+	if (runner_random(w->r, 3) > 0) {
+		return (int64_t)runner_random(w->r, 300) + 1;
 	}
-	return sizes[runner_below(p->r, sizeof(sizes) / sizeof(sizes[0]))];
+	return sizes[runner_random(w->r, sizeof(sizes) / sizeof(sizes[0]))];
 }
 
-static void fill(struct player *p, uint8_t *bytes, int64_t len)
+static void fill(struct worker *w, uint8_t *bytes, int64_t len)
 {
-	uint64_t x = tool_random(&p->r->random);
+	uint64_t x = tool_random(&w->r->random);
 	int64_t i;
 
 	for (i = 0; i < len; i++) {
@@ -169,110 +172,110 @@ static void fill(struct player *p, uint8_t *bytes, int64_t len)
 	}
 }
 
-static void put(const struct player *p, const char *path, int flags,
+static void put(const struct worker *w, const char *path, int flags,
 		const uint8_t *bytes, int64_t len, int64_t offset)
 {
-	int fd = (int)must(p, open(path, O_WRONLY | O_CLOEXEC | flags, 0644),
+	int fd = (int)must(w, open(path, O_WRONLY | O_CLOEXEC | flags, 0644),
 			   "open", path);
 	int64_t n = offset < 0 ? write(fd, bytes, (size_t)len)
 			       : pwrite(fd, bytes, (size_t)len, offset);
 
-	if (must(p, n, "write", path) != len) {
-		runner_fail(p->r, "%s: wrote %" PRId64 " of %" PRId64, path, n,
+	if (must(w, n, "write", path) != len) {
+		runner_fail(w->r, "%s: wrote %" PRId64 " of %" PRId64, path, n,
 			    len);
 	}
-	(void)must(p, close(fd), "close", path);
+	(void)must(w, close(fd), "close", path);
 }
 
-/* Another value, in one change: written over, or renamed over. */
-static void write_all(struct player *p, unsigned file, const char *path)
+/* Replaces the whole file atomically, by O_TRUNC or by rename. */
+static void write_all(struct worker *w, unsigned file, const char *path)
 {
-	struct value *v = &p->values[file];
+	struct value *v = &w->values[file];
 	char temporary[PATH_SIZE];
 
-	v->len = any_len(p);
-	fill(p, v->bytes, v->len);
-	if (runner_below(p->r, 2) == 0) {
-		begin_version(p, file);
-		put(p, path, O_CREAT | O_TRUNC, v->bytes, v->len, -1);
+	v->len = random_len(w);
+	fill(w, v->bytes, v->len);
+	if (runner_random(w->r, 2) == 0) {
+		begin_version(w, file);
+		put(w, path, O_CREAT | O_TRUNC, v->bytes, v->len, -1);
 		return;
 	}
-	path_of(p, temporary, "new-%u", p->r->number);
-	put(p, temporary, O_CREAT | O_TRUNC, v->bytes, v->len, -1);
-	begin_version(p, file);
-	(void)must(p, rename(temporary, path), "rename", path);
+	path_of(w, temporary, "new-%u", w->r->number);
+	put(w, temporary, O_CREAT | O_TRUNC, v->bytes, v->len, -1);
+	begin_version(w, file);
+	(void)must(w, rename(temporary, path), "rename", path);
 }
 
-static void write_part(struct player *p, unsigned file, const char *path)
+static void write_part(struct worker *w, unsigned file, const char *path)
 {
-	struct value *v = &p->values[file];
-	int64_t len = any_len(p);
-	int64_t offset = (int64_t)runner_below(p->r, (uint64_t)v->len + 100);
-	bool append = runner_below(p->r, 2) == 0;
+	struct value *v = &w->values[file];
+	int64_t len = random_len(w);
+	int64_t offset = (int64_t)runner_random(w->r, (uint64_t)v->len + 100);
+	bool append = runner_random(w->r, 2) == 0;
 
 	offset = append ? v->len : offset;
 	if (offset + len > VALUE_MAX) {
-		write_all(p, file, path);
+		write_all(w, file, path);
 		return;
 	}
 	if (offset > v->len) {
 		memset(v->bytes + v->len, 0, (size_t)(offset - v->len));
 	}
-	fill(p, v->bytes + offset, len);
+	fill(w, v->bytes + offset, len);
 	v->len = offset + len > v->len ? offset + len : v->len;
-	begin_version(p, file);
-	put(p, path, append ? O_APPEND : 0, v->bytes + offset, len,
+	begin_version(w, file);
+	put(w, path, append ? O_APPEND : 0, v->bytes + offset, len,
 	    append ? -1 : offset);
 }
 
-static void cut(struct player *p, unsigned file, const char *path)
+static void truncate_value(struct worker *w, unsigned file, const char *path)
 {
-	struct value *v = &p->values[file];
-	int64_t len = (int64_t)runner_below(p->r, VALUE_MAX);
+	struct value *v = &w->values[file];
+	int64_t len = (int64_t)runner_random(w->r, VALUE_MAX);
 
 	if (len > v->len) {
 		memset(v->bytes + v->len, 0, (size_t)(len - v->len));
 	}
 	v->len = len;
-	begin_version(p, file);
-	(void)must(p, truncate(path, len), "truncate", path);
+	begin_version(w, file);
+	(void)must(w, truncate(path, len), "truncate", path);
 }
 
-static void write_value(struct player *p)
+static void write_value(struct worker *w)
 {
-	unsigned file = (unsigned)runner_below(p->r, FILES_N);
-	struct value *v = &p->values[file];
-	uint64_t what = runner_below(p->r, 10);
+	unsigned file = (unsigned)runner_random(w->r, FILES_N);
+	struct value *v = &w->values[file];
+	uint64_t choice = runner_random(w->r, 10);
 	char path[PATH_SIZE];
 
-	path_of(p, path, "value-%u-%u", p->r->number, file);
-	if (v->len < 0 || what < 4) {
-		write_all(p, file, path);
-	} else if (what < 7) {
-		write_part(p, file, path);
-	} else if (what < 9) {
-		cut(p, file, path);
+	path_of(w, path, "value-%u-%u", w->r->number, file);
+	if (v->len < 0 || choice < 4) {
+		write_all(w, file, path);
+	} else if (choice < 7) {
+		write_part(w, file, path);
+	} else if (choice < 9) {
+		truncate_value(w, file, path);
 	} else {
 		v->len = -1;
-		begin_version(p, file);
-		(void)must(p, unlink(path), "unlink", path);
+		begin_version(w, file);
+		(void)must(w, unlink(path), "unlink", path);
 	}
-	end_version(p, file);
+	end_version(w, file);
 }
 
-/* The length of the file, -1: there is none; its bytes are in p->buf. */
-static int64_t read_value(struct player *p, const char *path)
+/* Reads the file into w->buf. Returns its length, or -1 if it is absent. */
+static int64_t read_value(struct worker *w, const char *path)
 {
-	ssize_t n = tool_read_file(path, p->buf, sizeof(p->buf));
+	ssize_t n = tool_read_file(path, w->buf, sizeof(w->buf));
 
 	if (n == -ENOENT) {
 		return -1;
 	}
 	errno = n < 0 ? (int)-n : 0;
-	return must(p, n, "read", path);
+	return must(w, n, "read", path);
 }
 
-/* Which version from `from` on this is, or 0. */
+/* Returns the first version in [from, to] that matches `found`, or 0. */
 static uint64_t find_version(const struct history *h, uint64_t from,
 			     uint64_t to, struct version found)
 {
@@ -288,7 +291,7 @@ static uint64_t find_version(const struct history *h, uint64_t from,
 	return 0;
 }
 
-static void check_value(struct player *p, unsigned process, unsigned file)
+static void check_value(struct worker *w, unsigned process, unsigned file)
 {
 	struct history *h = history_of(process, file);
 	uint64_t from = atomic_load(&h->done);
@@ -297,19 +300,19 @@ static void check_value(struct player *p, unsigned process, unsigned file)
 	uint64_t to;
 	uint64_t at;
 
-	if (p->seen[process][file] > from) {
-		from = p->seen[process][file];
+	if (w->seen[process][file] > from) {
+		from = w->seen[process][file];
 	}
-	path_of(p, path, "value-%u-%u", process, file);
-	found.len = read_value(p, path);
-	found.sum = found.len < 0 ? 0 : sum_of(p->buf, found.len);
+	path_of(w, path, "value-%u-%u", process, file);
+	found.len = read_value(w, path);
+	found.sum = found.len < 0 ? 0 : checksum(w->buf, found.len);
 	to = atomic_load(&h->begun);
 	if (to - from >= VERSIONS_N - 1) {
-		return; /* The writer was too fast. */
+		return; /* The versions have been overwritten. */
 	}
 	at = find_version(h, from, to, found);
 	if (at == 0) {
-		runner_fail(p->r,
+		runner_fail(w->r,
 			    "%s: %" PRId64
 			    " bytes, none of the versions %" PRIu64 " (%" PRId64
 			    " bytes) to %" PRIu64 " (%" PRId64 " bytes)",
@@ -317,26 +320,26 @@ static void check_value(struct player *p, unsigned process, unsigned file)
 			    h->versions[from % VERSIONS_N].len, to,
 			    h->versions[to % VERSIONS_N].len);
 	}
-	p->seen[process][file] = at;
+	w->seen[process][file] = at;
 }
 
 /* ---- Lines ----------------------------------------------------------- */
 
-static void append_line(struct player *p)
+static void append_line(struct worker *w)
 {
-	unsigned file = (unsigned)runner_below(p->r, LOGS_N);
-	atomic_ullong *lines = &model->lines[p->r->number][file];
+	unsigned file = (unsigned)runner_random(w->r, LOGS_N);
+	atomic_ullong *lines = &model->lines[w->r->number][file];
 	char path[PATH_SIZE];
 	char line[64];
-	int n = snprintf(line, sizeof(line), "%u %llu\n", p->r->number,
+	int n = snprintf(line, sizeof(line), "%u %llu\n", w->r->number,
 			 (unsigned long long)*lines);
 
-	path_of(p, path, "log-%u", file);
-	put(p, path, O_APPEND, (const uint8_t *)line, n, -1);
+	path_of(w, path, "log-%u", file);
+	put(w, path, O_APPEND, (const uint8_t *)line, n, -1);
 	atomic_fetch_add(lines, 1);
 }
 
-static void check_log(struct player *p, unsigned file)
+static void check_log(struct worker *w, unsigned file)
 {
 	uint64_t next[PROCESSES_MAX] = {0};
 	char path[PATH_SIZE];
@@ -344,10 +347,10 @@ static void check_log(struct player *p, unsigned file)
 	unsigned i;
 	FILE *f;
 
-	path_of(p, path, "log-%u", file);
+	path_of(w, path, "log-%u", file);
 	f = fopen(path, "re");
 	if (f == NULL) {
-		runner_fail(p->r, "%s: %s", path, strerror(errno));
+		runner_fail(w->r, "%s: %s", path, strerror(errno));
 	}
 	while (fgets(line, sizeof(line), f) != NULL) {
 		char *words[2];
@@ -357,16 +360,16 @@ static void check_log(struct player *p, unsigned file)
 		if (tool_split(line, words, 2) != 2 ||
 		    !tool_parse(words[0], &process) ||
 		    !tool_parse(words[1], &number) ||
-		    process >= p->r->storm->processes ||
+		    process >= w->r->storm->processes ||
 		    number != next[process]++) {
-			runner_fail(p->r, "%s: not the next line: %s %s", path,
+			runner_fail(w->r, "%s: not the next line: %s %s", path,
 				    words[0], words[1]);
 		}
 	}
 	(void)fclose(f); /* Only read. */
-	for (i = 0; i < p->r->storm->processes; i++) {
+	for (i = 0; i < w->r->storm->processes; i++) {
 		if (next[i] != model->lines[i][file]) {
-			runner_fail(p->r,
+			runner_fail(w->r,
 				    "%s: %" PRIu64 " lines of process %u, it "
 				    "wrote %llu",
 				    path, next[i], i,
@@ -377,18 +380,18 @@ static void check_log(struct player *p, unsigned file)
 
 /* ---- Locks ----------------------------------------------------------- */
 
-/* 0, or -1: somebody else has it. */
-static int take_lock(struct player *p, enum lock lock, const char *path)
+/* Returns 0, or -1 if another process holds the lock. */
+static int take_lock(struct worker *w, enum lock lock, const char *path)
 {
 	char own[PATH_SIZE];
 	int rv = -1;
 
-	path_of(p, own, "own-%u", p->r->number);
+	path_of(w, own, "own-%u", w->r->number);
 	switch (lock) {
 	case LOCK_EXCL:
 		rv = open(path, O_CREAT | O_EXCL | O_WRONLY | O_CLOEXEC, 0644);
 		if (rv >= 0) {
-			(void)must(p, close(rv), "close", path);
+			(void)must(w, close(rv), "close", path);
 		}
 		break;
 	case LOCK_MKDIR:
@@ -403,105 +406,105 @@ static int take_lock(struct player *p, enum lock lock, const char *path)
 	case LOCK_RENAME:
 	case LOCK_N:
 	default:
-		path_of(p, own, "token-%u", p->r->number);
+		path_of(w, own, "token-%u", w->r->number);
 		rv = renameat2(AT_FDCWD, own, AT_FDCWD, path, RENAME_NOREPLACE);
 		break;
 	}
 	if (rv < 0 && errno != EEXIST) {
-		runner_fail(p->r, "lock %s: %s", path, strerror(errno));
+		runner_fail(w->r, "lock %s: %s", path, strerror(errno));
 	}
 	return rv < 0 ? -1 : 0;
 }
 
-static void give_lock(struct player *p, enum lock lock, const char *path)
+static void release_lock(struct worker *w, enum lock lock, const char *path)
 {
 	char own[PATH_SIZE];
 
 	switch (lock) {
 	case LOCK_MKDIR:
-		(void)must(p, rmdir(path), "rmdir", path);
+		(void)must(w, rmdir(path), "rmdir", path);
 		break;
 	case LOCK_RENAME:
-		path_of(p, own, "token-%u", p->r->number);
-		(void)must(p, rename(path, own), "rename", path);
+		path_of(w, own, "token-%u", w->r->number);
+		(void)must(w, rename(path, own), "rename", path);
 		break;
 	case LOCK_EXCL:
 	case LOCK_LINK:
 	case LOCK_SYMLINK:
 	case LOCK_N:
 	default:
-		(void)must(p, unlink(path), "unlink", path);
+		(void)must(w, unlink(path), "unlink", path);
 		break;
 	}
 }
 
-static uint64_t read_number(struct player *p, const char *path)
+static uint64_t read_number(struct worker *w, const char *path)
 {
-	int64_t len = read_value(p, path);
+	int64_t len = read_value(w, path);
 	uint64_t number;
 
-	p->buf[len < 0 ? 0 : len] = '\0';
-	if (len <= 0 || !tool_parse((char *)p->buf, &number)) {
-		runner_fail(p->r, "%s: %" PRId64 " bytes: '%s'", path, len,
-			    (char *)p->buf);
+	w->buf[len < 0 ? 0 : len] = '\0';
+	if (len <= 0 || !tool_parse((char *)w->buf, &number)) {
+		runner_fail(w->r, "%s: %" PRId64 " bytes: '%s'", path, len,
+			    (char *)w->buf);
 	}
 	return number;
 }
 
-static void raise_number(struct player *p, enum lock lock)
+static void increment_counter(struct worker *w, enum lock lock)
 {
 	char path[PATH_SIZE];
 	char text[32];
 	uint64_t number;
 	int n;
 
-	path_of(p, path, "number-%d", (int)lock);
-	number = read_number(p, path);
-	if (number != model->numbers[lock]) {
-		runner_fail(p->r, "%s is %" PRIu64 ", should be %" PRIu64, path,
-			    number, model->numbers[lock]);
+	path_of(w, path, "number-%d", (int)lock);
+	number = read_number(w, path);
+	if (number != model->counters[lock]) {
+		runner_fail(w->r, "%s is %" PRIu64 ", should be %" PRIu64, path,
+			    number, model->counters[lock]);
 	}
 	n = snprintf(text, sizeof(text), "%" PRIu64, number + 1);
-	put(p, path, O_TRUNC, (const uint8_t *)text, n, -1);
-	model->numbers[lock] = number + 1;
+	put(w, path, O_TRUNC, (const uint8_t *)text, n, -1);
+	model->counters[lock] = number + 1;
 }
 
-static void use_lock(struct player *p)
+static void use_lock(struct worker *w)
 {
-	enum lock lock = (enum lock)runner_below(p->r, LOCK_N);
+	enum lock lock = (enum lock)runner_random(w->r, LOCK_N);
 	char path[PATH_SIZE];
 
-	path_of(p, path, "lock-%d", (int)lock);
-	if (take_lock(p, lock, path) != 0) {
-		atomic_fetch_add(&p->r->storm->refused, 1);
+	path_of(w, path, "lock-%d", (int)lock);
+	if (take_lock(w, lock, path) != 0) {
+		atomic_fetch_add(&w->r->storm->refused, 1);
 		return;
 	}
-	raise_number(p, lock);
-	give_lock(p, lock, path);
+	increment_counter(w, lock);
+	release_lock(w, lock, path);
 }
 
 /* ---- Tokens ---------------------------------------------------------- */
 
-static void move_token(struct player *p)
+static void move_token(struct worker *w)
 {
-	unsigned token = (unsigned)runner_below(p->r, TOKENS_N);
+	unsigned token = (unsigned)runner_random(w->r, TOKENS_N);
 	char from[PATH_SIZE];
 	char to[PATH_SIZE];
 
-	path_of(p, from, "dir-%u/%u", (unsigned)runner_below(p->r, DIRS_N),
+	path_of(w, from, "dir-%u/%u", (unsigned)runner_random(w->r, DIRS_N),
 		token);
-	path_of(p, to, "dir-%u/%u", (unsigned)runner_below(p->r, DIRS_N),
+	path_of(w, to, "dir-%u/%u", (unsigned)runner_random(w->r, DIRS_N),
 		token);
 	if (rename(from, to) == 0) {
-		atomic_fetch_add(&p->r->storm->calls, 1);
+		atomic_fetch_add(&w->r->storm->calls, 1);
 	} else if (errno == ENOENT) {
-		atomic_fetch_add(&p->r->storm->refused, 1);
+		atomic_fetch_add(&w->r->storm->refused, 1);
 	} else {
-		runner_fail(p->r, "rename %s: %s", from, strerror(errno));
+		runner_fail(w->r, "rename %s: %s", from, strerror(errno));
 	}
 }
 
-static void check_tokens(struct player *p)
+static void check_tokens(struct worker *w)
 {
 	char path[PATH_SIZE];
 	unsigned token;
@@ -511,108 +514,112 @@ static void check_tokens(struct player *p)
 		unsigned found = 0;
 
 		for (dir = 0; dir < DIRS_N; dir++) {
-			path_of(p, path, "dir-%u/%u", dir, token);
+			path_of(w, path, "dir-%u/%u", dir, token);
 			if (access(path, F_OK) == 0) {
 				found++;
-				if (read_number(p, path) != token) {
-					runner_fail(p->r, "%s is another one",
+				if (read_number(w, path) != token) {
+					runner_fail(w->r,
+						    "%s holds the wrong token",
 						    path);
 				}
 			}
 		}
 		if (found != 1) {
-			runner_fail(p->r, "token %u is there %u times", token,
+			runner_fail(w->r, "token %u is there %u times", token,
 				    found);
 		}
 	}
 }
 
-/* ---- All ------------------------------------------------------------- */
+/* ---- Main loop and final check --------------------------------------- */
 
-static struct player *player_new(struct runner *r)
+static struct worker *worker_new(struct runner *r)
 {
-	struct player *p = calloc(1, sizeof(*p));
+	struct worker *w = calloc(1, sizeof(*w));
 	unsigned i;
 
-	if (p == NULL) {
-		tool_die(ENOMEM, "player");
+	if (w == NULL) {
+		tool_die(ENOMEM, "worker");
 	}
-	p->r = r;
+	w->r = r;
 	for (i = 0; i < FILES_N; i++) {
-		p->values[i].len = -1;
+		w->values[i].len = -1;
 	}
-	return p;
+	return w;
 }
 
-static void play(struct runner *r)
+static void run_worker(struct runner *r)
 {
-	struct player *p = player_new(r);
+	struct worker *w = worker_new(r);
 
-	while (runner_goes_on(r)) {
-		uint64_t what = runner_below(r, 100);
+	while (runner_should_continue(r)) {
+		uint64_t choice = runner_random(r, 100);
 
-		if (what < 25) {
-			write_value(p);
-		} else if (what < 65) {
+		if (choice < 25) {
+			write_value(w);
+		} else if (choice < 65) {
 			check_value(
-				p,
-				(unsigned)runner_below(r, r->storm->processes),
-				(unsigned)runner_below(r, FILES_N));
-		} else if (what < 75) {
-			append_line(p);
-		} else if (what < 90) {
-			use_lock(p);
+				w,
+				(unsigned)runner_random(r, r->storm->processes),
+				(unsigned)runner_random(r, FILES_N));
+		} else if (choice < 75) {
+			append_line(w);
+		} else if (choice < 90) {
+			use_lock(w);
 		} else {
-			move_token(p);
+			move_token(w);
 		}
 	}
-	free(p);
+	free(w);
 }
 
-/* On each mount: nothing changes any more, so all is exact. */
+/*
+ * Runs on every mount after the writers have stopped, so the files must match
+ * the model exactly.
+ */
 static void check_all(struct runner *r)
 {
-	struct player *p = player_new(r);
+	struct worker *w = worker_new(r);
 	char path[PATH_SIZE];
 	unsigned i;
 	unsigned k;
 
 	for (i = 0; i < r->storm->processes; i++) {
 		for (k = 0; k < FILES_N; k++) {
-			check_value(p, i, k);
+			check_value(w, i, k);
 		}
 	}
 	for (k = 0; k < LOGS_N; k++) {
-		check_log(p, k);
+		check_log(w, k);
 	}
 	for (k = 0; k < LOCK_N; k++) {
-		path_of(p, path, "number-%u", k);
-		if (read_number(p, path) != model->numbers[k]) {
+		path_of(w, path, "number-%u", k);
+		if (read_number(w, path) != model->counters[k]) {
 			runner_fail(r, "%s is not %" PRIu64, path,
-				    model->numbers[k]);
+				    model->counters[k]);
 		}
-		path_of(p, path, "lock-%u", k);
+		path_of(w, path, "lock-%u", k);
 		if (access(path, F_OK) == 0 || errno != ENOENT) {
 			runner_fail(r, "%s is still there", path);
 		}
 	}
-	check_tokens(p);
-	free(p);
+	check_tokens(w);
+	free(w);
 }
 
-static void put_number(const struct player *p, const char *path,
+static void put_number(const struct worker *w, const char *path,
 		       uint64_t number)
 {
 	char text[32];
 	int n = snprintf(text, sizeof(text), "%" PRIu64, number);
 
-	put(p, path, O_CREAT | O_EXCL, (const uint8_t *)text, n, -1);
+	put(w, path, O_CREAT | O_EXCL, (const uint8_t *)text, n, -1);
 }
 
 static void prepare(struct storm *storm)
 {
 	struct runner r = {.storm = storm, .dir = storm->mounts[0]};
-	struct player *p = player_new(&r);
+	struct worker *w = worker_new(&r);
 	char path[PATH_SIZE];
 	unsigned i;
 
@@ -624,37 +631,37 @@ static void prepare(struct storm *storm)
 		h->done = 1;
 	}
 	for (i = 0; i < LOGS_N; i++) {
-		path_of(p, path, "log-%u", i);
-		put(p, path, O_CREAT, (const uint8_t *)"", 0, -1);
+		path_of(w, path, "log-%u", i);
+		put(w, path, O_CREAT, (const uint8_t *)"", 0, -1);
 	}
 	for (i = 0; i < LOCK_N; i++) {
-		path_of(p, path, "number-%u", i);
-		put_number(p, path, 0);
+		path_of(w, path, "number-%u", i);
+		put_number(w, path, 0);
 	}
 	for (i = 0; i < DIRS_N; i++) {
-		path_of(p, path, "dir-%u", i);
-		(void)must(p, mkdir(path, 0755), "mkdir", path);
+		path_of(w, path, "dir-%u", i);
+		(void)must(w, mkdir(path, 0755), "mkdir", path);
 	}
 	for (i = 0; i < TOKENS_N; i++) {
-		path_of(p, path, "dir-%u/%u", i % DIRS_N, i);
-		put_number(p, path, i);
+		path_of(w, path, "dir-%u/%u", i % DIRS_N, i);
+		put_number(w, path, i);
 	}
 	for (i = 0; i < storm->processes; i++) {
-		path_of(p, path, "own-%u", i);
-		put_number(p, path, i);
-		path_of(p, path, "token-%u", i);
-		put_number(p, path, i);
+		path_of(w, path, "own-%u", i);
+		put_number(w, path, i);
+		path_of(w, path, "token-%u", i);
+		put_number(w, path, i);
 	}
-	free(p);
+	free(w);
 }
 
 int storm_model(struct storm *storm)
 {
 	int rv;
 
-	model = storm_share(sizeof(*model));
+	model = storm_alloc_shared(sizeof(*model));
 	prepare(storm);
-	rv = storm_run(storm, play);
+	rv = storm_run(storm, run_worker);
 	if (rv != 0) {
 		return rv;
 	}

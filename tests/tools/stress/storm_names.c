@@ -1,13 +1,13 @@
 /*
- * Names made, moved, linked and removed by all at once, in a tree of few names,
- * so that most calls meet others'. Files are written to before and after they
- * lose their names.
+ * `storm names`: all processes create, rename, link and remove names at random.
+ * The tree has few names, so most calls race with others. Open files are
+ * written both before and after they are unlinked.
  *
- * What a call comes to nobody can know; but each has errors that it may have,
- * and no others. What is left is for storm_tree.c, and for huffctl check.
+ * Results are unpredictable, so this checks only that each call succeeds or
+ * fails with an error from its allowed list. `storm tree` and `huffctl check`
+ * verify the final state.
  *
- * Failure modes: an error that a call may not have.
- * Thread: main, of each process.
+ * Thread: the main thread of each process.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -27,180 +27,180 @@ enum {
 	PATH_SIZE = PATH_MAX,
 };
 
-struct stormer {
+struct racer {
 	struct runner *r;
-	int fds[FDS_N]; /* -1: closed. */
+	int fds[FDS_N]; /* -1 if closed. */
 	char path[PATH_SIZE];
 	char path2[PATH_SIZE];
 };
 
-static void any_path(struct stormer *s, char out[PATH_SIZE])
+static void random_path(struct racer *s, char out[PATH_SIZE])
 {
 	static const char *const names[] = {"a", "b", "c", "d", "e"};
-	uint64_t depth = runner_below(s->r, 4);
+	uint64_t depth = runner_random(s->r, 4);
 	int n = snprintf(out, PATH_SIZE, "%s", s->r->dir);
 	uint64_t i;
 
 	for (i = 0; i <= (depth == 3 ? 1 : depth); i++) {
 		n += snprintf(out + n, (size_t)(PATH_SIZE - n), "/%s",
-			      names[runner_below(s->r, 5)]);
+			      names[runner_random(s->r, 5)]);
 	}
 }
 
 /* ---- Calls ----------------------------------------------------------- */
 
-static int *any_fd(struct stormer *s)
+static int *random_fd(struct racer *s)
 {
-	return &s->fds[runner_below(s->r, FDS_N)];
+	return &s->fds[runner_random(s->r, FDS_N)];
 }
 
-static int do_open(struct stormer *s)
+static int do_open(struct racer *s)
 {
 	static const int flags[] = {
 		O_RDONLY, O_RDWR | O_CREAT, O_WRONLY | O_CREAT | O_TRUNC,
 		O_WRONLY | O_CREAT | O_EXCL, O_WRONLY | O_APPEND};
-	int *fd = any_fd(s);
-	int opened = open(s->path,
-			  flags[runner_below(s->r, 5)] | O_CLOEXEC | O_NONBLOCK,
-			  0644);
+	int *fd = random_fd(s);
+	int opened = open(
+		s->path, flags[runner_random(s->r, 5)] | O_CLOEXEC | O_NONBLOCK,
+		0644);
 
 	if (opened < 0) {
 		return -1;
 	}
 	if (*fd >= 0) {
-		(void)close(*fd); /* Its errors are looked at in do_close(). */
+		(void)close(*fd); /* do_close() covers close errors. */
 	}
 	*fd = opened;
 	return 0;
 }
 
-static int do_close(struct stormer *s)
+static int do_close(struct racer *s)
 {
-	int *fd = any_fd(s);
+	int *fd = random_fd(s);
 	int old = *fd;
 
 	*fd = -1;
 	return old < 0 ? 0 : close(old);
 }
 
-static int do_write(struct stormer *s)
+static int do_write(struct racer *s)
 {
 	static const char data[DATA_MAX];
-	int fd = *any_fd(s);
+	int fd = *random_fd(s);
 	struct stat st;
 
 	if (fd < 0 || fstat(fd, &st) != 0 || !S_ISREG(st.st_mode)) {
 		return 0;
 	}
-	return pwrite(fd, data, runner_below(s->r, DATA_MAX),
-		      (off_t)runner_below(s->r, DATA_MAX)) < 0
+	return pwrite(fd, data, runner_random(s->r, DATA_MAX),
+		      (off_t)runner_random(s->r, DATA_MAX)) < 0
 		       ? -1
 		       : 0;
 }
 
-static int do_ftruncate(struct stormer *s)
+static int do_ftruncate(struct racer *s)
 {
-	int fd = *any_fd(s);
+	int fd = *random_fd(s);
 
-	return fd < 0 ? 0 : ftruncate(fd, (off_t)runner_below(s->r, DATA_MAX));
+	return fd < 0 ? 0 : ftruncate(fd, (off_t)runner_random(s->r, DATA_MAX));
 }
 
-static int do_truncate(struct stormer *s)
+static int do_truncate(struct racer *s)
 {
-	return truncate(s->path, (off_t)runner_below(s->r, DATA_MAX));
+	return truncate(s->path, (off_t)runner_random(s->r, DATA_MAX));
 }
 
-static int do_mkdir(struct stormer *s)
+static int do_mkdir(struct racer *s)
 {
 	return mkdir(s->path, 0755);
 }
 
-static int do_rmdir(struct stormer *s)
+static int do_rmdir(struct racer *s)
 {
 	return rmdir(s->path);
 }
 
-static int do_unlink(struct stormer *s)
+static int do_unlink(struct racer *s)
 {
 	return unlink(s->path);
 }
 
-static int do_rename(struct stormer *s)
+static int do_rename(struct racer *s)
 {
 	static const unsigned flags[] = {0, 0, 0, RENAME_NOREPLACE,
 					 RENAME_EXCHANGE};
 
 	return renameat2(AT_FDCWD, s->path, AT_FDCWD, s->path2,
-			 flags[runner_below(s->r, 5)]);
+			 flags[runner_random(s->r, 5)]);
 }
 
-static int do_link(struct stormer *s)
+static int do_link(struct racer *s)
 {
 	return link(s->path, s->path2);
 }
 
-static int do_symlink(struct stormer *s)
+static int do_symlink(struct racer *s)
 {
 	static const char *const targets[] = {"a", "../b", "b/c", "nowhere"};
 
-	return symlink(targets[runner_below(s->r, 4)], s->path);
+	return symlink(targets[runner_random(s->r, 4)], s->path);
 }
 
-static int do_mkfifo(struct stormer *s)
+static int do_mkfifo(struct racer *s)
 {
 	return mkfifo(s->path, 0644);
 }
 
-static int do_chmod(struct stormer *s)
+static int do_chmod(struct racer *s)
 {
-	return chmod(s->path, runner_below(s->r, 2) == 0 ? 0755 : 0700);
+	return chmod(s->path, runner_random(s->r, 2) == 0 ? 0755 : 0700);
 }
 
-static int do_stat(struct stormer *s)
+static int do_stat(struct racer *s)
 {
 	struct stat st;
 
 	return lstat(s->path, &st);
 }
 
-/* Errors of looking up a path, which all of these may have. */
-#define LOOKING_UP ENOENT, ENOTDIR, ELOOP
+/* Path resolution errors, which any call on a path may return. */
+#define LOOKUP_ERRORS ENOENT, ENOTDIR, ELOOP
 /*
- * A file that was created and not written to is made with the first call that
- * depends on it. By then another node may have made something else of that
- * name, or removed the directory.
+ * Errors of a deferred create. A file that was created but not yet written is
+ * committed by the first call that depends on it. By then another node may have
+ * taken the name or removed the directory.
  */
-#define MAKING ENOENT, EISDIR, EEXIST, ESTALE
+#define CREATE_ERRORS ENOENT, EISDIR, EEXIST, ESTALE
 /*
- * ESTALE comes from the kernel itself when it finds a directory in another
- * place than it has it, because another node has moved it, while something else
- * is being moved in this mount (d_splice_alias() in fs/dcache.c).
+ * The kernel itself returns ESTALE when it finds that another node has moved a
+ * cached directory while a rename is in progress on this mount
+ * (d_splice_alias() in Linux's fs/dcache.c).
  */
-#define MOVING ESTALE
+#define MOVE_ERRORS ESTALE
 
 static const struct {
 	const char *name;
-	int (*call)(struct stormer *s);
+	int (*call)(struct racer *s);
 	unsigned weight;
 	int errors[ERRORS_MAX];
 } calls[] = {
-	{"open", do_open, 20, {MAKING, ENOTDIR, ELOOP, ENXIO}},
-	{"close", do_close, 8, {MAKING}},
-	{"pwrite", do_write, 12, {MAKING, EBADF}},
-	{"ftruncate", do_ftruncate, 4, {MAKING, EBADF, EINVAL}},
-	{"truncate", do_truncate, 4, {MAKING, ENOTDIR, ELOOP, EINVAL}},
-	{"mkdir", do_mkdir, 10, {LOOKING_UP, MOVING, EEXIST}},
-	{"rmdir", do_rmdir, 6, {LOOKING_UP, MOVING, ENOTEMPTY}},
-	{"unlink", do_unlink, 8, {LOOKING_UP, MOVING, EISDIR}},
+	{"open", do_open, 20, {CREATE_ERRORS, ENOTDIR, ELOOP, ENXIO}},
+	{"close", do_close, 8, {CREATE_ERRORS}},
+	{"pwrite", do_write, 12, {CREATE_ERRORS, EBADF}},
+	{"ftruncate", do_ftruncate, 4, {CREATE_ERRORS, EBADF, EINVAL}},
+	{"truncate", do_truncate, 4, {CREATE_ERRORS, ENOTDIR, ELOOP, EINVAL}},
+	{"mkdir", do_mkdir, 10, {LOOKUP_ERRORS, MOVE_ERRORS, EEXIST}},
+	{"rmdir", do_rmdir, 6, {LOOKUP_ERRORS, MOVE_ERRORS, ENOTEMPTY}},
+	{"unlink", do_unlink, 8, {LOOKUP_ERRORS, MOVE_ERRORS, EISDIR}},
 	{"rename",
 	 do_rename,
 	 16,
-	 {LOOKING_UP, MOVING, EEXIST, EISDIR, ENOTEMPTY, EINVAL}},
-	{"link", do_link, 6, {MAKING, ENOTDIR, ELOOP, EPERM}},
-	{"symlink", do_symlink, 3, {LOOKING_UP, MOVING, EEXIST}},
-	{"mkfifo", do_mkfifo, 1, {LOOKING_UP, MOVING, EEXIST}},
-	{"chmod", do_chmod, 3, {MAKING, ENOTDIR, ELOOP}},
-	{"lstat", do_stat, 3, {LOOKING_UP, MOVING}},
+	 {LOOKUP_ERRORS, MOVE_ERRORS, EEXIST, EISDIR, ENOTEMPTY, EINVAL}},
+	{"link", do_link, 6, {CREATE_ERRORS, ENOTDIR, ELOOP, EPERM}},
+	{"symlink", do_symlink, 3, {LOOKUP_ERRORS, MOVE_ERRORS, EEXIST}},
+	{"mkfifo", do_mkfifo, 1, {LOOKUP_ERRORS, MOVE_ERRORS, EEXIST}},
+	{"chmod", do_chmod, 3, {CREATE_ERRORS, ENOTDIR, ELOOP}},
+	{"lstat", do_stat, 3, {LOOKUP_ERRORS, MOVE_ERRORS}},
 };
 
 enum { CALLS_N = sizeof(calls) / sizeof(calls[0]) };
@@ -217,7 +217,7 @@ static bool may_fail_with(unsigned call, int error)
 	return false;
 }
 
-static unsigned any_call(struct runner *r)
+static unsigned random_call(struct runner *r)
 {
 	unsigned sum = 0;
 	unsigned i;
@@ -226,7 +226,7 @@ static unsigned any_call(struct runner *r)
 	for (i = 0; i < CALLS_N; i++) {
 		sum += calls[i].weight;
 	}
-	at = runner_below(r, sum);
+	at = runner_random(r, sum);
 	for (i = 0; at >= calls[i].weight; i++) {
 		at -= calls[i].weight;
 	}
@@ -235,13 +235,13 @@ static unsigned any_call(struct runner *r)
 
 static void storm(struct runner *r)
 {
-	struct stormer s = {.r = r, .fds = {-1, -1, -1, -1}};
+	struct racer s = {.r = r, .fds = {-1, -1, -1, -1}};
 
-	while (runner_goes_on(r)) {
-		unsigned call = any_call(r);
+	while (runner_should_continue(r)) {
+		unsigned call = random_call(r);
 
-		any_path(&s, s.path);
-		any_path(&s, s.path2);
+		random_path(&s, s.path);
+		random_path(&s, s.path2);
 		if (calls[call].call(&s) == 0) {
 			atomic_fetch_add(&r->storm->calls, 1);
 		} else if (may_fail_with(call, errno)) {
@@ -251,7 +251,7 @@ static void storm(struct runner *r)
 				    s.path2, strerror(errno));
 		}
 	}
-	/* Its descriptors are closed by its end. */
+	/* Process exit closes the descriptors. */
 }
 
 int storm_names(struct storm *shared)

@@ -1,11 +1,14 @@
 /*
- * A tree as text, and whether it fits together.
+ * `storm tree`: prints a directory tree and checks its consistency.
  *
- * A line for each name: path, inode number, type and permissions, owner, links,
- * size, times, and a sum of what is in it. It is the same on all mounts of one
- * directory. What does not fit together goes to stderr: a file that has another
- * number of links than names, a directory whose links are not its directories,
- * a name that is listed otherwise than it is found, `..` that leads elsewhere.
+ * Each name gets a line with its path, inode number, mode, owner, link count,
+ * size, times and content checksum. The output must be identical on all mounts.
+ * These inconsistencies are reported on stderr:
+ *
+ * - a file's link count differs from its number of names
+ * - a directory's link count does not match its subdirectories
+ * - readdir and lstat disagree about a name, or a size is wrong
+ * - ".." is not the parent
  *
  * Thread: main.
  */
@@ -26,7 +29,7 @@
 #include "tests/tools/stress/storm.h"
 #include "tests/tools/tool.h"
 
-/* What was seen of an inode that is not a directory. */
+/* The link count of a non-directory inode, and the names found for it. */
 struct seen {
 	uint64_t ino;
 	uint64_t links;
@@ -36,18 +39,18 @@ struct seen {
 
 struct tree {
 	struct seen *seen;
-	unsigned wrong;
-	uint64_t inodes; /* All, the root included. */
+	unsigned errors;
+	uint64_t inodes; /* Including the root. */
 };
 
-static void wrong(struct tree *t, const char *path, const char *format, ...)
+static void report(struct tree *t, const char *path, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 
-static void wrong(struct tree *t, const char *path, const char *format, ...)
+static void report(struct tree *t, const char *path, const char *format, ...)
 {
 	va_list args;
 
-	t->wrong++;
+	t->errors++;
 	(void)fprintf(stderr, "%s: ", path);
 	va_start(args, format);
 	(void)vfprintf(stderr, format, args);
@@ -74,8 +77,8 @@ static void count_name(struct tree *t, const struct stat *st)
 	seen->names++;
 }
 
-/* Compares, and frees. */
-static void end_names(struct tree *t)
+/* Checks each inode's link count against its names, and frees the table. */
+static void check_link_counts(struct tree *t)
 {
 	struct seen *seen;
 	struct seen *next;
@@ -85,8 +88,8 @@ static void end_names(struct tree *t)
 		if (seen->links != seen->names) {
 			(void)snprintf(name, sizeof(name), "inode %" PRIu64,
 				       seen->ino);
-			wrong(t, name, "%" PRIu64 " links, %" PRIu64 " names",
-			      seen->links, seen->names);
+			report(t, name, "%" PRIu64 " links, %" PRIu64 " names",
+			       seen->links, seen->names);
 		}
 	}
 	seen = t->seen;
@@ -97,7 +100,7 @@ static void end_names(struct tree *t)
 	}
 }
 
-static uint64_t sum_of_file(struct tree *t, const char *path, int64_t size)
+static uint64_t file_checksum(struct tree *t, const char *path, int64_t size)
 {
 	static uint8_t bytes[128 * 1024];
 	uint64_t sum = UINT64_C(0xcbf29ce484222325); /* FNV-1a. */
@@ -107,7 +110,7 @@ static uint64_t sum_of_file(struct tree *t, const char *path, int64_t size)
 	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
 
 	if (fd < 0) {
-		wrong(t, path, "open: %s", strerror(errno));
+		report(t, path, "open: %s", strerror(errno));
 		return 0;
 	}
 	while ((n = read(fd, bytes, sizeof(bytes))) > 0) {
@@ -118,10 +121,10 @@ static uint64_t sum_of_file(struct tree *t, const char *path, int64_t size)
 	}
 	(void)close(fd); /* Only read. */
 	if (n < 0) {
-		wrong(t, path, "read: %s", strerror(errno));
+		report(t, path, "read: %s", strerror(errno));
 	} else if (len != size) {
-		wrong(t, path, "%" PRId64 " bytes, its size is %" PRId64, len,
-		      size);
+		report(t, path, "%" PRId64 " bytes, its size is %" PRId64, len,
+		       size);
 	}
 	return sum;
 }
@@ -139,11 +142,11 @@ static void print_one(struct tree *t, const char *path, const struct stat *st)
 	       (int64_t)st->st_mtim.tv_sec, st->st_mtim.tv_nsec,
 	       (int64_t)st->st_ctim.tv_sec, st->st_ctim.tv_nsec);
 	if (S_ISREG(st->st_mode)) {
-		printf(" %016" PRIx64, sum_of_file(t, path, st->st_size));
+		printf(" %016" PRIx64, file_checksum(t, path, st->st_size));
 	} else if (S_ISLNK(st->st_mode)) {
 		n = readlink(path, target, sizeof(target));
 		if (n < 0 || n != st->st_size) {
-			wrong(t, path, "readlink: %zd", n);
+			report(t, path, "readlink: %zd", n);
 		}
 		printf(" %.*s", n < 0 ? 0 : (int)n, target);
 	}
@@ -152,32 +155,35 @@ static void print_one(struct tree *t, const char *path, const struct stat *st)
 
 static void print_dir(struct tree *t, const char *path, uint64_t parent);
 
-/* A name in the directory `path`. Returns 1 for a directory, else 0. */
+/*
+ * Prints one entry of the directory `path`, recursively. Returns 1 if the entry
+ * is a directory, otherwise 0.
+ */
 static unsigned print_entry(struct tree *t, const char *path, uint64_t ino,
 			    const struct dirent *entry)
 {
-	char below[PATH_MAX];
+	char child[PATH_MAX];
 	struct stat st;
 
-	if (snprintf(below, sizeof(below), "%s/%s", path, entry->d_name) >=
-	    (int)sizeof(below)) {
+	if (snprintf(child, sizeof(child), "%s/%s", path, entry->d_name) >=
+	    (int)sizeof(child)) {
 		tool_die(ENAMETOOLONG, "%s", path);
 	}
-	if (lstat(below, &st) != 0) {
-		wrong(t, below, "is listed, but: %s", strerror(errno));
+	if (lstat(child, &st) != 0) {
+		report(t, child, "is listed, but: %s", strerror(errno));
 		return 0;
 	}
 	if (entry->d_ino != st.st_ino || entry->d_type != IFTODT(st.st_mode)) {
-		wrong(t, below, "is listed as inode %" PRIu64 ", type %d",
-		      (uint64_t)entry->d_ino, (int)entry->d_type);
+		report(t, child, "is listed as inode %" PRIu64 ", type %d",
+		       (uint64_t)entry->d_ino, (int)entry->d_type);
 	}
-	print_one(t, below, &st);
+	print_one(t, child, &st);
 	if (!S_ISDIR(st.st_mode)) {
 		count_name(t, &st);
 		return 0;
 	}
 	t->inodes++;
-	print_dir(t, below, ino);
+	print_dir(t, child, ino);
 	return 1;
 }
 
@@ -209,12 +215,12 @@ static void print_dir(struct tree *t, const char *path, uint64_t parent)
 	}
 	free(entries);
 	if (st.st_nlink != 2 + dirs) {
-		wrong(t, path, "%u links, %u directories",
-		      (unsigned)st.st_nlink, dirs);
+		report(t, path, "%u links, %u directories",
+		       (unsigned)st.st_nlink, dirs);
 	}
 	if (snprintf(up, sizeof(up), "%s/..", path) < (int)sizeof(up) &&
 	    parent != 0 && stat(up, &st) == 0 && st.st_ino != parent) {
-		wrong(t, path, ".. is inode %" PRIu64, (uint64_t)st.st_ino);
+		report(t, path, ".. is inode %" PRIu64, (uint64_t)st.st_ino);
 	}
 }
 
@@ -226,7 +232,7 @@ int storm_tree(const char *dir)
 		tool_die(errno, "%s", dir);
 	}
 	print_dir(&t, ".", 0);
-	end_names(&t);
+	check_link_counts(&t);
 	printf("%" PRIu64 " inodes\n", t.inodes);
-	return t.wrong == 0 ? 0 : 1;
+	return t.errors == 0 ? 0 : 1;
 }

@@ -1,5 +1,6 @@
 /*
- * Values that tell which write they are of, and whether they are whole.
+ * Generates and recognises the self-describing file contents that loadcheck
+ * writes. value.h describes the format.
  *
  * Thread: any.
  */
@@ -19,7 +20,7 @@ static char body_byte(uint64_t *state)
 	return (char)(tool_random(state) >> 32);
 }
 
-/* The length of a name up to its last dash. */
+/* Returns the length of `name` up to its last dash. */
 static int owner_len(const char *name)
 {
 	const char *dash = strrchr(name, '-');
@@ -27,7 +28,7 @@ static int owner_len(const char *name)
 	return (int)(dash == NULL ? strlen(name) : (size_t)(dash - name));
 }
 
-size_t value_make(char *buf, const char *name, uint64_t id, size_t body_len)
+size_t value_generate(char *buf, const char *name, uint64_t id, size_t body_len)
 {
 	uint64_t state = id;
 	int n = snprintf(buf, VALUE_HEADER_MAX, "%.*s %" PRIu64 " %zu\n",

@@ -1,18 +1,23 @@
 /*
- * Whether a directory is what the journal of a load says it may be.
+ * `loadcheck verify`: replays the journal and checks that the directory is in a
+ * state that the journalled operations allow.
  *
- * For each key: the set of states that it may be in. An operation that returned
- * 0 leaves one; one that was refused, those of before; one whose outcome is
- * unknown adds its own. What a read saw must be in the set, then it is the set.
- * An operation whose outcome is unknown may have been done until the next one
- * on its key begins, not later: one thread owns the key and one session the
- * mount, so their order is that of the log. A renaming takes what its first key
- * may be to its second one; that what it was unknown about is the same for both
- * keys is not kept: the sets say more than may be, never less.
+ * For each key file, it tracks the set of possible states. A successful
+ * operation leaves one state, a refused one leaves the set unchanged, and one
+ * with an unknown outcome adds the state that it would produce. A read must
+ * return a member of the set, which then becomes the only member.
  *
- * For each file that is appended to: every line that was acknowledged is in it
- * once, none twice, none that was refused or never written, and those of one
- * thread in their order.
+ * An operation with an unknown outcome cannot take effect after the next
+ * operation on its key. One thread owns the key and one session serves the
+ * mount, so their order is the order of the Raft log.
+ *
+ * A rename moves the source's possible states to the target. If its outcome is
+ * unknown, the two keys are tracked independently, so the sets may be too large
+ * but are never too small.
+ *
+ * In each append-only file, every acknowledged line must appear, and each
+ * thread's lines must be in order. No line may be duplicated, refused or
+ * missing from the journal.
  *
  * Thread: main.
  */
@@ -36,10 +41,10 @@
 
 struct key {
 	char name[JOURNAL_NAME_MAX];
-	int64_t *states; /* It may be in. */
+	int64_t *states; /* The possible states. */
 	size_t n;
 	size_t size;
-	bool is_pending; /* `pending` has no end yet. */
+	bool is_pending; /* `pending` has no done record yet. */
 	struct record pending;
 	UT_hash_handle hh;
 };
@@ -48,7 +53,7 @@ struct line {
 	uint64_t id;
 	unsigned thread;
 	enum outcome outcome;
-	unsigned times; /* It was found. */
+	unsigned count; /* Occurrences in the file. */
 	UT_hash_handle hh;
 };
 
@@ -58,11 +63,11 @@ struct appended {
 	UT_hash_handle hh;
 };
 
-/* Which key or line an operation is of, until its end is found. */
-struct begun {
+/* Maps an operation to its key or line until its done record is read. */
+struct in_flight {
 	uint64_t id;
 	struct key *key;
-	struct key *new_key; /* Of a RENAME. */
+	struct key *new_key; /* The target of a rename. */
 	struct line *line;
 	UT_hash_handle hh;
 };
@@ -71,20 +76,20 @@ struct verify {
 	const char *dir;
 	struct key *keys;
 	struct appended *files;
-	struct begun *begun;
+	struct in_flight *in_flight;
 	uint64_t operations;
-	uint64_t made;
+	uint64_t applied;
 	uint64_t unknown;
 	uint64_t lines;
-	unsigned complaints;
+	unsigned errors;
 };
 
 __attribute__((format(printf, 2, 3))) static void
-complain(struct verify *v, const char *format, ...)
+report(struct verify *v, const char *format, ...)
 {
 	va_list args;
 
-	if (v->complaints++ >= VERIFY_COMPLAINTS_MAX) {
+	if (v->errors++ >= VERIFY_ERRORS_MAX) {
 		return;
 	}
 	va_start(args, format);
@@ -149,7 +154,7 @@ static void remove_state(struct key *key, int64_t state)
 
 static void print_state(char *out, size_t size, int64_t state)
 {
-	static const char *const texts[] = {"", "absent", "empty", "damaged"};
+	static const char *const texts[] = {"", "absent", "empty", "corrupt"};
 
 	if (state < 0) {
 		(void)snprintf(out, size, "%s", texts[-state]);
@@ -158,7 +163,10 @@ static void print_state(char *out, size_t size, int64_t state)
 	}
 }
 
-/* It is in `state`, says operation `id`, or what is there now (id 0). */
+/*
+ * Checks that `state` is possible and makes it the only possible state. `id` is
+ * the operation that observed it, or 0 for the final check.
+ */
 static void observe(struct verify *v, struct key *key, int64_t state,
 		    uint64_t id)
 {
@@ -170,14 +178,14 @@ static void observe(struct verify *v, struct key *key, int64_t state,
 		if (key->n > 0) {
 			print_state(expected, sizeof(expected), key->states[0]);
 		}
-		complain(v, "%s: %s, expected %s%s (operation %" PRIu64 ")",
-			 key->name, found, expected,
-			 key->n > 1 ? " or another" : "", id);
+		report(v, "%s: %s, expected %s%s (operation %" PRIu64 ")",
+		       key->name, found, expected,
+		       key->n > 1 ? " or another" : "", id);
 	}
 	set_state(key, state);
 }
 
-/* The second key may be what the first one may be, but for absent. */
+/* Adds the possible states of `from`, except absent, to `to`. */
 static void add_states(struct key *to, const struct key *from)
 {
 	for (size_t i = 0; i < from->n; i++) {
@@ -187,18 +195,19 @@ static void add_states(struct key *to, const struct key *from)
 	}
 }
 
-static void made_rename(struct verify *v, struct key *from, struct key *to)
+static void replay_applied_rename(struct verify *v, struct key *from,
+				  struct key *to)
 {
 	remove_state(from, SEEN_ABSENT);
 	if (from->n == 0) {
-		complain(v, "%s: renamed, but absent", from->name);
+		report(v, "%s: renamed, but absent", from->name);
 	}
 	to->n = 0;
 	add_states(to, from);
 	set_state(from, SEEN_ABSENT);
 }
 
-static void unknown_rename(struct key *from, struct key *to)
+static void replay_unknown_rename(struct key *from, struct key *to)
 {
 	add_states(to, from);
 	if (from->n > 1 || from->states[0] != SEEN_ABSENT) {
@@ -206,8 +215,8 @@ static void unknown_rename(struct key *from, struct key *to)
 	}
 }
 
-static void made(struct verify *v, struct key *key, const struct record *start,
-		 int64_t seen)
+static void replay_applied(struct verify *v, struct key *key,
+			   const struct record *start, int64_t seen)
 {
 	switch (start->operation) {
 	case OPERATION_WRITE:
@@ -220,8 +229,8 @@ static void made(struct verify *v, struct key *key, const struct record *start,
 	case OPERATION_UNLINK:
 		remove_state(key, SEEN_ABSENT);
 		if (key->n == 0) {
-			complain(v, "%s: removed, but absent (%" PRIu64 ")",
-				 key->name, start->id);
+			report(v, "%s: removed, but absent (%" PRIu64 ")",
+			       key->name, start->id);
 		}
 		set_state(key, SEEN_ABSENT);
 		break;
@@ -231,18 +240,18 @@ static void made(struct verify *v, struct key *key, const struct record *start,
 	case OPERATION_APPEND:
 	case OPERATION_RENAME:
 	case OPERATION_N:
-		tool_die(0, "%s is no key", key->name);
+		tool_die(0, "%s is not a key file", key->name);
 	}
 }
 
-static void refused(struct verify *v, struct key *key,
-		    const struct record *start, int error)
+static void replay_refused(struct verify *v, struct key *key,
+			   const struct record *start, int error)
 {
 	if (start->operation == OPERATION_CREATE && error == EEXIST) {
 		remove_state(key, SEEN_ABSENT);
 		if (key->n == 0) {
-			complain(v, "%s: exists, but absent (%" PRIu64 ")",
-				 key->name, start->id);
+			report(v, "%s: exists, but absent (%" PRIu64 ")",
+			       key->name, start->id);
 			set_state(key, SEEN_EMPTY);
 		}
 	} else if (error == ENOENT) {
@@ -251,10 +260,11 @@ static void refused(struct verify *v, struct key *key,
 }
 
 /*
- * A truncation that waits for its write is made after 100 ms without one, so
- * an interrupted replacement can leave the empty value too.
+ * Adds the states that an operation with an unknown outcome may have left. A
+ * deferred truncate is committed on its own after 100 ms without a write, so an
+ * interrupted replacement can also leave the file empty.
  */
-static void unknown(struct key *key, const struct record *start)
+static void replay_unknown(struct key *key, const struct record *start)
 {
 	switch (start->operation) {
 	case OPERATION_WRITE:
@@ -277,7 +287,7 @@ static void unknown(struct key *key, const struct record *start)
 	}
 }
 
-/* The other key of a renaming that is pending. */
+/* Returns the other key of the rename that is pending on `key`. */
 static struct key *other_key(struct verify *v, const struct key *key)
 {
 	const struct record *pending = &key->pending;
@@ -295,8 +305,11 @@ static struct key *other_key(struct verify *v, const struct key *key)
 	return other;
 }
 
-/* What is pending has no end, and never will. */
-static void settle(struct verify *v, struct key *key)
+/*
+ * Treats a pending operation that will never get a done record as having an
+ * unknown outcome.
+ */
+static void abandon_pending(struct verify *v, struct key *key)
 {
 	struct key *other;
 
@@ -304,14 +317,14 @@ static void settle(struct verify *v, struct key *key)
 		return;
 	}
 	if (key->pending.operation != OPERATION_RENAME) {
-		unknown(key, &key->pending);
+		replay_unknown(key, &key->pending);
 	} else {
 		other = other_key(v, key);
 		other->is_pending = false;
 		if (strcmp(key->pending.name, key->name) == 0) {
-			unknown_rename(key, other);
+			replay_unknown_rename(key, other);
 		} else {
-			unknown_rename(other, key);
+			replay_unknown_rename(other, key);
 		}
 	}
 	key->is_pending = false;
@@ -329,24 +342,24 @@ static struct key *begin_name(struct verify *v, const struct record *record,
 		set_state(key, SEEN_ABSENT);
 		HASH_ADD_STR(v->keys, name, key);
 	}
-	settle(v, key);
+	abandon_pending(v, key);
 	key->pending = *record;
 	return key;
 }
 
 static void begin_key(struct verify *v, const struct record *record,
-		      struct begun *begun)
+		      struct in_flight *in_flight)
 {
-	begun->key = begin_name(v, record, record->name);
+	in_flight->key = begin_name(v, record, record->name);
 	if (record->operation == OPERATION_RENAME) {
-		begun->new_key = begin_name(v, record, record->new_name);
-		begun->new_key->is_pending = true;
+		in_flight->new_key = begin_name(v, record, record->new_name);
+		in_flight->new_key->is_pending = true;
 	}
-	begun->key->is_pending = true;
+	in_flight->key->is_pending = true;
 }
 
 static void begin_line(struct verify *v, const struct record *record,
-		       struct begun *begun)
+		       struct in_flight *in_flight)
 {
 	struct appended *file;
 	struct line *line = allocate(sizeof(*line));
@@ -364,47 +377,48 @@ static void begin_line(struct verify *v, const struct record *record,
 	line->thread = record->thread;
 	line->outcome = OUTCOME_UNKNOWN;
 	HASH_ADD(hh, file->lines, id, sizeof(line->id), line);
-	begun->line = line;
+	in_flight->line = line;
 }
 
-static void end_rename(struct verify *v, const struct begun *begun,
+static void end_rename(struct verify *v, const struct in_flight *in_flight,
 		       const struct record *record)
 {
 	switch (load_outcome(record->error)) {
-	case OUTCOME_MADE:
-		made_rename(v, begun->key, begun->new_key);
+	case OUTCOME_APPLIED:
+		replay_applied_rename(v, in_flight->key, in_flight->new_key);
 		break;
 	case OUTCOME_REFUSED:
-		refused(v, begun->key, &begun->key->pending, record->error);
+		replay_refused(v, in_flight->key, &in_flight->key->pending,
+			       record->error);
 		break;
 	case OUTCOME_UNKNOWN:
-		unknown_rename(begun->key, begun->new_key);
+		replay_unknown_rename(in_flight->key, in_flight->new_key);
 		break;
 	}
-	begun->new_key->is_pending = false;
+	in_flight->new_key->is_pending = false;
 }
 
-static void end_key(struct verify *v, const struct begun *begun,
+static void end_key(struct verify *v, const struct in_flight *in_flight,
 		    const struct record *record)
 {
-	struct key *key = begun->key;
+	struct key *key = in_flight->key;
 
 	if (!key->is_pending || key->pending.id != record->id) {
 		tool_die(0, "operation %" PRIu64 " ends after the next began",
 			 record->id);
 	}
-	if (begun->new_key != NULL) {
-		end_rename(v, begun, record);
+	if (in_flight->new_key != NULL) {
+		end_rename(v, in_flight, record);
 	} else {
 		switch (load_outcome(record->error)) {
-		case OUTCOME_MADE:
-			made(v, key, &key->pending, record->seen);
+		case OUTCOME_APPLIED:
+			replay_applied(v, key, &key->pending, record->seen);
 			break;
 		case OUTCOME_REFUSED:
-			refused(v, key, &key->pending, record->error);
+			replay_refused(v, key, &key->pending, record->error);
 			break;
 		case OUTCOME_UNKNOWN:
-			unknown(key, &key->pending);
+			replay_unknown(key, &key->pending);
 			break;
 		}
 	}
@@ -414,42 +428,42 @@ static void end_key(struct verify *v, const struct begun *begun,
 static void end(struct verify *v, const struct record *record)
 {
 	enum outcome outcome = load_outcome(record->error);
-	struct begun *begun;
+	struct in_flight *in_flight;
 
-	HASH_FIND(hh, v->begun, &record->id, sizeof(record->id), begun);
-	if (begun == NULL) {
+	HASH_FIND(hh, v->in_flight, &record->id, sizeof(record->id), in_flight);
+	if (in_flight == NULL) {
 		tool_die(0, "operation %" PRIu64 " ends but never began",
 			 record->id);
 	}
-	v->made += outcome == OUTCOME_MADE;
+	v->applied += outcome == OUTCOME_APPLIED;
 	v->unknown += outcome == OUTCOME_UNKNOWN;
-	if (begun->line != NULL) {
-		begun->line->outcome = outcome;
+	if (in_flight->line != NULL) {
+		in_flight->line->outcome = outcome;
 	} else {
-		end_key(v, begun, record);
+		end_key(v, in_flight, record);
 	}
-	HASH_DEL(v->begun, begun);
-	free(begun);
+	HASH_DEL(v->in_flight, in_flight);
+	free(in_flight);
 }
 
 static void record_cb(void *ctx, const struct record *record)
 {
 	struct verify *v = ctx;
-	struct begun *begun;
+	struct in_flight *in_flight;
 
 	if (!record->is_start) {
 		end(v, record);
 		return;
 	}
 	v->operations++;
-	begun = allocate(sizeof(*begun));
-	begun->id = record->id;
+	in_flight = allocate(sizeof(*in_flight));
+	in_flight->id = record->id;
 	if (record->operation == OPERATION_APPEND) {
-		begin_line(v, record, begun);
+		begin_line(v, record, in_flight);
 	} else {
-		begin_key(v, record, begun);
+		begin_key(v, record, in_flight);
 	}
-	HASH_ADD(hh, v->begun, id, sizeof(begun->id), begun);
+	HASH_ADD(hh, v->in_flight, id, sizeof(in_flight->id), in_flight);
 }
 
 static void check_keys(struct verify *v)
@@ -460,11 +474,11 @@ static void check_keys(struct verify *v)
 	int rv;
 
 	for (key = v->keys; key != NULL; key = key->hh.next) {
-		settle(v, key);
+		abandon_pending(v, key);
 		(void)snprintf(path, sizeof(path), "%s/%s", v->dir, key->name);
 		rv = value_read(path, key->name, &seen);
 		if (rv != 0) {
-			complain(v, "%s: %s", key->name, strerror(-rv));
+			report(v, "%s: %s", key->name, strerror(-rv));
 			continue;
 		}
 		observe(v, key, seen, 0);
@@ -481,34 +495,35 @@ static void check_line(struct verify *v, struct appended *file,
 	id = strtoull(text, &end_of_id, 10);
 	HASH_FIND(hh, file->lines, &id, sizeof(id), line);
 	if (*end_of_id != '\n' || end_of_id == text || line == NULL) {
-		complain(v, "%s: a line that was never written: %.40s",
-			 file->name, text);
+		report(v, "%s: a line that was never written: %.40s",
+		       file->name, text);
 		return;
 	}
 	v->lines++;
-	line->times++;
+	line->count++;
 	if (id < last_ids[line->thread]) {
-		complain(v, "%s: line %" PRIu64 " is behind %" PRIu64,
-			 file->name, id, last_ids[line->thread]);
+		report(v, "%s: line %" PRIu64 " comes after %" PRIu64,
+		       file->name, id, last_ids[line->thread]);
 	}
 	last_ids[line->thread] = id;
 }
 
-static void check_times(struct verify *v, const struct appended *file)
+static void check_line_counts(struct verify *v, const struct appended *file)
 {
 	const struct line *line;
 
 	for (line = file->lines; line != NULL; line = line->hh.next) {
-		if (line->times > 1) {
-			complain(v, "%s: line %" PRIu64 " is there %u times",
-				 file->name, line->id, line->times);
-		} else if (line->outcome == OUTCOME_MADE && line->times == 0) {
-			complain(v, "%s: line %" PRIu64 " is lost", file->name,
-				 line->id);
+		if (line->count > 1) {
+			report(v, "%s: line %" PRIu64 " is there %u times",
+			       file->name, line->id, line->count);
+		} else if (line->outcome == OUTCOME_APPLIED &&
+			   line->count == 0) {
+			report(v, "%s: line %" PRIu64 " is lost", file->name,
+			       line->id);
 		} else if (line->outcome == OUTCOME_REFUSED &&
-			   line->times != 0) {
-			complain(v, "%s: line %" PRIu64 " was refused",
-				 file->name, line->id);
+			   line->count != 0) {
+			report(v, "%s: line %" PRIu64 " was refused",
+			       file->name, line->id);
 		}
 	}
 }
@@ -524,7 +539,7 @@ static void check_file(struct verify *v, struct appended *file)
 	(void)snprintf(path, sizeof(path), "%s/%s", v->dir, file->name);
 	stream = fopen(path, "re");
 	if (stream == NULL && errno != ENOENT) {
-		complain(v, "%s: %s", file->name, strerror(errno));
+		report(v, "%s: %s", file->name, strerror(errno));
 		return;
 	}
 	while (stream != NULL && getline(&text, &size, stream) > 0) {
@@ -532,15 +547,15 @@ static void check_file(struct verify *v, struct appended *file)
 	}
 	if (stream != NULL) {
 		if (ferror(stream)) {
-			complain(v, "%s: %s", file->name, strerror(errno));
+			report(v, "%s: %s", file->name, strerror(errno));
 		}
 		(void)fclose(stream); /* Only read. */
 	}
 	free(text);
-	check_times(v, file);
+	check_line_counts(v, file);
 }
 
-/* What is listed is what may be there: no name more, none twice. */
+/* Checks that the directory lists no unknown name and no absent key. */
 static void check_names(struct verify *v)
 {
 	DIR *dir = opendir(v->dir);
@@ -559,15 +574,15 @@ static void check_names(struct verify *v)
 		HASH_FIND_STR(v->keys, entry->d_name, key);
 		HASH_FIND_STR(v->files, entry->d_name, file);
 		if (key == NULL && file == NULL) {
-			complain(v, "%s: nobody made it", entry->d_name);
+			report(v, "%s: not in the journal", entry->d_name);
 		} else if (key != NULL && key->states[0] == SEEN_ABSENT) {
-			complain(v, "%s: listed, but absent", entry->d_name);
+			report(v, "%s: listed, but absent", entry->d_name);
 		}
 	}
 	(void)closedir(dir);
 }
 
-/* Frees a whole list; the table's own memory goes first. */
+/* Frees a uthash table, then its items. */
 #define FREE_LIST(head, item, after)                                           \
 	do {                                                                   \
 		(after) = (head);                                              \
@@ -580,8 +595,8 @@ static void check_names(struct verify *v)
 
 static void verify_fini(struct verify *v)
 {
-	struct begun *begun;
-	struct begun *next_begun;
+	struct in_flight *in_flight;
+	struct in_flight *next_in_flight;
 	struct appended *file;
 	struct appended *next_file;
 	struct line *line;
@@ -589,7 +604,7 @@ static void verify_fini(struct verify *v)
 	struct key *key;
 	struct key *next_key;
 
-	FREE_LIST(v->begun, begun, next_begun);
+	FREE_LIST(v->in_flight, in_flight, next_in_flight);
 	for (file = v->files; file != NULL; file = file->hh.next) {
 		FREE_LIST(file->lines, line, next_line);
 	}
@@ -611,13 +626,13 @@ int verify_run(const char *dir, const char *journal)
 		check_file(&v, file);
 	}
 	check_names(&v);
-	if (v.made == 0) {
-		complain(&v, "%s: no operation succeeded", journal);
+	if (v.applied == 0) {
+		report(&v, "%s: no operation succeeded", journal);
 	}
-	printf("operations=%" PRIu64 " made=%" PRIu64 " unknown=%" PRIu64
-	       " unfinished=%u keys=%u lines=%" PRIu64 " wrong=%u\n",
-	       v.operations, v.made, v.unknown, HASH_COUNT(v.begun),
-	       HASH_COUNT(v.keys), v.lines, v.complaints);
+	printf("operations=%" PRIu64 " applied=%" PRIu64 " unknown=%" PRIu64
+	       " unfinished=%u keys=%u lines=%" PRIu64 " errors=%u\n",
+	       v.operations, v.applied, v.unknown, HASH_COUNT(v.in_flight),
+	       HASH_COUNT(v.keys), v.lines, v.errors);
 	verify_fini(&v);
-	return v.complaints == 0 ? 0 : 1;
+	return v.errors == 0 ? 0 : 1;
 }

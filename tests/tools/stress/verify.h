@@ -1,10 +1,12 @@
-/* Whether a directory is what the journal of a load says it may be. */
+/*
+ * Verifies a directory against the journal of the workload that wrote it.
+ */
 #pragma once
 
 /*
- * Prints what is wrong, at most VERIFY_COMPLAINTS_MAX lines of it, and a
- * summary. Returns 0 if all is right, else 1; it is not if nothing was done.
+ * Prints up to VERIFY_ERRORS_MAX discrepancies and a summary. Returns 1 if
+ * there was a discrepancy or no operation succeeded, otherwise 0.
  */
-enum { VERIFY_COMPLAINTS_MAX = 20 };
+enum { VERIFY_ERRORS_MAX = 20 };
 
 int verify_run(const char *dir, const char *journal);

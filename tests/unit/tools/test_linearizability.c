@@ -1,4 +1,7 @@
-/* Which histories the checker takes for linearizable, and which it does not. */
+/*
+ * Tests the linearizability checker on hand-written histories, and against a
+ * brute-force search on random ones.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -29,126 +32,131 @@ static struct history *read_text(const char *text)
 	char *line;
 
 	while ((line = strsep(&rest, "\n")) != NULL) {
-		const char *wrong = history_add(history, line);
+		const char *error = history_add(history, line);
 
-		if (wrong != NULL) {
-			fail_msg("%s", wrong);
+		if (error != NULL) {
+			fail_msg("%s", error);
 		}
 	}
 	free(copy);
 	return history;
 }
 
-/* What is said of it is put into `said`, of TEXT_MAX bytes, or nowhere. */
-static enum history_verdict judge(const char *text, char *said)
+/*
+ * Checks a history. Copies the output to `output` (TEXT_MAX bytes) unless that
+ * is NULL.
+ */
+static enum history_outcome check_text(const char *text, char *output)
 {
 	struct history *history = read_text(text);
 	struct history_summary summary;
-	enum history_verdict verdict;
+	enum history_outcome outcome;
 	char *explanation = NULL;
 	size_t size = 0;
 	FILE *out = open_memstream(&explanation, &size);
 
 	assert_non_null(out);
-	verdict = history_judge(history, &limits, out, &summary);
+	outcome = history_check(history, &limits, out, &summary);
 	assert_int_equal(fclose(out), 0);
-	assert_int_equal(verdict == HISTORY_WRONG, size != 0);
-	if (said != NULL) {
+	assert_int_equal(outcome == HISTORY_VIOLATION, size != 0);
+	if (output != NULL) {
 		assert_true(size < TEXT_MAX);
-		memcpy(said, explanation, size + 1);
+		memcpy(output, explanation, size + 1);
 	}
 	free(explanation);
 	history_free(history);
-	return verdict;
+	return outcome;
 }
 
 struct example {
-	const char *what;
+	const char *name;
 	const char *text;
 };
 
 static void assert_all(const struct example *examples, size_t n,
-		       enum history_verdict verdict)
+		       enum history_outcome outcome)
 {
 	size_t i;
 
 	for (i = 0; i < n; i++) {
-		if (judge(examples[i].text, NULL) != verdict) {
-			fail_msg("%s", examples[i].what);
+		if (check_text(examples[i].text, NULL) != outcome) {
+			fail_msg("%s", examples[i].name);
 		}
 	}
 }
 
 #define N(array) (sizeof(array) / sizeof((array)[0]))
 
-static void right_histories_pass(void **state)
+static void linearizable_histories_pass(void **state)
 {
-	static const struct example right[] = {
-		{"nothing", "# none\n\n"},
-		{"a read of what was written",
+	static const struct example examples[] = {
+		{"an empty history", "# none\n\n"},
+		{"a read after a write",
 		 "1 2 1 ok set k a\n3 4 2 ok read k a\n"},
-		{"a read beside a write sees the old value",
+		{"a concurrent read sees the old value",
 		 "1 2 1 ok set k a\n3 9 1 ok set k b\n4 5 2 ok read k a\n"},
-		{"or the new one",
+		{"a concurrent read sees the new value",
 		 "1 2 1 ok set k a\n3 9 1 ok set k b\n4 5 2 ok read k b\n"},
 		{"a write that was refused has no effect",
 		 "1 2 1 ok set k a\n3 4 1 refused set k b\n5 6 2 ok read k a\n"},
-		{"one that timed out took effect",
+		{"an indeterminate write took effect",
 		 "1 2 1 ok set k a\n3 - 1 maybe set k b\n5 6 2 ok read k b\n"},
-		{"or later", "1 2 1 ok set k a\n3 - 1 maybe set k b\n"
-			     "5 6 2 ok read k a\n7 8 2 ok read k b\n"},
-		{"or never", "1 2 1 ok set k a\n3 - 1 maybe set k b\n"
-			     "5 6 2 ok read k a\n"},
-		{"lines of two",
+		{"an indeterminate write took effect late",
+		 "1 2 1 ok set k a\n3 - 1 maybe set k b\n"
+		 "5 6 2 ok read k a\n7 8 2 ok read k b\n"},
+		{"an indeterminate write never took effect",
+		 "1 2 1 ok set k a\n3 - 1 maybe set k b\n"
+		 "5 6 2 ok read k a\n"},
+		{"concurrent appends",
 		 "1 4 1 ok append k a\n2 3 2 ok append k b\n5 6 1 ok read k b a\n"},
-		{"a value, and lines behind it",
+		{"an append after a set",
 		 "1 2 1 ok append k a\n3 4 1 ok set k b\n5 6 1 ok append k c\n"
 		 "7 8 2 ok read k b c\n"},
-		{"one of two creates it",
+		{"one of two exclusive creates succeeds",
 		 "1 4 1 ok create k\n2 3 2 exists create k\n5 6 1 ok read k\n"},
-		{"both do, with an unlink between",
+		{"two creates with an unlink between them",
 		 "1 2 1 ok create k\n3 8 1 ok unlink k\n4 7 2 ok create k\n"},
-		{"a file moves",
+		{"a rename",
 		 "1 2 1 ok set k a\n3 4 1 ok rename k l\n5 6 2 ok read l a\n"
 		 "7 8 2 none read k\n"},
-		{"over another one",
+		{"a rename over an existing file",
 		 "1 2 1 ok set k a\n3 4 1 ok set l b\n"
 		 "5 6 1 ok rename k l\n7 8 2 ok read l a\n"
 		 "9 10 2 ok unlink l\n11 12 1 none unlink l\n"},
 		{"a file is opened and truncated before it is written",
 		 "1 2 1 ok set k a\n3 9 1 ok set k b\n3 9 1 maybe empty k\n"
 		 "4 5 2 ok read k\n10 11 2 ok read k b\n"},
-		{"a lock goes from one to the other",
+		{"a lock passes between clients",
 		 "1 2 1 ok lock l\n2 3 2 busy lock l\n4 7 1 ok unlock l\n"
 		 "5 6 2 ok lock l\n"},
-		{"two share it",
+		{"two clients share a lock",
 		 "1 2 1 ok share l\n3 4 2 ok share l\n5 6 3 busy lock l\n"
 		 "7 8 1 ok unlock l\n9 10 2 ok unlock l\n11 12 3 ok lock l\n"},
-		{"who waits for it alone comes first",
+		{"an exclusive waiter blocks a shared request",
 		 "1 2 1 ok share l\n3 10 3 ok lock l\n5 6 2 busy share l\n"
 		 "7 8 1 ok unlock l\n"},
-		{"it is lost",
+		{"a lock is lost",
 		 "1 2 1 ok lock l\n2 - 1 maybe unlock l\n5 6 2 ok lock l\n"},
 	};
 
 	(void)state;
-	assert_all(right, N(right), HISTORY_RIGHT);
+	assert_all(examples, N(examples), HISTORY_LINEARIZABLE);
 }
 
-static void wrong_histories_are_found(void **state)
+static void violations_are_found(void **state)
 {
-	static const struct example wrong[] = {
+	static const struct example examples[] = {
 		{"a stale read", "1 2 1 ok set k a\n3 4 1 ok set k b\n"
 				 "5 6 2 ok read k a\n"},
-		{"a value goes back",
+		{"a later read returns an older value",
 		 "1 2 1 ok set k a\n3 20 1 ok set k b\n4 5 2 ok read k b\n"
 		 "6 7 3 ok read k a\n"},
-		{"a value that nobody wrote",
+		{"a read of a value that was never written",
 		 "1 2 1 ok set k a\n5 6 2 ok read k b\n"},
-		{"one that was refused", "1 2 1 ok set k a\n"
-					 "3 4 1 refused set k b\n"
-					 "5 6 2 ok read k b\n"},
-		{"one before it was written",
+		{"a refused write is read", "1 2 1 ok set k a\n"
+					    "3 4 1 refused set k b\n"
+					    "5 6 2 ok read k b\n"},
+		{"a read of a future write",
 		 "1 2 2 ok read k a\n3 4 1 ok set k a\n"},
 		{"a lost line", "1 2 1 ok append k a\n3 4 2 ok append k b\n"
 				"5 6 1 ok read k b\n"},
@@ -157,52 +165,54 @@ static void wrong_histories_are_found(void **state)
 		{"lines in two orders",
 		 "1 9 1 ok append k a\n2 8 2 ok append k b\n10 11 1 ok read k a b\n"
 		 "12 13 2 ok read k b a\n"},
-		{"a half-made value",
+		{"a read of a partial write",
 		 "1 2 1 ok set k a\n3 9 1 ok set k b\n4 5 2 ok read k\n"},
 		{"truncated after the write had ended",
 		 "1 2 1 ok set k a\n3 9 1 ok set k b\n3 9 1 maybe empty k\n"
 		 "10 11 2 ok read k b\n12 13 2 ok read k\n"},
-		{"both create it", "1 4 1 ok create k\n2 3 2 ok create k\n"},
-		{"nobody does",
+		{"two exclusive creates succeed",
+		 "1 4 1 ok create k\n2 3 2 ok create k\n"},
+		{"both exclusive creates fail",
 		 "1 4 1 exists create k\n2 3 2 exists create k\n"},
 		{"a rename that loses the file",
 		 "1 2 1 ok set k a\n3 4 1 ok rename k l\n5 6 2 none read l\n"},
-		{"one that leaves it, too",
+		{"a rename that keeps the old name",
 		 "1 2 1 ok set k a\n3 4 1 ok rename k l\n5 6 2 ok read l a\n"
 		 "7 8 2 ok read k a\n"},
-		{"a moment without the name",
+		{"the target is missing during a rename",
 		 "1 2 1 ok set k a\n3 4 1 ok set l b\n5 20 1 ok rename k l\n"
 		 "6 7 2 none read l\n"},
-		{"both rename it", "1 2 1 ok set k a\n3 6 1 ok rename k l\n"
-				   "4 5 2 ok rename k m\n"},
-		{"a read of what was removed",
+		{"two renames of one file succeed",
+		 "1 2 1 ok set k a\n3 6 1 ok rename k l\n"
+		 "4 5 2 ok rename k m\n"},
+		{"a read of an unlinked file",
 		 "1 2 1 ok set k a\n3 4 1 ok unlink k\n5 6 2 ok read k a\n"},
-		{"both remove it", "1 2 1 ok set k a\n3 6 1 ok unlink k\n"
-				   "4 5 2 ok unlink k\n"},
+		{"two unlinks succeed", "1 2 1 ok set k a\n3 6 1 ok unlink k\n"
+					"4 5 2 ok unlink k\n"},
 		{"two hold a lock", "1 2 1 ok lock l\n3 4 2 ok lock l\n"
 				    "5 6 1 ok unlock l\n"},
-		{"one alone, one shares it",
+		{"an exclusive and a shared lock overlap",
 		 "1 2 1 ok share l\n3 4 2 ok lock l\n5 6 1 ok unlock l\n"},
 		{"busy without a holder", "1 2 1 ok lock l\n3 4 1 ok unlock l\n"
 					  "5 6 2 busy lock l\n"},
-		{"what was not held is unlocked",
+		{"an unlock of a lost lock succeeds",
 		 "1 2 1 ok lock l\n2 - 1 maybe unlock l\n5 6 2 ok lock l\n"
 		 "7 8 1 ok unlock l\n"},
-		{"an unknown outcome happened twice",
+		{"an indeterminate write applied twice",
 		 "1 2 1 ok set k a\n3 - 1 maybe set k b\n5 6 2 ok read k b\n"
 		 "7 8 1 ok set k c\n9 10 2 ok read k c\n11 12 2 ok read k b\n"},
-		{"an unknown line is there twice",
+		{"an indeterminate append applied twice",
 		 "1 - 1 maybe append k a\n5 6 2 ok read k a a\n"},
-		{"an unknown unlink happened twice",
+		{"an indeterminate unlink applied twice",
 		 "1 2 1 ok create k\n3 - 1 maybe unlink k\n4 5 2 none read k\n"
 		 "6 7 2 ok create k\n8 9 2 none read k\n"},
-		{"an unknown outcome is taken back",
+		{"an indeterminate write is undone",
 		 "1 2 1 ok set k a\n3 - 1 maybe set k b\n5 6 2 ok read k b\n"
 		 "7 8 2 ok read k a\n"},
 	};
 
 	(void)state;
-	assert_all(wrong, N(wrong), HISTORY_WRONG);
+	assert_all(examples, N(examples), HISTORY_VIOLATION);
 }
 
 static size_t count_lines(const char *text)
@@ -215,11 +225,11 @@ static size_t count_lines(const char *text)
 	return n;
 }
 
-/* One line more than those of the history: what the lines are. */
+/* An explanation is one heading line followed by the counterexample. */
 static void explanations_are_short(void **state)
 {
 	char text[TEXT_MAX];
-	char said[TEXT_MAX];
+	char output[TEXT_MAX];
 	int len = 0;
 	int i;
 
@@ -232,10 +242,10 @@ static void explanations_are_short(void **state)
 	}
 	(void)snprintf(text + len, TEXT_MAX - (size_t)len,
 		       "600 601 2 ok read k s30\n700 701 1 ok set k after\n");
-	assert_int_equal(judge(text, said), HISTORY_WRONG);
-	assert_non_null(strstr(said, "ok set k s30\n"));
-	assert_non_null(strstr(said, "101: 600 601 2 ok read k s30\n"));
-	assert_int_equal(count_lines(said), 1 + 3);
+	assert_int_equal(check_text(text, output), HISTORY_VIOLATION);
+	assert_non_null(strstr(output, "ok set k s30\n"));
+	assert_non_null(strstr(output, "101: 600 601 2 ok read k s30\n"));
+	assert_int_equal(count_lines(output), 1 + 3);
 
 	for (i = 0, len = 0; i < 20; i++) {
 		len += snprintf(text + len, TEXT_MAX - (size_t)len,
@@ -251,9 +261,9 @@ static void explanations_are_short(void **state)
 		}
 	}
 	(void)snprintf(text + len, TEXT_MAX - (size_t)len, "\n");
-	assert_int_equal(judge(text, said), HISTORY_WRONG);
-	assert_non_null(strstr(said, "ok append k t7\n"));
-	assert_true(count_lines(said) <= 1 + 3);
+	assert_int_equal(check_text(text, output), HISTORY_VIOLATION);
+	assert_non_null(strstr(output, "ok append k t7\n"));
+	assert_true(count_lines(output) <= 1 + 3);
 
 	for (i = 0, len = 0; i < 20; i++) {
 		len += snprintf(text + len, TEXT_MAX - (size_t)len,
@@ -265,11 +275,11 @@ static void explanations_are_short(void **state)
 	(void)snprintf(text + len, TEXT_MAX - (size_t)len,
 		       "300 301 1 ok lock l\n302 303 2 ok lock l\n"
 		       "304 305 1 ok unlock l\n306 307 2 ok unlock l\n");
-	assert_int_equal(judge(text, said), HISTORY_WRONG);
-	assert_int_equal(count_lines(said), 1 + 2);
+	assert_int_equal(check_text(text, output), HISTORY_VIOLATION);
+	assert_int_equal(count_lines(output), 1 + 2);
 }
 
-static void lines_that_are_none_are_refused(void **state)
+static void malformed_lines_are_rejected(void **state)
 {
 	static const char *const lines[] = {
 		"1",
@@ -337,14 +347,14 @@ static void long_histories_are_quick(void **state)
 			       i + 2 < LONG ? i + 2 : LONG - 1);
 		assert_null(history_add(history, line));
 	}
-	assert_int_equal(history_judge(history, &limits, stderr, &summary),
-			 HISTORY_RIGHT);
-	assert_int_equal(summary.group_max, 3 * LONG);
+	assert_int_equal(history_check(history, &limits, stderr, &summary),
+			 HISTORY_LINEARIZABLE);
+	assert_int_equal(summary.partition_max, 3 * LONG);
 	assert_true(summary.steps < (uint64_t)LONG * 10);
 	history_free(history);
 }
 
-/* As many orders as there are, and none that fits. */
+/* Thirty concurrent appends have 30! orders, and none matches the read. */
 static void hard_histories_are_undecided(void **state)
 {
 	struct history *history = history_new();
@@ -353,9 +363,9 @@ static void hard_histories_are_undecided(void **state)
 					.memo_bytes = 1 << 20};
 	struct history_summary summary;
 	char line[128];
-	char *said = NULL;
+	char *output = NULL;
 	size_t size = 0;
-	FILE *out = open_memstream(&said, &size);
+	FILE *out = open_memstream(&output, &size);
 	int i;
 
 	(void)state;
@@ -366,24 +376,24 @@ static void hard_histories_are_undecided(void **state)
 	}
 	(void)snprintf(line, sizeof(line), "101 102 1 ok read k t1");
 	assert_null(history_add(history, line));
-	assert_int_equal(history_judge(history, &steps, out, &summary),
+	assert_int_equal(history_check(history, &steps, out, &summary),
 			 HISTORY_UNDECIDED);
 	assert_int_equal(summary.steps, 1000);
-	assert_int_equal(history_judge(history, &memory, out, &summary),
+	assert_int_equal(history_check(history, &memory, out, &summary),
 			 HISTORY_UNDECIDED);
 	assert_int_equal(fclose(out), 0);
-	free(said);
+	free(output);
 	history_free(history);
 }
 
-/* ---- Against all orders ------------------------------------------------ */
+/* ---- Comparison with a brute-force search ------------------------------ */
 
 enum { SMALL = 7, SMALL_KEYS = 2, CLIENTS = 3, ROUNDS = 30000 };
 
-/* All orders, one after the other, with nothing left out. */
-static bool has_order(struct contents *contents,
-		      const struct history_event *events, size_t n,
-		      const uint64_t *before, unsigned placed)
+/* Tries every order, without memoisation or simplification. */
+static bool has_linearization(struct contents *contents,
+			      const struct history_op *ops, size_t n,
+			      const uint64_t *before, unsigned linearized)
 {
 	uint64_t state[SMALL_KEYS + 1];
 	bool is_complete = true;
@@ -393,53 +403,57 @@ static bool has_order(struct contents *contents,
 	for (i = 0; i < n; i++) {
 		bool is_possible = true;
 
-		if ((placed >> i & 1) != 0) {
+		if ((linearized >> i & 1) != 0) {
 			continue;
 		}
-		is_complete = is_complete && events[i].result == HISTORY_MAYBE;
+		is_complete = is_complete && ops[i].result == HISTORY_MAYBE;
 		for (j = 0; j < n && is_possible; j++) {
-			is_possible = (placed >> j & 1) == 0 ||
-				      events[i].end_ns >= events[j].begin_ns;
+			is_possible = (linearized >> j & 1) == 0 ||
+				      ops[i].response_ns >= ops[j].invoke_ns;
 		}
 		memcpy(state, before, sizeof(state));
-		if (is_possible && history_step(contents, state, &events[i]) &&
-		    has_order(contents, events, n, state, placed | 1U << i)) {
+		if (is_possible && history_step(contents, state, &ops[i]) &&
+		    has_linearization(contents, ops, n, state,
+				      linearized | 1U << i)) {
 			return true;
 		}
 	}
 	return is_complete;
 }
 
-static uint64_t below(uint64_t *random, uint64_t limit)
+static uint64_t random_below(uint64_t *random, uint64_t limit)
 {
 	return (tool_random(random) >> 16) % limit;
 }
 
-/* What the model says of an operation, or may say; and what it then is. */
-static const char *make_result(uint64_t *random, struct contents *contents,
-			       uint64_t *state, struct history_event *event)
+/*
+ * Applies the operation to the model and returns its result, which is randomly
+ * "maybe" for some changes.
+ */
+static const char *generate_result(uint64_t *random, struct contents *contents,
+				   uint64_t *state, struct history_op *op)
 {
-	bool is_lock = event->operation >= HISTORY_LOCK;
+	bool is_lock = op->type >= HISTORY_LOCK;
 
-	event->result = HISTORY_OK;
-	if (event->operation != HISTORY_READ && below(random, 4) == 0) {
-		event->result = HISTORY_MAYBE;
-		if (below(random, 2) == 0) {
-			(void)history_step(contents, state, event);
+	op->result = HISTORY_OK;
+	if (op->type != HISTORY_READ && random_below(random, 4) == 0) {
+		op->result = HISTORY_MAYBE;
+		if (random_below(random, 2) == 0) {
+			(void)history_step(contents, state, op);
 		}
 		return "maybe";
 	}
-	event->content = (uint32_t)state[event->key];
-	if (event->operation == HISTORY_READ) {
-		return event->content == CONTENT_ABSENT ? "none" : "ok";
+	op->content = (uint32_t)state[op->key];
+	if (op->type == HISTORY_READ) {
+		return op->content == CONTENT_ABSENT ? "none" : "ok";
 	}
-	if (history_step(contents, state, event)) {
+	if (history_step(contents, state, op)) {
 		return "ok";
 	}
 	if (is_lock) {
-		return event->operation == HISTORY_UNLOCK ? "refused" : "busy";
+		return op->type == HISTORY_UNLOCK ? "refused" : "busy";
 	}
-	return event->operation == HISTORY_CREATE ? "exists" : "none";
+	return op->type == HISTORY_CREATE ? "exists" : "none";
 }
 
 static void print_content(FILE *out, const struct contents *contents,
@@ -452,115 +466,117 @@ static void print_content(FILE *out, const struct contents *contents,
 	}
 }
 
-struct making {
+struct generator {
 	FILE *out;
 	uint64_t random;
 	struct contents *contents;
 	uint64_t state[SMALL_KEYS + 1];
 	bool is_lock;
-	bool is_right;
+	bool is_linearizable;
 };
 
-/* What happened as number i; its time is blurred, or is another one. */
-static void make_line(struct making *m, unsigned i)
+/*
+ * Prints operation i with a random interval around its linearization point.
+ * Unless the history must be linearizable, the interval may be displaced.
+ */
+static void generate_line(struct generator *m, unsigned i)
 {
 	static const char *const names[] = {
 		"set",    "empty",  "touch", "append", "create", "read",
 		"unlink", "rename", "lock",  "share",  "unlock",
 	};
-	unsigned key = m->is_lock ? SMALL_KEYS
-				  : (unsigned)below(&m->random, SMALL_KEYS);
-	uint64_t early = below(&m->random, 25);
+	unsigned key = m->is_lock
+			       ? SMALL_KEYS
+			       : (unsigned)random_below(&m->random, SMALL_KEYS);
+	uint64_t early = random_below(&m->random, 25);
 	uint64_t at = 10 * i + 30;
-	struct history_event event = {
-		.client = (uint32_t)below(&m->random, CLIENTS),
+	struct history_op op = {
+		.client = (uint32_t)random_below(&m->random, CLIENTS),
 		.key = key,
-		.other = m->is_lock ? key : 1 - key,
+		.target = m->is_lock ? key : 1 - key,
 		.token = i,
-		.operation = (uint8_t)below(&m->random, HISTORY_LOCK),
+		.type = (uint8_t)random_below(&m->random, HISTORY_LOCK),
 	};
 	const char *result;
 
 	if (m->is_lock) {
-		event.operation =
-			(uint8_t)(HISTORY_LOCK + below(&m->random, 3));
+		op.type = (uint8_t)(HISTORY_LOCK + random_below(&m->random, 3));
 	}
-	result = make_result(&m->random, m->contents, m->state, &event);
-	if (!m->is_right && below(&m->random, 4) == 0) {
-		at = 30 + 10 * below(&m->random, SMALL + 3);
+	result = generate_result(&m->random, m->contents, m->state, &op);
+	if (!m->is_linearizable && random_below(&m->random, 4) == 0) {
+		at = 30 + 10 * random_below(&m->random, SMALL + 3);
 	}
 	(void)fprintf(m->out, "%" PRIu64 " ", at - early);
-	if (event.result == HISTORY_MAYBE && below(&m->random, 2) == 0) {
+	if (op.result == HISTORY_MAYBE && random_below(&m->random, 2) == 0) {
 		(void)fprintf(m->out, "- ");
 	} else {
 		(void)fprintf(m->out, "%" PRIu64 " ",
-			      at + below(&m->random, 25));
+			      at + random_below(&m->random, 25));
 	}
-	(void)fprintf(m->out, "%u %s %s k%u", event.client, result,
-		      names[event.operation], key);
-	if (event.operation == HISTORY_RENAME) {
-		(void)fprintf(m->out, " k%u", event.other);
-	} else if (event.operation == HISTORY_SET ||
-		   event.operation == HISTORY_APPEND) {
+	(void)fprintf(m->out, "%u %s %s k%u", op.client, result, names[op.type],
+		      key);
+	if (op.type == HISTORY_RENAME) {
+		(void)fprintf(m->out, " k%u", op.target);
+	} else if (op.type == HISTORY_SET || op.type == HISTORY_APPEND) {
 		(void)fprintf(m->out, " t%u", i);
-	} else if (event.operation == HISTORY_READ) {
-		print_content(m->out, m->contents, event.content);
+	} else if (op.type == HISTORY_READ) {
+		print_content(m->out, m->contents, op.content);
 	}
 	(void)fprintf(m->out, "\n");
 }
 
 /*
- * A history of what happened to two files, or to a lock, one after the other:
- * it is right, or it may be.
+ * Generates a sequential execution on two files or one lock. The history is
+ * linearizable if `is_linearizable` is set, and may or may not be otherwise.
  */
-static void make_history(uint64_t seed, char *text, bool is_right)
+static void generate_history(uint64_t seed, char *text, bool is_linearizable)
 {
-	struct making m = {
+	struct generator m = {
 		.out = fmemopen(text, TEXT_MAX, "w"),
 		.random = seed,
 		.contents = contents_new(),
 		.is_lock = seed % 5 == 0,
-		.is_right = is_right,
+		.is_linearizable = is_linearizable,
 	};
 	unsigned i;
 
 	assert_non_null(m.out);
 	for (i = 1; i <= SMALL; i++) {
-		make_line(&m, i);
+		generate_line(&m, i);
 	}
 	assert_int_equal(fclose(m.out), 0);
 	contents_free(m.contents);
 }
 
-static bool naive(const char *text)
+static bool brute_force(const char *text)
 {
 	struct history *history = read_text(text);
-	struct history_event kept[SMALL];
-	static const uint64_t nothing[SMALL_KEYS + 1];
-	const struct history_event *events;
+	struct history_op kept[SMALL];
+	static const uint64_t initial[SMALL_KEYS + 1];
+	const struct history_op *ops;
 	size_t kept_n = 0;
 	size_t n;
 	size_t i;
-	bool is_right;
+	bool is_linearizable;
 
-	events = history_events(history, &n);
+	ops = history_ops(history, &n);
 	for (i = 0; i < n; i++) {
-		if (events[i].result != HISTORY_REFUSED) {
-			kept[kept_n++] = events[i];
+		if (ops[i].result != HISTORY_REFUSED) {
+			kept[kept_n++] = ops[i];
 		}
 	}
-	is_right =
-		has_order(history_contents(history), kept, kept_n, nothing, 0);
+	is_linearizable = has_linearization(history_contents(history), kept,
+					    kept_n, initial, 0);
 	history_free(history);
-	return is_right;
+	return is_linearizable;
 }
 
-/* The lines of an explanation are a history without an order. */
-static void assert_explains(char *said)
+/* Asserts that the printed counterexample is itself not linearizable. */
+static void assert_counterexample(char *output)
 {
 	char text[TEXT_MAX];
 	FILE *out = fmemopen(text, TEXT_MAX, "w");
-	char *rest = strchr(said, '\n') + 1;
+	char *rest = strchr(output, '\n') + 1;
 	char *line;
 
 	assert_non_null(out);
@@ -571,45 +587,45 @@ static void assert_explains(char *said)
 		(void)fprintf(out, "%s\n", colon + 1);
 	}
 	assert_int_equal(fclose(out), 0);
-	assert_false(naive(text));
+	assert_false(brute_force(text));
 }
 
-static void all_orders_say_the_same(void **state)
+static void brute_force_search_agrees(void **state)
 {
-	unsigned wrong = 0;
+	unsigned violations = 0;
 	char text[TEXT_MAX];
-	char said[TEXT_MAX];
+	char output[TEXT_MAX];
 	uint64_t seed;
 
 	(void)state;
 	for (seed = 1; seed <= ROUNDS; seed++) {
-		bool is_right = seed % 4 == 0;
-		enum history_verdict verdict;
+		bool is_linearizable = seed % 4 == 0;
+		enum history_outcome outcome;
 
-		make_history(seed * 7919, text, is_right);
-		verdict = judge(text, said);
-		if ((is_right && verdict != HISTORY_RIGHT) ||
-		    naive(text) != (verdict == HISTORY_RIGHT)) {
-			fail_msg("verdict %d of\n%s", verdict, text);
+		generate_history(seed * 7919, text, is_linearizable);
+		outcome = check_text(text, output);
+		if ((is_linearizable && outcome != HISTORY_LINEARIZABLE) ||
+		    brute_force(text) != (outcome == HISTORY_LINEARIZABLE)) {
+			fail_msg("outcome %d for\n%s", outcome, text);
 		}
-		if (verdict == HISTORY_WRONG) {
-			wrong++;
-			assert_explains(said);
+		if (outcome == HISTORY_VIOLATION) {
+			violations++;
+			assert_counterexample(output);
 		}
 	}
-	assert_in_range(wrong, ROUNDS / 20, ROUNDS / 4 * 3);
+	assert_in_range(violations, ROUNDS / 20, ROUNDS / 4 * 3);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(right_histories_pass),
-		cmocka_unit_test(wrong_histories_are_found),
+		cmocka_unit_test(linearizable_histories_pass),
+		cmocka_unit_test(violations_are_found),
 		cmocka_unit_test(explanations_are_short),
-		cmocka_unit_test(lines_that_are_none_are_refused),
+		cmocka_unit_test(malformed_lines_are_rejected),
 		cmocka_unit_test(long_histories_are_quick),
 		cmocka_unit_test(hard_histories_are_undecided),
-		cmocka_unit_test(all_orders_say_the_same),
+		cmocka_unit_test(brute_force_search_agrees),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

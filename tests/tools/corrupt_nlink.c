@@ -1,10 +1,12 @@
 /*
- * Adds 1 to the number of links of a file in the root of a database that
- * nobody uses, as a flipped bit would.
+ * Corrupts a database, so that tests can check that `huffctl check` notices.
  *
- *   spoil_links DATABASE NAME
+ *    corrupt_nlink DATABASE NAME
  *
- * Exit status: 0, or 2.
+ * Increments the link count of the file NAME in the root directory. The
+ * database must not be in use.
+ *
+ * Exit status: 0 done, 2 error.
  * Thread: main.
  */
 #include <errno.h>
@@ -16,7 +18,7 @@
 #include "tests/lib/fixtures/records.h"
 #include "tests/tools/tool.h"
 
-static void spoil(struct db *db, uint64_t ino)
+static void increment_nlink(struct db *db, uint64_t ino)
 {
 	uint8_t record[RECORD_INODE_MAX];
 	struct record_inode inode;
@@ -28,7 +30,7 @@ static void spoil(struct db *db, uint64_t ino)
 	value = records_get(db, FAMILY_INODE, &key, &len);
 	if (value == NULL ||
 	    record_inode_decode(&inode, ino, value, len) != 0) {
-		tool_die(0, "the inode is missing or damaged");
+		tool_die(0, "the inode is missing or corrupt");
 	}
 	inode.attr.nlink++;
 	len = record_inode_encode(&inode, record);
@@ -45,7 +47,7 @@ int main(int argc, char **argv)
 	int rv;
 
 	if (argc != 3) {
-		tool_die(0, "usage: spoil_links DATABASE NAME");
+		tool_die(0, "usage: corrupt_nlink DATABASE NAME");
 	}
 	config.dir = argv[1];
 	if (store_open(&store, &config, &err) != 0) {
@@ -56,7 +58,7 @@ int main(int argc, char **argv)
 	if (rv != 0) {
 		tool_die(-rv, "%s", argv[2]);
 	}
-	spoil(records_db(store), inode.ino);
+	increment_nlink(records_db(store), inode.ino);
 	store_close(store);
 	return 0;
 }

@@ -1,13 +1,14 @@
 /*
- * Writes at one mount and reads at another, at once, all pairs in turn.
+ * Checks that a write on one mount is immediately visible on another.
  *
- *   pairs [-n TIMES] NAME DIR DIR...
+ *    read_after_write [-n TIMES] NAME DIR DIR...
  *
- * Each time `NAME` in one directory is replaced by a number, as the shell's
- * `echo N >` does it, and must be that number in the other. Prints how many
- * times, and the median and the longest time of a write and of a read.
+ * The DIRs are the same directory on different mounts. Cycling through all
+ * ordered pairs of them, the program writes a number to NAME in the first, as
+ * `echo N > NAME` does, and reads it back in the second. Prints the number of
+ * rounds and the median and maximum latency of writes and reads.
  *
- * Exit status: 0 right, 1 wrong, 2 could not be done.
+ * Exit status: 0 passed, 1 stale read, 2 error.
  * Thread: main.
  */
 #include <errno.h>
@@ -28,7 +29,7 @@ struct times {
 	size_t n;
 };
 
-static uint64_t put(const char *path, const char *text)
+static uint64_t timed_write(const char *path, const char *text)
 {
 	uint64_t began_ns = tool_now_ns();
 	int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
@@ -40,7 +41,7 @@ static uint64_t put(const char *path, const char *text)
 	return tool_now_ns() - began_ns;
 }
 
-static bool is_there(const char *path, const char *text, uint64_t *took_ns)
+static bool reads_back(const char *path, const char *text, uint64_t *took_ns)
 {
 	uint64_t began_ns = tool_now_ns();
 	char found[TEXT_MAX];
@@ -54,8 +55,7 @@ static bool is_there(const char *path, const char *text, uint64_t *took_ns)
 	    memcmp(found, text, (size_t)len) == 0) {
 		return true;
 	}
-	printf("%s: %.*s, after this was written: %s\n", path, (int)len, found,
-	       text);
+	printf("%s: read %.*s, expected %s\n", path, (int)len, found, text);
 	return false;
 }
 
@@ -79,12 +79,12 @@ static struct times times_new(size_t n)
 	struct times times = {.ns = calloc(n, sizeof(times.ns[0]))};
 
 	if (times.ns == NULL) {
-		tool_die(ENOMEM, "pairs");
+		tool_die(ENOMEM, "samples");
 	}
 	return times;
 }
 
-/* Returns 0, or 1: something else was there. */
+/* Returns 0, or 1 if a read did not return the value just written. */
 static int run(const char *name, char **dirs, size_t n_dirs, size_t n)
 {
 	struct times writes = times_new(n);
@@ -102,8 +102,8 @@ static int run(const char *name, char **dirs, size_t n_dirs, size_t n)
 		(void)snprintf(from, sizeof(from), "%s/%s", dirs[source], name);
 		(void)snprintf(to, sizeof(to), "%s/%s", dirs[target], name);
 		(void)snprintf(text, sizeof(text), "%zu\n", i);
-		writes.ns[writes.n++] = put(from, text);
-		rv = is_there(to, text, &reads.ns[reads.n++]) ? 0 : 1;
+		writes.ns[writes.n++] = timed_write(from, text);
+		rv = reads_back(to, text, &reads.ns[reads.n++]) ? 0 : 1;
 	}
 	printf("times=%zu", writes.n);
 	print("write", &writes);
@@ -122,13 +122,15 @@ int main(int argc, char **argv)
 
 	while ((option = getopt(argc, argv, "n:")) != -1) {
 		if (option != 'n') {
-			tool_die(0, "usage: pairs [-n TIMES] NAME DIR DIR...");
+			tool_die(0, "usage: read_after_write [-n TIMES] "
+				    "NAME DIR DIR...");
 		}
 		n = (size_t)tool_number(optarg, 1, TIMES_MAX);
 	}
 	n_dirs = argc - optind > 0 ? (size_t)(argc - optind - 1) : 0;
 	if (n_dirs < 2 || n_dirs > DIRS_MAX) {
-		tool_die(0, "usage: pairs [-n TIMES] NAME DIR DIR...");
+		tool_die(0, "usage: read_after_write [-n TIMES] "
+			    "NAME DIR DIR...");
 	}
 	return run(argv[optind], argv + optind + 1, n_dirs, n);
 }

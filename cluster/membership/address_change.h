@@ -31,7 +31,7 @@ struct address_change {
 	int error; /* Of the last request. */
 	uv_timer_t retry_timer;
 	struct job save_job;
-	struct datadir datadir; /* The copy of save_job. */
+	struct datadir datadir; /* A copy that save_job may change. */
 };
 
 /*

@@ -34,6 +34,7 @@ static int hello_cb(void *ctx, struct connection *connection)
 	return 0;
 }
 
+/* The connection is closed as soon as it is up, so no message arrives. */
 static void up_cb(void *ctx, struct connection *connection)
 {
 	assert_on_loop();
@@ -46,21 +47,6 @@ static void ended_cb(void *ctx, struct connection *connection, int error)
 	(void)connection;
 	(void)error;
 	end_connection(ctx);
-}
-
-/* up_cb() closes the connection, so these two are never needed. */
-static void message_cb(void *ctx, struct connection *connection,
-		       struct wire_message *m)
-{
-	(void)ctx;
-	(void)connection;
-	(void)m;
-}
-
-static void room_cb(void *ctx, struct connection *connection)
-{
-	(void)ctx;
-	(void)connection;
 }
 
 static void dial_all(void *arg)
@@ -90,8 +76,6 @@ bool bootstrap_is_allowed(const struct join *join)
 			   .ctx = &probe,
 			   .hello_cb = hello_cb,
 			   .up_cb = up_cb,
-			   .message_cb = message_cb,
-			   .drain_cb = room_cb,
 			   .ended_cb = ended_cb},
 	};
 	bool found;

@@ -209,8 +209,7 @@ static void timer_cb(uv_timer_t *timer)
 		/* A member, but the addresses that it knows may be outdated. */
 		peers_probe(r->peers, next_address(join));
 	} else if (r->peers->client == NULL) {
-		/* One at a time: `address` must name the member that answers.
-		 */
+		/* One at a time, so that `address` names the responder. */
 		memcpy(request.argument, join->identity->address, WIRE_TEXT);
 		(void)peers_request(r->peers, next_address(join), &request,
 				    answer_cb, join);

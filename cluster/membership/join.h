@@ -29,7 +29,7 @@ struct join {
 	char error_address[WIRE_TEXT];
 
 	struct job adopt_job;
-	struct datadir datadir; /* The copy of adopt_job. */
+	struct datadir datadir; /* A copy that adopt_job may change. */
 	uint64_t cluster_id;
 };
 

@@ -83,7 +83,7 @@ static int open_storage(struct node *node, struct err *err)
 		rv = address_change_detect(&node->address_change, err);
 	}
 	if (rv == 0) {
-		rv = replica_open_vote(r, err);
+		rv = vote_open(&r->vote, node->datadir.vote, err);
 	}
 	if (rv == 0) {
 		rv = loop_open(&node->loop, wiring_end_round, node);

@@ -1,6 +1,6 @@
 /*
  * struct node, private to this folder. A node owns one instance of each module
- * and connects their callbacks; the modules do not know the node.
+ * and connects their callbacks; code in other folders does not see it.
  */
 #pragma once
 
@@ -33,9 +33,11 @@ enum open_stage {
 
 struct node {
 	/* Constant after node_open(). */
-	struct node_config config;
+	struct node_config
+		config; /* Its strings are valid only while opening. */
 	struct logger logger;
-	struct connection_identity identity; /* But for the cluster id. */
+	struct connection_identity
+		identity; /* The loop sets cluster_id later. */
 	enum open_stage stage;
 
 	/* The modules, from the lowest layer up. */
@@ -75,8 +77,7 @@ void wiring_start_space(void *arg);
 void wiring_start(struct node *node) ON_LOOP;
 void wiring_fini(struct node *node) OFF_LOOP;
 
-/* dispatch.c. Does not listen if `address` is NULL. Errors: of peers_start().
- */
+/* dispatch.c: see peers_start(). */
 int dispatch_start(struct node *node, const struct sockaddr *address) ON_LOOP;
 
 /* reconcile.c: adapts all modules to the replica's state. */

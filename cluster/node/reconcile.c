@@ -40,8 +40,7 @@ static ON_LOOP void exclude_non_members(struct node *node,
 	for (unsigned i = 0; i < PEERS_MAX; i++) {
 		const struct peer *peer = &node->peers.slots[i];
 
-		/* Its first status message may show that we were rolled back.
-		 */
+		/* Its first status message may reveal a rollback here. */
 		if (peer->id != 0 && peer->connection != NULL &&
 		    !peer->is_member && peer->has_status &&
 		    (node->membership.phase == MEMBERSHIP_IDLE ||

@@ -13,7 +13,7 @@ static void started(void *ctx)
 	struct node *node = ctx;
 
 	assert_on_loop();
-	join_retry_now(&node->join);
+	join_retry_now(&node->join); /* It had to wait for the core. */
 	reconcile(node);
 }
 
@@ -182,6 +182,7 @@ void wiring_end_round(void *ctx)
 		replica_mark_changed(r);
 	}
 	replica_poll(r);
+	/* Without a core, only an install still shows a quorum. */
 	if (r->phase == REPLICA_RUNNING || node->status.published.has_quorum) {
 		status_publish_delays(node);
 	}

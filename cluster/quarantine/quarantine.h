@@ -7,7 +7,7 @@
  * can be removed. It refuses reads and writes, and its status gives the reason.
  *
  * The file <data>/quarantine makes this permanent. It holds the reason as one
- * line of text; only its existence matters.
+ * line of text; its first word selects the cause.
  */
 #pragma once
 

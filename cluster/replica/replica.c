@@ -575,11 +575,6 @@ void replica_init(struct replica *r)
 			r->config.request_timeout_ms);
 }
 
-int replica_open_vote(struct replica *r, struct err *err)
-{
-	return vote_open(&r->vote, r->datadir->vote, err);
-}
-
 int replica_open_log(struct replica *r, struct err *err)
 {
 	const struct log_config config = {
@@ -742,7 +737,6 @@ void replica_suspend(struct replica *r)
 	}
 	free_consensus(r);
 	(void)uv_timer_stop(&r->raft_timer);
-	/* In this order: otherwise the proposals would be sent again. */
 	propose_set_target(&r->propose, PROPOSE_NO_LEADER, 0, 0, 0);
 	propose_entries_skipped(&r->propose);
 	read_index_set_leader(&r->read_index, &none, NULL, 0);
@@ -766,7 +760,7 @@ void replica_close(struct replica *r)
 		cond_wait(&r->cond, &r->lock);
 	}
 	mutex_unlock(&r->lock);
-	/* Both may still post tasks, which do nothing in CLOSING. */
+	/* Both may still post tasks, but none of those calls the core now. */
 	log_close(r->log);
 	applier_close(r->applier);
 	loop_call(r->loop, free_consensus, r);

@@ -6,7 +6,7 @@
  *   loop        replica_poll() -> propose_flush()
  *                 leader:    submit() -> consensus_submit() -> log_append()
  *                 follower:  rpc_forward() sends it to the leader
- *   log writer  log_durable() -> consensus_persisted()
+ *   log writer  log_reported() -> report_task() -> consensus_persisted()
  *   loop        io_commit() -> applier_push()
  *   apply       entry_applied() -> propose_applied() -> the proposal's callback
  *
@@ -105,7 +105,7 @@ struct replica {
 	struct peers *peers;
 	const struct logger *logger;
 
-	/* Set by replica_open_*(). */
+	/* Set while the node opens. */
 	struct vote *vote;
 	struct log *log;
 	struct store *store;
@@ -127,8 +127,7 @@ struct replica {
 	bool removed;     /* The cluster has removed this node. */
 	bool log_full;
 	uint64_t log_job; /* Of the last append. */
-	/* A lone voter reads locally once this index is applied; otherwise 0.
-	 */
+	/* A lone voter reads locally once it has applied this; or 0. */
 	uint64_t local_reads_at;
 
 	/* Owned by the log writer: it has claimed the applier. */
@@ -157,8 +156,7 @@ struct replica {
 
 /* The data directory must be open. */
 void replica_init(struct replica *r);
-/* Errors of these four: those of vote_open(), log_open() and so on. */
-int replica_open_vote(struct replica *r, struct err *err) OFF_LOOP;
+/* Errors: those of log_open(), store_open() and applier_open(). */
 int replica_open_log(struct replica *r, struct err *err) OFF_LOOP;
 int replica_open_store(struct replica *r, const char *dir,
 		       struct err *err) OFF_LOOP;

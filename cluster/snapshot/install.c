@@ -176,6 +176,7 @@ void install_persisted(struct install *install, uint64_t job)
 {
 	struct replica *r = install->replica;
 
+	/* Outside RUNNING, another install may be writing `current`. */
 	if (install->aligned_at != 0 && job >= install->aligned_at &&
 	    !install->record_job.running && r->phase == REPLICA_RUNNING) {
 		install->record = *r->datadir;
@@ -226,7 +227,7 @@ static ON_LOOP void finish(struct install *install)
 		     (unsigned long long)a->index,
 		     a->rv == 0 ? "done" : strerror(-a->rv));
 	if (r->phase != REPLICA_CLOSING) {
-		/* On an error the receiver deletes the snapshot's files. */
+		/* An error deletes the files, which `current` must not name. */
 		snapshot_receiver_installed(install->receiver,
 					    a->switched ? 0 : a->rv);
 	}
@@ -292,7 +293,7 @@ static int swap(struct replica *r, struct install_attempt *a)
 		rv = store_replace(r->store, a->dir, &err);
 	}
 	if (rv == 0 && a->is_repair) {
-		/* The corrupt database. The next start removes any rest. */
+		/* Still the corrupt one. The next start removes any rest. */
 		(void)datadir_remove_db(r->datadir->db);
 	}
 	return rv;

@@ -59,7 +59,7 @@ struct install {
 	/* The alignment is durable when this log job is; 0: it is recorded. */
 	uint64_t aligned_at;
 	struct job record_job;
-	struct datadir record; /* The copy of record_job. */
+	struct datadir record; /* A copy that record_job may change. */
 
 	/* The lock also guards the writes to replica->datadir->db. */
 	struct mutex lock;
@@ -75,8 +75,7 @@ void install_fini(struct install *install);
 /* Completes an alignment that a crash interrupted. Call it before the start. */
 void install_recover(struct install *install) OFF_LOOP;
 
-/* Returns the lowest index of a snapshot that can replace a corrupt database.
- */
+/* Returns the lowest snapshot index that can repair the database. */
 uint64_t install_repair_index(const struct replica *replica);
 
 /* Whether a snapshot that ends at `index` is worth receiving. */

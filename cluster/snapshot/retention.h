@@ -15,8 +15,7 @@
 #include "cluster/snapshot/compaction.h"
 #include "cluster/snapshot/send.h"
 
-/* The log may grow to this size or, if the disk has space, to the database's.
- */
+/* The log may reach this size or, unless the disk is full, the database's. */
 enum { RETENTION_BYTES = 1024 * 1024 * 1024 };
 
 /*

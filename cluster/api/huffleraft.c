@@ -6,7 +6,7 @@
  *   set, delete
  *     start_change()        caller   proposes a top-level key at once, and
  *                                    starts a read barrier for any other key
- *     change_barrier_cb()   loop     queues the operation for the worker
+ *     barrier_cb()          loop     queues the operation for the worker
  *     resolve_and_propose() worker   looks up the parent directory; proposes
  *                                    the change, or a missing directory
  *     mkdir_done_cb()       apply    starts again with a new read barrier
@@ -14,7 +14,7 @@
  *                                    was removed in the meantime
  *   get
  *     huffle_get_async()    caller   starts a read barrier
- *     get_barrier_cb()      loop     queues the operation for the worker
+ *     barrier_cb()          loop     queues the operation for the worker
  *     read_and_complete()   worker   reads the value from one read view
  *
  * A write needs the read barrier because commands identify the parent directory
@@ -69,20 +69,18 @@ struct huffle_node {
 
 	struct mutex lock;
 	struct cond cond;
-	struct operation *head GUARDED_BY(lock); /* The worker's queue. */
-	struct operation *tail GUARDED_BY(lock);
+	struct operation *queue GUARDED_BY(lock);        /* For the worker. */
 	struct pending_change *changes GUARDED_BY(lock); /* For cancellation. */
 	unsigned in_flight GUARDED_BY(lock); /* Calls not yet completed. */
 	bool closing GUARDED_BY(lock);       /* New calls are rejected. */
 	bool stop_worker GUARDED_BY(lock);
 };
 
-typedef void (*operation_fn)(struct operation *op);
-
 /* A set, get or delete in flight. */
 struct operation {
-	struct operation *next; /* In the worker's queue. */
-	operation_fn run;       /* The step that the worker runs next. */
+	struct operation *prev; /* In the worker's queue. */
+	struct operation *next;
+	void (*run)(struct operation *op); /* Runs after the read barrier. */
 	struct huffle_node *h;
 	struct proposal proposal;
 	struct read_barrier barrier;
@@ -102,21 +100,28 @@ struct operation {
 
 /* ---- The worker thread ------------------------------------------------ */
 
-static void queue_for_worker(struct operation *op, operation_fn run)
+static void barrier_cb(struct read_barrier *barrier, int status)
 {
+	struct operation *op = CONTAINER_OF(barrier, struct operation, barrier);
 	struct huffle_node *h = op->h;
 
-	op->run = run;
-	op->next = NULL;
+	op->status = status;
 	mutex_lock(&h->lock);
-	if (h->head == NULL) {
-		h->head = op;
-	} else {
-		h->tail->next = op;
-	}
-	h->tail = op;
+	DL_APPEND(h->queue, op);
 	cond_broadcast(&h->cond);
 	mutex_unlock(&h->lock);
+}
+
+/*
+ * Starts a read barrier, after which the worker calls op->run. That holds even
+ * if the barrier passes at once, because the caller may be the apply thread.
+ */
+static void start_barrier(struct operation *op)
+{
+	op->barrier = (struct read_barrier){.cb = barrier_cb};
+	if (node_read_barrier(op->h->node, &op->barrier)) {
+		barrier_cb(&op->barrier, 0);
+	}
 }
 
 static struct operation *next_operation(struct huffle_node *h)
@@ -124,12 +129,12 @@ static struct operation *next_operation(struct huffle_node *h)
 	struct operation *op;
 
 	mutex_lock(&h->lock);
-	while (h->head == NULL && !h->stop_worker) {
+	while (h->queue == NULL && !h->stop_worker) {
 		cond_wait(&h->cond, &h->lock);
 	}
-	op = h->head;
+	op = h->queue;
 	if (op != NULL) {
-		h->head = op->next;
+		DL_DELETE(h->queue, op);
 	}
 	mutex_unlock(&h->lock);
 	return op;
@@ -239,7 +244,7 @@ static int begin_operation(struct huffle_node *h, const char *key,
 	return 0;
 }
 
-/* Passes a store result on, but corruption fails the node and gives -EIO. */
+/* Returns `rv`, except that corruption fails the node and becomes -EIO. */
 static int translate_read_error(struct operation *op, int rv)
 {
 	if (rv == -EBADMSG) {
@@ -254,7 +259,7 @@ static int translate_read_error(struct operation *op, int rv)
  * directory found, and op->at to the offset of the next name.
  * Errors: -ENOENT or -ENOTDIR, for the name at op->at; errors of the store.
  */
-static int resolve_parent(struct operation *op)
+static int resolve_parent(struct operation *op, struct store_view *view)
 {
 	struct inode inode;
 	size_t len;
@@ -267,7 +272,7 @@ static int resolve_parent(struct operation *op)
 		if (op->key[op->at + len] == '\0') {
 			return 0;
 		}
-		rv = store_lookup(op->h->store, NULL, op->directory,
+		rv = store_lookup(op->h->store, view, op->directory,
 				  op->key + op->at, len, &inode);
 		if (rv == 0 && !S_ISDIR(inode.mode)) {
 			rv = -ENOTDIR;
@@ -278,6 +283,19 @@ static int resolve_parent(struct operation *op)
 		op->directory = inode.ino;
 		op->at += len + 1;
 	}
+}
+
+/* Like resolve_parent(), but also looks up the last name of the key. */
+static int look_up(struct operation *op, struct store_view *view,
+		   struct inode *inode)
+{
+	int rv = resolve_parent(op, view);
+
+	if (rv != 0) {
+		return rv;
+	}
+	return store_lookup(op->h->store, view, op->directory, op->key + op->at,
+			    component_len(op->key, op->at), inode);
 }
 
 static void propose(struct operation *op, enum command_type type, uint32_t mode,
@@ -301,8 +319,6 @@ static void propose(struct operation *op, enum command_type type, uint32_t mode,
 
 /* ---- Setting and deleting --------------------------------------------- */
 
-static void start_change_barrier(struct operation *op);
-
 /*
  * Completes a set or delete. If the parent directory was removed after the
  * lookup, a set starts again and recreates it. For a delete, -ENOENT is the
@@ -316,7 +332,7 @@ static void change_done_cb(struct proposal *p, int status,
 	status = status == 0 ? result->code : status;
 	if (status == -ENOENT && op->type == COMMAND_CREATE && op->at > 0 &&
 	    ++op->attempts < ATTEMPTS_MAX) {
-		start_change_barrier(op);
+		start_barrier(op);
 		return;
 	}
 	complete(op, status, NULL, 0);
@@ -330,27 +346,10 @@ static void mkdir_done_cb(struct proposal *p, int status,
 	status = status == 0 ? result->code : status;
 	if (status == 0 || status == -EEXIST ||
 	    (status == -ENOENT && op->attempts < ATTEMPTS_MAX)) {
-		start_change_barrier(op);
+		start_barrier(op);
 		return;
 	}
 	complete(op, status, NULL, 0);
-}
-
-/*
- * Finds the key's parent directory. For a delete, also checks that the key
- * exists, so that a missing key costs no log entry.
- */
-static int resolve_key(struct operation *op)
-{
-	struct inode inode;
-	int rv = resolve_parent(op);
-
-	if (rv == 0 && op->type == COMMAND_UNLINK) {
-		rv = store_lookup(op->h->store, NULL, op->directory,
-				  op->key + op->at,
-				  component_len(op->key, op->at), &inode);
-	}
-	return rv;
 }
 
 /*
@@ -359,8 +358,14 @@ static int resolve_key(struct operation *op)
  */
 static void resolve_and_propose(struct operation *op)
 {
-	int rv = op->status != 0 ? op->status : resolve_key(op);
+	struct inode inode;
+	int rv = op->status;
 
+	if (rv == 0) {
+		/* Deleting a missing key should not cost a log entry. */
+		rv = op->type == COMMAND_UNLINK ? look_up(op, NULL, &inode)
+						: resolve_parent(op, NULL);
+	}
 	if (op->at > op->deepest) {
 		op->deepest = op->at;
 		op->attempts = 0;
@@ -376,39 +381,18 @@ static void resolve_and_propose(struct operation *op)
 	}
 }
 
-static void change_barrier_cb(struct read_barrier *barrier, int status)
-{
-	struct operation *op = CONTAINER_OF(barrier, struct operation, barrier);
-
-	op->status = status;
-	queue_for_worker(op, resolve_and_propose);
-}
-
-/*
- * Starts the read barrier before a lookup. It can run on any thread, so it
- * leaves the lookup to the worker even if the barrier passes at once.
- */
-static void start_change_barrier(struct operation *op)
-{
-	memset(&op->barrier, 0, sizeof(op->barrier));
-	op->barrier.cb = change_barrier_cb;
-	op->status = 0;
-	if (node_read_barrier(op->h->node, &op->barrier)) {
-		queue_for_worker(op, resolve_and_propose);
-	}
-}
-
 static int start_change(struct operation *op, enum command_type type,
 			huffle_cb cb, void *ctx)
 {
 	op->cb = cb;
 	op->ctx = ctx;
 	op->type = type;
+	op->run = resolve_and_propose;
 	op->directory = STORE_ROOT_INO;
 	if (op->key[component_len(op->key, 0)] == '\0') {
 		propose(op, type, FILE_MODE, change_done_cb);
 	} else {
-		start_change_barrier(op);
+		start_barrier(op);
 	}
 	return 0;
 }
@@ -432,29 +416,6 @@ int huffle_delete_async(struct huffle_node *node, const char *key, huffle_cb cb,
 }
 
 /* ---- Reading ---------------------------------------------------------- */
-
-static int look_up(struct operation *op, struct store_view *view,
-		   struct inode *inode)
-{
-	uint64_t parent = STORE_ROOT_INO;
-	size_t at = 0;
-	size_t len;
-	int rv;
-
-	for (;;) {
-		len = component_len(op->key, at);
-		rv = store_lookup(op->h->store, view, parent, op->key + at, len,
-				  inode);
-		if (rv != 0 || op->key[at + len] == '\0') {
-			return rv;
-		}
-		if (!S_ISDIR(inode->mode)) {
-			return -ENOTDIR;
-		}
-		parent = inode->ino;
-		at += len + 1;
-	}
-}
 
 static int read_value(struct operation *op, struct store_view *view,
 		      uint8_t **value, size_t *len)
@@ -502,14 +463,6 @@ static void read_and_complete(struct operation *op)
 	free(value);
 }
 
-static void get_barrier_cb(struct read_barrier *barrier, int status)
-{
-	struct operation *op = CONTAINER_OF(barrier, struct operation, barrier);
-
-	op->status = status;
-	queue_for_worker(op, read_and_complete);
-}
-
 int huffle_get_async(struct huffle_node *node, const char *key,
 		     huffle_get_cb cb, void *ctx)
 {
@@ -521,10 +474,8 @@ int huffle_get_async(struct huffle_node *node, const char *key,
 	}
 	op->get_cb = cb;
 	op->ctx = ctx;
-	op->barrier.cb = get_barrier_cb;
-	if (node_read_barrier(node->node, &op->barrier)) {
-		queue_for_worker(op, read_and_complete);
-	}
+	op->run = read_and_complete;
+	start_barrier(op);
 	return 0;
 }
 
@@ -573,10 +524,7 @@ static int change_members(struct huffle_node *h, enum node_change_op op,
 	if (!h->closing) {
 		rv = 0;
 		h->in_flight++;
-		/*
-		 * Both under the lock, so that huffle_close() can cancel every
-		 * listed change.
-		 */
+		/* Both under the lock, so huffle_close() can cancel it. */
 		DL_APPEND(h->changes, change);
 		node_change(h->node, &request);
 	}
@@ -723,6 +671,7 @@ int huffle_transfer(struct huffle_node *node, const char *member)
 }
 
 /* ---- Opening and closing ---------------------------------------------- */
+
 static unsigned or_default(unsigned value, unsigned default_value)
 {
 	return value != 0 ? value : default_value;
@@ -760,75 +709,59 @@ static struct node_config build_node_config(const struct huffle_config *config,
 	};
 }
 
-/* The following checks return an error message, or NULL. */
-
-static const char *check_name(const struct node_config *c)
+static bool is_address_list(const char *list)
 {
+	/* One spare byte, so that a truncated address is still too long. */
+	char address[ADDRESS_MAX + 1];
+	size_t len;
+
+	do {
+		len = strcspn(list, ",");
+		(void)snprintf(address, sizeof(address), "%.*s", (int)len,
+			       list);
+		if (!address_is_valid(address)) {
+			return false;
+		}
+		list += len;
+	} while (*list++ == ',');
+	return true;
+}
+
+/* Returns an error message, or NULL if the configuration is valid. */
+static const char *check_config(const struct node_config *c, bool insecure)
+{
+	if (c->data_dir == NULL || c->listen == NULL) {
+		return "data_dir and listen are required";
+	}
 	if (!address_is_plain(c->name)) {
 		return "name must be printable and contain no spaces";
 	}
 	if (c->name[0] == '\0' || strlen(c->name) >= NODE_NAME_MAX) {
 		return "name must be 1 to 63 bytes long";
 	}
-	return NULL;
-}
-
-static const char *check_addresses(const struct node_config *c)
-{
-	char host[ADDRESS_MAX];
-	char port[ADDRESS_PORT_MAX];
-
-	if (address_split(c->listen, host, port) != 0) {
+	if (!address_is_valid(c->listen)) {
 		return "listen is not HOST:PORT";
 	}
-	if (address_split(c->advertise, host, port) != 0) {
+	if (!address_is_valid(c->advertise)) {
 		return "advertise is not HOST:PORT";
 	}
 	if (address_is_wildcard(c->advertise)) {
 		return "advertise (by default, listen) is a wildcard address; "
 		       "set it to an address that other nodes can reach";
 	}
-	return NULL;
-}
-
-static const char *check_join(const struct node_config *c)
-{
-	/* One spare byte, so that a truncated address is still too long. */
-	char address[ADDRESS_MAX + 1];
-	char host[ADDRESS_MAX];
-	char port[ADDRESS_PORT_MAX];
-	const char *at = c->join != NULL ? c->join : "";
-	bool more = at[0] != '\0';
-	size_t len;
-
-	while (more) {
-		len = strcspn(at, ",");
-		(void)snprintf(address, sizeof(address), "%.*s", (int)len, at);
-		if (address_split(address, host, port) != 0) {
-			return "join is not HOST:PORT[,HOST:PORT...]";
-		}
-		more = at[len] == ',';
-		at += len + 1;
+	if (c->join != NULL && c->join[0] != '\0' &&
+	    !is_address_list(c->join)) {
+		return "join is not HOST:PORT[,HOST:PORT...]";
 	}
-	return NULL;
-}
-
-/* Without a token, any host that reaches the port has full access. */
-static const char *check_access(const struct node_config *c, bool insecure)
-{
 	if (c->token != NULL &&
 	    (c->token_len < NODE_TOKEN_MIN || c->token_len > NODE_TOKEN_MAX)) {
 		return "token must be 16 to 4096 bytes long";
 	}
+	/* Without a token, any host that reaches the port has full access. */
 	if (c->token == NULL && !insecure && !address_is_loopback(c->listen)) {
 		return "listen is reachable from other machines; provide a "
 		       "token or set insecure";
 	}
-	return NULL;
-}
-
-static const char *check_limits(const struct node_config *c)
-{
 	if (c->election_timeout_ms < HEARTBEATS_MIN * c->heartbeat_ms) {
 		return "election_timeout_ms is less than three times "
 		       "heartbeat_ms";
@@ -842,37 +775,19 @@ static const char *check_limits(const struct node_config *c)
 	return NULL;
 }
 
-static int check_config(const struct huffle_config *config,
-			const struct node_config *c, char *error)
-{
-	const char *problem = NULL;
-
-	if (c->data_dir == NULL || c->listen == NULL) {
-		problem = "data_dir and listen are required";
-	}
-	problem = problem != NULL ? problem : check_name(c);
-	problem = problem != NULL ? problem : check_addresses(c);
-	problem = problem != NULL ? problem : check_join(c);
-	problem = problem != NULL ? problem
-				  : check_access(c, config->insecure != 0);
-	problem = problem != NULL ? problem : check_limits(c);
-	if (problem != NULL) {
-		(void)snprintf(error, HUFFLE_ERROR_MAX, "%s", problem);
-	}
-	return problem == NULL ? 0 : -EINVAL;
-}
-
 int huffle_open(struct huffle_node **out, const struct huffle_config *config,
 		char *error)
 {
 	struct huffle_node *h = check_calloc(1, sizeof(*h));
 	struct node_config node_config = build_node_config(config, &h->logger);
 	struct err err = {.text = ""};
-	int rv = check_config(config, &node_config, error);
+	const char *problem = check_config(&node_config, config->insecure != 0);
+	int rv;
 
-	if (rv != 0) {
+	if (problem != NULL) {
+		(void)snprintf(error, HUFFLE_ERROR_MAX, "%s", problem);
 		free(h);
-		return rv;
+		return -EINVAL;
 	}
 	h->logger.fd = config->log_fd > 0 ? config->log_fd : -1;
 	h->logger.level = LOGGER_INFO;

@@ -16,8 +16,6 @@
  * requester retries with the next leader. A request that finds no leader within
  * the request timeout fails with -EROFS if no leader ever received it, and
  * otherwise with -ETIMEDOUT.
- *
- * Thread: loop.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -44,9 +42,6 @@ enum match {
 	MATCH_ADVERTISED, /* By an address not yet in the configuration. */
 	MATCH_CONFIGURED, /* By its id or configured address. */
 };
-
-static void tick_remove(struct membership *m,
-			const struct consensus_view *view) ON_LOOP;
 
 static void tick(struct membership *m) ON_LOOP;
 static void on_answer(struct membership *m, uint64_t id, int status) ON_LOOP;
@@ -93,9 +88,7 @@ static void finish(struct membership *m, int status) ON_LOOP
 static const struct consensus_member *
 find_member(const struct consensus_view *view, uint64_t id)
 {
-	unsigned i;
-
-	for (i = 0; i < view->n_members; i++) {
+	for (unsigned i = 0; i < view->n_members; i++) {
 		if (view->members[i].id == id) {
 			return &view->members[i];
 		}
@@ -142,9 +135,8 @@ static int resolve_member(struct membership *m,
 	const struct consensus_member *found = NULL;
 	enum match best = MATCH_NONE;
 	bool several = false;
-	unsigned i;
 
-	for (i = 0; i < view->n_members; i++) {
+	for (unsigned i = 0; i < view->n_members; i++) {
 		enum match match = match_member(m, &view->members[i], text);
 
 		if (match > best) {
@@ -177,9 +169,8 @@ static bool quorum_survives(struct membership *m,
 {
 	unsigned reachable = 0;
 	unsigned voters = 0;
-	unsigned i;
 
-	for (i = 0; i < view->n_members; i++) {
+	for (unsigned i = 0; i < view->n_members; i++) {
 		const struct consensus_member *member = &view->members[i];
 
 		if (!member->voter || member->id == without) {
@@ -189,14 +180,6 @@ static bool quorum_survives(struct membership *m,
 		reachable += is_reachable(m, member->id) ? 1 : 0;
 	}
 	return voters > 0 && reachable > voters / 2;
-}
-
-static void note_progress(struct membership *m, uint64_t progress)
-{
-	if (progress != m->progress) {
-		m->progress = progress;
-		m->progress_ms = now_ms(m);
-	}
 }
 
 static void invited_cb(void *ctx, int error,
@@ -226,8 +209,6 @@ static void start_add(struct membership *m,
 		      const struct consensus_view *view) ON_LOOP
 {
 	const struct consensus_member *found = NULL;
-	char host[ADDRESS_MAX];
-	char port[ADDRESS_PORT_MAX];
 	int rv = resolve_member(m, view, m->operation.argument, &found);
 
 	if (rv == -EINVAL) {
@@ -243,7 +224,7 @@ static void start_add(struct membership *m,
 		m->phase = MEMBERSHIP_CATCHING_UP;
 		return;
 	}
-	if (address_split(m->operation.argument, host, port) != 0) {
+	if (!address_is_valid(m->operation.argument)) {
 		finish(m, -EINVAL);
 		return;
 	}
@@ -316,26 +297,20 @@ static void report_fault(struct membership *m, int rv)
 	}
 }
 
-/*
- * Returns the address that a connected member advertises, or else its
- * configured address.
- */
+/* Returns a connected member's advertised address, else its configured one. */
 static const char *
 advertised_address(struct membership *m,
 		   const struct consensus_member *member) ON_LOOP
 {
 	const struct peer *peer = peers_find(m->config.peers, member->id);
 	const char *address = member->address;
-	char host[ADDRESS_MAX];
-	char port[ADDRESS_PORT_MAX];
 
 	if (member->id == m->config.node_id) {
 		address = m->config.peers->config.identity->address;
 	} else if (peer != NULL && peer->connection != NULL) {
 		address = peer->address;
 	}
-	return address_split(address, host, port) == 0 ? address
-						       : member->address;
+	return address_is_valid(address) ? address : member->address;
 }
 
 /*
@@ -385,15 +360,39 @@ static void start_move(struct membership *m, const struct consensus_view *view,
 		       uint64_t peer, const struct wire_member *message) ON_LOOP
 {
 	uint64_t id = peer == 0 ? m->config.node_id : peer;
-	char host[ADDRESS_MAX];
-	char port[ADDRESS_PORT_MAX];
 	int rv = -EINVAL;
 
-	if (address_split(message->argument, host, port) == 0) {
+	if (address_is_valid(message->argument)) {
 		rv = change_address(m, view, id, message->argument);
 	}
 	report_fault(m, rv);
 	send_answer(m, peer, message, rv);
+}
+
+static void start_operation(struct membership *m,
+			    const struct consensus_view *view, uint64_t peer,
+			    const struct wire_member *message) ON_LOOP
+{
+	m->operation = *message;
+	m->origin = peer;
+	m->progress = 0;
+	m->progress_ms = now_ms(m);
+	m->phase = MEMBERSHIP_INVITING; /* finish() requires a phase. */
+	switch (message->op) {
+	case WIRE_MEMBER_ADD:
+		start_add(m, view);
+		break;
+	case WIRE_MEMBER_REMOVE:
+		start_remove(m, view);
+		break;
+	case WIRE_MEMBER_TRANSFER:
+		start_transfer(m, view);
+		break;
+	default:
+		finish(m, -EINVAL);
+		break;
+	}
+	tick(m);
 }
 
 /*
@@ -417,52 +416,27 @@ void membership_on_request(struct membership *m, uint64_t peer,
 			   const struct wire_member *message)
 {
 	struct consensus_view view;
-	int rv = 0;
 
 	consensus_view(consensus_of(m), &view);
 	if (!view.established) {
-		rv = NOT_LEADER;
+		send_answer(m, peer, message, NOT_LEADER);
 	} else if (message->op == WIRE_MEMBER_MOVE) {
 		start_move(m, &view, peer, message);
-		return;
-	} else if (m->phase != MEMBERSHIP_IDLE && message->is_retry &&
-		   message->op == m->operation.op &&
+	} else if (m->phase == MEMBERSHIP_IDLE) {
+		start_operation(m, &view, peer, message);
+	} else if (message->is_retry && message->op == m->operation.op &&
 		   strcmp(message->argument, m->operation.argument) == 0) {
 		take_over(m, peer, message);
-		return;
-	} else if (m->phase != MEMBERSHIP_IDLE) {
-		rv = -EBUSY;
+	} else {
+		send_answer(m, peer, message, -EBUSY);
 	}
-	if (rv != 0) {
-		send_answer(m, peer, message, rv);
-		return;
-	}
-	m->operation = *message;
-	m->origin = peer;
-	m->progress = 0;
-	m->progress_ms = now_ms(m);
-	m->phase = MEMBERSHIP_INVITING; /* finish() requires a phase. */
-	switch (message->op) {
-	case WIRE_MEMBER_ADD:
-		start_add(m, &view);
-		break;
-	case WIRE_MEMBER_REMOVE:
-		start_remove(m, &view);
-		break;
-	case WIRE_MEMBER_TRANSFER:
-		start_transfer(m, &view);
-		break;
-	default:
-		finish(m, -EINVAL);
-		break;
-	}
-	tick(m);
 }
 
 static void tick_add(struct membership *m,
 		     const struct consensus_view *view) ON_LOOP
 {
 	const struct consensus_member *found = find_member(view, m->target);
+	uint64_t progress;
 	int rv;
 
 	if (found == NULL && m->phase == MEMBERSHIP_CATCHING_UP) {
@@ -470,10 +444,7 @@ static void tick_add(struct membership *m,
 		return;
 	}
 	if (found == NULL) {
-		const struct peer *peer =
-			peers_find(m->config.peers, m->target);
-
-		if (peer == NULL) {
+		if (peers_find(m->config.peers, m->target) == NULL) {
 			finish(m, -ECONNRESET);
 			return;
 		}
@@ -490,8 +461,11 @@ static void tick_add(struct membership *m,
 		finish(m, 0);
 		return;
 	}
-	note_progress(m, found->match +
-				 m->config.snapshot_progress_cb(m->config.ctx));
+	progress = found->match + m->config.snapshot_progress_cb(m->config.ctx);
+	if (progress != m->progress) {
+		m->progress = progress;
+		m->progress_ms = now_ms(m);
+	}
 	if (now_ms(m) - m->progress_ms > MEMBERSHIP_STALLED_MS) {
 		if (!found->voter) {
 			(void)consensus_remove(consensus_of(m), found->id,
@@ -501,40 +475,8 @@ static void tick_add(struct membership *m,
 	}
 }
 
-/* Transfers leadership to any voter, so that this node can be removed. */
-static void step_down(struct membership *m) ON_LOOP
-{
-	m->phase = MEMBERSHIP_STEPPING_DOWN;
-	m->progress_ms = now_ms(m);
-	if (consensus_transfer(consensus_of(m), 0, now_ms(m)) != 0) {
-		finish(m, -EBUSY);
-	}
-}
-
-/*
- * Waits until a quorum of the remaining voters is connected, then starts the
- * removal. Members that have just joined are connected to the leader that added
- * them, but perhaps not yet to its successor.
- */
-static void tick_await_quorum(struct membership *m,
-			      const struct consensus_view *view) ON_LOOP
-{
-	bool is_alone = view->n_members == 1;
-
-	if (!quorum_survives(m, view, m->target)) {
-		if (is_alone ||
-		    now_ms(m) - m->progress_ms >= MEMBERSHIP_CONNECT_WAIT_MS) {
-			finish(m, -EBUSY);
-		}
-	} else if (m->target == m->config.node_id) {
-		step_down(m);
-	} else {
-		m->phase = MEMBERSHIP_REMOVING;
-		tick_remove(m, view);
-	}
-}
-
-static void tick_remove(struct membership *m, const struct consensus_view *view)
+static void tick_remove(struct membership *m,
+			const struct consensus_view *view) ON_LOOP
 {
 	int rv = 0;
 
@@ -550,6 +492,32 @@ static void tick_remove(struct membership *m, const struct consensus_view *view)
 		finish(m, rv);
 	} else if (now_ms(m) - m->progress_ms > MEMBERSHIP_STALLED_MS) {
 		finish(m, -ETIMEDOUT);
+	}
+}
+
+/*
+ * Waits until a quorum of the remaining voters is connected, then starts the
+ * removal. Members that have just joined are connected to the leader that added
+ * them, but perhaps not yet to its successor.
+ */
+static void tick_await_quorum(struct membership *m,
+			      const struct consensus_view *view) ON_LOOP
+{
+	if (!quorum_survives(m, view, m->target)) {
+		if (view->n_members == 1 ||
+		    now_ms(m) - m->progress_ms >= MEMBERSHIP_CONNECT_WAIT_MS) {
+			finish(m, -EBUSY);
+		}
+	} else if (m->target == m->config.node_id) {
+		/* Any voter can take over and then remove this node. */
+		m->phase = MEMBERSHIP_STEPPING_DOWN;
+		m->progress_ms = now_ms(m);
+		if (consensus_transfer(consensus_of(m), 0, now_ms(m)) != 0) {
+			finish(m, -EBUSY);
+		}
+	} else {
+		m->phase = MEMBERSHIP_REMOVING;
+		tick_remove(m, view);
 	}
 }
 
@@ -600,9 +568,9 @@ static void tick_standbys(struct membership *m,
 			  const struct consensus_view *view) ON_LOOP
 {
 	int rv = view->changing ? 0 : -EBUSY;
-	unsigned i;
 
-	for (i = 0; rv != 0 && rv != -EIO && i < view->n_members; i++) {
+	for (unsigned i = 0; rv != 0 && rv != -EIO && i < view->n_members;
+	     i++) {
 		if (!view->members[i].voter) {
 			rv = promote_or_remove(m, view->members[i].id);
 			report_fault(m, rv);
@@ -612,9 +580,7 @@ static void tick_standbys(struct membership *m,
 
 static bool has_standby(const struct consensus_view *view)
 {
-	unsigned i;
-
-	for (i = 0; i < view->n_members; i++) {
+	for (unsigned i = 0; i < view->n_members; i++) {
 		if (!view->members[i].voter) {
 			return true;
 		}
@@ -685,7 +651,7 @@ static struct membership_request *find_request(struct membership *m,
 	return NULL;
 }
 
-/* Marks a request as held by no leader, so that it is sent again. */
+/* Marks an unanswered request to be sent again, and starts its timeout. */
 static void requeue(struct membership *m, struct membership_request *request)
 {
 	if (request->done) {
@@ -697,18 +663,6 @@ static void requeue(struct membership *m, struct membership_request *request)
 	}
 }
 
-/*
- * Handles a "not leader" answer by scheduling a retry. A non-member never
- * learns the new leader, so the timeout keeps running across retries until the
- * leader changes.
- */
-static void on_not_leader(struct membership *m,
-			  struct membership_request *request)
-{
-	requeue(m, request);
-	request->redirected = true;
-}
-
 /* Returns whether this node's configuration shows the requested change. */
 static bool is_visible(struct membership *m,
 		       const struct membership_request *request) ON_LOOP
@@ -716,7 +670,7 @@ static bool is_visible(struct membership *m,
 	const struct consensus_member *found = NULL;
 	struct consensus_view view;
 
-	consensus_view(*m->config.consensus, &view);
+	consensus_view(consensus_of(m), &view);
 	(void)resolve_member(m, &view, request->message.argument, &found);
 	switch (request->message.op) {
 	case WIRE_MEMBER_ADD:
@@ -730,13 +684,23 @@ static bool is_visible(struct membership *m,
 }
 
 /*
- * Handles the leader's final answer. Success is reported only once the change
- * is visible on this node, or after VISIBLE_WAIT_MS.
+ * Handles the leader's answer. Success is reported only once the change is
+ * visible on this node, or after VISIBLE_WAIT_MS.
+ *
+ * NOT_LEADER schedules a retry. A non-member never learns the new leader, so
+ * the timeout keeps running across such retries until the leader changes.
  */
-static void on_result(struct membership *m, struct membership_request *request,
-		      int status) ON_LOOP
+static void on_answer(struct membership *m, uint64_t id, int status)
 {
-	if (status != 0 || is_visible(m, request)) {
+	struct membership_request *request = find_request(m, id);
+
+	if (request == NULL) {
+		return;
+	}
+	if (status == NOT_LEADER) {
+		requeue(m, request);
+		request->redirected = true;
+	} else if (status != 0 || is_visible(m, request)) {
 		complete(m, request, status);
 	} else {
 		request->done = true;
@@ -744,23 +708,10 @@ static void on_result(struct membership *m, struct membership_request *request,
 	}
 }
 
-static void on_answer(struct membership *m, uint64_t id, int status)
-{
-	struct membership_request *request = find_request(m, id);
-
-	if (request != NULL && status == NOT_LEADER) {
-		on_not_leader(m, request);
-	} else if (request != NULL) {
-		on_result(m, request, status);
-	}
-}
-
 static bool knows_all_names(struct membership *m,
 			    const struct consensus_view *view) ON_LOOP
 {
-	unsigned i;
-
-	for (i = 0; i < view->n_members; i++) {
+	for (unsigned i = 0; i < view->n_members; i++) {
 		uint64_t id = view->members[i].id;
 		const struct peer *peer = peers_find(m->config.peers, id);
 
@@ -791,7 +742,7 @@ static bool pin_member_id(struct membership *m,
 				  message->op != WIRE_MEMBER_TRANSFER)) {
 		return true;
 	}
-	consensus_view(*m->config.consensus, &view);
+	consensus_view(consensus_of(m), &view);
 	rv = resolve_member(m, &view, message->argument, &found);
 	if (rv == 0) {
 		(void)snprintf(message->argument, sizeof(message->argument),
@@ -815,11 +766,12 @@ static void send_request(struct membership *m,
 		return;
 	}
 	request->sent = true;
-	request->waiting_since_ms =
-		request->redirected ? request->waiting_since_ms : 0;
+	if (!request->redirected) {
+		request->waiting_since_ms = 0;
+	}
 	if (is_local) {
 		membership_on_request(m, 0, &frame.member);
-		/* May have completed. */
+		/* That call may have completed the request. */
 		request = find_request(m, frame.member.id);
 	}
 	if (request != NULL && request->sent) {
@@ -917,10 +869,8 @@ void membership_cancel(struct membership *m, uint64_t request_id)
 
 static void timer_cb(uv_timer_t *timer)
 {
-	struct membership *m = timer->data;
-
 	assert_on_loop();
-	tick(m);
+	tick(timer->data);
 }
 
 static void start_timer(struct membership *m)
@@ -934,7 +884,6 @@ static void start_timer(struct membership *m)
 static void tick(struct membership *m)
 {
 	struct consensus_view view;
-	bool busy;
 
 	if (m->closing) {
 		return;
@@ -955,9 +904,8 @@ static void tick(struct membership *m)
 		finish(m, NOT_LEADER);
 	}
 	tick_requests(m);
-	busy = m->phase != MEMBERSHIP_IDLE || m->requests != NULL ||
-	       (view.established && has_standby(&view));
-	if (busy) {
+	if (m->phase != MEMBERSHIP_IDLE || m->requests != NULL ||
+	    (view.established && has_standby(&view))) {
 		start_timer(m);
 	}
 }

@@ -22,8 +22,6 @@
  * behind, the next leader promotes it, or removes it if it has lost its data.
  *
  * Source: Ongaro, "Consensus: Bridging Theory and Practice" (2014), chapter 4.
- *
- * Thread: loop.
  */
 #pragma once
 
@@ -74,8 +72,7 @@ struct membership_request {
 	struct membership_request *prev;
 	struct membership_request *next;
 	bool sent;
-	/* Succeeded, but not yet in the local configuration. */
-	bool done;
+	bool done; /* Succeeded, but not yet in the local configuration. */
 	bool redirected; /* The presumed leader answered "not leader". */
 	/* When the current wait began, or 0 while a leader has the request. */
 	uint64_t waiting_since_ms;
@@ -100,7 +97,7 @@ enum membership_phase {
 	MEMBERSHIP_INVITING,
 	MEMBERSHIP_ADDING,      /* Invited, but not yet in the configuration. */
 	MEMBERSHIP_CATCHING_UP, /* Added as a standby. */
-	MEMBERSHIP_REPLACING,   /* Removing a wiped standby, to invite anew. */
+	MEMBERSHIP_REPLACING,   /* Removing a wiped standby before inviting. */
 	MEMBERSHIP_AWAITING_QUORUM, /* Waiting for the remaining voters. */
 	MEMBERSHIP_REMOVING,
 	MEMBERSHIP_STEPPING_DOWN, /* Transferring, to be removed. */
@@ -135,10 +132,7 @@ void membership_init(struct membership *membership,
 /* Fails all pending requests and closes the timer. */
 void membership_stop(struct membership *membership) ON_LOOP;
 
-/*
- * Submits a request. request->cb is called once, possibly from inside this
- * call.
- */
+/* Submits a request. request->cb is called once, possibly within this call. */
 void membership_submit(struct membership *membership,
 		       struct membership_request *request) ON_LOOP;
 

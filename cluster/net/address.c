@@ -1,8 +1,4 @@
-/*
- * Parsing and classification of HOST:PORT addresses.
- *
- * Thread: any.
- */
+/* Parses and classifies HOST:PORT addresses; see address.h. */
 #include "cluster/net/address.h"
 
 #include <arpa/inet.h>
@@ -20,17 +16,14 @@ int address_split(const char *address, char host[ADDRESS_MAX],
 	const char *colon = strrchr(address, ':');
 	long number;
 	size_t len;
-	size_t i;
 
 	if (colon == NULL || colon == address ||
 	    strlen(address) >= ADDRESS_MAX || strlen(colon + 1) == 0 ||
 	    strlen(colon + 1) > 5) {
 		return -EINVAL;
 	}
-	for (i = 1; colon[i] != '\0'; i++) {
-		if (!isdigit((unsigned char)colon[i])) {
-			return -EINVAL;
-		}
+	if (colon[1 + strspn(colon + 1, "0123456789")] != '\0') {
+		return -EINVAL;
 	}
 	number = strtol(colon + 1, NULL, 10);
 	if (number < 1 || number > UINT16_MAX) {
@@ -46,7 +39,7 @@ int address_split(const char *address, char host[ADDRESS_MAX],
 	} else if (memchr(address, ':', len) != NULL) {
 		return -EINVAL;
 	}
-	for (i = 0; i < len; i++) {
+	for (size_t i = 0; i < len; i++) {
 		if (!isgraph((unsigned char)address[i]) ||
 		    strchr("[]/", address[i]) != NULL) {
 			return -EINVAL;
@@ -56,6 +49,14 @@ int address_split(const char *address, char host[ADDRESS_MAX],
 	host[len] = '\0';
 	memcpy(port, colon + 1, strlen(colon + 1) + 1);
 	return 0;
+}
+
+bool address_is_valid(const char *address)
+{
+	char port[ADDRESS_PORT_MAX];
+	char host[ADDRESS_MAX];
+
+	return address_split(address, host, port) == 0;
 }
 
 bool address_is_loopback(const char *address)

@@ -15,13 +15,12 @@ enum {
 	ADDRESS_PORT_MAX = 8,
 };
 
-/*
- * Splits an address into host and port, and strips the brackets from an IPv6
- * host.
- * Errors: -EINVAL.
- */
+/* Splits an address, and strips IPv6 brackets. Errors: -EINVAL. */
 int address_split(const char *address, char host[ADDRESS_MAX],
 		  char port[ADDRESS_PORT_MAX]);
+
+/* Returns whether address_split() would succeed. */
+bool address_is_valid(const char *address);
 
 /*
  * Returns whether the host is a numeric loopback address or "localhost".
@@ -38,7 +37,7 @@ bool address_is_wildcard(const char *address);
  */
 bool address_parse(const char *address, struct sockaddr_storage *out);
 
-/* Apply the two checks above to a socket address, which may be IPv4-mapped. */
+/* The loopback and wildcard checks for a socket address, IPv4-mapped or not. */
 bool address_resolved_is_loopback(const struct sockaddr *address);
 bool address_resolved_is_wildcard(const struct sockaddr *address);
 

@@ -12,20 +12,17 @@
  * Every way of ending goes through connection_close(). The memory is freed once
  * no lookup is pending, no frame is being delivered, and libuv has closed the
  * timer.
- *
- * Thread: loop.
  */
 #include <errno.h>
 #include <netdb.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
-#include "cluster/net/address.h"
 #include "cluster/net/connection.h"
 #include "store/base/bytes.h"
 #include "store/base/check.h"
@@ -33,8 +30,7 @@
 
 enum { BUF_MIN = 4096, BUF_RETAINED_MAX = 256 * 1024 };
 
-static void fail_attempt(struct connection *c, int error) ON_LOOP;
-static void wait_for_lookup(struct connection *c) ON_LOOP;
+static void timer_cb(uv_timer_t *timer);
 static void open_cb(void *ctx) ON_LOOP;
 static void data_cb(void *ctx, const uint8_t *bytes, size_t len) ON_LOOP;
 static void drain_cb(void *ctx);
@@ -90,11 +86,12 @@ void connection_close(struct connection *c, uint32_t refused)
 	release(c);
 }
 
-static void finish(struct connection *c, int error) ON_LOOP
+/* Calls ended_cb with `error`, then closes as connection_close() does. */
+static void finish(struct connection *c, int error, uint32_t refused) ON_LOOP
 {
 	if (!c->closed) {
 		c->config.ended_cb(c->config.ctx, c, error);
-		connection_close(c, 0);
+		connection_close(c, refused);
 	}
 }
 
@@ -105,25 +102,27 @@ void connection_refuse(struct connection *c, int error, const char *why)
 		     (unsigned long long)c->hello.node_id,
 		     c->hello.address[0] == '\0' ? "unknown" : c->hello.address,
 		     why);
-	if (!c->closed) {
-		c->config.ended_cb(c->config.ctx, c, -error);
-		connection_close(c, (uint32_t)error);
-	}
-}
-
-static void timer_cb(uv_timer_t *timer)
-{
-	struct connection *c = timer->data;
-
-	assert_on_loop();
-	if (c->looking_up && !c->opened) {
-		wait_for_lookup(c);
-	} else {
-		fail_attempt(c, -ETIMEDOUT);
-	}
+	finish(c, -error, (uint32_t)error);
 }
 
 /* ---- Dialling and accepting ------------------------------------------- */
+
+/* Sets the timer to the deadline, or to `at_most_ms` if that is sooner. */
+static void start_timer(struct connection *c, uint64_t at_most_ms)
+{
+	uint64_t now_ms = uv_now(c->config.uv);
+	uint64_t left_ms =
+		c->deadline_ms > now_ms ? c->deadline_ms - now_ms : 0;
+
+	CHECK(uv_timer_start(&c->timer, timer_cb, MIN(left_ms, at_most_ms),
+			     0) == 0);
+}
+
+static void start_handshake_clock(struct connection *c)
+{
+	c->received_ms = uv_now(c->config.uv);
+	c->deadline_ms = c->received_ms + CONNECTION_HANDSHAKE_MS;
+}
 
 static struct connection *new_connection(const struct connection_config *config)
 {
@@ -139,12 +138,10 @@ static struct connection *new_connection(const struct connection_config *config)
 	memcpy(c->own.address, self->address, WIRE_TEXT);
 	memcpy(c->own.name, self->name, WIRE_TEXT);
 	random_bytes(c->own.nonce, WIRE_NONCE);
-	c->received_ms = uv_now(config->uv);
-	c->deadline_ms = c->received_ms + CONNECTION_HANDSHAKE_MS;
+	start_handshake_clock(c);
 	CHECK(uv_timer_init(config->uv, &c->timer) == 0);
 	c->timer.data = c;
-	CHECK(uv_timer_start(&c->timer, timer_cb, CONNECTION_HANDSHAKE_MS, 0) ==
-	      0);
+	start_timer(c, CONNECTION_HANDSHAKE_MS);
 	return c;
 }
 
@@ -158,17 +155,6 @@ static struct tcp_config tcp_config_of(struct connection *c)
 		.drain_cb = drain_cb,
 		.ended_cb = stream_ended_cb,
 	};
-}
-
-static void start_timer(struct connection *c, uint64_t at_most_ms)
-{
-	uint64_t now_ms = uv_now(c->config.uv);
-	uint64_t left_ms =
-		c->deadline_ms > now_ms ? c->deadline_ms - now_ms : 0;
-
-	CHECK(uv_timer_start(&c->timer, timer_cb,
-			     left_ms < at_most_ms ? left_ms : at_most_ms,
-			     0) == 0);
 }
 
 /* Returns 0 if the attempt has started. */
@@ -209,7 +195,7 @@ static void try_next(struct connection *c, int error) ON_LOOP
 			return;
 		}
 	}
-	finish(c, c->lookup_rv != 0 ? c->lookup_rv : error);
+	finish(c, c->lookup_rv != 0 ? c->lookup_rv : error, 0);
 }
 
 static void end_attempt(struct connection *c) ON_LOOP
@@ -221,16 +207,16 @@ static void end_attempt(struct connection *c) ON_LOOP
 }
 
 /* Handles an error or timeout. While dialling, moves on to the next address. */
-static void fail_attempt(struct connection *c, int error)
+static void fail_attempt(struct connection *c, int error) ON_LOOP
 {
 	if (c->opened || !c->dialled) {
-		finish(c, error);
+		finish(c, error, 0);
 		return;
 	}
 	end_attempt(c);
-	if (!c->looking_up) {
+	if (!c->looking_up) { /* Else timer_cb() or resolved_cb() retries. */
 		try_next(c, error);
-	} /* Otherwise the timer or the lookup continues. */
+	}
 }
 
 static void fail_lookup(struct connection *c, int status)
@@ -242,12 +228,12 @@ static void fail_lookup(struct connection *c, int status)
 }
 
 /* Runs every CONNECTION_ATTEMPT_MS until the lookup ends. */
-static void wait_for_lookup(struct connection *c)
+static void wait_for_lookup(struct connection *c) ON_LOOP
 {
 	end_attempt(c);
 	if (uv_now(c->config.uv) >= c->deadline_ms) {
 		fail_lookup(c, UV_ETIMEDOUT);
-		finish(c, c->lookup_rv);
+		finish(c, c->lookup_rv, 0);
 		return;
 	}
 	if (c->direct.ss_family != AF_UNSPEC) {
@@ -256,10 +242,16 @@ static void wait_for_lookup(struct connection *c)
 	start_timer(c, CONNECTION_ATTEMPT_MS);
 }
 
-static void start_handshake_clock(struct connection *c)
+static void timer_cb(uv_timer_t *timer)
 {
-	c->received_ms = uv_now(c->config.uv);
-	c->deadline_ms = c->received_ms + CONNECTION_HANDSHAKE_MS;
+	struct connection *c = timer->data;
+
+	assert_on_loop();
+	if (c->looking_up && !c->opened) {
+		wait_for_lookup(c);
+	} else {
+		fail_attempt(c, -ETIMEDOUT);
+	}
 }
 
 static void resolved_cb(uv_getaddrinfo_t *request, int status,
@@ -309,7 +301,7 @@ struct connection *connection_dial(const struct connection_config *config,
 	if (c->looking_up) {
 		c->deadline_ms = c->received_ms + CONNECTION_LOOKUP_MS;
 	}
-	/* The timer continues: no callback comes from inside this call. */
+	/* timer_cb() takes the next step, so that no callback runs in here. */
 	start_timer(c, c->looking_up ? CONNECTION_ATTEMPT_MS : 0);
 	return c;
 }
@@ -339,9 +331,8 @@ struct connection *connection_accept(const struct connection_config *config,
 
 static void send_hello(struct connection *c) ON_LOOP
 {
-	struct wire_message m = {.type = WIRE_HELLO};
+	const struct wire_message m = {.type = WIRE_HELLO, .hello = c->own};
 
-	m.hello = c->own;
 	send_now(c, &m, NULL);
 }
 
@@ -408,7 +399,7 @@ static void send_auth(struct connection *c) ON_LOOP
 static void on_hello(struct connection *c,
 		     const struct wire_hello *hello) ON_LOOP
 {
-	int error = 0;
+	int error;
 
 	c->has_hello = true;
 	c->hello = *hello;
@@ -422,15 +413,10 @@ static void on_hello(struct connection *c,
 	}
 	error = c->config.hello_cb(c->config.ctx, c);
 	if (error < 0) {
-		c->config.ended_cb(c->config.ctx, c, error);
-		connection_close(c, (uint32_t)-error);
-		return;
-	}
-	if (error != 0) {
+		finish(c, error, (uint32_t)-error);
+	} else if (error != 0) {
 		connection_refuse(c, error, strerror(error));
-		return;
-	}
-	if (!c->dialled) {
+	} else if (!c->dialled) {
 		/* The reply echoes the dialler's purpose. */
 		c->own.purpose = c->purpose;
 		send_hello(c);
@@ -468,8 +454,9 @@ static void on_auth(struct connection *c, const uint8_t mac[WIRE_MAC]) ON_LOOP
 static void on_message(struct connection *c, struct wire_message *m) ON_LOOP
 {
 	if (m->type == WIRE_REFUSED) {
-		finish(c, m->refused > 0 && m->refused < 4096 ? (int)m->refused
-							      : EPROTO);
+		bool is_errno = m->refused > 0 && m->refused < 4096;
+
+		finish(c, is_errno ? (int)m->refused : EPROTO, 0);
 	} else if (c->is_up && m->type != WIRE_HELLO && m->type != WIRE_AUTH) {
 		c->config.message_cb(c->config.ctx, c, m);
 	} else if (m->type == WIRE_HELLO && !c->has_hello) {
@@ -485,7 +472,7 @@ static void buffer_bytes(struct connection *c, const uint8_t *bytes, size_t len,
 			 size_t wanted)
 {
 	if (wanted > c->size) {
-		c->size = wanted > BUF_MIN ? wanted : BUF_MIN;
+		c->size = MAX(wanted, BUF_MIN);
 		c->buf = check_realloc(c->buf, c->size);
 	}
 	memcpy(c->buf + c->len, bytes, len);
@@ -502,20 +489,13 @@ static void shrink_buffer(struct connection *c)
 	}
 }
 
-static size_t body_max(const struct connection *c)
-{
-	return c->is_peer ? WIRE_BODY_MAX : WIRE_NON_PEER_BODY_MAX;
-}
-
-/*
- * Handles one frame and returns its length, or 0 if it is incomplete or
- * invalid.
- */
+/* Handles one frame. Returns its length, or 0 if incomplete or invalid. */
 static size_t take_frame(struct connection *c, const uint8_t *bytes, size_t len,
 			 size_t *wanted) ON_LOOP
 {
+	size_t body_max = c->is_peer ? WIRE_BODY_MAX : WIRE_NON_PEER_BODY_MAX;
 	struct wire_message m;
-	ptrdiff_t n = wire_decode(bytes, len, body_max(c), &m, wanted);
+	ptrdiff_t n = wire_decode(bytes, len, body_max, &m, wanted);
 
 	if (n < 0) {
 		connection_refuse(c, EPROTO, "malformed frame");
@@ -532,11 +512,10 @@ static void take_frames(struct connection *c, const uint8_t *bytes,
 			size_t len) ON_LOOP
 {
 	size_t wanted = 0;
-	size_t part;
-	size_t n;
 
 	while (!c->closed && c->len > 0) {
-		n = take_frame(c, c->buf, c->len, &wanted);
+		size_t n = take_frame(c, c->buf, c->len, &wanted);
+
 		if (n > 0) {
 			CHECK(n == c->len);
 			c->len = 0;
@@ -544,15 +523,16 @@ static void take_frames(struct connection *c, const uint8_t *bytes,
 		} else if (c->closed || len == 0) {
 			return;
 		} else {
-			part = wanted - c->len;
-			part = part < len ? part : len;
+			size_t part = MIN(wanted - c->len, len);
+
 			buffer_bytes(c, bytes, part, wanted);
 			bytes += part;
 			len -= part;
 		}
 	}
 	while (!c->closed && len > 0) {
-		n = take_frame(c, bytes, len, &wanted);
+		size_t n = take_frame(c, bytes, len, &wanted);
+
 		if (n == 0 && !c->closed) {
 			buffer_bytes(c, bytes, len, wanted);
 			return;

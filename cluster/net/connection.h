@@ -16,8 +16,6 @@
  * The cost of an unknown caller is bounded: it must finish the handshake within
  * CONNECTION_HANDSHAKE_MS. Without a token any caller passes authentication, so
  * bodies are limited to WIRE_NON_PEER_BODY_MAX until the owner sets is_peer.
- *
- * Thread: loop.
  */
 #pragma once
 
@@ -84,8 +82,7 @@ struct connection_config {
 struct connection {
 	/* For the owner's use. */
 	void *data;
-	/* Set by the owner to allow bodies up to WIRE_BODY_MAX. */
-	bool is_peer;
+	bool is_peer; /* Allows bodies up to WIRE_BODY_MAX. */
 
 	/* Read-only for the owner. */
 	bool dialled; /* This node opened the connection. */

@@ -9,7 +9,7 @@
 
 #include "cluster/net/address.h"
 
-/* Whether this machine has the address. The port may still be in use. */
+/* Returns whether this machine has the address. Ignores the port. */
 static bool is_local(const struct addrinfo *at)
 {
 	struct sockaddr_storage any_port = {0};

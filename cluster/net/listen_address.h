@@ -17,7 +17,7 @@
 int listen_address_resolve(const char *listen, struct sockaddr_storage *out,
 			   struct err *err) OFF_LOOP;
 
-/* Logs a warning if a name hides that other machines cannot connect. */
+/* Warns if `listen` resolved to an address that other machines cannot reach. */
 void listen_address_warn(const char *listen, const char *advertise,
 			 const struct sockaddr *resolved,
 			 const struct logger *logger);

@@ -10,12 +10,11 @@
  * An accepted connection stays in the `inbound` list until it becomes a peer's
  * connection or ends. A periodic timer dials, sends heartbeats and closes
  * silent connections.
- *
- * Thread: loop.
  */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <utlist.h>
 
@@ -29,13 +28,20 @@ static uint64_t now_ms(const struct peers *peers)
 	return uv_now(peers->config.uv);
 }
 
+/* Closes the connection in *c, if there is one, without any callback. */
+static void close_and_clear(struct connection **c) ON_LOOP
+{
+	if (*c != NULL) {
+		connection_close(*c, 0);
+		*c = NULL;
+	}
+}
+
 /* ---- The peer table --------------------------------------------------- */
 
 struct peer *peers_find(struct peers *peers, uint64_t id)
 {
-	size_t i;
-
-	for (i = 0; id != 0 && i < PEERS_MAX; i++) {
+	for (size_t i = 0; id != 0 && i < PEERS_MAX; i++) {
 		if (peers->slots[i].id == id) {
 			return &peers->slots[i];
 		}
@@ -46,9 +52,8 @@ struct peer *peers_find(struct peers *peers, uint64_t id)
 static struct peer *add_peer(struct peers *peers, uint64_t id) ON_LOOP
 {
 	struct peer *peer = peers_find(peers, id);
-	size_t i;
 
-	for (i = 0; peer == NULL && i < PEERS_MAX; i++) {
+	for (size_t i = 0; peer == NULL && i < PEERS_MAX; i++) {
 		if (peers->slots[i].id == 0) {
 			peer = &peers->slots[i];
 			*peer = (struct peer){
@@ -158,16 +163,15 @@ static void become_peer(struct peers *peers, struct connection *c) ON_LOOP
 	struct peer *peer = add_peer(peers, c->hello.node_id);
 	int error = peers->isolated;
 
+	if (peers->probe == c) {
+		peers->probe = NULL;
+	}
 	if (peer == NULL) {
-		peers->probe = peers->probe == c ? NULL : peers->probe;
 		connection_close(c, EBUSY);
 		return;
 	}
 	if (peer->dialling == c) {
 		peer->dialling = NULL;
-	}
-	if (peers->probe == c) {
-		peers->probe = NULL;
 	}
 	if (error == 0 && peer->connection != NULL) {
 		error = arbitrate(peers, peer, c);
@@ -179,8 +183,7 @@ static void become_peer(struct peers *peers, struct connection *c) ON_LOOP
 	}
 	if (peer->connection != NULL) {
 		/* The remote side has reconnected: drop the old connection. */
-		connection_close(peer->connection, 0);
-		peer->connection = NULL;
+		close_and_clear(&peer->connection);
 		peers->config.down_cb(peers->config.ctx, peer);
 	}
 	c->data = peer;
@@ -243,13 +246,9 @@ static void remove_inbound(struct peers *peers, struct inbound *inbound) ON_LOOP
 	free(inbound);
 }
 
-/*
- * Logs the drops since the last such line, at a limited rate, so that a flood
- * of connections cannot fill the log.
- */
+/* Logs recent drops, at a limited rate so that a flood cannot fill the log. */
 static void log_drops(struct peers *peers) ON_LOOP
 {
-
 	if (peers->drops == 0 ||
 	    now_ms(peers) - peers->drops_logged_ms < PEERS_DROP_LOG_MS) {
 		return;
@@ -345,6 +344,14 @@ void peers_answer_client(struct peers *peers, uint64_t client, uint64_t id,
 
 /* ---- Connection callbacks --------------------------------------------- */
 
+/* Returns false if this node is in a cluster other than the inviter's. */
+static bool may_adopt(const struct peers *peers, const struct connection *c)
+{
+	uint64_t own = peers->config.identity->cluster_id;
+
+	return own == 0 || own == c->hello.cluster_id;
+}
+
 static int on_hello(void *ctx, struct connection *c) ON_LOOP
 {
 	struct peers *peers = ctx;
@@ -353,7 +360,7 @@ static int on_hello(void *ctx, struct connection *c) ON_LOOP
 	const struct peer *peer = c->data;
 
 	if (peers->isolated != 0 && c->purpose != WIRE_CLIENT) {
-		return -peers->isolated; /* Members try again every second. */
+		return -peers->isolated; /* Not logged: peers retry often. */
 	}
 	if (hello->node_id == self->node_id) {
 		return c->purpose == WIRE_INVITE ? EEXIST : EINVAL;
@@ -381,11 +388,9 @@ static int on_hello(void *ctx, struct connection *c) ON_LOOP
 		/* admit_cb runs only after authentication. */
 		return 0;
 	case WIRE_INVITE:
-		if (c->dialled
-			    ? hello->cluster_id != 0 &&
-				      hello->cluster_id != self->cluster_id
-			    : self->cluster_id != 0 &&
-				      hello->cluster_id != self->cluster_id) {
+		if (c->dialled ? hello->cluster_id != 0 &&
+					 hello->cluster_id != self->cluster_id
+			       : !may_adopt(peers, c)) {
 			return ENOTEMPTY;
 		}
 		if (!c->dialled && hello->cluster_id == 0) {
@@ -396,18 +401,6 @@ static int on_hello(void *ctx, struct connection *c) ON_LOOP
 		return 0;
 	}
 	return EPROTO;
-}
-
-/*
- * Returns whether an incoming invitation is still acceptable. Another cluster
- * may have invited this node first.
- */
-static bool is_of_our_cluster(const struct peers *peers,
-			      const struct connection *c)
-{
-	uint64_t own = peers->config.identity->cluster_id;
-
-	return own == 0 || own == c->hello.cluster_id;
 }
 
 static void on_up(void *ctx, struct connection *c) ON_LOOP
@@ -423,8 +416,9 @@ static void on_up(void *ctx, struct connection *c) ON_LOOP
 		m.member = peers->request;
 		connection_send(c, &m, NULL);
 	} else if (c->purpose == WIRE_INVITE && inbound != NULL) {
-		/* This node may have been removed since the HELLO. */
-		error = is_of_our_cluster(peers, c)
+		/* This node may have joined or been removed since the HELLO.
+		 */
+		error = may_adopt(peers, c)
 				? peers->config.admit_cb(peers->config.ctx, c)
 				: ENOTEMPTY;
 		if (error != 0) {
@@ -462,7 +456,7 @@ void peers_adopted(struct peers *peers, int rv)
 		c = inbound->connection;
 		remove_inbound(peers, inbound);
 		error = -rv;
-		if (error == 0 && !is_of_our_cluster(peers, c)) {
+		if (error == 0 && !may_adopt(peers, c)) {
 			error = ENOTEMPTY;
 		}
 		if (error != 0) {
@@ -472,14 +466,6 @@ void peers_adopted(struct peers *peers, int rv)
 		connection_send(c, &m, NULL);
 		become_peer(peers, c);
 	}
-}
-
-static void on_status(struct peers *peers, struct peer *peer,
-		      const struct wire_status *status)
-{
-	peer->disk_full = status->disk_full;
-	peer->has_status = true;
-	peers->config.status_cb(peers->config.ctx, peer, status);
 }
 
 static void on_message(void *ctx, struct connection *c,
@@ -496,8 +482,7 @@ static void on_message(void *ctx, struct connection *c,
 		become_peer(peers, c);
 		peers->invited_cb(peers->invited_ctx, 0, &hello);
 	} else if (c == peers->client && m->type == WIRE_MEMBER_ANSWER) {
-		peers->client = NULL;
-		connection_close(c, 0);
+		close_and_clear(&peers->client);
 		peers->answer_cb(peers->answer_ctx,
 				 -(int)(m->member.error & 0xfff));
 	} else if (inbound != NULL && inbound->client != 0 &&
@@ -505,7 +490,9 @@ static void on_message(void *ctx, struct connection *c,
 		on_client_request(peers, inbound, &m->member);
 	} else if (peer != NULL && peer->connection == c &&
 		   m->type == WIRE_STATUS) {
-		on_status(peers, peer, &m->status);
+		peer->disk_full = m->status.disk_full;
+		peer->has_status = true;
+		peers->config.status_cb(peers->config.ctx, peer, &m->status);
 	} else if (peer != NULL && peer->connection == c) {
 		peer->term = m->type == WIRE_PING ? m->ping.term : peer->term;
 		peers->config.message_cb(peers->config.ctx, peer, m);
@@ -608,9 +595,7 @@ static void dial(struct peers *peers, struct peer *peer) ON_LOOP
 	peer->dialling->data = peer;
 	connection_set_fallback(peer->dialling, &peer->resolved);
 	peer->retry_at_ms = now_ms(peers) + peer->retry_ms;
-	peer->retry_ms = peer->retry_ms * 2 < PEERS_RETRY_MAX_MS
-				 ? peer->retry_ms * 2
-				 : PEERS_RETRY_MAX_MS;
+	peer->retry_ms = MIN(peer->retry_ms * 2, PEERS_RETRY_MAX_MS);
 }
 
 void peers_probe(struct peers *peers, const char *address)
@@ -636,14 +621,12 @@ static bool must_dial(const struct peers *peers, const struct peer *peer)
 void peers_send_status(struct peers *peers)
 {
 	struct wire_message m = {.type = WIRE_STATUS};
-	size_t i;
 
 	peers->status_ms = now_ms(peers);
 	peers->status_due = false;
 	peers->config.fill_status_cb(peers->config.ctx, &m.status);
-	for (i = 0; i < PEERS_MAX; i++) {
-		if (peers->slots[i].id != 0 &&
-		    peers->slots[i].connection != NULL) {
+	for (size_t i = 0; i < PEERS_MAX; i++) {
+		if (peers->slots[i].connection != NULL) {
 			connection_send(peers->slots[i].connection, &m, NULL);
 		}
 	}
@@ -678,13 +661,11 @@ static void expire_unanswered(struct peers *peers) ON_LOOP
 {
 	if (is_silent(peers, peers->invite, PEERS_SILENCE_MS) &&
 	    peers->invite->opened) {
-		connection_close(peers->invite, 0);
-		peers->invite = NULL;
+		close_and_clear(&peers->invite);
 		peers->invited_cb(peers->invited_ctx, -ETIMEDOUT, NULL);
 	}
 	if (is_silent(peers, peers->client, PEERS_CLIENT_IDLE_MS)) {
-		connection_close(peers->client, 0);
-		peers->client = NULL;
+		close_and_clear(&peers->client);
 		peers->answer_cb(peers->answer_ctx, -ETIMEDOUT);
 	}
 }
@@ -693,10 +674,9 @@ static void timer_cb(uv_timer_t *timer)
 {
 	struct peers *peers = timer->data;
 	struct peer *peer;
-	size_t i;
 
 	assert_on_loop();
-	for (i = 0; i < PEERS_MAX; i++) {
+	for (size_t i = 0; i < PEERS_MAX; i++) {
 		peer = &peers->slots[i];
 		if (peer->id == 0) {
 			continue;
@@ -744,29 +724,23 @@ void peers_set_members(struct peers *peers, const struct peer_address *members,
 {
 	uint64_t self = peers->config.identity->node_id;
 	struct peer *peer;
-	size_t i;
 
-	for (i = 0; i < PEERS_MAX; i++) {
+	for (size_t i = 0; i < PEERS_MAX; i++) {
 		peers->slots[i].is_member = false;
 	}
-	for (i = 0; i < n; i++) {
-		if (members[i].id == self) {
-			continue;
+	for (size_t i = 0; i < n; i++) {
+		/* PEERS_MAX is large enough for all members. */
+		peer = members[i].id == self ? NULL
+					     : add_peer(peers, members[i].id);
+		if (peer != NULL) {
+			peer->is_member = true;
+			set_listed_address(peer, members[i].address);
 		}
-		peer = add_peer(peers, members[i].id);
-		if (peer == NULL) {
-			/* Not expected: PEERS_MAX exceeds the members. */
-			continue;
-		}
-		peer->is_member = true;
-		set_listed_address(peer, members[i].address);
 	}
-	for (i = 0; i < PEERS_MAX; i++) {
+	for (size_t i = 0; i < PEERS_MAX; i++) {
 		peer = &peers->slots[i];
-		if (peer->id != 0 && !peer->is_member &&
-		    peer->dialling != NULL) {
-			connection_close(peer->dialling, 0);
-			peer->dialling = NULL;
+		if (!peer->is_member) {
+			close_and_clear(&peer->dialling);
 		}
 		release_if_unused(peer);
 	}
@@ -815,10 +789,7 @@ int peers_invite(struct peers *peers, const char *address, peers_invited_cb cb,
 
 void peers_cancel_invite(struct peers *peers)
 {
-	if (peers->invite != NULL) {
-		connection_close(peers->invite, 0);
-		peers->invite = NULL;
-	}
+	close_and_clear(&peers->invite);
 }
 
 int peers_request(struct peers *peers, const char *address,
@@ -887,7 +858,6 @@ int peers_start(struct peers *peers, const struct peers_config *config,
 void peers_stop(struct peers *peers)
 {
 	struct inbound *inbound;
-	size_t i;
 
 	if (peers->closing) {
 		return;
@@ -897,24 +867,14 @@ void peers_stop(struct peers *peers)
 		connection_close(inbound->connection, 0);
 		remove_inbound(peers, inbound);
 	}
-	for (i = 0; i < PEERS_MAX; i++) {
-		if (peers->slots[i].connection != NULL) {
-			connection_close(peers->slots[i].connection, 0);
-		}
-		if (peers->slots[i].dialling != NULL) {
-			connection_close(peers->slots[i].dialling, 0);
-		}
+	for (size_t i = 0; i < PEERS_MAX; i++) {
+		close_and_clear(&peers->slots[i].connection);
+		close_and_clear(&peers->slots[i].dialling);
 		peers->slots[i] = (struct peer){0};
 	}
-	peers_cancel_invite(peers);
-	if (peers->probe != NULL) {
-		connection_close(peers->probe, 0);
-		peers->probe = NULL;
-	}
-	if (peers->client != NULL) {
-		connection_close(peers->client, 0);
-		peers->client = NULL;
-	}
+	close_and_clear(&peers->invite);
+	close_and_clear(&peers->probe);
+	close_and_clear(&peers->client);
 	if (peers->listening) {
 		uv_close((uv_handle_t *)&peers->listener, NULL);
 	}

@@ -13,8 +13,6 @@
  * The module also handles connections that do not belong to a peer: handshakes
  * in progress, invitations to join a cluster, and clients with a membership
  * request. Their number is limited.
- *
- * Thread: loop.
  */
 #pragma once
 
@@ -128,7 +126,7 @@ struct peers_config {
 	void (*fill_status_cb)(void *ctx, struct wire_status *status);
 };
 
-/* Report the result of an invitation or request: 0 or a negative errno. */
+/* The result of an invitation or request is 0 or a negative errno. */
 typedef void (*peers_invited_cb)(void *ctx, int error,
 				 const struct wire_hello *hello);
 typedef void (*peers_answer_cb)(void *ctx, int error);

@@ -4,8 +4,6 @@
  * If the remote machine disappears while data is unacknowledged, the kernel
  * ends the connection (TCP_USER_TIMEOUT). An idle connection is not probed
  * here: peer.c detects that case by missing heartbeats.
- *
- * Thread: loop.
  */
 #include <errno.h>
 #include <netinet/in.h>
@@ -40,13 +38,6 @@ struct write_request {
 	uint8_t *bytes;
 };
 
-static void report_end(struct tcp_stream *stream, int rv)
-{
-	if (!stream->closing) {
-		stream->config.ended_cb(stream->config.ctx, rv);
-	}
-}
-
 static struct tcp_stream *new_stream(const struct tcp_config *config)
 {
 	struct tcp_stream *stream = check_calloc(1, sizeof(*stream));
@@ -58,19 +49,6 @@ static struct tcp_stream *new_stream(const struct tcp_config *config)
 	stream->linger.data = stream;
 	stream->open_handles = 2;
 	return stream;
-}
-
-static void set_options(struct tcp_stream *stream)
-{
-	int timeout_ms = UNACKNOWLEDGED_MS;
-	int fd;
-
-	(void)uv_tcp_nodelay(&stream->tcp, 1);
-	if (uv_fileno((uv_handle_t *)&stream->tcp, &fd) == 0) {
-		/* A failure only delays the detection of a dead peer. */
-		(void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms,
-				 sizeof(timeout_ms));
-	}
 }
 
 static void alloc_cb(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
@@ -85,8 +63,7 @@ static void alloc_cb(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
 	if (stream->buf == NULL) {
 		stream->buf = check_malloc(READ_BYTES);
 	}
-	buf->base = (char *)stream->buf;
-	buf->len = READ_BYTES;
+	*buf = uv_buf_init((char *)stream->buf, READ_BYTES);
 }
 
 static void read_cb(uv_stream_t *tcp, ssize_t n, const uv_buf_t *buf)
@@ -109,13 +86,22 @@ static void read_cb(uv_stream_t *tcp, ssize_t n, const uv_buf_t *buf)
 			stream->buf = bytes;
 		}
 	} else if (n < 0) {
-		report_end(stream, n == UV_EOF ? 0 : (int)n);
+		stream->config.ended_cb(stream->config.ctx,
+					n == UV_EOF ? 0 : (int)n);
 	}
 }
 
 static int start_reading(struct tcp_stream *stream)
 {
-	set_options(stream);
+	int timeout_ms = UNACKNOWLEDGED_MS;
+	int fd;
+
+	(void)uv_tcp_nodelay(&stream->tcp, 1);
+	if (uv_fileno((uv_handle_t *)&stream->tcp, &fd) == 0) {
+		/* A failure only delays the detection of a dead peer. */
+		(void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms,
+				 sizeof(timeout_ms));
+	}
 	return uv_read_start((uv_stream_t *)&stream->tcp, alloc_cb, read_cb);
 }
 
@@ -132,7 +118,7 @@ static void connect_cb(uv_connect_t *request, int status)
 		status = start_reading(stream);
 	}
 	if (status != 0) {
-		report_end(stream, status);
+		stream->config.ended_cb(stream->config.ctx, status);
 		return;
 	}
 	stream->config.open_cb(stream->config.ctx);
@@ -142,10 +128,9 @@ int tcp_connect(struct tcp_stream **out, const struct tcp_config *config,
 		const struct sockaddr *address)
 {
 	struct tcp_stream *stream = new_stream(config);
-	int rv;
+	int rv = uv_tcp_connect(&stream->connect, &stream->tcp, address,
+				connect_cb);
 
-	rv = uv_tcp_connect(&stream->connect, &stream->tcp, address,
-			    connect_cb);
 	if (rv != 0) {
 		tcp_close(stream);
 		return rv;
@@ -158,9 +143,8 @@ int tcp_accept(struct tcp_stream **out, const struct tcp_config *config,
 	       uv_stream_t *listener)
 {
 	struct tcp_stream *stream = new_stream(config);
-	int rv;
+	int rv = uv_accept(listener, (uv_stream_t *)&stream->tcp);
 
-	rv = uv_accept(listener, (uv_stream_t *)&stream->tcp);
 	if (rv == 0) {
 		rv = start_reading(stream);
 	}
@@ -185,7 +169,7 @@ static void write_cb(uv_write_t *request, int status)
 		return;
 	}
 	if (status != 0) {
-		report_end(stream, status);
+		stream->config.ended_cb(stream->config.ctx, status);
 	} else if (stream->full && tcp_queued_bytes(stream) < TCP_FULL_BYTES) {
 		stream->full = false;
 		stream->config.drain_cb(stream->config.ctx);

@@ -1,8 +1,6 @@
 /*
  * A byte stream to another process, over TCP and libuv. It has a write queue
  * with back-pressure and knows nothing about frames.
- *
- * Thread: loop.
  */
 #pragma once
 

@@ -2,11 +2,8 @@
  * The frame codec. For each message, a put function and a matching get function
  * handle the fields in wire order. Integers are little-endian. A text is a
  * two-byte length followed by its bytes.
- *
- * Thread: any.
  */
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include <xxhash.h>
@@ -32,7 +29,6 @@ static void get_text(struct bytes_reader *r, char out[WIRE_TEXT])
 {
 	size_t len = bytes_get_u16(r);
 	const uint8_t *text;
-	size_t i;
 
 	memset(out, 0, WIRE_TEXT);
 	if (len >= WIRE_TEXT) {
@@ -40,12 +36,21 @@ static void get_text(struct bytes_reader *r, char out[WIRE_TEXT])
 		return;
 	}
 	text = bytes_get(r, len);
-	for (i = 0; text != NULL && i < len; i++) {
+	for (size_t i = 0; text != NULL && i < len; i++) {
 		if (text[i] <= ' ' || text[i] >= 0x7f) {
 			r->failed = true;
 			return;
 		}
 		out[i] = (char)text[i];
+	}
+}
+
+static void get_array(struct bytes_reader *r, uint8_t *out, size_t len)
+{
+	const uint8_t *bytes = bytes_get(r, len);
+
+	if (bytes != NULL) {
+		memcpy(out, bytes, len);
 	}
 }
 
@@ -73,7 +78,6 @@ static void put_hello(struct bytes_writer *w, const struct wire_hello *m)
 static void get_hello(struct bytes_reader *r, struct wire_hello *m)
 {
 	const uint8_t *first = bytes_get(r, sizeof(magic));
-	const uint8_t *nonce;
 
 	if (first == NULL || memcmp(first, magic, sizeof(magic)) != 0) {
 		r->failed = true;
@@ -83,10 +87,7 @@ static void get_hello(struct bytes_reader *r, struct wire_hello *m)
 	m->purpose = bytes_get_u8(r);
 	m->cluster_id = bytes_get_u64(r);
 	m->node_id = bytes_get_u64(r);
-	nonce = bytes_get(r, WIRE_NONCE);
-	if (nonce != NULL) {
-		memcpy(m->nonce, nonce, WIRE_NONCE);
-	}
+	get_array(r, m->nonce, WIRE_NONCE);
 	get_text(r, m->address);
 	get_text(r, m->name);
 	if (m->version > WIRE_VERSION) {
@@ -114,11 +115,9 @@ static void get_member(struct bytes_reader *r, struct wire_member *m)
 
 static void put_status(struct bytes_writer *w, const struct wire_status *m)
 {
-	uint8_t i;
-
 	bytes_put_u8(w, m->disk_full);
 	bytes_put_u8(w, m->n_matches);
-	for (i = 0; i < m->n_matches; i++) {
+	for (uint8_t i = 0; i < m->n_matches; i++) {
 		bytes_put_u64(w, m->matches[i].id);
 		bytes_put_u64(w, m->matches[i].index);
 	}
@@ -126,17 +125,10 @@ static void put_status(struct bytes_writer *w, const struct wire_status *m)
 
 static void get_status(struct bytes_reader *r, struct wire_status *m)
 {
-	uint8_t n;
-	uint8_t i;
-
 	m->disk_full = get_bool(r);
-	n = bytes_get_u8(r);
-	if (n > WIRE_MATCHES_MAX) {
-		r->failed = true;
-		return;
-	}
-	m->n_matches = n;
-	for (i = 0; i < n; i++) {
+	m->n_matches = bytes_get_u8(r);
+	r->failed = r->failed || m->n_matches > WIRE_MATCHES_MAX;
+	for (uint8_t i = 0; !r->failed && i < m->n_matches; i++) {
 		m->matches[i].id = bytes_get_u64(r);
 		m->matches[i].index = bytes_get_u64(r);
 	}
@@ -158,23 +150,14 @@ static void get_snapshot(struct bytes_reader *r, struct wire_snapshot *m)
 	get_text(r, m->name);
 }
 
-static void put_u64s(struct bytes_writer *w, const uint64_t *numbers, size_t n)
-{
-	size_t i;
-
-	for (i = 0; i < n; i++) {
-		bytes_put_u64(w, numbers[i]);
-	}
-}
-
 static void put_raft(struct bytes_writer *w, const struct wire_message *m)
 {
 	switch (m->type) {
 	case WIRE_VOTE:
-		put_u64s(w,
-			 (uint64_t[]){m->vote.term, m->vote.candidate,
-				      m->vote.last_index, m->vote.last_term},
-			 4);
+		bytes_put_u64(w, m->vote.term);
+		bytes_put_u64(w, m->vote.candidate);
+		bytes_put_u64(w, m->vote.last_index);
+		bytes_put_u64(w, m->vote.last_term);
 		bytes_put_u8(w, m->vote.disrupt_leader);
 		bytes_put_u8(w, m->vote.pre_vote);
 		break;
@@ -184,25 +167,21 @@ static void put_raft(struct bytes_writer *w, const struct wire_message *m)
 		bytes_put_u8(w, m->vote_result.pre_vote);
 		break;
 	case WIRE_APPEND:
-		put_u64s(w,
-			 (uint64_t[]){m->append.term, m->append.prev_index,
-				      m->append.prev_term, m->append.commit},
-			 4);
+		bytes_put_u64(w, m->append.term);
+		bytes_put_u64(w, m->append.prev_index);
+		bytes_put_u64(w, m->append.prev_term);
+		bytes_put_u64(w, m->append.commit);
 		bytes_put_u32(w, m->append.n);
 		break;
 	case WIRE_APPEND_RESULT:
-		put_u64s(w,
-			 (uint64_t[]){m->append_result.term,
-				      m->append_result.rejected,
-				      m->append_result.last_index},
-			 3);
+		bytes_put_u64(w, m->append_result.term);
+		bytes_put_u64(w, m->append_result.rejected);
+		bytes_put_u64(w, m->append_result.last_index);
 		break;
 	case WIRE_TIMEOUT_NOW:
-		put_u64s(w,
-			 (uint64_t[]){m->timeout_now.term,
-				      m->timeout_now.last_index,
-				      m->timeout_now.last_term},
-			 3);
+		bytes_put_u64(w, m->timeout_now.term);
+		bytes_put_u64(w, m->timeout_now.last_index);
+		bytes_put_u64(w, m->timeout_now.last_term);
 		break;
 	default:
 		UNREACHABLE("not a Raft message");
@@ -221,8 +200,6 @@ static void put_fields(struct bytes_writer *w, const struct wire_message *m)
 	case WIRE_REFUSED:
 		bytes_put_u32(w, m->refused);
 		break;
-	case WIRE_ADOPTED:
-		break;
 	case WIRE_VOTE:
 	case WIRE_VOTE_RESULT:
 	case WIRE_APPEND:
@@ -230,6 +207,7 @@ static void put_fields(struct bytes_writer *w, const struct wire_message *m)
 	case WIRE_TIMEOUT_NOW:
 		put_raft(w, m);
 		break;
+	case WIRE_ADOPTED:
 	case WIRE_FORWARD:
 	case WIRE_SNAPSHOT_CHUNK:
 		break;
@@ -309,22 +287,16 @@ static void get_raft(struct bytes_reader *r, struct wire_message *m)
 
 static void get_fields(struct bytes_reader *r, struct wire_message *m)
 {
-	const uint8_t *mac;
 
 	switch (m->type) {
 	case WIRE_HELLO:
 		get_hello(r, &m->hello);
 		break;
 	case WIRE_AUTH:
-		mac = bytes_get(r, WIRE_MAC);
-		if (mac != NULL) {
-			memcpy(m->mac, mac, WIRE_MAC);
-		}
+		get_array(r, m->mac, WIRE_MAC);
 		break;
 	case WIRE_REFUSED:
 		m->refused = bytes_get_u32(r);
-		break;
-	case WIRE_ADOPTED:
 		break;
 	case WIRE_VOTE:
 	case WIRE_VOTE_RESULT:
@@ -333,6 +305,7 @@ static void get_fields(struct bytes_reader *r, struct wire_message *m)
 	case WIRE_TIMEOUT_NOW:
 		get_raft(r, m);
 		break;
+	case WIRE_ADOPTED:
 	case WIRE_FORWARD:
 		break;
 	case WIRE_FORWARD_REFUSED:
@@ -395,9 +368,7 @@ static uint64_t checksum_of(const uint8_t *frame, size_t body_len)
 static void put_entries(struct bytes_writer *w, const struct wire_message *m,
 			struct entry *const *entries)
 {
-	uint32_t i;
-
-	for (i = 0; i < m->append.n; i++) {
+	for (uint32_t i = 0; i < m->append.n; i++) {
 		bytes_put_u64(w, entries[i]->term);
 		bytes_put_u32(w, (uint32_t)entries[i]->type);
 		bytes_put_u32(w, entries[i]->len);
@@ -412,9 +383,8 @@ struct wire_frame wire_encode(const struct wire_message *m,
 	struct wire_frame frame;
 	struct bytes_writer w;
 	size_t body_len;
-	uint32_t i;
 
-	for (i = 0; m->type == WIRE_APPEND && i < m->append.n; i++) {
+	for (uint32_t i = 0; m->type == WIRE_APPEND && i < m->append.n; i++) {
 		size += ENTRY_HEADER + entries[i]->len;
 	}
 	frame.bytes = check_malloc(size);

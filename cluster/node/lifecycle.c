@@ -253,15 +253,13 @@ static int open_all(struct node *node, struct err *err)
 int node_open(struct node **out, const struct node_config *config,
 	      struct err *err)
 {
-	char host[ADDRESS_MAX];
-	char port[ADDRESS_PORT_MAX];
 	struct node *node;
-	int rv = address_split(config->advertise, host, port);
+	int rv;
 
-	if (rv != 0) {
+	if (!address_is_valid(config->advertise)) {
 		err_set(err, ERR_EXIT_USAGE, "%.200s: is not HOST:PORT",
 			config->advertise);
-		return rv;
+		return -EINVAL;
 	}
 	node = check_calloc(1, sizeof(*node));
 	err_set(err, ERR_EXIT_FAILURE, "%s: cannot be opened",

@@ -41,293 +41,258 @@ _Static_assert(COMPACTION_INTERVAL_BYTES / THROTTLE_LAGGING_RATE <
 		       COMPACTION_BURST_MS,
 	       "a burst must outlast an interval at the throttled write rate");
 
-void compaction_init(struct compaction *compaction,
+void compaction_init(struct compaction *c,
 		     const struct compaction_config *config)
 {
-	memset(compaction, 0, sizeof(*compaction));
-	compaction->config = *config;
+	memset(c, 0, sizeof(*c));
+	c->config = *config;
 	if (config->interval_bytes == 0) {
-		compaction->config.interval_bytes = COMPACTION_INTERVAL_BYTES;
+		c->config.interval_bytes = COMPACTION_INTERVAL_BYTES;
 	}
-	compaction->work.data = compaction;
-	compaction->reclaim_work.data = compaction;
-	compaction->reclaim_stop_work.data = compaction;
-	compaction->mode_work.data = compaction;
-	compaction->previous_index = store_applied_index(config->store);
+	c->previous_index = store_applied_index(config->store);
 }
 
-static void update_mode(struct compaction *compaction) ON_LOOP;
+static void update_mode(struct compaction *c) ON_LOOP;
 
-static void flush_work(uv_work_t *work)
+static uint64_t now_ms(const struct compaction *c)
 {
-	struct compaction *compaction = work->data;
-
-	compaction->rv = store_flush(compaction->config.store,
-				     &compaction->flushed_index);
+	return uv_now(&c->config.loop->uv);
 }
 
-static void compact_log(struct compaction *compaction) ON_LOOP
+static int flush_work(struct job *job)
 {
-	uint64_t index = compaction->flushed_index;
-	uint64_t keep_from = compaction->previous_index;
-	uint64_t retained =
-		compaction->config.retain_cb(compaction->config.ctx);
+	struct compaction *c = CONTAINER_OF(job, struct compaction, flush);
+
+	return store_flush(c->config.store, &c->flushed_index);
+}
+
+static void compact_log(struct compaction *c) ON_LOOP
+{
+	uint64_t index = c->flushed_index;
+	uint64_t keep_from = c->previous_index;
+	uint64_t retained = c->config.retain_cb(c->config.ctx);
 	uint64_t up_to = 0;
 	int rv;
 
 	if (retained != 0 && retained < index) {
 		index = retained;
 	}
-	if (index <= keep_from || *compaction->config.consensus == NULL) {
+	if (index <= keep_from || *c->config.consensus == NULL) {
 		return;
 	}
-	rv = consensus_compact(*compaction->config.consensus, index,
+	rv = consensus_compact(*c->config.consensus, index,
 			       (unsigned)(index - keep_from), &up_to,
-			       uv_now(&compaction->config.loop->uv));
+			       now_ms(c));
 	if (rv != 0) {
 		/* A snapshot is being installed. Retry next interval. */
 		return;
 	}
-	compaction->previous_index = index;
+	c->previous_index = index;
 	if (up_to != 0) {
-		log_compact(compaction->config.log, up_to);
+		log_compact(c->config.log, up_to);
 	}
-	logger_event(compaction->config.logger, LOGGER_DEBUG, "log-compacted",
+	logger_event(c->config.logger, LOGGER_DEBUG, "log-compacted",
 		     "flushed=%llu forgotten=%llu", (unsigned long long)index,
 		     (unsigned long long)up_to);
 }
 
-static void delay_work(struct compaction *compaction, uint64_t ms) ON_LOOP
+static void flush_done_cb(struct job *job, int rv) ON_LOOP
 {
-	compaction->wait_until_ms = uv_now(&compaction->config.loop->uv) + ms;
-}
+	struct compaction *c = CONTAINER_OF(job, struct compaction, flush);
 
-static void flush_done_cb(uv_work_t *work, int status)
-{
-	struct compaction *compaction = work->data;
-
-	assert_on_loop();
-	compaction->flushing = false;
-	if (compaction->closing || status != 0) {
+	if (c->closing) {
 		return;
 	}
-	if (compaction->rv == 0) {
-		compaction->logged_no_space = false;
-		compact_log(compaction);
-	} else if (compaction->rv == -ENOSPC) {
-		compaction->flush_due = true;
-		delay_work(compaction, COMPACTION_RETRY_MS);
-		if (!compaction->logged_no_space) {
-			logger_event(compaction->config.logger, LOGGER_WARNING,
+	if (rv == 0) {
+		c->logged_no_space = false;
+		compact_log(c);
+	} else if (rv == -ENOSPC) {
+		c->flush_due = true;
+		c->wait_until_ms = now_ms(c) + COMPACTION_RETRY_MS;
+		if (!c->logged_no_space) {
+			logger_event(c->config.logger, LOGGER_WARNING,
 				     "flush-failed", "reason=\"no space\"");
 		}
-		compaction->logged_no_space = true;
+		c->logged_no_space = true;
 	} else {
-		compaction->config.fault_cb(compaction->config.ctx,
-					    compaction->rv);
+		c->config.fault_cb(c->config.ctx, rv);
 	}
 }
 
-static void flush(struct compaction *compaction) ON_LOOP
+static void flush(struct compaction *c) ON_LOOP
 {
-	if (compaction->flushing || compaction->closing) {
+	if (c->flush.running || c->closing) {
 		return;
 	}
-	compaction->bytes = 0;
-	compaction->flushing = true;
-	CHECK(uv_queue_work(&compaction->config.loop->uv, &compaction->work,
-			    flush_work, flush_done_cb) == 0);
+	c->bytes = 0;
+	job_start(&c->flush, c->config.loop, flush_work, flush_done_cb);
 }
 
-static void detect_burst(struct compaction *compaction) ON_LOOP
+void compaction_committed(struct compaction *c, size_t bytes)
 {
-	uint64_t now_ms = uv_now(&compaction->config.loop->uv);
-
-	compaction->in_burst = now_ms < compaction->burst_until_ms;
-	compaction->burst_until_ms = now_ms + COMPACTION_BURST_MS;
-	if (compaction->in_burst) {
-		update_mode(compaction);
-	}
-}
-
-void compaction_committed(struct compaction *compaction, size_t bytes)
-{
-	compaction->bytes += bytes;
-	if (compaction->bytes >= compaction->config.interval_bytes) {
-		detect_burst(compaction);
-		flush(compaction);
+	c->bytes += bytes;
+	if (c->bytes >= c->config.interval_bytes) {
+		c->in_burst = now_ms(c) < c->burst_until_ms;
+		c->burst_until_ms = now_ms(c) + COMPACTION_BURST_MS;
+		if (c->in_burst) {
+			update_mode(c);
+		}
+		flush(c);
 	}
 }
 
 /* ---- Reclaiming space ------------------------------------------------- */
 
-static void reclaim_work(uv_work_t *work)
+static int reclaim_work(struct job *job)
 {
-	struct compaction *compaction = work->data;
-	struct store *store = compaction->config.store;
-	uint64_t threshold = compaction->reclaim_on_full
-				     ? COMPACTION_RECLAIM_BYTES_MIN
-				     : COMPACTION_REMOVED_BYTES_MIN;
-	bool is_wanted = compaction->removed ||
+	struct compaction *c = CONTAINER_OF(job, struct compaction, reclaim);
+	struct store *store = c->config.store;
+	uint64_t threshold = c->reclaim_on_full ? COMPACTION_RECLAIM_BYTES_MIN
+						: COMPACTION_REMOVED_BYTES_MIN;
+	bool is_wanted = c->has_deletions ||
 			 store_reclaimable(store) >
 				 threshold + store_disk_bytes(store) / 4;
 
 	if (is_wanted && store_reclaim(store)) {
-		compaction->removed = false;
+		c->has_deletions = false;
+	}
+	return 0;
+}
+
+static void reclaim_done_cb(struct job *job, int rv) ON_LOOP
+{
+	struct compaction *c = CONTAINER_OF(job, struct compaction, reclaim);
+
+	(void)rv;
+	if (!c->reclaim_due) {
+		c->reclaim_due = c->has_deletions && c->full;
+		c->wait_until_ms =
+			now_ms(c) + (c->reclaim_due ? COMPACTION_RETRY_MS
+						    : COMPACTION_RECLAIM_MS);
 	}
 }
 
-static void reclaim_done_cb(uv_work_t *work, int status)
+static void reclaim(struct compaction *c) ON_LOOP
 {
-	struct compaction *compaction = work->data;
-
-	(void)status; /* Never cancelled. */
-	assert_on_loop();
-	compaction->reclaiming = false;
-	if (!compaction->reclaim_due) {
-		compaction->reclaim_due =
-			compaction->removed && compaction->full;
-		delay_work(compaction, compaction->reclaim_due
-					       ? COMPACTION_RETRY_MS
-					       : COMPACTION_RECLAIM_MS);
-	}
-}
-
-static void reclaim(struct compaction *compaction) ON_LOOP
-{
-	compaction->reclaim_on_full = compaction->full;
-	compaction->removed = compaction->reclaim_due;
-	compaction->reclaim_due = false;
-	compaction->reclaiming = true;
-	CHECK(uv_queue_work(&compaction->config.loop->uv,
-			    &compaction->reclaim_work, reclaim_work,
-			    reclaim_done_cb) == 0);
+	c->reclaim_on_full = c->full;
+	c->has_deletions = c->reclaim_due;
+	c->reclaim_due = false;
+	job_start(&c->reclaim, c->config.loop, reclaim_work, reclaim_done_cb);
 }
 
 /*
  * Schedules a flush when the disk has just become full, and a flush and a
  * reclaim when usage has dropped since the last call.
  */
-static void schedule_when_full(struct compaction *compaction,
-			       uint64_t usage) ON_LOOP
+static void schedule_when_full(struct compaction *c, uint64_t usage) ON_LOOP
 {
-	if (!compaction->full) {
-		compaction->full = true;
-		compaction->flush_due = true;
-		compaction->reclaim_due = false;
-		compaction->wait_until_ms = 0;
-	} else if (usage < compaction->full_usage) {
-		compaction->flush_due = true;
-		compaction->reclaim_due = true;
-		compaction->wait_until_ms = 0;
+	if (!c->full) {
+		c->full = true;
+		c->flush_due = true;
+		c->reclaim_due = false;
+		c->wait_until_ms = 0;
+	} else if (usage < c->full_usage) {
+		c->flush_due = true;
+		c->reclaim_due = true;
+		c->wait_until_ms = 0;
 	}
-	compaction->full_usage = usage;
+	c->full_usage = usage;
 }
 
-static void mode_work(uv_work_t *work)
+static int mode_work(struct job *job)
 {
-	struct compaction *compaction = work->data;
+	struct compaction *c = CONTAINER_OF(job, struct compaction, set_mode);
 
-	store_set_auto_compaction(compaction->config.store, compaction->mode);
+	store_set_auto_compaction(c->config.store, c->mode);
+	return 0;
 }
 
-static void mode_done_cb(uv_work_t *work, int status)
+static void mode_done_cb(struct job *job, int rv) ON_LOOP
 {
-	struct compaction *compaction = work->data;
-
-	(void)status;
-	assert_on_loop();
-	compaction->setting_mode = false;
-	update_mode(compaction);
+	(void)rv;
+	update_mode(CONTAINER_OF(job, struct compaction, set_mode));
 }
 
 /*
  * Sets RocksDB's background compaction: off on a full disk, postponed during a
  * burst, and otherwise on.
  */
-static void update_mode(struct compaction *compaction)
+static void update_mode(struct compaction *c)
 {
 	enum store_auto_compaction wanted = STORE_COMPACT_ON;
 
-	if (compaction->full) {
+	if (c->full) {
 		wanted = STORE_COMPACT_OFF;
-	} else if (compaction->in_burst &&
-		   uv_now(&compaction->config.loop->uv) <
-			   compaction->burst_until_ms) {
+	} else if (c->in_burst && now_ms(c) < c->burst_until_ms) {
 		wanted = STORE_COMPACT_DEFERRED;
 	}
-	if (compaction->setting_mode || compaction->closing ||
-	    (compaction->mode_is_set && compaction->mode == wanted)) {
+	if (c->set_mode.running || c->closing ||
+	    (c->mode_is_set && c->mode == wanted)) {
 		return;
 	}
-	compaction->mode = wanted;
-	compaction->mode_is_set = true;
-	compaction->setting_mode = true;
-	CHECK(uv_queue_work(&compaction->config.loop->uv,
-			    &compaction->mode_work, mode_work,
-			    mode_done_cb) == 0);
+	c->mode = wanted;
+	c->mode_is_set = true;
+	job_start(&c->set_mode, c->config.loop, mode_work, mode_done_cb);
 }
 
-void compaction_disk_full(struct compaction *compaction, bool full)
+void compaction_disk_full(struct compaction *c, bool full)
 {
 	struct store_usage usage;
 
 	if (full) {
-		store_usage(compaction->config.store, &usage);
+		store_usage(c->config.store, &usage);
 		/* Orphan inodes are freed some time after their unlink. */
-		schedule_when_full(compaction,
-				   usage.bytes + usage.orphan_bytes);
-	} else if (compaction->full) {
-		compaction->full = false;
-		compaction->logged_no_space = false;
+		schedule_when_full(c, usage.bytes + usage.orphan_bytes);
+	} else if (c->full) {
+		c->full = false;
+		c->logged_no_space = false;
 	}
-	if (compaction->mode == STORE_COMPACT_ON &&
-	    store_throttle_rate(compaction->config.store) != 0) {
-		compaction->mode_is_set =
-			false; /* Refresh the throttle rate. */
+	if (c->mode == STORE_COMPACT_ON &&
+	    store_throttle_rate(c->config.store) != 0) {
+		c->mode_is_set = false; /* Refresh the throttle rate. */
 	}
-	update_mode(compaction);
-	if (compaction->flushing || compaction->closing ||
-	    (compaction->reclaiming && compaction->reclaim_on_full) ||
-	    uv_now(&compaction->config.loop->uv) < compaction->wait_until_ms) {
+	update_mode(c);
+	if (c->flush.running || c->closing ||
+	    (c->reclaim.running && c->reclaim_on_full) ||
+	    now_ms(c) < c->wait_until_ms) {
 		return;
 	}
-	if (compaction->flush_due) {
-		compaction->flush_due = false;
-		flush(compaction);
-	} else if (!compaction->reclaiming) {
-		reclaim(compaction);
+	if (c->flush_due) {
+		c->flush_due = false;
+		flush(c);
+	} else if (!c->reclaim.running) {
+		reclaim(c);
 	}
 }
 
-static void reclaim_stop_work(uv_work_t *work)
+static int reclaim_stop_work(struct job *job)
 {
-	struct compaction *compaction = work->data;
+	struct compaction *c =
+		CONTAINER_OF(job, struct compaction, stop_reclaim);
 
-	store_reclaim_stop(compaction->config.store);
+	store_reclaim_stop(c->config.store);
+	return 0;
 }
 
-static void reclaim_stopped_cb(uv_work_t *work, int status)
+static void reclaim_stopped_cb(struct job *job, int rv) ON_LOOP
 {
-	(void)work;
-	(void)status;
+	(void)job;
+	(void)rv;
 }
 
-void compaction_installed(struct compaction *compaction, uint64_t index)
+void compaction_installed(struct compaction *c, uint64_t index)
 {
-	compaction->previous_index = index;
-	compaction->bytes = 0;
-	compaction->mode_is_set = false;
-	update_mode(compaction);
+	c->previous_index = index;
+	c->bytes = 0;
+	c->mode_is_set = false;
+	update_mode(c);
 }
 
-void compaction_stop(struct compaction *compaction)
+void compaction_stop(struct compaction *c)
 {
-	compaction->closing = true;
-	if (compaction->reclaiming) {
-		CHECK(uv_queue_work(&compaction->config.loop->uv,
-				    &compaction->reclaim_stop_work,
-				    reclaim_stop_work,
-				    reclaim_stopped_cb) == 0);
+	c->closing = true;
+	if (c->reclaim.running) {
+		job_start(&c->stop_reclaim, c->config.loop, reclaim_stop_work,
+			  reclaim_stopped_cb);
 	}
 }

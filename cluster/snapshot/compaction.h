@@ -12,7 +12,7 @@
 #include <stdint.h>
 
 #include "cluster/log/log.h"
-#include "cluster/loop/loop.h"
+#include "cluster/loop/job.h"
 #include "cluster/raft/consensus.h"
 #include "store/base/logger.h"
 #include "store/store.h"
@@ -61,38 +61,32 @@ struct compaction {
 	struct compaction_config config;
 
 	/* Owned by the loop. */
-	uv_work_t work;
-	bool flushing;
+	struct job flush;
+	struct job reclaim;
+	struct job stop_reclaim;
+	struct job set_mode;
 	bool closing;
 	uint64_t bytes; /* Committed since the last flush began. */
 	/* The index last passed to consensus_compact(). */
 	uint64_t previous_index;
 	uint64_t burst_until_ms; /* An interval ending by then is in a burst. */
 	bool in_burst;           /* The last interval was part of a burst. */
-	uv_work_t reclaim_work;
-	uv_work_t reclaim_stop_work;
-	uv_work_t mode_work;
-	bool reclaiming;
-	bool setting_mode;
 	bool mode_is_set; /* `mode` has been set on the current database. */
 	bool full;        /* The last value passed to compaction_disk_full(). */
 	bool flush_due;
 	bool reclaim_due;
-	bool logged_no_space; /* A flush has logged its ENOSPC. */
-	/* Bytes stored at the last check of a full disk. */
-	uint64_t full_usage;
-	uint64_t wait_until_ms;
+	bool logged_no_space;   /* A flush has logged its ENOSPC. */
+	uint64_t full_usage;    /* Bytes stored when last checked while full. */
+	uint64_t wait_until_ms; /* No periodic flush or reclaim before this. */
 
-	/* Owned by the worker thread while `flushing`. */
+	/* Owned by the worker thread while `flush` runs. */
 	uint64_t flushed_index;
-	int rv;
 
-	/* Owned by the worker thread while `reclaiming`. */
+	/* Owned by the worker thread while `reclaim` runs. */
 	bool reclaim_on_full; /* This reclaim started on a full disk. */
-	/* Data deleted on a full disk is not reclaimed yet. */
-	bool removed;
+	bool has_deletions;   /* Made on a full disk, and not yet reclaimed. */
 
-	/* RocksDB's background compaction. Constant while `setting_mode`. */
+	/* RocksDB's background compaction. Constant while `set_mode` runs. */
 	enum store_auto_compaction mode;
 };
 

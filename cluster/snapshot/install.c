@@ -193,7 +193,7 @@ static ON_LOOP void try_begin(struct install *install)
 	struct replica *r = install->replica;
 
 	/* Only one job at a time may flush the database or write `current`. */
-	if (!install->pending || install->compaction->flushing ||
+	if (!install->pending || install->compaction->flush.running ||
 	    install->record_job.running || r->phase == REPLICA_INSTALLING) {
 		return;
 	}

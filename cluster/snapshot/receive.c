@@ -17,6 +17,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <utlist.h>
+
 #include "cluster/disk/file.h"
 #include "cluster/snapshot/receive.h"
 #include "store/base/check.h"
@@ -29,12 +31,18 @@ enum {
 
 /* A queued BEGIN, FILE, CHUNK or END. */
 struct snapshot_frame {
+	struct snapshot_frame *prev;
 	struct snapshot_frame *next;
 	enum wire_type type;
 	char name[WIRE_SNAPSHOT_NAME_MAX];
 	size_t len;
 	uint8_t bytes[];
 };
+
+static struct snapshot_receiver *receiver_of(struct job *job)
+{
+	return CONTAINER_OF(job, struct snapshot_receiver, job);
+}
 
 /* ---- Worker thread ---------------------------------------------------- */
 
@@ -68,16 +76,11 @@ static int begin_dir(struct snapshot_receiver *r)
 /* Accepts only names like RocksDB's: no path and no leading dot. */
 static bool is_file_name(const char *name)
 {
-	size_t i;
+	size_t len = strspn(name, "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+				  "abcdefghijklmnopqrstuvwxyz0123456789-_.");
 
-	for (i = 0; name[i] != '\0'; i++) {
-		if (strchr("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxy"
-			   "z0123456789-_.",
-			   name[i]) == NULL) {
-			return false;
-		}
-	}
-	return i > 0 && name[0] != '.' && i < WIRE_SNAPSHOT_NAME_MAX;
+	return name[len] == '\0' && len > 0 && len < WIRE_SNAPSHOT_NAME_MAX &&
+	       name[0] != '.';
 }
 
 static int begin_file(struct snapshot_receiver *r, const char *name)
@@ -114,6 +117,7 @@ static int finish_dir(struct snapshot_receiver *r)
 	char inside[DATADIR_PATH_MAX + 8];
 	int rv = close_file(r);
 
+	/* Any path inside the directory makes file_sync_parent() sync it. */
 	(void)snprintf(inside, sizeof(inside), "%s/x", r->dir);
 	if (rv == 0) {
 		rv = file_sync_parent(inside);
@@ -140,24 +144,26 @@ static int write_frame(struct snapshot_receiver *r,
 	}
 }
 
-static void write_work(uv_work_t *work)
+static int write_work(struct job *job)
 {
-	struct snapshot_receiver *r = work->data;
+	struct snapshot_receiver *r = receiver_of(job);
 	struct snapshot_frame *frame;
+	int rv = 0;
 
 	while ((frame = r->batch) != NULL) {
 		r->batch = frame->next;
-		if (r->rv == 0) {
-			r->rv = write_frame(r, frame);
+		if (rv == 0) {
+			rv = write_frame(r, frame);
 		}
 		free(frame);
 	}
+	return rv;
 }
 
 /* Verifies the next VERIFY_BYTES of the received database. */
-static void verify_work(uv_work_t *work)
+static int verify_work(struct job *job)
 {
-	struct snapshot_receiver *r = work->data;
+	struct snapshot_receiver *r = receiver_of(job);
 	int rv = 0;
 
 	if (r->verify == NULL) {
@@ -171,28 +177,20 @@ static void verify_work(uv_work_t *work)
 		store_verify_close(r->verify);
 		r->verify = NULL;
 	}
-	r->rv = rv < 0 ? rv : 0;
+	return rv < 0 ? rv : 0;
 }
 
-static void abandon_work(uv_work_t *work)
+static int abandon_work(struct job *job)
 {
-	struct snapshot_receiver *r = work->data;
+	struct snapshot_receiver *r = receiver_of(job);
 
 	store_verify_close(r->verify);
 	r->verify = NULL;
 	(void)close_file(r);
-	(void)datadir_remove_db(r->dir); /* Also removed at startup. */
+	return datadir_remove_db(r->dir);
 }
 
 /* ---- Loop ------------------------------------------------------------- */
-
-static void queue_work(struct snapshot_receiver *r, uv_work_cb work_cb,
-		       uv_after_work_cb done_cb)
-{
-	r->working = true;
-	CHECK(uv_queue_work(&r->config.loop->uv, &r->work, work_cb, done_cb) ==
-	      0);
-}
 
 static void start_writing(struct snapshot_receiver *r) ON_LOOP;
 
@@ -204,7 +202,6 @@ static void free_queue(struct snapshot_receiver *r)
 		r->queue = frame->next;
 		free(frame);
 	}
-	r->queue_end = &r->queue;
 	r->queue_bytes = 0;
 }
 
@@ -227,73 +224,62 @@ static void send_ack(struct snapshot_receiver *r, uint64_t size) ON_LOOP
 	}
 }
 
-static void abandon_done_cb(uv_work_t *work, int status)
+static void abandon_done_cb(struct job *job, int rv) ON_LOOP
 {
-	struct snapshot_receiver *r = work->data;
-
-	assert_on_loop();
-	(void)status;
-	r->working = false;
-	r->active = false;
+	(void)rv; /* A leftover directory is removed at the next start. */
+	receiver_of(job)->active = false;
 }
 
 static void abandon(struct snapshot_receiver *r, int rv) ON_LOOP
 {
 	free_queue(r);
 	r->aborted = true;
-	if (r->working) {
+	if (r->job.running) {
 		return;
 	}
 	logger_event(r->config.logger, LOGGER_WARNING, "checkpoint-abandoned",
 		     "peer=%016llx reason=\"%s\"", (unsigned long long)r->peer,
 		     strerror(-rv));
-	queue_work(r, abandon_work, abandon_done_cb);
+	job_start(&r->job, r->config.loop, abandon_work, abandon_done_cb);
 }
 
-static void fail_transfer(struct snapshot_receiver *r,
-			  uint64_t ack_size) ON_LOOP
+static void fail_transfer(struct snapshot_receiver *r, uint64_t ack_size,
+			  int rv) ON_LOOP
 {
 	send_ack(r, ack_size);
-	abandon(r, r->rv != 0 ? r->rv : -ECONNRESET);
+	abandon(r, rv != 0 ? rv : -ECONNRESET);
 }
 
-static void verify_done_cb(uv_work_t *work, int status) ON_LOOP
+static void verify_done_cb(struct job *job, int rv) ON_LOOP
 {
-	struct snapshot_receiver *r = work->data;
+	struct snapshot_receiver *r = receiver_of(job);
 
-	assert_on_loop();
-	(void)status;
-	r->working = false;
-	if (r->rv == -EBADMSG || r->rv == -EOPNOTSUPP) {
+	if (rv == -EBADMSG || rv == -EOPNOTSUPP) {
 		logger_event(r->config.logger, LOGGER_ERROR,
-			     r->rv == -EBADMSG ? "checkpoint-damaged"
-					       : "checkpoint-unsupported",
+			     rv == -EBADMSG ? "checkpoint-damaged"
+					    : "checkpoint-unsupported",
 			     "peer=%016llx reason=\"%s\"",
 			     (unsigned long long)r->peer, r->err.text);
-		fail_transfer(r, WIRE_ACK_CORRUPT);
-	} else if (r->aborted || r->closing || r->rv != 0) {
-		fail_transfer(r, WIRE_ACK_END);
+		fail_transfer(r, WIRE_ACK_CORRUPT, rv);
+	} else if (r->aborted || r->closing || rv != 0) {
+		fail_transfer(r, WIRE_ACK_END, rv);
 	} else if (!r->verified) {
 		send_ack(r, r->written); /* Prevents the sender's timeout. */
-		queue_work(r, verify_work, verify_done_cb);
+		job_start(&r->job, r->config.loop, verify_work, verify_done_cb);
 	} else {
 		r->installing = true;
-		r->working = true; /* Until the installation ends. */
 		r->config.received_cb(r->config.ctx);
 	}
 }
 
-static void write_done_cb(uv_work_t *work, int status)
+static void write_done_cb(struct job *job, int rv) ON_LOOP
 {
-	struct snapshot_receiver *r = work->data;
+	struct snapshot_receiver *r = receiver_of(job);
 
-	assert_on_loop();
-	(void)status;
-	r->working = false;
-	if (r->aborted || r->closing || r->rv != 0) {
-		fail_transfer(r, WIRE_ACK_END);
+	if (r->aborted || r->closing || rv != 0) {
+		fail_transfer(r, WIRE_ACK_END, rv);
 	} else if (r->complete) {
-		queue_work(r, verify_work, verify_done_cb);
+		job_start(&r->job, r->config.loop, verify_work, verify_done_cb);
 	} else {
 		send_ack(r, r->written);
 		start_writing(r);
@@ -302,20 +288,18 @@ static void write_done_cb(uv_work_t *work, int status)
 
 static void start_writing(struct snapshot_receiver *r)
 {
-	if (r->working || r->queue == NULL) {
+	if (r->job.running || r->queue == NULL) {
 		return;
 	}
 	r->batch = r->queue;
 	r->queue = NULL;
-	r->queue_end = &r->queue;
 	r->queue_bytes = 0;
-	queue_work(r, write_work, write_done_cb);
+	job_start(&r->job, r->config.loop, write_work, write_done_cb);
 }
 
 void snapshot_receiver_installed(struct snapshot_receiver *r, int rv)
 {
 	send_ack(r, WIRE_ACK_END);
-	r->working = false;
 	if (rv != 0) {
 		abandon(r, rv);
 	} else {
@@ -337,8 +321,7 @@ static void enqueue(struct snapshot_receiver *r,
 		/* is_file_name() has checked that it fits. */
 		memcpy(frame->name, m->snapshot.name, sizeof(frame->name) - 1);
 	}
-	*r->queue_end = frame;
-	r->queue_end = &frame->next;
+	DL_APPEND(r->queue, frame);
 	r->queue_bytes += sizeof(*frame) + len;
 	start_writing(r);
 }
@@ -367,7 +350,6 @@ static void on_begin(struct snapshot_receiver *r, const struct peer *peer,
 	r->installing = false;
 	r->complete = false;
 	r->verified = false;
-	r->rv = 0;
 	r->fd = -1;
 	r->written = 0;
 	datadir_next_db(r->config.datadir, r->dir);
@@ -414,8 +396,6 @@ void snapshot_receiver_init(struct snapshot_receiver *r,
 {
 	memset(r, 0, sizeof(*r));
 	r->config = *config;
-	r->work.data = r;
-	r->queue_end = &r->queue;
 	r->fd = -1;
 }
 

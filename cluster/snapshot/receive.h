@@ -8,8 +8,6 @@
  *
  * One snapshot is received at a time. The directory of a failed transfer is
  * removed.
- *
- * Thread: loop. File I/O runs on worker threads.
  */
 #pragma once
 
@@ -18,7 +16,7 @@
 #include <stdint.h>
 
 #include "cluster/disk/datadir.h"
-#include "cluster/loop/loop.h"
+#include "cluster/loop/job.h"
 #include "cluster/net/peer.h"
 #include "store/base/logger.h"
 #include "store/fsck/verify.h"
@@ -50,15 +48,13 @@ struct snapshot_receiver {
 	uint64_t epoch;
 	uint64_t stream;
 	struct snapshot_frame *queue; /* Frames that wait for the worker. */
-	struct snapshot_frame **queue_end;
 	size_t queue_bytes;
-	uv_work_t work;
-	bool working;
+	struct job job;
 	bool aborted;    /* Remove the directory when the worker returns. */
 	bool ended;      /* END has arrived, so later frames are ignored. */
 	bool installing; /* received_cb has been called. */
 
-	/* Owned by the worker thread while `working`. */
+	/* Owned by the worker thread while the job runs. */
 	struct snapshot_frame *batch; /* The frames being written. */
 	char dir[DATADIR_PATH_MAX];
 	int fd;
@@ -68,7 +64,6 @@ struct snapshot_receiver {
 	struct store_verify *verify;
 	bool verified;
 	struct err err; /* Why verification failed. */
-	int rv;
 };
 
 void snapshot_receiver_init(

@@ -25,17 +25,14 @@
 
 enum { TICK_MS = 1000 };
 
+static struct snapshot_sender *sender_of(struct job *job)
+{
+	return CONTAINER_OF(job, struct snapshot_sender, job);
+}
+
 static uint64_t now_ms(const struct snapshot_sender *s)
 {
 	return uv_now(&s->config.loop->uv);
-}
-
-static void queue_work(struct snapshot_sender *s, uv_work_cb work_cb,
-		       uv_after_work_cb done_cb)
-{
-	s->working = true;
-	CHECK(uv_queue_work(&s->config.loop->uv, &s->work, work_cb, done_cb) ==
-	      0);
 }
 
 /* ---- Worker thread ---------------------------------------------------- */
@@ -86,47 +83,48 @@ static int list_files(struct snapshot_sender *s)
 	return rv;
 }
 
-static void checkpoint_work(uv_work_t *work)
+static int checkpoint_work(struct job *job)
 {
-	struct snapshot_sender *s = work->data;
+	struct snapshot_sender *s = sender_of(job);
+	int rv = store_checkpoint(s->config.store, &s->dir_fd, &s->index);
 
-	s->rv = store_checkpoint(s->config.store, &s->dir_fd, &s->index);
-	if (s->rv == 0) {
-		s->rv = list_files(s);
-	}
+	return rv != 0 ? rv : list_files(s);
 }
 
 /* Reads the next chunk, opening the next file if none is open. */
-static void read_work(uv_work_t *work)
+static int read_work(struct job *job)
 {
-	struct snapshot_sender *s = work->data;
+	struct snapshot_sender *s = sender_of(job);
 	ssize_t n;
 
 	s->chunk_len = 0;
-	s->rv = 0;
 	if (s->fd < 0) {
 		s->fd = openat(s->dir_fd, s->files[s->next_file].name,
 			       O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
 		if (s->fd < 0) {
-			s->rv = -errno;
-			return;
+			return -errno;
 		}
 	}
 	if (s->left == 0) {
-		return;
+		return 0;
 	}
 	n = read(s->fd, s->chunk,
 		 s->left < WIRE_CHUNK_MAX ? (size_t)s->left : WIRE_CHUNK_MAX);
 	if (n <= 0) {
-		s->rv = n < 0 ? -errno : -EBADMSG;
-		return;
+		return n < 0 ? -errno : -EBADMSG;
 	}
 	s->chunk_len = (size_t)n;
+	return 0;
 }
 
-static void clean_work(uv_work_t *work)
+static int verify_work(struct job *job)
 {
-	struct snapshot_sender *s = work->data;
+	return store_verify_checkpoint(sender_of(job)->config.store);
+}
+
+static int clean_work(struct job *job)
+{
+	struct snapshot_sender *s = sender_of(job);
 
 	if (s->fd >= 0) {
 		(void)close(s->fd);
@@ -135,24 +133,23 @@ static void clean_work(uv_work_t *work)
 		(void)close(s->dir_fd);
 	}
 	store_checkpoint_end(s->config.store);
+	return 0;
 }
 
 /* ---- Loop ------------------------------------------------------------- */
 
 static void send_more(struct snapshot_sender *s) ON_LOOP;
 
-static void clean_done_cb(uv_work_t *work, int status)
+static void clean_done_cb(struct job *job, int rv) ON_LOOP
 {
-	struct snapshot_sender *s = work->data;
+	struct snapshot_sender *s = sender_of(job);
 
-	assert_on_loop();
-	(void)status; /* Never cancelled. */
+	(void)rv;
 	free(s->files);
 	free(s->chunk);
 	s->files = NULL;
 	s->chunk = NULL;
 	s->n_files = 0;
-	s->working = false;
 	s->phase = SENDER_IDLE;
 	s->peer = 0;
 }
@@ -161,9 +158,7 @@ static void clean_done_cb(uv_work_t *work, int status)
 static const struct snapshot_pause *find_pause(const struct snapshot_sender *s,
 					       uint64_t peer, uint64_t epoch)
 {
-	size_t i;
-
-	for (i = 0; i < ARRAY_SIZE(s->pauses); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(s->pauses); i++) {
 		if (s->pauses[i].peer == peer && s->pauses[i].epoch == epoch) {
 			return &s->pauses[i];
 		}
@@ -176,13 +171,12 @@ static void begin_pause(struct snapshot_sender *s) ON_LOOP
 	const struct snapshot_pause *last = find_pause(s, s->peer, s->epoch);
 	size_t at = last == NULL ? 0 : (size_t)(last - s->pauses);
 	uint64_t declined_at = s->declined_at;
-	size_t i;
 
 	if (last != NULL && last->declined_at > declined_at) {
 		declined_at = last->declined_at;
 	}
 	/* Without an existing record, reuse the one that expires first. */
-	for (i = 1; last == NULL && i < ARRAY_SIZE(s->pauses); i++) {
+	for (size_t i = 1; last == NULL && i < ARRAY_SIZE(s->pauses); i++) {
 		if (s->pauses[i].until_ms < s->pauses[at].until_ms) {
 			at = i;
 		}
@@ -201,7 +195,7 @@ static void end_transfer(struct snapshot_sender *s, int rv) ON_LOOP
 	if (s->phase == SENDER_IDLE || s->phase == SENDER_CLEANING) {
 		return;
 	}
-	if (s->working) {
+	if (s->job.running) {
 		s->aborted = true;
 		return;
 	}
@@ -217,7 +211,7 @@ static void end_transfer(struct snapshot_sender *s, int rv) ON_LOOP
 	}
 	begin_pause(s);
 	s->phase = SENDER_CLEANING;
-	queue_work(s, clean_work, clean_done_cb);
+	job_start(&s->job, s->config.loop, clean_work, clean_done_cb);
 }
 
 /* Returns false if the transfer's connection was lost or replaced. */
@@ -242,22 +236,16 @@ static bool send_header(struct snapshot_sender *s, enum wire_type type,
 	return send_frame(s, &m);
 }
 
-static void read_done_cb(uv_work_t *work, int status)
+static void read_done_cb(struct job *job, int rv) ON_LOOP
 {
-	struct snapshot_sender *s = work->data;
+	struct snapshot_sender *s = sender_of(job);
 	struct wire_message m = {.type = WIRE_SNAPSHOT_CHUNK,
 				 .data = s->chunk,
 				 .data_len = s->chunk_len};
 
-	assert_on_loop();
-	(void)status;
-	s->working = false;
-	if (s->aborted || s->closing || s->rv != 0) {
-		end_transfer(s, s->rv != 0 ? s->rv : -ECONNRESET);
-		return;
-	}
-	if (s->chunk_len > 0 && !send_frame(s, &m)) {
-		end_transfer(s, -ECONNRESET);
+	if (s->aborted || s->closing || rv != 0 ||
+	    (s->chunk_len > 0 && !send_frame(s, &m))) {
+		end_transfer(s, rv != 0 ? rv : -ECONNRESET);
 		return;
 	}
 	s->sent += s->chunk_len;
@@ -297,7 +285,7 @@ static void send_more(struct snapshot_sender *s)
 {
 	uint64_t wait_ms = rate_delay_ms(s);
 
-	if (s->phase != SENDER_STREAMING || s->working) {
+	if (s->phase != SENDER_STREAMING || s->job.running) {
 		return;
 	}
 	CHECK(uv_timer_start(&s->timer, timer_cb,
@@ -320,26 +308,18 @@ static void send_more(struct snapshot_sender *s)
 			return;
 		}
 	}
-	queue_work(s, read_work, read_done_cb);
+	job_start(&s->job, s->config.loop, read_work, read_done_cb);
 }
 
-/* A peer that was removed meanwhile would not find itself in the snapshot. */
-static bool is_member(const struct snapshot_sender *s, uint64_t id) ON_LOOP
+static void checkpoint_done_cb(struct job *job, int rv) ON_LOOP
 {
-	const struct peer *peer = peers_find(s->config.peers, id);
+	struct snapshot_sender *s = sender_of(job);
+	const struct peer *peer = peers_find(s->config.peers, s->peer);
 
-	return peer != NULL && peer->is_member;
-}
-
-static void checkpoint_done_cb(uv_work_t *work, int status)
-{
-	struct snapshot_sender *s = work->data;
-
-	assert_on_loop();
-	(void)status;
-	s->working = false;
-	if (s->aborted || s->closing || s->rv != 0 || !is_member(s, s->peer)) {
-		end_transfer(s, s->rv != 0 ? s->rv : -ECONNRESET);
+	/* A peer removed meanwhile would not find itself in the snapshot. */
+	if (s->aborted || s->closing || rv != 0 || peer == NULL ||
+	    !peer->is_member) {
+		end_transfer(s, rv != 0 ? rv : -ECONNRESET);
 		return;
 	}
 	s->phase = SENDER_STREAMING;
@@ -384,28 +364,18 @@ void snapshot_sender_start(struct snapshot_sender *s, uint64_t peer)
 	s->chunk = check_malloc(WIRE_CHUNK_MAX);
 	logger_event(s->config.logger, LOGGER_INFO, "checkpoint-begun",
 		     "peer=%016llx", (unsigned long long)peer);
-	queue_work(s, checkpoint_work, checkpoint_done_cb);
+	job_start(&s->job, s->config.loop, checkpoint_work, checkpoint_done_cb);
 }
 
-static void verify_work(uv_work_t *work)
+static void verify_done_cb(struct job *job, int rv) ON_LOOP
 {
-	struct snapshot_sender *s = work->data;
+	struct snapshot_sender *s = sender_of(job);
 
-	s->rv = store_verify_checkpoint(s->config.store);
-}
-
-static void verify_done_cb(uv_work_t *work, int status)
-{
-	struct snapshot_sender *s = work->data;
-
-	assert_on_loop();
-	(void)status;
-	s->working = false;
 	logger_event(s->config.logger, LOGGER_WARNING, "checkpoint-checked",
 		     "peer=%016llx here=\"%s\"", (unsigned long long)s->peer,
-		     s->rv == 0 ? "intact" : strerror(-s->rv));
-	if (s->rv == -EBADMSG) {
-		s->config.corrupt_cb(s->config.ctx, s->rv);
+		     rv == 0 ? "undamaged" : strerror(-rv));
+	if (rv == -EBADMSG) {
+		s->config.corrupt_cb(s->config.ctx, rv);
 	}
 	end_transfer(s, -EBADMSG);
 }
@@ -420,7 +390,7 @@ static void start_verifying(struct snapshot_sender *s) ON_LOOP
 	}
 	(void)uv_timer_stop(&s->timer);
 	s->phase = SENDER_VERIFYING;
-	queue_work(s, verify_work, verify_done_cb);
+	job_start(&s->job, s->config.loop, verify_work, verify_done_cb);
 }
 
 void snapshot_sender_on_ack(struct snapshot_sender *s, const struct peer *peer,
@@ -450,26 +420,16 @@ void snapshot_sender_on_ack(struct snapshot_sender *s, const struct peer *peer,
 	}
 }
 
-static uint64_t retained_for_transfer(const struct snapshot_sender *s)
-{
-	switch (s->phase) {
-	case SENDER_STREAMING:
-	case SENDER_AWAITING_ACK:
-		return s->index;
-	case SENDER_CHECKPOINTING:
-		return s->start_index;
-	case SENDER_IDLE:
-	case SENDER_VERIFYING:
-	case SENDER_CLEANING:
-		break;
-	}
-	return 0;
-}
-
 uint64_t snapshot_sender_retained_index(const struct snapshot_sender *s)
 {
-	uint64_t retained = retained_for_transfer(s);
+	uint64_t retained = 0;
 
+	if (s->phase == SENDER_CHECKPOINTING) {
+		retained = s->start_index;
+	} else if (s->phase == SENDER_STREAMING ||
+		   s->phase == SENDER_AWAITING_ACK) {
+		retained = s->index;
+	}
 	if (s->follower == 0 ||
 	    (retained != 0 && retained < s->follower_index)) {
 		return retained;
@@ -516,7 +476,6 @@ void snapshot_sender_init(struct snapshot_sender *s,
 {
 	memset(s, 0, sizeof(*s));
 	s->config = *config;
-	s->work.data = s;
 	CHECK(uv_timer_init(&config->loop->uv, &s->timer) == 0);
 	s->timer.data = s;
 }

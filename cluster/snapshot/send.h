@@ -18,8 +18,6 @@
  * bounds the memory on both sides and the delay of Raft messages on the same
  * connection. The rate is limited to SNAPSHOT_SEND_RATE. Losing the connection
  * ends the transfer, and Raft then asks for a new one.
- *
- * Thread: loop. File I/O runs on worker threads.
  */
 #pragma once
 
@@ -27,7 +25,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "cluster/loop/loop.h"
+#include "cluster/loop/job.h"
 #include "cluster/net/peer.h"
 #include "store/base/logger.h"
 #include "store/store.h"
@@ -69,8 +67,7 @@ struct snapshot_pause {
 	uint64_t peer;
 	uint64_t epoch;
 	uint64_t until_ms;
-	uint64_t
-		declined_at; /* The maximum over this connection's transfers. */
+	uint64_t declined_at; /* The maximum on this connection. */
 };
 
 struct snapshot_sender {
@@ -101,14 +98,12 @@ struct snapshot_sender {
 	uint64_t declined_at; /* `sent` when the receiver declined, or 0. */
 	uint64_t began_ms;
 	uint64_t last_ack_ms;
-	uv_work_t work;
-	bool working;
+	struct job job;
 	bool aborted; /* End the transfer when the worker returns. */
 
-	/* Owned by the worker thread while `working`. */
+	/* Owned by the worker thread while the job runs. */
 	uint8_t *chunk;
 	size_t chunk_len;
-	int rv;
 };
 
 void snapshot_sender_init(struct snapshot_sender *s,

@@ -1,9 +1,4 @@
-/*
- * Parses the arguments that mount(8) passes to mount.huffleraft, and maps the
- * daemon's exit statuses to those that mount(8) expects.
- *
- * Thread: main, before other threads exist.
- */
+/* The arguments and exit statuses of a mount(8) helper; see mount_helper.h. */
 #include "fs/config/mount_helper.h"
 
 #include <errno.h>
@@ -20,18 +15,6 @@ bool mount_helper_is_invoked(const char *argv0)
 	const char *name = slash == NULL ? argv0 : slash + 1;
 
 	return strncmp(name, "mount.", strlen("mount.")) == 0;
-}
-
-static int add_options(struct mount_helper *helper, const char *text,
-		       struct err *err)
-{
-	if (helper->options_n == MOUNT_HELPER_OPTIONS_MAX) {
-		err_set(err, ERR_EXIT_USAGE,
-			"too many -o options; join them with commas");
-		return -EINVAL;
-	}
-	helper->options[helper->options_n++] = text;
-	return 0;
 }
 
 static int read_option(struct mount_helper *helper, int letter, struct err *err)
@@ -53,7 +36,13 @@ static int read_option(struct mount_helper *helper, int letter, struct err *err)
 		helper->namespace = optarg;
 		return 0;
 	case 'o':
-		return add_options(helper, optarg, err);
+		if (helper->options_n == MOUNT_HELPER_OPTIONS_MAX) {
+			err_set(err, ERR_EXIT_USAGE,
+				"too many -o options; join them with commas");
+			return -EINVAL;
+		}
+		helper->options[helper->options_n++] = optarg;
+		return 0;
 	case ':':
 		err_set(err, ERR_EXIT_USAGE, "-%c: the value is missing",
 			optopt);
@@ -69,15 +58,13 @@ int mount_helper_parse(struct mount_helper *out, int argc, char **argv,
 {
 	struct mount_helper helper = {0};
 	int letter;
-	int rv = 0;
 
 	opterr = 0;
 	optind = 0; /* Restart getopt(). */
-	while (rv == 0 && (letter = getopt(argc, argv, ":sfnvN:o:t:")) != -1) {
-		rv = read_option(&helper, letter, err);
-	}
-	if (rv != 0) {
-		return rv;
+	while ((letter = getopt(argc, argv, ":sfnvN:o:t:")) != -1) {
+		if (read_option(&helper, letter, err) != 0) {
+			return -EINVAL;
+		}
 	}
 	if (argc - optind != 2) {
 		err_set(err, ERR_EXIT_USAGE,

@@ -3,13 +3,10 @@
  * mount(8) and fstab(5) allow (relatime, nofail, _netdev, user, x-*, an empty
  * one). This file therefore interprets every option itself, and builds a string
  * for libfuse from only those that libfuse understands.
- *
- * Thread: any.
  */
 #include "fs/config/mount_options.h"
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -37,45 +34,18 @@ static const struct flag_option flag_options[] = {
 	{"symfollow", 0, MOUNT_NO_SYMFOLLOW},
 	{"allow_other", MOUNT_ALLOW_OTHER, 0},
 	{"remount", MOUNT_REMOUNT, 0},
-
-	/* Always in effect. */
-	{"default_permissions", 0, 0},
-	{"nosuid", 0, 0},
-	{"nodev", 0, 0},
-	{"sync", 0, 0},
-	{"dirsync", 0, 0},
-
-	/* Accepted and ignored: mount(8) adds them, or they are harmless. */
-	{"suid", 0, 0},
-	{"dev", 0, 0},
-	{"async", 0, 0},
-	{"lazytime", 0, 0},
-	{"nolazytime", 0, 0},
-	{"diratime", 0, 0},
-	{"nodiratime", 0, 0},
-	{"norelatime", 0, 0},
-	{"nostrictatime", 0, 0},
-	{"defaults", 0, 0},
-	{"auto", 0, 0},
-	{"noauto", 0, 0},
-	{"nofail", 0, 0},
-	{"_netdev", 0, 0},
-	{"silent", 0, 0},
-	{"loud", 0, 0},
-	{"user", 0, 0},
-	{"nouser", 0, 0},
-	{"users", 0, 0},
-	{"nousers", 0, 0},
-	{"owner", 0, 0},
-	{"noowner", 0, 0},
-	{"group", 0, 0},
-	{"nogroup", 0, 0},
-	{"mand", 0, 0},
-	{"nomand", 0, 0},
-	{"iversion", 0, 0},
-	{"noiversion", 0, 0},
-	{"seclabel", 0, 0},
 };
+
+/* Options without a value that are accepted and change nothing. */
+static const char *const ignored_options[] = {
+	/* Always in effect. */
+	"default_permissions", "nosuid", "nodev", "sync", "dirsync",
+	/* Added by mount(8), or harmless. */
+	"suid", "dev", "async", "lazytime", "nolazytime", "diratime",
+	"nodiratime", "norelatime", "nostrictatime", "defaults", "auto",
+	"noauto", "nofail", "_netdev", "silent", "loud", "user", "nouser",
+	"users", "nousers", "owner", "noowner", "group", "nogroup", "mand",
+	"nomand", "iversion", "noiversion", "seclabel"};
 
 static const char *const label_options[MOUNT_LABELS] = {
 	"context", "fscontext", "defcontext", "rootcontext"};
@@ -90,27 +60,18 @@ static const char *const ignored_prefixes[] = {
 
 static bool is_ignored(const char *option)
 {
-	size_t i;
-
-	for (i = 0; i < ARRAY_SIZE(ignored_prefixes); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(ignored_options); i++) {
+		if (strcmp(option, ignored_options[i]) == 0) {
+			return true;
+		}
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(ignored_prefixes); i++) {
 		if (strncmp(option, ignored_prefixes[i],
 			    strlen(ignored_prefixes[i])) == 0) {
 			return true;
 		}
 	}
 	return false;
-}
-
-static const struct flag_option *find_flag_option(const char *name)
-{
-	size_t i;
-
-	for (i = 0; i < ARRAY_SIZE(flag_options); i++) {
-		if (strcmp(flag_options[i].name, name) == 0) {
-			return &flag_options[i];
-		}
-	}
-	return NULL;
 }
 
 static int set_cache(struct mount_options *options, const char *value,
@@ -159,15 +120,17 @@ static int set_label(struct mount_options *options, const char *option,
 static int add_option(struct mount_options *options, const char *name,
 		      const char *value, const char *origin, struct err *err)
 {
-	const struct flag_option *option =
-		value == NULL ? find_flag_option(name) : NULL;
 	int rv = -ENOENT;
 
-	if (option != NULL) {
-		options->flags =
-			(options->flags & ~option->clear) | option->set;
-		options->given |= option->set | option->clear;
-		return 0;
+	for (size_t i = 0; value == NULL && i < ARRAY_SIZE(flag_options); i++) {
+		const struct flag_option *flag = &flag_options[i];
+
+		if (strcmp(name, flag->name) == 0) {
+			options->flags =
+				(options->flags & ~flag->clear) | flag->set;
+			options->given |= flag->set | flag->clear;
+			return 0;
+		}
 	}
 	for (size_t i = 0; i < MOUNT_LABELS; i++) {
 		if (strcmp(name, label_options[i]) == 0) {

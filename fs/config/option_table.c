@@ -1,9 +1,4 @@
-/*
- * The table of all daemon options, and the functions that look up, set and
- * print one of its rows.
- *
- * Thread: main, before other threads exist.
- */
+/* The daemon's options, and access to them by name; see option_table.h. */
 #include "fs/config/option_table.h"
 
 #include <ctype.h>
@@ -31,7 +26,6 @@ static const char *const kind_texts[] = {
 };
 
 #define OFFSET(name) offsetof(struct options, name)
-#define KIB          (UINT64_C(1) << 10)
 #define TIB          (UINT64_C(1) << 40)
 #define COUNT_MAX    (UINT64_C(1) << 30)
 #define SECONDS      UINT64_C(1000)
@@ -139,7 +133,6 @@ const struct option_spec option_table[] = {
 	 .argument = "SIZE",
 	 .offset = OFFSET(quota_bytes),
 	 .default_value = "8GiB",
-	 .min = 0,
 	 .max = 1024 * TIB,
 	 .range = "0 to 1024TiB",
 	 .help = "maximum size of all files together (ENOSPC);\n"
@@ -149,7 +142,6 @@ const struct option_spec option_table[] = {
 	 .argument = "N",
 	 .offset = OFFSET(inodes_max),
 	 .default_value = "1M",
-	 .min = 0,
 	 .max = COUNT_MAX,
 	 .range = "0 to 1G",
 	 .help = "maximum number of files, directories and links\n"
@@ -159,7 +151,6 @@ const struct option_spec option_table[] = {
 	 .argument = "SIZE",
 	 .offset = OFFSET(disk_reserve_bytes),
 	 .default_value = "64MiB",
-	 .min = 0,
 	 .max = 1024 * TIB,
 	 .range = "0 to 1024TiB",
 	 .help = "free disk space below which writes fail with\n"
@@ -228,12 +219,10 @@ static bool is_spelling_of(const char *text, const char *name)
 
 const struct option_spec *option_table_find(const char *name)
 {
-	size_t i;
-
 	if (strncmp(name, "--", 2) == 0) {
 		name += 2;
 	}
-	for (i = 0; i < OPTION_TABLE_LEN; i++) {
+	for (size_t i = 0; i < OPTION_TABLE_LEN; i++) {
 		if (is_spelling_of(name, option_table[i].name)) {
 			return &option_table[i];
 		}
@@ -241,29 +230,22 @@ const struct option_spec *option_table_find(const char *name)
 	return NULL;
 }
 
-static bool is_uint64(const struct option_spec *spec)
-{
-	return spec->kind == KIND_SIZE || spec->kind == KIND_COUNT;
-}
-
 static int set_number(const struct option_spec *spec, const char *value,
 		      void *field)
 {
+	bool is_uint64 = spec->kind == KIND_SIZE || spec->kind == KIND_COUNT;
 	uint64_t number = 0;
-	int rv;
+	int rv = is_uint64 ? parse_size(value, &number)
+			   : parse_duration(value, spec->kind == KIND_TIMER,
+					    &number);
 
-	if (is_uint64(spec)) {
-		rv = parse_size(value, &number);
-	} else {
-		rv = parse_duration(value, spec->kind == KIND_TIMER, &number);
-	}
 	if (rv != 0) {
 		return rv;
 	}
 	if (number < spec->min || number > spec->max) {
 		return -ERANGE;
 	}
-	if (is_uint64(spec)) {
+	if (is_uint64) {
 		*(uint64_t *)field = number;
 	} else {
 		*(unsigned *)field = (unsigned)number;

@@ -6,6 +6,8 @@
  * OPTION_TABLE_LEN, and describe the option in docs/man/huffleraft.8.
  * tests/lint/options.sh checks that the manual and --help list the same
  * options.
+ *
+ * Thread: main, before other threads exist.
  */
 #pragma once
 
@@ -68,8 +70,8 @@ const struct option_spec *option_table_find(const char *name);
  * not be of KIND_MOUNT.
  * Errors: -EINVAL, with a message in `err` that begins with `origin`.
  */
-int option_table_set(const struct option_spec *d, const char *value,
+int option_table_set(const struct option_spec *spec, const char *value,
 		     const char *origin, struct options *out, struct err *err);
 
 /* Prints the option's --help entry on stdout. */
-void option_table_print(const struct option_spec *d);
+void option_table_print(const struct option_spec *spec);

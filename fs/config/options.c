@@ -13,8 +13,6 @@
  * The command line and the environment are read twice. The first pass looks
  * only for --help, --version and the path of the configuration file; the second
  * follows the file, so that it overrides it.
- *
- * Thread: main, before other threads exist.
  */
 #include "fs/config/options.h"
 
@@ -23,6 +21,7 @@
 #include <fcntl.h>
 #include <getopt.h>
 #include <limits.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -59,9 +58,17 @@ struct parser {
 typedef int (*visit_fn)(struct parser *p, const struct option_spec *spec,
 			const char *value, const char *origin);
 
-static int fail(struct parser *p, const char *origin, const char *message)
+/* Reports a usage error. Returns -EINVAL. */
+static int __attribute__((format(printf, 2, 3)))
+fail(struct parser *p, const char *format, ...)
 {
-	err_set(p->err, ERR_EXIT_USAGE, "%s: %s", origin, message);
+	char text[ERR_TEXT_MAX];
+	va_list args;
+
+	va_start(args, format);
+	(void)vsnprintf(text, sizeof(text), format, args);
+	va_end(args);
+	err_set(p->err, ERR_EXIT_USAGE, "%s", text);
 	return -EINVAL;
 }
 
@@ -99,7 +106,7 @@ static int add_addresses(struct parser *p, const struct option_spec *spec,
 	}
 	p->append_addresses = true;
 	if (n >= (int)sizeof(list)) {
-		return fail(p, origin, "the value is too long");
+		return fail(p, "%s: the value is too long", origin);
 	}
 	return option_table_set(spec, value, origin, &p->options, p->err);
 }
@@ -114,7 +121,7 @@ static int set_early_mount_option(void *ctx, const char *name,
 		return -ENOENT;
 	}
 	if (value == NULL) {
-		return fail(p, origin, "conf: the value is missing");
+		return fail(p, "%s: conf: the value is missing", origin);
 	}
 	return option_table_set(option_table_find("config"), value, origin,
 				&p->options, p->err);
@@ -136,7 +143,7 @@ static int set_mount_option(void *ctx, const char *name, const char *value,
 	}
 	(void)snprintf(where, sizeof(where), "%s: %s", origin, name);
 	if (value == NULL && spec->argument != NULL) {
-		return fail(p, where, "the value is missing");
+		return fail(p, "%s: the value is missing", where);
 	}
 	if (value == NULL) {
 		value = "true";
@@ -160,9 +167,7 @@ static int set_option(struct parser *p, const struct option_spec *spec,
 
 static void set_defaults(struct parser *p)
 {
-	size_t i;
-
-	for (i = 0; i < OPTION_TABLE_LEN; i++) {
+	for (size_t i = 0; i < OPTION_TABLE_LEN; i++) {
 		if (option_table[i].default_value != NULL) {
 			CHECK(set_option(p, &option_table[i],
 					 option_table[i].default_value,
@@ -183,12 +188,10 @@ enum { LONG_OPTION = 256 }; /* getopt_long() returns this plus the index. */
 
 static const struct option_spec *find_by_code(int code)
 {
-	size_t i;
-
 	if (code >= LONG_OPTION) {
 		return &option_table[code - LONG_OPTION];
 	}
-	for (i = 0; i < OPTION_TABLE_LEN; i++) {
+	for (size_t i = 0; i < OPTION_TABLE_LEN; i++) {
 		if (code != 0 && option_table[i].letter == code) {
 			return &option_table[i];
 		}
@@ -232,16 +235,14 @@ static int fail_argument(struct parser *p, int code, const char *argument)
 	const struct option_spec *spec = find_by_code(optopt);
 
 	if (spec != NULL) {
-		err_set(p->err, ERR_EXIT_USAGE, "--%s: %s", spec->name,
-			code == ':' ? "the value is missing"
-				    : "takes no value");
-	} else if (optopt != 0) {
-		err_set(p->err, ERR_EXIT_USAGE, "unknown option '-%c'", optopt);
-	} else {
-		err_set(p->err, ERR_EXIT_USAGE,
-			"unknown or ambiguous option '%s'", argument);
+		return fail(p, "--%s: %s", spec->name,
+			    code == ':' ? "the value is missing"
+					: "takes no value");
 	}
-	return -EINVAL;
+	if (optopt != 0) {
+		return fail(p, "unknown option '-%c'", optopt);
+	}
+	return fail(p, "unknown or ambiguous option '%s'", argument);
 }
 
 /* Calls visit() for each option in argv. */
@@ -298,14 +299,11 @@ static int set_early_option(struct parser *p, const struct option_spec *spec,
 static int read_mountpoint(struct parser *p, int argc, char **argv)
 {
 	if (optind >= argc) {
-		err_set(p->err, ERR_EXIT_USAGE, "MOUNTPOINT is missing");
-		return -EINVAL;
+		return fail(p, "MOUNTPOINT is missing");
 	}
 	if (optind + 1 < argc) {
-		err_set(p->err, ERR_EXIT_USAGE,
-			"unexpected argument '%s' after MOUNTPOINT",
-			argv[optind + 1]);
-		return -EINVAL;
+		return fail(p, "unexpected argument '%s' after MOUNTPOINT",
+			    argv[optind + 1]);
 	}
 	p->mountpoint = argv[optind];
 	return 0;
@@ -316,12 +314,10 @@ static int read_mountpoint(struct parser *p, int argc, char **argv)
 /* Builds an option's variable name: HUFFLERAFT_DATA_DIR for data-dir. */
 static void variable_name(const struct option_spec *spec, char out[KEY_MAX])
 {
-	size_t i;
-	int n;
+	int n = snprintf(out, KEY_MAX, "%s%s", ENVIRONMENT_PREFIX, spec->name);
 
-	n = snprintf(out, KEY_MAX, "%s%s", ENVIRONMENT_PREFIX, spec->name);
 	CHECK(n > 0 && n < KEY_MAX);
-	for (i = strlen(ENVIRONMENT_PREFIX); out[i] != '\0'; i++) {
+	for (size_t i = strlen(ENVIRONMENT_PREFIX); out[i] != '\0'; i++) {
 		out[i] = (char)toupper((unsigned char)out[i]);
 		if (out[i] == '-') {
 			out[i] = '_';
@@ -361,9 +357,8 @@ static int read_variable(struct parser *p, const char *variable, visit_fn visit)
 {
 	size_t len = strcspn(variable, "=");
 	char name[KEY_MAX];
-	size_t i;
 
-	for (i = 0; i < OPTION_TABLE_LEN; i++) {
+	for (size_t i = 0; i < OPTION_TABLE_LEN; i++) {
 		variable_name(&option_table[i], name);
 		if (option_table[i].scope != SCOPE_COMMAND_LINE &&
 		    strlen(name) == len && memcmp(name, variable, len) == 0 &&
@@ -375,27 +370,21 @@ static int read_variable(struct parser *p, const char *variable, visit_fn visit)
 	if (is_service_variable(variable, len)) {
 		return 0;
 	}
-	err_set(p->err, ERR_EXIT_USAGE, "unknown environment variable '%.*s'",
-		(int)len, variable);
-	return -EINVAL;
+	return fail(p, "unknown environment variable '%.*s'", (int)len,
+		    variable);
 }
 
 static int read_environment(struct parser *p, visit_fn visit)
 {
-	size_t i;
-	int rv;
+	size_t len = strlen(ENVIRONMENT_PREFIX);
+	int rv = 0;
 
-	for (i = 0; environ != NULL && environ[i] != NULL; i++) {
-		if (strncmp(environ[i], ENVIRONMENT_PREFIX,
-			    strlen(ENVIRONMENT_PREFIX)) != 0) {
-			continue;
-		}
-		rv = read_variable(p, environ[i], visit);
-		if (rv != 0) {
-			return rv;
+	for (char **at = environ; rv == 0 && at != NULL && *at != NULL; at++) {
+		if (strncmp(*at, ENVIRONMENT_PREFIX, len) == 0) {
+			rv = read_variable(p, *at, visit);
 		}
 	}
-	return 0;
+	return rv;
 }
 
 /* ---- Configuration file ----------------------------------------------- */
@@ -408,10 +397,10 @@ static int set_from_file(void *ctx, const char *key, const char *value,
 	struct parser *p = ctx;
 
 	if (spec == NULL || spec->scope != SCOPE_ALL) {
-		return fail(p, origin, "unknown key");
+		return fail(p, "%s: unknown key", origin);
 	}
 	if (p->seen[spec - option_table]) {
-		return fail(p, origin, "duplicate key");
+		return fail(p, "%s: duplicate key", origin);
 	}
 	p->seen[spec - option_table] = true;
 	return set_option(p, spec, value, origin);
@@ -434,7 +423,7 @@ static int read_file(struct parser *p)
 		return 0;
 	}
 	if (file == NULL) {
-		return fail(p, p->options.config, strerror(errno));
+		return fail(p, "%s: %s", p->options.config, strerror(errno));
 	}
 	p->in_file = true;
 	rv = config_file_read(file, p->options.config, set_from_file, p,
@@ -454,12 +443,11 @@ static int finish_names(struct parser *p)
 	if (o->name[0] == '\0' &&
 	    (gethostname(host, sizeof(host) - 1) != 0 ||
 	     parse_name(host, o->name, sizeof(o->name)) != 0)) {
-		err_set(p->err, ERR_EXIT_USAGE,
-			"--name: required, because the host name '%s' has "
-			"characters other than letters, digits, '.', '_' and "
-			"'-', or an unusable length",
-			host);
-		return -EINVAL;
+		return fail(p,
+			    "--name: required, because the host name '%s' has "
+			    "characters other than letters, digits, '.', '_' "
+			    "and '-', or an unusable length",
+			    host);
 	}
 	(void)snprintf(o->source, sizeof(o->source), "%s",
 		       p->is_helper ? p->helper.source : o->name);
@@ -467,11 +455,10 @@ static int finish_names(struct parser *p)
 		memcpy(o->advertise, o->listen, sizeof(o->advertise));
 	}
 	if (address_is_wildcard(o->advertise)) {
-		err_set(p->err, ERR_EXIT_USAGE,
-			"--advertise: '%s' is a wildcard address; give an "
-			"address at which other nodes can reach this one",
-			o->advertise);
-		return -EINVAL;
+		return fail(p,
+			    "--advertise: '%s' is a wildcard address; give an "
+			    "address at which other nodes can reach this one",
+			    o->advertise);
 	}
 	return 0;
 }
@@ -486,11 +473,10 @@ static int check_network(struct parser *p)
 
 	if (o->token_file[0] == '\0' && !o->insecure &&
 	    !address_is_loopback(o->listen)) {
-		err_set(p->err, ERR_EXIT_USAGE,
-			"--listen: '%s' is reachable from other machines; use "
-			"--cluster-token-file or --insecure",
-			o->listen);
-		return -EINVAL;
+		return fail(p,
+			    "--listen: '%s' is reachable from other machines; "
+			    "use --cluster-token-file or --insecure",
+			    o->listen);
 	}
 	return 0;
 }
@@ -500,18 +486,16 @@ static int check_timeouts(struct parser *p)
 	const struct options *o = &p->options;
 
 	if (o->election_timeout_ms < 3 * o->heartbeat_interval_ms) {
-		err_set(p->err, ERR_EXIT_USAGE,
-			"--election-timeout: %ums is less than three times the "
-			"--heartbeat-interval of %ums",
-			o->election_timeout_ms, o->heartbeat_interval_ms);
-		return -EINVAL;
+		return fail(p,
+			    "--election-timeout: %ums is less than three times "
+			    "the --heartbeat-interval of %ums",
+			    o->election_timeout_ms, o->heartbeat_interval_ms);
 	}
 	if (o->request_timeout_ms < o->election_timeout_ms) {
-		err_set(p->err, ERR_EXIT_USAGE,
-			"--request-timeout: %ums is less than the "
-			"--election-timeout of %ums",
-			o->request_timeout_ms, o->election_timeout_ms);
-		return -EINVAL;
+		return fail(p,
+			    "--request-timeout: %ums is less than the "
+			    "--election-timeout of %ums",
+			    o->request_timeout_ms, o->election_timeout_ms);
 	}
 	return 0;
 }
@@ -523,21 +507,21 @@ static int check_timeouts(struct parser *p)
 static int check_paths(struct parser *p)
 {
 	const struct options *o = &p->options;
-	const char *message = NULL;
-	const char *option = "--data-dir";
 
 	if (parse_path_is_within(o->data_dir, o->mountpoint)) {
-		message = "must not be inside the mount point";
-	} else if (parse_path_is_within(o->mountpoint, o->data_dir)) {
-		message = "must not contain the mount point";
-	} else if (o->log_file[0] != '\0' &&
-		   (parse_path_is_within(o->log_file, o->mountpoint) ||
-		    parse_path_is_within(o->log_file, o->data_dir))) {
-		option = "--log-file";
-		message = "must not be inside the mount point or the data "
-			  "directory";
+		return fail(p,
+			    "--data-dir: must not be inside the mount point");
 	}
-	return message == NULL ? 0 : fail(p, option, message);
+	if (parse_path_is_within(o->mountpoint, o->data_dir)) {
+		return fail(p, "--data-dir: must not contain the mount point");
+	}
+	if (o->log_file[0] != '\0' &&
+	    (parse_path_is_within(o->log_file, o->mountpoint) ||
+	     parse_path_is_within(o->log_file, o->data_dir))) {
+		return fail(p, "--log-file: must not be inside the mount point "
+			       "or the data directory");
+	}
+	return 0;
 }
 
 /*
@@ -574,9 +558,8 @@ static int finish_mountpoint(struct parser *p)
 		(void)close(fd);
 	}
 	if (rv != 0) {
-		err_set(p->err, ERR_EXIT_USAGE, "mount point '%s': %s",
-			p->mountpoint, strerror(rv));
-		return -EINVAL;
+		return fail(p, "mount point '%s': %s", p->mountpoint,
+			    strerror(rv));
 	}
 	return 0;
 }
@@ -621,35 +604,25 @@ static int finish(struct parser *p)
 
 static int parse(struct parser *p, int argc, char **argv)
 {
-	int rv;
+	int rv = read_arguments(p, argc, argv, set_early_option);
 
-	rv = read_arguments(p, argc, argv, set_early_option);
 	if (rv != 0 || p->options.show_help || p->options.show_version) {
 		return rv;
 	}
 	rv = read_mountpoint(p, argc, argv);
-	if (rv != 0) {
-		return rv;
-	}
-	if (p->options.config[0] == '\0') {
+	if (rv == 0 && p->options.config[0] == '\0') {
 		rv = read_environment(p, set_early_option);
-		if (rv != 0) {
-			return rv;
-		}
 	}
-	rv = read_file(p);
-	if (rv != 0) {
-		return rv;
+	if (rv == 0) {
+		rv = read_file(p);
 	}
-	rv = read_environment(p, set_option);
-	if (rv != 0) {
-		return rv;
+	if (rv == 0) {
+		rv = read_environment(p, set_option);
 	}
-	rv = read_arguments(p, argc, argv, set_option);
-	if (rv != 0) {
-		return rv;
+	if (rv == 0) {
+		rv = read_arguments(p, argc, argv, set_option);
 	}
-	return finish(p);
+	return rv != 0 ? rv : finish(p);
 }
 
 /* Translates the arguments from mount(8) into a command line, and parses it. */
@@ -696,8 +669,6 @@ int options_parse(struct options *out, int argc, char **argv, struct err *err)
 
 void options_print_help(void)
 {
-	size_t i;
-
 	printf("Usage: huffleraft [options] MOUNTPOINT\n"
 	       "       mount -t huffleraft [-o OPT[,OPT]] SOURCE MOUNTPOINT\n"
 	       "\n"
@@ -706,7 +677,7 @@ void options_print_help(void)
 	       "Returns once the mount is ready; the node keeps running in the "
 	       "background.\n"
 	       "\n");
-	for (i = 0; i < OPTION_TABLE_LEN; i++) {
+	for (size_t i = 0; i < OPTION_TABLE_LEN; i++) {
 		option_table_print(&option_table[i]);
 	}
 	printf("\n"

@@ -2,8 +2,6 @@
  * Parsers for option values. They accept any unambiguous spelling, but reject
  * input whose meaning they would have to guess, such as a duration without a
  * unit or an IPv6 address without brackets.
- *
- * Thread: any.
  */
 #include "fs/config/parse.h"
 
@@ -11,11 +9,9 @@
 #include <ctype.h>
 #include <errno.h>
 #include <limits.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
-#include <unistd.h>
 
 #include "cluster/net/address.h"
 #include "store/base/check.h"

@@ -1,9 +1,4 @@
-/*
- * Reads the cluster token from the file named by --cluster-token-file, after
- * checking that only the owner has access to the file.
- *
- * Thread: main.
- */
+/* Checks and reads the file of --cluster-token-file; see token.h. */
 #include "fs/config/token.h"
 
 #include <errno.h>

@@ -1,7 +1,4 @@
-/*
- * Reads the cluster token: the shared secret with which nodes authenticate each
- * other.
- */
+/* Reads the cluster token, the secret with which nodes authenticate. */
 #pragma once
 
 #include <stddef.h>
@@ -23,6 +20,7 @@ enum { TOKEN_MIN = NODE_TOKEN_MIN, TOKEN_MAX = NODE_TOKEN_MAX };
  * Errors, with `err` filled (ERR_EXIT_USAGE): -EACCES if other users have
  * access to the file; -EINVAL if it is not a regular file or has the wrong
  * length; errors of open(2) and read(2).
+ * Thread: main.
  */
 int token_read(const char *path, uint8_t token[TOKEN_MAX], size_t *len,
 	       struct err *err);

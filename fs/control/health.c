@@ -2,15 +2,12 @@
  * Diagnoses a node's problems for the .health control file. It uses only the
  * status that the node last published, so reading .health never blocks, even
  * when the node's event loop does.
- *
- * Thread: any.
  */
 #include "fs/control/health.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "fs/control/status.h"
 
@@ -177,8 +174,7 @@ char *health_text(const struct node_status *s)
 	if (s->disk_full) {
 		(void)fprintf(f,
 			      "disk-full: this node's disk has only %" PRIu64
-			      " bytes "
-			      "free; remove files or add space\n",
+			      " bytes free; remove files or add space\n",
 			      s->disk_free_bytes);
 	}
 	if (!s->disk_full && s->log_stall_ms >= HEALTH_SLOW_DISK_MS) {

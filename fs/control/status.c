@@ -1,9 +1,6 @@
 /*
- * Formats the node's status and member list as the contents of the control
- * files .status, .status.json, .members, .leader and those under .join.
+ * Formats .status, .status.json, .members, .leader and the files under .join.
  * Programs parse these files, so their field names and values must stay stable.
- *
- * Thread: any.
  */
 #include "fs/control/status.h"
 
@@ -32,9 +29,8 @@ static uint64_t lag(const struct node_status *s)
 void status_sanitise(char *text)
 {
 	json_t *valid = json_string(text);
-	char *c;
 
-	for (c = text; *c != '\0'; c++) {
+	for (char *c = text; *c != '\0'; c++) {
 		unsigned char byte = (unsigned char)*c;
 
 		if (byte < ' ' || byte == 0x7f ||
@@ -43,36 +39,6 @@ void status_sanitise(char *text)
 		}
 	}
 	json_decref(valid);
-}
-
-static json_t *build_json(const struct node_status *s)
-{
-	char reason[sizeof(s->reason)];
-	char id[17];
-	char cluster[17];
-	char leader[17];
-
-	(void)snprintf(id, sizeof(id), "%016" PRIx64, s->id);
-	(void)snprintf(cluster, sizeof(cluster), "%016" PRIx64, s->cluster_id);
-	(void)snprintf(leader, sizeof(leader), "%016" PRIx64, s->leader_id);
-	memcpy(reason, s->reason, sizeof(reason));
-	status_sanitise(reason);
-	return json_pack(
-		"{s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:I, s:I, s:I, s:I,"
-		" s:i, s:i, s:b, s:b, s:I, s:I, s:I, s:I, s:s, s:i, s:s}",
-		"id", id, "name", s->name, "address", s->address, "cluster",
-		cluster, "state", node_state_name(s->state), "leader",
-		s->leader_id == 0 ? "" : leader, "leader_address",
-		s->leader_address, "term", (json_int_t)s->term, "commit",
-		(json_int_t)s->commit, "applied", (json_int_t)s->applied, "lag",
-		(json_int_t)lag(s), "voters", (int)s->voters,
-		"voters_reachable", (int)s->voters_reachable, "quorum",
-		(int)s->has_quorum, "disk_full", (int)s->disk_full, "pending",
-		(json_int_t)s->pending, "db_bytes", (json_int_t)s->db_bytes,
-		"log_bytes", (json_int_t)s->log_bytes, "free_bytes",
-		(json_int_t)s->disk_free_bytes, "version", HUFFLERAFT_VERSION,
-		"request_timeout_ms", (int)s->request_timeout_ms, "trouble",
-		reason);
 }
 
 /* Serialises and releases `json`. Returns NULL if `json` is NULL. */
@@ -91,7 +57,34 @@ static char *dump_json(json_t *json)
 
 char *status_json(const struct node_status *s)
 {
-	return dump_json(build_json(s));
+	char reason[sizeof(s->reason)];
+	char id[17];
+	char cluster[17];
+	char leader[17];
+	json_t *json;
+
+	(void)snprintf(id, sizeof(id), "%016" PRIx64, s->id);
+	(void)snprintf(cluster, sizeof(cluster), "%016" PRIx64, s->cluster_id);
+	(void)snprintf(leader, sizeof(leader), "%016" PRIx64, s->leader_id);
+	memcpy(reason, s->reason, sizeof(reason));
+	status_sanitise(reason);
+	json = json_pack(
+		"{s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:I, s:I, s:I, s:I,"
+		" s:i, s:i, s:b, s:b, s:I, s:I, s:I, s:I, s:s, s:i, s:s}",
+		"id", id, "name", s->name, "address", s->address, "cluster",
+		cluster, "state", node_state_name(s->state), "leader",
+		s->leader_id == 0 ? "" : leader, "leader_address",
+		s->leader_address, "term", (json_int_t)s->term, "commit",
+		(json_int_t)s->commit, "applied", (json_int_t)s->applied, "lag",
+		(json_int_t)lag(s), "voters", (int)s->voters,
+		"voters_reachable", (int)s->voters_reachable, "quorum",
+		(int)s->has_quorum, "disk_full", (int)s->disk_full, "pending",
+		(json_int_t)s->pending, "db_bytes", (json_int_t)s->db_bytes,
+		"log_bytes", (json_int_t)s->log_bytes, "free_bytes",
+		(json_int_t)s->disk_free_bytes, "version", HUFFLERAFT_VERSION,
+		"request_timeout_ms", (int)s->request_timeout_ms, "trouble",
+		reason);
+	return dump_json(json);
 }
 
 static void put_identity(FILE *f, const struct node_status *s)
@@ -178,9 +171,8 @@ static json_t *member_json(const struct node_member *member)
 char *status_members(const struct node_member *members, unsigned n)
 {
 	json_t *list = json_array();
-	unsigned i;
 
-	for (i = 0; list != NULL && i < n; i++) {
+	for (unsigned i = 0; list != NULL && i < n; i++) {
 		/* This consumes the reference even when it fails. */
 		if (json_array_append_new(list, member_json(&members[i])) !=
 		    0) {
@@ -194,10 +186,9 @@ char *status_members(const struct node_member *members, unsigned n)
 char *status_leader(const struct node_member *members, unsigned n)
 {
 	char *text = NULL;
-	unsigned i;
 	int len;
 
-	for (i = 0; i < n; i++) {
+	for (unsigned i = 0; i < n; i++) {
 		if (members[i].leader && members[i].reachable) {
 			len = asprintf(&text, "%s %s\n", members[i].name,
 				       members[i].address);

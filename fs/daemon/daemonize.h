@@ -1,7 +1,6 @@
 /*
- * Prepares the process to run as a daemon, moves it to the background, and
- * notifies the waiting parent process and systemd of the result of the
- * start-up.
+ * Moves the process to the background, and reports the result of the start-up
+ * to the waiting parent process and to systemd.
  */
 #pragma once
 
@@ -14,10 +13,7 @@ struct daemon {
 	int report_fd; /* Pipe to the parent; -1: no parent is waiting. */
 };
 
-/*
- * Returns the status that the command should exit with: `exit_status`, or its
- * mount(8) equivalent when running as a mount helper.
- */
+/* Returns `exit_status`, or its mount(8) equivalent in a mount helper. */
 int daemonize_exit_status(const struct daemon *daemon, int exit_status);
 
 /*

@@ -37,12 +37,10 @@ enum {
 /* The open sink, for the SIGABRT handler. */
 static _Atomic(struct log_sink *) open_sink;
 
-struct level {
+static const struct {
 	const char *word;
 	int priority;
-};
-
-static const struct level levels[] = {
+} levels[] = {
 	{" error ", LOG_ERR},
 	{" warning ", LOG_WARNING},
 	{" info ", LOG_INFO},
@@ -57,9 +55,8 @@ static const struct level levels[] = {
 static void send_to_syslog(const char *line)
 {
 	const char *rest = strchr(line, ' ');
-	size_t i;
 
-	for (i = 0; rest != NULL && i < ARRAY_SIZE(levels); i++) {
+	for (size_t i = 0; rest != NULL && i < ARRAY_SIZE(levels); i++) {
 		size_t len = strlen(levels[i].word);
 
 		if (strncmp(rest, levels[i].word, len) == 0) {
@@ -107,18 +104,11 @@ static void deliver(const struct log_sink *sink, const char *lines, size_t len)
 	}
 }
 
-static bool is_full(int pipe_fd)
+static bool is_ready(int fd, short events)
 {
-	struct pollfd writable = {.fd = pipe_fd, .events = POLLOUT};
+	struct pollfd request = {.fd = fd, .events = events};
 
-	return poll(&writable, 1, 0) == 0;
-}
-
-static bool is_empty(int pipe_fd)
-{
-	struct pollfd readable = {.fd = pipe_fd, .events = POLLIN};
-
-	return poll(&readable, 1, 0) == 0;
+	return poll(&request, 1, 0) != 0;
 }
 
 /* Forwards whole lines from the pipe until all its write ends are closed. */
@@ -142,13 +132,13 @@ static void forward(const struct log_sink *sink)
 		deliver(sink, buf, whole);
 		len -= whole;
 		memmove(buf, buf + whole, len);
-		if (is_full(sink->logger.fd)) {
+		if (!is_ready(sink->logger.fd, POLLOUT)) {
 			was_full = true;
-		} else if (was_full && is_empty(sink->read_fd)) {
+		} else if (was_full && !is_ready(sink->read_fd, POLLIN)) {
 			was_full = false;
 			logger_event(&sink->logger, LOGGER_WARNING,
-				     "log-overflow", "result=\"%s\"",
-				     "lines were dropped");
+				     "log-overflow",
+				     "result=\"lines were dropped\"");
 		}
 	}
 	deliver(sink, buf, len);

@@ -26,8 +26,8 @@
 #include <malloc.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
 #include <sys/signalfd.h>
@@ -47,11 +47,9 @@
 
 enum {
 	SERVING_TIMEOUT_MS = 60 * 1000,
-	/* Signals are checked this often during start-up. */
-	SERVING_POLL_MS = 100,
+	SERVING_POLL_MS = 100, /* Between checks for signals at start-up. */
 	STOP_TIMEOUT_MS = 20 * 1000,
-	/* Shorter: a failed node has little to do. */
-	FAULT_STOP_TIMEOUT_MS = 5 * 1000,
+	FAULT_STOP_TIMEOUT_MS = 5 * 1000, /* A failed node has little to do. */
 	FAULT_CALLBACK_MS = 1000,
 	DRAIN_TIMEOUT_MS = 1000,
 	STDERR_TIMEOUT_MS = 1000,
@@ -72,14 +70,14 @@ struct app {
 	int signal_fd;
 	int wake_fd; /* An eventfd; callbacks use it to wake the main thread. */
 	bool is_mounted;
+	atomic_bool was_unmounted; /* By umount(8), not by the daemon. */
+	atomic_bool was_removed;
 
 	/* Protected by the mutex. */
 	struct mutex mutex;
 	struct cond cond; /* Signals has_stopped and root_chown_done. */
 	bool has_fault;
 	struct err fault;
-	bool was_unmounted; /* By umount(8), not by the daemon. */
-	bool was_removed;
 	bool has_stopped;
 	bool root_chown_done; /* Its result is in root_chown_status. */
 	int root_chown_status;
@@ -87,27 +85,13 @@ struct app {
 	/* Constant while the watchdog runs. */
 	pthread_t watchdog;
 	uint64_t stop_deadline_ms;
-	struct err exit_reason; /* Why the daemon exits; exit_status 0: no
-				   error. */
+	struct err exit_reason; /* Its exit_status is 0 without an error. */
 };
 
 static void wake(struct app *a)
 {
-	uint64_t one = 1;
-	ssize_t n;
-
-	n = write(a->wake_fd, &one, sizeof(one));
-	(void)n; /* Fails only if a wake-up is already pending. */
-}
-
-/* Resets wake_fd, so that the next poll(2) blocks. */
-static void clear_wake_fd(struct app *a)
-{
-	uint64_t count;
-	ssize_t n;
-
-	n = read(a->wake_fd, &count, sizeof(count));
-	(void)n; /* EAGAIN if a signal ended the poll. */
+	/* Fails only if a wake-up is already pending. */
+	(void)eventfd_write(a->wake_fd, 1);
 }
 
 /* ---- Callbacks of the node (struct node_config) and the mount --------- */
@@ -150,9 +134,7 @@ static void removed_cb(void *ctx)
 {
 	struct app *a = ctx;
 
-	mutex_lock(&a->mutex);
-	a->was_removed = true;
-	mutex_unlock(&a->mutex);
+	atomic_store(&a->was_removed, true);
 	wake(a);
 }
 
@@ -160,9 +142,7 @@ static void unmounted_cb(void *ctx)
 {
 	struct app *a = ctx;
 
-	mutex_lock(&a->mutex);
-	a->was_unmounted = true;
-	mutex_unlock(&a->mutex);
+	atomic_store(&a->was_unmounted, true);
 	wake(a);
 }
 
@@ -212,8 +192,7 @@ static int open_signals(struct app *a, struct err *err)
 	} else if (!is_ignored(SIGHUP)) {
 		(void)sigaddset(&set, SIGHUP);
 	}
-	rv = pthread_sigmask(SIG_BLOCK, &set, NULL);
-	CHECK(rv == 0);
+	CHECK(pthread_sigmask(SIG_BLOCK, &set, NULL) == 0);
 	a->signal_fd = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
 	a->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	if (a->signal_fd < 0 || a->wake_fd < 0) {
@@ -313,20 +292,16 @@ static int wait_serving(struct app *a, struct err *err)
 
 	do {
 		rv = node_wait_serving(a->node, SERVING_POLL_MS);
-		if (rv == 0) {
-			return 0;
+		if (rv != -ETIMEDOUT) {
+			return rv == 0 ? 0 : collect_fault(a, err);
 		}
 		waited_ms = clock_ms() - start_ms;
-		if (rv == -ETIMEDOUT &&
-		    may_mount_without_quorum(a, waited_ms)) {
+		if (may_mount_without_quorum(a, waited_ms)) {
 			logger_event(&a->sink.logger, LOGGER_WARNING,
 				     "no-quorum", "%s",
 				     "mounting anyway; file operations "
 				     "fail until there is a quorum");
 			return 0;
-		}
-		if (rv != -ETIMEDOUT) {
-			return collect_fault(a, err);
 		}
 		if (next_signal(a) != 0) {
 			err_set(err, ERR_EXIT_FAILURE,
@@ -360,13 +335,13 @@ static void root_chown_cb(struct proposal *p, int status,
  */
 static int chown_root(struct app *a, struct err *err)
 {
+	struct store *store = node_store(a->node);
 	struct inode root;
 	int rv;
 
 	if (!a->options.bootstrap || geteuid() == 0 ||
-	    store_applied_index(node_store(a->node)) == 0 ||
-	    store_getattr(node_store(a->node), NULL, STORE_ROOT_INO, &root) !=
-		    0 ||
+	    store_applied_index(store) == 0 ||
+	    store_getattr(store, NULL, STORE_ROOT_INO, &root) != 0 ||
 	    root.change != 0) {
 		return 0;
 	}
@@ -410,10 +385,9 @@ static int start(struct app *a, struct err *err)
 	}
 	a->mount = mount_new(o, logger);
 	rv = open_node(a, err);
-	if (rv != 0) {
-		return rv;
+	if (rv == 0) {
+		rv = wait_serving(a, err);
 	}
-	rv = wait_serving(a, err);
 	if (rv == 0) {
 		rv = chown_root(a, err);
 	}
@@ -438,33 +412,28 @@ static int start(struct app *a, struct err *err)
 	return 0;
 }
 
-/* Waits for a reason to exit, and stores an error in a->exit_reason. */
+/* Waits for a reason to exit. Sets a->exit_reason if it is an error. */
 static void wait_for_exit_reason(struct app *a)
 {
 	struct pollfd fds[] = {
 		{.fd = a->signal_fd, .events = POLLIN},
 		{.fd = a->wake_fd, .events = POLLIN},
 	};
-	bool was_unmounted;
-	bool was_removed;
+	eventfd_t wakeups;
 
 	for (;;) {
 		(void)poll(fds, ARRAY_SIZE(fds), -1);
-		/* Before the checks, so that no event is missed. */
-		clear_wake_fd(a);
+		/* Reset wake_fd before the checks, so as to miss no event. */
+		(void)eventfd_read(a->wake_fd, &wakeups);
 		if (get_fault(a, &a->exit_reason)) {
 			return;
 		}
-		mutex_lock(&a->mutex);
-		was_unmounted = a->was_unmounted;
-		was_removed = a->was_removed;
-		mutex_unlock(&a->mutex);
-		if (was_removed && a->options.exit_on_remove) {
+		if (atomic_load(&a->was_removed) && a->options.exit_on_remove) {
 			err_set(&a->exit_reason, ERR_EXIT_REMOVED,
 				"removed from the cluster");
 			return;
 		}
-		if (was_unmounted) {
+		if (atomic_load(&a->was_unmounted)) {
 			logger_event(&a->sink.logger, LOGGER_INFO, "stopping",
 				     "unmounted=%s", a->options.mountpoint);
 			return;
@@ -589,7 +558,7 @@ static int run(struct app *a)
 	if (rv == 0) {
 		wait_for_exit_reason(a);
 	} else if (rv != -EINTR || !o->foreground) {
-		/* Only a signal in the foreground is not an error. */
+		/* A signal during a foreground start is no error. */
 		a->exit_reason = err;
 	}
 	if (a->exit_reason.exit_status != 0) {
@@ -670,11 +639,9 @@ int main(int argc, char **argv)
 			       ? 0
 			       : print_error(&app, &err);
 	}
-	if (rlimits_check(&err) != 0) {
-		return print_error(&app, &err);
-	}
-	if (!app.options.foreground &&
-	    daemonize_detach(&app.daemon, &err) != 0) {
+	if (rlimits_check(&err) != 0 ||
+	    (!app.options.foreground &&
+	     daemonize_detach(&app.daemon, &err) != 0)) {
 		return print_error(&app, &err);
 	}
 	return run(&app);

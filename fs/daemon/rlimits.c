@@ -16,7 +16,6 @@
 #include <inttypes.h>
 #include <malloc.h>
 #include <stdint.h>
-#include <string.h>
 #include <sys/resource.h>
 
 #include "store/base/check.h"

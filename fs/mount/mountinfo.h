@@ -8,8 +8,7 @@
 #include <sys/types.h>
 
 struct mountinfo {
-	/* enum mount_flag; only flags that remount can change. */
-	unsigned flags;
+	unsigned flags; /* enum mount_flag: those that a remount can change. */
 	bool is_huffleraft;
 	bool parent_is_shared; /* Mount events propagate from the parent. */
 	bool is_stacked;       /* The parent has the same mount point. */

@@ -17,8 +17,6 @@
  *
  * fusermount3 refuses a dead mount as its mount point. An unprivileged daemon
  * has to detach it first, which uncovers the directory for some milliseconds.
- *
- * Thread: any.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -26,7 +24,6 @@
 #include <sched.h>
 #include <spawn.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -106,11 +103,10 @@ static int get_mode(const char *path, mode_t *out)
 	pthread_t thread;
 	int rv;
 
-	atomic_init(&req->refs, 1);
+	atomic_init(&req->refs, 2); /* This function and the thread. */
 	mutex_init(&req->lock);
 	cond_init(&req->cond);
 	req->path = check_strdup(path);
-	(void)atomic_fetch_add(&req->refs, 1); /* The thread's reference. */
 	rv = thread_start(&thread, "mountpoint", stat_thread, req);
 	if (rv != 0) {
 		(void)atomic_fetch_sub(&req->refs, 1);

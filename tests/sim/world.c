@@ -65,7 +65,7 @@ static void worked(struct sim_host *host)
 	const struct machine *m = &machines[host->number];
 
 	if (machine_is_up(m) &&
-	    (m->node->install.active || m->node->compaction.flushing ||
+	    (m->node->install.active || m->node->compaction.flush.running ||
 	     m->node->sender.phase == SENDER_CHECKPOINTING)) {
 		check_state(host, m->node->replica.store);
 	}

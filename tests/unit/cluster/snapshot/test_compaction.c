@@ -447,10 +447,10 @@ static void a_full_disk_is_not_flushed_while_it_is_reclaimed(void **state)
 	report_full(f, 1000);
 	report_full(f, 900);
 	compaction_disk_full(&f->compaction, true);
-	assert_true(f->compaction.reclaiming);
+	assert_true(f->compaction.reclaim.running);
 	f->used = 800;
 	compaction_disk_full(&f->compaction, true);
-	assert_false(f->compaction.flushing);
+	assert_false(f->compaction.flush.running);
 	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
 	assert_int_equal(f->reclaims, 1);
 	assert_int_equal(f->flushes, 2);

@@ -498,10 +498,10 @@ static void it_waits_for_a_flush_and_for_another_install(void **state)
 
 	assert_on_loop();
 	receive_snapshot(f, 10);
-	f->compaction.flushing = true;
+	f->compaction.flush.running = true;
 	install(f);
 	assert_int_equal(f->freed, 0);
-	f->compaction.flushing = false;
+	f->compaction.flush.running = false;
 	f->replica.phase = REPLICA_INSTALLING;
 	install_poll(&f->install);
 	settle(f);

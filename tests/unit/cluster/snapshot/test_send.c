@@ -38,7 +38,7 @@ static bool is_waiting(const struct sender_fixture *f)
 {
 	const struct snapshot_sender *s = &f->sender;
 
-	return !s->working &&
+	return !s->job.running &&
 	       (s->phase != SENDER_STREAMING ||
 		s->sent - s->acked >= WIRE_SNAPSHOT_WINDOW_BYTES);
 }
@@ -393,7 +393,7 @@ static void a_lost_connection_ends_the_transfer(void **state)
 	settle(f);
 	f->offset_ms += 1000; /* Skip the rate limit. */
 	ack(f, WIRE_SNAPSHOT_WINDOW_BYTES);
-	assert_true(f->sender.working);
+	assert_true(f->sender.job.running);
 	n = f->n;
 	snapshot_sender_peer_lost(&f->sender, PEER);
 	assert_ended(f);

@@ -1,11 +1,11 @@
-# cmocka's assertions end the process.
+# For targets that use the store fixture. A failed cmocka assertion aborts.
 fuzz_store_dep = declare_dependency(
   link_with: test_support_lib,
   dependencies: cmocka_dep,
 )
 
-# A decoder a file. When tests/fuzz/run.sh builds them they are programs of
-# libFuzzer's, else tests that replay what is in corpus/.
+# Each target fuzzes one decoder. tests/fuzz/run.sh builds them with libFuzzer;
+# every build also has a test for each that replays its inputs in corpus/.
 fuzz_targets = {
   'snapshot_receive': [cluster_dep],
   'command': [store_dep],
@@ -25,7 +25,7 @@ fuzz_targets = {
   'vote': [cluster_dep],
 }
 
-# Calls that a target answers itself, in the place of those of a file it needs.
+# The functions that a target replaces with fakes (--wrap).
 fuzz_wrapped = {
   'snapshot_receive': [
     'fsync',
@@ -48,7 +48,7 @@ fuzz_wrapped = {
     'uv_freeaddrinfo',
     'uv_getaddrinfo',
   ],
-  # Threads would only wait.
+  # Recovery needs no writer thread.
   'recover': ['log_writer_start', 'log_writer_stop'],
 }
 

@@ -1,21 +1,23 @@
 /*
- * Programs that use the directory through the nodes, and judge what they see.
+ * Simulated clients that read and write through random nodes and check that the
+ * results are linearizable. They use four kinds of object:
  *
- *   lists      files that everybody appends a number to, and reads whole
+ *   lists      files that clients append numbers to and read whole
  *   registers  files that are replaced
- *   cells      a file that is written to at offsets, and cut
- *   slots      names, some in directories that come and go, of files that are
- *              made, moved, removed, and held open when they have no name
+ *   cells      parts of one file, which is written at offsets and truncated
+ *   slots      names whose files are created, renamed, removed and held open;
+ *              some are in directories that are created and removed too
  *
- * What is read of a list must be a beginning of one and the same list, hold
- * each number once, all that were appended before the read began, and none that
- * was refused. The rest are variables: see history.h. The position of each
- * change is the index of its entry; what began after another one had ended has
- * a later one, and is read by a node that has applied as much.
+ * Every read of a list must be a prefix of the same sequence, without
+ * duplicates. It must contain each append that completed before the read began,
+ * and none that was rejected. The other objects are the variables of history.h.
+ *
+ * A write's position is the index of its log entry. An operation that begins
+ * after a write has completed must get a later position or, if it is a read,
+ * see a state that includes that index.
  *
  * Source: Kingsbury, Alvaro, "Elle: Inferring Isolation Anomalies from
- * Experimental Observations" (VLDB 2020), for lists as the history that shows
- * most.
+ * Experimental Observations" (VLDB 2020), for the use of append-only lists.
  */
 #pragma once
 
@@ -23,7 +25,6 @@
 #include <stdint.h>
 
 struct node;
-struct sim_host;
 
 struct clients_config {
 	unsigned n;
@@ -33,27 +34,22 @@ struct clients_config {
 struct clients_count {
 	uint64_t begun;
 	uint64_t done;
-	uint64_t refused; /* For sure. */
+	uint64_t refused; /* Known not to have taken effect. */
 	uint64_t unknown;
 	uint64_t reads;
 	uint64_t reads_failed;
-	uint64_t held; /* Files that had no name any more. */
+	uint64_t orphan_reads; /* Reads of open files after their removal. */
 };
 
 void clients_init(const struct clients_config *config);
-/* No new operation begins. */
+/* Stops the clients from starting new operations. */
 void clients_stop(void);
-/* None is under way, and no file is held open. */
+/* Whether no operation is in flight and no file is open. */
 bool clients_idle(void);
 const struct clients_count *clients_count(void);
 
-/* struct node_config's is_open_cb. */
-bool clients_have_open(const struct sim_host *host, uint64_t ino);
-/* Its node is no more, and nobody holds anything open by it. */
-void clients_machine_ended(const struct sim_host *host);
-
-/* This node has no file without a name. */
-bool clients_none_is_nameless(struct node *node);
-/* All that there is as this node has it at the end; and all that was seen. */
+/* Whether the node has no orphan inodes. */
+bool clients_no_orphans(struct node *node);
+/* Reads every object from this node, then checks the whole history. */
 void clients_check_end(struct node *node);
 void clients_fini(void);

@@ -1,41 +1,39 @@
 /*
- * See history.h. Looks are few and changes are, too: each look is held against
- * all changes.
+ * Checks the simulated clients' reads against their writes (history.h).
+ * Histories are short, so each read is compared with all writes.
  *
  * Source: Herlihy, Wing, "Linearizability: A Correctness Condition for
- * Concurrent Objects" (1990): for a register whose order of writes is known,
- * looking at each read alone is enough.
- *
- * Thread: the simulator's.
+ * Concurrent Objects" (1990). When the order of a register's writes is known,
+ * each read can be checked on its own.
  */
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "store/base/check.h"
-#include "tests/sim/check.h"
 #include "tests/sim/history.h"
+#include "tests/sim/invariants.h"
 
-struct change {
+struct write_record {
 	unsigned variable;
 	uint64_t begun;
 	uint64_t position;
 	int64_t value;
 };
 
-struct look {
+struct read_record {
 	unsigned variable;
 	uint64_t ended;
 	uint64_t index;
 	int64_t value;
 };
 
-static struct change *changes;
-static size_t changes_n;
-static size_t changes_size;
-static struct look *looks;
-static size_t looks_n;
-static size_t looks_size;
+static struct write_record *writes;
+static size_t writes_n;
+static size_t writes_size;
+static struct read_record *reads;
+static size_t reads_n;
+static size_t reads_size;
 static uint64_t moment;
 
 uint64_t history_begin(void)
@@ -43,15 +41,14 @@ uint64_t history_begin(void)
 	return ++moment;
 }
 
-void history_change(unsigned variable, uint64_t begun, uint64_t position,
-		    int64_t value)
+void history_write(unsigned variable, uint64_t begun, uint64_t position,
+		   int64_t value)
 {
-	if (changes_n == changes_size) {
-		changes_size = 2 * changes_size + 256;
-		changes = check_realloc(changes,
-					changes_size * sizeof(changes[0]));
+	if (writes_n == writes_size) {
+		writes_size = 2 * writes_size + 256;
+		writes = check_realloc(writes, writes_size * sizeof(writes[0]));
 	}
-	changes[changes_n++] = (struct change){
+	writes[writes_n++] = (struct write_record){
 		.variable = variable,
 		.begun = begun,
 		.position = position,
@@ -59,13 +56,13 @@ void history_change(unsigned variable, uint64_t begun, uint64_t position,
 	};
 }
 
-void history_look(unsigned variable, uint64_t index, int64_t value)
+void history_read(unsigned variable, uint64_t index, int64_t value)
 {
-	if (looks_n == looks_size) {
-		looks_size = 2 * looks_size + 256;
-		looks = check_realloc(looks, looks_size * sizeof(looks[0]));
+	if (reads_n == reads_size) {
+		reads_size = 2 * reads_size + 256;
+		reads = check_realloc(reads, reads_size * sizeof(reads[0]));
 	}
-	looks[looks_n++] = (struct look){
+	reads[reads_n++] = (struct read_record){
 		.variable = variable,
 		.ended = ++moment,
 		.index = index,
@@ -73,68 +70,69 @@ void history_look(unsigned variable, uint64_t index, int64_t value)
 	};
 }
 
-static bool says(const struct change *change, int64_t value)
+static bool matches(const struct write_record *w, int64_t value)
 {
-	return change->value == value || change->value == HISTORY_UNKNOWN;
+	return w->value == value || w->value == HISTORY_UNKNOWN;
 }
 
 /*
- * Commands of one entry have one position: any of them may be the last. *last
- * is the position of the change that should have been seen.
+ * Whether some write explains the read. The commands of one entry share a
+ * position, so any of them may be the last. Sets *last to the position of the
+ * write that the read should have seen.
  */
-static bool is_explained(const struct look *look, uint64_t *last)
+static bool is_explained(const struct read_record *r, uint64_t *last)
 {
-	bool is_so = look->value == HISTORY_NOTHING;
+	bool explained = r->value == HISTORY_NOTHING;
 	size_t i;
 
 	*last = 0;
-	for (i = 0; i < changes_n; i++) {
-		const struct change *change = &changes[i];
+	for (i = 0; i < writes_n; i++) {
+		const struct write_record *w = &writes[i];
 
-		if (change->variable != look->variable ||
-		    change->position == 0 || change->position > look->index ||
-		    change->position < *last) {
+		if (w->variable != r->variable || w->position == 0 ||
+		    w->position > r->index || w->position < *last) {
 			continue;
 		}
-		is_so = (change->position == *last && is_so) ||
-			says(change, look->value);
-		*last = change->position;
+		explained = (w->position == *last && explained) ||
+			    matches(w, r->value);
+		*last = w->position;
 	}
-	for (i = 0; i < changes_n && !is_so; i++) {
-		is_so = changes[i].variable == look->variable &&
-			changes[i].position == 0 &&
-			changes[i].begun < look->ended &&
-			says(&changes[i], look->value);
+	for (i = 0; i < writes_n && !explained; i++) {
+		explained = writes[i].variable == r->variable &&
+			    writes[i].position == 0 &&
+			    writes[i].begun < r->ended &&
+			    matches(&writes[i], r->value);
 	}
-	return is_so;
+	return explained;
 }
 
-void history_judge(const char *const *names)
+void history_check(const char *const *names)
 {
 	uint64_t last;
 	size_t i;
 
-	for (i = 0; i < looks_n; i++) {
-		if (!is_explained(&looks[i], &last)) {
-			check_violated("%s: %lld was seen at %llu, which is "
-				       "not what %llu did",
-				       names[looks[i].variable],
-				       (long long)looks[i].value,
-				       (unsigned long long)looks[i].index,
-				       (unsigned long long)last);
+	for (i = 0; i < reads_n; i++) {
+		if (!is_explained(&reads[i], &last)) {
+			invariant_violated(
+				"%s: %lld was read at index %llu, which is "
+				"not the value written at %llu",
+				names[reads[i].variable],
+				(long long)reads[i].value,
+				(unsigned long long)reads[i].index,
+				(unsigned long long)last);
 		}
 	}
 }
 
 void history_clear(void)
 {
-	free(changes);
-	free(looks);
-	changes = NULL;
-	looks = NULL;
-	changes_n = 0;
-	changes_size = 0;
-	looks_n = 0;
-	looks_size = 0;
+	free(writes);
+	free(reads);
+	writes = NULL;
+	reads = NULL;
+	writes_n = 0;
+	writes_size = 0;
+	reads_n = 0;
+	reads_size = 0;
 	moment = 0;
 }

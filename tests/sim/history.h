@@ -1,31 +1,30 @@
 /*
- * What was done to variables and what was seen of them, to be judged when all
- * is known.
+ * Records the writes and reads of simulated clients on a set of variables, and
+ * checks them at the end of the run.
  *
- * A change has a position, the index of its entry, if whoever asked for it was
- * told; else it is anywhere after it was begun, or nowhere. A look has the
- * index up to which the node that was looked at had applied its log. What it
- * shows must be what the last change before it says, or one whose position
- * nobody knows.
+ * An acknowledged write has a position: the index of its log entry. A write
+ * with an unknown outcome may take effect at any time after it began, or never.
+ * A read has the applied index of the node that served it. It must return the
+ * value of the last write up to that index, or of a write with an unknown
+ * position.
  */
 #pragma once
 
 #include <stdint.h>
 
 enum {
-	HISTORY_NOTHING = 0,  /* A variable's value before the first change. */
-	HISTORY_UNKNOWN = -1, /* A value that nobody was told. */
+	HISTORY_NOTHING = 0,  /* The value before the first write. */
+	HISTORY_UNKNOWN = -1, /* A written value that matches any read. */
 };
 
-/* Before anything of a change, or a look, has happened. */
+/* Returns a logical timestamp. Call it before an operation starts. */
 uint64_t history_begin(void);
 
-/* `begun` is of history_begin(); position 0: not known. */
-void history_change(unsigned variable, uint64_t begun, uint64_t position,
-		    int64_t value);
-void history_look(unsigned variable, uint64_t index, int64_t value);
+/* `begun` is from history_begin(). A position of 0 means unknown. */
+void history_write(unsigned variable, uint64_t begun, uint64_t position,
+		   int64_t value);
+void history_read(unsigned variable, uint64_t index, int64_t value);
 
-/* `names` of the variables, for what is said of a violation. */
-void history_judge(const char *const *names);
-/* Forgets all of it. */
+/* Checks all reads. `names` are the variables' names, for the message. */
+void history_check(const char *const *names);
 void history_clear(void);

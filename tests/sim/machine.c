@@ -1,9 +1,8 @@
 /*
- * See machine.h. A machine dies by machine_crash(), or at some change of a file
- * in the middle of its node's work (sim_files_arm()): then the event goes on to
- * its end, without any effect, and the rest is as with a crash.
- *
- * Thread: the simulator's.
+ * Starts, stops and crashes the simulated nodes. A machine loses power in
+ * machine_crash(), or at a file operation in the middle of an event
+ * (sim_files_arm()). In the second case the event runs to its end without
+ * effect, and machine_crash() follows.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -12,9 +11,9 @@
 #include <string.h>
 
 #include "store/base/check.h"
-#include "tests/sim/check.h"
-#include "tests/sim/clients.h"
+#include "tests/sim/invariants.h"
 #include "tests/sim/machine.h"
+#include "tests/sim/open_files.h"
 #include "tests/sim/sim_files.h"
 
 enum {
@@ -31,12 +30,12 @@ static uint64_t crashes;
 
 bool machine_is_up(const struct machine *m)
 {
-	return m->state == MACHINE_UP && !m->host->dying;
+	return m->state == MACHINE_UP && !m->host->powered_off;
 }
 
-/* ---- Ends --------------------------------------------------------------- */
+/* ---- Stopping and crashing ---------------------------------------------- */
 
-static void end_node(struct machine *m)
+static void close_node(struct machine *m)
 {
 	struct sim_host *before = sim_enter(m->host);
 	struct node *node = m->node;
@@ -44,32 +43,35 @@ static void end_node(struct machine *m)
 	sim_cancel(&m->event);
 	m->state = MACHINE_BUSY;
 	m->node = NULL;
-	m->ending = node;
+	m->closing = node;
 	thread_set_role(NULL);
 	node_close(node);
-	m->ending = NULL;
+	m->closing = NULL;
 	(void)sim_enter(before);
 }
 
-/* What the crash left is what there is, now that nobody has it open. */
-static void settle(struct machine *m)
+/*
+ * Installs the crash image, if any, once the node is closed, and schedules the
+ * restart.
+ */
+static void finish_shutdown(struct machine *m)
 {
-	if (m->host->dying) {
+	if (m->host->powered_off) {
 		crashes++;
 		sim_files_restore(m->host);
 	}
-	clients_machine_ended(m->host);
-	m->host->dying = false;
+	open_files_close_host(m->host);
+	m->host->powered_off = false;
 	m->host->paused = false;
-	m->unplugged = false;
+	m->disconnected = false;
 	m->state = MACHINE_OFF;
-	machine_plan_start(m, sim_below(DOWN_MAX_US));
+	machine_schedule_start(m, sim_random_below(DOWN_MAX_US));
 }
 
-static void unplug(struct machine *m)
+static void disconnect(struct machine *m)
 {
-	if (!m->unplugged) {
-		m->unplugged = true;
+	if (!m->disconnected) {
+		m->disconnected = true;
 		sim_net_crash(m->host, sim_chance(SILENT_IN_1000));
 	}
 }
@@ -77,16 +79,16 @@ static void unplug(struct machine *m)
 void machine_crash(struct machine *m)
 {
 	sim_files_freeze(m->host);
-	unplug(m);
-	end_node(m);
-	settle(m);
+	disconnect(m);
+	close_node(m);
+	finish_shutdown(m);
 }
 
 void machine_stop(struct machine *m)
 {
 	m->host->paused = false;
-	end_node(m);
-	settle(m);
+	close_node(m);
+	finish_shutdown(m);
 }
 
 static void crash_event(struct sim_event *event)
@@ -94,54 +96,57 @@ static void crash_event(struct sim_event *event)
 	struct machine *m = CONTAINER_OF(event, struct machine, event);
 
 	if (sim.nested > 0) {
-		sim_plan(event, BUSY_RETRY_US, crash_event, NULL);
+		sim_schedule(event, BUSY_RETRY_US, crash_event, NULL);
 	} else {
 		machine_crash(m);
 	}
 }
 
-/* The power went in the middle of something. */
-static void died(struct sim_host *host)
+/* Handles a power cut in the middle of an event. */
+static void power_cut(struct sim_host *host)
 {
 	struct machine *m = &machines[host->number];
 
-	unplug(m);
+	disconnect(m);
 	if (m->state == MACHINE_UP) {
-		sim_plan(&m->event, 0, crash_event, NULL);
+		sim_schedule(&m->event, 0, crash_event, NULL);
 	}
 }
 
-/* The node says that it cannot go on: the daemon would end now. */
+/*
+ * Ends a failed node, as the daemon would. Only a broken disk may cause this.
+ */
 static void fault_cb(void *ctx, const struct err *err)
 {
 	struct machine *m = ctx;
 
-	if (m->host->dying) {
+	if (m->host->powered_off) {
 		return;
 	}
 	if (!m->host->disk_broken) {
-		check_violated("host %u failed: %s", m->host->number,
-			       err->text);
+		invariant_violated("host %u failed: %s", m->host->number,
+				   err->text);
 	}
 	if (m->state == MACHINE_UP) {
-		sim_plan(&m->event, sim_below(EXIT_MAX_US), crash_event, NULL);
+		sim_schedule(&m->event, sim_random_below(EXIT_MAX_US),
+			     crash_event, NULL);
 	}
 }
 
-/* ---- Start -------------------------------------------------------------- */
+/* ---- Starting ----------------------------------------------------------- */
 
 static bool is_open_cb(void *ctx, uint64_t ino)
 {
 	const struct machine *m = ctx;
 
-	return clients_have_open(m->host, ino);
+	return open_files_contains(m->host, ino);
 }
 
 static void removed_cb(void *ctx)
 {
 	struct machine *m = ctx;
 
-	check_removed(m->host, m->node->datadir.node_id);
+	invariants_check_removed(m->host, m->node->datadir.node_id);
 	m->wipe = true;
 }
 
@@ -152,7 +157,7 @@ static int open_node(struct machine *m, struct err *err)
 		.name = m->host->address,
 		.advertise = m->host->address,
 		.listen = m->host->address,
-		.bootstrap = m->founder,
+		.bootstrap = m->bootstrap,
 		.request_timeout_ms = 5000,
 		.election_timeout_ms = 1000,
 		.heartbeat_ms = 100,
@@ -161,7 +166,7 @@ static int open_node(struct machine *m, struct err *err)
 		.disk_reserve_bytes = 1,
 		.logger = config.logger,
 		.flush_interval_bytes =
-			m == &machines[0] && config.founder_keeps_log
+			m == &machines[0] && config.first_keeps_log
 				? 0
 				: config.flush_interval_bytes,
 		.guards_off = config.guards_off,
@@ -186,7 +191,7 @@ static void start(struct sim_event *event)
 	int rv;
 
 	if (sim.nested > 0) {
-		machine_plan_start(m, BUSY_RETRY_US);
+		machine_schedule_start(m, BUSY_RETRY_US);
 		return;
 	}
 	if (m->off) {
@@ -199,44 +204,44 @@ static void start(struct sim_event *event)
 	}
 	m->host->disk_broken = false;
 	m->state = MACHINE_BUSY;
-	if (sim_chance(config.die_at_start)) {
-		sim_files_arm(m->host,
-			      1 + (unsigned)sim_below(CHANGES_AT_START_MAX));
+	if (sim_chance(config.crash_at_start)) {
+		sim_files_arm(m->host, 1 + (unsigned)sim_random_below(
+						   CHANGES_AT_START_MAX));
 	}
 	rv = open_node(m, &err);
-	if (m->host->dying) {
-		unplug(m);
+	if (m->host->powered_off) {
+		disconnect(m);
 		if (rv == 0) {
-			end_node(m);
+			close_node(m);
 		}
-		settle(m);
+		finish_shutdown(m);
 		return;
 	}
 	if (rv != 0 && m->host->disk_full) {
 		m->state = MACHINE_OFF;
-		machine_plan_start(m, sim_below(DOWN_MAX_US));
+		machine_schedule_start(m, sim_random_below(DOWN_MAX_US));
 		return;
 	}
 	if (rv != 0) {
-		check_violated("host %u does not start: %s", m->host->number,
-			       err.text);
+		invariant_violated("host %u does not start: %s",
+				   m->host->number, err.text);
 	}
-	m->founder = false;
+	m->bootstrap = false;
 	m->state = MACHINE_UP;
 }
 
-void machine_plan_start(struct machine *m, uint64_t delay_us)
+void machine_schedule_start(struct machine *m, uint64_t delay_us)
 {
-	sim_plan(&m->event, delay_us, start, NULL);
+	sim_schedule(&m->event, delay_us, start, NULL);
 }
 
-void machine_let_go(struct machine *m)
+void machine_power_on(struct machine *m)
 {
 	m->off = false;
-	machine_plan_start(m, 0);
+	machine_schedule_start(m, 0);
 }
 
-/* ---- What they are like ------------------------------------------------- */
+/* ---- Queries ------------------------------------------------------------ */
 
 struct machine *machine_pick(void)
 {
@@ -249,7 +254,7 @@ struct machine *machine_pick(void)
 			up[n++] = &machines[i];
 		}
 	}
-	return n == 0 ? NULL : up[sim_below(n)];
+	return n == 0 ? NULL : up[sim_random_below(n)];
 }
 
 bool machine_view(const struct machine *m, struct consensus_view *out)
@@ -288,7 +293,7 @@ bool machine_is_member(const struct machine *m)
 	return machine_view(m, &view) && view.role != CONSENSUS_IDLE;
 }
 
-bool machine_knows(const struct machine *m, const struct machine *other)
+bool machine_lists_member(const struct machine *m, const struct machine *other)
 {
 	struct consensus_view view;
 	unsigned i;
@@ -305,8 +310,8 @@ bool machine_knows(const struct machine *m, const struct machine *other)
 	return false;
 }
 
-bool machine_is_ignorant(const struct machine *m,
-			 const struct consensus_view *members)
+bool machine_missed_removal(const struct machine *m,
+			    const struct consensus_view *members)
 {
 	struct consensus_view view;
 	unsigned i;
@@ -373,7 +378,7 @@ void machines_describe(void)
 	}
 }
 
-/* ---- Beginning and end -------------------------------------------------- */
+/* ---- Set-up and tear-down ----------------------------------------------- */
 
 void machines_init(const struct machines_config *c)
 {
@@ -385,7 +390,7 @@ void machines_init(const struct machines_config *c)
 	for (i = 0; i < SIM_HOSTS_MAX; i++) {
 		machines[i].host = &sim.hosts[i];
 	}
-	sim.died_cb = died;
+	sim.power_cut_cb = power_cut;
 }
 
 void machines_fini(void)

@@ -1,8 +1,8 @@
 /*
- * Machines with a node each: on, off, crashed.
+ * Starts, stops and crashes the node of each simulated host.
  *
- * A machine is off, or its node is up; a node that starts or stops takes its
- * time, during which the world goes on.
+ * A machine is off, up, or busy opening or closing its node. Opening and
+ * closing take simulated time, during which the other machines keep running.
  */
 #pragma once
 
@@ -10,7 +10,7 @@
 #include <stdint.h>
 
 #include "cluster/node/node_i.h"
-#include "tests/sim/core.h"
+#include "tests/sim/core_hooks.h"
 #include "tests/sim/sim.h"
 
 enum machine_state { MACHINE_OFF, MACHINE_BUSY, MACHINE_UP };
@@ -19,13 +19,13 @@ struct machine {
 	struct sim_host *host;
 	enum machine_state state;
 	struct node *node;
-	struct node *ending;    /* It is being closed, and still runs. */
-	struct sim_event event; /* Start, or what ends it. */
-	bool founder;           /* Its next start bootstraps. */
-	bool wipe;              /* Before it starts again. */
-	bool off;               /* It stays off until machine_let_go(). */
+	struct node *closing;   /* The node while node_close() runs. */
+	struct sim_event event; /* The next start or crash. */
+	bool bootstrap;         /* Its next start bootstraps. */
+	bool wipe;              /* Erase its disk before the next start. */
+	bool off;               /* It stays off until machine_power_on(). */
 	bool restored;          /* Its disk is an older copy. */
-	bool unplugged;         /* It died, and the network heard of it. */
+	bool disconnected;      /* The network has seen its crash. */
 };
 
 extern struct machine machines[SIM_HOSTS_MAX];
@@ -33,48 +33,48 @@ extern struct machine machines[SIM_HOSTS_MAX];
 struct machines_config {
 	const struct logger *logger;
 	uint64_t flush_interval_bytes;
-	bool founder_keeps_log; /* It never makes a checkpoint. */
+	bool first_keeps_log; /* Machine 0 uses the default flush interval. */
 	unsigned guards_off;
-	/* Of 1,000 starts, so many in which the power goes. */
-	unsigned die_at_start;
+	/* Power cuts per 1,000 starts. */
+	unsigned crash_at_start;
 };
 
 void machines_init(const struct machines_config *config);
-/* All of them lose their power, for good. */
+/* Crashes all machines without restarting them. */
 void machines_fini(void);
-/* Crashes so far. */
+/* Returns the number of crashes so far. */
 uint64_t machines_crashes(void);
 
-void machine_plan_start(struct machine *m, uint64_t delay_us);
-/* Power off, now; and on again after a while. Not while sim.nested. */
+void machine_schedule_start(struct machine *m, uint64_t delay_us);
+/* Cuts the power now and restarts later. sim.nested must be 0. */
 void machine_crash(struct machine *m);
-/* Ends in order, and starts again after a while. Not while sim.nested. */
+/* Closes the node cleanly and restarts later. sim.nested must be 0. */
 void machine_stop(struct machine *m);
-void machine_let_go(struct machine *m);
+void machine_power_on(struct machine *m);
 
-/* Up, and so is its power. */
+/* Whether the node is open and the power is on. */
 bool machine_is_up(const struct machine *m);
-/* One of those that are up, or NULL. */
+/* Returns a random machine that is up, or NULL. */
 struct machine *machine_pick(void);
 
-/* False: it has no consensus core just now. */
+/* Returns false if the machine has no consensus core just now. */
 bool machine_view(const struct machine *m, struct consensus_view *out);
-/* It leads, and has committed something in its term. */
+/* Whether it is the leader and has committed an entry in its term. */
 bool machine_leads(const struct machine *m);
 struct machine *machine_leader(void);
-/* Whether the node is a member as far as it knows. */
+/* Whether the node is a member according to its own configuration. */
 bool machine_is_member(const struct machine *m);
-/* Whether the node there is a member as far as this one knows. */
-bool machine_knows(const struct machine *m, const struct machine *other);
-/* It is up, was a member, is not among these any more, and does not know it. */
-bool machine_is_ignorant(const struct machine *m,
-			 const struct consensus_view *members);
+/* Whether `other` is a member according to m's configuration. */
+bool machine_lists_member(const struct machine *m, const struct machine *other);
+/* Whether a running former member has not yet learnt of its removal. */
+bool machine_missed_removal(const struct machine *m,
+			    const struct consensus_view *members);
 
 /*
- * The call, as from a callback of the node's loop, about the member that
- * `about` is (NULL: none). -EAGAIN: it has no core just now.
+ * Calls `fn` on the node's loop with the node id of `about`, or 0 for NULL.
+ * Returns its result, or -EAGAIN if the node has no consensus core just now.
  */
 int machine_call(struct machine *m, core_fn fn, const struct machine *about);
 
-/* For whoever has to find out why: all of them, on stderr. */
+/* Prints the state of all machines to stderr, to explain a failure. */
 void machines_describe(void);

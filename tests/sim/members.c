@@ -1,45 +1,44 @@
 /*
- * See members.h. A member that was removed for sure is wiped before it comes
- * back, as the manual asks for. One that was down meanwhile comes back as it
- * was, and is wiped when it has heard of it.
- *
- * Thread: the simulator's.
+ * Requests membership changes and leadership transfers in a simulation. A
+ * running member whose removal is confirmed is wiped before it restarts, as the
+ * manual requires. A member that was down at the time restarts with its data,
+ * and is wiped once it learns of the removal.
  */
 #include <string.h>
 
 #include "store/base/check.h"
-#include "tests/sim/check.h"
+#include "tests/sim/invariants.h"
 #include "tests/sim/members.h"
 
 enum { CHANGE_MAX_US = 20 * 1000 * 1000, BUSY_RETRY_US = 1000 };
 
-/* A change of the members that somebody was asked for. */
-struct asked {
+/* The current or last membership request. */
+struct member_request {
 	struct sim_event event;
 	bool busy;
 	enum node_change_op op;
 	unsigned target;
 	int status;
-	uint64_t done; /* So many were. */
+	uint64_t done; /* The number of successful requests. */
 };
 
-static struct asked asked;
+static struct member_request request;
 
 static void change_done(void *ctx, int status)
 {
 	(void)ctx;
-	asked.busy = false;
-	asked.status = status;
+	request.busy = false;
+	request.status = status;
 	if (status == 0) {
-		asked.done++;
-		machines[asked.target].wipe |=
-			asked.op == NODE_REMOVE &&
-			machine_is_up(&machines[asked.target]);
+		request.done++;
+		machines[request.target].wipe |=
+			request.op == NODE_REMOVE &&
+			machine_is_up(&machines[request.target]);
 	}
 }
 
-void members_ask(struct machine *m, enum node_change_op op,
-		 const struct machine *target)
+void members_request(struct machine *m, enum node_change_op op,
+		     const struct machine *target)
 {
 	struct node_change change = {
 		.op = op,
@@ -48,94 +47,99 @@ void members_ask(struct machine *m, enum node_change_op op,
 	};
 	struct sim_host *before = sim_enter(m->host);
 
-	asked.busy = true;
-	asked.op = op;
-	asked.target = target->host->number;
+	request.busy = true;
+	request.op = op;
+	request.target = target->host->number;
 	node_change(m->node, &change);
 	(void)sim_enter(before);
 }
 
 bool members_idle(void)
 {
-	return !asked.busy;
+	return !request.busy;
 }
 
 int members_status(void)
 {
-	return asked.status;
+	return request.status;
 }
 
 uint64_t members_changes(void)
 {
-	return asked.done;
+	return request.done;
 }
 
-/* With all guards on, nothing of this may be taken. */
-static void try_what_is_refused(struct machine *m)
+/* Tries a random change that the guards must reject. */
+static void try_guarded_change(struct machine *m)
 {
 	static const core_fn calls[] = {
 		core_swap_first,
-		core_submit_both,
+		core_submit_mixed_batch,
 		core_make_spare,
 		core_remove,
 	};
 
-	if (machine_call(m, calls[sim_below(ARRAY_SIZE(calls))], m) == 0 &&
+	if (machine_call(m, calls[sim_random_below(ARRAY_SIZE(calls))], m) ==
+		    0 &&
 	    m->node->config.guards_off == 0) {
-		check_violated("host %u took a change that its guards refuse",
-			       m->host->number);
+		invariant_violated(
+			"host %u accepted a change that its guards must reject",
+			m->host->number);
 	}
 }
 
-/* ---- By chance ---------------------------------------------------------- */
+/* ---- Random changes ----------------------------------------------------- */
 
-/* Who is down may be removed all the same. */
-static void upset_dead(struct machine *m, const struct machine *target)
+/* A member that is down can still be removed. */
+static void maybe_remove_stopped(struct machine *m,
+				 const struct machine *target)
 {
-	if (!asked.busy && machine_knows(m, target) && sim_chance(500)) {
-		members_ask(m, NODE_REMOVE, target);
+	if (!request.busy && machine_lists_member(m, target) &&
+	    sim_chance(500)) {
+		members_request(m, NODE_REMOVE, target);
 	}
 }
 
-static void upset(struct sim_event *event)
+static void random_change(struct sim_event *event)
 {
-	struct machine *target = &machines[sim_below(SIM_HOSTS_MAX)];
+	struct machine *target = &machines[sim_random_below(SIM_HOSTS_MAX)];
 	struct machine *m = machine_pick();
 
 	if (sim.nested > 0) {
-		sim_plan(event, BUSY_RETRY_US, upset, NULL);
+		sim_schedule(event, BUSY_RETRY_US, random_change, NULL);
 		return;
 	}
-	sim_plan(event, 1 + sim_below(CHANGE_MAX_US), upset, NULL);
+	sim_schedule(event, 1 + sim_random_below(CHANGE_MAX_US), random_change,
+		     NULL);
 	if (m == NULL) {
 		return;
 	}
 	if (!machine_is_up(target)) {
-		upset_dead(m, target);
+		maybe_remove_stopped(m, target);
 	} else if (machine_leads(target) && sim_chance(300)) {
-		try_what_is_refused(target);
+		try_guarded_change(target);
 	} else if (target->wipe) {
 		machine_stop(target);
-	} else if (!asked.busy) {
-		members_ask(m,
-			    !machine_knows(m, target) ? NODE_ADD
-			    : sim_chance(500)         ? NODE_REMOVE
-						      : NODE_TRANSFER,
-			    target);
+	} else if (!request.busy) {
+		members_request(m,
+				!machine_lists_member(m, target) ? NODE_ADD
+				: sim_chance(500)                ? NODE_REMOVE
+						  : NODE_TRANSFER,
+				target);
 	}
 }
 
 void members_begin(void)
 {
-	memset(&asked, 0, sizeof(asked));
+	memset(&request, 0, sizeof(request));
 }
 
-void members_upset(void)
+void members_start_random(void)
 {
-	sim_plan(&asked.event, 1, upset, NULL);
+	sim_schedule(&request.event, 1, random_change, NULL);
 }
 
 void members_end(void)
 {
-	sim_cancel(&asked.event);
+	sim_cancel(&request.event);
 }

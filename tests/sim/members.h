@@ -1,4 +1,6 @@
-/* Members come and go, and leadership moves. */
+/*
+ * Membership changes and leadership transfers in a simulation, one at a time.
+ */
 #pragma once
 
 #include <stdbool.h>
@@ -6,14 +8,17 @@
 #include "tests/sim/machine.h"
 
 void members_begin(void);
-/* Changes now and then, until members_end(). */
-void members_upset(void);
+/* Starts random changes, which go on until members_end(). */
+void members_start_random(void);
 void members_end(void);
 
-/* Asks this node for it; members_status() tells the outcome when it is idle. */
-void members_ask(struct machine *m, enum node_change_op op,
-		 const struct machine *target);
+/*
+ * Submits the request at `m`. Once members_idle() is true, members_status()
+ * returns its result.
+ */
+void members_request(struct machine *m, enum node_change_op op,
+		     const struct machine *target);
 bool members_idle(void);
 int members_status(void);
-/* So many were done. */
+/* Returns the number of successful requests. */
 uint64_t members_changes(void);

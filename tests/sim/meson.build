@@ -1,28 +1,27 @@
-# Whole nodes on simulated machines. What stands in for threads, libuv, disk,
-# files and the database is linked before the libraries that have the real ones.
+# The deterministic simulator; see sim.h. Its replacements for threads, libuv,
+# the log, files and the database are linked before the libraries with the real
+# ones.
 sim_lib = static_library(
   'sim',
-  'check.c',
   'clients.c',
-  'core.c',
-  'fault.c',
+  'core_hooks.c',
+  'faults.c',
+  'guard_scenarios.c',
   'history.c',
-  'holds.c',
-  'lives.c',
-  'looks.c',
+  'invariants.c',
   'machine.c',
   'members.c',
-  'restore.c',
+  'open_files.c',
+  'restore_scenarios.c',
+  'runner.c',
   'sim.c',
   'sim_apply.c',
-  'sim_calls.c',
   'sim_disk.c',
   'sim_files.c',
   'sim_loop.c',
   'sim_net.c',
   'sim_uv.c',
-  'story.c',
-  'world.c',
+  'simulation.c',
   '../lib/fixtures/store_check.c',
   '../lib/fixtures/store_fixture.c',
   '../lib/fixtures/tempdir.c',
@@ -31,7 +30,7 @@ sim_lib = static_library(
 )
 sim_dep = declare_dependency(
   link_whole: sim_lib,
-  # Messages of old connections: see core.c.
+  # Records messages for replay; see core_hooks.c.
   link_args: '-Wl,--wrap=consensus_receive',
   dependencies: [
     cmocka_dep,
@@ -45,7 +44,7 @@ sim_dep = declare_dependency(
 )
 
 sim_tests = {}
-foreach name : ['lives', 'guards']
+foreach name : ['random', 'guards']
   sim_tests += {
     name: executable(
       'test_' + name,
@@ -54,14 +53,14 @@ foreach name : ['lives', 'guards']
       dependencies: sim_dep,
     ),
   }
-  # Another name than the unit test's.
+  # The prefix distinguishes them from the unit tests.
   test('sim_' + name, sim_tests[name], suite: 'sim', protocol: 'tap', timeout: 900)
 endforeach
 
-# New seeds, for a while: tests/run.sh --long asks for them.
+# New seeds for a fixed time; run by tests/run.sh --long.
 test(
   'seeds',
-  sim_tests['lives'],
+  sim_tests['random'],
   args: ['--seed', 'now', '--seconds', '90'],
   suite: 'seeds',
   protocol: 'tap',

@@ -1,8 +1,9 @@
 /*
- * Time, chance and events; and store/base/thread.h and random.h as they are on
- * a machine that has one thread and a simulated clock.
+ * The simulator's event queue, random numbers and host clocks (sim.h), and
+ * replacements of store/base/thread.h and random.h that are built on them.
  *
- * Thread: the only one, which says which of a node's threads it plays.
+ * Thread: there is only one. It takes on the role of each node thread in turn,
+ * so that the thread assertions of the product still hold.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -13,35 +14,39 @@
 #include "store/base/check.h"
 #include "store/base/random.h"
 #include "store/base/thread.h"
-#include "tests/sim/check.h"
+#include "tests/sim/invariants.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/sim_files.h"
 
 enum {
 	EVENTS_MAX = 1 << 20,
 	PORT = 8740,
-	DEAD_RETRY_US = 1000,
-	AT_ONCE_MAX = 100000, /* Events of one moment. */
+	POWERED_OFF_RETRY_US = 1000,
+	SAME_TIME_EVENTS_MAX =
+		100000, /* More events at one time are a busy loop. */
 };
 
 struct sim sim;
 
-/* A binary heap; the first to come is heap[1]. */
+/* A binary min-heap; heap[1] is the next event. */
 static struct sim_event **heap;
 static size_t heap_n;
 static uint64_t next_order;
-static uint64_t moment_us; /* Of the last event, and */
-static unsigned at_once;   /* how many came before it then. */
+static uint64_t last_event_us;    /* The time of the last event. */
+static unsigned same_time_events; /* Earlier events at that time. */
 
-/* ---- Chance ------------------------------------------------------------- */
+/* ---- Random numbers ----------------------------------------------------- */
 
 static uint64_t rotate(uint64_t x, int k)
 {
 	return x << k | x >> (64 - k);
 }
 
-/* Source: Blackman, Vigna, "Scrambled Linear Pseudorandom Number Generators"
- * (2021): xoshiro256**. */
+/*
+ * The xoshiro256** generator.
+ * Source: Blackman, Vigna, "Scrambled Linear Pseudorandom Number Generators"
+ * (2021).
+ */
 static uint64_t next_random(void)
 {
 	uint64_t *s = sim.random;
@@ -71,7 +76,7 @@ static void seed_random(uint64_t seed)
 	}
 }
 
-uint64_t sim_below(uint64_t below)
+uint64_t sim_random_below(uint64_t below)
 {
 	CHECK(below > 0);
 	return next_random() % below;
@@ -79,7 +84,7 @@ uint64_t sim_below(uint64_t below)
 
 bool sim_chance(unsigned in_1000)
 {
-	return sim_below(1000) < in_1000;
+	return sim_random_below(1000) < in_1000;
 }
 
 void random_bytes(void *out, size_t len)
@@ -104,59 +109,59 @@ static bool is_before(const struct sim_event *a, const struct sim_event *b)
 	       (a->at_us == b->at_us && a->order < b->order);
 }
 
-static void put(size_t place, struct sim_event *event)
+static void heap_set(size_t heap_index, struct sim_event *event)
 {
-	heap[place] = event;
-	event->place = place;
+	heap[heap_index] = event;
+	event->heap_index = heap_index;
 }
 
-static void sift_up(struct sim_event *event, size_t place)
+static void sift_up(struct sim_event *event, size_t heap_index)
 {
-	while (place > 1 && is_before(event, heap[place / 2])) {
-		put(place, heap[place / 2]);
-		place /= 2;
+	while (heap_index > 1 && is_before(event, heap[heap_index / 2])) {
+		heap_set(heap_index, heap[heap_index / 2]);
+		heap_index /= 2;
 	}
-	put(place, event);
+	heap_set(heap_index, event);
 }
 
-static void sift_down(struct sim_event *event, size_t place)
+static void sift_down(struct sim_event *event, size_t heap_index)
 {
 	size_t child;
 
-	while ((child = 2 * place) <= heap_n) {
+	while ((child = 2 * heap_index) <= heap_n) {
 		if (child < heap_n && is_before(heap[child + 1], heap[child])) {
 			child++;
 		}
 		if (!is_before(heap[child], event)) {
 			break;
 		}
-		put(place, heap[child]);
-		place = child;
+		heap_set(heap_index, heap[child]);
+		heap_index = child;
 	}
-	put(place, event);
+	heap_set(heap_index, event);
 }
 
 void sim_cancel(struct sim_event *event)
 {
-	size_t place = event->place;
+	size_t heap_index = event->heap_index;
 	struct sim_event *last;
 
-	if (place == 0) {
+	if (heap_index == 0) {
 		return;
 	}
-	event->place = 0;
+	event->heap_index = 0;
 	last = heap[heap_n--];
 	if (last == event) {
 		return;
 	}
-	if (place > 1 && is_before(last, heap[place / 2])) {
-		sift_up(last, place);
+	if (heap_index > 1 && is_before(last, heap[heap_index / 2])) {
+		sift_up(last, heap_index);
 	} else {
-		sift_down(last, place);
+		sift_down(last, heap_index);
 	}
 }
 
-static void plan(struct sim_event *event, uint64_t delay_us)
+static void schedule(struct sim_event *event, uint64_t delay_us)
 {
 	sim_cancel(event);
 	CHECK(heap_n + 1 < EVENTS_MAX);
@@ -165,22 +170,22 @@ static void plan(struct sim_event *event, uint64_t delay_us)
 	sift_up(event, ++heap_n);
 }
 
-void sim_plan(struct sim_event *event, uint64_t delay_us, sim_event_fn run,
-	      struct sim_host *host)
+void sim_schedule(struct sim_event *event, uint64_t delay_us, sim_event_fn run,
+		  struct sim_host *host)
 {
 	event->run = run;
 	event->host = host;
 	event->off_loop = false;
-	plan(event, delay_us);
+	schedule(event, delay_us);
 }
 
-void sim_plan_off_loop(struct sim_event *event, uint64_t delay_us,
-		       sim_event_fn run, struct sim_host *host)
+void sim_schedule_off_loop(struct sim_event *event, uint64_t delay_us,
+			   sim_event_fn run, struct sim_host *host)
 {
 	event->run = run;
 	event->host = host;
 	event->off_loop = true;
-	plan(event, delay_us);
+	schedule(event, delay_us);
 }
 
 struct sim_host *sim_enter(struct sim_host *host)
@@ -191,13 +196,13 @@ struct sim_host *sim_enter(struct sim_host *host)
 	return before;
 }
 
-/* What is waiting for a host that is paused, or dead, waits on. */
-static bool put_off(struct sim_event *event)
+/* Postpones an event whose host is paused or off. Returns true if it did. */
+static bool postpone(struct sim_event *event)
 {
 	struct sim_host *host = event->host;
 
-	if (host != NULL && host->dying) {
-		plan(event, DEAD_RETRY_US);
+	if (host != NULL && host->powered_off) {
+		schedule(event, POWERED_OFF_RETRY_US);
 		return true;
 	}
 	if (host == NULL || !host->paused) {
@@ -207,7 +212,7 @@ static bool put_off(struct sim_event *event)
 		host->paused = false;
 		return false;
 	}
-	plan(event, host->resume_us - sim.now_us);
+	schedule(event, host->resume_us - sim.now_us);
 	return true;
 }
 
@@ -219,22 +224,23 @@ static void run(struct sim_event *event)
 
 	sim_cancel(event);
 	sim.events++;
-	at_once = sim.now_us == moment_us ? at_once + 1 : 0;
-	moment_us = sim.now_us;
-	if (at_once > AT_ONCE_MAX) {
-		check_violated("time stands still");
+	same_time_events =
+		sim.now_us == last_event_us ? same_time_events + 1 : 0;
+	last_event_us = sim.now_us;
+	if (same_time_events > SAME_TIME_EVENTS_MAX) {
+		invariant_violated("simulated time does not advance");
 	}
 	thread_set_role(on_loop ? &thread_role_loop : NULL);
-	event->run(event); /* Which may free it. */
+	event->run(event); /* This may free the event. */
 	if (on_loop && host->loop != NULL && !host->loop->stopping) {
 		thread_become_loop();
 		host->loop->idle_cb(host->loop->ctx);
-		if (sim.stepped_cb != NULL && !host->dying) {
+		if (sim.stepped_cb != NULL && !host->powered_off) {
 			sim.stepped_cb(host);
 		}
 	}
-	if (host != NULL && host->dying && sim.died_cb != NULL) {
-		sim.died_cb(host);
+	if (host != NULL && host->powered_off && sim.power_cut_cb != NULL) {
+		sim.power_cut_cb(host);
 	}
 	(void)sim_enter(before);
 }
@@ -252,7 +258,7 @@ bool sim_step(uint64_t until_us)
 			return false;
 		}
 		sim.now_us = event->at_us;
-		if (!put_off(event)) {
+		if (!postpone(event)) {
 			run(event);
 			return true;
 		}
@@ -276,7 +282,7 @@ bool sim_step_host(struct sim_host *host)
 	return found != NULL;
 }
 
-/* ---- The room ----------------------------------------------------------- */
+/* ---- Hosts and their clocks --------------------------------------------- */
 
 void sim_init(uint64_t seed, const char *dir)
 {
@@ -294,10 +300,10 @@ void sim_init(uint64_t seed, const char *dir)
 		(void)snprintf(host->dir, sizeof(host->dir), "%s/%u", dir, i);
 		(void)snprintf(host->address, sizeof(host->address),
 			       "10.0.0.%u:%d", i + 1, PORT);
-		host->clock_offset_us = sim_below(100000000);
-		host->clock_rate = 900 + sim_below(201);
+		host->clock_offset_us = sim_random_below(100000000);
+		host->clock_rate = 900 + sim_random_below(201);
 		host->realtime_offset_ns =
-			(int64_t)sim_below(7200) * 1000000000;
+			(int64_t)sim_random_below(7200) * 1000000000;
 		host->disk_max_us = 400;
 		host->apply_max_us = 100;
 		sim_disk_wipe(host);
@@ -354,7 +360,7 @@ struct thread_role thread_role_loop;
 struct thread_role thread_role_apply;
 struct thread_role thread_role_log_writer;
 
-/* Which thread is played; NULL: none of those with a name. */
+/* The role that the thread plays now, or NULL. */
 static const struct thread_role *current_role;
 
 const struct thread_role *thread_role(void)
@@ -401,10 +407,10 @@ int thread_start(pthread_t *out, const char *name, void *(*fn)(void *),
 	(void)name;
 	(void)fn;
 	(void)arg;
-	UNREACHABLE("there is one thread");
+	UNREACHABLE("the simulator has only one thread");
 }
 
-/* A mutex knows whether it is held: taking it twice would be a deadlock. */
+/* Tracks the mutex's state: locking it twice would be a deadlock. */
 static void set_held(struct mutex *mutex, bool held)
 {
 	uint8_t was;
@@ -457,8 +463,8 @@ void cond_broadcast(struct cond *cond)
 	(void)cond;
 }
 
-/* Somebody waits: what happens next happens. False: not before until_us. */
-NOT_ANALYSED static bool wait_a_step(struct mutex *mutex, uint64_t until_us)
+/* Runs one event in place of blocking. Returns false if none is due. */
+NOT_ANALYSED static bool wait_one_event(struct mutex *mutex, uint64_t until_us)
 {
 	const struct thread_role *before = thread_role();
 	struct sim_host *host = sim.host;
@@ -466,7 +472,7 @@ NOT_ANALYSED static bool wait_a_step(struct mutex *mutex, uint64_t until_us)
 
 	mutex_unlock(mutex);
 	sim.nested++;
-	any = host->dying ? sim_step_host(host) : sim_step(until_us);
+	any = host->powered_off ? sim_step_host(host) : sim_step(until_us);
 	sim.nested--;
 	(void)sim_enter(host);
 	thread_set_role(before);
@@ -477,7 +483,7 @@ NOT_ANALYSED static bool wait_a_step(struct mutex *mutex, uint64_t until_us)
 void cond_wait(struct cond *cond, struct mutex *mutex)
 {
 	(void)cond;
-	CHECK(wait_a_step(mutex, UINT64_MAX));
+	CHECK(wait_one_event(mutex, UINT64_MAX));
 }
 
 int cond_wait_until(struct cond *cond, struct mutex *mutex,
@@ -486,11 +492,11 @@ int cond_wait_until(struct cond *cond, struct mutex *mutex,
 	struct sim_host *host = sim.host;
 
 	(void)cond;
-	if (host->dying || sim_host_ms(host) >= deadline_ms) {
+	if (host->powered_off || sim_host_ms(host) >= deadline_ms) {
 		return -ETIMEDOUT;
 	}
-	(void)wait_a_step(mutex,
-			  sim.now_us + sim_until_host_ms(host, deadline_ms));
+	(void)wait_one_event(mutex,
+			     sim.now_us + sim_until_host_ms(host, deadline_ms));
 	return 0;
 }
 

@@ -1,22 +1,22 @@
 /*
- * The machine room of the simulator: time, chance, events, and the machines
- * that nodes run on. Everything happens on one thread; one seed decides all of
- * it, so a run can be repeated bit for bit.
+ * The core of the deterministic simulator: simulated time, random numbers, the
+ * event queue and the hosts that nodes run on. Everything runs on one thread
+ * and depends on one seed, so a run can be repeated exactly.
  *
- * A node is the real one: cluster/ and store/ as the daemon links them. What it
- * stands on is replaced when the test program is linked:
+ * The nodes are the real code of cluster/ and store/. The linker replaces the
+ * layers below them:
  *
- *   store/base/thread.h, random.h   sim.c      clocks and waiting
- *   cluster/loop/loop.h                  sim_loop.c
- *   libuv                           sim_uv.c   timers, pool
- *                                   sim_net.c  connections
- *   cluster/log/log.h, vote.h           sim_disk.c
- *   store/fsm/applier.h                 sim_apply.c
- *   store/db/db.h                      tests/lib/fakes/db_map.c
- *   files                           sim_files.c
+ *   store/base/thread.h, random.h    sim.c        clocks, locks and waiting
+ *   cluster/loop/loop.h              sim_loop.c   the event loop
+ *   libuv                            sim_uv.c     timers, thread pool, DNS
+ *                                    sim_net.c    TCP
+ *   cluster/log/log.h, disk/vote.h   sim_disk.c   the Raft log and the vote
+ *   store/fsm/applier.h              sim_apply.c  the apply thread
+ *   libc's file calls                sim_files.c  files after a power cut
+ *   store/db/db.h                    tests/lib/fakes/db_map.c
  *
- * Where a node would wait for a thread of its own, the simulator runs what
- * happens meanwhile: cond_wait() takes a step.
+ * When a node would block for another thread, cond_wait() runs the next event
+ * instead. simulation.h builds a whole run on top of this.
  */
 #pragma once
 
@@ -35,45 +35,45 @@ struct node;
 
 typedef void (*sim_event_fn)(struct sim_event *event);
 
-/* Embedded in what it is about. All zeros: not planned. */
+/* Embed it in the object that it concerns. All zeros: not scheduled. */
 struct sim_event {
 	uint64_t at_us;
-	uint64_t order; /* Among those of the same time. */
+	uint64_t order; /* Orders events that have the same time. */
 	sim_event_fn run;
-	struct sim_host *host; /* On whose machine it runs; NULL: on none. */
-	bool off_loop;         /* On another of its threads. */
-	size_t place;          /* In the heap, from 1; 0: not planned. */
+	struct sim_host *host; /* The host that runs it, or NULL. */
+	bool off_loop;         /* It runs on a thread other than the loop. */
+	size_t heap_index;     /* From 1; 0: not scheduled. */
 };
 
 enum { SIM_HOSTS_MAX = 6, SIM_DIR_MAX = 256, SIM_PATH_MAX = 512 };
 
-/* What a disk and a clock of this machine are like just now. */
+/* The clock, disk and event loop of one simulated machine. */
 struct sim_host {
 	unsigned number; /* From 0. */
 	char dir[SIM_DIR_MAX];
 	char address[32];
 	uint64_t clock_offset_us;
-	uint64_t clock_rate; /* Local microseconds in 1,000 true ones. */
+	uint64_t clock_rate; /* Local microseconds per 1,000 simulated. */
 	int64_t realtime_offset_ns;
-	uint64_t disk_max_us; /* A write takes up to so long. */
+	uint64_t disk_max_us; /* The maximum duration of a write. */
 	uint64_t apply_max_us;
-	uint64_t hung_until_us; /* No sync of the log ends before. */
+	uint64_t hung_until_us; /* No log sync completes before this time. */
 	bool disk_full;
-	bool disk_broken; /* EIO; the next node that starts has a new one. */
+	bool disk_broken; /* Writes fail with EIO until the next start. */
 	bool paused;
 	uint64_t resume_us;
 
 	struct loop *loop; /* While a node's loop is open. */
 	struct sim_event woken;
-	unsigned handles; /* Of the loop: open handles and requests. */
+	unsigned handles; /* The loop's open handles and requests. */
 	struct sim_timer *timers;
 	/*
-	 * The power is off. What still runs has no effect; no event of the
-	 * machine's comes but while its node is taken apart.
+	 * The power is off. Code that still runs has no effect, and the host's
+	 * events run only while its node is being closed.
 	 */
-	bool dying;
+	bool powered_off;
 
-	/* What outlives a crash. */
+	/* State that survives a crash. */
 	struct sim_log_disk *log;
 	uint64_t vote_term;
 	uint64_t voted_for;
@@ -83,77 +83,79 @@ struct sim_host {
 
 struct sim {
 	uint64_t now_us;
-	uint64_t events; /* Run so far. */
+	uint64_t events; /* The number of events run so far. */
 	uint64_t random[4];
-	struct sim_host *host; /* Whose code runs, or NULL. */
-	unsigned nested;       /* Steps that wait for a step. */
+	struct sim_host *host; /* The host whose code is running, or NULL. */
+	unsigned nested;       /* The depth of waits that are running events. */
 	struct sim_host hosts[SIM_HOSTS_MAX];
-	/* After each event of a host, when it was idle. */
+	/* Called after each loop event of a host, and before a power cut. */
 	void (*stepped_cb)(struct sim_host *host);
-	/* After the event of a host in which its power went. */
-	void (*died_cb)(struct sim_host *host);
-	/* After a piece of work of its pool. */
+	/* Called after each event that ends with the host's power off. */
+	void (*power_cut_cb)(struct sim_host *host);
+	/* Called after each job of the host's thread pool. */
 	void (*worked_cb)(struct sim_host *host);
 };
 
-/* The one there is: the functions it replaces have no room for a pointer. */
+/* Global, because the replaced functions have no context argument. */
 extern struct sim sim;
 
-/* Begins a run; `dir` is where the hosts keep their files. */
+/* Starts a run. The hosts keep their files below `dir`. */
 void sim_init(uint64_t seed, const char *dir);
 void sim_fini(void);
 
-/* 0 <= n < below; below > 0. */
-uint64_t sim_below(uint64_t below);
+/* Returns a random n with 0 <= n < below. `below` must not be 0. */
+uint64_t sim_random_below(uint64_t below);
 bool sim_chance(unsigned in_1000);
 
-/* Plans it, or plans it anew. */
-void sim_plan(struct sim_event *event, uint64_t delay_us, sim_event_fn run,
-	      struct sim_host *host);
-/* On a thread of the host's that is not its loop. */
-void sim_plan_off_loop(struct sim_event *event, uint64_t delay_us,
-		       sim_event_fn run, struct sim_host *host);
+/* Schedules the event on the host's loop, or reschedules it. */
+void sim_schedule(struct sim_event *event, uint64_t delay_us, sim_event_fn run,
+		  struct sim_host *host);
+/* Schedules the event on another thread of the host. */
+void sim_schedule_off_loop(struct sim_event *event, uint64_t delay_us,
+			   sim_event_fn run, struct sim_host *host);
 void sim_cancel(struct sim_event *event);
 
-/* Runs the next event. False: there is none until until_us. */
+/* Runs the next event. Returns false if none is due by until_us. */
 bool sim_step(uint64_t until_us);
-/* The next event of this host alone, whenever that is. False: none. */
+/* Runs this host's next event, due or not. Returns false if it has none. */
 bool sim_step_host(struct sim_host *host);
 
-/* Makes it the one whose code runs; returns the one before. */
+/* Makes `host` the current host and returns the previous one. */
 struct sim_host *sim_enter(struct sim_host *host);
 
-/* What a host's clocks say at this moment. */
+/* Returns the time on the host's monotonic clock. */
 uint64_t sim_host_ms(const struct sim_host *host);
-/* From now on, in local microseconds in 1,000 true ones. */
+/* Changes the clock's speed; see sim_host.clock_rate. */
 void sim_set_clock_rate(struct sim_host *host, uint64_t rate);
-/* sim_uv.c: its timers are due at other moments. */
+/* Reschedules the host's timers after a change of its clock rate. */
 void sim_clock_changed(struct sim_host *host);
-/* Until the host's clock has reached this. */
+/* Returns the simulated microseconds until the host's clock shows at_ms. */
 uint64_t sim_until_host_ms(const struct sim_host *host, uint64_t at_ms);
 
 /* ---- Faults -------------------------------------------------------------- */
 
-/* The links between machines; both directions apart. */
+/* The links between hosts. Each direction has its own state. */
 struct sim_net {
-	bool cut[SIM_HOSTS_MAX][SIM_HOSTS_MAX]; /* From, to. */
+	bool cut[SIM_HOSTS_MAX][SIM_HOSTS_MAX]; /* [from][to] */
 	uint64_t delay_max_us[SIM_HOSTS_MAX][SIM_HOSTS_MAX];
 };
 extern struct sim_net sim_net;
 
 void sim_net_init(void);
-/* What was held up by a cut goes on. */
+/* Resumes the delivery of data that a cut link has held back. */
 void sim_net_healed(void);
-/* Some connection breaks, if there is one. */
+/* Resets a random connection, if there is one. */
 void sim_net_break_one(void);
-/* All of this host; what is on its way is lost. */
+/* Resets all connections of the host. Data in flight is lost. */
 void sim_net_break_all_of(const struct sim_host *host);
-/* The host is gone: with a word to the others (its kernel lives), or without.
+/*
+ * Drops the connections of a crashed host. Its peers get a reset, as after a
+ * process crash, or with `silently` get nothing, as after a power cut.
  */
 void sim_net_crash(struct sim_host *host, bool silently);
 
-/* A new disk. */
+/* Erases the host's log and vote. */
 void sim_disk_wipe(struct sim_host *host);
 
-/* sim_loop.c: the tasks that wait run now. */
+/* Runs the tasks that were posted to the host's loop. */
 void sim_loop_woken(struct sim_event *event);

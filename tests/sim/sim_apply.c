@@ -1,8 +1,6 @@
 /*
- * store/fsm/applier.h without a thread: one entry at a time, each a while after
- * the one before.
- *
- * Thread: see sim.c.
+ * Replaces store/fsm/applier.h without a thread. Each committed entry is
+ * applied in an event of its own, after a random delay.
  */
 #include <stdlib.h>
 
@@ -34,7 +32,7 @@ void (*sim_apply_applied_cb)(struct sim_host *host, struct store *store,
 			     const struct entry *entry,
 			     const struct command_result *results, uint32_t n);
 
-static void plan_sweep(struct applier *applier, uint64_t delay_us);
+static void schedule_sweep(struct applier *applier, uint64_t delay_us);
 
 int applier_open(struct applier **out, const struct applier_config *config)
 {
@@ -45,7 +43,7 @@ int applier_open(struct applier **out, const struct applier_config *config)
 	applier->end = &applier->first;
 	applier->results =
 		check_calloc(COMMAND_BATCH_MAX, sizeof(applier->results[0]));
-	plan_sweep(applier, 1);
+	schedule_sweep(applier, 1);
 	*out = applier;
 	return 0;
 }
@@ -65,7 +63,8 @@ static void sweep(struct applier *applier)
 		applier->faulted = true;
 		config->fault_cb(config->ctx, NULL, rv);
 	} else if (next_ms != 0) {
-		plan_sweep(applier, sim_until_host_ms(applier->host, next_ms));
+		schedule_sweep(applier,
+			       sim_until_host_ms(applier->host, next_ms));
 	}
 }
 
@@ -78,9 +77,10 @@ static void sweep_due(struct sim_event *event)
 	thread_set_role(before);
 }
 
-static void plan_sweep(struct applier *applier, uint64_t delay_us)
+static void schedule_sweep(struct applier *applier, uint64_t delay_us)
 {
-	sim_plan_off_loop(&applier->sweep, delay_us, sweep_due, applier->host);
+	sim_schedule_off_loop(&applier->sweep, delay_us, sweep_due,
+			      applier->host);
 }
 
 static void apply(struct applier *applier, struct entry *entry)
@@ -99,7 +99,7 @@ static void apply(struct applier *applier, struct entry *entry)
 		config->fault_cb(config->ctx, entry, rv);
 		return;
 	}
-	if (sim_apply_applied_cb != NULL && !applier->host->dying) {
+	if (sim_apply_applied_cb != NULL && !applier->host->powered_off) {
 		sim_apply_applied_cb(applier->host, config->store, entry,
 				     applier->results, n);
 	}
@@ -125,26 +125,26 @@ static void apply_first(struct applier *applier, bool lose)
 	free(queued);
 }
 
-static void due(struct sim_event *event);
+static void apply_due(struct sim_event *event);
 
-static void plan(struct applier *applier)
+static void schedule(struct applier *applier)
 {
-	sim_plan_off_loop(&applier->event,
-			  1 + sim_below(applier->host->apply_max_us), due,
-			  applier->host);
+	sim_schedule_off_loop(&applier->event,
+			      1 + sim_random_below(applier->host->apply_max_us),
+			      apply_due, applier->host);
 }
 
-static void due(struct sim_event *event)
+static void apply_due(struct sim_event *event)
 {
 	struct applier *applier = CONTAINER_OF(event, struct applier, event);
 
 	apply_first(applier, false);
 	if (applier->first != NULL) {
-		plan(applier);
+		schedule(applier);
 	}
 }
 
-/* Nobody helps. */
+/* The simulated log writer never applies entries itself. */
 bool applier_claim(struct applier *applier)
 {
 	(void)applier;
@@ -160,15 +160,15 @@ void applier_push(struct applier *applier, struct entry *entry)
 {
 	struct queued *queued = check_calloc(1, sizeof(*queued));
 
-	if (sim_apply_committed_cb != NULL && !applier->host->dying) {
+	if (sim_apply_committed_cb != NULL && !applier->host->powered_off) {
 		sim_apply_committed_cb(applier->host, entry);
 	}
 	queued->entry = entry_ref(entry);
 	*applier->end = queued;
 	applier->end = &queued->next;
 	applier->bytes += entry->len;
-	if (applier->event.place == 0) {
-		plan(applier);
+	if (applier->event.heap_index == 0) {
+		schedule(applier);
 	}
 }
 
@@ -184,9 +184,9 @@ void applier_close(struct applier *applier)
 	}
 	sim_cancel(&applier->event);
 	while (applier->first != NULL) {
-		apply_first(applier, applier->host->dying);
+		apply_first(applier, applier->host->powered_off);
 	}
-	sim_cancel(&applier->sweep); /* What was applied may have planned it. */
+	sim_cancel(&applier->sweep); /* Applying may have scheduled it. */
 	free(applier->results);
 	free(applier);
 }

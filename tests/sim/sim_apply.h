@@ -1,4 +1,6 @@
-/* What the checks want to know of what is applied. */
+/*
+ * Hooks through which the invariant checks observe the simulated applier.
+ */
 #pragma once
 
 #include <stdint.h>
@@ -7,10 +9,10 @@
 
 struct sim_host;
 
-/* Told of each entry that is known to be committed, before it is applied. */
+/* Called for each committed entry, before it is applied. */
 extern void (*sim_apply_committed_cb)(struct sim_host *host,
 				      const struct entry *entry);
-/* And after it was applied. */
+/* Called after the entry has been applied. */
 extern void (*sim_apply_applied_cb)(struct sim_host *host, struct store *store,
 				    const struct entry *entry,
 				    const struct command_result *results,

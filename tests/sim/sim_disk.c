@@ -1,15 +1,12 @@
 /*
- * cluster/log/log.h and vote.h on a disk in memory.
+ * Replaces cluster/log/log.h and cluster/disk/vote.h with a disk in memory.
  *
- * The log in the node's memory and the one on the disk are two lists. What is
- * appended, forgotten or reset waits in a queue; a while later all that waits
- * then is written at once, as the real writer does. A crash leaves some first
- * part of the queue on the disk: what the real log's recovery finds behind a
- * torn write (its own tests show that) is such a part. A disk that is full
- * makes the queue wait; one that is broken ends the log; one that hangs does
- * not answer for a while.
- *
- * Thread: see sim.c.
+ * The log that the node sees and the log on the disk are two lists. Appends,
+ * compactions and resets change the first at once and wait in a queue. After a
+ * random delay the whole queue is written, as the real log writer does. A crash
+ * leaves a random prefix of the queue on the disk, which is what the real
+ * recovery finds after a torn write. A full or hung disk delays the queue; a
+ * broken disk is a fault.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -25,18 +22,18 @@ enum { ENTRIES_MIN = 64, SYNC_US = 50, FULL_RETRY_US = 100 * 1000 };
 
 /* Consecutive entries. */
 struct list {
-	uint64_t first; /* Index of entries[0]; of what comes next if n == 0. */
+	uint64_t first; /* The index of entries[0], or of the next entry. */
 	struct entry **entries;
 	size_t n;
 	size_t size;
 };
 
-enum change_kind { CHANGE_APPEND, CHANGE_FORGET, CHANGE_RESET };
+enum change_kind { CHANGE_APPEND, CHANGE_COMPACT, CHANGE_RESET };
 
 struct change {
 	struct change *next;
 	enum change_kind kind;
-	bool late; /* The power had gone. */
+	bool late; /* It was queued after the power cut. */
 	uint64_t job;
 	uint64_t index;
 	size_t n;
@@ -57,9 +54,9 @@ struct log {
 	size_t queued_bytes;
 	uint64_t job;
 	struct sim_event event;
-	bool full; /* As was told. */
+	bool full; /* As last reported to full_cb. */
 	bool dead;
-	bool lost; /* Something was not written: nothing after it is. */
+	bool lost; /* A change was lost, so all later ones are too. */
 };
 
 void (*sim_disk_append_cb)(struct sim_host *host, struct entry *const *entries,
@@ -100,17 +97,17 @@ static void list_append(struct list *list, struct entry *const *entries,
 	}
 }
 
-static void list_forget(struct list *list, uint64_t index)
+static void list_compact(struct list *list, uint64_t index)
 {
-	size_t gone = 0;
+	size_t dropped = 0;
 
-	while (gone < list->n && list->first + gone <= index) {
-		entry_unref(list->entries[gone++]);
+	while (dropped < list->n && list->first + dropped <= index) {
+		entry_unref(list->entries[dropped++]);
 	}
-	list->n -= gone;
-	list->first += gone;
+	list->n -= dropped;
+	list->first += dropped;
 	if (list->n > 0) {
-		memmove(list->entries, list->entries + gone,
+		memmove(list->entries, list->entries + dropped,
 			list->n * sizeof(struct entry *));
 	} else if (index >= list->first) {
 		list->first = index + 1;
@@ -143,7 +140,7 @@ static void list_fini(struct list *list)
 static void enqueue(struct log *log, struct change *change)
 {
 	change->next = NULL;
-	change->late = log->host->dying;
+	change->late = log->host->powered_off;
 	*log->queue_end = change;
 	log->queue_end = &change->next;
 }
@@ -174,12 +171,12 @@ static void change_free(struct change *change)
 	free(change);
 }
 
-/* The first n entries of it reach the disk; those of other kinds, whole. */
-static void make_change(struct list *disk, const struct change *change,
-			size_t n)
+/* Writes a change to the disk; of an append, only the first n entries. */
+static void write_change(struct list *disk, const struct change *change,
+			 size_t n)
 {
-	if (change->kind == CHANGE_FORGET) {
-		list_forget(disk, change->index);
+	if (change->kind == CHANGE_COMPACT) {
+		list_compact(disk, change->index);
 	} else if (change->kind == CHANGE_RESET) {
 		list_reset(disk, change->index);
 	} else if (n > 0) {
@@ -187,7 +184,7 @@ static void make_change(struct list *disk, const struct change *change,
 	}
 }
 
-static struct change *take(struct log *log)
+static struct change *dequeue(struct log *log)
 {
 	struct change *change = log->queue;
 	size_t i;
@@ -208,9 +205,9 @@ static void write_all(struct log *log)
 	uint64_t index = 0;
 
 	while (log->queue != NULL) {
-		struct change *change = take(log);
+		struct change *change = dequeue(log);
 
-		make_change(&log->host->log->list, change, change->n);
+		write_change(&log->host->log->list, change, change->n);
 		if (change->kind == CHANGE_APPEND) {
 			job = change->job;
 			index = change->entries[change->n - 1]->index;
@@ -223,18 +220,18 @@ static void write_all(struct log *log)
 	}
 }
 
-/* Some first part of what waits is written when the power or the disk goes. */
+/* Writes a random prefix of the queue and drops the rest, as in a crash. */
 static void lose_queue(struct log *log)
 {
 	while (log->queue != NULL) {
-		struct change *change = take(log);
+		struct change *change = dequeue(log);
 
 		log->lost |= change->late;
 		if (!log->lost) {
 			log->lost = sim_chance(500);
-			make_change(&log->host->log->list, change,
-				    log->lost ? sim_below(change->n + 1)
-					      : change->n);
+			write_change(&log->host->log->list, change,
+				     log->lost ? sim_random_below(change->n + 1)
+					       : change->n);
 		}
 		change_free(change);
 	}
@@ -248,7 +245,7 @@ static void set_full(struct log *log, bool full)
 	}
 }
 
-static void die(struct log *log)
+static void fail_log(struct log *log)
 {
 	struct err err;
 
@@ -260,28 +257,28 @@ static void die(struct log *log)
 
 static void synced(struct sim_event *event);
 
-static void plan_sync(struct log *log, uint64_t delay_us)
+static void schedule_sync(struct log *log, uint64_t delay_us)
 {
 	if (log->host->hung_until_us > sim.now_us + delay_us) {
 		delay_us = log->host->hung_until_us - sim.now_us;
 	}
-	sim_plan_off_loop(&log->event, delay_us, synced, log->host);
+	sim_schedule_off_loop(&log->event, delay_us, synced, log->host);
 }
 
 static void synced(struct sim_event *event)
 {
 	struct log *log = CONTAINER_OF(event, struct log, event);
 
-	if (log->dead || log->host->dying) {
+	if (log->dead || log->host->powered_off) {
 		return;
 	}
 	if (log->host->hung_until_us > sim.now_us) {
-		plan_sync(log, 0);
+		schedule_sync(log, 0);
 	} else if (log->host->disk_broken) {
-		die(log);
+		fail_log(log);
 	} else if (log->host->disk_full) {
 		set_full(log, true);
-		plan_sync(log, FULL_RETRY_US);
+		schedule_sync(log, FULL_RETRY_US);
 	} else {
 		set_full(log, false);
 		write_all(log);
@@ -290,8 +287,9 @@ static void synced(struct sim_event *event)
 
 static void start_writing(struct log *log)
 {
-	if (log->event.place == 0 && !log->dead) {
-		plan_sync(log, SYNC_US + sim_below(log->host->disk_max_us));
+	if (log->event.heap_index == 0 && !log->dead) {
+		schedule_sync(log, SYNC_US + sim_random_below(
+						     log->host->disk_max_us));
 	}
 }
 
@@ -328,8 +326,7 @@ void sim_disk_roll_back(struct sim_host *host)
 	host->voted_for = backup.voted_for;
 }
 
-/* ---- cluster/log/log.h ------------------------------------------------------
- */
+/* ---- cluster/log/log.h -------------------------------------------------- */
 
 int log_open(struct log **out, const struct log_config *config, struct err *err)
 {
@@ -351,7 +348,7 @@ void log_close(struct log *log)
 		return;
 	}
 	sim_cancel(&log->event);
-	if (log->host->dying || log->host->disk_full || log->dead) {
+	if (log->host->powered_off || log->host->disk_full || log->dead) {
 		lose_queue(log);
 	} else {
 		write_all(log);
@@ -377,7 +374,7 @@ uint64_t log_append(struct log *log, struct entry *const *entries, size_t n)
 	size_t i;
 
 	change->job = ++log->job;
-	if (sim_disk_append_cb != NULL && !log->host->dying) {
+	if (sim_disk_append_cb != NULL && !log->host->powered_off) {
 		sim_disk_append_cb(log->host, entries, n);
 	}
 	list_append(&log->list, entries, n);
@@ -396,8 +393,8 @@ size_t log_queued_bytes(const struct log *log)
 
 void log_compact(struct log *log, uint64_t index)
 {
-	list_forget(&log->list, index);
-	enqueue(log, change_new(CHANGE_FORGET, index, NULL, 0));
+	list_compact(&log->list, index);
+	enqueue(log, change_new(CHANGE_COMPACT, index, NULL, 0));
 	start_writing(log);
 }
 
@@ -457,8 +454,7 @@ const struct entry *sim_disk_entry(const struct sim_host *host, uint64_t index)
 	return log->list.entries[index - log->list.first];
 }
 
-/* ---- cluster/disk/vote.h
- * ----------------------------------------------------- */
+/* ---- cluster/disk/vote.h ------------------------------------------------ */
 
 struct vote {
 	struct sim_host *host;
@@ -493,7 +489,7 @@ int vote_save(struct vote *vote, uint64_t term, uint64_t voted_for)
 	if (vote->host->disk_broken) {
 		return -EIO;
 	}
-	if (!vote->host->dying) {
+	if (!vote->host->powered_off) {
 		vote->host->vote_term = term;
 		vote->host->voted_for = voted_for;
 	}

@@ -1,4 +1,6 @@
-/* What the checks want to know of a log on a simulated disk. */
+/*
+ * Access to the simulated log and vote, for invariant checks and scenarios.
+ */
 #pragma once
 
 #include <stddef.h>
@@ -8,7 +10,7 @@
 
 struct sim_host;
 
-/* Told of each append, in order, before anything of it has happened. */
+/* Called for each append, in order, before it changes the log. */
 extern void (*sim_disk_append_cb)(struct sim_host *host,
 				  struct entry *const *entries, size_t n);
 
@@ -17,5 +19,5 @@ void sim_disk_back_up(const struct sim_host *host);
 /* Replaces the log and the vote of a host that is off with that copy. */
 void sim_disk_roll_back(struct sim_host *host);
 
-/* An entry of the log as the host's node sees it, or NULL. */
+/* Returns an entry of the log as the host's node sees it, or NULL. */
 const struct entry *sim_disk_entry(const struct sim_host *host, uint64_t index);

@@ -1,35 +1,41 @@
 /*
- * The files of the machines, but for log and vote: what a crash leaves of them.
+ * Simulates what a power cut leaves of a host's files, other than the log and
+ * the vote (sim_disk.c).
  *
- * They are real files, each machine's below its own directory. The calls that
- * change them are in sim_calls.c.
+ * The files are real, and each host has its own directory. This file replaces
+ * the libc calls that change files and tracks what has not been synced; calls
+ * on other paths go straight to the kernel. A power cut may lose:
  *
- *   data   what was written to a file and not synced may be lost from some
- *          byte on
- *   names  what was made, linked, renamed or removed in a directory that was
- *          not synced since may be undone: in each directory the last so many
- *          of its changes, whatever became of those in others
+ *   data   the unsynced bytes of a file, from a random offset on
+ *   names  the latest unsynced creations, links, renames and removals in a
+ *          directory, independently of other directories
  *
- * sim_files_freeze() makes the image of that moment beside the directory: what
- * the node does to its files from then on is done to the doomed ones, and
- * sim_files_restore() puts the image in their place. So a crash may come at
- * any change of a file, deep in some call: see sim_files_arm().
+ * sim_files_freeze() builds the resulting crash image beside the host's
+ * directory. The node's later changes go to the old files, which
+ * sim_files_restore() replaces with the image. The power can therefore fail at
+ * any file operation, deep inside a call; see sim_files_arm().
  *
- * Not modelled: writes into the middle of a file (nobody does that), blocks
- * that come out as zeros or as of before, bits that flip.
- *
- * Thread: see sim.c.
+ * Not simulated: writes into the middle of a file (the product makes none),
+ * blocks that read as zeros or as old data, and bit flips.
  */
+
+/* Keeps open() and open64() distinct, so that both can be defined here. */
+#undef _FILE_OFFSET_BITS
+
 #include <dirent.h>
+#include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <stdarg.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/types.h>
 #include <unistd.h>
 
 #include <utlist.h>
@@ -37,25 +43,65 @@
 
 #include "store/base/check.h"
 #include "tests/lib/fixtures/tempdir.h"
-#include "tests/sim/sim_files_i.h"
+#include "tests/sim/sim_files.h"
 
-/* Older ones are durable: the kernel got to them. */
+enum { FILES_FDS_MAX = 1024, FILES_NAME_SIZE = 64 };
+
+enum op_kind { OP_CREATE, OP_MKDIR, OP_REMOVE, OP_RMDIR, OP_RENAME };
+
+/* A directory operation that has not been synced. */
+struct op {
+	struct op *prev;
+	struct op *next;
+	enum op_kind kind;
+	char dir[FILES_NAME_SIZE]; /* Relative to the host's directory. */
+	char name[FILES_NAME_SIZE];
+	char new_name[FILES_NAME_SIZE];
+	bool of_dir;    /* The renamed object is a directory. */
+	uint64_t saved; /* From files_save(), for the removed file; or 0. */
+};
+
+/* A file with unsynced bytes. */
+struct unsynced {
+	struct unsynced *next;
+	ino_t ino;
+	uint64_t synced; /* The length of its durable prefix. */
+};
+
+/* The tracking state of one host. */
+struct files {
+	bool frozen;
+	unsigned changes_left; /* Until the power cut; 0: none is armed. */
+	struct op *ops;        /* Oldest first. */
+	unsigned ops_n;
+	struct unsynced *unsynced;
+	uint64_t nonce; /* Seeds the choice of what survives the crash. */
+};
+
+/* A descriptor that is open for writing on a tracked file. */
+struct writer {
+	struct sim_host *host; /* NULL: the descriptor is not tracked. */
+	ino_t ino;
+};
+
+/* Older directory operations count as written back by the kernel. */
 enum { OPS_MAX = 256 };
 
-struct writer files_writers[FILES_FDS_MAX];
-static char root[SIM_DIR_MAX]; /* "": nothing is followed. */
+static struct writer writers[FILES_FDS_MAX];
+static char root[SIM_DIR_MAX]; /* "": no file is tracked. */
 static size_t root_len;
-static struct files all[SIM_HOSTS_MAX];
+static struct files host_files[SIM_HOSTS_MAX];
 static uint64_t saved_n;
 
 /* ---- Paths -------------------------------------------------------------- */
 
-struct files *files_of(const struct sim_host *host)
+static struct files *files_of(const struct sim_host *host)
 {
-	return &all[host->number];
+	return &host_files[host->number];
 }
 
-struct sim_host *files_find(const char *path, const char **in)
+/* Returns the file's host, or NULL. *in is the path within its directory. */
+static struct sim_host *files_find(const char *path, const char **in)
 {
 	unsigned number;
 
@@ -66,21 +112,21 @@ struct sim_host *files_find(const char *path, const char **in)
 	number = (unsigned)(path[root_len + 1] - '0');
 	path += root_len + 2;
 	if (number >= SIM_HOSTS_MAX || (path[0] != '/' && path[0] != '\0') ||
-	    all[number].frozen) {
+	    host_files[number].frozen) {
 		return NULL;
 	}
 	*in = path[0] == '/' ? path + 1 : path;
 	return &sim.hosts[number];
 }
 
-const char *files_base(const char *in)
+static const char *files_base(const char *in)
 {
 	const char *slash = strrchr(in, '/');
 
 	return slash == NULL ? in : slash + 1;
 }
 
-/* What holds nothing that anybody needs. */
+/* Whether the file's state after a crash is irrelevant. */
 static bool is_ignored(const char *in)
 {
 	const char *name = files_base(in);
@@ -88,15 +134,15 @@ static bool is_ignored(const char *in)
 	return name[0] == '\0' || strcmp(name, "LOCK") == 0;
 }
 
-/* As files_find(), of what is followed. */
-struct sim_host *files_followed(const char *path, const char **in)
+/* Like files_find(), but returns NULL for ignored files. */
+static struct sim_host *files_find_tracked(const char *path, const char **in)
 {
 	struct sim_host *host = files_find(path, in);
 
 	return host == NULL || is_ignored(*in) ? NULL : host;
 }
 
-/* Where it is. */
+/* Copies the directory part of a relative path. */
 static void split_dir(const char *in, char out[FILES_NAME_SIZE])
 {
 	size_t len = (size_t)(files_base(in) - in);
@@ -113,7 +159,7 @@ static void saved_path(const struct sim_host *host, uint64_t number,
 		       (unsigned long long)number);
 }
 
-/* ---- What was not synced ------------------------------------------------ */
+/* ---- Unsynced changes --------------------------------------------------- */
 
 static struct unsynced *find_unsynced(const struct files *files, ino_t ino)
 {
@@ -128,7 +174,8 @@ static struct unsynced *find_unsynced(const struct files *files, ino_t ino)
 	return NULL;
 }
 
-void files_written(struct files *files, ino_t ino, uint64_t synced)
+/* Marks the bytes from `synced` on as unsynced, unless some already are. */
+static void files_written(struct files *files, ino_t ino, uint64_t synced)
 {
 	struct unsynced *u;
 
@@ -140,7 +187,7 @@ void files_written(struct files *files, ino_t ino, uint64_t synced)
 	}
 }
 
-void files_synced(struct files *files, ino_t ino)
+static void files_synced(struct files *files, ino_t ino)
 {
 	struct unsynced *u = find_unsynced(files, ino);
 
@@ -150,9 +197,9 @@ void files_synced(struct files *files, ino_t ino)
 	}
 }
 
-static void drop_op(const struct sim_host *host, struct op *op)
+static void drop_op(const struct sim_host *host, struct files *files,
+		    struct op *op)
 {
-	struct files *files = files_of(host);
 	char path[SIM_PATH_MAX];
 
 	if (op->saved != 0) {
@@ -164,14 +211,14 @@ static void drop_op(const struct sim_host *host, struct op *op)
 	free(op);
 }
 
-struct op *files_add_op(const struct sim_host *host, enum op_kind kind,
-			const char *in)
+static struct op *files_add_op(const struct sim_host *host, enum op_kind kind,
+			       const char *in)
 {
 	struct files *files = files_of(host);
 	struct op *op;
 
 	if (files->ops_n == OPS_MAX) {
-		drop_op(host, files->ops);
+		drop_op(host, files, files->ops);
 	}
 	op = check_calloc(1, sizeof(*op));
 	op->kind = kind;
@@ -183,19 +230,21 @@ struct op *files_add_op(const struct sim_host *host, enum op_kind kind,
 	return op;
 }
 
-void files_dir_synced(const struct sim_host *host, const char *dir)
+static void files_dir_synced(const struct sim_host *host, const char *dir)
 {
 	struct op *op;
 	struct op *next;
 
 	DL_FOREACH_SAFE (files_of(host)->ops, op, next) {
 		if (strcmp(op->dir, dir) == 0) {
-			drop_op(host, op);
+			drop_op(host, files_of(host), op);
 		}
 	}
 }
 
-uint64_t files_save(const struct sim_host *host, const char *path, bool move)
+/* Saves a file that is about to be removed, and returns its number. */
+static uint64_t files_save(const struct sim_host *host, const char *path,
+			   bool move)
 {
 	char to[SIM_PATH_MAX];
 
@@ -204,13 +253,13 @@ uint64_t files_save(const struct sim_host *host, const char *path, bool move)
 	return saved_n;
 }
 
-/* ---- The image of a crash ----------------------------------------------- */
+/* ---- The crash image ---------------------------------------------------- */
 
-static uint64_t decide(const struct files *files, const char *about,
+static uint64_t choose(const struct files *files, const char *key,
 		       uint64_t below)
 {
 	CHECK(below > 0);
-	return XXH3_64bits_withSeed(about, strlen(about), files->nonce) % below;
+	return XXH3_64bits_withSeed(key, strlen(key), files->nonce) % below;
 }
 
 static bool is_open(const struct sim_host *host, ino_t ino)
@@ -218,17 +267,16 @@ static bool is_open(const struct sim_host *host, ino_t ino)
 	unsigned i;
 
 	for (i = 0; i < FILES_FDS_MAX; i++) {
-		if (files_writers[i].host == host &&
-		    files_writers[i].ino == ino) {
+		if (writers[i].host == host && writers[i].ino == ino) {
 			return true;
 		}
 	}
 	return false;
 }
 
-/* The whole file, or as much as the crash leaves of it. */
-static void put_file(const struct sim_host *host, const char *from,
-		     const char *to)
+/* Copies as much of the file as survives the crash. */
+static void copy_file(const struct sim_host *host, const char *from,
+		      const char *to)
 {
 	const struct files *files = files_of(host);
 	const struct unsynced *u;
@@ -246,9 +294,9 @@ static void put_file(const struct sim_host *host, const char *from,
 	}
 	size = (uint64_t)st.st_size;
 	if (u != NULL && u->synced < size) {
-		/* The name of the root is another one each time. */
+		/* Without the root, whose name differs between runs. */
 		uint64_t kept =
-			decide(files, from + root_len, 3 * (size - u->synced));
+			choose(files, from + root_len, 3 * (size - u->synced));
 
 		size = kept < size - u->synced ? u->synced + kept
 		       : kept % 2 == 0         ? u->synced
@@ -266,8 +314,8 @@ static void put_file(const struct sim_host *host, const char *from,
 	(void)syscall(SYS_close, out);
 }
 
-static void put_dir(const struct sim_host *host, const char *from,
-		    const char *to)
+static void copy_dir(const struct sim_host *host, const char *from,
+		     const char *to)
 {
 	DIR *dir = opendir(from);
 	const struct dirent *entry;
@@ -285,9 +333,9 @@ static void put_dir(const struct sim_host *host, const char *from,
 		      snprintf(to_path, SIM_PATH_MAX, "%s/%s", to,
 			       entry->d_name) < SIM_PATH_MAX);
 		if (entry->d_type == DT_DIR) {
-			put_dir(host, from_path, to_path);
+			copy_dir(host, from_path, to_path);
 		} else {
-			put_file(host, from_path, to_path);
+			copy_file(host, from_path, to_path);
 		}
 	}
 	if (dir != NULL) {
@@ -302,8 +350,9 @@ static void image_path(const struct sim_host *host, const struct op *op,
 		       op->dir[0] == '\0' ? "" : "/", name) < SIM_PATH_MAX);
 }
 
-void files_renamed(struct files *files, const struct op *renamed,
-		   const char *from, const char *to)
+/* Updates the paths of earlier operations inside a renamed directory. */
+static void files_renamed(struct files *files, const struct op *renamed,
+			  const char *from, const char *to)
 {
 	char prefix[2 * FILES_NAME_SIZE];
 	char with[2 * FILES_NAME_SIZE];
@@ -330,9 +379,9 @@ void files_renamed(struct files *files, const struct op *renamed,
 	}
 }
 
-/* Puts back what was kept; there is nothing of that name, or no directory. */
-static void put_saved(const struct sim_host *host, const struct op *op,
-		      const char *to)
+/* Restores a saved file, unless its name exists or its directory is gone. */
+static void restore_saved(const struct sim_host *host, const struct op *op,
+			  const char *to)
 {
 	char saved[SIM_PATH_MAX];
 	char dir[SIM_PATH_MAX];
@@ -341,13 +390,13 @@ static void put_saved(const struct sim_host *host, const struct op *op,
 	image_path(host, op, "", dir);
 	if (op->saved != 0 && stat(dir, &st) == 0 && lstat(to, &st) != 0) {
 		saved_path(host, op->saved, saved);
-		put_file(host, saved, to);
+		copy_file(host, saved, to);
 	}
 }
 
 /*
- * Undoes it in the image. That it cannot be is fine: the directory may be gone
- * with a change of the one above.
+ * Undoes the operation in the image. Failure is harmless: undoing an operation
+ * in the parent may have removed the directory.
  */
 static void undo(const struct sim_host *host, const struct op *op)
 {
@@ -357,18 +406,18 @@ static void undo(const struct sim_host *host, const struct op *op)
 
 	image_path(host, op, op->name, path);
 	switch (op->kind) {
-	case OP_MAKE:
+	case OP_CREATE:
 		(void)syscall(SYS_unlink, path);
 		break;
-	case OP_MAKE_DIR:
+	case OP_MKDIR:
 		if (lstat(path, &st) == 0) {
 			tempdir_remove(path);
 		}
 		break;
 	case OP_REMOVE:
-		put_saved(host, op, path);
+		restore_saved(host, op, path);
 		break;
-	case OP_REMOVE_DIR:
+	case OP_RMDIR:
 		(void)syscall(SYS_mkdir, path, 0700);
 		break;
 	case OP_RENAME:
@@ -377,12 +426,12 @@ static void undo(const struct sim_host *host, const struct op *op)
 			files_renamed(files_of(host), op, op->new_name,
 				      op->name);
 		}
-		put_saved(host, op, new_path);
+		restore_saved(host, op, new_path);
 		break;
 	}
 }
 
-/* How many changes of this directory there are, up to this one. */
+/* Counts the directory's operations up to `last`; NULL: all of them. */
 static unsigned count_ops(const struct files *files, const char *dir,
 			  const struct op *last)
 {
@@ -403,16 +452,16 @@ static void undo_some(const struct sim_host *host)
 	const struct files *files = files_of(host);
 	const struct op *first = files->ops;
 	const struct op *op;
-	char about[FILES_NAME_SIZE + 1];
+	char key[FILES_NAME_SIZE + 1];
 
 	for (op = first == NULL ? NULL : first->prev; op != NULL;
 	     op = op == first ? NULL : op->prev) {
 		unsigned n = count_ops(files, op->dir, NULL);
 		uint64_t kept;
 
-		(void)snprintf(about, sizeof(about), "/%s", op->dir);
-		/* As good as none, as good as all, or something between. */
-		kept = decide(files, about, 3 * (uint64_t)n);
+		(void)snprintf(key, sizeof(key), "/%s", op->dir);
+		/* Keep none, all or a prefix, each equally likely. */
+		kept = choose(files, key, 3 * (uint64_t)n);
 		kept = kept < n ? kept : kept % 2 == 0 ? 0 : n;
 		if (count_ops(files, op->dir, op) > kept) {
 			undo(host, op);
@@ -425,21 +474,21 @@ void sim_files_freeze(struct sim_host *host)
 	struct files *files = files_of(host);
 	char image[SIM_PATH_MAX];
 
-	/* What it did before, in this step, others may have been told. */
-	if (!host->dying && sim.stepped_cb != NULL) {
+	/* Check the event so far: other hosts may have seen its effects. */
+	if (!host->powered_off && sim.stepped_cb != NULL) {
 		sim.stepped_cb(host);
 	}
-	host->dying = true;
+	host->powered_off = true;
 	if (!files->frozen) {
 		files->frozen = true;
-		files->nonce = sim_below(UINT64_MAX);
+		files->nonce = sim_random_below(UINT64_MAX);
 		(void)snprintf(image, sizeof(image), "%s.image", host->dir);
-		put_dir(host, host->dir, image);
+		copy_dir(host, host->dir, image);
 		undo_some(host);
 	}
 }
 
-static void forget_all(struct sim_host *host)
+static void clear_tracking(struct sim_host *host)
 {
 	struct files *files = files_of(host);
 	struct unsynced *u;
@@ -448,15 +497,15 @@ static void forget_all(struct sim_host *host)
 	unsigned i;
 
 	DL_FOREACH_SAFE (files->ops, op, after) {
-		drop_op(host, op);
+		drop_op(host, files, op);
 	}
 	while ((u = files->unsynced) != NULL) {
 		files->unsynced = u->next;
 		free(u);
 	}
 	for (i = 0; i < FILES_FDS_MAX; i++) {
-		if (files_writers[i].host == host) {
-			files_writers[i].host = NULL;
+		if (writers[i].host == host) {
+			writers[i].host = NULL;
 		}
 	}
 	files->changes_left = 0;
@@ -479,15 +528,15 @@ void sim_files_restore(struct sim_host *host)
 	CHECK(files_of(host)->frozen);
 	remove_dir(host->dir);
 	CHECK(syscall(SYS_rename, image, host->dir) == 0);
-	forget_all(host);
+	clear_tracking(host);
 	files_of(host)->frozen = false;
 }
 
 void sim_files_wipe(struct sim_host *host)
 {
-	files_of(host)->frozen = true; /* Nobody looks. */
+	files_of(host)->frozen = true; /* Do not track the removal. */
 	remove_dir(host->dir);
-	forget_all(host);
+	clear_tracking(host);
 	files_of(host)->frozen = false;
 }
 
@@ -496,7 +545,7 @@ void sim_files_back_up(struct sim_host *host)
 	char backup[SIM_PATH_MAX];
 
 	(void)snprintf(backup, sizeof(backup), "%s.backup", host->dir);
-	put_dir(host, host->dir, backup);
+	copy_dir(host, host->dir, backup);
 }
 
 void sim_files_roll_back(struct sim_host *host)
@@ -517,7 +566,7 @@ void sim_files_init(const char *dir)
 {
 	unsigned i;
 
-	memset(all, 0, sizeof(all));
+	memset(host_files, 0, sizeof(host_files));
 	for (i = 0; i < SIM_HOSTS_MAX; i++) {
 		char saved[SIM_PATH_MAX];
 
@@ -535,7 +584,388 @@ void sim_files_fini(void)
 	unsigned i;
 
 	for (i = 0; i < SIM_HOSTS_MAX; i++) {
-		forget_all(&sim.hosts[i]);
+		clear_tracking(&sim.hosts[i]);
 	}
 	root_len = 0;
+}
+
+/* ---- Replacements of libc's file calls ----------------------------------- */
+
+#define CALL __attribute__((visibility("default")))
+
+/* Counts a file operation, and cuts the power if sim_files_arm() chose it. */
+static void count_operation(struct sim_host *host)
+{
+	struct files *files = files_of(host);
+
+	if (files->changes_left > 0 && --files->changes_left == 0) {
+		sim_files_freeze(host);
+	}
+}
+
+/* Returns the errno with which the host's disk fails writes, or 0. */
+static int disk_error(const struct sim_host *host)
+{
+	return host->disk_broken ? EIO : host->disk_full ? ENOSPC : 0;
+}
+
+static int fail_with(int error)
+{
+	errno = error;
+	return -1;
+}
+
+static int open_tracked(struct sim_host *host, const char *path, const char *in,
+			int flags, mode_t mode)
+{
+	bool existed = syscall(SYS_access, path, F_OK) == 0;
+	struct stat st;
+	int fd;
+
+	if (!existed && (flags & O_CREAT) != 0) {
+		int error = disk_error(host);
+
+		if (error != 0) {
+			return fail_with(error);
+		}
+		count_operation(host);
+	}
+	fd = (int)syscall(SYS_openat, AT_FDCWD, path, flags, mode);
+	if (fd < 0 || fd >= FILES_FDS_MAX || files_of(host)->frozen) {
+		return fd;
+	}
+	CHECK(fstat(fd, &st) == 0);
+	if (!existed) {
+		/* The inode number may have belonged to a deleted file. */
+		files_synced(files_of(host), st.st_ino);
+		(void)files_add_op(host, OP_CREATE, in);
+	}
+	if (st.st_size == 0) {
+		files_written(files_of(host), st.st_ino, 0);
+	}
+	writers[fd] = (struct writer){host, st.st_ino};
+	return fd;
+}
+
+static int open_any(const char *path, int flags, mode_t mode)
+{
+	struct sim_host *host;
+	const char *in;
+
+	if ((flags & O_ACCMODE) == O_RDONLY ||
+	    (host = files_find_tracked(path, &in)) == NULL) {
+		return (int)syscall(SYS_openat, AT_FDCWD, path, flags, mode);
+	}
+	return open_tracked(host, path, in, flags, mode);
+}
+
+static mode_t mode_of(int flags, va_list args)
+{
+	return (flags & (O_CREAT | O_TMPFILE)) != 0 ? va_arg(args, mode_t) : 0;
+}
+
+CALL int open(const char *path, int flags, ...)
+{
+	va_list args;
+	mode_t mode;
+
+	va_start(args, flags);
+	mode = mode_of(flags, args);
+	va_end(args);
+	return open_any(path, flags, mode);
+}
+
+CALL int open64(const char *path, int flags, ...)
+{
+	va_list args;
+	mode_t mode;
+
+	va_start(args, flags);
+	mode = mode_of(flags, args);
+	va_end(args);
+	return open_any(path, flags, mode);
+}
+
+CALL int close(int fd)
+{
+	if (fd >= 0 && fd < FILES_FDS_MAX) {
+		writers[fd].host = NULL;
+	}
+	return (int)syscall(SYS_close, fd);
+}
+
+/* Records a write to a tracked file. Returns the disk's errno, or 0. */
+static int note_write(int fd)
+{
+	struct sim_host *host;
+	struct stat st;
+
+	if (fd < 0 || fd >= FILES_FDS_MAX || writers[fd].host == NULL) {
+		return 0;
+	}
+	host = writers[fd].host;
+	if (files_of(host)->frozen) {
+		return 0;
+	}
+	count_operation(host);
+	CHECK(fstat(fd, &st) == 0);
+	files_written(files_of(host), st.st_ino, (uint64_t)st.st_size);
+	return disk_error(host);
+}
+
+CALL ssize_t write(int fd, const void *buf, size_t n)
+{
+	int error = note_write(fd);
+
+	return error != 0 ? fail_with(error) : syscall(SYS_write, fd, buf, n);
+}
+
+CALL ssize_t pwrite(int fd, const void *buf, size_t n, off_t offset)
+{
+	int error = note_write(fd);
+
+	return error != 0 ? fail_with(error)
+			  : syscall(SYS_pwrite64, fd, buf, n, offset);
+}
+
+CALL ssize_t pwrite64(int fd, const void *buf, size_t n, off_t offset)
+{
+	return pwrite(fd, buf, n, offset);
+}
+
+static int sync_any(int fd)
+{
+	char link[32];
+	char path[SIM_PATH_MAX];
+	struct sim_host *host;
+	const char *in;
+	struct stat st;
+	ssize_t n;
+	int error;
+
+	(void)snprintf(link, sizeof(link), "/proc/self/fd/%d", fd);
+	n = readlink(link, path, sizeof(path) - 1);
+	path[n < 0 ? 0 : n] = '\0';
+	host = files_find(path, &in);
+	if (host == NULL || fstat(fd, &st) != 0) {
+		return 0; /* No test needs a real sync. */
+	}
+	count_operation(host);
+	error = S_ISDIR(st.st_mode) ? 0 : disk_error(host);
+	if (error == 0 && !files_of(host)->frozen) {
+		if (S_ISDIR(st.st_mode)) {
+			files_dir_synced(host, in);
+		} else {
+			files_synced(files_of(host), st.st_ino);
+		}
+	}
+	return error != 0 ? fail_with(error) : 0;
+}
+
+CALL int fsync(int fd)
+{
+	return sync_any(fd);
+}
+
+CALL int fdatasync(int fd)
+{
+	return sync_any(fd);
+}
+
+CALL int rename(const char *from, const char *to)
+{
+	struct sim_host *host;
+	const char *from_in;
+	const char *to_in;
+	struct stat st;
+	struct op *op;
+	uint64_t saved = 0;
+	int rv;
+
+	if (files_find_tracked(from, &from_in) == NULL ||
+	    (host = files_find_tracked(to, &to_in)) == NULL) {
+		return (int)syscall(SYS_rename, from, to);
+	}
+	count_operation(host);
+	if (!files_of(host)->frozen && lstat(to, &st) == 0 &&
+	    S_ISREG(st.st_mode)) {
+		saved = files_save(host, to, false);
+	}
+	rv = (int)syscall(SYS_rename, from, to);
+	if (rv == 0 && !files_of(host)->frozen) {
+		op = files_add_op(host, OP_RENAME, from_in);
+		(void)snprintf(op->new_name, sizeof(op->new_name), "%s",
+			       files_base(to_in));
+		op->saved = saved;
+		op->of_dir = lstat(to, &st) == 0 && S_ISDIR(st.st_mode);
+		if (op->of_dir) {
+			files_renamed(files_of(host), op, op->name,
+				      op->new_name);
+		}
+	}
+	return rv;
+}
+
+CALL int link(const char *from, const char *to)
+{
+	struct sim_host *host;
+	const char *in;
+	int rv;
+
+	if ((host = files_find_tracked(to, &in)) == NULL) {
+		return (int)syscall(SYS_link, from, to);
+	}
+	count_operation(host);
+	rv = (int)syscall(SYS_link, from, to);
+	if (rv == 0 && !files_of(host)->frozen) {
+		(void)files_add_op(host, OP_CREATE, in);
+	}
+	return rv;
+}
+
+CALL int unlink(const char *path)
+{
+	struct sim_host *host;
+	const char *in;
+	struct stat st;
+	uint64_t saved;
+
+	if ((host = files_find_tracked(path, &in)) == NULL ||
+	    lstat(path, &st) != 0 || S_ISDIR(st.st_mode)) {
+		return (int)syscall(SYS_unlink, path);
+	}
+	count_operation(host);
+	if (files_of(host)->frozen) {
+		(void)syscall(SYS_unlink, path);
+	} else {
+		saved = files_save(host, path, true);
+		files_add_op(host, OP_REMOVE, in)->saved = saved;
+	}
+	return 0;
+}
+
+CALL int mkdir(const char *path, mode_t mode)
+{
+	struct sim_host *host;
+	const char *in;
+	int error;
+	int rv;
+
+	if ((host = files_find_tracked(path, &in)) == NULL) {
+		return (int)syscall(SYS_mkdir, path, mode);
+	}
+	error = disk_error(host);
+	if (error != 0) {
+		return fail_with(error);
+	}
+	count_operation(host);
+	rv = (int)syscall(SYS_mkdir, path, mode);
+	if (rv == 0 && !files_of(host)->frozen) {
+		(void)files_add_op(host, OP_MKDIR, in);
+	}
+	return rv;
+}
+
+CALL int rmdir(const char *path)
+{
+	struct sim_host *host;
+	const char *in;
+	int rv;
+
+	if ((host = files_find_tracked(path, &in)) == NULL) {
+		return (int)syscall(SYS_rmdir, path);
+	}
+	count_operation(host);
+	rv = (int)syscall(SYS_rmdir, path);
+	if (rv == 0 && !files_of(host)->frozen) {
+		(void)files_add_op(host, OP_RMDIR, in);
+	}
+	return rv;
+}
+
+CALL int remove(const char *path)
+{
+	struct stat st;
+
+	return lstat(path, &st) == 0 && S_ISDIR(st.st_mode) ? rmdir(path)
+							    : unlink(path);
+}
+
+CALL int unlinkat(int fd, const char *name, int flags)
+{
+	char link[32];
+	char path[SIM_PATH_MAX];
+	ssize_t n;
+
+	(void)snprintf(link, sizeof(link), "/proc/self/fd/%d", fd);
+	n = readlink(link, path, sizeof(path) - 1);
+	if (fd == AT_FDCWD || n < 0 || name[0] == '/' ||
+	    (size_t)n + strlen(name) + 2 > sizeof(path)) {
+		return (int)syscall(SYS_unlinkat, fd, name, flags);
+	}
+	(void)snprintf(path + n, sizeof(path) - (size_t)n, "/%s", name);
+	return (flags & AT_REMOVEDIR) != 0 ? rmdir(path) : unlink(path);
+}
+
+/* ---- Replacements of libc's directory listing ---------------------------- */
+
+/* Sorted by name, because the kernel's order depends on the file system. */
+struct listing {
+	struct listing *next;
+	const DIR *dir;
+	struct dirent **names;
+	int n;
+	int i;
+};
+
+static struct listing *listings;
+
+static struct listing *list(DIR *dir)
+{
+	struct listing *l;
+
+	LL_SEARCH_SCALAR(listings, l, dir, dir);
+	if (l == NULL) {
+		l = check_calloc(1, sizeof(*l));
+		l->dir = dir;
+		l->n = scandirat(dirfd(dir), ".", &l->names, NULL, alphasort);
+		CHECK(l->n >= 0);
+		LL_PREPEND(listings, l);
+	}
+	return l;
+}
+
+CALL struct dirent *readdir(DIR *dir)
+{
+	struct listing *l = list(dir);
+
+	return l->i < l->n ? l->names[l->i++] : NULL;
+}
+
+CALL struct dirent64 *readdir64(DIR *dir)
+{
+	return (struct dirent64 *)(void *)readdir(dir);
+}
+
+CALL int closedir(DIR *dir)
+{
+	static __typeof__(&closedir) real;
+	void *found;
+	struct listing *l;
+
+	LL_SEARCH_SCALAR(listings, l, dir, dir);
+	if (l != NULL) {
+		LL_DELETE(listings, l);
+		while (l->n > 0) {
+			free(l->names[--l->n]);
+		}
+		free(l->names);
+		free(l);
+	}
+	if (real == NULL) {
+		found = dlsym(RTLD_NEXT, "closedir");
+		CHECK(found != NULL);
+		memcpy(&real, &found, sizeof(found));
+	}
+	return real(dir);
 }

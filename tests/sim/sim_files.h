@@ -1,27 +1,29 @@
-/* What the machines know of their files; see sim_files.c. */
+/*
+ * Power cuts and backups for the files of simulated hosts; see sim_files.c.
+ */
 #pragma once
 
 #include "tests/sim/sim.h"
 
-/* Begins to follow what happens below `dir`, where the machines' are. */
+/* Starts to track the hosts' directories below `dir`. */
 void sim_files_init(const char *dir);
 void sim_files_fini(void);
 
 /*
- * The power of the machine goes: what a crash leaves of its files now is what
- * they will be, and host->dying is set. Thread: any, see sim_files.c.
+ * Cuts the host's power: decides what survives of its files, and sets
+ * host->dying. It may be called in any thread role.
  */
 void sim_files_freeze(struct sim_host *host);
 
-/* Nothing is open any more: the files are what the crash left. */
+/* Replaces the files with the crash image. None of them may be open. */
 void sim_files_restore(struct sim_host *host);
 
-/* A new disk. Nothing is open. */
+/* Erases the files. None of them may be open. */
 void sim_files_wipe(struct sim_host *host);
 
 /* Copies the files of a host that is off, or replaces them with that copy. */
 void sim_files_back_up(struct sim_host *host);
 void sim_files_roll_back(struct sim_host *host);
 
-/* The power goes at this change of a file, counted from 1; 0: it stays. */
+/* Cuts the power at the nth file operation from now; 0: never. */
 void sim_files_arm(struct sim_host *host, unsigned changes);

@@ -1,7 +1,6 @@
 /*
- * cluster/loop/loop.h without a thread: a task that is posted plans an event.
- *
- * Thread: see sim.c.
+ * Replaces cluster/loop/loop.h without a thread: posting a task schedules an
+ * event that runs the host's posted tasks.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -61,15 +60,15 @@ void loop_post(struct loop *loop, struct loop_task *task, loop_task_cb cb)
 	task->cb = cb;
 	if (loop->head == NULL) {
 		loop->head = task;
-		sim_plan(&host->woken, sim_below(WAKE_MAX_US), sim_loop_woken,
-			 host);
+		sim_schedule(&host->woken, sim_random_below(WAKE_MAX_US),
+			     sim_loop_woken, host);
 	} else {
 		loop->tail->next = task;
 	}
 	loop->tail = task;
 }
 
-/* Who posts something wakes the loop all the same. */
+/* Wake-ups are never deferred: every post schedules the loop. */
 void loop_defer_wakeup(struct loop *loop)
 {
 	(void)loop;
@@ -116,7 +115,7 @@ void loop_close(struct loop *loop)
 
 	loop->stopping = true;
 	while (loop->head != NULL || host->handles > 0) {
-		/* Else something was left open, and the real one would hang. */
+		/* Fails if a handle has leaked; the real loop would hang. */
 		CHECK(sim_step_host(host));
 	}
 	sim_cancel(&host->woken);

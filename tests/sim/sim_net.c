@@ -1,16 +1,14 @@
 /*
- * TCP without a network, behind libuv's calls.
+ * Replaces libuv's TCP calls with a simulated network.
  *
- *   uv_write()  -> chunks of a pipe, one pipe each way of a connection
- *   arrived()      the first chunk is due: read_cb at the other end
+ * A connection has one pipe in each direction. uv_write() appends a chunk to a
+ * pipe, and after a random latency arrived() passes it to the peer's read_cb.
+ * Chunks arrive in order or not at all.
  *
- * Chunks come in order or not at all. A pipe over a link that is cut holds its
- * chunks; when nothing was acknowledged for UNACKNOWLEDGED_US its writer is
- * told that the connection timed out, and the other end hears nothing of it. An
- * end whose machine crashed is gone: the other one hears of it at once or, if
- * the power went, when it sends again and the machine is back.
- *
- * Thread: see sim.c.
+ * A pipe over a cut link keeps its chunks. After UNACKNOWLEDGED_US the writer
+ * gets UV_ETIMEDOUT, and the reader notices nothing. When a host crashes, its
+ * peers get a reset at once or, after a silent crash, when they send again and
+ * the host is back.
  */
 #include <arpa/inet.h>
 #include <stdlib.h>
@@ -23,7 +21,7 @@
 #include "tests/sim/sim_uv.h"
 
 enum {
-	WINDOW_BYTES = 1024 * 1024, /* Written, and not arrived. */
+	WINDOW_BYTES = 1024 * 1024, /* Written but not yet delivered. */
 	UNACKNOWLEDGED_US = 10 * 1000 * 1000,
 	LATENCY_MIN_US = 20,
 	LATENCY_MAX_US = 200,
@@ -38,27 +36,27 @@ struct chunk {
 	uint64_t due_us;
 	size_t len;
 	size_t read;
-	int end; /* Not bytes, but the end: UV_EOF or a UV error. */
+	int end; /* UV_EOF or a UV error if this chunk ends the stream; or 0. */
 	uint8_t bytes[];
 };
 
 /* One direction of a connection. */
 struct pipe {
-	struct connection *connection;
-	unsigned to; /* Which end. */
+	struct sim_connection *connection;
+	unsigned to; /* The receiving end, 0 or 1. */
 	struct chunk *head;
 	struct chunk *tail;
 	size_t bytes;
-	uint64_t held_since_us; /* By a cut; 0: it is not. */
+	uint64_t held_since_us; /* Since when delivery is blocked; or 0. */
 	struct sim_event event;
 };
 
-struct connection {
-	struct connection *next; /* Of all there are. */
-	struct connection *prev;
+struct sim_connection {
+	struct sim_connection *next; /* In the list of all connections. */
+	struct sim_connection *prev;
 	struct sim_tcp *ends[2]; /* NULL: closed, or crashed. */
-	bool vanished[2];        /* Crashed without a word. */
-	bool pending;            /* The acceptor has not seen it yet. */
+	bool vanished[2];        /* That end crashed without a reset. */
+	bool pending;            /* It has not been accepted yet. */
 	struct sim_event accept_event;
 	struct sim_host *hosts[2];
 	struct pipe pipes[2]; /* pipes[i] goes to end i. */
@@ -73,40 +71,40 @@ struct waiting_write {
 };
 
 struct sim_tcp {
-	struct sim_tcp *next; /* Of the host's. */
+	struct sim_tcp *next; /* In the host's list. */
 	uv_tcp_t *handle;
 	struct sim_host *host;
 	bool listening;
 	bool closing;
-	bool gone; /* Its machine crashed. */
+	bool gone; /* Its host has crashed. */
 	uint16_t port;
 	uv_connection_cb connection_cb;
-	struct connection *accepted; /* To be taken by uv_accept(). */
-	struct connection *connection;
+	struct sim_connection *accepted; /* To be taken by uv_accept(). */
+	struct sim_connection *connection;
 	unsigned side;
 	uv_alloc_cb alloc_cb;
 	uv_read_cb read_cb;
-	bool ended; /* read_cb was told of the end. */
+	bool ended; /* read_cb has received EOF or an error. */
 
 	uv_connect_t *connecting;
 	uint64_t connecting_since_us;
 	struct sockaddr_in peer;
 	struct sim_event connect_event;
 
-	struct waiting_write *waiting; /* The window is full. */
+	struct waiting_write *waiting; /* Writes that do not fit the window. */
 	struct waiting_write **waiting_end;
 	size_t waiting_bytes;
-	struct waiting_write *written; /* Their callbacks are to come. */
+	struct waiting_write *written; /* Writes whose callbacks are due. */
 	struct waiting_write **written_end;
 	struct sim_event written_event;
 	struct sim_event close_event;
 };
 
-static struct connection *connections;
+static struct sim_connection *connections;
 static unsigned connections_n;
 
 static void arrived(struct sim_event *event);
-static void take_waiting(struct sim_tcp *tcp);
+static void send_waiting(struct sim_tcp *tcp);
 
 static struct sim_tcp *tcp_of(const uv_handle_t *handle)
 {
@@ -132,7 +130,7 @@ static uint64_t latency_us(const struct sim_host *from,
 			   const struct sim_host *to)
 {
 	return LATENCY_MIN_US +
-	       sim_below(sim_net.delay_max_us[from->number][to->number]);
+	       sim_random_below(sim_net.delay_max_us[from->number][to->number]);
 }
 
 static bool is_cut(const struct sim_host *from, const struct sim_host *to)
@@ -142,20 +140,21 @@ static bool is_cut(const struct sim_host *from, const struct sim_host *to)
 
 /* ---- Pipes -------------------------------------------------------------- */
 
-/* The machine at the end gets it, when it is its turn. */
-static void plan_arrival(struct pipe *pipe)
+/* Schedules the delivery of the first chunk on the receiving host. */
+static void schedule_arrival(struct pipe *pipe)
 {
-	struct connection *c = pipe->connection;
+	struct sim_connection *c = pipe->connection;
 	struct sim_tcp *to = c->ends[pipe->to];
 	uint64_t due_us = pipe->head->due_us;
 
-	sim_plan(&pipe->event, due_us > sim.now_us ? due_us - sim.now_us : 0,
-		 arrived, to == NULL ? NULL : to->host);
+	sim_schedule(&pipe->event,
+		     due_us > sim.now_us ? due_us - sim.now_us : 0, arrived,
+		     to == NULL ? NULL : to->host);
 }
 
 static void append(struct pipe *pipe, struct chunk *chunk)
 {
-	struct connection *c = pipe->connection;
+	struct sim_connection *c = pipe->connection;
 	uint64_t due_us = sim.now_us + latency_us(c->hosts[1 - pipe->to],
 						  c->hosts[pipe->to]);
 
@@ -170,7 +169,7 @@ static void append(struct pipe *pipe, struct chunk *chunk)
 	pipe->bytes += chunk->len;
 	chunk->due_us = due_us;
 	if (pipe->head == chunk) {
-		plan_arrival(pipe);
+		schedule_arrival(pipe);
 	}
 }
 
@@ -200,7 +199,7 @@ static void drop_head(struct pipe *pipe)
 	free(chunk);
 }
 
-static void empty(struct pipe *pipe)
+static void pipe_clear(struct pipe *pipe)
 {
 	sim_cancel(&pipe->event);
 	pipe->held_since_us = 0;
@@ -209,8 +208,8 @@ static void empty(struct pipe *pipe)
 	}
 }
 
-/* Nobody is at either end any more. */
-static void connection_free_if_done(struct connection *c)
+/* Frees the connection if both ends are closed. */
+static void sim_connection_free_if_done(struct sim_connection *c)
 {
 	unsigned i;
 
@@ -218,7 +217,7 @@ static void connection_free_if_done(struct connection *c)
 		return;
 	}
 	for (i = 0; i < 2; i++) {
-		empty(&c->pipes[i]);
+		pipe_clear(&c->pipes[i]);
 	}
 	sim_cancel(&c->accept_event);
 	if (c->prev != NULL) {
@@ -233,10 +232,10 @@ static void connection_free_if_done(struct connection *c)
 	free(c);
 }
 
-static struct connection *connection_new(struct sim_host *dialler,
-					 struct sim_host *acceptor)
+static struct sim_connection *sim_connection_new(struct sim_host *dialler,
+						 struct sim_host *acceptor)
 {
-	struct connection *c = check_calloc(1, sizeof(*c));
+	struct sim_connection *c = check_calloc(1, sizeof(*c));
 	unsigned i;
 
 	c->hosts[0] = dialler;
@@ -254,8 +253,8 @@ static struct connection *connection_new(struct sim_host *dialler,
 	return c;
 }
 
-/* The end hears that it is over. */
-static void tell_end(struct sim_tcp *tcp, int status)
+/* Passes EOF or an error to the reader, once. */
+static void report_end(struct sim_tcp *tcp, int status)
 {
 	if (tcp->ended || tcp->closing || tcp->read_cb == NULL) {
 		return;
@@ -276,36 +275,36 @@ static void deliver(struct sim_tcp *tcp, struct chunk *chunk)
 	tcp->read_cb((uv_stream_t *)tcp->handle, (ssize_t)n, &buf);
 }
 
-/* The link is cut: the chunk waits, and so does its writer, not for ever. */
-static void hold(struct pipe *pipe)
+/* Holds back undeliverable data, and times the writer out eventually. */
+static void hold_back(struct pipe *pipe)
 {
-	struct connection *c = pipe->connection;
+	struct sim_connection *c = pipe->connection;
 	struct sim_tcp *writer = c->ends[1 - pipe->to];
 
 	if (pipe->held_since_us == 0) {
 		pipe->held_since_us = sim.now_us;
-		sim_plan(&pipe->event, UNACKNOWLEDGED_US, arrived,
-			 writer == NULL ? NULL : writer->host);
+		sim_schedule(&pipe->event, UNACKNOWLEDGED_US, arrived,
+			     writer == NULL ? NULL : writer->host);
 	} else if (sim.now_us - pipe->held_since_us >= UNACKNOWLEDGED_US) {
-		empty(pipe);
+		pipe_clear(pipe);
 		if (writer != NULL) {
-			tell_end(writer, UV_ETIMEDOUT);
+			report_end(writer, UV_ETIMEDOUT);
 		}
 	}
 }
 
-/* What is sent to nobody is answered by a reset, if a kernel is there. */
+/* Answers data for a closed end with a reset, if that host can answer. */
 static void bounce(struct pipe *pipe)
 {
-	struct connection *c = pipe->connection;
+	struct sim_connection *c = pipe->connection;
 	unsigned to = pipe->to;
 	bool answers = !c->vanished[to] || c->hosts[to]->loop != NULL;
 
 	if (!answers) {
-		hold(pipe);
+		hold_back(pipe);
 		return;
 	}
-	empty(pipe);
+	pipe_clear(pipe);
 	if (c->ends[1 - to] != NULL) {
 		append_end(&c->pipes[1 - to], UV_ECONNRESET);
 	}
@@ -314,17 +313,17 @@ static void bounce(struct pipe *pipe)
 static void arrived(struct sim_event *event)
 {
 	struct pipe *pipe = CONTAINER_OF(event, struct pipe, event);
-	struct connection *c = pipe->connection;
+	struct sim_connection *c = pipe->connection;
 	struct sim_tcp *tcp = c->ends[pipe->to];
 	struct chunk *chunk = pipe->head;
 	int end = chunk->end;
 
 	if (is_cut(c->hosts[1 - pipe->to], c->hosts[pipe->to])) {
-		hold(pipe);
+		hold_back(pipe);
 		return;
 	}
 	if (c->pending && pipe->to == 1) {
-		sim_plan(&pipe->event, LATENCY_MAX_US, arrived, NULL);
+		sim_schedule(&pipe->event, LATENCY_MAX_US, arrived, NULL);
 		return;
 	}
 	if (tcp == NULL) {
@@ -333,39 +332,40 @@ static void arrived(struct sim_event *event)
 	}
 	pipe->held_since_us = 0;
 	if (event->host != tcp->host) {
-		plan_arrival(pipe); /* On the loop of the one it is for. */
+		schedule_arrival(
+			pipe); /* It must run on the receiver's loop. */
 		return;
 	}
 	if (end != 0) {
-		empty(pipe); /* Nothing follows an end. */
-		tell_end(tcp, end);
+		pipe_clear(pipe); /* Nothing follows an end. */
+		report_end(tcp, end);
 		return;
 	}
 	deliver(tcp, chunk);
 	if (tcp->connection != c) {
-		return; /* The reader closed it: all is gone. */
+		return; /* The reader has closed the connection. */
 	}
 	if (chunk->read == chunk->len) {
 		drop_head(pipe);
 	}
 	if (pipe->head != NULL) {
-		plan_arrival(pipe);
+		schedule_arrival(pipe);
 	}
 	if (c->ends[1 - pipe->to] != NULL) {
-		take_waiting(c->ends[1 - pipe->to]);
+		send_waiting(c->ends[1 - pipe->to]);
 	}
 }
 
 void sim_net_healed(void)
 {
-	struct connection *c;
+	struct sim_connection *c;
 	unsigned i;
 
 	for (c = connections; c != NULL; c = c->next) {
 		for (i = 0; i < 2; i++) {
 			if (c->pipes[i].held_since_us != 0) {
 				c->pipes[i].held_since_us = 0;
-				plan_arrival(&c->pipes[i]);
+				schedule_arrival(&c->pipes[i]);
 			}
 		}
 	}
@@ -399,14 +399,14 @@ static void note_written(struct sim_tcp *tcp, struct waiting_write *write,
 	write->status = status;
 	*tcp->written_end = write;
 	tcp->written_end = &write->next;
-	if (tcp->written_event.place == 0) {
-		sim_plan(&tcp->written_event, 1, written, tcp->host);
+	if (tcp->written_event.heap_index == 0) {
+		sim_schedule(&tcp->written_event, 1, written, tcp->host);
 	}
 }
 
-static void take_waiting(struct sim_tcp *tcp)
+static void send_waiting(struct sim_tcp *tcp)
 {
-	struct connection *c = tcp->connection;
+	struct sim_connection *c = tcp->connection;
 	struct waiting_write *write;
 
 	while (!tcp->closing && (write = tcp->waiting) != NULL &&
@@ -428,7 +428,7 @@ int uv_write(uv_write_t *request, uv_stream_t *stream, const uv_buf_t bufs[],
 	struct waiting_write *write;
 
 	CHECK(n == 1 && !tcp->closing);
-	if (tcp->connection == NULL || tcp->host->dying) {
+	if (tcp->connection == NULL || tcp->host->powered_off) {
 		return UV_EPIPE;
 	}
 	request->handle = stream;
@@ -440,7 +440,7 @@ int uv_write(uv_write_t *request, uv_stream_t *stream, const uv_buf_t bufs[],
 	*tcp->waiting_end = write;
 	tcp->waiting_end = &write->next;
 	tcp->waiting_bytes += write->len;
-	take_waiting(tcp);
+	send_waiting(tcp);
 	return 0;
 }
 
@@ -449,7 +449,7 @@ size_t uv_stream_get_write_queue_size(const uv_stream_t *stream)
 	return tcp_of((const uv_handle_t *)stream)->waiting_bytes;
 }
 
-/* ---- Making connections ------------------------------------------------- */
+/* ---- Connecting --------------------------------------------------------- */
 
 int uv_tcp_init(uv_loop_t *loop, uv_tcp_t *handle)
 {
@@ -536,8 +536,8 @@ static void connect_ended(struct sim_tcp *tcp, int status)
 
 static void accept_step(struct sim_event *event)
 {
-	struct connection *c =
-		CONTAINER_OF(event, struct connection, accept_event);
+	struct sim_connection *c =
+		CONTAINER_OF(event, struct sim_connection, accept_event);
 	struct sim_tcp *dialler = c->ends[0];
 	struct sim_tcp *listener =
 		find_listener(c->hosts[1], dialler->peer.sin_port);
@@ -558,15 +558,16 @@ static void connect_step(struct sim_event *event)
 	struct sim_tcp *tcp =
 		CONTAINER_OF(event, struct sim_tcp, connect_event);
 	struct sim_host *to = host_at(&tcp->peer);
-	struct connection *c;
+	struct sim_connection *c;
 
 	if (to == NULL || is_cut(tcp->host, to) || is_cut(to, tcp->host) ||
-	    to->loop == NULL || to->paused || to->dying) {
-		/* Off, or asleep, or not to be reached: it tries again. */
+	    to->loop == NULL || to->paused || to->powered_off) {
+		/* The host is off, paused or unreachable: repeat the SYN. */
 		if (to != NULL && to->loop == NULL && sim_chance(500)) {
 			connect_ended(tcp, UV_ECONNREFUSED);
 		} else {
-			sim_plan(event, SYN_RETRY_US, connect_step, tcp->host);
+			sim_schedule(event, SYN_RETRY_US, connect_step,
+				     tcp->host);
 		}
 		return;
 	}
@@ -574,12 +575,13 @@ static void connect_step(struct sim_event *event)
 		connect_ended(tcp, UV_ECONNREFUSED);
 		return;
 	}
-	c = connection_new(tcp->host, to);
+	c = sim_connection_new(tcp->host, to);
 	tcp->connection = c;
 	tcp->side = 0;
 	c->ends[0] = tcp;
 	c->pending = true;
-	sim_plan(&c->accept_event, latency_us(tcp->host, to), accept_step, to);
+	sim_schedule(&c->accept_event, latency_us(tcp->host, to), accept_step,
+		     to);
 	connect_ended(tcp, 0);
 }
 
@@ -588,16 +590,16 @@ int uv_tcp_connect(uv_connect_t *request, uv_tcp_t *handle,
 {
 	struct sim_tcp *tcp = tcp_of((uv_handle_t *)handle);
 
-	if (tcp->host->dying) {
+	if (tcp->host->powered_off) {
 		return UV_ENETDOWN;
 	}
 	request->handle = (uv_stream_t *)handle;
 	request->cb = cb;
 	tcp->connecting = request;
 	memcpy(&tcp->peer, address, sizeof(tcp->peer));
-	sim_plan(&tcp->connect_event,
-		 LATENCY_MIN_US + sim_below(LATENCY_MAX_US), connect_step,
-		 tcp->host);
+	sim_schedule(&tcp->connect_event,
+		     LATENCY_MIN_US + sim_random_below(LATENCY_MAX_US),
+		     connect_step, tcp->host);
 	return 0;
 }
 
@@ -605,7 +607,7 @@ int uv_accept(uv_stream_t *server, uv_stream_t *client)
 {
 	struct sim_tcp *listener = tcp_of((uv_handle_t *)server);
 	struct sim_tcp *tcp = tcp_of((uv_handle_t *)client);
-	struct connection *c = listener->accepted;
+	struct sim_connection *c = listener->accepted;
 
 	if (c == NULL) {
 		return UV_EAGAIN;
@@ -629,12 +631,12 @@ int uv_read_start(uv_stream_t *stream, uv_alloc_cb alloc_cb, uv_read_cb read_cb)
 	return 0;
 }
 
-/* ---- Ends --------------------------------------------------------------- */
+/* ---- Closing ------------------------------------------------------------ */
 
-/* Lets go of the connection; the other end hears `word`, or nothing (0). */
-static void leave(struct sim_tcp *tcp, int word, bool silently)
+/* Detaches this end. The peer's reader gets `status`, unless that is 0. */
+static void detach(struct sim_tcp *tcp, int status, bool silently)
 {
-	struct connection *c = tcp->connection;
+	struct sim_connection *c = tcp->connection;
 
 	if (c == NULL) {
 		return;
@@ -642,13 +644,13 @@ static void leave(struct sim_tcp *tcp, int word, bool silently)
 	tcp->connection = NULL;
 	c->ends[tcp->side] = NULL;
 	c->vanished[tcp->side] = silently;
-	empty(&c->pipes[tcp->side]);
-	/* What is on its way to nobody's loop is the network's own. */
+	pipe_clear(&c->pipes[tcp->side]);
+	/* Data that was already sent stays in flight. */
 	c->pipes[1 - tcp->side].held_since_us = 0;
-	if (c->ends[1 - tcp->side] != NULL && word != 0) {
-		append_end(&c->pipes[1 - tcp->side], word);
+	if (c->ends[1 - tcp->side] != NULL && status != 0) {
+		append_end(&c->pipes[1 - tcp->side], status);
 	}
-	connection_free_if_done(c);
+	sim_connection_free_if_done(c);
 }
 
 static void closed(struct sim_event *event)
@@ -691,8 +693,8 @@ void sim_net_close(uv_handle_t *handle)
 
 	tcp->closing = true;
 	sim_cancel(&tcp->connect_event);
-	leave(tcp, UV_EOF, false);
-	sim_plan(&tcp->close_event, 1, closed, tcp->host);
+	detach(tcp, UV_EOF, false);
+	sim_schedule(&tcp->close_event, 1, closed, tcp->host);
 }
 
 void sim_net_crash(struct sim_host *host, bool silently)
@@ -701,16 +703,16 @@ void sim_net_crash(struct sim_host *host, bool silently)
 
 	for (tcp = host->tcps; tcp != NULL; tcp = tcp->next) {
 		tcp->gone = true;
-		leave(tcp, silently ? 0 : UV_ECONNRESET, silently);
+		detach(tcp, silently ? 0 : UV_ECONNRESET, silently);
 	}
 }
 
-static void break_it(struct connection *c)
+static void reset_connection(struct sim_connection *c)
 {
 	unsigned i;
 
 	for (i = 0; i < 2; i++) {
-		empty(&c->pipes[i]);
+		pipe_clear(&c->pipes[i]);
 		if (c->ends[i] != NULL) {
 			append_end(&c->pipes[i], UV_ECONNRESET);
 		}
@@ -719,25 +721,25 @@ static void break_it(struct connection *c)
 
 void sim_net_break_one(void)
 {
-	struct connection *c = connections;
+	struct sim_connection *c = connections;
 	uint64_t n;
 
 	if (c == NULL) {
 		return;
 	}
-	for (n = sim_below(connections_n); n > 0; n--) {
+	for (n = sim_random_below(connections_n); n > 0; n--) {
 		c = c->next;
 	}
-	break_it(c);
+	reset_connection(c);
 }
 
 void sim_net_break_all_of(const struct sim_host *host)
 {
-	struct connection *c;
+	struct sim_connection *c;
 
 	for (c = connections; c != NULL; c = c->next) {
 		if (c->hosts[0] == host || c->hosts[1] == host) {
-			break_it(c);
+			reset_connection(c);
 		}
 	}
 }

@@ -1,12 +1,10 @@
 /*
- * libuv without the operating system: timers, the pool, look-ups. Connections
- * are in sim_net.c.
+ * Replaces libuv's timers, thread pool and name resolution. TCP is in
+ * sim_net.c.
  *
- * The pool is a thread for each piece of work: it is done at one moment, and
- * its end is told at a later one. A machine may die before, in between, and in
- * the middle of it: what it does are changes of files, see sim_files.c.
- *
- * Thread: see sim.c.
+ * A pool job takes two events: one does the work, and a later one runs the
+ * completion callback. The host may crash before or between them, or at a file
+ * operation during the work (sim_files.c).
  */
 #include <arpa/inet.h>
 #include <stdlib.h>
@@ -28,7 +26,7 @@ struct sim_host *sim_uv_host(const uv_loop_t *loop)
 }
 
 struct sim_timer {
-	struct sim_timer *next; /* Of the host's. */
+	struct sim_timer *next; /* In the host's list. */
 	uv_timer_t *handle;
 	struct sim_event event;
 	uint64_t due_ms;
@@ -68,12 +66,12 @@ int uv_timer_init(uv_loop_t *loop, uv_timer_t *handle)
 
 static void timer_due(struct sim_event *event);
 
-static void plan_timer(struct sim_timer *timer)
+static void schedule_timer(struct sim_timer *timer)
 {
 	struct sim_host *host = sim_uv_host(timer->handle->loop);
 
-	sim_plan(&timer->event, sim_until_host_ms(host, timer->due_ms),
-		 timer_due, host);
+	sim_schedule(&timer->event, sim_until_host_ms(host, timer->due_ms),
+		     timer_due, host);
 }
 
 static void timer_due(struct sim_event *event)
@@ -82,7 +80,7 @@ static void timer_due(struct sim_event *event)
 
 	if (timer->repeat_ms > 0) {
 		timer->due_ms = uv_now(timer->handle->loop) + timer->repeat_ms;
-		plan_timer(timer);
+		schedule_timer(timer);
 	}
 	timer->cb(timer->handle);
 }
@@ -98,7 +96,7 @@ int uv_timer_start(uv_timer_t *handle, uv_timer_cb cb, uint64_t timeout,
 	timer->cb = cb;
 	timer->repeat_ms = repeat;
 	timer->due_ms = uv_now(handle->loop) + timeout;
-	plan_timer(timer);
+	schedule_timer(timer);
 	return 0;
 }
 
@@ -107,8 +105,8 @@ void sim_clock_changed(struct sim_host *host)
 	struct sim_timer *timer;
 
 	for (timer = host->timers; timer != NULL; timer = timer->next) {
-		if (!timer->closing && timer->event.place != 0) {
-			plan_timer(timer);
+		if (!timer->closing && timer->event.heap_index != 0) {
+			schedule_timer(timer);
 		}
 	}
 }
@@ -139,7 +137,7 @@ static void timer_closed(struct sim_event *event)
 int uv_is_active(const uv_handle_t *handle)
 {
 	CHECK(handle->type == UV_TIMER);
-	return timer_of((const uv_timer_t *)handle)->event.place != 0 &&
+	return timer_of((const uv_timer_t *)handle)->event.heap_index != 0 &&
 	       !timer_of((const uv_timer_t *)handle)->closing;
 }
 
@@ -159,14 +157,14 @@ void uv_close(uv_handle_t *handle, uv_close_cb close_cb)
 	if (handle->type == UV_TIMER) {
 		timer = timer_of((uv_timer_t *)handle);
 		timer->closing = true;
-		sim_plan(&timer->event, CLOSE_US, timer_closed,
-			 sim_uv_host(handle->loop));
+		sim_schedule(&timer->event, CLOSE_US, timer_closed,
+			     sim_uv_host(handle->loop));
 	} else {
 		sim_net_close(handle);
 	}
 }
 
-/* ---- The pool ----------------------------------------------------------- */
+/* ---- The thread pool ---------------------------------------------------- */
 
 struct sim_work {
 	struct sim_event event;
@@ -189,10 +187,11 @@ static void do_work(struct sim_event *event)
 	struct sim_host *host = sim_uv_host(work->request->loop);
 
 	work->request->work_cb(work->request);
-	if (sim.worked_cb != NULL && !host->dying) {
+	if (sim.worked_cb != NULL && !host->powered_off) {
 		sim.worked_cb(host);
 	}
-	sim_plan(event, sim_below(host->disk_max_us), work_ended, host);
+	sim_schedule(event, sim_random_below(host->disk_max_us), work_ended,
+		     host);
 }
 
 int uv_queue_work(uv_loop_t *loop, uv_work_t *request, uv_work_cb work_cb,
@@ -206,18 +205,19 @@ int uv_queue_work(uv_loop_t *loop, uv_work_t *request, uv_work_cb work_cb,
 	request->after_work_cb = after_work_cb;
 	work->request = request;
 	host->handles++;
-	sim_plan_off_loop(&work->event, sim_below(2 * host->disk_max_us),
-			  do_work, host);
+	sim_schedule_off_loop(&work->event,
+			      sim_random_below(2 * host->disk_max_us), do_work,
+			      host);
 	return 0;
 }
 
 int uv_cancel(uv_req_t *request)
 {
 	(void)request;
-	return UV_EBUSY; /* It is being done already. */
+	return UV_EBUSY; /* As if it had already started. */
 }
 
-/* ---- What the pool of libuv does itself --------------------------------- */
+/* ---- Name resolution and free space ------------------------------------- */
 
 struct sim_lookup {
 	struct sim_event event;
@@ -226,7 +226,7 @@ struct sim_lookup {
 	int status;
 };
 
-static void looked_up(struct sim_event *event)
+static void lookup_done(struct sim_event *event)
 {
 	struct sim_lookup *lookup =
 		CONTAINER_OF(event, struct sim_lookup, event);
@@ -262,8 +262,8 @@ int uv_getaddrinfo(uv_loop_t *loop, uv_getaddrinfo_t *request,
 		lookup->status = UV_EAI_NONAME;
 	}
 	sim_uv_host(loop)->handles++;
-	sim_plan(&lookup->event, sim_below(LOOKUP_MAX_US), looked_up,
-		 sim_uv_host(loop));
+	sim_schedule(&lookup->event, sim_random_below(LOOKUP_MAX_US),
+		     lookup_done, sim_uv_host(loop));
 	return 0;
 }
 

@@ -1,4 +1,6 @@
-/* What the two halves of the replaced libuv know of each other. */
+/*
+ * The interface between the two parts of the fake libuv: sim_uv.c, sim_net.c.
+ */
 #pragma once
 
 #include <uv.h>

@@ -1,93 +1,97 @@
 /*
- * What each guard of the consensus core is for, shown by whole nodes: with the
- * guard off a life ends badly and the checks say how; with it, the same life is
- * fine. See story.c for the lives, consensus.h for the guards.
+ * Runs the scripted scenarios on simulated clusters.
  *
- *   test_guards [--only GUARD|restore] [--verbose]
+ * Usage: test_guards [--only GUARD|restore] [--verbose]
  *
- * A story needs some luck: seeds are tried until one of them does harm.
+ * Each scenario of guard_scenarios.c must fail in the expected way with its
+ * guard off, and pass with the same seed with the guard on. A scenario depends
+ * on timing, so seeds are tried until one triggers the failure.
  *
- * The scenarios of restore.h run here too; they must pass with every seed.
+ * The scenarios of restore_scenarios.c must pass with every seed.
  */
 #include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/sim/lives.h"
-#include "tests/sim/restore.h"
-#include "tests/sim/story.h"
+#include "tests/sim/runner.h"
+#include "tests/sim/scenario.h"
 
 enum { SEEDS_MAX = 100, RESTORE_SEEDS = 2 };
 
 static bool verbose;
 
-static int live(const struct story *story, uint64_t seed, unsigned guards_off,
-		struct life *out)
+static int run_scenario(const struct scenario *scenario, uint64_t seed,
+			unsigned guards_off, struct run *out)
 {
-	const struct world_config config = {
+	const struct simulation_config config = {
 		.seed = seed,
-		.voters = story->voters,
+		.voters = scenario->voters,
 		.clients = 6,
 		.think_max_us = 100000,
 		.spares = true,
-		.flush_interval_bytes = story->flush_interval_bytes,
-		.story = story,
+		.flush_interval_bytes = scenario->flush_interval_bytes,
+		.scenario = scenario,
 		.guards_off = guards_off,
 		.verbose = verbose,
 	};
 
-	lives_run(&config, out);
+	runner_run(&config, out);
 	return out->status;
 }
 
-static bool is_expected(const char *said, const char *harm)
+static bool is_expected(const char *last_line, const char *expected_failure)
 {
-	char one[SAID_MAX];
+	char text[LAST_LINE_MAX];
 	size_t len;
 
-	for (; *harm != '\0'; harm += len + (harm[len] == '|' ? 1 : 0)) {
-		len = strcspn(harm, "|");
-		(void)snprintf(one, sizeof(one), "%.*s", (int)len, harm);
-		if (strstr(said, one) != NULL) {
+	for (; *expected_failure != '\0';
+	     expected_failure += len + (expected_failure[len] == '|' ? 1 : 0)) {
+		len = strcspn(expected_failure, "|");
+		(void)snprintf(text, sizeof(text), "%.*s", (int)len,
+			       expected_failure);
+		if (strstr(last_line, text) != NULL) {
 			return true;
 		}
 	}
 	return false;
 }
 
-/* True: the guard is needed, and is enough. */
-static bool is_shown(const struct story *story)
+/*
+ * Whether the scenario fails as expected without its guard and passes with it.
+ */
+static bool guard_is_needed(const struct scenario *scenario)
 {
-	struct life life;
+	struct run run;
 	uint64_t seed;
 
 	for (seed = 1; seed <= SEEDS_MAX; seed++) {
-		if (live(story, seed, 0, &life) != 0) {
+		if (run_scenario(scenario, seed, 0, &run) != 0) {
 			printf("# seed %llu, all guards on: %s\n",
-			       (unsigned long long)seed, life.said);
+			       (unsigned long long)seed, run.last_line);
 			return false;
 		}
-		if (live(story, seed, story->guard, &life) != 0) {
+		if (run_scenario(scenario, seed, scenario->guard, &run) != 0) {
 			printf("# seed %llu, without guard %s: %s\n",
-			       (unsigned long long)seed, story->name,
-			       life.said);
-			return is_expected(life.said, story->harm);
+			       (unsigned long long)seed, scenario->name,
+			       run.last_line);
+			return is_expected(run.last_line,
+					   scenario->expected_failure);
 		}
 	}
-	printf("# %d lives without guard %s, and no harm\n", SEEDS_MAX,
-	       story->name);
+	printf("# %d runs without guard %s, and none failed\n", SEEDS_MAX,
+	       scenario->name);
 	return false;
 }
 
-static bool is_detected(const struct story *scenario)
+static bool is_detected(const struct scenario *scenario)
 {
-	struct life life;
+	struct run run;
 
 	for (uint64_t seed = 1; seed <= RESTORE_SEEDS; seed++) {
-		if (live(scenario, seed, 0, &life) != 0) {
+		if (run_scenario(scenario, seed, 0, &run) != 0) {
 			printf("# seed %llu: %s\n", (unsigned long long)seed,
-			       life.said);
+			       run.last_line);
 			return false;
 		}
 	}
@@ -116,20 +120,21 @@ int main(int argc, char **argv)
 			return 2;
 		}
 	}
-	lives_init(argv);
-	for (i = 0; i < stories_n; i++) {
-		bool shown;
+	runner_init(argv);
+	for (i = 0; i < guard_scenarios_n; i++) {
+		bool needed;
 
-		if (only != NULL && strcmp(only, stories[i].name) != 0) {
+		if (only != NULL &&
+		    strcmp(only, guard_scenarios[i].name) != 0) {
 			continue;
 		}
-		shown = is_shown(&stories[i]);
-		failed += shown ? 0 : 1;
-		printf("%s %u - guard %s is needed, and is enough\n",
-		       shown ? "ok" : "not ok", ++n, stories[i].name);
+		needed = guard_is_needed(&guard_scenarios[i]);
+		failed += needed ? 0 : 1;
+		printf("%s %u - guard %s is necessary and sufficient\n",
+		       needed ? "ok" : "not ok", ++n, guard_scenarios[i].name);
 	}
 	for (i = 0; i < restore_scenarios_n; i++) {
-		const struct story *scenario = &restore_scenarios[i];
+		const struct scenario *scenario = &restore_scenarios[i];
 		bool detected;
 
 		if (only != NULL && strcmp(only, "restore") != 0) {
@@ -140,7 +145,7 @@ int main(int argc, char **argv)
 		printf("%s %u - a restored node %s is quarantined\n",
 		       detected ? "ok" : "not ok", ++n, scenario->name);
 	}
-	lives_fini();
+	runner_fini();
 	printf("1..%u\n", n);
 	return failed == 0 ? 0 : 1;
 }

@@ -7,7 +7,7 @@ harness_lib = static_library(
 )
 harness_dep = declare_dependency(link_with: harness_lib, dependencies: raft_dep)
 
-# Parts of a node, without what is around them.
+# Fixtures for a whole node and for single modules.
 fixture_deps = {}
 foreach name : ['membership', 'node', 'peer', 'propose', 'dispatch', 'sender']
   fixture_deps += {
@@ -33,7 +33,7 @@ logs_lib = static_library(
 )
 logs_dep = declare_dependency(link_with: logs_lib, dependencies: cluster_dep)
 
-# A name with several addresses.
+# A fake resolver that returns several addresses for one name.
 names_lib = static_library(
   'names_fake',
   '../../lib/fakes/names_fake.c',
@@ -79,7 +79,7 @@ dispatch_wrapped = [
   'snapshot_receiver_on_message',
 ]
 
-# What membership_fixture.c answers.
+# The functions that membership_fixture.c replaces.
 membership_wrapped = [
   'consensus_add',
   'consensus_promote',

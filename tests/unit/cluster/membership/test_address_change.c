@@ -32,7 +32,7 @@ struct fixture {
 	struct err err;
 
 	/* Calls and results of the fakes. */
-	struct membership_request *asked;
+	struct membership_request *request;
 	unsigned requests;
 	char saved[DATADIR_ADDRESS_MAX];
 	unsigned saves;
@@ -44,17 +44,17 @@ static struct fixture *current;
 /* Linked in place of the real functions with --wrap. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 void __wrap_membership_submit(struct membership *member,
-			      struct membership_request *asked);
+			      struct membership_request *request);
 int __wrap_datadir_set_address(struct datadir *datadir, const char *address,
 			       struct err *err);
 
 void __wrap_membership_submit(struct membership *member,
-			      struct membership_request *asked)
+			      struct membership_request *request)
 {
 	assert_ptr_equal(member, &current->membership);
-	assert_int_equal(asked->message.op, WIRE_MEMBER_MOVE);
-	assert_null(current->asked); /* One at a time. */
-	current->asked = asked;
+	assert_int_equal(request->message.op, WIRE_MEMBER_MOVE);
+	assert_null(current->request); /* One at a time. */
+	current->request = request;
 	current->requests++;
 }
 
@@ -130,11 +130,11 @@ static ON_LOOP void update(struct fixture *f)
 /* Completes the request in flight. */
 static void answer(struct fixture *f, int status)
 {
-	struct membership_request *asked = f->asked;
+	struct membership_request *request = f->request;
 
-	assert_non_null(asked);
-	f->asked = NULL;
-	asked->cb(asked, status);
+	assert_non_null(request);
+	f->request = NULL;
+	request->cb(request, status);
 }
 
 /* Runs the loop until the retry timer has fired. */
@@ -213,7 +213,7 @@ static void the_address_is_saved_after_it_is_committed(void **state)
 	thread_become_loop();
 	update(f);
 	assert_int_equal(f->requests, 1);
-	assert_string_equal(f->asked->message.argument, "h9:9");
+	assert_string_equal(f->request->message.argument, "h9:9");
 	update(f); /* A request is in flight. */
 	assert_int_equal(f->requests, 1);
 	answer(f, -EAGAIN);

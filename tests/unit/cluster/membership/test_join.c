@@ -51,7 +51,7 @@ static void an_error_is_ignored_once_there_is_a_leader(void **state)
 	assert_int_equal(f->node.join.error, -EHOSTUNREACH);
 }
 
-static void ask_with_result(struct dispatch_fixture *f, int error)
+static void join_with_result(struct dispatch_fixture *f, int error)
 {
 	f->node.join.timer.timer_cb(&f->node.join.timer);
 	f->joined_cb(f->joined_ctx, error);
@@ -64,13 +64,13 @@ static void an_answer_is_reported_while_another_member_is_down(void **state)
 
 	thread_become_loop();
 	f->view.role = CONSENSUS_IDLE;
-	ask_with_result(f, -ECONNREFUSED);
-	ask_with_result(f, -EEXIST);
-	ask_with_result(f, -ETIMEDOUT);
+	join_with_result(f, -ECONNREFUSED);
+	join_with_result(f, -EEXIST);
+	join_with_result(f, -ETIMEDOUT);
 	join_explain(&f->node.join, &f->view, text, sizeof(text));
 	assert_non_null(strstr(text, "through h3:3"));
 	assert_non_null(strstr(text, "another member has this address"));
-	ask_with_result(f, -ECONNREFUSED);
+	join_with_result(f, -ECONNREFUSED);
 	join_explain(&f->node.join, &f->view, text, sizeof(text));
 	assert_non_null(strstr(text, "no answer"));
 }
@@ -83,8 +83,8 @@ static void only_a_node_without_a_cluster_is_uninitialised(void **state)
 	thread_become_loop();
 	node->join.addresses = NULL;
 	node->identity.cluster_id = 0;
-	assert_false(
-		join_is_uninitialised(&node->join)); /* Too early to tell. */
+	/* It has not listened for long enough yet. */
+	assert_false(join_is_uninitialised(&node->join));
 	node->join.listening_ms -= 2 * (uint64_t)PEERS_RETRY_MAX_MS;
 	assert_true(join_is_uninitialised(&node->join));
 	node->peers.foreign_ms = 1;

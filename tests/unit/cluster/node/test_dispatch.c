@@ -43,7 +43,7 @@ static void assert_arrives(struct dispatch_fixture *f,
 static void votes_arrive_as_they_were_sent(void **state)
 {
 	struct dispatch_fixture *f = *state;
-	const struct raft_message ask = {
+	const struct raft_message request = {
 		.type = RAFT_REQUEST_VOTE,
 		.request_vote = {.version = 2,
 				 .term = 1,
@@ -62,7 +62,7 @@ static void votes_arrive_as_they_were_sent(void **state)
 	};
 	const struct raft_request_vote *got = &f->received.request_vote;
 
-	assert_arrives(f, &ask);
+	assert_arrives(f, &request);
 	assert_int_equal(got->version, 2);
 	assert_int_equal(got->term, 1);
 	assert_int_equal(got->candidate_id, 2);
@@ -93,7 +93,7 @@ static void other_raft_messages_arrive_as_they_were_sent(void **state)
 					  .rejected = 6,
 					  .last_log_index = 7},
 	};
-	const struct raft_message leave = {
+	const struct raft_message timeout_now = {
 		.type = RAFT_TIMEOUT_NOW,
 		.timeout_now = {.term = 8,
 				.last_log_index = 9,
@@ -110,7 +110,7 @@ static void other_raft_messages_arrive_as_they_were_sent(void **state)
 	assert_int_equal(f->received.append_entries_result.term, 5);
 	assert_int_equal(f->received.append_entries_result.rejected, 6);
 	assert_int_equal(f->received.append_entries_result.last_log_index, 7);
-	assert_arrives(f, &leave);
+	assert_arrives(f, &timeout_now);
 	assert_int_equal(f->received.timeout_now.term, 8);
 	assert_int_equal(f->received.timeout_now.last_log_index, 9);
 	assert_int_equal(f->received.timeout_now.last_log_term, 10);
@@ -126,7 +126,7 @@ static void install_snapshot_messages_are_not_sent(void **state)
 	assert_int_equal(f->sent_n, 0);
 }
 
-/* Two entries after 40, with `cut` bytes too few or, below 0, too many. */
+/* Delivers entries 41 and 42, `cut` bytes too short (negative: too long). */
 static void receive_append(struct dispatch_fixture *f, int cut)
 {
 	struct wire_message m = {.type = WIRE_APPEND,
@@ -233,7 +233,7 @@ static void a_protocol_error_closes_the_connection(void **state)
 	receive_type(f, WIRE_FORWARD);
 	assert_int_equal(f->refused, EPROTO);
 	f->refused = 0;
-	f->transfer_rv = -EBADMSG;
+	f->snapshot_rv = -EBADMSG;
 	receive_type(f, WIRE_SNAPSHOT_CHUNK);
 	assert_int_equal(f->refused, EPROTO);
 }
@@ -256,7 +256,7 @@ static void a_new_leader_accepts_forwarded_commands_at_once(void **state)
 }
 
 /* Any number from the wire is reduced to the range of errno. */
-static void a_refusal_is_an_errno(void **state)
+static void a_forwarding_error_is_an_errno(void **state)
 {
 	struct dispatch_fixture *f = *state;
 
@@ -271,7 +271,7 @@ static void a_refusal_is_an_errno(void **state)
 	assert_int_equal(f->refused_error, 1);
 }
 
-static void the_leader_alone_answers_reads(void **state)
+static void only_the_leader_answers_reads(void **state)
 {
 	struct dispatch_fixture *f = *state;
 
@@ -317,13 +317,12 @@ static void messages_are_dropped_during_an_install(void **state)
 	assert_int_equal(f->on.admit_cb(&f->node, &f->connection), EAGAIN);
 	f->on.client_cb(&f->node, 4, &request);
 	assert_int_equal(f->client_error, -EAGAIN);
-	assert_null(f->asked);
+	assert_null(f->member_request);
 }
 
 /* ---- Fetching ------------------------------------------------------------ */
 
-static void
-fetched_entries_are_for_the_connection_they_were_read_for(void **state)
+static void a_fetch_is_dropped_if_the_connection_changes(void **state)
 {
 	struct dispatch_fixture *f = *state;
 
@@ -390,9 +389,9 @@ static void a_client_may_change_members_but_not_addresses(void **state)
 	assert_int_equal(f->client_error, -EINVAL);
 	request.op = WIRE_MEMBER_REMOVE;
 	f->on.client_cb(&f->node, 4, &request);
-	assert_non_null(f->asked);
-	assert_int_equal(f->asked->message.op, WIRE_MEMBER_REMOVE);
-	f->asked->cb(f->asked, -ENOENT);
+	assert_non_null(f->member_request);
+	assert_int_equal(f->member_request->message.op, WIRE_MEMBER_REMOVE);
+	f->member_request->cb(f->member_request, -ENOENT);
 	assert_int_equal(f->client_error, -ENOENT);
 }
 
@@ -455,11 +454,11 @@ int main(void)
 		TEST(backpressure_reaches_the_core),
 		TEST(a_protocol_error_closes_the_connection),
 		TEST(a_new_leader_accepts_forwarded_commands_at_once),
-		TEST(a_refusal_is_an_errno),
-		TEST(the_leader_alone_answers_reads),
+		TEST(a_forwarding_error_is_an_errno),
+		TEST(only_the_leader_answers_reads),
 		TEST(a_ping_of_another_term_is_not_answered),
 		TEST(messages_are_dropped_during_an_install),
-		TEST(fetched_entries_are_for_the_connection_they_were_read_for),
+		TEST(a_fetch_is_dropped_if_the_connection_changes),
 		TEST(a_failed_fetch_returns_no_entries),
 		TEST(only_a_current_leader_removes_a_member),
 		TEST(a_client_may_change_members_but_not_addresses),

@@ -47,7 +47,8 @@ int __wrap_log_open(struct log **out, const struct log_config *config,
 
 	if (log_is_full) {
 		config->full_cb(replica, true);
-		loop_call(replica->loop, nothing, NULL); /* It is handled. */
+		/* Wait for the report. */
+		loop_call(replica->loop, nothing, NULL);
 	}
 	return rv;
 }
@@ -80,7 +81,7 @@ void __wrap_log_close(struct log *log)
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
-/* A node that waits for an invitation. */
+/* Configures a node that does not bootstrap. */
 static int set_up(void **state)
 {
 	int rv = node_fixture_set_up(state);

@@ -1,7 +1,7 @@
 /*
- * A whole node, without a mount: from a data directory to answers and back.
- * (cluster/replica/replica.c, compaction.c and session.c are tested here as
- * well: what they do shows only in a node.)
+ * Tests a whole stand-alone node through node.h, without a mount: start,
+ * restart, proposals and reads. This also covers the normal paths of the
+ * replica, log compaction and sessions.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -26,7 +26,7 @@
 
 enum { MANY = 300 };
 
-/* A proposal that somebody waits for. */
+/* A proposal that the test waits for. */
 struct waiting {
 	struct proposal proposal;
 	struct mutex lock;
@@ -43,8 +43,8 @@ static void restart(struct node_fixture *f)
 	node_fixture_start(f);
 }
 
-static void answered(struct proposal *p, int status,
-		     const struct command_result *result)
+static void proposed_cb(struct proposal *p, int status,
+			const struct command_result *result)
 {
 	struct waiting *w = (struct waiting *)p; /* Its first member. */
 
@@ -62,7 +62,7 @@ static void propose(struct node_fixture *f, struct waiting *w)
 {
 	mutex_init(&w->lock);
 	cond_init(&w->cond);
-	w->proposal.cb = answered;
+	w->proposal.cb = proposed_cb;
 	node_propose(f->node, &w->proposal);
 }
 
@@ -128,7 +128,7 @@ static void a_new_cluster_of_one_serves(void **state)
 	assert_string_equal(status.leader_address, "127.0.0.1:8740");
 }
 
-static void a_blank_node_joins_nothing_by_itself(void **state)
+static void an_uninitialised_node_stays_unjoined(void **state)
 {
 	struct node_fixture *f = *state;
 	struct node_status status;
@@ -142,7 +142,7 @@ static void a_blank_node_joins_nothing_by_itself(void **state)
 	assert_int_equal(make_directory(f, "a"), -EROFS);
 }
 
-static void what_was_answered_is_there_after_a_restart(void **state)
+static void acknowledged_writes_survive_a_restart(void **state)
 {
 	struct node_fixture *f = *state;
 	struct node_status before;
@@ -163,8 +163,8 @@ static void what_was_answered_is_there_after_a_restart(void **state)
 	assert_true(after.term > before.term);
 }
 
-/* libraft would start, and never commit. */
-static void a_log_that_is_gone_is_damage(void **state)
+/* libraft would start, but never commit. */
+static void a_missing_log_is_corruption(void **state)
 {
 	struct node_fixture *f = *state;
 	char path[sizeof(f->dir) + 8];
@@ -180,7 +180,7 @@ static void a_log_that_is_gone_is_damage(void **state)
 	assert_non_null(strstr(f->err.text, f->dir));
 }
 
-static void many_at_once_are_all_answered(void **state)
+static void concurrent_proposals_all_complete(void **state)
 {
 	struct node_fixture *f = *state;
 	struct waiting *all = calloc(MANY, sizeof(*all));
@@ -252,10 +252,10 @@ static void replace_large(struct node_fixture *f, const uint8_t *data)
 }
 
 /*
- * cluster/compaction: the log is not kept for ever. What one flush has written
- * is forgotten after the next, and each begins with a change.
+ * A flush starts only after a write, and the entries that it covers are
+ * compacted after the following flush.
  */
-static void what_the_database_has_is_forgotten_by_the_log(void **state)
+static void flushed_entries_are_compacted(void **state)
 {
 	struct node_fixture *f = *state;
 	uint8_t *data = calloc(1, COMMAND_DATA_MAX);
@@ -282,7 +282,7 @@ static void what_the_database_has_is_forgotten_by_the_log(void **state)
 	free(data);
 }
 
-/* cluster/session: a removed file that nobody has open goes by itself. */
+/* The session releases a removed file that is not open. */
 static void removed_files_are_released(void **state)
 {
 	struct node_fixture *f = *state;
@@ -311,7 +311,7 @@ static void removed_files_are_released(void **state)
 	assert_int_equal(now.bytes, before.bytes);
 }
 
-/* It has less free space than it is to keep from the first moment on. */
+/* The free space is below the reserve from the start. */
 static void a_node_starts_on_a_full_disk(void **state)
 {
 	struct node_fixture *f = *state;
@@ -327,8 +327,8 @@ static void a_node_starts_on_a_full_disk(void **state)
 	assert_int_equal(make_directory(f, "a"), 0);
 }
 
-/* The others wait for its answer: it does not found a cluster of its own. */
-static void an_invited_node_founds_no_cluster(void **state)
+/* It already belongs to a cluster, whose members wait for it. */
+static void an_invited_node_does_not_bootstrap(void **state)
 {
 	struct node_fixture *f = *state;
 	struct node_status status;
@@ -359,7 +359,7 @@ static void a_second_node_on_the_same_data_is_refused(void **state)
 	assert_null(second);
 }
 
-static void a_change_cannot_be_withdrawn_after_it_was_made(void **state)
+static void cancelling_a_completed_proposal_does_nothing(void **state)
 {
 	struct node_fixture *f = *state;
 	struct waiting w;
@@ -374,7 +374,7 @@ static void a_change_cannot_be_withdrawn_after_it_was_made(void **state)
 	assert_int_equal(make_directory(f, "b"), 0);
 }
 
-static void closing_answers_what_waits(void **state)
+static void closing_completes_pending_proposals(void **state)
 {
 	struct node_fixture *f = *state;
 	struct waiting *all = calloc(MANY, sizeof(*all));
@@ -397,7 +397,7 @@ static void closing_answers_what_waits(void **state)
 	free(all);
 }
 
-/* Once there is one: a stock is on its way. */
+/* Waits for the reservation of inode numbers and takes one. */
 static uint64_t take_ino(struct node_fixture *f)
 {
 	uint64_t deadline_ms = clock_ms() + NODE_DEADLINE_MS;
@@ -410,7 +410,7 @@ static uint64_t take_ino(struct node_fixture *f)
 	return ino;
 }
 
-static void inode_numbers_of_a_node_are_its_own(void **state)
+static void reserved_inode_numbers_are_not_reused(void **state)
 {
 	struct node_fixture *f = *state;
 	uint64_t first;
@@ -426,25 +426,25 @@ static void inode_numbers_of_a_node_are_its_own(void **state)
 	assert_true(second > first + 1);
 }
 
-static void never_called(struct read_barrier *gate, int status)
+static void never_called(struct read_barrier *barrier, int status)
 {
-	(void)gate;
+	(void)barrier;
 	(void)status;
 	fail();
 }
 
-static void a_lone_leader_reads_without_asking(void **state)
+static void a_lone_leader_passes_read_barriers_at_once(void **state)
 {
 	struct node_fixture *f = *state;
-	struct read_barrier gate = {.cb = never_called};
+	struct read_barrier barrier = {.cb = never_called};
 
 	node_fixture_start(f);
-	assert_true(node_read_barrier(f->node, &gate));
+	assert_true(node_read_barrier(f->node, &barrier));
 }
 
-/* ---- A log of a newer version --------------------------------------- */
+/* ---- A log written by a newer version ------------------------------------ */
 
-enum { TYPE_OF_A_NEWER_VERSION = 250 };
+enum { UNKNOWN_COMMAND_TYPE = 250 };
 
 static void log_durable(void *ctx, uint64_t job, uint64_t index)
 {
@@ -462,7 +462,7 @@ static void log_full(void *ctx, bool full)
 static void log_fault(void *ctx, const struct err *err)
 {
 	(void)ctx;
-	(void)err; /* Seen by log_close(): what was appended is not there. */
+	(void)err; /* The test notices that the entries are missing. */
 }
 
 static void append_two(struct log *log, struct entry *entries[2])
@@ -473,8 +473,8 @@ static void append_two(struct log *log, struct entry *entries[2])
 	entry_unref(entries[1]);
 }
 
-/* An entry with a command that this version does not know, and one behind. */
-static void append_of_a_newer_version(struct node_fixture *f)
+/* Appends an entry with an unknown command, followed by a valid entry. */
+static void append_unknown_command(struct node_fixture *f)
 {
 	const struct command mkdir = {.type = COMMAND_MKDIR,
 				      .parent = STORE_ROOT_INO,
@@ -503,9 +503,8 @@ static void append_of_a_newer_version(struct node_fixture *f)
 		command_batch_add(&batch, &mkdir);
 		(void)command_batch_end(&batch, 0);
 		if (i == 0) {
-			/* Behind the length. */
-			entry->data[COMMAND_HEADER + 4] =
-				TYPE_OF_A_NEWER_VERSION;
+			/* The type follows the length. */
+			entry->data[COMMAND_HEADER + 4] = UNKNOWN_COMMAND_TYPE;
 		}
 		assert_int_equal(log_entry_info(log, log_last(log),
 						&entry->term, &entry->type),
@@ -518,16 +517,17 @@ static void append_of_a_newer_version(struct node_fixture *f)
 	log_close(log);
 }
 
-struct waiting_gate {
-	struct read_barrier gate;
+struct waiting_barrier {
+	struct read_barrier barrier;
 	struct mutex lock;
 	struct cond cond;
 	int status;
 };
 
-static void gate_answered(struct read_barrier *gate, int status)
+static void barrier_cb(struct read_barrier *barrier, int status)
 {
-	struct waiting_gate *w = (struct waiting_gate *)gate; /* Its first. */
+	/* Its first member. */
+	struct waiting_barrier *w = (struct waiting_barrier *)barrier;
 
 	mutex_lock(&w->lock);
 	w->status = status;
@@ -535,17 +535,17 @@ static void gate_answered(struct read_barrier *gate, int status)
 	mutex_unlock(&w->lock);
 }
 
-/* How the gate answers; 0: it is open. */
-static int pass_gate(struct node_fixture *f)
+/* Returns the status of a read barrier. */
+static int pass_barrier(struct node_fixture *f)
 {
 	uint64_t deadline_ms = clock_ms() + NODE_DEADLINE_MS;
-	struct waiting_gate w = {.gate.cb = gate_answered, .status = 1};
+	struct waiting_barrier w = {.barrier.cb = barrier_cb, .status = 1};
 	int rv = 0;
 
 	mutex_init(&w.lock);
 	cond_init(&w.cond);
 	mutex_lock(&w.lock);
-	if (node_read_barrier(f->node, &w.gate)) {
+	if (node_read_barrier(f->node, &w.barrier)) {
 		w.status = 0;
 	}
 	while (w.status == 1 && rv == 0) {
@@ -562,7 +562,7 @@ static void assert_requires_upgrade(struct node_fixture *f, uint64_t applied)
 {
 	struct node_status status;
 
-	/* As an unjoined one: it can be mounted, to say what it lacks. */
+	/* Like an unjoined node, it can be mounted to report its state. */
 	assert_int_equal(node_wait_serving(f->node, NODE_DEADLINE_MS), 0);
 	node_status(f->node, &status);
 	assert_int_equal(status.state, NODE_UPGRADE_REQUIRED);
@@ -570,9 +570,9 @@ static void assert_requires_upgrade(struct node_fixture *f, uint64_t applied)
 	assert_int_equal(status.applied, applied);
 	assert_true(status.log_last > applied + 1);
 	assert_true(exists(f, "a"));
-	assert_false(exists(f, "b")); /* Nothing behind it is applied. */
+	assert_false(exists(f, "b")); /* No later entry is applied. */
 	assert_int_equal(make_directory(f, "c"), -EROFS);
-	assert_int_equal(pass_gate(f), -ETIMEDOUT);
+	assert_int_equal(pass_barrier(f), -ETIMEDOUT);
 }
 
 static void a_command_of_a_newer_version_stops_the_node(void **state)
@@ -585,7 +585,7 @@ static void a_command_of_a_newer_version_stops_the_node(void **state)
 	assert_int_equal(make_directory(f, "a"), 0);
 	node_close(f->node);
 	f->node = NULL;
-	append_of_a_newer_version(f);
+	append_unknown_command(f);
 	for (int i = 0; i < 2; i++) {
 		assert_int_equal(node_fixture_open(f), 0);
 		if (i == 0) {
@@ -596,12 +596,13 @@ static void a_command_of_a_newer_version_stops_the_node(void **state)
 			applied = status.applied;
 		}
 		assert_requires_upgrade(f, applied);
-		node_close(f->node); /* And starts again over it. */
+		/* The second round restarts on that log. */
+		node_close(f->node);
 		f->node = NULL;
 	}
 }
 
-static void assert_known_at(struct node_fixture *f, const char *address)
+static void await_member_address(struct node_fixture *f, const char *address)
 {
 	struct node_member members[NODE_MEMBERS_MAX];
 	uint64_t deadline_ms = clock_ms() + NODE_DEADLINE_MS;
@@ -613,21 +614,21 @@ static void assert_known_at(struct node_fixture *f, const char *address)
 	} while (strcmp(members[0].address, address) != 0);
 }
 
-/* (Those of a cluster: tests/integration/cluster/address_change.sh.) */
-static void the_list_of_members_follows_a_node_that_moves(void **state)
+/* tests/integration/cluster/address_change.sh tests this in a cluster. */
+static void the_member_list_follows_an_address_change(void **state)
 {
 	struct node_fixture *f = *state;
 
 	node_fixture_start(f);
-	assert_known_at(f, "127.0.0.1:8740");
+	await_member_address(f, "127.0.0.1:8740");
 	f->config.advertise = "[::1]:8741";
 	restart(f);
-	assert_known_at(f, "[::1]:8741");
+	await_member_address(f, "[::1]:8741");
 	restart(f);
-	assert_known_at(f, "[::1]:8741");
+	await_member_address(f, "[::1]:8741");
 	f->config.advertise = "127.0.0.1:8740";
 	restart(f);
-	assert_known_at(f, "127.0.0.1:8740");
+	await_member_address(f, "127.0.0.1:8740");
 	node_close(f->node);
 	f->node = NULL;
 	f->config.advertise = "127.0.0.1";
@@ -635,8 +636,8 @@ static void the_list_of_members_follows_a_node_that_moves(void **state)
 	assert_int_equal(f->err.exit_status, ERR_EXIT_USAGE);
 }
 
-/* Of the addresses that a name stands for, the first that is there. */
-static void it_listens_where_it_can(void **state)
+/* A name may resolve to several addresses, of which not all are local. */
+static void it_listens_on_the_first_usable_address(void **state)
 {
 	static const char *const addresses[] = {"192.0.2.1", "127.0.0.1"};
 	struct node_fixture *f = *state;
@@ -656,7 +657,9 @@ static void it_listens_where_it_can(void **state)
 	names_fake_set(addresses, 1);
 	assert_int_equal(node_fixture_open(f), -EADDRNOTAVAIL);
 	assert_non_null(strstr(f->err.text, listen));
-	/* A supervisor may try that again, unlike a name that there is not. */
+	/*
+	 * A name that does not resolve is an error that a supervisor may retry.
+	 */
 	names_fake_set(addresses, 0);
 	assert_int_equal(node_fixture_open(f), -EAGAIN);
 	assert_int_equal(f->err.exit_status, ERR_EXIT_FAILURE);
@@ -670,23 +673,23 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(a_new_cluster_of_one_serves),
-		TEST(a_blank_node_joins_nothing_by_itself),
-		TEST(what_was_answered_is_there_after_a_restart),
-		TEST(a_log_that_is_gone_is_damage),
-		TEST(many_at_once_are_all_answered),
+		TEST(an_uninitialised_node_stays_unjoined),
+		TEST(acknowledged_writes_survive_a_restart),
+		TEST(a_missing_log_is_corruption),
+		TEST(concurrent_proposals_all_complete),
 		TEST(a_file_above_the_limit_is_refused),
-		TEST(what_the_database_has_is_forgotten_by_the_log),
+		TEST(flushed_entries_are_compacted),
 		TEST(removed_files_are_released),
 		TEST(a_node_starts_on_a_full_disk),
-		TEST(an_invited_node_founds_no_cluster),
+		TEST(an_invited_node_does_not_bootstrap),
 		TEST(a_second_node_on_the_same_data_is_refused),
-		TEST(a_change_cannot_be_withdrawn_after_it_was_made),
-		TEST(closing_answers_what_waits),
-		TEST(inode_numbers_of_a_node_are_its_own),
-		TEST(a_lone_leader_reads_without_asking),
+		TEST(cancelling_a_completed_proposal_does_nothing),
+		TEST(closing_completes_pending_proposals),
+		TEST(reserved_inode_numbers_are_not_reused),
+		TEST(a_lone_leader_passes_read_barriers_at_once),
 		TEST(a_command_of_a_newer_version_stops_the_node),
-		TEST(the_list_of_members_follows_a_node_that_moves),
-		TEST(it_listens_where_it_can),
+		TEST(the_member_list_follows_an_address_change),
+		TEST(it_listens_on_the_first_usable_address),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,6 @@
-/* cluster/progress: stalls and lag, with a simulated clock. */
+/*
+ * Tests the detection of stalls and lag (node/progress.c) with a fake clock.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,6 @@
-/* cluster/quota: when the limits count as exhausted. */
+/*
+ * Tests when the byte and inode quotas are reported as exhausted.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -14,11 +16,11 @@ enum { LIMIT = 10 * COMMAND_DATA_MAX, INODES = 10 };
 
 /* Applies one command with this result, and returns the status after it. */
 static struct node_quota apply(struct quota *quota, uint64_t bytes_max,
-			       struct store_usage usage, int verdict)
+			       struct store_usage usage, int code)
 {
 	const struct command command = {
 		.type = COMMAND_SESSION_OPEN, .session = 1, .seq = 1};
-	const struct command_result result = {.code = verdict};
+	const struct command_result result = {.code = code};
 	size_t size = COMMAND_HEADER + command_size(&command);
 	struct entry *entry = entry_new(ENTRY_COMMAND, (uint32_t)size);
 	struct command_batch batch;
@@ -33,14 +35,13 @@ static struct node_quota apply(struct quota *quota, uint64_t bytes_max,
 	return quota_status(quota, &usage);
 }
 
-static bool exhausted(struct quota *quota, uint64_t bytes, int verdict)
+static bool exhausted(struct quota *quota, uint64_t bytes, int code)
 {
-	return apply(quota, LIMIT, (struct store_usage){.bytes = bytes},
-		     verdict)
+	return apply(quota, LIMIT, (struct store_usage){.bytes = bytes}, code)
 		.bytes_exhausted;
 }
 
-static void a_refusal_near_the_limit_lasts_until_usage_changes(void **state)
+static void enospc_near_the_limit_counts_until_usage_changes(void **state)
 {
 	struct quota quota = {0};
 
@@ -61,7 +62,7 @@ static void an_oversized_request_exhausts_nothing(void **state)
 	assert_false(exhausted(&quota, LIMIT - COMMAND_DATA_MAX - 1, -ENOSPC));
 }
 
-static void a_new_limit_ends_it(void **state)
+static void a_new_limit_ends_the_exhaustion(void **state)
 {
 	const struct store_usage usage = {.bytes = LIMIT - 5};
 	struct quota quota = {0};
@@ -87,9 +88,9 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(
-			a_refusal_near_the_limit_lasts_until_usage_changes),
+			enospc_near_the_limit_counts_until_usage_changes),
 		cmocka_unit_test(an_oversized_request_exhausts_nothing),
-		cmocka_unit_test(a_new_limit_ends_it),
+		cmocka_unit_test(a_new_limit_ends_the_exhaustion),
 		cmocka_unit_test(
 			a_refused_inode_does_not_count_against_the_bytes),
 	};

@@ -25,17 +25,17 @@ enum { NOT_YET = 1 };
 /* A proposal or read barrier in flight. */
 struct waiting {
 	struct proposal proposal;
-	struct read_barrier gate;
-	int verdict;
+	struct read_barrier barrier;
+	int code;
 	_Atomic int status;
 };
 
 /* Owned by the loop. */
-static bool queue_is_full;                 /* The applier's queue. */
-static int queued_first;                   /* The type of the command. */
-static const struct consensus_view *shown; /* Replaces the real view. */
-static unsigned throttle;                  /* Of the store. */
-static uint64_t queued_bytes;              /* Of queued proposals. */
+static bool queue_is_full;                     /* The applier's queue. */
+static int queued_first;                       /* The type of the command. */
+static const struct consensus_view *fake_view; /* Replaces the real view. */
+static unsigned throttle;                      /* Of the store. */
+static uint64_t queued_bytes;                  /* Of queued proposals. */
 
 /* The callbacks that the replica gave to its log and its applier. */
 static struct log_config log_config;
@@ -84,8 +84,8 @@ void __wrap_consensus_view(const struct consensus *c,
 void __wrap_consensus_view(const struct consensus *c,
 			   struct consensus_view *out)
 {
-	if (shown != NULL) {
-		*out = *shown;
+	if (fake_view != NULL) {
+		*out = *fake_view;
 	} else {
 		__real_consensus_view(c, out);
 	}
@@ -132,12 +132,12 @@ static void proposed_cb(struct proposal *p, int status,
 {
 	struct waiting *w = CONTAINER_OF(p, struct waiting, proposal);
 
-	w->verdict = result == NULL ? 0 : result->code;
+	w->code = result == NULL ? 0 : result->code;
 	atomic_store(&w->status, status);
 }
 
 /* Creates a directory; returns the status or the result code. */
-static int change(struct node_fixture *f, const char *name)
+static int make_directory(struct node_fixture *f, const char *name)
 {
 	struct waiting w = {
 		.proposal = {.cb = proposed_cb,
@@ -152,12 +152,12 @@ static int change(struct node_fixture *f, const char *name)
 
 	node_propose(f->node, &w.proposal);
 	status = await(&w);
-	return status != 0 ? status : w.verdict;
+	return status != 0 ? status : w.code;
 }
 
-static void barrier_cb(struct read_barrier *gate, int status)
+static void barrier_cb(struct read_barrier *barrier, int status)
 {
-	struct waiting *w = CONTAINER_OF(gate, struct waiting, gate);
+	struct waiting *w = CONTAINER_OF(barrier, struct waiting, barrier);
 
 	atomic_store(&w->status, status);
 }
@@ -165,9 +165,9 @@ static void barrier_cb(struct read_barrier *gate, int status)
 /* Returns the status of a read barrier. */
 static int pass_barrier(struct node_fixture *f)
 {
-	struct waiting w = {.gate = {.cb = barrier_cb}, .status = NOT_YET};
+	struct waiting w = {.barrier = {.cb = barrier_cb}, .status = NOT_YET};
 
-	return node_read_barrier(f->node, &w.gate) ? 0 : await(&w);
+	return node_read_barrier(f->node, &w.barrier) ? 0 : await(&w);
 }
 
 static void await_state(struct node_fixture *f, enum node_state state)
@@ -210,8 +210,8 @@ static void count_ping(void *ctx, uint64_t term, uint64_t id)
 	pinging->pings++;
 }
 
-/* Nothing else happens on the loop until it returns. */
-static void hold_round(void *arg)
+/* Runs two loop rounds as a leader of three whose pings get no answer. */
+static void run_unanswered_rounds(void *arg)
 {
 	static const uint64_t voters[] = {1, 2, 3};
 	const struct read_index_leader leader = {.role = READ_INDEX_LEADER};
@@ -224,7 +224,7 @@ static void hold_round(void *arg)
 	r->io.ping = count_ping;
 	read_index_set_linearizable(r, false);
 	read_index_set_leader(r, &leader, voters, ARRAY_SIZE(voters));
-	read_index_add(r, &round->reader.gate, uv_now(&node->loop.uv));
+	read_index_add(r, &round->reader.barrier, uv_now(&node->loop.uv));
 	node->replica.changed = false;
 	wiring_end_round(node);
 	r->pinged_ms -= node->config.election_timeout_ms;
@@ -239,11 +239,11 @@ static void an_unanswered_ping_is_repeated(void **state)
 	struct node_fixture *f = *state;
 	struct round round = {
 		.node = f->node,
-		.reader = {.gate = {.cb = barrier_cb}, .status = NOT_YET},
+		.reader = {.barrier = {.cb = barrier_cb}, .status = NOT_YET},
 	};
 
 	pinging = &round;
-	loop_call(&f->node->loop, hold_round, &round);
+	loop_call(&f->node->loop, run_unanswered_rounds, &round);
 	assert_int_equal(await(&round.reader), 0);
 	assert_int_equal(round.pings, 2);
 }
@@ -267,7 +267,7 @@ static void suspend(void *arg)
 	(void)uv_timer_stop(&node->replica.expire_timer); /* It cannot fail. */
 	read_index_set_linearizable(&node->replica.read_index, false);
 	read_index_set_leader(&node->replica.read_index, &no_leader, NULL, 0);
-	read_index_add(&node->replica.read_index, &c->reader.gate,
+	read_index_add(&node->replica.read_index, &c->reader.barrier,
 		       uv_now(&node->loop.uv));
 	wiring_end_round(node);
 	c->is_timed = uv_is_active((uv_handle_t *)&node->replica.expire_timer);
@@ -280,7 +280,7 @@ static void a_read_can_time_out_during_an_install(void **state)
 	struct node_fixture *f = *state;
 	struct suspended c = {
 		.node = f->node,
-		.reader = {.gate = {.cb = barrier_cb}, .status = NOT_YET},
+		.reader = {.barrier = {.cb = barrier_cb}, .status = NOT_YET},
 	};
 
 	loop_call(&f->node->loop, suspend, &c);
@@ -289,7 +289,7 @@ static void a_read_can_time_out_during_an_install(void **state)
 }
 
 /* Imitates a node that starts to serve while it applies a long log. */
-static void wait_for_two(void *arg)
+static void await_two_indexes(void *arg)
 {
 	struct node *node = arg;
 	uint64_t applied = store_applied_index(node->replica.store);
@@ -317,7 +317,7 @@ static void local_reads_begin_after_a_full_apply_queue(void **state)
 {
 	struct node_fixture *f = *state;
 
-	loop_call(&f->node->loop, wait_for_two, f->node);
+	loop_call(&f->node->loop, await_two_indexes, f->node);
 	assert_int_equal(pass_barrier(f), 0);
 }
 
@@ -344,9 +344,9 @@ static void follow(void *arg)
 
 	assert_on_loop();
 	throttle = 0;
-	shown = &view;
+	fake_view = &view;
 	reconcile(node);
-	shown = NULL;
+	fake_view = NULL;
 	assert_int_equal(node->replica.throttle.next_ms, 0);
 }
 
@@ -356,8 +356,8 @@ static void the_store_throttles_only_a_leader(void **state)
 	uint64_t begun_ms = clock_ms();
 
 	loop_call(&f->node->loop, add_delay, f->node);
-	assert_int_equal(change(f, "pays"), 0);
-	assert_int_equal(change(f, "waits"), 0);
+	assert_int_equal(make_directory(f, "first"), 0);
+	assert_int_equal(make_directory(f, "delayed"), 0);
 	assert_true(clock_ms() - begun_ms > DELAY_MS / 2);
 	loop_call(&f->node->loop, follow, f->node);
 }
@@ -384,7 +384,7 @@ static void a_long_queue_lifts_the_throttle(void **state)
 	struct node_fixture *f = *state;
 
 	loop_call(&f->node->loop, add_delay_with_long_queue, f->node);
-	assert_int_equal(change(f, "pays"), 0);
+	assert_int_equal(make_directory(f, "first"), 0);
 	loop_call(&f->node->loop, assert_no_delay, f->node);
 }
 
@@ -400,11 +400,11 @@ static void learn_of_removal(void *arg)
 	};
 
 	assert_on_loop();
-	shown = &view;
+	fake_view = &view;
 	reconcile(node);
 	view = (struct consensus_view){.role = CONSENSUS_IDLE, .commit = 9};
 	reconcile(node);
-	shown = NULL;
+	fake_view = NULL;
 	assert_false(node->replica.removed);
 }
 
@@ -430,9 +430,9 @@ static void see_a_leader(void *arg)
 	struct node_status status;
 
 	assert_on_loop();
-	shown = &invited;
+	fake_view = &invited;
 	reconcile(node);
-	shown = NULL;
+	fake_view = NULL;
 	node_status(node, &status);
 	assert_int_equal(status.state, NODE_UNJOINED);
 	assert_false(status.has_quorum);
@@ -456,7 +456,7 @@ static void assert_failed(struct node_fixture *f, const char *reason)
 	node_status(f->node, &status);
 	assert_int_equal(status.state, NODE_FAILED);
 	assert_string_equal(status.reason, reason);
-	assert_int_equal(change(f, "after"), -EROFS);
+	assert_int_equal(make_directory(f, "after"), -EROFS);
 	assert_int_equal(pass_barrier(f), -ETIMEDOUT);
 	assert_int_equal(node_wait_serving(f->node, NODE_DEADLINE_MS), -EIO);
 }
@@ -466,7 +466,7 @@ static void corruption_fails_the_node_and_is_reported_once(void **state)
 	struct node_fixture *f = *state;
 	char reason[512];
 
-	assert_int_equal(change(f, "before"), 0);
+	assert_int_equal(make_directory(f, "before"), 0);
 	assert_int_equal(pass_barrier(f), 0);
 	node_report_corruption(f->node);
 	node_report_corruption(f->node);
@@ -493,10 +493,10 @@ static void a_fault_of_the_log_keeps_its_text(void **state)
 	struct node_fixture *f = *state;
 	struct err err;
 
-	err_set(&err, ERR_EXIT_CORRUPT, "log/7: damaged");
+	err_set(&err, ERR_EXIT_CORRUPT, "log/7: corrupt");
 	log_config.fault_cb(log_config.ctx, &err);
 	assert_int_equal(f->fault.exit_status, ERR_EXIT_CORRUPT);
-	assert_failed(f, "log/7: damaged");
+	assert_failed(f, "log/7: corrupt");
 }
 
 /* ---- Conditions that are not faults -------------------------------------- */
@@ -524,14 +524,14 @@ static void a_full_log_refuses_writes_that_need_space(void **state)
 	log_config.full_cb(log_config.ctx, true);
 	do {
 		assert_true(clock_ms() < deadline_ms);
-		rv = change(f, "full");
+		rv = make_directory(f, "full");
 	} while (rv == -EEXIST || rv == 0); /* Sent before the report. */
 	assert_int_equal(rv, -ENOSPC);
 	assert_int_equal(pass_barrier(f), 0);
 	log_config.full_cb(log_config.ctx, false);
 	do {
 		assert_true(clock_ms() < deadline_ms);
-		rv = change(f, "room");
+		rv = make_directory(f, "freed");
 	} while (rv == -ENOSPC);
 	assert_int_equal(rv, 0);
 	assert_int_equal(atomic_load(&f->faults), 0);
@@ -547,7 +547,7 @@ static void a_lost_session_is_replaced(void **state)
 
 	assert_true(node_is_own_session(f->node, lost));
 	io->session_lost(io->ctx, lost + 1); /* Not its session. */
-	assert_int_equal(change(f, "a"), 0);
+	assert_int_equal(make_directory(f, "a"), 0);
 	assert_true(node_is_own_session(f->node, lost));
 	io->session_lost(io->ctx, lost);
 	io->session_lost(io->ctx, lost);
@@ -555,12 +555,12 @@ static void a_lost_session_is_replaced(void **state)
 		assert_true(clock_ms() < deadline_ms);
 		(void)poll(NULL, 0, 1);
 	}
-	assert_int_equal(change(f, "b"), 0);
+	assert_int_equal(make_directory(f, "b"), 0);
 	assert_int_equal(atomic_load(&f->faults), 0);
 }
 
 /* Waits until no reservation of inode numbers is in flight. */
-static void await_stock(struct node_fixture *f)
+static void await_reservation(struct node_fixture *f)
 {
 	struct session *session = &f->node->replica.session;
 	uint64_t deadline_ms = clock_ms() + NODE_DEADLINE_MS;
@@ -596,11 +596,11 @@ static void a_queued_reservation_does_not_block_a_new_session(void **state)
 {
 	struct node_fixture *f = *state;
 
-	await_stock(f);
+	await_reservation(f);
 	loop_call(&f->node->loop, lose_session, f->node);
 	assert_int_equal(queued_first, COMMAND_SESSION_OPEN);
-	assert_int_equal(change(f, "a"), 0);
-	await_stock(f);
+	assert_int_equal(make_directory(f, "a"), 0);
+	await_reservation(f);
 }
 
 #define TEST(name)                                                             \

@@ -1,4 +1,6 @@
-/* cluster/pace: for whom the leader goes slowly, and how slowly. */
+/*
+ * Tests write throttling: when the leader delays entries, and for how long.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -15,7 +17,7 @@ static struct throttle_input input;
 static struct consensus_member *const other = &input.view.members[1];
 static uint64_t last;
 
-static void offer_at(uint64_t now_ms, uint32_t len)
+static void submit_at(uint64_t now_ms, uint32_t len)
 {
 	const struct entry entry = {.index = ++last, .len = len};
 
@@ -24,16 +26,16 @@ static void offer_at(uint64_t now_ms, uint32_t len)
 	}
 }
 
-/* Offers 1 MiB as soon as it may; returns the time that it costs. */
-static uint64_t offer(void)
+/* Submits 1 MiB as early as allowed and returns the delay that it causes. */
+static uint64_t submit(void)
 {
 	uint64_t now_ms = throttle.next_ms;
 
-	offer_at(now_ms, MIB);
+	submit_at(now_ms, MIB);
 	return throttle.next_ms - now_ms;
 }
 
-/* The other voter has just come to lag. */
+/* Submits entries until the other voter counts as lagging. */
 static int set_up(void **state)
 {
 	(void)state;
@@ -48,79 +50,79 @@ static int set_up(void **state)
 	};
 	last = 0;
 	while (last < 23) {
-		assert_int_equal(offer(), 0);
+		assert_int_equal(submit(), 0);
 	}
-	assert_int_equal(offer(), SLOW_MS);
+	assert_int_equal(submit(), SLOW_MS);
 	return 0;
 }
 
-static void it_is_slow_until_the_voter_is_near(void **state)
+static void throttling_ends_when_the_voter_catches_up(void **state)
 {
 	(void)state;
 	other->match = 7;
-	assert_int_equal(offer(), SLOW_MS);
+	assert_int_equal(submit(), SLOW_MS);
 	other->match = 8;
-	assert_int_equal(offer(), 0);
+	assert_int_equal(submit(), 0);
 }
 
-static void or_out_of_reach(void **state)
+static void a_voter_that_needs_a_snapshot_is_not_waited_for(void **state)
 {
 	(void)state;
 	input.log_first = 2;
-	assert_int_equal(offer(), 0);
+	assert_int_equal(submit(), 0);
 }
 
 static void a_standby_is_not_waited_for(void **state)
 {
 	(void)state;
 	other->voter = false;
-	assert_int_equal(offer(), 0);
+	assert_int_equal(submit(), 0);
 }
 
-static void the_slower_of_voter_and_database_counts(void **state)
+static void the_lower_of_voter_and_database_rates_applies(void **state)
 {
 	(void)state;
 	input.store_throttle_rate = THROTTLE_LAGGING_RATE / 2;
-	assert_int_equal(offer(), 2 * SLOW_MS);
+	assert_int_equal(submit(), 2 * SLOW_MS);
 	input.store_throttle_rate = THROTTLE_LAGGING_RATE * 2;
-	assert_int_equal(offer(), SLOW_MS);
+	assert_int_equal(submit(), SLOW_MS);
 	other->match = last;
-	assert_int_equal(offer(), SLOW_MS / 2);
+	assert_int_equal(submit(), SLOW_MS / 2);
 }
 
-static void debts_add_up_and_rest_earns_nothing(void **state)
+static void delays_add_up_and_idle_time_earns_no_credit(void **state)
 {
 	(void)state;
-	offer_at(5000, MIB);
-	offer_at(5000, MIB);
+	submit_at(5000, MIB);
+	submit_at(5000, MIB);
 	assert_int_equal(throttle.next_ms, 5000 + 2 * SLOW_MS);
 }
 
-static void small_entries_cost_as_much(void **state)
+static void small_entries_cause_the_same_delay_per_byte(void **state)
 {
 	(void)state;
 	for (int i = 0; i < 1024; i++) {
-		offer_at(5000, 1024);
+		submit_at(5000, 1024);
 	}
 	assert_int_equal(throttle.next_ms, 5000 + SLOW_MS);
 }
 
-static void but_nothing_when_they_come_slowly(void **state)
+static void writes_below_the_rate_are_not_delayed(void **state)
 {
 	(void)state;
 	for (uint64_t now_ms = 5000; now_ms < 6000; now_ms++) {
-		offer_at(now_ms, THROTTLE_LAGGING_RATE / 2);
+		submit_at(now_ms, THROTTLE_LAGGING_RATE / 2);
 		assert_true(throttle.next_ms <= now_ms);
 	}
 }
 
-static void a_long_line_moves_faster(void **state)
+static void a_long_queue_shortens_the_delay(void **state)
 {
 	(void)state;
 	input.waiting = 32ULL * MIB;
-	assert_int_equal(offer(), SLOW_MS);
+	assert_int_equal(submit(), SLOW_MS);
 	input.waiting = 100ULL * MIB;
-	assert_int_equal(100 * offer(), input.timeout_ms / 4);
+	assert_int_equal(100 * submit(), input.timeout_ms / 4);
 }
 
 #define TEST(name) cmocka_unit_test_setup(name, set_up)
@@ -128,14 +130,14 @@ static void a_long_line_moves_faster(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(it_is_slow_until_the_voter_is_near),
-		TEST(or_out_of_reach),
+		TEST(throttling_ends_when_the_voter_catches_up),
+		TEST(a_voter_that_needs_a_snapshot_is_not_waited_for),
 		TEST(a_standby_is_not_waited_for),
-		TEST(the_slower_of_voter_and_database_counts),
-		TEST(debts_add_up_and_rest_earns_nothing),
-		TEST(small_entries_cost_as_much),
-		TEST(but_nothing_when_they_come_slowly),
-		TEST(a_long_line_moves_faster),
+		TEST(the_lower_of_voter_and_database_rates_applies),
+		TEST(delays_add_up_and_idle_time_earns_no_credit),
+		TEST(small_entries_cause_the_same_delay_per_byte),
+		TEST(writes_below_the_rate_are_not_delayed),
+		TEST(a_long_queue_shortens_the_delay),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -68,7 +68,7 @@ struct fixture {
 static struct fixture *current;
 
 /* A non-NULL pointer that is never dereferenced. */
-static void *something(void)
+static void *dummy_pointer(void)
 {
 	return current;
 }
@@ -187,7 +187,7 @@ int __wrap_replica_open_applier(struct replica *r)
 	CHECK(r->applier == NULL);
 	if (current->applier_rv == 0) {
 		current->appliers_opened++;
-		r->applier = something();
+		r->applier = dummy_pointer();
 	}
 	return current->applier_rv;
 }
@@ -207,8 +207,8 @@ void __wrap_propose_set_target(struct propose *propose,
 void __wrap_propose_entries_skipped(struct propose *propose)
 {
 	(void)propose;
-	assert_int_equal(current->leader_cleared,
-			 1); /* Or they would be resent. */
+	/* Otherwise the proposals would be sent again. */
+	assert_int_equal(current->leader_cleared, 1);
 	current->skipped++;
 }
 
@@ -247,7 +247,7 @@ int __wrap_replica_start(struct replica *r,
 	assert_null(r->consensus);
 	current->cores++;
 	if (current->core_rv == 0) {
-		r->consensus = something();
+		r->consensus = dummy_pointer();
 		r->phase = REPLICA_RUNNING;
 	}
 	return current->core_rv;
@@ -344,8 +344,8 @@ static int set_up(void **state)
 	r->loop = &f->loop;
 	r->datadir = &f->datadir;
 	r->phase = REPLICA_RUNNING;
-	r->consensus = something();
-	r->applier = something();
+	r->consensus = dummy_pointer();
+	r->applier = dummy_pointer();
 	install_init(&f->install, r, &f->compaction, &f->receiver);
 	assert_int_equal(uv_loop_init(&f->loop.uv), 0);
 	thread_become_loop();
@@ -354,7 +354,7 @@ static int set_up(void **state)
 	return 0;
 }
 
-static void settle(struct fixture *f)
+static void run_loop(struct fixture *f)
 {
 	assert_int_equal(uv_run(&f->loop.uv, UV_RUN_DEFAULT), 0);
 }
@@ -364,7 +364,7 @@ static int tear_down(void **state)
 	struct fixture *f = *state;
 
 	uv_close((uv_handle_t *)&f->replica.raft_timer, NULL);
-	settle(f);
+	run_loop(f);
 	assert_int_equal(uv_loop_close(&f->loop.uv), 0);
 	install_fini(&f->install);
 	fixture_free(f->old);
@@ -380,7 +380,7 @@ static int tear_down(void **state)
 static void install(struct fixture *f)
 {
 	install_received(&f->install);
-	settle(f);
+	run_loop(f);
 	install_wait(&f->install);
 }
 
@@ -436,7 +436,7 @@ static void the_new_database_is_in_use(void **state)
 	assert_int_equal(f->skipped, 1);
 	assert_int_equal(f->reads_paused, 1);
 	assert_true(has(f, "of-the-old"));
-	settle(f);
+	run_loop(f);
 	assert_int_equal(f->reported, 0);
 	assert_int_equal(f->fault, 0);
 	assert_false(has(f, "of-the-old"));
@@ -504,16 +504,16 @@ static void it_waits_for_a_flush_and_for_another_install(void **state)
 	f->compaction.flush.running = false;
 	f->replica.phase = REPLICA_INSTALLING;
 	install_poll(&f->install);
-	settle(f);
+	run_loop(f);
 	assert_int_equal(f->reported, NOT_REPORTED);
 	f->replica.phase = REPLICA_RUNNING;
 	install_poll(&f->install);
 	install_poll(&f->install);
-	settle(f);
+	run_loop(f);
 	assert_int_equal(f->reported, 0);
 	assert_int_equal(f->freed, 1);
 	install_poll(&f->install); /* Nothing waits any more. */
-	settle(f);
+	run_loop(f);
 	assert_int_equal(f->freed, 1);
 }
 
@@ -718,10 +718,10 @@ static void closing_during_an_install_starts_no_core(void **state)
 	receive_snapshot(f, 10);
 	install_received(&f->install);
 	f->replica.phase = REPLICA_CLOSING;
-	settle(f);
+	run_loop(f);
 	assert_false(install_is_active(&f->install));
-	assert_int_equal(f->reported,
-			 NOT_REPORTED); /* The receiver has stopped. */
+	/* The receiver has stopped. */
+	assert_int_equal(f->reported, NOT_REPORTED);
 	assert_int_equal(f->cores, 0);
 	assert_int_equal(f->released, 1);
 	assert_current(f, f->next_db, 10);
@@ -737,20 +737,20 @@ static void a_core_waits_until_the_log_is_on_disk(void **state)
 	f->log_term = TERM;
 	f->queued = 1;
 	install_received(&f->install);
-	settle(f);
+	run_loop(f);
 	assert_int_equal(f->reported, NOT_REPORTED);
 	assert_int_equal(f->cores, 0);
 	install_poll(&f->install); /* The log is still not durable. */
-	settle(f);
+	run_loop(f);
 	assert_int_equal(f->cores, 0);
 	f->queued = 0;
 	install_poll(&f->install);
-	settle(f);
+	run_loop(f);
 	assert_false(install_is_active(&f->install));
 	assert_int_equal(f->reported, 0);
 	assert_int_equal(f->cores, 1);
 	install_poll(&f->install); /* A further poll does nothing. */
-	settle(f);
+	run_loop(f);
 	assert_int_equal(f->cores, 1);
 }
 
@@ -762,10 +762,10 @@ static void a_stuck_log_does_not_block_closing(void **state)
 	receive_snapshot(f, 10);
 	f->queued = 1;
 	install_received(&f->install);
-	settle(f);
+	run_loop(f);
 	f->replica.phase = REPLICA_CLOSING;
 	install_poll(&f->install);
-	settle(f);
+	run_loop(f);
 	assert_false(install_is_active(&f->install));
 	assert_int_equal(f->cores, 0);
 	assert_int_equal(f->released, 1);

@@ -1,6 +1,6 @@
 /*
- * cluster/fit: a node whose database came as a checkpoint starts again, with
- * the log that went on from there or without it.
+ * Tests the restart of a node whose database was installed from a snapshot,
+ * with and without the log entries that followed the snapshot.
  */
 #include <errno.h>
 #include <poll.h>
@@ -23,20 +23,20 @@
 #include "tests/lib/fixtures/loopback.h"
 #include "tests/lib/fixtures/tempdir.h"
 
-enum { READY_MS = 60000, NAMED_MAX = TEMPDIR_MAX + 16, TEXT_MAX = 512 };
+enum { READY_MS = 60000, FILE_PATH_MAX = TEMPDIR_MAX + 16, TEXT_MAX = 512 };
 
 struct fixture {
 	char dir[TEMPDIR_MAX];
 	char listen[LOOPBACK_MAX];
 	struct huffle_node *node;
 	char error[HUFFLE_ERROR_MAX];
-	char log[NAMED_MAX];
-	char current[NAMED_MAX];
+	char log[FILE_PATH_MAX];
+	char current[FILE_PATH_MAX];
 	char db[DATADIR_PATH_MAX];
 
-	/* As they were when the checkpoint had come. */
+	/* Copies from just after the installation. */
 	char old_current[TEXT_MAX];
-	char old_db[NAMED_MAX];
+	char old_db[FILE_PATH_MAX];
 };
 
 static int open_node(struct fixture *f)
@@ -67,29 +67,32 @@ static void set(struct fixture *f, const char *key)
 /* Replaces the log by that of a node which has received no entry yet. */
 static void empty_log(struct fixture *f)
 {
-	char blank[NAMED_MAX];
-	char from[NAMED_MAX + 16];
-	char to[NAMED_MAX];
+	char empty_dir[FILE_PATH_MAX];
+	char from[FILE_PATH_MAX + 16];
+	char to[FILE_PATH_MAX];
 	const struct huffle_config config = {
-		.data_dir = blank,
+		.data_dir = empty_dir,
 		.name = "n2",
 		.listen = f->listen,
 	};
 
-	(void)snprintf(blank, sizeof(blank), "%s/blank", f->dir);
+	(void)snprintf(empty_dir, sizeof(empty_dir), "%s/empty", f->dir);
 	assert_int_equal(huffle_open(&f->node, &config, f->error), 0);
 	close_node(f);
 	tempdir_remove(f->log);
-	(void)snprintf(from, sizeof(from), "%s/log", blank);
+	(void)snprintf(from, sizeof(from), "%s/log", empty_dir);
 	assert_int_equal(rename(from, f->log), 0);
-	(void)snprintf(from, sizeof(from), "%s/synced", blank);
+	(void)snprintf(from, sizeof(from), "%s/synced", empty_dir);
 	(void)snprintf(to, sizeof(to), "%s/synced", f->dir);
 	assert_int_equal(rename(from, to), 0);
-	tempdir_remove(blank);
+	tempdir_remove(empty_dir);
 }
 
-/* As a crash leaves it that came before the log heard of the checkpoint. */
-static void take_for_checkpoint(struct fixture *f)
+/*
+ * Imitates a crash after a snapshot was installed, but before the log was
+ * aligned with it.
+ */
+static void imitate_install(struct fixture *f)
 {
 	struct datadir d;
 	const struct store_config config = {.dir = d.db};
@@ -114,7 +117,7 @@ static void take_for_checkpoint(struct fixture *f)
 			 0);
 }
 
-/* "a" is in the checkpoint, and "b" was set since. */
+/* "a" is in the snapshot, and "b" was set afterwards. */
 static int set_up(void **state)
 {
 	struct fixture *f = check_calloc(1, sizeof(*f));
@@ -127,7 +130,7 @@ static int set_up(void **state)
 	assert_int_equal(open_node(f), 0);
 	set(f, "a");
 	close_node(f);
-	take_for_checkpoint(f);
+	imitate_install(f);
 	assert_int_equal(open_node(f), 0);
 	set(f, "b");
 	*state = f;
@@ -144,15 +147,15 @@ static int tear_down(void **state)
 	return 0;
 }
 
-/* A power cut: what came since is in the log alone. */
-static void put_back_db(struct fixture *f)
+/* Imitates a power cut, after which only the log has the later writes. */
+static void roll_back_db(struct fixture *f)
 {
 	tempdir_remove(f->db);
 	assert_int_equal(rename(f->old_db, f->db), 0);
 }
 
-/* Else what was set since would be lost without a word. */
-static void a_log_that_went_on_is_missed(void **state)
+/* Otherwise the writes after the snapshot would be lost silently. */
+static void a_lost_log_after_a_snapshot_is_corruption(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t deadline_ms = clock_ms() + READY_MS;
@@ -165,15 +168,15 @@ static void a_log_that_went_on_is_missed(void **state)
 				 0);
 	} while (strstr(text, "\nfitted\n") == NULL);
 	close_node(f);
-	put_back_db(f);
+	roll_back_db(f);
 	empty_log(f);
 	assert_int_equal(open_node(f), -EBADMSG);
 	assert_non_null(strstr(f->error, f->log));
 	assert_non_null(strstr(f->error, "the database has applied"));
 }
 
-/* The power cut came before `current` said that it fits. */
-static void a_log_that_went_on_is_kept(void **state)
+/* The power failed before `current` recorded that the log is aligned. */
+static void entries_after_a_snapshot_are_kept(void **state)
 {
 	struct fixture *f = *state;
 	void *value;
@@ -183,7 +186,7 @@ static void a_log_that_went_on_is_kept(void **state)
 	assert_int_equal(file_replace(f->current, f->old_current,
 				      strlen(f->old_current)),
 			 0);
-	put_back_db(f);
+	roll_back_db(f);
 	assert_int_equal(open_node(f), 0);
 	assert_int_equal(huffle_wait(f->node, READY_MS), 0);
 	assert_int_equal(huffle_get(f->node, "b", &value, &len), 0);
@@ -195,8 +198,8 @@ static void a_log_that_went_on_is_kept(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(a_log_that_went_on_is_missed),
-		TEST(a_log_that_went_on_is_kept),
+		TEST(a_lost_log_after_a_snapshot_is_corruption),
+		TEST(entries_after_a_snapshot_are_kept),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,6 +1,7 @@
 /*
- * cluster/repair: three nodes in this process, over loopback, and the files of
- * those that are closed.
+ * Tests the repair of a corrupt database from a peer's snapshot. Up to three
+ * nodes run in this process over loopback; a test closes a node to corrupt its
+ * files.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -29,7 +30,7 @@
 #include "tests/lib/fixtures/loopback.h"
 #include "tests/lib/fixtures/tempdir.h"
 
-enum { NODES = 3, READY_MS = 60000, PATH_ROOM = TEMPDIR_MAX + 300 };
+enum { NODES = 3, READY_MS = 60000 };
 
 #define TOKEN "the same for all of them"
 
@@ -40,9 +41,9 @@ struct fixture {
 	char error[HUFFLE_ERROR_MAX];
 };
 
-static atomic_uint saves_to_fail; /* The next so many. */
+static atomic_uint saves_to_fail; /* The number of saves that will fail. */
 
-/* The linker puts it in the place of the real one (--wrap). */
+/* Linked in place of the real function with --wrap. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 int __real_repair_hints_save_members(
 	const struct datadir *datadir,
@@ -121,7 +122,7 @@ static int set_up_alone(void **state)
 	return set_up_nodes(state, 1);
 }
 
-static int set_up_without_room(void **state)
+static int set_up_with_failing_saves(void **state)
 {
 	saves_to_fail = 2;
 	return set_up_nodes(state, 1);
@@ -142,7 +143,7 @@ static int tear_down(void **state)
 
 /* ---- Files ------------------------------------------------------------ */
 
-static void look(const struct fixture *f, int i, struct datadir *out)
+static void open_datadir(const struct fixture *f, int i, struct datadir *out)
 {
 	char dir[TEMPDIR_MAX + 16];
 	struct err err;
@@ -153,8 +154,8 @@ static void look(const struct fixture *f, int i, struct datadir *out)
 	}
 }
 
-/* The database's manifest goes. */
-static void damage(const struct fixture *f, int i)
+/* Corrupts the database by deleting its manifest. */
+static void corrupt_database(const struct fixture *f, int i)
 {
 	char path[DATADIR_PATH_MAX + 300];
 	struct datadir d;
@@ -162,7 +163,7 @@ static void damage(const struct fixture *f, int i)
 	unsigned removed = 0;
 	DIR *dir;
 
-	look(f, i, &d);
+	open_datadir(f, i, &d);
 	dir = opendir(d.db);
 	assert_non_null(dir);
 	while ((entry = readdir(dir)) != NULL) {
@@ -186,7 +187,7 @@ static uint64_t term_of(const struct fixture *f, int i)
 	uint64_t term;
 	bool torn;
 
-	look(f, i, &d);
+	open_datadir(f, i, &d);
 	assert_int_equal(vote_open_read_only(&vote, d.vote, &torn, &err), 0);
 	term = vote_term(vote);
 	vote_close(vote);
@@ -198,7 +199,7 @@ static uint64_t base_of(const struct fixture *f, int i)
 {
 	struct datadir d;
 
-	look(f, i, &d);
+	open_datadir(f, i, &d);
 	datadir_close(&d);
 	return d.base_index;
 }
@@ -233,13 +234,13 @@ static void assert_state(struct fixture *f, int i, const char *state)
 
 /* ---- Tests ------------------------------------------------------------ */
 
-static void the_others_have_what_is_lost(void **state)
+static void a_corrupt_database_is_repaired_from_a_peer(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t term;
 
 	close_node(f, 2);
-	damage(f, 2);
+	corrupt_database(f, 2);
 	term = term_of(f, 2);
 	assert_int_equal(huffle_set(f->nodes[1], "k", "newer", 5), 0);
 	assert_int_equal(open_node(f, 2), 0);
@@ -252,7 +253,7 @@ static void the_others_have_what_is_lost(void **state)
 	assert_true(base_of(f, 2) > 0);
 	assert_false(exists(f, 2, "db-1"));
 
-	/* It is a node like any other. */
+	/* After the repair it restarts and votes normally. */
 	assert_int_equal(open_node(f, 2), 0);
 	assert_int_equal(huffle_wait(f->nodes[2], READY_MS), 0);
 	assert_false(exists(f, 2, "stand-in.tmp"));
@@ -261,8 +262,8 @@ static void the_others_have_what_is_lost(void **state)
 	assert_value(f, 1, "two");
 }
 
-/* Until there is somebody to ask it serves nothing, and says so. */
-static void it_waits_for_the_others(void **state)
+/* Without a peer it serves nothing and reports that it is repairing. */
+static void a_repair_waits_for_a_peer(void **state)
 {
 	struct fixture *f = *state;
 	void *found;
@@ -271,13 +272,13 @@ static void it_waits_for_the_others(void **state)
 	close_node(f, 2);
 	close_node(f, 1);
 	close_node(f, 0);
-	damage(f, 2);
+	corrupt_database(f, 2);
 	assert_int_equal(open_node(f, 2), 0);
 	assert_state(f, 2, "repairing");
 	assert_int_equal(huffle_get(f->nodes[2], "k", &found, &len),
 			 -ETIMEDOUT);
 	assert_int_equal(huffle_set(f->nodes[2], "k", "w", 1), -EROFS);
-	/* Killed there, it begins again. */
+	/* A restart in this state begins the repair again. */
 	close_node(f, 2);
 	assert_true(exists(f, 2, "db-1"));
 	assert_int_equal(open_node(f, 2), 0);
@@ -286,15 +287,15 @@ static void it_waits_for_the_others(void **state)
 	assert_value(f, 2, "v");
 }
 
-/* There is no leader then, and never would be. */
+/* No leader can be elected until one of them is repaired. */
 static void two_of_three_are_repaired_from_one(void **state)
 {
 	struct fixture *f = *state;
 
 	close_node(f, 2);
 	close_node(f, 1);
-	damage(f, 1);
-	damage(f, 2);
+	corrupt_database(f, 1);
+	corrupt_database(f, 2);
 	assert_int_equal(open_node(f, 1), 0);
 	assert_int_equal(open_node(f, 2), 0);
 	assert_int_equal(huffle_wait(f->nodes[1], READY_MS), 0);
@@ -303,14 +304,14 @@ static void two_of_three_are_repaired_from_one(void **state)
 	assert_value(f, 2, "v");
 }
 
-static void damage_that_was_met_is_remembered(void **state)
+static void a_corruption_mark_starts_a_repair(void **state)
 {
 	struct fixture *f = *state;
 	struct datadir d;
 
 	close_node(f, 2);
-	look(f, 2, &d);
-	repair_hints_mark_corrupt(&d, d.db, "000009.sst: rotten");
+	open_datadir(f, 2, &d);
+	repair_hints_mark_corrupt(&d, d.db, "000009.sst: bad checksum");
 	datadir_close(&d);
 	assert_int_equal(open_node(f, 2), 0);
 	assert_int_equal(huffle_wait(f->nodes[2], READY_MS), 0);
@@ -319,22 +320,22 @@ static void damage_that_was_met_is_remembered(void **state)
 	assert_true(base_of(f, 2) > 0);
 }
 
-/* Else it would get a new vote with the new database. */
-static void without_its_vote_it_does_not_come_back(void **state)
+/* Otherwise it could vote twice in one term. */
+static void a_missing_vote_prevents_a_repair(void **state)
 {
 	struct fixture *f = *state;
 	char path[TEMPDIR_MAX + 32];
 
 	close_node(f, 2);
-	damage(f, 2);
+	corrupt_database(f, 2);
 	(void)snprintf(path, sizeof(path), "%s/d2/vote", f->dir);
 	assert_int_equal(unlink(path), 0);
 	assert_int_equal(open_node(f, 2), -EBADMSG);
 	assert_non_null(strstr(f->error, "/d2/vote"));
 }
 
-/* Else it would forget what it has acknowledged. */
-static void without_its_log_it_does_not_come_back(void **state)
+/* Otherwise it would lose entries that it has acknowledged. */
+static void a_missing_log_prevents_a_repair(void **state)
 {
 	const struct repair_hints_members others = {1, {{77, "127.0.0.1:1"}}};
 	struct fixture *f = *state;
@@ -342,18 +343,18 @@ static void without_its_log_it_does_not_come_back(void **state)
 	struct datadir d;
 
 	close_node(f, 2);
-	look(f, 2, &d);
+	open_datadir(f, 2, &d);
 	assert_int_equal(repair_hints_save_members(&d, &others), 0);
 	datadir_close(&d);
-	damage(f, 2);
+	corrupt_database(f, 2);
 	(void)snprintf(path, sizeof(path), "%s/d2/log", f->dir);
 	tempdir_remove(path);
 	assert_int_equal(open_node(f, 2), -EBADMSG);
 	assert_non_null(strstr(f->error, "/d2/log"));
 }
 
-/* Of a node that runs: `current` says that its log goes on from there. */
-static void await_fitted(struct fixture *f, int i)
+/* Waits until `current` records that the log is aligned with the snapshot. */
+static void await_aligned(struct fixture *f, int i)
 {
 	uint64_t deadline_ms = clock_ms() + READY_MS;
 	char path[TEMPDIR_MAX + 32];
@@ -367,15 +368,17 @@ static void await_fitted(struct fixture *f, int i)
 	} while (strstr(text, "\nfitted\n") == NULL);
 }
 
-/* A database that ends where it was installed says nothing of the log then. */
-static void nor_does_it_when_the_log_goes_after_a_repair(void **state)
+/*
+ * The database ends at the snapshot, so it cannot show that entries are lost.
+ */
+static void a_log_lost_after_a_repair_is_corruption(void **state)
 {
 	struct fixture *f = *state;
 	char kept[TEMPDIR_MAX + 32];
 	char path[TEMPDIR_MAX + 32];
 
 	close_node(f, 2);
-	damage(f, 2);
+	corrupt_database(f, 2);
 	assert_int_equal(open_node(f, 2), 0);
 	assert_int_equal(huffle_wait(f->nodes[2], READY_MS), 0);
 	/* As a power cut would leave it. */
@@ -383,7 +386,7 @@ static void nor_does_it_when_the_log_goes_after_a_repair(void **state)
 	(void)snprintf(path, sizeof(path), "%s/d2/db-2", f->dir);
 	tempdir_copy(path, kept);
 	assert_int_equal(huffle_set(f->nodes[2], "since", "v", 1), 0);
-	await_fitted(f, 2);
+	await_aligned(f, 2);
 	close_node(f, 2);
 	tempdir_remove(path);
 	assert_int_equal(rename(kept, path), 0);
@@ -393,33 +396,33 @@ static void nor_does_it_when_the_log_goes_after_a_repair(void **state)
 	assert_non_null(strstr(f->error, "/d2/log: missing"));
 }
 
-static void alone_it_does_not_come_back(void **state)
+static void a_lone_node_cannot_be_repaired(void **state)
 {
 	struct fixture *f = *state;
 
 	close_node(f, 0);
-	damage(f, 0);
+	corrupt_database(f, 0);
 	assert_int_equal(open_node(f, 0), -EBADMSG);
 	assert_non_null(strstr(f->error, "MANIFEST"));
 }
 
-/* Alone it is of no use to remember: what can be read is. */
-static void alone_it_serves_what_can_be_read(void **state)
+/* No peer could repair it, so it ignores the corruption mark. */
+static void a_lone_node_serves_what_it_can_read(void **state)
 {
 	struct fixture *f = *state;
 	struct datadir d;
 
 	close_node(f, 0);
-	look(f, 0, &d);
-	repair_hints_mark_corrupt(&d, d.db, "000009.sst: rotten");
+	open_datadir(f, 0, &d);
+	repair_hints_mark_corrupt(&d, d.db, "000009.sst: bad checksum");
 	datadir_close(&d);
 	assert_int_equal(open_node(f, 0), 0);
 	assert_int_equal(huffle_wait(f->nodes[0], READY_MS), 0);
 	assert_value(f, 0, "v");
 }
 
-/* Else it would not know whom to ask, though there long is room again. */
-static void members_that_were_not_saved_are_saved_later(void **state)
+/* A later repair needs the saved members to find its peers. */
+static void a_failed_save_of_the_members_is_retried(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t deadline_ms = clock_ms() + READY_MS;
@@ -434,31 +437,30 @@ static void members_that_were_not_saved_are_saved_later(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(the_others_have_what_is_lost,
+		cmocka_unit_test_setup_teardown(
+			a_corrupt_database_is_repaired_from_a_peer, set_up,
+			tear_down),
+		cmocka_unit_test_setup_teardown(a_repair_waits_for_a_peer,
 						set_up, tear_down),
-		cmocka_unit_test_setup_teardown(it_waits_for_the_others, set_up,
-						tear_down),
 		cmocka_unit_test_setup_teardown(
 			two_of_three_are_repaired_from_one, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
-			damage_that_was_met_is_remembered, set_up, tear_down),
+			a_corruption_mark_starts_a_repair, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
-			without_its_vote_it_does_not_come_back, set_up,
-			tear_down),
+			a_missing_vote_prevents_a_repair, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(a_missing_log_prevents_a_repair,
+						set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
-			without_its_log_it_does_not_come_back, set_up,
+			a_log_lost_after_a_repair_is_corruption, set_up,
 			tear_down),
-		cmocka_unit_test_setup_teardown(
-			nor_does_it_when_the_log_goes_after_a_repair, set_up,
-			tear_down),
-		cmocka_unit_test_setup_teardown(alone_it_does_not_come_back,
+		cmocka_unit_test_setup_teardown(a_lone_node_cannot_be_repaired,
 						set_up_alone, tear_down),
 		cmocka_unit_test_setup_teardown(
-			alone_it_serves_what_can_be_read, set_up_alone,
+			a_lone_node_serves_what_it_can_read, set_up_alone,
 			tear_down),
 		cmocka_unit_test_setup_teardown(
-			members_that_were_not_saved_are_saved_later,
-			set_up_without_room, tear_down),
+			a_failed_save_of_the_members_is_retried,
+			set_up_with_failing_saves, tear_down),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,10 +1,11 @@
 /*
- * One life:
+ * Runs one simulated cluster from start to end. A run has four phases:
  *
- *   found the cluster -> faults and changes, or a story, while clients work
- *     -> heal -> everybody has the same, and all that was acknowledged
- *
- * Thread: the simulator's.
+ *   1. Bootstrap the cluster and add its voters.
+ *   2. Run the clients under random faults and changes, or under a scenario.
+ *   3. Heal all faults and wait until the cluster converges.
+ *   4. Check that all members have the same state, with every acknowledged
+ *      write.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -16,30 +17,30 @@
 #include "store/base/check.h"
 #include "tests/lib/fixtures/store_check.h"
 #include "tests/lib/fixtures/tempdir.h"
-#include "tests/sim/check.h"
 #include "tests/sim/clients.h"
-#include "tests/sim/fault.h"
+#include "tests/sim/faults.h"
+#include "tests/sim/invariants.h"
 #include "tests/sim/machine.h"
 #include "tests/sim/members.h"
-#include "tests/sim/story.h"
-#include "tests/sim/world.h"
+#include "tests/sim/scenario.h"
+#include "tests/sim/simulation.h"
 
 enum {
 	SECOND_US = 1000 * 1000,
-	FOUND_LIMIT_US = 60 * SECOND_US,
+	FORM_LIMIT_US = 60 * SECOND_US,
 	HEAL_LIMIT_US = 120 * SECOND_US,
-	LOOK_US = SECOND_US / 10,
-	REPEAT_MAX_US = 4 * SECOND_US,
-	REPEAT_BUSY_US = 1000,
-	DIE_AT_START = 100, /* Of 1,000. */
+	POLL_US = SECOND_US / 10,
+	REPLAY_MAX_US = 4 * SECOND_US,
+	REPLAY_BUSY_US = 1000,
+	CRASH_AT_START = 100, /* Per 1,000 starts. */
 };
 
-static const struct world_config *config;
+static const struct simulation_config *config;
 static uint64_t fingerprint;
-static struct sim_event repeat_event;
+static struct sim_event replay_event;
 static struct logger logger;
 
-/* ---- Looking on --------------------------------------------------------- */
+/* ---- Checks after each event -------------------------------------------- */
 
 static void stepped(struct sim_host *host)
 {
@@ -48,18 +49,19 @@ static void stepped(struct sim_host *host)
 
 	fingerprint = XXH3_64bits(now, sizeof(now));
 	if (machine_is_up(m) && m->node->quarantine.active && !m->restored) {
-		check_violated("host %u is intact, but quarantined (cause %d)",
-			       host->number, (int)m->node->quarantine.cause);
+		invariant_violated(
+			"host %u is intact, but quarantined (cause %d)",
+			host->number, (int)m->node->quarantine.cause);
 	}
 	if (machine_is_up(m)) {
-		check_leader(host, m->node->replica.consensus);
-	} else if (m->ending != NULL && !host->dying) {
-		/* It may lead, and remove somebody, as long as it is there. */
-		check_leader(host, m->ending->replica.consensus);
+		invariants_check_leader(host, m->node->replica.consensus);
+	} else if (m->closing != NULL && !host->powered_off) {
+		/* A closing node may still lead and remove a member. */
+		invariants_check_leader(host, m->closing->replica.consensus);
 	}
 }
 
-/* The state was copied, made durable, or replaced by another one. */
+/* Compares the state after a job of a snapshot, flush or install. */
 static void worked(struct sim_host *host)
 {
 	const struct machine *m = &machines[host->number];
@@ -67,54 +69,54 @@ static void worked(struct sim_host *host)
 	if (machine_is_up(m) &&
 	    (m->node->install.active || m->node->compaction.flush.running ||
 	     m->node->sender.phase == SENDER_CHECKPOINTING)) {
-		check_state(host, m->node->replica.store);
+		invariants_check_state(host, m->node->replica.store);
 	}
 }
 
-/* What was said on connections that are no more is heard again. */
-static void repeat(struct sim_event *event)
+/* Replays a message of an old connection; see core_hooks.h. */
+static void replay(struct sim_event *event)
 {
 	struct machine *m = machine_pick();
 
 	if (sim.nested > 0) {
-		sim_plan(event, REPEAT_BUSY_US, repeat, NULL);
+		sim_schedule(event, REPLAY_BUSY_US, replay, NULL);
 		return;
 	}
-	sim_plan(event, 1 + sim_below(REPEAT_MAX_US), repeat, NULL);
+	sim_schedule(event, 1 + sim_random_below(REPLAY_MAX_US), replay, NULL);
 	if (m != NULL && !m->host->paused) {
-		(void)machine_call(m, core_repeat, NULL);
+		(void)machine_call(m, core_replay, NULL);
 	}
 }
 
 /* ---- Waiting ------------------------------------------------------------ */
 
-bool world_wait(bool (*is_so)(void), uint64_t limit_us)
+bool simulation_wait(bool (*condition)(void), uint64_t limit_us)
 {
 	uint64_t end_us = sim.now_us + limit_us;
 
-	while (is_so == NULL || !is_so()) {
+	while (condition == NULL || !condition()) {
 		if (!sim_step(end_us)) {
-			return is_so != NULL && is_so();
+			return condition != NULL && condition();
 		}
 	}
 	return true;
 }
 
-/* As world_wait(), for what it takes time to look at. */
-static bool run_until(bool (*is_so)(void), uint64_t limit_us)
+/* Like simulation_wait(), but polls a condition that is expensive to test. */
+static bool poll_until(bool (*condition)(void), uint64_t limit_us)
 {
 	uint64_t end_us = sim.now_us + limit_us;
 
 	while (sim.now_us < end_us) {
-		(void)world_wait(NULL, LOOK_US);
-		if (is_so()) {
+		(void)simulation_wait(NULL, POLL_US);
+		if (condition()) {
 			return true;
 		}
 	}
 	return false;
 }
 
-/* ---- A life ------------------------------------------------------------- */
+/* ---- The phases of a run ------------------------------------------------ */
 
 static bool has_leader(void)
 {
@@ -122,8 +124,9 @@ static bool has_leader(void)
 }
 
 /*
- * Asks the leader to add it; true: it is a member. `again`: an earlier call may
- * have added it, without an answer. Either of them may die meanwhile.
+ * Asks the leader to add the machine, and returns true once it is a member.
+ * With `again`, an earlier call may have added it without a reply. Either node
+ * may crash meanwhile.
  */
 static bool try_to_add(struct machine *m, bool again)
 {
@@ -131,18 +134,18 @@ static bool try_to_add(struct machine *m, bool again)
 	struct machine *leader;
 	int status;
 
-	if (!world_wait(has_leader, FOUND_LIMIT_US)) {
-		check_violated("there is no leader to begin with");
+	if (!simulation_wait(has_leader, FORM_LIMIT_US)) {
+		invariant_violated("no initial leader was elected");
 	}
-	while (!machine_is_up(m) && sim_step(FOUND_LIMIT_US)) {
+	while (!machine_is_up(m) && sim_step(FORM_LIMIT_US)) {
 	}
 	leader = machine_leader();
 	if (leader == NULL) {
 		return false;
 	}
-	members_ask(leader, NODE_ADD, m);
-	if (!world_wait(members_idle, FOUND_LIMIT_US)) {
-		check_violated("host %u does not join", m->host->number);
+	members_request(leader, NODE_ADD, m);
+	if (!simulation_wait(members_idle, FORM_LIMIT_US)) {
+		invariant_violated("host %u does not join", m->host->number);
 	}
 	status = members_status();
 	if (status == 0 || (again && status == -EEXIST)) {
@@ -150,21 +153,21 @@ static bool try_to_add(struct machine *m, bool again)
 	}
 	if (status != -EAGAIN && status != -EROFS &&
 	    machines_crashes() == crashes) {
-		check_violated("host %u does not join: %s", m->host->number,
-			       strerror(-status));
+		invariant_violated("host %u does not join: %s", m->host->number,
+				   strerror(-status));
 	}
 	return false;
 }
 
-static void found_cluster(void)
+static void form_cluster(void)
 {
 	unsigned n = config->membership || config->spares ? SIM_HOSTS_MAX
 							  : config->voters;
 	unsigned i;
 
-	machines[0].founder = true;
+	machines[0].bootstrap = true;
 	for (i = 0; i < n; i++) {
-		machine_plan_start(&machines[i], i * UINT64_C(1000));
+		machine_schedule_start(&machines[i], i * UINT64_C(1000));
 	}
 	for (i = 1; i < config->voters; i++) {
 		bool again = false;
@@ -189,8 +192,8 @@ static const struct machine *find_member(uint64_t id)
 }
 
 /*
- * The leader's members are all up, follow it, have applied what it has
- * committed, and know that it is; what nobody holds open any more is gone.
+ * Whether all members are up, follow the leader, have applied its whole log and
+ * have no orphan inodes, and all removed nodes know of their removal.
  */
 static bool is_converged(void)
 {
@@ -210,12 +213,12 @@ static bool is_converged(void)
 		    other.leader != view.leader || other.term != view.term ||
 		    other.commit != view.last || other.last != view.last ||
 		    store_applied_index(m->node->replica.store) != view.last ||
-		    !clients_none_is_nameless(m->node)) {
+		    !clients_no_orphans(m->node)) {
 			return false;
 		}
 	}
 	for (i = 0; i < SIM_HOSTS_MAX; i++) {
-		if (machine_is_ignorant(&machines[i], &view)) {
+		if (machine_missed_removal(&machines[i], &view)) {
 			return false;
 		}
 	}
@@ -226,19 +229,20 @@ static void heal(void)
 {
 	faults_end();
 	members_end();
-	sim_cancel(&repeat_event);
+	sim_cancel(&replay_event);
 	clients_stop();
-	if (!run_until(is_converged, HEAL_LIMIT_US)) {
+	if (!poll_until(is_converged, HEAL_LIMIT_US)) {
 		machines_describe();
-		check_violated("it does not become whole again%s%s",
-			       !clients_idle()   ? ": a client waits"
-			       : !members_idle() ? ": a change of members waits"
-						 : "",
-			       machine_leader() != NULL &&
-					       !clients_none_is_nameless(
-						       machine_leader()->node)
-				       ? ": a file without a name stays"
-				       : "");
+		invariant_violated(
+			"the cluster does not converge%s%s",
+			!clients_idle()   ? ": a client is waiting"
+			: !members_idle() ? ": a membership change is pending"
+					  : "",
+			machine_leader() != NULL &&
+					!clients_no_orphans(
+						machine_leader()->node)
+				? ": an orphan inode remains"
+				: "");
 	}
 }
 
@@ -252,20 +256,20 @@ static void compare_members(void)
 	for (i = 0; i < view.n_members; i++) {
 		const struct machine *m = find_member(view.members[i].id);
 
-		check_state(m->host, m->node->replica.store);
+		invariants_check_state(m->host, m->node->replica.store);
 	}
 	store_check(leader->node->replica.store);
 	clients_check_end(leader->node);
 }
 
-static void set_up(const struct world_config *c, const char *dir)
+static void set_up(const struct simulation_config *c, const char *dir)
 {
 	const struct machines_config machines_config = {
 		.logger = &logger,
 		.flush_interval_bytes = c->flush_interval_bytes,
-		.founder_keeps_log = c->story != NULL,
+		.first_keeps_log = c->scenario != NULL,
 		.guards_off = c->guards_off,
-		.die_at_start = c->fault_max_us > 0 ? DIE_AT_START : 0,
+		.crash_at_start = c->fault_max_us > 0 ? CRASH_AT_START : 0,
 	};
 
 	config = c;
@@ -275,52 +279,53 @@ static void set_up(const struct world_config *c, const char *dir)
 	sim_init(c->seed, dir);
 	sim.stepped_cb = stepped;
 	sim.worked_cb = worked;
-	check_init(c->seed);
-	core_forget();
+	invariants_init(c->seed);
+	core_clear_recorded();
 	machines_init(&machines_config);
 	members_begin();
 }
 
-static void live(void)
+static void run_phases(void)
 {
 	const struct clients_config clients = {
 		.n = config->clients,
 		.think_max_us = config->think_max_us,
 	};
 
-	found_cluster();
+	form_cluster();
 	clients_init(&clients);
-	memset(&repeat_event, 0, sizeof(repeat_event));
-	sim_plan(&repeat_event, REPEAT_MAX_US, repeat, NULL);
+	memset(&replay_event, 0, sizeof(replay_event));
+	sim_schedule(&replay_event, REPLAY_MAX_US, replay, NULL);
 	faults_begin(config->fault_max_us);
 	if (config->membership) {
-		members_upset();
+		members_start_random();
 	}
-	if (config->story != NULL) {
-		story_run(config->story);
+	if (config->scenario != NULL) {
+		scenario_run(config->scenario);
 	} else {
-		(void)world_wait(NULL, config->duration_us);
+		(void)simulation_wait(NULL, config->duration_us);
 	}
 	heal();
 	compare_members();
 }
 
-static void take_down(void)
+static void tear_down(void)
 {
 	machines_fini();
 	clients_fini();
-	check_fini();
+	invariants_fini();
 	sim_fini();
 }
 
-void world_live(const struct world_config *c, struct world_result *out)
+void simulation_run(const struct simulation_config *c,
+		    struct simulation_result *out)
 {
 	char dir[TEMPDIR_MAX];
 
 	tempdir_create(dir);
 	set_up(c, dir);
-	live();
-	*out = (struct world_result){
+	run_phases();
+	*out = (struct simulation_result){
 		.simulated_us = sim.now_us,
 		.events = sim.events,
 		.fingerprint = fingerprint,
@@ -330,9 +335,9 @@ void world_live(const struct world_config *c, struct world_result *out)
 		.operations = clients_count()->done,
 		.reads = clients_count()->reads,
 		.unknown = clients_count()->unknown,
-		.states = check_states(),
-		.held = clients_count()->held,
+		.states = invariants_states_compared(),
+		.orphan_reads = clients_count()->orphan_reads,
 	};
-	take_down();
+	tear_down();
 	tempdir_remove(dir);
 }

@@ -1,8 +1,7 @@
 /*
- * See lives.h. What a life says on stderr goes on to ours, and its last line is
- * kept: it tells what was violated.
- *
- * Thread: the only one.
+ * Runs each simulation in a child process with CPU and time limits. The child's
+ * stderr is passed through, and its last line is kept because it names the
+ * violation.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -16,22 +15,22 @@
 
 #include "store/base/check.h"
 #include "tests/lib/fixtures/tempdir.h"
-#include "tests/sim/lives.h"
+#include "tests/sim/runner.h"
 
 enum {
 	CPU_LIMIT_S = 120,
-	LIMIT_S = 1200, /* Others need the machine, too. */
+	LIMIT_S = 1200, /* Wall time; generous, for a loaded machine. */
 };
 
 static char dir[TEMPDIR_MAX];
-static struct world_result *shared; /* Written by the process of a life. */
+static struct simulation_result *shared; /* Written by the child. */
 
 /*
- * One address in memory for each thing, in every life: what depends on them by
- * mistake is repeated, too. Where that is not allowed it is left out. Tools
- * that cannot be started anew do it before: setarch -R valgrind ...
+ * Re-executes the program without address randomisation, if that is permitted,
+ * so that bugs that depend on addresses repeat too. For a tool that does not
+ * survive exec, disable it beforehand: setarch -R valgrind ...
  */
-static void fix_addresses(char **argv)
+static void disable_aslr(char **argv)
 {
 	int before = personality(0xffffffff);
 
@@ -41,40 +40,41 @@ static void fix_addresses(char **argv)
 	}
 }
 
-void lives_init(char **argv)
+void runner_init(char **argv)
 {
-	fix_addresses(argv);
+	disable_aslr(argv);
 	if (getenv("TMPDIR") == NULL && access("/dev/shm", W_OK) == 0) {
-		/* Nothing has to last; one thread, and so far no other. */
+		/* Nothing must be durable. No other thread exists yet. */
 		CHECK(setenv("TMPDIR", "/dev/shm", 1) == 0);
 	}
 	shared = mmap(NULL, sizeof(*shared), PROT_READ | PROT_WRITE,
 		      MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	CHECK(shared != MAP_FAILED);
 	tempdir_create(dir);
-	/* A life that ends badly does not clean up: lives_fini() does. */
+	/* A failed run leaves its files, and runner_fini() removes them. */
 	CHECK(setenv("TMPDIR", dir, 1) == 0);
 }
 
-void lives_fini(void)
+void runner_fini(void)
 {
 	tempdir_remove(dir);
 	CHECK(munmap(shared, sizeof(*shared)) == 0);
 }
 
-static _Noreturn void run(const struct world_config *config, int said)
+static _Noreturn void run_child(const struct simulation_config *config,
+				int stderr_fd)
 {
 	const struct rlimit cpu = {CPU_LIMIT_S, CPU_LIMIT_S};
 
-	CHECK(dup2(said, STDERR_FILENO) == STDERR_FILENO);
+	CHECK(dup2(stderr_fd, STDERR_FILENO) == STDERR_FILENO);
 	CHECK(setrlimit(RLIMIT_CPU, &cpu) == 0);
 	(void)alarm(LIMIT_S);
-	world_live(config, shared);
+	simulation_run(config, shared);
 	_exit(0);
 }
 
-/* Lines that begin in one piece and end in another are put together. */
-static void listen(int from, char said[SAID_MAX])
+/* Copies the child's output to stderr until EOF and keeps its last line. */
+static void relay_output(int from, char last_line[LAST_LINE_MAX])
 {
 	char buf[4096];
 	size_t len = 0;
@@ -82,10 +82,10 @@ static void listen(int from, char said[SAID_MAX])
 	ssize_t n;
 	ssize_t i;
 
-	said[0] = '\0';
+	last_line[0] = '\0';
 	while ((n = read(from, buf, sizeof(buf))) > 0 ||
 	       (n < 0 && errno == EINTR)) {
-		/* What cannot be passed on is lost. */
+		/* An error only loses diagnostics. */
 		(void)!write(STDERR_FILENO, buf, n < 0 ? 0 : (size_t)n);
 		for (i = 0; i < n; i++) {
 			if (buf[i] == '\n') {
@@ -94,9 +94,9 @@ static void listen(int from, char said[SAID_MAX])
 			}
 			len = is_new ? 0 : len;
 			is_new = false;
-			if (len + 1 < SAID_MAX) {
-				said[len++] = buf[i];
-				said[len] = '\0';
+			if (len + 1 < LAST_LINE_MAX) {
+				last_line[len++] = buf[i];
+				last_line[len] = '\0';
 			}
 		}
 	}
@@ -109,7 +109,7 @@ static double seconds_of(const struct rusage *usage)
 		       1e6;
 }
 
-void lives_run(const struct world_config *config, struct life *out)
+void runner_run(const struct simulation_config *config, struct run *out)
 {
 	struct rusage usage;
 	int pipes[2];
@@ -122,10 +122,10 @@ void lives_run(const struct world_config *config, struct life *out)
 	CHECK(pid >= 0);
 	if (pid == 0) {
 		(void)close(pipes[0]);
-		run(config, pipes[1]);
+		run_child(config, pipes[1]);
 	}
 	(void)close(pipes[1]);
-	listen(pipes[0], out->said);
+	relay_output(pipes[0], out->last_line);
 	(void)close(pipes[0]);
 	while (wait4(pid, &out->status, 0, &usage) < 0) {
 		CHECK(errno == EINTR);

@@ -1,19 +1,20 @@
 /*
- * Thread: the simulator's.
+ * Scenarios in which a member starts from an older copy of its data directory.
+ * Each fails unless that member is quarantined before it can vote, stays
+ * quarantined after a restart, and can then be removed.
  */
-#include "tests/sim/restore.h"
-
 #include <string.h>
 
 #include "store/base/check.h"
-#include "tests/sim/check.h"
 #include "tests/sim/clients.h"
-#include "tests/sim/fault.h"
+#include "tests/sim/faults.h"
+#include "tests/sim/invariants.h"
 #include "tests/sim/machine.h"
 #include "tests/sim/members.h"
+#include "tests/sim/scenario.h"
 #include "tests/sim/sim_disk.h"
 #include "tests/sim/sim_files.h"
-#include "tests/sim/world.h"
+#include "tests/sim/simulation.h"
 
 enum { SECOND_US = 1000 * 1000, LIMIT_US = 30 * SECOND_US };
 
@@ -21,15 +22,15 @@ static struct machine *victim; /* The member that is restored. */
 
 static void require(bool (*condition)(void), const char *what)
 {
-	if (!world_wait(condition, LIMIT_US)) {
+	if (!simulation_wait(condition, LIMIT_US)) {
 		machines_describe();
-		check_violated("timed out waiting until %s", what);
+		invariant_violated("timed out waiting until %s", what);
 	}
 }
 
 static void run_for(unsigned seconds)
 {
-	(void)world_wait(NULL, (uint64_t)seconds * SECOND_US);
+	(void)simulation_wait(NULL, (uint64_t)seconds * SECOND_US);
 }
 
 static bool has_leader(void)
@@ -83,8 +84,8 @@ static void back_up(struct machine *m)
 	power_off(victim);
 	sim_files_back_up(victim->host);
 	sim_disk_back_up(victim->host);
-	fault_heal();
-	machine_let_go(victim);
+	faults_heal();
+	machine_power_on(victim);
 	run_for(10);
 }
 
@@ -93,11 +94,11 @@ static void restore(void)
 	sim_files_roll_back(victim->host);
 	sim_disk_roll_back(victim->host);
 	victim->restored = true;
-	machine_let_go(victim);
+	machine_power_on(victim);
 	require(victim_is_quarantined, "the restored node is quarantined");
 }
 
-/* Cut off from all evidence, the node can only know from its own disk. */
+/* The node restarts isolated, so it must find the quarantine on its disk. */
 static void restart_and_remove(void)
 {
 	unsigned side_of[SIM_HOSTS_MAX] = {0};
@@ -105,16 +106,16 @@ static void restart_and_remove(void)
 	run_for(1);
 	power_off(victim);
 	side_of[victim->host->number] = 1;
-	fault_partition(side_of);
-	machine_let_go(victim);
+	faults_partition(side_of);
+	machine_power_on(victim);
 	require(victim_is_quarantined, "the quarantine is restored");
-	fault_heal();
+	faults_heal();
 	run_for(5);
-	members_ask(leader(), NODE_REMOVE, victim);
+	members_request(leader(), NODE_REMOVE, victim);
 	require(members_idle, "the removal ends");
 	if (members_status() != 0) {
-		check_violated("the restored node cannot be removed: %s",
-			       strerror(-members_status()));
+		invariant_violated("the restored node cannot be removed: %s",
+				   strerror(-members_status()));
 	}
 	power_off(victim);
 }
@@ -157,7 +158,7 @@ static void rolling_restart(void)
 static void former_leader(void)
 {
 	back_up(follower());
-	members_ask(leader(), NODE_TRANSFER, victim);
+	members_request(leader(), NODE_TRANSFER, victim);
 	require(victim_leads, "the node leads");
 	run_for(3);
 	power_off(victim);
@@ -180,11 +181,11 @@ static void no_leader(void)
 	power_off(gone);
 	run_for(3);
 	restore();
-	if (world_wait(has_leader, LIMIT_US)) {
-		check_violated(
+	if (simulation_wait(has_leader, LIMIT_US)) {
+		invariant_violated(
 			"the restored node has helped to elect a leader");
 	}
-	machine_let_go(gone);
+	machine_power_on(gone);
 	restart_and_remove();
 }
 
@@ -213,7 +214,7 @@ static void longer_log(void)
 	run_for(2);
 	victim = leader();
 	side_of[victim->host->number] = 1;
-	fault_partition(side_of);
+	faults_partition(side_of);
 	sim_net_break_all_of(victim->host);
 	CHECK(machine_call(victim, append_barriers, NULL) == 0);
 	run_for(5);
@@ -223,7 +224,7 @@ static void longer_log(void)
 	restart_and_remove();
 }
 
-const struct story restore_scenarios[] = {
+const struct scenario restore_scenarios[] = {
 	{.name = "under the same leader", .voters = 3, .run = same_leader},
 	{
 		.name = "behind the leader's snapshot",

@@ -1,23 +1,22 @@
 /*
- * See fault.h. A fault picks what it hits from what is up.
- *
- * Thread: the simulator's.
+ * Injects random faults into a simulated cluster. Each fault hits a random
+ * machine that is up, or the network.
  */
 #include <string.h>
 
-#include "tests/sim/fault.h"
+#include "tests/sim/faults.h"
 #include "tests/sim/machine.h"
 #include "tests/sim/sim_files.h"
 
 enum {
 	SECOND_US = 1000 * 1000,
-	LASTS_MAX_US = 15 * SECOND_US,
+	DURATION_MAX_US = 15 * SECOND_US,
 	BUSY_RETRY_US = 1000,
 	SLOW_DISK_US = SECOND_US / 2,
 	SLOW_APPLY_US = SECOND_US / 10,
 	SLOW_NETWORK_US = 300 * 1000,
-	CHANGES_MAX = 60, /* Of files, before the power goes. */
-	/* Local microseconds in 1,000 true ones. */
+	CHANGES_MAX = 60, /* File operations before a power cut. */
+	/* Clock rates; see sim_host.clock_rate. */
 	CLOCK_SLOW = 333,
 	CLOCK_FAST = 3000,
 	CLOCK_USUAL = 900,
@@ -33,7 +32,7 @@ static struct sim_event heal_event;
 
 /* ---- Healing ------------------------------------------------------------ */
 
-void fault_heal(void)
+void faults_heal(void)
 {
 	unsigned i;
 	unsigned j;
@@ -53,7 +52,8 @@ void fault_heal(void)
 		    host->clock_rate >= CLOCK_USUAL + CLOCK_USUAL_SPREAD) {
 			sim_set_clock_rate(
 				host,
-				CLOCK_USUAL + sim_below(CLOCK_USUAL_SPREAD));
+				CLOCK_USUAL +
+					sim_random_below(CLOCK_USUAL_SPREAD));
 		}
 	}
 	sim_net_healed();
@@ -62,19 +62,20 @@ void fault_heal(void)
 static void healed(struct sim_event *event)
 {
 	(void)event;
-	fault_heal();
+	faults_heal();
 }
 
 static void heal_later(void)
 {
-	if (heal_event.place == 0) {
-		sim_plan(&heal_event, sim_below(LASTS_MAX_US), healed, NULL);
+	if (heal_event.heap_index == 0) {
+		sim_schedule(&heal_event, sim_random_below(DURATION_MAX_US),
+			     healed, NULL);
 	}
 }
 
 /* ---- Network ------------------------------------------------------------ */
 
-void fault_partition(const unsigned side_of[])
+void faults_partition(const unsigned side_of[])
 {
 	unsigned i;
 	unsigned j;
@@ -87,16 +88,18 @@ void fault_partition(const unsigned side_of[])
 	sim_net_healed();
 }
 
-/* Each host is on one side or the other; or the cut is one way. */
-static void cut(void)
+/*
+ * Partitions the hosts into two random sides, sometimes in one direction only.
+ */
+static void partition_randomly(void)
 {
 	bool one_way = sim_chance(300);
-	unsigned side = (unsigned)sim_below(1U << SIM_HOSTS_MAX);
+	unsigned side = (unsigned)sim_random_below(1U << SIM_HOSTS_MAX);
 	unsigned i;
 	unsigned j;
 
 	if (sim_chance(500)) {
-		side = 1U << sim_below(SIM_HOSTS_MAX);
+		side = 1U << sim_random_below(SIM_HOSTS_MAX);
 	}
 	for (i = 0; i < SIM_HOSTS_MAX; i++) {
 		for (j = 0; j < SIM_HOSTS_MAX; j++) {
@@ -115,11 +118,11 @@ static void slow_down(struct machine *m)
 {
 	unsigned j;
 
-	m->host->disk_max_us = 1 + sim_below(SLOW_DISK_US);
-	m->host->apply_max_us = 1 + sim_below(SLOW_APPLY_US);
+	m->host->disk_max_us = 1 + sim_random_below(SLOW_DISK_US);
+	m->host->apply_max_us = 1 + sim_random_below(SLOW_APPLY_US);
 	for (j = 0; j < SIM_HOSTS_MAX; j++) {
 		sim_net.delay_max_us[m->host->number][j] =
-			1 + sim_below(SLOW_NETWORK_US);
+			1 + sim_random_below(SLOW_NETWORK_US);
 	}
 	heal_later();
 }
@@ -137,10 +140,10 @@ static void crash_some(void)
 	}
 }
 
-static void pause_it(struct machine *m)
+static void pause_host(struct machine *m)
 {
 	m->host->paused = true;
-	m->host->resume_us = sim.now_us + 1 + sim_below(LASTS_MAX_US);
+	m->host->resume_us = sim.now_us + 1 + sim_random_below(DURATION_MAX_US);
 }
 
 static void wake_paused(void)
@@ -152,12 +155,13 @@ static void wake_paused(void)
 	}
 }
 
-/* The time of day jumps, or all time goes faster or slower. */
-static void upset_clock(struct machine *m)
+/* Makes the wall clock jump, or changes the rate of all clocks of the host. */
+static void disturb_clock(struct machine *m)
 {
 	if (sim_chance(500)) {
 		m->host->realtime_offset_ns +=
-			(int64_t)sim_below(2 * (uint64_t)HOUR_NS) - HOUR_NS;
+			(int64_t)sim_random_below(2 * (uint64_t)HOUR_NS) -
+			HOUR_NS;
 	} else {
 		sim_set_clock_rate(m->host,
 				   sim_chance(500) ? CLOCK_SLOW : CLOCK_FAST);
@@ -165,40 +169,41 @@ static void upset_clock(struct machine *m)
 	}
 }
 
-static void upset_disk(struct machine *m)
+static void disturb_disk(struct machine *m)
 {
-	switch (sim_below(3)) {
+	switch (sim_random_below(3)) {
 	case 0:
 		m->host->disk_full = true;
 		break;
 	case 1:
-		m->host->disk_broken = true; /* Until the node has ended. */
+		m->host->disk_broken = true; /* Until the node restarts. */
 		return;
 	default:
 		m->host->hung_until_us =
-			sim.now_us + 1 + sim_below(LASTS_MAX_US);
+			sim.now_us + 1 + sim_random_below(DURATION_MAX_US);
 		break;
 	}
 	heal_later();
 }
 
-/* ---- One after another -------------------------------------------------- */
+/* ---- Random faults ------------------------------------------------------ */
 
-static void hit(struct machine *m)
+static void inject(struct machine *m)
 {
-	switch (sim_below(13)) {
+	switch (sim_random_below(13)) {
 	case 0:
 	case 1:
 		machine_crash(m);
 		break;
 	case 2:
-		sim_files_arm(m->host, 1 + (unsigned)sim_below(CHANGES_MAX));
+		sim_files_arm(m->host,
+			      1 + (unsigned)sim_random_below(CHANGES_MAX));
 		break;
 	case 3:
 		crash_some();
 		break;
 	case 4:
-		pause_it(m);
+		pause_host(m);
 		break;
 	case 5:
 		sim_net_break_one();
@@ -210,13 +215,13 @@ static void hit(struct machine *m)
 		machine_stop(m);
 		break;
 	case 8:
-		upset_clock(m);
+		disturb_clock(m);
 		break;
 	case 9:
-		upset_disk(m);
+		disturb_disk(m);
 		break;
 	default:
-		cut();
+		partition_randomly();
 		break;
 	}
 }
@@ -226,13 +231,13 @@ static void fault(struct sim_event *event)
 	struct machine *m = machine_pick();
 
 	if (sim.nested > 0 || m == NULL) {
-		sim_plan(event, BUSY_RETRY_US, fault, NULL);
+		sim_schedule(event, BUSY_RETRY_US, fault, NULL);
 		return;
 	}
 	count++;
-	/* First: a node that stops takes its time, and others have theirs. */
-	sim_plan(event, 1 + sim_below(every_max_us), fault, NULL);
-	hit(m);
+	/* Schedule the next fault first: stopping a node runs other events. */
+	sim_schedule(event, 1 + sim_random_below(every_max_us), fault, NULL);
+	inject(m);
 }
 
 void faults_begin(uint64_t max_us)
@@ -242,7 +247,8 @@ void faults_begin(uint64_t max_us)
 	memset(&fault_event, 0, sizeof(fault_event));
 	memset(&heal_event, 0, sizeof(heal_event));
 	if (max_us > 0) {
-		sim_plan(&fault_event, 1 + sim_below(max_us), fault, NULL);
+		sim_schedule(&fault_event, 1 + sim_random_below(max_us), fault,
+			     NULL);
 	}
 }
 
@@ -252,7 +258,7 @@ void faults_end(void)
 
 	sim_cancel(&fault_event);
 	sim_cancel(&heal_event);
-	fault_heal();
+	faults_heal();
 	wake_paused();
 	for (i = 0; i < SIM_HOSTS_MAX; i++) {
 		sim_files_arm(&sim.hosts[i], 0);

@@ -1,10 +1,8 @@
 /*
- * See check.h. What an entry does to the state is compared at each index, by
- * the batch of changes that goes to the database: equal states and equal
- * batches make equal states. Whole states are compared now and then, and when
- * one came from elsewhere.
- *
- * Thread: the simulator's.
+ * Checks Raft's safety properties in a simulated cluster. At every index, the
+ * replicas' write batches and results are compared: equal batches applied to
+ * equal states give equal states. Whole states are compared only at some
+ * indexes, and around flushes and snapshots.
  */
 #include <stdarg.h>
 #include <stdio.h>
@@ -18,15 +16,15 @@
 #include "store/base/check.h"
 #include "store/state/store_i.h"
 #include "tests/lib/fakes/db_map.h"
-#include "tests/sim/check.h"
-#include "tests/sim/core.h"
+#include "tests/sim/core_hooks.h"
+#include "tests/sim/invariants.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/sim_apply.h"
 #include "tests/sim/sim_disk.h"
 
-enum { STATE_EVERY = 40 }; /* Entries, about. */
+enum { STATE_EVERY = 40 }; /* The mean interval, in entries. */
 
-/* An entry as one of the logs had it. */
+/* An entry that some log has held at an index, identified by its term. */
 struct version {
 	struct version *next;
 	uint64_t term;
@@ -34,28 +32,28 @@ struct version {
 	uint64_t previous_term; /* 0: not known. */
 };
 
-struct place {
+struct index_record {
 	struct version *versions;
 	uint64_t committed_term; /* 0: not known to be committed. */
 	uint64_t committed_hash;
-	uint64_t results_hash; /* 0: not applied by anybody. */
-	uint64_t state_hash;   /* 0: nobody has looked. */
+	uint64_t results_hash; /* 0: no node has applied it. */
+	uint64_t state_hash;   /* 0: no state was hashed at this index. */
 };
 
-static struct place *places; /* By index. */
-static size_t places_n;
-static uint64_t *leaders; /* By term: a node's id. */
+static struct index_record *records; /* By index. */
+static size_t records_n;
+static uint64_t *leaders; /* The leader's id, by term. */
 static size_t leaders_n;
-static uint64_t *members; /* The ids of all that ever were some. */
-static size_t members_n;  /* There is room for so many; 0 ends them. */
-/* The members, by the newest change that a leader has seen committed. */
-static uint64_t present[CONSENSUS_MEMBERS_MAX];
-static unsigned present_n;
-static uint64_t present_index;
+static uint64_t *members; /* The ids of all past and present members. */
+static size_t members_n;  /* The array's capacity; an id of 0 ends it. */
+/* The members in the newest configuration that a leader has committed. */
+static uint64_t current_members[CONSENSUS_MEMBERS_MAX];
+static unsigned current_members_n;
+static uint64_t current_members_index;
 static uint64_t seed;
 static uint64_t states;
 
-void check_violated(const char *format, ...)
+void invariant_violated(const char *format, ...)
 {
 	va_list args;
 
@@ -64,11 +62,11 @@ void check_violated(const char *format, ...)
 	(void)vfprintf(stderr, format, args);
 	(void)fputc('\n', stderr);
 	va_end(args);
-	_Exit(CHECK_EXIT);
+	_Exit(INVARIANT_EXIT_STATUS);
 }
 
-/* Makes room for `index` in an array of zeros. */
-static void *reach(void *array, size_t *n, uint64_t index, size_t size)
+/* Grows a zero-filled array so that it includes `index`. */
+static void *grow_to(void *array, size_t *n, uint64_t index, size_t size)
 {
 	size_t wanted = *n;
 
@@ -83,10 +81,10 @@ static void *reach(void *array, size_t *n, uint64_t index, size_t size)
 	return array;
 }
 
-static struct place *place_at(uint64_t index)
+static struct index_record *record_at(uint64_t index)
 {
-	places = reach(places, &places_n, index, sizeof(*places));
-	return &places[index];
+	records = grow_to(records, &records_n, index, sizeof(*records));
+	return &records[index];
 }
 
 static uint64_t hash_of(const struct entry *entry)
@@ -101,25 +99,26 @@ static uint64_t hash_of(const struct entry *entry)
 static void note_version(const struct sim_host *host, const struct entry *entry,
 			 uint64_t previous_term)
 {
-	struct place *place = place_at(entry->index);
+	struct index_record *record = record_at(entry->index);
 	uint64_t hash = hash_of(entry);
 	struct version *v;
 
-	for (v = place->versions; v != NULL && v->term != entry->term;
+	for (v = record->versions; v != NULL && v->term != entry->term;
 	     v = v->next) {
 	}
 	if (v == NULL) {
 		v = check_calloc(1, sizeof(*v));
 		v->term = entry->term;
 		v->hash = hash;
-		v->next = place->versions;
-		place->versions = v;
+		v->next = record->versions;
+		record->versions = v;
 	}
 	if (v->hash != hash || (v->previous_term != 0 && previous_term != 0 &&
 				v->previous_term != previous_term)) {
-		check_violated("log matching: host %u, entry %llu of term %llu",
-			       host->number, (unsigned long long)entry->index,
-			       (unsigned long long)entry->term);
+		invariant_violated(
+			"log matching: host %u, entry %llu of term %llu",
+			host->number, (unsigned long long)entry->index,
+			(unsigned long long)entry->term);
 	}
 	if (previous_term != 0) {
 		v->previous_term = previous_term;
@@ -149,11 +148,12 @@ static void appended(struct sim_host *host, struct entry *const *entries,
 				? entries[index - entries[0]->index]
 				: NULL;
 
-		if (place_at(index)->committed_term == old->term &&
+		if (record_at(index)->committed_term == old->term &&
 		    (kept == NULL || kept->term != old->term)) {
-			check_violated("leader completeness: host %u drops "
-				       "entry %llu, which is committed",
-				       host->number, (unsigned long long)index);
+			invariant_violated("leader completeness: host %u drops "
+					   "entry %llu, which is committed",
+					   host->number,
+					   (unsigned long long)index);
 		}
 	}
 }
@@ -178,47 +178,50 @@ static void note_members(const struct entry *entry)
 	CHECK(configuration_decode(entry->data, entry->len, true, &list) == 0);
 	for (i = 0; i < list.n; i++) {
 		if (!was_member(list.servers[i].id, &end)) {
-			members = reach(members, &members_n, end + 1,
-					sizeof(*members));
+			members = grow_to(members, &members_n, end + 1,
+					  sizeof(*members));
 			members[end] = list.servers[i].id;
 		}
 	}
 	raft_configuration_close(&list);
 }
 
-void check_removed(const struct sim_host *host, uint64_t id)
+void invariants_check_removed(const struct sim_host *host, uint64_t id)
 {
 	size_t end;
 
 	if (!was_member(id, &end)) {
-		check_violated("host %u was removed, and never was a member",
-			       host->number);
+		invariant_violated(
+			"host %u reports its removal, but never was a member",
+			host->number);
 	}
-	for (unsigned i = 0; i < present_n; i++) {
-		if (present[i] == id) {
-			check_violated("host %u is a member, and was told that "
-				       "it was removed",
-				       host->number);
+	for (unsigned i = 0; i < current_members_n; i++) {
+		if (current_members[i] == id) {
+			invariant_violated(
+				"host %u is still a member, but reports that "
+				"it was removed",
+				host->number);
 		}
 	}
 }
 
 static void committed(struct sim_host *host, const struct entry *entry)
 {
-	struct place *place = place_at(entry->index);
+	struct index_record *record = record_at(entry->index);
 	uint64_t hash = hash_of(entry);
 
-	if (place->committed_term == 0 && entry->type == ENTRY_CHANGE) {
+	if (record->committed_term == 0 && entry->type == ENTRY_CHANGE) {
 		note_members(entry);
 	}
-	if (place->committed_term == 0) {
-		place->committed_term = entry->term;
-		place->committed_hash = hash;
-	} else if (place->committed_term != entry->term ||
-		   place->committed_hash != hash) {
-		check_violated("state machine safety: host %u commits another "
-			       "entry %llu",
-			       host->number, (unsigned long long)entry->index);
+	if (record->committed_term == 0) {
+		record->committed_term = entry->term;
+		record->committed_hash = hash;
+	} else if (record->committed_term != entry->term ||
+		   record->committed_hash != hash) {
+		invariant_violated(
+			"state machine safety: host %u commits a different "
+			"entry %llu",
+			host->number, (unsigned long long)entry->index);
 	}
 }
 
@@ -226,17 +229,17 @@ static void applied(struct sim_host *host, struct store *store,
 		    const struct entry *entry,
 		    const struct command_result *results, uint32_t n)
 {
-	struct place *place = place_at(entry->index);
+	struct index_record *record = record_at(entry->index);
 	uint64_t index = entry->index;
 	uint64_t hash = db_map_written() ^ n;
 	uint32_t i;
 
-	/* What becomes of a file without a name is each node's own business. */
+	/* Each node handles its orphan inodes itself, so batches may differ. */
 	for (i = 0; i < n; i++) {
 		hash = results[i].orphan ? n : hash;
 	}
 	for (i = 0; i < n; i++) {
-		const uint64_t what[] = {
+		const uint64_t fields[] = {
 			(uint64_t)(int64_t)results[i].code,
 			results[i].value,
 			results[i].inode.ino,
@@ -247,24 +250,26 @@ static void applied(struct sim_host *host, struct store *store,
 
 		hash = results[i].orphan
 			       ? hash + 1
-			       : XXH3_64bits_withSeed(what, sizeof(what), hash);
+			       : XXH3_64bits_withSeed(fields, sizeof(fields),
+						      hash);
 	}
 	hash |= 1;
-	if (place->results_hash == 0) {
-		place->results_hash = hash;
-	} else if (place->results_hash != hash) {
-		check_violated("host %u got other results of entry %llu",
-			       host->number, (unsigned long long)entry->index);
+	if (record->results_hash == 0) {
+		record->results_hash = hash;
+	} else if (record->results_hash != hash) {
+		invariant_violated(
+			"host %u has different results for entry %llu",
+			host->number, (unsigned long long)entry->index);
 	}
 	if (XXH3_64bits_withSeed(&index, sizeof(index), seed) % STATE_EVERY ==
 	    0) {
-		check_state(host, store);
+		invariants_check_state(host, store);
 	}
 }
 
 /* ---- States ------------------------------------------------------------- */
 
-/* Of all that the nodes have alike. */
+/* Hashes the replicated records, which excludes the node's orphan inodes. */
 static uint64_t hash_all(struct store *store)
 {
 	struct orphan_list own;
@@ -292,31 +297,33 @@ static uint64_t hash_all(struct store *store)
 	return hash | 1;
 }
 
-void check_state(const struct sim_host *host, struct store *store)
+void invariants_check_state(const struct sim_host *host, struct store *store)
 {
-	struct place *place = place_at(store_applied_index(store));
+	struct index_record *record = record_at(store_applied_index(store));
 	uint64_t hash = hash_all(store);
 
-	if (place->state_hash == 0) {
-		place->state_hash = hash;
+	if (record->state_hash == 0) {
+		record->state_hash = hash;
 		return;
 	}
-	if (place->state_hash != hash) {
-		check_violated("host %u has another state at %llu",
-			       host->number,
-			       (unsigned long long)store_applied_index(store));
+	if (record->state_hash != hash) {
+		invariant_violated(
+			"host %u has a different state at index %llu",
+			host->number,
+			(unsigned long long)store_applied_index(store));
 	}
 	states++;
 }
 
-uint64_t check_states(void)
+uint64_t invariants_states_compared(void)
 {
 	return states;
 }
 
 /* ---- Leaders ------------------------------------------------------------ */
 
-void check_leader(const struct sim_host *host, const struct consensus *c)
+void invariants_check_leader(const struct sim_host *host,
+			     const struct consensus *c)
 {
 	uint64_t term;
 	uint64_t id;
@@ -324,17 +331,19 @@ void check_leader(const struct sim_host *host, const struct consensus *c)
 	if (c == NULL || !core_leads(c, &term, &id)) {
 		return;
 	}
-	leaders = reach(leaders, &leaders_n, term, sizeof(*leaders));
+	leaders = grow_to(leaders, &leaders_n, term, sizeof(*leaders));
 	if (leaders[term] == 0) {
 		leaders[term] = id;
 	} else if (leaders[term] != id) {
-		check_violated("election safety: host %u leads term %llu, too",
-			       host->number, (unsigned long long)term);
+		invariant_violated(
+			"election safety: host %u leads term %llu, too",
+			host->number, (unsigned long long)term);
 	}
-	present_index = core_members(c, present_index, present, &present_n);
+	current_members_index = core_members(
+		c, current_members_index, current_members, &current_members_n);
 }
 
-void check_init(uint64_t s)
+void invariants_init(uint64_t s)
 {
 	seed = s;
 	states = 0;
@@ -343,26 +352,26 @@ void check_init(uint64_t s)
 	sim_apply_applied_cb = applied;
 }
 
-void check_fini(void)
+void invariants_fini(void)
 {
 	struct version *v;
 	size_t i;
 
-	for (i = 0; i < places_n; i++) {
-		while ((v = places[i].versions) != NULL) {
-			places[i].versions = v->next;
+	for (i = 0; i < records_n; i++) {
+		while ((v = records[i].versions) != NULL) {
+			records[i].versions = v->next;
 			free(v);
 		}
 	}
-	free(places);
+	free(records);
 	free(leaders);
 	free(members);
-	places = NULL;
-	places_n = 0;
+	records = NULL;
+	records_n = 0;
 	leaders = NULL;
 	leaders_n = 0;
 	members = NULL;
 	members_n = 0;
-	present_n = 0;
-	present_index = 0;
+	current_members_n = 0;
+	current_members_index = 0;
 }

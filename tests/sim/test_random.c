@@ -1,19 +1,19 @@
 /*
- * Lives of clusters, each of a seed of its own; see world.h. Every life runs in
- * a process of its own, so that one that aborts is a failure like others.
+ * Runs simulated clusters under random faults, one run for each seed; see
+ * simulation.h.
  *
- *   test_lives [--seed S|now] [--lives N] [--seconds N] [--guards-off MASK]
- *              [--list] [--verbose]
+ *   test_random [--seed S|now] [--lives N] [--seconds N] [--guards-off MASK]
+ *               [--list] [--verbose]
  *
- * --seed        the first one; `now`: other ones each time
- * --lives       how many, from seed S on
- * --seconds     for so long, instead
- * --list        a line for each life
- * --guards-off  of enum consensus_guard: to see what they are for
+ *   --seed        the first seed; `now` takes it from the clock
+ *   --lives       the number of runs, with consecutive seeds
+ *   --seconds     run for this long instead
+ *   --guards-off  disable these guards (enum consensus_guard)
+ *   --list        print a line for each run
+ *   --verbose     print the nodes' logs
  *
- * Without any of them: seeds that have found something once, and some more. A
- * seed means the same life only as long as nothing changes that takes part in
- * it: what a seed has found is told where it was mended.
+ * Without options it runs the seeds that once found a bug, and 20 more. A seed
+ * gives the same run only while the simulated code is unchanged.
  */
 #include <getopt.h>
 #include <stdint.h>
@@ -23,7 +23,7 @@
 #include <time.h>
 
 #include "store/base/check.h"
-#include "tests/sim/lives.h"
+#include "tests/sim/runner.h"
 
 #define SECOND_US UINT64_C(1000000)
 
@@ -36,7 +36,7 @@ static const uint64_t regressions[] = {
 
 struct arguments {
 	uint64_t seed;
-	uint64_t lives;
+	uint64_t runs;
 	uint64_t seconds;
 	unsigned guards_off;
 	bool list;
@@ -44,14 +44,15 @@ struct arguments {
 };
 
 struct totals {
-	uint64_t lives;
+	uint64_t runs;
 	uint64_t failed;
 	double cpu_s;
-	struct world_result sum;
+	struct simulation_result sum;
 };
 
-/* A kind of life for each seed: fault upon fault and a short log, or longer. */
-static struct world_config config_of(uint64_t seed, const struct arguments *a)
+/* Derives the workload from the seed: short runs have more frequent faults. */
+static struct simulation_config config_of(uint64_t seed,
+					  const struct arguments *a)
 {
 	static const struct {
 		uint64_t fault_max_us;
@@ -65,7 +66,7 @@ static struct world_config config_of(uint64_t seed, const struct arguments *a)
 	};
 	uint64_t kind = seed % ARRAY_SIZE(kinds);
 
-	return (struct world_config){
+	return (struct simulation_config){
 		.seed = seed,
 		.voters = seed % 3 == 0 ? 5 : 3,
 		.clients = 4,
@@ -79,7 +80,8 @@ static struct world_config config_of(uint64_t seed, const struct arguments *a)
 	};
 }
 
-static void add(struct world_result *sum, const struct world_result *r)
+static void add(struct simulation_result *sum,
+		const struct simulation_result *r)
 {
 	sum->simulated_us += r->simulated_us;
 	sum->operations += r->operations;
@@ -89,45 +91,44 @@ static void add(struct world_result *sum, const struct world_result *r)
 	sum->crashes += r->crashes;
 	sum->changes += r->changes;
 	sum->states += r->states;
-	sum->held += r->held;
+	sum->orphan_reads += r->orphan_reads;
 }
 
-static void live_once(uint64_t seed, const struct arguments *a,
-		      struct totals *t)
+static void run_seed(uint64_t seed, const struct arguments *a, struct totals *t)
 {
-	const struct world_config config = config_of(seed, a);
-	struct life life;
+	const struct simulation_config config = config_of(seed, a);
+	struct run run;
 
-	lives_run(&config, &life);
-	t->lives++;
-	t->cpu_s += life.cpu_s;
-	if (life.status == 0) {
-		add(&t->sum, &life.result);
+	runner_run(&config, &run);
+	t->runs++;
+	t->cpu_s += run.cpu_s;
+	if (run.status == 0) {
+		add(&t->sum, &run.result);
 	} else {
 		t->failed++;
 		printf("# seed %llu: status %#x: %s\n",
-		       (unsigned long long)seed, (unsigned)life.status,
-		       life.said);
+		       (unsigned long long)seed, (unsigned)run.status,
+		       run.last_line);
 	}
 	if (a->list) {
 		printf("# seed %llu: %.0f s, %.2f s of CPU, %llu events, "
 		       "fingerprint %016llx\n",
 		       (unsigned long long)seed,
-		       (double)life.result.simulated_us / 1e6, life.cpu_s,
-		       (unsigned long long)life.result.events,
-		       (unsigned long long)life.result.fingerprint);
+		       (double)run.result.simulated_us / 1e6, run.cpu_s,
+		       (unsigned long long)run.result.events,
+		       (unsigned long long)run.result.fingerprint);
 	}
 }
 
-/* The same seed gives the same life, event for event. */
-static bool is_repeated(uint64_t seed, const struct arguments *a)
+/* Whether two runs of the seed are identical, event for event. */
+static bool is_reproducible(uint64_t seed, const struct arguments *a)
 {
-	const struct world_config config = config_of(seed, a);
-	struct life first;
-	struct life second;
+	const struct simulation_config config = config_of(seed, a);
+	struct run first;
+	struct run second;
 
-	lives_run(&config, &first);
-	lives_run(&config, &second);
+	runner_run(&config, &first);
+	runner_run(&config, &second);
 	return first.status == 0 && second.status == 0 &&
 	       memcmp(&first.result, &second.result, sizeof(first.result)) == 0;
 }
@@ -161,7 +162,7 @@ static void parse(int argc, char **argv, struct arguments *out)
 					    : strtoull(optarg, NULL, 10);
 			break;
 		case 'n':
-			out->lives = strtoull(optarg, NULL, 10);
+			out->runs = strtoull(optarg, NULL, 10);
 			break;
 		case 't':
 			out->seconds = strtoull(optarg, NULL, 10);
@@ -181,48 +182,49 @@ static void parse(int argc, char **argv, struct arguments *out)
 	}
 }
 
-static void tell(const struct arguments *a, const struct totals *t,
-		 double took_s)
+static void print_totals(const struct arguments *a, const struct totals *t,
+			 double took_s)
 {
-	const struct world_result *s = &t->sum;
+	const struct simulation_result *s = &t->sum;
 
-	printf("# %llu lives from seed %llu: %.0f simulated seconds in %.1f, "
+	printf("# %llu runs from seed %llu: %.0f simulated seconds in %.1f, "
 	       "%llu operations, %llu reads, %llu unknown, %llu faults, "
-	       "%llu crashes, %llu changes of members, %llu states compared, "
-	       "%llu files read without a name\n",
-	       (unsigned long long)t->lives, (unsigned long long)a->seed,
+	       "%llu crashes, %llu membership changes, %llu states compared, "
+	       "%llu reads of removed files\n",
+	       (unsigned long long)t->runs, (unsigned long long)a->seed,
 	       (double)s->simulated_us / 1e6, took_s,
 	       (unsigned long long)s->operations, (unsigned long long)s->reads,
 	       (unsigned long long)s->unknown, (unsigned long long)s->faults,
 	       (unsigned long long)s->crashes, (unsigned long long)s->changes,
-	       (unsigned long long)s->states, (unsigned long long)s->held);
-	printf("# %.0f times as fast as the clock, by CPU time\n",
+	       (unsigned long long)s->states,
+	       (unsigned long long)s->orphan_reads);
+	printf("# %.0f times as fast as real time, by CPU time\n",
 	       (double)s->simulated_us / 1e6 / t->cpu_s);
 }
 
 int main(int argc, char **argv)
 {
-	struct arguments a = {.seed = 1, .lives = 20};
+	struct arguments a = {.seed = 1, .runs = 20};
 	struct totals t = {0};
 	double began_s = now_s();
 	bool repeated;
 	uint64_t i;
 
 	parse(argc, argv, &a);
-	lives_init(argv);
+	runner_init(argv);
 	for (i = 0; argc == 1 && i < ARRAY_SIZE(regressions); i++) {
-		live_once(regressions[i], &a, &t);
+		run_seed(regressions[i], &a, &t);
 	}
-	for (i = 0; a.seconds > 0 ? now_s() - began_s < (double)a.seconds
-				  : i < a.lives;
+	for (i = 0;
+	     a.seconds > 0 ? now_s() - began_s < (double)a.seconds : i < a.runs;
 	     i++) {
-		live_once(a.seed + i, &a, &t);
+		run_seed(a.seed + i, &a, &t);
 	}
-	tell(&a, &t, now_s() - began_s);
-	repeated = is_repeated(a.seed, &a);
-	lives_fini();
-	printf("1..2\n%s 1 - nothing is lost, and all see the same\n"
-	       "%s 2 - a seed gives the same life again\n",
+	print_totals(&a, &t, now_s() - began_s);
+	repeated = is_reproducible(a.seed, &a);
+	runner_fini();
+	printf("1..2\n%s 1 - all runs keep the invariants\n"
+	       "%s 2 - a seed reproduces its run\n",
 	       t.failed == 0 && t.sum.operations > 0 ? "ok" : "not ok",
 	       repeated ? "ok" : "not ok");
 	return t.failed == 0 && repeated ? 0 : 1;

@@ -1,29 +1,28 @@
 /*
- * See core.h. That messages can be repeated, the linker is told to call us
- * in place of consensus_receive() (--wrap).
- *
- * Thread: a node's loop, which is the simulator's.
+ * Calls into a simulated node's consensus core, to test its guards. The
+ * linker's --wrap routes consensus_receive() through this file, which records
+ * messages for replay.
  */
 #include <stdlib.h>
 #include <string.h>
 
 #include "cluster/raft/consensus_i.h"
 #include "store/base/check.h"
-#include "tests/sim/core.h"
+#include "tests/sim/core_hooks.h"
 #include "tests/sim/sim.h"
 
-enum { HEARD_MAX = 64 };
+enum { RECORDED_MAX = 64 };
 
-/* ---- Messages of old connections ---------------------------------------- */
+/* ---- Replaying messages of old connections ------------------------------ */
 
-struct heard {
-	uint64_t to; /* Ids; 0: the place is free. */
+struct recorded {
+	uint64_t to; /* Node ids; 0: the slot is free. */
 	uint64_t from;
 	uint64_t epoch;
 	struct raft_message message;
 };
 
-static struct heard heard[HEARD_MAX];
+static struct recorded recorded[RECORDED_MAX];
 
 /* The linker's names. NOLINTBEGIN(readability-identifier-naming) */
 int __real_consensus_receive(struct consensus *c, uint64_t peer, uint64_t epoch,
@@ -34,8 +33,11 @@ int __wrap_consensus_receive(struct consensus *c, uint64_t peer, uint64_t epoch,
 			     struct entry *const *entries, uint64_t now_ms);
 /* NOLINTEND(readability-identifier-naming) */
 
-/* Answers have no pointers; rejections are what can do harm. */
-static bool is_kept(const struct raft_message *m)
+/*
+ * Only replies are recorded, because they have no pointers. Rejections are the
+ * ones that can do harm.
+ */
+static bool should_record(const struct raft_message *m)
 {
 	return (m->type == RAFT_APPEND_ENTRIES_RESULT &&
 		(m->append_entries_result.rejected > 0 || sim_chance(20))) ||
@@ -47,8 +49,8 @@ int __wrap_consensus_receive(struct consensus *c, uint64_t peer, uint64_t epoch,
 			     const struct raft_message *m,
 			     struct entry *const *entries, uint64_t now_ms)
 {
-	if (is_kept(m)) {
-		heard[sim_below(HEARD_MAX)] = (struct heard){
+	if (should_record(m)) {
+		recorded[sim_random_below(RECORDED_MAX)] = (struct recorded){
 			.to = c->config.id,
 			.from = peer,
 			.epoch = epoch,
@@ -58,14 +60,14 @@ int __wrap_consensus_receive(struct consensus *c, uint64_t peer, uint64_t epoch,
 	return __real_consensus_receive(c, peer, epoch, m, entries, now_ms);
 }
 
-int core_repeat(struct consensus *c, uint64_t id, uint64_t now_ms)
+int core_replay(struct consensus *c, uint64_t id, uint64_t now_ms)
 {
-	size_t at = sim_below(HEARD_MAX);
+	size_t at = sim_random_below(RECORDED_MAX);
 	size_t i;
 
 	(void)id;
-	for (i = 0; i < HEARD_MAX; i++, at = (at + 1) % HEARD_MAX) {
-		struct heard *h = &heard[at];
+	for (i = 0; i < RECORDED_MAX; i++, at = (at + 1) % RECORDED_MAX) {
+		struct recorded *h = &recorded[at];
 		const struct consensus_peer *peer = send_find_peer(c, h->from);
 
 		if (h->to == c->config.id && peer != NULL &&
@@ -79,9 +81,9 @@ int core_repeat(struct consensus *c, uint64_t id, uint64_t now_ms)
 	return 0;
 }
 
-void core_forget(void)
+void core_clear_recorded(void)
 {
-	memset(heard, 0, sizeof(heard));
+	memset(recorded, 0, sizeof(recorded));
 }
 
 /* ---- Calls -------------------------------------------------------------- */
@@ -106,7 +108,7 @@ int core_swap_first(struct consensus *c, uint64_t id, uint64_t now_ms)
 	return consensus_submit_change(c, &wanted, now_ms);
 }
 
-int core_submit_both(struct consensus *c, uint64_t id, uint64_t now_ms)
+int core_submit_mixed_batch(struct consensus *c, uint64_t id, uint64_t now_ms)
 {
 	struct entry *both[2];
 	int rv;

@@ -1,0 +1,22 @@
+/*
+ * Injects faults into a simulated cluster: crashes, power cuts, restarts,
+ * pauses, partitions, connection resets, clock changes, and slow, hung, full or
+ * broken disks.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* Starts random faults, at most every_max_us apart; 0: none. */
+void faults_begin(uint64_t every_max_us);
+/* Stops the faults and heals those that are active. */
+void faults_end(void);
+uint64_t faults_count(void);
+
+/*
+ * Partitions the network: a host reaches only those with the same side_of[]
+ * value. It lasts until the next call or faults_heal().
+ */
+void faults_partition(const unsigned side_of[]);
+void faults_heal(void);

@@ -1,0 +1,51 @@
+/*
+ * One complete simulated run: machines, clients and faults, all determined by
+ * one seed. simulation_run() either returns or exits through
+ * invariant_violated().
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct scenario;
+
+struct simulation_config {
+	uint64_t seed;
+	unsigned voters; /* At the start: 1 to SIM_HOSTS_MAX. */
+	unsigned clients;
+	uint64_t think_max_us;
+	uint64_t fault_max_us; /* The longest gap between faults; 0: none. */
+	bool membership;       /* Add and remove nodes, transfer leadership. */
+	/* Also start the machines that are not members. */
+	bool spares;
+	uint64_t flush_interval_bytes;
+	uint64_t duration_us;
+	/* Replaces the random phase, or NULL; see scenario.h. */
+	const struct scenario *scenario;
+	unsigned guards_off; /* enum consensus_guard */
+	bool verbose;        /* Print the nodes' logs to stderr. */
+};
+
+struct simulation_result {
+	uint64_t simulated_us;
+	uint64_t events;
+	uint64_t fingerprint; /* A hash of the sequence of events. */
+	uint64_t faults;
+	uint64_t crashes;
+	uint64_t changes; /* Membership changes and transfers. */
+	uint64_t operations;
+	uint64_t reads;
+	uint64_t unknown;
+	uint64_t states;       /* Whole states that were compared. */
+	uint64_t orphan_reads; /* Reads of open files after their removal. */
+};
+
+void simulation_run(const struct simulation_config *config,
+		    struct simulation_result *out);
+
+/*
+ * Runs events until the condition holds, testing it after each. Returns false
+ * after limit_us. With NULL it runs for the whole time.
+ */
+bool simulation_wait(bool (*condition)(void), uint64_t limit_us);

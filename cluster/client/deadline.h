@@ -13,14 +13,13 @@
 #pragma once
 
 #include <stdint.h>
+#include <sys/param.h>
 
-/* `lost_ms` is the time at which the leader was lost, or 0 if there is one. */
+/* `lost_ms` is when the leader was lost, or 0 if there is a leader. */
 static inline uint64_t request_deadline_ms(uint64_t now_ms, unsigned timeout_ms,
 					   uint64_t lost_ms)
 {
-	uint64_t deadline_ms =
-		(lost_ms == 0 || lost_ms > now_ms ? now_ms : lost_ms) +
-		timeout_ms;
+	uint64_t start_ms = lost_ms == 0 ? now_ms : MIN(lost_ms, now_ms);
 
-	return deadline_ms < now_ms ? now_ms : deadline_ms;
+	return MAX(start_ms + timeout_ms, now_ms);
 }

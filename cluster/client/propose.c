@@ -14,12 +14,11 @@
  * A proposal is completed by the thread that removes it from its list. The loop
  * (on timeout) and the apply thread can race for a submitted one, and `lock`
  * lets only one of them win.
- *
- * Thread: loop, except propose_applied().
  */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <utlist.h>
 
@@ -32,12 +31,13 @@ void propose_init(struct propose *propose, const struct propose_io *io,
 		  unsigned timeout_ms)
 {
 	CHECK(session != 0);
-	memset(propose, 0, sizeof(*propose));
-	propose->io = *io;
-	atomic_init(&propose->session, session);
-	propose->limits = *limits;
-	propose->timeout_ms = timeout_ms;
-	propose->next_seq = 1;
+	*propose = (struct propose){
+		.io = *io,
+		.limits = *limits,
+		.timeout_ms = timeout_ms,
+		.next_seq = 1,
+		.session = session,
+	};
 	mutex_init(&propose->lock);
 }
 
@@ -150,7 +150,6 @@ static int admission_error(const struct propose *propose,
 
 void propose_add(struct propose *propose, struct proposal *p, uint64_t now_ms)
 {
-	size_t size = command_size(&p->command);
 	int error;
 
 	p->submitted = false;
@@ -159,7 +158,7 @@ void propose_add(struct propose *propose, struct proposal *p, uint64_t now_ms)
 					     propose->lost_ms);
 	p->maybe_applied = false;
 	atomic_fetch_add(&propose->n, 1);
-	atomic_fetch_add(&propose->bytes, size);
+	atomic_fetch_add(&propose->bytes, command_size(&p->command));
 	error = admission_error(propose, p, now_ms);
 	if (error != 0) {
 		complete(propose, p, error, NULL);
@@ -251,18 +250,17 @@ static size_t measure_waiting(const struct propose *propose)
 		}
 		len += command_size(&p->command);
 	}
-	return len < ENTRY_LEN_MAX ? len : ENTRY_LEN_MAX;
+	return MIN(len, ENTRY_LEN_MAX);
 }
 
 /* Moves the first n proposals from `queue` to the end of `submitted`. */
 static void mark_submitted(struct propose *propose, uint32_t n)
 {
 	struct proposal *p;
-	uint32_t i;
 
 	propose->next_seq += n;
 	mutex_lock(&propose->lock);
-	for (i = 0; i < n; i++) {
+	for (uint32_t i = 0; i < n; i++) {
 		p = propose->queue;
 		DL_DELETE(propose->queue, p);
 		p->submitted = true;
@@ -420,14 +418,10 @@ static void keep_forwarded(struct propose *propose, uint64_t peer,
 	DL_APPEND(propose->forwarded, f);
 }
 
-/*
- * Adds as many submitted commands as fit, starting at *seq, and advances *seq.
- * Returns their number.
- */
-static uint32_t add_submitted(struct propose *propose,
-			      struct command_batch *batch, uint64_t *seq)
+/* Adds as many submitted commands as fit, from *seq on, and advances *seq. */
+static void add_submitted(struct propose *propose, struct command_batch *batch,
+			  uint64_t *seq)
 {
-	uint32_t n = 0;
 	struct proposal *p;
 
 	mutex_lock(&propose->lock);
@@ -441,10 +435,8 @@ static uint32_t add_submitted(struct propose *propose,
 		command_batch_add(batch, &p->command);
 		p->resent = true;
 		*seq = p->command.seq + 1;
-		n++;
 	}
 	mutex_unlock(&propose->lock);
-	return n;
 }
 
 static void resend_submitted(struct propose *propose)
@@ -457,7 +449,8 @@ static void resend_submitted(struct propose *propose)
 
 	while (sent) {
 		command_batch_begin(&batch, buf, ENTRY_LEN_MAX);
-		if (add_submitted(propose, &batch, &seq) == 0) {
+		add_submitted(propose, &batch, &seq);
+		if (batch.n == 0) {
 			break;
 		}
 		len = command_batch_end(&batch, 0);
@@ -562,9 +555,8 @@ int propose_forwarded(struct propose *propose, uint64_t peer,
 void propose_committed(struct propose *propose, uint64_t index)
 {
 	unsigned kept = 0;
-	unsigned i;
 
-	for (i = 0; i < propose->uncommitted_n; i++) {
+	for (unsigned i = 0; i < propose->uncommitted_n; i++) {
 		if (propose->uncommitted[i] > index) {
 			propose->uncommitted[kept++] = propose->uncommitted[i];
 		}
@@ -597,9 +589,8 @@ void propose_applied(struct propose *propose,
 {
 	const uint64_t session = propose->session;
 	struct proposal *p;
-	uint32_t i;
 
-	for (i = 0; i < n; i++) {
+	for (uint32_t i = 0; i < n; i++) {
 		const struct command_result *result = &results[i];
 		bool has_ended = result->ended == session;
 
@@ -763,11 +754,9 @@ static struct proposal *take_by_request_id(struct propose *propose,
 	struct proposal *p;
 
 	mutex_lock(&propose->lock);
-	DL_FOREACH (propose->submitted, p) {
-		if (p->request_id == request_id) {
-			DL_DELETE(propose->submitted, p);
-			break;
-		}
+	DL_SEARCH_SCALAR(propose->submitted, p, request_id, request_id);
+	if (p != NULL) {
+		DL_DELETE(propose->submitted, p);
 	}
 	mutex_unlock(&propose->lock);
 	return p;
@@ -777,18 +766,14 @@ void propose_cancel(struct propose *propose, uint64_t request_id, bool abandon)
 {
 	struct proposal *p;
 
-	DL_FOREACH (propose->queue, p) {
-		if (p->request_id == request_id) {
-			DL_DELETE(propose->queue, p);
-			complete(propose, p, -EINTR, NULL);
-			return;
-		}
-	}
-	if (abandon) {
+	DL_SEARCH_SCALAR(propose->queue, p, request_id, request_id);
+	if (p != NULL) {
+		DL_DELETE(propose->queue, p);
+	} else if (abandon) {
 		p = take_by_request_id(propose, request_id);
-		if (p != NULL) {
-			complete(propose, p, -EINTR, NULL);
-		}
+	}
+	if (p != NULL) {
+		complete(propose, p, -EINTR, NULL);
 	}
 }
 

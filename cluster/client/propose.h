@@ -162,10 +162,9 @@ struct propose {
 };
 
 /*
- * Initialises the struct. `session` is the random, non-zero id of the session
- * that this node will open. `limits` are written into each entry that it
- * builds. All proposals must have completed before propose_fini().
- * Thread: loop.
+ * `session` is the random, non-zero id of the session that this node will open.
+ * `limits` are written into each entry that it builds. All proposals must have
+ * completed before propose_fini(). Thread: loop.
  */
 void propose_init(struct propose *propose, const struct propose_io *io,
 		  uint64_t session, const struct command_limits *limits,
@@ -243,10 +242,7 @@ uint64_t propose_queued_bytes(const struct propose *propose) ON_LOOP;
 /* Reports that the log is committed up to `index`. */
 void propose_committed(struct propose *propose, uint64_t index) ON_LOOP;
 
-/*
- * Takes the results of an applied entry and completes this session's proposals
- * among them.
- */
+/* Completes this session's proposals among the results of an applied entry. */
 void propose_applied(struct propose *propose,
 		     const struct command_result *results, uint32_t n) ON_APPLY;
 
@@ -263,10 +259,7 @@ uint64_t propose_deadline_ms(struct propose *propose) ON_LOOP;
 void propose_cancel(struct propose *propose, uint64_t request_id,
 		    bool abandon) ON_LOOP;
 
-/*
- * Fails all queued and future proposals with `status`. A status of 0 accepts
- * proposals again.
- */
+/* Fails queued and future proposals with `status`; 0 accepts them again. */
 void propose_refuse(struct propose *propose, int status) ON_LOOP;
 
 /*

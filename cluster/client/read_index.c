@@ -12,8 +12,6 @@
  * resent. It has to be, because a voter does not answer while it is in an older
  * term or installing a snapshot. A leader that stays leader is eventually
  * answered by a quorum in its term.
- *
- * Thread: loop, except read_index_is_linearizable().
  */
 #include <errno.h>
 #include <string.h>
@@ -31,7 +29,6 @@ void read_index_init(struct read_index *r, const struct read_index_io *io,
 	r->io = *io;
 	r->self = self;
 	r->timeout_ms = timeout_ms;
-	atomic_init(&r->linearizable, false);
 }
 
 bool read_index_is_linearizable(const struct read_index *r)
@@ -64,16 +61,16 @@ static void complete_head(struct read_barrier **list, int status)
 	barrier->cb(barrier, status);
 }
 
-static void complete_all(struct read_index *r, int status)
+/* Completes the barriers whose deadline is at most `ms`. */
+static void complete_until(struct read_index *r, uint64_t ms, int status)
 {
-	while (r->confirmed != NULL) {
-		complete_head(&r->confirmed, status);
-	}
-	while (r->active.barriers != NULL) {
-		complete_head(&r->active.barriers, status);
-	}
-	while (r->next.barriers != NULL) {
-		complete_head(&r->next.barriers, status);
+	struct read_barrier **lists[] = {&r->confirmed, &r->active.barriers,
+					 &r->next.barriers};
+
+	for (size_t i = 0; i < ARRAY_SIZE(lists); i++) {
+		while (*lists[i] != NULL && (*lists[i])->deadline_ms <= ms) {
+			complete_head(lists[i], status);
+		}
 	}
 }
 
@@ -82,7 +79,7 @@ void read_index_set_linearizable(struct read_index *r, bool linearizable)
 	atomic_store_explicit(&r->linearizable, linearizable,
 			      memory_order_release);
 	if (linearizable) {
-		complete_all(r, 0);
+		complete_until(r, UINT64_MAX, 0);
 	}
 }
 
@@ -95,7 +92,7 @@ void read_index_refuse(struct read_index *r, int status)
 {
 	r->refuse = status;
 	if (status != 0) {
-		complete_all(r, status);
+		complete_until(r, UINT64_MAX, status);
 	}
 }
 
@@ -104,13 +101,11 @@ void read_index_refuse(struct read_index *r, int status)
 /* Abandons the active round and moves its reads to the next one. */
 static void reset_round(struct read_index *r) ON_LOOP
 {
-	unsigned i;
-
 	/* The active barriers are older, so they go first. */
 	DL_CONCAT(r->active.barriers, r->next.barriers);
 	r->next.barriers = r->active.barriers;
 	r->active.barriers = NULL;
-	for (i = 0; i < r->active.n_remotes; i++) {
+	for (unsigned i = 0; i < r->active.n_remotes; i++) {
 		read_index_receive_request(r, &r->active.remotes[i]);
 	}
 	r->active.n_remotes = 0;
@@ -150,14 +145,13 @@ void read_index_set_leader(struct read_index *r,
 static void confirm(struct read_index *r)
 {
 	struct read_barrier *barrier;
-	unsigned i;
 
 	DL_FOREACH (r->active.barriers, barrier) {
 		barrier->index = r->active_index;
 	}
 	DL_CONCAT(r->confirmed, r->active.barriers);
 	r->active.barriers = NULL;
-	for (i = 0; i < r->active.n_remotes; i++) {
+	for (unsigned i = 0; i < r->active.n_remotes; i++) {
 		r->io.answer(r->io.ctx, r->active.remotes[i].peer,
 			     r->active.remotes[i].id, r->active_index);
 	}
@@ -169,9 +163,8 @@ static void confirm(struct read_index *r)
 static void record_ack(struct read_index *r, uint64_t id)
 {
 	unsigned n = 0;
-	unsigned i;
 
-	for (i = 0; i < r->n_voters; i++) {
+	for (unsigned i = 0; i < r->n_voters; i++) {
 		if (r->voters[i] == id) {
 			r->acks |= 1u << i;
 		}
@@ -184,9 +177,7 @@ static void record_ack(struct read_index *r, uint64_t id)
 
 static bool is_voter(const struct read_index *r, uint64_t id)
 {
-	unsigned i;
-
-	for (i = 0; i < r->n_voters; i++) {
+	for (unsigned i = 0; i < r->n_voters; i++) {
 		if (r->voters[i] == id) {
 			return true;
 		}
@@ -203,9 +194,8 @@ static void answer_without_round(struct read_index *r, uint64_t commit)
 	struct read_index_round *round = &r->next;
 	bool two_suffice = r->n_voters / 2 + 1 <= 2 && is_voter(r, r->self);
 	unsigned left = 0;
-	unsigned i;
 
-	for (i = 0; i < round->n_remotes; i++) {
+	for (unsigned i = 0; i < round->n_remotes; i++) {
 		const struct read_index_remote *remote = &round->remotes[i];
 
 		if (two_suffice && remote->term == r->leader.term &&
@@ -240,7 +230,9 @@ void read_index_flush(struct read_index *r, uint64_t commit, uint64_t applied)
 			reset_round(r);
 		}
 	}
-	read_index_applied(r, applied);
+	while (r->confirmed != NULL && r->confirmed->index <= applied) {
+		complete_head(&r->confirmed, 0);
+	}
 }
 
 void read_index_resend_ping(struct read_index *r, uint64_t now_ms,
@@ -295,13 +287,6 @@ uint64_t read_index_pending_ping(const struct read_index *r)
 		       : 0;
 }
 
-void read_index_applied(struct read_index *r, uint64_t applied)
-{
-	while (r->confirmed != NULL && r->confirmed->index <= applied) {
-		complete_head(&r->confirmed, 0);
-	}
-}
-
 uint64_t read_index_awaited(const struct read_index *r)
 {
 	return r->confirmed == NULL ? 0 : r->confirmed->index;
@@ -309,18 +294,9 @@ uint64_t read_index_awaited(const struct read_index *r)
 
 /* ---- Timeouts and cancellation ---------------------------------------- */
 
-static void expire(struct read_barrier **list, uint64_t now_ms)
-{
-	while (*list != NULL && (*list)->deadline_ms <= now_ms) {
-		complete_head(list, -ETIMEDOUT);
-	}
-}
-
 void read_index_expire(struct read_index *r, uint64_t now_ms)
 {
-	expire(&r->confirmed, now_ms);
-	expire(&r->active.barriers, now_ms);
-	expire(&r->next.barriers, now_ms);
+	complete_until(r, now_ms, -ETIMEDOUT);
 }
 
 uint64_t read_index_deadline_ms(const struct read_index *r)
@@ -328,9 +304,8 @@ uint64_t read_index_deadline_ms(const struct read_index *r)
 	const struct read_barrier *heads[] = {r->confirmed, r->active.barriers,
 					      r->next.barriers};
 	uint64_t deadline_ms = 0;
-	size_t i;
 
-	for (i = 0; i < ARRAY_SIZE(heads); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(heads); i++) {
 		if (heads[i] != NULL &&
 		    (deadline_ms == 0 || heads[i]->deadline_ms < deadline_ms)) {
 			deadline_ms = heads[i]->deadline_ms;

@@ -40,7 +40,6 @@
 
 #include <stdatomic.h>
 #include <stdbool.h>
-#include <stddef.h>
 #include <stdint.h>
 
 #include "cluster/loop/task.h"
@@ -65,7 +64,7 @@ typedef void (*read_barrier_cb)(struct read_barrier *barrier, int status);
 struct read_barrier {
 	read_barrier_cb cb;
 	uint64_t request_id; /* Identifies it to read_index_cancel(), or 0. */
-	/* The caller needs node_status.uninitialised, and waits for it. */
+	/* Keep waiting even if this node seems to be uninitialised. */
 	bool awaits_uninitialised;
 
 	/* Private. */
@@ -141,7 +140,7 @@ struct read_index {
 	atomic_bool linearizable;
 };
 
-/* Initialises the struct. `self` is this node's id. */
+/* `self` is this node's id. */
 void read_index_init(struct read_index *r, const struct read_index_io *io,
 		     uint64_t self, unsigned timeout_ms);
 
@@ -200,9 +199,6 @@ void read_index_receive_pong(struct read_index *r, uint64_t peer, uint64_t term,
  * reconnected may have missed its PING.
  */
 uint64_t read_index_pending_ping(const struct read_index *r) ON_LOOP;
-
-/* Completes the confirmed barriers whose index is at most `applied`. */
-void read_index_applied(struct read_index *r, uint64_t applied) ON_LOOP;
 
 /* Returns the index that the oldest confirmed barrier waits for, or 0. */
 uint64_t read_index_awaited(const struct read_index *r) ON_LOOP;

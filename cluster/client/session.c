@@ -6,89 +6,19 @@
  *    apply   proposal_done()  records the result and wakes the loop
  *
  * No other command of this node is submitted until the session is open. A
- * failed command is retried after SESSION_RETRY_MS, which is safe even if it
- * was applied: opening a session twice is harmless, and a repeated reservation
- * only wastes a block of 64-bit inode numbers.
+ * failed command is retried after RETRY_MS, which is safe even if it was
+ * applied: opening a session twice is harmless, and a repeated reservation only
+ * wastes a block of 64-bit inode numbers.
  */
 #include <string.h>
 
 #include "cluster/client/session.h"
 #include "store/base/check.h"
 
-static void propose_next(struct session *session) ON_LOOP;
-static void proposal_done(struct proposal *p, int status,
-			  const struct command_result *result);
-
-void session_init(struct session *session, const struct session_config *config)
-{
-	memset(session, 0, sizeof(*session));
-	session->loop = config->loop;
-	session->propose = config->propose;
-	session->logger = config->logger;
-	session->open_cb = config->open_cb;
-	session->ctx = config->ctx;
-	session->proposal.cb = proposal_done;
-	session->proposal.command.node_id = config->node_id;
-	mutex_init(&session->lock);
-	CHECK(uv_timer_init(&session->loop->uv, &session->timer) == 0);
-	session->timer.data = session;
-}
-
-static void timer_cb(uv_timer_t *timer)
-{
-	struct session *session = timer->data;
-
-	assert_on_loop();
-	mutex_lock(&session->lock);
-	session->failed = false;
-	mutex_unlock(&session->lock);
-	propose_next(session);
-}
-
-static void start_timer(struct session *session, uint64_t delay_ms)
-{
-	if (!uv_is_active((uv_handle_t *)&session->timer)) {
-		CHECK(uv_timer_start(&session->timer, timer_cb, delay_ms, 0) ==
-		      0);
-	}
-}
-
-static void wake_cb(struct loop_task *task)
-{
-	struct session *session = CONTAINER_OF(task, struct session, wake);
-	bool failed;
-
-	assert_on_loop();
-	mutex_lock(&session->lock);
-	failed = session->failed;
-	session->propose->session_open = session->open;
-	mutex_unlock(&session->lock);
-	if (session->closing) {
-		return;
-	}
-	if (failed) {
-		start_timer(session, SESSION_RETRY_MS);
-	} else {
-		propose_next(session);
-	}
-}
-
-void session_start(struct session *session)
-{
-	propose_next(session);
-}
-
-void session_restart(struct session *session)
-{
-	mutex_lock(&session->lock);
-	session->open = false;
-	session->failed = false; /* The failure was in the old session. */
-	session->stock = (struct session_range){0};
-	session->spare = (struct session_range){0};
-	mutex_unlock(&session->lock);
-	session->propose->session_open = false;
-	propose_next(session);
-}
+enum {
+	INODE_BLOCK = 4096, /* Inode numbers reserved at a time. */
+	RETRY_MS = 200,
+};
 
 /* Sets up the next command. Returns false if none is needed or allowed now. */
 static bool choose_command(struct session *session, struct command *command)
@@ -105,7 +35,7 @@ static bool choose_command(struct session *session, struct command *command)
 		chosen = true;
 	} else if (session->spare.next == session->spare.end) {
 		command->type = COMMAND_INO_RESERVE;
-		command->count = SESSION_INODE_BLOCK;
+		command->count = INODE_BLOCK;
 		chosen = true;
 	}
 	session->busy = chosen;
@@ -113,7 +43,7 @@ static bool choose_command(struct session *session, struct command *command)
 	return chosen;
 }
 
-static void propose_next(struct session *session)
+static void propose_next(struct session *session) ON_LOOP
 {
 	struct proposal *p = &session->proposal;
 
@@ -126,6 +56,38 @@ static void propose_next(struct session *session)
 				   ? atomic_load(&session->propose->session)
 				   : 0;
 		propose_add(session->propose, p, uv_now(&session->loop->uv));
+	}
+}
+
+static void timer_cb(uv_timer_t *timer)
+{
+	struct session *session = timer->data;
+
+	assert_on_loop();
+	mutex_lock(&session->lock);
+	session->failed = false;
+	mutex_unlock(&session->lock);
+	propose_next(session);
+}
+
+static void wake_cb(struct loop_task *task)
+{
+	struct session *session = CONTAINER_OF(task, struct session, wake);
+	bool failed;
+
+	assert_on_loop();
+	mutex_lock(&session->lock);
+	failed = session->failed;
+	session->propose->session_open = session->open;
+	mutex_unlock(&session->lock);
+	if (session->closing) {
+		return;
+	}
+	if (!failed) {
+		propose_next(session);
+	} else if (!uv_is_active((uv_handle_t *)&session->timer)) {
+		CHECK(uv_timer_start(&session->timer, timer_cb, RETRY_MS, 0) ==
+		      0);
 	}
 }
 
@@ -144,11 +106,11 @@ static bool record_success(struct session *session,
 		return false;
 	}
 	CHECK(command->type == COMMAND_INO_RESERVE);
-	first = session->stock.end == 0;
+	first = session->inos.end == 0;
 	session->spare.next = result->value;
 	session->spare.end = result->value + command->count;
 	if (first) {
-		session->stock = session->spare;
+		session->inos = session->spare;
 		session->spare = (struct session_range){0};
 	}
 	return first;
@@ -183,6 +145,38 @@ static void proposal_done(struct proposal *p, int status,
 	}
 }
 
+void session_init(struct session *session, const struct session_config *config)
+{
+	memset(session, 0, sizeof(*session));
+	session->loop = config->loop;
+	session->propose = config->propose;
+	session->logger = config->logger;
+	session->open_cb = config->open_cb;
+	session->ctx = config->ctx;
+	session->proposal.cb = proposal_done;
+	session->proposal.command.node_id = config->node_id;
+	mutex_init(&session->lock);
+	CHECK(uv_timer_init(&session->loop->uv, &session->timer) == 0);
+	session->timer.data = session;
+}
+
+void session_start(struct session *session)
+{
+	propose_next(session);
+}
+
+void session_restart(struct session *session)
+{
+	mutex_lock(&session->lock);
+	session->open = false;
+	session->failed = false; /* The failure was in the old session. */
+	session->inos = (struct session_range){0};
+	session->spare = (struct session_range){0};
+	mutex_unlock(&session->lock);
+	session->propose->session_open = false;
+	propose_next(session);
+}
+
 void session_stop(struct session *session)
 {
 	session->closing = true;
@@ -200,13 +194,13 @@ uint64_t session_take_ino(struct session *session)
 	bool low = false;
 
 	mutex_lock(&session->lock);
-	if (session->stock.next == session->stock.end) {
-		session->stock = session->spare;
+	if (session->inos.next == session->inos.end) {
+		session->inos = session->spare;
 		session->spare = (struct session_range){0};
 		low = true;
 	}
-	if (session->stock.next < session->stock.end) {
-		ino = session->stock.next++;
+	if (session->inos.next < session->inos.end) {
+		ino = session->inos.next++;
 	}
 	low = low && session->open && !session->busy;
 	mutex_unlock(&session->lock);

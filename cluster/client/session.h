@@ -14,11 +14,6 @@
 #include "cluster/loop/loop.h"
 #include "store/base/logger.h"
 
-enum {
-	SESSION_INODE_BLOCK = 4096, /* Inode numbers reserved at a time. */
-	SESSION_RETRY_MS = 200, /* Delay before a failed command is retried. */
-};
-
 struct session_range {
 	uint64_t next;
 	uint64_t end; /* One past the last; next == end: empty. */
@@ -46,8 +41,8 @@ struct session {
 	/* The last command failed; wait for the timer. */
 	bool failed GUARDED_BY(lock);
 	bool open GUARDED_BY(lock);
-	/* Inode numbers come from `stock` while `spare` is being refilled. */
-	struct session_range stock GUARDED_BY(lock);
+	/* Inode numbers come from `inos` while `spare` is being refilled. */
+	struct session_range inos GUARDED_BY(lock);
 	struct session_range spare GUARDED_BY(lock);
 };
 

@@ -6,7 +6,7 @@
  * One session is expired at a time. A failed proposal is repeated at the next
  * tick, which is safe because expiring a session twice has no effect.
  *
- * Thread: loop, except proposal_done() and list_work().
+ * Thread: loop, except proposal_done() and list_sessions().
  */
 #include <string.h>
 
@@ -24,45 +24,35 @@ static void proposal_done(struct proposal *p, int status,
 	atomic_store(&expiry->busy, false);
 }
 
-static struct session_expiry_node *find(struct session_expiry *expiry,
-					uint64_t node_id)
+/* Returns when a node was last seen connected. A new node is seen now. */
+static uint64_t last_seen_ms(const struct session_expiry *expiry,
+			     uint64_t node_id, uint64_t now_ms) ON_LOOP
 {
-	unsigned i;
-
-	for (i = 0; i < expiry->n_nodes; i++) {
+	if (node_id == expiry->config.node_id ||
+	    peers_is_up(expiry->config.peers, node_id)) {
+		return now_ms;
+	}
+	for (size_t i = 0; i < expiry->n_nodes; i++) {
 		if (expiry->nodes[i].node_id == node_id) {
-			return &expiry->nodes[i];
+			return expiry->nodes[i].seen_ms;
 		}
 	}
-	return NULL;
+	return now_ms;
 }
 
-/*
- * Rebuilds `nodes` from the sessions. A disconnected node that is already known
- * keeps its time; every other node is seen now.
- */
+/* Rebuilds `nodes` from `sessions`. */
 static void refresh_nodes(struct session_expiry *expiry,
-			  const struct store_session_info *sessions, size_t n,
 			  uint64_t now_ms) ON_LOOP
 {
 	struct session_expiry_node nodes[STORE_SESSIONS_MAX];
-	const struct session_expiry_node *known;
-	unsigned n_nodes = 0;
-	size_t i;
 
-	for (i = 0; i < n; i++) {
-		uint64_t node_id = sessions[i].node_id;
-		bool is_connected = node_id == expiry->config.node_id ||
-				    peers_is_up(expiry->config.peers, node_id);
-
-		known = find(expiry, node_id);
-		nodes[n_nodes++] = (struct session_expiry_node){
-			node_id, is_connected || known == NULL
-					 ? now_ms
-					 : known->seen_ms};
+	for (size_t i = 0; i < expiry->n_sessions; i++) {
+		nodes[i].node_id = expiry->sessions[i].node_id;
+		nodes[i].seen_ms =
+			last_seen_ms(expiry, nodes[i].node_id, now_ms);
 	}
-	memcpy(expiry->nodes, nodes, n_nodes * sizeof(nodes[0]));
-	expiry->n_nodes = n_nodes;
+	expiry->n_nodes = expiry->n_sessions;
+	memcpy(expiry->nodes, nodes, expiry->n_nodes * sizeof(nodes[0]));
 }
 
 static void expire(struct session_expiry *expiry, uint64_t session) ON_LOOP
@@ -81,36 +71,32 @@ static void expire(struct session_expiry *expiry, uint64_t session) ON_LOOP
 		    uv_now(&expiry->config.loop->uv));
 }
 
-static void list_work(uv_work_t *work)
+static int list_sessions(struct job *job)
 {
 	struct session_expiry *expiry =
-		CONTAINER_OF(work, struct session_expiry, work);
+		CONTAINER_OF(job, struct session_expiry, job);
 
-	expiry->rv = store_sessions(expiry->config.store, expiry->sessions,
-				    &expiry->n_sessions);
+	return store_sessions(expiry->config.store, expiry->sessions,
+			      &expiry->n_sessions);
 }
 
-static void list_done_cb(uv_work_t *work, int status)
+static void list_done(struct job *job, int rv)
 {
 	struct session_expiry *expiry =
-		CONTAINER_OF(work, struct session_expiry, work);
-	const struct store_session_info *sessions = expiry->sessions;
+		CONTAINER_OF(job, struct session_expiry, job);
 	uint64_t now_ms = uv_now(&expiry->config.loop->uv);
-	size_t i;
 
 	assert_on_loop();
-	expiry->working = false;
 	/* The apply thread detects and reports a corrupt database. */
-	if (status != 0 || expiry->rv != 0 || !expiry->leading ||
-	    expiry->closing) {
+	if (rv != 0 || !expiry->leading || expiry->closing) {
 		return;
 	}
-	refresh_nodes(expiry, sessions, expiry->n_sessions, now_ms);
-	for (i = 0; i < expiry->n_sessions && !atomic_load(&expiry->busy);
-	     i++) {
-		if (now_ms - find(expiry, sessions[i].node_id)->seen_ms >
+	refresh_nodes(expiry, now_ms);
+	for (size_t i = 0;
+	     i < expiry->n_sessions && !atomic_load(&expiry->busy); i++) {
+		if (now_ms - expiry->nodes[i].seen_ms >
 		    expiry->config.session_timeout_ms) {
-			expire(expiry, sessions[i].session);
+			expire(expiry, expiry->sessions[i].session);
 		}
 	}
 }
@@ -120,10 +106,9 @@ static void timer_cb(uv_timer_t *timer)
 	struct session_expiry *expiry = timer->data;
 
 	assert_on_loop();
-	if (!expiry->working) {
-		expiry->working = true;
-		CHECK(uv_queue_work(&expiry->config.loop->uv, &expiry->work,
-				    list_work, list_done_cb) == 0);
+	if (!expiry->job.running) {
+		job_start(&expiry->job, expiry->config.loop, list_sessions,
+			  list_done);
 	}
 }
 
@@ -146,8 +131,7 @@ void session_expiry_set_leading(struct session_expiry *expiry, bool leading)
 void session_expiry_init(struct session_expiry *expiry,
 			 const struct session_expiry_config *config)
 {
-	memset(expiry, 0, sizeof(*expiry));
-	expiry->config = *config;
+	*expiry = (struct session_expiry){.config = *config};
 	CHECK(uv_timer_init(&config->loop->uv, &expiry->timer) == 0);
 	expiry->timer.data = expiry;
 }

@@ -18,7 +18,7 @@
 #include <stdint.h>
 
 #include "cluster/client/propose.h"
-#include "cluster/loop/loop.h"
+#include "cluster/loop/job.h"
 #include "cluster/net/peer.h"
 #include "store/base/logger.h"
 
@@ -48,16 +48,15 @@ struct session_expiry {
 	uv_timer_t timer;
 	bool leading;
 	bool closing;
+	/* nodes[i] is the node of the i-th session of the last listing. */
 	struct session_expiry_node nodes[STORE_SESSIONS_MAX];
-	unsigned n_nodes;
-	struct proposal proposal; /* SESSION_EXPIRE. */
-	uv_work_t work;
-	bool working;
+	size_t n_nodes;
+	struct proposal proposal; /* COMMAND_SESSION_EXPIRE. */
+	struct job job;           /* Lists the sessions. */
 
-	/* Owned by the pool thread while `working` is set. */
+	/* Owned by the pool thread while the job is running. */
 	struct store_session_info sessions[STORE_SESSIONS_MAX];
 	size_t n_sessions;
-	int rv;
 
 	/* Shared. Set while `proposal` is in flight. */
 	atomic_bool busy;

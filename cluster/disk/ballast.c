@@ -1,8 +1,6 @@
 /*
  * Reserves and releases the space of the ballast file; see ballast.h. The file
  * is created under a temporary name, so a crash cannot leave a partial one.
- *
- * Thread: any that may block.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -79,10 +77,7 @@ int ballast_open(struct ballast *ballast, const struct datadir *datadir,
 	return 0;
 }
 
-/*
- * Writes pseudo-random bytes, because the file system may compress or
- * deduplicate.
- */
+/* Writes pseudo-random bytes, which cannot be compressed or deduplicated. */
 static int fill(int fd, uint64_t bytes)
 {
 	uint64_t *words = check_malloc(FILL_BYTES);
@@ -101,7 +96,7 @@ static int fill(int fd, uint64_t bytes)
 	return rv;
 }
 
-/* On ZFS fallocate(2) succeeds and reserves nothing. */
+/* Writes the file if fallocate(2) reserves nothing, as on ZFS. */
 static int allocate(int fd, uint64_t bytes)
 {
 	struct stat st;
@@ -141,15 +136,13 @@ int ballast_release(const struct ballast *ballast)
 {
 	int fd = open(ballast->path,
 		      O_WRONLY | O_TRUNC | O_CLOEXEC | O_NOFOLLOW);
-	int rv = 0;
+	int rv;
 
 	if (fd < 0) {
 		return -errno;
 	}
 	/* Some file systems free the blocks only at the sync. */
-	if (fsync(fd) != 0) {
-		rv = -errno;
-	}
+	rv = fsync(fd) == 0 ? 0 : -errno;
 	(void)close(fd);
 	return rv;
 }

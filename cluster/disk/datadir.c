@@ -11,8 +11,6 @@
  *    7. remove files left over by a crash
  *
  * The metadata files are checksummed text, and are replaced atomically.
- *
- * Thread: any but the loop.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -43,7 +41,6 @@ enum {
 #define ADDRESS  "address"
 #define LOCK     "LOCK"
 #define SYNCED   "synced"
-#define FIRST_DB "db-1"
 
 /* The line in `current` that records `log_aligned`. */
 #define LOG_ALIGNED "fitted\n"
@@ -54,6 +51,19 @@ static void join_path(char out[DATADIR_PATH_MAX], const struct datadir *d,
 	/* resolve() has left NAME_BYTES for the name. */
 	CHECK(snprintf(out, DATADIR_PATH_MAX, "%s/%s", d->path, name) <
 	      DATADIR_PATH_MAX);
+}
+
+/* Appends a checksum to `text`, and replaces the file `name` with it. */
+static int write_text(const struct datadir *d, const char *name,
+		      char text[TEXT_MAX], struct err *err)
+{
+	size_t len = file_add_checksum(text, TEXT_MAX, strlen(text));
+	char path[DATADIR_PATH_MAX];
+	int rv;
+
+	join_path(path, d, name);
+	rv = file_replace(path, text, len);
+	return rv == 0 ? 0 : file_error(err, path, rv);
 }
 
 /* ---- The directory ---------------------------------------------------- */
@@ -98,7 +108,7 @@ static int create_path(const char *path, struct err *err)
 	return errno == EEXIST ? 0 : file_error(err, path, -errno);
 }
 
-/* Stores the absolute path, which stays valid after chdir(2). */
+/* Sets the paths. They are absolute, so that they survive chdir(2). */
 static int resolve(struct datadir *d, const char *path, struct err *err)
 {
 	char real[PATH_MAX];
@@ -116,6 +126,9 @@ static int resolve(struct datadir *d, const char *path, struct err *err)
 		return -ENAMETOOLONG;
 	}
 	(void)snprintf(d->path, sizeof(d->path), "%s", real);
+	join_path(d->vote, d, "vote");
+	join_path(d->log, d, "log");
+	join_path(d->synced, d, SYNCED);
 	return 0;
 }
 
@@ -127,49 +140,28 @@ static int report_not_a_datadir(const struct datadir *d, struct err *err)
 
 /* ---- Identity --------------------------------------------------------- */
 
-static size_t format_identity(const struct datadir *d, char out[TEXT_MAX])
+static void format_identity(const struct datadir *d, char out[TEXT_MAX])
 {
-	int n = snprintf(out, TEXT_MAX,
-			 "format = %d\nnode = %016" PRIx64
-			 "\ncluster = %016" PRIx64 "\n",
-			 DATADIR_FORMAT_VERSION, d->node_id, d->cluster_id);
-
-	return (size_t)n;
+	(void)snprintf(out, TEXT_MAX,
+		       "format = %d\nnode = %016" PRIx64
+		       "\ncluster = %016" PRIx64 "\n",
+		       DATADIR_FORMAT_VERSION, d->node_id, d->cluster_id);
 }
 
 static int write_identity(const struct datadir *d, struct err *err)
 {
-	char path[DATADIR_PATH_MAX];
 	char text[TEXT_MAX];
-	size_t n = format_identity(d, text);
-	int rv;
 
-	join_path(path, d, IDENTITY);
-	rv = file_replace(path, text, file_add_checksum(text, sizeof(text), n));
-	return rv == 0 ? 0 : file_error(err, path, rv);
+	format_identity(d, text);
+	return write_text(d, IDENTITY, text, err);
 }
 
-/* Returns 0 if the label is absent; parse_identity() then rejects the text. */
+/* Returns 0 if the label is absent; read_identity() then rejects the text. */
 static uint64_t number_after(const char *text, const char *label, int base)
 {
 	const char *at = strstr(text, label);
 
 	return at == NULL ? 0 : strtoull(at + strlen(label), NULL, base);
-}
-
-/* Accepts only the exact text that format_identity() would write. */
-static int parse_identity(struct datadir *d, const char *text, int *format)
-{
-	char expected[TEXT_MAX];
-
-	*format = (int)number_after(text, "format = ", 10);
-	d->node_id = number_after(text, "node = ", 16);
-	d->cluster_id = number_after(text, "cluster = ", 16);
-	if (*format > DATADIR_FORMAT_VERSION) {
-		return -EOPNOTSUPP;
-	}
-	(void)format_identity(d, expected);
-	return d->node_id != 0 && strcmp(expected, text) == 0 ? 0 : -EBADMSG;
 }
 
 /* Returns true for "db-N". */
@@ -246,24 +238,30 @@ static int read_identity(struct datadir *d, struct err *err)
 {
 	char path[DATADIR_PATH_MAX];
 	char text[TEXT_MAX];
-	int format = 0;
+	char expected[TEXT_MAX];
+	int format;
 	int rv;
 
 	join_path(path, d, IDENTITY);
 	rv = file_read_checksummed(path, text, TEXT_MAX);
-	if (rv == -ENOENT) {
-		return rv;
+	if (rv != 0) {
+		return rv == -ENOENT ? rv : file_error(err, path, rv);
 	}
-	if (rv == 0) {
-		rv = parse_identity(d, text, &format);
-	}
-	if (rv == -EOPNOTSUPP) {
+	format = (int)number_after(text, "format = ", 10);
+	if (format > DATADIR_FORMAT_VERSION) {
 		err_set(err, ERR_EXIT_MISMATCH,
 			"%s: format %d is newer than this program's %d", path,
 			format, DATADIR_FORMAT_VERSION);
-		return rv;
+		return -EOPNOTSUPP;
 	}
-	return rv == 0 ? 0 : file_error(err, path, rv);
+	d->node_id = number_after(text, "node = ", 16);
+	d->cluster_id = number_after(text, "cluster = ", 16);
+	/* Accept only the exact text that format_identity() would write. */
+	format_identity(d, expected);
+	if (d->node_id == 0 || strcmp(expected, text) != 0) {
+		return file_error(err, path, -EBADMSG);
+	}
+	return 0;
 }
 
 static int load_identity(struct datadir *d, struct err *err)
@@ -331,13 +329,10 @@ static int parse_base(struct datadir *d, const char *text)
 /* Returns true if the directory holds a vote or a database. */
 static bool was_used(const struct datadir *d)
 {
-	char path[DATADIR_PATH_MAX];
 	DIR *dir = opendir(d->path);
 	const struct dirent *entry;
-	bool used = false;
+	bool used = access(d->vote, F_OK) == 0;
 
-	join_path(path, d, "vote");
-	used = access(path, F_OK) == 0;
 	while (dir != NULL && !used && (entry = readdir(dir)) != NULL) {
 		used = is_db_name(entry->d_name);
 	}
@@ -385,7 +380,7 @@ static int load_current(struct datadir *d, struct err *err)
 	bool replaced;
 
 	if (rv == -ENOENT) {
-		join_path(d->db, d, FIRST_DB);
+		join_path(d->db, d, "db-1");
 		rv = write_current(d, &replaced, err);
 	}
 	return rv;
@@ -402,11 +397,8 @@ static int load_address(struct datadir *d, struct err *err)
 
 	join_path(path, d, ADDRESS);
 	rv = file_read_checksummed(path, text, TEXT_MAX);
-	if (rv == -ENOENT) {
-		return 0;
-	}
 	if (rv != 0) {
-		return file_error(err, path, rv);
+		return rv == -ENOENT ? 0 : file_error(err, path, rv);
 	}
 	len = strcspn(text, "\n");
 	if (len == 0 || len >= sizeof(d->address) ||
@@ -421,22 +413,17 @@ static int load_address(struct datadir *d, struct err *err)
 int datadir_set_address(struct datadir *datadir, const char *address,
 			struct err *err)
 {
-	char path[DATADIR_PATH_MAX];
 	char text[TEXT_MAX];
 	size_t len = strlen(address);
-	int n;
 	int rv;
 
 	CHECK(len > 0 && len < sizeof(datadir->address));
-	n = snprintf(text, sizeof(text), "%s\n", address);
-	join_path(path, datadir, ADDRESS);
-	rv = file_replace(path, text,
-			  file_add_checksum(text, sizeof(text), (size_t)n));
-	if (rv != 0) {
-		return file_error(err, path, rv);
+	(void)snprintf(text, sizeof(text), "%s\n", address);
+	rv = write_text(datadir, ADDRESS, text, err);
+	if (rv == 0) {
+		memcpy(datadir->address, address, len + 1);
 	}
-	memcpy(datadir->address, address, len + 1);
-	return 0;
+	return rv;
 }
 
 /* ---- Leftovers -------------------------------------------------------- */
@@ -452,10 +439,9 @@ static int remove_one(const char *path, const struct stat *st, int type,
 
 int datadir_remove_db(const char *path)
 {
-	return nftw(path, remove_one, REMOVE_FDS,
-		    FTW_DEPTH | FTW_PHYS | FTW_MOUNT) == 0
-		       ? 0
-		       : -errno;
+	int flags = FTW_DEPTH | FTW_PHYS | FTW_MOUNT;
+
+	return nftw(path, remove_one, REMOVE_FDS, flags) == 0 ? 0 : -errno;
 }
 
 static bool is_leftover(const struct datadir *d, const char *name)
@@ -495,13 +481,6 @@ static int remove_leftovers(const struct datadir *d, struct err *err)
 
 /* ---- Vote and log ----------------------------------------------------- */
 
-static void set_paths(struct datadir *d)
-{
-	join_path(d->vote, d, "vote");
-	join_path(d->log, d, "log");
-	join_path(d->synced, d, SYNCED);
-}
-
 /* vote_open() would create an empty vote, and the node could vote twice. */
 static int check_vote_exists(const struct datadir *d, struct err *err)
 {
@@ -523,7 +502,7 @@ bool datadir_had_log(const struct datadir *datadir)
 int datadir_check_state(const struct datadir *datadir,
 			const struct datadir_state *state, struct err *err)
 {
-	/* Otherwise the next start aligns the log with a snapshot. */
+	/* If not, the next start aligns the log with the snapshot. */
 	bool is_aligned = datadir->base_index == 0 || datadir->log_aligned;
 	/* The first entry of a new cluster is written before any vote. */
 	bool is_bootstrap = state->log.last == 1 && state->log.last_term == 1;
@@ -558,16 +537,14 @@ int datadir_check_state(const struct datadir *datadir,
 
 static int open_locked(struct datadir *d, struct err *err)
 {
-	int rv;
+	int rv = load_identity(d, err);
 
-	rv = load_identity(d, err);
 	if (rv == 0) {
 		rv = load_current(d, err);
 	}
 	if (rv == 0) {
 		rv = load_address(d, err);
 	}
-	set_paths(d);
 	if (rv == 0) {
 		rv = check_vote_exists(d, err);
 	}
@@ -621,7 +598,6 @@ static int read_locked(struct datadir *d, struct err *err)
 		err_set(err, ERR_EXIT_USAGE, "%s: has no database yet",
 			d->path);
 	}
-	set_paths(d);
 	return rv;
 }
 
@@ -667,18 +643,13 @@ int datadir_set_cluster(struct datadir *datadir, uint64_t cluster_id,
 	return rv;
 }
 
-static uint64_t db_number(const struct datadir *d)
-{
-	/* read_current() has validated the name. */
-	return strtoull(strrchr(d->db, '-') + 1, NULL, 10);
-}
-
 void datadir_next_db(const struct datadir *datadir, char path[DATADIR_PATH_MAX])
 {
+	/* read_current() has validated the name. */
+	uint64_t number = strtoull(strrchr(datadir->db, '-') + 1, NULL, 10);
 	char name[NAME_BYTES];
 
-	(void)snprintf(name, sizeof(name), "db-%" PRIu64,
-		       db_number(datadir) + 1);
+	(void)snprintf(name, sizeof(name), "db-%" PRIu64, number + 1);
 	join_path(path, datadir, name);
 }
 

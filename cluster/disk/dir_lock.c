@@ -1,4 +1,6 @@
-/* Locks a data directory; see dir_lock.h. Thread: any that may block. */
+/*
+ * Locks a data directory; see dir_lock.h.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>

@@ -1,6 +1,4 @@
-/*
- * File I/O for the data directory; see file.h. Thread: any that may block.
- */
+/* File I/O for the data directory; see file.h. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -27,6 +25,7 @@ int file_error(struct err *err, const char *path, int rv)
 	}
 	return rv;
 }
+
 int file_read(int fd, void *buf, size_t n, uint64_t offset)
 {
 	uint8_t *at = buf;
@@ -99,6 +98,7 @@ int file_read_checksummed(const char *path, char *out, size_t size)
 	out[len] = '\0';
 	return rv;
 }
+
 int file_write_with(file_pwrite_fn call, int fd, const void *buf, size_t n,
 		    uint64_t offset)
 {
@@ -129,7 +129,7 @@ int file_sync_parent(const char *path)
 {
 	char dir[PATH_MAX];
 	char *slash;
-	int rv = 0;
+	int rv;
 	int fd;
 
 	if (snprintf(dir, sizeof(dir), "%s", path) >= (int)sizeof(dir)) {
@@ -145,9 +145,7 @@ int file_sync_parent(const char *path)
 	if (fd < 0) {
 		return -errno;
 	}
-	if (fsync(fd) != 0) {
-		rv = -errno;
-	}
+	rv = fsync(fd) == 0 ? 0 : -errno;
 	(void)close(fd); /* Nothing was written through it. */
 	return rv;
 }

@@ -19,6 +19,7 @@ enum { FILE_CHECKSUM_LEN = 11 + 16 + 1 }; /* Bytes of the checksum line. */
 
 /* Describes the error `rv` in `err`, -EBADMSG as corruption. Returns `rv`. */
 int file_error(struct err *err, const char *path, int rv);
+
 /* Reads exactly n bytes. Errors: -EBADMSG the file is too short, -EIO... */
 int file_read(int fd, void *buf, size_t n, uint64_t offset);
 
@@ -41,6 +42,7 @@ int file_read_checksummed(const char *path, char *out, size_t size);
  * `size` bytes. Returns the new length.
  */
 size_t file_add_checksum(char *text, size_t size, size_t len);
+
 /* Writes all n bytes. Errors: -ENOSPC, -EIO... */
 int file_write(int fd, const void *buf, size_t n, uint64_t offset);
 

@@ -1,8 +1,4 @@
-/*
- * Reads and writes the hint files for database repair; see repair_hints.h.
- *
- * Thread: any that may block.
- */
+/* Reads and writes the hint files for database repair; see repair_hints.h. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -17,6 +13,7 @@
 
 enum {
 	NAME_BYTES = 64,
+	PATH_BYTES = DATADIR_PATH_MAX + NAME_BYTES,
 	ID_DIGITS = 16,
 	/* "member ", the id, a space, the newline. */
 	LINE_MAX_LEN = 7 + ID_DIGITS + 2 + DATADIR_ADDRESS_MAX,
@@ -26,20 +23,18 @@ enum {
 
 #define MEMBERS      "members"
 #define CORRUPT_MARK "damaged"
-#define TMP          ".tmp"
 
-static void path_of(char out[DATADIR_PATH_MAX + NAME_BYTES],
-		    const struct datadir *datadir, const char *name)
+static void path_of(char out[PATH_BYTES], const struct datadir *datadir,
+		    const char *name)
 {
-	(void)snprintf(out, DATADIR_PATH_MAX + NAME_BYTES, "%s/%s",
-		       datadir->path, name);
+	(void)snprintf(out, PATH_BYTES, "%s/%s", datadir->path, name);
 }
 
 /* Reads a hint file. Errors: -ENOENT, -EBADMSG, -EIO... */
 static int load(const struct datadir *datadir, const char *name,
 		char text[TEXT_MAX])
 {
-	char path[DATADIR_PATH_MAX + NAME_BYTES];
+	char path[PATH_BYTES];
 
 	path_of(path, datadir, name);
 	return file_read_checksummed(path, text, TEXT_MAX);
@@ -51,11 +46,10 @@ static size_t format_members(const struct repair_hints_members *members,
 			     char text[TEXT_MAX])
 {
 	size_t len = 0;
-	unsigned i;
 
 	CHECK(members->n <= REPAIR_HINTS_MEMBERS_MAX);
 	text[0] = '\0';
-	for (i = 0; i < members->n; i++) {
+	for (unsigned i = 0; i < members->n; i++) {
 		len += (size_t)snprintf(text + len, TEXT_MAX - len,
 					"member %016" PRIx64 " %s\n",
 					members->members[i].id,
@@ -67,7 +61,7 @@ static size_t format_members(const struct repair_hints_members *members,
 int repair_hints_save_members(const struct datadir *datadir,
 			      const struct repair_hints_members *members)
 {
-	char path[DATADIR_PATH_MAX + NAME_BYTES];
+	char path[PATH_BYTES];
 	char text[TEXT_MAX];
 	size_t len = file_add_checksum(text, sizeof(text),
 				       format_members(members, text));
@@ -140,24 +134,23 @@ static const char *base_name(const char *path)
 void repair_hints_mark_corrupt(const struct datadir *datadir, const char *db,
 			       const char *reason)
 {
-	char path[DATADIR_PATH_MAX + NAME_BYTES];
-	char tmp[DATADIR_PATH_MAX + NAME_BYTES];
+	char path[PATH_BYTES];
+	char tmp[PATH_BYTES];
 	char text[TEXT_MAX];
 	size_t len;
-	size_t i;
 	int rv;
 	int fd;
 
 	len = (size_t)snprintf(text, sizeof(text), "%.*s\n%.*s\n", NAME_BYTES,
 			       base_name(db), ERR_TEXT_MAX, reason);
-	for (i = strcspn(text, "\n") + 1; i + 1 < len; i++) {
+	for (size_t i = strcspn(text, "\n") + 1; i + 1 < len; i++) {
 		if (text[i] == '\n') {
 			text[i] = ' ';
 		}
 	}
 	len = file_add_checksum(text, sizeof(text), len);
 	path_of(path, datadir, CORRUPT_MARK);
-	path_of(tmp, datadir, CORRUPT_MARK TMP);
+	path_of(tmp, datadir, CORRUPT_MARK ".tmp");
 	fd = open(tmp, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW,
 		  0600);
 	if (fd < 0) {

@@ -23,8 +23,15 @@
 #include "store/base/check.h"
 #include "store/base/disk.h"
 
+/* The free space of a file system that reports no size. */
+#define UNLIMITED_BYTES ((uint64_t)1 << 50)
+
 static void start_check(struct space *space) ON_LOOP;
-static void report(struct space *space, bool full) ON_LOOP;
+
+static struct space *space_of(struct job *job)
+{
+	return CONTAINER_OF(job, struct space, job);
+}
 
 static void timer_cb(uv_timer_t *timer)
 {
@@ -32,49 +39,58 @@ static void timer_cb(uv_timer_t *timer)
 	start_check(timer->data);
 }
 
-/* ---- Ballast ---------------------------------------------------------- */
-
-static void release_work(uv_work_t *work)
+static void schedule_check(struct space *space) ON_LOOP
 {
-	struct space *space = work->data;
-
-	space->rv = ballast_release(space->config.ballast);
+	if (!uv_is_active((uv_handle_t *)&space->timer)) {
+		CHECK(uv_timer_start(&space->timer, timer_cb, SPACE_PERIOD_MS,
+				     0) == 0);
+	}
 }
 
-static void release_done_cb(uv_work_t *work, int status)
+static void report(struct space *space, bool full) ON_LOOP
 {
-	struct space *space = work->data;
+	if (full || space->full || space->log_full) {
+		space->full = full;
+		space->config.checked_cb(space->config.ctx);
+	}
+	if (full || space->log_full) {
+		schedule_check(space);
+	}
+}
 
-	(void)status; /* The work is never cancelled. */
+/* ---- Ballast ---------------------------------------------------------- */
+
+static int release_work(struct job *job)
+{
+	return ballast_release(space_of(job)->config.ballast);
+}
+
+static void release_done_cb(struct job *job, int rv)
+{
+	struct space *space = space_of(job);
+
 	assert_on_loop();
-	space->running = false;
-	/*
-	 * If the release failed, treat the ballast as absent and recreate it.
-	 */
+	/* After an error, treat the ballast as absent and create it again. */
 	space->config.ballast->state =
-		space->rv == 0 ? BALLAST_RELEASED : BALLAST_NONE;
+		rv == 0 ? BALLAST_RELEASED : BALLAST_NONE;
 	start_check(space);
 }
 
-static void reserve_work(uv_work_t *work)
+static int reserve_work(struct job *job)
 {
-	struct space *space = work->data;
-
-	space->rv = ballast_reserve(space->config.ballast);
+	return ballast_reserve(space_of(job)->config.ballast);
 }
 
-static void reserve_done_cb(uv_work_t *work, int status)
+static void reserve_done_cb(struct job *job, int rv)
 {
-	struct space *space = work->data;
+	struct space *space = space_of(job);
 	struct ballast *ballast = space->config.ballast;
 
-	(void)status;
 	assert_on_loop();
-	space->running = false;
-	if (space->rv == 0) {
+	if (rv == 0) {
 		ballast->state = BALLAST_RESERVED;
 		(void)atomic_fetch_sub(&space->free_bytes, ballast->bytes);
-	} else if (!disk_is_full(space->rv) && space->rv != -EINTR) {
+	} else if (!disk_is_full(rv) && rv != -EINTR) {
 		ballast->state = BALLAST_NONE;
 		ballast->bytes = 0; /* The file system cannot hold a ballast. */
 	}
@@ -91,90 +107,66 @@ static bool ballast_fits(const struct space *space, uint64_t free_bytes)
 		       space->config.ballast->bytes;
 }
 
-/* Starts to release or reserve the ballast if needed. Returns true if so. */
-static bool adjust_ballast(struct space *space, uint64_t free_bytes) ON_LOOP
+/* Starts to release or reserve the ballast if needed. */
+static void adjust_ballast(struct space *space, uint64_t free_bytes) ON_LOOP
 {
 	const struct ballast *ballast = space->config.ballast;
 	bool is_low =
 		free_bytes < space->config.reserve_bytes || space->log_full;
 
 	if (ballast->state == BALLAST_RESERVED && is_low) {
-		CHECK(uv_queue_work(&space->config.loop->uv, &space->work,
-				    release_work, release_done_cb) == 0);
-		return true;
+		job_start(&space->job, space->config.loop, release_work,
+			  release_done_cb);
+	} else if (ballast->state != BALLAST_RESERVED && ballast->bytes > 0 &&
+		   !is_low && ballast_fits(space, free_bytes)) {
+		job_start(&space->job, space->config.loop, reserve_work,
+			  reserve_done_cb);
 	}
-	if (ballast->state != BALLAST_RESERVED && ballast->bytes > 0 &&
-	    !is_low && ballast_fits(space, free_bytes)) {
-		CHECK(uv_queue_work(&space->config.loop->uv, &space->work,
-				    reserve_work, reserve_done_cb) == 0);
-		return true;
-	}
-	return false;
 }
 
 /* ---- Checking --------------------------------------------------------- */
 
-static void report(struct space *space, bool full)
+static int check_work(struct job *job)
 {
-	if (full || space->full || space->log_full) {
-		space->full = full;
-		space->config.checked_cb(space->config.ctx);
-	}
-	if ((full || space->log_full) &&
-	    !uv_is_active((uv_handle_t *)&space->timer)) {
-		CHECK(uv_timer_start(&space->timer, timer_cb, SPACE_PERIOD_MS,
-				     0) == 0);
-	}
+	struct space *space = space_of(job);
+
+	return disk_free_bytes(space->config.path, &space->measured_bytes);
 }
 
-static void check_work(uv_work_t *work)
+static void check_done_cb(struct job *job, int rv)
 {
-	struct space *space = work->data;
-
-	space->rv = disk_free_bytes(space->config.path, &space->measured_bytes);
-}
-
-static void check_done_cb(uv_work_t *work, int status)
-{
-	struct space *space = work->data;
+	struct space *space = space_of(job);
 	uint64_t free_bytes = space->measured_bytes;
 	bool full = space->full;
-	bool adjusting = false;
 
-	(void)status;
 	assert_on_loop();
-	if (space->rv == 0) {
+	if (rv == 0) {
 		atomic_store(&space->free_bytes, free_bytes);
 		full = free_bytes < space->config.reserve_bytes ||
 		       (space->config.ballast->state == BALLAST_RELEASED &&
 			!ballast_fits(space, free_bytes));
-		adjusting =
-			!space->closing && adjust_ballast(space, free_bytes);
-	} else if (space->rv == -ENODATA) {
-		/*
-		 * The file system reports no size. Only a failed write shows
-		 * that it is full.
-		 */
-		atomic_store(&space->free_bytes, SPACE_UNLIMITED);
+		if (!space->closing) {
+			adjust_ballast(space, free_bytes);
+		}
+	} else if (rv == -ENODATA) {
+		/* Only a failed write shows that this file system is full. */
+		atomic_store(&space->free_bytes, UNLIMITED_BYTES);
 		full = false;
 	}
-	space->running = adjusting;
-	if (!adjusting && !space->closing) {
+	if (!job->running && !space->closing) {
 		report(space, full);
 	}
 }
 
 static void start_check(struct space *space)
 {
-	if (space->running || space->closing) {
+	if (space->job.running || space->closing) {
 		return;
 	}
-	space->running = true;
 	space->written_bytes = 0;
 	space->checked_ms = uv_now(&space->config.loop->uv);
 	(void)uv_timer_stop(&space->timer);
-	CHECK(uv_queue_work(&space->config.loop->uv, &space->work, check_work,
-			    check_done_cb) == 0);
+	job_start(&space->job, space->config.loop, check_work, check_done_cb);
 }
 
 void space_init(struct space *space, const struct space_config *config)
@@ -184,7 +176,6 @@ void space_init(struct space *space, const struct space_config *config)
 	space->timer.data = space;
 	/* A released ballast means that the disk was full. */
 	space->full = config->ballast->state == BALLAST_RELEASED;
-	space->work.data = space;
 	start_check(space);
 }
 
@@ -195,10 +186,8 @@ void space_add_written(struct space *space, size_t bytes)
 	    uv_now(&space->config.loop->uv) >=
 		    space->checked_ms + SPACE_PERIOD_MS) {
 		start_check(space);
-	} else if (!uv_is_active((uv_handle_t *)&space->timer) &&
-		   !space->running && !space->closing) {
-		CHECK(uv_timer_start(&space->timer, timer_cb, SPACE_PERIOD_MS,
-				     0) == 0);
+	} else if (!space->job.running && !space->closing) {
+		schedule_check(space);
 	}
 }
 

@@ -10,7 +10,7 @@
 #include <stdint.h>
 
 #include "cluster/disk/ballast.h"
-#include "cluster/loop/loop.h"
+#include "cluster/loop/job.h"
 
 enum {
 	SPACE_PERIOD_MS = 1000,
@@ -23,15 +23,11 @@ enum {
 	SPACE_MARGIN_BYTES = 1024 * 1024,
 };
 
-/* The free space of a file system that reports no size. */
-#define SPACE_UNLIMITED ((uint64_t)1 << 50)
-
 struct space_config {
 	struct loop *loop;
 	const char *path;
-	uint64_t reserve_bytes; /* With less free, the disk counts as full. */
-	/* Already open. Only this module uses it now. */
-	struct ballast *ballast;
+	uint64_t reserve_bytes;  /* With less free, the disk counts as full. */
+	struct ballast *ballast; /* Open. No other module may use it. */
 	/*
 	 * Called on the loop after each check while the disk or the log is
 	 * full, and once when the disk is no longer full.
@@ -45,16 +41,14 @@ struct space {
 
 	/* Owned by the loop. */
 	uv_timer_t timer;
-	uv_work_t work;
-	bool running; /* `work` is in the thread pool. */
+	struct job job; /* Checks the space, or adjusts the ballast. */
 	bool closing;
 	bool full;
 	bool log_full;
 	uint64_t written_bytes; /* Written since the last check. */
 	uint64_t checked_ms;    /* When the last check started. */
 
-	/* Owned by the pool thread while `running` is set. */
-	int rv;
+	/* Owned by the pool thread while the job is running. */
 	uint64_t measured_bytes;
 
 	/* Shared. */

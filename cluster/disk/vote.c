@@ -118,10 +118,9 @@ static int read_newest(int fd, struct slot *out, bool *torn)
 {
 	struct slot slots[SLOTS];
 	int rvs[SLOTS];
-	unsigned i;
 	unsigned best = 0;
 
-	for (i = 0; i < SLOTS; i++) {
+	for (unsigned i = 0; i < SLOTS; i++) {
 		rvs[i] = read_slot(fd, &slots[i], i);
 		if (rvs[i] == -EOPNOTSUPP) {
 			return rvs[i];
@@ -153,8 +152,14 @@ static int load(struct vote *vote, bool *torn)
 	return read_newest(vote->fd, &vote->newest, torn);
 }
 
-static void describe_error(struct err *err, const char *path, int rv)
+/* Returns the vote in *out, or frees it and describes the error `rv`. */
+static int finish_open(struct vote *vote, const char *path, int rv,
+		       struct vote **out, struct err *err)
 {
+	if (rv == 0) {
+		*out = vote;
+		return 0;
+	}
 	if (rv == -ENOENT) {
 		err_set(err, ERR_EXIT_CORRUPT, "%s: missing", path);
 	} else if (rv == -EOPNOTSUPP) {
@@ -163,19 +168,8 @@ static void describe_error(struct err *err, const char *path, int rv)
 	} else {
 		(void)file_error(err, path, rv);
 	}
-}
-
-/* Returns the vote in *out, or frees it and describes the error `rv`. */
-static int finish_open(struct vote *vote, const char *path, int rv,
-		       struct vote **out, struct err *err)
-{
-	if (rv != 0) {
-		describe_error(err, path, rv);
-		vote_close(vote);
-		return rv;
-	}
-	*out = vote;
-	return 0;
+	vote_close(vote);
+	return rv;
 }
 
 int vote_open(struct vote **out, const char *path, struct err *err)
@@ -234,12 +228,8 @@ uint64_t vote_voted_for(const struct vote *vote)
 
 int vote_save(struct vote *vote, uint64_t term, uint64_t voted_for)
 {
-	struct slot slot = {
-		.sequence = vote->newest.sequence + 1,
-		.term = term,
-		.voted_for = voted_for,
-	};
-
-	vote->newest = slot;
-	return write_both(vote->fd, &slot);
+	vote->newest.sequence++;
+	vote->newest.term = term;
+	vote->newest.voted_for = voted_for;
+	return write_both(vote->fd, &vote->newest);
 }

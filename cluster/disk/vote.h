@@ -1,6 +1,6 @@
 /*
- * Stable storage for Raft's current term and vote. The file has two slots of 4
- * KiB. Each save writes both, one after the other, so a torn write always
+ * Stable storage for Raft's current term and vote. The file has two 4 KiB
+ * slots. Each save writes both, one after the other, so a torn write always
  * leaves one intact.
  *
  * Source: Ongaro, "Consensus: Bridging Theory and Practice" (2014), figure 3.1

@@ -5,14 +5,11 @@
  * It links neither libuv nor libraft, because it must work where a node cannot
  * run. An error prints one line on stderr and exits with a status from enum
  * err_exit.
- *
- * Thread: main.
  */
 #include <errno.h>
 #include <getopt.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -26,92 +23,29 @@
 
 enum { VERIFY_STEP_BYTES = 64 * 1024 * 1024 };
 
-struct arguments {
-	const char *data_dir; /* NULL if the option was not given. */
-};
-
-struct subcommand {
-	const char *name;
-	const char *summary;
-	/* Returns the exit status. */
-	int (*run)(const struct arguments *arguments);
-};
-
-static int run_check(const struct arguments *arguments);
-static int run_dump(const struct arguments *arguments);
-static int run_verify(const struct arguments *arguments);
-
-static const struct subcommand subcommands[] = {
-	{"check", "check that the database records are consistent", run_check},
-	{"dump", "print all database records as text", run_dump},
-	{"verify", "verify the checksums of the vote, log and database",
-	 run_verify},
-};
-
-/* The data directory and database of a stopped node, opened read-only. */
-struct stopped_node {
-	struct datadir datadir;
-	struct store *store;
-};
-
 static int fail(const struct err *err)
 {
 	(void)fprintf(stderr, "huffctl: %s\n", err->text);
 	return (int)err->exit_status;
 }
 
-/* ---- Opening a stopped node ------------------------------------------ */
-
-static void stopped_close(struct stopped_node *s)
-{
-	store_close(s->store);
-	datadir_close(&s->datadir);
-}
-
-/* Returns 0, or the exit status. */
-static int open_datadir(struct datadir *datadir,
-			const struct arguments *arguments)
-{
-	struct err err = {.text = ""};
-
-	if (arguments->data_dir == NULL) {
-		err_set(&err, ERR_EXIT_USAGE, "--data-dir is missing");
-		return fail(&err);
-	}
-	return datadir_open_read_only(datadir, arguments->data_dir, &err) == 0
-		       ? 0
-		       : fail(&err);
-}
-
-/* Returns 0, or the exit status. */
-static int stopped_open(struct stopped_node *s,
-			const struct arguments *arguments)
-{
-	const struct store_config config = {
-		.dir = s->datadir.db,
-		.read_only = true,
-	};
-	struct err err = {.text = ""};
-	int status = open_datadir(&s->datadir, arguments);
-
-	s->store = NULL;
-	if (status != 0) {
-		return status;
-	}
-	if (store_open(&s->store, &config, &err) != 0) {
-		datadir_close(&s->datadir);
-		return fail(&err);
-	}
-	return 0;
-}
-
-/* Prints the store's last error and returns the exit status. */
-static int fail_with_store_error(const struct stopped_node *s)
+static int usage(const char *format, const char *arg)
 {
 	struct err err;
 
-	store_fault(s->store, &err);
+	err_set(&err, ERR_EXIT_USAGE, format, arg);
 	return fail(&err);
+}
+
+static int open_store(struct store **out, const struct datadir *datadir,
+		      struct err *err)
+{
+	const struct store_config config = {
+		.dir = datadir->db,
+		.read_only = true,
+	};
+
+	return store_open(out, &config, err);
 }
 
 /* Returns `status`, or a failure if the output is incomplete. */
@@ -126,58 +60,58 @@ static int flush_output(int status)
 	return fail(&err);
 }
 
-/* ---- Subcommands ----------------------------------------------------- */
+/* ---- Subcommands, which return the exit status ------------------------ */
 
-/* A fsck_found_cb. */
 static void print_finding(void *ctx, const char *record, const char *problem)
 {
 	(void)ctx;
 	(void)printf("%s: %s\n", record, problem);
 }
 
-static int run_check(const struct arguments *arguments)
+static int run_check(const struct datadir *datadir)
 {
+	struct err err = {.text = ""};
 	struct fsck_counts counts;
-	struct stopped_node s;
-	int status = stopped_open(&s, arguments);
+	struct store *store;
+	int status;
 
-	if (status != 0) {
-		return status;
+	if (open_store(&store, datadir, &err) != 0) {
+		return fail(&err);
 	}
-	if (fsck_run(s.store, print_finding, NULL, &counts) != 0) {
-		status = flush_output(fail_with_store_error(&s));
+	if (fsck_run(store, print_finding, NULL, &counts) != 0) {
+		store_fault(store, &err);
+		status = fail(&err);
 	} else {
 		(void)printf(
 			"%s: entry %" PRIu64 ", %" PRIu64 " inodes, %" PRIu64
 			" names, %" PRIu64 " blocks, %" PRIu64
 			" bytes: %" PRIu64 " findings\n",
-			s.datadir.db, counts.index, counts.inodes, counts.names,
+			datadir->db, counts.index, counts.inodes, counts.names,
 			counts.blocks, counts.bytes, counts.findings);
-		status = flush_output(counts.findings == 0 ? 0
-							   : ERR_EXIT_CORRUPT);
+		status = counts.findings == 0 ? 0 : ERR_EXIT_CORRUPT;
 	}
-	stopped_close(&s);
+	store_close(store);
 	return status;
 }
 
-static int run_dump(const struct arguments *arguments)
+static int run_dump(const struct datadir *datadir)
 {
-	struct err err;
-	struct stopped_node s;
-	int status = stopped_open(&s, arguments);
+	struct err err = {.text = ""};
+	struct store *store;
+	int status = 0;
 
-	if (status != 0) {
-		return status;
+	if (open_store(&store, datadir, &err) != 0) {
+		return fail(&err);
 	}
-	if (store_dump(s.store, STDOUT_FILENO) != 0) {
-		store_fault(s.store, &err);
+	if (store_dump(store, STDOUT_FILENO) != 0) {
+		store_fault(store, &err);
 		if (err.text[0] == '\0') {
 			err_set(&err, ERR_EXIT_FAILURE,
 				"standard output: write failed");
 		}
 		status = fail(&err);
 	}
-	stopped_close(&s);
+	store_close(store);
 	return status;
 }
 
@@ -221,11 +155,11 @@ static int verify_log(const struct datadir *datadir,
 	return 0;
 }
 
-static int read_applied_index(const char *dir, uint64_t *out, struct err *err)
+static int read_applied_index(const struct datadir *datadir, uint64_t *out,
+			      struct err *err)
 {
-	const struct store_config config = {.dir = dir, .read_only = true};
 	struct store *store;
-	int rv = store_open(&store, &config, err);
+	int rv = open_store(&store, datadir, err);
 
 	if (rv != 0) {
 		return rv;
@@ -253,8 +187,7 @@ static int verify_database(const struct datadir *datadir,
 	} while (rv > 0);
 	store_verify_close(verify);
 	if (rv == 0) {
-		rv = read_applied_index(datadir->db, &state->applied_index,
-					&err);
+		rv = read_applied_index(datadir, &state->applied_index, &err);
 	}
 	if (rv != 0) {
 		return fail(&err);
@@ -264,7 +197,7 @@ static int verify_database(const struct datadir *datadir,
 }
 
 /* Verifies the vote, the log and the database, continuing after an error. */
-static int run_verify(const struct arguments *arguments)
+static int run_verify(const struct datadir *datadir)
 {
 	static int (*const verify[])(const struct datadir *datadir,
 				     struct datadir_state *state) = {
@@ -272,41 +205,44 @@ static int run_verify(const struct arguments *arguments)
 		verify_log,
 		verify_database,
 	};
-	struct datadir datadir = {.lock_fd = -1};
-	int status = open_datadir(&datadir, arguments);
 	struct datadir_state state = {0};
 	struct err err = {.text = ""};
-	int next;
-	size_t i;
+	int status = 0;
 
-	if (status != 0) {
-		return status;
-	}
 	(void)printf("%s: node %016" PRIx64 " of cluster %016" PRIx64 "\n",
-		     datadir.path, datadir.node_id, datadir.cluster_id);
-	for (i = 0; i < ARRAY_SIZE(verify); i++) {
-		next = verify[i](&datadir, &state);
+		     datadir->path, datadir->node_id, datadir->cluster_id);
+	for (size_t i = 0; i < ARRAY_SIZE(verify); i++) {
+		int next = verify[i](datadir, &state);
+
 		status = status == 0 ? next : status;
 	}
-	if (status == 0 && datadir_check_state(&datadir, &state, &err) != 0) {
+	if (status == 0 && datadir_check_state(datadir, &state, &err) != 0) {
 		status = fail(&err);
 	}
-	datadir_close(&datadir);
-	return flush_output(status);
+	return status;
 }
 
 /* ---- Command line ---------------------------------------------------- */
 
+static const struct subcommand {
+	const char *name;
+	const char *summary;
+	int (*run)(const struct datadir *datadir);
+} subcommands[] = {
+	{"check", "check that the database records are consistent", run_check},
+	{"dump", "print all database records as text", run_dump},
+	{"verify", "verify the checksums of the vote, log and database",
+	 run_verify},
+};
+
 static int print_help(void)
 {
-	size_t i;
-
 	(void)printf("Usage: huffctl COMMAND --data-dir DIR\n"
 		     "\n"
 		     "Inspects the data directory of a stopped node.\n"
 		     "\n"
 		     "Commands:\n");
-	for (i = 0; i < ARRAY_SIZE(subcommands); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(subcommands); i++) {
 		(void)printf("  %-6s  %s\n", subcommands[i].name,
 			     subcommands[i].summary);
 	}
@@ -323,27 +259,28 @@ static int print_help(void)
 	return flush_output(0);
 }
 
-static int print_version(void)
+static int run_subcommand(const struct subcommand *subcommand, const char *path)
 {
-	(void)printf("huffctl %s\n", HUFFLERAFT_VERSION);
-	return flush_output(0);
+	struct err err = {.text = ""};
+	struct datadir datadir;
+	int status;
+
+	if (path == NULL) {
+		return usage("%s is missing", "--data-dir");
+	}
+	if (datadir_open_read_only(&datadir, path, &err) != 0) {
+		return fail(&err);
+	}
+	status = subcommand->run(&datadir);
+	datadir_close(&datadir);
+	return flush_output(status);
 }
 
-static int usage(const char *format, const char *arg)
+static int run(const char *name, const char *path)
 {
-	struct err err;
-
-	err_set(&err, ERR_EXIT_USAGE, format, arg);
-	return fail(&err);
-}
-
-static int run(const char *name, const struct arguments *arguments)
-{
-	size_t i;
-
-	for (i = 0; i < ARRAY_SIZE(subcommands); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(subcommands); i++) {
 		if (strcmp(subcommands[i].name, name) == 0) {
-			return subcommands[i].run(arguments);
+			return run_subcommand(&subcommands[i], path);
 		}
 	}
 	return usage("unknown command \"%s\"; see huffctl --help", name);
@@ -357,19 +294,20 @@ int main(int argc, char **argv)
 		{"version", no_argument, NULL, 'V'},
 		{NULL, 0, NULL, 0},
 	};
-	struct arguments arguments = {.data_dir = NULL};
+	const char *path = NULL;
 	int option;
 
 	opterr = 0;
 	while ((option = getopt_long(argc, argv, ":hV", options, NULL)) != -1) {
 		switch (option) {
 		case 'd':
-			arguments.data_dir = optarg;
+			path = optarg;
 			break;
 		case 'h':
 			return print_help();
 		case 'V':
-			return print_version();
+			(void)printf("huffctl %s\n", HUFFLERAFT_VERSION);
+			return flush_output(0);
 		case ':':
 			return usage("%s needs a value", argv[optind - 1]);
 		default:
@@ -381,5 +319,5 @@ int main(int argc, char **argv)
 			     argc == optind ? "no command"
 					    : "too many arguments");
 	}
-	return run(argv[optind], &arguments);
+	return run(argv[optind], path);
 }

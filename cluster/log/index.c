@@ -1,4 +1,6 @@
-/* The log's in-memory index and segment list; see index.h. Thread: any. */
+/*
+ * The log's in-memory index and segment list; see index.h.
+ */
 #include <stdlib.h>
 #include <unistd.h>
 

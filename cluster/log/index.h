@@ -77,7 +77,7 @@ void log_index_compact(struct log_index *map, uint64_t index);
 struct segment *segment_ref(struct segment *segment);
 void segment_unref(struct segment *segment);
 
-/* Appends a segment of `dir` and makes it the current one. Owns `fd`. */
+/* Appends a segment of `dir`, which becomes current. Takes over `fd`. */
 void segment_list_add(struct segment_list *list, const char *dir,
 		      const struct segment_header *header, int fd,
 		      uint32_t size);

@@ -6,7 +6,7 @@
  *                   writer.c
  *    log_read()     returns a queued entry, or reads it from its segment
  *
- * Thread: see log.h. `lock` is never held during disk I/O.
+ * `lock` is never held during disk I/O.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -20,10 +20,17 @@
 
 /* ---- Opening and closing ---------------------------------------------- */
 
-static struct log *log_new(const struct log_config *config)
+/* Allocates an empty log. Returns NULL, with `err` filled, for a long path. */
+static struct log *log_new(const struct log_config *config, struct err *err)
 {
-	struct log *log = check_calloc(1, sizeof(*log));
+	struct log *log;
 
+	if (strlen(config->dir) + 32 >= LOG_PATH_MAX) {
+		err_set(err, ERR_EXIT_USAGE, "%.200s...: path too long",
+			config->dir);
+		return NULL;
+	}
+	log = check_calloc(1, sizeof(*log));
 	log->config = *config;
 	log->io = config->io == NULL ? &log_io_real : config->io;
 	log->segment_bytes = config->segment_bytes == 0 ? LOG_SEGMENT_BYTES
@@ -31,6 +38,10 @@ static struct log *log_new(const struct log_config *config)
 	CHECK(log->segment_bytes >= LOG_SEGMENT_BYTES_MIN);
 	(void)snprintf(log->dir, sizeof(log->dir), "%s", config->dir);
 	log->config.dir = log->dir;
+	CHECK(snprintf(log->spare_path, LOG_PATH_MAX, "%s/spare", config->dir) <
+	      LOG_PATH_MAX);
+	CHECK(snprintf(log->spare_tmp_path, LOG_PATH_MAX, "%s/spare.tmp",
+		       config->dir) < LOG_PATH_MAX);
 	if (config->synced != NULL) {
 		CHECK(snprintf(log->synced_path, LOG_PATH_MAX, "%s",
 			       config->synced) < LOG_PATH_MAX);
@@ -48,35 +59,13 @@ static struct log *log_new(const struct log_config *config)
 	return log;
 }
 
-/* Allocates an empty log. Errors: -ENAMETOOLONG, with `err` filled. */
-static int allocate(struct log **out, const struct log_config *config,
-		    struct err *err)
-{
-	struct log *log;
-	int rv;
-
-	if (strlen(config->dir) + 32 >= LOG_PATH_MAX) {
-		err_set(err, ERR_EXIT_USAGE, "%.200s...: path too long",
-			config->dir);
-		return -ENAMETOOLONG;
-	}
-	log = log_new(config);
-	rv = snprintf(log->spare_path, LOG_PATH_MAX, "%s/spare", config->dir);
-	CHECK(rv < LOG_PATH_MAX);
-	rv = snprintf(log->spare_tmp_path, LOG_PATH_MAX, "%s/spare.tmp",
-		      config->dir);
-	CHECK(rv < LOG_PATH_MAX);
-	*out = log;
-	return 0;
-}
-
 int log_open(struct log **out, const struct log_config *config, struct err *err)
 {
-	struct log *log;
-	int rv = allocate(&log, config, err);
+	struct log *log = log_new(config, err);
+	int rv;
 
-	if (rv != 0) {
-		return rv;
+	if (log == NULL) {
+		return -ENAMETOOLONG;
 	}
 	rv = log_recover(log, err);
 	if (rv == 0) {
@@ -118,10 +107,7 @@ static int noop_unlink(const char *path)
 int log_verify(const struct log_config *config, struct log_range *out,
 	       struct err *err)
 {
-	/*
-	 * Discards the repairs of recovery. Recovery of an existing log neither
-	 * allocates nor renames.
-	 */
+	/* Discards the repairs. Only a new log needs fallocate and rename. */
 	static const struct log_io noop_io = {
 		.pwrite = noop_pwrite,
 		.fdatasync = noop_fdatasync,
@@ -134,12 +120,12 @@ int log_verify(const struct log_config *config, struct log_range *out,
 		.segment_bytes = config->segment_bytes,
 		.io = &noop_io,
 	};
+	struct log *log = log_new(&read_only, err);
 	enum entry_type type;
-	struct log *log;
-	int rv = allocate(&log, &read_only, err);
+	int rv;
 
-	if (rv != 0) {
-		return rv;
+	if (log == NULL) {
+		return -ENAMETOOLONG;
 	}
 	log->read_only = true;
 	rv = log_recover(log, err);
@@ -229,7 +215,6 @@ uint64_t log_append(struct log *log, struct entry *const *entries, size_t n)
 	struct work *work =
 		check_calloc(1, sizeof(*work) + n * sizeof(struct entry *));
 	uint64_t index = entries[0]->index;
-	size_t i;
 
 	CHECK(n > 0);
 	work->job = ++log->next_job;
@@ -241,7 +226,7 @@ uint64_t log_append(struct log *log, struct entry *const *entries, size_t n)
 	}
 	CHECK(index >= log->index.first && index <= log_index_end(&log->index));
 	log_index_truncate(&log->index, index);
-	for (i = 0; i < n; i++) {
+	for (size_t i = 0; i < n; i++) {
 		struct slot slot = {
 			.term = entries[i]->term,
 			.at.entry = entries[i],

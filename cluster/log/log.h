@@ -108,9 +108,8 @@ int log_verify(const struct log_config *config, struct log_range *out,
 void log_close(struct log *log) OFF_LOOP;
 
 /*
- * Return the index of the first and of the last entry, including entries that
- * are not yet durable. In an empty log, last == first - 1. A new log starts at
- * 1.
+ * These return the index of the first and the last entry, durable or not. In an
+ * empty log, last == first - 1. A new log starts at 1.
  */
 uint64_t log_first(const struct log *log) ANY_THREAD;
 uint64_t log_last(const struct log *log) ANY_THREAD;

@@ -13,11 +13,8 @@
 
 enum {
 	LOG_PATH_MAX = SEGMENT_PATH_MAX,
-	LOG_RETRY_MS = 500, /* Interval of retries on a full disk. */
 	/* Kept free at the end of a segment for a MARK and the CLOSE. */
 	LOG_TRAILER_BYTES = 2 * SEGMENT_RECORD_HEADER,
-	/* An idle writer appends a MARK after this time. */
-	LOG_IDLE_MS = 50,
 	/* Size of the staging buffer, and so of the largest pwrite(2). */
 	LOG_STAGING_BYTES = 4 * 1024 * 1024,
 	/* The first segment is smaller, because start-up waits for it. */
@@ -64,16 +61,13 @@ struct log {
 	_Atomic size_t queued_bytes;
 	_Atomic uint64_t disk_bytes;
 	atomic_bool stopping;
-	int spare_fd; /* The file that becomes the next segment, or -1. */
-	uint32_t spare_size;
+	int spare_fd;   /* The file that becomes the next segment, or -1. */
 	bool preparing; /* The preparer is creating a spare. */
 	bool renaming;  /* The writer is renaming a file to or from "spare". */
 	bool retaining; /* The oldest segment will be the next spare. */
 	struct log_index index;
 
-	/*
-	 * Serialises durable_cb, full_cb and fault_cb, and guards these flags.
-	 */
+	/* Serialises durable_cb, full_cb and fault_cb, and guards the flags. */
 	struct mutex callback_lock;
 	bool full;   /* The value last passed to full_cb. */
 	bool failed; /* fault_cb was called. */

@@ -206,24 +206,7 @@ static int compare_numbers(const void *a, const void *b)
 	return x < y ? -1 : x > y;
 }
 
-static void add_file_name(struct recovery *r, const char *name)
-{
-	uint64_t number = segment_parse_name(name);
-
-	if (strcmp(name, "spare") == 0) {
-		r->has_spare = true;
-	}
-	if (number == 0) {
-		return;
-	}
-	if (r->n == r->numbers_size) {
-		r->numbers_size = r->numbers_size * 2 + 16;
-		r->numbers = check_realloc(r->numbers,
-					   r->numbers_size * sizeof(number));
-	}
-	r->numbers[r->n++] = number;
-}
-
+/* Lists the segments, which must have consecutive numbers. */
 static int list_segments(struct recovery *r)
 {
 	DIR *dir = opendir(r->log->dir);
@@ -239,7 +222,15 @@ static int list_segments(struct recovery *r)
 	}
 	errno = 0;
 	while ((entry = readdir(dir)) != NULL) {
-		add_file_name(r, entry->d_name);
+		uint64_t number = segment_parse_name(entry->d_name);
+
+		if (number != 0) {
+			check_grow((void **)&r->numbers, r->n, &r->numbers_size,
+				   sizeof(number));
+			r->numbers[r->n++] = number;
+		} else if (strcmp(entry->d_name, "spare") == 0) {
+			r->has_spare = true;
+		}
 	}
 	rv = -errno;
 	(void)closedir(dir);
@@ -253,14 +244,7 @@ static int list_segments(struct recovery *r)
 	if (r->n > 1) {
 		qsort(r->numbers, r->n, sizeof(*r->numbers), compare_numbers);
 	}
-	return 0;
-}
-
-static int check_numbers(struct recovery *r)
-{
-	size_t i;
-
-	for (i = 1; i < r->n; i++) {
+	for (size_t i = 1; i < r->n; i++) {
 		if (r->numbers[i] != r->numbers[i - 1] + 1) {
 			return report_missing(r, r->numbers[i - 1] + 1);
 		}
@@ -409,10 +393,9 @@ static int resync_last_group(struct recovery *r, uint32_t end)
 {
 	const struct log_io *io = r->log->io;
 	int fd = r->log->segments.current->fd;
-	int rv;
+	int rv = segment_write_synced(io, fd, r->buf + r->group, end - r->group,
+				      r->group);
 
-	rv = segment_write_synced(io, fd, r->buf + r->group, end - r->group,
-				  r->group);
 	return rv == 0 ? 0 : report_error(r, r->path, rv);
 }
 
@@ -479,6 +462,7 @@ static void add_segment(struct recovery *r, const struct segment_header *header,
 	(void)atomic_fetch_add(&r->log->disk_bytes, size);
 	r->fd = -1;
 }
+
 static int sync_dir(struct recovery *r)
 {
 	int rv = segment_sync_dir(r->log->io, r->log->dir);
@@ -487,17 +471,18 @@ static int sync_dir(struct recovery *r)
 }
 
 /*
- * Removes a segment whose predecessor, `before`, ends at `end` without a CLOSE.
- * If the segment has records, the predecessor is corrupt instead.
+ * Removes the segment just read, whose predecessor ends at `end` without a
+ * CLOSE. If it has records or a successor, the predecessor is corrupt instead.
  */
-static int remove_unused_segment(struct recovery *r, const char *before,
-				 uint32_t end)
+static int remove_unused_segment(struct recovery *r, uint32_t end)
 {
 	struct segment_record record;
 
-	if (segment_find_record(r->buf, r->size, r->header.epoch,
+	if (r->header.number != r->numbers[r->n - 1] ||
+	    segment_find_record(r->buf, r->size, r->header.epoch,
 				SEGMENT_HEADER, &record) != 0) {
-		(void)snprintf(r->path, sizeof(r->path), "%s", before);
+		(void)snprintf(r->path, sizeof(r->path), "%s",
+			       r->log->segments.current->path);
 		return report_corrupt(r, end);
 	}
 	if (r->log->io->unlink(r->path) != 0) {
@@ -526,30 +511,19 @@ static int replay_segment(struct recovery *r, uint32_t *end)
 static int replay_segments(struct recovery *r)
 {
 	uint32_t end = 0;
-	size_t i;
 	int rv = 0;
 
-	for (i = 0; rv == 0 && i < r->n; i++) {
+	for (size_t i = 0; rv == 0 && i < r->n; i++) {
 		rv = read_segment(r, r->numbers[i]);
 		if (rv == 0 && i > 0 && !r->closed) {
-			if (i + 1 < r->n) {
-				(void)snprintf(r->path, sizeof(r->path), "%s",
-					       r->log->segments.current->path);
-				rv = report_corrupt(r, end);
-			} else {
-				rv = remove_unused_segment(
-					r, r->log->segments.current->path, end);
-			}
+			rv = remove_unused_segment(r, end);
 			release_buffers(r);
 			break;
 		}
 		if (rv == 0) {
 			rv = replay_segment(r, &end);
 		}
-		/*
-		 * The last segment may still be empty, so this CLOSE may not be
-		 * synced.
-		 */
+		/* If the last segment is empty, this CLOSE may be unsynced. */
 		if (rv == 0 && r->closed && i + 2 == r->n) {
 			rv = resync_last_group(r, end);
 		}
@@ -620,38 +594,35 @@ static int adopt_spare(struct recovery *r)
 			       : report_error(r, log->spare_path, -errno);
 	}
 	log->spare_fd = fd;
-	log->spare_size = (uint32_t)st.st_size;
-	(void)atomic_fetch_add(&log->disk_bytes, log->spare_size);
+	(void)atomic_fetch_add(&log->disk_bytes, log->segment_bytes);
 	return 0;
 }
 
 static int report_no_segment(struct recovery *r)
 {
-	if (r->synced.segment != 0) {
-		segment_path(r->log->dir, r->synced.segment, r->path);
+	const char *dir = r->log->dir;
+
+	if (r->synced.segment == 0) {
+		err_set(r->err, ERR_EXIT_CORRUPT, "%s: no segment found", dir);
+	} else {
+		segment_path(dir, r->synced.segment, r->path);
 		err_set(r->err, ERR_EXIT_CORRUPT,
-			"%s: no segment found; the newest was %s", r->log->dir,
+			"%s: no segment found; the newest was %s", dir,
 			r->path);
-		return -EBADMSG;
 	}
-	err_set(r->err, ERR_EXIT_CORRUPT, "%s: no segment found", r->log->dir);
 	return -EBADMSG;
 }
 
 int log_recover(struct log *log, struct err *err)
 {
 	struct recovery r = {.log = log, .err = err, .fd = -1};
-	int rv;
+	int rv = read_synced(&r);
 
-	rv = read_synced(&r);
 	if (rv == 0 && !must_exist(&r)) {
 		rv = create_dir(&r);
 	}
 	if (rv == 0) {
 		rv = list_segments(&r);
-	}
-	if (rv == 0) {
-		rv = check_numbers(&r);
 	}
 	if (rv == 0) {
 		rv = adopt_spare(&r);

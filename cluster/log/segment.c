@@ -1,12 +1,11 @@
-/*
- * Encodes, decodes and creates log segments; see segment.h. Thread: any.
- */
+/* Encodes, decodes and creates log segments; see segment.h. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include <xxhash.h>
@@ -47,6 +46,7 @@ uint64_t segment_random_epoch(void)
 	}
 	return epoch;
 }
+
 void segment_encode_header(const struct segment_header *header, uint8_t *out)
 {
 	struct bytes_writer w = bytes_writer_init(out, SEGMENT_HEADER);
@@ -162,13 +162,11 @@ int segment_decode_record(const uint8_t *buf, size_t size, uint64_t epoch,
 uint32_t segment_find_record(const uint8_t *buf, size_t size, uint64_t epoch,
 			     uint32_t from, struct segment_record *out)
 {
-	uint32_t tag = (uint32_t)epoch;
 	uint8_t wanted[4];
 	struct bytes_writer w = bytes_writer_init(wanted, sizeof(wanted));
-	size_t offset;
 
-	bytes_put_u32(&w, tag);
-	for (offset = from; offset + SEGMENT_RECORD_HEADER <= size;
+	bytes_put_u32(&w, (uint32_t)epoch);
+	for (size_t offset = from; offset + SEGMENT_RECORD_HEADER <= size;
 	     offset += ALIGNMENT) {
 		if (memcmp(buf + offset + RECORD_TAG, wanted, sizeof(wanted)) ==
 			    0 &&
@@ -247,22 +245,19 @@ static int write_zeros(const struct log_io *io, int fd, size_t size,
 		       const _Atomic bool *stop)
 {
 	uint8_t *zeros = check_calloc(1, ZEROS_BYTES);
-	size_t offset = 0;
-	size_t n;
 	int rv = 0;
 
 	/* Without fallocate(2), writing the zeros allocates the space. */
 	if (io->fallocate(fd, 0, 0, (off_t)size) != 0 && errno != EOPNOTSUPP) {
 		rv = -errno;
 	}
-	while (rv == 0 && offset < size) {
+	for (size_t at = 0; rv == 0 && at < size; at += ZEROS_BYTES) {
 		if (stop != NULL && atomic_load(stop)) {
 			rv = -ECANCELED;
 			break;
 		}
-		n = size - offset < ZEROS_BYTES ? size - offset : ZEROS_BYTES;
-		rv = segment_write(io, fd, zeros, n, offset);
-		offset += n;
+		rv = segment_write(io, fd, zeros, MIN(size - at, ZEROS_BYTES),
+				   at);
 	}
 	if (rv == 0 && io->fdatasync(fd) != 0) {
 		rv = -errno;

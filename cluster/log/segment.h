@@ -34,7 +34,7 @@ enum {
 };
 
 /*
- * The system calls that modify the disk. Tests replace them to inject faults.
+ * The system calls that modify the disk. Tests replace them with faulty ones.
  */
 struct log_io {
 	ssize_t (*pwrite)(int fd, const void *buf, size_t n, off_t offset);
@@ -77,6 +77,7 @@ size_t segment_record_size(uint32_t len);
 
 /* Returns a valid epoch for a new segment. */
 uint64_t segment_random_epoch(void);
+
 /* Writes SEGMENT_HEADER bytes to `out`. */
 void segment_encode_header(const struct segment_header *header, uint8_t *out);
 
@@ -124,7 +125,6 @@ int segment_install(const struct log_io *io, int fd,
 		    const struct segment_header *header, const char *from,
 		    const char *dir);
 
-/* Syncs a directory. */
 int segment_sync_dir(const struct log_io *io, const char *dir);
 
 /*

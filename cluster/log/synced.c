@@ -1,6 +1,4 @@
-/*
- * Reads and writes the synced file; see synced.h. Thread: any.
- */
+/* Reads and writes the synced file; see synced.h. */
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>

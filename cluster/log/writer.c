@@ -4,7 +4,7 @@
  * The writer performs group commit. It takes all queued requests, encodes their
  * records into a staging buffer, writes them to the current segment and syncs
  * once. It then updates the synced file (synced.h) and the index, calls
- * durable_cb, and removes compacted segments. After LOG_IDLE_MS without work it
+ * durable_cb, and removes compacted segments. After IDLE_MS without work it
  * appends one MARK record.
  *
  * The preparer keeps a zero-filled spare segment ready, unless a compacted
@@ -16,13 +16,12 @@
  * space. Any other write error, and any sync error, fails the log. A function
  * here that returns an error has already failed the log, except for -ECANCELED,
  * which means that the log is closing, and where noted.
- *
- * Thread: writer, unless a function names the preparer.
  */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "cluster/disk/file.h"
@@ -30,8 +29,10 @@
 #include "store/base/check.h"
 #include "store/base/disk.h"
 
-static int switch_segment(struct log *log, uint64_t next_index) ON_LOG_WRITER;
-static int remove_compacted(struct log *log) ON_LOG_WRITER;
+enum {
+	RETRY_MS = 500, /* Interval of retries on a full disk. */
+	IDLE_MS = 50,
+};
 
 /* ---- Errors ----------------------------------------------------------- */
 
@@ -45,13 +46,16 @@ void log_fail(struct log *log, const struct err *err)
 	mutex_unlock(&log->callback_lock);
 }
 
-/* Thread: writer or preparer. */
-static void fail_io(struct log *log, const char *path, int rv)
+/* Fails the log if `rv` is an error. Returns `rv`. */
+static int check_io(struct log *log, const char *path, int rv)
 {
 	struct err err;
 
-	err_set(&err, ERR_EXIT_FAILURE, "%s: %s", path, strerror(-rv));
-	log_fail(log, &err);
+	if (rv != 0) {
+		err_set(&err, ERR_EXIT_FAILURE, "%s: %s", path, strerror(-rv));
+		log_fail(log, &err);
+	}
+	return rv;
 }
 
 static bool has_failed(struct log *log)
@@ -64,7 +68,6 @@ static bool has_failed(struct log *log)
 	return failed;
 }
 
-/* Thread: writer or preparer. */
 static void set_full(struct log *log, bool full)
 {
 	mutex_lock(&log->callback_lock);
@@ -75,13 +78,10 @@ static void set_full(struct log *log, bool full)
 	mutex_unlock(&log->callback_lock);
 }
 
-/*
- * Reports the disk as full and sleeps for LOG_RETRY_MS, or until the log
- * closes. Thread: writer or preparer.
- */
+/* Reports the disk as full and sleeps for RETRY_MS, or until the log closes. */
 static int wait_for_space(struct log *log)
 {
-	uint64_t deadline_ms = clock_ms() + LOG_RETRY_MS;
+	uint64_t deadline_ms = clock_ms() + RETRY_MS;
 
 	set_full(log, true);
 	mutex_lock(&log->lock);
@@ -95,8 +95,7 @@ static int wait_for_space(struct log *log)
 
 /*
  * Returns true if a spare fits on the disk. An allocation that fails would
- * briefly consume all free space, which the database may need. Thread: writer
- * or preparer.
+ * briefly consume all free space, which the database may need.
  */
 static bool has_space_for_spare(const struct log *log)
 {
@@ -135,10 +134,7 @@ static int save_synced(struct log *log, bool durably) ON_LOG_WRITER
 		rv = log->io->unlink(path) == 0 ? file_sync_parent(path)
 						: -errno;
 	}
-	if (rv != 0) {
-		fail_io(log, path, rv);
-	}
-	return rv;
+	return check_io(log, path, rv);
 }
 
 /* ---- Records ---------------------------------------------------------- */
@@ -154,10 +150,8 @@ static int write_staged(struct log *log) ON_LOG_WRITER
 				   log->staging, log->staged, log->staged_at);
 		waited = waited || disk_is_full(rv);
 	} while (disk_is_full(rv) && (rv = wait_for_space(log)) == 0);
-	if (rv != 0) {
-		if (rv != -ECANCELED) {
-			fail_io(log, log->segments.current->path, rv);
-		}
+	if (rv == -ECANCELED ||
+	    check_io(log, log->segments.current->path, rv) != 0) {
 		return rv;
 	}
 	if (waited) {
@@ -177,9 +171,7 @@ static int sync_current(struct log *log) ON_LOG_WRITER
 		return rv;
 	}
 	if (log->io->fdatasync(log->segments.current->fd) != 0) {
-		rv = -errno;
-		fail_io(log, log->segments.current->path, rv);
-		return rv;
+		return check_io(log, log->segments.current->path, -errno);
 	}
 	log->group_start = log->position;
 	log->synced.segment = log->segments.current->number;
@@ -212,18 +204,6 @@ static int stage(struct log *log,
 	log->position += (uint32_t)size;
 	log->marked = record->kind == SEGMENT_MARK;
 	return 0;
-}
-
-/* Starts a new segment if a record of this size does not fit. */
-static int ensure_fits(struct log *log, size_t size,
-		       uint64_t next_index) ON_LOG_WRITER
-{
-	if (log->position + size + LOG_TRAILER_BYTES <=
-	    log->segments.current->size) {
-		return 0;
-	}
-	CHECK(SEGMENT_HEADER + size + LOG_TRAILER_BYTES <= log->segment_bytes);
-	return switch_segment(log, next_index);
 }
 
 /* ---- Segments --------------------------------------------------------- */
@@ -261,99 +241,8 @@ static uint64_t pending_compaction(const struct log *log) ON_LOG_WRITER
 	bool emptied = false;
 	uint64_t batched = find_compaction(log->batch, &emptied);
 	uint64_t queued = find_compaction(log->queue, &emptied);
-	uint64_t pending = batched > queued ? batched : queued;
 
-	return pending > log->compacted ? pending : log->compacted;
-}
-
-/*
- * Waits for a spare and claims it. On a full disk, recycling the oldest segment
- * may be the only way to get one, so compactions that are queued after the
- * current entries are carried out first.
- */
-static int take_spare(struct log *log, int *fd, uint32_t *size) ON_LOG_WRITER
-{
-	int rv = 0;
-
-	mutex_lock(&log->lock);
-	while (rv == 0 && log->spare_fd < 0 && !atomic_load(&log->stopping)) {
-		log->compacted = pending_compaction(log);
-		if (!is_compacted(log, log->segments.oldest)) {
-			cond_wait(&log->spare_cond, &log->lock);
-			continue;
-		}
-		mutex_unlock(&log->lock);
-		rv = remove_compacted(log);
-		mutex_lock(&log->lock);
-	}
-	if (rv == 0 && log->spare_fd < 0) {
-		rv = -ECANCELED;
-	} else if (rv == 0) {
-		*fd = log->spare_fd;
-		*size = log->spare_size;
-		log->spare_fd = -1;
-		log->renaming = true;
-	}
-	mutex_unlock(&log->lock);
-	return rv;
-}
-
-/* Lets the preparer use the name "spare" again. */
-static void done_renaming(struct log *log)
-{
-	mutex_lock(&log->lock);
-	log->renaming = false;
-	cond_broadcast(&log->spare_cond);
-	mutex_unlock(&log->lock);
-}
-
-/*
- * Continues the log in a new segment. The new file must be durable under its
- * name before the CLOSE record refers to it; see recover.c.
- */
-static int switch_segment(struct log *log, uint64_t next_index)
-{
-	struct segment_record close_record = {.kind = SEGMENT_CLOSE};
-	struct segment_header header = {
-		.number = log->segments.current->number + 1,
-		.epoch = segment_random_epoch(),
-		.first_index = next_index,
-	};
-	char path[LOG_PATH_MAX];
-	uint32_t size = 0;
-	int fd = -1;
-	int rv;
-
-	rv = sync_current(log);
-	if (rv == 0) {
-		rv = take_spare(log, &fd, &size);
-	}
-	if (rv != 0) {
-		return rv;
-	}
-	segment_path(log->dir, header.number, path);
-	rv = segment_install(log->io, fd, &header, log->spare_path, log->dir);
-	done_renaming(log);
-	if (rv != 0) {
-		(void)close(fd);
-		fail_io(log, path, rv);
-		return rv;
-	}
-	close_record.term = header.epoch;
-	rv = stage(log, &close_record);
-	if (rv == 0) {
-		rv = sync_current(log);
-	}
-	if (rv != 0) {
-		(void)close(fd);
-		return rv;
-	}
-	/* disk_bytes already includes the file, as the spare. */
-	segment_list_add(&log->segments, log->dir, &header, fd, size);
-	log->position = SEGMENT_HEADER;
-	log->group_start = SEGMENT_HEADER;
-	log->staged_at = SEGMENT_HEADER;
-	return 0;
+	return MAX(log->compacted, MAX(batched, queued));
 }
 
 /*
@@ -373,11 +262,11 @@ static bool should_retain_oldest(struct log *log) ON_LOG_WRITER
 	       has_space_for_spare(log);
 }
 
-/* While `retaining` is set, the preparer creates no spare. */
-static void set_retaining(struct log *log, bool retaining)
+/* Sets `preparing`, `renaming` or `retaining`, and wakes the other thread. */
+static void set_spare_flag(struct log *log, bool *flag, bool value)
 {
 	mutex_lock(&log->lock);
-	log->retaining = retaining;
+	*flag = value;
 	cond_broadcast(&log->spare_cond);
 	mutex_unlock(&log->lock);
 }
@@ -387,7 +276,8 @@ static void set_retaining(struct log *log, bool retaining)
  * uses the segment. Returns true if it tried, with the result in *rv for the
  * caller to handle.
  */
-static bool recycle(struct log *log, struct segment *segment, int *rv)
+static bool recycle(struct log *log, struct segment *segment,
+		    int *rv) ON_LOG_WRITER
 {
 	int fd = -1;
 
@@ -407,7 +297,6 @@ static bool recycle(struct log *log, struct segment *segment, int *rv)
 	log->renaming = false;
 	if (*rv == 0) {
 		log->spare_fd = fd;
-		log->spare_size = segment->size;
 	}
 	cond_broadcast(&log->spare_cond);
 	mutex_unlock(&log->lock);
@@ -438,8 +327,7 @@ static int remove_oldest(struct log *log) ON_LOG_WRITER
 		/* Sync each removal: a gap would look like corruption. */
 		rv = segment_sync_dir(log->io, log->dir);
 	}
-	if (rv != 0) {
-		fail_io(log, segment->path, rv);
+	if (check_io(log, segment->path, rv) != 0) {
 		return rv;
 	}
 	log->segments.oldest = segment->next;
@@ -448,7 +336,7 @@ static int remove_oldest(struct log *log) ON_LOG_WRITER
 }
 
 /* Removes or recycles the segments that hold only compacted entries. */
-static int remove_compacted(struct log *log)
+static int remove_compacted(struct log *log) ON_LOG_WRITER
 {
 	bool retain = false;
 	int rv = 0;
@@ -457,8 +345,96 @@ static int remove_compacted(struct log *log)
 		retain = should_retain_oldest(log);
 		rv = retain ? 0 : remove_oldest(log);
 	}
-	set_retaining(log, retain);
+	set_spare_flag(log, &log->retaining, retain);
 	return rv;
+}
+
+/*
+ * Waits for a spare and claims it. On a full disk, recycling the oldest segment
+ * may be the only way to get one, so compactions that are queued after the
+ * current entries are carried out first.
+ */
+static int take_spare(struct log *log, int *fd) ON_LOG_WRITER
+{
+	int rv = 0;
+
+	mutex_lock(&log->lock);
+	while (rv == 0 && log->spare_fd < 0 && !atomic_load(&log->stopping)) {
+		log->compacted = pending_compaction(log);
+		if (!is_compacted(log, log->segments.oldest)) {
+			cond_wait(&log->spare_cond, &log->lock);
+			continue;
+		}
+		mutex_unlock(&log->lock);
+		rv = remove_compacted(log);
+		mutex_lock(&log->lock);
+	}
+	if (rv == 0 && log->spare_fd < 0) {
+		rv = -ECANCELED;
+	} else if (rv == 0) {
+		*fd = log->spare_fd;
+		log->spare_fd = -1;
+		log->renaming = true;
+	}
+	mutex_unlock(&log->lock);
+	return rv;
+}
+
+/*
+ * Continues the log in a new segment. The new file must be durable under its
+ * name before the CLOSE record refers to it; see recover.c.
+ */
+static int switch_segment(struct log *log, uint64_t next_index) ON_LOG_WRITER
+{
+	struct segment_record close_record = {.kind = SEGMENT_CLOSE};
+	struct segment_header header = {
+		.number = log->segments.current->number + 1,
+		.epoch = segment_random_epoch(),
+		.first_index = next_index,
+	};
+	char path[LOG_PATH_MAX];
+	int fd = -1;
+	int rv = sync_current(log);
+
+	if (rv == 0) {
+		rv = take_spare(log, &fd);
+	}
+	if (rv != 0) {
+		return rv;
+	}
+	segment_path(log->dir, header.number, path);
+	rv = segment_install(log->io, fd, &header, log->spare_path, log->dir);
+	set_spare_flag(log, &log->renaming, false);
+	if (check_io(log, path, rv) == 0) {
+		close_record.term = header.epoch;
+		rv = stage(log, &close_record);
+	}
+	if (rv == 0) {
+		rv = sync_current(log);
+	}
+	if (rv != 0) {
+		(void)close(fd);
+		return rv;
+	}
+	/* disk_bytes already includes the file, as the spare. */
+	segment_list_add(&log->segments, log->dir, &header, fd,
+			 (uint32_t)log->segment_bytes);
+	log->position = SEGMENT_HEADER;
+	log->group_start = SEGMENT_HEADER;
+	log->staged_at = SEGMENT_HEADER;
+	return 0;
+}
+
+/* Starts a new segment if a record of this size does not fit. */
+static int ensure_fits(struct log *log, size_t size,
+		       uint64_t next_index) ON_LOG_WRITER
+{
+	if (log->position + size + LOG_TRAILER_BYTES <=
+	    log->segments.current->size) {
+		return 0;
+	}
+	CHECK(SEGMENT_HEADER + size + LOG_TRAILER_BYTES <= log->segment_bytes);
+	return switch_segment(log, next_index);
 }
 
 /* ---- Groups ----------------------------------------------------------- */
@@ -503,12 +479,8 @@ static int write_entry(struct log *log, struct group *group,
 		return rv;
 	}
 	segment_list_add_entry(&log->segments, entry->index);
-	if (group->n == group->size) {
-		group->size = group->size * 2 + 64;
-		group->locations =
-			check_realloc(group->locations,
-				      group->size * sizeof(*group->locations));
-	}
+	check_grow((void **)&group->locations, group->n, &group->size,
+		   sizeof(*group->locations));
 	group->locations[group->n++] =
 		(struct location){entry, log->segments.current, offset};
 	return 0;
@@ -516,10 +488,7 @@ static int write_entry(struct log *log, struct group *group,
 
 static int write_base(struct log *log, uint64_t index) ON_LOG_WRITER
 {
-	struct segment_record record = {
-		.kind = SEGMENT_BASE,
-		.index = index,
-	};
+	struct segment_record record = {.kind = SEGMENT_BASE, .index = index};
 	int rv = ensure_fits(log, SEGMENT_RECORD_HEADER, index);
 
 	return rv == 0 ? stage(log, &record) : rv;
@@ -528,14 +497,13 @@ static int write_base(struct log *log, uint64_t index) ON_LOG_WRITER
 static int write_work(struct log *log, struct group *group,
 		      const struct work *work) ON_LOG_WRITER
 {
-	size_t i;
 	int rv = 0;
 
 	if (work->job == 0) {
 		group->compacted = work->index;
 		return work->empties ? write_base(log, work->index + 1) : 0;
 	}
-	for (i = 0; rv == 0 && i < work->n; i++) {
+	for (size_t i = 0; rv == 0 && i < work->n; i++) {
 		rv = write_entry(log, group, work->entries[i]);
 	}
 	group->job = work->job;
@@ -547,10 +515,8 @@ static int write_work(struct log *log, struct group *group,
 /* Points the slots of the group's entries at their records on disk. */
 static void update_index(struct log *log, const struct group *group)
 {
-	size_t i;
-
 	mutex_lock(&log->lock);
-	for (i = 0; i < group->n; i++) {
+	for (size_t i = 0; i < group->n; i++) {
 		const struct location *location = &group->locations[i];
 		uint64_t index = location->entry->index;
 		struct slot *slot = log_index_find(&log->index, index);
@@ -579,11 +545,10 @@ static void report_durable(struct log *log, const struct group *group)
 void log_free_work(struct work *list)
 {
 	struct work *work;
-	size_t i;
 
 	while ((work = list) != NULL) {
 		list = work->next;
-		for (i = 0; i < work->n; i++) {
+		for (size_t i = 0; i < work->n; i++) {
 			entry_unref(work->entries[i]);
 		}
 		free(work);
@@ -616,9 +581,7 @@ static int write_group(struct log *log) ON_LOG_WRITER
 		if (group.compacted != 0) {
 			log->compacted = group.compacted;
 		}
-		/*
-		 * After a segment switch, a retained segment can be recycled.
-		 */
+		/* After a switch, a retained segment can be recycled. */
 		if (group.compacted != 0 || log->segments.current != before) {
 			rv = remove_compacted(log);
 		}
@@ -649,7 +612,7 @@ enum writer_task { WRITE_GROUP, WRITE_MARK, STOP };
 /* Waits until there is work, and moves the queued requests to the batch. */
 static enum writer_task next_task(struct log *log) ON_LOG_WRITER
 {
-	uint64_t deadline_ms = clock_ms() + LOG_IDLE_MS;
+	uint64_t deadline_ms = clock_ms() + IDLE_MS;
 	enum writer_task task = WRITE_GROUP;
 	int rv = 0;
 
@@ -698,7 +661,7 @@ static void *writer_main(void *arg)
 	return NULL;
 }
 
-/* Creates a spare. The caller handles errors. Thread: preparer. */
+/* Creates a spare. The caller handles errors. */
 static int create_spare(struct log *log)
 {
 	int fd;
@@ -724,16 +687,12 @@ static int create_spare(struct log *log)
 	(void)atomic_fetch_add(&log->disk_bytes, log->segment_bytes);
 	mutex_lock(&log->lock);
 	log->spare_fd = fd;
-	log->spare_size = (uint32_t)log->segment_bytes;
 	mutex_unlock(&log->lock);
 	set_full(log, false);
 	return 0;
 }
 
-/*
- * Waits until a spare is needed. Returns false if the log is closing. Thread:
- * preparer.
- */
+/* Waits until a spare is needed. Returns false if the log is closing. */
 static bool wait_until_spare_needed(struct log *log)
 {
 	bool needed;
@@ -749,14 +708,6 @@ static bool wait_until_spare_needed(struct log *log)
 	return needed;
 }
 
-static void done_preparing(struct log *log)
-{
-	mutex_lock(&log->lock);
-	log->preparing = false;
-	cond_broadcast(&log->spare_cond);
-	mutex_unlock(&log->lock);
-}
-
 static void *preparer_main(void *arg)
 {
 	struct log *log = arg;
@@ -764,22 +715,21 @@ static void *preparer_main(void *arg)
 
 	while (rv == 0 && wait_until_spare_needed(log)) {
 		rv = create_spare(log);
-		done_preparing(log);
+		set_spare_flag(log, &log->preparing, false);
 		if (disk_is_full(rv)) {
 			rv = wait_for_space(log);
 		}
 	}
-	if (rv != 0 && rv != -ECANCELED) {
-		fail_io(log, log->spare_tmp_path, rv);
+	if (rv != -ECANCELED) {
+		(void)check_io(log, log->spare_tmp_path, rv);
 	}
 	return NULL;
 }
 
 int log_writer_start(struct log *log)
 {
-	int rv;
+	int rv = thread_start(&log->writer, "log-writer", writer_main, log);
 
-	rv = thread_start(&log->writer, "log-writer", writer_main, log);
 	log->writer_started = rv == 0;
 	if (rv == 0) {
 		rv = thread_start(&log->preparer, "log-preparer", preparer_main,

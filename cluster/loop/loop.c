@@ -12,11 +12,8 @@
  * The loop thread must not own the loop while it sleeps. libuv is therefore
  * embedded: the thread polls uv_backend_fd() itself, and runs libuv with
  * UV_RUN_NOWAIT.
- *
- * Thread: loop, except for functions marked ANY_THREAD or OFF_LOOP.
  */
 #include <poll.h>
-#include <string.h>
 
 #include "cluster/loop/loop.h"
 #include "store/base/check.h"
@@ -96,22 +93,17 @@ static void run_tasks(struct loop_task *task)
 	}
 }
 
-/* Runs the tasks that are queued now, in order. */
-static void run_posted(struct loop *loop) ON_LOOP
+/* Runs the tasks that are queued now, in order, and then idle_cb. */
+static void run_round(struct loop *loop) ON_LOOP
 {
-	struct loop_task *task;
+	struct loop_task *tasks;
 
 	mutex_lock(&loop->lock);
-	task = loop->head;
+	tasks = loop->head;
 	loop->head = NULL;
 	loop->tail = NULL;
 	mutex_unlock(&loop->lock);
-	run_tasks(task);
-}
-
-static void run_round(struct loop *loop) ON_LOOP
-{
-	run_posted(loop);
+	run_tasks(tasks);
 	if (!loop->stopping) {
 		loop->idle_cb(loop->ctx);
 	}
@@ -171,9 +163,7 @@ int loop_open(struct loop *loop, void (*idle_cb)(void *ctx), void *ctx)
 {
 	int rv;
 
-	memset(loop, 0, sizeof(*loop));
-	loop->idle_cb = idle_cb;
-	loop->ctx = ctx;
+	*loop = (struct loop){.idle_cb = idle_cb, .ctx = ctx};
 	mutex_init(&loop->lock);
 	cond_init(&loop->free_cond);
 	rv = uv_loop_init(&loop->uv);
@@ -301,6 +291,7 @@ static void *run_offloaded(void *arg)
 	return NULL;
 }
 
+/* Returns true if the waiter has finished. */
 static bool wait_one_tick(struct loop_waiter *waiter)
 {
 	uint64_t deadline_ms = clock_ms() + OFFLOAD_TICK_MS;
@@ -372,21 +363,14 @@ void loop_run_only(struct loop *loop, const loop_task_cb *cbs, size_t n)
 	run_tasks(chosen);
 }
 
-struct loop_stop {
-	struct loop_task task;
-	struct loop *loop;
-};
-
-static void stop(struct loop_task *task)
+static void stop_cb(struct loop_task *task)
 {
-	CONTAINER_OF(task, struct loop_stop, task)->loop->stopping = true;
+	CONTAINER_OF(task, struct loop, stop)->stopping = true;
 }
 
 void loop_close(struct loop *loop)
 {
-	struct loop_stop request = {.loop = loop};
-
-	loop_post(loop, &request.task, stop);
+	loop_post(loop, &loop->stop, stop_cb);
 	CHECK(pthread_join(loop->thread, NULL) == 0);
 	CHECK(uv_loop_close(&loop->uv) == 0);
 	cond_fini(&loop->free_cond);

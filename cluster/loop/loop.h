@@ -34,6 +34,7 @@ struct loop {
 	bool stopping;
 
 	/* Shared. */
+	struct loop_task stop; /* Posted by loop_close(). */
 	struct mutex lock;
 	struct cond free_cond; /* Signalled when `occupied` is cleared. */
 	bool occupied GUARDED_BY(lock); /* A thread owns the loop. */

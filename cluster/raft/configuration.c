@@ -1,8 +1,6 @@
 /*
  * Validation, encoding and comparison of Raft configurations. An allocation
  * failure inside libraft aborts the process, as it does elsewhere.
- *
- * Thread: any.
  */
 #include <errno.h>
 #include <string.h>
@@ -15,38 +13,37 @@
 enum { ENCODING_VERSION = 1 };
 
 /* Checks the bounds and values that raft_configuration_decode() trusts. */
-static int check_bytes(const void *buf, size_t len, bool allow_spare)
+static bool is_well_formed(const void *buf, size_t len, bool allow_spare)
 {
 	struct bytes_reader r = bytes_reader_init(buf, len);
 	const uint8_t *end;
 	uint64_t n;
-	uint64_t i;
 	uint8_t role;
 
 	if (bytes_get_u8(&r) != ENCODING_VERSION) {
-		return -EBADMSG;
+		return false;
 	}
 	n = bytes_get_u64(&r);
 	if (n == 0 || n > CONSENSUS_MEMBERS_MAX) {
-		return -EBADMSG;
+		return false;
 	}
-	for (i = 0; i < n; i++) {
+	for (uint64_t i = 0; i < n; i++) {
 		if (bytes_get_u64(&r) == 0 || r.failed) {
-			return -EBADMSG;
+			return false;
 		}
 		end = memchr(r.at, '\0', r.left);
 		if (end == NULL || end == r.at ||
 		    end - r.at >= CONSENSUS_ADDRESS_MAX) {
-			return -EBADMSG;
+			return false;
 		}
 		(void)bytes_get(&r, (size_t)(end - r.at) + 1);
 		role = bytes_get_u8(&r);
 		if (role != RAFT_VOTER && role != RAFT_STANDBY &&
 		    !(allow_spare && role == RAFT_SPARE)) {
-			return -EBADMSG;
+			return false;
 		}
 	}
-	return r.failed ? -EBADMSG : 0;
+	return !r.failed;
 }
 
 int configuration_decode(const void *buf, size_t len, bool allow_spare,
@@ -56,9 +53,8 @@ int configuration_decode(const void *buf, size_t len, bool allow_spare,
 	struct raft_configuration decoded;
 	int rv;
 
-	rv = check_bytes(buf, len, allow_spare);
-	if (rv != 0) {
-		return rv;
+	if (!is_well_formed(buf, len, allow_spare)) {
+		return -EBADMSG;
 	}
 	rv = raft_configuration_decode(&bytes, &decoded);
 	CHECK(rv != RAFT_NOMEM);
@@ -72,15 +68,23 @@ int configuration_decode(const void *buf, size_t len, bool allow_spare,
 struct raft_configuration
 configuration_copy(const struct raft_configuration *configuration)
 {
+	return configuration_without(configuration, 0); /* No id is 0. */
+}
+
+struct raft_configuration
+configuration_without(const struct raft_configuration *configuration,
+		      uint64_t id)
+{
 	struct raft_configuration copy;
-	unsigned i;
 
 	raft_configuration_init(&copy);
-	for (i = 0; i < configuration->n; i++) {
-		CHECK(raft_configuration_add(
-			      &copy, configuration->servers[i].id,
-			      configuration->servers[i].address,
-			      configuration->servers[i].role) == 0);
+	for (unsigned i = 0; i < configuration->n; i++) {
+		const struct raft_server *s = &configuration->servers[i];
+
+		if (s->id != id) {
+			CHECK(raft_configuration_add(&copy, s->id, s->address,
+						     s->role) == 0);
+		}
 	}
 	return copy;
 }
@@ -100,9 +104,7 @@ struct entry *configuration_entry(const struct raft_configuration *c)
 const struct raft_server *
 configuration_find(const struct raft_configuration *configuration, uint64_t id)
 {
-	unsigned i;
-
-	for (i = 0; i < configuration->n; i++) {
+	for (unsigned i = 0; i < configuration->n; i++) {
 		if (configuration->servers[i].id == id) {
 			return &configuration->servers[i];
 		}
@@ -113,9 +115,8 @@ configuration_find(const struct raft_configuration *configuration, uint64_t id)
 unsigned configuration_voters(const struct raft_configuration *configuration)
 {
 	unsigned voters = 0;
-	unsigned i;
 
-	for (i = 0; i < configuration->n; i++) {
+	for (unsigned i = 0; i < configuration->n; i++) {
 		if (configuration->servers[i].role == RAFT_VOTER) {
 			voters++;
 		}
@@ -128,11 +129,10 @@ int configuration_readdress(const struct raft_configuration *configuration,
 			    struct raft_configuration *out)
 {
 	struct raft_configuration changed;
-	unsigned i;
 	int rv;
 
 	raft_configuration_init(&changed);
-	for (i = 0; i < configuration->n; i++) {
+	for (unsigned i = 0; i < configuration->n; i++) {
 		const struct raft_server *server = &configuration->servers[i];
 
 		if (addresses[i][0] == '\0' ||
@@ -155,9 +155,7 @@ int configuration_readdress(const struct raft_configuration *configuration,
 static bool is_prefix(const struct raft_configuration *shorter,
 		      const struct raft_configuration *longer)
 {
-	unsigned i;
-
-	for (i = 0; i < shorter->n; i++) {
+	for (unsigned i = 0; i < shorter->n; i++) {
 		if (shorter->servers[i].id != longer->servers[i].id ||
 		    shorter->servers[i].role != longer->servers[i].role) {
 			return false;
@@ -171,18 +169,15 @@ static bool is_removal(const struct raft_configuration *from,
 		       const struct raft_configuration *to)
 {
 	unsigned skipped = 0;
-	unsigned i;
 
-	for (i = 0; i < from->n; i++) {
-		if (i - skipped < to->n &&
-		    from->servers[i].id == to->servers[i - skipped].id) {
-			if (from->servers[i].role !=
-			    to->servers[i - skipped].role) {
-				return false;
-			}
-			continue;
+	for (unsigned i = 0; i < from->n; i++) {
+		unsigned at = i - skipped;
+
+		if (at >= to->n || from->servers[i].id != to->servers[at].id) {
+			skipped++;
+		} else if (from->servers[i].role != to->servers[at].role) {
+			return false;
 		}
-		skipped++;
 	}
 	return skipped == 1;
 }
@@ -193,9 +188,8 @@ static bool is_alteration(const struct raft_configuration *from,
 {
 	unsigned moved = 0;
 	unsigned changed = 0;
-	unsigned i;
 
-	for (i = 0; i < from->n; i++) {
+	for (unsigned i = 0; i < from->n; i++) {
 		const struct raft_server *before = &from->servers[i];
 		const struct raft_server *after = &to->servers[i];
 

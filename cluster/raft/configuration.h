@@ -30,9 +30,15 @@
 int configuration_decode(const void *buf, size_t len, bool allow_spare,
 			 struct raft_configuration *out);
 
-/* Returns a copy. Owns: the caller, until raft_configuration_close(). */
+/*
+ * These return a copy, the second one without member `id`.
+ * Owns: the caller, until raft_configuration_close().
+ */
 struct raft_configuration
 configuration_copy(const struct raft_configuration *configuration);
+struct raft_configuration
+configuration_without(const struct raft_configuration *configuration,
+		      uint64_t id);
 
 /* Encodes a configuration as a CHANGE. Owns: the caller, one reference. */
 struct entry *configuration_entry(const struct raft_configuration *c);
@@ -41,7 +47,6 @@ struct entry *configuration_entry(const struct raft_configuration *c);
 const struct raft_server *
 configuration_find(const struct raft_configuration *configuration, uint64_t id);
 
-/* Returns the number of voters. */
 unsigned configuration_voters(const struct raft_configuration *configuration);
 
 /*

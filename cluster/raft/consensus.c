@@ -11,16 +11,12 @@
  *                         until nothing is left; then sets the timer
  *
  * Debian builds libraft without assertions, so its preconditions are checked
- * here before each call.
- *
- * Running out of memory aborts the process. Once a vote could not be saved,
- * every call fails with -EIO.
- *
- * Thread: loop.
+ * here before each call. Running out of memory aborts the process.
  */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "cluster/raft/consensus_i.h"
 #include "cluster/raft/workarounds.h"
@@ -29,60 +25,61 @@
 _Static_assert(RAFT_VERSION_NUMBER == 2201,
 	       "libraft must be 0.22.1: see docs/libraft.md before upgrading");
 
+bool consensus_is_configuration(const struct consensus *c, const void *buf,
+				size_t len)
+{
+	bool allow_spare = !consensus_guard_on(c, GUARD_NO_TIMER_SPIN);
+	struct raft_configuration members;
+
+	if (configuration_decode(buf, len, allow_spare, &members) != 0) {
+		return false;
+	}
+	raft_configuration_close(&members);
+	return true;
+}
+
+struct raft_entry consensus_raft_entry(struct entry *entry, void *batch)
+{
+	return (struct raft_entry){
+		.term = entry->term,
+		.type = (enum raft_entry_type)entry->type,
+		.buf = {entry->data, entry->len},
+		.batch = batch,
+	};
+}
+
 /* ---- One step of libraft ---------------------------------------------- */
 
-static int save_vote(struct consensus *c, const struct raft_update *update)
+/* Returns false, and fails the object permanently, after an error. */
+static bool save_vote(struct consensus *c, uint64_t term, uint64_t voted_for)
 {
-	const struct consensus_io *io = &c->config.io;
-	unsigned flags = (RAFT_UPDATE_CURRENT_TERM) | (RAFT_UPDATE_VOTED_FOR);
-
-	if ((update->flags & flags) == 0) {
-		return 0;
-	}
-	if (io->save_vote(io->ctx, raft_current_term(&c->raft),
-			  raft_voted_for(&c->raft)) != 0) {
+	if (c->config.io.save_vote(c->config.io.ctx, term, voted_for) != 0) {
 		c->failed = -EIO;
 	}
-	return c->failed;
+	return c->failed == 0;
 }
 
-/* Remembers an append until the log has made it durable. */
-static void track_append(struct consensus *c, uint64_t job, uint64_t first,
-			 uint64_t last)
-{
-	unsigned i;
-
-	/*
-	 * Pending appends must not report the entries that this one replaces.
-	 */
-	for (i = 0; i < c->pending_n; i++) {
-		if (c->pending[i].last >= first) {
-			c->pending[i].last = first - 1;
-		}
-	}
-	if (c->pending_n == c->pending_size) {
-		c->pending_size = c->pending_size * 2 + 16;
-		c->pending = check_realloc(
-			c->pending, c->pending_size * sizeof(*c->pending));
-	}
-	c->pending[c->pending_n++] = (struct pending_append){job, last};
-}
-
+/* Starts appending entries from `index` on, replacing any that are there. */
 static void append(struct consensus *c, uint64_t index,
 		   struct entry *const *entries, size_t n)
 {
 	const struct consensus_io *io = &c->config.io;
 	uint64_t job;
-	size_t i;
 
-	if (index <= entry_cache_last(&c->cache)) {
-		entry_cache_truncate(&c->cache, index);
-	}
-	for (i = 0; i < n; i++) {
+	entry_cache_truncate(&c->cache, index);
+	for (size_t i = 0; i < n; i++) {
 		entry_cache_push(&c->cache, entries[i]);
 	}
 	job = io->append(io->ctx, entries, n);
-	track_append(c, job, index, index + n - 1);
+
+	/* Earlier appends must not report the replaced entries as durable. */
+	for (size_t i = 0; i < c->pending_n; i++) {
+		c->pending[i].last = MIN(c->pending[i].last, index - 1);
+	}
+	check_grow((void **)&c->pending, c->pending_n, &c->pending_size,
+		   sizeof(*c->pending));
+	c->pending[c->pending_n++] =
+		(struct pending_append){job, index + n - 1};
 }
 
 /* Appends the no-op that libraft has created on becoming leader. */
@@ -98,46 +95,49 @@ static void append_barrier(struct consensus *c, uint64_t index)
 	entry_unref(entry);
 }
 
-static void take_entries(struct consensus *c, const struct raft_update *update,
-			 bool *took)
+/* Appends the entries of an update. Returns true if they are the caller's. */
+static bool take_entries(struct consensus *c, const struct raft_update *update,
+			 struct entry *const *entries,
+			 const struct raft_entry *raft_entries)
 {
 	const struct raft_entry *batch = update->entries.batch;
 
 	if ((update->flags & (RAFT_UPDATE_ENTRIES)) == 0) {
-		return;
+		return false;
 	}
 	if (batch == &c->raft.barrier) {
 		append_barrier(c, update->entries.index);
-		return;
+		return false;
 	}
 	/* libraft skips the entries it has, so `batch` is a suffix of ours. */
-	CHECK(c->incoming != NULL && batch >= c->incoming_raft);
-	append(c, update->entries.index,
-	       c->incoming + (batch - c->incoming_raft), update->entries.n);
-	*took = true;
+	CHECK(entries != NULL && batch >= raft_entries);
+	append(c, update->entries.index, entries + (batch - raft_entries),
+	       update->entries.n);
+	return true;
 }
 
-/* After a fatal error, releases the entries that libraft has handed over. */
-static void discard_entries(struct consensus *c,
-			    const struct raft_update *update, bool *took)
+/* Replaces take_entries() after a fatal error, and appends nothing. */
+static bool discard_entries(struct consensus *c,
+			    const struct raft_update *update)
 {
 	if ((update->flags & (RAFT_UPDATE_ENTRIES)) == 0) {
-		return;
+		return false;
 	}
 	if (update->entries.batch == &c->raft.barrier) {
 		workaround_free_barrier(&c->raft);
-	} else {
-		*took = true;
+		return false;
 	}
+	return true;
 }
 
 int consensus_step(struct consensus *c, struct raft_event *event,
 		   struct entry *const *entries,
 		   struct raft_entry *raft_entries, bool *took)
 {
+	const unsigned vote =
+		(RAFT_UPDATE_CURRENT_TERM) | (RAFT_UPDATE_VOTED_FOR);
 	struct raft_update update;
 	bool ignored;
-	unsigned i;
 	int rv;
 
 	if (c->failed != 0) {
@@ -146,21 +146,21 @@ int consensus_step(struct consensus *c, struct raft_event *event,
 	took = took == NULL ? &ignored : took;
 	*took = false;
 	event->capacity = 0; /* Free space is checked in cluster/disk/. */
-	c->incoming = entries;
-	c->incoming_raft = raft_entries;
 	memset(&update, 0, sizeof(update));
 	rv = raft_step(&c->raft, event, &update);
 	CHECK(rv != RAFT_NOMEM);
 	/* Even a refused message may have raised the term. */
-	if (save_vote(c, &update) != 0) {
-		discard_entries(c, &update, took);
+	if ((update.flags & vote) != 0 &&
+	    !save_vote(c, raft_current_term(&c->raft),
+		       raft_voted_for(&c->raft))) {
+		*took = discard_entries(c, &update);
 		return c->failed;
 	}
 	if (rv != 0) {
 		return rv;
 	}
-	take_entries(c, &update, took);
-	for (i = 0; i < update.messages.n; i++) {
+	*took = take_entries(c, &update, entries, raft_entries);
+	for (unsigned i = 0; i < update.messages.n; i++) {
 		send_message(c, &update.messages.batch[i]);
 	}
 	return 0;
@@ -175,34 +175,23 @@ static int submit(struct consensus *c, struct entry *const *entries, size_t n,
 	struct raft_entry *raft_entries =
 		check_calloc(n, sizeof(*raft_entries));
 	uint64_t last = raft_last_index(&c->raft);
-	size_t i;
 	int rv;
 
-	for (i = 0; i < n; i++) {
+	for (size_t i = 0; i < n; i++) {
 		entries[i]->index = last + 1 + i;
 		entries[i]->term = raft_current_term(&c->raft);
-		raft_entries[i] = (struct raft_entry){
-			.term = entries[i]->term,
-			.type = (enum raft_entry_type)entries[i]->type,
-			.buf = {entries[i]->data, entries[i]->len},
-			.batch = entries[i], /* Only has to be non-NULL. */
-		};
+		/* The batch only has to be non-NULL. */
+		raft_entries[i] = consensus_raft_entry(entries[i], entries[i]);
 	}
 	event.submit.entries = raft_entries;
 	event.submit.n = (unsigned)n;
 	rv = consensus_step(c, &event, entries, raft_entries, NULL);
 	free(raft_entries);
-	switch (rv) {
-	case 0:
-		return 0;
-	case RAFT_CANTCHANGE:
-		return -EBUSY;
-	case RAFT_NOTLEADER:
-		return -EAGAIN;
-	default:
-		CHECK(rv < 0);
-		return rv;
+	if (rv == RAFT_CANTCHANGE || rv == RAFT_NOTLEADER) {
+		return rv == RAFT_CANTCHANGE ? -EBUSY : -EAGAIN;
 	}
+	CHECK(rv <= 0);
+	return rv;
 }
 
 /*
@@ -247,7 +236,6 @@ static int deliver_commits(struct consensus *c, uint64_t now_ms)
 	const struct consensus_io *io = &c->config.io;
 	uint64_t commit = raft_commit_index(&c->raft);
 	struct entry *entry;
-	uint64_t end;
 	int rv = 0;
 
 	while (rv == 0 && c->configured < commit) {
@@ -257,8 +245,7 @@ static int deliver_commits(struct consensus *c, uint64_t now_ms)
 			rv = consensus_configure(c, entry, now_ms);
 		}
 	}
-	end = commit < c->raft.last_stored ? commit : c->raft.last_stored;
-	while (rv == 0 && c->applied < end) {
+	while (rv == 0 && c->applied < MIN(commit, c->raft.last_stored)) {
 		entry = entry_cache_get(&c->cache, ++c->applied);
 		CHECK(entry != NULL);
 		c->applied_term = entry->term;
@@ -304,31 +291,28 @@ static void arm(struct consensus *c, uint64_t now_ms)
 	}
 }
 
-static uint64_t configuration_index(const struct consensus *c)
-{
-	return c->raft.configuration_uncommitted_index != 0
-		       ? c->raft.configuration_uncommitted_index
-		       : c->raft.configuration_committed_index;
-}
-
 static void report_changes(struct consensus *c)
 {
 	const struct consensus_io *io = &c->config.io;
 	uint64_t leader = leader_hint(c);
 	bool established = is_established(c);
+	uint64_t configuration =
+		c->raft.configuration_uncommitted_index != 0
+			? c->raft.configuration_uncommitted_index
+			: c->raft.configuration_committed_index;
 
 	if (c->reported_state == c->raft.state &&
 	    c->reported_term == raft_current_term(&c->raft) &&
 	    c->reported_leader == leader &&
 	    c->reported_established == established &&
-	    c->reported_configuration == configuration_index(c)) {
+	    c->reported_configuration == configuration) {
 		return;
 	}
 	c->reported_state = c->raft.state;
 	c->reported_term = raft_current_term(&c->raft);
 	c->reported_leader = leader;
 	c->reported_established = established;
-	c->reported_configuration = configuration_index(c);
+	c->reported_configuration = configuration;
 	io->changed(io->ctx);
 }
 
@@ -397,7 +381,7 @@ static int check_change(struct consensus *c, const struct entry *entry,
 			size_t n)
 {
 	struct raft_configuration wanted;
-	int rv;
+	int rv = 0;
 
 	if (n > 1) {
 		return consensus_guard_on(c, GUARD_CHANGE_ALONE) ? -EINVAL : 0;
@@ -407,7 +391,6 @@ static int check_change(struct consensus *c, const struct entry *entry,
 				 &wanted) != 0) {
 		return -EINVAL;
 	}
-	rv = 0;
 	if (consensus_guard_on(c, GUARD_SINGLE_CHANGE) &&
 	    !configuration_is_single_step(&c->raft.configuration, &wanted)) {
 		rv = -EINVAL;
@@ -427,7 +410,6 @@ static int check_change(struct consensus *c, const struct entry *entry,
 int consensus_submit(struct consensus *c, struct entry *const *entries,
 		     size_t n, uint64_t now_ms)
 {
-	size_t i;
 	int rv;
 
 	CHECK(n > 0);
@@ -438,20 +420,16 @@ int consensus_submit(struct consensus *c, struct entry *const *entries,
 	    raft_transferee(&c->raft) != 0) {
 		return -EAGAIN;
 	}
-	for (i = 0; i < n; i++) {
-		if (entries[i]->type != ENTRY_CHANGE) {
-			continue;
-		}
-		rv = check_change(c, entries[i], n);
+	for (size_t i = 0; i < n; i++) {
+		rv = entries[i]->type == ENTRY_CHANGE
+			     ? check_change(c, entries[i], n)
+			     : 0;
 		if (rv != 0) {
 			return rv;
 		}
 	}
 	rv = submit(c, entries, n, now_ms);
-	if (rv != 0) {
-		return rv;
-	}
-	return consensus_settle(c, now_ms);
+	return rv == 0 ? consensus_settle(c, now_ms) : rv;
 }
 
 int consensus_persisted(struct consensus *c, uint64_t job, uint64_t index,
@@ -460,7 +438,7 @@ int consensus_persisted(struct consensus *c, uint64_t job, uint64_t index,
 	struct raft_event event = {.time = now_ms,
 				   .type = RAFT_PERSISTED_ENTRIES};
 	uint64_t durable = 0;
-	unsigned n = 0;
+	size_t n = 0;
 	int rv = 0;
 
 	/*
@@ -497,20 +475,15 @@ static bool standby_lost_leader(struct consensus *c, uint64_t now_ms)
  */
 static void renew_sole_voter_term(struct consensus *c)
 {
-	const struct consensus_io *io = &c->config.io;
-
 	if (c->raft.state != RAFT_FOLLOWER ||
 	    !consensus_has_role(c, RAFT_VOTER) ||
 	    configuration_voters(&c->raft.configuration) != 1 ||
 	    !consensus_guard_on(c, GUARD_NEW_TERM_AT_TIMEOUT)) {
 		return;
 	}
-	if (io->save_vote(io->ctx, c->raft.current_term + 1, c->config.id) !=
-	    0) {
-		c->failed = -EIO;
-		return;
+	if (save_vote(c, c->raft.current_term + 1, c->config.id)) {
+		workaround_start_term(&c->raft);
 	}
-	workaround_start_term(&c->raft);
 }
 
 int consensus_timeout(struct consensus *c, uint64_t now_ms)
@@ -612,31 +585,6 @@ int consensus_add(struct consensus *c, uint64_t id, const char *address,
 }
 
 /*
- * Returns a copy of the newest configuration in which member `id` has the given
- * role or, unless `keep` is set, is left out.
- */
-static struct raft_configuration
-copy_with_change(const struct consensus *c, uint64_t id, int role, bool keep)
-{
-	const struct raft_configuration *now = &c->raft.configuration;
-	struct raft_configuration wanted;
-	unsigned i;
-
-	raft_configuration_init(&wanted);
-	for (i = 0; i < now->n; i++) {
-		const struct raft_server *server = &now->servers[i];
-
-		if (server->id == id && !keep) {
-			continue;
-		}
-		CHECK(raft_configuration_add(
-			      &wanted, server->id, server->address,
-			      server->id == id ? role : server->role) == 0);
-	}
-	return wanted;
-}
-
-/*
  * Returns whether a standby may be promoted. A voter that is down or lagging
  * could delay every commit. Under load a standby never has all committed
  * entries, so it is enough that it has the CHANGE that added it and everything
@@ -672,27 +620,27 @@ static bool has_caught_up(struct consensus *c, uint64_t id, uint64_t now_ms)
 
 int consensus_promote(struct consensus *c, uint64_t id, uint64_t now_ms)
 {
-	const struct raft_server *server;
+	const struct raft_configuration *members = &c->raft.configuration;
+	const struct raft_server *server = configuration_find(members, id);
 	struct raft_configuration wanted;
 
 	if (c->raft.state != RAFT_LEADER) {
 		return -EAGAIN;
 	}
-	server = configuration_find(&c->raft.configuration, id);
 	if (server == NULL) {
 		return -ENOENT;
 	}
 	if (server->role == RAFT_VOTER) {
 		return -EEXIST;
 	}
-	if (configuration_voters(&c->raft.configuration) >=
-	    CONSENSUS_VOTERS_MAX) {
+	if (configuration_voters(members) >= CONSENSUS_VOTERS_MAX) {
 		return -EMLINK;
 	}
 	if (!has_caught_up(c, id, now_ms)) {
 		return -EBUSY;
 	}
-	wanted = copy_with_change(c, id, RAFT_VOTER, true);
+	wanted = configuration_copy(members);
+	wanted.servers[server - members->servers].role = RAFT_VOTER;
 	return consensus_submit_change(c, &wanted, now_ms);
 }
 
@@ -709,7 +657,7 @@ int consensus_remove(struct consensus *c, uint64_t id, uint64_t now_ms)
 	if (c->raft.configuration.n == 1) {
 		return -EBUSY; /* The last member cannot be removed. */
 	}
-	wanted = copy_with_change(c, id, 0, false);
+	wanted = configuration_without(&c->raft.configuration, id);
 	return consensus_submit_change(c, &wanted, now_ms);
 }
 
@@ -737,9 +685,8 @@ static uint64_t best_transferee(struct consensus *c)
 	raft_index longest = 0;
 	raft_index match;
 	uint64_t transferee = 0;
-	unsigned i;
 
-	for (i = 0; i < members->n; i++) {
+	for (unsigned i = 0; i < members->n; i++) {
 		uint64_t id = members->servers[i].id;
 
 		if (id != c->config.id &&
@@ -772,23 +719,18 @@ int consensus_transfer(struct consensus *c, uint64_t id, uint64_t now_ms)
 	return consensus_settle(c, now_ms);
 }
 
-/* ---- Queries
-	   ---------------------------------------------------------- */
+/* ---- Queries ---------------------------------------------------------- */
 
 static enum consensus_role role_of(const struct consensus *c)
 {
-	if (configuration_find(&c->raft.configuration, c->config.id) == NULL &&
-	    c->raft.state != RAFT_LEADER) {
+	if (c->raft.state == RAFT_LEADER) {
+		return CONSENSUS_LEADER;
+	}
+	if (configuration_find(&c->raft.configuration, c->config.id) == NULL) {
 		return CONSENSUS_IDLE;
 	}
-	switch (c->raft.state) {
-	case RAFT_LEADER:
-		return CONSENSUS_LEADER;
-	case RAFT_CANDIDATE:
-		return CONSENSUS_CANDIDATE;
-	default:
-		return CONSENSUS_FOLLOWER;
-	}
+	return c->raft.state == RAFT_CANDIDATE ? CONSENSUS_CANDIDATE
+					       : CONSENSUS_FOLLOWER;
 }
 
 void consensus_view(const struct consensus *c, struct consensus_view *out)
@@ -796,7 +738,6 @@ void consensus_view(const struct consensus *c, struct consensus_view *out)
 	const struct raft_configuration *members = &c->raft.configuration;
 	const struct entry *last =
 		entry_cache_get(&c->cache, entry_cache_last(&c->cache));
-	unsigned i;
 
 	*out = (struct consensus_view){
 		.role = role_of(c),
@@ -814,7 +755,7 @@ void consensus_view(const struct consensus *c, struct consensus_view *out)
 		.n_members = members->n,
 	};
 	CHECK(members->n <= CONSENSUS_MEMBERS_MAX);
-	for (i = 0; i < members->n; i++) {
+	for (unsigned i = 0; i < members->n; i++) {
 		struct consensus_member *member = &out->members[i];
 		raft_index match = 0;
 

@@ -75,12 +75,10 @@ struct consensus_io {
 	 */
 	uint64_t (*append)(void *ctx, struct entry *const *entries, size_t n);
 	/*
-	 * Sends a message to a peer, preserving order. `entries` holds the
-	 * n_entries entries of an AppendEntries. Both are borrowed for the
-	 * call.
-	 *
-	 * Returns false if the connection is now congested. Later messages then
-	 * wait for consensus_peer_writable().
+	 * Sends a message to a peer, preserving order. `entries` holds those of
+	 * an AppendEntries. Both are borrowed for the call. Returns false if
+	 * the connection is now congested. Later messages then wait for
+	 * consensus_peer_writable().
 	 */
 	bool (*send)(void *ctx, uint64_t peer, const struct raft_message *m,
 		     struct entry *const *entries);
@@ -103,8 +101,8 @@ struct consensus_io {
 };
 
 /*
- * The workarounds for libraft's bugs; docs/libraft.md describes each bug. All
- * are always on, except in the tests that show what happens without one.
+ * The workarounds for libraft's bugs. docs/libraft.md explains each bug and its
+ * guard. All are always on, except in the tests that show the bugs.
  */
 enum consensus_guard {
 	/* A leader accepts a CHANGE only after it has committed in its term. */
@@ -123,48 +121,21 @@ enum consensus_guard {
 	GUARD_NO_TIMER_SPIN = 1 << 6,
 	/* A leader never removes or demotes itself. */
 	GUARD_NO_SELF_REMOVAL = 1 << 7,
-	/*
-	 * A sole voter, which leads as soon as it starts, does so in a new
-	 * term. In the old term it may have sent entries that it then lost.
-	 */
+	/* A sole voter starts in a new term. */
 	GUARD_NEW_TERM_AT_START = 1 << 8,
-	/*
-	 * A standby grants votes and forgets a silent leader, because the
-	 * candidate's configuration decides which votes count (Ongaro's
-	 * dissertation, sections 4.1 and 4.2.1). Otherwise a standby that
-	 * missed its promotion could block every election.
-	 */
+	/* A standby grants votes, and forgets a silent leader. */
 	GUARD_STANDBY_VOTES = 1 << 9,
-	/*
-	 * A follower marks the previous CHANGE as committed before it accepts
-	 * the next. Otherwise libraft forgets the previous one, and goes back
-	 * two configurations if the next one is truncated.
-	 */
+	/* A follower commits the previous CHANGE before it accepts the next. */
 	GUARD_PREVIOUS_CHANGE = 1 << 10,
-	/*
-	 * A rejected pre-vote carries the voter's term, not the candidate's.
-	 * Otherwise a candidate with a longer log but a lower term never learns
-	 * the higher term, and no leader may ever be elected.
-	 */
+	/* A rejected pre-vote carries the voter's term, not the candidate's. */
 	GUARD_PRE_VOTE_TERM = 1 << 11,
-	/*
-	 * An AppendEntries of an older term is always rejected. At the start of
-	 * the log libraft's reply looks like success, and the sender would
-	 * believe it if it had been elected again in the meantime.
-	 */
+	/* An AppendEntries of an older term is always rejected. */
 	GUARD_REJECT_OLD_TERM = 1 << 12,
 	/* The commit index of a follower never decreases. */
 	GUARD_COMMIT_MONOTONIC = 1 << 13,
-	/*
-	 * A sole voter that a higher term has deposed leads again in a new
-	 * term, because it may not hold the vote of that higher term.
-	 */
+	/* A sole voter that was deposed leads again in a new term. */
 	GUARD_NEW_TERM_AT_TIMEOUT = 1 << 14,
-	/*
-	 * A transferee may disrupt a leader only until its next election
-	 * timeout. Otherwise a transferee that was partitioned and then removed
-	 * would depose every later leader.
-	 */
+	/* A transferee disrupts a leader only until its election timeout. */
 	GUARD_TRANSFER_EXPIRES = 1 << 15,
 };
 
@@ -215,11 +186,9 @@ void consensus_free(struct consensus *c); /* NULL is accepted. */
 struct entry *consensus_bootstrap_entry(uint64_t id, const char *address);
 
 /*
- * Proposes n entries. Sets the index and term of each and takes a reference to
- * it. A CHANGE must be the only entry and differ from the newest configuration
- * by one member; consensus_add() and its neighbours build such entries.
- *
- * After an error nothing has been proposed.
+ * Proposes n entries, or none after an error. Sets the index and term of each
+ * and takes a reference to it. A CHANGE must be the only entry and pass
+ * configuration_is_single_step(); consensus_add() and the like build one.
  * Errors: -EAGAIN if this node is not the leader or is transferring leadership;
  * -EINVAL or -EBUSY if a CHANGE is invalid or not allowed now; -EIO if
  * save_vote has failed.
@@ -274,9 +243,9 @@ void consensus_peer_writable(struct consensus *c, uint64_t peer);
 
 /*
  * Reports that the state machine is durable up to `index`, so that the log
- * before index - trailing is no longer needed. `index` should exceed that of
- * the previous call; otherwise nothing happens. The caller must then compact
- * its log up to *compact_to, unless that is 0.
+ * before index - trailing is no longer needed. Does nothing unless `index`
+ * exceeds that of the previous call. The caller must then compact its log up to
+ * *compact_to, unless that is 0.
  * Errors: -EBUSY if libraft is installing a snapshot.
  */
 int consensus_compact(struct consensus *c, uint64_t index, unsigned trailing,
@@ -301,10 +270,9 @@ int consensus_promote(struct consensus *c, uint64_t id, uint64_t now_ms);
 int consensus_remove(struct consensus *c, uint64_t id, uint64_t now_ms);
 
 /*
- * Proposes a CHANGE that replaces the addresses and nothing else. addresses[i]
- * is for members[i] of the view.
- * Errors: as above; -EEXIST if two addresses are equal, -EINVAL if none
- * changes.
+ * Proposes a CHANGE that gives members[i] of the view the address addresses[i].
+ * Errors: as above; -EEXIST if two addresses are equal; -EINVAL if all are
+ * unchanged.
  */
 int consensus_readdress(struct consensus *c, const char *const *addresses,
 			uint64_t now_ms);

@@ -52,13 +52,9 @@ struct consensus {
 	int failed; /* -EIO once save_vote has failed; this is permanent. */
 
 	struct entry_cache cache;
-	/* The entries of the event that is being handled, in both forms. */
-	struct entry *const *incoming;
-	struct raft_entry *incoming_raft;
-
 	struct pending_append *pending; /* Oldest first. */
-	unsigned pending_n;
-	unsigned pending_size;
+	size_t pending_n;
+	size_t pending_size;
 
 	uint64_t applied; /* The last index passed to io.commit. */
 	uint64_t applied_term;
@@ -104,6 +100,13 @@ static inline bool consensus_has_role(const struct consensus *c, int role)
 
 	return self != NULL && self->role == role;
 }
+
+/* Returns whether the bytes are a configuration that may enter the log. */
+bool consensus_is_configuration(const struct consensus *c, const void *buf,
+				size_t len);
+
+/* Returns libraft's form of an entry, which points to the entry's data. */
+struct raft_entry consensus_raft_entry(struct entry *entry, void *batch);
 
 /*
  * Passes one event to libraft, then saves the vote, appends the entries and

@@ -1,8 +1,6 @@
 /*
  * The cache of recent log entries, as a ring that doubles when it is full. An
  * entry's slot is its index modulo the size of the ring.
- *
- * Thread: loop.
  */
 #include <stdlib.h>
 
@@ -22,9 +20,7 @@ void entry_cache_init(struct entry_cache *cache, uint64_t first)
 
 void entry_cache_fini(struct entry_cache *cache)
 {
-	if (cache->ring != NULL) {
-		entry_cache_truncate(cache, cache->first);
-	}
+	entry_cache_truncate(cache, cache->first);
 	free(cache->ring);
 	cache->ring = NULL;
 }
@@ -42,11 +38,11 @@ static size_t bytes_of(const struct entry *entry)
 static void grow(struct entry_cache *cache)
 {
 	struct entry_cache larger = *cache;
-	uint64_t index;
 
 	larger.size = cache->size * 2;
 	larger.ring = check_calloc(larger.size, sizeof(struct entry *));
-	for (index = cache->first; index <= entry_cache_last(cache); index++) {
+	for (uint64_t index = cache->first; index <= entry_cache_last(cache);
+	     index++) {
 		*slot(&larger, index) = *slot(cache, index);
 	}
 	free(cache->ring);

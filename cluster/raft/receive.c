@@ -15,12 +15,7 @@
  * Debian builds libraft without assertions, so a message that would violate one
  * is logged and dropped here. Only a faulty peer sends such a message, and Raft
  * tolerates its loss.
- *
- * Thread: loop.
  */
-#include <errno.h>
-#include <string.h>
-
 #include "cluster/raft/consensus_i.h"
 #include "cluster/raft/workarounds.h"
 #include "store/base/check.h"
@@ -60,12 +55,9 @@ static bool are_entries_valid(const struct consensus *c,
 			      const struct raft_append_entries *m,
 			      struct entry *const *entries)
 {
-	bool allow_spare = !consensus_guard_on(c, GUARD_NO_TIMER_SPIN);
 	uint64_t term = m->prev_log_term;
-	struct raft_configuration members;
-	unsigned i;
 
-	for (i = 0; i < m->n_entries; i++) {
+	for (unsigned i = 0; i < m->n_entries; i++) {
 		const struct entry *entry = entries[i];
 
 		if (entry->index != m->prev_log_index + 1 + i ||
@@ -74,17 +66,13 @@ static bool are_entries_valid(const struct consensus *c,
 			return false;
 		}
 		term = entry->term;
-		if (entry->type != ENTRY_CHANGE) {
-			if (entry->index == 1) {
-				return false; /* Entry 1 must be a CHANGE. */
-			}
-			continue;
-		}
-		if (configuration_decode(entry->data, entry->len, allow_spare,
-					 &members) != 0) {
+		if (entry->type == ENTRY_CHANGE &&
+		    !consensus_is_configuration(c, entry->data, entry->len)) {
 			return false;
 		}
-		raft_configuration_close(&members);
+		if (entry->type != ENTRY_CHANGE && entry->index == 1) {
+			return false; /* Entry 1 must be a CHANGE. */
+		}
 	}
 	return true;
 }
@@ -101,9 +89,8 @@ static bool is_append_valid(const struct consensus *c,
 }
 
 /*
- * Handles the result `rv` of consensus_step() for a message. libraft returns
- * RAFT_SHUTDOWN for entries that conflict with committed ones. Returns 0 or
- * -EIO.
+ * Handles the result `rv` of consensus_step(), which is RAFT_SHUTDOWN for
+ * entries that conflict with committed ones. Returns 0 or -EIO.
  */
 static int end_step(struct consensus *c, const struct incoming *incoming,
 		    int rv)
@@ -130,9 +117,9 @@ static int step_message(struct consensus *c, struct incoming *incoming,
 		.type = RAFT_RECEIVE,
 		.receive.message = message,
 	};
-	int rv;
+	int rv = consensus_step(c, &event, incoming->entries, raft_entries,
+				took);
 
-	rv = consensus_step(c, &event, incoming->entries, raft_entries, took);
 	return end_step(c, incoming, rv);
 }
 
@@ -146,7 +133,6 @@ static int step_append(struct consensus *c, struct incoming *incoming,
 	struct raft_entry *raft_entries = NULL;
 	void *batch = NULL;
 	bool took;
-	unsigned i;
 	int rv;
 
 	if (n > 0) {
@@ -155,15 +141,9 @@ static int step_append(struct consensus *c, struct incoming *incoming,
 		raft_entries = raft_calloc(n, sizeof(*raft_entries));
 		CHECK(batch != NULL && raft_entries != NULL);
 	}
-	for (i = 0; i < n; i++) {
-		struct entry *entry = incoming->entries[i];
-
-		raft_entries[i] = (struct raft_entry){
-			.term = entry->term,
-			.type = (enum raft_entry_type)entry->type,
-			.buf = {entry->data, entry->len},
-			.batch = batch,
-		};
+	for (unsigned i = 0; i < n; i++) {
+		raft_entries[i] =
+			consensus_raft_entry(incoming->entries[i], batch);
 	}
 	/* libraft would lower the commit index to the end of this message. */
 	if (left->prev_log_index + n < commit && left->leader_commit > commit &&
@@ -227,15 +207,14 @@ static unsigned part_length(const struct consensus *c,
 			    const struct incoming *incoming)
 {
 	unsigned n = incoming->message.append_entries.n_entries;
-	unsigned i;
 
-	for (i = 1; i < n; i++) {
+	for (unsigned i = 1; i < n; i++) {
 		if (incoming->entries[i]->type == ENTRY_CHANGE &&
 		    consensus_guard_on(c, GUARD_CHANGE_FIRST)) {
-			break;
+			return i;
 		}
 	}
-	return n == 0 ? 0 : i;
+	return n;
 }
 
 static int receive_part(struct consensus *c, struct incoming *incoming)
@@ -247,13 +226,11 @@ static int receive_part(struct consensus *c, struct incoming *incoming)
 	if (n > 0 && incoming->entries[0]->type == ENTRY_CHANGE) {
 		rv = commit_previous_change(c, incoming, &matches);
 	}
-	if (rv == 0 && matches) {
-		rv = step_append(c, incoming, n);
-	}
 	if (!matches) {
 		incoming->message.append_entries.n_entries = 0;
+		return rv;
 	}
-	return rv;
+	return rv == 0 ? step_append(c, incoming, n) : rv;
 }
 
 /*
@@ -354,6 +331,9 @@ static bool is_message_valid(const struct consensus *c, uint64_t peer,
  * Handles a RequestVote, with a standby acting as a voter for this one step.
  * libraft would refuse the vote, but the candidate's configuration may be
  * newer, and the candidate counts only the votes of its own voters.
+ *
+ * Source: Ongaro, "Consensus: Bridging Theory and Practice" (2014), section
+ * 4.1.
  */
 static int receive_vote_request(struct consensus *c, struct incoming *incoming)
 {

@@ -10,11 +10,10 @@
  *    io.send()
  *
  * A message that cannot be sent is dropped, and libraft retries later.
- *
- * Thread: loop.
  */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <utlist.h>
 
@@ -28,9 +27,7 @@ enum {
 
 struct consensus_peer *send_find_peer(struct consensus *c, uint64_t id)
 {
-	size_t i;
-
-	for (i = 0; id != 0 && i < ARRAY_SIZE(c->peers); i++) {
+	for (size_t i = 0; id != 0 && i < ARRAY_SIZE(c->peers); i++) {
 		if (c->peers[i].id == id) {
 			return &c->peers[i];
 		}
@@ -38,23 +35,26 @@ struct consensus_peer *send_find_peer(struct consensus *c, uint64_t id)
 	return NULL;
 }
 
+static void drop_head(struct consensus_peer *peer)
+{
+	struct outgoing *head = peer->queue;
+
+	DL_DELETE(peer->queue, head);
+	peer->queue_n--;
+	free(head);
+}
+
 static void reset_peer(struct consensus_peer *peer)
 {
-	struct outgoing *waiting;
-	struct outgoing *next;
-
-	DL_FOREACH_SAFE (peer->queue, waiting, next) {
-		DL_DELETE(peer->queue, waiting);
-		free(waiting);
+	while (peer->queue != NULL) {
+		drop_head(peer);
 	}
 	memset(peer, 0, sizeof(*peer));
 }
 
 void send_fini(struct consensus *c)
 {
-	size_t i;
-
-	for (i = 0; i < ARRAY_SIZE(c->peers); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(c->peers); i++) {
 		reset_peer(&c->peers[i]);
 	}
 }
@@ -62,9 +62,8 @@ void send_fini(struct consensus *c)
 void consensus_connected(struct consensus *c, uint64_t id, uint64_t epoch)
 {
 	struct consensus_peer *peer = send_find_peer(c, id);
-	size_t i;
 
-	for (i = 0; peer == NULL && i < ARRAY_SIZE(c->peers); i++) {
+	for (size_t i = 0; peer == NULL && i < ARRAY_SIZE(c->peers); i++) {
 		if (c->peers[i].id == 0) {
 			peer = &c->peers[i];
 		}
@@ -182,34 +181,20 @@ static bool send_one(struct consensus *c, struct consensus_peer *peer,
 	return m->n_entries == 0;
 }
 
-static void drop_head(struct consensus_peer *peer)
-{
-	struct outgoing *head = peer->queue;
-
-	DL_DELETE(peer->queue, head);
-	peer->queue_n--;
-	free(head);
-}
-
 static void drain_queue(struct consensus *c, struct consensus_peer *peer)
 {
-	struct raft_append_entries *m;
+	const struct consensus_io *io = &c->config.io;
+	const struct raft_append_entries *m;
 
 	while (peer->queue != NULL && !peer->fetching && !peer->congested) {
-		m = &peer->queue->message.append_entries;
-		if (!send_one(c, peer, &peer->queue->message)) {
-			if (peer->congested) {
-				return;
-			}
+		if (send_one(c, peer, &peer->queue->message)) {
+			drop_head(peer);
+		} else if (!peer->congested) {
+			m = &peer->queue->message.append_entries;
 			peer->fetching = true;
-			c->config.io.fetch(c->config.io.ctx, peer->id,
-					   m->prev_log_index + 1,
-					   m->n_entries < PART_ENTRIES_MAX
-						   ? m->n_entries
-						   : PART_ENTRIES_MAX);
-			return;
+			io->fetch(io->ctx, peer->id, m->prev_log_index + 1,
+				  MIN(m->n_entries, PART_ENTRIES_MAX));
 		}
-		drop_head(peer);
 	}
 }
 
@@ -324,9 +309,7 @@ int consensus_fetched(struct consensus *c, uint64_t id, uint64_t first,
 		n = 0;
 	}
 	while (n > 0 && m->n_entries > 0) {
-		part = part_length(c, entries,
-				   n < m->n_entries ? (unsigned)n
-						    : m->n_entries);
+		part = part_length(c, entries, (unsigned)MIN(n, m->n_entries));
 		send_append(c, peer, m, entries, part);
 		entries += part;
 		n -= part;
@@ -385,13 +368,12 @@ static bool may_postpone(const struct consensus *c,
 bool consensus_flush(struct consensus *c, uint64_t now_ms)
 {
 	struct raft_append_entries m;
-	bool left = false;
-	size_t i;
+	bool postponed = false;
 
 	if (c->failed != 0 || c->raft.state != RAFT_LEADER) {
 		return false;
 	}
-	for (i = 0; i < ARRAY_SIZE(c->peers); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(c->peers); i++) {
 		struct consensus_peer *peer = &c->peers[i];
 
 		if (!is_behind(c, peer)) {
@@ -400,16 +382,15 @@ bool consensus_flush(struct consensus *c, uint64_t now_ms)
 		peer->behind_ms =
 			peer->behind_ms == 0 ? now_ms : peer->behind_ms;
 		if (may_postpone(c, peer, now_ms)) {
-			left = true;
+			postponed = true;
 			continue;
 		}
 		m = (struct raft_append_entries){
-			.version = 0,
 			.term = raft_current_term(&c->raft),
 			.prev_log_index = peer->sent_last_index,
 			.prev_log_term = peer->sent_last_term,
 		};
 		send_append(c, peer, &m, NULL, 0);
 	}
-	return left;
+	return postponed;
 }

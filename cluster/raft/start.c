@@ -8,12 +8,9 @@
  * libraft trusts its input, so the parts are first checked against each other.
  * A mismatch means that one of them is corrupt or was replaced, and the start
  * fails.
- *
- * Thread: loop.
  */
 #include <errno.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "cluster/raft/consensus_i.h"
 #include "cluster/raft/workarounds.h"
@@ -39,74 +36,63 @@ static uint64_t last_index(const struct consensus_start *start)
 }
 
 /*
- * Checks that indexes are consecutive, that terms never decrease, and that
- * every configuration decodes.
+ * Returns whether indexes are consecutive, terms never decrease, and every
+ * configuration decodes.
  */
-static int check_log(const struct consensus *c,
-		     const struct consensus_start *start)
+static bool is_log_valid(const struct consensus *c,
+			 const struct consensus_start *start)
 {
-	bool allow_spare = !consensus_guard_on(c, GUARD_NO_TIMER_SPIN);
 	uint64_t term = 1;
-	size_t i;
 
-	for (i = 0; i < start->log_n; i++) {
+	for (size_t i = 0; i < start->log_n; i++) {
 		const struct entry *entry = start->log[i];
-		struct raft_configuration members;
 
 		if (entry->index != start->log_first + i ||
 		    entry->term < term) {
-			return -EBADMSG;
+			return false;
 		}
 		term = entry->term;
-		if (entry->type != ENTRY_CHANGE) {
-			continue;
+		if (entry->type == ENTRY_CHANGE &&
+		    !consensus_is_configuration(c, entry->data, entry->len)) {
+			return false;
 		}
-		if (configuration_decode(entry->data, entry->len, allow_spare,
-					 &members) != 0) {
-			return -EBADMSG;
-		}
-		raft_configuration_close(&members);
 	}
-	return 0;
+	return true;
 }
 
-/* Checks that the log continues from the state of the database. */
-static int check_database(const struct consensus_start *start)
+/* Returns whether the log continues from the state of the database. */
+static bool is_database_valid(const struct consensus *c,
+			      const struct consensus_start *start)
 {
-	const struct entry *applied;
+	uint64_t applied = start->applied_index;
 	uint64_t first = start->log_first;
-	uint64_t last = last_index(start);
 
-	if (first == 0 || first > start->applied_index + 1 ||
-	    last < start->applied_index) {
-		return -EBADMSG;
+	if (first == 0 || first > applied + 1 || last_index(start) < applied) {
+		return false;
 	}
-	if (start->applied_index == 0) {
+	if (applied == 0) {
 		return start->members_index == 0 &&
-				       (start->log_n == 0 ||
-					start->log[0]->type == ENTRY_CHANGE)
-			       ? 0
-			       : -EBADMSG;
+		       (start->log_n == 0 ||
+			start->log[0]->type == ENTRY_CHANGE);
 	}
-	if (start->members_index == 0 ||
-	    start->members_index > start->applied_index ||
-	    start->applied_term == 0) {
-		return -EBADMSG;
+	if (start->members_index == 0 || start->members_index > applied ||
+	    start->applied_term == 0 ||
+	    !consensus_is_configuration(c, start->members,
+					start->members_len)) {
+		return false;
 	}
-	if (first <= start->applied_index) {
-		applied = start->log[start->applied_index - first];
-		return applied->term == start->applied_term ? 0 : -EBADMSG;
+	if (first <= applied) {
+		return start->log[applied - first]->term == start->applied_term;
 	}
-	return start->log_n == 0 || start->log[0]->term >= start->applied_term
-		       ? 0
-		       : -EBADMSG;
+	return start->log_n == 0 || start->log[0]->term >= start->applied_term;
 }
 
 /*
- * Checks that the saved term is not older than the log, and sets *term to the
- * term to start in. A new cluster has its first entry but no saved term yet.
+ * Returns whether the saved term is at least that of the log, and sets *term to
+ * the term to start in. A new cluster has its first entry but no saved term
+ * yet.
  */
-static int check_vote(const struct consensus_start *start, uint64_t *term)
+static bool is_vote_valid(const struct consensus_start *start, uint64_t *term)
 {
 	uint64_t log_term = start->applied_term;
 
@@ -118,7 +104,7 @@ static int check_vote(const struct consensus_start *start, uint64_t *term)
 	    last_index(start) == 1) {
 		*term = 1;
 	}
-	return *term >= log_term ? 0 : -EBADMSG;
+	return *term >= log_term;
 }
 
 /*
@@ -133,10 +119,9 @@ static bool is_sole_voter(const struct consensus *c,
 	size_t len = start->members_len;
 	struct raft_configuration members;
 	const struct raft_server *self;
-	size_t i;
 	bool sole;
 
-	for (i = start->log_n; i > 0; i--) {
+	for (size_t i = start->log_n; i > 0; i--) {
 		const struct entry *entry = start->log[i - 1];
 
 		if (entry->type == ENTRY_CHANGE &&
@@ -172,16 +157,10 @@ static int step_start(struct consensus *c, const struct consensus_start *start,
 	};
 	struct raft_entry *entries =
 		check_calloc(start->log_n, sizeof(*entries));
-	size_t i;
 	int rv;
 
-	for (i = 0; i < start->log_n; i++) {
-		struct entry *entry = start->log[i];
-
-		entries[i].term = entry->term;
-		entries[i].type = (enum raft_entry_type)entry->type;
-		entries[i].buf.base = entry->data;
-		entries[i].buf.len = entry->len;
+	for (size_t i = 0; i < start->log_n; i++) {
+		entries[i] = consensus_raft_entry(start->log[i], NULL);
 	}
 	event.start.term = term;
 	event.start.voted_for = voted_for;
@@ -189,38 +168,14 @@ static int step_start(struct consensus *c, const struct consensus_start *start,
 	event.start.entries = start->log_n == 0 ? NULL : entries;
 	event.start.n_entries = (unsigned)start->log_n;
 	if (start->applied_index != 0) {
-		/* check_start() has validated it. */
+		/* is_database_valid() has checked it. */
 		CHECK(configuration_decode(start->members, start->members_len,
 					   true, &metadata.configuration) == 0);
 		event.start.metadata = &metadata;
 	}
 	rv = consensus_step(c, &event, NULL, NULL, NULL);
-	CHECK(rv <= 0); /* check_start() has ruled out libraft's errors. */
+	CHECK(rv <= 0); /* load_state() has ruled out libraft's errors. */
 	free(entries);
-	return rv;
-}
-
-static int check_start(const struct consensus *c,
-		       const struct consensus_start *start, uint64_t *term)
-{
-	bool allow_spare = !consensus_guard_on(c, GUARD_NO_TIMER_SPIN);
-	struct raft_configuration members;
-	int rv;
-
-	rv = check_log(c, start);
-	if (rv == 0) {
-		rv = check_database(start);
-	}
-	if (rv == 0) {
-		rv = check_vote(start, term);
-	}
-	if (rv == 0 && start->applied_index != 0) {
-		rv = configuration_decode(start->members, start->members_len,
-					  allow_spare, &members);
-		if (rv == 0) {
-			raft_configuration_close(&members);
-		}
-	}
 	return rv;
 }
 
@@ -230,12 +185,11 @@ static int load_state(struct consensus *c, const struct consensus_start *start,
 	const struct consensus_io *io = &c->config.io;
 	uint64_t voted_for = start->voted_for;
 	uint64_t term = 0;
-	size_t i;
 	int rv;
 
-	rv = check_start(c, start, &term);
-	if (rv != 0) {
-		return rv;
+	if (!is_log_valid(c, start) || !is_database_valid(c, start) ||
+	    !is_vote_valid(start, &term)) {
+		return -EBADMSG;
 	}
 	/* A sole voter leads at once, and must not lead a term twice. */
 	if (is_sole_voter(c, start) &&
@@ -251,7 +205,7 @@ static int load_state(struct consensus *c, const struct consensus_start *start,
 	c->applied_term = start->applied_term;
 	c->configured = start->applied_index;
 	entry_cache_init(&c->cache, start->applied_index + 1);
-	for (i = 0; i < start->log_n; i++) {
+	for (size_t i = 0; i < start->log_n; i++) {
 		if (start->log[i]->index > start->applied_index) {
 			entry_cache_push(&c->cache, start->log[i]);
 		}
@@ -278,9 +232,8 @@ int consensus_new(struct consensus **out, const struct consensus_config *config,
 	/* The default of 32 limits throughput; send.c bounds the queues. */
 	raft_set_max_inflight_entries(&c->raft, 1000000);
 	/*
-	 * This sets how often io.snapshot_needed is repeated for a member; the
-	 * default is 30 seconds. Its receiver ignores a repeat while a transfer
-	 * is in progress.
+	 * io.snapshot_needed is repeated at this interval, by default 30
+	 * seconds. A repeat is ignored while a transfer is in progress.
 	 */
 	raft_set_install_snapshot_timeout(&c->raft,
 					  config->election_timeout_ms);

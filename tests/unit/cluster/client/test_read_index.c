@@ -217,7 +217,7 @@ static void a_round_needs_a_quorum_in_the_same_term(void **state)
 	read_index_flush(&r, 50, 49);
 	assert_int_equal(a.status, NOT_YET);
 	assert_int_equal(read_index_awaited(&r), 50);
-	read_index_applied(&r, 50);
+	read_index_flush(&r, 50, 50);
 	assert_int_equal(a.status, 0);
 	assert_int_equal(late.status, NOT_YET);
 	read_index_receive_pong(&r, 2, 7, sent.ping_id);
@@ -354,9 +354,9 @@ static void a_follower_asks_and_waits_for_the_index(void **state)
 	read_index_receive_answer(&r, sent.request_id + 1, 10);
 	assert_int_equal(a.status, NOT_YET);
 	read_index_receive_answer(&r, sent.request_id, 61);
-	read_index_applied(&r, 60);
+	read_index_flush(&r, 3, 60);
 	assert_int_equal(a.status, NOT_YET);
-	read_index_applied(&r, 61);
+	read_index_flush(&r, 3, 61);
 	assert_int_equal(a.status, 0);
 }
 
@@ -381,7 +381,7 @@ static void the_next_leader_is_asked_again(void **state)
 	read_index_flush(&r, 3, 60);
 	assert_int_not_equal(sent.request_id, first);
 	read_index_receive_answer(&r, sent.request_id, 60);
-	read_index_applied(&r, 60);
+	read_index_flush(&r, 3, 60);
 	assert_int_equal(a.status, 0);
 }
 

@@ -161,14 +161,14 @@ static int tear_down(void **state)
 static void fire_timer(struct fixture *f)
 {
 	f->expiry.timer.timer_cb(&f->expiry.timer);
-	assert_true(f->expiry.working);
+	assert_true(f->expiry.job.running);
 }
 
 static void wait_for_scans(struct fixture *f, unsigned scans)
 {
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
 
-	while (f->scans < scans || f->expiry.working) {
+	while (f->scans < scans || f->expiry.job.running) {
 		assert_true(clock_ms() < deadline_ms);
 		(void)uv_run(&f->loop.uv, UV_RUN_ONCE);
 	}

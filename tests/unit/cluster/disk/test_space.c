@@ -232,7 +232,7 @@ static void copy_ballast(void *arg)
 
 	assert_on_loop();
 	f->seen = f->ballast;
-	f->busy = f->space.running;
+	f->busy = f->space.job.running;
 }
 
 /* Waits until no work is in flight, and copies the ballast to f->seen. */

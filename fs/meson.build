@@ -1,5 +1,5 @@
-# The mount: a library, so that tests and the daemon link the same object files.
-# Whoever links it links a node as well: the real one, or a test's.
+# The file system is a library, so that the daemon and the tests link the same
+# objects. Each must also link a node, real or fake.
 fs_lib = static_library(
   'fs',
   'cache/generation.c',
@@ -46,7 +46,7 @@ fs_dep = declare_dependency(
   include_directories: root,
   dependencies: [store_dep, fuse_dep, jansson_dep, uv_dep, threads_dep],
 )
-# The daemon but for main() and the mount: what unit tests can reach.
+# The daemon without main() and the file system, for unit tests to link.
 daemon_args = systemd_dep.found() ? ['-DHAVE_SYSTEMD'] : []
 
 daemon_lib = static_library(
@@ -80,8 +80,8 @@ huffleraft = executable(
   install: true,
 )
 
-# For mount(8), which looks there only: by the name of the type, and by the one
-# that the kernel shows.
+# mount(8) looks for helpers only in /sbin, under the type given by the user or
+# the one that the kernel shows.
 foreach type : ['huffleraft', 'fuse.huffleraft']
   install_symlink(
     'mount.' + type,
@@ -90,7 +90,7 @@ foreach type : ['huffleraft', 'fuse.huffleraft']
   )
 endforeach
 
-# Every option is in the manual, and nothing else.
+# Checks that the manual lists exactly the options of the program.
 test(
   'options_manual',
   files('../tests/lint/options.sh'),

@@ -1,10 +1,6 @@
 /*
- * See generation.h. The askers are a table of fixed size: a thread whose number
- * falls on the same place as another's takes it. The lock is held for a few
- * instructions.
- *
- * Failure modes: none.
- * Thread: the prototypes say it.
+ * Tracks each thread's last LOOKUP, in a table of fixed size where colliding
+ * threads overwrite each other, and the directories that have a new generation.
  */
 #include "fs/cache/generation.h"
 
@@ -16,7 +12,7 @@
 #include "store/base/check.h"
 #include "store/format/command.h"
 
-/* The last LOOKUP of a thread; ino 0: it was told of no directory. */
+/* A thread's last LOOKUP. `ino` is 0 unless it found a directory. */
 struct last_lookup {
 	pid_t tid;
 	uint64_t parent;
@@ -38,8 +34,9 @@ void generation_init(struct generations *generations)
 	generations->generation = GENERATION_FIRST;
 }
 
-/* The analyser takes uthash's links for dangling. NOLINTBEGIN(*-analyzer-*) */
-static void drop(struct generations *generations, struct bumped_inode *bumped)
+/* The analyser misreads uthash's links. NOLINTBEGIN(*-analyzer-*) */
+static void remove_bumped(struct generations *generations,
+			  struct bumped_inode *bumped)
 	REQUIRES(generations->lock)
 {
 	HASH_DEL(generations->bumped, bumped);
@@ -52,7 +49,7 @@ void generation_fini(struct generations *generations)
 {
 	mutex_lock(&generations->lock);
 	while (generations->bumped != NULL) {
-		drop(generations, generations->bumped);
+		remove_bumped(generations, generations->bumped);
 	}
 	free(generations->lookups);
 	mutex_unlock(&generations->lock);
@@ -111,16 +108,16 @@ uint64_t generation_last_lookup(struct generations *generations, pid_t tid,
 void generation_bump(struct generations *generations, uint64_t ino)
 {
 	struct bumped_inode *bumped = check_calloc(1, sizeof(*bumped));
-	struct bumped_inode *before;
+	struct bumped_inode *old;
 
 	mutex_lock(&generations->lock);
-	HASH_FIND(hh, generations->bumped, &ino, sizeof(ino), before);
-	if (before == NULL &&
+	HASH_FIND(hh, generations->bumped, &ino, sizeof(ino), old);
+	if (old == NULL &&
 	    atomic_load(&generations->bumped_n) == GENERATION_BUMPED_MAX) {
-		before = generations->bumped;
+		old = generations->bumped;
 	}
-	if (before != NULL) {
-		drop(generations, before);
+	if (old != NULL) {
+		remove_bumped(generations, old);
 	}
 	bumped->ino = ino;
 	bumped->generation = ++generations->generation;
@@ -139,7 +136,7 @@ void generation_forget(struct generations *generations, uint64_t ino)
 	mutex_lock(&generations->lock);
 	HASH_FIND(hh, generations->bumped, &ino, sizeof(ino), bumped);
 	if (bumped != NULL) {
-		drop(generations, bumped);
+		remove_bumped(generations, bumped);
 	}
 	mutex_unlock(&generations->lock);
 }
@@ -150,7 +147,7 @@ uint64_t generation_of(struct generations *generations, uint64_t ino)
 	struct bumped_inode *bumped;
 
 	if (atomic_load(&generations->bumped_n) == 0) {
-		return generation; /* As ever, almost. */
+		return generation; /* The common case needs no lock. */
 	}
 	mutex_lock(&generations->lock);
 	HASH_FIND(hh, generations->bumped, &ino, sizeof(ino), bumped);

@@ -1,19 +1,13 @@
 /*
- * See invalidate.h. The life of a record:
+ * Tracks the names and attributes that the kernel may cache, and invalidates
+ * them from a thread of its own.
  *
- *   begin          answers or changes of it are under way
- *   end            it was told, and may be kept; or it is freed
- *   changed        queued; while changes are under way, only with their end
- *   (the thread)   dropped; of a name, if it does not stand for the same still
+ * A changed record is queued, but not before the changes that this mount has in
+ * flight for it have ended. A record is freed when nothing was cached, when its
+ * attributes are invalidated, or when the kernel's copy must have expired.
  *
- * One that nobody used for the longest time that the kernel may keep it is
- * freed. The lock is never held while the kernel or the store is called; for
- * more than a moment only when all that is kept is to be dropped.
- *
- * Failure modes: a kernel that refuses to drop attributes has none. Without a
- * record the answer is not kept; if the kernel keeps something all the same,
- * which it does when it moves a name, everything is dropped.
- * Thread: the prototypes say it; the rest is the notify thread's.
+ * The lock is never held during a call to the kernel or the store. It is held
+ * for long only when everything is invalidated.
  */
 #include "fs/cache/invalidate.h"
 
@@ -32,9 +26,9 @@
 #include "store/base/check.h"
 
 enum {
-	EPOCH_MINOR = 44,     /* The first that knows it. */
-	NOTIFY_INC_EPOCH = 8, /* Of a later linux/fuse.h. */
-	FREED_AT_ONCE_MAX = 4,
+	EPOCH_MINOR = 44,     /* The first protocol with epochs. */
+	NOTIFY_INC_EPOCH = 8, /* From a newer linux/fuse.h. */
+	EXPIRE_SCAN_MAX = 4,
 };
 
 struct cache_record {
@@ -43,16 +37,16 @@ struct cache_record {
 	struct cache_record *next;
 	struct cache_record *queue_prev;
 	struct cache_record *queue_next;
-	uint64_t until_ms; /* The kernel keeps it no longer. */
-	uint64_t epoch;    /* When it was begun last. */
-	uint64_t target;   /* What the name stands for; 0: nothing was told. */
-	unsigned replies;  /* Under way. */
-	unsigned changes;  /* Through this mount, under way. */
-	bool ambiguous;    /* The kernel may have been told something else. */
-	bool changed;      /* Since it was told. */
+	uint64_t until_ms; /* The kernel's copy has expired by then. */
+	uint64_t epoch;    /* The epoch of its last use. */
+	uint64_t target;   /* The inode in the last reply; 0: none cached. */
+	unsigned replies;  /* Replies in flight. */
+	unsigned changes;  /* This mount's changes in flight. */
+	bool ambiguous;    /* The kernel may have cached another target. */
+	bool changed;      /* The store has changed since the reply. */
 	bool queued;
-	uint16_t name_len; /* 0: attributes. */
-	/* The key: side by side. */
+	uint16_t name_len; /* 0 for a record of attributes. */
+	/* The hash key, which must be contiguous. */
 	uint64_t ino;
 	char name[];
 };
@@ -61,10 +55,10 @@ _Static_assert(offsetof(struct cache_record, name) ==
 		       offsetof(struct cache_record, ino) + sizeof(uint64_t),
 	       "the key has no gap");
 
-/* What is to be dropped. */
-struct victim {
+/* A copy of a queued record, for use outside the lock. */
+struct invalidation {
 	uint64_t ino;
-	uint64_t target; /* 0: it is not known. */
+	uint64_t target; /* 0 if unknown. */
 	uint16_t name_len;
 	char name[COMMAND_NAME_MAX];
 };
@@ -94,7 +88,7 @@ static struct cache_record *record_find(struct invalidator *inv, uint64_t ino,
 	return record;
 }
 
-/* The analyser takes uthash's links for dangling. NOLINTBEGIN(*-analyzer-*) */
+/* The analyser misreads uthash's links. NOLINTBEGIN(*-analyzer-*) */
 static void record_free(struct invalidator *inv, struct cache_record *record)
 	REQUIRES(inv->lock)
 {
@@ -113,8 +107,7 @@ static bool is_in_flight(const struct cache_record *record)
 	return record->replies > 0 || record->changes > 0;
 }
 
-/* Those that the kernel cannot be keeping any more. */
-static void free_old(struct invalidator *inv, uint64_t now_ms)
+static void free_expired(struct invalidator *inv, uint64_t now_ms)
 	REQUIRES(inv->lock)
 {
 	struct cache_record *record;
@@ -122,7 +115,7 @@ static void free_old(struct invalidator *inv, uint64_t now_ms)
 	unsigned seen = 0;
 
 	DL_FOREACH_SAFE (inv->by_age, record, tmp) {
-		if (now_ms < record->until_ms || seen++ == FREED_AT_ONCE_MAX) {
+		if (now_ms < record->until_ms || seen++ == EXPIRE_SCAN_MAX) {
 			return;
 		}
 		if (!is_in_flight(record)) {
@@ -131,17 +124,16 @@ static void free_old(struct invalidator *inv, uint64_t now_ms)
 	}
 }
 
-/* NULL: too many are there, or no memory. */
+/* Returns NULL if the table is full or memory is short. */
 static struct cache_record *record_new(struct invalidator *inv, uint64_t ino,
 				       const char *name, size_t name_len)
 	REQUIRES(inv->lock)
 {
-	struct cache_record *record;
+	struct cache_record *record = NULL;
 
-	if (inv->records_n >= INVALIDATE_RECORDS_MAX) {
-		return NULL;
+	if (inv->records_n < INVALIDATE_RECORDS_MAX) {
+		record = calloc(1, sizeof(*record) + name_len);
 	}
-	record = calloc(1, sizeof(*record) + name_len);
 	if (record == NULL) {
 		return NULL;
 	}
@@ -167,13 +159,13 @@ static void enqueue(struct invalidator *inv, struct cache_record *record)
 	}
 }
 
-/* It is used once more. */
+/* Marks the record as used now, in the current epoch. */
 static void touch(struct invalidator *inv, struct cache_record *record,
 		  uint64_t now_ms) REQUIRES(inv->lock)
 {
 	if (record->epoch != inv->epoch && record->name_len > 0 &&
 	    !is_in_flight(record)) {
-		record->target = 0; /* It was dropped. */
+		record->target = 0; /* The new epoch has invalidated it. */
 		record->ambiguous = false;
 	}
 	record->epoch = inv->epoch;
@@ -182,13 +174,13 @@ static void touch(struct invalidator *inv, struct cache_record *record,
 	DL_APPEND(inv->by_age, record);
 }
 
-/* Nothing is under way any more, perhaps. */
+/* Frees or queues the record, as needed after a reply or change has ended. */
 static void update(struct invalidator *inv, struct cache_record *record)
 	REQUIRES(inv->lock)
 {
 	if (!is_in_flight(record) && record->target == 0 &&
 	    !record->ambiguous) {
-		record_free(inv, record); /* Nothing was told. */
+		record_free(inv, record); /* The kernel has cached nothing. */
 	} else if (record->changed && record->changes == 0) {
 		enqueue(inv, record);
 	}
@@ -205,7 +197,7 @@ void invalidate_fini(struct invalidator *inv)
 	mutex_fini(&inv->lock);
 }
 
-/* ---- Answers and changes -------------------------------------------- */
+/* ---- Replies and local changes -------------------------------------- */
 
 void invalidate_reply_begin(struct invalidator *inv, struct cache_ref *ref,
 			    uint64_t ino, const char *name)
@@ -220,7 +212,7 @@ void invalidate_reply_begin(struct invalidator *inv, struct cache_ref *ref,
 	}
 	now_ms = clock_ms();
 	mutex_lock(&inv->lock);
-	free_old(inv, now_ms);
+	free_expired(inv, now_ms);
 	if (inv->has_contact && (name == NULL || inv->caches_names)) {
 		record = record_find(inv, ino, name, name_len);
 		if (record == NULL) {
@@ -275,7 +267,8 @@ void invalidate_change_begin(struct invalidator *inv, struct cache_ref *ref,
 		ref->untracked = record == NULL;
 	}
 	if (record != NULL) {
-		ref->target = record->target; /* Dropped while the call came? */
+		/* Before touch(): the call may predate the current epoch. */
+		ref->target = record->target;
 		ref->ambiguous = record->ambiguous || record->replies > 0;
 		touch(inv, record, clock_ms());
 		record->changes++;
@@ -285,40 +278,40 @@ void invalidate_change_begin(struct invalidator *inv, struct cache_ref *ref,
 }
 
 /*
- * The kernel now takes a name to stand for `told`, or 0: it keeps nothing of
- * it. is_certain: not for anything else.
+ * Ends a local change of a name. If it `succeeded`, the kernel now maps the
+ * name to `target` (0: to nothing), or possibly to another inode unless
+ * `is_certain`. Accepts a NULL record.
  */
 static void end_change(struct invalidator *inv, struct cache_record *record,
-		       uint64_t target, bool is_certain) REQUIRES(inv->lock)
+		       bool succeeded, uint64_t target, bool is_certain)
+	REQUIRES(inv->lock)
 {
-	record->target = target;
-	/* Which of two was first for the kernel we do not know. */
-	record->ambiguous = !is_certain || is_in_flight(record);
-	record->changed = record->changed || !is_certain;
+	if (record == NULL) {
+		return;
+	}
+	record->changes--;
+	if (succeeded) {
+		record->target = target;
+		/* The kernel may see concurrent replies in either order. */
+		record->ambiguous = !is_certain || is_in_flight(record);
+		record->changed = record->changed || !is_certain;
+	}
 	update(inv, record);
 }
 
 void invalidate_removal_end(struct invalidator *inv, struct cache_ref *ref,
 			    bool removed)
 {
-	struct cache_record *record = ref->record;
-
-	if (record == NULL) {
-		return;
+	if (ref->record != NULL) {
+		mutex_lock(&inv->lock);
+		end_change(inv, ref->record, removed, 0, true);
+		mutex_unlock(&inv->lock);
 	}
-	mutex_lock(&inv->lock);
-	record->changes--;
-	if (removed) {
-		end_change(inv, record, 0, true);
-	} else {
-		update(inv, record);
-	}
-	mutex_unlock(&inv->lock);
 }
 
 /*
- * Whether the kernel can have kept nothing else of it. If the name was changed
- * on another node a moment ago, it takes along what the name stood for before.
+ * Returns true if the kernel cannot have cached another inode for the name. If
+ * another node has just changed the name, a rename moves the stale target.
  */
 static bool resolves_only_to(const struct cache_record *record, uint64_t target)
 {
@@ -331,42 +324,27 @@ void invalidate_rename_end(struct invalidator *inv, struct cache_ref *old_name,
 			   struct cache_ref *new_name,
 			   enum invalidate_rename how, uint64_t target)
 {
-	struct cache_record *from = old_name->record;
-	struct cache_record *to = new_name->record;
+	bool succeeded = how != INVALIDATE_RENAME_FAILED;
+	bool moved = how == INVALIDATE_RENAME_MOVED;
 	bool is_certain;
 
-	if (how != INVALIDATE_RENAME_FAILED &&
-	    (old_name->untracked || new_name->untracked)) {
+	if (succeeded && (old_name->untracked || new_name->untracked)) {
+		/* The kernel caches the moved name even without a record. */
 		invalidate_changed(inv, NULL);
 	}
 	mutex_lock(&inv->lock);
-	is_certain = how == INVALIDATE_RENAME_MOVED &&
-		     resolves_only_to(from, target);
-	if (from != NULL) {
-		from->changes--;
-	}
-	if (to != NULL) {
-		to->changes--;
-	}
-	if (from != NULL && how != INVALIDATE_RENAME_FAILED) {
-		end_change(inv, from, 0, how == INVALIDATE_RENAME_MOVED);
-	} else if (from != NULL) {
-		update(inv, from);
-	}
-	if (to != NULL && how != INVALIDATE_RENAME_FAILED) {
-		end_change(inv, to, target, is_certain);
-	} else if (to != NULL) {
-		update(inv, to);
-	}
+	is_certain = moved && resolves_only_to(old_name->record, target);
+	end_change(inv, old_name->record, succeeded, 0, moved);
+	end_change(inv, new_name->record, succeeded, target, is_certain);
 	mutex_unlock(&inv->lock);
 }
 
-/* ---- News ----------------------------------------------------------- */
+/* ---- Events --------------------------------------------------------- */
 
 void invalidate_changed(struct invalidator *inv,
 			const struct store_change *change)
 {
-	struct cache_record *record;
+	struct cache_record *record = NULL;
 
 	if (inv->cache_s == 0) {
 		return;
@@ -375,7 +353,6 @@ void invalidate_changed(struct invalidator *inv,
 	if (change == NULL) {
 		inv->all_stale = true;
 		cond_signal(&inv->cond);
-		record = NULL;
 	} else {
 		record = record_find(inv, change->ino, change->name,
 				     change->name_len);
@@ -410,13 +387,7 @@ bool invalidate_set_protocol(struct invalidator *inv, unsigned proto_minor)
 	return caches_names;
 }
 
-/* ---- The notify thread ---------------------------------------------- */
-
-static void invalidate_attributes(struct invalidator *inv, uint64_t ino)
-{
-	/* -1: of the attributes alone. An error: it keeps none. */
-	(void)fuse_lowlevel_notify_inval_inode(inv->session, ino, -1, 0);
-}
+/* ---- The invalidation thread ---------------------------------------- */
 
 static void invalidate_names(struct invalidator *inv)
 {
@@ -427,25 +398,25 @@ static void invalidate_names(struct invalidator *inv)
 	ssize_t written;
 
 	mutex_lock(&inv->lock);
-	inv->epoch++; /* Before the kernel's, for what is begun in between. */
+	inv->epoch++; /* First, to cover replies that begin in between. */
 	mutex_unlock(&inv->lock);
 	written = write(fuse_session_fd(inv->session), &header, sizeof(header));
 	(void)written; /* It fails when the mount is gone. */
 }
 
-/* Whether the kernel may be keeping something else than what is true. */
-static bool is_stale(struct invalidator *inv, const struct victim *victim)
+/* Returns true if the kernel's copy of the name may differ from the store. */
+static bool is_stale(struct invalidator *inv, const struct invalidation *item)
 {
 	struct inode inode;
 
-	return victim->target == 0 ||
-	       store_lookup(inv->store, NULL, victim->ino, victim->name,
-			    victim->name_len, &inode) != 0 ||
-	       inode.ino != victim->target;
+	return item->target == 0 ||
+	       store_lookup(inv->store, NULL, item->ino, item->name,
+			    item->name_len, &inode) != 0 ||
+	       inode.ino != item->target;
 }
 
-/* Takes the head of the queue. False: there is nothing to drop. */
-static bool take_head(struct invalidator *inv, struct victim *out)
+/* Dequeues a record into *out. Returns false if it needs no invalidation. */
+static bool take_head(struct invalidator *inv, struct invalidation *out)
 	REQUIRES(inv->lock)
 {
 	struct cache_record *record = inv->queue;
@@ -454,7 +425,7 @@ static bool take_head(struct invalidator *inv, struct victim *out)
 	DL_DELETE2(inv->queue, record, queue_prev, queue_next);
 	record->queued = false;
 	if (record->changes > 0) {
-		return false; /* It is queued again when those end. */
+		return false; /* It is queued again when the changes end. */
 	}
 	record->changed = false;
 	out->ino = record->ino;
@@ -463,7 +434,7 @@ static bool take_head(struct invalidator *inv, struct victim *out)
 	out->name_len = record->name_len;
 	memcpy(out->name, record->name, record->name_len);
 	if (is_name && record->epoch == inv->epoch) {
-		return true; /* The record stays: it may stand for the same. */
+		return true; /* Keep the record: its target may be unchanged. */
 	}
 	if (!is_in_flight(record)) {
 		record_free(inv, record);
@@ -471,27 +442,29 @@ static bool take_head(struct invalidator *inv, struct victim *out)
 	return !is_name;
 }
 
-static unsigned take_batch(struct invalidator *inv, struct victim *victims)
+static unsigned take_batch(struct invalidator *inv, struct invalidation *batch)
 	REQUIRES(inv->lock)
 {
 	unsigned taken = 0;
 
 	while (taken < INVALIDATE_BATCH_MAX && inv->queue != NULL) {
-		taken += take_head(inv, &victims[taken]) ? 1 : 0;
+		taken += take_head(inv, &batch[taken]) ? 1 : 0;
 	}
 	return taken;
 }
 
 static void invalidate_batch(struct invalidator *inv,
-			     const struct victim *victims, unsigned count)
+			     const struct invalidation *batch, unsigned count)
 {
 	bool names = false;
 
 	for (unsigned i = 0; i < count; i++) {
-		if (victims[i].name_len == 0) {
-			invalidate_attributes(inv, victims[i].ino);
+		if (batch[i].name_len == 0) {
+			/* -1: no pages. It fails only if nothing is cached. */
+			(void)fuse_lowlevel_notify_inval_inode(
+				inv->session, batch[i].ino, -1, 0);
 		} else {
-			names = names || is_stale(inv, &victims[i]);
+			names = names || is_stale(inv, &batch[i]);
 		}
 	}
 	if (names) {
@@ -499,7 +472,7 @@ static void invalidate_batch(struct invalidator *inv,
 	}
 }
 
-/* Of names there is nothing to queue: they go all at once. */
+/* Queues all attribute records. Names need no queue: one epoch covers all. */
 static void queue_attributes(struct invalidator *inv) REQUIRES(inv->lock)
 {
 	struct cache_record *record;
@@ -515,8 +488,8 @@ static void queue_attributes(struct invalidator *inv) REQUIRES(inv->lock)
 static void *invalidate_main(void *arg)
 {
 	struct invalidator *inv = arg;
-	struct victim *victims =
-		check_calloc(INVALIDATE_BATCH_MAX, sizeof(victims[0]));
+	struct invalidation *batch =
+		check_calloc(INVALIDATE_BATCH_MAX, sizeof(batch[0]));
 
 	mutex_lock(&inv->lock);
 	while (!inv->stopping) {
@@ -528,7 +501,7 @@ static void *invalidate_main(void *arg)
 			inv->all_stale = false;
 			queue_attributes(inv);
 		}
-		count = take_batch(inv, victims);
+		count = take_batch(inv, batch);
 		if (count == 0 && !names && inv->queue == NULL) {
 			cond_wait(&inv->cond, &inv->lock);
 			continue;
@@ -537,11 +510,11 @@ static void *invalidate_main(void *arg)
 		if (names) {
 			invalidate_names(inv);
 		}
-		invalidate_batch(inv, victims, count);
+		invalidate_batch(inv, batch, count);
 		mutex_lock(&inv->lock);
 	}
 	mutex_unlock(&inv->lock);
-	free(victims);
+	free(batch);
 	return NULL;
 }
 

@@ -1,12 +1,8 @@
 /*
- * See page_cache.h.
- *
- *   worker, queue  page_cache_read_end()  records the version that was read
- *   apply thread   page_cache_changed()   queues the file
- *   pages thread   refresh()              invalidates pages, raises the size
- *
- * Failure modes: a notification fails only if the kernel no longer caches the
- * inode, or the mount is gone.
+ * Tracks which pages and size the kernel may have cached for each open file. A
+ * change queues the file, and the thread's refresh() invalidates the pages and
+ * raises the size. Failed notifications are ignored: they mean that the kernel
+ * no longer caches the inode, or that the mount is gone.
  */
 #include "fs/cache/page_cache.h"
 
@@ -23,7 +19,7 @@ struct extent {
 	uint64_t written; /* inode.written of the oldest; 0: unconfirmed. */
 };
 
-/* An open file. Everything but `ino` is guarded by pages.lock. */
+/* An open file. Everything but `ino` is guarded by page_cache.lock. */
 struct cached_file {
 	uint64_t ino;
 	UT_hash_handle hh;
@@ -38,8 +34,9 @@ struct cached_file {
 	bool queued;
 	bool refreshing;
 	uint64_t queued_ms;
-	uint64_t used_ms;     /* Of the last page READ, GETATTR or refresh. */
-	struct work *waiters; /* Requests of page_cache_sync(). */
+	/* Time of the last page READ, GETATTR or refresh. */
+	uint64_t used_ms;
+	struct work *waiters; /* Requests waiting in page_cache_sync(). */
 
 	/* The version whose size the kernel has just been given. */
 	struct read_view *stat_view;
@@ -47,7 +44,7 @@ struct cached_file {
 	/* The read view that consecutive page READs share. */
 	struct read_view *view;
 	unsigned view_epoch;  /* Counts the calls of drop_view(). */
-	uint64_t view_offset; /* The lowest that was read from it. */
+	uint64_t view_offset; /* The lowest offset read from the view. */
 };
 
 void page_cache_init(struct page_cache *cache, struct files *files)
@@ -81,7 +78,7 @@ static struct cached_file *find_or_add(struct page_cache *cache, uint64_t ino)
 	return file;
 }
 
-/* The analyser takes uthash's links for dangling. NOLINTBEGIN(*-analyzer-*) */
+/* The analyser misreads uthash's links. NOLINTBEGIN(*-analyzer-*) */
 static void remove_file(struct page_cache *cache, struct cached_file *file)
 	REQUIRES(cache->lock)
 {
@@ -106,15 +103,14 @@ static bool is_read_only(const struct cached_file *file)
 	return file->handles > 0 && file->writers == 0;
 }
 
-/* When the thread may take the file; UINT64_MAX: once its READs have ended. */
+/* Returns when the thread may serve the file; UINT64_MAX: after its READs. */
 static uint64_t due_ms(const struct cached_file *file)
 {
 	uint64_t quiet_ms = file->used_ms + PAGE_CACHE_QUIET_MS;
 	uint64_t latest_ms = file->queued_ms + PAGE_CACHE_DELAY_MAX_MS;
 
 	if (file->reads > 0) {
-		/* A stream of READs must not hold a granted lock back for ever.
-		 */
+		/* Continuous READs must not delay a lock for ever. */
 		return file->waiters != NULL ? latest_ms : UINT64_MAX;
 	}
 	if (file->waiters != NULL) {
@@ -126,9 +122,9 @@ static uint64_t due_ms(const struct cached_file *file)
 }
 
 /*
- * Follows each change of a record: queues it if the thread has work with it,
- * and frees it if it is no longer used. Views and waiters are added only while
- * the thread runs, and it releases those of queued records before it ends.
+ * Queues the record if the thread has work for it, and frees it if it is
+ * unused. Call it after each change. Views and waiters are added only while the
+ * thread runs, and it releases those of queued records before it ends.
  */
 static void update(struct page_cache *cache, struct cached_file *file)
 	REQUIRES(cache->lock)
@@ -160,7 +156,7 @@ static void update(struct page_cache *cache, struct cached_file *file)
 	}
 }
 
-/* The caller passes the result to read_view_put(), outside the lock. */
+/* Detaches the shared view. The caller releases it outside the lock. */
 static struct read_view *drop_view(struct cached_file *file)
 {
 	struct read_view *view = file->view;
@@ -236,7 +232,7 @@ void page_cache_release(struct page_cache *cache, uint64_t ino, int flags)
 	read_view_put(cache->files, stat_view);
 }
 
-/* The record of a file that has a read-only handle; else NULL. */
+/* Returns the file's record if it has a read-only handle, otherwise NULL. */
 static struct cached_file *find_with_reader(struct page_cache *cache,
 					    uint64_t ino) REQUIRES(cache->lock)
 {
@@ -252,7 +248,7 @@ void page_cache_getattr_begin(struct page_cache *cache, uint64_t ino)
 	mutex_lock(&cache->lock);
 	file = find_with_reader(cache, ino);
 	if (file != NULL) {
-		/* In use until the answer, which may never come. */
+		/* Delay invalidation until the reply, or the limit. */
 		file->used_ms = clock_ms() + PAGE_CACHE_DELAY_MAX_MS -
 				PAGE_CACHE_QUIET_MS;
 	}
@@ -281,9 +277,10 @@ void page_cache_getattr_end(struct page_cache *cache, uint64_t ino,
 	read_view_put(cache->files, stat_view);
 }
 
-struct read_view *page_cache_uncut_view(struct page_cache *cache, uint64_t ino,
-					const struct read_view *newest,
-					uint64_t size, struct inode *out)
+struct read_view *page_cache_view_at_size(struct page_cache *cache,
+					  uint64_t ino,
+					  const struct read_view *newest,
+					  uint64_t size, struct inode *out)
 {
 	struct read_view *view = NULL;
 	const struct cached_file *file;
@@ -306,8 +303,8 @@ struct read_view *page_cache_uncut_view(struct page_cache *cache, uint64_t ino,
 	return NULL;
 }
 
-/* `unconfirmed`: invalidate even the pages that match the local state. */
-static void change_all(struct page_cache *cache, bool unconfirmed)
+/* Marks every file as changed. `unconfirmed` invalidates even current pages. */
+static void mark_all_changed(struct page_cache *cache, bool unconfirmed)
 	REQUIRES(cache->lock)
 {
 	struct cached_file *file;
@@ -332,7 +329,7 @@ void page_cache_changed(struct page_cache *cache,
 	}
 	mutex_lock(&cache->lock);
 	if (change == NULL) {
-		change_all(cache, false);
+		mark_all_changed(cache, false);
 	} else {
 		file = find(cache, change->ino);
 	}
@@ -347,7 +344,7 @@ void page_cache_set_contact(struct page_cache *cache, bool has_contact)
 {
 	mutex_lock(&cache->lock);
 	if (!has_contact && !cache->lost_contact) {
-		change_all(cache, true);
+		mark_all_changed(cache, true);
 	}
 	cache->lost_contact = !has_contact;
 	mutex_unlock(&cache->lock);
@@ -442,7 +439,7 @@ struct read_view *page_cache_read_view(struct page_cache *cache,
 				       const struct io_request *io)
 {
 	const struct cached_file *file;
-	struct read_view *uncut = NULL;
+	struct read_view *earlier = NULL;
 	struct read_view *view;
 	struct inode inode;
 	uint64_t size;
@@ -453,12 +450,12 @@ struct read_view *page_cache_read_view(struct page_cache *cache,
 	mutex_unlock(&cache->lock);
 	view = read_view_new(cache->files);
 	if (size > 0) {
-		uncut = page_cache_uncut_view(cache, io->base.ino, view, size,
-					      &inode);
+		earlier = page_cache_view_at_size(cache, io->base.ino, view,
+						  size, &inode);
 	}
-	if (uncut != NULL) {
+	if (earlier != NULL) {
 		read_view_put(cache->files, view);
-		view = uncut;
+		view = earlier;
 	}
 	return share_view(cache, io, view);
 }
@@ -552,7 +549,7 @@ static void refresh(struct page_cache *cache, struct cached_file *file)
 		store_last_byte(cache, file->ino, view, &inode);
 	}
 	if (inode.size > size && inode.size % PAGE_BYTES_MIN == 1) {
-		/* That byte is a whole page; any other page stays unread. */
+		/* That byte fills a page; other pages stay invalid. */
 		extend(&cached, (struct extent){inode.size, inode.written});
 	}
 	read_view_put(cache->files, view);
@@ -579,7 +576,7 @@ static void wake(struct work *waiters)
 	}
 }
 
-/* Takes the file out of the queue and serves it; unlocks meanwhile. */
+/* Dequeues and refreshes the file, and wakes its waiters. Unlocks meanwhile. */
 static void serve(struct page_cache *cache, struct cached_file *file)
 	REQUIRES(cache->lock)
 {

@@ -1,33 +1,5 @@
 /*
- * Keeps the kernel's page cache and cached size of open files current.
- *
- * read(2) and write(2) bypass the page cache (FOPEN_DIRECT_IO). Mappings use
- * it, and so do sendfile(2) and splice(2) since Linux 6.5: they send a READ
- * only for a missing page, and stop at the size that the kernel has cached.
- * The kernel drops a file's pages when the file is opened or a GETATTR shows a
- * change. For a descriptor that stays open, a thread of this module does it:
- *
- *   - after a change, or a snapshot install, has been applied;
- *   - when the node loses contact with the quorum;
- *   - before a granted lock is reported.
- *
- * One copy needs several READs. So that they return one version, they share a
- * read view, and invalidation waits until the file has had no page READ or
- * GETATTR for PAGE_CACHE_QUIET_MS, but no longer than PAGE_CACHE_DELAY_MAX_MS.
- *
- * Invalidation must not wait for this process. It sleeps uninterruptibly on
- * every page that is being read or written back. If the daemon is killed then,
- * the sleeping thread keeps /dev/fuse open, and nothing ever completes that
- * request. Three rules limit this to the time that one local read takes:
- *
- *   - a file that is open for writing may have dirty pages, and is left alone
- *     until its last writable handle is released;
- *   - invalidation never starts while a page READ of the file is in flight;
- *   - a page READ that arrives during an invalidation is answered from the
- *     local state, without waiting for the read barrier.
- *
- * Inode numbers are the kernel's. Thread: any, unless a prototype says
- * otherwise.
+ * Inode numbers are the kernel's. Thread: any.
  */
 #pragma once
 
@@ -56,7 +28,7 @@ struct page_cache {
 	struct cond cond;
 	struct cached_file *by_ino GUARDED_BY(lock); /* All open files. */
 	struct cached_file *queue GUARDED_BY(lock);  /* Work for the thread. */
-	uint64_t wake_ms GUARDED_BY(lock); /* When the thread looks at it. */
+	uint64_t wake_ms GUARDED_BY(lock); /* The thread's next wake-up time. */
 	bool lost_contact GUARDED_BY(lock);
 	bool running GUARDED_BY(lock);
 };
@@ -66,44 +38,45 @@ void page_cache_fini(struct page_cache *cache);
 
 /* Starts the thread. Errors: -EAGAIN. */
 int page_cache_start(struct page_cache *cache, struct fuse_session *session);
-/* Ends the thread, if it runs. READs must still be answered meanwhile. */
+/* Stops the thread, if it runs. READs must still be answered meanwhile. */
 void page_cache_stop(struct page_cache *cache);
 
 /*
- * OPEN or CREATE is about to be answered; RELEASE has arrived, or that answer
- * failed. `flags` are those of open(2).
+ * Register a handle before the reply to OPEN or CREATE, and unregister it at
+ * RELEASE or if that reply failed. `flags` are those of open(2).
  */
 void page_cache_open(struct page_cache *cache, uint64_t ino, int flags);
 void page_cache_release(struct page_cache *cache, uint64_t ino, int flags);
 
 /*
- * A GETATTR has arrived; it is about to be answered with `size`. A notification
- * in between would make the kernel discard that answer.
+ * Bracket a GETATTR whose reply has `size`. They delay notifications, because
+ * one in between would make the kernel discard that reply.
  */
 void page_cache_getattr_begin(struct page_cache *cache, uint64_t ino);
 void page_cache_getattr_end(struct page_cache *cache, uint64_t ino,
 			    uint64_t size);
 
 /*
- * The kernel cuts a read off at its cached `size`. If it was given that size
- * just now, and a longer value has replaced the file in `newest`, this returns
- * a view of the whole earlier value and fills *out. Otherwise it returns NULL.
+ * The kernel cuts a read off at its cached `size`. If it has just received that
+ * size, and a longer value has replaced the file in `newest`, returns a view of
+ * the whole earlier value and fills *out. Otherwise returns NULL.
  * Owns: read_view_put().
  */
-struct read_view *page_cache_uncut_view(struct page_cache *cache, uint64_t ino,
-					const struct read_view *newest,
-					uint64_t size, struct inode *out);
+struct read_view *page_cache_view_at_size(struct page_cache *cache,
+					  uint64_t ino,
+					  const struct read_view *newest,
+					  uint64_t size, struct inode *out);
 
 /* As store_config.changed_cb. Does not block. */
 void page_cache_changed(struct page_cache *cache,
 			const struct store_change *change);
 
-/* Whether this node can rely on receiving every change. */
+/* Sets whether this node can rely on receiving every change. */
 void page_cache_set_contact(struct page_cache *cache, bool has_contact);
 
 /*
- * Updates the cached pages and size of `ino` without delay. True: step(r, 0)
- * follows on a helper thread. False: there is nothing to wait for.
+ * Updates the cached pages and size of `ino` without delay. Returns true if
+ * step(r, 0) will follow on the work queue, false if they are up to date.
  */
 bool page_cache_sync(struct page_cache *cache, struct request *r, uint64_t ino,
 		     request_step step);

@@ -1,14 +1,10 @@
 /*
- * The tree of virtual files. Texts are made when a file is opened, from what
- * the node keeps in memory, and read from the handle: whoever reads slowly
- * reads one state.
+ * Maps the names and inode numbers of the control files to their contents.
+ * These are generated once, at open, so that a slow reader sees a single state.
+ * Inode numbers, relative to CONTROL_INO_MIN:
  *
- *   number - CONTROL_INO_MIN
- *   0..            files of the root, and .join
- *   MEMBERS_BEGIN  INOS_PER_MEMBER for each address: the directory, its files
- *
- * Failure modes: no memory.
- * Thread: any.
+ *   0              the entries of the root (enum control_file)
+ *   MEMBERS_BEGIN  INOS_PER_MEMBER for each member: its directory, its files
  */
 #include "fs/control/control.h"
 
@@ -17,7 +13,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "fs/control/health.h"
@@ -45,25 +40,28 @@ static const char *const control_names[CONTROL_N] = {
 	[CONTROL_HEALTH] = ".health",
 };
 
-/* In use, or reserved for later versions. Further files go under .ctl/. */
-static const char *const reserved_names[] = {
-	".status",   ".status.json", ".join",    ".leader",
-	".members",  ".error",       ".metrics", ".health",
-	".watch",    ".revision",    ".rev",     ".stale",
-	".snapshot", ".locks",       ".txn",     ".ctl",
+/* Reserved for later versions. Any further files go under .ctl/. */
+static const char *const future_names[] = {
+	".metrics",  ".watch", ".revision", ".rev", ".stale",
+	".snapshot", ".locks", ".txn",      ".ctl",
 };
+
+/* Returns the index of `name` in `names`, or -1. */
+static int index_of(const char *name, const char *const *names, size_t n)
+{
+	for (size_t i = 0; i < n; i++) {
+		if (strcmp(name, names[i]) == 0) {
+			return (int)i;
+		}
+	}
+	return -1;
+}
 
 bool control_is_reserved(uint64_t parent, const char *name)
 {
-	if (parent != STORE_ROOT_INO || name[0] != '.') {
-		return false;
-	}
-	for (size_t i = 0; i < ARRAY_SIZE(reserved_names); i++) {
-		if (strcmp(name, reserved_names[i]) == 0) {
-			return true;
-		}
-	}
-	return false;
+	return parent == STORE_ROOT_INO && name[0] == '.' &&
+	       (index_of(name, control_names, CONTROL_N) >= 0 ||
+		index_of(name, future_names, ARRAY_SIZE(future_names)) >= 0);
 }
 
 void control_init(struct control *control, struct last_errors *last_errors)
@@ -83,7 +81,7 @@ void control_fini(struct control *control)
 	mutex_fini(&control->lock);
 }
 
-/* ---- Numbers ---------------------------------------------------------- */
+/* ---- Inode numbers ---------------------------------------------------- */
 
 static uint64_t member_ino(struct control *control, const char *address)
 {
@@ -91,14 +89,15 @@ static uint64_t member_ino(struct control *control, const char *address)
 	unsigned n;
 
 	mutex_lock(&control->lock);
-	n = control->n < CONTROL_ADDRESSES ? control->n : CONTROL_ADDRESSES;
+	n = control->assigned_n < CONTROL_ADDRESSES ? control->assigned_n
+						    : CONTROL_ADDRESSES;
 	for (slot = 0; slot < n; slot++) {
 		if (strcmp(control->addresses[slot], address) == 0) {
 			break;
 		}
 	}
 	if (slot == n) {
-		slot = control->n++ % CONTROL_ADDRESSES;
+		slot = control->assigned_n++ % CONTROL_ADDRESSES;
 		(void)snprintf(control->addresses[slot],
 			       sizeof(control->addresses[slot]), "%s", address);
 	}
@@ -107,10 +106,9 @@ static uint64_t member_ino(struct control *control, const char *address)
 	       (uint64_t)slot * INOS_PER_MEMBER;
 }
 
-/* What the number stands for: a member, and which file of its (-1: none). */
 struct member_file {
 	struct node_member member;
-	int field;
+	int field; /* An enum status_field, or -1 for the directory itself. */
 };
 
 static int find_address(struct control *control, const char *address,
@@ -118,9 +116,8 @@ static int find_address(struct control *control, const char *address,
 {
 	struct node_member members[NODE_MEMBERS_MAX];
 	unsigned n = node_members(control->node, members);
-	unsigned i;
 
-	for (i = 0; i < n; i++) {
+	for (unsigned i = 0; i < n; i++) {
 		if (strcmp(members[i].address, address) == 0) {
 			*out = members[i];
 			return 0;
@@ -159,49 +156,31 @@ bool control_is_leader(uint64_t ino)
 	return ino == CONTROL_INO_MIN + CONTROL_LEADER;
 }
 
-static uint64_t find_field(uint64_t dir, const char *name)
-{
-	unsigned i;
-
-	for (i = 0; i < STATUS_FIELDS; i++) {
-		if (strcmp(name, status_field_names[i]) == 0) {
-			return dir + 1 + i;
-		}
-	}
-	return 0;
-}
-
 uint64_t control_find(struct control *control, uint64_t parent,
 		      const char *name)
 {
 	struct node_member member;
 	struct member_file file;
+	int i = -1;
 
 	if (control_is_join(parent)) {
 		return find_address(control, name, &member) == 0
 			       ? member_ino(control, name)
 			       : 0;
 	}
-	if (parent >= CONTROL_INO_MIN) {
-		return find_member_file(control, parent, &file) == 0 &&
-				       file.field < 0
-			       ? find_field(parent, name)
-			       : 0;
+	if (parent == STORE_ROOT_INO && name[0] == '.') {
+		i = index_of(name, control_names, CONTROL_N);
+		return i < 0 ? 0 : CONTROL_INO_MIN + (unsigned)i;
 	}
-	if (parent != STORE_ROOT_INO || name[0] != '.') {
-		return 0;
+	if (find_member_file(control, parent, &file) == 0 && file.field < 0) {
+		i = index_of(name, status_field_names, STATUS_FIELDS);
 	}
-	for (unsigned i = 0; i < CONTROL_N; i++) {
-		if (strcmp(name, control_names[i]) == 0) {
-			return CONTROL_INO_MIN + i;
-		}
-	}
-	return 0;
+	return i < 0 ? 0 : parent + 1 + (unsigned)i;
 }
 
 /* ---- Attributes ------------------------------------------------------- */
 
-/* Whoever runs the daemon may change its members; so may root, as ever. */
+/* The daemon's user owns the files, so only that user and root can write. */
 static void fill_attributes(uint64_t ino, uint32_t mode, struct inode *out)
 {
 	int64_t now_ns = clock_realtime_ns();
@@ -242,8 +221,8 @@ int control_getattr(struct control *control, uint64_t ino, struct inode *out)
 	return 0;
 }
 
-void control_member(struct control *control, const char *address,
-		    struct inode *out)
+void control_member_getattr(struct control *control, const char *address,
+			    struct inode *out)
 {
 	fill_attributes(member_ino(control, address), S_IFDIR | 0555, out);
 }

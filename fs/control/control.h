@@ -1,14 +1,12 @@
 /*
- * Virtual files in the root: what the node says about itself, and the members
- * as directories.
+ * The control files: virtual files in the root of the mount that show the
+ * node's state and its cluster's members.
  *
  *   .status .status.json .members .leader .error .health
  *   .join/HOST:PORT/{id,role,state,match,last_contact}
  *
- * They are found by name and not listed in the root, have size 0 like the files
- * of /proc, and never wait for the cluster. Their numbers begin at
- * CONTROL_INO_MIN.
- *
+ * They can be looked up but are not listed in the root. They have size 0, like
+ * the files in /proc, and never wait for the cluster.
  * Thread: any.
  */
 #pragma once
@@ -27,20 +25,20 @@
 struct last_errors;
 
 enum {
-	/* Members have numbers as long as so many came after them. */
+	/* Member addresses that keep their inode numbers at one time. */
 	CONTROL_ADDRESSES = 64,
 	CONTROL_NAMES_MAX = NODE_MEMBERS_MAX,
 };
 
-/* Which number a member's directory has: by its address. */
 struct control {
 	/* Constant once attached. */
 	struct node *node;
 	struct last_errors *last_errors;
 
 	struct mutex lock;
+	/* A ring. An address's slot determines its member's inode numbers. */
 	char addresses[CONTROL_ADDRESSES][NODE_ADDRESS_MAX] GUARDED_BY(lock);
-	unsigned n GUARDED_BY(lock); /* Ever given. */
+	unsigned assigned_n GUARDED_BY(lock); /* Slots assigned so far. */
 };
 
 void control_init(struct control *control, struct last_errors *last_errors);
@@ -49,10 +47,10 @@ void control_fini(struct control *control);
 /* Sets the node that the files describe. Must precede the first lookup. */
 void control_attach(struct control *control, struct node *node);
 
-/* True for names that users cannot make, whether there is a file or not. */
+/* Returns true if a present or future control file has this name. */
 bool control_is_reserved(uint64_t parent, const char *name);
 
-/* The number of the virtual file, or 0. */
+/* Returns the inode number of a control file, or 0 if there is none. */
 uint64_t control_find(struct control *control, uint64_t parent,
 		      const char *name);
 
@@ -60,31 +58,27 @@ uint64_t control_find(struct control *control, uint64_t parent,
 int control_getattr(struct control *control, uint64_t ino, struct inode *out);
 
 /*
- * The contents at this moment, as this user sees them. Errors: -ENOENT,
- * -EISDIR, -ENOMEM. Owns: the caller frees *text.
+ * Returns the file's current contents, as the user `uid` sees them.
+ * Errors: -ENOENT, -EISDIR, -ENOMEM. Owns: the caller frees *text.
  */
 int control_read(struct control *control, uint64_t ino, uid_t uid, char **text,
 		 size_t *len);
 
-/* A name in a virtual directory. */
+/* An entry of a control directory. */
 struct control_name {
 	uint64_t ino;
 	uint32_t type; /* S_IFDIR or S_IFREG. */
 	char name[NODE_ADDRESS_MAX];
 };
 
-/*
- * What is in a virtual directory; returns how many. Errors: -ENOENT, -ENOTDIR.
- */
+/* Lists a directory and returns the count. Errors: -ENOENT, -ENOTDIR. */
 int control_list(struct control *control, uint64_t ino,
 		 struct control_name out[CONTROL_NAMES_MAX]);
 
-/* The directory of members: mkdir adds one, rmdir removes one. */
+/* mkdir and rmdir in .join change the members; .leader transfers leadership. */
 bool control_is_join(uint64_t ino);
-
-/* The directory of the member with this address, which may be new. */
-void control_member(struct control *control, const char *address,
-		    struct inode *out);
-
-/* The file that leadership is handed over by. */
 bool control_is_leader(uint64_t ino);
+
+/* Returns the attributes of a member's directory, even before it has joined. */
+void control_member_getattr(struct control *control, const char *address,
+			    struct inode *out);

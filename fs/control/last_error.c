@@ -1,9 +1,6 @@
 /*
- * Reasons in words. The line is made when the call is refused: a moment later
- * the leader may be back.
- *
- * Failure modes: no memory: the refusal before this one stays.
- * Thread: any.
+ * Builds the lines of .error. A line is formatted when the call fails, not when
+ * it is read, because the cause may be gone a moment later.
  */
 #include "fs/control/last_error.h"
 
@@ -16,6 +13,7 @@
 
 #include "cluster/node/node.h"
 #include "fs/control/control.h"
+#include "store/base/check.h"
 
 enum { PATH_TEXT_MAX = 4096 };
 
@@ -43,7 +41,7 @@ static const char *const verb_names[VERB_N] = {
 	[VERB_LINK] = "link",
 	[VERB_JOIN] = "join",
 	[VERB_LEAVE] = "leave",
-	[VERB_TRANSFER] = "hand over to",
+	[VERB_TRANSFER] = "transfer leadership to",
 	[VERB_LOCK] = "lock",
 };
 
@@ -76,7 +74,7 @@ void last_error_note_name(struct last_errors *last_errors, uint64_t ino,
 	mutex_unlock(&last_errors->lock);
 }
 
-/* What a terminal would obey is shown as in /proc/mounts: \012. */
+/* Escapes control characters and backslashes as /proc/mounts does: \012. */
 static void put_name(FILE *f, const char *name)
 {
 	for (const char *at = name; *at != '\0'; at++) {
@@ -90,7 +88,7 @@ static void put_name(FILE *f, const char *name)
 	}
 }
 
-/* The way from the root down to `ino`, as far as it is known. */
+/* Writes the path of `ino`, as far as it is known. */
 static void put_directory(FILE *f, const struct last_errors *last_errors,
 			  uint64_t ino) REQUIRES(last_errors->lock)
 {
@@ -115,7 +113,7 @@ static void put_path(FILE *f, struct last_errors *last_errors,
 		     const struct failed_call *call)
 {
 	if (call->verb == VERB_TRANSFER && call->name != NULL) {
-		put_name(f, call->name); /* A member, and no file. */
+		put_name(f, call->name); /* A member, not a file. */
 		return;
 	}
 	mutex_lock(&last_errors->lock);
@@ -129,7 +127,7 @@ static void put_path(FILE *f, struct last_errors *last_errors,
 	}
 }
 
-/* NULL: no memory. */
+/* Returns the call's path, or NULL if memory is short. */
 static char *path_of(struct last_errors *last_errors,
 		     const struct failed_call *call)
 {
@@ -153,7 +151,51 @@ static char *path_of(struct last_errors *last_errors,
 
 /* ---- Reasons ---------------------------------------------------------- */
 
-/* strerror(), as it reads in the middle of a sentence. */
+#define ANY_VERB VERB_N
+#define LOST_FILE_OR_LOCKS                                                     \
+	"the file no longer exists, or this node was disconnected for longer " \
+	"than --session-timeout and has lost its locks"
+#define NO_SUCH_VOTER                                                          \
+	"no voter has this name, or several members have it; use the address"
+
+/* The reasons that do not depend on the node's state. The first match wins. */
+static const struct {
+	int status;
+	enum verb verb;
+	const char *text;
+} fixed_reasons[] = {
+	{-ENOSPC, VERB_SETXATTR,
+	 "not applied: the file has too many extended attributes, "
+	 "--quota-bytes is reached, or other members' disks are full"},
+	{-ENOSPC, ANY_VERB,
+	 "not applied: --quota-bytes or --max-inodes is reached, or other "
+	 "members' disks are full"},
+	{-EFBIG, ANY_VERB,
+	 "not applied: the file would be larger than --max-value-bytes"},
+	{-ESTALE, VERB_WRITE,
+	 LOST_FILE_OR_LOCKS ", or the first write after O_TRUNC used the "
+			    "file's old size as its offset"},
+	{-ESTALE, ANY_VERB, LOST_FILE_OR_LOCKS},
+	{-ENOLCK, ANY_VERB, "the limit on the number of locks is reached"},
+	{-EBUSY, VERB_LOCK,
+	 "another node has this SQLite database open in WAL mode, which works "
+	 "on one node at a time; use journal_mode=DELETE"},
+	{-EBUSY, ANY_VERB,
+	 "another membership change is in progress, or the remaining members "
+	 "would have no quorum"},
+	{-EINVAL, VERB_LEAVE, NO_SUCH_VOTER},
+	{-EINVAL, VERB_TRANSFER, NO_SUCH_VOTER},
+	{-EAGAIN, VERB_TRANSFER,
+	 "that member did not become leader: it is behind or unreachable"},
+	{-EAGAIN, VERB_JOIN, "that node is still starting; try again"},
+	{-ENOTEMPTY, VERB_JOIN,
+	 "that node belongs to another cluster, or was removed from this one"},
+	{-EMLINK, VERB_JOIN, "the cluster has 9 members, which is the maximum"},
+	{-EHOSTUNREACH, ANY_VERB, "there is no such host, or no route to it"},
+	{-EKEYREJECTED, ANY_VERB, "that node has a different cluster token"},
+};
+
+/* Writes strerror() with a lower-case initial. */
 static void put_error(FILE *f, int status)
 {
 	const char *text = strerror(-status);
@@ -167,7 +209,7 @@ static void put_voters(FILE *f, const struct node_status *status,
 {
 	const char *separator = ":";
 
-	(void)fprintf(f, "; reachable %u of %u voters",
+	(void)fprintf(f, "; %u of %u voters reachable",
 		      status->voters_reachable, status->voters);
 	for (unsigned i = 0; i < n; i++) {
 		const struct node_member *m = &members[i];
@@ -193,7 +235,7 @@ static void put_voters(FILE *f, const struct node_status *status,
 	}
 }
 
-/* Why the cluster did not do it. */
+/* Explains why the node could not serve the call. */
 static void put_unavailable(FILE *f, const struct node_status *status,
 			    const struct node_member *members, unsigned n)
 {
@@ -205,11 +247,13 @@ static void put_unavailable(FILE *f, const struct node_status *status,
 		(void)fputs("this node was removed from its cluster", f);
 		return;
 	case NODE_UPGRADE_REQUIRED:
-		(void)fputs("this node's program is too old for the log", f);
+		(void)fputs("this node's version is too old to apply the log; "
+			    "upgrade this node",
+			    f);
 		return;
 	case NODE_REPAIRING:
-		(void)fputs("this node's database is damaged, and comes from "
-			    "the others now",
+		(void)fputs("this node's database is corrupt and is being "
+			    "replaced with a copy from another member",
 			    f);
 		return;
 	case NODE_QUARANTINED:
@@ -225,164 +269,65 @@ static void put_unavailable(FILE *f, const struct node_status *status,
 		break;
 	}
 	if (status->has_quorum) {
-		(void)fprintf(f, "no majority answered within %.1fs",
+		(void)fprintf(f, "no quorum responded within %.1fs",
 			      status->request_timeout_ms / 1000.0);
 	} else if (status->leader_id == 0) {
-		(void)fprintf(f, "no leader since %.1fs",
+		(void)fprintf(f, "no leader for %.1fs",
 			      (double)status->no_quorum_ms / 1000.0);
 	} else {
-		(void)fprintf(f, "the leader has no quorum since %.1fs",
+		(void)fprintf(f, "the leader has had no quorum for %.1fs",
 			      (double)status->no_quorum_ms / 1000.0);
 	}
 	put_voters(f, status, members, n);
 }
 
-static const char *no_space(const struct failed_call *call,
-			    const struct node_status *status)
+static void put_fixed_reason(FILE *f, const struct failed_call *call)
 {
-	if (status->disk_full) {
-		return "not applied: this node's disk is full";
+	for (size_t i = 0; i < ARRAY_SIZE(fixed_reasons); i++) {
+		if (fixed_reasons[i].status == call->status &&
+		    (fixed_reasons[i].verb == call->verb ||
+		     fixed_reasons[i].verb == ANY_VERB)) {
+			(void)fputs(fixed_reasons[i].text, f);
+			return;
+		}
 	}
-	if (call->verb == VERB_SETXATTR) {
-		return "not applied: the file has too many attributes, "
-		       "--quota-bytes is reached, or members' disks are full";
-	}
-	return "not applied: --quota-bytes or --max-inodes is reached, or "
-	       "members' disks are full";
-}
-
-static void put_invalid(FILE *f, enum verb verb)
-{
-	if (verb == VERB_LEAVE || verb == VERB_TRANSFER) {
-		(void)fputs("no voter has this name, or more than one has it: "
-			    "its address says which is meant",
-			    f);
-	} else {
-		put_error(f, -EINVAL);
-	}
-}
-
-static void put_try_again(FILE *f, enum verb verb)
-{
-	if (verb == VERB_TRANSFER) {
-		(void)fputs("it did not take over: it lags, or is away", f);
-	} else if (verb == VERB_JOIN) {
-		(void)fputs("that node has only begun to start: try again", f);
-	} else {
-		put_error(f, -EAGAIN);
-	}
-}
-
-static void put_not_permitted(FILE *f, const struct failed_call *call)
-{
-	if (call->name != NULL && control_is_reserved(call->ino, call->name)) {
-		(void)fputs("not applied: this name is reserved for control "
-			    "files in the root of the mount",
-			    f);
-	} else if (call->ino >= CONTROL_INO_MIN) {
-		(void)fputs("not applied: control files cannot be changed", f);
-	} else {
-		put_error(f, -EPERM);
-	}
-}
-
-static void put_timed_out(FILE *f, const struct failed_call *call,
-			  const struct node_status *status,
-			  const struct node_member *members, unsigned n)
-{
-	if (call->verb == VERB_JOIN && status->has_quorum) {
-		(void)fputs("that node does not answer, or does not catch up",
-			    f);
-		return;
-	}
-	(void)fputs(call->verb >= VERB_CHANGE ? "outcome unknown: "
-					      : "freshness not proved: ",
-		    f);
-	put_unavailable(f, status, members, n);
-}
-
-static void put_stale(FILE *f, const struct failed_call *call)
-{
-	(void)fputs("the file is gone, or this node was cut off for longer "
-		    "than --session-timeout and has lost its locks",
-		    f);
-	if (call->verb == VERB_WRITE) {
-		(void)fputs(", or the first write after O_TRUNC was at the old "
-			    "size of the file",
-			    f);
-	}
+	put_error(f, call->status);
 }
 
 static void put_reason(FILE *f, const struct failed_call *call,
 		       const struct node_status *status,
 		       const struct node_member *members, unsigned n)
 {
-	switch (call->status) {
-	case -EROFS:
+	int rv = call->status;
+
+	if (rv == -EROFS) {
 		(void)fputs("not applied: ", f);
 		put_unavailable(f, status, members, n);
-		break;
-	case -ETIMEDOUT:
-		put_timed_out(f, call, status, members, n);
-		break;
-	case -ENOSPC:
-		(void)fputs(no_space(call, status), f);
-		break;
-	case -EFBIG:
-		(void)fputs("not applied: larger than --max-value-bytes", f);
-		break;
-	case -EIO:
-	case -EBADMSG:
+	} else if (rv == -ETIMEDOUT && call->verb == VERB_JOIN &&
+		   status->has_quorum) {
+		(void)fputs("that node did not respond or did not catch up", f);
+	} else if (rv == -ETIMEDOUT) {
+		(void)fputs(call->verb >= VERB_CHANGE
+				    ? "outcome unknown: "
+				    : "freshness not proved: ",
+			    f);
+		put_unavailable(f, status, members, n);
+	} else if (rv == -ENOSPC && status->disk_full) {
+		(void)fputs("not applied: this node's disk is full", f);
+	} else if (rv == -EIO || rv == -EBADMSG) {
 		(void)fprintf(f, "local storage: %s",
-			      status->reason[0] != '\0' ? status->reason
-							: "damaged");
-		break;
-	case -ENOTEMPTY:
-		(void)fputs(call->verb == VERB_JOIN
-				    ? "that node is of another cluster"
-				    : "directory not empty",
+			      status->reason[0] != '\0'
+				      ? status->reason
+				      : "I/O error or corrupt data");
+	} else if (rv == -EPERM && call->name != NULL &&
+		   control_is_reserved(call->ino, call->name)) {
+		(void)fputs("not applied: this name is reserved for control "
+			    "files in the root of the mount",
 			    f);
-		break;
-	case -EBUSY:
-		(void)fputs(call->verb == VERB_LOCK
-				    ? "another node has this SQLite database "
-				      "open in WAL mode, which works on one "
-				      "node at a time; use journal_mode=DELETE"
-				    : "the members are being changed, or the "
-				      "quorum would be lost",
-			    f);
-		break;
-	case -EINVAL:
-		put_invalid(f, call->verb);
-		break;
-	case -EAGAIN:
-		put_try_again(f, call->verb);
-		break;
-	case -EPERM:
-		put_not_permitted(f, call);
-		break;
-	case -EMLINK:
-		(void)fputs(call->verb == VERB_JOIN
-				    ? "the cluster has 9 members, which is the "
-				      "most there may be"
-				    : "too many links",
-			    f);
-		break;
-	case -ESTALE:
-		put_stale(f, call);
-		break;
-	case -ENOLCK:
-		(void)fputs("too many locks", f);
-		break;
-	case -EHOSTUNREACH:
-		(void)fputs("there is no such host, or no route to it", f);
-		break;
-	case -EKEYREJECTED:
-		(void)fputs("that node has another cluster token", f);
-		break;
-	default:
-		put_error(f, call->status);
-		break;
+	} else if (rv == -EPERM && call->ino >= CONTROL_INO_MIN) {
+		(void)fputs("not applied: control files cannot be changed", f);
+	} else {
+		put_fixed_reason(f, call);
 	}
 }
 
@@ -421,7 +366,7 @@ static bool is_reportable(int status)
 	       status != -EOPNOTSUPP && status != -ENOSYS;
 }
 
-/* The user's slot, or the one that is longest unused. */
+/* Returns the user's slot, or else a free one or the oldest. */
 static struct last_error *slot_of(struct last_errors *last_errors, uid_t uid)
 	REQUIRES(last_errors->lock)
 {
@@ -474,17 +419,12 @@ void last_error_record(struct last_errors *last_errors, struct node *node,
 
 char *last_error_text(struct last_errors *last_errors, uid_t uid)
 {
-	const char *found = "";
+	const struct last_error *slot;
 	char *text;
 
 	mutex_lock(&last_errors->lock);
-	for (unsigned i = 0; i < LAST_ERROR_USERS_MAX; i++) {
-		if (last_errors->users[i].order != 0 &&
-		    last_errors->users[i].uid == uid) {
-			found = last_errors->users[i].text;
-		}
-	}
-	text = strdup(found);
+	slot = slot_of(last_errors, uid);
+	text = strdup(slot->order != 0 && slot->uid == uid ? slot->text : "");
 	mutex_unlock(&last_errors->lock);
 	return text;
 }

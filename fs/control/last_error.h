@@ -1,13 +1,11 @@
 /*
- * Why a call was refused: what .error tells each user about his last refusal.
+ * The .error control file: one line that explains each user's last failed call.
  *
- *   2026-11-23T03:31:07Z write /app.conf: not applied: no leader since 8.2s;
- *   reachable 1 of 3 voters: n1 ok, n2 no route to host, n3 not connected
+ *   2026-11-23T03:31:07Z write /app.conf: not applied: no leader for 8.2s;
+ *   1 of 3 voters reachable: n1 ok, n2 no route to host, n3 not connected
  *
- * The kernel asks by numbers, people think in paths: so the names that it
- * looked up last are remembered. A path that is not known any more is shown as
- * far as it is.
- *
+ * FUSE requests carry inode numbers, so recently looked-up names are cached to
+ * reconstruct the path. Its unknown part is shown as "/...".
  * Thread: any.
  */
 #pragma once
@@ -23,8 +21,7 @@ struct node_member;
 struct node_status;
 
 enum {
-	LAST_ERROR_USERS_MAX =
-		64, /* Who was refused longest ago is forgotten. */
+	LAST_ERROR_USERS_MAX = 64, /* Beyond this, the oldest is evicted. */
 	LAST_ERROR_NAMES = 256,
 	LAST_ERROR_DEPTH_MAX = 64,
 };
@@ -37,7 +34,7 @@ struct last_error_name {
 
 struct last_error {
 	uid_t uid;
-	uint64_t order; /* Counts up; 0: unused. */
+	uint64_t order; /* Higher is newer; 0: unused. */
 	char *text;
 };
 
@@ -51,11 +48,11 @@ struct last_errors {
 void last_error_init(struct last_errors *last_errors);
 void last_error_fini(struct last_errors *last_errors);
 
-/* The kernel was told that this is the inode's name. */
+/* Caches the name under which the kernel knows an inode. */
 void last_error_note_name(struct last_errors *last_errors, uint64_t ino,
 			  uint64_t parent, const char *name);
 
-/* What the user did. */
+/* The operation that failed. */
 enum verb {
 	VERB_LOOKUP,
 	VERB_STAT,
@@ -64,10 +61,10 @@ enum verb {
 	VERB_LIST,
 	VERB_GETXATTR,
 	VERB_LISTXATTR,
-	VERB_CHANGE, /* Of any kind: from here on, something would change. */
+	VERB_CHANGE, /* Any modification. All later verbs are modifications. */
 	VERB_CREATE,
 	VERB_WRITE,
-	VERB_CLOSE, /* What was truncated and not written. */
+	VERB_CLOSE, /* Commits a deferred create or truncate. */
 	VERB_SETATTR,
 	VERB_SETXATTR,
 	VERB_REMOVEXATTR,
@@ -85,28 +82,28 @@ enum verb {
 	VERB_N,
 };
 
-/* What was refused. Of VERB_TRANSFER the name is a member's. */
 struct failed_call {
 	enum verb verb;
 	uid_t uid;
-	uint64_t ino;     /* Of the file, or of the directory of... */
-	const char *name; /* ...this name; NULL: of the file. */
+	uint64_t ino;     /* The file, or the directory that contains `name`. */
+	const char *name; /* Or NULL. For VERB_TRANSFER, a member. */
 	int status;       /* Negative errno. */
 };
 
 /*
- * Remembers it, with the reason as it is now. What is an answer and no refusal
- * (-ENOENT, -EINTR...) is left out.
+ * Records the failure, explained by the node's current state. Ignores routine
+ * results such as -ENOENT and -EINTR. Keeps the old line if memory is short.
  */
 void last_error_record(struct last_errors *last_errors, struct node *node,
 		       const struct failed_call *call);
 
-/* The user's last refusal, a line; "" there was none. Owns: the caller. */
+/*
+ * Returns the user's line, or "" if there is none. Owns: the caller frees it.
+ */
 char *last_error_text(struct last_errors *last_errors, uid_t uid);
 
 /*
- * The line, given what the node says of itself. NULL: no memory. Owns: the
- * caller.
+ * Formats a line. Returns NULL if memory is short. Owns: the caller frees it.
  */
 char *last_error_format(const char *path, const struct failed_call *call,
 			const struct node_status *status,

@@ -1,14 +1,6 @@
 /*
- * See init_flags.h.
- *
- *   FUSE worker  init_flags_inspect()  recognises INIT
- *   FUSE worker  (libfuse)             builds the reply
- *   any          init_flags_amend()    recognises and amends that reply
- *
- * Failure modes: none; a feature that the kernel does not offer is not
- * requested.
- *
- * Thread: any.
+ * Recognises the INIT request and its reply in the raw message stream, and
+ * requests only those features that the kernel offered. Thread: any.
  */
 #include "fs/mount/init_flags.h"
 
@@ -17,14 +9,8 @@
 
 #include <linux/fuse.h>
 
-/* Bits of a later linux/fuse.h, as they lie in flags2. */
+/* From a newer linux/fuse.h, as a bit of flags2. */
 #define DIRECT_IO_ALLOW_MMAP (1U << (36 - 32))
-
-static bool offers_mapping(const struct fuse_init_in *in)
-{
-	return (in->flags & FUSE_INIT_EXT) != 0 &&
-	       (in->flags2 & DIRECT_IO_ALLOW_MMAP) != 0;
-}
 
 void init_flags_inspect(struct init_flags *flags, const void *bytes, size_t len)
 {
@@ -42,7 +28,9 @@ void init_flags_inspect(struct init_flags *flags, const void *bytes, size_t len)
 	len -= sizeof(header);
 	memcpy(&in, (const char *)bytes + sizeof(header),
 	       len < sizeof(in) ? len : sizeof(in));
-	atomic_store(&flags->allow_mmap, offers_mapping(&in));
+	atomic_store(&flags->allow_mmap,
+		     (in.flags & FUSE_INIT_EXT) != 0 &&
+			     (in.flags2 & DIRECT_IO_ALLOW_MMAP) != 0);
 	atomic_store(&flags->parallel_dirops,
 		     (in.flags & FUSE_PARALLEL_DIROPS) != 0);
 	atomic_store(&flags->init_unique, header.unique);
@@ -74,6 +62,6 @@ void init_flags_amend(struct init_flags *flags, struct iovec *iov, int n)
 		out.max_pages++;
 	}
 	memcpy(iov[1].iov_base, &out, sizeof(out));
-	/* Numbers are used again. */
+	/* The kernel may reuse the ID. */
 	atomic_store(&flags->init_unique, 0);
 }

@@ -1,33 +1,26 @@
 /*
- * What goes between libfuse and the kernel, where libfuse 3.14 cannot say what
- * we have to.
+ * Amends libfuse's reply to INIT with settings that libfuse 3.14 cannot
+ * express:
  *
- * At INIT the kernel offers what it can do and the daemon chooses. libfuse
- * knows no FUSE_DIRECT_IO_ALLOW_MMAP, without which a file that is opened past
- * the page cache, as all of ours are, cannot be mapped shared. So requests and
- * answers pass through here, and the one answer is amended.
- *
- * libfuse does not pass FUSE_PARALLEL_DIROPS on either. Without it one LOOKUP
- * that waits for the quorum blocks all others in its directory,
- * uninterruptibly.
- *
- * libfuse derives max_pages from max_write, but a buffer that is not aligned
- * spans one page more. The kernel grants that page up to its own limit, which
- * is 256 pages unless fs.fuse.max_pages_limit raises it.
+ * - FUSE_DIRECT_IO_ALLOW_MMAP. All our files use direct I/O, and could not be
+ *   mapped with MAP_SHARED otherwise.
+ * - FUSE_PARALLEL_DIROPS. Otherwise one LOOKUP that waits for the quorum blocks
+ *   all others in its directory, uninterruptibly.
+ * - One more page in max_pages than max_write needs, for an unaligned buffer.
+ *   The kernel grants it up to fs.fuse.max_pages_limit, by default 256 pages.
  */
 #pragma once
 
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
-
 #include <sys/uio.h>
 
 struct init_flags {
-	_Atomic uint64_t
-		init_unique;    /* Number of the INIT request; 0: none yet. */
-	atomic_bool allow_mmap; /* The kernel can map what is opened so. */
-	atomic_bool parallel_dirops; /* The kernel offers it. */
+	_Atomic uint64_t init_unique; /* The unanswered INIT's ID, or 0. */
+	/* The features that the kernel offered. */
+	atomic_bool allow_mmap;
+	atomic_bool parallel_dirops;
 };
 
 /* Inspects each message from the kernel, and records what INIT offers. */

@@ -1,20 +1,10 @@
 /*
- * The mount: the operation table, the session, its workers.
+ * Runs the FUSE session. Worker threads receive requests and call the handlers,
+ * which never block on the cluster.
  *
- *   mount_start()  replaces a dead mount, mounts, starts the workers, waits
- *                  until the kernel's INIT is answered
- *   worker_main()  receive a request, process it; nothing in it waits for
- *                  the cluster
- *   mount_stop()   detach, let what is under way be answered, end the workers
- *
- * A detached mount lives on while programs hold files open in it; its workers
- * then sleep in read(2) for ever. So they are cancelled, which they allow only
- * there.
- *
- * Failure modes: the mount point is missing, in use, or not allowed; the mount
- * is ended from outside (unmounted_cb).
- * Thread: any but the workers, one at a time, for all exported functions but
- * those that are struct node_config's callbacks.
+ * A lazily unmounted file system lives on while programs have files open in it,
+ * and its workers would sleep in read(2) for ever. mount_stop() therefore
+ * cancels them. They allow cancellation only while they receive.
  */
 #include "fs/mount/mount.h"
 
@@ -24,7 +14,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "fs/mount/init_flags.h"
@@ -53,12 +42,95 @@ struct mount {
 
 	struct mutex lock;
 	struct cond cond;
-	bool initialised GUARDED_BY(lock); /* The kernel's INIT was answered. */
+	bool initialised GUARDED_BY(lock); /* INIT has arrived. */
 	bool unmounting GUARDED_BY(lock);
 	unsigned running GUARDED_BY(lock); /* Workers that have not ended. */
 };
 
-static void fs_op_init(void *userdata, struct fuse_conn_info *conn);
+/* The session's userdata is fs.requests: see struct requests. */
+static struct mount *mount_of(void *userdata)
+{
+	return CONTAINER_OF(userdata, struct mount, fs.requests);
+}
+
+static bool is_idle(struct mount *mount)
+{
+	return atomic_load(&mount->fs.requests.in_flight) == 0;
+}
+
+struct mount *mount_new(const struct options *options,
+			const struct logger *logger)
+{
+	struct mount *mount = check_calloc(1, sizeof(*mount));
+
+	fs_init(&mount->fs, options, logger);
+	mutex_init(&mount->lock);
+	cond_init(&mount->cond);
+	return mount;
+}
+
+void mount_free(struct mount *mount)
+{
+	if (mount == NULL) {
+		return;
+	}
+	if (!is_idle(mount) || mount->fs.requests.workqueue.threads_n > 0) {
+		return; /* Unfinished requests still use it, so leak it. */
+	}
+	cond_fini(&mount->cond);
+	mutex_fini(&mount->lock);
+	fs_fini(&mount->fs);
+	free(mount);
+}
+
+bool mount_is_open(struct mount *mount, uint64_t ino)
+{
+	return files_are_open(&mount->fs.files, ino);
+}
+
+void mount_granted(struct mount *mount, uint64_t session, uint64_t seq)
+{
+	waiters_granted(&mount->fs.waiters, session, seq);
+}
+
+void mount_changed(struct mount *mount, const struct store_change *change)
+{
+	fs_note_change(&mount->fs, change);
+}
+
+void mount_on_unmounted(struct mount *mount, void (*cb)(void *ctx), void *ctx)
+{
+	mount->unmounted_cb = cb;
+	mount->unmounted_ctx = ctx;
+}
+
+static void fs_op_init(void *userdata, struct fuse_conn_info *conn)
+{
+	struct mount *mount = mount_of(userdata);
+
+	conn->max_background = MOUNT_BACKGROUND_MAX;
+	conn->max_write = COMMAND_DATA_MAX;
+	conn->want |= conn->capable &
+		      (FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_EXPORT_SUPPORT);
+	/*
+	 * READDIRPLUS is not implemented: its attributes could not be cached.
+	 * The kernel clears set-user-ID bits at chown and truncate.
+	 */
+	conn->want &=
+		~(unsigned)(FUSE_CAP_HANDLE_KILLPRIV |
+			    FUSE_CAP_WRITEBACK_CACHE | FUSE_CAP_SPLICE_READ);
+	if (!invalidate_set_protocol(&mount->fs.invalidator,
+				     conn->proto_minor) &&
+	    mount->fs.options->cache_s > 0) {
+		logger_event(&mount->fs.logger, LOGGER_WARNING,
+			     "cache-of-names",
+			     "result=\"the kernel is too old to cache names\"");
+	}
+	mutex_lock(&mount->lock);
+	mount->initialised = true;
+	mutex_unlock(&mount->lock);
+	cond_broadcast(&mount->cond);
+}
 
 static const struct fuse_lowlevel_ops fs_ops = {
 	.init = fs_op_init,
@@ -98,94 +170,6 @@ static const struct fuse_lowlevel_ops fs_ops = {
 	.removexattr = fs_op_removexattr,
 };
 
-/* ---- Life ----------------------------------------------------------- */
-
-/* The session's userdata is fs.requests: see struct requests. */
-static struct mount *mount_of(void *userdata)
-{
-	return CONTAINER_OF(userdata, struct mount, fs.requests);
-}
-
-static bool is_idle(struct mount *mount)
-{
-	return atomic_load(&mount->fs.requests.in_flight) == 0;
-}
-
-struct mount *mount_new(const struct options *options,
-			const struct logger *logger)
-{
-	struct mount *mount = check_calloc(1, sizeof(*mount));
-
-	fs_init(&mount->fs, options, logger);
-	mutex_init(&mount->lock);
-	cond_init(&mount->cond);
-	return mount;
-}
-
-void mount_free(struct mount *mount)
-{
-	if (mount == NULL) {
-		return;
-	}
-	if (!is_idle(mount) || mount->fs.requests.workqueue.threads_n > 0) {
-		return; /* The node was late to answer some, or never does. */
-	}
-	cond_fini(&mount->cond);
-	mutex_fini(&mount->lock);
-	fs_fini(&mount->fs);
-	free(mount);
-}
-
-bool mount_is_open(struct mount *mount, uint64_t ino)
-{
-	return files_are_open(&mount->fs.files, ino);
-}
-
-void mount_granted(struct mount *mount, uint64_t session, uint64_t seq)
-{
-	waiters_granted(&mount->fs.waiters, session, seq);
-}
-
-void mount_changed(struct mount *mount, const struct store_change *change)
-{
-	fs_note_change(&mount->fs, change);
-}
-
-void mount_on_unmounted(struct mount *mount, void (*cb)(void *ctx), void *ctx)
-{
-	mount->unmounted_cb = cb;
-	mount->unmounted_ctx = ctx;
-}
-
-static void fs_op_init(void *userdata, struct fuse_conn_info *conn)
-{
-	struct mount *mount = mount_of(userdata);
-
-	conn->max_background = MOUNT_BACKGROUND_MAX;
-	conn->max_write = COMMAND_DATA_MAX;
-	conn->want |= conn->capable &
-		      (FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_EXPORT_SUPPORT);
-	/*
-	 * There is no READDIRPLUS: with attributes that may not be kept it
-	 * would fetch them for nothing. Clearing set-user-ID bits at chown and
-	 * truncate is left to the kernel.
-	 */
-	conn->want &=
-		~(unsigned)(FUSE_CAP_HANDLE_KILLPRIV |
-			    FUSE_CAP_WRITEBACK_CACHE | FUSE_CAP_SPLICE_READ);
-	if (!invalidate_set_protocol(&mount->fs.invalidator,
-				     conn->proto_minor) &&
-	    mount->fs.options->cache_s > 0) {
-		logger_event(&mount->fs.logger, LOGGER_WARNING,
-			     "cache-of-names",
-			     "result=\"the kernel is too old\"");
-	}
-	mutex_lock(&mount->lock);
-	mount->initialised = true;
-	mutex_unlock(&mount->lock);
-	cond_broadcast(&mount->cond);
-}
-
 /* ---- Workers -------------------------------------------------------- */
 
 static void worker_exited(struct mount *mount)
@@ -209,23 +193,15 @@ static void free_buf(void *arg)
 	free(buf->mem);
 }
 
-/* -1: this was the last. */
-static int receive(struct mount *mount, struct fuse_buf *buf)
-{
-	int n;
-	int old;
-
-	(void)pthread_setcancelstate(PTHREAD_CANCEL_ENABLE, &old);
-	n = fuse_session_receive_buf(mount->session, buf);
-	(void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &old);
-	return n;
-}
-
 static void serve(struct mount *mount, struct fuse_buf *buf)
 {
 	while (!fuse_session_exited(mount->session)) {
-		int n = receive(mount, buf);
+		int old;
+		int n;
 
+		(void)pthread_setcancelstate(PTHREAD_CANCEL_ENABLE, &old);
+		n = fuse_session_receive_buf(mount->session, buf);
+		(void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &old);
 		if (n == -EINTR || n == -EAGAIN) {
 			continue;
 		}
@@ -269,14 +245,6 @@ static int start_workers(struct mount *mount)
 	return rv;
 }
 
-static void join_workers(struct mount *mount)
-{
-	while (mount->workers_n > 0) {
-		mount->workers_n--;
-		(void)pthread_join(mount->workers[mount->workers_n], NULL);
-	}
-}
-
 static int wait_initialised(struct mount *mount)
 {
 	uint64_t deadline_ms = clock_ms() + INIT_TIMEOUT_MS;
@@ -295,7 +263,7 @@ static int wait_initialised(struct mount *mount)
 
 /* ---- Unmounting ----------------------------------------------------- */
 
-/* True once the kernel has given the connection up. */
+/* Returns true once the kernel has closed the connection. */
 static bool is_disconnected(struct mount *mount)
 {
 	struct pollfd fd = {.fd = fuse_session_fd(mount->session)};
@@ -303,7 +271,7 @@ static bool is_disconnected(struct mount *mount)
 	return poll(&fd, 1, 0) == 1 && (fd.revents & POLLERR) != 0;
 }
 
-/* Waits until the workers have ended by themselves. */
+/* Returns true if all workers exit by themselves before the deadline. */
 static bool wait_workers(struct mount *mount, uint64_t deadline_ms)
 {
 	bool ended;
@@ -327,7 +295,7 @@ void mount_drain(struct mount *mount, unsigned timeout_ms)
 	}
 }
 
-/* Until nothing is under way, or the node must have answered it. */
+/* Waits for the requests in flight, for at most their timeout. */
 static void wait_replies(struct mount *mount)
 {
 	mount_drain(mount, mount->fs.options->request_timeout_ms + 1000);
@@ -344,16 +312,18 @@ static void end_workers(struct mount *mount)
 			(void)pthread_cancel(mount->workers[i]);
 		}
 	}
-	join_workers(mount);
+	while (mount->workers_n > 0) {
+		(void)pthread_join(mount->workers[--mount->workers_n], NULL);
+	}
 	if (!ended) {
-		wait_replies(mount); /* What they have begun meanwhile. */
+		wait_replies(mount); /* For requests begun meanwhile. */
 	}
 }
 
 /*
- * Ends the connection while a detached mount lives on. libfuse would unmount
- * the path once more, and so perhaps what lies below, unless its descriptor
- * tells that there is nothing to unmount: so does a pipe without a reader.
+ * Closes the connection, even if a detached mount lives on. libfuse would
+ * unmount the path again, and so perhaps the mount below ours, unless its
+ * descriptor reports POLLERR. A pipe without a reader does, so one replaces it.
  */
 static void disconnect(struct mount *mount)
 {
@@ -368,7 +338,7 @@ static void disconnect(struct mount *mount)
 	if (is_disconnected(mount)) {
 		fuse_session_unmount(mount->session);
 	}
-	/* Answers that are still to come go through it. */
+	/* Outstanding replies still need the session. */
 	if (is_idle(mount)) {
 		fuse_session_destroy(mount->session);
 	}
@@ -384,7 +354,7 @@ void mount_stop(struct mount *mount)
 	}
 	mutex_lock(&mount->lock);
 	mount->unmounting = true;
-	/* Without workers it was mounted, but never served. */
+	/* If no worker was started, the mount must still be removed. */
 	ended = mount->workers_n > 0 && mount->running == 0;
 	mutex_unlock(&mount->lock);
 	if (!ended && !is_disconnected(mount)) {
@@ -398,7 +368,8 @@ void mount_stop(struct mount *mount)
 	end_workers(mount);
 	disconnect(mount);
 	if (!is_idle(mount)) {
-		return; /* They hold on to all that is below; so be it. */
+		/* Unfinished requests still use what is released below. */
+		return;
 	}
 	release_all(&mount->fs);
 	readdir_close_all(&mount->fs);
@@ -408,7 +379,7 @@ void mount_stop(struct mount *mount)
 
 /* ---- Mounting ------------------------------------------------------- */
 
-/* Adds "key=value" for libfuse, in which commas and backslashes are special. */
+/* Appends ",key=value", escaping commas and backslashes for libfuse. */
 static void put_option(char *out, size_t size, const char *key,
 		       const char *value)
 {
@@ -424,26 +395,23 @@ static void put_option(char *out, size_t size, const char *key,
 	out[used] = '\0';
 }
 
-static void format_options(const struct options *o, char *out, size_t size)
-{
-	(void)snprintf(out, size, "%s,nosuid,nodev", o->mount_options);
-	put_option(out, size, "subtype", MOUNT_SUBTYPE);
-	put_option(out, size, "fsname", o->source);
-}
-
 static int session_new(struct mount *mount, struct err *err)
 {
+	const struct options *o = mount->fs.options;
 	char options[MOUNT_ARG_MAX];
 	char *argv[] = {(char *)MOUNT_SUBTYPE, (char *)"-o", options, NULL};
 	struct fuse_args args = FUSE_ARGS_INIT(3, argv);
 
-	format_options(mount->fs.options, options, sizeof(options));
+	(void)snprintf(options, sizeof(options), "%s,nosuid,nodev",
+		       o->mount_options);
+	put_option(options, sizeof(options), "subtype", MOUNT_SUBTYPE);
+	put_option(options, sizeof(options), "fsname", o->source);
 	mount->session = fuse_session_new(&args, &fs_ops, sizeof(fs_ops),
 					  &mount->fs.requests);
 	fuse_opt_free_args(&args);
 	if (mount->session == NULL) {
-		err_set(err, ERR_EXIT_USAGE, "mount options refused: %s",
-			options);
+		err_set(err, ERR_EXIT_USAGE,
+			"libfuse rejected the mount options: %s", options);
 		return -EINVAL;
 	}
 	return 0;
@@ -481,8 +449,8 @@ static int mount_session(struct mount *mount, struct err *err)
 	mount->fs.device = mount->mountpoint->device;
 	if (fuse_session_custom_io(mount->session, &io,
 				   fuse_session_fd(mount->session)) != 0) {
-		err_set(err, ERR_EXIT_FAILURE, "cannot mount on %s: no memory",
-			path);
+		err_set(err, ERR_EXIT_FAILURE,
+			"cannot mount on %s: out of memory", path);
 		mountpoint_unmount(mount->mountpoint, false);
 		return -ENOMEM;
 	}

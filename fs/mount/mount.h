@@ -1,5 +1,6 @@
 /*
- * The mount: what the daemon's main() sees of it.
+ * Mounts a node's file tree through FUSE, and serves it until it is unmounted.
+ * Thread: one at a time and never a FUSE worker, except for the node callbacks.
  */
 #pragma once
 
@@ -9,7 +10,7 @@
 
 enum {
 	MOUNT_WORKERS = 4,
-	/* Requests that the kernel sends without waiting: RELEASE, ... */
+	/* The limit on asynchronous kernel requests, such as RELEASE. */
 	MOUNT_BACKGROUND_MAX = 256,
 };
 
@@ -17,39 +18,38 @@ struct mount;
 struct mountpoint;
 
 /*
- * Prepares; the node may call what follows from now on. Owns: mount_free().
+ * Creates a mount that is ready for the node's callbacks. Owns: mount_free().
  */
 struct mount *mount_new(const struct options *options,
 			const struct logger *logger);
 void mount_free(struct mount *mount);
 
-/* What struct node_config's is_open_cb, grant_cb and changed_cb are to do. */
+/* Implement node_config's is_open_cb, grant_cb and changed_cb. */
 bool mount_is_open(struct mount *mount, uint64_t ino);
 void mount_granted(struct mount *mount, uint64_t session, uint64_t seq);
 void mount_changed(struct mount *mount, const struct store_change *change);
 
 /*
- * Mounts on options->mountpoint (in place of a dead mount of an earlier daemon,
- * see mountpoint.h) and starts serving `node`. Returns when the kernel has
- * answered INIT. Errors, with `err` filled: the mount point is missing, is not
- * a directory (ERR_EXIT_USAGE), is a live mount of ours (ERR_EXIT_IN_USE)...
+ * Mounts on options->mountpoint, replacing a dead daemon's mount, and serves
+ * `node`. Returns once the kernel's INIT has arrived.
+ * Errors: `err` is filled, with ERR_EXIT_USAGE if the mount point is missing or
+ * not a directory, and ERR_EXIT_IN_USE if it is a live huffleraft mount.
  */
 int mount_start(struct mount *mount, struct node *node,
 		struct mountpoint *mountpoint, struct err *err);
 
 /*
- * Called once, when the mount was ended from outside (fusermount3 -u); to be
- * said before mount_start(). Runs on a thread of the mount: it must not call
- * mount_stop(), but make somebody else do so.
+ * Sets a callback for an external unmount (fusermount3 -u). Must precede
+ * mount_start(). `cb` runs once, on a worker, and must not call mount_stop().
  */
 void mount_on_unmounted(struct mount *mount, void (*cb)(void *ctx), void *ctx);
 
-/* Waits until no request is under way, but not longer than this. */
+/* Waits until no request is in flight, or until the timeout. */
 void mount_drain(struct mount *mount, unsigned timeout_ms);
 
 /*
- * Unmounts (lazily when busy), waits for the workers. What is under way gets
- * its answer first as long as the node answers. To be called before
- * node_close(): what programs still had open is closed in the store.
+ * Unmounts, lazily if busy, and joins the workers. Requests in flight get their
+ * replies first if the node completes them. Must precede node_close(), because
+ * it closes the files that programs still had open.
  */
 void mount_stop(struct mount *mount);

@@ -121,8 +121,8 @@ static bool use_uncut_view(struct request *r)
 	struct inode inode;
 
 	if (c->from == 0 && lock_owner_copy_fence(&fs->files, c->source) == 0) {
-		uncut = page_cache_uncut_view(&fs->page_cache, c->source_ino,
-					      c->view, c->len, &inode);
+		uncut = page_cache_view_at_size(&fs->page_cache, c->source_ino,
+						c->view, c->len, &inode);
 	}
 	if (uncut == NULL) {
 		return false;

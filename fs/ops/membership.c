@@ -30,7 +30,8 @@ static void reply_joined(struct request *r, int status)
 		request_reply(r, status);
 		return;
 	}
-	control_member(&fs_of(r)->control, r->proposal.command.name, &inode);
+	control_member_getattr(&fs_of(r)->control, r->proposal.command.name,
+			       &inode);
 	reply_fill_entry(&entry, &inode);
 	(void)fuse_reply_entry(r->req, &entry);
 	request_free(r);

@@ -1,15 +1,11 @@
 /*
- * See barrier_reuse.h. The table has a fixed size: a thread whose number falls
- * on the same place as another's takes it, and that one's next request is
- * proved anew.
- *
- * Failure modes: a thread that /proc does not show goes without.
- * Thread: any.
+ * Remembers each thread's last read barrier in a table of fixed size. A thread
+ * whose slot is taken by another, or that is not visible in /proc, only loses
+ * the optimisation: its next request passes a barrier of its own.
  */
 #include "fs/request/barrier_reuse.h"
 
 #include <fcntl.h>
-#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/syscall.h>
@@ -17,11 +13,11 @@
 #include "fs/proc/caller.h"
 #include "store/base/check.h"
 
-/* The last request of a thread, if it was proved. */
+/* A thread's last request, if it was covered by a read barrier. */
 struct last_barrier {
 	pid_t tid;
 	uint64_t found;
-	struct caller_syscall call; /* If something was found. */
+	struct caller_syscall call; /* Valid if `found` is not 0. */
 };
 
 void barrier_reuse_init(struct barrier_reuse *reuse)
@@ -44,8 +40,9 @@ static struct last_barrier *slot_of(struct barrier_reuse *reuse, pid_t tid)
 }
 
 /*
- * True for a call that asks for the attributes of what its path leads to; it
- * fails before only if every call that looks the same would, for that file.
+ * Returns true if the system call sends a GETATTR for the file at the end of
+ * its path. It fails before that only if every identical call for that file
+ * would.
  */
 static bool always_sends_getattr(const struct caller_syscall *call)
 {

@@ -1,32 +1,23 @@
 /*
- * One request of the kernel's, from its arrival to its answer.
+ * Runs the steps of FUSE requests, and cancels interrupted waits.
  *
- * Whoever hands a request to the node may not touch it afterwards, since the
- * answer may come at once on another thread; but libfuse's interrupt function
- * can be registered only then (before, an interrupt would find nothing to
- * withdraw). So two parties must come by, the callback and the thread that
- * registers, and the second one goes on.
+ * The node may complete a request on another thread as soon as it is submitted.
+ * But the interrupt callback can be registered only after that, or an interrupt
+ * would find nothing to cancel. The completion and the submitting thread
+ * therefore both call arrive(), and the second of them runs the next step.
  *
- * libfuse calls the interrupt function with its own lock held, perhaps while
- * another thread answers the request: the function gets a ticket, not a
- * pointer. No lock of ours is held when libfuse is called.
- *
- * Failure modes: every wait ends by the node's request timeout.
+ * libfuse calls the interrupt callback with its own lock held, possibly while
+ * another thread replies. So the callback receives a request ID instead of a
+ * pointer, and no lock of ours is held during a call into libfuse.
  * Thread: any.
  */
 #include "fs/request/request.h"
 
 #include <errno.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "fs/proc/caller.h"
 #include "store/base/check.h"
-
-static void run_step(struct work *work);
-static void request_barrier_cb(struct read_barrier *barrier, int status);
-static void request_proposal_cb(struct proposal *proposal, int status,
-				const struct command_result *result);
 
 void requests_init(struct requests *requests, struct last_errors *last_errors,
 		   bool reuses_barriers, void (*tick)(void *ctx), void *ctx)
@@ -75,9 +66,6 @@ void *request_new_embedded(struct requests *requests, fuse_req_t req,
 	r->req = req;
 	r->verb = verb;
 	r->capacity = capacity;
-	r->barrier.cb = request_barrier_cb;
-	r->barrier.awaits_uninitialised = true;
-	r->proposal.cb = request_proposal_cb;
 	if (req != NULL) {
 		const struct fuse_ctx *ctx = fuse_req_ctx(req);
 
@@ -147,21 +135,6 @@ static void interrupt_cb(fuse_req_t req, void *data)
 	}
 }
 
-/* True for the party that comes second: it goes on. */
-static bool arrive(struct request *r)
-{
-	return atomic_fetch_sub(&r->parties, 1) == 1;
-}
-
-static void begin_wait(struct request *r)
-{
-	r->id = node_new_request_id(r->requests->node);
-	r->barrier.request_id = r->id;
-	r->proposal.request_id = r->id;
-	r->cancel = (struct request_cancel){cancel_in_node, r->requests->node};
-	atomic_store(&r->parties, 2);
-}
-
 static void watch(struct request *r)
 {
 	struct requests *requests = r->requests;
@@ -188,23 +161,23 @@ static void unwatch(struct request *r)
 	mutex_unlock(&requests->lock);
 }
 
-/* What is looked at outside the lock. */
+/* A copy of a request's cancellation state, for use outside the lock. */
 struct overdue {
 	uint64_t id;
 	struct request_cancel cancel;
 	pid_t tid;
-	bool expired;    /* Whatever became of it. */
-	bool grace_over; /* Of waiting after a signal. */
+	bool expired;    /* Past its deadline, or the mount is stopping. */
+	bool grace_over; /* INTERRUPT_GRACE_MS has passed. */
 };
 
-/* A change of members takes as long as it needs, all else has a time limit. */
+/* The node's request timeout limits every wait except these. */
 static bool has_no_timeout(const struct request *r)
 {
 	return r->verb == VERB_JOIN || r->verb == VERB_LEAVE ||
 	       r->verb == VERB_TRANSFER;
 }
 
-/* Those that were interrupted or wait too long; the caller frees *out. */
+/* Lists the interrupted and expired requests. The caller frees *out. */
 static unsigned collect_overdue(struct requests *requests, struct overdue **out)
 {
 	uint64_t now_ms = clock_ms();
@@ -239,9 +212,8 @@ void requests_tick(struct requests *requests)
 {
 	struct overdue *found;
 	unsigned n = collect_overdue(requests, &found);
-	unsigned i;
 
-	for (i = 0; i < n; i++) {
+	for (unsigned i = 0; i < n; i++) {
 		bool abandon =
 			found[i].expired || caller_is_dying(found[i].tid);
 
@@ -260,7 +232,75 @@ void requests_shutdown(struct requests *requests)
 	mutex_unlock(&requests->lock);
 }
 
-/* ---- Several requests of one call ------------------------------------ */
+/* ---- Waiting -------------------------------------------------------- */
+
+static void run_step(struct work *work)
+{
+	struct request *r = CONTAINER_OF(work, struct request, work);
+
+	unwatch(r);
+	r->step(r, r->status);
+}
+
+void request_post(struct request *r, request_step step, int status)
+{
+	r->step = step;
+	r->status = status;
+	r->work.run = run_step;
+	workqueue_post(&r->requests->workqueue, &r->work);
+}
+
+/* Returns true for the second of the two callers, which runs the step. */
+static bool arrive(struct request *r)
+{
+	return atomic_fetch_sub(&r->arrivals_left, 1) == 1;
+}
+
+void request_park(struct request *r, request_step step, uint64_t id,
+		  struct request_cancel cancel)
+{
+	r->step = step;
+	r->work.run = run_step;
+	r->id = id;
+	r->cancel = cancel;
+	atomic_store(&r->arrivals_left, 2);
+}
+
+void request_watch(struct request *r)
+{
+	watch(r);
+	if (arrive(r)) {
+		workqueue_post(&r->requests->workqueue, &r->work);
+	}
+}
+
+void request_wake(struct request *r, int status)
+{
+	r->status = status;
+	if (arrive(r)) {
+		workqueue_post(&r->requests->workqueue, &r->work);
+	}
+}
+
+static void park_on_node(struct request *r, request_step step)
+{
+	struct node *node = r->requests->node;
+
+	request_park(r, step, node_new_request_id(node),
+		     (struct request_cancel){cancel_in_node, node});
+	r->barrier.request_id = r->id;
+	r->proposal.request_id = r->id;
+}
+
+/* Runs the step on this thread if the other side has already arrived. */
+static void arrive_and_run(struct request *r)
+{
+	if (arrive(r)) {
+		run_step(&r->work);
+	}
+}
+
+/* ---- Read barriers -------------------------------------------------- */
 
 void request_reuse_barrier(struct request *r, uint64_t ino)
 {
@@ -277,8 +317,6 @@ void request_record_barrier(struct request *r, uint64_t found)
 	}
 }
 
-/* ---- Waiting for the node ------------------------------------------- */
-
 bool requests_node_is_unjoined(struct requests *requests)
 {
 	return node_state(requests->node) == NODE_UNJOINED;
@@ -294,11 +332,19 @@ static bool is_unjoined_root(const struct request *r)
 	       requests_node_is_unjoined(r->requests);
 }
 
+static void request_barrier_cb(struct read_barrier *barrier, int status)
+{
+	struct request *r = CONTAINER_OF(barrier, struct request, barrier);
+
+	r->confirmed = status == 0;
+	request_wake(r, status); /* This thread must not read the database. */
+}
+
 void request_read_barrier(struct request *r, request_step step)
 {
-	r->step = step;
-	r->work.run = run_step;
-	begin_wait(r);
+	park_on_node(r, step);
+	r->barrier.cb = request_barrier_cb;
+	r->barrier.awaits_uninitialised = true;
 	if (r->confirmed || node_read_barrier(r->requests->node, &r->barrier)) {
 		step(r, 0);
 		return;
@@ -307,29 +353,7 @@ void request_read_barrier(struct request *r, request_step step)
 	if (is_unjoined_root(r)) {
 		node_cancel(r->requests->node, r->id, true);
 	}
-	if (arrive(r)) {
-		run_step(&r->work);
-	}
-}
-
-static void request_barrier_cb(struct read_barrier *barrier, int status)
-{
-	struct request *r = CONTAINER_OF(barrier, struct request, barrier);
-
-	r->status = status;
-	r->confirmed = status == 0;
-	if (arrive(r)) {
-		/* This thread must not read the database. */
-		workqueue_post(&r->requests->workqueue, &r->work);
-	}
-}
-
-static void run_step(struct work *work)
-{
-	struct request *r = CONTAINER_OF(work, struct request, work);
-
-	unwatch(r);
-	r->step(r, r->status);
+	arrive_and_run(r);
 }
 
 static bool is_uninitialised(struct requests *requests)
@@ -352,16 +376,7 @@ int request_read_status(const struct request *r, int status)
 	return status;
 }
 
-void request_propose(struct request *r, request_step step)
-{
-	r->step = step;
-	begin_wait(r);
-	node_propose(r->requests->node, &r->proposal);
-	watch(r);
-	if (arrive(r)) {
-		run_step(&r->work);
-	}
-}
+/* ---- Changes -------------------------------------------------------- */
 
 static void request_proposal_cb(struct proposal *proposal, int status,
 				const struct command_result *result)
@@ -378,79 +393,39 @@ static void request_proposal_cb(struct proposal *proposal, int status,
 	if (r->result_cb != NULL) {
 		r->result_cb(r);
 	}
-	if (arrive(r)) {
-		run_step(&r->work);
-	}
+	arrive_and_run(r);
 }
 
-static void request_change_cb(void *ctx, int status)
+void request_propose(struct request *r, request_step step)
 {
-	struct request *r = ctx;
+	park_on_node(r, step);
+	r->proposal.cb = request_proposal_cb;
+	node_propose(r->requests->node, &r->proposal);
+	watch(r);
+	arrive_and_run(r);
+}
 
-	r->status = status;
-	if (arrive(r)) {
-		workqueue_post(&r->requests->workqueue, &r->work);
-	}
+static void request_change_cb(void *r, int status)
+{
+	request_wake(r, status);
 }
 
 void request_change_members(struct request *r, enum node_change_op op,
 			    const char *argument, request_step step)
 {
-	struct node_change change = {
-		.op = op,
-		.argument = argument,
-		.cb = request_change_cb,
-		.ctx = r,
-	};
+	struct node_change change = {.op = op,
+				     .argument = argument,
+				     .cb = request_change_cb,
+				     .ctx = r};
 
-	r->step = step;
-	r->work.run = run_step;
-	begin_wait(r);
+	park_on_node(r, step);
 	change.request_id = r->id;
 	node_change(r->requests->node, &change);
 	watch(r);
-	if (arrive(r)) {
-		run_step(&r->work);
-	}
+	arrive_and_run(r);
 }
 
-void request_post(struct request *r, request_step step, int status)
-{
-	r->step = step;
-	r->status = status;
-	r->work.run = run_step;
-	workqueue_post(&r->requests->workqueue, &r->work);
-}
-
-/* ---- Waiting for others ---------------------------------------------- */
-
-void request_park(struct request *r, request_step step, uint64_t id,
-		  struct request_cancel cancel)
-{
-	r->step = step;
-	r->work.run = run_step;
-	r->id = id;
-	r->cancel = cancel;
-	atomic_store(&r->parties, 2);
-}
-
-void request_watch(struct request *r)
-{
-	watch(r);
-	if (arrive(r)) {
-		workqueue_post(&r->requests->workqueue, &r->work);
-	}
-}
-
-void request_wake(struct request *r, int status)
-{
-	r->status = status;
-	if (arrive(r)) {
-		workqueue_post(&r->requests->workqueue, &r->work);
-	}
-}
-
-/* ---- Answers --------------------------------------------------------- */
+/* ---- Replies -------------------------------------------------------- */
 
 int request_ino_status(int status)
 {
@@ -467,7 +442,7 @@ int request_name_status(const struct request *r, uint64_t parent, int status)
 		       : status;
 }
 
-/* A damaged record is an I/O error to programs; the node must know of it. */
+/* Reports a corrupt record (-EBADMSG) to the node, and maps it to -EIO. */
 static int report_corruption(struct requests *requests, int status)
 {
 	if (status != -EBADMSG) {
@@ -496,8 +471,8 @@ void request_reject(fuse_req_t req, enum verb verb, uint64_t ino,
 }
 
 /*
- * The kernel looks for the name again, repeats the call, and the program hears
- * nothing of it. Of an open file it can look for nothing.
+ * Returns true if the kernel will look the name up again and repeat the call,
+ * so that the program sees no error. It cannot do that for an open file.
  */
 static bool kernel_retries(const struct request *r, int status)
 {
@@ -515,7 +490,7 @@ static void record_error(struct request *r, int status)
 	};
 
 	if (status == -EROFS && r->verb < VERB_CHANGE) {
-		/* The look-up before it: request_read_status() knew. */
+		/* The lookup before a change; see request_read_status(). */
 		call.verb = VERB_CHANGE;
 	}
 	/* A write has a name if it creates its file. */

@@ -1,24 +1,17 @@
 /*
- * One request of the kernel's, from its arrival to its answer.
+ * The life of one FUSE request, from its arrival to its reply.
  *
- *   FUSE worker    request_new()
- *   FUSE worker    request_read_barrier()  continues at once if it can
- *     loop, apply  request_barrier_cb()    otherwise on the work queue
- *   any            request_propose()       sends a change to the cluster
- *     loop, apply  request_proposal_cb()   receives the result
- *   any            step()                  the next step; the last one replies
+ * A handler allocates a request and runs it as a chain of steps. Between two
+ * steps the request waits for a read barrier, a proposal or another request.
+ * The running step owns the request, and the last step replies and frees it.
  *
- * A request is one allocation with everything embedded. It is owned by whoever
- * runs its step; the last step answers and frees it.
- *
- * Interrupts. The kernel tells of any signal, also of those for which programs
- * have a function: on a local file system these interrupt nothing, and few
- * programs expect it of open(2) or rename(2). So while it waits for the node,
- * or for what is under way with a file (deferred.c), an interrupted request is
- * withdrawn at once only if its process is dying: the answer would reach
- * nobody, and the process cannot end without one. Otherwise it may go on for
- * INTERRUPT_GRACE_MS, and is withdrawn then if it is in no entry yet. The
- * kernel tells of the first signal alone; therefore the tick looks again.
+ * The kernel sends an interrupt for any signal, even one that the program
+ * handles. A local file system would not return EINTR then, and few programs
+ * expect it from open(2) or rename(2). An interrupted request is therefore
+ * cancelled at once only if its process is dying, since that cannot exit
+ * without a reply. Otherwise it is cancelled after INTERRUPT_GRACE_MS, unless
+ * it may already be in the log. The kernel reports only the first signal, so
+ * requests_tick() keeps checking whether the process is dying.
  */
 #pragma once
 
@@ -61,10 +54,7 @@ struct requests {
 	bool closing GUARDED_BY(lock); /* See requests_shutdown(). */
 };
 
-/*
- * status: 0, or a negative errno. After request_propose() refusals (verdicts)
- * count as such, and r->inode and r->value hold the result.
- */
+/* A step of a handler. `status` is 0 or a negative errno. */
 typedef void (*request_step)(struct request *r, int status);
 
 /*
@@ -79,35 +69,36 @@ struct request_cancel {
 
 /* A handler with further arguments embeds this as its first member. */
 struct request {
-	struct work work; /* Queue of the helpers, or parked. */
+	struct work work; /* Links it into the work queue or a wait list. */
 	struct read_barrier barrier;
-	struct proposal proposal; /* Its command has a change's arguments. */
+	struct proposal proposal; /* Its command holds the arguments. */
 	struct requests *requests;
-	fuse_req_t req; /* NULL: nobody waits for an answer. */
-	enum verb verb; /* What the caller does. */
+	fuse_req_t req; /* NULL for a background request. */
+	enum verb verb; /* The operation, as .error names it. */
 	request_step step;
-	request_step resume; /* What a WRITE goes on with, see deferred.c. */
+	request_step resume; /* Follows a wait in deferred.c or page_cache.c. */
 	/*
-	 * NULL, or called where the proposal ends, with status and value set,
-	 * before the step and before anything that is applied later is told.
+	 * Optional. Called when the proposal ends, with `status` and `value`
+	 * set, before the step and before the results of later entries are
+	 * delivered.
 	 */
 	void (*result_cb)(struct request *r);
 	int status;
-	bool confirmed;      /* That the state is as new as the call. */
-	bool rejected;       /* By the state: it would refuse the same again. */
-	_Atomic int parties; /* Who must come by before the step may run. */
+	bool confirmed; /* Covered by a read barrier. */
+	bool rejected;  /* By the state machine; a retry would fail too. */
+	_Atomic int arrivals_left; /* The step runs when this reaches 0. */
 
-	/* Watching for interrupts; under requests->lock. */
+	/* Cancellation; guarded by requests->lock while is_watched. */
 	uint64_t id;
-	pid_t tid; /* Of the caller; constant. */
+	pid_t tid; /* The calling thread; constant. */
 	uid_t uid;
 	gid_t gid;
 	bool is_watched;
 	bool uninterruptible;
 	struct request_cancel cancel;
 	const void *parked_on; /* Identifies what a parked request waits for. */
-	uint64_t interrupted_ms;  /* Since when; 0: it was not. */
-	uint64_t deadline_ms;     /* Give up waiting then; 0: do not. */
+	uint64_t interrupted_ms;  /* Time of the interrupt, or 0. */
+	uint64_t deadline_ms;     /* Time to cancel the wait, or 0. */
 	uint64_t wait_started_ms; /* Start of a wait that has several steps. */
 	UT_hash_handle hh;
 
@@ -115,11 +106,11 @@ struct request {
 	uint64_t ino;
 	struct handle *handle; /* The open file, or NULL. Opaque here. */
 
-	/* Results. */
+	/* The result of the proposal. */
 	struct inode inode;
 	uint64_t value;
 
-	/* Copies of names and data. */
+	/* The buffer for request_copy(). */
 	size_t used;
 	size_t capacity;
 	uint8_t *bytes;
@@ -150,8 +141,8 @@ void requests_attach(struct requests *requests, struct node *node);
 bool requests_node_is_unjoined(struct requests *requests);
 
 /*
- * Allocates a request with `capacity` bytes for request_copy(). Without memory
- * it answers `req` with ENOMEM and returns NULL. `req` may be NULL.
+ * Allocates a request with `capacity` bytes for request_copy(). `req` may be
+ * NULL. If memory is short, replies with ENOMEM and returns NULL.
  */
 struct request *request_new(struct requests *requests, fuse_req_t req,
 			    enum verb verb, size_t capacity);
@@ -163,47 +154,49 @@ void *request_new_embedded(struct requests *requests, fuse_req_t req,
 			   enum verb verb, size_t size, size_t capacity);
 void request_free(struct request *r);
 
-/* Copies into the request; the copy lives as long as it does. */
+/* Returns a copy of `src` that lives as long as the request. */
 void *request_copy(struct request *r, const void *src, size_t len);
 
-/* Sets parent and name of the command, a copy of it. */
+/* Sets the command's parent, and its name to a copy of `name`. */
 void request_set_name(struct request *r, uint64_t parent, const char *name);
 
-/* Passes the read gate, then step(r, status). Not from a callback's thread. */
+/*
+ * Passes the read barrier and runs the step, at once or on the work queue. Must
+ * not be called on the loop or the apply thread.
+ */
 void request_read_barrier(struct request *r, request_step step);
 
 /*
- * See barrier_reuse.h. A LOOKUP (ino 0) or a GETATTR of `ino` begins: it may
- * pass the gate by the proof of the thread's request before.
+ * Bracket a LOOKUP or GETATTR, so that it can share a read barrier with its
+ * thread's other requests. barrier_reuse.h describes the arguments.
  */
 void request_reuse_barrier(struct request *r, uint64_t ino);
-/*
- * It is about to be answered. `found`: what a LOOKUP found, if that is no
- * directory; else 0.
- */
 void request_record_barrier(struct request *r, uint64_t found);
 
 /*
- * What a gate's status means for a read: an uninitialised node answers from its
- * empty tree. To a call that would have changed something, not even the
- * look-up before it being possible means that it was not applied.
+ * Maps a read barrier's status to the status of the read. An uninitialised node
+ * serves its empty tree, so it gets 0. A timeout in the lookup that precedes a
+ * modification becomes -EROFS, because that change was certainly not applied.
  */
 int request_read_status(const struct request *r, int status);
 
-/* Proposes r->proposal.command, then step(r, status or verdict). */
+/*
+ * Proposes r->proposal.command. The step gets the proposal's error or the
+ * command's result code, and may run on the loop or the apply thread.
+ */
 void request_propose(struct request *r, request_step step);
 
-/* Asks for a change of the members, then step(r, status). */
+/* Requests a membership change or leadership transfer, then runs the step. */
 void request_change_members(struct request *r, enum node_change_op op,
 			    const char *argument, request_step step);
 
-/* Runs step(r, status) on a helper thread. */
+/* Runs step(r, status) on the work queue. */
 void request_post(struct request *r, request_step step, int status);
 
 /*
- * Makes r wait with this ticket. It goes on, on a helper thread,
- * when both request_watch() and request_wake() have come by; neither caller has
- * it afterwards.
+ * request_park() prepares a wait that `cancel` can end by its `id`. The step
+ * runs on the work queue once both request_watch() and request_wake() have been
+ * called, in either order. Neither caller may use `r` afterwards.
  */
 void request_park(struct request *r, request_step step, uint64_t id,
 		  struct request_cancel cancel);
@@ -211,32 +204,29 @@ void request_watch(struct request *r);
 void request_wake(struct request *r, int status);
 
 /*
- * Answers a call that gets no request with an error. `ino` is the file, or with
- * a name, its directory.
+ * Fails a call that has no struct request. `ino` is the file, or the directory
+ * if `name` is not NULL.
  */
 void request_reject(fuse_req_t req, enum verb verb, uint64_t ino,
 		    const char *name, int status);
 
 /*
- * The error of a call on a number, not on a name: there is no such inode any
- * more. For ESTALE the kernel looks for the name again, for ENOENT it does not.
+ * Maps -ENOENT to -ESTALE for a call on an inode, which makes the kernel look
+ * the name up again.
  */
 int request_ino_status(int status);
 
-/*
- * The same of a call on a name: that there is none is ENOENT, unless it is the
- * directory that is gone.
- */
+/* Does the same for a call on a name, but only if `parent` no longer exists. */
 int request_name_status(const struct request *r, uint64_t parent, int status);
 
-/* Answers with an error (0: plain success) and frees. */
+/* Replies with an error or with plain success (0), and frees the request. */
 void request_reply(struct request *r, int status);
 
-/* What waits and was interrupted, or waited too long. Thread: the tick. */
+/* Cancels interrupted and overdue requests. Thread: the work queue's tick. */
 void requests_tick(struct requests *requests);
 
 /*
- * The mount ends: from now on the tick sends those away who wait for a change
- * of members. That goes on without them.
+ * Makes the tick cancel the requests that wait for a membership change, so that
+ * the mount can stop. The change itself continues.
  */
 void requests_shutdown(struct requests *requests);

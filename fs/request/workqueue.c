@@ -1,20 +1,9 @@
 /*
- * Helper threads: a queue of work and a tick.
- *
- *   loop, apply  workqueue_post()  queues the work
- *   work queue   workqueue_main()  runs it, and the tick when it is due
- *
- * The tick runs outside the lock on whichever helper finds it due, so that the
- * others go on with the queue.
- *
- * Failure modes: none; a tick that takes long makes the next one late.
- * Thread: as marked.
+ * The work queue's threads. The tick runs outside the lock on whichever thread
+ * finds it due, so the other threads keep serving the queue. A slow tick delays
+ * the next one.
  */
 #include "fs/request/workqueue.h"
-
-#include <stddef.h>
-
-#include "store/base/check.h"
 
 void workqueue_init(struct workqueue *queue, void (*tick)(void *ctx), void *ctx)
 {
@@ -24,50 +13,31 @@ void workqueue_init(struct workqueue *queue, void (*tick)(void *ctx), void *ctx)
 	cond_init(&queue->cond);
 }
 
-static bool take_tick(struct workqueue *queue) REQUIRES(queue->lock)
-{
-	if (queue->ticking || queue->stopping ||
-	    clock_ms() < queue->next_tick_ms) {
-		return false;
-	}
-	queue->ticking = true;
-	return true;
-}
-
-static struct work *take_work(struct workqueue *queue) REQUIRES(queue->lock)
+/* Runs the tick if it is due, or else one item, or else waits. */
+static void run_once(struct workqueue *queue) REQUIRES(queue->lock)
 {
 	struct work *work = queue->head;
 
-	if (work != NULL) {
-		queue->head = work->next;
-		if (queue->head == NULL) {
-			queue->tail = NULL;
-		}
-	}
-	return work;
-}
-
-static void run_once(struct workqueue *queue) REQUIRES(queue->lock)
-{
-	struct work *work;
-
-	if (take_tick(queue)) {
+	if (!queue->ticking && !queue->stopping &&
+	    clock_ms() >= queue->next_tick_ms) {
+		queue->ticking = true;
 		mutex_unlock(&queue->lock);
 		queue->tick(queue->ctx);
 		mutex_lock(&queue->lock);
 		queue->ticking = false;
 		queue->next_tick_ms = clock_ms() + WORKQUEUE_TICK_MS;
-		return;
-	}
-	work = take_work(queue);
-	if (work != NULL) {
+	} else if (work != NULL) {
+		queue->head = work->next;
+		if (queue->head == NULL) {
+			queue->tail = NULL;
+		}
 		mutex_unlock(&queue->lock);
 		work->run(work);
 		mutex_lock(&queue->lock);
-		return;
+	} else {
+		(void)cond_wait_until(&queue->cond, &queue->lock,
+				      clock_ms() + WORKQUEUE_TICK_MS);
 	}
-	(void)cond_wait_until(&queue->cond, &queue->lock,
-			      clock_ms() + WORKQUEUE_TICK_MS);
 }
 
 static void *workqueue_main(void *arg)
@@ -106,7 +76,7 @@ void workqueue_post(struct workqueue *queue, struct work *work)
 		queue->tail->next = work;
 	}
 	queue->tail = work;
-	/* Under the lock: once it is free the work may be the last. */
+	/* Signal first: after the unlock the queue may be stopped and freed. */
 	cond_signal(&queue->cond);
 	mutex_unlock(&queue->lock);
 }

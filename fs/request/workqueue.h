@@ -1,10 +1,7 @@
 /*
- * The helper threads of the mount: they do what must not be done where it is
- * found out.
- *
- * Work is queued by the loop and the apply thread, which must neither block
- * nor read the database (a parked read may go on), and there is a tick for what
- * depends on time (see struct workqueue's tick).
+ * The mount's background threads. They run work for the loop and the apply
+ * thread, whose callbacks must neither block nor read the database, and a
+ * periodic tick that handles timeouts.
  */
 #pragma once
 
@@ -18,7 +15,7 @@ enum {
 	WORKQUEUE_TICK_MS = 100,
 };
 
-/* Embedded in what is to be worked on. `run` may free it. */
+/* A work item, embedded in its owner. `run` may free the owner. */
 struct work {
 	struct work *next;
 	void (*run)(struct work *work);
@@ -27,9 +24,8 @@ struct work {
 struct workqueue {
 	/* Constant. */
 	void *ctx;
-	void (*tick)(void *ctx); /* Every WORKQUEUE_TICK_MS; one at a time. */
+	void (*tick)(void *ctx); /* Periodic; calls never overlap. */
 
-	/* Shared. */
 	struct mutex lock;
 	struct cond cond;
 	struct work *head GUARDED_BY(lock);
@@ -44,12 +40,12 @@ struct workqueue {
 void workqueue_init(struct workqueue *queue, void (*tick)(void *ctx),
 		    void *ctx);
 
-/* Starts the threads. Errors: -EAGAIN; workqueue_stop() what was started. */
+/* Starts the threads. Errors: -EAGAIN; workqueue_stop() is still needed. */
 int workqueue_start(struct workqueue *queue);
 
-/* Runs work->run(work) on a helper thread, soon. Thread: any. */
+/* Queues a call of work->run(work). Thread: any. */
 void workqueue_post(struct workqueue *queue, struct work *work);
 
-/* Does what is queued, then ends the threads. Thread: any but the helpers. */
+/* Finishes the queued work and joins the threads. Thread: not the queue's. */
 void workqueue_stop(struct workqueue *queue);
 void workqueue_fini(struct workqueue *queue);

@@ -1,11 +1,11 @@
 /*
- * fs/control and fs/status: names that users look up in the virtual tree, and
- * the texts about members whose names and addresses came from others. Each text
- * can be read, and the JSON is JSON.
+ * Fuzzes the control files with arbitrary lookups, and with member names and
+ * addresses that peers could send. Every file must be readable, and the JSON
+ * files must parse. The input is:
  *
- *   0  1  how many members
- *   1     for each: flags, a name, an address, each with its length
- *         names that are looked up, each in what the one before stands for
+ *   1 byte       the number of members
+ *   per member   flags, then a name and an address, each after its length
+ *   the rest     names, each looked up in the result of the previous one
  */
 #include <errno.h>
 #include <stdbool.h>
@@ -27,7 +27,7 @@ static unsigned n_members;
 
 /* ---- The node --------------------------------------------------------- */
 
-/* The linker puts them in the place of the real ones (--wrap). */
+/* These replace the real functions through --wrap. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 unsigned __wrap_node_members(struct node *node,
 			     struct node_member out[NODE_MEMBERS_MAX]);
@@ -51,7 +51,7 @@ void __wrap_node_status(struct node *node, struct node_status *out)
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
-/* Printable and without blanks, as cluster/wire lets it through. */
+/* Reads printable text without spaces, which is all that wire.c accepts. */
 static void get_text(struct fuzz_input *in, char *out)
 {
 	size_t len;
@@ -82,7 +82,7 @@ static void get_members(struct fuzz_input *in)
 	}
 }
 
-/* ---- What is made of it ----------------------------------------------- */
+/* ---- Checks ----------------------------------------------------------- */
 
 static void read_one(struct control *control, uint64_t ino, bool is_json)
 {
@@ -110,7 +110,7 @@ static void read_one(struct control *control, uint64_t ino, bool is_json)
 	}
 }
 
-/* All names of a directory lead to what they say. */
+/* Checks that each listed entry matches its lookup and its attributes. */
 static void list(struct control *control, uint64_t dir)
 {
 	struct control_name names[CONTROL_NAMES_MAX];

@@ -135,12 +135,12 @@ check ".status reports no quorum" poll has_no_quorum
 check "a write is refused" in_time fails_with "Read-only file system" \
 	in_shell bash 'echo v >"$1/k"' "$WORK/m1"
 check ".error says why" limit grep -Eq \
-	'(change|write) /k: not applied: no leader since [0-9.]+s; reachable 1 of 3 voters: n1 ok, n2 connection refused, n3 connection refused' \
+	'(change|write) /k: not applied: no leader for [0-9.]+s; 1 of 3 voters reachable: n1 ok, n2 connection refused, n3 connection refused' \
 	"$WORK/m1/.error"
 check "a read times out" in_time fails_with "timed out" \
 	limit cat "$WORK/m1/k"
 check ".error says why" limit grep -Eq \
-	': freshness not proved: no leader since ' "$WORK/m1/.error"
+	': freshness not proved: no leader for ' "$WORK/m1/.error"
 check ".status is still there" status_field 1 state
 back() {
 	launch_node 2 && node_serves 2 && node_serves 1

@@ -1,6 +1,7 @@
 /*
- * What fs/ asks of a node and a store, answered as if there were nothing: for
- * tests in which nobody looks at it. The test has the functions that matter.
+ * Stubs of the node and store functions that fs/ calls, with empty results.
+ * They are for tests that do not depend on them; a test defines or wraps the
+ * rest.
  */
 #include <errno.h>
 #include <setjmp.h>
@@ -31,10 +32,10 @@ void node_run_inline(struct node *node)
 	(void)node;
 }
 
-void node_cancel(struct node *node, uint64_t ticket, bool abandon)
+void node_cancel(struct node *node, uint64_t request_id, bool abandon)
 {
 	(void)node;
-	(void)ticket;
+	(void)request_id;
 	(void)abandon;
 }
 
@@ -47,7 +48,7 @@ uint64_t node_new_request_id(struct node *node)
 void node_report_corruption(struct node *node)
 {
 	(void)node;
-	fail(); /* Nothing here reads damage. */
+	fail(); /* The stubs never return corrupt data. */
 }
 
 uint64_t node_take_ino(struct node *node)
@@ -176,7 +177,7 @@ int store_readlink(struct store *store, const struct store_view *view,
 	return -EINVAL; /* Everything is a file. */
 }
 
-/* store.h's parameters. NOLINTNEXTLINE(readability-function-size) */
+/* The signature is store.h's. NOLINTNEXTLINE(readability-function-size) */
 ssize_t store_read(struct store *store, const struct store_view *view,
 		   uint64_t ino, uint64_t offset, void *buf, size_t len,
 		   uint64_t *size)

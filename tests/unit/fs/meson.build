@@ -1,4 +1,4 @@
-# Requests of the kernel, without one and without a node.
+# Runs FUSE requests without a kernel or a node.
 requests_lib = static_library(
   'requests',
   '../../lib/fixtures/request_fixture.c',
@@ -21,7 +21,7 @@ requests_wrapped = [
   'workqueue_post',
 ]
 
-# Operations of the mount without a kernel: it defines libfuse's answers.
+# Runs the handlers without a kernel, by replacing libfuse's reply functions.
 fake_lib = static_library(
   'fuse_fake',
   '../../lib/fakes/fuse_fake.c',
@@ -31,7 +31,7 @@ fake_lib = static_library(
 )
 fake_dep = declare_dependency(link_with: fake_lib)
 
-# No node and no store.
+# Stubs of the node and the store.
 no_store_lib = static_library(
   'no_store',
   '../../lib/fakes/no_store.c',

@@ -1,4 +1,6 @@
-/* fs/cache/generation: directories that the kernel takes for dead. */
+/*
+ * Tests the table of last LOOKUPs and the generations of directories.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -30,7 +32,7 @@ static int tear_down(void **state)
 	return 0;
 }
 
-static void what_a_thread_was_told_last_is_what_it_means(void **state)
+static void only_the_last_lookup_is_remembered(void **state)
 {
 	struct generations *generations = *state;
 
@@ -47,7 +49,7 @@ static void what_a_thread_was_told_last_is_what_it_means(void **state)
 	generation_lookup_end(generations, TID, PARENT, "d", DIR + 1);
 	assert_int_equal(generation_last_lookup(generations, TID, PARENT, "d"),
 			 DIR + 1);
-	/* Another name, and then it is no directory any more. */
+	/* A later LOOKUP replaces the record, and a new one clears it. */
 	generation_lookup_end(generations, TID, PARENT, "e", DIR);
 	assert_int_equal(generation_last_lookup(generations, TID, PARENT, "d"),
 			 0);
@@ -56,7 +58,7 @@ static void what_a_thread_was_told_last_is_what_it_means(void **state)
 			 0);
 }
 
-static void what_another_thread_was_told_does_not_count(void **state)
+static void lookups_are_per_thread(void **state)
 {
 	struct generations *generations = *state;
 
@@ -69,7 +71,7 @@ static void what_another_thread_was_told_does_not_count(void **state)
 		DIR + 1);
 	assert_int_equal(
 		generation_last_lookup(generations, TID + 2, PARENT, "d"), 0);
-	/* They have one place. */
+	/* These two threads share a slot. */
 	generation_lookup_begin(generations, TID + GENERATION_THREADS_MAX);
 	assert_int_equal(generation_last_lookup(generations, TID, PARENT, "d"),
 			 0);
@@ -94,7 +96,7 @@ static void the_longest_name_fits(void **state)
 			 0);
 }
 
-static void each_time_the_generation_is_another(void **state)
+static void each_bump_gives_a_new_generation(void **state)
 {
 	struct generations *generations = *state;
 	uint64_t first;
@@ -114,12 +116,12 @@ static void each_time_the_generation_is_another(void **state)
 	generation_forget(generations, DIR);
 	assert_int_equal(generation_of(generations, DIR), GENERATION_FIRST);
 	generation_forget(generations, DIR);
-	/* It may be remembered with any of those. */
+	/* The kernel may still know any earlier generation. */
 	generation_bump(generations, DIR);
 	assert_true(generation_of(generations, DIR) > second);
 }
 
-static void of_too_many_the_oldest_is_forgotten(void **state)
+static void a_full_table_evicts_the_oldest(void **state)
 {
 	struct generations *generations = *state;
 	uint64_t n;
@@ -127,7 +129,7 @@ static void of_too_many_the_oldest_is_forgotten(void **state)
 	for (n = 0; n < GENERATION_BUMPED_MAX; n++) {
 		generation_bump(generations, DIR + n);
 	}
-	generation_bump(generations, DIR); /* Is the newest now. */
+	generation_bump(generations, DIR); /* Makes it the newest. */
 	for (n = 0; n < GENERATION_BUMPED_MAX; n++) {
 		assert_true(generation_of(generations, DIR + n) >
 			    GENERATION_FIRST);
@@ -144,11 +146,11 @@ static void of_too_many_the_oldest_is_forgotten(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(what_a_thread_was_told_last_is_what_it_means),
-		TEST(what_another_thread_was_told_does_not_count),
+		TEST(only_the_last_lookup_is_remembered),
+		TEST(lookups_are_per_thread),
 		TEST(the_longest_name_fits),
-		TEST(each_time_the_generation_is_another),
-		TEST(of_too_many_the_oldest_is_forgotten),
+		TEST(each_bump_gives_a_new_generation),
+		TEST(a_full_table_evicts_the_oldest),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,6 +1,6 @@
 /*
- * fs/cache/invalidate: what is dropped and what is not, over a kernel that
- * notes what it is told, or does not answer, and a store with one name.
+ * Tests which cached names and attributes are invalidated. A fake kernel counts
+ * the notifications and can block, and a fake store resolves every name alike.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -23,13 +23,13 @@
 
 enum {
 	CACHE_S = 10,
-	EPOCHS = 44, /* A kernel that has them. */
+	EPOCHS = 44, /* A minor protocol version with epochs. */
 	DEADLINE_MS = 60000,
 	PARENT = 7,
 	INO = 100,
 	OTHER_INO = 200,
-	LAST_INO = 999,    /* When this one is dropped all before it is. */
-	FAR_INO = 1000000, /* And more: whether they are is not looked at. */
+	LAST_INO = 999,    /* The marker that settle() waits for. */
+	FAR_INO = 1000000, /* Invalidations from here on are not counted. */
 };
 
 struct fixture {
@@ -39,39 +39,39 @@ struct fixture {
 	struct cond cond;
 	bool hangs GUARDED_BY(lock);
 	unsigned waiting GUARDED_BY(lock);
-	unsigned dropped[LAST_INO + 1] GUARDED_BY(lock);
-	uint64_t there GUARDED_BY(lock); /* What each name stands for; or 0 */
+	unsigned invalidations[LAST_INO + 1] GUARDED_BY(lock);
+	uint64_t target GUARDED_BY(lock); /* Of every name; 0: none. */
 };
 
-static struct fixture *now;
+static struct fixture *current;
 
-/* ---- A kernel and a store ------------------------------------------- */
+/* ---- Fake kernel and store ------------------------------------------- */
 
 int fuse_session_fd(struct fuse_session *se)
 {
 	(void)se;
-	return now->pipe_fds[1];
+	return current->pipe_fds[1];
 }
 
 int fuse_lowlevel_notify_inval_inode(struct fuse_session *se, fuse_ino_t ino,
 				     off_t off, off_t len)
 {
 	(void)se;
-	assert_int_equal(off, -1); /* No pages: that could wait for us. */
+	assert_int_equal(off, -1); /* Invalidating pages could block. */
 	assert_int_equal(len, 0);
-	mutex_lock(&now->lock);
-	now->waiting++;
-	cond_broadcast(&now->cond);
-	while (now->hangs) {
-		cond_wait(&now->cond, &now->lock);
+	mutex_lock(&current->lock);
+	current->waiting++;
+	cond_broadcast(&current->cond);
+	while (current->hangs) {
+		cond_wait(&current->cond, &current->lock);
 	}
-	now->waiting--;
+	current->waiting--;
 	if (ino <= LAST_INO) {
-		now->dropped[ino]++;
+		current->invalidations[ino]++;
 	}
-	cond_broadcast(&now->cond);
-	mutex_unlock(&now->lock);
-	return -ENOENT; /* The same to us as 0. */
+	cond_broadcast(&current->cond);
+	mutex_unlock(&current->lock);
+	return -ENOENT; /* Must be treated like success. */
 }
 
 int store_lookup(struct store *store, const struct store_view *view,
@@ -84,10 +84,10 @@ int store_lookup(struct store *store, const struct store_view *view,
 	(void)view;
 	assert_int_equal(parent, PARENT);
 	assert_true(name_len == 1 && (name[0] == 'a' || name[0] == 'b'));
-	mutex_lock(&now->lock);
-	*out = (struct inode){.ino = now->there};
-	rv = now->there == 0 ? -ENOENT : 0;
-	mutex_unlock(&now->lock);
+	mutex_lock(&current->lock);
+	*out = (struct inode){.ino = current->target};
+	rv = current->target == 0 ? -ENOENT : 0;
+	mutex_unlock(&current->lock);
 	return rv;
 }
 
@@ -97,7 +97,7 @@ static int set_up(void **state)
 {
 	struct fixture *f = check_calloc(1, sizeof(*f));
 
-	now = f;
+	current = f;
 	mutex_init(&f->lock);
 	cond_init(&f->cond);
 	assert_int_equal(pipe2(f->pipe_fds, O_NONBLOCK | O_CLOEXEC), 0);
@@ -144,10 +144,10 @@ static void wait_hanging(struct fixture *f)
 	assert_int_equal(rv, 0);
 }
 
-static void resolves_only_to(struct fixture *f, uint64_t ino)
+static void set_target(struct fixture *f, uint64_t ino)
 {
 	mutex_lock(&f->lock);
-	f->there = ino;
+	f->target = ino;
 	mutex_unlock(&f->lock);
 }
 
@@ -185,7 +185,7 @@ static void change_name(struct fixture *f, const char *name)
 	invalidate_changed(&f->invalidator, &change);
 }
 
-/* Until all that was queued so far is dropped. */
+/* Waits until everything queued so far has been invalidated. */
 static void settle(struct fixture *f)
 {
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
@@ -193,14 +193,14 @@ static void settle(struct fixture *f)
 	int rv = 0;
 
 	mutex_lock(&f->lock);
-	before = f->dropped[LAST_INO];
+	before = f->invalidations[LAST_INO];
 	mutex_unlock(&f->lock);
-	/* One to be dropped with the rest, and one after it. */
+	/* The first marker may share a batch with earlier records. */
 	for (unsigned i = 1; i <= 2; i++) {
 		assert_true(cache_attributes(f, LAST_INO) > 0);
 		change_inode(f, LAST_INO);
 		mutex_lock(&f->lock);
-		while (f->dropped[LAST_INO] < before + i && rv == 0) {
+		while (f->invalidations[LAST_INO] < before + i && rv == 0) {
 			rv = cond_wait_until(&f->cond, &f->lock, deadline_ms);
 		}
 		mutex_unlock(&f->lock);
@@ -208,17 +208,17 @@ static void settle(struct fixture *f)
 	}
 }
 
-static unsigned dropped(struct fixture *f, uint64_t ino)
+static unsigned invalidations(struct fixture *f, uint64_t ino)
 {
 	unsigned n;
 
 	mutex_lock(&f->lock);
-	n = f->dropped[ino];
+	n = f->invalidations[ino];
 	mutex_unlock(&f->lock);
 	return n;
 }
 
-/* How often all names were dropped since this was asked last. */
+/* Returns the number of new epochs since the last call. */
 static unsigned epochs(struct fixture *f)
 {
 	struct fuse_out_header header;
@@ -234,25 +234,26 @@ static unsigned epochs(struct fixture *f)
 }
 
 /* rename("b", "a") through this mount. */
-struct moving {
+struct rename_refs {
 	struct cache_ref from;
 	struct cache_ref to;
 };
 
-static void begin_rename(struct fixture *f, struct moving *m, bool exchange)
+static void begin_rename(struct fixture *f, struct rename_refs *m,
+			 bool exchange)
 {
 	invalidate_change_begin(&f->invalidator, &m->from, PARENT, "b",
 				exchange);
 	invalidate_change_begin(&f->invalidator, &m->to, PARENT, "a", true);
 }
 
-static void end_rename(struct fixture *f, struct moving *m,
+static void end_rename(struct fixture *f, struct rename_refs *m,
 		       enum invalidate_rename how, uint64_t ino)
 {
 	if (how != INVALIDATE_RENAME_FAILED) {
 		change_name(f, "b");
 		change_name(f, "a");
-		resolves_only_to(f, ino);
+		set_target(f, ino);
 	}
 	invalidate_rename_end(&f->invalidator, &m->from, &m->to, how, ino);
 	settle(f);
@@ -260,25 +261,25 @@ static void end_rename(struct fixture *f, struct moving *m,
 
 /* ---- Attributes ----------------------------------------------------- */
 
-static void what_changes_is_dropped_once(void **state)
+static void changed_attributes_are_invalidated_once(void **state)
 {
 	struct fixture *f = *state;
 
 	assert_true(cache_attributes(f, INO) == (double)CACHE_S);
 	change_inode(f, INO);
 	settle(f);
-	assert_int_equal(dropped(f, INO), 1);
-	change_inode(f, INO); /* The kernel has nothing of it any more. */
+	assert_int_equal(invalidations(f, INO), 1);
+	change_inode(f, INO); /* It is no longer cached. */
 	settle(f);
-	assert_int_equal(dropped(f, INO), 1);
+	assert_int_equal(invalidations(f, INO), 1);
 	assert_true(cache_attributes(f, INO) == (double)CACHE_S);
 	change_inode(f, INO);
 	settle(f);
-	assert_int_equal(dropped(f, INO), 2);
+	assert_int_equal(invalidations(f, INO), 2);
 	assert_int_equal(epochs(f), 0);
 }
 
-static void what_was_not_told_is_not_dropped(void **state)
+static void uncached_entries_are_not_invalidated(void **state)
 {
 	struct fixture *f = *state;
 	struct cache_ref ref;
@@ -289,13 +290,13 @@ static void what_was_not_told_is_not_dropped(void **state)
 	change_inode(f, OTHER_INO);
 	change_name(f, "a");
 	settle(f);
-	assert_int_equal(dropped(f, OTHER_INO), 0);
-	assert_int_equal(dropped(f, INO), 0);
+	assert_int_equal(invalidations(f, OTHER_INO), 0);
+	assert_int_equal(invalidations(f, INO), 0);
 	assert_int_equal(epochs(f), 0);
 }
 
-/* The store was read before the change, and is told after it. */
-static void a_change_during_the_answer_is_not_lost(void **state)
+/* The store is read before the change, and the reply is sent after it. */
+static void a_change_during_a_reply_is_not_lost(void **state)
 {
 	struct fixture *f = *state;
 	struct cache_ref ref;
@@ -307,9 +308,9 @@ static void a_change_during_the_answer_is_not_lost(void **state)
 	assert_true(invalidate_reply_end(&f->invalidator, &ref, INO) > 0);
 	assert_true(invalidate_reply_end(&f->invalidator, &second, INO) > 0);
 	settle(f);
-	assert_true(dropped(f, INO) >= 1);
+	assert_true(invalidations(f, INO) >= 1);
 
-	resolves_only_to(f, OTHER_INO);
+	set_target(f, OTHER_INO);
 	invalidate_reply_begin(&f->invalidator, &ref, PARENT, "a");
 	change_name(f, "a");
 	assert_true(invalidate_reply_end(&f->invalidator, &ref, INO) > 0);
@@ -317,8 +318,8 @@ static void a_change_during_the_answer_is_not_lost(void **state)
 	assert_int_equal(epochs(f), 1);
 }
 
-/* Nobody but the thread waits for the kernel; changes come together. */
-static void a_kernel_that_hangs_holds_nobody(void **state)
+/* Only the invalidation thread waits, and repeated changes are merged. */
+static void a_blocked_notification_blocks_no_caller(void **state)
 {
 	struct fixture *f = *state;
 
@@ -333,11 +334,11 @@ static void a_kernel_that_hangs_holds_nobody(void **state)
 	invalidate_set_contact(&f->invalidator, true);
 	hang(f, false);
 	settle(f);
-	assert_int_equal(dropped(f, INO), 1);
-	assert_int_equal(dropped(f, OTHER_INO), 1);
+	assert_int_equal(invalidations(f, INO), 1);
+	assert_int_equal(invalidations(f, OTHER_INO), 1);
 }
 
-static void only_so_much_is_kept(void **state)
+static void a_full_table_disables_new_caching(void **state)
 {
 	struct fixture *f = *state;
 
@@ -346,15 +347,15 @@ static void only_so_much_is_kept(void **state)
 	}
 	assert_true(cache_attributes(f, INO) <= 0);
 	assert_true(cache_name(f, "a", INO) <= 0);
-	/* What is kept already still is. */
+	/* An existing record can still be used. */
 	assert_true(cache_attributes(f, FAR_INO) > 0);
 }
 
-/* What the kernel moves it keeps, whether there is room for a record or not. */
-static void a_name_that_nothing_is_known_of_drops_all(void **state)
+/* The kernel caches a renamed name even if the table is full. */
+static void an_untracked_rename_invalidates_everything(void **state)
 {
 	struct fixture *f = *state;
-	struct moving m;
+	struct rename_refs m;
 
 	assert_true(cache_attributes(f, INO) > 0);
 	assert_true(cache_attributes(f, LAST_INO) > 0);
@@ -364,26 +365,26 @@ static void a_name_that_nothing_is_known_of_drops_all(void **state)
 	begin_rename(f, &m, false);
 	end_rename(f, &m, INVALIDATE_RENAME_FAILED, 0);
 	assert_int_equal(epochs(f), 0);
-	assert_int_equal(dropped(f, INO), 0);
+	assert_int_equal(invalidations(f, INO), 0);
 	assert_true(cache_attributes(f, LAST_INO) > 0);
 	begin_rename(f, &m, false);
 	end_rename(f, &m, INVALIDATE_RENAME_MOVED, OTHER_INO);
 	assert_int_equal(epochs(f), 1);
-	assert_int_equal(dropped(f, INO), 1);
+	assert_int_equal(invalidations(f, INO), 1);
 }
 
 /* ---- Names ---------------------------------------------------------- */
 
-static void a_name_that_stands_for_something_else_drops_all(void **state)
+static void a_changed_target_starts_an_epoch(void **state)
 {
 	struct fixture *f = *state;
 
-	resolves_only_to(f, INO);
+	set_target(f, INO);
 	assert_true(cache_name(f, "a", INO) == (double)CACHE_S);
-	change_name(f, "a"); /* To what it was. */
+	change_name(f, "a"); /* The target stays the same. */
 	settle(f);
 	assert_int_equal(epochs(f), 0);
-	resolves_only_to(f, OTHER_INO);
+	set_target(f, OTHER_INO);
 	change_name(f, "a");
 	settle(f);
 	assert_int_equal(epochs(f), 1);
@@ -392,14 +393,14 @@ static void a_name_that_stands_for_something_else_drops_all(void **state)
 	assert_int_equal(epochs(f), 0);
 
 	assert_true(cache_name(f, "a", OTHER_INO) > 0);
-	resolves_only_to(f, 0);
+	set_target(f, 0);
 	change_name(f, "a");
 	settle(f);
 	assert_int_equal(epochs(f), 1);
 }
 
-/* Two were told this and that: who knows which one the kernel took last. */
-static void a_name_that_was_told_twice_is_dropped_to_be_sure(void **state)
+/* The order in which the kernel consumed the two replies is unknown. */
+static void an_ambiguous_name_is_invalidated(void **state)
 {
 	struct fixture *f = *state;
 	struct cache_ref old;
@@ -409,28 +410,28 @@ static void a_name_that_was_told_twice_is_dropped_to_be_sure(void **state)
 	invalidate_reply_begin(&f->invalidator, &new, PARENT, "a");
 	assert_true(invalidate_reply_end(&f->invalidator, &new, OTHER_INO) > 0);
 	assert_true(invalidate_reply_end(&f->invalidator, &old, INO) > 0);
-	resolves_only_to(f, OTHER_INO);
+	set_target(f, OTHER_INO);
 	change_name(f, "a");
 	settle(f);
 	assert_int_equal(epochs(f), 1);
 }
 
-static void a_kernel_without_epochs_keeps_no_names(void **state)
+static void names_are_not_cached_without_epochs(void **state)
 {
 	struct fixture *f = *state;
-	struct moving m;
+	struct rename_refs m;
 
 	assert_false(invalidate_set_protocol(&f->invalidator, EPOCHS - 1));
 	assert_true(cache_name(f, "a", INO) <= 0);
 	assert_true(cache_attributes(f, INO) > 0);
 	begin_rename(f, &m, false);
 	end_rename(f, &m, INVALIDATE_RENAME_MOVED, OTHER_INO);
-	resolves_only_to(f, OTHER_INO);
+	set_target(f, OTHER_INO);
 	change_name(f, "a");
 	invalidate_set_contact(&f->invalidator, false);
 	invalidate_set_contact(&f->invalidator, true);
 	settle(f);
-	assert_int_equal(dropped(f, INO), 1);
+	assert_int_equal(invalidations(f, INO), 1);
 	assert_int_equal(epochs(f), 0);
 }
 
@@ -441,24 +442,24 @@ static void begin_removal(struct fixture *f, struct cache_ref *ref)
 	invalidate_change_begin(&f->invalidator, ref, PARENT, "a", false);
 }
 
-static void a_removal_that_the_kernel_made_drops_nothing(void **state)
+static void a_local_removal_needs_no_epoch(void **state)
 {
 	struct fixture *f = *state;
 	struct cache_ref ref;
 
-	resolves_only_to(f, INO);
+	set_target(f, INO);
 	assert_true(cache_name(f, "a", INO) > 0);
 	begin_removal(f, &ref);
-	resolves_only_to(f, 0);
-	change_name(f, "a"); /* It is applied. */
+	set_target(f, 0);
+	change_name(f, "a"); /* The removal is applied. */
 	settle(f);
 	invalidate_removal_end(&f->invalidator, &ref, true);
 	settle(f);
 	assert_int_equal(epochs(f), 0);
 }
 
-/* What the kernel takes the name for that it has removed, or did just now. */
-static void a_removal_knows_what_was_kept(void **state)
+/* rmdir needs the cached target, even if it was just invalidated. */
+static void a_removal_reports_the_cached_target(void **state)
 {
 	struct fixture *f = *state;
 	struct cache_ref ref;
@@ -466,13 +467,13 @@ static void a_removal_knows_what_was_kept(void **state)
 	begin_removal(f, &ref);
 	assert_int_equal(ref.target, 0);
 	invalidate_removal_end(&f->invalidator, &ref, true);
-	resolves_only_to(f, INO);
+	set_target(f, INO);
 	assert_true(cache_name(f, "a", INO) > 0);
 	begin_removal(f, &ref);
 	assert_int_equal(ref.target, INO);
 	invalidate_removal_end(&f->invalidator, &ref, false);
-	/* It is dropped while the call is on its way to us. */
-	resolves_only_to(f, INO + 1);
+	/* The name is invalidated after the kernel has sent the call. */
+	set_target(f, INO + 1);
 	change_name(f, "a");
 	settle(f);
 	assert_int_equal(epochs(f), 1);
@@ -484,44 +485,44 @@ static void a_removal_knows_what_was_kept(void **state)
 	invalidate_removal_end(&f->invalidator, &ref, false);
 }
 
-/* The caller was told that it is not known whether; then it is made. */
-static void a_removal_that_came_late_is_dropped(void **state)
+/* The removal times out with an unknown outcome, and is applied later. */
+static void a_removal_applied_late_starts_an_epoch(void **state)
 {
 	struct fixture *f = *state;
 	struct cache_ref ref;
 
-	resolves_only_to(f, INO);
+	set_target(f, INO);
 	assert_true(cache_name(f, "a", INO) > 0);
 	begin_removal(f, &ref);
 	invalidate_removal_end(&f->invalidator, &ref, false);
 	settle(f);
 	assert_int_equal(epochs(f), 0);
-	resolves_only_to(f, 0);
+	set_target(f, 0);
 	change_name(f, "a");
 	settle(f);
 	assert_int_equal(epochs(f), 1);
 }
 
-static void a_moved_name_is_kept_and_watched(void **state)
+static void a_renamed_name_stays_cached_and_tracked(void **state)
 {
 	struct fixture *f = *state;
-	struct moving m;
+	struct rename_refs m;
 
 	assert_true(cache_name(f, "a", INO) > 0);
 	assert_true(cache_name(f, "b", OTHER_INO) > 0);
 	begin_rename(f, &m, false);
 	end_rename(f, &m, INVALIDATE_RENAME_MOVED, OTHER_INO);
 	assert_int_equal(epochs(f), 0);
-	resolves_only_to(f, INO); /* Somebody else's. */
+	set_target(f, INO); /* Another node changes it. */
 	change_name(f, "a");
 	settle(f);
 	assert_int_equal(epochs(f), 1);
 
-	/* Nothing was kept of either. */
+	/* Neither name is cached now. */
 	begin_rename(f, &m, false);
 	end_rename(f, &m, INVALIDATE_RENAME_MOVED, OTHER_INO);
 	assert_int_equal(epochs(f), 0);
-	resolves_only_to(f, INO);
+	set_target(f, INO);
 	change_name(f, "a");
 	settle(f);
 	assert_int_equal(epochs(f), 1);
@@ -530,65 +531,82 @@ static void a_moved_name_is_kept_and_watched(void **state)
 static void a_rename_that_failed_changes_nothing(void **state)
 {
 	struct fixture *f = *state;
-	struct moving m;
+	struct rename_refs m;
 
-	resolves_only_to(f, INO);
+	set_target(f, INO);
 	assert_true(cache_name(f, "a", INO) > 0);
 	begin_rename(f, &m, false);
 	end_rename(f, &m, INVALIDATE_RENAME_FAILED, 0);
 	change_name(f, "a");
 	settle(f);
 	assert_int_equal(epochs(f), 0);
-	resolves_only_to(f, OTHER_INO);
+	set_target(f, OTHER_INO);
 	change_name(f, "a");
 	settle(f);
 	assert_int_equal(epochs(f), 1);
 }
 
-static void somebody_elses_change_meanwhile_is_not_lost(void **state)
+static void a_remote_change_during_a_rename_is_not_lost(void **state)
 {
 	struct fixture *f = *state;
-	struct moving m;
+	struct rename_refs m;
 
 	begin_rename(f, &m, false);
-	change_name(f, "b"); /* Ours is applied, */
+	change_name(f, "b"); /* The local rename is applied. */
 	change_name(f, "a");
-	resolves_only_to(f, INO);
-	change_name(f, "a"); /* then theirs. */
+	set_target(f, INO);
+	change_name(f, "a"); /* Then a remote change is applied. */
 	invalidate_rename_end(&f->invalidator, &m.from, &m.to,
 			      INVALIDATE_RENAME_MOVED, OTHER_INO);
 	settle(f);
 	assert_int_equal(epochs(f), 1);
 }
 
-/* The kernel did not know yet that another file had the old name. */
-static void what_the_kernel_moves_may_be_something_else(void **state)
+/* Stale lookups can make the kernel send a rename of a name to itself. */
+static void rename_to_the_same_name_shares_one_record(void **state)
 {
 	struct fixture *f = *state;
-	struct moving m;
-	struct cache_ref look;
+	struct rename_refs m;
+
+	assert_true(cache_name(f, "a", INO) > 0);
+	invalidate_change_begin(&f->invalidator, &m.from, PARENT, "a", false);
+	invalidate_change_begin(&f->invalidator, &m.to, PARENT, "a", true);
+	end_rename(f, &m, INVALIDATE_RENAME_MOVED, INO);
+	assert_int_equal(epochs(f), 0);
+	set_target(f, OTHER_INO);
+	change_name(f, "a");
+	settle(f);
+	assert_int_equal(epochs(f), 1);
+}
+
+/* The kernel has not yet learnt that the old name has a new target. */
+static void an_uncertain_rename_starts_an_epoch(void **state)
+{
+	struct fixture *f = *state;
+	struct rename_refs m;
+	struct cache_ref lookup;
 
 	assert_true(cache_name(f, "b", INO) > 0);
 	begin_rename(f, &m, false);
-	change_name(f, "b"); /* Theirs. */
+	change_name(f, "b"); /* A remote change. */
 	end_rename(f, &m, INVALIDATE_RENAME_MOVED, OTHER_INO);
 	assert_int_equal(epochs(f), 1);
 
-	/* To another name of the same file: the store has nothing to do. */
+	/* Renaming onto a hard link of the same file changes nothing. */
 	assert_true(cache_name(f, "b", INO) > 0);
 	begin_rename(f, &m, false);
-	resolves_only_to(f, OTHER_INO);
+	set_target(f, OTHER_INO);
 	invalidate_rename_end(&f->invalidator, &m.from, &m.to,
 			      INVALIDATE_RENAME_MOVED, OTHER_INO);
 	settle(f);
 	assert_int_equal(epochs(f), 1);
 
-	/* It is just being told. */
-	invalidate_reply_begin(&f->invalidator, &look, PARENT, "b");
+	/* A reply for the old name is in flight. */
+	invalidate_reply_begin(&f->invalidator, &lookup, PARENT, "b");
 	begin_rename(f, &m, false);
 	end_rename(f, &m, INVALIDATE_RENAME_MOVED, OTHER_INO);
 	assert_int_equal(epochs(f), 1);
-	(void)invalidate_reply_end(&f->invalidator, &look, INO);
+	(void)invalidate_reply_end(&f->invalidator, &lookup, INO);
 	settle(f);
 
 	begin_rename(f, &m, true);
@@ -596,16 +614,16 @@ static void what_the_kernel_moves_may_be_something_else(void **state)
 	assert_int_equal(epochs(f), 1);
 }
 
-/* ---- All ------------------------------------------------------------ */
+/* ---- Invalidating everything ---------------------------------------- */
 
-static void without_contact_nothing_is_kept(void **state)
+static void nothing_is_cached_without_contact(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
 	const struct timespec pause = {.tv_nsec = 1000000};
 	struct cache_ref ref;
 
-	resolves_only_to(f, INO);
+	set_target(f, INO);
 	assert_true(cache_attributes(f, INO) > 0);
 	assert_true(cache_name(f, "a", INO) > 0);
 	invalidate_reply_begin(&f->invalidator, &ref, OTHER_INO, NULL);
@@ -613,23 +631,23 @@ static void without_contact_nothing_is_kept(void **state)
 	assert_true(cache_attributes(f, INO) <= 0);
 	assert_true(cache_name(f, "a", INO) <= 0);
 	(void)invalidate_reply_end(&f->invalidator, &ref, OTHER_INO);
-	while (dropped(f, INO) == 0 || dropped(f, OTHER_INO) == 0) {
+	while (invalidations(f, INO) == 0 || invalidations(f, OTHER_INO) == 0) {
 		assert_true(clock_ms() < deadline_ms);
 		(void)nanosleep(&pause, NULL);
 	}
-	invalidate_set_contact(&f->invalidator, false); /* As before. */
+	invalidate_set_contact(&f->invalidator, false); /* Has no effect. */
 	invalidate_set_contact(&f->invalidator, true);
 	assert_true(cache_attributes(f, INO) > 0);
 	settle(f);
 	assert_int_equal(epochs(f), 1);
-	assert_int_equal(dropped(f, INO), 1);
+	assert_int_equal(invalidations(f, INO), 1);
 }
 
-static void another_database_drops_all(void **state)
+static void a_snapshot_install_invalidates_everything(void **state)
 {
 	struct fixture *f = *state;
 
-	resolves_only_to(f, INO);
+	set_target(f, INO);
 	assert_true(cache_name(f, "a", INO) > 0);
 	for (unsigned ino = 1; ino <= 2 * INVALIDATE_BATCH_MAX; ino++) {
 		assert_true(cache_attributes(f, ino) > 0);
@@ -637,12 +655,12 @@ static void another_database_drops_all(void **state)
 	invalidate_changed(&f->invalidator, NULL);
 	settle(f);
 	for (unsigned ino = 1; ino <= 2 * INVALIDATE_BATCH_MAX; ino++) {
-		assert_int_equal(dropped(f, ino), 1);
+		assert_int_equal(invalidations(f, ino), 1);
 	}
 	assert_int_equal(epochs(f), 1);
 }
 
-static void off_is_off(void **state)
+static void zero_seconds_disables_caching(void **state)
 {
 	struct invalidator invalidator = {0};
 	struct cache_ref ref;
@@ -669,25 +687,26 @@ static void off_is_off(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(what_changes_is_dropped_once),
-		TEST(what_was_not_told_is_not_dropped),
-		TEST(a_change_during_the_answer_is_not_lost),
-		TEST(a_kernel_that_hangs_holds_nobody),
-		TEST(only_so_much_is_kept),
-		TEST(a_name_that_nothing_is_known_of_drops_all),
-		TEST(a_name_that_stands_for_something_else_drops_all),
-		TEST(a_name_that_was_told_twice_is_dropped_to_be_sure),
-		TEST(a_kernel_without_epochs_keeps_no_names),
-		TEST(a_removal_that_the_kernel_made_drops_nothing),
-		TEST(a_removal_knows_what_was_kept),
-		TEST(a_removal_that_came_late_is_dropped),
-		TEST(a_moved_name_is_kept_and_watched),
+		TEST(changed_attributes_are_invalidated_once),
+		TEST(uncached_entries_are_not_invalidated),
+		TEST(a_change_during_a_reply_is_not_lost),
+		TEST(a_blocked_notification_blocks_no_caller),
+		TEST(a_full_table_disables_new_caching),
+		TEST(an_untracked_rename_invalidates_everything),
+		TEST(a_changed_target_starts_an_epoch),
+		TEST(an_ambiguous_name_is_invalidated),
+		TEST(names_are_not_cached_without_epochs),
+		TEST(a_local_removal_needs_no_epoch),
+		TEST(a_removal_reports_the_cached_target),
+		TEST(a_removal_applied_late_starts_an_epoch),
+		TEST(a_renamed_name_stays_cached_and_tracked),
 		TEST(a_rename_that_failed_changes_nothing),
-		TEST(what_the_kernel_moves_may_be_something_else),
-		TEST(somebody_elses_change_meanwhile_is_not_lost),
-		TEST(without_contact_nothing_is_kept),
-		TEST(another_database_drops_all),
-		cmocka_unit_test(off_is_off),
+		TEST(rename_to_the_same_name_shares_one_record),
+		TEST(an_uncertain_rename_starts_an_epoch),
+		TEST(a_remote_change_during_a_rename_is_not_lost),
+		TEST(nothing_is_cached_without_contact),
+		TEST(a_snapshot_install_invalidates_everything),
+		cmocka_unit_test(zero_seconds_disables_caching),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

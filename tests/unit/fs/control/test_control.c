@@ -1,7 +1,5 @@
 /*
- * The virtual files, of a real node without a mount. (The operations of the
- * mount itself, read.c, readdir.c, namespace.c, write.c and request.c, need the
- * kernel's requests: the stories in tests/integration are their tests.)
+ * Tests the control files, on a real node without a mount.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -44,7 +42,7 @@ static int set_up(void **state)
 	f->logger.fd = -1;
 	config = (struct node_config){
 		.data_dir = f->dir,
-		.name = "n\"1", /* Not what JSON likes. */
+		.name = "n\"1", /* JSON must escape the quote. */
 		.advertise = "127.0.0.1:8740",
 		.bootstrap = true,
 		.request_timeout_ms = DEADLINE_MS,
@@ -99,7 +97,7 @@ static void the_status_is_lines_of_text(void **state)
 	free(text);
 }
 
-static void the_other_status_is_json(void **state)
+static void status_json_is_valid_json(void **state)
 {
 	struct fixture *f = *state;
 	size_t len;
@@ -116,7 +114,7 @@ static void the_other_status_is_json(void **state)
 	free(text);
 }
 
-static void they_are_in_the_root_only(void **state)
+static void control_files_exist_only_in_the_root(void **state)
 {
 	struct fixture *f = *state;
 	struct inode inode;
@@ -163,7 +161,7 @@ static void members_are_directories(void **state)
 	assert_int_equal(control_list(&f->control, dir + 1, names), -ENOTDIR);
 }
 
-static void the_leader_and_the_members_are_told(void **state)
+static void leader_and_members_describe_the_cluster(void **state)
 {
 	struct fixture *f = *state;
 	json_error_t error;
@@ -180,8 +178,8 @@ static void the_leader_and_the_members_are_told(void **state)
 	free(text);
 }
 
-/* Once its disk has written what is there to be written. */
-static void the_health_of_a_node_that_leads_is_ok(void **state)
+/* Polls, because the node is healthy only after its first log writes. */
+static void a_leader_reports_health_ok(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
@@ -207,7 +205,7 @@ static void the_health_of_a_node_that_leads_is_ok(void **state)
 	assert_int_equal(inode.mode, S_IFREG | 0444);
 }
 
-/* Nobody may take a name now that will mean something later. */
+/* This includes the names of future control files. */
 static void names_of_control_files_are_reserved(void **state)
 {
 	static const char *const names[] = {".status",  ".status.json",
@@ -230,12 +228,12 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(the_status_is_lines_of_text),
-		TEST(the_other_status_is_json),
-		TEST(they_are_in_the_root_only),
+		TEST(status_json_is_valid_json),
+		TEST(control_files_exist_only_in_the_root),
 		TEST(names_of_control_files_are_reserved),
 		TEST(members_are_directories),
-		TEST(the_leader_and_the_members_are_told),
-		TEST(the_health_of_a_node_that_leads_is_ok),
+		TEST(leader_and_members_describe_the_cluster),
+		TEST(a_leader_reports_health_ok),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

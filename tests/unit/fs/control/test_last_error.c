@@ -1,4 +1,6 @@
-/* What users are told about refusals, on a real node without a mount. */
+/*
+ * Tests the lines of .error, on a real node without a mount.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -63,8 +65,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
-/* The whole text. Owns `text`. */
-static void assert_says(char *text, const char *pattern)
+/* Asserts that `text` matches the regular expression, and frees it. */
+static void assert_matches(char *text, const char *pattern)
 {
 	regex_t regex;
 
@@ -77,7 +79,7 @@ static void assert_says(char *text, const char *pattern)
 	free(text);
 }
 
-/* A node that is one of three and sees nobody. */
+/* Describes a node that cannot reach the other two of three voters. */
 static void fill_minority(struct node_status *status,
 			  struct node_member members[3])
 {
@@ -98,7 +100,7 @@ static void fill_minority(struct node_status *status,
 	members[1].error = -EHOSTUNREACH;
 }
 
-static void it_names_who_cannot_be_reached(void **state)
+static void unreachable_voters_are_named(void **state)
 {
 	const struct failed_call call = {.verb = VERB_WRITE, .status = -EROFS};
 	struct node_status status;
@@ -106,13 +108,14 @@ static void it_names_who_cannot_be_reached(void **state)
 
 	(void)state;
 	fill_minority(&status, members);
-	assert_says(last_error_format("/app.conf", &call, &status, members, 3),
-		    STAMP "write /app.conf: not applied: no leader since 8.2s; "
-			  "reachable 1 of 3 voters: n1 ok, n2 no route to "
-			  "host, n3 not connected\n$");
+	assert_matches(
+		last_error_format("/app.conf", &call, &status, members, 3),
+		STAMP "write /app.conf: not applied: no leader for 8.2s; "
+		      "1 of 3 voters reachable: n1 ok, n2 no route to "
+		      "host, n3 not connected\n$");
 }
 
-static void it_says_what_is_known_of_the_outcome(void **state)
+static void timeouts_state_the_outcome_and_cause(void **state)
 {
 	struct failed_call call = {.verb = VERB_WRITE, .status = -ETIMEDOUT};
 	struct node_status status;
@@ -120,21 +123,21 @@ static void it_says_what_is_known_of_the_outcome(void **state)
 
 	(void)state;
 	fill_minority(&status, members);
-	assert_says(last_error_format("/k", &call, &status, members, 3),
-		    "write /k: outcome unknown: no leader");
+	assert_matches(last_error_format("/k", &call, &status, members, 3),
+		       "write /k: outcome unknown: no leader");
 	call.verb = VERB_READ;
-	assert_says(last_error_format("/k", &call, &status, members, 3),
-		    "read /k: freshness not proved: no leader");
+	assert_matches(last_error_format("/k", &call, &status, members, 3),
+		       "read /k: freshness not proved: no leader");
 	status.has_quorum = true;
-	assert_says(last_error_format("/k", &call, &status, members, 3),
-		    "no majority answered within 10.0s");
+	assert_matches(last_error_format("/k", &call, &status, members, 3),
+		       "no quorum responded within 10.0s");
 	status.has_quorum = false;
 	status.leader_id = 2;
-	assert_says(last_error_format("/k", &call, &status, members, 3),
-		    "the leader has no quorum since 8.2s");
+	assert_matches(last_error_format("/k", &call, &status, members, 3),
+		       "the leader has had no quorum for 8.2s");
 }
 
-static void every_state_and_error_has_its_words(void **state)
+static void states_and_errors_are_explained(void **state)
 {
 	static const struct {
 		enum verb verb;
@@ -145,18 +148,22 @@ static void every_state_and_error_has_its_words(void **state)
 		{VERB_CREATE, -EROFS, NODE_REMOVED, "was removed"},
 		{VERB_CREATE, -EROFS, NODE_FAILED, "has failed: disk on fire"},
 		{VERB_CREATE, -EROFS, NODE_UPGRADE_REQUIRED, "too old"},
-		{VERB_CREATE, -EROFS, NODE_REPAIRING, "is damaged"},
+		{VERB_CREATE, -EROFS, NODE_REPAIRING, "is corrupt"},
 		{VERB_WRITE, -ENOSPC, NODE_LEADER, "disks are full"},
 		{VERB_MKDIR, -ENOSPC, NODE_LEADER, "--max-inodes is reached"},
 		{VERB_WRITE, -EFBIG, NODE_LEADER, "--max-value-bytes"},
 		{VERB_READ, -EIO, NODE_LEADER, "local storage: disk on fire"},
-		{VERB_JOIN, -ENOTEMPTY, NODE_LEADER, "of another cluster"},
+		{VERB_JOIN, -ENOTEMPTY, NODE_LEADER, "to another cluster"},
 		{VERB_RMDIR, -ENOTEMPTY, NODE_LEADER, "directory not empty"},
-		{VERB_LEAVE, -EBUSY, NODE_LEADER, "quorum would be lost"},
-		{VERB_LEAVE, -EINVAL, NODE_LEADER, "more than one"},
-		{VERB_TRANSFER, -EINVAL, NODE_LEADER, "more than one"},
-		{VERB_TRANSFER, -EAGAIN, NODE_LEADER, "it lags, or is away"},
-		{VERB_JOIN, -EAGAIN, NODE_LEADER, "only begun to start"},
+		{VERB_LEAVE, -EBUSY, NODE_LEADER, "would have no quorum"},
+		{VERB_LOCK, -EBUSY, NODE_LEADER, "WAL mode"},
+		{VERB_SETXATTR, -ENOSPC, NODE_LEADER, "extended attributes"},
+		{VERB_WRITE, -ESTALE, NODE_LEADER, "its locks, or .* O_TRUNC"},
+		{VERB_READ, -ESTALE, NODE_LEADER, "has lost its locks\n$"},
+		{VERB_LEAVE, -EINVAL, NODE_LEADER, "several members"},
+		{VERB_TRANSFER, -EINVAL, NODE_LEADER, "several members"},
+		{VERB_TRANSFER, -EAGAIN, NODE_LEADER, "behind or unreachable"},
+		{VERB_JOIN, -EAGAIN, NODE_LEADER, "still starting"},
 		{VERB_JOIN, -EINVAL, NODE_LEADER, "invalid argument"},
 		{VERB_JOIN, -EKEYREJECTED, NODE_LEADER, "cluster token"},
 		{VERB_JOIN, -EHOSTUNREACH, NODE_LEADER, "no such host"},
@@ -172,26 +179,27 @@ static void every_state_and_error_has_its_words(void **state)
 						 .status = cases[i].status};
 
 		status.state = cases[i].state;
-		assert_says(last_error_format("/k", &call, &status, NULL, 0),
-			    cases[i].text);
+		assert_matches(last_error_format("/k", &call, &status, NULL, 0),
+			       cases[i].text);
 	}
 }
 
-static void the_other_node_is_to_blame_for_a_join_in_vain(void **state)
+static void join_timeout_names_the_new_node_given_a_quorum(void **state)
 {
 	const struct failed_call call = {.verb = VERB_JOIN,
 					 .status = -ETIMEDOUT};
 	struct node_status status = {.state = NODE_LEADER, .has_quorum = true};
 
 	(void)state;
-	assert_says(last_error_format("/k", &call, &status, NULL, 0),
-		    "that node does not answer");
+	assert_matches(last_error_format("/k", &call, &status, NULL, 0),
+		       "that node did not respond");
 	status.has_quorum = false;
-	assert_says(last_error_format("/k", &call, &status, NULL, 0),
-		    "outcome unknown: no leader");
+	assert_matches(last_error_format("/k", &call, &status, NULL, 0),
+		       "outcome unknown: no leader");
 }
 
-static void note(struct fixture *f, uid_t uid, uint64_t ino, const char *name)
+static void record_failure(struct fixture *f, uid_t uid, uint64_t ino,
+			   const char *name)
 {
 	const struct failed_call call = {
 		.verb = VERB_MKDIR,
@@ -204,35 +212,35 @@ static void note(struct fixture *f, uid_t uid, uint64_t ino, const char *name)
 	last_error_record(&f->last_errors, f->node, &call);
 }
 
-static void a_user_sees_the_last_of_his_own(void **state)
+static void each_user_sees_their_own_last_error(void **state)
 {
 	struct fixture *f = *state;
 	struct last_errors *r = &f->last_errors;
 
-	assert_says(last_error_text(r, 1000), "^$");
-	note(f, 1000, ROOT, "a");
-	note(f, 1000, ROOT, "b");
-	note(f, 1001, ROOT, "c");
-	assert_says(last_error_text(r, 1000),
-		    STAMP "mkdir /b: not applied: this node is not a member "
-			  "of a cluster yet\n$");
-	assert_says(last_error_text(r, 1001), "mkdir /c: ");
-	assert_says(last_error_text(r, 0), "^$");
+	assert_matches(last_error_text(r, 1000), "^$");
+	record_failure(f, 1000, ROOT, "a");
+	record_failure(f, 1000, ROOT, "b");
+	record_failure(f, 1001, ROOT, "c");
+	assert_matches(last_error_text(r, 1000),
+		       STAMP "mkdir /b: not applied: this node is not a member "
+			     "of a cluster yet\n$");
+	assert_matches(last_error_text(r, 1001), "mkdir /c: ");
+	assert_matches(last_error_text(r, 0), "^$");
 }
 
-static void what_is_an_answer_is_no_refusal(void **state)
+static void routine_results_are_not_recorded(void **state)
 {
-	static const int answers[] = {-ENOENT, -EINTR, -ENODATA, -EOPNOTSUPP,
+	static const int results[] = {-ENOENT, -EINTR, -ENODATA, -EOPNOTSUPP,
 				      0};
 	struct fixture *f = *state;
 
-	for (size_t i = 0; i < ARRAY_SIZE(answers); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(results); i++) {
 		const struct failed_call call = {
-			.verb = VERB_LOOKUP, .ino = ROOT, .status = answers[i]};
+			.verb = VERB_LOOKUP, .ino = ROOT, .status = results[i]};
 
 		last_error_record(&f->last_errors, f->node, &call);
 	}
-	assert_says(last_error_text(&f->last_errors, 0), "^$");
+	assert_matches(last_error_text(&f->last_errors, 0), "^$");
 }
 
 static void paths_are_shown_as_far_as_they_are_known(void **state)
@@ -242,19 +250,20 @@ static void paths_are_shown_as_far_as_they_are_known(void **state)
 
 	last_error_note_name(r, 10, ROOT, "etc");
 	last_error_note_name(r, 11, 10, "a\n\\b");
-	note(f, 0, 11, "new");
-	assert_says(last_error_text(r, 0), "mkdir /etc/a\\\\012\\\\134b/new: ");
-	note(f, 0, 11, NULL);
-	assert_says(last_error_text(r, 0), "mkdir /etc/a\\\\012\\\\134b: ");
-	note(f, 0, ROOT, NULL);
-	assert_says(last_error_text(r, 0), "mkdir /: ");
-	/* Another file's name has taken the place of the directory's. */
+	record_failure(f, 0, 11, "new");
+	assert_matches(last_error_text(r, 0),
+		       "mkdir /etc/a\\\\012\\\\134b/new: ");
+	record_failure(f, 0, 11, NULL);
+	assert_matches(last_error_text(r, 0), "mkdir /etc/a\\\\012\\\\134b: ");
+	record_failure(f, 0, ROOT, NULL);
+	assert_matches(last_error_text(r, 0), "mkdir /: ");
+	/* Another inode takes the directory's slot in the name cache. */
 	last_error_note_name(r, 10 + LAST_ERROR_NAMES, ROOT, "x");
-	note(f, 0, 11, "new");
-	assert_says(last_error_text(r, 0), "mkdir /\\.\\.\\./a");
+	record_failure(f, 0, 11, "new");
+	assert_matches(last_error_text(r, 0), "mkdir /\\.\\.\\./a");
 }
 
-static void circles_and_long_ways_end(void **state)
+static void cyclic_and_long_paths_are_truncated(void **state)
 {
 	struct fixture *f = *state;
 	struct last_errors *r = &f->last_errors;
@@ -265,46 +274,47 @@ static void circles_and_long_ways_end(void **state)
 	name[COMMAND_NAME_MAX] = '\0';
 	last_error_note_name(r, 10, 11, name);
 	last_error_note_name(r, 11, 10, name);
-	note(f, 0, 10, name);
+	record_failure(f, 0, 10, name);
 	text = last_error_text(r, 0);
 	assert_true(strlen(text) < 4096 + 256);
-	assert_says(text, "\\.\\.\\.: not applied");
+	assert_matches(text, "\\.\\.\\.: not applied");
 }
 
-static void the_oldest_user_is_forgotten(void **state)
+static void the_oldest_user_is_evicted(void **state)
 {
 	struct fixture *f = *state;
 	struct last_errors *r = &f->last_errors;
 	uid_t uid;
 
 	for (uid = 1; uid <= LAST_ERROR_USERS_MAX; uid++) {
-		note(f, uid, ROOT, "k");
+		record_failure(f, uid, ROOT, "k");
 	}
-	note(f, 1, ROOT, "again");
-	note(f, 1000, ROOT, "k");
-	assert_says(last_error_text(r, 1), "/again: ");
-	assert_says(last_error_text(r, 2), "^$");
-	assert_says(last_error_text(r, 3), "/k: ");
-	assert_says(last_error_text(r, 1000), "/k: ");
+	record_failure(f, 1, ROOT, "again");
+	record_failure(f, 1000, ROOT, "k");
+	assert_matches(last_error_text(r, 1), "/again: ");
+	assert_matches(last_error_text(r, 2), "^$");
+	assert_matches(last_error_text(r, 3), "/k: ");
+	assert_matches(last_error_text(r, 1000), "/k: ");
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(it_names_who_cannot_be_reached),
-		cmocka_unit_test(it_says_what_is_known_of_the_outcome),
-		cmocka_unit_test(every_state_and_error_has_its_words),
-		cmocka_unit_test(the_other_node_is_to_blame_for_a_join_in_vain),
-		cmocka_unit_test_setup_teardown(a_user_sees_the_last_of_his_own,
-						set_up, tear_down),
-		cmocka_unit_test_setup_teardown(what_is_an_answer_is_no_refusal,
-						set_up, tear_down),
+		cmocka_unit_test(unreachable_voters_are_named),
+		cmocka_unit_test(timeouts_state_the_outcome_and_cause),
+		cmocka_unit_test(states_and_errors_are_explained),
+		cmocka_unit_test(
+			join_timeout_names_the_new_node_given_a_quorum),
+		cmocka_unit_test_setup_teardown(
+			each_user_sees_their_own_last_error, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			routine_results_are_not_recorded, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			paths_are_shown_as_far_as_they_are_known, set_up,
 			tear_down),
-		cmocka_unit_test_setup_teardown(circles_and_long_ways_end,
-						set_up, tear_down),
-		cmocka_unit_test_setup_teardown(the_oldest_user_is_forgotten,
+		cmocka_unit_test_setup_teardown(
+			cyclic_and_long_paths_are_truncated, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(the_oldest_user_is_evicted,
 						set_up, tear_down),
 	};
 

@@ -357,7 +357,7 @@ static void each_checkpoint_is_looked_at_once(void **state)
 	f->waits_rv = -EBADMSG; /* Nobody asks. */
 	f->clock_ms += WAITERS_PROBE_MS;
 	waiters_tick(&f->fs->waiters);
-	assert_int_equal(f->damaged, 0);
+	assert_int_equal(f->corruptions_n, 0);
 	assert_true(is_waiting(f, 0));
 	waiters_granted(&f->fs->waiters, SESSION, w.seq);
 }
@@ -385,11 +385,11 @@ static void damage_ends_the_node(void **state)
 	f->installs++;
 	f->waits_rv = -EBADMSG;
 	waiters_tick(&f->fs->waiters);
-	assert_int_equal(f->damaged, 1);
+	assert_int_equal(f->corruptions_n, 1);
 	f->session_rv = -EIO;
 	f->clock_ms += WAITERS_PROBE_MS;
 	waiters_tick(&f->fs->waiters);
-	assert_int_equal(f->damaged, 2);
+	assert_int_equal(f->corruptions_n, 2);
 	assert_true(is_waiting(f, 0));
 	waiters_granted(&f->fs->waiters, SESSION, w.seq);
 }

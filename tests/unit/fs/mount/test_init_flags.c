@@ -1,4 +1,6 @@
-/* fs/mount/init_flags: what is made of INIT, byte by byte. */
+/*
+ * Tests how the reply to INIT is amended, on raw FUSE messages.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -18,8 +20,8 @@ struct request_bytes {
 	struct fuse_init_in in;
 };
 
-/* The kernel's INIT, with these bits. */
-static void look(struct init_flags *init, uint32_t flags, uint32_t flags2)
+/* Feeds in an INIT request that offers these flags. */
+static void send_init(struct init_flags *init, uint32_t flags, uint32_t flags2)
 {
 	struct request_bytes bytes = {
 		.header = {.len = sizeof(bytes),
@@ -34,7 +36,7 @@ static void look(struct init_flags *init, uint32_t flags, uint32_t flags2)
 	init_flags_inspect(init, &bytes, sizeof(bytes));
 }
 
-/* libfuse's answer to `unique`, as it comes out. */
+/* Returns libfuse's reply to the request `unique`, after amendment. */
 static struct fuse_init_out amended(struct init_flags *init, uint64_t unique,
 				    int error)
 {
@@ -46,31 +48,31 @@ static struct fuse_init_out amended(struct init_flags *init, uint64_t unique,
 	return out;
 }
 
-static void mappings_are_asked_for_where_they_are_offered(void **state)
+static void mmap_is_requested_if_offered(void **state)
 {
 	struct init_flags init = {0};
 	struct fuse_init_out out;
 
 	(void)state;
-	look(&init, FUSE_INIT_EXT, ALLOW_MMAP);
+	send_init(&init, FUSE_INIT_EXT, ALLOW_MMAP);
 	out = amended(&init, UNIQUE, 0);
 	assert_int_equal(out.flags, FLAGS | FUSE_INIT_EXT);
 	assert_int_equal(out.flags2, ALLOW_MMAP);
 	assert_int_equal(out.minor, 38);
-	/* Once: the number may come again. */
+	/* Only one reply is amended, because the kernel may reuse the ID. */
 	out = amended(&init, UNIQUE, 0);
 	assert_int_equal(out.flags2, 0);
 }
 
-static void an_older_kernel_is_asked_for_nothing(void **state)
+static void mmap_is_not_requested_unless_offered(void **state)
 {
 	struct init_flags init = {0};
 
 	(void)state;
-	look(&init, FUSE_INIT_EXT, ~(uint32_t)ALLOW_MMAP);
+	send_init(&init, FUSE_INIT_EXT, ~(uint32_t)ALLOW_MMAP);
 	assert_int_equal(amended(&init, UNIQUE, 0).flags, FLAGS);
-	/* Not a bit of this word before there were two. */
-	look(&init, 0, ALLOW_MMAP);
+	/* flags2 is meaningless without FUSE_INIT_EXT. */
+	send_init(&init, 0, ALLOW_MMAP);
 	assert_int_equal(amended(&init, UNIQUE, 0).flags, FLAGS);
 }
 
@@ -83,7 +85,7 @@ static void parallel_lookups_do_not_depend_on_mappings(void **state)
 	};
 
 	(void)state;
-	look(&init, FUSE_INIT_EXT | FUSE_PARALLEL_DIROPS, 0);
+	send_init(&init, FUSE_INIT_EXT | FUSE_PARALLEL_DIROPS, 0);
 	assert_int_equal(amended(&init, UNIQUE, 0).flags,
 			 FLAGS | FUSE_PARALLEL_DIROPS);
 	/* The short request of a kernel without flags2. */
@@ -101,7 +103,7 @@ static void an_unaligned_buffer_gets_one_more_page(void **state)
 	struct iovec iov[] = {{&header, sizeof(header)}, {&out, sizeof(out)}};
 
 	(void)state;
-	look(&init, FUSE_MAX_PAGES, 0);
+	send_init(&init, FUSE_MAX_PAGES, 0);
 	init_flags_amend(&init, iov, 2);
 	assert_int_equal(out.max_pages, 17);
 }
@@ -120,7 +122,7 @@ static void other_messages_are_left_alone(void **state)
 	bytes.header.opcode = FUSE_INIT;
 	init_flags_inspect(&init, &bytes, sizeof(bytes.header) + 1);
 	assert_int_equal(amended(&init, UNIQUE, 0).flags, FLAGS);
-	look(&init, FUSE_INIT_EXT, ALLOW_MMAP);
+	send_init(&init, FUSE_INIT_EXT, ALLOW_MMAP);
 	assert_int_equal(amended(&init, UNIQUE + 1, 0).flags, FLAGS);
 	assert_int_equal(amended(&init, UNIQUE, -71).flags, FLAGS);
 }
@@ -128,8 +130,8 @@ static void other_messages_are_left_alone(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(mappings_are_asked_for_where_they_are_offered),
-		cmocka_unit_test(an_older_kernel_is_asked_for_nothing),
+		cmocka_unit_test(mmap_is_requested_if_offered),
+		cmocka_unit_test(mmap_is_not_requested_unless_offered),
 		cmocka_unit_test(parallel_lookups_do_not_depend_on_mappings),
 		cmocka_unit_test(an_unaligned_buffer_gets_one_more_page),
 		cmocka_unit_test(other_messages_are_left_alone),

@@ -1,6 +1,6 @@
 /*
- * fs/ops: the life of a mount, without a kernel. Its session is defined here in
- * the place of libfuse's: the kernel is the other end of a pair of sockets.
+ * Tests mounting and unmounting without a kernel. The libfuse session is faked
+ * here, and the kernel is the other end of a socket pair.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -33,7 +33,7 @@ enum {
 	OLD_MINOR = 30,
 };
 
-/* What libfuse knows a session by. */
+/* Replaces libfuse's opaque session. */
 struct fuse_session {
 	struct fs *fs;
 	struct fuse_lowlevel_ops ops;
@@ -47,40 +47,40 @@ struct fixture {
 	struct mountpoint mountpoint;
 	struct logger logger;
 	struct mount *mount;
-	struct fs *fs; /* Of that mount. */
+	struct fs *fs; /* The mount's handler context. */
 	struct err err;
 	struct fuse_session session;
 	struct fuse_conn_info conn;
 	char session_options[OPTIONS_MAX];
-	int kernel_fd; /* -1: it has ended the connection. */
+	int kernel_fd; /* -1 once the connection is closed. */
 	int log_fds[2];
 
-	/* What is answered. */
+	/* Behaviour of the fakes. */
 	int check_rv;
 	bool refuse_options;
 	int mount_rv;
 	int attach_rv;
-	bool busy;     /* Programs keep the connection of what is detached, */
-	bool calling;  /* and make one more call at the very end. */
-	bool no_init;  /* The kernel ends instead. */
-	int reply_rv;  /* Of fuse_reply_entry(). */
-	int thread_in; /* The n-th thread from now on cannot be started. */
+	bool busy;         /* Open files keep a detached mount connected. */
+	bool late_request; /* One more request arrives during shutdown. */
+	bool no_init;      /* The kernel disconnects instead of sending INIT. */
+	int reply_rv;      /* The result of fuse_reply_entry(). */
+	int failing_thread; /* The n-th thread from now on cannot be started. */
 	_Atomic int state;
 	atomic_bool has_quorum;
 	_Atomic uint64_t leader_id;
 
-	/* What was done. */
+	/* Recorded effects. */
 	unsigned sessions; /* Not destroyed. */
 	unsigned mounts;   /* Not unmounted. */
 	unsigned detached;
-	pthread_t answerer; /* Of that last call. */
+	pthread_t replier; /* Completes the late request. */
 	atomic_uint served;
-	atomic_uint interruptions; /* Still to come. */
+	atomic_uint interruptions; /* Receives that will still fail. */
 	atomic_uint unmounted;     /* Calls of the callback. */
-	_Atomic int contact;       /* As it was said last; -1: never. */
+	_Atomic int contact;       /* The last value set; -1: none. */
 };
 
-static struct fixture *now;
+static struct fixture *current;
 
 /* ---- The kernel ------------------------------------------------------- */
 
@@ -88,60 +88,61 @@ static void kernel_sends(const char *message)
 {
 	const ssize_t len = (ssize_t)strlen(message);
 
-	assert_int_equal(send(now->kernel_fd, message, (size_t)len, 0), len);
+	assert_int_equal(send(current->kernel_fd, message, (size_t)len, 0),
+			 len);
 }
 
-/* As after umount(8): the device says POLLERR, and nothing can be read. */
-static void kernel_ends(void)
+/* Acts like umount(8): the device reports POLLERR and cannot be read. */
+static void kernel_disconnects(void)
 {
 	int fds[2];
 
 	assert_int_equal(pipe2(fds, O_CLOEXEC), 0);
 	(void)close(fds[0]);
-	assert_int_equal(dup3(fds[1], now->session.fd, O_CLOEXEC),
-			 now->session.fd);
+	assert_int_equal(dup3(fds[1], current->session.fd, O_CLOEXEC),
+			 current->session.fd);
 	(void)close(fds[1]);
-	(void)close(now->kernel_fd);
-	now->kernel_fd = -1;
+	(void)close(current->kernel_fd);
+	current->kernel_fd = -1;
 }
 
-/* ---- libfuse, defined in the place of the library's ------------------- */
+/* ---- Fake libfuse ----------------------------------------------------- */
 
-static struct fuse_session *make_session(const struct fuse_args *args,
-					 const struct fuse_lowlevel_ops *op,
-					 size_t op_size, void *userdata)
+static struct fuse_session *create_session(const struct fuse_args *args,
+					   const struct fuse_lowlevel_ops *op,
+					   size_t op_size, void *userdata)
 {
 	assert_int_equal(op_size, sizeof(*op));
 	assert_int_equal(args->argc, 3);
-	(void)snprintf(now->session_options, sizeof(now->session_options), "%s",
-		       args->argv[2]);
-	if (now->refuse_options) {
+	(void)snprintf(current->session_options,
+		       sizeof(current->session_options), "%s", args->argv[2]);
+	if (current->refuse_options) {
 		return NULL;
 	}
-	assert_ptr_equal(userdata, &now->fs->requests);
-	now->session.fs = now->fs;
-	now->session.ops = *op;
-	now->session.fd = -1;
-	atomic_store(&now->session.exited, false);
-	now->sessions++;
-	return &now->session;
+	assert_ptr_equal(userdata, &current->fs->requests);
+	current->session.fs = current->fs;
+	current->session.ops = *op;
+	current->session.fd = -1;
+	atomic_store(&current->session.exited, false);
+	current->sessions++;
+	return &current->session;
 }
 
 int fuse_session_mount(struct fuse_session *se, const char *mountpoint)
 {
 	int fds[2];
 
-	assert_string_equal(mountpoint, now->options.mountpoint);
-	if (now->mount_rv != 0) {
-		return now->mount_rv;
+	assert_string_equal(mountpoint, current->options.mountpoint);
+	if (current->mount_rv != 0) {
+		return current->mount_rv;
 	}
 	assert_int_equal(
 		socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, fds), 0);
 	se->fd = fds[0];
-	now->kernel_fd = fds[1];
-	now->mounts++;
-	if (now->no_init) {
-		kernel_ends();
+	current->kernel_fd = fds[1];
+	current->mounts++;
+	if (current->no_init) {
+		kernel_disconnects();
 	} else {
 		kernel_sends("INIT");
 	}
@@ -153,10 +154,10 @@ static int set_io(struct fuse_session *se, const struct fuse_custom_io *io,
 {
 	assert_int_equal(fd, se->fd);
 	se->io = *io;
-	return now->attach_rv;
+	return current->attach_rv;
 }
 
-/* Since 3.17 what a file system calls is in the header, and calls these. */
+/* Since libfuse 3.17, inline wrappers in the header call these. */
 #if FUSE_VERSION >= FUSE_MAKE_VERSION(3, 17)
 struct fuse_session *
 fuse_session_new_versioned(struct fuse_args *args,
@@ -164,7 +165,7 @@ fuse_session_new_versioned(struct fuse_args *args,
 			   struct libfuse_version *version, void *userdata)
 {
 	(void)version;
-	return make_session(args, op, op_size, userdata);
+	return create_session(args, op, op_size, userdata);
 }
 
 int fuse_session_custom_io_317(struct fuse_session *se,
@@ -179,7 +180,7 @@ struct fuse_session *fuse_session_new(struct fuse_args *args,
 				      const struct fuse_lowlevel_ops *op,
 				      size_t op_size, void *userdata)
 {
-	return make_session(args, op, op_size, userdata);
+	return create_session(args, op, op_size, userdata);
 }
 
 int fuse_session_custom_io(struct fuse_session *se,
@@ -198,8 +199,8 @@ int fuse_session_receive_buf(struct fuse_session *se, struct fuse_buf *buf)
 {
 	ssize_t n;
 
-	if (atomic_load(&now->interruptions) > 0) {
-		return (atomic_fetch_sub(&now->interruptions, 1) & 1) == 0
+	if (atomic_load(&current->interruptions) > 0) {
+		return (atomic_fetch_sub(&current->interruptions, 1) & 1) == 0
 			       ? -EINTR
 			       : -EAGAIN;
 	}
@@ -215,9 +216,9 @@ void fuse_session_process_buf(struct fuse_session *se,
 			      const struct fuse_buf *buf)
 {
 	if (buf->size == 4 && memcmp(buf->mem, "INIT", 4) == 0) {
-		se->ops.init(&se->fs->requests, &now->conn);
+		se->ops.init(&se->fs->requests, &current->conn);
 	} else {
-		atomic_fetch_add(&now->served, 1);
+		atomic_fetch_add(&current->served, 1);
 	}
 }
 
@@ -226,7 +227,7 @@ int fuse_session_exited(struct fuse_session *se)
 	return atomic_load(&se->exited);
 }
 
-static void *answer_soon(void *arg)
+static void *reply_soon(void *arg)
 {
 	const struct timespec moment = {.tv_nsec = 20L * 1000 * 1000};
 	struct fs *fs = arg;
@@ -238,28 +239,28 @@ static void *answer_soon(void *arg)
 
 void fuse_session_exit(struct fuse_session *se)
 {
-	if (now->calling) {
+	if (current->late_request) {
 		(void)atomic_fetch_add(&se->fs->requests.in_flight, 1);
-		assert_int_equal(pthread_create(&now->answerer, NULL,
-						answer_soon, se->fs),
+		assert_int_equal(pthread_create(&current->replier, NULL,
+						reply_soon, se->fs),
 				 0);
 	}
 	atomic_store(&se->exited, true);
 }
 
-/* It unmounts the path unless the device says that there is nothing. */
+/* libfuse would unmount the path unless the device reports POLLERR. */
 void fuse_session_unmount(struct fuse_session *se)
 {
 	struct pollfd fd = {.fd = se->fd};
 
-	if (now->attach_rv == 0) {
+	if (current->attach_rv == 0) {
 		assert_int_equal(poll(&fd, 1, 0), 1);
 		assert_true((fd.revents & POLLERR) != 0);
 	}
-	now->mounts--;
+	current->mounts--;
 }
 
-/* All answers go through it. */
+/* Replies need the session, so none may be outstanding. */
 void fuse_session_destroy(struct fuse_session *se)
 {
 	assert_int_equal(atomic_load(&se->fs->requests.in_flight), 0);
@@ -267,14 +268,14 @@ void fuse_session_destroy(struct fuse_session *se)
 		(void)close(se->fd);
 		se->fd = -1;
 	}
-	now->sessions--;
+	current->sessions--;
 }
 
 int fuse_reply_entry(fuse_req_t req, const struct fuse_entry_param *e)
 {
 	(void)req;
 	(void)e;
-	return now->reply_rv;
+	return current->reply_rv;
 }
 
 /* ---- The node --------------------------------------------------------- */
@@ -283,9 +284,9 @@ void node_status(struct node *node, struct node_status *out)
 {
 	(void)node;
 	*out = (struct node_status){
-		.state = (enum node_state)atomic_load(&now->state),
-		.has_quorum = atomic_load(&now->has_quorum),
-		.leader_id = atomic_load(&now->leader_id),
+		.state = (enum node_state)atomic_load(&current->state),
+		.has_quorum = atomic_load(&current->has_quorum),
+		.leader_id = atomic_load(&current->leader_id),
 	};
 }
 
@@ -304,7 +305,7 @@ void node_propose(struct node *node, struct proposal *p)
 	fail();
 }
 
-/* The linker puts them in the place of the real ones (--wrap). */
+/* These replace the real functions through --wrap. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 int __wrap_mountpoint_check(const char *path, struct err *err);
 int __wrap_mountpoint_mount(struct mountpoint *mp, struct fuse_session *session,
@@ -321,20 +322,20 @@ int __wrap_thread_start(pthread_t *out, const char *name, void *(*fn)(void *),
 
 int __wrap_mountpoint_check(const char *path, struct err *err)
 {
-	assert_string_equal(path, now->options.mountpoint);
-	if (now->check_rv != 0) {
+	assert_string_equal(path, current->options.mountpoint);
+	if (current->check_rv != 0) {
 		err_set(err, ERR_EXIT_IN_USE, "in use");
 	}
-	return now->check_rv;
+	return current->check_rv;
 }
 
 int __wrap_mountpoint_mount(struct mountpoint *mp, struct fuse_session *session,
 			    struct err *err)
 {
-	assert_ptr_equal(mp, &now->mountpoint);
-	if (fuse_session_mount(session, now->options.mountpoint) != 0) {
+	assert_ptr_equal(mp, &current->mountpoint);
+	if (fuse_session_mount(session, current->options.mountpoint) != 0) {
 		err_set(err, ERR_EXIT_FAILURE, "cannot mount on %s",
-			now->options.mountpoint);
+			current->options.mountpoint);
 		return -EPERM;
 	}
 	mp->device = 45;
@@ -343,11 +344,11 @@ int __wrap_mountpoint_mount(struct mountpoint *mp, struct fuse_session *session,
 
 void __wrap_mountpoint_unmount(const struct mountpoint *mp, bool force)
 {
-	assert_ptr_equal(mp, &now->mountpoint);
+	assert_ptr_equal(mp, &current->mountpoint);
 	assert_false(force);
-	now->detached++;
-	if (!now->busy) {
-		kernel_ends();
+	current->detached++;
+	if (!current->busy) {
+		kernel_disconnects();
 	}
 }
 
@@ -356,20 +357,20 @@ int __wrap_invalidate_start(struct invalidator *notify,
 {
 	(void)notify;
 	(void)store;
-	assert_ptr_equal(session, &now->session);
+	assert_ptr_equal(session, &current->session);
 	return 0;
 }
 
 void __wrap_invalidate_set_contact(struct invalidator *notify, bool has_contact)
 {
 	(void)notify;
-	atomic_store(&now->contact, has_contact);
+	atomic_store(&current->contact, has_contact);
 }
 
 int __wrap_thread_start(pthread_t *out, const char *name, void *(*fn)(void *),
 			void *arg)
 {
-	if (now->thread_in > 0 && --now->thread_in == 0) {
+	if (current->failing_thread > 0 && --current->failing_thread == 0) {
 		return -EAGAIN;
 	}
 	return __real_thread_start(out, name, fn, arg);
@@ -381,14 +382,15 @@ int __wrap_thread_start(pthread_t *out, const char *name, void *(*fn)(void *),
 static void new_mount(struct fixture *f)
 {
 	f->mount = mount_new(&f->options, &f->logger);
-	f->fs = (void *)f->mount; /* Its first member; make_session() checks. */
+	f->fs = (void *)f->mount; /* Its first member; create_session() checks.
+				   */
 }
 
 static int set_up(void **state)
 {
 	struct fixture *f = check_calloc(1, sizeof(*f));
 
-	now = f;
+	current = f;
 	f->kernel_fd = -1;
 	f->conn.proto_minor = OLD_MINOR;
 	f->contact = -1;
@@ -420,10 +422,10 @@ static int tear_down(void **state)
 	return 0;
 }
 
-static int mount_it(struct fixture *f)
+static int start_mount(struct fixture *f)
 {
 	memset(&f->err, 0, sizeof(f->err));
-	/* Never followed: the node is in this file. */
+	/* The fake node never dereferences this pointer. */
 	return mount_start(f->mount, (struct node *)(void *)f, &f->mountpoint,
 			   &f->err);
 }
@@ -455,9 +457,9 @@ static void await_contact(struct fixture *f, int contact)
 	}
 }
 
-/* ---- What the operations share ---------------------------------------- */
+/* ---- Helpers of the handlers ------------------------------------------ */
 
-static void attributes_are_as_stat_wants_them(void **state)
+static void inode_attributes_convert_to_stat(void **state)
 {
 	const struct inode inode = {
 		.ino = 7,
@@ -493,8 +495,8 @@ static void attributes_are_as_stat_wants_them(void **state)
 	assert_int_equal(entry.attr.st_ctim.tv_nsec, 0);
 }
 
-/* The kernel never heard of it, so it will not be forgotten either. */
-static void a_name_that_was_not_told_is_not_known(void **state)
+/* The kernel never received the entry, so it will send no FORGET. */
+static void a_failed_entry_reply_is_not_counted(void **state)
 {
 	const struct inode fifo = {.ino = 7, .mode = S_IFIFO, .nlink = 1};
 	struct fixture *f = *state;
@@ -515,7 +517,7 @@ static void a_name_that_was_not_told_is_not_known(void **state)
 	release_all(f->fs);
 }
 
-static void who_will_not_come_back_writes_nothing(void **state)
+static void states_that_cannot_serve_reject_writes(void **state)
 {
 	static const struct {
 		enum node_state state;
@@ -546,7 +548,7 @@ static void a_mount_serves_and_is_unmounted(void **state)
 
 	mount_on_unmounted(f->mount, unmounted_cb, f);
 	atomic_store(&f->interruptions, 4);
-	assert_int_equal(mount_it(f), 0);
+	assert_int_equal(start_mount(f), 0);
 	assert_int_equal(f->mounts, 1);
 	assert_int_equal(f->fs->device, 45);
 	kernel_sends("a");
@@ -556,12 +558,12 @@ static void a_mount_serves_and_is_unmounted(void **state)
 	assert_int_equal(f->detached, 1);
 	assert_int_equal(f->mounts, 0);
 	assert_int_equal(f->sessions, 0);
-	assert_int_equal(atomic_load(&f->unmounted), 0); /* By ourselves. */
+	assert_int_equal(atomic_load(&f->unmounted), 0); /* Not external. */
 	mount_stop(f->mount);
 	assert_int_equal(f->detached, 1);
 }
 
-static void what_was_not_mounted_is_not_unmounted(void **state)
+static void stop_without_start_does_nothing(void **state)
 {
 	struct fixture *f = *state;
 
@@ -571,14 +573,14 @@ static void what_was_not_mounted_is_not_unmounted(void **state)
 	mount_free(NULL);
 }
 
-static void the_kernel_is_asked_for_what_is_wanted(void **state)
+static void init_negotiates_capabilities(void **state)
 {
 	struct fixture *f = *state;
 
 	f->conn.capable = FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_SPLICE_READ;
 	f->conn.want = FUSE_CAP_HANDLE_KILLPRIV | FUSE_CAP_WRITEBACK_CACHE |
 		       FUSE_CAP_SPLICE_READ | FUSE_CAP_ASYNC_READ;
-	assert_int_equal(mount_it(f), 0);
+	assert_int_equal(start_mount(f), 0);
 	assert_int_equal(f->conn.want,
 			 FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_ASYNC_READ);
 	assert_int_equal(f->conn.max_background, MOUNT_BACKGROUND_MAX);
@@ -593,29 +595,29 @@ static void read_log(struct fixture *f, char *out, size_t size)
 	out[n > 0 ? n : 0] = '\0';
 }
 
-static void a_kernel_that_keeps_no_names_is_told_of(void **state)
+static void a_kernel_without_epochs_is_logged(void **state)
 {
 	struct fixture *f = *state;
 	char text[1024];
 
-	assert_int_equal(mount_it(f), 0);
+	assert_int_equal(start_mount(f), 0);
 	mount_stop(f->mount);
 	read_log(f, text, sizeof(text));
-	assert_null(strstr(text, "cache-of-names")); /* Nobody asked. */
+	assert_null(strstr(text, "cache-of-names")); /* Caching is off. */
 	mount_free(f->mount);
 	f->options.cache_s = 10;
 	new_mount(f);
-	assert_int_equal(mount_it(f), 0);
+	assert_int_equal(start_mount(f), 0);
 	mount_stop(f->mount);
 	read_log(f, text, sizeof(text));
 	assert_non_null(strstr(text, " warning cache-of-names "));
 }
 
-static void libfuse_gets_options_that_it_can_take_apart(void **state)
+static void mount_options_are_escaped_for_libfuse(void **state)
 {
 	struct fixture *f = *state;
 
-	assert_int_equal(mount_it(f), 0);
+	assert_int_equal(start_mount(f), 0);
 	assert_string_equal(f->session_options,
 			    "default_permissions,nosuid,nodev,"
 			    "subtype=huffleraft,fsname=n1");
@@ -626,7 +628,7 @@ static void libfuse_gets_options_that_it_can_take_apart(void **state)
 	(void)snprintf(f->options.source, sizeof(f->options.source), "%s",
 		       "a,b\\c");
 	f->refuse_options = true;
-	assert_int_equal(mount_it(f), -EINVAL);
+	assert_int_equal(start_mount(f), -EINVAL);
 	assert_string_equal(f->session_options,
 			    "default_permissions,allow_other,ro,nosuid,nodev,"
 			    "subtype=huffleraft,fsname=a\\,b\\\\c");
@@ -639,44 +641,44 @@ static void a_mount_point_in_use_is_left_alone(void **state)
 	struct fixture *f = *state;
 
 	f->check_rv = -EBUSY;
-	assert_int_equal(mount_it(f), -EBUSY);
+	assert_int_equal(start_mount(f), -EBUSY);
 	assert_int_equal(f->err.exit_status, ERR_EXIT_IN_USE);
-	assert_string_equal(f->session_options, ""); /* Nothing was begun. */
+	assert_string_equal(f->session_options, ""); /* No session. */
 }
 
-static void who_may_not_mount_is_told(void **state)
+static void a_denied_mount_is_reported(void **state)
 {
 	struct fixture *f = *state;
 
 	f->mount_rv = -1;
-	assert_int_equal(mount_it(f), -EPERM);
+	assert_int_equal(start_mount(f), -EPERM);
 	assert_int_equal(f->err.exit_status, ERR_EXIT_FAILURE);
 	assert_non_null(strstr(f->err.text, "cannot mount on /mnt/point"));
 }
 
-static void without_memory_for_it_the_mount_is_undone(void **state)
+static void out_of_memory_undoes_the_mount(void **state)
 {
 	struct fixture *f = *state;
 
 	f->attach_rv = -ENOMEM;
-	assert_int_equal(mount_it(f), -ENOMEM);
+	assert_int_equal(start_mount(f), -ENOMEM);
 	assert_int_equal(f->detached, 1);
-	assert_non_null(strstr(f->err.text, "no memory"));
+	assert_non_null(strstr(f->err.text, "out of memory"));
 }
 
-static void a_mount_that_never_began_is_no_mount(void **state)
+static void start_fails_without_init(void **state)
 {
 	struct fixture *f = *state;
 
 	f->no_init = true;
-	assert_int_equal(mount_it(f), -EIO);
+	assert_int_equal(start_mount(f), -EIO);
 	assert_non_null(strstr(f->err.text, "mounting on /mnt/point failed"));
 	assert_int_equal(f->mounts, 0);
-	assert_int_equal(f->detached, 0); /* It was somebody else's wish. */
+	assert_int_equal(f->detached, 0); /* It is already unmounted. */
 }
 
-/* The first helper, the first worker, the last one. */
-static void without_threads_the_mount_is_undone(void **state)
+/* Thread creation fails at the first, a middle and a late thread. */
+static void a_thread_failure_undoes_the_mount(void **state)
 {
 	static const int failing[] = {1, WORKQUEUE_THREADS + 1,
 				      WORKQUEUE_THREADS + MOUNT_WORKERS};
@@ -684,9 +686,9 @@ static void without_threads_the_mount_is_undone(void **state)
 	size_t i;
 
 	for (i = 0; i < ARRAY_SIZE(failing); i++) {
-		f->thread_in = failing[i];
+		f->failing_thread = failing[i];
 		f->detached = 0;
-		assert_int_equal(mount_it(f), -EAGAIN);
+		assert_int_equal(start_mount(f), -EAGAIN);
 		assert_int_equal(f->err.exit_status, ERR_EXIT_FAILURE);
 		assert_int_equal(f->detached, 1);
 		assert_int_equal(f->mounts, 0);
@@ -697,62 +699,62 @@ static void without_threads_the_mount_is_undone(void **state)
 
 /* ---- Unmounting ------------------------------------------------------- */
 
-static void who_unmounts_from_outside_is_noticed(void **state)
+static void an_external_unmount_runs_the_callback(void **state)
 {
 	struct fixture *f = *state;
 
 	mount_on_unmounted(f->mount, unmounted_cb, f);
-	assert_int_equal(mount_it(f), 0);
-	kernel_ends();
+	assert_int_equal(start_mount(f), 0);
+	kernel_disconnects();
 	await(&f->unmounted, 1);
 	mount_stop(f->mount);
-	/* What is at that path now is not ours. */
+	/* Another file system may be mounted at that path by now. */
 	assert_int_equal(f->detached, 0);
 	assert_int_equal(atomic_load(&f->unmounted), 1);
 }
 
-/* Programs have files open in it: the workers would sleep for ever. */
-static void a_busy_mount_is_left_to_its_programs(void **state)
+/* Programs have files open in it, so the workers would sleep for ever. */
+static void a_busy_mount_is_detached(void **state)
 {
 	struct fixture *f = *state;
 
 	f->busy = true;
-	assert_int_equal(mount_it(f), 0);
+	assert_int_equal(start_mount(f), 0);
 	mount_stop(f->mount);
 	assert_int_equal(f->detached, 1);
 	assert_true(atomic_load(&f->session.exited));
 	assert_int_equal(f->sessions, 0);
 }
 
-static void the_last_call_is_answered(void **state)
+static void stop_waits_for_a_late_request(void **state)
 {
 	struct fixture *f = *state;
 
 	f->busy = true;
-	f->calling = true;
-	assert_int_equal(mount_it(f), 0);
+	f->late_request = true;
+	assert_int_equal(start_mount(f), 0);
 	mount_stop(f->mount);
 	assert_int_equal(f->sessions, 0);
-	assert_int_equal(pthread_join(f->answerer, NULL), 0);
+	assert_int_equal(pthread_join(f->replier, NULL), 0);
 }
 
-/* It holds on to all that is below, and to the session. */
-static void what_is_never_answered_does_not_hold_the_end(void **state)
+/* The mount and its session are leaked, because the request uses them. */
+static void a_stuck_request_does_not_block_stop(void **state)
 {
 	struct fixture *f = *state;
 
-	assert_int_equal(mount_it(f), 0);
+	assert_int_equal(start_mount(f), 0);
 	(void)atomic_fetch_add(&f->fs->requests.in_flight, 1);
 	mount_stop(f->mount);
 	assert_int_equal(f->sessions, 1);
-	mount_free(f->mount); /* It must still be there: */
+	mount_free(f->mount); /* Must not free it. */
 	assert_int_equal(atomic_fetch_sub(&f->fs->requests.in_flight, 1), 1);
 	fuse_session_destroy(&f->session);
 	workqueue_stop(&f->fs->requests.workqueue);
 	release_all(f->fs);
 }
 
-static void draining_ends_with_the_last_request_or_in_time(void **state)
+static void drain_returns_when_idle_or_at_the_timeout(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t began_ms = clock_ms();
@@ -768,18 +770,18 @@ static void draining_ends_with_the_last_request_or_in_time(void **state)
 
 /* ---- The tick --------------------------------------------------------- */
 
-/* What the kernel keeps is good as long as changes would be heard of. */
-static void the_tick_says_whether_changes_are_heard_of(void **state)
+/* The kernel may cache only while this node receives every change. */
+static void the_tick_tracks_contact_with_the_quorum(void **state)
 {
 	struct fixture *f = *state;
 
 	f->options.cache_s = 10;
-	assert_int_equal(mount_it(f), 0);
-	await_contact(f, false); /* A leader whom nobody hears. */
+	assert_int_equal(start_mount(f), 0);
+	await_contact(f, false); /* A leader without a quorum. */
 	atomic_store(&f->has_quorum, true);
 	await_contact(f, true);
 	atomic_store(&f->state, NODE_FOLLOWER);
-	await_contact(f, false); /* Of nobody. */
+	await_contact(f, false); /* A follower without a leader. */
 	atomic_store(&f->leader_id, 2);
 	await_contact(f, true);
 	atomic_store(&f->state, NODE_CANDIDATE);
@@ -792,25 +794,25 @@ static void the_tick_says_whether_changes_are_heard_of(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(attributes_are_as_stat_wants_them),
-		TEST(a_name_that_was_not_told_is_not_known),
-		TEST(who_will_not_come_back_writes_nothing),
+		TEST(inode_attributes_convert_to_stat),
+		TEST(a_failed_entry_reply_is_not_counted),
+		TEST(states_that_cannot_serve_reject_writes),
 		TEST(a_mount_serves_and_is_unmounted),
-		TEST(what_was_not_mounted_is_not_unmounted),
-		TEST(the_kernel_is_asked_for_what_is_wanted),
-		TEST(a_kernel_that_keeps_no_names_is_told_of),
-		TEST(libfuse_gets_options_that_it_can_take_apart),
+		TEST(stop_without_start_does_nothing),
+		TEST(init_negotiates_capabilities),
+		TEST(a_kernel_without_epochs_is_logged),
+		TEST(mount_options_are_escaped_for_libfuse),
 		TEST(a_mount_point_in_use_is_left_alone),
-		TEST(who_may_not_mount_is_told),
-		TEST(without_memory_for_it_the_mount_is_undone),
-		TEST(a_mount_that_never_began_is_no_mount),
-		TEST(without_threads_the_mount_is_undone),
-		TEST(who_unmounts_from_outside_is_noticed),
-		TEST(a_busy_mount_is_left_to_its_programs),
-		TEST(the_last_call_is_answered),
-		TEST(what_is_never_answered_does_not_hold_the_end),
-		TEST(draining_ends_with_the_last_request_or_in_time),
-		TEST(the_tick_says_whether_changes_are_heard_of),
+		TEST(a_denied_mount_is_reported),
+		TEST(out_of_memory_undoes_the_mount),
+		TEST(start_fails_without_init),
+		TEST(a_thread_failure_undoes_the_mount),
+		TEST(an_external_unmount_runs_the_callback),
+		TEST(a_busy_mount_is_detached),
+		TEST(stop_waits_for_a_late_request),
+		TEST(a_stuck_request_does_not_block_stop),
+		TEST(drain_returns_when_idle_or_at_the_timeout),
+		TEST(the_tick_tracks_contact_with_the_quorum),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -46,10 +46,11 @@ static void joining_says_what_is_wrong(void **state)
 static void assert_blames(struct fuse_fake *f, const char *member)
 {
 	char *text = last_error_text(&f->fs->last_errors, 0);
-	char wanted[64];
+	char wanted[128];
 
 	(void)snprintf(wanted, sizeof(wanted),
-		       " hand over to %s: no voter has this name", member);
+		       " transfer leadership to %s: no voter has this name",
+		       member);
 	assert_non_null(text);
 	assert_non_null(strstr(text, wanted));
 	free(text);

@@ -1,4 +1,6 @@
-/* One proof for a whole system call: which requests belong to one. */
+/*
+ * Tests which FUSE requests may reuse the read barrier of an earlier one.
+ */
 #include <fcntl.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -13,11 +15,11 @@
 
 enum { TID = 7, KEY = 100, OTHER = 101 };
 
-/* What /proc shows of the thread. */
+/* The system call that the fake /proc reports. */
 static struct caller_syscall in;
 static bool is_visible;
 
-/* The linker puts this in the place of caller_get_syscall() (--wrap). */
+/* Replaces caller_get_syscall() through --wrap. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 bool __wrap_caller_get_syscall(pid_t tid, struct caller_syscall *out);
 
@@ -46,47 +48,47 @@ static int tear_down(void **state)
 	return 0;
 }
 
-static void a_lookup_goes_on_after_a_proof(void **state)
+static void lookup_reuses_the_previous_barrier(void **state)
 {
 	assert_false(barrier_reuse_take(*state, TID, 0));
 	barrier_reuse_record(*state, TID, 0);
 	assert_true(barrier_reuse_take(*state, TID, 0));
 }
 
-static void a_request_without_proof_ends_it(void **state)
+static void any_request_consumes_the_record(void **state)
 {
 	barrier_reuse_record(*state, TID, 0);
 	assert_false(barrier_reuse_take(*state, TID, KEY));
 	assert_false(barrier_reuse_take(*state, TID, 0));
 }
 
-static void each_thread_has_its_own(void **state)
+static void records_are_per_thread(void **state)
 {
 	barrier_reuse_record(*state, TID, 0);
 	assert_false(barrier_reuse_take(*state, TID + 1, 0));
 	assert_false(
 		barrier_reuse_take(*state, TID + BARRIER_REUSE_THREADS_MAX, 0));
 	assert_true(barrier_reuse_take(*state, TID, 0));
-	/* Of another pid namespace: it could be anybody. */
+	/* All callers in other PID namespaces have thread ID 0. */
 	barrier_reuse_record(*state, 0, 0);
 	assert_false(barrier_reuse_take(*state, 0, 0));
 }
 
-static bool finds_and_asks(struct barrier_reuse *reuse, uint64_t ino)
+static bool getattr_reuses_lookup(struct barrier_reuse *reuse, uint64_t ino)
 {
 	barrier_reuse_record(reuse, TID, KEY);
 	return barrier_reuse_take(reuse, TID, ino);
 }
 
-static void attributes_of_what_was_found_in_this_call(void **state)
+static void getattr_of_the_found_file_reuses_the_barrier(void **state)
 {
-	assert_true(finds_and_asks(*state, KEY));
-	assert_false(finds_and_asks(*state, OTHER));
+	assert_true(getattr_reuses_lookup(*state, KEY));
+	assert_false(getattr_reuses_lookup(*state, OTHER));
 	in.number = SYS_newfstatat;
-	assert_true(finds_and_asks(*state, KEY));
+	assert_true(getattr_reuses_lookup(*state, KEY));
 }
 
-static void but_not_in_the_next_call(void **state)
+static void a_different_call_does_not_reuse_it(void **state)
 {
 	barrier_reuse_record(*state, TID, KEY);
 	in.stack++;
@@ -97,31 +99,31 @@ static void but_not_in_the_next_call(void **state)
 	barrier_reuse_record(*state, TID, KEY);
 	is_visible = false;
 	assert_false(barrier_reuse_take(*state, TID, KEY));
-	assert_false(finds_and_asks(*state, KEY));
+	assert_false(getattr_reuses_lookup(*state, KEY));
 }
 
-/* One of these may end with the LOOKUP, and the next one look the same. */
-static void nor_in_a_call_that_does_not_ask(void **state)
+/* Such a call may end with its LOOKUP, and the next call may look the same. */
+static void calls_without_a_getattr_do_not_reuse_it(void **state)
 {
 	in.args[2] = O_PATH;
-	assert_false(finds_and_asks(*state, KEY));
+	assert_false(getattr_reuses_lookup(*state, KEY));
 	in.args[2] = 0;
 	in.number = SYS_mkdirat;
-	assert_false(finds_and_asks(*state, KEY));
+	assert_false(getattr_reuses_lookup(*state, KEY));
 	in.number = SYS_io_uring_enter;
-	assert_false(finds_and_asks(*state, KEY));
+	assert_false(getattr_reuses_lookup(*state, KEY));
 }
 
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 	const struct CMUnitTest tests[] = {
-		TEST(a_lookup_goes_on_after_a_proof),
-		TEST(a_request_without_proof_ends_it),
-		TEST(each_thread_has_its_own),
-		TEST(attributes_of_what_was_found_in_this_call),
-		TEST(but_not_in_the_next_call),
-		TEST(nor_in_a_call_that_does_not_ask),
+		TEST(lookup_reuses_the_previous_barrier),
+		TEST(any_request_consumes_the_record),
+		TEST(records_are_per_thread),
+		TEST(getattr_of_the_found_file_reuses_the_barrier),
+		TEST(a_different_call_does_not_reuse_it),
+		TEST(calls_without_a_getattr_do_not_reuse_it),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

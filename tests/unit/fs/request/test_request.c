@@ -1,4 +1,6 @@
-/* fs/request: one request of the kernel's, from its arrival to its answer. */
+/*
+ * Tests the steps, cancellation and replies of requests, with a fake node.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -18,7 +20,7 @@
 
 enum { NOT_YET = 1 };
 
-static int stepped; /* How the last step was called. */
+static int stepped; /* The status of the last step, or NOT_YET. */
 
 static struct request *begin(struct request_fixture *f, unsigned i,
 			     enum verb verb)
@@ -34,14 +36,14 @@ static struct request *begin(struct request_fixture *f, unsigned i,
 
 static void step(struct request *r, int status)
 {
-	assert_int_equal(stepped, NOT_YET); /* Once. */
+	assert_int_equal(stepped, NOT_YET); /* A step runs only once. */
 	stepped = status;
 	request_reply(r, status);
 }
 
-/* ---- What it holds ---------------------------------------------------- */
+/* ---- Contents --------------------------------------------------------- */
 
-static void it_knows_who_asks(void **state)
+static void a_request_records_its_caller(void **state)
 {
 	struct request_fixture *f = *state;
 	struct request *r = begin(f, 0, VERB_READ);
@@ -77,9 +79,9 @@ static void names_and_data_are_copied(void **state)
 	request_reply(r, 0);
 }
 
-/* ---- The gate --------------------------------------------------------- */
+/* ---- Read barriers ---------------------------------------------------- */
 
-static void an_open_gate_is_passed_at_once(void **state)
+static void a_ready_barrier_runs_the_step_at_once(void **state)
 {
 	struct request_fixture *f = *state;
 
@@ -90,8 +92,8 @@ static void an_open_gate_is_passed_at_once(void **state)
 	assert_null(f->req[0].interrupt);
 }
 
-/* Not by the thread that opens it, which must not read the database. */
-static void behind_the_gate_a_helper_goes_on(void **state)
+/* The thread that completes the barrier must not read the database. */
+static void a_delayed_barrier_continues_on_the_queue(void **state)
 {
 	struct request_fixture *f = *state;
 
@@ -105,7 +107,7 @@ static void behind_the_gate_a_helper_goes_on(void **state)
 	assert_int_equal(f->req[0].error, 0);
 }
 
-static void a_gate_that_stays_shut_is_an_error(void **state)
+static void a_barrier_timeout_fails_the_request(void **state)
 {
 	struct request_fixture *f = *state;
 
@@ -149,14 +151,14 @@ static void only_an_uninitialised_node_shows_its_empty_tree(void **state)
 	request_fixture_run_queue(f);
 }
 
-/* Of a look-up before a change all that can be said is: not applied. */
-static void a_shut_gate_keeps_changes_out(void **state)
+/* If the lookup before a change fails, the change was not applied. */
+static void a_barrier_timeout_before_a_change_is_erofs(void **state)
 {
 	struct request_fixture *f = *state;
 	struct request *r = begin(f, 0, VERB_LOOKUP);
 
 	assert_int_equal(request_read_status(r, -ETIMEDOUT), -ETIMEDOUT);
-	f->wants_change = true;
+	f->modifying = true;
 	assert_int_equal(request_read_status(r, -ETIMEDOUT), -EROFS);
 	assert_int_equal(request_read_status(r, -EINTR), -EINTR);
 	assert_int_equal(request_read_status(r, 0), 0);
@@ -165,13 +167,13 @@ static void a_shut_gate_keeps_changes_out(void **state)
 
 /* ---- Proposals -------------------------------------------------------- */
 
-static bool told;
+static bool result_seen;
 
-static void ended(struct request *r)
+static void on_result(struct request *r)
 {
 	assert_int_equal(stepped, NOT_YET); /* Before the step. */
 	assert_int_equal(r->value, 5);
-	told = true;
+	result_seen = true;
 }
 
 static void step_of_applied(struct request *r, int status)
@@ -186,16 +188,16 @@ static void a_proposal_ends_with_its_result(void **state)
 	struct request_fixture *f = *state;
 	struct request *r = begin(f, 0, VERB_MKDIR);
 
-	told = false;
-	r->result_cb = ended;
+	result_seen = false;
+	r->result_cb = on_result;
 	request_propose(r, step_of_applied);
 	request_fixture_apply(f, 0, 5);
-	assert_true(told);
+	assert_true(result_seen);
 	assert_int_equal(stepped, 0);
 	assert_int_equal(f->req[0].error, 0);
 }
 
-static void a_refusal_is_its_status(void **state)
+static void the_step_gets_the_result_code_or_error(void **state)
 {
 	struct request_fixture *f = *state;
 
@@ -207,8 +209,7 @@ static void a_refusal_is_its_status(void **state)
 	assert_int_equal(f->req[0].error, ETIMEDOUT);
 }
 
-/* Nobody is told of what nobody waits for. */
-static void one_of_our_own_has_no_answer(void **state)
+static void a_background_request_sends_no_reply(void **state)
 {
 	struct request_fixture *f = *state;
 	struct request *r = request_new(&f->fs->requests, NULL, VERB_LOCK, 0);
@@ -220,7 +221,7 @@ static void one_of_our_own_has_no_answer(void **state)
 	assert_int_equal(f->req[0].error, NOT_ANSWERED);
 }
 
-static void a_change_of_members_ends_on_a_helper(void **state)
+static void a_membership_change_ends_on_the_queue(void **state)
 {
 	struct request_fixture *f = *state;
 	struct request *r = begin(f, 0, VERB_JOIN);
@@ -237,7 +238,7 @@ static void a_change_of_members_ends_on_a_helper(void **state)
 
 /* ---- Interrupts ------------------------------------------------------- */
 
-static void who_dies_is_withdrawn_at_once(void **state)
+static void a_dying_caller_is_cancelled_at_once(void **state)
 {
 	struct request_fixture *f = *state;
 	struct request *r = begin(f, 0, VERB_MKDIR);
@@ -252,8 +253,8 @@ static void who_dies_is_withdrawn_at_once(void **state)
 	assert_int_equal(f->req[0].error, EINTR);
 }
 
-/* What the node does not have yet it could not give back. */
-static void who_dies_before_it_is_handed_in_is_withdrawn_too(void **state)
+/* The node could not cancel a request that it has not received yet. */
+static void an_early_interrupt_cancels_after_submission(void **state)
 {
 	struct request_fixture *f = *state;
 	struct request *r = begin(f, 0, VERB_MKDIR);
@@ -268,15 +269,15 @@ static void who_dies_before_it_is_handed_in_is_withdrawn_too(void **state)
 	assert_int_equal(f->req[0].error, EINTR);
 }
 
-/* A program with a function for the signal, which does not expect EINTR. */
-static void who_lives_has_patience(void **state)
+/* The program handles the signal and does not expect EINTR. */
+static void a_surviving_caller_gets_a_grace_period(void **state)
 {
 	struct request_fixture *f = *state;
 	struct request *r = begin(f, 0, VERB_MKDIR);
 
 	request_propose(r, step);
 	requests_tick(&f->fs->requests);
-	assert_int_equal(f->inspected_n, 0); /* Nobody was interrupted. */
+	assert_int_equal(f->inspected_n, 0); /* No interrupt so far. */
 	request_fixture_interrupt(f, 0);
 	f->clock_ms += INTERRUPT_GRACE_MS - 1;
 	requests_tick(&f->fs->requests);
@@ -285,15 +286,15 @@ static void who_lives_has_patience(void **state)
 	requests_tick(&f->fs->requests);
 	assert_int_equal(f->cancelled_n, 1);
 	assert_int_equal(f->cancelled[0], r->id);
-	assert_false(f->abandoned[0]); /* If it is in no entry yet. */
+	assert_false(f->abandoned[0]); /* Only if it is still unsent. */
 	request_fixture_apply(f, 0, 0);
 	assert_int_equal(f->req[0].error, 0);
 	requests_tick(&f->fs->requests);
 	assert_int_equal(f->cancelled_n, 1);
 }
 
-/* The kernel tells of the first signal only; the second one kills. */
-static void the_tick_sees_who_came_to_die(void **state)
+/* The kernel reports only the first signal, and a later one may be fatal. */
+static void the_tick_detects_a_later_fatal_signal(void **state)
 {
 	struct request_fixture *f = *state;
 
@@ -306,8 +307,8 @@ static void the_tick_sees_who_came_to_die(void **state)
 	request_fixture_end(f, -EINTR);
 }
 
-/* Many that live may have been interrupted before. */
-static void the_tick_sees_all_of_them(void **state)
+/* Surviving callers must not hide a dying one, however many there are. */
+static void the_tick_checks_every_interrupted_request(void **state)
 {
 	struct request_fixture *f = *state;
 	unsigned i;
@@ -325,7 +326,7 @@ static void the_tick_sees_all_of_them(void **state)
 	}
 }
 
-static void patience_has_an_end(void **state)
+static void a_deadline_cancels_the_request(void **state)
 {
 	struct request_fixture *f = *state;
 	struct request *r = begin(f, 0, VERB_CLOSE);
@@ -342,8 +343,8 @@ static void patience_has_an_end(void **state)
 	request_fixture_end(f, -ETIMEDOUT);
 }
 
-/* All others have a time limit. */
-static void who_waits_for_a_member_is_sent_away_at_the_end(void **state)
+/* All other requests end by their timeout. */
+static void shutdown_cancels_membership_waits(void **state)
 {
 	struct request_fixture *f = *state;
 
@@ -361,8 +362,8 @@ static void who_waits_for_a_member_is_sent_away_at_the_end(void **state)
 	assert_int_equal(stepped, -EINTR);
 }
 
-/* Behind what another one publishes, which may take the request timeout. */
-static void who_waits_for_a_fold_is_withdrawn_too(void **state)
+/* The wait for another request's commit may last the whole request timeout. */
+static void a_wait_for_a_deferred_commit_is_cancelled(void **state)
 {
 	struct request_fixture *f = *state;
 	struct handle *handle = handle_open(&f->fs->files, INO, TID);
@@ -385,7 +386,7 @@ static void who_waits_for_a_fold_is_withdrawn_too(void **state)
 	requests_tick(&f->fs->requests);
 	request_fixture_run_queue(f);
 	assert_int_equal(f->req[2].error, EINTR);
-	assert_int_equal(f->cancelled_n, 0); /* The node had none of them. */
+	assert_int_equal(f->cancelled_n, 0); /* None was sent to the node. */
 	assert_int_equal(f->req[0].error, NOT_ANSWERED);
 	request_fixture_apply(f, 0, 0);
 	request_fixture_run_queue(f);
@@ -425,8 +426,8 @@ static void write_by(struct request_fixture *f, unsigned i,
 	write_begins(r, 0);
 }
 
-/* `cat large >k` beside `echo line >>k`. */
-static void what_is_refused_to_one_is_not_to_others(void **state)
+/* `cat large >k` runs concurrently with `echo line >>k`. */
+static void a_rejected_write_does_not_fail_others(void **state)
 {
 	struct request_fixture *f = *state;
 	struct handle *one = handle_open(&f->fs->files, INO, TID);
@@ -446,7 +447,7 @@ static void what_is_refused_to_one_is_not_to_others(void **state)
 	release_handle(f->fs, two);
 }
 
-static void some_are_not_interrupted(void **state)
+static void uninterruptible_requests_are_not_watched(void **state)
 {
 	struct request_fixture *f = *state;
 	struct request *r = begin(f, 0, VERB_CLOSE);
@@ -458,8 +459,8 @@ static void some_are_not_interrupted(void **state)
 	assert_int_equal(f->req[0].error, 0);
 }
 
-/* libfuse may call it while another thread answers. */
-static void an_interrupt_that_is_late_finds_nothing(void **state)
+/* libfuse may call the interrupt callback while another thread replies. */
+static void a_late_interrupt_is_ignored(void **state)
 {
 	struct request_fixture *f = *state;
 	fuse_interrupt_func_t interrupt;
@@ -475,9 +476,9 @@ static void an_interrupt_that_is_late_finds_nothing(void **state)
 	assert_int_equal(f->inspected_n, 0);
 }
 
-/* ---- Answers ---------------------------------------------------------- */
+/* ---- Replies ---------------------------------------------------------- */
 
-/* What this user is told has these words; NULL: it is nothing. */
+/* Asserts that the user's .error contains `words`, or is empty if NULL. */
 static void assert_last_error(struct request_fixture *f, uid_t uid,
 			      const char *words)
 {
@@ -491,7 +492,7 @@ static void assert_last_error(struct request_fixture *f, uid_t uid,
 	free(text);
 }
 
-static void a_refusal_is_remembered_for_its_user(void **state)
+static void an_error_is_recorded_for_its_user(void **state)
 {
 	struct request_fixture *f = *state;
 
@@ -502,8 +503,8 @@ static void a_refusal_is_remembered_for_its_user(void **state)
 	assert_last_error(f, UID + 1, NULL);
 }
 
-/* The look-up before it failed; what the user did was more than that. */
-static void a_refused_lookup_before_a_change_is_told_as_one(void **state)
+/* .error names the user's operation, not the lookup that preceded it. */
+static void a_lookup_before_a_change_is_recorded_as_a_change(void **state)
 {
 	struct request_fixture *f = *state;
 	struct request *r = begin(f, 0, VERB_LOOKUP);
@@ -528,8 +529,8 @@ static void an_error_on_an_open_file_names_its_path(void **state)
 	release_handle(f->fs, handle);
 }
 
-/* For ESTALE the kernel looks for the name again, and repeats the call. */
-static void what_is_repeated_was_not_refused(void **state)
+/* After ESTALE the kernel looks the name up again and repeats the call. */
+static void errors_that_the_kernel_retries_are_not_recorded(void **state)
 {
 	static const enum verb verbs[] = {VERB_LOOKUP, VERB_STAT, VERB_LIST,
 					  VERB_SETATTR, VERB_MKDIR};
@@ -548,7 +549,7 @@ static void what_is_repeated_was_not_refused(void **state)
 	r->handle = handle;
 	request_reply(r, -ESTALE);
 	assert_last_error(f, UID, NULL);
-	/* Of an open file there is nothing to look for. */
+	/* The kernel cannot retry a call on an open file. */
 	r = begin(f, 0, VERB_SETATTR);
 	r->handle = handle;
 	request_reply(r, -ESTALE);
@@ -556,27 +557,27 @@ static void what_is_repeated_was_not_refused(void **state)
 	release_handle(f->fs, handle);
 }
 
-static void damage_is_an_io_error_and_ends_the_node(void **state)
+static void corruption_is_reported_and_returns_eio(void **state)
 {
 	struct request_fixture *f = *state;
 
 	request_reply(begin(f, 0, VERB_READ), -EBADMSG);
 	assert_int_equal(f->req[0].error, EIO);
-	assert_int_equal(f->damaged, 1);
+	assert_int_equal(f->corruptions_n, 1);
 }
 
-/* Also before there is a request: of the directory a file is created in. */
-static void so_it_is_to_a_call_that_is_refused_at_once(void **state)
+/* For example, the directory of a new file is corrupt. */
+static void request_reject_reports_corruption_too(void **state)
 {
 	struct request_fixture *f = *state;
 	fuse_req_t req = request_fixture_request(f, 0);
 
 	request_reject(req, VERB_CREATE, 1, "a", -EBADMSG);
 	assert_int_equal(f->req[0].error, EIO);
-	assert_int_equal(f->damaged, 1);
+	assert_int_equal(f->corruptions_n, 1);
 }
 
-static void what_is_posted_runs_on_a_helper(void **state)
+static void a_posted_step_runs_on_the_queue(void **state)
 {
 	struct request_fixture *f = *state;
 
@@ -589,36 +590,36 @@ static void what_is_posted_runs_on_a_helper(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		REQUEST_TEST(it_knows_who_asks),
+		REQUEST_TEST(a_request_records_its_caller),
 		REQUEST_TEST(names_and_data_are_copied),
-		REQUEST_TEST(an_open_gate_is_passed_at_once),
-		REQUEST_TEST(behind_the_gate_a_helper_goes_on),
-		REQUEST_TEST(a_gate_that_stays_shut_is_an_error),
+		REQUEST_TEST(a_ready_barrier_runs_the_step_at_once),
+		REQUEST_TEST(a_delayed_barrier_continues_on_the_queue),
+		REQUEST_TEST(a_barrier_timeout_fails_the_request),
 		REQUEST_TEST(the_root_of_an_unjoined_node_does_not_wait),
 		REQUEST_TEST(only_an_uninitialised_node_shows_its_empty_tree),
-		REQUEST_TEST(a_shut_gate_keeps_changes_out),
+		REQUEST_TEST(a_barrier_timeout_before_a_change_is_erofs),
 		REQUEST_TEST(a_proposal_ends_with_its_result),
-		REQUEST_TEST(a_refusal_is_its_status),
-		REQUEST_TEST(one_of_our_own_has_no_answer),
-		REQUEST_TEST(a_change_of_members_ends_on_a_helper),
-		REQUEST_TEST(who_dies_is_withdrawn_at_once),
-		REQUEST_TEST(who_dies_before_it_is_handed_in_is_withdrawn_too),
-		REQUEST_TEST(who_lives_has_patience),
-		REQUEST_TEST(the_tick_sees_who_came_to_die),
-		REQUEST_TEST(the_tick_sees_all_of_them),
-		REQUEST_TEST(patience_has_an_end),
-		REQUEST_TEST(who_waits_for_a_member_is_sent_away_at_the_end),
-		REQUEST_TEST(who_waits_for_a_fold_is_withdrawn_too),
-		REQUEST_TEST(what_is_refused_to_one_is_not_to_others),
-		REQUEST_TEST(some_are_not_interrupted),
-		REQUEST_TEST(an_interrupt_that_is_late_finds_nothing),
-		REQUEST_TEST(a_refusal_is_remembered_for_its_user),
-		REQUEST_TEST(a_refused_lookup_before_a_change_is_told_as_one),
+		REQUEST_TEST(the_step_gets_the_result_code_or_error),
+		REQUEST_TEST(a_background_request_sends_no_reply),
+		REQUEST_TEST(a_membership_change_ends_on_the_queue),
+		REQUEST_TEST(a_dying_caller_is_cancelled_at_once),
+		REQUEST_TEST(an_early_interrupt_cancels_after_submission),
+		REQUEST_TEST(a_surviving_caller_gets_a_grace_period),
+		REQUEST_TEST(the_tick_detects_a_later_fatal_signal),
+		REQUEST_TEST(the_tick_checks_every_interrupted_request),
+		REQUEST_TEST(a_deadline_cancels_the_request),
+		REQUEST_TEST(shutdown_cancels_membership_waits),
+		REQUEST_TEST(a_wait_for_a_deferred_commit_is_cancelled),
+		REQUEST_TEST(a_rejected_write_does_not_fail_others),
+		REQUEST_TEST(uninterruptible_requests_are_not_watched),
+		REQUEST_TEST(a_late_interrupt_is_ignored),
+		REQUEST_TEST(an_error_is_recorded_for_its_user),
+		REQUEST_TEST(a_lookup_before_a_change_is_recorded_as_a_change),
 		REQUEST_TEST(an_error_on_an_open_file_names_its_path),
-		REQUEST_TEST(what_is_repeated_was_not_refused),
-		REQUEST_TEST(damage_is_an_io_error_and_ends_the_node),
-		REQUEST_TEST(so_it_is_to_a_call_that_is_refused_at_once),
-		REQUEST_TEST(what_is_posted_runs_on_a_helper),
+		REQUEST_TEST(errors_that_the_kernel_retries_are_not_recorded),
+		REQUEST_TEST(corruption_is_reported_and_returns_eio),
+		REQUEST_TEST(request_reject_reports_corruption_too),
+		REQUEST_TEST(a_posted_step_runs_on_the_queue),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

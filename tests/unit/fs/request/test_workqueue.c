@@ -1,3 +1,6 @@
+/*
+ * Tests the work queue and its tick, with real threads.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -42,7 +45,7 @@ static void run(struct work *work)
 	struct item *item = CONTAINER_OF(work, struct item, work);
 
 	item->f->done++;
-	free(item); /* That is allowed. */
+	free(item); /* A work function may free its item. */
 }
 
 static int set_up(void **state)
@@ -74,7 +77,7 @@ static void post(struct fixture *f)
 	workqueue_post(&f->queue, &item->work);
 }
 
-static void each_work_is_done_once(void **state)
+static void each_item_runs_once(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
@@ -89,7 +92,7 @@ static void each_work_is_done_once(void **state)
 	assert_int_equal(f->done, MANY);
 }
 
-static void stopping_does_what_is_queued(void **state)
+static void stop_finishes_queued_work(void **state)
 {
 	struct fixture *f = *state;
 	unsigned i;
@@ -101,7 +104,7 @@ static void stopping_does_what_is_queued(void **state)
 	assert_int_equal(f->done, MANY);
 }
 
-static void it_ticks_one_at_a_time(void **state)
+static void ticks_do_not_overlap(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
@@ -118,9 +121,9 @@ static void it_ticks_one_at_a_time(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(each_work_is_done_once),
-		TEST(stopping_does_what_is_queued),
-		TEST(it_ticks_one_at_a_time),
+		TEST(each_item_runs_once),
+		TEST(stop_finishes_queued_work),
+		TEST(ticks_do_not_overlap),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

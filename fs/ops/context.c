@@ -11,10 +11,7 @@
 #include "fs/file/deferred.h"
 #include "fs/ops/handlers.h"
 
-/*
- * A leader that others do not hear, and whoever knows no leader, may be behind
- * without knowing.
- */
+/* Returns false if the node may be missing changes without knowing it. */
 static bool has_contact(struct fs *fs)
 {
 	struct node_status status;

@@ -1,7 +1,7 @@
 /*
- * The context of the FUSE handlers: one instance of each module below ops/.
- * Only ops/ and mount/ see it. The modules hold pointers to the lower modules
- * that they need, and report upwards through callbacks.
+ * The state that the FUSE handlers share: one instance of each module below
+ * ops/. Only ops/ and mount/ see it. The modules hold pointers to the lower
+ * modules that they need, and report upwards through callbacks.
  */
 #pragma once
 
@@ -17,12 +17,8 @@
 #include "fs/lock/waiter.h"
 #include "fs/request/request.h"
 
-enum {
-	/* A directory that is open and not read does not pin a state. */
-	LISTING_IDLE_MS = READ_VIEW_AGE_MAX_MS,
-};
-
-struct listing;
+/* An open directory that is not read for this long releases its view. */
+enum { LISTING_IDLE_MS = READ_VIEW_AGE_MAX_MS };
 
 /* The open directories. Private to readdir.c. */
 struct listings {
@@ -50,7 +46,7 @@ struct fs {
 	struct sqlite_wal wal;
 	struct listings listings;
 
-	/* Until then the root's attributes are told without the gate. */
+	/* Until this time, a GETATTR of the root skips the read barrier. */
 	_Atomic uint64_t root_local_until_ms;
 
 	/* release.c logs each of these warnings only once. */
@@ -58,7 +54,7 @@ struct fs {
 	atomic_bool warned_timed_out;
 };
 
-/* An OPEN, a CREATE or an OPENDIR. */
+/* An OPEN or a CREATE. */
 struct open_request {
 	struct request base;
 	int open_flags;
@@ -98,8 +94,11 @@ void fs_attach(struct fs *fs, struct node *node);
 /* Passes an applied change to the caches, as store_config.changed_cb. */
 void fs_note_change(struct fs *fs, const struct store_change *change);
 
-/* -EPERM for reserved names, -ENAMETOOLONG, -ENOTDIR; else 0. */
+/*
+ * Checks a name that a call is about to create, remove or rename.
+ * Errors: -EPERM it is reserved or in a control directory; -ENAMETOOLONG.
+ */
 int fs_check_name(uint64_t parent, const char *name);
 
-/* -EROFS if this node cannot accept changes, and will not soon; else 0. */
+/* Returns -EROFS if this node cannot accept changes now or soon, else 0. */
 int fs_check_writable(struct fs *fs);

@@ -3,20 +3,20 @@
  * for each COMMAND_DATA_MAX bytes. Without it the kernel would copy through the
  * page cache and a pipe, in writes of 64 KiB.
  *
- *   worker, helper   copy_start()    chooses the view, as a READ does
- *   worker, helper   copy_next()     reads one part
- *   worker, helper   write_start()   proposes it, as a WRITE does
- *   apply, loop      write_done()    posts copy_next(), or answers
+ *   worker, queue  copy_start()   chooses the view, as a READ does
+ *   worker, queue  copy_next()    reads one part
+ *   worker, queue  write_start()  proposes it, as a WRITE does
+ *   apply, loop    write_done()   posts copy_next() or copy_end()
  *
  * Only a signal ends a long copy early. After a short count the kernel would
- * clip the next call to the source's cached size, which may have shrunk
- * meanwhile.
+ * clip the next call to the source's cached size, which may have shrunk since.
  *
- * Failure modes: those of READ and WRITE. An error that changed nothing is
- * reported only if no part has been written; otherwise the count is short.
- * Thread: FUSE workers, helpers, and the threads that end a proposal.
+ * Errors: those of READ and WRITE. An error that changed nothing is reported
+ * only if no part has been written; otherwise the count is short.
+ * Thread: FUSE workers, the work queue, and the threads that end a proposal.
  */
 #include <errno.h>
+#include <sys/param.h>
 
 #include "fs/file/deferred.h"
 #include "fs/file/lock_owner.h"
@@ -24,7 +24,7 @@
 #include "fs/ops/handlers.h"
 #include "fs/ops/reply.h"
 
-enum { COPY_BYTES_MAX = 1 << 30 }; /* The answer has a count of 32 bits. */
+enum { COPY_BYTES_MAX = 1 << 30 }; /* The reply has a 32-bit count. */
 
 /* io.offset and io.size describe the part being written; r->bytes holds it. */
 struct copy {
@@ -43,48 +43,7 @@ static struct copy *copy_of(struct request *r)
 	return CONTAINER_OF(r, struct copy, io.base);
 }
 
-static void copy_start(struct request *r, int status);
-static void copy_after_barrier(struct request *r, int status);
-static void copy_next(struct request *r, int status);
-static void write_start(struct request *r, int status);
-static void write_done(struct request *r, int status);
-
-/* libfuse sets the parameters. NOLINTNEXTLINE(readability-function-size) */
-void fs_op_copy_file_range(fuse_req_t req, fuse_ino_t ino_in, off_t off_in,
-			   struct fuse_file_info *fi_in, fuse_ino_t ino_out,
-			   off_t off_out, struct fuse_file_info *fi_out,
-			   size_t len, int flags)
-{
-	struct handle *source = handle_of(fi_in);
-	struct handle *target = handle_of(fi_out);
-	size_t part_max = len < COMMAND_DATA_MAX ? len : COMMAND_DATA_MAX;
-	struct request *r;
-	struct copy *c;
-
-	(void)flags; /* The kernel accepts none, and refuses O_APPEND. */
-	if (source->file == NULL || target->file == NULL) {
-		/* A control file: the kernel falls back to READ and WRITE. */
-		(void)fuse_reply_err(req, EOPNOTSUPP);
-		return;
-	}
-	c = request_new_embedded(&fs_of_req(req)->requests, req, VERB_WRITE,
-				 sizeof(*c), part_max);
-	if (c == NULL) {
-		return;
-	}
-	c->source = source;
-	c->target = target;
-	c->source_ino = ino_in;
-	c->from = (uint64_t)off_in;
-	c->len = len < COPY_BYTES_MAX ? len : COPY_BYTES_MAX;
-	r = &c->io.base;
-	r->ino = ino_out;
-	r->handle = source;
-	c->io.offset = (uint64_t)off_out;
-	copy_start(r, 0);
-}
-
-/* Answers. -ETIMEDOUT means that the last part may have been written. */
+/* Replies. -ETIMEDOUT means that the last part may have been written. */
 static void copy_end(struct request *r, int status)
 {
 	struct copy *c = copy_of(r);
@@ -96,22 +55,20 @@ static void copy_end(struct request *r, int status)
 		return;
 	}
 	read_view_note_read(c->source, c->from, c->done);
-	reply_written(r, c->done);
+	reply_written(r, 0, c->done);
 }
 
-/* Nothing was proposed, so the target must not be truncated later either. */
+/* Fails before a part is proposed, so the target must not be truncated. */
 static void copy_fail(struct request *r, int status)
 {
 	deferred_suspend(&fs_of(r)->files, copy_of(r)->target);
 	copy_end(r, status == -ETIMEDOUT ? -EROFS : status);
 }
 
-/* ---- The source ----------------------------------------------------- */
-
 /*
- * cp(1) calls fstat(2) first, and the kernel clips its call to that size. If a
- * longer value has replaced the source since then, the copy is of the value
- * that fstat(2) saw, which is whole. Under a lock only the newest value counts.
+ * cp(1) calls fstat(2) first, and the kernel clips the copy to that size. If a
+ * longer value has replaced the source since, this switches to a view of the
+ * whole earlier value and returns true. A locked source is always read afresh.
  */
 static bool use_uncut_view(struct request *r)
 {
@@ -131,6 +88,73 @@ static bool use_uncut_view(struct request *r)
 	read_view_put(&fs->files, c->view);
 	c->view = uncut;
 	return true;
+}
+
+static void write_start(struct request *r, int status);
+static void copy_next(struct request *r, int status);
+
+static void write_done(struct request *r, int status)
+{
+	struct copy *c = copy_of(r);
+	bool more;
+
+	if (!deferred_write_end(&fs_of(r)->files, &c->io, status,
+				write_start)) {
+		return;
+	}
+	if (status == 0) {
+		c->done += c->io.size;
+		c->io.offset += c->io.size;
+	}
+	more = status == 0 && c->done < c->len && r->interrupted_ms == 0;
+	/* This thread must not use the database, not even to close a view. */
+	request_post(r, more ? copy_next : copy_end, status);
+}
+
+static void write_start(struct request *r, int status)
+{
+	struct fs *fs = fs_of(r);
+
+	if (status != 0) {
+		deferred_suspend(&fs->files, r->handle);
+		copy_end(r, status);
+		return;
+	}
+	r->proposal.fence = lock_owner_copy_fence(&fs->files, r->handle);
+	if (deferred_write_begin(&fs->files, io_request_of(r), write_start)) {
+		request_propose(r, write_done);
+	}
+}
+
+static void copy_next(struct request *r, int status)
+{
+	struct fs *fs = fs_of(r);
+	struct copy *c = copy_of(r);
+	ssize_t n;
+
+	(void)status; /* Always 0. */
+	n = store_read(fs->store, c->view->state,
+		       handle_ino(&fs->files, c->source), c->from + c->done,
+		       r->bytes, MIN(c->len - c->done, COMMAND_DATA_MAX), NULL);
+	if (n >= 0) {
+		int rv = lock_owner_check_fence(
+			&fs->files,
+			lock_owner_copy_fence(&fs->files, c->source));
+
+		n = rv != 0 ? rv : n;
+	}
+	if (n < 0) {
+		copy_fail(r, (int)n);
+	} else if (n == 0) {
+		copy_end(r, 0);
+	} else {
+		c->io.size = (size_t)n;
+		r->proposal.command = (struct command){
+			.data = r->bytes,
+			.data_len = (uint32_t)n,
+		};
+		write_start(r, 0);
+	}
 }
 
 /* Clips the copy to the size that the source has in the view, and begins. */
@@ -156,6 +180,35 @@ static void copy_from_view(struct request *r)
 	if (c->from + c->len >= inode.size ||
 	    !page_cache_sync(&fs->page_cache, r, c->source_ino, copy_next)) {
 		copy_next(r, 0);
+	}
+}
+
+static void copy_after_barrier(struct request *r, int status)
+{
+	struct fs *fs = fs_of(r);
+	struct copy *c = copy_of(r);
+	int rv = request_read_status(r, status);
+
+	if (rv == 0) {
+		rv = read_view_acquire(&fs->files, c->source, c->from,
+				       c->io.view_epoch, &c->view);
+	}
+	if (rv == -ENODATA) {
+		copy_end(r, 0);
+		return;
+	}
+	if (rv != 0) {
+		copy_fail(r, rv);
+		return;
+	}
+	if (c->view == NULL) { /* The handle keeps no view. */
+		c->view = read_view_new(&fs->files);
+	}
+	if (use_uncut_view(r)) {
+		r->handle = c->target;
+		copy_next(r, 0);
+	} else {
+		copy_from_view(r);
 	}
 }
 
@@ -193,102 +246,34 @@ static void copy_start(struct request *r, int status)
 	}
 }
 
-static void copy_after_barrier(struct request *r, int status)
+/* libfuse sets the parameters. NOLINTNEXTLINE(readability-function-size) */
+void fs_op_copy_file_range(fuse_req_t req, fuse_ino_t ino_in, off_t off_in,
+			   struct fuse_file_info *fi_in, fuse_ino_t ino_out,
+			   off_t off_out, struct fuse_file_info *fi_out,
+			   size_t len, int flags)
 {
-	struct fs *fs = fs_of(r);
-	struct copy *c = copy_of(r);
-	int rv = request_read_status(r, status);
+	struct handle *source = handle_of(fi_in);
+	struct handle *target = handle_of(fi_out);
+	struct copy *c;
 
-	if (rv == 0) {
-		rv = read_view_acquire(&fs->files, c->source, c->from,
-				       c->io.view_epoch, &c->view);
-	}
-	if (rv == -ENODATA) {
-		copy_end(r, 0);
+	(void)flags; /* The kernel accepts none, and refuses O_APPEND. */
+	if (source->file == NULL || target->file == NULL) {
+		/* A control file: the kernel falls back to READ and WRITE. */
+		(void)fuse_reply_err(req, EOPNOTSUPP);
 		return;
 	}
-	if (rv != 0) {
-		copy_fail(r, rv);
+	c = request_new_embedded(&fs_of_req(req)->requests, req, VERB_WRITE,
+				 sizeof(*c), MIN(len, COMMAND_DATA_MAX));
+	if (c == NULL) {
 		return;
 	}
-	if (c->view == NULL) {
-		/* The handle keeps none. */
-		c->view = read_view_new(&fs->files);
-	}
-	if (use_uncut_view(r)) {
-		r->handle = c->target;
-		copy_next(r, 0);
-	} else {
-		copy_from_view(r);
-	}
-}
-
-static void copy_next(struct request *r, int status)
-{
-	struct fs *fs = fs_of(r);
-	struct copy *c = copy_of(r);
-	size_t left = c->len - c->done;
-	ssize_t n;
-
-	(void)status; /* Always 0. */
-	n = store_read(fs->store, c->view->state,
-		       handle_ino(&fs->files, c->source), c->from + c->done,
-		       r->bytes,
-		       left < COMMAND_DATA_MAX ? left : COMMAND_DATA_MAX, NULL);
-	if (n >= 0) {
-		int rv = lock_owner_check_fence(
-			&fs->files,
-			lock_owner_copy_fence(&fs->files, c->source));
-
-		n = rv != 0 ? rv : n;
-	}
-	if (n < 0) {
-		copy_fail(r, (int)n);
-	} else if (n == 0) {
-		copy_end(r, 0);
-	} else {
-		c->io.size = (size_t)n;
-		r->proposal.command = (struct command){
-			.data = r->bytes,
-			.data_len = (uint32_t)n,
-		};
-		write_start(r, 0);
-	}
-}
-
-/* ---- The target ----------------------------------------------------- */
-
-static void write_start(struct request *r, int status)
-{
-	struct fs *fs = fs_of(r);
-
-	if (status != 0) {
-		deferred_suspend(&fs->files, r->handle);
-		copy_end(r, status);
-		return;
-	}
-	r->proposal.fence = lock_owner_copy_fence(&fs->files, r->handle);
-	if (deferred_write_begin(&fs->files, io_request_of(r), write_start)) {
-		request_propose(r, write_done);
-	}
-}
-
-static void write_done(struct request *r, int status)
-{
-	struct copy *c = copy_of(r);
-
-	if (!deferred_write_end(&fs_of(r)->files, &c->io, status,
-				write_start)) {
-		return;
-	}
-	if (status == 0) {
-		c->done += c->io.size;
-		c->io.offset += c->io.size;
-	}
-	/* This thread must not use the database, not even to close a view. */
-	request_post(r,
-		     status == 0 && c->done < c->len && r->interrupted_ms == 0
-			     ? copy_next
-			     : copy_end,
-		     status);
+	c->source = source;
+	c->target = target;
+	c->source_ino = ino_in;
+	c->from = (uint64_t)off_in;
+	c->len = MIN(len, COPY_BYTES_MAX);
+	c->io.base.ino = ino_out;
+	c->io.base.handle = source;
+	c->io.offset = (uint64_t)off_out;
+	copy_start(&c->io.base, 0);
 }

@@ -25,7 +25,7 @@ void fs_op_copy_file_range(fuse_req_t req, fuse_ino_t ino_in, off_t off_in,
 			   off_t off_out, struct fuse_file_info *fi_out,
 			   size_t len, int flags);
 
-/* membership.c */
+/* membership.c; called by the MKDIR, RMDIR and WRITE handlers. */
 void membership_op_join(fuse_req_t req, uint64_t parent, const char *address);
 void membership_op_leave(fuse_req_t req, uint64_t parent, const char *address);
 void membership_op_transfer(fuse_req_t req, uint64_t ino, const char *buf,
@@ -40,16 +40,15 @@ void fs_op_releasedir(fuse_req_t req, fuse_ino_t ino,
 void fs_op_fsyncdir(fuse_req_t req, fuse_ino_t ino, int datasync,
 		    struct fuse_file_info *fi);
 
-/* Lets go of states that nobody has read from for so long. Thread: the tick. */
+/* Releases the views of directories idle for `idle_ms`. Thread: the tick. */
 void readdir_unpin_idle(struct fs *fs, uint64_t idle_ms);
 
-/* The mount is gone: closes the directories that programs had open. */
+/* Closes the directories that programs still had open at the unmount. */
 void readdir_close_all(struct fs *fs);
-/*
- * A directory that was removed is known by those who have it open: the first
- * tells what it was like, the second answers them. False: nobody here has.
- */
+
+/* Records the last attributes of a removed directory, if it is open here. */
 void readdir_note_removed(struct fs *fs, const struct inode *inode);
+/* Gets them for fstat(2). Returns false if the directory is not open here. */
 bool readdir_find_removed(struct fs *fs, uint64_t ino, struct inode *out);
 
 /* namespace.c */

@@ -1,26 +1,19 @@
 /*
- * Locks: flock(2) and fcntl(2).
+ * Handlers for flock(2) and fcntl(2) locks, which hold across the cluster.
+ * store/fsm/lock.c has the locking rules, and lock_owner.h identifies owners.
  *
  *   FUSE worker  fs_op_setlk()    or fs_op_flock(): decodes the request
  *   any          lock_start()     commits deferred changes, then proposes
  *   apply, loop  lock_proposed()  granted, busy or queued (waiter.h)
  *   any          lock_end()       replies
  *
- *   FUSE worker  fs_op_getlk()    reads after the read barrier
- *
- * The rules are those of store/fsm/lock.c; who asks is in lock_owner.h. A lock
- * that is granted is a moment of its own: what the handle had in view of before
- * is dropped, so that what is read under the lock is what others wrote before.
- *
- * Failure modes: -EROFS (not locked), -ETIMEDOUT (unknown: unlock it or close),
- * -ESTALE (the session has ended, and with it the locks of the handle), -EAGAIN
- * (somebody else has it), -EINTR, -ENOLCK (too many), -EBUSY (see
- * sqlite_wal.h). Never -EDEADLK. Thread: FUSE workers, helpers, and the threads
- * that end a proposal.
+ * Errors: -EROFS not locked; -ETIMEDOUT outcome unknown, so unlock or close;
+ * -ESTALE the session expired, and the handle's locks with it; -EAGAIN; -EINTR;
+ * -ENOLCK too many locks; -EBUSY see sqlite_wal.h. Never -EDEADLK.
+ * Thread: FUSE workers, the work queue, and the threads that end a proposal.
  */
 #include <errno.h>
 #include <fcntl.h>
-#include <string.h>
 #include <sys/file.h>
 
 #include "fs/file/deferred.h"
@@ -33,7 +26,7 @@ struct lock_request {
 	struct request base;
 	struct lock_owner *owner;
 	struct waiter waiter; /* Used only with COMMAND_LOCK_WAIT. */
-	int wal_status; /* Of check_wal_users(), reported after the unlock. */
+	int wal_status;       /* The error that wal_unlocked() reports. */
 };
 
 static struct lock_request *lock_of(struct request *r)
@@ -41,17 +34,7 @@ static struct lock_request *lock_of(struct request *r)
 	return CONTAINER_OF(r, struct lock_request, base);
 }
 
-static void lock_start(struct request *r, int status);
-static void lock_applied(struct request *r);
-static void lock_proposed(struct request *r, int status);
-static void lock_end(struct request *r, int status);
-static void unlock_start(struct request *r, int status);
-static void unlock_done(struct request *r, int status);
-static void getlk_after_barrier(struct request *r, int status);
-
-/* ---- What the kernel asks for --------------------------------------- */
-
-static uint8_t type_of(int type)
+static uint8_t lock_type_of(int type)
 {
 	switch (type) {
 	case F_RDLCK:
@@ -63,24 +46,7 @@ static uint8_t type_of(int type)
 	}
 }
 
-/* -EINVAL: no such range. */
-static int range_of(const struct flock *in, uint64_t owner,
-		    struct store_lock *out)
-{
-	*out = (struct store_lock){
-		.owner = owner,
-		.start = (uint64_t)in->l_start,
-		.end = in->l_len == 0 ? LOCK_END_MAX
-				      : (uint64_t)in->l_start +
-						(uint64_t)in->l_len - 1,
-		.pid = (uint32_t)in->l_pid,
-		.kind = LOCK_KIND_POSIX,
-		.type = type_of(in->l_type),
-	};
-	return lock_is_valid(out) ? 0 : -EINVAL;
-}
-
-/* A request for this lock, or NULL: it was refused. */
+/* Returns a request for this lock, or NULL after an error reply. */
 static struct request *new_lock_request(fuse_req_t req, fuse_ino_t ino,
 					const struct fuse_file_info *fi,
 					const struct store_lock *lock)
@@ -88,8 +54,7 @@ static struct request *new_lock_request(fuse_req_t req, fuse_ino_t ino,
 	struct handle *handle = handle_of(fi);
 	struct request *r;
 
-	if (handle->file == NULL) {
-		/* Of a virtual file. */
+	if (handle->file == NULL) { /* A control file. */
 		request_reject(req, VERB_LOCK, ino, NULL, -EOPNOTSUPP);
 		return NULL;
 	}
@@ -104,16 +69,233 @@ static struct request *new_lock_request(fuse_req_t req, fuse_ino_t ino,
 	return r;
 }
 
-static void set_lock(fuse_req_t req, fuse_ino_t ino,
-		     const struct fuse_file_info *fi,
-		     const struct store_lock *lock, bool may_wait)
+/* Like new_lock_request(), for fcntl(2). Rejects an invalid range. */
+static struct request *new_posix_request(fuse_req_t req, fuse_ino_t ino,
+					 const struct fuse_file_info *fi,
+					 const struct flock *in)
 {
-	struct request *r = new_lock_request(req, ino, fi, lock);
+	const uint64_t start = (uint64_t)in->l_start;
+	const struct store_lock lock = {
+		.owner = fi->lock_owner,
+		.start = start,
+		.end = in->l_len == 0 ? LOCK_END_MAX
+				      : start + (uint64_t)in->l_len - 1,
+		.pid = (uint32_t)in->l_pid,
+		.kind = LOCK_KIND_POSIX,
+		.type = lock_type_of(in->l_type),
+	};
 
+	if (!lock_is_valid(&lock)) {
+		request_reject(req, VERB_LOCK, ino, NULL, -EINVAL);
+		return NULL;
+	}
+	return new_lock_request(req, ino, fi, &lock);
+}
+
+/* Replies. If the owner's handles were all closed meanwhile, unlocks first. */
+static void lock_reply(struct request *r, enum lock_outcome outcome, int status)
+{
+	struct fs *fs = fs_of(r);
+	struct lock_identity identity;
+
+	if (lock_owner_end(&fs->files, lock_of(r)->owner, outcome,
+			   r->proposal.command.session, &identity)) {
+		cleanup_unlock(&fs->cleanups, &identity, true);
+	}
+	request_reply(r, request_ino_status(status));
+}
+
+/* On ESTALE the lock was already lost. The unlock reports that and ends it. */
+static void unlock_done(struct request *r, int status)
+{
+	const struct store_lock *lock = &r->proposal.command.lock;
+	bool released = (status == 0 || status == -ESTALE) &&
+			lock->start == 0 && lock->end == LOCK_END_MAX;
+
+	lock_reply(r, released ? LOCK_OUTCOME_RELEASED : LOCK_OUTCOME_UNCHANGED,
+		   status);
+}
+
+static void unlock_start(struct request *r, int status)
+{
+	struct fs *fs = fs_of(r);
+	struct lock_request *lock = lock_of(r);
+	struct command *c = &r->proposal.command;
+
+	/* Unlock even if deferred changes were lost together with the lock. */
+	if (status != 0 && status != -ESTALE) {
+		request_reply(r, status);
+		return;
+	}
+	if (status == 0 &&
+	    deferred_resolve(&fs->files, r->ino, DEFERRED_OF_CALLER, r,
+			     unlock_start)) {
+		return;
+	}
+	lock->owner = lock_owner_begin_unlock(&fs->files, r->handle,
+					      c->lock.owner, c->lock.kind);
+	if (lock->owner == NULL) {
+		request_reply(r, 0);
+		return;
+	}
+	r->proposal.fence = lock->owner->session;
+	c->ino = lock->owner->ino;
+	c->lock.owner = lock->owner->id;
+	request_propose(r, unlock_done);
+}
+
+/* Registers a queued request before a later entry can grant it. */
+static void lock_applied(struct request *r)
+{
+	waiter_begin(&fs_of(r)->waiters, &lock_of(r)->waiter);
+}
+
+static enum lock_outcome lock_outcome_of(const struct request *r, int status)
+{
+	switch (status) {
+	case -EAGAIN:
+		/* A failed flock(2) conversion loses the previous lock. */
+		return r->proposal.command.lock.kind == LOCK_KIND_FLOCK
+			       ? LOCK_OUTCOME_RELEASED
+			       : LOCK_OUTCOME_UNCHANGED;
+	case -ETIMEDOUT:
+	case -EINTR:
+		return r->proposal.submitted ? LOCK_OUTCOME_UNKNOWN
+					     : LOCK_OUTCOME_UNCHANGED;
+	default:
+		return LOCK_OUTCOME_UNCHANGED;
+	}
+}
+
+static void reply_granted(struct request *r, int status)
+{
+	lock_reply(r, LOCK_OUTCOME_HELD, status);
+}
+
+/* Drops cached data, so that reads under the lock see all earlier writes. */
+static void lock_granted(struct request *r)
+{
+	struct fs *fs = fs_of(r);
+
+	read_view_reset(&fs->files, r->handle);
+	if (!page_cache_sync(&fs->page_cache, r, r->ino, reply_granted)) {
+		reply_granted(r, 0);
+	}
+}
+
+/* If the unlock has failed, closing the file repeats it. */
+static void wal_unlocked(struct request *r, int status)
+{
+	(void)status;
+	lock_reply(r, LOCK_OUTCOME_UNKNOWN, lock_of(r)->wal_status);
+}
+
+/*
+ * Undoes the lock if another node uses the WAL index (see sqlite_wal.h). The
+ * check follows the grant, so of two racing nodes at least one sees the other.
+ */
+static void wal_granted(struct request *r, int status)
+{
+	struct command *c = &r->proposal.command;
+	struct fs *fs = fs_of(r);
+	struct store_lock range = c->lock;
+	int rv;
+
+	(void)status; /* Always 0. */
+	range.session = c->session;
+	rv = store_lock_held_by_others(
+		fs->store, handle_ino(&fs->files, r->handle), &range);
+	if (rv == 0) {
+		lock_granted(r);
+		return;
+	}
+	lock_of(r)->wal_status = rv == 1 ? -EBUSY : rv;
+	r->result_cb = NULL;
+	r->uninterruptible = true;
+	r->proposal.fence = c->session;
+	c->flags = 0;
+	c->lock.type = LOCK_TYPE_UNLOCK;
+	request_propose(r, wal_unlocked);
+}
+
+/*
+ * Answers a LOCK. `status` is 0 with r->value LOCK_GRANTED or LOCK_BUSY, the
+ * error of the proposal, or the result of the wait.
+ */
+static void lock_end(struct request *r, int status)
+{
+	const struct store_lock *lock = &r->proposal.command.lock;
+
+	if (status == 0 && r->value == LOCK_BUSY) {
+		status = -EAGAIN;
+	}
+	if (status != 0) {
+		lock_reply(r, lock_outcome_of(r, status), status);
+	} else if (sqlite_wal_is_user_lock(&fs_of(r)->wal, r->ino, lock)) {
+		request_post(r, wal_granted, 0); /* It reads the database. */
+	} else {
+		lock_granted(r);
+	}
+}
+
+/* libfuse calls this with its own lock held: see request.c. */
+static void lock_interrupt_cb(fuse_req_t req, void *id)
+{
+	waiters_interrupt(&fs_of_req(req)->waiters, (uintptr_t)id);
+}
+
+static void lock_proposed(struct request *r, int status)
+{
+	struct fs *fs = fs_of(r);
+	const struct command *c = &r->proposal.command;
+
+	if (status == 0 && r->value == LOCK_QUEUED) {
+		fuse_req_interrupt_func(r->req, lock_interrupt_cb,
+					pointer_from_u64(r->id));
+		waiter_watch(&fs->waiters, &lock_of(r)->waiter);
+		return;
+	}
+	/*
+	 * Cancel a LOCK that may be queued. An unsent one must not be
+	 * cancelled, because another command may get its sequence number.
+	 */
+	if ((status == -ETIMEDOUT || status == -EINTR) &&
+	    r->proposal.submitted && (c->flags & COMMAND_LOCK_WAIT) != 0) {
+		cleanup_cancel(&fs->cleanups, c, 0);
+	}
+	lock_end(r, status);
+}
+
+static void lock_start(struct request *r, int status)
+{
+	struct fs *fs = fs_of(r);
+	struct lock_request *lock = lock_of(r);
+	struct command *c = &r->proposal.command;
+
+	if (status != 0) {
+		request_reply(r, status);
+		return;
+	}
+	if (deferred_resolve(&fs->files, r->ino, DEFERRED_OF_CALLER, r,
+			     lock_start)) {
+		return;
+	}
+	lock->owner = lock_owner_begin(&fs->files, r->handle, c->lock.owner,
+				       c->lock.kind);
+	r->proposal.fence =
+		lock_owner_lock_fence(&fs->files, r->handle, lock->owner);
+	c->ino = lock->owner->ino;
+	c->lock.owner = lock->owner->id;
+	request_propose(r, lock_proposed);
+}
+
+/* Starts to lock or unlock. Accepts NULL. */
+static void set_lock(struct request *r, bool may_wait)
+{
 	if (r == NULL) {
 		return;
 	}
-	if (lock->type == LOCK_TYPE_UNLOCK) {
+	if (r->proposal.command.lock.type == LOCK_TYPE_UNLOCK) {
 		unlock_start(r, 0);
 		return;
 	}
@@ -139,234 +321,14 @@ void fs_op_flock(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,
 					 : LOCK_TYPE_UNLOCK,
 	};
 
-	set_lock(req, ino, fi, &lock, (op & LOCK_NB) == 0);
+	set_lock(new_lock_request(req, ino, fi, &lock), (op & LOCK_NB) == 0);
 }
 
 void fs_op_setlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,
 		 struct flock *wanted, int sleep)
 {
-	struct store_lock lock;
-
-	if (range_of(wanted, fi->lock_owner, &lock) != 0) {
-		request_reject(req, VERB_LOCK, ino, NULL, -EINVAL);
-		return;
-	}
-	set_lock(req, ino, fi, &lock, sleep != 0);
+	set_lock(new_posix_request(req, ino, fi, wanted), sleep != 0);
 }
-
-/* ---- Locking -------------------------------------------------------- */
-
-static void lock_start(struct request *r, int status)
-{
-	struct fs *fs = fs_of(r);
-	struct lock_request *lock = lock_of(r);
-	struct command *c = &r->proposal.command;
-
-	if (status != 0) {
-		request_reply(r, status);
-		return;
-	}
-	if (deferred_resolve(&fs->files, r->ino, DEFERRED_OF_CALLER, r,
-			     lock_start)) {
-		return;
-	}
-	lock->owner = lock_owner_begin(&fs->files, r->handle, c->lock.owner,
-				       c->lock.kind);
-	r->proposal.fence =
-		lock_owner_lock_fence(&fs->files, r->handle, lock->owner);
-	c->ino = lock->owner->ino;
-	c->lock.owner = lock->owner->id;
-	request_propose(r, lock_proposed);
-}
-
-/* Registers a queued request before a later entry can grant it. */
-static void lock_applied(struct request *r)
-{
-	waiter_begin(&fs_of(r)->waiters, &lock_of(r)->waiter);
-}
-
-/* libfuse calls this with its own lock held: see request.c. */
-static void lock_interrupt_cb(fuse_req_t req, void *id)
-{
-	waiters_interrupt(&fs_of_req(req)->waiters, (uintptr_t)id);
-}
-
-static void lock_proposed(struct request *r, int status)
-{
-	struct fs *fs = fs_of(r);
-	const struct command *c = &r->proposal.command;
-
-	if (status == 0 && r->value == LOCK_QUEUED) {
-		fuse_req_interrupt_func(r->req, lock_interrupt_cb,
-					pointer_from_u64(r->id));
-		waiter_watch(&fs->waiters, &lock_of(r)->waiter);
-		return;
-	}
-	/* One that was never sent has a number that another may get. */
-	if ((status == -ETIMEDOUT || status == -EINTR) &&
-	    r->proposal.submitted && (c->flags & COMMAND_LOCK_WAIT) != 0) {
-		/* It may be in the queue. */
-		cleanup_cancel(&fs->cleanups, c, 0);
-	}
-	lock_end(r, status);
-}
-
-static enum lock_outcome outcome_of(const struct request *r, int status)
-{
-	switch (status) {
-	case -EAGAIN:
-		/* Of an flock: what it had before it has lost. */
-		return r->proposal.command.lock.kind == LOCK_KIND_FLOCK
-			       ? LOCK_OUTCOME_RELEASED
-			       : LOCK_OUTCOME_UNCHANGED;
-	case -ETIMEDOUT:
-	case -EINTR:
-		return r->proposal.submitted ? LOCK_OUTCOME_UNKNOWN
-					     : LOCK_OUTCOME_UNCHANGED;
-	default:
-		return LOCK_OUTCOME_UNCHANGED;
-	}
-}
-
-/* Answers, having unlocked what nobody else can any more. */
-static void reply(struct request *r, enum lock_outcome outcome, int status)
-{
-	struct fs *fs = fs_of(r);
-	struct lock_identity identity;
-
-	if (lock_owner_end(&fs->files, lock_of(r)->owner, outcome,
-			   r->proposal.command.session, &identity)) {
-		cleanup_unlock(&fs->cleanups, &identity, true);
-	}
-	request_reply(r, request_ino_status(status));
-}
-
-static void reply_granted(struct request *r, int status)
-{
-	(void)status; /* Always 0. */
-	reply(r, LOCK_OUTCOME_HELD, 0);
-}
-
-/* Reads under the lock must see all that was written before it. */
-static void grant(struct request *r)
-{
-	struct fs *fs = fs_of(r);
-
-	read_view_reset(&fs->files, r->handle);
-	if (!page_cache_sync(&fs->page_cache, r, r->ino, reply_granted)) {
-		reply_granted(r, 0);
-	}
-}
-
-/* -EBUSY if a session other than `own` has a lock on this range. */
-static int check_wal_users(struct request *r, uint64_t own)
-{
-	struct fs *fs = fs_of(r);
-	struct store_lock range = r->proposal.command.lock;
-	int rv;
-
-	range.session = own;
-	rv = store_lock_held_by_others(
-		fs->store, handle_ino(&fs->files, r->handle), &range);
-	return rv == 1 ? -EBUSY : rv;
-}
-
-/* If the unlock has failed, closing the file repeats it. */
-static void wal_unlocked(struct request *r, int status)
-{
-	(void)status;
-	reply(r, LOCK_OUTCOME_UNKNOWN, lock_of(r)->wal_status);
-}
-
-/*
- * See sqlite_wal.h. The check follows the grant, so of two nodes that race at
- * least one sees the other's lock.
- */
-static void wal_granted(struct request *r, int status)
-{
-	struct lock_request *lock = lock_of(r);
-	struct command *c = &r->proposal.command;
-
-	(void)status; /* Always 0. */
-	lock->wal_status = check_wal_users(r, c->session);
-	if (lock->wal_status == 0) {
-		grant(r);
-		return;
-	}
-	r->result_cb = NULL;
-	r->uninterruptible = true;
-	r->proposal.fence = c->session;
-	c->flags = 0;
-	c->lock.type = LOCK_TYPE_UNLOCK;
-	request_propose(r, wal_unlocked);
-}
-
-/*
- * Answers a LOCK. `status` is 0 with r->value LOCK_GRANTED or LOCK_BUSY, the
- * error of the proposal, or the result of the wait.
- */
-static void lock_end(struct request *r, int status)
-{
-	const struct store_lock *lock = &r->proposal.command.lock;
-
-	if (status == 0 && r->value == LOCK_BUSY) {
-		status = -EAGAIN;
-	}
-	if (status != 0) {
-		reply(r, outcome_of(r, status), status);
-	} else if (sqlite_wal_is_user_lock(&fs_of(r)->wal, r->ino, lock)) {
-		request_post(r, wal_granted, 0); /* It reads the database. */
-	} else {
-		grant(r);
-	}
-}
-
-/* ---- Unlocking ------------------------------------------------------ */
-
-static bool is_whole(const struct store_lock *lock)
-{
-	return lock->start == 0 && lock->end == LOCK_END_MAX;
-}
-
-static void unlock_start(struct request *r, int status)
-{
-	struct fs *fs = fs_of(r);
-	struct lock_request *lock = lock_of(r);
-	struct command *c = &r->proposal.command;
-
-	/* What cannot go out any more under the lock does not matter now. */
-	if (status != 0 && status != -ESTALE) {
-		request_reply(r, status);
-		return;
-	}
-	if (status == 0 &&
-	    deferred_resolve(&fs->files, r->ino, DEFERRED_OF_CALLER, r,
-			     unlock_start)) {
-		return;
-	}
-	lock->owner = lock_owner_begin_unlock(&fs->files, r->handle,
-					      c->lock.owner, c->lock.kind);
-	if (lock->owner == NULL) {
-		request_reply(r, 0);
-		return;
-	}
-	r->proposal.fence = lock->owner->session;
-	c->ino = lock->owner->ino;
-	c->lock.owner = lock->owner->id;
-	request_propose(r, unlock_done);
-}
-
-/* ESTALE: it was lost before, which is told, and over with that. */
-static void unlock_done(struct request *r, int status)
-{
-	bool released = (status == 0 || status == -ESTALE) &&
-			is_whole(&r->proposal.command.lock);
-
-	reply(r, released ? LOCK_OUTCOME_RELEASED : LOCK_OUTCOME_UNCHANGED,
-	      status);
-}
-
-/* ---- F_GETLK -------------------------------------------------------- */
 
 static void reply_lock(struct request *r, const struct store_lock *found)
 {
@@ -383,28 +345,6 @@ static void reply_lock(struct request *r, const struct store_lock *found)
 	}
 	(void)fuse_reply_lock(r->req, &out);
 	request_free(r);
-}
-
-void fs_op_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,
-		 struct flock *wanted)
-{
-	struct store_lock lock;
-	struct request *r;
-	struct inode attr;
-
-	if (range_of(wanted, fi->lock_owner, &lock) != 0) {
-		request_reject(req, VERB_LOCK, ino, NULL, -EINVAL);
-		return;
-	}
-	r = new_lock_request(req, ino, fi, &lock);
-	if (r == NULL) {
-		return;
-	}
-	if (files_get_provisional(&fs_of(r)->files, ino, &attr)) {
-		reply_lock(r, NULL); /* Nobody else knows it yet. */
-		return;
-	}
-	request_read_barrier(r, getlk_after_barrier);
 }
 
 static void getlk_after_barrier(struct request *r, int status)
@@ -424,7 +364,7 @@ static void getlk_after_barrier(struct request *r, int status)
 				     &found);
 	}
 	if (rv == 1 && !node_is_own_session(fs->node, found.session)) {
-		found.pid = 0; /* A number of another machine's. */
+		found.pid = 0; /* It is a process ID on another machine. */
 		/*
 		 * SQLite trusts an index that has a user, even if that user's
 		 * node fails before the lock is requested.
@@ -439,4 +379,19 @@ static void getlk_after_barrier(struct request *r, int status)
 		return;
 	}
 	reply_lock(r, rv == 1 ? &found : NULL);
+}
+
+void fs_op_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,
+		 struct flock *wanted)
+{
+	struct request *r = new_posix_request(req, ino, fi, wanted);
+	struct inode attr;
+	if (r == NULL) {
+		return;
+	}
+	if (files_get_provisional(&fs_of(r)->files, ino, &attr)) {
+		reply_lock(r, NULL); /* An uncommitted file has no locks. */
+		return;
+	}
+	request_read_barrier(r, getlk_after_barrier);
 }

@@ -1,20 +1,16 @@
 /*
- * Operations that change the tree and attributes.
+ * Handlers that change names and attributes: MKDIR, RENAME, SETATTR and so on.
  *
- *   FUSE worker  fs_op_mkdir()    encodes the command and proposes it
+ *   FUSE worker  fs_op_mkdir()    builds the command and proposes it
  *   apply, loop  reply_created()  replies with the result
  *
- * The worker does not wait: libfuse allows the reply to come later and from
- * another thread, so four workers do not mean four changes in flight.
+ * A deferred create of an affected name is proposed first. Proposals keep their
+ * order, so the handler need not wait for its result.
  *
- * A name that is provisional here is published first; proposals keep their
- * order, so nothing has to wait for that.
- *
- * Failure modes: those of write.c.
- * Thread: FUSE workers, helpers, and the threads that end a proposal.
+ * Errors: those of write.c.
+ * Thread: FUSE workers, the work queue, and the threads that end a proposal.
  */
 #include <errno.h>
-#include <fcntl.h>
 #include <linux/capability.h>
 #include <stdio.h>
 #include <string.h>
@@ -27,10 +23,8 @@
 #include "fs/proc/caller.h"
 #include "store/base/check.h"
 
-enum {
-	/* Two names, or one and where it leads, ended. */
-	NAMES_BYTES = COMMAND_NAME_MAX + 1 + COMMAND_TARGET_MAX + 1,
-};
+/* Fits two names, or a name and a symlink target, with their NULs. */
+enum { NAMES_BYTES = COMMAND_NAME_MAX + 1 + COMMAND_TARGET_MAX + 1 };
 
 /* A change to one name, or to two for a rename. */
 struct name_request {
@@ -46,14 +40,6 @@ static struct name_request *name_request_of(struct request *r)
 	return CONTAINER_OF(r, struct name_request, base);
 }
 
-static void removal_done(struct request *r, int status);
-static void rmdir_done(struct request *r, int status);
-static void rename_done(struct request *r, int status);
-static void link_start(struct request *r, int status);
-static void setattr_start(struct request *r, int status);
-static void setattr_propose(struct request *r, int status);
-static void setattr_done(struct request *r, int status);
-
 static void commit_name(struct fs *fs, uint64_t parent, const char *name)
 {
 	struct file_name key = {.parent = parent};
@@ -62,7 +48,7 @@ static void commit_name(struct fs *fs, uint64_t parent, const char *name)
 	deferred_commit_name(&fs->files, &key);
 }
 
-/* If it is a directory: what was made in it here keeps it from going. */
+/* Commits the deferred creates in a directory: they must block its removal. */
 static void commit_children(struct fs *fs, uint64_t parent, const char *name)
 {
 	struct inode dir;
@@ -74,7 +60,7 @@ static void commit_children(struct fs *fs, uint64_t parent, const char *name)
 	}
 }
 
-/* A request about one name, or NULL: it was refused. */
+/* Returns a request for a change to one name, or NULL after an error reply. */
 static struct request *new_name_request(fuse_req_t req, uint64_t parent,
 					const char *name, enum verb verb,
 					enum command_type type)
@@ -100,7 +86,7 @@ static struct request *new_name_request(fuse_req_t req, uint64_t parent,
 	return r;
 }
 
-/* What it needed was there by number: the directory, or the file to link to. */
+/* ENOENT refers to an inode here: the parent, or the target of a hard link. */
 static void reply_created(struct request *r, int status)
 {
 	if (status != 0) {
@@ -132,7 +118,7 @@ void fs_op_mknod(fuse_req_t req, fuse_ino_t parent, const char *name,
 {
 	struct request *r;
 
-	(void)rdev; /* Of devices: there are none here. */
+	(void)rdev;
 	if (S_ISCHR(mode) || S_ISBLK(mode)) {
 		request_reject(req, VERB_MKNOD, parent, name, -EOPNOTSUPP);
 		return;
@@ -162,10 +148,10 @@ static void propose_removal(struct request *r, request_step step)
 }
 
 /*
- * The kernel now takes this directory for removed. That it is there still is
- * no longer to be changed, but it can be found again: see generation.h.
+ * The kernel now treats directory `ino` as removed. If it still exists under
+ * another name, a new generation makes it reachable again (see generation.h).
  */
-static void check_removed(struct request *r, uint64_t ino)
+static void revive_if_present(struct request *r, uint64_t ino)
 {
 	struct fs *fs = fs_of(r);
 	struct inode inode;
@@ -179,7 +165,7 @@ static void check_removed(struct request *r, uint64_t ino)
 		generation_forget(&fs->generations, ino);
 	} else if (rv != 0 || S_ISDIR(inode.mode)) {
 		generation_bump(&fs->generations, ino);
-		/* The kernel may be keeping where it is now. */
+		/* The kernel may have cached its new name. */
 		invalidate_changed(&fs->invalidator, NULL);
 	}
 }
@@ -203,6 +189,23 @@ void fs_op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 	}
 }
 
+/* The cached target of a name is newer than the thread's last LOOKUP of it. */
+static void rmdir_done(struct request *r, int status)
+{
+	struct name_request *names = name_request_of(r);
+	uint64_t cached = names->ref.target;
+
+	if (status == 0) {
+		readdir_note_removed(fs_of(r), &r->inode);
+		revive_if_present(r, cached != 0 ? cached : names->assumed_ino);
+		if (cached != 0 && cached != names->assumed_ino &&
+		    names->ref.ambiguous) {
+			revive_if_present(r, names->assumed_ino);
+		}
+	}
+	removal_done(r, status);
+}
+
 void fs_op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	struct request *r;
@@ -220,21 +223,23 @@ void fs_op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 	}
 }
 
-/* What is kept of a name is newer than what a thread was told of it. */
-static void rmdir_done(struct request *r, int status)
+static void rename_done(struct request *r, int status)
 {
 	struct name_request *names = name_request_of(r);
-	uint64_t cached = names->ref.target;
+	const struct command *c = &r->proposal.command;
+	enum invalidate_rename how = INVALIDATE_RENAME_FAILED;
 
-	if (status == 0) {
-		readdir_note_removed(fs_of(r), &r->inode);
-		check_removed(r, cached != 0 ? cached : names->assumed_ino);
-		if (cached != 0 && cached != names->assumed_ino &&
-		    names->ref.ambiguous) {
-			check_removed(r, names->assumed_ino);
-		}
+	if (status == 0 && (c->flags & COMMAND_EXCHANGE) != 0) {
+		how = INVALIDATE_RENAME_EXCHANGED;
+	} else if (status == 0) {
+		how = INVALIDATE_RENAME_MOVED;
+		revive_if_present(r, names->assumed_ino);
 	}
-	removal_done(r, status);
+	invalidate_rename_end(&fs_of(r)->invalidator, &names->ref,
+			      &names->new_ref, how, r->inode.ino);
+	status = request_name_status(r, c->parent, status);
+	status = request_name_status(r, c->new_parent, status);
+	request_reply(r, status);
 }
 
 void fs_op_rename(fuse_req_t req, fuse_ino_t parent, const char *name,
@@ -259,7 +264,7 @@ void fs_op_rename(fuse_req_t req, fuse_ino_t parent, const char *name,
 		return;
 	}
 	commit_name(fs, new_parent, new_name);
-	if (flags == 0) { /* Else nothing is replaced. */
+	if (flags == 0) { /* Only a plain rename replaces a directory. */
 		commit_children(fs, new_parent, new_name);
 	}
 	names = name_request_of(r);
@@ -273,31 +278,10 @@ void fs_op_rename(fuse_req_t req, fuse_ino_t parent, const char *name,
 				c->name, (flags & RENAME_EXCHANGE) != 0);
 	invalidate_change_begin(&fs->invalidator, &names->new_ref,
 				c->new_parent, c->new_name, true);
-	/* Of what is to be replaced the kernel asks in any case. */
+	/* The kernel always looks up the name that a rename replaces. */
 	names->assumed_ino = generation_last_lookup(&fs->generations, r->tid,
 						    new_parent, new_name);
 	request_propose(r, rename_done);
-}
-
-static void rename_done(struct request *r, int status)
-{
-	struct name_request *names = name_request_of(r);
-	const struct command *c = &r->proposal.command;
-	bool exchange = (c->flags & COMMAND_EXCHANGE) != 0;
-	enum invalidate_rename how = INVALIDATE_RENAME_FAILED;
-
-	if (status == 0) {
-		how = exchange ? INVALIDATE_RENAME_EXCHANGED
-			       : INVALIDATE_RENAME_MOVED;
-	}
-	if (how == INVALIDATE_RENAME_MOVED) {
-		check_removed(r, names->assumed_ino);
-	}
-	invalidate_rename_end(&fs_of(r)->invalidator, &names->ref,
-			      &names->new_ref, how, r->inode.ino);
-	status = request_name_status(r, c->parent, status);
-	status = request_name_status(r, c->new_parent, status);
-	request_reply(r, status);
 }
 
 void fs_op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent,
@@ -320,13 +304,27 @@ void fs_op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent,
 	}
 }
 
+static void link_start(struct request *r, int status)
+{
+	struct fs *fs = fs_of(r);
+
+	/* Other nodes know a file's inode number only once it is committed. */
+	if (status != 0) {
+		reply_created(r, status);
+	} else if (!deferred_resolve(&fs->files, r->ino, DEFERRED_CREATE_ONLY,
+				     r, link_start)) {
+		r->proposal.command.ino = files_real_ino(&fs->files, r->ino);
+		request_propose(r, reply_created);
+	}
+}
+
 void fs_op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t new_parent,
 		const char *new_name)
 {
 	struct request *r;
 
 	if (ino >= CONTROL_INO_MIN) {
-		/* As of another file system: ln and cp -l know what to do. */
+		/* ln(1) and cp -l know how to handle EXDEV. */
 		request_reject(req, VERB_LINK, new_parent, new_name, -EXDEV);
 		return;
 	}
@@ -338,27 +336,8 @@ void fs_op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t new_parent,
 	}
 }
 
-static void link_start(struct request *r, int status)
-{
-	struct fs *fs = fs_of(r);
-
-	if (status != 0) {
-		reply_created(r, status);
-		return;
-	}
-	/* A file that is not committed has no number that others know. */
-	if (deferred_resolve(&fs->files, r->ino, DEFERRED_CREATE_ONLY, r,
-			     link_start)) {
-		return;
-	}
-	r->proposal.command.ino = files_real_ino(&fs->files, r->ino);
-	request_propose(r, reply_created);
-}
-
-/* ---- SETATTR -------------------------------------------------------- */
-
-/* Before 1677 and after 2262 as near as can be, as Linux does it. */
-static int64_t time_ns(const struct timespec *t)
+/* Converts to nanoseconds. Clamps to the years 1677 to 2262, as Linux does. */
+static int64_t timespec_to_ns(const struct timespec *t)
 {
 	const int64_t limit_s = INT64_MAX / 1000000000 - 1;
 
@@ -374,8 +353,8 @@ static int64_t time_ns(const struct timespec *t)
 static void setattr_fill(struct command *c, const struct stat *attr, int to_set)
 {
 	static const struct {
-		int kernel;
-		enum command_set ours;
+		int fuse;
+		enum command_set command;
 	} bits[] = {
 		{FUSE_SET_ATTR_MODE, COMMAND_SET_MODE},
 		{FUSE_SET_ATTR_UID, COMMAND_SET_UID},
@@ -387,7 +366,7 @@ static void setattr_fill(struct command *c, const struct stat *attr, int to_set)
 		{FUSE_SET_ATTR_MTIME_NOW, COMMAND_SET_MTIME_NOW},
 	};
 
-	/* "Now" comes with the time bit set as well. */
+	/* The kernel sets the plain time bit together with its _NOW bit. */
 	if ((to_set & FUSE_SET_ATTR_ATIME_NOW) != 0) {
 		to_set &= ~FUSE_SET_ATTR_ATIME;
 	}
@@ -395,69 +374,15 @@ static void setattr_fill(struct command *c, const struct stat *attr, int to_set)
 		to_set &= ~FUSE_SET_ATTR_MTIME;
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(bits); i++) {
-		c->set |= (to_set & bits[i].kernel) != 0 ? bits[i].ours : 0;
+		c->set |= (to_set & bits[i].fuse) != 0 ? bits[i].command : 0;
 	}
 	c->type = COMMAND_SETATTR;
 	c->mode = attr->st_mode & 07777;
 	c->uid = attr->st_uid;
 	c->gid = attr->st_gid;
 	c->size = (uint64_t)attr->st_size;
-	c->atime_ns = time_ns(&attr->st_atim);
-	c->mtime_ns = time_ns(&attr->st_mtim);
-}
-
-void fs_op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr,
-		   int to_set, struct fuse_file_info *fi)
-{
-	struct fs *fs = fs_of_req(req);
-	struct request *r;
-
-	if (ino >= CONTROL_INO_MIN) {
-		request_reject(req, VERB_SETATTR, ino, NULL, -EPERM);
-		return;
-	}
-	r = request_new(&fs->requests, req, VERB_SETATTR, 0);
-	if (r == NULL) {
-		return;
-	}
-	r->ino = ino;
-	if (fi != NULL) {
-		r->handle = handle_of(fi);
-	}
-	setattr_fill(&r->proposal.command, attr, to_set);
-	setattr_start(r, 0);
-}
-
-/*
- * Whether the caller has to own the file, which the store then looks at. The
- * kernel goes by the owner that it was told last: another node may have given
- * the file away since, or have made it first.
- */
-static bool must_own(const struct request *r)
-{
-	const struct command *c = &r->proposal.command;
-	bool is_chown = (c->set & (COMMAND_SET_UID | COMMAND_SET_GID)) != 0;
-	struct inode inode;
-
-	if ((c->set & ~(uint32_t)COMMAND_SET_BY_WRITERS) == 0) {
-		return false;
-	}
-	if (r->uid == 0 ||
-	    ((c->set & COMMAND_SET_UID) != 0 && c->uid != r->uid)) {
-		return false; /* No mere owner may: the kernel knows more. */
-	}
-	return c->ino != r->ino ||
-	       store_getattr(fs_of(r)->store, NULL, c->ino, &inode) != 0 ||
-	       inode.uid == r->uid ||
-	       caller_lacks_capability(
-		       r->tid, is_chown ? CAP_CHOWN : CAP_FOWNER, inode.uid);
-}
-
-/* A truncation clears these bits: one that came before must not do it later. */
-static bool sets_special_bits(const struct command *c)
-{
-	return (c->set & COMMAND_SET_MODE) != 0 &&
-	       (c->mode & (S_ISUID | S_ISGID)) != 0;
+	c->atime_ns = timespec_to_ns(&attr->st_atim);
+	c->mtime_ns = timespec_to_ns(&attr->st_mtim);
 }
 
 static bool sets_contents(const struct command *c)
@@ -468,6 +393,83 @@ static bool sets_contents(const struct command *c)
 	return (c->set & ~owner_bits) != 0;
 }
 
+/* A deferred truncate clears these bits, so it has to commit first. */
+static bool sets_special_bits(const struct command *c)
+{
+	return (c->set & COMMAND_SET_MODE) != 0 &&
+	       (c->mode & (S_ISUID | S_ISGID)) != 0;
+}
+
+/*
+ * Returns true if the store must check that the caller owns the file. The
+ * kernel checked the last owner that it saw, but another node may since have
+ * changed the owner, or may have created the file first.
+ */
+static bool needs_owner_check(const struct request *r)
+{
+	const struct command *c = &r->proposal.command;
+	bool is_chown = (c->set & (COMMAND_SET_UID | COMMAND_SET_GID)) != 0;
+	struct inode inode;
+
+	if ((c->set & ~(uint32_t)COMMAND_SET_BY_WRITERS) == 0) {
+		return false;
+	}
+	if (r->uid == 0 ||
+	    ((c->set & COMMAND_SET_UID) != 0 && c->uid != r->uid)) {
+		return false; /* The kernel allowed it by privilege. */
+	}
+	return c->ino != r->ino ||
+	       store_getattr(fs_of(r)->store, NULL, c->ino, &inode) != 0 ||
+	       inode.uid == r->uid ||
+	       caller_lacks_capability(
+		       r->tid, is_chown ? CAP_CHOWN : CAP_FOWNER, inode.uid);
+}
+
+static void setattr_done(struct request *r, int status)
+{
+	bool is_fallocate = (r->proposal.command.flags & COMMAND_GROW) != 0;
+
+	if (status == 0 && r->inode.ino == 0) {
+		status = -ESTALE; /* An orphan that has since been deleted. */
+	}
+	if (status != 0 || is_fallocate) {
+		request_reply(r, request_ino_status(status));
+		return;
+	}
+	/* The result is unused: this reply is never cached. */
+	(void)deferred_overlay(&fs_of(r)->files, r->ino, r->tid, &r->inode);
+	reply_attr(r, &r->inode, 0);
+}
+
+/*
+ * Deferred creates in a directory commit first, because they change its times
+ * and inherit its group. If the store rejects one, this call still proceeds.
+ */
+static void setattr_propose(struct request *r, int status)
+{
+	struct fs *fs = fs_of(r);
+	struct command *c = &r->proposal.command;
+
+	if (status == -EINTR || status == -EROFS || status == -ETIMEDOUT) {
+		request_reply(r, status); /* Do not wait a second time. */
+		return;
+	}
+	if (status == 0 &&
+	    deferred_await_dir(&fs->files, r->ino, r, setattr_propose)) {
+		return;
+	}
+	c->ino = files_real_ino(&fs->files, r->ino);
+	if (needs_owner_check(r)) {
+		c->flags |= COMMAND_BY_USER;
+		c->uid = r->uid;
+	}
+	if (sets_contents(c) && r->handle != NULL) {
+		r->proposal.fence =
+			lock_owner_io_fence(&fs->files, r->handle, 0);
+	}
+	request_propose(r, setattr_done);
+}
+
 static void setattr_start(struct request *r, int status)
 {
 	struct fs *fs = fs_of(r);
@@ -475,11 +477,7 @@ static void setattr_start(struct request *r, int status)
 	bool contents = sets_contents(c);
 
 	if (status != 0) {
-		if (r->handle != NULL) {
-			/* It says: not changed. */
-			deferred_suspend(&fs->files, r->handle);
-		}
-		request_reply(r, request_ino_status(status));
+		reply_committed(r, status);
 		return;
 	}
 	if (contents && r->handle != NULL &&
@@ -496,38 +494,28 @@ static void setattr_start(struct request *r, int status)
 	setattr_propose(r, 0);
 }
 
-/*
- * What is made in a directory comes first: it changes its times, and takes its
- * group. That it was refused is no error of this call.
- */
-static void setattr_propose(struct request *r, int status)
+void fs_op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr,
+		   int to_set, struct fuse_file_info *fi)
 {
-	struct fs *fs = fs_of(r);
-	struct command *c = &r->proposal.command;
+	struct request *r;
 
-	if (status == -EINTR || status == -EROFS || status == -ETIMEDOUT) {
-		request_reply(r, status); /* It has waited long enough. */
+	if (ino >= CONTROL_INO_MIN) {
+		request_reject(req, VERB_SETATTR, ino, NULL, -EPERM);
 		return;
 	}
-	if (status == 0 &&
-	    deferred_await_dir(&fs->files, r->ino, r, setattr_propose)) {
+	r = request_new(&fs_of_req(req)->requests, req, VERB_SETATTR, 0);
+	if (r == NULL) {
 		return;
 	}
-	c->ino = files_real_ino(&fs->files, r->ino);
-	if (must_own(r)) {
-		c->flags |= COMMAND_BY_USER;
-		c->uid = r->uid;
-	}
-	if (sets_contents(c) && r->handle != NULL) {
-		r->proposal.fence =
-			lock_owner_io_fence(&fs->files, r->handle, 0);
-	}
-	request_propose(r, setattr_done);
+	r->ino = ino;
+	r->handle = fi == NULL ? NULL : handle_of(fi);
+	setattr_fill(&r->proposal.command, attr, to_set);
+	setattr_start(r, 0);
 }
 
 /*
- * Space is counted by the size, so to have it is to be as long. What would
- * change that, or make holes, is left to the caller to do without.
+ * The quota counts file sizes, so allocating space means growing the file.
+ * Other modes, such as keeping the size or punching holes, are not supported.
  */
 void fs_op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset,
 		     off_t length, struct fuse_file_info *fi)
@@ -550,20 +538,4 @@ void fs_op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset,
 	r->proposal.command.set = COMMAND_SET_SIZE;
 	r->proposal.command.size = (uint64_t)offset + (uint64_t)length;
 	setattr_start(r, 0);
-}
-
-static void setattr_done(struct request *r, int status)
-{
-	bool is_fallocate = (r->proposal.command.flags & COMMAND_GROW) != 0;
-
-	if (status == 0 && r->inode.ino == 0) {
-		status = -ESTALE; /* It had no name, and is gone since. */
-	}
-	if (status != 0 || is_fallocate) {
-		request_reply(r, request_ino_status(status));
-		return;
-	}
-	/* Not cached. */
-	(void)deferred_overlay(&fs_of(r)->files, r->ino, r->tid, &r->inode);
-	reply_attr(r, &r->inode, 0);
 }

@@ -1,24 +1,22 @@
 /*
- * Operations that only look: gated, then answered from the store.
+ * Handlers that read: LOOKUP, GETATTR, READLINK, OPEN, READ and STATFS. To be
+ * linearizable, a request passes the read barrier before it reads the store.
  *
- *   FUSE worker    fs_op_lookup()          control and provisional names
+ *   FUSE worker    fs_op_lookup()          answers control and deferred names
  *   FUSE worker    request_read_barrier()  passes at once, later, or times out
  *   worker, queue  lookup_after_barrier()  reads the store and replies
  *
- * What the kernel may keep of it, and for how long, is for invalidate.h to say.
+ * The root's attributes are an exception, because every path to a control file
+ * needs them: after ROOT_TIMEOUT_MS they come from this node's local state.
  *
- * The root's attributes must be had at any time, since every path to a virtual
- * file leads through it: if their freshness is not proved in ROOT_TIMEOUT_MS
- * they come from this node's own state.
- *
- * Failure modes: -ETIMEDOUT when freshness cannot be proved; -EIO, -EBADMSG
- * (as EIO) from the store.
- * Thread: FUSE workers and helpers.
+ * Errors: -ETIMEDOUT from the read barrier; -EIO from the store.
+ * Thread: FUSE workers and the work queue.
  */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
@@ -32,26 +30,14 @@
 
 enum {
 	ROOT_TIMEOUT_MS = 300,
-	/* After that was in vain: do not try for so long. */
+	/* After such a timeout, the root skips the barrier for this long. */
 	ROOT_LOCAL_MS = 2000,
 	STATFS_BLOCK_BYTES = 4096,
 };
 
-static void lookup_start(struct request *r, int status);
-static void lookup_after_barrier(struct request *r, int status);
-static void getattr_start(struct request *r, int status);
-static void getattr_after_barrier(struct request *r, int status);
-static void getattr_reply(struct request *r, bool confirmed);
-static void readlink_after_barrier(struct request *r, int status);
-static void open_start(struct request *r, int status);
-static void open_after_barrier(struct request *r, int status);
-static void open_truncated(struct request *r, int status);
-static void read_start(struct request *r, int status);
-static void read_after_barrier(struct request *r, int status);
-static void empty_after_barrier(struct request *r, int status);
-
 /* ---- LOOKUP --------------------------------------------------------- */
 
+/* Answers control names and the caller's deferred creates. False: neither. */
 static bool lookup_local(struct fs *fs, fuse_req_t req, uint64_t parent,
 			 const char *name)
 {
@@ -59,17 +45,13 @@ static bool lookup_local(struct fs *fs, fuse_req_t req, uint64_t parent,
 	struct file_name key = {.parent = parent};
 	struct inode inode;
 
-	if (ino != 0) {
-		if (control_getattr(&fs->control, ino, &inode) == 0) {
-			last_error_note_name(&fs->last_errors, ino, parent,
-					     name);
-			reply_entry(fs, req, &inode, 0);
-		} else {
-			(void)fuse_reply_err(req, ENOENT); /* Just left. */
-		}
+	if (ino != 0 && control_getattr(&fs->control, ino, &inode) == 0) {
+		last_error_note_name(&fs->last_errors, ino, parent, name);
+		reply_entry(fs, req, &inode, 0);
 		return true;
 	}
-	if (parent >= CONTROL_INO_MIN || control_is_reserved(parent, name)) {
+	if (ino != 0 || parent >= CONTROL_INO_MIN ||
+	    control_is_reserved(parent, name)) {
 		(void)fuse_reply_err(req, ENOENT);
 		return true;
 	}
@@ -92,18 +74,17 @@ static void lookup_dots_after_barrier(struct request *r, int status)
 {
 	struct fs *fs = fs_of(r);
 	const struct command *c = &r->proposal.command;
-	struct store *store = fs->store;
 	struct inode inode;
 	int rv = request_read_status(r, status);
 
 	if (rv == 0) {
-		rv = store_getattr(store, NULL, c->parent, &inode);
+		rv = store_getattr(fs->store, NULL, c->parent, &inode);
 	}
 	if (rv == 0 && inode.nlink == 0) {
 		rv = -ENOENT;
 	}
 	if (rv == 0 && strcmp(c->name, "..") == 0 && inode.parent != 0) {
-		rv = store_getattr(store, NULL, inode.parent, &inode);
+		rv = store_getattr(fs->store, NULL, inode.parent, &inode);
 	}
 	if (rv != 0) {
 		request_reply(r, rv);
@@ -111,46 +92,6 @@ static void lookup_dots_after_barrier(struct request *r, int status)
 	}
 	reply_entry(fs, r->req, &inode, 0);
 	request_free(r);
-}
-
-void fs_op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
-{
-	struct fs *fs = fs_of_req(req);
-	size_t len = strlen(name);
-	struct request *r;
-
-	if (len > COMMAND_NAME_MAX) {
-		request_reject(req, VERB_LOOKUP, parent, name, -ENAMETOOLONG);
-		return;
-	}
-	generation_lookup_begin(&fs->generations, fuse_req_ctx(req)->pid);
-	if (lookup_local(fs, req, parent, name)) {
-		return;
-	}
-	r = request_new(&fs->requests, req, VERB_LOOKUP, len + 1);
-	if (r == NULL) {
-		return;
-	}
-	request_set_name(r, parent, name);
-	if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0) {
-		/* It may be the first request of its call: see barrier_reuse.h.
-		 */
-		request_read_barrier(r, lookup_dots_after_barrier);
-	} else {
-		request_reuse_barrier(r, 0);
-		lookup_start(r, 0);
-	}
-}
-
-/* A new file that could not be committed does not exist. */
-static void lookup_start(struct request *r, int status)
-{
-	if (status == -EINTR) {
-		request_reply(r, status);
-	} else if (status != 0 ||
-		   !deferred_await_name(&fs_of(r)->files, r, lookup_start)) {
-		request_read_barrier(r, lookup_after_barrier);
-	}
 }
 
 static void lookup_after_barrier(struct request *r, int status)
@@ -184,22 +125,49 @@ static void lookup_after_barrier(struct request *r, int status)
 	}
 	last_error_note_name(&fs->last_errors, inode.ino, c->parent, c->name);
 	sqlite_wal_lookup(&fs->wal, inode.ino, c->name);
-	/* Not kept. */
+	/* The result is unused: a LOOKUP's attributes are never cached. */
 	(void)deferred_overlay(&fs->files, inode.ino, r->tid, &inode);
 	reply_entry(fs, r->req, &inode, cache_s);
 	request_free(r);
 }
 
-static void forget(struct fs *fs, uint64_t ino, uint64_t lookups)
+/* A deferred create that failed to commit is not an error of this LOOKUP. */
+static void lookup_start(struct request *r, int status)
 {
-	files_forget(&fs->files, ino, lookups);
-	sqlite_wal_forget(&fs->wal, ino, lookups);
+	if (status == -EINTR) {
+		request_reply(r, status);
+	} else if (status != 0 ||
+		   !deferred_await_name(&fs_of(r)->files, r, lookup_start)) {
+		request_read_barrier(r, lookup_after_barrier);
+	}
 }
 
-void fs_op_forget(fuse_req_t req, fuse_ino_t ino, uint64_t lookups)
+void fs_op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-	forget(fs_of_req(req), ino, lookups);
-	fuse_reply_none(req);
+	struct fs *fs = fs_of_req(req);
+	size_t len = strlen(name);
+	struct request *r;
+
+	if (len > COMMAND_NAME_MAX) {
+		request_reject(req, VERB_LOOKUP, parent, name, -ENAMETOOLONG);
+		return;
+	}
+	generation_lookup_begin(&fs->generations, fuse_req_ctx(req)->pid);
+	if (lookup_local(fs, req, parent, name)) {
+		return;
+	}
+	r = request_new(&fs->requests, req, VERB_LOOKUP, len + 1);
+	if (r == NULL) {
+		return;
+	}
+	request_set_name(r, parent, name);
+	if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0) {
+		/* No barrier to reuse: this may be a call's first request. */
+		request_read_barrier(r, lookup_dots_after_barrier);
+	} else {
+		request_reuse_barrier(r, 0);
+		lookup_start(r, 0);
+	}
 }
 
 void fs_op_forget_multi(fuse_req_t req, size_t n,
@@ -208,66 +176,25 @@ void fs_op_forget_multi(fuse_req_t req, size_t n,
 	struct fs *fs = fs_of_req(req);
 
 	for (size_t i = 0; i < n; i++) {
-		forget(fs, forgets[i].ino, forgets[i].nlookup);
+		files_forget(&fs->files, forgets[i].ino, forgets[i].nlookup);
+		sqlite_wal_forget(&fs->wal, forgets[i].ino, forgets[i].nlookup);
 	}
 	fuse_reply_none(req);
 }
 
+void fs_op_forget(fuse_req_t req, fuse_ino_t ino, uint64_t lookups)
+{
+	struct fuse_forget_data forget = {.ino = ino, .nlookup = lookups};
+
+	fs_op_forget_multi(req, 1, &forget);
+}
+
 /* ---- GETATTR -------------------------------------------------------- */
 
-void fs_op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
-{
-	struct request *r =
-		request_new(&fs_of_req(req)->requests, req, VERB_STAT, 0);
-
-	if (r == NULL) {
-		return;
-	}
-	/* The kernel sends the handle for lseek(2), but not for fstat(2). */
-	r->handle = fi == NULL ? NULL : handle_of(fi);
-	r->ino = ino;
-	page_cache_getattr_begin(&fs_of(r)->page_cache, ino);
-	request_reuse_barrier(r, ino);
-	getattr_start(r, 0);
-}
-
-static void getattr_start(struct request *r, int status)
-{
-	struct fs *fs = fs_of(r);
-	struct inode inode;
-	int rv;
-
-	(void)status; /* Always 0. */
-	if (r->ino >= CONTROL_INO_MIN) {
-		rv = control_getattr(&fs->control, r->ino, &inode);
-		if (rv != 0) {
-			request_reply(r, rv);
-		} else {
-			reply_attr(r, &inode, 0);
-		}
-		return;
-	}
-	if (files_get_provisional(&fs->files, r->ino, &inode)) {
-		reply_attr(r, &inode, 0);
-		return;
-	}
-	if (r->ino == STORE_ROOT_INO) {
-		uint64_t now_ms = clock_ms();
-
-		if (now_ms < atomic_load(&fs->root_local_until_ms)) {
-			getattr_reply(r, false);
-			return;
-		}
-		r->deadline_ms = now_ms + ROOT_TIMEOUT_MS;
-	}
-	request_read_barrier(r, getattr_after_barrier);
-}
-
 /*
- * An open(2) that has just made the file asks for its attributes once more, to
- * see whether it may be opened. That the file was made is sure by then, and may
- * not be called not applied. What this node has applied is at least that, and
- * so of a moment during the call.
+ * Returns true for the GETATTR with which open(2) checks the permissions of a
+ * file that it has just created. An error would wrongly report that the create
+ * was not applied. The local state includes it, and so is recent enough.
  */
 static bool is_own_creation(struct request *r)
 {
@@ -275,26 +202,7 @@ static bool is_own_creation(struct request *r)
 	       caller_is_opening(r->tid);
 }
 
-static void getattr_after_barrier(struct request *r, int status)
-{
-	int rv = request_read_status(r, status);
-
-	if (rv != 0 && is_own_creation(r)) {
-		rv = 0;
-	}
-	if (rv != 0 && r->ino == STORE_ROOT_INO) {
-		atomic_store(&fs_of(r)->root_local_until_ms,
-			     clock_ms() + ROOT_LOCAL_MS);
-		rv = 0;
-	}
-	if (rv != 0) {
-		request_reply(r, rv);
-		return;
-	}
-	getattr_reply(r, status == 0);
-}
-
-/* confirmed: that the store has the newest was proved. */
+/* `confirmed` is true if the request has passed the read barrier. */
 static void getattr_reply(struct request *r, bool confirmed)
 {
 	struct fs *fs = fs_of(r);
@@ -311,7 +219,7 @@ static void getattr_reply(struct request *r, bool confirmed)
 	rv = store_getattr(fs->store, NULL, ino, &inode);
 	if (rv == -ENOENT && readdir_find_removed(fs, r->ino, &inode)) {
 		may_cache = false;
-		rv = 0; /* A directory that somebody has open still. */
+		rv = 0; /* A removed directory that is still open. */
 	}
 	if (rv == 0 && r->handle != NULL &&
 	    handle_seek_end(&fs->files, r->handle)) {
@@ -335,18 +243,56 @@ static void getattr_reply(struct request *r, bool confirmed)
 	reply_attr(r, &inode, cache_s);
 }
 
-/* ---- READLINK ------------------------------------------------------- */
-
-void fs_op_readlink(fuse_req_t req, fuse_ino_t ino)
+static void getattr_after_barrier(struct request *r, int status)
 {
-	struct request *r =
-		request_new(&fs_of_req(req)->requests, req, VERB_READ, 0);
+	int rv = request_read_status(r, status);
 
-	if (r != NULL) {
-		r->ino = ino;
-		request_read_barrier(r, readlink_after_barrier);
+	if (rv == 0 || is_own_creation(r)) {
+		getattr_reply(r, status == 0);
+	} else if (r->ino == STORE_ROOT_INO) {
+		atomic_store(&fs_of(r)->root_local_until_ms,
+			     clock_ms() + ROOT_LOCAL_MS);
+		getattr_reply(r, false);
+	} else {
+		request_reply(r, rv);
 	}
 }
+
+void fs_op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
+{
+	struct fs *fs = fs_of_req(req);
+	struct request *r = request_new(&fs->requests, req, VERB_STAT, 0);
+	struct inode inode;
+
+	if (r == NULL) {
+		return;
+	}
+	/* The kernel sends the handle for lseek(2), but not for fstat(2). */
+	r->handle = fi == NULL ? NULL : handle_of(fi);
+	r->ino = ino;
+	page_cache_getattr_begin(&fs->page_cache, ino);
+	request_reuse_barrier(r, ino);
+	if (ino >= CONTROL_INO_MIN) {
+		int rv = control_getattr(&fs->control, ino, &inode);
+
+		if (rv != 0) {
+			request_reply(r, rv);
+		} else {
+			reply_attr(r, &inode, 0);
+		}
+	} else if (files_get_provisional(&fs->files, ino, &inode)) {
+		reply_attr(r, &inode, 0);
+	} else if (ino != STORE_ROOT_INO) {
+		request_read_barrier(r, getattr_after_barrier);
+	} else if (clock_ms() < atomic_load(&fs->root_local_until_ms)) {
+		getattr_reply(r, false);
+	} else {
+		r->deadline_ms = clock_ms() + ROOT_TIMEOUT_MS;
+		request_read_barrier(r, getattr_after_barrier);
+	}
+}
+
+/* ---- READLINK ------------------------------------------------------- */
 
 static void readlink_after_barrier(struct request *r, int status)
 {
@@ -362,6 +308,17 @@ static void readlink_after_barrier(struct request *r, int status)
 	}
 	(void)fuse_reply_readlink(r->req, target);
 	request_free(r);
+}
+
+void fs_op_readlink(fuse_req_t req, fuse_ino_t ino)
+{
+	struct request *r =
+		request_new(&fs_of_req(req)->requests, req, VERB_READ, 0);
+
+	if (r != NULL) {
+		r->ino = ino;
+		request_read_barrier(r, readlink_after_barrier);
+	}
 }
 
 /* ---- OPEN ----------------------------------------------------------- */
@@ -393,55 +350,6 @@ static void open_control(struct fs *fs, fuse_req_t req, uint64_t ino,
 	}
 }
 
-void fs_op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
-{
-	struct fs *fs = fs_of_req(req);
-	struct request *r;
-	int rv = 0;
-
-	if (ino >= CONTROL_INO_MIN) {
-		open_control(fs, req, ino, fi);
-		return;
-	}
-	if ((fi->flags & O_ACCMODE) != O_RDONLY) {
-		rv = fs_check_writable(fs);
-	}
-	if (rv != 0) {
-		request_reject(req, VERB_OPEN, ino, NULL, rv);
-		return;
-	}
-	r = request_new_embedded(&fs->requests, req, VERB_OPEN,
-				 sizeof(struct open_request), 0);
-	if (r != NULL) {
-		r->ino = ino;
-		open_request_of(r)->open_flags = fi->flags;
-		open_start(r, 0);
-	}
-}
-
-static void open_start(struct request *r, int status)
-{
-	struct fs *fs = fs_of(r);
-	enum deferred_scope scope =
-		(open_request_of(r)->open_flags & O_TRUNC) == 0
-			? DEFERRED_OF_CALLER
-			: DEFERRED_CREATE_ONLY;
-
-	if (status != 0) {
-		request_reply(r, status);
-		return;
-	}
-	if (deferred_resolve(&fs->files, r->ino, scope, r, open_start)) {
-		return;
-	}
-	r->handle = handle_open(&fs->files, r->ino, r->tid);
-	if (fs->options->cache_s == 0) {
-		open_after_barrier(r, 0); /* Its LOOKUP has passed the gate. */
-	} else {
-		request_read_barrier(r, open_after_barrier);
-	}
-}
-
 static int open_check(struct request *r, struct inode *inode)
 {
 	struct fs *fs = fs_of(r);
@@ -452,9 +360,8 @@ static int open_check(struct request *r, struct inode *inode)
 		return -EISDIR;
 	}
 	/*
-	 * Its last name went between LOOKUP and OPEN. The kernel looks again
-	 * when it hears ESTALE, but once only: so it may have this one, if it
-	 * is still to be had.
+	 * The file may have been unlinked since the LOOKUP. The kernel retries
+	 * ESTALE only once, so fail only if the orphan is being deleted.
 	 */
 	if (rv == 0 && inode->nlink == 0 && r->handle->opened_late) {
 		return -ESTALE;
@@ -481,6 +388,20 @@ static void open_reply(struct request *r, bool noflush)
 	request_free(r);
 }
 
+static void open_truncated(struct request *r, int status)
+{
+	struct fs *fs = fs_of(r);
+
+	if (status != 0) {
+		/* The error means that the file is unchanged. */
+		deferred_suspend(&fs->files, r->handle);
+		release_handle(fs, r->handle);
+		request_reply(r, request_ino_status(status));
+		return;
+	}
+	open_reply(r, false);
+}
+
 static void open_after_barrier(struct request *r, int status)
 {
 	struct fs *fs = fs_of(r);
@@ -500,7 +421,7 @@ static void open_after_barrier(struct request *r, int status)
 	if ((args->open_flags & O_TRUNC) != 0) {
 		handle_truncate(&fs->files, r->handle, inode.written,
 				r->uid != 0);
-		/* There will be no first bytes that it could wait for. */
+		/* No write can follow, so commit the truncate now. */
 		if ((args->open_flags & O_ACCMODE) == O_RDONLY &&
 		    deferred_commit_wait(&fs->files, r->handle, r,
 					 open_truncated)) {
@@ -508,24 +429,54 @@ static void open_after_barrier(struct request *r, int status)
 		}
 	} else if ((args->open_flags & O_ACCMODE) == O_RDONLY) {
 		r->handle->keeps_view = true;
-		/* Closing it would take POSIX locks along. */
+		/* FLUSH is needed only to release POSIX locks. */
 		noflush = !lock_owner_any_on_file(&fs->files, r->handle);
 	}
 	open_reply(r, noflush);
 }
 
-static void open_truncated(struct request *r, int status)
+static void open_start(struct request *r, int status)
 {
 	struct fs *fs = fs_of(r);
+	bool truncates = (open_request_of(r)->open_flags & O_TRUNC) != 0;
+	enum deferred_scope scope =
+		truncates ? DEFERRED_CREATE_ONLY : DEFERRED_OF_CALLER;
 
 	if (status != 0) {
-		/* It says: not changed. */
-		deferred_suspend(&fs->files, r->handle);
-		release_handle(fs, r->handle);
-		request_reply(r, request_ino_status(status));
+		request_reply(r, status);
 		return;
 	}
-	open_reply(r, false);
+	if (deferred_resolve(&fs->files, r->ino, scope, r, open_start)) {
+		return;
+	}
+	r->handle = handle_open(&fs->files, r->ino, r->tid);
+	if (fs->options->cache_s == 0) {
+		open_after_barrier(r, 0); /* Its LOOKUP passed the barrier. */
+	} else {
+		request_read_barrier(r, open_after_barrier);
+	}
+}
+
+void fs_op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
+{
+	struct fs *fs = fs_of_req(req);
+	struct request *r;
+
+	if (ino >= CONTROL_INO_MIN) {
+		open_control(fs, req, ino, fi);
+		return;
+	}
+	if ((fi->flags & O_ACCMODE) != O_RDONLY && fs_check_writable(fs) != 0) {
+		request_reject(req, VERB_OPEN, ino, NULL, -EROFS);
+		return;
+	}
+	r = request_new_embedded(&fs->requests, req, VERB_OPEN,
+				 sizeof(struct open_request), 0);
+	if (r != NULL) {
+		r->ino = ino;
+		open_request_of(r)->open_flags = fi->flags;
+		open_start(r, 0);
+	}
 }
 
 /* ---- READ ----------------------------------------------------------- */
@@ -533,24 +484,22 @@ static void open_truncated(struct request *r, int status)
 static void read_control(fuse_req_t req, const struct handle *handle,
 			 size_t size, uint64_t offset)
 {
-	size_t left;
 	char *copy;
 
 	if (offset >= handle->text_len) {
 		(void)fuse_reply_buf(req, NULL, 0);
 		return;
 	}
-	left = handle->text_len - (size_t)offset;
-	size = left < size ? left : size;
-	/* While it goes out, RELEASE may already free the handle's. */
+	size = MIN(size, handle->text_len - (size_t)offset);
+	/* A RELEASE may free the handle's text while the reply is sent. */
 	copy = check_malloc(size);
 	memcpy(copy, handle->text + offset, size);
 	(void)fuse_reply_buf(req, copy, size);
 	free(copy);
 }
 
-/* Reads and answers; takes `view`. NULL: the newest state. */
-static void read_from(struct request *r, struct read_view *view)
+/* Replies from `view` and releases it. With NULL, reads the newest state. */
+static void read_reply(struct request *r, struct read_view *view)
 {
 	struct io_request *io = io_request_of(r);
 	struct fs *fs = fs_of(r);
@@ -573,37 +522,9 @@ static void read_from(struct request *r, struct read_view *view)
 		request_reply(r, request_ino_status((int)n));
 	} else {
 		read_view_note_read(r->handle, io->offset, (size_t)n);
-		reply_data(r, buf, (size_t)n);
+		reply_data(r, 0, buf, (size_t)n);
 	}
 	free(buf);
-}
-
-void fs_op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
-		struct fuse_file_info *fi)
-{
-	struct fs *fs = fs_of_req(req);
-	struct handle *handle = handle_of(fi);
-	struct io_request *io;
-	struct request *r;
-
-	if (handle->file == NULL) {
-		read_control(req, handle, size, (uint64_t)offset);
-		return;
-	}
-	io = request_new_embedded(&fs->requests, req, VERB_READ, sizeof(*io),
-				  0);
-	if (io == NULL) {
-		return;
-	}
-	r = &io->base;
-	r->ino = ino;
-	r->handle = handle;
-	io->offset = (uint64_t)offset;
-	io->size = size;
-	io->lock_owner = fi->lock_owner;
-	/* read(2) is on behalf of somebody; a page is nobody's. */
-	io->page = fi->lock_owner == 0;
-	read_start(r, 0);
 }
 
 static void page_fail(struct request *r, int status)
@@ -616,18 +537,18 @@ static void page_fail(struct request *r, int status)
 }
 
 /* Answers a page READ from `view`, and releases the view. */
-static void page_from(struct request *r, struct read_view *view)
+static void page_reply(struct request *r, struct read_view *view)
 {
 	struct io_request *io = io_request_of(r);
 	struct fs *fs = fs_of(r);
 	char *buf = malloc(io->size);
 	struct inode inode = {0};
-	ssize_t n = buf == NULL
-			    ? -ENOMEM
-			    : store_getattr(fs->store, view->state,
-					    files_real_ino(&fs->files, r->ino),
-					    &inode);
+	uint64_t ino = files_real_ino(&fs->files, r->ino);
+	ssize_t n = -ENOMEM;
 
+	if (buf != NULL) {
+		n = store_getattr(fs->store, view->state, ino, &inode);
+	}
 	if (n == 0) {
 		n = store_read(fs->store, view->state, inode.ino, io->offset,
 			       buf, io->size, NULL);
@@ -651,8 +572,8 @@ static void page_after_barrier(struct request *r, int status)
 	if (rv != 0) {
 		page_fail(r, rv);
 	} else {
-		page_from(r, page_cache_read_view(&fs_of(r)->page_cache,
-						  io_request_of(r)));
+		page_reply(r, page_cache_read_view(&fs_of(r)->page_cache,
+						   io_request_of(r)));
 	}
 }
 
@@ -662,80 +583,16 @@ static void read_page(struct request *r)
 	enum read_source source = read_view_begin_page(&fs->files, r->handle);
 	struct read_view *view;
 
-	if (source == READ_DENIED) {
-		request_reply(r, -EACCES);
-		return;
-	}
-	if (source == READ_EMPTY) {
-		reply_data(r, NULL, 0);
+	if (source == READ_DENIED || source == READ_EMPTY) {
+		reply_data(r, source == READ_DENIED ? -EACCES : 0, NULL, 0);
 		return;
 	}
 	view = page_cache_read_begin(&fs->page_cache, io_request_of(r));
 	if (view != NULL) {
-		page_from(r, view);
+		page_reply(r, view);
 	} else {
 		request_read_barrier(r, page_after_barrier);
 	}
-}
-
-static void read_start(struct request *r, int status)
-{
-	struct io_request *io = io_request_of(r);
-	struct fs *fs = fs_of(r);
-	struct handle *handle = r->handle;
-	struct read_view *view = NULL;
-	enum read_source source;
-
-	if (status == -EROFS) {
-		status = -ETIMEDOUT; /* It is a read that cannot be shown. */
-	}
-	if (status != 0) {
-		request_reply(r, request_ino_status(status));
-		return;
-	}
-	if (deferred_resolve_for_read(&fs->files, r, read_start)) {
-		return;
-	}
-	if (io->page) {
-		read_page(r);
-		return;
-	}
-	io->fence = lock_owner_io_fence(&fs->files, handle, io->lock_owner);
-	if (io->fence != 0 ||
-	    !read_view_continues(handle, io->offset, io->size, r->tid)) {
-		/* Under a lock it is the newest that counts, too. */
-		read_view_reset(&fs->files, handle);
-	}
-	read_view_extend(&fs->files, handle, io->offset + io->size);
-	source = read_view_begin(&fs->files, handle, io->offset, &view,
-				 &io->view_epoch);
-	if (source == READ_AFTER_BARRIER) {
-		request_read_barrier(r, read_after_barrier);
-	} else if (source == READ_FROM_VIEW) {
-		read_from(r, view);
-	} else if (source == READ_DENIED) {
-		request_reply(r, -EACCES);
-	} else if (io->fence != 0) {
-		request_read_barrier(r, empty_after_barrier);
-	} else {
-		reply_data(r, NULL, 0);
-	}
-}
-
-/* What is folded is empty, if the lock is still there. */
-static void empty_after_barrier(struct request *r, int status)
-{
-	int rv = request_read_status(r, status);
-
-	if (rv == 0) {
-		rv = lock_owner_check_fence(&fs_of(r)->files,
-					    io_request_of(r)->fence);
-	}
-	if (rv != 0) {
-		request_reply(r, rv);
-		return;
-	}
-	reply_data(r, NULL, 0);
 }
 
 static void read_after_barrier(struct request *r, int status)
@@ -748,56 +605,131 @@ static void read_after_barrier(struct request *r, int status)
 		rv = read_view_acquire(&fs_of(r)->files, r->handle, io->offset,
 				       io->view_epoch, &view);
 	}
-	if (rv == -ENODATA) {
-		reply_data(r, NULL, 0);
-	} else if (rv != 0) {
-		request_reply(r, rv);
+	if (rv == 0) {
+		read_reply(r, view);
 	} else {
-		read_from(r, view);
+		reply_data(r, rv == -ENODATA ? 0 : rv, NULL, 0);
 	}
+}
+
+/* Replies that a deferred file is empty, unless the lock was lost. */
+static void read_empty_after_barrier(struct request *r, int status)
+{
+	int rv = request_read_status(r, status);
+
+	if (rv == 0) {
+		rv = lock_owner_check_fence(&fs_of(r)->files,
+					    io_request_of(r)->fence);
+	}
+	reply_data(r, rv, NULL, 0);
+}
+
+static void read_start(struct request *r, int status)
+{
+	struct io_request *io = io_request_of(r);
+	struct fs *fs = fs_of(r);
+	struct handle *handle = r->handle;
+	struct read_view *view = NULL;
+	enum read_source source;
+
+	if (status != 0) {
+		/* EROFS makes no sense for a read, so report a timeout. */
+		request_reply(r, status == -EROFS ? -ETIMEDOUT
+						  : request_ino_status(status));
+		return;
+	}
+	if (deferred_resolve_for_read(&fs->files, r, read_start)) {
+		return;
+	}
+	if (io->page) {
+		read_page(r);
+		return;
+	}
+	io->fence = lock_owner_io_fence(&fs->files, handle, io->lock_owner);
+	if (io->fence != 0 ||
+	    !read_view_continues(handle, io->offset, io->size, r->tid)) {
+		/* Reads under a lock or at a new offset need a new view. */
+		read_view_reset(&fs->files, handle);
+	}
+	read_view_extend(&fs->files, handle, io->offset + io->size);
+	source = read_view_begin(&fs->files, handle, io->offset, &view,
+				 &io->view_epoch);
+	if (source == READ_AFTER_BARRIER) {
+		request_read_barrier(r, read_after_barrier);
+	} else if (source == READ_FROM_VIEW) {
+		read_reply(r, view);
+	} else if (source == READ_DENIED) {
+		request_reply(r, -EACCES);
+	} else if (io->fence != 0) {
+		request_read_barrier(r, read_empty_after_barrier);
+	} else {
+		reply_data(r, 0, NULL, 0);
+	}
+}
+
+void fs_op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
+		struct fuse_file_info *fi)
+{
+	struct handle *handle = handle_of(fi);
+	struct io_request *io;
+
+	if (handle->file == NULL) {
+		read_control(req, handle, size, (uint64_t)offset);
+		return;
+	}
+	io = request_new_embedded(&fs_of_req(req)->requests, req, VERB_READ,
+				  sizeof(*io), 0);
+	if (io == NULL) {
+		return;
+	}
+	io->base.ino = ino;
+	io->base.handle = handle;
+	io->offset = (uint64_t)offset;
+	io->size = size;
+	io->lock_owner = fi->lock_owner;
+	/* A read(2) has a lock owner; a read for the page cache has none. */
+	io->page = fi->lock_owner == 0;
+	read_start(&io->base, 0);
 }
 
 /* ---- STATFS --------------------------------------------------------- */
 
-static uint64_t remaining(uint64_t of, uint64_t used)
+static uint64_t remaining(uint64_t total, uint64_t used)
 {
-	return of > used ? of - used : 0;
+	return total > used ? total - used : 0;
 }
 
-/*
- * What is free of the quota is free, but it can be had only as long as there is
- * room on this node's disk.
- */
+/* f_bfree is the unused quota; f_bavail is also limited by the local disk. */
 void fs_op_statfs(fuse_req_t req, fuse_ino_t ino)
 {
 	struct fs *fs = fs_of_req(req);
 	const struct options *o = fs->options;
 	struct node_status status;
 	struct store_usage usage;
-	struct statvfs out = {0};
-	uint64_t bytes; /* With what programs here have open still. */
+	struct statvfs out = {
+		.f_bsize = STATFS_BLOCK_BYTES,
+		.f_frsize = STATFS_BLOCK_BYTES,
+		.f_namemax = COMMAND_NAME_MAX,
+	};
+	uint64_t bytes;
 	uint64_t inodes;
-	uint64_t left;  /* Bytes, on the disk. */
-	uint64_t quota; /* Bytes in all. */
+	uint64_t disk_free;
+	uint64_t quota;
 
-	(void)ino; /* One tree. */
+	(void)ino;
 	node_status(fs->node, &status);
 	store_usage(fs->store, &usage);
 	bytes = usage.bytes + usage.orphan_bytes;
 	inodes = usage.inodes + usage.orphan_inodes;
-	left = remaining(status.disk_free_bytes, o->disk_reserve_bytes);
-	quota = o->quota_bytes != 0 ? o->quota_bytes : bytes + left;
-	out.f_bsize = STATFS_BLOCK_BYTES;
-	out.f_frsize = STATFS_BLOCK_BYTES;
+	disk_free = remaining(status.disk_free_bytes, o->disk_reserve_bytes);
+	quota = o->quota_bytes != 0 ? o->quota_bytes : bytes + disk_free;
 	out.f_blocks = quota / STATFS_BLOCK_BYTES;
 	out.f_bfree = remaining(quota, bytes) / STATFS_BLOCK_BYTES;
-	left /= STATFS_BLOCK_BYTES;
-	out.f_bavail = left < out.f_bfree ? left : out.f_bfree;
-	/* Without a limit, as many as there are blocks. */
+	out.f_bavail = MIN(disk_free / STATFS_BLOCK_BYTES, out.f_bfree);
+	/* Without a limit, report one free inode for each available block. */
 	out.f_files =
 		o->inodes_max != 0 ? o->inodes_max : inodes + out.f_bavail;
 	out.f_ffree = remaining(out.f_files, inodes);
 	out.f_favail = out.f_ffree;
-	out.f_namemax = COMMAND_NAME_MAX;
 	(void)fuse_reply_statfs(req, &out);
 }

@@ -1,30 +1,21 @@
 /*
- * Directories: a handle is a walk over one state of the directory.
+ * Directory handlers. An open directory (struct listing) iterates over one view
+ * of the store, which a READDIR at offset 0 pins after the read barrier.
+ * Deferred creates in the directory are committed first, so that they appear.
  *
- *   OPENDIR                              checks that it exists
- *   READDIR, offset 0  listing_rewind()  pins the state after the read barrier
- *   READDIR            list_fill()       offsets are positions
+ * The kernel's offset is the position after an entry: 1 follows ".", 2 follows
+ * "..", and n + 2 follows the name with number n. While the view is pinned, the
+ * n-th name has number n, and telldir(3) and seekdir(3) are exact.
  *
- * The kernel's offset is the position after an entry: 1 is after ".", 2 after
- * "..", n + 2 after the n-th name. As long as the state is pinned telldir(3)
- * and seekdir(3) are exact, whatever happens to the directory meanwhile.
+ * A directory may stay open for days, so its view is released after
+ * LISTING_IDLE_MS without a read. Reading resumes in a new view after the last
+ * name returned, so a name that existed throughout is returned once, as POSIX
+ * requires. From then on, numbers only increase and are no longer positions. A
+ * seek to an older number resumes after the name recorded for it (see
+ * readdir_cookie.h); in a large directory it may repeat names, but skips none.
  *
- * A program may keep a directory open for days: when nothing was read for
- * LISTING_IDLE_MS the state is let go. Who reads on gets the names behind the
- * last one, as they are then; that is what POSIX promises: what was there all
- * the time is told once.
- *
- * From then on the numbers count nothing, but go up with each name that is
- * told. An older one is looked up in l->marks: reading goes on behind the name
- * that had it, under new numbers. What is not known any more of a large
- * directory was a little after a name that is: some are told again, and none is
- * left out.
- *
- * What the caller's process has made in the directory is published before, if
- * it is only folded so far: a program sees its own files.
- *
- * Failure modes: -ETIMEDOUT when freshness cannot be proved.
- * Thread: FUSE workers and helpers; a handle has a lock.
+ * Errors: -ETIMEDOUT from the read barrier.
+ * Thread: FUSE workers and the work queue.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -40,27 +31,29 @@
 enum { DOTS_N = 2 };
 
 struct listing {
-	/* Among all that are open; under listings.lock. */
+	/* Under listings.lock. */
 	struct listing *prev;
 	struct listing *next;
-	struct inode attr; /* What it is, or was last; under listings.lock. */
-	struct mutex lock;
+	struct inode attr; /* For fstat(2) after the directory is removed. */
+
+	/* Constant. */
 	uint64_t ino;
-	/* Of a virtual directory, all that is in it; else NULL. Constant. */
-	struct control_name *names;
+	struct control_name *names; /* NULL unless it is a control directory. */
 	unsigned names_n;
-	_Atomic uint64_t used_ms; /* When it was read from last. */
-	struct inode self GUARDED_BY(lock);
-	struct store_dir *dir GUARDED_BY(lock); /* NULL: it was let go. */
+
+	_Atomic uint64_t used_ms; /* The time of the last READDIR. */
+	struct mutex lock;
+	uint64_t parent GUARDED_BY(lock);       /* 0: ".." is `ino` itself. */
+	struct store_dir *dir GUARDED_BY(lock); /* NULL: no view is pinned. */
 	bool exact GUARDED_BY(lock);        /* Numbers are positions in dir. */
-	uint64_t position GUARDED_BY(lock); /* The last number taken from it. */
-	uint64_t highest GUARDED_BY(lock);  /* The highest that was given. */
+	uint64_t position GUARDED_BY(lock); /* The last number read from dir. */
+	uint64_t highest GUARDED_BY(lock);  /* The highest number assigned. */
 	struct readdir_cookies cookies GUARDED_BY(lock);
-	/* The last name that was told, and its number. */
+	/* The last name returned to the kernel, and its number. */
 	uint64_t last_number GUARDED_BY(lock);
 	size_t last_len GUARDED_BY(lock);
 	char last_name[COMMAND_NAME_MAX] GUARDED_BY(lock);
-	bool has_pending GUARDED_BY(lock); /* `held` was taken and not told. */
+	bool has_pending GUARDED_BY(lock); /* `pending` is not returned yet. */
 	struct store_dirent pending GUARDED_BY(lock);
 };
 
@@ -76,18 +69,13 @@ static struct readdir_request *readdir_of(struct request *r)
 	return CONTAINER_OF(r, struct readdir_request, base);
 }
 
-/* One answer being filled. */
+/* The buffer of one READDIR reply. */
 struct list_buf {
 	fuse_req_t req;
 	char *bytes;
 	size_t size;
 	size_t used;
 };
-
-static void opendir_after_barrier(struct request *r, int status);
-static void readdir_start(struct request *r, int status);
-static void readdir_after_barrier(struct request *r, int status);
-static void list_reply(struct request *r);
 
 static struct listing *listing_of(const struct fuse_file_info *fi)
 {
@@ -115,10 +103,7 @@ void readdir_unpin_idle(struct fs *fs, uint64_t idle_ms)
 
 	mutex_lock(&fs->listings.lock);
 	DL_FOREACH (fs->listings.head, l) {
-		/*
-		 * One that is being read is left alone: all others wait for
-		 * listings.lock, and would wait for its disk as well.
-		 */
+		/* Do not wait for a reader's disk I/O under listings.lock. */
 		if (atomic_load(&l->used_ms) + idle_ms > now_ms ||
 		    !mutex_trylock(&l->lock)) {
 			continue;
@@ -149,7 +134,7 @@ void readdir_close_all(struct fs *fs)
 	}
 }
 
-/* A listing of that directory, or NULL. */
+/* Returns any listing of the directory, or NULL. */
 static struct listing *find_listing(struct fs *fs, uint64_t ino)
 	REQUIRES(fs->listings.lock)
 {
@@ -181,18 +166,18 @@ bool readdir_find_removed(struct fs *fs, uint64_t ino, struct inode *out)
 
 	mutex_lock(&fs->listings.lock);
 	l = find_listing(fs, ino);
-	if (l != NULL && l->attr.nlink != 0) {
-		l->attr.nlink = 0;
-		l->attr.ctime_ns = clock_realtime_ns();
-	}
 	if (l != NULL) {
+		if (l->attr.nlink != 0) {
+			l->attr.nlink = 0;
+			l->attr.ctime_ns = clock_realtime_ns();
+		}
 		*out = l->attr;
 	}
 	mutex_unlock(&fs->listings.lock);
 	return l != NULL;
 }
 
-/* Opens a walk over the newest state, at its beginning. */
+/* Pins a view of the newest state, positioned before the first name. */
 static int listing_pin(struct fs *fs, struct listing *l) REQUIRES(l->lock)
 {
 	struct store_dir *dir;
@@ -205,17 +190,15 @@ static int listing_pin(struct fs *fs, struct listing *l) REQUIRES(l->lock)
 	if (rv != 0) {
 		return rv;
 	}
-	if (l->dir != NULL) {
-		store_dir_close(l->dir);
-	}
+	store_dir_close(l->dir);
 	l->dir = dir;
-	l->self = self;
+	l->parent = self.parent;
 	l->position = 0;
 	l->has_pending = false;
 	return 0;
 }
 
-/* From the beginning, as if it were opened again. */
+/* Restarts the listing and its numbering, as if it had been reopened. */
 static int listing_rewind(struct fs *fs, struct listing *l) REQUIRES(l->lock)
 {
 	int rv = listing_pin(fs, l);
@@ -228,8 +211,6 @@ static int listing_rewind(struct fs *fs, struct listing *l) REQUIRES(l->lock)
 	}
 	return rv;
 }
-
-/* ---- OPENDIR -------------------------------------------------------- */
 
 static struct listing *listing_new(struct fs *fs, uint64_t ino)
 {
@@ -244,8 +225,15 @@ static struct listing *listing_new(struct fs *fs, uint64_t ino)
 	return l;
 }
 
-static void open_control_dir(struct fs *fs, fuse_req_t req, uint64_t ino,
-			     struct fuse_file_info *fi)
+static void reply_listing(struct fs *fs, fuse_req_t req, struct listing *l)
+{
+	const struct fuse_file_info fi = {.fh = (uintptr_t)l};
+
+	if (fuse_reply_open(req, &fi) != 0) {
+		listing_free(fs, l); /* It was interrupted. */
+	}
+}
+static void open_control_dir(struct fs *fs, fuse_req_t req, uint64_t ino)
 {
 	struct control_name names[CONTROL_NAMES_MAX];
 	int n = control_list(&fs->control, ino, names);
@@ -259,39 +247,12 @@ static void open_control_dir(struct fs *fs, fuse_req_t req, uint64_t ino,
 	l->names = check_calloc((size_t)n + 1, sizeof(l->names[0]));
 	memcpy(l->names, names, (size_t)n * sizeof(l->names[0]));
 	l->names_n = (unsigned)n;
-	fi->fh = (uintptr_t)l;
-	if (fuse_reply_open(req, fi) != 0) {
-		listing_free(fs, l); /* It was interrupted. */
-	}
-}
-
-void fs_op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
-{
-	struct request *r;
-
-	if (ino >= CONTROL_INO_MIN) {
-		open_control_dir(fs_of_req(req), req, ino, fi);
-		return;
-	}
-	r = request_new_embedded(&fs_of_req(req)->requests, req, VERB_LIST,
-				 sizeof(struct open_request), 0);
-	if (r == NULL) {
-		return;
-	}
-	r->ino = ino;
-	open_request_of(r)->open_flags = fi->flags;
-	if (fs_of(r)->options->cache_s == 0) {
-		/* Its LOOKUP has passed the gate. */
-		opendir_after_barrier(r, 0);
-	} else {
-		request_read_barrier(r, opendir_after_barrier);
-	}
+	reply_listing(fs, req, l);
 }
 
 static void opendir_after_barrier(struct request *r, int status)
 {
 	struct fs *fs = fs_of(r);
-	struct fuse_file_info fi = {.flags = open_request_of(r)->open_flags};
 	struct inode self;
 	struct listing *l;
 	int rv = request_read_status(r, status);
@@ -308,16 +269,36 @@ static void opendir_after_barrier(struct request *r, int status)
 	mutex_lock(&fs->listings.lock);
 	l->attr = self;
 	mutex_unlock(&fs->listings.lock);
-	fi.fh = (uintptr_t)l;
-	if (fuse_reply_open(r->req, &fi) != 0) {
-		listing_free(fs, l); /* It was interrupted. */
-	}
+	reply_listing(fs, r->req, l);
 	request_free(r);
+}
+
+void fs_op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
+{
+	struct fs *fs = fs_of_req(req);
+	struct request *r;
+
+	(void)fi;
+	if (ino >= CONTROL_INO_MIN) {
+		open_control_dir(fs, req, ino);
+		return;
+	}
+	r = request_new(&fs->requests, req, VERB_LIST, 0);
+	if (r == NULL) {
+		return;
+	}
+	r->ino = ino;
+	if (fs->options->cache_s == 0) {
+		/* Its LOOKUP passed the barrier. */
+		opendir_after_barrier(r, 0);
+	} else {
+		request_read_barrier(r, opendir_after_barrier);
+	}
 }
 
 void fs_op_releasedir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
-	(void)ino; /* The handle knows. */
+	(void)ino;
 	listing_free(fs_of_req(req), listing_of(fi));
 	(void)fuse_reply_err(req, 0);
 }
@@ -328,19 +309,18 @@ void fs_op_fsyncdir(fuse_req_t req, fuse_ino_t ino, int datasync,
 	(void)ino;
 	(void)datasync;
 	(void)fi;
-	/* Names are durable when they are made. */
+	/* A directory change is durable before its call returns. */
 	(void)fuse_reply_err(req, 0);
 }
 
-/* ---- READDIR -------------------------------------------------------- */
-
-/* False: there is no room for it. */
-static bool list_add(struct list_buf *b, const char *name,
-		     const struct stat *st, off_t next)
+/* Appends an entry that ends at offset `next`. False: it does not fit. */
+static bool list_add(struct list_buf *b, const char *name, uint64_t ino,
+		     mode_t type, uint64_t next)
 {
+	const struct stat st = {.st_ino = ino, .st_mode = type};
 	size_t left = b->size - b->used;
-	size_t n = fuse_add_direntry(b->req, b->bytes + b->used, left, name, st,
-				     next);
+	size_t n = fuse_add_direntry(b->req, b->bytes + b->used, left, name,
+				     &st, (off_t)next);
 
 	if (n > left) {
 		return false;
@@ -349,32 +329,7 @@ static bool list_add(struct list_buf *b, const char *name,
 	return true;
 }
 
-static bool list_add_dot(struct listing *l, struct list_buf *b,
-			 uint64_t position) REQUIRES(l->lock)
-{
-	const struct stat st = {
-		.st_mode = S_IFDIR,
-		.st_ino = position == 0 || l->self.parent == 0 ? l->ino
-							       : l->self.parent,
-	};
-
-	return list_add(b, position == 0 ? "." : "..", &st,
-			(off_t)position + 1);
-}
-
-/* False: there is no room for it. */
-static bool list_add_name(struct listing *l, struct list_buf *b)
-	REQUIRES(l->lock)
-{
-	const struct stat st = {
-		.st_ino = l->pending.ino,
-		.st_mode = l->pending.type,
-	};
-
-	return list_add(b, l->pending.name, &st, (off_t)(l->position + DOTS_N));
-}
-
-/* Goes behind the name that had the number n in a state that was let go. */
+/* Seeks past the name that had number `n`, when numbers are not positions. */
 static int list_seek_name(struct listing *l, uint64_t n) REQUIRES(l->lock)
 {
 	char name[COMMAND_NAME_MAX];
@@ -394,7 +349,7 @@ static int list_seek_name(struct listing *l, uint64_t n) REQUIRES(l->lock)
 	return store_dir_seek_name(l->dir, name, len, l->position);
 }
 
-/* Goes to where `offset` says. */
+/* Seeks to the kernel's offset. Pins a new view if there is none. */
 static int list_seek(struct fs *fs, struct listing *l, uint64_t offset)
 	REQUIRES(l->lock)
 {
@@ -419,54 +374,22 @@ static int list_seek(struct fs *fs, struct listing *l, uint64_t offset)
 	return store_dir_seek(l->dir, n);
 }
 
-/* Of a virtual directory. */
-static void list_fill_control(struct listing *l, struct list_buf *b,
-			      uint64_t offset) REQUIRES(l->lock)
+/* Appends the names from the current position until the buffer is full. */
+static int list_add_names(struct listing *l, struct list_buf *b)
+	REQUIRES(l->lock)
 {
-	for (; offset < DOTS_N; offset++) {
-		if (!list_add_dot(l, b, offset)) {
-			return;
-		}
-	}
-	for (; offset - DOTS_N < l->names_n; offset++) {
-		const struct control_name *name = &l->names[offset - DOTS_N];
-		const struct stat st = {
-			.st_ino = name->ino,
-			.st_mode = name->type,
-		};
-
-		if (!list_add(b, name->name, &st, (off_t)offset + 1)) {
-			return;
-		}
-	}
-}
-
-static int list_fill(struct fs *fs, struct listing *l, struct list_buf *b,
-		     uint64_t offset) REQUIRES(l->lock)
-{
-	int rv;
-
-	if (l->names != NULL) {
-		list_fill_control(l, b, offset);
-		return 0;
-	}
-	rv = list_seek(fs, l, offset);
-	while (rv == 0 && offset < DOTS_N) {
-		if (!list_add_dot(l, b, offset)) {
-			return 0;
-		}
-		offset++;
-	}
-	while (rv == 0) {
+	for (;;) {
 		if (!l->has_pending) {
-			rv = store_dir_next(l->dir, &l->pending);
+			int rv = store_dir_next(l->dir, &l->pending);
+
 			if (rv <= 0) {
-				break;
+				return rv;
 			}
 			l->has_pending = true;
 			l->position++;
 		}
-		if (!list_add_name(l, b)) {
+		if (!list_add(b, l->pending.name, l->pending.ino,
+			      l->pending.type, l->position + DOTS_N)) {
 			return 0;
 		}
 		l->has_pending = false;
@@ -478,19 +401,44 @@ static int list_fill(struct fs *fs, struct listing *l, struct list_buf *b,
 			readdir_cookie_add(&l->cookies, l->last_number,
 					   l->last_name, l->last_len, false);
 		}
-		rv = 0;
 	}
-	return rv;
+}
+
+static int list_fill(struct fs *fs, struct listing *l, struct list_buf *b,
+		     uint64_t offset) REQUIRES(l->lock)
+{
+	int rv = l->names == NULL ? list_seek(fs, l, offset) : 0;
+
+	if (rv != 0) {
+		return rv;
+	}
+	for (; offset < DOTS_N; offset++) {
+		uint64_t ino =
+			offset == 0 || l->parent == 0 ? l->ino : l->parent;
+
+		if (!list_add(b, offset == 0 ? "." : "..", ino, S_IFDIR,
+			      offset + 1)) {
+			return 0;
+		}
+	}
+	if (l->names == NULL) {
+		return list_add_names(l, b);
+	}
+	for (; offset - DOTS_N < l->names_n; offset++) {
+		const struct control_name *n = &l->names[offset - DOTS_N];
+
+		if (!list_add(b, n->name, n->ino, n->type, offset + 1)) {
+			break;
+		}
+	}
+	return 0;
 }
 
 static void list_reply(struct request *r)
 {
 	struct readdir_request *args = readdir_of(r);
 	struct listing *l = args->listing;
-	struct list_buf b = {
-		.req = r->req,
-		.size = args->size,
-	};
+	struct list_buf b = {.req = r->req, .size = args->size};
 	int rv;
 
 	b.bytes = malloc(args->size);
@@ -502,48 +450,8 @@ static void list_reply(struct request *r)
 	mutex_lock(&l->lock);
 	rv = list_fill(fs_of(r), l, &b, args->offset);
 	mutex_unlock(&l->lock);
-	if (rv < 0 && b.used == 0) {
-		request_reply(r, rv);
-	} else {
-		reply_data(r, b.bytes, b.used);
-	}
+	reply_data(r, rv < 0 && b.used == 0 ? rv : 0, b.bytes, b.used);
 	free(b.bytes);
-}
-
-void fs_op_readdir(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
-		   struct fuse_file_info *fi)
-{
-	struct readdir_request *args = request_new_embedded(
-		&fs_of_req(req)->requests, req, VERB_LIST, sizeof(*args), 0);
-	struct listing *l = listing_of(fi);
-	bool pinned;
-
-	(void)ino; /* The handle knows. */
-	if (args == NULL) {
-		return;
-	}
-	args->listing = l;
-	args->size = size;
-	args->offset = (uint64_t)offset;
-	mutex_lock(&l->lock);
-	pinned = l->names != NULL || (offset != 0 && l->dir != NULL);
-	mutex_unlock(&l->lock);
-	if (pinned) {
-		list_reply(&args->base);
-	} else {
-		readdir_start(&args->base, 0);
-	}
-}
-
-/* A file that could not be made is not there: that is no error of this call. */
-static void readdir_start(struct request *r, int status)
-{
-	struct listing *l = readdir_of(r)->listing;
-
-	if (status != 0 ||
-	    !deferred_await_dir(&fs_of(r)->files, l->ino, r, readdir_start)) {
-		request_read_barrier(r, readdir_after_barrier);
-	}
 }
 
 static void readdir_after_barrier(struct request *r, int status)
@@ -558,9 +466,45 @@ static void readdir_after_barrier(struct request *r, int status)
 		mutex_unlock(&l->lock);
 	}
 	if (rv != 0) {
-		/* ENOENT of one that was removed: readdir(3) says it ends. */
+		/* readdir(3) takes the ENOENT of a removed directory as EOF. */
 		request_reply(r, rv);
 		return;
 	}
 	list_reply(r);
+}
+
+/* A deferred create that failed to commit is not an error of this READDIR. */
+static void readdir_start(struct request *r, int status)
+{
+	struct listing *l = readdir_of(r)->listing;
+
+	if (status != 0 ||
+	    !deferred_await_dir(&fs_of(r)->files, l->ino, r, readdir_start)) {
+		request_read_barrier(r, readdir_after_barrier);
+	}
+}
+
+void fs_op_readdir(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
+		   struct fuse_file_info *fi)
+{
+	struct readdir_request *args = request_new_embedded(
+		&fs_of_req(req)->requests, req, VERB_LIST, sizeof(*args), 0);
+	struct listing *l = listing_of(fi);
+	bool pinned;
+
+	(void)ino;
+	if (args == NULL) {
+		return;
+	}
+	args->listing = l;
+	args->size = size;
+	args->offset = (uint64_t)offset;
+	mutex_lock(&l->lock);
+	pinned = l->names != NULL || (offset != 0 && l->dir != NULL);
+	mutex_unlock(&l->lock);
+	if (pinned) {
+		list_reply(&args->base);
+	} else {
+		readdir_start(&args->base, 0);
+	}
 }

@@ -1,10 +1,7 @@
 /*
- * Where a listing has been.
- *
- * One mark after the other, in the order of their numbers: a head, and the
- * name. When there is no room every other number goes, and from then on only
- * every other one is kept; but not those that begin: a name comes after that of
- * any mark before it, back to the last one that begins.
+ * Stores readdir cookies in one buffer, sorted by number: each is a struct
+ * cookie followed by its name. Thinning keeps the cookies that restart the
+ * order, so a search never falls back to a later name from an earlier run.
  */
 #include "fs/ops/readdir_cookie.h"
 
@@ -13,7 +10,7 @@
 
 #include "store/base/check.h"
 
-enum { READDIR_COOKIE_BYTES_MIN = 512 /* Any mark fits. */ };
+enum { READDIR_COOKIE_BYTES_MIN = 512 /* Any one cookie fits. */ };
 
 struct cookie {
 	uint64_t number;
@@ -29,12 +26,12 @@ static struct cookie cookie_at(const struct readdir_cookies *cookies, size_t at)
 	return cookie;
 }
 
-static size_t size_of(const struct cookie *cookie)
+static size_t cookie_size(const struct cookie *cookie)
 {
 	return sizeof(*cookie) + cookie->len;
 }
 
-/* Forgets every other number; if that is not enough, the oldest. */
+/* Drops every second number, and then the oldest until a quarter is free. */
 static void thin_out(struct readdir_cookies *cookies)
 {
 	size_t used = cookies->used;
@@ -46,7 +43,7 @@ static void thin_out(struct readdir_cookies *cookies)
 	for (size_t at = 0; at < used; at += size) {
 		struct cookie cookie = cookie_at(cookies, at);
 
-		size = size_of(&cookie);
+		size = cookie_size(&cookie);
 		if (cookie.restarts || (cookie.number & cookies->skip) == 0) {
 			memmove(cookies->bytes + to, cookies->bytes + at, size);
 			to += size;
@@ -55,7 +52,7 @@ static void thin_out(struct readdir_cookies *cookies)
 	while (to - from > READDIR_COOKIE_BYTES_MAX * 3 / 4) {
 		struct cookie cookie = cookie_at(cookies, from);
 
-		from += size_of(&cookie);
+		from += cookie_size(&cookie);
 	}
 	memmove(cookies->bytes, cookies->bytes + from, to - from);
 	cookies->used = to - from;
@@ -66,7 +63,7 @@ void readdir_cookie_add(struct readdir_cookies *cookies, uint64_t number,
 {
 	const struct cookie cookie = {
 		.number = number, .len = (uint16_t)len, .restarts = restarts};
-	size_t size = size_of(&cookie);
+	size_t size = cookie_size(&cookie);
 
 	if (!restarts && (number & cookies->skip) != 0) {
 		return;
@@ -101,7 +98,7 @@ void readdir_cookie_find(const struct readdir_cookies *cookies, uint64_t number,
 		}
 		found = cookie;
 		from = at + sizeof(cookie);
-		at += size_of(&cookie);
+		at += cookie_size(&cookie);
 	}
 	*len = found.len;
 	if (found.len > 0) {

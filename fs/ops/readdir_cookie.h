@@ -1,7 +1,8 @@
 /*
- * Where a listing has been: the names that were told, by their numbers. Of a
- * large directory it knows every second, fourth... one, to stay within
- * READDIR_COOKIE_BYTES_MAX.
+ * Maps the numbers behind readdir offsets to names, so that seekdir(3) works
+ * after a directory's view is released. To stay within
+ * READDIR_COOKIE_BYTES_MAX, it keeps only every second, fourth, ... name of a
+ * large directory.
  *
  * Thread: any, one at a time.
  */
@@ -21,15 +22,15 @@ struct readdir_cookies {
 };
 
 /*
- * The name got this number, which is higher than all before. `begins`: the
- * names from here on do not come after those that have lower numbers.
+ * Records a name under `number`, which must exceed all earlier numbers. Names
+ * must be in ascending order, except that one with `restarts` begins a new run.
  */
 void readdir_cookie_add(struct readdir_cookies *cookies, uint64_t number,
 			const char *name, size_t len, bool restarts);
 
 /*
- * The name of that number, or if it is not known any more, one that comes
- * before; *len is 0 if there is none. name: room for COMMAND_NAME_MAX bytes.
+ * Copies the name with this number, or the closest earlier one that was kept,
+ * to `name` (COMMAND_NAME_MAX bytes). Sets *len to 0 if there is none.
  */
 void readdir_cookie_find(const struct readdir_cookies *cookies, uint64_t number,
 			 char *name, size_t *len);

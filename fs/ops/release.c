@@ -19,29 +19,19 @@
 #include "fs/file/deferred.h"
 #include "fs/file/lock_owner.h"
 #include "fs/ops/handlers.h"
+#include "fs/ops/reply.h"
 #include "fs/proc/caller.h"
 
 struct flush_request {
 	struct request base;
 	uint64_t kernel_id; /* The lock owner that the kernel names. */
 	struct lock_owner *owner;
-	int commit_status; /* The result of the commit, reported after the
-			    * unlock.
-			    */
+	int commit_status; /* Reported after the unlock. */
 };
 
 static struct flush_request *flush_of(struct request *r)
 {
 	return CONTAINER_OF(r, struct flush_request, base);
-}
-
-static void reply_committed(struct request *r, int status)
-{
-	if (status != 0) {
-		/* RELEASE comes later. */
-		deferred_suspend(&fs_of(r)->files, r->handle);
-	}
-	request_reply(r, request_ino_status(status));
 }
 
 /* A failed unlock does not fail close(2): it is retried in the background. */
@@ -102,7 +92,7 @@ static void warn_once(struct fs *fs, atomic_bool *warned, const char *reason)
 	}
 }
 
-/* Without proof that this was the opener's last FLUSH, RELEASE publishes. */
+/* Commits only at the opener's last FLUSH. If in doubt, RELEASE commits. */
 static void flush_inspected(struct request *r, int result)
 {
 	struct fs *fs = fs_of(r);
@@ -117,7 +107,7 @@ static void flush_inspected(struct request *r, int result)
 		}
 		break;
 	case CALLER_KILLED:
-		/* It never came to its value. */
+		/* Keep the old value: the opener never wrote its new one. */
 		deferred_suspend(&fs->files, r->handle);
 		break;
 	case CALLER_NOT_VISIBLE:
@@ -132,17 +122,16 @@ static void flush_inspected(struct request *r, int result)
 	flush_committed(r, 0);
 }
 
-/* The rest may inspect the caller again, which this thread must not wait for.
- */
+/* The next step may inspect the caller again, so it needs another thread. */
 static void inspected_cb(void *ctx, enum caller_flush_result result)
 {
 	request_post(ctx, flush_inspected, (int)result);
 }
 
 /*
- * Shells send a FLUSH before the first WRITE (open, dup2, close), and every
- * child that inherited the descriptor sends one. Only the opener's last is the
- * end of a value that was never written.
+ * Shells cause a FLUSH before the first WRITE (open, dup2, close), and so does
+ * every child that inherited the descriptor. Only the opener's last FLUSH shows
+ * that no write will follow a deferred create or truncate.
  */
 void fs_op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
@@ -150,14 +139,11 @@ void fs_op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	struct handle *handle = handle_of(fi);
 	struct caller_flush flush = {.tid = fuse_req_ctx(req)->pid};
 	struct request *r;
-	bool pending;
+	bool pending = handle->file != NULL &&
+		       deferred_is_pending(&fs->files, handle, &flush);
 
-	if (handle->file == NULL) {
-		(void)fuse_reply_err(req, 0);
-		return;
-	}
-	pending = deferred_is_pending(&fs->files, handle, &flush);
-	if (!pending && !lock_owner_any_on_file(&fs->files, handle)) {
+	if (handle->file == NULL ||
+	    (!pending && !lock_owner_any_on_file(&fs->files, handle))) {
 		(void)fuse_reply_err(req, 0);
 		return;
 	}
@@ -184,7 +170,7 @@ void fs_op_fsync(fuse_req_t req, fuse_ino_t ino, int datasync,
 	struct handle *handle = handle_of(fi);
 	struct request *r;
 
-	(void)datasync; /* What was written is durable already. */
+	(void)datasync; /* Every WRITE is already durable. */
 	if (handle->file == NULL) {
 		(void)fuse_reply_err(req, 0);
 		return;

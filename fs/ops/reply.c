@@ -1,10 +1,11 @@
 /*
- * Converts inodes to the kernel's structures and sends successful replies.
+ * Converts inodes to the kernel's structures and sends replies.
  */
 #include "fs/ops/reply.h"
 
 #include <sys/stat.h>
 
+#include "fs/file/deferred.h"
 /* st_blksize. It makes cp(1) and others write up to 1 MiB in one call. */
 enum { BLOCK_BYTES = 1024 * 1024 };
 
@@ -73,14 +74,30 @@ void reply_attr(struct request *r, const struct inode *inode, double cache_s)
 	request_free(r);
 }
 
-void reply_data(struct request *r, const char *buf, size_t size)
+void reply_data(struct request *r, int status, const char *buf, size_t size)
 {
+	if (status != 0) {
+		request_reply(r, status);
+		return;
+	}
 	(void)fuse_reply_buf(r->req, buf, size);
 	request_free(r);
 }
 
-void reply_written(struct request *r, size_t size)
+void reply_written(struct request *r, int status, size_t size)
 {
+	if (status != 0) {
+		request_reply(r, status);
+		return;
+	}
 	(void)fuse_reply_write(r->req, size);
 	request_free(r);
+}
+
+void reply_committed(struct request *r, int status)
+{
+	if (status != 0 && r->handle != NULL) {
+		deferred_suspend(&fs_of(r)->files, r->handle);
+	}
+	request_reply(r, request_ino_status(status));
 }

@@ -1,6 +1,5 @@
 /*
- * Successful replies that several handlers share. Errors go through
- * request_reply().
+ * Replies that several FUSE handlers share.
  *
  * Thread: any.
  */
@@ -13,13 +12,20 @@ void reply_fill_entry(struct fuse_entry_param *out, const struct inode *inode);
 
 /*
  * Replies with a directory entry and counts the kernel's new reference. The
- * kernel may cache the name for `cache_s` seconds, but never the attributes:
- * see invalidate.h.
+ * kernel may cache the name for `cache_s` seconds, but never the attributes
+ * (see invalidate.h).
  */
 void reply_entry(struct fs *fs, fuse_req_t req, const struct inode *inode,
 		 double cache_s);
 
-/* Each of these replies and frees r. */
+/* The rest reply and free r. A `status` other than 0 is sent as the error. */
 void reply_attr(struct request *r, const struct inode *inode, double cache_s);
-void reply_data(struct request *r, const char *buf, size_t size);
-void reply_written(struct request *r, size_t size);
+void reply_data(struct request *r, int status, const char *buf, size_t size);
+void reply_written(struct request *r, int status, size_t size);
+
+/*
+ * Replies with the result of committing deferred changes. An error tells the
+ * caller that the file is unchanged, so it also suspends the deferred changes
+ * of r->handle, which RELEASE would commit later.
+ */
+void reply_committed(struct request *r, int status);

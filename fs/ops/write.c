@@ -1,83 +1,76 @@
 /*
- * Operations that make and fill files.
+ * The CREATE and WRITE handlers.
  *
- *   FUSE worker    fs_op_write()        copy the bytes, choose the command
- *   (cluster)      request_propose()
- *   apply, loop    write_done()         committed: answer the kernel
+ *   FUSE worker  fs_op_write()  copies the data and proposes the command
+ *   apply, loop  write_done()   replies with the result
  *
- * A WRITE is answered when its entry is committed: its error is the only one
- * that shells report. What O_TRUNC and creation do meanwhile is in deferred.h.
+ * A WRITE is answered only after its entry is committed, because shells report
+ * errors of write(2) but not of close(2). A create or an O_TRUNC is usually
+ * deferred and commits with the first WRITE (see deferred.h).
  *
- * Failure modes: -EROFS and -ENOSPC (nothing was changed), -ETIMEDOUT
- * (unknown), -EINTR (withdrawn), and the refusals of the store.
- * Thread: FUSE workers, helpers, and the threads that end a proposal.
+ * Errors: -EROFS and -ENOSPC nothing was changed; -ETIMEDOUT outcome unknown;
+ * -EINTR cancelled; and the result codes of the store.
+ * Thread: FUSE workers, the work queue, and the threads that end a proposal.
  */
 #include <errno.h>
 #include <fcntl.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 
 #include "fs/file/deferred.h"
 #include "fs/file/lock_owner.h"
 #include "fs/ops/handlers.h"
 #include "fs/ops/reply.h"
 #include "fs/proc/caller.h"
-#include "store/base/check.h"
 
 static void create_start(struct request *r, int status);
-static void create_done(struct request *r, int status);
 static void write_start(struct request *r, int status);
-static void write_done(struct request *r, int status);
 
-/* ---- CREATE --------------------------------------------------------- */
-
-static void reply_create(struct fs *fs, fuse_req_t req, struct handle *handle,
-			 const struct inode *inode, int flags)
+/* Replies to a CREATE with the open file, and frees r. */
+static void reply_create(struct request *r, struct handle *handle,
+			 const struct inode *inode)
 {
+	struct fs *fs = fs_of(r);
+	int flags = open_request_of(r)->open_flags;
 	struct fuse_file_info fi = {.flags = flags, .direct_io = 1};
 	struct fuse_entry_param entry;
 
+	sqlite_wal_lookup(&fs->wal, inode->ino, r->proposal.command.name);
 	handle->keeps_view = (flags & (O_ACCMODE | O_TRUNC)) == O_RDONLY;
 	reply_fill_entry(&entry, inode);
 	fi.fh = (uintptr_t)handle;
 	page_cache_open(&fs->page_cache, inode->ino, flags);
-	if (fuse_reply_create(req, &entry, &fi) != 0) {
+	if (fuse_reply_create(r->req, &entry, &fi) != 0) {
+		/* It was interrupted, so the kernel holds no reference. */
 		page_cache_release(&fs->page_cache, inode->ino, flags);
-		/* It was interrupted: the kernel knows nothing of it. */
 		files_forget(&fs->files, inode->ino, 1);
 		release_handle(fs, handle);
 	}
+	request_free(r);
 }
 
-/* Attributes of a file made now by the caller, as the store will make it. */
-static int provisional_inode(struct fs *fs, fuse_req_t req, uint64_t parent,
-			     mode_t mode, struct inode *out)
+/* Returns the attributes that the store will give the new file in `dir`. */
+static struct inode provisional_inode(const struct command *c,
+				      const struct inode *dir)
 {
-	const struct fuse_ctx *ctx = fuse_req_ctx(req);
-	struct inode dir;
-	int rv = store_getattr(fs->store, NULL, parent, &dir);
+	int64_t now_ns = clock_realtime_ns();
 
-	if (rv != 0) {
-		return rv;
-	}
-	*out = (struct inode){
-		.mode = S_IFREG | (mode & 07777),
-		.uid = ctx->uid,
-		.gid = (dir.mode & S_ISGID) != 0 ? dir.gid : ctx->gid,
+	return (struct inode){
+		.ino = c->ino,
+		.mode = S_IFREG | c->mode,
+		.uid = c->uid,
+		.gid = (dir->mode & S_ISGID) != 0 ? dir->gid : c->gid,
 		.nlink = 1,
-		.mtime_ns = clock_realtime_ns(),
+		.atime_ns = now_ns,
+		.mtime_ns = now_ns,
+		.ctime_ns = now_ns,
 	};
-	out->atime_ns = out->mtime_ns;
-	out->ctime_ns = out->mtime_ns;
-	return 0;
 }
 
 /*
- * True if the creation may wait for the first write. If the caller is outside
- * the daemon's pid namespace, its own lookups of the file would wait too, so
- * only a creation that replaces a value is deferred.
+ * Returns true if the create may wait for the first write. A caller outside the
+ * daemon's pid namespace (tid 0) would wait in its own lookups of the file, so
+ * its create is deferred only with O_TRUNC.
  */
 static bool is_deferrable(struct request *r)
 {
@@ -88,9 +81,8 @@ static bool is_deferrable(struct request *r)
 }
 
 /*
- * A deferred creation needs an inode number, and the node has none in stock
- * until shortly after its session has opened. The request tries again at each
- * tick.
+ * Retries at the next tick. A deferred create needs an inode number, and the
+ * node has none reserved until shortly after its session has opened.
  */
 static void await_inode_number(struct request *r)
 {
@@ -110,32 +102,48 @@ static void await_inode_number(struct request *r)
 	}
 }
 
-/* Answers and frees r; false: the file has to be committed now. */
+/* Replies and frees r, or returns false if the create cannot be deferred. */
 static bool create_deferred(struct request *r, const struct file_name *name)
 {
-	struct open_request *args = open_request_of(r);
-	const struct command *c = &r->proposal.command;
 	struct fs *fs = fs_of(r);
 	struct handle *handle;
 	struct inode attr;
-	int rv = provisional_inode(fs, r->req, name->parent, c->mode, &attr);
+	struct inode dir;
+	int rv = store_getattr(fs->store, NULL, name->parent, &dir);
 
 	if (rv != 0) {
 		request_reply(r, request_ino_status(rv));
 		return true;
 	}
-	attr.ino = c->ino;
-	handle = handle_create(&fs->files, name, &attr, args->open_flags,
+	attr = provisional_inode(&r->proposal.command, &dir);
+	handle = handle_create(&fs->files, name, &attr,
+			       open_request_of(r)->open_flags,
 			       fuse_req_ctx(r->req), &attr);
 	if (handle == NULL) {
 		return false;
 	}
 	last_error_note_name(&fs->last_errors, attr.ino, name->parent,
 			     name->bytes);
-	sqlite_wal_lookup(&fs->wal, attr.ino, name->bytes);
-	reply_create(fs, r->req, handle, &attr, args->open_flags);
-	request_free(r);
+	reply_create(r, handle, &attr);
 	return true;
+}
+
+static void create_done(struct request *r, int status)
+{
+	/*
+	 * The name was created after the LOOKUP. On ESTALE the kernel looks it
+	 * up again, checks the permissions and follows a symlink.
+	 */
+	if (status == -EEXIST &&
+	    (open_request_of(r)->open_flags & O_EXCL) == 0) {
+		status = -ESTALE;
+	}
+	if (status != 0) {
+		request_reply(r, request_ino_status(status));
+		return;
+	}
+	reply_create(r, handle_open(&fs_of(r)->files, r->inode.ino, r->tid),
+		     &r->inode);
 }
 
 static void create_start(struct request *r, int status)
@@ -188,35 +196,36 @@ void fs_op_create(fuse_req_t req, fuse_ino_t parent, const char *name,
 	create_start(r, 0);
 }
 
-static void create_done(struct request *r, int status)
+static void write_done(struct request *r, int status)
 {
-	struct fs *fs = fs_of(r);
-	struct open_request *args = open_request_of(r);
-	struct handle *handle;
+	struct io_request *io = io_request_of(r);
 
-	if (status == -EEXIST && (args->open_flags & O_EXCL) == 0) {
-		/*
-		 * Somebody else made it since LOOKUP. The kernel looks again,
-		 * asks whether this user may, and follows it if it is a link.
-		 */
-		status = -ESTALE;
+	if (deferred_write_end(&fs_of(r)->files, io, status, write_start)) {
+		reply_written(r, request_ino_status(status), io->size);
 	}
-	if (status != 0) {
-		request_reply(r, request_ino_status(status));
-		return;
-	}
-	handle = handle_open(&fs->files, r->inode.ino, r->tid);
-	sqlite_wal_lookup(&fs->wal, r->inode.ino, r->proposal.command.name);
-	reply_create(fs, r->req, handle, &r->inode, args->open_flags);
-	request_free(r);
 }
 
-/* ---- WRITE ---------------------------------------------------------- */
+static void write_start(struct request *r, int status)
+{
+	struct fs *fs = fs_of(r);
+	struct io_request *io = io_request_of(r);
+
+	if (status != 0) {
+		reply_committed(r, status);
+		return;
+	}
+	r->proposal.fence =
+		io->page ? lock_owner_page_fence(&fs->files, r->handle)
+			 : lock_owner_io_fence(&fs->files, r->handle,
+					       io->lock_owner);
+	if (deferred_write_begin(&fs->files, io, write_start)) {
+		request_propose(r, write_done);
+	}
+}
 
 void fs_op_write(fuse_req_t req, fuse_ino_t ino, const char *buf, size_t size,
 		 off_t offset, struct fuse_file_info *fi)
 {
-	struct fs *fs = fs_of_req(req);
 	struct handle *handle = handle_of(fi);
 	struct io_request *io;
 	struct request *r;
@@ -229,8 +238,8 @@ void fs_op_write(fuse_req_t req, fuse_ino_t ino, const char *buf, size_t size,
 		(void)fuse_reply_err(req, EINVAL);
 		return;
 	}
-	io = request_new_embedded(&fs->requests, req, VERB_WRITE, sizeof(*io),
-				  size);
+	io = request_new_embedded(&fs_of_req(req)->requests, req, VERB_WRITE,
+				  sizeof(*io), size);
 	if (io == NULL) {
 		return;
 	}
@@ -245,38 +254,4 @@ void fs_op_write(fuse_req_t req, fuse_ino_t ino, const char *buf, size_t size,
 	r->proposal.command.data = request_copy(r, buf, size);
 	r->proposal.command.data_len = (uint32_t)size;
 	write_start(r, 0);
-}
-
-static void write_start(struct request *r, int status)
-{
-	struct fs *fs = fs_of(r);
-	struct io_request *io = io_request_of(r);
-
-	if (status != 0) {
-		/* It says: not changed. */
-		deferred_suspend(&fs->files, r->handle);
-		request_reply(r, request_ino_status(status));
-		return;
-	}
-	r->proposal.fence =
-		io->page ? lock_owner_page_fence(&fs->files, r->handle)
-			 : lock_owner_io_fence(&fs->files, r->handle,
-					       io->lock_owner);
-	if (deferred_write_begin(&fs->files, io, write_start)) {
-		request_propose(r, write_done);
-	}
-}
-
-static void write_done(struct request *r, int status)
-{
-	struct io_request *io = io_request_of(r);
-
-	if (!deferred_write_end(&fs_of(r)->files, io, status, write_start)) {
-		return;
-	}
-	if (status != 0) {
-		request_reply(r, request_ino_status(status));
-		return;
-	}
-	reply_written(r, io->size);
 }

@@ -1,24 +1,19 @@
 /*
- * Extended attributes.
+ * Handlers for extended attributes. They read as read.c does and propose
+ * changes as write.c does, with the same errors.
  *
- *   FUSE worker    fs_op_getxattr()          rejects unsupported names at once
- *   worker, queue  getxattr_after_barrier()  reads the store and replies
+ * cp(1), ls(1) and the kernel constantly ask for `security` and `system`
+ * attributes. These are not supported, so they are rejected without a read
+ * barrier or a read of the store. The error is EOPNOTSUPP, which ls(1)
+ * remembers for the device. ENOSYS would make the kernel disable all
+ * attributes.
  *
- *   FUSE worker    fs_op_setxattr()          proposes the command
- *   apply, loop    change_done()             replies with the result
- *
- * cp(1), ls(1) and the kernel itself ask for attributes of `security` and
- * `system` all the time. These do not exist here, and so the answer costs
- * neither the gate nor a look into the store. It is EOPNOTSUPP, which ls(1)
- * remembers for the device; ENOSYS, which the kernel would remember, would turn
- * all attributes off.
- *
- * Failure modes: those of read.c and write.c.
- * Thread: FUSE workers, helpers, and the threads that end a proposal.
+ * Thread: FUSE workers, the work queue, and the threads that end a proposal.
  */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/xattr.h>
 
 #include "fs/file/deferred.h"
@@ -37,14 +32,7 @@ static struct xattr_request *xattr_of(struct request *r)
 	return CONTAINER_OF(r, struct xattr_request, base);
 }
 
-static void getxattr_after_barrier(struct request *r, int status);
-static void listxattr_after_barrier(struct request *r, int status);
-static void change_start(struct request *r, int status);
-static void change_done(struct request *r, int status);
-
-/* ---- Reading -------------------------------------------------------- */
-
-/* Virtual files and those that are not committed yet have none. */
+/* Control files and files whose create is deferred have no attributes. */
 static bool has_no_xattrs(struct fs *fs, uint64_t ino)
 {
 	struct inode inode;
@@ -53,19 +41,39 @@ static bool has_no_xattrs(struct fs *fs, uint64_t ino)
 	       files_get_provisional(&fs->files, ino, &inode);
 }
 
-/* As getxattr(2): with no room, how much would be needed. */
-static void reply_bytes(struct request *r, const char *bytes, size_t len)
+/* Replies with `len` bytes, or only their count if the buffer size is 0. */
+static void reply_bytes(struct request *r, const char *bytes, ssize_t len)
 {
-	struct xattr_request *xattr = xattr_of(r);
+	size_t size = xattr_of(r)->size;
 
-	if (xattr->size == 0) {
-		(void)fuse_reply_xattr(r->req, len);
-	} else if (len > xattr->size) {
+	if (len < 0) {
+		request_reply(r, request_ino_status((int)len));
+		return;
+	}
+	if (size == 0) {
+		(void)fuse_reply_xattr(r->req, (size_t)len);
+	} else if ((size_t)len > size) {
 		(void)fuse_reply_err(r->req, ERANGE);
 	} else {
-		(void)fuse_reply_buf(r->req, bytes, len);
+		(void)fuse_reply_buf(r->req, bytes, (size_t)len);
 	}
 	request_free(r);
+}
+
+static void getxattr_after_barrier(struct request *r, int status)
+{
+	struct fs *fs = fs_of(r);
+	size_t value_max = MIN(xattr_of(r)->size, COMMAND_XATTR_MAX);
+	char *buf = malloc(value_max > 0 ? value_max : 1);
+	ssize_t n = buf == NULL ? -ENOMEM : request_read_status(r, status);
+
+	if (n == 0) {
+		n = store_getxattr(fs->store, NULL,
+				   files_real_ino(&fs->files, r->ino),
+				   r->proposal.command.name, buf, value_max);
+	}
+	reply_bytes(r, buf, n);
+	free(buf);
 }
 
 void fs_op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
@@ -94,57 +102,15 @@ void fs_op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
 	request_read_barrier(r, getxattr_after_barrier);
 }
 
-static void getxattr_after_barrier(struct request *r, int status)
-{
-	struct fs *fs = fs_of(r);
-	struct xattr_request *xattr = xattr_of(r);
-	size_t value_max = xattr->size < COMMAND_XATTR_MAX ? xattr->size
-							   : COMMAND_XATTR_MAX;
-	char *buf = malloc(value_max > 0 ? value_max : 1);
-	ssize_t n = buf == NULL ? -ENOMEM : request_read_status(r, status);
-
-	if (n == 0) {
-		n = store_getxattr(fs->store, NULL,
-				   files_real_ino(&fs->files, r->ino),
-				   r->proposal.command.name, buf, value_max);
-	}
-	if (n < 0) {
-		request_reply(r, request_ino_status((int)n));
-	} else {
-		reply_bytes(r, buf, (size_t)n);
-	}
-	free(buf);
-}
-
-void fs_op_listxattr(fuse_req_t req, fuse_ino_t ino, size_t size)
-{
-	struct fs *fs = fs_of_req(req);
-	struct request *r =
-		request_new_embedded(&fs->requests, req, VERB_LISTXATTR,
-				     sizeof(struct xattr_request), 0);
-
-	if (r == NULL) {
-		return;
-	}
-	r->ino = ino;
-	xattr_of(r)->size = size;
-	if (has_no_xattrs(fs, ino)) {
-		reply_bytes(r, "", 0);
-		return;
-	}
-	request_read_barrier(r, listxattr_after_barrier);
-}
-
-/* Leaves out what this caller may not read; returns what is left of `len`. */
+/* Removes `trusted` names for unprivileged callers. Returns the new length. */
 static size_t hide_trusted(const struct request *r, char *list, size_t len)
 {
 	bool checked = false;
 	bool is_admin = false;
 	size_t used = 0;
-	size_t at;
 	size_t n;
 
-	for (at = 0; at < len; at += n) {
+	for (size_t at = 0; at < len; at += n) {
 		n = strlen(list + at) + 1;
 		if (store_xattr_is_trusted(list + at)) {
 			if (!checked) {
@@ -171,17 +137,31 @@ static void listxattr_after_barrier(struct request *r, int status)
 		n = store_listxattr(fs->store, NULL,
 				    files_real_ino(&fs->files, r->ino), list);
 	}
-	if (n < 0) {
-		request_reply(r, request_ino_status((int)n));
-	} else {
-		reply_bytes(r, list, hide_trusted(r, list, (size_t)n));
-	}
+	reply_bytes(r, list,
+		    n < 0 ? n : (ssize_t)hide_trusted(r, list, (size_t)n));
 	free(list);
 }
 
-/* ---- Changing ------------------------------------------------------- */
+void fs_op_listxattr(fuse_req_t req, fuse_ino_t ino, size_t size)
+{
+	struct fs *fs = fs_of_req(req);
+	struct request *r =
+		request_new_embedded(&fs->requests, req, VERB_LISTXATTR,
+				     sizeof(struct xattr_request), 0);
 
-/* A request about one attribute, or NULL: it was refused. */
+	if (r == NULL) {
+		return;
+	}
+	r->ino = ino;
+	xattr_of(r)->size = size;
+	if (has_no_xattrs(fs, ino)) {
+		reply_bytes(r, "", 0);
+		return;
+	}
+	request_read_barrier(r, listxattr_after_barrier);
+}
+
+/* Returns a request to change one attribute, or NULL after an error reply. */
 static struct request *change_new(fuse_req_t req, uint64_t ino,
 				  const char *name, size_t value_max,
 				  enum verb verb)
@@ -210,6 +190,24 @@ static struct request *change_new(fuse_req_t req, uint64_t ino,
 	return r;
 }
 
+static void change_done(struct request *r, int status)
+{
+	request_reply(r, request_ino_status(status));
+}
+
+static void change_start(struct request *r, int status)
+{
+	struct fs *fs = fs_of(r);
+
+	if (status != 0) {
+		change_done(r, status);
+	} else if (!deferred_resolve(&fs->files, r->ino, DEFERRED_CREATE_ONLY,
+				     r, change_start)) {
+		r->proposal.command.ino = files_real_ino(&fs->files, r->ino);
+		request_propose(r, change_done);
+	}
+}
+
 void fs_op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
 		    const char *value, size_t size, int flags)
 {
@@ -236,24 +234,4 @@ void fs_op_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name)
 		r->proposal.command.type = COMMAND_REMOVEXATTR;
 		change_start(r, 0);
 	}
-}
-
-static void change_start(struct request *r, int status)
-{
-	struct fs *fs = fs_of(r);
-
-	if (status != 0) {
-		change_done(r, status);
-		return;
-	}
-	if (!deferred_resolve(&fs->files, r->ino, DEFERRED_CREATE_ONLY, r,
-			      change_start)) {
-		r->proposal.command.ino = files_real_ino(&fs->files, r->ino);
-		request_propose(r, change_done);
-	}
-}
-
-static void change_done(struct request *r, int status)
-{
-	request_reply(r, request_ino_status(status));
 }

@@ -1,7 +1,8 @@
 /*
- * The answers of libfuse, defined here in the place of the library's.
+ * Replaces libfuse's reply and notify functions with versions that record their
+ * arguments, and provides the fixtures of fuse_fake.h.
  *
- * Thread: any; requests are answered on threads of the node's.
+ * Thread: any; replies also come from the node's threads.
  */
 #include <fcntl.h>
 #include <poll.h>
@@ -23,7 +24,7 @@ enum { DEADLINE_MS = 60000 };
 static int answer(struct fuse_req *req, int error)
 {
 	mutex_lock(&req->lock);
-	CHECK(!req->answered); /* Once. */
+	CHECK(!req->answered); /* A request gets exactly one reply. */
 	req->answered = true;
 	req->error = error;
 	cond_signal(&req->cond);
@@ -47,8 +48,9 @@ int fuse_reply_entry(fuse_req_t req, const struct fuse_entry_param *e)
 	return answer(req, 0);
 }
 
-/* What comes on it later is of this program, and no page of a mapping. */
-static void keep_file(struct fuse_req *req, const struct fuse_file_info *fi)
+/* Sets a lock owner, so that later READs count as read(2), not page reads. */
+static void record_file_info(struct fuse_req *req,
+			     const struct fuse_file_info *fi)
 {
 	req->fi = *fi;
 	req->fi.lock_owner = FAKE_OWNER;
@@ -58,7 +60,7 @@ int fuse_reply_create(fuse_req_t req, const struct fuse_entry_param *e,
 		      const struct fuse_file_info *fi)
 {
 	req->entry = *e;
-	keep_file(req, fi);
+	record_file_info(req, fi);
 	return answer(req, 0);
 }
 
@@ -72,7 +74,7 @@ int fuse_reply_attr(fuse_req_t req, const struct stat *attr,
 
 int fuse_reply_open(fuse_req_t req, const struct fuse_file_info *fi)
 {
-	keep_file(req, fi);
+	record_file_info(req, fi);
 	return answer(req, 0);
 }
 
@@ -141,7 +143,7 @@ void fuse_req_interrupt_func(fuse_req_t req, fuse_interrupt_func_t func,
 	}
 }
 
-/* What the kernel was told to drop. */
+/* Invalidations sent to the kernel. Epoch notifications go into the pipe. */
 static atomic_uint invalidations;
 static int epoch_fds[2];
 
@@ -169,7 +171,7 @@ unsigned fuse_fake_invalidations(void)
 
 unsigned fuse_fake_epochs(void)
 {
-	char bytes[16]; /* Of one. */
+	char bytes[16]; /* The size of one notification. */
 	unsigned n = 0;
 
 	while (read(epoch_fds[0], bytes, sizeof(bytes)) ==
@@ -299,7 +301,7 @@ void fuse_fake_stop_tick(struct fuse_fake *f)
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
 
 	mutex_lock(&queue->lock);
-	while (queue->ticking) { /* Its end sets the next one. */
+	while (queue->ticking) { /* A running tick would schedule the next. */
 		mutex_unlock(&queue->lock);
 		assert_true(clock_ms() < deadline_ms);
 		(void)poll(NULL, 0, 1);

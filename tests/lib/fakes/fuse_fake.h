@@ -1,6 +1,7 @@
 /*
- * Requests without a kernel: an operation of fs/ is called as libfuse would,
- * and its answer is kept. Behind it are a real node and its store.
+ * A fake libfuse, for testing the FUSE handlers without a kernel. It calls a
+ * handler as libfuse would and records the reply. The handlers run against a
+ * real single-node cluster and its store.
  */
 #pragma once
 
@@ -13,17 +14,17 @@ enum {
 	FAKE_OWNER = 1,
 	FAKE_OTHERS = 4,
 	FAKE_CACHE_S = 10,
-	FAKE_MINOR = 44, /* Of the kernel's protocol: it knows epochs. */
+	FAKE_MINOR = 44, /* The first FUSE protocol version with epochs. */
 };
 
-/* What libfuse knows a request by. */
+/* The fake's definition of libfuse's opaque request type. */
 struct fuse_req {
 	struct fuse_ctx ctx;
 	struct fs *fs;
 	struct mutex lock;
 	struct cond cond;
 	bool answered GUARDED_BY(lock);
-	/* The answer. */
+	/* The reply. */
 	int error; /* A positive errno, or 0. */
 	struct fuse_entry_param entry;
 	struct stat attr;
@@ -32,10 +33,10 @@ struct fuse_req {
 	struct flock flock;
 	struct fuse_file_info fi;
 	size_t written;
-	size_t needed; /* Of an attribute whose length was asked for. */
+	size_t needed; /* The size from fuse_reply_xattr(). */
 	char bytes[FAKE_BYTES_MAX];
 	size_t len;
-	/* The kernel interrupts it. */
+	/* Interrupt state; see fuse_fake_interrupt(). */
 	bool interrupted GUARDED_BY(lock);
 	fuse_interrupt_func_t interrupt GUARDED_BY(lock);
 	void *interrupt_data GUARDED_BY(lock);
@@ -47,56 +48,56 @@ struct fuse_fake {
 	struct options options;
 	struct fs *fs;
 	struct node *node;
-	/* Does not hear of locks that are granted. */
+	/* If set, lock grants are not reported to the waiters. */
 	atomic_bool ignores_grants;
-	struct fuse_req req;                 /* The newest one. */
-	struct fuse_req others[FAKE_OTHERS]; /* That wait meanwhile. */
+	struct fuse_req req;                 /* The most recent request. */
+	struct fuse_req others[FAKE_OTHERS]; /* For concurrent requests. */
 };
 
-/* Fixtures of cmocka's: a node that is a cluster of one. */
+/* cmocka fixtures that start and stop a single-node cluster. */
 int fuse_fake_set_up(void **state);
 int fuse_fake_tear_down(void **state);
-/* The same with -o cache=FAKE_CACHE_S. */
+/* Like fuse_fake_set_up(), with -o cache=FAKE_CACHE_S. */
 int fuse_fake_set_up_caching(void **state);
 
-/* How often the kernel was told to drop attributes; names, since asked last. */
+/* Returns the total number of inode invalidations sent to the kernel. */
 unsigned fuse_fake_invalidations(void);
+/* Returns how often all names were invalidated since the previous call. */
 unsigned fuse_fake_epochs(void);
 
 /*
- * From now on nothing happens because time passes: what is folded stays folded
- * until a request publishes it.
+ * Stops the periodic tick, so that no timeout fires. Deferred changes then stay
+ * deferred until a request commits them.
  */
 void fuse_fake_stop_tick(struct fuse_fake *f);
 
-/* A new request, of root; the answer of the one before is forgotten. */
+/* Resets f->req to a new request from root, discarding the previous reply. */
 fuse_req_t fuse_fake_request(struct fuse_fake *f);
 
-/* Waits for its answer, with a deadline; returns the errno. */
+/* Waits for the reply to f->req, with a deadline. Returns its errno. */
 int fuse_fake_wait(struct fuse_fake *f);
 
-/* The same for one that is answered while there are others. */
+/* The equivalents for f->others[i], which may wait while other requests run. */
 fuse_req_t fuse_fake_other(struct fuse_fake *f, unsigned i);
 int fuse_fake_wait_other(struct fuse_fake *f, unsigned i);
 bool fuse_fake_is_answered(struct fuse_fake *f, unsigned i);
-/* A signal comes for whoever waits for it. */
+/* Interrupts f->others[i], as the kernel does when the caller gets a signal. */
 void fuse_fake_interrupt(struct fuse_fake *f, unsigned i);
 
 /*
- * FAKE(f, fs_op_mkdir, parent, name, mode): calls it with a new request, waits,
- * and is the errno that was answered.
+ * FAKE(f, fs_op_mkdir, parent, name, mode) calls the handler with a new
+ * request, waits for the reply and evaluates to its errno.
  */
 #define FAKE(f, op, ...)                                                       \
 	(op(fuse_fake_request(f), __VA_ARGS__), fuse_fake_wait(f))
 
-/* Another node changes something: the mount knows nothing of it. Its verdict.
- */
+/* Applies a command as if another node had sent it. Returns its result code. */
 int fuse_fake_apply_remote(struct fuse_fake *f, const struct command *command);
 
-/* Makes a file with this value as `echo` does, or replaces it; its number. */
+/* Creates or replaces a file in the root, as `echo` does. Returns its inode. */
 uint64_t fuse_fake_file(struct fuse_fake *f, const char *name,
 			const char *value);
 
-/* Opens the file, reads it, closes it: this is in it. */
+/* Opens, reads and closes the file, and asserts that it contains `value`. */
 void fuse_fake_assert_reads(struct fuse_fake *f, uint64_t ino,
 			    const char *value);

@@ -1,6 +1,6 @@
 /*
- * fs/file/deferred: what a process sees of the files and directories that it
- * changed in a way that is folded, without a kernel.
+ * Tests how deferred creates and truncates appear to the process that made them
+ * and to other processes, through the handlers and without a kernel.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -37,7 +37,7 @@ static struct fuse_file_info create(struct fuse_fake *f, uint64_t parent,
 	return f->req.fi;
 }
 
-/* The same by a user, with these flags. */
+/* Creates "x" in the root as user `uid`. */
 static struct fuse_file_info create_as(struct fuse_fake *f, uid_t uid,
 				       int flags, mode_t mode)
 {
@@ -62,8 +62,8 @@ static int write_as(struct fuse_fake *f, uid_t uid, const char *value,
 	return fuse_fake_wait(f);
 }
 
-/* Another node makes root's file "x" with a secret in it; its number. */
-static uint64_t make_elsewhere(struct fuse_fake *f, mode_t mode)
+/* Creates root's file "x" as if from another node. Returns its inode number. */
+static uint64_t create_remotely(struct fuse_fake *f, mode_t mode)
 {
 	const struct command c = {.type = COMMAND_CREATE,
 				  .parent = ROOT,
@@ -100,7 +100,7 @@ static uint64_t make_dir(struct fuse_fake *f)
 	return f->req.entry.ino;
 }
 
-/* The names in the directory, from its beginning. */
+/* Lists the directory from the start into `out`, separated by spaces. */
 static void list(struct fuse_fake *f, struct fuse_file_info *fi, char *out)
 {
 	size_t at = 0;
@@ -118,16 +118,15 @@ static void list(struct fuse_fake *f, struct fuse_file_info *fi, char *out)
 	}
 }
 
-static void assert_holds(struct fuse_fake *f, struct fuse_file_info *fi,
-			 const char *value)
+static void assert_contents(struct fuse_fake *f, struct fuse_file_info *fi,
+			    const char *value)
 {
 	assert_int_equal(FAKE(f, fs_op_read, 0, 100, 0, fi), 0);
 	assert_int_equal(f->req.len, strlen(value));
 	assert_memory_equal(f->req.bytes, value, strlen(value));
 }
 
-/* r = open(k, O_RDWR), w = open(k, O_TRUNC): read(r) says what fstat(r) does.
- */
+/* r = open(k, O_RDWR), w = open(k, O_TRUNC): read(r) agrees with fstat(r). */
 static void a_process_reads_what_it_truncated(void **state)
 {
 	static const int flags[] = {O_RDWR, O_RDONLY};
@@ -146,21 +145,20 @@ static void a_process_reads_what_it_truncated(void **state)
 		r = f->req.fi;
 		assert_int_equal(FAKE(f, fs_op_open, ino, &w), 0);
 		w = f->req.fi;
-		assert_holds(f, &w, ""); /* That alone changes nothing. */
+		assert_contents(f, &w, ""); /* This read commits nothing. */
 		req = fuse_fake_request(f);
 		req->ctx.pid = getppid();
 		fs_op_read(req, ino, 100, 0, &r);
 		assert_int_equal(fuse_fake_wait(f), 0);
 		assert_int_equal(f->req.len, 9);
-		assert_holds(f, &r, "");
+		assert_contents(f, &r, "");
 		release(f, &w);
 		release(f, &r);
 	}
 }
 
-/* open(k, O_RDONLY | O_TRUNC): nothing can be written that it could wait for.
- */
-static void what_is_truncated_to_be_read_is_empty_at_once(void **state)
+/* After open(k, O_RDONLY | O_TRUNC) no write can follow. */
+static void a_read_only_truncate_commits_at_once(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "old value");
@@ -173,8 +171,8 @@ static void what_is_truncated_to_be_read_is_empty_at_once(void **state)
 	release(f, &fi);
 }
 
-/* Made, and not written to: committed when the directory is opened. */
-static void a_process_lists_the_files_that_it_makes(void **state)
+/* Listing a directory commits the files that were created but not written. */
+static void a_process_lists_its_deferred_creates(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct fuse_file_info x;
@@ -201,7 +199,7 @@ static void a_process_lists_the_files_that_it_makes(void **state)
 }
 
 /* exec 3>x; chmod 600 x; ls */
-static void what_a_process_starts_finds_the_files_that_it_makes(void **state)
+static void a_child_finds_its_parents_deferred_create(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_RDONLY | O_DIRECTORY};
@@ -211,7 +209,7 @@ static void what_a_process_starts_finds_the_files_that_it_makes(void **state)
 	fuse_req_t req;
 
 	if (child == 0) {
-		(void)alarm(CHILD_S); /* Whatever becomes of the test. */
+		(void)alarm(CHILD_S); /* Exit even if the test fails. */
 		(void)pause();
 		_exit(0);
 	}
@@ -236,8 +234,8 @@ static void what_a_process_starts_finds_the_files_that_it_makes(void **state)
 	assert_int_equal(waitpid(child, NULL, 0), child);
 }
 
-/* The file has been open for longer than a caller waits for its first write. */
-static void age(struct fuse_fake *f, const struct fuse_file_info *fi)
+/* Backdates a deferred create, so that no caller waits for its first write. */
+static void backdate(struct fuse_fake *f, const struct fuse_file_info *fi)
 {
 	struct handle *handle = handle_of(fi);
 
@@ -258,8 +256,8 @@ static void other_processes_commit_an_unwritten_file(void **state)
 	fuse_fake_stop_tick(f);
 	x = create(f, ROOT, "x");
 	y = create(f, ROOT, "y");
-	age(f, &x);
-	age(f, &y);
+	backdate(f, &x);
+	backdate(f, &y);
 	req = fuse_fake_request(f);
 	req->ctx.pid = getppid();
 	fs_op_lookup(req, ROOT, "x");
@@ -359,9 +357,8 @@ static void a_process_sees_the_times_that_it_changes(void **state)
 	release(f, &x);
 }
 
-/* As `tar` does: the times of a directory are set last, and stay. */
-static void
-attributes_of_a_directory_come_after_what_is_made_in_it(void **state)
+/* tar(1) sets a directory's times last, and they must not change afterwards. */
+static void directory_setattr_follows_deferred_creates(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t dir = make_dir(f);
@@ -384,22 +381,22 @@ attributes_of_a_directory_come_after_what_is_made_in_it(void **state)
 	release(f, &x);
 }
 
-/* ---- Names that others made first ----------------------------------- */
+/* ---- Names that another node created first -------------------------- */
 
-static void a_file_made_elsewhere_is_not_replaced_by_who_may_not(void **state)
+static void writing_a_remote_file_needs_permission(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = create_as(f, 5, O_WRONLY | O_TRUNC, 0666);
 	uint64_t ino;
 
-	ino = make_elsewhere(f, 0600);
+	ino = create_remotely(f, 0600);
 	assert_int_equal(write_as(f, 5, "v", &fi), EACCES);
 	assert_int_equal(write_as(f, 5, "v", &fi), EACCES);
 	release(f, &fi);
 	fuse_fake_assert_reads(f, ino, "secret");
 }
 
-static void a_file_made_elsewhere_is_not_read_by_who_may_not(void **state)
+static void reading_a_remote_file_needs_permission(void **state)
 {
 	static const mode_t modes[] = {0600, 0622};
 	struct fuse_fake *f = *state;
@@ -409,7 +406,7 @@ static void a_file_made_elsewhere_is_not_read_by_who_may_not(void **state)
 		struct fuse_file_info fi = create_as(f, 5, O_RDWR, 0666);
 		bool may_write = modes[i] == 0622;
 
-		(void)make_elsewhere(f, modes[i]);
+		(void)create_remotely(f, modes[i]);
 		assert_int_equal(FAKE(f, fs_op_fsync, 0, 0, &fi),
 				 may_write ? 0 : EACCES);
 		assert_int_equal(FAKE(f, fs_op_read, 0, 100, 0, &fi),
@@ -425,13 +422,13 @@ static void a_file_made_elsewhere_is_not_read_by_who_may_not(void **state)
 }
 
 /* fchmod(2): the kernel believes that the file is the caller's. */
-static void a_file_made_elsewhere_keeps_its_owner(void **state)
+static void chmod_of_a_remote_file_needs_ownership(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = create_as(f, 5, O_WRONLY, 0600);
 	uint64_t alias = f->req.entry.ino;
 	struct stat st = {.st_mode = 0777, .st_size = 3};
-	uint64_t ino = make_elsewhere(f, 0666);
+	uint64_t ino = create_remotely(f, 0666);
 	fuse_req_t req = fuse_fake_request(f);
 
 	req->ctx.uid = 5;
@@ -447,22 +444,21 @@ static void a_file_made_elsewhere_keeps_its_owner(void **state)
 	assert_int_equal(f->req.attr.st_mode, S_IFREG | 0666);
 }
 
-/* exec 7>x; then one is made elsewhere, which is the one that `rm x` removes.
- */
-static void a_name_made_elsewhere_stays_removed(void **state)
+/* exec 7>x; another node then creates x, and `rm x` removes that file. */
+static void a_removed_remote_name_is_not_recreated(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = create(f, ROOT, "x");
 	uint64_t ino;
 
-	(void)make_elsewhere(f, 0600);
+	(void)create_remotely(f, 0600);
 	assert_int_equal(FAKE(f, fs_op_unlink, ROOT, "x"), 0);
 	assert_int_equal(FAKE(f, fs_op_fsync, 0, 0, &fi), 0);
 	assert_false(is_committed(f, ROOT, "x"));
 	release(f, &fi);
 
 	fi = create(f, ROOT, "x");
-	ino = make_elsewhere(f, 0600);
+	ino = create_remotely(f, 0600);
 	assert_int_equal(FAKE(f, fs_op_rename, ROOT, "x", ROOT, "z", 0), 0);
 	assert_int_equal(FAKE(f, fs_op_fsync, 0, 0, &fi), 0);
 	assert_false(is_committed(f, ROOT, "x"));
@@ -472,14 +468,13 @@ static void a_name_made_elsewhere_stays_removed(void **state)
 	fuse_fake_assert_reads(f, ino, "secret!");
 }
 
-/* exec 7>>x, made elsewhere first; : >/dev/fd/7; echo >>x */
-static void
-a_truncation_by_an_alias_comes_before_what_others_write(void **state)
+/* exec 7>>x, which another node creates first; : >/dev/fd/7; echo >>x */
+static void a_truncate_through_an_alias_precedes_appends(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = create(f, ROOT, "x");
 	uint64_t alias = f->req.entry.ino;
-	uint64_t ino = make_elsewhere(f, 0600);
+	uint64_t ino = create_remotely(f, 0600);
 	struct fuse_file_info cut = {.flags = O_WRONLY | O_TRUNC};
 	struct fuse_file_info add = {.flags = O_WRONLY | O_APPEND};
 	fuse_req_t req;
@@ -491,7 +486,7 @@ a_truncation_by_an_alias_comes_before_what_others_write(void **state)
 	assert_int_equal(FAKE(f, fs_op_getattr, ino, NULL), 0);
 	assert_int_equal(f->req.attr.st_size, 0);
 	req = fuse_fake_request(f);
-	req->ctx.pid = getppid(); /* Who opens it himself publishes it. */
+	req->ctx.pid = getppid(); /* An open by this process would commit. */
 	fs_op_open(req, ino, &add);
 	assert_int_equal(fuse_fake_wait(f), 0);
 	add = f->req.fi;
@@ -503,8 +498,8 @@ a_truncation_by_an_alias_comes_before_what_others_write(void **state)
 	fuse_fake_assert_reads(f, ino, "1");
 }
 
-/* (umask 222; sleep 1; echo v) >x: to the kernel there is no such name yet. */
-static void a_file_being_made_is_opened_as_its_mode_allows(void **state)
+/* (umask 222; sleep 1; echo v) >x: the kernel does not know the name yet. */
+static void reopening_a_deferred_create_checks_its_mode(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = create_as(f, 5, O_WRONLY, 0444);
@@ -514,13 +509,13 @@ static void a_file_being_made_is_opened_as_its_mode_allows(void **state)
 	req->ctx.uid = 5;
 	req->ctx.gid = 5;
 	fs_op_create(req, ROOT, "x", 0644, &other);
-	assert_int_equal(fuse_fake_wait(f), ESTALE); /* It looks again. */
+	assert_int_equal(fuse_fake_wait(f), ESTALE); /* The kernel retries. */
 	assert_int_equal(write_as(f, 5, "v", &fi), 0);
 	release(f, &fi);
 }
 
-/* The kernel says 0 of one that has no number here: in another namespace. */
-static void who_is_unknown_finds_what_it_made(void **state)
+/* The kernel reports pid 0 for a caller in another pid namespace. */
+static void an_invisible_callers_create_commits_at_once(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_CREAT | O_WRONLY};
@@ -542,21 +537,21 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(a_process_reads_what_it_truncated),
-		TEST(what_is_truncated_to_be_read_is_empty_at_once),
-		TEST(a_process_lists_the_files_that_it_makes),
-		TEST(what_a_process_starts_finds_the_files_that_it_makes),
+		TEST(a_read_only_truncate_commits_at_once),
+		TEST(a_process_lists_its_deferred_creates),
+		TEST(a_child_finds_its_parents_deferred_create),
 		TEST(other_processes_commit_an_unwritten_file),
 		TEST(a_write_at_the_old_size_after_lseek_is_refused),
 		TEST(a_later_lseek_does_not_hide_the_old_size),
 		TEST(a_process_sees_the_times_that_it_changes),
-		TEST(attributes_of_a_directory_come_after_what_is_made_in_it),
-		TEST(a_file_made_elsewhere_is_not_replaced_by_who_may_not),
-		TEST(a_file_made_elsewhere_is_not_read_by_who_may_not),
-		TEST(a_file_made_elsewhere_keeps_its_owner),
-		TEST(a_name_made_elsewhere_stays_removed),
-		TEST(a_truncation_by_an_alias_comes_before_what_others_write),
-		TEST(a_file_being_made_is_opened_as_its_mode_allows),
-		TEST(who_is_unknown_finds_what_it_made),
+		TEST(directory_setattr_follows_deferred_creates),
+		TEST(writing_a_remote_file_needs_permission),
+		TEST(reading_a_remote_file_needs_permission),
+		TEST(chmod_of_a_remote_file_needs_ownership),
+		TEST(a_removed_remote_name_is_not_recreated),
+		TEST(a_truncate_through_an_alias_precedes_appends),
+		TEST(reopening_a_deferred_create_checks_its_mode),
+		TEST(an_invisible_callers_create_commits_at_once),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

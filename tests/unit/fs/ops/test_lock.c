@@ -1,6 +1,6 @@
 /*
- * fs/lock: locks as the kernel asks for them, without a kernel. Each "process"
- * has a handle of its own, and a number as the kernel gives them.
+ * Tests the flock(2) and fcntl(2) handlers without a kernel. Each simulated
+ * process has its own handle and lock owner ID.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -23,7 +23,6 @@
 
 enum { ROOT = STORE_ROOT_INO, DEADLINE_MS = 60000, PID = 4711 };
 
-/* An open file. */
 struct open_file {
 	uint64_t ino;
 	struct fuse_file_info fi;
@@ -49,7 +48,7 @@ static void close_file(struct fuse_fake *f, struct open_file *file)
 	assert_int_equal(FAKE(f, fs_op_release, file->ino, &file->fi), 0);
 }
 
-static int flock_it(struct fuse_fake *f, struct open_file *file, int op)
+static int do_flock(struct fuse_fake *f, struct open_file *file, int op)
 {
 	return FAKE(f, fs_op_flock, file->ino, &file->fi, op);
 }
@@ -63,7 +62,7 @@ static struct flock range(int type, off_t start, off_t len)
 			      .l_pid = PID};
 }
 
-/* F_SETLK. */
+/* Calls F_SETLK. */
 static int set_range(struct fuse_fake *f, struct open_file *file, int type,
 		     off_t start, off_t len)
 {
@@ -82,7 +81,7 @@ static bool is_waiting(struct fuse_fake *f)
 	return any;
 }
 
-/* Begins to wait as the i-th other request. */
+/* Starts a blocking flock in f->others[i] and waits until it is queued. */
 static void wait_for_lock(struct fuse_fake *f, unsigned i,
 			  struct open_file *file, int op)
 {
@@ -96,7 +95,7 @@ static void wait_for_lock(struct fuse_fake *f, unsigned i,
 	assert_false(fuse_fake_is_answered(f, i));
 }
 
-/* Until those who wait have been looked at. */
+/* Waits until the next periodic probe of the waiters has run. */
 static void await_probe(struct fuse_fake *f)
 {
 	struct waiters *waiters = &f->fs->waiters;
@@ -146,7 +145,7 @@ static void expired(struct proposal *p, int status,
 {
 	struct expiry *e = CONTAINER_OF(p, struct expiry, proposal);
 
-	(void)status; /* It is of the session that it ends. */
+	(void)status; /* The command expires its own session. */
 	(void)result;
 	mutex_lock(&e->lock);
 	e->done = true;
@@ -154,7 +153,7 @@ static void expired(struct proposal *p, int status,
 	mutex_unlock(&e->lock);
 }
 
-/* As if this node had been cut off for too long. Until it has a new one. */
+/* Expires the node's session, as a long partition would. */
 static void lose_session(struct fuse_fake *f)
 {
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
@@ -182,9 +181,9 @@ static void lose_session(struct fuse_fake *f)
 	}
 }
 
-/* ---- Excluding ------------------------------------------------------ */
+/* ---- Mutual exclusion ----------------------------------------------- */
 
-static void one_has_it_and_the_other_waits(void **state)
+static void a_conflicting_flock_waits(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct open_file a;
@@ -193,20 +192,20 @@ static void one_has_it_and_the_other_waits(void **state)
 	(void)fuse_fake_file(f, "k", "v");
 	a = open_as(f, "k", 1, O_RDWR);
 	b = open_as(f, "k", 2, O_RDWR);
-	assert_int_equal(flock_it(f, &a, LOCK_EX), 0);
-	assert_int_equal(flock_it(f, &b, LOCK_SH | LOCK_NB), EAGAIN);
+	assert_int_equal(do_flock(f, &a, LOCK_EX), 0);
+	assert_int_equal(do_flock(f, &b, LOCK_SH | LOCK_NB), EAGAIN);
 	wait_for_lock(f, 0, &b, LOCK_EX);
-	assert_int_equal(flock_it(f, &a, LOCK_UN), 0);
+	assert_int_equal(do_flock(f, &a, LOCK_UN), 0);
 	assert_int_equal(fuse_fake_wait_other(f, 0), 0);
-	assert_int_equal(flock_it(f, &a, LOCK_SH | LOCK_NB), EAGAIN);
-	/* Closing gives it back. */
+	assert_int_equal(do_flock(f, &a, LOCK_SH | LOCK_NB), EAGAIN);
+	/* Closing the file releases the lock. */
 	wait_for_lock(f, 0, &a, LOCK_SH);
 	close_file(f, &b);
 	assert_int_equal(fuse_fake_wait_other(f, 0), 0);
 	close_file(f, &a);
 }
 
-static void an_interrupted_one_waits_no_more(void **state)
+static void an_interrupt_cancels_the_wait(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct open_file a;
@@ -215,17 +214,17 @@ static void an_interrupted_one_waits_no_more(void **state)
 	(void)fuse_fake_file(f, "k", "v");
 	a = open_as(f, "k", 1, O_RDWR);
 	b = open_as(f, "k", 2, O_RDWR);
-	assert_int_equal(flock_it(f, &a, LOCK_SH), 0);
+	assert_int_equal(do_flock(f, &a, LOCK_SH), 0);
 	wait_for_lock(f, 0, &b, LOCK_EX);
 	fuse_fake_interrupt(f, 0);
 	assert_int_equal(fuse_fake_wait_other(f, 0), EINTR);
-	/* Nobody waits in front of it. */
-	assert_int_equal(flock_it(f, &b, LOCK_SH | LOCK_NB), 0);
+	/* The cancelled request is no longer in the queue. */
+	assert_int_equal(do_flock(f, &b, LOCK_SH | LOCK_NB), 0);
 	close_file(f, &a);
 	close_file(f, &b);
 }
 
-/* The signal came before the request was known to wait. */
+/* The signal may arrive before the request is queued. */
 static void an_early_interrupt_is_not_missed(void **state)
 {
 	struct fuse_fake *f = *state;
@@ -236,7 +235,7 @@ static void an_early_interrupt_is_not_missed(void **state)
 	(void)fuse_fake_file(f, "k", "v");
 	a = open_as(f, "k", 1, O_RDWR);
 	b = open_as(f, "k", 2, O_RDWR);
-	assert_int_equal(flock_it(f, &a, LOCK_EX), 0);
+	assert_int_equal(do_flock(f, &a, LOCK_EX), 0);
 	for (i = 0; i < 50; i++) {
 		fs_op_flock(fuse_fake_other(f, 0), b.ino, &b.fi, LOCK_EX);
 		fuse_fake_interrupt(f, 0);
@@ -246,8 +245,8 @@ static void an_early_interrupt_is_not_missed(void **state)
 	close_file(f, &b);
 }
 
-/* A signal and the turn at the same time: one of both is told, and is true. */
-static void interrupt_and_grant_do_not_contradict(void **state)
+/* When a signal races with the grant, the reply matches the lock's state. */
+static void an_interrupt_may_race_with_the_grant(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct open_file a;
@@ -259,17 +258,17 @@ static void interrupt_and_grant_do_not_contradict(void **state)
 	a = open_as(f, "k", 1, O_RDWR);
 	b = open_as(f, "k", 2, O_RDWR);
 	for (i = 0; i < 50; i++) {
-		assert_int_equal(flock_it(f, &a, LOCK_EX), 0);
+		assert_int_equal(do_flock(f, &a, LOCK_EX), 0);
 		wait_for_lock(f, 0, &b, LOCK_EX);
 		fs_op_flock(fuse_fake_request(f), a.ino, &a.fi, LOCK_UN);
 		fuse_fake_interrupt(f, 0);
 		error = fuse_fake_wait_other(f, 0);
 		assert_int_equal(fuse_fake_wait(f), 0);
 		assert_true(error == 0 || error == EINTR);
-		assert_int_equal(flock_it(f, &a, LOCK_EX | LOCK_NB),
+		assert_int_equal(do_flock(f, &a, LOCK_EX | LOCK_NB),
 				 error == 0 ? EAGAIN : 0);
-		assert_int_equal(flock_it(f, &b, LOCK_UN), 0);
-		assert_int_equal(flock_it(f, &a, LOCK_UN), 0);
+		assert_int_equal(do_flock(f, &b, LOCK_UN), 0);
+		assert_int_equal(do_flock(f, &a, LOCK_UN), 0);
 	}
 	close_file(f, &a);
 	close_file(f, &b);
@@ -299,24 +298,24 @@ static void a_process_loses_its_ranges_when_it_closes(void **state)
 	assert_int_equal(f->req.flock.l_start, 5);
 	assert_int_equal(f->req.flock.l_len, 10);
 	assert_int_equal(f->req.flock.l_pid, PID);
-	/* Its own do not stand in its way. */
+	/* A process's own locks do not conflict. */
 	lock = range(F_RDLCK, 0, 0);
 	assert_int_equal(FAKE(f, fs_op_getlk, a.ino, &a.fi, &lock), 0);
 	assert_int_equal(f->req.flock.l_type, F_UNLCK);
 
-	/* Whichever descriptor it closes; b's are b's. */
+	/* Closing any descriptor releases its locks, but not those of b. */
 	assert_int_equal(FAKE(f, fs_op_flush, a2.ino, &a2.fi), 0);
 	assert_int_equal(set_range(f, &b, F_WRLCK, 0, 5), 0);
 	before = applied(f);
 	assert_int_equal(FAKE(f, fs_op_flush, a.ino, &a.fi), 0);
-	assert_int_equal(applied(f), before); /* There was nothing to do. */
+	assert_int_equal(applied(f), before); /* Nothing was proposed. */
 	close_file(f, &a);
 	close_file(f, &a2);
 	close_file(f, &b);
 }
 
-/* Of an open file description: FLUSH has another owner, RELEASE none. */
-static void what_no_flush_unlocks_goes_with_the_handle(void **state)
+/* An open file description lock has a different owner from the FLUSH. */
+static void release_unlocks_open_file_description_locks(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct open_file a;
@@ -334,7 +333,7 @@ static void what_no_flush_unlocks_goes_with_the_handle(void **state)
 	assert_int_equal(FAKE(f, fs_op_release, b.ino, &b.fi), 0);
 }
 
-static void no_locks_no_commands(void **state)
+static void unlocking_without_a_lock_proposes_nothing(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
@@ -342,18 +341,18 @@ static void no_locks_no_commands(void **state)
 	uint64_t before;
 
 	(void)fuse_fake_file(f, "k", "v");
-	do { /* The node itself has something to say now and then. */
+	do { /* Retry if the node proposed an entry of its own. */
 		assert_true(clock_ms() < deadline_ms);
 		before = applied(f);
 		a = open_as(f, "k", 1, O_RDWR);
-		assert_int_equal(flock_it(f, &a, LOCK_UN), 0);
+		assert_int_equal(do_flock(f, &a, LOCK_UN), 0);
 		assert_int_equal(set_range(f, &a, F_UNLCK, 0, 0), 0);
 		close_file(f, &a);
 	} while (applied(f) != before);
 }
 
-/* The kernel gives the number of an owner that is gone to the next one. */
-static void an_owner_of_the_same_number_is_another(void **state)
+/* The kernel reuses the ID of a lock owner that no longer exists. */
+static void a_late_release_spares_a_reused_owner_id(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct open_file a;
@@ -364,18 +363,18 @@ static void an_owner_of_the_same_number_is_another(void **state)
 	a = open_as(f, "k", 7, O_RDWR);
 	b = open_as(f, "k", 7, O_RDWR);
 	c = open_as(f, "k", 8, O_RDWR);
-	assert_int_equal(flock_it(f, &a, LOCK_EX), 0);
-	assert_int_equal(flock_it(f, &b, LOCK_EX), 0);
-	close_file(f, &a); /* That came late. */
-	assert_int_equal(flock_it(f, &c, LOCK_EX | LOCK_NB), EAGAIN);
+	assert_int_equal(do_flock(f, &a, LOCK_EX), 0);
+	assert_int_equal(do_flock(f, &b, LOCK_EX), 0);
+	close_file(f, &a); /* The earlier owner's RELEASE arrives late. */
+	assert_int_equal(do_flock(f, &c, LOCK_EX | LOCK_NB), EAGAIN);
 	close_file(f, &b);
-	assert_int_equal(flock_it(f, &c, LOCK_EX), 0);
+	assert_int_equal(do_flock(f, &c, LOCK_EX), 0);
 	close_file(f, &c);
 }
 
 /* ---- Files ---------------------------------------------------------- */
 
-static void a_new_file_is_made_before_it_is_locked(void **state)
+static void locking_commits_a_deferred_create(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct open_file a = {.fi = {.flags = O_CREAT | O_WRONLY}};
@@ -385,16 +384,16 @@ static void a_new_file_is_made_before_it_is_locked(void **state)
 	a.ino = f->req.entry.ino;
 	a.fi = f->req.fi;
 	a.fi.lock_owner = 1;
-	assert_int_equal(flock_it(f, &a, LOCK_EX), 0);
+	assert_int_equal(do_flock(f, &a, LOCK_EX), 0);
 	b = open_as(f, "new", 2, O_RDONLY);
-	assert_int_equal(flock_it(f, &b, LOCK_SH | LOCK_NB), EAGAIN);
+	assert_int_equal(do_flock(f, &b, LOCK_SH | LOCK_NB), EAGAIN);
 	close_file(f, &a);
-	assert_int_equal(flock_it(f, &b, LOCK_SH), 0);
+	assert_int_equal(do_flock(f, &b, LOCK_SH), 0);
 	close_file(f, &b);
 }
 
-/* A reader goes on in what it had begun to read; not past a lock. */
-static void a_lock_shows_what_was_written_before_it(void **state)
+/* A granted lock discards the read view that the handle was reading from. */
+static void reads_under_a_lock_see_earlier_writes(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct open_file a;
@@ -405,23 +404,23 @@ static void a_lock_shows_what_was_written_before_it(void **state)
 	b = open_as(f, "k", 2, O_RDWR);
 	assert_int_equal(FAKE(f, fs_op_read, a.ino, 4, 0, &a.fi), 0);
 	assert_memory_equal(f->req.bytes, "1234", 4);
-	assert_int_equal(flock_it(f, &b, LOCK_EX), 0);
+	assert_int_equal(do_flock(f, &b, LOCK_EX), 0);
 	assert_int_equal(FAKE(f, fs_op_write, b.ino, "abcdefgh", 8, 0, &b.fi),
 			 0);
-	assert_int_equal(flock_it(f, &b, LOCK_UN), 0);
-	assert_int_equal(flock_it(f, &a, LOCK_SH), 0);
+	assert_int_equal(do_flock(f, &b, LOCK_UN), 0);
+	assert_int_equal(do_flock(f, &a, LOCK_SH), 0);
 	assert_int_equal(FAKE(f, fs_op_read, a.ino, 4, 4, &a.fi), 0);
 	assert_memory_equal(f->req.bytes, "efgh", 4);
 	close_file(f, &a);
 	close_file(f, &b);
 }
 
-static void virtual_files_have_no_locks(void **state)
+static void control_files_cannot_be_locked(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct open_file a = open_as(f, ".status", 1, O_RDONLY);
 
-	assert_int_equal(flock_it(f, &a, LOCK_SH), EOPNOTSUPP);
+	assert_int_equal(do_flock(f, &a, LOCK_SH), EOPNOTSUPP);
 	assert_int_equal(set_range(f, &a, F_RDLCK, 0, 0), EOPNOTSUPP);
 	assert_int_equal(FAKE(f, fs_op_release, a.ino, &a.fi), 0);
 }
@@ -429,10 +428,10 @@ static void virtual_files_have_no_locks(void **state)
 /* ---- The session ---------------------------------------------------- */
 
 /*
- * exec 9>k; flock 9: the shell has truncated it, flock(1) has locked it. What
- * becomes of that is nothing to others who write.
+ * exec 9>k; flock 9: the shell defers a truncate, and flock(1) takes the lock.
+ * Losing that lock must not affect other writers.
  */
-static void a_lost_lock_is_not_told_to_others(void **state)
+static void a_lost_lock_does_not_affect_other_writers(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "old");
@@ -447,7 +446,7 @@ static void a_lost_lock_is_not_told_to_others(void **state)
 	assert_int_equal(fuse_fake_wait(f), 0);
 	a.fi = f->req.fi;
 	a.fi.lock_owner = 1;
-	assert_int_equal(flock_it(f, &a, LOCK_EX), 0);
+	assert_int_equal(do_flock(f, &a, LOCK_EX), 0);
 	b = open_as(f, "k", 2, O_WRONLY | O_APPEND);
 	lose_session(f);
 	assert_int_equal(FAKE(f, fs_op_write, ino, "b", 1, 0, &b.fi), 0);
@@ -456,8 +455,8 @@ static void a_lost_lock_is_not_told_to_others(void **state)
 	fuse_fake_assert_reads(f, ino, "oldb");
 }
 
-/* Until it is locked again nothing goes through that descriptor. */
-static void a_lost_lock_is_told_and_nothing_is_written(void **state)
+/* I/O through the descriptor fails until the lost lock is unlocked. */
+static void a_lost_lock_fails_io_with_estale(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "kept");
@@ -467,7 +466,7 @@ static void a_lost_lock_is_told_and_nothing_is_written(void **state)
 
 	a = open_as(f, "k", 1, O_RDWR);
 	b = open_as(f, "k", 2, O_RDWR);
-	assert_int_equal(flock_it(f, &a, LOCK_EX), 0);
+	assert_int_equal(do_flock(f, &a, LOCK_EX), 0);
 	assert_int_equal(FAKE(f, fs_op_write, ino, "k", 1, 0, &a.fi), 0);
 	lose_session(f);
 	assert_int_equal(FAKE(f, fs_op_write, ino, "lost", 4, 0, &a.fi),
@@ -482,25 +481,25 @@ static void a_lost_lock_is_told_and_nothing_is_written(void **state)
 	assert_int_equal(
 		FAKE(f, fs_op_setattr, ino, &attr, FUSE_SET_ATTR_SIZE, &a.fi),
 		ESTALE);
-	assert_int_equal(flock_it(f, &a, LOCK_SH), ESTALE);
+	assert_int_equal(do_flock(f, &a, LOCK_SH), ESTALE);
 	fuse_fake_assert_reads(f, ino, "kept");
 
-	/* Others go on, and have it. */
-	assert_int_equal(flock_it(f, &b, LOCK_EX | LOCK_NB), 0);
+	/* Other owners are unaffected and can take the lock. */
+	assert_int_equal(do_flock(f, &b, LOCK_EX | LOCK_NB), 0);
 	assert_int_equal(FAKE(f, fs_op_write, ino, "b", 1, 0, &b.fi), 0);
 	close_file(f, &b);
 
-	/* Given up, which says so once more, it begins anew. */
-	assert_int_equal(flock_it(f, &a, LOCK_UN), ESTALE);
-	assert_int_equal(flock_it(f, &a, LOCK_UN), 0);
-	assert_int_equal(flock_it(f, &a, LOCK_EX), 0);
+	/* The unlock reports the loss once more, and clears it. */
+	assert_int_equal(do_flock(f, &a, LOCK_UN), ESTALE);
+	assert_int_equal(do_flock(f, &a, LOCK_UN), 0);
+	assert_int_equal(do_flock(f, &a, LOCK_EX), 0);
 	assert_int_equal(FAKE(f, fs_op_write, ino, "a", 1, 0, &a.fi), 0);
 	close_file(f, &a);
 	fuse_fake_assert_reads(f, ino, "aept");
 }
 
-/* exec 9>k; flock 9: what is to be truncated waits for its first WRITE. */
-static void a_fold_is_lost_with_the_lock(void **state)
+/* exec 9>k; flock 9: the truncate is still deferred when the lock is lost. */
+static void a_deferred_truncate_is_lost_with_the_lock(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "kept");
@@ -515,14 +514,14 @@ static void a_fold_is_lost_with_the_lock(void **state)
 	assert_int_equal(fuse_fake_wait(f), 0);
 	lose_session(f);
 	assert_int_equal(FAKE(f, fs_op_read, ino, 10, 0, &a.fi), ESTALE);
-	assert_int_equal(flock_it(f, &a, LOCK_UN), ESTALE);
+	assert_int_equal(do_flock(f, &a, LOCK_UN), ESTALE);
 	assert_int_equal(FAKE(f, fs_op_read, ino, 10, 0, &a.fi), 0);
 	assert_int_equal(f->req.len, 4);
 	close_file(f, &a);
 	fuse_fake_assert_reads(f, ino, "kept");
 }
 
-/* All descriptors of the process, not only the one it locked through. */
+/* The fence covers all descriptors of the process, not only the locking one. */
 static void a_process_with_ranges_is_fenced_as_a_whole(void **state)
 {
 	struct fuse_fake *f = *state;
@@ -537,7 +536,7 @@ static void a_process_with_ranges_is_fenced_as_a_whole(void **state)
 			 ESTALE);
 	assert_int_equal(set_range(f, &a2, F_RDLCK, 20, 10), ESTALE);
 	assert_int_equal(FAKE(f, fs_op_write, ino, "K", 1, 0, &b.fi), 0);
-	/* A part of it does not make up for the rest. */
+	/* Unlocking a part of the range does not clear the fence. */
 	assert_int_equal(set_range(f, &a, F_UNLCK, 0, 5), ESTALE);
 	assert_int_equal(FAKE(f, fs_op_write, ino, "lost", 4, 0, &a.fi),
 			 ESTALE);
@@ -551,7 +550,7 @@ static void a_process_with_ranges_is_fenced_as_a_whole(void **state)
 
 /*
  * msync(2) after fcntl(2): the kernel writes a page through any descriptor of
- * the file, and does not say whose it is.
+ * the file, and names no lock owner.
  */
 static void pages_are_fenced_by_all_locks_of_the_file(void **state)
 {
@@ -576,7 +575,7 @@ static void pages_are_fenced_by_all_locks_of_the_file(void **state)
 	fuse_fake_assert_reads(f, ino, "kept");
 }
 
-static void who_waits_is_told_that_its_place_is_lost(void **state)
+static void session_expiry_fails_a_waiter_with_estale(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct open_file a;
@@ -585,17 +584,17 @@ static void who_waits_is_told_that_its_place_is_lost(void **state)
 	(void)fuse_fake_file(f, "k", "v");
 	a = open_as(f, "k", 1, O_RDWR);
 	b = open_as(f, "k", 2, O_RDWR);
-	assert_int_equal(flock_it(f, &a, LOCK_EX), 0);
+	assert_int_equal(do_flock(f, &a, LOCK_EX), 0);
 	wait_for_lock(f, 0, &b, LOCK_EX);
 	lose_session(f);
 	assert_int_equal(fuse_fake_wait_other(f, 0), ESTALE);
-	assert_int_equal(flock_it(f, &b, LOCK_EX), 0);
+	assert_int_equal(do_flock(f, &b, LOCK_EX), 0);
 	close_file(f, &a);
 	close_file(f, &b);
 }
 
-/* The entry that granted it was never seen: a checkpoint came instead. */
-static void a_grant_that_was_missed_is_found(void **state)
+/* Simulates a grant that arrives in a snapshot instead of in a log entry. */
+static void a_grant_inside_a_snapshot_is_found(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct open_file a;
@@ -604,23 +603,23 @@ static void a_grant_that_was_missed_is_found(void **state)
 	(void)fuse_fake_file(f, "k", "v");
 	a = open_as(f, "k", 1, O_RDWR);
 	b = open_as(f, "k", 2, O_RDWR);
-	assert_int_equal(flock_it(f, &a, LOCK_EX), 0);
+	assert_int_equal(do_flock(f, &a, LOCK_EX), 0);
 	wait_for_lock(f, 0, &b, LOCK_EX);
 	atomic_store(&f->ignores_grants, true);
-	/* It waits still, for all that is known of checkpoints. */
+	/* A snapshot without the grant leaves the request waiting. */
 	(void)atomic_fetch_add(&f->fs->store->installs, 1);
-	await_probe(f); /* One may have begun before. */
+	await_probe(f); /* This probe may have started earlier. */
 	await_probe(f);
 	assert_false(fuse_fake_is_answered(f, 0));
-	assert_int_equal(flock_it(f, &a, LOCK_UN), 0);
+	assert_int_equal(do_flock(f, &a, LOCK_UN), 0);
 	(void)atomic_fetch_add(&f->fs->store->installs, 1);
 	assert_int_equal(fuse_fake_wait_other(f, 0), 0);
-	assert_int_equal(flock_it(f, &a, LOCK_SH | LOCK_NB), EAGAIN);
+	assert_int_equal(do_flock(f, &a, LOCK_SH | LOCK_NB), EAGAIN);
 	close_file(f, &a);
 	close_file(f, &b);
 }
 
-static void the_end_of_the_mount_ends_the_waiting(void **state)
+static void shutdown_ends_all_waits(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct open_file a;
@@ -629,7 +628,7 @@ static void the_end_of_the_mount_ends_the_waiting(void **state)
 	(void)fuse_fake_file(f, "k", "v");
 	a = open_as(f, "k", 1, O_RDWR);
 	b = open_as(f, "k", 2, O_RDWR);
-	assert_int_equal(flock_it(f, &a, LOCK_EX), 0);
+	assert_int_equal(do_flock(f, &a, LOCK_EX), 0);
 	wait_for_lock(f, 0, &b, LOCK_EX);
 	waiters_shutdown(&f->fs->waiters);
 	assert_int_equal(fuse_fake_wait_other(f, 0), ETIMEDOUT);
@@ -639,8 +638,8 @@ static void the_end_of_the_mount_ends_the_waiting(void **state)
 	close_file(f, &b);
 }
 
-/* Other nodes would wait for it until the session has ended. */
-static void what_was_granted_at_the_end_is_given_back(void **state)
+/* Otherwise other nodes would wait for the lock until the session expires. */
+static void a_lock_granted_during_shutdown_is_released(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct open_file a;
@@ -649,14 +648,14 @@ static void what_was_granted_at_the_end_is_given_back(void **state)
 	(void)fuse_fake_file(f, "k", "v");
 	a = open_as(f, "k", 1, O_RDWR);
 	b = open_as(f, "k", 2, O_RDWR);
-	assert_int_equal(flock_it(f, &a, LOCK_EX), 0);
+	assert_int_equal(do_flock(f, &a, LOCK_EX), 0);
 	wait_for_lock(f, 0, &b, LOCK_EX);
 	atomic_store(&f->ignores_grants, true);
-	assert_int_equal(flock_it(f, &a, LOCK_UN), 0);
+	assert_int_equal(do_flock(f, &a, LOCK_UN), 0);
 	waiters_shutdown(&f->fs->waiters);
 	(void)fuse_fake_wait_other(f, 0);
 	close_file(f, &b);
-	assert_int_equal(flock_it(f, &a, LOCK_EX | LOCK_NB), 0);
+	assert_int_equal(do_flock(f, &a, LOCK_EX | LOCK_NB), 0);
 	close_file(f, &a);
 }
 
@@ -686,26 +685,26 @@ static void a_wal_index_is_known_until_it_is_forgotten(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(one_has_it_and_the_other_waits),
-		TEST(an_interrupted_one_waits_no_more),
+		TEST(a_conflicting_flock_waits),
+		TEST(an_interrupt_cancels_the_wait),
 		TEST(an_early_interrupt_is_not_missed),
-		TEST(interrupt_and_grant_do_not_contradict),
+		TEST(an_interrupt_may_race_with_the_grant),
 		TEST(a_process_loses_its_ranges_when_it_closes),
-		TEST(what_no_flush_unlocks_goes_with_the_handle),
-		TEST(no_locks_no_commands),
-		TEST(an_owner_of_the_same_number_is_another),
-		TEST(a_new_file_is_made_before_it_is_locked),
-		TEST(a_lock_shows_what_was_written_before_it),
-		TEST(virtual_files_have_no_locks),
-		TEST(a_lost_lock_is_not_told_to_others),
-		TEST(a_lost_lock_is_told_and_nothing_is_written),
-		TEST(a_fold_is_lost_with_the_lock),
+		TEST(release_unlocks_open_file_description_locks),
+		TEST(unlocking_without_a_lock_proposes_nothing),
+		TEST(a_late_release_spares_a_reused_owner_id),
+		TEST(locking_commits_a_deferred_create),
+		TEST(reads_under_a_lock_see_earlier_writes),
+		TEST(control_files_cannot_be_locked),
+		TEST(a_lost_lock_does_not_affect_other_writers),
+		TEST(a_lost_lock_fails_io_with_estale),
+		TEST(a_deferred_truncate_is_lost_with_the_lock),
 		TEST(a_process_with_ranges_is_fenced_as_a_whole),
 		TEST(pages_are_fenced_by_all_locks_of_the_file),
-		TEST(who_waits_is_told_that_its_place_is_lost),
-		TEST(a_grant_that_was_missed_is_found),
-		TEST(the_end_of_the_mount_ends_the_waiting),
-		TEST(what_was_granted_at_the_end_is_given_back),
+		TEST(session_expiry_fails_a_waiter_with_estale),
+		TEST(a_grant_inside_a_snapshot_is_found),
+		TEST(shutdown_ends_all_waits),
+		TEST(a_lock_granted_during_shutdown_is_released),
 		TEST(a_wal_index_is_known_until_it_is_forgotten),
 	};
 

@@ -1,4 +1,6 @@
-/* fs/membership and fs/request: what the members are changed by. */
+/*
+ * Tests membership changes and leadership transfer through the control files.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <setjmp.h>
@@ -18,32 +20,32 @@
 
 enum { ROOT = STORE_ROOT_INO };
 
-static uint64_t join_of(struct fuse_fake *f)
+static uint64_t lookup_join(struct fuse_fake *f)
 {
 	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, ".join"), 0);
 	return f->req.entry.ino;
 }
 
-static void joining_says_what_is_wrong(void **state)
+static void invalid_membership_changes_fail(void **state)
 {
 	struct fuse_fake *f = *state;
-	uint64_t join = join_of(f);
-	char nobody[LOOPBACK_MAX];
-	int fd = loopback_hold(nobody); /* It does not listen. */
+	uint64_t join = lookup_join(f);
+	char dead_address[LOOPBACK_MAX];
+	int fd = loopback_hold(dead_address); /* Reserved, but not listening. */
 
 	assert_int_equal(FAKE(f, fs_op_mkdir, join, "127.0.0.1:8740", 0755),
 			 EEXIST);
 	assert_int_equal(FAKE(f, fs_op_mkdir, join, "nonsense", 0755), EINVAL);
 	assert_int_equal(FAKE(f, fs_op_mkdir, join, "a b:1", 0755), EINVAL);
-	assert_int_equal(FAKE(f, fs_op_mkdir, join, nobody, 0755),
+	assert_int_equal(FAKE(f, fs_op_mkdir, join, dead_address, 0755),
 			 ECONNREFUSED);
-	assert_int_equal(FAKE(f, fs_op_rmdir, join, nobody), ENOENT);
+	assert_int_equal(FAKE(f, fs_op_rmdir, join, dead_address), ENOENT);
 	assert_int_equal(FAKE(f, fs_op_rmdir, join, "127.0.0.1:8740"), EBUSY);
 	(void)close(fd);
 }
 
-/* Of who was to lead, not of the file that this was written to. */
-static void assert_blames(struct fuse_fake *f, const char *member)
+/* Asserts that .error names the transferee rather than the .leader file. */
+static void assert_error_names(struct fuse_fake *f, const char *member)
 {
 	char *text = last_error_text(&f->fs->last_errors, 0);
 	char wanted[128];
@@ -56,7 +58,7 @@ static void assert_blames(struct fuse_fake *f, const char *member)
 	free(text);
 }
 
-static void a_lone_leader_stays(void **state)
+static void a_single_node_transfers_only_to_itself(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_WRONLY | O_TRUNC};
@@ -73,15 +75,15 @@ static void a_lone_leader_stays(void **state)
 	assert_int_equal(FAKE(f, fs_op_write, ino, "n1\n", 3, 0, &fi), 0);
 	assert_int_equal(f->req.written, 3);
 	assert_int_equal(FAKE(f, fs_op_write, ino, "n9\n", 3, 0, &fi), EINVAL);
-	assert_blames(f, "n9");
+	assert_error_names(f, "n9");
 	assert_int_equal(FAKE(f, fs_op_write, ino, "\n", 1, 0, &fi), EINVAL);
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
 }
 
-static void nothing_else_is_made_there(void **state)
+static void the_join_directory_rejects_other_changes(void **state)
 {
 	struct fuse_fake *f = *state;
-	uint64_t join = join_of(f);
+	uint64_t join = lookup_join(f);
 
 	assert_int_equal(FAKE(f, fs_op_mknod, join, "f", S_IFREG | 0644, 0),
 			 EPERM);
@@ -96,9 +98,9 @@ static void nothing_else_is_made_there(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(joining_says_what_is_wrong),
-		TEST(a_lone_leader_stays),
-		TEST(nothing_else_is_made_there),
+		TEST(invalid_membership_changes_fail),
+		TEST(a_single_node_transfers_only_to_itself),
+		TEST(the_join_directory_rejects_other_changes),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

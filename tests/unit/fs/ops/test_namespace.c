@@ -1,4 +1,6 @@
-/* fs/ops/namespace: changes of the tree and of attributes, without a kernel. */
+/*
+ * Tests the handlers that change names and attributes, without a kernel.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <setjmp.h>
@@ -17,7 +19,7 @@
 
 enum { ROOT = STORE_ROOT_INO };
 
-static void directories_are_made_and_removed(void **state)
+static void directories_are_created_and_removed(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t dir;
@@ -34,7 +36,7 @@ static void directories_are_made_and_removed(void **state)
 	assert_int_equal(FAKE(f, fs_op_rmdir, ROOT, "d"), ENOENT);
 }
 
-static void renames_are_those_of_the_store(void **state)
+static void rename_honours_its_flags(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t a = fuse_fake_file(f, "a", "1");
@@ -57,8 +59,8 @@ static void renames_are_those_of_the_store(void **state)
 }
 
 /*
- * The kernel has asked for "d", and another node moves it to "e" before the
- * call that removes "d" comes. No LOOKUP comes with what this does.
+ * Simulates a race: the kernel looks up "d", and another node then renames it
+ * to "e" and creates a new "d". Returns the inode that the kernel saw.
  */
 static uint64_t move_away(struct fuse_fake *f)
 {
@@ -82,7 +84,7 @@ static uint64_t generation(struct fuse_fake *f, const char *name, uint64_t ino)
 	return f->req.entry.generation;
 }
 
-static void what_the_kernel_takes_for_removed_is_found_again(void **state)
+static void a_raced_rmdir_bumps_the_generation(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t dir = move_away(f);
@@ -92,7 +94,7 @@ static void what_the_kernel_takes_for_removed_is_found_again(void **state)
 	first = generation(f, "e", dir);
 	assert_true(first != GENERATION_FIRST);
 	assert_int_equal(generation(f, "e", dir), first);
-	/* What it rightly takes for removed is forgotten. */
+	/* Removing the directory itself forgets its generation. */
 	assert_int_equal(FAKE(f, fs_op_rmdir, dir, "in"), 0);
 	assert_int_equal(generation(f, "e", dir), first);
 	assert_int_equal(FAKE(f, fs_op_rmdir, ROOT, "e"), 0);
@@ -100,7 +102,7 @@ static void what_the_kernel_takes_for_removed_is_found_again(void **state)
 			 GENERATION_FIRST);
 }
 
-static void so_is_what_it_takes_for_replaced(void **state)
+static void a_raced_rename_bumps_the_generation(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t dir = move_away(f);
@@ -110,17 +112,17 @@ static void so_is_what_it_takes_for_replaced(void **state)
 	assert_true(generation(f, "e", dir) != GENERATION_FIRST);
 }
 
-static void what_it_is_right_about_stays_as_it_is(void **state)
+static void the_generation_is_unchanged_without_a_race(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t dir = move_away(f);
 	uint64_t other;
 
-	/* It is not told that "d" was removed. */
+	/* A failed removal changes no generation. */
 	assert_int_equal(FAKE(f, fs_op_rmdir, ROOT, "e"), ENOTEMPTY);
 	assert_int_equal(FAKE(f, fs_op_rename, ROOT, "d", ROOT, "e", 0),
 			 ENOTEMPTY);
-	/* It has asked since. */
+	/* The kernel looks the name up again. */
 	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "d"), 0);
 	other = f->req.entry.ino;
 	/* An exchange removes nothing. */
@@ -131,7 +133,7 @@ static void what_it_is_right_about_stays_as_it_is(void **state)
 	assert_int_equal(generation(f, "e", other), GENERATION_FIRST);
 	assert_int_equal(FAKE(f, fs_op_rmdir, ROOT, "e"), 0);
 	assert_int_equal(generation(f, "d", dir), GENERATION_FIRST);
-	/* It takes what stands there for a file, or for nothing. */
+	/* The kernel last saw no directory under the name. */
 	assert_int_equal(FAKE(f, fs_op_rename, ROOT, "d", ROOT, "e", 0), 0);
 	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "d"), ENOENT);
 	assert_int_equal(FAKE(f, fs_op_mkdir, ROOT, "d", 0755), 0);
@@ -139,8 +141,8 @@ static void what_it_is_right_about_stays_as_it_is(void **state)
 	assert_int_equal(generation(f, "e", dir), GENERATION_FIRST);
 }
 
-/* Another thread has asked since, and the kernel keeps what it was told. */
-static void what_is_kept_of_a_name_is_what_is_meant(void **state)
+/* Another thread has looked the name up since, and the kernel cached that. */
+static void a_cached_name_overrides_the_last_lookup(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t dir = move_away(f);
@@ -183,7 +185,7 @@ static void attributes_are_set(void **state)
 		EFBIG);
 }
 
-static void times_that_cannot_be_kept_are_as_near_as_can_be(void **state)
+static void out_of_range_times_are_clamped(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "a", "1");
@@ -208,7 +210,7 @@ static void times_that_cannot_be_kept_are_as_near_as_can_be(void **state)
 	assert_int_equal(f->req.attr.st_mtim.tv_nsec, 7);
 }
 
-static void symbolic_links_lead_somewhere(void **state)
+static void symlinks_are_created_and_read(void **state)
 {
 	struct fuse_fake *f = *state;
 	char target[COMMAND_TARGET_MAX + 2];
@@ -236,7 +238,7 @@ static void symbolic_links_lead_somewhere(void **state)
 	assert_int_equal(f->req.len, COMMAND_TARGET_MAX);
 }
 
-static void a_file_gets_another_name(void **state)
+static void hard_links_share_an_inode(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "a", "1");
@@ -255,8 +257,8 @@ static void a_file_gets_another_name(void **state)
 	assert_int_equal(FAKE(f, fs_op_link, ino, ROOT, "c"), ESTALE);
 }
 
-/* By its number, which the kernel had from a name that another may have now. */
-static void what_is_gone_is_stale(void **state)
+/* The kernel got the inode number from a name that may have been reused. */
+static void a_deleted_inode_returns_estale(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct handle *handle = handle_open(&f->fs->files, 99, getpid());
@@ -273,7 +275,7 @@ static void what_is_gone_is_stale(void **state)
 	release_handle(f->fs, handle);
 }
 
-static void so_is_all_in_a_directory_that_is_gone(void **state)
+static void a_removed_parent_returns_estale(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_CREAT | O_WRONLY};
@@ -299,8 +301,8 @@ static void so_is_all_in_a_directory_that_is_gone(void **state)
 	assert_int_equal(FAKE(f, fs_op_create, dir, "x", 0644, &fi), ESTALE);
 }
 
-/* Its number is no one else's yet, and there may be nothing behind it. */
-static void a_file_that_is_not_committed_is_before_it_gets_a_name(void **state)
+/* Other nodes do not know the inode until its create is committed. */
+static void link_commits_a_deferred_create(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_CREAT | O_WRONLY | O_TRUNC};
@@ -317,7 +319,7 @@ static void a_file_that_is_not_committed_is_before_it_gets_a_name(void **state)
 	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "b"), 0);
 	assert_int_equal(f->req.entry.ino, ino);
 	fuse_fake_assert_reads(f, ino, "x");
-	/* And over one: the name is taken. */
+	/* A deferred create also reserves its name against a link. */
 	fi.flags = O_CREAT | O_WRONLY | O_TRUNC;
 	assert_int_equal(FAKE(f, fs_op_create, ROOT, "c", 0644, &fi), 0);
 	fi = f->req.fi;
@@ -325,7 +327,7 @@ static void a_file_that_is_not_committed_is_before_it_gets_a_name(void **state)
 	assert_int_equal(FAKE(f, fs_op_release, f->req.entry.ino, &fi), 0);
 }
 
-static void nodes_are_files_fifos_and_sockets(void **state)
+static void mknod_creates_files_fifos_and_sockets(void **state)
 {
 	static const mode_t types[] = {S_IFREG, S_IFIFO, S_IFSOCK};
 	struct fuse_fake *f = *state;
@@ -346,8 +348,8 @@ static void nodes_are_files_fifos_and_sockets(void **state)
 			 EOPNOTSUPP);
 }
 
-/* The caller is told to look again, and finds what is there now. */
-static void creation_over_a_link_that_was_just_made_is_stale(void **state)
+/* ESTALE makes the kernel look the name up again and find the symlink. */
+static void create_over_a_new_symlink_returns_estale(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_CREAT | O_RDONLY};
@@ -372,24 +374,24 @@ static void creation_over_a_link_that_was_just_made_is_stale(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(directories_are_made_and_removed),
-		TEST(renames_are_those_of_the_store),
-		TEST(what_the_kernel_takes_for_removed_is_found_again),
-		TEST(so_is_what_it_takes_for_replaced),
-		TEST(what_it_is_right_about_stays_as_it_is),
+		TEST(directories_are_created_and_removed),
+		TEST(rename_honours_its_flags),
+		TEST(a_raced_rmdir_bumps_the_generation),
+		TEST(a_raced_rename_bumps_the_generation),
+		TEST(the_generation_is_unchanged_without_a_race),
 		cmocka_unit_test_setup_teardown(
-			what_is_kept_of_a_name_is_what_is_meant,
+			a_cached_name_overrides_the_last_lookup,
 			fuse_fake_set_up_caching, fuse_fake_tear_down),
 		TEST(reserved_names_are_refused),
 		TEST(attributes_are_set),
-		TEST(times_that_cannot_be_kept_are_as_near_as_can_be),
-		TEST(symbolic_links_lead_somewhere),
-		TEST(a_file_gets_another_name),
-		TEST(what_is_gone_is_stale),
-		TEST(so_is_all_in_a_directory_that_is_gone),
-		TEST(a_file_that_is_not_committed_is_before_it_gets_a_name),
-		TEST(nodes_are_files_fifos_and_sockets),
-		TEST(creation_over_a_link_that_was_just_made_is_stale),
+		TEST(out_of_range_times_are_clamped),
+		TEST(symlinks_are_created_and_read),
+		TEST(hard_links_share_an_inode),
+		TEST(a_deleted_inode_returns_estale),
+		TEST(a_removed_parent_returns_estale),
+		TEST(link_commits_a_deferred_create),
+		TEST(mknod_creates_files_fifos_and_sockets),
+		TEST(create_over_a_new_symlink_returns_estale),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

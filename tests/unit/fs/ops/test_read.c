@@ -1,4 +1,6 @@
-/* fs/read: looking, without a kernel. */
+/*
+ * Tests LOOKUP, GETATTR, OPEN, READ and STATFS without a kernel.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -20,13 +22,12 @@
 
 enum { ROOT = STORE_ROOT_INO, DEADLINE_MS = 60000 };
 
-/* How many have come to the read gate. */
-static _Atomic unsigned barriers_n;
-static bool is_follower;   /* Which is never fresh without asking. */
-static bool holds_barrier; /* The next one stays closed, in held_barrier. */
+static _Atomic unsigned barriers_n; /* Read barriers started so far. */
+static bool is_follower;            /* No read barrier passes synchronously. */
+static bool holds_barrier; /* The next one is parked in held_barrier. */
 static struct read_barrier *held_barrier;
 
-/* The linker puts the first in the place of the second (--wrap). */
+/* The linker redirects the calls to these wrappers (--wrap). */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 bool __wrap_node_read_barrier(struct node *node, struct read_barrier *barrier);
 bool __real_node_read_barrier(struct node *node, struct read_barrier *barrier);
@@ -47,7 +48,7 @@ bool __wrap_node_read_barrier(struct node *node, struct read_barrier *barrier)
 	return __real_node_read_barrier(node, barrier);
 }
 
-/* Whoever asks is in the same call all the time. */
+/* Reports every caller as being in the same openat(2). */
 bool __wrap_caller_get_syscall(pid_t tid, struct caller_syscall *out)
 {
 	(void)tid;
@@ -86,8 +87,8 @@ static bool uses_barrier(struct fuse_fake *f, uint64_t ino, int flags)
 	return barriers;
 }
 
-/* The kernel has just looked the name up, which was fresh. */
-static void opening_does_not_prove_freshness_again(void **state)
+/* The preceding LOOKUP has already passed the read barrier. */
+static void open_needs_no_read_barrier(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "value");
@@ -97,7 +98,7 @@ static void opening_does_not_prove_freshness_again(void **state)
 	assert_false(uses_barrier(f, ino, O_WRONLY | O_TRUNC));
 }
 
-static void but_it_does_if_the_kernel_keeps_names(void **state)
+static void open_needs_a_read_barrier_with_caching(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "value");
@@ -105,8 +106,8 @@ static void but_it_does_if_the_kernel_keeps_names(void **state)
 	assert_true(uses_barrier(f, ino, O_RDONLY));
 }
 
-/* How many proofs open("k") takes, and an fstat(2) after it. */
-static unsigned proofs_of_a_walk(struct fuse_fake *f)
+/* Counts the read barriers of open("k") followed by an fstat(2). */
+static unsigned count_open_barriers(struct fuse_fake *f)
 {
 	uint64_t ino = fuse_fake_file(f, "k", "value");
 	unsigned before = atomic_load(&barriers_n);
@@ -120,19 +121,19 @@ static unsigned proofs_of_a_walk(struct fuse_fake *f)
 	return atomic_load(&barriers_n) - before;
 }
 
-static void a_call_takes_one_proof(void **state)
+static void a_system_call_needs_one_read_barrier(void **state)
 {
-	assert_int_equal(proofs_of_a_walk(*state), 2);
+	assert_int_equal(count_open_barriers(*state), 2);
 }
 
-/* It does not ask for all that a call needs. */
-static void but_more_if_the_kernel_keeps_names(void **state)
+/* With a cache, the kernel omits some of a system call's requests. */
+static void barriers_are_not_reused_with_caching(void **state)
 {
-	assert_int_equal(proofs_of_a_walk(*state), 4);
+	assert_int_equal(count_open_barriers(*state), 4);
 }
 
-/* A mapping is of the newest value, whatever its handle has read. */
-static void pages_are_of_the_newest_value(void **state)
+/* A page read returns the newest value, whatever the handle's read view is. */
+static void page_reads_return_the_newest_value(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "value");
@@ -156,7 +157,7 @@ static void pages_are_of_the_newest_value(void **state)
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
 }
 
-static void what_is_not_there_says_so(void **state)
+static void missing_names_and_inodes_fail(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_RDONLY};
@@ -170,7 +171,7 @@ static void what_is_not_there_says_so(void **state)
 	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, name), ENAMETOOLONG);
 }
 
-static void attributes_are_those_of_the_state(void **state)
+static void getattr_returns_the_stored_attributes(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "value");
@@ -183,7 +184,7 @@ static void attributes_are_those_of_the_state(void **state)
 	assert_true(S_ISDIR(f->req.attr.st_mode));
 }
 
-static void virtual_files_are_read_from_the_handle(void **state)
+static void control_files_are_read_from_the_handle(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_WRONLY};
@@ -202,7 +203,7 @@ static void virtual_files_are_read_from_the_handle(void **state)
 	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, ".metrics"), ENOENT);
 }
 
-static void statfs_counts(void **state)
+static void statfs_counts_inodes(void **state)
 {
 	struct fuse_fake *f = *state;
 	fsfilcnt_t before;
@@ -215,7 +216,7 @@ static void statfs_counts(void **state)
 			 before + 1);
 }
 
-/* What df(1) shows: the quota, and what is left of it. */
+/* df(1) shows the quota and its unused part. */
 static void statfs_shows_the_limits(void **state)
 {
 	enum { QUOTA = 1 << 20, INODES = 100, BLOCK = 4096 };
@@ -235,13 +236,13 @@ static void statfs_shows_the_limits(void **state)
 	assert_int_equal(st->f_ffree, INODES - 2); /* The root and k. */
 	assert_int_equal(st->f_favail, INODES - 2);
 	assert_int_equal(st->f_namemax, 255);
-	/* The disk has less than that. */
+	/* The disk has less free space than the quota. */
 	f->options.disk_reserve_bytes = UINT64_MAX;
 	assert_int_equal(FAKE(f, fs_op_statfs, ROOT), 0);
 	assert_int_equal(st->f_bfree, QUOTA / BLOCK - 1);
 	assert_int_equal(st->f_bavail, 0);
 	f->options.disk_reserve_bytes = 0;
-	/* More is used than there may be. */
+	/* Usage exceeds the limits. */
 	f->options.quota_bytes = 1;
 	f->options.inodes_max = 1;
 	assert_int_equal(FAKE(f, fs_op_statfs, ROOT), 0);
@@ -249,7 +250,7 @@ static void statfs_shows_the_limits(void **state)
 	assert_int_equal(st->f_ffree, 0);
 }
 
-/* ---- What may be kept ------------------------------------------------ */
+/* ---- Kernel caching ------------------------------------------------- */
 
 static double cached_name(struct fuse_fake *f, uint64_t parent,
 			  const char *name)
@@ -265,7 +266,7 @@ static double cached_attributes(struct fuse_fake *f, uint64_t ino)
 	return f->req.attr_timeout;
 }
 
-/* The tick has seen that there is a leader. */
+/* Waits until the tick has noticed the leader, which enables caching. */
 static void wait_contact(struct fuse_fake *f)
 {
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
@@ -276,7 +277,7 @@ static void wait_contact(struct fuse_fake *f)
 	}
 }
 
-static void nothing_is_kept_unless_asked_for(void **state)
+static void nothing_is_cached_by_default(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "value");
@@ -285,7 +286,7 @@ static void nothing_is_kept_unless_asked_for(void **state)
 	assert_true(cached_attributes(f, ino) <= 0);
 }
 
-static void what_the_store_says_is_kept(void **state)
+static void stored_names_and_attributes_are_cached(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "value");
@@ -298,43 +299,43 @@ static void what_the_store_says_is_kept(void **state)
 	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "none"), ENOENT);
 }
 
-/* It was not published meanwhile, as happens on a machine that is busy. */
+/* Returns false if the change was committed meanwhile, as on a busy machine. */
 static bool is_deferred(struct fuse_fake *f, const struct fuse_file_info *fi)
 {
 	const struct handle *handle = handle_of(fi);
-	bool folded;
+	bool deferred;
 
 	mutex_lock(&f->fs->files.lock);
-	folded = handle->pending;
+	deferred = handle->pending;
 	mutex_unlock(&f->fs->files.lock);
-	return folded;
+	return deferred;
 }
 
-static void what_only_some_are_told_is_not_kept(void **state)
+static void deferred_changes_are_not_cached(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "value");
 	struct fuse_file_info fi = {.flags = O_CREAT | O_WRONLY};
-	uint64_t made;
-	bool kept;
+	uint64_t new_ino;
+	bool cached;
 
 	wait_contact(f);
 	assert_int_equal(FAKE(f, fs_op_create, ROOT, "new", 0644, &fi), 0);
-	made = f->req.entry.ino;
+	new_ino = f->req.entry.ino;
 	fi = f->req.fi;
 	assert_true(f->req.entry.entry_timeout <= 0);
 	assert_true(f->req.entry.attr_timeout <= 0);
-	kept = cached_attributes(f, made) > 0;
-	assert_false(kept && is_deferred(f, &fi));
-	kept = cached_attributes(f, ROOT) > 0;
-	assert_false(kept && is_deferred(f, &fi));
-	assert_int_equal(FAKE(f, fs_op_release, made, &fi), 0);
+	cached = cached_attributes(f, new_ino) > 0;
+	assert_false(cached && is_deferred(f, &fi));
+	cached = cached_attributes(f, ROOT) > 0;
+	assert_false(cached && is_deferred(f, &fi));
+	assert_int_equal(FAKE(f, fs_op_release, new_ino, &fi), 0);
 
 	fi = (struct fuse_file_info){.flags = O_WRONLY | O_TRUNC};
 	assert_int_equal(FAKE(f, fs_op_open, ino, &fi), 0);
 	fi = f->req.fi;
-	kept = cached_attributes(f, ino) > 0;
-	assert_false(kept && is_deferred(f, &fi));
+	cached = cached_attributes(f, ino) > 0;
+	assert_false(cached && is_deferred(f, &fi));
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
 }
 
@@ -348,7 +349,7 @@ static void await(unsigned (*count)(void), unsigned more_than)
 	}
 }
 
-/* What this mount moves the kernel moves as well: no name is dropped. */
+/* The kernel tracks local renames and unlinks, so no name is invalidated. */
 static void move_and_remove(struct fuse_fake *f)
 {
 	uint64_t other = fuse_fake_file(f, "other", "value");
@@ -365,12 +366,12 @@ static void move_and_remove(struct fuse_fake *f)
 	before = fuse_fake_invalidations();
 	assert_true(cached_name(f, ROOT, "k") > 0);
 	assert_int_equal(FAKE(f, fs_op_unlink, ROOT, "k"), 0);
-	/* The root's; so it was done. */
+	/* Once the root is invalidated, the unlink has been processed. */
 	await(fuse_fake_invalidations, before);
 	(void)fuse_fake_file(f, "k", "value");
 }
 
-static void what_is_changed_is_dropped(void **state)
+static void changes_invalidate_the_cache(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
@@ -383,12 +384,12 @@ static void what_is_changed_is_dropped(void **state)
 	(void)fuse_fake_file(f, "k", "longer value");
 	await(fuse_fake_invalidations, before);
 
-	do { /* The notify thread may look when a name is another one's. */
+	do { /* Retry if the notify thread ran in the middle of a change. */
 		assert_true(clock_ms() < deadline_ms);
 		(void)fuse_fake_epochs();
 		move_and_remove(f);
 	} while (fuse_fake_epochs() > 0);
-	/* But not all of what becomes of two names that change places. */
+	/* An exchange does invalidate names. */
 	assert_true(cached_name(f, ROOT, "k") > 0);
 	assert_int_equal(
 		FAKE(f, fs_op_rename, ROOT, "k", ROOT, "l", RENAME_EXCHANGE),
@@ -400,7 +401,7 @@ static void what_is_changed_is_dropped(void **state)
 
 static _Atomic unsigned stored_size;
 
-/* In place of libfuse's. */
+/* Replaces libfuse's function. */
 int fuse_lowlevel_notify_store(struct fuse_session *se, fuse_ino_t ino,
 			       off_t offset, struct fuse_bufvec *bufv,
 			       enum fuse_buf_copy_flags flags)
@@ -424,14 +425,14 @@ static struct fuse_file_info open_file(struct fuse_fake *f, uint64_t ino,
 	return fi;
 }
 
-/* Gives the thread the time to invalidate, which it must not do. */
+/* Gives the page cache thread time to invalidate, and asserts it did not. */
 static void assert_not_invalidated(unsigned before)
 {
 	(void)poll(NULL, 0, 4 * PAGE_CACHE_QUIET_MS);
 	assert_int_equal(fuse_fake_invalidations(), before);
 }
 
-/* Else a daemon that is killed could wait for its own answer for ever. */
+/* Otherwise a killed daemon could wait for its own reply for ever. */
 static void invalidation_waits_for_page_reads_and_writers(void **state)
 {
 	struct fuse_fake *f = *state;
@@ -482,20 +483,20 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(a_value_is_found_and_read),
-		TEST(opening_does_not_prove_freshness_again),
-		CACHING(but_it_does_if_the_kernel_keeps_names),
-		TEST(a_call_takes_one_proof),
-		CACHING(but_more_if_the_kernel_keeps_names),
-		TEST(pages_are_of_the_newest_value),
-		TEST(what_is_not_there_says_so),
-		TEST(attributes_are_those_of_the_state),
-		TEST(virtual_files_are_read_from_the_handle),
-		TEST(statfs_counts),
+		TEST(open_needs_no_read_barrier),
+		CACHING(open_needs_a_read_barrier_with_caching),
+		TEST(a_system_call_needs_one_read_barrier),
+		CACHING(barriers_are_not_reused_with_caching),
+		TEST(page_reads_return_the_newest_value),
+		TEST(missing_names_and_inodes_fail),
+		TEST(getattr_returns_the_stored_attributes),
+		TEST(control_files_are_read_from_the_handle),
+		TEST(statfs_counts_inodes),
 		TEST(statfs_shows_the_limits),
-		TEST(nothing_is_kept_unless_asked_for),
-		CACHING(what_the_store_says_is_kept),
-		CACHING(what_only_some_are_told_is_not_kept),
-		CACHING(what_is_changed_is_dropped),
+		TEST(nothing_is_cached_by_default),
+		CACHING(stored_names_and_attributes_are_cached),
+		CACHING(deferred_changes_are_not_cached),
+		CACHING(changes_invalidate_the_cache),
 		CACHING(invalidation_waits_for_page_reads_and_writers),
 	};
 

@@ -1,4 +1,6 @@
-/* fs/readdir: listing, without a kernel. */
+/*
+ * Tests the directory handlers without a kernel.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -21,12 +23,11 @@
 enum {
 	ROOT = STORE_ROOT_INO,
 	NAMES_MAX = 300,
-	PLACES = 1000,
+	OFFSETS = 1000,
 	DEADLINE_S = 60,
 };
 
-/* The names behind the offset, each followed by a newline; *next: go on there.
- */
+/* Appends the names after offset *next to `out`, one a line. Advances *next. */
 static void list(struct fuse_fake *f, struct fuse_file_info *fi, uint64_t ino,
 		 size_t size, off_t *next, char *out)
 {
@@ -57,7 +58,7 @@ static struct fuse_file_info open_dir(struct fuse_fake *f, uint64_t ino)
 	return f->req.fi;
 }
 
-static void names_are_told_once_each(void **state)
+static void each_name_is_listed_once(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct fuse_file_info fi;
@@ -77,7 +78,7 @@ static void names_are_told_once_each(void **state)
 	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &fi), 0);
 }
 
-static void a_listing_is_of_one_moment(void **state)
+static void a_listing_reads_one_view(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct fuse_file_info fi;
@@ -95,7 +96,7 @@ static void a_listing_is_of_one_moment(void **state)
 		list(f, &fi, ROOT, 4096, &next, names);
 	}
 	assert_string_equal(names, ".\n..\na\nb\n");
-	/* rewinddir(3) sees what is there by now. */
+	/* rewinddir(3) shows the current contents. */
 	next = 0;
 	names[0] = '\0';
 	list(f, &fi, ROOT, 4096, &next, names);
@@ -103,8 +104,8 @@ static void a_listing_is_of_one_moment(void **state)
 	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &fi), 0);
 }
 
-/* It may have been opened long before. */
-static void a_listing_is_of_when_it_is_first_read(void **state)
+/* The directory may have been opened long before it is read. */
+static void the_first_readdir_pins_the_view(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct fuse_file_info fi;
@@ -119,7 +120,7 @@ static void a_listing_is_of_when_it_is_first_read(void **state)
 	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &fi), 0);
 }
 
-static void a_directory_that_was_removed_is_known_while_open(void **state)
+static void an_open_removed_directory_has_attributes(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct stat st = {.st_mode = 0700};
@@ -137,7 +138,7 @@ static void a_directory_that_was_removed_is_known_while_open(void **state)
 	assert_int_equal(f->req.attr.st_nlink, 0);
 	assert_int_equal(FAKE(f, fs_op_releasedir, dir, &fi), 0);
 	assert_int_equal(FAKE(f, fs_op_getattr, dir, NULL), ESTALE);
-	/* Another one goes because its name does. */
+	/* The same holds for a directory that a rename replaces. */
 	assert_int_equal(FAKE(f, fs_op_mkdir, ROOT, "d", 0755), 0);
 	dir = f->req.entry.ino;
 	fi = open_dir(f, dir);
@@ -148,8 +149,8 @@ static void a_directory_that_was_removed_is_known_while_open(void **state)
 	assert_int_equal(FAKE(f, fs_op_releasedir, dir, &fi), 0);
 }
 
-/* Another may have its name by now: for ESTALE the kernel looks again. */
-static void a_directory_that_is_gone_is_stale_when_opened(void **state)
+/* The name may have been reused. ESTALE makes the kernel look it up again. */
+static void opening_a_removed_directory_returns_estale(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct fuse_file_info fi;
@@ -160,15 +161,15 @@ static void a_directory_that_is_gone_is_stale_when_opened(void **state)
 	fi = open_dir(f, dir);
 	assert_int_equal(FAKE(f, fs_op_readdir, dir, 4096, 0, &fi), 0);
 	assert_int_equal(FAKE(f, fs_op_rmdir, ROOT, "d"), 0);
-	/* This is what readdir(3) takes for the end. */
+	/* readdir(3) treats ENOENT as the end of the directory. */
 	assert_int_equal(FAKE(f, fs_op_readdir, dir, 4096, 0, &fi), ENOENT);
 	assert_int_equal(FAKE(f, fs_op_releasedir, dir, &fi), 0);
 	fi = (struct fuse_file_info){.flags = O_RDONLY | O_DIRECTORY};
 	assert_int_equal(FAKE(f, fs_op_opendir, dir, &fi), ESTALE);
 }
 
-/* telldir(3) and seekdir(3), also from the end, and whatever changes. */
-static void positions_are_of_the_state_that_is_listed(void **state)
+/* telldir(3) and seekdir(3) stay exact while the directory changes. */
+static void offsets_are_exact_in_a_pinned_view(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct fuse_file_info fi;
@@ -193,7 +194,7 @@ static void positions_are_of_the_state_that_is_listed(void **state)
 	list(f, &fi, ROOT, 4096, &next, names);
 	assert_string_equal(names, "c\nd\n");
 	names[0] = '\0';
-	next = 1000; /* A position that there is not. */
+	next = 1000; /* Past the end. */
 	list(f, &fi, ROOT, 4096, &next, names);
 	assert_string_equal(names, "");
 	next = 1;
@@ -202,8 +203,8 @@ static void positions_are_of_the_state_that_is_listed(void **state)
 	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &fi), 0);
 }
 
-/* What was there all the time is told once. */
-static void a_listing_that_rested_goes_on_behind_the_last_name(void **state)
+/* A name that existed throughout is returned exactly once. */
+static void an_idle_listing_resumes_after_the_last_name(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct fuse_file_info fi;
@@ -216,7 +217,7 @@ static void a_listing_that_rested_goes_on_behind_the_last_name(void **state)
 	fi = open_dir(f, ROOT);
 	list(f, &fi, ROOT, 140, &next, names);
 	assert_string_equal(names, ".\n..\nb\nd\n");
-	/* It did not rest for so long. */
+	/* The first call keeps the view: it has not been idle for so long. */
 	readdir_unpin_idle(f->fs, UINT64_C(60) * 1000);
 	readdir_unpin_idle(f->fs, 0);
 	readdir_unpin_idle(f->fs, 0);
@@ -232,12 +233,12 @@ static void a_listing_that_rested_goes_on_behind_the_last_name(void **state)
 	readdir_unpin_idle(f->fs, 0);
 	list(f, &fi, ROOT, 4096, &next, names);
 	assert_string_equal(names, ".\n..\nb\nd\ne\nf\n");
-	/* From the beginning it is all new. */
+	/* Offset 0 starts a new listing. */
 	names[0] = '\0';
 	next = 0;
 	list(f, &fi, ROOT, 4096, &next, names);
 	assert_string_equal(names, ".\n..\na\nb\nc\ne\nf\n");
-	/* And one that was let go before it was read. */
+	/* A listing may also be idle before its first read. */
 	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &fi), 0);
 	fi = open_dir(f, ROOT);
 	readdir_unpin_idle(f->fs, 0);
@@ -248,8 +249,10 @@ static void a_listing_that_rested_goes_on_behind_the_last_name(void **state)
 	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &fi), 0);
 }
 
-/* seekdir(3) to where it was before it rested, while names come and go. */
-static void a_listing_that_rested_goes_back_to_any_name(void **state)
+/*
+ * seekdir(3) to offsets of a released view, while names are added and removed.
+ */
+static void an_idle_listing_seeks_to_earlier_offsets(void **state)
 {
 	static const char *const letters[] = {"b", "d", "f", "h"};
 	struct fuse_fake *f = *state;
@@ -276,7 +279,7 @@ static void a_listing_that_rested_goes_back_to_any_name(void **state)
 	next = after[1];
 	list(f, &fi, ROOT, 40, &next, names);
 	assert_string_equal(names, "f\n");
-	/* What is told now has places of its own, */
+	/* Names returned from now on have new offsets. */
 	after[2] = next;
 	(void)fuse_fake_file(f, "a", "1");
 	(void)fuse_fake_file(f, "g", "1");
@@ -286,7 +289,7 @@ static void a_listing_that_rested_goes_back_to_any_name(void **state)
 	next = after[2];
 	list(f, &fi, ROOT, 40, &next, names);
 	assert_string_equal(names, "h\n");
-	/* and those of before are what they were, also after another rest. */
+	/* The old offsets stay valid, even after another release. */
 	for (i = 0; i < 2; i++) {
 		names[0] = '\0';
 		next = after[0];
@@ -306,17 +309,17 @@ static void a_listing_that_rested_goes_back_to_any_name(void **state)
 }
 
 /*
- * It goes back so often that not all places are remembered: then names come
- * twice, and none is left out.
+ * After so many seeks that cookies are dropped, names may repeat, but none is
+ * skipped.
  */
-static void a_listing_that_forgets_a_place_leaves_nothing_out(void **state)
+static void dropped_cookies_skip_no_name(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct fuse_file_info fi;
 	char names[NAMES_MAX];
 	char name[COMMAND_NAME_MAX + 1];
-	off_t after[PLACES];
-	long told[PLACES];
+	off_t after[OFFSETS];
+	long listed[OFFSETS];
 	off_t next = 2;
 	int i;
 
@@ -325,31 +328,31 @@ static void a_listing_that_forgets_a_place_leaves_nothing_out(void **state)
 		(void)fuse_fake_file(f, name, "1");
 	}
 	fi = open_dir(f, ROOT);
-	for (i = 0; i < PLACES; i++) {
+	for (i = 0; i < OFFSETS; i++) {
 		names[0] = '\0';
 		list(f, &fi, ROOT, 300, &next, names);
-		told[i] = strtol(names, NULL, 10);
-		assert_true(told[i] <= 1 && names[0] != '\0');
+		listed[i] = strtol(names, NULL, 10);
+		assert_true(listed[i] <= 1 && names[0] != '\0');
 		after[i] = next;
 		next = after[0];
 		readdir_unpin_idle(f->fs, 0);
 	}
-	for (i = 0; i < PLACES; i++) {
+	for (i = 0; i < OFFSETS; i++) {
 		names[0] = '\0';
 		next = after[i];
 		list(f, &fi, ROOT, 300, &next, names);
-		assert_true(strtol(names, NULL, 10) <= told[i] + 1);
+		assert_true(strtol(names, NULL, 10) <= listed[i] + 1);
 		assert_true(names[0] != '\0');
 	}
 	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &fi), 0);
 }
 
-/* ---- A disk that does not answer --------------------------------------- */
+/* ---- A hanging disk ------------------------------------------------- */
 
 static atomic_bool hangs;
 static atomic_bool is_reading;
 
-/* The linker puts it in the place of the real one (--wrap). */
+/* The linker redirects the calls to this wrapper (--wrap). */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 int __real_store_dir_next(struct store_dir *dir, struct store_dirent *out);
 int __wrap_store_dir_next(struct store_dir *dir, struct store_dirent *out);
@@ -369,7 +372,7 @@ struct reader {
 	struct fuse_file_info fi;
 };
 
-static void *read_it(void *arg)
+static void *reader_main(void *arg)
 {
 	struct reader *reader = arg;
 
@@ -378,8 +381,8 @@ static void *read_it(void *arg)
 	return NULL;
 }
 
-/* Else the tick waits for it, and whoever opens a directory for the tick. */
-static void a_listing_that_is_being_read_does_not_rest(void **state)
+/* Otherwise the tick would wait for the reader, and OPENDIR for the tick. */
+static void unpinning_skips_a_listing_that_is_being_read(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct reader reader = {.f = f, .fi = {.flags = O_RDONLY}};
@@ -388,8 +391,9 @@ static void a_listing_that_is_being_read_does_not_rest(void **state)
 	assert_int_equal(FAKE(f, fs_op_opendir, ROOT, &reader.fi), 0);
 	reader.fi = f->req.fi;
 	atomic_store(&hangs, true);
-	(void)alarm(DEADLINE_S); /* It would hang for ever. */
-	assert_int_equal(pthread_create(&thread, NULL, read_it, &reader), 0);
+	(void)alarm(DEADLINE_S); /* A failure would hang for ever. */
+	assert_int_equal(pthread_create(&thread, NULL, reader_main, &reader),
+			 0);
 	while (!atomic_load(&is_reading)) {
 		(void)poll(NULL, 0, 1);
 	}
@@ -401,7 +405,7 @@ static void a_listing_that_is_being_read_does_not_rest(void **state)
 	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &reader.fi), 0);
 }
 
-static void virtual_directories_are_listed(void **state)
+static void control_directories_are_listed(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct fuse_file_info fi;
@@ -425,17 +429,17 @@ static void virtual_directories_are_listed(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(names_are_told_once_each),
-		TEST(a_listing_is_of_one_moment),
-		TEST(a_listing_is_of_when_it_is_first_read),
-		TEST(a_directory_that_was_removed_is_known_while_open),
-		TEST(a_directory_that_is_gone_is_stale_when_opened),
-		TEST(positions_are_of_the_state_that_is_listed),
-		TEST(a_listing_that_rested_goes_on_behind_the_last_name),
-		TEST(a_listing_that_rested_goes_back_to_any_name),
-		TEST(a_listing_that_forgets_a_place_leaves_nothing_out),
-		TEST(a_listing_that_is_being_read_does_not_rest),
-		TEST(virtual_directories_are_listed),
+		TEST(each_name_is_listed_once),
+		TEST(a_listing_reads_one_view),
+		TEST(the_first_readdir_pins_the_view),
+		TEST(an_open_removed_directory_has_attributes),
+		TEST(opening_a_removed_directory_returns_estale),
+		TEST(offsets_are_exact_in_a_pinned_view),
+		TEST(an_idle_listing_resumes_after_the_last_name),
+		TEST(an_idle_listing_seeks_to_earlier_offsets),
+		TEST(dropped_cookies_skip_no_name),
+		TEST(unpinning_skips_a_listing_that_is_being_read),
+		TEST(control_directories_are_listed),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

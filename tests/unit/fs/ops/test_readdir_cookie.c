@@ -1,4 +1,6 @@
-/* fs/ops/readdir_cookie: names by their numbers, in bounded memory. */
+/*
+ * Tests the map from readdir cookies to names, and its memory bound.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -20,15 +22,15 @@ static size_t name_of(uint64_t number, char *name)
 }
 
 static void add(struct readdir_cookies *cookies, uint64_t number,
-		uint64_t name_number, bool begins)
+		uint64_t name_number, bool restarts)
 {
 	char name[COMMAND_NAME_MAX];
 	size_t len = name_of(name_number, name);
 
-	readdir_cookie_add(cookies, number, name, len, begins);
+	readdir_cookie_add(cookies, number, name, len, restarts);
 }
 
-/* The number in the name that is found; 0: none is. */
+/* Returns the number spelled by the name that is found, or 0 if none is. */
 static unsigned long long find(const struct readdir_cookies *cookies,
 			       uint64_t number)
 {
@@ -40,7 +42,7 @@ static unsigned long long find(const struct readdir_cookies *cookies,
 	return strtoull(name, NULL, 10);
 }
 
-static void a_few_names_are_all_known(void **state)
+static void a_small_directory_keeps_every_name(void **state)
 {
 	struct readdir_cookies cookies = {0};
 
@@ -56,8 +58,8 @@ static void a_few_names_are_all_known(void **state)
 	assert_int_equal(find(&cookies, 1), 0);
 }
 
-/* What is found comes before, so whoever goes on behind it misses nothing. */
-static void of_many_names_those_before_are_found(void **state)
+/* The name found is never a later one, so resuming after it skips nothing. */
+static void a_large_directory_finds_an_earlier_name(void **state)
 {
 	struct readdir_cookies cookies = {0};
 
@@ -74,8 +76,8 @@ static void of_many_names_those_before_are_found(void **state)
 	readdir_cookie_clear(&cookies);
 }
 
-/* Names that go back to the first one again and again. */
-static void names_after_a_beginning_are_not_taken_for_those_before(void **state)
+/* The names restart from the first one at every tenth cookie. */
+static void a_search_never_falls_back_past_a_restart(void **state)
 {
 	struct readdir_cookies cookies = {0};
 
@@ -93,10 +95,9 @@ static void names_after_a_beginning_are_not_taken_for_those_before(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_few_names_are_all_known),
-		cmocka_unit_test(of_many_names_those_before_are_found),
-		cmocka_unit_test(
-			names_after_a_beginning_are_not_taken_for_those_before),
+		cmocka_unit_test(a_small_directory_keeps_every_name),
+		cmocka_unit_test(a_large_directory_finds_an_earlier_name),
+		cmocka_unit_test(a_search_never_falls_back_past_a_restart),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

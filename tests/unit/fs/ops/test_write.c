@@ -1,4 +1,6 @@
-/* fs/write: open files, without a kernel. */
+/*
+ * Tests CREATE, WRITE and deferred truncates without a kernel.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -17,7 +19,7 @@
 
 enum { ROOT = STORE_ROOT_INO, DEADLINE_MS = 60000 };
 
-static void a_new_file_has_the_value_in_one_change(void **state)
+static void create_and_write_take_one_log_entry(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct node_status before;
@@ -26,7 +28,7 @@ static void a_new_file_has_the_value_in_one_change(void **state)
 	uint64_t ino;
 
 	do {
-		/* The node itself reserves numbers now and then. */
+		/* Retry if the node also reserved inode numbers. */
 		assert_true(tries++ < 5);
 		(void)FAKE(f, fs_op_unlink, ROOT, "k");
 		node_status(f->node, &before);
@@ -34,7 +36,7 @@ static void a_new_file_has_the_value_in_one_change(void **state)
 		node_status(f->node, &after);
 	} while (after.applied != before.applied + 1);
 	fuse_fake_assert_reads(f, ino, "v1");
-	/* The same file. */
+	/* Replacing the value keeps the inode. */
 	assert_int_equal(fuse_fake_file(f, "k", "v2"), ino);
 	fuse_fake_assert_reads(f, ino, "v2");
 }
@@ -56,7 +58,7 @@ static void exclusive_creation_has_one_winner(void **state)
 			 EPERM);
 }
 
-static void change_elsewhere(struct fuse_fake *f, enum command_type type)
+static void change_remotely(struct fuse_fake *f, enum command_type type)
 {
 	const struct command command = {.type = type,
 					.parent = ROOT,
@@ -67,7 +69,7 @@ static void change_elsewhere(struct fuse_fake *f, enum command_type type)
 	assert_int_equal(fuse_fake_apply_remote(f, &command), 0);
 }
 
-static void what_was_refused_is_not_done_later(void **state)
+static void a_rejected_create_is_not_retried(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_CREAT | O_WRONLY};
@@ -75,11 +77,11 @@ static void what_was_refused_is_not_done_later(void **state)
 	assert_int_equal(FAKE(f, fs_op_create, ROOT, "k", 0600, &fi), 0);
 	fi = f->req.fi;
 	fi.flags = O_WRONLY;
-	change_elsewhere(f, COMMAND_MKDIR);
-	/* Not at the start: the file is to be made before it. */
+	change_remotely(f, COMMAND_MKDIR);
+	/* A write at an offset must commit the create first. */
 	assert_int_equal(FAKE(f, fs_op_write, 0, "v", 1, 3, &fi), EISDIR);
-	change_elsewhere(f, COMMAND_RMDIR);
-	/* Nor because somebody uses its name. */
+	change_remotely(f, COMMAND_RMDIR);
+	/* Using the name does not retry the create either. */
 	assert_int_equal(FAKE(f, fs_op_mkdir, ROOT, "k", 0755), 0);
 	assert_int_equal(FAKE(f, fs_op_rmdir, ROOT, "k"), 0);
 	assert_int_equal(FAKE(f, fs_op_fsync, 0, 0, &fi), 0);
@@ -87,8 +89,8 @@ static void what_was_refused_is_not_done_later(void **state)
 	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "k"), ENOENT);
 }
 
-/* By a request that did not wait for it, or by nobody: time passed. */
-static void what_nobody_heard_of_is_told_once(void **state)
+/* The create fails in the background, with no request waiting for it. */
+static void a_background_error_is_reported_once(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_CREAT | O_WRONLY};
@@ -96,15 +98,18 @@ static void what_nobody_heard_of_is_told_once(void **state)
 	fuse_fake_stop_tick(f);
 	assert_int_equal(FAKE(f, fs_op_create, ROOT, "k", 0600, &fi), 0);
 	fi = f->req.fi;
-	change_elsewhere(f, COMMAND_MKDIR);
+	change_remotely(f, COMMAND_MKDIR);
 	assert_int_equal(FAKE(f, fs_op_unlink, ROOT, "k"), EISDIR);
 	assert_int_equal(FAKE(f, fs_op_fsync, 0, 0, &fi), EISDIR);
 	assert_int_equal(FAKE(f, fs_op_fsync, 0, 0, &fi), 0);
 	assert_int_equal(FAKE(f, fs_op_release, 0, &fi), 0);
 }
 
-/* (umask 077; sleep 1; echo secret) >k: the kernel asks nobody at a CREATE. */
-static void a_file_being_made_is_not_opened_by_others(void **state)
+/*
+ * (umask 077; sleep 1; echo secret) >k: the kernel checks no file mode for a
+ * CREATE.
+ */
+static void other_users_cannot_share_a_deferred_create(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_CREAT | O_WRONLY};
@@ -116,7 +121,7 @@ static void a_file_being_made_is_not_opened_by_others(void **state)
 	req = fuse_fake_request(f);
 	req->ctx.uid = 5;
 	fs_op_create(req, ROOT, "k", 0600, &other);
-	assert_int_equal(fuse_fake_wait(f), ESTALE); /* It looks again. */
+	assert_int_equal(fuse_fake_wait(f), ESTALE); /* The kernel retries. */
 	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, "k"), 0);
 	assert_int_equal(f->req.entry.attr.st_uid, 0);
 	assert_int_equal(FAKE(f, fs_op_release, 0, &fi), 0);
@@ -138,8 +143,8 @@ static void appends_ignore_the_offset(void **state)
 	fuse_fake_assert_reads(f, ino, "one\ntwo\nthree\n");
 }
 
-/* Whatever the file was opened for: it is no append. */
-static void a_page_changes_neither_size_nor_place(void **state)
+/* Writing back a page is never an append, even with O_APPEND. */
+static void page_writeback_keeps_the_size_and_offset(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "value");
@@ -154,7 +159,7 @@ static void a_page_changes_neither_size_nor_place(void **state)
 	fuse_fake_assert_reads(f, ino, "VALUE");
 }
 
-static void too_large_is_refused(void **state)
+static void exceeding_the_size_limit_fails(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "v");
@@ -171,7 +176,7 @@ static void too_large_is_refused(void **state)
 	fuse_fake_assert_reads(f, ino, "v");
 }
 
-static void space_is_had_by_being_longer(void **state)
+static void fallocate_grows_the_file(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "val");
@@ -190,7 +195,7 @@ static void space_is_had_by_being_longer(void **state)
 	assert_int_equal(f->req.attr.st_size, 5);
 }
 
-/* Opens the file with O_TRUNC; what is written to it meanwhile is not lost. */
+/* Opens the file with O_TRUNC, which leaves a deferred truncate. */
 static struct fuse_file_info truncate_file(struct fuse_fake *f, uint64_t ino)
 {
 	struct fuse_file_info fi = {.flags = O_WRONLY | O_TRUNC};
@@ -201,7 +206,7 @@ static struct fuse_file_info truncate_file(struct fuse_fake *f, uint64_t ino)
 	return fi;
 }
 
-/* As at close(2), but it waits for what is published. */
+/* Closes the file, and waits until its deferred changes are committed. */
 static void close_file(struct fuse_fake *f, uint64_t ino,
 		       struct fuse_file_info *fi)
 {
@@ -210,7 +215,7 @@ static void close_file(struct fuse_fake *f, uint64_t ino,
 }
 
 /* exec 7>k; (echo new >k); exec 7>&- */
-static void a_truncation_takes_no_later_value_away(void **state)
+static void a_deferred_truncate_keeps_a_later_value(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "old");
@@ -222,7 +227,7 @@ static void a_truncation_takes_no_later_value_away(void **state)
 }
 
 /* exec 7>k; sh -c 'echo new >>k'; exec 7>&- */
-static void a_truncation_comes_before_what_others_append(void **state)
+static void a_deferred_truncate_precedes_other_appends(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "old");
@@ -245,7 +250,7 @@ static void a_truncation_comes_before_what_others_append(void **state)
 }
 
 /* exec 7>k; chmod 600 k; exec 7>&- */
-static void a_truncation_minds_only_the_value(void **state)
+static void a_deferred_truncate_survives_a_chmod(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "old");
@@ -258,7 +263,7 @@ static void a_truncation_minds_only_the_value(void **state)
 	fuse_fake_assert_reads(f, ino, "");
 }
 
-static void an_unlinked_file_lives_on(void **state)
+static void an_open_orphan_stays_readable(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "kept");
@@ -273,7 +278,7 @@ static void an_unlinked_file_lives_on(void **state)
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
 }
 
-/* What a program sees that looked it up before: open(2) looks twice only. */
+/* The LOOKUP preceded the unlink, and open(2) retries only once on ESTALE. */
 static void a_file_just_unlinked_can_be_opened(void **state)
 {
 	struct fuse_fake *f = *state;
@@ -283,7 +288,7 @@ static void a_file_just_unlinked_can_be_opened(void **state)
 	uint64_t ino;
 	int error;
 
-	do { /* Until this thread was fast enough. */
+	do { /* Retry if the orphan was deleted before the OPEN. */
 		assert_true(clock_ms() < deadline_ms);
 		ino = fuse_fake_file(f, "k", "kept");
 		assert_int_equal(FAKE(f, fs_op_unlink, ROOT, "k"), 0);
@@ -298,7 +303,7 @@ static void a_file_just_unlinked_can_be_opened(void **state)
 		assert_true(clock_ms() < deadline_ms);
 		(void)poll(NULL, 0, 1);
 	}
-	/* And the older one would be gone as well. */
+	/* The older orphan would be deleted by now if it were not open. */
 	assert_int_equal(FAKE(f, fs_op_read, ino, 100, 0, &fi), 0);
 	assert_int_equal(f->req.len, 4);
 	assert_memory_equal(f->req.bytes, "kept", 4);
@@ -312,19 +317,19 @@ static void a_file_just_unlinked_can_be_opened(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(a_new_file_has_the_value_in_one_change),
+		TEST(create_and_write_take_one_log_entry),
 		TEST(exclusive_creation_has_one_winner),
-		TEST(what_was_refused_is_not_done_later),
-		TEST(what_nobody_heard_of_is_told_once),
-		TEST(a_file_being_made_is_not_opened_by_others),
+		TEST(a_rejected_create_is_not_retried),
+		TEST(a_background_error_is_reported_once),
+		TEST(other_users_cannot_share_a_deferred_create),
 		TEST(appends_ignore_the_offset),
-		TEST(a_page_changes_neither_size_nor_place),
-		TEST(too_large_is_refused),
-		TEST(space_is_had_by_being_longer),
-		TEST(a_truncation_takes_no_later_value_away),
-		TEST(a_truncation_comes_before_what_others_append),
-		TEST(a_truncation_minds_only_the_value),
-		TEST(an_unlinked_file_lives_on),
+		TEST(page_writeback_keeps_the_size_and_offset),
+		TEST(exceeding_the_size_limit_fails),
+		TEST(fallocate_grows_the_file),
+		TEST(a_deferred_truncate_keeps_a_later_value),
+		TEST(a_deferred_truncate_precedes_other_appends),
+		TEST(a_deferred_truncate_survives_a_chmod),
+		TEST(an_open_orphan_stays_readable),
 		TEST(a_file_just_unlinked_can_be_opened),
 	};
 

@@ -1,4 +1,6 @@
-/* fs/xattr: extended attributes, without a kernel. */
+/*
+ * Tests the extended attribute handlers without a kernel.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <setjmp.h>
@@ -24,7 +26,7 @@ static int set(struct fuse_fake *f, uint64_t ino, const char *name,
 	return FAKE(f, fs_op_setxattr, ino, name, value, strlen(value), 0);
 }
 
-static void assert_answer(struct fuse_fake *f, const void *bytes, size_t len)
+static void assert_reply(struct fuse_fake *f, const void *bytes, size_t len)
 {
 	assert_int_equal(f->req.len, len);
 	assert_memory_equal(f->req.bytes, bytes, len);
@@ -41,18 +43,18 @@ static void attributes_are_set_read_listed_and_removed(void **state)
 	assert_int_equal(set(f, ino, "user.a", "value"), 0);
 	assert_int_equal(set(f, ROOT, "user.r", "root"), 0);
 	assert_int_equal(FAKE(f, fs_op_getxattr, ino, "user.a", 100), 0);
-	assert_answer(f, "value", 5);
+	assert_reply(f, "value", 5);
 	assert_int_equal(FAKE(f, fs_op_getxattr, ROOT, "user.r", 4), 0);
-	assert_answer(f, "root", 4);
+	assert_reply(f, "root", 4);
 	assert_int_equal(FAKE(f, fs_op_listxattr, ino, 100), 0);
-	assert_answer(f, "user.a", 7);
+	assert_reply(f, "user.a", 7);
 	assert_int_equal(FAKE(f, fs_op_removexattr, ino, "user.a"), 0);
 	assert_int_equal(FAKE(f, fs_op_removexattr, ino, "user.a"), ENODATA);
 	assert_int_equal(FAKE(f, fs_op_listxattr, ino, 100), 0);
-	assert_answer(f, "", 0);
+	assert_reply(f, "", 0);
 }
 
-static void room_is_asked_for_and_checked(void **state)
+static void the_buffer_size_is_reported_and_checked(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "a", "1");
@@ -86,15 +88,15 @@ static void flags_and_limits_are_those_of_setxattr(void **state)
 			 0);
 	assert_int_equal(
 		FAKE(f, fs_op_getxattr, ino, "user.a", COMMAND_XATTR_MAX), 0);
-	assert_answer(f, value, COMMAND_XATTR_MAX);
+	assert_reply(f, value, COMMAND_XATTR_MAX);
 	assert_int_equal(FAKE(f, fs_op_setxattr, ino, "user.a", value,
 			      COMMAND_XATTR_MAX + 1, 0),
 			 E2BIG);
 	free(value);
 }
 
-/* The kernel looks for the name again when it hears ESTALE. */
-static void of_a_file_that_is_gone_they_are_stale(void **state)
+/* ESTALE makes the kernel look the name up again. */
+static void a_deleted_file_returns_estale(void **state)
 {
 	struct fuse_fake *f = *state;
 
@@ -104,8 +106,8 @@ static void of_a_file_that_is_gone_they_are_stale(void **state)
 	assert_int_equal(FAKE(f, fs_op_removexattr, 99, "user.a"), ESTALE);
 }
 
-/* Answered by the worker itself: no wait, so no look at a lost cluster. */
-static void what_does_not_exist_here_is_answered_at_once(void **state)
+/* The handler replies before it returns, so it needs no quorum. */
+static void unsupported_namespaces_fail_at_once(void **state)
 {
 	static const char *const names[] = {"security.capability",
 					    "security.selinux",
@@ -125,7 +127,7 @@ static void what_does_not_exist_here_is_answered_at_once(void **state)
 	assert_int_equal(FAKE(f, fs_op_getxattr, ROOT, "user.", 0), EINVAL);
 }
 
-static void virtual_files_have_none(void **state)
+static void control_files_have_no_attributes(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino;
@@ -139,8 +141,8 @@ static void virtual_files_have_none(void **state)
 	assert_int_equal(FAKE(f, fs_op_removexattr, ino, "user.a"), EOPNOTSUPP);
 }
 
-/* Looking publishes nothing; an attribute needs the file to be there. */
-static void a_file_that_is_not_made_yet_is_made_for_one(void **state)
+/* Reading attributes leaves the create deferred; setting one commits it. */
+static void setxattr_commits_a_deferred_create(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_CREAT | O_WRONLY | O_TRUNC};
@@ -160,11 +162,11 @@ static void a_file_that_is_not_made_yet_is_made_for_one(void **state)
 	assert_int_equal(store_lookup(f->fs->store, NULL, ROOT, "a", 1, &inode),
 			 0);
 	assert_int_equal(FAKE(f, fs_op_getxattr, ino, "user.a", 8), 0);
-	assert_answer(f, "1", 1);
+	assert_reply(f, "1", 1);
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
 }
 
-static void an_unlinked_file_keeps_them_while_it_is_open(void **state)
+static void an_open_orphan_keeps_its_attributes(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_RDONLY};
@@ -175,7 +177,7 @@ static void an_unlinked_file_keeps_them_while_it_is_open(void **state)
 	fi = f->req.fi;
 	assert_int_equal(FAKE(f, fs_op_unlink, ROOT, "a"), 0);
 	assert_int_equal(FAKE(f, fs_op_getxattr, ino, "user.a", 8), 0);
-	assert_answer(f, "1", 1);
+	assert_reply(f, "1", 1);
 	assert_int_equal(set(f, ino, "user.a", "2"), 0);
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
 }
@@ -200,16 +202,16 @@ static void only_administrators_see_trusted_names(void **state)
 	assert_int_equal(set(f, ino, "user.a", "1"), 0);
 	assert_int_equal(set(f, ino, "trusted.b", "1"), 0);
 	list_as(f, 0, 0, ino); /* Its capabilities are not visible. */
-	assert_answer(f, "user.a", 7);
+	assert_reply(f, "user.a", 7);
 	list_as(f, NOBODY, getpid(), ino); /* As setfsuid(2) leaves it. */
 	if (caller_is_admin(getpid())) {
-		assert_answer(f, all, sizeof(all));
+		assert_reply(f, all, sizeof(all));
 	} else {
-		assert_answer(f, "user.a", 7);
+		assert_reply(f, "user.a", 7);
 	}
 }
 
-static void a_refusal_names_the_file(void **state)
+static void the_last_error_names_the_file(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "a", "1");
@@ -219,7 +221,7 @@ static void a_refusal_names_the_file(void **state)
 		FAKE(f, fs_op_setxattr, ino, "user.a", "1", 1, XATTR_REPLACE),
 		ENODATA);
 	text = last_error_text(&f->fs->last_errors, 0);
-	assert_string_equal(text, ""); /* That was an answer. */
+	assert_string_equal(text, ""); /* ENODATA is not recorded. */
 	free(text);
 	assert_int_equal(set(f, ino, "user.a", "1"), 0);
 	assert_int_equal(
@@ -238,15 +240,15 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(attributes_are_set_read_listed_and_removed),
-		TEST(room_is_asked_for_and_checked),
+		TEST(the_buffer_size_is_reported_and_checked),
 		TEST(flags_and_limits_are_those_of_setxattr),
-		TEST(of_a_file_that_is_gone_they_are_stale),
-		TEST(what_does_not_exist_here_is_answered_at_once),
-		TEST(virtual_files_have_none),
-		TEST(a_file_that_is_not_made_yet_is_made_for_one),
-		TEST(an_unlinked_file_keeps_them_while_it_is_open),
+		TEST(a_deleted_file_returns_estale),
+		TEST(unsupported_namespaces_fail_at_once),
+		TEST(control_files_have_no_attributes),
+		TEST(setxattr_commits_a_deferred_create),
+		TEST(an_open_orphan_keeps_its_attributes),
 		TEST(only_administrators_see_trusted_names),
-		TEST(a_refusal_names_the_file),
+		TEST(the_last_error_names_the_file),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,27 +1,18 @@
 /*
- * Folds going out: with a WRITE, or published empty.
+ * Commits deferred creates and truncations; deferred.h explains when and why.
  *
- *   WRITE        deferred_write_begin()  CREATE with data, or WRITE + REPLACE
- *   any          deferred_write_end()    after the proposal
+ *   change               with the first WRITE        without a WRITE
+ *   truncate             WRITE with COMMAND_REPLACE  conditional TRUNCATE
+ *   create with O_TRUNC  CREATE or replace, + data   exclusive CREATE
+ *   create (`>> key`)    exclusive CREATE, + data    exclusive CREATE
  *
- *   FLUSH, tick  deferred_commit()       starts a background request
- *   any          commit_done()           wakes the parked requests
- *
- * A creation by a handle that also truncates is one command: create the file or
- * replace what is there. Without O_TRUNC (`>> key`) it is an exclusive
- * creation; if that is refused because the name exists by now, the number
- * becomes an alias of that file and the bytes go there.
+ * If the name exists by then, the provisional inode number becomes an alias of
+ * the existing file, and the data goes there.
  *
  *   provisional --CREATE--> creating --0, EEXIST--> committed, or alias
  *        ^                     |
  *        `-------error---------'
  *
- * Failure modes: when a program was told that its WRITE or FLUSH failed,
- * nothing is published behind its back any more: an error says "not changed",
- * and must stay true. The next WRITE of that handle tries the fold again, but
- * not over what somebody has written since: then it writes into the file as it
- * is. A fold that only a tick failed to publish stays, unless the state refused
- * it, and one of RELEASE is lost.
  * Thread: any; commands end on the loop and apply threads.
  */
 #include "fs/file/deferred.h"
@@ -29,11 +20,11 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "fs/file/lock_owner.h"
 #include "fs/proc/caller.h"
-#include "store/base/check.h"
 
 enum { COMMITS_PER_TICK_MAX = 64 };
 
@@ -48,16 +39,9 @@ struct commit_request {
 	bool keeps_truncates; /* After the create, truncations stay deferred. */
 };
 
-static struct commit_request *commit_of(struct request *commit)
-{
-	return CONTAINER_OF(commit, struct commit_request, base);
-}
-
-static void commit_done(struct request *commit, int status);
-
 /* ---- Parked requests ------------------------------------------------ */
 
-/* Ends the wait with -EINTR. Nothing was proposed, so `abandon` is moot. */
+/* Ends the wait with -EINTR. Nothing was proposed that `abandon` could drop. */
 static void park_cancel(void *ctx, uint64_t id, bool abandon)
 {
 	struct files *files = ctx;
@@ -80,19 +64,14 @@ static void park_cancel(void *ctx, uint64_t id, bool abandon)
 	}
 }
 
-/*
- * Makes r wait until the create or truncation of `file` has ended, or until r
- * is cancelled. After unlocking, the caller must call request_watch().
- */
+/* Parks r until a commit of `file` ends. request_watch() must follow. */
 static void park(struct files *files, const struct file *file,
 		 struct request *r, request_step step) REQUIRES(files->lock)
 {
-	files->parks++;
-	request_park(r, step, parked_bit | files->parks,
+	request_park(r, step, parked_bit | ++files->last_park_id,
 		     (struct request_cancel){park_cancel, files});
 	r->parked_on = file;
-	r->work.next = files->parked;
-	files->parked = &r->work;
+	LL_PREPEND(files->parked, &r->work);
 }
 
 /*
@@ -113,8 +92,7 @@ static struct work *park_take(struct files *files, const struct file *file,
 		if (r->parked_on == file &&
 		    (handle == NULL || r->handle == handle)) {
 			*at = work->next;
-			work->next = taken;
-			taken = work;
+			LL_PREPEND(taken, work);
 		} else {
 			at = &work->next;
 		}
@@ -141,17 +119,18 @@ void deferred_sleep(struct files *files, struct request *r, request_step step)
 	request_watch(r);
 }
 
-/* ---- Ends of commands ----------------------------------------------- */
+/* ---- Results of commands -------------------------------------------- */
 
 /*
- * The provisional file is what `inode` says. `handle` wrote, or is NULL: then
- * nothing is folded any more, or if it is `held`, only truncations are.
+ * Turns the provisional file into `inode`, or into an alias of it. `writer` is
+ * the handle whose WRITE created it, or NULL. The truncations of other handles
+ * stay deferred if there is a writer or `keeps_truncates` is set.
  */
 static void mark_committed(struct files *files, struct file *file,
-			   const struct inode *inode, struct handle *handle,
+			   const struct inode *inode, struct handle *writer,
 			   bool keeps_truncates) REQUIRES(files->lock)
 {
-	bool truncations_wait = handle != NULL || keeps_truncates;
+	bool truncations_wait = writer != NULL || keeps_truncates;
 	bool is_alias = inode->ino != file->ino;
 	struct handle *h;
 
@@ -161,15 +140,13 @@ static void mark_committed(struct files *files, struct file *file,
 		file->real = file_get(files, inode->ino);
 		file->real->opens += file->opens;
 	} else if (file->lookups > 0) {
-		file->lookups = 0;
-		files->looked_up_n--;
-		file_put(files, file); /* The caller has a reference. */
+		file_drop_lookups(files, file); /* The caller keeps it alive. */
 	}
 	DL_FOREACH (file->handles, h) {
 		h->unreadable =
 			is_alias && !inode_allows(inode, file->attr.uid,
 						  file->gid, INODE_READ);
-		if (!truncations_wait || handle == h || !h->truncate) {
+		if (!truncations_wait || h == writer || !h->truncate) {
 			handle_clear_deferred(files, h);
 		}
 	}
@@ -179,7 +156,7 @@ static void mark_committed(struct files *files, struct file *file,
 	}
 }
 
-/* It was not published, and nobody waited for it. */
+/* Delays or suspends the handle's change after a failed commit. */
 static void postpone(struct files *files, struct handle *handle,
 		     const struct request *r, int status) REQUIRES(files->lock)
 {
@@ -191,19 +168,19 @@ static void postpone(struct files *files, struct handle *handle,
 }
 
 /*
- * Whether the creation may end with what somebody made in its place. Nobody has
- * asked that file's mode: to the kernel this one is new, and the caller's.
+ * Returns 0 if a create may use the inode that already has its name. The kernel
+ * has not checked that inode's mode, as it takes the file for the caller's own.
  */
 static int check_existing(const struct file *file, const struct inode *inode)
 {
 	if (inode->mode == 0) {
-		return -ESTALE; /* Removed since, and then the answer came. */
+		return -ESTALE; /* Removed before the result arrived. */
 	}
 	if (!S_ISREG(inode->mode)) {
 		return S_ISDIR(inode->mode) ? -EISDIR : -EEXIST;
 	}
 	if (inode->ino == file->ino) {
-		return 0; /* Made before, and the answer was lost. */
+		return 0; /* Created by an attempt whose result was lost. */
 	}
 	return inode_allows(inode, file->attr.uid, file->gid, INODE_WRITE)
 		       ? 0
@@ -211,8 +188,8 @@ static int check_existing(const struct file *file, const struct inode *inode)
 }
 
 /*
- * Too large, too much, a lock was lost: it is of what this one asked for, and
- * whoever waited for it to end may be told something else.
+ * Returns true if the error concerns only this request (its size, a quota, a
+ * lost lock), so that the requests parked behind it might still succeed.
  */
 static bool is_request_specific(const struct request *r, int status)
 {
@@ -220,12 +197,11 @@ static bool is_request_specific(const struct request *r, int status)
 }
 
 /*
- * A CREATE has ended, of `handle` if that wrote; r->inode is what the name
- * stands for now, or stood for when it was refused. Returns what is to be said
- * of it.
+ * Handles the result of a CREATE and returns its final status. r->inode is the
+ * inode that had the name when the command was applied.
  */
 static int end_create(struct files *files, const struct request *r,
-		      struct file *file, struct handle *handle,
+		      struct file *file, struct handle *writer,
 		      bool keeps_truncates, int status)
 {
 	struct work *waiters;
@@ -237,10 +213,10 @@ static int end_create(struct files *files, const struct request *r,
 	mutex_lock(&files->lock);
 	file->creating = false;
 	if (status == 0) {
-		mark_committed(files, file, &r->inode, handle, keeps_truncates);
+		mark_committed(files, file, &r->inode, writer, keeps_truncates);
 	} else {
-		if (handle != NULL) {
-			handle_suspend_deferred(files, handle, 0);
+		if (writer != NULL) {
+			handle_suspend_deferred(files, writer, 0);
 		}
 		DL_FOREACH (file->handles, h) {
 			postpone(files, h, r, status);
@@ -249,14 +225,14 @@ static int end_create(struct files *files, const struct request *r,
 	}
 	waiters = park_take(files, file, NULL);
 	mutex_unlock(&files->lock);
-	/* After a WRITE they try it without its bytes. */
-	park_wake(waiters, handle != NULL && is_request_specific(r, status)
+	/* If only the WRITE was at fault, the others retry without its data. */
+	park_wake(waiters, writer != NULL && is_request_specific(r, status)
 				   ? 0
 				   : status);
 	return status;
 }
 
-/* A truncation has ended, with a WRITE or only to publish. */
+/* Handles the result of a TRUNCATE, or of a WRITE with COMMAND_REPLACE. */
 static void end_truncate(struct files *files, const struct request *r,
 			 bool is_write, int status)
 {
@@ -269,14 +245,14 @@ static void end_truncate(struct files *files, const struct request *r,
 	mutex_lock(&files->lock);
 	handle->committing = false;
 	if (status == 0 || status == -ESTALE) {
-		/* A lock was lost: what was to be done under it is not. */
+		/* After -ESTALE, the lock that covered it is lost. */
 		handle_clear_deferred(files, handle);
 	} else if (is_write) {
 		handle_suspend_deferred(files, handle, 0);
 	} else {
 		postpone(files, handle, r, status);
 	}
-	/* Unless it is to be published still, and would be waited for again. */
+	/* If it is still pending, resumed requests would only wait again. */
 	may_continue = is_request_specific(r, status) && !handle->pending;
 	file = file_real(handle->file);
 	own = park_take(files, file, handle);
@@ -286,7 +262,7 @@ static void end_truncate(struct files *files, const struct request *r,
 	park_wake(others, may_continue ? 0 : status);
 }
 
-/* ---- Publishing ----------------------------------------------------- */
+/* ---- Commits without a WRITE ---------------------------------------- */
 
 static void fill_create(const struct file *file, bool exclusive,
 			struct command *c)
@@ -301,39 +277,52 @@ static void fill_create(const struct file *file, bool exclusive,
 	c->gid = file->gid;
 	if (exclusive) {
 		c->flags = COMMAND_EXCLUSIVE;
-	} else { /* Its maker may truncate what another one made. */
+	} else { /* O_TRUNC may hit a file that another user created. */
 		c->flags = file->attr.uid == 0 ? 0 : COMMAND_KILL_SUID;
 	}
 }
 
-static struct file *find_real(struct files *files, uint64_t ino)
-	REQUIRES(files->lock)
-{
-	struct file *file = file_find(files, ino);
-
-	return file == NULL ? NULL : file_real(file);
-}
-
-static bool truncates(const struct file *file)
+/* Returns true if any handle has a deferred truncation of the file. */
+static bool is_truncated(const struct file *file)
 {
 	const struct handle *h;
 
-	DL_FOREACH (file->handles, h) {
-		if (h->truncate) {
-			return true;
-		}
+	DL_SEARCH_SCALAR(file->handles, h, truncate, true);
+	return h != NULL;
+}
+
+static void commit_done(struct request *r, int status)
+{
+	struct commit_request *commit =
+		CONTAINER_OF(r, struct commit_request, base);
+	struct files *files = commit->files;
+
+	if (r->handle != NULL) {
+		end_truncate(files, r, false, status);
+	} else {
+		(void)end_create(files, r, commit->file, NULL,
+				 commit->keeps_truncates, status);
 	}
-	return false;
+	mutex_lock(&files->lock);
+	if (r->handle != NULL) {
+		handle_put(files, r->handle);
+	}
+	file_put(files, commit->file);
+	mutex_unlock(&files->lock);
+	request_free(r);
 }
 
 /*
- * The request that publishes what `handle` folded; `handle` NULL: the creation
- * of `file`. NULL: nothing to do, or it is under way.
+ * Adds a request to *commits that creates `file` if it is provisional, or else
+ * commits the truncation of `handle`. Returns NULL if there is no such change,
+ * if it is already in flight, or without memory; the change then stays as it
+ * is.
  */
-static struct request *commit_new(struct files *files, struct file *file,
-				  struct handle *handle) REQUIRES(files->lock)
+static struct commit_request *
+queue_commit(struct files *files, struct file *file, struct handle *handle,
+	     struct work **commits) REQUIRES(files->lock)
 {
-	struct request *commit;
+	struct commit_request *commit;
 	struct command *c;
 
 	if (file->provisional ? file->creating
@@ -342,179 +331,141 @@ static struct request *commit_new(struct files *files, struct file *file,
 		return NULL;
 	}
 	commit = request_new_embedded(files->requests, NULL, VERB_WRITE,
-				      sizeof(struct commit_request), 0);
+				      sizeof(*commit), 0);
 	if (commit == NULL) {
-		return NULL; /* No memory: it stays folded. */
+		return NULL;
 	}
-	c = &commit->proposal.command;
-	commit_of(commit)->files = files;
-	commit_of(commit)->file = file;
+	LL_PREPEND(*commits, &commit->base.work);
+	c = &commit->base.proposal.command;
+	commit->files = files;
+	commit->file = file;
 	file->refs++;
 	if (file->provisional) {
 		file->creating = true;
 		fill_create(file, true, c);
 		return commit;
 	}
-	commit->handle = handle;
+	commit->base.handle = handle;
 	handle->refs++;
 	handle->committing = true;
 	c->type = COMMAND_TRUNCATE;
 	c->target = handle->seen_written;
 	c->flags = handle->kill_suid ? COMMAND_KILL_SUID : 0;
 	c->ino = file_real(file)->ino;
-	commit->proposal.fence = lock_owner_io_fence_locked(files, handle, 0);
+	commit->base.proposal.fence =
+		lock_owner_io_fence_locked(files, handle, 0);
 	return commit;
 }
 
-static void commit_send(struct request *commit)
+/* Queues the create but no truncation, because the opener may still write. */
+static void queue_create_only(struct files *files, struct file *file,
+			      struct work **commits) REQUIRES(files->lock)
 {
+	struct commit_request *commit =
+		queue_commit(files, file, NULL, commits);
+
 	if (commit != NULL) {
-		request_propose(commit, commit_done);
+		commit->keeps_truncates = true;
 	}
 }
 
-static void commit_done(struct request *commit, int status)
+/*
+ * Does what must wait until files->lock is released: proposes the queued
+ * commits and watches `parked`, if any. Returns true if a request is parked.
+ */
+static bool send_commits(struct work *commits, struct request *parked)
 {
-	struct files *files = commit_of(commit)->files;
-	struct file *file = commit_of(commit)->file;
+	while (commits != NULL) {
+		struct request *r = CONTAINER_OF(commits, struct request, work);
 
-	if (commit->handle != NULL) {
-		end_truncate(files, commit, false, status);
-	} else {
-		(void)end_create(files, commit, file, NULL,
-				 commit_of(commit)->keeps_truncates, status);
+		commits = commits->next;
+		request_propose(r, commit_done);
 	}
-	mutex_lock(&files->lock);
-	if (commit->handle != NULL) {
-		handle_put(files, commit->handle);
+	if (parked != NULL) {
+		request_watch(parked);
 	}
-	file_put(files, file);
-	mutex_unlock(&files->lock);
-	request_free(commit);
+	return parked != NULL;
 }
 
 void deferred_commit(struct files *files, struct handle *handle)
 {
-	struct request *commit = NULL;
+	struct work *commits = NULL;
 
 	mutex_lock(&files->lock);
 	if (handle->pending) {
-		commit = commit_new(files, handle->file, handle);
+		queue_commit(files, handle->file, handle, &commits);
 	}
 	mutex_unlock(&files->lock);
-	commit_send(commit);
-}
-
-/*
- * Its program may still write: commits the name if that is new, with no bytes.
- * Truncations go on waiting. Does not wait.
- */
-static void commit_create_only(struct files *files, struct handle *handle)
-{
-	struct request *commit = NULL;
-
-	mutex_lock(&files->lock);
-	if (handle->pending && handle->file->provisional) {
-		commit = commit_new(files, handle->file, NULL);
-	}
-	if (commit != NULL) {
-		commit_of(commit)->keeps_truncates = true;
-	}
-	mutex_unlock(&files->lock);
-	commit_send(commit);
+	send_commits(commits, NULL);
 }
 
 void deferred_tick(struct files *files)
 {
-	struct handle *due[COMMITS_PER_TICK_MAX];
 	uint64_t now_ms = clock_ms();
+	struct work *commits = NULL;
 	struct handle *h;
 	unsigned n = 0;
 
 	mutex_lock(&files->lock);
 	DL_FOREACH2(files->deferred, h, deferred_next)
 	{
+		struct work *commit = NULL;
+
 		if (n < COMMITS_PER_TICK_MAX && h->file->provisional &&
 		    now_ms >= h->due_ms) {
+			n++;
 			h->due_ms = now_ms + DEFERRED_RETRY_MS;
-			h->refs++;
-			due[n++] = h;
+			queue_create_only(files, h->file, &commit);
+			LL_CONCAT(commits, commit); /* Oldest first. */
 		}
 	}
 	mutex_unlock(&files->lock);
-
-	for (unsigned i = 0; i < n; i++) {
-		commit_create_only(files, due[i]);
-		mutex_lock(&files->lock);
-		handle_put(files, due[i]);
-		mutex_unlock(&files->lock);
-	}
+	send_commits(commits, NULL);
 }
 
-/* Of a provisional file: it is on its way, or goes by itself. */
+/* Returns true if the provisional file's create is pending or in flight. */
 static bool will_be_committed(const struct file *file)
 {
 	const struct handle *h;
 
-	DL_FOREACH (file->handles, h) {
-		if (h->pending) {
-			return true;
-		}
-	}
-	return file->creating;
+	DL_SEARCH_SCALAR(file->handles, h, pending, true);
+	return h != NULL || file->creating;
 }
 
 void deferred_commit_name(struct files *files, const struct file_name *name)
 {
-	struct request *commit = NULL;
+	struct work *commits = NULL;
 	struct file *file;
 
 	mutex_lock(&files->lock);
 	file = file_find_named(files, name);
 	if (file != NULL && will_be_committed(file)) {
-		commit = commit_new(files, file, NULL);
+		queue_commit(files, file, NULL, &commits);
 	}
 	mutex_unlock(&files->lock);
-	commit_send(commit);
-}
-
-static void commit_send_all(struct work *list)
-{
-	while (list != NULL) {
-		struct request *commit =
-			CONTAINER_OF(list, struct request, work);
-
-		list = list->next;
-		commit_send(commit);
-	}
+	send_commits(commits, NULL);
 }
 
 void deferred_commit_dir(struct files *files, uint64_t parent)
 {
-	struct work *list = NULL;
+	struct work *commits = NULL;
 	struct file *file;
 	struct file *tmp;
 
 	mutex_lock(&files->lock);
 	HASH_ITER (hh_name, files->by_name, file, tmp) {
-		struct request *commit = NULL;
-
 		if (file->name.parent == parent && will_be_committed(file)) {
-			commit = commit_new(files, file, NULL);
-		}
-		if (commit != NULL) {
-			commit->work.next = list;
-			list = &commit->work;
+			queue_commit(files, file, NULL, &commits);
 		}
 	}
 	mutex_unlock(&files->lock);
-	commit_send_all(list);
+	send_commits(commits, NULL);
 }
 
 bool deferred_commit_wait(struct files *files, struct handle *handle,
 			  struct request *r, request_step step)
 {
-	struct request *commit = NULL;
+	struct work *commits = NULL;
 	bool parked = false;
 	struct file *file;
 	int unreported_error;
@@ -524,20 +475,18 @@ bool deferred_commit_wait(struct files *files, struct handle *handle,
 	unreported_error = handle->unreported_error;
 	handle->unreported_error = 0;
 	if (handle->pending) {
-		commit = commit_new(files, file, handle);
+		queue_commit(files, file, handle, &commits);
 		parked = file->creating || handle->committing;
 	}
 	if (parked) {
 		park(files, file, r, step);
 	}
 	mutex_unlock(&files->lock);
-	commit_send(commit);
-	if (parked) {
-		request_watch(r);
-	} else if (unreported_error != 0) {
+	if (!parked && unreported_error != 0) {
 		request_post(r, step, unreported_error);
+		return true;
 	}
-	return parked || unreported_error != 0;
+	return send_commits(commits, parked ? r : NULL);
 }
 
 bool deferred_is_pending(struct files *files, const struct handle *handle,
@@ -561,44 +510,39 @@ void deferred_suspend(struct files *files, struct handle *handle)
 	mutex_unlock(&files->lock);
 }
 
-/* Truncations of that process, or of all (0), are put on *list. */
-static bool commit_truncates(struct files *files, struct file *file,
-			     pid_t process, struct work **list)
+/*
+ * Queues the pending truncations of `process`, or of all processes if it is 0.
+ * Returns true if any of them is now in flight.
+ */
+static bool queue_truncates(struct files *files, struct file *file,
+			    pid_t process, struct work **commits)
 	REQUIRES(files->lock)
 {
-	bool busy = false;
+	bool in_flight = false;
 	struct handle *h;
 
 	DL_FOREACH (file->handles, h) {
-		struct request *commit;
-
-		if (!h->truncate || !h->pending ||
-		    (process != 0 && h->process != process)) {
-			continue;
+		if (h->truncate && h->pending &&
+		    (process == 0 || h->process == process)) {
+			queue_commit(files, file, h, commits);
+			in_flight = in_flight || h->committing;
 		}
-		commit = commit_new(files, file, h);
-		if (commit != NULL) {
-			commit->work.next = *list;
-			*list = &commit->work;
-		}
-		busy = busy || h->committing;
 	}
-	return busy;
+	return in_flight;
 }
 
 bool deferred_resolve(struct files *files, uint64_t ino,
 		      enum deferred_scope scope, struct request *r,
 		      request_step step)
 {
-	struct request *commit = NULL;
-	struct work *list = NULL;
+	struct work *commits = NULL;
 	struct file *file;
 	pid_t process = 0;
 	bool parked = false;
 
 	mutex_lock(&files->lock);
-	file = find_real(files, ino);
-	if (file == NULL || !truncates(file)) {
+	file = file_find_real(files, ino);
+	if (file == NULL || !is_truncated(file)) {
 		scope = DEFERRED_CREATE_ONLY;
 	}
 	mutex_unlock(&files->lock);
@@ -606,28 +550,23 @@ bool deferred_resolve(struct files *files, uint64_t ino,
 		return false;
 	}
 	if (scope == DEFERRED_OF_CALLER) {
-		process = caller_pid(r->tid); /* Not under the lock. */
+		process = caller_pid(r->tid); /* Reads /proc, so unlocked. */
 		scope = process == 0 ? DEFERRED_CREATE_ONLY : scope;
 	}
 
 	mutex_lock(&files->lock);
-	file = find_real(files, ino);
+	file = file_find_real(files, ino);
 	if (file != NULL && file->provisional) {
-		commit = commit_new(files, file, NULL);
+		queue_commit(files, file, NULL, &commits);
 		parked = file->creating;
 	} else if (file != NULL && scope != DEFERRED_CREATE_ONLY) {
-		parked = commit_truncates(files, file, process, &list);
+		parked = queue_truncates(files, file, process, &commits);
 	}
 	if (parked) {
 		park(files, file, r, step);
 	}
 	mutex_unlock(&files->lock);
-	commit_send(commit);
-	commit_send_all(list);
-	if (parked) {
-		request_watch(r);
-	}
-	return parked;
+	return send_commits(commits, parked ? r : NULL);
 }
 
 bool deferred_resolve_for_read(struct files *files, struct request *r,
@@ -638,48 +577,17 @@ bool deferred_resolve_for_read(struct files *files, struct request *r,
 
 	mutex_lock(&files->lock);
 	others = files->deferred != NULL && !h->truncate &&
-		 !h->file->provisional && truncates(file_real(h->file));
+		 !h->file->provisional && is_truncated(file_real(h->file));
 	mutex_unlock(&files->lock);
 	return others && deferred_resolve(files, h->file->ino,
 					  DEFERRED_OF_CALLER, r, step);
 }
 
-static void first_write_resumed(struct request *r, int status);
-
-/*
- * Parks r until the provisional file is committed: by its first write, or
- * without bytes once the wait that deferred.h describes is over. Returns false
- * if r was not parked. The caller passes *out to commit_send().
- */
-static bool await_first_write(struct files *files, struct file *file,
-			      struct request *r, request_step step,
-			      struct request **out) REQUIRES(files->lock)
-{
-	/* A caller without a pid may be the opener, and wait for itself. */
-	uint64_t wait_ms = truncates(file) && r->tid != 0
-				   ? DEFERRED_WAIT_LONG_MS
-				   : DEFERRED_WAIT_SHORT_MS;
-
-	*out = NULL;
-	if (!file->creating && clock_ms() < file->created_ms + wait_ms) {
-		r->deadline_ms = file->created_ms + wait_ms;
-	} else {
-		*out = commit_new(files, file, NULL);
-		if (!file->creating) {
-			return false; /* No memory. */
-		}
-	}
-	if (*out != NULL) {
-		commit_of(*out)->keeps_truncates = true;
-	}
-	r->resume = step;
-	park(files, file, r, first_write_resumed);
-	return true;
-}
+/* ---- Waiting for the first write ------------------------------------ */
 
 /*
  * -EINTR also comes from the tick when the wait is over, and from a first write
- * that was interrupted. The caller then looks again.
+ * that was interrupted. The caller then checks again.
  */
 static void first_write_resumed(struct request *r, int status)
 {
@@ -692,9 +600,32 @@ static void first_write_resumed(struct request *r, int status)
 	r->resume(r, status);
 }
 
+/* Parks r as deferred_await_name() describes. Returns false without memory. */
+static bool await_first_write(struct files *files, struct file *file,
+			      struct request *r, request_step step,
+			      struct work **commits) REQUIRES(files->lock)
+{
+	/* A caller without a pid may be the opener, and wait for itself. */
+	uint64_t wait_ms = is_truncated(file) && r->tid != 0
+				   ? DEFERRED_WAIT_LONG_MS
+				   : DEFERRED_WAIT_SHORT_MS;
+
+	if (!file->creating && clock_ms() < file->created_ms + wait_ms) {
+		r->deadline_ms = file->created_ms + wait_ms;
+	} else {
+		queue_create_only(files, file, commits);
+		if (!file->creating) {
+			return false;
+		}
+	}
+	r->resume = step;
+	park(files, file, r, first_write_resumed);
+	return true;
+}
+
 /*
- * True if r has to wait for the provisional file. Files created after r's first
- * look do not count, so that the wait ends in a busy directory.
+ * Returns true if r has to wait for the provisional file. Files created after r
+ * began to wait do not count, so that the wait ends in a busy directory.
  */
 static bool predates_wait(const struct file *file, struct request *r)
 {
@@ -710,7 +641,7 @@ bool deferred_await_name(struct files *files, struct request *r,
 {
 	const struct command *c = &r->proposal.command;
 	struct file_name name = {.parent = c->parent};
-	struct request *commit = NULL;
+	struct work *commits = NULL;
 	struct file *file;
 	bool parked;
 
@@ -718,18 +649,14 @@ bool deferred_await_name(struct files *files, struct request *r,
 	mutex_lock(&files->lock);
 	file = file_find_named(files, &name);
 	parked = file != NULL && predates_wait(file, r) &&
-		 await_first_write(files, file, r, step, &commit);
+		 await_first_write(files, file, r, step, &commits);
 	mutex_unlock(&files->lock);
-	commit_send(commit);
-	if (parked) {
-		request_watch(r);
-	}
-	return parked;
+	return send_commits(commits, parked ? r : NULL);
 }
 
 /*
- * A provisional file in the directory that r has to wait for, or NULL. With a
- * `line`, only files that one of its processes created count.
+ * Returns a provisional file in the directory that r has to wait for, or NULL.
+ * With an `ancestry`, only files opened by one of its processes count.
  */
 static struct file *find_provisional_in(struct files *files, uint64_t parent,
 					struct request *r,
@@ -751,7 +678,7 @@ static struct file *find_provisional_in(struct files *files, uint64_t parent,
 bool deferred_await_dir(struct files *files, uint64_t parent, struct request *r,
 			request_step step)
 {
-	struct request *commit = NULL;
+	struct work *commits = NULL;
 	struct caller_ancestry ancestry;
 	struct file *file;
 	bool parked;
@@ -762,11 +689,11 @@ bool deferred_await_dir(struct files *files, uint64_t parent, struct request *r,
 	if (file == NULL) {
 		return false;
 	}
-	caller_get_ancestry(r->tid, &ancestry); /* Not under the lock. */
+	caller_get_ancestry(r->tid, &ancestry); /* Reads /proc, so unlocked. */
 	mutex_lock(&files->lock);
 	file = find_provisional_in(files, parent, r, &ancestry);
 	if (file != NULL) {
-		commit = commit_new(files, file, NULL);
+		queue_commit(files, file, NULL, &commits);
 		parked = file->creating;
 		if (parked) {
 			park(files, file, r, step);
@@ -774,91 +701,58 @@ bool deferred_await_dir(struct files *files, uint64_t parent, struct request *r,
 	} else {
 		file = find_provisional_in(files, parent, r, NULL);
 		parked = file != NULL &&
-			 await_first_write(files, file, r, step, &commit);
+			 await_first_write(files, file, r, step, &commits);
 	}
 	mutex_unlock(&files->lock);
-	commit_send(commit);
-	if (parked) {
-		request_watch(r);
-	}
-	return parked;
+	return send_commits(commits, parked ? r : NULL);
 }
 
-/* ---- Looking -------------------------------------------------------- */
+/* ---- Attributes ----------------------------------------------------- */
 
 /*
- * When the process truncated the file, last; 0: it did not. 0: any process.
- * *by_user becomes true if it was not root.
+ * Returns the time of the latest deferred truncation of the file, or create in
+ * the directory, by `process` (0: by any). Returns 0 if there is none. Sets
+ * *kill_suid if a user other than root truncated the file.
  */
-static int64_t truncated_at(const struct file *file, pid_t process,
-			    bool *by_user)
+static int64_t changed_at(struct files *files, uint64_t ino, bool is_dir,
+			  pid_t process, bool *kill_suid)
 {
-	const struct handle *handle;
-	int64_t time_ns = 0;
-
-	DL_FOREACH (file->handles, handle) {
-		if (!handle->truncate ||
-		    (process != 0 && handle->process != process)) {
-			continue;
-		}
-		*by_user |= handle->kill_suid;
-		if (handle->truncated_ns > time_ns) {
-			time_ns = handle->truncated_ns;
-		}
-	}
-	return time_ns;
-}
-
-/* The same of files made in a directory. */
-static int64_t created_at(struct files *files, uint64_t parent, pid_t process)
-	REQUIRES(files->lock)
-{
+	const struct handle *h;
 	int64_t time_ns = 0;
 	struct file *file;
 	struct file *tmp;
 
-	HASH_ITER (hh_name, files->by_name, file, tmp) {
-		if (file->name.parent == parent &&
-		    (process == 0 || file_is_opened_by(file, process)) &&
-		    file->attr.mtime_ns > time_ns) {
-			time_ns = file->attr.mtime_ns;
-		}
-	}
-	return time_ns;
-}
-
-/*
- * When the process changed the file or directory in a way that is folded. As
- * truncated_at().
- */
-static int64_t changed_at(struct files *files, uint64_t ino,
-			  const struct inode *inode, pid_t process,
-			  bool *by_user)
-{
-	struct file *file = NULL;
-	int64_t time_ns = 0;
-
 	mutex_lock(&files->lock);
-	if (S_ISDIR(inode->mode)) {
-		time_ns = created_at(files, ino, process);
+	if (is_dir) {
+		HASH_ITER (hh_name, files->by_name, file, tmp) {
+			if (file->name.parent == ino &&
+			    (process == 0 ||
+			     file_is_opened_by(file, process))) {
+				time_ns = MAX(time_ns, file->attr.mtime_ns);
+			}
+		}
 	} else if (files->deferred != NULL) {
-		file = find_real(files, ino);
-	}
-	if (file != NULL) {
-		time_ns = truncated_at(file, process, by_user);
+		file = file_find_real(files, ino);
+		DL_FOREACH (file == NULL ? NULL : file->handles, h) {
+			if (h->truncate &&
+			    (process == 0 || h->process == process)) {
+				time_ns = MAX(time_ns, h->truncated_ns);
+				*kill_suid |= h->kill_suid;
+			}
+		}
 	}
 	mutex_unlock(&files->lock);
 	return time_ns;
 }
 
-/* See follows_old_size(). */
+/* Records that a caller was given the old size; see follows_old_size(). */
 static void note_reported_size(struct files *files, uint64_t ino, uint64_t size)
 {
 	struct file *file;
 	struct handle *h;
 
 	mutex_lock(&files->lock);
-	file = find_real(files, ino);
+	file = file_find_real(files, ino);
 	DL_FOREACH (file == NULL ? NULL : file->handles, h) {
 		h->reported_size = size;
 	}
@@ -868,18 +762,19 @@ static void note_reported_size(struct files *files, uint64_t ino, uint64_t size)
 bool deferred_overlay(struct files *files, uint64_t ino, pid_t tid,
 		      struct inode *inode)
 {
-	bool by_any_user = false;
-	bool by_user = false;
-	int64_t time_ns = changed_at(files, ino, inode, 0, &by_any_user);
+	bool is_dir = S_ISDIR(inode->mode);
+	bool kill_suid = false;
+	bool ignored = false;
+	int64_t time_ns = 0;
 	pid_t process;
 
-	if (time_ns == 0) {
+	if (changed_at(files, ino, is_dir, 0, &ignored) == 0) {
 		return true;
 	}
 	process = caller_pid(tid);
-	time_ns = process == 0
-			  ? 0
-			  : changed_at(files, ino, inode, process, &by_user);
+	if (process != 0) {
+		time_ns = changed_at(files, ino, is_dir, process, &kill_suid);
+	}
 	if (time_ns == 0) {
 		if (inode->size != 0) {
 			note_reported_size(files, ino, inode->size);
@@ -888,10 +783,10 @@ bool deferred_overlay(struct files *files, uint64_t ino, pid_t tid,
 	}
 	inode->mtime_ns = time_ns;
 	inode->ctime_ns = time_ns;
-	if (!S_ISDIR(inode->mode)) {
+	if (!is_dir) {
 		inode->size = 0;
 	}
-	if (by_user) {
+	if (kill_suid) {
 		inode_kill_suid(inode);
 	}
 	return false;
@@ -901,40 +796,17 @@ bool deferred_overlay(struct files *files, uint64_t ino, pid_t tid,
 
 enum write_action {
 	WRITE_PROPOSE,
-	WRITE_PARK,
-	WRITE_COMMIT_OWN,
-	WRITE_COMMIT_OTHERS,
-	WRITE_RECHECK
+	WRITE_PARK,          /* Wait for the commit that is in flight. */
+	WRITE_COMMIT_OWN,    /* First commit this handle's change. */
+	WRITE_COMMIT_OTHERS, /* First commit the other handles' truncations. */
+	WRITE_RECHECK,       /* First call recheck_truncate(). */
 };
 
 /*
- * Of a mapping: on any of the inode's handles that may write. It is no write
- * of that handle's program, so it takes no fold with it, but comes after it, as
- * all that changes bytes on this node does.
+ * Only a write at the start of the file carries the deferred change. A page of
+ * a mapping never does: the kernel writes it through any writable handle, so it
+ * need not come from the handle's program.
  */
-static enum write_action plan_page_write(struct files *files,
-					 struct io_request *io)
-	REQUIRES(files->lock)
-{
-	struct request *r = &io->base;
-	struct handle *h = r->handle;
-	struct file *file = h->file;
-	struct command *c = &r->proposal.command;
-
-	if (file->creating || h->committing) {
-		return WRITE_PARK;
-	}
-	if (file->provisional || h->truncate) {
-		handle_defer(files, h);
-		return WRITE_COMMIT_OWN;
-	}
-	c->type = COMMAND_WRITE;
-	c->flags = COMMAND_NO_EXTEND;
-	c->offset = io->offset;
-	c->ino = file_real(file)->ino;
-	return WRITE_PROPOSE;
-}
-
 static enum write_action plan_write(struct files *files, struct io_request *io)
 	REQUIRES(files->lock)
 {
@@ -942,9 +814,9 @@ static enum write_action plan_write(struct files *files, struct io_request *io)
 	struct handle *h = r->handle;
 	struct file *file = h->file;
 	struct command *c = &r->proposal.command;
-	bool append = (io->open_flags & O_APPEND) != 0;
-	bool first = append || io->offset == 0;
-	bool again = h->truncate && !h->pending; /* It was refused before. */
+	bool append = !io->page && (io->open_flags & O_APPEND) != 0;
+	bool carries_change = !io->page && (append || io->offset == 0);
+	bool suspended = h->truncate && !h->pending;
 
 	c->type = COMMAND_WRITE;
 	c->flags = r->uid == 0 ? 0 : COMMAND_KILL_SUID;
@@ -953,30 +825,32 @@ static enum write_action plan_write(struct files *files, struct io_request *io)
 	if (file->creating || h->committing) {
 		return WRITE_PARK;
 	}
-	if (!first && (file->provisional || h->truncate)) {
+	if (!carries_change && (file->provisional || h->truncate)) {
 		handle_defer(files, h);
 		return WRITE_COMMIT_OWN;
 	}
-	if (file->provisional) {
-		fill_create(file, !h->truncate || again, c);
+	if (io->page) {
+		c->flags = COMMAND_NO_EXTEND;
+	} else if (file->provisional) {
+		fill_create(file, !h->truncate || suspended, c);
 		c->flags |= r->uid == 0 ? 0 : COMMAND_KILL_SUID;
 		file->creating = true;
-	} else if (again) {
+	} else if (suspended) {
 		return WRITE_RECHECK;
 	} else if (h->truncate) {
 		c->flags |= COMMAND_REPLACE;
 		h->committing = true;
 	} else {
 		c->flags |= append ? COMMAND_APPEND : 0;
-		return truncates(file_real(file)) ? WRITE_COMMIT_OTHERS
-						  : WRITE_PROPOSE;
+		return is_truncated(file_real(file)) ? WRITE_COMMIT_OTHERS
+						     : WRITE_PROPOSE;
 	}
 	return WRITE_PROPOSE;
 }
 
 /*
- * A truncation that was refused is tried again if nobody has written since it
- * was asked for. That may be long ago, and this node was perhaps cut off.
+ * Resumes a suspended truncation, unless the file has been written to since the
+ * open. Runs after a read barrier, as this node may have been partitioned.
  */
 static void recheck_truncate(struct request *r, int status)
 {
@@ -986,7 +860,7 @@ static void recheck_truncate(struct request *r, int status)
 
 	if (status != 0 &&
 	    (status != -EINTR || requests_node_is_unjoined(r->requests))) {
-		status = -EROFS; /* Nothing was sent. */
+		status = -EROFS; /* Nothing was proposed. */
 	}
 	if (status == 0) {
 		status = store_getattr(files->store, NULL, handle_ino(files, h),
@@ -1003,14 +877,12 @@ static void recheck_truncate(struct request *r, int status)
 }
 
 /*
- * True if the first write after a deferred truncation starts at the old size,
- * and the writer may have taken that size from fstat(2), as fseek(3) to the end
- * does. The kernel sends no handle with fstat(2), so only a caller that is
- * known to be the opener gets size 0. The write would prefix the value with NUL
- * bytes.
- *
- * lseek(2) has a handle, but returns the size that the kernel heard last, which
- * may be from the reply to another caller.
+ * Returns true if the first write after a deferred truncation starts at the old
+ * size, which would prefix the new value with NUL bytes, and the writer may
+ * have been given that size. There are two ways. fstat(2), which fseek(3) uses,
+ * has no handle, so only a caller known to be the opener gets size 0. lseek(2)
+ * has a handle, but returns the last size that the kernel received for any
+ * caller.
  */
 static bool follows_old_size(struct files *files, const struct io_request *io)
 {
@@ -1041,7 +913,7 @@ bool deferred_write_begin(struct files *files, struct io_request *io,
 		return false;
 	}
 	mutex_lock(&files->lock);
-	action = io->page ? plan_page_write(files, io) : plan_write(files, io);
+	action = plan_write(files, io);
 	if (action == WRITE_PARK) {
 		park(files, file_real(file), r, step);
 	}

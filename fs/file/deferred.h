@@ -1,34 +1,46 @@
 /*
- * Deferred creates and truncations.
+ * Deferred create and truncate, which make `echo v > key` atomic.
  *
- * An O_TRUNC and a creation change nothing by themselves: they wait
- * in the handle and go out with its first WRITE as one
- * command, so that nobody sees the file empty in between. Meanwhile
+ * The shell opens `key` with O_CREAT | O_TRUNC and writes afterwards. If the
+ * open were replicated at once, readers would find an empty file in between,
+ * and a crash would leave it so. The open is therefore only recorded in the
+ * handle. The first WRITE commits it together with the data, as one Raft entry.
  *
- *   - the handle, and the process that opened the file, see it empty;
- *   - its descendants find a file that it made: `exec 3>f; chmod 600 f`;
- *   - other local callers that look up or list a new file wait for its first
- *     write, and commit the file if none comes: see deferred_await_name();
- *   - everybody else, here as on other nodes, sees what is committed: the old
- *     value, or no such name.
+ * Until then the change is "deferred", and a new file is "provisional":
  *
- * A fold without a WRITE is published, as an empty value, unless somebody on
- * any node has written to the file since it was opened,
+ *   - The handle and the process that opened it see an empty file.
+ *   - Its descendants find a new file too, for `exec 3>f; chmod 600 f`.
+ *   - Other local processes that look up or list a new file wait briefly for
+ *     its first write; see deferred_await_name().
+ *   - All other callers, on any node, see the old value or no such name.
  *
- *   - at a FLUSH by the opening process, if /proc proves that the process has
- *     no descriptor left and was not killed;
- *   - at FSYNC and RELEASE, which are all that remains if /proc does not say;
- *   - before another use by the same process that depends on it, and before a
- *     change of the same name, or of bytes of the file, by anybody here.
+ * If no WRITE comes, as in `: > key`, the file is committed empty, unless a
+ * program on any node has written to it since the open. This happens
  *
- * Time publishes no truncation, even after days: readers of
- * `(sleep 9999; echo v) > key` see the old value until v comes. A new name has
- * no old value: it is committed after DEFERRED_CREATE_MS, with no bytes, and
- * the truncation goes on waiting.
+ *   - at a FLUSH by the opening process, if /proc shows that the process has no
+ *     descriptor of the file left and was not killed (a shell also causes a
+ *     FLUSH before the write, when it moves the descriptor);
+ *   - at FSYNC and RELEASE, which also cover the cases that /proc cannot tell;
+ *   - before another operation of that process that depends on the change;
+ *   - before any local process changes the same name or the file's contents.
  *
- * If publishing by time fails it is tried again, for want of room every
- * DEFERRED_RETRY_FULL_MS; but not if it was refused: then the next FLUSH or
- * FSYNC says so.
+ * Time alone never commits a truncation: during `(sleep 9999; echo v) > key`
+ * readers see the old value. A new file has no old value to protect, so a timer
+ * creates it empty after DEFERRED_CREATE_MS; its truncation stays deferred. The
+ * timer retries a failed create. If the store rejects the create for a reason
+ * other than free space, the next FLUSH or FSYNC returns the error instead.
+ *
+ * Once a program has been told that its WRITE or FLUSH failed, the file must
+ * stay unchanged, so the change is "suspended". Only another WRITE through the
+ * handle retries it. If the file has been written to in the meantime, that
+ * WRITE drops the truncation and writes into the file as it is. A change that
+ * fails to commit at RELEASE is lost.
+ *
+ * The functions that take a `step` can park the request, which holds no thread.
+ * step(r, status) then follows on the work queue. Unless stated otherwise, they
+ * return true if they parked r, and false if the caller still owns it.
+ *
+ * Thread: any.
  */
 #pragma once
 
@@ -43,105 +55,88 @@ struct caller_flush;
 bool deferred_is_pending(struct files *files, const struct handle *handle,
 			 struct caller_flush *flush);
 
-/* Publishes what is folded into the handle. Does not wait. Thread: any. */
+/* Starts to commit the handle's change, without waiting. */
 void deferred_commit(struct files *files, struct handle *handle);
-
-/* Publishes a file of this name if it is provisional. Does not wait. */
+/* Likewise for the provisional file of that name, or all in a directory. */
 void deferred_commit_name(struct files *files, const struct file_name *name);
-
-/* Publishes the provisional files in a directory. Does not wait. */
 void deferred_commit_dir(struct files *files, uint64_t parent);
 
-/*
- * A program was told that its change failed: what is folded into the handle is
- * not published without another WRITE.
- */
+/* Suspends the handle's change, because its program is given an error. */
 void deferred_suspend(struct files *files, struct handle *handle);
 
 /*
- * Publishes what is folded into the handle and parks r until that has ended:
- * step(r, status) comes on a helper thread, also if that was refused before and
- * nobody was told. False: nothing is folded, r is the caller's.
+ * Commits the handle's change and parks r until that ends. `step` also receives
+ * an earlier error that has not been reported yet.
  */
 bool deferred_commit_wait(struct files *files, struct handle *handle,
 			  struct request *r, request_step step);
 
-/* Whose truncations of a file are published. */
+/* Selects the truncations that deferred_resolve() commits. */
 enum deferred_scope {
 	DEFERRED_CREATE_ONLY,
-	DEFERRED_OF_CALLER, /* Those of its process, which must see them. */
-	DEFERRED_OF_ALL,    /* On this node. */
+	DEFERRED_OF_CALLER, /* Those of the calling process. */
+	DEFERRED_OF_ALL,    /* Those of all local processes. */
 };
 
 /*
- * Makes the kernel's number `ino` fit to be named in a command, or to be looked
- * up in the store: a provisional file is published first, and truncations are.
- * Parks r until that has ended. False: there is nothing to wait for, r is the
- * caller's.
+ * Commits the kernel's inode `ino` if it is provisional, or else its
+ * truncations in `scope`, and parks r until that ends. Call it before using the
+ * inode in a command or looking it up in the store.
  */
 bool deferred_resolve(struct files *files, uint64_t ino,
 		      enum deferred_scope scope, struct request *r,
 		      request_step step);
 
 /*
- * Before r reads: the caller's process must see what it truncated by another
- * descriptor. What is folded into r->handle itself is just empty. The rest is
- * as of deferred_resolve().
+ * Like deferred_resolve(), so that a process reads what it truncated through
+ * another descriptor. A change in r->handle itself stays deferred.
  */
 bool deferred_resolve_for_read(struct files *files, struct request *r,
 			       request_step step);
 
 /*
- * For the LOOKUP r by a caller that is not known to have created the file. If
- * the name is provisional, parks r until the first write has committed the
- * file, or until it is time to commit it without bytes: DEFERRED_WAIT_LONG_MS
- * after an open with O_TRUNC, whose value should not be seen empty, and
- * DEFERRED_WAIT_SHORT_MS after any other. On status 0, `step` calls this
- * function again. False: there is nothing to wait for, r is the caller's.
+ * Parks a LOOKUP of a provisional name, by a caller not known to have created
+ * it, until the first write commits the file. The file is committed empty
+ * DEFERRED_WAIT_LONG_MS after an open with O_TRUNC, whose value should not be
+ * seen empty, or DEFERRED_WAIT_SHORT_MS after any other. On status 0, `step`
+ * must call this function again.
  */
 bool deferred_await_name(struct files *files, struct request *r,
 			 request_step step);
 
 /*
- * The same for all provisional files in a directory. A file that the caller's
- * process or one of its ancestors created is committed at once.
+ * Like deferred_await_name(), for all provisional files in a directory. A file
+ * that the caller's process or an ancestor created is committed at once.
  */
 bool deferred_await_dir(struct files *files, uint64_t parent, struct request *r,
 			request_step step);
 
 /*
- * Shows the process of `tid` what it did: the files that it truncated are empty
- * and changed just now, as are the directories in which it made one. False:
- * what is in *inode is not for everybody, or will not be when the fold is
- * published.
+ * Applies the deferred changes of the process of `tid` to *inode: the size of a
+ * file that it truncated, and the times of that file or of a directory in which
+ * it created one. Returns false if any process has such a change, so that the
+ * attributes depend on the caller or are about to change.
  */
 bool deferred_overlay(struct files *files, uint64_t ino, pid_t tid,
 		      struct inode *inode);
 
 /*
- * Builds the command, CREATE or WRITE, from the arguments in `io` and the
- * command's data. False: the request is parked, step comes later.
+ * Builds the CREATE or WRITE command for `io`, whose data is already set.
+ * Returns true if the caller is to propose it, false if `step` follows.
  */
 bool deferred_write_begin(struct files *files, struct io_request *io,
 			  request_step step);
 
 /*
- * The command has ended with this status or verdict. True: it counts, answer
- * with it. False: the name was made by somebody else meanwhile; step comes
- * later, on a helper thread: begin again.
+ * Handles the result of that command. Returns true if the caller is to reply.
+ * Returns false if the name exists already; `step` follows and, on status 0,
+ * must begin the write again.
  */
 bool deferred_write_end(struct files *files, struct io_request *io, int status,
 			request_step step);
 
-/*
- * Parks r until its deadline passes or it is interrupted. In both cases
- * step(r, -EINTR) follows on the work queue.
- */
+/* Parks r until its deadline or an interrupt. `step` receives -EINTR. */
 void deferred_sleep(struct files *files, struct request *r, request_step step);
 
-/*
- * Commits the new files that have had no write for DEFERRED_CREATE_MS. It never
- * commits a truncation, because only a FLUSH or a RELEASE shows that no write
- * will follow. Thread: the tick.
- */
+/* Creates the provisional files that are due. Thread: the tick. */
 void deferred_tick(struct files *files);

@@ -1,20 +1,4 @@
-/*
- * Open files: handles and the files they are on.
- *
- *   OPEN      handle_open()     counted, before the store is looked at
- *   CREATE    handle_create()   a provisional number, nothing committed
- *   (apply)   files_are_open()  it has no name: may it go?
- *   RELEASE   handle_close()    called by release_handle()
- *   FORGET    files_forget()    the last one ends an alias
- *
- * What they read is in read_view.c, what is deferred in deferred.c.
- *
- * One lock guards all of it: it is held for a few instructions, never while
- * the store, the node or libfuse is called.
- *
- * Failure modes: none of its own.
- * Thread: any.
- */
+/* Creates, finds and frees open files and their handles; see handle.h. */
 #include "fs/file/handle.h"
 
 #include <fcntl.h>
@@ -24,7 +8,6 @@
 #include <sys/stat.h>
 
 #include "fs/proc/caller.h"
-#include "store/base/check.h"
 
 void files_init(struct files *files, struct requests *requests)
 {
@@ -65,18 +48,7 @@ struct file *file_get(struct files *files, uint64_t ino)
 	return file;
 }
 
-/* The analyser takes uthash's links for dangling. NOLINTBEGIN(*-analyzer-*) */
-static void file_free(struct files *files, struct file *file)
-	REQUIRES(files->lock)
-{
-	HASH_DELETE(hh, files->by_ino, file);
-	if (file->provisional) {
-		HASH_DELETE(hh_name, files->by_name, file);
-	}
-	free(file);
-}
-/* NOLINTEND(*-analyzer-*) */
-
+/* The analyser misreads uthash's links. NOLINTBEGIN(*-analyzer-*) */
 void file_put(struct files *files, struct file *file)
 {
 	struct file *real = file->real;
@@ -86,15 +58,27 @@ void file_put(struct files *files, struct file *file)
 	if (file->refs > 0) {
 		return;
 	}
-	file_free(files, file);
+	HASH_DELETE(hh, files->by_ino, file);
+	if (file->provisional) {
+		HASH_DELETE(hh_name, files->by_name, file);
+	}
+	free(file);
 	if (real != NULL) {
 		file_put(files, real);
 	}
 }
+/* NOLINTEND(*-analyzer-*) */
 
 struct file *file_real(struct file *file)
 {
 	return file->real == NULL ? file : file->real;
+}
+
+struct file *file_find_real(struct files *files, uint64_t ino)
+{
+	struct file *file = file_find(files, ino);
+
+	return file == NULL ? NULL : file_real(file);
 }
 
 struct file *file_find_named(struct files *files, const struct file_name *name)
@@ -111,10 +95,8 @@ uint64_t files_real_ino(struct files *files, uint64_t ino)
 	struct file *file;
 
 	mutex_lock(&files->lock);
-	file = file_find(files, ino);
-	if (file != NULL) {
-		ino = file_real(file)->ino;
-	}
+	file = file_find_real(files, ino);
+	ino = file == NULL ? ino : file->ino;
 	mutex_unlock(&files->lock);
 	return ino;
 }
@@ -132,28 +114,24 @@ uint64_t handle_ino(struct files *files, const struct handle *handle)
 bool files_get_provisional(struct files *files, uint64_t ino, struct inode *out)
 {
 	struct file *file;
-	bool attr;
+	bool found;
 
 	mutex_lock(&files->lock);
 	file = file_find(files, ino);
-	attr = file != NULL && file->provisional;
-	if (attr) {
+	found = file != NULL && file->provisional;
+	if (found) {
 		*out = file->attr;
 	}
 	mutex_unlock(&files->lock);
-	return attr;
+	return found;
 }
 
 bool file_is_opened_by(const struct file *file, pid_t process)
 {
 	const struct handle *handle;
 
-	DL_FOREACH (file->handles, handle) {
-		if (handle->process == process) {
-			return true;
-		}
-	}
-	return false;
+	DL_SEARCH_SCALAR(file->handles, handle, process, process);
+	return handle != NULL;
 }
 
 bool file_is_opened_in(const struct file *file,
@@ -167,7 +145,7 @@ bool file_is_opened_in(const struct file *file,
 	return false;
 }
 
-/* One more reference of the kernel's, for which the file is kept. */
+/* All kernel references together hold one of file->refs. */
 static void add_lookup(struct files *files, struct file *file)
 	REQUIRES(files->lock)
 {
@@ -178,29 +156,36 @@ static void add_lookup(struct files *files, struct file *file)
 	file->lookups++;
 }
 
+void file_drop_lookups(struct files *files, struct file *file)
+{
+	file->lookups = 0;
+	files->looked_up_n--;
+	file_put(files, file);
+}
+
 bool files_lookup_provisional(struct files *files, const struct file_name *name,
 			      pid_t tid, struct inode *out)
 {
 	struct caller_ancestry ancestry;
 	struct file *file;
-	bool attr;
+	bool found;
 
 	mutex_lock(&files->lock);
-	attr = file_find_named(files, name) != NULL;
+	found = file_find_named(files, name) != NULL;
 	mutex_unlock(&files->lock);
-	if (!attr) {
+	if (!found) {
 		return false;
 	}
-	caller_get_ancestry(tid, &ancestry); /* Not under the lock. */
+	caller_get_ancestry(tid, &ancestry); /* Reads /proc, so unlocked. */
 	mutex_lock(&files->lock);
 	file = file_find_named(files, name);
-	attr = file != NULL && file_is_opened_in(file, &ancestry);
-	if (attr) {
+	found = file != NULL && file_is_opened_in(file, &ancestry);
+	if (found) {
 		add_lookup(files, file);
 		*out = file->attr;
 	}
 	mutex_unlock(&files->lock);
-	return attr;
+	return found;
 }
 
 bool files_opened_by(struct files *files, uint64_t ino, pid_t tid)
@@ -209,9 +194,8 @@ bool files_opened_by(struct files *files, uint64_t ino, pid_t tid)
 	struct file *file;
 
 	mutex_lock(&files->lock);
-	file = file_find(files, ino);
+	file = file_find_real(files, ino);
 	if (file != NULL) {
-		file = file_real(file);
 		DL_SEARCH_SCALAR(file->handles, handle, tid, tid);
 	}
 	mutex_unlock(&files->lock);
@@ -232,30 +216,19 @@ void files_note_lookup(struct files *files, const struct inode *inode)
 	mutex_unlock(&files->lock);
 }
 
-/* By a handle, or by the kernel alone. */
-static bool is_in_use(const struct file *file)
-{
-	return file->opens > 0 || (file->lookups > 0 && !file->provisional);
-}
-
 void files_forget(struct files *files, uint64_t ino, uint64_t lookups)
 {
 	struct file *file;
 
 	mutex_lock(&files->lock);
 	file = files->looked_up_n == 0 ? NULL : file_find(files, ino);
-	if (file != NULL && file->lookups > 0) {
-		file->lookups -=
-			lookups < file->lookups ? lookups : file->lookups;
-		if (file->lookups == 0) {
-			files->looked_up_n--;
-			file_put(files, file);
-		}
+	if (file != NULL && file->lookups > lookups) {
+		file->lookups -= lookups;
+	} else if (file != NULL && file->lookups > 0) {
+		file_drop_lookups(files, file);
 	}
 	mutex_unlock(&files->lock);
 }
-
-/* ---- Files without a name -------------------------------------------- */
 
 bool files_are_open(struct files *files, uint64_t ino)
 {
@@ -264,7 +237,8 @@ bool files_are_open(struct files *files, uint64_t ino)
 
 	mutex_lock(&files->lock);
 	file = file_find(files, ino);
-	open = file != NULL && is_in_use(file);
+	open = file != NULL &&
+	       (file->opens > 0 || (file->lookups > 0 && !file->provisional));
 	if (!open) {
 		files->deleting_ino = ino;
 	}
@@ -302,7 +276,7 @@ struct handle *handle_open(struct files *files, uint64_t ino, pid_t tid)
 	return handle;
 }
 
-/* It is in no store yet, where the kernel would have found whose it is. */
+/* Checks permissions here, because the kernel has not found this file. */
 static bool may_open(const struct file *file, int flags,
 		     const struct fuse_ctx *caller)
 {
@@ -425,19 +399,6 @@ void handle_put(struct files *files, struct handle *handle)
 	}
 }
 
-/* One handle less. */
-static void file_close(struct files *files, struct file *file)
-	REQUIRES(files->lock)
-{
-	struct file *real = file_real(file);
-
-	(void)files; /* For the analysis of locks. */
-	file->opens--;
-	if (real != file) {
-		real->opens--;
-	}
-}
-
 struct handle *handle_open_control(struct files *files, char *text,
 				   size_t text_len)
 {
@@ -451,20 +412,11 @@ struct handle *handle_open_control(struct files *files, char *text,
 	return handle;
 }
 
-static void close_control(struct files *files, struct handle *handle)
-{
-	mutex_lock(&files->lock);
-	DL_DELETE(files->control_handles, handle);
-	mutex_unlock(&files->lock);
-	free(handle->text);
-	free(handle);
-}
-
 struct read_view *handle_drop_view(struct files *files, struct handle *handle)
 {
 	struct read_view *view = handle->view;
 
-	(void)files; /* For the analysis of locks. */
+	(void)files; /* Only for REQUIRES(). */
 	handle->view_size = UINT64_MAX;
 	if (view != NULL) {
 		handle->view = NULL;
@@ -475,24 +427,32 @@ struct read_view *handle_drop_view(struct files *files, struct handle *handle)
 
 struct read_view *handle_close(struct files *files, struct handle *handle)
 {
+	struct file *file = handle->file;
 	struct read_view *view;
 
-	if (handle->file == NULL) {
-		close_control(files, handle);
+	if (file == NULL) { /* A control file. */
+		mutex_lock(&files->lock);
+		DL_DELETE(files->control_handles, handle);
+		mutex_unlock(&files->lock);
+		free(handle->text);
+		free(handle);
 		return NULL;
 	}
 	mutex_lock(&files->lock);
 	handle_clear_deferred(files, handle);
 	view = handle_drop_view(files, handle);
-	DL_DELETE(file_real(handle->file)->handles, handle);
-	file_close(files, handle->file);
-	file_discard_provisional(files, handle->file);
+	DL_DELETE(file_real(file)->handles, handle);
+	file->opens--;
+	if (file->real != NULL) {
+		file->real->opens--;
+	}
+	file_discard_provisional(files, file);
 	handle_put(files, handle);
 	mutex_unlock(&files->lock);
 	return view;
 }
 
-/* ---- The end -------------------------------------------------------- */
+/* ---- Unmount -------------------------------------------------------- */
 
 struct handle *files_abandon_handle(struct files *files)
 {
@@ -515,37 +475,22 @@ struct handle *files_abandon_handle(struct files *files)
 	return found;
 }
 
-/* The analyser takes uthash's links for dangling. NOLINTBEGIN(*-analyzer-*) */
-static struct file *any_looked_up(struct files *files) REQUIRES(files->lock)
-{
-	struct file *file = NULL;
-	struct file *tmp;
-
-	if (files->looked_up_n == 0) {
-		return NULL;
-	}
-	HASH_ITER (hh, files->by_ino, file, tmp) {
-		if (file->lookups > 0) {
-			break;
-		}
-	}
-	return file;
-}
-/* NOLINTEND(*-analyzer-*) */
-
+/* The analyser misreads uthash's links. NOLINTBEGIN(*-analyzer-*) */
 void files_forget_all(struct files *files)
 {
-	struct file *file;
-
-	/*
-	 * What is left the kernel had looked up, or is being published: that
-	 * lets go of it when it has ended.
-	 */
 	mutex_lock(&files->lock);
-	while ((file = any_looked_up(files)) != NULL) {
-		file->lookups = 0;
-		files->looked_up_n--;
-		file_put(files, file);
+	/*
+	 * Restart each time, because freeing an alias can free its target too.
+	 * A file with a commit in flight stays until the commit ends.
+	 */
+	while (files->looked_up_n > 0) {
+		struct file *file = files->by_ino;
+
+		while (file->lookups == 0) {
+			file = file->hh.next;
+		}
+		file_drop_lookups(files, file);
 	}
 	mutex_unlock(&files->lock);
 }
+/* NOLINTEND(*-analyzer-*) */

@@ -1,114 +1,108 @@
 /*
- * Open files: handles, the files they are on, and the state that deferred.h,
- * read_view.h and lock_owner.h keep in them.
+ * The table of open files and their handles. It also holds the state of
+ * deferred.h, read_view.h and lock_owner.h.
  *
- * A created file has a provisional number, which the kernel learns at once. If
- * another node made the name first, the number is an alias of that file's until
- * the kernel forgets it.
+ * A new file is provisional until its create is committed, but the kernel gets
+ * its inode number at once. If another node creates the same name first, that
+ * number is an alias of the other node's file until the kernel forgets it.
+ *
+ * files->lock guards all mutable fields. It is held only briefly, and never
+ * during a call to the store, the node or libfuse.
+ *
+ * Thread: any.
  */
 #pragma once
 
 #include <stdatomic.h>
-#include <stdbool.h>
-#include <stdint.h>
-#include <sys/types.h>
 
 #include <uthash.h>
 #include <utlist.h>
 
 #include "fs/request/request.h"
 #include "store/base/check.h"
-#include "store/base/thread.h"
-#include "store/store.h"
 
-/* See deferred.h. */
+/* The timing of deferred creates; see deferred.h. */
 enum {
 	DEFERRED_RETRY_MS = 100,
 	DEFERRED_WAIT_SHORT_MS = 200,
 	DEFERRED_WAIT_LONG_MS = 1000,
 	DEFERRED_CREATE_MS = 2000,
-	DEFERRED_RETRY_FULL_MS = 10 * 1000,
+	DEFERRED_RETRY_FULL_MS = 10 * 1000, /* After -ENOSPC. */
 };
 
-struct file;
-struct lock_owner;
-struct lock_owner_ref;
 struct caller_ancestry;
 
-/* The state of the store that a handle reads from. */
+/* A reference-counted, unchanging view of the store; see read_view.h. */
 struct read_view {
 	struct read_view *prev;
 	struct read_view *next;
-	struct handle *owner; /* NULL: dropped, closed by its last reader. */
+	struct handle *owner; /* NULL if no handle keeps the view. */
 	struct store_view *state;
 	unsigned refs;
 	uint64_t opened_ms;
-	uint64_t stat_size; /* The largest that GETATTR reported since. */
+	uint64_t stat_size; /* Largest size reported since it opened. */
 };
 
-/* One open(2). Everything that is not constant is under files->lock. */
+/* One open(2) of a file. */
 struct handle {
 	/* Constant. */
-	struct file *file; /* NULL: of a virtual file. */
-	pid_t tid;         /* Who opened it. */
-	pid_t process;     /* Its process, if it folded something; or 0. */
-	bool keeps_view;   /* Opened for reading only. */
-	bool opened_late;  /* If it has no name, it is gone, or soon. */
-	bool unreadable;   /* It became a file that its opener may not read. */
-	char *text;        /* Of a virtual file. */
+	struct file *file; /* NULL for a control file. */
+	pid_t tid;         /* The thread that opened it. */
+	pid_t process;     /* Its process if it deferred a change, or 0. */
+	bool keeps_view;   /* Opened read-only; see read_view.h. */
+	bool opened_late;  /* Opened after the orphan's deletion began. */
+	bool unreadable;   /* An alias that the opener may not read. */
+	char *text;        /* The contents of a control file. */
 	size_t text_len;
 
 	struct handle *prev; /* In file_real(file)->handles. */
 	struct handle *next;
 	unsigned refs;
 
-	/* Folds. */
-	struct handle *deferred_prev; /* Among all that have a fold. */
+	/* The deferred change; see deferred.h. */
+	struct handle *deferred_prev; /* In files->deferred while `pending`. */
 	struct handle *deferred_next;
-	bool pending;         /* Is in that list. */
-	bool truncate;        /* The contents are to be replaced. */
-	int64_t truncated_ns; /* When that was asked for. */
-	/* struct inode's written, at that time; 0: none. */
-	uint64_t seen_written;
-	bool kill_suid;       /* By one who is not root. */
-	bool committing;      /* That is under way. */
-	int unreported_error; /* Why it was given up, if nobody knows yet. */
-	/* The old size, if stat(2) has reported it to another caller; or 0. */
-	uint64_t reported_size;
-	bool seeked_end; /* lseek(2) has asked for the size. */
-	uint64_t due_ms;
+	bool pending;          /* There is a change, and it is not suspended. */
+	bool truncate;         /* The next WRITE replaces the contents. */
+	int64_t truncated_ns;  /* The time of the truncation. */
+	uint64_t seen_written; /* inode.written at that time; 0: new file. */
+	bool kill_suid;        /* The truncating user is not root. */
+	bool committing;       /* The truncation is in flight. */
+	int unreported_error;  /* For the next FLUSH or FSYNC. */
+	uint64_t reported_size; /* Old size given to another caller, or 0. */
+	bool seeked_end;        /* lseek(2) has asked for the size. */
+	uint64_t due_ms;        /* When the timer commits the create. */
 
-	/* Reading, if it keeps a view. */
+	/* The read view, if `keeps_view`; see read_view.c. */
 	struct read_view *view;
-	unsigned view_epoch; /* Counts the views that it has given up. */
-	bool view_began;     /* Its first byte was asked for. */
-	uint64_t view_size;  /* Of the file in it; UINT64_MAX: not known yet. */
-	/* It has none any more, but may read on if the file only grew since. */
-	bool view_released;
-	uint64_t view_end;          /* So many bytes it showed, */
-	uint64_t view_rewritten;    /* which this entry changed last. */
-	_Atomic uint64_t last_from; /* What the last READ that got something */
-	_Atomic uint64_t last_to;   /* was told: these bytes. */
+	unsigned view_epoch;  /* Incremented when reading starts afresh. */
+	bool view_read_start; /* A READ has asked for offset 0. */
+	uint64_t view_size;   /* File size in the view; UINT64_MAX: unknown. */
+	bool view_released;   /* The next view must continue the last one. */
+	uint64_t view_end;    /* inode.size in the released view. */
+	uint64_t view_rewritten; /* inode.rewritten in the released view. */
+	/* The byte range of the last READ that returned data. */
+	_Atomic uint64_t last_from;
+	_Atomic uint64_t last_to;
 
-	/* Owners of locks, see lock_owner.h. */
-	struct lock_owner_ref *owner_refs;
+	struct lock_owner_ref *owner_refs; /* Owners that locked through it. */
 };
 
-/* A number that the kernel knows and this node has in use. */
+/* An inode, as the kernel numbers it, that is in use on this node. */
 struct file {
 	uint64_t ino;
-	struct file *real; /* If ino is an alias: of what; else NULL. */
+	struct file *real; /* The target of an alias, or NULL. */
 	unsigned refs;
 	unsigned opens;      /* Handles, those of aliases included. */
-	bool provisional;    /* Not committed yet: has a name instead. */
-	bool creating;       /* Its CREATE is under way. */
+	bool provisional;    /* Its create is not committed yet. */
+	bool creating;       /* Its CREATE is in flight. */
 	struct inode attr;   /* Attributes while provisional. */
 	uint64_t created_ms; /* When it became provisional. */
-	gid_t gid; /* Of who made it; attr.gid may be its directory's. */
-	/* See files_note_lookup(); and of a provisional one. */
+	gid_t gid; /* The creator's; attr.gid may be the directory's. */
+	/* Kernel references to a provisional file, alias, FIFO or socket. */
 	uint64_t lookups;
-	struct handle *handles; /* Those of aliases are with what is real. */
-	struct lock_owner *lock_owners; /* Of what is real. */
+	struct handle *handles; /* Includes the handles of its aliases. */
+	struct lock_owner *lock_owners; /* Includes those of its aliases. */
 	UT_hash_handle hh;
 
 	/* The name, while provisional. */
@@ -132,8 +126,8 @@ struct files {
 	struct read_view *views GUARDED_BY(lock);
 	struct handle *control_handles GUARDED_BY(lock);
 	struct work *parked GUARDED_BY(lock); /* See deferred.c. */
-	uint64_t parks GUARDED_BY(lock);      /* There were, so far. */
-	/* The file without a name that the store is deleting, or was last. */
+	uint64_t last_park_id GUARDED_BY(lock);
+	/* The orphan inode that the store is deleting, or deleted last. */
 	uint64_t deleting_ino GUARDED_BY(lock);
 	unsigned looked_up_n GUARDED_BY(lock); /* Files with lookups > 0. */
 	uint64_t last_owner_id GUARDED_BY(lock);
@@ -173,39 +167,37 @@ struct handle *files_abandon_handle(struct files *files);
 void files_forget_all(struct files *files);
 
 /*
- * See mount_is_open(). If it is not, it goes: who opens it from now on has a
- * handle that is `opened_late`.
+ * Returns true if the orphan inode is in use; see mount_is_open(). Otherwise
+ * the store deletes it, and later handles of it are `opened_late`.
  */
 bool files_are_open(struct files *files, uint64_t ino);
 
 /*
- * The kernel is about to be told of this inode: a reference more. FIFOs and
- * sockets are opened without the daemon hearing of it, so as long as the kernel
- * knows them they count as open. Thread: any.
+ * Counts a kernel reference before the inode is sent in a reply. The kernel
+ * opens FIFOs and sockets without a request, so they count as open for as long
+ * as it knows them.
  */
 void files_note_lookup(struct files *files, const struct inode *inode);
 
-/* The kernel dropped references. Thread: any. */
+/* Drops kernel references, for FORGET. */
 void files_forget(struct files *files, uint64_t ino, uint64_t lookups);
 
 /*
- * Opens. The count of open handles is raised before the caller looks at the
- * store, so that a file without a name is not deleted in between.
- * Owns: handle_close().
+ * Opens a handle. Call it before reading the inode from the store, so that an
+ * orphan inode cannot be deleted in between. Owns: handle_close().
  */
 struct handle *handle_open(struct files *files, uint64_t ino, pid_t tid);
 
 /*
- * Opens a file that is not committed: a new provisional one, or the one there
- * is by that name. flags: those of open(2). *out: its attributes, to be told to
- * the kernel. NULL: there is one that is another user's, or not to be opened
- * like that; the kernel has not asked.
+ * Opens the provisional file of that name, creating it from `attr` if there is
+ * none, and returns its attributes in *out. `flags` are those of open(2).
+ * Returns NULL if the file is another user's or its mode denies the access.
  */
 struct handle *handle_create(struct files *files, const struct file_name *name,
 			     const struct inode *attr, int flags,
 			     const struct fuse_ctx *caller, struct inode *out);
 
-/* Opens a virtual file. Owns: takes text. */
+/* Opens a control file. Owns: takes `text`. */
 struct handle *handle_open_control(struct files *files, char *text,
 				   size_t text_len);
 
@@ -216,64 +208,63 @@ struct handle *handle_open_control(struct files *files, char *text,
  */
 struct read_view *handle_close(struct files *files, struct handle *handle);
 
-/*
- * The contents are to be replaced by the next WRITE. seen: struct inode's
- * written, of the file as it is now. kill_suid: by one who is not root.
- */
+/* Defers a truncation. `seen_written` is the current inode.written. */
 void handle_truncate(struct files *files, struct handle *handle,
 		     uint64_t seen_written, bool kill_suid);
 
-/*
- * lseek(2) asks for the size. True if the file is empty for this handle until
- * its first write.
- */
+/* Records an lseek(2) to the end. Returns true if a truncation is deferred. */
 bool handle_seek_end(struct files *files, struct handle *handle);
 
-/* The number in the store for what the kernel calls `ino`. */
+/* Both return the store's inode number, which differs for an alias. */
 uint64_t files_real_ino(struct files *files, uint64_t ino);
 uint64_t handle_ino(struct files *files, const struct handle *handle);
 
-/* Attributes of a provisional file. False: it is not one. */
+/* Returns true, and the attributes, if the file is provisional. */
 bool files_get_provisional(struct files *files, uint64_t ino,
 			   struct inode *out);
 
 /*
- * The provisional file of that name, if the process of `tid` made it, or one
- * that it descends from; counts a kernel reference.
+ * Returns true, and counts a kernel reference, if the process of `tid` or an
+ * ancestor has the provisional file of that name open.
  */
 bool files_lookup_provisional(struct files *files, const struct file_name *name,
 			      pid_t tid, struct inode *out);
 
-/* True if thread `tid` has opened the file and not closed it. Thread: any. */
+/* Returns true if thread `tid` has opened the file and not closed it. */
 bool files_opened_by(struct files *files, uint64_t ino, pid_t tid);
 
-/* Whether a handle that folded something was opened by this process. */
+/* ---- Private to fs/file/ -------------------------------------------- */
+
+/* These match only handles that have deferred a change. */
 bool file_is_opened_by(const struct file *file, pid_t process);
-/* The same of any of these. */
 bool file_is_opened_in(const struct file *file,
 		       const struct caller_ancestry *ancestry);
 
-/* For the code beside. */
+/* Returns the target of an alias, or else the file itself. */
 struct file *file_real(struct file *file);
 struct file *file_find(struct files *files, uint64_t ino) REQUIRES(files->lock);
-/* The provisional file of that name, or NULL. */
+struct file *file_find_real(struct files *files, uint64_t ino)
+	REQUIRES(files->lock);
+/* Returns the provisional file of that name, or NULL. */
 struct file *file_find_named(struct files *files, const struct file_name *name)
 	REQUIRES(files->lock);
+/* Finds or adds the file and takes a reference. */
 struct file *file_get(struct files *files, uint64_t ino) REQUIRES(files->lock);
 void file_put(struct files *files, struct file *file) REQUIRES(files->lock);
-void handle_put(struct files *files, struct handle *handle)
+/* Drops all kernel references. There must be at least one. */
+void file_drop_lookups(struct files *files, struct file *file)
 	REQUIRES(files->lock);
-void handle_defer(struct files *files, struct handle *handle)
-	REQUIRES(files->lock);
-/*
- * The fold is not published by itself any more; a WRITE may still fold. untold:
- * an error that its program is still to be told, or 0.
- */
-void handle_suspend_deferred(struct files *files, struct handle *handle,
-			     int unreported_error) REQUIRES(files->lock);
-/* A provisional file that nobody has open and that nothing will make. */
+/* Removes the name of a provisional file that is neither open nor in flight. */
 void file_discard_provisional(struct files *files, struct file *file)
 	REQUIRES(files->lock);
+void handle_put(struct files *files, struct handle *handle)
+	REQUIRES(files->lock);
+
+/* These make the handle's change pending, suspend it, and discard it. */
+void handle_defer(struct files *files, struct handle *handle)
+	REQUIRES(files->lock);
+void handle_suspend_deferred(struct files *files, struct handle *handle,
+			     int unreported_error) REQUIRES(files->lock);
 void handle_clear_deferred(struct files *files, struct handle *handle)
 	REQUIRES(files->lock);
 

@@ -1,15 +1,10 @@
-/*
- * Who has locks through this node. Lists that are walked: they are short.
- * files->lock guards all of it. Thread: any.
- */
+/* Lock owners are kept in short lists, all guarded by files->lock. */
 #include "fs/file/lock_owner.h"
 
 #include <errno.h>
 #include <stdlib.h>
 
-#include "store/base/check.h"
-
-/* Matches no session: those of two are mixed, one of them has ended. */
+/* Matches no session. Of locks from two sessions, some must be lost. */
 #define FENCE_LOST UINT64_MAX
 
 static struct lock_owner *find(const struct files *files, struct file *file,
@@ -18,7 +13,7 @@ static struct lock_owner *find(const struct files *files, struct file *file,
 {
 	struct lock_owner *owner;
 
-	(void)files; /* For the analysis of locks. */
+	(void)files; /* Only for REQUIRES(). */
 	DL_FOREACH (file_real(file)->lock_owners, owner) {
 		if (owner->kernel_id == kernel_id && owner->kind == kind) {
 			return owner;
@@ -31,11 +26,9 @@ static void add_ref(struct handle *handle, struct lock_owner *owner)
 {
 	struct lock_owner_ref *ref;
 
-	LL_FOREACH(handle->owner_refs, ref)
-	{
-		if (ref->owner == owner) {
-			return;
-		}
+	LL_SEARCH_SCALAR(handle->owner_refs, ref, owner, owner);
+	if (ref != NULL) {
+		return;
 	}
 	ref = check_calloc(1, sizeof(*ref));
 	ref->owner = owner;
@@ -47,12 +40,12 @@ struct lock_owner *lock_owner_begin(struct files *files, struct handle *handle,
 				    uint64_t kernel_id, uint8_t kind)
 {
 	struct lock_owner *owner;
-	struct file *file;
 
 	mutex_lock(&files->lock);
 	owner = find(files, handle->file, kernel_id, kind);
 	if (owner == NULL) {
-		file = file_real(handle->file);
+		struct file *file = file_real(handle->file);
+
 		owner = check_calloc(1, sizeof(*owner));
 		owner->kernel_id = kernel_id;
 		owner->id = ++files->last_owner_id;
@@ -74,11 +67,10 @@ struct lock_owner *lock_owner_begin_unlock(struct files *files,
 
 	mutex_lock(&files->lock);
 	owner = find(files, handle->file, kernel_id, kind);
-	if (owner != NULL && owner->session == 0 && owner->requests == 0) {
-		owner = NULL;
-	}
-	if (owner != NULL) {
+	if (owner != NULL && (owner->session != 0 || owner->requests > 0)) {
 		owner->requests++;
+	} else {
+		owner = NULL;
 	}
 	mutex_unlock(&files->lock);
 	return owner;
@@ -173,8 +165,6 @@ struct lock_identity lock_owner_identity(struct files *files,
 	return identity;
 }
 
-/* ---- The fence ------------------------------------------------------ */
-
 static uint64_t merge_fence(uint64_t fence, const struct lock_owner *owner)
 {
 	if (!owner->granted || fence == owner->session) {
@@ -191,7 +181,7 @@ uint64_t lock_owner_io_fence_locked(const struct files *files,
 	const struct lock_owner *owner;
 	uint64_t fence = 0;
 
-	(void)files; /* For the analysis of locks. */
+	(void)files; /* Only for REQUIRES(). */
 	LL_FOREACH(handle->owner_refs, ref)
 	{
 		fence = merge_fence(fence, ref->owner);
@@ -277,8 +267,6 @@ bool lock_owner_any_on_file(struct files *files, const struct handle *handle)
 	mutex_unlock(&files->lock);
 	return locked;
 }
-
-/* ---- The end -------------------------------------------------------- */
 
 bool lock_owner_detach(struct files *files, struct handle *handle,
 		       struct lock_identity *identity)

@@ -1,32 +1,26 @@
 /*
- * What open files read: the snapshot rule, which read_view.h states.
+ * Tracks the read view of each handle; read_view.h states the rules.
  *
- *   none --READ, after the gate--> view --begins again, or end--> none
- *    ^                              |
- *    |                   age, or the file has grown
- *    |                              v
- *    `--not rewritten, or begins-- left --rewritten--> -ESTALE, or end
- *                 again
+ *   none     -> view      a READ has passed the read barrier
+ *   view     -> none      reset: reading starts afresh, or reaches end of file
+ *   view     -> released  the view expires, or ends in a file that has grown
+ *   released -> view      the next READ finds that the file was not overwritten
+ *   released -> none      reset
  *
- * Each time a view is given up the handle's epoch moves on. A READ that began
- * before, and comes back from the gate only now, may have been passed for an
- * older state than the READs after it: it gets a view of its own.
- *
- * Failure modes: -ESTALE, and what the store reports.
- * Thread: any.
+ * A reset increments the handle's epoch. A READ of an earlier epoch may have
+ * passed its barrier for an older state than later READs need, so it gets a
+ * private view that the handle does not keep.
  */
 #include "fs/file/read_view.h"
 
 #include <errno.h>
-#include <stddef.h>
 #include <stdlib.h>
 
 #include "fs/proc/caller.h"
-#include "store/base/check.h"
 
 enum {
 	EXPIRED_PER_TICK_MAX = 64,
-	/* What was added to a younger view comes after the end. */
+	/* A younger view ignores appends, or cat would chase a busy writer. */
 	READ_VIEW_YOUNG_MS = 100,
 };
 
@@ -71,17 +65,17 @@ struct read_view *read_view_new(struct files *files)
 	return view;
 }
 
-/* The next READ is the first one of another view. */
+/* Makes the next READ start afresh. Returns the view for read_view_put(). */
 static struct read_view *reset(struct files *files, struct handle *handle)
 	REQUIRES(files->lock)
 {
 	handle->view_epoch++;
-	handle->view_began = false;
+	handle->view_read_start = false;
 	handle->view_released = false;
 	return handle_drop_view(files, handle);
 }
 
-/* The next READ may go on from what the view showed of the file: `inode`. */
+/* Like reset(), but the next READ must continue the version `inode`. */
 static struct read_view *release(struct files *files, struct handle *handle,
 				 const struct inode *inode)
 	REQUIRES(files->lock)
@@ -126,7 +120,6 @@ bool read_view_continues(const struct handle *handle, uint64_t offset,
 	if (offset == from || offset > to || offset + size < from) {
 		return false;
 	}
-	/* As read in bash and tac do it, which move the descriptor? */
 	return !caller_may_use_offset(tid);
 }
 
@@ -153,7 +146,7 @@ void read_view_note_size(struct files *files, uint64_t ino, uint64_t size)
 	mutex_unlock(&files->lock);
 }
 
-/* No read barrier is needed: the GETATTR has passed it. */
+/* Needs no read barrier, because the GETATTR has passed one. */
 void read_view_extend(struct files *files, struct handle *handle, uint64_t end)
 {
 	struct read_view *dropped = NULL;
@@ -194,8 +187,8 @@ void read_view_extend(struct files *files, struct handle *handle, uint64_t end)
 }
 
 /*
- * A READ where the view ends. Passing the gate to learn that there is no more
- * would cost every reader a round: what this node has is enough to tell.
+ * Handles a READ at the end of the view. It checks only the local state for
+ * appended bytes, since a read barrier would cost every reader a round trip.
  */
 static enum read_source read_at_end(struct files *files, struct handle *handle,
 				    struct read_view *view, unsigned *epoch)
@@ -225,57 +218,62 @@ static enum read_source read_at_end(struct files *files, struct handle *handle,
 	return has_grown ? READ_AFTER_BARRIER : READ_EMPTY;
 }
 
+/* Returns the source of a READ that has no view. */
+static enum read_source source_of(const struct handle *handle)
+{
+	if (handle->unreadable) {
+		return READ_DENIED;
+	}
+	return handle->truncate || handle->file->provisional
+		       ? READ_EMPTY
+		       : READ_AFTER_BARRIER;
+}
+
 enum read_source read_view_begin(struct files *files, struct handle *handle,
 				 uint64_t offset, struct read_view **out,
 				 unsigned *epoch)
 {
-	enum read_source source = READ_AFTER_BARRIER;
 	struct read_view *dropped = NULL;
-	struct read_view *ended = NULL;
+	struct read_view *view = NULL;
+	enum read_source source;
+	bool at_end;
 
-	*out = NULL;
 	mutex_lock(&files->lock);
 	if (handle->keeps_view && offset == 0) {
-		if (handle->view_began) {
+		if (handle->view_read_start) {
 			dropped = reset(files, handle);
 		}
-		handle->view_began = true;
+		handle->view_read_start = true;
 	}
-	if (handle->unreadable) {
-		source = READ_DENIED;
-	} else if (handle->truncate || handle->file->provisional) {
-		source = READ_EMPTY;
-	} else if (handle->view != NULL && offset >= handle->view_size) {
-		handle->view->refs++;
-		ended = handle->view;
-	} else if (handle->view != NULL) {
-		handle->view->refs++;
-		*out = handle->view;
+	source = source_of(handle);
+	if (source == READ_AFTER_BARRIER && handle->view != NULL) {
+		view = handle->view;
+		view->refs++;
 		source = READ_FROM_VIEW;
 	}
+	at_end = view != NULL && offset >= handle->view_size;
 	*epoch = handle->view_epoch;
 	mutex_unlock(&files->lock);
 	read_view_put(files, dropped);
-	return ended != NULL ? read_at_end(files, handle, ended, epoch)
-			     : source;
+	*out = at_end ? NULL : view;
+	return at_end ? read_at_end(files, handle, view, epoch) : source;
 }
 
 enum read_source read_view_begin_page(struct files *files,
 				      const struct handle *handle)
 {
-	enum read_source source = READ_AFTER_BARRIER;
+	enum read_source source;
 
 	mutex_lock(&files->lock);
-	if (handle->unreadable) {
-		source = READ_DENIED;
-	} else if (handle->truncate || handle->file->provisional) {
-		source = READ_EMPTY;
-	}
+	source = source_of(handle);
 	mutex_unlock(&files->lock);
 	return source;
 }
 
-/* 0: a READ at `offset` may be of the file in `snapshot`. */
+/*
+ * Checks that a READ in the new `view` may continue the handle's released view,
+ * if there is one. The errors are those of read_view_acquire().
+ */
 static int check_released(struct files *files, struct handle *handle,
 			  uint64_t offset, unsigned epoch,
 			  const struct read_view *view)
@@ -365,15 +363,16 @@ void read_view_end(struct files *files, struct handle *handle, unsigned epoch,
 	read_view_put(files, view);
 }
 
-/* Takes the handle's view away, and notes what it showed. */
+/* Releases the view from its handle, and drops the caller's reference. */
 static void expire(struct files *files, struct read_view *view, uint64_t ino)
 {
 	struct read_view *dropped = NULL;
 	struct inode inode;
 
 	if (store_getattr(files->store, view->state, ino, &inode) != 0) {
+		/* Matches no version, so the next READ fails. */
 		inode = (struct inode){.size = UINT64_MAX,
-				       .rewritten = UINT64_MAX}; /* Of none. */
+				       .rewritten = UINT64_MAX};
 	}
 	mutex_lock(&files->lock);
 	if (view->owner != NULL) {

@@ -1,37 +1,36 @@
 /*
- * Read views: the version of a file that an open handle reads.
+ * Read views keep a reader from mixing two versions of a file.
  *
- * Reading by the snapshot rule: a handle that was opened for reading only goes
- * on in the state of the file that it began with. It goes on with a READ
+ * `cat key` can take several READs, and another node may replace the value
+ * between them. A handle that was opened read-only therefore passes the read
+ * barrier once, at its first READ, and opens a view: an unchanging state of the
+ * store. It reads from that view for as long as its READs continue each other.
+ * Handles that can write have no view and always read the latest state.
  *
- *   - where the last one ended;
- *   - within the bytes of the last one, behind their start, or up to their
- *     start or into them, if /proc shows that it is by a read(2).
+ * A READ continues the previous one if it
  *
- * Each other READ is of the newest state, and begins again. So are
+ *   - starts where that one ended, as in cat; or
+ *   - overlaps or touches that one without starting at the same offset, and
+ *     /proc shows a read(2) rather than a pread(2). bash's `read` steps back to
+ *     the end of the line in this way, and tac reads backwards.
  *
- *   - the one that asks for the first byte a second time;
- *   - the one after a READ that was told that there is nothing more;
- *   - the first one after a lock was granted, and all under it.
+ * Any other READ starts afresh with the latest state, so that a program which
+ * polls an open file sees new values. So do
  *
- * So a program that reads from the start to the end, even if it goes back a
- * little in between (read in bash), or from the end to the start (tac), does
- * not mix two values; one that looks again at the same place, begins again, or
- * waits for more (tail -f), sees the newest.
+ *   - a second READ of offset 0;
+ *   - the READ after one that returned end of file, as in `tail -f`;
+ *   - the first READ after a lock was granted, and all READs under the lock.
  *
- * What was only added to meanwhile is no other value: at the end of its view a
- * handle goes on in the newest state. So it does when its view was dropped,
- * READ_VIEW_AGE_MAX_MS old; if the file was rewritten by then it is told
- * -ESTALE until it begins again, or that there is nothing more if it had read
- * all.
+ * Appending does not make a new version: a reader at the end of its view goes
+ * on into the appended bytes. A view expires after READ_VIEW_AGE_MAX_MS, and
+ * its reader likewise goes on in the latest state. If the file was overwritten
+ * by then, the reader gets -ESTALE until it starts afresh, or end of file if it
+ * had read everything.
  *
- * Other handles read the newest state each time, their own writes included.
+ * A READ calls read_view_begin(), then read_view_acquire() if it had to pass
+ * the read barrier, and finally read_view_end().
  *
- *   FUSE worker    read_view_begin()    returns the current view, if any
- *   worker, queue  read_view_acquire()  opens one after the read barrier
- *   worker, queue  read_view_end()
- *
- * Thread: any, unless a prototype says otherwise.
+ * Thread: any.
  */
 #pragma once
 
@@ -40,62 +39,61 @@
 enum { READ_VIEW_AGE_MAX_MS = 60 * 1000 };
 
 enum read_source {
-	READ_AFTER_BARRIER, /* Pass the gate, then read_view_acquire(). */
+	READ_AFTER_BARRIER, /* Pass the barrier, then read_view_acquire(). */
 	READ_FROM_VIEW,     /* Read from *out. */
-	READ_EMPTY,         /* Nothing is there. */
-	READ_DENIED,        /* Who opened it may not. */
+	READ_EMPTY,         /* Reply with end of file. */
+	READ_DENIED,        /* The opener may not read the file. */
 };
-/* *epoch is for the two functions below. */
+
+/* Decides where a READ gets its data. Pass *epoch on to the later calls. */
 enum read_source read_view_begin(struct files *files, struct handle *handle,
 				 uint64_t offset, struct read_view **out,
 				 unsigned *epoch);
+
 /*
- * The same for pages of a mapping: no VIEW. In what order the kernel asks
- * for them says nothing, and it keeps them for all who map the file.
+ * Like read_view_begin() for pages of a mapping, but never uses the handle's
+ * view: the kernel reads pages in any order and shares them between processes.
  */
 enum read_source read_view_begin_page(struct files *files,
 				      const struct handle *handle);
+
 /*
- * What a READ that has passed the gate reads from; *out is NULL for a handle
- * that keeps no view. Errors: -ENODATA there is nothing more, -ESTALE the view
- * was too old, see above. Owns: read_view_end() takes *out.
+ * Returns the view to read in *out, or NULL if the handle keeps none.
+ * Errors: -ENODATA (end of file) or -ESTALE if the file was overwritten after
+ * the last view was released; those of the store.
  */
 int read_view_acquire(struct files *files, struct handle *handle,
 		      uint64_t offset, unsigned epoch, struct read_view **out);
-/*
- * n bytes, or an error, were read of a file of `size` bytes. Takes `view`.
- */
+
+/* Ends a READ that returned `n` in a file of `size`. Owns: takes `view`. */
 void read_view_end(struct files *files, struct handle *handle, unsigned epoch,
 		   ssize_t n, uint64_t size, struct read_view *view);
 
-/*
- * Whether a READ goes on with the last one of its handle, see above. Thread
- * `tid` waits for it.
- */
+/* Returns true if the READ by thread `tid` continues the previous one. */
 bool read_view_continues(const struct handle *handle, uint64_t offset,
 			 size_t size, pid_t tid);
-/* n bytes were read at `offset`. To be said before the kernel is told. */
+/* Records a READ for read_view_continues(). Call it before replying. */
 void read_view_note_read(struct handle *handle, uint64_t offset, size_t n);
 
-/* What is read from now on is not older than now. */
-void read_view_reset(struct files *files, struct handle *handle);
-
-/* Closes it unless another reader has it. NULL is accepted. */
-void read_view_put(struct files *files, struct read_view *view);
-
-/* Drops views of READ_VIEW_AGE_MAX_MS. Thread: the tick. */
-void read_view_tick(struct files *files);
-
-/* A view of the newest state; one more reference to a view. read_view_put(). */
-struct read_view *read_view_new(struct files *files);
-struct read_view *read_view_get(struct files *files, struct read_view *view);
-/* A GETATTR reports this size of the store's inode `ino`. */
+/* Records the size that a GETATTR reports for the store's inode `ino`. */
 void read_view_note_size(struct files *files, uint64_t ino, uint64_t size);
 /*
  * Precedes a read up to offset `end`. If a GETATTR has reported bytes beyond
  * the handle's view, and they were only appended, the view now includes them.
  */
 void read_view_extend(struct files *files, struct handle *handle, uint64_t end);
-/* The handle has read all of this version, and must not go on in another. */
+
+/* Makes the next READ start afresh. */
+void read_view_reset(struct files *files, struct handle *handle);
+/* Releases the view. Later READs may only continue the version `inode`. */
 void read_view_release_at(struct files *files, struct handle *handle,
 			  const struct inode *inode);
+
+/* Opens a view of the latest state. Owns: read_view_put(). */
+struct read_view *read_view_new(struct files *files);
+struct read_view *read_view_get(struct files *files, struct read_view *view);
+/* Drops a reference; the last one closes the view. Accepts NULL. */
+void read_view_put(struct files *files, struct read_view *view);
+
+/* Expires old views. Thread: the tick. */
+void read_view_tick(struct files *files);

@@ -1,18 +1,9 @@
 /*
- * Errands: requests that nobody waits for.
+ * Proposes and retries background unlocks and cancels.
  *
- *   any   cleanup_unlock()   or cleanup_cancel()
- *   any   cleanup_propose()  proposes the command
- *   any   cleanup_done()     finishes, or schedules a retry
- *   tick  cleanups_tick()    retries
- *
- * Commands of a session may be applied in another order than they were
- * proposed in, if one was lost on its way and is told again. That does no harm:
- * an owner's number is not used any more when it is unlocked by errand, and a
- * cancel names its request.
- *
- * Failure modes: no memory: it is left out, and the lock goes with the session.
- * Thread: any.
+ * A retry can be applied after later commands of its session. That is harmless:
+ * an owner ID that is unlocked here is never used again, and a cancel names one
+ * request.
  */
 #include "fs/lock/cleanup.h"
 
@@ -20,8 +11,6 @@
 #include <stdlib.h>
 
 #include "fs/file/lock_owner.h"
-#include "fs/request/request.h"
-#include "store/base/check.h"
 
 struct cleanup {
 	struct cleanup *next;
@@ -30,7 +19,7 @@ struct cleanup {
 	uint64_t due_ms;
 };
 
-/* One attempt. */
+/* One attempt to propose a cleanup. */
 struct cleanup_request {
 	struct request base;
 	struct cleanups *cleanups;
@@ -41,9 +30,6 @@ static struct cleanup_request *attempt_of(struct request *r)
 {
 	return CONTAINER_OF(r, struct cleanup_request, base);
 }
-
-static void cleanup_propose(struct request *r, int status);
-static void cleanup_done(struct request *r, int status);
 
 void cleanups_init(struct cleanups *cleanups, struct requests *requests,
 		   cleanup_cancelled_cb cancelled_cb, void *ctx)
@@ -65,6 +51,42 @@ void cleanups_fini(struct cleanups *cleanups)
 		free(cleanup);
 	}
 	mutex_fini(&cleanups->lock);
+}
+
+/* Any other error means that nothing is left to unlock or cancel. */
+static bool needs_retry(int status)
+{
+	return status == -EROFS || status == -ETIMEDOUT || status == -ENOSPC;
+}
+
+static void cleanup_done(struct request *r, int status)
+{
+	struct cleanups *cleanups = attempt_of(r)->cleanups;
+	uint64_t id = attempt_of(r)->waiter_id;
+
+	if (id != 0) {
+		cleanups->cancelled_cb(cleanups->ctx, id, status,
+				       r->value == 1);
+	}
+	if (needs_retry(status)) {
+		mutex_lock(&cleanups->lock);
+		if (!cleanups->closing) {
+			struct cleanup *retry = check_calloc(1, sizeof(*retry));
+
+			retry->command = r->proposal.command;
+			retry->session = r->proposal.fence;
+			retry->due_ms = clock_ms() + CLEANUP_RETRY_MS;
+			LL_PREPEND(cleanups->retries, retry);
+		}
+		mutex_unlock(&cleanups->lock);
+	}
+	request_free(r);
+}
+
+static void cleanup_propose(struct request *r, int status)
+{
+	(void)status; /* Always 0. */
+	request_propose(r, cleanup_done);
 }
 
 static struct request *cleanup_new(struct cleanups *cleanups,
@@ -118,63 +140,20 @@ void cleanup_cancel(struct cleanups *cleanups, const struct command *lock,
 	}
 }
 
-static void cleanup_propose(struct request *r, int status)
-{
-	(void)status; /* Always 0. */
-	request_propose(r, cleanup_done);
-}
-
-/* Refusals say that there is nothing to be done, ESTALE that it was. */
-static bool needs_retry(int status)
-{
-	return status == -EROFS || status == -ETIMEDOUT || status == -ENOSPC;
-}
-
-static void cleanup_done(struct request *r, int status)
-{
-	struct cleanups *cleanups = attempt_of(r)->cleanups;
-	uint64_t id = attempt_of(r)->waiter_id;
-	struct cleanup *cleanup = NULL;
-
-	if (id != 0) {
-		cleanups->cancelled_cb(cleanups->ctx, id, status,
-				       r->value == 1);
-	}
-	if (needs_retry(status)) {
-		cleanup = check_calloc(1, sizeof(*cleanup));
-		cleanup->command = r->proposal.command;
-		cleanup->session = r->proposal.fence;
-		cleanup->due_ms = clock_ms() + CLEANUP_RETRY_MS;
-		mutex_lock(&cleanups->lock);
-		if (!cleanups->closing) {
-			LL_PREPEND(cleanups->retries, cleanup);
-			cleanup = NULL;
-		}
-		mutex_unlock(&cleanups->lock);
-	}
-	free(cleanup);
-	request_free(r);
-}
-
-/* One that is due, or NULL. */
 static struct cleanup *take_due(struct cleanups *cleanups, uint64_t now_ms)
 {
-	struct cleanup *found = NULL;
 	struct cleanup *cleanup;
 
 	mutex_lock(&cleanups->lock);
 	LL_FOREACH(cleanups->retries, cleanup)
 	{
 		if (cleanup->due_ms <= now_ms) {
-			found = cleanup;
+			LL_DELETE(cleanups->retries, cleanup);
 			break;
 		}
 	}
-	if (found != NULL) {
-		LL_DELETE(cleanups->retries, found);
-	}
 	mutex_unlock(&cleanups->lock);
-	return found;
+	return cleanup;
 }
 
 void cleanups_tick(struct cleanups *cleanups)

@@ -1,7 +1,7 @@
 /*
- * What the cluster has to be told though no program waits for it: that a lock
- * is given back, that a request waits no more. It is tried again until it was
- * told, or until the session that it is about has ended.
+ * Background unlock and cancel requests, which no program waits for. Each is
+ * retried until it is applied or its session expires. If there is no memory for
+ * a request, the lock stays until the session ends.
  *
  * Thread: any.
  */
@@ -16,8 +16,6 @@
 enum { CLEANUP_RETRY_MS = 1000 };
 
 struct lock_identity;
-struct requests;
-struct cleanup;
 
 /*
  * Reports the first attempt of cleanup_cancel(). With status 0, `waited` is
@@ -33,8 +31,9 @@ struct cleanups {
 	void *ctx;
 
 	struct mutex lock;
-	struct cleanup *retries GUARDED_BY(lock); /* To be tried again. */
-	bool closing GUARDED_BY(lock);            /* Not any more. */
+	/* The failed requests that wait for a retry. */
+	struct cleanup *retries GUARDED_BY(lock);
+	bool closing GUARDED_BY(lock); /* See cleanups_shutdown(). */
 };
 
 void cleanups_init(struct cleanups *cleanups, struct requests *requests,
@@ -42,21 +41,21 @@ void cleanups_init(struct cleanups *cleanups, struct requests *requests,
 void cleanups_fini(struct cleanups *cleanups);
 
 /*
- * Unlocks what is left of an owner. `gone`: it will ask for nothing more, and
- * what it has asked for is dropped as well.
+ * Releases all locks of an owner. If it is `gone`, it will make no more
+ * requests, and its queued ones are dropped too.
  */
 void cleanup_unlock(struct cleanups *cleanups,
 		    const struct lock_identity *identity, bool gone);
 
 /*
- * A request does not wait any more: the LOCK of this command, as it was
- * proposed. If `ticket` is not 0, cancelled_cb receives the result.
- * Proposes on a helper thread: the caller may be called by libfuse.
+ * Cancels the queued LOCK command `lock`. If `id` is not 0, cancelled_cb
+ * receives the result. Proposes on the work queue, because the caller may hold
+ * libfuse's lock.
  */
 void cleanup_cancel(struct cleanups *cleanups, const struct command *lock,
 		    uint64_t id);
 
-/* Tries again what is due. Thread: the tick. */
+/* Retries the requests that are due. Thread: the tick. */
 void cleanups_tick(struct cleanups *cleanups);
-/* What fails from now on is not tried again. */
+/* Stops retrying the requests that fail from now on. */
 void cleanups_shutdown(struct cleanups *cleanups);

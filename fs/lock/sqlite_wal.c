@@ -1,6 +1,4 @@
-/*
- * See sqlite_wal.h.
- */
+/* The table of inodes that are SQLite WAL indexes; see sqlite_wal.h. */
 #include "fs/lock/sqlite_wal.h"
 
 #include <stdlib.h>
@@ -34,7 +32,7 @@ static struct wal_index *find(struct sqlite_wal *wal, uint64_t ino)
 	return index;
 }
 
-/* The analyser takes uthash's links for dangling. NOLINTBEGIN(*-analyzer-*) */
+/* The analyser misreads uthash's links. NOLINTBEGIN(*-analyzer-*) */
 static void remove_index(struct sqlite_wal *wal, struct wal_index *index)
 	REQUIRES(wal->lock)
 {

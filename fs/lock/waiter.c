@@ -1,18 +1,13 @@
 /*
- * Requests that wait for their turn at a lock.
+ * Ends each lock wait exactly once: by a grant, a cancel, the probe or the
+ * tick.
  *
- * Whoever takes a wait out of the tables ends it: a grant, a cancel, the probe,
- * the tick. It is known by a ticket to those who may come too late. As in
- * request.c two parties must come by before the request is answered: who ends
- * it, and who registers libfuse's interrupt function.
+ * The thread that removes a waiter from the tables ends it. Callers that may
+ * come too late refer to the waiter by its request ID instead of a pointer.
  *
- * Between an interrupt and a grant the state decides, since both are commands:
- * the request is answered when the cancel was applied, with -EINTR if it had
- * been waiting, with success if it had been granted.
- *
- * Failure modes: -ETIMEDOUT: the cluster did not answer, or the mount ends; the
- * lock may be granted until an errand has cancelled it. -ESTALE: the session
- * has ended, and the place in the queue is lost. Thread: any.
+ * An interrupt can race with the grant. Both are commands, so the log decides:
+ * the request is answered when its cancel has been applied, with -EINTR if it
+ * was still queued, or with success if it had been granted.
  */
 #include "fs/lock/waiter.h"
 
@@ -23,32 +18,17 @@
 #include "fs/proc/caller.h"
 #include "store/base/check.h"
 
-static void probe_done(struct work *work);
-
-static void probe_barrier_cb(struct read_barrier *barrier, int status)
-{
-	struct waiters *waiters =
-		CONTAINER_OF(barrier, struct waiters, barrier);
-
-	waiters->status = status;
-	workqueue_post(&waiters->requests->workqueue, &waiters->work);
-}
-
 void waiters_init(struct waiters *waiters, struct requests *requests,
 		  struct cleanups *cleanups)
 {
 	*waiters = (struct waiters){.requests = requests, .cleanups = cleanups};
 	mutex_init(&waiters->lock);
-	waiters->barrier.cb = probe_barrier_cb;
-	waiters->work.run = probe_done;
 }
 
 void waiters_fini(struct waiters *waiters)
 {
 	mutex_fini(&waiters->lock);
 }
-
-/* ---- One wait ------------------------------------------------------- */
 
 static struct waiter *find(struct waiters *waiters, uint64_t id)
 	REQUIRES(waiters->lock)
@@ -59,7 +39,7 @@ static struct waiter *find(struct waiters *waiters, uint64_t id)
 	return waiter;
 }
 
-/* The analyser takes uthash's links for dangling. NOLINTBEGIN(*-analyzer-*) */
+/* The analyser misreads uthash's links. NOLINTBEGIN(*-analyzer-*) */
 static void unlink_waiter(struct waiters *waiters, struct waiter *waiter)
 	REQUIRES(waiters->lock)
 {
@@ -68,6 +48,10 @@ static void unlink_waiter(struct waiters *waiters, struct waiter *waiter)
 }
 /* NOLINTEND(*-analyzer-*) */
 
+/*
+ * Calls `done` once both finish() and waiter_watch() have arrived, so that the
+ * reply never precedes the registration of the interrupt function.
+ */
 static void arrive(struct waiter *waiter)
 {
 	if (atomic_fetch_sub(&waiter->parties, 1) == 1) {
@@ -75,7 +59,6 @@ static void arrive(struct waiter *waiter)
 	}
 }
 
-/* By whoever has taken it out. */
 static void finish(struct waiter *waiter, int status)
 {
 	waiter->status = status;
@@ -124,7 +107,7 @@ void waiters_interrupt(struct waiters *waiters, uint64_t id)
 	}
 }
 
-/* Takes out one that nobody else does; NULL: somebody has. */
+/* Removes and returns the waiter, or NULL if its wait has already ended. */
 static struct waiter *take(struct waiters *waiters, uint64_t id)
 {
 	struct waiter *waiter;
@@ -138,7 +121,7 @@ static struct waiter *take(struct waiters *waiters, uint64_t id)
 	return waiter;
 }
 
-/* Ends it though its place in the queue is kept, and sees to that. */
+/* Ends a wait that the cluster still has queued, and cancels it there. */
 static void abort_wait(struct waiters *waiters, uint64_t id, int status)
 {
 	struct waiter *waiter = take(waiters, id);
@@ -196,14 +179,12 @@ void waiters_cancelled(struct waiters *waiters, uint64_t id, int status,
 	if (status == 0) {
 		status = waited ? -EINTR : 0;
 	} else if (status != -ESTALE) {
-		status = -ETIMEDOUT; /* The errand goes on. */
+		status = -ETIMEDOUT; /* The cancel is retried. */
 	}
 	finish(waiter, status);
 }
 
-/* ---- All of them ---------------------------------------------------- */
-
-/* What is looked at outside the lock. */
+/* The fields of a waiter that are needed outside the lock. */
 struct waiter_copy {
 	uint64_t id;
 	uint64_t ino;
@@ -213,7 +194,7 @@ struct waiter_copy {
 	bool interrupted;
 };
 
-/* Those up to this ticket; the caller frees *out. */
+/* Copies the waiters up to request ID `newest_id`. The caller frees *out. */
 static unsigned copy_waiters(struct waiters *waiters, uint64_t newest_id,
 			     struct waiter_copy **out)
 {
@@ -255,14 +236,13 @@ void waiters_shutdown(struct waiters *waiters)
 	free(copies);
 }
 
-/* A process that is being killed does not wait for its cancel either. */
+/* A process that is being killed does not wait for its cancel. */
 static void end_dying(struct waiters *waiters)
 {
 	struct waiter_copy *copies;
 	unsigned n = copy_waiters(waiters, UINT64_MAX, &copies);
-	unsigned i;
 
-	for (i = 0; i < n; i++) {
+	for (unsigned i = 0; i < n; i++) {
 		if (copies[i].interrupted && caller_is_dying(copies[i].tid)) {
 			abort_wait(waiters, copies[i].id, -EINTR);
 		}
@@ -272,11 +252,12 @@ static void end_dying(struct waiters *waiters)
 
 /* ---- The probe ------------------------------------------------------ */
 
-/* Sees whether it waits still; it did when checkpoints were `installs`. */
+/* Ends the wait if an installed snapshot contained its grant. */
 static void check_granted(struct waiters *waiters, const struct waiter_copy *w,
 			  uint64_t installs)
 {
-	struct waiter *waiter = NULL;
+	struct waiter *waiter;
+	bool granted;
 	int rv = store_lock_is_waiting(waiters->requests->store, w->ino,
 				       w->command.session, w->command.seq);
 
@@ -286,23 +267,20 @@ static void check_granted(struct waiters *waiters, const struct waiter_copy *w,
 	}
 	mutex_lock(&waiters->lock);
 	waiter = find(waiters, w->id);
-	if (waiter != NULL && rv == 1) {
-		waiter->installs = installs;
-		waiter = NULL;
-	}
-	if (waiter != NULL && waiter->interrupted) {
-		waiter = NULL; /* Its cancel may be why; that will tell. */
-	}
-	if (waiter != NULL) {
+	/* If interrupted, it may have left the queue through its cancel. */
+	granted = waiter != NULL && rv != 1 && !waiter->interrupted;
+	if (granted) {
 		unlink_waiter(waiters, waiter);
+	} else if (waiter != NULL && rv == 1) {
+		waiter->installs = installs;
 	}
 	mutex_unlock(&waiters->lock);
-	if (waiter != NULL) {
+	if (granted) {
 		finish(waiter, 0);
 	}
 }
 
-/* Behind the gate: what this node has applied is as new as it must be. */
+/* Checks the waiters against the store, after the read barrier has passed. */
 static void check_all(struct waiters *waiters, const struct waiter_copy *copies,
 		      unsigned n)
 {
@@ -310,9 +288,8 @@ static void check_all(struct waiters *waiters, const struct waiter_copy *copies,
 	uint64_t session = 0;
 	uint64_t seq;
 	int rv = 0;
-	unsigned i;
 
-	for (i = 0; i < n; i++) {
+	for (unsigned i = 0; i < n; i++) {
 		const struct waiter_copy *w = &copies[i];
 
 		if (w->command.session != session) {
@@ -336,12 +313,11 @@ static void probe_done(struct work *work)
 	struct waiters *waiters = CONTAINER_OF(work, struct waiters, work);
 	struct waiter_copy *copies;
 	unsigned n = copy_waiters(waiters, waiters->newest_id, &copies);
-	unsigned i;
 
 	if (waiters->status == 0) {
 		check_all(waiters, copies, n);
 	}
-	for (i = 0; i < n && waiters->status != 0; i++) {
+	for (unsigned i = 0; i < n && waiters->status != 0; i++) {
 		abort_wait(waiters, copies[i].id, -ETIMEDOUT);
 	}
 	free(copies);
@@ -349,6 +325,16 @@ static void probe_done(struct work *work)
 	waiters->probing = false;
 	waiters->next_probe_ms = clock_ms() + WAITERS_PROBE_MS;
 	mutex_unlock(&waiters->lock);
+}
+
+static void probe_barrier_cb(struct read_barrier *barrier, int status)
+{
+	struct waiters *waiters =
+		CONTAINER_OF(barrier, struct waiters, barrier);
+
+	waiters->status = status;
+	waiters->work.run = probe_done;
+	workqueue_post(&waiters->requests->workqueue, &waiters->work);
 }
 
 void waiters_tick(struct waiters *waiters)
@@ -370,6 +356,7 @@ void waiters_tick(struct waiters *waiters)
 		return;
 	}
 	waiters->newest_id = node_new_request_id(waiters->requests->node);
+	waiters->barrier.cb = probe_barrier_cb;
 	waiters->barrier.request_id = 0;
 	if (node_read_barrier(waiters->requests->node, &waiters->barrier)) {
 		waiters->status = 0;

@@ -1,33 +1,23 @@
 /*
- * Requests that wait for their turn at a lock. They hold no thread.
+ * Blocking lock requests that are queued behind another owner's lock. A waiting
+ * request holds no thread.
  *
- *   any           waiter_prepare()     before the LOCK is proposed
- *   apply         waiter_begin()       the LOCK was queued
- *   any           waiter_watch()       the wait can now be interrupted
- *     apply       waiters_granted()    the lock was granted
- *     libfuse     waiters_interrupt()  proposes LOCK_CANCEL
- *     any         waiters_cancelled()  reports whether the grant came first
- *     work queue  probe_done()         the quorum or the session is lost
- *   any           done(r, status)
+ * The wait has no timeout, because a lock may be held for any length of time,
+ * but it must end if the cluster is lost. While requests wait, the tick
+ * therefore sends a read barrier as a probe every WAITERS_PROBE_MS. If the
+ * probe fails, the waits end with -ETIMEDOUT. If it passes, the store is
+ * checked for expired sessions, and for grants that arrived inside a snapshot,
+ * which are not reported through waiters_granted().
  *
- * No time limits the wait itself: the others may hold the lock for as long as
- * they like. But it must not go on for ever when the cluster has gone: so as
- * long as somebody waits, the read gate is asked every now and then, and those
- * who wait end with -ETIMEDOUT if it does not open. Behind the gate it is also
- * seen who was granted in an entry that a checkpoint has taken the place of.
+ * Thread: any.
  */
 #pragma once
 
-#include <uthash.h>
-
 #include "fs/request/request.h"
-#include "store/base/thread.h"
 
 enum { WAITERS_PROBE_MS = 500 };
 
-struct cleanups;
-
-/* The command that asked. */
+/* Identifies the LOCK command. */
 struct waiter_key {
 	uint64_t session;
 	uint64_t seq;
@@ -39,10 +29,10 @@ struct waiter {
 	request_step done;
 	uint64_t id;
 	struct waiter_key command;
-	uint64_t installs; /* Of checkpoints, when it was last looked for. */
-	bool interrupted;  /* Its cancel is under way. */
+	uint64_t installs; /* store_install_count() at the last check. */
+	bool interrupted;  /* Its cancel is in flight. */
 	int status;
-	_Atomic int parties;
+	_Atomic int parties; /* See arrive(). */
 	UT_hash_handle hh_id;
 	UT_hash_handle hh_command;
 };
@@ -57,11 +47,11 @@ struct waiters {
 	struct waiter *by_command GUARDED_BY(lock);
 	bool closing GUARDED_BY(lock);
 
-	/* The probe; `probing` says whose it is. */
+	/* The probe. Setting `probing` grants the use of these fields. */
 	struct read_barrier barrier;
 	struct work work;
 	int status;
-	uint64_t newest_id; /* Ticket: those up to it were waiting before. */
+	uint64_t newest_id; /* Covers the requests up to this ID. */
 	bool probing GUARDED_BY(lock);
 	uint64_t next_probe_ms GUARDED_BY(lock);
 };
@@ -71,13 +61,16 @@ void waiters_init(struct waiters *waiters, struct requests *requests,
 void waiters_fini(struct waiters *waiters);
 
 /*
- * Prepares the wait of r. If r is queued, done(r, status) follows once, with 0
- * (granted), -EINTR (cancelled), -ETIMEDOUT or -ESTALE.
+ * Prepares the wait before r proposes its LOCK. If r is queued, done(r, status)
+ * follows once, with 0 if the lock was granted.
+ * Errors: -EINTR, cancelled. -ESTALE, the session and its place in the queue
+ * are lost. -ETIMEDOUT, the cluster did not answer or the mount ends; the lock
+ * may still be granted until a background cancel is applied.
  */
 void waiter_prepare(struct waiter *waiter, struct request *r,
 		    request_step done);
 
-/* The LOCK ended where it was applied; begins if it was queued. */
+/* Begins the wait if the LOCK was queued. Call it from r->result_cb. */
 void waiter_begin(struct waiters *waiters, struct waiter *waiter);
 
 /*
@@ -92,15 +85,15 @@ void waiter_watch(struct waiters *waiters, struct waiter *waiter);
  */
 void waiters_interrupt(struct waiters *waiters, uint64_t id);
 
-/* Node's grant_cb. Thread: apply. */
+/* Ends a wait with success; see node_config.grant_cb. Thread: apply. */
 void waiters_granted(struct waiters *waiters, uint64_t session, uint64_t seq);
 
-/* What came of a cancel: `waited`: it had not been granted. */
+/* Ends a wait with the result of its cancel; see cleanup_cancelled_cb. */
 void waiters_cancelled(struct waiters *waiters, uint64_t id, int status,
 		       bool waited);
 
-/* Probes, and looks who is dying. Thread: the tick. */
+/* Probes, and ends the waits of dying processes. Thread: the tick. */
 void waiters_tick(struct waiters *waiters);
 
-/* Ends all, and each that begins later: -ETIMEDOUT. Thread: any. */
+/* Ends all present and future waits with -ETIMEDOUT. */
 void waiters_shutdown(struct waiters *waiters);

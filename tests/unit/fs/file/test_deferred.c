@@ -17,9 +17,9 @@
 
 #include "tests/lib/fixtures/deferred_fixture.h"
 
-/* ---- Folds ---------------------------------------------------------- */
+/* ---- Writes and closes ---------------------------------------------- */
 
-static void the_first_write_replaces_what_was_truncated(void **state)
+static void the_first_write_carries_the_truncation(void **state)
 {
 	struct deferred_fixture *f = *state;
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
@@ -41,7 +41,7 @@ static void the_first_write_replaces_what_was_truncated(void **state)
 	assert_int_equal(f->proposed_n, 0);
 }
 
-static void a_failed_replacement_is_tried_again_by_the_next_write(void **state)
+static void the_next_write_retries_a_failed_truncation(void **state)
 {
 	struct deferred_fixture *f = *state;
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
@@ -57,8 +57,8 @@ static void a_failed_replacement_is_tried_again_by_the_next_write(void **state)
 	release_handle(f->fs, h);
 }
 
-/* It was refused, and the program comes back to it much later. */
-static void a_refused_replacement_destroys_no_newer_value(void **state)
+/* The write fails, and the program retries after another has written. */
+static void a_retried_truncation_keeps_a_newer_value(void **state)
 {
 	struct deferred_fixture *f = *state;
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
@@ -76,7 +76,7 @@ static void a_refused_replacement_destroys_no_newer_value(void **state)
 	assert_int_equal(f->proposed_n, 0);
 }
 
-static void a_refused_creation_destroys_no_newer_value(void **state)
+static void a_retried_create_keeps_a_newer_value(void **state)
 {
 	struct deferred_fixture *f = *state;
 	struct handle *h = deferred_fixture_create(f, true);
@@ -96,8 +96,8 @@ static void a_refused_creation_destroys_no_newer_value(void **state)
 	release_handle(f->fs, h);
 }
 
-/* Whether there is a newer value cannot be known: nothing was changed. */
-static void a_refused_replacement_waits_until_the_node_is_fresh(void **state)
+/* The node cannot rule out a newer value, so it changes nothing. */
+static void a_retried_truncation_needs_a_read_barrier(void **state)
 {
 	struct deferred_fixture *f = *state;
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
@@ -117,7 +117,7 @@ static void a_refused_replacement_waits_until_the_node_is_fresh(void **state)
 	assert_int_equal(f->proposed_n, 0);
 }
 
-static void a_truncation_without_a_write_is_published_at_release(void **state)
+static void release_commits_a_truncation_without_a_write(void **state)
 {
 	struct deferred_fixture *f = *state;
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
@@ -130,13 +130,13 @@ static void a_truncation_without_a_write_is_published_at_release(void **state)
 	deferred_fixture_apply(f, 0, INO);
 }
 
-static void a_truncation_by_somebody_clears_set_user_id(void **state)
+static void a_truncation_by_non_root_clears_set_user_id(void **state)
 {
 	struct deferred_fixture *f = *state;
 	const struct file_name name = {.parent = 1, .bytes = "new"};
-	const struct inode made = {
+	const struct inode created = {
 		.ino = INO, .mode = S_IFREG | 0600, .uid = 5};
-	const struct fuse_ctx who = {.pid = getpid(), .uid = 5};
+	const struct fuse_ctx caller = {.pid = getpid(), .uid = 5};
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
 	struct inode out;
 
@@ -145,9 +145,9 @@ static void a_truncation_by_somebody_clears_set_user_id(void **state)
 	assert_int_equal(deferred_fixture_proposed(f)->flags,
 			 COMMAND_KILL_SUID);
 	deferred_fixture_apply(f, 0, INO);
-	/* What another node made meanwhile is left alone. */
-	h = handle_create(&f->fs->files, &name, &made, O_WRONLY | O_TRUNC, &who,
-			  &out);
+	/* The create is exclusive, so it leaves another node's file alone. */
+	h = handle_create(&f->fs->files, &name, &created, O_WRONLY | O_TRUNC,
+			  &caller, &out);
 	release_handle(f->fs, h);
 	assert_int_equal(deferred_fixture_proposed(f)->type, COMMAND_CREATE);
 	assert_int_equal(deferred_fixture_proposed(f)->flags,
@@ -155,7 +155,7 @@ static void a_truncation_by_somebody_clears_set_user_id(void **state)
 	deferred_fixture_apply(f, 0, INO);
 }
 
-static void the_process_that_truncated_sees_it_and_no_other(void **state)
+static void only_the_truncating_process_sees_size_zero(void **state)
 {
 	struct deferred_fixture *f = *state;
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
@@ -193,7 +193,7 @@ static void a_new_file_is_created_with_its_first_bytes(void **state)
 	release_handle(f->fs, h);
 }
 
-static void a_name_made_elsewhere_first_makes_the_number_an_alias(void **state)
+static void losing_the_race_to_create_gives_an_alias(void **state)
 {
 	struct deferred_fixture *f = *state;
 	struct handle *h = deferred_fixture_create(f, true);
@@ -211,7 +211,7 @@ static void a_name_made_elsewhere_first_makes_the_number_an_alias(void **state)
 	assert_int_equal(files_real_ino(&f->fs->files, INO), INO);
 }
 
-static void an_append_to_a_name_made_elsewhere_destroys_nothing(void **state)
+static void an_append_that_loses_the_race_still_appends(void **state)
 {
 	struct deferred_fixture *f = *state;
 	struct handle *h = deferred_fixture_create(f, false);
@@ -230,17 +230,17 @@ static void an_append_to_a_name_made_elsewhere_destroys_nothing(void **state)
 	release_handle(f->fs, h);
 }
 
-/* The answer to the first try was lost. */
-static void a_name_that_is_this_file_already_is_no_refusal(void **state)
+/* The result of the first attempt was lost. */
+static void a_retried_create_accepts_its_own_file(void **state)
 {
 	const struct file_name name = {.parent = 1, .bytes = "new"};
-	const struct inode made = {
+	const struct inode created = {
 		.ino = INO, .mode = S_IFREG | 0444, .uid = 5};
-	const struct fuse_ctx who = {.pid = getpid(), .uid = 5};
+	const struct fuse_ctx caller = {.pid = getpid(), .uid = 5};
 	struct deferred_fixture *f = *state;
 	struct inode out;
-	struct handle *h = handle_create(&f->fs->files, &name, &made, O_WRONLY,
-					 &who, &out);
+	struct handle *h = handle_create(&f->fs->files, &name, &created,
+					 O_WRONLY, &caller, &out);
 
 	deferred_fixture_write(f, h, 0, O_WRONLY | O_APPEND);
 	deferred_fixture_fail(f, -ETIMEDOUT);
@@ -254,8 +254,8 @@ static void a_name_that_is_this_file_already_is_no_refusal(void **state)
 	release_handle(f->fs, h);
 }
 
-/* Made elsewhere, and removed before the answer was repeated. */
-static void a_name_that_came_and_went_is_stale(void **state)
+/* Another node created the name, and removed it before the result arrived. */
+static void a_create_that_hits_a_removed_file_is_stale(void **state)
 {
 	struct deferred_fixture *f = *state;
 	struct handle *h = deferred_fixture_create(f, false);
@@ -268,7 +268,7 @@ static void a_name_that_came_and_went_is_stale(void **state)
 	assert_int_equal(f->proposed_n, 0);
 }
 
-static void a_write_waits_for_a_publication_under_way(void **state)
+static void a_write_waits_for_a_commit_in_flight(void **state)
 {
 	struct deferred_fixture *f = *state;
 	struct handle *h = deferred_fixture_create(f, true);
@@ -285,7 +285,7 @@ static void a_write_waits_for_a_publication_under_way(void **state)
 	release_handle(f->fs, h);
 }
 
-static void a_creation_that_failed_is_forgotten_with_its_handle(void **state)
+static void a_failed_create_is_discarded_after_release(void **state)
 {
 	struct deferred_fixture *f = *state;
 	struct handle *h = deferred_fixture_create(f, true);
@@ -298,7 +298,7 @@ static void a_creation_that_failed_is_forgotten_with_its_handle(void **state)
 
 /* ---- Pages of mappings ---------------------------------------------- */
 
-/* The handle is any that may write. */
+/* The kernel writes a page through any writable handle. */
 static void write_page(struct deferred_fixture *f, struct handle *h,
 		       uint64_t offset)
 {
@@ -312,7 +312,7 @@ static void write_page(struct deferred_fixture *f, struct handle *h,
 	deferred_fixture_write_start(r, 0);
 }
 
-static void a_page_is_written_where_it_is(void **state)
+static void a_page_is_written_in_place(void **state)
 {
 	struct deferred_fixture *f = *state;
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
@@ -328,7 +328,7 @@ static void a_page_is_written_where_it_is(void **state)
 	release_handle(f->fs, h);
 }
 
-static void a_page_takes_no_fold_with_it(void **state)
+static void a_page_does_not_carry_the_truncation(void **state)
 {
 	struct deferred_fixture *f = *state;
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
@@ -376,8 +376,8 @@ static void tick_at(struct deferred_fixture *f, uint64_t ms)
 	deferred_tick(&f->fs->files);
 }
 
-/* (sleep 9999999; echo v) >k: k stays what it was. */
-static void time_publishes_no_truncation(void **state)
+/* During `(sleep 9999999; echo v) > k`, k keeps its old value. */
+static void the_timer_commits_no_truncation(void **state)
 {
 	const pid_t openers[] = {getpid(), 0};
 	struct deferred_fixture *f = *state;
@@ -401,10 +401,12 @@ static void time_publishes_no_truncation(void **state)
 	}
 }
 
-/* The name is there, with no bytes; the first ones still replace all. */
-static void a_new_file_that_is_held_is_made_after_a_while(void **state)
+/*
+ * The file is created empty, and the first write still replaces its contents.
+ */
+static void the_timer_creates_an_unwritten_file(void **state)
 {
-	static const uint64_t made[] = {INO, OTHER_INO};
+	static const uint64_t created[] = {INO, OTHER_INO};
 	struct deferred_fixture *f = *state;
 
 	for (unsigned i = 0; i < 2; i++) {
@@ -417,16 +419,16 @@ static void a_new_file_that_is_held_is_made_after_a_while(void **state)
 				 COMMAND_CREATE);
 		assert_int_equal(deferred_fixture_proposed(f)->flags,
 				 COMMAND_EXCLUSIVE);
-		deferred_fixture_apply(f, made[i] == INO ? 0 : -EEXIST,
-				       made[i]);
+		deferred_fixture_apply(f, created[i] == INO ? 0 : -EEXIST,
+				       created[i]);
 		tick_at(f, year_ms);
 		assert_int_equal(f->proposed_n, 0);
 		deferred_fixture_write(f, h, 0, O_WRONLY);
-		assert_int_equal(deferred_fixture_proposed(f)->ino, made[i]);
+		assert_int_equal(deferred_fixture_proposed(f)->ino, created[i]);
 		assert_int_equal(deferred_fixture_proposed(f)->flags &
 					 COMMAND_REPLACE,
 				 COMMAND_REPLACE);
-		deferred_fixture_apply(f, 0, made[i]);
+		deferred_fixture_apply(f, 0, created[i]);
 		release_handle(f->fs, h);
 		files_forget(&f->fs->files, INO, 1);
 		assert_int_equal(f->proposed_n, 0);
@@ -434,8 +436,8 @@ static void a_new_file_that_is_held_is_made_after_a_while(void **state)
 	}
 }
 
-/* Nobody has written to it: what others wrote meanwhile stays. */
-static void a_file_made_by_time_takes_nothing_away_at_the_end(void **state)
+/* The handle never wrote, so its truncation must keep what others wrote. */
+static void release_after_a_timed_create_keeps_other_data(void **state)
 {
 	struct deferred_fixture *f = *state;
 	struct handle *h = deferred_fixture_create(f, true);
@@ -444,12 +446,12 @@ static void a_file_made_by_time_takes_nothing_away_at_the_end(void **state)
 	deferred_fixture_apply(f, 0, INO);
 	release_handle(f->fs, h);
 	assert_int_equal(deferred_fixture_proposed(f)->type, COMMAND_TRUNCATE);
-	/* No file's. */
+	/* An inode.written of 0 matches no file. */
 	assert_int_equal(deferred_fixture_proposed(f)->target, 0);
 	deferred_fixture_apply(f, 0, INO);
 }
 
-static void a_write_meanwhile_is_the_value(void **state)
+static void a_write_before_the_timer_creates_the_file(void **state)
 {
 	struct deferred_fixture *f = *state;
 	struct handle *h = deferred_fixture_create(f, true);
@@ -465,7 +467,7 @@ static void a_write_meanwhile_is_the_value(void **state)
 	assert_int_equal(f->proposed_n, 0);
 }
 
-static void what_could_not_be_published_is_tried_again(void **state)
+static void the_timer_retries_a_failed_create(void **state)
 {
 	struct deferred_fixture *f = *state;
 	struct handle *h = deferred_fixture_create(f, false);
@@ -480,22 +482,22 @@ static void what_could_not_be_published_is_tried_again(void **state)
 	release_handle(f->fs, h);
 }
 
-/* sleep 9999 >d/x; elsewhere `rmdir d`. */
-static void what_is_refused_is_not_tried_again(void **state)
+/* As in `sleep 9999 > d/x` while another node runs `rmdir d`. */
+static void the_timer_does_not_retry_a_rejected_create(void **state)
 {
 	struct deferred_fixture *f = *state;
-	struct handle *made[] = {deferred_fixture_create(f, true),
-				 deferred_fixture_create(f, false)};
+	struct handle *created[] = {deferred_fixture_create(f, true),
+				    deferred_fixture_create(f, false)};
 
 	tick_at(f, DEFERRED_CREATE_MS);
 	deferred_fixture_apply(f, -EISDIR, 0);
 	tick_at(f, DEFERRED_CREATE_MS + DEFERRED_RETRY_FULL_MS);
-	release_handle(f->fs, made[0]);
-	release_handle(f->fs, made[1]);
+	release_handle(f->fs, created[0]);
+	release_handle(f->fs, created[1]);
 	assert_int_equal(f->proposed_n, 0);
 }
 
-static void what_finds_no_room_waits_for_it(void **state)
+static void the_timer_backs_off_without_free_space(void **state)
 {
 	struct deferred_fixture *f = *state;
 	struct handle *h = deferred_fixture_create(f, true);
@@ -508,44 +510,37 @@ static void what_finds_no_room_waits_for_it(void **state)
 	tick_at(f, DEFERRED_CREATE_MS + DEFERRED_RETRY_FULL_MS);
 	deferred_fixture_apply(f, 0, INO);
 	release_handle(f->fs, h);
-	deferred_fixture_apply(f, 0, INO); /* See above. */
+	deferred_fixture_apply(f, 0, INO); /* The truncation, at release. */
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		DEFERRED_TEST(the_first_write_replaces_what_was_truncated),
-		DEFERRED_TEST(
-			a_failed_replacement_is_tried_again_by_the_next_write),
-		DEFERRED_TEST(a_refused_replacement_destroys_no_newer_value),
-		DEFERRED_TEST(a_refused_creation_destroys_no_newer_value),
-		DEFERRED_TEST(
-			a_refused_replacement_waits_until_the_node_is_fresh),
-		DEFERRED_TEST(
-			a_truncation_without_a_write_is_published_at_release),
-		DEFERRED_TEST(a_truncation_by_somebody_clears_set_user_id),
-		DEFERRED_TEST(the_process_that_truncated_sees_it_and_no_other),
+		DEFERRED_TEST(the_first_write_carries_the_truncation),
+		DEFERRED_TEST(the_next_write_retries_a_failed_truncation),
+		DEFERRED_TEST(a_retried_truncation_keeps_a_newer_value),
+		DEFERRED_TEST(a_retried_create_keeps_a_newer_value),
+		DEFERRED_TEST(a_retried_truncation_needs_a_read_barrier),
+		DEFERRED_TEST(release_commits_a_truncation_without_a_write),
+		DEFERRED_TEST(a_truncation_by_non_root_clears_set_user_id),
+		DEFERRED_TEST(only_the_truncating_process_sees_size_zero),
 		DEFERRED_TEST(a_new_file_is_created_with_its_first_bytes),
-		DEFERRED_TEST(
-			a_name_made_elsewhere_first_makes_the_number_an_alias),
-		DEFERRED_TEST(
-			an_append_to_a_name_made_elsewhere_destroys_nothing),
-		DEFERRED_TEST(a_name_that_is_this_file_already_is_no_refusal),
-		DEFERRED_TEST(a_name_that_came_and_went_is_stale),
-		DEFERRED_TEST(a_write_waits_for_a_publication_under_way),
-		DEFERRED_TEST(
-			a_creation_that_failed_is_forgotten_with_its_handle),
-		DEFERRED_TEST(a_page_is_written_where_it_is),
-		DEFERRED_TEST(a_page_takes_no_fold_with_it),
+		DEFERRED_TEST(losing_the_race_to_create_gives_an_alias),
+		DEFERRED_TEST(an_append_that_loses_the_race_still_appends),
+		DEFERRED_TEST(a_retried_create_accepts_its_own_file),
+		DEFERRED_TEST(a_create_that_hits_a_removed_file_is_stale),
+		DEFERRED_TEST(a_write_waits_for_a_commit_in_flight),
+		DEFERRED_TEST(a_failed_create_is_discarded_after_release),
+		DEFERRED_TEST(a_page_is_written_in_place),
+		DEFERRED_TEST(a_page_does_not_carry_the_truncation),
 		DEFERRED_TEST(a_page_of_a_new_file_waits_for_its_creation),
-		DEFERRED_TEST(time_publishes_no_truncation),
-		DEFERRED_TEST(a_new_file_that_is_held_is_made_after_a_while),
-		DEFERRED_TEST(
-			a_file_made_by_time_takes_nothing_away_at_the_end),
-		DEFERRED_TEST(a_write_meanwhile_is_the_value),
-		DEFERRED_TEST(what_could_not_be_published_is_tried_again),
-		DEFERRED_TEST(what_is_refused_is_not_tried_again),
-		DEFERRED_TEST(what_finds_no_room_waits_for_it),
+		DEFERRED_TEST(the_timer_commits_no_truncation),
+		DEFERRED_TEST(the_timer_creates_an_unwritten_file),
+		DEFERRED_TEST(release_after_a_timed_create_keeps_other_data),
+		DEFERRED_TEST(a_write_before_the_timer_creates_the_file),
+		DEFERRED_TEST(the_timer_retries_a_failed_create),
+		DEFERRED_TEST(the_timer_does_not_retry_a_rejected_create),
+		DEFERRED_TEST(the_timer_backs_off_without_free_space),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

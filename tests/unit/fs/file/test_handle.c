@@ -1,6 +1,6 @@
 /*
- * Open files and folds, driven as the kernel drives them, over a node that
- * keeps what it is given until the test answers it.
+ * fs/file/handle: when a file counts as open, which decides whether the store
+ * may delete an orphan inode.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -13,8 +13,6 @@
 #include <unistd.h>
 
 #include "tests/lib/fixtures/deferred_fixture.h"
-
-/* ---- Files without a name -------------------------------------------- */
 
 static void a_file_is_open_until_its_last_handle_is_closed(void **state)
 {
@@ -32,8 +30,8 @@ static void a_file_is_open_until_its_last_handle_is_closed(void **state)
 	assert_false(files_are_open(&f->fs->files, INO));
 }
 
-/* The store deletes what it was told is not open. */
-static void who_opens_a_file_that_goes_is_late(void **state)
+/* The store deletes an orphan inode once it is reported as not open. */
+static void an_open_during_deletion_is_marked_late(void **state)
 {
 	struct deferred_fixture *f = *state;
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
@@ -50,7 +48,7 @@ static void who_opens_a_file_that_goes_is_late(void **state)
 	release_handle(f->fs, h);
 }
 
-/* The daemon does not hear of its being opened. */
+/* The kernel opens FIFOs and sockets without a request. */
 static void a_fifo_is_open_while_the_kernel_knows_it(void **state)
 {
 	static const uint32_t types[] = {S_IFIFO, S_IFSOCK};
@@ -74,7 +72,7 @@ static void a_fifo_is_open_while_the_kernel_knows_it(void **state)
 	assert_false(files_are_open(&f->fs->files, INO));
 }
 
-static void the_kernel_alone_has_no_file_open(void **state)
+static void a_lookup_does_not_open_a_regular_file(void **state)
 {
 	struct deferred_fixture *f = *state;
 
@@ -83,8 +81,8 @@ static void the_kernel_alone_has_no_file_open(void **state)
 	assert_false(files_are_open(&f->fs->files, INO));
 }
 
-/* It was closed, created and removed before it was told that it is made. */
-static void a_new_file_that_is_gone_already_is_not_open(void **state)
+/* The file may be unlinked before the result of its create arrives. */
+static void a_create_in_flight_does_not_keep_a_file_open(void **state)
 {
 	struct deferred_fixture *f = *state;
 	struct handle *h = deferred_fixture_create(f, true);
@@ -99,10 +97,10 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		DEFERRED_TEST(a_file_is_open_until_its_last_handle_is_closed),
-		DEFERRED_TEST(who_opens_a_file_that_goes_is_late),
+		DEFERRED_TEST(an_open_during_deletion_is_marked_late),
 		DEFERRED_TEST(a_fifo_is_open_while_the_kernel_knows_it),
-		DEFERRED_TEST(the_kernel_alone_has_no_file_open),
-		DEFERRED_TEST(a_new_file_that_is_gone_already_is_not_open),
+		DEFERRED_TEST(a_lookup_does_not_open_a_regular_file),
+		DEFERRED_TEST(a_create_in_flight_does_not_keep_a_file_open),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

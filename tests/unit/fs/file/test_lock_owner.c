@@ -1,5 +1,6 @@
-/* fs/file/lock_owner: who has locks through this node, and what they are bound
- * to. */
+/*
+ * fs/file/lock_owner: the identity, lifetime and fences of lock owners.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -21,11 +22,11 @@ enum {
 	NEW_SESSION = SESSION + 1,
 };
 
-/* What cleanup_unlock() was asked for. */
+/* The calls of cleanup_unlock(). */
 static unsigned unlocked_n;
 static struct lock_identity unlocked;
 
-/* The linker puts it in the place of the real one (--wrap). */
+/* This replaces the real function (--wrap). */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 void __wrap_cleanup_unlock(struct cleanups *cleanups,
 			   const struct lock_identity *identity, bool gone);
@@ -40,7 +41,7 @@ void __wrap_cleanup_unlock(struct cleanups *cleanups,
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
-static struct handle *open_it(struct request_fixture *f)
+static struct handle *open_file(struct request_fixture *f)
 {
 	unlocked_n = 0;
 	return handle_open(&f->fs->files, INO, TID);
@@ -55,7 +56,7 @@ static void end(struct request_fixture *f, struct lock_owner *holder,
 				    &identity));
 }
 
-/* A request that ends so. */
+/* Simulates a lock request that is granted in `session`. */
 static void lock(struct request_fixture *f, struct handle *handle,
 		 uint64_t owner, uint8_t kind, uint64_t session)
 {
@@ -63,13 +64,13 @@ static void lock(struct request_fixture *f, struct handle *handle,
 	    LOCK_OUTCOME_HELD, session);
 }
 
-/* ---- Who is who ------------------------------------------------------- */
+/* ---- Identity ------------------------------------------------------- */
 
-static void an_owner_is_one_on_all_handles_of_the_file(void **state)
+static void the_handles_of_a_file_share_an_owner(void **state)
 {
 	struct request_fixture *f = *state;
-	struct handle *a = open_it(f);
-	struct handle *b = open_it(f);
+	struct handle *a = open_file(f);
+	struct handle *b = open_file(f);
 	struct handle *elsewhere = handle_open(&f->fs->files, INO + 1, TID);
 	struct lock_owner *holder =
 		lock_owner_begin(&f->fs->files, a, OWNER, POSIX);
@@ -96,36 +97,36 @@ static void an_owner_is_one_on_all_handles_of_the_file(void **state)
 	assert_int_equal(unlocked_n, 0); /* They held nothing. */
 }
 
-/* The kernel gives an owner's number to the next one; we do not. */
-static void a_number_is_not_used_again(void **state)
+/* The kernel reuses its numbers, but the cluster's IDs must be unique. */
+static void an_owner_id_is_never_reused(void **state)
 {
 	struct request_fixture *f = *state;
-	struct handle *handle = open_it(f);
-	uint64_t number;
+	struct handle *handle = open_file(f);
+	uint64_t id;
 
 	lock(f, handle, OWNER, FLOCK, SESSION);
-	number = lock_owner_identity(&f->fs->files, handle, OWNER, FLOCK).id;
-	assert_int_not_equal(number, 0);
+	id = lock_owner_identity(&f->fs->files, handle, OWNER, FLOCK).id;
+	assert_int_not_equal(id, 0);
 	release_handle(f->fs, handle);
-	assert_int_equal(unlocked.id, number);
-	handle = open_it(f);
+	assert_int_equal(unlocked.id, id);
+	handle = open_file(f);
 	lock(f, handle, OWNER, FLOCK, SESSION);
 	assert_true(
 		lock_owner_identity(&f->fs->files, handle, OWNER, FLOCK).id >
-		number);
+		id);
 	release_handle(f->fs, handle);
 }
 
-static void who_holds_nothing_has_nothing_to_unlock(void **state)
+static void an_owner_without_locks_needs_no_unlock(void **state)
 {
 	struct request_fixture *f = *state;
-	struct handle *handle = open_it(f);
+	struct handle *handle = open_file(f);
 	struct lock_owner *holder;
 
 	assert_null(
 		lock_owner_begin_unlock(&f->fs->files, handle, OWNER, FLOCK));
 	holder = lock_owner_begin(&f->fs->files, handle, OWNER, FLOCK);
-	/* What is under way may come to hold something. */
+	/* A request in flight may still be granted. */
 	assert_ptr_equal(
 		lock_owner_begin_unlock(&f->fs->files, handle, OWNER, FLOCK),
 		holder);
@@ -141,12 +142,12 @@ static void who_holds_nothing_has_nothing_to_unlock(void **state)
 	assert_int_equal(unlocked_n, 0);
 }
 
-/* ---- What becomes of a request ---------------------------------------- */
+/* ---- Outcomes ------------------------------------------------------- */
 
-static void what_is_known_stands_against_what_is_not(void **state)
+static void an_unknown_outcome_does_not_override_a_grant(void **state)
 {
 	struct request_fixture *f = *state;
-	struct handle *handle = open_it(f);
+	struct handle *handle = open_file(f);
 	struct lock_owner *holder =
 		lock_owner_begin(&f->fs->files, handle, OWNER, FLOCK);
 
@@ -166,11 +167,11 @@ static void what_is_known_stands_against_what_is_not(void **state)
 	assert_int_equal(unlocked_n, 1);
 }
 
-/* Another thread of the process asks for more meanwhile. */
-static void free_is_who_asks_for_nothing_more(void **state)
+/* Another thread of the process requests a lock during the unlock. */
+static void only_the_last_request_clears_the_session(void **state)
 {
 	struct request_fixture *f = *state;
-	struct handle *handle = open_it(f);
+	struct handle *handle = open_file(f);
 	struct lock_owner *holder;
 
 	lock(f, handle, OWNER, POSIX, SESSION);
@@ -186,13 +187,13 @@ static void free_is_who_asks_for_nothing_more(void **state)
 	release_handle(f->fs, handle);
 }
 
-static void what_was_granted_after_closing_is_given_back(void **state)
+static void a_lock_granted_after_close_must_be_unlocked(void **state)
 {
 	struct request_fixture *f = *state;
-	struct handle *handle = open_it(f);
+	struct handle *handle = open_file(f);
 	struct lock_owner *holder =
 		lock_owner_begin(&f->fs->files, handle, OWNER, FLOCK);
-	uint64_t number = holder->id;
+	uint64_t id = holder->id;
 	struct lock_identity identity = {0};
 
 	release_handle(f->fs, handle);
@@ -200,15 +201,15 @@ static void what_was_granted_after_closing_is_given_back(void **state)
 	assert_true(lock_owner_end(&f->fs->files, holder, LOCK_OUTCOME_HELD,
 				   SESSION, &identity));
 	assert_int_equal(identity.ino, INO);
-	assert_int_equal(identity.id, number);
+	assert_int_equal(identity.id, id);
 	assert_int_equal(identity.session, SESSION);
 	assert_int_equal(identity.kind, FLOCK);
 }
 
-static void what_was_refused_after_closing_is_nothing(void **state)
+static void a_lock_denied_after_close_needs_no_unlock(void **state)
 {
 	struct request_fixture *f = *state;
-	struct handle *handle = open_it(f);
+	struct handle *handle = open_file(f);
 	struct lock_owner *holder =
 		lock_owner_begin(&f->fs->files, handle, OWNER, FLOCK);
 
@@ -216,16 +217,16 @@ static void what_was_refused_after_closing_is_nothing(void **state)
 	end(f, holder, LOCK_OUTCOME_UNCHANGED, 0);
 }
 
-/* The last handle that it used; not those that it did not use. */
-static void closing_gives_back_what_no_other_handle_can(void **state)
+/* Only the handles that the owner has used count. */
+static void closing_the_last_used_handle_unlocks(void **state)
 {
 	struct request_fixture *f = *state;
-	struct handle *a = open_it(f);
-	struct handle *b = open_it(f);
-	struct handle *unrelated = open_it(f);
+	struct handle *a = open_file(f);
+	struct handle *b = open_file(f);
+	struct handle *unrelated = open_file(f);
 
 	lock(f, a, OWNER, POSIX, SESSION);
-	lock(f, a, OWNER, POSIX, SESSION); /* It is one use all the same. */
+	lock(f, a, OWNER, POSIX, SESSION); /* Counts only once. */
 	lock(f, b, OWNER, POSIX, SESSION);
 	lock(f, b, OTHER, FLOCK, SESSION);
 	release_handle(f->fs, unrelated);
@@ -235,39 +236,39 @@ static void closing_gives_back_what_no_other_handle_can(void **state)
 	assert_int_equal(unlocked_n, 2);
 }
 
-/* Its unlocking was not told: an errand does that, for the old number. */
-static void one_that_is_renewed_begins_anew(void **state)
+/* After a failed unlock, a background cleanup unlocks the old ID. */
+static void a_renewed_owner_has_a_new_id_and_no_locks(void **state)
 {
 	struct request_fixture *f = *state;
-	struct handle *handle = open_it(f);
+	struct handle *handle = open_file(f);
 	struct lock_identity identity = {0};
 	struct lock_owner *holder;
-	uint64_t number;
+	uint64_t id;
 
 	lock(f, handle, OWNER, POSIX, SESSION);
 	holder = lock_owner_begin_unlock(&f->fs->files, handle, OWNER, POSIX);
-	number = holder->id;
+	id = holder->id;
 	(void)lock_owner_begin(&f->fs->files, handle, OWNER, POSIX);
-	/* It goes by it. */
+	/* Another request still uses the old ID. */
 	assert_false(lock_owner_renew(&f->fs->files, holder, &identity));
 	end(f, holder, LOCK_OUTCOME_UNCHANGED, 0);
 	assert_true(lock_owner_renew(&f->fs->files, holder, &identity));
-	assert_int_equal(identity.id, number);
+	assert_int_equal(identity.id, id);
 	assert_int_equal(identity.session, SESSION);
-	assert_true(holder->id > number);
+	assert_true(holder->id > id);
 	assert_int_equal(holder->session, 0);
 	assert_false(holder->granted);
-	/* Nothing left. */
+	/* The new ID holds nothing. */
 	assert_false(lock_owner_renew(&f->fs->files, holder, &identity));
 	end(f, holder, LOCK_OUTCOME_UNCHANGED, 0);
 	release_handle(f->fs, handle);
 	assert_int_equal(unlocked_n, 0);
 }
 
-static void who_is_not_known_has_no_identity(void **state)
+static void an_unknown_owner_has_no_identity(void **state)
 {
 	struct request_fixture *f = *state;
-	struct handle *handle = open_it(f);
+	struct handle *handle = open_file(f);
 	struct lock_identity identity;
 
 	lock(f, handle, OWNER, POSIX, SESSION);
@@ -280,13 +281,13 @@ static void who_is_not_known_has_no_identity(void **state)
 	release_handle(f->fs, handle);
 }
 
-/* ---- The fence -------------------------------------------------------- */
+/* ---- Fences --------------------------------------------------------- */
 
 static void a_handle_is_bound_to_the_session_of_its_locks(void **state)
 {
 	struct request_fixture *f = *state;
-	struct handle *a = open_it(f);
-	struct handle *b = open_it(f);
+	struct handle *a = open_file(f);
+	struct handle *b = open_file(f);
 
 	assert_int_equal(lock_owner_io_fence(&f->fs->files, a, OWNER), 0);
 	lock(f, a, OWNER, FLOCK, SESSION);
@@ -297,11 +298,11 @@ static void a_handle_is_bound_to_the_session_of_its_locks(void **state)
 	release_handle(f->fs, b);
 }
 
-static void a_process_with_ranges_is_bound_in_all_its_handles(void **state)
+static void posix_locks_fence_all_handles_of_the_process(void **state)
 {
 	struct request_fixture *f = *state;
-	struct handle *a = open_it(f);
-	struct handle *b = open_it(f);
+	struct handle *a = open_file(f);
+	struct handle *b = open_file(f);
 
 	lock(f, a, OWNER, POSIX, SESSION);
 	assert_int_equal(lock_owner_io_fence(&f->fs->files, b, OWNER), SESSION);
@@ -311,12 +312,12 @@ static void a_process_with_ranges_is_bound_in_all_its_handles(void **state)
 	release_handle(f->fs, b);
 }
 
-/* One of both has ended: no session is good for both. */
-static void locks_of_two_sessions_are_a_lost_one(void **state)
+/* At least one of the two sessions has ended. */
+static void locks_of_two_sessions_count_as_lost(void **state)
 {
 	struct request_fixture *f = *state;
-	struct handle *a = open_it(f);
-	struct handle *b = open_it(f);
+	struct handle *a = open_file(f);
+	struct handle *b = open_file(f);
 	struct lock_owner *holder;
 
 	lock(f, a, OWNER, FLOCK, NEW_SESSION);
@@ -339,7 +340,7 @@ static void locks_of_two_sessions_are_a_lost_one(void **state)
 	release_handle(f->fs, b);
 }
 
-static void the_fence_stands_as_long_as_the_session(void **state)
+static void a_fence_holds_while_its_session_exists(void **state)
 {
 	struct request_fixture *f = *state;
 
@@ -349,27 +350,27 @@ static void the_fence_stands_as_long_as_the_session(void **state)
 	f->session_rv = -ENOENT;
 	assert_int_equal(lock_owner_check_fence(&f->fs->files, SESSION),
 			 -ESTALE);
-	/* There is none. */
+	/* 0 means no fence. */
 	assert_int_equal(lock_owner_check_fence(&f->fs->files, 0), 0);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		REQUEST_TEST(an_owner_is_one_on_all_handles_of_the_file),
-		REQUEST_TEST(a_number_is_not_used_again),
-		REQUEST_TEST(who_holds_nothing_has_nothing_to_unlock),
-		REQUEST_TEST(what_is_known_stands_against_what_is_not),
-		REQUEST_TEST(free_is_who_asks_for_nothing_more),
-		REQUEST_TEST(what_was_granted_after_closing_is_given_back),
-		REQUEST_TEST(what_was_refused_after_closing_is_nothing),
-		REQUEST_TEST(closing_gives_back_what_no_other_handle_can),
-		REQUEST_TEST(one_that_is_renewed_begins_anew),
-		REQUEST_TEST(who_is_not_known_has_no_identity),
+		REQUEST_TEST(the_handles_of_a_file_share_an_owner),
+		REQUEST_TEST(an_owner_id_is_never_reused),
+		REQUEST_TEST(an_owner_without_locks_needs_no_unlock),
+		REQUEST_TEST(an_unknown_outcome_does_not_override_a_grant),
+		REQUEST_TEST(only_the_last_request_clears_the_session),
+		REQUEST_TEST(a_lock_granted_after_close_must_be_unlocked),
+		REQUEST_TEST(a_lock_denied_after_close_needs_no_unlock),
+		REQUEST_TEST(closing_the_last_used_handle_unlocks),
+		REQUEST_TEST(a_renewed_owner_has_a_new_id_and_no_locks),
+		REQUEST_TEST(an_unknown_owner_has_no_identity),
 		REQUEST_TEST(a_handle_is_bound_to_the_session_of_its_locks),
-		REQUEST_TEST(a_process_with_ranges_is_bound_in_all_its_handles),
-		REQUEST_TEST(locks_of_two_sessions_are_a_lost_one),
-		REQUEST_TEST(the_fence_stands_as_long_as_the_session),
+		REQUEST_TEST(posix_locks_fence_all_handles_of_the_process),
+		REQUEST_TEST(locks_of_two_sessions_count_as_lost),
+		REQUEST_TEST(a_fence_holds_while_its_session_exists),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

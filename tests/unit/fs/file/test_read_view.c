@@ -1,7 +1,7 @@
 /*
- * The snapshot rule: what is read through one open file is one value.
- *
- * First by the READs of a kernel, then step by step; over a real store.
+ * fs/file/read_view: a reader does not mix two versions of a file. The tests
+ * use a real store, first through the FUSE handlers and then through the
+ * module's own functions.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -23,9 +23,9 @@ enum { DEADLINE_MS = 60000, SIZE = 50 };
 /* ---- Time ----------------------------------------------------------- */
 
 static _Atomic uint64_t skew_ms;
-static _Atomic bool says_where; /* The program reads by pread(2). */
+static _Atomic bool uses_pread; /* The program uses pread(2). */
 
-/* The linker puts the first in the place of the second (--wrap). */
+/* These replace the real functions (--wrap). */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 uint64_t __wrap_clock_ms(void);
 uint64_t __real_clock_ms(void);
@@ -39,7 +39,7 @@ uint64_t __wrap_clock_ms(void)
 bool __wrap_caller_may_use_offset(pid_t tid)
 {
 	assert_int_equal(tid, getpid());
-	return atomic_load(&says_where);
+	return atomic_load(&uses_pread);
 }
 
 static uint64_t real_ms(void)
@@ -51,7 +51,7 @@ static uint64_t real_ms(void)
 static int set_up(void **state)
 {
 	atomic_store(&skew_ms, 0);
-	atomic_store(&says_where, false);
+	atomic_store(&uses_pread, false);
 	return fuse_fake_set_up(state);
 }
 
@@ -64,7 +64,7 @@ static uint64_t file(struct fuse_fake *f)
 	return fuse_fake_file(f, "k", value);
 }
 
-/* ---- As the kernel asks --------------------------------------------- */
+/* ---- Through the FUSE handlers -------------------------------------- */
 
 static struct fuse_file_info open_file(struct fuse_fake *f, uint64_t ino,
 				       int flags)
@@ -86,7 +86,7 @@ static void assert_read(struct fuse_fake *f, uint64_t ino,
 	assert_memory_equal(f->req.bytes, expected, f->req.len);
 }
 
-static void what_is_replaced_meanwhile_is_not_mixed_in(void **state)
+static void a_concurrent_replacement_is_not_mixed_in(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "abcdef");
@@ -94,15 +94,15 @@ static void what_is_replaced_meanwhile_is_not_mixed_in(void **state)
 
 	assert_read(f, ino, &fi, 4, 2, "ef");
 	(void)fuse_fake_file(f, "k", "ABCDEFGH");
-	assert_read(f, ino, &fi, 2, 2, "cd"); /* Backwards, */
-	assert_read(f, ino, &fi, 0, 2, "ab"); /* to the start. */
+	assert_read(f, ino, &fi, 2, 2, "cd"); /* Backwards. */
+	assert_read(f, ino, &fi, 0, 2, "ab");
 	assert_read(f, ino, &fi, 2, 9, "cdef");
-	assert_read(f, ino, &fi, 6, 9, ""); /* As long as it was. */
+	assert_read(f, ino, &fi, 6, 9, ""); /* The old size. */
 	assert_read(f, ino, &fi, 6, 9, "GH");
 	assert_read(f, ino, &fi, 0, 9, "ABCDEFGH");
 	(void)fuse_fake_file(f, "k", "xyz");
 	assert_read(f, ino, &fi, 3, 2, "DE");
-	assert_read(f, ino, &fi, 0, 9, "xyz"); /* Begins again. */
+	assert_read(f, ino, &fi, 0, 9, "xyz"); /* Starts afresh. */
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
 }
 
@@ -119,14 +119,14 @@ static void add(struct fuse_fake *f, uint64_t ino, const char *text)
 	assert_int_equal(fuse_fake_apply_remote(f, &append), 0);
 }
 
-static void grow_old(struct fuse_fake *f)
+static void expire_views(struct fuse_fake *f)
 {
 	atomic_fetch_add(&skew_ms, READ_VIEW_AGE_MAX_MS);
 	read_view_tick(&f->fs->files);
 }
 
-/* tail -f reads as much as there is, and never asks for the end. */
-static void what_was_added_is_read_on(void **state)
+/* tail -f reads up to the size, and never reads the end of file. */
+static void a_reader_continues_into_appended_bytes(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "abc");
@@ -140,20 +140,20 @@ static void what_was_added_is_read_on(void **state)
 	atomic_fetch_add(&skew_ms, 1000);
 	add(f, ino, "def");
 	assert_read(f, ino, &fi, 3, 9, "def");
-	grow_old(f);
+	expire_views(f);
 	assert_int_equal(fuse_fake_apply_remote(f, &protect), 0);
 	add(f, ino, "gh");
 	assert_read(f, ino, &fi, 6, 2, "gh");
 	add(f, ino, "i");
-	/* That is another value. */
+	/* This is a new version, not an append. */
 	(void)fuse_fake_file(f, "k", "ABCDEFGHIJKL");
 	assert_read(f, ino, &fi, 8, 9, "");
 	assert_read(f, ino, &fi, 8, 9, "IJKL");
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
 }
 
-/* Or cat would run after a busy writer for ever. */
-static void what_was_added_just_now_comes_after_the_end(void **state)
+/* Otherwise cat would chase a busy writer for ever. */
+static void a_young_view_ends_before_appended_bytes(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "abc");
@@ -161,7 +161,7 @@ static void what_was_added_just_now_comes_after_the_end(void **state)
 
 	assert_read(f, ino, &fi, 0, 9, "abc");
 	add(f, ino, "def");
-	/* However long that took. */
+	/* Keep the view young, however slow the test is. */
 	atomic_fetch_sub(&skew_ms, READ_VIEW_AGE_MAX_MS);
 	assert_read(f, ino, &fi, 3, 9, "");
 	assert_read(f, ino, &fi, 3, 9, "def");
@@ -191,22 +191,22 @@ static void appended_bytes_are_read_once_getattr_reports_them(void **state)
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
 }
 
-static void whoever_had_read_all_is_told_no_error(void **state)
+static void expiry_after_the_last_byte_gives_end_of_file(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "abc");
 	struct fuse_file_info fi = open_file(f, ino, O_RDONLY);
 
 	assert_read(f, ino, &fi, 0, 3, "abc");
-	grow_old(f);
+	expire_views(f);
 	(void)fuse_fake_file(f, "k", "ABCDEF");
 	assert_read(f, ino, &fi, 3, 9, "");
 	assert_read(f, ino, &fi, 3, 9, "DEF");
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
 }
 
-/* As one program looks again and again for what others do to the file. */
-static void who_asks_again_sees_what_was_written(void **state)
+/* A program polls an open file for the changes of others. */
+static void a_polling_reader_sees_new_values(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "abcdefgh");
@@ -215,7 +215,7 @@ static void who_asks_again_sees_what_was_written(void **state)
 	assert_read(f, ino, &fi, 2, 2, "cd");
 	(void)fuse_fake_file(f, "k", "ABCDEFGH");
 	assert_read(f, ino, &fi, 2, 2, "CD");
-	/* Elsewhere than where it went on, too: */
+	/* A jump to another offset also starts afresh. */
 	(void)fuse_fake_file(f, "k", "abcdefghij");
 	assert_read(f, ino, &fi, 6, 2, "gh");
 	(void)fuse_fake_file(f, "k", "ABCDEFGHIJKL");
@@ -223,10 +223,10 @@ static void who_asks_again_sees_what_was_written(void **state)
 	(void)fuse_fake_file(f, "k", "abcdefghijkl");
 	assert_read(f, ino, &fi, 0, 5, "abcde");
 	(void)fuse_fake_file(f, "k", "ABCDEFGHIJKL");
-	atomic_store(&says_where, true);
+	atomic_store(&uses_pread, true);
 	assert_read(f, ino, &fi, 2, 2, "CD");
 	(void)fuse_fake_file(f, "k", "abcdefghijkl");
-	assert_read(f, ino, &fi, 4, 2, "EF"); /* It goes on. */
+	assert_read(f, ino, &fi, 4, 2, "EF"); /* Continues. */
 	assert_read(f, ino, &fi, 2, 2, "cd");
 	atomic_store(&skew_ms, READ_VIEW_AGE_MAX_MS);
 	read_view_tick(&f->fs->files);
@@ -235,8 +235,8 @@ static void who_asks_again_sees_what_was_written(void **state)
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
 }
 
-/* bash reads a block for each line, and goes back to the line's end. */
-static void who_goes_back_a_little_reads_on(void **state)
+/* bash reads a block for each line, and seeks back to the line's end. */
+static void a_short_seek_back_keeps_the_view(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "a\nb\nc\n");
@@ -250,7 +250,7 @@ static void who_goes_back_a_little_reads_on(void **state)
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
 }
 
-static void a_small_value_that_was_read_at_once_stays(void **state)
+static void a_view_outlives_a_read_of_the_whole_file(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "abc");
@@ -264,7 +264,7 @@ static void a_small_value_that_was_read_at_once_stays(void **state)
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
 }
 
-static void who_writes_reads_what_it_wrote_and_what_others_did(void **state)
+static void a_writable_handle_sees_all_writes(void **state)
 {
 	struct fuse_fake *f = *state;
 	uint64_t ino = fuse_fake_file(f, "k", "abcdef");
@@ -279,7 +279,7 @@ static void who_writes_reads_what_it_wrote_and_what_others_did(void **state)
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
 }
 
-static void a_file_that_was_created_to_be_read_keeps_its_view(void **state)
+static void a_read_only_create_keeps_a_view(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct fuse_file_info fi = {.flags = O_RDONLY | O_CREAT};
@@ -296,7 +296,7 @@ static void a_file_that_was_created_to_be_read_keeps_its_view(void **state)
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
 }
 
-/* ---- Step by step --------------------------------------------------- */
+/* ---- Through read_view.h -------------------------------------------- */
 
 static unsigned count_views(struct fuse_fake *f)
 {
@@ -311,7 +311,7 @@ static unsigned count_views(struct fuse_fake *f)
 	return n;
 }
 
-/* The tick of the helpers may hold one for a moment. */
+/* The work queue's tick may hold a view for a moment. */
 static void assert_views(struct fuse_fake *f, unsigned expected)
 {
 	uint64_t deadline_ms = real_ms() + DEADLINE_MS;
@@ -330,18 +330,18 @@ static struct handle *open_to_read(struct fuse_fake *f)
 	return h;
 }
 
-/* A READ of `n` bytes of a file of `size`. Returns what it was read from. */
+/* Simulates a READ of `n` bytes in a file of `size`. Returns its view. */
 static struct read_view *read_at(struct fuse_fake *f, struct handle *h,
 				 uint64_t offset, ssize_t n, uint64_t size)
 {
-	struct read_view *s;
+	struct read_view *view;
 	unsigned epoch;
 
-	switch (read_view_begin(&f->fs->files, h, offset, &s, &epoch)) {
+	switch (read_view_begin(&f->fs->files, h, offset, &view, &epoch)) {
 	case READ_AFTER_BARRIER:
-		assert_int_equal(
-			read_view_acquire(&f->fs->files, h, offset, epoch, &s),
-			0);
+		assert_int_equal(read_view_acquire(&f->fs->files, h, offset,
+						   epoch, &view),
+				 0);
 		break;
 	case READ_FROM_VIEW:
 		break;
@@ -352,11 +352,11 @@ static struct read_view *read_at(struct fuse_fake *f, struct handle *h,
 		assert_int_equal(n, 0);
 		return NULL;
 	}
-	read_view_end(&f->fs->files, h, epoch, n, size, s);
-	return s;
+	read_view_end(&f->fs->files, h, epoch, n, size, view);
+	return view;
 }
 
-static void all_reads_of_an_open_are_of_one_view(void **state)
+static void the_reads_of_a_handle_share_one_view(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct handle *h = open_to_read(f);
@@ -371,8 +371,8 @@ static void all_reads_of_an_open_are_of_one_view(void **state)
 	assert_views(f, 0);
 }
 
-/* As tac does it: the first byte comes last. */
-static void a_file_read_backwards_is_of_one_view(void **state)
+/* tac reads the first byte last. */
+static void reading_backwards_uses_one_view(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct handle *h = open_to_read(f);
@@ -384,45 +384,48 @@ static void a_file_read_backwards_is_of_one_view(void **state)
 	release_handle(f->fs, h);
 }
 
-static void whoever_begins_again_reads_the_newest(void **state)
+static void a_second_read_of_offset_0_starts_afresh(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct handle *h = open_to_read(f);
 	unsigned epoch;
-	struct read_view *s;
+	struct read_view *view;
 
 	(void)read_at(f, h, 0, 10, 50);
-	assert_int_equal(read_view_begin(&f->fs->files, h, 0, &s, &epoch),
+	assert_int_equal(read_view_begin(&f->fs->files, h, 0, &view, &epoch),
 			 READ_AFTER_BARRIER);
 	assert_views(f, 0);
-	assert_int_equal(read_view_acquire(&f->fs->files, h, 0, epoch, &s), 0);
-	read_view_end(&f->fs->files, h, epoch, 10, 50, s);
-	assert_ptr_equal(read_at(f, h, 10, 10, 50), s);
+	assert_int_equal(read_view_acquire(&f->fs->files, h, 0, epoch, &view),
+			 0);
+	read_view_end(&f->fs->files, h, epoch, 10, 50, view);
+	assert_ptr_equal(read_at(f, h, 10, 10, 50), view);
 	release_handle(f->fs, h);
 }
 
-static void the_end_is_told_once_and_then_looked_for_again(void **state)
+static void the_read_after_end_of_file_starts_afresh(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct handle *h = open_to_read(f);
 	unsigned epoch;
-	struct read_view *s;
+	struct read_view *view;
 
 	(void)read_at(f, h, 0, 10, 10);
 	assert_views(f, 1);
-	assert_int_equal(read_view_begin(&f->fs->files, h, 10, &s, &epoch),
+	assert_int_equal(read_view_begin(&f->fs->files, h, 10, &view, &epoch),
 			 READ_EMPTY);
 	assert_views(f, 0);
-	assert_int_equal(read_view_begin(&f->fs->files, h, 10, &s, &epoch),
+	assert_int_equal(read_view_begin(&f->fs->files, h, 10, &view, &epoch),
 			 READ_AFTER_BARRIER);
-	assert_int_equal(read_view_acquire(&f->fs->files, h, 10, epoch, &s), 0);
-	read_view_end(&f->fs->files, h, epoch, 0, 10, s); /* Still nothing. */
+	assert_int_equal(read_view_acquire(&f->fs->files, h, 10, epoch, &view),
+			 0);
+	read_view_end(&f->fs->files, h, epoch, 0, 10,
+		      view); /* Still nothing. */
 	assert_views(f, 0);
-	assert_non_null(read_at(f, h, 10, 5, 15)); /* Something was added. */
+	assert_non_null(read_at(f, h, 10, 5, 15)); /* After an append. */
 	release_handle(f->fs, h);
 }
 
-static void a_handle_that_writes_reads_the_newest_each_time(void **state)
+static void a_writable_handle_keeps_no_view(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct handle *h = handle_open(&f->fs->files, file(f), getpid());
@@ -433,36 +436,36 @@ static void a_handle_that_writes_reads_the_newest_each_time(void **state)
 	release_handle(f->fs, h);
 }
 
-/* Two threads, or a large read in parts: both had passed the gate. */
-static void first_reads_at_once_share_one_view(void **state)
+/* Two threads, or the parts of a large read, pass the barrier together. */
+static void concurrent_first_reads_share_one_view(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct handle *h = open_to_read(f);
-	struct read_view *s[2];
+	struct read_view *view[2];
 	unsigned epoch[2];
 
 	for (int i = 0; i < 2; i++) {
 		assert_int_equal(read_view_begin(&f->fs->files, h,
-						 (uint64_t)i * 10, &s[i],
+						 (uint64_t)i * 10, &view[i],
 						 &epoch[i]),
 				 READ_AFTER_BARRIER);
 	}
 	for (int i = 1; i >= 0; i--) {
 		assert_int_equal(read_view_acquire(&f->fs->files, h,
 						   (uint64_t)i * 10, epoch[i],
-						   &s[i]),
+						   &view[i]),
 				 0);
 	}
-	assert_ptr_equal(s[0], s[1]);
+	assert_ptr_equal(view[0], view[1]);
 	for (int i = 0; i < 2; i++) {
-		read_view_end(&f->fs->files, h, epoch[i], 10, 50, s[i]);
+		read_view_end(&f->fs->files, h, epoch[i], 10, 50, view[i]);
 	}
 	assert_views(f, 1);
 	release_handle(f->fs, h);
 }
 
-/* What it was passed for may be older than what the others ask for. */
-static void a_read_that_comes_late_is_not_what_others_read(void **state)
+/* Its barrier may have covered an older state than later READs need. */
+static void a_read_of_an_old_epoch_gets_a_private_view(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct handle *h = open_to_read(f);
@@ -476,7 +479,7 @@ static void a_read_that_comes_late_is_not_what_others_read(void **state)
 	assert_int_equal(read_view_acquire(&f->fs->files, h, 30, epoch, &late),
 			 0);
 	assert_ptr_not_equal(read_at(f, h, 0, 10, 50), late);
-	/* Of another epoch. */
+	/* The old epoch must not reset the current view. */
 	read_view_end(&f->fs->files, h, epoch, 0, 50, late);
 	assert_views(f, 1);
 	release_handle(f->fs, h);
@@ -485,7 +488,7 @@ static void a_read_that_comes_late_is_not_what_others_read(void **state)
 static void age_at(struct fuse_fake *f, uint64_t ms)
 {
 	atomic_store(&skew_ms, ms);
-	read_view_tick(&f->fs->files); /* Beside that of the helpers. */
+	read_view_tick(&f->fs->files); /* The work queue ticks as well. */
 }
 
 static void an_old_view_of_an_unchanged_file_is_renewed(void **state)
@@ -505,11 +508,11 @@ static void an_old_view_of_an_unchanged_file_is_renewed(void **state)
 	release_handle(f->fs, h);
 }
 
-static void a_slow_reader_does_not_go_on_in_another_value(void **state)
+static void an_expired_view_of_a_replaced_file_is_stale(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct handle *h = open_to_read(f);
-	struct read_view *s;
+	struct read_view *view;
 	unsigned epoch;
 
 	(void)read_at(f, h, 0, 10, 50);
@@ -517,14 +520,14 @@ static void a_slow_reader_does_not_go_on_in_another_value(void **state)
 	(void)fuse_fake_file(f, "k", "another");
 	for (int i = 0; i < 2; i++) {
 		assert_int_equal(
-			read_view_begin(&f->fs->files, h, 10, &s, &epoch),
+			read_view_begin(&f->fs->files, h, 10, &view, &epoch),
 			READ_AFTER_BARRIER);
 		assert_int_equal(
-			read_view_acquire(&f->fs->files, h, 10, epoch, &s),
+			read_view_acquire(&f->fs->files, h, 10, epoch, &view),
 			-ESTALE);
 		assert_views(f, 0);
 	}
-	assert_non_null(read_at(f, h, 0, 10, 50)); /* It begins again. */
+	assert_non_null(read_at(f, h, 0, 10, 50)); /* Starts afresh. */
 	assert_non_null(read_at(f, h, 10, 10, 50));
 	release_handle(f->fs, h);
 }
@@ -533,15 +536,15 @@ static void a_view_that_is_being_read_is_closed_by_its_reader(void **state)
 {
 	struct fuse_fake *f = *state;
 	struct handle *h = open_to_read(f);
-	struct read_view *s;
+	struct read_view *view;
 	unsigned epoch;
 
 	(void)read_at(f, h, 0, 10, 50);
-	assert_int_equal(read_view_begin(&f->fs->files, h, 10, &s, &epoch),
+	assert_int_equal(read_view_begin(&f->fs->files, h, 10, &view, &epoch),
 			 READ_FROM_VIEW);
 	age_at(f, READ_VIEW_AGE_MAX_MS);
 	assert_views(f, 1);
-	read_view_end(&f->fs->files, h, epoch, 10, 50, s);
+	read_view_end(&f->fs->files, h, epoch, 10, 50, view);
 	assert_views(f, 0);
 	release_handle(f->fs, h);
 }
@@ -552,25 +555,25 @@ static void a_view_that_is_being_read_is_closed_by_its_reader(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(what_is_replaced_meanwhile_is_not_mixed_in),
-		TEST(what_was_added_is_read_on),
-		TEST(what_was_added_just_now_comes_after_the_end),
+		TEST(a_concurrent_replacement_is_not_mixed_in),
+		TEST(a_reader_continues_into_appended_bytes),
+		TEST(a_young_view_ends_before_appended_bytes),
 		TEST(appended_bytes_are_read_once_getattr_reports_them),
-		TEST(whoever_had_read_all_is_told_no_error),
-		TEST(who_asks_again_sees_what_was_written),
-		TEST(who_goes_back_a_little_reads_on),
-		TEST(a_small_value_that_was_read_at_once_stays),
-		TEST(who_writes_reads_what_it_wrote_and_what_others_did),
-		TEST(a_file_that_was_created_to_be_read_keeps_its_view),
-		TEST(all_reads_of_an_open_are_of_one_view),
-		TEST(a_file_read_backwards_is_of_one_view),
-		TEST(whoever_begins_again_reads_the_newest),
-		TEST(the_end_is_told_once_and_then_looked_for_again),
-		TEST(a_handle_that_writes_reads_the_newest_each_time),
-		TEST(first_reads_at_once_share_one_view),
-		TEST(a_read_that_comes_late_is_not_what_others_read),
+		TEST(expiry_after_the_last_byte_gives_end_of_file),
+		TEST(a_polling_reader_sees_new_values),
+		TEST(a_short_seek_back_keeps_the_view),
+		TEST(a_view_outlives_a_read_of_the_whole_file),
+		TEST(a_writable_handle_sees_all_writes),
+		TEST(a_read_only_create_keeps_a_view),
+		TEST(the_reads_of_a_handle_share_one_view),
+		TEST(reading_backwards_uses_one_view),
+		TEST(a_second_read_of_offset_0_starts_afresh),
+		TEST(the_read_after_end_of_file_starts_afresh),
+		TEST(a_writable_handle_keeps_no_view),
+		TEST(concurrent_first_reads_share_one_view),
+		TEST(a_read_of_an_old_epoch_gets_a_private_view),
 		TEST(an_old_view_of_an_unchanged_file_is_renewed),
-		TEST(a_slow_reader_does_not_go_on_in_another_value),
+		TEST(an_expired_view_of_a_replaced_file_is_stale),
 		TEST(a_view_that_is_being_read_is_closed_by_its_reader),
 	};
 

@@ -1,4 +1,5 @@
-/* fs/lock/cleanup: what the cluster has to be told though nobody waits for it.
+/*
+ * fs/lock/cleanup: background unlocks and cancels, and their retries.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -14,16 +15,16 @@
 #include "fs/lock/cleanup.h"
 #include "tests/lib/fixtures/request_fixture.h"
 
-enum { NUMBER = 9, SEQ = 33, WAITER_ID = 55 };
+enum { OWNER_ID = 9, SEQ = 33, WAITER_ID = 55 };
 
-/* What waiters_cancelled() was told last. */
+/* The arguments of the last waiters_cancelled(). */
 static struct {
 	uint64_t id;
 	int status;
 	bool waited;
 } reported;
 
-/* The linker puts it in the place of the real one (--wrap). */
+/* This replaces the real function (--wrap). */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 void __wrap_waiters_cancelled(struct waiters *waiters, uint64_t id, int status,
 			      bool waited);
@@ -42,7 +43,7 @@ static void unlock(struct request_fixture *f, bool gone)
 {
 	const struct lock_identity identity = {
 		.ino = INO,
-		.id = NUMBER,
+		.id = OWNER_ID,
 		.session = SESSION,
 		.kind = LOCK_KIND_POSIX,
 	};
@@ -73,12 +74,12 @@ static void assert_unlocks(const struct request_fixture *f, uint32_t flags)
 	assert_int_equal(p->command.type, COMMAND_LOCK);
 	assert_int_equal(p->command.ino, INO);
 	assert_int_equal(p->command.flags, flags);
-	assert_int_equal(p->command.lock.owner, NUMBER);
+	assert_int_equal(p->command.lock.owner, OWNER_ID);
 	assert_int_equal(p->command.lock.kind, LOCK_KIND_POSIX);
 	assert_int_equal(p->command.lock.type, LOCK_TYPE_UNLOCK);
 	assert_int_equal(p->command.lock.start, 0);
 	assert_int_equal(p->command.lock.end, LOCK_END_MAX);
-	/* Never in another session, where the number may mean another one. */
+	/* In another session, the ID could belong to another owner. */
 	assert_int_equal(p->fence, SESSION);
 }
 
@@ -88,7 +89,7 @@ static void tick_after(struct request_fixture *f, uint64_t ms)
 	cleanups_tick(&f->fs->cleanups);
 }
 
-static void an_owner_is_unlocked_whole(void **state)
+static void an_unlock_covers_the_whole_file(void **state)
 {
 	struct request_fixture *f = *state;
 
@@ -99,7 +100,7 @@ static void an_owner_is_unlocked_whole(void **state)
 	assert_unlocks(f, COMMAND_LOCK_OWNER_GONE);
 	request_fixture_apply(f, 0, LOCK_GRANTED);
 	tick_after(f, CLEANUP_RETRY_MS);
-	assert_int_equal(f->proposed_n, 0); /* It was told. */
+	assert_int_equal(f->proposed_n, 0); /* No retry after success. */
 }
 
 static void a_cancel_names_the_request(void **state)
@@ -124,7 +125,7 @@ static void a_cancel_names_the_request(void **state)
 	assert_false(reported.waited);
 }
 
-static void nobody_hears_of_a_cancel_without_a_ticket(void **state)
+static void a_cancel_without_an_id_is_not_reported(void **state)
 {
 	struct request_fixture *f = *state;
 
@@ -133,7 +134,7 @@ static void nobody_hears_of_a_cancel_without_a_ticket(void **state)
 	assert_int_equal(reported.id, 0);
 }
 
-static void what_was_not_told_is_told_later(void **state)
+static void transient_errors_are_retried(void **state)
 {
 	static const int failures[] = {-EROFS, -ETIMEDOUT, -ENOSPC};
 	struct request_fixture *f = *state;
@@ -150,8 +151,8 @@ static void what_was_not_told_is_told_later(void **state)
 	request_fixture_apply(f, 0, LOCK_GRANTED);
 }
 
-/* -ENOENT: nothing is there to be unlocked; -ESTALE: nor is the session. */
-static void what_there_is_nothing_to_tell_of_is_over(void **state)
+/* -ENOENT: there is nothing to unlock. -ESTALE: the session has ended. */
+static void final_errors_are_not_retried(void **state)
 {
 	static const int last_errors[] = {-ENOENT, -ESTALE, -EINVAL};
 	struct request_fixture *f = *state;
@@ -165,8 +166,8 @@ static void what_there_is_nothing_to_tell_of_is_over(void **state)
 	}
 }
 
-/* Who waited was told that nobody knows; the lock must not stay for that. */
-static void a_cancel_goes_on_by_itself(void **state)
+/* The waiter has timed out, but must still leave the cluster's queue. */
+static void a_failed_cancel_is_reported_once_and_retried(void **state)
 {
 	struct request_fixture *f = *state;
 
@@ -182,7 +183,7 @@ static void a_cancel_goes_on_by_itself(void **state)
 	assert_int_equal(reported.id, 0);
 }
 
-static void one_tick_tells_all_that_are_due(void **state)
+static void one_tick_retries_all_that_are_due(void **state)
 {
 	struct request_fixture *f = *state;
 
@@ -202,8 +203,8 @@ static void one_tick_tells_all_that_are_due(void **state)
 	}
 }
 
-/* The session is closed: with it go the locks. */
-static void after_the_end_nothing_is_tried_again(void **state)
+/* Closing the session releases the locks anyway. */
+static void shutdown_stops_new_retries(void **state)
 {
 	struct request_fixture *f = *state;
 
@@ -213,34 +214,34 @@ static void after_the_end_nothing_is_tried_again(void **state)
 	cleanups_shutdown(&f->fs->cleanups);
 	request_fixture_end(f, -EROFS);
 	tick_after(f, CLEANUP_RETRY_MS);
-	assert_int_equal(f->proposed_n, 1); /* The one from before. */
+	assert_int_equal(f->proposed_n, 1); /* Scheduled before the shutdown. */
 	request_fixture_end(f, -EROFS);
 	tick_after(f, CLEANUP_RETRY_MS);
 	assert_int_equal(f->proposed_n, 0);
 }
 
-static void what_is_left_is_freed(void **state)
+static void pending_retries_are_freed(void **state)
 {
 	struct request_fixture *f = *state;
 
 	unlock(f, true);
 	unlock(f, true);
 	request_fixture_end(f, -EROFS);
-	request_fixture_end(f, -EROFS); /* See the tear-down, with ASan. */
+	request_fixture_end(f, -EROFS); /* ASan checks the tear-down. */
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		REQUEST_TEST(an_owner_is_unlocked_whole),
+		REQUEST_TEST(an_unlock_covers_the_whole_file),
 		REQUEST_TEST(a_cancel_names_the_request),
-		REQUEST_TEST(nobody_hears_of_a_cancel_without_a_ticket),
-		REQUEST_TEST(what_was_not_told_is_told_later),
-		REQUEST_TEST(what_there_is_nothing_to_tell_of_is_over),
-		REQUEST_TEST(a_cancel_goes_on_by_itself),
-		REQUEST_TEST(one_tick_tells_all_that_are_due),
-		REQUEST_TEST(after_the_end_nothing_is_tried_again),
-		REQUEST_TEST(what_is_left_is_freed),
+		REQUEST_TEST(a_cancel_without_an_id_is_not_reported),
+		REQUEST_TEST(transient_errors_are_retried),
+		REQUEST_TEST(final_errors_are_not_retried),
+		REQUEST_TEST(a_failed_cancel_is_reported_once_and_retried),
+		REQUEST_TEST(one_tick_retries_all_that_are_due),
+		REQUEST_TEST(shutdown_stops_new_retries),
+		REQUEST_TEST(pending_retries_are_freed),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,6 @@
-/* fs/lock/waiter: requests that wait for their turn at a lock. */
+/*
+ * fs/lock/waiter: how the wait of a queued lock request ends.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -14,14 +16,12 @@
 #include "fs/request/request.h"
 #include "tests/lib/fixtures/request_fixture.h"
 
-/* ---- Those beside it -------------------------------------------------- */
-
-/* What cleanup_cancel() was asked for. */
+/* The calls of cleanup_cancel(). */
 static unsigned cancels_n;
 static uint64_t cancelled_seq;
 static uint64_t cancelled_id;
 
-/* The linker puts them in the place of the real ones (--wrap). */
+/* This replaces the real function (--wrap). */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 void __wrap_cleanup_cancel(struct cleanups *cleanups,
 			   const struct command *lock, uint64_t id);
@@ -40,8 +40,8 @@ void __wrap_cleanup_cancel(struct cleanups *cleanups,
 
 /* ---- Waiting ---------------------------------------------------------- */
 
-/* As the kernel knows it, and the cluster. */
-struct asked {
+/* Identifies a lock request on this node and in the cluster. */
+struct lock_ids {
 	uint64_t id;
 	uint64_t seq;
 };
@@ -79,14 +79,14 @@ static void proposed(struct request *r, int status)
 	}
 }
 
-/* The i-th one asks for a lock. */
-static struct asked ask(struct request_fixture *f, unsigned i,
-			void (*ended)(struct request *r))
+/* Proposes a LOCK for the fixture's request i. */
+static struct lock_ids propose_lock(struct request_fixture *f, unsigned i,
+				    void (*ended)(struct request *r))
 {
 	struct request *r = request_new_embedded(
 		&f->fs->requests, request_fixture_request(f, i), VERB_LOCK,
 		sizeof(struct waiting_request), 0);
-	struct asked w;
+	struct lock_ids w;
 
 	cancels_n = 0;
 	assert_non_null(r);
@@ -100,10 +100,10 @@ static struct asked ask(struct request_fixture *f, unsigned i,
 	return w;
 }
 
-/* It is queued. */
-static struct asked enqueue(struct request_fixture *f, unsigned i)
+/* Proposes a LOCK and applies it as queued. */
+static struct lock_ids enqueue(struct request_fixture *f, unsigned i)
 {
-	struct asked w = ask(f, i, applied);
+	struct lock_ids w = propose_lock(f, i, applied);
 
 	request_fixture_apply(f, 0, LOCK_QUEUED);
 	assert_int_equal(f->req[i].error, NOT_ANSWERED);
@@ -118,11 +118,11 @@ static bool is_waiting(struct request_fixture *f, unsigned i)
 
 /* ---- Grants ----------------------------------------------------------- */
 
-static void a_grant_is_for_the_one_it_names(void **state)
+static void a_grant_ends_only_the_wait_that_it_names(void **state)
 {
 	struct request_fixture *f = *state;
-	struct asked w = enqueue(f, 0);
-	struct asked other = enqueue(f, 1);
+	struct lock_ids w = enqueue(f, 0);
+	struct lock_ids other = enqueue(f, 1);
 
 	waiters_granted(&f->fs->waiters, SESSION + 1, w.seq);
 	waiters_granted(&f->fs->waiters, SESSION, other.seq + 1);
@@ -135,10 +135,10 @@ static void a_grant_is_for_the_one_it_names(void **state)
 	assert_int_equal(cancels_n, 0);
 }
 
-static void who_is_not_queued_does_not_wait(void **state)
+static void a_request_that_is_not_queued_does_not_wait(void **state)
 {
 	struct request_fixture *f = *state;
-	struct asked w = ask(f, 0, applied);
+	struct lock_ids w = propose_lock(f, 0, applied);
 
 	request_fixture_apply(f, 0, LOCK_BUSY);
 	assert_int_equal(f->req[0].error, 0);
@@ -150,28 +150,28 @@ static void grant_at_once(struct request *r)
 {
 	applied(r);
 	waiters_granted(&fs_of(r)->waiters, SESSION, r->proposal.command.seq);
-	/* Who asked has not yet said that it may be interrupted. */
+	/* The interrupt function is not registered yet. */
 	assert_int_equal(r->req->error, NOT_ANSWERED);
 }
 
-static void a_grant_may_come_before_the_watching(void **state)
+static void a_grant_may_precede_waiter_watch(void **state)
 {
 	struct request_fixture *f = *state;
 
-	(void)ask(f, 0, grant_at_once);
+	(void)propose_lock(f, 0, grant_at_once);
 	request_fixture_apply(f, 0, LOCK_QUEUED);
 	assert_int_equal(f->req[0].error, 0);
 }
 
 /* ---- Interrupts ------------------------------------------------------- */
 
-/* Begins to wait, and is interrupted: it goes on until the cancel is known. */
-static struct asked interrupted(struct request_fixture *f)
+/* Queues and interrupts a request, which then waits for its cancel. */
+static struct lock_ids interrupted(struct request_fixture *f)
 {
-	struct asked w = enqueue(f, 0);
+	struct lock_ids w = enqueue(f, 0);
 
 	request_fixture_interrupt(f, 0);
-	request_fixture_interrupt(f, 0); /* Once is enough. */
+	request_fixture_interrupt(f, 0); /* Must not cancel twice. */
 	assert_int_equal(cancels_n, 1);
 	assert_int_equal(cancelled_seq, w.seq);
 	assert_int_equal(cancelled_id, w.id);
@@ -179,7 +179,7 @@ static struct asked interrupted(struct request_fixture *f)
 	return w;
 }
 
-static void what_the_state_decides_is_told(void **state)
+static void the_result_of_the_cancel_decides_the_reply(void **state)
 {
 	static const struct {
 		int status;
@@ -189,11 +189,11 @@ static void what_the_state_decides_is_told(void **state)
 		{0, true, EINTR},
 		{0, false, 0}, /* It had been granted. */
 		{-ESTALE, false, ESTALE},
-		{-EROFS, false, ETIMEDOUT}, /* The errand is tried again. */
+		{-EROFS, false, ETIMEDOUT}, /* The cancel is retried. */
 		{-ETIMEDOUT, false, ETIMEDOUT},
 	};
 	struct request_fixture *f = *state;
-	struct asked w;
+	struct lock_ids w;
 	size_t i;
 
 	for (i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
@@ -209,7 +209,7 @@ static void what_the_state_decides_is_told(void **state)
 static void an_interrupt_after_the_grant_finds_nothing(void **state)
 {
 	struct request_fixture *f = *state;
-	struct asked w = enqueue(f, 0);
+	struct lock_ids w = enqueue(f, 0);
 	fuse_interrupt_func_t interrupt = f->req[0].interrupt;
 	void *data = f->req[0].interrupt_data;
 
@@ -218,8 +218,8 @@ static void an_interrupt_after_the_grant_finds_nothing(void **state)
 	assert_int_equal(cancels_n, 0);
 }
 
-/* A process that is being killed cannot end before the answer. */
-static void who_dies_does_not_wait_for_the_cancel(void **state)
+/* A process that is being killed cannot exit before the reply. */
+static void a_dying_process_does_not_wait_for_its_cancel(void **state)
 {
 	struct request_fixture *f = *state;
 
@@ -230,10 +230,10 @@ static void who_dies_does_not_wait_for_the_cancel(void **state)
 	f->dying = true;
 	waiters_tick(&f->fs->waiters);
 	assert_int_equal(f->req[0].error, EINTR);
-	assert_int_equal(cancels_n, 1); /* Which is under way. */
+	assert_int_equal(cancels_n, 1); /* No second cancel. */
 }
 
-static void so_it_is_for_all_who_die(void **state)
+static void one_tick_ends_the_waits_of_all_dying_processes(void **state)
 {
 	struct request_fixture *f = *state;
 	unsigned i;
@@ -249,10 +249,10 @@ static void so_it_is_for_all_who_die(void **state)
 	}
 }
 
-static void who_was_not_interrupted_is_not_looked_at(void **state)
+static void only_interrupted_callers_are_inspected(void **state)
 {
 	struct request_fixture *f = *state;
-	struct asked w = enqueue(f, 0);
+	struct lock_ids w = enqueue(f, 0);
 
 	f->dying = true;
 	waiters_tick(&f->fs->waiters);
@@ -262,7 +262,7 @@ static void who_was_not_interrupted_is_not_looked_at(void **state)
 
 /* ---- The probe -------------------------------------------------------- */
 
-static void without_anybody_there_is_no_probe(void **state)
+static void there_is_no_probe_without_waiters(void **state)
 {
 	struct request_fixture *f = *state;
 
@@ -273,7 +273,7 @@ static void without_anybody_there_is_no_probe(void **state)
 static void probes_come_one_at_a_time_and_not_too_often(void **state)
 {
 	struct request_fixture *f = *state;
-	struct asked w = enqueue(f, 0);
+	struct lock_ids w = enqueue(f, 0);
 	struct read_barrier *first;
 
 	waiters_tick(&f->fs->waiters);
@@ -296,25 +296,25 @@ static void probes_come_one_at_a_time_and_not_too_often(void **state)
 	waiters_granted(&f->fs->waiters, SESSION, w.seq);
 }
 
-static void without_a_cluster_the_wait_ends(void **state)
+static void a_failed_probe_ends_the_older_waits(void **state)
 {
 	struct request_fixture *f = *state;
-	struct asked first = enqueue(f, 0);
-	struct asked later;
+	struct lock_ids first = enqueue(f, 0);
+	struct lock_ids later;
 
 	waiters_tick(&f->fs->waiters);
-	later = enqueue(f, 1); /* Which may have got through. */
+	later = enqueue(f, 1); /* Newer than the failed probe. */
 	request_fixture_end_barrier(f, -ETIMEDOUT);
 	request_fixture_run_queue(f);
 	assert_int_equal(f->req[0].error, ETIMEDOUT);
 	assert_int_equal(cancels_n, 1);
 	assert_int_equal(cancelled_seq, first.seq);
-	assert_int_equal(cancelled_id, 0); /* Nobody wants to hear of it. */
+	assert_int_equal(cancelled_id, 0); /* No result is requested. */
 	assert_true(is_waiting(f, 1));
 	waiters_granted(&f->fs->waiters, SESSION, later.seq);
 }
 
-static void the_end_of_the_session_is_the_end_of_its_queueing(void **state)
+static void an_expired_session_ends_its_waits(void **state)
 {
 	struct request_fixture *f = *state;
 
@@ -327,15 +327,14 @@ static void the_end_of_the_session_is_the_end_of_its_queueing(void **state)
 	assert_int_equal(f->req[1].error, ESTALE);
 }
 
-/* A checkpoint came in the place of the entry that granted it. */
-static void a_grant_that_nobody_told_is_found(void **state)
+/* An installed snapshot contained the entry that granted the lock. */
+static void a_grant_inside_a_snapshot_is_found(void **state)
 {
 	struct request_fixture *f = *state;
 
 	(void)enqueue(f, 0);
 	f->barrier_passes = true;
-	waiters_tick(&f->fs->waiters); /* Without a checkpoint it is not looked
-					  for. */
+	waiters_tick(&f->fs->waiters); /* No snapshot yet, so no check. */
 	assert_true(is_waiting(f, 0));
 	f->installs++;
 	f->clock_ms += WAITERS_PROBE_MS;
@@ -344,17 +343,17 @@ static void a_grant_that_nobody_told_is_found(void **state)
 	assert_int_equal(cancels_n, 0);
 }
 
-static void each_checkpoint_is_looked_at_once(void **state)
+static void each_snapshot_is_checked_once(void **state)
 {
 	struct request_fixture *f = *state;
-	struct asked w = enqueue(f, 0);
+	struct lock_ids w = enqueue(f, 0);
 
 	f->barrier_passes = true;
 	f->installs++;
-	f->waits_rv = 1; /* It waits still. */
+	f->waits_rv = 1; /* Still queued. */
 	waiters_tick(&f->fs->waiters);
 	assert_true(is_waiting(f, 0));
-	f->waits_rv = -EBADMSG; /* Nobody asks. */
+	f->waits_rv = -EBADMSG; /* Would be reported if it were checked. */
 	f->clock_ms += WAITERS_PROBE_MS;
 	waiters_tick(&f->fs->waiters);
 	assert_int_equal(f->corruptions_n, 0);
@@ -362,11 +361,11 @@ static void each_checkpoint_is_looked_at_once(void **state)
 	waiters_granted(&f->fs->waiters, SESSION, w.seq);
 }
 
-/* That it does not wait may be the doing of the cancel. */
-static void of_an_interrupted_one_the_cancel_tells(void **state)
+/* The request may have left the queue through its cancel, not a grant. */
+static void the_probe_does_not_grant_an_interrupted_wait(void **state)
 {
 	struct request_fixture *f = *state;
-	struct asked w = interrupted(f);
+	struct lock_ids w = interrupted(f);
 
 	f->barrier_passes = true;
 	f->installs++;
@@ -376,10 +375,10 @@ static void of_an_interrupted_one_the_cancel_tells(void **state)
 	assert_int_equal(f->req[0].error, EINTR);
 }
 
-static void damage_ends_the_node(void **state)
+static void store_errors_are_reported_as_corruption(void **state)
 {
 	struct request_fixture *f = *state;
-	struct asked w = enqueue(f, 0);
+	struct lock_ids w = enqueue(f, 0);
 
 	f->barrier_passes = true;
 	f->installs++;
@@ -394,9 +393,9 @@ static void damage_ends_the_node(void **state)
 	waiters_granted(&f->fs->waiters, SESSION, w.seq);
 }
 
-/* ---- The end ---------------------------------------------------------- */
+/* ---- Shutdown ------------------------------------------------------- */
 
-static void the_end_is_the_end_of_all(void **state)
+static void shutdown_ends_present_and_future_waits(void **state)
 {
 	struct request_fixture *f = *state;
 
@@ -406,7 +405,7 @@ static void the_end_is_the_end_of_all(void **state)
 	assert_int_equal(f->req[0].error, ETIMEDOUT);
 	assert_int_equal(f->req[1].error, ETIMEDOUT);
 	assert_int_equal(cancels_n, 2);
-	(void)ask(f, 2, applied);
+	(void)propose_lock(f, 2, applied);
 	request_fixture_apply(f, 0, LOCK_QUEUED);
 	assert_int_equal(f->req[2].error, ETIMEDOUT);
 	assert_int_equal(cancels_n, 1);
@@ -415,23 +414,23 @@ static void the_end_is_the_end_of_all(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		REQUEST_TEST(a_grant_is_for_the_one_it_names),
-		REQUEST_TEST(who_is_not_queued_does_not_wait),
-		REQUEST_TEST(a_grant_may_come_before_the_watching),
-		REQUEST_TEST(what_the_state_decides_is_told),
+		REQUEST_TEST(a_grant_ends_only_the_wait_that_it_names),
+		REQUEST_TEST(a_request_that_is_not_queued_does_not_wait),
+		REQUEST_TEST(a_grant_may_precede_waiter_watch),
+		REQUEST_TEST(the_result_of_the_cancel_decides_the_reply),
 		REQUEST_TEST(an_interrupt_after_the_grant_finds_nothing),
-		REQUEST_TEST(who_dies_does_not_wait_for_the_cancel),
-		REQUEST_TEST(so_it_is_for_all_who_die),
-		REQUEST_TEST(who_was_not_interrupted_is_not_looked_at),
-		REQUEST_TEST(without_anybody_there_is_no_probe),
+		REQUEST_TEST(a_dying_process_does_not_wait_for_its_cancel),
+		REQUEST_TEST(one_tick_ends_the_waits_of_all_dying_processes),
+		REQUEST_TEST(only_interrupted_callers_are_inspected),
+		REQUEST_TEST(there_is_no_probe_without_waiters),
 		REQUEST_TEST(probes_come_one_at_a_time_and_not_too_often),
-		REQUEST_TEST(without_a_cluster_the_wait_ends),
-		REQUEST_TEST(the_end_of_the_session_is_the_end_of_its_queueing),
-		REQUEST_TEST(a_grant_that_nobody_told_is_found),
-		REQUEST_TEST(each_checkpoint_is_looked_at_once),
-		REQUEST_TEST(of_an_interrupted_one_the_cancel_tells),
-		REQUEST_TEST(damage_ends_the_node),
-		REQUEST_TEST(the_end_is_the_end_of_all),
+		REQUEST_TEST(a_failed_probe_ends_the_older_waits),
+		REQUEST_TEST(an_expired_session_ends_its_waits),
+		REQUEST_TEST(a_grant_inside_a_snapshot_is_found),
+		REQUEST_TEST(each_snapshot_is_checked_once),
+		REQUEST_TEST(the_probe_does_not_grant_an_interrupted_wait),
+		REQUEST_TEST(store_errors_are_reported_as_corruption),
+		REQUEST_TEST(shutdown_ends_present_and_future_waits),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

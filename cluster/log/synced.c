@@ -68,7 +68,7 @@ int synced_read(const char *path, struct synced *out)
 		return -errno;
 	}
 	rv = file_read(fd, buf, sizeof(buf), 0);
-	(void)close(fd); /* Only read. */
+	(void)close(fd); /* Read-only, so no data can be lost. */
 	return rv == 0 ? decode(buf, out) : rv;
 }
 

@@ -16,6 +16,9 @@
  * space. Any other write error, and any sync error, fails the log. A function
  * here that returns an error has already failed the log, except for -ECANCELED,
  * which means that the log is closing, and where noted.
+ *
+ * Both threads use the helpers for errors, free space and spare segments, so
+ * those must not touch the fields that the writer owns.
  */
 #include <errno.h>
 #include <fcntl.h>

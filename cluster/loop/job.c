@@ -14,6 +14,7 @@ static void finish(uv_work_t *work, int status)
 {
 	struct job *job = CONTAINER_OF(work, struct job, work);
 
+	assert_on_loop();
 	job->running = false;
 	job->done_cb(job, status != 0 ? status : job->rv);
 }

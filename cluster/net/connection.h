@@ -65,7 +65,10 @@ struct connection_config {
 	int (*hello_cb)(void *ctx, struct connection *c);
 	/* Called when the remote side is authenticated. */
 	void (*up_cb)(void *ctx, struct connection *c);
-	/* Delivers a message, valid only during the call. Follows up_cb. */
+	/*
+	 * Delivers a message, valid only during the call. Follows up_cb. This
+	 * and drain_cb may be NULL if up_cb always closes the connection.
+	 */
 	void (*message_cb)(void *ctx, struct connection *c,
 			   struct wire_message *m);
 	/* Called when connection_is_full() has become false again. */

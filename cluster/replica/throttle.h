@@ -5,7 +5,7 @@
  * A majority is enough to commit, and the log is compacted soon afterwards. At
  * full speed, a slightly slower voter would soon need a snapshot, and calls on
  * its mount would fail meanwhile. The leader only slows down and never stops,
- * so a voter that is slower still is left behind. Small writes wait in the same
+ * so a much slower voter still falls behind. Small writes wait in the same
  * queue, so the delay shrinks as the queue grows. Commands that a follower has
  * not forwarded yet do not count.
  *

@@ -103,7 +103,7 @@ static bool log_has_last_entry(const struct replica *r)
 	       term == r->datadir->base_term;
 }
 
-/* The log works in order: a later append shows that the change is durable. */
+/* The log writes in order: once a later append is durable, so is the change. */
 static ON_LOOP void await_next_append(struct install *install)
 {
 	install->aligned_at = install->replica->log_job + 1;
@@ -293,7 +293,7 @@ static int swap(struct replica *r, struct install_attempt *a)
 		rv = store_replace(r->store, a->dir, &err);
 	}
 	if (rv == 0 && a->is_repair) {
-		/* Still the corrupt one. The next start removes any rest. */
+		/* Still the corrupt database. A start removes any leftover. */
 		(void)datadir_remove_db(r->datadir->db);
 	}
 	return rv;

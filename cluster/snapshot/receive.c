@@ -234,8 +234,8 @@ static void abandon(struct snapshot_receiver *r, int rv) ON_LOOP
 {
 	free_queue(r);
 	r->aborted = true;
-	if (r->job.running) {
-		return;
+	if (r->job.running || r->installing) {
+		return; /* The files are in use. */
 	}
 	logger_event(r->config.logger, LOGGER_WARNING, "checkpoint-abandoned",
 		     "peer=%016llx reason=\"%s\"", (unsigned long long)r->peer,
@@ -299,6 +299,7 @@ static void start_writing(struct snapshot_receiver *r)
 
 void snapshot_receiver_installed(struct snapshot_receiver *r, int rv)
 {
+	r->installing = false;
 	send_ack(r, WIRE_ACK_END);
 	if (rv != 0) {
 		abandon(r, rv);
@@ -402,7 +403,7 @@ void snapshot_receiver_init(struct snapshot_receiver *r,
 void snapshot_receiver_stop(struct snapshot_receiver *r)
 {
 	r->closing = true;
-	if (r->active && !r->installing) {
+	if (r->active) {
 		abandon(r, -ECANCELED);
 	}
 }

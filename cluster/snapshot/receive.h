@@ -52,7 +52,7 @@ struct snapshot_receiver {
 	struct job job;
 	bool aborted;    /* Remove the directory when the worker returns. */
 	bool ended;      /* END has arrived, so later frames are ignored. */
-	bool installing; /* received_cb has been called. */
+	bool installing; /* The owner has the files. */
 
 	/* Owned by the worker thread while the job runs. */
 	struct snapshot_frame *batch; /* The frames being written. */

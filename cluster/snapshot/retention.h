@@ -4,8 +4,8 @@
  *
  * The follower needs every entry that is written during the transfer. Without
  * them it would need another snapshot, and with a large database it would never
- * catch up. libraft also takes a snapshot for installed only when the follower
- * has the last compacted entry, so it must not compact past the follower.
+ * catch up. Also, libraft considers a snapshot installed only once the follower
+ * has the last compacted entry, so the leader must not compact past it.
  *
  * A snapshot is sent faster than the cluster can write, so a log as large as
  * the database is enough. Retention ends when the log grows beyond that.

@@ -1,6 +1,7 @@
 /*
- * Tracks each thread's last LOOKUP, in a table of fixed size where colliding
- * threads overwrite each other, and the directories that have a new generation.
+ * Holds the two tables behind generation.h: each thread's last LOOKUP, and the
+ * directories that were given a new inode generation. The first has a fixed
+ * size, so threads that collide overwrite each other's entry.
  */
 #include "fs/cache/generation.h"
 

@@ -1,5 +1,33 @@
 /*
- * Inode numbers are the kernel's. Thread: any.
+ * Keeps the kernel's page cache and cached size of open files current.
+ *
+ * read(2) and write(2) bypass the page cache (FOPEN_DIRECT_IO). Mappings use
+ * it, and so do sendfile(2) and splice(2) since Linux 6.5: they send a READ
+ * only for a missing page, and stop at the size that the kernel has cached.
+ * The kernel invalidates the pages when the file is opened or a GETATTR shows a
+ * change. For a descriptor that stays open, a thread of this module does it:
+ *
+ *   - after a change, or a snapshot install, has been applied;
+ *   - when the node loses contact with the quorum;
+ *   - before a granted lock is reported.
+ *
+ * One copy needs several READs. So that they return one version, they share a
+ * read view, and invalidation waits until the file has had no page READ or
+ * GETATTR for PAGE_CACHE_QUIET_MS, but no longer than PAGE_CACHE_DELAY_MAX_MS.
+ *
+ * Invalidation must not wait for this process. It sleeps uninterruptibly on
+ * every page that is being read or written back. If the daemon is killed then,
+ * the sleeping thread keeps /dev/fuse open, and nothing ever completes that
+ * request. Three rules limit this to the time that one local read takes:
+ *
+ *   - a file that is open for writing may have dirty pages, and is left alone
+ *     until its last writable handle is released;
+ *   - invalidation never starts while a page READ of the file is in flight;
+ *   - a page READ that arrives during an invalidation is answered from the
+ *     local state, without waiting for the read barrier.
+ *
+ * Inode numbers are the kernel's. Thread: any, unless a prototype says
+ * otherwise.
  */
 #pragma once
 
@@ -76,7 +104,8 @@ void page_cache_set_contact(struct page_cache *cache, bool has_contact);
 
 /*
  * Updates the cached pages and size of `ino` without delay. Returns true if
- * step(r, 0) will follow on the work queue, false if they are up to date.
+ * step(r, 0) will follow on the work queue. Returns false if there is nothing
+ * to wait for, which includes a file that is open for writing.
  */
 bool page_cache_sync(struct page_cache *cache, struct request *r, uint64_t ino,
 		     request_step step);

@@ -37,8 +37,9 @@
  * fails to commit at RELEASE is lost.
  *
  * The functions that take a `step` can park the request, which holds no thread.
- * step(r, status) then follows on the work queue. Unless stated otherwise, they
- * return true if they parked r, and false if the caller still owns it.
+ * step(r, status) then follows, usually on the work queue. Unless stated
+ * otherwise, they return true if they parked r, and false if the caller still
+ * owns it.
  *
  * Thread: any.
  */

@@ -260,7 +260,10 @@ void file_discard_provisional(struct files *files, struct file *file)
 void handle_put(struct files *files, struct handle *handle)
 	REQUIRES(files->lock);
 
-/* These make the handle's change pending, suspend it, and discard it. */
+/*
+ * These make the handle's change pending, suspend it, and discard it.
+ * `unreported_error` is an error that the program has yet to see, or 0.
+ */
 void handle_defer(struct files *files, struct handle *handle)
 	REQUIRES(files->lock);
 void handle_suspend_deferred(struct files *files, struct handle *handle,

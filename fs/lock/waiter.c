@@ -149,7 +149,8 @@ void waiter_watch(struct waiters *waiters, struct waiter *waiter)
 	}
 }
 
-/* Both halves of the key are set. NOLINTBEGIN(*-analyzer-core.Undefined*) */
+/* clang-analyzer wrongly reports the key as uninitialised. */
+/* NOLINTBEGIN(*-analyzer-core.Undefined*) */
 void waiters_granted(struct waiters *waiters, uint64_t session, uint64_t seq)
 {
 	const struct waiter_key command = {session, seq};

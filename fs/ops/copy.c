@@ -8,12 +8,12 @@
  *   worker, queue  write_start()  proposes it, as a WRITE does
  *   apply, loop    write_done()   posts copy_next() or copy_end()
  *
- * Only a signal ends a long copy early. After a short count the kernel would
- * clip the next call to the source's cached size, which may have shrunk since.
+ * A long copy returns early only on a signal, because after a short count the
+ * kernel limits the next call to the source's cached size, which may be stale.
  *
  * Errors: those of READ and WRITE. An error that changed nothing is reported
  * only if no part has been written; otherwise the count is short.
- * Thread: FUSE workers, the work queue, and the threads that end a proposal.
+ * Thread: FUSE workers, the work queue, the loop and the apply thread.
  */
 #include <errno.h>
 #include <sys/param.h>

@@ -40,7 +40,7 @@ void fs_op_releasedir(fuse_req_t req, fuse_ino_t ino,
 void fs_op_fsyncdir(fuse_req_t req, fuse_ino_t ino, int datasync,
 		    struct fuse_file_info *fi);
 
-/* Releases the views of directories idle for `idle_ms`. Thread: the tick. */
+/* Releases the views of directories idle for `idle_ms`. Called periodically. */
 void readdir_unpin_idle(struct fs *fs, uint64_t idle_ms);
 
 /* Closes the directories that programs still had open at the unmount. */
@@ -48,7 +48,7 @@ void readdir_close_all(struct fs *fs);
 
 /* Records the last attributes of a removed directory, if it is open here. */
 void readdir_note_removed(struct fs *fs, const struct inode *inode);
-/* Gets them for fstat(2). Returns false if the directory is not open here. */
+/* Returns those attributes, or false if the directory is not open here. */
 bool readdir_find_removed(struct fs *fs, uint64_t ino, struct inode *out);
 
 /* namespace.c */

@@ -10,7 +10,7 @@
  * Errors: -EROFS not locked; -ETIMEDOUT outcome unknown, so unlock or close;
  * -ESTALE the session expired, and the handle's locks with it; -EAGAIN; -EINTR;
  * -ENOLCK too many locks; -EBUSY see sqlite_wal.h. Never -EDEADLK.
- * Thread: FUSE workers, the work queue, and the threads that end a proposal.
+ * Thread: FUSE workers, the work queue, the loop and the apply thread.
  */
 #include <errno.h>
 #include <fcntl.h>

@@ -8,7 +8,7 @@
  * order, so the handler need not wait for its result.
  *
  * Errors: those of write.c.
- * Thread: FUSE workers, the work queue, and the threads that end a proposal.
+ * Thread: FUSE workers, the work queue, the loop and the apply thread.
  */
 #include <errno.h>
 #include <linux/capability.h>

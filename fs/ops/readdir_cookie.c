@@ -1,7 +1,8 @@
 /*
  * Stores readdir cookies in one buffer, sorted by number: each is a struct
- * cookie followed by its name. Thinning keeps the cookies that restart the
- * order, so a search never falls back to a later name from an earlier run.
+ * cookie followed by its name. When the buffer is full, every second cookie is
+ * dropped. A cookie that begins a new ascending run of names is kept, so that a
+ * search does not return a name from the previous run.
  */
 #include "fs/ops/readdir_cookie.h"
 

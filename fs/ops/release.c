@@ -11,8 +11,8 @@
  *   FUSE worker  fs_op_release()    replies at once, then release_handle()
  *
  * Failure modes: those of write.c. RELEASE cannot report an error.
- * Thread: FUSE workers, the work queue, and the threads that end a proposal or
- * an inspection.
+ * Thread: FUSE workers, the work queue, and the threads that complete proposals
+ * or an inspection.
  */
 #include <errno.h>
 

@@ -10,7 +10,7 @@
  *
  * Errors: -EROFS and -ENOSPC nothing was changed; -ETIMEDOUT outcome unknown;
  * -EINTR cancelled; and the result codes of the store.
- * Thread: FUSE workers, the work queue, and the threads that end a proposal.
+ * Thread: FUSE workers, the work queue, the loop and the apply thread.
  */
 #include <errno.h>
 #include <fcntl.h>

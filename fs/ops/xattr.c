@@ -8,7 +8,7 @@
  * remembers for the device. ENOSYS would make the kernel disable all
  * attributes.
  *
- * Thread: FUSE workers, the work queue, and the threads that end a proposal.
+ * Thread: FUSE workers, the work queue, the loop and the apply thread.
  */
 #include <errno.h>
 #include <stdlib.h>

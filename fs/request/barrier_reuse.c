@@ -41,8 +41,8 @@ static struct last_barrier *slot_of(struct barrier_reuse *reuse, pid_t tid)
 
 /*
  * Returns true if the system call sends a GETATTR for the file at the end of
- * its path. It fails before that only if every identical call for that file
- * would.
+ * its path. Such a call can fail before that GETATTR only if every identical
+ * call would fail too.
  */
 static bool always_sends_getattr(const struct caller_syscall *call)
 {

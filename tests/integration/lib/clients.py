@@ -4,7 +4,7 @@
 Usage: clients.py [OPTION...] OUT DIR...
 
 Each DIR is the same directory on another node, starting with node 1. OUT is
-the history, in the format of tests/tools/linearizability/history.c. The clients
+the history, in the format of tests/tools/linearizability/main.c. The clients
 run until the file OUT.stop exists, which means that the faults have ended. Then
 every file is read once more on each mount.
 

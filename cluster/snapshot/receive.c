@@ -348,7 +348,6 @@ static void on_begin(struct snapshot_receiver *r, const struct peer *peer,
 	r->active = true;
 	r->aborted = false;
 	r->ended = false;
-	r->installing = false;
 	r->complete = false;
 	r->verified = false;
 	r->fd = -1;

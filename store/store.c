@@ -1,14 +1,11 @@
-/*
- * Opens, initialises, replaces and closes the store.
- * Thread: any but the loop.
- */
+/* Opens, initialises, replaces and closes the store. */
+#include <endian.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
-#include "store/base/bytes.h"
 #include "store/fsm/rules.h"
 
 enum { ROOT_MODE = 0755 };
@@ -60,7 +57,7 @@ static void put(struct db_batch *batch, enum family family,
 static int create_tree(struct store *store)
 {
 	const struct record_state state = {
-		.next_ino = STORE_FIRST_INO,
+		.next_ino = STORE_ROOT_INO + 1,
 		.inodes = 1,
 	};
 	const struct record_inode root = {
@@ -88,6 +85,7 @@ static int create_tree(struct store *store)
 	return store_note_error(store, rv, &err);
 }
 
+/* Returns -EOPNOTSUPP for a newer format. Sets *is_new if there is no data. */
 static int check_format(struct store *store, bool *is_new)
 {
 	uint8_t record[RECORD_FORMAT_LEN] = {0};
@@ -114,40 +112,41 @@ static int check_format(struct store *store, bool *is_new)
 	return version == STORE_FORMAT_VERSION ? 0 : -EOPNOTSUPP;
 }
 
-int store_read_applied_index(struct store *store, uint64_t *out)
+static int read_state(struct store *store, bool may_be_missing,
+		      struct record_state *out)
 {
 	uint8_t record[RECORD_STATE_LEN];
-	struct record_state state = {0};
 	struct key key;
 	size_t len;
 	int rv;
 
 	key_state(&key);
 	rv = get_meta(store, &key, record, sizeof(record), &len);
-	/* A database that was never flushed has no records. */
-	if (rv == 0 && len > 0 &&
-	    record_state_decode(&state, record, len) != 0) {
-		return store_note_corruption(store, FAMILY_META, &key);
+	if (rv != 0 || (len == 0 && may_be_missing)) {
+		return rv;
 	}
-	*out = state.index;
+	rv = record_state_decode(out, record, len);
+	return rv == 0 ? 0 : store_note_corruption(store, FAMILY_META, &key);
+}
+
+int store_read_applied_index(struct store *store, uint64_t *out)
+{
+	struct record_state state = {0};
+	/* A database that was never flushed has no records. */
+	int rv = read_state(store, true, &state);
+
+	*out = rv == 0 ? state.index : 0;
 	return rv;
 }
 
 static int load_state(struct store *store)
 {
-	uint8_t record[RECORD_STATE_LEN];
 	struct inode root;
 	struct key key;
-	size_t len;
-	int rv;
+	int rv = read_state(store, false, &store->state);
 
-	key_state(&key);
-	rv = get_meta(store, &key, record, sizeof(record), &len);
 	if (rv != 0) {
 		return rv;
-	}
-	if (record_state_decode(&store->state, record, len) != 0) {
-		return store_note_corruption(store, FAMILY_META, &key);
 	}
 	atomic_init(&store->applied_index, store->state.index);
 	atomic_init(&store->applied_term, store->state.term);
@@ -267,8 +266,7 @@ int store_replace(struct store *store, const char *dir, struct err *err)
 	int rv;
 
 	config.dir = dir;
-	config.rewrite_tables =
-		false; /* The snapshot's sender would time out. */
+	config.rewrite_tables = false; /* The sender would time out. */
 	rv = store_open(&fresh, &config, err);
 	if (rv != 0) {
 		return rv;
@@ -281,7 +279,7 @@ int store_replace(struct store *store, const char *dir, struct err *err)
 	store->sessions = fresh->sessions;
 	fresh->sessions = sessions;
 	store->state = fresh->state;
-	orphan_unload(store); /* Their open descriptors now get ESTALE. */
+	orphan_unload(store); /* Descriptors of old orphans now get ESTALE. */
 	atomic_store(&store->orphan_bytes, 0);
 	atomic_store(&store->orphan_inodes, 0);
 	mutex_lock(&store->database_lock);
@@ -329,6 +327,7 @@ void store_close(struct store *store)
 	session_unload(store);
 	orphan_unload(store);
 	free(store->grants);
+	mutex_fini(&store->compact_lock);
 	mutex_fini(&store->database_lock);
 	mutex_fini(&store->fault_lock);
 	free(store);

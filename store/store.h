@@ -209,7 +209,7 @@ enum lock_result {
  * command. *n is their number, 0 for BARRIER and CHANGE entries. Any command
  * can have these result codes:
  *   -ESTALE      its session does not exist or has ended.
- *   -EALREADY    it is below the session's floor: applied and acknowledged.
+ *   -EALREADY    it was applied, and its session has acknowledged the result.
  *
  * Errors, none of which changes the database:
  *   -EBADMSG     the entry, or a record that it needs, is corrupt.
@@ -239,6 +239,11 @@ void store_stop_waiting(struct store *store) ANY_THREAD;
 int store_sweep(struct store *store, uint64_t now_ms,
 		uint64_t *next_ms) ON_APPLY;
 
+struct store_grant {
+	uint64_t session;
+	uint64_t seq;
+};
+
 /*
  * Returns the queued LOCK commands that the last applied entry granted, in the
  * order of granting. The array is valid until the next store_apply().
@@ -246,11 +251,6 @@ int store_sweep(struct store *store, uint64_t now_ms,
  * Entries covered by an installed snapshot report no grants. After an
  * installation, check each waiting request with store_lock_is_waiting().
  */
-struct store_grant {
-	uint64_t session;
-	uint64_t seq;
-};
-
 const struct store_grant *store_grants(const struct store *store,
 				       size_t *n) ON_APPLY;
 
@@ -266,16 +266,14 @@ int store_read_applied_index(struct store *store, uint64_t *out);
 
 /*
  * Returns the index and the encoded Raft configuration of the last applied
- * CHANGE entry.
- * Errors: -ENOENT if there is none. Owns: the caller frees *buf.
+ * CHANGE entry, or -ENOENT if there is none. The caller frees *buf.
  */
 int store_membership(struct store *store, uint64_t *index, void **buf,
 		     size_t *len) ANY_THREAD;
 
 /*
  * Makes all entries applied before the call durable. The durable state includes
- * at least *index. Blocks on disk I/O.
- * Errors: -EIO, -ENOSPC.
+ * at least *index. Errors: -EIO, -ENOSPC.
  * Thread: a pool thread (not loop or apply), one call at a time.
  */
 int store_flush(struct store *store, uint64_t *index) OFF_LOOP;
@@ -290,21 +288,12 @@ int store_flush(struct store *store, uint64_t *index) OFF_LOOP;
  */
 bool store_reclaim(struct store *store) OFF_LOOP;
 
-/*
- * Estimates how many bytes store_reclaim() would release.
- * Thread: a pool thread, because it takes RocksDB's lock.
- */
+/* Estimates the bytes store_reclaim() would release. Takes RocksDB's lock. */
 uint64_t store_reclaimable(struct store *store) OFF_LOOP;
 
 /* Cancels the running store_reclaim() and all later ones. Blocks briefly. */
 void store_reclaim_stop(struct store *store) OFF_LOOP;
 
-/*
- * Controls RocksDB's automatic compaction, which is off after store_open() and
- * store_replace(). When it is on, it still runs only while the disk has enough
- * free space; store_flush() rechecks that.
- * Thread: a pool thread.
- */
 enum store_auto_compaction {
 	STORE_COMPACT_OFF,
 	STORE_COMPACT_ON,
@@ -315,15 +304,20 @@ enum store_auto_compaction {
 	 */
 	STORE_COMPACT_DEFERRED,
 };
+
+/*
+ * Controls RocksDB's automatic compaction, which is off after store_open() and
+ * store_replace(). When it is on, it still runs only while the disk has enough
+ * free space; store_flush() rechecks that. Thread: a pool thread.
+ */
 void store_set_auto_compaction(struct store *store,
 			       enum store_auto_compaction wanted) OFF_LOOP;
 
 /*
- * Returns the write rate, in bytes per millisecond, at which compaction can
- * catch up, or 0 for no limit. Updated by store_flush() and
- * store_set_auto_compaction(). Thread: any.
+ * Returns the write rate in bytes per ms at which compaction can catch up, or 0
+ * for no limit. Updated by store_flush() and store_set_auto_compaction().
  */
-unsigned store_throttle_rate(struct store *store);
+unsigned store_throttle_rate(struct store *store) ANY_THREAD;
 
 /*
  * Creates a RocksDB checkpoint, a hard-linked copy of the database, and opens
@@ -346,10 +340,7 @@ void store_checkpoint_end(struct store *store) OFF_LOOP;
 int store_replace(struct store *store, const char *dir,
 		  struct err *err) OFF_LOOP;
 
-/*
- * Returns the highest applied sequence number of a session.
- * Errors: -ENOENT if the session does not exist or has ended.
- */
+/* Reads a session's highest applied seq, or -ENOENT if it is not open. */
 int store_session(struct store *store, uint64_t session,
 		  uint64_t *last_seq) ANY_THREAD;
 
@@ -360,8 +351,7 @@ struct store_session_info {
 
 /*
  * Lists all sessions in order of ID. `out` must have space for
- * STORE_SESSIONS_MAX.
- * Errors: -EBADMSG, -EIO.
+ * STORE_SESSIONS_MAX. Errors: -EBADMSG, -EIO.
  */
 int store_sessions(struct store *store, struct store_session_info *out,
 		   size_t *n) OFF_LOOP;
@@ -421,10 +411,8 @@ bool store_xattr_allowed(uint32_t mode, const char *name,
 bool store_xattr_is_trusted(const char *name) ANY_THREAD;
 
 /*
- * Returns the length of an attribute's value, and copies it to `buf` if it
- * fits.
- * Errors: those of store_xattr_check(), -ENODATA (no such attribute), -ENOENT,
- * -EBADMSG, -EIO.
+ * Returns the length of an attribute's value and copies it to `buf` if it fits.
+ * Errors: as store_xattr_check(), -ENODATA (not set), -ENOENT, -EBADMSG, -EIO.
  */
 ssize_t store_getxattr(struct store *store, const struct store_view *view,
 		       uint64_t ino, const char *name, void *buf,
@@ -432,8 +420,7 @@ ssize_t store_getxattr(struct store *store, const struct store_view *view,
 
 /*
  * Copies all attribute names to `buf`, NUL-terminated and in byte order, and
- * returns their total length.
- * Errors: -ENOENT, -EBADMSG, -EIO.
+ * returns their total length. Errors: -ENOENT, -EBADMSG, -EIO.
  */
 ssize_t store_listxattr(struct store *store, const struct store_view *view,
 			uint64_t ino,
@@ -456,7 +443,7 @@ int store_dir_open(struct store *store, uint64_t ino,
 int store_dir_next(struct store_dir *dir, struct store_dirent *out) ANY_THREAD;
 /* Moves to the position after the first `n` names. */
 int store_dir_seek(struct store_dir *dir, uint64_t n) ANY_THREAD;
-/* Moves to the first name greater than `name`, and calls that position `n`. */
+/* Moves to the first name greater than `name`, which becomes position `n`. */
 int store_dir_seek_name(struct store_dir *dir, const char *name,
 			size_t name_len, uint64_t n) ANY_THREAD;
 void store_dir_close(struct store_dir *dir) ANY_THREAD;
@@ -506,7 +493,6 @@ uint64_t store_disk_bytes(struct store *store) ANY_THREAD;
 
 /*
  * Writes every replicated record to `fd` as text, in key order. Equal states
- * produce identical output.
- * Errors: -EBADMSG, -EIO.
+ * produce identical output. Errors: -EBADMSG, -EIO.
  */
 int store_dump(struct store *store, int fd) OFF_LOOP;

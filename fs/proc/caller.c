@@ -1,10 +1,7 @@
 /*
  * Reads /proc to inspect the process behind a FUSE request. Such a read can
  * block, so each public function runs a job (*_job) on the thread pool of
- * inspect.h, which has a timeout.
- *
- * Failure modes: after any error, the caller counts as "not visible".
- * Thread: any.
+ * inspect.h. After any error or a timeout, the caller counts as "not visible".
  */
 #include "fs/proc/caller.h"
 
@@ -14,7 +11,6 @@
 #include <fcntl.h>
 #include <linux/capability.h>
 #include <signal.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -51,7 +47,7 @@ static int read_text(int dirfd, const char *path, char text[PROC_TEXT_MAX])
 	}
 	n = read(fd, text, PROC_TEXT_MAX - 1);
 	rv = n < 0 ? -errno : 0;
-	(void)close(fd); /* Nothing was written. */
+	(void)close(fd);
 	text[n < 0 ? 0 : n] = '\0';
 	return rv;
 }
@@ -97,7 +93,7 @@ static int read_status_file(const char *path, char text[PROC_TEXT_MAX])
 	}
 	rv = len == 0 || ferror(f) ? -EIO : 0;
 	free(line);
-	(void)fclose(f); /* Nothing was written. */
+	(void)fclose(f);
 	return rv;
 }
 
@@ -162,14 +158,9 @@ static bool is_main_thread(pid_t tid)
 	int fd = (int)syscall(SYS_pidfd_open, tid, 0);
 
 	if (fd >= 0) {
-		(void)close(fd); /* Nothing was written. */
+		(void)close(fd);
 	}
 	return fd >= 0;
-}
-
-static pid_t read_tgid(pid_t tid)
-{
-	return is_main_thread(tid) ? tid : read_pid(tid, "Tgid:");
 }
 
 static void pid_job(void *data, const atomic_bool *expired)
@@ -216,18 +207,15 @@ void caller_get_ancestry(pid_t tid, struct caller_ancestry *out)
 	}
 }
 
-static bool has_sigkill(const char *text, const char *key)
+/* Tests a bit of the hexadecimal mask in the line `key` of a status file. */
+static bool has_bit(const char *status, const char *key, unsigned bit)
 {
-	const char *value = find_line(text, key);
-	const unsigned long long sigkill = 1ULL << (9 - 1);
+	const char *value = find_line(status, key);
 
-	return value != NULL && (strtoull(value, NULL, 16) & sigkill) != 0;
+	return value != NULL && (strtoull(value, NULL, 16) & 1ULL << bit) != 0;
 }
 
-/*
- * Compares user namespaces. Capabilities held in another namespace do not apply
- * in the daemon's.
- */
+/* Capabilities held in another user namespace do not apply in the daemon's. */
 static bool is_in_our_user_namespace(pid_t tid)
 {
 	char path[PROC_PATH_MAX];
@@ -259,14 +247,6 @@ static bool maps_user(pid_t tid, uid_t uid)
 	return count != 0;
 }
 
-static bool has_capability(const char *status, unsigned capability)
-{
-	const char *value = find_line(status, "CapEff:");
-
-	return value != NULL &&
-	       (strtoull(value, NULL, 16) & 1ULL << capability) != 0;
-}
-
 /* A yes-or-no question about a thread. */
 struct query {
 	pid_t tid;
@@ -289,7 +269,7 @@ static void is_admin_job(void *data, const atomic_bool *expired)
 
 	(void)expired;
 	q->answer = read_status(q->tid, text) == 0 &&
-		    has_capability(text, CAP_SYS_ADMIN) &&
+		    has_bit(text, "CapEff:", CAP_SYS_ADMIN) &&
 		    is_in_our_user_namespace(q->tid);
 }
 
@@ -305,7 +285,7 @@ static void lacks_capability_job(void *data, const atomic_bool *expired)
 
 	(void)expired;
 	q->answer = read_status(q->tid, text) == 0 &&
-		    (!has_capability(text, q->capability) ||
+		    (!has_bit(text, "CapEff:", q->capability) ||
 		     !(is_in_our_user_namespace(q->tid) ||
 		       maps_user(q->tid, q->owner)));
 }
@@ -328,8 +308,8 @@ static void is_dying_job(void *data, const atomic_bool *expired)
 		/* /proc may hide the processes of others. */
 		q->answer = kill(q->tid, 0) != 0 && errno == ESRCH;
 	} else {
-		q->answer = has_sigkill(text, "SigPnd:") ||
-			    has_sigkill(text, "ShdPnd:");
+		q->answer = has_bit(text, "SigPnd:", SIGKILL - 1) ||
+			    has_bit(text, "ShdPnd:", SIGKILL - 1);
 	}
 }
 
@@ -514,10 +494,7 @@ static enum caller_flush_result check_fd(const struct caller_flush *flush,
 		       : CALLER_LAST_CLOSE;
 }
 
-/*
- * Scans the descriptors of the calling thread, and not those of the main
- * thread, which has none once it has exited.
- */
+/* Scans the caller's own descriptors: an exited main thread has none. */
 static enum caller_flush_result scan_fds(const struct caller_flush *flush,
 					 const atomic_bool *expired)
 {
@@ -545,7 +522,7 @@ static enum caller_flush_result scan_fds(const struct caller_flush *flush,
 			result = check_fd(flush, dirfd(dir), entry->d_name);
 		}
 	}
-	(void)closedir(dir); /* Nothing was written. */
+	(void)closedir(dir);
 	return result;
 }
 
@@ -583,7 +560,8 @@ struct flush_callback {
 static void flush_job(void *data, const atomic_bool *expired)
 {
 	struct flush_query *q = data;
-	pid_t process = read_tgid(q->flush.tid);
+	pid_t tid = q->flush.tid;
+	pid_t process = is_main_thread(tid) ? tid : read_pid(tid, "Tgid:");
 
 	if (process != q->flush.opener) {
 		q->result =
@@ -592,7 +570,7 @@ static void flush_job(void *data, const atomic_bool *expired)
 	}
 	q->result = scan_fds(&q->flush, expired);
 	if (q->result != CALLER_STILL_OPEN) {
-		q->result = check_killed(q->flush.tid, q->result);
+		q->result = check_killed(tid, q->result);
 	}
 }
 

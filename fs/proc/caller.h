@@ -64,9 +64,8 @@ struct caller_syscall {
 bool caller_get_syscall(pid_t tid, struct caller_syscall *out);
 
 /*
- * Returns true if the thread is blocked in a system call that modifies a file
- * system, such as mkdir, unlink or an open for writing. Returns false if it is
- * not visible.
+ * Returns true if the thread is visibly blocked in a system call that modifies
+ * a file system, such as mkdir, unlink or an open for writing.
  */
 bool caller_is_modifying(pid_t tid);
 
@@ -75,8 +74,7 @@ bool caller_is_opening(pid_t tid);
 
 /*
  * Returns false only if the thread is seen in read(2) or readv(2), which read
- * at the file position. Any other call, and any caller that is not visible, may
- * have passed an explicit offset.
+ * at the file position. Any other caller may have passed an explicit offset.
  */
 bool caller_may_use_offset(pid_t tid);
 
@@ -84,7 +82,7 @@ bool caller_may_use_offset(pid_t tid);
 struct caller_flush {
 	pid_t tid;
 	pid_t opener; /* The process that opened the file. */
-	/* A file with an alias shows in /proc under either inode number. */
+	/* /proc shows a deferred create's provisional or final number. */
 	uint64_t inos[2];
 	dev_t device; /* Of the mount; 0 matches any. */
 };

@@ -5,9 +5,7 @@
  *
  * The timer counts short sleeps and does not read the clock. A pause of the
  * whole machine therefore counts as one sleep, and does not expire jobs that
- * had no chance to run.
- *
- * Failure modes: if no thread can be started, jobs time out.
+ * had no chance to run. If no thread can be started, jobs time out.
  */
 #include "fs/proc/inspect.h"
 

@@ -23,8 +23,7 @@
 enum {
 	INSPECT_TIMEOUT_MS = 100,
 	INSPECT_THREADS_MAX = 32,
-	/* See inspect_wait(). */
-	INSPECT_SUSPEND_MS = 1000,
+	INSPECT_SUSPEND_MS = 1000, /* See inspect_wait(). */
 };
 
 /*
@@ -44,11 +43,9 @@ void inspect_start(inspect_job job, const void *data, size_t size,
 		   inspect_cb done, void *ctx);
 
 /*
- * Runs the job and waits for it. Returns false after a timeout, and leaves
- * `data` unchanged then.
- *
- * After a timeout, further calls fail at once until the blocked job returns,
- * for at most INSPECT_SUSPEND_MS. Otherwise the timeouts of all requests that
- * are queued for a FUSE worker would add up.
+ * Runs the job and waits for it. After a timeout, returns false and leaves
+ * `data` unchanged. Further calls then fail at once until the blocked job
+ * returns, for at most INSPECT_SUSPEND_MS. Otherwise the timeouts of all
+ * requests that are queued for a FUSE worker would add up.
  */
 bool inspect_wait(inspect_job job, void *data, size_t size);

@@ -3,11 +3,8 @@
  * disk and wire formats.
  *
  * Reading or writing past the end sets `failed` and yields zeros, so a decoder
- * can read a whole record and check `failed` once. Database keys use
- * bytes_put_be64() and bytes_get_be64(), because big-endian numbers sort
- * correctly.
- *
- * Thread: any, one at a time per cursor.
+ * can read a whole record and check `failed` once. Database keys use the
+ * big-endian (`be`) functions, so that they sort numerically.
  */
 #pragma once
 
@@ -134,6 +131,14 @@ static inline void bytes_put_be64(uint8_t out[8], uint64_t v)
 {
 	v = htobe64(v);
 	memcpy(out, &v, 8);
+}
+
+static inline uint32_t bytes_get_be32(const uint8_t in[4])
+{
+	uint32_t v;
+
+	memcpy(&v, in, 4);
+	return be32toh(v);
 }
 
 static inline uint64_t bytes_get_be64(const uint8_t in[8])

@@ -1,7 +1,4 @@
-/*
- * Reports a failed assertion on stderr and aborts; allocators that abort when
- * memory runs out. Thread: any.
- */
+/* Assertion failures, and allocators that abort. Thread: any. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

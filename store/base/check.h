@@ -1,9 +1,7 @@
 /*
  * Assertions. They stay enabled in release builds, because stopping is safer
- * than continuing from an impossible state.
- *
- * Never CHECK external input (arguments, disk, network); return an error
- * instead.
+ * than continuing from an impossible state. Never CHECK external input
+ * (arguments, disk, network); return an error instead.
  */
 #pragma once
 
@@ -35,7 +33,6 @@ _Noreturn void check_failed(const char *what, const char *file, int line);
 /*
  * Allocators that abort on failure, after which a supervisor restarts the
  * daemon. For sizes that come from outside, use malloc() and return ENOMEM.
- * Owns: the caller frees.
  */
 void *check_malloc(size_t size) __attribute__((malloc, returns_nonnull));
 void *check_calloc(size_t n, size_t size)

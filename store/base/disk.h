@@ -12,9 +12,7 @@ static inline bool disk_is_full(int rv)
 }
 
 /*
- * Returns the bytes that this process can still write below the directory
- * `path`.
- * Errors: -ENODATA if the file system reports no size, as ramfs does; -ENOENT,
- * -EIO... Thread: any that may block.
+ * Gets the bytes that this process can still write below the directory `path`.
+ * May block. Errors: -ENODATA (no size is reported, as on ramfs), -EIO...
  */
 int disk_free_bytes(const char *path, uint64_t *out);

@@ -1,7 +1,4 @@
-/*
- * A start-up or fatal error: a message for the user and the matching exit
- * status.
- */
+/* A start-up or fatal error: a message for the user and an exit status. */
 #pragma once
 
 enum err_exit {

@@ -4,8 +4,6 @@
  *
  * A struct logger is copied by value, so the rate limits live in one
  * process-wide table. Its lock is never held during a write.
- *
- * Thread: any.
  */
 #include <errno.h>
 #include <stdarg.h>
@@ -28,13 +26,12 @@ struct limit {
 	char event[EVENT_MAX_BYTES];
 	int fd;
 	enum logger_level level;
-	uint64_t window_ms; /* When the window began. */
-	unsigned written;
+	uint64_t window_ms;                /* When the window began. */
+	unsigned written;                  /* Lines written in this window. */
 	uint32_t hashes[LOGGER_LINES_MAX]; /* Hashes of the written lines. */
-	uint64_t suppressed;               /* Lines not reported yet. */
-	/* When the last one was suppressed, or 0. */
-	uint64_t suppressed_ms;
-	uint64_t report_ms; /* The earliest next report. */
+	uint64_t suppressed;    /* Suppressed lines not yet reported. */
+	uint64_t suppressed_ms; /* Time of the last suppressed line, or 0. */
+	uint64_t report_ms;     /* The earliest next report. */
 };
 
 static struct mutex limits_lock = {PTHREAD_MUTEX_INITIALIZER};
@@ -67,7 +64,6 @@ static void write_line(int fd, enum logger_level level, const char *event,
 {
 	char line[LINE_MAX_BYTES + 1];
 	size_t len = put_time(line, LINE_MAX_BYTES);
-	size_t i;
 	ssize_t written;
 	int n;
 
@@ -78,7 +74,7 @@ static void write_line(int fd, enum logger_level level, const char *event,
 	if (len > LINE_MAX_BYTES - 1) {
 		len = LINE_MAX_BYTES - 1;
 	}
-	for (i = 0; i < len; i++) {
+	for (size_t i = 0; i < len; i++) {
 		if ((unsigned char)line[i] < ' ' || line[i] == 0x7f) {
 			line[i] = '?';
 		}
@@ -237,9 +233,7 @@ void logger_flush(const struct logger *logger, bool final)
 
 int logger_level_parse(const char *name, enum logger_level *out)
 {
-	size_t i;
-
-	for (i = 0; i < ARRAY_SIZE(level_names); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(level_names); i++) {
 		if (strcmp(name, level_names[i]) == 0) {
 			*out = (enum logger_level)i;
 			return 0;

@@ -1,7 +1,6 @@
 /*
  * Thread roles, clocks, and pthread wrappers for clang's thread-safety
  * analysis. A pthread error here can only be a bug, so it is CHECKed.
- * Thread: any.
  */
 #include <errno.h>
 #include <signal.h>

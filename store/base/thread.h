@@ -44,10 +44,7 @@ extern struct thread_role thread_role_log_writer;
 #define GUARDED_BY(m)
 #define REQUIRES(m) THREAD_ATTRIBUTE(requires_capability(m))
 
-/*
- * Set the calling thread's role, replacing the previous one. A test may take
- * each role in turn.
- */
+/* Set the calling thread's role, replacing the previous one. */
 void thread_become_loop(void)
 	THREAD_ATTRIBUTE(assert_capability(thread_role_loop));
 void thread_become_apply(void)
@@ -66,8 +63,7 @@ void assert_on_apply(void)
 
 /*
  * Starts a thread that runs fn(arg), with all signals blocked. `name` is at
- * most 15 bytes and shows in ps and top. The caller joins it.
- * Errors: -EAGAIN no resources for another thread.
+ * most 15 bytes and shows in ps and top. The caller joins it. Errors: -EAGAIN.
  */
 int thread_start(pthread_t *out, const char *name, void *(*fn)(void *),
 		 void *arg);
@@ -97,10 +93,7 @@ void cond_signal(struct cond *cond);
 void cond_broadcast(struct cond *cond);
 void cond_wait(struct cond *cond, struct mutex *mutex) REQUIRES(*mutex);
 
-/*
- * Waits until signalled or until clock_ms() reaches deadline_ms.
- * Errors: -ETIMEDOUT the deadline came first.
- */
+/* Like cond_wait(), but returns -ETIMEDOUT at deadline_ms of clock_ms(). */
 int cond_wait_until(struct cond *cond, struct mutex *mutex,
 		    uint64_t deadline_ms) REQUIRES(*mutex);
 

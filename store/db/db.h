@@ -65,10 +65,7 @@ enum { DB_DIR_MAX = 4000 };
  */
 int db_open(struct db **out, const struct db_config *config, struct err *err);
 
-/*
- * Closes the database; unflushed writes may be lost. Close all snapshots and
- * iterators first.
- */
+/* May lose unflushed writes. Close all snapshots and iterators first. */
 void db_close(struct db *db);
 
 /* Deletes a closed database if it exists. Returns 0 or a negative errno. */
@@ -94,8 +91,7 @@ void db_value_free(struct db_value *value);
 
 /*
  * Opens an iterator over the keys with `prefix`, positioned before the first.
- * It sees the snapshot `at`, or if that is NULL, the state at the time of the
- * call.
+ * It sees the snapshot `at`, or if that is NULL, the state when it is opened.
  */
 struct db_iter *db_iter_open(struct db *db, const struct db_snapshot *at,
 			     const void *prefix, size_t prefix_len);
@@ -108,10 +104,7 @@ struct db_record {
 	size_t len;
 };
 
-/*
- * Returns 1 and the next record, which is valid until the next call; 0 at the
- * end; or an error.
- */
+/* Returns 1 and a record valid until the next call, 0 at the end, or < 0. */
 int db_iter_next(struct db_iter *iter, struct db_record *out, struct err *err);
 
 /* Moves before the first key >= `key`, which must have the prefix. */
@@ -126,9 +119,8 @@ void db_batch_put(struct db_batch *batch, const void *key, size_t key_len,
 		  const void *value, size_t len);
 void db_batch_delete(struct db_batch *batch, const void *key, size_t key_len);
 /*
- * Deletes the keys in [first, end); both bounds have `key_len` bytes. A range
- * deletion slows every read until it is compacted, so use it only for many
- * keys.
+ * Deletes the keys in [first, end); both bounds have `key_len` bytes. This
+ * slows every read until it is compacted, so use it only for many keys.
  */
 void db_batch_delete_range(struct db_batch *batch, const void *first,
 			   const void *end, size_t key_len);
@@ -150,18 +142,14 @@ int db_flush(struct db *db, struct err *err);
  */
 int db_checkpoint(struct db *db, const char *dir, struct err *err);
 
-/*
- * Return the size of all table files, and the approximate size of the keys
- * whose first byte is `first`.
- */
+/* Returns the size of all table files. */
 uint64_t db_disk_bytes(struct db *db);
+/* Estimates the size of the records whose keys begin with the byte `first`. */
 uint64_t db_disk_bytes_of(struct db *db, uint8_t first);
 
-/*
- * db_sequence() returns a number that grows with each write.
- * db_has_snapshot_before() returns whether an open snapshot is older than that.
- */
+/* Returns the write sequence number, which grows with each write. */
 uint64_t db_sequence(struct db *db);
+/* Returns whether an open snapshot is older than `sequence`. */
 bool db_has_snapshot_before(struct db *db, uint64_t sequence);
 
 /*
@@ -171,16 +159,16 @@ bool db_has_snapshot_before(struct db *db, uint64_t sequence);
  */
 bool db_compact_prepare(struct db *db);
 
-/*
- * Compacts the keys whose first byte is `first`, to release the space of
- * deleted and overwritten records. Blocks until it is done and needs temporary
- * space. Returns false if any compaction or flush failed since
- * db_compact_prepare().
- */
 enum db_compact {
 	DB_COMPACT_NEW, /* Skips data that a snapshot pinned earlier. */
 	DB_COMPACT_ALL, /* Rewrites all tables, including that data. */
 };
+
+/*
+ * Compacts the keys whose first byte is `first`, to release the space of
+ * deleted and overwritten records. Blocks, and needs temporary space. Returns
+ * false if any compaction or flush failed since db_compact_prepare().
+ */
 bool db_compact(struct db *db, uint8_t first, enum db_compact what);
 /* Cancels the running db_compact() and later ones. That is not a failure. */
 void db_compact_stop(struct db *db);
@@ -196,8 +184,7 @@ void db_set_auto_compaction(struct db *db, enum db_auto_compaction how);
 /* The input of the next automatic compaction. */
 struct db_backlog {
 	uint64_t bytes; /* Approximate upper bound on the space needed. */
-	/* Level-0 files: one per flush; each slows reads. */
-	unsigned files;
+	unsigned files; /* Level-0 files: one per flush; each slows reads. */
 	uint64_t files_bytes; /* Their size. They are compacted together. */
 };
 struct db_backlog db_backlog(struct db *db);

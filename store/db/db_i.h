@@ -21,9 +21,8 @@ struct db {
 	_Atomic uint64_t failures_logged;
 
 	/* Owned by the caller of db_compact_prepare(). */
-	uint64_t failures; /* Failures already handled. */
-	uint64_t
-		recovered_ms; /* When recovery from the last one is complete. */
+	uint64_t failures;     /* Failures already handled. */
+	uint64_t recovered_ms; /* When RocksDB has recovered from them. */
 };
 
 /*
@@ -46,8 +45,8 @@ bool db_table_is_truncated(const char *path);
 bool db_table_is_newer(const char *path);
 
 /*
- * RocksDB opens most tables at their first use. This reads from those of
- * another format at once. Returns RocksDB's error message, or NULL.
+ * Reads from each table of another format, because RocksDB opens most tables
+ * only at their first use. Returns RocksDB's error message, or NULL.
  */
 char *db_table_check_readable(struct db *db);
 

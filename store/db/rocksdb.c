@@ -13,13 +13,11 @@
 #include <dirent.h>
 #include <errno.h>
 #include <inttypes.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
-
-#include <rocksdb/c.h>
 
 #include "store/base/bytes.h"
 #include "store/base/check.h"
@@ -38,7 +36,7 @@ enum {
 	SYNC_BYTES = 1024 * 1024,
 	BACKGROUND_JOBS = 2,
 	OPEN_FILES_MAX = 256,
-	INFO_LOG_HEADERS = 5,
+	INFO_LOG_HEADERS = 5, /* RocksDB's HEADER_LEVEL. */
 	INFO_LOG_FILES = 2,
 	MANIFEST_BYTES = 4 * 1024 * 1024,
 	READ_AHEAD_BYTES = 2 * 1024 * 1024,
@@ -73,9 +71,14 @@ struct db_batch {
 
 /* ---- Errors --------------------------------------------------------- */
 
+static bool starts_with(const char *text, const char *prefix)
+{
+	return strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
 static int errno_of_message(const char *message)
 {
-	if (strncmp(message, "Corruption", 10) == 0 ||
+	if (starts_with(message, "Corruption") ||
 	    strstr(message, "No such file or directory") != NULL) {
 		return -EBADMSG; /* A missing file is corruption too. */
 	}
@@ -92,14 +95,13 @@ static int errno_of_message(const char *message)
  */
 static void clarify_message(const char *message, char *out, size_t size)
 {
+	bool lacks_manifest = strstr(message, "No such file") != NULL &&
+			      strstr(message, "/MANIFEST-") != NULL &&
+			      strstr(message, ".ldb") == NULL;
 	char *ending;
 
 	(void)snprintf(out, size, "%s%s", message,
-		       strstr(message, "No such file") != NULL &&
-				       strstr(message, "/MANIFEST-") != NULL &&
-				       strstr(message, ".ldb") == NULL
-			       ? ", which CURRENT names"
-			       : "");
+		       lacks_manifest ? ", which CURRENT names" : "");
 	ending = strstr(out, ".ldb");
 	if (ending != NULL) {
 		ending[1] = 's';
@@ -136,8 +138,8 @@ static int check_current(const struct db *db, struct err *err)
 {
 	DIR *dir = opendir(db->dir);
 	const struct dirent *entry;
-	bool current = false;
-	bool others = false;
+	bool has_current = false;
+	bool has_tables = false;
 
 	if (dir == NULL) {
 		if (errno == ENOENT && db->mode == DB_READ_WRITE) {
@@ -151,12 +153,12 @@ static int check_current(const struct db *db, struct err *err)
 	while ((entry = readdir(dir)) != NULL) {
 		size_t len = strlen(entry->d_name);
 
-		current = current || strcmp(entry->d_name, "CURRENT") == 0;
-		others = others || (len > 4 && strcmp(entry->d_name + len - 4,
-						      ".sst") == 0);
+		has_current |= strcmp(entry->d_name, "CURRENT") == 0;
+		has_tables |=
+			len > 4 && strcmp(entry->d_name + len - 4, ".sst") == 0;
 	}
 	(void)closedir(dir);
-	if (others && !current) {
+	if (has_tables && !has_current) {
 		err_set(err, ERR_EXIT_CORRUPT,
 			"%s/CURRENT: missing, although the database has table "
 			"files",
@@ -171,8 +173,7 @@ struct db_setting {
 	size_t value;
 };
 
-/* Changes options of the open database. They take effect even if RocksDB cannot
- * save them. */
+/* Changes options of the open database, even if RocksDB cannot save them. */
 static void change_options(struct db *db, const struct db_setting *all, int n)
 {
 	char texts[SETTINGS_MAX][24];
@@ -192,7 +193,6 @@ static void change_options(struct db *db, const struct db_setting *all, int n)
 
 static void set_options(struct db *db, const struct db_config *config)
 {
-	const size_t retry_bytes = FLUSH_RETRY_BYTES;
 	rocksdb_options_t *o = db->options;
 
 	rocksdb_options_set_create_if_missing(o, 1);
@@ -204,8 +204,7 @@ static void set_options(struct db *db, const struct db_config *config)
 	 * retrying a failed flush, however small the flush is.
 	 */
 	rocksdb_options_set_write_buffer_size(
-		o, config->buffer_bytes < retry_bytes ? config->buffer_bytes
-						      : retry_bytes);
+		o, MIN(config->buffer_bytes, (size_t)FLUSH_RETRY_BYTES));
 	rocksdb_options_set_max_open_files(o, OPEN_FILES_MAX);
 	rocksdb_options_set_max_background_jobs(o, BACKGROUND_JOBS);
 	rocksdb_options_set_disable_auto_compactions(o, 1);
@@ -269,24 +268,14 @@ static char *open_rocksdb(struct db *db)
 /* Matches only the start, because the path in the message may hold any text. */
 static bool is_locked(const char *message)
 {
-	static const char *const all[] = {
-		"IO error: While lock file", /* Held by another process. */
-		"IO error: lock hold by",    /* Held by this process. */
-	};
-	size_t i;
-
-	for (i = 0; i < ARRAY_SIZE(all); i++) {
-		if (strncmp(message, all[i], strlen(all[i])) == 0) {
-			return true;
-		}
-	}
-	return false;
+	/* The lock is held by another process, or by this one. */
+	return starts_with(message, "IO error: While lock file") ||
+	       starts_with(message, "IO error: lock hold by");
 }
 
 static int open_failed(struct db *db, char *message, struct err *err)
 {
 	char path[DB_TABLE_PATH_MAX];
-	enum err_exit why;
 	int rv;
 
 	if (strstr(message, "format_version") != NULL &&
@@ -294,14 +283,14 @@ static int open_failed(struct db *db, char *message, struct err *err)
 		err_set(err, ERR_EXIT_MISMATCH,
 			"%s: its table format needs a newer version of RocksDB",
 			path);
-		rocksdb_free(message);
-		return -EOPNOTSUPP;
-	}
-	if (strstr(message, "Column families not opened") != NULL) {
-		why = ERR_EXIT_MISMATCH;
+		rv = -EOPNOTSUPP;
+	} else if (strstr(message, "Column families not opened") != NULL) {
+		err_set(err, ERR_EXIT_MISMATCH,
+			"%s: written by another version: %s", db->dir, message);
 		rv = -EOPNOTSUPP;
 	} else if (is_locked(message)) {
-		why = ERR_EXIT_IN_USE;
+		err_set(err, ERR_EXIT_IN_USE, "%s: in use: %s", db->dir,
+			message);
 		rv = -EBUSY;
 	} else {
 		rv = convert_error(db, message, err);
@@ -314,9 +303,6 @@ static int open_failed(struct db *db, char *message, struct err *err)
 		}
 		return rv;
 	}
-	err_set(err, why, "%s: %s: %s", db->dir,
-		rv == -EBUSY ? "in use" : "written by another version",
-		message);
 	rocksdb_free(message);
 	return rv;
 }
@@ -360,6 +346,7 @@ int db_open(struct db **out, const struct db_config *config, struct err *err)
 	rv = check_current(db, err);
 	if (rv == 0) {
 		message = open_rocksdb(db);
+		/* RocksDB may have been built without LZ4. */
 		if (message != NULL && strstr(message, "not linked") != NULL) {
 			rocksdb_free(message);
 			rocksdb_options_set_compression(db->options,
@@ -751,8 +738,7 @@ bool db_compact(struct db *db, uint8_t first, enum db_compact what)
 	rocksdb_compactoptions_t *options = rocksdb_compactoptions_create();
 
 	CHECK(first < UINT8_MAX);
-	/* Exclusive mode would wait for automatic compactions and block them.
-	 */
+	/* Exclusive mode would wait for automatic ones and block them. */
 	rocksdb_compactoptions_set_exclusive_manual_compaction(options, 0);
 	if (what == DB_COMPACT_ALL) {
 		rocksdb_compactoptions_set_bottommost_level_compaction(
@@ -787,7 +773,6 @@ struct db_backlog db_backlog(struct db *db)
 	const rocksdb_livefiles_t *files = rocksdb_livefiles(db->db);
 	int count = rocksdb_livefiles_count(files);
 	struct db_backlog backlog = {0};
-	int i;
 
 	/* Runs before each flush, so log failed automatic compactions here. */
 	(void)db_log_failures(db);
@@ -795,7 +780,7 @@ struct db_backlog db_backlog(struct db *db)
 	 * Count level 0 and level 1, which it overlaps. Compactions of deeper
 	 * levels are smaller, bounded by COMPACTION_BYTES.
 	 */
-	for (i = 0; i < count; i++) {
+	for (int i = 0; i < count; i++) {
 		int level = rocksdb_livefiles_level(files, i);
 
 		if (level <= 1) {

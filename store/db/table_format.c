@@ -6,11 +6,8 @@
  * A table ends with a footer of 53 bytes: the checksum type, 40 bytes that
  * depend on the format, the format as 32 bits, and a magic number. Source:
  * table/format.cc of RocksDB.
- *
- * Thread: any.
  */
 #include <dirent.h>
-#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -25,7 +22,7 @@ enum {
 	FOOTER_BYTES = 53,
 	FOOTER_FORMAT_AT = 41,
 	FOOTER_MAGIC_AT = 45,
-	BOTTOM_FORCE = 2,
+	BOTTOM_FORCE = 2, /* Also compact the bottom level. */
 	/* One start spends this long on rewriting; the next one continues. */
 	REWRITE_MS = 20 * 1000,
 	REWRITE_MARGIN_BYTES = 16 * 1024 * 1024,
@@ -137,8 +134,8 @@ char *db_table_check_readable(struct db *db)
 }
 
 /*
- * Compacts the key range of the first table of another format if `rewrites`.
- * Returns how many such tables there were.
+ * Returns how many tables have another format. If `rewrites`, also compacts the
+ * key range of the first one.
  */
 static unsigned rewrite_first(struct db *db, bool rewrites)
 {

@@ -1,7 +1,6 @@
 /*
  * Encodes and decodes command batches. The table `shapes` lists the fields of
  * each command type, which are encoded in the order of `enum field`.
- * Thread: any.
  */
 #include <errno.h>
 #include <string.h>
@@ -16,7 +15,6 @@ enum {
 	COMMON_LEN = 1 + 3 * 8,
 };
 
-/* In encoding order. */
 enum field {
 	FIELD_FLAGS = 1 << 0,
 	FIELD_NODE_ID = 1 << 1,
@@ -110,10 +108,9 @@ size_t command_size(const struct command *command)
 	};
 	const struct shape *shape = shape_of(command->type);
 	size_t size = LENGTH_LEN + COMMON_LEN;
-	size_t i;
 
 	CHECK(shape != NULL);
-	for (i = 0; i < ARRAY_SIZE(lengths); i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(lengths); i++) {
 		if ((shape->fields & lengths[i].field) != 0) {
 			size += lengths[i].len;
 		}
@@ -133,11 +130,8 @@ size_t command_size(const struct command *command)
 void command_batch_begin(struct command_batch *batch, uint8_t *buf, size_t size)
 {
 	CHECK(size >= COMMAND_HEADER);
-	batch->buf = buf;
-	batch->size = size;
-	batch->used = COMMAND_HEADER;
-	batch->n = 0;
-	batch->limits = (struct command_limits){0};
+	*batch = (struct command_batch){
+		.buf = buf, .size = size, .used = COMMAND_HEADER};
 }
 
 static void put_fixed_fields(struct bytes_writer *w, const struct command *c,

@@ -38,14 +38,10 @@ enum command_type {
 	 */
 	COMMAND_SESSION_OPEN = 1,
 	/* 2 is reserved. */
-	/*
-	 * Ends a session.
-	 * Fields: target (the session ID).
-	 */
+	/* Ends a session. Fields: target (the session ID). */
 	COMMAND_SESSION_EXPIRE = 3,
 	/*
-	 * Reserves a range of inode numbers for the session.
-	 * Fields: count.
+	 * Reserves a range of inode numbers for the session. Fields: count.
 	 * Result: value is the first number.
 	 */
 	COMMAND_INO_RESERVE = 4,
@@ -91,22 +87,16 @@ enum command_type {
 	 * target: 1 to COMMAND_TARGET_MAX bytes without NUL).
 	 */
 	COMMAND_SYMLINK = 13,
-	/*
-	 * Adds a hard link to a non-directory.
-	 * Fields: ino, parent, name.
-	 */
+	/* Adds a hard link to a non-directory. Fields: ino, parent, name. */
 	COMMAND_LINK = 14,
 	/*
-	 * Creates a FIFO or socket. Devices get -EOPNOTSUPP and other types
-	 * -EINVAL.
-	 * Fields: parent, name, mode (with the type), uid, gid, ino (as for
-	 * CREATE).
+	 * Creates a FIFO or socket; devices get -EOPNOTSUPP, the rest -EINVAL.
+	 * Fields: parent, name, mode (with type), uid, gid, ino (see CREATE).
 	 */
 	COMMAND_MKNOD = 15,
 	/*
-	 * Sets an extended attribute.
-	 * Fields: ino, name (may contain '/'), data, flags (XATTR_CREATE or
-	 * XATTR_REPLACE).
+	 * Sets an extended attribute. Fields: ino, name (may contain '/'),
+	 * data, flags (XATTR_CREATE or XATTR_REPLACE).
 	 */
 	COMMAND_SETXATTR = 16,
 	/* Fields: ino, name. */
@@ -120,8 +110,7 @@ enum command_type {
 	/*
 	 * Cancels a queued LOCK of the session.
 	 * Fields: ino, target (the seq of the LOCK).
-	 * Result: value is 1 if it was cancelled, 0 if it had already been
-	 * granted.
+	 * Result: value is 1 if it was cancelled, 0 if already granted.
 	 */
 	COMMAND_LOCK_CANCEL = 19,
 };

@@ -4,7 +4,7 @@
  * An entry is immutable once shared. The Raft core, the log writer, the apply
  * thread and the senders each hold a reference. A COMMAND entry holds a batch
  * (command.h), a BARRIER entry is empty, and a CHANGE entry holds a Raft
- * configuration, which store/ treats as opaque.
+ * configuration, which store/ treats as opaque. Thread: any.
  */
 #pragma once
 
@@ -33,15 +33,11 @@ struct entry {
 	uint8_t data[];
 };
 
-/*
- * Allocates an entry with one reference. The caller sets its index, term and
- * data.
- * Owns: the caller, until entry_unref(). Thread: any.
- */
+/* Allocates an entry with one reference. The caller fills it in. */
 struct entry *entry_new(enum entry_type type, uint32_t len);
 
-/* Takes another reference and returns the entry. Thread: any. */
+/* Takes another reference and returns the entry. */
 struct entry *entry_ref(struct entry *entry);
 
-/* Releases a reference. Accepts NULL. Thread: any. */
+/* Releases a reference. Accepts NULL. */
 void entry_unref(struct entry *entry);

@@ -73,7 +73,6 @@ int lockset_decode(struct lockset *out, const void *buf, size_t len)
 	struct bytes_reader r = bytes_reader_init(buf, len);
 	size_t n_held = bytes_get_u32(&r);
 	size_t n_waiting = bytes_get_u32(&r);
-	size_t i;
 
 	memset(out, 0, sizeof(*out));
 	if (r.failed ||
@@ -85,13 +84,13 @@ int lockset_decode(struct lockset *out, const void *buf, size_t len)
 	out->waiting = check_calloc(n_waiting + 1, sizeof(out->waiting[0]));
 	out->size_held = n_held;
 	out->size_waiting = n_waiting;
-	for (i = 0; i < n_held; i++) {
+	for (size_t i = 0; i < n_held; i++) {
 		get_lock(&r, &out->held[i]);
 		if (i > 0 && !is_in_order(&out->held[i - 1], &out->held[i])) {
 			return -EBADMSG;
 		}
 	}
-	for (i = 0; i < n_waiting; i++) {
+	for (size_t i = 0; i < n_waiting; i++) {
 		get_lock(&r, &out->waiting[i].lock);
 		out->waiting[i].seq = bytes_get_u64(&r);
 	}
@@ -112,14 +111,13 @@ size_t lockset_len(const struct lockset *set)
 void lockset_encode(const struct lockset *set, uint8_t *out)
 {
 	struct bytes_writer w = bytes_writer_init(out, lockset_len(set));
-	size_t i;
 
 	bytes_put_u32(&w, (uint32_t)set->n_held);
 	bytes_put_u32(&w, (uint32_t)set->n_waiting);
-	for (i = 0; i < set->n_held; i++) {
+	for (size_t i = 0; i < set->n_held; i++) {
 		put_lock(&w, &set->held[i]);
 	}
-	for (i = 0; i < set->n_waiting; i++) {
+	for (size_t i = 0; i < set->n_waiting; i++) {
 		put_lock(&w, &set->waiting[i].lock);
 		bytes_put_u64(&w, set->waiting[i].seq);
 	}
@@ -145,9 +143,7 @@ static bool are_in_conflict(const struct store_lock *a,
 const struct store_lock *lockset_conflict(const struct lockset *set,
 					  const struct store_lock *want)
 {
-	size_t i;
-
-	for (i = 0; i < set->n_held; i++) {
+	for (size_t i = 0; i < set->n_held; i++) {
 		if (are_in_conflict(&set->held[i], want)) {
 			return &set->held[i];
 		}
@@ -158,9 +154,7 @@ const struct store_lock *lockset_conflict(const struct lockset *set,
 const struct store_lock *lockset_find_owner(const struct lockset *set,
 					    const struct store_lock *owner)
 {
-	size_t i;
-
-	for (i = 0; i < set->n_held; i++) {
+	for (size_t i = 0; i < set->n_held; i++) {
 		if (compare_owners(&set->held[i], owner) == 0) {
 			return &set->held[i];
 		}
@@ -171,12 +165,10 @@ const struct store_lock *lockset_find_owner(const struct lockset *set,
 bool lockset_must_wait(const struct lockset *set, const struct store_lock *want,
 		       size_t n)
 {
-	size_t i;
-
 	if (lockset_conflict(set, want) != NULL) {
 		return true;
 	}
-	for (i = 0; i < n; i++) {
+	for (size_t i = 0; i < n; i++) {
 		if (are_in_conflict(&set->waiting[i].lock, want)) {
 			return lockset_find_owner(set, want) == NULL;
 		}
@@ -186,14 +178,12 @@ bool lockset_must_wait(const struct lockset *set, const struct store_lock *want,
 
 bool lockset_has_session(const struct lockset *set, uint64_t session)
 {
-	size_t i;
-
-	for (i = 0; i < set->n_held; i++) {
+	for (size_t i = 0; i < set->n_held; i++) {
 		if (set->held[i].session == session) {
 			return true;
 		}
 	}
-	for (i = 0; i < set->n_waiting; i++) {
+	for (size_t i = 0; i < set->n_waiting; i++) {
 		if (set->waiting[i].lock.session == session) {
 			return true;
 		}
@@ -204,9 +194,7 @@ bool lockset_has_session(const struct lockset *set, uint64_t session)
 bool lockset_is_waiting(const struct lockset *set, uint64_t session,
 			uint64_t seq)
 {
-	size_t i;
-
-	for (i = 0; i < set->n_waiting; i++) {
+	for (size_t i = 0; i < set->n_waiting; i++) {
 		if (set->waiting[i].lock.session == session &&
 		    set->waiting[i].seq == seq) {
 			return true;
@@ -243,9 +231,8 @@ static size_t overlay_range(const struct store_lock *old, size_t n,
 {
 	struct store_lock part;
 	size_t m = 0;
-	size_t i;
 
-	for (i = 0; i < n && old[i].start < want->start; i++) {
+	for (size_t i = 0; i < n && old[i].start < want->start; i++) {
 		part = old[i];
 		if (part.end >= want->start) {
 			part.end = want->start - 1;
@@ -255,7 +242,7 @@ static size_t overlay_range(const struct store_lock *old, size_t n,
 	if (want->type != LOCK_TYPE_UNLOCK) {
 		add_range(out, &m, want);
 	}
-	for (i = 0; i < n; i++) {
+	for (size_t i = 0; i < n; i++) {
 		if (old[i].end > want->end) {
 			part = old[i];
 			if (part.start <= want->end) {
@@ -324,38 +311,31 @@ bool lockset_put(struct lockset *set, const struct store_lock *want)
 
 void lockset_enqueue(struct lockset *set, const struct lockset_waiter *waiter)
 {
-	if (set->n_waiting == set->size_waiting) {
-		set->size_waiting = set->size_waiting * 2 + 8;
-		set->waiting = check_realloc(set->waiting,
-					     set->size_waiting *
-						     sizeof(set->waiting[0]));
-	}
+	check_grow((void **)&set->waiting, set->n_waiting, &set->size_waiting,
+		   sizeof(set->waiting[0]));
 	set->waiting[set->n_waiting++] = *waiter;
 }
 
 bool lockset_cancel(struct lockset *set, uint64_t session, uint64_t seq)
 {
-	size_t n = 0;
-	size_t i;
+	const size_t n_before = set->n_waiting;
 
-	for (i = 0; i < set->n_waiting; i++) {
+	set->n_waiting = 0;
+	for (size_t i = 0; i < n_before; i++) {
 		const struct lockset_waiter *waiter = &set->waiting[i];
 
 		if (waiter->lock.session != session || waiter->seq != seq) {
-			set->waiting[n++] = *waiter;
+			set->waiting[set->n_waiting++] = *waiter;
 		}
 	}
-	i = set->n_waiting - n;
-	set->n_waiting = n;
-	return i > 0;
+	return set->n_waiting < n_before;
 }
 
 void lockset_cancel_all(struct lockset *set, const struct store_lock *owner)
 {
 	size_t n = 0;
-	size_t i;
 
-	for (i = 0; i < set->n_waiting; i++) {
+	for (size_t i = 0; i < set->n_waiting; i++) {
 		if (compare_owners(&set->waiting[i].lock, owner) != 0) {
 			set->waiting[n++] = set->waiting[i];
 		}
@@ -366,16 +346,15 @@ void lockset_cancel_all(struct lockset *set, const struct store_lock *owner)
 void lockset_drop_session(struct lockset *set, uint64_t session)
 {
 	size_t n = 0;
-	size_t i;
 
-	for (i = 0; i < set->n_held; i++) {
+	for (size_t i = 0; i < set->n_held; i++) {
 		if (set->held[i].session != session) {
 			set->held[n++] = set->held[i];
 		}
 	}
 	set->n_held = n;
 	n = 0;
-	for (i = 0; i < set->n_waiting; i++) {
+	for (size_t i = 0; i < set->n_waiting; i++) {
 		if (set->waiting[i].lock.session != session) {
 			set->waiting[n++] = set->waiting[i];
 		}
@@ -395,10 +374,9 @@ void lockset_grant(struct lockset *set,
 	while (again) {
 		const size_t n = set->n_waiting;
 		size_t kept = 0; /* Earlier requests that still wait. */
-		size_t i;
 
 		again = false;
-		for (i = 0; i < n; i++) {
+		for (size_t i = 0; i < n; i++) {
 			const struct lockset_waiter waiter = set->waiting[i];
 
 			if (lockset_must_wait(set, &waiter.lock, kept)) {

@@ -16,10 +16,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
 #include "store/store.h"
 
 enum {
@@ -58,9 +54,8 @@ size_t lockset_len(const struct lockset *set);
 void lockset_encode(const struct lockset *set, uint8_t *out);
 
 /*
- * Returns the set's cost against the lock limits, at most LOCKSET_WEIGHT_MAX in
- * a stored set. Granting never increases it, and lockset_put() adds at most
- * two.
+ * Returns the set's cost against the lock limits: at most LOCKSET_WEIGHT_MAX in
+ * a stored set. Granting never raises it, and lockset_put() adds at most two.
  */
 size_t lockset_weight(const struct lockset *set);
 

@@ -1,5 +1,6 @@
 /* Encodes and decodes the keys and records of the database. Thread: any. */
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -94,14 +95,6 @@ void key_of(struct key *key, enum key_kind kind, uint64_t id)
 	key->len = 9;
 }
 
-int compare_ids(const void *a, const void *b)
-{
-	uint64_t x = *(const uint64_t *)a;
-	uint64_t y = *(const uint64_t *)b;
-
-	return x < y ? -1 : x > y;
-}
-
 void key_pair(struct key *key, enum key_kind kind, uint64_t id, uint64_t part)
 {
 	key_of(key, kind, id);
@@ -122,6 +115,26 @@ void key_ino_bitmap(struct key *key, uint64_t first, uint64_t nth)
 void key_locked(struct key *key, uint64_t session, uint64_t ino)
 {
 	key_pair(key, KEY_LOCKED, session, ino);
+}
+
+int compare_ids(const void *a, const void *b)
+{
+	uint64_t x = *(const uint64_t *)a;
+	uint64_t y = *(const uint64_t *)b;
+
+	return x < y ? -1 : x > y;
+}
+
+void id_list_add(struct id_list *list, const uint8_t *bytes)
+{
+	check_grow((void **)&list->ids, list->n, &list->size, sizeof(uint64_t));
+	list->ids[list->n++] = bytes_get_be64(bytes);
+}
+
+bool id_list_has(const struct id_list *list, uint64_t id)
+{
+	return list->n > 0 && bsearch(&id, list->ids, list->n, sizeof(id),
+				      compare_ids) != NULL;
 }
 
 /* ---- Records -------------------------------------------------------- */
@@ -300,13 +313,12 @@ void record_session_encode(const struct record_session *session,
 			   uint8_t out[RECORD_SESSION_LEN])
 {
 	struct bytes_writer w = bytes_writer_init(out, RECORD_SESSION_LEN);
-	int i;
 
 	bytes_put_u64(&w, session->node_id);
 	bytes_put_u64(&w, session->last_seq);
 	bytes_put_u64(&w, session->floor);
 	bytes_put_u64(&w, session->opened);
-	for (i = 0; i < RANGE_COUNT; i++) {
+	for (int i = 0; i < RANGE_COUNT; i++) {
 		bytes_put_u64(&w, session->ranges[i].first);
 		bytes_put_u64(&w, session->ranges[i].count);
 	}
@@ -317,13 +329,12 @@ int record_session_decode(struct record_session *out, const void *buf,
 			  size_t len)
 {
 	struct bytes_reader r = bytes_reader_init(buf, len);
-	int i;
 
 	out->node_id = bytes_get_u64(&r);
 	out->last_seq = bytes_get_u64(&r);
 	out->floor = bytes_get_u64(&r);
 	out->opened = bytes_get_u64(&r);
-	for (i = 0; i < RANGE_COUNT; i++) {
+	for (int i = 0; i < RANGE_COUNT; i++) {
 		out->ranges[i].first = bytes_get_u64(&r);
 		out->ranges[i].count = bytes_get_u64(&r);
 		if (out->ranges[i].count > COMMAND_RESERVE_MAX) {
@@ -349,10 +360,9 @@ size_t record_results_encode(const struct record_results *results,
 			     uint8_t out[RECORD_RESULTS_MAX])
 {
 	size_t len = 0;
-	uint32_t i;
 
 	CHECK(results->n <= RESULTS_PER_RECORD);
-	for (i = 0; i < results->n; i++) {
+	for (uint32_t i = 0; i < results->n; i++) {
 		record_result_encode(&results->results[i], out + len);
 		len += RECORD_RESULT_LEN;
 	}

@@ -10,10 +10,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
 #include "store/store.h"
 
 /*
@@ -108,13 +104,25 @@ void key_kind(struct key *key, enum key_kind kind);
 void key_of(struct key *key, enum key_kind kind, uint64_t id);
 /* Builds a full key of the other kinds. */
 void key_pair(struct key *key, enum key_kind kind, uint64_t id, uint64_t part);
-/* Compares two uint64_t, for qsort() and bsearch(). */
-int compare_ids(const void *a, const void *b);
 void key_results(struct key *key, uint64_t session, uint64_t seq);
 /* Builds the key of the bitmap for inode `first + nth` of a reserved range. */
 void key_ino_bitmap(struct key *key, uint64_t first, uint64_t nth);
 /* Builds the key that marks `ino` as locked or awaited by a session. */
 void key_locked(struct key *key, uint64_t session, uint64_t ino);
+
+/* A growing list of the numbers found in keys. The owner frees `ids`. */
+struct id_list {
+	uint64_t *ids;
+	size_t n;
+	size_t size;
+};
+
+/* Appends the big-endian number at `bytes`. */
+void id_list_add(struct id_list *list, const uint8_t *bytes);
+/* Searches a sorted list. */
+bool id_list_has(const struct id_list *list, uint64_t id);
+/* Compares two uint64_t, for qsort() and bsearch(). */
+int compare_ids(const void *a, const void *b);
 
 /* ---- Records -------------------------------------------------------- */
 
@@ -159,9 +167,8 @@ int record_dentry_decode(struct record_dentry *out, const void *buf,
 			 size_t len);
 
 /*
- * Totals of an inode's extended attributes. The record exists only if the inode
- * has attributes. Each attribute has its own record, which holds just the
- * value.
+ * Totals of an inode's extended attributes; absent if it has none. Each
+ * attribute has its own record, which holds just the value.
  */
 struct record_xattrs {
 	uint32_t n;
@@ -200,10 +207,7 @@ struct record_result {
 	uint64_t value;
 };
 
-/*
- * One record of results, sorted by seq. The decoder's `seq` is any sequence
- * number that maps to the record.
- */
+/* One record of results, sorted by seq. */
 struct record_results {
 	uint32_t n;
 	struct record_result results[RESULTS_PER_RECORD];
@@ -211,6 +215,7 @@ struct record_results {
 
 size_t record_results_encode(const struct record_results *results,
 			     uint8_t out[RECORD_RESULTS_MAX]);
+/* `seq` is any sequence number that maps to the record. */
 int record_results_decode(struct record_results *out, uint64_t seq,
 			  const void *buf, size_t len);
 

@@ -11,16 +11,14 @@
 
 static void dump_hex(FILE *file, const uint8_t *bytes, size_t len)
 {
-	size_t i;
-
-	for (i = 0; i < len; i++) {
+	for (size_t i = 0; i < len; i++) {
 		(void)fprintf(file, "%02x", bytes[i]);
 	}
 }
 
 /* Prints the records of one family, except those of orphan inodes. */
 static int dump_family(struct store *store, const struct store_view *view,
-		       const struct orphan_list *orphans, enum family family,
+		       const struct id_list *orphans, enum family family,
 		       FILE *file)
 {
 	struct walk walk;
@@ -43,12 +41,11 @@ static int dump_family(struct store *store, const struct store_view *view,
 
 int store_dump(struct store *store, int fd)
 {
-	struct orphan_list orphans;
+	struct id_list orphans;
 	struct store_view *view;
 	int copy = dup(fd);
 	FILE *file = copy < 0 ? NULL : fdopen(copy, "w");
 	int rv;
-	int i;
 
 	if (file == NULL) {
 		if (copy >= 0) {
@@ -58,13 +55,13 @@ int store_dump(struct store *store, int fd)
 	}
 	view = store_view_open(store);
 	rv = orphan_list_read(store, view, &orphans);
-	for (i = 0; rv == 0 && i < FAMILY_COUNT; i++) {
+	for (int i = 0; rv == 0 && i < FAMILY_COUNT; i++) {
 		rv = dump_family(store, view, &orphans, (enum family)i, file);
 	}
-	free(orphans.inos);
+	free(orphans.ids);
 	store_view_close(store, view);
-	if (ferror(file)) {
-		rv = rv != 0 ? rv : -EIO;
+	if (ferror(file) && rv == 0) {
+		rv = -EIO;
 	}
 	if (fclose(file) != 0 && rv == 0) {
 		rv = -EIO;

@@ -2,24 +2,9 @@
  * Runs the steps of the integrity check in order, and checks the `meta`
  * records.
  *
- *   fsck_run()
- *     check_all_meta()        reads the counters that later steps compare
- *     fsck_sessions()         collects sessions and reserved inode ranges
- *     fsck_inodes()           builds the table of inodes
- *     fsck_orphans()          checks each orphan inode on its own
- *     fsck_dentries()         counts links and entries in the inode table
- *     fsck_blocks()           checks data blocks against the inode table
- *     fsck_xattrs()           compares attributes with their totals
- *     fsck_locks()            builds the table of sessions' locked files
- *     fsck_session_records()  checks results, bitmaps, tombstones, lock keys
- *     fsck_locks_end()        checks that every lock has a session and a key
- *     fsck_tree_end()         compares the counts with the inode records
- *
  * An undecodable record is reported once and stays in the tables, so that
  * references to it are not reported as well. A corrupt RocksDB table ends the
  * check, because missing records would then cause false findings.
- *
- * Thread: any but the loop.
  */
 #include "store/fsck/fsck.h"
 
@@ -76,8 +61,8 @@ static void check_meta(struct fsck *f, const struct walk *r)
 				    ", which was not applied",
 				    index);
 		}
-	} else if (!keys_equal(&r->key,
-			       &format)) { /* Checked by store_open(). */
+	} else if (!keys_equal(&r->key, &format)) {
+		/* store_open() has checked "format". */
 		FSCK_REPORT(f, r, "unknown record");
 	}
 }
@@ -101,16 +86,21 @@ static int check_all_meta(struct fsck *f)
 	return rv != 0 ? rv : fsck_scan(f, FAMILY_META, NULL, check_meta);
 }
 
-typedef int fsck_step(struct fsck *f);
-
 int fsck_run(struct store *store, fsck_found_cb found_cb, void *ctx,
 	     struct fsck_counts *out)
 {
-	static fsck_step *const steps[] = {
-		check_all_meta, fsck_sessions, fsck_inodes,
-		fsck_orphans,   fsck_dentries, fsck_blocks,
-		fsck_xattrs,    fsck_locks,    fsck_session_records,
-		fsck_locks_end, fsck_tree_end,
+	static int (*const steps[])(struct fsck *) = {
+		check_all_meta, /* Reads the counters for later steps. */
+		fsck_sessions,  /* Collects sessions and inode ranges. */
+		fsck_inodes,    /* Builds the table of inodes. */
+		fsck_orphans,   /* Checks each orphan on its own. */
+		fsck_dentries,  /* Counts links and entries in the table. */
+		fsck_blocks,    /* Checks data blocks against the table. */
+		fsck_xattrs,    /* Compares attributes with their totals. */
+		fsck_locks,     /* Collects each session's locked files. */
+		fsck_session_records, /* Checks the other session records. */
+		fsck_locks_end, /* Finds locks without a session or key. */
+		fsck_tree_end,  /* Compares the counts with the inodes. */
 	};
 	struct fsck f = {
 		.store = store,
@@ -119,18 +109,17 @@ int fsck_run(struct store *store, fsck_found_cb found_cb, void *ctx,
 		.is_empty = true,
 		.has_lock_weight = true,
 	};
-	size_t i;
 	int rv;
 
 	f.view = store_view_open(store);
 	rv = orphan_list_read(store, f.view, &f.orphans);
-	for (i = 0; rv == 0 && i < ARRAY_SIZE(steps); i++) {
+	for (size_t i = 0; rv == 0 && i < ARRAY_SIZE(steps); i++) {
 		rv = steps[i](&f);
 	}
 	store_view_close(store, f.view);
-	free(f.orphans.inos);
+	free(f.orphans.ids);
 	free(f.inodes);
-	free(f.sessions);
+	free(f.sessions.ids);
 	free(f.ranges);
 	free(f.locked);
 	f.counts.index = f.state.index;

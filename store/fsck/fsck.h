@@ -20,14 +20,9 @@
  */
 #pragma once
 
-#include <stdint.h>
-
 #include "store/store.h"
 
-/*
- * Receives a finding. `record` is a label such as: inode 17, dentry 1/"name",
- * data 17 block 3.
- */
+/* Receives a finding. `record` is a label such as: data 17 block 3. */
 typedef void (*fsck_found_cb)(void *ctx, const char *record,
 			      const char *problem);
 

@@ -1,8 +1,9 @@
-/* The state and the steps of the integrity check. Private to store/fsck/. */
+/*
+ * The state and the steps of the integrity check, private to store/fsck/.
+ * Thread: any but the loop.
+ */
 #pragma once
 
-#include "store/base/check.h"
-#include "store/format/record.h"
 #include "store/fsck/fsck.h"
 #include "store/state/store_i.h"
 
@@ -56,14 +57,12 @@ struct fsck {
 	struct fsck_inode *inodes; /* Sorted by inode number. */
 	size_t inodes_n;
 	size_t inodes_size;
-	uint64_t *sessions; /* Sorted by ID. */
-	size_t sessions_n;
-	size_t sessions_size;
+	struct id_list sessions;   /* Sorted. */
 	struct fsck_range *ranges; /* Sorted by `first`. */
 	size_t ranges_n;
 	size_t ranges_size;
 	struct fsck_xattrs xattrs;
-	struct orphan_list orphans;
+	struct id_list orphans;
 	bool has_lock_weight;       /* The next two fields are valid. */
 	uint64_t lock_total;        /* As recorded in `meta`. */
 	uint64_t lock_weight;       /* Summed over all locksets. */
@@ -96,7 +95,7 @@ const struct fsck_range *fsck_find_range(const struct fsck *f, uint64_t ino);
 /* Returns the inode from the table that fsck_inodes() built, or NULL. */
 struct fsck_inode *fsck_find_inode(struct fsck *f, uint64_t ino);
 
-/* The steps, in the order in which they must run; see fsck.c. */
+/* The steps, which fsck.c describes. */
 int fsck_sessions(struct fsck *f);
 int fsck_inodes(struct fsck *f);
 int fsck_orphans(struct fsck *f);

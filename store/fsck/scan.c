@@ -1,13 +1,11 @@
 /*
  * Helpers shared by the steps of the integrity check: scanning a family of
  * records, and reporting a finding under a readable label of its record.
- * Thread: any but the loop.
  */
 #include <ctype.h>
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "store/base/bytes.h"
 #include "store/fsck/fsck_i.h"
@@ -23,10 +21,8 @@ struct text {
 	char bytes[NAME_TEXT_MAX];
 };
 
-static void put_text(struct text *text, const char *format, ...)
-	__attribute__((format(printf, 2, 3)));
-
-static void put_text(struct text *text, const char *format, ...)
+__attribute__((format(printf, 2, 3))) static void
+put_text(struct text *text, const char *format, ...)
 {
 	va_list args;
 	int n;
@@ -41,10 +37,8 @@ static void put_text(struct text *text, const char *format, ...)
 
 static void put_quoted(struct text *text, const uint8_t *bytes, size_t len)
 {
-	size_t i;
-
 	put_text(text, "\"");
-	for (i = 0; i < len; i++) {
+	for (size_t i = 0; i < len; i++) {
 		bool plain = isprint(bytes[i]) && bytes[i] != '"' &&
 			     bytes[i] != '\\';
 
@@ -86,7 +80,7 @@ static bool label_session_record(const struct key *key, struct text *out)
 			 part, id);
 		return true;
 	case KEY_INO_BITMAP:
-		put_text(out, "marks of numbers from %" PRIu64,
+		put_text(out, "bitmap of inodes from %" PRIu64,
 			 id + part * INOS_PER_BITMAP);
 		return true;
 	default:
@@ -98,8 +92,6 @@ static bool label_session_record(const struct key *key, struct text *out)
 static bool label_record(enum family family, const struct key *key,
 			 struct text *out)
 {
-	uint32_t block;
-
 	if (family == FAMILY_SESSION) {
 		return label_session_record(key, out);
 	}
@@ -127,9 +119,8 @@ static bool label_record(enum family family, const struct key *key,
 		}
 		return true;
 	case FAMILY_DATA:
-		memcpy(&block, key->bytes + 8, 4);
 		put_text(out, "data %" PRIu64 " block %" PRIu32,
-			 number_at(key, 0), be32toh(block));
+			 number_at(key, 0), bytes_get_be32(key->bytes + 8));
 		return key->len == 12;
 	case FAMILY_ORPHAN:
 		put_text(out, "nameless %" PRIu64, number_at(key, 0));
@@ -148,12 +139,11 @@ void fsck_report(struct fsck *f, enum family family, const struct key *key,
 	struct text record = {.used = 0};
 	char problem[PROBLEM_TEXT_MAX];
 	va_list args;
-	size_t i;
 
 	if (!label_record(family, key, &record)) {
 		record.used = 0;
 		put_text(&record, "%s key ", family_names[family]);
-		for (i = 0; i < key->len; i++) {
+		for (size_t i = 0; i < key->len; i++) {
 			put_text(&record, "%02x", key->bytes[i]);
 		}
 	}

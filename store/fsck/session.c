@@ -1,6 +1,6 @@
 /*
  * Checks sessions and the records that belong to them: reserved inode ranges,
- * stored results, tombstones and file locks. Thread: any but the loop.
+ * stored results, tombstones and file locks.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -14,18 +14,10 @@ enum { ID_KEY_LEN = 9, PAIR_KEY_LEN = 17, LOCK_KEY_LEN = 8, ENDED_LEN = 8 };
 
 /* ---- Sessions -------------------------------------------------------- */
 
-static bool has_session(const struct fsck *f, uint64_t id)
-{
-	return f->sessions_n > 0 && bsearch(&id, f->sessions, f->sessions_n,
-					    sizeof(id), compare_ids) != NULL;
-}
-
 static void add_ranges(struct fsck *f, const struct walk *r, uint64_t id,
 		       const struct record_session *session)
 {
-	int i;
-
-	for (i = 0; i < RANGE_COUNT; i++) {
+	for (int i = 0; i < RANGE_COUNT; i++) {
 		const struct record_range *range = &session->ranges[i];
 
 		if (range->count == 0) {
@@ -59,9 +51,7 @@ static void add_session(struct fsck *f, const struct walk *r)
 		return;
 	}
 	id = bytes_get_be64(r->key.bytes + 1);
-	check_grow((void **)&f->sessions, f->sessions_n, &f->sessions_size,
-		   sizeof(f->sessions[0]));
-	f->sessions[f->sessions_n++] = id;
+	id_list_add(&f->sessions, r->key.bytes + 1);
 	if (record_session_decode(&session, r->value, r->len) != 0) {
 		FSCK_REPORT(f, r, "corrupt");
 		return;
@@ -85,13 +75,12 @@ static void add_session(struct fsck *f, const struct walk *r)
 static void check_ranges(struct fsck *f)
 {
 	struct key key;
-	size_t i;
 
 	if (f->ranges_n == 0) {
 		return;
 	}
 	qsort(f->ranges, f->ranges_n, sizeof(f->ranges[0]), compare_ids);
-	for (i = 1; i < f->ranges_n; i++) {
+	for (size_t i = 1; i < f->ranges_n; i++) {
 		const struct fsck_range *before = &f->ranges[i - 1];
 
 		if (f->ranges[i].first - before->first < before->count) {
@@ -127,12 +116,10 @@ static void add_locked(struct fsck *f, uint64_t session, uint64_t ino)
 
 static void add_set(struct fsck *f, const struct lockset *set, uint64_t ino)
 {
-	size_t i;
-
-	for (i = 0; i < set->n_held; i++) {
+	for (size_t i = 0; i < set->n_held; i++) {
 		add_locked(f, set->held[i].session, ino);
 	}
-	for (i = 0; i < set->n_waiting; i++) {
+	for (size_t i = 0; i < set->n_waiting; i++) {
 		add_locked(f, set->waiting[i].lock.session, ino);
 	}
 	f->lock_weight += lockset_weight(set);
@@ -142,21 +129,17 @@ static void add_set(struct fsck *f, const struct lockset *set, uint64_t ino)
 static void check_set(struct fsck *f, const struct walk *r,
 		      const struct lockset *set)
 {
-	bool is_valid = true;
-	size_t i;
-
-	for (i = 0; is_valid && i < set->n_held; i++) {
-		is_valid = lockset_conflict(set, &set->held[i]) == NULL;
+	for (size_t i = 0; i < set->n_held; i++) {
+		if (lockset_conflict(set, &set->held[i]) != NULL) {
+			FSCK_REPORT(f, r, "conflicting locks are held");
+			break;
+		}
 	}
-	if (!is_valid) {
-		FSCK_REPORT(f, r, "conflicting locks are held");
-	}
-	is_valid = true;
-	for (i = 0; is_valid && i < set->n_waiting; i++) {
-		is_valid = lockset_must_wait(set, &set->waiting[i].lock, i);
-	}
-	if (!is_valid) {
-		FSCK_REPORT(f, r, "a request waits without a conflict");
+	for (size_t i = 0; i < set->n_waiting; i++) {
+		if (!lockset_must_wait(set, &set->waiting[i].lock, i)) {
+			FSCK_REPORT(f, r, "a request waits without a conflict");
+			break;
+		}
 	}
 }
 
@@ -217,13 +200,12 @@ static struct fsck_locked *find_locked(const struct fsck *f, uint64_t session,
 static void sort_locked(struct fsck *f)
 {
 	size_t n = 0;
-	size_t i;
 
 	if (f->locked_n == 0) {
 		return;
 	}
 	qsort(f->locked, f->locked_n, sizeof(f->locked[0]), compare_locked);
-	for (i = 1; i < f->locked_n; i++) {
+	for (size_t i = 1; i < f->locked_n; i++) {
 		if (compare_locked(&f->locked[n], &f->locked[i]) != 0) {
 			f->locked[++n] = f->locked[i];
 		}
@@ -231,25 +213,17 @@ static void sort_locked(struct fsck *f)
 	f->locked_n = n + 1;
 }
 
-static void check_weight(struct fsck *f)
+int fsck_locks(struct fsck *f)
 {
 	struct key key;
+	int rv = fsck_scan(f, FAMILY_LOCK, NULL, check_lock_record);
 
-	if (f->has_lock_weight && f->lock_weight != f->lock_total) {
+	sort_locked(f);
+	if (rv == 0 && f->has_lock_weight && f->lock_weight != f->lock_total) {
 		key_locks(&key);
 		fsck_report(f, FAMILY_META, &key,
 			    "says %" PRIu64 ", the locks count %" PRIu64,
 			    f->lock_total, f->lock_weight);
-	}
-}
-
-int fsck_locks(struct fsck *f)
-{
-	int rv = fsck_scan(f, FAMILY_LOCK, NULL, check_lock_record);
-
-	sort_locked(f);
-	if (rv == 0) {
-		check_weight(f);
 	}
 	return rv;
 }
@@ -274,16 +248,15 @@ static void check_lock_key(struct fsck *f, const struct walk *r)
 int fsck_locks_end(struct fsck *f)
 {
 	struct key key;
-	size_t i;
 
-	for (i = 0; i < f->locked_n; i++) {
+	for (size_t i = 0; i < f->locked_n; i++) {
 		const struct fsck_locked *locked = &f->locked[i];
 
 		if (locked->session == 0) {
 			continue;
 		}
 		key_inode(&key, locked->ino);
-		if (!has_session(f, locked->session)) {
+		if (!id_list_has(&f->sessions, locked->session)) {
 			fsck_report(f, FAMILY_LOCK, &key,
 				    "there is no session %016" PRIx64,
 				    locked->session);
@@ -306,7 +279,7 @@ static void check_results(struct fsck *f, const struct walk *r)
 	uint64_t part = bytes_get_be64(r->key.bytes + 9);
 	struct record_results results;
 
-	if (!has_session(f, id)) {
+	if (!id_list_has(&f->sessions, id)) {
 		FSCK_REPORT(f, r, "there is no such session");
 	} else if (part > UINT64_MAX / RESULTS_PER_RECORD ||
 		   record_results_decode(&results, part * RESULTS_PER_RECORD,
@@ -342,7 +315,7 @@ static void check_tombstone(struct fsck *f, const struct walk *r)
 			    "ended by entry %" PRIu64 ", which was not applied",
 			    index);
 	}
-	if (has_session(f, bytes_get_be64(r->key.bytes + 1))) {
+	if (id_list_has(&f->sessions, bytes_get_be64(r->key.bytes + 1))) {
 		FSCK_REPORT(f, r, "the session exists");
 	}
 }

@@ -1,11 +1,10 @@
 /*
  * Checks inodes, directory entries and data blocks against each other, using an
- * in-memory table of all inodes. Thread: any but the loop.
+ * in-memory table of all inodes.
  */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 
 #include "store/base/bytes.h"
@@ -64,30 +63,26 @@ static int check_ino_bitmap(struct fsck *f, uint64_t ino)
 }
 
 /* Checks that an inode's attributes are in range. */
-static void check_attributes(struct fsck *f, const struct inode *attr)
+static void check_attributes(struct fsck *f, const struct walk *r,
+			     const struct inode *attr)
 {
-	struct key key;
-
-	key_inode(&key, attr->ino);
 	if ((attr->mode & ~(uint32_t)(S_IFMT | PERMISSION_BITS)) != 0) {
-		fsck_report(f, FAMILY_INODE, &key, "mode %" PRIo32, attr->mode);
+		FSCK_REPORT(f, r, "mode %" PRIo32, attr->mode);
 	}
 	if (S_ISDIR(attr->mode) && attr->size != 0) {
-		fsck_report(f, FAMILY_INODE, &key,
-			    "a directory of %" PRIu64 " bytes", attr->size);
+		FSCK_REPORT(f, r, "a directory of %" PRIu64 " bytes",
+			    attr->size);
 	}
 	if (attr->size > STORE_VALUE_BYTES_LIMIT) {
-		fsck_report(f, FAMILY_INODE, &key, "%" PRIu64 " bytes",
-			    attr->size);
+		FSCK_REPORT(f, r, "%" PRIu64 " bytes", attr->size);
 	}
 	if (attr->ino == 0 ||
 	    (f->has_state && attr->ino >= f->state.next_ino)) {
-		fsck_report(f, FAMILY_INODE, &key,
-			    "the next free inode number is %" PRIu64,
+		FSCK_REPORT(f, r, "the next free inode number is %" PRIu64,
 			    f->state.next_ino);
 	}
 	if (f->has_state && attr->change > f->state.index) {
-		fsck_report(f, FAMILY_INODE, &key,
+		FSCK_REPORT(f, r,
 			    "changed by entry %" PRIu64
 			    ", which was not applied",
 			    attr->change);
@@ -120,15 +115,14 @@ static void add_inode(struct fsck *f, const struct walk *r)
 	inode->size = record.attr.size;
 	inode->names = record.names;
 	f->counts.bytes += inode->size;
-	check_attributes(f, &record.attr);
+	check_attributes(f, r, &record.attr);
 }
 
 int fsck_inodes(struct fsck *f)
 {
 	int rv = fsck_scan(f, FAMILY_INODE, NULL, add_inode);
-	size_t i;
 
-	for (i = 0; rv == 0 && i < f->inodes_n; i++) {
+	for (size_t i = 0; rv == 0 && i < f->inodes_n; i++) {
 		rv = check_ino_bitmap(f, f->inodes[i].ino);
 	}
 	return rv;
@@ -220,7 +214,6 @@ static void check_block(struct fsck *f, const struct walk *r)
 {
 	const struct fsck_inode *inode;
 	uint64_t offset;
-	uint32_t block;
 	uint64_t ino;
 
 	f->counts.blocks++;
@@ -232,8 +225,7 @@ static void check_block(struct fsck *f, const struct walk *r)
 		FSCK_REPORT(f, r, "corrupt: %zu bytes", r->len);
 	}
 	ino = bytes_get_be64(r->key.bytes);
-	memcpy(&block, r->key.bytes + INODE_KEY_LEN, sizeof(block));
-	offset = (uint64_t)be32toh(block) * BLOCK_SIZE;
+	offset = (uint64_t)bytes_get_be32(r->key.bytes + 8) * BLOCK_SIZE;
 	inode = fsck_find_inode(f, ino);
 	if (inode == NULL) {
 		FSCK_REPORT(f, r, "there is no inode %" PRIu64, ino);
@@ -347,13 +339,12 @@ static void check_counters(struct fsck *f)
 int fsck_tree_end(struct fsck *f)
 {
 	struct fsck_inode *root = fsck_find_inode(f, STORE_ROOT_INO);
-	size_t i;
 
 	if (!f->is_empty &&
 	    (root == NULL || (root->mode != 0 && !S_ISDIR(root->mode)))) {
 		report_inode(f, STORE_ROOT_INO, "there is no root directory");
 	}
-	for (i = 0; i < f->inodes_n; i++) {
+	for (size_t i = 0; i < f->inodes_n; i++) {
 		struct fsck_inode *inode = &f->inodes[i];
 
 		if (S_ISDIR(inode->mode)) {

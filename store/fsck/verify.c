@@ -1,12 +1,11 @@
 /*
  * Verifies checksums by iterating over a database opened as DB_VERIFY. That
  * mode also reads overwritten and deleted records, so no block is skipped.
- *
- * Thread: any but the loop.
  */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "store/fsck/verify.h"
 #include "store/state/store_i.h"
@@ -47,13 +46,11 @@ int store_verify_step(struct store_verify *verify, size_t bytes,
 		      struct err *err)
 {
 	struct db_record record;
-	size_t read;
 	int rv = 1;
 
 	while (bytes > 0 &&
 	       (rv = db_iter_next(verify->iter, &record, err)) > 0) {
-		read = record.key_len + record.len;
-		bytes -= read < bytes ? read : bytes;
+		bytes -= MIN(bytes, record.key_len + record.len);
 	}
 	return rv;
 }
@@ -78,10 +75,10 @@ static void strip_checkpoint_dir(char text[ERR_TEXT_MAX])
 	char *at = text;
 
 	while ((at = strstr(at, copy)) != NULL) {
-		if (at[sizeof(copy) - 1] == '/' ||
-		    at[sizeof(copy) - 1] == ':') {
-			memmove(at, at + sizeof(copy) - 1,
-				strlen(at + sizeof(copy) - 1) + 1);
+		const char *rest = at + strlen(copy);
+
+		if (*rest == '/' || *rest == ':') {
+			memmove(at, rest, strlen(rest) + 1);
 		} else {
 			at++;
 		}

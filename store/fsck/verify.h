@@ -7,8 +7,6 @@
  */
 #pragma once
 
-#include <stddef.h>
-
 #include "store/store.h"
 
 struct store_verify;
@@ -22,9 +20,8 @@ int store_verify_open(struct store_verify **out, const char *dir,
 		      struct err *err) OFF_LOOP;
 
 /*
- * Reads about `bytes` more. Returns 1 if data remains, or 0 if the whole
- * database is intact. Errors, with `err` filled: -EBADMSG (the text names the
- * file), -EIO.
+ * Reads about `bytes` more. Returns 1 if data remains, or 0 if all is intact.
+ * Errors, with `err` filled: -EBADMSG (the text names the file), -EIO.
  */
 int store_verify_step(struct store_verify *verify, size_t bytes,
 		      struct err *err) OFF_LOOP;

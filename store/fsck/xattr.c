@@ -1,12 +1,9 @@
 /*
  * Checks extended attributes. An inode's attributes directly follow its totals
  * record in key order, so they are counted one inode at a time.
- *
- * Thread: any but the loop.
  */
 #include <inttypes.h>
 #include <string.h>
-#include <sys/stat.h>
 
 #include "store/base/bytes.h"
 #include "store/fsck/fsck_i.h"

@@ -6,8 +6,6 @@
  * contention low, and checks for new entries before it clears the flag. While
  * there are orphan inodes, the apply thread also wakes on a timer to sweep
  * them. After a fault, queued entries are released without being applied.
- *
- * Thread: see applier.h.
  */
 #include <stdlib.h>
 
@@ -41,36 +39,14 @@ struct applier {
 	uint64_t sleeps_until_ms GUARDED_BY(lock);
 };
 
-static void *applier_run(void *arg);
-static void apply_one(struct applier *applier, struct entry *entry) ON_APPLY;
-static void sweep(struct applier *applier) ON_APPLY;
-
-int applier_open(struct applier **out, const struct applier_config *config)
-{
-	struct applier *applier = check_calloc(1, sizeof(*applier));
-	int rv;
-
-	applier->config = *config;
-	applier->results =
-		check_calloc(COMMAND_BATCH_MAX, sizeof(applier->results[0]));
-	mutex_init(&applier->lock);
-	cond_init(&applier->cond);
-	applier->busy = true; /* Until the thread has started. */
-	rv = thread_start(&applier->thread, "apply", applier_run, applier);
-	if (rv != 0) {
-		cond_fini(&applier->cond);
-		mutex_fini(&applier->lock);
-		free(applier->results);
-		free(applier);
-		return rv;
-	}
-	*out = applier;
-	return 0;
-}
-
 static size_t entry_bytes(const struct entry *entry)
 {
 	return sizeof(*entry) + entry->len;
+}
+
+size_t applier_queued_bytes(const struct applier *applier)
+{
+	return atomic_load(&applier->bytes);
 }
 
 void applier_push(struct applier *applier, struct entry *entry)
@@ -102,10 +78,43 @@ static struct queued *take(struct applier *applier) REQUIRES(applier->lock)
 	return all;
 }
 
+static void apply_one(struct applier *applier, struct entry *entry) ON_APPLY
+{
+	const struct applier_config *config = &applier->config;
+	uint32_t n = 0;
+	int rv;
+
+	if (applier->faulted) {
+		return;
+	}
+	rv = store_apply(config->store, entry, applier->results, &n);
+	if (rv != 0) {
+		applier->faulted = true;
+		config->fault_cb(config->ctx, entry, rv);
+		return;
+	}
+	config->applied_cb(config->ctx, entry, applier->results, n);
+}
+
+static void sweep(struct applier *applier) ON_APPLY
+{
+	const struct applier_config *config = &applier->config;
+	int rv;
+
+	applier->sweep_ms = 0;
+	if (applier->faulted) {
+		return;
+	}
+	rv = store_sweep(config->store, clock_ms(), &applier->sweep_ms);
+	if (rv != 0) {
+		applier->faulted = true;
+		config->fault_cb(config->ctx, NULL, rv);
+	}
+}
+
 /*
- * Applies the entries, or only sweeps if there are none. A sweep that is due
- * may be slow, so a thread that `claimed` the applier leaves it to the apply
- * thread.
+ * Applies the entries, or only sweeps if there are none. A due sweep may be
+ * slow, so a thread that `claimed` the applier leaves it to the apply thread.
  */
 static void work(struct applier *applier, struct queued *queued,
 		 bool claimed) ON_APPLY
@@ -217,45 +226,34 @@ void applier_run_claimed(struct applier *applier)
 	mutex_unlock(&applier->lock);
 }
 
-/* ---- One entry ---------------------------------------------------------- */
+/* ---- Opening and closing ------------------------------------------------ */
 
-static void apply_one(struct applier *applier, struct entry *entry)
+static void applier_free(struct applier *applier)
 {
-	const struct applier_config *config = &applier->config;
-	uint32_t n = 0;
-	int rv;
-
-	if (applier->faulted) {
-		return;
-	}
-	rv = store_apply(config->store, entry, applier->results, &n);
-	if (rv != 0) {
-		applier->faulted = true;
-		config->fault_cb(config->ctx, entry, rv);
-		return;
-	}
-	config->applied_cb(config->ctx, entry, applier->results, n);
+	cond_fini(&applier->cond);
+	mutex_fini(&applier->lock);
+	free(applier->results);
+	free(applier);
 }
 
-static void sweep(struct applier *applier)
+int applier_open(struct applier **out, const struct applier_config *config)
 {
-	const struct applier_config *config = &applier->config;
+	struct applier *applier = check_calloc(1, sizeof(*applier));
 	int rv;
 
-	applier->sweep_ms = 0;
-	if (applier->faulted) {
-		return;
-	}
-	rv = store_sweep(config->store, clock_ms(), &applier->sweep_ms);
+	applier->config = *config;
+	applier->results =
+		check_calloc(COMMAND_BATCH_MAX, sizeof(applier->results[0]));
+	mutex_init(&applier->lock);
+	cond_init(&applier->cond);
+	applier->busy = true; /* Until the thread has started. */
+	rv = thread_start(&applier->thread, "apply", applier_run, applier);
 	if (rv != 0) {
-		applier->faulted = true;
-		config->fault_cb(config->ctx, NULL, rv);
+		applier_free(applier);
+		return rv;
 	}
-}
-
-size_t applier_queued_bytes(const struct applier *applier)
-{
-	return atomic_load(&applier->bytes);
+	*out = applier;
+	return 0;
 }
 
 void applier_close(struct applier *applier)
@@ -268,8 +266,5 @@ void applier_close(struct applier *applier)
 	cond_signal(&applier->cond);
 	mutex_unlock(&applier->lock);
 	CHECK(pthread_join(applier->thread, NULL) == 0);
-	cond_fini(&applier->cond);
-	mutex_fini(&applier->lock);
-	free(applier->results);
-	free(applier);
+	applier_free(applier);
 }

@@ -27,16 +27,14 @@ struct applier_config {
 	struct store *store;
 	void *ctx;
 	/*
-	 * Called after each entry, including those without commands (n = 0).
-	 * `results` is valid during the call. Runs on the apply thread and must
-	 * not block.
+	 * Called on the apply thread after each entry, even if n is 0. Must not
+	 * block. `results` is valid during the call.
 	 */
 	void (*applied_cb)(void *ctx, const struct entry *entry,
 			   const struct command_result *results, uint32_t n);
 	/*
-	 * Called once, on the apply thread, when store_apply() or store_sweep()
-	 * fails with `rv`. `entry` is NULL for a sweep. Nothing more is
-	 * applied.
+	 * Called once, on the apply thread, if store_apply() or store_sweep()
+	 * fails; `entry` is NULL for a sweep. Nothing more is applied.
 	 */
 	void (*fault_cb)(void *ctx, const struct entry *entry, int rv);
 };
@@ -45,17 +43,15 @@ struct applier_config {
 int applier_open(struct applier **out, const struct applier_config *config);
 
 /*
- * Queues an entry and takes a reference to it. Entries must come in index
- * order. Never blocks, so the caller must limit applier_queued_bytes().
- * Thread: one at a time.
+ * Queues an entry and takes a reference to it. Call it in index order, from one
+ * thread at a time. Never blocks, so the caller limits applier_queued_bytes().
  */
 void applier_push(struct applier *applier, struct entry *entry);
 
 /*
- * Reserves the applying of queued entries for the calling thread. Returns false
- * if another thread is applying. After true, the caller must call
- * applier_run_claimed() soon and unconditionally, because applier_close() waits
- * for it.
+ * Reserves the applier for the calling thread, or returns false if another
+ * thread is applying. After true, the caller must call applier_run_claimed()
+ * soon and unconditionally, because applier_close() waits for it.
  */
 bool applier_claim(struct applier *applier) ANY_THREAD;
 void applier_run_claimed(struct applier *applier) OFF_LOOP;

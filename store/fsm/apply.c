@@ -10,14 +10,11 @@
  * A fault part-way (a corrupt record, a RocksDB error) leaves the database
  * unchanged but the in-memory state inconsistent. The store then applies
  * nothing more until it is reopened.
- *
- * Thread: apply.
  */
 #include <errno.h>
 #include <string.h>
 
 #include "store/base/bytes.h"
-#include "store/base/check.h"
 #include "store/fsm/rules.h"
 
 static int dispatch(struct txn *txn, struct session *session,
@@ -37,9 +34,8 @@ static int dispatch(struct txn *txn, struct session *session,
 	case COMMAND_MKDIR:
 		return tree_mkdir(txn, cmd, out);
 	case COMMAND_UNLINK:
-		return tree_unlink(txn, cmd, out);
 	case COMMAND_RMDIR:
-		return tree_rmdir(txn, cmd, out);
+		return tree_remove(txn, cmd, out);
 	case COMMAND_RENAME:
 		return tree_rename(txn, cmd, out);
 	case COMMAND_SYMLINK:
@@ -93,18 +89,6 @@ static int apply_to_orphan(struct txn *txn, struct session *session,
 	return rv;
 }
 
-static int run_rule(struct txn *txn, struct session *session,
-		    const struct command *cmd, struct command_result *out)
-{
-	int rv = dispatch(txn, session, cmd, out);
-
-	/* The inode is not in the tree, but may be an orphan. */
-	if (rv == REFUSED && out->code == -ENOENT && targets_inode(cmd->type)) {
-		rv = apply_to_orphan(txn, session, cmd, out);
-	}
-	return rv;
-}
-
 /* Returns 0, REFUSED, or a fault. */
 static int apply_command(struct txn *txn, const struct command *cmd,
 			 struct command_result *out)
@@ -112,7 +96,6 @@ static int apply_command(struct txn *txn, const struct command *cmd,
 	static const struct command_result done = {.code = 0};
 	struct session *session;
 	bool apply;
-	int refused;
 	int rv;
 
 	*out = (struct command_result){
@@ -134,11 +117,15 @@ static int apply_command(struct txn *txn, const struct command *cmd,
 	if (rv != 0 || !apply) {
 		return rv;
 	}
-	refused = run_rule(txn, session, cmd, out);
-	if (refused < 0) {
-		return refused;
+	rv = dispatch(txn, session, cmd, out);
+	/* An inode that is not in the tree may be an orphan. */
+	if (rv == REFUSED && out->code == -ENOENT && targets_inode(cmd->type)) {
+		rv = apply_to_orphan(txn, session, cmd, out);
 	}
-	CHECK((refused == REFUSED) == (out->code != 0));
+	if (rv < 0) {
+		return rv;
+	}
+	CHECK((rv == REFUSED) == (out->code != 0));
 	session = session_find(txn, cmd->session); /* The command may end it. */
 	return session == NULL
 		       ? 0

@@ -3,13 +3,11 @@
  * record, a larger one in blocks of BLOCK_SIZE. Missing blocks and the missing
  * tail of a short block read as zeros. Nothing is stored past the end of a
  * file, so extending a file exposes only zeros.
- *
- * Thread: apply.
  */
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
-#include "store/base/check.h"
 #include "store/fsm/rules.h"
 
 /* Returns the number of blocks in a file of this size, including holes. */
@@ -39,14 +37,13 @@ void content_replace(struct txn *txn, struct record_inode *inode,
 	uint64_t ino = inode->attr.ino;
 	uint32_t n = block_count(len);
 	struct key key;
-	uint32_t i;
 
-	for (i = 0; i < n; i++) {
+	for (uint32_t i = 0; i < n; i++) {
 		size_t at = (size_t)i * BLOCK_SIZE;
 
 		key_block(&key, ino, i);
 		txn_put_borrowed(txn, FAMILY_DATA, &key, data + at,
-				 len - at < BLOCK_SIZE ? len - at : BLOCK_SIZE);
+				 MIN(len - at, (size_t)BLOCK_SIZE));
 	}
 	txn_drop_blocks(txn, ino, n, block_count(inode->attr.size));
 	inode->data = data;
@@ -86,8 +83,8 @@ static int write_block(struct txn *txn, uint64_t ino, uint64_t offset,
 		return store_note_corruption(txn->store, FAMILY_DATA, &key);
 	}
 	if (rv == 0 || rv == -ENOENT) {
-		size = size > from + len ? size : from + len;
-		rv = txn_edit(txn, FAMILY_DATA, &key, size, &value);
+		rv = txn_edit(txn, FAMILY_DATA, &key, MAX(size, from + len),
+			      &value);
 	}
 	if (rv != 0) {
 		return rv;
@@ -96,35 +93,36 @@ static int write_block(struct txn *txn, uint64_t ino, uint64_t offset,
 	return 0;
 }
 
+/* Copies `kept` bytes to the scratch buffer and pads them to `size` bytes. */
+static void set_inline(struct txn *txn, struct record_inode *inode,
+		       const uint8_t *data, size_t kept, size_t size)
+{
+	if (kept > 0) {
+		memmove(txn->inline_data, data, kept);
+	}
+	memset(txn->inline_data + kept, 0, size - kept);
+	inode->data = txn->inline_data;
+}
+
 int content_write(struct txn *txn, struct record_inode *inode, uint64_t offset,
 		  const uint8_t *data, size_t len)
 {
 	uint64_t old_size = inode->attr.size;
-	uint64_t size = offset + len > old_size ? offset + len : old_size;
-	size_t done;
+	uint64_t size = MAX(offset + len, old_size);
+	size_t n;
 	int rv = 0;
 
 	if (size <= INLINE_MAX) {
-		uint8_t *to = txn->inline_data;
-
-		if (old_size > 0) {
-			memmove(to, inode->data, (size_t)old_size);
-		}
-		memset(to + old_size, 0, (size_t)(size - old_size));
-		memcpy(to + offset, data, len);
-		inode->data = to;
+		set_inline(txn, inode, inode->data, old_size, size);
+		memcpy(txn->inline_data + offset, data, len);
 		set_size(txn, inode, offset, size);
 		return 0;
 	}
 	spill(txn, inode);
-	for (done = 0; rv == 0 && done < len;) {
-		size_t block_left =
-			BLOCK_SIZE - (size_t)((offset + done) % BLOCK_SIZE);
-		size_t n = len - done < block_left ? len - done : block_left;
-
+	for (size_t done = 0; rv == 0 && done < len; done += n) {
+		n = MIN(len - done, BLOCK_SIZE - (offset + done) % BLOCK_SIZE);
 		rv = write_block(txn, inode->attr.ino, offset + done,
 				 data + done, n);
-		done += n;
 	}
 	inode->data = NULL;
 	set_size(txn, inode, offset, size);
@@ -135,7 +133,7 @@ int content_write(struct txn *txn, struct record_inode *inode, uint64_t offset,
 static int shrink_to_inline(struct txn *txn, struct record_inode *inode,
 			    size_t size)
 {
-	const uint8_t *value;
+	const uint8_t *value = NULL;
 	struct key key;
 	size_t len = 0;
 	int rv;
@@ -145,12 +143,7 @@ static int shrink_to_inline(struct txn *txn, struct record_inode *inode,
 	if (rv != 0 && rv != -ENOENT) {
 		return rv;
 	}
-	len = len < size ? len : size;
-	if (len > 0) {
-		memcpy(txn->inline_data, value, len);
-	}
-	memset(txn->inline_data + len, 0, size - len);
-	inode->data = txn->inline_data;
+	set_inline(txn, inode, value, MIN(len, size), size);
 	return 0;
 }
 
@@ -189,13 +182,7 @@ int content_resize(struct txn *txn, struct record_inode *inode, uint64_t size)
 	} else if (old_size > INLINE_MAX) {
 		rv = shrink_to_inline(txn, inode, (size_t)size);
 	} else if (size > old_size) {
-		if (old_size > 0) {
-			memmove(txn->inline_data, inode->data,
-				(size_t)old_size);
-		}
-		memset(txn->inline_data + old_size, 0,
-		       (size_t)(size - old_size));
-		inode->data = txn->inline_data;
+		set_inline(txn, inode, inode->data, old_size, size);
 	}
 	if (rv != 0) {
 		return rv;

@@ -2,7 +2,6 @@
  * The SYMLINK, LINK and MKNOD commands, with the semantics of symlink(2),
  * link(2) and mknod(2). Only the name and attributes of a FIFO or socket are
  * replicated; data sent through it stays on one machine.
- * Thread: apply.
  */
 #include <errno.h>
 #include <sys/stat.h>
@@ -41,11 +40,8 @@ int links_symlink(struct txn *txn, struct session *session,
 static int get_linkable(struct txn *txn, uint64_t ino,
 			struct record_inode *inode, struct command_result *out)
 {
-	int rv = txn_get_inode(txn, ino, inode);
+	int rv = tree_get_inode(txn, ino, inode, out);
 
-	if (rv == -ENOENT) {
-		return refuse(out, -ENOENT);
-	}
 	if (rv != 0) {
 		return rv;
 	}

@@ -23,11 +23,9 @@
  */
 #include <errno.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 
 #include "store/base/bytes.h"
-#include "store/base/check.h"
 #include "store/format/lockset.h"
 #include "store/fsm/rules.h"
 
@@ -224,17 +222,16 @@ static enum lock_result request_lock(struct txn *txn, struct file_locks *file,
 {
 	const struct store_lock *own = lockset_find_owner(&file->set, want);
 	const struct lockset_waiter waiter = {*want, cmd->seq};
-	struct store_lock weak;
 
 	if (want->kind == LOCK_KIND_FLOCK && own != NULL) {
 		if (own->type == want->type) {
 			return LOCK_GRANTED;
 		}
-		if (want->type == LOCK_TYPE_EXCLUSIVE) {
-			weak = *want;
-			weak.type = LOCK_TYPE_UNLOCK;
-			/* Always returns true. */
-			(void)lockset_put(&file->set, &weak);
+		if (want->type == LOCK_TYPE_EXCLUSIVE) { /* An upgrade. */
+			struct store_lock release = *want;
+
+			release.type = LOCK_TYPE_UNLOCK;
+			(void)lockset_put(&file->set, &release);
 			grant(txn, file);
 		}
 	}
@@ -337,7 +334,6 @@ int lock_release_session(struct txn *txn, uint64_t session)
 	struct key prefix;
 	uint64_t *inos;
 	size_t n;
-	size_t i;
 	int rv;
 
 	key_of(&prefix, KEY_LOCKED, session);
@@ -345,7 +341,7 @@ int lock_release_session(struct txn *txn, uint64_t session)
 	if (rv != 0) {
 		return rv;
 	}
-	for (i = 0; rv == 0 && i < n; i++) {
+	for (size_t i = 0; rv == 0 && i < n; i++) {
 		rv = release_session_on(txn, session, inos[i]);
 	}
 	free(inos);
@@ -380,16 +376,14 @@ static int read_set(struct store *store, uint64_t ino, struct lockset *out)
 int store_lock_test(struct store *store, uint64_t ino,
 		    const struct store_lock *want, struct store_lock *out)
 {
-	const struct store_lock *found;
 	struct lockset set;
 	int rv = read_set(store, ino, &set);
+	const struct store_lock *found =
+		rv == 0 ? lockset_conflict(&set, want) : NULL;
 
-	if (rv == 0) {
-		found = lockset_conflict(&set, want);
-		if (found != NULL) {
-			*out = *found;
-			rv = 1;
-		}
+	if (found != NULL) {
+		*out = *found;
+		rv = 1;
 	}
 	lockset_fini(&set);
 	return rv;

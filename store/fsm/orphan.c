@@ -11,8 +11,6 @@
  *
  * The separate family keeps applying deterministic: rules that affect
  * replicated state never see an orphan.
- *
- * Thread: apply.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -20,7 +18,6 @@
 
 #include <utlist.h>
 
-#include "store/base/check.h"
 #include "store/fsm/rules.h"
 
 /* Limits per sweep, so that entries are not delayed for long. */
@@ -127,15 +124,14 @@ static int sweep(struct store *store, uint64_t now_ms)
 {
 	const struct store_config *config = &store->config;
 	const uint64_t bytes = atomic_load(&store->orphan_bytes);
-	struct orphan *first;
-	unsigned n;
 	int rv = 0;
 
-	for (n = 0; rv == 0 && n < SWEEP_MAX &&
-		    bytes - atomic_load(&store->orphan_bytes) < SWEEP_BYTES_MAX;
-	     n++) {
-		first = store->orphans;
-		if (first == NULL || first->due_ms > now_ms) {
+	for (unsigned n = 0; rv == 0 && n < SWEEP_MAX; n++) {
+		struct orphan *first = store->orphans;
+		uint64_t deleted = bytes - atomic_load(&store->orphan_bytes);
+
+		if (first == NULL || first->due_ms > now_ms ||
+		    deleted >= SWEEP_BYTES_MAX) {
 			break;
 		}
 		DL_DELETE(store->orphans, first);
@@ -173,14 +169,13 @@ int store_sweep(struct store *store, uint64_t now_ms, uint64_t *next_ms)
 
 int orphan_delete_all(struct store *store)
 {
-	struct orphan_list list;
-	size_t i;
+	struct id_list list;
 	int rv = orphan_list_read(store, &store->newest, &list);
 
-	for (i = 0; rv == 0 && i < list.n; i++) {
-		rv = delete_orphan(store, list.inos[i]);
+	for (size_t i = 0; rv == 0 && i < list.n; i++) {
+		rv = delete_orphan(store, list.ids[i]);
 	}
-	free(list.inos);
+	free(list.ids);
 	/* These orphans were never counted. */
 	atomic_store(&store->orphan_bytes, 0);
 	return rv;

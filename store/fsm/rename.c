@@ -1,11 +1,7 @@
-/*
- * The RENAME command, with the semantics of rename(2) and renameat2(2).
- * Thread: apply.
- */
+/* The RENAME command, with the semantics of rename(2) and renameat2(2). */
 #include <errno.h>
 #include <sys/stat.h>
 
-#include "store/base/check.h"
 #include "store/fsm/rules.h"
 
 /* The source or destination of a rename. */
@@ -26,10 +22,7 @@ static int side_get(struct txn *txn, struct side *side,
 				 &side->dentry, out);
 
 	side->exists = rv == 0;
-	if (rv == 0) {
-		return tree_get_child(txn, &side->dentry, &side->inode);
-	}
-	return rv;
+	return rv != 0 ? rv : tree_get_child(txn, &side->dentry, &side->inode);
 }
 
 static bool side_is_dir(const struct side *side)
@@ -129,13 +122,10 @@ static int do_rename(struct txn *txn, struct side *from, struct side *to)
 {
 	int moved_dirs = side_is_dir(from) ? 1 : 0;
 	int lost_dirs = to->exists && side_is_dir(to) ? 1 : 0;
-	int rv;
+	int rv = to->exists ? tree_drop_link(txn, &to->inode) : 0;
 
-	if (to->exists) {
-		rv = tree_drop_link(txn, &to->inode);
-		if (rv != 0) {
-			return rv;
-		}
+	if (rv != 0) {
+		return rv;
 	}
 	tree_delete_dentry(txn, from->parent, from->name, from->name_len);
 	move(txn, from, to);

@@ -6,7 +6,7 @@
  * nothing changed, or a fault (-EBADMSG, -EIO) that stops applying. A helper
  * that takes `out` returns the same. Rules must be deterministic.
  *
- * Thread: apply.
+ * Thread: apply, or store_open() before that thread starts.
  */
 #pragma once
 
@@ -30,10 +30,9 @@ int tree_create(struct txn *txn, struct session *session,
 		const struct command *cmd, struct command_result *out);
 int tree_mkdir(struct txn *txn, const struct command *cmd,
 	       struct command_result *out);
-int tree_unlink(struct txn *txn, const struct command *cmd,
+/* Applies UNLINK and RMDIR. */
+int tree_remove(struct txn *txn, const struct command *cmd,
 		struct command_result *out);
-int tree_rmdir(struct txn *txn, const struct command *cmd,
-	       struct command_result *out);
 int tree_rename(struct txn *txn, const struct command *cmd,
 		struct command_result *out);
 int tree_write(struct txn *txn, const struct command *cmd,
@@ -50,6 +49,9 @@ int links_link(struct txn *txn, const struct command *cmd,
 int links_mknod(struct txn *txn, struct session *session,
 		const struct command *cmd, struct command_result *out);
 
+/* Reads an inode. Refuses with -ENOENT. */
+int tree_get_inode(struct txn *txn, uint64_t ino, struct record_inode *inode,
+		   struct command_result *out);
 /* Reads a directory's inode. Refuses with -ENOENT or -ENOTDIR. */
 int tree_get_dir(struct txn *txn, uint64_t ino, struct record_inode *dir,
 		 struct command_result *out);

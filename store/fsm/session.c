@@ -11,19 +11,17 @@
  * the changed ones with each entry. An ended session leaves a tombstone for a
  * while. Without it, a delayed duplicate of SESSION_OPEN would revive the
  * session without its results.
- *
- * Thread: apply.
  */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "store/base/bytes.h"
-#include "store/base/check.h"
 #include "store/fsm/rules.h"
 
 enum {
-	/* Entries for which a tombstone is kept; no duplicate arrives later. */
+	/* Life of a tombstone, in entries; no duplicate arrives later. */
 	TOMBSTONE_ENTRIES = 1 << 20,
 	TOMBSTONE_SCAN_MAX = 16,
 };
@@ -109,9 +107,7 @@ static int drop_results(struct txn *txn, const struct session *session,
 	uint64_t end = session->record.floor / RESULTS_PER_RECORD;
 	struct key key;
 
-	if (end > last + 1) {
-		end = last + 1;
-	}
+	end = MIN(end, last + 1);
 	if (from >= end) {
 		return 0;
 	}
@@ -185,7 +181,6 @@ int session_admit(struct txn *txn, struct session *session,
 		  bool *apply)
 {
 	struct record_results results;
-	uint32_t i;
 	int rv = raise_floor(txn, session, cmd->floor);
 
 	*apply = false;
@@ -205,7 +200,7 @@ int session_admit(struct txn *txn, struct session *session,
 	if (rv != 0) {
 		return rv;
 	}
-	for (i = 0; i < results.n; i++) {
+	for (uint32_t i = 0; i < results.n; i++) {
 		if (results.results[i].seq == cmd->seq) {
 			return replay_result(txn, &results.results[i], out);
 		}
@@ -220,10 +215,9 @@ static void insert_result(struct record_results *results,
 {
 	struct record_results old = *results;
 	bool done = false;
-	uint32_t i;
 
 	results->n = 0;
-	for (i = 0; i < old.n; i++) {
+	for (uint32_t i = 0; i < old.n; i++) {
 		if (!done && old.results[i].seq > result->seq) {
 			results->results[results->n++] = *result;
 			done = true;
@@ -256,9 +250,7 @@ int session_store_result(struct txn *txn, struct session *session,
 	int rv;
 
 	session->dirty = true;
-	if (cmd->seq > session->record.last_seq) {
-		session->record.last_seq = cmd->seq;
-	}
+	session->record.last_seq = MAX(session->record.last_seq, cmd->seq);
 	key_results(&key, session->id, cmd->seq);
 	rv = txn_get(txn, FAMILY_SESSION, &key, &old, &len);
 	if (rv == 0 && record_results_appendable(
@@ -286,10 +278,9 @@ int session_store_result(struct txn *txn, struct session *session,
 void session_put_dirty(struct txn *txn)
 {
 	uint8_t record[RECORD_SESSION_LEN];
-	struct session *session;
 	struct key key;
 
-	for (session = txn->store->sessions; session != NULL;
+	for (struct session *session = txn->store->sessions; session != NULL;
 	     session = session->hh.next) {
 		if (session->dirty) {
 			session->dirty = false;
@@ -320,9 +311,6 @@ static int session_end(struct txn *txn, struct session *session)
 	struct key key;
 	int rv = delete_parts(txn, KEY_RESULTS, session->id, UINT64_MAX);
 
-	if (rv != 0) {
-		return rv;
-	}
 	for (int i = 0; rv == 0 && i < RANGE_COUNT; i++) {
 		rv = drop_range(txn, &session->record.ranges[i]);
 	}
@@ -392,13 +380,12 @@ static int prune_tombstones(struct txn *txn, uint64_t session)
 	struct walk walk;
 	struct key key;
 	int rv = 0;
-	int i;
 
 	key_kind(&key, KEY_ENDED);
 	walk_begin(&walk, store, &store->newest, FAMILY_SESSION, &key);
 	key_of(&key, KEY_ENDED, session);
 	walk_seek(&walk, &key);
-	for (i = 0; rv == 0 && i < TOMBSTONE_SCAN_MAX; i++) {
+	for (int i = 0; rv == 0 && i < TOMBSTONE_SCAN_MAX; i++) {
 		rv = walk_next(&walk);
 		if (rv <= 0) {
 			break;
@@ -504,9 +491,8 @@ int session_claim_ino(struct txn *txn, const struct session *session,
 	uint64_t nth;
 	size_t len;
 	int rv;
-	int i;
 
-	for (i = 0; i < RANGE_COUNT; i++) {
+	for (int i = 0; i < RANGE_COUNT; i++) {
 		const struct record_range *r = &session->record.ranges[i];
 
 		if (ino >= r->first && ino - r->first < r->count) {

@@ -1,7 +1,6 @@
 /*
  * The commands that create, remove and modify files and directories, with POSIX
  * and Linux semantics. Each command is fully validated before anything changes.
- * Thread: apply.
  */
 #include <errno.h>
 #include <sys/stat.h>
@@ -10,14 +9,19 @@
 
 /* ---- Shared helpers ------------------------------------------------- */
 
+int tree_get_inode(struct txn *txn, uint64_t ino, struct record_inode *inode,
+		   struct command_result *out)
+{
+	int rv = txn_get_inode(txn, ino, inode);
+
+	return rv == -ENOENT ? refuse(out, -ENOENT) : rv;
+}
+
 int tree_get_dir(struct txn *txn, uint64_t ino, struct record_inode *dir,
 		 struct command_result *out)
 {
-	int rv = txn_get_inode(txn, ino, dir);
+	int rv = tree_get_inode(txn, ino, dir, out);
 
-	if (rv == -ENOENT) {
-		return refuse(out, -ENOENT);
-	}
 	if (rv == 0 && !S_ISDIR(dir->attr.mode)) {
 		return refuse(out, -ENOTDIR);
 	}
@@ -312,9 +316,10 @@ int tree_mkdir(struct txn *txn, const struct command *cmd,
 
 /* ---- Removing ------------------------------------------------------- */
 
-static int remove_name(struct txn *txn, const struct command *cmd, bool is_dir,
-		       struct command_result *out)
+int tree_remove(struct txn *txn, const struct command *cmd,
+		struct command_result *out)
 {
+	const bool is_dir = cmd->type == COMMAND_RMDIR;
 	struct record_dentry dentry;
 	struct record_inode inode;
 	struct record_inode dir;
@@ -346,29 +351,14 @@ static int remove_name(struct txn *txn, const struct command *cmd, bool is_dir,
 	return rv;
 }
 
-int tree_unlink(struct txn *txn, const struct command *cmd,
-		struct command_result *out)
-{
-	return remove_name(txn, cmd, false, out);
-}
-
-int tree_rmdir(struct txn *txn, const struct command *cmd,
-	       struct command_result *out)
-{
-	return remove_name(txn, cmd, true, out);
-}
-
 /* ---- Changing ------------------------------------------------------- */
 
 /* Reads the inode of a regular file, and refuses other types. */
 static int get_file(struct txn *txn, uint64_t ino, struct record_inode *inode,
 		    struct command_result *out)
 {
-	int rv = txn_get_inode(txn, ino, inode);
+	int rv = tree_get_inode(txn, ino, inode, out);
 
-	if (rv == -ENOENT) {
-		return refuse(out, -ENOENT);
-	}
 	if (rv == 0 && !S_ISREG(inode->attr.mode)) {
 		return refuse(out,
 			      S_ISDIR(inode->attr.mode) ? -EISDIR : -EINVAL);
@@ -376,10 +366,7 @@ static int get_file(struct txn *txn, uint64_t ino, struct record_inode *inode,
 	return rv;
 }
 
-/*
- * Clips a write to the file size. The file may have shrunk since the writing
- * kernel mapped the page.
- */
+/* Clips a write to the file, which may have shrunk since it was mapped. */
 static void clip_to_file(struct command *cmd, uint64_t size)
 {
 	uint64_t left = cmd->offset < size ? size - cmd->offset : 0;
@@ -403,8 +390,7 @@ int tree_write(struct txn *txn, const struct command *cmd,
 		return rv;
 	}
 	if ((how & (how - 1)) != 0) {
-		/* The flags are mutually exclusive. */
-		return refuse(out, -EINVAL);
+		return refuse(out, -EINVAL); /* More than one of the flags. */
 	}
 	if (how == COMMAND_NO_EXTEND) {
 		clipped = *cmd;
@@ -535,10 +521,10 @@ int tree_setattr(struct txn *txn, const struct command *cmd,
 		 struct command_result *out)
 {
 	struct record_inode inode;
-	int rv = txn_get_inode(txn, cmd->ino, &inode);
+	int rv = tree_get_inode(txn, cmd->ino, &inode, out);
 
 	if (rv != 0) {
-		return rv == -ENOENT ? refuse(out, -ENOENT) : rv;
+		return rv;
 	}
 	if ((cmd->flags & COMMAND_BY_USER) != 0 && cmd->uid != inode.attr.uid &&
 	    !is_write_equivalent(cmd, &inode.attr)) {

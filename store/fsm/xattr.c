@@ -17,7 +17,6 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "store/base/check.h"
 #include "store/fsm/rules.h"
 
 static const char user_prefix[] = "user.";
@@ -154,10 +153,7 @@ static int begin_change(struct txn *txn, const struct command *cmd,
 	if (rv != 0) {
 		return refuse(out, rv);
 	}
-	rv = txn_get_inode(txn, cmd->ino, &change->inode);
-	if (rv == -ENOENT) {
-		return refuse(out, -ENOENT);
-	}
+	rv = tree_get_inode(txn, cmd->ino, &change->inode, out);
 	if (rv == 0 && !store_xattr_allowed(change->inode.attr.mode, cmd->name,
 					    cmd->name_len)) {
 		return refuse(out, -EPERM);
@@ -165,8 +161,7 @@ static int begin_change(struct txn *txn, const struct command *cmd,
 	return rv != 0 ? rv : find_attribute(txn, cmd, change);
 }
 
-/* Returns whether the list of names or the total size would exceed its limit.
- */
+/* Returns whether the name list or the total size would exceed its limit. */
 static bool exceeds_limits(const struct txn *txn, const struct command *cmd,
 			   const struct xattr_change *change)
 {
@@ -263,10 +258,7 @@ int xattr_remove_all(struct txn *txn, uint64_t ino)
 
 /* ---- Reading -------------------------------------------------------- */
 
-/*
- * Returns the length of a record's value, and copies it to `buf` if it fits.
- * Returns -ENODATA if the record does not exist.
- */
+/* Like store_getxattr(), but for any record, and without checking the inode. */
 static ssize_t get_record(struct store *store, const struct store_view *view,
 			  const struct key *key, void *buf, size_t size)
 {
@@ -365,8 +357,5 @@ ssize_t store_listxattr(struct store *store, const struct store_view *view,
 	if (n == -ENODATA) {
 		return store_getattr(store, view, ino, &inode);
 	}
-	if (n < 0) {
-		return n;
-	}
-	return list_names(store, view, &key, buf);
+	return n < 0 ? n : list_names(store, view, &key, buf);
 }

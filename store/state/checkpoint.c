@@ -1,9 +1,7 @@
 /*
  * Creates the RocksDB checkpoint that a node sends to a peer as a snapshot. It
  * is a subdirectory of the database with hard links to the table files, and it
- * keeps the database open until it ends.
- *
- * Thread: a pool thread.
+ * keeps the database open until it ends. Thread: a pool thread.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -29,12 +27,13 @@ static int copy_database(struct store *store, const char *path)
 	if (rv != 0) {
 		return rv == -ENOSPC ? rv : -EIO;
 	}
-	rv = compaction_check_flush_space(
-		store, database); /* A checkpoint flushes first. */
-	return rv != 0 ? rv
-		       : store_note_error(
-				 store, db_checkpoint(database->db, path, &err),
-				 &err);
+	/* A checkpoint flushes first. */
+	rv = compaction_check_flush_space(store, database);
+	if (rv != 0) {
+		return rv;
+	}
+	rv = db_checkpoint(database->db, path, &err);
+	return store_note_error(store, rv, &err);
 }
 
 int store_checkpoint(struct store *store, int *dir_fd, uint64_t *index)

@@ -6,8 +6,6 @@
  * each starts only if its output is likely to fit. This file chooses the mode
  * of automatic compaction, derives a write rate limit from the backlog, and
  * runs manual compactions that release the space of deleted file contents.
- *
- * Thread: a pool thread.
  */
 #include <errno.h>
 #include <string.h>
@@ -17,8 +15,8 @@
 #include "store/state/store_i.h"
 
 enum {
-	INODE_BYTES = 1024, /* Estimated size, with its names. */
-	/* For the manifest and other small files. */
+	INODE_BYTES = 1024, /* Estimated size of an inode and its names. */
+	/* Space for the manifest and other small files. */
 	MARGIN_BYTES = 1024 * 1024,
 	/* Temporary space that a typical manual compaction needs. */
 	RECLAIM_BYTES = 64 * 1024 * 1024,
@@ -183,8 +181,8 @@ int store_flush(struct store *store, uint64_t *index)
 	choose_auto_compaction(store, database);
 	rv = compaction_check_flush_space(store, database);
 	if (rv == 0) {
-		rv = store_note_error(store, db_flush(database->db, &err),
-				      &err);
+		rv = db_flush(database->db, &err);
+		rv = store_note_error(store, rv, &err);
 	}
 	database_unref(store, database);
 	if (rv == 0) {

@@ -1,7 +1,6 @@
 /*
  * Low-level record access: references to the open database, point reads, prefix
- * scans, and recording the last error for store_fault().
- * Thread: any.
+ * scans, and recording the last error for store_fault(). Thread: any.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -11,17 +10,6 @@
 #include "store/state/store_i.h"
 
 /* ---- References ----------------------------------------------------- */
-
-static void database_close(struct database *database)
-{
-	db_close(database->db);
-	if (database->obsolete) {
-		/* The next start removes anything that remains. */
-		(void)db_remove(database->dir);
-	}
-	free(database->dir);
-	free(database);
-}
 
 struct database *database_ref(struct store *store)
 {
@@ -42,7 +30,13 @@ void database_unref(struct store *store, struct database *database)
 	is_last = --database->refs == 0;
 	mutex_unlock(&store->database_lock);
 	if (is_last) {
-		database_close(database);
+		db_close(database->db);
+		if (database->obsolete) {
+			/* The next start removes anything that remains. */
+			(void)db_remove(database->dir);
+		}
+		free(database->dir);
+		free(database);
 	}
 }
 
@@ -74,9 +68,8 @@ int store_note_corruption(struct store *store, enum family family,
 			  const struct key *key)
 {
 	char hex[2 * KEY_MAX + 1] = "";
-	size_t i;
 
-	for (i = 0; i < key->len; i++) {
+	for (size_t i = 0; i < key->len; i++) {
 		(void)snprintf(hex + 2 * i, 3, "%02x", key->bytes[i]);
 	}
 	mutex_lock(&store->fault_lock);
@@ -94,11 +87,10 @@ int store_get(struct store *store, const struct store_view *view,
 	uint8_t encoded[ENCODED_KEY_MAX];
 	size_t len = key_encode(encoded, family, key);
 	struct err err;
+	int rv = db_get(view->database->db, view->snapshot, encoded, len, out,
+			&err);
 
-	return store_note_error(store,
-				db_get(view->database->db, view->snapshot,
-				       encoded, len, out, &err),
-				&err);
+	return store_note_error(store, rv, &err);
 }
 
 void walk_begin(struct walk *walk, struct store *store,

@@ -4,12 +4,11 @@
  * Each call sees one consistent state. Reading a single record is atomic. A
  * call that needs several records takes a database snapshot, unless the caller
  * passed a view.
- *
- * Thread: any.
  */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "store/base/bytes.h"
@@ -219,7 +218,7 @@ static int read_block(struct store *store, const struct store_view *view,
 		if (value.len > BLOCK_SIZE) {
 			rv = store_note_corruption(store, FAMILY_DATA, &key);
 		} else if (value.len > from) {
-			n = value.len - from < len ? value.len - from : len;
+			n = MIN(value.len - from, len);
 			memcpy(to, value.bytes + from, n);
 		}
 		db_value_free(&value);
@@ -231,15 +230,11 @@ static int read_block(struct store *store, const struct store_view *view,
 static int read_blocks(struct store *store, const struct store_view *view,
 		       uint64_t ino, uint64_t offset, uint8_t *to, size_t len)
 {
-	size_t done;
 	size_t n;
 	int rv = 0;
 
-	for (done = 0; rv == 0 && done < len; done += n) {
-		n = BLOCK_SIZE - (size_t)((offset + done) % BLOCK_SIZE);
-		if (n > len - done) {
-			n = len - done;
-		}
+	for (size_t done = 0; rv == 0 && done < len; done += n) {
+		n = MIN(len - done, BLOCK_SIZE - (offset + done) % BLOCK_SIZE);
 		rv = read_block(store, view, ino, offset + done, to + done, n);
 	}
 	return rv;
@@ -263,9 +258,7 @@ static ssize_t read_file(struct store *store, const struct store_view *view,
 	if (offset >= size || len == 0) {
 		return 0;
 	}
-	if (len > size - offset) {
-		len = (size_t)(size - offset);
-	}
+	len = MIN(len, size - offset);
 	if (size <= INLINE_MAX) {
 		memcpy(buf, inode->data + offset, len);
 		return (ssize_t)len;
@@ -411,8 +404,8 @@ int store_session(struct store *store, uint64_t session, uint64_t *last_seq)
 	view_newest(store, &view);
 	rv = store_get(store, &view, FAMILY_SESSION, &key, &value);
 	if (rv == 0) {
-		if (record_session_decode(&record, value.bytes, value.len) ==
-		    0) {
+		rv = record_session_decode(&record, value.bytes, value.len);
+		if (rv == 0) {
 			*last_seq = record.last_seq;
 		} else {
 			rv = store_note_corruption(store, FAMILY_SESSION, &key);
@@ -469,12 +462,12 @@ int store_sessions(struct store *store, struct store_session_info *out,
 /* ---- Orphan inodes -------------------------------------------------- */
 
 int orphan_list_read(struct store *store, const struct store_view *view,
-		     struct orphan_list *list)
+		     struct id_list *list)
 {
 	struct walk walk;
 	int rv;
 
-	*list = (struct orphan_list){.n = 0};
+	*list = (struct id_list){.n = 0};
 	walk_begin(&walk, store, view, FAMILY_ORPHAN, NULL);
 	while ((rv = walk_next(&walk)) > 0) {
 		if (walk.key_len != 8) {
@@ -482,29 +475,20 @@ int orphan_list_read(struct store *store, const struct store_view *view,
 						   &walk.key);
 			break;
 		}
-		check_grow((void **)&list->inos, list->n, &list->size,
-			   sizeof(uint64_t));
-		list->inos[list->n++] = bytes_get_be64(walk.key.bytes);
+		id_list_add(list, walk.key.bytes);
 	}
 	walk_end(&walk);
 	return rv;
 }
 
-bool orphan_list_owns(const struct orphan_list *list, enum family family,
+bool orphan_list_owns(const struct id_list *list, enum family family,
 		      const struct key *key)
 {
-	uint64_t ino;
+	if (family != FAMILY_DATA && family != FAMILY_XATTR) {
+		return family == FAMILY_ORPHAN;
+	}
 
-	if (family == FAMILY_ORPHAN) {
-		return true;
-	}
-	if ((family != FAMILY_DATA && family != FAMILY_XATTR) || list->n == 0 ||
-	    key->len < 8) {
-		return false;
-	}
-	ino = bytes_get_be64(key->bytes);
-	return bsearch(&ino, list->inos, list->n, sizeof(ino), compare_ids) !=
-	       NULL;
+	return key->len >= 8 && id_list_has(list, bytes_get_be64(key->bytes));
 }
 
 /* ---- Whole-store state ---------------------------------------------- */
@@ -520,40 +504,30 @@ uint64_t store_applied_term(const struct store *store)
 	return atomic_load_explicit(&store->applied_term, memory_order_acquire);
 }
 
-static int get_membership(struct store *store, const struct store_view *view,
-			  uint64_t *index, void **buf, size_t *len)
+int store_membership(struct store *store, uint64_t *index, void **buf,
+		     size_t *len)
 {
+	struct store_view view;
 	struct bytes_reader r;
 	struct db_value value;
 	struct key key;
 	int rv;
 
 	key_members(&key);
-	rv = store_get(store, view, FAMILY_META, &key, &value);
-	if (rv != 0) {
-		return rv;
-	}
-	if (value.len < 8 || value.len - 8 > ENTRY_LEN_MAX) {
-		rv = store_note_corruption(store, FAMILY_META, &key);
-	} else {
-		r = bytes_reader_init(value.bytes, value.len);
-		*index = bytes_get_u64(&r);
-		*len = r.left;
-		*buf = check_malloc(r.left > 0 ? r.left : 1);
-		memcpy(*buf, r.at, r.left);
-	}
-	db_value_free(&value);
-	return rv;
-}
-
-int store_membership(struct store *store, uint64_t *index, void **buf,
-		     size_t *len)
-{
-	struct store_view view;
-	int rv;
-
 	view_newest(store, &view);
-	rv = get_membership(store, &view, index, buf, len);
+	rv = store_get(store, &view, FAMILY_META, &key, &value);
+	if (rv == 0) {
+		if (value.len < 8 || value.len - 8 > ENTRY_LEN_MAX) {
+			rv = store_note_corruption(store, FAMILY_META, &key);
+		} else {
+			r = bytes_reader_init(value.bytes, value.len);
+			*index = bytes_get_u64(&r);
+			*len = r.left;
+			*buf = check_malloc(r.left);
+			memcpy(*buf, r.at, r.left);
+		}
+		db_value_free(&value);
+	}
 	view_newest_close(store, &view);
 	return rv;
 }

@@ -1,4 +1,7 @@
-/* struct store and low-level record access. Private to store/. */
+/*
+ * struct store and low-level record access, private to store/. The functions
+ * run on any thread unless stated otherwise.
+ */
 #pragma once
 
 #include <stdatomic.h>
@@ -14,10 +17,8 @@
 enum {
 	STORE_CACHE_BYTES = 32 * 1024 * 1024,
 	STORE_WRITE_BUFFER_BYTES = 32 * 1024 * 1024,
-	STORE_VALUE_BYTES = 1024 * 1024 * 1024,
+	STORE_VALUE_BYTES = 1024 * 1024 * 1024, /* Default file size limit. */
 	STORE_PATH_MAX = 4096,
-	/* The first inode number to allocate; 1 is the root. */
-	STORE_FIRST_INO = 2,
 };
 
 /* Hard limit on a file's size, so that block numbers fit in 32 bits. */
@@ -69,8 +70,7 @@ struct store_view {
 /* An orphan inode in the queue of store_sweep(). */
 struct orphan {
 	uint64_t ino;
-	/* When to check whether it is open; 0 if not yet set. */
-	uint64_t due_ms;
+	uint64_t due_ms; /* When to check whether it is open; 0 until set. */
 	struct orphan *prev;
 	struct orphan *next;
 };
@@ -124,30 +124,21 @@ struct store {
 	struct err fault GUARDED_BY(fault_lock);
 };
 
-/*
- * Saves `err` for store_fault() if `rv` is an error other than -ENOENT. Returns
- * `rv`. Thread: any.
- */
+/* Saves `err` for store_fault() if `rv` < 0 and not -ENOENT. Returns `rv`. */
 int store_note_error(struct store *store, int rv, const struct err *err);
 
-/* Saves a corrupt record for store_fault(). Returns -EBADMSG. Thread: any. */
+/* Saves a corrupt record's key for store_fault(). Returns -EBADMSG. */
 int store_note_corruption(struct store *store, enum family family,
 			  const struct key *key);
 
-/*
- * Reads one record. The caller frees it with db_value_free().
- * Errors: -ENOENT, -EBADMSG, -EIO. Thread: any.
- */
+/* Sets the error that store_fault() returns. */
+void store_set_fault(struct store *store, const struct err *err);
+
+/* Reads a record, to be freed with db_value_free(). Errors: as db_get(). */
 int store_get(struct store *store, const struct store_view *view,
 	      enum family family, const struct key *key, struct db_value *out);
 
-/*
- * An iterator over the records of a family, in key order:
- *
- *   walk_begin()  while ((rv = walk_next()) > 0) {...}  walk_end()
- *
- * Thread: any, one at a time.
- */
+/* Iterates over a family's records in key order, on one thread at a time. */
 struct walk {
 	enum family family;
 	/* The current record. `key` is truncated to KEY_MAX; key_len is not. */
@@ -179,29 +170,20 @@ void view_newest_close(struct store *store, struct store_view *view);
 struct database *database_ref(struct store *store);
 void database_unref(struct store *store, struct database *database);
 
-/* Sets the error that store_fault() returns. Thread: any. */
-void store_set_fault(struct store *store, const struct err *err);
-
 /* Decodes the next record of a KEY_SESSION walk. Returns as walk_next(). */
 int session_next(struct walk *walk, uint64_t *id, struct record_session *out);
-/* The numbers of all orphan inodes, in ascending order. */
-struct orphan_list {
-	uint64_t *inos;
-	size_t n;
-	size_t size;
-};
 
-/* Errors: -EBADMSG, -EIO. Owns: the caller frees list->inos, even on error. */
+/* Reads all orphans' numbers. The caller frees list->ids, even on error. */
 int orphan_list_read(struct store *store, const struct store_view *view,
-		     struct orphan_list *list);
+		     struct id_list *list);
 /* Returns whether a record belongs to an orphan, and so is not replicated. */
-bool orphan_list_owns(const struct orphan_list *list, enum family family,
+bool orphan_list_owns(const struct id_list *list, enum family family,
 		      const struct key *key);
 
 /* Returns -ENOSPC, and saves it as the fault, if a flush might not fit. */
 int compaction_check_flush_space(struct store *store,
 				 struct database *database);
 
-/* The subdirectory of the database in which store_checkpoint() works. */
+/* The subdirectory of the database that holds the checkpoint. */
 #define CHECKPOINT_DIR "copy"
 void checkpoint_path(const char *dir, char path[STORE_PATH_MAX]);

@@ -6,16 +6,14 @@
  * an item whose key is the inode number alone. A block in that range and not in
  * the table does not exist, whatever the database holds. txn_commit() writes
  * the range deletions first, so that later writes to those blocks survive.
- *
- * Thread: apply.
  */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "store/base/bytes.h"
-#include "store/base/check.h"
 #include "store/state/txn.h"
 
 enum {
@@ -63,13 +61,10 @@ static struct txn_item *item_add(struct txn *txn, enum family family,
 				 const struct key *key)
 {
 	struct txn_item *item = check_malloc(sizeof(*item) + 1 + key->len);
-	unsigned len = (unsigned)key_encode(item->key, family, key);
+	unsigned len;
 
-	item->kind = ITEM_ABSENT;
-	item->value = NULL;
-	item->len = 0;
-	item->owned = NULL;
-	item->capacity = 0;
+	*item = (struct txn_item){.kind = ITEM_ABSENT};
+	len = (unsigned)key_encode(item->key, family, key);
 	HASH_ADD_KEYPTR(hh, txn->items, item->key, len, item);
 	return item;
 }
@@ -110,11 +105,10 @@ void txn_begin(struct txn *txn, struct store *store, uint64_t index)
 
 void txn_end(struct txn *txn)
 {
-	struct txn_item *item;
+	struct txn_item *item = txn->items;
 	struct txn_item *next;
 
 	/* HASH_CLEAR reads the first item, so free the items afterwards. */
-	item = txn->items;
 	HASH_CLEAR(hh, txn->items);
 	for (; item != NULL; item = next) {
 		next = item->hh.next;
@@ -137,8 +131,7 @@ static bool is_dropped(struct txn *txn, enum family family,
 	}
 	key_inode(&ino, bytes_get_be64(key->bytes));
 	drop = item_find(txn, FAMILY_DATA, &ino);
-	memcpy(&block, key->bytes + 8, sizeof(block));
-	block = be32toh(block);
+	block = bytes_get_be32(key->bytes + 8);
 	return drop != NULL && block >= drop->drop_first &&
 	       block < drop->drop_end;
 }
@@ -230,10 +223,7 @@ int txn_edit(struct txn *txn, enum family family, const struct key *key,
 	if (rv != 0) {
 		return rv;
 	}
-	kept = item_exists(item) ? item->len : 0;
-	if (kept > len) {
-		kept = len;
-	}
+	kept = item_exists(item) ? MIN(item->len, len) : 0;
 	in_place = item->value == item->owned;
 	item_reserve(item, BLOCK_SIZE);
 	if (!in_place && kept > 0) {
@@ -276,8 +266,7 @@ static void drop_from_table(struct txn *txn, uint64_t ino, uint32_t first,
 	for (item = txn->items; item != NULL; item = item->hh.next) {
 		if (item->hh.keylen == sizeof(prefix) + 4 &&
 		    memcmp(item->key, prefix, sizeof(prefix)) == 0) {
-			memcpy(&block, item->key + sizeof(prefix), 4);
-			block = be32toh(block);
+			block = bytes_get_be32(item->key + sizeof(prefix));
 			if (block >= first && block < end) {
 				item->kind = ITEM_DELETED;
 			}
@@ -309,12 +298,8 @@ void txn_drop_blocks(struct txn *txn, uint64_t ino, uint32_t first,
 	 * when the upper range was dropped, so the database has no blocks
 	 * there. Blocks written since then are in the table.
 	 */
-	if (first < drop->drop_first) {
-		drop->drop_first = first;
-	}
-	if (end > drop->drop_end) {
-		drop->drop_end = end;
-	}
+	drop->drop_first = MIN(drop->drop_first, first);
+	drop->drop_end = MAX(drop->drop_end, end);
 }
 
 static void batch_drop(struct db_batch *batch, const struct txn_item *drop)
@@ -383,18 +368,6 @@ int txn_drop_xattrs(struct txn *txn, uint64_t ino)
 
 /* ---- Listing -------------------------------------------------------- */
 
-struct id_list {
-	uint64_t *ids;
-	size_t n;
-	size_t size;
-};
-
-static void list_add(struct id_list *list, const uint8_t *id)
-{
-	check_grow((void **)&list->ids, list->n, &list->size, sizeof(uint64_t));
-	list->ids[list->n++] = bytes_get_be64(id);
-}
-
 static int list_database(struct txn *txn, const struct key *prefix,
 			 struct id_list *list)
 {
@@ -410,7 +383,7 @@ static int list_database(struct txn *txn, const struct key *prefix,
 			break;
 		}
 		if (item_find(txn, FAMILY_SESSION, &walk.key) == NULL) {
-			list_add(list, walk.key.bytes + prefix->len);
+			id_list_add(list, walk.key.bytes + prefix->len);
 		}
 	}
 	walk_end(&walk);
@@ -432,7 +405,7 @@ int txn_list(struct txn *txn, const struct key *prefix, uint64_t **ids,
 		if (item_exists(item) && item->key[0] == FAMILY_SESSION &&
 		    item->hh.keylen == 1 + prefix->len + 8 &&
 		    memcmp(item->key + 1, prefix->bytes, prefix->len) == 0) {
-			list_add(&list, item->key + 1 + prefix->len);
+			id_list_add(&list, item->key + 1 + prefix->len);
 		}
 	}
 	if (list.n > 1) {
@@ -493,19 +466,17 @@ void txn_notify_changes(const struct txn *txn)
 {
 	const struct store_config *config = &txn->store->config;
 	const struct txn_item *item;
-	struct store_change change;
 
 	for (item = txn->items; item != NULL; item = item->hh.next) {
 		const uint8_t *key = item->key + 1;
-		size_t key_len = item->hh.keylen - 1;
+		struct store_change change = {0};
 
 		if (item->kind != ITEM_PUT && item->kind != ITEM_DELETED) {
 			continue;
 		}
-		change = (struct store_change){0};
 		if (item->key[0] == FAMILY_DENTRY) {
 			change.name = (const char *)key + 8;
-			change.name_len = key_len - 8;
+			change.name_len = item->hh.keylen - 1 - 8;
 		} else if (item->key[0] != FAMILY_INODE &&
 			   item->key[0] != FAMILY_ORPHAN) {
 			continue;

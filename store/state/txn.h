@@ -17,13 +17,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <uthash.h>
-
-#include "store/format/record.h"
 #include "store/state/store_i.h"
 
 struct txn_item;
@@ -72,15 +65,12 @@ void txn_delete(struct txn *txn, enum family family, const struct key *key);
 void txn_drop_blocks(struct txn *txn, uint64_t ino, uint32_t first,
 		     uint32_t end);
 
-/*
- * Deletes an inode's extended attributes and their totals record.
- * Errors: -EBADMSG, -EIO.
- */
+/* Deletes an inode's extended attributes and totals. Errors: -EBADMSG, -EIO. */
 int txn_drop_xattrs(struct txn *txn, uint64_t ino);
 
 /*
- * Finds the `session` keys that consist of `prefix` and a 64-bit number, and
- * returns those numbers in ascending order. The caller frees *ids.
+ * Finds the FAMILY_SESSION keys that consist of `prefix` and a 64-bit number,
+ * and returns those numbers in ascending order. The caller frees *ids.
  */
 int txn_list(struct txn *txn, const struct key *prefix, uint64_t **ids,
 	     size_t *n);

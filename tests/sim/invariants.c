@@ -272,7 +272,7 @@ static void applied(struct sim_host *host, struct store *store,
 /* Hashes the replicated records, which excludes the node's orphan inodes. */
 static uint64_t hash_all(struct store *store)
 {
-	struct orphan_list own;
+	struct id_list own;
 	uint64_t hash = 0;
 	struct walk walk;
 	int family;
@@ -293,7 +293,7 @@ static uint64_t hash_all(struct store *store)
 		}
 		walk_end(&walk);
 	}
-	free(own.inos);
+	free(own.ids);
 	return hash | 1;
 }
 

@@ -45,13 +45,13 @@ static void a_missing_or_invalid_session_is_found(void **state)
 		c, FAMILY_SESSION, &key,
 		corruption_text(
 			"session 0000000000005e55: corrupt\n"
-			"marks of numbers from %llu: no session reserved "
+			"bitmap of inodes from %llu: no session reserved "
 			"these inodes\n",
 			U(c->range)));
 	corruption_remove(
 		c, FAMILY_SESSION, &key,
 		corruption_text(
-			"marks of numbers from %llu: no session reserved "
+			"bitmap of inodes from %llu: no session reserved "
 			"these inodes\n"
 			"results from 0 of session 0000000000005e55: there is "
 			"no "
@@ -123,7 +123,7 @@ static void invalid_records_of_a_session_are_found(void **state)
 	key_ino_bitmap(&key, c->range, 0);
 	corruption_truncate(
 		c, FAMILY_SESSION, &key,
-		corruption_text("marks of numbers from %llu: corrupt\n",
+		corruption_text("bitmap of inodes from %llu: corrupt\n",
 				U(c->range)));
 	corruption_remove(
 		c, FAMILY_SESSION, &key,
@@ -135,7 +135,7 @@ static void invalid_records_of_a_session_are_found(void **state)
 	corruption_replace(
 		c, FAMILY_SESSION, &key, &record,
 		corruption_text(
-			"marks of numbers from %llu: no session reserved "
+			"bitmap of inodes from %llu: no session reserved "
 			"these inodes\n",
 			U(c->range + INOS_PER_BITMAP)));
 	key_of(&key, KEY_ENDED, FIXTURE_SESSION);

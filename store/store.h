@@ -288,7 +288,10 @@ int store_flush(struct store *store, uint64_t *index) OFF_LOOP;
  */
 bool store_reclaim(struct store *store) OFF_LOOP;
 
-/* Estimates the bytes store_reclaim() would release. Takes RocksDB's lock. */
+/*
+ * Estimates the bytes that store_reclaim() would release.
+ * Thread: a pool thread, because it takes RocksDB's lock.
+ */
 uint64_t store_reclaimable(struct store *store) OFF_LOOP;
 
 /* Cancels the running store_reclaim() and all later ones. Blocks briefly. */

@@ -89,6 +89,7 @@ static int check_all_meta(struct fsck *f)
 int fsck_run(struct store *store, fsck_found_cb found_cb, void *ctx,
 	     struct fsck_counts *out)
 {
+	/* The order matters: later steps use what earlier ones collected. */
 	static int (*const steps[])(struct fsck *) = {
 		check_all_meta, /* Reads the counters for later steps. */
 		fsck_sessions,  /* Collects sessions and inode ranges. */

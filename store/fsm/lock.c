@@ -231,6 +231,7 @@ static enum lock_result request_lock(struct txn *txn, struct file_locks *file,
 			struct store_lock release = *want;
 
 			release.type = LOCK_TYPE_UNLOCK;
+			/* Returns true: the shared lock is released. */
 			(void)lockset_put(&file->set, &release);
 			grant(txn, file);
 		}

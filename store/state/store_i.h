@@ -173,7 +173,11 @@ void database_unref(struct store *store, struct database *database);
 /* Decodes the next record of a KEY_SESSION walk. Returns as walk_next(). */
 int session_next(struct walk *walk, uint64_t *id, struct record_session *out);
 
-/* Reads all orphans' numbers. The caller frees list->ids, even on error. */
+/*
+ * Reads the inode numbers of all orphans, in ascending order.
+ * Errors: -EBADMSG, -EIO.
+ * Owns: the caller frees list->ids, even after an error.
+ */
 int orphan_list_read(struct store *store, const struct store_view *view,
 		     struct id_list *list);
 /* Returns whether a record belongs to an orphan, and so is not replicated. */

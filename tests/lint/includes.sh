@@ -65,7 +65,7 @@ violations() {
 # Prints "FILE INCLUDED" for every include in the tree.
 all_includes() {
 	files=$(c_files)
-	# shellcheck disable=SC2086 # No name has a blank.
+	# shellcheck disable=SC2086 # No name contains a space.
 	grep -HoE '^#[[:space:]]*include[[:space:]]+["<][^">]+' $files |
 		sed -E 's/:#[[:space:]]*include[[:space:]]+["<]/ /; s,^\./,,'
 }

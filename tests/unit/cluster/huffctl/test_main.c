@@ -24,8 +24,8 @@
 enum { ARGS_MAX = 6, PATH_BYTES = TEMPDIR_MAX + 16 };
 
 struct fixture {
-	struct corruption *damage; /* The store that provides the database. */
-	char path[PATH_BYTES];     /* The data directory. */
+	struct corruption *database; /* The store that provides the database. */
+	char path[PATH_BYTES];       /* The data directory. */
 	struct datadir datadir;
 	struct program program;
 };
@@ -33,12 +33,13 @@ struct fixture {
 static int set_up(void **state)
 {
 	struct fixture *f = check_calloc(1, sizeof(*f));
-	void *damage;
+	void *database;
 
-	assert_int_equal(corruption_set_up(&damage), 0);
-	f->damage = damage;
+	assert_int_equal(corruption_set_up(&database), 0);
+	f->database = database;
 	f->datadir.lock_fd = -1;
-	(void)snprintf(f->path, sizeof(f->path), "%s/data", f->damage->f->dir);
+	(void)snprintf(f->path, sizeof(f->path), "%s/data",
+		       f->database->f->dir);
 	*state = f;
 	return 0;
 }
@@ -46,10 +47,10 @@ static int set_up(void **state)
 static int tear_down(void **state)
 {
 	struct fixture *f = *state;
-	void *damage = f->damage;
+	void *database = f->database;
 
 	datadir_close(&f->datadir);
-	assert_int_equal(corruption_tear_down(&damage), 0);
+	assert_int_equal(corruption_tear_down(&database), 0);
 	free(f);
 	return 0;
 }
@@ -60,8 +61,8 @@ static void create_locked(struct fixture *f)
 	struct err err = {.text = ""};
 
 	assert_int_equal(datadir_open(&f->datadir, f->path, &err), 0);
-	fixture_close(f->damage->f);
-	tempdir_copy(f->damage->f->db, f->datadir.db);
+	fixture_close(f->database->f);
+	tempdir_copy(f->database->f->db, f->datadir.db);
 }
 
 static void create_stopped(struct fixture *f)
@@ -152,10 +153,10 @@ static void help_and_version_are_printed(void **state)
 static void a_sound_database_has_no_findings(void **state)
 {
 	struct fixture *f = *state;
-	const struct fsck_counts *counts = &f->damage->counts;
+	const struct fsck_counts *counts = &f->database->counts;
 	char want[DATADIR_PATH_MAX + 256];
 
-	corruption_expect(f->damage, "");
+	corruption_expect(f->database, "");
 	create_stopped(f);
 	assert_int_equal(run(f, "check"), 0);
 	(void)snprintf(want, sizeof(want),
@@ -186,9 +187,9 @@ static void findings_are_printed_and_set_the_status(void **state)
 	struct key key;
 
 	key_dentry(&key, STORE_ROOT_INO, "small", 5);
-	corruption_delete(f->damage, FAMILY_DENTRY, &key);
+	corruption_delete(f->database, FAMILY_DENTRY, &key);
 	assert_int_equal(
-		fsck_run(f->damage->f->store, collect_finding, want, &counts),
+		fsck_run(f->database->f->store, collect_finding, want, &counts),
 		0);
 	assert_true(counts.findings > 0);
 	create_stopped(f);
@@ -203,7 +204,7 @@ static void findings_are_printed_and_set_the_status(void **state)
 static void the_dump_matches_the_store(void **state)
 {
 	struct fixture *f = *state;
-	char *want = fixture_dump(f->damage->f->store);
+	char *want = fixture_dump(f->database->f->store);
 
 	create_stopped(f);
 	assert_int_equal(run(f, "dump"), 0);
@@ -255,7 +256,7 @@ static void an_incomplete_data_directory_is_refused(void **state)
 	assert_int_equal(unlink(current), 0);
 	assert_int_equal(run(f, "check"), ERR_EXIT_USAGE);
 	assert_complains(&f->program, "has no database yet");
-	(void)snprintf(f->path, sizeof(f->path), "%s", f->damage->f->dir);
+	(void)snprintf(f->path, sizeof(f->path), "%s", f->database->f->dir);
 	assert_int_equal(run(f, "check"), ERR_EXIT_USAGE);
 	assert_complains(&f->program, "not a data directory");
 }
@@ -266,7 +267,7 @@ static void a_newer_format_is_refused(void **state)
 	struct key key;
 
 	key_format(&key);
-	corruption_put(f->damage, FAMILY_META, &key, "\2\0\0\0", 4);
+	corruption_put(f->database, FAMILY_META, &key, "\2\0\0\0", 4);
 	create_stopped(f);
 	assert_int_equal(run(f, "check"), ERR_EXIT_MISMATCH);
 	assert_complains(&f->program, "newer");

@@ -377,11 +377,11 @@ static int tear_down(void **state)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 /* Runs an installation as far as it gets. */
-static void install(struct fixture *f)
+static ON_LOOP void install(struct fixture *f)
 {
 	install_received(&f->install);
 	run_loop(f);
-	install_wait(&f->install);
+	assert_false(install_is_active(&f->install));
 }
 
 static bool has(struct fixture *f, const char *name)

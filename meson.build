@@ -1,7 +1,7 @@
 project(
   'huffleraft',
   'c',
-  version: '0.1.0',
+  version: '0.2.0',
   license: 'MIT',
   meson_version: '>=1.0',
   default_options: [
@@ -46,6 +46,9 @@ uv_dep = dependency('libuv', version: '>=1.44')
 rocksdb_dep = dependency('rocksdb', version: '>=7.8')
 xxhash_dep = dependency('libxxhash', version: '>=0.8')
 crypto_dep = dependency('libcrypto', version: '>=3.0')
+ssl_dep = dependency('libssl', version: '>=3.0')
+archive_dep = dependency('libarchive', version: '>=3.4')
+microhttpd_dep = dependency('libmicrohttpd', version: '>=0.9.71')
 jansson_dep = dependency('jansson')
 systemd_dep = dependency('libsystemd', required: false)
 cmocka_dep = dependency('cmocka', version: '>=1.1.5', required: false)

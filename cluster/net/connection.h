@@ -46,6 +46,8 @@ struct connection;
 struct connection_identity {
 	uint64_t cluster_id; /* 0 if the node has no cluster yet. */
 	uint64_t node_id;
+	/* As saved in the data directory. Older peers are refused. */
+	unsigned cluster_version;
 	char address[WIRE_TEXT];
 	char name[WIRE_TEXT];
 	uint8_t token[CONNECTION_TOKEN_MAX];

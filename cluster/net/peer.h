@@ -72,6 +72,14 @@ struct peer {
 	struct connection *dialling;
 	bool is_member; /* Only members are dialled. */
 	bool disk_full;
+	/* From its last handshake; see struct node_member. */
+	char release[WIRE_RELEASE_MAX];
+	unsigned newest_version;
+	bool encrypted;
+	uint64_t round_trip_us;
+	int64_t clock_offset_ms;
+	uint64_t sent_bytes;
+	uint64_t received_bytes;
 	uint64_t retry_at_ms;
 	unsigned retry_ms;
 	uint64_t lost_ms;

@@ -30,6 +30,7 @@ enum {
 	WIRE_NONCE = 16,
 	WIRE_MAC = 32,
 	WIRE_TEXT = 256, /* Size of an address or name, including the NUL. */
+	WIRE_RELEASE_MAX = 32, /* Size of a program version, with the NUL. */
 	WIRE_ENTRIES_MAX = 4096,
 	WIRE_CHUNK_MAX = 256 * 1024,
 	WIRE_MATCHES_MAX = 16,

@@ -23,6 +23,7 @@ enum {
 	NODE_TOKEN_MIN = 16, /* Bytes; a shorter token can be guessed. */
 	NODE_TOKEN_MAX = 4096,
 	NODE_ADMISSION_MAX = 768,
+	NODE_RELEASE_MAX = 32,
 };
 
 struct node;
@@ -36,7 +37,17 @@ struct node_config {
 	const char *join;
 	const uint8_t *token; /* The cluster's secret. */
 	size_t token_len;     /* 0: none; at most NODE_TOKEN_MAX. */
-	bool bootstrap;       /* Create a cluster of one if there is none. */
+	/* Files with credentials, read again when they change; NULL: none. */
+	const char *token_file;          /* Instead of `token`. */
+	const char *accepted_token_file; /* A second token, for a rotation. */
+	const char *cert_file;
+	const char *key_file;
+	const char *trusted_ca_file;
+	bool bootstrap; /* Create a cluster of one if there is none. */
+	/* Create a cluster with this many nodes of `join`; 0: do not. */
+	unsigned bootstrap_expect;
+	bool learner; /* Ask the members in `join` for a place without a vote.
+		       */
 	unsigned request_timeout_ms;
 	unsigned election_timeout_ms;
 	unsigned heartbeat_ms;
@@ -287,6 +298,16 @@ struct node_status {
 	bool uninitialised;
 	/* A problem with joining a cluster, and its remedy; or "". */
 	char admission[NODE_ADMISSION_MAX];
+	unsigned cluster_version; /* See version.h; 0 without a cluster. */
+	bool is_learner;
+	/* Which credentials this node has for TLS. */
+	bool has_token;
+	bool has_certificate;
+	/* In seconds since the epoch; 0 without a certificate. */
+	int64_t cert_expiry_s;
+	int64_t ca_expiry_s;
+	uint64_t sync_us; /* Typical time of recent log syncs; 0: unknown. */
+	uint64_t disk_reserve_bytes;
 };
 
 enum { NODE_MEMBERS_MAX = 15 };
@@ -295,12 +316,22 @@ struct node_member {
 	uint64_t id;
 	char name[NODE_NAME_MAX]; /* "" until the first connection. */
 	char address[NODE_ADDRESS_MAX];
-	bool voter; /* Otherwise a standby that catches up. */
+	bool voter;   /* Otherwise a learner, or a standby that catches up. */
+	bool learner; /* It does not vote until a user promotes it. */
 	bool leader;
 	bool reachable;
 	int error;      /* Of the last dial: a negative errno, or 0. */
 	uint64_t match; /* Its match index at the leader; 0: unknown. */
 	int64_t last_contact_ms; /* Ago; -1: never. */
+	bool disk_full;
+	/* Its program's version, such as "0.2.0"; "" until it has connected. */
+	char release[NODE_RELEASE_MAX];
+	unsigned newest_version; /* The highest that it supports; 0: unknown. */
+	bool encrypted;          /* The connection to it uses TLS. */
+	uint64_t round_trip_us;  /* 0: unknown, and so is clock_offset_ms. */
+	int64_t clock_offset_ms; /* Its wall clock minus this node's. */
+	uint64_t sent_bytes;     /* Since this node started. */
+	uint64_t received_bytes;
 };
 
 /* Copies the members, at most a second old, and returns their number. */

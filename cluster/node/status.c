@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "cluster/node/node_i.h"
+#include "store/format/version.h"
 
 /* ---- Publishing (loop) ------------------------------------------------- */
 
@@ -84,6 +85,22 @@ static ON_LOOP bool is_reachable(struct node *node, uint64_t id)
 	return id == node->identity.node_id || peers_is_up(&node->peers, id);
 }
 
+static void fill_from_peer(const struct peer *peer, struct node_member *out)
+{
+	(void)snprintf(out->release, sizeof(out->release), "%s", peer->release);
+	out->newest_version = peer->newest_version;
+	out->error = peer->error;
+	out->disk_full = peer->disk_full;
+	out->encrypted = peer->encrypted;
+	out->round_trip_us = peer->round_trip_us;
+	out->clock_offset_ms = peer->clock_offset_ms;
+	out->sent_bytes = peer->sent_bytes;
+	out->received_bytes = peer->received_bytes;
+	out->last_contact_ms = peer->connection != NULL
+				       ? (int64_t)peer->connection->received_ms
+				       : (int64_t)peer->received_ms;
+}
+
 static ON_LOOP void fill_member(struct node *node,
 				const struct consensus_view *view,
 				const struct consensus_member *member,
@@ -104,15 +121,15 @@ static ON_LOOP void fill_member(struct node *node,
 	};
 	if (member->id == node->identity.node_id) {
 		name = node->identity.name;
+		(void)snprintf(out->release, sizeof(out->release), "%s",
+			       HUFFLERAFT_VERSION);
+		out->newest_version = CLUSTER_VERSION_NEWEST;
+		out->disk_full = disk_full_here(&node->disk_full);
 		out->match = view->stored;
 		out->last_contact_ms = (int64_t)uv_now(&node->loop.uv);
 	} else if (peer != NULL) {
 		name = peer->name;
-		out->error = peer->error;
-		out->last_contact_ms =
-			peer->connection != NULL
-				? (int64_t)peer->connection->received_ms
-				: (int64_t)peer->received_ms;
+		fill_from_peer(peer, out);
 	}
 	(void)snprintf(out->name, sizeof(out->name), "%.*s", NODE_NAME_MAX - 1,
 		       name);
@@ -378,6 +395,7 @@ void node_status(struct node *node, struct node_status *out)
 	out->pending = atomic_load(&r->propose.n);
 	out->log_stall_ms = elapsed_ms(atomic_load(&r->log_busy_ms));
 	out->request_timeout_ms = node->config.request_timeout_ms;
+	out->disk_reserve_bytes = node->config.disk_reserve_bytes;
 	out->loop_idle_ms = elapsed_ms(atomic_load(&node->status.loop_ms));
 	store_usage(r->store, &usage);
 	out->quota = quota_status(&node->quota, &usage);

@@ -55,7 +55,7 @@ struct option_spec {
 	const char *help;
 };
 
-enum { OPTION_TABLE_LEN = 25, OPTION_NAME_MAX = 32 };
+enum { OPTION_TABLE_LEN = 32, OPTION_NAME_MAX = 32 };
 
 extern const struct option_spec option_table[OPTION_TABLE_LEN];
 

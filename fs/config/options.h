@@ -28,6 +28,13 @@ struct options {
 	char advertise[NODE_ADDRESS_MAX];
 	char join[OPTIONS_PATH_MAX];       /* HOST:PORT,HOST:PORT... or "". */
 	char token_file[OPTIONS_PATH_MAX]; /* Absolute, or "". */
+	char accepted_token_file[OPTIONS_PATH_MAX];
+	char cert_file[OPTIONS_PATH_MAX];
+	char key_file[OPTIONS_PATH_MAX];
+	char trusted_ca_file[OPTIONS_PATH_MAX];
+	char metrics_listen[NODE_ADDRESS_MAX]; /* "": no HTTP server. */
+	uint64_t bootstrap_expect;             /* 0: not given. */
+	bool learner;
 	bool insecure;
 	bool bootstrap;
 	bool exit_on_remove;

@@ -12,6 +12,7 @@
 #include <jansson.h>
 
 #include "store/base/check.h"
+#include "store/format/version.h"
 
 const char *const status_field_names[STATUS_FIELDS] = {
 	[STATUS_ID] = "id",
@@ -55,6 +56,44 @@ static char *dump_json(json_t *json)
 	return text;
 }
 
+/* Adds the fields of `more` to `json`. Consumes both; either may be NULL. */
+static json_t *merge(json_t *json, json_t *more)
+{
+	if (json_object_update_new(json, more) != 0) {
+		json_decref(json);
+		return NULL;
+	}
+	return json;
+}
+
+static json_t *integer_or_null(bool is_known, int64_t value)
+{
+	return is_known ? json_integer(value) : json_null();
+}
+
+static const char *encryption_of(const struct node_status *s)
+{
+	if (s->has_certificate) {
+		return s->has_token ? "certificate+token" : "certificate";
+	}
+	return s->has_token ? "token" : "none";
+}
+
+/* The versions, credentials and disk figures that huffctl doctor examines. */
+static json_t *setup_json(const struct node_status *s)
+{
+	return json_pack("{s:i, s:i, s:s, s:o, s:o, s:o, s:I}",
+			 "cluster_version", (int)s->cluster_version,
+			 "newest_version", CLUSTER_VERSION_NEWEST, "encryption",
+			 encryption_of(s), "cert_expiry",
+			 integer_or_null(s->has_certificate, s->cert_expiry_s),
+			 "ca_expiry",
+			 integer_or_null(s->has_certificate, s->ca_expiry_s),
+			 "sync_us",
+			 integer_or_null(s->sync_us != 0, (int64_t)s->sync_us),
+			 "reserve_bytes", (json_int_t)s->disk_reserve_bytes);
+}
+
 char *status_json(const struct node_status *s)
 {
 	char reason[sizeof(s->reason)];
@@ -84,7 +123,7 @@ char *status_json(const struct node_status *s)
 		(json_int_t)s->disk_free_bytes, "version", HUFFLERAFT_VERSION,
 		"request_timeout_ms", (int)s->request_timeout_ms, "trouble",
 		reason);
-	return dump_json(json);
+	return dump_json(merge(json, setup_json(s)));
 }
 
 static void put_identity(FILE *f, const struct node_status *s)
@@ -144,6 +183,9 @@ char *status_text(const struct node_status *s)
 
 static const char *role_of(const struct node_member *member)
 {
+	if (member->learner) {
+		return "learner";
+	}
 	return member->voter ? "voter" : "standby";
 }
 
@@ -155,17 +197,35 @@ static const char *state_of(const struct node_member *member)
 	return member->leader ? "leader" : "follower";
 }
 
+/* What this node has learnt from its connection to the member. */
+static json_t *connection_json(const struct node_member *member)
+{
+	const bool measured = member->round_trip_us != 0;
+
+	return json_pack(
+		"{s:s, s:i, s:b, s:b, s:o, s:o, s:s}", "version",
+		member->release, "newest_version", (int)member->newest_version,
+		"encrypted", (int)member->encrypted, "disk_full",
+		(int)member->disk_full, "round_trip_us",
+		integer_or_null(measured, (int64_t)member->round_trip_us),
+		"clock_offset_ms",
+		integer_or_null(measured, member->clock_offset_ms), "error",
+		member->error == 0 ? "" : strerror(-member->error));
+}
+
 static json_t *member_json(const struct node_member *member)
 {
 	char id[17];
+	json_t *json;
 
 	(void)snprintf(id, sizeof(id), "%016" PRIx64, member->id);
-	return json_pack("{s:s, s:s, s:s, s:s, s:s, s:b, s:I, s:I}", "id", id,
+	json = json_pack("{s:s, s:s, s:s, s:s, s:s, s:b, s:I, s:I}", "id", id,
 			 "name", member->name, "address", member->address,
 			 "role", role_of(member), "state", state_of(member),
 			 "online", (int)member->reachable, "match",
 			 (json_int_t)member->match, "last_contact_ms",
 			 (json_int_t)member->last_contact_ms);
+	return merge(json, connection_json(member));
 }
 
 char *status_members(const struct node_member *members, unsigned n)

@@ -229,6 +229,8 @@ static int open_node(struct app *a, struct err *err)
 		.token_len = a->token_len,
 		.session_timeout_ms = o->session_timeout_ms,
 		.bootstrap = o->bootstrap,
+		.bootstrap_expect = (unsigned)o->bootstrap_expect,
+		.learner = o->learner,
 		.request_timeout_ms = o->request_timeout_ms,
 		.election_timeout_ms = o->election_timeout_ms,
 		.heartbeat_ms = o->heartbeat_interval_ms,

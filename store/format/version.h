@@ -1,0 +1,15 @@
+/*
+ * The cluster version selects the commands, records and protocol that a cluster
+ * uses. It is replicated, and only rises, once every member supports the new
+ * one. Each feature that an older program cannot handle names its version here.
+ */
+#pragma once
+
+enum {
+	CLUSTER_VERSION_FIRST = 1,
+	/* Nodes with credentials refuse connections in plain text. */
+	CLUSTER_VERSION_ENCRYPTION = 2,
+	CLUSTER_VERSION_LEARNERS = 2,
+	/* The highest version that this program supports. */
+	CLUSTER_VERSION_NEWEST = 2,
+};

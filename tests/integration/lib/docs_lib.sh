@@ -1,0 +1,33 @@
+# shellcheck shell=sh
+# Runs the commands that docs/operations.md shows; source after lib.sh.
+
+OPERATIONS=$(cd "$(dirname "$0")/../../.." && pwd)/docs/operations.md
+
+# documented HEADING [N]: prints the Nth (default: first) code block below the
+# heading, before the next heading. Fails if there is none.
+documented() {
+	awk -v heading="$1" -v wanted="${2:-1}" '
+	/^```/ { in_block = !in_block; n += in_section && in_block; next }
+	!in_block && sub(/^#+ /, "") { in_section = $0 == heading }
+	in_section && in_block && n == wanted { print; found = 1 }
+	END { exit !found }' "$OPERATIONS"
+}
+
+# run_documented HEADING [N]: runs that block until a command fails. The
+# selected node's directories and addresses replace those of the examples.
+run_documented() {
+	documented "$@" >"$WORK/documented.in" || {
+		echo "$OPERATIONS has no such block: $*"
+		return 1
+	}
+	mkdir -p "$WORK/etc" "$WORK/backup"
+	script="s,/backup/,$WORK/backup/,g; s,/etc/huffleraft,$WORK/etc,g
+		s,/mnt/kv,$MNT,g; s,/var/lib/huffleraft/default,$DATA,g"
+	for machine in ${BASE_PORT:+1 2 3 4 5}; do
+		script="$script
+		s,10\\.0\\.0\\.$machine:8740,$(address_of "$machine"),g"
+	done
+	sed "$script" "$WORK/documented.in" >"$WORK/documented.sh"
+	PATH=$(dirname "$HUFFCTL"):$(dirname "$HUFFLERAFT"):$PATH \
+		limit sh -ex "$WORK/documented.sh"
+}

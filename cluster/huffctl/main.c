@@ -1,323 +1,274 @@
 /*
- * huffctl, the administration tool. Its subcommands inspect the data directory
- * of a stopped node and never modify it.
+ * huffctl, the administration tool: its command line. Each group of commands
+ * has a file of its own. A command works on the data directory of a stopped
+ * node, or on a running node through the control files of its mount.
  *
- * It links neither libuv nor libraft, because it must work where a node cannot
- * run. An error prints one line on stderr and exits with a status from enum
- * err_exit.
+ * huffctl links neither libuv nor libraft, because it must work where a node
+ * cannot run. An error prints one line on stderr and exits with a status from
+ * enum err_exit.
  */
-#include <errno.h>
 #include <getopt.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
-#include "cluster/disk/datadir.h"
-#include "cluster/disk/vote.h"
-#include "cluster/log/log.h"
+#include "cluster/huffctl/arguments.h"
+#include "cluster/huffctl/inspect.h"
+#include "cluster/huffctl/mount.h"
+#include "cluster/huffctl/output.h"
 #include "store/base/check.h"
-#include "store/fsck/fsck.h"
-#include "store/fsck/verify.h"
-#include "store/store.h"
 
-enum { VERIFY_STEP_BYTES = 64 * 1024 * 1024 };
+/* Bits, above the characters that getopt_long() returns. */
+enum {
+	OPTION_DATA_DIR = 1 << 8, /* Required where it is accepted. */
+	OPTION_MOUNT = 1 << 9,
+	OPTION_JSON = 1 << 10,
+	OPTION_LEARNER = 1 << 11,
+	OPTION_WATCH = 1 << 12,
+	OPTION_YES = 1 << 13,
+	OPTION_PLACES = OPTION_DATA_DIR | OPTION_MOUNT,
+};
 
-static int fail(const struct err *err)
-{
-	(void)fprintf(stderr, "huffctl: %s\n", err->text);
-	return (int)err->exit_status;
-}
+enum { WORDS_MAX = 3, SYNOPSIS_WIDTH = 34 };
 
-static int usage(const char *format, const char *arg)
-{
-	struct err err;
-
-	err_set(&err, ERR_EXIT_USAGE, format, arg);
-	return fail(&err);
-}
-
-static int open_store(struct store **out, const struct datadir *datadir,
-		      struct err *err)
-{
-	const struct store_config config = {
-		.dir = datadir->db,
-		.read_only = true,
-	};
-
-	return store_open(out, &config, err);
-}
-
-/* Returns `status`, or a failure if the output is incomplete. */
-static int flush_output(int status)
-{
-	struct err err;
-
-	if (fflush(stdout) == 0 && !ferror(stdout)) {
-		return status;
-	}
-	err_set(&err, ERR_EXIT_FAILURE, "standard output: %s", strerror(errno));
-	return fail(&err);
-}
-
-/* ---- Subcommands, which return the exit status ------------------------ */
-
-static void print_finding(void *ctx, const char *record, const char *problem)
-{
-	(void)ctx;
-	(void)printf("%s: %s\n", record, problem);
-}
-
-static int run_check(const struct datadir *datadir)
-{
-	struct err err = {.text = ""};
-	struct fsck_counts counts;
-	struct store *store;
-	int status;
-
-	if (open_store(&store, datadir, &err) != 0) {
-		return fail(&err);
-	}
-	if (fsck_run(store, print_finding, NULL, &counts) != 0) {
-		store_fault(store, &err);
-		status = fail(&err);
-	} else {
-		(void)printf(
-			"%s: entry %" PRIu64 ", %" PRIu64 " inodes, %" PRIu64
-			" names, %" PRIu64 " blocks, %" PRIu64
-			" bytes: %" PRIu64 " findings\n",
-			datadir->db, counts.index, counts.inodes, counts.names,
-			counts.blocks, counts.bytes, counts.findings);
-		status = counts.findings == 0 ? 0 : ERR_EXIT_CORRUPT;
-	}
-	store_close(store);
-	return status;
-}
-
-static int run_dump(const struct datadir *datadir)
-{
-	struct err err = {.text = ""};
-	struct store *store;
-	int status = 0;
-
-	if (open_store(&store, datadir, &err) != 0) {
-		return fail(&err);
-	}
-	if (store_dump(store, STDOUT_FILENO) != 0) {
-		store_fault(store, &err);
-		if (err.text[0] == '\0') {
-			err_set(&err, ERR_EXIT_FAILURE,
-				"standard output: write failed");
-		}
-		status = fail(&err);
-	}
-	store_close(store);
-	return status;
-}
-
-static int verify_vote(const struct datadir *datadir,
-		       struct datadir_state *state)
-{
-	struct err err = {.text = ""};
-	struct vote *vote;
-	bool torn;
-
-	if (vote_open_read_only(&vote, datadir->vote, &torn, &err) != 0) {
-		return fail(&err);
-	}
-	(void)printf("%s: term %" PRIu64 ", vote for %016" PRIx64 "%s\n",
-		     datadir->vote, vote_term(vote), vote_voted_for(vote),
-		     torn ? "; the next start repairs one of its two copies"
-			  : "");
-	state->vote_term = vote_term(vote);
-	vote_close(vote);
-	return 0;
-}
-
-static int verify_log(const struct datadir *datadir,
-		      struct datadir_state *state)
-{
-	const struct log_config config = {
-		.dir = datadir->log,
-		.synced = datadir->synced,
-	};
-	struct err err = {.text = ""};
-	struct log_range range;
-
-	if (log_verify(&config, &range, &err) != 0) {
-		return fail(&err);
-	}
-	state->log.first = range.first;
-	state->log.last = range.last;
-	state->log.last_term = range.last_term;
-	(void)printf("%s: entries %" PRIu64 " to %" PRIu64 "\n", datadir->log,
-		     range.first, range.last);
-	return 0;
-}
-
-static int read_applied_index(const struct datadir *datadir, uint64_t *out,
-			      struct err *err)
-{
-	struct store *store;
-	int rv = open_store(&store, datadir, err);
-
-	if (rv != 0) {
-		return rv;
-	}
-	rv = store_read_applied_index(store, out);
-	if (rv != 0) {
-		store_fault(store, err);
-	}
-	store_close(store);
-	return rv;
-}
-
-static int verify_database(const struct datadir *datadir,
-			   struct datadir_state *state)
-{
-	struct err err = {.text = ""};
-	struct store_verify *verify;
-	int rv = store_verify_open(&verify, datadir->db, &err);
-
-	if (rv != 0) {
-		return fail(&err);
-	}
-	do {
-		rv = store_verify_step(verify, VERIFY_STEP_BYTES, &err);
-	} while (rv > 0);
-	store_verify_close(verify);
-	if (rv == 0) {
-		rv = read_applied_index(datadir, &state->applied_index, &err);
-	}
-	if (rv != 0) {
-		return fail(&err);
-	}
-	(void)printf("%s: all records were read\n", datadir->db);
-	return 0;
-}
-
-/* Verifies the vote, the log and the database, continuing after an error. */
-static int run_verify(const struct datadir *datadir)
-{
-	static int (*const verify[])(const struct datadir *datadir,
-				     struct datadir_state *state) = {
-		verify_vote,
-		verify_log,
-		verify_database,
-	};
-	struct datadir_state state = {0};
-	struct err err = {.text = ""};
-	int status = 0;
-
-	(void)printf("%s: node %016" PRIx64 " of cluster %016" PRIx64 "\n",
-		     datadir->path, datadir->node_id, datadir->cluster_id);
-	for (size_t i = 0; i < ARRAY_SIZE(verify); i++) {
-		int next = verify[i](datadir, &state);
-
-		status = status == 0 ? next : status;
-	}
-	if (status == 0 && datadir_check_state(datadir, &state, &err) != 0) {
-		status = fail(&err);
-	}
-	return status;
-}
-
-/* ---- Command line ---------------------------------------------------- */
+static const struct option options[] = {
+	{"data-dir", required_argument, NULL, OPTION_DATA_DIR},
+	{"mount", required_argument, NULL, OPTION_MOUNT},
+	{"json", no_argument, NULL, OPTION_JSON},
+	{"learner", no_argument, NULL, OPTION_LEARNER},
+	{"watch", no_argument, NULL, OPTION_WATCH},
+	{"yes", no_argument, NULL, OPTION_YES},
+	{"help", no_argument, NULL, 'h'},
+	{"version", no_argument, NULL, 'V'},
+	{NULL, 0, NULL, 0},
+};
 
 static const struct subcommand {
-	const char *name;
-	const char *summary;
-	int (*run)(const struct datadir *datadir);
+	const char *name;    /* One or two words. */
+	const char *operand; /* "FILE", "[MEMBER]" if optional, or NULL. */
+	int options;
+	int (*run)(const struct arguments *args); /* Returns the exit status. */
+	const char *summary;                      /* At most 44 columns. */
 } subcommands[] = {
-	{"check", "check that the database records are consistent", run_check},
-	{"dump", "print all database records as text", run_dump},
-	{"verify", "verify the checksums of the vote, log and database",
-	 run_verify},
+	{"check", NULL, OPTION_DATA_DIR, inspect_check,
+	 "check that the database is consistent"},
+	{"dump", NULL, OPTION_DATA_DIR, inspect_dump,
+	 "print all database records as text"},
+	{"verify", NULL, OPTION_DATA_DIR, inspect_verify,
+	 "verify the checksums of all files"},
 };
+
+struct command_line {
+	struct arguments args;
+	int options;
+	const char *words[WORDS_MAX + 1]; /* One more shows an excess. */
+	unsigned words_n;
+};
+
+/* ---- Help, which the bash completion parses ---------------------------- */
+
+static void print_subcommand(const struct subcommand *c)
+{
+	int len = printf("  %s", c->name);
+
+	for (const struct option *o = options; o->name != NULL; o++) {
+		if ((o->val & c->options & ~OPTION_PLACES) != 0) {
+			len += printf(" [--%s]", o->name);
+		}
+	}
+	if (c->operand != NULL) {
+		len += printf(" %s", c->operand);
+	}
+	(void)printf("%*s  %s\n",
+		     len < SYNOPSIS_WIDTH ? SYNOPSIS_WIDTH - len : 0, "",
+		     c->summary);
+}
+
+static void print_group(const char *heading, int place)
+{
+	(void)printf("\n%s\n", heading);
+	for (size_t i = 0; i < ARRAY_SIZE(subcommands); i++) {
+		if ((subcommands[i].options & OPTION_PLACES) == place) {
+			print_subcommand(&subcommands[i]);
+		}
+	}
+}
 
 static int print_help(void)
 {
 	(void)printf("Usage: huffctl COMMAND --data-dir DIR\n"
-		     "\n"
-		     "Inspects the data directory of a stopped node.\n"
-		     "\n"
-		     "Commands:\n");
-	for (size_t i = 0; i < ARRAY_SIZE(subcommands); i++) {
-		(void)printf("  %-6s  %s\n", subcommands[i].name,
-			     subcommands[i].summary);
-	}
+		     "   or: huffctl COMMAND [--mount DIR]\n");
+	print_group("Commands for a running node, which accept --mount:",
+		    OPTION_MOUNT);
+	print_group("Commands for a stopped node, which need --data-dir:",
+		    OPTION_DATA_DIR);
+	print_group("Commands that need no node:", 0);
 	(void)printf(
 		"\n"
 		"Options:\n"
 		"      --data-dir DIR  the node's data directory\n"
+		"      --mount DIR     the node's mount point, if there are "
+		"several\n"
+		"      --json          print JSON\n"
+		"      --learner       add a member that does not vote\n"
+		"      --watch         print the status every second\n"
+		"      --yes           do not ask for confirmation\n"
 		"  -h, --help          show this help\n"
 		"  -V, --version       show the version\n"
 		"\n"
 		"Exit status: 0 no problem found, 1 failure, 2 usage error, "
 		"4 corrupt data,\n"
-		"5 data from a newer version, 6 the node is running.\n");
-	return flush_output(0);
+		"5 data from a newer version, 6 the node is running, "
+		"75 not applied, try again,\n"
+		"76 outcome unknown, 77 permission denied.\n");
+	return 0;
 }
 
-static int run_subcommand(const struct subcommand *subcommand, const char *path)
-{
-	struct err err = {.text = ""};
-	struct datadir datadir;
-	int status;
+/* ---- Running a command ------------------------------------------------- */
 
-	if (path == NULL) {
-		return usage("%s is missing", "--data-dir");
-	}
-	if (datadir_open_read_only(&datadir, path, &err) != 0) {
-		return fail(&err);
-	}
-	status = subcommand->run(&datadir);
-	datadir_close(&datadir);
-	return flush_output(status);
+/* Returns true if `name` has two words, of which `word` is the first. */
+static bool is_in_group(const char *name, const char *word)
+{
+	size_t len = strcspn(name, " ");
+
+	return name[len] == ' ' && strlen(word) == len &&
+	       strncmp(name, word, len) == 0;
 }
 
-static int run(const char *name, const char *path)
+/* Returns the number of words that spell `name`, or 0. */
+static unsigned match(const char *name, const struct command_line *line)
 {
-	for (size_t i = 0; i < ARRAY_SIZE(subcommands); i++) {
-		if (strcmp(subcommands[i].name, name) == 0) {
-			return run_subcommand(&subcommands[i], path);
+	const char *space = strchr(name, ' ');
+
+	if (space == NULL) {
+		return strcmp(name, line->words[0]) == 0 ? 1 : 0;
+	}
+	if (line->words_n > 1 && is_in_group(name, line->words[0]) &&
+	    strcmp(space + 1, line->words[1]) == 0) {
+		return 2;
+	}
+	return 0;
+}
+
+static int check_usage(const struct subcommand *c,
+		       const struct command_line *line, unsigned operands_n)
+{
+	if (operands_n > (c->operand == NULL ? 0 : 1)) {
+		return output_fail(ERR_EXIT_USAGE,
+				   "too many arguments; see huffctl --help");
+	}
+	if (operands_n == 0 && c->operand != NULL && c->operand[0] != '[') {
+		return output_fail(ERR_EXIT_USAGE, "%s is missing", c->operand);
+	}
+	for (const struct option *o = options; o->name != NULL; o++) {
+		if ((o->val & line->options & ~c->options) != 0) {
+			return output_fail(ERR_EXIT_USAGE,
+					   "%s does not accept --%s", c->name,
+					   o->name);
 		}
 	}
-	return usage("unknown command \"%s\"; see huffctl --help", name);
+	if ((c->options & ~line->options & OPTION_DATA_DIR) != 0) {
+		return output_fail(ERR_EXIT_USAGE, "--data-dir is missing");
+	}
+	return 0;
+}
+
+static int run_subcommand(const struct subcommand *c,
+			  const struct command_line *line, unsigned name_words)
+{
+	struct arguments args = line->args;
+	struct err err = {.text = ""};
+	char mount[PATH_MAX];
+	int status = check_usage(c, line, line->words_n - name_words);
+
+	if (status != 0) {
+		return status;
+	}
+	if ((c->options & OPTION_MOUNT) != 0) {
+		if (mount_find(args.mount, mount, &err) != 0) {
+			return output_error(&err);
+		}
+		args.mount = mount;
+	}
+	args.operand = line->words[name_words];
+	args.json = (line->options & OPTION_JSON) != 0;
+	args.learner = (line->options & OPTION_LEARNER) != 0;
+	args.watch = (line->options & OPTION_WATCH) != 0;
+	args.yes = (line->options & OPTION_YES) != 0;
+	return output_flush(c->run(&args));
+}
+
+static int run(const struct command_line *line)
+{
+	bool is_group = false;
+
+	if (line->words_n == 0) {
+		return output_fail(ERR_EXIT_USAGE,
+				   "no command; see huffctl --help");
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(subcommands); i++) {
+		unsigned name_words = match(subcommands[i].name, line);
+
+		if (name_words != 0) {
+			return run_subcommand(&subcommands[i], line,
+					      name_words);
+		}
+		is_group |= is_in_group(subcommands[i].name, line->words[0]);
+	}
+	if (is_group) {
+		return output_fail(ERR_EXIT_USAGE,
+				   "%s needs one of its subcommands; see "
+				   "huffctl --help",
+				   line->words[0]);
+	}
+	return output_fail(ERR_EXIT_USAGE,
+			   "unknown command \"%s\"; see huffctl --help",
+			   line->words[0]);
+}
+
+static void add_word(struct command_line *line, const char *word)
+{
+	if (line->words_n < ARRAY_SIZE(line->words)) {
+		line->words[line->words_n++] = word;
+	}
 }
 
 int main(int argc, char **argv)
 {
-	static const struct option options[] = {
-		{"data-dir", required_argument, NULL, 'd'},
-		{"help", no_argument, NULL, 'h'},
-		{"version", no_argument, NULL, 'V'},
-		{NULL, 0, NULL, 0},
-	};
-	const char *path = NULL;
+	struct command_line line = {0};
 	int option;
 
 	opterr = 0;
-	while ((option = getopt_long(argc, argv, ":hV", options, NULL)) != -1) {
+	/* With "-", options may follow words even under POSIXLY_CORRECT. */
+	while ((option = getopt_long(argc, argv, "-:hV", options, NULL)) !=
+	       -1) {
 		switch (option) {
-		case 'd':
-			path = optarg;
-			break;
+		case 1:
+			add_word(&line, optarg);
+			continue;
 		case 'h':
-			return print_help();
+			return output_flush(print_help());
 		case 'V':
 			(void)printf("huffctl %s\n", HUFFLERAFT_VERSION);
-			return flush_output(0);
+			return output_flush(0);
 		case ':':
-			return usage("%s needs a value", argv[optind - 1]);
+			return output_fail(ERR_EXIT_USAGE, "%s needs a value",
+					   argv[optind - 1]);
+		case '?':
+			return output_fail(ERR_EXIT_USAGE, "unknown option %s",
+					   argv[optind - 1]);
+		case OPTION_DATA_DIR:
+			line.args.data_dir = optarg;
+			break;
+		case OPTION_MOUNT:
+			line.args.mount = optarg;
+			break;
 		default:
-			return usage("unknown option %s", argv[optind - 1]);
+			break;
 		}
+		line.options |= option;
 	}
-	if (argc - optind != 1) {
-		return usage("%s; see huffctl --help",
-			     argc == optind ? "no command"
-					    : "too many arguments");
+	while (optind < argc) { /* The words after "--". */
+		add_word(&line, argv[optind++]);
 	}
-	return run(argv[optind], path);
+	return run(&line);
 }

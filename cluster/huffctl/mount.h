@@ -1,0 +1,22 @@
+/* Finds the mount through which huffctl reaches a running node. */
+#pragma once
+
+#include <limits.h>
+
+#include "store/base/err.h"
+
+/* The control files never wait for the cluster, so a daemon needs far less. */
+enum { MOUNT_TIMEOUT_MS = 5000 };
+
+/*
+ * Checks that `given` is the root of a huffleraft mount whose daemon answers,
+ * and copies it to `out`. If `given` is NULL, takes the only huffleraft file
+ * system that root or the calling user has mounted.
+ */
+int mount_find(const char *given, char out[PATH_MAX], struct err *err);
+
+/*
+ * Explains the error `rv` of a call on the control file `name`, or of
+ * deadline_run(). Returns `rv`.
+ */
+int mount_explain(const char *mount, const char *name, int rv, struct err *err);

@@ -1,0 +1,20 @@
+/* Error messages, and text that is safe for a terminal. */
+#pragma once
+
+#include "store/base/err.h"
+
+/*
+ * Replaces control characters and bytes that are not valid UTF-8 with '?', in
+ * place.
+ */
+void output_sanitise(char *text);
+
+/* Prints the error as one line on stderr, and returns its exit status. */
+int output_error(const struct err *err);
+
+/* Does the same for a formatted message. */
+int output_fail(enum err_exit status, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
+
+/* Flushes stdout. Returns `status`, or a failure if output was lost. */
+int output_flush(int status);

@@ -73,10 +73,14 @@ cluster_lib = static_library(
 
 huffctl = executable(
   'huffctl',
+  'huffctl/deadline.c',
+  'huffctl/inspect.c',
   'huffctl/main.c',
+  'huffctl/mount.c',
+  'huffctl/output.c',
   include_directories: root,
   link_with: disk_lib,
-  dependencies: [store_dep, xxhash_dep],
+  dependencies: [store_dep, xxhash_dep, jansson_dep],
   install: true,
 )
 

@@ -201,6 +201,32 @@ uint64_t log_disk_bytes(const struct log *log)
 	return atomic_load(&log->disk_bytes);
 }
 
+const struct histogram *log_sync_durations(const struct log *log)
+{
+	return &log->sync_durations;
+}
+
+uint64_t log_typical_sync_us(const struct log *log)
+{
+	uint64_t sorted[LOG_RECENT_SYNCS] = {0};
+	unsigned n;
+
+	for (n = 0; n < LOG_RECENT_SYNCS; n++) {
+		const uint64_t duration_us =
+			atomic_load(&log->recent_syncs_us[n]);
+		unsigned at = n;
+
+		if (duration_us == 0) {
+			break;
+		}
+		for (; at > 0 && sorted[at - 1] > duration_us; at--) {
+			sorted[at] = sorted[at - 1];
+		}
+		sorted[at] = duration_us;
+	}
+	return sorted[n / 2];
+}
+
 /* Requires `lock`. */
 static void enqueue(struct log *log, struct work *work)
 {

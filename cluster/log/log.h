@@ -28,6 +28,7 @@
 #include <stdint.h>
 
 #include "store/base/err.h"
+#include "store/base/histogram.h"
 #include "store/base/logger.h"
 #include "store/base/thread.h"
 #include "store/format/entry.h"
@@ -166,3 +167,10 @@ int log_entry_info(const struct log *log, uint64_t index, uint64_t *term,
 
 /* Returns the size of all segment files, including the spare. */
 uint64_t log_disk_bytes(const struct log *log) ANY_THREAD;
+
+/* Returns the durations of the syncs that made appended records durable. */
+const struct histogram *log_sync_durations(const struct log *log) ANY_THREAD;
+
+/* Returns the median duration of the last few of them, or 0 before the first.
+ */
+uint64_t log_typical_sync_us(const struct log *log) ANY_THREAD;

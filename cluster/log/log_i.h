@@ -21,6 +21,7 @@ enum {
 	LOG_FIRST_SEGMENT_BYTES = 4 * 1024 * 1024,
 	/* Creating a spare must leave this much free for the database. */
 	LOG_DISK_HEADROOM_BYTES = 4 * 1024 * 1024,
+	LOG_RECENT_SYNCS = 31, /* For log_typical_sync_us(). */
 };
 
 /* A request in the writer's queue: an append, or a compaction. */
@@ -60,6 +61,8 @@ struct log {
 	struct work **queue_end;
 	_Atomic size_t queued_bytes;
 	_Atomic uint64_t disk_bytes;
+	struct histogram sync_durations;
+	_Atomic uint64_t recent_syncs_us[LOG_RECENT_SYNCS]; /* 0: unused. */
 	atomic_bool stopping;
 	int spare_fd;   /* The file that becomes the next segment, or -1. */
 	bool preparing; /* The preparer is creating a spare. */
@@ -81,7 +84,8 @@ struct log {
 	uint32_t staged_at;   /* Offset at which `staging` is written. */
 	uint32_t staged;      /* Number of bytes in `staging`. */
 	uint8_t *staging;
-	bool marked; /* The last record is a MARK. */
+	bool marked;        /* The last record is a MARK. */
+	unsigned next_sync; /* The oldest slot of recent_syncs_us. */
 	struct synced synced;
 	int synced_fd; /* -1 if the synced file is not maintained. */
 };

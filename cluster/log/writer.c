@@ -165,17 +165,28 @@ static int write_staged(struct log *log) ON_LOG_WRITER
 	return 0;
 }
 
+static void record_sync(struct log *log, uint64_t duration_us) ON_LOG_WRITER
+{
+	histogram_record(&log->sync_durations, duration_us);
+	atomic_store_explicit(&log->recent_syncs_us[log->next_sync],
+			      MAX(duration_us, 1), memory_order_relaxed);
+	log->next_sync = (log->next_sync + 1) % LOG_RECENT_SYNCS;
+}
+
 /* Ends the current group: writes and syncs it, and updates the synced file. */
 static int sync_current(struct log *log) ON_LOG_WRITER
 {
 	int rv = write_staged(log);
+	uint64_t began_us;
 
 	if (rv != 0) {
 		return rv;
 	}
+	began_us = histogram_clock_us();
 	if (log->io->fdatasync(log->segments.current->fd) != 0) {
 		return check_io(log, log->segments.current->path, -errno);
 	}
+	record_sync(log, histogram_clock_us() - began_us);
 	log->group_start = log->position;
 	log->synced.segment = log->segments.current->number;
 	log->synced.epoch = log->segments.current->epoch;

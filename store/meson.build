@@ -3,6 +3,7 @@ store_lib = static_library(
   'base/check.c',
   'base/disk.c',
   'base/err.c',
+  'base/histogram.c',
   'base/logger.c',
   'base/random.c',
   'base/thread.c',

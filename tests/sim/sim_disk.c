@@ -438,6 +438,12 @@ int log_entry_info(const struct log *log, uint64_t index, uint64_t *term,
 	return 0;
 }
 
+uint64_t log_typical_sync_us(const struct log *log)
+{
+	(void)log;
+	return 0;
+}
+
 uint64_t log_disk_bytes(const struct log *log)
 {
 	return log->list.n * 100;

@@ -58,6 +58,27 @@ static void a_new_log_is_empty(void **state)
 	assert_int_equal(log_last(f->log), 0);
 }
 
+static void the_typical_sync_time_ignores_outliers(void **state)
+{
+	static const uint64_t durations_us[] = {900, 5000000, 1, 700, 800};
+	static struct log log;
+	struct log_fixture *f = *state;
+
+	assert_int_equal(log_typical_sync_us(&log), 0);
+	for (size_t i = 0; i < sizeof(durations_us) / sizeof(uint64_t); i++) {
+		log.recent_syncs_us[i] = durations_us[i];
+	}
+	assert_int_equal(log_typical_sync_us(&log), 800);
+
+	logs_open(f);
+	for (uint64_t index = 1; index <= LOG_RECENT_SYNCS + 1; index++) {
+		logs_put(f, index, 1, 1, 10);
+	}
+	assert_true(log_typical_sync_us(f->log) > 0);
+	assert_true(histogram_read(log_sync_durations(f->log)).count >
+		    LOG_RECENT_SYNCS);
+}
+
 static void entries_are_readable_at_once_and_after_reopening(void **state)
 {
 	struct log_fixture *f = *state;
@@ -486,6 +507,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(a_new_log_is_empty),
 		TEST(entries_are_readable_at_once_and_after_reopening),
+		TEST(the_typical_sync_time_ignores_outliers),
 		TEST(the_log_spans_many_segments),
 		TEST(appending_at_a_lower_index_truncates),
 		TEST(compaction_removes_whole_segments),

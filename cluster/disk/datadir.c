@@ -39,6 +39,7 @@ enum {
 #define IDENTITY "identity"
 #define CURRENT  "current"
 #define ADDRESS  "address"
+#define ORIGIN   "origin"
 #define LOCK     "LOCK"
 #define SYNCED   "synced"
 
@@ -426,6 +427,23 @@ int datadir_set_address(struct datadir *datadir, const char *address,
 	return rv;
 }
 
+/* ---- Origin ----------------------------------------------------------- */
+
+/* The file serves only messages, so a corrupt one is ignored. */
+static void load_origin(struct datadir *d)
+{
+	char path[DATADIR_PATH_MAX];
+	char text[TEXT_MAX];
+
+	join_path(path, d, ORIGIN);
+	if (file_read_checksummed(path, text, TEXT_MAX) == 0) {
+		d->origin = strstr(text, "command = restore\n") != NULL
+				    ? DATADIR_ORIGIN_RESTORE
+				    : DATADIR_ORIGIN_RECOVER;
+		d->former_cluster_id = number_after(text, "cluster = ", 16);
+	}
+}
+
 /* ---- Leftovers -------------------------------------------------------- */
 
 static int remove_one(const char *path, const struct stat *st, int type,
@@ -543,6 +561,7 @@ static int open_locked(struct datadir *d, struct err *err)
 		rv = load_current(d, err);
 	}
 	if (rv == 0) {
+		load_origin(d);
 		rv = load_address(d, err);
 	}
 	if (rv == 0) {

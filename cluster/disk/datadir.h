@@ -5,6 +5,7 @@
  *    <data>/LOCK       locked by the process that uses it (dir_lock.h)
  *    <data>/identity   format version, node ID and cluster ID
  *    <data>/address    the address under which the cluster knows this node
+ *    <data>/origin     the cluster that this one was recovered or restored from
  *    <data>/vote       Raft term and vote (vote.h)
  *    <data>/log/       Raft log segments (log/log.h)
  *    <data>/synced     how far the log is known to be on disk (log/synced.h)
@@ -31,6 +32,13 @@ enum {
 	DATADIR_ADDRESS_MAX = 256,
 };
 
+/* The huffctl command that created a cluster from the data of another. */
+enum datadir_origin {
+	DATADIR_ORIGIN_NONE,
+	DATADIR_ORIGIN_RECOVER,
+	DATADIR_ORIGIN_RESTORE,
+};
+
 struct datadir {
 	int lock_fd;
 	uint64_t node_id;    /* Random, never 0, never reused. */
@@ -49,6 +57,9 @@ struct datadir {
 	/* The log continues from that snapshot. If not, it may end earlier. */
 	bool log_aligned;
 	char address[DATADIR_ADDRESS_MAX]; /* Empty until it is first set. */
+	/* Set only in the directory on which that command ran. */
+	enum datadir_origin origin;
+	uint64_t former_cluster_id; /* The source of the data, or 0. */
 };
 
 /*

@@ -95,6 +95,10 @@ void db_value_free(struct db_value *value);
  */
 struct db_iter *db_iter_open(struct db *db, const struct db_snapshot *at,
 			     const void *prefix, size_t prefix_len);
+/* Like db_iter_open(), for a long scan: it does not fill the block cache. */
+struct db_iter *db_iter_open_uncached(struct db *db,
+				      const struct db_snapshot *at,
+				      const void *prefix, size_t prefix_len);
 void db_iter_close(struct db_iter *iter);
 
 struct db_record {

@@ -481,14 +481,16 @@ static bool prefix_upper_bound(uint8_t *end, const void *prefix, size_t *len)
 	return *len > 0;
 }
 
-struct db_iter *db_iter_open(struct db *db, const struct db_snapshot *at,
-			     const void *prefix, size_t prefix_len)
+/* Consumes `options`. */
+static struct db_iter *open_iter(struct db *db, rocksdb_readoptions_t *options,
+				 const struct db_snapshot *at,
+				 const void *prefix, size_t prefix_len)
 {
 	struct db_iter *iter = check_calloc(1, sizeof(*iter) + 2 * prefix_len);
 	size_t end_len = prefix_len;
 
 	iter->db = db;
-	iter->options = new_readoptions(db);
+	iter->options = options;
 	iter->prefix_len = prefix_len;
 	iter->end = iter->prefix + prefix_len;
 	if (prefix_len > 0) {
@@ -505,6 +507,22 @@ struct db_iter *db_iter_open(struct db *db, const struct db_snapshot *at,
 	iter->it = rocksdb_create_iterator(db->db, iter->options);
 	db_iter_seek(iter, iter->prefix, prefix_len);
 	return iter;
+}
+
+struct db_iter *db_iter_open(struct db *db, const struct db_snapshot *at,
+			     const void *prefix, size_t prefix_len)
+{
+	return open_iter(db, new_readoptions(db), at, prefix, prefix_len);
+}
+
+struct db_iter *db_iter_open_uncached(struct db *db,
+				      const struct db_snapshot *at,
+				      const void *prefix, size_t prefix_len)
+{
+	rocksdb_readoptions_t *options = new_readoptions(db);
+
+	rocksdb_readoptions_set_fill_cache(options, 0);
+	return open_iter(db, options, at, prefix, prefix_len);
 }
 
 void db_iter_close(struct db_iter *iter)

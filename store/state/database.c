@@ -108,6 +108,17 @@ void walk_begin(struct walk *walk, struct store *store,
 		db_iter_open(view->database->db, view->snapshot, encoded, len);
 }
 
+void walk_begin_uncached(struct walk *walk, struct store *store,
+			 const struct store_view *view, enum family family)
+{
+	const uint8_t prefix = (uint8_t)family;
+
+	walk->store = store;
+	walk->family = family;
+	walk->iter = db_iter_open_uncached(view->database->db, view->snapshot,
+					   &prefix, sizeof(prefix));
+}
+
 int walk_next(struct walk *walk)
 {
 	struct db_record record;

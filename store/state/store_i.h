@@ -156,6 +156,9 @@ struct walk {
 void walk_begin(struct walk *walk, struct store *store,
 		const struct store_view *view, enum family family,
 		const struct key *prefix);
+/* Walks a whole family without filling the block cache. */
+void walk_begin_uncached(struct walk *walk, struct store *store,
+			 const struct store_view *view, enum family family);
 /* Returns 1 at the next record, 0 at the end, or -EBADMSG or -EIO. */
 int walk_next(struct walk *walk);
 /* Makes the first record whose key is not less than `key` the next one. */

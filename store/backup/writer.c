@@ -1,0 +1,186 @@
+/* Encodes a read view as a backup, one chunk at a time; see writer.h. */
+#include "store/backup/writer.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "store/backup/format.h"
+#include "store/state/store_i.h"
+
+struct backup_writer {
+	struct store *store;
+	struct store_view *view;
+	struct id_list orphans;
+	struct walk walk; /* Of the current family. */
+	int failed;
+	bool is_last; /* `chunk` ends the backup. */
+	uint64_t checksum;
+	size_t len;    /* Bytes in `chunk`. */
+	size_t copied; /* Those of them that the caller has. */
+	uint8_t chunk[BACKUP_CHUNK_MAX];
+};
+
+/* Reads a `meta` record that must exist and have `len` bytes. */
+static int read_meta(struct backup_writer *writer, const struct key *key,
+		     void *out, size_t len)
+{
+	struct db_value value;
+	int rv = store_get(writer->store, writer->view, FAMILY_META, key,
+			   &value);
+
+	if (rv == 0) {
+		const bool fits = value.len == len;
+
+		memcpy(out, value.bytes, MIN(len, value.len));
+		db_value_free(&value);
+		if (fits) {
+			return 0;
+		}
+	} else if (rv != -ENOENT) {
+		return rv;
+	}
+	return store_note_corruption(writer->store, FAMILY_META, key);
+}
+
+static int encode_header(struct backup_writer *writer, uint64_t cluster_id)
+{
+	struct backup_header header = {.cluster_id = cluster_id,
+				       .time_ns = clock_realtime_ns()};
+	uint8_t state[RECORD_STATE_LEN];
+	uint32_t version = 0;
+	struct key key;
+	int rv;
+
+	key_format(&key);
+	rv = read_meta(writer, &key, &version, RECORD_FORMAT_LEN);
+	if (rv != 0) {
+		return rv;
+	}
+	header.cluster_version = le32toh(version);
+	key_state(&key);
+	rv = read_meta(writer, &key, state, sizeof(state));
+	if (rv != 0) {
+		return rv;
+	}
+	if (record_state_decode(&header.state, state, sizeof(state)) != 0) {
+		return store_note_corruption(writer->store, FAMILY_META, &key);
+	}
+	writer->checksum = backup_header_encode(&header, writer->chunk);
+	writer->len = BACKUP_HEADER_LEN;
+	return 0;
+}
+
+int backup_writer_open(struct backup_writer **out, struct store *store,
+		       uint64_t cluster_id)
+{
+	struct backup_writer *writer = check_calloc(1, sizeof(*writer));
+	int rv;
+
+	writer->store = store;
+	writer->view = store_view_open(store);
+	walk_begin_uncached(&writer->walk, store, writer->view, FAMILY_INODE);
+	rv = orphan_list_read(store, writer->view, &writer->orphans);
+	if (rv == 0) {
+		rv = encode_header(writer, cluster_id);
+	}
+	if (rv != 0) {
+		backup_writer_close(writer);
+		return rv;
+	}
+	*out = writer;
+	return 0;
+}
+
+/* Moves the walk to the next family of a backup, if there is one. */
+static bool next_family(struct backup_writer *writer)
+{
+	for (unsigned i = writer->walk.family + 1; i < FAMILY_COUNT; i++) {
+		if (backup_has_family((enum family)i)) {
+			walk_end(&writer->walk);
+			walk_begin_uncached(&writer->walk, writer->store,
+					    writer->view, (enum family)i);
+			return true;
+		}
+	}
+	return false;
+}
+
+/* Returns 1 after it has appended a record, 0 at the end, or an error. */
+static int encode_record(struct backup_writer *writer, struct bytes_writer *w)
+{
+	struct walk *walk = &writer->walk;
+	uint8_t key[ENCODED_KEY_MAX];
+	struct backup_record record;
+	int rv;
+
+	do {
+		rv = walk_next(walk);
+	} while (rv > 0 ? orphan_list_owns(&writer->orphans, walk->family,
+					   &walk->key)
+			: rv == 0 && next_family(writer));
+	if (rv <= 0) {
+		return rv;
+	}
+	(void)key_encode(key, walk->family, &walk->key);
+	record = (struct backup_record){key, 1 + walk->key_len, walk->value,
+					walk->len};
+	if (!backup_record_is_valid(&record)) {
+		return store_note_corruption(writer->store, walk->family,
+					     &walk->key);
+	}
+	backup_record_encode(w, &record);
+	CHECK(!w->failed);
+	return 1;
+}
+
+static int encode_chunk(struct backup_writer *writer)
+{
+	struct bytes_writer w = bytes_writer_init(
+		writer->chunk + BACKUP_LENGTH_LEN, BACKUP_RECORDS_MAX);
+	int rv = 1;
+
+	while (rv > 0 && w.left >= BACKUP_RECORD_MAX) {
+		rv = encode_record(writer, &w);
+	}
+	if (rv < 0) {
+		return rv;
+	}
+	writer->is_last = w.left == BACKUP_RECORDS_MAX;
+	writer->len = backup_chunk_seal(
+		writer->chunk, BACKUP_RECORDS_MAX - w.left, &writer->checksum);
+	writer->copied = 0;
+	return 0;
+}
+
+ssize_t backup_writer_read(struct backup_writer *writer, void *buf, size_t len)
+{
+	size_t done = 0;
+
+	while (writer->failed == 0 && done < len) {
+		const size_t n = MIN(len - done, writer->len - writer->copied);
+
+		if (n > 0) {
+			memcpy((uint8_t *)buf + done,
+			       writer->chunk + writer->copied, n);
+			writer->copied += n;
+			done += n;
+		} else if (writer->is_last) {
+			break;
+		} else {
+			writer->failed = encode_chunk(writer);
+		}
+	}
+	return writer->failed != 0 ? writer->failed : (ssize_t)done;
+}
+
+void backup_writer_close(struct backup_writer *writer)
+{
+	if (writer == NULL) {
+		return;
+	}
+	walk_end(&writer->walk);
+	store_view_close(writer->store, writer->view);
+	free(writer->orphans.ids);
+	free(writer);
+}

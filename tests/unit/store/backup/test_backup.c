@@ -1,0 +1,253 @@
+/* Tests the backup writer and reader against each other and a real store. */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+#include "store/backup/reader.h"
+#include "store/backup/writer.h"
+#include "store/format/version.h"
+#include "tests/lib/fixtures/store_fixture.h"
+
+enum { CLUSTER = 0xc1, BACKUP_MAX = 2 * 1024 * 1024, LARGE = 900 * 1024 };
+
+struct backup {
+	size_t len;
+	uint8_t bytes[BACKUP_MAX];
+};
+
+static struct backup backup;
+static struct backup other;
+static struct backup_header header;
+static unsigned records[FAMILY_COUNT];
+
+static int set_up(void **state)
+{
+	*state = fixture_new();
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	fixture_free(*state);
+	return 0;
+}
+
+/* Reads the rest of a backup in pieces of `step` bytes. */
+static void drain(struct backup_writer *writer, struct backup *out, size_t step)
+{
+	ssize_t n;
+
+	out->len = 0;
+	do {
+		assert_true(out->len + step <= BACKUP_MAX);
+		n = backup_writer_read(writer, out->bytes + out->len, step);
+		assert_true(n >= 0);
+		out->len += (size_t)n;
+	} while (n > 0);
+	backup_writer_close(writer);
+}
+
+static struct backup_writer *open_writer(struct store_fixture *f)
+{
+	struct backup_writer *writer;
+
+	assert_int_equal(backup_writer_open(&writer, f->store, CLUSTER), 0);
+	return writer;
+}
+
+static int count_cb(void *ctx, const struct backup_record *record,
+		    struct err *err)
+{
+	(void)ctx;
+	(void)err;
+	records[record->key[0]]++;
+	return 0;
+}
+
+static int verify(const struct backup *b, size_t len)
+{
+	struct backup_reader *reader = backup_reader_new("b", count_cb, NULL);
+	struct err err;
+	int rv;
+
+	memset(records, 0, sizeof(records));
+	rv = backup_reader_feed(reader, b->bytes, len / 3, &err);
+	if (rv == 0) {
+		rv = backup_reader_feed(reader, b->bytes + len / 3,
+					len - len / 3, &err);
+	}
+	if (rv == 0) {
+		rv = backup_reader_finish(reader, &header, &err);
+	}
+	backup_reader_free(reader);
+	return rv;
+}
+
+static uint64_t create_large(struct store_fixture *f, const char *name)
+{
+	static const uint8_t data[LARGE] = {1};
+	const uint64_t ino = fixture_create(f, STORE_ROOT_INO, name, "");
+
+	assert_int_equal(fixture_write(f, ino, 0, data, LARGE, 0), 0);
+	assert_int_equal(
+		fixture_setxattr(f, ino, "user.a", data, COMMAND_XATTR_MAX, 0),
+		0);
+	return ino;
+}
+
+static void a_backup_has_the_tree_without_orphans(void **state)
+{
+	struct store_fixture *f = *state;
+
+	(void)create_large(f, "kept");
+	(void)create_large(f, "orphan");
+	assert_int_equal(fixture_unlink(f, STORE_ROOT_INO, "orphan"), 0);
+	drain(open_writer(f), &backup, 4093);
+
+	assert_int_equal(verify(&backup, backup.len), 0);
+	assert_int_equal(header.cluster_id, CLUSTER);
+	assert_int_equal(header.state.index, f->index);
+	assert_int_equal(records[FAMILY_INODE], 2);
+	assert_int_equal(records[FAMILY_DENTRY], 1);
+	assert_int_equal(records[FAMILY_XATTR], 2);
+	assert_int_equal(records[FAMILY_DATA], LARGE / BLOCK_SIZE + 1);
+}
+
+static void later_writes_and_a_snapshot_do_not_show(void **state)
+{
+	struct store_fixture *f = *state;
+	const uint64_t ino = create_large(f, "a");
+	struct backup_writer *writer = open_writer(f);
+	char dir[TEMPDIR_MAX + 8];
+	struct err err;
+
+	assert_int_equal(fixture_resize(f, ino, 1), 0);
+	(void)snprintf(dir, sizeof(dir), "%s/next", f->dir);
+	assert_int_equal(store_replace(f->store, dir, &err), 0);
+	drain(writer, &backup, 65536);
+
+	assert_int_equal(verify(&backup, backup.len), 0);
+	assert_int_equal(header.state.index, f->index - 1);
+	assert_int_equal(records[FAMILY_DATA], LARGE / BLOCK_SIZE + 1);
+}
+
+static void every_cut_and_every_flipped_bit_is_refused(void **state)
+{
+	struct store_fixture *f = *state;
+
+	(void)fixture_create(f, STORE_ROOT_INO, "a", "value");
+	drain(open_writer(f), &backup, 1);
+	assert_int_equal(verify(&backup, backup.len), 0);
+	assert_int_equal(verify(&backup, backup.len + 1), -EBADMSG);
+	for (size_t i = 0; i < backup.len; i++) {
+		assert_int_equal(verify(&backup, i), -EBADMSG);
+		for (unsigned bit = 0; bit < 8; bit++) {
+			backup.bytes[i] ^= (uint8_t)(1U << bit);
+			assert_int_equal(verify(&backup, backup.len), -EBADMSG);
+			backup.bytes[i] ^= (uint8_t)(1U << bit);
+		}
+	}
+}
+
+static size_t chunk_end(const struct backup *b, size_t at)
+{
+	struct bytes_reader r = bytes_reader_init(b->bytes + at, 4);
+
+	return at + BACKUP_LENGTH_LEN + bytes_get_u32(&r) + BACKUP_CHECKSUM_LEN;
+}
+
+static void a_missing_or_moved_chunk_is_refused(void **state)
+{
+	size_t second;
+	size_t third;
+	size_t fourth;
+
+	(void)create_large(*state, "a");
+	drain(open_writer(*state), &backup, 65536);
+	second = chunk_end(&backup, BACKUP_HEADER_LEN);
+	third = chunk_end(&backup, second);
+	fourth = chunk_end(&backup, third);
+
+	other = backup;
+	memcpy(other.bytes + second, backup.bytes + third, backup.len - third);
+	assert_int_equal(verify(&other, backup.len - (third - second)),
+			 -EBADMSG);
+	other = backup;
+	memcpy(other.bytes + second, backup.bytes + third, fourth - third);
+	memcpy(other.bytes + second + fourth - third, backup.bytes + second,
+	       third - second);
+	assert_int_equal(verify(&other, backup.len), -EBADMSG);
+}
+
+/* Verifies a backup of these records that has valid checksums. */
+static int verify_built(const struct backup_header *h,
+			const struct backup_record *all, size_t n)
+{
+	uint64_t checksum = backup_header_encode(h, backup.bytes);
+	uint8_t *chunk = backup.bytes + BACKUP_HEADER_LEN;
+	struct bytes_writer w = bytes_writer_init(chunk + BACKUP_LENGTH_LEN,
+						  BACKUP_RECORDS_MAX);
+
+	for (size_t i = 0; i < n; i++) {
+		backup_record_encode(&w, &all[i]);
+	}
+	chunk += backup_chunk_seal(chunk, BACKUP_RECORDS_MAX - w.left,
+				   &checksum);
+	chunk += backup_chunk_seal(chunk, 0, &checksum);
+	backup.len = (size_t)(chunk - backup.bytes);
+	return verify(&backup, backup.len);
+}
+
+static void valid_checksums_do_not_excuse_invalid_contents(void **state)
+{
+	static const uint8_t root_key[] = {FAMILY_INODE, [8] = 1};
+	static const uint8_t lock_key[] = {FAMILY_LOCK, [8] = 1};
+	const struct record_inode root = {.attr = {.mode = S_IFDIR}};
+	uint8_t value[RECORD_INODE_MAX];
+	const size_t len = record_inode_encode(&root, value);
+	struct backup_record all[2] = {{root_key, 9, value, len},
+				       {root_key, 9, value, len}};
+	struct backup_header h = {.cluster_version = CLUSTER_VERSION_FIRST,
+				  .state = {.next_ino = 2, .inodes = 1}};
+
+	(void)state;
+	assert_int_equal(verify_built(&h, all, 1), 0);
+	/* The last checksum covers every byte, so this pins the format. */
+	assert_int_equal(bytes_get_be64(backup.bytes + backup.len - 8),
+			 0xb822cf3e4d7180d2);
+	h.state.inodes = 2;
+	assert_int_equal(verify_built(&h, all, 1), -EBADMSG);
+	assert_int_equal(verify_built(&h, all, 2), -EBADMSG);
+	h.state.inodes = 1;
+	all[1].key = lock_key;
+	assert_int_equal(verify_built(&h, all, 2), -EBADMSG);
+	all[0].len--;
+	assert_int_equal(verify_built(&h, all, 1), -EBADMSG);
+	all[0].len++;
+	h.state.index = UINT64_MAX;
+	assert_int_equal(verify_built(&h, all, 1), -EBADMSG);
+	h.cluster_version = CLUSTER_VERSION_NEWEST + 1;
+	assert_int_equal(verify_built(&h, all, 1), -EOPNOTSUPP);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(a_backup_has_the_tree_without_orphans),
+		TEST(later_writes_and_a_snapshot_do_not_show),
+		TEST(every_cut_and_every_flipped_bit_is_refused),
+		TEST(a_missing_or_moved_chunk_is_refused),
+		cmocka_unit_test(
+			valid_checksums_do_not_excuse_invalid_contents),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

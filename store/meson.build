@@ -1,5 +1,8 @@
 store_lib = static_library(
   'store',
+  'backup/format.c',
+  'backup/reader.c',
+  'backup/writer.c',
   'base/check.c',
   'base/disk.c',
   'base/err.c',
@@ -37,11 +40,11 @@ store_lib = static_library(
   'state/txn.c',
   'store.c',
   include_directories: root,
-  dependencies: [rocksdb_dep, threads_dep],
+  dependencies: [rocksdb_dep, threads_dep, xxhash_dep],
 )
 
 store_dep = declare_dependency(
   link_with: store_lib,
   include_directories: root,
-  dependencies: [rocksdb_dep, threads_dep],
+  dependencies: [rocksdb_dep, threads_dep, xxhash_dep],
 )

@@ -17,7 +17,8 @@ fs/config fs/proc
 cluster/api cluster cluster/huffctl cluster/node cluster/quarantine
 cluster/membership cluster/snapshot cluster/replica cluster/client cluster/raft
 cluster/net cluster/log cluster/disk cluster/loop
-store/fsck store store/fsm store/state store/format store/db store/base'
+store/backup store/fsck store store/fsm store/state store/format store/db
+store/base'
 
 # Reads lines "FILE INCLUDED" and prints each violation.
 violations() {

@@ -565,6 +565,13 @@ struct db_iter *db_iter_open(struct db *db, const struct db_snapshot *at,
 	return iter;
 }
 
+struct db_iter *db_iter_open_uncached(struct db *db,
+				      const struct db_snapshot *at,
+				      const void *prefix, size_t prefix_len)
+{
+	return db_iter_open(db, at, prefix, prefix_len);
+}
+
 void db_iter_close(struct db_iter *iter)
 {
 	if (iter == NULL) {

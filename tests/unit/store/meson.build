@@ -13,6 +13,7 @@ db_map_dep = declare_dependency(
 )
 
 unit_tests += {
+  'store/backup/backup': {'deps': [store_dep]},
   'store/base/base': {
     'deps': [store_dep],
     'wrap': ['pthread_create'],

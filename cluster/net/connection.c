@@ -3,8 +3,9 @@
  *
  *   connection_dial() -> resolved_cb() -> try_next() -> open_cb() sends HELLO
  *     looks up the name                   each address       |
- *                                         in turn            v
- *   connection_accept() ------------------------> on_hello() -> on_auth() -> up
+ *                                      .---------------------'
+ *                                      v
+ *   connection_accept() ----------> on_hello() -> on_offer() -> on_auth() -> up
  *
  * A numeric address needs no lookup. While a lookup is slow, the fallback
  * address is tried once a second.
@@ -19,14 +20,9 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include <openssl/crypto.h>
-#include <openssl/evp.h>
-#include <openssl/hmac.h>
-
 #include "cluster/net/connection.h"
-#include "store/base/bytes.h"
+#include "cluster/net/handshake.h"
 #include "store/base/check.h"
-#include "store/base/random.h"
 
 enum { BUF_MIN = 4096, BUF_RETAINED_MAX = 256 * 1024 };
 
@@ -60,6 +56,7 @@ static void send_now(struct connection *c, const struct wire_message *m,
 {
 	struct wire_frame frame = wire_encode(m, entries);
 
+	c->sent_bytes += frame.len;
 	tcp_write(c->stream, frame.bytes, frame.len);
 }
 
@@ -95,12 +92,19 @@ static void finish(struct connection *c, int error, uint32_t refused) ON_LOOP
 	}
 }
 
+static const char *address_for_log(const struct connection *c)
+{
+	if (c->hello.address[0] != '\0') {
+		return c->hello.address;
+	}
+	return c->host[0] != '\0' ? c->host : "unknown";
+}
+
 void connection_refuse(struct connection *c, int error, const char *why)
 {
 	logger_event(c->config.logger, LOGGER_WARNING, "connection-refused",
 		     "peer=%016llx address=%s reason=\"%s\"",
-		     (unsigned long long)c->hello.node_id,
-		     c->hello.address[0] == '\0' ? "unknown" : c->hello.address,
+		     (unsigned long long)c->hello.node_id, address_for_log(c),
 		     why);
 	finish(c, -error, (uint32_t)error);
 }
@@ -127,17 +131,10 @@ static void start_handshake_clock(struct connection *c)
 static struct connection *new_connection(const struct connection_config *config)
 {
 	struct connection *c = check_calloc(1, sizeof(*c));
-	const struct connection_identity *self = config->identity;
 
 	c->config = *config;
-	c->own = (struct wire_hello){
-		.version = WIRE_VERSION,
-		.cluster_id = self->cluster_id,
-		.node_id = self->node_id,
-	};
-	memcpy(c->own.address, self->address, WIRE_TEXT);
-	memcpy(c->own.name, self->name, WIRE_TEXT);
-	random_bytes(c->own.nonce, WIRE_NONCE);
+	c->expected = WIRE_HELLO;
+	handshake_make_hello(c);
 	start_handshake_clock(c);
 	CHECK(uv_timer_init(config->uv, &c->timer) == 0);
 	c->timer.data = c;
@@ -348,52 +345,48 @@ static void open_cb(void *ctx)
 	send_hello(c);
 }
 
-static void mac_hello(struct bytes_writer *w, const struct wire_hello *hello)
+static void send_offer(struct connection *c) ON_LOOP
 {
-	bytes_put_u16(w, hello->version);
-	bytes_put_u8(w, hello->purpose);
-	bytes_put_u64(w, hello->cluster_id);
-	bytes_put_u64(w, hello->node_id);
-	bytes_put(w, hello->nonce, WIRE_NONCE);
-	bytes_put(w, hello->address, WIRE_TEXT);
-	bytes_put(w, hello->name, WIRE_TEXT);
-}
+	struct wire_message m;
 
-/* Computes the MAC that the dialler, or else the acceptor, must send. */
-static void compute_mac(const struct connection *c, bool for_dialler,
-			uint8_t mac[WIRE_MAC])
-{
-	const struct connection_identity *self = c->config.identity;
-	uint8_t text[1 + 2 * (2 + 1 + 8 + 8 + WIRE_NONCE + 2 * WIRE_TEXT)];
-	struct bytes_writer w = bytes_writer_init(text, sizeof(text));
-	uint8_t key[CONNECTION_TOKEN_MAX + 1];
-	size_t key_len = self->token_len;
-	unsigned len = WIRE_MAC;
-
-	memset(mac, 0, WIRE_MAC);
-	if (self->token_len == 0) {
-		return;
-	}
-	memcpy(key, self->token, key_len);
-	if (c->toggles_cr) {
-		key[key_len] = '\r';
-		key_len = key[key_len - 1] == '\r' ? key_len - 1 : key_len + 1;
-	}
-	bytes_put_u8(&w, for_dialler ? 'd' : 'a');
-	mac_hello(&w, c->dialled ? &c->own : &c->hello);
-	mac_hello(&w, c->dialled ? &c->hello : &c->own);
-	CHECK(!w.failed && w.left == 0);
-	CHECK(HMAC(EVP_sha256(), key, (int)key_len, text, sizeof(text), mac,
-		   &len) != NULL &&
-	      len == WIRE_MAC);
+	handshake_make_offer(c, &m);
+	send_now(c, &m, NULL);
 }
 
 static void send_auth(struct connection *c) ON_LOOP
 {
 	struct wire_message m = {.type = WIRE_AUTH};
 
-	compute_mac(c, c->dialled, m.mac);
+	handshake_make_auth(c, m.mac);
 	send_now(c, &m, NULL);
+}
+
+/* Refuses the connection if a check of handshake.h has failed. */
+static bool passes(struct connection *c, int error) ON_LOOP
+{
+	if (error != 0) {
+		connection_refuse(c, error, c->why);
+	}
+	return error == 0;
+}
+
+static void begin_auth(struct connection *c) ON_LOOP
+{
+	c->expected = WIRE_AUTH;
+	if (!c->dialled) {
+		send_auth(c);
+	}
+}
+
+static void answer_hello(struct connection *c) ON_LOOP
+{
+	/* The reply echoes the dialler's purpose. */
+	c->own.purpose = c->purpose;
+	if (c->purpose == WIRE_CLIENT) {
+		/* Any release must see that a cluster exists; bootstrap.h. */
+		c->own.version = WIRE_VERSION;
+	}
+	send_hello(c);
 }
 
 static void on_hello(struct connection *c,
@@ -401,44 +394,51 @@ static void on_hello(struct connection *c,
 {
 	int error;
 
-	c->has_hello = true;
 	c->hello = *hello;
 	if (!c->dialled) {
 		c->purpose = hello->purpose;
 	}
-	if (hello->version != WIRE_VERSION || hello->node_id == 0 ||
-	    c->purpose < WIRE_PEER || c->purpose > WIRE_CLIENT) {
-		connection_refuse(c, EPROTO, "incompatible protocol version");
+	if (!passes(c, handshake_check_hello(c))) {
 		return;
 	}
 	error = c->config.hello_cb(c->config.ctx, c);
 	if (error < 0) {
 		finish(c, error, (uint32_t)-error);
-	} else if (error != 0) {
+		return;
+	}
+	if (error != 0) {
 		connection_refuse(c, error, strerror(error));
-	} else if (!c->dialled) {
-		/* The reply echoes the dialler's purpose. */
-		c->own.purpose = c->purpose;
-		send_hello(c);
-		send_auth(c);
+		return;
+	}
+	if (!c->dialled) {
+		answer_hello(c);
+	}
+	if (c->negotiates) {
+		c->expected = WIRE_OFFER;
+		if (c->dialled) {
+			send_offer(c);
+		}
+	} else if (passes(c, handshake_take_no_offer(c))) {
+		begin_auth(c);
+	}
+}
+
+static void on_offer(struct connection *c, const struct wire_message *m) ON_LOOP
+{
+	int error = handshake_take_offer(c, m);
+
+	/* Also before a refusal, so that the dialler can log the reason. */
+	if (!c->dialled) {
+		send_offer(c);
+	}
+	if (passes(c, error)) {
+		begin_auth(c);
 	}
 }
 
 static void on_auth(struct connection *c, const uint8_t mac[WIRE_MAC]) ON_LOOP
 {
-	uint8_t expected[WIRE_MAC];
-
-	compute_mac(c, !c->dialled, expected);
-	if (c->dialled && CRYPTO_memcmp(mac, expected, WIRE_MAC) != 0) {
-		/*
-		 * A token read from a file with CRLF ends in CR. The acceptor
-		 * sends AUTH first, so the dialler adopts the acceptor's form.
-		 */
-		c->toggles_cr = true;
-		compute_mac(c, false, expected);
-	}
-	if (CRYPTO_memcmp(mac, expected, WIRE_MAC) != 0) {
-		connection_refuse(c, EKEYREJECTED, "the tokens do not match");
+	if (!passes(c, handshake_check_auth(c, mac))) {
 		return;
 	}
 	if (c->dialled) {
@@ -449,22 +449,42 @@ static void on_auth(struct connection *c, const uint8_t mac[WIRE_MAC]) ON_LOOP
 	c->config.up_cb(c->config.ctx, c);
 }
 
+static void on_refused(struct connection *c, uint32_t error) ON_LOOP
+{
+	if (error == EPROTO && c->dialled && c->expected == WIRE_HELLO &&
+	    c->own.version == WIRE_VERSION_NEGOTIATED) {
+		/* Release 0.1.0 answers that version in this way. */
+		(void)passes(c, handshake_take_no_offer(c));
+	}
+	finish(c, error > 0 && error < 4096 ? (int)error : EPROTO, 0);
+}
+
+void connection_review(struct connection *c)
+{
+	if (c != NULL && c->is_up) {
+		(void)passes(c, handshake_review(c));
+	}
+}
+
 /* ---- Frames ----------------------------------------------------------- */
 
 static void on_message(struct connection *c, struct wire_message *m) ON_LOOP
 {
-	if (m->type == WIRE_REFUSED) {
-		bool is_errno = m->refused > 0 && m->refused < 4096;
+	const bool is_handshake = m->type == WIRE_HELLO ||
+				  m->type == WIRE_OFFER || m->type == WIRE_AUTH;
 
-		finish(c, is_errno ? (int)m->refused : EPROTO, 0);
-	} else if (c->is_up && m->type != WIRE_HELLO && m->type != WIRE_AUTH) {
+	if (m->type == WIRE_REFUSED) {
+		on_refused(c, m->refused);
+	} else if (c->is_up && !is_handshake) {
 		c->config.message_cb(c->config.ctx, c, m);
-	} else if (m->type == WIRE_HELLO && !c->has_hello) {
-		on_hello(c, &m->hello);
-	} else if (m->type == WIRE_AUTH && c->has_hello && !c->is_up) {
-		on_auth(c, m->mac);
-	} else {
+	} else if (c->is_up || m->type != c->expected) {
 		connection_refuse(c, EPROTO, "unexpected message");
+	} else if (m->type == WIRE_HELLO) {
+		on_hello(c, &m->hello);
+	} else if (m->type == WIRE_OFFER) {
+		on_offer(c, m);
+	} else {
+		on_auth(c, m->mac);
 	}
 }
 
@@ -547,6 +567,7 @@ static void data_cb(void *ctx, const uint8_t *bytes, size_t len)
 	struct connection *c = ctx;
 
 	c->received_ms = uv_now(c->config.uv);
+	c->received_bytes += len;
 	c->delivering = true;
 	take_frames(c, bytes, len);
 	c->delivering = false;

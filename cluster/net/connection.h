@@ -4,7 +4,10 @@
  *
  *   dialler                          acceptor
  *      HELLO  ---------------------->
- *             <----------------------  HELLO, AUTH  (or REFUSED)
+ *             <----------------------  HELLO  (or REFUSED)
+ *      OFFER  ---------------------->          \ not with
+ *             <----------------------  OFFER   / release 0.1.0
+ *             <----------------------  AUTH
  *      AUTH   ---------------------->
  *        up                            up
  *
@@ -38,6 +41,9 @@ enum {
 	CONNECTION_ATTEMPT_MS = 1000,
 	CONNECTION_TOKEN_MAX = 4096, /* Bytes; equals NODE_TOKEN_MAX. */
 	CONNECTION_LINGER_MS = 200,
+	/* One side's program does not support the other's cluster version. */
+	CONNECTION_TOO_OLD = EPROTONOSUPPORT,
+	CONNECTION_WHY_MAX = 256,
 };
 
 struct connection;
@@ -87,7 +93,9 @@ struct connection_config {
 struct connection {
 	/* For the owner's use. */
 	void *data;
-	bool is_peer; /* Allows bodies up to WIRE_BODY_MAX. */
+	bool is_peer;        /* Allows bodies up to WIRE_BODY_MAX. */
+	uint64_t sent_bytes; /* The owner may reset these two. */
+	uint64_t received_bytes;
 
 	/* Read-only for the owner. */
 	bool dialled; /* This node opened the connection. */
@@ -98,6 +106,10 @@ struct connection {
 	bool opened;             /* Dialled, and TCP has connected. */
 	struct sockaddr_storage target; /* The address dialled last. */
 	uint64_t deadline_ms;           /* The handshake must finish by then. */
+	/* The remote program, valid from up_cb on. */
+	bool negotiates;         /* It is newer than release 0.1.0. */
+	unsigned newest_version; /* The highest cluster version it supports. */
+	char release[WIRE_RELEASE_MAX];
 
 	/* Private. */
 	struct connection_config config;
@@ -114,7 +126,8 @@ struct connection {
 	bool closed;
 	bool delivering; /* Frames are being delivered, so do not free it. */
 	struct wire_hello own;
-	bool has_hello;
+	enum wire_type expected;      /* The next frame of the handshake. */
+	char why[CONNECTION_WHY_MAX]; /* Why a check of handshake.h failed. */
 	bool toggles_cr; /* AUTH adds or drops a CR at the end of the token. */
 	uint8_t *buf;    /* Holds an incomplete frame. */
 	size_t len;
@@ -140,6 +153,12 @@ void connection_set_fallback(struct connection *c,
 /* Accepts a pending connection, or returns NULL if there is none. */
 struct connection *connection_accept(const struct connection_config *config,
 				     uv_stream_t *listener) ON_LOOP;
+
+/*
+ * Refuses an established connection that this node would no longer accept,
+ * because its cluster version has risen. Accepts NULL.
+ */
+void connection_review(struct connection *c) ON_LOOP;
 
 /* Sends a message. The connection must be up, or closed (a no-op). */
 void connection_send(struct connection *c, const struct wire_message *m,

@@ -15,6 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <time.h>
 
 #include <utlist.h>
 
@@ -83,8 +84,23 @@ static void copy_text(char out[WIRE_TEXT], const char *text)
 	memset(out + len, 0, WIRE_TEXT - len);
 }
 
+/* Moves the byte counts of the peer's connection to the peer. */
+static void count_traffic(struct peer *peer)
+{
+	struct connection *c = peer->connection;
+
+	if (c != NULL) {
+		peer->sent_bytes += c->sent_bytes;
+		peer->received_bytes += c->received_bytes;
+		c->sent_bytes = 0;
+		c->received_bytes = 0;
+	}
+}
+
 static void on_peer_lost(struct peers *peers, struct peer *peer, int error)
 {
+	count_traffic(peer);
+	peer->round_trip_us = 0;
 	peer->received_ms = peer->connection->received_ms;
 	peer->connection = NULL;
 	peer->lost_ms = now_ms(peers);
@@ -157,6 +173,21 @@ static int arbitrate(struct peers *peers, struct peer *peer,
 	return same ? PEERS_DUPLICATE_ADDRESS : PEERS_DUPLICATE;
 }
 
+/* Records what the handshake has told about the peer. */
+static void describe_peer(struct peer *peer, const struct connection *c)
+{
+	if (c->dialled) {
+		peer->resolved = c->target;
+	} else if (strcmp(peer->address, c->hello.address) != 0) {
+		peer->resolved.ss_family = AF_UNSPEC;
+	}
+	copy_text(peer->address, c->hello.address);
+	copy_text(peer->name, c->hello.name);
+	memcpy(peer->release, c->release, sizeof(peer->release));
+	peer->newest_version = c->newest_version;
+	peer->round_trip_us = 0;
+}
+
 /* Makes an authenticated connection the peer's connection, or refuses it. */
 static void become_peer(struct peers *peers, struct connection *c) ON_LOOP
 {
@@ -183,6 +214,7 @@ static void become_peer(struct peers *peers, struct connection *c) ON_LOOP
 	}
 	if (peer->connection != NULL) {
 		/* The remote side has reconnected: drop the old connection. */
+		count_traffic(peer);
 		close_and_clear(&peer->connection);
 		peers->config.down_cb(peers->config.ctx, peer);
 	}
@@ -196,13 +228,7 @@ static void become_peer(struct peers *peers, struct connection *c) ON_LOOP
 	peer->disk_full = false;
 	peer->has_status = false;
 	peer->contested_ms = 0;
-	if (c->dialled) {
-		peer->resolved = c->target;
-	} else if (strcmp(peer->address, c->hello.address) != 0) {
-		peer->resolved.ss_family = AF_UNSPEC;
-	}
-	copy_text(peer->address, c->hello.address);
-	copy_text(peer->name, c->hello.name);
+	describe_peer(peer, c);
 	logger_event(peers->config.logger, LOGGER_INFO, "peer-connected",
 		     "peer=%016llx name=%s address=%s dialled=%d",
 		     (unsigned long long)peer->id, peer->name, peer->address,
@@ -339,6 +365,53 @@ void peers_answer_client(struct peers *peers, uint64_t client, uint64_t id,
 			connection_send(inbound->connection, &m, NULL);
 			return;
 		}
+	}
+}
+
+/* ---- Round trips and clocks ------------------------------------------- */
+
+static uint64_t wall_ms(void)
+{
+	struct timespec now;
+
+	CHECK(clock_gettime(CLOCK_REALTIME, &now) == 0);
+	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
+static void send_clock(struct connection *c, bool is_answer,
+		       uint64_t asked_us) ON_LOOP
+{
+	const struct wire_message m = {
+		.type = WIRE_CLOCK,
+		.clock = {is_answer, asked_us, wall_ms()},
+	};
+
+	/* Behind queued data, the frame would measure the queue. */
+	if (c != NULL && c->negotiates && !connection_has_unsent(c)) {
+		connection_send(c, &m, NULL);
+	}
+}
+
+static void ask_clocks(struct peers *peers) ON_LOOP
+{
+	peers->clocks_ms = now_ms(peers);
+	for (size_t i = 0; i < PEERS_MAX; i++) {
+		send_clock(peers->slots[i].connection, false,
+			   uv_hrtime() / 1000);
+	}
+}
+
+/* Assumes that the peer read its clock halfway through the round trip. */
+static void on_clock(struct peer *peer, const struct wire_clock *clock) ON_LOOP
+{
+	const uint64_t now_us = uv_hrtime() / 1000;
+
+	if (!clock->is_answer) {
+		send_clock(peer->connection, true, clock->asked_us);
+	} else if (clock->asked_us < now_us) {
+		peer->round_trip_us = now_us - clock->asked_us;
+		peer->clock_offset_ms = (int64_t)(clock->wall_ms - wall_ms() +
+						  peer->round_trip_us / 2000);
 	}
 }
 
@@ -493,6 +566,9 @@ static void on_message(void *ctx, struct connection *c,
 		peer->disk_full = m->status.disk_full;
 		peer->has_status = true;
 		peers->config.status_cb(peers->config.ctx, peer, &m->status);
+	} else if (peer != NULL && peer->connection == c &&
+		   m->type == WIRE_CLOCK) {
+		on_clock(peer, &m->clock);
 	} else if (peer != NULL && peer->connection == c) {
 		peer->term = m->type == WIRE_PING ? m->ping.term : peer->term;
 		peers->config.message_cb(peers->config.ctx, peer, m);
@@ -670,17 +746,34 @@ static void expire_unanswered(struct peers *peers) ON_LOOP
 	}
 }
 
+static void review_connections(struct peers *peers) ON_LOOP
+{
+	struct inbound *inbound;
+	struct inbound *next;
+
+	for (size_t i = 0; i < PEERS_MAX; i++) {
+		connection_review(peers->slots[i].connection);
+	}
+	DL_FOREACH_SAFE (peers->inbound, inbound, next) {
+		connection_review(inbound->connection);
+	}
+	connection_review(peers->invite);
+	connection_review(peers->client);
+}
+
 static void timer_cb(uv_timer_t *timer)
 {
 	struct peers *peers = timer->data;
 	struct peer *peer;
 
 	assert_on_loop();
+	review_connections(peers);
 	for (size_t i = 0; i < PEERS_MAX; i++) {
 		peer = &peers->slots[i];
 		if (peer->id == 0) {
 			continue;
 		}
+		count_traffic(peer);
 		if (is_silent(peers, peer->connection, PEERS_SILENCE_MS)) {
 			connection_close(peer->connection, 0);
 			on_peer_lost(peers, peer, -ETIMEDOUT);
@@ -691,6 +784,9 @@ static void timer_cb(uv_timer_t *timer)
 	if (peers->status_due ||
 	    now_ms(peers) - peers->status_ms >= PEERS_STATUS_MS) {
 		peers_send_status(peers);
+	}
+	if (now_ms(peers) - peers->clocks_ms >= PEERS_STATUS_MS) {
+		ask_clocks(peers);
 	}
 	drop_idle_clients(peers);
 	expire_unanswered(peers);

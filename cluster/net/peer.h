@@ -160,7 +160,8 @@ struct peers {
 	uint64_t next_client;
 	uint64_t status_ms;
 	bool status_due;
-	int isolated; /* The error passed to peers_isolate(), or 0. */
+	uint64_t clocks_ms; /* When the peers were last asked for the time. */
+	int isolated;       /* The error passed to peers_isolate(), or 0. */
 	struct peer slots[PEERS_MAX];
 	struct inbound *inbound; /* Oldest first. */
 	unsigned inbound_n;
@@ -246,7 +247,7 @@ void peers_adopted(struct peers *peers, int rv) ON_LOOP;
  * that node has adopted the cluster and is connected as a peer.
  * Errors: -EBUSY if another invitation is in flight. Through cb: -EINVAL
  * (malformed address), -ECONNREFUSED, -EHOSTUNREACH, -ETIMEDOUT, -ENOTEMPTY (it
- * belongs to another cluster), -EKEYREJECTED, -EPROTO.
+ * belongs to another cluster), -EKEYREJECTED, -EPROTO, -CONNECTION_TOO_OLD.
  */
 int peers_invite(struct peers *peers, const char *address, peers_invited_cb cb,
 		 void *ctx) ON_LOOP;

@@ -16,22 +16,22 @@ enum { FIELDS_MAX = 768, ENTRY_HEADER = 16 };
 
 static const uint8_t magic[4] = {'H', 'U', 'F', 'L'};
 
-static void put_text(struct bytes_writer *w, const char *text)
+static void put_text(struct bytes_writer *w, const char *text, size_t size)
 {
-	size_t len = strnlen(text, WIRE_TEXT - 1);
+	size_t len = strnlen(text, size - 1);
 
 	bytes_put_u16(w, (uint16_t)len);
 	bytes_put(w, text, len);
 }
 
 /* Reads a text: printable ASCII without spaces, possibly empty. */
-static void get_text(struct bytes_reader *r, char out[WIRE_TEXT])
+static void get_text(struct bytes_reader *r, char *out, size_t size)
 {
 	size_t len = bytes_get_u16(r);
 	const uint8_t *text;
 
-	memset(out, 0, WIRE_TEXT);
-	if (len >= WIRE_TEXT) {
+	memset(out, 0, size);
+	if (len >= size) {
 		r->failed = true;
 		return;
 	}
@@ -70,8 +70,8 @@ static void put_hello(struct bytes_writer *w, const struct wire_hello *m)
 	bytes_put_u64(w, m->cluster_id);
 	bytes_put_u64(w, m->node_id);
 	bytes_put(w, m->nonce, WIRE_NONCE);
-	put_text(w, m->address);
-	put_text(w, m->name);
+	put_text(w, m->address, sizeof(m->address));
+	put_text(w, m->name, sizeof(m->name));
 }
 
 /* Ignores trailing fields if the sender has a newer protocol version. */
@@ -88,11 +88,39 @@ static void get_hello(struct bytes_reader *r, struct wire_hello *m)
 	m->cluster_id = bytes_get_u64(r);
 	m->node_id = bytes_get_u64(r);
 	get_array(r, m->nonce, WIRE_NONCE);
-	get_text(r, m->address);
-	get_text(r, m->name);
-	if (m->version > WIRE_VERSION) {
+	get_text(r, m->address, sizeof(m->address));
+	get_text(r, m->name, sizeof(m->name));
+	if (m->version > WIRE_VERSION_NEGOTIATED) {
 		(void)bytes_get(r, r->left);
 	}
+}
+
+static void put_offer(struct bytes_writer *w, const struct wire_offer *m)
+{
+	bytes_put_u32(w, m->newest_version);
+	bytes_put_u32(w, m->cluster_version);
+	put_text(w, m->release, sizeof(m->release));
+}
+
+static void get_offer(struct bytes_reader *r, struct wire_offer *m)
+{
+	m->newest_version = bytes_get_u32(r);
+	m->cluster_version = bytes_get_u32(r);
+	get_text(r, m->release, sizeof(m->release));
+}
+
+static void put_clock(struct bytes_writer *w, const struct wire_clock *m)
+{
+	bytes_put_u8(w, m->is_answer);
+	bytes_put_u64(w, m->asked_us);
+	bytes_put_u64(w, m->wall_ms);
+}
+
+static void get_clock(struct bytes_reader *r, struct wire_clock *m)
+{
+	m->is_answer = get_bool(r);
+	m->asked_us = bytes_get_u64(r);
+	m->wall_ms = bytes_get_u64(r);
 }
 
 static void put_member(struct bytes_writer *w, const struct wire_member *m)
@@ -101,7 +129,7 @@ static void put_member(struct bytes_writer *w, const struct wire_member *m)
 	bytes_put_u8(w, m->op);
 	bytes_put_u8(w, m->is_retry);
 	bytes_put_u32(w, m->error);
-	put_text(w, m->argument);
+	put_text(w, m->argument, sizeof(m->argument));
 }
 
 static void get_member(struct bytes_reader *r, struct wire_member *m)
@@ -110,7 +138,7 @@ static void get_member(struct bytes_reader *r, struct wire_member *m)
 	m->op = bytes_get_u8(r);
 	m->is_retry = get_bool(r);
 	m->error = bytes_get_u32(r);
-	get_text(r, m->argument);
+	get_text(r, m->argument, sizeof(m->argument));
 }
 
 static void put_status(struct bytes_writer *w, const struct wire_status *m)
@@ -139,7 +167,7 @@ static void put_snapshot(struct bytes_writer *w, const struct wire_snapshot *m)
 	bytes_put_u64(w, m->stream);
 	bytes_put_u64(w, m->index);
 	bytes_put_u64(w, m->size);
-	put_text(w, m->name);
+	put_text(w, m->name, sizeof(m->name));
 }
 
 static void get_snapshot(struct bytes_reader *r, struct wire_snapshot *m)
@@ -147,7 +175,7 @@ static void get_snapshot(struct bytes_reader *r, struct wire_snapshot *m)
 	m->stream = bytes_get_u64(r);
 	m->index = bytes_get_u64(r);
 	m->size = bytes_get_u64(r);
-	get_text(r, m->name);
+	get_text(r, m->name, sizeof(m->name));
 }
 
 static void put_raft(struct bytes_writer *w, const struct wire_message *m)
@@ -194,6 +222,9 @@ static void put_fields(struct bytes_writer *w, const struct wire_message *m)
 	case WIRE_HELLO:
 		put_hello(w, &m->hello);
 		break;
+	case WIRE_OFFER:
+		put_offer(w, &m->offer);
+		break;
 	case WIRE_AUTH:
 		bytes_put(w, m->mac, WIRE_MAC);
 		break;
@@ -235,6 +266,9 @@ static void put_fields(struct bytes_writer *w, const struct wire_message *m)
 		break;
 	case WIRE_STATUS:
 		put_status(w, &m->status);
+		break;
+	case WIRE_CLOCK:
+		put_clock(w, &m->clock);
 		break;
 	case WIRE_SNAPSHOT_BEGIN:
 	case WIRE_SNAPSHOT_FILE:
@@ -287,10 +321,12 @@ static void get_raft(struct bytes_reader *r, struct wire_message *m)
 
 static void get_fields(struct bytes_reader *r, struct wire_message *m)
 {
-
 	switch (m->type) {
 	case WIRE_HELLO:
 		get_hello(r, &m->hello);
+		break;
+	case WIRE_OFFER:
+		get_offer(r, &m->offer);
 		break;
 	case WIRE_AUTH:
 		get_array(r, m->mac, WIRE_MAC);
@@ -333,6 +369,9 @@ static void get_fields(struct bytes_reader *r, struct wire_message *m)
 	case WIRE_STATUS:
 		get_status(r, &m->status);
 		break;
+	case WIRE_CLOCK:
+		get_clock(r, &m->clock);
+		break;
 	case WIRE_SNAPSHOT_CHUNK:
 		r->failed = r->failed || r->left > WIRE_CHUNK_MAX;
 		break;
@@ -353,7 +392,7 @@ static void get_fields(struct bytes_reader *r, struct wire_message *m)
 static bool has_data(enum wire_type type)
 {
 	return type == WIRE_APPEND || type == WIRE_FORWARD ||
-	       type == WIRE_SNAPSHOT_CHUNK;
+	       type == WIRE_SNAPSHOT_CHUNK || type == WIRE_OFFER;
 }
 
 /* Seeds the hash with length and type, so that it covers them too. */

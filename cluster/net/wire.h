@@ -24,6 +24,8 @@
 
 enum {
 	WIRE_VERSION = 1,
+	/* In the HELLO of a node that requires an OFFER. */
+	WIRE_VERSION_NEGOTIATED = 2,
 	WIRE_HEADER = 16,
 	WIRE_BODY_MAX = 2 * 1024 * 1024,
 	WIRE_NON_PEER_BODY_MAX = 1024, /* From any sender but a peer. */
@@ -52,6 +54,7 @@ enum wire_type {
 	WIRE_AUTH = 2,
 	WIRE_REFUSED = 3,
 	WIRE_ADOPTED = 4,
+	WIRE_OFFER = 5,
 	/* Raft. */
 	WIRE_VOTE = 16,
 	WIRE_VOTE_RESULT = 17,
@@ -71,6 +74,7 @@ enum wire_type {
 	WIRE_MEMBER_ANSWER = 49,
 	/* Heartbeat between any two peers. */
 	WIRE_STATUS = 56,
+	WIRE_CLOCK = 57, /* Only between nodes that negotiate. */
 	/* Snapshot transfer. */
 	WIRE_SNAPSHOT_BEGIN = 64,
 	WIRE_SNAPSHOT_FILE = 65,
@@ -95,6 +99,13 @@ struct wire_hello {
 	uint8_t nonce[WIRE_NONCE];
 	char address[WIRE_TEXT]; /* The sender's advertised address. */
 	char name[WIRE_TEXT];
+};
+
+/* Later releases may append fields, which arrive as the message's data. */
+struct wire_offer {
+	uint32_t newest_version;  /* The highest cluster version supported. */
+	uint32_t cluster_version; /* The lowest that the receiver must know. */
+	char release[WIRE_RELEASE_MAX];
 };
 
 struct wire_vote {
@@ -180,6 +191,12 @@ struct wire_status {
 	struct wire_match matches[WIRE_MATCHES_MAX];
 };
 
+struct wire_clock {
+	bool is_answer;
+	uint64_t asked_us; /* The asker's monotonic clock; echoed. */
+	uint64_t wall_ms;  /* The sender's time since the epoch. */
+};
+
 /*
  * Special values of `size` in a SNAPSHOT_ACK. END means that the snapshot was
  * installed or declined, CORRUPT that it failed verification.
@@ -203,6 +220,7 @@ struct wire_message {
 	enum wire_type type;
 	union {
 		struct wire_hello hello;
+		struct wire_offer offer;
 		uint8_t mac[WIRE_MAC]; /* AUTH; all zero without a token. */
 		uint32_t refused;      /* A positive errno. */
 		struct wire_vote vote;
@@ -216,6 +234,7 @@ struct wire_message {
 		struct wire_ping ping;
 		struct wire_member member;
 		struct wire_status status;
+		struct wire_clock clock;
 		struct wire_snapshot snapshot;
 	};
 	/* The rest of the body: commands, a snapshot chunk, or log entries. */

@@ -136,7 +136,7 @@ static int hello_cb(void *ctx, struct connection *connection)
 {
 	(void)ctx;
 	CHECK(!now.has_hello && !now.up && !now.ended);
-	CHECK(connection->hello.version == WIRE_VERSION &&
+	CHECK(connection->hello.version <= WIRE_VERSION_NEGOTIATED &&
 	      connection->hello.node_id != 0);
 	now.has_hello = true;
 	return (now.flags & REFUSE) != 0 ? EPERM : 0;

@@ -55,7 +55,8 @@ static void on_frame(struct wire_message *m, const uint8_t *frame, size_t len)
 		whole = n == m->append.n && m->data_len == 0;
 	}
 	/* A newer version may have fields that the decoder skips. */
-	if (m->type == WIRE_HELLO && m->hello.version > WIRE_VERSION) {
+	if (m->type == WIRE_HELLO &&
+	    m->hello.version > WIRE_VERSION_NEGOTIATED) {
 		whole = false;
 	}
 	if (whole) {

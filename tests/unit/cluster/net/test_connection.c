@@ -17,6 +17,7 @@
 
 #include "cluster/net/connection.h"
 #include "store/base/check.h"
+#include "store/format/version.h"
 #include "tests/lib/fakes/names_fake.h"
 #include "tests/lib/fixtures/loopback.h"
 
@@ -304,6 +305,68 @@ static void a_missing_token_is_refused(void **state)
 	assert_int_equal(f->accepting.ups, 0);
 }
 
+static void both_ends_learn_the_other_program(void **state)
+{
+	struct fixture *f = *state;
+
+	thread_become_loop();
+	f->accepting.identity.cluster_version = CLUSTER_VERSION_NEWEST;
+	dial(f);
+	run_until_up(f);
+	assert_string_equal(f->dialling.connection->release,
+			    HUFFLERAFT_VERSION);
+	assert_int_equal(f->dialling.connection->newest_version,
+			 CLUSTER_VERSION_NEWEST);
+	assert_int_equal(f->accepting.connection->newest_version,
+			 CLUSTER_VERSION_NEWEST);
+}
+
+/* Each end finds the reason itself, so that each can log it. */
+static void assert_both_refuse(struct fixture *f, int error) ON_LOOP
+{
+	dial(f);
+	run_until_ended(f, &f->dialling);
+	run_until_ended(f, &f->accepting);
+	assert_int_equal(f->dialling.ended, -error);
+	assert_int_equal(f->accepting.ended, -error);
+	assert_int_equal(f->dialling.ups + f->accepting.ups, 0);
+}
+
+static void a_newer_cluster_refuses_a_dialler(void **state)
+{
+	struct fixture *f = *state;
+
+	thread_become_loop();
+	f->accepting.identity.cluster_version = CLUSTER_VERSION_NEWEST + 1;
+	assert_both_refuse(f, CONNECTION_TOO_OLD);
+}
+
+static void a_newer_cluster_refuses_an_acceptor(void **state)
+{
+	struct fixture *f = *state;
+
+	thread_become_loop();
+	f->dialling.identity.cluster_version = CLUSTER_VERSION_NEWEST + 1;
+	assert_both_refuse(f, CONNECTION_TOO_OLD);
+}
+
+static void a_rising_version_ends_an_older_connection(void **state)
+{
+	struct fixture *f = *state;
+
+	thread_become_loop();
+	dial(f);
+	run_until_up(f);
+	f->dialling.identity.cluster_version = CLUSTER_VERSION_NEWEST;
+	connection_review(f->dialling.connection);
+	assert_int_equal(f->dialling.ended, NOT_YET);
+	f->dialling.identity.cluster_version++;
+	connection_review(f->dialling.connection);
+	assert_int_equal(f->dialling.ended, -CONNECTION_TOO_OLD);
+	run_until_ended(f, &f->accepting);
+	assert_int_equal(f->accepting.ended, CONNECTION_TOO_OLD);
+}
+
 static void a_refusal_carries_its_errno(void **state)
 {
 	struct fixture *f = *state;
@@ -482,6 +545,10 @@ int main(void)
 		TEST(the_acceptor_keeps_its_final_cr),
 		TEST(a_wrong_token_is_refused),
 		TEST(a_missing_token_is_refused),
+		TEST(both_ends_learn_the_other_program),
+		TEST(a_newer_cluster_refuses_a_dialler),
+		TEST(a_newer_cluster_refuses_an_acceptor),
+		TEST(a_rising_version_ends_an_older_connection),
 		TEST(a_refusal_carries_its_errno),
 		TEST(a_closed_port_gives_econnrefused),
 		TEST(a_malformed_address_gives_einval),

@@ -17,6 +17,7 @@
 #include <utlist.h>
 
 #include "store/base/check.h"
+#include "store/format/version.h"
 #include "tests/lib/fixtures/peer_fixture.h"
 
 enum { PINGS = 100 };
@@ -90,6 +91,25 @@ static void peers_exchange_status(void **state)
 	assert_false(f->b.last_status.disk_full);
 	assert_int_equal(f->b.last_status.matches[0].id, 1);
 	assert_int_equal(f->b.last_status.matches[0].index, 42);
+}
+
+static void a_peer_is_described_and_measured(void **state)
+{
+	struct peer_fixture *f = *state;
+	const struct peer *peer;
+
+	thread_become_loop();
+	connect_members(f);
+	peer = peers_find(&f->a.peers, 2);
+	while (peer->round_trip_us == 0) {
+		(void)uv_run(&f->uv, UV_RUN_ONCE);
+	}
+	assert_string_equal(peer->release, HUFFLERAFT_VERSION);
+	assert_int_equal(peer->newest_version, CLUSTER_VERSION_NEWEST);
+	/* Both read the same clock. */
+	assert_in_range(llabs(peer->clock_offset_ms), 0,
+			peer->round_trip_us / 1000 + 1000);
+	assert_true(peer->sent_bytes > 0 && peer->received_bytes > 0);
 }
 
 static void the_higher_id_dials_if_the_lower_cannot(void **state)
@@ -246,6 +266,7 @@ static void a_moved_member_replaces_its_silent_connection(void **state)
 	connect_members(f);
 	moved = peers_find(&f->a.peers, 2);
 	CHECK(uv_timer_stop(&f->b.peers.timer) == 0); /* No more STATUS. */
+	peers_find(&f->b.peers, 1)->connection->negotiates = false; /* CLOCK */
 	start_clone(f, &f->b, &f->a);
 	while (moved->connection != NULL &&
 	       strcmp(moved->address, f->c.identity.address) != 0) {
@@ -514,6 +535,7 @@ int main(void)
 		PEER_TEST(members_connect_and_keep_the_order),
 		PEER_TEST(a_lost_connection_is_redialled),
 		PEER_TEST(peers_exchange_status),
+		PEER_TEST(a_peer_is_described_and_measured),
 		PEER_TEST(the_higher_id_dials_if_the_lower_cannot),
 		PEER_TEST(a_changed_member_address_is_dialled),
 		PEER_TEST(a_dead_address_is_an_error_of_the_peer),

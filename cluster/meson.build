@@ -32,6 +32,7 @@ cluster_lib = static_library(
   'membership/join.c',
   'net/address.c',
   'net/connection.c',
+  'net/handshake.c',
   'net/listen_address.c',
   'net/peer.c',
   'net/tcp.c',

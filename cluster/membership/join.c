@@ -144,6 +144,8 @@ static const char *join_remedy(int error)
 	case -EAGAIN:
 		return "that node is starting, or another membership change is "
 		       "in progress: the request is repeated";
+	case -CONNECTION_TOO_OLD:
+		return "this release is too old for that cluster: upgrade it";
 	case -EPROTO:
 		return "that address speaks another protocol: correct --join";
 	default:

@@ -192,6 +192,8 @@ static const struct {
 	 "that node belongs to another cluster, or was removed from this one"},
 	{-EMLINK, VERB_JOIN, "the cluster has 9 members, which is the maximum"},
 	{-EHOSTUNREACH, ANY_VERB, "there is no such host, or no route to it"},
+	{-EPROTONOSUPPORT, ANY_VERB,
+	 "that node runs a release that is too old for this cluster"},
 	{-EKEYREJECTED, ANY_VERB, "that node has a different cluster token"},
 };
 

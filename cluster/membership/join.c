@@ -29,6 +29,27 @@ const char *join_split(const char *list, char address[WIRE_TEXT])
 	return list[len] == ',' ? list + len + 1 : list + len;
 }
 
+/* Returns the part of the list that begins with `address`, or NULL. */
+static const char *find_entry(const char *list, const char *address)
+{
+	char entry[WIRE_TEXT];
+
+	while (*list != '\0') {
+		const char *rest = join_split(list, entry);
+
+		if (strcmp(entry, address) == 0) {
+			return list;
+		}
+		list = rest;
+	}
+	return NULL;
+}
+
+bool join_has(const char *list, const char *address)
+{
+	return find_entry(list, address) != NULL;
+}
+
 char *join_without_self(const char *list, const char *own)
 {
 	size_t size = strlen(list) + 1;
@@ -200,7 +221,7 @@ static void timer_cb(uv_timer_t *timer)
 	if (r->phase == REPLICA_REPAIRING && !r->removed) {
 		peers_probe(r->peers, next_address(join));
 	}
-	if (r->phase != REPLICA_RUNNING || r->removed) {
+	if (r->phase != REPLICA_RUNNING || r->removed || join->paused) {
 		return;
 	}
 	consensus_view(r->consensus, &view);
@@ -233,6 +254,15 @@ void join_retry_now(struct join *join)
 	}
 }
 
+void join_resume_at(struct join *join, const char *address)
+{
+	if (join->paused) {
+		join->paused = false;
+		join->next = find_entry(join->addresses, address);
+		join_retry_now(join);
+	}
+}
+
 void join_stop(struct join *join)
 {
 	uv_close((uv_handle_t *)&join->timer, NULL);
@@ -240,25 +270,33 @@ void join_stop(struct join *join)
 
 /* ---- State before admission -------------------------------------------- */
 
+bool join_has_waited_for_dial(const struct join *join)
+{
+	return now_ms(join) - join->listening_ms >= JOIN_DIAL_WAIT_MS;
+}
+
+bool join_is_dialled_by_other_cluster(const struct join *join)
+{
+	const uint64_t foreign_ms = join->replica->peers->foreign_ms;
+
+	return foreign_ms != 0 && now_ms(join) - foreign_ms < JOIN_FOREIGN_MS;
+}
+
 bool join_looks_new(const struct join *join)
 {
 	return join->identity->cluster_id == 0 && join->addresses == NULL &&
-	       join->replica->peers->foreign_ms == 0;
+	       !join->paused && join->replica->peers->foreign_ms == 0;
 }
 
 bool join_is_uninitialised(const struct join *join)
 {
-	return join_looks_new(join) &&
-	       now_ms(join) - join->listening_ms >= JOIN_DIAL_WAIT_MS;
+	return join_looks_new(join) && join_has_waited_for_dial(join);
 }
 
-static bool is_listed_elsewhere(const struct join *join,
-				const struct consensus_view *view)
+static ON_LOOP bool is_listed_elsewhere(const struct join *join,
+					const struct consensus_view *view)
 {
-	const uint64_t foreign_ms = join->replica->peers->foreign_ms;
-
-	return view->alone && foreign_ms != 0 &&
-	       now_ms(join) - foreign_ms < JOIN_FOREIGN_MS;
+	return view->alone && join_is_dialled_by_other_cluster(join);
 }
 
 /*

@@ -21,6 +21,7 @@ struct join {
 	void (*adopted_cb)(void *ctx);
 	void *ctx;
 
+	bool paused; /* No listed node has a cluster; see formation.h. */
 	uv_timer_t timer;
 	uint64_t listening_ms;   /* When the port was opened. */
 	char address[WIRE_TEXT]; /* The member that was asked last. */
@@ -36,6 +37,8 @@ struct join {
 /* Copies the first address of a non-empty list and returns the rest. */
 const char *join_split(const char *list, char address[WIRE_TEXT]);
 
+bool join_has(const char *list, const char *address);
+
 /*
  * Returns `list` without the node's own address, so that all nodes can be given
  * the same list; NULL if nothing is left. Owns: free() it.
@@ -46,10 +49,18 @@ char *join_without_self(const char *list, const char *own);
 void join_start(struct join *join) ON_LOOP;
 /* Makes the next request now instead of within a second. */
 void join_retry_now(struct join *join) ON_LOOP;
+/* Ends a pause with a request to `address`, which must be in the list. */
+void join_resume_at(struct join *join, const char *address) ON_LOOP;
 void join_stop(struct join *join) ON_LOOP;
 
 /* Saves the id of an inviting cluster, then calls peers_adopted(). */
 void join_adopt(struct join *join, uint64_t cluster_id) ON_LOOP;
+
+/* The node has listened for so long that its cluster would have dialled it. */
+bool join_has_waited_for_dial(const struct join *join) ON_LOOP;
+
+/* A member of another cluster keeps dialling this node. */
+bool join_is_dialled_by_other_cluster(const struct join *join) ON_LOOP;
 
 /* The node has no cluster and no --join, and no cluster has dialled it. */
 bool join_looks_new(const struct join *join) ON_LOOP;

@@ -6,6 +6,9 @@
  * applies the rest of the log. With --bootstrap it first writes the initial
  * entry of a new cluster. With a corrupt database it begins a repair instead.
  *
+ * With --bootstrap-expect the node starts without a cluster. If it is to create
+ * one later, a thread repeats the last two steps.
+ *
  * Thread: any but the loop, except in functions that loop_call() runs.
  */
 #include <errno.h>
@@ -14,6 +17,7 @@
 #include <string.h>
 
 #include "cluster/membership/bootstrap.h"
+#include "cluster/membership/own_address.h"
 #include "cluster/net/address.h"
 #include "cluster/net/listen_address.h"
 #include "cluster/node/node_i.h"
@@ -45,6 +49,25 @@ static OFF_LOOP int call_on_loop(struct node *node, void (*fn)(void *call),
 
 /* ---- Opening ----------------------------------------------------------- */
 
+static void create_cb(void *ctx);
+
+static int check_config(const struct node_config *config, struct err *err)
+{
+	if (!address_is_valid(config->advertise)) {
+		err_set(err, ERR_EXIT_USAGE, "%.200s: is not HOST:PORT",
+			config->advertise);
+		return -EINVAL;
+	}
+	if (config->bootstrap_expect != 0 &&
+	    (config->bootstrap || config->learner)) {
+		err_set(err, ERR_EXIT_USAGE,
+			"--bootstrap-expect: cannot be combined with %s",
+			config->bootstrap ? "--bootstrap" : "--learner");
+		return -EINVAL;
+	}
+	return 0;
+}
+
 static void copy_config(struct node *node, const struct node_config *config)
 {
 	struct connection_identity *identity = &node->identity;
@@ -59,18 +82,42 @@ static void copy_config(struct node *node, const struct node_config *config)
 		memcpy(identity->token, config->token, config->token_len);
 	}
 	node->config = *config;
-	if (config->join != NULL) {
-		node->config.join =
-			join_without_self(config->join, identity->address);
-	}
+	node->config.join = NULL; /* See read_join_list(). */
 }
 
-static int open_storage(struct node *node, struct err *err)
+/*
+ * Finds this node in the list and keeps the others. A member's list need not
+ * fit --bootstrap-expect, because the cluster may have changed since.
+ */
+static int read_join_list(struct node *node, const char *list, struct err *err)
+{
+	char *own = node->identity.address;
+	int rv = 0;
+
+	if (list[0] != '\0' && address_is_wildcard(own)) {
+		rv = own_address_find(list, node->config.advertise,
+				      node->datadir.address, own, err);
+	}
+	if (rv == 0 && node->config.bootstrap_expect != 0 &&
+	    node->datadir.cluster_id == 0) {
+		rv = formation_check_list(list, node->config.bootstrap_expect,
+					  own, err);
+	}
+	node->config.join = join_without_self(list, own);
+	return rv;
+}
+
+static int open_storage(struct node *node, const char *join, struct err *err)
 {
 	struct replica *r = &node->replica;
 	int rv = datadir_open(&node->datadir, node->config.data_dir, err);
 
 	if (rv != 0) {
+		return rv;
+	}
+	rv = read_join_list(node, join == NULL ? "" : join, err);
+	if (rv != 0) {
+		datadir_close(&node->datadir);
 		return rv;
 	}
 	node->identity.cluster_id = node->datadir.cluster_id;
@@ -125,6 +172,13 @@ static void start_modules(void *arg)
 				    address, &node->logger);
 	}
 	join_start(&node->join);
+	node->formation = (struct formation){
+		.join = &node->join,
+		.expected = node->config.bootstrap_expect,
+		.create_cb = create_cb,
+		.ctx = node,
+	};
+	formation_start(&node->formation);
 	CHECK(uv_timer_init(&node->loop.uv, &node->reconcile_timer) == 0);
 	CHECK(uv_timer_start(&node->reconcile_timer, reconcile_timer_cb,
 			     RECONCILE_PERIOD_MS, RECONCILE_PERIOD_MS) == 0);
@@ -181,14 +235,10 @@ static void publish_cluster_id(void *arg)
  * The cluster id is saved after the first entry. A node with an id and an empty
  * log is therefore one that was invited, and it must not bootstrap.
  */
-static int bootstrap(struct node *node, struct err *err)
+static int bootstrap(struct node *node, bool create, struct err *err)
 {
-	int rv = 0;
+	int rv = create ? replica_bootstrap(&node->replica, err) : 0;
 
-	if (node->config.bootstrap && has_no_state(node) &&
-	    bootstrap_is_allowed(&node->join)) {
-		rv = replica_bootstrap(&node->replica, err);
-	}
 	if (rv == 0 && node->datadir.cluster_id == 0 &&
 	    log_last(node->replica.log) > 0) {
 		rv = datadir_set_cluster(&node->datadir, random_id(), err);
@@ -202,7 +252,9 @@ static void start_on_loop(void *arg)
 	struct call *call = arg;
 
 	assert_on_loop();
-	call->rv = replica_start(&call->node->replica, call->arg);
+	if (call->node->replica.phase != REPLICA_CLOSING) {
+		call->rv = replica_start(&call->node->replica, call->arg);
+	}
 }
 
 static int start_replica(struct node *node, struct err *err)
@@ -228,9 +280,41 @@ static int start_replica(struct node *node, struct err *err)
 	return rv;
 }
 
-static int open_all(struct node *node, struct err *err)
+static void *create_thread(void *arg)
 {
-	int rv = open_storage(node, err);
+	struct node *node = arg;
+	struct err err;
+	int rv = bootstrap(node, true, &err);
+
+	if (rv == 0) {
+		rv = start_replica(node, &err);
+	}
+	if (rv != 0) {
+		logger_event(&node->logger, LOGGER_ERROR, "not-bootstrapped",
+			     "reason=\"%s\"", err.text);
+		replica_fail_database(&node->replica, rv);
+	}
+	return NULL;
+}
+
+/* A suspended replica refuses invitations, so the node stays uninitialised. */
+static void create_cb(void *ctx)
+{
+	struct node *node = ctx;
+	int rv;
+
+	assert_on_loop();
+	replica_suspend(&node->replica);
+	rv = thread_start(&node->creator, "bootstrap", create_thread, node);
+	node->has_creator = rv == 0;
+	if (rv != 0) {
+		replica_fail_database(&node->replica, rv);
+	}
+}
+
+static int open_all(struct node *node, const char *join, struct err *err)
+{
+	int rv = open_storage(node, join, err);
 
 	if (rv == 0) {
 		rv = open_port(node, err);
@@ -246,7 +330,10 @@ static int open_all(struct node *node, struct err *err)
 		loop_call(&node->loop, begin_repair, node);
 		return 0;
 	}
-	rv = bootstrap(node, err);
+	rv = bootstrap(node,
+		       node->config.bootstrap && has_no_state(node) &&
+			       bootstrap_is_allowed(&node->join),
+		       err);
 	return rv == 0 ? start_replica(node, err) : rv;
 }
 
@@ -254,18 +341,16 @@ int node_open(struct node **out, const struct node_config *config,
 	      struct err *err)
 {
 	struct node *node;
-	int rv;
+	int rv = check_config(config, err);
 
-	if (!address_is_valid(config->advertise)) {
-		err_set(err, ERR_EXIT_USAGE, "%.200s: is not HOST:PORT",
-			config->advertise);
-		return -EINVAL;
+	if (rv != 0) {
+		return rv;
 	}
 	node = check_calloc(1, sizeof(*node));
 	err_set(err, ERR_EXIT_FAILURE, "%s: cannot be opened",
 		config->data_dir);
 	copy_config(node, config);
-	rv = open_all(node, err);
+	rv = open_all(node, config->join, err);
 	if (rv != 0) {
 		node_close(node);
 		return rv;
@@ -326,6 +411,7 @@ static void stop_modules(void *arg)
 	if (node->stage >= OPENED_PORT) {
 		peers_stop(&node->peers);
 		join_stop(&node->join);
+		formation_stop(&node->formation);
 		uv_close((uv_handle_t *)&node->reconcile_timer, NULL);
 	}
 	space_stop(&node->space);
@@ -341,6 +427,9 @@ void node_close(struct node *node)
 	}
 	if (node->stage >= OPENED_LOOP) {
 		loop_call(&node->loop, stop_modules, node);
+		if (node->has_creator) {
+			(void)pthread_join(node->creator, NULL);
+		}
 		install_wait(&node->install);
 		replica_close(&node->replica);
 		loop_close(&node->loop);

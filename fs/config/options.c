@@ -454,7 +454,8 @@ static int finish_names(struct parser *p)
 	if (o->advertise[0] == '\0') {
 		memcpy(o->advertise, o->listen, sizeof(o->advertise));
 	}
-	if (address_is_wildcard(o->advertise)) {
+	/* With --join, the node finds its address in that list. */
+	if (address_is_wildcard(o->advertise) && o->join[0] == '\0') {
 		return fail(p,
 			    "--advertise: '%s' is a wildcard address; give an "
 			    "address at which other nodes can reach this one",

@@ -271,6 +271,9 @@ static void conflicting_values_are_rejected(void **state)
 	assert_int_equal(PARSE(f, "--name=n", "--listen=0.0.0.0:1",
 			       "--advertise=n:1", "--insecure", "m"),
 			 0);
+	assert_int_equal(PARSE(f, "--name=n", "--listen=0.0.0.0:1",
+			       "--join=n:1", "--insecure", "m"),
+			 0);
 	ASSERT_REJECTED(f,
 			"--listen: '10.0.0.5:8740' is reachable from other "
 			"machines; use --cluster-token-file or --insecure",

@@ -1,0 +1,432 @@
+/*
+ * Forms a cluster from the nodes in --join; see formation.h. One round:
+ *
+ *   timer_cb() dials all -> up_cb() asks -> message_cb() -> record()
+ *                                           ended_cb()   ->    |
+ *                                       after the last one: end_round()
+ */
+#include "cluster/membership/formation.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <xxhash.h>
+
+enum { ROUND_MS = 500 };
+
+/* ---- The list ---------------------------------------------------------- */
+
+int formation_check_list(const char *list, unsigned expected, const char *own,
+			 struct err *err)
+{
+	char address[WIRE_TEXT];
+	unsigned n = 0;
+
+	for (const char *rest = list; *rest != '\0'; n++) {
+		rest = join_split(rest, address);
+		if (join_has(rest, address)) {
+			err_set(err, ERR_EXIT_USAGE,
+				"--bootstrap-expect: --join lists %s twice",
+				address);
+			return -EINVAL;
+		}
+	}
+	if (expected > CONSENSUS_VOTERS_MAX) {
+		err_set(err, ERR_EXIT_USAGE,
+			"--bootstrap-expect: a cluster has at most %d voters",
+			CONSENSUS_VOTERS_MAX);
+	} else if (n != expected) {
+		err_set(err, ERR_EXIT_USAGE,
+			"--bootstrap-expect: --join must list exactly %u "
+			"addresses, but lists %u; leave the option out on a "
+			"node that joins an existing cluster",
+			expected, n);
+	} else if (!join_has(list, own)) {
+		err_set(err, ERR_EXIT_USAGE,
+			"--bootstrap-expect: --join does not list this node's "
+			"address, %s; leave the option out on a node that "
+			"joins an existing cluster",
+			own);
+	} else {
+		return 0;
+	}
+	return -EINVAL;
+}
+
+static void read_list(struct formation *f)
+{
+	const char *own = f->join->identity->address;
+	const char *rest = f->join->addresses;
+	uint64_t digest = XXH3_64bits(own, strlen(own));
+
+	/* Only the list of an uninitialised node has been checked. */
+	while (rest != NULL && *rest != '\0' &&
+	       f->n_others < ARRAY_SIZE(f->others)) {
+		struct formation_node *other = &f->others[f->n_others++];
+
+		rest = join_split(rest, other->address);
+		other->answer = -EINPROGRESS;
+		digest += XXH3_64bits(other->address, strlen(other->address));
+	}
+	(void)snprintf(f->digest, sizeof(f->digest), "%016" PRIx64, digest);
+}
+
+/* ---- Rounds ------------------------------------------------------------ */
+
+int formation_answer(const struct formation *f, const char *digest)
+{
+	const struct join *join = f->join;
+
+	if (join->identity->cluster_id != 0 || join->adopt_job.running) {
+		return -ENOTEMPTY;
+	}
+	if (f->expected == 0 || strcmp(digest, f->digest) != 0) {
+		return -EXDEV;
+	}
+	if (join_is_dialled_by_other_cluster(join)) {
+		return -EEXIST;
+	}
+	return join->replica->phase == REPLICA_RUNNING &&
+			       !replica_is_halted(join->replica) &&
+			       join_has_waited_for_dial(join)
+		       ? 0
+		       : -EAGAIN;
+}
+
+static bool is_in_round(const struct formation *f)
+{
+	for (unsigned i = 0; i < f->n_others; i++) {
+		if (f->others[i].connection != NULL) {
+			return true;
+		}
+	}
+	return false;
+}
+
+/* Returns why others[i] is not ready, or 0. */
+static int obstacle(const struct formation *f, unsigned i)
+{
+	for (unsigned j = 0; f->others[i].answer == 0 && j < i; j++) {
+		if (f->others[j].answer == 0 &&
+		    f->others[j].id == f->others[i].id) {
+			return -ENOTUNIQ;
+		}
+	}
+	return f->others[i].answer;
+}
+
+/* Returns the address of the node that creates the cluster. */
+static const char *creator(const struct formation *f)
+{
+	const char *lowest = f->join->identity->address;
+
+	for (unsigned i = 0; i < f->n_others; i++) {
+		if (strcmp(f->others[i].address, lowest) < 0) {
+			lowest = f->others[i].address;
+		}
+	}
+	return lowest;
+}
+
+static ON_LOOP void end_round(struct formation *f)
+{
+	bool all_ready = formation_answer(f, f->digest) == 0;
+	bool found_cluster = f->join->identity->cluster_id != 0;
+
+	for (unsigned i = 0; i < f->n_others; i++) {
+		all_ready = all_ready && obstacle(f, i) == 0;
+		found_cluster = found_cluster || obstacle(f, i) == -ENOTEMPTY;
+	}
+	f->join->paused = !found_cluster;
+	if (all_ready && creator(f) == f->join->identity->address) {
+		logger_event(f->join->replica->logger, LOGGER_INFO,
+			     "bootstrapping", "nodes=%u", f->expected);
+		CHECK(uv_timer_stop(&f->timer) == 0);
+		f->join->paused = false;
+		f->create_cb(f->ctx);
+	}
+}
+
+/* Closes the connection to a node that has answered, or failed to. */
+static ON_LOOP void record(struct formation *f, struct connection *c,
+			   int answer)
+{
+	struct formation_node *other = c->data;
+
+	other->connection = NULL;
+	other->id = c->hello.node_id;
+	other->answer = answer;
+	connection_close(c, 0);
+	if (answer == -ENOTEMPTY) {
+		/* An unreachable node must not delay this. */
+		join_resume_at(f->join, other->address);
+	}
+	replica_mark_changed(f->join->replica);
+	if (!is_in_round(f)) {
+		end_round(f);
+	}
+}
+
+static int hello_cb(void *ctx, struct connection *c)
+{
+	(void)ctx;
+	(void)c;
+	return 0;
+}
+
+static void up_cb(void *ctx, struct connection *c)
+{
+	struct formation *f = ctx;
+	const struct formation_node *other = c->data;
+	struct wire_message m = {.type = WIRE_MEMBER_REQUEST,
+				 .member = {.id = 1, .op = WIRE_MEMBER_EXPECT}};
+
+	assert_on_loop();
+	if (c->hello.cluster_id != 0) {
+		record(f, c, -ENOTEMPTY);
+	} else if (strcmp(c->hello.address, other->address) != 0) {
+		record(f, c, -EREMCHG);
+	} else {
+		memcpy(m.member.argument, f->digest, sizeof(f->digest));
+		connection_send(c, &m, NULL);
+	}
+}
+
+static void message_cb(void *ctx, struct connection *c, struct wire_message *m)
+{
+	assert_on_loop();
+	if (m->type != WIRE_MEMBER_ANSWER || m->member.error > 0xfff) {
+		record(ctx, c, -EPROTO);
+	} else {
+		record(ctx, c, -(int)m->member.error);
+	}
+}
+
+static void drain_cb(void *ctx, struct connection *c)
+{
+	(void)ctx;
+	(void)c;
+}
+
+static void ended_cb(void *ctx, struct connection *c, int error)
+{
+	assert_on_loop();
+	if (error == EINVAL) {
+		error = ENOTUNIQ; /* A node refuses its own id like this. */
+	}
+	record(ctx, c, error == 0 ? -ECONNRESET : -abs(error));
+}
+
+/* A connection that is up has no timeout of its own. */
+static ON_LOOP void expire_round(struct formation *f, uint64_t now_ms)
+{
+	for (unsigned i = 0; i < f->n_others; i++) {
+		struct connection *c = f->others[i].connection;
+
+		if (c != NULL && c->is_up && now_ms > c->deadline_ms) {
+			record(f, c, -ETIMEDOUT);
+		}
+	}
+}
+
+static void timer_cb(uv_timer_t *timer)
+{
+	struct formation *f = CONTAINER_OF(timer, struct formation, timer);
+
+	assert_on_loop();
+	if (f->join->identity->cluster_id != 0) {
+		f->join->paused = false;
+	}
+	if (is_in_round(f)) {
+		expire_round(f, uv_now(timer->loop));
+	} else if (f->join->identity->cluster_id != 0) {
+		CHECK(uv_timer_stop(timer) == 0);
+	} else if (f->n_others == 0) {
+		end_round(f);
+	} else {
+		for (unsigned i = 0; i < f->n_others; i++) {
+			struct formation_node *other = &f->others[i];
+
+			other->connection =
+				connection_dial(&f->connection_config,
+						other->address, WIRE_CLIENT);
+			other->connection->data = other;
+		}
+	}
+}
+
+void formation_start(struct formation *f)
+{
+	const struct replica *r = f->join->replica;
+
+	CHECK(uv_timer_init(&r->loop->uv, &f->timer) == 0);
+	f->complete = f->expected == 0;
+	if (f->complete) {
+		return;
+	}
+	read_list(f);
+	f->connection_config = (struct connection_config){
+		.uv = &r->loop->uv,
+		.logger = r->logger,
+		.identity = f->join->identity,
+		.ctx = f,
+		.hello_cb = hello_cb,
+		.up_cb = up_cb,
+		.message_cb = message_cb,
+		.drain_cb = drain_cb,
+		.ended_cb = ended_cb,
+	};
+	f->join->paused = f->join->identity->cluster_id == 0;
+	CHECK(uv_timer_start(&f->timer, timer_cb, 0, ROUND_MS) == 0);
+}
+
+void formation_stop(struct formation *f)
+{
+	for (unsigned i = 0; i < f->n_others; i++) {
+		if (f->others[i].connection != NULL) {
+			connection_close(f->others[i].connection, 0);
+		}
+	}
+	uv_close((uv_handle_t *)&f->timer, NULL);
+}
+
+/* ---- From the first entry until all nodes vote ------------------------- */
+
+/* Term 1 holds only the entries with which the cluster was created. */
+static bool has_had_command(struct log *log)
+{
+	enum entry_type type;
+	uint64_t term;
+
+	if (log_first(log) > 1) {
+		return true;
+	}
+	for (uint64_t i = 1; log_entry_info(log, i, &term, &type) == 0; i++) {
+		if (type == ENTRY_COMMAND && term > 1) {
+			return true;
+		}
+	}
+	return false;
+}
+
+bool formation_is_incomplete(struct formation *f,
+			     const struct consensus_view *view)
+{
+	unsigned voters = 0;
+
+	if (f->complete || view->role == CONSENSUS_IDLE) {
+		return false;
+	}
+	for (unsigned i = 0; i < view->n_members; i++) {
+		voters += view->members[i].voter;
+	}
+	f->complete = has_had_command(f->join->replica->log);
+	return !f->complete && voters < f->expected;
+}
+
+/* ---- The explanation in .health ---------------------------------------- */
+
+static void __attribute__((format(printf, 3, 4)))
+append(char *out, size_t size, const char *format, ...)
+{
+	size_t len = strlen(out);
+	va_list args;
+
+	va_start(args, format);
+	(void)vsnprintf(out + len, size - len, format, args);
+	va_end(args);
+}
+
+static const char *describe(int error)
+{
+	switch (error) {
+	case -EINPROGRESS:
+		return "no answer yet";
+	case -EAGAIN:
+		return "it is starting";
+	case -ENOTEMPTY:
+		return "it has a cluster";
+	case -EXDEV:
+		return "its --join or --bootstrap-expect differs";
+	case -EEXIST:
+		return "an existing cluster lists it as a member";
+	case -ENOTUNIQ:
+		return "it has the node ID of another entry";
+	case -EREMCHG:
+		return "it advertises another address";
+	case -EKEYREJECTED:
+		return "its token or certificate is not accepted";
+	case -EPROTO:
+		return "it speaks another protocol";
+	case -CONNECTION_LOOKUP_FAILED:
+		return "the name lookup failed";
+	default:
+		return strerror(-error);
+	}
+}
+
+static ON_LOOP void explain_round(const struct formation *f, char *out,
+				  size_t size)
+{
+	const int own = formation_answer(f, f->digest);
+	const char *separator = "";
+
+	append(out, size, "--bootstrap-expect %u is waiting for ", f->expected);
+	for (unsigned i = 0; i < f->n_others; i++) {
+		if (obstacle(f, i) != 0) {
+			append(out, size, "%s%s (%s)", separator,
+			       f->others[i].address, describe(obstacle(f, i)));
+			separator = ", ";
+		}
+	}
+	if (own != 0) {
+		append(out, size, "%sthis node (%s)", separator, describe(own));
+	} else if (separator[0] == '\0') {
+		append(out, size, "%s to create the cluster", creator(f));
+	}
+}
+
+static ON_LOOP bool is_connected_voter(const struct formation *f,
+				       const struct consensus_view *view,
+				       const char *address)
+{
+	for (unsigned i = 0; i < view->n_members; i++) {
+		const struct consensus_member *member = &view->members[i];
+
+		if (strcmp(member->address, address) == 0) {
+			return member->voter &&
+			       peers_is_up(f->join->replica->peers, member->id);
+		}
+	}
+	return false;
+}
+
+bool formation_explain(struct formation *f, const struct consensus_view *view,
+		       char *out, size_t size)
+{
+	const char *separator = "; it is waiting for ";
+
+	out[0] = '\0';
+	if (f->join->paused) {
+		explain_round(f, out, size);
+		return true;
+	}
+	if (!formation_is_incomplete(f, view) ||
+	    join_is_second_cluster(f->join, view)) {
+		return false;
+	}
+	append(out, size, "the new cluster serves once %u nodes vote",
+	       f->expected);
+	for (unsigned i = 0; i < f->n_others; i++) {
+		if (!is_connected_voter(f, view, f->others[i].address)) {
+			append(out, size, "%s%s", separator,
+			       f->others[i].address);
+			separator = ", ";
+		}
+	}
+	return true;
+}

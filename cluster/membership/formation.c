@@ -296,9 +296,13 @@ void formation_stop(struct formation *f)
 
 /* ---- From the first entry until all nodes vote ------------------------- */
 
-/* Term 1 holds only the entries with which the cluster was created. */
-static bool has_had_command(struct log *log)
+/*
+ * Until the cluster serves, a term has at most the leader's command that raises
+ * the cluster version. Opening a session takes two more.
+ */
+static bool has_served(struct log *log)
 {
+	uint64_t command_term = 0;
 	enum entry_type type;
 	uint64_t term;
 
@@ -306,9 +310,13 @@ static bool has_had_command(struct log *log)
 		return true;
 	}
 	for (uint64_t i = 1; log_entry_info(log, i, &term, &type) == 0; i++) {
-		if (type == ENTRY_COMMAND && term > 1) {
+		if (type != ENTRY_COMMAND) {
+			continue;
+		}
+		if (term == command_term) {
 			return true;
 		}
+		command_term = term;
 	}
 	return false;
 }
@@ -324,7 +332,7 @@ bool formation_is_incomplete(struct formation *f,
 	for (unsigned i = 0; i < view->n_members; i++) {
 		voters += view->members[i].voter;
 	}
-	f->complete = has_had_command(f->join->replica->log);
+	f->complete = has_served(f->join->replica->log);
 	return !f->complete && voters < f->expected;
 }
 

@@ -12,8 +12,8 @@
  * alone, and lose it. So the new cluster serves no request until all N nodes
  * vote, and nothing is lost with it.
  *
- * The module stores nothing. A cluster is complete for good once its log has
- * had a command, whatever happens to its members later.
+ * The module stores nothing. A cluster is complete for good once its log shows
+ * that it has served, whatever happens to its members later.
  *
  * Thread: loop, unless stated otherwise.
  */

@@ -745,7 +745,8 @@ static const char *check_config(const struct node_config *c, bool insecure)
 	if (!address_is_valid(c->advertise)) {
 		return "advertise is not HOST:PORT";
 	}
-	if (address_is_wildcard(c->advertise)) {
+	if (address_is_wildcard(c->advertise) &&
+	    (c->join == NULL || c->join[0] == '\0')) {
 		return "advertise (by default, listen) is a wildcard address; "
 		       "set it to an address that other nodes can reach";
 	}

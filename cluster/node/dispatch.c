@@ -260,6 +260,13 @@ static void client_cb(void *ctx, uint64_t client,
 	c->request.cb = client_done_cb;
 	if (node->replica.phase != REPLICA_RUNNING || node->quarantine.active) {
 		client_done_cb(&c->request, -EAGAIN);
+	} else if (message->op == WIRE_MEMBER_EXPECT) {
+		client_done_cb(
+			&c->request,
+			formation_answer(&node->formation, message->argument));
+	} else if (node->identity.cluster_id == 0) {
+		client_done_cb(&c->request,
+			       -EROFS); /* It should ask another. */
 	} else if (message->op == WIRE_MEMBER_MOVE) {
 		client_done_cb(&c->request, -EINVAL); /* Only members move. */
 	} else {

@@ -30,9 +30,13 @@ struct node;
 
 struct node_config {
 	const char *data_dir;
-	const char *name;      /* 1 to NODE_NAME_MAX - 1 bytes. */
-	const char *advertise; /* The HOST:PORT that peers connect to. */
-	const char *listen;    /* HOST:PORT; NULL: do not listen. */
+	const char *name; /* 1 to NODE_NAME_MAX - 1 bytes. */
+	/*
+	 * The HOST:PORT that peers connect to. A wildcard stands for this
+	 * machine's entry in `join`.
+	 */
+	const char *advertise;
+	const char *listen; /* HOST:PORT; NULL: do not listen. */
 	/* Addresses of members, separated by commas; NULL or "": none. */
 	const char *join;
 	const uint8_t *token; /* The cluster's secret. */
@@ -80,6 +84,8 @@ struct node_config {
 	 * time.
 	 */
 	void (*changed_cb)(void *ctx, const struct store_change *change);
+	/* The node has opened a session, and so can write. Thread: apply. */
+	void (*serving_cb)(void *ctx);
 	/*
 	 * The cluster has removed this node, now or before it started. Called
 	 * once, on the loop.

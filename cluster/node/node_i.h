@@ -7,6 +7,7 @@
 #include "cluster/disk/space.h"
 #include "cluster/membership/address_change.h"
 #include "cluster/membership/change.h"
+#include "cluster/membership/formation.h"
 #include "cluster/membership/join.h"
 #include "cluster/node/disk_full.h"
 #include "cluster/node/events.h"
@@ -54,6 +55,7 @@ struct node {
 	struct repair repair;
 	struct membership membership;
 	struct join join;
+	struct formation formation;
 	struct address_change address_change;
 	struct quarantine quarantine;
 	struct rollback rollback;
@@ -63,6 +65,8 @@ struct node {
 	struct status status;
 
 	uv_timer_t reconcile_timer;
+	pthread_t creator; /* Creates the cluster for `formation`. */
+	bool has_creator;
 	bool removal_notified;
 	_Atomic uint64_t next_request_id;
 };

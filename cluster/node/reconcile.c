@@ -50,11 +50,12 @@ static ON_LOOP void exclude_non_members(struct node *node,
 	}
 }
 
-static ON_LOOP bool is_untrusted(const struct node *node,
+static ON_LOOP bool is_untrusted(struct node *node,
 				 const struct consensus_view *view)
 {
 	return node->quarantine.active || replica_is_halted(&node->replica) ||
-	       join_is_second_cluster(&node->join, view);
+	       join_is_second_cluster(&node->join, view) ||
+	       formation_is_incomplete(&node->formation, view);
 }
 
 static ON_LOOP void reconcile_running(struct node *node)

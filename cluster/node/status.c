@@ -187,7 +187,11 @@ void status_publish(struct node *node, const struct consensus_view *view,
 	status->reads_locally =
 		read_index_is_linearizable(&node->replica.read_index);
 	out->uninitialised = uninitialised;
-	join_explain(&node->join, view, out->admission, sizeof(out->admission));
+	if (!formation_explain(&node->formation, view, out->admission,
+			       sizeof(out->admission))) {
+		join_explain(&node->join, view, out->admission,
+			     sizeof(out->admission));
+	}
 	out->leader_id = view->leader;
 	out->term = view->term;
 	out->disk_full = disk_full_here(&node->disk_full);
@@ -195,7 +199,9 @@ void status_publish(struct node *node, const struct consensus_view *view,
 	out->in_snapshot =
 		node->receiver.active && leader_stored(node) > view->last;
 	fill_members(node, view);
-	set_state(node, roles[view->role]);
+	set_state(node, formation_is_incomplete(&node->formation, view)
+				? NODE_UNJOINED
+				: roles[view->role]);
 	mutex_unlock(&status->lock);
 	status_publish_delays(node);
 }

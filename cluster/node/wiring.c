@@ -59,7 +59,12 @@ static void lock_granted(void *ctx, uint64_t session, uint64_t seq)
 
 static void session_opened(void *ctx)
 {
-	status_session_opened(&((struct node *)ctx)->status);
+	struct node *node = ctx;
+
+	status_session_opened(&node->status);
+	if (node->config.serving_cb != NULL) {
+		node->config.serving_cb(node->config.ctx);
+	}
 }
 
 static void snapshot_needed(void *ctx, uint64_t peer)

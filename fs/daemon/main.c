@@ -72,6 +72,7 @@ struct app {
 	bool is_mounted;
 	atomic_bool was_unmounted; /* By umount(8), not by the daemon. */
 	atomic_bool was_removed;
+	atomic_bool began_serving;
 
 	/* Protected by the mutex. */
 	struct mutex mutex;
@@ -127,6 +128,14 @@ static void node_fault_cb(void *ctx, const struct err *err)
 		a->fault = *err;
 	}
 	mutex_unlock(&a->mutex);
+	wake(a);
+}
+
+static void serving_cb(void *ctx)
+{
+	struct app *a = ctx;
+
+	atomic_store(&a->began_serving, true);
 	wake(a);
 }
 
@@ -243,6 +252,7 @@ static int open_node(struct app *a, struct err *err)
 		.is_open_cb = is_open_cb,
 		.grant_cb = grant_cb,
 		.changed_cb = changed_cb,
+		.serving_cb = serving_cb,
 		.removed_cb = removed_cb,
 		.fault_cb = node_fault_cb,
 	};
@@ -341,12 +351,14 @@ static int chown_root(struct app *a, struct err *err)
 	struct inode root;
 	int rv;
 
-	if (!a->options.bootstrap || geteuid() == 0 ||
-	    store_applied_index(store) == 0 ||
+	if (geteuid() == 0 || store_applied_index(store) == 0 ||
 	    store_getattr(store, NULL, STORE_ROOT_INO, &root) != 0 ||
 	    root.change != 0) {
 		return 0;
 	}
+	mutex_lock(&a->mutex);
+	a->root_chown_done = false;
+	mutex_unlock(&a->mutex);
 	a->root_chown = (struct proposal){
 		.command = {.type = COMMAND_SETATTR,
 			    .ino = STORE_ROOT_INO,
@@ -390,7 +402,7 @@ static int start(struct app *a, struct err *err)
 	if (rv == 0) {
 		rv = wait_serving(a, err);
 	}
-	if (rv == 0) {
+	if (rv == 0 && o->bootstrap) {
 		rv = chown_root(a, err);
 	}
 	if (rv != 0) {
@@ -412,6 +424,19 @@ static int start(struct app *a, struct err *err)
 	}
 	mountpoint_commit(&a->mountpoint);
 	return 0;
+}
+
+/* With --bootstrap-expect, the cluster is created after the mount. */
+static void chown_root_once_serving(struct app *a)
+{
+	struct err err;
+
+	if (a->options.bootstrap_expect != 0 &&
+	    atomic_exchange(&a->began_serving, false) &&
+	    chown_root(a, &err) != 0) {
+		logger_event(&a->sink.logger, LOGGER_WARNING, "root-not-owned",
+			     "reason=\"%s\"", err.text);
+	}
 }
 
 /* Waits for a reason to exit. Sets a->exit_reason if it is an error. */
@@ -443,6 +468,7 @@ static void wait_for_exit_reason(struct app *a)
 		if (next_signal(a) != 0) {
 			return;
 		}
+		chown_root_once_serving(a);
 	}
 }
 

@@ -6,6 +6,7 @@
 # {script: arguments}
 quick_tests = {
   'faults/blocked_proc': [],
+  'cluster/bootstrap_expect': [],
   'cluster/cluster': [],
   'posix/compare': ['150', '3600', '1', '397'], # Sequences, seconds, seed, step.
   'faults/copied_data': [],
@@ -35,6 +36,7 @@ quick_tests = {
   'admin/released_data': ['3ab7e81'],
   'posix/rename': [],
   'admin/restart': [],
+  'cluster/same_configuration': [],
   'faults/sizeless_disk': [],
   'posix/read_view': [],
   'posix/syscalls': [],
@@ -45,6 +47,7 @@ quick_tests = {
 # slow. {script: timeout in seconds}
 long_tests = {
   'cluster/addresses': 120,
+  'cluster/bootstrap_random': 600,
   'faults/broken_disk': 120,
   'faults/btrfs': 300,
   'posix/cache': 180,

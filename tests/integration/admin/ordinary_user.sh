@@ -74,4 +74,10 @@ check "the node has ended" ends_with 0
 NODE_PREFIX="prlimit --nproc=10"
 check "too few threads" refuses 1 "threads can be started: raise the limit"
 
+NODE_PREFIX=
+rm -r "$DATA"
+launch --bootstrap-expect 1 --join "$ADDRESS"
+check "--bootstrap-expect creates a cluster" wait_for_state leader
+check "its directory is the user's too" poll is "$OWNER" owner_of "$MNT"
+
 finish

@@ -46,6 +46,12 @@
  * Any number of threads may use a node at the same time. Callbacks run on the
  * node's own threads. They must not block, and may call only the _async
  * functions and huffle_status().
+ *
+ * Compatibility
+ *
+ * Later versions add fields to the end of struct huffle_config and struct
+ * huffle_status. Compiled programs keep working, because huffle_open() and
+ * huffle_status() are macros that pass the size of the caller's struct.
  */
 #pragma once
 
@@ -83,7 +89,8 @@ struct huffle_config {
 	const char *listen;
 	/*
 	 * The HOST:PORT at which other nodes reach this one. Default: `listen`.
-	 * Required if `listen` is a wildcard address such as 0.0.0.0:8740.
+	 * A wildcard address such as 0.0.0.0:8740 stands for this machine's
+	 * entry in `join`, and is an error without one.
 	 */
 	const char *advertise;
 	/*
@@ -96,12 +103,16 @@ struct huffle_config {
 	 * asks them to add it. Default: it waits for huffle_join() on a member.
 	 */
 	const char *join;
-	/* The secret that all members share. Default: no authentication. */
+	/*
+	 * The secret that all members share. It authenticates and encrypts
+	 * their connections. Default: none.
+	 */
 	const void *token;
 	size_t token_len; /* 16 to 4096 bytes. */
 	/*
-	 * If nonzero, allows a non-loopback `listen` address without a token.
-	 * Any host that reaches the port can then read and change all data.
+	 * If nonzero, allows a non-loopback `listen` address without a token or
+	 * a certificate. Any host that reaches the port can then read and
+	 * change all data.
 	 */
 	int insecure;
 	/*
@@ -138,6 +149,32 @@ struct huffle_config {
 	 */
 	uint64_t quota_bytes;
 	uint64_t max_inodes;
+
+	/* The fields below exist since version 0.2.0. */
+
+	/*
+	 * A file that holds the token, instead of `token`. Only its owner may
+	 * have access. This and the next four files are read again when they
+	 * change.
+	 */
+	const char *token_file;
+	/* A file with a second token that is accepted during a rotation. */
+	const char *accepted_token_file;
+	/*
+	 * PEM files for mutual TLS: this node's certificate, its private key,
+	 * and the CAs that sign the members' certificates. Set all or none.
+	 */
+	const char *cert_file;
+	const char *key_file;
+	const char *trusted_ca_file;
+	/*
+	 * If nonzero, the number of addresses in `join`, which includes this
+	 * node's. These nodes create a cluster once all of them are running and
+	 * none belongs to one. Excludes `bootstrap` and `learner`.
+	 */
+	unsigned bootstrap_expect;
+	/* If nonzero, asks the members in `join` to add it without a vote. */
+	int learner;
 };
 
 /* ---- Opening and closing ---------------------------------------------- */
@@ -155,6 +192,7 @@ struct huffle_config {
  *
  * Errors:
  *   -EINVAL         The configuration is invalid or insecure.
+ *   -E2BIG          It sets a field that this version of the library lacks.
  *   -EBUSY          Another node is using data_dir.
  *   -EADDRINUSE     The listen address is in use.
  *   -EADDRNOTAVAIL  The listen address does not belong to this machine.
@@ -168,6 +206,18 @@ struct huffle_config {
  */
 HUFFLE_EXPORT int huffle_open(struct huffle_node **out,
 			      const struct huffle_config *config, char *error);
+
+/*
+ * The function behind the macro. Bindings for other languages call it with the
+ * size of their struct. The function named huffle_open, which a function
+ * pointer also reaches, reads only the fields of version 0.1.0.
+ */
+HUFFLE_EXPORT int huffle_open_sized(size_t config_size,
+				    struct huffle_node **out,
+				    const struct huffle_config *config,
+				    char *error);
+#define huffle_open(...)                                                       \
+	huffle_open_sized(sizeof(struct huffle_config), __VA_ARGS__)
 
 /*
  * huffle_wait - waits until a node is ready for reads and writes.
@@ -388,6 +438,13 @@ struct huffle_status {
 	unsigned voters;
 	unsigned voters_reachable; /* Including this node. */
 	int has_quorum; /* Nonzero if a majority of the voters is reachable. */
+
+	/* The fields below exist since version 0.2.0. */
+
+	/* See huffle_finish_upgrade(). 0 while the node has no cluster. */
+	unsigned cluster_version;
+	unsigned newest_version; /* The highest that this library supports. */
+	int is_learner;          /* Nonzero if this node is a learner. */
 };
 
 /*
@@ -400,6 +457,16 @@ struct huffle_status {
  */
 HUFFLE_EXPORT void huffle_status(struct huffle_node *node,
 				 struct huffle_status *out);
+
+/*
+ * The function behind the macro; see huffle_open_sized(). It fills `out_size`
+ * bytes, and zeroes fields that this version of the library lacks.
+ */
+HUFFLE_EXPORT void huffle_status_sized(size_t out_size,
+				       struct huffle_node *node,
+				       struct huffle_status *out);
+#define huffle_status(...)                                                     \
+	huffle_status_sized(sizeof(struct huffle_status), __VA_ARGS__)
 
 #ifdef __cplusplus
 }

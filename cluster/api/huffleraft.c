@@ -38,27 +38,18 @@
 
 #include <utlist.h>
 
-#include "cluster/net/address.h"
+#include "cluster/api/config.h"
 #include "cluster/node/node.h"
 #include "store/base/check.h"
+#include "store/format/version.h"
 
 enum {
 	DIRECTORY_MODE = 0755,
 	FILE_MODE = 0644,
 	/* Bounds the retries when parent directories keep being removed. */
 	ATTEMPTS_MAX = 16,
-
-	DEFAULT_REQUEST_MS = 10000,
-	DEFAULT_ELECTION_MS = 1000,
-	DEFAULT_HEARTBEAT_MS = 100,
-	SESSION_MS = 10000,
-	HEARTBEATS_MIN = 3, /* Per election timeout. */
 	WAIT_POLL_MS = 5,
 };
-
-#define VALUE_LIMIT          (UINT64_C(1) << 40)
-#define DEFAULT_VALUE_MAX    (UINT64_C(1) << 30)
-#define DEFAULT_DISK_RESERVE (UINT64_C(64) << 20)
 
 struct huffle_node {
 	/* Constant while the node is open. */
@@ -672,137 +663,44 @@ int huffle_transfer(struct huffle_node *node, const char *member)
 
 /* ---- Opening and closing ---------------------------------------------- */
 
-static unsigned or_default(unsigned value, unsigned default_value)
+/* Starts the node and the worker. On failure nothing is left running. */
+static int start_node(struct huffle_node *h, const struct node_config *config,
+		      struct err *err)
 {
-	return value != 0 ? value : default_value;
+	int rv = node_open(&h->node, config, err);
+
+	if (rv != 0) {
+		return rv;
+	}
+	h->store = node_store(h->node);
+	rv = thread_start(&h->worker, "api-worker", worker_main, h);
+	if (rv != 0) {
+		err_set(err, ERR_EXIT_FAILURE, "cannot start a thread: %s",
+			strerror(-rv));
+		node_close(h->node);
+	}
+	return rv;
 }
 
-static struct node_config build_node_config(const struct huffle_config *config,
-					    const struct logger *logger)
-{
-	return (struct node_config){
-		.data_dir = config->data_dir,
-		.name = config->name != NULL ? config->name : "node",
-		.advertise = config->advertise != NULL ? config->advertise
-						       : config->listen,
-		.listen = config->listen,
-		.join = config->join,
-		.token = config->token,
-		.token_len = config->token == NULL ? 0 : config->token_len,
-		.bootstrap = config->bootstrap != 0,
-		.request_timeout_ms = or_default(config->request_timeout_ms,
-						 DEFAULT_REQUEST_MS),
-		.election_timeout_ms = or_default(config->election_timeout_ms,
-						  DEFAULT_ELECTION_MS),
-		.heartbeat_ms =
-			or_default(config->heartbeat_ms, DEFAULT_HEARTBEAT_MS),
-		.session_timeout_ms = SESSION_MS,
-		.quota_bytes = config->quota_bytes,
-		.inodes_max = config->max_inodes,
-		.value_max_bytes = config->value_max_bytes != 0
-					   ? config->value_max_bytes
-					   : DEFAULT_VALUE_MAX,
-		.disk_reserve_bytes = config->disk_reserve_bytes != 0
-					      ? config->disk_reserve_bytes
-					      : DEFAULT_DISK_RESERVE,
-		.logger = logger,
-	};
-}
-
-static bool is_address_list(const char *list)
-{
-	/* One spare byte, so that a truncated address is still too long. */
-	char address[ADDRESS_MAX + 1];
-	size_t len;
-
-	do {
-		len = strcspn(list, ",");
-		(void)snprintf(address, sizeof(address), "%.*s", (int)len,
-			       list);
-		if (!address_is_valid(address)) {
-			return false;
-		}
-		list += len;
-	} while (*list++ == ',');
-	return true;
-}
-
-/* Returns an error message, or NULL if the configuration is valid. */
-static const char *check_config(const struct node_config *c, bool insecure)
-{
-	if (c->data_dir == NULL || c->listen == NULL) {
-		return "data_dir and listen are required";
-	}
-	if (!address_is_plain(c->name)) {
-		return "name must be printable and contain no spaces";
-	}
-	if (c->name[0] == '\0' || strlen(c->name) >= NODE_NAME_MAX) {
-		return "name must be 1 to 63 bytes long";
-	}
-	if (!address_is_valid(c->listen)) {
-		return "listen is not HOST:PORT";
-	}
-	if (!address_is_valid(c->advertise)) {
-		return "advertise is not HOST:PORT";
-	}
-	if (address_is_wildcard(c->advertise) &&
-	    (c->join == NULL || c->join[0] == '\0')) {
-		return "advertise (by default, listen) is a wildcard address; "
-		       "set it to an address that other nodes can reach";
-	}
-	if (c->join != NULL && c->join[0] != '\0' &&
-	    !is_address_list(c->join)) {
-		return "join is not HOST:PORT[,HOST:PORT...]";
-	}
-	if (c->token != NULL &&
-	    (c->token_len < NODE_TOKEN_MIN || c->token_len > NODE_TOKEN_MAX)) {
-		return "token must be 16 to 4096 bytes long";
-	}
-	/* Without a token, any host that reaches the port has full access. */
-	if (c->token == NULL && !insecure && !address_is_loopback(c->listen)) {
-		return "listen is reachable from other machines; provide a "
-		       "token or set insecure";
-	}
-	if (c->election_timeout_ms < HEARTBEATS_MIN * c->heartbeat_ms) {
-		return "election_timeout_ms is less than three times "
-		       "heartbeat_ms";
-	}
-	if (c->request_timeout_ms < c->election_timeout_ms) {
-		return "request_timeout_ms is less than election_timeout_ms";
-	}
-	if (c->value_max_bytes > VALUE_LIMIT) {
-		return "value_max_bytes is more than 1 TiB";
-	}
-	return NULL;
-}
-
-int huffle_open(struct huffle_node **out, const struct huffle_config *config,
-		char *error)
+int huffle_open_sized(size_t config_size, struct huffle_node **out,
+		      const struct huffle_config *config, char *error)
 {
 	struct huffle_node *h = check_calloc(1, sizeof(*h));
-	struct node_config node_config = build_node_config(config, &h->logger);
+	struct node_config node_config;
 	struct err err = {.text = ""};
-	const char *problem = check_config(&node_config, config->insecure != 0);
-	int rv;
+	int rv = config_translate(config, config_size, &node_config, &err);
 
-	if (problem != NULL) {
-		(void)snprintf(error, HUFFLE_ERROR_MAX, "%s", problem);
-		free(h);
-		return -EINVAL;
-	}
-	h->logger.fd = config->log_fd > 0 ? config->log_fd : -1;
-	h->logger.level = LOGGER_INFO;
 	mutex_init(&h->lock);
 	cond_init(&h->cond);
-	rv = node_open(&h->node, &node_config, &err);
 	if (rv == 0) {
-		h->store = node_store(h->node);
-		rv = thread_start(&h->worker, "api-worker", worker_main, h);
+		h->logger.fd = config->log_fd > 0 ? config->log_fd : -1;
+		h->logger.level = LOGGER_INFO;
+		node_config.logger = &h->logger;
+		rv = start_node(h, &node_config, &err);
 	}
 	if (rv != 0) {
 		(void)snprintf(error, HUFFLE_ERROR_MAX, "%.*s",
 			       HUFFLE_ERROR_MAX - 1, err.text);
-		node_close(h->node);
 		cond_fini(&h->cond);
 		mutex_fini(&h->lock);
 		free(h);
@@ -810,6 +708,13 @@ int huffle_open(struct huffle_node **out, const struct huffle_config *config,
 	}
 	*out = h;
 	return 0;
+}
+
+/* The parentheses keep the macro of the same name from expanding. */
+int(huffle_open)(struct huffle_node **out, const struct huffle_config *config,
+		 char *error)
+{
+	return huffle_open_sized(CONFIG_FIRST_SIZE, out, config, error);
 }
 
 int huffle_wait(struct huffle_node *node, unsigned timeout_ms)
@@ -860,23 +765,37 @@ void huffle_close(struct huffle_node *node)
 	free(node);
 }
 
-void huffle_status(struct huffle_node *node, struct huffle_status *out)
+void huffle_status_sized(size_t out_size, struct huffle_node *node,
+			 struct huffle_status *out)
 {
+	struct huffle_status full;
 	struct node_status status;
 
 	node_status(node->node, &status);
-	*out = (struct huffle_status){
-		.id = status.id,
-		.leader_id = status.leader_id,
-		.term = status.term,
-		.commit = status.commit,
-		.applied = status.applied,
-		.voters = status.voters,
-		.voters_reachable = status.voters_reachable,
-		.has_quorum = status.has_quorum,
-	};
-	(void)snprintf(out->state, sizeof(out->state), "%s",
+	/* A later version may put a field where this one has padding. */
+	memset(&full, 0, sizeof(full));
+	full.id = status.id;
+	full.leader_id = status.leader_id;
+	(void)snprintf(full.state, sizeof(full.state), "%s",
 		       node_state_name(status.state));
-	(void)snprintf(out->leader_address, sizeof(out->leader_address), "%s",
+	(void)snprintf(full.leader_address, sizeof(full.leader_address), "%s",
 		       status.leader_address);
+	full.term = status.term;
+	full.commit = status.commit;
+	full.applied = status.applied;
+	full.voters = status.voters;
+	full.voters_reachable = status.voters_reachable;
+	full.has_quorum = status.has_quorum;
+	full.cluster_version = status.cluster_version;
+	full.newest_version = CLUSTER_VERSION_NEWEST;
+	full.is_learner = status.is_learner;
+	memset(out, 0, out_size);
+	memcpy(out, &full, out_size < sizeof(full) ? out_size : sizeof(full));
+}
+
+/* Fills the fields of version 0.1.0. */
+void(huffle_status)(struct huffle_node *node, struct huffle_status *out)
+{
+	huffle_status_sized(offsetof(struct huffle_status, cluster_version),
+			    node, out);
 }

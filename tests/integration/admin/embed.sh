@@ -1,7 +1,7 @@
 #!/bin/sh
 #
-# Installs the library, finds it with pkg-config, and builds and runs a program
-# against it.
+# Installs the library, finds it with pkg-config, and builds and runs programs
+# against it: the example, and one compiled with the header of the first release.
 #
 # Environment: BUILD is the build directory.
 
@@ -44,9 +44,32 @@ runs() {
 		"$((FIRST + 9))" "$((FIRST + 4))" "$((FIRST + 6))"
 }
 
+# old_program_runs OPTION...: links it with these options, and runs it.
+old_program_runs() {
+	limit cc -I "$SOURCE" -o "$WORK/old" "$SOURCE/tests/compat/old_program.c" "$@" &&
+		is "leader, quorum 1, set -28" limit "$WORK/old" \
+			"$(mktemp -d "$WORK/old-XXXXXX")" "127.0.0.1:$FIRST"
+}
+
+needs_shared_library() {
+	readelf -d "$1" | grep -F '[libhuffleraft.so.0]'
+}
+
+exported() {
+	nm -D --defined-only --format=just-symbols \
+		"$(config --variable=libdir)/libhuffleraft.so" | sort
+}
+
+declared() {
+	sed -n 's/^HUFFLE_EXPORT [a-z]* \([a-z_]*\)(.*/\1/p' \
+		"$SOURCE/cluster/huffleraft.h" | sort
+}
+
 compiles_as_cxx() {
-	printf '#include <huffleraft.h>\nint main() { return !huffle_open; }\n' \
-		>"$WORK/program.cc"
+	cat >"$WORK/program.cc" <<-END
+		#include <huffleraft.h>
+		int main() { struct huffle_status s; huffle_status(0, &s); return !huffle_open; }
+	END
 	# shellcheck disable=SC2046 # A list of words.
 	limit c++ -fsyntax-only $(config --cflags) "$WORK/program.cc"
 }
@@ -64,6 +87,14 @@ check "a program is built against it" builds
 check "it runs" runs
 cp "$OUTPUT" "$WORK/printed"
 check "five nodes agree" grep -qxF "n5: get name = huffleraft" "$WORK/printed"
+check "it uses the shared library" needs_shared_library "$WORK/program"
+check "that exports only what the header declares" is "$(declared)" exported
+# shellcheck disable=SC2046 # A list of words.
+check "a program of the first release runs with it" old_program_runs $(config --libs)
+# shellcheck disable=SC2046
+check "and with the static library" \
+	old_program_runs -Wl,--as-needed -l:libhuffleraft.a $(config --static --libs)
+check "which replaces the shared one" not needs_shared_library "$WORK/old"
 if command -v c++ >"$WORK/cxx"; then
 	check "the header compiles as C++" compiles_as_cxx
 fi

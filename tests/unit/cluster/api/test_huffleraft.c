@@ -50,7 +50,10 @@ static struct {
 /* The node behind the handle that huffle_wait() was last called for. */
 static struct node *inner_node;
 
-/* Replaces node_wait_serving() through the linker's --wrap. */
+static bool worker_fails;
+
+/* Replaces node_wait_serving() and thread_start() through the linker's --wrap.
+ */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 int __real_node_wait_serving(struct node *node, unsigned timeout_ms);
 int __wrap_node_wait_serving(struct node *node, unsigned timeout_ms);
@@ -63,6 +66,19 @@ int __wrap_node_wait_serving(struct node *node, unsigned timeout_ms)
 	}
 	waits.timeout_ms[waits.n++] = timeout_ms;
 	return waits.n < WAITS ? 0 : -ETIMEDOUT;
+}
+
+int __real_thread_start(pthread_t *thread, const char *name,
+			void *(*run)(void *), void *arg);
+int __wrap_thread_start(pthread_t *thread, const char *name,
+			void *(*run)(void *), void *arg);
+
+int __wrap_thread_start(pthread_t *thread, const char *name,
+			void *(*run)(void *), void *arg)
+{
+	return strcmp(name, "api-worker") == 0 && worker_fails
+		       ? -EAGAIN
+		       : __real_thread_start(thread, name, run, arg);
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
@@ -430,6 +446,9 @@ static void unsafe_configurations_are_rejected(void **state)
 	assert_refused(f, config, "16 to 4096");
 	config.token_len = 4097;
 	assert_refused(f, config, "16 to 4096");
+	config.token_file = "token";
+	assert_refused(f, config, "exclude each other");
+	config.token_file = NULL;
 	config.token = NULL;
 	config.advertise = NULL;
 	assert_refused(f, config, "wildcard");
@@ -506,6 +525,51 @@ static void open_and_membership_errors_are_specific(void **state)
 	assert_int_equal(huffle_remove(f->node, "127.0.0.1:1"), -ENOENT);
 }
 
+static void structs_of_a_later_version_work(void **state)
+{
+	struct fixture *f = *state;
+	char error[HUFFLE_ERROR_MAX] = "";
+	struct {
+		struct huffle_config known;
+		uint64_t added;
+	} config = {{.data_dir = f->dir, .listen = f->listen}, 1};
+	struct {
+		struct huffle_status known;
+		uint64_t added;
+	} status = {.added = 1};
+
+	huffle_status_sized(sizeof(status), f->node, &status.known);
+	assert_int_equal(status.known.voters, 1);
+	assert_int_equal(status.added, 0);
+
+	huffle_close(f->node);
+	f->node = NULL;
+	assert_int_equal(huffle_open_sized(sizeof(config), &f->node,
+					   &config.known, error),
+			 -E2BIG);
+	assert_non_null(strstr(error, "lacks"));
+	assert_int_equal(huffle_open_sized(8, &f->node, &config.known, error),
+			 -EINVAL);
+	config.added = 0;
+	assert_int_equal(huffle_open_sized(sizeof(config), &f->node,
+					   &config.known, error),
+			 0);
+}
+
+static void a_thread_that_cannot_start_is_explained(void **state)
+{
+	struct fixture *f = *state;
+	char error[HUFFLE_ERROR_MAX] = "";
+
+	huffle_close(f->node);
+	f->node = NULL;
+	worker_fails = true;
+	assert_int_equal(try_open(f, &f->node, error), -EAGAIN);
+	worker_fails = false;
+	assert_non_null(strstr(error, "cannot start a thread"));
+	assert_int_equal(try_open(f, &f->node, error), 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -526,6 +590,8 @@ int main(void)
 		TEST(unsafe_configurations_are_rejected),
 		TEST(value_limit_and_disk_reserve_are_enforced),
 		TEST(open_and_membership_errors_are_specific),
+		TEST(structs_of_a_later_version_work),
+		TEST(a_thread_that_cannot_start_is_explained),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,179 @@
+/* Checks the library's configuration and supplies the defaults. */
+#include "cluster/api/config.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "cluster/net/address.h"
+
+enum {
+	DEFAULT_REQUEST_MS = 10000,
+	DEFAULT_ELECTION_MS = 1000,
+	DEFAULT_HEARTBEAT_MS = 100,
+	SESSION_MS = 10000,
+	HEARTBEATS_MIN = 3, /* Per election timeout. */
+};
+
+#define VALUE_LIMIT          (UINT64_C(1) << 40)
+#define DEFAULT_VALUE_MAX    (UINT64_C(1) << 30)
+#define DEFAULT_DISK_RESERVE (UINT64_C(64) << 20)
+
+/*
+ * A later field must not start in what is padding today, because compiled
+ * programs leave that uninitialised. Name the last field here.
+ */
+_Static_assert(offsetof(struct huffle_config, learner) + sizeof(int) ==
+		       sizeof(struct huffle_config),
+	       "struct huffle_config must not end with padding");
+
+static unsigned or_default(unsigned value, unsigned default_value)
+{
+	return value != 0 ? value : default_value;
+}
+
+static struct node_config build_node_config(const struct huffle_config *config)
+{
+	return (struct node_config){
+		.data_dir = config->data_dir,
+		.name = config->name != NULL ? config->name : "node",
+		.advertise = config->advertise != NULL ? config->advertise
+						       : config->listen,
+		.listen = config->listen,
+		.join = config->join,
+		.token = config->token,
+		.token_len = config->token == NULL ? 0 : config->token_len,
+		.token_file = config->token_file,
+		.accepted_token_file = config->accepted_token_file,
+		.cert_file = config->cert_file,
+		.key_file = config->key_file,
+		.trusted_ca_file = config->trusted_ca_file,
+		.bootstrap = config->bootstrap != 0,
+		.bootstrap_expect = config->bootstrap_expect,
+		.learner = config->learner != 0,
+		.request_timeout_ms = or_default(config->request_timeout_ms,
+						 DEFAULT_REQUEST_MS),
+		.election_timeout_ms = or_default(config->election_timeout_ms,
+						  DEFAULT_ELECTION_MS),
+		.heartbeat_ms =
+			or_default(config->heartbeat_ms, DEFAULT_HEARTBEAT_MS),
+		.session_timeout_ms = SESSION_MS,
+		.quota_bytes = config->quota_bytes,
+		.inodes_max = config->max_inodes,
+		.value_max_bytes = config->value_max_bytes != 0
+					   ? config->value_max_bytes
+					   : DEFAULT_VALUE_MAX,
+		.disk_reserve_bytes = config->disk_reserve_bytes != 0
+					      ? config->disk_reserve_bytes
+					      : DEFAULT_DISK_RESERVE,
+	};
+}
+
+static bool is_address_list(const char *list)
+{
+	/* One spare byte, so that a truncated address is still too long. */
+	char address[ADDRESS_MAX + 1];
+	size_t len;
+
+	do {
+		len = strcspn(list, ",");
+		(void)snprintf(address, sizeof(address), "%.*s", (int)len,
+			       list);
+		if (!address_is_valid(address)) {
+			return false;
+		}
+		list += len;
+	} while (*list++ == ',');
+	return true;
+}
+
+/* Returns an error message, or NULL if the credentials fit together. */
+static const char *check_credentials(const struct node_config *c, bool insecure)
+{
+	bool has_token = c->token != NULL || c->token_file != NULL;
+
+	if (c->token != NULL && c->token_file != NULL) {
+		return "token and token_file exclude each other";
+	}
+	if (c->token != NULL &&
+	    (c->token_len < NODE_TOKEN_MIN || c->token_len > NODE_TOKEN_MAX)) {
+		return "token must be 16 to 4096 bytes long";
+	}
+	/* Otherwise any host that reaches the port has full access. */
+	if (!has_token && c->cert_file == NULL && !insecure &&
+	    !address_is_loopback(c->listen)) {
+		return "listen is reachable from other machines; provide a "
+		       "token or a certificate, or set insecure";
+	}
+	return NULL;
+}
+
+/* Returns an error message, or NULL if the configuration is valid. */
+static const char *check_config(const struct node_config *c, bool insecure)
+{
+	if (c->data_dir == NULL || c->listen == NULL) {
+		return "data_dir and listen are required";
+	}
+	if (!address_is_plain(c->name)) {
+		return "name must be printable and contain no spaces";
+	}
+	if (c->name[0] == '\0' || strlen(c->name) >= NODE_NAME_MAX) {
+		return "name must be 1 to 63 bytes long";
+	}
+	if (!address_is_valid(c->listen)) {
+		return "listen is not HOST:PORT";
+	}
+	if (!address_is_valid(c->advertise)) {
+		return "advertise is not HOST:PORT";
+	}
+	/* With `join`, the node finds its address in that list. */
+	if (address_is_wildcard(c->advertise) &&
+	    (c->join == NULL || c->join[0] == '\0')) {
+		return "advertise (by default, listen) is a wildcard address; "
+		       "set it to an address that other nodes can reach";
+	}
+	if (c->join != NULL && c->join[0] != '\0' &&
+	    !is_address_list(c->join)) {
+		return "join is not HOST:PORT[,HOST:PORT...]";
+	}
+	if (c->election_timeout_ms < HEARTBEATS_MIN * c->heartbeat_ms) {
+		return "election_timeout_ms is less than three times "
+		       "heartbeat_ms";
+	}
+	if (c->request_timeout_ms < c->election_timeout_ms) {
+		return "request_timeout_ms is less than election_timeout_ms";
+	}
+	if (c->value_max_bytes > VALUE_LIMIT) {
+		return "value_max_bytes is more than 1 TiB";
+	}
+	return check_credentials(c, insecure);
+}
+
+int config_translate(const struct huffle_config *config, size_t size,
+		     struct node_config *out, struct err *err)
+{
+	struct huffle_config known = {0};
+	const char *problem;
+
+	if (size < CONFIG_FIRST_SIZE) {
+		err_set(err, ERR_EXIT_USAGE, "config_size is too small");
+		return -EINVAL;
+	}
+	for (size_t i = sizeof(known); i < size; i++) {
+		if (((const uint8_t *)config)[i] != 0) {
+			err_set(err, ERR_EXIT_USAGE,
+				"the configuration sets a field that version "
+				"%s of the library lacks",
+				HUFFLERAFT_VERSION);
+			return -E2BIG;
+		}
+	}
+	memcpy(&known, config, size < sizeof(known) ? size : sizeof(known));
+	*out = build_node_config(&known);
+	problem = check_config(out, known.insecure != 0);
+	if (problem != NULL) {
+		err_set(err, ERR_EXIT_USAGE, "%s", problem);
+		return -EINVAL;
+	}
+	return 0;
+}

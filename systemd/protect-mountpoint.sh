@@ -1,0 +1,26 @@
+#!/bin/sh
+#
+# Creates a mount point and keeps programs from writing into it while huffleraft
+# is not mounted there. The systemd units run this before and after the daemon.
+#
+# Usage: protect-mountpoint DIR
+
+set -eu
+
+dir=${1:?usage: protect-mountpoint DIR}
+
+# A mount of huffleraft, dead or alive, covers the directory already, and so does
+# the fallback below.
+if findmnt --list --noheadings --nocanonicalize --output FSTYPE,SOURCE \
+	--mountpoint "$(realpath --canonicalize-missing -- "$dir")" |
+	grep -qE '^fuse\.huffleraft | huffleraft-guard$'; then
+	exit 0
+fi
+
+mkdir -p -- "$dir"
+if ! chattr +i -- "$dir" 2>/dev/null; then
+	echo "$dir cannot be made immutable; covering it with an empty," \
+		"read-only file system until the next boot"
+	[ -z "$(ls -A -- "$dir")" ] || echo "$dir holds files that are now hidden"
+	mount -t tmpfs -o ro,mode=755 huffleraft-guard "$dir"
+fi

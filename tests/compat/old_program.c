@@ -1,0 +1,56 @@
+/*
+ * A program that is compiled against the header of release 3ab7e81 and linked
+ * with the current library. Its structs end at an inaccessible page, so the
+ * program crashes if the library reads or writes beyond them.
+ *
+ * Usage: old_program DATA_DIR HOST:PORT
+ */
+#include <stdio.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "tests/compat/huffleraft_3ab7e81.h"
+
+enum { READY_MS = 60000 };
+
+/* Returns `size` zeroed bytes in front of an inaccessible page, or NULL. */
+static void *allocate_guarded(size_t size)
+{
+	size_t page = (size_t)sysconf(_SC_PAGESIZE);
+	char *start = mmap(NULL, 2 * page, PROT_READ | PROT_WRITE,
+			   MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+
+	if (start == MAP_FAILED ||
+	    mprotect(start + page, page, PROT_NONE) != 0) {
+		return NULL;
+	}
+	return start + page - size;
+}
+
+int main(int argc, char **argv)
+{
+	struct huffle_config *config = allocate_guarded(sizeof(*config));
+	struct huffle_status *status = allocate_guarded(sizeof(*status));
+	char error[HUFFLE_ERROR_MAX];
+	struct huffle_node *node;
+	int rv;
+
+	if (argc != 3 || config == NULL || status == NULL) {
+		return 2;
+	}
+	config->data_dir = argv[1];
+	config->listen = argv[2];
+	config->bootstrap = 1;
+	config->max_inodes = 1; /* The last field. */
+	if (huffle_open(&node, config, error) != 0) {
+		printf("%s\n", error);
+		return 1;
+	}
+	rv = huffle_wait(node, READY_MS);
+	huffle_status(node, status);
+	printf("%s, quorum %d, ", status->state, status->has_quorum);
+	(void)huffle_set(node, "a", "", 0); /* May already exceed the limit. */
+	printf("set %d\n", huffle_set(node, "b", "", 0));
+	huffle_close(node);
+	return rv != 0;
+}

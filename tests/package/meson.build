@@ -1,0 +1,20 @@
+# Tests of the Debian packages. The first test of a release builds them; see
+# prepare.sh. They do not use this build's programs.
+foreach release : ['bookworm', 'trixie']
+  foreach name : ['contents', 'units', 'drill']
+    test(
+      release + '_' + name,
+      files('run.sh'),
+      args: [release, files(name + '.sh')],
+      suite: ['long', 'package'],
+      protocol: 'tap',
+      is_parallel: false,
+      env: {
+        'PACKAGES': meson.project_build_root() / 'packages',
+        'TEST_TIMEOUT': '900',
+        'TOOLS': integration_env['TOOLS'],
+      },
+      timeout: 2700,
+    )
+  endforeach
+endforeach

@@ -11,12 +11,13 @@ SOURCE=$(cd "$(dirname "$0")/../.." && pwd)
 # shellcheck source=tests/integration/lib/docs_lib.sh
 . "$SOURCE/tests/integration/lib/docs_lib.sh"
 OPERATIONS=$SOURCE/docs/operations.md
+# shellcheck disable=SC2034 # lib.sh uses it.
 POLL_PERIOD=0.2
 
 # copy_system NAME DIR: mounts a writable copy of $DEBIAN/NAME on DIR.
 copy_system() {
 	layers=$(mktemp -d "$WORK/layers-XXXXXX") &&
-		mkdir -p -m 755 "$2" "$layers/upper" "$layers/work" &&
+		mkdir -p "$2" "$layers/upper" "$layers/work" &&
 		mount -t overlay -o "lowerdir=$DEBIAN/$1" \
 			-o "upperdir=$layers/upper,workdir=$layers/work" overlay "$2" &&
 		track_mount "$2"

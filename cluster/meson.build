@@ -93,30 +93,7 @@ cluster_dep = declare_dependency(
   dependencies: [store_dep, raft_dep, uv_dep, xxhash_dep, crypto_dep, threads_dep],
 )
 
-# What other programs link. It is static, because libraft's archive, which is
-# pinned and linked statically, cannot go into a shared library.
-huffleraft_lib = static_library(
-  'huffleraft',
-  'api/huffleraft.c',
-  include_directories: root,
-  dependencies: [store_dep, uv_dep, threads_dep],
-  link_whole: [cluster_lib, disk_lib, store_lib],
-  install: true,
-)
-huffleraft_dep = declare_dependency(
-  link_with: huffleraft_lib,
-  include_directories: [root, include_directories('.')],
-  dependencies: [raft_dep, uv_dep, rocksdb_dep, xxhash_dep, crypto_dep, threads_dep],
-)
-install_headers('huffleraft.h')
-import('pkgconfig').generate(
-  name: 'huffleraft',
-  description: 'A replicated tree of keys, embedded',
-  version: meson.project_version(),
-  # By name alone: the library itself would add where this machine has libraft.
-  libraries: ['-L${libdir}', '-lhuffleraft', '-l:libraft.a', '-pthread'],
-  requires: ['libuv', 'rocksdb', 'libxxhash', 'libcrypto'],
-)
+subdir('api')
 
 # Every option is in the manual, and nothing else.
 test(

@@ -25,7 +25,7 @@ test(
   args: files('../tests/integration/admin/embed.sh'),
   suite: 'shell',
   protocol: 'tap',
-  depends: [huffleraft, five_nodes],
+  depends: [huffctl, huffleraft, huffleraft_shared, five_nodes],
   env: integration_env + {'BUILD': meson.project_build_root()},
   timeout: integration_timeout,
 )

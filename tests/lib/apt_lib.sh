@@ -14,17 +14,21 @@ private_apt() {
 		-o Debug::NoLocking=true "$@"
 }
 
-# use_release RELEASE: fetches the release's package lists from the mirror that
-# this machine uses.
-use_release() {
+# Prints the address of the Debian mirror that this machine uses.
+own_mirror() {
 	own=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
-	mirror=$(apt-get indextargets 'Created-By: Packages' \
+	apt-get indextargets 'Created-By: Packages' \
 		--format '$(RELEASE) $(COMPONENT) $(REPO_URI)' |
-		awk -v own="$own" '$1 == own && $2 == "main" { print $3; exit }')
-	[ -n "$mirror" ] || {
+		awk -v own="$own" '$1 == own && $2 == "main" && !n++ { print $3 }' |
+		grep . || {
 		echo "$0: no source for Debian $own is configured" >&2
 		return 1
 	}
+}
+
+# use_release RELEASE: fetches the release's package lists from that mirror.
+use_release() {
+	mirror=$(own_mirror) || return 1
 	keyring=/usr/share/keyrings/debian-archive-keyring.gpg
 	echo "deb [signed-by=$keyring] $mirror $1 main" >sources.list
 	mkdir -p lists/partial archives/partial

@@ -99,7 +99,7 @@ unit_tests += {
   'cluster/api/cluster': {'deps': [huffleraft_dep], 'wrap': ['node_open']},
   'cluster/api/huffleraft': {
     'deps': [huffleraft_dep],
-    'wrap': ['node_wait_serving'],
+    'wrap': ['node_wait_serving', 'thread_start'],
   },
   'cluster/client/propose': {'deps': [fixture_deps['propose']]},
   'cluster/client/propose_session': {'deps': [fixture_deps['propose']]},

@@ -46,6 +46,14 @@ enum {
 /* The line in `current` that records `log_aligned`. */
 #define LOG_ALIGNED "fitted\n"
 
+/* Begins the line in `identity` that records `unfinished`. */
+#define UNFINISHED "unfinished = "
+
+static const char *const commands[] = {
+	[DATADIR_ORIGIN_RECOVER] = "recover",
+	[DATADIR_ORIGIN_RESTORE] = "restore",
+};
+
 static void join_path(char out[DATADIR_PATH_MAX], const struct datadir *d,
 		      const char *name)
 {
@@ -234,6 +242,39 @@ static int check_empty_or_ours(const struct datadir *d, struct err *err)
 	return access(path, F_OK) == 0 ? 0 : rv;
 }
 
+/* Parses a valid last line "unfinished = COMMAND db-N", and cuts it off. */
+static void cut_mark(struct datadir *d, char *text)
+{
+	char *mark = strstr(text, UNFINISHED);
+	char command[8];
+	char db[16];
+
+	if (mark == NULL ||
+	    sscanf(mark, UNFINISHED "%7s %15s", command, db) != 2 ||
+	    !is_db_name(db)) {
+		return;
+	}
+	for (size_t i = DATADIR_ORIGIN_RECOVER; i < ARRAY_SIZE(commands); i++) {
+		if (strcmp(command, commands[i]) == 0) {
+			d->unfinished = (enum datadir_origin)i;
+			join_path(d->db, d, db);
+			*mark = '\0';
+		}
+	}
+}
+
+static int reject_unfinished(const struct datadir *d, struct err *err)
+{
+	if (d->unfinished == DATADIR_ORIGIN_NONE) {
+		return 0;
+	}
+	err_set(err, ERR_EXIT_USAGE,
+		"%s: huffctl %s%s has not finished; run it again", d->path,
+		d->unfinished == DATADIR_ORIGIN_RESTORE ? "snapshot " : "",
+		commands[d->unfinished]);
+	return -EINPROGRESS;
+}
+
 /* Returns -ENOENT, without filling `err`, if there is no identity. */
 static int read_identity(struct datadir *d, struct err *err)
 {
@@ -255,6 +296,7 @@ static int read_identity(struct datadir *d, struct err *err)
 			format, DATADIR_FORMAT_VERSION);
 		return -EOPNOTSUPP;
 	}
+	cut_mark(d, text);
 	d->node_id = number_after(text, "node = ", 16);
 	d->cluster_id = number_after(text, "cluster = ", 16);
 	/* Accept only the exact text that format_identity() would write. */
@@ -262,7 +304,7 @@ static int read_identity(struct datadir *d, struct err *err)
 	if (d->node_id == 0 || strcmp(expected, text) != 0) {
 		return file_error(err, path, -EBADMSG);
 	}
-	return 0;
+	return reject_unfinished(d, err);
 }
 
 static int load_identity(struct datadir *d, struct err *err)
@@ -472,7 +514,10 @@ static bool is_leftover(const struct datadir *d, const char *name)
 	return is_db_name(name) && strcmp(name, strrchr(d->db, '/') + 1) != 0;
 }
 
-static int remove_leftovers(const struct datadir *d, struct err *err)
+static int remove_matching(const struct datadir *d,
+			   bool (*matches)(const struct datadir *d,
+					   const char *name),
+			   struct err *err)
 {
 	DIR *dir = opendir(d->path);
 	const struct dirent *entry;
@@ -483,7 +528,7 @@ static int remove_leftovers(const struct datadir *d, struct err *err)
 		return file_error(err, d->path, -errno);
 	}
 	while (rv == 0 && (entry = readdir(dir)) != NULL) {
-		if (!is_leftover(d, entry->d_name)) {
+		if (!matches(d, entry->d_name)) {
 			continue;
 		}
 		(void)snprintf(path, sizeof(path), "%s/%s", d->path,
@@ -568,14 +613,14 @@ static int open_locked(struct datadir *d, struct err *err)
 		rv = check_vote_exists(d, err);
 	}
 	if (rv == 0) {
-		rv = remove_leftovers(d, err);
+		rv = remove_matching(d, is_leftover, err);
 	}
 	return rv;
 }
 
-int datadir_open(struct datadir *out, const char *path, struct err *err)
+static int create_and_resolve(struct datadir *d, const char *path,
+			      struct err *err)
 {
-	struct datadir d = {.lock_fd = -1};
 	int rv;
 
 	if (strlen(path) + NAME_BYTES >= DATADIR_PATH_MAX) {
@@ -583,9 +628,14 @@ int datadir_open(struct datadir *out, const char *path, struct err *err)
 		return -ENAMETOOLONG;
 	}
 	rv = create_path(path, err);
-	if (rv == 0) {
-		rv = resolve(&d, path, err);
-	}
+	return rv == 0 ? resolve(d, path, err) : rv;
+}
+
+int datadir_open(struct datadir *out, const char *path, struct err *err)
+{
+	struct datadir d = {.lock_fd = -1};
+	int rv = create_and_resolve(&d, path, err);
+
 	if (rv == 0) {
 		rv = check_empty_or_ours(&d, err);
 	}
@@ -620,18 +670,23 @@ static int read_locked(struct datadir *d, struct err *err)
 	return rv;
 }
 
-int datadir_open_read_only(struct datadir *out, const char *path,
-			   struct err *err)
+static int resolve_existing(struct datadir *d, const char *path,
+			    struct err *err)
 {
-	struct datadir d = {.lock_fd = -1};
-	int rv = resolve(&d, path, err);
+	int rv = resolve(d, path, err);
 
 	if (rv == -ENOENT && err != NULL) {
 		err->exit_status = ERR_EXIT_USAGE;
 	}
-	if (rv == 0) {
-		rv = check_empty_or_ours(&d, err);
-	}
+	return rv == 0 ? check_empty_or_ours(d, err) : rv;
+}
+
+int datadir_open_read_only(struct datadir *out, const char *path,
+			   struct err *err)
+{
+	struct datadir d = {.lock_fd = -1};
+	int rv = resolve_existing(&d, path, err);
+
 	if (rv == 0) {
 		rv = dir_lock_acquire(d.path, false, &d.lock_fd, err);
 		rv = rv == -ENOENT ? report_not_a_datadir(&d, err) : rv;
@@ -711,5 +766,180 @@ void datadir_close(struct datadir *datadir)
 	if (datadir->lock_fd >= 0) {
 		dir_lock_release(datadir->lock_fd);
 		datadir->lock_fd = -1;
+	}
+}
+
+/* ---- A new cluster from old data -------------------------------------- */
+
+int datadir_open_to_recover(struct datadir *out, const char *path,
+			    struct err *err)
+{
+	struct datadir d = {.lock_fd = -1};
+	int rv = resolve_existing(&d, path, err);
+
+	/* The exclusive lock would create a file in an empty directory. */
+	if (rv == 0 && read_identity(&d, NULL) == -ENOENT) {
+		rv = report_not_a_datadir(&d, err);
+	}
+	if (rv == 0) {
+		rv = dir_lock_acquire(d.path, true, &d.lock_fd, err);
+	}
+	if (rv == 0) {
+		d.unfinished = DATADIR_ORIGIN_NONE;
+		rv = read_locked(&d, err);
+	}
+	if (rv == -EINPROGRESS && d.unfinished == DATADIR_ORIGIN_RECOVER) {
+		rv = 0;
+	}
+	if (rv != 0) {
+		datadir_close(&d);
+		return rv;
+	}
+	load_origin(&d);
+	(void)load_address(&d, NULL); /* The recovery replaces it. */
+	*out = d;
+	return 0;
+}
+
+/* Older daemons refuse the mark too, because they accept no further line. */
+static int write_mark(struct datadir *d, enum datadir_origin command,
+		      struct err *err)
+{
+	char text[TEXT_MAX];
+	size_t len;
+
+	d->unfinished = command; /* Even a failed write may take effect. */
+	format_identity(d, text);
+	len = strlen(text);
+	(void)snprintf(text + len, sizeof(text) - len, UNFINISHED "%s %s\n",
+		       commands[command], strrchr(d->db, '/') + 1);
+	return write_text(d, IDENTITY, text, err);
+}
+
+/* Matches what a node stores, except its identity, ballast and database. */
+static bool is_old_state(const struct datadir *d, const char *name)
+{
+	static const char *const names[] = {
+		ADDRESS, ORIGIN, "members", "damaged", "quarantine",
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
+		if (strcmp(name, names[i]) == 0) {
+			return true;
+		}
+	}
+	return is_leftover(d, name) || (is_ours(name) && !is_db_name(name));
+}
+
+static bool is_any_state(const struct datadir *d, const char *name)
+{
+	return is_old_state(d, name) || is_db_name(name);
+}
+
+static int check_restorable(const struct datadir *d, struct err *err)
+{
+	struct datadir found = *d;
+	int rv = read_identity(&found, err);
+
+	if (rv == -EINPROGRESS && found.unfinished == DATADIR_ORIGIN_RESTORE) {
+		return 0;
+	}
+	if (rv == -EACCES) {
+		return rv;
+	}
+	if (rv == -ENOENT) {
+		rv = check_empty_or_ours(d, err);
+		if (rv != -EBADMSG) {
+			return rv;
+		}
+	}
+	err_set(err, ERR_EXIT_USAGE,
+		"%s: holds the data of a node; move it aside first", d->path);
+	return -EEXIST;
+}
+
+int datadir_open_to_restore(struct datadir *out, const char *path,
+			    struct err *err)
+{
+	struct datadir d = {.lock_fd = -1};
+	int rv = create_and_resolve(&d, path, err);
+
+	if (rv == 0) {
+		rv = check_restorable(&d, err);
+	}
+	if (rv == 0) {
+		rv = dir_lock_acquire(d.path, true, &d.lock_fd, err);
+	}
+	if (rv == 0) {
+		rv = check_restorable(&d,
+				      err); /* A node may have come first. */
+	}
+	if (rv != 0) {
+		datadir_close(&d);
+		return rv;
+	}
+	d.node_id = random_id();
+	join_path(d.db, &d, "db-1");
+	rv = write_mark(&d, DATADIR_ORIGIN_RESTORE, err);
+	if (rv == 0) {
+		rv = remove_matching(&d, is_any_state, err);
+	}
+	if (rv != 0) {
+		datadir_abandon(&d);
+		datadir_close(&d);
+		return rv;
+	}
+	*out = d;
+	return 0;
+}
+
+int datadir_reset(struct datadir *datadir, enum datadir_origin command,
+		  uint64_t index, uint64_t term, struct err *err)
+{
+	char origin[TEXT_MAX];
+	bool replaced;
+	/* The mark must not outlast the database that it names. */
+	int rv = file_sync_parent(datadir->db);
+
+	if (rv != 0) {
+		return file_error(err, datadir->path, rv);
+	}
+	datadir->base_index = index;
+	datadir->base_term = term;
+	datadir->log_aligned = false;
+	(void)snprintf(origin, sizeof(origin),
+		       "command = %s\ncluster = %016" PRIx64 "\n",
+		       commands[command], datadir->cluster_id);
+	rv = write_mark(datadir, command, err);
+	if (rv == 0) {
+		rv = remove_matching(datadir, is_old_state, err);
+	}
+	if (rv == 0) {
+		rv = write_text(datadir, ORIGIN, origin, err);
+	}
+	if (rv == 0) {
+		rv = datadir_set_address(datadir, DATADIR_NO_ADDRESS, err);
+	}
+	return rv == 0 ? write_current(datadir, &replaced, err) : rv;
+}
+
+int datadir_finish(struct datadir *datadir, uint64_t node_id,
+		   uint64_t cluster_id, struct err *err)
+{
+	datadir->node_id = node_id;
+	datadir->cluster_id = cluster_id;
+	return write_identity(datadir, err);
+}
+
+void datadir_abandon(struct datadir *datadir)
+{
+	char path[DATADIR_PATH_MAX];
+
+	/* The mark must stay while any other file does. */
+	if (remove_matching(datadir, is_any_state, NULL) == 0) {
+		join_path(path, datadir, IDENTITY);
+		(void)unlink(path);
+		join_path(path, datadir, LOCK);
+		(void)unlink(path);
 	}
 }

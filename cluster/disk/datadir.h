@@ -32,6 +32,9 @@ enum {
 	DATADIR_ADDRESS_MAX = 256,
 };
 
+/* The address of a recovered or restored node until its first start. */
+#define DATADIR_NO_ADDRESS "unknown"
+
 /* The huffctl command that created a cluster from the data of another. */
 enum datadir_origin {
 	DATADIR_ORIGIN_NONE,
@@ -60,6 +63,8 @@ struct datadir {
 	/* Set only in the directory on which that command ran. */
 	enum datadir_origin origin;
 	uint64_t former_cluster_id; /* The source of the data, or 0. */
+	/* The command that has marked the directory; see datadir_reset(). */
+	enum datadir_origin unfinished;
 };
 
 /*
@@ -71,7 +76,8 @@ struct datadir {
  * Errors, with `err` filled: -EBUSY locked by another process
  * (ERR_EXIT_IN_USE), -EBADMSG corrupt (ERR_EXIT_CORRUPT), -EOPNOTSUPP a newer
  * format (ERR_EXIT_MISMATCH), -ENOTEMPTY not a data directory and not empty
- * (ERR_EXIT_USAGE), -EIO, -ENOSPC, -EACCES...
+ * (ERR_EXIT_USAGE), -EINPROGRESS marked as unfinished (ERR_EXIT_USAGE), -EIO,
+ * -ENOSPC, -EACCES...
  */
 int datadir_open(struct datadir *out, const char *path,
 		 struct err *err) OFF_LOOP;
@@ -156,3 +162,37 @@ void datadir_mark_stopping(const struct datadir *datadir) ANY_THREAD;
 
 /* Releases the lock. */
 void datadir_close(struct datadir *datadir);
+
+/* ---- A new cluster from old data, for huffctl --------------------------- */
+
+/*
+ * Opens and locks an existing directory without modifying it. If a recovery has
+ * marked it as unfinished, out->db is that recovery's database.
+ * Errors, with `err` filled: those of datadir_open_read_only().
+ */
+int datadir_open_to_recover(struct datadir *out, const char *path,
+			    struct err *err) OFF_LOOP;
+
+/*
+ * Creates or locks an empty directory, or empties that of an unfinished
+ * restore. Marks it as unfinished. Errors, with `err` filled: those of
+ * datadir_open(); -EEXIST it belongs to a node (ERR_EXIT_USAGE).
+ */
+int datadir_open_to_restore(struct datadir *out, const char *path,
+			    struct err *err) OFF_LOOP;
+
+/*
+ * Marks the directory as unfinished, which every daemon refuses. Then removes
+ * all state except datadir->db, and records that database as a snapshot with
+ * this index and term, and `command` and datadir->cluster_id as the origin.
+ * Errors, with `err` filled: -EIO, -ENOSPC...
+ */
+int datadir_reset(struct datadir *datadir, enum datadir_origin command,
+		  uint64_t index, uint64_t term, struct err *err) OFF_LOOP;
+
+/* Replaces the mark with a new identity. Errors: as datadir_reset(). */
+int datadir_finish(struct datadir *datadir, uint64_t node_id,
+		   uint64_t cluster_id, struct err *err) OFF_LOOP;
+
+/* Empties the directory after a failed restore, as far as possible. */
+void datadir_abandon(struct datadir *datadir) OFF_LOOP;

@@ -92,10 +92,9 @@ static int write_both(int fd, const struct slot *slot)
 	return rv == 0 ? write_slot(fd, slot, 1) : rv;
 }
 
-/* Creates the file atomically. */
-static int create(const char *path)
+int vote_create(const char *path, uint64_t term)
 {
-	const struct slot none = {.sequence = 1};
+	const struct slot none = {.sequence = 1, .term = term};
 	uint8_t both[SLOTS * SLOT_BYTES];
 
 	encode(&none, both);
@@ -180,7 +179,7 @@ int vote_open(struct vote **out, const char *path, struct err *err)
 
 	vote->fd = open(path, O_RDWR | O_CLOEXEC);
 	if (vote->fd < 0 && errno == ENOENT) {
-		rv = create(path);
+		rv = vote_create(path, 0);
 		vote->fd = rv == 0 ? open(path, O_RDWR | O_CLOEXEC) : -1;
 	}
 	if (rv == 0) {

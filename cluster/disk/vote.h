@@ -16,6 +16,9 @@
 
 struct vote;
 
+/* Replaces the file atomically, with no vote. Errors: -EIO, -ENOSPC... */
+int vote_create(const char *path, uint64_t term) OFF_LOOP;
+
 /*
  * Opens the file, or creates it with term 0 and no vote. Errors, with `err`
  * filled: -EBADMSG both slots are invalid or the size is wrong

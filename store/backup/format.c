@@ -19,7 +19,7 @@ enum {
 };
 
 /* Leaves the counters of a restored cluster space to grow. */
-#define COUNTER_MAX ((uint64_t)1 << 62)
+#define COUNTER_MAX ((uint64_t)1 << 60)
 
 bool backup_has_family(enum family family)
 {

@@ -1,12 +1,10 @@
 /* Encodes a read view as a backup, one chunk at a time; see writer.h. */
 #include "store/backup/writer.h"
 
-#include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "store/backup/format.h"
-#include "store/state/store_i.h"
+#include "store/backup/meta_i.h"
 
 struct backup_writer {
 	struct store *store;
@@ -21,50 +19,14 @@ struct backup_writer {
 	uint8_t chunk[BACKUP_CHUNK_MAX];
 };
 
-/* Reads a `meta` record that must exist and have `len` bytes. */
-static int read_meta(struct backup_writer *writer, const struct key *key,
-		     void *out, size_t len)
-{
-	struct db_value value;
-	int rv = store_get(writer->store, writer->view, FAMILY_META, key,
-			   &value);
-
-	if (rv == 0) {
-		const bool fits = value.len == len;
-
-		memcpy(out, value.bytes, MIN(len, value.len));
-		db_value_free(&value);
-		if (fits) {
-			return 0;
-		}
-	} else if (rv != -ENOENT) {
-		return rv;
-	}
-	return store_note_corruption(writer->store, FAMILY_META, key);
-}
-
 static int encode_header(struct backup_writer *writer, uint64_t cluster_id)
 {
 	struct backup_header header = {.cluster_id = cluster_id,
 				       .time_ns = clock_realtime_ns()};
-	uint8_t state[RECORD_STATE_LEN];
-	uint32_t version = 0;
-	struct key key;
-	int rv;
+	int rv = backup_meta_get(writer->store, writer->view, &header);
 
-	key_format(&key);
-	rv = read_meta(writer, &key, &version, RECORD_FORMAT_LEN);
 	if (rv != 0) {
 		return rv;
-	}
-	header.cluster_version = le32toh(version);
-	key_state(&key);
-	rv = read_meta(writer, &key, state, sizeof(state));
-	if (rv != 0) {
-		return rv;
-	}
-	if (record_state_decode(&header.state, state, sizeof(state)) != 0) {
-		return store_note_corruption(writer->store, FAMILY_META, &key);
 	}
 	writer->checksum = backup_header_encode(&header, writer->chunk);
 	writer->len = BACKUP_HEADER_LEN;

@@ -71,6 +71,13 @@ void db_close(struct db *db);
 /* Deletes a closed database if it exists. Returns 0 or a negative errno. */
 int db_remove(const char *dir);
 
+/*
+ * Clones a closed database, if it exists, to the new directory `to`. A
+ * `temporary` clone has symbolic links to the tables, so it may be on another
+ * file system but needs the original. `from` must be absolute.
+ */
+int db_clone(const char *from, const char *to, bool temporary, struct err *err);
+
 /* ---- Reading --------------------------------------------------------- */
 
 /* Freezes the current state for reading. The caller closes the snapshot. */

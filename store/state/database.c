@@ -93,6 +93,15 @@ int store_get(struct store *store, const struct store_view *view,
 	return store_note_error(store, rv, &err);
 }
 
+void batch_put_record(struct db_batch *batch, enum family family,
+		      const struct key *key, const void *value, size_t len)
+{
+	uint8_t encoded[ENCODED_KEY_MAX];
+	size_t encoded_len = key_encode(encoded, family, key);
+
+	db_batch_put(batch, encoded, encoded_len, value, len);
+}
+
 void walk_begin(struct walk *walk, struct store *store,
 		const struct store_view *view, enum family family,
 		const struct key *prefix)

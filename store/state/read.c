@@ -303,6 +303,40 @@ ssize_t store_read(struct store *store, const struct store_view *view,
 	return n;
 }
 
+int store_extents(struct store *store, const struct inode *inode,
+		  void (*extent_cb)(void *ctx, uint64_t offset, uint64_t len),
+		  void *ctx)
+{
+	struct store_view view;
+	struct walk walk;
+	struct key key;
+	int rv;
+
+	if (inode->size <= INLINE_MAX) {
+		extent_cb(ctx, 0, inode->size);
+		return 0;
+	}
+	view_newest(store, &view);
+	key_inode(&key, inode->ino);
+	walk_begin(&walk, store, &view, FAMILY_DATA, &key);
+	while ((rv = walk_next(&walk)) > 0) {
+		const uint64_t offset =
+			(uint64_t)bytes_get_be32(walk.key.bytes + key.len) *
+			BLOCK_SIZE;
+
+		if (walk.key_len != key.len + sizeof(uint32_t) ||
+		    offset >= inode->size || walk.len > BLOCK_SIZE) {
+			rv = store_note_corruption(store, FAMILY_DATA,
+						   &walk.key);
+			break;
+		}
+		extent_cb(ctx, offset, MIN(inode->size - offset, BLOCK_SIZE));
+	}
+	walk_end(&walk);
+	view_newest_close(store, &view);
+	return rv;
+}
+
 /* ---- Directories ---------------------------------------------------- */
 
 int store_dir_open(struct store *store, uint64_t ino, struct store_dir **out)

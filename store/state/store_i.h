@@ -138,6 +138,9 @@ void store_set_fault(struct store *store, const struct err *err);
 int store_get(struct store *store, const struct store_view *view,
 	      enum family family, const struct key *key, struct db_value *out);
 
+void batch_put_record(struct db_batch *batch, enum family family,
+		      const struct key *key, const void *value, size_t len);
+
 /* Iterates over a family's records in key order, on one thread at a time. */
 struct walk {
 	enum family family;

@@ -1,0 +1,126 @@
+/* Removes all but the tree from a database; see detach.h. */
+#include "store/backup/detach.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "store/backup/meta_i.h"
+#include "store/fsck/fsck.h"
+
+#define INDEX_GAP ((uint64_t)1 << 32)
+
+enum { CACHE_BYTES = 4 * 1024 * 1024 };
+
+static int delete_family(struct store *store, enum family family,
+			 struct db_batch *batch)
+{
+	uint8_t key[ENCODED_KEY_MAX];
+	struct walk walk;
+	int rv;
+
+	walk_begin(&walk, store, &store->newest, family, NULL);
+	while ((rv = walk_next(&walk)) > 0) {
+		db_batch_delete(batch, key, key_encode(key, family, &walk.key));
+	}
+	walk_end(&walk);
+	return rv;
+}
+
+static void put_meta(struct db_batch *batch, const struct backup_header *header,
+		     const void *members, size_t len)
+{
+	uint8_t *record = check_malloc(sizeof(uint64_t) + len);
+	struct bytes_writer w =
+		bytes_writer_init(record, sizeof(uint64_t) + len);
+	struct key key;
+
+	backup_meta_put(batch, header);
+	bytes_put_u64(&w, header->state.index);
+	bytes_put(&w, members, len);
+	key_members(&key);
+	batch_put_record(batch, FAMILY_META, &key, record,
+			 sizeof(uint64_t) + len);
+	free(record);
+}
+
+/* Keeps what a backup would keep. store_open() has deleted the orphans. */
+static int rewrite(struct store *store, const void *members, size_t len,
+		   struct store_detached *out)
+{
+	const uint64_t now_us = (uint64_t)MAX(clock_realtime_ns(), 0) / 1000;
+	struct db *db = store->newest.database->db;
+	struct db_batch *batch = db_batch_new();
+	struct backup_header header = {0};
+	struct err err;
+	int rv = backup_meta_get(store, &store->newest, &header);
+
+	if (rv == 0 && header.state.index == 0) {
+		/* store_open() has created it, so the data would be lost. */
+		err_set(&err, ERR_EXIT_CORRUPT, "%s: empty",
+			store->newest.database->dir);
+		rv = store_note_error(store, -EBADMSG, &err);
+	}
+	for (int i = 0; rv == 0 && i < FAMILY_COUNT; i++) {
+		if (!backup_has_family((enum family)i)) {
+			rv = delete_family(store, (enum family)i, batch);
+		}
+	}
+	if (rv == 0) {
+		header.state.index =
+			MAX(header.state.index + INDEX_GAP, now_us);
+		header.state.term++;
+		put_meta(batch, &header, members, len);
+		rv = store_note_error(store, db_write(db, batch, &err), &err);
+	}
+	if (rv == 0) {
+		rv = store_note_error(store, db_flush(db, &err), &err);
+	}
+	db_batch_free(batch);
+	*out = (struct store_detached){header.state.index, header.state.term,
+				       header.cluster_version};
+	return rv;
+}
+
+static void keep_first_cb(void *ctx, const char *record, const char *problem)
+{
+	struct err *first = ctx;
+
+	if (first->text[0] == '\0') {
+		err_set(first, ERR_EXIT_CORRUPT,
+			"the tree is inconsistent: %s: %s", record, problem);
+	}
+}
+
+static int check_tree(struct store *store)
+{
+	struct err first = {.text = ""};
+	struct fsck_counts counts;
+	int rv = fsck_run(store, keep_first_cb, &first, &counts);
+
+	return rv == 0 && counts.findings > 0
+		       ? store_note_error(store, -EBADMSG, &first)
+		       : rv;
+}
+
+int store_detach(const char *dir, const void *members, size_t len,
+		 struct store_detached *out, struct err *err)
+{
+	const struct store_config config = {.dir = dir,
+					    .cache_bytes = CACHE_BYTES};
+	struct store *store;
+	int rv = store_open(&store, &config, err);
+
+	if (rv != 0) {
+		return rv;
+	}
+	rv = rewrite(store, members, len, out);
+	if (rv == 0) {
+		rv = check_tree(store);
+	}
+	if (rv != 0) {
+		store_fault(store, err);
+	}
+	store_close(store);
+	return rv;
+}

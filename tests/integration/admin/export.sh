@@ -1,0 +1,122 @@
+#!/bin/sh
+#
+# Exports data directories, extracts the archives with GNU tar, and compares the
+# result with what the mount showed.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/docs_lib.sh
+. "$(dirname "$0")/../lib/docs_lib.sh"
+# shellcheck source=tests/integration/lib/backup_lib.sh
+. "$(dirname "$0")/../lib/backup_lib.sh"
+
+need_fuse
+FILES=$WORK/backup/files
+ARCHIVE=$WORK/backup/kv.tar
+export TMPDIR="$WORK/tmp"
+mkdir "$TMPDIR"
+
+create_odd_files() {
+	limit python3 -c 'import os, sys
+os.chdir(sys.argv[1])
+os.mkdir("odd")
+os.chdir("odd")
+for name in ["e\u0301".encode(), "\u00e9".encode(), b"\xff" * 200, b"s" * 255]:
+    fd = os.open(name, os.O_WRONLY | os.O_CREAT)
+    os.pwrite(fd, name, 100000)
+    os.ftruncate(fd, 300001)
+    os.close(fd)
+    os.link(name, name[:50] + b".hard")
+    os.symlink(name, name[:50] + b".soft")
+with open("holes", "w") as f:
+    f.truncate(8 << 20)
+os.utime("holes", ns=(0, 1234567890123456789))
+os.chdir("..")
+for _ in range(25):
+    os.mkdir("d" * 250)
+    os.chdir("d" * 250)
+open("deepest", "w").close()' "$MNT"
+}
+
+# Leaves out what tar does not restore: sockets, inode numbers, the sizes of
+# directories, atime, ctime, and the fraction of a time before 1970.
+comparable() {
+	tree_of "$1" | sed -E "/' s/d
+		s/' (.{10}) [0-9]+ ([0-9]+ [0-9]+ [0-9]+) ([0-9]+) [0-9]+ (-?[0-9]+) [0-9]+/' \\1 \\2 size=\\3 \\4/
+		/' d/s/size=[0-9]+//; s/ -2000000002/ -2000000000/"
+}
+
+has_comparable_tree() {
+	comparable "$1" | diff -a "$2" -
+}
+
+export_to_archive() {
+	ctl export --data-dir "$1" >"$ARCHIVE"
+}
+
+archive_has() {
+	tar -tf "$ARCHIVE" 2>/dev/null | grep -aq -- "$1"
+}
+
+export_to_closed_pipe() {
+	{
+		ctl export --data-dir "$DATA"
+		echo "status $?" >&2
+	} | true
+}
+
+copy_data() {
+	rm -rf "$WORK/copy" && cp -a "$DATA" "$WORK/copy"
+}
+
+check "the node starts" start_node
+check "a large file is written" \
+	in_shell sh 'head -c 4000000 /dev/urandom >"$1"' "$MNT/large"
+check "a tree is written" limit "$COMPAT/tree.py" create "$MNT/flushed"
+check "a restart flushes them" restart_node
+check "another tree is only in the log" limit "$COMPAT/tree.py" create "$MNT/logged"
+check "so are files with odd names and holes" create_odd_files
+for dir in flushed logged odd; do
+	comparable "$MNT/$dir" >"$WORK/$dir.tree"
+done
+check "a running node is refused" exits_with 6 "in use" ctl export --data-dir "$DATA"
+check "the node is killed" kill_node
+fingerprint "$DATA" >"$WORK/before"
+
+check "a terminal is refused" \
+	exits_with 2 "is a terminal" on_terminal "" export --data-dir "$DATA"
+mkdir "$WORK/backup"
+check "a socket causes a warning" \
+	exits_with 0 "cannot store a socket" export_to_archive "$DATA"
+check "a path may be longer than PATH_MAX" archive_has '/deepest$'
+check "a closed pipe is an error" exits_with 0 "status 1" export_to_closed_pipe
+check "the data directory is unchanged" is_unchanged "$DATA" "$WORK/before"
+
+# GNU tar cannot extract that path.
+export TAR_OPTIONS='--exclude=ddd*'
+check "the documented commands work" run_documented "Export the files"
+unset TAR_OPTIONS
+for dir in flushed logged odd; do
+	check "the directory $dir is the same" \
+		has_comparable_tree "$FILES/$dir" "$WORK/$dir.tree"
+done
+check "holes stay holes" [ "$(kibibytes "$FILES/odd")" -lt 400 ]
+
+copy_data && : >"$WORK/copy/vote"
+check "a corrupt vote does not matter" export_to_archive "$WORK/copy"
+check "the log is corrupt near its end" flip "$WORK/copy/log/log-0000000000000002" 99 99
+check "the export says what it lacks" \
+	exits_with 4 "lacks the changes after entry" export_to_archive "$WORK/copy"
+check "it has the changes before the corruption" archive_has '^./logged/hard$'
+copy_data
+check "a block of the large file is corrupt" \
+	flip "$(find "$WORK/copy" -name '*.sst' -size +1M)" 40 60
+check "the export names the file" \
+	exits_with 4 "./large: left out" export_to_archive "$WORK/copy"
+check "the archive lacks it" not archive_has '^./large$'
+check "the archive has the files after it" archive_has '^./odd/holes$'
+check "recover refuses that database" \
+	exits_with 4 .sst ctl recover --yes --data-dir "$WORK/copy"
+check "no temporary files remain" rmdir "$TMPDIR"
+
+finish

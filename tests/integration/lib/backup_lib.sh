@@ -1,0 +1,54 @@
+# shellcheck shell=sh
+# Helpers for the tests of backups, recovery and export; source after lib.sh.
+
+[ "$(id -u)" = 0 ] || skip_all "only root can give files other owners"
+COMPAT=$(cd "$(dirname "$0")/../../compat" && pwd)
+
+ctl() {
+	limit "$HUFFCTL" "$@"
+}
+
+# tree_of DIR: lists all that is stored about each file.
+tree_of() {
+	limit "$COMPAT/tree.py" list "$1"
+}
+
+# has_tree DIR LISTING
+has_tree() {
+	tree_of "$1" >"$WORK/found" && diff "$2" "$WORK/found"
+}
+
+# save_output FILE COMMAND...
+save_output() {
+	saved=$1
+	shift
+	"$@" >"$saved"
+}
+
+# fingerprint DIR: prints the name, owner, mode and checksum of each file.
+fingerprint() {
+	(cd "$1" && find . ! -name LOCK -printf '%p %u %m\n' | sort &&
+		find . -type f ! -name LOCK ! -name ballast -exec cksum {} + | sort)
+}
+
+# is_unchanged DIR FINGERPRINT
+is_unchanged() {
+	fingerprint "$1" | diff "$2" -
+}
+
+# identity_of DIR FIELD
+identity_of() {
+	sed -n "s/^$2 = //p" "$1/identity"
+}
+
+# flip FILE LOW HIGH: flips a bit between LOW and HIGH per cent of the file.
+flip() {
+	python3 "$(dirname "$0")/../lib/corrupt_file.py" 1 flip "$@"
+}
+
+# on_terminal INPUT ARGUMENT...: runs huffctl on a terminal and types a line.
+on_terminal() {
+	typed=$1
+	shift
+	echo "$typed" | limit script -qec "$HUFFCTL $*" /dev/null
+}

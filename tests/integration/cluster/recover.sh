@@ -60,6 +60,9 @@ check "a write reaches only the leader's log" write_uncommitted
 for i in 1 2 3; do
 	check "node $i is killed" kill_node_of "$i"
 done
+for i in 1 2 3; do
+	unmount "$WORK/m$i"
+done
 rm -r "$WORK/d2" "$WORK/d3"
 echo "rolled-back by a test" >"$D1/quarantine"
 fingerprint "$D1" >"$WORK/before"

@@ -73,6 +73,7 @@ install_subdir('docs', install_dir: doc_dir)
 
 install_man(
   'docs/man/huffctl.1',
+  'docs/man/huffleraft-backup.5',
   'docs/man/huffleraft-format.5',
   'docs/man/huffleraft-log.5',
   'docs/man/huffleraft-protocol.7',

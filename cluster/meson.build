@@ -77,13 +77,20 @@ cluster_lib = static_library(
 huffctl = executable(
   'huffctl',
   'huffctl/deadline.c',
+  'huffctl/export.c',
   'huffctl/inspect.c',
   'huffctl/main.c',
   'huffctl/mount.c',
+  'huffctl/new_cluster.c',
   'huffctl/output.c',
+  'huffctl/progress.c',
+  'huffctl/recover.c',
+  'huffctl/replay.c',
+  'huffctl/snapshot.c',
+  'huffctl/tar.c',
   include_directories: root,
   link_with: disk_lib,
-  dependencies: [store_dep, xxhash_dep, jansson_dep],
+  dependencies: [store_dep, xxhash_dep, archive_dep, jansson_dep],
   install: true,
 )
 

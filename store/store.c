@@ -44,15 +44,6 @@ static int is_empty(struct store *store)
 	return rv < 0 ? store_note_error(store, rv, &err) : 1 - rv;
 }
 
-static void put(struct db_batch *batch, enum family family,
-		const struct key *key, const void *value, size_t len)
-{
-	uint8_t encoded[ENCODED_KEY_MAX];
-	size_t encoded_len = key_encode(encoded, family, key);
-
-	db_batch_put(batch, encoded, encoded_len, value, len);
-}
-
 /* Writes the initial records of a new database. */
 static int create_tree(struct store *store)
 {
@@ -73,13 +64,13 @@ static int create_tree(struct store *store)
 	int rv;
 
 	key_format(&key);
-	put(batch, FAMILY_META, &key, &version, RECORD_FORMAT_LEN);
+	batch_put_record(batch, FAMILY_META, &key, &version, RECORD_FORMAT_LEN);
 	key_state(&key);
 	record_state_encode(&state, record);
-	put(batch, FAMILY_META, &key, record, RECORD_STATE_LEN);
+	batch_put_record(batch, FAMILY_META, &key, record, RECORD_STATE_LEN);
 	key_inode(&key, STORE_ROOT_INO);
-	put(batch, FAMILY_INODE, &key, record,
-	    record_inode_encode(&root, record));
+	batch_put_record(batch, FAMILY_INODE, &key, record,
+			 record_inode_encode(&root, record));
 	rv = db_write(store->newest.database->db, batch, &err);
 	db_batch_free(batch);
 	return store_note_error(store, rv, &err);

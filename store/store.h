@@ -343,6 +343,19 @@ void store_checkpoint_end(struct store *store) OFF_LOOP;
 int store_replace(struct store *store, const char *dir,
 		  struct err *err) OFF_LOOP;
 
+enum store_clone {
+	STORE_CLONE_LASTING,   /* On the same file system, with hard links. */
+	STORE_CLONE_TEMPORARY, /* Anywhere, but it needs the original. */
+};
+
+/*
+ * Clones the closed database at the absolute path `from`, if it exists, to the
+ * new directory `to`. Changes to the clone do not affect the original.
+ * Errors, with `err` filled: -EIO, -ENOSPC...
+ */
+int store_clone(const char *from, const char *to, enum store_clone how,
+		struct err *err) OFF_LOOP;
+
 /* Reads a session's highest applied seq, or -ENOENT if it is not open. */
 int store_session(struct store *store, uint64_t session,
 		  uint64_t *last_seq) ANY_THREAD;
@@ -391,6 +404,14 @@ int store_lookup(struct store *store, const struct store_view *view,
 ssize_t store_read(struct store *store, const struct store_view *view,
 		   uint64_t ino, uint64_t offset, void *buf, size_t len,
 		   uint64_t *size) ANY_THREAD;
+
+/*
+ * Calls extent_cb for the stored ranges of a regular file, in order. The rest
+ * are holes. The file must not change meanwhile. Errors: -EBADMSG, -EIO.
+ */
+int store_extents(struct store *store, const struct inode *inode,
+		  void (*extent_cb)(void *ctx, uint64_t offset, uint64_t len),
+		  void *ctx) OFF_LOOP;
 
 /*
  * Reads the target of a symbolic link as a NUL-terminated string.

@@ -12,9 +12,12 @@
 #include <string.h>
 
 #include "cluster/huffctl/arguments.h"
+#include "cluster/huffctl/export.h"
 #include "cluster/huffctl/inspect.h"
 #include "cluster/huffctl/mount.h"
 #include "cluster/huffctl/output.h"
+#include "cluster/huffctl/recover.h"
+#include "cluster/huffctl/snapshot.h"
 #include "store/base/check.h"
 
 /* Bits, above the characters that getopt_long() returns. */
@@ -55,6 +58,16 @@ static const struct subcommand {
 	 "print all database records as text"},
 	{"verify", NULL, OPTION_DATA_DIR, inspect_verify,
 	 "verify the checksums of all files"},
+	{"export", NULL, OPTION_DATA_DIR, export_run,
+	 "write all files to stdout as a tar archive"},
+	{"recover", NULL, OPTION_DATA_DIR | OPTION_YES, recover_run,
+	 "make this node a new cluster of one"},
+	{"snapshot save", "FILE", OPTION_MOUNT, snapshot_save,
+	 "write a backup"},
+	{"snapshot verify", "FILE", 0, snapshot_verify,
+	 "check that a backup is intact"},
+	{"snapshot restore", "FILE", OPTION_DATA_DIR, snapshot_restore,
+	 "create a new cluster from a backup"},
 };
 
 struct command_line {

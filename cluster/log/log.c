@@ -84,6 +84,15 @@ int log_open(struct log **out, const struct log_config *config, struct err *err)
 	return 0;
 }
 
+int log_create(const struct log_config *config, struct err *err)
+{
+	struct log *log = log_new(config, err);
+	int rv = log == NULL ? -ENAMETOOLONG : log_recover(log, err);
+
+	log_close(log);
+	return rv;
+}
+
 static ssize_t noop_pwrite(int fd, const void *buf, size_t n, off_t offset)
 {
 	(void)fd;
@@ -104,8 +113,15 @@ static int noop_unlink(const char *path)
 	return 0;
 }
 
-int log_verify(const struct log_config *config, struct log_range *out,
-	       struct err *err)
+/* log_read() returns the error too. */
+static void noop_fault_cb(void *ctx, const struct err *err)
+{
+	(void)ctx;
+	(void)err;
+}
+
+int log_open_read_only(struct log **out, const struct log_config *config,
+		       struct err *err)
 {
 	/* Discards the repairs. Only a new log needs fallocate and rename. */
 	static const struct log_io noop_io = {
@@ -119,16 +135,24 @@ int log_verify(const struct log_config *config, struct log_range *out,
 		.synced = config->synced,
 		.segment_bytes = config->segment_bytes,
 		.io = &noop_io,
+		.fault_cb = noop_fault_cb,
 	};
-	struct log *log = log_new(&read_only, err);
-	enum entry_type type;
-	int rv;
 
-	if (log == NULL) {
+	*out = log_new(&read_only, err);
+	if (*out == NULL) {
 		return -ENAMETOOLONG;
 	}
-	log->read_only = true;
-	rv = log_recover(log, err);
+	(*out)->read_only = true;
+	return log_recover(*out, err);
+}
+
+int log_verify(const struct log_config *config, struct log_range *out,
+	       struct err *err)
+{
+	enum entry_type type;
+	struct log *log;
+	int rv = log_open_read_only(&log, config, err);
+
 	if (rv == 0) {
 		*out = (struct log_range){log_first(log), log_last(log), 0};
 		(void)log_entry_info(log, out->last, &out->last_term, &type);

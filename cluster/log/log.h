@@ -90,6 +90,17 @@ struct log_config {
 int log_open(struct log **out, const struct log_config *config,
 	     struct err *err) OFF_LOOP;
 
+/* Creates an empty log without opening it. Errors: those of log_open(). */
+int log_create(const struct log_config *config, struct err *err) OFF_LOOP;
+
+/*
+ * Opens a log as log_verify() does, for log_read(). Sets *out even after an
+ * error: to a log of the entries before the corruption, or to NULL.
+ * Owns: the caller must call log_close().
+ */
+int log_open_read_only(struct log **out, const struct log_config *config,
+		       struct err *err) OFF_LOOP;
+
 /* The entries that a log holds. */
 struct log_range {
 	uint64_t first;     /* As log_first(). */

@@ -39,7 +39,7 @@ struct log {
 	/* Constant. */
 	struct log_config config;
 	const struct log_io *io;
-	bool read_only; /* Set by log_verify(), whose `io` writes nothing. */
+	bool read_only; /* `io` writes nothing. */
 	size_t segment_bytes;
 	char dir[LOG_PATH_MAX];
 	char spare_path[LOG_PATH_MAX];

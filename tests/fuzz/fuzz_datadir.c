@@ -68,7 +68,7 @@ static void check_identity(const struct datadir *d, const char *file,
 static void check_rv(int rv, const struct err *err)
 {
 	CHECK(rv == 0 || rv == -EBADMSG || rv == -EOPNOTSUPP || rv == -ENOENT ||
-	      rv == -ENOTEMPTY);
+	      rv == -ENOTEMPTY || rv == -EINPROGRESS);
 	CHECK(rv == 0 || err->text[0] != '\0');
 }
 

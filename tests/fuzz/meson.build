@@ -8,6 +8,7 @@ fuzz_store_dep = declare_dependency(
 # every build also has a test for each that replays its inputs in corpus/.
 fuzz_targets = {
   'snapshot_receive': [cluster_dep],
+  'backup': [store_dep],
   'command': [store_dep],
   'configuration': [cluster_dep],
   'control': [fs_dep, cluster_dep],

@@ -18,6 +18,7 @@ quick_tests = {
   'admin/environment': [],
   'posix/errors': [],
   'posix/exec_unwritten': [],
+  'admin/export': [],
   'cluster/failover': ['2'], # Rounds.
   'admin/fstab': [],
   'faults/full_disk': [],
@@ -33,6 +34,7 @@ quick_tests = {
   'admin/notify': [],
   'posix/orphan': [],
   'cluster/orphan_cluster': [],
+  'cluster/recover': [],
   'admin/released_data': ['3ab7e81'],
   'posix/rename': [],
   'admin/restart': [],

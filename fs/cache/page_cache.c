@@ -103,6 +103,13 @@ static bool is_read_only(const struct cached_file *file)
 	return file->handles > 0 && file->writers == 0;
 }
 
+/* Pages under .stale need no confirmation, so contact is irrelevant there. */
+static bool lacks_contact(const struct page_cache *cache,
+			  const struct cached_file *file) REQUIRES(cache->lock)
+{
+	return cache->lost_contact && !stale_contains(file->ino);
+}
+
 /* Returns when the thread may serve the file; UINT64_MAX: after its READs. */
 static uint64_t due_ms(const struct cached_file *file)
 {
@@ -284,6 +291,7 @@ struct read_view *page_cache_view_at_size(struct page_cache *cache,
 {
 	struct read_view *view = NULL;
 	const struct cached_file *file;
+	uint64_t store_ino = stale_to_store(ino);
 	struct inode now;
 
 	mutex_lock(&cache->lock);
@@ -293,8 +301,10 @@ struct read_view *page_cache_view_at_size(struct page_cache *cache,
 	}
 	mutex_unlock(&cache->lock);
 	if (view != NULL &&
-	    store_getattr(cache->files->store, view->state, ino, out) == 0 &&
-	    store_getattr(cache->files->store, newest->state, ino, &now) == 0 &&
+	    store_getattr(cache->files->store, view->state, store_ino, out) ==
+		    0 &&
+	    store_getattr(cache->files->store, newest->state, store_ino,
+			  &now) == 0 &&
 	    out->size == size && now.size > size &&
 	    now.rewritten != out->rewritten) {
 		return view;
@@ -311,9 +321,20 @@ static void mark_all_changed(struct page_cache *cache, bool unconfirmed)
 	struct cached_file *tmp;
 
 	HASH_ITER (hh, cache->by_ino, file, tmp) {
-		if (unconfirmed) {
+		if (unconfirmed && !stale_contains(file->ino)) {
 			file->cached.written = 0;
 		}
+		file->changed = true;
+		update(cache, file);
+	}
+}
+
+static void mark_changed(struct page_cache *cache, uint64_t ino)
+	REQUIRES(cache->lock)
+{
+	struct cached_file *file = find(cache, ino);
+
+	if (file != NULL) {
 		file->changed = true;
 		update(cache, file);
 	}
@@ -322,8 +343,6 @@ static void mark_all_changed(struct page_cache *cache, bool unconfirmed)
 void page_cache_changed(struct page_cache *cache,
 			const struct store_change *change)
 {
-	struct cached_file *file = NULL;
-
 	if (change != NULL && change->name != NULL) {
 		return;
 	}
@@ -331,11 +350,8 @@ void page_cache_changed(struct page_cache *cache,
 	if (change == NULL) {
 		mark_all_changed(cache, false);
 	} else {
-		file = find(cache, change->ino);
-	}
-	if (file != NULL) {
-		file->changed = true;
-		update(cache, file);
+		mark_changed(cache, change->ino);
+		mark_changed(cache, change->ino | STALE_INO_FLAG);
 	}
 	mutex_unlock(&cache->lock);
 }
@@ -382,7 +398,7 @@ void page_cache_read_end(struct page_cache *cache, uint64_t ino, uint64_t end,
 	}
 	mutex_lock(&cache->lock);
 	file = find(cache, ino);
-	if (read.end > 0 && cache->lost_contact) {
+	if (read.end > 0 && lacks_contact(cache, file)) {
 		read.written = 0;
 		file->changed = true;
 	}
@@ -419,8 +435,8 @@ static struct read_view *share_view(struct page_cache *cache,
 
 	mutex_lock(&cache->lock);
 	file = find(cache, io->base.ino);
-	if (cache->running && !cache->lost_contact && is_read_only(file) &&
-	    file->view_epoch == io->view_epoch) {
+	if (cache->running && !lacks_contact(cache, file) &&
+	    is_read_only(file) && file->view_epoch == io->view_epoch) {
 		if (file->view == NULL) {
 			file->view = view;
 			file->view_offset = io->offset;

@@ -8,7 +8,7 @@
  * change. For a descriptor that stays open, a thread of this module does it:
  *
  *   - after a change, or a snapshot install, has been applied;
- *   - when the node loses contact with the quorum;
+ *   - when the node loses contact with the quorum, except under .stale;
  *   - before a granted lock is reported.
  *
  * One copy needs several READs. So that they return one version, they share a

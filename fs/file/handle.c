@@ -74,6 +74,11 @@ struct file *file_real(struct file *file)
 	return file->real == NULL ? file : file->real;
 }
 
+uint64_t file_store_ino(struct file *file)
+{
+	return stale_to_store(file_real(file)->ino);
+}
+
 struct file *file_find_real(struct files *files, uint64_t ino)
 {
 	struct file *file = file_find(files, ino);
@@ -95,8 +100,8 @@ uint64_t files_real_ino(struct files *files, uint64_t ino)
 	struct file *file;
 
 	mutex_lock(&files->lock);
-	file = file_find_real(files, ino);
-	ino = file == NULL ? ino : file->ino;
+	file = file_find(files, ino);
+	ino = file == NULL ? stale_to_store(ino) : file_store_ino(file);
 	mutex_unlock(&files->lock);
 	return ino;
 }
@@ -106,7 +111,7 @@ uint64_t handle_ino(struct files *files, const struct handle *handle)
 	uint64_t ino;
 
 	mutex_lock(&files->lock);
-	ino = file_real(handle->file)->ino;
+	ino = file_store_ino(handle->file);
 	mutex_unlock(&files->lock);
 	return ino;
 }
@@ -230,15 +235,19 @@ void files_forget(struct files *files, uint64_t ino, uint64_t lookups)
 	mutex_unlock(&files->lock);
 }
 
+static bool is_in_use(const struct file *file)
+{
+	return file != NULL &&
+	       (file->opens > 0 || (file->lookups > 0 && !file->provisional));
+}
+
 bool files_are_open(struct files *files, uint64_t ino)
 {
-	const struct file *file;
 	bool open;
 
 	mutex_lock(&files->lock);
-	file = file_find(files, ino);
-	open = file != NULL &&
-	       (file->opens > 0 || (file->lookups > 0 && !file->provisional));
+	open = is_in_use(file_find(files, ino)) ||
+	       is_in_use(file_find(files, ino | STALE_INO_FLAG));
 	if (!open) {
 		files->deleting_ino = ino;
 	}
@@ -255,7 +264,7 @@ static struct handle *handle_new(struct files *files, struct file *file,
 
 	handle->file = file;
 	handle->tid = tid;
-	handle->opened_late = files->deleting_ino == file_real(file)->ino;
+	handle->opened_late = files->deleting_ino == file_store_ino(file);
 	handle->refs = 1;
 	handle->view_size = UINT64_MAX;
 	DL_APPEND(file_real(file)->handles, handle);

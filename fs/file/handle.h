@@ -18,6 +18,7 @@
 #include <uthash.h>
 #include <utlist.h>
 
+#include "fs/control/stale.h"
 #include "fs/request/request.h"
 #include "store/base/check.h"
 
@@ -30,6 +31,7 @@ enum {
 	DEFERRED_RETRY_FULL_MS = 10 * 1000, /* After -ENOSPC. */
 };
 
+struct backup;
 struct caller_ancestry;
 
 /* A reference-counted, unchanging view of the store; see read_view.h. */
@@ -54,6 +56,7 @@ struct handle {
 	bool unreadable;   /* An alias that the opener may not read. */
 	char *text;        /* The contents of a control file. */
 	size_t text_len;
+	struct backup *backup; /* Instead of `text`, for .snapshot. */
 
 	struct handle *prev; /* In file_real(file)->handles. */
 	struct handle *next;
@@ -215,7 +218,7 @@ void handle_truncate(struct files *files, struct handle *handle,
 /* Records an lseek(2) to the end. Returns true if a truncation is deferred. */
 bool handle_seek_end(struct files *files, struct handle *handle);
 
-/* Both return the store's inode number, which differs for an alias. */
+/* The store's inode number, which differs for an alias and under .stale. */
 uint64_t files_real_ino(struct files *files, uint64_t ino);
 uint64_t handle_ino(struct files *files, const struct handle *handle);
 
@@ -242,6 +245,8 @@ bool file_is_opened_in(const struct file *file,
 
 /* Returns the target of an alias, or else the file itself. */
 struct file *file_real(struct file *file);
+/* Returns the inode number under which the store has the file. */
+uint64_t file_store_ino(struct file *file);
 struct file *file_find(struct files *files, uint64_t ino) REQUIRES(files->lock);
 struct file *file_find_real(struct files *files, uint64_t ino)
 	REQUIRES(files->lock);

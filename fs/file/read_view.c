@@ -158,7 +158,7 @@ void read_view_extend(struct files *files, struct handle *handle, uint64_t end)
 	bool appended;
 
 	mutex_lock(&files->lock);
-	ino = file_real(handle->file)->ino;
+	ino = file_store_ino(handle->file);
 	if (handle->view != NULL && end > handle->view_size &&
 	    handle->view->stat_size > handle->view_size) {
 		old = handle->view;
@@ -403,7 +403,7 @@ void read_view_tick(struct files *files)
 		if (view->owner != NULL) {
 			view->refs++;
 			old[n].view = view;
-			old[n].ino = file_real(view->owner->file)->ino;
+			old[n].ino = file_store_ino(view->owner->file);
 			n++;
 		}
 	}

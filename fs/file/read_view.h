@@ -75,7 +75,7 @@ bool read_view_continues(const struct handle *handle, uint64_t offset,
 /* Records a READ for read_view_continues(). Call it before replying. */
 void read_view_note_read(struct handle *handle, uint64_t offset, size_t n);
 
-/* Records the size that a GETATTR reports for the store's inode `ino`. */
+/* Records the size that a GETATTR reports for `ino`, which is no alias. */
 void read_view_note_size(struct files *files, uint64_t ino, uint64_t size);
 /*
  * Precedes a read up to offset `end`. If a GETATTR has reported bytes beyond

@@ -27,6 +27,9 @@ enum {
 	MOUNT_ARG_MAX = OPTIONS_PATH_MAX + 256,
 };
 
+_Static_assert((int)BACKUPS_RUNNING_MAX < (int)MOUNT_WORKERS,
+	       "backups must not occupy every worker");
+
 struct mount {
 	struct fs fs;
 

@@ -32,12 +32,14 @@ static void fs_tick(void *ctx)
 	struct fs *fs = ctx;
 	bool contact = has_contact(fs);
 
+	atomic_store(&fs->had_contact, contact);
 	invalidate_set_contact(&fs->invalidator, contact);
 	page_cache_set_contact(&fs->page_cache, contact);
 	requests_tick(&fs->requests);
 	deferred_tick(&fs->files);
 	read_view_tick(&fs->files);
 	readdir_unpin_idle(fs, LISTING_IDLE_MS);
+	backups_tick(&fs->backups);
 	waiters_tick(&fs->waiters);
 	cleanups_tick(&fs->cleanups);
 }
@@ -64,10 +66,12 @@ void fs_init(struct fs *fs, const struct options *options,
 	waiters_init(&fs->waiters, &fs->requests, &fs->cleanups);
 	sqlite_wal_init(&fs->wal);
 	mutex_init(&fs->listings.lock);
+	mutex_init(&fs->backups.lock);
 }
 
 void fs_fini(struct fs *fs)
 {
+	mutex_fini(&fs->backups.lock);
 	mutex_fini(&fs->listings.lock);
 	sqlite_wal_fini(&fs->wal);
 	waiters_fini(&fs->waiters);
@@ -101,6 +105,9 @@ int fs_check_name(uint64_t parent, const char *name)
 	if (parent >= CONTROL_INO_MIN) {
 		return -EPERM;
 	}
+	if (stale_contains(parent)) {
+		return -EROFS;
+	}
 	if (strlen(name) > COMMAND_NAME_MAX) {
 		return -ENAMETOOLONG;
 	}
@@ -110,4 +117,29 @@ int fs_check_name(uint64_t parent, const char *name)
 int fs_check_writable(struct fs *fs)
 {
 	return node_state_may_serve(node_state(fs->node)) ? 0 : -EROFS;
+}
+
+/* has_contact() is too slow for every request, and the flag may be outdated. */
+bool fs_is_isolated(struct fs *fs)
+{
+	return !atomic_load(&fs->had_contact) && !has_contact(fs);
+}
+
+void fs_begin_read(struct request *r, uint64_t ino, request_step step)
+{
+	if (stale_contains(ino)) {
+		step(r, node_check_local_tree(fs_of(r)->node));
+	} else {
+		request_read_barrier(r, step);
+	}
+}
+
+int fs_getattr(struct fs *fs, uint64_t ino, struct inode *out)
+{
+	int rv = store_getattr(fs->store, NULL, stale_to_store(ino), out);
+
+	if (rv == 0) {
+		out->ino = ino;
+	}
+	return rv;
 }

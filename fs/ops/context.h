@@ -5,16 +5,20 @@
  */
 #pragma once
 
+#include <fcntl.h>
+
 #include "fs/cache/generation.h"
 #include "fs/cache/invalidate.h"
 #include "fs/cache/page_cache.h"
 #include "fs/config/options.h"
 #include "fs/control/control.h"
 #include "fs/control/last_error.h"
+#include "fs/control/stale.h"
 #include "fs/file/handle.h"
 #include "fs/lock/cleanup.h"
 #include "fs/lock/sqlite_wal.h"
 #include "fs/lock/waiter.h"
+#include "fs/ops/backup.h"
 #include "fs/request/request.h"
 
 /* An open directory that is not read for this long releases its view. */
@@ -45,9 +49,11 @@ struct fs {
 	struct waiters waiters;
 	struct sqlite_wal wal;
 	struct listings listings;
+	struct backups backups;
 
 	/* Until this time, a GETATTR of the root skips the read barrier. */
 	_Atomic uint64_t root_local_until_ms;
+	atomic_bool had_contact; /* With a quorum, at the last tick. */
 
 	/* release.c logs each of these warnings only once. */
 	atomic_bool warned_not_visible;
@@ -63,6 +69,12 @@ struct open_request {
 static inline struct open_request *open_request_of(struct request *r)
 {
 	return CONTAINER_OF(r, struct open_request, base);
+}
+
+/* Linux truncates a file even if O_TRUNC comes with O_RDONLY. */
+static inline bool open_is_read_only(int flags)
+{
+	return (flags & (O_ACCMODE | O_TRUNC)) == O_RDONLY;
 }
 
 static inline struct fs *fs_of(const struct request *r)
@@ -96,9 +108,26 @@ void fs_note_change(struct fs *fs, const struct store_change *change);
 
 /*
  * Checks a name that a call is about to create, remove or rename.
- * Errors: -EPERM it is reserved or in a control directory; -ENAMETOOLONG.
+ * Errors: -EPERM it is reserved or in a control directory; -EROFS it is under
+ * .stale; -ENAMETOOLONG.
  */
 int fs_check_name(uint64_t parent, const char *name);
 
 /* Returns -EROFS if this node cannot accept changes now or soon, else 0. */
 int fs_check_writable(struct fs *fs);
+
+/* Returns true if this node has known for a tick that it has no quorum. */
+bool fs_is_isolated(struct fs *fs);
+
+/*
+ * Runs the step once the store may be read for the kernel's inode `ino`: after
+ * the read barrier, or at once under .stale. There the step gets the result of
+ * node_check_local_tree().
+ */
+void fs_begin_read(struct request *r, uint64_t ino, request_step step);
+
+/*
+ * Reads the newest attributes of the kernel's inode `ino`, which must not be an
+ * alias. Errors: those of store_getattr().
+ */
+int fs_getattr(struct fs *fs, uint64_t ino, struct inode *out);

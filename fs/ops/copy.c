@@ -232,7 +232,7 @@ static void copy_start(struct request *r, int status)
 	switch (read_view_begin(&fs->files, c->source, c->from, &c->view,
 				&c->io.view_epoch)) {
 	case READ_AFTER_BARRIER:
-		request_read_barrier(r, copy_after_barrier);
+		fs_begin_read(r, c->source_ino, copy_after_barrier);
 		break;
 	case READ_FROM_VIEW:
 		copy_from_view(r);

@@ -9,7 +9,8 @@
  *
  * Errors: -EROFS not locked; -ETIMEDOUT outcome unknown, so unlock or close;
  * -ESTALE the session expired, and the handle's locks with it; -EAGAIN; -EINTR;
- * -ENOLCK too many locks; -EBUSY see sqlite_wal.h. Never -EDEADLK.
+ * -ENOLCK too many locks, or under .stale; -EBUSY see sqlite_wal.h. Never
+ * -EDEADLK.
  * Thread: FUSE workers, the work queue, the loop and the apply thread.
  */
 #include <errno.h>
@@ -56,6 +57,11 @@ static struct request *new_lock_request(fuse_req_t req, fuse_ino_t ino,
 
 	if (handle->file == NULL) { /* A control file. */
 		request_reject(req, VERB_LOCK, ino, NULL, -EOPNOTSUPP);
+		return NULL;
+	}
+	if (stale_contains(ino)) {
+		/* A local lock would pass for one that holds on all nodes. */
+		request_reject(req, VERB_LOCK, ino, NULL, -ENOLCK);
 		return NULL;
 	}
 	r = request_new_embedded(&fs_of_req(req)->requests, req, VERB_LOCK,

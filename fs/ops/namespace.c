@@ -323,7 +323,7 @@ void fs_op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t new_parent,
 {
 	struct request *r;
 
-	if (ino >= CONTROL_INO_MIN) {
+	if (ino >= CONTROL_INO_MIN || stale_contains(ino)) {
 		/* ln(1) and cp -l know how to handle EXDEV. */
 		request_reject(req, VERB_LINK, new_parent, new_name, -EXDEV);
 		return;
@@ -501,6 +501,10 @@ void fs_op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr,
 
 	if (ino >= CONTROL_INO_MIN) {
 		request_reject(req, VERB_SETATTR, ino, NULL, -EPERM);
+		return;
+	}
+	if (stale_contains(ino)) {
+		request_reject(req, VERB_SETATTR, ino, NULL, -EROFS);
 		return;
 	}
 	r = request_new(&fs_of_req(req)->requests, req, VERB_SETATTR, 0);

@@ -6,8 +6,10 @@
  *   FUSE worker    request_read_barrier()  passes at once, later, or times out
  *   worker, queue  lookup_after_barrier()  reads the store and replies
  *
- * The root's attributes are an exception, because every path to a control file
- * needs them: after ROOT_TIMEOUT_MS they come from this node's local state.
+ * Requests under .stale take the same steps without the barrier, and their
+ * replies are never cached. The root's attributes are an exception too, because
+ * every path to .stale or a control file needs them: without a quorum, or after
+ * ROOT_TIMEOUT_MS, they come from this node's local state.
  *
  * Errors: -ETIMEDOUT from the read barrier; -EIO from the store.
  * Thread: FUSE workers and the work queue.
@@ -37,6 +39,22 @@ enum {
 
 /* ---- LOOKUP --------------------------------------------------------- */
 
+static void lookup_stale_root(struct fs *fs, fuse_req_t req, const char *name)
+{
+	struct inode inode;
+	int rv = node_check_local_tree(fs->node);
+
+	if (rv == 0) {
+		rv = fs_getattr(fs, STALE_ROOT_INO, &inode);
+	}
+	if (rv != 0) {
+		request_reject(req, VERB_LOOKUP, STORE_ROOT_INO, name, rv);
+		return;
+	}
+	last_error_note_name(&fs->last_errors, inode.ino, STORE_ROOT_INO, name);
+	reply_entry(fs, req, &inode, 0);
+}
+
 /* Answers control names and the caller's deferred creates. False: neither. */
 static bool lookup_local(struct fs *fs, fuse_req_t req, uint64_t parent,
 			 const char *name)
@@ -45,6 +63,10 @@ static bool lookup_local(struct fs *fs, fuse_req_t req, uint64_t parent,
 	struct file_name key = {.parent = parent};
 	struct inode inode;
 
+	if (stale_is_root_name(parent, name)) {
+		lookup_stale_root(fs, req, name);
+		return true;
+	}
 	if (ino != 0 && control_getattr(&fs->control, ino, &inode) == 0) {
 		last_error_note_name(&fs->last_errors, ino, parent, name);
 		reply_entry(fs, req, &inode, 0);
@@ -78,13 +100,15 @@ static void lookup_dots_after_barrier(struct request *r, int status)
 	int rv = request_read_status(r, status);
 
 	if (rv == 0) {
-		rv = store_getattr(fs->store, NULL, c->parent, &inode);
+		rv = fs_getattr(fs, c->parent, &inode);
 	}
 	if (rv == 0 && inode.nlink == 0) {
 		rv = -ENOENT;
 	}
 	if (rv == 0 && strcmp(c->name, "..") == 0 && inode.parent != 0) {
-		rv = store_getattr(fs->store, NULL, inode.parent, &inode);
+		rv = fs_getattr(fs,
+				stale_parent_to_kernel(inode.parent, c->parent),
+				&inode);
 	}
 	if (rv != 0) {
 		request_reply(r, rv);
@@ -103,20 +127,24 @@ static void lookup_after_barrier(struct request *r, int status)
 	double cache_s;
 	int rv = request_read_status(r, status);
 
-	if (status == 0) {
+	if (status == 0 && !stale_contains(c->parent)) {
 		invalidate_reply_begin(&fs->invalidator, &ref, c->parent,
 				       c->name);
 	}
 	if (rv == 0) {
-		rv = store_lookup(fs->store, NULL, c->parent, c->name,
-				  c->name_len, &inode);
+		rv = store_lookup(fs->store, NULL, stale_to_store(c->parent),
+				  c->name, c->name_len, &inode);
+	}
+	if (rv == 0) {
+		inode.ino = stale_to_kernel(inode.ino, c->parent);
 	}
 	cache_s = invalidate_reply_end(&fs->invalidator, &ref,
 				       rv == 0 ? inode.ino : 0);
 	request_record_barrier(r,
 			       rv == 0 && !S_ISDIR(inode.mode) ? inode.ino : 0);
 	if (rv != 0) {
-		request_reply(r, request_name_status(r, c->parent, rv));
+		request_reply(r, request_name_status(
+					 r, stale_to_store(c->parent), rv));
 		return;
 	}
 	if (S_ISDIR(inode.mode)) {
@@ -138,7 +166,8 @@ static void lookup_start(struct request *r, int status)
 		request_reply(r, status);
 	} else if (status != 0 ||
 		   !deferred_await_name(&fs_of(r)->files, r, lookup_start)) {
-		request_read_barrier(r, lookup_after_barrier);
+		fs_begin_read(r, r->proposal.command.parent,
+			      lookup_after_barrier);
 	}
 }
 
@@ -163,7 +192,7 @@ void fs_op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 	request_set_name(r, parent, name);
 	if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0) {
 		/* No barrier to reuse: this may be a call's first request. */
-		request_read_barrier(r, lookup_dots_after_barrier);
+		fs_begin_read(r, parent, lookup_dots_after_barrier);
 	} else {
 		request_reuse_barrier(r, 0);
 		lookup_start(r, 0);
@@ -206,7 +235,8 @@ static bool is_own_creation(struct request *r)
 static void getattr_reply(struct request *r, bool confirmed)
 {
 	struct fs *fs = fs_of(r);
-	uint64_t ino = files_real_ino(&fs->files, r->ino);
+	uint64_t ino =
+		stale_to_kernel(files_real_ino(&fs->files, r->ino), r->ino);
 	bool may_cache = ino == r->ino;
 	struct cache_ref ref = {0};
 	struct inode inode;
@@ -216,7 +246,7 @@ static void getattr_reply(struct request *r, bool confirmed)
 	if (confirmed) {
 		invalidate_reply_begin(&fs->invalidator, &ref, ino, NULL);
 	}
-	rv = store_getattr(fs->store, NULL, ino, &inode);
+	rv = fs_getattr(fs, ino, &inode);
 	if (rv == -ENOENT && readdir_find_removed(fs, r->ino, &inode)) {
 		may_cache = false;
 		rv = 0; /* A removed directory that is still open. */
@@ -248,7 +278,7 @@ static void getattr_after_barrier(struct request *r, int status)
 	int rv = request_read_status(r, status);
 
 	if (rv == 0 || is_own_creation(r)) {
-		getattr_reply(r, status == 0);
+		getattr_reply(r, status == 0 && !stale_contains(r->ino));
 	} else if (r->ino == STORE_ROOT_INO) {
 		atomic_store(&fs_of(r)->root_local_until_ms,
 			     clock_ms() + ROOT_LOCAL_MS);
@@ -283,8 +313,9 @@ void fs_op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	} else if (files_get_provisional(&fs->files, ino, &inode)) {
 		reply_attr(r, &inode, 0);
 	} else if (ino != STORE_ROOT_INO) {
-		request_read_barrier(r, getattr_after_barrier);
-	} else if (clock_ms() < atomic_load(&fs->root_local_until_ms)) {
+		fs_begin_read(r, ino, getattr_after_barrier);
+	} else if (clock_ms() < atomic_load(&fs->root_local_until_ms) ||
+		   fs_is_isolated(fs)) {
 		getattr_reply(r, false);
 	} else {
 		r->deadline_ms = clock_ms() + ROOT_TIMEOUT_MS;
@@ -300,7 +331,8 @@ static void readlink_after_barrier(struct request *r, int status)
 	int rv = request_read_status(r, status);
 
 	if (rv == 0) {
-		rv = store_readlink(fs_of(r)->store, NULL, r->ino, target);
+		rv = store_readlink(fs_of(r)->store, NULL,
+				    stale_to_store(r->ino), target);
 	}
 	if (rv != 0) {
 		request_reply(r, request_ino_status(rv));
@@ -317,7 +349,7 @@ void fs_op_readlink(fuse_req_t req, fuse_ino_t ino)
 
 	if (r != NULL) {
 		r->ino = ino;
-		request_read_barrier(r, readlink_after_barrier);
+		fs_begin_read(r, ino, readlink_after_barrier);
 	}
 }
 
@@ -453,8 +485,16 @@ static void open_start(struct request *r, int status)
 	if (fs->options->cache_s == 0) {
 		open_after_barrier(r, 0); /* Its LOOKUP passed the barrier. */
 	} else {
-		request_read_barrier(r, open_after_barrier);
+		fs_begin_read(r, r->ino, open_after_barrier);
 	}
+}
+
+static int open_check_writable(struct fs *fs, uint64_t ino, int flags)
+{
+	if (stale_contains(ino)) {
+		return open_is_read_only(flags) ? 0 : -EROFS;
+	}
+	return (flags & O_ACCMODE) == O_RDONLY ? 0 : fs_check_writable(fs);
 }
 
 void fs_op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
@@ -462,11 +502,15 @@ void fs_op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	struct fs *fs = fs_of_req(req);
 	struct request *r;
 
+	if (control_is_snapshot(ino)) {
+		backup_op_open(req, ino, fi);
+		return;
+	}
 	if (ino >= CONTROL_INO_MIN) {
 		open_control(fs, req, ino, fi);
 		return;
 	}
-	if ((fi->flags & O_ACCMODE) != O_RDONLY && fs_check_writable(fs) != 0) {
+	if (open_check_writable(fs, ino, fi->flags) != 0) {
 		request_reject(req, VERB_OPEN, ino, NULL, -EROFS);
 		return;
 	}
@@ -591,7 +635,7 @@ static void read_page(struct request *r)
 	if (view != NULL) {
 		page_reply(r, view);
 	} else {
-		request_read_barrier(r, page_after_barrier);
+		fs_begin_read(r, r->ino, page_after_barrier);
 	}
 }
 
@@ -655,7 +699,7 @@ static void read_start(struct request *r, int status)
 	source = read_view_begin(&fs->files, handle, io->offset, &view,
 				 &io->view_epoch);
 	if (source == READ_AFTER_BARRIER) {
-		request_read_barrier(r, read_after_barrier);
+		fs_begin_read(r, r->ino, read_after_barrier);
 	} else if (source == READ_FROM_VIEW) {
 		read_reply(r, view);
 	} else if (source == READ_DENIED) {
@@ -673,6 +717,10 @@ void fs_op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
 	struct handle *handle = handle_of(fi);
 	struct io_request *io;
 
+	if (handle->backup != NULL) {
+		backup_op_read(req, ino, size, (uint64_t)offset, fi);
+		return;
+	}
 	if (handle->file == NULL) {
 		read_control(req, handle, size, (uint64_t)offset);
 		return;

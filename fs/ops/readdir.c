@@ -37,7 +37,7 @@ struct listing {
 	struct inode attr; /* For fstat(2) after the directory is removed. */
 
 	/* Constant. */
-	uint64_t ino;
+	uint64_t ino;               /* As the kernel knows it, like `parent`. */
 	struct control_name *names; /* NULL unless it is a control directory. */
 	unsigned names_n;
 
@@ -182,17 +182,17 @@ static int listing_pin(struct fs *fs, struct listing *l) REQUIRES(l->lock)
 {
 	struct store_dir *dir;
 	struct inode self;
-	int rv = store_getattr(fs->store, NULL, l->ino, &self);
+	int rv = fs_getattr(fs, l->ino, &self);
 
 	if (rv == 0) {
-		rv = store_dir_open(fs->store, l->ino, &dir);
+		rv = store_dir_open(fs->store, stale_to_store(l->ino), &dir);
 	}
 	if (rv != 0) {
 		return rv;
 	}
 	store_dir_close(l->dir);
 	l->dir = dir;
-	l->parent = self.parent;
+	l->parent = stale_parent_to_kernel(self.parent, l->ino);
 	l->position = 0;
 	l->has_pending = false;
 	return 0;
@@ -258,8 +258,7 @@ static void opendir_after_barrier(struct request *r, int status)
 	int rv = request_read_status(r, status);
 
 	if (rv == 0) {
-		rv = request_ino_status(
-			store_getattr(fs->store, NULL, r->ino, &self));
+		rv = request_ino_status(fs_getattr(fs, r->ino, &self));
 	}
 	if (rv != 0) {
 		request_reply(r, rv);
@@ -292,7 +291,7 @@ void fs_op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 		/* Its LOOKUP passed the barrier. */
 		opendir_after_barrier(r, 0);
 	} else {
-		request_read_barrier(r, opendir_after_barrier);
+		fs_begin_read(r, ino, opendir_after_barrier);
 	}
 }
 
@@ -388,7 +387,8 @@ static int list_add_names(struct listing *l, struct list_buf *b)
 			l->has_pending = true;
 			l->position++;
 		}
-		if (!list_add(b, l->pending.name, l->pending.ino,
+		if (!list_add(b, l->pending.name,
+			      stale_to_kernel(l->pending.ino, l->ino),
 			      l->pending.type, l->position + DOTS_N)) {
 			return 0;
 		}
@@ -480,7 +480,7 @@ static void readdir_start(struct request *r, int status)
 
 	if (status != 0 ||
 	    !deferred_await_dir(&fs_of(r)->files, l->ino, r, readdir_start)) {
-		request_read_barrier(r, readdir_after_barrier);
+		fs_begin_read(r, l->ino, readdir_after_barrier);
 	}
 }
 

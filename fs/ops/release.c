@@ -200,6 +200,9 @@ void release_handle(struct fs *fs, struct handle *handle)
 {
 	struct lock_identity identity;
 
+	if (handle->backup != NULL) {
+		backup_free(&fs->backups, handle->backup);
+	}
 	if (handle->file != NULL) {
 		/* Takes its own references. */
 		deferred_commit(&fs->files, handle);

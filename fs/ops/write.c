@@ -36,7 +36,7 @@ static void reply_create(struct request *r, struct handle *handle,
 	struct fuse_entry_param entry;
 
 	sqlite_wal_lookup(&fs->wal, inode->ino, r->proposal.command.name);
-	handle->keeps_view = (flags & (O_ACCMODE | O_TRUNC)) == O_RDONLY;
+	handle->keeps_view = open_is_read_only(flags);
 	reply_fill_entry(&entry, inode);
 	fi.fh = (uintptr_t)handle;
 	page_cache_open(&fs->page_cache, inode->ino, flags);

@@ -99,7 +99,7 @@ void fs_op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
 	r->ino = ino;
 	xattr_of(r)->size = size;
 	r->proposal.command.name = request_copy(r, name, len + 1);
-	request_read_barrier(r, getxattr_after_barrier);
+	fs_begin_read(r, ino, getxattr_after_barrier);
 }
 
 /* Removes `trusted` names for unprivileged callers. Returns the new length. */
@@ -158,7 +158,7 @@ void fs_op_listxattr(fuse_req_t req, fuse_ino_t ino, size_t size)
 		reply_bytes(r, "", 0);
 		return;
 	}
-	request_read_barrier(r, listxattr_after_barrier);
+	fs_begin_read(r, ino, listxattr_after_barrier);
 }
 
 /* Returns a request to change one attribute, or NULL after an error reply. */
@@ -168,7 +168,7 @@ static struct request *change_new(fuse_req_t req, uint64_t ino,
 {
 	struct fs *fs = fs_of_req(req);
 	size_t len = strlen(name);
-	int rv = store_xattr_check(name, len);
+	int rv = stale_contains(ino) ? -EROFS : store_xattr_check(name, len);
 	struct request *r;
 
 	if (rv == 0 && ino >= CONTROL_INO_MIN) {

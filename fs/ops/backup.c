@@ -1,0 +1,194 @@
+/* Connects descriptors of .snapshot to backup writers; see backup.h. */
+#include "fs/ops/backup.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "fs/ops/handlers.h"
+#include "fs/ops/reply.h"
+#include "store/backup/writer.h"
+
+struct backup {
+	/* Under backups.lock. */
+	struct backup *prev;
+	struct backup *next;
+
+	struct mutex lock;
+	struct backup_writer *writer GUARDED_BY(lock); /* NULL: it has ended. */
+	int end_status GUARDED_BY(lock);   /* 0 if the backup was read whole. */
+	uint64_t offset GUARDED_BY(lock);  /* Of the next READ. */
+	uint64_t used_ms GUARDED_BY(lock); /* The time of the last READ. */
+};
+
+/* Releases the writer and its view. Later READs get `status`, or end of file.
+ */
+static void backup_end(struct backups *backups, struct backup *b, int status)
+	REQUIRES(b->lock)
+{
+	if (b->writer != NULL) {
+		backup_writer_close(b->writer);
+		b->writer = NULL;
+		b->end_status = status;
+		atomic_fetch_sub(&backups->running_n, 1);
+	}
+}
+
+/* Begins a backup of the newest state. */
+static int backup_new(struct fs *fs, struct backup **out)
+{
+	struct backups *backups = &fs->backups;
+	struct backup_writer *writer = NULL;
+	struct node_status status;
+	struct backup *b;
+	int rv = -EBUSY;
+
+	node_status(fs->node, &status);
+	if (atomic_fetch_add(&backups->running_n, 1) < BACKUPS_RUNNING_MAX) {
+		rv = backup_writer_open(&writer, fs->store, status.cluster_id);
+	}
+	if (rv != 0) {
+		atomic_fetch_sub(&backups->running_n, 1);
+		return rv;
+	}
+	b = check_calloc(1, sizeof(*b));
+	mutex_init(&b->lock);
+	b->writer = writer;
+	b->used_ms = clock_ms();
+	mutex_lock(&backups->lock);
+	DL_APPEND(backups->head, b);
+	mutex_unlock(&backups->lock);
+	*out = b;
+	return 0;
+}
+
+void backup_free(struct backups *backups, struct backup *backup)
+{
+	mutex_lock(&backups->lock);
+	DL_DELETE(backups->head, backup);
+	mutex_unlock(&backups->lock);
+	mutex_lock(&backup->lock);
+	backup_end(backups, backup, -EBADF);
+	mutex_unlock(&backup->lock);
+	mutex_fini(&backup->lock);
+	free(backup);
+}
+
+void backups_tick(struct backups *backups)
+{
+	struct backup *b;
+
+	mutex_lock(&backups->lock);
+	DL_FOREACH (backups->head, b) {
+		if (!mutex_trylock(&b->lock)) {
+			continue; /* It is being read. */
+		}
+		if (clock_ms() >= b->used_ms + BACKUP_IDLE_MS) {
+			backup_end(backups, b, -ESTALE);
+		}
+		mutex_unlock(&b->lock);
+	}
+	mutex_unlock(&backups->lock);
+}
+
+/*
+ * Unlike other reads, this does not use request_read_status(): the empty tree
+ * of an uninitialised node must not pass for a backup.
+ */
+static void open_after_barrier(struct request *r, int status)
+{
+	struct fuse_file_info fi = {
+		.direct_io = 1,
+		.noflush = 1,
+		.nonseekable = 1,
+	};
+	struct fs *fs = fs_of(r);
+	struct backup *backup = NULL;
+	struct handle *handle;
+	int rv = status != 0 ? status : backup_new(fs, &backup);
+
+	if (rv != 0) {
+		request_reply(r, rv);
+		return;
+	}
+	handle = handle_open_control(&fs->files, NULL, 0);
+	handle->backup = backup;
+	fi.fh = (uintptr_t)handle;
+	if (fuse_reply_open(r->req, &fi) != 0) {
+		release_handle(fs, handle); /* It was interrupted. */
+	}
+	request_free(r);
+}
+
+void backup_op_open(fuse_req_t req, uint64_t ino,
+		    const struct fuse_file_info *fi)
+{
+	const uid_t uid = fuse_req_ctx(req)->uid;
+	struct request *r;
+
+	/* The mode alone would admit a process with CAP_DAC_READ_SEARCH. */
+	if ((uid != 0 && uid != geteuid()) || !open_is_read_only(fi->flags)) {
+		request_reject(req, VERB_OPEN, ino, NULL, -EACCES);
+		return;
+	}
+	r = request_new(&fs_of_req(req)->requests, req, VERB_OPEN, 0);
+	if (r != NULL) {
+		r->ino = ino;
+		request_read_barrier(r, open_after_barrier);
+	}
+}
+
+/* Returns the number of bytes, 0 at the end, or an error. */
+static ssize_t read_next(struct backups *backups, struct backup *b, char *buf,
+			 size_t size, uint64_t offset) REQUIRES(b->lock)
+{
+	ssize_t n;
+
+	if (offset != b->offset) {
+		return -EINVAL;
+	}
+	if (b->writer == NULL) {
+		return b->end_status;
+	}
+	n = backup_writer_read(b->writer, buf, size);
+	if (n < 0) {
+		backup_end(backups, b, (int)n);
+		return n;
+	}
+	if ((size_t)n < size) {
+		backup_end(backups, b, 0);
+	}
+	b->offset += (uint64_t)n;
+	b->used_ms = clock_ms();
+	return n;
+}
+
+void backup_op_read(fuse_req_t req, uint64_t ino, size_t size, uint64_t offset,
+		    const struct fuse_file_info *fi)
+{
+	struct fs *fs = fs_of_req(req);
+	struct handle *handle = handle_of(fi);
+	struct backup *b = handle->backup;
+	struct request *r = request_new(&fs->requests, req, VERB_READ, size);
+	/* A read for the page cache has no lock owner. */
+	const bool stops_at_size =
+		fi->lock_owner == 0 ||
+		(offset == 0 && size == CONTROL_SNAPSHOT_SIZE);
+	ssize_t n = -EINVAL;
+
+	if (r == NULL) {
+		return;
+	}
+	r->ino = ino;
+	r->handle = handle;
+	if (!stops_at_size) {
+		mutex_lock(&b->lock);
+		n = read_next(&fs->backups, b, (char *)r->bytes, size, offset);
+		mutex_unlock(&b->lock);
+	}
+	if (n < 0) {
+		request_reply(r, (int)n);
+	} else {
+		reply_data(r, 0, (const char *)r->bytes, (size_t)n);
+	}
+}

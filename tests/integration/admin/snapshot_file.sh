@@ -2,6 +2,9 @@
 #
 # Tests the control file .snapshot: common tools get a whole backup or an error,
 # the backup is of the moment of the open, and only root gets one.
+#
+# Usage: snapshot_file.sh [slow]
+# With "slow", it also waits a minute for idle backups to expire.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -87,7 +90,8 @@ check "the reader gets an error" fails_with "not connected" limit cat <&3
 exec 3<&-
 check "node 1 stops" stop_node_of 1
 
-launch_node 1 --request-timeout 300ms
+launch_node 1 --request-timeout 300ms --election-timeout 300ms \
+	--heartbeat-interval 50ms
 check "it starts alone" poll_while_running 1 limit test -e "$M1/.status"
 check "there is no backup without a quorum" \
 	fails_with "timed out" limit cat "$M1/.snapshot"

@@ -1,0 +1,45 @@
+/*
+ * The applied file, <data>/applied, names the last entry that this node has
+ * applied.
+ *
+ * A crash loses the entries that the database applied after its last flush.
+ * They are in the log, but only a leader can tell that they are committed. With
+ * this file, a node that starts without a quorum restores its tree by itself.
+ *
+ * The file is overwritten after each entry and never synced, so it is a lower
+ * bound of the commit index. It holds the entry's term too. If the log has an
+ * entry with that index and term, all earlier entries of the log are committed
+ * (the Log Matching Property). Otherwise the file is ignored, as is a missing
+ * or torn one; that costs only freshness. The format is in huffleraft-log(5).
+ */
+#pragma once
+
+#include "cluster/disk/datadir.h"
+#include "cluster/log/log.h"
+#include "store/store.h"
+
+struct applied_file {
+	const struct datadir *datadir;
+	const struct logger *logger;
+	bool is_open;
+	int fd;
+};
+
+/* Opens or creates the file. Logs a failure; the node then runs without it. */
+void applied_file_open(struct applied_file *file, const struct datadir *datadir,
+		       const struct logger *logger) OFF_LOOP;
+/* Accepts a zeroed struct. */
+void applied_file_close(struct applied_file *file);
+
+/*
+ * Applies the log's entries up to the one that the file names. Call it before
+ * the applier is opened. It stops early if the disk is nearly full, and at an
+ * entry that cannot be read or applied; the replica meets that error again and
+ * reports it.
+ */
+void applied_file_replay(const struct applied_file *file, struct log *log,
+			 struct store *store) OFF_LOOP;
+
+/* Records an entry that has been applied. */
+void applied_file_write(const struct applied_file *file,
+			const struct entry *entry) ON_APPLY;

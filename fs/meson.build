@@ -20,6 +20,7 @@ fs_lib = static_library(
   'mount/mount.c',
   'mount/mountinfo.c',
   'mount/mountpoint.c',
+  'ops/backup.c',
   'ops/context.c',
   'ops/copy.c',
   'ops/lock.c',

@@ -145,7 +145,14 @@ static int open_storage(struct node *node, const char *join, struct err *err)
 	if (rv == 0) {
 		rv = repair_open_store(&node->repair, err);
 	}
-	return rv == 0 ? replica_open_applier(r) : rv;
+	if (rv != 0) {
+		return rv;
+	}
+	applied_file_open(&node->applied_file, &node->datadir, &node->logger);
+	if (!node->repair.needed) {
+		applied_file_replay(&node->applied_file, r->log, r->store);
+	}
+	return replica_open_applier(r);
 }
 
 static void reconcile_timer_cb(uv_timer_t *timer)

@@ -135,6 +135,14 @@ int node_wait_serving(struct node *node, unsigned timeout_ms) OFF_LOOP;
 struct store *node_store(struct node *node) ANY_THREAD;
 
 /*
+ * Returns 0 if the store holds a past state of the cluster's tree that may be
+ * read without a read barrier, however old it is.
+ * Errors: -ENOMEDIUM this node has not received the tree yet, has lost it, or
+ * was removed; -EIO it has failed; -EBADMSG.
+ */
+int node_check_local_tree(struct node *node) OFF_LOOP;
+
+/*
  * Reports that a read of the store returned -EBADMSG. The node fails; see
  * fault_cb.
  */

@@ -9,6 +9,7 @@
 #include "cluster/membership/change.h"
 #include "cluster/membership/formation.h"
 #include "cluster/membership/join.h"
+#include "cluster/node/applied_file.h"
 #include "cluster/node/disk_full.h"
 #include "cluster/node/events.h"
 #include "cluster/node/node.h"
@@ -48,6 +49,7 @@ struct node {
 	struct space space;
 	struct peers peers;
 	struct replica replica;
+	struct applied_file applied_file;
 	struct compaction compaction;
 	struct snapshot_sender sender;
 	struct snapshot_receiver receiver;
@@ -69,6 +71,9 @@ struct node {
 	bool has_creator;
 	bool removal_notified;
 	_Atomic uint64_t next_request_id;
+	/* For local_tree.c. */
+	atomic_bool has_caught_up;
+	atomic_bool is_second_cluster; /* See join_is_second_cluster(). */
 };
 
 /* wiring.c, in the order of use. The data directory must be open. */

@@ -78,6 +78,8 @@ static ON_LOOP void reconcile_running(struct node *node)
 	compaction_disk_full(&node->compaction,
 			     disk_full_here(&node->disk_full));
 
+	atomic_store(&node->is_second_cluster,
+		     join_is_second_cluster(&node->join, &view));
 	uninitialised = join_is_uninitialised(&node->join);
 	stopped = r->removed || is_untrusted(node, &view);
 	status_publish(node, &view, uninitialised && !stopped);

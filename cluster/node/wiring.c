@@ -44,6 +44,8 @@ static void applied(void *ctx, const struct entry *entry,
 	struct node *node = ctx;
 	struct store_usage usage;
 
+	assert_on_apply();
+	applied_file_write(&node->applied_file, entry);
 	store_usage(node->replica.store, &usage);
 	quota_applied(&node->quota, entry, results, n, &usage);
 }
@@ -256,6 +258,7 @@ void wiring_init(struct node *node)
 void wiring_fini(struct node *node)
 {
 	replica_fini(&node->replica);
+	applied_file_close(&node->applied_file);
 	install_fini(&node->install);
 	cond_fini(&node->status.changed);
 	mutex_fini(&node->status.lock);

@@ -17,6 +17,7 @@
 
 #include "fs/control/health.h"
 #include "fs/control/last_error.h"
+#include "fs/control/stale.h"
 #include "fs/control/status.h"
 #include "store/base/check.h"
 
@@ -28,6 +29,7 @@ enum control_file {
 	CONTROL_ERROR,
 	CONTROL_JOIN,
 	CONTROL_HEALTH,
+	CONTROL_SNAPSHOT,
 	CONTROL_N,
 };
 
@@ -37,13 +39,12 @@ static const char *const control_names[CONTROL_N] = {
 	[CONTROL_STATUS] = ".status",   [CONTROL_STATUS_JSON] = ".status.json",
 	[CONTROL_MEMBERS] = ".members", [CONTROL_LEADER] = ".leader",
 	[CONTROL_ERROR] = ".error",     [CONTROL_JOIN] = ".join",
-	[CONTROL_HEALTH] = ".health",
+	[CONTROL_HEALTH] = ".health",   [CONTROL_SNAPSHOT] = ".snapshot",
 };
 
 /* Reserved for later versions. Any further files go under .ctl/. */
 static const char *const future_names[] = {
-	".metrics",  ".watch", ".revision", ".rev", ".stale",
-	".snapshot", ".locks", ".txn",      ".ctl",
+	".metrics", ".watch", ".revision", ".rev", ".locks", ".txn", ".ctl",
 };
 
 /* Returns the index of `name` in `names`, or -1. */
@@ -60,7 +61,8 @@ static int index_of(const char *name, const char *const *names, size_t n)
 bool control_is_reserved(uint64_t parent, const char *name)
 {
 	return parent == STORE_ROOT_INO && name[0] == '.' &&
-	       (index_of(name, control_names, CONTROL_N) >= 0 ||
+	       (stale_is_root_name(parent, name) ||
+		index_of(name, control_names, CONTROL_N) >= 0 ||
 		index_of(name, future_names, ARRAY_SIZE(future_names)) >= 0);
 }
 
@@ -156,6 +158,11 @@ bool control_is_leader(uint64_t ino)
 	return ino == CONTROL_INO_MIN + CONTROL_LEADER;
 }
 
+bool control_is_snapshot(uint64_t ino)
+{
+	return ino == CONTROL_INO_MIN + CONTROL_SNAPSHOT;
+}
+
 uint64_t control_find(struct control *control, uint64_t parent,
 		      const char *name)
 {
@@ -191,6 +198,7 @@ static void fill_attributes(uint64_t ino, uint32_t mode, struct inode *out)
 		.uid = geteuid(),
 		.gid = getegid(),
 		.nlink = S_ISDIR(mode) ? 2 : 1,
+		.size = control_is_snapshot(ino) ? CONTROL_SNAPSHOT_SIZE : 0,
 		.atime_ns = now_ns,
 		.mtime_ns = now_ns,
 		.ctime_ns = now_ns,
@@ -216,6 +224,8 @@ int control_getattr(struct control *control, uint64_t ino, struct inode *out)
 		mode = S_IFDIR | 0755;
 	} else if (control_is_leader(ino)) {
 		mode = S_IFREG | 0644;
+	} else if (control_is_snapshot(ino)) {
+		mode = S_IFREG | 0400;
 	}
 	fill_attributes(ino, mode, out);
 	return 0;
@@ -254,10 +264,11 @@ static char *format_text(struct control *control, uid_t uid,
 		node_status(control->node, &status);
 		return health_text(&status);
 	case CONTROL_JOIN:
+	case CONTROL_SNAPSHOT:
 	case CONTROL_N:
 		break;
 	}
-	UNREACHABLE("a directory has no text");
+	UNREACHABLE("this control file has no text");
 }
 
 int control_read(struct control *control, uint64_t ino, uid_t uid, char **text,

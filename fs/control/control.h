@@ -28,6 +28,12 @@ enum {
 	/* Member addresses that keep their inode numbers at one time. */
 	CONTROL_ADDRESSES = 64,
 	CONTROL_NAMES_MAX = NODE_MEMBERS_MAX,
+	/*
+	 * The size of .snapshot. With 0, sendfile(2), tar(1) and others that
+	 * stop at the size would copy nothing and report success. With 1 they
+	 * ask for a page or for that one byte, and the READ can fail.
+	 */
+	CONTROL_SNAPSHOT_SIZE = 1,
 };
 
 struct control {
@@ -78,6 +84,10 @@ int control_list(struct control *control, uint64_t ino,
 /* mkdir and rmdir in .join change the members; .leader transfers leadership. */
 bool control_is_join(uint64_t ino);
 bool control_is_leader(uint64_t ino);
+
+/* .snapshot has no text and waits for the cluster; fs/ops/backup.c serves it.
+ */
+bool control_is_snapshot(uint64_t ino);
 
 /* Returns the attributes of a member's directory, even before it has joined. */
 void control_member_getattr(struct control *control, const char *address,

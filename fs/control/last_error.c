@@ -13,6 +13,7 @@
 
 #include "cluster/node/node.h"
 #include "fs/control/control.h"
+#include "fs/control/stale.h"
 #include "store/base/check.h"
 
 enum { PATH_TEXT_MAX = 4096 };
@@ -176,6 +177,9 @@ static const struct {
 	 LOST_FILE_OR_LOCKS ", or the first write after O_TRUNC used the "
 			    "file's old size as its offset"},
 	{-ESTALE, ANY_VERB, LOST_FILE_OR_LOCKS},
+	{-ENOMEDIUM, ANY_VERB,
+	 "this node has no copy of the cluster's files: it has not received "
+	 "them yet, has lost them, or was removed; see .health"},
 	{-ENOLCK, ANY_VERB, "the limit on the number of locks is reached"},
 	{-EBUSY, VERB_LOCK,
 	 "another node has this SQLite database open in WAL mode, which works "
@@ -296,13 +300,38 @@ static void put_fixed_reason(FILE *f, const struct failed_call *call)
 	put_error(f, call->status);
 }
 
+/* Returns the reason if it is peculiar to .stale or .snapshot, or else NULL. */
+static const char *special_reason(const struct failed_call *call)
+{
+	int rv = call->status;
+
+	if (stale_contains(call->ino) && (rv == -EROFS || rv == -ENOLCK)) {
+		return "not applied: files under .stale cannot be changed or "
+		       "locked";
+	}
+	switch (control_is_snapshot(call->ino) ? rv : 0) {
+	case -EBUSY:
+		return "too many backups are being read at this node";
+	case -ESTALE:
+		return "the backup was not read for a minute; start it again";
+	case -EINVAL:
+		return "the file must be read in order and to its end, with "
+		       "read(2); use cp or cat";
+	default:
+		return NULL;
+	}
+}
+
 static void put_reason(FILE *f, const struct failed_call *call,
 		       const struct node_status *status,
 		       const struct node_member *members, unsigned n)
 {
+	const char *special = special_reason(call);
 	int rv = call->status;
 
-	if (rv == -EROFS) {
+	if (special != NULL) {
+		(void)fputs(special, f);
+	} else if (rv == -EROFS) {
 		(void)fputs("not applied: ", f);
 		put_unavailable(f, status, members, n);
 	} else if (rv == -ETIMEDOUT && call->verb == VERB_JOIN &&

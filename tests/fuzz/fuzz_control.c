@@ -97,6 +97,9 @@ static void read_one(struct control *control, uint64_t ino, bool is_json)
 		CHECK(control_read(control, ino, 0, &text, &len) == -ENOENT);
 		return;
 	}
+	if (control_is_snapshot(ino)) {
+		return; /* It has no text. */
+	}
 	CHECK(inode.ino == ino && inode.size == 0);
 	rv = control_read(control, ino, 0, &text, &len);
 	CHECK(rv == (S_ISDIR(inode.mode) ? -EISDIR : 0));

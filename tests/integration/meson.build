@@ -40,6 +40,7 @@ quick_tests = {
   'admin/restart': [],
   'cluster/same_configuration': [],
   'faults/sizeless_disk': [],
+  'cluster/stale': [],
   'posix/read_view': [],
   'posix/syscalls': [],
   'posix/write_forms': [],

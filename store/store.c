@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "store/format/version.h"
 #include "store/fsm/rules.h"
 
 enum { ROOT_MODE = 0755 };
@@ -56,7 +57,7 @@ static int create_tree(struct store *store)
 			 .nlink = 2,
 			 .parent = STORE_ROOT_INO},
 	};
-	const uint32_t version = htole32(STORE_FORMAT_VERSION);
+	const uint32_t version = htole32(CLUSTER_VERSION_FIRST);
 	struct db_batch *batch = db_batch_new();
 	uint8_t record[RECORD_INODE_MAX];
 	struct key key;
@@ -76,7 +77,10 @@ static int create_tree(struct store *store)
 	return store_note_error(store, rv, &err);
 }
 
-/* Returns -EOPNOTSUPP for a newer format. Sets *is_new if there is no data. */
+/*
+ * Loads the cluster version, which is also the version of the format. Returns
+ * -EOPNOTSUPP for a newer one. Sets *is_new if there is no data.
+ */
 static int check_format(struct store *store, bool *is_new)
 {
 	uint8_t record[RECORD_FORMAT_LEN] = {0};
@@ -100,7 +104,8 @@ static int check_format(struct store *store, bool *is_new)
 	if (len != sizeof(record) || version == 0) {
 		return store_note_corruption(store, FAMILY_META, &key);
 	}
-	return version == STORE_FORMAT_VERSION ? 0 : -EOPNOTSUPP;
+	atomic_store(&store->cluster_version, version);
+	return version <= CLUSTER_VERSION_NEWEST ? 0 : -EOPNOTSUPP;
 }
 
 static int read_state(struct store *store, bool may_be_missing,
@@ -163,7 +168,7 @@ static int load(struct store *store, struct err *err)
 		err_set(err, ERR_EXIT_MISMATCH,
 			"%s: the format is newer than version %d; upgrade "
 			"huffleraft",
-			store->dir, STORE_FORMAT_VERSION);
+			store->dir, CLUSTER_VERSION_NEWEST);
 		return rv;
 	}
 	if (rv == 0 && is_new && !store->config.read_only) {
@@ -213,6 +218,7 @@ static struct store *new_store(const struct store_config *config)
 	(void)snprintf(store->dir, sizeof(store->dir), "%s", config->dir);
 	store->config = *config;
 	store->config.dir = NULL; /* Only borrowed. */
+	atomic_init(&store->cluster_version, CLUSTER_VERSION_FIRST);
 	mutex_init(&store->fault_lock);
 	mutex_init(&store->database_lock);
 	mutex_init(&store->compact_lock);
@@ -281,6 +287,7 @@ int store_replace(struct store *store, const char *dir, struct err *err)
 	fresh->database = NULL;
 	atomic_store(&store->usage_bytes, store->state.bytes);
 	atomic_store(&store->usage_inodes, store->state.inodes);
+	atomic_store(&store->cluster_version, store_cluster_version(fresh));
 	atomic_store(&store->applied_term, store->state.term);
 	atomic_store(&store->applied_index, store->state.index);
 	atomic_store(&store->flushed_index, store->state.index);
@@ -291,6 +298,11 @@ int store_replace(struct store *store, const char *dir, struct err *err)
 		store->config.changed_cb(store->config.ctx, NULL);
 	}
 	return 0;
+}
+
+unsigned store_cluster_version(const struct store *store)
+{
+	return atomic_load(&store->cluster_version);
 }
 
 uint64_t store_install_count(const struct store *store)

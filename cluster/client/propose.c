@@ -105,6 +105,7 @@ static bool needs_space(const struct command *command)
 	case COMMAND_REMOVEXATTR:
 	case COMMAND_LOCK:
 	case COMMAND_LOCK_CANCEL:
+	case COMMAND_RAISE_VERSION:
 	case COMMAND_SESSION_OPEN:
 	case COMMAND_SESSION_EXPIRE:
 	case COMMAND_INO_RESERVE:

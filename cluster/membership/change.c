@@ -8,6 +8,8 @@
  *                         ^------ REPLACING <---'
  *   remove    IDLE -> AWAITING_QUORUM -> REMOVING or STEPPING_DOWN -> IDLE
  *   transfer  IDLE -> TRANSFERRING -> IDLE
+ *   promote   IDLE -> PROMOTING -> IDLE
+ *   upgrade   IDLE -> CHECKING_VERSIONS -> RAISING_VERSION -> IDLE
  *
  * tick() inspects the configuration and takes the next step. It runs after
  * every change, and every MEMBERSHIP_TICK_MS while work is pending.
@@ -20,13 +22,16 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <utlist.h>
 
 #include "cluster/membership/change.h"
 #include "cluster/net/address.h"
 #include "store/base/check.h"
+#include "store/format/version.h"
 
 enum {
 	/* The answer that makes a requester retry with the next leader. */
@@ -54,6 +59,23 @@ static struct consensus *consensus_of(const struct membership *m)
 static uint64_t now_ms(const struct membership *m)
 {
 	return uv_now(&m->config.loop->uv);
+}
+
+/* Returns for how long the current operation has made no progress. */
+static uint64_t waited_ms(const struct membership *m)
+{
+	return now_ms(m) - m->progress_ms;
+}
+
+static unsigned cluster_version(const struct membership *m)
+{
+	return m->config.peers->config.identity->cluster_version;
+}
+
+/* Returns the cluster version that an UPGRADE asks for. */
+static unsigned long wanted_version(const struct wire_member *message)
+{
+	return strtoul(message->argument, NULL, 10);
 }
 
 /* ---- Leader side ------------------------------------------------------ */
@@ -182,6 +204,46 @@ static bool quorum_survives(struct membership *m,
 	return voters > 0 && reachable > voters / 2;
 }
 
+/*
+ * Returns whether a member has lost its data: the node at its address has no
+ * cluster, or a different one. A member that is merely restarting never refuses
+ * with ENOTEMPTY.
+ */
+static bool is_wiped(struct membership *m, uint64_t id) ON_LOOP
+{
+	const struct peer *peer = peers_find(m->config.peers, id);
+
+	return peer != NULL && peer->connection == NULL &&
+	       peer->error == -ENOTEMPTY;
+}
+
+static bool adds_learner(const struct membership *m)
+{
+	return m->operation.op == WIRE_MEMBER_ADD_LEARNER;
+}
+
+/* Counts the standbys too, because each of them will become a voter. */
+static bool has_room_for_voter(const struct consensus_view *view)
+{
+	unsigned n = 0;
+
+	for (unsigned i = 0; i < view->n_members; i++) {
+		n += !view->members[i].learner;
+	}
+	return n < CONSENSUS_VOTERS_MAX;
+}
+
+/* Returns whether an addition may go on with a node that is a member. */
+static bool may_resume_add(struct membership *m,
+			   const struct consensus_member *member) ON_LOOP
+{
+	if (!member->voter && is_wiped(m, member->id)) {
+		return true; /* It will be replaced. */
+	}
+	return member->learner == adds_learner(m) &&
+	       (m->operation.is_retry || !(member->voter || member->learner));
+}
+
 static void invited_cb(void *ctx, int error,
 		       const struct wire_hello *hello) ON_LOOP
 {
@@ -195,8 +257,8 @@ static void invited_cb(void *ctx, int error,
 	}
 	consensus_view(consensus_of(m), &view);
 	found = find_member(&view, hello->node_id);
-	if (found != NULL && found->voter) {
-		finish(m, m->operation.is_retry ? 0 : -EEXIST);
+	if (found != NULL && !may_resume_add(m, found)) {
+		finish(m, -EEXIST);
 		return;
 	}
 	m->target = hello->node_id;
@@ -215,8 +277,12 @@ static void start_add(struct membership *m,
 		finish(m, rv);
 		return;
 	}
-	if (found != NULL && found->voter) {
-		finish(m, m->operation.is_retry ? 0 : -EEXIST);
+	if (adds_learner(m) && cluster_version(m) < CLUSTER_VERSION_LEARNERS) {
+		finish(m, -EOPNOTSUPP);
+		return;
+	}
+	if (found != NULL && !may_resume_add(m, found)) {
+		finish(m, -EEXIST);
 		return;
 	}
 	if (found != NULL) {
@@ -228,8 +294,8 @@ static void start_add(struct membership *m,
 		finish(m, -EINVAL);
 		return;
 	}
-	if (view->n_members >= CONSENSUS_VOTERS_MAX) {
-		/* Every standby will become a voter. */
+	if (view->n_members >= CONSENSUS_MEMBERS_MAX ||
+	    (!adds_learner(m) && !has_room_for_voter(view))) {
 		finish(m, -EMLINK);
 		return;
 	}
@@ -286,6 +352,24 @@ static void start_transfer(struct membership *m,
 		if (rv != 0) {
 			finish(m, rv == -ENOENT ? -EINVAL : rv);
 		}
+	}
+}
+
+static void start_promote(struct membership *m,
+			  const struct consensus_view *view) ON_LOOP
+{
+	const struct consensus_member *found = NULL;
+	int rv = resolve_member(m, view, m->operation.argument, &found);
+
+	if (rv != 0) {
+		finish(m, -EINVAL);
+	} else if (found->voter && !m->operation.is_retry) {
+		finish(m, -EEXIST);
+	} else if (found->learner && !has_room_for_voter(view)) {
+		finish(m, -EMLINK);
+	} else {
+		m->target = found->id;
+		m->phase = MEMBERSHIP_PROMOTING;
 	}
 }
 
@@ -377,10 +461,19 @@ static void start_operation(struct membership *m,
 	m->origin = peer;
 	m->progress = 0;
 	m->progress_ms = now_ms(m);
+	m->index = view->last;
 	m->phase = MEMBERSHIP_INVITING; /* finish() requires a phase. */
 	switch (message->op) {
 	case WIRE_MEMBER_ADD:
+	case WIRE_MEMBER_ADD_LEARNER:
 		start_add(m, view);
+		break;
+	case WIRE_MEMBER_PROMOTE:
+		start_promote(m, view);
+		break;
+	case WIRE_MEMBER_UPGRADE:
+		m->target = 0;
+		m->phase = MEMBERSHIP_CHECKING_VERSIONS;
 		break;
 	case WIRE_MEMBER_REMOVE:
 		start_remove(m, view);
@@ -432,6 +525,42 @@ void membership_on_request(struct membership *m, uint64_t peer,
 	}
 }
 
+/*
+ * Proposes the invited node, or returns -EBUSY to be called again. The log may
+ * hold a higher cluster version that is not applied yet, and the node has to
+ * support that one.
+ */
+static int add_target(struct membership *m) ON_LOOP
+{
+	const struct peer *peer = peers_find(m->config.peers, m->target);
+	const unsigned version =
+		m->config.version_at_cb(m->config.ctx, m->index);
+
+	if (peer == NULL) {
+		return -ECONNRESET;
+	}
+	if (version == 0) {
+		return waited_ms(m) > MEMBERSHIP_STALLED_MS ? -ETIMEDOUT
+							    : -EBUSY;
+	}
+	if (peer->newest_version < version) {
+		return -EPROTONOSUPPORT;
+	}
+	if (adds_learner(m)) {
+		return consensus_add_learner(consensus_of(m), m->target,
+					     m->operation.argument, now_ms(m));
+	}
+	return consensus_add(consensus_of(m), m->target, m->operation.argument,
+			     now_ms(m));
+}
+
+static bool is_added(struct membership *m,
+		     const struct consensus_member *member) ON_LOOP
+{
+	return member->voter || (member->learner && member->match >= m->index &&
+				 is_reachable(m, member->id));
+}
+
 static void tick_add(struct membership *m,
 		     const struct consensus_view *view) ON_LOOP
 {
@@ -444,20 +573,18 @@ static void tick_add(struct membership *m,
 		return;
 	}
 	if (found == NULL) {
-		if (peers_find(m->config.peers, m->target) == NULL) {
-			finish(m, -ECONNRESET);
-			return;
-		}
-		rv = consensus_add(consensus_of(m), m->target,
-				   m->operation.argument, now_ms(m));
+		rv = add_target(m);
 		if (rv != 0 && rv != -EBUSY && rv != -EAGAIN) {
 			report_fault(m, rv);
 			finish(m, rv);
 		}
 		return;
 	}
-	m->phase = MEMBERSHIP_CATCHING_UP;
-	if (found->voter && !view->changing) {
+	if (m->phase == MEMBERSHIP_ADDING) {
+		m->phase = MEMBERSHIP_CATCHING_UP;
+		m->index = view->last;
+	}
+	if (is_added(m, found) && !view->changing) {
 		finish(m, 0);
 		return;
 	}
@@ -466,7 +593,7 @@ static void tick_add(struct membership *m,
 		m->progress = progress;
 		m->progress_ms = now_ms(m);
 	}
-	if (now_ms(m) - m->progress_ms > MEMBERSHIP_STALLED_MS) {
+	if (waited_ms(m) > MEMBERSHIP_STALLED_MS) {
 		if (!found->voter) {
 			(void)consensus_remove(consensus_of(m), found->id,
 					       now_ms(m));
@@ -490,7 +617,7 @@ static void tick_remove(struct membership *m,
 	if (rv != 0 && rv != -EBUSY && rv != -EAGAIN) {
 		report_fault(m, rv);
 		finish(m, rv);
-	} else if (now_ms(m) - m->progress_ms > MEMBERSHIP_STALLED_MS) {
+	} else if (waited_ms(m) > MEMBERSHIP_STALLED_MS) {
 		finish(m, -ETIMEDOUT);
 	}
 }
@@ -505,7 +632,7 @@ static void tick_await_quorum(struct membership *m,
 {
 	if (!quorum_survives(m, view, m->target)) {
 		if (view->n_members == 1 ||
-		    now_ms(m) - m->progress_ms >= MEMBERSHIP_CONNECT_WAIT_MS) {
+		    waited_ms(m) >= MEMBERSHIP_CONNECT_WAIT_MS) {
 			finish(m, -EBUSY);
 		}
 	} else if (m->target == m->config.node_id) {
@@ -521,29 +648,105 @@ static void tick_await_quorum(struct membership *m,
 	}
 }
 
-/*
- * Returns whether a member has lost its data: the node at its address has no
- * cluster, or a different one. A member that is merely restarting never refuses
- * with ENOTEMPTY.
- */
-static bool is_wiped(struct membership *m, uint64_t id) ON_LOOP
+static void tick_promote(struct membership *m,
+			 const struct consensus_view *view) ON_LOOP
 {
-	const struct peer *peer = peers_find(m->config.peers, id);
+	const struct consensus_member *found = find_member(view, m->target);
 
-	return peer != NULL && peer->connection == NULL &&
-	       peer->error == -ENOTEMPTY;
+	if (found == NULL) {
+		finish(m, -ENOENT);
+	} else if (found->voter) {
+		if (!view->changing) {
+			finish(m, 0);
+		}
+	} else if (!is_reachable(m, found->id)) {
+		if (waited_ms(m) >= MEMBERSHIP_CONNECT_WAIT_MS) {
+			finish(m, -EHOSTDOWN);
+		}
+	} else if (waited_ms(m) > MEMBERSHIP_STALLED_MS) {
+		finish(m, -EAGAIN);
+	} else {
+		report_fault(m, consensus_promote(consensus_of(m), found->id,
+						  now_ms(m)));
+	}
+}
+
+/* Returns the highest version that all members support, or 0 if one is down. */
+static unsigned supported_version(struct membership *m,
+				  const struct consensus_view *view) ON_LOOP
+{
+	unsigned version = CLUSTER_VERSION_NEWEST;
+
+	for (unsigned i = 0; i < view->n_members; i++) {
+		const uint64_t id = view->members[i].id;
+
+		if (!is_reachable(m, id)) {
+			return 0;
+		}
+		if (id != m->config.node_id) {
+			const struct peer *peer =
+				peers_find(m->config.peers, id);
+
+			version = MIN(version, peer->newest_version);
+		}
+	}
+	return version;
+}
+
+/* An uncommitted removal may yet be undone, so the check waits for it. */
+static void tick_check_versions(struct membership *m,
+				const struct consensus_view *view) ON_LOOP
+{
+	int rv = -EBUSY;
+
+	m->version = supported_version(m, view);
+	if (cluster_version(m) >= wanted_version(&m->operation)) {
+		finish(m, 0);
+		return;
+	}
+	if (m->version == 0) {
+		rv = -EHOSTDOWN;
+	} else if (m->version <= cluster_version(m)) {
+		finish(m, -EPROTONOSUPPORT);
+		return;
+	} else if (!view->changing) {
+		rv = m->config.raise_version_cb(m->config.ctx, m->version);
+		report_fault(m, rv);
+	}
+	if (rv == 0) {
+		m->phase = MEMBERSHIP_RAISING_VERSION;
+	} else if (waited_ms(m) >= MEMBERSHIP_CONNECT_WAIT_MS) {
+		finish(m, rv == -EAGAIN ? -EBUSY : rv);
+	}
+}
+
+static void tick_raise_version(struct membership *m) ON_LOOP
+{
+	if (cluster_version(m) >= m->version) {
+		finish(m, 0);
+	} else if (waited_ms(m) > MEMBERSHIP_STALLED_MS) {
+		finish(m, -ETIMEDOUT);
+	}
 }
 
 /*
  * Promotes a standby that has caught up, or removes one that has been wiped. A
  * wiped standby can never catch up, and it blocks the address for the new node
- * there. An ADD that waits for it then continues with that new node.
+ * there. An ADD that waits for it then continues with that new node. A learner
+ * is never promoted here, and is removed only for such an ADD.
  */
-static int promote_or_remove(struct membership *m, uint64_t id) ON_LOOP
+static int promote_or_remove(struct membership *m,
+			     const struct consensus_member *member) ON_LOOP
 {
+	const uint64_t id = member->id;
+	const bool is_awaited =
+		m->phase == MEMBERSHIP_CATCHING_UP && m->target == id;
 	struct consensus *consensus = consensus_of(m);
 	int rv;
 
+	if (member->learner && !(is_awaited && is_wiped(m, id))) {
+		return -EBUSY;
+	}
 	if (!is_wiped(m, id)) {
 		return consensus_promote(consensus, id, now_ms(m));
 	}
@@ -554,7 +757,7 @@ static int promote_or_remove(struct membership *m, uint64_t id) ON_LOOP
 	logger_event(m->config.logger, LOGGER_WARNING, "standby-removed",
 		     "member=%016" PRIx64 " reason=\"it has lost its data\"",
 		     id);
-	if (m->phase == MEMBERSHIP_CATCHING_UP && m->target == id) {
+	if (is_awaited) {
 		m->phase = MEMBERSHIP_REPLACING;
 	}
 	return 0;
@@ -572,7 +775,7 @@ static void tick_standbys(struct membership *m,
 	for (unsigned i = 0; rv != 0 && rv != -EIO && i < view->n_members;
 	     i++) {
 		if (!view->members[i].voter) {
-			rv = promote_or_remove(m, view->members[i].id);
+			rv = promote_or_remove(m, &view->members[i]);
 			report_fault(m, rv);
 		}
 	}
@@ -581,7 +784,7 @@ static void tick_standbys(struct membership *m,
 static bool has_standby(const struct consensus_view *view)
 {
 	for (unsigned i = 0; i < view->n_members; i++) {
-		if (!view->members[i].voter) {
+		if (!view->members[i].voter && !view->members[i].learner) {
 			return true;
 		}
 	}
@@ -617,12 +820,21 @@ static void tick_leader(struct membership *m,
 	case MEMBERSHIP_STEPPING_DOWN:
 	case MEMBERSHIP_TRANSFERRING:
 		/* This node still leads, so the transfer has failed. */
-		if (now_ms(m) - m->progress_ms >
+		if (waited_ms(m) >
 		    2 * (uint64_t)m->config.election_timeout_ms) {
 			finish(m, m->phase == MEMBERSHIP_STEPPING_DOWN
 					  ? -EBUSY
 					  : -EAGAIN);
 		}
+		break;
+	case MEMBERSHIP_PROMOTING:
+		tick_promote(m, view);
+		break;
+	case MEMBERSHIP_CHECKING_VERSIONS:
+		tick_check_versions(m, view);
+		break;
+	case MEMBERSHIP_RAISING_VERSION:
+		tick_raise_version(m);
 		break;
 	}
 	tick_standbys(m, view);
@@ -674,12 +886,34 @@ static bool is_visible(struct membership *m,
 	(void)resolve_member(m, &view, request->message.argument, &found);
 	switch (request->message.op) {
 	case WIRE_MEMBER_ADD:
+	case WIRE_MEMBER_PROMOTE:
 		return found != NULL && found->voter;
+	case WIRE_MEMBER_ADD_LEARNER:
+		return found != NULL;
+	case WIRE_MEMBER_UPGRADE:
+		return cluster_version(m) >= wanted_version(&request->message);
 	case WIRE_MEMBER_REMOVE:
 		/* A removed node never receives its own removal. */
 		return found == NULL || found->id == m->config.node_id;
 	default:
 		return true;
+	}
+}
+
+/* A leader of release 0.1.0 answers -EINVAL to operations that it lacks. */
+static int translate_answer(const struct membership *m, uint8_t op, int status)
+{
+	if (status != -EINVAL || cluster_version(m) > CLUSTER_VERSION_FIRST) {
+		return status;
+	}
+	switch (op) {
+	case WIRE_MEMBER_ADD_LEARNER:
+	case WIRE_MEMBER_PROMOTE:
+		return -EOPNOTSUPP;
+	case WIRE_MEMBER_UPGRADE:
+		return -EPROTONOSUPPORT;
+	default:
+		return status;
 	}
 }
 
@@ -701,7 +935,8 @@ static void on_answer(struct membership *m, uint64_t id, int status)
 		requeue(m, request);
 		request->redirected = true;
 	} else if (status != 0 || is_visible(m, request)) {
-		complete(m, request, status);
+		complete(m, request,
+			 translate_answer(m, request->message.op, status));
 	} else {
 		request->done = true;
 		request->waiting_since_ms = now_ms(m);
@@ -739,7 +974,8 @@ static bool pin_member_id(struct membership *m,
 	int rv;
 
 	if (message->is_retry || (message->op != WIRE_MEMBER_REMOVE &&
-				  message->op != WIRE_MEMBER_TRANSFER)) {
+				  message->op != WIRE_MEMBER_TRANSFER &&
+				  message->op != WIRE_MEMBER_PROMOTE)) {
 		return true;
 	}
 	consensus_view(consensus_of(m), &view);
@@ -782,13 +1018,13 @@ static void send_request(struct membership *m,
 /* Completes a request that has timed out, and returns whether it did. */
 static bool expire(struct membership *m, struct membership_request *request)
 {
-	uint64_t waited_ms = now_ms(m) - request->waiting_since_ms;
+	uint64_t age_ms = now_ms(m) - request->waiting_since_ms;
 
-	if (request->done && waited_ms >= VISIBLE_WAIT_MS) {
+	if (request->done && age_ms >= VISIBLE_WAIT_MS) {
 		complete(m, request, 0);
 		return true;
 	}
-	if (!request->sent && waited_ms >= m->config.request_timeout_ms) {
+	if (!request->sent && age_ms >= m->config.request_timeout_ms) {
 		complete(m, request,
 			 request->message.is_retry ? -ETIMEDOUT : -EROFS);
 		return true;

@@ -1,6 +1,6 @@
 /*
  * Membership changes: adding and removing members, changing a member's address,
- * and transferring leadership.
+ * transferring leadership, and raising the cluster version.
  *
  * Any node can submit a request. It is forwarded to the leader, which runs one
  * operation at a time, and is sent again if the leader changes.
@@ -10,6 +10,10 @@
  *   leader     membership_on_request()
  *                 |  ADD       invite the node, add it as a standby, and
  *                 |            promote it to voter once it has caught up
+ *                 |  ADD_LEARNER  the same, but without the promotion
+ *                 |  PROMOTE   make a learner a voter once it has caught up
+ *                 |  UPGRADE   raise the cluster version as far as all members
+ *                 |            support it
  *                 |  REMOVE    remove the member; a leader first transfers
  *                 |            leadership, and the next leader removes it
  *                 |  TRANSFER  transfer leadership
@@ -20,6 +24,8 @@
  * The configuration changes only after the new node has answered, so a mistyped
  * address cannot cost the quorum. If a leader fails and leaves a standby
  * behind, the next leader promotes it, or removes it if it has lost its data.
+ * A learner that has lost its data is removed only when the node at its address
+ * is to be added.
  *
  * Source: Ongaro, "Consensus: Bridging Theory and Practice" (2014), chapter 4.
  */
@@ -38,7 +44,7 @@ enum {
 	MEMBERSHIP_STALLED_MS = 30000,
 	/*
 	 * How long to wait for connections to the other members before a
-	 * removal. It allows for PEERS_DIAL_DELAY_MS.
+	 * removal, promotion or upgrade. It allows for PEERS_DIAL_DELAY_MS.
 	 */
 	MEMBERSHIP_CONNECT_WAIT_MS = 1000,
 	MEMBERSHIP_REQUESTS_MAX = 64,
@@ -48,15 +54,18 @@ struct membership_request;
 /*
  * Reports the result of a request: 0 or a negative errno.
  *
- *   -EEXIST     the node is already a voter
+ *   -EEXIST     the node is already a member, or the learner a voter
  *   -ENOENT     there is no such member
  *   -EBUSY      another operation is running, or the quorum would be lost
  *   -EINVAL     the argument is invalid, or several members have that name
- *   -EAGAIN     the target of a leadership transfer lags
- *   -EMLINK     the cluster already has CONSENSUS_VOTERS_MAX members
+ *   -EAGAIN     the target of a leadership transfer or promotion lags
+ *   -EMLINK     there would be too many voters or members
  *   -EROFS      no leader received the request, so it had no effect
  *   -ETIMEDOUT  the outcome is unknown
  *   -EINTR      the request was cancelled
+ *   -EHOSTDOWN  a member that is needed is not connected to the leader
+ *   -EOPNOTSUPP the cluster version is too low for learners
+ *   -EPROTONOSUPPORT  the program of a member or of the new node is too old
  *
  * The errors of peers_invite() are also possible.
  */
@@ -89,6 +98,10 @@ struct membership_config {
 	void *ctx;
 	/* Returns snapshot_sender_progress(). */
 	uint64_t (*snapshot_progress_cb)(void *ctx);
+	/* Returns the cluster version once `index` is applied, else 0. */
+	unsigned (*version_at_cb)(void *ctx, uint64_t index);
+	/* Returns cluster_version_raise(). */
+	int (*raise_version_cb)(void *ctx, unsigned version);
 	void (*fault_cb)(void *ctx, int rv);
 };
 
@@ -102,6 +115,9 @@ enum membership_phase {
 	MEMBERSHIP_REMOVING,
 	MEMBERSHIP_STEPPING_DOWN, /* Transferring, to be removed. */
 	MEMBERSHIP_TRANSFERRING,
+	MEMBERSHIP_PROMOTING,
+	MEMBERSHIP_CHECKING_VERSIONS, /* Waiting for all members. */
+	MEMBERSHIP_RAISING_VERSION,
 };
 
 struct membership {
@@ -116,6 +132,8 @@ struct membership {
 	uint64_t target;   /* The member that the operation is about. */
 	uint64_t progress; /* Changes while a standby is catching up. */
 	uint64_t progress_ms;
+	uint64_t index; /* The log's end when it began, or added the member. */
+	unsigned version; /* The cluster version that it raises to. */
 
 	/* Requester side. */
 	struct membership_request *requests; /* Oldest first. */

@@ -3,6 +3,7 @@
  * failure inside libraft aborts the process, as it does elsewhere.
  */
 #include <errno.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "cluster/raft/configuration.h"
@@ -11,6 +12,13 @@
 #include "store/base/check.h"
 
 enum { ENCODING_VERSION = 1 };
+
+#define LEARNER_MARK "learner@"
+
+static bool has_mark(const char *address)
+{
+	return strncmp(address, LEARNER_MARK, strlen(LEARNER_MARK)) == 0;
+}
 
 /* Checks the bounds and values that raft_configuration_decode() trusts. */
 static bool is_well_formed(const void *buf, size_t len, bool allow_spare)
@@ -124,6 +132,59 @@ unsigned configuration_voters(const struct raft_configuration *configuration)
 	return voters;
 }
 
+bool configuration_is_learner(const struct raft_server *server)
+{
+	return server->role == RAFT_STANDBY && has_mark(server->address);
+}
+
+const char *configuration_address(const struct raft_server *server)
+{
+	return server->address +
+	       (configuration_is_learner(server) ? strlen(LEARNER_MARK) : 0);
+}
+
+int configuration_add(struct raft_configuration *configuration, uint64_t id,
+		      const char *address, int role, bool learner)
+{
+	char marked[CONSENSUS_ADDRESS_MAX];
+	int len = snprintf(marked, sizeof(marked), "%s%s",
+			   learner ? LEARNER_MARK : "", address);
+
+	if (id == 0 || address[0] == '\0' || has_mark(address) ||
+	    (size_t)len >= sizeof(marked)) {
+		return -EINVAL;
+	}
+	for (unsigned i = 0; i < configuration->n; i++) {
+		const struct raft_server *s = &configuration->servers[i];
+
+		if (s->id == id ||
+		    strcmp(configuration_address(s), address) == 0) {
+			return -EEXIST;
+		}
+	}
+	CHECK(raft_configuration_add(configuration, id, marked, role) == 0);
+	return 0;
+}
+
+struct raft_configuration
+configuration_promote(const struct raft_configuration *configuration,
+		      uint64_t id)
+{
+	struct raft_configuration copy;
+
+	raft_configuration_init(&copy);
+	for (unsigned i = 0; i < configuration->n; i++) {
+		const struct raft_server *s = &configuration->servers[i];
+		const bool is_target = s->id == id;
+
+		CHECK(raft_configuration_add(
+			      &copy, s->id,
+			      is_target ? configuration_address(s) : s->address,
+			      is_target ? RAFT_VOTER : s->role) == 0);
+	}
+	return copy;
+}
+
 int configuration_readdress(const struct raft_configuration *configuration,
 			    const char *const *addresses,
 			    struct raft_configuration *out)
@@ -135,17 +196,12 @@ int configuration_readdress(const struct raft_configuration *configuration,
 	for (unsigned i = 0; i < configuration->n; i++) {
 		const struct raft_server *server = &configuration->servers[i];
 
-		if (addresses[i][0] == '\0' ||
-		    strlen(addresses[i]) >= CONSENSUS_ADDRESS_MAX) {
-			raft_configuration_close(&changed);
-			return -EINVAL;
-		}
-		rv = raft_configuration_add(&changed, server->id, addresses[i],
-					    server->role);
-		CHECK(rv == 0 || rv == RAFT_DUPLICATEADDRESS);
+		rv = configuration_add(&changed, server->id, addresses[i],
+				       server->role,
+				       configuration_is_learner(server));
 		if (rv != 0) {
 			raft_configuration_close(&changed);
-			return -EEXIST;
+			return rv;
 		}
 	}
 	*out = changed;

@@ -7,6 +7,9 @@
  * count, then for each member an 8-byte id, a NUL-terminated address and a role
  * byte. Zeros pad it to a multiple of 8 bytes.
  *
+ * libraft has no role for a learner. A learner is a standby whose address has
+ * the prefix "learner@", so the mark goes wherever the configuration goes.
+ *
  * Thread: any.
  */
 #pragma once
@@ -49,9 +52,28 @@ configuration_find(const struct raft_configuration *configuration, uint64_t id);
 
 unsigned configuration_voters(const struct raft_configuration *configuration);
 
+bool configuration_is_learner(const struct raft_server *server);
+/* Returns the member's address without the mark of a learner. */
+const char *configuration_address(const struct raft_server *server);
+
+/*
+ * Appends a member. Errors: -EINVAL if the id is 0, or the address is empty,
+ * too long or has the mark of a learner; -EEXIST if either is in use.
+ */
+int configuration_add(struct raft_configuration *configuration, uint64_t id,
+		      const char *address, int role, bool learner);
+
+/*
+ * Returns a copy in which member `id` is a voter.
+ * Owns: the caller, until raft_configuration_close().
+ */
+struct raft_configuration
+configuration_promote(const struct raft_configuration *configuration,
+		      uint64_t id);
+
 /*
  * Copies a configuration, giving member i the address addresses[i].
- * Errors: -EINVAL if an address is empty or too long; -EEXIST if two are equal.
+ * Errors: those of configuration_add().
  * Owns: the caller, until raft_configuration_close().
  */
 int configuration_readdress(const struct raft_configuration *configuration,

@@ -559,8 +559,8 @@ int consensus_submit_change(struct consensus *c,
 	return rv;
 }
 
-int consensus_add(struct consensus *c, uint64_t id, const char *address,
-		  uint64_t now_ms)
+static int add_member(struct consensus *c, uint64_t id, const char *address,
+		      bool learner, uint64_t now_ms)
 {
 	struct raft_configuration wanted;
 	int rv;
@@ -571,17 +571,25 @@ int consensus_add(struct consensus *c, uint64_t id, const char *address,
 	if (c->raft.configuration.n >= CONSENSUS_MEMBERS_MAX) {
 		return -EMLINK;
 	}
-	if (address[0] == '\0' || strlen(address) >= CONSENSUS_ADDRESS_MAX) {
-		return -EINVAL;
-	}
 	wanted = configuration_copy(&c->raft.configuration);
-	rv = raft_configuration_add(&wanted, id, address, RAFT_STANDBY);
+	rv = configuration_add(&wanted, id, address, RAFT_STANDBY, learner);
 	if (rv != 0) {
-		CHECK(rv != RAFT_NOMEM);
 		raft_configuration_close(&wanted);
-		return rv == RAFT_BADID ? -EINVAL : -EEXIST;
+		return rv;
 	}
 	return consensus_submit_change(c, &wanted, now_ms);
+}
+
+int consensus_add(struct consensus *c, uint64_t id, const char *address,
+		  uint64_t now_ms)
+{
+	return add_member(c, id, address, false, now_ms);
+}
+
+int consensus_add_learner(struct consensus *c, uint64_t id, const char *address,
+			  uint64_t now_ms)
+{
+	return add_member(c, id, address, true, now_ms);
 }
 
 /*
@@ -639,8 +647,7 @@ int consensus_promote(struct consensus *c, uint64_t id, uint64_t now_ms)
 	if (!has_caught_up(c, id, now_ms)) {
 		return -EBUSY;
 	}
-	wanted = configuration_copy(members);
-	wanted.servers[server - members->servers].role = RAFT_VOTER;
+	wanted = configuration_promote(members, id);
 	return consensus_submit_change(c, &wanted, now_ms);
 }
 
@@ -764,7 +771,10 @@ void consensus_view(const struct consensus *c, struct consensus_view *out)
 		member->id = members->servers[i].id;
 		member->match = match;
 		member->voter = members->servers[i].role == RAFT_VOTER;
-		strncpy(member->address, members->servers[i].address,
+		member->learner =
+			configuration_is_learner(&members->servers[i]);
+		strncpy(member->address,
+			configuration_address(&members->servers[i]),
 			sizeof(member->address) - 1);
 	}
 }

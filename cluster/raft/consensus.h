@@ -23,7 +23,8 @@
  * without libraft. InstallSnapshot messages are therefore never accepted.
  *
  * A CHANGE is a log entry that holds a new configuration. A standby is a member
- * that receives the log but does not count towards the quorum.
+ * that receives the log but does not count towards the quorum. A learner is a
+ * standby that is marked to remain one.
  *
  * Thread: loop. Not re-entrant: a callback of struct consensus_io must not call
  * consensus_*(), and posts a task instead.
@@ -50,8 +51,8 @@ enum consensus_role {
 
 enum {
 	CONSENSUS_VOTERS_MAX = 9,
-	CONSENSUS_MEMBERS_MAX = CONSENSUS_VOTERS_MAX + 6, /* Plus standbys. */
-	CONSENSUS_PEERS_MAX = 32, /* Connected at the same time. */
+	CONSENSUS_MEMBERS_MAX = 15, /* With standbys and learners. */
+	CONSENSUS_PEERS_MAX = 32,   /* Connected at the same time. */
 	/* Messages queued for one peer. Further ones are dropped. */
 	CONSENSUS_QUEUE_MAX = 256,
 	CONSENSUS_ADDRESS_MAX = 256,
@@ -252,8 +253,8 @@ int consensus_compact(struct consensus *c, uint64_t index, unsigned trailing,
 		      uint64_t *compact_to, uint64_t now_ms);
 
 /*
- * These propose one CHANGE each: add a standby, promote a standby to voter, or
- * remove a member.
+ * These propose one CHANGE each: add a standby or a learner, promote either to
+ * voter, or remove a member.
  * Errors:
  *   -EAGAIN   This node is not the leader.
  *   -EBUSY    Another change is in progress, the leader has not committed in
@@ -266,6 +267,8 @@ int consensus_compact(struct consensus *c, uint64_t index, unsigned trailing,
  */
 int consensus_add(struct consensus *c, uint64_t id, const char *address,
 		  uint64_t now_ms);
+int consensus_add_learner(struct consensus *c, uint64_t id, const char *address,
+			  uint64_t now_ms);
 int consensus_promote(struct consensus *c, uint64_t id, uint64_t now_ms);
 int consensus_remove(struct consensus *c, uint64_t id, uint64_t now_ms);
 
@@ -306,6 +309,7 @@ struct consensus_member {
 	uint64_t id;
 	uint64_t match; /* Its match index if this node leads, otherwise 0. */
 	bool voter;
+	bool learner;
 	char address[CONSENSUS_ADDRESS_MAX];
 };
 

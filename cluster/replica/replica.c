@@ -351,6 +351,11 @@ static void wake_task(struct loop_task *task)
 	}
 }
 
+static void version_task(struct loop_task *task)
+{
+	replica_mark_changed(CONTAINER_OF(task, struct replica, version_task));
+}
+
 static ON_APPLY void notify_grants(struct replica *r)
 {
 	const uint64_t session = atomic_load(&r->propose.session);
@@ -376,6 +381,10 @@ static void entry_applied(void *ctx, const struct entry *entry,
 	propose_applied(&r->propose, results, n);
 	/* After the results: one entry may both queue and grant a lock. */
 	notify_grants(r);
+	if (r->applied_version != store_cluster_version(r->store)) {
+		r->applied_version = store_cluster_version(r->store);
+		loop_post(r->loop, &r->version_task, version_task);
+	}
 	awaited = atomic_load(&r->awaited);
 	if (awaited != 0 && entry->index >= awaited &&
 	    atomic_compare_exchange_strong(&r->awaited, &awaited, 0)) {

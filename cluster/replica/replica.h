@@ -133,6 +133,9 @@ struct replica {
 	/* Owned by the log writer: it has claimed the applier. */
 	bool applier_claimed;
 
+	/* Owned by the apply thread: the cluster version of the last entry. */
+	unsigned applied_version;
+
 	/* Shared. */
 	_Atomic uint64_t commit;
 	/* Since when the log has had work without progress; or 0. */
@@ -146,6 +149,7 @@ struct replica {
 	struct loop_task abort_task;
 	struct loop_task wake_task;
 	struct loop_task session_task;
+	struct loop_task version_task;
 	struct mutex lock;
 	struct cond cond;
 	struct log_report report GUARDED_BY(lock);

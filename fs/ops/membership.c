@@ -1,9 +1,12 @@
 /*
  * Membership changes and leadership transfer through the control files.
  *
- *   mkdir .join/HOST:PORT   adds an uninitialised node; returns once it votes
- *   rmdir .join/HOST:PORT   removes a member
- *   echo NAME > .leader     transfers leadership
+ *   mkdir .join/HOST:PORT          adds an empty node; returns once it votes
+ *   mkdir .join/learner@HOST:PORT  adds one that does not vote
+ *   rmdir .join/HOST:PORT          removes a member
+ *   echo NAME > .leader            transfers leadership
+ *   echo NAME > .ctl/promote       makes a learner a voter
+ *   echo finish > .ctl/upgrade     raises the cluster version
  *
  * An interrupted caller stops waiting, but the change continues.
  * Errors: those of node_change().
@@ -18,7 +21,7 @@
 
 struct member_request {
 	struct request base;
-	size_t write_size; /* Only for a WRITE to .leader. */
+	size_t write_size; /* Only for a WRITE. */
 };
 
 /* Returns a request with a copy of `name`, or NULL after replying ENOMEM. */
@@ -47,13 +50,22 @@ static void reply_joined(struct request *r, int status)
 	request_free(r);
 }
 
+/* Returns the address in the request's name, which is an entry of .join. */
+static const char *address_of(const struct request *r)
+{
+	const char *learner = control_learner_address(r->proposal.command.name);
+
+	return learner != NULL ? learner : r->proposal.command.name;
+}
+
 void membership_op_join(fuse_req_t req, uint64_t parent, const char *address)
 {
+	const bool learner = control_learner_address(address) != NULL;
 	struct request *r = new_member_request(req, VERB_JOIN, parent, address);
 
 	if (r != NULL) {
-		request_change_members(r, NODE_ADD, r->proposal.command.name,
-				       reply_joined);
+		request_change_members(r, learner ? NODE_ADD_LEARNER : NODE_ADD,
+				       address_of(r), reply_joined);
 	}
 }
 
@@ -63,20 +75,29 @@ void membership_op_leave(fuse_req_t req, uint64_t parent, const char *address)
 		new_member_request(req, VERB_LEAVE, parent, address);
 
 	if (r != NULL) {
-		request_change_members(r, NODE_REMOVE, r->proposal.command.name,
+		request_change_members(r, NODE_REMOVE, address_of(r),
 				       request_reply);
 	}
 }
 
-static void reply_transferred(struct request *r, int status)
+static void reply_changed(struct request *r, int status)
 {
 	reply_written(r, status,
 		      CONTAINER_OF(r, struct member_request, base)->write_size);
 }
 
-void membership_op_transfer(fuse_req_t req, uint64_t ino, const char *buf,
-			    size_t size)
+static enum verb verb_of(enum node_change_op op)
 {
+	if (op == NODE_UPGRADE) {
+		return VERB_UPGRADE;
+	}
+	return op == NODE_PROMOTE ? VERB_PROMOTE : VERB_TRANSFER;
+}
+
+void membership_op_write(fuse_req_t req, uint64_t ino, const char *buf,
+			 size_t size)
+{
+	const enum node_change_op op = control_write_op(ino);
 	char name[NODE_ADDRESS_MAX] = "";
 	struct request *r;
 	size_t len = size;
@@ -85,15 +106,18 @@ void membership_op_transfer(fuse_req_t req, uint64_t ino, const char *buf,
 		len--;
 	}
 	if (len == 0 || len >= sizeof(name) || memchr(buf, '\0', len) != NULL) {
-		request_reject(req, VERB_TRANSFER, ino, NULL, -EINVAL);
+		request_reject(req, verb_of(op), ino, NULL, -EINVAL);
 		return;
 	}
 	memcpy(name, buf, len);
-	r = new_member_request(req, VERB_TRANSFER, ino, name);
+	if (op == NODE_UPGRADE && strcmp(name, "finish") != 0) {
+		request_reject(req, VERB_UPGRADE, ino, NULL, -EINVAL);
+		return;
+	}
+	r = new_member_request(req, verb_of(op), ino, name);
 	if (r != NULL) {
 		CONTAINER_OF(r, struct member_request, base)->write_size = size;
-		request_change_members(r, NODE_TRANSFER,
-				       r->proposal.command.name,
-				       reply_transferred);
+		request_change_members(r, op, r->proposal.command.name,
+				       reply_changed);
 	}
 }

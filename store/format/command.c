@@ -8,6 +8,7 @@
 #include "store/base/bytes.h"
 #include "store/base/check.h"
 #include "store/format/command.h"
+#include "store/format/version.h"
 
 enum {
 	COMMAND_VERSION = 2, /* Also the oldest valid version. */
@@ -67,6 +68,7 @@ static const struct shape {
 	[COMMAND_LOCK_CANCEL] = {FIELD_TARGET | FIELD_INO, 0},
 	[COMMAND_TRUNCATE] = {FIELD_FLAGS | FIELD_TARGET | FIELD_INO,
 			      COMMAND_KILL_SUID},
+	[COMMAND_RAISE_VERSION] = {FIELD_COUNT, 0},
 };
 
 static const uint32_t known_set = COMMAND_SET_MODE | COMMAND_SET_UID |
@@ -370,6 +372,14 @@ static bool get_lock(struct bytes_reader *r, struct store_lock *lock)
 	return true;
 }
 
+static bool is_session_valid(const struct command *c)
+{
+	if (c->type == COMMAND_RAISE_VERSION) {
+		return c->session == 0 && c->seq == 0 && c->floor == 0;
+	}
+	return c->session != 0 && c->seq != 0 && c->floor <= c->seq;
+}
+
 /* Decodes one command, which `r` spans exactly, without its length prefix. */
 static int get_command(struct bytes_reader *r, struct command *c)
 {
@@ -401,8 +411,11 @@ static int get_command(struct bytes_reader *r, struct command *c)
 	if ((shape->fields & FIELD_LOCK) != 0) {
 		is_newer = !get_lock(r, &c->lock);
 	}
-	if (r->failed || r->left > 0 || c->session == 0 || c->seq == 0 ||
-	    c->floor > c->seq || c->count > COMMAND_RESERVE_MAX) {
+	if (c->type == COMMAND_RAISE_VERSION) {
+		is_newer = c->count > CLUSTER_VERSION_NEWEST;
+	}
+	if (r->failed || r->left > 0 || !is_session_valid(c) ||
+	    c->count > COMMAND_RESERVE_MAX) {
 		return -EBADMSG;
 	}
 	/* An unknown flag may change the command's meaning. */

@@ -113,6 +113,12 @@ enum command_type {
 	 * Result: value is 1 if it was cancelled, 0 if already granted.
 	 */
 	COMMAND_LOCK_CANCEL = 19,
+	/*
+	 * Raises the cluster version (version.h), unless it is that high
+	 * already. It has no session: session, seq and floor are 0.
+	 * Fields: count (the version).
+	 */
+	COMMAND_RAISE_VERSION = 20,
 };
 
 enum command_flag {
@@ -257,7 +263,8 @@ size_t command_batch_end(struct command_batch *batch, int64_t time_ns);
  *
  * Errors:
  *   -EBADMSG     the batch is malformed: corruption or a faulty peer.
- *   -EOPNOTSUPP  its version, a type or a flag is newer than this program.
+ *   -EOPNOTSUPP  its version, a type, a flag or a cluster version is newer than
+ *                this program.
  */
 struct command_reader {
 	const uint8_t *at;

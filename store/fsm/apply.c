@@ -55,6 +55,7 @@ static int dispatch(struct txn *txn, struct session *session,
 	case COMMAND_TRUNCATE:
 		return tree_truncate(txn, cmd, out);
 	case COMMAND_SESSION_OPEN:
+	case COMMAND_RAISE_VERSION:
 		break;
 	}
 	UNREACHABLE("command_reader_next() lets no other type through");
@@ -89,6 +90,21 @@ static int apply_to_orphan(struct txn *txn, struct session *session,
 	return rv;
 }
 
+static void raise_version(struct txn *txn, unsigned version)
+{
+	uint8_t record[RECORD_FORMAT_LEN];
+	struct bytes_writer w = bytes_writer_init(record, sizeof(record));
+	struct key key;
+
+	if (version <= txn->cluster_version) {
+		return;
+	}
+	txn->cluster_version = version;
+	bytes_put_u32(&w, version);
+	key_format(&key);
+	txn_put(txn, FAMILY_META, &key, record, sizeof(record));
+}
+
 /* Returns 0, REFUSED, or a fault. */
 static int apply_command(struct txn *txn, const struct command *cmd,
 			 struct command_result *out)
@@ -104,6 +120,10 @@ static int apply_command(struct txn *txn, const struct command *cmd,
 	};
 	if (cmd->type == COMMAND_SESSION_OPEN) {
 		return session_open(txn, cmd, out);
+	}
+	if (cmd->type == COMMAND_RAISE_VERSION) {
+		raise_version(txn, cmd->count);
+		return 0;
 	}
 	session = session_find(txn, cmd->session);
 	if (session == NULL) {
@@ -197,9 +217,13 @@ static void put_members(struct txn *txn, const struct entry *entry)
 	free(record);
 }
 
-static void publish(struct store *store, const struct record_state *state)
+static void publish(struct store *store, const struct txn *txn)
 {
+	const struct record_state *state = &txn->state;
+
 	store->state = *state;
+	atomic_store_explicit(&store->cluster_version, txn->cluster_version,
+			      memory_order_relaxed);
 	atomic_store_explicit(&store->usage_bytes, state->bytes,
 			      memory_order_relaxed);
 	atomic_store_explicit(&store->usage_inodes, state->inodes,
@@ -230,7 +254,7 @@ static int apply_entry(struct store *store, const struct entry *entry,
 		rv = txn_commit(&txn);
 	}
 	if (rv == 0) {
-		publish(store, &txn.state);
+		publish(store, &txn);
 		if (store->config.changed_cb != NULL) {
 			txn_notify_changes(&txn);
 		}

@@ -100,6 +100,18 @@ static void maybe_remove_stopped(struct machine *m,
 	}
 }
 
+static enum node_change_op random_op(const struct machine *m,
+				     const struct machine *target)
+{
+	if (!machine_lists_member(m, target)) {
+		return sim_chance(250) ? NODE_ADD_LEARNER : NODE_ADD;
+	}
+	if (sim_chance(200)) {
+		return NODE_PROMOTE;
+	}
+	return sim_chance(500) ? NODE_REMOVE : NODE_TRANSFER;
+}
+
 static void random_change(struct sim_event *event)
 {
 	struct machine *target = &machines[sim_random_below(SIM_HOSTS_MAX)];
@@ -121,11 +133,7 @@ static void random_change(struct sim_event *event)
 	} else if (target->wipe) {
 		machine_stop(target);
 	} else if (!request.busy) {
-		members_request(m,
-				!machine_lists_member(m, target) ? NODE_ADD
-				: sim_chance(500)                ? NODE_REMOVE
-						  : NODE_TRANSFER,
-				target);
+		members_request(m, random_op(m, target), target);
 	}
 }
 

@@ -15,6 +15,7 @@
 #include <xxhash.h>
 
 #include "store/base/check.h"
+#include "store/format/version.h"
 #include "tests/lib/fixtures/store_check.h"
 #include "tests/lib/fixtures/tempdir.h"
 #include "tests/sim/clients.h"
@@ -257,6 +258,11 @@ static void compare_members(void)
 		const struct machine *m = find_member(view.members[i].id);
 
 		invariants_check_state(m->host, m->node->replica.store);
+		if (store_cluster_version(m->node->replica.store) !=
+		    CLUSTER_VERSION_NEWEST) {
+			invariant_violated("host %u has an old cluster version",
+					   m->host->number);
+		}
 	}
 	store_check(leader->node->replica.store);
 	clients_check_end(leader->node);

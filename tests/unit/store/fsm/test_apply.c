@@ -14,6 +14,7 @@
 #include <cmocka.h>
 
 #include "store/base/check.h"
+#include "store/format/version.h"
 #include "tests/lib/fixtures/store_check.h"
 #include "tests/lib/fixtures/store_fixture.h"
 #include "tests/lib/fixtures/store_random.h"
@@ -187,6 +188,47 @@ static void a_newer_command_stops_the_whole_entry(void **state)
 
 	entry->data[entry->len - 29] = 200; /* The last command's type. */
 	assert_refused_whole(f, entry, -EOPNOTSUPP);
+}
+
+static int raise_version(struct store_fixture *f, unsigned version)
+{
+	const struct command cmd = {.type = COMMAND_RAISE_VERSION,
+				    .count = version};
+	const size_t len = COMMAND_HEADER + command_size(&cmd);
+	struct entry *entry = entry_new(ENTRY_COMMAND, (uint32_t)len);
+	struct command_batch batch;
+
+	command_batch_begin(&batch, entry->data, len);
+	command_batch_add(&batch, &cmd);
+	(void)command_batch_end(&batch, 0);
+	entry->index = ++f->index;
+	entry->term = 1;
+	return fixture_apply(f, entry);
+}
+
+static void the_cluster_version_only_rises_and_is_stored(void **state)
+{
+	struct store_fixture *f = *state;
+
+	assert_int_equal(store_cluster_version(f->store), 1);
+	assert_int_equal(raise_version(f, 2), 0);
+	assert_int_equal(store_cluster_version(f->store), 2);
+	assert_int_equal(raise_version(f, 1), 0);
+	fixture_assert_record(f, "meta 666f726d6174 02000000");
+	fixture_close(f);
+	fixture_open(f);
+	assert_int_equal(store_cluster_version(f->store), 2);
+	store_check(f->store);
+}
+
+static void a_newer_cluster_version_stops_applying(void **state)
+{
+	struct store_fixture *f = *state;
+
+	assert_int_equal(raise_version(f, CLUSTER_VERSION_NEWEST + 1),
+			 -EOPNOTSUPP);
+	assert_int_equal(store_cluster_version(f->store), 1);
+	assert_int_equal(store_applied_index(f->store), f->index - 1);
 }
 
 static void a_newer_batch_version_changes_nothing(void **state)
@@ -556,6 +598,8 @@ int main(void)
 		TEST(a_change_entry_is_kept_with_its_index),
 		TEST(a_replayed_entry_changes_nothing),
 		TEST(a_newer_command_stops_the_whole_entry),
+		TEST(the_cluster_version_only_rises_and_is_stored),
+		TEST(a_newer_cluster_version_stops_applying),
 		TEST(a_newer_batch_version_changes_nothing),
 		TEST(a_newer_entry_type_changes_nothing),
 		TEST(a_corrupt_batch_changes_nothing),

@@ -1,0 +1,112 @@
+/* Raises and saves the cluster version; see cluster_version.h. */
+#include "cluster/replica/cluster_version.h"
+
+#include <errno.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "store/format/version.h"
+
+void cluster_version_start(struct cluster_version *v)
+{
+	const struct replica *r = v->replica;
+
+	v->identity->cluster_version = MAX(r->datadir->cluster_version,
+					   store_cluster_version(r->store));
+}
+
+int cluster_version_bootstrap(struct cluster_version *v, struct err *err)
+{
+	const struct replica *r = v->replica;
+
+	/* Any other node saves a term before it stores an entry. */
+	if (log_last(r->log) != 1 || vote_term(r->vote) != 0) {
+		return 0;
+	}
+	return datadir_set_cluster_version(r->datadir, CLUSTER_VERSION_NEWEST,
+					   err);
+}
+
+int cluster_version_raise(struct cluster_version *v, unsigned version)
+{
+	struct replica *r = v->replica;
+	const struct command command = {.type = COMMAND_RAISE_VERSION,
+					.count = version};
+	const size_t len = COMMAND_HEADER + command_size(&command);
+	struct entry *entry = entry_new(ENTRY_COMMAND, (uint32_t)len);
+	struct command_batch batch;
+	int rv;
+
+	command_batch_begin(&batch, entry->data, len);
+	batch.limits = r->config.limits;
+	command_batch_add(&batch, &command);
+	(void)command_batch_end(&batch, clock_realtime_ns());
+	rv = consensus_submit(r->consensus, &entry, 1, uv_now(&r->loop->uv));
+	entry_unref(entry);
+	return rv;
+}
+
+/* cluster/net then refuses older peers, even those that are connected. */
+static ON_LOOP void enforce(struct cluster_version *v, unsigned version)
+{
+	struct replica *r = v->replica;
+
+	if (version <= v->identity->cluster_version) {
+		return;
+	}
+	v->identity->cluster_version = version;
+	logger_event(r->logger, LOGGER_INFO, "cluster-version", "version=%u",
+		     version);
+	replica_mark_changed(r);
+}
+
+static int save_work(struct job *job)
+{
+	struct cluster_version *v =
+		CONTAINER_OF(job, struct cluster_version, save_job);
+	struct err err;
+
+	return datadir_set_cluster_version(&v->datadir, v->saving, &err);
+}
+
+/* After an error the version holds anyway, and the next update saves it. */
+static void save_done(struct job *job, int rv)
+{
+	struct cluster_version *v =
+		CONTAINER_OF(job, struct cluster_version, save_job);
+	struct replica *r = v->replica;
+
+	assert_on_loop();
+	if (rv == 0) {
+		r->datadir->cluster_version = v->saving;
+	} else if (rv != v->save_error) {
+		logger_event(r->logger, LOGGER_WARNING,
+			     "cluster-version-not-saved", "reason=\"%s\"",
+			     strerror(-rv));
+	}
+	v->save_error = rv;
+	if (r->phase != REPLICA_CLOSING) {
+		enforce(v, v->saving);
+	}
+}
+
+void cluster_version_update(struct cluster_version *v,
+			    const struct consensus_view *view)
+{
+	struct replica *r = v->replica;
+	const unsigned applied = store_cluster_version(r->store);
+	const unsigned saved = r->datadir->cluster_version;
+
+	enforce(v, saved);
+	if (applied > saved && !v->save_job.running) {
+		v->datadir = *r->datadir;
+		v->saving = applied;
+		job_start(&v->save_job, r->loop, save_work, save_done);
+	}
+	/* While the log is replayed, this repeats the command to no effect. */
+	if (saved > applied && view->role == CONSENSUS_LEADER &&
+	    v->raised_term != view->term &&
+	    cluster_version_raise(v, saved) == 0) {
+		v->raised_term = view->term;
+	}
+}

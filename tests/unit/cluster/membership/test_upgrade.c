@@ -1,0 +1,138 @@
+/*
+ * Tests how the leader raises the cluster version, against mocks.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <errno.h>
+
+#include "store/format/version.h"
+#include "tests/lib/fixtures/membership_fixture.h"
+
+static void request_upgrade(struct membership_fixture *f,
+			    struct requester *a) ON_LOOP
+{
+	f->identity.cluster_version = CLUSTER_VERSION_FIRST;
+	mock_submit(f, a, WIRE_MEMBER_UPGRADE, "2");
+}
+
+static void an_upgrade_excludes_other_changes_until_it_is_applied(void **state)
+{
+	static struct requester a;
+	struct membership_fixture *f = *state;
+
+	assert_on_loop();
+	request_upgrade(f, &a);
+	assert_int_equal(f->raised, CLUSTER_VERSION_NEWEST);
+	assert_int_equal(mock_result_of(f, WIRE_MEMBER_ADD, "h4:1"), -EBUSY);
+	assert_int_equal(a.status, NOT_YET);
+	f->identity.cluster_version = f->raised;
+	mock_tick_after(f, 1);
+	assert_int_equal(a.status, 0);
+}
+
+static void a_finished_upgrade_succeeds_again_without_all_members(void **state)
+{
+	struct membership_fixture *f = *state;
+
+	assert_on_loop();
+	mock_connect_peer(f, 3, false);
+	assert_int_equal(mock_result_of(f, WIRE_MEMBER_UPGRADE, "2"), 0);
+	assert_int_equal(f->raised, 0);
+}
+
+static void an_old_standby_prevents_an_upgrade(void **state)
+{
+	static struct requester a;
+	struct membership_fixture *f = *state;
+
+	assert_on_loop();
+	mock_listed(3)->voter = false;
+	f->behind = 3;
+	f->known[3].newest_version = CLUSTER_VERSION_FIRST;
+	request_upgrade(f, &a);
+	assert_int_equal(a.status, -EPROTONOSUPPORT);
+	assert_int_equal(f->raised, 0);
+}
+
+static void a_member_that_is_down_prevents_an_upgrade(void **state)
+{
+	static struct requester a;
+	struct membership_fixture *f = *state;
+
+	assert_on_loop();
+	mock_connect_peer(f, 3, false);
+	request_upgrade(f, &a);
+	mock_tick_after(f, MEMBERSHIP_CONNECT_WAIT_MS);
+	assert_int_equal(a.status, -EHOSTDOWN);
+	assert_int_equal(f->raised, 0);
+}
+
+static void an_upgrade_waits_for_an_uncommitted_change(void **state)
+{
+	static struct requester a;
+	struct membership_fixture *f = *state;
+
+	assert_on_loop();
+	f->view.changing = true;
+	request_upgrade(f, &a);
+	assert_int_equal(f->raised, 0);
+	mock_commit(f);
+	assert_int_equal(f->raised, CLUSTER_VERSION_NEWEST);
+}
+
+/* The previous leader has raised the version, and this one applies it late. */
+static void an_old_node_is_not_added_behind_an_unapplied_upgrade(void **state)
+{
+	static struct requester a;
+	struct membership_fixture *f = *state;
+
+	assert_on_loop();
+	f->identity.cluster_version = CLUSTER_VERSION_FIRST;
+	f->applied = 9;
+	f->view.last = 10;
+	mock_submit(f, &a, WIRE_MEMBER_ADD, "h4:1");
+	mock_connect_peer(f, 4, true);
+	f->known[4].newest_version = CLUSTER_VERSION_FIRST;
+	mock_invited(f, 0, 4);
+	f->applied = 10;
+	f->identity.cluster_version = CLUSTER_VERSION_NEWEST;
+	mock_tick_after(f, 1);
+	assert_int_equal(a.status, -EPROTONOSUPPORT);
+	assert_int_equal(f->added, 0);
+}
+
+static void a_released_leader_counts_as_an_old_member(void **state)
+{
+	static struct requester a;
+	struct membership_fixture *f = *state;
+
+	assert_on_loop();
+	mock_lead(f, false);
+	request_upgrade(f, &a);
+	f->sent.member.error = EINVAL;
+	membership_on_answer(&f->membership, &f->sent.member);
+	assert_int_equal(a.status, -EPROTONOSUPPORT);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		MEMBERSHIP_TEST(
+			an_upgrade_excludes_other_changes_until_it_is_applied),
+		MEMBERSHIP_TEST(
+			a_finished_upgrade_succeeds_again_without_all_members),
+		MEMBERSHIP_TEST(an_old_standby_prevents_an_upgrade),
+		MEMBERSHIP_TEST(a_member_that_is_down_prevents_an_upgrade),
+		MEMBERSHIP_TEST(an_upgrade_waits_for_an_uncommitted_change),
+		MEMBERSHIP_TEST(
+			an_old_node_is_not_added_behind_an_unapplied_upgrade),
+		MEMBERSHIP_TEST(a_released_leader_counts_as_an_old_member),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -61,6 +61,7 @@ cluster_lib = static_library(
   'raft/send.c',
   'raft/start.c',
   'raft/workarounds.c',
+  'replica/cluster_version.c',
   'replica/replica.c',
   'replica/rpc.c',
   'replica/stored_state.c',

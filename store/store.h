@@ -36,7 +36,6 @@
 
 enum {
 	STORE_ROOT_INO = 1,
-	STORE_FORMAT_VERSION = 1,
 	STORE_SESSIONS_MAX = 1024,
 	STORE_LINKS_MAX = 65000, /* Hard links per file, as in ext4. */
 	/* Total length of an inode's NUL-terminated attribute names. */
@@ -257,6 +256,9 @@ const struct store_grant *store_grants(const struct store *store,
 /* Return the index and term of the last applied entry, or 0. */
 uint64_t store_applied_index(const struct store *store) ANY_THREAD;
 uint64_t store_applied_term(const struct store *store) ANY_THREAD;
+
+/* Returns the cluster version (format/version.h) as of the applied index. */
+unsigned store_cluster_version(const struct store *store) ANY_THREAD;
 
 /*
  * Reads the applied index from the database, for a store opened `read_only`.

@@ -29,6 +29,7 @@
 #include "cluster/disk/file.h"
 #include "store/base/check.h"
 #include "store/base/random.h"
+#include "store/format/version.h"
 
 enum {
 	TEXT_MAX = 512,
@@ -152,9 +153,9 @@ static int report_not_a_datadir(const struct datadir *d, struct err *err)
 static void format_identity(const struct datadir *d, char out[TEXT_MAX])
 {
 	(void)snprintf(out, TEXT_MAX,
-		       "format = %d\nnode = %016" PRIx64
+		       "format = %u\nnode = %016" PRIx64
 		       "\ncluster = %016" PRIx64 "\n",
-		       DATADIR_FORMAT_VERSION, d->node_id, d->cluster_id);
+		       d->cluster_version, d->node_id, d->cluster_id);
 }
 
 static int write_identity(const struct datadir *d, struct err *err)
@@ -290,13 +291,14 @@ static int read_identity(struct datadir *d, struct err *err)
 		return rv == -ENOENT ? rv : file_error(err, path, rv);
 	}
 	format = (int)number_after(text, "format = ", 10);
-	if (format > DATADIR_FORMAT_VERSION) {
+	if (format > CLUSTER_VERSION_NEWEST) {
 		err_set(err, ERR_EXIT_MISMATCH,
 			"%s: format %d is newer than this program's %d", path,
-			format, DATADIR_FORMAT_VERSION);
+			format, CLUSTER_VERSION_NEWEST);
 		return -EOPNOTSUPP;
 	}
 	cut_mark(d, text);
+	d->cluster_version = (unsigned)MAX(format, CLUSTER_VERSION_FIRST);
 	d->node_id = number_after(text, "node = ", 16);
 	d->cluster_id = number_after(text, "cluster = ", 16);
 	/* Accept only the exact text that format_identity() would write. */
@@ -312,6 +314,7 @@ static int load_identity(struct datadir *d, struct err *err)
 	int rv = read_identity(d, err);
 
 	if (rv == -ENOENT) {
+		d->cluster_version = CLUSTER_VERSION_FIRST;
 		d->node_id = random_id();
 		rv = write_identity(d, err);
 	}
@@ -713,6 +716,20 @@ int datadir_set_cluster(struct datadir *datadir, uint64_t cluster_id,
 	rv = write_identity(&changed, err);
 	if (rv == 0) {
 		datadir->cluster_id = cluster_id;
+	}
+	return rv;
+}
+
+int datadir_set_cluster_version(struct datadir *datadir, unsigned version,
+				struct err *err)
+{
+	struct datadir changed = *datadir;
+	int rv;
+
+	changed.cluster_version = version;
+	rv = write_identity(&changed, err);
+	if (rv == 0) {
+		datadir->cluster_version = version;
 	}
 	return rv;
 }

@@ -3,7 +3,7 @@
  * of the current database.
  *
  *    <data>/LOCK       locked by the process that uses it (dir_lock.h)
- *    <data>/identity   format version, node ID and cluster ID
+ *    <data>/identity   cluster version, node ID and cluster ID
  *    <data>/address    the address under which the cluster knows this node
  *    <data>/origin     the cluster that this one was recovered or restored from
  *    <data>/vote       Raft term and vote (vote.h)
@@ -28,7 +28,6 @@
 
 enum {
 	DATADIR_PATH_MAX = 4096,
-	DATADIR_FORMAT_VERSION = 1,
 	DATADIR_ADDRESS_MAX = 256,
 };
 
@@ -46,6 +45,8 @@ struct datadir {
 	int lock_fd;
 	uint64_t node_id;    /* Random, never 0, never reused. */
 	uint64_t cluster_id; /* 0 until the node joins a cluster. */
+	/* The highest that the node has seen; `format` in the identity file. */
+	unsigned cluster_version;
 	char path[DATADIR_PATH_MAX];
 	char vote[DATADIR_PATH_MAX];
 	char log[DATADIR_PATH_MAX];
@@ -124,6 +125,13 @@ int datadir_check_state(const struct datadir *datadir,
  */
 int datadir_set_cluster(struct datadir *datadir, uint64_t cluster_id,
 			struct err *err) OFF_LOOP;
+
+/*
+ * Records the cluster version (store/format/version.h) durably. Older programs
+ * then refuse the directory. Errors: -EIO, -ENOSPC.
+ */
+int datadir_set_cluster_version(struct datadir *datadir, unsigned version,
+				struct err *err) OFF_LOOP;
 
 /*
  * Records this node's advertised address durably. The address has 1 to

@@ -161,6 +161,9 @@ static const char *join_remedy(int error)
 	case -EMLINK:
 		return "the cluster has the maximum number of members: remove "
 		       "one first";
+	case -EOPNOTSUPP:
+		return "learners need cluster version 2: upgrade all members "
+		       "and run huffctl upgrade finish";
 	case -EBUSY:
 	case -EAGAIN:
 		return "that node is starting, or another membership change is "
@@ -196,6 +199,9 @@ static void answer_cb(void *ctx, int error)
 		/* A long catch-up outlasts the connection of the request. */
 		return;
 	}
+	if (error == -EINVAL && join->as_learner) {
+		error = -EOPNOTSUPP; /* Release 0.1.0 lacks the request. */
+	}
 	if (error == join->error || !replaces_error(join, error)) {
 		return;
 	}
@@ -213,7 +219,11 @@ static void answer_cb(void *ctx, int error)
 static void timer_cb(uv_timer_t *timer)
 {
 	struct join *join = CONTAINER_OF(timer, struct join, timer);
-	struct wire_member request = {.id = 1, .op = WIRE_MEMBER_ADD};
+	struct wire_member request = {
+		.id = 1,
+		.op = join->as_learner ? WIRE_MEMBER_ADD_LEARNER
+				       : WIRE_MEMBER_ADD,
+	};
 	struct replica *r = join->replica;
 	struct consensus_view view;
 

@@ -17,6 +17,7 @@ struct join {
 	struct replica *replica;
 	struct connection_identity *identity;
 	const char *addresses; /* Of --join, with commas; or NULL. */
+	bool as_learner;
 	/* The node has saved the id of the cluster that invited it. */
 	void (*adopted_cb)(void *ctx);
 	void *ctx;

@@ -168,7 +168,11 @@ enum wire_member_op {
 	WIRE_MEMBER_ADD = 1,
 	WIRE_MEMBER_REMOVE = 2,
 	WIRE_MEMBER_TRANSFER = 3,
-	WIRE_MEMBER_MOVE = 4,    /* The sender's own address has changed. */
+	WIRE_MEMBER_MOVE = 4, /* The sender's own address has changed. */
+	WIRE_MEMBER_ADD_LEARNER = 5,
+	WIRE_MEMBER_PROMOTE = 6,
+	/* The argument is the requester's newest cluster version. */
+	WIRE_MEMBER_UPGRADE = 7,
 	WIRE_MEMBER_EXPECT = 16, /* Is the receiver ready to bootstrap? */
 };
 

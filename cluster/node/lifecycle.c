@@ -268,8 +268,11 @@ static int start_replica(struct node *node, struct err *err)
 {
 	struct replica *r = &node->replica;
 	struct consensus_start stored;
-	int rv;
+	int rv = cluster_version_bootstrap(&node->cluster_version, err);
 
+	if (rv != 0) {
+		return rv;
+	}
 	install_recover(&node->install);
 	rv = stored_state_load(&stored, r->vote, r->log, r->store);
 	if (rv == 0) {

@@ -4,11 +4,13 @@
  * request to its module. replica/replica.h draws the further path of a write.
  */
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "cluster/net/address.h"
 #include "cluster/node/node_i.h"
+#include "store/format/version.h"
 
 struct store *node_store(struct node *node)
 {
@@ -153,17 +155,20 @@ void node_change(struct node *node, const struct node_change *change)
 {
 	struct change *c = check_calloc(1, sizeof(*c));
 	struct wire_member *message = &c->request.message;
-	const size_t len = strlen(change->argument);
 
 	_Static_assert((int)NODE_ADD == (int)WIRE_MEMBER_ADD &&
-			       (int)NODE_TRANSFER == (int)WIRE_MEMBER_TRANSFER,
+			       (int)NODE_UPGRADE == (int)WIRE_MEMBER_UPGRADE,
 		       "they are the same numbers");
 	c->node = node;
 	c->cb = change->cb;
 	c->ctx = change->ctx;
 	/* An argument that is too long stays empty, and so is invalid. */
-	if (len < sizeof(message->argument)) {
-		memcpy(message->argument, change->argument, len + 1);
+	if (change->op == NODE_UPGRADE) {
+		(void)snprintf(message->argument, sizeof(message->argument),
+			       "%d", CLUSTER_VERSION_NEWEST);
+	} else if (strlen(change->argument) < sizeof(message->argument)) {
+		(void)snprintf(message->argument, sizeof(message->argument),
+			       "%s", change->argument);
 	}
 	message->op = (uint8_t)change->op;
 	c->request.request_id = change->request_id;

@@ -202,9 +202,12 @@ bool node_read_barrier(struct node *node,
 		       struct read_barrier *barrier) ANY_THREAD;
 
 enum node_change_op {
-	NODE_ADD = 1,      /* argument: HOST:PORT of an empty node. */
-	NODE_REMOVE = 2,   /* argument: a member's address, id or name. */
-	NODE_TRANSFER = 3, /* Transfer leadership; argument: a member. */
+	NODE_ADD = 1,         /* argument: HOST:PORT of an empty node. */
+	NODE_REMOVE = 2,      /* argument: a member's address, id or name. */
+	NODE_TRANSFER = 3,    /* Transfer leadership; argument: a member. */
+	NODE_ADD_LEARNER = 5, /* As NODE_ADD, but the node will not vote. */
+	NODE_PROMOTE = 6,     /* Make a learner a voter; argument: a member. */
+	NODE_UPGRADE = 7,     /* Raise the cluster version; no argument. */
 };
 
 /*
@@ -313,6 +316,8 @@ struct node_status {
 	/* A problem with joining a cluster, and its remedy; or "". */
 	char admission[NODE_ADMISSION_MAX];
 	unsigned cluster_version; /* See version.h; 0 without a cluster. */
+	/* The highest version that all members are known to support. */
+	unsigned supported_version;
 	bool is_learner;
 	/* Which credentials this node has for TLS. */
 	bool has_token;

@@ -17,6 +17,7 @@
 #include "cluster/node/status.h"
 #include "cluster/quarantine/quarantine.h"
 #include "cluster/quarantine/rollback.h"
+#include "cluster/replica/cluster_version.h"
 #include "cluster/replica/replica.h"
 #include "cluster/snapshot/compaction.h"
 #include "cluster/snapshot/install.h"
@@ -50,6 +51,7 @@ struct node {
 	struct peers peers;
 	struct replica replica;
 	struct applied_file applied_file;
+	struct cluster_version cluster_version;
 	struct compaction compaction;
 	struct snapshot_sender sender;
 	struct snapshot_receiver receiver;

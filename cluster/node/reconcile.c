@@ -73,6 +73,7 @@ static ON_LOOP void reconcile_running(struct node *node)
 	exclude_non_members(node, &view);
 	replica_allow_local_reads(r, view.alone && view.established &&
 					     !is_untrusted(node, &view));
+	cluster_version_update(&node->cluster_version, &view);
 	replica_set_leader(r, &view);
 	disk_full_update(&node->disk_full, &view);
 	compaction_disk_full(&node->compaction,

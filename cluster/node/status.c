@@ -36,6 +36,8 @@ static ON_LOOP void set_state(struct node *node, enum node_state role)
 		out->state = repairing ? NODE_REPAIRING : role;
 	}
 	out->cluster_id = node->identity.cluster_id;
+	out->cluster_version =
+		out->cluster_id == 0 ? 0 : node->identity.cluster_version;
 	atomic_store(&node->status.state, out->state);
 	cond_broadcast(&node->status.changed);
 }
@@ -112,6 +114,7 @@ static ON_LOOP void fill_member(struct node *node,
 	*out = (struct node_member){
 		.id = member->id,
 		.voter = member->voter,
+		.learner = member->learner,
 		.leader = member->id == view->leader,
 		.reachable = is_reachable(node, member->id),
 		.match = view->role == CONSENSUS_LEADER
@@ -147,12 +150,21 @@ static ON_LOOP void fill_members(struct node *node,
 	out->voters = 0;
 	out->voters_reachable = 0;
 	out->leader_address[0] = '\0';
+	out->supported_version =
+		view->n_members == 0 ? 0 : CLUSTER_VERSION_NEWEST;
+	out->is_learner = false;
 	for (unsigned i = 0; i < view->n_members; i++) {
 		struct node_member *member = &status->members[i];
 
 		fill_member(node, view, &view->members[i], member);
 		out->voters += member->voter;
 		out->voters_reachable += member->voter && member->reachable;
+		out->supported_version =
+			MIN(out->supported_version,
+			    member->reachable ? member->newest_version : 0);
+		if (member->id == node->identity.node_id) {
+			out->is_learner = member->learner;
+		}
 		if (member->leader) {
 			memcpy(out->leader_address, member->address,
 			       sizeof(out->leader_address));
@@ -261,12 +273,12 @@ void status_wake(struct status *status)
 
 /*
  * An open session shows that a leader has applied a command of this node. A
- * lone voter must also have applied its log.
+ * lone member must also have applied its log.
  */
-static bool is_serving(const struct status *status)
+static bool is_serving(const struct status *status) REQUIRES(status->lock)
 {
 	return status->session_open &&
-	       (status->reads_locally || status->published.voters > 1);
+	       (status->reads_locally || status->n_members > 1);
 }
 
 /* The node will not serve soon, but its status says why. */

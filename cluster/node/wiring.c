@@ -145,6 +145,22 @@ static uint64_t snapshot_progress(void *ctx)
 	return snapshot_sender_progress(&((struct node *)ctx)->sender);
 }
 
+static unsigned version_at(void *ctx, uint64_t index)
+{
+	const struct store *store = ((struct node *)ctx)->replica.store;
+
+	return store_applied_index(store) >= index
+		       ? store_cluster_version(store)
+		       : 0;
+}
+
+static int raise_version(void *ctx, unsigned version)
+{
+	assert_on_loop();
+	return cluster_version_raise(&((struct node *)ctx)->cluster_version,
+				     version);
+}
+
 static bool snapshot_wanted(void *ctx, uint64_t index)
 {
 	assert_on_loop();
@@ -232,12 +248,15 @@ void wiring_init(struct node *node)
 	r->logger = &node->logger;
 	replica_init(r);
 	install_init(&node->install, r, &node->compaction, &node->receiver);
+	node->cluster_version.replica = r;
+	node->cluster_version.identity = &node->identity;
 	node->repair.replica = r;
 	node->repair.receiver = &node->receiver;
 	node->repair.has_join_addresses = node->config.join != NULL;
 	node->join.replica = r;
 	node->join.identity = &node->identity;
 	node->join.addresses = node->config.join;
+	node->join.as_learner = node->config.learner;
 	node->join.adopted_cb = cluster_adopted;
 	node->join.ctx = node;
 	node->address_change.replica = r;
@@ -293,6 +312,8 @@ void wiring_start(struct node *node)
 		.election_timeout_ms = node->config.election_timeout_ms,
 		.ctx = node,
 		.snapshot_progress_cb = snapshot_progress,
+		.version_at_cb = version_at,
+		.raise_version_cb = raise_version,
 		.fault_cb = database_failed,
 	};
 	const struct snapshot_sender_config sender = {
@@ -325,6 +346,7 @@ void wiring_start(struct node *node)
 	};
 
 	replica_attach(r);
+	cluster_version_start(&node->cluster_version);
 	membership_init(&node->membership, &membership);
 	snapshot_sender_init(&node->sender, &sender);
 	snapshot_receiver_init(&node->receiver, &receiver);

@@ -33,7 +33,7 @@ static bool decode_members(const struct entry *change,
 
 		member->id = members.servers[i].id;
 		(void)snprintf(member->address, sizeof(member->address), "%s",
-			       members.servers[i].address);
+			       configuration_address(&members.servers[i]));
 	}
 	raft_configuration_close(&members);
 	return true;

@@ -479,6 +479,11 @@ static int check_network(struct parser *p)
 			    "use --cluster-token-file or --insecure",
 			    o->listen);
 	}
+	if (o->learner && (o->bootstrap || o->join[0] == '\0')) {
+		return fail(
+			p,
+			"--learner: needs --join, and cannot be combined with --bootstrap");
+	}
 	return 0;
 }
 

@@ -3,7 +3,7 @@
  * These are generated once, at open, so that a slow reader sees a single state.
  * Inode numbers, relative to CONTROL_INO_MIN:
  *
- *   0              the entries of the root (enum control_file)
+ *   0              the entries of the root and of .ctl (enum control_file)
  *   MEMBERS_BEGIN  INOS_PER_MEMBER for each member: its directory, its files
  */
 #include "fs/control/control.h"
@@ -30,21 +30,33 @@ enum control_file {
 	CONTROL_JOIN,
 	CONTROL_HEALTH,
 	CONTROL_SNAPSHOT,
+	CONTROL_CTL,
+	CONTROL_CTL_PROMOTE, /* From here on, the entries of .ctl. */
+	CONTROL_CTL_UPGRADE,
 	CONTROL_N,
 };
+
+enum { ROOT_N = CONTROL_CTL + 1, CTL_N = CONTROL_N - ROOT_N };
 
 enum { MEMBERS_BEGIN = 4096, INOS_PER_MEMBER = 16 };
 
 static const char *const control_names[CONTROL_N] = {
-	[CONTROL_STATUS] = ".status",   [CONTROL_STATUS_JSON] = ".status.json",
-	[CONTROL_MEMBERS] = ".members", [CONTROL_LEADER] = ".leader",
-	[CONTROL_ERROR] = ".error",     [CONTROL_JOIN] = ".join",
-	[CONTROL_HEALTH] = ".health",   [CONTROL_SNAPSHOT] = ".snapshot",
+	[CONTROL_STATUS] = ".status",
+	[CONTROL_STATUS_JSON] = ".status.json",
+	[CONTROL_MEMBERS] = ".members",
+	[CONTROL_LEADER] = ".leader",
+	[CONTROL_ERROR] = ".error",
+	[CONTROL_JOIN] = ".join",
+	[CONTROL_HEALTH] = ".health",
+	[CONTROL_SNAPSHOT] = ".snapshot",
+	[CONTROL_CTL] = ".ctl",
+	[CONTROL_CTL_PROMOTE] = "promote",
+	[CONTROL_CTL_UPGRADE] = "upgrade",
 };
 
 /* Reserved for later versions. Any further files go under .ctl/. */
 static const char *const future_names[] = {
-	".metrics", ".watch", ".revision", ".rev", ".locks", ".txn", ".ctl",
+	".metrics", ".watch", ".revision", ".rev", ".locks", ".txn",
 };
 
 /* Returns the index of `name` in `names`, or -1. */
@@ -113,14 +125,18 @@ struct member_file {
 	int field; /* An enum status_field, or -1 for the directory itself. */
 };
 
-static int find_address(struct control *control, const char *address,
+/* A learner is listed under its address, but "learner@ADDRESS" finds it too. */
+static int find_address(struct control *control, const char *name,
 			struct node_member *out)
 {
+	const char *learner = control_learner_address(name);
+	const char *address = learner != NULL ? learner : name;
 	struct node_member members[NODE_MEMBERS_MAX];
 	unsigned n = node_members(control->node, members);
 
 	for (unsigned i = 0; i < n; i++) {
-		if (strcmp(members[i].address, address) == 0) {
+		if (strcmp(members[i].address, address) == 0 &&
+		    (learner == NULL || members[i].learner)) {
 			*out = members[i];
 			return 0;
 		}
@@ -153,9 +169,32 @@ bool control_is_join(uint64_t ino)
 	return ino == CONTROL_INO_MIN + CONTROL_JOIN;
 }
 
-bool control_is_leader(uint64_t ino)
+static bool is_ctl(uint64_t ino)
 {
-	return ino == CONTROL_INO_MIN + CONTROL_LEADER;
+	return ino == CONTROL_INO_MIN + CONTROL_CTL;
+}
+
+enum node_change_op control_write_op(uint64_t ino)
+{
+	switch (ino) {
+	case CONTROL_INO_MIN + CONTROL_LEADER:
+		return NODE_TRANSFER;
+	case CONTROL_INO_MIN + CONTROL_CTL_PROMOTE:
+		return NODE_PROMOTE;
+	case CONTROL_INO_MIN + CONTROL_CTL_UPGRADE:
+		return NODE_UPGRADE;
+	default:
+		return 0;
+	}
+}
+
+const char *control_learner_address(const char *name)
+{
+	static const char prefix[] = "learner@";
+
+	return strncmp(name, prefix, strlen(prefix)) == 0
+		       ? name + strlen(prefix)
+		       : NULL;
 }
 
 bool control_is_snapshot(uint64_t ino)
@@ -174,6 +213,10 @@ uint64_t control_find(struct control *control, uint64_t parent,
 		return find_address(control, name, &member) == 0
 			       ? member_ino(control, name)
 			       : 0;
+	}
+	if (is_ctl(parent)) {
+		i = index_of(name, control_names + ROOT_N, CTL_N);
+		return i < 0 ? 0 : CONTROL_INO_MIN + ROOT_N + (unsigned)i;
 	}
 	if (parent == STORE_ROOT_INO && name[0] == '.') {
 		i = index_of(name, control_names, CONTROL_N);
@@ -222,7 +265,9 @@ int control_getattr(struct control *control, uint64_t ino, struct inode *out)
 		mode = file.field < 0 ? S_IFDIR | 0555 : mode;
 	} else if (control_is_join(ino)) {
 		mode = S_IFDIR | 0755;
-	} else if (control_is_leader(ino)) {
+	} else if (is_ctl(ino)) {
+		mode = S_IFDIR | 0555;
+	} else if (control_write_op(ino) != 0) {
 		mode = S_IFREG | 0644;
 	} else if (control_is_snapshot(ino)) {
 		mode = S_IFREG | 0400;
@@ -263,6 +308,10 @@ static char *format_text(struct control *control, uid_t uid,
 	case CONTROL_HEALTH:
 		node_status(control->node, &status);
 		return health_text(&status);
+	case CONTROL_CTL_PROMOTE:
+	case CONTROL_CTL_UPGRADE:
+		return strdup("");
+	case CONTROL_CTL:
 	case CONTROL_JOIN:
 	case CONTROL_SNAPSHOT:
 	case CONTROL_N:
@@ -302,6 +351,17 @@ int control_read(struct control *control, uint64_t ino, uid_t uid, char **text,
 	return 0;
 }
 
+static int list_ctl(struct control_name out[CONTROL_NAMES_MAX])
+{
+	for (unsigned i = 0; i < CTL_N; i++) {
+		out[i].ino = CONTROL_INO_MIN + ROOT_N + i;
+		out[i].type = S_IFREG;
+		(void)snprintf(out[i].name, sizeof(out[i].name), "%s",
+			       control_names[ROOT_N + i]);
+	}
+	return CTL_N;
+}
+
 int control_list(struct control *control, uint64_t ino,
 		 struct control_name out[CONTROL_NAMES_MAX])
 {
@@ -312,6 +372,9 @@ int control_list(struct control *control, uint64_t ino,
 
 	_Static_assert((int)STATUS_FIELDS <= (int)CONTROL_NAMES_MAX,
 		       "both kinds of directory fit");
+	if (is_ctl(ino)) {
+		return list_ctl(out);
+	}
 	if (control_is_join(ino)) {
 		n = (int)node_members(control->node, members);
 		for (i = 0; i < n; i++) {

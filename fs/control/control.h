@@ -3,6 +3,7 @@
  * node's state and its cluster's members.
  *
  *   .status .status.json .members .leader .error .health
+ *   .ctl/{promote,upgrade}
  *   .join/HOST:PORT/{id,role,state,match,last_contact}
  *
  * They can be looked up but are not listed in the root. They have size 0, like
@@ -81,9 +82,14 @@ struct control_name {
 int control_list(struct control *control, uint64_t ino,
 		 struct control_name out[CONTROL_NAMES_MAX]);
 
-/* mkdir and rmdir in .join change the members; .leader transfers leadership. */
+/* mkdir and rmdir in .join change the members. */
 bool control_is_join(uint64_t ino);
-bool control_is_leader(uint64_t ino);
+
+/* Returns the change that a write to the file requests, or 0 if read-only. */
+enum node_change_op control_write_op(uint64_t ino);
+
+/* Returns the address in "learner@ADDRESS", or NULL for any other name. */
+const char *control_learner_address(const char *name);
 
 /* .snapshot has no text and waits for the cluster; fs/ops/backup.c serves it.
  */

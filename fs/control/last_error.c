@@ -15,6 +15,7 @@
 #include "fs/control/control.h"
 #include "fs/control/stale.h"
 #include "store/base/check.h"
+#include "store/format/version.h"
 
 enum { PATH_TEXT_MAX = 4096 };
 
@@ -43,6 +44,8 @@ static const char *const verb_names[VERB_N] = {
 	[VERB_JOIN] = "join",
 	[VERB_LEAVE] = "leave",
 	[VERB_TRANSFER] = "transfer leadership to",
+	[VERB_PROMOTE] = "promote",
+	[VERB_UPGRADE] = "upgrade",
 	[VERB_LOCK] = "lock",
 };
 
@@ -113,7 +116,12 @@ static void put_directory(FILE *f, const struct last_errors *last_errors,
 static void put_path(FILE *f, struct last_errors *last_errors,
 		     const struct failed_call *call)
 {
-	if (call->verb == VERB_TRANSFER && call->name != NULL) {
+	if (call->verb == VERB_UPGRADE) {
+		(void)fputs("the cluster", f);
+		return;
+	}
+	if ((call->verb == VERB_TRANSFER || call->verb == VERB_PROMOTE) &&
+	    call->name != NULL) {
 		put_name(f, call->name); /* A member, not a file. */
 		return;
 	}
@@ -158,6 +166,10 @@ static char *path_of(struct last_errors *last_errors,
 	"than --session-timeout and has lost its locks"
 #define NO_SUCH_VOTER                                                          \
 	"no voter has this name, or several members have it; use the address"
+#define TOO_MANY_MEMBERS "a cluster has at most 9 voters and 15 members"
+#define NO_LEARNERS_YET                                                         \
+	"learners need cluster version 2; upgrade all members and run huffctl " \
+	"upgrade finish"
 
 /* The reasons that do not depend on the node's state. The first match wins. */
 static const struct {
@@ -194,7 +206,16 @@ static const struct {
 	{-EAGAIN, VERB_JOIN, "that node is still starting; try again"},
 	{-ENOTEMPTY, VERB_JOIN,
 	 "that node belongs to another cluster, or was removed from this one"},
-	{-EMLINK, VERB_JOIN, "the cluster has 9 members, which is the maximum"},
+	{-EMLINK, VERB_JOIN, TOO_MANY_MEMBERS},
+	{-EOPNOTSUPP, VERB_JOIN, NO_LEARNERS_YET},
+	{-EMLINK, VERB_PROMOTE, TOO_MANY_MEMBERS},
+	{-EOPNOTSUPP, VERB_PROMOTE, NO_LEARNERS_YET},
+	{-EINVAL, VERB_PROMOTE,
+	 "no member has this name, or several have it; use the address"},
+	{-EEXIST, VERB_PROMOTE, "that member is a voter already"},
+	{-EHOSTDOWN, VERB_PROMOTE, "the leader cannot reach that learner"},
+	{-EAGAIN, VERB_PROMOTE, "that learner has not caught up; try again"},
+	{-EINVAL, VERB_UPGRADE, "the only valid request is \"finish\""},
 	{-EHOSTUNREACH, ANY_VERB, "there is no such host, or no route to it"},
 	{-EPROTONOSUPPORT, ANY_VERB,
 	 "that node runs a release that is too old for this cluster"},
@@ -287,6 +308,32 @@ static void put_unavailable(FILE *f, const struct node_status *status,
 	put_voters(f, status, members, n);
 }
 
+/* Names the members that prevent an upgrade, as far as this node sees them. */
+static void put_not_upgradable(FILE *f, const struct node_member *members,
+			       unsigned n)
+{
+	const char *separator = ":";
+
+	(void)fprintf(f,
+		      "not applied: every member must be connected to the "
+		      "leader and support cluster version %d",
+		      CLUSTER_VERSION_NEWEST);
+	for (unsigned i = 0; i < n; i++) {
+		const struct node_member *m = &members[i];
+
+		if (m->reachable &&
+		    m->newest_version >= CLUSTER_VERSION_NEWEST) {
+			continue;
+		}
+		(void)fprintf(f, "%s ", separator);
+		put_name(f, m->name[0] == '\0' ? m->address : m->name);
+		(void)fputs(m->reachable ? " runs an older release"
+					 : " is not connected",
+			    f);
+		separator = ",";
+	}
+}
+
 static void put_fixed_reason(FILE *f, const struct failed_call *call)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(fixed_reasons); i++) {
@@ -343,6 +390,9 @@ static void put_reason(FILE *f, const struct failed_call *call,
 				    : "freshness not proved: ",
 			    f);
 		put_unavailable(f, status, members, n);
+	} else if (call->verb == VERB_UPGRADE &&
+		   (rv == -EHOSTDOWN || rv == -EPROTONOSUPPORT)) {
+		put_not_upgradable(f, members, n);
 	} else if (rv == -ENOSPC && status->disk_full) {
 		(void)fputs("not applied: this node's disk is full", f);
 	} else if (rv == -EIO || rv == -EBADMSG) {
@@ -390,11 +440,15 @@ char *last_error_format(const char *path, const struct failed_call *call,
 
 /* ---- Users ------------------------------------------------------------ */
 
-static bool is_reportable(int status)
+static bool is_reportable(const struct failed_call *call)
 {
+	const int status = call->status;
+
+	if (status == -EOPNOTSUPP) {
+		return call->verb == VERB_JOIN || call->verb == VERB_PROMOTE;
+	}
 	return status < 0 && status != -ENOENT && status != -EINTR &&
-	       status != -ENODATA && status != -ERANGE &&
-	       status != -EOPNOTSUPP && status != -ENOSYS;
+	       status != -ENODATA && status != -ERANGE && status != -ENOSYS;
 }
 
 /* Returns the user's slot, or else a free one or the oldest. */
@@ -425,7 +479,7 @@ void last_error_record(struct last_errors *last_errors, struct node *node,
 	char *line = NULL;
 	char *path;
 
-	if (!is_reportable(call->status) ||
+	if (!is_reportable(call) ||
 	    (call->verb == VERB_LOCK && call->status == -EAGAIN)) {
 		return;
 	}

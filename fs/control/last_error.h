@@ -78,6 +78,8 @@ enum verb {
 	VERB_JOIN,
 	VERB_LEAVE,
 	VERB_TRANSFER,
+	VERB_PROMOTE,
+	VERB_UPGRADE,
 	VERB_LOCK,
 	VERB_N,
 };
@@ -86,7 +88,7 @@ struct failed_call {
 	enum verb verb;
 	uid_t uid;
 	uint64_t ino;     /* The file, or the directory that contains `name`. */
-	const char *name; /* Or NULL. For VERB_TRANSFER, a member. */
+	const char *name; /* Or NULL. A member, to transfer or promote. */
 	int status;       /* Negative errno. */
 };
 

@@ -145,6 +145,21 @@ static void put_identity(FILE *f, const struct node_status *s)
 	}
 }
 
+static void put_versions(FILE *f, const struct node_status *s)
+{
+	(void)fprintf(f, "version: %s\n", HUFFLERAFT_VERSION);
+	if (s->cluster_version == 0) {
+		(void)fprintf(f, "cluster-version: none\n");
+	} else if (s->supported_version > s->cluster_version) {
+		(void)fprintf(f,
+			      "cluster-version: %u (all members support %u; "
+			      "run huffctl upgrade finish)\n",
+			      s->cluster_version, s->supported_version);
+	} else {
+		(void)fprintf(f, "cluster-version: %u\n", s->cluster_version);
+	}
+}
+
 char *status_text(const struct node_status *s)
 {
 	char reason[sizeof(s->reason)];
@@ -171,7 +186,7 @@ char *status_text(const struct node_status *s)
 	(void)fprintf(f, "log-bytes: %" PRIu64 "\n", s->log_bytes);
 	(void)fprintf(f, "free-bytes: %" PRIu64 "%s\n", s->disk_free_bytes,
 		      s->disk_full ? " (full)" : "");
-	(void)fprintf(f, "version: %s\n", HUFFLERAFT_VERSION);
+	put_versions(f, s);
 	(void)fprintf(f, "request-timeout: %ums\n", s->request_timeout_ms);
 	(void)fprintf(f, "trouble: %s\n", reason[0] == '\0' ? "none" : reason);
 	if (fclose(f) != 0) {

@@ -28,8 +28,8 @@ void fs_op_copy_file_range(fuse_req_t req, fuse_ino_t ino_in, off_t off_in,
 /* membership.c; called by the MKDIR, RMDIR and WRITE handlers. */
 void membership_op_join(fuse_req_t req, uint64_t parent, const char *address);
 void membership_op_leave(fuse_req_t req, uint64_t parent, const char *address);
-void membership_op_transfer(fuse_req_t req, uint64_t ino, const char *buf,
-			    size_t size);
+void membership_op_write(fuse_req_t req, uint64_t ino, const char *buf,
+			 size_t size);
 
 /* readdir.c */
 void fs_op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);

@@ -363,7 +363,7 @@ static void open_control(struct fs *fs, fuse_req_t req, uint64_t ino,
 	char *text;
 	int rv;
 
-	if ((fi->flags & O_ACCMODE) != O_RDONLY && !control_is_leader(ino)) {
+	if ((fi->flags & O_ACCMODE) != O_RDONLY && control_write_op(ino) == 0) {
 		request_reject(req, VERB_OPEN, ino, NULL, -EACCES);
 		return;
 	}

@@ -230,8 +230,8 @@ void fs_op_write(fuse_req_t req, fuse_ino_t ino, const char *buf, size_t size,
 	struct io_request *io;
 	struct request *r;
 
-	if (control_is_leader(ino)) {
-		membership_op_transfer(req, ino, buf, size);
+	if (control_write_op(ino) != 0) {
+		membership_op_write(req, ino, buf, size);
 		return;
 	}
 	if (handle->file == NULL || size > COMMAND_DATA_MAX) {

@@ -99,6 +99,7 @@ void txn_begin(struct txn *txn, struct store *store, uint64_t index)
 	txn->time_ns = 0;
 	txn->limits = (struct command_limits){0};
 	txn->state = store->state;
+	txn->cluster_version = store_cluster_version(store);
 	txn->see_orphans = false;
 	txn->items = NULL;
 }

@@ -28,6 +28,8 @@ struct txn {
 	struct command_limits limits; /* With defaults filled in, never 0. */
 	/* store->state with the changes so far. */
 	struct record_state state;
+	/* The version in force for the current command; see version.h. */
+	unsigned cluster_version;
 	bool see_orphans; /* See txn_get_inode(). */
 	struct txn_item *items;
 	/* Scratch space for the inline contents of the current inode. */

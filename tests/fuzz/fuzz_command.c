@@ -30,7 +30,9 @@ static void check_command(const struct command *c, const uint8_t *buf,
 	check_inside(c->name, c->name_len, buf, size);
 	check_inside(c->new_name, c->new_name_len, buf, size);
 	check_inside(c->data, c->data_len, buf, size);
-	CHECK(c->session != 0 && c->seq != 0 && c->floor <= c->seq);
+	CHECK((c->session != 0 && c->seq != 0) ==
+	      (c->type != COMMAND_RAISE_VERSION));
+	CHECK(c->floor <= c->seq);
 	CHECK(c->name_len <= COMMAND_NAME_MAX);
 	CHECK(c->new_name_len <= COMMAND_NAME_MAX);
 	CHECK(c->data_len <= COMMAND_DATA_MAX);
@@ -119,4 +121,9 @@ void fuzz_make_seeds(void)
 		}
 	}
 	fuzz_seed("all", buf, command_batch_end(&batch, 1000000000));
+	command_batch_begin(&batch, buf, sizeof(buf));
+	command_batch_add(
+		&batch,
+		&(struct command){.type = COMMAND_RAISE_VERSION, .count = 2});
+	fuzz_seed("version", buf, command_batch_end(&batch, 1000000000));
 }

@@ -54,9 +54,9 @@ static void check_identity(const struct datadir *d, const char *file,
 {
 	char want[FILE_MAX];
 	int n = snprintf(want, sizeof(want),
-			 "format = 1\nnode = %016" PRIx64
+			 "format = %u\nnode = %016" PRIx64
 			 "\ncluster = %016" PRIx64 "\n",
-			 d->node_id, d->cluster_id);
+			 d->cluster_version, d->node_id, d->cluster_id);
 
 	n += snprintf(want + n, sizeof(want) - (size_t)n,
 		      SUM "%016" PRIx64 "\n",

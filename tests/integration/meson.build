@@ -36,6 +36,8 @@ quick_tests = {
   'cluster/orphan_cluster': [],
   'cluster/recover': [],
   'admin/released_data': ['3ab7e81'],
+  'admin/cluster_version': ['3ab7e81'],
+  'cluster/learner': [],
   'posix/rename': [],
   'admin/restart': [],
   'cluster/same_configuration': [],

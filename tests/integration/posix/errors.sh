@@ -72,9 +72,9 @@ for name in .config .log .history .version .alarm .checksum; do
 		'mkdir "$1" && echo v >"$1/key" && rm -r "$1"' "$MNT/$name"
 done
 check "a reserved name is refused" \
-	fails_with "Operation not permitted" limit mkdir "$MNT/.ctl"
+	fails_with "Operation not permitted" limit mkdir "$MNT/.txn"
 check ".error says why" \
-	error_matches "mkdir /.ctl: not applied: this name is reserved"
+	error_matches "mkdir /.txn: not applied: this name is reserved"
 check "a rename to a reserved name is refused" \
 	fails_with "Operation not permitted" limit mv "$MNT/key" "$MNT/.watch"
 check ".error says why" \

@@ -82,6 +82,7 @@ dispatch_wrapped = [
 # The functions that membership_fixture.c replaces.
 membership_wrapped = [
   'consensus_add',
+  'consensus_add_learner',
   'consensus_promote',
   'consensus_readdress',
   'consensus_remove',
@@ -149,6 +150,14 @@ unit_tests += {
     'wrap': membership_wrapped,
   },
   'cluster/membership/change': {
+    'deps': [fixture_deps['membership']],
+    'wrap': membership_wrapped,
+  },
+  'cluster/membership/learner': {
+    'deps': [fixture_deps['membership']],
+    'wrap': membership_wrapped,
+  },
+  'cluster/membership/upgrade': {
     'deps': [fixture_deps['membership']],
     'wrap': membership_wrapped,
   },

@@ -337,7 +337,7 @@ static void a_newer_format_is_refused(void **state)
 
 	fixture_close(f);
 	key_format(&key);
-	put_record(f, FAMILY_META, &key, "\2\0\0\0", 4);
+	put_record(f, FAMILY_META, &key, "\377\0\0\0", 4);
 	assert_open_fails(f, -EOPNOTSUPP, ERR_EXIT_MISMATCH, "newer");
 	put_record(f, FAMILY_META, &key, "\0\0\0\0", 4);
 	assert_open_fails(f, -EBADMSG, ERR_EXIT_CORRUPT, "meta 666f726d6174");

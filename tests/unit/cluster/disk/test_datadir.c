@@ -386,13 +386,13 @@ static void a_newer_format_is_refused(void **state)
 	must_open(f);
 	datadir_close(&f->d);
 	put_text(f, "identity",
-		 "format = 2\n"
+		 "format = 255\n"
 		 "node = 0123456789abcdef\n"
 		 "cluster = fedcba9876543210\n"
-		 "checksum = e2baf77c3cb2c8d6\n");
+		 "checksum = f0c6562fde2712fb\n");
 	assert_int_equal(try_open(f), -EOPNOTSUPP);
 	assert_int_equal(f->err.exit_status, ERR_EXIT_MISMATCH);
-	assert_non_null(strstr(f->err.text, "identity: format 2 is newer"));
+	assert_non_null(strstr(f->err.text, "identity: format 255 is newer"));
 }
 
 static void a_missing_file_is_corruption(void **state)

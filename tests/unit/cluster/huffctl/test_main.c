@@ -267,7 +267,7 @@ static void a_newer_format_is_refused(void **state)
 	struct key key;
 
 	key_format(&key);
-	corruption_put(f->database, FAMILY_META, &key, "\2\0\0\0", 4);
+	corruption_put(f->database, FAMILY_META, &key, "\377\0\0\0", 4);
 	create_stopped(f);
 	assert_int_equal(run(f, "check"), ERR_EXIT_MISMATCH);
 	assert_complains(&f->program, "newer");

@@ -167,7 +167,7 @@ static void states_and_errors_are_explained(void **state)
 		{VERB_JOIN, -EINVAL, NODE_LEADER, "invalid argument"},
 		{VERB_JOIN, -EKEYREJECTED, NODE_LEADER, "cluster token"},
 		{VERB_JOIN, -EHOSTUNREACH, NODE_LEADER, "no such host"},
-		{VERB_JOIN, -EMLINK, NODE_LEADER, "has 9 members"},
+		{VERB_JOIN, -EMLINK, NODE_LEADER, "at most 9 voters"},
 		{VERB_LINK, -EMLINK, NODE_LEADER, "too many links"},
 		{VERB_MKDIR, -EEXIST, NODE_LEADER, "file exists"},
 	};

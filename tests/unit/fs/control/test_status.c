@@ -116,6 +116,7 @@ static void the_text_has_every_field(void **state)
 			"log-bytes: 1002\n"
 			"free-bytes: 4611686018427387903\n"
 			"version: " HUFFLERAFT_VERSION "\n"
+			"cluster-version: none\n"
 			"request-timeout: 10000ms\n"
 			"trouble: none\n");
 }
@@ -144,6 +145,7 @@ static void unknown_values_are_shown_as_none(void **state)
 			"log-bytes: 0\n"
 			"free-bytes: 0 (full)\n"
 			"version: " HUFFLERAFT_VERSION "\n"
+			"cluster-version: none\n"
 			"request-timeout: 0ms\n"
 			"trouble: no space\n");
 }

@@ -17,11 +17,28 @@
 #include <unistd.h>
 
 /* The child writes one byte to `fd` when its result is complete. */
-static int await_child(pid_t child, int fd, int timeout_ms)
+static void run_child(void (*run)(void *data), void *shared, int fd)
+{
+	(void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+	/* An abandoned child must not keep the caller's pipes open. */
+	for (int standard = 0; standard <= STDERR_FILENO; standard++) {
+		if (standard != fd) {
+			(void)close(standard);
+		}
+	}
+	run(shared);
+	_exit(write(fd, "", 1) == 1 ? 0 : 1);
+}
+
+static int await_child(pid_t child, int fd, bool (*extend)(const void *data),
+		       const void *data, int timeout_ms)
 {
 	struct pollfd done = {.fd = fd, .events = POLLIN};
 
-	if (poll(&done, 1, timeout_ms) <= 0) {
+	while (poll(&done, 1, timeout_ms) <= 0 && extend != NULL &&
+	       extend(data)) {
+	}
+	if (poll(&done, 1, 0) <= 0) { /* It may have ended during extend(). */
 		(void)kill(child, SIGKILL);
 		return -ETIMEDOUT;
 	}
@@ -29,54 +46,40 @@ static int await_child(pid_t child, int fd, int timeout_ms)
 	return (done.revents & POLLIN) != 0 ? 0 : -ECANCELED;
 }
 
-static int run_in_child(void (*run)(void *data), void *shared, int timeout_ms)
-{
-	int fds[2];
-	pid_t child;
-	int rv;
-
-	/* Collects the children that earlier calls abandoned. */
-	while (waitpid(-1, NULL, WNOHANG) > 0) {
-	}
-	if (pipe2(fds, O_CLOEXEC) != 0) {
-		return -errno;
-	}
-	child = fork();
-	if (child == 0) {
-		(void)prctl(PR_SET_PDEATHSIG, SIGKILL);
-		/* An abandoned child must not keep the caller's pipes open. */
-		for (int fd = 0; fd <= STDERR_FILENO; fd++) {
-			if (fd != fds[1]) {
-				(void)close(fd);
-			}
-		}
-		run(shared);
-		_exit(write(fds[1], "", 1) == 1 ? 0 : 1);
-	}
-	rv = child < 0 ? -errno : 0;
-	(void)close(fds[1]);
-	if (rv == 0) {
-		rv = await_child(child, fds[0], timeout_ms);
-	}
-	(void)close(fds[0]);
-	return rv;
-}
-
-int deadline_run(void (*run)(void *data), void *data, size_t size,
-		 int timeout_ms)
+int deadline_run(void (*run)(void *data), bool (*extend)(const void *data),
+		 void *data, size_t size, int timeout_ms)
 {
 	void *shared = mmap(NULL, size, PROT_READ | PROT_WRITE,
 			    MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	int fds[2];
+	pid_t child;
 	int rv;
 
 	if (shared == MAP_FAILED) {
 		return -errno;
 	}
+	if (pipe2(fds, O_CLOEXEC) != 0) {
+		rv = -errno;
+		goto unmap;
+	}
+	/* Collects the children that earlier calls abandoned. */
+	while (waitpid(-1, NULL, WNOHANG) > 0) {
+	}
 	memcpy(shared, data, size);
-	rv = run_in_child(run, shared, timeout_ms);
+	child = fork();
+	if (child == 0) {
+		run_child(run, shared, fds[1]);
+	}
+	rv = child < 0 ? -errno : 0;
+	(void)close(fds[1]);
+	if (child > 0) {
+		rv = await_child(child, fds[0], extend, data, timeout_ms);
+	}
 	if (rv == 0) {
 		memcpy(data, shared, size);
 	}
+	(void)close(fds[0]);
+unmap:
 	(void)munmap(shared, size);
 	return rv;
 }

@@ -14,10 +14,12 @@
 #include "cluster/huffctl/arguments.h"
 #include "cluster/huffctl/export.h"
 #include "cluster/huffctl/inspect.h"
+#include "cluster/huffctl/member.h"
 #include "cluster/huffctl/mount.h"
 #include "cluster/huffctl/output.h"
 #include "cluster/huffctl/recover.h"
 #include "cluster/huffctl/snapshot.h"
+#include "cluster/huffctl/status.h"
 #include "store/base/check.h"
 
 /* Bits, above the characters that getopt_long() returns. */
@@ -52,6 +54,22 @@ static const struct subcommand {
 	int (*run)(const struct arguments *args); /* Returns the exit status. */
 	const char *summary;                      /* At most 44 columns. */
 } subcommands[] = {
+	{"status", NULL, OPTION_MOUNT | OPTION_JSON | OPTION_WATCH, status_show,
+	 "show the cluster and its members"},
+	{"doctor", NULL, OPTION_MOUNT, status_doctor,
+	 "look for problems and name their remedies"},
+	{"member list", NULL, OPTION_MOUNT | OPTION_JSON, status_list_members,
+	 "list the members"},
+	{"member add", "HOST:PORT", OPTION_MOUNT | OPTION_LEARNER, member_add,
+	 "add a running, uninitialised node"},
+	{"member remove", "MEMBER", OPTION_MOUNT, member_remove,
+	 "remove a member, by address, name or ID"},
+	{"member promote", "MEMBER", OPTION_MOUNT, member_promote,
+	 "make a learner a voter"},
+	{"leader", "[MEMBER]", OPTION_MOUNT, member_leader,
+	 "show the leader, or transfer leadership"},
+	{"upgrade finish", NULL, OPTION_MOUNT, member_finish_upgrade,
+	 "raise the cluster version, irreversibly"},
 	{"check", NULL, OPTION_DATA_DIR, inspect_check,
 	 "check that the database is consistent"},
 	{"dump", NULL, OPTION_DATA_DIR, inspect_dump,

@@ -204,7 +204,7 @@ int mount_find(const char *given, char out[PATH_MAX], struct err *err)
 	if (given != NULL) {
 		(void)snprintf(s.path, sizeof(s.path), "%s", given);
 	}
-	rv = deadline_run(run_search, &s, sizeof(s), MOUNT_TIMEOUT_MS);
+	rv = deadline_run(run_search, NULL, &s, sizeof(s), MOUNT_TIMEOUT_MS);
 	if (rv != 0) {
 		return mount_explain(given != NULL ? given : "the mount",
 				     ".status", rv, err);

@@ -1,0 +1,235 @@
+/* Every call into the mount runs in a child process; see deadline.c. */
+#include "cluster/huffctl/control.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "cluster/huffctl/deadline.h"
+#include "cluster/huffctl/mount.h"
+#include "cluster/huffctl/reason.h"
+#include "store/base/thread.h"
+
+enum { PROBE_INTERVAL_MS = 1000 };
+
+struct reading {
+	const char *mount;
+	const char *name;
+	char text[REPORT_FILE_MAX];
+	int rv;
+};
+
+struct changing {
+	const char *mount;
+	const struct control_change *change;
+	uint64_t deadline_ms;
+	int rv;
+};
+
+static int make_path(char out[PATH_MAX], const char *mount, const char *file,
+		     const char *entry)
+{
+	int len = snprintf(out, PATH_MAX, "%s/%s%s%s", mount, file,
+			   entry[0] == '\0' ? "" : "/", entry);
+
+	return len < PATH_MAX ? 0 : -ENAMETOOLONG;
+}
+
+static int open_file(const char *mount, const char *file, int flags)
+{
+	char path[PATH_MAX];
+	int rv = make_path(path, mount, file, "");
+
+	if (rv != 0) {
+		return rv;
+	}
+	rv = open(path, flags | O_NOFOLLOW | O_CLOEXEC);
+	return rv < 0 ? -errno : rv;
+}
+
+/* ---- Reading ----------------------------------------------------------- */
+
+static void run_read(void *data)
+{
+	struct reading *r = data;
+	int fd = open_file(r->mount, r->name, O_RDONLY);
+	size_t len = 0;
+	ssize_t n = 1;
+
+	if (fd < 0) {
+		r->rv = fd;
+		return;
+	}
+	while (n > 0 && len < sizeof(r->text)) {
+		n = read(fd, r->text + len, sizeof(r->text) - len);
+		len += n > 0 ? (size_t)n : 0;
+	}
+	if (n == 0) {
+		r->text[len] = '\0';
+	} else {
+		r->rv = n < 0 ? -errno : -EFBIG;
+	}
+	(void)close(fd); /* Nothing was written. */
+}
+
+static int read_file(const char *mount, const char *name, struct reading *out,
+		     struct err *err)
+{
+	int rv;
+
+	*out = (struct reading){.mount = mount, .name = name};
+	rv = deadline_run(run_read, NULL, out, sizeof(*out), MOUNT_TIMEOUT_MS);
+	if (rv == 0) {
+		rv = out->rv;
+	}
+	return rv == 0 ? 0 : mount_explain(mount, name, rv, err);
+}
+
+int control_report(const char *mount, struct report *out, json_t **json,
+		   struct err *err)
+{
+	struct reading status;
+	struct reading members;
+	struct reading health;
+	json_t *combined;
+	int rv = read_file(mount, ".status.json", &status, err);
+
+	if (rv == 0) {
+		rv = read_file(mount, ".members", &members, err);
+	}
+	if (rv == 0) {
+		rv = read_file(mount, ".health", &health, err);
+	}
+	if (rv != 0) {
+		return rv;
+	}
+	combined = report_combine(status.text, members.text, health.text);
+	if (combined == NULL) {
+		err_set(err, ERR_EXIT_FAILURE,
+			"the control files of %s are malformed", mount);
+		return -EBADMSG;
+	}
+	report_parse(combined, out);
+	if (json != NULL) {
+		*json = json_incref(combined);
+	}
+	json_decref(combined);
+	return 0;
+}
+
+/* ---- Changing ---------------------------------------------------------- */
+
+static int write_file(const char *mount, const char *file, const char *text)
+{
+	int fd = open_file(mount, file, O_WRONLY);
+	int rv;
+
+	if (fd < 0) {
+		return fd;
+	}
+	rv = write(fd, text, strlen(text)) < 0 ? -errno : 0;
+	(void)close(fd); /* The write has reported the result. */
+	return rv;
+}
+
+static int change_entry(const char *mount, const struct control_change *change)
+{
+	char path[PATH_MAX];
+	int rv = make_path(path, mount, change->file, change->argument);
+
+	if (rv != 0) {
+		return rv;
+	}
+	rv = change->action == CONTROL_MKDIR ? mkdir(path, 0755) : rmdir(path);
+	return rv == 0 ? 0 : -errno;
+}
+
+static void run_change(void *data)
+{
+	struct changing *c = data;
+
+	c->rv = c->change->action == CONTROL_WRITE
+			? write_file(c->mount, c->change->file,
+				     c->change->argument)
+			: change_entry(c->mount, c->change);
+}
+
+/* A change may take long, but a stopped daemon must be noticed soon. */
+static bool may_complete(const void *data)
+{
+	const struct changing *c = data;
+	struct reading probe;
+
+	return clock_ms() < c->deadline_ms &&
+	       read_file(c->mount, ".status", &probe, NULL) != -ETIMEDOUT;
+}
+
+static enum err_exit exit_status_of(int rv)
+{
+	switch (rv) {
+	case -EROFS:
+	case -EBUSY:
+	case -EAGAIN:
+		return ERR_EXIT_UNAVAILABLE;
+	case -ETIMEDOUT:
+	case -EINTR:
+		return ERR_EXIT_UNKNOWN;
+	case -EPERM:
+	case -EKEYREJECTED:
+		return ERR_EXIT_DENIED;
+	default:
+		return ERR_EXIT_FAILURE;
+	}
+}
+
+static void explain(const struct changing *c, time_t start, struct err *err)
+{
+	const char *reason = NULL;
+	struct reading error;
+
+	if (c->rv == -EACCES) {
+		err_set(err, ERR_EXIT_DENIED,
+			"only root and the daemon's user can change the "
+			"cluster");
+		return;
+	}
+	if (read_file(c->mount, ".error", &error, NULL) == 0) {
+		reason = reason_find(error.text, c->change->argument, start);
+	}
+	if (reason == NULL) {
+		reason = strerror(-c->rv);
+	}
+	err_set(err, exit_status_of(c->rv), "%.*s", (int)strcspn(reason, "\n"),
+		reason);
+}
+
+int control_apply(const char *mount, const struct control_change *change,
+		  struct err *err)
+{
+	const time_t start = time(NULL);
+	struct changing c = {
+		.mount = mount,
+		.change = change,
+		.deadline_ms = clock_ms() + (uint64_t)change->timeout_ms,
+	};
+	int rv = deadline_run(run_change, may_complete, &c, sizeof(c),
+			      PROBE_INTERVAL_MS);
+
+	if (rv == -ETIMEDOUT || rv == -ECANCELED || c.rv == -ENOTCONN ||
+	    c.rv == -ECONNABORTED) {
+		err_set(err, ERR_EXIT_UNKNOWN,
+			"outcome unknown: the daemon of %s did not answer",
+			mount);
+		return -ETIMEDOUT;
+	}
+	if (rv != 0) {
+		return mount_explain(mount, change->file, rv, err);
+	}
+	if (c.rv != 0) {
+		explain(&c, start, err);
+	}
+	return c.rv;
+}

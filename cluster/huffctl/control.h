@@ -1,0 +1,30 @@
+/* Reads and changes the control files of a mount, within time limits. */
+#pragma once
+
+#include "cluster/huffctl/report.h"
+#include "store/base/err.h"
+
+/*
+ * Reads the node's report. Owns: unless `json` is NULL, the caller releases
+ * *json, the result of report_combine().
+ */
+int control_report(const char *mount, struct report *out, json_t **json,
+		   struct err *err);
+
+enum control_action {
+	CONTROL_MKDIR, /* Of `file`/`argument`. */
+	CONTROL_RMDIR,
+	CONTROL_WRITE, /* Of `argument` to `file`. */
+};
+
+struct control_change {
+	enum control_action action;
+	const char *file;
+	const char *argument;
+	int64_t timeout_ms; /* Applies while the daemon still answers. */
+};
+
+/* Makes the change. On failure, `err` has the daemon's reason if it gave one.
+ */
+int control_apply(const char *mount, const struct control_change *change,
+		  struct err *err);

@@ -1,0 +1,103 @@
+/* The commands status, member list and doctor. They need no quorum. */
+#include "cluster/huffctl/status.h"
+
+#include <stdlib.h>
+#include <sys/utsname.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "cluster/huffctl/control.h"
+#include "cluster/huffctl/diagnose.h"
+#include "cluster/huffctl/output.h"
+#include "cluster/huffctl/table.h"
+
+#define CLEAR_SCREEN "\033[H\033[J"
+
+/* Prints one line, so that --watch yields a stream that jq can follow. */
+static int print_json(const json_t *json)
+{
+	char *text = json_dumps(json, JSON_COMPACT | JSON_ENSURE_ASCII);
+
+	if (text == NULL) {
+		return output_fail(ERR_EXIT_FAILURE, "out of memory");
+	}
+	output_sanitise(text); /* JSON does not escape DEL. */
+	(void)puts(text);
+	free(text);
+	return 0;
+}
+
+static int print_status(const struct arguments *args)
+{
+	struct err err = {.text = ""};
+	struct report report;
+	json_t *json = NULL;
+	int rv = control_report(args->mount, &report, &json, &err);
+	int status = 0;
+
+	if (args->watch && !args->json) {
+		(void)fputs(isatty(STDOUT_FILENO) ? CLEAR_SCREEN : "\n",
+			    stdout);
+	}
+	if (rv != 0) {
+		(void)fflush(stdout); /* The caller checks for errors. */
+		return output_error(&err);
+	}
+	if (args->json) {
+		status = print_json(json);
+	} else {
+		table_print_status(stdout, &report);
+	}
+	json_decref(json);
+	return status;
+}
+
+int status_show(const struct arguments *args)
+{
+	int status = print_status(args);
+
+	/* Watching continues after an error: the node may be restarting. */
+	while (args->watch && fflush(stdout) == 0 && !ferror(stdout)) {
+		(void)sleep(1);
+		status = print_status(args);
+	}
+	return status;
+}
+
+int status_list_members(const struct arguments *args)
+{
+	struct err err = {.text = ""};
+	struct report report;
+	json_t *json;
+	int status = 0;
+
+	if (control_report(args->mount, &report, &json, &err) != 0) {
+		return output_error(&err);
+	}
+	if (args->json) {
+		status = print_json(json_object_get(json, "members"));
+	} else {
+		table_print_members(stdout, &report);
+	}
+	json_decref(json);
+	return status;
+}
+
+int status_doctor(const struct arguments *args)
+{
+	struct err err = {.text = ""};
+	struct utsname system = {.release = ""};
+	const struct machine machine = {
+		.now_s = time(NULL),
+		.kernel = system.release,
+	};
+	struct report report;
+
+	if (control_report(args->mount, &report, NULL, &err) != 0) {
+		return output_error(&err);
+	}
+	(void)uname(&system); /* It fails only for an invalid pointer. */
+	return diagnose(stdout, &report, &machine) >= FINDING_WARNING
+		       ? ERR_EXIT_FAILURE
+		       : 0;
+}

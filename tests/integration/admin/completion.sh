@@ -1,0 +1,64 @@
+#!/bin/sh
+#
+# Tests the bash completion: it must offer what --help lists, in the right
+# places, and must not run anything that a member's name contains.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+
+need_fuse
+COMPLETION=$(cd "$(dirname "$0")/../../.." && pwd)/examples/completion.bash
+
+# offers PROGRAM WORD...: prints the completions of the last word, sorted and on
+# one line. A request that readline complete paths appears as "<dirnames>" or
+# "<default>".
+offers() {
+	in_shell bash 'source "$1" || exit
+		shift
+		compopt() { COMPREPLY+=("<$2>"); }
+		COMP_WORDS=("$@")
+		COMP_CWORD=$(($# - 1))
+		read -r _ _ function _ < <(complete -p "${1##*/}")
+		"$function" "$1" "${COMP_WORDS[-1]}"
+		printf "%s\n" "${COMPREPLY[@]}" | sort -u | paste -sd " "' \
+		"$COMPLETION" "$@"
+}
+
+# listed PROGRAM PATTERN: prints the matches in the program's help likewise.
+listed() {
+	"$1" --help | grep -oP -- "$2" | sort -u | paste -sd ' ' | grep .
+}
+
+offers_as_listed() {
+	wanted=$(listed "$1" "$2") && is "$wanted" offers "$1" "$3"
+}
+
+OPTION='^  (-., |    )\K--[a-z-]+'
+check "the script passes shellcheck" shellcheck "$COMPLETION"
+check "all options of huffleraft" offers_as_listed "$HUFFLERAFT" "$OPTION" --
+check "all options of huffctl" offers_as_listed "$HUFFCTL" "$OPTION" --
+check "all commands" offers_as_listed "$HUFFCTL" '^  \K[a-z]+' ""
+
+check "the start of an option" is --data-dir offers "$HUFFLERAFT" --data
+check "a directory" is "<dirnames>" offers "$HUFFLERAFT" --data-dir ""
+check "a file, after =" is "<default>" offers "$HUFFLERAFT" --config = /e
+check "no path for other values" is "" offers "$HUFFLERAFT" -o ""
+check "the mount point" is "<dirnames>" offers "$HUFFLERAFT" -f ""
+
+check "the start of a command" is "doctor dump" offers "$HUFFCTL" d
+check "a second word" is "add list promote remove" offers "$HUFFCTL" member ""
+check "options may precede it" is "finish" \
+	offers "$HUFFCTL" --mount /mnt upgrade ""
+check "only the command's options" is "--help --learner --mount" \
+	offers "$HUFFCTL" member add -
+check "those of a stopped node" is "--data-dir --help" offers "$HUFFCTL" check -
+check "the value of --mount" is "<dirnames>" offers "$HUFFCTL" status --mount ""
+check "nothing after a complete command" is "" offers "$HUFFCTL" status ""
+
+check "a node starts" start_node --name '$(>ran)'
+cd "$WORK" || exit 1
+check "a member's name is offered, quoted" is '\$\(\>ran\)' \
+	offers "$HUFFCTL" --mount "$MNT" leader ""
+check "it was not run" not test -e ran
+
+finish

@@ -1,0 +1,130 @@
+#!/bin/sh
+#
+# Manages a cluster with huffctl, including the commands that
+# docs/operations.md shows for that.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/docs_lib.sh
+. "$(dirname "$0")/../lib/docs_lib.sh"
+
+need_fuse
+
+# ctl ARGUMENT...: runs huffctl on node 1.
+ctl() {
+	limit "$HUFFCTL" "$@" --mount "$WORK/m1"
+}
+
+# row_is NAME TEXT: succeeds if the member's row continues with TEXT after its
+# ID, with single spaces.
+row_is() {
+	ctl member list | tr -s ' ' | grep "^$1 " | cut -d ' ' -f 4- |
+		grep -x -- "$2"
+}
+
+# json_is EXPECTED EXPRESSION ARGUMENT...: evaluates Python on the output, j.
+json_is() {
+	value=$1
+	expression=$2
+	shift 2
+	ctl "$@" --json >"$WORK/json" && is "$value" python3 -c \
+		"import json, sys; j = json.load(sys.stdin); print($expression)" \
+		<"$WORK/json"
+}
+
+start_empty() {
+	launch_node "$@" && node_becomes "$1" unjoined
+}
+
+VERSION=$("$HUFFCTL" --version | cut -d ' ' -f 2)
+
+check "one node starts" start_cluster 1 --quota-bytes 1M
+check "two empty nodes start" eval 'start_empty 2 && start_empty 3'
+check "member add" is "$(address_of 2) is now a voter" \
+	ctl member add "$(address_of 2)"
+check "doctor warns of two voters" exits_with 1 "0 more may fail" ctl doctor
+check "member add, again" ctl member add "$(address_of 3)"
+check "the nodes connect" all_connected 1 2 3
+check "the leader's row" poll row_is n1 "leader 0 $VERSION ok"
+check "a follower's row" poll row_is n3 "voter 0 $VERSION ok"
+check "the summary" exits_with 0 "Quorum:  yes, 3 of 3" ctl status
+check "status --json" json_is "leader 3 ['ok']" \
+	'j["status"]["state"], len(j["members"]), j["health"]' status
+check "member list --json" json_is "n1 n2 n3" \
+	'*sorted(m["name"] for m in j)' member list
+check "doctor is content" poll ctl doctor
+for topic in health quorum sync network clock disk quota encryption upgrade; do
+	check "it examines: $topic" poll eval \
+		"ctl doctor | grep -E '^(ok|note) +$topic '"
+done
+check "the quota fills" limit dd if=/dev/urandom of="$WORK/m1/big" bs=900K count=1
+check "doctor warns of it" exits_with 1 "87% of --quota-bytes" ctl doctor
+check "the file is removed" limit rm "$WORK/m1/big"
+
+# ---- Errors -----------------------------------------------------------
+
+check "a failure shows the daemon's reason" \
+	exits_with 1 "huffctl: connection refused" ctl member add "$(address_of 9)"
+check "the next failure has its own" exits_with 1 "is already a voter" \
+	ctl member add "$(address_of 2)"
+check "an unknown member" exits_with 1 'no member has' ctl member remove n9
+check "a directory of the user" limit mkdir "$WORK/m1/a:1"
+check "add cannot leave .join" exits_with 2 "not HOST:PORT" ctl member add ../b:1
+check "nor can remove" exits_with 1 "no member has" ctl member remove ../a:1
+check "the tree is unchanged" is "a:1" limit ls "$WORK/m1"
+check "errors have no control characters" exits_with 1 '"?[2J"' \
+	ctl leader "$(printf '\033[2J')"
+
+# ---- Leadership -------------------------------------------------------
+
+# A transfer is refused while the member lags.
+check "leader, by name" poll ctl leader n2
+check "node 2 leads" poll is "n2 $(address_of 2)" ctl leader
+check "by address" poll ctl leader "$(address_of 3)"
+check "node 3 leads" node_becomes 3 leader
+check "by ID" poll ctl leader "$(status_field 1 id)"
+check "node 1 leads" node_becomes 1 leader
+
+# ---- The documented commands ------------------------------------------
+
+check "two more nodes start" eval 'start_empty 4 && start_empty 5'
+select_node 1
+check "Change members: huffctl" run_documented "Change members"
+check "node 4 is a voter" poll row_is n4 "voter 0 $VERSION ok"
+check "node 2 leads" node_becomes 2 leader
+check "node 3 is removed" node_becomes 3 removed
+check "it is emptied" eval 'stop_node_of 3 && rm -r "$WORK/d3" && start_empty 3'
+check "member add --learner" is "$(address_of 3) is now a learner" \
+	ctl member add --learner "$(address_of 3)"
+check "its row" poll row_is n3 "learner 0 $VERSION ok"
+check "it cannot lead" exits_with 1 "only a voter can lead" ctl leader n3
+check "member promote" is "n3 is now a voter" ctl member promote n3
+check "it votes" poll row_is n3 "voter 0 $VERSION ok"
+select_node 1
+check "Change members: control files" run_documented "Change members" 2
+check "node 1 leads" node_becomes 1 leader
+check "member remove, by name" is "n5 was removed" ctl member remove n5
+check "Troubleshoot" poll run_documented Troubleshoot
+
+# ---- Failures ---------------------------------------------------------
+
+check "a follower dies" kill_node_of 2
+check "the table shows it" poll row_is n2 "voter .* unreachable.*"
+check "doctor names it" exits_with 1 "the voter n2 is unreachable" ctl doctor
+check "a removal that would cost the quorum" exits_with 75 "no quorum" \
+	ctl member remove n3
+check "node 1 restarts alone" eval 'stop_cluster &&
+	launch_node 1 --request-timeout 200ms &&
+	poll_while_running 1 test -e "$MNT/.status"'
+check "status needs no quorum" poll exits_with 0 "Quorum:  no, 1 of 3" ctl status
+check "nor does doctor" exits_with 1 "this node has no quorum" ctl doctor
+check "there is no leader" exits_with 75 "no leader" ctl leader
+check "a change is not applied" exits_with 75 "not applied: no leader" \
+	ctl member remove "$(address_of 2)"
+check "nor is a transfer" exits_with 75 "not applied: no leader" \
+	ctl leader "$(address_of 2)"
+check "the node stops" stop_cluster
+
+finish

@@ -1,0 +1,126 @@
+#!/bin/sh
+#
+# Tests how huffctl finds a running node, and what it does if the daemon is
+# stopped or dead.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+
+need_fuse
+[ "$(id -u)" = 0 ] || skip_all "only root has a mount table of its own"
+
+ctl() {
+	limit "$HUFFCTL" "$@"
+}
+
+# The mount namespace began as a copy of the machine's.
+findmnt -rn -t fuse.huffleraft -o TARGET | while read -r inherited; do
+	umount -l "$inherited"
+done
+
+bind() {
+	mkdir "$2" && mount --bind "$1" "$2" && track_mount "$2"
+}
+
+# Mounts a FUSE connection that no daemon serves, as if user 1234 had done it.
+mount_foreign() {
+	mkdir "$WORK/foreign" && track_mount "$WORK/foreign" &&
+		mount -i -t fuse.huffleraft \
+			-o fd=9,rootmode=40000,user_id=1234,group_id=1234,allow_other \
+			foreign "$WORK/foreign" 9<>/dev/fuse
+}
+
+check "an operand is missing" exits_with 2 "MEMBER is missing" ctl member remove
+check "a subcommand is missing" exits_with 2 "subcommands" ctl member
+check "an option of another command" exits_with 2 "not accept --learner" \
+	ctl status --learner
+check "no mount" exits_with 1 "no huffleraft file system" ctl status
+check "a plain directory" exits_with 2 "not the root of a huffleraft mount" \
+	ctl status --mount "$WORK"
+check "a missing directory" exits_with 2 "No such file" \
+	ctl status --mount "$WORK/missing"
+check "another user mounts" mount_foreign
+check "root is not led there" exits_with 2 "only other users have mounts" \
+	ctl status
+
+check "a node starts" start_cluster 1
+check "its mount is found" is "n1 $ADDRESS" ctl leader
+check "a subdirectory" limit mkdir "$MNT/sub"
+check "is bound elsewhere" bind "$MNT/sub" "$WORK/sub"
+check "and so is the root" bind "$MNT" "$WORK/all of it"
+check "there is still one file system" is "n1 $ADDRESS" ctl leader
+check "--mount takes the bind mount" is "n1 $ADDRESS" \
+	ctl --mount "$WORK/all of it/" leader
+check "but not the subdirectory" exits_with 2 "not the root" \
+	ctl leader --mount "$WORK/sub"
+check "the first mount goes" umount "$WORK/all of it"
+
+# The build directory may be closed to other users.
+as_nobody() {
+	limit setpriv --reuid 65534 --regid 65534 --clear-groups \
+		"$WORK/huffctl" "$@"
+}
+chmod 755 "$WORK" && cp "$HUFFCTL" "$WORK/huffctl"
+check "any user can see the status" exits_with 0 "Leader:  n1" as_nobody status
+check "but cannot add a member" exits_with 77 "only root" \
+	as_nobody member add "$(address_of 2)"
+
+check "a second node starts" launch_node 2
+check "it mounts" node_becomes 2 unjoined
+check "several mounts are listed" exits_with 2 "$WORK/m1, $WORK/m2" ctl status
+check "an unjoined node has a status" exits_with 0 "Health:  unjoined" \
+	ctl status --mount "$MNT"
+check "doctor says what to do" exits_with 1 "--join" ctl doctor --mount "$MNT"
+check "a failed write of the output ends --watch" in_shell sh \
+	'"$1" status --watch --mount "$2" >/dev/full; [ $? = 1 ]' \
+	"$HUFFCTL" "$MNT"
+
+# start_ctl NAME ARGUMENT...: runs huffctl on node 1 in the background. Its
+# output and then its exit status go through a pipe into the file NAME.
+start_ctl() {
+	file=$WORK/$1
+	shift
+	{
+		ctl --mount "$WORK/m1" "$@"
+		echo "exit status $?"
+	} 2>&1 | cat >"$file" &
+}
+
+# ctl_ended NAME STATUS TEXT
+ctl_ended() {
+	poll grep -q "^exit status" "$WORK/$1" && cat "$WORK/$1" &&
+		grep -qx "exit status $2" "$WORK/$1" && grep -qF "$3" "$WORK/$1"
+}
+
+is_inviting() {
+	ss -Htn state established "dport = :${ADDRESS#*:}" | grep -q .
+}
+
+# Node 1 has read the request to add node 2, so no signal ends that mkdir.
+limit "$HUFFCTL" --mount "$WORK/m1" status --watch >"$WORK/watch" 2>&1 &
+WATCHER=$!
+track_pid "$WATCHER"
+check "--watch prints the status" poll grep -q "^Leader:  n1" "$WORK/watch"
+check "node 2 is stopped" freeze "$(pid_of 2)"
+start_ctl add member add "$ADDRESS"
+check "node 1 waits for it" poll is_inviting
+check "node 1 is stopped too" freeze "$(pid_of 1)"
+start_ctl status status
+check "status gives up" ctl_ended status 75 "does not answer"
+check "the change has an unknown outcome" ctl_ended add 76 "outcome unknown"
+check "--watch reports it" poll grep -q "does not answer" "$WORK/watch"
+check "node 2 is killed" kill_node_of 2
+kill -CONT "$(pid_of 1)"
+check "--watch continues" poll in_shell sh \
+	'sed "1,/does not answer/d" "$1" | grep -q ^Leader:' "$WORK/watch"
+kill "$WATCHER"
+wait "$WATCHER" 2>/dev/null
+untrack_pid "$WATCHER"
+
+check "a dead mount" exits_with 1 "has exited" ctl status --mount "$WORK/m2"
+check "the bind mount goes" umount "$WORK/sub"
+check "node 1 stops" stop_cluster
+
+finish

@@ -173,10 +173,14 @@ static enum err_exit exit_status_of(int rv)
 	case -EROFS:
 	case -EBUSY:
 	case -EAGAIN:
+	case -EHOSTDOWN:
 		return ERR_EXIT_UNAVAILABLE;
 	case -ETIMEDOUT:
 	case -EINTR:
 		return ERR_EXIT_UNKNOWN;
+	case -EOPNOTSUPP:
+	case -EPROTONOSUPPORT:
+		return ERR_EXIT_MISMATCH;
 	case -EPERM:
 	case -EKEYREJECTED:
 		return ERR_EXIT_DENIED;
@@ -187,6 +191,8 @@ static enum err_exit exit_status_of(int rv)
 
 static void explain(const struct changing *c, time_t start, struct err *err)
 {
+	const char *subject = c->change->subject != NULL ? c->change->subject
+							 : c->change->argument;
 	const char *reason = NULL;
 	struct reading error;
 
@@ -197,7 +203,7 @@ static void explain(const struct changing *c, time_t start, struct err *err)
 		return;
 	}
 	if (read_file(c->mount, ".error", &error, NULL) == 0) {
-		reason = reason_find(error.text, c->change->argument, start);
+		reason = reason_find(error.text, subject, start);
 	}
 	if (reason == NULL) {
 		reason = strerror(-c->rv);

@@ -21,7 +21,8 @@ struct control_change {
 	enum control_action action;
 	const char *file;
 	const char *argument;
-	int64_t timeout_ms; /* Applies while the daemon still answers. */
+	const char *subject; /* How .error names it, if not by `argument`. */
+	int64_t timeout_ms;  /* Applies while the daemon still answers. */
 };
 
 /* Makes the change. On failure, `err` has the daemon's reason if it gave one.

@@ -66,6 +66,14 @@ static bool starts_with(const char *text, const char *prefix)
 	return strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
+/* In any other state, what the node knows of the cluster may be outdated. */
+static bool takes_part(const struct report *r)
+{
+	return strcmp(r->state, "leader") == 0 ||
+	       strcmp(r->state, "follower") == 0 ||
+	       strcmp(r->state, "candidate") == 0;
+}
+
 /* ---- Health and quorum ------------------------------------------------- */
 
 static const char *health_remedy(const char *problem)
@@ -158,7 +166,7 @@ static void examine_quorum(struct diagnosis *d)
 {
 	const struct report *r = d->report;
 
-	if (r->voters <= 0) {
+	if (!takes_part(r) || r->voters <= 0) {
 		return;
 	}
 	examine_margin(d);
@@ -207,7 +215,7 @@ static void examine_sync(struct diagnosis *d)
 	put(d, level,
 	    "Every write waits for that. Move the data directory to a faster "
 	    "or less busy disk.",
-	    "a sync of the log takes %.1f ms", (double)sync_us / 1000.0);
+	    "a sync of the log takes %.2f ms", (double)sync_us / 1000.0);
 }
 
 static bool is_measured(const struct report_member *m)
@@ -449,7 +457,8 @@ bool diagnose_upgrade(const struct report *r, struct finding *out)
 	for (unsigned i = 0; i < r->members_n; i++) {
 		newest = MAX(newest, r->members[i].newest_version);
 	}
-	if (r->cluster_version == 0 || r->cluster_version >= newest) {
+	if (!takes_part(r) || r->cluster_version == 0 ||
+	    r->cluster_version >= newest) {
 		return false;
 	}
 	(void)snprintf(out->text, sizeof(out->text),

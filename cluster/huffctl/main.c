@@ -148,7 +148,7 @@ static int print_help(void)
 		"\n"
 		"Exit status: 0 no problem found, 1 failure, 2 usage error, "
 		"4 corrupt data,\n"
-		"5 data from a newer version, 6 the node is running, "
+		"5 incompatible version, 6 the node is running, "
 		"75 not applied, try again,\n"
 		"76 outcome unknown, 77 permission denied.\n");
 	return 0;

@@ -86,6 +86,7 @@ find_member(const struct arguments *args, struct report *report, int *status)
 	return member;
 }
 
+/* change.timeout_ms is the time needed beyond that of every change. */
 static int apply(const struct arguments *args, const struct report *report,
 		 struct control_change change)
 {
@@ -126,8 +127,12 @@ int member_add(const struct arguments *args)
 	(void)snprintf(entry, sizeof(entry), "%s%s",
 		       args->learner ? LEARNER_PREFIX : "", args->operand);
 	status = apply(args, &report,
-		       (struct control_change){CONTROL_MKDIR, ".join", entry,
-					       CATCH_UP_TIMEOUT_MS});
+		       (struct control_change){
+			       .action = CONTROL_MKDIR,
+			       .file = ".join",
+			       .argument = entry,
+			       .timeout_ms = CATCH_UP_TIMEOUT_MS,
+		       });
 	if (status == 0) {
 		(void)printf("%s is now a %s\n", args->operand,
 			     args->learner ? "learner" : "voter");
@@ -150,8 +155,11 @@ int member_remove(const struct arguments *args)
 				   member->address);
 	}
 	status = apply(args, &report,
-		       (struct control_change){CONTROL_RMDIR, ".join",
-					       member->address, 0});
+		       (struct control_change){
+			       .action = CONTROL_RMDIR,
+			       .file = ".join",
+			       .argument = member->address,
+		       });
 	if (status == 0) {
 		(void)printf("%s was removed\n", report_label(member));
 	}
@@ -172,8 +180,11 @@ int member_promote(const struct arguments *args)
 	if (status == 0) {
 		status = apply(args, &report,
 			       (struct control_change){
-				       CONTROL_WRITE, ".ctl/promote",
-				       member->id, CATCH_UP_TIMEOUT_MS});
+				       .action = CONTROL_WRITE,
+				       .file = ".ctl/promote",
+				       .argument = member->id,
+				       .timeout_ms = CATCH_UP_TIMEOUT_MS,
+			       });
 	}
 	if (status == 0) {
 		(void)printf("%s is now a voter\n", report_label(member));
@@ -219,8 +230,11 @@ int member_leader(const struct arguments *args)
 				   report_label(member), member->role);
 	}
 	status = apply(args, &report,
-		       (struct control_change){CONTROL_WRITE, ".leader",
-					       member->id, 0});
+		       (struct control_change){
+			       .action = CONTROL_WRITE,
+			       .file = ".leader",
+			       .argument = member->id,
+		       });
 	if (status == 0) {
 		(void)printf("%s is now the leader\n", report_label(member));
 	}
@@ -237,9 +251,12 @@ int member_finish_upgrade(const struct arguments *args)
 	}
 	if (status == 0) {
 		status = apply(args, &report,
-			       (struct control_change){CONTROL_WRITE,
-						       ".ctl/upgrade", "finish",
-						       0});
+			       (struct control_change){
+				       .action = CONTROL_WRITE,
+				       .file = ".ctl/upgrade",
+				       .argument = "finish",
+				       .subject = "the cluster",
+			       });
 	}
 	if (status == 0) {
 		status = read_report(args, &report);

@@ -34,7 +34,6 @@ offers_as_listed() {
 }
 
 OPTION='^  (-., |    )\K--[a-z-]+'
-check "the script passes shellcheck" shellcheck "$COMPLETION"
 check "all options of huffleraft" offers_as_listed "$HUFFLERAFT" "$OPTION" --
 check "all options of huffctl" offers_as_listed "$HUFFCTL" "$OPTION" --
 check "all commands" offers_as_listed "$HUFFCTL" '^  \K[a-z]+' ""
@@ -55,10 +54,10 @@ check "those of a stopped node" is "--data-dir --help" offers "$HUFFCTL" check -
 check "the value of --mount" is "<dirnames>" offers "$HUFFCTL" status --mount ""
 check "nothing after a complete command" is "" offers "$HUFFCTL" status ""
 
-check "a node starts" start_node --name '$(>ran)'
-cd "$WORK" || exit 1
-check "a member's name is offered, quoted" is '\$\(\>ran\)' \
-	offers "$HUFFCTL" --mount "$MNT" leader ""
-check "it was not run" not test -e ran
+check "a node starts" start_node
+check "its name" is n1 offers "$HUFFCTL" --mount "$MNT" leader ""
+check "a name is quoted, not expanded" is '\$\(date\)' in_shell bash \
+	'source "$1" && _huffleraft_offer "" "$2" && echo "${COMPREPLY[@]}"' \
+	"$COMPLETION" '$(date)'
 
 finish

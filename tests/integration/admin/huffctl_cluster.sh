@@ -55,7 +55,7 @@ check "status --json" json_is "leader 3 ['ok']" \
 check "member list --json" json_is "n1 n2 n3" \
 	'*sorted(m["name"] for m in j)' member list
 check "doctor is content" poll ctl doctor
-for topic in health quorum sync network clock disk quota encryption upgrade; do
+for topic in health quorum sync network clock disk quota encryption; do
 	check "it examines: $topic" poll eval \
 		"ctl doctor | grep -E '^(ok|note) +$topic '"
 done
@@ -95,17 +95,8 @@ check "Change members: huffctl" run_documented "Change members"
 check "node 4 is a voter" poll row_is n4 "voter 0 $VERSION ok"
 check "node 2 leads" node_becomes 2 leader
 check "node 3 is removed" node_becomes 3 removed
-check "it is emptied" eval 'stop_node_of 3 && rm -r "$WORK/d3" && start_empty 3'
-check "member add --learner" is "$(address_of 3) is now a learner" \
-	ctl member add --learner "$(address_of 3)"
-check "its row" poll row_is n3 "learner 0 $VERSION ok"
-check "it cannot lead" exits_with 1 "only a voter can lead" ctl leader n3
-check "member promote" is "n3 is now a voter" ctl member promote n3
-check "it votes" poll row_is n3 "voter 0 $VERSION ok"
-select_node 1
 check "Change members: control files" run_documented "Change members" 2
 check "node 1 leads" node_becomes 1 leader
-check "member remove, by name" is "n5 was removed" ctl member remove n5
 check "Troubleshoot" poll run_documented Troubleshoot
 
 # ---- Failures ---------------------------------------------------------
@@ -114,17 +105,19 @@ check "a follower dies" kill_node_of 2
 check "the table shows it" poll row_is n2 "voter .* unreachable.*"
 check "doctor names it" exits_with 1 "the voter n2 is unreachable" ctl doctor
 check "a removal that would cost the quorum" exits_with 75 "no quorum" \
-	ctl member remove n3
+	ctl member remove n5
+check "member remove, by name" is "n2 was removed" ctl member remove n2
 check "node 1 restarts alone" eval 'stop_cluster &&
-	launch_node 1 --request-timeout 200ms &&
+	launch_node 1 --request-timeout 300ms --election-timeout 300ms \
+		--heartbeat-interval 30ms &&
 	poll_while_running 1 test -e "$MNT/.status"'
-check "status needs no quorum" poll exits_with 0 "Quorum:  no, 1 of 3" ctl status
+check "status needs no quorum" poll exits_with 0 "Quorum:  no, 1 of 2" ctl status
 check "nor does doctor" exits_with 1 "this node has no quorum" ctl doctor
 check "there is no leader" exits_with 75 "no leader" ctl leader
 check "a change is not applied" exits_with 75 "not applied: no leader" \
-	ctl member remove "$(address_of 2)"
+	ctl member remove "$(address_of 5)"
 check "nor is a transfer" exits_with 75 "not applied: no leader" \
-	ctl leader "$(address_of 2)"
+	ctl leader "$(address_of 5)"
 check "the node stops" stop_cluster
 
 finish

@@ -77,23 +77,38 @@ cluster_lib = static_library(
   dependencies: [store_dep, raft_dep, uv_dep, xxhash_dep, crypto_dep, threads_dep],
 )
 
+# The parts of huffctl that unit tests and fuzz targets link.
+report_lib = static_library(
+  'report',
+  'huffctl/deadline.c',
+  'huffctl/diagnose.c',
+  'huffctl/output.c',
+  'huffctl/reason.c',
+  'huffctl/report.c',
+  'huffctl/table.c',
+  include_directories: root,
+  dependencies: jansson_dep,
+)
+report_dep = declare_dependency(link_with: report_lib, dependencies: jansson_dep)
+
 huffctl = executable(
   'huffctl',
-  'huffctl/deadline.c',
+  'huffctl/control.c',
   'huffctl/export.c',
   'huffctl/inspect.c',
   'huffctl/main.c',
+  'huffctl/member.c',
   'huffctl/mount.c',
   'huffctl/new_cluster.c',
-  'huffctl/output.c',
   'huffctl/progress.c',
   'huffctl/recover.c',
   'huffctl/replay.c',
   'huffctl/snapshot.c',
+  'huffctl/status.c',
   'huffctl/tar.c',
   include_directories: root,
   link_with: disk_lib,
-  dependencies: [store_dep, xxhash_dep, archive_dep, jansson_dep],
+  dependencies: [store_dep, xxhash_dep, archive_dep, report_dep],
   install: true,
 )
 

@@ -1,9 +1,18 @@
-# An example program for the library, and the tests of all examples.
+# An example program for the library, the bash completion, and the tests of all examples.
 five_nodes = executable(
   'five_nodes',
   'five_nodes.c',
   dependencies: huffleraft_dep,
 )
+
+foreach command : ['huffctl', 'huffleraft']
+  install_data(
+    'completion.bash',
+    rename: command,
+    install_dir: get_option('datadir') / 'bash-completion' / 'completions',
+  )
+endforeach
+
 if not cmocka_dep.found()
   subdir_done()
 endif

@@ -303,6 +303,7 @@ struct node_status {
 	uint64_t pending;      /* Proposals in flight. */
 	uint64_t log_stall_ms; /* Time without log progress, or 0. */
 	unsigned request_timeout_ms;
+	unsigned election_timeout_ms;
 	uint64_t loop_idle_ms; /* Since the event loop's last round. */
 	struct node_delays delays;
 	struct node_quota quota;

@@ -414,6 +414,7 @@ void node_status(struct node *node, struct node_status *out)
 	out->pending = atomic_load(&r->propose.n);
 	out->log_stall_ms = elapsed_ms(atomic_load(&r->log_busy_ms));
 	out->request_timeout_ms = node->config.request_timeout_ms;
+	out->election_timeout_ms = node->config.election_timeout_ms;
 	out->disk_reserve_bytes = node->config.disk_reserve_bytes;
 	out->loop_idle_ms = elapsed_ms(atomic_load(&node->status.loop_ms));
 	store_usage(r->store, &usage);

@@ -94,6 +94,17 @@ static json_t *setup_json(const struct node_status *s)
 			 "reserve_bytes", (json_int_t)s->disk_reserve_bytes);
 }
 
+/* The limits against which huffctl doctor compares; 0: none. */
+static json_t *limits_json(const struct node_status *s)
+{
+	return json_pack("{s:I, s:I, s:I, s:I, s:I}", "election_timeout_ms",
+			 (json_int_t)s->election_timeout_ms, "used_bytes",
+			 (json_int_t)s->quota.bytes, "quota_bytes",
+			 (json_int_t)s->quota.bytes_max, "used_inodes",
+			 (json_int_t)s->quota.inodes, "max_inodes",
+			 (json_int_t)s->quota.inodes_max);
+}
+
 char *status_json(const struct node_status *s)
 {
 	char reason[sizeof(s->reason)];
@@ -123,7 +134,7 @@ char *status_json(const struct node_status *s)
 		(json_int_t)s->disk_free_bytes, "version", HUFFLERAFT_VERSION,
 		"request_timeout_ms", (int)s->request_timeout_ms, "trouble",
 		reason);
-	return dump_json(merge(json, setup_json(s)));
+	return dump_json(merge(merge(json, setup_json(s)), limits_json(s)));
 }
 
 static void put_identity(FILE *f, const struct node_status *s)

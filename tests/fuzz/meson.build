@@ -20,6 +20,7 @@ fuzz_targets = {
   'options': [daemon_dep],
   'record': [store_dep],
   'recover': [cluster_dep],
+  'report': [report_dep, fs_dep, cluster_dep],
   'segment': [cluster_dep],
   'token': [daemon_dep],
   'value': [daemon_dep],

@@ -18,6 +18,8 @@ for script in $scripts; do
 	[ -x "$script" ] ||
 		fail "$script: is not executable"
 done
-[ "${1:-}" != new ] || scripts=$(new_files '*.sh' '.ci/*')
+scripts="$scripts
+$(list '*.bash')"
+[ "${1:-}" != new ] || scripts=$(new_files '*.sh' '*.bash' '.ci/*')
 echo "$scripts" | xargs -r -P "$(nproc)" -n 4 shellcheck -x || failed=1
 exit "$failed"

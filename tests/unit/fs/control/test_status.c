@@ -16,6 +16,7 @@
 
 #include "fs/control/status.h"
 #include "store/base/check.h"
+#include "store/format/version.h"
 
 #define BIG (UINT64_MAX / 4)
 
@@ -199,23 +200,31 @@ static void a_lag_is_never_negative(void **state)
 static void the_json_has_every_field(void **state)
 {
 	struct node_status s = follower_status();
+	json_t *expected = json_pack(
+		"{s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:i, s:i, s:i,"
+		" s:i, s:i, s:i, s:b, s:b, s:i, s:i, s:i, s:I, s:s,"
+		" s:i, s:s}",
+		"id", "00000000000000ab", "name", "n1", "address",
+		"10.0.0.1:8740", "cluster", "000000000000cd01", "state",
+		"follower", "leader", "00000000000000ef", "leader_address",
+		"10.0.0.2:8740", "term", 7, "commit", 120, "applied", 100,
+		"lag", 20, "voters", 5, "voters_reachable", 3, "quorum", 1,
+		"disk_full", 0, "pending", 4, "db_bytes", 1001, "log_bytes",
+		1002, "free_bytes", (json_int_t)BIG, "version",
+		HUFFLERAFT_VERSION, "request_timeout_ms", 10000, "trouble", "");
+	json_t *only_in_json = json_pack(
+		"{s:i, s:i, s:s, s:n, s:n, s:n, s:i, s:i, s:i, s:i, s:i, s:i}",
+		"cluster_version", 0, "newest_version", CLUSTER_VERSION_NEWEST,
+		"encryption", "none", "cert_expiry", "ca_expiry", "sync_us",
+		"reserve_bytes", 0, "election_timeout_ms", 1000, "used_bytes",
+		1, "quota_bytes", 2, "used_inodes", 3, "max_inodes", 4);
 
 	(void)state;
-	assert_json(
-		load(status_json(&s)),
-		json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:i, s:i, s:i,"
-			  " s:i, s:i, s:i, s:b, s:b, s:i, s:i, s:i, s:I, s:s,"
-			  " s:i, s:s}",
-			  "id", "00000000000000ab", "name", "n1", "address",
-			  "10.0.0.1:8740", "cluster", "000000000000cd01",
-			  "state", "follower", "leader", "00000000000000ef",
-			  "leader_address", "10.0.0.2:8740", "term", 7,
-			  "commit", 120, "applied", 100, "lag", 20, "voters", 5,
-			  "voters_reachable", 3, "quorum", 1, "disk_full", 0,
-			  "pending", 4, "db_bytes", 1001, "log_bytes", 1002,
-			  "free_bytes", (json_int_t)BIG, "version",
-			  HUFFLERAFT_VERSION, "request_timeout_ms", 10000,
-			  "trouble", ""));
+	s.election_timeout_ms = 1000;
+	s.quota = (struct node_quota){
+		.bytes = 1, .bytes_max = 2, .inodes = 3, .inodes_max = 4};
+	assert_int_equal(json_object_update_new(expected, only_in_json), 0);
+	assert_json(load(status_json(&s)), expected);
 }
 
 static void an_unknown_leader_is_empty_in_json(void **state)
@@ -300,10 +309,14 @@ static const struct node_member members[] = {
 static json_t *member(const char *words[5], int online, json_int_t match,
 		      json_int_t last_contact_ms)
 {
-	return json_pack("{s:s, s:s, s:s, s:s, s:s, s:b, s:I, s:I}", "id",
-			 words[0], "name", words[1], "address", words[2],
+	return json_pack("{s:s, s:s, s:s, s:s, s:s, s:b, s:I, s:I,"
+			 " s:s, s:i, s:b, s:b, s:n, s:n, s:s}",
+			 "id", words[0], "name", words[1], "address", words[2],
 			 "role", words[3], "state", words[4], "online", online,
-			 "match", match, "last_contact_ms", last_contact_ms);
+			 "match", match, "last_contact_ms", last_contact_ms,
+			 "version", "", "newest_version", 0, "encrypted", 0,
+			 "disk_full", 0, "round_trip_us", "clock_offset_ms",
+			 "error", "");
 }
 
 static void members_are_a_list_in_json(void **state)

@@ -203,6 +203,7 @@ static ON_LOOP void try_begin(struct install *install)
 		return;
 	}
 	memset(a, 0, sizeof(*a));
+	a->began_us = histogram_clock_us();
 	a->is_repair = r->phase == REPLICA_REPAIRING;
 	a->datadir = *r->datadir;
 	datadir_next_db(r->datadir, a->dir);
@@ -226,6 +227,10 @@ static ON_LOOP void finish(struct install *install)
 		     "checkpoint-installed", "index=%llu result=\"%s\"",
 		     (unsigned long long)a->index,
 		     a->rv == 0 ? "done" : strerror(-a->rv));
+	if (a->rv == 0) {
+		histogram_record(&install->durations,
+				 histogram_clock_us() - a->began_us);
+	}
 	if (r->phase != REPLICA_CLOSING) {
 		/* An error deletes the files, which `current` must not name. */
 		snapshot_receiver_installed(install->receiver,

@@ -31,6 +31,7 @@
 #include "cluster/replica/replica.h"
 #include "cluster/snapshot/compaction.h"
 #include "cluster/snapshot/receive.h"
+#include "store/base/histogram.h"
 
 /* The state of one installation. */
 struct install_attempt {
@@ -38,6 +39,7 @@ struct install_attempt {
 	char dir[DATADIR_PATH_MAX];
 	uint64_t index;
 	uint64_t term;
+	uint64_t began_us;
 	bool is_repair;
 	bool switched;   /* `current` names the new database. */
 	bool no_applier; /* The applier did not restart, which is a fault. */
@@ -60,6 +62,8 @@ struct install {
 	uint64_t aligned_at;
 	struct job record_job;
 	struct datadir record; /* A copy that record_job may change. */
+
+	struct histogram durations; /* Of completed installations; shared. */
 
 	/* The lock also guards the writes to replica->datadir->db. */
 	struct mutex lock;

@@ -206,6 +206,10 @@ static void end_transfer(struct snapshot_sender *s, int rv) ON_LOOP
 		     (unsigned long long)s->sent,
 		     (unsigned long long)(now_ms(s) - s->began_ms),
 		     rv == 0 ? "done" : strerror(-rv));
+	if (rv == 0) {
+		histogram_record(&s->durations,
+				 (now_ms(s) - s->began_ms) * 1000);
+	}
 	if (!s->closing) {
 		(void)uv_timer_stop(&s->timer);
 	}

@@ -27,6 +27,7 @@
 
 #include "cluster/loop/job.h"
 #include "cluster/net/peer.h"
+#include "store/base/histogram.h"
 #include "store/base/logger.h"
 #include "store/store.h"
 
@@ -104,6 +105,8 @@ struct snapshot_sender {
 	/* Owned by the worker thread while the job runs. */
 	uint8_t *chunk;
 	size_t chunk_len;
+
+	struct histogram durations; /* Of completed transfers; shared. */
 };
 
 void snapshot_sender_init(struct snapshot_sender *s,

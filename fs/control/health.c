@@ -5,9 +5,11 @@
  */
 #include "fs/control/health.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "fs/control/status.h"
 
@@ -198,4 +200,41 @@ char *health_text(const struct node_status *s)
 		return NULL;
 	}
 	return text;
+}
+
+int health_keywords(const struct node_status *s, char out[HEALTH_KEYWORDS_MAX])
+{
+	char *text = health_text(s);
+	const char *previous = "ok";
+	char *rest = NULL;
+
+	out[0] = '\0';
+	if (text == NULL) {
+		return -ENOMEM;
+	}
+	for (char *line = strtok_r(text, "\n", &rest); line != NULL;
+	     line = strtok_r(NULL, "\n", &rest)) {
+		const size_t used = strlen(out);
+
+		line[strcspn(line, ":")] = '\0';
+		/* Lines with the same keyword are adjacent. */
+		if (strcmp(line, previous) != 0) {
+			(void)snprintf(out + used, HEALTH_KEYWORDS_MAX - used,
+				       "%s\n", line);
+		}
+		previous = line;
+	}
+	free(text);
+	return 0;
+}
+
+const char *health_restart_reason(const struct node_status *s)
+{
+	if (s->state == NODE_FAILED) {
+		return s->corrupt ? "damaged\n" : "failed\n";
+	}
+	if (s->loop_idle_ms >= HEALTH_STUCK_MS && !s->saving_vote) {
+		return "blocked\n";
+	}
+	return NULL;
 }

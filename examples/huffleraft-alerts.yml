@@ -1,0 +1,86 @@
+# Alert rules for Prometheus. They expect the scrape job to be called
+# "huffleraft". huffleraft-metrics(7) describes the metrics.
+groups:
+  - name: huffleraft
+    rules:
+      - alert: HuffleraftDown
+        expr: up{job="huffleraft"} == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer."
+          remedy: Read "journalctl -u huffleraft" on that machine, and start the daemon.
+
+      - alert: HuffleraftNoQuorum
+        expr: max without (problem) (huffleraft_server_problem{problem=~"no-leader|no-quorum"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has no quorum, so reads and writes fail."
+          remedy: Start or reconnect the members that "huffctl status" shows as unreachable.
+
+      - alert: HuffleraftUnhealthy
+        expr: huffleraft_server_problem{problem!~"no-leader|no-quorum"}
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} reports the problem {{ $labels.problem }}."
+          remedy: Read .health in the mount of that machine, and run "huffctl doctor".
+
+      - alert: HuffleraftMemberUnreachable
+        expr: huffleraft_network_peer_up == 0 and ignoring (to) huffleraft_server_is_leader == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The leader does not reach the member {{ $labels.to }}."
+          remedy: Start, reconnect or replace that member before another one fails.
+
+      - alert: HuffleraftFrequentElections
+        expr: increase(huffleraft_server_leader_changes_seen_total[15m]) > 5
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} sees frequent changes of the leader."
+          remedy: Check the network and the disks with "huffctl doctor", or raise --election-timeout.
+
+      - alert: HuffleraftSlowDisk
+        expr: histogram_quantile(0.99, rate(huffleraft_disk_wal_fsync_duration_seconds_bucket[5m])) > 0.25
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Syncs of the log on {{ $labels.instance }} take more than 0.25 s."
+          remedy: Move the data directory to a faster or less busy disk.
+
+      - alert: HuffleraftDiskNearlyFull
+        expr: huffleraft_disk_free_bytes - huffleraft_disk_reserve_bytes < 512 * 2^20
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Writes fail when {{ $labels.instance }} has used 512 MiB more of its disk."
+          remedy: Free or add space on the disk of the data directory.
+
+      - alert: HuffleraftQuotaNearlyReached
+        expr: >
+          (huffleraft_db_total_size_in_use_in_bytes / (huffleraft_server_quota_bytes > 0) > 0.85
+          or huffleraft_db_inodes / (huffleraft_server_quota_inodes > 0) > 0.85)
+          and huffleraft_server_is_leader == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: More than 85 % of the quota of bytes or inodes is used.
+          remedy: Remove files, or raise --quota-bytes or --max-inodes on all members.
+
+      - alert: HuffleraftCertificateExpires
+        expr: huffleraft_peer_cert_expiry_seconds - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.cert }} certificate of {{ $labels.instance }} expires within 14 days."
+          remedy: Replace the file; the daemon reads it again by itself.
+
+      - alert: HuffleraftUpgradeUnfinished
+        expr: huffleraft_cluster_version < huffleraft_newest_version and huffleraft_server_is_leader == 1
+        for: 1d
+        labels: {severity: info}
+        annotations:
+          summary: The cluster still runs at the version of an older release.
+          remedy: Upgrade the remaining members, then run "huffctl upgrade finish".

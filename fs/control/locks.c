@@ -1,0 +1,156 @@
+/* Lists the locks, and adds their files' paths and their nodes' names. */
+#include "fs/control/locks.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include <jansson.h>
+
+#include "fs/control/paths.h"
+#include "fs/control/status.h"
+#include "store/base/check.h"
+
+struct listed_lock {
+	struct store_lock lock;
+	const struct wanted_path *file;
+	bool waiting;
+};
+
+struct lock_list {
+	struct listed_lock locks[LOCKS_LISTED_MAX];
+	size_t locks_n;
+	bool truncated;
+	struct wanted_path files[LOCKS_LISTED_MAX];
+	size_t files_n;
+	struct store_session_info sessions[STORE_SESSIONS_MAX];
+	size_t sessions_n;
+	struct node_member members[NODE_MEMBERS_MAX];
+	unsigned members_n;
+};
+
+static bool add_lock(void *ctx, uint64_t ino, const struct store_lock *lock,
+		     bool waiting)
+{
+	struct lock_list *list = ctx;
+
+	if (list->locks_n == LOCKS_LISTED_MAX) {
+		list->truncated = true;
+		return false;
+	}
+	if (list->files_n == 0 || list->files[list->files_n - 1].ino != ino) {
+		list->files[list->files_n++].ino = ino;
+	}
+	list->locks[list->locks_n++] = (struct listed_lock){
+		*lock, &list->files[list->files_n - 1], waiting};
+	return true;
+}
+
+static int collect(struct node *node, bool with_paths, struct lock_list *list)
+{
+	struct store *store = node_store(node);
+	int rv = store_lock_list(store, add_lock, list);
+
+	if (rv == 0) {
+		rv = store_sessions(store, list->sessions, &list->sessions_n);
+	}
+	if (rv == 0 && with_paths) {
+		rv = paths_find(store, list->files, list->files_n);
+	}
+	list->members_n = node_members(node, list->members);
+	if (rv == -EBADMSG) {
+		node_report_corruption(node);
+		return -EIO;
+	}
+	return rv;
+}
+
+/* Names the session's node, by its ID if it has never been connected. */
+static json_t *node_json(const struct lock_list *list, uint64_t session)
+{
+	uint64_t id = 0;
+
+	for (size_t i = 0; i < list->sessions_n; i++) {
+		if (list->sessions[i].session == session) {
+			id = list->sessions[i].node_id;
+		}
+	}
+	for (unsigned i = 0; i < list->members_n; i++) {
+		const struct node_member *member = &list->members[i];
+
+		if (member->id == id && member->name[0] != '\0') {
+			return json_string(member->name);
+		}
+	}
+	/* The session may have ended since the locks were read. */
+	return id == 0 ? json_null() : json_sprintf("%016" PRIx64, id);
+}
+
+/* JSON cannot hold invalid UTF-8, so such a path is sanitised in place. */
+static json_t *path_json(char *path)
+{
+	json_t *json = path == NULL ? json_null() : json_string(path);
+
+	if (json == NULL && path != NULL) {
+		status_sanitise(path);
+		json = json_string(path);
+	}
+	return json;
+}
+
+static json_t *lock_json(const struct lock_list *list,
+			 const struct listed_lock *listed)
+{
+	const struct store_lock *lock = &listed->lock;
+
+	return json_pack(
+		"{s:o, s:I, s:s, s:s, s:I, s:o, s:o, s:I, s:b}", "path",
+		path_json(listed->file->path), "inode",
+		(json_int_t)listed->file->ino, "kind",
+		lock->kind == LOCK_KIND_FLOCK ? "flock" : "fcntl", "type",
+		lock->type == LOCK_TYPE_SHARED ? "shared" : "exclusive",
+		"start", (json_int_t)lock->start, "end",
+		lock->end == LOCK_END_MAX ? json_null()
+					  : json_integer((json_int_t)lock->end),
+		"node", node_json(list, lock->session), "pid",
+		(json_int_t)lock->pid, "waiting", listed->waiting);
+}
+
+static int format(const struct lock_list *list, char **text)
+{
+	json_t *locks = json_array();
+	json_t *json = json_pack("{s:o, s:b}", "locks", locks, "truncated",
+				 list->truncated);
+	char *dumped = NULL;
+	bool ok = json != NULL;
+
+	for (size_t i = 0; ok && i < list->locks_n; i++) {
+		ok = json_array_append_new(
+			     locks, lock_json(list, &list->locks[i])) == 0;
+	}
+	if (ok) {
+		/* ASCII keeps the control codes of names off a terminal. */
+		dumped = json_dumps(json, JSON_INDENT(2) | JSON_ENSURE_ASCII);
+	}
+	ok = dumped != NULL && asprintf(text, "%s\n", dumped) >= 0;
+	free(dumped);
+	json_decref(json);
+	return ok ? 0 : -ENOMEM;
+}
+
+int locks_json(struct node *node, uid_t uid, char **text)
+{
+	struct lock_list *list = check_calloc(1, sizeof(*list));
+	int rv = collect(node, uid == 0 || uid == geteuid(), list);
+
+	if (rv == 0) {
+		rv = format(list, text);
+	}
+	for (size_t i = 0; i < list->files_n; i++) {
+		free(list->files[i].path);
+	}
+	free(list);
+	return rv;
+}

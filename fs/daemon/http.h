@@ -1,0 +1,42 @@
+/*
+ * The HTTP server of --metrics-listen: /metrics, /livez and /readyz. It has a
+ * thread of its own and waits neither for the cluster nor for the event loop.
+ * No answer contains the name or the contents of a file.
+ *
+ * Thread: main. A zeroed struct is a closed server; all functions accept one.
+ */
+#pragma once
+
+#include "cluster/node/node.h"
+#include "fs/control/op_stats.h"
+
+enum http_phase {
+	HTTP_STARTING, /* Not mounted yet. */
+	HTTP_MOUNTED,
+	HTTP_STOPPING,
+};
+
+struct http {
+	struct MHD_Daemon *server;
+	const struct op_stats *ops;
+
+	/* Shared with the server's thread. */
+	_Atomic(struct node *) node; /* NULL while the node is being opened. */
+	_Atomic enum http_phase phase;
+};
+
+/*
+ * Listens on HOST:PORT and starts the thread, so call it after the fork. Does
+ * nothing if `address` is "". `ops` must stay valid until http_close().
+ * Errors: `err` is filled, with ERR_EXIT_IN_USE if the address is in use.
+ */
+int http_open(struct http *http, const char *address,
+	      const struct op_stats *ops, struct err *err);
+
+/* Sets the node, which must stay open until http_close(). */
+void http_attach(struct http *http, struct node *node);
+
+void http_set_phase(struct http *http, enum http_phase phase);
+
+/* Closes all connections and joins the thread. */
+void http_close(struct http *http);

@@ -1,0 +1,117 @@
+/*
+ * Tests how the replies on the FUSE device are matched and counted.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include <linux/fuse.h>
+
+#include "fs/control/op_stats.h"
+#include "store/base/check.h"
+
+static int set_up(void **state)
+{
+	*state = check_calloc(1, sizeof(struct op_stats));
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	free(*state);
+	return 0;
+}
+
+static void request(struct op_stats *stats, uint64_t unique, uint32_t opcode)
+{
+	const struct fuse_in_header in = {.unique = unique, .opcode = opcode};
+
+	op_stats_request(stats, &in, sizeof(in));
+}
+
+static void reply(struct op_stats *stats, uint64_t unique, int32_t error)
+{
+	const struct fuse_out_header out = {.unique = unique, .error = error};
+
+	op_stats_reply(stats, &out, sizeof(out));
+}
+
+static void replies_may_come_in_any_order(void **state)
+{
+	struct op_stats *stats = *state;
+
+	request(stats, 2, FUSE_SETLKW);
+	for (uint64_t unique = 4; unique < 100004; unique += 2) {
+		request(stats, unique, FUSE_LOOKUP);
+		reply(stats, unique, -ENOENT);
+	}
+	reply(stats, 2, 0);
+	assert_int_equal(stats->replies[FUSE_LOOKUP][ENOENT], 50000);
+	assert_int_equal(stats->replies[FUSE_SETLKW][0], 1);
+	assert_int_equal(histogram_read(&stats->durations[FUSE_LOOKUP]).count,
+			 50000);
+}
+
+static void messages_without_a_partner_are_ignored(void **state)
+{
+	struct op_stats *stats = *state;
+
+	request(stats, 2, FUSE_FORGET);
+	request(stats, 4, FUSE_BATCH_FORGET);
+	request(stats, 5, FUSE_INTERRUPT);
+	request(stats, 6, UINT32_MAX);
+	reply(stats, 0, FUSE_NOTIFY_INVAL_INODE);
+	for (unsigned i = 0; i < OP_STATS_SLOTS; i++) {
+		assert_int_equal(stats->slots[i].unique, 0);
+	}
+	for (unsigned error = 0; error < OP_STATS_ERRNOS; error++) {
+		assert_int_equal(stats->replies[OP_STATS_OTHER][error], 0);
+	}
+}
+
+static void a_full_table_loses_no_reply(void **state)
+{
+	const uint64_t n = 2 * (uint64_t)OP_STATS_SLOTS;
+	struct op_stats *stats = *state;
+
+	for (uint64_t i = 1; i <= n; i++) {
+		request(stats, 2 * i, FUSE_SETLKW);
+	}
+	for (uint64_t i = 1; i <= n; i++) {
+		reply(stats, 2 * i, -EINTR);
+	}
+	assert_in_range(stats->replies[FUSE_SETLKW][EINTR], OP_STATS_SLOTS - 99,
+			OP_STATS_SLOTS);
+	assert_int_equal(stats->replies[FUSE_SETLKW][EINTR] +
+				 stats->replies[OP_STATS_OTHER][EINTR],
+			 n);
+}
+
+static void an_unknown_error_counts_as_eio(void **state)
+{
+	struct op_stats *stats = *state;
+
+	reply(stats, 2, -OP_STATS_ERRNOS);
+	reply(stats, 4, 1);
+	assert_int_equal(stats->replies[OP_STATS_OTHER][EIO], 2);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(replies_may_come_in_any_order),
+		TEST(messages_without_a_partner_are_ignored),
+		TEST(a_full_table_loses_no_reply),
+		TEST(an_unknown_error_counts_as_eio),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,119 @@
+/*
+ * Tests the search for the paths of inodes, and its limits.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "fs/control/paths.h"
+#include "store/base/check.h"
+#include "tests/lib/fixtures/store_fixture.h"
+
+enum { ROOT = STORE_ROOT_INO };
+
+static uint64_t now_ms = 1;
+static uint64_t step_ms; /* Each reading of the clock advances it so far. */
+
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+uint64_t __wrap_clock_ms(void);
+
+uint64_t __wrap_clock_ms(void)
+{
+	return now_ms += step_ms;
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+static int set_up(void **state)
+{
+	step_ms = 0;
+	*state = fixture_new();
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	fixture_free(*state);
+	return 0;
+}
+
+static char *find(struct store_fixture *f, uint64_t ino)
+{
+	struct wanted_path wanted = {.ino = ino};
+
+	assert_int_equal(paths_find(f->store, &wanted, 1), 0);
+	return wanted.path;
+}
+
+static void the_shallowest_name_is_found(void **state)
+{
+	struct store_fixture *f = *state;
+	const uint64_t a = fixture_mkdir(f, ROOT, "a");
+	const uint64_t b = fixture_mkdir(f, a, "bb");
+	struct wanted_path wanted[] = {{.ino = 0}, {.ino = 0}, {.ino = 0}};
+
+	wanted[0].ino = fixture_create(f, b, "deep", "");
+	wanted[1].ino = fixture_create(f, b, "linked", "");
+	wanted[2].ino = fixture_create(f, b, "removed", "");
+	assert_int_equal(fixture_link(f, wanted[1].ino, ROOT, "z"), 0);
+	assert_int_equal(fixture_unlink(f, b, "removed"), 0);
+	assert_int_equal(paths_find(f->store, wanted, ARRAY_SIZE(wanted)), 0);
+	assert_string_equal(wanted[0].path, "/a/bb/deep");
+	assert_string_equal(wanted[1].path, "/z");
+	assert_null(wanted[2].path);
+	free(wanted[0].path);
+	free(wanted[1].path);
+}
+
+static void a_path_is_shorter_than_path_max(void **state)
+{
+	struct store_fixture *f = *state;
+	char name[NAME_MAX + 1] = "";
+	uint64_t dir = ROOT;
+	char *path;
+
+	memset(name, 'x', NAME_MAX);
+	for (int depth = 0; depth < 15; depth++) {
+		dir = fixture_mkdir(f, dir, name);
+	}
+	assert_null(find(f, fixture_create(f, dir, name, "")));
+	path = find(f, fixture_create(f, dir, name + 1, ""));
+	assert_non_null(path);
+	assert_int_equal(strlen(path), PATH_MAX - 1);
+	free(path);
+}
+
+static void the_search_ends_at_its_deadline(void **state)
+{
+	struct store_fixture *f = *state;
+	uint64_t ino = 0;
+	char *path;
+
+	for (char name[] = "a"; name[0] <= 'z'; name[0]++) {
+		ino = fixture_create(f, ROOT, name, "");
+	}
+	path = find(f, ino);
+	assert_string_equal(path, "/z");
+	free(path);
+	step_ms = PATHS_TIMEOUT_MS / 10;
+	assert_null(find(f, ino));
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(the_shallowest_name_is_found),
+		TEST(a_path_is_shorter_than_path_max),
+		TEST(the_search_ends_at_its_deadline),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -72,11 +72,15 @@ kill -CONT "$(pid_of 3)"
 check "it counts the loss" poll metric_is 3 lock_leases_lost_total "== 1"
 
 check "it is killed" kill_node_of 3
+flock -F "$M1/locked" sleep 600 &
+track_pid "$!"
+check "a lock is taken" poll metric_is 1 locks_held "== 1"
 check "the log is compacted meanwhile" in_shell sh 'for i in $(seq 160); do
 	head -c 1048576 /dev/urandom >"$1/$i" || exit; done' "$M1"
 launch_node 3
 check "it counts the installed snapshot" \
 	poll metric_is 3 snapshot_apply_duration_seconds_count ">= 1"
+check "it counts the snapshot's lock" metric_is 3 locks_held "== 1"
 check "the leader counts the sent one" \
 	poll metric_is 1 snapshot_send_duration_seconds_count ">= 1"
 

@@ -45,6 +45,7 @@ cluster_lib = static_library(
   'node/events.c',
   'node/lifecycle.c',
   'node/local_tree.c',
+  'node/metrics.c',
   'node/node.c',
   'node/progress.c',
   'node/quota.c',

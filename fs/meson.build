@@ -8,6 +8,10 @@ fs_lib = static_library(
   'control/control.c',
   'control/health.c',
   'control/last_error.c',
+  'control/locks.c',
+  'control/metrics.c',
+  'control/op_stats.c',
+  'control/paths.c',
   'control/status.c',
   'file/deferred.c',
   'file/handle.c',
@@ -75,9 +79,10 @@ daemon_dep = declare_dependency(
 
 huffleraft = executable(
   'huffleraft',
+  'daemon/http.c',
   'daemon/main.c',
   include_directories: root,
-  dependencies: [daemon_dep, fs_dep, cluster_dep],
+  dependencies: [daemon_dep, fs_dep, cluster_dep, microhttpd_dep],
   install: true,
 )
 

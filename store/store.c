@@ -156,6 +156,9 @@ static int load_state(struct store *store)
 	if (rv == 0) {
 		rv = session_load(store);
 	}
+	if (rv == 0) {
+		lock_count_held(store);
+	}
 	return rv != 0 ? rv : orphan_delete_all(store);
 }
 
@@ -288,6 +291,7 @@ int store_replace(struct store *store, const char *dir, struct err *err)
 	atomic_store(&store->usage_bytes, store->state.bytes);
 	atomic_store(&store->usage_inodes, store->state.inodes);
 	atomic_store(&store->cluster_version, store_cluster_version(fresh));
+	atomic_store(&store->locks_held, store_locks_held(fresh));
 	atomic_store(&store->applied_term, store->state.term);
 	atomic_store(&store->applied_index, store->state.index);
 	atomic_store(&store->flushed_index, store->state.index);

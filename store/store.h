@@ -497,6 +497,19 @@ int store_lock_is_waiting(struct store *store, uint64_t ino, uint64_t session,
 			  uint64_t seq) ANY_THREAD;
 
 /*
+ * Calls `cb` for each lock, until it returns false. Files come in order of
+ * their inode numbers, each with its held locks and then its waiting requests
+ * in arrival order. Errors: -EBADMSG, -EIO.
+ */
+int store_lock_list(struct store *store,
+		    bool (*cb)(void *ctx, uint64_t ino,
+			       const struct store_lock *lock, bool waiting),
+		    void *ctx) ANY_THREAD;
+
+/* Returns the number of held locks, from memory. */
+uint64_t store_locks_held(const struct store *store) ANY_THREAD;
+
+/*
  * Returns how many snapshots store_replace() has installed. A change means that
  * entries were skipped instead of being applied one by one.
  */

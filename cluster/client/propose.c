@@ -79,6 +79,9 @@ static void complete(struct propose *propose, struct proposal *p, int status,
 	if (p->submitted) {
 		atomic_fetch_sub(&propose->flight_bytes, size);
 	}
+	if (status != 0 && status != -EINTR) {
+		counter_increment(&propose->failures);
+	}
 	p->cb(p, status, result);
 }
 

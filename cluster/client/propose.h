@@ -28,6 +28,7 @@
 #include <stdint.h>
 
 #include "cluster/loop/task.h"
+#include "store/base/histogram.h"
 #include "store/store.h"
 
 struct node;
@@ -156,6 +157,7 @@ struct propose {
 	_Atomic uint64_t n;            /* Proposals queued or submitted. */
 	_Atomic uint64_t bytes;        /* Their total size. */
 	_Atomic uint64_t flight_bytes; /* Size of the submitted ones. */
+	_Atomic uint64_t failures;     /* Not counting cancellations. */
 	struct mutex lock;
 	/* In flight, ordered by sequence number. */
 	struct proposal *submitted GUARDED_BY(lock);

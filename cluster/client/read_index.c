@@ -44,8 +44,10 @@ void read_index_add(struct read_index *r, struct read_barrier *barrier,
 	if (read_index_is_linearizable(r)) {
 		barrier->cb(barrier, 0);
 	} else if (r->refuse != 0) {
+		counter_increment(&r->failures);
 		barrier->cb(barrier, r->refuse);
 	} else if (barrier->deadline_ms <= now_ms) {
+		counter_increment(&r->failures);
 		barrier->cb(barrier, -ETIMEDOUT);
 	} else {
 		barrier->index = 0;
@@ -69,6 +71,9 @@ static void complete_until(struct read_index *r, uint64_t ms, int status)
 
 	for (size_t i = 0; i < ARRAY_SIZE(lists); i++) {
 		while (*lists[i] != NULL && (*lists[i])->deadline_ms <= ms) {
+			if (status != 0) {
+				counter_increment(&r->failures);
+			}
 			complete_head(lists[i], status);
 		}
 	}

@@ -43,6 +43,7 @@
 #include <stdint.h>
 
 #include "cluster/loop/task.h"
+#include "store/base/histogram.h"
 #include "store/base/thread.h"
 
 enum {
@@ -138,6 +139,8 @@ struct read_index {
 
 	/* Shared. */
 	atomic_bool linearizable;
+	_Atomic uint64_t
+		failures; /* Barriers that timed out or were refused. */
 };
 
 /* `self` is this node's id. */

@@ -22,6 +22,7 @@ static void log_leader(struct node *node, const struct consensus_view *view)
 	}
 	logged->leader = view->leader;
 	logged->term = view->term;
+	counter_increment(&logged->leader_changes);
 	logger_event(&node->logger, LOGGER_INFO, "leader-changed",
 		     "leader=%016" PRIx64 " address=%s term=%" PRIu64
 		     " state=%s",

@@ -21,6 +21,8 @@ struct events {
 	bool had_quorum;
 	bool stalled;
 	bool quota;
+
+	_Atomic uint64_t leader_changes; /* Any thread may read it. */
 };
 
 /* Logs what has changed in the published status. */

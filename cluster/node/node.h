@@ -305,6 +305,7 @@ struct node_status {
 	unsigned request_timeout_ms;
 	unsigned election_timeout_ms;
 	uint64_t loop_idle_ms; /* Since the event loop's last round. */
+	bool saving_vote;      /* The event loop waits for the disk. */
 	struct node_delays delays;
 	struct node_quota quota;
 	bool in_snapshot;  /* It receives or installs a snapshot. */

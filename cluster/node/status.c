@@ -417,6 +417,7 @@ void node_status(struct node *node, struct node_status *out)
 	out->election_timeout_ms = node->config.election_timeout_ms;
 	out->disk_reserve_bytes = node->config.disk_reserve_bytes;
 	out->loop_idle_ms = elapsed_ms(atomic_load(&node->status.loop_ms));
+	out->saving_vote = atomic_load(&r->saving_vote);
 	store_usage(r->store, &usage);
 	out->quota = quota_status(&node->quota, &usage);
 }

@@ -247,6 +247,7 @@ static void session_task(struct loop_task *task)
 	}
 	logger_event(r->logger, LOGGER_WARNING, "session-lost", "%s",
 		     "the session expired; opening a new one");
+	counter_increment(&r->sessions_lost);
 	propose_new_session(&r->propose, random_id());
 	session_restart(&r->session);
 }
@@ -616,6 +617,7 @@ int replica_open_applier(struct replica *r)
 		.ctx = r,
 		.applied_cb = entry_applied,
 		.fault_cb = apply_failed,
+		.durations = &r->apply_durations,
 	};
 
 	return applier_open(&r->applier, &config);

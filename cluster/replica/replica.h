@@ -123,8 +123,7 @@ struct replica {
 	uv_timer_t expire_timer;
 	uv_timer_t poll_timer;
 	bool changed;
-	bool saving_vote; /* The loop is inside loop_offload(). */
-	bool removed;     /* The cluster has removed this node. */
+	bool removed; /* The cluster has removed this node. */
 	bool log_full;
 	uint64_t log_job; /* Of the last append. */
 	/* A lone voter reads locally once it has applied this; or 0. */
@@ -142,6 +141,9 @@ struct replica {
 	_Atomic uint64_t log_busy_ms;
 	_Atomic uint64_t awaited; /* Applying this index wakes the loop. */
 	_Atomic uint64_t lost_session;
+	_Atomic uint64_t sessions_lost;
+	struct histogram apply_durations;
+	atomic_bool saving_vote;      /* The loop is inside loop_offload(). */
 	atomic_bool upgrade_required; /* The log has an unknown command. */
 	atomic_bool faulted;
 	struct err fault; /* Constant once `faulted` is set. */

@@ -17,6 +17,8 @@
 
 #include "fs/control/health.h"
 #include "fs/control/last_error.h"
+#include "fs/control/locks.h"
+#include "fs/control/metrics.h"
 #include "fs/control/stale.h"
 #include "fs/control/status.h"
 #include "store/base/check.h"
@@ -29,6 +31,8 @@ enum control_file {
 	CONTROL_ERROR,
 	CONTROL_JOIN,
 	CONTROL_HEALTH,
+	CONTROL_METRICS,
+	CONTROL_LOCKS,
 	CONTROL_SNAPSHOT,
 	CONTROL_CTL,
 	CONTROL_CTL_PROMOTE, /* From here on, the entries of .ctl. */
@@ -48,6 +52,8 @@ static const char *const control_names[CONTROL_N] = {
 	[CONTROL_ERROR] = ".error",
 	[CONTROL_JOIN] = ".join",
 	[CONTROL_HEALTH] = ".health",
+	[CONTROL_METRICS] = ".metrics",
+	[CONTROL_LOCKS] = ".locks",
 	[CONTROL_SNAPSHOT] = ".snapshot",
 	[CONTROL_CTL] = ".ctl",
 	[CONTROL_CTL_PROMOTE] = "promote",
@@ -56,7 +62,10 @@ static const char *const control_names[CONTROL_N] = {
 
 /* Reserved for later versions. Any further files go under .ctl/. */
 static const char *const future_names[] = {
-	".metrics", ".watch", ".revision", ".rev", ".locks", ".txn",
+	".watch",
+	".revision",
+	".rev",
+	".txn",
 };
 
 /* Returns the index of `name` in `names`, or -1. */
@@ -308,11 +317,14 @@ static char *format_text(struct control *control, uid_t uid,
 	case CONTROL_HEALTH:
 		node_status(control->node, &status);
 		return health_text(&status);
+	case CONTROL_METRICS:
+		return metrics_text(control->node, &control->op_stats);
 	case CONTROL_CTL_PROMOTE:
 	case CONTROL_CTL_UPGRADE:
 		return strdup("");
 	case CONTROL_CTL:
 	case CONTROL_JOIN:
+	case CONTROL_LOCKS: /* See control_read(). */
 	case CONTROL_SNAPSHOT:
 	case CONTROL_N:
 		break;
@@ -333,7 +345,12 @@ int control_read(struct control *control, uint64_t ino, uid_t uid, char **text,
 	if (S_ISDIR(inode.mode)) {
 		return -EISDIR;
 	}
-	if (ino - CONTROL_INO_MIN < CONTROL_N) {
+	if (ino - CONTROL_INO_MIN == CONTROL_LOCKS) {
+		rv = locks_json(control->node, uid, text);
+		if (rv != 0) {
+			return rv;
+		}
+	} else if (ino - CONTROL_INO_MIN < CONTROL_N) {
 		*text = format_text(control, uid,
 				    (enum control_file)(ino - CONTROL_INO_MIN));
 	} else {

@@ -2,7 +2,7 @@
  * The control files: virtual files in the root of the mount that show the
  * node's state and its cluster's members.
  *
- *   .status .status.json .members .leader .error .health
+ *   .status .status.json .members .leader .error .health .metrics .locks
  *   .ctl/{promote,upgrade}
  *   .join/HOST:PORT/{id,role,state,match,last_contact}
  *
@@ -17,6 +17,7 @@
 #include <stdint.h>
 
 #include "cluster/node/node.h"
+#include "fs/control/op_stats.h"
 #include "store/base/thread.h"
 #include "store/store.h"
 
@@ -42,6 +43,8 @@ struct control {
 	struct node *node;
 	struct last_errors *last_errors;
 
+	struct op_stats op_stats; /* The mount feeds it. */
+
 	struct mutex lock;
 	/* A ring. An address's slot determines its member's inode numbers. */
 	char addresses[CONTROL_ADDRESSES][NODE_ADDRESS_MAX] GUARDED_BY(lock);
@@ -66,7 +69,7 @@ int control_getattr(struct control *control, uint64_t ino, struct inode *out);
 
 /*
  * Returns the file's current contents, as the user `uid` sees them.
- * Errors: -ENOENT, -EISDIR, -ENOMEM. Owns: the caller frees *text.
+ * Errors: -ENOENT, -EISDIR, -EIO, -ENOMEM. Owns: the caller frees *text.
  */
 int control_read(struct control *control, uint64_t ino, uid_t uid, char **text,
 		 size_t *len);

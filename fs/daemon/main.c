@@ -2,8 +2,8 @@
  * The daemon's entry point: starts the node and the mount, waits for a reason
  * to exit, and shuts both down.
  *
- *   start:  options -> fork -> log sink -> node -> mount -> report "ready"
- *   stop:   transfer leadership -> unmount -> close node -> close log sink
+ *   start:  options -> fork -> log sink -> HTTP -> node -> mount -> "ready"
+ *   stop:   transfer leadership -> unmount -> close HTTP, node and log sink
  *
  *   reason to exit                    shutdown   exit status
  *   SIGTERM, SIGINT                   orderly    0
@@ -38,6 +38,7 @@
 #include "fs/config/options.h"
 #include "fs/config/token.h"
 #include "fs/daemon/daemonize.h"
+#include "fs/daemon/http.h"
 #include "fs/daemon/log_sink.h"
 #include "fs/daemon/rlimits.h"
 #include "fs/mount/mount.h"
@@ -64,6 +65,7 @@ struct app {
 	struct mountpoint mountpoint;
 	struct node *node;
 	struct mount *mount;
+	struct http http;
 	struct proposal root_chown;
 	uint8_t token[TOKEN_MAX];
 	size_t token_len;
@@ -398,8 +400,13 @@ static int start(struct app *a, struct err *err)
 		return rv;
 	}
 	a->mount = mount_new(o, logger);
-	rv = open_node(a, err);
+	rv = http_open(&a->http, o->metrics_listen, mount_op_stats(a->mount),
+		       err);
 	if (rv == 0) {
+		rv = open_node(a, err);
+	}
+	if (rv == 0) {
+		http_attach(&a->http, a->node);
 		rv = wait_serving(a, err);
 	}
 	if (rv == 0 && o->bootstrap) {
@@ -414,6 +421,7 @@ static int start(struct app *a, struct err *err)
 		return rv;
 	}
 	a->is_mounted = true;
+	http_set_phase(&a->http, HTTP_MOUNTED);
 	logger_event(logger, LOGGER_INFO, "mounted", "mountpoint=%s options=%s",
 		     o->mountpoint, o->mount_options);
 	rv = daemonize_notify_ready(&a->daemon, logger->fd);
@@ -508,6 +516,7 @@ static void stop(struct app *a)
 	bool has_watchdog;
 
 	daemonize_notify_stopping();
+	http_set_phase(&a->http, HTTP_STOPPING);
 	a->stop_deadline_ms =
 		clock_ms() + (get_fault(a, &fault) ? FAULT_STOP_TIMEOUT_MS
 						   : STOP_TIMEOUT_MS);
@@ -522,6 +531,7 @@ static void stop(struct app *a)
 		node_leave(a->node);
 		mount_stop(a->mount);
 	}
+	http_close(&a->http);
 	node_close(a->node);
 	mount_free(a->mount);
 	mutex_lock(&a->mutex);

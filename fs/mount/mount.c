@@ -86,6 +86,11 @@ void mount_free(struct mount *mount)
 	free(mount);
 }
 
+struct op_stats *mount_op_stats(struct mount *mount)
+{
+	return &mount->fs.control.op_stats;
+}
+
 bool mount_is_open(struct mount *mount, uint64_t ino)
 {
 	return files_are_open(&mount->fs.files, ino);
@@ -427,6 +432,8 @@ static ssize_t session_read(int fd, void *buf, size_t len, void *userdata)
 	if (n > 0) {
 		init_flags_inspect(&mount_of(userdata)->init_flags, buf,
 				   (size_t)n);
+		op_stats_request(mount_op_stats(mount_of(userdata)), buf,
+				 (size_t)n);
 	}
 	return n;
 }
@@ -434,6 +441,8 @@ static ssize_t session_read(int fd, void *buf, size_t len, void *userdata)
 static ssize_t session_writev(int fd, struct iovec *iov, int n, void *userdata)
 {
 	init_flags_amend(&mount_of(userdata)->init_flags, iov, n);
+	op_stats_reply(mount_op_stats(mount_of(userdata)), iov[0].iov_base,
+		       iov[0].iov_len);
 	return writev(fd, iov, n);
 }
 

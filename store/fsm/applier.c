@@ -81,6 +81,7 @@ static struct queued *take(struct applier *applier) REQUIRES(applier->lock)
 static void apply_one(struct applier *applier, struct entry *entry) ON_APPLY
 {
 	const struct applier_config *config = &applier->config;
+	const uint64_t began_us = histogram_clock_us();
 	uint32_t n = 0;
 	int rv;
 
@@ -92,6 +93,10 @@ static void apply_one(struct applier *applier, struct entry *entry) ON_APPLY
 		applier->faulted = true;
 		config->fault_cb(config->ctx, entry, rv);
 		return;
+	}
+	if (config->durations != NULL) {
+		histogram_record(config->durations,
+				 histogram_clock_us() - began_us);
 	}
 	config->applied_cb(config->ctx, entry, applier->results, n);
 }

@@ -13,6 +13,7 @@
  */
 #pragma once
 
+#include "store/base/histogram.h"
 #include "store/store.h"
 
 struct applier;
@@ -25,6 +26,7 @@ enum {
 
 struct applier_config {
 	struct store *store;
+	struct histogram *durations; /* Of store_apply(); may be NULL. */
 	void *ctx;
 	/*
 	 * Called on the apply thread after each entry, even if n is 0. Must not

@@ -34,6 +34,7 @@ struct file_locks {
 	uint64_t ino;
 	struct lockset set;
 	size_t weight; /* The weight when it was read. */
+	size_t n_held; /* Likewise. */
 };
 
 /* ---- Records -------------------------------------------------------- */
@@ -88,6 +89,7 @@ static int file_get(struct txn *txn, uint64_t ino, struct file_locks *file)
 		return store_note_corruption(txn->store, FAMILY_LOCK, &key);
 	}
 	file->weight = lockset_weight(&file->set);
+	file->n_held = file->set.n_held;
 	return 0;
 }
 
@@ -129,6 +131,10 @@ static int file_put(struct txn *txn, const struct file_locks *file,
 		}
 		put_total(txn, total - file->weight + weight);
 	}
+	atomic_store_explicit(&txn->store->locks_held,
+			      store_locks_held(txn->store) - file->n_held +
+				      file->set.n_held,
+			      memory_order_relaxed);
 	key_locked(&key, session, file->ino);
 	if (lockset_has_session(&file->set, session)) {
 		txn_put(txn, FAMILY_SESSION, &key, NULL, 0);
@@ -418,4 +424,59 @@ int store_lock_is_waiting(struct store *store, uint64_t ino, uint64_t session,
 	}
 	lockset_fini(&set);
 	return rv;
+}
+
+int store_lock_list(struct store *store,
+		    bool (*cb)(void *ctx, uint64_t ino,
+			       const struct store_lock *lock, bool waiting),
+		    void *ctx)
+{
+	struct store_view view;
+	struct walk walk;
+	bool more = true;
+	int rv = 0;
+
+	view_newest(store, &view);
+	walk_begin(&walk, store, &view, FAMILY_LOCK, NULL);
+	while (more && (rv = walk_next(&walk)) > 0) {
+		struct lockset set = {0};
+		uint64_t ino = bytes_get_be64(walk.key.bytes);
+
+		if (walk.key_len != 8 ||
+		    lockset_decode(&set, walk.value, walk.len) != 0) {
+			rv = store_note_corruption(store, FAMILY_LOCK,
+						   &walk.key);
+			more = false;
+		}
+		for (size_t i = 0; more && i < set.n_held; i++) {
+			more = cb(ctx, ino, &set.held[i], false);
+		}
+		for (size_t i = 0; more && i < set.n_waiting; i++) {
+			more = cb(ctx, ino, &set.waiting[i].lock, true);
+		}
+		lockset_fini(&set);
+	}
+	walk_end(&walk);
+	view_newest_close(store, &view);
+	return rv < 0 ? rv : 0;
+}
+
+static bool count_held(void *store, uint64_t ino, const struct store_lock *lock,
+		       bool waiting)
+{
+	(void)ino;
+	(void)lock;
+	((struct store *)store)->locks_held += !waiting;
+	return true;
+}
+
+void lock_count_held(struct store *store)
+{
+	/* A command that needs a corrupt record reports it. */
+	(void)store_lock_list(store, count_held, store);
+}
+
+uint64_t store_locks_held(const struct store *store)
+{
+	return atomic_load_explicit(&store->locks_held, memory_order_relaxed);
 }

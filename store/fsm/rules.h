@@ -179,3 +179,5 @@ int lock_refresh_result(struct txn *txn, const struct command *cmd,
 			struct command_result *out);
 /* Releases all locks and waiting requests of a session that is ending. */
 int lock_release_session(struct txn *txn, uint64_t session);
+/* Initialises store_locks_held() in a store that is being opened. */
+void lock_count_held(struct store *store);

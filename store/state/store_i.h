@@ -98,6 +98,7 @@ struct store {
 	atomic_uint cluster_version;
 	atomic_uint_fast64_t usage_bytes;
 	atomic_uint_fast64_t usage_inodes;
+	atomic_uint_fast64_t locks_held;
 	atomic_uint_fast64_t orphan_bytes;
 	atomic_uint_fast64_t orphan_inodes;
 	atomic_uint_fast64_t sweeps; /* Orphans deleted so far. */

@@ -15,6 +15,7 @@
 
 #include <jansson.h>
 
+#include "cluster/node/metrics.h"
 #include "fs/control/control.h"
 #include "fs/control/last_error.h"
 #include "store/base/check.h"
@@ -32,6 +33,23 @@ static unsigned n_members;
 unsigned __wrap_node_members(struct node *node,
 			     struct node_member out[NODE_MEMBERS_MAX]);
 void __wrap_node_status(struct node *node, struct node_status *out);
+void __wrap_node_metrics(struct node *node, struct node_metrics *out);
+int __wrap_locks_json(struct node *node, uid_t uid, char **text);
+
+void __wrap_node_metrics(struct node *node, struct node_metrics *out)
+{
+	(void)node;
+	*out = (struct node_metrics){0};
+}
+
+/* There is no store to list. */
+int __wrap_locks_json(struct node *node, uid_t uid, char **text)
+{
+	(void)node;
+	(void)uid;
+	*text = check_strdup("");
+	return 0;
+}
 
 unsigned __wrap_node_members(struct node *node,
 			     struct node_member out[NODE_MEMBERS_MAX])

@@ -38,7 +38,7 @@ fuzz_wrapped = {
     'store_verify_step',
     'uv_queue_work',
   ],
-  'control': ['node_members', 'node_status'],
+  'control': ['locks_json', 'node_members', 'node_metrics', 'node_status'],
   'connection': [
     'random_bytes',
     'tcp_accept',

@@ -30,8 +30,10 @@ quick_tests = {
   'admin/huffctl_node': [],
   'admin/completion': [],
   'faults/last_byte': [],
+  'admin/lock_list': [],
   'faults/lost_log': [],
   'cluster/membership': [],
+  'admin/metrics': [],
   'posix/names': ['1500'],
   'posix/new_file': [],
   'admin/notify': [],
@@ -75,6 +77,7 @@ long_tests = {
   'faults/lock_loss': 300,
   'posix/locks': 600,
   'faults/lost_log_cluster': 240,
+  'faults/metrics_faults': 400,
   'posix/mmap': 300,
   'admin/mount_again': 120,
   'cluster/address_change': 120,
@@ -216,6 +219,18 @@ foreach name, entry : long_serial_tests
     timeout: entry[2] * time_factor,
   )
 endforeach
+
+# It may download Prometheus, which is impossible in a network namespace.
+test(
+  'prometheus',
+  files('../lib/with_prometheus.sh'),
+  args: [meson.project_build_root() / 'prometheus', isolated, files('admin/prometheus.sh')],
+  suite: 'long',
+  protocol: 'tap',
+  depends: integration_depends,
+  env: integration_env,
+  timeout: 900,
+)
 
 if rocksdb_dep.version().version_compare('<8')
   test(

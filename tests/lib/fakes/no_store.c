@@ -12,6 +12,7 @@
 
 #include <cmocka.h>
 
+#include "cluster/node/metrics.h"
 #include "cluster/node/node.h"
 #include "store/store.h"
 
@@ -77,6 +78,12 @@ unsigned node_members(struct node *node,
 	return 0;
 }
 
+void node_metrics(struct node *node, struct node_metrics *out)
+{
+	(void)node;
+	*out = (struct node_metrics){0};
+}
+
 void node_change(struct node *node, const struct node_change *change)
 {
 	(void)node;
@@ -125,6 +132,26 @@ int store_lock_is_waiting(struct store *store, uint64_t ino, uint64_t session,
 	(void)session;
 	(void)seq;
 	return 0;
+}
+
+int store_lock_list(struct store *store,
+		    bool (*cb)(void *ctx, uint64_t ino,
+			       const struct store_lock *lock, bool waiting),
+		    void *ctx)
+{
+	(void)store;
+	(void)cb;
+	(void)ctx;
+	return -EIO;
+}
+
+int store_sessions(struct store *store, struct store_session_info *out,
+		   size_t *n)
+{
+	(void)store;
+	(void)out;
+	(void)n;
+	return -EIO;
 }
 
 uint64_t store_install_count(const struct store *store)

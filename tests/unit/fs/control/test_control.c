@@ -205,6 +205,15 @@ static void a_leader_reports_health_ok(void **state)
 	assert_int_equal(inode.mode, S_IFREG | 0444);
 }
 
+static void metrics_escape_their_labels(void **state)
+{
+	size_t len;
+	char *text = read_file(*state, ".metrics", &len);
+
+	assert_non_null(strstr(text, ",name=\"n\\\"1\","));
+	free(text);
+}
+
 /* This includes the names of future control files. */
 static void names_of_control_files_are_reserved(void **state)
 {
@@ -234,6 +243,7 @@ int main(void)
 		TEST(members_are_directories),
 		TEST(leader_and_members_describe_the_cluster),
 		TEST(a_leader_reports_health_ok),
+		TEST(metrics_escape_their_labels),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -199,6 +199,43 @@ static void the_admission_text_stays_on_one_line(void **state)
 			  "yet; h?ok\n");
 }
 
+static void keywords_are_distinct_and_name_no_file(void **state)
+{
+	struct node_status s = healthy_status(NODE_LEADER);
+	char keywords[HEALTH_KEYWORDS_MAX];
+
+	(void)state;
+	assert_int_equal(health_keywords(&s, keywords), 0);
+	assert_string_equal(keywords, "");
+	s.quota.bytes_exhausted = true;
+	s.quota.inodes_exhausted = true;
+	s.disk_full = true;
+	assert_int_equal(health_keywords(&s, keywords), 0);
+	assert_string_equal(keywords, "quota\ndisk-full\n");
+	s.state = NODE_FAILED;
+	(void)snprintf(s.reason, sizeof(s.reason), "a\nfile: is unreadable");
+	assert_int_equal(health_keywords(&s, keywords), 0);
+	assert_string_equal(keywords, "failed\ndisk-full\n");
+}
+
+static void a_restart_mends_neither_quorum_nor_disk(void **state)
+{
+	struct node_status s = healthy_status(NODE_CANDIDATE);
+
+	(void)state;
+	s.has_quorum = false;
+	s.disk_full = true;
+	s.log_stall_ms = HEALTH_STUCK_MS;
+	s.loop_idle_ms = HEALTH_STUCK_MS - 1;
+	assert_null(health_restart_reason(&s));
+	s.loop_idle_ms++;
+	assert_string_equal(health_restart_reason(&s), "blocked\n");
+	s.saving_vote = true;
+	assert_null(health_restart_reason(&s));
+	s.state = NODE_FAILED;
+	assert_string_equal(health_restart_reason(&s), "failed\n");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -212,6 +249,8 @@ int main(void)
 		cmocka_unit_test(a_delay_is_reported_by_its_cause),
 		cmocka_unit_test(an_idle_loop_is_not_blocked),
 		cmocka_unit_test(the_admission_text_stays_on_one_line),
+		cmocka_unit_test(keywords_are_distinct_and_name_no_file),
+		cmocka_unit_test(a_restart_mends_neither_quorum_nor_disk),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

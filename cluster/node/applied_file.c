@@ -81,12 +81,9 @@ void applied_file_write(const struct applied_file *file,
 	}
 }
 
-/*
- * Returns the index in the file, or 0 unless it is exactly the record that this
- * node writes for the log's entry of that index.
- */
-static uint64_t read_index(const struct applied_file *file,
-			   const struct log *log)
+/* Encoding the record again checks all of its fields and the checksum. */
+uint64_t applied_file_index(const struct applied_file *file,
+			    const struct log *log)
 {
 	uint8_t record[RECORD_BYTES] = {0};
 	uint8_t expected[RECORD_BYTES];
@@ -146,7 +143,7 @@ void applied_file_replay(const struct applied_file *file, struct log *log,
 			 struct store *store)
 {
 	const struct thread_role *role = thread_role();
-	const uint64_t last = read_index(file, log);
+	const uint64_t last = applied_file_index(file, log);
 	int rv = 0;
 
 	thread_become_apply();

@@ -31,6 +31,10 @@ void applied_file_open(struct applied_file *file, const struct datadir *datadir,
 /* Accepts a zeroed struct. */
 void applied_file_close(struct applied_file *file);
 
+/* Returns the index of the log's entry that the file names, or 0. */
+uint64_t applied_file_index(const struct applied_file *file,
+			    const struct log *log) OFF_LOOP;
+
 /*
  * Applies the log's entries up to the one that the file names. Call it before
  * the applier is opened. It stops early if the disk is nearly full, and at an

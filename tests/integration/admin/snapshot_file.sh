@@ -81,6 +81,7 @@ check "a node starts on it" node_becomes 3 leader
 check "it has the names of the moment of the open" \
 	is "key large last" in_shell sh 'ls "$1" | xargs' "$WORK/m3"
 check "it has the old value" holds "$WORK/m3/key" first
+check "so has its .stale" holds "$WORK/m3/.stale/key" first
 check "it has the removed file" limit cmp "$WORK/large" "$WORK/m3/large"
 check "it stops" stop_node_of 3
 

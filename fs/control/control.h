@@ -7,7 +7,8 @@
  *   .join/HOST:PORT/{id,role,state,match,last_contact}
  *
  * They can be looked up but are not listed in the root. They have size 0, like
- * the files in /proc, and never wait for the cluster.
+ * the files in /proc, and never wait for the cluster. .snapshot differs in both
+ * (fs/ops/backup.h), and .stale has inode numbers of its own (stale.h).
  * Thread: any.
  */
 #pragma once

@@ -8,6 +8,7 @@ fuzz_store_dep = declare_dependency(
 # every build also has a test for each that replays its inputs in corpus/.
 fuzz_targets = {
   'snapshot_receive': [cluster_dep],
+  'applied': [cluster_dep],
   'backup': [store_dep],
   'command': [store_dep],
   'configuration': [cluster_dep],
@@ -38,6 +39,7 @@ fuzz_wrapped = {
     'store_verify_step',
     'uv_queue_work',
   ],
+  'applied': ['log_entry_info'],
   'control': ['locks_json', 'node_members', 'node_metrics', 'node_status'],
   'connection': [
     'random_bytes',

@@ -32,6 +32,7 @@ start_empty() {
 
 shows_no_tree() {
 	fails_with "timed out" limit ls "$M3" &&
+		fails_with "No medium" limit ls "$M3/.stale" &&
 		fails_with "timed out" limit cat "$M3/key" &&
 		fails_with "Read-only" in_shell sh 'echo v >"$1"' "$M3/new" &&
 		not limit rsync -a --delete "$M3/" "$WORK/backup/" &&

@@ -56,6 +56,7 @@ check "the follower acknowledges it" poll has_acknowledged
 check "the follower stops" stop_node_of 3
 check "its data directory is restored" copy_data dold d3
 check "it is quarantined" starts_quarantined 3 rolled-back
+check "its old copy is in .stale" limit test -e "$M3/.stale/k"
 check "it refuses writes" fails_with "Read-only|timed out" limit mkdir "$M3/d"
 check ".error says what to do" limit grep -q "rolled-back: .*rmdir" "$M3/.error"
 check "it logs the rollback" has_logged " quarantined .*rolled-back" 3

@@ -14,6 +14,7 @@
 
 #include "cluster/node/metrics.h"
 #include "cluster/node/node.h"
+#include "store/backup/writer.h"
 #include "store/store.h"
 
 bool node_read_barrier(struct node *node, struct read_barrier *barrier)
@@ -62,6 +63,12 @@ struct store *node_store(struct node *node)
 {
 	(void)node;
 	return NULL;
+}
+
+int node_check_local_tree(struct node *node)
+{
+	(void)node;
+	return 0;
 }
 
 const char *node_state_name(enum node_state state)
@@ -295,4 +302,26 @@ void store_usage(struct store *store, struct store_usage *out)
 {
 	(void)store;
 	*out = (struct store_usage){0};
+}
+
+int backup_writer_open(struct backup_writer **out, struct store *store,
+		       uint64_t cluster_id)
+{
+	(void)out;
+	(void)store;
+	(void)cluster_id;
+	return -EIO;
+}
+
+ssize_t backup_writer_read(struct backup_writer *writer, void *buf, size_t len)
+{
+	(void)writer;
+	(void)buf;
+	(void)len;
+	return -EIO;
+}
+
+void backup_writer_close(struct backup_writer *writer)
+{
+	(void)writer;
 }

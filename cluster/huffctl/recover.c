@@ -125,7 +125,7 @@ static int recover(struct datadir *datadir, struct err *err)
 	}
 	/* No member knows the cluster of an earlier run that never started. */
 	if (strcmp(datadir->address, DATADIR_NO_ADDRESS) == 0 &&
-	    datadir->former_cluster_id != 0) {
+	    datadir->origin == DATADIR_ORIGIN_RECOVER) {
 		datadir->cluster_id = datadir->former_cluster_id;
 	}
 	datadir_next_db(datadir, clone);

@@ -105,6 +105,15 @@ static void set_time(struct archive_entry *entry, int64_t ns,
 	set(entry, (time_t)(ns / NS_PER_S), ns < 0 ? 0 : (long)(ns % NS_PER_S));
 }
 
+/* libarchive writes such a byte as %XX, which GNU tar does not decode. */
+static bool needs_encoding(const char *name)
+{
+	while (*name > ' ' && *name <= '~') {
+		name++;
+	}
+	return *name != '\0';
+}
+
 static int add_xattrs(struct tar *tar, struct archive_entry *entry,
 		      uint64_t ino)
 {
@@ -118,6 +127,10 @@ static int add_xattrs(struct tar *tar, struct archive_entry *entry,
 
 		if (n < 0 || n > COMMAND_XATTR_MAX) {
 			return -EBADMSG;
+		}
+		if (needs_encoding(tar->names + at)) {
+			warn(tar, tar->names + at,
+			     "the attribute's name is percent-encoded");
 		}
 		archive_entry_xattr_add_entry(entry, tar->names + at, tar->buf,
 					      (size_t)n);

@@ -54,28 +54,41 @@ static int clone_file(const char *from, const char *to, bool temporary)
 	return link(from, to) == 0 ? 0 : copy_file(from, to);
 }
 
-int db_clone(const char *from, const char *to, bool temporary, struct err *err)
+static int clone_files(DIR *dir, const char *from, const char *to,
+		       bool temporary)
 {
 	char source[DB_TABLE_PATH_MAX];
 	char target[DB_TABLE_PATH_MAX];
-	const struct dirent *entry;
-	DIR *dir = opendir(from);
-	int rv = 0;
+	int rv = mkdir(to, 0700) == 0 ? 0 : -errno;
 
-	if (dir == NULL && errno == ENOENT) {
-		return 0;
-	}
-	if (dir == NULL || mkdir(to, 0700) != 0) {
-		rv = -errno;
-	}
-	while (rv == 0 && (entry = readdir(dir)) != NULL) {
+	while (rv == 0) {
+		const struct dirent *entry;
+
+		errno = 0;
+		entry = readdir(dir);
+		if (entry == NULL) {
+			return -errno;
+		}
 		(void)snprintf(source, sizeof(source), "%s/%s", from,
 			       entry->d_name);
 		(void)snprintf(target, sizeof(target), "%s/%s", to,
 			       entry->d_name);
 		rv = clone_file(source, target, temporary);
 	}
-	if (dir != NULL) {
+	return rv;
+}
+
+int db_clone(const char *from, const char *to, bool temporary, struct err *err)
+{
+	DIR *dir;
+	int rv;
+
+	if (strlen(from) > DB_DIR_MAX || strlen(to) > DB_DIR_MAX) {
+		rv = -ENAMETOOLONG;
+	} else if ((dir = opendir(from)) == NULL) {
+		rv = errno == ENOENT ? 0 : -errno;
+	} else {
+		rv = clone_files(dir, from, to, temporary);
 		(void)closedir(dir);
 	}
 	if (rv != 0) {

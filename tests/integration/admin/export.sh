@@ -32,6 +32,7 @@ with open("holes", "w") as f:
     f.truncate(8 << 20)
 os.utime("holes", ns=(0, 1234567890123456789))
 os.chdir("..")
+os.setxattr("large", "user.a b", b"")
 for _ in range(25):
     os.mkdir("d" * 250)
     os.chdir("d" * 250)
@@ -88,6 +89,7 @@ check "a terminal is refused" \
 mkdir "$WORK/backup"
 check "a socket causes a warning" \
 	exits_with 0 "cannot store a socket" export_to_archive "$DATA"
+check "so does an odd attribute name" grep -q "user.a b: .*encoded" "$WORK/captured"
 check "a path may be longer than PATH_MAX" archive_has '/deepest$'
 check "a closed pipe is an error" exits_with 0 "status 1" export_to_closed_pipe
 check "the data directory is unchanged" is_unchanged "$DATA" "$WORK/before"

@@ -837,7 +837,7 @@ static int write_mark(struct datadir *d, enum datadir_origin command,
 static bool is_old_state(const struct datadir *d, const char *name)
 {
 	static const char *const names[] = {
-		ADDRESS, ORIGIN, "members", "damaged", "quarantine",
+		ADDRESS, ORIGIN, "applied", "members", "damaged", "quarantine",
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
@@ -895,6 +895,7 @@ int datadir_open_to_restore(struct datadir *out, const char *path,
 		datadir_close(&d);
 		return rv;
 	}
+	d.cluster_version = CLUSTER_VERSION_FIRST;
 	d.node_id = random_id();
 	join_path(d.db, &d, "db-1");
 	rv = write_mark(&d, DATADIR_ORIGIN_RESTORE, err);

@@ -11,6 +11,7 @@
 #include <inttypes.h>
 #include <pwd.h>
 #include <stdio.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -92,6 +93,8 @@ int new_cluster_create(struct datadir *datadir, enum datadir_origin command,
 		rv = progress_report("creating the cluster", -1, err);
 	}
 	if (rv == 0) {
+		datadir->cluster_version =
+			MAX(datadir->cluster_version, base.cluster_version);
 		rv = datadir_reset(datadir, command, base.index, base.term,
 				   err);
 	}

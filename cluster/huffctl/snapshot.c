@@ -42,9 +42,9 @@ static int pass_step(struct pass *pass, struct backup_reader *reader,
 		     struct err *err)
 {
 	uint8_t buf[READ_BYTES];
+	const double part = backup_reader_progress(reader);
+	int rv = progress_report(pass->activity, part, err);
 	ssize_t n;
-	int rv = progress_report(pass->activity, backup_reader_progress(reader),
-				 err);
 
 	if (rv != 0) {
 		return rv;
@@ -55,7 +55,11 @@ static int pass_step(struct pass *pass, struct backup_reader *reader,
 				      : file_error(err, pass->in_name, -errno);
 	}
 	if (n == 0) {
-		return backup_reader_finish(reader, &pass->header, err);
+		/* Ctrl-C may be why the writer of a pipe has ended. */
+		rv = progress_report(pass->activity, part, err);
+		return rv != 0 ? rv
+			       : backup_reader_finish(reader, &pass->header,
+						      err);
 	}
 	rv = backup_reader_feed(reader, buf, (size_t)n, err);
 	if (rv == 0 && pass->copy != NULL &&

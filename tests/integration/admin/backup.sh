@@ -108,7 +108,7 @@ check "root leaves the files to the directory's owner" \
 	is "" find "$WORK/disk" -mindepth 1 ! -name lost+found \( ! -uid 65534 -o -perm /077 \)
 check "a directory with other files is refused" \
 	exits_with 2 "not empty" restore "$SNAP" "$WORK/backup"
-old_version=$(status_of cluster_version)
+old_version=$(status_of cluster-version)
 check "the node stops" stop_node
 fingerprint "$DATA" >"$WORK/before"
 check "a data directory is refused" exits_with 2 "data of a node" restore "$SNAP" "$DATA"
@@ -124,7 +124,7 @@ check "a second restore continues above the first" \
 ADDRESS=
 check "the node starts at another address" start_node
 check "the member list has that address" poll limit grep -qF "$ADDRESS" "$MNT/.members"
-check "the cluster version is the same" is "$old_version" status_of cluster_version
+check "the cluster version is the same" is "$old_version" status_of cluster-version
 check "the tree is the same" has_tree "$MNT/tree" "$WORK/tree"
 check "old files can be changed" limit "$COMPAT/tree.py" change "$MNT/tree"
 check "new files can be created" limit "$COMPAT/tree.py" create "$MNT/new"

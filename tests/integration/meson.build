@@ -5,6 +5,7 @@
 # fail by chance: it waits for conditions and asserts nothing about durations.
 # {script: arguments}
 quick_tests = {
+  'admin/backup': [],
   'faults/blocked_proc': [],
   'cluster/bootstrap_expect': [],
   'cluster/cluster': [],
@@ -40,6 +41,7 @@ quick_tests = {
   'posix/orphan': [],
   'cluster/orphan_cluster': [],
   'cluster/recover': [],
+  'faults/recover_killed': ['rename'], # System calls.
   'admin/released_data': ['3ab7e81'],
   'admin/cluster_version': ['3ab7e81'],
   'cluster/learner': [],
@@ -59,6 +61,7 @@ quick_tests = {
 long_tests = {
   'cluster/addresses': 120,
   'cluster/bootstrap_random': 600,
+  'admin/backup_large': 600,
   'faults/broken_disk': 120,
   'faults/btrfs': 300,
   'posix/cache': 180,
@@ -127,6 +130,7 @@ long_serial_tests = {
   'interrupts_three': ['posix/interrupts', ['3'], 120],
   'mmap_one': ['posix/mmap', ['1'], 300],
   'names_many': ['posix/names', [], 400],
+  'recover_killed_all': ['faults/recover_killed', [], 900],
   'rolling_defaults': ['admin/rolling', ['5'], 120],
   'read_view_three': ['posix/read_view', ['3'], 120],
   'snapshot_file_idle': ['admin/snapshot_file', ['slow'], 300],

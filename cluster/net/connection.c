@@ -7,6 +7,9 @@
  *                                      v
  *   connection_accept() ----------> on_hello() -> on_offer() -> on_auth() -> up
  *
+ * With credentials, on_offer() starts TLS. From then on, send_now() encrypts
+ * all frames and decrypt() precedes take_frames().
+ *
  * A numeric address needs no lookup. While a lookup is slow, the fallback
  * address is tried once a second.
  *
@@ -22,9 +25,15 @@
 
 #include "cluster/net/connection.h"
 #include "cluster/net/handshake.h"
+#include "cluster/net/tls.h"
 #include "store/base/check.h"
 
-enum { BUF_MIN = 4096, BUF_RETAINED_MAX = 256 * 1024 };
+enum {
+	BUF_MIN = 4096,
+	BUF_RETAINED_MAX = 256 * 1024,
+	/* Encrypting a large frame in parts keeps OpenSSL's buffer small. */
+	ENCRYPT_MAX = 4 * TLS_RECORD_MAX,
+};
 
 static void timer_cb(uv_timer_t *timer);
 static void open_cb(void *ctx) ON_LOOP;
@@ -39,6 +48,7 @@ static void timer_closed_cb(uv_handle_t *handle)
 	struct connection *c = handle->data;
 
 	uv_freeaddrinfo(c->found);
+	tls_free(c->tls);
 	free(c->buf);
 	free(c);
 }
@@ -51,13 +61,39 @@ static void release(struct connection *c)
 	}
 }
 
+/* Owns: takes `bytes`. */
+static void write_bytes(struct connection *c, uint8_t *bytes,
+			size_t len) ON_LOOP
+{
+	c->sent_bytes += len;
+	tcp_write(c->stream, bytes, len);
+}
+
+static void flush_tls(struct connection *c) ON_LOOP
+{
+	size_t len;
+	uint8_t *bytes = tls_take_output(c->tls, &len);
+
+	if (bytes != NULL) {
+		write_bytes(c, bytes, len);
+	}
+}
+
 static void send_now(struct connection *c, const struct wire_message *m,
 		     struct entry *const *entries) ON_LOOP
 {
 	struct wire_frame frame = wire_encode(m, entries);
 
-	c->sent_bytes += frame.len;
-	tcp_write(c->stream, frame.bytes, frame.len);
+	if (c->tls == NULL) {
+		write_bytes(c, frame.bytes, frame.len);
+		return;
+	}
+	for (size_t at = 0; at < frame.len; at += ENCRYPT_MAX) {
+		tls_write(c->tls, frame.bytes + at,
+			  MIN(frame.len - at, ENCRYPT_MAX));
+		flush_tls(c);
+	}
+	free(frame.bytes);
 }
 
 void connection_close(struct connection *c, uint32_t refused)
@@ -365,7 +401,7 @@ static void send_auth(struct connection *c) ON_LOOP
 static bool passes(struct connection *c, int error) ON_LOOP
 {
 	if (error != 0) {
-		connection_refuse(c, error, c->why);
+		connection_refuse(c, error, c->handshake.why);
 	}
 	return error == 0;
 }
@@ -431,7 +467,11 @@ static void on_offer(struct connection *c, const struct wire_message *m) ON_LOOP
 	if (!c->dialled) {
 		send_offer(c);
 	}
-	if (passes(c, error)) {
+	if (!passes(c, error)) {
+		return;
+	}
+	c->tls = handshake_new_tls(c);
+	if (c->tls == NULL) {
 		begin_auth(c);
 	}
 }
@@ -515,8 +555,14 @@ static size_t take_frame(struct connection *c, const uint8_t *bytes, size_t len,
 {
 	size_t body_max = c->is_peer ? WIRE_BODY_MAX : WIRE_NON_PEER_BODY_MAX;
 	struct wire_message m;
-	ptrdiff_t n = wire_decode(bytes, len, body_max, &m, wanted);
+	ptrdiff_t n;
 
+	/* Plain text behind the OFFER must not pass for decrypted text. */
+	if (c->tls != NULL && !tls_is_established(c->tls)) {
+		connection_refuse(c, EPROTO, "unexpected message");
+		return 0;
+	}
+	n = wire_decode(bytes, len, body_max, &m, wanted);
 	if (n < 0) {
 		connection_refuse(c, EPROTO, "malformed frame");
 		return 0;
@@ -562,14 +608,45 @@ static void take_frames(struct connection *c, const uint8_t *bytes,
 	}
 }
 
+/* Continues the TLS handshake, and delivers all that can be decrypted. */
+static void decrypt(struct connection *c) ON_LOOP
+{
+	uint8_t plain[TLS_RECORD_MAX];
+	ssize_t n = 1;
+
+	while (n > 0 && !c->closed) {
+		n = tls_read(c->tls, plain, sizeof(plain));
+		flush_tls(c);
+		if (c->expected == WIRE_OFFER && tls_is_established(c->tls)) {
+			begin_auth(c);
+		}
+		if (n > 0) {
+			/* Bytes that never form a record count as silence. */
+			c->received_ms = uv_now(c->config.uv);
+			take_frames(c, plain, (size_t)n);
+		}
+	}
+	if (n < 0) {
+		connection_refuse(c, c->is_up ? EBADMSG : EKEYREJECTED,
+				  tls_failure(c->tls));
+	}
+}
+
 static void data_cb(void *ctx, const uint8_t *bytes, size_t len)
 {
 	struct connection *c = ctx;
 
-	c->received_ms = uv_now(c->config.uv);
 	c->received_bytes += len;
 	c->delivering = true;
-	take_frames(c, bytes, len);
+	if (c->tls != NULL) {
+		tls_feed(c->tls, bytes, len);
+	} else {
+		c->received_ms = uv_now(c->config.uv);
+		take_frames(c, bytes, len);
+	}
+	if (c->tls != NULL) { /* It may have started just now. */
+		decrypt(c);
+	}
 	c->delivering = false;
 	if (c->closed) {
 		release(c);

@@ -7,17 +7,19 @@
  *             <----------------------  HELLO  (or REFUSED)
  *      OFFER  ---------------------->          \ not with
  *             <----------------------  OFFER   / release 0.1.0
+ *        <------- TLS handshake ------->       only with credentials
  *             <----------------------  AUTH
  *      AUTH   ---------------------->
  *        up                            up
  *
- * AUTH is an HMAC-SHA256 of the sender's role and both HELLOs, keyed with the
- * cluster's token. Each HELLO contains a fresh nonce, so a recorded handshake
- * cannot be replayed. This is mutual challenge-response authentication as in
- * ISO/IEC 9798-4.
+ * The OFFERs settle the versions and select a token that both sides have, or
+ * else their certificates. Inside TLS, AUTH is a hash of the HELLOs and OFFERs,
+ * which shows that nobody has altered them. Release 0.1.0 has no TLS: with it,
+ * AUTH is an HMAC of both HELLOs, keyed with the token, and the connection
+ * stays in plain text. huffleraft-protocol(7) has the details.
  *
  * The cost of an unknown caller is bounded: it must finish the handshake within
- * CONNECTION_HANDSHAKE_MS. Without a token any caller passes authentication, so
+ * CONNECTION_HANDSHAKE_MS. Without credentials any caller passes, so
  * bodies are limited to WIRE_NON_PEER_BODY_MAX until the owner sets is_peer.
  */
 #pragma once
@@ -28,6 +30,7 @@
 #include <stdint.h>
 
 #include "cluster/net/address.h"
+#include "cluster/net/credentials.h"
 #include "cluster/net/tcp.h"
 #include "cluster/net/wire.h"
 #include "store/base/logger.h"
@@ -39,7 +42,6 @@ enum {
 	CONNECTION_LOOKUP_FAILED = ENXIO, /* Resolver errors have no errno. */
 	/* Timeout for each address of a name, except the last. */
 	CONNECTION_ATTEMPT_MS = 1000,
-	CONNECTION_TOKEN_MAX = 4096, /* Bytes; equals NODE_TOKEN_MAX. */
 	CONNECTION_LINGER_MS = 200,
 	/* One side's program does not support the other's cluster version. */
 	CONNECTION_TOO_OLD = EPROTONOSUPPORT,
@@ -47,6 +49,7 @@ enum {
 };
 
 struct connection;
+struct tls;
 
 /* This node's identity. It is shared by all connections and outlives them. */
 struct connection_identity {
@@ -56,8 +59,7 @@ struct connection_identity {
 	unsigned cluster_version;
 	char address[WIRE_TEXT];
 	char name[WIRE_TEXT];
-	uint8_t token[CONNECTION_TOKEN_MAX];
-	size_t token_len; /* 0 if there is no token. */
+	const struct credentials *credentials; /* May be NULL. */
 };
 
 struct connection_config {
@@ -90,6 +92,26 @@ struct connection_config {
 	void (*ended_cb)(void *ctx, struct connection *c, int error);
 };
 
+/* How the remote side authenticates. */
+enum handshake_method {
+	HANDSHAKE_NONE,
+	HANDSHAKE_TOKEN,
+	HANDSHAKE_CERTIFICATE,
+};
+
+/* The state of handshake.c. */
+struct handshake {
+	uint8_t hellos[WIRE_MAC];     /* A hash of both HELLOs. */
+	uint8_t transcript[WIRE_MAC]; /* Also covers the OFFERs so far. */
+	enum handshake_method method;
+	uint8_t token_id[WIRE_MAC]; /* Of the selected token. */
+	bool toggles_cr; /* AUTH adds or drops a CR at the end of the token. */
+	/* The last review holds for these credentials, until this time. */
+	uint64_t reviewed_generation;
+	int64_t reviewed_until_s;
+	char why[CONNECTION_WHY_MAX]; /* Why a check has failed. */
+};
+
 struct connection {
 	/* For the owner's use. */
 	void *data;
@@ -110,6 +132,7 @@ struct connection {
 	bool negotiates;         /* It is newer than release 0.1.0. */
 	unsigned newest_version; /* The highest cluster version it supports. */
 	char release[WIRE_RELEASE_MAX];
+	struct tls *tls; /* NULL if the connection is in plain text. */
 
 	/* Private. */
 	struct connection_config config;
@@ -126,10 +149,9 @@ struct connection {
 	bool closed;
 	bool delivering; /* Frames are being delivered, so do not free it. */
 	struct wire_hello own;
-	enum wire_type expected;      /* The next frame of the handshake. */
-	char why[CONNECTION_WHY_MAX]; /* Why a check of handshake.h failed. */
-	bool toggles_cr; /* AUTH adds or drops a CR at the end of the token. */
-	uint8_t *buf;    /* Holds an incomplete frame. */
+	enum wire_type expected; /* The next frame of the handshake. */
+	struct handshake handshake;
+	uint8_t *buf; /* Holds an incomplete frame. */
 	size_t len;
 	size_t size;
 };
@@ -156,7 +178,8 @@ struct connection *connection_accept(const struct connection_config *config,
 
 /*
  * Refuses an established connection that this node would no longer accept,
- * because its cluster version has risen. Accepts NULL.
+ * because its cluster version has risen, its credentials have changed or a
+ * certificate has expired. Accepts NULL.
  */
 void connection_review(struct connection *c) ON_LOOP;
 

@@ -3,13 +3,15 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
+#include <time.h>
 
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
+#include "cluster/net/tls.h"
 #include "store/base/bytes.h"
 #include "store/base/check.h"
 #include "store/base/random.h"
@@ -22,15 +24,80 @@
  */
 static const uint8_t mark[] = {'O', 'F', 'F', 'E', 'R', 0};
 
+_Static_assert(
+	CLUSTER_VERSION_ENCRYPTION == CLUSTER_VERSION_FIRST + 1,
+	"only the versions that release 0.1.0 supports allow plain text");
+
+/* The labels of token_derive(). */
+enum { LABEL_ID = 'i', LABEL_KEY = 'k' };
+
 __attribute__((format(printf, 3, 4))) static int
 refuse(struct connection *c, int error, const char *format, ...)
 {
 	va_list arguments;
 
 	va_start(arguments, format);
-	(void)vsnprintf(c->why, sizeof(c->why), format, arguments);
+	(void)vsnprintf(c->handshake.why, sizeof(c->handshake.why), format,
+			arguments);
 	va_end(arguments);
 	return error;
+}
+
+static const struct credentials *credentials_of(const struct connection *c)
+{
+	static const struct credentials none;
+	const struct credentials *own = c->config.identity->credentials;
+
+	return own == NULL ? &none : own;
+}
+
+/* Replaces `hash` with the SHA-256 of itself and the bytes. */
+static void extend_hash(uint8_t hash[WIRE_MAC], const void *bytes, size_t len)
+{
+	EVP_MD_CTX *digest = EVP_MD_CTX_new();
+
+	CHECK(digest != NULL && EVP_DigestInit(digest, EVP_sha256()) == 1 &&
+	      EVP_DigestUpdate(digest, hash, WIRE_MAC) == 1 &&
+	      EVP_DigestUpdate(digest, bytes, len) == 1 &&
+	      EVP_DigestFinal(digest, hash, NULL) == 1);
+	EVP_MD_CTX_free(digest);
+}
+
+/* Adds a frame to the transcript. A message has only one encoding. */
+static void record(struct connection *c, const struct wire_message *m)
+{
+	struct wire_frame frame = wire_encode(m, NULL);
+
+	extend_hash(c->handshake.transcript, frame.bytes, frame.len);
+	free(frame.bytes);
+}
+
+static void record_hellos(struct connection *c)
+{
+	struct wire_message m = {.type = WIRE_HELLO};
+
+	m.hello = c->dialled ? c->own : c->hello;
+	record(c, &m);
+	m.hello = c->dialled ? c->hello : c->own;
+	record(c, &m);
+	memcpy(c->handshake.hellos, c->handshake.transcript, WIRE_MAC);
+}
+
+/* Returns this node's token with that id on this connection, or NULL. */
+static const struct token *find_token(const struct connection *c,
+				      const uint8_t id[WIRE_MAC])
+{
+	const struct credentials *own = credentials_of(c);
+	uint8_t own_id[WIRE_MAC];
+
+	for (unsigned i = 0; i < own->n_tokens; i++) {
+		token_derive(&own->tokens[i], LABEL_ID, c->handshake.hellos,
+			     own_id);
+		if (CRYPTO_memcmp(id, own_id, WIRE_MAC) == 0) {
+			return &own->tokens[i];
+		}
+	}
+	return NULL;
 }
 
 /* ---- HELLO ------------------------------------------------------------ */
@@ -84,26 +151,108 @@ static int check_remote_version(struct connection *c)
 
 int handshake_take_no_offer(struct connection *c)
 {
+	const struct credentials *own = credentials_of(c);
+	int error;
+
 	c->newest_version = CLUSTER_VERSION_FIRST;
 	(void)snprintf(c->release, sizeof(c->release), "0.1.0");
-	return check_remote_version(c);
+	error = check_remote_version(c);
+	if (error != 0 || !credentials_exist(own)) {
+		return error;
+	}
+	if (own->n_tokens == 0) {
+		return refuse(c, EKEYREJECTED,
+			      "that node runs release 0.1.0, which cannot use "
+			      "certificates: upgrade it");
+	}
+	record_hellos(c);
+	c->handshake.method = HANDSHAKE_TOKEN;
+	token_derive(&own->tokens[0], LABEL_ID, c->handshake.hellos,
+		     c->handshake.token_id);
+	return 0;
+}
+
+/*
+ * An id allows guessing its token offline, so the acceptor only repeats one: a
+ * caller learns nothing that it did not know.
+ */
+static void list_tokens(const struct connection *c, struct wire_offer *offer)
+{
+	const struct credentials *own = credentials_of(c);
+
+	if (c->dialled) {
+		offer->n_token_ids = (uint8_t)own->n_tokens;
+		for (unsigned i = 0; i < own->n_tokens; i++) {
+			token_derive(&own->tokens[i], LABEL_ID,
+				     c->handshake.hellos, offer->token_ids[i]);
+		}
+	} else if (c->handshake.method == HANDSHAKE_TOKEN) {
+		offer->n_token_ids = 1;
+		memcpy(offer->token_ids[0], c->handshake.token_id, WIRE_MAC);
+	}
 }
 
 void handshake_make_offer(struct connection *c, struct wire_message *out)
 {
+	const struct credentials *own = credentials_of(c);
+
+	if (c->dialled) {
+		record_hellos(c);
+	}
 	*out = (struct wire_message){
 		.type = WIRE_OFFER,
 		.offer = {.newest_version = CLUSTER_VERSION_NEWEST,
 			  .cluster_version =
 				  c->config.identity->cluster_version,
-			  .release = HUFFLERAFT_VERSION},
+			  .release = HUFFLERAFT_VERSION,
+			  .has_token = own->n_tokens > 0,
+			  .has_certificate = own->certificate_context != NULL},
 	};
+	list_tokens(c, &out->offer);
+	record(c, out);
+}
+
+/* Selects a token that both sides have, or else their certificates. */
+static int select_method(struct connection *c, const struct wire_offer *offer)
+{
+	const struct credentials *own = credentials_of(c);
+	const char *why = "one node has only a token and the other only a "
+			  "certificate";
+
+	for (uint8_t i = 0; i < offer->n_token_ids; i++) {
+		if (find_token(c, offer->token_ids[i]) != NULL) {
+			c->handshake.method = HANDSHAKE_TOKEN;
+			memcpy(c->handshake.token_id, offer->token_ids[i],
+			       WIRE_MAC);
+			return 0;
+		}
+	}
+	if (offer->has_certificate && own->certificate_context != NULL) {
+		c->handshake.method = HANDSHAKE_CERTIFICATE;
+		return 0;
+	}
+	if (!offer->has_token && !offer->has_certificate) {
+		if (!credentials_exist(own)) {
+			return 0;
+		}
+		why = "that node has no token or certificate";
+	} else if (!credentials_exist(own)) {
+		why = "this node has no token or certificate";
+	} else if (offer->has_token && own->n_tokens > 0) {
+		why = "the tokens do not match";
+	}
+	return refuse(c, EKEYREJECTED, "%s", why);
 }
 
 int handshake_take_offer(struct connection *c, const struct wire_message *m)
 {
 	const struct wire_offer *offer = &m->offer;
+	int error;
 
+	if (!c->dialled) {
+		record_hellos(c);
+	}
+	record(c, m);
 	c->newest_version = offer->newest_version;
 	memcpy(c->release, offer->release, sizeof(c->release));
 	if (offer->cluster_version > CLUSTER_VERSION_NEWEST) {
@@ -112,7 +261,26 @@ int handshake_take_offer(struct connection *c, const struct wire_message *m)
 			      "cluster version %u: upgrade it",
 			      HUFFLERAFT_VERSION, offer->cluster_version);
 	}
-	return check_remote_version(c);
+	error = check_remote_version(c);
+	return error == 0 ? select_method(c, offer) : error;
+}
+
+struct tls *handshake_new_tls(const struct connection *c)
+{
+	const struct credentials *own = credentials_of(c);
+	uint8_t key[TLS_KEY];
+
+	switch (c->handshake.method) {
+	case HANDSHAKE_TOKEN:
+		token_derive(find_token(c, c->handshake.token_id), LABEL_KEY,
+			     c->handshake.transcript, key);
+		return tls_new(own->token_context, c->dialled, key);
+	case HANDSHAKE_CERTIFICATE:
+		return tls_new(own->certificate_context, c->dialled, NULL);
+	case HANDSHAKE_NONE:
+		break;
+	}
+	return NULL;
 }
 
 /* ---- AUTH ------------------------------------------------------------- */
@@ -128,27 +296,23 @@ static void mac_hello(struct bytes_writer *w, const struct wire_hello *hello)
 	bytes_put(w, hello->name, WIRE_TEXT);
 }
 
-/* Computes the MAC that the dialler, or else the acceptor, must send. */
-static void compute_mac(const struct connection *c, bool for_dialler,
+/* Computes the AUTH of release 0.1.0. */
+static void compute_mac(const struct connection *c, uint8_t role,
 			uint8_t mac[WIRE_MAC])
 {
-	const struct connection_identity *self = c->config.identity;
+	const struct token *token = &credentials_of(c)->tokens[0];
 	uint8_t text[1 + 2 * (2 + 1 + 8 + 8 + WIRE_NONCE + 2 * WIRE_TEXT)];
 	struct bytes_writer w = bytes_writer_init(text, sizeof(text));
-	uint8_t key[CONNECTION_TOKEN_MAX + 1];
-	size_t key_len = self->token_len;
+	uint8_t key[TOKEN_MAX + 1];
+	size_t key_len = token->len;
 	unsigned len = WIRE_MAC;
 
-	memset(mac, 0, WIRE_MAC);
-	if (self->token_len == 0) {
-		return;
-	}
-	memcpy(key, self->token, key_len);
-	if (c->toggles_cr) {
+	memcpy(key, token->bytes, key_len);
+	if (c->handshake.toggles_cr) {
 		key[key_len] = '\r';
 		key_len = key[key_len - 1] == '\r' ? key_len - 1 : key_len + 1;
 	}
-	bytes_put_u8(&w, for_dialler ? 'd' : 'a');
+	bytes_put_u8(&w, role);
 	mac_hello(&w, c->dialled ? &c->own : &c->hello);
 	mac_hello(&w, c->dialled ? &c->hello : &c->own);
 	CHECK(!w.failed && w.left == 0);
@@ -157,31 +321,87 @@ static void compute_mac(const struct connection *c, bool for_dialler,
 	      len == WIRE_MAC);
 }
 
+/* Computes the AUTH that the dialler, or else the acceptor, must send. */
+static void compute_auth(const struct connection *c, bool for_dialler,
+			 uint8_t mac[WIRE_MAC])
+{
+	const uint8_t role = for_dialler ? 'd' : 'a';
+
+	if (c->negotiates) {
+		memcpy(mac, c->handshake.transcript, WIRE_MAC);
+		extend_hash(mac, &role, 1);
+	} else if (c->handshake.method == HANDSHAKE_TOKEN) {
+		compute_mac(c, role, mac);
+	} else {
+		memset(mac, 0, WIRE_MAC);
+	}
+}
+
 void handshake_make_auth(const struct connection *c, uint8_t mac[WIRE_MAC])
 {
-	compute_mac(c, c->dialled, mac);
+	compute_auth(c, c->dialled, mac);
+}
+
+static bool is_remote_auth(const struct connection *c,
+			   const uint8_t mac[WIRE_MAC])
+{
+	uint8_t expected[WIRE_MAC];
+
+	compute_auth(c, !c->dialled, expected);
+	return CRYPTO_memcmp(mac, expected, WIRE_MAC) == 0;
 }
 
 int handshake_check_auth(struct connection *c, const uint8_t mac[WIRE_MAC])
 {
-	uint8_t expected[WIRE_MAC];
-
-	compute_mac(c, !c->dialled, expected);
-	if (c->dialled && CRYPTO_memcmp(mac, expected, WIRE_MAC) != 0) {
-		/*
-		 * A token read from a file with CRLF ends in CR. The acceptor
-		 * sends AUTH first, so the dialler adopts the acceptor's form.
-		 */
-		c->toggles_cr = true;
-		compute_mac(c, false, expected);
+	/*
+	 * A token read from a file with CRLF ends in CR. The acceptor sends
+	 * AUTH first, so the dialler adopts the acceptor's form.
+	 */
+	if (!c->negotiates && c->dialled && !is_remote_auth(c, mac)) {
+		c->handshake.toggles_cr = true;
 	}
-	if (CRYPTO_memcmp(mac, expected, WIRE_MAC) != 0) {
-		return refuse(c, EKEYREJECTED, "the tokens do not match");
+	if (!is_remote_auth(c, mac)) {
+		return refuse(c, EKEYREJECTED,
+			      c->negotiates ? "the handshake was altered"
+					    : "the tokens do not match");
 	}
 	return handshake_review(c);
 }
 
+/* ---- Established connections ------------------------------------------ */
+
+static int review_credentials(struct connection *c)
+{
+	const struct credentials *own = credentials_of(c);
+	struct handshake *h = &c->handshake;
+	int64_t until_s = INT64_MAX;
+	const char *why = NULL;
+
+	if (h->reviewed_generation == own->generation &&
+	    time(NULL) < h->reviewed_until_s) {
+		return 0;
+	}
+	if (h->method == HANDSHAKE_TOKEN &&
+	    find_token(c, h->token_id) == NULL) {
+		return refuse(c, EKEYREJECTED,
+			      "its token is no longer accepted");
+	}
+	if (h->method == HANDSHAKE_CERTIFICATE) {
+		why = tls_verify_remote(c->tls, own->certificate_context,
+					&until_s);
+	}
+	if (why != NULL) {
+		return refuse(c, EKEYREJECTED,
+			      "its certificate is no longer accepted: %s", why);
+	}
+	h->reviewed_generation = own->generation;
+	h->reviewed_until_s = until_s;
+	return 0;
+}
+
 int handshake_review(struct connection *c)
 {
-	return check_remote_version(c);
+	int error = check_remote_version(c);
+
+	return error == 0 ? review_credentials(c) : error;
 }

@@ -3,7 +3,7 @@
  * shows. These functions do no I/O, and only connection.c calls them.
  *
  * A check returns 0, or the positive errno to refuse the connection with. It
- * then leaves the reason for the log in c->why.
+ * then leaves the reason for the log in c->handshake.why.
  */
 #pragma once
 
@@ -23,6 +23,9 @@ void handshake_make_offer(struct connection *c, struct wire_message *out);
 
 /* Checks the remote OFFER. */
 int handshake_take_offer(struct connection *c, const struct wire_message *m);
+
+/* Returns the session that the OFFERs have selected, or NULL for none. */
+struct tls *handshake_new_tls(const struct connection *c);
 
 void handshake_make_auth(const struct connection *c, uint8_t mac[WIRE_MAC]);
 int handshake_check_auth(struct connection *c, const uint8_t mac[WIRE_MAC]);

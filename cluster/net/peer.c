@@ -185,6 +185,7 @@ static void describe_peer(struct peer *peer, const struct connection *c)
 	copy_text(peer->name, c->hello.name);
 	memcpy(peer->release, c->release, sizeof(peer->release));
 	peer->newest_version = c->newest_version;
+	peer->encrypted = c->tls != NULL;
 	peer->round_trip_us = 0;
 }
 

@@ -100,6 +100,12 @@ static void put_offer(struct bytes_writer *w, const struct wire_offer *m)
 	bytes_put_u32(w, m->newest_version);
 	bytes_put_u32(w, m->cluster_version);
 	put_text(w, m->release, sizeof(m->release));
+	bytes_put_u8(w, m->has_token);
+	bytes_put_u8(w, m->has_certificate);
+	bytes_put_u8(w, m->n_token_ids);
+	for (uint8_t i = 0; i < m->n_token_ids; i++) {
+		bytes_put(w, m->token_ids[i], WIRE_MAC);
+	}
 }
 
 static void get_offer(struct bytes_reader *r, struct wire_offer *m)
@@ -107,6 +113,13 @@ static void get_offer(struct bytes_reader *r, struct wire_offer *m)
 	m->newest_version = bytes_get_u32(r);
 	m->cluster_version = bytes_get_u32(r);
 	get_text(r, m->release, sizeof(m->release));
+	m->has_token = get_bool(r);
+	m->has_certificate = get_bool(r);
+	m->n_token_ids = bytes_get_u8(r);
+	r->failed = r->failed || m->n_token_ids > WIRE_TOKEN_IDS_MAX;
+	for (uint8_t i = 0; !r->failed && i < m->n_token_ids; i++) {
+		get_array(r, m->token_ids[i], WIRE_MAC);
+	}
 }
 
 static void put_clock(struct bytes_writer *w, const struct wire_clock *m)

@@ -31,6 +31,7 @@ enum {
 	WIRE_NON_PEER_BODY_MAX = 1024, /* From any sender but a peer. */
 	WIRE_NONCE = 16,
 	WIRE_MAC = 32,
+	WIRE_TOKEN_IDS_MAX = 2,
 	WIRE_TEXT = 256, /* Size of an address or name, including the NUL. */
 	WIRE_RELEASE_MAX = 32, /* Size of a program version, with the NUL. */
 	WIRE_ENTRIES_MAX = 4096,
@@ -106,6 +107,11 @@ struct wire_offer {
 	uint32_t newest_version;  /* The highest cluster version supported. */
 	uint32_t cluster_version; /* The lowest that the receiver must know. */
 	char release[WIRE_RELEASE_MAX];
+	bool has_token;
+	bool has_certificate;
+	/* The dialler lists its tokens, the acceptor one that both have. */
+	uint8_t n_token_ids;
+	uint8_t token_ids[WIRE_TOKEN_IDS_MAX][WIRE_MAC];
 };
 
 struct wire_vote {
@@ -226,7 +232,7 @@ struct wire_message {
 	union {
 		struct wire_hello hello;
 		struct wire_offer offer;
-		uint8_t mac[WIRE_MAC]; /* AUTH; all zero without a token. */
+		uint8_t mac[WIRE_MAC]; /* AUTH. */
 		uint32_t refused;      /* A positive errno. */
 		struct wire_vote vote;
 		struct wire_vote_result vote_result;

@@ -1,7 +1,7 @@
 /*
  * Fuzzes a connection with bytes from an unknown caller, delivered in pieces.
  * No message may be delivered before the handshake, authentication must fail
- * without the token, and at most one frame may be buffered.
+ * without credentials, and at most one frame may be buffered.
  *
  *   0  1  enum flag
  *   1  1  size of each piece, minus one
@@ -12,16 +12,18 @@
 #include <string.h>
 
 #include "cluster/net/connection.h"
+#include "cluster/net/tls.h"
 #include "store/base/check.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/repair.h"
 
 enum flag {
-	REPAIR = 1 << 0,  /* Fix the checksums. */
-	TOKEN = 1 << 1,   /* The cluster has a token. */
-	DIALLED = 1 << 2, /* This node dials. */
-	REFUSE = 1 << 3,  /* hello_cb refuses. */
-	CLOSE = 1 << 4,   /* The owner closes at the first message. */
+	REPAIR = 1 << 0,      /* Fix the checksums. */
+	TOKEN = 1 << 1,       /* The cluster has a token. */
+	DIALLED = 1 << 2,     /* This node dials. */
+	REFUSE = 1 << 3,      /* hello_cb refuses. */
+	CLOSE = 1 << 4,       /* The owner closes at the first message. */
+	CERTIFICATE = 1 << 5, /* This node offers TLS, and trusts nobody. */
 };
 
 /* The fake TCP stream. */
@@ -37,6 +39,7 @@ static struct {
 	struct tcp_stream stream;
 	uv_getaddrinfo_cb resolved_cb;
 	uv_getaddrinfo_t *lookup;
+	struct connection *connection;
 	bool has_hello; /* hello_cb was called. */
 	bool up;
 	bool ended;
@@ -82,8 +85,9 @@ void __wrap_tcp_write(struct tcp_stream *stream, uint8_t *bytes, size_t len)
 	size_t wanted;
 
 	CHECK(stream == &now.stream && stream->open);
-	CHECK(wire_decode(bytes, len, WIRE_BODY_MAX, &m, &wanted) ==
-	      (ptrdiff_t)len);
+	CHECK((now.connection != NULL && now.connection->tls != NULL) ||
+	      wire_decode(bytes, len, WIRE_BODY_MAX, &m, &wanted) ==
+		      (ptrdiff_t)len);
 	free(bytes);
 }
 
@@ -146,8 +150,8 @@ static void up_cb(void *ctx, struct connection *connection)
 {
 	(void)ctx;
 	CHECK(connection->is_up && now.has_hello && !now.up && !now.ended);
-	/* The fuzzer cannot guess a valid MAC. */
-	CHECK((now.flags & TOKEN) == 0);
+	/* The fuzzer cannot guess a valid MAC or certificate. */
+	CHECK((now.flags & (TOKEN | CERTIFICATE)) == 0);
 	now.up = true;
 	fuzz_accept();
 }
@@ -234,6 +238,19 @@ static void repair_all(uint8_t *bytes, size_t left)
 	}
 }
 
+static const struct credentials *credentials_of(uint8_t flags)
+{
+	static struct credentials credentials = {.tokens = {{.len = 16}}};
+
+	if (credentials.token_context == NULL) {
+		credentials.token_context = tls_context_new();
+	}
+	credentials.n_tokens = (flags & TOKEN) != 0 ? 1 : 0;
+	credentials.certificate_context =
+		(flags & CERTIFICATE) != 0 ? credentials.token_context : NULL;
+	return &credentials;
+}
+
 void fuzz_one(const uint8_t *data, size_t size)
 {
 	static const struct logger logger = {.fd = -1};
@@ -261,14 +278,19 @@ void fuzz_one(const uint8_t *data, size_t size)
 	now.has_hello = false;
 	now.up = false;
 	now.ended = false;
-	identity.token_len = (now.flags & TOKEN) != 0 ? 16 : 0;
+	now.connection = NULL;
+	identity.credentials = credentials_of(now.flags);
 	piece = (size_t)fuzz_u8(&in) + 1;
 	bytes = fuzz_copy(in.at, in.left);
 	if ((now.flags & REPAIR) != 0) {
 		repair_all(bytes, in.left);
 	}
 	connection = open_connection(&config);
+	now.connection = connection;
 	feed(connection, bytes, in.left, piece);
+	if (connection->tls != NULL) {
+		fuzz_accept();
+	}
 	CHECK(now.stream.open != now.ended);
 	if (!now.ended) {
 		connection_close(connection, 0);
@@ -288,6 +310,25 @@ static size_t add(uint8_t *input, size_t used, const struct wire_message *m)
 	return used + frame.len;
 }
 
+/* A HELLO with the mark, an OFFER, and the start of a TLS record. */
+static void seed_offer(struct wire_hello hello)
+{
+	static const uint8_t record[] = {22, 3, 1, 0, 200, 1, 0, 0, 196, 3, 3};
+	uint8_t input[512] = {REPAIR | CERTIFICATE, 0};
+	struct wire_message m = {.type = WIRE_HELLO, .hello = hello};
+	size_t used;
+
+	memcpy(m.hello.nonce, "OFFER", sizeof("OFFER"));
+	used = add(input, 2, &m);
+	m = (struct wire_message){.type = WIRE_OFFER};
+	m.offer = (struct wire_offer){2, 2, "0.2.0", true, true, 1, {{1}}};
+	used = add(input, used, &m);
+	memcpy(input + used, record, sizeof(record));
+	fuzz_seed("offer", input, used + sizeof(record));
+	input[0] |= DIALLED | TOKEN;
+	fuzz_seed("offer_dialled", input, used + sizeof(record));
+}
+
 void fuzz_make_seeds(void)
 {
 	uint8_t input[512] = {REPAIR, 20};
@@ -300,6 +341,7 @@ void fuzz_make_seeds(void)
 				      .node_id = 3,
 				      .address = "127.0.0.1:8741",
 				      .name = "n2"};
+	seed_offer(m.hello);
 	used = add(input, used, &m);
 	m = (struct wire_message){.type = WIRE_AUTH};
 	used = add(input, used, &m);

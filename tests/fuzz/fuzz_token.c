@@ -6,26 +6,27 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/config/token.h"
+#include "cluster/net/token.h"
 #include "store/base/check.h"
 #include "tests/fuzz/fuzz.h"
 
 void fuzz_one(const uint8_t *data, size_t size)
 {
-	uint8_t *token = check_malloc(TOKEN_MAX);
+	struct token *token = check_calloc(1, sizeof(*token));
 	char path[FUZZ_PATH_MAX];
 	struct err err = {0};
-	size_t len = 1;
+	size_t len;
 	int rv;
 
 	fuzz_path(path, "token");
 	fuzz_write(path, data, size);
-	rv = token_read(path, token, &len, &err);
-	CHECK(rv == 0 || rv == -EINVAL);
+	rv = token_read(path, token, &err);
+	len = token->len;
+	CHECK(rv == 0 || rv == -EINVAL || rv == -ENODATA);
 	if (rv == 0) {
 		CHECK(len >= TOKEN_MIN && len <= TOKEN_MAX);
 		CHECK(len == size || (len + 1 == size && data[len] == '\n'));
-		CHECK(memcmp(token, data, len) == 0);
+		CHECK(memcmp(token->bytes, data, len) == 0);
 		fuzz_accept();
 	} else {
 		CHECK(err.text[0] != '\0' && len == 0);

@@ -72,6 +72,8 @@ static void an_uninitialised_node_adopts_the_cluster(void **state)
 
 static void a_failed_invitation_reports_its_cause(void **state)
 {
+	static const struct credentials token = {.tokens = {{.len = 20}},
+						 .n_tokens = 1};
 	struct peer_fixture *f = *state;
 
 	thread_become_loop();
@@ -80,7 +82,7 @@ static void a_failed_invitation_reports_its_cause(void **state)
 	f->b.identity.cluster_id = CLUSTER + 1;
 	assert_int_equal(invite(f, f->b.identity.address), -ENOTEMPTY);
 	f->b.identity.cluster_id = 0;
-	f->b.identity.token_len = 20;
+	f->b.identity.credentials = &token;
 	assert_int_equal(invite(f, f->b.identity.address), -EKEYREJECTED);
 	assert_int_equal(f->b.adopted, 0);
 }

@@ -311,6 +311,8 @@ static void write_frame(int fd, const struct wire_message *m)
 
 static void an_unauthenticated_refusal_is_ignored(void **state)
 {
+	static const struct credentials token = {.tokens = {{.len = 20}},
+						 .n_tokens = 1};
 	struct peer_fixture *f = *state;
 	struct wire_message hello = {.type = WIRE_HELLO};
 	const struct wire_message refused = {.type = WIRE_REFUSED,
@@ -319,8 +321,7 @@ static void an_unauthenticated_refusal_is_ignored(void **state)
 
 	thread_become_loop();
 	connect_members(f);
-	memset(f->b.identity.token, 7, 20);
-	f->b.identity.token_len = 20; /* The caller does not know it. */
+	f->b.identity.credentials = &token; /* The caller lacks it. */
 	hello.hello = (struct wire_hello){
 		.version = WIRE_VERSION,
 		.purpose = WIRE_PEER,

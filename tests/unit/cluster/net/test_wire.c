@@ -56,6 +56,11 @@ static const struct wire_message samples[] = {
 	{.type = WIRE_SNAPSHOT_END, .snapshot = {29, 0, 0, ""}},
 	{.type = WIRE_SNAPSHOT_ACK, .snapshot = {29, 0, 33, ""}},
 	{.type = WIRE_SNAPSHOT_REQUEST, .snapshot = {0, 34, 0, ""}},
+	{.type = WIRE_OFFER,
+	 .offer = {3, 2, "0.2.0", true, false, 1, {{9}}},
+	 .data = (const uint8_t *)"later",
+	 .data_len = 5},
+	{.type = WIRE_CLOCK, .clock = {true, 35, 36}},
 };
 
 /* The samples in hexadecimal, as huffleraft-protocol(7) specifies them. */
@@ -99,6 +104,11 @@ static const char *const golden[] = {
 	"21000000000000000000",
 	"1a00000045000000e02eaf4466e9726f00000000000000002200000000000000"
 	"00000000000000000000",
+	"37000000050000006b1fa993f0fea82003000000020000000500302e322e3001"
+	"0001090000000000000000000000000000000000000000000000000000000000"
+	"00006c61746572",
+	"110000003900000002bdb39400c063fc01230000000000000024000000000000"
+	"00",
 };
 
 static void assert_bytes(const struct wire_frame *frame, const char *hex)

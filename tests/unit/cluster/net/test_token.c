@@ -14,15 +14,14 @@
 
 #include <cmocka.h>
 
-#include "fs/config/token.h"
+#include "cluster/net/token.h"
 #include "store/base/check.h"
 #include "tests/lib/fixtures/tempdir.h"
 
 struct fixture {
 	char dir[TEMPDIR_MAX];
 	char path[TEMPDIR_MAX + 16];
-	uint8_t token[TOKEN_MAX];
-	size_t len;
+	struct token token;
 	struct err err;
 };
 
@@ -58,7 +57,7 @@ static void write_file(struct fixture *f, const char *text, size_t len,
 
 static int read_token(struct fixture *f)
 {
-	return token_read(f->path, f->token, &f->len, &f->err);
+	return token_read(f->path, &f->token, &f->err);
 }
 
 static void the_final_newline_is_removed(void **state)
@@ -67,10 +66,8 @@ static void the_final_newline_is_removed(void **state)
 
 	write_file(f, "0123456789abcdef\n", 17, 0600);
 	assert_int_equal(read_token(f), 0);
-	assert_int_equal(f->len, 16);
-	assert_memory_equal(f->token, "0123456789abcdef", 16);
-	assert_int_equal(token_read("", f->token, &f->len, &f->err), 0);
-	assert_int_equal(f->len, 0);
+	assert_int_equal(f->token.len, 16);
+	assert_memory_equal(f->token.bytes, "0123456789abcdef", 16);
 }
 
 static void a_group_readable_file_is_rejected(void **state)
@@ -81,7 +78,7 @@ static void a_group_readable_file_is_rejected(void **state)
 	assert_int_equal(read_token(f), -EACCES);
 	assert_int_equal(f->err.exit_status, ERR_EXIT_USAGE);
 	assert_non_null(strstr(f->err.text, "chmod 600"));
-	assert_int_equal(f->len, 0);
+	assert_int_equal(f->token.len, 0);
 }
 
 /* With LoadCredential= and User=, the group bits are the mask of an ACL. */
@@ -111,7 +108,7 @@ static void the_length_is_limited(void **state)
 	assert_int_equal(read_token(f), -EINVAL);
 	write_file(f, text, TOKEN_MAX, 0600);
 	assert_int_equal(read_token(f), 0);
-	assert_int_equal(f->len, TOKEN_MAX);
+	assert_int_equal(f->token.len, TOKEN_MAX);
 	write_file(f, text, TOKEN_MAX + 1, 0600);
 	assert_int_equal(read_token(f), -EINVAL);
 	free(text);

@@ -1,0 +1,66 @@
+/*
+ * What a node proves its membership with, and what it accepts from others: up
+ * to two tokens, and a certificate with the CAs that it trusts.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <openssl/types.h>
+
+#include "cluster/net/token.h"
+#include "store/base/logger.h"
+
+enum { CREDENTIALS_TOKENS_MAX = 2 };
+
+enum credentials_path {
+	CREDENTIALS_TOKEN,
+	CREDENTIALS_ACCEPTED_TOKEN, /* This file may be absent or empty. */
+	CREDENTIALS_CERT,
+	CREDENTIALS_KEY,
+	CREDENTIALS_CA,
+	CREDENTIALS_PATHS,
+};
+
+struct credentials_source {
+	const char *paths[CREDENTIALS_PATHS]; /* NULL or "": not given. */
+	struct token token; /* Instead of the token file, unless it is empty. */
+};
+
+/* All zero means none. */
+struct credentials {
+	/* Only the first is used with release 0.1.0. */
+	struct token tokens[CREDENTIALS_TOKENS_MAX];
+	unsigned n_tokens;
+	SSL_CTX *token_context;       /* NULL without a token. */
+	SSL_CTX *certificate_context; /* NULL without a certificate. */
+	/* In seconds since the epoch; for the CA that expires first. */
+	int64_t cert_expiry_s;
+	int64_t ca_expiry_s;
+	/* Whoever replaces the contents increases this. */
+	uint64_t generation;
+};
+
+/*
+ * Reads the files. A certificate that has expired or that the node's own CAs
+ * reject only causes a warning, because the node may work without it.
+ *
+ * Errors, with `err` filled (ERR_EXIT_USAGE): those of token_read() and
+ * credential_file_read(); -EINVAL if a file is malformed or the files do not
+ * belong together.
+ * Owns: the caller, until credentials_fini().
+ * Thread: any but the loop.
+ */
+int credentials_load(struct credentials *out,
+		     const struct credentials_source *source,
+		     const struct logger *logger, struct err *err);
+
+/* Erases the credentials. Connections that were made with them keep working. */
+void credentials_fini(struct credentials *credentials);
+
+static inline bool credentials_exist(const struct credentials *credentials)
+{
+	return credentials->n_tokens > 0 ||
+	       credentials->certificate_context != NULL;
+}

@@ -1,0 +1,277 @@
+/*
+ * TLS 1.3 with libssl and memory BIOs; see tls.h.
+ *
+ * OpenSSL queues errors for each thread, and several threads take turns at
+ * running the loop. Each operation therefore clears the queue first, and a
+ * failure is put into words at once.
+ */
+#include "cluster/net/tls.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <time.h>
+
+#include <openssl/err.h>
+#include <openssl/ssl.h>
+
+#include "store/base/check.h"
+
+enum { FAILURE_MAX = 160 };
+
+/* A pre-shared key is tied to one hash function, so both suites use SHA-256. */
+#define SUITES "TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256"
+static const uint8_t aes_128_gcm_sha256[] = {0x13, 0x01};
+
+/* The handshake before TLS has selected the key, so its name is constant. */
+static const uint8_t key_name[] = {'t', 'o', 'k', 'e', 'n'};
+
+struct tls {
+	SSL *ssl;
+	SSL_SESSION *key; /* The pre-shared key, or NULL. */
+	bool established;
+	unsigned writes;           /* With the current traffic key. */
+	char failure[FAILURE_MAX]; /* "" until the session fails. */
+};
+
+SSL_CTX *tls_context_new(void)
+{
+	SSL_CTX *context = SSL_CTX_new(TLS_method());
+
+	CHECK(context != NULL);
+	CHECK(SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) == 1);
+	CHECK(SSL_CTX_set_max_proto_version(context, TLS1_3_VERSION) == 1);
+	CHECK(SSL_CTX_set_ciphersuites(context, SUITES) == 1);
+	CHECK(SSL_CTX_set_num_tickets(context, 0) == 1);
+	(void)SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
+	/* The system's openssl.cnf could give up forward secrecy. */
+	(void)SSL_CTX_clear_options(context, SSL_OP_ALLOW_NO_DHE_KEX);
+	SSL_CTX_set_verify(context,
+			   SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT,
+			   NULL);
+	return context;
+}
+
+/* ---- Pre-shared keys -------------------------------------------------- */
+
+/* OpenSSL modifies and frees the session that a callback returns. */
+static SSL_SESSION *copy_key(const SSL *ssl)
+{
+	const struct tls *tls = SSL_get_app_data(ssl);
+	SSL_SESSION *copy = SSL_SESSION_dup(tls->key);
+
+	CHECK(copy != NULL);
+	return copy;
+}
+
+static int use_key_cb(SSL *ssl, const EVP_MD *digest, const uint8_t **name,
+		      size_t *name_len, SSL_SESSION **out)
+{
+	(void)digest; /* See SUITES. */
+	*name = key_name;
+	*name_len = sizeof(key_name);
+	*out = copy_key(ssl);
+	return 1;
+}
+
+static int find_key_cb(SSL *ssl, const uint8_t *name, size_t name_len,
+		       SSL_SESSION **out)
+{
+	(void)name;
+	(void)name_len;
+	*out = copy_key(ssl);
+	return 1;
+}
+
+static void set_key(struct tls *tls, const uint8_t key[TLS_KEY])
+{
+	const SSL_CIPHER *suite = SSL_CIPHER_find(tls->ssl, aes_128_gcm_sha256);
+
+	tls->key = SSL_SESSION_new();
+	CHECK(tls->key != NULL && suite != NULL);
+	CHECK(SSL_SESSION_set1_master_key(tls->key, key, TLS_KEY) == 1);
+	CHECK(SSL_SESSION_set_cipher(tls->key, suite) == 1);
+	CHECK(SSL_SESSION_set_protocol_version(tls->key, TLS1_3_VERSION) == 1);
+	CHECK(SSL_set_app_data(tls->ssl, tls) == 1);
+	SSL_set_psk_use_session_callback(tls->ssl, use_key_cb);
+	SSL_set_psk_find_session_callback(tls->ssl, find_key_cb);
+}
+
+/* ---- Sessions --------------------------------------------------------- */
+
+struct tls *tls_new(SSL_CTX *context, bool is_client, const uint8_t *key)
+{
+	struct tls *tls = check_calloc(1, sizeof(*tls));
+	BIO *input = BIO_new(BIO_s_mem());
+	BIO *output = BIO_new(BIO_s_mem());
+
+	tls->ssl = SSL_new(context);
+	CHECK(tls->ssl != NULL && input != NULL && output != NULL);
+	SSL_set_bio(tls->ssl, input, output);
+	if (key != NULL) {
+		set_key(tls, key);
+	}
+	if (key != NULL && !is_client) {
+		/* Without a certificate, a server can only accept the key. */
+		SSL_set_verify(tls->ssl, SSL_VERIFY_NONE, NULL);
+	}
+	if (is_client) {
+		SSL_set_connect_state(tls->ssl);
+	} else {
+		SSL_set_accept_state(tls->ssl);
+	}
+	return tls;
+}
+
+void tls_free(struct tls *tls)
+{
+	if (tls != NULL) {
+		SSL_free(tls->ssl);
+		SSL_SESSION_free(tls->key);
+		free(tls);
+	}
+}
+
+const char *tls_last_reason(void)
+{
+	const char *reason = ERR_reason_error_string(ERR_peek_last_error());
+
+	return reason == NULL ? "the session has ended" : reason;
+}
+
+static void fail(struct tls *tls)
+{
+	const long verdict = SSL_get_verify_result(tls->ssl);
+	const int alert =
+		ERR_GET_REASON(ERR_peek_last_error()) - SSL_AD_REASON_OFFSET;
+	const char *prefix = "TLS has failed";
+	const char *reason = tls_last_reason();
+
+	if (verdict != X509_V_OK) {
+		prefix = "its certificate is not accepted";
+		reason = X509_verify_cert_error_string(verdict);
+	} else if (alert > 0 && alert <= UINT8_MAX) {
+		prefix = "that node rejects this one";
+		reason = SSL_alert_desc_string_long(alert);
+	}
+	(void)snprintf(tls->failure, sizeof(tls->failure), "%s: %s", prefix,
+		       reason);
+	tls->established = false;
+	ERR_clear_error();
+}
+
+void tls_feed(struct tls *tls, const uint8_t *bytes, size_t len)
+{
+	CHECK(BIO_write(SSL_get_rbio(tls->ssl), bytes, (int)len) == (int)len);
+}
+
+ssize_t tls_read(struct tls *tls, uint8_t *buf, size_t size)
+{
+	int n;
+
+	if (tls->failure[0] != '\0') {
+		return -EBADMSG;
+	}
+	/* This saves a failing SSL_read() after every frame. */
+	if (tls->established && BIO_ctrl_pending(SSL_get_rbio(tls->ssl)) == 0 &&
+	    SSL_has_pending(tls->ssl) == 0) {
+		return 0;
+	}
+	ERR_clear_error();
+	n = SSL_read(tls->ssl, buf, (int)size);
+	if (n <= 0 && SSL_get_error(tls->ssl, n) != SSL_ERROR_WANT_READ) {
+		fail(tls);
+		return -EBADMSG;
+	}
+	if (SSL_is_init_finished(tls->ssl) == 1) {
+		tls->established = true;
+	}
+	return MAX(n, 0);
+}
+
+bool tls_is_established(const struct tls *tls)
+{
+	return tls->established;
+}
+
+const char *tls_failure(const struct tls *tls)
+{
+	return tls->failure;
+}
+
+void tls_write(struct tls *tls, const uint8_t *bytes, size_t len)
+{
+	if (!tls->established) {
+		return;
+	}
+	ERR_clear_error();
+	if (++tls->writes >= TLS_WRITES_PER_KEY &&
+	    SSL_key_update(tls->ssl, SSL_KEY_UPDATE_NOT_REQUESTED) == 1) {
+		tls->writes = 0;
+	}
+	if (SSL_write(tls->ssl, bytes, (int)len) != (int)len) {
+		fail(tls);
+	}
+}
+
+uint8_t *tls_take_output(struct tls *tls, size_t *len)
+{
+	BIO *output = SSL_get_wbio(tls->ssl);
+	uint8_t *bytes;
+
+	*len = BIO_ctrl_pending(output);
+	if (*len == 0) {
+		return NULL;
+	}
+	bytes = check_malloc(*len);
+	CHECK(BIO_read(output, bytes, (int)*len) == (int)*len);
+	return bytes;
+}
+
+/* ---- Certificates ----------------------------------------------------- */
+
+int64_t tls_first_expiry_s(const STACK_OF(X509) * certificates)
+{
+	int64_t first_s = INT64_MAX;
+	struct tm end;
+
+	for (int i = 0; i < sk_X509_num(certificates); i++) {
+		const X509 *certificate = sk_X509_value(certificates, i);
+		int64_t end_s = 0; /* A malformed time counts as expired. */
+
+		if (ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &end) ==
+		    1) {
+			end_s = timegm(&end);
+		}
+		first_s = MIN(first_s, end_s);
+	}
+	return first_s;
+}
+
+const char *tls_verify(SSL_CTX *context, X509 *certificate,
+		       STACK_OF(X509) * chain, int64_t *until_s)
+{
+	X509_STORE_CTX *check = X509_STORE_CTX_new();
+	const char *why = NULL;
+
+	CHECK(check != NULL &&
+	      X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(context),
+				  certificate, chain) == 1);
+	if (X509_verify_cert(check) == 1) {
+		*until_s = tls_first_expiry_s(X509_STORE_CTX_get0_chain(check));
+	} else {
+		why = X509_verify_cert_error_string(
+			X509_STORE_CTX_get_error(check));
+	}
+	X509_STORE_CTX_free(check);
+	return why;
+}
+
+const char *tls_verify_remote(const struct tls *tls, SSL_CTX *context,
+			      int64_t *until_s)
+{
+	return tls_verify(context, SSL_get0_peer_certificate(tls->ssl),
+			  SSL_get_peer_cert_chain(tls->ssl), until_s);
+}

@@ -1,0 +1,79 @@
+/*
+ * One end of a TLS 1.3 session, without I/O: the owner passes in the bytes that
+ * it receives and sends the bytes that it takes out. Both ends authenticate,
+ * either with a pre-shared key or with certificates, and both ways have forward
+ * secrecy. Sessions are never resumed.
+ *
+ * Thread: any one at a time.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include <openssl/x509.h>
+
+enum {
+	TLS_KEY = 32,               /* Bytes of a pre-shared key. */
+	TLS_RECORD_MAX = 16 * 1024, /* Bytes of plain text in one record. */
+	/* RFC 8446, section 5.5, allows 2^24.5 records for each AES key. */
+	TLS_WRITES_PER_KEY = 1 << 16,
+};
+
+struct tls;
+
+/* Returns a context that trusts no certificate. Owns: SSL_CTX_free(). */
+SSL_CTX *tls_context_new(void);
+
+/*
+ * Starts a session with a pre-shared `key` and an empty `context`, or without a
+ * key and with the certificate and the CAs of `context`. The client's first
+ * bytes follow tls_read(). Owns: the caller, until tls_free(). The session
+ * keeps `context` alive.
+ */
+struct tls *tls_new(SSL_CTX *context, bool is_client, const uint8_t *key);
+void tls_free(struct tls *tls);
+
+/* Adds received bytes. Call tls_read() until it has used them up. */
+void tls_feed(struct tls *tls, const uint8_t *bytes, size_t len);
+
+/*
+ * Continues the handshake and decrypts. Returns the number of bytes in `buf`,
+ * or 0 if more input is needed.
+ * Errors: -EBADMSG, from then on; see tls_failure().
+ */
+ssize_t tls_read(struct tls *tls, uint8_t *buf, size_t size);
+
+/* Returns whether the remote end has authenticated, and nothing has failed. */
+bool tls_is_established(const struct tls *tls);
+
+/* Returns why the session has failed. */
+const char *tls_failure(const struct tls *tls);
+
+/*
+ * Encrypts 1 or more bytes, or drops them unless the session is established.
+ * The next tls_read() reports a failure.
+ */
+void tls_write(struct tls *tls, const uint8_t *bytes, size_t len);
+
+/* Returns the bytes to send, or NULL. Owns: the caller, with free(). */
+uint8_t *tls_take_output(struct tls *tls, size_t *len);
+
+/*
+ * Checks a certificate against the CAs of `context`; `chain` may lead to one of
+ * them. Returns NULL and the time until which that holds, or else the reason.
+ */
+const char *tls_verify(SSL_CTX *context, X509 *certificate,
+		       STACK_OF(X509) * chain, int64_t *until_s);
+
+/* Like tls_verify(), for the remote end of a session with certificates. */
+const char *tls_verify_remote(const struct tls *tls, SSL_CTX *context,
+			      int64_t *until_s);
+
+/* Returns when the first of them expires, in seconds since the epoch. */
+int64_t tls_first_expiry_s(const STACK_OF(X509) * certificates);
+
+/* Returns OpenSSL's text for its last error in this thread. */
+const char *tls_last_reason(void);

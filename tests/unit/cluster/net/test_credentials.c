@@ -1,0 +1,160 @@
+/* Tests loading credentials: which files are refused, and with what message. */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "cluster/net/credentials.h"
+#include "store/base/check.h"
+#include "tests/lib/fixtures/certificates.h"
+#include "tests/lib/fixtures/tempdir.h"
+
+enum { DAY_S = 86400 };
+
+struct fixture {
+	char dir[TEMPDIR_MAX]; /* The working directory. */
+	struct credentials_source source;
+	struct credentials loaded;
+	struct err err;
+};
+
+static void write_text(const char *path, const char *mode, const char *text)
+{
+	FILE *file = fopen(path, mode);
+
+	CHECK(file != NULL && fputs(text, file) >= 0 && fclose(file) == 0);
+}
+
+static int set_up(void **state)
+{
+	struct fixture *f = check_calloc(1, sizeof(*f));
+
+	(void)umask(077);
+	tempdir_create(f->dir);
+	CHECK(chdir(f->dir) == 0);
+	certificates_write(".", "ca", NULL, 2L * DAY_S);
+	certificates_write(".", "n1", "ca", DAY_S);
+	write_text("token", "w", "0123456789abcdef\n");
+	f->source = (struct credentials_source){
+		.paths = {"token", "accepted", "n1.crt", "n1.key", "ca.crt"}};
+	*state = f;
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	struct fixture *f = *state;
+
+	credentials_fini(&f->loaded);
+	CHECK(chdir("/") == 0);
+	tempdir_remove(f->dir);
+	free(f);
+	return 0;
+}
+
+static int load(struct fixture *f)
+{
+	static const struct logger silent = {.fd = -1};
+
+	credentials_fini(&f->loaded);
+	return credentials_load(&f->loaded, &f->source, &silent, &f->err);
+}
+
+static void assert_refused(struct fixture *f, const char *text)
+{
+	assert_int_not_equal(load(f), 0);
+	assert_int_equal(f->err.exit_status, ERR_EXIT_USAGE);
+	assert_non_null(strstr(f->err.text, text));
+	assert_false(credentials_exist(&f->loaded));
+}
+
+static void the_expiry_dates_are_known(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_int_equal(load(f), 0);
+	assert_in_range(f->loaded.cert_expiry_s - time(NULL), DAY_S / 2, DAY_S);
+	assert_in_range(f->loaded.ca_expiry_s - time(NULL), DAY_S + 1,
+			2 * DAY_S);
+}
+
+static void the_accepted_token_may_be_absent_or_empty(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_int_equal(load(f), 0);
+	assert_int_equal(f->loaded.n_tokens, 1);
+	write_text("accepted", "w", "");
+	assert_int_equal(load(f), 0);
+	assert_int_equal(f->loaded.n_tokens, 1);
+	write_text("accepted", "w", "0123");
+	assert_refused(f, "accepted: the token must be");
+	write_text("accepted", "w", "fedcba9876543210");
+	assert_int_equal(load(f), 0);
+	assert_int_equal(f->loaded.n_tokens, 2);
+	write_text("token", "w", "");
+	assert_refused(f, "token: the token must be");
+}
+
+static void the_files_must_go_together(void **state)
+{
+	struct fixture *f = *state;
+
+	f->source.paths[CREDENTIALS_CA] = "";
+	assert_refused(f, "together");
+	f->source.token.len = TOKEN_MIN;
+	assert_refused(f, "not both");
+	f->source.token.len = 0;
+	f->source.paths[CREDENTIALS_TOKEN] = NULL;
+	assert_refused(f, "requires a cluster token");
+}
+
+static void the_key_must_be_private_and_match(void **state)
+{
+	struct fixture *f = *state;
+
+	f->source.paths[CREDENTIALS_KEY] = "ca.key";
+	assert_refused(f, "does not match the certificate");
+	f->source.paths[CREDENTIALS_KEY] = "n1.crt";
+	assert_refused(f, "expected a private key");
+	CHECK(chmod("n1.crt", 0644) == 0);
+	assert_refused(f, "chmod 600");
+}
+
+static void a_half_written_ca_file_is_refused(void **state)
+{
+	struct fixture *f = *state;
+
+	write_text("ca.crt", "a", "-----BEGIN CERTIFICATE-----\nMIIB\n");
+	assert_refused(f, "ca.crt: expected whole certificates");
+	write_text("ca.crt", "w", "text\n");
+	assert_refused(f, "ca.crt: expected whole certificates");
+	CHECK(truncate("ca.crt", 0) == 0);
+	assert_refused(f, "empty");
+	CHECK(truncate("ca.crt", 1 << 20) == 0);
+	assert_refused(f, "larger");
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(the_expiry_dates_are_known),
+		TEST(the_accepted_token_may_be_absent_or_empty),
+		TEST(the_files_must_go_together),
+		TEST(the_key_must_be_private_and_match),
+		TEST(a_half_written_ca_file_is_refused),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

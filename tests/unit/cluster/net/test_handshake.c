@@ -1,0 +1,554 @@
+/*
+ * Tests whom the handshake accepts and what it logs: versions, tokens,
+ * certificates, and release 0.1.0.
+ */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <time.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include <openssl/ssl.h>
+
+#include "cluster/net/tls.h"
+#include "store/base/check.h"
+#include "store/format/version.h"
+#include "tests/lib/fixtures/certificates.h"
+#include "tests/lib/fixtures/connection_fixture.h"
+#include "tests/lib/fixtures/tempdir.h"
+
+#define OURS  "a secret of theirs"
+#define OTHER "a secret of others"
+
+enum { DAY_S = 86400 };
+
+static char dir[TEMPDIR_MAX]; /* Holds the certificates. */
+
+static int write_certificates(void **state)
+{
+	(void)state;
+	tempdir_create(dir);
+	certificates_write(dir, "ca", NULL, DAY_S);
+	certificates_write(dir, "n1", "ca", DAY_S);
+	certificates_write(dir, "n2", "ca", DAY_S);
+	certificates_write(dir, "expired", "ca", -60);
+	certificates_write(dir, "other-ca", NULL, DAY_S);
+	certificates_write(dir, "stranger", "other-ca", DAY_S);
+	return 0;
+}
+
+static int remove_certificates(void **state)
+{
+	(void)state;
+	tempdir_remove(dir);
+	return 0;
+}
+
+/* Replaces all credentials of an end with a certificate. */
+static void set_certificate(struct end *end, const char *name, const char *ca)
+{
+	static const struct logger silent = {.fd = -1};
+	const uint64_t generation = end->credentials.generation;
+	char paths[3][TEMPDIR_MAX + 32];
+	const struct credentials_source source = {
+		.paths = {[CREDENTIALS_CERT] = paths[0],
+			  [CREDENTIALS_KEY] = paths[1],
+			  [CREDENTIALS_CA] = paths[2]},
+	};
+
+	(void)snprintf(paths[0], sizeof(paths[0]), "%s/%s.crt", dir, name);
+	(void)snprintf(paths[1], sizeof(paths[1]), "%s/%s.key", dir, name);
+	(void)snprintf(paths[2], sizeof(paths[2]), "%s/%s.crt", dir, ca);
+	credentials_fini(&end->credentials);
+	assert_int_equal(
+		credentials_load(&end->credentials, &source, &silent, NULL), 0);
+	end->credentials.generation = generation + 1;
+}
+
+static void add_token(struct end *end, const char *text)
+{
+	struct credentials *c = &end->credentials;
+	struct token *token = &c->tokens[c->n_tokens++];
+
+	token->len = strlen(text);
+	memcpy(token->bytes, text, token->len);
+	if (c->token_context == NULL) {
+		c->token_context = tls_context_new();
+	}
+	c->generation++;
+}
+
+static void assert_connects(struct connection_fixture *f,
+			    enum handshake_method method) ON_LOOP
+{
+	const bool encrypted = method != HANDSHAKE_NONE && !f->unmarked;
+
+	connection_fixture_dial(f);
+	connection_fixture_until_up(f);
+	assert_int_equal(f->dialling.connection->handshake.method, method);
+	assert_int_equal(f->dialling.connection->tls != NULL, encrypted);
+	assert_int_equal(f->accepting.connection->tls != NULL, encrypted);
+}
+
+static void assert_rejected(struct connection_fixture *f,
+			    const char *reason) ON_LOOP
+{
+	connection_fixture_dial(f);
+	connection_fixture_until_ended(f, &f->dialling);
+	connection_fixture_until_ended(f, &f->accepting);
+	assert_int_equal(abs(f->dialling.ended), EKEYREJECTED);
+	assert_int_equal(abs(f->accepting.ended), EKEYREJECTED);
+	assert_int_equal(f->dialling.ups + f->accepting.ups, 0);
+	assert_true(connection_fixture_has_logged(f, reason));
+}
+
+/* ---- Versions --------------------------------------------------------- */
+
+static void both_ends_learn_the_other_program(void **state)
+{
+	struct connection_fixture *f = *state;
+
+	thread_become_loop();
+	f->accepting.identity.cluster_version = CLUSTER_VERSION_NEWEST;
+	connection_fixture_dial(f);
+	connection_fixture_until_up(f);
+	assert_string_equal(f->dialling.connection->release,
+			    HUFFLERAFT_VERSION);
+	assert_int_equal(f->dialling.connection->newest_version,
+			 CLUSTER_VERSION_NEWEST);
+	assert_int_equal(f->accepting.connection->newest_version,
+			 CLUSTER_VERSION_NEWEST);
+}
+
+/* Each end finds the reason itself, so that each can log it. */
+static void assert_both_refuse(struct connection_fixture *f, int error) ON_LOOP
+{
+	connection_fixture_dial(f);
+	connection_fixture_until_ended(f, &f->dialling);
+	connection_fixture_until_ended(f, &f->accepting);
+	assert_int_equal(f->dialling.ended, -error);
+	assert_int_equal(f->accepting.ended, -error);
+	assert_int_equal(f->dialling.ups + f->accepting.ups, 0);
+}
+
+static void a_newer_cluster_refuses_a_dialler(void **state)
+{
+	struct connection_fixture *f = *state;
+
+	thread_become_loop();
+	f->accepting.identity.cluster_version = CLUSTER_VERSION_NEWEST + 1;
+	assert_both_refuse(f, CONNECTION_TOO_OLD);
+}
+
+static void a_newer_cluster_refuses_an_acceptor(void **state)
+{
+	struct connection_fixture *f = *state;
+
+	thread_become_loop();
+	f->dialling.identity.cluster_version = CLUSTER_VERSION_NEWEST + 1;
+	assert_both_refuse(f, CONNECTION_TOO_OLD);
+}
+
+static void a_rising_version_ends_an_older_connection(void **state)
+{
+	struct connection_fixture *f = *state;
+
+	thread_become_loop();
+	connection_fixture_dial(f);
+	connection_fixture_until_up(f);
+	f->dialling.identity.cluster_version = CLUSTER_VERSION_NEWEST;
+	connection_review(f->dialling.connection);
+	assert_int_equal(f->dialling.ended, NOT_YET);
+	f->dialling.identity.cluster_version++;
+	connection_review(f->dialling.connection);
+	assert_int_equal(f->dialling.ended, -CONNECTION_TOO_OLD);
+	connection_fixture_until_ended(f, &f->accepting);
+	assert_int_equal(f->accepting.ended, CONNECTION_TOO_OLD);
+}
+
+/* ---- Tokens ----------------------------------------------------------- */
+
+static void frames_of_any_size_pass_through_tls(void **state)
+{
+	struct connection_fixture *f = *state;
+	static const uint8_t data[WIRE_BODY_MAX];
+	struct wire_message m = {.type = WIRE_FORWARD, .data = data};
+	size_t bytes = 0;
+
+	thread_become_loop();
+	add_token(&f->dialling, OURS);
+	add_token(&f->accepting, OURS);
+	assert_connects(f, HANDSHAKE_TOKEN);
+	f->accepting.connection->is_peer = true;
+	for (m.data_len = 1; m.data_len <= sizeof(data); m.data_len *= 2) {
+		connection_send(f->dialling.connection, &m, NULL);
+		bytes += m.data_len;
+	}
+	while (f->accepting.data_bytes < bytes) {
+		assert_int_equal(f->accepting.ended, NOT_YET);
+		(void)uv_run(&f->uv, UV_RUN_ONCE);
+	}
+}
+
+static void a_final_cr_does_not_matter(void **state)
+{
+	struct connection_fixture *f = *state;
+
+	thread_become_loop();
+	add_token(&f->dialling, OURS "\r");
+	add_token(&f->accepting, OURS);
+	assert_connects(f, HANDSHAKE_TOKEN);
+}
+
+static void one_common_token_suffices(void **state)
+{
+	struct connection_fixture *f = *state;
+
+	thread_become_loop();
+	add_token(&f->dialling, OTHER);
+	add_token(&f->dialling, OURS);
+	add_token(&f->accepting, "a third secret of theirs");
+	add_token(&f->accepting, OURS);
+	assert_connects(f, HANDSHAKE_TOKEN);
+}
+
+static void a_wrong_token_is_refused(void **state)
+{
+	struct connection_fixture *f = *state;
+
+	thread_become_loop();
+	add_token(&f->dialling, OURS);
+	add_token(&f->accepting, OTHER);
+	assert_rejected(f, "the tokens do not match");
+}
+
+static void a_dialler_without_credentials_is_refused(void **state)
+{
+	struct connection_fixture *f = *state;
+
+	thread_become_loop();
+	add_token(&f->accepting, OURS);
+	assert_rejected(f, "that node has no token");
+	assert_true(connection_fixture_has_logged(f, "this node has no token"));
+}
+
+static void an_acceptor_without_credentials_is_refused(void **state)
+{
+	struct connection_fixture *f = *state;
+
+	thread_become_loop();
+	add_token(&f->dialling, OURS);
+	assert_rejected(f, "that node has no token");
+}
+
+static void a_token_covers_the_hellos(void **state)
+{
+	struct connection_fixture *f = *state;
+
+	thread_become_loop();
+	add_token(&f->dialling, OURS);
+	add_token(&f->accepting, OURS);
+	f->accepting.alters = true;
+	assert_rejected(f, "the tokens do not match");
+}
+
+static void a_dropped_token_ends_its_connection(void **state)
+{
+	struct connection_fixture *f = *state;
+
+	thread_become_loop();
+	add_token(&f->dialling, OURS);
+	add_token(&f->accepting, OTHER);
+	add_token(&f->accepting, OURS);
+	assert_connects(f, HANDSHAKE_TOKEN);
+	f->accepting.credentials.generation++;
+	connection_review(f->accepting.connection);
+	assert_int_equal(f->accepting.ended, NOT_YET);
+	f->accepting.credentials.n_tokens = 1;
+	f->accepting.credentials.generation++;
+	connection_review(f->accepting.connection);
+	connection_fixture_until_ended(f, &f->dialling);
+	assert_int_equal(f->dialling.ended, EKEYREJECTED);
+}
+
+/* ---- Certificates ----------------------------------------------------- */
+
+static void certificates_of_one_ca_connect(void **state)
+{
+	struct connection_fixture *f = *state;
+
+	thread_become_loop();
+	set_certificate(&f->dialling, "n1", "ca");
+	set_certificate(&f->accepting, "n2", "ca");
+	assert_connects(f, HANDSHAKE_CERTIFICATE);
+}
+
+static void a_dialler_of_another_ca_is_refused(void **state)
+{
+	struct connection_fixture *f = *state;
+
+	thread_become_loop();
+	set_certificate(&f->dialling, "stranger", "ca");
+	set_certificate(&f->accepting, "n2", "ca");
+	assert_rejected(f, "unable to get local issuer");
+	assert_true(connection_fixture_has_logged(f, "this one: unknown CA"));
+}
+
+static void an_acceptor_of_another_ca_is_refused(void **state)
+{
+	struct connection_fixture *f = *state;
+
+	thread_become_loop();
+	set_certificate(&f->dialling, "n1", "ca");
+	set_certificate(&f->accepting, "stranger", "ca");
+	assert_rejected(f, "unable to get local issuer");
+}
+
+static void an_expired_certificate_is_refused(void **state)
+{
+	struct connection_fixture *f = *state;
+
+	thread_become_loop();
+	set_certificate(&f->dialling, "expired", "ca");
+	set_certificate(&f->accepting, "n2", "ca");
+	assert_rejected(f, "certificate has expired");
+}
+
+static void a_token_is_no_certificate(void **state)
+{
+	struct connection_fixture *f = *state;
+
+	thread_become_loop();
+	set_certificate(&f->dialling, "n1", "ca");
+	add_token(&f->accepting, OURS);
+	assert_rejected(f, "only a token");
+}
+
+static void the_certificate_suffices_if_the_tokens_differ(void **state)
+{
+	struct connection_fixture *f = *state;
+
+	thread_become_loop();
+	set_certificate(&f->dialling, "n1", "ca");
+	set_certificate(&f->accepting, "n2", "ca");
+	add_token(&f->dialling, OURS);
+	add_token(&f->accepting, OTHER);
+	assert_connects(f, HANDSHAKE_CERTIFICATE);
+}
+
+static void the_token_suffices_if_the_cas_differ(void **state)
+{
+	struct connection_fixture *f = *state;
+
+	thread_become_loop();
+	set_certificate(&f->dialling, "n1", "ca");
+	set_certificate(&f->accepting, "stranger", "other-ca");
+	add_token(&f->dialling, OURS);
+	add_token(&f->accepting, OURS);
+	assert_connects(f, HANDSHAKE_TOKEN);
+}
+
+static void certificates_cover_the_hellos(void **state)
+{
+	struct connection_fixture *f = *state;
+
+	thread_become_loop();
+	set_certificate(&f->dialling, "n1", "ca");
+	set_certificate(&f->accepting, "n2", "ca");
+	f->accepting.alters = true;
+	assert_rejected(f, "the handshake was altered");
+}
+
+static void a_dropped_ca_ends_its_connection(void **state)
+{
+	struct connection_fixture *f = *state;
+
+	thread_become_loop();
+	set_certificate(&f->dialling, "n1", "ca");
+	set_certificate(&f->accepting, "n2", "ca");
+	assert_connects(f, HANDSHAKE_CERTIFICATE);
+	set_certificate(&f->accepting, "n1", "ca");
+	connection_review(f->accepting.connection);
+	assert_int_equal(f->accepting.ended, NOT_YET);
+	set_certificate(&f->accepting, "stranger", "other-ca");
+	connection_review(f->accepting.connection);
+	connection_fixture_until_ended(f, &f->dialling);
+	assert_int_equal(f->dialling.ended, EKEYREJECTED);
+}
+
+static void a_certificate_that_expires_ends_its_connection(void **state)
+{
+	struct connection_fixture *f = *state;
+	struct connection *c;
+
+	thread_become_loop();
+	set_certificate(&f->dialling, "n1", "ca");
+	set_certificate(&f->accepting, "n2", "ca");
+	assert_connects(f, HANDSHAKE_CERTIFICATE);
+	c = f->accepting.connection;
+	assert_in_range(c->handshake.reviewed_until_s, time(NULL),
+			time(NULL) + DAY_S);
+	/* Two days pass. */
+	c->handshake.reviewed_until_s -= 2L * DAY_S;
+	X509_VERIFY_PARAM_set_time(
+		X509_STORE_get0_param(SSL_CTX_get_cert_store(
+			f->accepting.credentials.certificate_context)),
+		time(NULL) + 2L * DAY_S);
+	connection_review(c);
+	assert_int_equal(f->accepting.ended, -EKEYREJECTED);
+	assert_true(connection_fixture_has_logged(f, "has expired"));
+}
+
+static void plain_text_behind_the_offer_is_refused(void **state)
+{
+	struct connection_fixture *f = *state;
+	const struct wire_message frames[] = {
+		{.type = WIRE_HELLO,
+		 .hello = {WIRE_VERSION, WIRE_PEER, 77, 1, "OFFER", "", ""}},
+		{.type = WIRE_OFFER, .offer = {.has_certificate = true}},
+		{.type = WIRE_REFUSED, .refused = EIDRM},
+	};
+	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	struct sockaddr_storage address;
+
+	set_certificate(&f->accepting, "n2", "ca");
+	CHECK(address_parse(f->address, &address));
+	CHECK(connect(fd, (struct sockaddr *)&address,
+		      sizeof(struct sockaddr_in)) == 0);
+	for (size_t i = 0; i < ARRAY_SIZE(frames); i++) {
+		struct wire_frame frame = wire_encode(&frames[i], NULL);
+
+		/* All three arrive in one piece. */
+		CHECK(send(fd, frame.bytes, frame.len,
+			   i + 1 < ARRAY_SIZE(frames) ? MSG_MORE : 0) ==
+		      (ssize_t)frame.len);
+		free(frame.bytes);
+	}
+	connection_fixture_until_ended(f, &f->accepting);
+	assert_int_equal(f->accepting.ended, -EPROTO);
+	assert_true(connection_fixture_has_logged(f, "unexpected message"));
+	(void)close(fd);
+}
+
+/* ---- Release 0.1.0 ---------------------------------------------------- */
+
+static void the_release_connects_in_plain_text(void **state)
+{
+	struct connection_fixture *f = *state;
+
+	thread_become_loop();
+	f->unmarked = true;
+	add_token(&f->dialling, OURS);
+	add_token(&f->accepting, OURS);
+	assert_connects(f, HANDSHAKE_TOKEN);
+	assert_string_equal(f->dialling.connection->release, "0.1.0");
+	assert_int_equal(f->dialling.connection->newest_version, 1);
+}
+
+static void the_dialler_drops_its_final_cr(void **state)
+{
+	struct connection_fixture *f = *state;
+
+	thread_become_loop();
+	f->unmarked = true;
+	add_token(&f->dialling, OURS "\r");
+	add_token(&f->accepting, OURS);
+	assert_connects(f, HANDSHAKE_TOKEN);
+	assert_true(f->dialling.connection->handshake.toggles_cr);
+}
+
+/* An older dialler accepts only the form that the acceptor's file has. */
+static void the_acceptor_keeps_its_final_cr(void **state)
+{
+	struct connection_fixture *f = *state;
+
+	thread_become_loop();
+	f->unmarked = true;
+	add_token(&f->dialling, OURS);
+	add_token(&f->accepting, OURS "\r");
+	assert_connects(f, HANDSHAKE_TOKEN);
+	assert_false(f->accepting.connection->handshake.toggles_cr);
+}
+
+static void the_release_needs_the_right_token(void **state)
+{
+	struct connection_fixture *f = *state;
+
+	thread_become_loop();
+	f->unmarked = true;
+	add_token(&f->dialling, OURS);
+	add_token(&f->accepting, OTHER);
+	assert_rejected(f, "the tokens do not match");
+}
+
+static void the_release_cannot_pass_a_certificate(void **state)
+{
+	struct connection_fixture *f = *state;
+
+	thread_become_loop();
+	f->unmarked = true;
+	set_certificate(&f->accepting, "n2", "ca");
+	assert_rejected(f, "cannot use certificates");
+}
+
+static void an_upgraded_cluster_refuses_the_release(void **state)
+{
+	struct connection_fixture *f = *state;
+
+	thread_become_loop();
+	f->unmarked = true;
+	add_token(&f->dialling, OURS);
+	add_token(&f->accepting, OURS);
+	f->accepting.identity.cluster_version = CLUSTER_VERSION_ENCRYPTION;
+	connection_fixture_dial(f);
+	connection_fixture_until_ended(f, &f->accepting);
+	assert_int_equal(f->accepting.ended, -CONNECTION_TOO_OLD);
+	assert_true(
+		connection_fixture_has_logged(f, "0.1.0, which is too old"));
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		CONNECTION_TEST(both_ends_learn_the_other_program),
+		CONNECTION_TEST(a_newer_cluster_refuses_a_dialler),
+		CONNECTION_TEST(a_newer_cluster_refuses_an_acceptor),
+		CONNECTION_TEST(a_rising_version_ends_an_older_connection),
+		CONNECTION_TEST(frames_of_any_size_pass_through_tls),
+		CONNECTION_TEST(a_final_cr_does_not_matter),
+		CONNECTION_TEST(one_common_token_suffices),
+		CONNECTION_TEST(a_wrong_token_is_refused),
+		CONNECTION_TEST(a_dialler_without_credentials_is_refused),
+		CONNECTION_TEST(an_acceptor_without_credentials_is_refused),
+		CONNECTION_TEST(a_token_covers_the_hellos),
+		CONNECTION_TEST(a_dropped_token_ends_its_connection),
+		CONNECTION_TEST(certificates_of_one_ca_connect),
+		CONNECTION_TEST(a_dialler_of_another_ca_is_refused),
+		CONNECTION_TEST(an_acceptor_of_another_ca_is_refused),
+		CONNECTION_TEST(an_expired_certificate_is_refused),
+		CONNECTION_TEST(a_token_is_no_certificate),
+		CONNECTION_TEST(the_certificate_suffices_if_the_tokens_differ),
+		CONNECTION_TEST(the_token_suffices_if_the_cas_differ),
+		CONNECTION_TEST(certificates_cover_the_hellos),
+		CONNECTION_TEST(a_dropped_ca_ends_its_connection),
+		CONNECTION_TEST(a_certificate_that_expires_ends_its_connection),
+		CONNECTION_TEST(plain_text_behind_the_offer_is_refused),
+		CONNECTION_TEST(the_release_connects_in_plain_text),
+		CONNECTION_TEST(the_dialler_drops_its_final_cr),
+		CONNECTION_TEST(the_acceptor_keeps_its_final_cr),
+		CONNECTION_TEST(the_release_needs_the_right_token),
+		CONNECTION_TEST(the_release_cannot_pass_a_certificate),
+		CONNECTION_TEST(an_upgraded_cluster_refuses_the_release),
+	};
+
+	return cmocka_run_group_tests(tests, write_certificates,
+				      remove_certificates);
+}

@@ -1,0 +1,156 @@
+/* Tests TLS sessions with a pre-shared key, with both ends in memory. */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+#include <openssl/ssl.h>
+
+#include "cluster/net/tls.h"
+#include "store/base/check.h"
+
+static const uint8_t key[TLS_KEY] = {1};
+
+struct fixture {
+	SSL_CTX *context;
+	struct tls *client;
+	struct tls *server;
+};
+
+/* What the ends have received. */
+static struct {
+	unsigned key_updates;
+	unsigned key_shares; /* Finished handshakes with an ephemeral key. */
+} seen;
+
+static void observe_cb(const SSL *ssl, int where, int rv)
+{
+	EVP_PKEY *share = NULL;
+
+	(void)rv;
+	if (where == SSL_CB_HANDSHAKE_DONE &&
+	    SSL_get_peer_tmp_key((SSL *)ssl, &share) == 1) {
+		seen.key_shares++;
+		EVP_PKEY_free(share);
+	}
+	if (where == SSL_CB_ACCEPT_LOOP &&
+	    SSL_get_state(ssl) == TLS_ST_SR_KEY_UPDATE) {
+		seen.key_updates++;
+	}
+}
+
+static int set_up(void **state)
+{
+	struct fixture *f = check_calloc(1, sizeof(*f));
+
+	seen.key_updates = 0;
+	seen.key_shares = 0;
+	f->context = tls_context_new();
+	SSL_CTX_set_info_callback(f->context, observe_cb);
+	f->server = tls_new(f->context, false, key);
+	*state = f;
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	struct fixture *f = *state;
+
+	tls_free(f->client);
+	tls_free(f->server);
+	SSL_CTX_free(f->context);
+	free(f);
+	return 0;
+}
+
+/* Delivers the output, with `flip` applied to its last byte, and reads. */
+static ssize_t deliver(struct tls *from, struct tls *to, uint8_t flip)
+{
+	uint8_t plain[TLS_RECORD_MAX];
+	size_t len;
+	uint8_t *bytes = tls_take_output(from, &len);
+
+	if (bytes != NULL) {
+		bytes[len - 1] ^= flip;
+		tls_feed(to, bytes, len);
+		free(bytes);
+	}
+	return tls_read(to, plain, sizeof(plain));
+}
+
+/* Returns whether either end has accepted the other. */
+static bool shake_hands(struct fixture *f, const uint8_t *client_key)
+{
+	f->client = tls_new(f->context, true, client_key);
+	for (int i = 0; i < 3; i++) {
+		(void)deliver(f->server, f->client, 0);
+		(void)deliver(f->client, f->server, 0);
+	}
+	return tls_is_established(f->client) || tls_is_established(f->server);
+}
+
+static void a_shared_key_has_forward_secrecy(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_true(shake_hands(f, key));
+	assert_int_equal(seen.key_shares, 2);
+}
+
+static void another_key_fails(void **state)
+{
+	struct fixture *f = *state;
+	static const uint8_t other[TLS_KEY] = {2};
+
+	assert_false(shake_hands(f, other));
+}
+
+static void no_key_fails(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_false(shake_hands(f, NULL));
+}
+
+static void an_altered_record_ends_the_session(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_true(shake_hands(f, key));
+	tls_write(f->client, key, 1);
+	assert_int_equal(deliver(f->client, f->server, 1), -EBADMSG);
+	assert_int_equal(deliver(f->server, f->client, 0), -EBADMSG);
+	assert_string_equal(tls_failure(f->client),
+			    "that node rejects this one: bad record mac");
+}
+
+static void the_traffic_key_is_renewed(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_true(shake_hands(f, key));
+	for (unsigned i = 0; i < TLS_WRITES_PER_KEY + 2; i++) {
+		tls_write(f->client, key, 1);
+		assert_int_equal(deliver(f->client, f->server, 0), 1);
+	}
+	assert_int_equal(seen.key_updates, 1);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(a_shared_key_has_forward_secrecy),
+		TEST(another_key_fails),
+		TEST(no_key_fails),
+		TEST(an_altered_record_ends_the_session),
+		TEST(the_traffic_key_is_renewed),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -149,7 +149,7 @@ static void fail(struct tls *tls)
 	const char *prefix = "TLS has failed";
 	const char *reason = tls_last_reason();
 
-	if (verdict != X509_V_OK) {
+	if (tls->key == NULL && verdict != X509_V_OK) {
 		prefix = "its certificate is not accepted";
 		reason = X509_verify_cert_error_string(verdict);
 	} else if (alert > 0 && alert <= UINT8_MAX) {

@@ -121,10 +121,10 @@ static void an_altered_record_ends_the_session(void **state)
 	struct fixture *f = *state;
 
 	assert_true(shake_hands(f, key));
-	tls_write(f->client, key, 1);
-	assert_int_equal(deliver(f->client, f->server, 1), -EBADMSG);
-	assert_int_equal(deliver(f->server, f->client, 0), -EBADMSG);
-	assert_string_equal(tls_failure(f->client),
+	tls_write(f->server, key, 1);
+	assert_int_equal(deliver(f->server, f->client, 1), -EBADMSG);
+	assert_int_equal(deliver(f->client, f->server, 0), -EBADMSG);
+	assert_string_equal(tls_failure(f->server),
 			    "that node rejects this one: bad record mac");
 }
 

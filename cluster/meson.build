@@ -34,10 +34,15 @@ cluster_lib = static_library(
   'membership/own_address.c',
   'net/address.c',
   'net/connection.c',
+  'net/credential_file.c',
+  'net/credential_watch.c',
+  'net/credentials.c',
   'net/handshake.c',
   'net/listen_address.c',
   'net/peer.c',
   'net/tcp.c',
+  'net/tls.c',
+  'net/token.c',
   'net/wire.c',
   'node/applied_file.c',
   'node/disk_full.c',
@@ -75,7 +80,7 @@ cluster_lib = static_library(
   'snapshot/send.c',
   link_with: disk_lib,
   include_directories: root,
-  dependencies: [store_dep, raft_dep, uv_dep, xxhash_dep, crypto_dep, threads_dep],
+  dependencies: [store_dep, raft_dep, uv_dep, xxhash_dep, crypto_dep, ssl_dep, threads_dep],
 )
 
 # The parts of huffctl that unit tests and fuzz targets link.
@@ -116,7 +121,7 @@ huffctl = executable(
 cluster_dep = declare_dependency(
   link_with: [cluster_lib, disk_lib],
   include_directories: root,
-  dependencies: [store_dep, raft_dep, uv_dep, xxhash_dep, crypto_dep, threads_dep],
+  dependencies: [store_dep, raft_dep, uv_dep, xxhash_dep, crypto_dep, ssl_dep, threads_dep],
 )
 
 subdir('api')

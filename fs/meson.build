@@ -62,7 +62,6 @@ daemon_lib = static_library(
   'config/option_table.c',
   'config/options.c',
   'config/parse.c',
-  'config/token.c',
   'daemon/daemonize.c',
   'daemon/log_sink.c',
   'daemon/rlimits.c',

@@ -150,8 +150,8 @@ static const char *join_remedy(int error)
 		return "another member has this address: remove that first, "
 		       "with rmdir in .join on a member";
 	case -EKEYREJECTED:
-		return "the cluster token differs: give both nodes the same "
-		       "--cluster-token-file";
+		return "the cluster token differs, or a certificate was "
+		       "rejected: see connection-refused in the log";
 	case -EROFS:
 		return "that node has no leader or is in no cluster: see its "
 		       ".health";

@@ -76,11 +76,6 @@ static void copy_config(struct node *node, const struct node_config *config)
 	(void)snprintf(identity->name, NODE_NAME_MAX, "%s", config->name);
 	(void)snprintf(identity->address, sizeof(identity->address), "%s",
 		       config->advertise);
-	identity->token_len = config->token_len;
-	if (config->token_len > 0) {
-		CHECK(config->token_len <= CONNECTION_TOKEN_MAX);
-		memcpy(identity->token, config->token, config->token_len);
-	}
 	node->config = *config;
 	node->config.join = NULL; /* See read_join_list(). */
 }
@@ -105,6 +100,28 @@ static int read_join_list(struct node *node, const char *list, struct err *err)
 	}
 	node->config.join = join_without_self(list, own);
 	return rv;
+}
+
+static int open_credentials(struct node *node, struct err *err)
+{
+	const struct node_config *config = &node->config;
+	struct credentials_source source = {
+		.paths = {[CREDENTIALS_TOKEN] = config->token_file,
+			  [CREDENTIALS_ACCEPTED_TOKEN] =
+				  config->accepted_token_file,
+			  [CREDENTIALS_CERT] = config->cert_file,
+			  [CREDENTIALS_KEY] = config->key_file,
+			  [CREDENTIALS_CA] = config->trusted_ca_file},
+		.token.len = config->token_len,
+	};
+
+	if (config->token_len > 0) {
+		CHECK(config->token_len <= TOKEN_MAX);
+		memcpy(source.token.bytes, config->token, config->token_len);
+	}
+	node->identity.credentials = &node->credentials.current;
+	return credential_watch_open(&node->credentials, &source, &node->logger,
+				     err);
 }
 
 static int open_storage(struct node *node, const char *join, struct err *err)
@@ -178,6 +195,7 @@ static void start_modules(void *arg)
 		listen_address_warn(node->config.listen, node->identity.address,
 				    address, &node->logger);
 	}
+	credential_watch_start(&node->credentials, &node->loop);
 	join_start(&node->join);
 	node->formation = (struct formation){
 		.join = &node->join,
@@ -324,8 +342,11 @@ static void create_cb(void *ctx)
 
 static int open_all(struct node *node, const char *join, struct err *err)
 {
-	int rv = open_storage(node, join, err);
+	int rv = open_credentials(node, err);
 
+	if (rv == 0) {
+		rv = open_storage(node, join, err);
+	}
 	if (rv == 0) {
 		rv = open_port(node, err);
 	}
@@ -420,6 +441,7 @@ static void stop_modules(void *arg)
 	}
 	if (node->stage >= OPENED_PORT) {
 		peers_stop(&node->peers);
+		credential_watch_stop(&node->credentials);
 		join_stop(&node->join);
 		formation_stop(&node->formation);
 		uv_close((uv_handle_t *)&node->reconcile_timer, NULL);
@@ -448,6 +470,7 @@ void node_close(struct node *node)
 		wiring_fini(node);
 		datadir_close(&node->datadir);
 	}
+	credential_watch_close(&node->credentials);
 	logger_flush(&node->logger, true);
 	free((void *)node->config.join);
 	free(node);

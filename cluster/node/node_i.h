@@ -9,6 +9,7 @@
 #include "cluster/membership/change.h"
 #include "cluster/membership/formation.h"
 #include "cluster/membership/join.h"
+#include "cluster/net/credential_watch.h"
 #include "cluster/node/applied_file.h"
 #include "cluster/node/disk_full.h"
 #include "cluster/node/events.h"
@@ -48,6 +49,7 @@ struct node {
 	struct datadir datadir;
 	struct ballast ballast;
 	struct space space;
+	struct credential_watch credentials;
 	struct peers peers;
 	struct replica replica;
 	struct applied_file applied_file;

@@ -15,6 +15,15 @@ static void set_reason(struct node_status *out, const char *reason)
 		       (int)sizeof(out->reason) - 1, reason);
 }
 
+static void set_credentials(struct node_status *out,
+			    const struct credentials *credentials)
+{
+	out->has_token = credentials->n_tokens > 0;
+	out->has_certificate = credentials->certificate_context != NULL;
+	out->cert_expiry_s = credentials->cert_expiry_s;
+	out->ca_expiry_s = credentials->ca_expiry_s;
+}
+
 /* Publishes `role` unless a condition overrides it. Call it with the lock. */
 static ON_LOOP void set_state(struct node *node, enum node_state role)
 {
@@ -38,6 +47,7 @@ static ON_LOOP void set_state(struct node *node, enum node_state role)
 	out->cluster_id = node->identity.cluster_id;
 	out->cluster_version =
 		out->cluster_id == 0 ? 0 : node->identity.cluster_version;
+	set_credentials(out, &node->credentials.current);
 	atomic_store(&node->status.state, out->state);
 	cond_broadcast(&node->status.changed);
 }
@@ -127,6 +137,7 @@ static ON_LOOP void fill_member(struct node *node,
 		(void)snprintf(out->release, sizeof(out->release), "%s",
 			       HUFFLERAFT_VERSION);
 		out->newest_version = CLUSTER_VERSION_NEWEST;
+		out->encrypted = credentials_exist(&node->credentials.current);
 		out->disk_full = disk_full_here(&node->disk_full);
 		out->match = view->stored;
 		out->last_contact_ms = (int64_t)uv_now(&node->loop.uv);

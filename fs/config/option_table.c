@@ -87,26 +87,31 @@ const struct option_spec option_table[] = {
 	 .kind = KIND_PATH,
 	 .argument = "FILE",
 	 .offset = OFFSET(token_file),
+	 .is_reread = true,
 	 .help = "file with the secret that all members share"},
 	{.name = "accepted-token-file",
 	 .kind = KIND_PATH,
 	 .argument = "FILE",
 	 .offset = OFFSET(accepted_token_file),
+	 .is_reread = true,
 	 .help = "file with a second token, for a rotation"},
 	{.name = "cert-file",
 	 .kind = KIND_PATH,
 	 .argument = "FILE",
 	 .offset = OFFSET(cert_file),
+	 .is_reread = true,
 	 .help = "this node's certificate for mutual TLS (PEM)"},
 	{.name = "key-file",
 	 .kind = KIND_PATH,
 	 .argument = "FILE",
 	 .offset = OFFSET(key_file),
+	 .is_reread = true,
 	 .help = "the private key of that certificate (PEM)"},
 	{.name = "trusted-ca-file",
 	 .kind = KIND_PATH,
 	 .argument = "FILE",
 	 .offset = OFFSET(trusted_ca_file),
+	 .is_reread = true,
 	 .help = "the CAs that sign the members' certificates"},
 	{.name = "insecure",
 	 .kind = KIND_SWITCH,
@@ -298,6 +303,11 @@ static int set_field(const struct option_spec *spec, const char *value,
 	case KIND_SWITCH:
 		return parse_bool(value, field);
 	case KIND_PATH:
+		if (spec->is_reread && value[0] == '/' &&
+		    strlen(value) < OPTIONS_PATH_MAX) {
+			memcpy(field, value, strlen(value) + 1);
+			return 0;
+		}
 		return parse_path(value, field, OPTIONS_PATH_MAX);
 	case KIND_NAME:
 		return parse_name(value, field, NODE_NAME_MAX);

@@ -53,6 +53,8 @@ struct option_spec {
 	uint64_t max;
 	const char *range; /* `min` and `max` as shown in error messages. */
 	const char *help;
+	/* The file is read again, so an absolute path keeps its links. */
+	bool is_reread;
 };
 
 enum { OPTION_TABLE_LEN = 32, OPTION_NAME_MAX = 32 };

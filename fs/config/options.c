@@ -465,15 +465,15 @@ static int finish_names(struct parser *p)
 }
 
 /*
- * Requires a token or --insecure beyond loopback: without a token, any host
+ * Requires credentials or --insecure beyond loopback: without them, any host
  * that reaches the port has full access.
  */
 static int check_network(struct parser *p)
 {
 	const struct options *o = &p->options;
 
-	if (o->token_file[0] == '\0' && !o->insecure &&
-	    !address_is_loopback(o->listen)) {
+	if (o->token_file[0] == '\0' && o->cert_file[0] == '\0' &&
+	    !o->insecure && !address_is_loopback(o->listen)) {
 		return fail(p,
 			    "--listen: '%s' is reachable from other machines; "
 			    "use --cluster-token-file or --insecure",

@@ -219,7 +219,9 @@ static const struct {
 	{-EHOSTUNREACH, ANY_VERB, "there is no such host, or no route to it"},
 	{-EPROTONOSUPPORT, ANY_VERB,
 	 "that node runs a release that is too old for this cluster"},
-	{-EKEYREJECTED, ANY_VERB, "that node has a different cluster token"},
+	{-EKEYREJECTED, ANY_VERB,
+	 "that node has a different cluster token, or a certificate was "
+	 "rejected; see connection-refused in the log"},
 };
 
 /* Writes strerror() with a lower-case initial. */

@@ -36,7 +36,6 @@
 #include "fs/config/mount_helper.h"
 #include "fs/config/mount_options.h"
 #include "fs/config/options.h"
-#include "fs/config/token.h"
 #include "fs/daemon/daemonize.h"
 #include "fs/daemon/http.h"
 #include "fs/daemon/log_sink.h"
@@ -67,8 +66,6 @@ struct app {
 	struct mount *mount;
 	struct http http;
 	struct proposal root_chown;
-	uint8_t token[TOKEN_MAX];
-	size_t token_len;
 	int signal_fd;
 	int wake_fd; /* An eventfd; callbacks use it to wake the main thread. */
 	bool is_mounted;
@@ -236,8 +233,11 @@ static int open_node(struct app *a, struct err *err)
 		.advertise = o->advertise,
 		.listen = o->listen,
 		.join = o->join,
-		.token = a->token,
-		.token_len = a->token_len,
+		.token_file = o->token_file,
+		.accepted_token_file = o->accepted_token_file,
+		.cert_file = o->cert_file,
+		.key_file = o->key_file,
+		.trusted_ca_file = o->trusted_ca_file,
 		.session_timeout_ms = o->session_timeout_ms,
 		.bootstrap = o->bootstrap,
 		.bootstrap_expect = (unsigned)o->bootstrap_expect,
@@ -395,10 +395,6 @@ static int start(struct app *a, struct err *err)
 		     "version=%s name=%s data-dir=%s", HUFFLERAFT_VERSION,
 		     o->name, o->data_dir);
 	rlimits_warn(logger);
-	rv = token_read(o->token_file, a->token, &a->token_len, err);
-	if (rv != 0) {
-		return rv;
-	}
 	a->mount = mount_new(o, logger);
 	rv = http_open(&a->http, o->metrics_listen, mount_op_stats(a->mount),
 		       err);

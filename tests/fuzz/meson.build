@@ -23,7 +23,7 @@ fuzz_targets = {
   'recover': [cluster_dep],
   'report': [report_dep, fs_dep, cluster_dep],
   'segment': [cluster_dep],
-  'token': [daemon_dep],
+  'token': [cluster_dep],
   'value': [daemon_dep],
   'vote': [cluster_dep],
 }

@@ -9,7 +9,7 @@ harness_dep = declare_dependency(link_with: harness_lib, dependencies: raft_dep)
 
 # Fixtures for a whole node and for single modules.
 fixture_deps = {}
-foreach name : ['membership', 'node', 'peer', 'propose', 'dispatch', 'sender']
+foreach name : ['connection', 'membership', 'node', 'peer', 'propose', 'dispatch', 'sender']
   fixture_deps += {
     name: declare_dependency(
       link_with: static_library(
@@ -22,6 +22,11 @@ foreach name : ['membership', 'node', 'peer', 'propose', 'dispatch', 'sender']
     ),
   }
 endforeach
+
+certificates_dep = declare_dependency(
+  sources: files('../../lib/fixtures/certificates.c'),
+  dependencies: cluster_dep,
+)
 
 # The raft log, and a model of it.
 logs_lib = static_library(
@@ -168,10 +173,14 @@ unit_tests += {
     'wrap': dispatch_wrapped,
   },
   'cluster/net/address': {'deps': [cluster_dep]},
-  'cluster/net/connection': {'deps': [cluster_dep, names_dep]},
+  'cluster/net/connection': {'deps': [fixture_deps['connection'], names_dep]},
+  'cluster/net/credentials': {'deps': [certificates_dep]},
+  'cluster/net/handshake': {'deps': [fixture_deps['connection'], certificates_dep]},
   'cluster/net/invite': {'deps': [fixture_deps['peer']]},
   'cluster/net/peer': {'deps': [fixture_deps['peer']]},
   'cluster/net/tcp': {'deps': [cluster_dep]},
+  'cluster/net/tls': {'deps': [cluster_dep]},
+  'cluster/net/token': {'deps': [cluster_dep]},
   'cluster/net/wire': {'deps': [cluster_dep]},
   'cluster/node/dispatch': {
     'deps': [fixture_deps['dispatch']],

@@ -58,7 +58,6 @@ unit_tests += {
   'fs/config/option_table': {'deps': [daemon_dep]},
   'fs/config/options': {'deps': [daemon_dep]},
   'fs/config/parse': {'deps': [daemon_dep]},
-  'fs/config/token': {'deps': [daemon_dep]},
   'fs/control/control': {'deps': [fs_dep, cluster_dep]},
   'fs/control/health': {'deps': [fs_dep, cluster_dep]},
   'fs/control/last_error': {'deps': [fs_dep, cluster_dep]},

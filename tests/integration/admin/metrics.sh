@@ -145,6 +145,11 @@ check "the peer is up" metric_is 1 "network_peer_up$PEER" "== 1"
 check "bytes are sent" poll metric_is 1 "network_peer_sent_bytes_total$PEER" "> 0"
 check "the round trip is measured" \
 	poll metric_is 1 "network_peer_round_trip_time_seconds$PEER" "> 0"
+launch_node 3 --learner --join "$(address_of 1)"
+check "a learner says so" poll metric_is 3 server_is_learner "== 1"
+check "it becomes ready" poll answers 3 /readyz "ok 200"
+check "it is no voter" metric_is 3 server_voters "== 2"
+check "it is killed" kill_node_of 3
 check "all samples are valid" samples_are_valid
 
 check "the follower is killed" kill_node_of 2

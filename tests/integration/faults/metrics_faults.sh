@@ -76,7 +76,7 @@ flock -F "$M1/locked" sleep 600 &
 track_pid "$!"
 check "a lock is taken" poll metric_is 1 locks_held "== 1"
 check "the log is compacted meanwhile" in_shell sh 'for i in $(seq 160); do
-	head -c 1048576 /dev/urandom >"$1/$i" || exit; done' "$M1"
+	dd if=/dev/urandom of="$1/$i" bs=1M count=1 status=none || exit; done' "$M1"
 launch_node 3
 check "it counts the installed snapshot" \
 	poll metric_is 3 snapshot_apply_duration_seconds_count ">= 1"

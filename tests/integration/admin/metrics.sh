@@ -78,6 +78,13 @@ assert send(b"GET /livez HTTP/1.0\r\n\r\n").recv(12).endswith(b"200")' \
 		"$(http_address_of 1)"
 }
 
+# expiry_is CERT FILE: expects node 4 to report the date in that certificate.
+expiry_is() {
+	end=$(openssl x509 -noout -enddate -in "$2") &&
+		metric_is 4 "peer_cert_expiry_seconds{cert=\"$1\"}" \
+			"== $(date -d "${end#*=}" +%s)"
+}
+
 run_http_example() {
 	documented "Prometheus and probes" 2 |
 		sed "s/10\.0\.0\.1:8742/$(http_address_of 1)/" >"$WORK/example.sh" &&
@@ -166,5 +173,15 @@ launch_node 1 --request-timeout 600s
 check "a node that waits to mount is not ready" poll answers 1 /readyz "no-leader 503"
 check "it has metrics" metric_is 1 server_voters "== 2"
 check "it stops" stop_node_of 1
+
+cd "$WORK" || exit
+check "a CA is created" run_documented Certificates
+check "a certificate is issued" run_documented Certificates 2
+launch_node 4 --bootstrap --cert-file node.crt --key-file node.key \
+	--trusted-ca-file ca.crt
+check "a node starts with it" poll answers 4 /readyz "ok 200"
+check "it reports its expiry" poll expiry_is node node.crt
+check "it reports the CA's" expiry_is ca ca.crt
+check "it stops" stop_node_of 4
 
 finish

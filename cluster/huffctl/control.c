@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "cluster/huffctl/deadline.h"
@@ -27,6 +28,7 @@ struct changing {
 	const struct control_change *change;
 	uint64_t deadline_ms;
 	int rv;
+	bool is_read_only; /* The mount; otherwise -EROFS means no quorum. */
 };
 
 static int make_path(char out[PATH_MAX], const char *mount, const char *file,
@@ -150,11 +152,14 @@ static int change_entry(const char *mount, const struct control_change *change)
 static void run_change(void *data)
 {
 	struct changing *c = data;
+	struct statvfs st;
 
 	c->rv = c->change->action == CONTROL_WRITE
 			? write_file(c->mount, c->change->file,
 				     c->change->argument)
 			: change_entry(c->mount, c->change);
+	c->is_read_only = c->rv == -EROFS && statvfs(c->mount, &st) == 0 &&
+			  (st.f_flag & ST_RDONLY) != 0;
 }
 
 /* A change may take long, but a stopped daemon must be noticed soon. */
@@ -196,6 +201,11 @@ static void explain(const struct changing *c, time_t start, struct err *err)
 	const char *reason = NULL;
 	struct reading error;
 
+	if (c->is_read_only) {
+		err_set(err, ERR_EXIT_FAILURE,
+			"%s is mounted read-only; use another mount", c->mount);
+		return;
+	}
 	if (c->rv == -EACCES) {
 		err_set(err, ERR_EXIT_DENIED,
 			"only root and the daemon's user can change the "

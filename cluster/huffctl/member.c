@@ -29,12 +29,15 @@ enum {
 /* Accepts only names that stay inside .join; the daemon checks the rest. */
 static bool is_address(const char *text)
 {
+	const char *colon = strrchr(text, ':');
+
 	for (const char *c = text; *c != '\0'; c++) {
 		if (!isgraph((unsigned char)*c) || strchr("/\\@", *c) != NULL) {
 			return false;
 		}
 	}
-	return strchr(text, ':') != NULL && strlen(text) < REPORT_ADDRESS_MAX;
+	return colon != NULL && isdigit((unsigned char)colon[1]) &&
+	       strlen(text) < REPORT_ADDRESS_MAX;
 }
 
 /* These helpers print their error, and return 0 or the exit status. */

@@ -118,11 +118,14 @@ static void print_cluster(FILE *f, const struct report *report)
 
 void table_print_status(FILE *f, const struct report *report)
 {
+	/* A removed node's list of members is outdated. */
+	const bool has_cluster =
+		report->members_n > 0 && strcmp(report->state, "removed") != 0;
 	struct finding upgrade;
 
 	(void)fprintf(f, "Node:    %s at %s, %s\n", report->name,
 		      report->address, report->state);
-	if (report->members_n > 0) {
+	if (has_cluster) {
 		print_cluster(f, report);
 	}
 	if (report->problems_n == 0) {
@@ -131,7 +134,7 @@ void table_print_status(FILE *f, const struct report *report)
 	for (unsigned i = 0; i < report->problems_n; i++) {
 		(void)fprintf(f, "Health:  %s\n", report->problems[i]);
 	}
-	if (report->members_n > 0) {
+	if (has_cluster) {
 		(void)fputc('\n', f);
 		table_print_members(f, report);
 	}

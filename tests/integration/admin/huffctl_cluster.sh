@@ -55,7 +55,7 @@ check "status --json" json_is "leader 3 ['ok']" \
 check "member list --json" json_is "n1 n2 n3" \
 	'*sorted(m["name"] for m in j)' member list
 check "doctor is content" poll ctl doctor
-for topic in health quorum sync network clock disk quota encryption; do
+for topic in health quorum sync network clock disk quota encryption upgrade; do
 	check "it examines: $topic" poll eval \
 		"ctl doctor | grep -E '^(ok|note) +$topic '"
 done
@@ -70,6 +70,7 @@ check "a failure shows the daemon's reason" \
 check "the next failure has its own" exits_with 1 "is already a voter" \
 	ctl member add "$(address_of 2)"
 check "an unknown member" exits_with 1 'no member has' ctl member remove n9
+check "an invalid port" exits_with 2 "not HOST:PORT" ctl member add host:port
 check "a directory of the user" limit mkdir "$WORK/m1/a:1"
 check "add cannot leave .join" exits_with 2 "not HOST:PORT" ctl member add ../b:1
 check "nor can remove" exits_with 1 "no member has" ctl member remove ../a:1
@@ -95,6 +96,8 @@ check "Change members: huffctl" run_documented "Change members"
 check "node 4 is a voter" poll row_is n4 "voter 0 $VERSION ok"
 check "node 2 leads" node_becomes 2 leader
 check "node 3 is removed" node_becomes 3 removed
+check "it shows no outdated table" eval \
+	'limit "$HUFFCTL" status --mount "$WORK/m3" | tail -n 1 | grep removed:'
 check "Change members: control files" run_documented "Change members" 2
 check "node 1 leads" node_becomes 1 leader
 check "Troubleshoot" poll run_documented Troubleshoot

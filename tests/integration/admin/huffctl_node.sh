@@ -55,7 +55,10 @@ check "--mount takes the bind mount" is "n1 $ADDRESS" \
 	ctl --mount "$WORK/all of it/" leader
 check "but not the subdirectory" exits_with 2 "not the root" \
 	ctl leader --mount "$WORK/sub"
-check "the first mount goes" umount "$WORK/all of it"
+check "it becomes read-only" mount -i -o remount,bind,ro "$WORK/all of it"
+check "which is not a lost quorum" exits_with 1 "mounted read-only" \
+	ctl leader n1 --mount "$WORK/all of it"
+check "it is unmounted" umount "$WORK/all of it"
 
 # The build directory may be closed to other users.
 as_nobody() {

@@ -1,0 +1,102 @@
+#!/bin/sh
+#
+# Finishes an upgrade with huffctl, and then manages a learner.
+#
+# Usage: huffctl_upgrade.sh COMMIT [program]
+#
+# The cluster begins with the data that the release wrote. With "program", the
+# release is built below $RELEASES, and huffctl first manages its daemons.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+
+need_fuse
+[ "$(id -u)" = 0 ] || skip_all "only root can unpack the fixture"
+COMPAT=$(dirname "$0")/../../compat
+COMMIT=${1:?a commit}
+NEW=$HUFFLERAFT
+
+# ctl ARGUMENT...: runs huffctl on node 1.
+ctl() {
+	limit "$HUFFCTL" "$@" --mount "$WORK/m1"
+}
+
+status_shows() {
+	ctl status >"$WORK/status" && cat "$WORK/status" &&
+		grep -qE -- "$1" "$WORK/status"
+}
+
+start_released_node() {
+	tar -xf "$COMPAT/$COMMIT.tar.xz" -C "$WORK" &&
+		mv "$WORK/data" "$WORK/d1" && launch_node 1 && node_serves 1
+}
+
+# add I [OPTION]: starts an empty node and adds it.
+add() {
+	launch_node "$1" && node_becomes "$1" unjoined &&
+		ctl member add "$(address_of "$1")" ${2:+"$2"}
+}
+
+restart() {
+	stop_node_of "$1" && launch_node "$1" && all_connected 1 2
+}
+
+if [ "${2:-}" = program ]; then
+	check "the release is built" \
+		"$COMPAT/build_release.sh" "$COMMIT" "${RELEASES:?}/$COMMIT"
+	HUFFLERAFT=$RELEASES/$COMMIT/build/fs/huffleraft
+	check "an old cluster starts" start_cluster 1
+	check "member add" eval 'add 2 && add 3'
+	check "member remove" ctl member remove n3
+	check "n3 stops" eval 'stop_node_of 3 && rm -r "$WORK/d3"'
+	check "leader" poll ctl leader n2
+	check "status" poll status_shows "^n2 .* leader +0 +- +ok"
+	check "it reminds of this node" status_shows "this node runs 0.1.0"
+	check "doctor" exits_with 1 "2 of 2 voters" ctl doctor
+	check "the daemon's reason" exits_with 1 "huffctl: connection refused" \
+		ctl member add "$(address_of 9)"
+	check "it has no learners" exits_with 5 "runs 0.1.0" \
+		ctl member add --learner "$(address_of 9)"
+	check "and cannot finish" exits_with 5 "runs 0.1.0" ctl upgrade finish
+	HUFFLERAFT=$NEW
+	check "n1 is upgraded" restart 1
+	check "status names the old member" poll status_shows "waits for n2 \(old\)"
+	check "and its version" status_shows "^n2 .* 0\.1\.0 +ok"
+	check "n1 leads" poll ctl leader n1
+	check "the upgrade is refused" exits_with 5 "n2 runs an older release" \
+		ctl upgrade finish
+	check "n2 is upgraded" restart 2
+else
+	check "released data opens" start_released_node
+	check "n2 joins" add 2
+fi
+
+check "status reminds" poll status_shows 'Run "huffctl upgrade finish"'
+check "and so does doctor" exits_with 1 "huffctl upgrade finish" ctl doctor
+check "a learner is refused" exits_with 5 "learners need cluster version 2" \
+	ctl member add --learner "$(address_of 3)"
+check "n3 joins" add 3
+check "and stops" stop_node_of 3
+check "status names it" poll status_shows "waits for n3 \(unreachable\)"
+check "the upgrade is refused" exits_with 75 "n3 is not connected" \
+	ctl upgrade finish
+check "n3 is removed" eval 'ctl member remove n3 && rm -r "$WORK/d3"'
+check "upgrade finish" is "the cluster is at version 2" ctl upgrade finish
+check "status shows the version" status_shows "cluster version 2$"
+check "without a reminder" not grep "^Upgrade" "$WORK/status"
+check "finishing again succeeds" ctl upgrade finish
+
+check "member add --learner" exits_with 0 "is now a learner" add 3 --learner
+check "its row" poll status_shows "^n3 .* learner +0 .* ok$"
+check "it cannot lead" exits_with 1 "only a voter can lead" ctl leader n3
+check "a voter cannot be promoted" exits_with 1 "a voter already" \
+	ctl member promote n2
+check "member promote" is "n3 is now a voter" ctl member promote n3
+check "it votes" poll status_shows "3 of 3 voters"
+check "doctor is content" poll exits_with 0 "the cluster is at version 2" \
+	ctl doctor
+check "all stop" stop_cluster
+
+finish

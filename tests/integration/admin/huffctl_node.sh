@@ -1,7 +1,7 @@
 #!/bin/sh
 #
-# Tests how huffctl finds a running node, and what it does if the daemon is
-# stopped or dead.
+# Tests how huffctl finds a running node, what it does if the daemon is stopped
+# or dead, and how doctor judges real certificates.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -125,5 +125,35 @@ untrack_pid "$WATCHER"
 check "a dead mount" exits_with 1 "has exited" ctl status --mount "$WORK/m2"
 check "the bind mount goes" umount "$WORK/sub"
 check "node 1 stops" stop_cluster
+
+# certify NAME DAYS [OPTION...]
+certify() {
+	name=$1
+	days=$2
+	shift 2
+	openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc \
+		-days "$days" -subj "/CN=$name" -keyout "$WORK/$name.key" \
+		-out "$WORK/$name.crt" "$@"
+}
+
+# doctor_dates LEVEL SUBJECT NAME: expects a finding with the certificate's date.
+doctor_dates() {
+	end=$(openssl x509 -in "$WORK/$3.crt" -noout -enddate | cut -d = -f 2)
+	ctl doctor --mount "$MNT" | tr -s ' ' | grep -Fx \
+		"$1 certificate $2 expires on $(date -ud "$end" '+%F %R UTC')"
+}
+
+check "a CA for a year" certify ca 365
+check "a certificate for two days" certify node 2 \
+	-CA "$WORK/ca.crt" -CAkey "$WORK/ca.key" \
+	-addext basicConstraints=critical,CA:FALSE
+check "node 1 starts with them" start_cluster 1 --cert-file "$WORK/node.crt" \
+	--key-file "$WORK/node.key" --trusted-ca-file "$WORK/ca.crt"
+check "doctor warns of the certificate" \
+	doctor_dates warning "this node's certificate" node
+check "but not of the CA" doctor_dates ok "a trusted CA" ca
+check "it reports TLS" exits_with 1 "use TLS (certificate)" \
+	ctl doctor --mount "$MNT"
+check "node 1 stops again" stop_cluster
 
 finish

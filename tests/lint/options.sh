@@ -1,6 +1,7 @@
 #!/bin/sh
 #
-# Checks that the man page and --help list the same options.
+# Checks that the man page and --help list the same options, and that the man
+# page describes each command in --help.
 #
 # Usage: options.sh HUFFLERAFT MAN
 
@@ -25,3 +26,12 @@ diff "$work/help" "$work/manual" || {
 	echo "$0: < only in --help, > only in $manual" >&2
 	exit 1
 }
+
+# Command lines begin "  member add [--learner] HOST:PORT".
+"$huffleraft" --help | sed -n '/^Commands/,/^$/p' |
+	grep -oE '^  [a-z]+( [a-z]+)?' | while read -r command; do
+	grep -qE "^\.It Cm $command( |\$)" "$manual" || {
+		echo "$0: $manual lacks the command $command" >&2
+		exit 1
+	}
+done

@@ -13,7 +13,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
 # Option lines begin "  -f, --foreground" or "      --name".
-"$huffleraft" --help | grep -E '^  (-.,|   ) --' |
+"$huffleraft" --help | grep -oE '^  (-.,|   ) --[a-z-]+' |
 	grep -oE -- '--[a-z-]+' | sort >"$work/help"
 grep '^\.It Fl ' "$manual" | grep -oE ' -[a-z][a-z-]*' |
 	sed 's/ /-/' | sort >"$work/manual"

@@ -10,7 +10,7 @@
  *   leader     membership_on_request()
  *                 |  ADD       invite the node, add it as a standby, and
  *                 |            promote it to voter once it has caught up
- *                 |  ADD_LEARNER  the same, but without the promotion
+ *                 |            (ADD_LEARNER omits the promotion)
  *                 |  PROMOTE   make a learner a voter once it has caught up
  *                 |  UPGRADE   raise the cluster version as far as all members
  *                 |            support it

@@ -2,7 +2,8 @@
 #
 # Upgrades a cluster of a released version one node at a time under writes, and
 # downgrades it in the same way. While the versions are mixed, each of them
-# leads, survives the other's crash, and sends the other a snapshot.
+# leads, survives the other's crash, and sends the other a snapshot. In the end
+# the upgrade is finished, and the release is refused.
 #
 # Usage: upgrade.sh COMMIT
 #
@@ -88,6 +89,42 @@ gets_snapshot() {
 		limit cmp "$WORK/m$1/filler" "$WORK/m$3/filler"
 }
 
+finish_upgrade() {
+	in_shell bash 'echo finish >"$1/.ctl/upgrade"' "$WORK/m$1"
+}
+
+explains() {
+	limit grep "$2" "$WORK/m$1/.error"
+}
+
+# refuses_new_features LEADER: n1 is upgraded, and n2 and n3 are not.
+refuses_new_features() {
+	check "n$1 leads" transfer_leadership_to "$1"
+	check "the upgrade cannot be finished" \
+		fails_with "Protocol not supported" finish_upgrade 1
+	check "the old members are named" \
+		explains 1 "n2 runs an older release, n3 runs an older release"
+	check "a learner is refused" fails_with "not supported" \
+		limit mkdir "$WORK/m1/.join/learner@$(address_of 4)"
+	check "with the reason" explains 1 "learners need cluster version 2"
+}
+
+has_saved_version() {
+	grep -qx "format = $2" "$WORK/d$1/identity"
+}
+
+# The release mounts once its request timeout has passed.
+launch_refused_release() {
+	HUFFLERAFT=$OLD
+	select_node "$1"
+	mark_log
+	launch_node "$@" --request-timeout 3s
+}
+
+has_logged() {
+	new_log | grep "$1"
+}
+
 check "the release is built" "$COMPAT/build_release.sh" "$1" "$RELEASE"
 HUFFLERAFT=$OLD
 check "three nodes of the release" start_cluster 3
@@ -95,6 +132,8 @@ check "a tree with every kind of file" create_tree
 [ "$FAILED" = 0 ] || finish
 
 replace 1 "$NEW" upgrade
+refuses_new_features 1
+refuses_new_features 2
 leads_mixed_cluster 1 "$NEW"
 leads_mixed_cluster 2 "$OLD"
 check "the new version installs a snapshot of the release" \
@@ -103,6 +142,19 @@ check "the release installs a snapshot of the new version" \
 	gets_snapshot 2 "$OLD" 1
 replace 2 "$NEW" upgrade
 replace 3 "$NEW" upgrade
+check "n3 stops" stop_node_of 3
+check "the upgrade cannot be finished without it" \
+	fails_with "Host is down" finish_upgrade 1
+launch_node 3
+check "n3 returns" all_connected 1 2 3
+
+check "an empty node of the new version joins" join_node 4
+check "it stops" stop_node_of 4
+HUFFLERAFT=$OLD
+launch_node 4
+check "it can be downgraded too" node_serves 4
+check "it is removed" limit rmdir "$WORK/m1/.join/$(address_of 4)"
+check "and stops" stop_node_of 4
 
 for i in 1 2 3; do
 	replace "$i" "$OLD" downgrade
@@ -111,6 +163,33 @@ done
 for i in 3 2 1; do
 	replace "$i" "$NEW" again
 done
+
+# A frozen member counts as connected, but does not store the new version.
+check "n1 leads" transfer_leadership_to 1
+check "n3 is frozen" freeze "$(pid_of 3)"
+check "the upgrade is finished" finish_upgrade 2
+check "n3 is killed" kill_node_of 3
+check "it has missed the new version" has_saved_version 3 1
+launch_refused_release 3
+check "downgraded, it is refused with a message" \
+	poll has_logged "another version of the protocol"
+check "and serves no read" not node_reads 3
+check "it stops" stop_node_of 3
+HUFFLERAFT=$NEW
+launch_node 3
+check "upgraded again, it catches up" node_serves 3
+check "and saves the version" poll has_saved_version 3 2
+
+launch_refused_release 5 --join "$(address_of 1)"
+check "an empty node of the release is refused with a message" \
+	poll has_logged "join-failed.*Protocol not supported"
+check "it stops" stop_node_of 5
+check "n2 stops" stop_node_of 2
+select_node 2
+check "the release refuses its data" refuses 5 "format 2 is newer"
+HUFFLERAFT=$NEW
+launch_node 2
+check "the new version starts on it" node_serves 2
 
 for i in 1 2 3; do
 	check "n$i has every line once" is_complete "$WORK/m$i/log"

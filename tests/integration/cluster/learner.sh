@@ -40,8 +40,8 @@ restart() {
 	stop_node_of "$1" && launch_node "$@" && node_serves "$1"
 }
 
-has_no_quorum() {
-	status_field "$1" quorum | grep -q '^no, 1 of 2 voters'
+corrupt_database() {
+	echo garbage >"$DATA/$(head -n 1 "$DATA/current")/CURRENT"
 }
 
 check "--learner needs --join" refuses 2 "--learner" --learner
@@ -72,10 +72,11 @@ check "and leads" put 1 .leader n2
 launch_node 4
 check "the learner returns" node_serves 4
 check "the new leader keeps it a learner" has_role 2 4 learner
-check "the leader stops" kill_node_of 2
-check "the learner does not replace it in the quorum" poll has_no_quorum 1
-launch_node 2
-check "the voter returns" node_serves 2
+check "the other voter stops" stop_node_of 1
+check "the leader steps down although the learner answers" \
+	poll not node_is 2 leader
+launch_node 1
+check "the voter returns" node_serves 1
 
 launch_node 3 --learner --join "$(address_of 1)"
 check "a node joins with --learner" node_serves 3
@@ -85,6 +86,13 @@ rm -r "$WORK/d3"
 launch_node 3 --learner --join "$(address_of 1)"
 check "without its data it joins again" node_serves 3
 check "and reads current data" is_visible 2 3
+check "it stops" stop_node_of 3
+select_node 3
+check "its database is corrupted" corrupt_database
+launch_node 3
+check "it repairs itself from a snapshot" poll grep -q repaired "$WORK/n3.log"
+check "and is still a learner" poll has_role 3 3 learner
+check "at the same cluster version" is 2 status_field 3 cluster-version
 check "it stops" stop_node_of 3
 mv "$WORK/d3" "$WORK/d5"
 launch_node 5

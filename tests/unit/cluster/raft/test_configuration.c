@@ -213,6 +213,43 @@ static void addresses_change_alone(void **state)
 	raft_configuration_close(&original);
 }
 
+static void a_learner_keeps_its_mark_until_it_is_promoted(void **state)
+{
+	static const char *const moved[] = {"a:1", "b:1", "c:1"};
+	static const char *const clashing[] = {"a:1", "c:1", "c:1"};
+	struct raft_configuration added = create(three, 2);
+	struct raft_configuration changed;
+	struct raft_configuration promoted;
+
+	(void)state;
+	assert_int_equal(
+		configuration_add(&added, 3, "127.0.0.1:2", RAFT_STANDBY, true),
+		-EEXIST);
+	assert_int_equal(configuration_add(&added, 3, "learner@h:1",
+					   RAFT_STANDBY, false),
+			 -EINVAL);
+	assert_int_equal(
+		configuration_add(&added, 3, "h:1", RAFT_STANDBY, true), 0);
+	assert_string_equal(added.servers[2].address, "learner@h:1");
+	assert_int_equal(
+		configuration_add(&added, 4, "h:1", RAFT_STANDBY, false),
+		-EEXIST);
+	assert_int_equal(configuration_readdress(&added, clashing, &changed),
+			 -EEXIST);
+
+	assert_int_equal(configuration_readdress(&added, moved, &changed), 0);
+	assert_true(configuration_is_learner(&changed.servers[2]));
+	assert_string_equal(configuration_address(&changed.servers[2]), "c:1");
+
+	promoted = configuration_promote(&changed, 3);
+	assert_true(configuration_is_single_step(&changed, &promoted));
+	assert_int_equal(configuration_voters(&promoted), 3);
+	assert_string_equal(promoted.servers[2].address, "c:1");
+	raft_configuration_close(&promoted);
+	raft_configuration_close(&changed);
+	raft_configuration_close(&added);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -222,6 +259,7 @@ int main(void)
 		cmocka_unit_test(flipped_bits_are_handled_safely),
 		cmocka_unit_test(a_step_is_one_member_or_one_role),
 		cmocka_unit_test(addresses_change_alone),
+		cmocka_unit_test(a_learner_keeps_its_mark_until_it_is_promoted),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

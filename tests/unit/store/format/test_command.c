@@ -634,10 +634,27 @@ static void corrupt_batches_never_crash(void **state)
 	free(buf);
 }
 
+static void the_version_command_has_no_session(void **state)
+{
+	const struct command cmd = {.type = COMMAND_RAISE_VERSION, .count = 2};
+	const uint8_t golden[33] = {29, 0, 0, 0, 20, [29] = 2};
+	uint8_t *buf;
+	size_t len = encode(&cmd, 1, &buf);
+
+	(void)state;
+	assert_int_equal(len, COMMAND_HEADER + sizeof(golden));
+	assert_memory_equal(buf + COMMAND_HEADER, golden, sizeof(golden));
+	assert_int_equal(decode(buf, len), 0);
+	buf[SESSION_AT] = 1;
+	assert_int_equal(decode(buf, len), -EBADMSG);
+	free(buf);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(commands_match_the_golden_bytes),
+		cmocka_unit_test(the_version_command_has_no_session),
 		cmocka_unit_test(a_batch_holds_many_commands),
 		cmocka_unit_test(a_batch_may_be_empty),
 		cmocka_unit_test(a_truncated_batch_is_refused),

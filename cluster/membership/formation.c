@@ -1,9 +1,7 @@
 /*
  * Forms a cluster from the nodes in --join; see formation.h. One round:
  *
- *   timer_cb() dials all -> up_cb() asks -> message_cb() -> record()
- *                                           ended_cb()   ->    |
- *                                       after the last one: end_round()
+ *   timer_cb() asks all nodes -> answer_cb() -> end_round() after the last
  */
 #include "cluster/membership/formation.h"
 
@@ -11,7 +9,6 @@
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include <xxhash.h>
@@ -100,7 +97,7 @@ int formation_answer(const struct formation *f, const char *digest)
 static bool is_in_round(const struct formation *f)
 {
 	for (unsigned i = 0; i < f->n_others; i++) {
-		if (f->others[i].connection != NULL) {
+		if (f->others[i].inquiry.connection != NULL) {
 			return true;
 		}
 	}
@@ -112,7 +109,8 @@ static int obstacle(const struct formation *f, unsigned i)
 {
 	for (unsigned j = 0; f->others[i].answer == 0 && j < i; j++) {
 		if (f->others[j].answer == 0 &&
-		    f->others[j].id == f->others[i].id) {
+		    f->others[j].inquiry.hello.node_id ==
+			    f->others[i].inquiry.hello.node_id) {
 			return -ENOTUNIQ;
 		}
 	}
@@ -151,16 +149,27 @@ static ON_LOOP void end_round(struct formation *f)
 	}
 }
 
-/* Closes the connection to a node that has answered, or failed to. */
-static ON_LOOP void record(struct formation *f, struct connection *c,
-			   int answer)
+static int screen_cb(struct inquiry *inquiry)
 {
-	struct formation_node *other = c->data;
+	const struct formation_node *other =
+		CONTAINER_OF(inquiry, struct formation_node, inquiry);
 
-	other->connection = NULL;
-	other->id = c->hello.node_id;
-	other->answer = answer;
-	connection_close(c, 0);
+	if (inquiry->hello.cluster_id != 0) {
+		return -ENOTEMPTY;
+	}
+	return strcmp(inquiry->hello.address, other->address) == 0 ? 0
+								   : -EREMCHG;
+}
+
+static void answer_cb(struct inquiry *inquiry, int answer)
+{
+	struct formation *f = inquiry->ctx;
+	struct formation_node *other =
+		CONTAINER_OF(inquiry, struct formation_node, inquiry);
+
+	assert_on_loop();
+	/* A node refuses a caller that has its own id with EINVAL. */
+	other->answer = answer == -EINVAL ? -ENOTUNIQ : answer;
 	if (answer == -ENOTEMPTY) {
 		/* An unreachable node must not delay this. */
 		join_resume_at(f->join, other->address);
@@ -171,66 +180,16 @@ static ON_LOOP void record(struct formation *f, struct connection *c,
 	}
 }
 
-static int hello_cb(void *ctx, struct connection *c)
+static void prepare_inquiry(struct formation *f, struct formation_node *other)
 {
-	(void)ctx;
-	(void)c;
-	return 0;
-}
-
-static void up_cb(void *ctx, struct connection *c)
-{
-	struct formation *f = ctx;
-	const struct formation_node *other = c->data;
-	struct wire_message m = {.type = WIRE_MEMBER_REQUEST,
-				 .member = {.id = 1, .op = WIRE_MEMBER_EXPECT}};
-
-	assert_on_loop();
-	if (c->hello.cluster_id != 0) {
-		record(f, c, -ENOTEMPTY);
-	} else if (strcmp(c->hello.address, other->address) != 0) {
-		record(f, c, -EREMCHG);
-	} else {
-		memcpy(m.member.argument, f->digest, sizeof(f->digest));
-		connection_send(c, &m, NULL);
-	}
-}
-
-static void message_cb(void *ctx, struct connection *c, struct wire_message *m)
-{
-	assert_on_loop();
-	if (m->type != WIRE_MEMBER_ANSWER || m->member.error > 0xfff) {
-		record(ctx, c, -EPROTO);
-	} else {
-		record(ctx, c, -(int)m->member.error);
-	}
-}
-
-static void drain_cb(void *ctx, struct connection *c)
-{
-	(void)ctx;
-	(void)c;
-}
-
-static void ended_cb(void *ctx, struct connection *c, int error)
-{
-	assert_on_loop();
-	if (error == EINVAL) {
-		error = ENOTUNIQ; /* A node refuses its own id like this. */
-	}
-	record(ctx, c, error == 0 ? -ECONNRESET : -abs(error));
-}
-
-/* A connection that is up has no timeout of its own. */
-static ON_LOOP void expire_round(struct formation *f, uint64_t now_ms)
-{
-	for (unsigned i = 0; i < f->n_others; i++) {
-		struct connection *c = f->others[i].connection;
-
-		if (c != NULL && c->is_up && now_ms > c->deadline_ms) {
-			record(f, c, -ETIMEDOUT);
-		}
-	}
+	other->inquiry = (struct inquiry){
+		.replica = f->join->replica,
+		.request = {.id = 1, .op = WIRE_MEMBER_EXPECT},
+		.screen_cb = screen_cb,
+		.done_cb = answer_cb,
+		.ctx = f,
+	};
+	memcpy(other->inquiry.request.argument, f->digest, sizeof(f->digest));
 }
 
 static void timer_cb(uv_timer_t *timer)
@@ -242,19 +201,17 @@ static void timer_cb(uv_timer_t *timer)
 		f->join->paused = false;
 	}
 	if (is_in_round(f)) {
-		expire_round(f, uv_now(timer->loop));
+		for (unsigned i = 0; i < f->n_others; i++) {
+			inquiry_expire(&f->others[i].inquiry);
+		}
 	} else if (f->join->identity->cluster_id != 0) {
 		CHECK(uv_timer_stop(timer) == 0);
 	} else if (f->n_others == 0) {
 		end_round(f);
 	} else {
 		for (unsigned i = 0; i < f->n_others; i++) {
-			struct formation_node *other = &f->others[i];
-
-			other->connection =
-				connection_dial(&f->connection_config,
-						other->address, WIRE_CLIENT);
-			other->connection->data = other;
+			inquiry_start(&f->others[i].inquiry,
+				      f->others[i].address);
 		}
 	}
 }
@@ -269,17 +226,9 @@ void formation_start(struct formation *f)
 		return;
 	}
 	read_list(f);
-	f->connection_config = (struct connection_config){
-		.uv = &r->loop->uv,
-		.logger = r->logger,
-		.identity = f->join->identity,
-		.ctx = f,
-		.hello_cb = hello_cb,
-		.up_cb = up_cb,
-		.message_cb = message_cb,
-		.drain_cb = drain_cb,
-		.ended_cb = ended_cb,
-	};
+	for (unsigned i = 0; i < f->n_others; i++) {
+		prepare_inquiry(f, &f->others[i]);
+	}
 	f->join->paused = f->join->identity->cluster_id == 0;
 	CHECK(uv_timer_start(&f->timer, timer_cb, 0, ROUND_MS) == 0);
 }
@@ -287,9 +236,7 @@ void formation_start(struct formation *f)
 void formation_stop(struct formation *f)
 {
 	for (unsigned i = 0; i < f->n_others; i++) {
-		if (f->others[i].connection != NULL) {
-			connection_close(f->others[i].connection, 0);
-		}
+		inquiry_cancel(&f->others[i].inquiry);
 	}
 	uv_close((uv_handle_t *)&f->timer, NULL);
 }

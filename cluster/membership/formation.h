@@ -19,13 +19,13 @@
  */
 #pragma once
 
+#include "cluster/membership/inquiry.h"
 #include "cluster/membership/join.h"
 
 /* Another node of the list. */
 struct formation_node {
 	char address[WIRE_TEXT];
-	struct connection *connection; /* NULL once it has answered. */
-	uint64_t id;
+	struct inquiry inquiry;
 	int answer; /* The latest: 0 if ready, else a negative errno. */
 };
 
@@ -40,7 +40,6 @@ struct formation {
 	struct formation_node others[CONSENSUS_VOTERS_MAX - 1];
 	unsigned n_others;
 	char digest[17]; /* Of the whole list, whatever its order. */
-	struct connection_config connection_config;
 	uv_timer_t timer;
 	bool complete;
 };

@@ -303,10 +303,13 @@ bool join_is_uninitialised(const struct join *join)
 	return join_looks_new(join) && join_has_waited_for_dial(join);
 }
 
+/* huffctl creates a cluster on purpose, often at a former member's address. */
 static ON_LOOP bool is_listed_elsewhere(const struct join *join,
 					const struct consensus_view *view)
 {
-	return view->alone && join_is_dialled_by_other_cluster(join);
+	return view->alone &&
+	       join->replica->datadir->origin == DATADIR_ORIGIN_NONE &&
+	       join_is_dialled_by_other_cluster(join);
 }
 
 /*

@@ -444,6 +444,7 @@ static void stop_modules(void *arg)
 		credential_watch_stop(&node->credentials);
 		join_stop(&node->join);
 		formation_stop(&node->formation);
+		superseded_stop(&node->superseded);
 		uv_close((uv_handle_t *)&node->reconcile_timer, NULL);
 	}
 	space_stop(&node->space);

@@ -1,4 +1,4 @@
-/* Isolates a node whose data directory is a copy; see quarantine.h. */
+/* Isolates a node that must not vote; see quarantine.h. */
 #include "cluster/quarantine/quarantine.h"
 
 #include <errno.h>
@@ -28,6 +28,10 @@ static const char *const reasons[] = {
 		"diverged: the leader lacks committed entries that this node "
 		"has, so another member was restored from an old copy; see "
 		"\"Copied and restored data directories\" in operations.md",
+	[QUARANTINE_SUPERSEDED] =
+		"superseded: huffctl recover has replaced this node's cluster "
+		"with a new one; stop this node, move its data directory aside "
+		"and start it again with --join to join the new cluster",
 };
 
 const char *quarantine_reason(const struct quarantine *q)

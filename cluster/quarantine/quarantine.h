@@ -1,6 +1,7 @@
 /*
  * Quarantine takes a node out of its cluster when its data directory can no
- * longer be trusted to vote: see rollback.h and duplicate.h for the causes.
+ * longer be trusted to vote: rollback.h, duplicate.h and superseded.h describe
+ * the causes.
  *
  * A quarantined node has no peer connections, so the other members treat it as
  * down: it neither votes nor acknowledges entries, its session expires, and it
@@ -20,6 +21,7 @@ enum quarantine_cause {
 	/* Until a restart, because this node may be the intact one. */
 	QUARANTINE_DUPLICATE,
 	QUARANTINE_DIVERGED,
+	QUARANTINE_SUPERSEDED,
 };
 
 struct quarantine {

@@ -1,0 +1,113 @@
+#!/bin/sh
+#
+# Checks what happens when nodes 2 and 3 return after the data of node 1 has
+# become a new cluster at the same address. After `huffctl recover` they must
+# stop serving; after a restore they must not. Node 1 serves throughout.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/formation_lib.sh
+. "$(dirname "$0")/../lib/formation_lib.sh"
+
+need_fuse
+
+REMEDY="superseded: .*stop this node, move its data directory aside and start it"
+(umask 077 && echo "the token of this cluster" >"$WORK/token" &&
+	echo "the token of somebody else" >"$WORK/other")
+NODE_OPTIONS="--request-timeout 30s --election-timeout 600ms
+	--cluster-token-file $WORK/token"
+
+# configured I [OPTION...]: starts node I with the settings of operations.md.
+configured() {
+	own=$1
+	shift
+	launch_node "$own" --bootstrap-expect 3 --join "$(list_of 1 2 3)" "$@"
+}
+
+# serves I VALUE: expects node I to be healthy, and to write and read.
+serves() {
+	health_says "$1" '^ok$' && write_key "$1" "$2" &&
+		holds "$WORK/m$1/key" "$2"
+}
+
+# Waits until node 1 has logged a refusal since mark_log.
+has_refused() {
+	select_node 1
+	poll eval 'new_log | grep -q connection-refused'
+}
+
+is_superseded() {
+	health_says "$1" "^$REMEDY" && node_is "$1" quarantined &&
+		serves_nothing "$1" && limit grep -E "$REMEDY" "$WORK/m$1/.error" &&
+		poll grep "quarantined .*$(address_of 1) was recovered" "$WORK/n$1.log"
+}
+
+# start_new [OPTION...]: starts node 1, which is a cluster of one.
+start_new() {
+	select_node 1 && mark_log
+	configured 1 "$@" && health_says 1 '^ok$'
+}
+
+check "a cluster of three starts" start_cluster 3
+check "a key is written" write_key 1 v1
+check "a backup is saved" limit cp "$WORK/m1/.snapshot" "$WORK/backup"
+check "node 1 stops" stop_node_of 1
+
+# ---- A restored node stops nobody -------------------------------------
+
+mv "$WORK/d1" "$WORK/survivor"
+check "the backup is restored" \
+	limit "$HUFFCTL" snapshot restore "$WORK/backup" --data-dir "$WORK/d1"
+check "the restored node starts" start_new
+check "it refuses the old members" has_refused
+check "it keeps serving" serves 1 restored
+check "the old members stop" eval 'stop_node_of 2 && stop_node_of 3'
+configured 2
+configured 3
+check "they serve again after a restart" serves 2 old
+check "the restored node stops" stop_node_of 1
+
+# ---- A recovered node stops the old members ---------------------------
+
+rm -r "$WORK/d1" && mv "$WORK/survivor" "$WORK/d1"
+check "node 1 is recovered" limit "$HUFFCTL" recover --yes --data-dir "$WORK/d1"
+
+check "it starts with another token" start_new --cluster-token-file "$WORK/other"
+check "the old members fail to authenticate it" \
+	poll grep -E "connection-refused .*(token|TLS)" "$WORK/n2.log" "$WORK/n1.log"
+check "they keep serving" serves 2 old
+check "it stops" stop_node_of 1
+
+check "it starts with the right token" start_new
+for i in 2 3; do
+	check "running node $i is told what to do" is_superseded "$i"
+done
+check "the recovered node has its data" holds "$WORK/m1/key" v1
+check "it keeps serving" serves 1 recovered
+
+check "all stop" stop_cluster
+configured 2
+configured 3
+check "without the recovered node the old cluster resumes" serves 3 old
+check "all stop" stop_cluster
+
+check "the recovered node starts" start_new
+check "its cluster grows" join_node 4
+configured 2
+configured 3
+for i in 2 3; do
+	check "returning node $i is told what to do" is_superseded "$i"
+done
+
+for i in 2 3; do
+	check "node $i stops" stop_node_of "$i"
+	mv "$WORK/d$i" "$WORK/old$i"
+	configured "$i"
+done
+check "both join the new cluster" is_one_cluster 1 2 3 4
+check "they have its data" holds "$WORK/m3/key" recovered
+check "all stop" stop_cluster
+
+finish

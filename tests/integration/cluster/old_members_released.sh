@@ -1,0 +1,50 @@
+#!/bin/sh
+#
+# Recovers one node of a released cluster. Old members that still run the
+# release are merely refused. Once upgraded, they stop serving.
+#
+# Usage: old_members_released.sh COMMIT
+#
+# The release is built below $RELEASES.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/formation_lib.sh
+. "$(dirname "$0")/../lib/formation_lib.sh"
+
+need_fuse
+RELEASE=${RELEASES:?a directory for releases}/${1:?a commit}
+OLD=$RELEASE/build/fs/huffleraft
+NEW=$HUFFLERAFT
+(umask 077 && echo "a token of a released cluster" >"$WORK/token")
+NODE_OPTIONS="$NODE_OPTIONS --cluster-token-file $WORK/token"
+
+check "the release is built" \
+	"$(dirname "$0")/../../compat/build_release.sh" "$1" "$RELEASE"
+HUFFLERAFT=$OLD
+check "three nodes of the release start" start_cluster 3
+check "a key is written" write_key 1 v1
+check "node 1 stops" stop_node_of 1
+check "it is recovered" limit "$HUFFCTL" recover --yes --data-dir "$WORK/d1"
+
+HUFFLERAFT=$NEW
+launch_node 1 --join "$(list_of 1 2 3)"
+check "it starts" health_says 1 '^ok$'
+for i in 2 3; do
+	check "it refuses node $i" poll grep \
+		"connection-refused .*address=$(address_of "$i")" "$WORK/n1.log"
+done
+check "the old members write" write_key 2 old
+check "the recovered node does not see that" holds "$WORK/m1/key" v1
+check "it accepts a write" write_key 1 recovered
+
+for i in 2 3; do
+	check "node $i stops" stop_node_of "$i"
+	launch_node "$i"
+	check "upgraded, it is told what to do" health_says "$i" '^superseded: '
+done
+check "all stop" stop_cluster
+
+finish

@@ -275,6 +275,7 @@ void join_resume_at(struct join *join, const char *address)
 
 void join_stop(struct join *join)
 {
+	inquiry_cancel(&join->inquiry);
 	uv_close((uv_handle_t *)&join->timer, NULL);
 }
 
@@ -285,11 +286,14 @@ bool join_has_waited_for_dial(const struct join *join)
 	return now_ms(join) - join->listening_ms >= JOIN_DIAL_WAIT_MS;
 }
 
+static bool is_recent(const struct join *join, uint64_t then_ms)
+{
+	return then_ms != 0 && now_ms(join) - then_ms < JOIN_FOREIGN_MS;
+}
+
 bool join_is_dialled_by_other_cluster(const struct join *join)
 {
-	const uint64_t foreign_ms = join->replica->peers->foreign_ms;
-
-	return foreign_ms != 0 && now_ms(join) - foreign_ms < JOIN_FOREIGN_MS;
+	return is_recent(join, join->replica->peers->foreign_ms);
 }
 
 bool join_looks_new(const struct join *join)
@@ -312,14 +316,62 @@ static ON_LOOP bool is_listed_elsewhere(const struct join *join,
 	       join_is_dialled_by_other_cluster(join);
 }
 
+/* The handshake tells all that is needed, so no question follows. */
+static int screen_cb(struct inquiry *inquiry)
+{
+	struct join *join = inquiry->ctx;
+
+	if (inquiry->hello.cluster_id != 0 &&
+	    inquiry->hello.cluster_id != join->identity->cluster_id) {
+		join->confirmed_ms = now_ms(join);
+	}
+	return -ECANCELED;
+}
+
+static void inquired_cb(struct inquiry *inquiry, int answer)
+{
+	assert_on_loop();
+	(void)answer;
+	replica_mark_changed(((struct join *)inquiry->ctx)->replica);
+}
+
+static bool has_credentials(const struct join *join)
+{
+	return join->identity->credentials != NULL &&
+	       credentials_exist(join->identity->credentials);
+}
+
+void join_check_other_cluster(struct join *join,
+			      const struct consensus_view *view)
+{
+	const char *caller = join->replica->peers->foreign_address;
+
+	if (join->addresses == NULL || !has_credentials(join) ||
+	    !is_listed_elsewhere(join, view) ||
+	    join->inquiry.connection != NULL ||
+	    now_ms(join) - join->inquired_ms < JOIN_RETRY_MS) {
+		return;
+	}
+	join->inquired_ms = now_ms(join);
+	join->inquiry = (struct inquiry){.replica = join->replica,
+					 .screen_cb = screen_cb,
+					 .done_cb = inquired_cb,
+					 .ctx = join};
+	inquiry_start(&join->inquiry, join_has(join->addresses, caller)
+					      ? caller
+					      : next_address(join));
+}
+
 /*
  * The dialling node is not authenticated, so it must not be able to stop a
- * stand-alone node. A node with --join is not meant to be one.
+ * stand-alone node, nor one with credentials. A node with --join is not meant
+ * to be stand-alone.
  */
 bool join_is_second_cluster(const struct join *join,
 			    const struct consensus_view *view)
 {
-	return join->addresses != NULL && is_listed_elsewhere(join, view);
+	return join->addresses != NULL && is_listed_elsewhere(join, view) &&
+	       (!has_credentials(join) || is_recent(join, join->confirmed_ms));
 }
 
 static ON_LOOP void explain_unjoined(const struct join *join,

@@ -10,6 +10,7 @@
 #pragma once
 
 #include "cluster/loop/job.h"
+#include "cluster/membership/inquiry.h"
 #include "cluster/replica/replica.h"
 
 struct join {
@@ -29,6 +30,11 @@ struct join {
 	const char *next;        /* The rest of `addresses`. */
 	int error;               /* The most informative failure, or 0. */
 	char error_address[WIRE_TEXT];
+
+	/* See join_check_other_cluster(). */
+	struct inquiry inquiry;
+	uint64_t inquired_ms;
+	uint64_t confirmed_ms;
 
 	struct job adopt_job;
 	struct datadir datadir; /* A copy that adopt_job may change. */
@@ -71,6 +77,13 @@ bool join_looks_new(const struct join *join) ON_LOOP;
  * its data directory looks new too, until its cluster dials it.
  */
 bool join_is_uninitialised(const struct join *join) ON_LOOP;
+
+/*
+ * If another cluster seems to list this lone node, checks that a node in --join
+ * can authenticate and has another cluster. Call it after each change.
+ */
+void join_check_other_cluster(struct join *join,
+			      const struct consensus_view *view) ON_LOOP;
 
 /* --bootstrap has created a cluster while those in --join were unreachable. */
 bool join_is_second_cluster(const struct join *join,

@@ -2,7 +2,8 @@
 #
 # Checks what happens when nodes 2 and 3 return after the data of node 1 has
 # become a new cluster at the same address. After `huffctl recover` they must
-# stop serving; after a restore they must not. Node 1 serves throughout.
+# stop serving. After a restore both sides serve, and after --bootstrap node 1
+# must stop. A node that cannot authenticate stops nobody.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -32,10 +33,13 @@ serves() {
 		holds "$WORK/m$1/key" "$2"
 }
 
-# Waits until node 1 has logged a refusal since mark_log.
+# has_refused REASON: waits until node 1 has logged that refusal since its start.
 has_refused() {
 	select_node 1
-	poll eval 'new_log | grep -q connection-refused'
+	poll is_in_new_log "connection-refused .*$1"
+}
+is_in_new_log() {
+	new_log | grep -- "$1"
 }
 
 is_superseded() {
@@ -54,19 +58,34 @@ check "a cluster of three starts" start_cluster 3
 check "a key is written" write_key 1 v1
 check "a backup is saved" limit cp "$WORK/m1/.snapshot" "$WORK/backup"
 check "node 1 stops" stop_node_of 1
+mv "$WORK/d1" "$WORK/survivor"
+
+# ---- Only an authenticated cluster stops a bootstrapped node ----------
+
+launch_node 1 --bootstrap --cluster-token-file "$WORK/other"
+check "node 1 bootstraps with another token" node_becomes 1 leader
+check "it stops" stop_node_of 1
+configured 1 --cluster-token-file "$WORK/other"
+check "it reports the other cluster" health_says 1 '^other-cluster: '
+check "it keeps serving" write_key 1 alone
+check "it stops" stop_node_of 1
+configured 1
+check "with the right token it reports the other cluster" \
+	health_says 1 '^other-cluster: '
+check "it stops serving" poll serves_nothing 1
+check "it stops" stop_node_of 1
 
 # ---- A restored node stops nobody -------------------------------------
 
-mv "$WORK/d1" "$WORK/survivor"
+rm -r "$WORK/d1"
 check "the backup is restored" \
 	limit "$HUFFCTL" snapshot restore "$WORK/backup" --data-dir "$WORK/d1"
 check "the restored node starts" start_new
-check "it refuses the old members" has_refused
+check "it refuses the old members" has_refused "not empty"
 check "it keeps serving" serves 1 restored
-check "the old members stop" eval 'stop_node_of 2 && stop_node_of 3'
+check "an old member stops" stop_node_of 2
 configured 2
-configured 3
-check "they serve again after a restart" serves 2 old
+check "it serves again after a restart" serves 2 old
 check "the restored node stops" stop_node_of 1
 
 # ---- A recovered node stops the old members ---------------------------
@@ -75,8 +94,7 @@ rm -r "$WORK/d1" && mv "$WORK/survivor" "$WORK/d1"
 check "node 1 is recovered" limit "$HUFFCTL" recover --yes --data-dir "$WORK/d1"
 
 check "it starts with another token" start_new --cluster-token-file "$WORK/other"
-check "the old members fail to authenticate it" \
-	poll grep -E "connection-refused .*(token|TLS)" "$WORK/n2.log" "$WORK/n1.log"
+check "the old members fail to authenticate it" has_refused "tokens do not match"
 check "they keep serving" serves 2 old
 check "it stops" stop_node_of 1
 

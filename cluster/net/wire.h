@@ -179,7 +179,8 @@ enum wire_member_op {
 	WIRE_MEMBER_PROMOTE = 6,
 	/* The argument is the requester's newest cluster version. */
 	WIRE_MEMBER_UPGRADE = 7,
-	WIRE_MEMBER_EXPECT = 16, /* Is the receiver ready to bootstrap? */
+	WIRE_MEMBER_EXPECT = 16,     /* Is the receiver ready to bootstrap? */
+	WIRE_MEMBER_SUPERSEDED = 17, /* Was it recovered from that cluster? */
 };
 
 struct wire_member {

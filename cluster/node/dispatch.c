@@ -264,6 +264,10 @@ static void client_cb(void *ctx, uint64_t client,
 		client_done_cb(
 			&c->request,
 			formation_answer(&node->formation, message->argument));
+	} else if (message->op == WIRE_MEMBER_SUPERSEDED) {
+		client_done_cb(&c->request,
+			       superseded_answer(&node->superseded,
+						 message->argument));
 	} else if (node->identity.cluster_id == 0) {
 		client_done_cb(&c->request,
 			       -EROFS); /* It should ask another. */

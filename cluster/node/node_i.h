@@ -18,6 +18,7 @@
 #include "cluster/node/status.h"
 #include "cluster/quarantine/quarantine.h"
 #include "cluster/quarantine/rollback.h"
+#include "cluster/quarantine/superseded.h"
 #include "cluster/replica/cluster_version.h"
 #include "cluster/replica/replica.h"
 #include "cluster/snapshot/compaction.h"
@@ -65,6 +66,7 @@ struct node {
 	struct address_change address_change;
 	struct quarantine quarantine;
 	struct rollback rollback;
+	struct superseded superseded;
 	struct disk_full disk_full;
 	struct quota quota;
 	struct events events;

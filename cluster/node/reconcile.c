@@ -71,6 +71,7 @@ static ON_LOOP void reconcile_running(struct node *node)
 	}
 	connect_members(node, &view);
 	exclude_non_members(node, &view);
+	join_check_other_cluster(&node->join, &view);
 	replica_allow_local_reads(r, view.alone && view.established &&
 					     !is_untrusted(node, &view));
 	cluster_version_update(&node->cluster_version, &view);
@@ -104,6 +105,7 @@ void reconcile(struct node *node)
 	} else {
 		status_publish_state(node);
 	}
+	superseded_update(&node->superseded);
 	if (node->replica.removed && !node->removal_notified) {
 		node->removal_notified = true;
 		if (node->config.removed_cb != NULL) {

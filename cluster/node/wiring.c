@@ -266,6 +266,7 @@ void wiring_init(struct node *node)
 	node->quarantine.ctx = node;
 	node->rollback.replica = r;
 	node->rollback.quarantine = &node->quarantine;
+	node->superseded.quarantine = &node->quarantine;
 	node->disk_full.replica = r;
 	node->disk_full.space = &node->space;
 	node->quota.bytes_max = node->config.quota_bytes;

@@ -385,6 +385,10 @@ static void a_client_may_change_members_but_not_addresses(void **state)
 	struct wire_member request = {.id = 5, .op = WIRE_MEMBER_MOVE};
 	struct dispatch_fixture *f = *state;
 
+	/* A node without a cluster answers at once. */
+	f->on.client_cb(&f->node, 4, &request);
+	assert_int_equal(f->client_error, -EROFS);
+	f->node.identity.cluster_id = CLUSTER;
 	f->on.client_cb(&f->node, 4, &request);
 	assert_int_equal(f->client_error, -EINVAL);
 	request.op = WIRE_MEMBER_REMOVE;

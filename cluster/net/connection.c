@@ -531,7 +531,7 @@ static void on_message(struct connection *c, struct wire_message *m) ON_LOOP
 static void buffer_bytes(struct connection *c, const uint8_t *bytes, size_t len,
 			 size_t wanted)
 {
-	if (wanted > c->size) {
+	if (c->buf == NULL || wanted > c->size) {
 		c->size = MAX(wanted, BUF_MIN);
 		c->buf = check_realloc(c->buf, c->size);
 	}

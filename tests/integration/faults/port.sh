@@ -19,8 +19,8 @@ echo "a secret of this cluster" >"$WORK/token"
 echo "a secret of another cluster" >"$WORK/wrong"
 umask 022
 
-# run_client SCRIPT: runs Python code that connects to node 1 with these
-# helpers.
+# run_client SCRIPT [I]: runs Python code that connects to node I (default: 1)
+# with these helpers.
 run_client() {
 	limit python3 -c '
 import os, socket, sys
@@ -64,7 +64,7 @@ def is_refused(name, error):
     kind, text = frame(s)
     assert (kind, int.from_bytes(text, "little")) == (3, error), (kind, text)
     ends(s)
-'"$1" "$((BASE_PORT + 1))"
+'"$1" "$((BASE_PORT + ${2:-1}))"
 }
 
 cluster_works() {
@@ -127,29 +127,40 @@ check "a node of another protocol version is refused" run_client '
 import errno
 is_refused("newer", errno.EPROTO)
 '
-# Checks huffleraft-protocol(7) against an independent implementation.
-check "the token's HMAC matches the manual" run_client '
-import hashlib, hmac
-def fields(hello):
-    fixed, texts = hello[4:39], hello[39:]
-    for i in range(2):
-        n = int.from_bytes(texts[:2], "little")
-        fixed += texts[2:2 + n].ljust(256, b"\0")
-        texts = texts[2 + n:]
-    return fixed
+check "release 0.1.0 is refused and gets no HMAC" run_client '
+import errno
 s = connect()
-mine = bytes.fromhex(hellos["client"])
-s.sendall(mine)
-kind, theirs = frame(s)
-assert kind == 1, kind
-kind, proof = frame(s)
-assert kind == 2, kind
-text = b"a" + fields(mine[16:]) + fields(theirs)
-token = b"a secret of this cluster"
-assert proof == hmac.new(token, text, hashlib.sha256).digest(), proof
-# The node must not accept its own HMAC back.
-s.sendall(bytes.fromhex("2000000002000000" + "00" * 8) + proof)
-ends(s)
+s.sendall(bytes.fromhex(hellos["client"]))
+assert frame(s)[0] == 1
+assert frame(s) == (3, errno.EPROTONOSUPPORT.to_bytes(4, "little"))
+'
+# Checks huffleraft-protocol(7) against an independent implementation.
+check "the node repeats only the id of its own token" run_client '
+import ctypes, hashlib, hmac, struct
+xxh3 = ctypes.CDLL("libxxhash.so.0").XXH3_64bits_withSeed
+xxh3.argtypes = [ctypes.c_char_p, ctypes.c_size_t, ctypes.c_uint64]
+xxh3.restype = ctypes.c_uint64
+def encode(kind, body):
+    seed = len(body) | kind << 32
+    return struct.pack("<QQ", seed, xxh3(body, len(body), seed)) + body
+def answer_to(token):
+    s = connect()
+    plain = bytes.fromhex(hellos["client"])[16:]
+    mine = encode(1, plain.replace(b"012345", b"OFFER\0"))
+    s.sendall(mine)
+    transcript = bytes(32)
+    for hello in mine, encode(*frame(s)):
+        transcript = hashlib.sha256(transcript + hello).digest()
+    token_id = hmac.new(token, b"i" + transcript, hashlib.sha256).digest()
+    s.sendall(encode(5, struct.pack("<IIH", 9, 0, 1) + b"9\1\0\1" + token_id
+                     + b"a field of a later release"))
+    kind, offer = frame(s)
+    assert kind == 5, kind
+    return token_id, offer[10 + offer[8]:]
+token_id, rest = answer_to(b"a secret of this cluster")
+assert rest == b"\1\0\1" + token_id, rest
+token_id, rest = answer_to(b"a secret of another cluster")
+assert rest == b"\1\0\0", rest
 '
 check "the refusals do not flood the log" test \
 	"$(grep -c connection-refused "$WORK/n1.log")" -lt 200
@@ -201,6 +212,30 @@ start_unjoined() {
 }
 check "a node starts with another token" start_unjoined 3 \
 	--cluster-token-file "$WORK/wrong"
+# It has no cluster, so it still accepts release 0.1.0.
+check "the token's HMAC matches the manual" run_client '
+import hashlib, hmac
+def fields(hello):
+    fixed, texts = hello[4:39], hello[39:]
+    for i in range(2):
+        n = int.from_bytes(texts[:2], "little")
+        fixed += texts[2:2 + n].ljust(256, b"\0")
+        texts = texts[2 + n:]
+    return fixed
+s = connect()
+mine = bytes.fromhex(hellos["client"])
+s.sendall(mine)
+kind, theirs = frame(s)
+assert kind == 1, kind
+kind, proof = frame(s)
+assert kind == 2, kind
+text = b"a" + fields(mine[16:]) + fields(theirs)
+token = b"a secret of another cluster"
+assert proof == hmac.new(token, text, hashlib.sha256).digest(), proof
+# The node must not accept its own HMAC back.
+s.sendall(bytes.fromhex("2000000002000000" + "00" * 8) + proof)
+ends(s)
+' 3
 check "it cannot join" fails_with "Key was rejected by service" \
 	limit mkdir "$M1/.join/$(address_of 3)"
 check "it stops" stop_node_of 3

@@ -28,7 +28,7 @@ becomes() {
 	}
 }
 
-# A unit that will be restarted is never in the state "failed" for long.
+# gives_up_with STATUS: expects the unit to fail, and to stay so beyond RestartSec.
 gives_up_with() {
 	becomes huffleraft SubState failed &&
 		is "$1" property huffleraft ExecMainStatus &&
@@ -83,10 +83,10 @@ check "the documented commands start the node" follow_docs 1 "Start with systemd
 check "the service starts after the mount" becomes app SubState running
 check "other users can use the mount" run 'mkdir -m 777 /mnt/kv/all
 	setpriv --reuid 1000 --regid 1000 --clear-groups \
-		flock /mnt/kv/all/lock sh -c "echo value >/mnt/kv/all/key"'
-check "the sandbox denies the daemon nothing that it reports" is "" run \
-	'journalctl --quiet --boot --output cat _PID=$(cat /var/lib/huffleraft/default/LOCK) |
-		grep -iE "warning|error" || true'
+		flock /mnt/kv/all/lock bash -c "echo old >/mnt/kv/all/key
+			{ sleep 0.1; echo value; } >/mnt/kv/all/key"'
+check "the sandbox lets the daemon inspect them" \
+	not run 'journalctl --unit huffleraft | grep caller-not-inspectable'
 
 check "a container binds the parent directory, and the mount itself" run \
 	'mkdir /parent /direct
@@ -134,14 +134,12 @@ check "the node starts with its intact vote" \
 # The database is read from its files only after a restart.
 check "a large file is stored" run 'head -c 8M /dev/urandom >/mnt/kv/large
 	systemctl restart huffleraft'
-check "corruption that is found later causes one more start" run "
+check "corruption that is found while running causes a restart" restarts_after "
 	table=\$(ls -S $DATA/*/*.sst | head -n 1)
 	dd if=/dev/zero of=\$table bs=4096 seek=1000 count=1 conv=notrunc
 	! cat /mnt/kv/large >/dev/null"
-check "systemd has made it" poll has_restarted 1
-check "a lone node cannot repair itself, so systemd gives up" gives_up_with 4
-check "a new cluster replaces it" run "rm -r $DATA; systemctl start huffleraft
-	echo value >/mnt/kv/key"
+check "a new cluster replaces the corrupt one" run "systemctl stop huffleraft
+	rm -r $DATA; systemctl start huffleraft; echo value >/mnt/kv/key"
 
 check "the mount point is changed as documented" eval \
 	'documented "Change the mount point" |

@@ -363,10 +363,11 @@ HUFFLE_EXPORT int huffle_delete_async(struct huffle_node *node, const char *key,
  *                  The node is unreachable, or does not catch up.
  *   -ENOTEMPTY     The node belongs to another cluster, or was removed from
  *                  this one.
- *   -EKEYREJECTED  The node has a different token.
+ *   -EKEYREJECTED  The node has a different token, or an untrusted certificate.
  *   -EPROTO        The node uses an incompatible protocol version.
+ *   -EPROTONOSUPPORT  The node's program is too old for the cluster version.
  *   -EAGAIN        The node is listening, but still starting.
- *   -EMLINK        The cluster already has the maximum of 9 members.
+ *   -EMLINK        The cluster already has 9 voters, or 15 members.
  *   -EBUSY         Another membership change is in progress.
  *   -EROFS         There is no leader. The change had no effect.
  *   -EINTR         `node` is closing. The change may still complete.
@@ -378,6 +379,43 @@ HUFFLE_EXPORT int huffle_join(struct huffle_node *node, const char *address);
 HUFFLE_EXPORT int huffle_join_async(struct huffle_node *node,
 				    const char *address, huffle_cb cb,
 				    void *ctx);
+
+/*
+ * huffle_join_learner - adds another node as a learner.
+ *
+ * A learner holds all data and accepts all calls, but does not vote. Otherwise
+ * this is like huffle_join().
+ *
+ * Errors, in addition to those of huffle_join():
+ *   -EOPNOTSUPP  The cluster version is too low; see huffle_finish_upgrade().
+ *
+ * Thread: any; only the _async form from a callback.
+ */
+HUFFLE_EXPORT int huffle_join_learner(struct huffle_node *node,
+				      const char *address);
+HUFFLE_EXPORT int huffle_join_learner_async(struct huffle_node *node,
+					    const char *address, huffle_cb cb,
+					    void *ctx);
+
+/*
+ * huffle_promote - makes a learner a voter.
+ *
+ * @member  the learner's address, ID (16 hexadecimal digits) or name.
+ *
+ * Errors:
+ *   -EEXIST     The member is already a voter.
+ *   -EAGAIN     The learner lags.
+ *   -EHOSTDOWN  The learner is not connected to the leader.
+ *   -EMLINK     The cluster already has 9 voters.
+ *   -ENOENT, -EINVAL, -EBUSY, -EROFS, -ETIMEDOUT, -EINTR
+ *               As for huffle_remove().
+ *
+ * Thread: any; only the _async form from a callback.
+ */
+HUFFLE_EXPORT int huffle_promote(struct huffle_node *node, const char *member);
+HUFFLE_EXPORT int huffle_promote_async(struct huffle_node *node,
+				       const char *member, huffle_cb cb,
+				       void *ctx);
 
 /*
  * huffle_remove - removes a member, which may be `node` itself.
@@ -422,6 +460,25 @@ HUFFLE_EXPORT int huffle_transfer(struct huffle_node *node, const char *member);
 HUFFLE_EXPORT int huffle_transfer_async(struct huffle_node *node,
 					const char *member, huffle_cb cb,
 					void *ctx);
+
+/*
+ * huffle_finish_upgrade - raises the cluster version after a rolling upgrade.
+ *
+ * Call it once all members run the new version. It enables the features that
+ * older programs cannot handle, and those programs are refused from then on. It
+ * cannot be undone. Succeeds if the cluster already has the newest version.
+ *
+ * Errors:
+ *   -EHOSTDOWN        A member is not connected to the leader.
+ *   -EPROTONOSUPPORT  A member still runs an older program.
+ *   -EBUSY            A membership change is in progress.
+ *   -EROFS, -ETIMEDOUT, -EINTR  As for huffle_remove().
+ *
+ * Thread: any; only the _async form from a callback.
+ */
+HUFFLE_EXPORT int huffle_finish_upgrade(struct huffle_node *node);
+HUFFLE_EXPORT int huffle_finish_upgrade_async(struct huffle_node *node,
+					      huffle_cb cb, void *ctx);
 
 /* ---- Status ----------------------------------------------------------- */
 

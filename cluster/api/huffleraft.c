@@ -532,6 +532,18 @@ int huffle_join_async(struct huffle_node *node, const char *address,
 	return change_members(node, NODE_ADD, address, cb, ctx);
 }
 
+int huffle_join_learner_async(struct huffle_node *node, const char *address,
+			      huffle_cb cb, void *ctx)
+{
+	return change_members(node, NODE_ADD_LEARNER, address, cb, ctx);
+}
+
+int huffle_promote_async(struct huffle_node *node, const char *member,
+			 huffle_cb cb, void *ctx)
+{
+	return change_members(node, NODE_PROMOTE, member, cb, ctx);
+}
+
 int huffle_remove_async(struct huffle_node *node, const char *member,
 			huffle_cb cb, void *ctx)
 {
@@ -542,6 +554,12 @@ int huffle_transfer_async(struct huffle_node *node, const char *member,
 			  huffle_cb cb, void *ctx)
 {
 	return change_members(node, NODE_TRANSFER, member, cb, ctx);
+}
+
+int huffle_finish_upgrade_async(struct huffle_node *node, huffle_cb cb,
+				void *ctx)
+{
+	return change_members(node, NODE_UPGRADE, "", cb, ctx);
 }
 
 /* ---- Blocking calls --------------------------------------------------- */
@@ -645,6 +663,22 @@ int huffle_join(struct huffle_node *node, const char *address)
 	return wait_for(&w, huffle_join_async(node, address, wake, &w));
 }
 
+int huffle_join_learner(struct huffle_node *node, const char *address)
+{
+	struct waiter w;
+
+	waiter_init(&w);
+	return wait_for(&w, huffle_join_learner_async(node, address, wake, &w));
+}
+
+int huffle_promote(struct huffle_node *node, const char *member)
+{
+	struct waiter w;
+
+	waiter_init(&w);
+	return wait_for(&w, huffle_promote_async(node, member, wake, &w));
+}
+
 int huffle_remove(struct huffle_node *node, const char *member)
 {
 	struct waiter w;
@@ -659,6 +693,14 @@ int huffle_transfer(struct huffle_node *node, const char *member)
 
 	waiter_init(&w);
 	return wait_for(&w, huffle_transfer_async(node, member, wake, &w));
+}
+
+int huffle_finish_upgrade(struct huffle_node *node)
+{
+	struct waiter w;
+
+	waiter_init(&w);
+	return wait_for(&w, huffle_finish_upgrade_async(node, wake, &w));
 }
 
 /* ---- Opening and closing ---------------------------------------------- */

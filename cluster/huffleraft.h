@@ -403,12 +403,13 @@ HUFFLE_EXPORT int huffle_join_learner_async(struct huffle_node *node,
  * @member  the learner's address, ID (16 hexadecimal digits) or name.
  *
  * Errors:
+ *   -EINVAL     There is no such member, or several have this name.
  *   -EEXIST     The member is already a voter.
  *   -EAGAIN     The learner lags.
  *   -EHOSTDOWN  The learner is not connected to the leader.
  *   -EMLINK     The cluster already has 9 voters.
- *   -ENOENT, -EINVAL, -EBUSY, -EROFS, -ETIMEDOUT, -EINTR
- *               As for huffle_remove().
+ *   -EBUSY      Another membership change is in progress.
+ *   -EROFS, -ETIMEDOUT, -EINTR  As for huffle_remove().
  *
  * Thread: any; only the _async form from a callback.
  */

@@ -771,8 +771,8 @@ int huffle_wait(struct huffle_node *node, unsigned timeout_ms)
 		rv = node_wait_serving(node->node,
 				       (unsigned)(deadline_ms - now_ms));
 		node_status(node->node, &status);
-		if (rv != 0 || (status.has_quorum &&
-				status.state != NODE_UPGRADE_REQUIRED)) {
+		if (rv != 0 ||
+		    (status.has_quorum && node_state_may_serve(status.state))) {
 			return rv;
 		}
 		(void)poll(NULL, 0, WAIT_POLL_MS);

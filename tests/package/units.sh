@@ -141,6 +141,12 @@ check "corruption that is found while running causes a restart" restarts_after "
 check "a new cluster replaces the corrupt one" run "systemctl stop huffleraft
 	rm -r $DATA; systemctl start huffleraft; echo value >/mnt/kv/key"
 
+check "the token becomes a credential as documented" eval \
+	'documented Security |
+		write_file 1 /etc/systemd/system/huffleraft.service.d/token.conf'
+check "the daemon needs no other token" run "sed -i /token/d $CONFIG
+	systemctl daemon-reload; systemctl restart huffleraft"
+
 check "the mount point is changed as documented" eval \
 	'documented "Change the mount point" |
 		write_file 1 /etc/systemd/system/huffleraft.service.d/override.conf'

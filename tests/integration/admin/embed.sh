@@ -51,6 +51,16 @@ old_program_runs() {
 			"$(mktemp -d "$WORK/old-XXXXXX")" "127.0.0.1:$FIRST"
 }
 
+upgrades_released_data() {
+	mkdir "$WORK/released"
+	# shellcheck disable=SC2046 # A list of words.
+	tar -xf "$SOURCE/tests/compat/3ab7e81.tar.xz" -C "$WORK/released" &&
+		limit cc -I "$SOURCE" -o "$WORK/upgrade" \
+			"$SOURCE/tests/compat/finish_upgrade.c" $(config --libs) &&
+		is "result 0, from 1 to the newest" \
+			limit "$WORK/upgrade" "$WORK/released/data" "127.0.0.1:$FIRST"
+}
+
 needs_shared_library() {
 	readelf -d "$1" | grep -F '[libhuffleraft.so.0]'
 }
@@ -95,6 +105,7 @@ check "a program of the first release runs with it" old_program_runs $(config --
 check "and with the static library" \
 	old_program_runs -Wl,--as-needed -l:libhuffleraft.a $(config --static --libs)
 check "which replaces the shared one" not needs_shared_library "$WORK/old"
+check "a program finishes the upgrade of that release's data" upgrades_released_data
 if command -v c++ >"$WORK/cxx"; then
 	check "the header compiles as C++" compiles_as_cxx
 fi

@@ -1,0 +1,225 @@
+/*
+ * Tests the library's options for forming and securing a cluster, and the calls
+ * for learners and upgrades, on nodes in one process.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "cluster/huffleraft.h"
+#include "store/base/check.h"
+#include "store/base/thread.h"
+#include "store/format/version.h"
+#include "tests/lib/fixtures/certificates.h"
+#include "tests/lib/fixtures/loopback.h"
+#include "tests/lib/fixtures/tempdir.h"
+
+enum {
+	NODES = 4,
+	READY_MS = 60000,
+	VALID_S = 86400,
+	PATH_BYTES = TEMPDIR_MAX + 32,
+};
+
+#define TOKEN "the same for all of them"
+
+struct fixture {
+	char dir[TEMPDIR_MAX];
+	char token_file[PATH_BYTES];
+	char listen[NODES][LOOPBACK_MAX];
+	struct huffle_node *nodes[NODES];
+	char error[HUFFLE_ERROR_MAX];
+};
+
+static int set_up(void **state)
+{
+	struct fixture *f = check_calloc(1, sizeof(*f));
+	int fd;
+
+	tempdir_create(f->dir);
+	for (int i = 0; i < NODES; i++) {
+		loopback_next(f->listen[i]);
+	}
+	(void)snprintf(f->token_file, PATH_BYTES, "%s/token", f->dir);
+	fd = open(f->token_file, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+	assert_true(dprintf(fd, "%s\n", TOKEN) > 0);
+	assert_int_equal(close(fd), 0);
+	*state = f;
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	struct fixture *f = *state;
+
+	for (int i = 0; i < NODES; i++) {
+		huffle_close(f->nodes[i]);
+	}
+	tempdir_remove(f->dir);
+	free(f);
+	return 0;
+}
+
+static int open_node(struct fixture *f, int i, struct huffle_config config)
+{
+	char data_dir[PATH_BYTES];
+
+	(void)snprintf(data_dir, sizeof(data_dir), "%s/d%d", f->dir, i);
+	config.data_dir = data_dir;
+	config.listen = f->listen[i];
+	config.request_timeout_ms = READY_MS;
+	/* A busy machine can stall a node for a second. */
+	config.election_timeout_ms = 3000;
+	return huffle_open(&f->nodes[i], &config, f->error);
+}
+
+/* Expects node i to accept a write, and then to show this state. */
+static void assert_member(struct fixture *f, int i, unsigned voters,
+			  int is_learner)
+{
+	uint64_t deadline_ms = clock_ms() + READY_MS;
+	struct huffle_status status;
+
+	assert_int_equal(huffle_wait(f->nodes[i], READY_MS), 0);
+	assert_int_equal(huffle_set(f->nodes[i], "k", "v", 1), 0);
+	do {
+		assert_true(clock_ms() < deadline_ms);
+		(void)poll(NULL, 0, 1);
+		huffle_status(f->nodes[i], &status);
+	} while (status.voters != voters || status.is_learner != is_learner ||
+		 status.cluster_version != CLUSTER_VERSION_NEWEST);
+}
+
+static void nodes_form_a_cluster_from_one_configuration(void **state)
+{
+	struct fixture *f = *state;
+	char join[2 * LOOPBACK_MAX];
+	struct huffle_config config = {
+		.join = join,
+		.bootstrap_expect = 2,
+		.token_file = f->token_file,
+	};
+
+	(void)snprintf(join, sizeof(join), "%s,%s", f->listen[0], f->listen[1]);
+	assert_int_equal(open_node(f, 0, config), 0);
+	assert_int_equal(open_node(f, 1, config), 0);
+	assert_member(f, 0, 2, 0);
+	assert_member(f, 1, 2, 0);
+}
+
+static void a_token_file_is_checked_against_other_nodes(void **state)
+{
+	struct fixture *f = *state;
+	struct huffle_config config = {.token = TOKEN,
+				       .token_len = sizeof(TOKEN) - 1};
+
+	assert_int_equal(open_node(f, 1, config), 0);
+	config.token = "another token altogether";
+	assert_int_equal(open_node(f, 2, config), 0);
+	config.accepted_token_file = f->token_file;
+	assert_int_equal(open_node(f, 3, config), 0);
+	config = (struct huffle_config){.bootstrap = 1,
+					.token_file = f->token_file};
+	assert_int_equal(open_node(f, 0, config), 0);
+	assert_int_equal(huffle_wait(f->nodes[0], READY_MS), 0);
+	assert_int_equal(huffle_join(f->nodes[0], f->listen[2]), -EKEYREJECTED);
+	assert_int_equal(huffle_join(f->nodes[0], f->listen[1]), 0);
+	assert_int_equal(huffle_join(f->nodes[0], f->listen[3]), 0);
+}
+
+/* Opens node i with a new certificate of `issuer`. It trusts the CA "ca". */
+static int open_certified(struct fixture *f, int i, const char *issuer)
+{
+	char name[16];
+	char cert[PATH_BYTES];
+	char key[PATH_BYTES];
+	char ca[PATH_BYTES];
+	const struct huffle_config config = {
+		.bootstrap = i == 0,
+		.cert_file = cert,
+		.key_file = key,
+		.trusted_ca_file = ca,
+	};
+
+	(void)snprintf(name, sizeof(name), "n%d", i);
+	certificates_write(f->dir, name, issuer, VALID_S);
+	(void)snprintf(cert, sizeof(cert), "%s/%s.crt", f->dir, name);
+	(void)snprintf(key, sizeof(key), "%s/%s.key", f->dir, name);
+	(void)snprintf(ca, sizeof(ca), "%s/ca.crt", f->dir);
+	return open_node(f, i, config);
+}
+
+static void certificates_admit_only_nodes_of_the_ca(void **state)
+{
+	struct fixture *f = *state;
+
+	certificates_write(f->dir, "ca", NULL, VALID_S);
+	certificates_write(f->dir, "other", NULL, VALID_S);
+	assert_int_equal(open_certified(f, 0, "ca"), 0);
+	assert_int_equal(open_certified(f, 1, "ca"), 0);
+	assert_int_equal(open_certified(f, 2, "other"), 0);
+	assert_int_equal(huffle_wait(f->nodes[0], READY_MS), 0);
+	assert_int_equal(huffle_join(f->nodes[0], f->listen[2]), -EKEYREJECTED);
+	assert_int_equal(huffle_join(f->nodes[0], f->listen[1]), 0);
+	assert_member(f, 1, 2, 0);
+}
+
+static void learners_serve_and_can_be_promoted(void **state)
+{
+	struct fixture *f = *state;
+	const struct huffle_config learner = {.join = f->listen[0],
+					      .learner = 1};
+
+	assert_int_equal(
+		open_node(f, 0, (struct huffle_config){.bootstrap = 1}), 0);
+	assert_int_equal(open_node(f, 1, (struct huffle_config){0}), 0);
+	assert_member(f, 0, 1, 0);
+	assert_int_equal(huffle_join_learner(f->nodes[0], f->listen[1]), 0);
+	assert_member(f, 1, 1, 1);
+
+	assert_int_equal(huffle_promote(f->nodes[1], f->listen[0]), -EEXIST);
+	assert_int_equal(huffle_promote(f->nodes[1], "nobody"), -EINVAL);
+	assert_int_equal(huffle_promote(f->nodes[1], f->listen[1]), 0);
+	assert_member(f, 1, 2, 0);
+
+	assert_int_equal(open_node(f, 2, learner), 0);
+	assert_member(f, 2, 2, 1);
+}
+
+static void a_new_cluster_needs_no_upgrade(void **state)
+{
+	struct fixture *f = *state;
+	struct huffle_status status;
+
+	assert_int_equal(
+		open_node(f, 0, (struct huffle_config){.bootstrap = 1}), 0);
+	assert_member(f, 0, 1, 0);
+	huffle_status(f->nodes[0], &status);
+	assert_int_equal(status.newest_version, CLUSTER_VERSION_NEWEST);
+	assert_int_equal(huffle_finish_upgrade(f->nodes[0]), 0);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(nodes_form_a_cluster_from_one_configuration),
+		TEST(a_token_file_is_checked_against_other_nodes),
+		TEST(certificates_admit_only_nodes_of_the_ca),
+		TEST(learners_serve_and_can_be_promoted),
+		TEST(a_new_cluster_needs_no_upgrade),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -103,6 +103,7 @@ membership_wrapped = [
 
 unit_tests += {
   'cluster/api/cluster': {'deps': [huffleraft_dep], 'wrap': ['node_open']},
+  'cluster/api/config': {'deps': [huffleraft_dep, certificates_dep]},
   'cluster/api/huffleraft': {
     'deps': [huffleraft_dep],
     'wrap': ['node_wait_serving', 'thread_start'],

@@ -888,8 +888,8 @@ int datadir_open_to_restore(struct datadir *out, const char *path,
 		rv = dir_lock_acquire(d.path, true, &d.lock_fd, err);
 	}
 	if (rv == 0) {
-		rv = check_restorable(&d,
-				      err); /* A node may have come first. */
+		/* A node may have come first. */
+		rv = check_restorable(&d, err);
 	}
 	if (rv != 0) {
 		datadir_close(&d);

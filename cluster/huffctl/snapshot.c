@@ -167,6 +167,11 @@ int snapshot_save(const struct arguments *args)
 	}
 	(void)snprintf(source, sizeof(source), "%s/.snapshot", args->mount);
 	pass.in = open(source, O_RDONLY | O_CLOEXEC);
+	if (pass.in < 0 && errno == ETIMEDOUT) {
+		return output_fail(ERR_EXIT_UNAVAILABLE,
+				   "a backup needs a quorum; without one, stop "
+				   "the node and use huffctl export");
+	}
 	if (pass.in < 0) {
 		(void)mount_explain(args->mount, ".snapshot", -errno, &err);
 		return output_error(&err);

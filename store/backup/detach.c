@@ -44,11 +44,22 @@ static void put_meta(struct db_batch *batch, const struct backup_header *header,
 	free(record);
 }
 
+/*
+ * The low bits always come from the clock, because the index of a cluster that
+ * was itself restored may be ahead of it.
+ */
+static uint64_t next_index(uint64_t index)
+{
+	const uint64_t now_us = (uint64_t)MAX(clock_realtime_ns(), 0) / 1000;
+	const uint64_t lowest = index + INDEX_GAP;
+
+	return MAX(now_us, lowest + (now_us - lowest) % INDEX_GAP);
+}
+
 /* Keeps what a backup would keep. store_open() has deleted the orphans. */
 static int rewrite(struct store *store, const void *members, size_t len,
 		   struct store_detached *out)
 {
-	const uint64_t now_us = (uint64_t)MAX(clock_realtime_ns(), 0) / 1000;
 	struct db *db = store->newest.database->db;
 	struct db_batch *batch = db_batch_new();
 	struct backup_header header = {0};
@@ -67,8 +78,7 @@ static int rewrite(struct store *store, const void *members, size_t len,
 		}
 	}
 	if (rv == 0) {
-		header.state.index =
-			MAX(header.state.index + INDEX_GAP, now_us);
+		header.state.index = next_index(header.state.index);
 		header.state.term++;
 		put_meta(batch, &header, members, len);
 		rv = store_note_error(store, db_write(db, batch, &err), &err);

@@ -72,6 +72,16 @@ index_of() {
 	sed -n 's/^index //p' "$1/current"
 }
 
+are_apart() {
+	[ "$1" -gt $(($2 + 1000)) ] || [ "$2" -gt $(($1 + 1000)) ]
+}
+
+is_far_above() {
+	for dir in "$@"; do
+		[ "$(index_of "$dir")" -gt $(($(index_of "$DATA") + (1 << 32))) ] || return 1
+	done
+}
+
 check "the node starts" start_node
 check "a tree is written" limit "$COMPAT/tree.py" create "$MNT/tree"
 check "it is listed" save_output "$WORK/tree" tree_of "$MNT/tree"
@@ -128,6 +138,12 @@ check "the cluster version is the same" is "$old_version" status_of cluster-vers
 check "the tree is the same" has_tree "$MNT/tree" "$WORK/tree"
 check "old files can be changed" limit "$COMPAT/tree.py" change "$MNT/tree"
 check "new files can be created" limit "$COMPAT/tree.py" create "$MNT/new"
+check "the restored cluster is backed up" save "$SNAP"
+check "that is restored" restore "$SNAP" "$WORK/first"
+check "it is restored again" restore "$SNAP" "$WORK/second"
+check "the two do not repeat an index" \
+	are_apart "$(index_of "$WORK/first")" "$(index_of "$WORK/second")"
+check "both are far above the backup" is_far_above "$WORK/first" "$WORK/second"
 check "the node stops" stop_node
 check "the directory is intact" ctl verify --data-dir "$DATA"
 check "the database is consistent" ctl check --data-dir "$DATA"

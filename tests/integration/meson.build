@@ -66,6 +66,7 @@ long_tests = {
   'cluster/addresses': 120,
   'cluster/bootstrap_random': 600,
   'admin/backup_large': 600,
+  'cluster/recover_survivors': 300,
   'faults/broken_disk': 120,
   'faults/btrfs': 300,
   'posix/cache': 180,

@@ -96,6 +96,8 @@ launch_node 1 --request-timeout 300ms --election-timeout 300ms \
 check "it starts alone" poll_while_running 1 limit test -e "$M1/.status"
 check "there is no backup without a quorum" \
 	fails_with "timed out" limit cat "$M1/.snapshot"
+check "huffctl says why" exits_with 75 "needs a quorum" \
+	limit "$HUFFCTL" snapshot save --mount "$M1" "$OUT"
 launch_node 4
 check "a new node starts" node_becomes 4 unjoined
 check "it serves its empty tree" node_serves 4

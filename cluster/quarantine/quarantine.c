@@ -90,7 +90,7 @@ void quarantine_enter(struct quarantine *q, enum quarantine_cause cause,
 	}
 	q->cause = cause;
 	isolate(q, evidence);
-	if (cause == QUARANTINE_ROLLED_BACK || cause == QUARANTINE_CLONE) {
+	if (cause != QUARANTINE_DUPLICATE && cause != QUARANTINE_DIVERGED) {
 		job_start(&q->save_job, q->replica->loop, save_work, save_done);
 	}
 }
@@ -101,11 +101,15 @@ static void restore(void *arg)
 	isolate(arg, "the data directory contains the file 'quarantine'");
 }
 
+static bool names_cause(const char *text, enum quarantine_cause cause)
+{
+	return strncmp(text, reasons[cause], strcspn(reasons[cause], " ")) == 0;
+}
+
 void quarantine_load(struct quarantine *q)
 {
 	char path[MARKER_PATH_MAX];
 	char text[REASON_MAX + 1];
-	bool is_clone;
 	int rv;
 
 	marker_path(q, path);
@@ -113,8 +117,12 @@ void quarantine_load(struct quarantine *q)
 	if (rv == -ENOENT) {
 		return;
 	}
-	is_clone = rv == 0 && strncmp(text, DUPLICATE_REASON,
-				      strcspn(DUPLICATE_REASON, " ")) == 0;
-	q->cause = is_clone ? QUARANTINE_CLONE : QUARANTINE_ROLLED_BACK;
+	if (rv == 0 && names_cause(text, QUARANTINE_CLONE)) {
+		q->cause = QUARANTINE_CLONE;
+	} else if (rv == 0 && names_cause(text, QUARANTINE_SUPERSEDED)) {
+		q->cause = QUARANTINE_SUPERSEDED;
+	} else {
+		q->cause = QUARANTINE_ROLLED_BACK;
+	}
 	loop_call(q->replica->loop, restore, q);
 }

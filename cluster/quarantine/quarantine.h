@@ -18,10 +18,10 @@
 enum quarantine_cause {
 	QUARANTINE_ROLLED_BACK, /* Permanent. */
 	QUARANTINE_CLONE,       /* Permanent. */
+	QUARANTINE_SUPERSEDED,  /* Permanent. */
 	/* Until a restart, because this node may be the intact one. */
 	QUARANTINE_DUPLICATE,
 	QUARANTINE_DIVERGED,
-	QUARANTINE_SUPERSEDED,
 };
 
 struct quarantine {

@@ -3,6 +3,10 @@
 # Checks --bootstrap-expect on loopback: wrong lists, the wait for all nodes,
 # and that a node which has lost its data never creates a second cluster. The
 # node with the lowest address, node 1, creates the cluster.
+#
+# Usage: bootstrap_expect.sh [slow]
+#
+# "slow" adds nodes that do not fit, and a cluster without a quorum.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -11,6 +15,7 @@
 # shellcheck source=tests/integration/lib/formation_lib.sh
 . "$(dirname "$0")/../lib/formation_lib.sh"
 
+SLOW=${1:-}
 need_fuse
 
 A1=$(address_of 1)
@@ -68,19 +73,21 @@ check "SIGTERM stops it" stop_node_of 1
 expecting 1
 expecting 2
 
-(umask 077 && echo "a token of another cluster" >"$WORK/token")
-expecting 3 --cluster-token-file "$WORK/token"
-check ".health reports another token" health_says 1 "$A3 \(its token"
-check "that node stops" stop_and_wipe 3
+if [ "$SLOW" ]; then
+	(umask 077 && echo "a token of another cluster" >"$WORK/token")
+	expecting 3 --cluster-token-file "$WORK/token"
+	check ".health reports another token" health_says 1 "$A3 \(its token"
+	check "that node stops" stop_and_wipe 3
 
-expecting 3 --join "$(list_of 2 3 4)"
-check ".health reports another list" health_says 1 "$A3 \(its --join"
-check "that node stops" stop_and_wipe 3
+	expecting 3 --join "$(list_of 2 3 4)"
+	check ".health reports another list" health_says 1 "$A3 \(its --join"
+	check "that node stops" stop_and_wipe 3
 
-mkdir "$WORK/d3" && cp "$WORK/d1/identity" "$WORK/d3"
-expecting 3
-check ".health reports a copied node ID" health_says 1 "$A3 \(it has the node ID"
-check "that node stops" stop_and_wipe 3
+	mkdir "$WORK/d3" && cp "$WORK/d1/identity" "$WORK/d3"
+	expecting 3
+	check ".health reports a copied node ID" health_says 1 "$A3 \(it has the node ID"
+	check "that node stops" stop_and_wipe 3
+fi
 
 check "two of three wait for the third alone" health_says 1 \
 	"waiting for $A3 \(Connection refused\)$"
@@ -99,15 +106,18 @@ rm -r "$WORK/d1"
 impatient 1
 check "while the others are down it waits" health_says 1 \
 	"waiting for $A2 \(Connection refused\), $A3 \(Connection refused\)$"
-impatient 2
-check "with one of them up it asks to join" health_says 1 "joining through"
-check "it shows no tree" serves_nothing 1
-check "both stop" stop_cluster
+if [ "$SLOW" ]; then
+	impatient 2
+	check "with one of them up it asks to join" health_says 1 "joining through"
+	check "it shows no tree" serves_nothing 1
+fi
+check "all stop" stop_cluster
 for i in 1 2 3; do
 	expecting "$i"
 done
 check "with both up it learns the remedy" \
 	health_says 1 "another member has this address"
+check "node 2 serves" node_serves 2
 check "the old member is removed" limit rmdir "$WORK/m2/.join/$A1"
 check "the node joins" is_one_cluster 1 2 3
 check "it is the same cluster" is "$CLUSTER" status_field 1 cluster

@@ -4,6 +4,10 @@
 # become a new cluster at the same address. After `huffctl recover` they must
 # stop serving. After a restore both sides serve, and after --bootstrap node 1
 # must stop. A node that cannot authenticate stops nobody.
+#
+# Usage: old_members.sh [slow]
+#
+# "slow" adds --bootstrap, the restore, wrong tokens and a mistaken recovery.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -12,6 +16,7 @@
 # shellcheck source=tests/integration/lib/formation_lib.sh
 . "$(dirname "$0")/../lib/formation_lib.sh"
 
+SLOW=${1:-}
 need_fuse
 
 REMEDY="superseded: .*stop this node, move its data directory aside and start it"
@@ -54,51 +59,60 @@ start_new() {
 	configured 1 "$@" && health_says 1 '^ok$'
 }
 
+# Only an authenticated cluster stops a bootstrapped node.
+check_bootstrapped_node() {
+	launch_node 1 --bootstrap --cluster-token-file "$WORK/other"
+	check "node 1 bootstraps with another token" node_becomes 1 leader
+	check "it stops" stop_node_of 1
+	configured 1 --cluster-token-file "$WORK/other"
+	check "it reports the other cluster" health_says 1 '^other-cluster: '
+	check "it keeps serving" write_key 1 alone
+	check "it stops" stop_node_of 1
+	configured 1
+	check "with the right token it reports the other cluster" \
+		health_says 1 '^other-cluster: '
+	check "it stops serving" poll serves_nothing 1
+	check "it stops" stop_node_of 1
+}
+
+# A restored node stops nobody.
+check_restored_node() {
+	check "the backup is restored" \
+		limit "$HUFFCTL" snapshot restore "$WORK/backup" --data-dir "$WORK/d1"
+	check "the restored node starts" start_new
+	check "it refuses the old members" has_refused "not empty"
+	check "it keeps serving" serves 1 restored
+	check "an old member stops" stop_node_of 2
+	configured 2
+	check "it serves again after a restart" serves 2 old
+	check "the restored node stops" stop_node_of 1
+}
+
 check "a cluster of three starts" start_cluster 3
 check "a key is written" write_key 1 v1
 check "a backup is saved" limit cp "$WORK/m1/.snapshot" "$WORK/backup"
 check "node 1 stops" stop_node_of 1
-mv "$WORK/d1" "$WORK/survivor"
 
-# ---- Only an authenticated cluster stops a bootstrapped node ----------
+if [ "$SLOW" ]; then
+	mv "$WORK/d1" "$WORK/survivor"
+	check_bootstrapped_node
+	rm -r "$WORK/d1"
+	check_restored_node
+	rm -r "$WORK/d1" && mv "$WORK/survivor" "$WORK/d1"
+fi
 
-launch_node 1 --bootstrap --cluster-token-file "$WORK/other"
-check "node 1 bootstraps with another token" node_becomes 1 leader
-check "it stops" stop_node_of 1
-configured 1 --cluster-token-file "$WORK/other"
-check "it reports the other cluster" health_says 1 '^other-cluster: '
-check "it keeps serving" write_key 1 alone
-check "it stops" stop_node_of 1
-configured 1
-check "with the right token it reports the other cluster" \
-	health_says 1 '^other-cluster: '
-check "it stops serving" poll serves_nothing 1
-check "it stops" stop_node_of 1
-
-# ---- A restored node stops nobody -------------------------------------
-
-rm -r "$WORK/d1"
-check "the backup is restored" \
-	limit "$HUFFCTL" snapshot restore "$WORK/backup" --data-dir "$WORK/d1"
-check "the restored node starts" start_new
-check "it refuses the old members" has_refused "not empty"
-check "it keeps serving" serves 1 restored
-check "an old member stops" stop_node_of 2
-configured 2
-check "it serves again after a restart" serves 2 old
-check "the restored node stops" stop_node_of 1
-
-# ---- A recovered node stops the old members ---------------------------
-
-rm -r "$WORK/d1" && mv "$WORK/survivor" "$WORK/d1"
 check "node 1 is recovered" limit "$HUFFCTL" recover --yes --data-dir "$WORK/d1"
 
-check "it starts with another token" start_new --cluster-token-file "$WORK/other"
-check "the old members fail to authenticate it" has_refused "tokens do not match"
-check "they keep serving" serves 2 old
-check "it stops" stop_node_of 1
+if [ "$SLOW" ]; then
+	check "it starts with another token" \
+		start_new --cluster-token-file "$WORK/other"
+	check "the old members fail to authenticate it" \
+		has_refused "tokens do not match"
+	check "they keep serving" serves 2 old
+	check "it stops" stop_node_of 1
+fi
 
-check "it starts with the right token" start_new
+check "the recovered node starts" start_new
 for i in 2 3; do
 	check "running node $i is told what to do" is_superseded "$i"
 done
@@ -108,23 +122,36 @@ check "it keeps serving" serves 1 recovered
 check "all stop" stop_cluster
 configured 2
 configured 3
-check "without the recovered node the old cluster resumes" serves 3 old
+for i in 2 3; do
+	check "node $i remembers that without the recovered node" is_superseded "$i"
+done
 check "all stop" stop_cluster
 
-check "the recovered node starts" start_new
-check "its cluster grows" join_node 4
+if [ "$SLOW" ]; then
+	rm "$WORK/d2/quarantine" "$WORK/d3/quarantine"
+	configured 2
+	configured 3
+	check "without the file quarantine the old cluster resumes" serves 3 old
+	check "all stop" stop_cluster
+
+	check "the recovered node starts" start_new
+	check "its cluster grows" join_node 4
+	configured 2
+	configured 3
+	for i in 2 3; do
+		check "returning node $i is told what to do" is_superseded "$i"
+	done
+	check "node 4 is removed" limit rmdir "$WORK/m1/.join/$(address_of 4)"
+	check "all stop" stop_cluster
+fi
+
+rm -r "$WORK/d2" "$WORK/d3"
 configured 2
 configured 3
-for i in 2 3; do
-	check "returning node $i is told what to do" is_superseded "$i"
-done
-
-for i in 2 3; do
-	check "node $i stops" stop_node_of "$i"
-	mv "$WORK/d$i" "$WORK/old$i"
-	configured "$i"
-done
-check "both join the new cluster" is_one_cluster 1 2 3 4
+check "the emptied nodes wait for the recovered node" health_says 2 \
+	"waiting for $(address_of 1) \(Connection refused\)$"
+configured 1
+check "both join it" is_one_cluster 1 2 3
 check "they have its data" holds "$WORK/m3/key" recovered
 check "all stop" stop_cluster
 

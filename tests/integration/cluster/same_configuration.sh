@@ -4,6 +4,10 @@
 # namespaces with one configuration file, and checks how a node finds its own
 # address. A firewall holds up the last node, to show that the new cluster
 # serves nothing before all three vote.
+#
+# Usage: same_configuration.sh [slow]
+#
+# "slow" adds host names, wrong lists and an address that comes up late.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -16,6 +20,7 @@
 # shellcheck source=tests/integration/lib/formation_lib.sh
 . "$(dirname "$0")/../lib/formation_lib.sh"
 
+SLOW=${1:-}
 need_fuse
 need_net 3
 
@@ -65,21 +70,23 @@ for file in hosts nsswitch.conf; do
 	mount --bind "$WORK/$file" "/etc/$file" && track_mount "/etc/$file"
 done
 
-check "a name is found" takes one:8740 three:8740,one:8740,unknown:8740
-check "a name for 127.0.1.1 is found" \
-	takes debian:8740 two:8740,three:8740,debian:8740
-check "another port is another node" \
-	takes one:8740 one:8741,one:8740,two:8740
-rm -r "$WORK/d4"
-check "two local entries are refused" \
-	refuses 2 "both one:8740 and 10.77.0.1:8740" \
-	--join one:8740,10.77.0.1:8740,two:8740
-check "a list without the port is refused" refuses 2 "with port 8740" \
-	--join one:8741,two:8741,three:8741
-set_address delete 1
-check "a missing address is an error that a restart can cure" \
-	refuses 1 "no entry is an address of this machine"
-set_address add 1
+if [ "$SLOW" ]; then
+	check "a name is found" takes one:8740 three:8740,one:8740,unknown:8740
+	check "a name for 127.0.1.1 is found" \
+		takes debian:8740 two:8740,three:8740,debian:8740
+	check "another port is another node" \
+		takes one:8740 one:8741,one:8740,two:8740
+	rm -r "$WORK/d4"
+	check "two local entries are refused" \
+		refuses 2 "both one:8740 and 10.77.0.1:8740" \
+		--join one:8740,10.77.0.1:8740,two:8740
+	check "a list without the port is refused" refuses 2 "with port 8740" \
+		--join one:8741,two:8741,three:8741
+	set_address delete 1
+	check "a missing address is an error that a restart can cure" \
+		refuses 1 "no entry is an address of this machine"
+	set_address add 1
+fi
 
 # ---- One file for all -------------------------------------------------
 
@@ -110,14 +117,16 @@ check "the three form one cluster" is_one_cluster 1 2 3
 check "the documented commands succeed" run_documented Bootstrap
 check "a key is written" write_key 2 v1
 
-check "a member stops" stop_node_of 3
-set_address delete 3
-launch_node 3 --request-timeout 3s
-check "it starts before it has its address" \
-	poll grep -q "node-started.*applied=[1-9]" "$WORK/n3.log"
-set_address add 3
-check "it returns once it has" is_one_cluster 1 2 3
-check "it has the key" holds "$WORK/m3/key" v1
+if [ "$SLOW" ]; then
+	check "a member stops" stop_node_of 3
+	set_address delete 3
+	launch_node 3 --request-timeout 3s
+	check "it starts before it has its address" \
+		poll grep -q "node-started.*applied=[1-9]" "$WORK/n3.log"
+	set_address add 3
+	check "it returns once it has" is_one_cluster 1 2 3
+	check "it has the key" holds "$WORK/m3/key" v1
+fi
 check "all stop" stop_cluster
 
 check_net_gone

@@ -474,7 +474,7 @@ int datadir_set_address(struct datadir *datadir, const char *address,
 
 /* ---- Origin ----------------------------------------------------------- */
 
-/* The file serves only messages, so a corrupt one is ignored. */
+/* The node can run without the file, so a corrupt one is ignored. */
 static void load_origin(struct datadir *d)
 {
 	char path[DATADIR_PATH_MAX];

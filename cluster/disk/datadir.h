@@ -14,7 +14,7 @@
  *    <data>/db-N/      the database (store/store.h)
  *    <data>/members    last committed member list (repair_hints.h)
  *    <data>/damaged    marks a corrupt database (repair_hints.h)
- *    <data>/quarantine marks a copied directory (quarantine/quarantine.h)
+ *    <data>/quarantine the node must not vote (quarantine/quarantine.h)
  *    <data>/ballast    space reserved for a full disk (ballast.h)
  *
  * huffleraft-log(5) describes the formats.

@@ -113,6 +113,7 @@ long_tests = {
 # themselves. {name: [script, arguments, timeout in seconds]}
 long_serial_tests = {
   'blocked_proc_timed': ['faults/blocked_proc', ['timed'], 120],
+  'bootstrap_expect_all': ['cluster/bootstrap_expect', ['slow'], 300],
   'chaos_all': ['faults/chaos', ['all', '10'], 400],
   'chaos_crash': ['faults/chaos', ['crash', '20'], 400],
   'chaos_network': ['faults/chaos', ['network', '12'], 400],
@@ -137,10 +138,12 @@ long_serial_tests = {
   'mmap_one': ['posix/mmap', ['1'], 300],
   'names_many': ['posix/names', [], 400],
   'recover_killed_all': ['faults/recover_killed', [], 900],
+  'old_members_all': ['cluster/old_members', ['slow'], 300],
   'old_members_released': ['cluster/old_members_released', ['3ab7e81'], 1200],
   'rolling_defaults': ['admin/rolling', ['5'], 120],
   'rotation_certificates': ['admin/rotation', ['certificates'], 240],
   'read_view_three': ['posix/read_view', ['3'], 120],
+  'same_configuration_all': ['cluster/same_configuration', ['slow'], 300],
   'snapshot_file_idle': ['admin/snapshot_file', ['slow'], 300],
   'stall': ['faults/stall', [], 240],
   'storm_one': ['cluster/storm', ['12', '1', '1'], 180],

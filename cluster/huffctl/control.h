@@ -25,7 +25,6 @@ struct control_change {
 	int64_t timeout_ms;  /* Applies while the daemon still answers. */
 };
 
-/* Makes the change. On failure, `err` has the daemon's reason if it gave one.
- */
+/* Makes the change. On failure, `err` has the daemon's reason, if any. */
 int control_apply(const char *mount, const struct control_change *change,
 		  struct err *err);

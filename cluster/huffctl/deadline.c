@@ -12,9 +12,12 @@
 #include <signal.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
+
+enum { TICK_MS = 100 };
 
 /* The child writes one byte to `fd` when its result is complete. */
 static void run_child(void (*run)(void *data), void *shared, int fd)
@@ -30,12 +33,26 @@ static void run_child(void (*run)(void *data), void *shared, int fd)
 	_exit(write(fd, "", 1) == 1 ? 0 : 1);
 }
 
+/*
+ * Returns true if the child ends in time. The time is counted in ticks, so that
+ * a pause of huffctl or of the whole machine uses up only one of them.
+ */
+static bool ends_within(struct pollfd *done, int timeout_ms)
+{
+	for (int left_ms = timeout_ms; left_ms > 0; left_ms -= TICK_MS) {
+		if (poll(done, 1, MIN(left_ms, TICK_MS)) > 0) {
+			return true;
+		}
+	}
+	return false;
+}
+
 static int await_child(pid_t child, int fd, bool (*extend)(const void *data),
 		       const void *data, int timeout_ms)
 {
 	struct pollfd done = {.fd = fd, .events = POLLIN};
 
-	while (poll(&done, 1, timeout_ms) <= 0 && extend != NULL &&
+	while (!ends_within(&done, timeout_ms) && extend != NULL &&
 	       extend(data)) {
 	}
 	if (poll(&done, 1, 0) <= 0) { /* It may have ended during extend(). */

@@ -181,11 +181,19 @@ static void examine_quorum(struct diagnosis *d)
 
 		if (!m->online) {
 			put(d, FINDING_WARNING,
-			    "Start it, check the network, or run \"huffctl "
-			    "member remove\".",
+			    r->has_quorum
+				    ? "Start it, check the network, or run "
+				      "\"huffctl member remove\"."
+				    : "Start it, or check the network.",
 			    "the %s %s is unreachable%s%s", m->role,
 			    report_label(m), m->error[0] == '\0' ? "" : ": ",
 			    m->error);
+		} else if (report_lag(r, m) >= REPORT_LAG_BEHIND) {
+			put(d, FINDING_WARNING,
+			    "If this lasts, run \"huffctl doctor\" on that "
+			    "machine, and check its disk.",
+			    "the %s %s is behind by %" PRId64 " log entries",
+			    m->role, report_label(m), report_lag(r, m));
 		}
 	}
 }
@@ -215,7 +223,7 @@ static void examine_sync(struct diagnosis *d)
 	put(d, level,
 	    "Every write waits for that. Move the data directory to a faster "
 	    "or less busy disk.",
-	    "a sync of the log takes %.2f ms", (double)sync_us / 1000.0);
+	    "recent syncs of the log took %.2f ms", (double)sync_us / 1000.0);
 }
 
 static bool is_measured(const struct report_member *m)

@@ -6,7 +6,7 @@
 #include "store/base/err.h"
 
 /* The control files never wait for the cluster, so a daemon needs far less. */
-enum { MOUNT_TIMEOUT_MS = 5000 };
+enum { MOUNT_TIMEOUT_MS = 10 * 1000 };
 
 /*
  * Checks that `given` is the root of a huffleraft mount whose daemon answers,

@@ -161,6 +161,17 @@ const struct report_member *report_leader(const struct report *report)
 	return NULL;
 }
 
+int64_t report_lag(const struct report *report,
+		   const struct report_member *member)
+{
+	const struct report_member *leader = report_leader(report);
+
+	if (leader == NULL || leader->match <= 0 || member->match <= 0) {
+		return REPORT_UNKNOWN;
+	}
+	return MAX(leader->match - member->match, 0);
+}
+
 int report_find(const struct report *report, const char *text,
 		const struct report_member **out)
 {

@@ -92,6 +92,13 @@ const char *report_label(const struct report_member *member);
 /* Returns the leader, or NULL if the node has no quorum. */
 const struct report_member *report_leader(const struct report *report);
 
+/* A member with this lag is behind: writes in flight explain far less. */
+enum { REPORT_LAG_BEHIND = 100 };
+
+/* Counts the leader's log entries that the member lacks, or REPORT_UNKNOWN. */
+int64_t report_lag(const struct report *report,
+		   const struct report_member *member);
+
 /*
  * Finds a member by its address or ID, or else by its name.
  * Errors: -ENOENT, or -ENOTUNIQ if several members have that name.

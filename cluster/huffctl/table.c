@@ -20,16 +20,14 @@ static void set_cell(struct row *row, int column, const char *text)
 		       text[0] == '\0' ? "-" : text);
 }
 
-/* The lag is the number of the leader's log entries that the member lacks. */
-static void set_lag(struct row *row, const struct report_member *leader,
-		    const struct report_member *member)
+static void set_lag(struct row *row, int64_t lag)
 {
-	if (leader == NULL || leader->match <= 0 || member->match <= 0) {
+	if (lag == REPORT_UNKNOWN) {
 		set_cell(row, LAG, "");
 		return;
 	}
 	(void)snprintf(row->cells[LAG], sizeof(row->cells[LAG]), "%" PRId64,
-		       MAX(leader->match - member->match, 0));
+		       lag);
 }
 
 static void set_health(struct row *row, const struct report *report,
@@ -51,6 +49,8 @@ static void set_health(struct row *row, const struct report *report,
 		set_cell(row, HEALTH, "disk-full");
 	} else if (strcmp(member->role, "standby") == 0) {
 		set_cell(row, HEALTH, "catching-up");
+	} else if (report_lag(report, member) >= REPORT_LAG_BEHIND) {
+		set_cell(row, HEALTH, "behind");
 	} else {
 		set_cell(row, HEALTH, "ok");
 	}
@@ -65,7 +65,7 @@ static void fill_row(struct row *row, const struct report *report,
 	set_cell(row, ADDRESS, member->address);
 	set_cell(row, ID, member->id);
 	set_cell(row, ROLE, member == leader ? "leader" : member->role);
-	set_lag(row, leader, member);
+	set_lag(row, report_lag(report, member));
 	set_cell(row, VERSION, member->version);
 	set_health(row, report, member);
 }

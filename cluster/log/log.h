@@ -182,6 +182,5 @@ uint64_t log_disk_bytes(const struct log *log) ANY_THREAD;
 /* Returns the durations of the syncs that made appended records durable. */
 const struct histogram *log_sync_durations(const struct log *log) ANY_THREAD;
 
-/* Returns the median duration of the last few of them, or 0 before the first.
- */
+/* Returns the median of the last few durations, or 0 before the first. */
 uint64_t log_typical_sync_us(const struct log *log) ANY_THREAD;

@@ -13,6 +13,9 @@
 #include "fs/control/status.h"
 #include "store/base/check.h"
 
+/* The search for paths occupies a FUSE worker. */
+enum { SEARCHED_NAMES_MAX = 100 * 1000 };
+
 struct listed_lock {
 	struct store_lock lock;
 	const struct wanted_path *file;
@@ -57,7 +60,8 @@ static int collect(struct node *node, bool with_paths, struct lock_list *list)
 		rv = store_sessions(store, list->sessions, &list->sessions_n);
 	}
 	if (rv == 0 && with_paths) {
-		rv = paths_find(store, list->files, list->files_n);
+		rv = paths_find(store, list->files, list->files_n,
+				SEARCHED_NAMES_MAX);
 	}
 	list->members_n = node_members(node, list->members);
 	if (rv == -EBADMSG) {

@@ -13,17 +13,14 @@
 
 enum {
 	OP_STATS_OPCODES = 48,
-	/* The opcode under which replies of an unknown operation are counted.
-	 */
-	OP_STATS_OTHER = 0,
+	OP_STATS_OTHER = 0, /* The opcode of all operations without a name. */
 	OP_STATS_ERRNOS = 134,
 	OP_STATS_SLOTS = 4096,
 };
 
 /* A request that awaits its reply. */
 struct op_slot {
-	_Atomic uint64_t
-		unique; /* The kernel's ID of it; 0: the slot is free. */
+	_Atomic uint64_t unique; /* The kernel's ID; 0: a free slot. */
 	uint64_t began_us;
 	uint32_t opcode;
 };

@@ -22,7 +22,6 @@ struct search {
 	size_t wanted_n;
 	size_t missing_n;
 	size_t names_left;
-	uint64_t deadline_ms;
 	struct directory *dirs;
 	size_t dirs_n;
 	size_t dirs_size;
@@ -30,8 +29,7 @@ struct search {
 
 static bool is_over(const struct search *s)
 {
-	return s->missing_n == 0 || s->names_left == 0 ||
-	       clock_ms() >= s->deadline_ms;
+	return s->missing_n == 0 || s->names_left == 0;
 }
 
 static void add_directory(struct search *s, struct directory dir)
@@ -104,15 +102,15 @@ static int search_directory(struct search *s, size_t at)
 	return rv < 0 ? rv : 0;
 }
 
-int paths_find(struct store *store, struct wanted_path *wanted, size_t n)
+int paths_find(struct store *store, struct wanted_path *wanted, size_t n,
+	       size_t names_max)
 {
 	struct search s = {
 		.store = store,
 		.wanted = wanted,
 		.wanted_n = n,
 		.missing_n = n,
-		.names_left = PATHS_NAMES_MAX,
-		.deadline_ms = clock_ms() + PATHS_TIMEOUT_MS,
+		.names_left = names_max,
 	};
 	int rv = 0;
 

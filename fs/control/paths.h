@@ -1,6 +1,6 @@
 /*
  * Finds the paths of inodes. The store has no index from inodes to names, so
- * this searches the tree, breadth first and within limits. It checks no
+ * this searches the tree, breadth first and within a limit. It checks no
  * permissions.
  *
  * Thread: any that may read the store.
@@ -9,8 +9,6 @@
 
 #include "store/store.h"
 
-enum { PATHS_NAMES_MAX = 200 * 1000, PATHS_TIMEOUT_MS = 1000 };
-
 struct wanted_path {
 	uint64_t ino;
 	char *path; /* From the root, as in "/dir/file"; NULL: not found. */
@@ -18,9 +16,10 @@ struct wanted_path {
 
 /*
  * Sets `path` to one of the paths of each inode that it finds among the first
- * PATHS_NAMES_MAX names, within PATHS_TIMEOUT_MS and below PATH_MAX bytes.
+ * `names_max` names, if that path is shorter than PATH_MAX bytes.
  * `wanted` must be in strictly ascending order, with all paths NULL.
  * Errors: -EBADMSG, -EIO. Owns: the caller frees the paths, even after an
  * error.
  */
-int paths_find(struct store *store, struct wanted_path *wanted, size_t n);
+int paths_find(struct store *store, struct wanted_path *wanted, size_t n,
+	       size_t names_max);

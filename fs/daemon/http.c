@@ -67,6 +67,12 @@ static struct answer answer_readyz(struct http *http, struct node *node)
 	}
 	if (node != NULL) {
 		node_status(node, &status);
+		/*
+		 * A full cluster still serves reads and removals. All its nodes
+		 * would report it, and a load balancer would drop them all.
+		 */
+		status.cluster_full = false;
+		status.quota = (struct node_quota){0};
 		if (health_keywords(&status, keywords) != 0) {
 			return (struct answer){.body = NULL};
 		}

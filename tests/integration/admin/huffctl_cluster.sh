@@ -11,6 +11,8 @@
 . "$(dirname "$0")/../lib/docs_lib.sh"
 
 need_fuse
+# The checks name the leader, so no stall of the machine may cause an election.
+NODE_OPTIONS="--request-timeout 50s --election-timeout 20s --heartbeat-interval 300ms"
 
 # ctl ARGUMENT...: runs huffctl on node 1.
 ctl() {
@@ -44,13 +46,13 @@ check "one node starts" start_cluster 1 --quota-bytes 1M
 check "two empty nodes start" eval 'start_empty 2 && start_empty 3'
 check "member add" is "$(address_of 2) is now a voter" \
 	ctl member add "$(address_of 2)"
-check "doctor warns of two voters" exits_with 1 "0 more may fail" ctl doctor
+check "doctor warns of two voters" poll exits_with 1 "0 more may fail" ctl doctor
 check "member add, again" ctl member add "$(address_of 3)"
 check "the nodes connect" all_connected 1 2 3
 check "the leader's row" poll row_is n1 "leader 0 $VERSION ok"
 check "a follower's row" poll row_is n3 "voter 0 $VERSION ok"
-check "the summary" exits_with 0 "Quorum:  yes, 3 of 3" ctl status
-check "status --json" json_is "leader 3 ['ok']" \
+check "the summary" poll exits_with 0 "Quorum:  yes, 3 of 3" ctl status
+check "status --json" poll json_is "leader 3 ['ok']" \
 	'j["status"]["state"], len(j["members"]), j["health"]' status
 check "member list --json" json_is "n1 n2 n3" \
 	'*sorted(m["name"] for m in j)' member list
@@ -106,7 +108,7 @@ check "Troubleshoot" poll run_documented Troubleshoot
 
 check "a follower dies" kill_node_of 2
 check "the table shows it" poll row_is n2 "voter .* unreachable.*"
-check "doctor names it" exits_with 1 "the voter n2 is unreachable" ctl doctor
+check "doctor names it" poll exits_with 1 "the voter n2 is unreachable" ctl doctor
 check "a removal that would cost the quorum" exits_with 75 "no quorum" \
 	ctl member remove n5
 check "member remove, by name" is "n2 was removed" ctl member remove n2

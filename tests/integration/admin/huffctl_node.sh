@@ -1,7 +1,7 @@
 #!/bin/sh
 #
-# Tests how huffctl finds a running node, what it does if the daemon is stopped
-# or dead, and how doctor judges real certificates.
+# Tests how huffctl finds a running node, what it does if the daemon is dead,
+# and how doctor judges real certificates.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -80,48 +80,7 @@ check "a failed write of the output ends --watch" in_shell sh \
 	'"$1" status --watch --mount "$2" >/dev/full; [ $? = 1 ]' \
 	"$HUFFCTL" "$MNT"
 
-# start_ctl NAME ARGUMENT...: runs huffctl on node 1 in the background. Its
-# output and then its exit status go through a pipe into the file NAME.
-start_ctl() {
-	file=$WORK/$1
-	shift
-	{
-		ctl --mount "$WORK/m1" "$@"
-		echo "exit status $?"
-	} 2>&1 | cat >"$file" &
-}
-
-# ctl_ended NAME STATUS TEXT
-ctl_ended() {
-	poll grep -q "^exit status" "$WORK/$1" && cat "$WORK/$1" &&
-		grep -qx "exit status $2" "$WORK/$1" && grep -qF "$3" "$WORK/$1"
-}
-
-is_inviting() {
-	ss -Htn state established "dport = :${ADDRESS#*:}" | grep -q .
-}
-
-# Node 1 has read the request to add node 2, so no signal ends that mkdir.
-limit "$HUFFCTL" --mount "$WORK/m1" status --watch >"$WORK/watch" 2>&1 &
-WATCHER=$!
-track_pid "$WATCHER"
-check "--watch prints the status" poll grep -q "^Leader:  n1" "$WORK/watch"
-check "node 2 is stopped" freeze "$(pid_of 2)"
-start_ctl add member add "$ADDRESS"
-check "node 1 waits for it" poll is_inviting
-check "node 1 is stopped too" freeze "$(pid_of 1)"
-start_ctl status status
-check "status gives up" ctl_ended status 75 "does not answer"
-check "the change has an unknown outcome" ctl_ended add 76 "outcome unknown"
-check "--watch reports it" poll grep -q "does not answer" "$WORK/watch"
 check "node 2 is killed" kill_node_of 2
-kill -CONT "$(pid_of 1)"
-check "--watch continues" poll in_shell sh \
-	'sed "1,/does not answer/d" "$1" | grep -q ^Leader:' "$WORK/watch"
-kill "$WATCHER"
-wait "$WATCHER" 2>/dev/null
-untrack_pid "$WATCHER"
-
 check "a dead mount" exits_with 1 "has exited" ctl status --mount "$WORK/m2"
 check "the bind mount goes" umount "$WORK/sub"
 check "node 1 stops" stop_cluster

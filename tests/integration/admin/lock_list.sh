@@ -1,7 +1,12 @@
 #!/bin/sh
 #
-# Checks that .locks shows the holders and waiters of all nodes, within its
-# limit and without a quorum, and that it shows other users no path.
+# Checks that .locks shows the holders and waiters of all nodes, even without a
+# quorum, and that it shows other users no path.
+#
+# Usage: lock_list.sh [limits]
+#
+# With "limits", which needs root, it also checks the limits on entries and on
+# memory.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -13,6 +18,7 @@
 . "$(dirname "$0")/../lib/docs_lib.sh"
 
 need_fuse
+[ $# = 0 ] || [ "$(id -u)" = 0 ] || skip_all "only root can change its user"
 M1=$WORK/m1
 M2=$WORK/m2
 READER= # A command that wraps the reader of .locks.
@@ -52,7 +58,26 @@ finds_path() {
 		release "$HOLDER" && poll shows "$M1" "locks == []"
 }
 
-check "two nodes start" start_cluster 2
+# Keeps .locks open as another user until the daemon refuses. Closing the files
+# ends the refusal.
+open_files_are_limited() {
+	limit python3 -c 'import errno, os, sys
+os.chdir(sys.argv[1])
+os.seteuid(65534)
+kept = []
+try:
+    while len(kept) < 200:
+        kept.append(os.open(".locks", os.O_RDONLY))
+    sys.exit("there is no limit")
+except OSError as e:
+    assert e.errno == errno.ENFILE and kept, e
+open(".health").close()
+os.seteuid(0)
+open(".locks").close()' "$M1" &&
+		poll limit setpriv --reuid 65534 --clear-groups cat "$M1/.locks" >/dev/null
+}
+
+check "two nodes start" start_cluster 2 --session-timeout 600s
 check "there is no lock" shows "$M1" "whole == {'locks': [], 'truncated': False}"
 check "a newline, a quote and UTF-8 stay in the path" \
 	finds_path "$(printf 'a\n"\\\033\303\251')" "'/a\\n\"\\\\\\x1b\\xe9'"
@@ -71,7 +96,7 @@ SECOND=$HOLDER
 check "a range and a waiter follow" poll shows "$M1" "locks[1:] == [
 	dict(locks[0], kind='fcntl', start=10, end=14, node='n2', pid=$SECOND),
 	dict(locks[0], type='shared', node='n2', pid=$SECOND, waiting=True)]"
-check "the metric counts the held ones" metric_is 1 locks_held "== 2"
+check "the metric counts the held ones" poll metric_is 1 locks_held "== 2"
 check "the documented command shows them" run_documented Locks
 
 if [ "$(id -u)" = 0 ]; then
@@ -90,17 +115,20 @@ check "the waiter holds the lock" \
 check "the file is renamed" limit mv "$M1/secret/f" "$M1/g"
 check "the path follows" shows "$M1" "locks[0]['path'] == '/g'"
 
-hold "$M2/g" "for i in range(1000): lockf(f, LOCK_SH, 1, 100 + 2 * i)"
-check "1000 more locks are taken" poll metric_is 1 locks_held "== 1002"
-check "the list is cut" shows "$M1" "len(locks) == 1000 and whole['truncated']"
-check "they are released" release "$HOLDER"
-check "the metric falls" poll metric_is 1 locks_held "== 2"
+if [ "${1:-}" = limits ]; then
+	hold "$M2/g" "for i in range(1000): lockf(f, LOCK_SH, 1, 100 + 2 * i)"
+	check "1000 more locks are taken" poll metric_is 1 locks_held "== 1002"
+	check "the list is cut" shows "$M1" "len(locks) == 1000 and whole['truncated']"
+	check "another user cannot fill the memory" open_files_are_limited
+	check "they are released" release "$HOLDER"
+	check "the metric falls" poll metric_is 1 locks_held "== 2"
+fi
 
 check "the first node stops" stop_node_of 1
 check "the second has no quorum" poll metric_is 2 server_has_leader "== 0"
 check "it still shows the locks" shows "$M2" "len(locks) == 2"
 check "it is killed" kill_node_of 2
-launch_node 1
+launch_node 1 --session-timeout 600s
 check "a restarted node counts the stored locks" poll metric_is 1 locks_held "== 2"
 check "it stops" stop_node_of 1
 

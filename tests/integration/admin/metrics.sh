@@ -130,6 +130,12 @@ server_read_indexes_failed_total 0
 EOF
 check "the metrics name no file" names_no_file
 
+check "the quota is exhausted" fails_with "No space" \
+	limit dd if=/dev/urandom of="$M1/big" bs=60000 count=2
+check "that is a problem" poll metric_is 1 'server_problem{problem="quota"}' "== 1"
+check "but the node stays ready" poll answers 1 /readyz "ok 200"
+check "the file is removed" limit rm "$M1/big"
+
 check "HEAD has no body" is 200 fetch 1 /metrics --head -o /dev/null
 check "POST is refused" is 405 fetch 1 /metrics -d text -o /dev/null
 check "no file is served" answers 1 /secret-name/f "try .* 404"
@@ -148,7 +154,7 @@ check "it becomes ready" poll answers 2 /readyz "ok 200"
 PEER="{to=\"$(address_of 2)\"}"
 check "there are two voters" poll metric_is 2 server_voters_reachable "== 2"
 check "the follower does not lead" metric_is 2 server_is_leader "== 0"
-check "the peer is up" metric_is 1 "network_peer_up$PEER" "== 1"
+check "the peer is up" poll metric_is 1 "network_peer_up$PEER" "== 1"
 check "bytes are sent" poll metric_is 1 "network_peer_sent_bytes_total$PEER" "> 0"
 check "the round trip is measured" \
 	poll metric_is 1 "network_peer_round_trip_time_seconds$PEER" "> 0"

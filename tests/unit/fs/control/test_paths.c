@@ -16,23 +16,10 @@
 #include "store/base/check.h"
 #include "tests/lib/fixtures/store_fixture.h"
 
-enum { ROOT = STORE_ROOT_INO };
-
-static uint64_t now_ms = 1;
-static uint64_t step_ms; /* Each reading of the clock advances it so far. */
-
-/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
-uint64_t __wrap_clock_ms(void);
-
-uint64_t __wrap_clock_ms(void)
-{
-	return now_ms += step_ms;
-}
-/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+enum { ROOT = STORE_ROOT_INO, NAMES_MAX = 25 };
 
 static int set_up(void **state)
 {
-	step_ms = 0;
 	*state = fixture_new();
 	return 0;
 }
@@ -47,7 +34,7 @@ static char *find(struct store_fixture *f, uint64_t ino)
 {
 	struct wanted_path wanted = {.ino = ino};
 
-	assert_int_equal(paths_find(f->store, &wanted, 1), 0);
+	assert_int_equal(paths_find(f->store, &wanted, 1, NAMES_MAX), 0);
 	return wanted.path;
 }
 
@@ -63,7 +50,8 @@ static void the_shallowest_name_is_found(void **state)
 	wanted[2].ino = fixture_create(f, b, "removed", "");
 	assert_int_equal(fixture_link(f, wanted[1].ino, ROOT, "z"), 0);
 	assert_int_equal(fixture_unlink(f, b, "removed"), 0);
-	assert_int_equal(paths_find(f->store, wanted, ARRAY_SIZE(wanted)), 0);
+	assert_int_equal(
+		paths_find(f->store, wanted, ARRAY_SIZE(wanted), NAMES_MAX), 0);
 	assert_string_equal(wanted[0].path, "/a/bb/deep");
 	assert_string_equal(wanted[1].path, "/z");
 	assert_null(wanted[2].path);
@@ -89,20 +77,19 @@ static void a_path_is_shorter_than_path_max(void **state)
 	free(path);
 }
 
-static void the_search_ends_at_its_deadline(void **state)
+static void the_search_ends_at_its_limit(void **state)
 {
 	struct store_fixture *f = *state;
 	uint64_t ino = 0;
 	char *path;
 
-	for (char name[] = "a"; name[0] <= 'z'; name[0]++) {
+	for (char name[] = "a"; name[0] < 'a' + NAMES_MAX; name[0]++) {
 		ino = fixture_create(f, ROOT, name, "");
 	}
 	path = find(f, ino);
-	assert_string_equal(path, "/z");
+	assert_string_equal(path, "/y");
 	free(path);
-	step_ms = PATHS_TIMEOUT_MS / 10;
-	assert_null(find(f, ino));
+	assert_null(find(f, fixture_create(f, ROOT, "z", "")));
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -112,7 +99,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(the_shallowest_name_is_found),
 		TEST(a_path_is_shorter_than_path_max),
-		TEST(the_search_ends_at_its_deadline),
+		TEST(the_search_ends_at_its_limit),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

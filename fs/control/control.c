@@ -332,6 +332,16 @@ static char *format_text(struct control *control, uid_t uid,
 	UNREACHABLE("this control file has no text");
 }
 
+bool control_may_open(uint64_t ino, uid_t uid, size_t open_bytes)
+{
+	enum { OPEN_BYTES_MAX = 16 * 1024 * 1024 };
+	const bool is_large = ino == CONTROL_INO_MIN + CONTROL_METRICS ||
+			      ino == CONTROL_INO_MIN + CONTROL_LOCKS;
+
+	return !is_large || open_bytes <= OPEN_BYTES_MAX || uid == 0 ||
+	       uid == geteuid();
+}
+
 int control_read(struct control *control, uint64_t ino, uid_t uid, char **text,
 		 size_t *len)
 {

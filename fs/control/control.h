@@ -69,6 +69,12 @@ uint64_t control_find(struct control *control, uint64_t parent,
 int control_getattr(struct control *control, uint64_t ino, struct inode *out);
 
 /*
+ * Each open control file keeps its text, `open_bytes` in all. Returns false if
+ * the user could fill the daemon's memory by opening more of this one.
+ */
+bool control_may_open(uint64_t ino, uid_t uid, size_t open_bytes);
+
+/*
  * Returns the file's current contents, as the user `uid` sees them.
  * Errors: -ENOENT, -EISDIR, -EIO, -ENOMEM. Owns: the caller frees *text.
  */

@@ -415,6 +415,7 @@ struct handle *handle_open_control(struct files *files, char *text,
 
 	handle->text = text;
 	handle->text_len = text_len;
+	files->control_bytes += text_len;
 	mutex_lock(&files->lock);
 	DL_APPEND(files->control_handles, handle);
 	mutex_unlock(&files->lock);
@@ -443,6 +444,7 @@ struct read_view *handle_close(struct files *files, struct handle *handle)
 		mutex_lock(&files->lock);
 		DL_DELETE(files->control_handles, handle);
 		mutex_unlock(&files->lock);
+		files->control_bytes -= handle->text_len;
 		free(handle->text);
 		free(handle);
 		return NULL;

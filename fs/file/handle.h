@@ -128,6 +128,7 @@ struct files {
 	struct handle *deferred GUARDED_BY(lock);
 	struct read_view *views GUARDED_BY(lock);
 	struct handle *control_handles GUARDED_BY(lock);
+	_Atomic size_t control_bytes;         /* The length of their texts. */
 	struct work *parked GUARDED_BY(lock); /* See deferred.c. */
 	uint64_t last_park_id GUARDED_BY(lock);
 	/* The orphan inode that the store is deleting, or deleted last. */

@@ -358,6 +358,7 @@ void fs_op_readlink(fuse_req_t req, fuse_ino_t ino)
 static void open_control(struct fs *fs, fuse_req_t req, uint64_t ino,
 			 struct fuse_file_info *fi)
 {
+	const uid_t uid = fuse_req_ctx(req)->uid;
 	struct handle *handle;
 	size_t len;
 	char *text;
@@ -367,8 +368,11 @@ static void open_control(struct fs *fs, fuse_req_t req, uint64_t ino,
 		request_reject(req, VERB_OPEN, ino, NULL, -EACCES);
 		return;
 	}
-	rv = control_read(&fs->control, ino, fuse_req_ctx(req)->uid, &text,
-			  &len);
+	if (!control_may_open(ino, uid, fs->files.control_bytes)) {
+		request_reject(req, VERB_OPEN, ino, NULL, -ENFILE);
+		return;
+	}
+	rv = control_read(&fs->control, ino, uid, &text, &len);
 	if (rv != 0) {
 		(void)fuse_reply_err(req, -rv);
 		return;

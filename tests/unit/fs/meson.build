@@ -62,7 +62,7 @@ unit_tests += {
   'fs/control/health': {'deps': [fs_dep, cluster_dep]},
   'fs/control/last_error': {'deps': [fs_dep, cluster_dep]},
   'fs/control/op_stats': {'deps': [fs_dep]},
-  'fs/control/paths': {'deps': [fs_dep], 'wrap': ['clock_ms']},
+  'fs/control/paths': {'deps': [fs_dep]},
   'fs/control/status': {'deps': [fs_dep, cluster_dep]},
   'fs/daemon/daemonize': {'deps': [daemon_dep]},
   'fs/daemon/log_sink': {'deps': [daemon_dep]},

@@ -35,7 +35,7 @@ start() {
 }
 
 has_voters() {
-	on "$1" grep -x "quorum: yes, $2 of $2 voters reachable" /mnt/kv/.status &&
+	on "$1" grep -sx "quorum: yes, $2 of $2 voters reachable" /mnt/kv/.status &&
 		on "$1" grep -x ok /mnt/kv/.health
 }
 

@@ -182,9 +182,10 @@ check "the packages are purged" run \
 check "the daemons have stopped" not run 'grep fuse.huffleraft /proc/mounts'
 check "the token and the configuration remain" \
 	run "test -s /etc/huffleraft/token; test -s $CONFIG"
-check "a new installation finds the data" is "value
-other" run 'dpkg --install /packages/huffleraft_*.deb >&2
-	systemctl start huffleraft huffleraft@web
+check "the package is installed again as documented" \
+	run "cd /packages; $(documented Install 2)"
+check "it finds the data" is "value
+other" run 'systemctl start huffleraft huffleraft@web
 	cat /srv/shared/kv/key /mnt/web/key'
 check "the machine shuts down" shut_down 1
 

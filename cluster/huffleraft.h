@@ -216,6 +216,7 @@ HUFFLE_EXPORT int huffle_open_sized(size_t config_size,
 				    struct huffle_node **out,
 				    const struct huffle_config *config,
 				    char *error);
+/* NOLINTNEXTLINE(readability-identifier-naming) */
 #define huffle_open(...)                                                       \
 	huffle_open_sized(sizeof(struct huffle_config), __VA_ARGS__)
 
@@ -523,6 +524,7 @@ HUFFLE_EXPORT void huffle_status(struct huffle_node *node,
 HUFFLE_EXPORT void huffle_status_sized(size_t out_size,
 				       struct huffle_node *node,
 				       struct huffle_status *out);
+/* NOLINTNEXTLINE(readability-identifier-naming) */
 #define huffle_status(...)                                                     \
 	huffle_status_sized(sizeof(struct huffle_status), __VA_ARGS__)
 

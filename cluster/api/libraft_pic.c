@@ -8,13 +8,13 @@
  */
 #include <stdio.h>
 
-/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl*,readability-*-naming) */
 extern FILE *__real_stderr;
 extern char *__real___progname;
 
 FILE *__wrap_stderr;
 char *__wrap___progname;
-/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl*,readability-*-naming) */
 
 static void __attribute__((constructor)) copy_variables(void)
 {

@@ -28,6 +28,13 @@ test(
   timeout: integration_timeout,
 )
 
+# embed.sh builds these against the installed library. The lints need them here.
+static_library(
+  'compat',
+  files('../tests/compat/finish_upgrade.c', '../tests/compat/old_program.c'),
+  include_directories: root,
+)
+
 test(
   'embed',
   isolated,

@@ -502,7 +502,8 @@ static int remove_one(const char *path, const struct stat *st, int type,
 
 int datadir_remove_db(const char *path)
 {
-	int flags = FTW_DEPTH | FTW_PHYS | FTW_MOUNT;
+	/* FTW_MOUNT would skip files on overlayfs: their st_dev can differ. */
+	int flags = FTW_DEPTH | FTW_PHYS;
 
 	return nftw(path, remove_one, REMOVE_FDS, flags) == 0 ? 0 : -errno;
 }

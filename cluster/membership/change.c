@@ -655,19 +655,17 @@ static void tick_promote(struct membership *m,
 
 	if (found == NULL) {
 		finish(m, -ENOENT);
-	} else if (found->voter) {
-		if (!view->changing) {
-			finish(m, 0);
-		}
-	} else if (!is_reachable(m, found->id)) {
-		if (waited_ms(m) >= MEMBERSHIP_CONNECT_WAIT_MS) {
-			finish(m, -EHOSTDOWN);
-		}
+	} else if (found->voter && !view->changing) {
+		finish(m, 0);
 	} else if (waited_ms(m) > MEMBERSHIP_STALLED_MS) {
-		finish(m, -EAGAIN);
-	} else {
+		finish(m, found->voter ? -ETIMEDOUT : -EAGAIN);
+	} else if (found->voter) {
+		return; /* The change is not committed yet. */
+	} else if (is_reachable(m, found->id)) {
 		report_fault(m, consensus_promote(consensus_of(m), found->id,
 						  now_ms(m)));
+	} else if (waited_ms(m) >= MEMBERSHIP_CONNECT_WAIT_MS) {
+		finish(m, -EHOSTDOWN);
 	}
 }
 
@@ -697,20 +695,21 @@ static unsigned supported_version(struct membership *m,
 static void tick_check_versions(struct membership *m,
 				const struct consensus_view *view) ON_LOOP
 {
+	const unsigned long wanted = wanted_version(&m->operation);
+	const unsigned supported = supported_version(m, view);
 	int rv = -EBUSY;
 
-	m->version = supported_version(m, view);
-	if (cluster_version(m) >= wanted_version(&m->operation)) {
+	if (cluster_version(m) >= wanted) {
 		finish(m, 0);
 		return;
 	}
-	if (m->version == 0) {
+	if (supported == 0) {
 		rv = -EHOSTDOWN;
-	} else if (m->version <= cluster_version(m)) {
+	} else if (supported < wanted) {
 		finish(m, -EPROTONOSUPPORT);
 		return;
 	} else if (!view->changing) {
-		rv = m->config.raise_version_cb(m->config.ctx, m->version);
+		rv = m->config.raise_version_cb(m->config.ctx, (unsigned)wanted);
 		report_fault(m, rv);
 	}
 	if (rv == 0) {
@@ -722,7 +721,7 @@ static void tick_check_versions(struct membership *m,
 
 static void tick_raise_version(struct membership *m) ON_LOOP
 {
-	if (cluster_version(m) >= m->version) {
+	if (cluster_version(m) >= wanted_version(&m->operation)) {
 		finish(m, 0);
 	} else if (waited_ms(m) > MEMBERSHIP_STALLED_MS) {
 		finish(m, -ETIMEDOUT);

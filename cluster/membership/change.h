@@ -12,8 +12,8 @@
  *                 |            promote it to voter once it has caught up
  *                 |            (ADD_LEARNER omits the promotion)
  *                 |  PROMOTE   make a learner a voter once it has caught up
- *                 |  UPGRADE   raise the cluster version as far as all members
- *                 |            support it
+ *                 |  UPGRADE   raise the cluster version to the requester's
+ *                 |            newest, if all members support that
  *                 |  REMOVE    remove the member; a leader first transfers
  *                 |            leadership, and the next leader removes it
  *                 |  TRANSFER  transfer leadership
@@ -133,7 +133,6 @@ struct membership {
 	uint64_t progress; /* Changes while a standby is catching up. */
 	uint64_t progress_ms;
 	uint64_t index; /* The log's end when it began, or added the member. */
-	unsigned version; /* The cluster version that it raises to. */
 
 	/* Requester side. */
 	struct membership_request *requests; /* Oldest first. */

@@ -61,6 +61,8 @@ check "it reads what the voter wrote" is_visible 1 4
 check "the voter reads what it wrote" is_visible 4 1
 check "its lock excludes the voter" lock_excludes 4 1
 check "it is healthy" poll holds "$WORK/m4/.health" ok
+check "the log counts it" \
+	poll grep -q "voters=1 standbys=0 learners=1" "$WORK/n1.log"
 check "it cannot lead" fails_with "Invalid argument" put 1 .leader n4
 check "it stops" stop_node_of 4
 check "the voter restarts and serves alone" restart 1

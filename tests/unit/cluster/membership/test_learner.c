@@ -114,6 +114,20 @@ static void a_promotion_waits_for_the_learner(void **state)
 	assert_int_equal(mock_result_of(f, WIRE_MEMBER_PROMOTE, "n9"), -EINVAL);
 }
 
+/* The new voter is needed for the commit, but its disk hangs. */
+static void a_promotion_that_is_not_committed_times_out(void **state)
+{
+	static struct requester a;
+	struct membership_fixture *f = *state;
+
+	assert_on_loop();
+	list_learners(f, 2, 2);
+	mock_submit(f, &a, WIRE_MEMBER_PROMOTE, "n2");
+	assert_int_equal(f->promoted, 2);
+	mock_tick_after(f, MEMBERSHIP_STALLED_MS + 1);
+	assert_int_equal(a.status, -ETIMEDOUT);
+}
+
 static void voters_and_members_have_separate_limits(void **state)
 {
 	static struct requester a;
@@ -151,6 +165,7 @@ int main(void)
 		MEMBERSHIP_TEST(a_member_cannot_be_added_in_another_role),
 		MEMBERSHIP_TEST(a_wiped_learner_is_replaced_on_request),
 		MEMBERSHIP_TEST(a_promotion_waits_for_the_learner),
+		MEMBERSHIP_TEST(a_promotion_that_is_not_committed_times_out),
 		MEMBERSHIP_TEST(voters_and_members_have_separate_limits),
 		MEMBERSHIP_TEST(the_first_cluster_version_has_no_learners),
 	};

@@ -59,6 +59,18 @@ static void an_old_standby_prevents_an_upgrade(void **state)
 	assert_int_equal(f->raised, 0);
 }
 
+/* A later release asks for its version. Raising part of the way is final too. */
+static void an_upgrade_does_not_settle_for_a_lower_version(void **state)
+{
+	struct membership_fixture *f = *state;
+
+	assert_on_loop();
+	f->identity.cluster_version = CLUSTER_VERSION_FIRST;
+	assert_int_equal(mock_result_of(f, WIRE_MEMBER_UPGRADE, "1000"),
+			 -EPROTONOSUPPORT);
+	assert_int_equal(f->raised, 0);
+}
+
 static void a_member_that_is_down_prevents_an_upgrade(void **state)
 {
 	static struct requester a;
@@ -127,6 +139,7 @@ int main(void)
 		MEMBERSHIP_TEST(
 			a_finished_upgrade_succeeds_again_without_all_members),
 		MEMBERSHIP_TEST(an_old_standby_prevents_an_upgrade),
+		MEMBERSHIP_TEST(an_upgrade_does_not_settle_for_a_lower_version),
 		MEMBERSHIP_TEST(a_member_that_is_down_prevents_an_upgrade),
 		MEMBERSHIP_TEST(an_upgrade_waits_for_an_uncommitted_change),
 		MEMBERSHIP_TEST(

@@ -1,0 +1,101 @@
+#!/bin/sh
+#
+# Interrupts the end of an upgrade at each step: after the log has the new
+# cluster version, after the database has it, and after the identity file has
+# it. The release must then serve nothing, and this version must finish.
+#
+# Usage: version_faults.sh COMMIT
+#
+# The release is built below $RELEASES.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+
+need_fuse
+RELEASE=${RELEASES:?a directory for releases}/${1:?a commit}
+OLD=$RELEASE/build/fs/huffleraft
+NEW=$HUFFLERAFT
+
+# starts DAEMON: starts a stand-alone node that has the value.
+starts() {
+	HUFFLERAFT=$1
+	launch_node 1 --bootstrap && node_serves 1 && holds "$MNT/key" value
+}
+
+create_released_node() {
+	HUFFLERAFT=$OLD
+	rm -rf "$WORK/d1"
+	start_cluster 1 && in_shell sh 'echo value >"$1/key"' "$MNT" &&
+		stop_node_of 1
+}
+
+has_saved() {
+	grep -qx "format = $1" "$DATA/identity"
+}
+
+# A directory in the place of the temporary file makes each save fail.
+finish_without_saving() {
+	mkdir "$DATA/identity.tmp" && mark_log &&
+		in_shell bash 'echo finish >"$1/.ctl/upgrade"' "$MNT" &&
+		poll has_logged cluster-version-not-saved && has_saved 1
+}
+
+has_logged() {
+	new_log | grep "$1"
+}
+
+release_refuses() {
+	HUFFLERAFT=$OLD
+	refuses 5 newer --bootstrap
+}
+
+check_upgrade_ends() {
+	check "this version starts" starts "$NEW"
+	check "and saves the cluster version" poll has_saved 2
+	check "it is killed" kill_node_of 1
+	check "the release refuses the identity file" release_refuses
+	check "this version starts again" starts "$NEW"
+	check "at that cluster version" is 2 status_field 1 cluster-version
+	check "it stops" stop_node_of 1
+	check "the records are consistent" \
+		limit "$HUFFCTL" check --data-dir "$DATA"
+}
+
+check "the release is built" \
+	"$(dirname "$0")/../../compat/build_release.sh" "$1" "$RELEASE"
+check "it creates a stand-alone node" create_released_node
+[ "$FAILED" = 0 ] || finish
+check "this version opens it" starts "$NEW"
+check "and stops" stop_node_of 1
+check "the release still opens it" starts "$OLD"
+check "and stops" stop_node_of 1
+
+check "this version opens it again" starts "$NEW"
+check "the upgrade is finished, but not saved" finish_without_saving
+check "a crash leaves it only in the log" kill_node_of 1
+rmdir "$DATA/identity.tmp"
+HUFFLERAFT=$OLD
+launch_node 1 --bootstrap
+check "the release stops at that entry" node_becomes 1 upgrade-required
+check "and serves no read" not node_reads 1
+check "it stops" stop_node_of 1
+check_upgrade_ends
+
+check "the release creates another node" create_released_node
+check "this version opens it" starts "$NEW"
+check "the upgrade is finished, but not saved" finish_without_saving
+check "a stop flushes the database" stop_node_of 1
+rmdir "$DATA/identity.tmp"
+check "the release refuses the database" release_refuses
+check_upgrade_ends
+
+check "the release creates a third node" create_released_node
+check "this version opens it" starts "$NEW"
+check "the upgrade is finished, but not saved" finish_without_saving
+rmdir "$DATA/identity.tmp"
+check "the node repeats the save" poll has_saved 2
+check "it stops" stop_node_of 1
+
+finish

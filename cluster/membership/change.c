@@ -709,7 +709,8 @@ static void tick_check_versions(struct membership *m,
 		finish(m, -EPROTONOSUPPORT);
 		return;
 	} else if (!view->changing) {
-		rv = m->config.raise_version_cb(m->config.ctx, (unsigned)wanted);
+		rv = m->config.raise_version_cb(m->config.ctx,
+						(unsigned)wanted);
 		report_fault(m, rv);
 	}
 	if (rv == 0) {

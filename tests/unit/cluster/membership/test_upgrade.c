@@ -59,7 +59,8 @@ static void an_old_standby_prevents_an_upgrade(void **state)
 	assert_int_equal(f->raised, 0);
 }
 
-/* A later release asks for its version. Raising part of the way is final too. */
+/* A later release asks for its version. Raising part of the way is final too.
+ */
 static void an_upgrade_does_not_settle_for_a_lower_version(void **state)
 {
 	struct membership_fixture *f = *state;

@@ -66,12 +66,16 @@ static void log_members(struct node *node, const struct consensus_view *view)
 {
 	struct events *logged = &node->events;
 	unsigned voters = node->status.published.voters;
+	unsigned learners = 0;
 
+	for (unsigned i = 0; i < view->n_members; i++) {
+		learners += view->members[i].learner;
+	}
 	if (logged->members != 0 &&
 	    (voters != logged->voters || view->n_members != logged->members)) {
 		logger_event(&node->logger, LOGGER_INFO, "members-changed",
-			     "voters=%u standbys=%u", voters,
-			     view->n_members - voters);
+			     "voters=%u standbys=%u learners=%u", voters,
+			     view->n_members - voters - learners, learners);
 	}
 	logged->voters = voters;
 	logged->members = view->n_members;

@@ -161,7 +161,8 @@ static void put_versions(FILE *f, const struct node_status *s)
 	(void)fprintf(f, "version: %s\n", HUFFLERAFT_VERSION);
 	if (s->cluster_version == 0) {
 		(void)fprintf(f, "cluster-version: none\n");
-	} else if (s->supported_version > s->cluster_version) {
+	} else if (s->cluster_version < CLUSTER_VERSION_NEWEST &&
+		   s->supported_version == CLUSTER_VERSION_NEWEST) {
 		(void)fprintf(f,
 			      "cluster-version: %u (all members support %u; "
 			      "run huffctl upgrade finish)\n",

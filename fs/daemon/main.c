@@ -287,7 +287,7 @@ static bool may_mount_without_quorum(struct app *a, uint64_t waited_ms)
 	struct node_status status;
 
 	node_status(a->node, &status);
-	return status.voters > 1 &&
+	return (status.voters > 1 || status.is_learner) &&
 	       (waited_ms >= a->options.request_timeout_ms ||
 		waited_ms >= SERVING_TIMEOUT_MS);
 }

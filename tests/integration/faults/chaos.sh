@@ -8,7 +8,7 @@
 # - no acknowledged write is lost or duplicated;
 # - all nodes end with the same records.
 #
-# Usage: chaos.sh [ROW [ROUNDS [NODES [SEED]]]]
+# Usage: chaos.sh [ROW [ROUNDS [VOTERS[+LEARNERS] [SEED]]]]
 #   ROW        the kind of fault: crash, pause, network, stop or all (default)
 #
 # Environment:
@@ -18,7 +18,10 @@
 
 ROW=${1:-all}
 ROUNDS=${2:-10}
-NODES=${3:-3}
+SIZE=${3:-3}
+VOTERS=${SIZE%+*}
+# shellcheck disable=SC2004 # SIZE is a sum.
+NODES=$(($SIZE))
 PAUSE_MAX=${PAUSE_MAX:-40}
 TEST_TIMEOUT=${TEST_TIMEOUT:-$((ROUNDS * (10 + PAUSE_MAX / 10) + 300))}
 # shellcheck source=tests/integration/lib/lib.sh
@@ -43,7 +46,8 @@ BOUND=$(((3000 + 1000) * TIME_FACTOR + 1500))
 # calls that wait for the partition to heal.
 CUT_MAX=60
 ALL=$(seq "$NODES")
-MAJORITY=$((NODES / 2 + 1))
+LEARNERS=$(seq "$((VOTERS + 1))" "$NODES")
+MAJORITY=$((VOTERS / 2 + 1))
 
 # random LIMIT: sets $random to the seed's next number below LIMIT.
 # Source: the MINSTD generator of Park and Miller (1988).
@@ -161,8 +165,13 @@ fault_alone() {
 	# shellcheck disable=SC2086 # A list of words.
 	node=$(leader_number $ALL) || random_node
 	random "$CUT_MAX"
-	echo "n$node is cut off"
-	alone "$node"
+	echo "n$node is cut off${LEARNERS:+, with the learners}"
+	for i in $(seq "$VOTERS"); do
+		[ "$i" != "$node" ] || continue
+		for j in "$node" $LEARNERS; do
+			cut "$i" "$j" && cut "$j" "$i"
+		done
+	done
 	pause "$((random + 5))"
 	heal
 }
@@ -313,8 +322,12 @@ pause | network) kill_ms=0 ;;
 	exit 1
 	;;
 esac
-echo "# seed $SEED: chaos.sh $ROW $ROUNDS $NODES $SEED"
-check "$NODES nodes start in network namespaces" start_cluster "$NODES"
+echo "# seed $SEED: chaos.sh $ROW $ROUNDS $SIZE $SEED"
+check "$VOTERS voters start in network namespaces" start_cluster "$VOTERS"
+for i in $LEARNERS; do
+	launch_node "$i" --learner --join "$(address_of 1)"
+	check "n$i joins as a learner" node_serves "$i"
+done
 [ "$FAILED" = 0 ] || finish
 check "a directory for the load is created" limit mkdir "$WORK/m1/load"
 check "a directory for the clients is created" limit mkdir "$WORK/m1/clients"
@@ -357,8 +370,9 @@ load_ends() {
 }
 check "the load ends without an error" load_ends
 echo "# $(tail -n 1 "$OUTPUT")"
-# shellcheck disable=SC2086 # A list of words.
-check "all are connected" all_connected $ALL
+for i in $ALL; do
+	check "n$i is connected" poll is_connected "$i" "$VOTERS"
+done
 clients_end() {
 	: >"$HISTORY.stop"
 	wait "$CLIENTS"

@@ -75,8 +75,7 @@ void applied_file_write(const struct applied_file *file,
 
 	if (file->is_open) {
 		encode(file, entry->index, entry->term, record);
-		/* After an error the file is older or invalid; both are safe.
-		 */
+		/* After an error the file is older or invalid: no harm. */
 		(void)file_write(file->fd, record, sizeof(record), 0);
 	}
 }
@@ -103,6 +102,23 @@ uint64_t applied_file_index(const struct applied_file *file,
 	}
 	encode(file, index, term, expected);
 	return memcmp(record, expected, sizeof(record)) == 0 ? index : 0;
+}
+
+/*
+ * A replay would hide from the consensus core that the database belongs to
+ * another log, because it overwrites the term that the core compares.
+ */
+static bool continues_store(const struct log *log, const struct store *store)
+{
+	const uint64_t index = store_applied_index(store);
+	enum entry_type type;
+	uint64_t term;
+
+	if (log_entry_info(log, index, &term, &type) == 0) {
+		return term == store_applied_term(store);
+	}
+	return log_entry_info(log, index + 1, &term, &type) == 0 &&
+	       term >= store_applied_term(store);
 }
 
 static int check_space(const struct applied_file *file)
@@ -146,6 +162,9 @@ void applied_file_replay(const struct applied_file *file, struct log *log,
 	const uint64_t last = applied_file_index(file, log);
 	int rv = 0;
 
+	if (!continues_store(log, store)) {
+		return;
+	}
 	thread_become_apply();
 	while (rv == 0 && store_applied_index(store) < last) {
 		rv = check_space(file);

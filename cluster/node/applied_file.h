@@ -39,11 +39,14 @@ uint64_t applied_file_index(const struct applied_file *file,
  * Applies the log's entries up to the one that the file names. Call it before
  * the applier is opened. It stops early if the disk is nearly full, and at an
  * entry that cannot be read or applied; the replica meets that error again and
- * reports it.
+ * reports it. It applies nothing to the database of another log.
  */
 void applied_file_replay(const struct applied_file *file, struct log *log,
 			 struct store *store) OFF_LOOP;
 
-/* Records an entry that has been applied. */
+/*
+ * Records an entry that has been applied. Call it before the entry's results
+ * are reported, so that a crash cannot take an acknowledged change from .stale.
+ */
 void applied_file_write(const struct applied_file *file,
 			const struct entry *entry) ON_APPLY;

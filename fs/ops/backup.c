@@ -21,8 +21,7 @@ struct backup {
 	uint64_t used_ms GUARDED_BY(lock); /* The time of the last READ. */
 };
 
-/* Releases the writer and its view. Later READs get `status`, or end of file.
- */
+/* Releases the writer and its view. Later READs get `status`; 0 is EOF. */
 static void backup_end(struct backups *backups, struct backup *b, int status)
 	REQUIRES(b->lock)
 {

@@ -5,8 +5,8 @@
  * in time. Each READ takes the next bytes from that writer.
  *
  * The length of a backup is unknown in advance, and its bytes come only once
- * and in order. A reader that depends on either gets an error, never a short or
- * wrong backup; see CONTROL_SNAPSHOT_SIZE.
+ * and in order. A READ that depends on either gets an error; see
+ * CONTROL_SNAPSHOT_SIZE.
  *
  * Thread: FUSE workers and the work queue.
  */

@@ -32,7 +32,6 @@ static void fs_tick(void *ctx)
 	struct fs *fs = ctx;
 	bool contact = has_contact(fs);
 
-	atomic_store(&fs->had_contact, contact);
 	invalidate_set_contact(&fs->invalidator, contact);
 	page_cache_set_contact(&fs->page_cache, contact);
 	requests_tick(&fs->requests);
@@ -117,12 +116,6 @@ int fs_check_name(uint64_t parent, const char *name)
 int fs_check_writable(struct fs *fs)
 {
 	return node_state_may_serve(node_state(fs->node)) ? 0 : -EROFS;
-}
-
-/* has_contact() is too slow for every request, and the flag may be outdated. */
-bool fs_is_isolated(struct fs *fs)
-{
-	return !atomic_load(&fs->had_contact) && !has_contact(fs);
 }
 
 void fs_begin_read(struct request *r, uint64_t ino, request_step step)

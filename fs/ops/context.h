@@ -53,7 +53,6 @@ struct fs {
 
 	/* Until this time, a GETATTR of the root skips the read barrier. */
 	_Atomic uint64_t root_local_until_ms;
-	atomic_bool had_contact; /* With a quorum, at the last tick. */
 
 	/* release.c logs each of these warnings only once. */
 	atomic_bool warned_not_visible;
@@ -115,9 +114,6 @@ int fs_check_name(uint64_t parent, const char *name);
 
 /* Returns -EROFS if this node cannot accept changes now or soon, else 0. */
 int fs_check_writable(struct fs *fs);
-
-/* Returns true if this node has known for a tick that it has no quorum. */
-bool fs_is_isolated(struct fs *fs);
 
 /*
  * Runs the step once the store may be read for the kernel's inode `ino`: after

@@ -8,8 +8,8 @@
  *
  * Requests under .stale take the same steps without the barrier, and their
  * replies are never cached. The root's attributes are an exception too, because
- * every path to .stale or a control file needs them: without a quorum, or after
- * ROOT_TIMEOUT_MS, they come from this node's local state.
+ * every path to .stale or a control file needs them: after ROOT_TIMEOUT_MS they
+ * come from this node's local state.
  *
  * Errors: -ETIMEDOUT from the read barrier; -EIO from the store.
  * Thread: FUSE workers and the work queue.
@@ -314,8 +314,7 @@ void fs_op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 		reply_attr(r, &inode, 0);
 	} else if (ino != STORE_ROOT_INO) {
 		fs_begin_read(r, ino, getattr_after_barrier);
-	} else if (clock_ms() < atomic_load(&fs->root_local_until_ms) ||
-		   fs_is_isolated(fs)) {
+	} else if (clock_ms() < atomic_load(&fs->root_local_until_ms)) {
 		getattr_reply(r, false);
 	} else {
 		r->deadline_ms = clock_ms() + ROOT_TIMEOUT_MS;

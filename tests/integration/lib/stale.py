@@ -53,6 +53,7 @@ def changes_fail():
         (os.removexattr, key, "user.colour"),
     ]:
         expect(errno.EROFS, call, *args)
+    expect(errno.EOPNOTSUPP, os.open, d, os.O_TMPFILE | os.O_RDWR)
     expect(errno.EXDEV, os.link, key, MOUNT + "/new")
     expect(errno.EPERM, os.rmdir, STALE)
     expect(errno.EPERM, os.rename, STALE, MOUNT + "/new")

@@ -287,7 +287,9 @@ static bool may_mount_without_quorum(struct app *a, uint64_t waited_ms)
 	struct node_status status;
 
 	node_status(a->node, &status);
-	return (status.voters > 1 || status.is_learner) &&
+	/* The follower of a single voter is a learner or a standby. */
+	return (status.voters > 1 ||
+		(status.voters == 1 && status.state == NODE_FOLLOWER)) &&
 	       (waited_ms >= a->options.request_timeout_ms ||
 		waited_ms >= SERVING_TIMEOUT_MS);
 }

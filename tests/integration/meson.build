@@ -101,6 +101,7 @@ long_tests = {
   'faults/corruption_matrix': 600,
   'admin/rolling': 180,
   'faults/stale_faults': 300,
+  'faults/stale_restart': 300,
   'cluster/start_without_quorum': 240,
   'admin/status': 120,
   'cluster/storm': 180,

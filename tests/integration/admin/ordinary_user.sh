@@ -65,6 +65,8 @@ check "there is one mount" is 1 grep -cF " $MNT " /proc/self/mountinfo
 check "the log reports that the mount point was uncovered" \
 	poll grep "mountpoint-uncovered" "$NODE_LOG"
 check "the key is there" holds "$MNT/key" v1
+check "it is in .stale too" holds "$MNT/.stale/key" v1
+check "the user can take a backup" limit cp "$MNT/.snapshot" "$WORK/backup"
 check "the mode of the root is changed" limit chmod 700 "$MNT"
 check "the node restarts" restart_node
 check "the mode has survived" is 700 limit stat -c %a "$MNT"

@@ -571,6 +571,7 @@ static void assert_requires_upgrade(struct node_fixture *f, uint64_t applied)
 	assert_true(status.log_last > applied + 1);
 	assert_true(exists(f, "a"));
 	assert_false(exists(f, "b")); /* No later entry is applied. */
+	assert_int_equal(node_check_local_tree(f->node), 0);
 	assert_int_equal(make_directory(f, "c"), -EROFS);
 	assert_int_equal(pass_barrier(f), -ETIMEDOUT);
 }

@@ -14,6 +14,30 @@ OPERATIONS=$SOURCE/docs/operations.md
 # shellcheck disable=SC2034 # lib.sh uses it.
 POLL_PERIOD=0.2
 
+# Prints the directories of this test's cgroups in the hierarchies that systemd
+# uses: version 2, and version 1 if this machine still has that.
+test_cgroups() {
+	findmnt -n -t cgroup2 -o TARGET |
+		sed "s|\$|$(sed -n 's/^0:://p' /proc/self/cgroup)/${WORK##*/}|"
+	findmnt -n -t cgroup -O name=systemd -o TARGET |
+		sed "s|\$|$(sed -n 's/.*:name=systemd://p' /proc/self/cgroup)/${WORK##*/}|"
+}
+CGROUPS=$(test_cgroups)
+
+# The exit handler. It preserves the test's exit status for clean_up.
+clean_up_machines() {
+	status=$?
+	for file in "$WORK"/nspawn*; do
+		[ ! -e "$file" ] || end_machine "${file##*nspawn}" KILL
+	done
+	for cgroup in $CGROUPS; do
+		[ ! -d "$cgroup" ] || find "$cgroup" -depth -type d -exec rmdir {} +
+	done
+	(exit "$status")
+	clean_up
+}
+trap clean_up_machines EXIT
+
 # copy_system NAME DIR: mounts a writable copy of $DEBIAN/NAME on DIR.
 copy_system() {
 	layers=$(mktemp -d "$WORK/layers-XXXXXX") &&
@@ -44,11 +68,17 @@ create_machine() {
 		boot_machine "$1"
 }
 
+# Without a cgroup of its own, a machine would share its units' with the others.
 boot_machine() {
-	systemd-nspawn --quiet --boot --register=no --keep-unit --console=pipe \
-		--link-journal=no --directory "$WORK/root$1" --bind /dev/fuse \
-		--network-namespace-path "/run/netns/machine$1" \
-		</dev/null >>"$NODE_LOG" 2>&1 &
+	(
+		for cgroup in $CGROUPS; do
+			mkdir -p "$cgroup/$1" && echo 0 >"$cgroup/$1/cgroup.procs" || exit
+		done
+		exec systemd-nspawn --quiet --boot --register=no --keep-unit \
+			--console=pipe --link-journal=no --bind /dev/fuse \
+			--directory "$WORK/root$1" \
+			--network-namespace-path "/run/netns/machine$1"
+	) </dev/null >>"$NODE_LOG" 2>&1 &
 	echo "$!" >"$WORK/nspawn$1"
 	poll has_booted "$1"
 }
@@ -63,7 +93,8 @@ has_booted() {
 
 # end_machine I SIGNAL: signals the machine's systemd and waits for its end.
 end_machine() {
-	kill -s "$2" "$(init_of "$1")" && poll has_ended "$(cat "$WORK/nspawn$1")"
+	kill -s "$2" "$(init_of "$1")" &&
+		poll has_ended "$(cat "$WORK/nspawn$1")" && rm "$WORK/nspawn$1"
 }
 
 shut_down() {

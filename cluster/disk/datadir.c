@@ -99,6 +99,10 @@ static int create_path(const char *path, struct err *err)
 	int rv;
 
 	(void)snprintf(part, sizeof(part), "%s", path);
+	/* With a trailing slash, the directory would count as a parent. */
+	for (size_t n = strlen(part); n > 1 && part[n - 1] == '/'; n--) {
+		part[n - 1] = '\0';
+	}
 	while ((slash = strchr(slash + 1, '/')) != NULL) {
 		*slash = '\0';
 		if (mkdir(part, 0755) == 0) {
@@ -112,7 +116,7 @@ static int create_path(const char *path, struct err *err)
 		*slash = '/';
 	}
 	if (mkdir(path, 0700) == 0) {
-		rv = file_sync_parent(path);
+		rv = file_sync_parent(part);
 		return rv == 0 ? 0 : file_error(err, path, rv);
 	}
 	return errno == EEXIST ? 0 : file_error(err, path, -errno);

@@ -119,6 +119,17 @@ static void make_dir(struct fixture *f, const char *name)
 	assert_int_equal(mkdir(path, 0700), 0);
 }
 
+static void a_trailing_slash_leaves_a_new_directory_private(void **state)
+{
+	struct fixture *f = *state;
+	struct stat st;
+
+	(void)strncat(f->path, "//", sizeof(f->path) - strlen(f->path) - 1);
+	must_open(f);
+	assert_int_equal(stat(f->path, &st), 0);
+	assert_int_equal(st.st_mode & 0777, 0700);
+}
+
 static void a_new_directory_is_created_with_its_parents(void **state)
 {
 	struct fixture *f = *state;
@@ -621,6 +632,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(the_database_can_be_switched,
 						set_up, tear_down),
 		TEST(a_failed_switch_reports_the_current_database),
+		TEST(a_trailing_slash_leaves_a_new_directory_private),
 		TEST(a_new_directory_is_created_with_its_parents),
 		TEST(the_identity_persists),
 		TEST(a_second_open_in_one_process_is_refused),

@@ -107,7 +107,10 @@ static const char *health_remedy(const char *problem)
 		{"no-session:", wait},
 		{"quota:", "Remove files, or raise the limit on all nodes."},
 		{"unjoined:",
-		 "Start this node with --join, or run \"huffctl member add\" on a member."},
+		 "Start the nodes that it waits for. If there are none, start it "
+		 "with --join, or run \"huffctl member add\" on a member."},
+		{"superseded:",
+		 "Stop this node, move its data directory aside and start it again."},
 		{"removed:",
 		 "To add this node again, empty its data directory."},
 		{"upgrade-required:",

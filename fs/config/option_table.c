@@ -46,9 +46,8 @@ const struct option_spec option_table[] = {
 	 .kind = KIND_COUNT,
 	 .argument = "N",
 	 .offset = OFFSET(bootstrap_expect),
-	 .min = 1,
 	 .max = 9,
-	 .range = "1 to 9",
+	 .range = "0 to 9",
 	 .help = "create a cluster of the N nodes in --join once\n"
 		 "all of them are running and uninitialised"},
 	{.name = "name",

@@ -51,7 +51,8 @@ archive_dep = dependency('libarchive', version: '>=3.4')
 microhttpd_dep = dependency('libmicrohttpd', version: '>=0.9.71')
 jansson_dep = dependency('jansson')
 systemd_dep = dependency('libsystemd', required: false)
-cmocka_dep = dependency('cmocka', version: '>=1.1.5', required: get_option('tests'))
+# -Dauto_features=disabled leaves the tests out.
+cmocka_dep = dependency('cmocka', version: '>=1.1.5', required: get_option('auto_features'))
 threads_dep = dependency('threads')
 if not cc.has_header('uthash.h')
   error('uthash is required: run .ci/install')
@@ -60,7 +61,7 @@ endif
 subdir('store')
 subdir('cluster')
 subdir('fs')
-subdir('systemd')
+subdir('fs/systemd')
 if cmocka_dep.found() # Else there is all that running needs.
   subdir('tests')
 endif

@@ -13,7 +13,7 @@ cd "$top"
 # list of a for loop, the shell would ignore the failure.
 list() {
 	for pattern; do
-		find .ci cluster docs examples fs store systemd tests -type f \
+		find .ci cluster docs examples fs store tests -type f \
 			-name "$pattern" -not -path '*/__pycache__/*' |
 			need_some "$pattern" || return 1
 	done

@@ -23,7 +23,7 @@ cd "$2"
 
 # The part of the tree that the packages are made from.
 SOURCES=(LICENSE README.md cluster debian docs examples fs meson.build
-	meson_options.txt store systemd tests/lint/options.sh)
+	store tests/lint/options.sh)
 
 # inside ROOT SCRIPT: runs a shell script in ROOT. Its mounts and processes end
 # with it.

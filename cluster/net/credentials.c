@@ -7,6 +7,7 @@
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/ssl.h>
+#include <openssl/x509v3.h>
 
 #include "cluster/net/credential_file.h"
 #include "cluster/net/tls.h"
@@ -182,6 +183,19 @@ static int trust(SSL_CTX *context, const char *path, STACK_OF(X509) * cas,
 	return rv;
 }
 
+/* Returns why a node with the same CAs would reject the chain, or NULL. */
+static const char *find_flaw(SSL_CTX *context, STACK_OF(X509) * chain)
+{
+	X509 *own = sk_X509_value(chain, 0);
+	int64_t until_s;
+
+	if (X509_check_purpose(own, X509_PURPOSE_SSL_CLIENT, 0) != 1 ||
+	    X509_check_purpose(own, X509_PURPOSE_SSL_SERVER, 0) != 1) {
+		return "it is not valid for both clients and servers";
+	}
+	return tls_verify(context, own, chain, &until_s);
+}
+
 static int load_certificate(struct credentials *c, const char *const *paths,
 			    const struct logger *logger, struct err *err)
 {
@@ -189,7 +203,6 @@ static int load_certificate(struct credentials *c, const char *const *paths,
 	STACK_OF(X509) *cas = sk_X509_new_null();
 	SSL_CTX *context = tls_context_new();
 	const char *why = NULL;
-	int64_t until_s;
 	int rv;
 
 	CHECK(chain != NULL && cas != NULL);
@@ -204,8 +217,7 @@ static int load_certificate(struct credentials *c, const char *const *paths,
 	if (rv == 0) {
 		c->cert_expiry_s = tls_first_expiry_s(chain);
 		c->ca_expiry_s = tls_first_expiry_s(cas);
-		why = tls_verify(context, sk_X509_value(chain, 0), chain,
-				 &until_s);
+		why = find_flaw(context, chain);
 	}
 	if (why != NULL) {
 		logger_event(logger, LOGGER_WARNING, "certificate-invalid",

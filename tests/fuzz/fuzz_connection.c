@@ -164,7 +164,8 @@ static void message_cb(void *ctx, struct connection *connection,
 	(void)ctx;
 	assert_on_loop();
 	CHECK(now.up && !now.ended);
-	CHECK(m->type != WIRE_HELLO && m->type != WIRE_AUTH);
+	CHECK(m->type != WIRE_HELLO && m->type != WIRE_OFFER &&
+	      m->type != WIRE_AUTH);
 	if ((now.flags & CLOSE) != 0) {
 		now.ended = true;
 		connection_close(connection, 0);

@@ -71,6 +71,19 @@ create_certificates() {
 			-notext -in request -out expired.crt)
 }
 
+# certify_for USAGE: issues USAGE.crt, which an intermediate CA has signed.
+certify_for() (
+	usage=$1
+	set -- -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc
+	cd "$WORK/ca" &&
+		openssl req "$@" -CA ca.crt -CAkey ca.key -subj /CN=sub \
+			-keyout sub.key -out sub.crt &&
+		openssl req "$@" -CA sub.crt -CAkey sub.key -subj /CN=n3 \
+			-keyout "$usage.key" -out "$usage.crt" \
+			-addext "extendedKeyUsage=$usage" &&
+		cat sub.crt >>"$usage.crt"
+)
+
 check "the relays start" start_relays 1 2
 check "two nodes start without credentials" start_relayed 2
 check "the relay sees their values" is_visible "a value in plain text"
@@ -98,10 +111,18 @@ check "certificates are created" create_certificates
 	check "an expired certificate is rejected" is_rejected "has expired" \
 		$(certified "$WORK/ca" expired)
 	check "its owner has warned" has_logged 3 "certificate-invalid.*has expired"
+	check "a certificate is issued for clients only" certify_for clientAuth
+	check "it is rejected" is_rejected "unsuitable certificate purpose" \
+		$(certified "$WORK/ca" clientAuth)
+	check "its owner has warned" \
+		grep "certificate-invalid.*clients and servers" "$WORK/n3.log"
+	check "one is issued for both" certify_for serverAuth,clientAuth
+	check "its intermediate CA leads to the root" \
+		join_node 3 $(certified "$WORK/ca" serverAuth,clientAuth)
 	check "the wrong key prevents the start" exits_with 2 "does not match" \
 		limit "$HUFFLERAFT" -f --data-dir "$WORK/d4" \
 		--listen "$(address_of 4)" $(certified "$WORK/ca" node) \
-		--key-file "$WORK/other/node.key" "$WORK/m3"
+		--key-file "$WORK/other/node.key" "$WORK/mnt"
 }
 check "they stop" stop_cluster
 

@@ -5,6 +5,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -12,6 +13,8 @@
 
 #include "cluster/net/tls.h"
 #include "store/base/check.h"
+#include "tests/lib/fixtures/certificates.h"
+#include "tests/lib/fixtures/tempdir.h"
 
 static const uint8_t key[TLS_KEY] = {1};
 
@@ -116,6 +119,30 @@ static void no_key_fails(void **state)
 	assert_false(shake_hands(f, NULL));
 }
 
+/* TLS lets a server ignore the key and present a certificate instead. */
+static void a_certificate_does_not_replace_the_key(void **state)
+{
+	struct fixture *f = *state;
+	SSL_CTX *context = tls_context_new();
+	char dir[TEMPDIR_MAX];
+
+	tempdir_create(dir);
+	certificates_write(dir, "ca", NULL, 86400);
+	CHECK(chdir(dir) == 0);
+	CHECK(SSL_CTX_use_certificate_chain_file(context, "ca.crt") == 1);
+	CHECK(SSL_CTX_use_PrivateKey_file(context, "ca.key",
+					  SSL_FILETYPE_PEM) == 1);
+	CHECK(chdir("/") == 0);
+	tempdir_remove(dir);
+	SSL_CTX_set_verify(context, SSL_VERIFY_NONE, NULL);
+	tls_free(f->server);
+	f->server = tls_new(context, false, NULL);
+	SSL_CTX_free(context);
+	assert_false(shake_hands(f, key));
+	assert_string_equal(tls_failure(f->client),
+			    "TLS has failed: certificate verify failed");
+}
+
 static void an_altered_record_ends_the_session(void **state)
 {
 	struct fixture *f = *state;
@@ -148,6 +175,7 @@ int main(void)
 		TEST(a_shared_key_has_forward_secrecy),
 		TEST(another_key_fails),
 		TEST(no_key_fails),
+		TEST(a_certificate_does_not_replace_the_key),
 		TEST(an_altered_record_ends_the_session),
 		TEST(the_traffic_key_is_renewed),
 	};

@@ -155,7 +155,7 @@ struct huffle_config {
 	/*
 	 * A file that holds the token, instead of `token`. Only its owner may
 	 * have access. This and the next four files are read again when they
-	 * change.
+	 * change, so give absolute paths if the program calls chdir(2).
 	 */
 	const char *token_file;
 	/* A file with a second token that is accepted during a rotation. */

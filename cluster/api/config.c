@@ -32,6 +32,12 @@ static unsigned or_default(unsigned value, unsigned default_value)
 	return value != 0 ? value : default_value;
 }
 
+/* The node takes an empty path for none, and so must check_credentials(). */
+static const char *path_or_null(const char *path)
+{
+	return path != NULL && path[0] != '\0' ? path : NULL;
+}
+
 static struct node_config build_node_config(const struct huffle_config *config)
 {
 	return (struct node_config){
@@ -43,9 +49,9 @@ static struct node_config build_node_config(const struct huffle_config *config)
 		.join = config->join,
 		.token = config->token,
 		.token_len = config->token == NULL ? 0 : config->token_len,
-		.token_file = config->token_file,
+		.token_file = path_or_null(config->token_file),
 		.accepted_token_file = config->accepted_token_file,
-		.cert_file = config->cert_file,
+		.cert_file = path_or_null(config->cert_file),
 		.key_file = config->key_file,
 		.trusted_ca_file = config->trusted_ca_file,
 		.bootstrap = config->bootstrap != 0,

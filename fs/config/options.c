@@ -476,7 +476,8 @@ static int check_network(struct parser *p)
 	    !o->insecure && !address_is_loopback(o->listen)) {
 		return fail(p,
 			    "--listen: '%s' is reachable from other machines; "
-			    "use --cluster-token-file or --insecure",
+			    "use --cluster-token-file, --cert-file or "
+			    "--insecure",
 			    o->listen);
 	}
 	if (o->learner && (o->bootstrap || o->join[0] == '\0')) {
@@ -506,6 +507,26 @@ static int check_timeouts(struct parser *p)
 	return 0;
 }
 
+/* Whoever can write to the mount could otherwise replace the credentials. */
+static int check_reread_paths(struct parser *p)
+{
+	char resolved[OPTIONS_PATH_MAX];
+
+	for (size_t i = 0; i < OPTION_TABLE_LEN; i++) {
+		const struct option_spec *spec = &option_table[i];
+
+		if (spec->is_reread &&
+		    parse_path((const char *)&p->options + spec->offset,
+			       resolved, sizeof(resolved)) == 0 &&
+		    parse_path_is_within(resolved, p->options.mountpoint)) {
+			return fail(p,
+				    "--%s: must not be inside the mount point",
+				    spec->name);
+		}
+	}
+	return 0;
+}
+
 /*
  * Checks that the paths are not nested. A daemon that accessed its own mount in
  * order to serve it would deadlock.
@@ -527,7 +548,7 @@ static int check_paths(struct parser *p)
 		return fail(p, "--log-file: must not be inside the mount point "
 			       "or the data directory");
 	}
-	return 0;
+	return check_reread_paths(p);
 }
 
 /*

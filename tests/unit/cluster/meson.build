@@ -180,7 +180,7 @@ unit_tests += {
   'cluster/net/invite': {'deps': [fixture_deps['peer']]},
   'cluster/net/peer': {'deps': [fixture_deps['peer']]},
   'cluster/net/tcp': {'deps': [cluster_dep]},
-  'cluster/net/tls': {'deps': [cluster_dep]},
+  'cluster/net/tls': {'deps': [certificates_dep]},
   'cluster/net/token': {'deps': [cluster_dep]},
   'cluster/net/wire': {'deps': [cluster_dep]},
   'cluster/node/dispatch': {

@@ -439,6 +439,12 @@ static void unsafe_configurations_are_rejected(void **state)
 				       .advertise = "10.0.0.1:8740"};
 
 	assert_refused(f, config, "set insecure");
+	/* An empty path names no file. */
+	config.token_file = "";
+	assert_refused(f, config, "set insecure");
+	config.token_file = NULL;
+	config.cert_file = "";
+	assert_refused(f, config, "set insecure");
 	config.token = "fifteen bytes..";
 	config.token_len = 15;
 	assert_refused(f, config, "16 to 4096");

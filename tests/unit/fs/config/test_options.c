@@ -276,7 +276,8 @@ static void conflicting_values_are_rejected(void **state)
 			 0);
 	ASSERT_REJECTED(f,
 			"--listen: '10.0.0.5:8740' is reachable from other "
-			"machines; use --cluster-token-file or --insecure",
+			"machines; use --cluster-token-file, --cert-file or "
+			"--insecure",
 			"--name=n", "--listen=10.0.0.5:8740", "m");
 	ASSERT_REJECTED(f,
 			"--join: 'a:1,b' is not an address list such as "
@@ -304,6 +305,14 @@ static void nested_paths_are_rejected(void **state)
 			"--log-file: must not be inside the mount point or "
 			"the data directory",
 			"--name=n", "--data-dir=d", "--log-file=d/log", "m");
+	ASSERT_REJECTED(f, "--key-file: must not be inside the mount point",
+			"--name=n", "--key-file=m/key", "m");
+	/* An absolute path keeps its links, and this one leads to "m". */
+	ASSERT_REJECTED(f,
+			"--accepted-token-file: must not be inside the mount "
+			"point",
+			"--name=n", "--accepted-token-file=/proc/self/cwd/m/t",
+			"m");
 	assert_int_equal(PARSE(f, "--name=n", "--data-dir=md", "m"), 0);
 }
 

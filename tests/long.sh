@@ -22,8 +22,15 @@ FUZZ_SECONDS=${1:-60}
 # input, TSan for those that keep many threads busy. Tests that preload a
 # library cannot run under a sanitizer. Under TSan, `cluster` fails because a
 # node that has just rejoined takes more than the allowed 3 s for a read.
-ASAN_TESTS=(cluster crash crud failover port status write_forms)
-TSAN_TESTS=(crash failover orphan rename restart read_view)
+ASAN_TESTS=(
+	backup bootstrap_expect cluster crash crud encryption export failover
+	huffctl_cluster learner lock_list metrics old_members port recover rotation
+	snapshot_file stale status write_forms
+)
+TSAN_TESTS=(
+	bootstrap_expect cluster_version crash failover metrics orphan rename restart
+	read_view rotation snapshot_file stale
+)
 
 status=0
 logs=()

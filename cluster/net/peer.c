@@ -163,8 +163,10 @@ static int arbitrate(struct peers *peers, struct peer *peer,
 		return EALREADY;
 	}
 	if (peer->contested_ms == 0 ||
-	    now_ms(peers) - peer->contested_ms > PEERS_CONTEST_MS) {
+	    now_ms(peers) - peer->contested_ms > PEERS_CONTEST_MS ||
+	    strcmp(peer->contender, c->hello.address) != 0) {
 		peer->contested_ms = now_ms(peers);
+		copy_text(peer->contender, c->hello.address);
 	}
 	if (old->received_ms < peer->contested_ms + PEERS_DUPLICATE_MS) {
 		return EALREADY;

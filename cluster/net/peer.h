@@ -90,6 +90,7 @@ struct peer {
 	bool has_status; /* STATUS has arrived on this connection. */
 	/* When a second connection first competed with this one, or 0. */
 	uint64_t contested_ms;
+	char contender[WIRE_TEXT]; /* The address of that connection's node. */
 	/* What `address` resolved to when last reached, or AF_UNSPEC. */
 	struct sockaddr_storage resolved;
 };

@@ -257,14 +257,11 @@ static void a_clone_with_the_higher_id_is_refused(void **state)
 	refuse_clone(f, &f->b, &f->a);
 }
 
-static void a_moved_member_replaces_its_silent_connection(void **state)
+/* Member b falls silent, and continues at the address of c. */
+static void move_member(struct peer_fixture *f) ON_LOOP
 {
-	struct peer_fixture *f = *state;
-	const struct peer *moved;
+	const struct peer *moved = peers_find(&f->a.peers, 2);
 
-	thread_become_loop();
-	connect_members(f);
-	moved = peers_find(&f->a.peers, 2);
 	CHECK(uv_timer_stop(&f->b.peers.timer) == 0); /* No more STATUS. */
 	peers_find(&f->b.peers, 1)->connection->negotiates = false; /* CLOCK */
 	start_clone(f, &f->b, &f->a);
@@ -275,6 +272,25 @@ static void a_moved_member_replaces_its_silent_connection(void **state)
 	}
 	/* It did not have to wait until the old connection timed out. */
 	assert_non_null(moved->connection);
+}
+
+static void a_moved_member_replaces_its_silent_connection(void **state)
+{
+	thread_become_loop();
+	connect_members(*state);
+	move_member(*state);
+}
+
+static void an_earlier_clone_does_not_count_against_a_move(void **state)
+{
+	struct peer_fixture *f = *state;
+	struct peer *peer;
+
+	thread_become_loop();
+	connect_members(f);
+	peer = peers_find(&f->a.peers, 2);
+	peer->contested_ms = peer->connection->received_ms - PEERS_DUPLICATE_MS;
+	move_member(f);
 }
 
 static void an_isolated_node_refuses_its_peers(void **state)
@@ -546,6 +562,7 @@ int main(void)
 		PEER_TEST(a_clone_with_the_lower_id_is_refused),
 		PEER_TEST(a_clone_with_the_higher_id_is_refused),
 		PEER_TEST(a_moved_member_replaces_its_silent_connection),
+		PEER_TEST(an_earlier_clone_does_not_count_against_a_move),
 		PEER_TEST(an_isolated_node_refuses_its_peers),
 		PEER_TEST(an_unauthenticated_refusal_is_ignored),
 		PEER_TEST(a_client_may_have_only_one_request),

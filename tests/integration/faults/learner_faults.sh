@@ -69,9 +69,12 @@ for i in 2 5; do
 done
 check "the leader compacts the entries that they lack" \
 	limit dd if=/dev/urandom of="$WORK/m1/filler" bs=1M count=160
+# Either node may have received a snapshot already, when it joined.
+: >"$WORK/n2.log"
+: >"$WORK/n5.log"
+printf /db-%s/ $(($(sed -n 's/^db-//p' "$WORK/d2/current") + 1)) >"$WORK/hang.2"
 launch_node 2 --request-timeout 3s
 check "a snapshot arrives at the learner" poll has_logged 2 checkpoint-arrives
-: >"$WORK/hang.2"
 launch_node 5
 check "its disk hangs, and the leader gives up" \
 	poll has_logged 1 "checkpoint-sent.*timed out"

@@ -5,6 +5,7 @@
  *    EIO            fsync(), fdatasync() and similar calls fail
  *    LOG            syncs of the Raft log block, so the node stays reachable
  *                   but acknowledges no entries
+ *    /db-N/         syncs in that database block, such as those of a snapshot
  *    ENOSPC         writes to RocksDB's table files fail; syncs work
  *    anything else  all syncs block
  *
@@ -31,27 +32,33 @@ enum fault {
 	FAULT_STALL,
 	FAULT_EIO,
 	FAULT_STALL_LOG,
+	FAULT_STALL_DB,
 	FAULT_ENOSPC
 };
 
-static enum fault read_fault(void)
+enum { WORD_SIZE = 16 };
+
+static enum fault read_fault(char word[WORD_SIZE])
 {
 	const char *path = getenv("SLOWSYNC");
-	char word[8] = "";
 	ssize_t n;
 	int fd;
 
+	memset(word, 0, WORD_SIZE);
 	fd = path == NULL ? -1 : open(path, O_RDONLY | O_CLOEXEC);
 	if (fd < 0) {
 		return FAULT_NONE;
 	}
-	n = read(fd, word, sizeof(word) - 1);
+	n = read(fd, word, WORD_SIZE - 1);
 	(void)close(fd); /* Only read. */
 	if (n > 0 && strcmp(word, "EIO") == 0) {
 		return FAULT_EIO;
 	}
 	if (n > 0 && strcmp(word, "LOG") == 0) {
 		return FAULT_STALL_LOG;
+	}
+	if (word[0] == '/') {
+		return FAULT_STALL_DB;
 	}
 	return n > 0 && strcmp(word, "ENOSPC") == 0 ? FAULT_ENOSPC
 						    : FAULT_STALL;
@@ -76,13 +83,15 @@ static bool path_has(int fd, const char *part)
 static bool inject_fault(int fd)
 {
 	const struct timespec pause = {.tv_nsec = 5L * 1000 * 1000};
-	enum fault fault = read_fault();
+	char word[WORD_SIZE];
+	enum fault fault = read_fault(word);
 	int saved_errno = errno;
 
 	while (fault == FAULT_STALL ||
-	       (fault == FAULT_STALL_LOG && path_has(fd, "/log/"))) {
+	       (fault == FAULT_STALL_LOG && path_has(fd, "/log/")) ||
+	       (fault == FAULT_STALL_DB && path_has(fd, word))) {
 		(void)nanosleep(&pause, NULL);
-		fault = read_fault();
+		fault = read_fault(word);
 	}
 	errno = fault == FAULT_EIO ? EIO : saved_errno;
 	return fault == FAULT_EIO;
@@ -139,9 +148,10 @@ EXPORT int sync_file_range(int fd, off64_t offset, off64_t len, unsigned flags)
 EXPORT ssize_t write(int fd, const void *bytes, size_t len)
 {
 	ssize_t (*real)(int, const void *, size_t);
+	char word[WORD_SIZE];
 	int saved_errno = errno;
 
-	if (read_fault() == FAULT_ENOSPC && path_has(fd, ".sst")) {
+	if (read_fault(word) == FAULT_ENOSPC && path_has(fd, ".sst")) {
 		errno = ENOSPC;
 		return -1;
 	}

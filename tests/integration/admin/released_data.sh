@@ -3,7 +3,8 @@
 # Opens a data directory that a released version wrote, and checks that nothing
 # is lost: every kind of file, extended attributes, hard links, and changes that
 # were only in the log when the daemon was killed. tests/compat/make_fixture.sh
-# describes the contents.
+# describes the contents. Then restores tests/compat/backup_1.xz, a backup of the
+# same tree in the first backup format, which release 0.2.0 wrote.
 #
 # Usage: released_data.sh COMMIT
 
@@ -43,5 +44,13 @@ check "new files can be created" limit "$COMPAT/tree.py" create "$MNT/new"
 check "the node stops" stop_node
 check "huffctl verifies the result" ctl verify
 check "the records are consistent" ctl check
+
+rm -r "$DATA"
+xz -dc "$COMPAT/backup_1.xz" >"$WORK/backup"
+check "an old backup is restored" \
+	limit "$HUFFCTL" snapshot restore "$WORK/backup" --data-dir "$DATA"
+check "the node starts on it" start_node
+check "it has the same tree" has_released_tree
+check "the node stops" stop_node
 
 finish

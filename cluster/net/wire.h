@@ -205,7 +205,7 @@ struct wire_status {
 
 struct wire_clock {
 	bool is_answer;
-	uint64_t asked_us; /* The asker's monotonic clock; echoed. */
+	uint64_t asked_us; /* The requester's monotonic clock; echoed. */
 	uint64_t wall_ms;  /* The sender's time since the epoch. */
 };
 

@@ -9,7 +9,7 @@
  * The identity file keeps the version when the database is lost, and it stops
  * an older program before that program changes any file.
  *
- * A new cluster takes these steps in reverse: its founder saves the version,
+ * A new cluster takes these steps in reverse: its first node saves the version,
  * and a leader that has saved a higher version than its database holds appends
  * the command ahead of all proposals. No crash can therefore leave a new
  * cluster at an old version.

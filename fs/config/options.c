@@ -664,7 +664,7 @@ static int parse_helper(struct parser *p, int argc, char **argv)
 		rv = mount_helper_enter_namespace(&p->helper, p->err);
 	}
 	if (rv != 0) {
-		return rv;
+		return -EINVAL;
 	}
 	args[n++] = argv[0];
 	for (unsigned i = 0; i < p->helper.options_n; i++) {

@@ -73,6 +73,19 @@ enum {
 /* An open node. The type is opaque. */
 struct huffle_node;
 
+/* How a node makes sure that a read returns the latest data. */
+enum huffle_read_mode {
+	/* It asks the cluster before each read, and relies on no clock. */
+	HUFFLE_READ_QUORUM = 0,
+	/*
+	 * It reads locally while it holds a lease from the leader. Writes on
+	 * all nodes wait for it, up to 0.4 s if it dies. A machine that is
+	 * frozen together with its clock can return old data for 250 ms after
+	 * it resumes. Works like HUFFLE_READ_QUORUM below cluster version 3.
+	 */
+	HUFFLE_READ_LEASE = 1,
+};
+
 /*
  * The configuration for huffle_open(). Only data_dir and listen are required.
  * Initialise the other fields to 0 or NULL to select their defaults.
@@ -175,6 +188,11 @@ struct huffle_config {
 	unsigned bootstrap_expect;
 	/* If nonzero, asks the members in `join` to add it without a vote. */
 	int learner;
+
+	/* The fields below exist since version 0.3.0. */
+
+	/* An enum huffle_read_mode. Default: HUFFLE_READ_QUORUM. */
+	uint64_t read_mode;
 };
 
 /* ---- Opening and closing ---------------------------------------------- */

@@ -23,7 +23,7 @@ enum {
  * A later field must not start in what is padding today, because compiled
  * programs leave that uninitialised. Name the last field here.
  */
-_Static_assert(offsetof(struct huffle_config, learner) + sizeof(int) ==
+_Static_assert(offsetof(struct huffle_config, read_mode) + sizeof(uint64_t) ==
 		       sizeof(struct huffle_config),
 	       "struct huffle_config must not end with padding");
 
@@ -57,6 +57,9 @@ static struct node_config build_node_config(const struct huffle_config *config)
 		.bootstrap = config->bootstrap != 0,
 		.bootstrap_expect = config->bootstrap_expect,
 		.learner = config->learner != 0,
+		.read_mode = config->read_mode == HUFFLE_READ_LEASE
+				     ? NODE_READ_LEASE
+				     : NODE_READ_QUORUM,
 		.request_timeout_ms = or_default(config->request_timeout_ms,
 						 DEFAULT_REQUEST_MS),
 		.election_timeout_ms = or_default(config->election_timeout_ms,
@@ -176,7 +179,9 @@ int config_translate(const struct huffle_config *config, size_t size,
 	}
 	memcpy(&known, config, size < sizeof(known) ? size : sizeof(known));
 	*out = build_node_config(&known);
-	problem = check_config(out, known.insecure != 0);
+	problem = known.read_mode > HUFFLE_READ_LEASE
+			  ? "read_mode is not an enum huffle_read_mode"
+			  : check_config(out, known.insecure != 0);
 	if (problem != NULL) {
 		err_set(err, ERR_EXIT_USAGE, "%s", problem);
 		return -EINVAL;

@@ -10,6 +10,7 @@ enum {
 	/* Nodes with credentials refuse connections in plain text. */
 	CLUSTER_VERSION_ENCRYPTION = 2,
 	CLUSTER_VERSION_LEARNERS = 2,
+	CLUSTER_VERSION_LEASES = 3,
 	/* The highest version that this program supports. */
-	CLUSTER_VERSION_NEWEST = 2,
+	CLUSTER_VERSION_NEWEST = 3,
 };

@@ -148,7 +148,7 @@ huffleraft_dep = declare_dependency(
 huffleraft_shared = shared_library(
   'huffleraft',
   'api/libraft_pic.c',
-  version: '0.2.0',
+  version: '0.3.0',
   link_whole: huffleraft_lib,
   link_args: ['-Wl,--exclude-libs,libraft.a', '-Wl,--wrap=stderr,--wrap=__progname'],
   dependencies: api_dependencies,

@@ -28,6 +28,11 @@ enum {
 
 struct node;
 
+enum node_read_mode {
+	NODE_READ_QUORUM, /* A quorum confirms every read. */
+	NODE_READ_LEASE,  /* Reads are local while the node holds a lease. */
+};
+
 struct node_config {
 	const char *data_dir;
 	const char *name; /* 1 to NODE_NAME_MAX - 1 bytes. */
@@ -52,6 +57,7 @@ struct node_config {
 	unsigned bootstrap_expect;
 	bool learner; /* Ask the members in `join` for a place without a vote.
 		       */
+	enum node_read_mode read_mode;
 	unsigned request_timeout_ms;
 	unsigned election_timeout_ms;
 	unsigned heartbeat_ms;

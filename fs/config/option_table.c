@@ -23,6 +23,7 @@ static const char *const kind_texts[] = {
 	[KIND_SIZE] = "a size such as 64MiB or 1.5G (MB and GB are ambiguous)",
 	[KIND_COUNT] = "a number such as 50000, 64K or 1M",
 	[KIND_LEVEL] = "error, warning, info or debug",
+	[KIND_READ_MODE] = "quorum or lease",
 };
 
 #define OFFSET(name) offsetof(struct options, name)
@@ -116,6 +117,13 @@ const struct option_spec option_table[] = {
 	 .kind = KIND_SWITCH,
 	 .offset = OFFSET(insecure),
 	 .help = "listen beyond loopback without a token"},
+	{.name = "read-mode",
+	 .kind = KIND_READ_MODE,
+	 .argument = "MODE",
+	 .offset = OFFSET(read_mode),
+	 .default_value = "quorum",
+	 .help = "quorum: ask the cluster before each read;\n"
+		 "lease: read locally, relying on clocks"},
 	{.name = "request-timeout",
 	 .kind = KIND_DURATION,
 	 .argument = "TIME",
@@ -295,6 +303,18 @@ static int set_number(const struct option_spec *spec, const char *value,
 	return 0;
 }
 
+static int set_read_mode(const char *value, enum node_read_mode *field)
+{
+	if (strcmp(value, "quorum") == 0) {
+		*field = NODE_READ_QUORUM;
+	} else if (strcmp(value, "lease") == 0) {
+		*field = NODE_READ_LEASE;
+	} else {
+		return -EINVAL;
+	}
+	return 0;
+}
+
 static int set_field(const struct option_spec *spec, const char *value,
 		     void *field)
 {
@@ -321,6 +341,8 @@ static int set_field(const struct option_spec *spec, const char *value,
 		return set_number(spec, value, field);
 	case KIND_LEVEL:
 		return parse_log_level(value, field);
+	case KIND_READ_MODE:
+		return set_read_mode(value, field);
 	case KIND_MOUNT:
 		break;
 	}

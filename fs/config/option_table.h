@@ -31,6 +31,7 @@ enum option_kind {
 	KIND_SIZE,      /* uint64_t */
 	KIND_COUNT,     /* uint64_t */
 	KIND_LEVEL,     /* enum logger_level */
+	KIND_READ_MODE, /* enum node_read_mode */
 	KIND_MOUNT,     /* -o, which has no field; see mount_options.h. */
 };
 
@@ -57,7 +58,7 @@ struct option_spec {
 	bool is_reread;
 };
 
-enum { OPTION_TABLE_LEN = 32, OPTION_NAME_MAX = 32 };
+enum { OPTION_TABLE_LEN = 33, OPTION_NAME_MAX = 32 };
 
 extern const struct option_spec option_table[OPTION_TABLE_LEN];
 

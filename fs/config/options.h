@@ -48,6 +48,7 @@ struct options {
 	bool verbose;     /* mount -v */
 	bool show_help;
 	bool show_version;
+	enum node_read_mode read_mode;
 	unsigned request_timeout_ms;
 	unsigned election_timeout_ms;
 	unsigned heartbeat_interval_ms;

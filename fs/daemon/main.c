@@ -242,6 +242,7 @@ static int open_node(struct app *a, struct err *err)
 		.bootstrap = o->bootstrap,
 		.bootstrap_expect = (unsigned)o->bootstrap_expect,
 		.learner = o->learner,
+		.read_mode = o->read_mode,
 		.request_timeout_ms = o->request_timeout_ms,
 		.election_timeout_ms = o->election_timeout_ms,
 		.heartbeat_ms = o->heartbeat_interval_ms,

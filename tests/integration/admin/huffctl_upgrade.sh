@@ -83,8 +83,8 @@ check "status names it" poll status_shows "waits for n3 \(unreachable\)"
 check "the upgrade is refused" exits_with 75 "n3 is not connected" \
 	ctl upgrade finish
 check "n3 is removed" eval 'ctl member remove n3 && rm -r "$WORK/d3"'
-check "upgrade finish" is "the cluster is at version 2" ctl upgrade finish
-check "status shows the version" status_shows "cluster version 2$"
+check "upgrade finish" is "the cluster is at version 3" ctl upgrade finish
+check "status shows the version" status_shows "cluster version 3$"
 check "without a reminder" not grep "^Upgrade" "$WORK/status"
 check "finishing again succeeds" ctl upgrade finish
 
@@ -95,7 +95,7 @@ check "a voter cannot be promoted" exits_with 1 "a voter already" \
 	ctl member promote n2
 check "member promote" is "n3 is now a voter" ctl member promote n3
 check "it votes" poll status_shows "3 of 3 voters"
-check "doctor is content" poll exits_with 0 "the cluster is at version 2" \
+check "doctor is content" poll exits_with 0 "the cluster is at version 3" \
 	ctl doctor
 check "all stop" stop_cluster
 

@@ -53,11 +53,11 @@ release_refuses() {
 
 check_upgrade_ends() {
 	check "this version starts" starts "$NEW"
-	check "and saves the cluster version" poll has_saved 2
+	check "and saves the cluster version" poll has_saved 3
 	check "it is killed" kill_node_of 1
 	check "the release refuses the identity file" release_refuses
 	check "this version starts again" starts "$NEW"
-	check "at that cluster version" is 2 status_field 1 cluster-version
+	check "at that cluster version" is 3 status_field 1 cluster-version
 	check "it stops" stop_node_of 1
 	check "the records are consistent" \
 		limit "$HUFFCTL" check --data-dir "$DATA"
@@ -95,7 +95,7 @@ check "the release creates a third node" create_released_node
 check "this version opens it" starts "$NEW"
 check "the upgrade is finished, but not saved" finish_without_saving
 rmdir "$DATA/identity.tmp"
-check "the node repeats the save" poll has_saved 2
+check "the node repeats the save" poll has_saved 3
 check "it stops" stop_node_of 1
 
 finish

@@ -1,36 +1,53 @@
 #!/bin/sh
 #
-# Writes the fixture that tests/integration/admin/released_data.sh opens: a data
-# directory, and a listing of its tree made through the daemon that wrote it.
-# Run it once for each release, with that release's daemon. Never regenerate an
-# existing fixture.
+# Writes the fixture that tests/integration/admin/released_data.sh opens. Run it
+# once for each release, as root, with that release's daemon. Never regenerate
+# an existing fixture. The archive holds:
+#
+#   data     the data directory of a cluster's only voter
+#   listing  its tree, as the daemon showed it
+#   learner  the data directory of a learner of that cluster (since 0.2.0)
+#   backup   a backup of the tree (since 0.2.0)
 #
 # Usage: HUFFLERAFT=DAEMON TOOLS=- tests/integration/lib/isolated.sh \
 #            tests/compat/make_fixture.sh tests/compat/COMMIT.tar.xz
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../integration/lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../integration/lib/cluster_lib.sh"
 
 TREE=$(dirname "$0")/tree.py
+TOP=$WORK/m1
+# The members dial their stored addresses. No test listens on ports 1 and 2.
+BASE_PORT=0
 
-fill_database() {
-	start_node && "$TREE" create "$MNT/flushed" && stop_node
+fill_databases() {
+	start_cluster 1 && launch_node 2 --learner --join "$(address_of 1)" &&
+		node_serves 2 && "$TREE" create "$TOP/flushed" &&
+		node_serves 2 && stop_cluster
 }
 
 # A killed daemon has not flushed its database, so these changes exist only in
 # the log. They include a held lock and an orphan inode.
-fill_log() {
-	start_node && "$TREE" change "$MNT/flushed" &&
-		"$TREE" create "$MNT/logged" &&
-		exec 8<"$MNT/flushed/empty" 9<>"$MNT/orphan" &&
-		flock 8 && echo orphan >&9 && rm "$MNT/orphan" &&
-		"$TREE" list "$MNT" >"$WORK/listing" && kill_node
+fill_logs() {
+	launch_node 1 && launch_node 2 && node_serves 1 &&
+		"$TREE" change "$TOP/flushed" && "$TREE" create "$TOP/logged" &&
+		exec 8<"$TOP/flushed/empty" 9<>"$TOP/orphan" &&
+		flock 8 && echo orphan >&9 && rm "$TOP/orphan" &&
+		"$TREE" list "$TOP" >"$WORK/listing" &&
+		cp "$TOP/.snapshot" "$WORK/backup" &&
+		node_serves 2 && kill_node_of 2 && kill_node_of 1
 }
 
-check "a tree is written to the database" fill_database
-check "changes are written to the log" fill_log
-check "the archive is created" \
-	tar -cJf "${1:?an archive}" -C "$WORK" --numeric-owner \
-	--exclude ballast --exclude 'LOG*' data listing
+create_archive() {
+	mv "$WORK/d1" "$WORK/data" && mv "$WORK/d2" "$WORK/learner" &&
+		XZ_OPT=--lzma2=dict=48MiB tar -cJf "$1" -C "$WORK" --numeric-owner \
+			--exclude ballast --exclude 'LOG*' data learner backup listing
+}
+
+check "a tree is written to the databases" fill_databases
+check "changes are written to the logs" fill_logs
+check "the archive is created" create_archive "${1:?an archive}"
 
 finish

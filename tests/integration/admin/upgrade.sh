@@ -13,24 +13,26 @@
 . "$(dirname "$0")/../lib/lib.sh"
 # shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/release_lib.sh
+. "$(dirname "$0")/../lib/release_lib.sh"
 # shellcheck source=tests/integration/lib/rolling_lib.sh
 . "$(dirname "$0")/../lib/rolling_lib.sh"
 
 need_fuse
 [ "$(id -u)" = 0 ] || skip_all "only root can create all files of the tree"
-COMPAT=$(dirname "$0")/../../compat
-RELEASE=${RELEASES:?a directory for releases}/${1:?a commit}
-OLD=$RELEASE/build/fs/huffleraft
-NEW=$HUFFLERAFT
+select_release "${1:?a commit}"
 SNAPSHOT_MIB=160 # More than the leader's log retains for an absent follower.
+# The words with which the release logs that the cluster has refused it.
+TOO_OLD="too old for cluster version $NEWEST"
+release_has 2 || TOO_OLD="another version of the protocol"
 
-# The release treated a carriage return as part of the token.
+# Release 0.1.0 treats a carriage return as part of the token. Later releases
+# use the token for TLS.
 (umask 077 && printf 'a token of a released cluster\r\n' >"$WORK/token")
 NODE_OPTIONS="$NODE_OPTIONS --cluster-token-file $WORK/token"
 
 has_tree() {
-	limit "$COMPAT/tree.py" list "$WORK/m$1/tree" >"$WORK/found" &&
-		diff "$WORK/listing" "$WORK/found"
+	has_listed_tree "$WORK/m$1/tree"
 }
 
 create_tree() {
@@ -89,28 +91,18 @@ gets_snapshot() {
 		limit cmp "$WORK/m$1/filler" "$WORK/m$3/filler"
 }
 
-finish_upgrade() {
-	in_shell bash 'echo finish >"$1/.ctl/upgrade"' "$WORK/m$1"
-}
-
-explains() {
-	limit grep "$2" "$WORK/m$1/.error"
-}
-
 # refuses_new_features LEADER: n1 is upgraded, and n2 and n3 are not.
 refuses_new_features() {
+	release_has "$NEWEST" && return
 	check "n$1 leads" transfer_leadership_to "$1"
 	check "the upgrade cannot be finished" \
 		fails_with "Protocol not supported" finish_upgrade 1
 	check "the old members are named" \
 		explains 1 "n2 runs an older release, n3 runs an older release"
+	release_has 2 && return
 	check "a learner is refused" fails_with "not supported" \
 		limit mkdir "$WORK/m1/.join/learner@$(address_of 4)"
 	check "with the reason" explains 1 "learners need cluster version 2"
-}
-
-has_saved_version() {
-	grep -qx "format = $2" "$WORK/d$1/identity"
 }
 
 # The release mounts once its request timeout has passed.
@@ -125,7 +117,41 @@ has_logged() {
 	new_log | grep "$1"
 }
 
-check "the release is built" "$COMPAT/build_release.sh" "$1" "$RELEASE"
+check_finishing() {
+	check "n3 stops" stop_node_of 3
+	check "the upgrade cannot be finished without it" \
+		fails_with "Host is down" finish_upgrade 1
+	launch_node 3
+	check "n3 returns" all_connected 1 2 3
+
+	# A frozen member counts as connected, but does not store the new version.
+	check "n1 leads" transfer_leadership_to 1
+	check "n3 is frozen" freeze "$(pid_of 3)"
+	check "the upgrade is finished" finish_upgrade 2
+	check "n3 is killed" kill_node_of 3
+	check "it has missed the new version" has_saved_version 3 "$RELEASE_VERSION"
+	launch_refused_release 3
+	check "downgraded, it is refused with a message" poll has_logged "$TOO_OLD"
+	check "and serves no read" not node_reads 3
+	check "it stops" stop_node_of 3
+	HUFFLERAFT=$NEW
+	launch_node 3
+	check "upgraded again, it catches up" node_serves 3
+	check "and saves the version" poll has_saved_version 3 "$NEWEST"
+
+	launch_refused_release 5 --join "$(address_of 1)"
+	check "an empty node of the release is refused with a message" \
+		poll has_logged "join-failed.*Protocol not supported"
+	check "it stops" stop_node_of 5
+	check "n2 stops" stop_node_of 2
+	select_node 2
+	check "the release refuses its data" refuses 5 "format $NEWEST is newer"
+	HUFFLERAFT=$NEW
+	launch_node 2
+	check "the new version starts on it" node_serves 2
+}
+
+check "the release is built" build_release
 HUFFLERAFT=$OLD
 check "three nodes of the release" start_cluster 3
 check "a tree with every kind of file" create_tree
@@ -142,11 +168,6 @@ check "the release installs a snapshot of the new version" \
 	gets_snapshot 2 "$OLD" 1
 replace 2 "$NEW" upgrade
 replace 3 "$NEW" upgrade
-check "n3 stops" stop_node_of 3
-check "the upgrade cannot be finished without it" \
-	fails_with "Host is down" finish_upgrade 1
-launch_node 3
-check "n3 returns" all_connected 1 2 3
 
 check "an empty node of the new version joins" join_node 4
 check "it stops" stop_node_of 4
@@ -163,33 +184,7 @@ done
 for i in 3 2 1; do
 	replace "$i" "$NEW" again
 done
-
-# A frozen member counts as connected, but does not store the new version.
-check "n1 leads" transfer_leadership_to 1
-check "n3 is frozen" freeze "$(pid_of 3)"
-check "the upgrade is finished" finish_upgrade 2
-check "n3 is killed" kill_node_of 3
-check "it has missed the new version" has_saved_version 3 1
-launch_refused_release 3
-check "downgraded, it is refused with a message" \
-	poll has_logged "another version of the protocol"
-check "and serves no read" not node_reads 3
-check "it stops" stop_node_of 3
-HUFFLERAFT=$NEW
-launch_node 3
-check "upgraded again, it catches up" node_serves 3
-check "and saves the version" poll has_saved_version 3 2
-
-launch_refused_release 5 --join "$(address_of 1)"
-check "an empty node of the release is refused with a message" \
-	poll has_logged "join-failed.*Protocol not supported"
-check "it stops" stop_node_of 5
-check "n2 stops" stop_node_of 2
-select_node 2
-check "the release refuses its data" refuses 5 "format 2 is newer"
-HUFFLERAFT=$NEW
-launch_node 2
-check "the new version starts on it" node_serves 2
+release_has "$NEWEST" || check_finishing
 
 for i in 1 2 3; do
 	check "n$i has every line once" is_complete "$WORK/m$i/log"

@@ -1,8 +1,9 @@
 #!/bin/sh
 #
-# Upgrades a released cluster with a token behind relays. It must become
-# encrypted, and refuse plain text once the upgrade is finished, also after a
-# restart. The cluster then moves from the token to certificates.
+# Upgrades a released cluster behind relays. It must stay or become encrypted,
+# and refuse the release once the upgrade is finished, also after a restart. The
+# cluster then changes its kind of credentials: it begins with certificates and
+# ends with a token, or the reverse if the release has no TLS.
 #
 # Usage: upgrade_encryption.sh COMMIT
 #
@@ -12,6 +13,8 @@
 . "$(dirname "$0")/../lib/lib.sh"
 # shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/release_lib.sh
+. "$(dirname "$0")/../lib/release_lib.sh"
 # shellcheck source=tests/integration/lib/docs_lib.sh
 . "$(dirname "$0")/../lib/docs_lib.sh"
 # shellcheck source=tests/integration/lib/rolling_lib.sh
@@ -20,13 +23,18 @@
 . "$(dirname "$0")/../lib/encryption_lib.sh"
 
 need_fuse
-RELEASE=${RELEASES:?a directory for releases}/${1:?a commit}
-OLD=$RELEASE/build/fs/huffleraft
-NEW=$HUFFLERAFT
+select_release "${1:?a commit}"
 (umask 077 && echo "a token of a released cluster" >"$WORK/token")
 TOKEN="--cluster-token-file $WORK/token"
 CERTIFICATE="--cert-file $WORK/ca/node.crt --key-file $WORK/ca/node.key
 	--trusted-ca-file $WORK/ca/ca.crt"
+if release_has 2; then
+	FIRST=$CERTIFICATE SECOND=$TOKEN
+	TOO_OLD="too old for cluster version $NEWEST"
+else
+	FIRST=$TOKEN SECOND=$CERTIFICATE
+	TOO_OLD="version of the protocol"
+fi
 
 # Overrides the one that restart_under_load uses.
 restart() {
@@ -56,36 +64,45 @@ launch_release() {
 
 refuses_release_as_client() {
 	launch_release --join "$(address_of 1)" &&
-		has_logged 1 "connection-refused.*0.1.0, which is too old" &&
+		has_logged 1 "connection-refused.*$RELEASE_NAME, which is too old" &&
 		has_logged 4 "join-failed.*Protocol not supported" && stop_node_of 4
 }
 
 refuses_to_invite_release() {
 	launch_release && fails_with "Protocol not supported" \
 		limit mkdir "$WORK/m1/.join/$(address_of 4)" &&
-		has_logged 1 "connection-refused.*0.1.0, which is too old" &&
-		has_logged 4 "version of the protocol" && stop_node_of 4
+		has_logged 1 "connection-refused.*$RELEASE_NAME, which is too old" &&
+		has_logged 4 "$TOO_OLD" && stop_node_of 4
 }
 
-check "the release is built" \
-	"$(dirname "$0")/../../compat/build_release.sh" "$1" "$RELEASE"
+check "the release is built" build_release
+check "a CA is created" documented_in "$WORK/ca" Certificates 1
+check "and a certificate" documented_in "$WORK/ca" Certificates 2
 check "the relays start" start_relays 1 2 3
 HUFFLERAFT=$OLD
-NODE_OPTIONS="$RELAXED_OPTIONS $TOKEN"
+NODE_OPTIONS="$RELAXED_OPTIONS $FIRST"
 check "three nodes of the release" start_relayed 3
 [ "$FAILED" = 0 ] || finish
-check "their values are visible" is_visible "a value of the release"
+if release_has 2; then
+	check "their values are hidden" is_hidden "a value of the release"
+else
+	check "their values are visible" is_visible "a value of the release"
+fi
 
 HUFFLERAFT=$NEW
-roll upgrade "$TOKEN" 1 2
-check "only the new nodes encrypt" poll json_is 1 .members \
-	"all(m['encrypted'] == (m['name'] != 'n3') == (m['version'] != '0.1.0')
-	     for m in it)"
-roll upgrade "$TOKEN" 3
+roll upgrade "$FIRST" 1 2
+check "each node encrypts if it can" poll json_is 1 .members \
+	"all(m['encrypted'] == (m['version'] != '0.1.0') and
+	     (m['name'] != 'n3' or m['version'] == '$RELEASE_NAME') for m in it)"
+check "the versions replicate a value" replicates "a value of a mixed cluster"
+if release_has 2; then
+	check "none was visible" not grep -aF "a value of" "$WORK/traffic"
+fi
+roll upgrade "$FIRST" 3
 check "no value is visible" is_hidden "a value before the finish"
-check "the upgrade is finished" \
-	in_shell sh 'echo finish >"$1/.ctl/upgrade"' "$WORK/m1"
-check "n1 knows it" poll json_is 1 .status.json "it['cluster_version'] > 1"
+finish_unless_older
+check "the upgrade is finished" finish_upgrade 1
+check "n1 knows it" poll has_version 1 "$NEWEST"
 check "the release cannot ask to join" refuses_release_as_client
 check "the release cannot be added" refuses_to_invite_release
 
@@ -98,11 +115,9 @@ launch_relayed 2
 launch_relayed 3
 check "all are connected again" all_connected 1 2 3
 
-check "a CA is created" documented_in "$WORK/ca" Certificates 1
-check "and a certificate" documented_in "$WORK/ca" Certificates 2
 roll both "$TOKEN $CERTIFICATE" 1 2 3
-roll certificate "$CERTIFICATE" 1 2 3
-check "no value is visible" is_hidden "a value behind certificates"
+roll second "$SECOND" 1 2 3
+check "no value is visible" is_hidden "a value with the new credentials"
 check "every line is there once" is_complete "$WORK/m1/log"
 check "all stop" stop_cluster
 

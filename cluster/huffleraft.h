@@ -37,9 +37,13 @@
  *               reached. Deleting still works.
  *   -EIO        This node's copy of the data is corrupt or unreadable.
  *
- * Each of these calls ends within about request_timeout_ms. A node that has
- * failed returns -EROFS or -ETIMEDOUT, as a node without a quorum does.
- * huffle_wait() distinguishes the two cases. Close a node that has failed.
+ * Each of these calls ends within about request_timeout_ms. For a write of a
+ * key with a slash, that limit applies to each step: looking up the parent,
+ * creating a missing directory, and the write itself.
+ *
+ * A node that has failed returns -EROFS or -ETIMEDOUT, as a node without a
+ * quorum does. huffle_wait() distinguishes the two cases. Close a node that has
+ * failed.
  *
  * Threads
  *
@@ -310,6 +314,7 @@ typedef void (*huffle_get_cb)(void *ctx, int status, const void *value,
  *   -EEXIST        The key is a symbolic link or another special file. Links
  *                  are never followed.
  *   -ENOTDIR       A parent of the key is not a directory.
+ *   -ENOENT        Others kept removing a parent while the call created it.
  *
  * Owns: the key and the value are copied before the call returns.
  * Thread: any; only the _async form from a callback.

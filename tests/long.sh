@@ -28,8 +28,8 @@ ASAN_TESTS=(
 	snapshot_file stale status write_forms
 )
 TSAN_TESTS=(
-	bootstrap_expect cluster_version crash failover metrics orphan rename restart
-	read_view rotation snapshot_file stale
+	bootstrap_expect cluster_version_0.1.0 crash failover metrics orphan rename
+	restart read_view rotation snapshot_file stale
 )
 
 status=0

@@ -350,7 +350,8 @@ static void mkdir_done_cb(struct proposal *p, int status,
 static void resolve_and_propose(struct operation *op)
 {
 	struct inode inode;
-	int rv = op->status;
+	/* The change is not in flight, so a timeout leaves no doubt. */
+	int rv = op->status == -ETIMEDOUT ? -EROFS : op->status;
 
 	if (rv == 0) {
 		/* Deleting a missing key should not cost a log entry. */

@@ -584,8 +584,14 @@ static int adopt_spare(struct recovery *r)
 		return 0;
 	}
 	fd = open(log->spare_path, open_flags(r));
-	if (fd < 0 || fstat(fd, &st) != 0) {
+	if (fd < 0) {
 		return report_error(r, log->spare_path, -errno);
+	}
+	if (fstat(fd, &st) != 0) {
+		int rv = report_error(r, log->spare_path, -errno);
+
+		(void)close(fd);
+		return rv;
 	}
 	if (!S_ISREG(st.st_mode) || st.st_size != (off_t)log->segment_bytes) {
 		(void)close(fd);

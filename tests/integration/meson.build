@@ -30,7 +30,6 @@ quick_tests = {
   'admin/huffctl': [],
   'admin/huffctl_cluster': [],
   'admin/huffctl_node': [],
-  'admin/huffctl_upgrade': ['3ab7e81'],
   'admin/completion': [],
   'faults/last_byte': [],
   'admin/lock_list': [],
@@ -45,8 +44,6 @@ quick_tests = {
   'cluster/orphan_cluster': [],
   'cluster/recover': [],
   'faults/recover_killed': ['rename'], # System calls.
-  'admin/released_data': ['3ab7e81'],
-  'admin/cluster_version': ['3ab7e81'],
   'cluster/learner': [],
   'posix/rename': [],
   'admin/restart': [],
@@ -137,7 +134,6 @@ long_serial_tests = {
   'failover_gaps': ['cluster/failover', ['20'], 600],
   'full_backlog': ['faults/full_backlog', [], 300],
   'full_flush_long': ['faults/full_flush', ['35'], 150],
-  'huffctl_release': ['admin/huffctl_upgrade', ['3ab7e81', 'program'], 1200],
   'hung_disk': ['faults/hung_disk', [], 150],
   'interrupts_three': ['posix/interrupts', ['3'], 120],
   'lock_list_limits': ['admin/lock_list', ['limits'], 240],
@@ -145,7 +141,6 @@ long_serial_tests = {
   'names_many': ['posix/names', [], 400],
   'recover_killed_all': ['faults/recover_killed', [], 900],
   'old_members_all': ['cluster/old_members', ['slow'], 300],
-  'old_members_released': ['cluster/old_members_released', ['3ab7e81'], 1200],
   'rolling_defaults': ['admin/rolling', ['5'], 120],
   'rotation_certificates': ['admin/rotation', ['certificates'], 240],
   'read_view_three': ['posix/read_view', ['3'], 120],
@@ -155,13 +150,21 @@ long_serial_tests = {
   'storm_one': ['cluster/storm', ['12', '1', '1'], 180],
   'tools_long': ['posix/tools', ['3', 'long'], 1200],
   'tools_one': ['posix/tools', ['1'], 300],
-  'upgrade': ['admin/upgrade', ['3ab7e81'], 1200],
-  'upgrade_encryption': ['admin/upgrade_encryption', ['3ab7e81'], 1200],
-  'version_faults': ['faults/version_faults', ['3ab7e81'], 1200],
   'write_forms_no_ptrace': ['posix/write_forms', ['3', 'ptrace'], 600],
   'write_forms_pid_namespace': ['posix/write_forms', ['3', 'pid'], 600],
   'write_forms_three': ['posix/write_forms', ['3'], 600],
   'xattr_cost_three': ['posix/xattr_cost', ['3'], 180],
+}
+# These run once for each release in tests/compat/releases, as NAME_RELEASE, with
+# its commit as their first argument. The first list belongs to the suite `shell`,
+# and the second to long_serial_tests. {name: [script, further arguments]}
+quick_release_tests = ['admin/cluster_version', 'admin/huffctl_upgrade', 'admin/released_data']
+long_release_tests = {
+  'huffctl_release': ['admin/huffctl_upgrade', ['program']],
+  'old_members_released': ['cluster/old_members_released', []],
+  'upgrade': ['admin/upgrade', []],
+  'upgrade_encryption': ['admin/upgrade_encryption', []],
+  'version_faults': ['faults/version_faults', []],
 }
 # The suite `kernel` repeats these on the kernels of Debian 12 and 13. {script:
 # arguments}
@@ -204,15 +207,34 @@ integration_depends = [
 isolated = files('lib/isolated.sh')
 integration_timeout = 900 * time_factor # Seconds; most tests need about 10.
 
-foreach name, arguments : quick_tests
+quick_runs = {} # {name: [script, arguments]}
+foreach script, arguments : quick_tests
+  quick_runs += {paths.name(script): [script, arguments]}
+endforeach
+
+foreach line : paths.read('../compat/releases').strip().split('\n')
+  if line.startswith('#')
+    continue
+  endif
+  commit = line.split()[0]
+  suffix = '_' + line.split()[1]
+  foreach script : quick_release_tests
+    quick_runs += {paths.name(script) + suffix: [script, [commit]]}
+  endforeach
+  foreach name, entry : long_release_tests
+    long_serial_tests += {name + suffix: [entry[0], [commit] + entry[1], 1200]}
+  endforeach
+endforeach
+
+foreach name, entry : quick_runs
   test(
-    paths.name(name),
+    name,
     isolated,
-    args: [files(name + '.sh')] + arguments,
+    args: [files(entry[0] + '.sh')] + entry[1],
     suite: 'shell',
     protocol: 'tap',
     # Start the slowest tests first.
-    priority: paths.name(name) in ['cluster', 'membership', 'write_forms'] ? 1 : 0,
+    priority: name in ['cluster', 'membership', 'write_forms'] ? 1 : 0,
     depends: integration_depends,
     env: integration_env + {'TEST_TIMEOUT': (integration_timeout - 10).to_string()},
     timeout: integration_timeout,

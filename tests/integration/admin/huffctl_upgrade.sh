@@ -11,12 +11,12 @@
 . "$(dirname "$0")/../lib/lib.sh"
 # shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/release_lib.sh
+. "$(dirname "$0")/../lib/release_lib.sh"
 
 need_fuse
 [ "$(id -u)" = 0 ] || skip_all "only root can unpack the fixture"
-COMPAT=$(dirname "$0")/../../compat
-COMMIT=${1:?a commit}
-NEW=$HUFFLERAFT
+select_release "${1:?a commit}"
 
 # ctl ARGUMENT...: runs huffctl on node 1.
 ctl() {
@@ -26,11 +26,6 @@ ctl() {
 status_shows() {
 	ctl status >"$WORK/status" && cat "$WORK/status" &&
 		grep -qE -- "$1" "$WORK/status"
-}
-
-start_released_node() {
-	tar -xf "$COMPAT/$COMMIT.tar.xz" -C "$WORK" &&
-		mv "$WORK/data" "$WORK/d1" && launch_node 1 && node_serves 1
 }
 
 # add I [OPTION]: starts an empty node and adds it.
@@ -43,27 +38,41 @@ restart() {
 	stop_node_of "$1" && launch_node "$1" && all_connected 1 2
 }
 
+manage_first_release() {
+	check "status" poll status_shows "^n2 .* leader +0 +- +ok"
+	check "it reminds of this node" status_shows "this node runs 0.1.0"
+	check "it has no learners" exits_with 5 "runs 0.1.0" \
+		ctl member add --learner "$(address_of 9)"
+	check "and cannot finish" exits_with 5 "runs 0.1.0" ctl upgrade finish
+}
+
+manage_release() {
+	check "status" poll status_shows "^n2 .* leader +0 +$RELEASE_NAME +ok"
+	check "finishing keeps the release's version" \
+		is "the cluster is at version $RELEASE_VERSION" ctl upgrade finish
+}
+
 if [ "${2:-}" = program ]; then
-	check "the release is built" \
-		"$COMPAT/build_release.sh" "$COMMIT" "${RELEASES:?}/$COMMIT"
-	HUFFLERAFT=$RELEASES/$COMMIT/build/fs/huffleraft
+	check "the release is built" build_release
+	HUFFLERAFT=$OLD
 	check "an old cluster starts" start_cluster 1
 	check "member add" eval 'add 2 && add 3'
 	check "member remove" ctl member remove n3
 	check "n3 stops" eval 'stop_node_of 3 && rm -r "$WORK/d3"'
 	check "leader" poll ctl leader n2
-	check "status" poll status_shows "^n2 .* leader +0 +- +ok"
-	check "it reminds of this node" status_shows "this node runs 0.1.0"
 	check "doctor" exits_with 1 "2 of 2 voters" ctl doctor
 	check "the daemon's reason" exits_with 1 "huffctl: connection refused" \
 		ctl member add "$(address_of 9)"
-	check "it has no learners" exits_with 5 "runs 0.1.0" \
-		ctl member add --learner "$(address_of 9)"
-	check "and cannot finish" exits_with 5 "runs 0.1.0" ctl upgrade finish
+	if release_has 2; then
+		manage_release
+	else
+		manage_first_release
+	fi
+	finish_unless_older
 	HUFFLERAFT=$NEW
 	check "n1 is upgraded" restart 1
 	check "status names the old member" poll status_shows "waits for n2 \(old\)"
-	check "and its version" status_shows "^n2 .* 0\.1\.0 +ok"
+	check "and its version" status_shows "^n2 .* $RELEASE_NAME +ok"
 	check "n1 leads" poll ctl leader n1
 	check "the upgrade is refused" exits_with 5 "n2 runs an older release" \
 		ctl upgrade finish
@@ -71,20 +80,22 @@ if [ "${2:-}" = program ]; then
 else
 	check "released data opens" start_released_node
 	check "n2 joins" add 2
+	finish_unless_older
 fi
 
 check "status reminds" poll status_shows 'Run "huffctl upgrade finish"'
 check "and so does doctor" exits_with 1 "huffctl upgrade finish" ctl doctor
-check "a learner is refused" exits_with 5 "learners need cluster version 2" \
-	ctl member add --learner "$(address_of 3)"
+release_has 2 ||
+	check "a learner is refused" exits_with 5 "learners need cluster version 2" \
+		ctl member add --learner "$(address_of 3)"
 check "n3 joins" add 3
 check "and stops" stop_node_of 3
 check "status names it" poll status_shows "waits for n3 \(unreachable\)"
 check "the upgrade is refused" exits_with 75 "n3 is not connected" \
 	ctl upgrade finish
 check "n3 is removed" eval 'ctl member remove n3 && rm -r "$WORK/d3"'
-check "upgrade finish" is "the cluster is at version 3" ctl upgrade finish
-check "status shows the version" status_shows "cluster version 3$"
+check "upgrade finish" is "the cluster is at version $NEWEST" ctl upgrade finish
+check "status shows the version" status_shows "cluster version $NEWEST\$"
 check "without a reminder" not grep "^Upgrade" "$WORK/status"
 check "finishing again succeeds" ctl upgrade finish
 
@@ -95,8 +106,8 @@ check "a voter cannot be promoted" exits_with 1 "a voter already" \
 	ctl member promote n2
 check "member promote" is "n3 is now a voter" ctl member promote n3
 check "it votes" poll status_shows "3 of 3 voters"
-check "doctor is content" poll exits_with 0 "the cluster is at version 3" \
-	ctl doctor
+check "doctor is content" poll \
+	exits_with 0 "the cluster is at version $NEWEST" ctl doctor
 check "all stop" stop_cluster
 
 finish

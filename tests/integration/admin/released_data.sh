@@ -3,25 +3,23 @@
 # Opens a data directory that a released version wrote, and checks that nothing
 # is lost: every kind of file, extended attributes, hard links, and changes that
 # were only in the log when the daemon was killed. tests/compat/make_fixture.sh
-# describes the contents. Then restores tests/compat/backup_1.xz, a backup of the
-# same tree in the first backup format, which release 0.2.0 wrote.
+# describes the contents. Then restores a backup of the same tree.
 #
 # Usage: released_data.sh COMMIT
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/release_lib.sh
+. "$(dirname "$0")/../lib/release_lib.sh"
 
 need_fuse
 [ "$(id -u)" = 0 ] || skip_all "only root can read all files of the fixture"
-COMPAT=$(dirname "$0")/../../compat
+select_release "${1:?a commit}"
 
 ctl() {
 	limit "$HUFFCTL" "$1" --data-dir "$DATA"
-}
-
-has_released_tree() {
-	limit "$COMPAT/tree.py" list "$MNT" >"$WORK/found" &&
-		diff "$WORK/listing" "$WORK/found"
 }
 
 # "check" reads the database alone, "verify" reports the log too.
@@ -31,26 +29,70 @@ log_is_ahead_of_database() {
 	[ "$in_log" -gt $((in_database + 20)) ]
 }
 
-check "the fixture is unpacked" tar -xf "$COMPAT/${1:?a commit}.tar.xz" -C "$WORK"
+# Prints a listing without its root and without inode numbers, which differ
+# below .stale/.
+comparable() {
+	sed -E '1d; s/( [-a-z][-rwxsStT]{9}) [0-9]+/\1/' "$1"
+}
+
+has_stale_tree() {
+	limit "$COMPAT/tree.py" list "$MNT/.stale" >"$WORK/found" &&
+		is "$(comparable "$WORK/listing")" comparable "$WORK/found"
+}
+
+# Only the applied file tells the learner that its log's entries are committed.
+check_learner_alone() {
+	select_node 5
+	check "huffctl verifies the learner's data" ctl verify
+	check "its database is behind too" log_is_ahead_of_database
+	launch_node 5 --request-timeout 500ms --election-timeout 500ms \
+		--heartbeat-interval 50ms
+	check "the learner starts alone" poll_while_running 5 test -e "$MNT/.status"
+	check "it shows the whole tree without a leader" has_stale_tree
+	check "it stops" stop_node_of 5
+}
+
+check_learner_follows() {
+	launch_node 5 --join "$(address_of 1)"
+	check "the learner finds the voter" node_serves 5
+	check "it has the same tree" has_listed_tree "$MNT"
+	check "the upgrade is finished" poll finish_upgrade 1
+	check "the learner follows" poll has_version 5 "$NEWEST"
+	check "and remains a learner" \
+		limit grep -q '"role": *"learner"' "$MNT/.members"
+	check "it stops" stop_node_of 5
+	select_node 1
+}
+
+starts() {
+	launch_node 1 --bootstrap && node_serves 1
+}
+
+check "the fixture is unpacked" unpack_fixture
+! release_has 2 || check_learner_alone
+select_node 1
 check "huffctl verifies it" ctl verify
 check "its log has changes that its database lacks" log_is_ahead_of_database
-check "the node starts" start_node
-check "the tree is the one that the release showed" has_released_tree
-check "the node restarts" restart_node
-check "the tree is still the same" has_released_tree
+check "the node starts" starts
+check "at the release's cluster version" has_version 1 "$RELEASE_VERSION"
+check "the tree is the one that the release showed" has_listed_tree "$MNT"
+check "the node restarts" eval 'stop_node_of 1 && starts'
+check "the tree is still the same" has_listed_tree "$MNT"
+! release_has 2 || check_learner_follows
 check "the killed daemon's lock is free" limit flock "$MNT/flushed/empty" true
 check "old files can be changed" limit "$COMPAT/tree.py" change "$MNT/logged"
 check "new files can be created" limit "$COMPAT/tree.py" create "$MNT/new"
-check "the node stops" stop_node
+check "the node stops" stop_node_of 1
 check "huffctl verifies the result" ctl verify
 check "the records are consistent" ctl check
 
 rm -r "$DATA"
-xz -dc "$COMPAT/backup_1.xz" >"$WORK/backup"
+# Release 0.1.0 has no backups, so 0.2.0 wrote one of that release's fixture.
+release_has 2 || xz -dc "$COMPAT/backup_1.xz" >"$WORK/backup"
 check "an old backup is restored" \
 	limit "$HUFFCTL" snapshot restore "$WORK/backup" --data-dir "$DATA"
-check "the node starts on it" start_node
-check "it has the same tree" has_released_tree
-check "the node stops" stop_node
+check "the node starts on it" starts
+check "it has the same tree" has_listed_tree "$MNT"
+check "the node stops" stop_node_of 1
 
 finish

@@ -11,18 +11,17 @@
 . "$(dirname "$0")/../lib/lib.sh"
 # shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/release_lib.sh
+. "$(dirname "$0")/../lib/release_lib.sh"
 # shellcheck source=tests/integration/lib/formation_lib.sh
 . "$(dirname "$0")/../lib/formation_lib.sh"
 
 need_fuse
-RELEASE=${RELEASES:?a directory for releases}/${1:?a commit}
-OLD=$RELEASE/build/fs/huffleraft
-NEW=$HUFFLERAFT
+select_release "${1:?a commit}"
 (umask 077 && echo "a token of a released cluster" >"$WORK/token")
 NODE_OPTIONS="$NODE_OPTIONS --cluster-token-file $WORK/token"
 
-check "the release is built" \
-	"$(dirname "$0")/../../compat/build_release.sh" "$1" "$RELEASE"
+check "the release is built" build_release
 HUFFLERAFT=$OLD
 check "three nodes of the release start" start_cluster 3
 check "a key is written" write_key 1 v1

@@ -12,11 +12,11 @@
 . "$(dirname "$0")/../lib/lib.sh"
 # shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/release_lib.sh
+. "$(dirname "$0")/../lib/release_lib.sh"
 
 need_fuse
-RELEASE=${RELEASES:?a directory for releases}/${1:?a commit}
-OLD=$RELEASE/build/fs/huffleraft
-NEW=$HUFFLERAFT
+select_release "${1:?a commit}"
 
 # starts DAEMON: starts a stand-alone node that has the value.
 starts() {
@@ -31,15 +31,12 @@ create_released_node() {
 		stop_node_of 1
 }
 
-has_saved() {
-	grep -qx "format = $1" "$DATA/identity"
-}
-
 # A directory in the place of the temporary file makes each save fail.
 finish_without_saving() {
 	mkdir "$DATA/identity.tmp" && mark_log &&
-		in_shell bash 'echo finish >"$1/.ctl/upgrade"' "$MNT" &&
-		poll has_logged cluster-version-not-saved && has_saved 1
+		finish_upgrade 1 &&
+		poll has_logged cluster-version-not-saved &&
+		has_saved_version 1 "$RELEASE_VERSION"
 }
 
 has_logged() {
@@ -53,24 +50,24 @@ release_refuses() {
 
 check_upgrade_ends() {
 	check "this version starts" starts "$NEW"
-	check "and saves the cluster version" poll has_saved 3
+	check "and saves the cluster version" poll has_saved_version 1 "$NEWEST"
 	check "it is killed" kill_node_of 1
 	check "the release refuses the identity file" release_refuses
 	check "this version starts again" starts "$NEW"
-	check "at that cluster version" is 3 status_field 1 cluster-version
+	check "at that cluster version" is "$NEWEST" status_field 1 cluster-version
 	check "it stops" stop_node_of 1
 	check "the records are consistent" \
 		limit "$HUFFCTL" check --data-dir "$DATA"
 }
 
-check "the release is built" \
-	"$(dirname "$0")/../../compat/build_release.sh" "$1" "$RELEASE"
+check "the release is built" build_release
 check "it creates a stand-alone node" create_released_node
 [ "$FAILED" = 0 ] || finish
 check "this version opens it" starts "$NEW"
 check "and stops" stop_node_of 1
 check "the release still opens it" starts "$OLD"
 check "and stops" stop_node_of 1
+finish_unless_older
 
 check "this version opens it again" starts "$NEW"
 check "the upgrade is finished, but not saved" finish_without_saving
@@ -95,7 +92,7 @@ check "the release creates a third node" create_released_node
 check "this version opens it" starts "$NEW"
 check "the upgrade is finished, but not saved" finish_without_saving
 rmdir "$DATA/identity.tmp"
-check "the node repeats the save" poll has_saved 3
+check "the node repeats the save" poll has_saved_version 1 "$NEWEST"
 check "it stops" stop_node_of 1
 
 finish

@@ -146,7 +146,7 @@ unit_tests += {
     'deps': [logs_dep],
     'wrap': ['disk_free_bytes', 'pread64'],
   },
-  'cluster/log/recover': {'deps': [logs_dep]},
+  'cluster/log/recover': {'deps': [logs_dep], 'wrap': ['fstat64']},
   'cluster/log/segment': {'deps': [cluster_dep]},
   'cluster/loop/loop': {'deps': [cluster_dep]},
   'cluster/membership/address_change': {

@@ -392,6 +392,18 @@ static void a_failed_node_returns_errors(void **state)
 	assert_int_equal(huffle_get(f->node, "k", &value, &len), -ETIMEDOUT);
 }
 
+/* The lookup of the parent directory fails before anything is proposed. */
+static void a_nested_write_that_was_never_proposed_has_no_effect(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_int_equal(huffle_set(f->node, "d/k", "v", 1), 0);
+	node_report_corruption(inner_node);
+	assert_int_equal(huffle_wait(f->node, READY_MS), -EIO);
+	assert_int_equal(huffle_set(f->node, "d/k", "w", 1), -EROFS);
+	assert_int_equal(huffle_delete(f->node, "d/k"), -EROFS);
+}
+
 /*
  * huffle_wait() polls an unjoined node, each time with the remaining timeout.
  */
@@ -592,6 +604,7 @@ int main(void)
 		TEST(closing_rejects_calls_from_callbacks),
 		TEST(data_survives_reopening),
 		TEST(a_failed_node_returns_errors),
+		TEST(a_nested_write_that_was_never_proposed_has_no_effect),
 		TEST(wait_respects_its_timeout),
 		TEST(unsafe_configurations_are_rejected),
 		TEST(value_limit_and_disk_reserve_are_enforced),

@@ -24,6 +24,46 @@
 #include "store/base/check.h"
 #include "tests/lib/fixtures/log_fixture.h"
 
+/* fstat() fails for this inode, and records the descriptor. */
+static ino_t unreadable_ino;
+static int unreadable_fd;
+
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+int __real_fstat64(int fd, struct stat *st);
+int __wrap_fstat64(int fd, struct stat *st);
+
+int __wrap_fstat64(int fd, struct stat *st)
+{
+	int rv = __real_fstat64(fd, st);
+
+	if (rv == 0 && st->st_ino == unreadable_ino) {
+		unreadable_fd = fd;
+		errno = EIO;
+		return -1;
+	}
+	return rv;
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+static void a_spare_that_cannot_be_examined_is_closed(void **state)
+{
+	struct log_fixture *f = *state;
+	char spare[SEGMENT_PATH_MAX];
+	struct stat st;
+	int rv;
+
+	logs_open(f);
+	logs_wait_spare(f);
+	logs_close(f);
+	(void)snprintf(spare, sizeof(spare), "%s/spare", f->log_dir);
+	assert_int_equal(stat(spare, &st), 0);
+	unreadable_ino = st.st_ino;
+	rv = logs_try_open(f);
+	unreadable_ino = 0;
+	assert_int_equal(rv, -EIO);
+	assert_int_equal(fcntl(unreadable_fd, F_GETFD), -1);
+}
+
 /*
  * Tears the last write at each byte, and erases the MARK of the clean shutdown.
  * Earlier entries must survive, and the log must accept new ones.
@@ -1006,6 +1046,7 @@ static void recycling_survives_a_power_cut(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		TEST(a_spare_that_cannot_be_examined_is_closed),
 		TEST(a_torn_tail_is_cut_at_every_byte),
 		TEST(later_records_of_a_torn_group_are_erased),
 		TEST(one_flipped_bit_is_corruption),

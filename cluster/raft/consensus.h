@@ -289,13 +289,15 @@ int consensus_readdress(struct consensus *c, const char *const *addresses,
  */
 int consensus_transfer(struct consensus *c, uint64_t id, uint64_t now_ms);
 
+enum { CONSENSUS_POSTPONE_MS = 3 };
+
 /*
  * Sends the commit index to the followers that lack it; libraft would wait for
  * the next heartbeat. Call it once per loop iteration.
  *
  * Returns true if it has postponed some followers, because new entries may
- * carry the commit index to them anyway. It must then be called again in the
- * next millisecond.
+ * carry the commit index to them anyway. It must then be called again within
+ * CONSENSUS_POSTPONE_MS.
  */
 bool consensus_flush(struct consensus *c, uint64_t now_ms);
 

@@ -36,6 +36,9 @@ struct consensus_peer {
 	uint64_t sent_commit;
 	uint64_t behind_ms;  /* Since when sent_commit is out of date, or 0. */
 	uint64_t request_ms; /* See consensus_note_request(). */
+	/* The last reply to an AppendEntries on this connection. */
+	struct raft_append_entries_result result;
+	uint64_t result_ms;
 	struct outgoing *queue;
 	unsigned queue_n;
 	bool fetching;  /* The head of the queue waits for io.fetch. */

@@ -259,6 +259,33 @@ static bool replaces(const struct raft_message *newer,
 		       older->append_entries.prev_log_index;
 }
 
+/*
+ * Returns whether `m` only repeats the success that the leader has just been
+ * told of, as the reply to a new commit index does. The leader still gets a
+ * reply in each heartbeat interval. Otherwise records `m` for the next call.
+ */
+static bool repeats_result(const struct consensus *c,
+			   struct consensus_peer *peer,
+			   const struct raft_message *m)
+{
+	const struct raft_append_entries_result *result =
+		&m->append_entries_result;
+
+	if (m->type != RAFT_APPEND_ENTRIES_RESULT) {
+		return false;
+	}
+	if (result->rejected == 0 && peer->result.rejected == 0 &&
+	    result->term == peer->result.term &&
+	    result->last_log_index == peer->result.last_log_index &&
+	    c->raft.now - peer->result_ms < c->config.heartbeat_ms / 4 &&
+	    !c->outdated) {
+		return true;
+	}
+	peer->result = *result;
+	peer->result_ms = c->raft.now;
+	return false;
+}
+
 void send_message(struct consensus *c, const struct raft_message *m)
 {
 	struct consensus_peer *peer = send_find_peer(c, m->server_id);
@@ -275,7 +302,8 @@ void send_message(struct consensus *c, const struct raft_message *m)
 		peer->queue->prev->message.append_entries = m->append_entries;
 		return;
 	}
-	if (peer->queue_n >= CONSENSUS_QUEUE_MAX) {
+	if (peer->queue_n >= CONSENSUS_QUEUE_MAX ||
+	    repeats_result(c, peer, m)) {
 		return;
 	}
 	waiting = check_malloc(sizeof(*waiting));
@@ -354,13 +382,13 @@ static bool is_behind(const struct consensus *c,
 
 /*
  * Returns whether the commit index can wait for the next entries to carry it.
- * It can if the peer fell behind in this millisecond, knows that the last
+ * It can if the peer has only just fallen behind, knows that the last
  * CHANGE is committed, and has sent no request recently.
  */
 static bool may_postpone(const struct consensus *c,
 			 const struct consensus_peer *peer, uint64_t now_ms)
 {
-	return peer->behind_ms == now_ms &&
+	return now_ms - peer->behind_ms < CONSENSUS_POSTPONE_MS &&
 	       peer->sent_commit >= c->raft.configuration_committed_index &&
 	       now_ms - peer->request_ms >= RECENT_REQUEST_MS;
 }

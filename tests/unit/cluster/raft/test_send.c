@@ -24,7 +24,7 @@ enum {
 	FIRST = 10, /* The first cached index. */
 	HELD = 5,
 	NOW_MS = 5000,
-	LATER_MS,
+	LATER_MS = NOW_MS + CONSENSUS_POSTPONE_MS,
 };
 
 struct sent {
@@ -460,6 +460,44 @@ static void install_snapshot_becomes_a_callback(void **state)
 	assert_int_equal(f->sent_n, 0);
 }
 
+/* Returns whether this reply to an AppendEntries is sent. */
+static bool reply(struct fixture *f, uint64_t term, uint64_t last,
+		  uint64_t rejected)
+{
+	const unsigned before = f->sent_n;
+	const struct raft_message m = {
+		.type = RAFT_APPEND_ENTRIES_RESULT,
+		.server_id = ID,
+		.append_entries_result = {.term = term,
+					  .rejected = rejected,
+					  .last_log_index = last},
+	};
+
+	send_message(&f->c, &m);
+	return f->sent_n > before;
+}
+
+static void only_a_repeated_recent_success_is_omitted(void **state)
+{
+	struct fixture *f = *state;
+
+	f->c.config.heartbeat_ms = 100;
+	f->c.raft.now = NOW_MS;
+	assert_true(reply(f, TERM, 7, 0));
+	assert_false(reply(f, TERM, 7, 0));
+	assert_true(reply(f, TERM, 8, 0));
+	assert_true(reply(f, TERM, 8, 9));
+	assert_true(reply(f, TERM, 8, 9));
+	assert_true(reply(f, TERM, 8, 0));
+	assert_true(reply(f, TERM + 1, 8, 0));
+	f->c.raft.now += 24;
+	assert_false(reply(f, TERM + 1, 8, 0));
+	f->c.raft.now += 1;
+	assert_true(reply(f, TERM + 1, 8, 0));
+	consensus_connected(&f->c, ID, EPOCH + 1);
+	assert_true(reply(f, TERM + 1, 8, 0));
+}
+
 /* ---- The commit index ------------------------------------------------- */
 
 static void flush_sends_a_new_commit_index(void **state)
@@ -482,7 +520,7 @@ static void flush_sends_a_new_commit_index(void **state)
 	assert_int_equal(f->sent_n, 2);
 }
 
-/* Entries sent in the same millisecond carry the commit index. */
+/* Entries that are sent soon afterwards carry the commit index. */
 static void flush_postpones_an_idle_follower(void **state)
 {
 	struct fixture *f = *state;
@@ -496,7 +534,7 @@ static void flush_postpones_an_idle_follower(void **state)
 	assert_int_equal(f->sent[1].commit, FIRST + 1);
 	f->c.raft.commit_index = FIRST + 2;
 	assert_true(consensus_flush(&f->c, LATER_MS));
-	assert_false(consensus_flush(&f->c, LATER_MS + 1));
+	assert_false(consensus_flush(&f->c, LATER_MS + CONSENSUS_POSTPONE_MS));
 	assert_int_equal(f->sent_n, 3);
 }
 
@@ -564,6 +602,7 @@ int main(void)
 		TEST(the_number_of_peers_is_limited),
 		TEST(after_a_failure_nothing_goes_out),
 		TEST(install_snapshot_becomes_a_callback),
+		TEST(only_a_repeated_recent_success_is_omitted),
 		TEST(flush_sends_a_new_commit_index),
 		TEST(flush_postpones_an_idle_follower),
 		TEST(flush_does_not_postpone_a_waiting_follower),

@@ -257,7 +257,9 @@ static void enqueue(struct log *log, struct work *work)
 	*log->queue_end = work;
 	log->queue_end = &work->next;
 	(void)atomic_fetch_add(&log->queued_bytes, work->bytes);
-	cond_signal(&log->work_cond);
+	if (!log->writing) {
+		cond_signal(&log->work_cond);
+	}
 }
 
 uint64_t log_append(struct log *log, struct entry *const *entries, size_t n)

@@ -139,6 +139,15 @@ uint64_t log_last(const struct log *log) ANY_THREAD;
 uint64_t log_append(struct log *log, struct entry *const *entries,
 		    size_t n) ON_LOOP;
 
+/*
+ * Reserves the role of the writer for the calling thread, which saves waking
+ * the writer thread. Returns false if another thread has the role. After true,
+ * the caller must call log_run_claimed() soon and unconditionally. That
+ * performs one group commit, with its callbacks, and may block for any time.
+ */
+bool log_claim(struct log *log) ANY_THREAD;
+void log_run_claimed(struct log *log) OFF_LOOP;
+
 /* Returns the number of bytes that are appended but not yet durable. */
 size_t log_queued_bytes(const struct log *log) ANY_THREAD;
 

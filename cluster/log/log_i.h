@@ -59,6 +59,10 @@ struct log {
 	struct cond spare_cond; /* Signals a change of the spare's state. */
 	struct work *queue;     /* Oldest first. */
 	struct work **queue_end;
+	bool writing;     /* A thread has the role of the writer. */
+	bool write_ended; /* After an error, no thread may take that role. */
+	uint64_t mark_ms; /* When a MARK is due, or 0. */
+	bool awaits_mark; /* The writer thread sleeps with a timeout. */
 	_Atomic size_t queued_bytes;
 	_Atomic uint64_t disk_bytes;
 	struct histogram sync_durations;

@@ -5,7 +5,8 @@
  * records into a staging buffer, writes them to the current segment and syncs
  * once. It then updates the synced file (synced.h) and the index, calls
  * durable_cb, and removes compacted segments. After IDLE_MS without work it
- * appends one MARK record.
+ * appends one MARK record. The writer is a role: the writer thread has it, or a
+ * thread that called log_claim().
  *
  * The preparer keeps a zero-filled spare segment ready, unless a compacted
  * segment is about to be recycled. It thereby detects a full disk before the
@@ -621,32 +622,85 @@ static int write_mark(struct log *log) ON_LOG_WRITER
 	return rv == 0 ? sync_current(log) : rv;
 }
 
-enum writer_task { WRITE_GROUP, WRITE_MARK, STOP };
-
-/* Waits until there is work, and moves the queued requests to the batch. */
-static enum writer_task next_task(struct log *log) ON_LOG_WRITER
+/* Moves the queued requests to the batch. Requires `lock`. */
+static void take_queue(struct log *log) ON_LOG_WRITER
 {
-	uint64_t deadline_ms = clock_ms() + IDLE_MS;
-	enum writer_task task = WRITE_GROUP;
-	int rv = 0;
+	log->batch = log->queue;
+	log->queue = NULL;
+	log->queue_end = &log->queue;
+}
+
+/* Returns whether the writer thread has work now. Requires `lock`. */
+static bool is_work_due(const struct log *log)
+{
+	return log->queue != NULL || log->write_ended ||
+	       atomic_load(&log->stopping) ||
+	       (log->mark_ms != 0 && log->mark_ms <= clock_ms());
+}
+
+/* Gives up the role of the writer, whose last result was `rv`. */
+static void end_writing(struct log *log, int rv) ON_LOG_WRITER
+{
+	const bool ended = rv != 0 || has_failed(log);
 
 	mutex_lock(&log->lock);
-	while (log->queue == NULL && !atomic_load(&log->stopping) && rv == 0) {
-		if (log->marked) {
+	log->writing = false;
+	log->write_ended = ended;
+	log->mark_ms = log->marked ? 0 : clock_ms() + IDLE_MS;
+	if (is_work_due(log) || (log->mark_ms != 0 && !log->awaits_mark)) {
+		cond_signal(&log->work_cond);
+	}
+	mutex_unlock(&log->lock);
+}
+
+bool log_claim(struct log *log)
+{
+	bool claimed;
+
+	mutex_lock(&log->lock);
+	claimed = !log->writing && !is_work_due(log);
+	log->writing = log->writing || claimed;
+	mutex_unlock(&log->lock);
+	return claimed;
+}
+
+void log_run_claimed(struct log *log)
+{
+	const struct thread_role *role = thread_role();
+
+	thread_become_log_writer();
+	mutex_lock(&log->lock);
+	take_queue(log);
+	mutex_unlock(&log->lock);
+	end_writing(log, log->batch == NULL ? 0 : write_group(log));
+	thread_set_role(role);
+}
+
+enum writer_task { WRITE_GROUP, WRITE_MARK, STOP, ABORT };
+
+/* Waits until there is work, and takes the role of the writer. */
+static enum writer_task next_task(struct log *log) ON_LOG_WRITER
+{
+	enum writer_task task;
+
+	mutex_lock(&log->lock);
+	while (log->writing || !is_work_due(log)) {
+		log->awaits_mark = log->mark_ms > clock_ms();
+		if (log->awaits_mark) {
+			(void)cond_wait_until(&log->work_cond, &log->lock,
+					      log->mark_ms);
+		} else if (log->writing || log->mark_ms == 0) {
 			cond_wait(&log->work_cond, &log->lock);
-		} else {
-			rv = cond_wait_until(&log->work_cond, &log->lock,
-					     deadline_ms);
 		}
 	}
-	if (log->queue != NULL) {
-		log->batch = log->queue;
-		log->queue = NULL;
-		log->queue_end = &log->queue;
-	} else if (!log->marked) {
-		task = WRITE_MARK;
+	log->writing = true;
+	if (log->write_ended) {
+		task = ABORT;
+	} else if (log->queue != NULL) {
+		take_queue(log);
+		task = WRITE_GROUP;
 	} else {
-		task = STOP;
+		task = log->marked ? STOP : WRITE_MARK;
 	}
 	mutex_unlock(&log->lock);
 	return task;
@@ -656,20 +710,17 @@ static void *writer_main(void *arg)
 {
 	struct log *log = arg;
 	enum writer_task task;
-	int rv = 0;
 
 	thread_become_log_writer();
 	/* Recovery may leave a segment with no space for a MARK. */
 	log->marked =
 		log->position + LOG_TRAILER_BYTES > log->segments.current->size;
-	while (rv == 0 && !has_failed(log)) {
-		task = next_task(log);
-		if (task == STOP) {
-			break;
-		}
-		rv = task == WRITE_GROUP ? write_group(log) : write_mark(log);
+	end_writing(log, 0);
+	while ((task = next_task(log)) == WRITE_GROUP || task == WRITE_MARK) {
+		end_writing(log, task == WRITE_GROUP ? write_group(log)
+						     : write_mark(log));
 	}
-	if (rv == 0 && !has_failed(log)) {
+	if (task == STOP && !has_failed(log)) {
 		(void)save_synced(log, true); /* It reports its own error. */
 	}
 	return NULL;
@@ -742,8 +793,10 @@ static void *preparer_main(void *arg)
 
 int log_writer_start(struct log *log)
 {
-	int rv = thread_start(&log->writer, "log-writer", writer_main, log);
+	int rv;
 
+	log->writing = true; /* Until the thread has started. */
+	rv = thread_start(&log->writer, "log-writer", writer_main, log);
 	log->writer_started = rv == 0;
 	if (rv == 0) {
 		rv = thread_start(&log->preparer, "log-preparer", preparer_main,

@@ -1,19 +1,23 @@
 /*
  * The event loop and its task queue; see loop.h.
  *
- *    any thread    loop_post()        queues a task, and wakes the loop thread
+ *    any thread    loop_post()        queues a task, and wakes a loop thread
  *                                     unless the loop is owned or the caller
  *                                     has deferred the wake-up
- *    loop thread   loop_main()        polls, then owns the loop to run libuv
- *                                     and the tasks
+ *    loop thread   loop_main()        waits, owns the loop to run libuv and the
+ *                                     tasks, then does its blocking work
  *    other thread  loop_run_inline()  owns the loop to run only the tasks, and
- *                                     wakes the loop thread if work remains
+ *                                     wakes a loop thread if tasks remain
  *
- * The loop thread must not own the loop while it sleeps. libuv is therefore
- * embedded: the thread polls uv_backend_fd() itself, and runs libuv with
- * UV_RUN_NOWAIT.
+ * A loop thread must not own the loop while it sleeps. libuv is therefore
+ * embedded and runs with UV_RUN_NOWAIT. The loop threads sleep in an epoll set
+ * of their own, which holds uv_backend_fd() and a timer for libuv's next
+ * timeout. The kernel wakes only one waiter of such a set for each event.
  */
-#include <poll.h>
+#include <errno.h>
+#include <sys/epoll.h>
+#include <sys/timerfd.h>
+#include <unistd.h>
 
 #include "cluster/loop/loop.h"
 #include "store/base/check.h"
@@ -25,6 +29,65 @@ enum { OFFLOAD_TICK_MS = 100 };
 
 /* The loop that this thread's posts do not wake. */
 static _Thread_local const struct loop *wakeup_deferred_for;
+
+/* The calling thread, if it is a loop thread. */
+static _Thread_local struct loop_thread *self;
+
+/* ---- Waking the loop threads -------------------------------------------- */
+
+/* After each of its events, libuv is not watched until this is called again. */
+static int watch_uv(struct loop *loop, int op)
+{
+	int fd = uv_backend_fd(&loop->uv);
+	struct epoll_event event = {EPOLLIN | EPOLLONESHOT, {.fd = fd}};
+
+	return epoll_ctl(loop->epoll_fd, op, fd, &event) == 0 ? 0 : -errno;
+}
+
+/* The timer is edge-triggered, so it need not be read. */
+static int watch_timer(struct loop *loop)
+{
+	int fd = loop->timer_fd;
+	struct epoll_event event = {EPOLLIN | EPOLLET, {.fd = fd}};
+
+	return epoll_ctl(loop->epoll_fd, EPOLL_CTL_ADD, fd, &event) == 0
+		       ? 0
+		       : -errno;
+}
+
+static void set_timer(struct loop *loop, int timeout_ms)
+{
+	/* A value of 0 would stop the timer. */
+	const struct itimerspec in = {
+		.it_value = {timeout_ms / 1000,
+			     timeout_ms % 1000 * 1000000L + 1},
+	};
+
+	CHECK(timerfd_settime(loop->timer_fd, 0, &in, NULL) == 0);
+}
+
+/* Advances the timer if libuv is due earlier. An early expiry does no harm. */
+static void advance_timer(struct loop *loop) ON_LOOP
+{
+	int timeout_ms = uv_backend_timeout(&loop->uv);
+	uint64_t due_ms = uv_now(&loop->uv) + (uint64_t)timeout_ms;
+
+	if (timeout_ms >= 0 && due_ms < loop->timer_ms) {
+		loop->timer_ms = due_ms;
+		set_timer(loop, timeout_ms);
+	}
+}
+
+/* Sleeps, and returns the descriptor that has an event. */
+static int wait_for_event(struct loop *loop)
+{
+	struct epoll_event event;
+
+	while (epoll_wait(loop->epoll_fd, &event, 1, -1) != 1) {
+		CHECK(errno == EINTR);
+	}
+	return event.data.fd;
+}
 
 /* ---- Ownership ---------------------------------------------------------- */
 
@@ -38,40 +101,26 @@ static void assume_role(struct loop *loop) BECOMES_LOOP
 	uv_update_time(&loop->uv);
 }
 
-/* Waits until the loop thread can take ownership. */
+/* Waits until this loop thread can take ownership. */
 static void acquire(struct loop *loop) BECOMES_LOOP
 {
 	mutex_lock(&loop->lock);
-	loop->waiting = true;
+	loop->waiting++;
 	while (loop->occupied) {
 		cond_wait(&loop->free_cond, &loop->lock);
 	}
-	loop->waiting = false;
+	loop->waiting--;
 	loop->occupied = true;
 	mutex_unlock(&loop->lock);
 	assume_role(loop);
 }
 
-/* Returns when libuv must run next, or UINT64_MAX if only after an event. */
-static uint64_t due_ms(const struct loop *loop) ON_LOOP
-{
-	int timeout_ms = uv_backend_timeout(&loop->uv);
-
-	return timeout_ms < 0 ? UINT64_MAX
-			      : uv_now(&loop->uv) + (uint64_t)timeout_ms;
-}
-
-/*
- * Gives up ownership. Wakes the loop thread if tasks remain, or if libuv must
- * run before that thread would wake up by itself.
- */
+/* Gives up ownership. Wakes a loop thread if tasks remain. */
 static void release(struct loop *loop) ON_LOOP
 {
-	uint64_t next_ms = due_ms(loop);
-
+	advance_timer(loop);
 	mutex_lock(&loop->lock);
-	if (!loop->waiting &&
-	    (loop->head != NULL || loop->sleeps_until_ms > next_ms)) {
+	if (loop->waiting == 0 && loop->head != NULL) {
 		CHECK(uv_async_send(&loop->wake) == 0);
 	}
 	loop->occupied = false;
@@ -109,7 +158,7 @@ static void run_round(struct loop *loop) ON_LOOP
 	}
 }
 
-/* ---- The loop thread ---------------------------------------------------- */
+/* ---- The loop threads --------------------------------------------------- */
 
 static bool has_tasks(struct loop *loop)
 {
@@ -121,7 +170,10 @@ static bool has_tasks(struct loop *loop)
 	return any;
 }
 
-/* Runs everything that is ready. Returns false once libuv has no more work. */
+/*
+ * Runs everything that is ready, but only one round once blocking work waits.
+ * Returns false when libuv has no more work.
+ */
 static bool run_ready(struct loop *loop) ON_LOOP
 {
 	int alive;
@@ -133,62 +185,140 @@ static bool run_ready(struct loop *loop) ON_LOOP
 		    !uv_is_closing((uv_handle_t *)&loop->wake)) {
 			uv_close((uv_handle_t *)&loop->wake, NULL);
 		}
-	} while (alive != 0 &&
+	} while (alive != 0 && self->after_cb == NULL &&
 		 (uv_backend_timeout(&loop->uv) == 0 || has_tasks(loop)));
 	return alive != 0;
 }
 
+bool loop_can_run_after(const struct loop *loop)
+{
+	const struct loop_thread *busy = atomic_load(&loop->busy_thread);
+
+	return self != NULL && self->loop == loop && self->after_cb == NULL &&
+	       (busy == NULL || busy == self);
+}
+
+void loop_run_after(struct loop *loop, void (*cb)(void *arg), void *arg)
+{
+	CHECK(loop_can_run_after(loop));
+	self->after_cb = cb;
+	self->after_arg = arg;
+	atomic_store(&loop->busy_thread, self);
+}
+
+/* The work may call loop_run_inline(), and so cause more of it. */
+static void run_blocking_work(struct loop *loop)
+{
+	void (*cb)(void *arg);
+
+	thread_set_role(NULL);
+	while ((cb = self->after_cb) != NULL) {
+		self->after_cb = NULL;
+		cb(self->after_arg);
+	}
+	atomic_store(&loop->busy_thread, NULL);
+}
+
 static void *loop_main(void *arg)
 {
-	struct loop *loop = arg;
-	struct pollfd events = {.fd = uv_backend_fd(&loop->uv),
-				.events = POLLIN};
-	int timeout_ms;
+	struct loop *loop;
 	bool alive;
 
+	self = arg;
+	loop = self->loop;
 	do {
+		const bool is_timer = wait_for_event(loop) == loop->timer_fd;
+
 		acquire(loop);
+		if (is_timer) {
+			loop->timer_ms = UINT64_MAX;
+		}
 		alive = run_ready(loop);
-		timeout_ms = uv_backend_timeout(&loop->uv);
-		loop->sleeps_until_ms = due_ms(loop);
 		release(loop);
-		if (alive) { /* The next uv_run() handles the events. */
-			(void)poll(&events, 1, timeout_ms);
+		if (!is_timer) {
+			CHECK(watch_uv(loop, EPOLL_CTL_MOD) == 0);
+		}
+		if (self->after_cb != NULL) {
+			run_blocking_work(loop);
 		}
 	} while (alive);
+	set_timer(loop, 0); /* The other thread must end too. */
 	return NULL;
+}
+
+/* ---- Opening ------------------------------------------------------------ */
+
+/* Frees a loop that has no threads and no open handles. */
+static void free_loop(struct loop *loop)
+{
+	if (loop->timer_fd >= 0) {
+		(void)close(loop->timer_fd);
+	}
+	if (loop->epoll_fd >= 0) {
+		(void)close(loop->epoll_fd);
+	}
+	CHECK(uv_loop_close(&loop->uv) == 0);
+	cond_fini(&loop->free_cond);
+	mutex_fini(&loop->lock);
+}
+
+static int open_wakeups(struct loop *loop)
+{
+	int rv;
+
+	loop->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
+	if (loop->epoll_fd < 0) {
+		return -errno;
+	}
+	loop->timer_fd = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
+	rv = loop->timer_fd < 0 ? -errno : watch_timer(loop);
+	if (rv == 0) {
+		rv = watch_uv(loop, EPOLL_CTL_ADD);
+	}
+	/* No callback is needed: run_ready() always checks the task queue. */
+	return rv == 0 ? uv_async_init(&loop->uv, &loop->wake, NULL) : rv;
+}
+
+static int start_thread(struct loop *loop, struct loop_thread *thread)
+{
+	int rv;
+
+	thread->loop = loop;
+	rv = thread_start(&thread->id, "loop", loop_main, thread);
+	if (rv != 0) {
+		thread->loop = NULL;
+	}
+	return rv;
 }
 
 int loop_open(struct loop *loop, void (*idle_cb)(void *ctx), void *ctx)
 {
 	int rv;
 
-	*loop = (struct loop){.idle_cb = idle_cb, .ctx = ctx};
-	mutex_init(&loop->lock);
-	cond_init(&loop->free_cond);
+	*loop = (struct loop){.idle_cb = idle_cb, .ctx = ctx, .timer_fd = -1};
 	rv = uv_loop_init(&loop->uv);
 	if (rv != 0) {
-		goto err_lock;
+		return rv;
 	}
-	/* No callback is needed: run_ready() always checks the task queue. */
-	rv = uv_async_init(&loop->uv, &loop->wake, NULL);
+	mutex_init(&loop->lock);
+	cond_init(&loop->free_cond);
+	rv = open_wakeups(loop);
 	if (rv != 0) {
-		goto err_uv;
+		free_loop(loop);
+		return rv;
 	}
-	rv = thread_start(&loop->thread, "loop", loop_main, loop);
+	set_timer(loop, 0); /* libuv watches nothing before its first run. */
+	rv = start_thread(loop, &loop->threads[0]);
 	if (rv != 0) {
-		goto err_wake;
+		uv_close((uv_handle_t *)&loop->wake, NULL);
+		(void)uv_run(&loop->uv, UV_RUN_DEFAULT);
+		free_loop(loop);
+		return rv;
 	}
-	return 0;
-
-err_wake:
-	uv_close((uv_handle_t *)&loop->wake, NULL);
-	(void)uv_run(&loop->uv, UV_RUN_DEFAULT);
-err_uv:
-	CHECK(uv_loop_close(&loop->uv) == 0);
-err_lock:
-	cond_fini(&loop->free_cond);
-	mutex_fini(&loop->lock);
+	rv = start_thread(loop, &loop->threads[1]);
+	if (rv != 0) {
+		loop_close(loop);
+	}
 	return rv;
 }
 
@@ -230,7 +360,7 @@ void loop_run_inline(struct loop *loop)
 
 	wakeup_deferred_for = NULL;
 	mutex_lock(&loop->lock);
-	acquired = loop->head != NULL && !loop->occupied && !loop->waiting;
+	acquired = loop->head != NULL && !loop->occupied && loop->waiting == 0;
 	loop->occupied = loop->occupied || acquired;
 	mutex_unlock(&loop->lock);
 	if (!acquired) {
@@ -371,8 +501,10 @@ static void stop_cb(struct loop_task *task)
 void loop_close(struct loop *loop)
 {
 	loop_post(loop, &loop->stop, stop_cb);
-	CHECK(pthread_join(loop->thread, NULL) == 0);
-	CHECK(uv_loop_close(&loop->uv) == 0);
-	cond_fini(&loop->free_cond);
-	mutex_fini(&loop->lock);
+	for (size_t i = 0; i < LOOP_THREADS; i++) {
+		if (loop->threads[i].loop != NULL) {
+			CHECK(pthread_join(loop->threads[i].id, NULL) == 0);
+		}
+	}
+	free_loop(loop);
 }

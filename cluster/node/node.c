@@ -47,6 +47,19 @@ void node_run_inline(struct node *node)
 	loop_run_inline(&node->loop);
 }
 
+bool node_run_after(struct node *node, void (*cb)(void *arg), void *arg)
+{
+	if (thread_role() != &thread_role_loop) {
+		return false;
+	}
+	assert_on_loop();
+	if (!loop_can_run_after(&node->loop)) {
+		return false;
+	}
+	loop_run_after(&node->loop, cb, arg);
+	return true;
+}
+
 /* A stall that has just ended must not shorten a new request's deadline. */
 static ON_LOOP void refresh_deadline(struct node *node, uint64_t lost_ms)
 {

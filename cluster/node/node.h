@@ -177,6 +177,14 @@ void node_defer_wakeup(struct node *node) OFF_LOOP;
 void node_run_inline(struct node *node) OFF_LOOP;
 
 /*
+ * Avoids a thread switch after a callback that must not block: the calling
+ * thread runs cb(arg), which may block, once it has left the loop. Returns
+ * false if this thread cannot do that now; the caller must then use another.
+ */
+bool node_run_after(struct node *node, void (*cb)(void *arg),
+		    void *arg) ANY_THREAD;
+
+/*
  * Cancels a request that has not been sent yet; its callback gets -EINTR. With
  * `abandon` it also cancels one that was sent, whose outcome is then unknown.
  * Does nothing if the request has completed, which is why it takes an ID and

@@ -139,11 +139,19 @@ static int io_save_vote(void *ctx, uint64_t term, uint64_t voted_for)
 	return replica_save_vote(ctx, term, voted_for);
 }
 
+static void write_log(void *log)
+{
+	log_run_claimed(log);
+}
+
 static uint64_t io_append(void *ctx, struct entry *const *entries, size_t n)
 {
 	struct replica *r = ctx;
 
 	assert_on_loop();
+	if (loop_can_run_after(r->loop) && log_claim(r->log)) {
+		loop_run_after(r->loop, write_log, r->log);
+	}
 	r->log_job = log_append(r->log, entries, n);
 	if (atomic_load(&r->log_busy_ms) == 0) {
 		atomic_store(&r->log_busy_ms, now_ms(r));
@@ -164,6 +172,11 @@ static ON_LOOP bool writer_may_apply(const struct replica *r)
 	       !r->propose.disk_full && !r->applier_claimed;
 }
 
+static void apply_entries(void *applier)
+{
+	applier_run_claimed(applier);
+}
+
 static void io_commit(void *ctx, struct entry *entry)
 {
 	struct replica *r = ctx;
@@ -173,6 +186,8 @@ static void io_commit(void *ctx, struct entry *entry)
 	propose_committed(&r->propose, entry->index);
 	if (writer_may_apply(r) && applier_claim(r->applier)) {
 		r->applier_claimed = true;
+	} else if (loop_can_run_after(r->loop) && applier_claim(r->applier)) {
+		loop_run_after(r->loop, apply_entries, r->applier);
 	}
 	applier_push(r->applier, entry);
 	r->config.on->committed(r->config.ctx, entry);
@@ -463,22 +478,24 @@ static void poll_timer_cb(uv_timer_t *timer)
 	(void)timer;
 }
 
-static ON_LOOP void poll_again_soon(struct replica *r)
+static ON_LOOP void poll_again_in(struct replica *r, uint64_t delay_ms)
 {
-	if (!uv_is_active((uv_handle_t *)&r->poll_timer)) {
-		start_timer_at(r, &r->poll_timer, poll_timer_cb, now_ms(r) + 1);
+	if (!uv_is_active((uv_handle_t *)&r->poll_timer) ||
+	    uv_timer_get_due_in(&r->poll_timer) > delay_ms) {
+		start_timer_at(r, &r->poll_timer, poll_timer_cb,
+			       now_ms(r) + delay_ms);
 	}
 }
 
 static ON_LOOP void flush(struct replica *r)
 {
 	if (now_ms(r) < r->throttle.next_ms) {
-		poll_again_soon(r);
+		poll_again_in(r, 1);
 	} else if (!applier_is_full(r) && !atomic_load(&r->faulted)) {
 		propose_flush(&r->propose, clock_realtime_ns());
 	}
 	if (consensus_flush(r->consensus, now_ms(r))) {
-		poll_again_soon(r);
+		poll_again_in(r, CONSENSUS_POSTPONE_MS);
 	}
 	read_index_flush(&r->read_index, consensus_commit(r->consensus),
 			 store_applied_index(r->store));

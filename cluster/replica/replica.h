@@ -12,8 +12,9 @@
  *
  * "Loop" and "apply" are roles, not fixed threads (loop.h, applier.h). The
  * proposing thread and the log writer enter the loop themselves if it is free.
- * In a cluster of one the log writer also applies, so that a write wakes only
- * one thread.
+ * A loop thread writes the log or applies after its round, if that role is
+ * free. In a cluster of one the log writer also applies, so that a write wakes
+ * only one thread.
  *
  * A fault (an I/O error or corruption) is final. The replica reports it once,
  * fails all waiting requests, and accepts no new ones.

@@ -368,6 +368,18 @@ uint64_t log_last(const struct log *log)
 	return list_last(&log->list);
 }
 
+bool log_claim(struct log *log)
+{
+	(void)log;
+	return false;
+}
+
+void log_run_claimed(struct log *log)
+{
+	(void)log;
+	UNREACHABLE("log_claim() fails");
+}
+
 uint64_t log_append(struct log *log, struct entry *const *entries, size_t n)
 {
 	struct change *change = change_new(CHANGE_APPEND, 0, entries, n);

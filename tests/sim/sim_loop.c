@@ -79,6 +79,21 @@ void loop_run_inline(struct loop *loop)
 	(void)loop;
 }
 
+/* The simulated log and applier are events of their own. */
+bool loop_can_run_after(const struct loop *loop)
+{
+	(void)loop;
+	return false;
+}
+
+void loop_run_after(struct loop *loop, void (*cb)(void *arg), void *arg)
+{
+	(void)loop;
+	(void)cb;
+	(void)arg;
+	UNREACHABLE("loop_can_run_after() is false");
+}
+
 void loop_call(struct loop *loop, void (*fn)(void *arg), void *arg)
 {
 	struct sim_host *host = host_of(loop);

@@ -111,6 +111,14 @@ void sim_clock_changed(struct sim_host *host)
 	}
 }
 
+uint64_t uv_timer_get_due_in(const uv_timer_t *handle)
+{
+	const uint64_t due_ms = timer_of(handle)->due_ms;
+	const uint64_t now_ms = uv_now(handle->loop);
+
+	return due_ms > now_ms ? due_ms - now_ms : 0;
+}
+
 int uv_timer_stop(uv_timer_t *handle)
 {
 	sim_cancel(&timer_of(handle)->event);

@@ -34,6 +34,14 @@ void node_run_inline(struct node *node)
 	(void)node;
 }
 
+bool node_run_after(struct node *node, void (*cb)(void *arg), void *arg)
+{
+	(void)node;
+	(void)cb;
+	(void)arg;
+	return false;
+}
+
 void node_cancel(struct node *node, uint64_t request_id, bool abandon)
 {
 	(void)node;

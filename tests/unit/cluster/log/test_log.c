@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include <errno.h>
+#include <poll.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
@@ -502,6 +503,58 @@ static void random_operations_lose_no_durable_entry(void **state)
 	cmocka_unit_test_setup_teardown(name, logs_set_up_synced,              \
 					logs_tear_down)
 
+/* Claims the writer's role, once the writer thread has written its MARK. */
+static void claim_when_marked(struct log_fixture *f)
+{
+	const uint64_t deadline_ms = clock_ms() + LOGS_DEADLINE_MS;
+	bool is_idle = false;
+
+	while (!is_idle) {
+		assert_true(clock_ms() < deadline_ms);
+		(void)poll(NULL, 0, 1);
+		mutex_lock(&f->log->lock);
+		is_idle = !f->log->writing && f->log->mark_ms == 0;
+		mutex_unlock(&f->log->lock);
+	}
+	assert_true(log_claim(f->log));
+	assert_true(f->log->marked);
+}
+
+static void a_claiming_thread_writes_the_log(void **state)
+{
+	struct log_fixture *f = *state;
+
+	logs_open(f);
+	for (uint64_t index = 1; index <= 2; index++) {
+		claim_when_marked(f);
+		assert_false(log_claim(f->log));
+		logs_append(f, index, 1, 1, 100);
+		log_run_claimed(f->log);
+		assert_int_equal(f->durable_job, f->job);
+	}
+	logs_put(f, 3, 1, 1, 100); /* The writer thread takes over again. */
+	logs_reopen(f);
+	logs_assert_holds(f, 1, 3);
+}
+
+static void a_failed_claimed_write_ends_all_writing(void **state)
+{
+	struct log_fixture *f = *state;
+
+	logs_open(f);
+	logs_wait_spare(f);
+	claim_when_marked(f);
+	logs_fail_from(1, EIO);
+	logs_append(f, 1, 1, 1, 100);
+	log_run_claimed(f->log);
+	logs_heal();
+	assert_int_equal(f->faults, 1);
+	assert_false(log_claim(f->log));
+	logs_append(f, 2, 1, 1, 100);
+	logs_close(f);
+	assert_int_equal(f->durable_job, 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -513,6 +566,8 @@ int main(void)
 		TEST(compaction_removes_whole_segments),
 		TEST(compacting_past_the_end_restarts_the_log),
 		TEST(an_io_error_fails_the_log),
+		TEST(a_claiming_thread_writes_the_log),
+		TEST(a_failed_claimed_write_ends_all_writing),
 		TEST(a_full_disk_is_reported_early_and_waited_for),
 		TEST(an_exceeded_quota_is_a_full_disk),
 		TEST(compaction_frees_space_on_a_full_disk),

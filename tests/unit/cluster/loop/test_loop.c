@@ -177,7 +177,7 @@ static void await_done(struct probe *h)
 	atomic_store(&h->done, false);
 }
 
-/* Waits until the loop thread sleeps without a timeout. */
+/* Waits until the loop threads sleep without a timeout. */
 static void await_sleep(struct loop *loop)
 {
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
@@ -187,7 +187,8 @@ static void await_sleep(struct loop *loop)
 		assert_true(clock_ms() < deadline_ms);
 		(void)poll(NULL, 0, 1);
 		mutex_lock(&loop->lock);
-		sleeps = !loop->occupied && loop->sleeps_until_ms == UINT64_MAX;
+		sleeps = !loop->occupied && loop->waiting == 0 &&
+			 loop->timer_ms == UINT64_MAX;
 		mutex_unlock(&loop->lock);
 	} while (!sleeps);
 }
@@ -265,7 +266,7 @@ static void start_timer(struct loop_task *task)
 	CHECK(uv_timer_start(&h->timer, timer_cb, 5, 0) == 0);
 }
 
-/* The sleeping loop thread must be woken to learn of the new timer. */
+/* The sleeping loop threads must wake up for the new timer. */
 static void a_timer_started_inline_fires(void **state)
 {
 	struct fixture *f = *state;
@@ -279,6 +280,60 @@ static void a_timer_started_inline_fires(void **state)
 	loop_close(&f->loop);
 	free(f);
 }
+
+/* ---- Blocking work after a round ---------------------------------------- */
+
+struct blocker {
+	struct probe started; /* `thread` is the one that asked for the work. */
+	struct probe released;
+	bool other_may_block;
+};
+
+static void block_until_released(void *arg)
+{
+	struct blocker *b = arg;
+
+	CHECK(thread_role() == NULL);
+	CHECK(pthread_equal(b->started.thread, pthread_self()));
+	atomic_store(&b->started.done, true);
+	await_done(&b->released);
+}
+
+static void ask_for_blocking_work(void *arg)
+{
+	struct blocker *b = arg;
+
+	assert_on_loop();
+	b->started.thread = pthread_self();
+	loop_run_after(b->started.loop, block_until_released, b);
+	CHECK(!loop_can_run_after(b->started.loop));
+	CHECK(!atomic_load(&b->started.done));
+}
+
+static void try_more_blocking_work(void *arg)
+{
+	struct blocker *b = arg;
+
+	assert_on_loop();
+	b->other_may_block = loop_can_run_after(b->started.loop);
+}
+
+static void tasks_and_timers_run_during_blocking_work(void **state)
+{
+	struct fixture *f = *state;
+	struct blocker b = {.started.loop = &f->loop,
+			    .released.loop = &f->loop};
+
+	loop_call(&f->loop, ask_for_blocking_work, &b);
+	await_done(&b.started);
+	loop_call(&f->loop, try_more_blocking_work, &b);
+	assert_false(b.other_may_block);
+	loop_post(&f->loop, &b.released.task, start_timer);
+	loop_close(&f->loop); /* Waits for the timer and for the work. */
+	free(f);
+}
+
+/* ---- Calls -------------------------------------------------------------- */
 
 static void a_call_waits_for_completion(void **state)
 {
@@ -367,6 +422,8 @@ int main(void)
 		cmocka_unit_test_setup(the_owner_of_the_loop_runs_the_tasks,
 				       set_up),
 		cmocka_unit_test_setup(a_timer_started_inline_fires, set_up),
+		cmocka_unit_test_setup(
+			tasks_and_timers_run_during_blocking_work, set_up),
 		cmocka_unit_test_setup(a_call_waits_for_completion, set_up),
 		cmocka_unit_test_setup(
 			only_chosen_tasks_run_during_offloaded_work, set_up),

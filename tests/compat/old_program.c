@@ -1,6 +1,6 @@
 /*
- * A program that is compiled against the header of release 3ab7e81 and linked
- * with the current library. Its structs end at an inaccessible page, so the
+ * A program that is compiled against the header of a release and linked with
+ * the current library. Its structs end at an inaccessible page, so the
  * program crashes if the library reads or writes beyond them.
  *
  * Usage: old_program DATA_DIR HOST:PORT
@@ -9,7 +9,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "tests/compat/huffleraft_3ab7e81.h"
+#include RELEASE_HEADER
 
 enum { READY_MS = 60000 };
 
@@ -41,13 +41,18 @@ int main(int argc, char **argv)
 	config->data_dir = argv[1];
 	config->listen = argv[2];
 	config->bootstrap = 1;
-	config->max_inodes = 1; /* The last field. */
+	config->max_inodes = 1; /* The last field of release 0.1.0. */
 	if (huffle_open(&node, config, error) != 0) {
 		printf("%s\n", error);
 		return 1;
 	}
 	rv = huffle_wait(node, READY_MS);
 	huffle_status(node, status);
+#ifdef huffle_status /* Since release 0.2.0. */
+	if (status->newest_version == 0 || status->is_learner != 0) {
+		printf("wrong status, ");
+	}
+#endif
 	printf("%s, quorum %d, ", status->state, status->has_quorum);
 	(void)huffle_set(node, "a", "", 0); /* May already exceed the limit. */
 	printf("set %d\n", huffle_set(node, "b", "", 0));

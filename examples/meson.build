@@ -32,6 +32,7 @@ test(
 static_library(
   'compat',
   files('../tests/compat/finish_upgrade.c', '../tests/compat/old_program.c'),
+  c_args: '-DRELEASE_HEADER="huffleraft_65d7e84.h"',
   include_directories: root,
 )
 
@@ -42,7 +43,10 @@ test(
   suite: 'shell',
   protocol: 'tap',
   depends: [huffctl, huffleraft, huffleraft_shared, five_nodes],
-  env: integration_env + {'BUILD': meson.project_build_root()},
+  env: integration_env + {
+    'BUILD': meson.project_build_root(),
+    'CC': ' '.join(cc.cmd_array() + (sanitizer == 'none' ? [] : ['-fsanitize=' + get_option('b_sanitize')])),
+  },
   timeout: integration_timeout,
 )
 

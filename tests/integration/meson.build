@@ -150,6 +150,7 @@ long_serial_tests = {
   'storm_one': ['cluster/storm', ['12', '1', '1'], 180],
   'tools_long': ['posix/tools', ['3', 'long'], 1200],
   'tools_one': ['posix/tools', ['1'], 300],
+  'upgrade_three_releases': ['admin/upgrade_three_releases', [], 1200],
   'write_forms_no_ptrace': ['posix/write_forms', ['3', 'ptrace'], 600],
   'write_forms_pid_namespace': ['posix/write_forms', ['3', 'pid'], 600],
   'write_forms_three': ['posix/write_forms', ['3'], 600],

@@ -1,21 +1,30 @@
 #!/bin/sh
 #
 # Installs the library, finds it with pkg-config, and builds and runs programs
-# against it: the example, and one compiled with the header of the first release.
+# against it: the example, and one compiled with the header of each release.
 #
-# Environment: BUILD is the build directory.
+# Environment: BUILD is the build directory, and CC the compiler command that
+# built it, with its -fsanitize option.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/release_lib.sh
+. "$(dirname "$0")/../lib/release_lib.sh"
 
-: "${BUILD:?run the tests with meson test}"
+: "${BUILD:?run the tests with meson test}" "${CC:=cc}"
 SOURCE=$(cd "$(dirname "$0")/../../.." && pwd)
 CALL_LIMIT=100
 for tool in pkg-config meson; do
 	command -v "$tool" >"$OUTPUT" || skip_all "$tool is missing"
 done
-# A sanitized library needs the sanitizer's runtime, which its .pc file omits.
-[ -z "$SANITIZER" ] || skip_all "pkg-config knows of no sanitizers"
+
+# A sanitized library needs the runtime of the compiler that built it.
+compile() {
+	# shellcheck disable=SC2086 # A list of words.
+	limit $CC "$@"
+}
 
 # Everything is already built, so this only copies files.
 installs() {
@@ -33,7 +42,7 @@ config() {
 builds() {
 	cp "$SOURCE/examples/five_nodes.c" "$WORK/program.c"
 	# shellcheck disable=SC2046 # A list of words.
-	(cd "$WORK" && limit cc -Wall -Wextra -Werror -o program program.c \
+	(cd "$WORK" && compile -Wall -Wextra -Werror -o program program.c \
 		$(config --cflags --libs))
 }
 
@@ -44,9 +53,11 @@ runs() {
 		"$((FIRST + 9))" "$((FIRST + 4))" "$((FIRST + 6))"
 }
 
-# old_program_runs OPTION...: links it with these options, and runs it.
+# old_program_runs OPTION...: compiles it with the header of the selected
+# release, links it with these options, and runs it.
 old_program_runs() {
-	limit cc -I "$SOURCE" -o "$WORK/old" "$SOURCE/tests/compat/old_program.c" "$@" &&
+	compile -I "$SOURCE" -DRELEASE_HEADER="\"huffleraft_$RELEASE.h\"" \
+		-o "$WORK/old" "$COMPAT/old_program.c" "$@" &&
 		is "leader, quorum 1, set -28" limit "$WORK/old" \
 			"$(mktemp -d "$WORK/old-XXXXXX")" "127.0.0.1:$FIRST"
 }
@@ -54,9 +65,9 @@ old_program_runs() {
 upgrades_released_data() {
 	mkdir "$WORK/released"
 	# shellcheck disable=SC2046 # A list of words.
-	tar -xf "$SOURCE/tests/compat/3ab7e81.tar.xz" -C "$WORK/released" &&
-		limit cc -I "$SOURCE" -o "$WORK/upgrade" \
-			"$SOURCE/tests/compat/finish_upgrade.c" $(config --libs) &&
+	tar -xf "$COMPAT/3ab7e81.tar.xz" -C "$WORK/released" &&
+		compile -I "$SOURCE" -o "$WORK/upgrade" \
+			"$COMPAT/finish_upgrade.c" $(config --libs) &&
 		is "result 0, from 1 to the newest" \
 			limit "$WORK/upgrade" "$WORK/released/data" "127.0.0.1:$FIRST"
 }
@@ -70,9 +81,16 @@ exported() {
 		"$(config --variable=libdir)/libhuffleraft.so" | sort
 }
 
+# declared HEADER: prints the names of its functions.
 declared() {
-	sed -n 's/^HUFFLE_EXPORT [a-z]* \([a-z_]*\)(.*/\1/p' \
-		"$SOURCE/cluster/huffleraft.h" | sort
+	sed -n 's/^HUFFLE_EXPORT [a-z]* \([a-z_]*\)(.*/\1/p' "$1" | sort
+}
+
+exports_old_functions() {
+	exported >"$WORK/exported" &&
+		declared "$COMPAT/huffleraft_$RELEASE.h" >"$WORK/declared" &&
+		[ -s "$WORK/declared" ] &&
+		is "" comm -13 "$WORK/exported" "$WORK/declared"
 }
 
 compiles_as_cxx() {
@@ -98,14 +116,19 @@ check "it runs" runs
 cp "$OUTPUT" "$WORK/printed"
 check "five nodes agree" grep -qxF "n5: get name = huffleraft" "$WORK/printed"
 check "it uses the shared library" needs_shared_library "$WORK/program"
-check "that exports only what the header declares" is "$(declared)" exported
-# shellcheck disable=SC2046 # A list of words.
-check "a program of the first release runs with it" old_program_runs $(config --libs)
+check "that exports only what the header declares" \
+	is "$(declared "$SOURCE/cluster/huffleraft.h")" exported
+for commit in $(releases); do
+	select_release "$commit"
+	check "it has the functions of $RELEASE_NAME" exports_old_functions
+	# shellcheck disable=SC2046 # A list of words.
+	check "a program of that release runs with it" old_program_runs $(config --libs)
+done
 # shellcheck disable=SC2046
 check "and with the static library" \
 	old_program_runs -Wl,--as-needed -l:libhuffleraft.a $(config --static --libs)
 check "which replaces the shared one" not needs_shared_library "$WORK/old"
-check "a program finishes the upgrade of that release's data" upgrades_released_data
+check "a program finishes the upgrade of released data" upgrades_released_data
 if command -v c++ >"$WORK/cxx"; then
 	check "the header compiles as C++" compiles_as_cxx
 fi

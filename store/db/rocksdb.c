@@ -27,6 +27,7 @@
 
 enum {
 	BLOOM_BITS = 10,
+	CACHE_SHARD_BITS = 2,
 	TABLE_BYTES = 16 * 1024 * 1024,
 	/* Size of level 1, all of which each level-0 compaction rewrites. */
 	LEVEL_BYTES = 16 * 1024 * 1024,
@@ -235,13 +236,31 @@ static void set_options(struct db *db, const struct db_config *config)
 	}
 }
 
+/*
+ * Each shard of the cache gets an equal part of the capacity. RocksDB's default
+ * part, 512 KiB, cannot hold the filter of a table of directory entries, which
+ * every lookup would then read from the disk again.
+ */
+static rocksdb_cache_t *new_block_cache(size_t bytes)
+{
+	rocksdb_lru_cache_options_t *options =
+		rocksdb_lru_cache_options_create();
+	rocksdb_cache_t *cache;
+
+	rocksdb_lru_cache_options_set_capacity(options, bytes);
+	rocksdb_lru_cache_options_set_num_shard_bits(options, CACHE_SHARD_BITS);
+	cache = rocksdb_cache_create_lru_opts(options);
+	rocksdb_lru_cache_options_destroy(options);
+	return cache;
+}
+
 static void set_table_options(struct db *db, const struct db_config *config)
 {
 	rocksdb_block_based_table_options_t *t =
 		rocksdb_block_based_options_create();
 
 	db->table_options = t;
-	db->cache = rocksdb_cache_create_lru(config->cache_bytes);
+	db->cache = new_block_cache(config->cache_bytes);
 	db_table_pin_format(t);
 	rocksdb_block_based_options_set_block_cache(t, db->cache);
 	rocksdb_block_based_options_set_cache_index_and_filter_blocks(t, 1);

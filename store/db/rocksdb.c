@@ -47,6 +47,7 @@ enum {
 	/* Writes stop this many level-0 files after they begin to slow. */
 	STOP_FILES = 16,
 	BOTTOM_FORCE_OPTIMIZED = 3, /* The C API has no name for it. */
+	PERF_DISABLED = 1,          /* RocksDB's PerfLevel::kDisable. */
 	/* RocksDB has rechecked the free space by then. */
 	RECOVERY_MS = 7000,
 };
@@ -192,6 +193,23 @@ static void change_options(struct db *db, const struct db_setting *all, int n)
 	rocksdb_free(message);
 }
 
+/*
+ * Sets the memtable's real size, and adds a filter that lets reads of other
+ * keys skip it. A memtable with a filter cannot grow, so the filter cannot be
+ * set before opening, and the first memtable has none.
+ */
+static void tune_memtable(struct db *db, size_t bytes)
+{
+	const char *const name = "memtable_prefix_bloom_size_ratio";
+	const char *const ratio = "0.01";
+	const struct db_setting buffer = {"write_buffer_size", bytes};
+	char *message = NULL;
+
+	change_options(db, &buffer, 1);
+	rocksdb_set_options(db->db, 1, &name, &ratio, &message);
+	rocksdb_free(message);
+}
+
 static void set_options(struct db *db, const struct db_config *config)
 {
 	rocksdb_options_t *o = db->options;
@@ -206,6 +224,7 @@ static void set_options(struct db *db, const struct db_config *config)
 	 */
 	rocksdb_options_set_write_buffer_size(
 		o, MIN(config->buffer_bytes, (size_t)FLUSH_RETRY_BYTES));
+	rocksdb_options_set_memtable_whole_key_filtering(o, 1);
 	rocksdb_options_set_max_open_files(o, OPEN_FILES_MAX);
 	rocksdb_options_set_max_background_jobs(o, BACKGROUND_JOBS);
 	rocksdb_options_set_disable_auto_compactions(o, 1);
@@ -382,10 +401,7 @@ int db_open(struct db **out, const struct db_config *config, struct err *err)
 		return rv;
 	}
 	if (config->mode == DB_READ_WRITE) {
-		const struct db_setting buffer = {"write_buffer_size",
-						  config->buffer_bytes};
-
-		change_options(db, &buffer, 1);
+		tune_memtable(db, config->buffer_bytes);
 	}
 	if (config->rewrite_tables) {
 		db_table_rewrite(db);
@@ -446,6 +462,12 @@ int db_remove(const char *dir)
 
 /* ---- Reading --------------------------------------------------------- */
 
+/* By default, RocksDB counts every key comparison. The level is per thread. */
+static void disable_perf_counters(void)
+{
+	rocksdb_set_perf_level(PERF_DISABLED);
+}
+
 struct db_snapshot *db_snapshot_open(struct db *db)
 {
 	struct db_snapshot *snapshot = check_malloc(sizeof(*snapshot));
@@ -468,10 +490,12 @@ int db_get(struct db *db, const struct db_snapshot *at, const void *key,
 	   size_t key_len, struct db_value *out, struct err *err)
 {
 	char *message = NULL;
-	rocksdb_pinnableslice_t *slice = rocksdb_get_pinned(
-		db->db, at == NULL ? db->newest : at->options, key, key_len,
-		&message);
+	rocksdb_pinnableslice_t *slice;
 
+	disable_perf_counters();
+	slice = rocksdb_get_pinned(db->db,
+				   at == NULL ? db->newest : at->options, key,
+				   key_len, &message);
 	if (slice == NULL) {
 		return message == NULL ? -ENOENT
 				       : convert_error(db, message, err);
@@ -523,6 +547,7 @@ static struct db_iter *open_iter(struct db *db, rocksdb_readoptions_t *options,
 	if (at != NULL) {
 		rocksdb_readoptions_set_snapshot(iter->options, at->snapshot);
 	}
+	disable_perf_counters();
 	iter->it = rocksdb_create_iterator(db->db, iter->options);
 	db_iter_seek(iter, iter->prefix, prefix_len);
 	return iter;
@@ -615,6 +640,7 @@ int db_write(struct db *db, const struct db_batch *batch, struct err *err)
 {
 	char *message = NULL;
 
+	disable_perf_counters();
 	rocksdb_write(db->db, db->no_wal, batch->batch, &message);
 	return convert_error(db, message, err);
 }

@@ -50,7 +50,7 @@ enum db_mode {
 struct db_config {
 	const char *dir; /* At most DB_DIR_MAX bytes. */
 	enum db_mode mode;
-	size_t cache_bytes;  /* Block cache size. */
+	size_t cache_bytes;  /* For blocks. Records get an eighth more. */
 	size_t buffer_bytes; /* Memtable size. */
 	bool rewrite_tables; /* Convert other table formats; may take 20 s. */
 	const struct logger *logger; /* NULL disables logging. */
@@ -88,7 +88,9 @@ void db_snapshot_close(struct db *db, struct db_snapshot *snapshot);
 struct db_value {
 	const uint8_t *bytes;
 	size_t len;
+	/* Private: one of these owns the bytes. */
 	void *pin;
+	void *copy;
 };
 
 /* Reads a value at the snapshot `at`, or the latest if NULL. May be -ENOENT. */

@@ -7,6 +7,7 @@
 #include <rocksdb/c.h>
 
 #include "store/db/db.h"
+#include "store/db/record_cache.h"
 
 struct db {
 	char *dir;
@@ -15,6 +16,7 @@ struct db {
 	rocksdb_options_t *options;
 	rocksdb_block_based_table_options_t *table_options;
 	rocksdb_cache_t *cache;
+	struct record_cache records;
 	rocksdb_readoptions_t *newest;
 	rocksdb_writeoptions_t *no_wal;
 	struct logger logger;

@@ -28,6 +28,8 @@
 enum {
 	BLOOM_BITS = 10,
 	CACHE_SHARD_BITS = 2,
+	/* The size of the block cache, divided by that of the record cache. */
+	RECORD_CACHE_DIVISOR = 8,
 	TABLE_BYTES = 16 * 1024 * 1024,
 	/* Size of level 1, all of which each level-0 compaction rewrites. */
 	LEVEL_BYTES = 16 * 1024 * 1024,
@@ -55,6 +57,7 @@ enum {
 struct db_snapshot {
 	const rocksdb_snapshot_t *snapshot;
 	rocksdb_readoptions_t *options;
+	uint64_t cache_version;
 };
 
 struct db_iter {
@@ -69,6 +72,7 @@ struct db_iter {
 
 struct db_batch {
 	rocksdb_writebatch_t *batch;
+	bool has_range; /* rocksdb_writebatch_iterate() would stop there. */
 };
 
 /* ---- Errors --------------------------------------------------------- */
@@ -375,6 +379,8 @@ int db_open(struct db **out, const struct db_config *config, struct err *err)
 	db->mode = config->mode;
 	db->logger = config->logger != NULL ? *config->logger
 					    : (struct logger){.fd = -1};
+	record_cache_init(&db->records,
+			  config->cache_bytes / RECORD_CACHE_DIVISOR);
 	db->options = rocksdb_options_create();
 	db->newest = new_readoptions(db);
 	db->no_wal = rocksdb_writeoptions_create();
@@ -423,6 +429,7 @@ void db_close(struct db *db)
 	rocksdb_options_destroy(db->options);
 	rocksdb_block_based_options_destroy(db->table_options);
 	rocksdb_cache_destroy(db->cache);
+	record_cache_fini(&db->records);
 	free(db->dir);
 	free(db);
 }
@@ -472,6 +479,7 @@ struct db_snapshot *db_snapshot_open(struct db *db)
 {
 	struct db_snapshot *snapshot = check_malloc(sizeof(*snapshot));
 
+	snapshot->cache_version = record_cache_version(&db->records);
 	snapshot->snapshot = rocksdb_create_snapshot(db->db);
 	snapshot->options = new_readoptions(db);
 	rocksdb_readoptions_set_snapshot(snapshot->options, snapshot->snapshot);
@@ -489,26 +497,39 @@ void db_snapshot_close(struct db *db, struct db_snapshot *snapshot)
 int db_get(struct db *db, const struct db_snapshot *at, const void *key,
 	   size_t key_len, struct db_value *out, struct err *err)
 {
-	char *message = NULL;
+	const uint64_t version = at == NULL ? record_cache_version(&db->records)
+					    : at->cache_version;
 	rocksdb_pinnableslice_t *slice;
+	char *message = NULL;
+	int rv = record_cache_get(&db->records, version, key, key_len, out);
 
+	if (rv != -EAGAIN) {
+		return rv;
+	}
 	disable_perf_counters();
 	slice = rocksdb_get_pinned(db->db,
 				   at == NULL ? db->newest : at->options, key,
 				   key_len, &message);
-	if (slice == NULL) {
-		return message == NULL ? -ENOENT
-				       : convert_error(db, message, err);
+	if (message != NULL) {
+		return convert_error(db, message, err);
 	}
-	out->pin = slice;
+	if (slice == NULL) {
+		record_cache_add(&db->records, version, key, key_len, NULL);
+		return -ENOENT;
+	}
+	*out = (struct db_value){.pin = slice};
 	out->bytes =
 		(const uint8_t *)rocksdb_pinnableslice_value(slice, &out->len);
+	record_cache_add(&db->records, version, key, key_len, out);
 	return 0;
 }
 
 void db_value_free(struct db_value *value)
 {
-	rocksdb_pinnableslice_destroy(value->pin);
+	if (value->pin != NULL) {
+		rocksdb_pinnableslice_destroy(value->pin);
+	}
+	free(value->copy);
 }
 
 /* Computes the first key after all keys with the prefix, if there is one. */
@@ -606,7 +627,7 @@ int db_iter_next(struct db_iter *iter, struct db_record *out, struct err *err)
 
 struct db_batch *db_batch_new(void)
 {
-	struct db_batch *batch = check_malloc(sizeof(*batch));
+	struct db_batch *batch = check_calloc(1, sizeof(*batch));
 
 	batch->batch = rocksdb_writebatch_create();
 	return batch;
@@ -634,14 +655,18 @@ void db_batch_delete_range(struct db_batch *batch, const void *first,
 {
 	rocksdb_writebatch_delete_range(batch->batch, first, key_len, end,
 					key_len);
+	batch->has_range = true;
 }
 
 int db_write(struct db *db, const struct db_batch *batch, struct err *err)
 {
+	rocksdb_writebatch_t *changes = batch->has_range ? NULL : batch->batch;
 	char *message = NULL;
 
 	disable_perf_counters();
+	record_cache_begin_write(&db->records, changes);
 	rocksdb_write(db->db, db->no_wal, batch->batch, &message);
+	record_cache_end_write(&db->records, message == NULL ? changes : NULL);
 	return convert_error(db, message, err);
 }
 

@@ -1,0 +1,184 @@
+/* A hash table with first-in, first-out eviction; see record_cache.h. */
+#include "store/db/record_cache.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <uthash.h>
+
+#include "store/base/check.h"
+
+struct cached_record {
+	UT_hash_handle hh;
+	uint64_t since; /* The version at which it was added. */
+	size_t len;
+	bool exists;
+	uint8_t bytes[]; /* The key, then the value. */
+};
+
+static size_t size_of(const struct cached_record *record)
+{
+	return sizeof(*record) + record->hh.keylen + record->len;
+}
+
+static struct cached_record *find(struct record_cache *cache, const void *key,
+				  size_t key_len) REQUIRES(cache->lock)
+{
+	struct cached_record *record;
+
+	HASH_FIND(hh, cache->records, key, (unsigned)key_len, record);
+	return record;
+}
+
+/* Accepts NULL. */
+static void evict(struct record_cache *cache, struct cached_record *record)
+	REQUIRES(cache->lock)
+{
+	if (record != NULL) {
+		cache->bytes -= size_of(record);
+		HASH_DEL(cache->records, record);
+		free(record);
+	}
+}
+
+static void shrink(struct record_cache *cache, size_t bytes)
+	REQUIRES(cache->lock)
+{
+	while (cache->bytes > bytes) {
+		evict(cache, cache->records);
+	}
+}
+
+/* Records the current value of a key, which is missing if `value` is NULL. */
+static void set(struct record_cache *cache, const void *key, size_t key_len,
+		const struct db_value *value) REQUIRES(cache->lock)
+{
+	const size_t len = value == NULL ? 0 : value->len;
+	struct cached_record *record;
+
+	evict(cache, find(cache, key, key_len));
+	if (len > RECORD_CACHE_VALUE_MAX) {
+		return;
+	}
+	record = check_malloc(sizeof(*record) + key_len + len);
+	record->since = cache->version;
+	record->len = len;
+	record->exists = value != NULL;
+	memcpy(record->bytes, key, key_len);
+	if (len > 0) {
+		memcpy(record->bytes + key_len, value->bytes, len);
+	}
+	HASH_ADD_KEYPTR(hh, cache->records, record->bytes, (unsigned)key_len,
+			record);
+	cache->bytes += size_of(record);
+	shrink(cache, cache->bytes_max);
+}
+
+void record_cache_init(struct record_cache *cache, size_t bytes_max)
+{
+	*cache = (struct record_cache){.bytes_max = bytes_max};
+	mutex_init(&cache->lock);
+}
+
+void record_cache_fini(struct record_cache *cache)
+{
+	mutex_lock(&cache->lock);
+	shrink(cache, 0);
+	mutex_unlock(&cache->lock);
+	mutex_fini(&cache->lock);
+}
+
+/* ---- Reading --------------------------------------------------------- */
+
+uint64_t record_cache_version(const struct record_cache *cache)
+{
+	return cache->version;
+}
+
+int record_cache_get(struct record_cache *cache, uint64_t version,
+		     const void *key, size_t key_len, struct db_value *out)
+{
+	const struct cached_record *record;
+	int rv = -EAGAIN;
+
+	mutex_lock(&cache->lock);
+	record = find(cache, key, key_len);
+	if (record != NULL && record->since <= version) {
+		rv = record->exists ? 0 : -ENOENT;
+	}
+	if (rv == 0) {
+		void *copy = check_malloc(record->len);
+
+		memcpy(copy, record->bytes + key_len, record->len);
+		*out = (struct db_value){
+			.bytes = copy, .len = record->len, .copy = copy};
+	}
+	mutex_unlock(&cache->lock);
+	return rv;
+}
+
+void record_cache_add(struct record_cache *cache, uint64_t version,
+		      const void *key, size_t key_len,
+		      const struct db_value *value)
+{
+	mutex_lock(&cache->lock);
+	if (version == cache->version && version % 2 == 0) {
+		set(cache, key, key_len, value);
+	}
+	mutex_unlock(&cache->lock);
+}
+
+/* ---- Writing --------------------------------------------------------- */
+
+/* The callbacks of rocksdb_writebatch_iterate() run with the lock held. */
+
+static void evict_cb(void *ctx, const char *key, size_t key_len)
+	REQUIRES(((struct record_cache *)ctx)->lock)
+{
+	evict(ctx, find(ctx, key, key_len));
+}
+
+static void evict_put_cb(void *ctx, const char *key, size_t key_len,
+			 const char *bytes, size_t len)
+	REQUIRES(((struct record_cache *)ctx)->lock)
+{
+	(void)bytes;
+	(void)len;
+	evict_cb(ctx, key, key_len);
+}
+
+static void set_cb(void *ctx, const char *key, size_t key_len,
+		   const char *bytes, size_t len)
+	REQUIRES(((struct record_cache *)ctx)->lock)
+{
+	const struct db_value value = {.bytes = (const uint8_t *)bytes,
+				       .len = len};
+
+	set(ctx, key, key_len, &value);
+}
+
+void record_cache_begin_write(struct record_cache *cache,
+			      rocksdb_writebatch_t *batch)
+{
+	mutex_lock(&cache->lock);
+	cache->version++;
+	if (batch == NULL) {
+		shrink(cache, 0);
+	} else {
+		rocksdb_writebatch_iterate(batch, cache, evict_put_cb,
+					   evict_cb);
+	}
+	mutex_unlock(&cache->lock);
+}
+
+void record_cache_end_write(struct record_cache *cache,
+			    rocksdb_writebatch_t *batch)
+{
+	mutex_lock(&cache->lock);
+	cache->version++;
+	if (batch != NULL) {
+		rocksdb_writebatch_iterate(batch, cache, set_cb, evict_cb);
+	}
+	mutex_unlock(&cache->lock);
+}

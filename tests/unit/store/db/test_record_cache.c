@@ -1,0 +1,289 @@
+/*
+ * Tests the record cache through db.h, on the real RocksDB. Hooks in RocksDB's
+ * functions stand for another thread that runs at the worst moment.
+ */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "store/db/record_cache.h"
+#include "tests/lib/fixtures/tempdir.h"
+
+enum { CACHE_BYTES = 1024 * 1024 };
+
+static struct fixture {
+	char dir[TEMPDIR_MAX];
+	struct db *db;
+	struct db_snapshot *snapshot;
+	unsigned gets; /* Reads that reached RocksDB. */
+	bool write_fails;
+	/* Each hook runs once. */
+	void (*before_write)(void);
+	void (*after_write)(void);
+	void (*after_get)(void);
+	void (*after_snapshot)(void);
+} f;
+
+static void run_hook(void (**hook)(void))
+{
+	void (*run)(void) = *hook;
+
+	*hook = NULL;
+	if (run != NULL) {
+		run();
+	}
+}
+
+/* Replace the real functions through the linker's --wrap. */
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+__typeof__(rocksdb_write) __wrap_rocksdb_write, __real_rocksdb_write;
+__typeof__(rocksdb_get_pinned) __wrap_rocksdb_get_pinned,
+	__real_rocksdb_get_pinned;
+__typeof__(rocksdb_create_snapshot) __wrap_rocksdb_create_snapshot,
+	__real_rocksdb_create_snapshot;
+
+void __wrap_rocksdb_write(rocksdb_t *db, const rocksdb_writeoptions_t *options,
+			  rocksdb_writebatch_t *batch, char **message)
+{
+	if (f.write_fails) {
+		*message = strdup("IO error: No space left on device");
+		return;
+	}
+	run_hook(&f.before_write);
+	__real_rocksdb_write(db, options, batch, message);
+	run_hook(&f.after_write);
+}
+
+rocksdb_pinnableslice_t *
+__wrap_rocksdb_get_pinned(rocksdb_t *db, const rocksdb_readoptions_t *options,
+			  const char *key, size_t key_len, char **message)
+{
+	rocksdb_pinnableslice_t *slice =
+		__real_rocksdb_get_pinned(db, options, key, key_len, message);
+
+	f.gets++;
+	run_hook(&f.after_get);
+	return slice;
+}
+
+const rocksdb_snapshot_t *__wrap_rocksdb_create_snapshot(rocksdb_t *db)
+{
+	const rocksdb_snapshot_t *snapshot = __real_rocksdb_create_snapshot(db);
+
+	run_hook(&f.after_snapshot);
+	return snapshot;
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+static int set_up(void **state)
+{
+	const struct db_config config = {.dir = f.dir,
+					 .cache_bytes = CACHE_BYTES,
+					 .buffer_bytes = CACHE_BYTES};
+
+	(void)state;
+	f = (struct fixture){.db = NULL};
+	tempdir_create(f.dir);
+	return db_open(&f.db, &config, NULL);
+}
+
+static int tear_down(void **state)
+{
+	(void)state;
+	if (f.snapshot != NULL) {
+		db_snapshot_close(f.db, f.snapshot);
+	}
+	db_close(f.db);
+	tempdir_remove(f.dir);
+	return 0;
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+static void write_batch(struct db_batch *batch)
+{
+	assert_int_equal(db_write(f.db, batch, NULL),
+			 f.write_fails ? -ENOSPC : 0);
+	db_batch_free(batch);
+}
+
+static void put(const char *key, const char *value)
+{
+	struct db_batch *batch = db_batch_new();
+
+	db_batch_put(batch, key, strlen(key), value, strlen(value));
+	write_batch(batch);
+}
+
+/* A NULL `want` asserts that the key is missing. */
+static void expect(const struct db_snapshot *at, const char *key,
+		   const char *want)
+{
+	struct db_value value;
+	int rv = db_get(f.db, at, key, strlen(key), &value, NULL);
+
+	assert_int_equal(rv, want == NULL ? -ENOENT : 0);
+	if (want != NULL) {
+		assert_int_equal(value.len, strlen(want));
+		assert_memory_equal(value.bytes, want, value.len);
+		db_value_free(&value);
+	}
+}
+
+static void put_new(void)
+{
+	put("k", "new");
+}
+
+static void expect_old(void)
+{
+	expect(NULL, "k", "old");
+}
+
+static void expect_new(void)
+{
+	expect(NULL, "k", "new");
+}
+
+static void open_snapshot(void)
+{
+	f.snapshot = db_snapshot_open(f.db);
+}
+
+static void written_and_missing_keys_are_cached(void **state)
+{
+	(void)state;
+	put("k", "old");
+	put("empty", "");
+	expect(NULL, "missing", NULL);
+	open_snapshot();
+	put("other", "x");
+	expect(NULL, "k", "old");
+	expect(f.snapshot, "k", "old");
+	expect(NULL, "empty", "");
+	expect(NULL, "missing", NULL);
+	assert_int_equal(f.gets, 1);
+	put("missing", "found");
+	expect(NULL, "missing", "found");
+}
+
+static void the_oldest_records_are_evicted(void **state)
+{
+	char key[16];
+
+	(void)state;
+	put("k", "old");
+	for (unsigned i = 0; i < CACHE_BYTES / 256; i++) {
+		(void)snprintf(key, sizeof(key), "%u", i);
+		put(key, "value");
+	}
+	expect(NULL, key, "value");
+	assert_int_equal(f.gets, 0);
+	expect_old();
+	expect_old();
+	assert_int_equal(f.gets, 1);
+}
+
+static void the_last_change_of_a_batch_counts(void **state)
+{
+	static char large[RECORD_CACHE_VALUE_MAX + 2];
+	struct db_batch *batch = db_batch_new();
+
+	(void)state;
+	memset(large, 'x', sizeof(large) - 1);
+	db_batch_put(batch, "a", 1, "small", 5);
+	db_batch_put(batch, "a", 1, large, strlen(large));
+	db_batch_put(batch, "b", 1, "gone", 4);
+	db_batch_delete(batch, "b", 1);
+	write_batch(batch);
+	expect(NULL, "a", large);
+	expect(NULL, "a", large);
+	assert_int_equal(f.gets, 2); /* It is too large for the cache. */
+	expect(NULL, "b", NULL);
+}
+
+static void a_range_deletion_leaves_no_old_value(void **state)
+{
+	struct db_batch *batch = db_batch_new();
+
+	(void)state;
+	put("b", "gone");
+	put("k", "old");
+	db_batch_delete_range(batch, "a", "c", 1);
+	db_batch_put(batch, "k", 1, "new", 3);
+	write_batch(batch);
+	expect(NULL, "b", NULL);
+	expect_new();
+}
+
+static void a_failed_write_is_not_cached(void **state)
+{
+	(void)state;
+	put("k", "old");
+	f.write_fails = true;
+	put_new();
+	expect_old();
+}
+
+static void reads_during_a_write_follow_the_database(void **state)
+{
+	(void)state;
+	put("k", "old");
+	f.before_write = expect_old;
+	f.after_write = expect_new;
+	put_new();
+	expect_new();
+}
+
+static void a_read_that_a_write_overtakes_is_not_cached(void **state)
+{
+	(void)state;
+	f.after_get = put_new;
+	expect(NULL, "k", NULL);
+	expect_new();
+}
+
+static void a_snapshot_neither_gets_nor_adds_wrong_values(void **state)
+{
+	(void)state;
+	put("k", "old");
+	f.after_snapshot = put_new;
+	open_snapshot();
+	expect(f.snapshot, "k", "old");
+	expect_new();
+	expect(f.snapshot, "k", "old");
+}
+
+static void a_snapshot_may_be_opened_during_a_write(void **state)
+{
+	(void)state;
+	put("k", "old");
+	f.before_write = open_snapshot;
+	f.after_write = expect_new;
+	put_new();
+	expect(f.snapshot, "k", "old");
+	expect_new();
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(written_and_missing_keys_are_cached),
+		TEST(the_oldest_records_are_evicted),
+		TEST(the_last_change_of_a_batch_counts),
+		TEST(a_range_deletion_leaves_no_old_value),
+		TEST(a_failed_write_is_not_cached),
+		TEST(reads_during_a_write_follow_the_database),
+		TEST(a_read_that_a_write_overtakes_is_not_cached),
+		TEST(a_snapshot_neither_gets_nor_adds_wrong_values),
+		TEST(a_snapshot_may_be_opened_during_a_write),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -14,6 +14,7 @@ store_lib = static_library(
   'base/random.c',
   'base/thread.c',
   'db/clone.c',
+  'db/record_cache.c',
   'db/rocksdb.c',
   'db/table_format.c',
   'format/command.c',

@@ -24,6 +24,10 @@ unit_tests += {
     'wrap': ['clock_ms'],
   },
   'store/db/db_map': {'deps': [db_map_dep, store_dep]},
+  'store/db/record_cache': {
+    'deps': [store_dep, rocksdb_dep],
+    'wrap': ['rocksdb_create_snapshot', 'rocksdb_get_pinned', 'rocksdb_write'],
+  },
   'store/db/rocksdb': {
     'deps': [store_dep, rocksdb_dep],
     'wrap': ['clock_ms', 'rocksdb_property_int', 'rocksdb_write'],

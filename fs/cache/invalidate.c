@@ -1,33 +1,38 @@
 /*
  * Tracks the names and attributes that the kernel may cache, and invalidates
- * them from a thread of its own.
+ * them from two threads.
  *
  * A changed record is queued, but not before the changes that this mount has in
  * flight for it have ended. A record is freed when nothing was cached, when its
- * attributes are invalidated, or when the kernel's copy must have expired.
+ * entry is invalidated, or when the kernel's copy must have expired.
  *
- * The lock is never held during a call to the kernel or the store. It is held
- * for long only when everything is invalidated.
+ * The lock is never held during a call to the kernel, the helper or the store.
+ * It is held for long only when all records are visited.
  */
 #include "fs/cache/invalidate.h"
 
+#include <errno.h>
+#include <inttypes.h>
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define FUSE_USE_VERSION 314
 
 #include <fuse_lowlevel.h>
-#include <linux/fuse.h>
 #include <uthash.h>
 #include <utlist.h>
 
+#include "fs/cache/revalidate.h"
 #include "store/base/check.h"
 
 enum {
-	EPOCH_MINOR = 44,     /* The first protocol with epochs. */
-	NOTIFY_INC_EPOCH = 8, /* From a newer linux/fuse.h. */
+	REVALIDATE_MINOR = 33, /* The protocol of Linux 5.11. */
+	FAILURES_LOGGED = 7,   /* After about 0.6 s. */
+	FAILURES_MAX = 8,      /* The delay stops doubling at about 2.5 s. */
 	EXPIRE_SCAN_MAX = 4,
 };
 
@@ -35,39 +40,32 @@ struct cache_record {
 	UT_hash_handle hh;
 	struct cache_record *prev; /* By age. */
 	struct cache_record *next;
+	struct cache_record **queue; /* The list that it waits in, or NULL. */
 	struct cache_record *queue_prev;
 	struct cache_record *queue_next;
 	uint64_t until_ms; /* The kernel's copy has expired by then. */
-	uint64_t epoch;    /* The epoch of its last use. */
 	uint64_t target;   /* The inode in the last reply; 0: none cached. */
 	unsigned replies;  /* Replies in flight. */
 	unsigned changes;  /* This mount's changes in flight. */
 	bool ambiguous;    /* The kernel may have cached another target. */
 	bool changed;      /* The store has changed since the reply. */
-	bool queued;
+	uint8_t failures;  /* Of the helper, in a row. */
 	uint16_t name_len; /* 0 for a record of attributes. */
 	/* The hash key, which must be contiguous. */
 	uint64_t ino;
-	char name[];
+	char name[]; /* The NUL is not part of the key. */
 };
 
 _Static_assert(offsetof(struct cache_record, name) ==
 		       offsetof(struct cache_record, ino) + sizeof(uint64_t),
 	       "the key has no gap");
 
-/* A copy of a queued record, for use outside the lock. */
-struct invalidation {
-	uint64_t ino;
-	uint64_t target; /* 0 if unknown. */
-	uint16_t name_len;
-	char name[COMMAND_NAME_MAX];
-};
-
 void invalidate_init(struct invalidator *inv, unsigned cache_s)
 {
 	inv->cache_s = cache_s;
 	mutex_init(&inv->lock);
-	cond_init(&inv->cond);
+	cond_init(&inv->attributes.cond);
+	cond_init(&inv->names.cond);
 }
 
 /* ---- Records -------------------------------------------------------- */
@@ -89,14 +87,20 @@ static struct cache_record *record_find(struct invalidator *inv, uint64_t ino,
 }
 
 /* The analyser misreads uthash's links. NOLINTBEGIN(*-analyzer-*) */
+static void dequeue(struct cache_record *record)
+{
+	if (record->queue != NULL) {
+		DL_DELETE2(*record->queue, record, queue_prev, queue_next);
+		record->queue = NULL;
+	}
+}
+
 static void record_free(struct invalidator *inv, struct cache_record *record)
 	REQUIRES(inv->lock)
 {
 	HASH_DELETE(hh, inv->by_key, record);
 	DL_DELETE(inv->by_age, record);
-	if (record->queued) {
-		DL_DELETE2(inv->queue, record, queue_prev, queue_next);
-	}
+	dequeue(record);
 	free(record);
 	inv->records_n--;
 }
@@ -105,6 +109,17 @@ static void record_free(struct invalidator *inv, struct cache_record *record)
 static bool is_in_flight(const struct cache_record *record)
 {
 	return record->replies > 0 || record->changes > 0;
+}
+
+static bool is_in_use(const struct invalidator *inv,
+		      const struct cache_record *record) REQUIRES(inv->lock)
+{
+	return is_in_flight(record) || record == inv->current;
+}
+
+static bool is_cached(const struct cache_record *record)
+{
+	return record->target != 0 || record->ambiguous;
 }
 
 static void free_expired(struct invalidator *inv, uint64_t now_ms)
@@ -118,25 +133,19 @@ static void free_expired(struct invalidator *inv, uint64_t now_ms)
 		if (now_ms < record->until_ms || seen++ == EXPIRE_SCAN_MAX) {
 			return;
 		}
-		if (!is_in_flight(record)) {
+		if (!is_in_use(inv, record)) {
 			record_free(inv, record);
 		}
 	}
 }
 
-/* Returns NULL if the table is full or memory is short. */
 static struct cache_record *record_new(struct invalidator *inv, uint64_t ino,
 				       const char *name, size_t name_len)
 	REQUIRES(inv->lock)
 {
-	struct cache_record *record = NULL;
+	struct cache_record *record =
+		check_calloc(1, sizeof(*record) + name_len + 1);
 
-	if (inv->records_n < INVALIDATE_RECORDS_MAX) {
-		record = calloc(1, sizeof(*record) + name_len);
-	}
-	if (record == NULL) {
-		return NULL;
-	}
 	record->ino = ino;
 	record->name_len = (uint16_t)name_len;
 	if (name_len > 0) {
@@ -149,26 +158,36 @@ static struct cache_record *record_new(struct invalidator *inv, uint64_t ino,
 	return record;
 }
 
-static void enqueue(struct invalidator *inv, struct cache_record *record)
-	REQUIRES(inv->lock)
+static void append(struct cache_record **queue, struct cache_record *record)
 {
-	if (!record->queued) {
-		record->queued = true;
-		DL_APPEND2(inv->queue, record, queue_prev, queue_next);
-		cond_signal(&inv->cond);
+	record->queue = queue;
+	DL_APPEND2(*queue, record, queue_prev, queue_next);
+}
+
+/* Queues the record if it has changed, unless a local change is in flight. */
+static void enqueue_if_changed(struct invalidator *inv,
+			       struct cache_record *record) REQUIRES(inv->lock)
+{
+	struct cache_queue *queue =
+		record->name_len > 0 ? &inv->names : &inv->attributes;
+
+	if (record->changed && record->changes == 0 && record->queue == NULL) {
+		append(&queue->head, record);
+		cond_signal(&queue->cond);
 	}
 }
 
-/* Marks the record as used now, in the current epoch. */
+static void mark_changed(struct invalidator *inv, struct cache_record *record)
+	REQUIRES(inv->lock)
+{
+	record->changed = true;
+	enqueue_if_changed(inv, record);
+}
+
+/* Marks the record as used now. */
 static void touch(struct invalidator *inv, struct cache_record *record,
 		  uint64_t now_ms) REQUIRES(inv->lock)
 {
-	if (record->epoch != inv->epoch && record->name_len > 0 &&
-	    !is_in_flight(record)) {
-		record->target = 0; /* The new epoch has invalidated it. */
-		record->ambiguous = false;
-	}
-	record->epoch = inv->epoch;
 	record->until_ms = now_ms + inv->cache_s * 1000ULL + INVALIDATE_LATE_MS;
 	DL_DELETE(inv->by_age, record);
 	DL_APPEND(inv->by_age, record);
@@ -178,11 +197,10 @@ static void touch(struct invalidator *inv, struct cache_record *record,
 static void update(struct invalidator *inv, struct cache_record *record)
 	REQUIRES(inv->lock)
 {
-	if (!is_in_flight(record) && record->target == 0 &&
-	    !record->ambiguous) {
-		record_free(inv, record); /* The kernel has cached nothing. */
-	} else if (record->changed && record->changes == 0) {
-		enqueue(inv, record);
+	if (!is_in_use(inv, record) && !is_cached(record)) {
+		record_free(inv, record);
+	} else {
+		enqueue_if_changed(inv, record);
 	}
 }
 
@@ -193,49 +211,41 @@ void invalidate_fini(struct invalidator *inv)
 		record_free(inv, inv->by_age);
 	}
 	mutex_unlock(&inv->lock);
-	cond_fini(&inv->cond);
+	revalidate_close(inv->revalidator);
+	cond_fini(&inv->names.cond);
+	cond_fini(&inv->attributes.cond);
 	mutex_fini(&inv->lock);
 }
 
-/* ---- Replies and local changes -------------------------------------- */
+/* ---- Replies -------------------------------------------------------- */
 
-void invalidate_reply_begin(struct invalidator *inv, struct cache_ref *ref,
-			    uint64_t ino, const char *name)
+/* Counts a reply in its record, which it creates only if `may_create`. */
+static void begin_reply(struct invalidator *inv, struct cache_ref *ref,
+			uint64_t ino, const char *name, bool may_create)
+	REQUIRES(inv->lock)
 {
 	size_t name_len = name == NULL ? 0 : strlen(name);
-	struct cache_record *record = NULL;
-	uint64_t now_ms;
+	uint64_t now_ms = clock_ms();
 
-	*ref = (struct cache_ref){.record = NULL};
-	if (inv->cache_s == 0) {
-		return;
-	}
-	now_ms = clock_ms();
-	mutex_lock(&inv->lock);
 	free_expired(inv, now_ms);
-	if (inv->has_contact && (name == NULL || inv->caches_names)) {
-		record = record_find(inv, ino, name, name_len);
-		if (record == NULL) {
-			record = record_new(inv, ino, name, name_len);
-		}
+	ref->may_cache = may_create && inv->has_contact;
+	ref->record = record_find(inv, ino, name, name_len);
+	if (ref->record == NULL && ref->may_cache &&
+	    inv->records_n < INVALIDATE_RECORDS_MAX) {
+		ref->record = record_new(inv, ino, name, name_len);
 	}
-	if (record != NULL) {
-		touch(inv, record, now_ms);
-		record->replies++;
+	if (ref->record != NULL) {
+		touch(inv, ref->record, now_ms);
+		ref->record->replies++;
 	}
-	mutex_unlock(&inv->lock);
-	ref->record = record;
 }
 
-double invalidate_reply_end(struct invalidator *inv, struct cache_ref *ref,
-			    uint64_t target)
+/* `target` is the inode in the reply, or 0. Returns the reply's timeout. */
+static double end_reply(struct invalidator *inv, struct cache_ref *ref,
+			uint64_t target) REQUIRES(inv->lock)
 {
 	struct cache_record *record = ref->record;
 
-	if (record == NULL) {
-		return 0;
-	}
-	mutex_lock(&inv->lock);
 	record->replies--;
 	if (target != 0) {
 		record->ambiguous =
@@ -244,30 +254,119 @@ double invalidate_reply_end(struct invalidator *inv, struct cache_ref *ref,
 		record->target = target;
 	}
 	update(inv, record);
-	mutex_unlock(&inv->lock);
-	return target == 0 ? 0 : inv->cache_s;
+	return target != 0 && ref->may_cache ? inv->cache_s : 0;
 }
+
+void invalidate_getattr_begin(struct invalidator *inv, struct cache_ref *ref,
+			      uint64_t ino)
+{
+	*ref = (struct cache_ref){.record = NULL};
+	if (inv->cache_s > 0) {
+		mutex_lock(&inv->lock);
+		begin_reply(inv, ref, ino, NULL, true);
+		mutex_unlock(&inv->lock);
+	}
+}
+
+double invalidate_getattr_end(struct invalidator *inv, struct cache_ref *ref,
+			      bool may_cache)
+{
+	double cache_s = 0;
+
+	if (ref->record != NULL) {
+		mutex_lock(&inv->lock);
+		cache_s = end_reply(inv, ref, may_cache ? ref->record->ino : 0);
+		mutex_unlock(&inv->lock);
+	}
+	return cache_s;
+}
+
+bool invalidate_is_helper(const struct invalidator *inv, pid_t tid)
+{
+	return inv->revalidator != NULL &&
+	       revalidate_is_helper(inv->revalidator, tid);
+}
+
+void invalidate_lookup_begin(struct invalidator *inv, struct cache_ref *ref,
+			     uint64_t parent, const char *name, pid_t tid,
+			     uid_t uid)
+{
+	/* Another user may be in a directory that the helper cannot search. */
+	bool is_reachable = inv->uid == 0 || inv->uid == uid;
+
+	*ref = (struct cache_ref){.record = NULL};
+	if (inv->revalidator == NULL) {
+		return;
+	}
+	mutex_lock(&inv->lock);
+	begin_reply(inv, ref, parent, name, inv->caches_names && is_reachable);
+	if (invalidate_is_helper(inv, tid)) {
+		ref->may_cache = false; /* It has passed no read barrier. */
+		ref->revalidates = ref->record == inv->current;
+	}
+	mutex_unlock(&inv->lock);
+}
+
+/*
+ * Forgets the earlier replies, because the kernel drops whatever differs from
+ * the helper's reply. Returns the inode that it found if a late reply may renew
+ * the name, and otherwise 0. A directory brings such replies along from its old
+ * name.
+ */
+static uint64_t supersede_replies(struct cache_record *record,
+				  const struct inode *found)
+{
+	bool may_be_renewed =
+		found != NULL && (S_ISDIR(found->mode) || record->ambiguous ||
+				  record->target == found->ino);
+
+	record->target = 0;
+	record->ambiguous = false;
+	return may_be_renewed ? found->ino : 0;
+}
+
+double invalidate_lookup_end(struct invalidator *inv, struct cache_ref *ref,
+			     const struct inode *found)
+{
+	uint64_t target = found == NULL ? 0 : found->ino;
+	double cache_s;
+
+	if (ref->record == NULL) {
+		return 0;
+	}
+	if (found != NULL && S_ISDIR(found->mode)) {
+		revalidate_note_directory(inv->revalidator, found->ino,
+					  ref->record->name);
+	}
+	mutex_lock(&inv->lock);
+	if (ref->revalidates && ref->record == inv->current) {
+		inv->revalidated = true;
+		target = supersede_replies(ref->record, found);
+	}
+	cache_s = end_reply(inv, ref, target);
+	mutex_unlock(&inv->lock);
+	return cache_s;
+}
+
+/* ---- Local changes -------------------------------------------------- */
 
 void invalidate_change_begin(struct invalidator *inv, struct cache_ref *ref,
 			     uint64_t parent, const char *name, bool may_cache)
 {
 	size_t name_len = strlen(name);
-	struct cache_record *record = NULL;
+	struct cache_record *record;
 
 	*ref = (struct cache_ref){.record = NULL};
-	if (inv->cache_s == 0) {
+	if (inv->revalidator == NULL) {
 		return;
 	}
 	mutex_lock(&inv->lock);
-	if (inv->caches_names) {
-		record = record_find(inv, parent, name, name_len);
-	}
+	record = record_find(inv, parent, name, name_len);
 	if (record == NULL && may_cache && inv->caches_names) {
+		/* Even in a full table; see invalidate_rename_end(). */
 		record = record_new(inv, parent, name, name_len);
-		ref->untracked = record == NULL;
 	}
 	if (record != NULL) {
-		/* Before touch(): the call may predate the current epoch. */
 		ref->target = record->target;
 		ref->ambiguous = record->ambiguous || record->replies > 0;
 		touch(inv, record, clock_ms());
@@ -328,18 +427,31 @@ void invalidate_rename_end(struct invalidator *inv, struct cache_ref *old_name,
 	bool moved = how == INVALIDATE_RENAME_MOVED;
 	bool is_certain;
 
-	if (succeeded && (old_name->untracked || new_name->untracked)) {
-		/* The kernel caches the moved name even without a record. */
-		invalidate_changed(inv, NULL);
-	}
 	mutex_lock(&inv->lock);
 	is_certain = moved && resolves_only_to(old_name->record, target);
+	if (old_name->record == NULL &&
+	    inv->records_n > INVALIDATE_RECORDS_MAX) {
+		/* The kernel had not cached it, so the table need not grow. */
+		target = 0;
+	}
 	end_change(inv, old_name->record, succeeded, 0, moved);
 	end_change(inv, new_name->record, succeeded, target, is_certain);
 	mutex_unlock(&inv->lock);
 }
 
 /* ---- Events --------------------------------------------------------- */
+
+static void mark_all_changed(struct invalidator *inv, bool names_too)
+	REQUIRES(inv->lock)
+{
+	struct cache_record *record;
+
+	DL_FOREACH (inv->by_age, record) {
+		if (names_too || record->name_len == 0) {
+			mark_changed(inv, record);
+		}
+	}
+}
 
 void invalidate_changed(struct invalidator *inv,
 			const struct store_change *change)
@@ -351,16 +463,27 @@ void invalidate_changed(struct invalidator *inv,
 	}
 	mutex_lock(&inv->lock);
 	if (change == NULL) {
-		inv->all_stale = true;
-		cond_signal(&inv->cond);
+		mark_all_changed(inv, true);
 	} else {
 		record = record_find(inv, change->ino, change->name,
 				     change->name_len);
 	}
 	if (record != NULL) {
-		record->changed = true;
-		if (record->changes == 0) {
-			enqueue(inv, record);
+		mark_changed(inv, record);
+	}
+	mutex_unlock(&inv->lock);
+}
+
+void invalidate_directory(struct invalidator *inv, uint64_t ino)
+{
+	struct cache_record *record;
+
+	mutex_lock(&inv->lock);
+	DL_FOREACH (inv->by_age, record) {
+		if (record->name_len > 0 &&
+		    (record->target == ino || record->ambiguous)) {
+			record->ambiguous = true; /* Skips the store's check. */
+			mark_changed(inv, record);
 		}
 	}
 	mutex_unlock(&inv->lock);
@@ -370,156 +493,190 @@ void invalidate_set_contact(struct invalidator *inv, bool has_contact)
 {
 	mutex_lock(&inv->lock);
 	if (inv->has_contact && !has_contact) {
-		inv->all_stale = true;
-		cond_signal(&inv->cond);
+		mark_all_changed(inv, false);
 	}
 	inv->has_contact = has_contact && !inv->stopping;
 	mutex_unlock(&inv->lock);
 }
 
-bool invalidate_set_protocol(struct invalidator *inv, unsigned proto_minor)
+void invalidate_set_protocol(struct invalidator *inv, unsigned proto_minor)
 {
-	bool caches_names = proto_minor >= EPOCH_MINOR;
-
+	if (inv->revalidator != NULL && proto_minor < REVALIDATE_MINOR) {
+		logger_event(inv->logger, LOGGER_WARNING, "cache-of-names",
+			     "result=\"the kernel is too old to cache names\"");
+	}
 	mutex_lock(&inv->lock);
-	inv->caches_names = caches_names;
+	inv->caches_names = proto_minor >= REVALIDATE_MINOR;
 	mutex_unlock(&inv->lock);
-	return caches_names;
 }
 
-/* ---- The invalidation thread ---------------------------------------- */
+/* ---- The thread for attributes -------------------------------------- */
 
-static void invalidate_names(struct invalidator *inv)
-{
-	const struct fuse_out_header header = {
-		.len = sizeof(header),
-		.error = NOTIFY_INC_EPOCH,
-	};
-	ssize_t written;
-
-	mutex_lock(&inv->lock);
-	inv->epoch++; /* First, to cover replies that begin in between. */
-	mutex_unlock(&inv->lock);
-	written = write(fuse_session_fd(inv->session), &header, sizeof(header));
-	(void)written; /* It fails when the mount is gone. */
-}
-
-/* Returns true if the kernel's copy of the name may differ from the store. */
-static bool is_stale(struct invalidator *inv, const struct invalidation *item)
-{
-	struct inode inode;
-
-	return item->target == 0 ||
-	       store_lookup(inv->store, NULL, item->ino, item->name,
-			    item->name_len, &inode) != 0 ||
-	       inode.ino != item->target;
-}
-
-/* Dequeues a record into *out. Returns false if it needs no invalidation. */
-static bool take_head(struct invalidator *inv, struct invalidation *out)
+/* Unlocks meanwhile. */
+static void invalidate_attributes(struct invalidator *inv,
+				  struct cache_record *record)
 	REQUIRES(inv->lock)
 {
-	struct cache_record *record = inv->queue;
-	bool is_name = record->name_len > 0;
+	uint64_t ino = record->ino;
 
-	DL_DELETE2(inv->queue, record, queue_prev, queue_next);
-	record->queued = false;
-	if (record->changes > 0) {
-		return false; /* It is queued again when the changes end. */
-	}
+	dequeue(record);
 	record->changed = false;
-	out->ino = record->ino;
-	out->target =
-		record->ambiguous || record->replies > 0 ? 0 : record->target;
-	out->name_len = record->name_len;
-	memcpy(out->name, record->name, record->name_len);
-	if (is_name && record->epoch == inv->epoch) {
-		return true; /* Keep the record: its target may be unchanged. */
-	}
 	if (!is_in_flight(record)) {
 		record_free(inv, record);
 	}
-	return !is_name;
+	mutex_unlock(&inv->lock);
+	/* -1: no pages. It fails only if nothing is cached. */
+	(void)fuse_lowlevel_notify_inval_inode(inv->session, ino, -1, 0);
+	mutex_lock(&inv->lock);
 }
 
-static unsigned take_batch(struct invalidator *inv, struct invalidation *batch)
-	REQUIRES(inv->lock)
-{
-	unsigned taken = 0;
-
-	while (taken < INVALIDATE_BATCH_MAX && inv->queue != NULL) {
-		taken += take_head(inv, &batch[taken]) ? 1 : 0;
-	}
-	return taken;
-}
-
-static void invalidate_batch(struct invalidator *inv,
-			     const struct invalidation *batch, unsigned count)
-{
-	bool names = false;
-
-	for (unsigned i = 0; i < count; i++) {
-		if (batch[i].name_len == 0) {
-			/* -1: no pages. It fails only if nothing is cached. */
-			(void)fuse_lowlevel_notify_inval_inode(
-				inv->session, batch[i].ino, -1, 0);
-		} else {
-			names = names || is_stale(inv, &batch[i]);
-		}
-	}
-	if (names) {
-		invalidate_names(inv);
-	}
-}
-
-/* Queues all attribute records. Names need no queue: one epoch covers all. */
-static void queue_attributes(struct invalidator *inv) REQUIRES(inv->lock)
-{
-	struct cache_record *record;
-
-	DL_FOREACH (inv->by_age, record) {
-		if (record->name_len == 0) {
-			record->changed = true;
-			enqueue(inv, record);
-		}
-	}
-}
-
-static void *invalidate_main(void *arg)
+static void *attributes_main(void *arg)
 {
 	struct invalidator *inv = arg;
-	struct invalidation *batch =
-		check_calloc(INVALIDATE_BATCH_MAX, sizeof(batch[0]));
 
 	mutex_lock(&inv->lock);
 	while (!inv->stopping) {
-		bool all = inv->all_stale;
-		bool names = all && inv->caches_names;
-		unsigned count;
-
-		if (all) {
-			inv->all_stale = false;
-			queue_attributes(inv);
+		if (inv->attributes.head != NULL) {
+			invalidate_attributes(inv, inv->attributes.head);
+		} else {
+			cond_wait(&inv->attributes.cond, &inv->lock);
 		}
-		count = take_batch(inv, batch);
-		if (count == 0 && !names && inv->queue == NULL) {
-			cond_wait(&inv->cond, &inv->lock);
-			continue;
-		}
-		mutex_unlock(&inv->lock);
-		if (names) {
-			invalidate_names(inv);
-		}
-		invalidate_batch(inv, batch, count);
-		mutex_lock(&inv->lock);
 	}
 	mutex_unlock(&inv->lock);
-	free(batch);
 	return NULL;
 }
 
+/* ---- The thread for names ------------------------------------------- */
+
+/* Returns true if the kernel's copy may differ from the store. Unlocks. */
+static bool is_stale(struct invalidator *inv, const struct cache_record *record)
+	REQUIRES(inv->lock)
+{
+	uint64_t target = record->target;
+	struct inode inode;
+	int rv;
+
+	if (record->ambiguous || record->replies > 0) {
+		return true;
+	}
+	mutex_unlock(&inv->lock);
+	rv = store_lookup(inv->store, NULL, record->ino, record->name,
+			  record->name_len, &inode);
+	mutex_lock(&inv->lock);
+	return rv != 0 || inode.ino != target;
+}
+
+/* `error` is 0 if the helper's path led to another directory. */
+static void retry_later(struct invalidator *inv, struct cache_record *record,
+			int error) REQUIRES(inv->lock)
+{
+	uint64_t due_ms = clock_ms() +
+			  ((uint64_t)INVALIDATE_RETRY_MS << record->failures);
+
+	record->failures = (uint8_t)MIN(record->failures + 1, FAILURES_MAX);
+	if (record->failures == FAILURES_LOGGED) {
+		logger_event(inv->logger, LOGGER_WARNING, "cache-stale",
+			     "reason=\"%s\" directory=%" PRIu64 " name=%s",
+			     error == 0 ? "its path leads elsewhere"
+					: strerror(-error),
+			     record->ino, record->name);
+	}
+	inv->retry_ms =
+		inv->retries == NULL ? due_ms : MIN(inv->retry_ms, due_ms);
+	record->changed = true;
+	dequeue(record);
+	append(&inv->retries, record);
+}
+
+/* Unlocks meanwhile. */
+static void run_helper(struct invalidator *inv, struct cache_record *record)
+	REQUIRES(inv->lock)
+{
+	uint64_t cached = record->target;
+	int rv;
+
+	inv->revalidated = false;
+	mutex_unlock(&inv->lock);
+	rv = revalidate_name(inv->revalidator, record->ino, record->name,
+			     cached);
+	mutex_lock(&inv->lock);
+	if (rv == -EIDRM) {
+		/* The kernel drops the name together with its directory. */
+		(void)supersede_replies(record, NULL);
+	} else if (inv->revalidated) {
+		record->failures = 0;
+	} else if (!inv->stopping) {
+		retry_later(inv, record, rv);
+	}
+}
+
+/* Unlocks meanwhile. */
+static void invalidate_name(struct invalidator *inv,
+			    struct cache_record *record) REQUIRES(inv->lock)
+{
+	dequeue(record);
+	if (record->changes > 0) {
+		return; /* It is queued again when the changes end. */
+	}
+	if (!is_in_flight(record) && clock_ms() >= record->until_ms) {
+		record_free(inv, record);
+		return;
+	}
+	record->changed = false;
+	inv->current = record;
+	if (is_stale(inv, record)) {
+		run_helper(inv, record);
+	}
+	inv->current = NULL;
+	update(inv, record);
+}
+
+static void queue_retries(struct invalidator *inv) REQUIRES(inv->lock)
+{
+	while (inv->retries != NULL) {
+		struct cache_record *record = inv->retries;
+
+		dequeue(record);
+		append(&inv->names.head, record);
+	}
+}
+
+static void *names_main(void *arg)
+{
+	struct invalidator *inv = arg;
+
+	mutex_lock(&inv->lock);
+	while (!inv->stopping) {
+		if (inv->retries != NULL && clock_ms() >= inv->retry_ms) {
+			queue_retries(inv);
+		}
+		if (inv->names.head != NULL) {
+			invalidate_name(inv, inv->names.head);
+		} else if (inv->retries != NULL) {
+			(void)cond_wait_until(&inv->names.cond, &inv->lock,
+					      inv->retry_ms);
+		} else {
+			cond_wait(&inv->names.cond, &inv->lock);
+		}
+	}
+	mutex_unlock(&inv->lock);
+	return NULL;
+}
+
+/* ---- Starting and stopping ------------------------------------------ */
+
+static int start_thread(struct invalidator *inv, const char *name,
+			void *(*fn)(void *))
+{
+	int rv = thread_start(&inv->threads[inv->threads_n], name, fn, inv);
+
+	inv->threads_n += rv == 0 ? 1 : 0;
+	return rv;
+}
+
 int invalidate_start(struct invalidator *inv, struct fuse_session *session,
-		     struct store *store)
+		     struct store *store, const char *mountpoint,
+		     const struct logger *logger)
 {
 	int rv;
 
@@ -528,25 +685,30 @@ int invalidate_start(struct invalidator *inv, struct fuse_session *session,
 	}
 	inv->session = session;
 	inv->store = store;
-	rv = thread_start(&inv->thread, "fs-notify", invalidate_main, inv);
-	mutex_lock(&inv->lock);
-	inv->running = rv == 0;
-	mutex_unlock(&inv->lock);
-	return rv;
+	inv->logger = logger;
+	inv->uid = geteuid();
+	rv = revalidate_open(&inv->revalidator, store, mountpoint, logger);
+	if (rv != 0) {
+		logger_event(logger, LOGGER_WARNING, "cache-of-names",
+			     "result=\"cannot start the helper process: %s\"",
+			     strerror(-rv));
+	}
+	rv = start_thread(inv, "fs-notify", attributes_main);
+	return rv == 0 ? start_thread(inv, "fs-names", names_main) : rv;
 }
 
 void invalidate_stop(struct invalidator *inv)
 {
-	bool running;
-
 	mutex_lock(&inv->lock);
 	inv->has_contact = false;
 	inv->stopping = true;
-	running = inv->running;
-	inv->running = false;
 	mutex_unlock(&inv->lock);
-	cond_signal(&inv->cond);
-	if (running) {
-		(void)pthread_join(inv->thread, NULL);
+	cond_signal(&inv->attributes.cond);
+	cond_signal(&inv->names.cond);
+	if (inv->revalidator != NULL) {
+		revalidate_cancel(inv->revalidator);
+	}
+	while (inv->threads_n > 0) {
+		(void)pthread_join(inv->threads[--inv->threads_n], NULL);
 	}
 }

@@ -11,14 +11,14 @@
  * detects such stale attributes, but only for an inode that it already knew.
  * The attributes in a LOOKUP reply are therefore never cached.
  *
- * Names are invalidated all at once by a new epoch, which also covers replies
- * in flight. FUSE_NOTIFY_INVAL_ENTRY must not be used. It waits for the
- * directory's lock, which a program may hold while it waits for our reply. If
- * the daemon were killed then, it could not exit or close /dev/fuse, and the
- * program would hang for ever. So without epochs (before protocol 7.44) no
- * names are cached. The notifications that are used never wait for a program or
- * for us, but run on their own thread so that the kernel cannot block a
- * request.
+ * A helper process invalidates names one by one (revalidate.h), under the
+ * directory's lock. A LOOKUP of an uncached name holds that lock until its
+ * reply is consumed, so it cannot be late. A LOOKUP of an expired name holds no
+ * lock, but its late reply only renews a name that the kernel has not dropped.
+ * So a record is kept if the helper found an inode that such a reply may name.
+ *
+ * Names and attributes have a thread each, because the helper may wait for a
+ * program, and the notification for attributes never does.
  *
  * Changes through this mount are invalidated too, because the kernel does not
  * see one whose outcome was unknown. The exceptions are successful removals and
@@ -30,7 +30,9 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/types.h>
 
+#include "store/base/logger.h"
 #include "store/base/thread.h"
 #include "store/store.h"
 
@@ -39,40 +41,58 @@ enum {
 	INVALIDATE_RECORDS_MAX = 64 * 1024,
 	/* The longest expected delay until the kernel consumes a reply. */
 	INVALIDATE_LATE_MS = 30 * 1000,
-	INVALIDATE_BATCH_MAX = 256,
+	/* The first delay after the helper has failed. It doubles each time. */
+	INVALIDATE_RETRY_MS = 10,
 };
 
 struct fuse_session;
 struct cache_record;
+struct revalidator;
+
+/* Records that wait for a thread. Guarded by the invalidator's lock. */
+struct cache_queue {
+	struct cache_record *head;
+	struct cond cond;
+};
 
 struct invalidator {
-	unsigned cache_s; /* Constant. 0 disables caching and the thread. */
+	unsigned cache_s; /* Constant. 0 disables caching and the threads. */
 
-	/* Constant while the thread runs. */
+	/* Constant between invalidate_start() and invalidate_fini(). */
 	struct fuse_session *session;
 	struct store *store;
-	pthread_t thread;
+	const struct logger *logger;
+	struct revalidator *revalidator; /* NULL if there is no helper. */
+	uid_t uid;                       /* The helper's user. */
+
+	/* Owned by the thread that starts and stops. */
+	pthread_t threads[2];
+	unsigned threads_n;
 
 	struct mutex lock;
-	struct cond cond;
 	struct cache_record *by_key GUARDED_BY(lock);
 	struct cache_record *by_age GUARDED_BY(lock); /* Oldest first. */
-	struct cache_record *queue GUARDED_BY(lock);
 	unsigned records_n GUARDED_BY(lock);
-	/* Names of older epochs are invalid. */
-	uint64_t epoch GUARDED_BY(lock);
+	struct cache_queue attributes;
+	struct cache_queue names;
+	/* Names at which the helper failed, and when they are queued again. */
+	struct cache_record *retries GUARDED_BY(lock);
+	uint64_t retry_ms GUARDED_BY(lock);
+	/* The name that the helper is working on, and whether it was found. */
+	struct cache_record *current GUARDED_BY(lock);
+	bool revalidated GUARDED_BY(lock);
 	bool caches_names GUARDED_BY(lock);
 	bool has_contact GUARDED_BY(lock);
-	bool all_stale GUARDED_BY(lock);
-	bool running GUARDED_BY(lock);
 	bool stopping GUARDED_BY(lock);
 };
 
 /* A reply or a local change in flight. */
 struct cache_ref {
-	struct cache_record *record; /* NULL if the kernel must not cache it. */
+	struct cache_record *record; /* NULL if it is not tracked. */
+	/* For replies only. */
+	bool may_cache;
+	bool revalidates; /* It is the LOOKUP that the helper was sent for. */
 	/* For changes only. */
-	bool untracked;  /* The kernel may cache the name without a record. */
 	uint64_t target; /* The inode that was cached for the name, or 0. */
 	bool ambiguous;  /* The kernel may have cached another inode. */
 };
@@ -80,34 +100,55 @@ struct cache_ref {
 void invalidate_init(struct invalidator *inv, unsigned cache_s);
 void invalidate_fini(struct invalidator *inv);
 
-/* Starts the thread. Errors: -EAGAIN. */
+/*
+ * Starts the threads and the helper, before the first request is served.
+ * Without a helper, no names are cached. Errors: -EAGAIN.
+ */
 int invalidate_start(struct invalidator *inv, struct fuse_session *session,
-		     struct store *store);
-/* Stops the thread, if it runs. Later replies are not cached. */
+		     struct store *store, const char *mountpoint,
+		     const struct logger *logger);
+/* Stops the threads, if they run. Later replies are not cached. */
 void invalidate_stop(struct invalidator *inv);
 
-/* Sets the kernel's minor protocol version. Returns true if it has epochs. */
-bool invalidate_set_protocol(struct invalidator *inv, unsigned proto_minor);
+/* Sets the kernel's minor protocol version, which decides about names. */
+void invalidate_set_protocol(struct invalidator *inv, unsigned proto_minor);
 
 /*
  * Sets whether this node can rely on receiving every change. Losing contact
- * invalidates everything, and disables caching until contact returns.
+ * invalidates all attributes, and disables caching until contact returns. Names
+ * stay, because the kernel checks attributes before it uses a name.
  */
 void invalidate_set_contact(struct invalidator *inv, bool has_contact);
 
-/* As store_config.changed_cb; NULL invalidates everything. Does not block. */
+/*
+ * Returns true if a request from `tid` is the helper's. Such a request must be
+ * answered from the local state at once, because it may hold a directory's
+ * lock.
+ */
+bool invalidate_is_helper(const struct invalidator *inv, pid_t tid);
+
+/* As store_config.changed_cb; NULL: anything changed. Does not block. */
 void invalidate_changed(struct invalidator *inv,
 			const struct store_change *change);
 
+/* Makes the kernel look up the cached name of a directory again. */
+void invalidate_directory(struct invalidator *inv, uint64_t ino);
+
 /*
- * Bracket the read of the attributes of `ino`, or of `name` in the directory
- * `ino`. `target` is the inode in the reply, or 0 to forbid caching. The second
- * call returns the seconds for which the kernel may cache the reply.
+ * Bracket the read of the attributes of `ino`. The second call returns the
+ * seconds for which the kernel may cache the reply, and accepts a zeroed `ref`.
  */
-void invalidate_reply_begin(struct invalidator *inv, struct cache_ref *ref,
-			    uint64_t ino, const char *name);
-double invalidate_reply_end(struct invalidator *inv, struct cache_ref *ref,
-			    uint64_t target);
+void invalidate_getattr_begin(struct invalidator *inv, struct cache_ref *ref,
+			      uint64_t ino);
+double invalidate_getattr_end(struct invalidator *inv, struct cache_ref *ref,
+			      bool may_cache);
+
+/* The same for a LOOKUP by `tid` and `uid`. `found` is NULL after an error. */
+void invalidate_lookup_begin(struct invalidator *inv, struct cache_ref *ref,
+			     uint64_t parent, const char *name, pid_t tid,
+			     uid_t uid);
+double invalidate_lookup_end(struct invalidator *inv, struct cache_ref *ref,
+			     const struct inode *found);
 
 /*
  * Begins a removal or rename through this mount. `may_cache` is true if the

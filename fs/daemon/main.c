@@ -33,6 +33,7 @@
 #include <sys/signalfd.h>
 #include <unistd.h>
 
+#include "fs/cache/revalidate.h"
 #include "fs/config/mount_helper.h"
 #include "fs/config/mount_options.h"
 #include "fs/config/options.h"
@@ -644,6 +645,9 @@ int main(int argc, char **argv)
 	static struct app app;
 	struct err err;
 
+	if (strcmp(argv[0], REVALIDATE_HELPER_NAME) == 0) {
+		return revalidate_main();
+	}
 	tune_malloc();
 	daemonize_prepare(&app.daemon);
 	mutex_init(&app.mutex);

@@ -1,6 +1,7 @@
 /*
  * Tests which cached names and attributes are invalidated. A fake kernel counts
- * the notifications and can block, and a fake store resolves every name alike.
+ * the notifications and can block, a fake helper looks names up, and a fake
+ * store resolves every name alike.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -10,20 +11,22 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
 #include <cmocka.h>
 
-#include <linux/fuse.h>
-
 #include "fs/cache/invalidate.h"
+#include "fs/cache/revalidate.h"
 #include "fs/request/request.h"
 #include "store/base/check.h"
 
 enum {
 	CACHE_S = 10,
-	EPOCHS = 44, /* A minor protocol version with epochs. */
+	MINOR = 33, /* The oldest protocol version that caches names. */
+	HELPER_TID = 40,
+	PROGRAM_TID = 41,
 	DEADLINE_MS = 60000,
 	PARENT = 7,
 	INO = 100,
@@ -34,24 +37,23 @@ enum {
 
 struct fixture {
 	struct invalidator invalidator;
-	int pipe_fds[2];
+	int log_fds[2];
+	struct logger logger;
 	struct mutex lock;
 	struct cond cond;
 	bool hangs GUARDED_BY(lock);
 	unsigned waiting GUARDED_BY(lock);
 	unsigned invalidations[LAST_INO + 1] GUARDED_BY(lock);
-	uint64_t target GUARDED_BY(lock); /* Of every name; 0: none. */
+	unsigned markers GUARDED_BY(lock); /* Revalidations of the name "m". */
+	unsigned revalidations GUARDED_BY(lock); /* Of all other names. */
+	unsigned failures_left GUARDED_BY(lock); /* Of the helper. */
+	uint64_t target GUARDED_BY(lock);        /* Of every name; 0: none. */
 };
 
 static struct fixture *current;
 
-/* ---- Fake kernel and store ------------------------------------------- */
-
-int fuse_session_fd(struct fuse_session *se)
-{
-	(void)se;
-	return current->pipe_fds[1];
-}
+/* ---- Fake kernel, store and helper ----------------------------------------
+ */
 
 int fuse_lowlevel_notify_inval_inode(struct fuse_session *se, fuse_ino_t ino,
 				     off_t off, off_t len)
@@ -83,15 +85,94 @@ int store_lookup(struct store *store, const struct store_view *view,
 	(void)store;
 	(void)view;
 	assert_int_equal(parent, PARENT);
-	assert_true(name_len == 1 && (name[0] == 'a' || name[0] == 'b'));
+	assert_true(name_len == 1 && strchr("abm", name[0]) != NULL);
 	mutex_lock(&current->lock);
-	*out = (struct inode){.ino = current->target};
-	rv = current->target == 0 ? -ENOENT : 0;
+	*out = (struct inode){.ino = current->target, .mode = S_IFREG};
+	rv = current->target == 0 || name[0] == 'm' ? -ENOENT : 0;
 	mutex_unlock(&current->lock);
 	return rv;
 }
 
+int revalidate_open(struct revalidator **out, struct store *store,
+		    const char *mountpoint, const struct logger *logger)
+{
+	(void)store;
+	(void)logger;
+	if (mountpoint == NULL) {
+		return -ENOENT;
+	}
+	*out = (struct revalidator *)current;
+	return 0;
+}
+
+void revalidate_close(struct revalidator *reval)
+{
+	(void)reval;
+}
+
+void revalidate_cancel(struct revalidator *reval)
+{
+	(void)reval;
+}
+
+void revalidate_note_directory(struct revalidator *reval, uint64_t ino,
+			       const char *name)
+{
+	(void)reval;
+	(void)ino;
+	(void)name;
+}
+
+bool revalidate_is_helper(const struct revalidator *reval, pid_t tid)
+{
+	(void)reval;
+	return tid == HELPER_TID;
+}
+
+int revalidate_name(struct revalidator *reval, uint64_t parent,
+		    const char *name, uint64_t cached)
+{
+	struct fixture *f = current;
+	struct cache_ref ref;
+	struct inode inode;
+	bool fails;
+
+	(void)reval;
+	(void)cached;
+	mutex_lock(&f->lock);
+	fails = name[0] != 'm' && f->failures_left > 0;
+	f->failures_left -= fails ? 1 : 0;
+	mutex_unlock(&f->lock);
+	if (fails) {
+		return 0; /* As if the path had led elsewhere. */
+	}
+	invalidate_lookup_begin(&f->invalidator, &ref, parent, name, HELPER_TID,
+				geteuid());
+	CHECK(invalidate_lookup_end(
+		      &f->invalidator, &ref,
+		      store_lookup(NULL, NULL, parent, name, 1, &inode) == 0
+			      ? &inode
+			      : NULL) <= 0);
+	mutex_lock(&f->lock);
+	*(name[0] == 'm' ? &f->markers : &f->revalidations) += 1;
+	cond_broadcast(&f->cond);
+	mutex_unlock(&f->lock);
+	return 0;
+}
+
 /* ---- Fixture -------------------------------------------------------- */
+
+/* The helper fails to start if `mountpoint` is NULL. */
+static void start(struct fixture *f, const char *mountpoint)
+{
+	f->invalidator = (struct invalidator){0};
+	invalidate_init(&f->invalidator, CACHE_S);
+	assert_int_equal(invalidate_start(&f->invalidator, NULL, NULL,
+					  mountpoint, &f->logger),
+			 0);
+	invalidate_set_protocol(&f->invalidator, MINOR);
+	invalidate_set_contact(&f->invalidator, true);
+}
 
 static int set_up(void **state)
 {
@@ -100,11 +181,9 @@ static int set_up(void **state)
 	current = f;
 	mutex_init(&f->lock);
 	cond_init(&f->cond);
-	assert_int_equal(pipe2(f->pipe_fds, O_NONBLOCK | O_CLOEXEC), 0);
-	invalidate_init(&f->invalidator, CACHE_S);
-	assert_int_equal(invalidate_start(&f->invalidator, NULL, NULL), 0);
-	assert_true(invalidate_set_protocol(&f->invalidator, EPOCHS));
-	invalidate_set_contact(&f->invalidator, true);
+	assert_int_equal(pipe2(f->log_fds, O_NONBLOCK | O_CLOEXEC), 0);
+	f->logger = (struct logger){f->log_fds[1], LOGGER_DEBUG};
+	start(f, "/mnt");
 	*state = f;
 	return 0;
 }
@@ -117,8 +196,8 @@ static int tear_down(void **state)
 	invalidate_fini(&f->invalidator);
 	cond_fini(&f->cond);
 	mutex_fini(&f->lock);
-	(void)close(f->pipe_fds[0]);
-	(void)close(f->pipe_fds[1]);
+	(void)close(f->log_fds[0]);
+	(void)close(f->log_fds[1]);
 	free(f);
 	return 0;
 }
@@ -155,16 +234,30 @@ static double cache_attributes(struct fixture *f, uint64_t ino)
 {
 	struct cache_ref ref;
 
-	invalidate_reply_begin(&f->invalidator, &ref, ino, NULL);
-	return invalidate_reply_end(&f->invalidator, &ref, ino);
+	invalidate_getattr_begin(&f->invalidator, &ref, ino);
+	return invalidate_getattr_end(&f->invalidator, &ref, true);
+}
+
+static void begin_lookup(struct fixture *f, struct cache_ref *ref,
+			 const char *name)
+{
+	invalidate_lookup_begin(&f->invalidator, ref, PARENT, name, PROGRAM_TID,
+				geteuid());
+}
+
+static double end_lookup(struct fixture *f, struct cache_ref *ref, uint64_t ino)
+{
+	const struct inode found = {.ino = ino, .mode = S_IFREG};
+
+	return invalidate_lookup_end(&f->invalidator, ref, &found);
 }
 
 static double cache_name(struct fixture *f, const char *name, uint64_t ino)
 {
 	struct cache_ref ref;
 
-	invalidate_reply_begin(&f->invalidator, &ref, PARENT, name);
-	return invalidate_reply_end(&f->invalidator, &ref, ino);
+	begin_lookup(f, &ref, name);
+	return end_lookup(f, &ref, ino);
 }
 
 static void change_inode(struct fixture *f, uint64_t ino)
@@ -185,27 +278,44 @@ static void change_name(struct fixture *f, const char *name)
 	invalidate_changed(&f->invalidator, &change);
 }
 
-/* Waits until everything queued so far has been invalidated. */
-static void settle(struct fixture *f)
+static void await_count(struct fixture *f, const unsigned *count,
+			unsigned wanted)
 {
 	uint64_t deadline_ms = clock_ms() + DEADLINE_MS;
-	unsigned before;
 	int rv = 0;
 
 	mutex_lock(&f->lock);
-	before = f->invalidations[LAST_INO];
-	mutex_unlock(&f->lock);
-	/* The first marker may share a batch with earlier records. */
-	for (unsigned i = 1; i <= 2; i++) {
-		assert_true(cache_attributes(f, LAST_INO) > 0);
-		change_inode(f, LAST_INO);
-		mutex_lock(&f->lock);
-		while (f->invalidations[LAST_INO] < before + i && rv == 0) {
-			rv = cond_wait_until(&f->cond, &f->lock, deadline_ms);
-		}
-		mutex_unlock(&f->lock);
-		assert_int_equal(rv, 0);
+	while (*count < wanted && rv == 0) {
+		rv = cond_wait_until(&f->cond, &f->lock, deadline_ms);
 	}
+	mutex_unlock(&f->lock);
+	assert_int_equal(rv, 0);
+}
+
+/* Sends a marker through both queues, and waits for it. */
+static void settle(struct fixture *f)
+{
+	unsigned attributes;
+	unsigned names;
+
+	assert_true(cache_attributes(f, LAST_INO) > 0);
+	assert_true(cache_name(f, "m", LAST_INO) > 0);
+	mutex_lock(&f->lock);
+	attributes = f->invalidations[LAST_INO];
+	names = f->markers;
+	mutex_unlock(&f->lock);
+	change_inode(f, LAST_INO);
+	change_name(f, "m");
+	await_count(f, &f->invalidations[LAST_INO], attributes + 1);
+	await_count(f, &f->markers, names + 1);
+}
+
+static void assert_logged(struct fixture *f, const char *wanted)
+{
+	char text[1024] = "";
+
+	assert_true(read(f->log_fds[0], text, sizeof(text) - 1) > 0);
+	assert_non_null(strstr(text, wanted));
 }
 
 static unsigned invalidations(struct fixture *f, uint64_t ino)
@@ -218,18 +328,15 @@ static unsigned invalidations(struct fixture *f, uint64_t ino)
 	return n;
 }
 
-/* Returns the number of new epochs since the last call. */
-static unsigned epochs(struct fixture *f)
+/* Returns the number of revalidated names since the last call. */
+static unsigned revalidations(struct fixture *f)
 {
-	struct fuse_out_header header;
-	unsigned n = 0;
+	unsigned n;
 
-	while (read(f->pipe_fds[0], &header, sizeof(header)) > 0) {
-		assert_int_equal(header.len, sizeof(header));
-		assert_int_equal(header.error, 8); /* INC_EPOCH */
-		assert_int_equal(header.unique, 0);
-		n++;
-	}
+	mutex_lock(&f->lock);
+	n = f->revalidations;
+	f->revalidations = 0;
+	mutex_unlock(&f->lock);
 	return n;
 }
 
@@ -276,7 +383,7 @@ static void changed_attributes_are_invalidated_once(void **state)
 	change_inode(f, INO);
 	settle(f);
 	assert_int_equal(invalidations(f, INO), 2);
-	assert_int_equal(epochs(f), 0);
+	assert_int_equal(revalidations(f), 0);
 }
 
 static void uncached_entries_are_not_invalidated(void **state)
@@ -285,14 +392,14 @@ static void uncached_entries_are_not_invalidated(void **state)
 	struct cache_ref ref;
 
 	assert_true(cache_attributes(f, INO) > 0);
-	invalidate_reply_begin(&f->invalidator, &ref, OTHER_INO, NULL);
-	assert_true(invalidate_reply_end(&f->invalidator, &ref, 0) <= 0);
+	invalidate_getattr_begin(&f->invalidator, &ref, OTHER_INO);
+	assert_true(invalidate_getattr_end(&f->invalidator, &ref, false) <= 0);
 	change_inode(f, OTHER_INO);
 	change_name(f, "a");
 	settle(f);
 	assert_int_equal(invalidations(f, OTHER_INO), 0);
 	assert_int_equal(invalidations(f, INO), 0);
-	assert_int_equal(epochs(f), 0);
+	assert_int_equal(revalidations(f), 0);
 }
 
 /* The store is read before the change, and the reply is sent after it. */
@@ -302,20 +409,20 @@ static void a_change_during_a_reply_is_not_lost(void **state)
 	struct cache_ref ref;
 	struct cache_ref second;
 
-	invalidate_reply_begin(&f->invalidator, &ref, INO, NULL);
-	invalidate_reply_begin(&f->invalidator, &second, INO, NULL);
+	invalidate_getattr_begin(&f->invalidator, &ref, INO);
+	invalidate_getattr_begin(&f->invalidator, &second, INO);
 	change_inode(f, INO);
-	assert_true(invalidate_reply_end(&f->invalidator, &ref, INO) > 0);
-	assert_true(invalidate_reply_end(&f->invalidator, &second, INO) > 0);
+	assert_true(invalidate_getattr_end(&f->invalidator, &ref, true) > 0);
+	assert_true(invalidate_getattr_end(&f->invalidator, &second, true) > 0);
 	settle(f);
 	assert_true(invalidations(f, INO) >= 1);
 
 	set_target(f, OTHER_INO);
-	invalidate_reply_begin(&f->invalidator, &ref, PARENT, "a");
+	begin_lookup(f, &ref, "a");
 	change_name(f, "a");
-	assert_true(invalidate_reply_end(&f->invalidator, &ref, INO) > 0);
+	assert_true(end_lookup(f, &ref, INO) > 0);
 	settle(f);
-	assert_int_equal(epochs(f), 1);
+	assert_int_equal(revalidations(f), 1);
 }
 
 /* Only the invalidation thread waits, and repeated changes are merged. */
@@ -352,30 +459,39 @@ static void a_full_table_disables_new_caching(void **state)
 }
 
 /* The kernel caches a renamed name even if the table is full. */
-static void an_untracked_rename_invalidates_everything(void **state)
+static void a_rename_is_tracked_in_a_full_table(void **state)
 {
 	struct fixture *f = *state;
 	struct rename_refs m;
 
-	assert_true(cache_attributes(f, INO) > 0);
-	assert_true(cache_attributes(f, LAST_INO) > 0);
-	for (unsigned i = 2; i < INVALIDATE_RECORDS_MAX; i++) {
+	assert_true(cache_name(f, "b", INO) > 0);
+	for (unsigned i = 1; i < INVALIDATE_RECORDS_MAX; i++) {
 		assert_true(cache_attributes(f, FAR_INO + i) > 0);
 	}
 	begin_rename(f, &m, false);
-	end_rename(f, &m, INVALIDATE_RENAME_FAILED, 0);
-	assert_int_equal(epochs(f), 0);
-	assert_int_equal(invalidations(f, INO), 0);
-	assert_true(cache_attributes(f, LAST_INO) > 0);
+	invalidate_rename_end(&f->invalidator, &m.from, &m.to,
+			      INVALIDATE_RENAME_MOVED, INO);
+	change_name(f, "a"); /* Another node removes it. */
+	await_count(f, &f->revalidations, 1);
+}
+
+static void renaming_uncached_names_does_not_grow_a_full_table(void **state)
+{
+	struct fixture *f = *state;
+	struct rename_refs m;
+
+	for (unsigned i = 0; i < INVALIDATE_RECORDS_MAX; i++) {
+		assert_true(cache_attributes(f, FAR_INO + i) > 0);
+	}
 	begin_rename(f, &m, false);
-	end_rename(f, &m, INVALIDATE_RENAME_MOVED, OTHER_INO);
-	assert_int_equal(epochs(f), 1);
-	assert_int_equal(invalidations(f, INO), 1);
+	invalidate_rename_end(&f->invalidator, &m.from, &m.to,
+			      INVALIDATE_RENAME_MOVED, INO);
+	assert_true(cache_name(f, "a", INO) <= 0); /* It has no record. */
 }
 
 /* ---- Names ---------------------------------------------------------- */
 
-static void a_changed_target_starts_an_epoch(void **state)
+static void a_changed_target_is_revalidated(void **state)
 {
 	struct fixture *f = *state;
 
@@ -383,20 +499,20 @@ static void a_changed_target_starts_an_epoch(void **state)
 	assert_true(cache_name(f, "a", INO) == (double)CACHE_S);
 	change_name(f, "a"); /* The target stays the same. */
 	settle(f);
-	assert_int_equal(epochs(f), 0);
+	assert_int_equal(revalidations(f), 0);
 	set_target(f, OTHER_INO);
 	change_name(f, "a");
 	settle(f);
-	assert_int_equal(epochs(f), 1);
+	assert_int_equal(revalidations(f), 1);
 	change_name(f, "a");
 	settle(f);
-	assert_int_equal(epochs(f), 0);
+	assert_int_equal(revalidations(f), 0);
 
 	assert_true(cache_name(f, "a", OTHER_INO) > 0);
 	set_target(f, 0);
 	change_name(f, "a");
 	settle(f);
-	assert_int_equal(epochs(f), 1);
+	assert_int_equal(revalidations(f), 1);
 }
 
 /* The order in which the kernel consumed the two replies is unknown. */
@@ -406,33 +522,81 @@ static void an_ambiguous_name_is_invalidated(void **state)
 	struct cache_ref old;
 	struct cache_ref new;
 
-	invalidate_reply_begin(&f->invalidator, &old, PARENT, "a");
-	invalidate_reply_begin(&f->invalidator, &new, PARENT, "a");
-	assert_true(invalidate_reply_end(&f->invalidator, &new, OTHER_INO) > 0);
-	assert_true(invalidate_reply_end(&f->invalidator, &old, INO) > 0);
+	begin_lookup(f, &old, "a");
+	begin_lookup(f, &new, "a");
+	assert_true(end_lookup(f, &new, OTHER_INO) > 0);
+	assert_true(end_lookup(f, &old, INO) > 0);
 	set_target(f, OTHER_INO);
 	change_name(f, "a");
 	settle(f);
-	assert_int_equal(epochs(f), 1);
+	assert_int_equal(revalidations(f), 1);
 }
 
-static void names_are_not_cached_without_epochs(void **state)
+/* A late reply to an earlier LOOKUP may renew the name that the helper found.
+ */
+static void a_name_that_was_right_stays_tracked(void **state)
 {
 	struct fixture *f = *state;
-	struct rename_refs m;
 
-	assert_false(invalidate_set_protocol(&f->invalidator, EPOCHS - 1));
+	set_target(f, INO);
+	assert_true(cache_name(f, "a", INO) > 0);
+	assert_true(cache_name(f, "b", OTHER_INO) > 0);
+	invalidate_directory(&f->invalidator, INO);
+	settle(f);
+	assert_int_equal(revalidations(f), 1);
+	set_target(f, 0);
+	change_name(f, "a");
+	settle(f);
+	assert_int_equal(revalidations(f), 1);
+}
+
+static void a_failure_of_the_helper_is_logged_and_retried(void **state)
+{
+	struct fixture *f = *state;
+
+	mutex_lock(&f->lock);
+	f->failures_left = 7;
+	mutex_unlock(&f->lock);
+	assert_true(cache_name(f, "a", INO) > 0);
+	change_name(f, "a");
+	await_count(f, &f->revalidations, 1);
+	assert_logged(f, " warning cache-stale ");
+}
+
+static void an_old_kernel_caches_no_names(void **state)
+{
+	struct fixture *f = *state;
+
+	invalidate_set_protocol(&f->invalidator, MINOR - 1);
+	assert_logged(f, " warning cache-of-names ");
 	assert_true(cache_name(f, "a", INO) <= 0);
 	assert_true(cache_attributes(f, INO) > 0);
-	begin_rename(f, &m, false);
-	end_rename(f, &m, INVALIDATE_RENAME_MOVED, OTHER_INO);
-	set_target(f, OTHER_INO);
-	change_name(f, "a");
-	invalidate_set_contact(&f->invalidator, false);
-	invalidate_set_contact(&f->invalidator, true);
-	settle(f);
-	assert_int_equal(invalidations(f, INO), 1);
-	assert_int_equal(epochs(f), 0);
+}
+
+static void no_names_are_cached_without_a_helper(void **state)
+{
+	struct fixture *f = *state;
+
+	invalidate_stop(&f->invalidator);
+	invalidate_fini(&f->invalidator);
+	start(f, NULL);
+	assert_logged(f, " warning cache-of-names ");
+	assert_true(cache_name(f, "a", INO) <= 0);
+	assert_true(cache_attributes(f, INO) > 0);
+}
+
+static void an_unprivileged_daemon_caches_only_its_users_names(void **state)
+{
+	struct fixture *f = *state;
+	struct cache_ref ref;
+
+	f->invalidator.uid = 1000;
+	invalidate_lookup_begin(&f->invalidator, &ref, PARENT, "a", PROGRAM_TID,
+				1001);
+	assert_true(end_lookup(f, &ref, INO) <= 0);
+	invalidate_lookup_begin(&f->invalidator, &ref, PARENT, "a", PROGRAM_TID,
+				1000);
+	assert_true(end_lookup(f, &ref, INO) > 0);
 }
 
 /* ---- Changes through this mount ------------------------------------- */
@@ -442,7 +606,7 @@ static void begin_removal(struct fixture *f, struct cache_ref *ref)
 	invalidate_change_begin(&f->invalidator, ref, PARENT, "a", false);
 }
 
-static void a_local_removal_needs_no_epoch(void **state)
+static void a_local_removal_needs_no_helper(void **state)
 {
 	struct fixture *f = *state;
 	struct cache_ref ref;
@@ -455,10 +619,10 @@ static void a_local_removal_needs_no_epoch(void **state)
 	settle(f);
 	invalidate_removal_end(&f->invalidator, &ref, true);
 	settle(f);
-	assert_int_equal(epochs(f), 0);
+	assert_int_equal(revalidations(f), 0);
 }
 
-/* rmdir needs the cached target, even if it was just invalidated. */
+/* rmdir needs the cached target, even if it is being invalidated. */
 static void a_removal_reports_the_cached_target(void **state)
 {
 	struct fixture *f = *state;
@@ -472,11 +636,13 @@ static void a_removal_reports_the_cached_target(void **state)
 	begin_removal(f, &ref);
 	assert_int_equal(ref.target, INO);
 	invalidate_removal_end(&f->invalidator, &ref, false);
-	/* The name is invalidated after the kernel has sent the call. */
+	/* The helper cannot get the lock that the removal holds. */
+	mutex_lock(&f->lock);
+	f->failures_left = UINT32_MAX;
+	mutex_unlock(&f->lock);
 	set_target(f, INO + 1);
 	change_name(f, "a");
 	settle(f);
-	assert_int_equal(epochs(f), 1);
 	begin_removal(f, &ref);
 	assert_int_equal(ref.target, INO);
 	invalidate_removal_end(&f->invalidator, &ref, true);
@@ -486,7 +652,7 @@ static void a_removal_reports_the_cached_target(void **state)
 }
 
 /* The removal times out with an unknown outcome, and is applied later. */
-static void a_removal_applied_late_starts_an_epoch(void **state)
+static void a_removal_applied_late_is_revalidated(void **state)
 {
 	struct fixture *f = *state;
 	struct cache_ref ref;
@@ -496,11 +662,11 @@ static void a_removal_applied_late_starts_an_epoch(void **state)
 	begin_removal(f, &ref);
 	invalidate_removal_end(&f->invalidator, &ref, false);
 	settle(f);
-	assert_int_equal(epochs(f), 0);
+	assert_int_equal(revalidations(f), 0);
 	set_target(f, 0);
 	change_name(f, "a");
 	settle(f);
-	assert_int_equal(epochs(f), 1);
+	assert_int_equal(revalidations(f), 1);
 }
 
 static void a_renamed_name_stays_cached_and_tracked(void **state)
@@ -512,20 +678,20 @@ static void a_renamed_name_stays_cached_and_tracked(void **state)
 	assert_true(cache_name(f, "b", OTHER_INO) > 0);
 	begin_rename(f, &m, false);
 	end_rename(f, &m, INVALIDATE_RENAME_MOVED, OTHER_INO);
-	assert_int_equal(epochs(f), 0);
+	assert_int_equal(revalidations(f), 0);
 	set_target(f, INO); /* Another node changes it. */
 	change_name(f, "a");
 	settle(f);
-	assert_int_equal(epochs(f), 1);
+	assert_int_equal(revalidations(f), 1);
 
 	/* Neither name is cached now. */
 	begin_rename(f, &m, false);
 	end_rename(f, &m, INVALIDATE_RENAME_MOVED, OTHER_INO);
-	assert_int_equal(epochs(f), 0);
+	assert_int_equal(revalidations(f), 0);
 	set_target(f, INO);
 	change_name(f, "a");
 	settle(f);
-	assert_int_equal(epochs(f), 1);
+	assert_int_equal(revalidations(f), 1);
 }
 
 static void a_rename_that_failed_changes_nothing(void **state)
@@ -539,11 +705,11 @@ static void a_rename_that_failed_changes_nothing(void **state)
 	end_rename(f, &m, INVALIDATE_RENAME_FAILED, 0);
 	change_name(f, "a");
 	settle(f);
-	assert_int_equal(epochs(f), 0);
+	assert_int_equal(revalidations(f), 0);
 	set_target(f, OTHER_INO);
 	change_name(f, "a");
 	settle(f);
-	assert_int_equal(epochs(f), 1);
+	assert_int_equal(revalidations(f), 1);
 }
 
 static void a_remote_change_during_a_rename_is_not_lost(void **state)
@@ -559,7 +725,7 @@ static void a_remote_change_during_a_rename_is_not_lost(void **state)
 	invalidate_rename_end(&f->invalidator, &m.from, &m.to,
 			      INVALIDATE_RENAME_MOVED, OTHER_INO);
 	settle(f);
-	assert_int_equal(epochs(f), 1);
+	assert_int_equal(revalidations(f), 1);
 }
 
 /* Stale lookups can make the kernel send a rename of a name to itself. */
@@ -572,15 +738,15 @@ static void rename_to_the_same_name_shares_one_record(void **state)
 	invalidate_change_begin(&f->invalidator, &m.from, PARENT, "a", false);
 	invalidate_change_begin(&f->invalidator, &m.to, PARENT, "a", true);
 	end_rename(f, &m, INVALIDATE_RENAME_MOVED, INO);
-	assert_int_equal(epochs(f), 0);
+	assert_int_equal(revalidations(f), 0);
 	set_target(f, OTHER_INO);
 	change_name(f, "a");
 	settle(f);
-	assert_int_equal(epochs(f), 1);
+	assert_int_equal(revalidations(f), 1);
 }
 
 /* The kernel has not yet learnt that the old name has a new target. */
-static void an_uncertain_rename_starts_an_epoch(void **state)
+static void an_uncertain_rename_is_revalidated(void **state)
 {
 	struct fixture *f = *state;
 	struct rename_refs m;
@@ -590,7 +756,7 @@ static void an_uncertain_rename_starts_an_epoch(void **state)
 	begin_rename(f, &m, false);
 	change_name(f, "b"); /* A remote change. */
 	end_rename(f, &m, INVALIDATE_RENAME_MOVED, OTHER_INO);
-	assert_int_equal(epochs(f), 1);
+	assert_int_equal(revalidations(f), 1);
 
 	/* Renaming onto a hard link of the same file changes nothing. */
 	assert_true(cache_name(f, "b", INO) > 0);
@@ -599,19 +765,19 @@ static void an_uncertain_rename_starts_an_epoch(void **state)
 	invalidate_rename_end(&f->invalidator, &m.from, &m.to,
 			      INVALIDATE_RENAME_MOVED, OTHER_INO);
 	settle(f);
-	assert_int_equal(epochs(f), 1);
+	assert_int_equal(revalidations(f), 1);
 
 	/* A reply for the old name is in flight. */
-	invalidate_reply_begin(&f->invalidator, &lookup, PARENT, "b");
+	begin_lookup(f, &lookup, "b");
 	begin_rename(f, &m, false);
 	end_rename(f, &m, INVALIDATE_RENAME_MOVED, OTHER_INO);
-	assert_int_equal(epochs(f), 1);
-	(void)invalidate_reply_end(&f->invalidator, &lookup, INO);
+	assert_int_equal(revalidations(f), 2);
+	(void)end_lookup(f, &lookup, INO);
 	settle(f);
 
 	begin_rename(f, &m, true);
 	end_rename(f, &m, INVALIDATE_RENAME_EXCHANGED, OTHER_INO);
-	assert_int_equal(epochs(f), 1);
+	assert_int_equal(revalidations(f), 2);
 }
 
 /* ---- Invalidating everything ---------------------------------------- */
@@ -626,11 +792,11 @@ static void nothing_is_cached_without_contact(void **state)
 	set_target(f, INO);
 	assert_true(cache_attributes(f, INO) > 0);
 	assert_true(cache_name(f, "a", INO) > 0);
-	invalidate_reply_begin(&f->invalidator, &ref, OTHER_INO, NULL);
+	invalidate_getattr_begin(&f->invalidator, &ref, OTHER_INO);
 	invalidate_set_contact(&f->invalidator, false);
 	assert_true(cache_attributes(f, INO) <= 0);
 	assert_true(cache_name(f, "a", INO) <= 0);
-	(void)invalidate_reply_end(&f->invalidator, &ref, OTHER_INO);
+	(void)invalidate_getattr_end(&f->invalidator, &ref, true);
 	while (invalidations(f, INO) == 0 || invalidations(f, OTHER_INO) == 0) {
 		assert_true(clock_ms() < deadline_ms);
 		(void)nanosleep(&pause, NULL);
@@ -639,7 +805,7 @@ static void nothing_is_cached_without_contact(void **state)
 	invalidate_set_contact(&f->invalidator, true);
 	assert_true(cache_attributes(f, INO) > 0);
 	settle(f);
-	assert_int_equal(epochs(f), 1);
+	assert_int_equal(revalidations(f), 0);
 	assert_int_equal(invalidations(f, INO), 1);
 }
 
@@ -648,16 +814,17 @@ static void a_snapshot_install_invalidates_everything(void **state)
 	struct fixture *f = *state;
 
 	set_target(f, INO);
-	assert_true(cache_name(f, "a", INO) > 0);
-	for (unsigned ino = 1; ino <= 2 * INVALIDATE_BATCH_MAX; ino++) {
+	assert_true(cache_name(f, "a", INO) > 0); /* It stays right. */
+	assert_true(cache_name(f, "b", OTHER_INO) > 0);
+	for (unsigned ino = 1; ino < LAST_INO; ino++) {
 		assert_true(cache_attributes(f, ino) > 0);
 	}
 	invalidate_changed(&f->invalidator, NULL);
 	settle(f);
-	for (unsigned ino = 1; ino <= 2 * INVALIDATE_BATCH_MAX; ino++) {
+	for (unsigned ino = 1; ino < LAST_INO; ino++) {
 		assert_int_equal(invalidations(f, ino), 1);
 	}
-	assert_int_equal(epochs(f), 1);
+	assert_int_equal(revalidations(f), 1);
 }
 
 static void zero_seconds_disables_caching(void **state)
@@ -667,11 +834,12 @@ static void zero_seconds_disables_caching(void **state)
 
 	(void)state;
 	invalidate_init(&invalidator, 0);
-	assert_int_equal(invalidate_start(&invalidator, NULL, NULL), 0);
-	(void)invalidate_set_protocol(&invalidator, EPOCHS);
+	assert_int_equal(invalidate_start(&invalidator, NULL, NULL, NULL, NULL),
+			 0);
+	invalidate_set_protocol(&invalidator, MINOR);
 	invalidate_set_contact(&invalidator, true);
-	invalidate_reply_begin(&invalidator, &ref, INO, NULL);
-	assert_true(invalidate_reply_end(&invalidator, &ref, INO) <= 0);
+	invalidate_getattr_begin(&invalidator, &ref, INO);
+	assert_true(invalidate_getattr_end(&invalidator, &ref, true) <= 0);
 	invalidate_change_begin(&invalidator, &ref, PARENT, "a", true);
 	invalidate_rename_end(&invalidator, &ref, &ref, INVALIDATE_RENAME_MOVED,
 			      INO);
@@ -692,17 +860,22 @@ int main(void)
 		TEST(a_change_during_a_reply_is_not_lost),
 		TEST(a_blocked_notification_blocks_no_caller),
 		TEST(a_full_table_disables_new_caching),
-		TEST(an_untracked_rename_invalidates_everything),
-		TEST(a_changed_target_starts_an_epoch),
+		TEST(a_rename_is_tracked_in_a_full_table),
+		TEST(renaming_uncached_names_does_not_grow_a_full_table),
+		TEST(a_changed_target_is_revalidated),
 		TEST(an_ambiguous_name_is_invalidated),
-		TEST(names_are_not_cached_without_epochs),
-		TEST(a_local_removal_needs_no_epoch),
+		TEST(a_name_that_was_right_stays_tracked),
+		TEST(a_failure_of_the_helper_is_logged_and_retried),
+		TEST(an_old_kernel_caches_no_names),
+		TEST(no_names_are_cached_without_a_helper),
+		TEST(an_unprivileged_daemon_caches_only_its_users_names),
+		TEST(a_local_removal_needs_no_helper),
 		TEST(a_removal_reports_the_cached_target),
-		TEST(a_removal_applied_late_starts_an_epoch),
+		TEST(a_removal_applied_late_is_revalidated),
 		TEST(a_renamed_name_stays_cached_and_tracked),
 		TEST(a_rename_that_failed_changes_nothing),
 		TEST(rename_to_the_same_name_shares_one_record),
-		TEST(an_uncertain_rename_starts_an_epoch),
+		TEST(an_uncertain_rename_is_revalidated),
 		TEST(a_remote_change_during_a_rename_is_not_lost),
 		TEST(nothing_is_cached_without_contact),
 		TEST(a_snapshot_install_invalidates_everything),

@@ -2,9 +2,12 @@
 # objects. Each must also link a node, real or fake.
 fs_lib = static_library(
   'fs',
+  'cache/dir_path.c',
   'cache/generation.c',
+  'cache/helper.c',
   'cache/invalidate.c',
   'cache/page_cache.c',
+  'cache/revalidate.c',
   'control/control.c',
   'control/health.c',
   'control/last_error.c',

@@ -127,13 +127,7 @@ static void fs_op_init(void *userdata, struct fuse_conn_info *conn)
 	conn->want &=
 		~(unsigned)(FUSE_CAP_HANDLE_KILLPRIV |
 			    FUSE_CAP_WRITEBACK_CACHE | FUSE_CAP_SPLICE_READ);
-	if (!invalidate_set_protocol(&mount->fs.invalidator,
-				     conn->proto_minor) &&
-	    mount->fs.options->cache_s > 0) {
-		logger_event(&mount->fs.logger, LOGGER_WARNING,
-			     "cache-of-names",
-			     "result=\"the kernel is too old to cache names\"");
-	}
+	invalidate_set_protocol(&mount->fs.invalidator, conn->proto_minor);
 	mutex_lock(&mount->lock);
 	mount->initialised = true;
 	mutex_unlock(&mount->lock);
@@ -490,7 +484,8 @@ int mount_start(struct mount *mount, struct node *node,
 		return rv;
 	}
 	rv = invalidate_start(&mount->fs.invalidator, mount->session,
-			      mount->fs.store);
+			      mount->fs.store, mount->fs.options->mountpoint,
+			      &mount->fs.logger);
 	if (rv == 0) {
 		rv = page_cache_start(&mount->fs.page_cache, mount->session);
 	}

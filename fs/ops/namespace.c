@@ -166,7 +166,7 @@ static void revive_if_present(struct request *r, uint64_t ino)
 	} else if (rv != 0 || S_ISDIR(inode.mode)) {
 		generation_bump(&fs->generations, ino);
 		/* The kernel may have cached its new name. */
-		invalidate_changed(&fs->invalidator, NULL);
+		invalidate_directory(&fs->invalidator, ino);
 	}
 }
 

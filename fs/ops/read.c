@@ -128,8 +128,8 @@ static void lookup_after_barrier(struct request *r, int status)
 	int rv = request_read_status(r, status);
 
 	if (status == 0 && !stale_contains(c->parent)) {
-		invalidate_reply_begin(&fs->invalidator, &ref, c->parent,
-				       c->name);
+		invalidate_lookup_begin(&fs->invalidator, &ref, c->parent,
+					c->name, r->tid, r->uid);
 	}
 	if (rv == 0) {
 		rv = store_lookup(fs->store, NULL, stale_to_store(c->parent),
@@ -138,8 +138,8 @@ static void lookup_after_barrier(struct request *r, int status)
 	if (rv == 0) {
 		inode.ino = stale_to_kernel(inode.ino, c->parent);
 	}
-	cache_s = invalidate_reply_end(&fs->invalidator, &ref,
-				       rv == 0 ? inode.ino : 0);
+	cache_s = invalidate_lookup_end(&fs->invalidator, &ref,
+					rv == 0 ? &inode : NULL);
 	request_record_barrier(r,
 			       rv == 0 && !S_ISDIR(inode.mode) ? inode.ino : 0);
 	if (rv != 0) {
@@ -193,6 +193,8 @@ void fs_op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 	if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0) {
 		/* No barrier to reuse: this may be a call's first request. */
 		fs_begin_read(r, parent, lookup_dots_after_barrier);
+	} else if (invalidate_is_helper(&fs->invalidator, r->tid)) {
+		lookup_after_barrier(r, 0);
 	} else {
 		request_reuse_barrier(r, 0);
 		lookup_start(r, 0);
@@ -244,7 +246,7 @@ static void getattr_reply(struct request *r, bool confirmed)
 	int rv;
 
 	if (confirmed) {
-		invalidate_reply_begin(&fs->invalidator, &ref, ino, NULL);
+		invalidate_getattr_begin(&fs->invalidator, &ref, ino);
 	}
 	rv = fs_getattr(fs, ino, &inode);
 	if (rv == -ENOENT && readdir_find_removed(fs, r->ino, &inode)) {
@@ -259,8 +261,8 @@ static void getattr_reply(struct request *r, bool confirmed)
 	if (rv == 0 && !deferred_overlay(&fs->files, r->ino, r->tid, &inode)) {
 		may_cache = false;
 	}
-	cache_s = invalidate_reply_end(&fs->invalidator, &ref,
-				       rv == 0 && may_cache ? ino : 0);
+	cache_s = invalidate_getattr_end(&fs->invalidator, &ref,
+					 rv == 0 && may_cache);
 	request_record_barrier(r, 0);
 	if (rv != 0) {
 		request_reply(r, request_ino_status(rv));
@@ -312,6 +314,8 @@ void fs_op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 		}
 	} else if (files_get_provisional(&fs->files, ino, &inode)) {
 		reply_attr(r, &inode, 0);
+	} else if (invalidate_is_helper(&fs->invalidator, r->tid)) {
+		getattr_reply(r, false);
 	} else if (ino != STORE_ROOT_INO) {
 		fs_begin_read(r, ino, getattr_after_barrier);
 	} else if (clock_ms() < atomic_load(&fs->root_local_until_ms)) {

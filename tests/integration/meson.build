@@ -8,6 +8,7 @@ quick_tests = {
   'admin/backup': [],
   'faults/blocked_proc': [],
   'cluster/bootstrap_expect': [],
+  'cluster/cache_names': [],
   'cluster/cluster': [],
   'posix/compare': ['150', '3600', '1', '397'], # Sequences, seconds, seed, step.
   'faults/copied_data': [],
@@ -69,6 +70,7 @@ long_tests = {
   'posix/cache': 180,
   'cluster/cache_cluster': 240,
   'faults/cache_faults': 600,
+  'faults/cache_killed': 600,
   'cluster/catchup': 600,
   'faults/copied_data_faults': 300,
   'faults/corrupt': 240,
@@ -114,6 +116,7 @@ long_tests = {
 long_serial_tests = {
   'blocked_proc_timed': ['faults/blocked_proc', ['timed'], 120],
   'bootstrap_expect_all': ['cluster/bootstrap_expect', ['slow'], 300],
+  'cache_killed_user': ['faults/cache_killed', ['10', 'user'], 600],
   'chaos_all': ['faults/chaos', ['all', '10'], 400],
   'chaos_crash': ['faults/chaos', ['crash', '20'], 400],
   'chaos_learners': ['faults/chaos', ['all', '12', '3+2'], 500],
@@ -170,6 +173,9 @@ long_release_tests = {
 # The suite `kernel` repeats these on the kernels of Debian 12 and 13. {script:
 # arguments}
 kernel_tests = {
+  'cluster/cache_cluster': [],
+  'cluster/cache_names': [],
+  'faults/cache_killed': ['1'],
   'faults/dead_mount': ['2', 'native'],
   'posix/exec_unwritten': [],
   'posix/rename': [],

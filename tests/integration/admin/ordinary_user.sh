@@ -4,28 +4,9 @@
 # again after a crash and after a clean stop. When started as root, the test
 # switches to the user nobody and gives it a world-writable /dev/fuse.
 
-if [ "$(id -u)" = 0 ] && [ -z "${AS_USER:-}" ]; then
-	home=$(mktemp -d "${TMPDIR:-/tmp}/huffleraft-user-XXXXXX")
-	trap 'rm -rf "$home"' EXIT
-	trap 'exit 1' INT TERM HUP
-	# That user may not be able to read the source tree or the build.
-	mkdir "$home/lib" "$home/tmp"
-	cp "$(dirname "$0")/../lib/lib.sh" "$0" "$home/lib"
-	[ -z "${HUFFLERAFT:-}" ] || cp "$HUFFLERAFT" "$home/huffleraft"
-	chmod 755 "$home"
-	chown 65534:65534 "$home/tmp"
-	if mknod -m 666 "$home/fuse" c 10 229 2>/dev/null; then
-		chmod 666 "$home/fuse"
-		export AS_USER=true
-		# shellcheck disable=SC2016 # The inner shell expands it.
-		unshare -m sh -c 'mount --bind "$1/fuse" /dev/fuse &&
-			exec setpriv --reuid 65534 --regid 65534 --clear-groups \
-				env HOME="$1/tmp" TMPDIR="$1/tmp" \
-				HUFFLERAFT="$1/huffleraft" \
-				sh "$1/lib/$(basename "$2")"' sh "$home" "$0"
-		exit
-	fi
-fi
+# shellcheck source=tests/integration/lib/user_lib.sh
+. "$(dirname "$0")/../lib/user_lib.sh"
+rerun_as_user "$@"
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"

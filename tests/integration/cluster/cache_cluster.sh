@@ -176,6 +176,14 @@ if [ -z "$SANITIZER" ]; then
 	check "two files are created" \
 		limit touch "$M1/late/name" "$M1/late/other"
 	check "a late LOOKUP reply for a name that was replaced" late_name
+	# The file still exists, so only the helper can correct this name.
+	late_rename() {
+		limit touch "$M1/late/old" && load_into_cache "$M2/late" &&
+			hold_back "$LOOKUP_LEN" stat "$M2/late/old" || return 1
+		limit mv "$M1/late/old" "$M1/late/new"
+		release_reply && poll gone late/old
+	}
+	check "a late LOOKUP reply for a name that was renamed" late_rename
 fi
 
 check "the nodes stop" stop_cluster

@@ -1,6 +1,6 @@
 #!/bin/sh
 #
-# Tests -o cache=SECONDS under concurrent changes, daemon crashes, loss of
+# Tests -o cache=SECONDS under concurrent changes, a stopped helper, loss of
 # quorum and a snapshot install. The kernel cache must be invalidated in time,
 # and no process may stay blocked.
 
@@ -16,71 +16,45 @@ start_caching_cluster
 
 # ---- Concurrent changes ------------------------------------------------
 
-# Starts a process that changes names and one that reads them on every mount.
-begin_storm() {
-	STORM=''
-	for mount in "$M1" "$M2" "$M3"; do
-		for what in "change $mount/storm 1" "stat $mount/storm"; do
-			# shellcheck disable=SC2086 # A list of words.
-			python3 "$COHERENT" $what 2>/dev/null &
-			STORM="$STORM $!"
-			track_pid "$!"
-		done
-	done
-}
-
-end_storm() {
-	for pid in $STORM; do
-		kill -KILL "$pid"
-	done
-	for pid in $STORM; do
-		poll has_ended "$pid" || {
-			echo "state $(sed 's/.*) \(.\).*/\1/' "/proc/$pid/stat")," \
-				"wchan $(cat "/proc/$pid/wchan")"
-			return 1
-		}
-		wait "$pid" 2>/dev/null
-		untrack_pid "$pid"
-	done
-	return 0
-}
-
-storm_has_progressed() {
-	applied=$(status_field 3 applied) && [ "$applied" -ge "$UNTIL" ]
-}
-
-# storm ENTRIES: runs these processes until that many entries are applied.
+# storm ENTRIES: changes and reads names until that many entries are applied.
 storm() {
-	UNTIL=$(($(status_field 3 applied) + $1))
 	begin_storm
-	poll storm_has_progressed
+	await_entries "$1"
 	rv=$?
 	end_storm && return "$rv"
 }
 
 check "a directory is created" limit mkdir "$M1/storm"
-for _ in 1 2; do
-	check "all nodes change and read names" storm 100
-	check "all mounts then agree" limit python3 "$COHERENT" \
-		equal "$INVALIDATION_LIMIT" "$M1/storm" "$M2/storm" "$M3/storm"
+for _ in 1 2 3 4 5; do
+	check "all nodes change and read names" storm 300
+	check "all mounts then agree" mounts_agree
 done
 
-# ended_in_storm HOW: ends node 2 while it is invalidating its kernel's cache.
-ended_in_storm() {
-	UNTIL=$(($(status_field 3 applied) + 50))
+# Stops node 2 while it is invalidating its kernel's cache.
+stop_in_storm() {
 	begin_storm
-	poll storm_has_progressed || return 1
-	"$1" 2 || return 1
-	end_storm || return 1
+	await_entries 50 && stop_node_of 2 && end_storm || return 1
 	launch_node 2 -o "cache=$CACHE_SECONDS"
 	node_serves 2
 }
-for how in kill_node_of stop_node_of kill_node_of; do
-	check "$how during changes leaves no process blocked" \
-		ended_in_storm "$how"
-	check "all mounts then agree" limit python3 "$COHERENT" \
-		equal "$INVALIDATION_LIMIT" "$M1/storm" "$M2/storm" "$M3/storm"
-done
+check "a stop during changes leaves no process blocked" stop_in_storm
+check "all mounts then agree" mounts_agree
+
+# ---- A helper that does not answer --------------------------------------
+
+check "a file is created" limit touch "$M1/frozen"
+check "it is cached" load_into_cache "$M2/frozen"
+freeze "$(helper_of 2)"
+check "it is renamed while the helper is stopped" \
+	limit mv "$M1/frozen" "$M1/thawed"
+check "a new helper invalidates the name" poll gone frozen
+check "the old one is reported" grep 'helper-failed.*timed out' "$WORK/n2.log"
+
+# ---- A mount inside the mount -------------------------------------------
+
+check "a directory is created" limit mkdir "$M1/sub"
+check "a tmpfs is mounted on it" limit mount -t tmpfs tmpfs "$M2/sub"
+check "a file is created in it" limit touch "$M2/sub/inside"
 
 # ---- No quorum ----------------------------------------------------------
 
@@ -95,6 +69,7 @@ check "without a quorum the cached entry is dropped" \
 kill -CONT "$(pid_of 1)" "$(pid_of 3)"
 check "with a quorum the key is visible again" poll shows %s "$M2/cut" 6
 check "it is cached again" load_into_cache "$M2/cut"
+check "the tmpfs is still mounted" limit test -e "$M2/sub/inside"
 
 # ---- A snapshot install -------------------------------------------------
 
@@ -130,6 +105,8 @@ check "the descriptor shows the new size" poll descriptor_shows 11
 check "the orphan's descriptor is stale" \
 	fails_with "Stale file handle" limit cat <&6
 exec 5<&- 6<&-
+check "the tmpfs is still mounted" limit test -e "$M2/sub/inside"
+check "it is unmounted" limit umount "$M2/sub"
 
 check "the nodes stop" stop_cluster
 finish

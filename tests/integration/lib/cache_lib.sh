@@ -9,16 +9,10 @@ CACHE_SECONDS=600 # So long that no cache entry expires during a test.
 # Seconds that an invalidation may take on a busy machine.
 INVALIDATION_LIMIT=$((10 * TIME_FACTOR))
 
-# Starts three nodes with -o cache. Ends the test if the kernel cannot
-# invalidate names, because the daemon then does not let it cache any.
 start_caching_cluster() {
 	check "three nodes start with -o cache" \
 		start_cluster 3 -o "cache=$CACHE_SECONDS"
 	[ "$FAILED" = 0 ] || finish
-	if grep -q cache-of-names "$WORK/n2.log"; then
-		echo "# this kernel cannot cache names"
-		finish
-	fi
 	check "a file is created" limit touch "$M1/probe"
 	check "node 2's kernel caches it" load_into_cache "$M2/probe"
 }
@@ -52,4 +46,53 @@ gone() {
 # descriptor_shows SIZE: succeeds if the file on descriptor 5 has that size.
 descriptor_shows() {
 	[ "$(limit stat -L -c %s "/proc/$$/fd/5")" = "$1" ]
+}
+
+# helper_of I: prints the process ID of node I's helper.
+helper_of() {
+	pgrep -x -P "$(pid_of "$1")" huffle-cache
+}
+
+# Starts a process that changes names and one that reads them on every mount.
+begin_storm() {
+	STORM=''
+	for mount in "$M1" "$M2" "$M3"; do
+		for what in "change $mount/storm 1" "stat $mount/storm"; do
+			# shellcheck disable=SC2086 # A list of words.
+			python3 "$COHERENT" $what 2>/dev/null &
+			STORM="$STORM $!"
+			track_pid "$!"
+		done
+	done
+}
+
+end_storm() {
+	for pid in $STORM; do
+		kill -KILL "$pid"
+	done
+	for pid in $STORM; do
+		poll has_ended "$pid" || {
+			echo "state $(sed 's/.*) \(.\).*/\1/' "/proc/$pid/stat")," \
+				"wchan $(cat "/proc/$pid/wchan")"
+			return 1
+		}
+		wait "$pid" 2>/dev/null
+		untrack_pid "$pid"
+	done
+	return 0
+}
+
+has_progressed() {
+	applied=$(status_field 3 applied) && [ "$applied" -ge "$UNTIL" ]
+}
+
+# await_entries N: waits until node 3 has applied N more entries.
+await_entries() {
+	UNTIL=$(($(status_field 3 applied) + $1))
+	poll has_progressed
+}
+
+mounts_agree() {
+	limit python3 "$COHERENT" equal "$INVALIDATION_LIMIT" \
+		"$M1/storm" "$M2/storm" "$M3/storm"
 }

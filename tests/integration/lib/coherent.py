@@ -14,7 +14,7 @@ import random
 import sys
 import time
 
-NAMES = [f"n{i}" for i in range(12)]
+NAMES = [f"n{i}" for i in range(8)] + ["n0/a", "n1/a", "n0/a/b", "n1/a/b"]
 
 
 def own(directory, rounds):
@@ -110,7 +110,7 @@ def change(directory, seed):
             elif what == 3:
                 os.unlink(name)
             elif what == 4:
-                os.chmod(name, r.randrange(0o600, 0o777))
+                os.chmod(name, r.randrange(0o700, 0o777))
             elif what == 5:
                 os.mkdir(name)
             else:
@@ -127,7 +127,7 @@ def stat_all(directory):
             st = os.stat(f"{directory}/{name}")
             found[name] = (st.st_ino, st.st_mode, st.st_size, st.st_nlink,
                            st.st_mtime_ns, st.st_ctime_ns)
-        except FileNotFoundError:
+        except (FileNotFoundError, NotADirectoryError):
             found[name] = None
     return found
 

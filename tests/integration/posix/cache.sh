@@ -73,11 +73,6 @@ check "restart with cache=0" restart_node -o cache=0
 counted "with cache=0 every lookup reaches the daemon" is_strict
 
 check "restart with cache" restart_node -o "cache=$CACHE_SECONDS"
-# If the kernel cannot invalidate names, the daemon does not let it cache any.
-if grep -q cache-of-names "$NODE_LOG"; then
-	echo "# this kernel cannot cache names"
-	finish
-fi
 counted "the kernel answers from its cache" poll is_served_from_cache
 check "all files are listed" \
 	[ "$(limit stat "$MNT"/files/* | grep -c File:)" = "$FILES" ]

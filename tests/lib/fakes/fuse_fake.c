@@ -4,6 +4,7 @@
  *
  * Thread: any; replies also come from the node's threads.
  */
+#include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <setjmp.h>
@@ -16,6 +17,7 @@
 
 #include <cmocka.h>
 
+#include "fs/cache/helper.h"
 #include "store/base/check.h"
 #include "tests/lib/fakes/fuse_fake.h"
 
@@ -143,9 +145,9 @@ void fuse_req_interrupt_func(fuse_req_t req, fuse_interrupt_func_t func,
 	}
 }
 
-/* Invalidations sent to the kernel. Epoch notifications go into the pipe. */
+/* Invalidations of attributes and of names. */
 static atomic_uint invalidations;
-static int epoch_fds[2];
+static atomic_uint revalidations;
 
 int fuse_lowlevel_notify_inval_inode(struct fuse_session *se, fuse_ino_t ino,
 				     off_t off, off_t len)
@@ -158,27 +160,56 @@ int fuse_lowlevel_notify_inval_inode(struct fuse_session *se, fuse_ino_t ino,
 	return 0;
 }
 
-int fuse_session_fd(struct fuse_session *se)
-{
-	(void)se;
-	return epoch_fds[1];
-}
-
 unsigned fuse_fake_invalidations(void)
 {
 	return atomic_load(&invalidations);
 }
 
-unsigned fuse_fake_epochs(void)
+unsigned fuse_fake_revalidations(void)
 {
-	char bytes[16]; /* The size of one notification. */
-	unsigned n = 0;
+	return atomic_exchange(&revalidations, 0);
+}
 
-	while (read(epoch_fds[0], bytes, sizeof(bytes)) ==
-	       (ssize_t)sizeof(bytes)) {
-		n++;
-	}
-	return n;
+/* These replace the helper process, which needs a real mount. */
+int helper_open(struct helper *helper, const char *name,
+		const struct logger *logger)
+{
+	(void)helper;
+	(void)name;
+	(void)logger;
+	return 0;
+}
+
+void helper_close(struct helper *helper)
+{
+	(void)helper;
+}
+
+int helper_call(struct helper *helper, const char *request)
+{
+	(void)helper;
+	(void)request;
+	(void)atomic_fetch_add(&revalidations, 1);
+	return -EIDRM; /* No LOOKUP follows, and nothing is retried. */
+}
+
+void helper_cancel(struct helper *helper)
+{
+	(void)helper;
+}
+
+bool helper_is_caller(const struct helper *helper, pid_t tid)
+{
+	(void)helper;
+	(void)tid;
+	return false;
+}
+
+int helper_serve(const char *name, int (*cb)(char *request))
+{
+	(void)name;
+	(void)cb;
+	return 1;
 }
 
 static void changed(void *ctx, const struct store_change *change)
@@ -246,15 +277,15 @@ static int set_up(void **state, unsigned cache_s)
 	for (i = 0; i < FAKE_OTHERS; i++) {
 		init_request(&f->others[i]);
 	}
-	CHECK(pipe2(epoch_fds, O_CLOEXEC | O_NONBLOCK) == 0);
 	f->fs = check_calloc(1, sizeof(*f->fs));
 	fs_init(f->fs, &f->options, &f->logger);
 	config.ctx = f;
 	assert_int_equal(node_open(&f->node, &config, &err), 0);
 	assert_int_equal(node_wait_serving(f->node, DEADLINE_MS), 0);
 	fs_attach(f->fs, f->node);
-	CHECK(invalidate_set_protocol(&f->fs->invalidator, FAKE_MINOR));
-	CHECK(invalidate_start(&f->fs->invalidator, NULL, f->fs->store) == 0);
+	CHECK(invalidate_start(&f->fs->invalidator, NULL, f->fs->store, "/mnt",
+			       &f->logger) == 0);
+	invalidate_set_protocol(&f->fs->invalidator, FAKE_MINOR);
 	CHECK(workqueue_start(&f->fs->requests.workqueue) == 0);
 	*state = f;
 	return 0;
@@ -284,8 +315,6 @@ int fuse_fake_tear_down(void **state)
 	node_close(f->node);
 	fs_fini(f->fs);
 	free(f->fs);
-	(void)close(epoch_fds[0]);
-	(void)close(epoch_fds[1]);
 	fini_request(&f->req);
 	for (i = 0; i < FAKE_OTHERS; i++) {
 		fini_request(&f->others[i]);

@@ -14,7 +14,7 @@ enum {
 	FAKE_OWNER = 1,
 	FAKE_OTHERS = 4,
 	FAKE_CACHE_S = 10,
-	FAKE_MINOR = 44, /* The first FUSE protocol version with epochs. */
+	FAKE_MINOR = 37, /* The FUSE protocol version of Linux 6.1. */
 };
 
 /* The fake's definition of libfuse's opaque request type. */
@@ -62,8 +62,8 @@ int fuse_fake_set_up_caching(void **state);
 
 /* Returns the total number of inode invalidations sent to the kernel. */
 unsigned fuse_fake_invalidations(void);
-/* Returns how often all names were invalidated since the previous call. */
-unsigned fuse_fake_epochs(void);
+/* Returns how many names were invalidated since the previous call. */
+unsigned fuse_fake_revalidations(void);
 
 /*
  * Stops the periodic tick, so that no timeout fires. Deferred changes then stay

@@ -53,7 +53,6 @@ struct fixture {
 	struct fuse_conn_info conn;
 	char session_options[OPTIONS_MAX];
 	int kernel_fd; /* -1 once the connection is closed. */
-	int log_fds[2];
 
 	/* Behaviour of the fakes. */
 	int check_rv;
@@ -312,7 +311,9 @@ int __wrap_mountpoint_mount(struct mountpoint *mp, struct fuse_session *session,
 			    struct err *err);
 void __wrap_mountpoint_unmount(const struct mountpoint *mp, bool force);
 int __wrap_invalidate_start(struct invalidator *notify,
-			    struct fuse_session *session, struct store *store);
+			    struct fuse_session *session, struct store *store,
+			    const char *mountpoint,
+			    const struct logger *logger);
 void __wrap_invalidate_set_contact(struct invalidator *notify,
 				   bool has_contact);
 int __real_thread_start(pthread_t *out, const char *name, void *(*fn)(void *),
@@ -353,10 +354,13 @@ void __wrap_mountpoint_unmount(const struct mountpoint *mp, bool force)
 }
 
 int __wrap_invalidate_start(struct invalidator *notify,
-			    struct fuse_session *session, struct store *store)
+			    struct fuse_session *session, struct store *store,
+			    const char *mountpoint, const struct logger *logger)
 {
 	(void)notify;
 	(void)store;
+	(void)logger;
+	assert_string_equal(mountpoint, current->options.mountpoint);
 	assert_ptr_equal(session, &current->session);
 	return 0;
 }
@@ -395,8 +399,7 @@ static int set_up(void **state)
 	f->conn.proto_minor = OLD_MINOR;
 	f->contact = -1;
 	f->state = NODE_LEADER;
-	assert_int_equal(pipe2(f->log_fds, O_CLOEXEC | O_NONBLOCK), 0);
-	f->logger = (struct logger){.fd = f->log_fds[1], .level = LOGGER_INFO};
+	f->logger = (struct logger){.fd = -1};
 	(void)snprintf(f->options.mountpoint, sizeof(f->options.mountpoint),
 		       "/mnt/point");
 	(void)snprintf(f->options.source, sizeof(f->options.source), "n1");
@@ -416,8 +419,6 @@ static int tear_down(void **state)
 	if (f->kernel_fd >= 0) {
 		(void)close(f->kernel_fd);
 	}
-	(void)close(f->log_fds[0]);
-	(void)close(f->log_fds[1]);
 	free(f);
 	return 0;
 }
@@ -586,31 +587,6 @@ static void init_negotiates_capabilities(void **state)
 	assert_int_equal(f->conn.max_background, MOUNT_BACKGROUND_MAX);
 	assert_int_equal(f->conn.max_write, COMMAND_DATA_MAX);
 	mount_stop(f->mount);
-}
-
-static void read_log(struct fixture *f, char *out, size_t size)
-{
-	ssize_t n = read(f->log_fds[0], out, size - 1);
-
-	out[n > 0 ? n : 0] = '\0';
-}
-
-static void a_kernel_without_epochs_is_logged(void **state)
-{
-	struct fixture *f = *state;
-	char text[1024];
-
-	assert_int_equal(start_mount(f), 0);
-	mount_stop(f->mount);
-	read_log(f, text, sizeof(text));
-	assert_null(strstr(text, "cache-of-names")); /* Caching is off. */
-	mount_free(f->mount);
-	f->options.cache_s = 10;
-	new_mount(f);
-	assert_int_equal(start_mount(f), 0);
-	mount_stop(f->mount);
-	read_log(f, text, sizeof(text));
-	assert_non_null(strstr(text, " warning cache-of-names "));
 }
 
 static void mount_options_are_escaped_for_libfuse(void **state)
@@ -800,7 +776,6 @@ int main(void)
 		TEST(a_mount_serves_and_is_unmounted),
 		TEST(stop_without_start_does_nothing),
 		TEST(init_negotiates_capabilities),
-		TEST(a_kernel_without_epochs_is_logged),
 		TEST(mount_options_are_escaped_for_libfuse),
 		TEST(a_mount_point_in_use_is_left_alone),
 		TEST(a_denied_mount_is_reported),

@@ -386,15 +386,15 @@ static void changes_invalidate_the_cache(void **state)
 
 	do { /* Retry if the notify thread ran in the middle of a change. */
 		assert_true(clock_ms() < deadline_ms);
-		(void)fuse_fake_epochs();
+		(void)fuse_fake_revalidations();
 		move_and_remove(f);
-	} while (fuse_fake_epochs() > 0);
+	} while (fuse_fake_revalidations() > 0);
 	/* An exchange does invalidate names. */
 	assert_true(cached_name(f, ROOT, "k") > 0);
 	assert_int_equal(
 		FAKE(f, fs_op_rename, ROOT, "k", ROOT, "l", RENAME_EXCHANGE),
 		0);
-	await(fuse_fake_epochs, 0);
+	await(fuse_fake_revalidations, 0);
 }
 
 /* ---- The page cache ------------------------------------------------- */

@@ -5,9 +5,7 @@
  *
  * DIRECTORY is on the disk to be measured. Each node runs in its own process,
  * and this process hosts the leader. Values of VALUE_LEN bytes are set and
- * read, first with one request in flight and then with OUTSTANDING. Rates are
- * also given as multiples of F, the disk's rate of 4 KiB writes with
- * fdatasync().
+ * read, first with one request in flight and then with OUTSTANDING.
  *
  * Thread: main. Callbacks run on the node's threads.
  */
@@ -25,7 +23,6 @@
 #include <unistd.h>
 
 #include "cluster/huffleraft.h"
-#include "tests/bench/measurement.h"
 #include "tests/bench/samples.h"
 #include "tests/tools/tool.h"
 
@@ -175,8 +172,7 @@ static const struct call calls[] = {
 };
 
 static void run_load(struct huffle_node *node, const struct call *call,
-		     unsigned outstanding, uint64_t duration_ns,
-		     double sync_rate)
+		     unsigned outstanding, uint64_t duration_ns)
 {
 	static struct slot slots[OUTSTANDING];
 	uint64_t began_ns = tool_now_ns();
@@ -206,19 +202,10 @@ static void run_load(struct huffle_node *node, const struct call *call,
 	}
 	per_second = (double)load.samples.n * 1e9 /
 		     (double)(tool_now_ns() - began_ns);
-	printf("%-24s %7u %10.0f %8.2f %9.3f %9.3f\n", call->name, outstanding,
-	       per_second, per_second / sync_rate,
-	       samples_percentile_ms(&load.samples, 50),
+	printf("%-24s %7u %10.0f %9.3f %9.3f\n", call->name, outstanding,
+	       per_second, samples_percentile_ms(&load.samples, 50),
 	       samples_percentile_ms(&load.samples, 99));
 	samples_fini(&load.samples);
-}
-
-static double measure_sync_rate(const char *directory, uint64_t duration_ns)
-{
-	struct measurement m = {0};
-
-	measurement_run_sync(&m, directory, duration_ns);
-	return m.per_second;
 }
 
 static struct huffle_node *open_cluster(const char *directory, char **ports,
@@ -258,7 +245,6 @@ int main(int argc, char **argv)
 	pid_t others[NODES - 1];
 	struct huffle_node *node;
 	const char *directory;
-	double sync_rate;
 	int option;
 
 	while ((option = getopt(argc, argv, "t:")) != -1) {
@@ -273,15 +259,12 @@ int main(int argc, char **argv)
 	}
 	directory = argv[optind];
 	node = open_cluster(directory, argv + optind + 1, others);
-	sync_rate = measure_sync_rate(directory, duration_ns);
-	printf("F = %.0f/s\n%-24s %7s %10s %8s %9s %9s\n", sync_rate,
-	       "operation", "clients", "ops/s", "x F", "p50 ms", "p99 ms");
+	printf("%-24s %7s %10s %9s %9s\n", "operation", "clients", "ops/s",
+	       "p50 ms", "p99 ms");
 	for (unsigned i = 0; i < sizeof(calls) / sizeof(calls[0]); i++) {
-		run_load(node, &calls[i], 1, duration_ns, sync_rate);
-		run_load(node, &calls[i], OUTSTANDING, duration_ns, sync_rate);
+		run_load(node, &calls[i], 1, duration_ns);
+		run_load(node, &calls[i], OUTSTANDING, duration_ns);
 	}
-	printf("F = %.0f/s afterwards\n",
-	       measure_sync_rate(directory, duration_ns));
 	huffle_close(node);
 	for (unsigned i = 0; i < NODES - 1; i++) {
 		(void)kill(others[i], SIGTERM);

@@ -1,34 +1,26 @@
-# Benchmark programs. They are not tests: tests/bench/run*.sh run them.
-bench_lib = static_library(
-  'bench',
-  'daemon_use.c',
-  'measurement.c',
-  'operations.c',
-  'samples.c',
-  include_directories: root,
-  dependencies: threads_dep,
-)
+# Benchmark programs, which tests/bench/run*.sh run.
+samples_lib = static_library('samples', 'samples.c', include_directories: root)
 
-executable(
+bench_mount = executable(
   'bench_mount',
   'bench_mount.c',
+  'operations.c',
   include_directories: root,
-  link_with: [bench_lib, tool_lib],
+  link_with: [samples_lib, tool_lib],
   dependencies: threads_dep,
 )
 
-executable(
+bench_floor = executable(
+  'bench_floor',
+  'bench_floor.c',
+  include_directories: root,
+  link_with: [samples_lib, tool_lib],
+)
+
+bench_library = executable(
   'bench_library',
   'bench_library.c',
   include_directories: root,
-  link_with: [bench_lib, tool_lib],
+  link_with: [samples_lib, tool_lib],
   dependencies: [threads_dep, huffleraft_dep],
-)
-
-executable(
-  'bench_etcd',
-  'bench_etcd.c',
-  include_directories: root,
-  link_with: [bench_lib, tool_lib],
-  dependencies: threads_dep,
 )

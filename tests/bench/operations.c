@@ -1,15 +1,14 @@
 /*
- * The file operations that bench_mount measures, and the files they need.
+ * The file operations that bench_mount measures.
  *
- * Thread: any. Each thread uses its own struct thread_dir.
+ * Thread: any. Each thread uses its own struct operand.
  */
 #include "tests/bench/operations.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <stddef.h>
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
@@ -18,227 +17,166 @@
 
 #include "tests/tools/tool.h"
 
-enum { BIG_LEN = 1024 * 1024, LIST_LEN = 1000, NAME_SIZE = 64 };
+enum { VALUE_LEN = 100, BIG_LEN = 1024 * 1024, MIX_PERIOD = 10 };
 
-static const char zeros[BIG_LEN];
-
-static void put(int dir_fd, const char *path, int flags, size_t len)
+static void format_value(char value[VALUE_LEN + 1], uint64_t count)
 {
-	int fd = openat(dir_fd, path, O_WRONLY | O_CLOEXEC | flags, 0644);
+	(void)snprintf(value, VALUE_LEN + 1, "%0*" PRIu64, VALUE_LEN, count);
+}
 
-	if (fd < 0 || write(fd, zeros, len) != (ssize_t)len || close(fd) != 0) {
+static void put(const char *path, int flags, const char *data, size_t len)
+{
+	int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | flags, 0644);
+
+	if (fd < 0 || write(fd, data, len) != (ssize_t)len || close(fd) != 0) {
 		tool_die(errno, "%s", path);
 	}
 }
 
-static void remove_file(int dir_fd, const char *path)
+static void put_value(const char *path, int flags, uint64_t count)
 {
-	if (unlinkat(dir_fd, path, 0) != 0) {
+	char value[VALUE_LEN + 1];
+
+	format_value(value, count);
+	put(path, flags, value, VALUE_LEN);
+}
+
+static void get_value(const char *path, char value[VALUE_LEN + 1])
+{
+	int fd = open(path, O_RDONLY | O_CLOEXEC);
+	ssize_t len = fd < 0 ? -1 : read(fd, value, VALUE_LEN + 1);
+
+	if (len < 0 || close(fd) != 0) {
 		tool_die(errno, "%s", path);
 	}
+	if (len != VALUE_LEN) {
+		tool_die(0, "%s: read %zd bytes, not %d", path, len, VALUE_LEN);
+	}
+}
+
+static int open_once(struct operand *o)
+{
+	if (o->fd < 0) {
+		o->fd = open(o->path, O_WRONLY | O_CLOEXEC);
+	}
+	if (o->fd < 0) {
+		tool_die(errno, "%s", o->path);
+	}
+	return o->fd;
 }
 
 /* ---- The operations ------------------------------------------------- */
 
-static bool overwrite(struct thread_dir *td)
+static void read_file(struct operand *o)
 {
-	put(td->dir_fd, "key", O_TRUNC, OPERATION_VALUE_LEN);
-	return true;
+	char value[VALUE_LEN + 1];
+
+	get_value(o->path, value);
 }
 
-static bool write_open(struct thread_dir *td)
-{
-	if (pwrite(td->fd, zeros, OPERATION_VALUE_LEN, 0) !=
-	    OPERATION_VALUE_LEN) {
-		tool_die(errno, "write");
-	}
-	return true;
-}
-
-static bool create(struct thread_dir *td)
-{
-	char name[NAME_SIZE];
-
-	(void)snprintf(name, sizeof(name), "new-%" PRIu64, td->created++);
-	put(td->dir_fd, name, O_CREAT | O_TRUNC, OPERATION_VALUE_LEN);
-	return true;
-}
-
-static bool append(struct thread_dir *td)
-{
-	put(td->dir_fd, "log", O_APPEND, OPERATION_VALUE_LEN);
-	return true;
-}
-
-static bool unlink_created(struct thread_dir *td)
-{
-	char name[NAME_SIZE];
-
-	if (td->removed == td->created) {
-		return false;
-	}
-	(void)snprintf(name, sizeof(name), "new-%" PRIu64, td->removed++);
-	remove_file(td->dir_fd, name);
-	return true;
-}
-
-static bool read_key(struct thread_dir *td)
-{
-	char buf[OPERATION_VALUE_LEN];
-	int fd = openat(td->dir_fd, "key", O_RDONLY | O_CLOEXEC);
-
-	if (fd < 0 || read(fd, buf, sizeof(buf)) <= 0 || close(fd) != 0) {
-		tool_die(errno, "key");
-	}
-	return true;
-}
-
-static bool stat_key(struct thread_dir *td)
+static void stat_file(struct operand *o)
 {
 	struct stat st;
 
-	if (fstatat(td->dir_fd, "key", &st, 0) != 0) {
-		tool_die(errno, "key");
+	if (stat(o->path, &st) != 0) {
+		tool_die(errno, "%s", o->path);
 	}
-	return true;
 }
 
-static bool replace(struct thread_dir *td)
+static void overwrite(struct operand *o)
 {
-	put(td->dir_fd, "key.new", O_CREAT | O_EXCL, OPERATION_VALUE_LEN);
-	if (renameat(td->dir_fd, "key.new", td->dir_fd, "key") != 0) {
-		tool_die(errno, "rename");
-	}
-	return true;
+	put_value(o->path, O_TRUNC, o->count);
 }
 
-static bool lock(struct thread_dir *td)
+static void write_open(struct operand *o)
 {
-	if (flock(td->fd, LOCK_EX) != 0 || flock(td->fd, LOCK_UN) != 0) {
-		tool_die(errno, "flock");
+	char value[VALUE_LEN + 1];
+
+	format_value(value, o->count);
+	if (pwrite(open_once(o), value, VALUE_LEN, 0) != VALUE_LEN) {
+		tool_die(errno, "%s", o->path);
 	}
-	return true;
 }
 
-static bool put_big(struct thread_dir *td)
+static void create(struct operand *o)
 {
-	put(td->dir_fd, "big", O_CREAT | O_TRUNC, BIG_LEN);
-	return true;
+	char path[PATH_MAX];
+
+	(void)snprintf(path, sizeof(path), "%s-%" PRIu64, o->path, o->count);
+	put_value(path, O_TRUNC, o->count);
 }
 
-static bool list(struct thread_dir *td)
+static void append(struct operand *o)
 {
-	int fd = openat(td->dir_fd, "../t0/list",
-			O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	DIR *dir = fd < 0 ? NULL : fdopendir(fd);
-	const struct dirent *entry;
-	struct stat st;
-	unsigned n = 0;
+	put_value(o->path, O_APPEND, o->count);
+}
 
-	if (dir == NULL) {
-		tool_die(errno, "list");
+static void replace(struct operand *o)
+{
+	char path[PATH_MAX];
+
+	(void)snprintf(path, sizeof(path), "%s.new", o->path);
+	put_value(path, O_EXCL, o->count);
+	if (rename(path, o->path) != 0) {
+		tool_die(errno, "%s", path);
 	}
-	while ((entry = readdir(dir)) != NULL) {
-		if (fstatat(fd, entry->d_name, &st, AT_SYMLINK_NOFOLLOW) != 0) {
-			tool_die(errno, "%s", entry->d_name);
-		}
-		n++;
+}
+
+static void mix(struct operand *o)
+{
+	char expected[VALUE_LEN + 1];
+	char value[VALUE_LEN + 1];
+
+	if (o->count % MIX_PERIOD == 0) {
+		overwrite(o);
+		return;
 	}
-	(void)closedir(dir);
-	if (n != LIST_LEN + 2) {
-		tool_die(0, "list: %u entries", n);
+	format_value(expected, o->count - o->count % MIX_PERIOD);
+	get_value(o->path, value);
+	if (memcmp(value, expected, VALUE_LEN) != 0) {
+		tool_die(0, "%s: read an old value", o->path);
 	}
-	return true;
+}
+
+static void lock(struct operand *o)
+{
+	int fd = open_once(o);
+
+	if (flock(fd, LOCK_EX) != 0 || flock(fd, LOCK_UN) != 0) {
+		tool_die(errno, "%s: flock", o->path);
+	}
+}
+
+static void overwrite_big(struct operand *o)
+{
+	static const char zeros[BIG_LEN];
+
+	put(o->path, O_TRUNC, zeros, sizeof(zeros));
 }
 
 static const struct {
 	const char *name;
-	bool (*perform)(struct thread_dir *td);
-} operations[OPERATIONS] = {
-	[OPERATION_OVERWRITE] = {"overwrite", overwrite},
-	[OPERATION_WRITE] = {"write", write_open},
-	[OPERATION_CREATE] = {"create", create},
-	[OPERATION_APPEND] = {"append", append},
-	[OPERATION_UNLINK] = {"unlink", unlink_created},
-	[OPERATION_READ] = {"read", read_key},
-	[OPERATION_STAT] = {"stat", stat_key},
-	[OPERATION_REPLACE] = {"replace", replace},
-	[OPERATION_LOCK] = {"lock", lock},
-	[OPERATION_BIG] = {"big", put_big},
-	[OPERATION_LIST] = {"list", list},
+	operation_fn perform;
+} operations[] = {
+	{"read", read_file},      /* Open, read, close. */
+	{"stat", stat_file},      /* By path. */
+	{"overwrite", overwrite}, /* `echo v > PATH` */
+	{"write", write_open},    /* At offset 0 of an open file. */
+	{"create", create},       /* `echo v > PATH-COUNT` */
+	{"append", append},       /* `echo v >> PATH` */
+	{"replace", replace},     /* Create PATH.new and rename it to PATH. */
+	{"mix", mix},             /* One overwrite, then nine reads. */
+	{"lock", lock},           /* Lock and unlock an open file. */
+	{"big", overwrite_big},   /* Overwrite with 1 MiB. */
 };
 
-const char *operation_name(enum operation operation)
+operation_fn operation_find(const char *name)
 {
-	return operations[operation].name;
-}
-
-bool operation_perform(enum operation operation, struct thread_dir *td)
-{
-	return operations[operation].perform(td);
-}
-
-/* ---- Setup and cleanup ---------------------------------------------- */
-
-void thread_dir_open(struct thread_dir *td, const char *dir, unsigned number)
-{
-	*td = (struct thread_dir){0};
-	(void)snprintf(td->dir, sizeof(td->dir), "%s/t%u", dir, number);
-	if (mkdir(td->dir, 0755) != 0) {
-		tool_die(errno, "%s", td->dir);
+	for (size_t i = 0; i < sizeof(operations) / sizeof(operations[0]);
+	     i++) {
+		if (strcmp(name, operations[i].name) == 0) {
+			return operations[i].perform;
+		}
 	}
-	td->dir_fd = open(td->dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
-	if (td->dir_fd < 0) {
-		tool_die(errno, "%s", td->dir);
-	}
-	put(td->dir_fd, "key", O_CREAT, OPERATION_VALUE_LEN);
-	put(td->dir_fd, "log", O_CREAT, OPERATION_VALUE_LEN);
-	put(td->dir_fd, "open", O_CREAT, OPERATION_VALUE_LEN);
-	td->fd = openat(td->dir_fd, "open", O_WRONLY | O_CLOEXEC);
-	if (td->fd < 0) {
-		tool_die(errno, "%s/open", td->dir);
-	}
-}
-
-void thread_dir_close(struct thread_dir *td)
-{
-	(void)close(td->fd); /* All writes have completed. */
-	while (unlink_created(td)) {
-	}
-	remove_file(td->dir_fd, "key");
-	remove_file(td->dir_fd, "log");
-	remove_file(td->dir_fd, "open");
-	if (unlinkat(td->dir_fd, "big", 0) != 0 && errno != ENOENT) {
-		tool_die(errno, "%s/big", td->dir);
-	}
-	(void)close(td->dir_fd);
-	if (rmdir(td->dir) != 0) {
-		tool_die(errno, "%s", td->dir);
-	}
-}
-
-void thread_dir_create_list(struct thread_dir *td)
-{
-	char name[NAME_SIZE];
-
-	if (mkdirat(td->dir_fd, "list", 0755) != 0) {
-		tool_die(errno, "%s/list", td->dir);
-	}
-	for (unsigned i = 0; i < LIST_LEN; i++) {
-		(void)snprintf(name, sizeof(name), "list/file-%u", i);
-		put(td->dir_fd, name, O_CREAT, OPERATION_VALUE_LEN);
-	}
-}
-
-void thread_dir_remove_list(struct thread_dir *td)
-{
-	char name[NAME_SIZE];
-
-	for (unsigned i = 0; i < LIST_LEN; i++) {
-		(void)snprintf(name, sizeof(name), "list/file-%u", i);
-		remove_file(td->dir_fd, name);
-	}
-	if (unlinkat(td->dir_fd, "list", AT_REMOVEDIR) != 0) {
-		tool_die(errno, "%s/list", td->dir);
-	}
+	tool_die(0, "%s: no such operation", name);
 }

@@ -40,11 +40,10 @@ fill() {
 }
 
 writers() {
-	"$build/tests/bench/bench_mount" -t "$seconds" -j 4 -o overwrite \
-		"$WORK" "$WORK/m$leader"
+	print_rates "$WORK/m$leader" overwrite 4
 }
 writing() {
-	[ -e "$(echo "$WORK/m$leader"/bench-*/t0/list/file-999)" ]
+	grep -qs '[1-9]' "$WORK/m$leader/bench/1/key"
 }
 sent() {
 	grep -q "checkpoint-sent.*result=\"done\"" "$WORK/n$leader.log"

@@ -32,9 +32,8 @@ start_three() {
 
 # measure I THREADS: appends the overwrites per second at node I to a file.
 measure() {
-	"$build/tests/bench/bench_mount" -t "$seconds" -j "$2" -o overwrite \
-		"$WORK" "$WORK/m$1" >"$OUTPUT" 2>&1 || fail bench_mount
-	awk '$1 == "overwrite" { print $3 }' "$OUTPUT" >>"$WORK/rates.$1.$2"
+	print_rates "$WORK/m$1" overwrite "$2" >"$WORK/table"
+	awk '$1 == "overwrite" { print $3 }' "$WORK/table" >>"$WORK/rates.$1.$2"
 }
 
 median() {

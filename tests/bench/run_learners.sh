@@ -30,8 +30,7 @@ NODE_OPTIONS= # Measure the default configuration.
 # measure I OPERATIONS TITLE
 measure() {
 	printf '\n# %s\n' "$3"
-	"$build/tests/bench/bench_mount" -t "$seconds" -p "$(pid_of "$1")" \
-		-j 1,8 -o "$2" "$WORK" "$WORK/m$1" || fail "bench_mount"
+	print_rates "$WORK/m$1" "$2" 1,8
 }
 
 print_machine

@@ -2,22 +2,30 @@
 #
 # Benchmarks the mount of a single node with a new data directory.
 #
-# Usage: tests/bench/run_node.sh [-b BUILD] [-d DIRECTORY] [-x] [OPTION...]
-#   -b      build directory, already compiled (default: build)
-#   -d      directory on the disk to measure (default: $TMPDIR or /tmp)
-#   -x      compare each operation with a local directory, and also measure
-#           extracting 5000 files with tar
-#   OPTION  passed to bench_mount: -t SECONDS, -j THREADS,..., -o OPERATION,...
+# Usage: tests/bench/run_node.sh [-b BUILD] [-d DIRECTORY] [-t SECONDS]
+#                                [-j THREADS,...] [-o OPERATION,...] [-x]
+#   -b  build directory, already compiled (default: build)
+#   -d  directory on the disk to measure (default: $TMPDIR or /tmp)
+#   -t  duration of each measurement (default: 2)
+#   -j  thread counts (default: 1,8,64)
+#   -o  operations (default: all in operations.c)
+#   -x  repeat the operations in a local directory, and also measure extracting
+#       5000 files with tar
 
 top=$(cd "$(dirname "$0")/../.." && pwd)
 build=$top/build
-baseline=
-while getopts b:d:xt:j:o: option; do
+seconds=2
+thread_counts=1,8,64
+operations=read,stat,overwrite,write,create,append,replace,mix,lock,big
+baseline=false
+while getopts b:d:t:j:o:x option; do
 	case $option in
-	x) baseline=-b ;;
 	b) build=$(cd "$OPTARG" && pwd) || exit 2 ;;
 	d) TMPDIR=$OPTARG && export TMPDIR ;;
-	t | j | o) options="${options:-} -$option $OPTARG" ;;
+	t) seconds=$OPTARG ;;
+	j) thread_counts=$OPTARG ;;
+	o) operations=$OPTARG ;;
+	x) baseline=true ;;
 	*) exit 2 ;;
 	esac
 done
@@ -29,9 +37,10 @@ done
 
 start_node >"$OUTPUT" || fail "the node does not start"
 print_machine
-# shellcheck disable=SC2086 # It is a list of options.
-"$build/tests/bench/bench_mount" $baseline ${options:-} -p "$NODE_PID" "$WORK" "$MNT"
-status=$?
-[ -z "$baseline" ] || bench_tar "$MNT" || status=1
-stop_node || status=1
-exit "$status"
+print_rates "$MNT" "$operations" "$thread_counts"
+if [ "$baseline" = true ]; then
+	printf '\n# A local directory, without any sync\n'
+	print_rates "$WORK" "$operations" "$thread_counts"
+	bench_tar "$MNT" || fail "tar"
+fi
+stop_node >"$OUTPUT" || fail "the node does not stop"

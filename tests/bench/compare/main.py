@@ -1,0 +1,239 @@
+"""Compares this build with release 3ab7e81, GlusterFS and etcd, side by side.
+
+All systems run at the same time and take turns, so that changes in the speed of
+the machine affect them alike. Prints a Markdown table of medians and ratios.
+docs/performance.md describes the method.
+"""
+
+import argparse
+import os
+import random
+import shutil
+import signal
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import report
+from network import Network
+from processes import Failure, run
+from systems import Etcd, Floor, Gluster, Huffleraft
+from workloads import EXTRA_ROWS, ROWS, Failover
+
+TOP = Path(__file__).resolve().parents[3]
+RELEASE = "3ab7e81"
+SYSTEMS = ["release", "default", "lease", "cache", "gluster", "etcd", "floor"]
+STEP_LIMIT_S = 600  # Only detects hangs.
+
+
+def note(text):
+    print(text, file=sys.stderr, flush=True)
+
+
+def names_from(known):
+    def names(text):
+        if unknown := set(text.split(",")) - set(known):
+            raise argparse.ArgumentTypeError(f"unknown: {', '.join(sorted(unknown))}")
+        return text.split(",")
+
+    return names
+
+
+def seconds(text):
+    if not 0 <= float(text) <= 300:
+        raise argparse.ArgumentTypeError("must be between 0 and 300")
+    return float(text)
+
+
+def parse_arguments():
+    rows = [row.name for row in ROWS + EXTRA_ROWS]
+    parser = argparse.ArgumentParser(prog="tests/bench/run.sh", description=__doc__)
+    add = parser.add_argument
+    add("-b", dest="build", type=Path, default=TOP / "build",
+        help="build directory, already compiled (default: build)")
+    add("-d", dest="directory", type=Path,
+        help="directory on the disk to measure (default: $TMPDIR or /tmp)")
+    add("-r", dest="release", type=Path, metavar="DAEMON",
+        help=f"the daemon of {RELEASE} (default: build it from the history)")
+    add("-s", dest="systems", type=names_from(SYSTEMS), metavar="SYSTEM,...",
+        help=f"some of: {', '.join(SYSTEMS)} (default: all that are installed)")
+    add("-o", dest="rows", type=names_from(rows), metavar="ROW,...",
+        help=f"some of: {', '.join(rows)} (default: up to failover)")
+    add("-x", dest="extra", action="store_true", help="measure all of these rows")
+    add("-t", dest="seconds", type=seconds, default=1.5,
+        help="time for each system in a row of single operations (default: 1.5)")
+    add("-n", dest="repeats", type=int, choices=range(1, 100), default=5, metavar="TIMES",
+        help="turns of each system in the other rows (default: 5)")
+    add("-i", dest="idle", type=seconds, default=0, metavar="SECONDS",
+        help="also measure the cost of idle nodes for this long")
+    add("-w", dest="write", type=Path, metavar="FILE.md",
+        help="put the table into this file, and a chart into FILE.svg")
+    add("--inside", type=Path, help=argparse.SUPPRESS)
+    settings = parser.parse_args()
+    settings.programs = settings.build.resolve() / "tests/bench"
+    settings.slice_ms = 100
+    if settings.systems is None:
+        settings.systems = [name for name in SYSTEMS if not missing_programs(name)]
+    for name in settings.systems:
+        if missing := missing_programs(name):
+            parser.error(f"{name} needs {', '.join(missing)}: see .ci/install bench")
+    if settings.rows is None:
+        settings.rows = rows if settings.extra else [row.name for row in ROWS]
+    if settings.write and not settings.write.parent.is_dir():
+        parser.error(f"{settings.write.parent} is not a directory")
+    return settings
+
+
+def missing_programs(system):
+    programs = {"gluster": Gluster.PROGRAMS, "etcd": Etcd.PROGRAMS}.get(system, ())
+    return [program for program in programs if not shutil.which(program)]
+
+
+def create_systems(settings):
+    work = settings.inside
+    daemon = [settings.build.resolve() / "fs/huffleraft"]
+    lease = [*daemon, "--read-mode", "lease"]
+    systems = {
+        "release": Huffleraft(RELEASE, work / "release", 8740, [settings.release]),
+        "default": Huffleraft("Default", work / "default", 8741, daemon),
+        "lease": Huffleraft("Lease", work / "lease", 8742, lease),
+        "cache": Huffleraft("Lease and cache", work / "cache", 8743, [*lease, "-o", "cache"]),
+        "gluster": Gluster("GlusterFS", work / "gluster"),
+        "etcd": Etcd("etcd", work / "etcd"),
+        "floor": Floor("Floor", work / "floor", settings.programs / "bench_floor"),
+    }
+    return [system for name, system in systems.items() if name in settings.systems]
+
+
+def measure_row(row, systems, settings, network):
+    """Returns each system's median. An election voids it, because the roles may change."""
+    turns = max(1, round(settings.seconds * 1000 / settings.slice_ms))
+    times = {system: [] for system in systems}
+    terms = {system: system.find_roles() for system in systems}
+    with ThreadPoolExecutor(len(systems)) as pool:
+        list(pool.map(lambda system: row.prepare(system, settings), systems))
+    with network.round_trip(row.round_trip_ms):
+        for turn in range(turns if row.sliced else settings.repeats):
+            for system in random.sample(systems, len(systems)):
+                signal.alarm(STEP_LIMIT_S)
+                times[system].append(row.measure(system, settings, turn))
+    for system in systems:
+        if system.find_roles() != terms[system] and not isinstance(row, Failover):
+            note(f"{system.title} has held an election, so its figure is left out")
+            del times[system]
+        row.check(system)
+    return {system.title: statistics.median(values) for system, values in times.items()}
+
+
+def idle_cost(systems, duration):
+    """Returns a sentence for each huffleraft cluster."""
+
+    def use(system):
+        ticks = written = 0
+        for server in system.servers.values():
+            ticks += sum(map(int, Path(f"/proc/{server.pid}/stat").read_text().split()[13:15]))
+            io = Path(f"/proc/{server.pid}/io").read_text().split()
+            written += int(io[io.index("write_bytes:") + 1])
+        return ticks, written
+
+    time.sleep(1)  # Let the last write settle.
+    before = {system: use(system) for system in systems if isinstance(system, Huffleraft)}
+    time.sleep(duration)
+    for system, (ticks_before, written_before) in before.items():
+        ticks, written = use(system)
+        percent = 100 * (ticks - ticks_before) / os.sysconf("SC_CLK_TCK") / duration
+        yield (
+            f"{system.title}: three idle nodes use {percent:.2f} % of a processor"
+            f" and write {written - written_before} bytes in {duration:g} s."
+        )
+
+
+def describe_machine(settings):
+    file_system = run("df", "--output=fstype", settings.inside).split()[-1]
+    facts = [f"{os.cpu_count()} processors", f"Linux {os.uname().release}", file_system]
+    if "gluster" in settings.systems:
+        facts.append("GlusterFS " + run("glusterfs", "--version").split()[1])
+    if "etcd" in settings.systems:
+        facts.append("etcd " + run("etcd", "--version").split()[2])
+    return f"Measured on {time.strftime('%F')}: {', '.join(facts)}."
+
+
+def describe_floor(results):
+    for times in results.values():
+        if floor := times.pop("Floor", None):
+            multiples = (f"{name} {value / floor:.2f}" for name, value in times.items())
+            yield (
+                f"The floor is {report.duration(floor)}. A write at the leader takes this many"
+                f" times as long: {', '.join(multiples)}."
+            )
+
+
+def on_alarm(*_):
+    # Threads may be blocked on a mount, so an exception would not end the process.
+    note(f"a step has not finished within {STEP_LIMIT_S} s")
+    os._exit(1)
+
+
+def compare(settings):
+    signal.signal(signal.SIGALRM, on_alarm)
+    signal.alarm(STEP_LIMIT_S)
+    network = Network()
+    systems = create_systems(settings)
+    with ThreadPoolExecutor(len(systems)) as pool:
+        list(pool.map(lambda system: system.start(), systems))
+    idle = list(idle_cost(systems, settings.idle)) if settings.idle else []
+    results = {}
+    for row in ROWS + EXTRA_ROWS:
+        taking_part = [system for system in systems if row.applies_to(system)]
+        if row.name in settings.rows and taking_part:
+            begin = time.monotonic()
+            times = results[row.title] = measure_row(row, taking_part, settings, network)
+            figures = ", ".join(f"{name} {report.duration(t)}" for name, t in times.items())
+            note(f"{row.name} ({time.monotonic() - begin:.0f} s): {figures}")
+    floor = list(describe_floor(results))
+    titles = [system.title for system in systems if not isinstance(system, Floor)]
+    table = report.table(results, titles)
+    markdown = "\n\n".join([describe_machine(settings), table, *floor, *idle])
+    print(markdown)
+    if settings.write:
+        report.write(settings.write, markdown, report.chart(results, titles))
+
+
+def isolate(settings):
+    """Runs this program again, in namespaces whose end removes all servers and mounts."""
+    if os.geteuid() != 0:
+        raise Failure("the benchmark needs root to create namespaces")
+    for name in SYSTEMS:
+        if missing_programs(name):
+            note(f"{name} is not installed, and is left out")
+    if "release" in settings.systems and not settings.release:
+        note(f"building release {RELEASE}")
+        directory = settings.build / "releases" / RELEASE
+        run(TOP / "tests/compat/build_release.sh", RELEASE, directory)
+        sys.argv += ["-r", str(directory / "build/fs/huffleraft")]
+    environment = dict(
+        os.environ, REAL_DISK="true", HUFFLERAFT_CONFIG="/dev/null", LC_ALL="C.UTF-8",
+        ETCDCTL_API="3", GIT_CONFIG_GLOBAL="/dev/null", GIT_CONFIG_NOSYSTEM="1",
+    )
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    with tempfile.TemporaryDirectory(prefix="huffleraft-bench-", dir=settings.directory) as work:
+        command = [sys.executable, "-B", *sys.argv, "--inside", os.path.abspath(work)]
+        isolated = TOP / "tests/integration/lib/isolated.sh"
+        return subprocess.run([isolated, *command], env=environment).returncode
+
+
+def main():
+    settings = parse_arguments()
+    try:
+        return compare(settings) if settings.inside else isolate(settings)
+    except (Failure, OSError) as error:
+        return f"tests/bench/run.sh: {error}"
+    except KeyboardInterrupt:
+        return 130
+
+
+sys.exit(main())

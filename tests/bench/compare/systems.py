@@ -1,0 +1,269 @@
+"""The systems under test. Each runs one server on each of the three machines.
+
+A system has these members:
+
+  title         its name in the table
+  start()
+  find_roles()  waits until all servers are up, sets `leader` and `follower` to
+                machine numbers, and returns a value that changes with each
+                election
+"""
+
+import json
+import re
+import socket
+import statistics
+import struct
+import time
+
+from network import MACHINES, address, on
+from processes import Failure, run, spawn, wait_for
+
+VALUE_LEN = 100
+
+
+class System:
+    leader, follower = 1, 2
+
+    def __init__(self, title, directory):
+        self.title = title
+        self.directory = directory
+        self.servers = {}
+
+    def start(self):
+        self.directory.mkdir()
+        for machine in MACHINES:
+            self.start_server(machine)
+
+    def spawn_on(self, machine, *command, **options):
+        with on(machine):
+            return spawn(self.directory / f"{machine}.log", *command, **options)
+
+    def find_roles(self):
+        return None
+
+    def set_leader(self, leader):
+        self.leader = leader
+        self.follower = leader % len(MACHINES) + 1
+
+
+class FileSystem(System):
+    def mount(self, machine):
+        return self.directory / f"mount{machine}"
+
+
+class Huffleraft(FileSystem):
+    def __init__(self, title, directory, port, command):
+        super().__init__(title, directory)
+        self.port = port
+        self.command = command
+
+    def start_server(self, machine):
+        mount = self.mount(machine)
+        data = self.directory / f"data{machine}"
+        if machine in self.servers:
+            run("umount", "--lazy", mount)
+            first_start = []
+        else:
+            mount.mkdir()
+            join = ["--join", f"{address(1)}:{self.port}"]
+            first_start = ["--bootstrap"] if machine == 1 else join
+        self.servers[machine] = self.spawn_on(
+            machine, *self.command, "-f", "--insecure", "--data-dir", data,
+            "--listen", f"{address(machine)}:{self.port}", *first_start, mount,
+        )
+        wait_for(f"{mount} to be healthy", lambda: self.is_healthy(machine))
+
+    def is_healthy(self, machine):
+        if self.servers[machine].poll() is not None:
+            raise SystemExit((self.directory / f"{machine}.log").read_text())
+        return (self.mount(machine) / ".health").read_text() == "ok\n"
+
+    def status(self, machine):
+        text = (self.mount(machine) / ".status").read_text()
+        return dict(re.findall(r"^(\S+): (.*)", text, re.MULTILINE))
+
+    def settled_term(self):
+        nodes = [self.status(machine) for machine in MACHINES]
+        states = [node["state"] for node in nodes]
+        if sorted(states) != ["follower", "follower", "leader"]:
+            return None
+        if any(node["quorum"] != "yes, 3 of 3 voters reachable" for node in nodes):
+            return None
+        self.set_leader(states.index("leader") + 1)
+        return nodes[self.leader - 1]["term"]
+
+    def find_roles(self):
+        return wait_for(f"a leader of {self.title}", self.settled_term)
+
+    def write_once(self):
+        (self.mount(self.follower) / "failover").write_text("value")
+
+
+class Gluster(FileSystem):
+    """A replica 3 volume with default options. It has no leader."""
+
+    PROGRAMS = ("glusterd", "gluster", "glusterfs")
+    # Each glusterd gets its own, in a mount namespace.
+    STATE = ("/var/lib/glusterd", "/var/log/glusterfs", "/run")
+
+    def start_server(self, machine):
+        binds = ""
+        for path in self.STATE:
+            (self.directory / f"root{machine}{path}").mkdir(parents=True)
+            binds += f'mount -n --bind "$0{path}" {path} && '
+        self.servers[machine] = self.spawn_on(
+            machine, "unshare", "--mount", "sh", "-c",
+            binds + "mkdir /run/gluster && exec glusterd --no-daemon",
+            self.directory / f"root{machine}",
+        )
+        socket_file = self.directory / f"root{machine}/run/glusterd.socket"
+        wait_for("glusterd", socket_file.exists)
+
+    def gluster(self, *arguments):
+        enter = ["nsenter", "--mount", "--net", "--target", self.servers[1].pid]
+        return run(*enter, "gluster", "--mode=script", *arguments)
+
+    def start(self):
+        super().start()
+        for machine in MACHINES[1:]:
+            wait_for("a GlusterFS peer", lambda: self.gluster("peer", "probe", address(machine)))
+        bricks = [f"{address(m)}:{self.directory}/brick{m}" for m in MACHINES]
+        wait_for(
+            "a GlusterFS volume",
+            lambda: self.gluster("volume", "create", "bench", "replica", 3, *bricks, "force"),
+        )
+        self.gluster("volume", "start", "bench")
+        for machine in (self.leader, self.follower):
+            self.mount(machine).mkdir()
+            self.spawn_on(
+                machine, "glusterfs", "--no-daemon", "--log-file=/dev/stderr",
+                f"--volfile-server={address(machine)}", "--volfile-id=bench", self.mount(machine),
+            )
+            wait_for("a GlusterFS mount", lambda: self.reaches_all_bricks(machine))
+
+    def reaches_all_bricks(self, machine):
+        """With a brick missing, the volume would work, and be too fast."""
+        state = self.mount(machine) / ".meta/graphs/active/bench-replicate-0/private"
+        return len(re.findall(r"child_up\[\d\] ?= ?1", state.read_text())) == len(MACHINES)
+
+    def find_roles(self):
+        wait_for("all GlusterFS bricks", lambda: self.reaches_all_bricks(self.follower))
+
+
+class Etcd(System):
+    """Three members with default options, called over gRPC by h2load."""
+
+    PROGRAMS = ("etcd", "etcdctl", "h2load")
+    KEY = b"key"
+    VALUE = KEY.ljust(VALUE_LEN, b"v")
+    METHODS = {"read": ["Range"], "overwrite": ["Put"], "mix": ["Put"] + 9 * ["Range"]}
+
+    def url(self, machine, port=2379):
+        return f"http://{address(machine)}:{port}"
+
+    def start_server(self, machine):
+        self.servers[machine] = self.spawn_on(
+            machine, "etcd", "--name", machine, "--data-dir", self.directory / f"data{machine}",
+            "--listen-client-urls", self.url(machine),
+            "--advertise-client-urls", self.url(machine),
+            "--listen-peer-urls", self.url(machine, 2380),
+            "--initial-advertise-peer-urls", self.url(machine, 2380),
+            "--initial-cluster", ",".join(f"{m}={self.url(m, 2380)}" for m in MACHINES),
+        )
+
+    def start(self):
+        super().start()
+        self.find_roles()
+        self.write_once()
+
+    def statuses(self):
+        endpoints = ",".join(self.url(machine) for machine in MACHINES)
+        with on(1):
+            text = run("etcdctl", "--endpoints", endpoints, "-w", "json", "endpoint", "status")
+        return [member["Status"] for member in json.loads(text)]
+
+    def revision(self):
+        return max(member["header"]["revision"] for member in self.statuses())
+
+    def settled_term(self):
+        members = self.statuses()
+        ids = [member["header"]["member_id"] for member in members]
+        leaders = {member.get("leader") for member in members}
+        if len(leaders) != 1 or None in leaders:
+            return None
+        self.set_leader(ids.index(leaders.pop()) + 1)
+        return members[self.leader - 1]["raftTerm"]
+
+    def find_roles(self):
+        return wait_for("a leader of etcd", self.settled_term)
+
+    def h2load(self, machine, operation, *options):
+        """Returns the bytes in all answers, and the duration of each call."""
+        # h2load sends the same message to every method. Field 2 is the value of
+        # a Put, and the end of a Range, which then covers only KEY. A Range is
+        # linearizable unless the message says otherwise.
+        message = bytes([1 << 3 | 2, len(self.KEY)]) + self.KEY
+        if operation != "read":
+            message += bytes([2 << 3 | 2, len(self.VALUE)]) + self.VALUE
+        body, log = self.directory / "body", self.directory / "durations"
+        body.write_bytes(struct.pack(">BI", 0, len(message)) + message)
+        log.write_text("")
+        urls = [f"{self.url(machine)}/etcdserverpb.KV/{m}" for m in self.METHODS[operation]]
+        with on(machine):
+            output = run(
+                "h2load", "-H", "content-type: application/grpc", "-H", "te: trailers",
+                "--data", body, "--log-file", log, *options, *urls,
+            )
+        durations = [int(line.split()[2]) / 1e6 for line in log.read_text().splitlines()]
+        return int(re.search(r"\((\d+)\) data", output)[1]), durations
+
+    def repeat(self, machine, operation, milliseconds, clients):
+        """Returns the calls per second and their median duration."""
+        revision = self.revision()
+        data_len, durations = self.h2load(
+            machine, operation, "--clients", clients, "--duration", f"{milliseconds}ms"
+        )
+        if not durations:  # The first call takes longer than the slice.
+            return self.repeat(machine, operation, 2 * milliseconds, clients)
+        # A failed call also has HTTP status 200, but it has no data.
+        methods = self.METHODS[operation]
+        reads = len(durations) * methods.count("Range") // len(methods)
+        writes = len(durations) * methods.count("Put") // len(methods)
+        if data_len < reads * VALUE_LEN or self.revision() < revision + writes:
+            raise Failure(f"etcd: calls have failed in {operation}")
+        return clients / statistics.mean(durations), statistics.median(durations)
+
+    def write_once(self):
+        """Retries, because a call that went to a dead leader hangs for seconds."""
+        retry = ["--requests", 1, "--connection-inactivity-timeout", "50ms"]
+        while self.h2load(self.follower, "overwrite", *retry)[0] == 0:
+            time.sleep(0.005)
+
+
+class Floor(System):
+    """Three bare processes that exchange and sync one record: bench_floor.c."""
+
+    def __init__(self, title, directory, program):
+        super().__init__(title, directory)
+        self.program = program
+        self.connections = []
+
+    def start_server(self, machine):
+        if machine == self.leader:
+            return
+        with on(machine), socket.create_server((address(machine), 0)) as listener:
+            with on(self.leader):
+                near = socket.create_connection(listener.getsockname())
+            far = listener.accept()[0]
+        for end in (near, far):
+            end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.connections.append(near.detach())
+        with far:
+            log = self.directory / f"log{machine}"
+            self.spawn_on(machine, self.program, log, far.fileno(), pass_fds=[far.fileno()])
+
+    def repeat(self, milliseconds):
+        """Returns the median duration of a write."""
+        command = [self.program, self.directory / "log1", *self.connections, milliseconds]
+        return float(run(*command, pass_fds=self.connections)) / 1000

@@ -1,0 +1,308 @@
+"""The rows of the table, and the work that each one measures."""
+
+import random
+import statistics
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+from processes import Failure, run, timed, wait_for
+from systems import VALUE_LEN, Etcd, FileSystem, Floor, Huffleraft
+
+TREE_FILES = 200
+REST_S = 1.1  # Longer than a read lease, and than GlusterFS's cache timeouts.
+
+
+def value(count):
+    """Returns what bench_mount writes in its operation number `count`."""
+    return b"%0*d" % (VALUE_LEN, count)
+
+
+def create(path):
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_bytes(value(0))
+
+
+def expect(what, actual, expected):
+    if actual != expected:
+        raise Failure(f"{what}: got {actual!r:.200}, not {expected!r:.200}")
+
+
+class Workload:
+    """One row. main.py calls prepare() for each system that it applies to, then
+    measure() in turns, and then check()."""
+
+    sliced = False  # True for many short slices; False for a few repetitions.
+
+    def __init__(self, name, title, round_trip_ms=0):
+        self.name = name
+        self.title = title
+        self.round_trip_ms = round_trip_ms
+        self.written = {}  # {system: (path in the mount, contents)}
+
+    def applies_to(self, system):
+        return isinstance(system, FileSystem)
+
+    def prepare(self, system, settings):
+        pass
+
+    def measure(self, system, settings, turn):
+        """Returns the seconds that one operation takes."""
+        raise NotImplementedError
+
+    def check(self, system):
+        """Checks that the last write has reached another machine."""
+        if system in self.written:
+            name, contents = self.written[system]
+            for machine in (system.leader, system.follower):
+                path = system.mount(machine) / name
+                wait_for(f"the last write to reach {path}", lambda: path.read_bytes() == contents)
+
+
+class Loop(Workload):
+    """Repeats an operation of bench_mount, or etcd's counterpart, for one slice."""
+
+    def __init__(self, name, title, operation, path=None, threads=1, round_trip_ms=0):
+        super().__init__(name, title, round_trip_ms)
+        self.operation = operation
+        self.threads = threads
+        # The kernel serialises changes within a directory.
+        self.paths = [f"{name}/{thread}/key" for thread in range(threads)]
+        if threads == 1:
+            self.paths = [path or name]
+        self.sliced = round_trip_ms == 0
+
+    def applies_to(self, system):
+        if isinstance(system, Etcd):
+            return self.operation in Etcd.METHODS
+        return super().applies_to(system)
+
+    def machine(self, system):
+        return system.follower
+
+    def prepare(self, system, settings):
+        if isinstance(system, FileSystem):
+            for path in self.paths:
+                create(system.mount(self.machine(system)) / path)
+
+    def measure(self, system, settings, turn):
+        if isinstance(system, Etcd):
+            rate, median = system.repeat(
+                system.follower, self.operation, settings.slice_ms, self.threads
+            )
+        else:
+            rate, median = self.repeat(system, settings, self.paths)
+        # The median of a mix would ignore its writes.
+        return 1 / rate if self.threads > 1 or self.operation == "mix" else median
+
+    def repeat(self, system, settings, paths):
+        mount = system.mount(self.machine(system))
+        command = [settings.programs / "bench_mount", self.operation, settings.slice_ms]
+        count, rate, median_ms, *_ = run(*command, *(mount / path for path in paths)).split()
+        last = int(count) - 1
+        if self.operation == "create":
+            self.written[system] = f"{paths[0]}-{last}", value(last)
+        elif self.operation in ("overwrite", "replace", "write") and self.threads == 1:
+            self.written[system] = paths[0], value(last)
+        return float(rate), float(median_ms) / 1000
+
+
+class Create(Loop):
+    def measure(self, system, settings, turn):
+        return self.repeat(system, settings, [f"{self.paths[0]}-{turn}"])[1]
+
+
+class LeaderWrite(Loop):
+    def applies_to(self, system):
+        return isinstance(system, (Huffleraft, Etcd, Floor))
+
+    def machine(self, system):
+        return system.leader
+
+    def measure(self, system, settings, turn):
+        if isinstance(system, Floor):
+            return system.repeat(settings.slice_ms)
+        if isinstance(system, Etcd):
+            return system.repeat(system.leader, "overwrite", settings.slice_ms, 1)[1]
+        return super().measure(system, settings, turn)
+
+
+class Command(Workload):
+    """Times a program, with its start. Without a round-trip time it is repeated
+    for a slice. With one it runs once after a rest, as if a person typed it."""
+
+    def __init__(self, name, title, round_trip_ms=0):
+        super().__init__(name, title, round_trip_ms)
+        self.rested_at = {}
+
+    def measure(self, system, settings, turn):
+        path = system.mount(system.follower) / self.name
+        if self.round_trip_ms > 0:
+            time.sleep(max(0, self.rested_at.get(system, 0) - time.monotonic()))
+            seconds = self.run_once(path)
+            self.rested_at[system] = time.monotonic() + REST_S
+            return seconds
+        self.run_once(path)
+        times = []
+        while sum(times) < settings.slice_ms / 1000:
+            times.append(self.run_once(path))
+        return statistics.median(times)
+
+
+class Cat(Command):
+    def applies_to(self, system):
+        return isinstance(system, (FileSystem, Etcd))
+
+    def prepare(self, system, settings):
+        if isinstance(system, FileSystem):
+            create(system.mount(system.follower) / self.name / "b/c/key")
+
+    def measure(self, system, settings, turn):
+        if isinstance(system, Etcd):
+            return system.repeat(system.follower, "read", settings.slice_ms, 1)[1]
+        return super().measure(system, settings, turn)
+
+    def run_once(self, path):
+        seconds, output = timed("cat", path / "b/c/key")
+        expect("cat", output, value(0).decode())
+        return seconds
+
+
+class List(Command):
+    def __init__(self, name, title, files, round_trip_ms=0):
+        super().__init__(name, title, round_trip_ms)
+        self.files = files
+
+    def fill(self, directory):
+        directory.mkdir()
+        for number in range(self.files):
+            (directory / f"file-{number}").write_bytes(value(0))
+
+    def prepare(self, system, settings):
+        self.fill(system.mount(system.leader) / self.name)
+
+    def run_once(self, path):
+        seconds, output = timed("ls", "-l", path)
+        sizes = [line.split()[4] for line in output.splitlines()[1:]]
+        expect(f"files listed in {path}", sizes.count(str(VALUE_LEN)), self.files)
+        return seconds
+
+
+class FirstList(List):
+    """Lists a directory that another machine has written, once."""
+
+    def prepare(self, system, settings):
+        mount = system.mount(system.leader)
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(self.fill, (mount / f"{self.name}{n}" for n in range(settings.repeats))))
+
+    def measure(self, system, settings, turn):
+        return self.run_once(system.mount(system.follower) / f"{self.name}{turn}")
+
+
+def tree():
+    """Returns the names and contents of files of 100 to 8,000 bytes, 20 to a directory."""
+    generator = random.Random(1)
+    return [
+        (f"d{number // 20}/f{number}", generator.randbytes(generator.randrange(100, 8000)))
+        for number in range(TREE_FILES)
+    ]
+
+
+def write_tree(directory):
+    for name, contents in tree():
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        (directory / name).write_bytes(contents)
+
+
+class Tar(Workload):
+    def prepare(self, system, settings):
+        source = system.directory / "tree"
+        write_tree(source)
+        run("tar", "-c", "-f", system.directory / "tree.tar", "-C", source, ".")
+
+    def measure(self, system, settings, turn):
+        target = system.mount(system.follower) / f"{self.name}{turn}"
+        target.mkdir()
+        name, contents = tree()[-1]
+        self.written[system] = f"{target.name}/{name}", contents
+        return timed("tar", "-x", "-f", system.directory / "tree.tar", "-C", target)[0]
+
+
+class GitStatus(Command):
+    def prepare(self, system, settings):
+        # Committing on the local disk is faster, and leaves the objects in one pack.
+        source = system.directory / "repository"
+        write_tree(source)
+        git = ["git", "-C", source, "-c", "user.name=bench", "-c", "user.email="]
+        for step in ("init --template=", "add .", "commit -m files", "gc"):
+            run(*git, *step.split())
+        create(source / "untracked")
+        # git reads files again that are no older than its index.
+        run("find", source, "-exec", "touch", "-d", "1 hour ago", "{}", "+")
+        run("cp", "-R", "--preserve=timestamps", source, system.mount(system.follower) / self.name)
+
+    def run_once(self, path):
+        seconds, output = timed("git", "-C", path, "status", "--porcelain")
+        expect("git status", output, "?? untracked\n")
+        return seconds
+
+
+class Failover(Workload):
+    """Kills the leader's process, and times the next write at a follower."""
+
+    def applies_to(self, system):
+        return isinstance(system, (Huffleraft, Etcd))
+
+    def measure(self, system, settings, turn):
+        system.write_once()
+        time.sleep(random.uniform(0.1, 0.2))  # Vary the phase of the heartbeats.
+        term = system.find_roles()
+        killed = system.leader
+        begin = time.perf_counter()
+        system.servers[killed].kill()
+        system.servers[killed].wait()
+        system.write_once()
+        seconds = time.perf_counter() - begin
+        system.start_server(killed)
+        expect("a new term after the kill", system.find_roles() != term, True)
+        return seconds
+
+
+def round_trip_rows(milliseconds):
+    suffix = f", {milliseconds} ms round trip"
+    return [
+        Cat(f"cat-{milliseconds}ms", "`cat a/b/c/key`" + suffix, milliseconds),
+        List(f"ls-{milliseconds}ms", "`ls -l` of 100 files" + suffix, 100, milliseconds),
+        Loop(
+            f"overwrite-{milliseconds}ms", "Overwrite" + suffix, "overwrite",
+            round_trip_ms=milliseconds,
+        ),
+    ]
+
+
+ROWS = [
+    Loop("read", "Open, read, close", "read"),
+    Loop("read-deep", "The same at depth 6", "read", path="a/b/c/d/e/f/key"),
+    List("ls", "`ls -l` of 1,000 files, repeated", 1000),
+    FirstList("ls-first", "`ls -l` of 1,000 files, first time", 1000),
+    GitStatus("git", f"`git status` of {TREE_FILES} files"),
+    Loop("mix", "90 % reads, 10 % overwrites", "mix"),
+    Loop("overwrite", "Overwrite", "overwrite"),
+    Create("create", "Create", "create"),
+    Loop("replace", "Replace by rename", "replace"),
+    Tar("tar", f"`tar x` of {TREE_FILES} files"),
+    Loop("lock", "`flock` and unlock", "lock"),
+    Loop("read-8", "Open, read, close, 8 threads", "read", threads=8),
+    Loop("overwrite-8", "Overwrite, 8 threads", "overwrite", threads=8),
+    LeaderWrite("write", "Write to an open file at the leader", "write"),
+    *round_trip_rows(1),
+    *round_trip_rows(20),
+    Failover("failover", "Leader killed to next write"),
+]
+EXTRA_ROWS = [
+    Loop("stat", "`stat`", "stat"),
+    Loop("append", "Append", "append"),
+    Loop("big", "Overwrite with 1 MiB", "big"),
+    Loop("read-64", "Open, read, close, 64 threads", "read", threads=64),
+    Loop("overwrite-64", "Overwrite, 64 threads", "overwrite", threads=64),
+]

@@ -1,12 +1,12 @@
 # Benchmark programs, which tests/bench/run*.sh run.
-samples_lib = static_library('samples', 'samples.c', include_directories: root)
+bench_lib = static_library('bench', 'samples.c', include_directories: root)
 
 bench_mount = executable(
   'bench_mount',
   'bench_mount.c',
   'operations.c',
   include_directories: root,
-  link_with: [samples_lib, tool_lib],
+  link_with: [bench_lib, tool_lib],
   dependencies: threads_dep,
 )
 
@@ -14,13 +14,25 @@ bench_floor = executable(
   'bench_floor',
   'bench_floor.c',
   include_directories: root,
-  link_with: [samples_lib, tool_lib],
+  link_with: [bench_lib, tool_lib],
 )
 
 bench_library = executable(
   'bench_library',
   'bench_library.c',
   include_directories: root,
-  link_with: [samples_lib, tool_lib],
+  link_with: [bench_lib, tool_lib],
   dependencies: [threads_dep, huffleraft_dep],
+)
+
+test(
+  'bench_smoke',
+  isolated,
+  args: files('smoke.sh'),
+  suite: 'long',
+  protocol: 'tap',
+  is_parallel: false,
+  depends: [bench_floor, bench_library, bench_mount, huffleraft],
+  env: integration_env + {'REAL_DISK': 'true', 'TEST_TIMEOUT': '1490'},
+  timeout: 1500,
 )

@@ -101,7 +101,7 @@ def create_systems(settings):
         "release": Huffleraft(RELEASE, work / "release", 8740, [settings.release]),
         "default": Huffleraft("Default", work / "default", 8741, daemon),
         "lease": Huffleraft("Lease", work / "lease", 8742, lease),
-        "cache": Huffleraft("Lease and cache", work / "cache", 8743, [*lease, "-o", "cache"]),
+        "cache": Huffleraft("Lease and cache", work / "cache", 8743, [*lease, "-o", "cache=60"]),
         "gluster": Gluster("GlusterFS", work / "gluster"),
         "etcd": Etcd("etcd", work / "etcd"),
         "floor": Floor("Floor", work / "floor", settings.programs / "bench_floor"),

@@ -1,12 +1,7 @@
 """The systems under test. Each runs one server on each of the three machines.
 
-A system has these members:
-
-  title         its name in the table
-  start()
-  find_roles()  waits until all servers are up, sets `leader` and `follower` to
-                machine numbers, and returns a value that changes with each
-                election
+A subclass of System implements start_server(machine). If it has elections, it also
+implements write_once(), which returns when a write at the follower has succeeded.
 """
 
 import json
@@ -40,6 +35,7 @@ class System:
             return spawn(self.directory / f"{machine}.log", *command, **options)
 
     def find_roles(self):
+        """Waits for all servers, sets `leader` and `follower`, and returns the term."""
         return None
 
     def set_leader(self, leader):
@@ -76,7 +72,9 @@ class Huffleraft(FileSystem):
 
     def is_healthy(self, machine):
         if self.servers[machine].poll() is not None:
-            raise SystemExit((self.directory / f"{machine}.log").read_text())
+            # Not a Failure, which wait_for() would retry.
+            log = (self.directory / f"{machine}.log").read_text()
+            raise SystemExit(f"{log}{self.command[0]} has exited")
         return (self.mount(machine) / ".health").read_text() == "ok\n"
 
     def status(self, machine):
@@ -212,7 +210,7 @@ class Etcd(System):
         urls = [f"{self.url(machine)}/etcdserverpb.KV/{m}" for m in self.METHODS[operation]]
         with on(machine):
             output = run(
-                "h2load", "-H", "content-type: application/grpc", "-H", "te: trailers",
+                "h2load", "-H", "content-type: application/grpc",
                 "--data", body, "--log-file", log, *options, *urls,
             )
         durations = [int(line.split()[2]) / 1e6 for line in log.read_text().splitlines()]

@@ -1,0 +1,78 @@
+#!/bin/sh
+#
+# Runs the benchmarks briefly, and checks that they report every figure and
+# leave nothing behind. GlusterFS and etcd take part if they are installed.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../integration/lib/lib.sh"
+
+need_fuse
+[ "$(id -u)" = 0 ] || skip_all "the comparison needs root"
+
+BENCH=$(dirname "$0")
+BUILD=$TOOLS/../..
+PAGE=$WORK/page.md
+export TMPDIR="$WORK/tmp"
+mkdir "$TMPDIR"
+
+# prints PATTERN SCRIPT ARGUMENT...: the script succeeds, and its output matches.
+prints() {
+	pattern=$1 script=$2
+	shift 2
+	"$BENCH/$script" "$@" >"$WORK/printed" && grep -E "$pattern" "$WORK/printed"
+}
+
+# has_rows N: the page has N rows with a time for the release, and a time and a
+# ratio for each of the three modes.
+has_rows() {
+	cat "$PAGE"
+	cell='[0-9.,]+ (µs|ms|s)'
+	[ "$(grep -cE "^\|[^|]+\| $cell( \| $cell \(\*\*[0-9.,]+×\*\*\)){3}" \
+		"$PAGE")" = "$1" ]
+}
+
+# A write at a follower needs two round trips, however fast the machine is.
+is_delayed() {
+	grep -E '^\| Overwrite, 20 ms round trip \| (([4-9].|[0-9]{3})[0-9.]* ms|[0-9.]+ s) ' \
+		"$PAGE"
+}
+
+has_only_its_own_text() {
+	[ "$(sed '/^<!-- tests/,/^<!-- \.\.\./d' "$PAGE" | xargs)" = "before after" ]
+}
+
+echo before >"$PAGE"
+check "every row is measured" prints '^The floor is [0-9]' run.sh \
+	-b "$BUILD" -t 0.1 -n 1 -x -w "$PAGE"
+check "the table is complete" has_rows 26
+check "the round-trip time takes effect" is_delayed
+check "the chart is well-formed, and shows the rows" python3 -c '
+import sys, xml.dom.minidom
+assert "Replace by rename" in xml.dom.minidom.parse(sys.argv[1]).toxml()' \
+	"$WORK/page.svg"
+
+echo after >>"$PAGE"
+check "systems and rows can be selected" prints '^Lease: three idle nodes' run.sh \
+	-b "$BUILD" -t 0.1 -i 1 -s release,default,lease,cache -o read,mix -w "$PAGE"
+check "the new table replaces the old one" has_rows 2
+check "the rest of the page stays" has_only_its_own_text
+
+check "an unknown row is refused" fails_with "unknown: nothing" \
+	"$BENCH/run.sh" -o nothing
+check "a daemon that does not start ends the run" fails_with "has exited" \
+	"$BENCH/run.sh" -b "$BUILD" -s release -r /bin/false
+echo short >"$WORK/short"
+check "a wrong result is not measured" fails_with "read 6 bytes" \
+	"$BUILD/tests/bench/bench_mount" read 1 "$WORK/short"
+
+check "run_node.sh" prints '^replace +2 +[1-9]' run_node.sh \
+	-b "$BUILD" -t 1 -j 2 -o replace
+check "run_library.sh" prints '^library: get .* 64 +[1-9]' run_library.sh \
+	-b "$BUILD" -t 1
+check "run_learners.sh" prints '^read +8 +[1-9]' run_learners.sh -b "$BUILD" -t 1
+check "run_encryption.sh" prints '^follower +16 +[1-9]' run_encryption.sh \
+	"$BUILD" 1 1
+check "run_catchup.sh" prints 'MB/s$' run_catchup.sh -b "$BUILD" -m 200 -t 3
+check "no file is left behind" rmdir "$TMPDIR"
+
+finish

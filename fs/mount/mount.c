@@ -16,8 +16,11 @@
 #include <string.h>
 #include <unistd.h>
 
+#include <linux/fuse.h>
+
 #include "fs/mount/init_flags.h"
 #include "fs/mount/mountpoint.h"
+#include "fs/mount/surplus.h"
 #include "fs/ops/handlers.h"
 #include "store/base/check.h"
 
@@ -42,6 +45,7 @@ struct mount {
 	unsigned workers_n;
 
 	struct init_flags init_flags;
+	struct surplus surplus;
 
 	struct mutex lock;
 	struct cond cond;
@@ -201,9 +205,11 @@ static void serve(struct mount *mount, struct fuse_buf *buf)
 		int old;
 		int n;
 
+		surplus_receive_begin(&mount->surplus);
 		(void)pthread_setcancelstate(PTHREAD_CANCEL_ENABLE, &old);
 		n = fuse_session_receive_buf(mount->session, buf);
 		(void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &old);
+		surplus_receive_end(&mount->surplus);
 		if (n == -EINTR || n == -EAGAIN) {
 			continue;
 		}
@@ -421,13 +427,14 @@ static int session_new(struct mount *mount, struct err *err)
 
 static ssize_t session_read(int fd, void *buf, size_t len, void *userdata)
 {
+	struct mount *mount = mount_of(userdata);
+	const struct fuse_in_header *header = buf;
 	ssize_t n = read(fd, buf, len);
 
-	if (n > 0) {
-		init_flags_inspect(&mount_of(userdata)->init_flags, buf,
-				   (size_t)n);
-		op_stats_request(mount_op_stats(mount_of(userdata)), buf,
-				 (size_t)n);
+	if (n >= (ssize_t)sizeof(*header)) {
+		init_flags_inspect(&mount->init_flags, buf, (size_t)n);
+		op_stats_request(mount_op_stats(mount), buf, (size_t)n);
+		surplus_note_caller(&mount->surplus, (pid_t)header->pid);
 	}
 	return n;
 }
@@ -453,6 +460,8 @@ static int mount_session(struct mount *mount, struct err *err)
 		return rv;
 	}
 	mount->fs.device = mount->mountpoint->device;
+	submounts_watch(&mount->fs.requests.barrier_reuse.submounts,
+			mount->fs.device);
 	if (fuse_session_custom_io(mount->session, &io,
 				   fuse_session_fd(mount->session)) != 0) {
 		err_set(err, ERR_EXIT_FAILURE,

@@ -140,8 +140,7 @@ static void lookup_after_barrier(struct request *r, int status)
 	}
 	cache_s = invalidate_lookup_end(&fs->invalidator, &ref,
 					rv == 0 ? &inode : NULL);
-	request_record_barrier(r,
-			       rv == 0 && !S_ISDIR(inode.mode) ? inode.ino : 0);
+	request_record_barrier(r, rv == 0 ? &inode : NULL);
 	if (rv != 0) {
 		request_reply(r, request_name_status(
 					 r, stale_to_store(c->parent), rv));
@@ -263,7 +262,7 @@ static void getattr_reply(struct request *r, bool confirmed)
 	}
 	cache_s = invalidate_getattr_end(&fs->invalidator, &ref,
 					 rv == 0 && may_cache);
-	request_record_barrier(r, 0);
+	request_record_barrier(r, NULL);
 	if (rv != 0) {
 		request_reply(r, request_ino_status(rv));
 		return;

@@ -122,10 +122,20 @@ static void flush_inspected(struct request *r, int result)
 	flush_committed(r, 0);
 }
 
-/* The next step may inspect the caller again, so it needs another thread. */
+/*
+ * A step that waits may inspect the caller again, so it needs another thread.
+ * The FLUSH that a shell causes before its write has nothing to wait for.
+ */
 static void inspected_cb(void *ctx, enum caller_flush_result result)
 {
-	request_post(ctx, flush_inspected, (int)result);
+	struct request *r = ctx;
+
+	if (result == CALLER_STILL_OPEN &&
+	    !lock_owner_any_on_file(&fs_of(r)->files, r->handle)) {
+		request_reply(r, 0);
+	} else {
+		request_post(r, flush_inspected, (int)result);
+	}
 }
 
 /*

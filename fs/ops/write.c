@@ -142,6 +142,7 @@ static void create_done(struct request *r, int status)
 		request_reply(r, request_ino_status(status));
 		return;
 	}
+	request_record_create(r);
 	reply_create(r, handle_open(&fs_of(r)->files, r->inode.ino, r->tid),
 		     &r->inode);
 }

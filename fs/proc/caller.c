@@ -1,6 +1,6 @@
 /*
  * Reads /proc to inspect the process behind a FUSE request. Such a read can
- * block, so each public function runs a job (*_job) on the thread pool of
+ * block, so most public functions run a job (*_job) on the thread pool of
  * inspect.h. After any error or a timeout, the caller counts as "not visible".
  */
 #include "fs/proc/caller.h"
@@ -14,9 +14,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/sysmacros.h>
+#include <sys/utsname.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -27,7 +29,9 @@
 enum {
 	PROC_PATH_MAX = 64,
 	PROC_TEXT_MAX = 4096,
-	/* Back-off while a caller is still running: 25 ms in total. */
+	SYSCALL_TEXT_MAX = 256,
+	SYSCALL_FILES_MAX = 8,
+	/* Back-off while a caller is still running. */
 	RUNNING_PAUSE_MIN_US = 50,
 	RUNNING_PAUSE_MAX_US = 12800,
 	/* The field of /proc/PID/stat that holds the wait(2) status. */
@@ -152,15 +156,10 @@ static pid_t read_pid(pid_t tid, const char *key)
 	return value == NULL ? 0 : (pid_t)strtol(value, NULL, 10);
 }
 
-/* Recognises the main thread of a process without /proc. */
+/* Recognises the main thread of a process without /proc. Sends no signal. */
 static bool is_main_thread(pid_t tid)
 {
-	int fd = (int)syscall(SYS_pidfd_open, tid, 0);
-
-	if (fd >= 0) {
-		(void)close(fd);
-	}
-	return fd >= 0;
+	return tgkill(tid, tid, 0) == 0 || errno == EPERM;
 }
 
 static void pid_job(void *data, const atomic_bool *expired)
@@ -215,16 +214,22 @@ static bool has_bit(const char *status, const char *key, unsigned bit)
 	return value != NULL && (strtoull(value, NULL, 16) & 1ULL << bit) != 0;
 }
 
-/* Capabilities held in another user namespace do not apply in the daemon's. */
-static bool is_in_our_user_namespace(pid_t tid)
+/* Returns true if the thread's namespace `name`, such as "ns/user", is ours. */
+static bool shares_namespace(pid_t tid, const char *name)
 {
 	char path[PROC_PATH_MAX];
 	struct stat ours;
 	struct stat theirs;
 
-	return proc_path(tid, "ns/user", path) &&
-	       stat("/proc/self/ns/user", &ours) == 0 &&
-	       stat(path, &theirs) == 0 && theirs.st_ino == ours.st_ino;
+	return proc_path(tid, name, path) && stat(path, &theirs) == 0 &&
+	       proc_path(getpid(), name, path) && stat(path, &ours) == 0 &&
+	       theirs.st_ino == ours.st_ino;
+}
+
+/* Capabilities held in another user namespace do not apply in the daemon's. */
+static bool is_in_our_user_namespace(pid_t tid)
+{
+	return shares_namespace(tid, "ns/user");
 }
 
 /*
@@ -356,6 +361,45 @@ static bool is_modifying(const struct caller_syscall *call)
 	return call->number == SYS_openat && open_can_modify(call->args[2]);
 }
 
+/*
+ * Reads /proc/TID/syscall. Opening it costs several times as much as reading,
+ * so the files of recent callers stay open. A reader takes the file out of its
+ * slot meanwhile.
+ */
+static void read_syscall(pid_t tid, char text[SYSCALL_TEXT_MAX])
+{
+	/* The thread ID in the upper half, the descriptor in the lower. */
+	static _Atomic uint64_t slots[SYSCALL_FILES_MAX];
+	_Atomic uint64_t *slot = &slots[(unsigned)tid % SYSCALL_FILES_MAX];
+	uint64_t file = atomic_exchange(slot, 0);
+	char path[PROC_PATH_MAX];
+	ssize_t n = -1;
+	int fd = (int)(uint32_t)file;
+
+	/* This fails if the thread has exited, even if its ID is in use again.
+	 */
+	if (file >> 32 == (uint64_t)tid) {
+		n = pread(fd, text, SYSCALL_TEXT_MAX - 1, 0);
+	}
+	if (n < 0) {
+		if (file != 0) {
+			(void)close(fd);
+		}
+		fd = proc_path(tid, "syscall", path)
+			     ? open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
+			     : -1;
+		n = fd < 0 ? -1 : pread(fd, text, SYSCALL_TEXT_MAX - 1, 0);
+	}
+	text[n < 0 ? 0 : n] = '\0';
+	if (fd >= 0) {
+		file = atomic_exchange(slot,
+				       (uint64_t)tid << 32 | (uint32_t)fd);
+		if (file != 0) {
+			(void)close((int)(uint32_t)file);
+		}
+	}
+}
+
 struct syscall_query {
 	pid_t tid;
 	bool retry; /* Retry while the thread is still running. */
@@ -364,22 +408,23 @@ struct syscall_query {
 };
 
 /*
- * Reads /proc/TID/syscall. The kernel shows the system call only while the
- * thread sleeps. A caller queues its FUSE request before it sleeps, so it may
- * still be running when the request arrives.
+ * The kernel shows the system call only while the thread sleeps. A caller
+ * queues its FUSE request before it sleeps, so it may still be running, or
+ * waiting for a CPU, when the request arrives.
  */
 static void syscall_job(void *data, const atomic_bool *expired)
 {
 	struct syscall_query *q = data;
-	char text[PROC_TEXT_MAX];
+	char text[SYSCALL_TEXT_MAX];
 	char *at;
 
+	read_syscall(q->tid, text);
 	for (long us = RUNNING_PAUSE_MIN_US;
-	     read_file(q->tid, "syscall", text) == 0 && q->retry &&
-	     strcmp(text, "running\n") == 0 && us <= RUNNING_PAUSE_MAX_US &&
+	     q->retry && strcmp(text, "running\n") == 0 &&
 	     !atomic_load(expired);
-	     us *= 2) {
+	     us = MIN(us * 2, RUNNING_PAUSE_MAX_US)) {
 		(void)nanosleep(&(struct timespec){.tv_nsec = us * 1000}, NULL);
+		read_syscall(q->tid, text);
 	}
 	/* "number argument ... stack instruction" */
 	q->found = isdigit((unsigned char)text[0]);
@@ -402,16 +447,45 @@ static bool find_syscall(pid_t tid, bool retry, struct caller_syscall *out)
 	return q.found;
 }
 
+/*
+ * Returns true if /proc cannot block for a thread that waits for a LOOKUP or a
+ * GETATTR. execve(2) takes the lock that inspect.h describes only after its
+ * path walks, and after the other threads have exited. Older kernels hold such
+ * a lock throughout.
+ */
+static bool walks_hold_no_lock(void)
+{
+	static atomic_int answer; /* 0: unknown; negative: no. */
+	struct utsname system;
+
+	if (answer == 0 && uname(&system) == 0) {
+		answer = strverscmp(system.release, "5.11") >= 0 ? 1 : -1;
+	}
+	return answer > 0;
+}
+
 bool caller_get_syscall(pid_t tid, struct caller_syscall *out)
 {
-	return find_syscall(tid, false, out);
+	struct syscall_query q = {.tid = tid};
+
+	if (tid <= 0 || !walks_hold_no_lock()) {
+		return find_syscall(tid, false, out);
+	}
+	syscall_job(&q, NULL);
+	*out = q.call;
+	return q.found;
+}
+
+bool caller_shares_mounts(pid_t tid)
+{
+	return walks_hold_no_lock() && shares_namespace(tid, "ns/mnt");
 }
 
 bool caller_is_modifying(pid_t tid)
 {
 	struct caller_syscall call;
 
-	return caller_get_syscall(tid, &call) && is_modifying(&call);
+	return find_syscall(tid, false, &call) && is_modifying(&call);
 }
 
 bool caller_is_opening(pid_t tid)

@@ -5,7 +5,7 @@
  *
  * The results are hints. /proc does not show callers in another pid namespace,
  * hides most details unless the daemon may trace the process, and can block.
- * Every function therefore reads it with a timeout (see inspect.h), and has a
+ * A read that can block has a timeout (see inspect.h), and every function has a
  * safe result for a caller that is "not visible" for any of these reasons.
  *
  * Thread: any.
@@ -58,25 +58,34 @@ struct caller_syscall {
 };
 
 /*
- * Reads the system call in which the thread is blocked. Returns false if the
- * thread is not in a system call, is still running, or is not visible.
- */
-bool caller_get_syscall(pid_t tid, struct caller_syscall *out);
-
-/*
  * Returns true if the thread is visibly blocked in a system call that modifies
  * a file system, such as mkdir, unlink or an open for writing.
  */
 bool caller_is_modifying(pid_t tid);
-
-/* Returns true if the thread is visibly blocked in open(2) or a variant. */
-bool caller_is_opening(pid_t tid);
 
 /*
  * Returns false only if the thread is seen in read(2) or readv(2), which read
  * at the file position. Any other caller may have passed an explicit offset.
  */
 bool caller_may_use_offset(pid_t tid);
+
+/*
+ * The next three functions are only for a thread whose LOOKUP or GETATTR is
+ * still unanswered. Reading /proc cannot block then, so they need no thread
+ * switch.
+ */
+
+/*
+ * Reads the system call in which the thread is blocked. Returns false if the
+ * thread is not in a system call, is still running, or is not visible.
+ */
+bool caller_get_syscall(pid_t tid, struct caller_syscall *out);
+
+/* Returns true if the thread is visibly blocked in open(2) or a variant. */
+bool caller_is_opening(pid_t tid);
+
+/* Returns true if the thread is visibly in the daemon's mount namespace. */
+bool caller_shares_mounts(pid_t tid);
 
 /* Describes a FLUSH request, which the kernel sends for each close(2). */
 struct caller_flush {

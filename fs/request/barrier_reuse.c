@@ -8,20 +8,29 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 
 #include "fs/proc/caller.h"
 #include "store/base/check.h"
 
-/* A thread's last request, if it was covered by a read barrier. */
+/* What is known of a thread's last LOOKUP, GETATTR or CREATE. */
 struct last_barrier {
 	pid_t tid;
-	uint64_t found;
-	struct caller_syscall call; /* Valid if `found` is not 0. */
+	bool covered; /* By a read barrier. */
+	bool created; /* `found` is the result of a CREATE. */
+	bool is_dir;
+	uint64_t found; /* The inode whose GETATTR must follow, or 0. */
+
+	/* These stay valid from one component of a path to the next. */
+	bool has_call;
+	struct caller_syscall call;
+	uint64_t mounts; /* submounts_absent() at the first directory, or 0. */
 };
 
 void barrier_reuse_init(struct barrier_reuse *reuse)
 {
+	submounts_init(&reuse->submounts);
 	mutex_init(&reuse->lock);
 	reuse->table = check_calloc(BARRIER_REUSE_THREADS_MAX,
 				    sizeof(reuse->table[0]));
@@ -31,6 +40,7 @@ void barrier_reuse_fini(struct barrier_reuse *reuse)
 {
 	free(reuse->table);
 	mutex_fini(&reuse->lock);
+	submounts_fini(&reuse->submounts);
 }
 
 static struct last_barrier *slot_of(struct barrier_reuse *reuse, pid_t tid)
@@ -39,62 +49,131 @@ static struct last_barrier *slot_of(struct barrier_reuse *reuse, pid_t tid)
 	return &reuse->table[(unsigned)tid % BARRIER_REUSE_THREADS_MAX];
 }
 
+/* Removes the thread's record and returns it. It is blank if there is none. */
+static struct last_barrier remove_record(struct barrier_reuse *reuse, pid_t tid)
+{
+	struct last_barrier last = {.tid = tid};
+
+	mutex_lock(&reuse->lock);
+	if (tid > 0 && slot_of(reuse, tid)->tid == tid) {
+		last = *slot_of(reuse, tid);
+		slot_of(reuse, tid)->tid = 0;
+	}
+	mutex_unlock(&reuse->lock);
+	return last;
+}
+
+static void put_record(struct barrier_reuse *reuse,
+		       const struct last_barrier *record)
+{
+	mutex_lock(&reuse->lock);
+	*slot_of(reuse, record->tid) = *record;
+	mutex_unlock(&reuse->lock);
+}
+
+/* An open for writing fails on a directory before it checks permissions. */
+static bool open_checks(unsigned long flags, bool is_dir)
+{
+	const unsigned long writes = O_ACCMODE | O_CREAT | O_TRUNC;
+
+	return (flags & O_PATH) == 0 && !(is_dir && (flags & writes) != 0);
+}
+
 /*
- * Returns true if the system call sends a GETATTR for the file at the end of
- * its path. Such a call can fail before that GETATTR only if every identical
- * call would fail too.
+ * Returns true if the system call sends a GETATTR for the inode that its LOOKUP
+ * found, even at the end of its path. Such a call can fail before that GETATTR
+ * only if every identical call would fail too. Otherwise the GETATTR might
+ * belong to a later call that has another path in the same buffer.
  */
-static bool always_sends_getattr(const struct caller_syscall *call)
+static bool getattr_follows(const struct caller_syscall *call, bool is_dir)
 {
 	switch (call->number) {
 #ifdef SYS_open
 	case SYS_open:
-		return (call->args[1] & O_PATH) == 0;
+		return open_checks(call->args[1], is_dir);
 	case SYS_stat:
 	case SYS_lstat:
 	case SYS_access:
 #endif
-	case SYS_newfstatat:
-	case SYS_statx:
 	case SYS_faccessat:
 	case SYS_faccessat2:
 		return true;
+	case SYS_newfstatat:
+		return (call->args[3] & AT_STATX_DONT_SYNC) == 0;
+	case SYS_statx:
+		return (call->args[2] & AT_STATX_DONT_SYNC) == 0 &&
+		       (call->args[3] & STATX_BASIC_STATS) != 0;
 	case SYS_openat:
-		return (call->args[2] & O_PATH) == 0;
+		return open_checks(call->args[2], is_dir);
 	default:
 		return false;
 	}
 }
 
-bool barrier_reuse_take(struct barrier_reuse *reuse, pid_t tid, uint64_t ino)
+/* Returns true if a GETATTR of last->found belongs to the recorded call. */
+static bool is_same_call(struct barrier_reuse *reuse,
+			 const struct last_barrier *last)
 {
 	struct caller_syscall call;
-	struct last_barrier last;
 
-	mutex_lock(&reuse->lock);
-	last = *slot_of(reuse, tid);
-	if (last.tid == tid) {
-		slot_of(reuse, tid)->tid = 0;
+	if (last->created) {
+		return caller_is_opening(last->tid);
 	}
-	mutex_unlock(&reuse->lock);
-	if (last.tid != tid || tid <= 0) {
-		return false;
+	return caller_get_syscall(last->tid, &call) &&
+	       memcmp(&call, &last->call, sizeof(call)) == 0 &&
+	       (!last->is_dir ||
+		submounts_absent(&reuse->submounts) == last->mounts);
+}
+
+bool barrier_reuse_take(struct barrier_reuse *reuse, pid_t tid, uint64_t ino)
+{
+	struct last_barrier last = remove_record(reuse, tid);
+	bool reused =
+		last.covered &&
+		(ino == 0 || (ino == last.found && is_same_call(reuse, &last)));
+
+	if (reused && last.has_call) {
+		last.covered = false; /* Until this request is answered. */
+		put_record(reuse, &last);
 	}
-	return ino == 0 ||
-	       (ino == last.found && caller_get_syscall(tid, &call) &&
-		memcmp(&call, &last.call, sizeof(call)) == 0);
+	return reused;
+}
+
+/* A call whose path enters a submount at a directory sends no GETATTR of it. */
+static bool has_no_submounts(struct barrier_reuse *reuse,
+			     struct last_barrier *record)
+{
+	if (record->mounts == 0 && caller_shares_mounts(record->tid)) {
+		record->mounts = submounts_absent(&reuse->submounts);
+	}
+	return record->mounts != 0;
 }
 
 void barrier_reuse_record(struct barrier_reuse *reuse, pid_t tid,
-			  uint64_t found)
+			  uint64_t found, bool is_dir)
 {
-	struct last_barrier entry = {.tid = tid, .found = found};
+	struct last_barrier record = remove_record(reuse, tid);
 
-	if (found != 0 && !(caller_get_syscall(tid, &entry.call) &&
-			    always_sends_getattr(&entry.call))) {
-		entry.found = 0;
+	if (found != 0 && !record.has_call) {
+		record.has_call = caller_get_syscall(tid, &record.call);
 	}
-	mutex_lock(&reuse->lock);
-	*slot_of(reuse, tid) = entry;
-	mutex_unlock(&reuse->lock);
+	record.covered = true;
+	record.created = false;
+	record.is_dir = is_dir;
+	record.found = 0;
+	if (found != 0 && record.has_call &&
+	    getattr_follows(&record.call, is_dir) &&
+	    (!is_dir || has_no_submounts(reuse, &record))) {
+		record.found = found;
+	}
+	put_record(reuse, &record);
+}
+
+void barrier_reuse_record_create(struct barrier_reuse *reuse, pid_t tid,
+				 uint64_t ino)
+{
+	const struct last_barrier record = {
+		.tid = tid, .covered = true, .created = true, .found = ino};
+
+	put_record(reuse, &record);
 }

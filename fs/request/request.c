@@ -15,6 +15,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 
 #include "fs/proc/caller.h"
 #include "store/base/check.h"
@@ -309,11 +310,20 @@ void request_reuse_barrier(struct request *r, uint64_t ino)
 		barrier_reuse_take(&r->requests->barrier_reuse, r->tid, ino);
 }
 
-void request_record_barrier(struct request *r, uint64_t found)
+void request_record_barrier(struct request *r, const struct inode *found)
 {
 	if (r->confirmed && r->requests->reuses_barriers) {
 		barrier_reuse_record(&r->requests->barrier_reuse, r->tid,
-				     found);
+				     found == NULL ? 0 : found->ino,
+				     found != NULL && S_ISDIR(found->mode));
+	}
+}
+
+void request_record_create(struct request *r)
+{
+	if (r->requests->reuses_barriers) {
+		barrier_reuse_record_create(&r->requests->barrier_reuse, r->tid,
+					    r->inode.ino);
 	}
 }
 

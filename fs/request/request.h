@@ -171,7 +171,9 @@ void request_read_barrier(struct request *r, request_step step);
  * thread's other requests. barrier_reuse.h describes the arguments.
  */
 void request_reuse_barrier(struct request *r, uint64_t ino);
-void request_record_barrier(struct request *r, uint64_t found);
+void request_record_barrier(struct request *r, const struct inode *found);
+/* Lets the committed CREATE of r->inode stand in for a read barrier. */
+void request_record_create(struct request *r);
 
 /*
  * Maps a read barrier's status to the status of the read. An uninitialised node

@@ -4,7 +4,7 @@
  *
  *   FUSE worker    fs_op_lookup()          answers control and deferred names
  *   FUSE worker    request_read_barrier()  passes at once, later, or times out
- *   worker, queue  lookup_after_barrier()  reads the store and replies
+ *   off the loop   lookup_after_barrier()  reads the store and replies
  *
  * Requests under .stale take the same steps without the barrier, and their
  * replies are never cached. The root's attributes are an exception too, because
@@ -12,7 +12,7 @@
  * come from this node's local state.
  *
  * Errors: -ETIMEDOUT from the read barrier; -EIO from the store.
- * Thread: FUSE workers and the work queue.
+ * Thread: FUSE workers, the work queue, and loop threads outside the loop.
  */
 #include <errno.h>
 #include <fcntl.h>

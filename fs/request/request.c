@@ -342,12 +342,22 @@ static bool is_unjoined_root(const struct request *r)
 	       requests_node_is_unjoined(r->requests);
 }
 
+static void run_step_cb(void *work)
+{
+	run_step(work);
+}
+
+/* The step reads the database, which the loop and the apply role must not. */
 static void request_barrier_cb(struct read_barrier *barrier, int status)
 {
 	struct request *r = CONTAINER_OF(barrier, struct request, barrier);
 
 	r->confirmed = status == 0;
-	request_wake(r, status); /* This thread must not read the database. */
+	r->status = status;
+	if (arrive(r) &&
+	    !node_run_after(r->requests->node, run_step_cb, &r->work)) {
+		workqueue_post(&r->requests->workqueue, &r->work);
+	}
 }
 
 void request_read_barrier(struct request *r, request_step step)

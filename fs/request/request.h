@@ -161,8 +161,8 @@ void *request_copy(struct request *r, const void *src, size_t len);
 void request_set_name(struct request *r, uint64_t parent, const char *name);
 
 /*
- * Passes the read barrier and runs the step, at once or on the work queue. Must
- * not be called on the loop or the apply thread.
+ * Passes the read barrier and runs the step, at once or on another thread that
+ * may block. Must not be called on the loop or the apply thread.
  */
 void request_read_barrier(struct request *r, request_step step);
 

@@ -6,6 +6,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 
 #include <cmocka.h>
@@ -13,15 +14,38 @@
 #include "fs/proc/caller.h"
 #include "fs/request/barrier_reuse.h"
 
-enum { TID = 7, KEY = 100, OTHER = 101 };
+enum { TID = 7, KEY = 100, OTHER = 101, DIR = 102 };
 
 /* The system call that the fake /proc reports. */
 static struct caller_syscall in;
 static bool is_visible;
+static bool shares_mounts;
+static uint64_t mounts; /* The result of submounts_absent(). */
 
-/* Replaces caller_get_syscall() through --wrap. */
+/* These replace the real functions through --wrap. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 bool __wrap_caller_get_syscall(pid_t tid, struct caller_syscall *out);
+bool __wrap_caller_is_opening(pid_t tid);
+bool __wrap_caller_shares_mounts(pid_t tid);
+uint64_t __wrap_submounts_absent(struct submounts *submounts);
+
+bool __wrap_caller_is_opening(pid_t tid)
+{
+	assert_int_equal(tid, TID);
+	return is_visible && in.number == SYS_openat;
+}
+
+bool __wrap_caller_shares_mounts(pid_t tid)
+{
+	assert_int_equal(tid, TID);
+	return shares_mounts;
+}
+
+uint64_t __wrap_submounts_absent(struct submounts *submounts)
+{
+	(void)submounts;
+	return mounts;
+}
 
 bool __wrap_caller_get_syscall(pid_t tid, struct caller_syscall *out)
 {
@@ -38,6 +62,8 @@ static int set_up(void **state)
 	barrier_reuse_init(&reuse);
 	in = (struct caller_syscall){.number = SYS_openat, .stack = 1};
 	is_visible = true;
+	shares_mounts = true;
+	mounts = 1;
 	*state = &reuse;
 	return 0;
 }
@@ -51,32 +77,32 @@ static int tear_down(void **state)
 static void lookup_reuses_the_previous_barrier(void **state)
 {
 	assert_false(barrier_reuse_take(*state, TID, 0));
-	barrier_reuse_record(*state, TID, 0);
+	barrier_reuse_record(*state, TID, 0, false);
 	assert_true(barrier_reuse_take(*state, TID, 0));
 }
 
 static void any_request_consumes_the_record(void **state)
 {
-	barrier_reuse_record(*state, TID, 0);
+	barrier_reuse_record(*state, TID, 0, false);
 	assert_false(barrier_reuse_take(*state, TID, KEY));
 	assert_false(barrier_reuse_take(*state, TID, 0));
 }
 
 static void records_are_per_thread(void **state)
 {
-	barrier_reuse_record(*state, TID, 0);
+	barrier_reuse_record(*state, TID, 0, false);
 	assert_false(barrier_reuse_take(*state, TID + 1, 0));
 	assert_false(
 		barrier_reuse_take(*state, TID + BARRIER_REUSE_THREADS_MAX, 0));
 	assert_true(barrier_reuse_take(*state, TID, 0));
 	/* All callers in other PID namespaces have thread ID 0. */
-	barrier_reuse_record(*state, 0, 0);
+	barrier_reuse_record(*state, 0, 0, false);
 	assert_false(barrier_reuse_take(*state, 0, 0));
 }
 
 static bool getattr_reuses_lookup(struct barrier_reuse *reuse, uint64_t ino)
 {
-	barrier_reuse_record(reuse, TID, KEY);
+	barrier_reuse_record(reuse, TID, KEY, false);
 	return barrier_reuse_take(reuse, TID, ino);
 }
 
@@ -90,13 +116,13 @@ static void getattr_of_the_found_file_reuses_the_barrier(void **state)
 
 static void a_different_call_does_not_reuse_it(void **state)
 {
-	barrier_reuse_record(*state, TID, KEY);
+	barrier_reuse_record(*state, TID, KEY, false);
 	in.stack++;
 	assert_false(barrier_reuse_take(*state, TID, KEY));
-	barrier_reuse_record(*state, TID, KEY);
+	barrier_reuse_record(*state, TID, KEY, false);
 	in.args[5]++;
 	assert_false(barrier_reuse_take(*state, TID, KEY));
-	barrier_reuse_record(*state, TID, KEY);
+	barrier_reuse_record(*state, TID, KEY, false);
 	is_visible = false;
 	assert_false(barrier_reuse_take(*state, TID, KEY));
 	assert_false(getattr_reuses_lookup(*state, KEY));
@@ -114,6 +140,73 @@ static void calls_without_a_getattr_do_not_reuse_it(void **state)
 	assert_false(getattr_reuses_lookup(*state, KEY));
 }
 
+static bool getattr_reuses_dir_lookup(struct barrier_reuse *reuse)
+{
+	assert_false(barrier_reuse_take(reuse, TID, OTHER)); /* A new call. */
+	barrier_reuse_record(reuse, TID, DIR, true);
+	return barrier_reuse_take(reuse, TID, DIR);
+}
+
+static void a_walk_reuses_one_barrier(void **state)
+{
+	assert_true(getattr_reuses_dir_lookup(*state));
+	barrier_reuse_record(*state, TID, 0, false);
+	assert_true(barrier_reuse_take(*state, TID, 0));
+	assert_true(getattr_reuses_lookup(*state, KEY));
+	barrier_reuse_record(*state, TID, 0, false);
+	assert_false(barrier_reuse_take(*state, TID, KEY));
+}
+
+static void an_unanswered_request_ends_the_walk(void **state)
+{
+	assert_true(getattr_reuses_dir_lookup(*state));
+	assert_false(barrier_reuse_take(*state, TID, 0));
+}
+
+static void calls_that_can_end_at_a_directory_do_not_reuse_it(void **state)
+{
+	const unsigned long flags[] = {O_WRONLY, O_RDWR, O_CREAT, O_TRUNC,
+				       O_PATH};
+
+	for (size_t i = 0; i < sizeof(flags) / sizeof(flags[0]); i++) {
+		in.args[2] = flags[i];
+		assert_false(getattr_reuses_dir_lookup(*state));
+	}
+	in = (struct caller_syscall){.number = SYS_statx};
+	assert_false(getattr_reuses_dir_lookup(*state));
+	in.args[3] = STATX_MODE;
+	assert_true(getattr_reuses_dir_lookup(*state));
+	in.args[2] = AT_STATX_DONT_SYNC;
+	assert_false(getattr_reuses_dir_lookup(*state));
+}
+
+static void a_possible_submount_prevents_reuse_at_directories(void **state)
+{
+	shares_mounts = false;
+	assert_false(getattr_reuses_dir_lookup(*state));
+	shares_mounts = true;
+	mounts = 0;
+	assert_false(getattr_reuses_dir_lookup(*state));
+	assert_true(getattr_reuses_lookup(*state, KEY));
+	mounts = 1;
+	barrier_reuse_record(*state, TID, DIR, true);
+	mounts = 2; /* One may have come and gone. */
+	assert_false(barrier_reuse_take(*state, TID, DIR));
+}
+
+static void a_create_covers_one_getattr_of_its_open(void **state)
+{
+	barrier_reuse_record_create(*state, TID, KEY);
+	assert_true(barrier_reuse_take(*state, TID, KEY));
+	barrier_reuse_record(*state, TID, 0, false);
+	assert_false(barrier_reuse_take(*state, TID, KEY));
+	barrier_reuse_record_create(*state, TID, KEY);
+	assert_false(barrier_reuse_take(*state, TID, OTHER));
+	barrier_reuse_record_create(*state, TID, KEY);
+	in.number = SYS_fstat;
+	assert_false(barrier_reuse_take(*state, TID, KEY));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -124,6 +217,11 @@ int main(void)
 		TEST(getattr_of_the_found_file_reuses_the_barrier),
 		TEST(a_different_call_does_not_reuse_it),
 		TEST(calls_without_a_getattr_do_not_reuse_it),
+		TEST(a_walk_reuses_one_barrier),
+		TEST(an_unanswered_request_ends_the_walk),
+		TEST(calls_that_can_end_at_a_directory_do_not_reuse_it),
+		TEST(a_possible_submount_prevents_reuse_at_directories),
+		TEST(a_create_covers_one_getattr_of_its_open),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

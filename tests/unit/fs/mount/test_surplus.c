@@ -1,0 +1,73 @@
+/*
+ * Tests when a FUSE worker pauses.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <time.h>
+
+#include <cmocka.h>
+
+#include "fs/mount/surplus.h"
+
+enum { TID = 7 };
+
+static bool paused;
+
+/* Replaces nanosleep() through --wrap. */
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+int __wrap_nanosleep(const struct timespec *duration, struct timespec *left);
+
+int __wrap_nanosleep(const struct timespec *duration, struct timespec *left)
+{
+	(void)duration;
+	(void)left;
+	paused = true;
+	return 0;
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+/* A worker receives a request of `tid`. Returns true if it paused first. */
+static bool receive(struct surplus *surplus, pid_t tid)
+{
+	paused = false;
+	surplus_receive_begin(surplus);
+	surplus_note_caller(surplus, tid);
+	surplus_receive_end(surplus);
+	return paused;
+}
+
+static void the_only_free_worker_never_pauses(void **state)
+{
+	struct surplus surplus = {0};
+
+	(void)state;
+	for (unsigned i = 0; i < 2 * SURPLUS_RUN_MIN; i++) {
+		assert_false(receive(&surplus, TID));
+	}
+}
+
+static void a_second_worker_pauses_while_one_thread_calls(void **state)
+{
+	struct surplus surplus = {0};
+
+	(void)state;
+	surplus_receive_begin(&surplus);
+	for (unsigned i = 0; i < SURPLUS_RUN_MIN; i++) {
+		assert_false(receive(&surplus, TID));
+	}
+	assert_true(receive(&surplus, 0)); /* A RELEASE continues the run. */
+	assert_true(receive(&surplus, TID + 1));
+	assert_false(receive(&surplus, TID));
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(the_only_free_worker_never_pauses),
+		cmocka_unit_test(a_second_worker_pauses_while_one_thread_calls),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

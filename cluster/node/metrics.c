@@ -8,6 +8,7 @@ void node_metrics(struct node *node, struct node_metrics *out)
 	struct replica *r = &node->replica;
 
 	*out = (struct node_metrics){
+		.read_barriers = atomic_load(&node->read_barriers),
 		.leader_changes = atomic_load(&node->events.leader_changes),
 		.proposals_failed = atomic_load(&r->propose.failures),
 		.read_barriers_failed = atomic_load(&r->read_index.failures),

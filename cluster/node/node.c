@@ -99,6 +99,7 @@ static void add_barrier(struct loop_task *task)
 		barrier->cb(barrier, -ETIMEDOUT);
 		return;
 	}
+	counter_increment(&node->read_barriers);
 	refresh_deadline(node, node->replica.read_index.lost_ms);
 	read_index_add(&node->replica.read_index, barrier,
 		       uv_now(&node->loop.uv));

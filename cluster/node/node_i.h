@@ -77,6 +77,7 @@ struct node {
 	bool has_creator;
 	bool removal_notified;
 	_Atomic uint64_t next_request_id;
+	_Atomic uint64_t read_barriers; /* See struct node_metrics. */
 	/* For local_tree.c. */
 	atomic_bool has_caught_up;
 	atomic_bool is_second_cluster; /* See join_is_second_cluster(). */

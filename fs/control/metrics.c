@@ -198,6 +198,8 @@ static void put_consensus(struct output *out, const struct node_status *s,
 		  "This node's changes that are in flight.");
 	put_counter(out, "server_proposals_failed_total", m->proposals_failed,
 		    "This node's changes that timed out or were not accepted.");
+	put_counter(out, "server_read_indexes_total", m->read_barriers,
+		    "This node's reads that waited for a quorum.");
 	put_counter(out, "server_read_indexes_failed_total",
 		    m->read_barriers_failed,
 		    "This node's reads that no quorum confirmed.");

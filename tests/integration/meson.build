@@ -49,6 +49,7 @@ quick_tests = {
   'posix/rename': [],
   'admin/restart': [],
   'admin/rotation': ['token'],
+  'cluster/round_trips': [],
   'cluster/same_configuration': [],
   'faults/sizeless_disk': [],
   'admin/snapshot_file': [],

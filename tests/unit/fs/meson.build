@@ -110,6 +110,7 @@ unit_tests += {
     'deps': [fs_dep],
     'wrap': ['clock_ms', 'umount2'],
   },
+  'fs/mount/surplus': {'deps': [fs_dep], 'wrap': ['nanosleep']},
   'fs/ops/deferred_visibility': {'deps': [fake_dep, fs_dep, cluster_dep]},
   'fs/ops/lock': {'deps': [fake_dep, fs_dep, cluster_dep]},
   'fs/ops/membership': {'deps': [fake_dep, fs_dep, cluster_dep]},
@@ -131,7 +132,12 @@ unit_tests += {
   },
   'fs/request/barrier_reuse': {
     'deps': [fs_dep],
-    'wrap': ['caller_get_syscall'],
+    'wrap': [
+      'caller_get_syscall',
+      'caller_is_opening',
+      'caller_shares_mounts',
+      'submounts_absent',
+    ],
   },
   'fs/request/request': {
     'deps': [requests_dep, fs_dep, no_store_dep],

@@ -24,6 +24,8 @@
 
 enum { BACKLOG = 128 };
 
+static void dial(struct peers *peers, struct peer *peer) ON_LOOP;
+
 static uint64_t now_ms(const struct peers *peers)
 {
 	return uv_now(peers->config.uv);
@@ -614,6 +616,43 @@ static int request_error(int error)
 	return error == 0 ? -ECONNRESET : error;
 }
 
+/*
+ * Returns whether the leader is disconnected, and `error` is one that the
+ * kernel causes on behalf of a process that has ended.
+ */
+static bool leader_has_reset(const struct peers *peers, const struct peer *peer,
+			     int error)
+{
+	return peer->is_member && peer->id == peers->leader &&
+	       peer->connection == NULL &&
+	       (error == 0 || error == -ECONNRESET || error == -EPIPE ||
+		error == -ECONNREFUSED);
+}
+
+static void on_dial_failed(struct peers *peers, struct peer *peer,
+			   int error) ON_LOOP
+{
+	if (peer->dialling->opened) {
+		/* The address may belong to another machine now. */
+		peer->resolved.ss_family = AF_UNSPEC;
+	}
+	peer->dialling = NULL;
+	peer->error = error;
+	if (leader_has_reset(peers, peer, error)) {
+		peers->config.leader_gone_cb(peers->config.ctx, peer);
+	}
+	release_if_unused(peer);
+}
+
+static void redial_leader(struct peers *peers, struct peer *peer) ON_LOOP
+{
+	if (leader_has_reset(peers, peer, peer->error) &&
+	    peer->dialling == NULL && now_ms(peers) >= peer->redial_at_ms) {
+		peer->redial_at_ms = now_ms(peers) + PEERS_RETRY_MS;
+		dial(peers, peer);
+	}
+}
+
 /* Handles the end of any connection, whether established or not. */
 static void on_ended(void *ctx, struct connection *c, int error) ON_LOOP
 {
@@ -648,16 +687,11 @@ static void on_ended(void *ctx, struct connection *c, int error) ON_LOOP
 		peers->probe = NULL;
 	} else if (peer != NULL && peer->dialling == c) {
 		log_quarantined(peers, peer, refused);
-		if (c->opened) {
-			/* The address may belong to another machine now. */
-			peer->resolved.ss_family = AF_UNSPEC;
-		}
-		peer->dialling = NULL;
-		peer->error = error;
-		release_if_unused(peer);
+		on_dial_failed(peers, peer, error);
 	} else if (peer != NULL && peer->connection == c) {
 		log_quarantined(peers, peer, refused);
 		on_peer_lost(peers, peer, error);
+		redial_leader(peers, peer);
 	}
 	if (refused != 0 && c->is_up) {
 		peers->config.refused_cb(peers->config.ctx, c->hello.node_id,
@@ -843,6 +877,11 @@ void peers_set_members(struct peers *peers, const struct peer_address *members,
 		}
 		release_if_unused(peer);
 	}
+}
+
+void peers_set_leader(struct peers *peers, uint64_t id)
+{
+	peers->leader = id;
 }
 
 void peers_refuse(struct peers *peers, uint64_t id, uint32_t error)

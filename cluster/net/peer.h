@@ -7,6 +7,10 @@
  * higher epoch, so that callers can distinguish it from earlier connections to
  * the same peer.
  *
+ * A follower whose connection to the leader is reset dials at once, whatever
+ * its id. That repairs the connection, or shows that the leader's process has
+ * ended.
+ *
  * A second connection with a member's id never replaces a live one, because it
  * may come from a copy of that member's data directory (duplicate.h).
  *
@@ -82,6 +86,7 @@ struct peer {
 	uint64_t received_bytes;
 	uint64_t retry_at_ms;
 	unsigned retry_ms;
+	uint64_t redial_at_ms; /* Limits the rate of immediate dials. */
 	uint64_t lost_ms;
 	uint64_t received_ms; /* While disconnected: the last contact. */
 	int error;            /* Negative errno of the last failure, or 0. */
@@ -114,6 +119,11 @@ struct peers_config {
 	void (*adopt_cb)(void *ctx, uint64_t cluster_id);
 	void (*up_cb)(void *ctx, const struct peer *peer);
 	void (*down_cb)(void *ctx, const struct peer *peer);
+	/*
+	 * Called when the leader is disconnected and its address has reset a
+	 * new connection too. Silence and REFUSED frames do not count.
+	 */
+	void (*leader_gone_cb)(void *ctx, const struct peer *peer);
 	void (*message_cb)(void *ctx, struct peer *peer,
 			   struct wire_message *m);
 	void (*drain_cb)(void *ctx, struct peer *peer);
@@ -157,6 +167,7 @@ struct peers {
 	bool listening;
 	uv_timer_t timer;
 	bool closing;
+	uint64_t leader; /* See peers_set_leader(). */
 	uint64_t next_epoch;
 	uint64_t next_client;
 	uint64_t status_ms;
@@ -197,6 +208,9 @@ void peers_stop(struct peers *peers) ON_LOOP;
 /* Sets the members to stay connected to. The list may include this node. */
 void peers_set_members(struct peers *peers, const struct peer_address *members,
 		       size_t n) ON_LOOP;
+
+/* Sets the id of the leader that this node follows, or 0. */
+void peers_set_leader(struct peers *peers, uint64_t id) ON_LOOP;
 
 /* Sends REFUSED with a positive errno to a peer and disconnects it. */
 void peers_refuse(struct peers *peers, uint64_t id, uint32_t error) ON_LOOP;

@@ -267,7 +267,7 @@ static bool is_established(const struct consensus *c)
 	       raft_commit_index(&c->raft) >= c->own_index;
 }
 
-static uint64_t leader_hint(const struct consensus *c)
+uint64_t consensus_leader(const struct consensus *c)
 {
 	raft_id id;
 	const char *address;
@@ -280,7 +280,11 @@ static void arm(struct consensus *c, uint64_t now_ms)
 {
 	const struct consensus_io *io = &c->config.io;
 	uint64_t at_ms = raft_timeout(&c->raft);
+	uint64_t turn_ms = early_election_update(c);
 
+	if (turn_ms != 0) {
+		at_ms = MIN(at_ms, turn_ms);
+	}
 	/* An expired timer would make the loop spin. */
 	if (at_ms <= now_ms && consensus_guard_on(c, GUARD_NO_TIMER_SPIN)) {
 		at_ms = now_ms + 1;
@@ -294,7 +298,7 @@ static void arm(struct consensus *c, uint64_t now_ms)
 static void report_changes(struct consensus *c)
 {
 	const struct consensus_io *io = &c->config.io;
-	uint64_t leader = leader_hint(c);
+	uint64_t leader = consensus_leader(c);
 	bool established = is_established(c);
 	uint64_t configuration =
 		c->raft.configuration_uncommitted_index != 0
@@ -496,6 +500,7 @@ int consensus_timeout(struct consensus *c, uint64_t now_ms)
 		return c->failed;
 	}
 	c->armed_at_ms = 0;
+	early_election_take_turn(c, now_ms);
 	if (raft_timeout(&c->raft) <= now_ms) {
 		c->may_disrupt = false;
 		renew_sole_voter_term(c);
@@ -506,6 +511,12 @@ int consensus_timeout(struct consensus *c, uint64_t now_ms)
 		workaround_forget_leader(&c->raft);
 	}
 	return rv == 0 ? consensus_settle(c, now_ms) : rv;
+}
+
+int consensus_peer_gone(struct consensus *c, uint64_t peer, uint64_t now_ms)
+{
+	early_election_begin(c, peer, now_ms);
+	return consensus_settle(c, now_ms);
 }
 
 int consensus_compact(struct consensus *c, uint64_t index, unsigned trailing,
@@ -749,7 +760,7 @@ void consensus_view(const struct consensus *c, struct consensus_view *out)
 	*out = (struct consensus_view){
 		.role = role_of(c),
 		.term = raft_current_term(&c->raft),
-		.leader = leader_hint(c),
+		.leader = consensus_leader(c),
 		.commit = raft_commit_index(&c->raft),
 		.last = raft_last_index((struct raft *)&c->raft),
 		.last_term = last == NULL ? c->applied_term : last->term,

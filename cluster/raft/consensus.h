@@ -138,6 +138,8 @@ enum consensus_guard {
 	GUARD_NEW_TERM_AT_TIMEOUT = 1 << 14,
 	/* A transferee disrupts a leader only until its election timeout. */
 	GUARD_TRANSFER_EXPIRES = 1 << 15,
+	/* Only a candidate handles the result of a pre-vote. */
+	GUARD_LATE_PRE_VOTE = 1 << 16,
 };
 
 struct consensus_config {
@@ -213,6 +215,13 @@ int consensus_timeout(struct consensus *c, uint64_t now_ms);
  * accepted from it.
  */
 void consensus_connected(struct consensus *c, uint64_t peer, uint64_t epoch);
+
+/*
+ * Reports that the process of a disconnected peer seems to have ended. If it is
+ * the leader, an election starts early (early_election.h).
+ * Errors: -EIO if save_vote has failed.
+ */
+int consensus_peer_gone(struct consensus *c, uint64_t peer, uint64_t now_ms);
 
 /*
  * Handles a message from a peer. `entries` are those of an AppendEntries; a
@@ -292,8 +301,8 @@ int consensus_transfer(struct consensus *c, uint64_t id, uint64_t now_ms);
 enum { CONSENSUS_POSTPONE_MS = 3 };
 
 /*
- * Sends the commit index to the followers that lack it; libraft would wait for
- * the next heartbeat. Call it once per loop iteration.
+ * Sends the commit index and new entries to the followers that lack them;
+ * libraft would wait for the next heartbeat. Call it once per loop iteration.
  *
  * Returns true if it has postponed some followers, because new entries may
  * carry the commit index to them anyway. It must then be called again within

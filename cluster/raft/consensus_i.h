@@ -1,15 +1,17 @@
 /*
  * The state of the consensus object, shared by the files of this folder:
  *
- *    start.c       checks the durable state and starts libraft
- *    consensus.c   steps libraft, changes the configuration
- *    receive.c     validates and adjusts incoming messages
- *    send.c        queues outgoing messages and attaches their entries
+ *    start.c            checks the durable state and starts libraft
+ *    consensus.c        steps libraft, changes the configuration
+ *    receive.c          validates and adjusts incoming messages
+ *    send.c             queues outgoing messages and attaches their entries
+ *    early_election.c   replaces a leader whose process has ended
  */
 #pragma once
 
 #include "cluster/raft/configuration.h"
 #include "cluster/raft/consensus.h"
+#include "cluster/raft/early_election.h"
 #include "cluster/raft/entry_cache.h"
 
 /* An io.append job that is not durable yet. */
@@ -76,6 +78,8 @@ struct consensus {
 	uint64_t transferee; /* 0: none. */
 	uint64_t transfer_deadline_ms;
 
+	struct early_election early;
+
 	uint64_t armed_at_ms; /* 0: not armed. */
 	/* The no-op that libraft has just appended, or 0. */
 	uint64_t barrier_index;
@@ -103,6 +107,9 @@ static inline bool consensus_has_role(const struct consensus *c, int role)
 
 	return self != NULL && self->role == role;
 }
+
+/* Returns the leader as far as this node knows, or 0. */
+uint64_t consensus_leader(const struct consensus *c);
 
 /* Returns whether the bytes are a configuration that may enter the log. */
 bool consensus_is_configuration(const struct consensus *c, const void *buf,

@@ -346,6 +346,8 @@ static int receive_vote_request(struct consensus *c, struct incoming *incoming)
 			  consensus_guard_on(c, GUARD_STANDBY_VOTES);
 	int rv;
 
+	early_election_on_request(c, &incoming->message.request_vote,
+				  incoming->now_ms);
 	if (is_standby) {
 		workaround_set_own_role(&c->raft, RAFT_VOTER);
 	}
@@ -355,6 +357,24 @@ static int receive_vote_request(struct consensus *c, struct incoming *incoming)
 		workaround_set_own_role(&c->raft, RAFT_STANDBY);
 	}
 	return end_step(c, incoming, rv);
+}
+
+/*
+ * Returns whether the message is the result of a pre-vote that this node has
+ * ended or withdrawn. The result holds the next term. libraft would make a
+ * follower enter that term, and the follower would then depose its leader.
+ */
+static bool is_late_pre_vote(const struct consensus *c,
+			     const struct raft_message *m)
+{
+	if (m->type != RAFT_REQUEST_VOTE_RESULT ||
+	    !m->request_vote_result.pre_vote) {
+		return false;
+	}
+	if (c->raft.state == RAFT_CANDIDATE) {
+		return c->early.withdrawn;
+	}
+	return consensus_guard_on(c, GUARD_LATE_PRE_VOTE);
 }
 
 bool consensus_has_diverged(const struct consensus *c)
@@ -388,6 +408,9 @@ int consensus_receive(struct consensus *c, uint64_t peer, uint64_t epoch,
 	}
 	if (!is_message_valid(c, peer, m)) {
 		return drop(c, peer, "impossible or stale");
+	}
+	if (is_late_pre_vote(c, m)) {
+		return 0;
 	}
 	incoming.entries = NULL;
 	c->may_disrupt = c->may_disrupt || m->type == RAFT_TIMEOUT_NOW;

@@ -393,6 +393,36 @@ static bool may_postpone(const struct consensus *c,
 	       now_ms - peer->request_ms >= RECENT_REQUEST_MS;
 }
 
+/*
+ * Sends new entries to a follower that has acknowledged all earlier ones.
+ * libraft waits for the next heartbeat if the follower has missed one check of
+ * the quorum, which happens to healthy followers too. Only the acknowledgement
+ * of a new entry ends that state, so it lasts while the cluster is idle.
+ */
+static void send_withheld(struct consensus *c, struct consensus_peer *peer)
+{
+	const uint64_t last = raft_last_index(&c->raft);
+	const uint64_t sent = peer->sent_last_index;
+	struct raft_message m = {.type = RAFT_APPEND_ENTRIES,
+				 .server_id = peer->id};
+	raft_index match;
+
+	if (sent >= last || !leads_term(c, peer->sent_leader_term) ||
+	    peer->queue != NULL ||
+	    entry_cache_get(&c->cache, sent + 1) == NULL ||
+	    raft_match_index(&c->raft, peer->id, &match) != 0 ||
+	    match != sent) {
+		return;
+	}
+	m.append_entries = (struct raft_append_entries){
+		.term = peer->sent_leader_term,
+		.prev_log_index = sent,
+		.prev_log_term = peer->sent_last_term,
+		.n_entries = (unsigned)(last - sent),
+	};
+	send_message(c, &m);
+}
+
 bool consensus_flush(struct consensus *c, uint64_t now_ms)
 {
 	struct raft_append_entries m;
@@ -404,6 +434,10 @@ bool consensus_flush(struct consensus *c, uint64_t now_ms)
 	for (size_t i = 0; i < ARRAY_SIZE(c->peers); i++) {
 		struct consensus_peer *peer = &c->peers[i];
 
+		if (peer->id == 0) {
+			continue;
+		}
+		send_withheld(c, peer);
 		if (!is_behind(c, peer)) {
 			continue;
 		}

@@ -18,6 +18,12 @@ void workaround_forget_leader(struct raft *raft)
 	raft->follower_state.current_leader.address = NULL;
 }
 
+void workaround_expire_election_timer(struct raft *raft, raft_time now_ms)
+{
+	/* libraft adds the timeout to this, so it may wrap around. */
+	raft->election_timer_start += now_ms - raft_timeout(raft);
+}
+
 void workaround_set_own_role(struct raft *raft, int role)
 {
 	for (unsigned i = 0; i < raft->configuration.n; i++) {

@@ -23,6 +23,12 @@ void workaround_free_barrier(struct raft *raft);
  */
 void workaround_forget_leader(struct raft *raft);
 
+/*
+ * Makes the election timer of a follower or candidate expire now, so that the
+ * next RAFT_TIMEOUT starts an election.
+ */
+void workaround_expire_election_timer(struct raft *raft, raft_time now_ms);
+
 /* Sets this node's role in libraft's copy of the newest configuration. */
 void workaround_set_own_role(struct raft *raft, int role);
 

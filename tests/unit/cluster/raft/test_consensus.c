@@ -92,6 +92,29 @@ static void nothing_is_committed_without_a_majority(void **state)
 }
 
 /* The commit index does not wait for the next heartbeat. */
+static void an_idle_follower_gets_entries_at_once(void **state)
+{
+	struct harness *h = *state;
+	uint64_t follower;
+	uint64_t leader;
+
+	harness_begin(h, 3, 0);
+	leader = harness_elect(h);
+	follower = leader % 3 + 1;
+	/* Try each time between two heartbeats. */
+	for (uint64_t ms = 200; ms < 250; ms += 10) {
+		harness_run(h, 20, 0, NULL);
+		harness_link(h, leader, follower, false);
+		harness_run(h, 200, 0, NULL);
+		harness_link(h, leader, follower, true);
+		harness_run(h, ms, 0, NULL);
+		assert_int_equal(harness_propose(h, leader, 7), 0);
+		harness_run(h, 3, 0, NULL);
+		assert_int_equal(harness_view(h, follower).last,
+				 harness_view(h, leader).last);
+	}
+}
+
 static void followers_learn_of_a_commit_at_once(void **state)
 {
 	struct harness *h = *state;
@@ -722,6 +745,7 @@ int main(void)
 		TEST(a_sole_voter_leads_at_once_in_a_new_term),
 		TEST(a_majority_commits_an_entry),
 		TEST(nothing_is_committed_without_a_majority),
+		TEST(an_idle_follower_gets_entries_at_once),
 		TEST(followers_learn_of_a_commit_at_once),
 		TEST(a_reconnected_follower_catches_up_from_the_log),
 		TEST(a_follower_at_the_compaction_point_needs_no_snapshot),

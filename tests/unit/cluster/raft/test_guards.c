@@ -497,6 +497,30 @@ static void guard_pre_vote_term(void **state)
 	needs_guard(state, higher_term_is_never_learnt, GUARD_PRE_VOTE_TERM);
 }
 
+/* A follower enters the term of a pre-vote that it has already given up. */
+static bool late_refusal_raises_the_term(struct harness *h, unsigned guards_off)
+{
+	const struct raft_message refusal = {
+		.type = RAFT_REQUEST_VOTE_RESULT,
+		.server_address = "peer",
+		.request_vote_result = {.version = 2,
+					.term = 2,
+					.pre_vote = true},
+	};
+
+	harness_begin(h, 3, guards_off);
+	assert_int_equal(harness_view(h, 1).term, 1);
+	assert_int_equal(consensus_receive(h->nodes[1].c, 2, h->epochs[1][2],
+					   &refusal, NULL, h->now_ms),
+			 0);
+	return harness_view(h, 1).term == 2;
+}
+
+static void guard_late_pre_vote(void **state)
+{
+	needs_guard(state, late_refusal_raises_the_term, GUARD_LATE_PRE_VOTE);
+}
+
 /* The reply to a leader of an older term looks like success. */
 static bool old_leader_is_not_refused(struct harness *h, unsigned guards_off)
 {
@@ -653,6 +677,7 @@ int main(void)
 		TEST(guard_standby_votes),
 		TEST(guard_previous_change),
 		TEST(guard_pre_vote_term),
+		TEST(guard_late_pre_vote),
 		TEST(guard_reject_old_term),
 		TEST(guard_commit_monotonic),
 		TEST(guard_new_term_at_timeout),

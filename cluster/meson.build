@@ -64,6 +64,7 @@ cluster_lib = static_library(
   'quarantine/superseded.c',
   'raft/configuration.c',
   'raft/consensus.c',
+  'raft/early_election.c',
   'raft/entry_cache.c',
   'raft/receive.c',
   'raft/send.c',

@@ -179,6 +179,17 @@ static void down_cb(void *ctx, const struct peer *peer)
 	}
 }
 
+static void leader_gone_cb(void *ctx, const struct peer *peer)
+{
+	struct replica *r = &((struct node *)ctx)->replica;
+
+	assert_on_loop();
+	if (r->phase == REPLICA_RUNNING) {
+		replica_check(r, consensus_peer_gone(r->consensus, peer->id,
+						     uv_now(&r->loop->uv)));
+	}
+}
+
 static void writable_cb(void *ctx, struct peer *peer)
 {
 	const struct replica *r = &((struct node *)ctx)->replica;
@@ -289,6 +300,7 @@ int dispatch_start(struct node *node, const struct sockaddr *address)
 		.adopt_cb = adopt_cb,
 		.up_cb = up_cb,
 		.down_cb = down_cb,
+		.leader_gone_cb = leader_gone_cb,
 		.message_cb = message_cb,
 		.drain_cb = writable_cb,
 		.status_cb = status_received_cb,

@@ -24,6 +24,7 @@ static ON_LOOP void connect_members(struct node *node,
 						   view->members[i].address};
 	}
 	peers_set_members(&node->peers, members, n);
+	peers_set_leader(&node->peers, view->leader);
 }
 
 /*

@@ -42,6 +42,7 @@ void faults_heal(void)
 
 		for (j = 0; j < SIM_HOSTS_MAX; j++) {
 			sim_net.cut[i][j] = false;
+			sim_net.rejects[i][j] = false;
 			sim_net.delay_max_us[i][j] = 200;
 		}
 		host->disk_max_us = 400;
@@ -107,6 +108,21 @@ static void partition_randomly(void)
 			bool to = (side >> j & 1) != 0;
 
 			sim_net.cut[i][j] = from != to && (!one_way || from);
+		}
+	}
+	heal_later();
+}
+
+/* Resets a connection, or makes a running node look dead to some others. */
+static void reset_randomly(const struct machine *m)
+{
+	if (sim_chance(500)) {
+		sim_net_break_one();
+		return;
+	}
+	for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
+		if (sim_chance(500)) {
+			sim_net_reject(m->host, &sim.hosts[i]);
 		}
 	}
 	heal_later();
@@ -206,7 +222,7 @@ static void inject(struct machine *m)
 		pause_host(m);
 		break;
 	case 5:
-		sim_net_break_one();
+		reset_randomly(m);
 		break;
 	case 6:
 		slow_down(m);

@@ -44,7 +44,7 @@ sim_dep = declare_dependency(
 )
 
 sim_tests = {}
-foreach name : ['random', 'guards']
+foreach name : ['random', 'guards', 'failover']
   sim_tests += {
     name: executable(
       'test_' + name,

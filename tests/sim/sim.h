@@ -138,6 +138,9 @@ uint64_t sim_until_host_ms(const struct sim_host *host, uint64_t at_ms);
 struct sim_net {
 	bool cut[SIM_HOSTS_MAX][SIM_HOSTS_MAX]; /* [from][to] */
 	uint64_t delay_max_us[SIM_HOSTS_MAX][SIM_HOSTS_MAX];
+	bool rejects[SIM_HOSTS_MAX][SIM_HOSTS_MAX]; /* See sim_net_reject(). */
+	/* Only the host's process has crashed, so its kernel still answers. */
+	bool answers[SIM_HOSTS_MAX];
 };
 extern struct sim_net sim_net;
 
@@ -146,6 +149,10 @@ void sim_net_init(void);
 void sim_net_healed(void);
 /* Resets a random connection, if there is one. */
 void sim_net_break_one(void);
+/* Resets the connections between two hosts. */
+void sim_net_break_link(const struct sim_host *a, const struct sim_host *b);
+/* Does the same, and refuses new connections until faults_heal(). */
+void sim_net_reject(const struct sim_host *a, const struct sim_host *b);
 /* Resets all connections of the host. Data in flight is lost. */
 void sim_net_break_all_of(const struct sim_host *host);
 /*

@@ -484,6 +484,7 @@ int uv_listen(uv_stream_t *stream, int backlog, uv_connection_cb cb)
 
 	(void)backlog;
 	tcp->listening = true;
+	sim_net.answers[tcp->host->number] = false;
 	tcp->connection_cb = cb;
 	return 0;
 }
@@ -553,6 +554,13 @@ static void accept_step(struct sim_event *event)
 	}
 }
 
+static bool is_refused(const struct sim_host *from, const struct sim_host *to)
+{
+	return sim_net.rejects[from->number][to->number] ||
+	       (sim_net.answers[to->number] && !is_cut(from, to) &&
+		!is_cut(to, from));
+}
+
 static void connect_step(struct sim_event *event)
 {
 	struct sim_tcp *tcp =
@@ -560,6 +568,10 @@ static void connect_step(struct sim_event *event)
 	struct sim_host *to = host_at(&tcp->peer);
 	struct sim_connection *c;
 
+	if (to != NULL && is_refused(tcp->host, to)) {
+		connect_ended(tcp, UV_ECONNREFUSED);
+		return;
+	}
 	if (to == NULL || is_cut(tcp->host, to) || is_cut(to, tcp->host) ||
 	    to->loop == NULL || to->paused || to->powered_off) {
 		/* The host is off, paused or unreachable: repeat the SYN. */
@@ -701,6 +713,7 @@ void sim_net_crash(struct sim_host *host, bool silently)
 {
 	struct sim_tcp *tcp;
 
+	sim_net.answers[host->number] = !silently;
 	for (tcp = host->tcps; tcp != NULL; tcp = tcp->next) {
 		tcp->gone = true;
 		detach(tcp, silently ? 0 : UV_ECONNRESET, silently);
@@ -731,6 +744,25 @@ void sim_net_break_one(void)
 		c = c->next;
 	}
 	reset_connection(c);
+}
+
+void sim_net_break_link(const struct sim_host *a, const struct sim_host *b)
+{
+	struct sim_connection *c;
+
+	for (c = connections; c != NULL; c = c->next) {
+		if ((c->hosts[0] == a && c->hosts[1] == b) ||
+		    (c->hosts[0] == b && c->hosts[1] == a)) {
+			reset_connection(c);
+		}
+	}
+}
+
+void sim_net_reject(const struct sim_host *a, const struct sim_host *b)
+{
+	sim_net.rejects[a->number][b->number] = true;
+	sim_net.rejects[b->number][a->number] = true;
+	sim_net_break_link(a, b);
 }
 
 void sim_net_break_all_of(const struct sim_host *host)

@@ -196,6 +196,7 @@ unit_tests += {
   'cluster/node/quota': {'deps': [cluster_dep]},
   'cluster/raft/configuration': {'deps': [cluster_dep, raft_dep]},
   'cluster/raft/consensus': {'deps': [cluster_dep, harness_dep]},
+  'cluster/raft/early_election': {'deps': [cluster_dep, harness_dep]},
   'cluster/raft/entry_cache': {'deps': [cluster_dep]},
   'cluster/raft/guards': {'deps': [cluster_dep, harness_dep]},
   'cluster/raft/send': {'deps': [cluster_dep, raft_dep]},

@@ -76,6 +76,35 @@ static void a_lost_connection_is_redialled(void **state)
 	assert_int_equal(f->b.refused_with, EAGAIN);
 }
 
+static void a_leader_that_closes_its_port_is_gone(void **state)
+{
+	struct peer_fixture *f = *state;
+
+	thread_become_loop();
+	connect_members(f);
+	peers_set_leader(&f->b.peers, 1);
+	peers_stop(&f->a.peers);
+	while (f->b.leaders_gone == 0) {
+		(void)uv_run(&f->uv, UV_RUN_ONCE);
+	}
+	assert_int_equal(f->b.downs, 1);
+}
+
+static void a_leader_that_answers_is_not_gone(void **state)
+{
+	struct peer_fixture *f = *state;
+
+	thread_become_loop();
+	connect_members(f);
+	peers_set_leader(&f->b.peers, 1);
+	f->a.admits = EKEYREJECTED;
+	peers_refuse(&f->a.peers, 2, 0); /* Closes without a REFUSED frame. */
+	while (peers_find(&f->b.peers, 1)->error != -EKEYREJECTED) {
+		(void)uv_run(&f->uv, UV_RUN_ONCE);
+	}
+	assert_int_equal(f->b.leaders_gone, 0);
+}
+
 static void peers_exchange_status(void **state)
 {
 	struct peer_fixture *f = *state;
@@ -551,6 +580,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		PEER_TEST(members_connect_and_keep_the_order),
 		PEER_TEST(a_lost_connection_is_redialled),
+		PEER_TEST(a_leader_that_closes_its_port_is_gone),
+		PEER_TEST(a_leader_that_answers_is_not_gone),
 		PEER_TEST(peers_exchange_status),
 		PEER_TEST(a_peer_is_described_and_measured),
 		PEER_TEST(the_higher_id_dials_if_the_lower_cannot),

@@ -1,0 +1,441 @@
+/*
+ * Measures in simulated time how long requests wait when the leader fails, and
+ * checks that faults of other parts leave the leader alone; see
+ * cluster/raft/early_election.h.
+ *
+ * Usage: test_failover [SEEDS]
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "store/base/check.h"
+#include "tests/sim/faults.h"
+#include "tests/sim/invariants.h"
+#include "tests/sim/machine.h"
+#include "tests/sim/runner.h"
+#include "tests/sim/scenario.h"
+#include "tests/sim/simulation.h"
+
+#define MS UINT64_C(1000) /* In simulated microseconds. */
+
+enum { ROUNDS = 5, FLAPS = 10 };
+
+/* A client that stays on one machine, and writes and reads in turn. */
+struct probe {
+	struct sim_event event;
+	struct proposal proposal;
+	struct read_barrier barrier;
+	bool busy;
+	uint64_t done;
+	uint64_t began_us;
+	uint64_t longest_us;
+};
+
+static struct probe probes[SIM_HOSTS_MAX];
+static bool probing;
+static uint64_t pause_max_us; /* Between the requests of a probe. */
+
+/* Set by settle(). */
+static struct machine *leader;
+static uint64_t term;
+static unsigned voters;
+
+/* ---- Probes ------------------------------------------------------------- */
+
+static void probe_send(struct sim_event *event);
+
+static void probe_done(struct probe *p, int status)
+{
+	if (status != 0) {
+		invariant_violated("a request failed: %s", strerror(-status));
+	}
+	p->done++;
+	p->longest_us = MAX(p->longest_us, sim.now_us - p->began_us);
+	sim_schedule(&p->event, sim_random_below(pause_max_us), probe_send,
+		     NULL);
+}
+
+static void written_cb(struct proposal *proposal, int status,
+		       const struct command_result *result)
+{
+	probe_done(CONTAINER_OF(proposal, struct probe, proposal),
+		   status != 0 ? status : result->code);
+}
+
+static void read_cb(struct read_barrier *barrier, int status)
+{
+	probe_done(CONTAINER_OF(barrier, struct probe, barrier), status);
+}
+
+static void probe_send(struct sim_event *event)
+{
+	static const char name[] = "probe";
+	struct probe *p = CONTAINER_OF(event, struct probe, event);
+	struct machine *m = &machines[p - probes];
+	struct sim_host *before;
+
+	p->busy = probing;
+	if (!probing) {
+		return;
+	}
+	p->began_us = sim.now_us;
+	p->barrier = (struct read_barrier){.cb = read_cb};
+	p->proposal = (struct proposal){
+		.command = {.type = COMMAND_CREATE,
+			    .mode = 0644,
+			    .parent = STORE_ROOT_INO,
+			    .name = name,
+			    .name_len = sizeof(name) - 1},
+		.cb = written_cb,
+	};
+	before = sim_enter(m->host);
+	if (p->done % 2 == 0) {
+		node_propose(m->node, &p->proposal);
+	} else if (node_read_barrier(m->node, &p->barrier)) {
+		probe_done(p, 0);
+	}
+	(void)sim_enter(before);
+}
+
+/* Starts a probe on each voter but `except`. */
+static void probes_start(const struct machine *except, uint64_t pause_us)
+{
+	memset(probes, 0, sizeof(probes));
+	probing = true;
+	pause_max_us = pause_us;
+	for (unsigned i = 0; i < voters; i++) {
+		if (&machines[i] != except) {
+			probe_send(&probes[i].event);
+		}
+	}
+}
+
+static bool probes_idle(void)
+{
+	for (unsigned i = 0; i < voters; i++) {
+		if (probes[i].busy) {
+			return false;
+		}
+	}
+	return true;
+}
+
+static void require(bool (*condition)(void), const char *what)
+{
+	if (!simulation_wait(condition, 30000 * MS)) {
+		machines_describe();
+		invariant_violated("timed out waiting until %s", what);
+	}
+}
+
+/* Returns the longest wait of a request on any machine but `except`. */
+static uint64_t probes_stop(const struct machine *except)
+{
+	uint64_t longest_us = 0;
+
+	probing = false;
+	require(probes_idle, "all requests have completed");
+	for (unsigned i = 0; i < voters; i++) {
+		if (&machines[i] != except) {
+			longest_us = MAX(longest_us, probes[i].longest_us);
+		}
+	}
+	return longest_us;
+}
+
+/* ---- Steps -------------------------------------------------------------- */
+
+static void run_for(uint64_t us)
+{
+	(void)simulation_wait(NULL, us);
+}
+
+static bool has_leader(void)
+{
+	return machine_leader() != NULL;
+}
+
+static bool is_settled(void)
+{
+	for (unsigned i = 0; i < voters; i++) {
+		struct node_status status;
+		struct sim_host *before;
+
+		if (!machine_is_up(&machines[i])) {
+			return false;
+		}
+		before = sim_enter(machines[i].host);
+		node_status(machines[i].node, &status);
+		(void)sim_enter(before);
+		if (!status.has_quorum || status.voters_reachable != voters) {
+			return false;
+		}
+	}
+	return has_leader();
+}
+
+static uint64_t newest_term(void)
+{
+	struct consensus_view view;
+	uint64_t newest = 0;
+
+	for (unsigned i = 0; i < voters; i++) {
+		if (machine_view(&machines[i], &view)) {
+			newest = MAX(newest, view.term);
+		}
+	}
+	return newest;
+}
+
+/* Waits until all voters are connected, and notes the leader and its term. */
+static void settle(void)
+{
+	require(is_settled, "all voters are connected");
+	run_for(1000 * MS);
+	leader = machine_leader();
+	term = newest_term();
+}
+
+/* Returns the voter that comes n places after the leader. */
+static struct machine *follower(unsigned n)
+{
+	return &machines[(leader->host->number + n) % voters];
+}
+
+static void crash(struct machine *m, bool silently)
+{
+	m->off = true;
+	m->disconnected = true;
+	sim_net_crash(m->host, silently);
+	machine_crash(m);
+}
+
+static void expect_wait(uint64_t us, uint64_t min_us, uint64_t max_us)
+{
+	if (us < min_us || us > max_us) {
+		invariant_violated("a request waited for %" PRIu64 " us", us);
+	}
+}
+
+static void expect_elections(uint64_t n)
+{
+	if (newest_term() != term + n) {
+		invariant_violated("the term went from %" PRIu64 " to %" PRIu64,
+				   term, newest_term());
+	}
+}
+
+/* ---- The leader fails --------------------------------------------------- */
+
+/*
+ * Crashes the leader under load, and returns the longest wait of a request.
+ * With `uneven`, a minority loses the leader first and has an older log.
+ */
+static uint64_t fail_over(bool silently, bool uneven)
+{
+	uint64_t us;
+
+	settle();
+	probes_start(leader, MS);
+	for (unsigned i = 0; uneven && i < voters / 2; i++) {
+		unsigned n = 1 + (unsigned)sim_random_below(voters - 1);
+
+		sim_net_reject(leader->host, follower(n)->host);
+	}
+	run_for(5 * MS + sim_random_below(60 * MS));
+	crash(leader, silently);
+	require(has_leader, "there is a new leader");
+	us = probes_stop(NULL);
+	memset(sim_net.rejects, 0, sizeof(sim_net.rejects));
+	machine_power_on(leader);
+	return us;
+}
+
+/* Each failover must take a single term: the vote is never split. */
+static void kill_leaders(bool uneven, uint64_t max_us)
+{
+	printf("# ms:");
+	for (unsigned i = 0; i < ROUNDS; i++) {
+		uint64_t us = fail_over(false, uneven);
+
+		printf(" %" PRIu64, us / MS);
+		expect_wait(us, 0, max_us);
+		expect_elections(1);
+	}
+	printf("\n");
+	(void)fflush(stdout);
+}
+
+static void killed_leader(void)
+{
+	kill_leaders(false, 150 * MS);
+}
+
+static void uneven_logs(void)
+{
+	kill_leaders(true, 300 * MS);
+}
+
+/* A message takes up to 40 ms and a sync up to 20 ms, so turns overlap. */
+static void killed_leader_far_away(void)
+{
+	for (unsigned i = 0; i < voters; i++) {
+		sim.hosts[i].disk_max_us = 20 * MS;
+		for (unsigned j = 0; j < voters; j++) {
+			sim_net.delay_max_us[i][j] = 40 * MS;
+		}
+	}
+	kill_leaders(false, 700 * MS);
+}
+
+/* The last heartbeat came just before, and the shortest timeout is 500 ms. */
+static void silent_leader(void)
+{
+	expect_wait(fail_over(true, false), 400 * MS, 5000 * MS);
+}
+
+/* ---- The leader is healthy ---------------------------------------------- */
+
+static void reset_link(const struct machine *m)
+{
+	sim_net_break_link(leader->host, m->host);
+}
+
+/*
+ * Resets all of the leader's connections at once, as a firewall does that loses
+ * its state. A follower that has lost entries gets them with the next
+ * heartbeat.
+ */
+static void reset_links(void)
+{
+	settle();
+	probes_start(NULL, 20 * MS);
+	for (unsigned i = 0; i < FLAPS; i++) {
+		sim_net_break_all_of(leader->host);
+		run_for(300 * MS + sim_random_below(100 * MS));
+	}
+	expect_wait(probes_stop(NULL), 0, 250 * MS);
+	expect_elections(0);
+}
+
+/* The link resets new connections too, so the follower starts pre-votes. */
+static void flapping_link(void)
+{
+	struct machine *m;
+	bool campaigned = false;
+
+	settle();
+	m = follower(1);
+	probes_start(NULL, 50 * MS);
+	for (unsigned i = 0; i < FLAPS; i++) {
+		struct consensus_view view;
+
+		sim_net_reject(leader->host, m->host);
+		run_for(sim_random_below(400 * MS));
+		campaigned = campaigned || (machine_view(m, &view) &&
+					    view.role == CONSENSUS_CANDIDATE);
+		faults_heal();
+		run_for(sim_random_below(1000 * MS));
+	}
+	expect_wait(probes_stop(m), 0, 20 * MS);
+	expect_elections(0);
+	if (!campaigned) {
+		invariant_violated("the follower started no pre-vote");
+	}
+}
+
+/*
+ * One follower no longer hears the leader and would vote for anyone. The link
+ * of another is reset, and each time the leader's quorum depends on it.
+ */
+static void one_way_partition(void)
+{
+	settle();
+	sim_net.cut[leader->host->number][follower(1)->host->number] = true;
+	probes_start(follower(1), 20 * MS);
+	run_for(1500 * MS);
+	for (unsigned i = 0; i < FLAPS; i++) {
+		reset_link(follower(2));
+		run_for(300 * MS + sim_random_below(100 * MS));
+	}
+	expect_wait(probes_stop(NULL), 0, 250 * MS);
+	expect_elections(0);
+}
+
+static void restarting_follower(void)
+{
+	for (unsigned i = 1; i <= 2; i++) {
+		settle();
+		probes_start(follower(i), 50 * MS);
+		crash(follower(i), false);
+		run_for(sim_random_below(300 * MS));
+		machine_power_on(follower(i));
+		run_for(1500 * MS);
+		expect_wait(probes_stop(NULL), 0, 20 * MS);
+		expect_elections(0);
+	}
+}
+
+static const struct scenario scenarios[] = {
+	{"a killed leader is replaced early", 0, 3, 0, killed_leader, NULL},
+	{"a killed leader is replaced early", 0, 5, 0, killed_leader, NULL},
+	{"older logs cost a few turns", 0, 3, 0, uneven_logs, NULL},
+	{"older logs cost a few turns", 0, 5, 0, uneven_logs, NULL},
+	{"delays split no vote", 0, 3, 0, killed_leader_far_away, NULL},
+	{"delays split no vote", 0, 5, 0, killed_leader_far_away, NULL},
+	{"a silent leader gets the timeout", 0, 3, 0, silent_leader, NULL},
+	{"resets change no term", 0, 3, 0, reset_links, NULL},
+	{"a flapping link changes no term", 0, 3, 0, flapping_link, NULL},
+	{"a flapping link changes no term", 0, 5, 0, flapping_link, NULL},
+	{"a one-way cut changes no term", 0, 3, 0, one_way_partition, NULL},
+	{"a restart changes no term", 0, 3, 0, restarting_follower, NULL},
+};
+
+static bool passes(const struct scenario *scenario, uint64_t seeds)
+{
+	struct simulation_config config = {
+		.voters = scenario->voters,
+		.clients = 2,
+		.think_max_us = 500 * MS,
+		.spares = true,
+		.scenario = scenario,
+	};
+	bool passed = true;
+	struct run run;
+
+	voters = scenario->voters;
+	for (config.seed = 1; config.seed <= seeds; config.seed++) {
+		runner_run(&config, &run);
+		if (run.status != 0) {
+			printf("# seed %" PRIu64 ": %s\n", config.seed,
+			       run.last_line);
+			passed = false;
+		}
+	}
+	return passed;
+}
+
+int main(int argc, char **argv)
+{
+	uint64_t seeds = argc > 1 ? strtoull(argv[1], NULL, 10) : 2;
+	unsigned failed = 0;
+
+	if (seeds == 0) {
+		(void)fprintf(stderr, "usage: test_failover [SEEDS]\n");
+		return 2;
+	}
+	runner_init(argv);
+	for (size_t i = 0; i < ARRAY_SIZE(scenarios); i++) {
+		bool passed = passes(&scenarios[i], seeds);
+
+		failed += passed ? 0 : 1;
+		printf("%s %zu - %u voters: %s\n", passed ? "ok" : "not ok",
+		       i + 1, scenarios[i].voters, scenarios[i].name);
+	}
+	runner_fini();
+	printf("1..%zu\n", ARRAY_SIZE(scenarios));
+	return failed == 0 ? 0 : 1;
+}

@@ -189,6 +189,7 @@ static void touch(struct invalidator *inv, struct cache_record *record,
 		  uint64_t now_ms) REQUIRES(inv->lock)
 {
 	record->until_ms = now_ms + inv->cache_s * 1000ULL + INVALIDATE_LATE_MS;
+	/* NOLINTNEXTLINE(*-analyzer-*): it misreads the list's links. */
 	DL_DELETE(inv->by_age, record);
 	DL_APPEND(inv->by_age, record);
 }
@@ -651,6 +652,7 @@ static void *names_main(void *arg)
 			queue_retries(inv);
 		}
 		if (inv->names.head != NULL) {
+			/* NOLINTNEXTLINE(*-analyzer-*): it was dequeued. */
 			invalidate_name(inv, inv->names.head);
 		} else if (inv->retries != NULL) {
 			(void)cond_wait_until(&inv->names.cond, &inv->lock,

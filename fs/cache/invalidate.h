@@ -3,7 +3,7 @@
  *
  * Everything that the kernel may cache has a record. The record is created
  * before the store is read, so a change between the read and the reply is not
- * missed. The invalidation queue links these records, which bounds its length.
+ * missed. The queues link these records, which bounds their length.
  * Replies without a record, and negative lookups, are not cached.
  *
  * A reply can reach the kernel after its invalidation. Waiting for the reply to

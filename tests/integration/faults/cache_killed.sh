@@ -27,9 +27,7 @@ check "a directory is created" limit mkdir "$M1/storm"
 # Stops node 2's daemon at a moment when its helper is in a call on the mount.
 catch_helper() {
 	freeze "$DAEMON"
-	HELPER=$(helper_of 2) &&
-		grep -qE 'request_wait|fuse|rwsem|filename_create' \
-			"/proc/$HELPER/wchan" && return
+	HELPER=$(helper_of 2) && is_blocked "$HELPER" && return
 	kill -CONT "$DAEMON"
 	return 1
 }

@@ -17,15 +17,27 @@ start_caching_cluster() {
 	check "node 2's kernel caches it" load_into_cache "$M2/probe"
 }
 
+# is_blocked PID: succeeds if the process waits for a reply of a daemon, or for
+# a directory's lock.
+is_blocked() {
+	grep -qE 'request_wait|fuse|rwsem|lookup_slow|walk_comp|filename_create' \
+		"/proc/$1/wchan"
+}
+
+has_ended_or_blocked() {
+	has_ended "$1" || is_blocked "$1"
+}
+
 # is_cached PATH: succeeds if stat(2) returns while node 2's daemon is stopped.
 is_cached() {
 	freeze "$(pid_of 2)"
-	timeout -k 1 0.3 stat "$1" >/dev/null 2>&1
+	stat "$1" >/dev/null &
+	probe=$!
+	# A subshell, because this runs inside another poll.
+	(poll has_ended_or_blocked "$probe") && has_ended "$probe"
 	rv=$?
 	kill -CONT "$(pid_of 2)"
-	# Let the daemon answer the pending lookup before the next attempt.
-	timeout -k 1 5 stat "$1" >/dev/null
-	return "$rv"
+	wait "$probe" && return "$rv"
 }
 
 # load_into_cache PATH: waits until node 2's kernel has cached the path.

@@ -4,6 +4,8 @@
 coherent.py own DIR ROUNDS         check that a mount sees its own changes
 coherent.py delay DIR1 DIR2 MS     check that the median delay until DIR2 shows
                                    a change made in DIR1 is at most MS
+coherent.py deep DIR1 DIR2 SECONDS check that DIR2 shows a rename in a very deep
+                                   directory of DIR1 within SECONDS
 coherent.py change DIR SEED        change names and files until killed
 coherent.py stat DIR               stat all names until killed
 coherent.py equal SECONDS DIR...   check that all DIRs agree within SECONDS
@@ -92,6 +94,21 @@ def delay(here, there, limit_ms):
     assert delays[len(delays) // 2] <= limit_ms
 
 
+def deep(here, there, seconds):
+    name = "d" * 255
+    one, two = os.open(here, os.O_PATH), os.open(there, os.O_PATH)
+    for _ in range(20):
+        os.mkdir(name, dir_fd=one)
+        one, two = (os.open(name, os.O_PATH, dir_fd=fd) for fd in (one, two))
+    os.mknod("old", dir_fd=one)
+    os.stat("old", dir_fd=two)
+    os.rename("old", "new", src_dir_fd=one, dst_dir_fd=one)
+    deadline = time.monotonic() + seconds
+    while os.access("old", os.F_OK, dir_fd=two):
+        assert time.monotonic() < deadline
+        time.sleep(0.01)
+
+
 def change(directory, seed):
     r = random.Random(seed)
     while True:
@@ -163,6 +180,8 @@ def main():
         own(arguments[0], int(arguments[1]))
     elif what == "delay":
         delay(arguments[0], arguments[1], float(arguments[2]))
+    elif what == "deep":
+        deep(arguments[0], arguments[1], float(arguments[2]))
     elif what == "change":
         change(arguments[0], int(arguments[1]))
     elif what == "stat":

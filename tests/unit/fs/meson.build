@@ -51,7 +51,9 @@ deferred_dep = declare_dependency(link_with: deferred_lib)
 deferred_wrapped = ['clock_ms', 'store_getattr', 'node_read_barrier']
 
 unit_tests += {
+  'fs/cache/dir_path': {'deps': [fake_dep, fs_dep, cluster_dep]},
   'fs/cache/generation': {'deps': [fs_dep]},
+  'fs/cache/helper': {'deps': [fs_dep]},
   'fs/cache/invalidate': {'deps': [fs_dep]},
   'fs/config/mount_helper': {'deps': [daemon_dep]},
   'fs/config/mount_options': {'deps': [daemon_dep]},

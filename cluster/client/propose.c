@@ -109,6 +109,7 @@ static bool needs_space(const struct command *command)
 	case COMMAND_LOCK:
 	case COMMAND_LOCK_CANCEL:
 	case COMMAND_RAISE_VERSION:
+	case COMMAND_USE_LEASES:
 	case COMMAND_SESSION_OPEN:
 	case COMMAND_SESSION_EXPIRE:
 	case COMMAND_INO_RESERVE:

@@ -157,8 +157,7 @@ static void confirm(struct read_index *r)
 	DL_CONCAT(r->confirmed, r->active.barriers);
 	r->active.barriers = NULL;
 	for (unsigned i = 0; i < r->active.n_remotes; i++) {
-		r->io.answer(r->io.ctx, r->active.remotes[i].peer,
-			     r->active.remotes[i].id, r->active_index);
+		r->io.answer(r->io.ctx, &r->active.remotes[i], r->active_index);
 	}
 	r->active.n_remotes = 0;
 	r->is_active = false;
@@ -194,7 +193,7 @@ static bool is_voter(const struct read_index *r, uint64_t id)
  * Answers the requests whose sender forms a quorum with this leader, and leaves
  * the others for the next round.
  */
-static void answer_without_round(struct read_index *r, uint64_t commit)
+static void answer_without_round(struct read_index *r, uint64_t index)
 {
 	struct read_index_round *round = &r->next;
 	bool two_suffice = r->n_voters / 2 + 1 <= 2 && is_voter(r, r->self);
@@ -204,9 +203,8 @@ static void answer_without_round(struct read_index *r, uint64_t commit)
 		const struct read_index_remote *remote = &round->remotes[i];
 
 		if (two_suffice && remote->term == r->leader.term &&
-		    is_voter(r, remote->peer)) {
-			r->io.answer(r->io.ctx, remote->peer, remote->id,
-				     commit);
+		    remote->peer != r->self && is_voter(r, remote->peer)) {
+			r->io.answer(r->io.ctx, remote, index);
 		} else {
 			round->remotes[left++] = *remote;
 		}
@@ -214,10 +212,10 @@ static void answer_without_round(struct read_index *r, uint64_t commit)
 	round->n_remotes = left;
 }
 
-void read_index_flush(struct read_index *r, uint64_t commit, uint64_t applied)
+void read_index_flush(struct read_index *r, uint64_t index, uint64_t applied)
 {
 	if (r->leader.role == READ_INDEX_LEADER) {
-		answer_without_round(r, commit);
+		answer_without_round(r, index);
 	}
 	if (!r->is_active && r->leader.role != READ_INDEX_NO_LEADER &&
 	    (r->next.barriers != NULL || r->next.n_remotes > 0)) {
@@ -226,7 +224,7 @@ void read_index_flush(struct read_index *r, uint64_t commit, uint64_t applied)
 		r->next.n_remotes = 0;
 		r->is_active = true;
 		r->active_id++;
-		r->active_index = commit;
+		r->active_index = index;
 		r->acks = 0;
 		if (r->leader.role == READ_INDEX_LEADER) {
 			r->io.ping(r->io.ctx, r->leader.term, r->active_id);
@@ -260,8 +258,12 @@ void read_index_receive_request(struct read_index *r,
 {
 	struct read_index_round *round = &r->next;
 
-	/* Only a malfunctioning node sends enough requests to overflow this. */
-	if (round->n_remotes < READ_INDEX_REMOTE_MAX) {
+	/*
+	 * Requests for a lease are repeated and may be dropped. Only a
+	 * malfunctioning node sends enough others to fill the second half.
+	 */
+	if (round->n_remotes <
+	    READ_INDEX_REMOTE_MAX / (remote->for_lease ? 2 : 1)) {
 		round->remotes[round->n_remotes++] = *remote;
 	}
 }

@@ -1,11 +1,11 @@
 /*
  * Read barriers, which make local reads linearizable with Raft's ReadIndex
- * protocol. A barrier completes when this node has applied every entry that was
- * committed before the barrier was added.
+ * protocol. A barrier completes when this node has applied every entry that any
+ * node had applied before the barrier was added.
  *
  *    leader     local barriers, and READ_REQUESTs from followers
  *                  |  read_index_flush()
- *               a round: index = commit index; PING to every voter
+ *               a round: index = released index; PING to every voter
  *                  |  PONGs from a quorum, counting the leader
  *               READ_ANSWER {index} to the followers
  *    follower   READ_REQUEST {term} ... READ_ANSWER {index}
@@ -22,7 +22,8 @@
  * none had been elected. This leader, having committed in its own term, knew
  * every entry committed by then.
  *
- * Two cases need no round:
+ * The released index is the commit index unless a read lease holds entries back
+ * (cluster/replica/lease.h). Two cases need no round:
  *
  * - The term in a voter's READ_REQUEST counts as its PONG for the reads in that
  *   request, because they had started while the voter was still in that term.
@@ -67,6 +68,8 @@ struct read_barrier {
 	uint64_t request_id; /* Identifies it to read_index_cancel(), or 0. */
 	/* Keep waiting even if this node seems to be uninitialised. */
 	bool awaits_uninitialised;
+	/* The read concerns a file lock, and must not rely on a read lease. */
+	bool needs_quorum;
 
 	/* Private. */
 	struct loop_task task;
@@ -77,14 +80,24 @@ struct read_barrier {
 	uint64_t index; /* Once confirmed: the index that must be applied. */
 };
 
+/* A READ_REQUEST from a follower, or any member's request for a lease. */
+struct read_index_remote {
+	uint64_t peer;
+	uint64_t id;
+	uint64_t term; /* The member's term when it sent the request. */
+	bool for_lease;
+	uint64_t epoch; /* For a lease: identifies the connection. */
+};
+
 struct read_index_io {
 	void *ctx;
 	/* Sends a PING for round `id` to every other voter. */
 	void (*ping)(void *ctx, uint64_t term, uint64_t id);
 	/* Sends a READ_REQUEST to the leader. Returns false if it cannot. */
 	bool (*request)(void *ctx, uint64_t id);
-	/* Sends a READ_ANSWER to a follower. */
-	void (*answer)(void *ctx, uint64_t peer, uint64_t id, uint64_t index);
+	/* Answers a request that has been confirmed. */
+	void (*answer)(void *ctx, const struct read_index_remote *remote,
+		       uint64_t index);
 };
 
 enum read_index_role {
@@ -98,13 +111,6 @@ struct read_index_leader {
 	uint64_t term;
 	uint64_t id;
 	uint64_t epoch; /* Identifies the connection to the leader. */
-};
-
-/* A READ_REQUEST from a follower. */
-struct read_index_remote {
-	uint64_t peer;
-	uint64_t id;
-	uint64_t term; /* The follower's term when it sent the request. */
 };
 
 /* The local barriers and follower requests that one round confirms. */
@@ -177,9 +183,10 @@ void read_index_set_leader(struct read_index *r,
 
 /*
  * Starts a round if reads are waiting and none is active, and completes the
- * barriers that `applied` covers. Call it once per loop iteration.
+ * barriers that `applied` covers. A leader answers with `index`; see
+ * consensus_read_index(). Call it once per loop iteration.
  */
-void read_index_flush(struct read_index *r, uint64_t commit,
+void read_index_flush(struct read_index *r, uint64_t index,
 		      uint64_t applied) ON_LOOP;
 
 /*

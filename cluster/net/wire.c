@@ -136,6 +136,20 @@ static void get_clock(struct bytes_reader *r, struct wire_clock *m)
 	m->wall_ms = bytes_get_u64(r);
 }
 
+static void put_lease(struct bytes_writer *w, const struct wire_lease *m)
+{
+	bytes_put_u64(w, m->term);
+	bytes_put_u64(w, m->asked_ms);
+	bytes_put_u64(w, m->seen);
+}
+
+static void get_lease(struct bytes_reader *r, struct wire_lease *m)
+{
+	m->term = bytes_get_u64(r);
+	m->asked_ms = bytes_get_u64(r);
+	m->seen = bytes_get_u64(r);
+}
+
 static void put_member(struct bytes_writer *w, const struct wire_member *m)
 {
 	bytes_put_u64(w, m->id);
@@ -273,6 +287,11 @@ static void put_fields(struct bytes_writer *w, const struct wire_message *m)
 		bytes_put_u64(w, m->ping.term);
 		bytes_put_u64(w, m->ping.id);
 		break;
+	case WIRE_LEASE_REQUEST:
+	case WIRE_LEASE_GRANT:
+	case WIRE_LEASE_CONFIRM:
+		put_lease(w, &m->lease);
+		break;
 	case WIRE_MEMBER_REQUEST:
 	case WIRE_MEMBER_ANSWER:
 		put_member(w, &m->member);
@@ -374,6 +393,11 @@ static void get_fields(struct bytes_reader *r, struct wire_message *m)
 	case WIRE_PONG:
 		m->ping.term = bytes_get_u64(r);
 		m->ping.id = bytes_get_u64(r);
+		break;
+	case WIRE_LEASE_REQUEST:
+	case WIRE_LEASE_GRANT:
+	case WIRE_LEASE_CONFIRM:
+		get_lease(r, &m->lease);
 		break;
 	case WIRE_MEMBER_REQUEST:
 	case WIRE_MEMBER_ANSWER:

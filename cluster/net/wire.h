@@ -70,6 +70,10 @@ enum wire_type {
 	WIRE_READ_ANSWER = 41,
 	WIRE_PING = 42,
 	WIRE_PONG = 43,
+	/* Read leases; they need CLUSTER_VERSION_LEASES. */
+	WIRE_LEASE_REQUEST = 44,
+	WIRE_LEASE_GRANT = 45,
+	WIRE_LEASE_CONFIRM = 46,
 	/* Membership changes. */
 	WIRE_MEMBER_REQUEST = 48,
 	WIRE_MEMBER_ANSWER = 49,
@@ -133,7 +137,7 @@ struct wire_append {
 	uint64_t term;
 	uint64_t prev_index;
 	uint64_t prev_term;
-	uint64_t commit;
+	uint64_t commit; /* The released index; see consensus_released(). */
 	uint32_t n; /* Number of entries that follow; see wire_append_next(). */
 };
 
@@ -168,6 +172,13 @@ struct wire_read {
 struct wire_ping {
 	uint64_t term;
 	uint64_t id; /* Chosen by the leader and echoed in the PONG. */
+};
+
+/* The body of all lease frames. */
+struct wire_lease {
+	uint64_t term;
+	uint64_t asked_ms; /* The requester's clock; echoed in the grant. */
+	uint64_t seen;     /* The confirmed index; 0 in a grant. */
 };
 
 enum wire_member_op {
@@ -244,6 +255,7 @@ struct wire_message {
 		struct wire_read_request read_request;
 		struct wire_read read;
 		struct wire_ping ping;
+		struct wire_lease lease;
 		struct wire_member member;
 		struct wire_status status;
 		struct wire_clock clock;

@@ -29,21 +29,10 @@ int cluster_version_bootstrap(struct cluster_version *v, struct err *err)
 
 int cluster_version_raise(struct cluster_version *v, unsigned version)
 {
-	struct replica *r = v->replica;
 	const struct command command = {.type = COMMAND_RAISE_VERSION,
 					.count = version};
-	const size_t len = COMMAND_HEADER + command_size(&command);
-	struct entry *entry = entry_new(ENTRY_COMMAND, (uint32_t)len);
-	struct command_batch batch;
-	int rv;
 
-	command_batch_begin(&batch, entry->data, len);
-	batch.limits = r->config.limits;
-	command_batch_add(&batch, &command);
-	(void)command_batch_end(&batch, clock_realtime_ns());
-	rv = consensus_submit(r->consensus, &entry, 1, uv_now(&r->loop->uv));
-	entry_unref(entry);
-	return rv;
+	return replica_submit_command(v->replica, &command);
 }
 
 /* cluster/net then refuses older peers, even those that are connected. */

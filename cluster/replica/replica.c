@@ -152,6 +152,7 @@ static uint64_t io_append(void *ctx, struct entry *const *entries, size_t n)
 	if (loop_can_run_after(r->loop) && log_claim(r->log)) {
 		loop_run_after(r->loop, write_log, r->log);
 	}
+	lease_note_entries(r, entries, n);
 	r->log_job = log_append(r->log, entries, n);
 	if (atomic_load(&r->log_busy_ms) == 0) {
 		atomic_store(&r->log_busy_ms, now_ms(r));
@@ -248,6 +249,22 @@ static int submit(void *ctx, struct entry *entry)
 	if (rv == 0 && throttle_count(&r->throttle, entry, now_ms(r))) {
 		apply_throttle(r);
 	}
+	return rv;
+}
+
+int replica_submit_command(struct replica *r, const struct command *command)
+{
+	const size_t len = COMMAND_HEADER + command_size(command);
+	struct entry *entry = entry_new(ENTRY_COMMAND, (uint32_t)len);
+	struct command_batch batch;
+	int rv;
+
+	command_batch_begin(&batch, entry->data, len);
+	batch.limits = r->config.limits;
+	command_batch_add(&batch, command);
+	(void)command_batch_end(&batch, clock_realtime_ns());
+	rv = consensus_submit(r->consensus, &entry, 1, now_ms(r));
+	entry_unref(entry);
 	return rv;
 }
 
@@ -497,11 +514,12 @@ static ON_LOOP void flush(struct replica *r)
 	if (consensus_flush(r->consensus, now_ms(r))) {
 		poll_again_in(r, CONSENSUS_POSTPONE_MS);
 	}
-	read_index_flush(&r->read_index, consensus_commit(r->consensus),
+	read_index_flush(&r->read_index, consensus_read_index(r->consensus),
 			 store_applied_index(r->store));
 	/* No timer is needed: a leader gets here with every heartbeat. */
 	read_index_resend_ping(&r->read_index, now_ms(r),
 			       r->config.election_timeout_ms);
+	lease_poll(r);
 	await_applied(r);
 }
 
@@ -663,6 +681,7 @@ void replica_attach(struct replica *r)
 	CHECK(uv_timer_init(&r->loop->uv, &r->raft_timer) == 0);
 	CHECK(uv_timer_init(&r->loop->uv, &r->expire_timer) == 0);
 	CHECK(uv_timer_init(&r->loop->uv, &r->poll_timer) == 0);
+	lease_attach(r);
 	session_init(&r->session, &session);
 	session_expiry_init(&r->session_expiry, &expiry);
 }
@@ -715,6 +734,7 @@ int replica_start(struct replica *r, const struct consensus_start *stored)
 		       .append = io_append,
 		       .send = rpc_send,
 		       .fetch = rpc_fetch,
+		       .release = lease_release,
 		       .commit = io_commit,
 		       .snapshot_needed = io_snapshot,
 		       .arm = io_arm,
@@ -725,6 +745,7 @@ int replica_start(struct replica *r, const struct consensus_start *stored)
 	int rv;
 
 	uv_update_time(&r->loop->uv);
+	lease_start(r, stored);
 	rv = consensus_new(&r->consensus, &config, stored, now_ms(r));
 	if (rv != 0) {
 		return rv;
@@ -776,6 +797,7 @@ void replica_stop(struct replica *r)
 	session_stop(&r->session);
 	session_expiry_stop(&r->session_expiry);
 	abort_requests(r);
+	lease_stop(r);
 	uv_close((uv_handle_t *)&r->raft_timer, NULL);
 	uv_close((uv_handle_t *)&r->expire_timer, NULL);
 	uv_close((uv_handle_t *)&r->poll_timer, NULL);

@@ -33,6 +33,7 @@
 #include "cluster/loop/loop.h"
 #include "cluster/net/peer.h"
 #include "cluster/raft/consensus.h"
+#include "cluster/replica/lease.h"
 #include "cluster/replica/throttle.h"
 #include "store/base/check.h"
 #include "store/fsm/applier.h"
@@ -83,6 +84,7 @@ struct replica_config {
 	unsigned election_timeout_ms;
 	unsigned heartbeat_ms;
 	unsigned session_timeout_ms;
+	bool reads_by_lease;
 	unsigned guards_off; /* See consensus_config. */
 	struct command_limits limits;
 	struct store_config store; /* replica_open_store() sets `dir`. */
@@ -117,6 +119,7 @@ struct replica {
 	struct consensus *consensus;
 	struct propose propose;
 	struct read_index read_index;
+	struct lease lease;
 	struct session session;
 	struct session_expiry session_expiry;
 	struct apply_throttle throttle;
@@ -241,6 +244,13 @@ void replica_set_leader(struct replica *r,
  * applied everything that is committed now; see read_index.h.
  */
 void replica_allow_local_reads(struct replica *r, bool allowed) ON_LOOP;
+
+/*
+ * Appends a command without a session as an entry of its own.
+ * Errors: those of consensus_submit().
+ */
+int replica_submit_command(struct replica *r,
+			   const struct command *command) ON_LOOP;
 
 /* See consensus_transfer(). Errors: also -EAGAIN outside RUNNING. */
 int replica_transfer_leadership(struct replica *r, uint64_t id) ON_LOOP;

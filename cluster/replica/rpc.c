@@ -72,7 +72,13 @@ bool rpc_send(void *ctx, uint64_t peer, const struct raft_message *m,
 	const struct peer *to;
 
 	assert_on_loop();
-	if (!to_wire(m, &wire) || !peers_send(r->peers, peer, &wire, entries)) {
+	if (!to_wire(m, &wire)) {
+		return true;
+	}
+	if (wire.type == WIRE_APPEND_RESULT) {
+		lease_before_result(r, &wire.append_result);
+	}
+	if (!peers_send(r->peers, peer, &wire, entries)) {
 		return true;
 	}
 	to = peers_find(r->peers, peer);
@@ -202,14 +208,19 @@ bool rpc_request_read(void *ctx, uint64_t id)
 	return peers_send(r->peers, r->read_index.leader.id, &m, NULL);
 }
 
-void rpc_answer_read(void *ctx, uint64_t peer, uint64_t id, uint64_t index)
+void rpc_answer_read(void *ctx, const struct read_index_remote *remote,
+		     uint64_t index)
 {
 	struct replica *r = ctx;
 	const struct wire_message m = {.type = WIRE_READ_ANSWER,
-				       .read = {id, index}};
+				       .read = {remote->id, index}};
 
 	assert_on_loop();
-	(void)peers_send(r->peers, peer, &m, NULL);
+	if (remote->for_lease) {
+		lease_answer(r, remote, index);
+	} else {
+		(void)peers_send(r->peers, remote->peer, &m, NULL);
+	}
 }
 
 /* ---- Receiving --------------------------------------------------------- */
@@ -262,6 +273,7 @@ static ON_LOOP int receive_append(struct replica *r, const struct peer *peer,
 			raft.append_entries.n_entries = 0;
 		}
 		deliver(r, peer, &raft, entries);
+		lease_on_append(r, &m->append);
 	}
 	for (uint32_t i = 0; i < n; i++) {
 		entry_unref(entries[i]);
@@ -300,6 +312,7 @@ static ON_LOOP void receive_raft(struct replica *r, const struct peer *peer,
 		};
 		break;
 	case WIRE_APPEND_RESULT:
+		lease_on_result(r, peer, &m->append_result);
 		raft.type = RAFT_APPEND_ENTRIES_RESULT;
 		raft.append_entries_result =
 			(struct raft_append_entries_result){
@@ -385,6 +398,11 @@ int rpc_receive(struct replica *r, const struct peer *peer,
 	case WIRE_PONG:
 		read_index_receive_pong(&r->read_index, peer->id, m->ping.term,
 					m->ping.id);
+		return 0;
+	case WIRE_LEASE_REQUEST:
+	case WIRE_LEASE_GRANT:
+	case WIRE_LEASE_CONFIRM:
+		lease_on_message(r, peer, m);
 		return 0;
 	default:
 		return -EPROTO;

@@ -1,6 +1,6 @@
 /*
  * The network side of a replica: translates between wire messages and the
- * consensus core, proposals (forwarding to the leader) and ReadIndex.
+ * consensus core, proposals (forwarding to the leader), ReadIndex and leases.
  *
  * A message to a peer that is not connected is dropped. Raft, propose.h and
  * read_index.h all send again after a new connection or a timeout.
@@ -24,7 +24,8 @@ void rpc_refuse_forwarded(void *ctx, uint64_t peer, uint64_t session,
 /* The callbacks of struct read_index_io. */
 void rpc_ping_voters(void *ctx, uint64_t term, uint64_t id);
 bool rpc_request_read(void *ctx, uint64_t id);
-void rpc_answer_read(void *ctx, uint64_t peer, uint64_t id, uint64_t index);
+void rpc_answer_read(void *ctx, const struct read_index_remote *remote,
+		     uint64_t index);
 
 /* The next three need the phase RUNNING. */
 

@@ -31,6 +31,8 @@ enum field {
 	FIELD_NEW_NAME = 1 << 11,
 	FIELD_DATA = 1 << 12,
 	FIELD_LOCK = 1 << 17, /* kind, type, owner, start, end, pid */
+	FIELD_NONE =
+		1 << 18, /* Tells a type without fields from an unused one. */
 };
 
 static const struct shape {
@@ -69,6 +71,7 @@ static const struct shape {
 	[COMMAND_TRUNCATE] = {FIELD_FLAGS | FIELD_TARGET | FIELD_INO,
 			      COMMAND_KILL_SUID},
 	[COMMAND_RAISE_VERSION] = {FIELD_COUNT, 0},
+	[COMMAND_USE_LEASES] = {FIELD_NONE, 0},
 };
 
 static const uint32_t known_set = COMMAND_SET_MODE | COMMAND_SET_UID |
@@ -374,7 +377,7 @@ static bool get_lock(struct bytes_reader *r, struct store_lock *lock)
 
 static bool is_session_valid(const struct command *c)
 {
-	if (c->type == COMMAND_RAISE_VERSION) {
+	if (c->type == COMMAND_RAISE_VERSION || c->type == COMMAND_USE_LEASES) {
 		return c->session == 0 && c->seq == 0 && c->floor == 0;
 	}
 	return c->session != 0 && c->seq != 0 && c->floor <= c->seq;

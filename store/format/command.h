@@ -119,6 +119,11 @@ enum command_type {
 	 * Fields: count (the version).
 	 */
 	COMMAND_RAISE_VERSION = 20,
+	/*
+	 * Records for good that nodes may hold read leases; see
+	 * cluster/replica/lease.h. It has no session and no fields.
+	 */
+	COMMAND_USE_LEASES = 21,
 };
 
 enum command_flag {

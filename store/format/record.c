@@ -51,6 +51,11 @@ void key_locks(struct key *key)
 	key_text(key, "locks");
 }
 
+void key_leases(struct key *key)
+{
+	key_text(key, "leases");
+}
+
 void key_inode(struct key *key, uint64_t ino)
 {
 	bytes_put_be64(key->bytes, ino);

@@ -71,11 +71,12 @@ struct key {
 size_t key_encode(uint8_t out[ENCODED_KEY_MAX], enum family family,
 		  const struct key *key);
 
-/* Build the keys of the four `meta` records. */
+/* Build the keys of the five `meta` records. */
 void key_state(struct key *key);
 void key_format(struct key *key);
 void key_members(struct key *key);
 void key_locks(struct key *key);
+void key_leases(struct key *key);
 
 void key_inode(struct key *key, uint64_t ino);
 

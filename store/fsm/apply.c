@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "store/base/bytes.h"
+#include "store/format/version.h"
 #include "store/fsm/rules.h"
 
 static int dispatch(struct txn *txn, struct session *session,
@@ -56,6 +57,7 @@ static int dispatch(struct txn *txn, struct session *session,
 		return tree_truncate(txn, cmd, out);
 	case COMMAND_SESSION_OPEN:
 	case COMMAND_RAISE_VERSION:
+	case COMMAND_USE_LEASES:
 		break;
 	}
 	UNREACHABLE("command_reader_next() lets no other type through");
@@ -105,6 +107,18 @@ static void raise_version(struct txn *txn, unsigned version)
 	txn_put(txn, FAMILY_META, &key, record, sizeof(record));
 }
 
+static void use_leases(struct txn *txn)
+{
+	static const uint8_t record = 1;
+	struct key key;
+
+	if (txn->cluster_version >= CLUSTER_VERSION_LEASES) {
+		txn->adds_lease_mark = true;
+		key_leases(&key);
+		txn_put(txn, FAMILY_META, &key, &record, sizeof(record));
+	}
+}
+
 /* Returns 0, REFUSED, or a fault. */
 static int apply_command(struct txn *txn, const struct command *cmd,
 			 struct command_result *out)
@@ -123,6 +137,10 @@ static int apply_command(struct txn *txn, const struct command *cmd,
 	}
 	if (cmd->type == COMMAND_RAISE_VERSION) {
 		raise_version(txn, cmd->count);
+		return 0;
+	}
+	if (cmd->type == COMMAND_USE_LEASES) {
+		use_leases(txn);
 		return 0;
 	}
 	session = session_find(txn, cmd->session);
@@ -222,6 +240,9 @@ static void publish(struct store *store, const struct txn *txn)
 	const struct record_state *state = &txn->state;
 
 	store->state = *state;
+	if (txn->adds_lease_mark) {
+		atomic_store(&store->uses_leases, true);
+	}
 	atomic_store_explicit(&store->cluster_version, txn->cluster_version,
 			      memory_order_relaxed);
 	atomic_store_explicit(&store->usage_bytes, state->bytes,

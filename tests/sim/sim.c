@@ -505,6 +505,11 @@ uint64_t clock_ms(void)
 	return sim_host_ms(sim.host);
 }
 
+uint64_t clock_boot_ms(void)
+{
+	return sim_host_ms(sim.host);
+}
+
 int64_t clock_realtime_ns(void)
 {
 	return (int64_t)host_us(sim.host) * 1000 + sim.host->realtime_offset_ns;

@@ -55,11 +55,12 @@ static bool request(void *ctx, uint64_t id)
 	return !sent.cut;
 }
 
-static void answer(void *ctx, uint64_t peer, uint64_t id, uint64_t index)
+static void answer(void *ctx, const struct read_index_remote *remote,
+		   uint64_t index)
 {
 	(void)ctx;
-	sent.answer_peer = peer;
-	sent.answer_id = id;
+	sent.answer_peer = remote->peer;
+	sent.answer_id = remote->id;
 	sent.answer_index = index;
 }
 

@@ -527,6 +527,10 @@ struct huffle_status {
 	unsigned cluster_version;
 	unsigned newest_version; /* The highest that this library supports. */
 	int is_learner;          /* Nonzero if this node is a learner. */
+
+	/* The fields below exist since version 0.3.0. */
+
+	int holds_lease; /* Nonzero while this node has a read lease. */
 };
 
 /*

@@ -831,6 +831,7 @@ void huffle_status_sized(size_t out_size, struct huffle_node *node,
 	full.has_quorum = status.has_quorum;
 	full.cluster_version = status.cluster_version;
 	full.newest_version = CLUSTER_VERSION_NEWEST;
+	full.holds_lease = status.holds_lease;
 	full.is_learner = status.is_learner;
 	memset(out, 0, out_size);
 	memcpy(out, &full, out_size < sizeof(full) ? out_size : sizeof(full));

@@ -264,7 +264,8 @@ static void a_leader_answers_a_follower_after_a_round(void **state)
 	(void)state;
 	thread_become_loop();
 	begin(&r, READ_INDEX_LEADER);
-	read_index_receive_request(&r, &(struct read_index_remote){3, 99, 0});
+	read_index_receive_request(&r, &(struct read_index_remote){
+					       .peer = 3, .id = 99, .term = 0});
 	read_index_flush(&r, 51, 40);
 	assert_int_equal(sent.answer_peer, 0);
 	read_index_receive_pong(&r, 2, 7, sent.ping_id);
@@ -284,7 +285,8 @@ static void a_request_from_one_of_three_voters_needs_no_round(void **state)
 	begin(&r, READ_INDEX_LEADER);
 	add(&r, &a, 1, 1000);
 	read_index_flush(&r, 50, 50);
-	read_index_receive_request(&r, &(struct read_index_remote){3, 99, 7});
+	read_index_receive_request(&r, &(struct read_index_remote){
+					       .peer = 3, .id = 99, .term = 7});
 	assert_int_equal(sent.answer_peer, 0);
 	read_index_flush(&r, 51, 51);
 	assert_int_equal(sent.answer_peer, 3);
@@ -318,12 +320,16 @@ static void other_requests_wait_for_a_round(void **state)
 	thread_become_loop();
 	begin(&r, READ_INDEX_LEADER);
 	/* An older term, a newer term, and a sender that is not a voter. */
-	assert_waits_for_a_round(&r, &(struct read_index_remote){3, 91, 6});
-	assert_waits_for_a_round(&r, &(struct read_index_remote){3, 92, 8});
-	assert_waits_for_a_round(&r, &(struct read_index_remote){9, 93, 7});
+	assert_waits_for_a_round(&r, &(struct read_index_remote){
+					     .peer = 3, .id = 91, .term = 6});
+	assert_waits_for_a_round(&r, &(struct read_index_remote){
+					     .peer = 3, .id = 92, .term = 8});
+	assert_waits_for_a_round(&r, &(struct read_index_remote){
+					     .peer = 9, .id = 93, .term = 7});
 	/* With five voters, two are not a quorum. */
 	set_leader(&r, READ_INDEX_LEADER, 7, SELF, 1, 5);
-	assert_waits_for_a_round(&r, &(struct read_index_remote){3, 94, 7});
+	assert_waits_for_a_round(&r, &(struct read_index_remote){
+					     .peer = 3, .id = 94, .term = 7});
 }
 
 static void a_request_survives_a_change_of_the_voters(void **state)
@@ -333,7 +339,8 @@ static void a_request_survives_a_change_of_the_voters(void **state)
 	(void)state;
 	thread_become_loop();
 	begin(&r, READ_INDEX_LEADER);
-	read_index_receive_request(&r, &(struct read_index_remote){3, 99, 0});
+	read_index_receive_request(&r, &(struct read_index_remote){
+					       .peer = 3, .id = 99, .term = 0});
 	read_index_flush(&r, 51, 40);
 	set_leader(&r, READ_INDEX_LEADER, 7, SELF, 1, 1);
 	read_index_flush(&r, 52, 40);

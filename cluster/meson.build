@@ -18,6 +18,8 @@ disk_lib = static_library(
 
 cluster_lib = static_library(
   'cluster',
+  'client/lease_holder.c',
+  'client/lease_leader.c',
   'client/propose.c',
   'client/read_index.c',
   'client/session.c',
@@ -71,6 +73,7 @@ cluster_lib = static_library(
   'raft/start.c',
   'raft/workarounds.c',
   'replica/cluster_version.c',
+  'replica/lease.c',
   'replica/replica.c',
   'replica/rpc.c',
   'replica/stored_state.c',

@@ -135,6 +135,19 @@ int store_read_applied_index(struct store *store, uint64_t *out)
 	return rv;
 }
 
+static int load_lease_mark(struct store *store)
+{
+	uint8_t record;
+	struct key key;
+	size_t len;
+	int rv;
+
+	key_leases(&key);
+	rv = get_meta(store, &key, &record, sizeof(record), &len);
+	atomic_store(&store->uses_leases, rv == 0 && len > 0);
+	return rv;
+}
+
 static int load_state(struct store *store)
 {
 	struct inode root;
@@ -152,6 +165,9 @@ static int load_state(struct store *store)
 	if (rv == -ENOENT || (rv == 0 && !S_ISDIR(root.mode))) {
 		key_inode(&key, STORE_ROOT_INO);
 		return store_note_corruption(store, FAMILY_INODE, &key);
+	}
+	if (rv == 0) {
+		rv = load_lease_mark(store);
 	}
 	if (rv == 0) {
 		rv = session_load(store);
@@ -291,6 +307,7 @@ int store_replace(struct store *store, const char *dir, struct err *err)
 	atomic_store(&store->usage_bytes, store->state.bytes);
 	atomic_store(&store->usage_inodes, store->state.inodes);
 	atomic_store(&store->cluster_version, store_cluster_version(fresh));
+	atomic_store(&store->uses_leases, store_uses_leases(fresh));
 	atomic_store(&store->locks_held, store_locks_held(fresh));
 	atomic_store(&store->applied_term, store->state.term);
 	atomic_store(&store->applied_index, store->state.index);
@@ -307,6 +324,11 @@ int store_replace(struct store *store, const char *dir, struct err *err)
 unsigned store_cluster_version(const struct store *store)
 {
 	return atomic_load(&store->cluster_version);
+}
+
+bool store_uses_leases(const struct store *store)
+{
+	return atomic_load(&store->uses_leases);
 }
 
 uint64_t store_install_count(const struct store *store)

@@ -260,6 +260,9 @@ uint64_t store_applied_term(const struct store *store) ANY_THREAD;
 /* Returns the cluster version (format/version.h) as of the applied index. */
 unsigned store_cluster_version(const struct store *store) ANY_THREAD;
 
+/* Returns whether a COMMAND_USE_LEASES has been applied. */
+bool store_uses_leases(const struct store *store) ANY_THREAD;
+
 /*
  * Reads the applied index from the database, for a store opened `read_only`.
  * Errors: -EBADMSG, -EIO; see store_fault().

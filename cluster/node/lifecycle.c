@@ -404,6 +404,7 @@ static void transfer_on_loop(void *arg)
 	struct call *call = arg;
 
 	assert_on_loop();
+	lease_leave(&call->node->replica);
 	call->rv = replica_transfer_leadership(&call->node->replica, 0);
 }
 

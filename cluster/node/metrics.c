@@ -12,6 +12,7 @@ void node_metrics(struct node *node, struct node_metrics *out)
 		.leader_changes = atomic_load(&node->events.leader_changes),
 		.proposals_failed = atomic_load(&r->propose.failures),
 		.read_barriers_failed = atomic_load(&r->read_index.failures),
+		.lease_reads = atomic_load(&r->lease.reads),
 		.sessions_lost = atomic_load(&r->sessions_lost),
 		.locks_held = store_locks_held(r->store),
 		.log_syncs = histogram_read(log_sync_durations(r->log)),

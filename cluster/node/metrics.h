@@ -12,6 +12,7 @@ struct node_metrics {
 	uint64_t leader_changes;
 	uint64_t proposals_failed; /* Neither applied nor cancelled. */
 	uint64_t read_barriers_failed;
+	uint64_t lease_reads; /* Read barriers that a lease has saved. */
 	uint64_t sessions_lost;
 	uint64_t locks_held; /* Now, in the whole cluster. */
 	struct histogram_totals log_syncs;

@@ -107,7 +107,8 @@ static void add_barrier(struct loop_task *task)
 
 bool node_read_barrier(struct node *node, struct read_barrier *barrier)
 {
-	if (read_index_is_linearizable(&node->replica.read_index)) {
+	if (read_index_is_linearizable(&node->replica.read_index) ||
+	    (!barrier->needs_quorum && lease_covers_read(&node->replica))) {
 		return true;
 	}
 	barrier->node = node;

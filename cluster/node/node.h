@@ -118,7 +118,8 @@ int node_open(struct node **out, const struct node_config *config,
  * Prepares a stop. If this node leads, it transfers leadership to a connected
  * voter, so that the cluster needs no election timeout. Returns when that is
  * done, or after two election timeouts. The node keeps running and may lead
- * again, but requests no longer wait for free disk space.
+ * again, but it holds no read lease, and requests no longer wait for free disk
+ * space.
  */
 void node_leave(struct node *node) OFF_LOOP;
 
@@ -207,10 +208,10 @@ uint64_t node_take_ino(struct node *node) ANY_THREAD;
  * Makes a read linearizable: a read of the store that begins after the barrier
  * sees every write that completed, on any node, before this call.
  *
- * Returns true if the read may begin at once. Otherwise barrier->cb runs
- * exactly once, later, on the loop or the apply thread, and must not block. Its
- * status is 0, -ETIMEDOUT (no confirmation from a quorum in time) or -EINTR
- * (cancelled).
+ * Returns true if the read may begin at once, as in a cluster of one or under a
+ * read lease. Otherwise barrier->cb runs exactly once, later, on the loop or
+ * the apply thread, and must not block. Its status is 0, -ETIMEDOUT (no
+ * confirmation from a quorum in time) or -EINTR (cancelled).
  */
 bool node_read_barrier(struct node *node,
 		       struct read_barrier *barrier) ANY_THREAD;
@@ -335,6 +336,9 @@ struct node_status {
 	/* The highest version that all members are known to support. */
 	unsigned supported_version;
 	bool is_learner;
+	enum node_read_mode read_mode;
+	bool holds_lease;
+	bool leases_used; /* Some member has asked for a lease at some time. */
 	/* Which credentials this node has for TLS. */
 	bool has_token;
 	bool has_certificate;

@@ -240,7 +240,7 @@ void status_publish_delays(struct node *node)
 		.timeout_ms = node->config.request_timeout_ms,
 		.term = out->has_quorum ? out->term : 0,
 		.applied = store_applied_index(r->store),
-		.commit = running ? consensus_commit(r->consensus) : 0,
+		.commit = running ? consensus_released(r->consensus) : 0,
 		.log_last = log_last(r->log),
 		.leader_stored = leader_stored(node),
 		.expired_ms = r->propose.expired_ms,
@@ -426,6 +426,9 @@ void node_status(struct node *node, struct node_status *out)
 	out->log_stall_ms = elapsed_ms(atomic_load(&r->log_busy_ms));
 	out->request_timeout_ms = node->config.request_timeout_ms;
 	out->election_timeout_ms = node->config.election_timeout_ms;
+	out->read_mode = node->config.read_mode;
+	out->holds_lease = lease_is_held(r);
+	out->leases_used = store_uses_leases(r->store);
 	out->disk_reserve_bytes = node->config.disk_reserve_bytes;
 	out->loop_idle_ms = elapsed_ms(atomic_load(&node->status.loop_ms));
 	out->saving_vote = atomic_load(&r->saving_vote);

@@ -130,6 +130,22 @@ static bool discard_entries(struct consensus *c,
 	return true;
 }
 
+/* At a leader, raises `released` as far as io.release allows. */
+static void update_released(struct consensus *c)
+{
+	const struct consensus_io *io = &c->config.io;
+	uint64_t index = raft_commit_index(&c->raft);
+
+	if (c->raft.state != RAFT_LEADER) {
+		return;
+	}
+	if (io->release != NULL) {
+		index = io->release(io->ctx, raft_current_term(&c->raft),
+				    index);
+	}
+	c->released = MAX(c->released, index);
+}
+
 int consensus_step(struct consensus *c, struct raft_event *event,
 		   struct entry *const *entries,
 		   struct raft_entry *raft_entries, bool *took)
@@ -160,6 +176,7 @@ int consensus_step(struct consensus *c, struct raft_event *event,
 		return rv;
 	}
 	*took = take_entries(c, &update, entries, raft_entries);
+	update_released(c);
 	for (unsigned i = 0; i < update.messages.n; i++) {
 		send_message(c, &update.messages.batch[i]);
 	}
@@ -227,8 +244,13 @@ int consensus_configure(struct consensus *c, const struct entry *entry,
 	return consensus_step(c, &event, NULL, NULL, NULL);
 }
 
+static bool has_deliverable(const struct consensus *c)
+{
+	return c->applied < MIN(consensus_released(c), c->raft.last_stored);
+}
+
 /*
- * Reports committed CHANGEs to libraft, then delivers the committed entries
+ * Reports committed CHANGEs to libraft, then delivers the released entries
  * that are durable on this node.
  */
 static int deliver_commits(struct consensus *c, uint64_t now_ms)
@@ -245,7 +267,7 @@ static int deliver_commits(struct consensus *c, uint64_t now_ms)
 			rv = consensus_configure(c, entry, now_ms);
 		}
 	}
-	while (rv == 0 && c->applied < MIN(commit, c->raft.last_stored)) {
+	while (rv == 0 && has_deliverable(c)) {
 		entry = entry_cache_get(&c->cache, ++c->applied);
 		CHECK(entry != NULL);
 		c->applied_term = entry->term;
@@ -355,12 +377,12 @@ int consensus_settle(struct consensus *c, uint64_t now_ms)
 	int rv = c->failed;
 
 	while (rv == 0) {
+		update_released(c);
 		if (c->raft.state == RAFT_LEADER &&
 		    c->own_term != raft_current_term(&c->raft)) {
 			rv = begin_term(c, now_ms);
-		} else if (c->applied < raft_commit_index(&c->raft) &&
-			   (c->configured < raft_commit_index(&c->raft) ||
-			    c->applied < c->raft.last_stored)) {
+		} else if (c->configured < raft_commit_index(&c->raft) ||
+			   has_deliverable(c)) {
 			rv = deliver_commits(c, now_ms);
 		} else {
 			break;
@@ -516,6 +538,11 @@ int consensus_timeout(struct consensus *c, uint64_t now_ms)
 int consensus_peer_gone(struct consensus *c, uint64_t peer, uint64_t now_ms)
 {
 	early_election_begin(c, peer, now_ms);
+	return consensus_settle(c, now_ms);
+}
+
+int consensus_release(struct consensus *c, uint64_t now_ms)
+{
 	return consensus_settle(c, now_ms);
 }
 
@@ -798,6 +825,16 @@ uint64_t consensus_term(const struct consensus *c)
 uint64_t consensus_commit(const struct consensus *c)
 {
 	return raft_commit_index(&c->raft);
+}
+
+uint64_t consensus_released(const struct consensus *c)
+{
+	return MIN(c->released, raft_commit_index(&c->raft));
+}
+
+uint64_t consensus_read_index(const struct consensus *c)
+{
+	return MAX(consensus_released(c), c->own_index);
 }
 
 void consensus_free(struct consensus *c)

@@ -89,7 +89,12 @@ struct consensus_io {
 	 */
 	void (*fetch)(void *ctx, uint64_t peer, uint64_t first, size_t n);
 	/*
-	 * Delivers an entry that is committed and durable on this node. Called
+	 * Returns how far the leader of `term` may release its log, at most to
+	 * `commit`; see consensus_released(). NULL: always up to `commit`.
+	 */
+	uint64_t (*release)(void *ctx, uint64_t term, uint64_t commit);
+	/*
+	 * Delivers an entry that is released and durable on this node. Called
 	 * once for each index, in order.
 	 */
 	void (*commit)(void *ctx, struct entry *entry);
@@ -208,6 +213,9 @@ int consensus_persisted(struct consensus *c, uint64_t job, uint64_t index,
 
 /* Handles the timer that io.arm has set. An early call is harmless. */
 int consensus_timeout(struct consensus *c, uint64_t now_ms);
+
+/* Releases further entries, after the result of io.release has risen. */
+int consensus_release(struct consensus *c, uint64_t now_ms);
 
 /*
  * Reports a new connection to a peer, or with epoch 0 the loss of it. Drops the
@@ -348,3 +356,13 @@ void consensus_view(const struct consensus *c, struct consensus_view *out);
 /* These return one field of the view without copying the rest. */
 uint64_t consensus_term(const struct consensus *c);
 uint64_t consensus_commit(const struct consensus *c);
+
+/*
+ * Returns the index up to which entries may be applied. It is the commit index,
+ * unless read leases hold entries back (cluster/replica/lease.h). A leader
+ * sends it to its followers in place of the commit index.
+ */
+uint64_t consensus_released(const struct consensus *c);
+
+/* At a leader, returns an index beyond which no node has applied anything. */
+uint64_t consensus_read_index(const struct consensus *c);

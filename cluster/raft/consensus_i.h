@@ -61,6 +61,8 @@ struct consensus {
 	size_t pending_n;
 	size_t pending_size;
 
+	/* The highest index that a leader is known to have released. */
+	uint64_t released;
 	uint64_t applied; /* The last index passed to io.commit. */
 	uint64_t applied_term;
 	/* libraft knows that the CHANGEs up to this index are committed. */

@@ -276,6 +276,9 @@ static int receive_append(struct consensus *c, struct incoming *incoming)
 	    m->term == raft_current_term(&c->raft)) {
 		return drop(c, peer, "a second leader of this term");
 	}
+	if (m->leader_commit > c->released) {
+		c->released = m->leader_commit;
+	}
 	skip_compacted_prefix(c, incoming);
 	c->outdated = m->term < raft_current_term(&c->raft);
 	do {

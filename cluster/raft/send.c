@@ -86,7 +86,7 @@ static bool leads_term(const struct consensus *c, uint64_t term)
 	       raft_current_term(&c->raft) == term;
 }
 
-/* Sends the first n entries of `m` with the current commit index. */
+/* Sends the first n entries of `m` with the current released index. */
 static void send_append(struct consensus *c, struct consensus_peer *peer,
 			struct raft_append_entries *m,
 			struct entry *const *entries, unsigned n)
@@ -97,7 +97,7 @@ static void send_append(struct consensus *c, struct consensus_peer *peer,
 		.append_entries = *m,
 	};
 
-	part.append_entries.leader_commit = raft_commit_index(&c->raft);
+	part.append_entries.leader_commit = consensus_released(c);
 	part.append_entries.entries = NULL;
 	part.append_entries.n_entries = n;
 	peer->congested =
@@ -375,7 +375,7 @@ static bool is_behind(const struct consensus *c,
 {
 	/* Until a message is sent in this term, prev_log_index is unknown. */
 	return peer->sent_leader_term == raft_current_term(&c->raft) &&
-	       peer->sent_commit < raft_commit_index(&c->raft) &&
+	       peer->sent_commit < consensus_released(c) &&
 	       peer->queue == NULL && !peer->congested &&
 	       configuration_find(&c->raft.configuration, peer->id) != NULL;
 }

@@ -203,6 +203,8 @@ static int load_state(struct consensus *c, const struct consensus_start *start,
 	}
 	c->applied = start->applied_index;
 	c->applied_term = start->applied_term;
+	/* Entry 1 is the first configuration, which libraft commits at once. */
+	c->released = start->applied_index == 0 ? 1 : start->applied_index;
 	c->configured = start->applied_index;
 	entry_cache_init(&c->cache, start->applied_index + 1);
 	for (size_t i = 0; i < start->log_n; i++) {

@@ -203,6 +203,10 @@ static void put_consensus(struct output *out, const struct node_status *s,
 	put_counter(out, "server_read_indexes_failed_total",
 		    m->read_barriers_failed,
 		    "This node's reads that no quorum confirmed.");
+	put_gauge(out, "server_has_read_lease", s->holds_lease,
+		  "Whether this node holds a read lease.");
+	put_counter(out, "server_lease_reads_total", m->lease_reads,
+		    "This node's reads that a lease made local.");
 	put_gauge(out, "locks_held", m->locks_held,
 		  "The file locks that are held in the cluster.");
 	put_counter(out, "lock_leases_lost_total", m->sessions_lost,

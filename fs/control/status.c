@@ -79,6 +79,27 @@ static const char *encryption_of(const struct node_status *s)
 	return s->has_token ? "token" : "none";
 }
 
+static const char *read_mode_of(const struct node_status *s)
+{
+	return s->read_mode == NODE_READ_LEASE ? "lease" : "quorum";
+}
+
+static const char *lease_of(const struct node_status *s)
+{
+	if (s->read_mode == NODE_READ_LEASE && s->cluster_version != 0 &&
+	    s->cluster_version < CLUSTER_VERSION_LEASES) {
+		return "unsupported";
+	}
+	return s->holds_lease ? "held" : "none";
+}
+
+static json_t *lease_json(const struct node_status *s)
+{
+	return json_pack("{s:s, s:s, s:b}", "read_mode", read_mode_of(s),
+			 "lease", lease_of(s), "leases_used",
+			 (int)s->leases_used);
+}
+
 /* The versions, credentials and disk figures that huffctl doctor examines. */
 static json_t *setup_json(const struct node_status *s)
 {
@@ -134,7 +155,8 @@ char *status_json(const struct node_status *s)
 		(json_int_t)s->disk_free_bytes, "version", HUFFLERAFT_VERSION,
 		"request_timeout_ms", (int)s->request_timeout_ms, "trouble",
 		reason);
-	return dump_json(merge(merge(json, setup_json(s)), limits_json(s)));
+	json = merge(merge(json, setup_json(s)), limits_json(s));
+	return dump_json(merge(json, lease_json(s)));
 }
 
 static void put_identity(FILE *f, const struct node_status *s)
@@ -200,6 +222,9 @@ char *status_text(const struct node_status *s)
 		      s->disk_full ? " (full)" : "");
 	put_versions(f, s);
 	(void)fprintf(f, "request-timeout: %ums\n", s->request_timeout_ms);
+	(void)fprintf(f, "read-mode: %s\n", read_mode_of(s));
+	(void)fprintf(f, "lease: %s\n", lease_of(s));
+	(void)fprintf(f, "leases-used: %s\n", s->leases_used ? "yes" : "no");
 	(void)fprintf(f, "trouble: %s\n", reason[0] == '\0' ? "none" : reason);
 	if (fclose(f) != 0) {
 		free(text);

@@ -359,6 +359,7 @@ void waiters_tick(struct waiters *waiters)
 	waiters->newest_id = node_new_request_id(waiters->requests->node);
 	waiters->barrier.cb = probe_barrier_cb;
 	waiters->barrier.request_id = 0;
+	waiters->barrier.needs_quorum = true;
 	if (node_read_barrier(waiters->requests->node, &waiters->barrier)) {
 		waiters->status = 0;
 		probe_done(&waiters->work);

@@ -224,7 +224,9 @@ static void copy_start(struct request *r, int status)
 	if (deferred_resolve_for_read(&fs->files, r, copy_start)) {
 		return;
 	}
-	if (lock_owner_copy_fence(&fs->files, c->source) != 0 ||
+	r->barrier.needs_quorum =
+		lock_owner_copy_fence(&fs->files, c->source) != 0;
+	if (r->barrier.needs_quorum ||
 	    c->from != atomic_load(&c->source->last_to)) {
 		read_view_reset(&fs->files, c->source);
 	}

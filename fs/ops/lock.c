@@ -399,5 +399,6 @@ void fs_op_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,
 		reply_lock(r, NULL); /* An uncommitted file has no locks. */
 		return;
 	}
+	r->barrier.needs_quorum = true;
 	request_read_barrier(r, getlk_after_barrier);
 }

@@ -641,6 +641,8 @@ static void read_page(struct request *r)
 	if (view != NULL) {
 		page_reply(r, view);
 	} else {
+		r->barrier.needs_quorum =
+			lock_owner_page_fence(&fs->files, r->handle) != 0;
 		fs_begin_read(r, r->ino, page_after_barrier);
 	}
 }
@@ -696,6 +698,7 @@ static void read_start(struct request *r, int status)
 		return;
 	}
 	io->fence = lock_owner_io_fence(&fs->files, handle, io->lock_owner);
+	r->barrier.needs_quorum = io->fence != 0;
 	if (io->fence != 0 ||
 	    !read_view_continues(handle, io->offset, io->size, r->tid)) {
 		/* Reads under a lock or at a new offset need a new view. */

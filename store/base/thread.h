@@ -100,5 +100,8 @@ int cond_wait_until(struct cond *cond, struct mutex *mutex,
 /* CLOCK_MONOTONIC in milliseconds. */
 uint64_t clock_ms(void);
 
+/* CLOCK_BOOTTIME in milliseconds; it also runs during a suspend. */
+uint64_t clock_boot_ms(void);
+
 /* CLOCK_REALTIME in nanoseconds since the epoch. */
 int64_t clock_realtime_ns(void);

@@ -37,11 +37,13 @@ static void check_meta(struct fsck *f, const struct walk *r)
 	struct key format;
 	struct key members;
 	struct key locks;
+	struct key leases;
 
 	key_state(&state);
 	key_format(&format);
 	key_members(&members);
 	key_locks(&locks);
+	key_leases(&leases);
 	if (keys_equal(&r->key, &locks)) {
 		check_lock_total(f, r);
 	} else if (keys_equal(&r->key, &state)) {
@@ -60,6 +62,10 @@ static void check_meta(struct fsck *f, const struct walk *r)
 				    "written by entry %" PRIu64
 				    ", which was not applied",
 				    index);
+		}
+	} else if (keys_equal(&r->key, &leases)) {
+		if (r->len != 1) {
+			FSCK_REPORT(f, r, "corrupt");
 		}
 	} else if (!keys_equal(&r->key, &format)) {
 		/* store_open() has checked "format". */

@@ -96,6 +96,7 @@ struct store {
 	atomic_uint_fast64_t applied_index;
 	atomic_uint_fast64_t applied_term;
 	atomic_uint cluster_version;
+	atomic_bool uses_leases;
 	atomic_uint_fast64_t usage_bytes;
 	atomic_uint_fast64_t usage_inodes;
 	atomic_uint_fast64_t locks_held;

@@ -100,6 +100,7 @@ void txn_begin(struct txn *txn, struct store *store, uint64_t index)
 	txn->limits = (struct command_limits){0};
 	txn->state = store->state;
 	txn->cluster_version = store_cluster_version(store);
+	txn->adds_lease_mark = false;
 	txn->see_orphans = false;
 	txn->items = NULL;
 }

@@ -30,7 +30,8 @@ struct txn {
 	struct record_state state;
 	/* The version in force for the current command; see version.h. */
 	unsigned cluster_version;
-	bool see_orphans; /* See txn_get_inode(). */
+	bool adds_lease_mark; /* See store_uses_leases(). */
+	bool see_orphans;     /* See txn_get_inode(). */
 	struct txn_item *items;
 	/* Scratch space for the inline contents of the current inode. */
 	uint8_t inline_data[INLINE_MAX];

@@ -31,7 +31,8 @@ static void check_command(const struct command *c, const uint8_t *buf,
 	check_inside(c->new_name, c->new_name_len, buf, size);
 	check_inside(c->data, c->data_len, buf, size);
 	CHECK((c->session != 0 && c->seq != 0) ==
-	      (c->type != COMMAND_RAISE_VERSION));
+	      (c->type != COMMAND_RAISE_VERSION &&
+	       c->type != COMMAND_USE_LEASES));
 	CHECK(c->floor <= c->seq);
 	CHECK(c->name_len <= COMMAND_NAME_MAX);
 	CHECK(c->new_name_len <= COMMAND_NAME_MAX);

@@ -8,8 +8,11 @@
 # - no acknowledged write is lost or duplicated;
 # - all nodes end with the same records.
 #
-# Usage: chaos.sh [ROW [ROUNDS [VOTERS[+LEARNERS] [SEED]]]]
+# Usage: chaos.sh [ROW [ROUNDS [VOTERS[+LEARNERS] [SEED [MODE]]]]]
 #   ROW        the kind of fault: crash, pause, network, stop or all (default)
+#   SEED       empty for a random one
+#   MODE       quorum (default), lease, or mixed: the voters start with quorum,
+#              and nodes that join or restart later use lease
 #
 # Environment:
 #   PAUSE_MAX  the longest pause, in tenths of a second (default: 40)
@@ -19,6 +22,7 @@
 ROW=${1:-all}
 ROUNDS=${2:-10}
 SIZE=${3:-3}
+MODE=${5:-quorum}
 VOTERS=${SIZE%+*}
 # shellcheck disable=SC2004 # SIZE is a sum.
 NODES=$(($SIZE))
@@ -322,8 +326,10 @@ pause | network) kill_ms=0 ;;
 	exit 1
 	;;
 esac
-echo "# seed $SEED: chaos.sh $ROW $ROUNDS $SIZE $SEED"
+echo "# seed $SEED: chaos.sh $ROW $ROUNDS $SIZE $SEED $MODE"
+[ "$MODE" != lease ] || export HUFFLERAFT_READ_MODE=lease
 check "$VOTERS voters start in network namespaces" start_cluster "$VOTERS"
+[ "$MODE" != mixed ] || export HUFFLERAFT_READ_MODE=lease
 for i in $LEARNERS; do
 	launch_node "$i" --learner --join "$(address_of 1)"
 	check "n$i joins as a learner" node_serves "$i"
@@ -392,6 +398,8 @@ for i in $ALL; do
 	check "n$i has every acknowledged write" verifies "$i"
 done
 echo "# $(tail -n 1 "$OUTPUT")"
+[ "$MODE" = quorum ] ||
+	check "leases were used" poll is yes status_field 1 leases-used
 check "the cluster is idle" poll is_quiet
 check "all stop" signal_all TERM 0
 check "all have the same records" are_equal

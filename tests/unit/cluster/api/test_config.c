@@ -209,6 +209,37 @@ static void a_new_cluster_needs_no_upgrade(void **state)
 	assert_int_equal(huffle_finish_upgrade(f->nodes[0]), 0);
 }
 
+static void a_learner_reads_under_a_lease(void **state)
+{
+	struct fixture *f = *state;
+	const uint64_t deadline_ms = clock_ms() + READY_MS;
+	struct huffle_config config = {
+		.join = f->listen[0], .learner = 1, .read_mode = 2};
+	struct huffle_status status = {0};
+	void *value;
+	size_t len;
+
+	assert_int_equal(open_node(f, 1, config), -EINVAL);
+	config.read_mode = HUFFLE_READ_LEASE;
+	assert_int_equal(
+		open_node(f, 0, (struct huffle_config){.bootstrap = 1}), 0);
+	assert_int_equal(open_node(f, 1, config), 0);
+	assert_member(f, 1, 1, 1);
+	for (uint64_t i = 0, held = 0; held < 20; i++) {
+		assert_true(clock_ms() < deadline_ms);
+		assert_int_equal(huffle_set(f->nodes[0], "k", &i, sizeof(i)),
+				 0);
+		assert_int_equal(huffle_get(f->nodes[1], "k", &value, &len), 0);
+		assert_int_equal(len, sizeof(i));
+		assert_memory_equal(value, &i, sizeof(i));
+		free(value);
+		huffle_status(f->nodes[1], &status);
+		held += status.holds_lease != 0;
+	}
+	huffle_status(f->nodes[0], &status);
+	assert_false(status.holds_lease);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -219,6 +250,7 @@ int main(void)
 		TEST(certificates_admit_only_nodes_of_the_ca),
 		TEST(learners_serve_and_can_be_promoted),
 		TEST(a_new_cluster_needs_no_upgrade),
+		TEST(a_learner_reads_under_a_lease),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -61,6 +61,9 @@ static const struct wire_message samples[] = {
 	 .data = (const uint8_t *)"later",
 	 .data_len = 5},
 	{.type = WIRE_CLOCK, .clock = {true, 35, 36}},
+	{.type = WIRE_LEASE_REQUEST, .lease = {37, 38, 39}},
+	{.type = WIRE_LEASE_GRANT, .lease = {37, 38, 0}},
+	{.type = WIRE_LEASE_CONFIRM, .lease = {37, 38, 40}},
 };
 
 /* The samples in hexadecimal, as huffleraft-protocol(7) specifies them. */
@@ -109,6 +112,12 @@ static const char *const golden[] = {
 	"00006c61746572",
 	"110000003900000002bdb39400c063fc01230000000000000024000000000000"
 	"00",
+	"180000002c000000355cfef5803cc45c25000000000000002600000000000000"
+	"2700000000000000",
+	"180000002d00000086c20e0c0c7f118525000000000000002600000000000000"
+	"0000000000000000",
+	"180000002e000000d413297553cfbd2d25000000000000002600000000000000"
+	"2800000000000000",
 };
 
 static void assert_bytes(const struct wire_frame *frame, const char *hex)

@@ -120,6 +120,7 @@ static int set_up(void **state)
 	f->c.raft.state = RAFT_LEADER;
 	f->c.raft.current_term = TERM;
 	f->c.raft.commit_index = FIRST;
+	f->c.released = FIRST;
 	raft_configuration_init(&f->c.raft.configuration);
 	assert_int_equal(raft_configuration_add(&f->c.raft.configuration, ID,
 						"h2:1", RAFT_VOTER),
@@ -373,6 +374,7 @@ static void congestion_pauses_the_queue(void **state)
 	send_message(&f->c, &vote);
 	assert_int_equal(f->sent_n, 1);
 	f->c.raft.commit_index = FIRST + HELD;
+	f->c.released = FIRST + HELD;
 	assert_false(consensus_flush(&f->c, NOW_MS));
 	assert_int_equal(f->sent_n, 1);
 	assert_int_equal(f->fetches, 0);
@@ -508,6 +510,7 @@ static void flush_sends_a_new_commit_index(void **state)
 	assert_int_equal(f->sent_n, 0); /* No prev_log_index is known yet. */
 	append(f, FIRST - 1, HELD);
 	f->c.raft.commit_index = FIRST + 2;
+	f->c.released = FIRST + 2;
 	assert_true(consensus_flush(&f->c, NOW_MS));
 	assert_false(consensus_flush(&f->c, LATER_MS));
 	assert_int_equal(f->sent_n, 2);
@@ -527,12 +530,14 @@ static void flush_postpones_an_idle_follower(void **state)
 
 	append(f, FIRST - 1, 1);
 	f->c.raft.commit_index = FIRST + 1;
+	f->c.released = FIRST + 1;
 	assert_true(consensus_flush(&f->c, NOW_MS));
 	append(f, FIRST, 1);
 	assert_false(consensus_flush(&f->c, NOW_MS));
 	assert_int_equal(f->sent_n, 2);
 	assert_int_equal(f->sent[1].commit, FIRST + 1);
 	f->c.raft.commit_index = FIRST + 2;
+	f->c.released = FIRST + 2;
 	assert_true(consensus_flush(&f->c, LATER_MS));
 	assert_false(consensus_flush(&f->c, LATER_MS + CONSENSUS_POSTPONE_MS));
 	assert_int_equal(f->sent_n, 3);
@@ -545,9 +550,11 @@ static void flush_does_not_postpone_a_waiting_follower(void **state)
 	append(f, FIRST - 1, HELD);
 	consensus_note_request(&f->c, ID, NOW_MS);
 	f->c.raft.commit_index = FIRST + 1;
+	f->c.released = FIRST + 1;
 	assert_false(consensus_flush(&f->c, LATER_MS));
 	assert_int_equal(f->sent_n, 2);
 	f->c.raft.commit_index = FIRST + 2;
+	f->c.released = FIRST + 2;
 	/* The request is too old. */
 	assert_true(consensus_flush(&f->c, NOW_MS + 1000));
 	f->c.raft.configuration_committed_index = FIRST + 2;
@@ -561,6 +568,7 @@ static void flush_skips_peers_that_cannot_use_it(void **state)
 
 	append(f, FIRST - 1, 1);
 	f->c.raft.commit_index = FIRST + 1;
+	f->c.released = FIRST + 1;
 	f->c.raft.state = RAFT_FOLLOWER;
 	assert_false(consensus_flush(&f->c, NOW_MS));
 	f->c.raft.state = RAFT_LEADER;
@@ -573,6 +581,7 @@ static void flush_skips_peers_that_cannot_use_it(void **state)
 	assert_int_equal(f->sent_n, 1);
 	answer_fetch(f, FIRST - 1, 1);
 	f->c.raft.commit_index = FIRST + 2;
+	f->c.released = FIRST + 2;
 	raft_configuration_close(&f->c.raft.configuration);
 	raft_configuration_init(&f->c.raft.configuration);
 	assert_false(consensus_flush(&f->c, NOW_MS)); /* No longer a member. */

@@ -42,6 +42,9 @@ static struct node_status follower_status(void)
 		.disk_free_bytes = BIG,
 		.pending = 4,
 		.request_timeout_ms = 10000,
+		.read_mode = NODE_READ_LEASE,
+		.holds_lease = true,
+		.leases_used = true,
 	};
 }
 
@@ -119,6 +122,9 @@ static void the_text_has_every_field(void **state)
 			"version: " HUFFLERAFT_VERSION "\n"
 			"cluster-version: none\n"
 			"request-timeout: 10000ms\n"
+			"read-mode: lease\n"
+			"lease: held\n"
+			"leases-used: yes\n"
 			"trouble: none\n");
 }
 
@@ -148,6 +154,9 @@ static void unknown_values_are_shown_as_none(void **state)
 			"version: " HUFFLERAFT_VERSION "\n"
 			"cluster-version: none\n"
 			"request-timeout: 0ms\n"
+			"read-mode: quorum\n"
+			"lease: none\n"
+			"leases-used: no\n"
 			"trouble: no space\n");
 }
 
@@ -203,7 +212,7 @@ static void the_json_has_every_field(void **state)
 	json_t *expected = json_pack(
 		"{s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:i, s:i, s:i,"
 		" s:i, s:i, s:i, s:b, s:b, s:i, s:i, s:i, s:I, s:s,"
-		" s:i, s:s}",
+		" s:i, s:s, s:s, s:s, s:b}",
 		"id", "00000000000000ab", "name", "n1", "address",
 		"10.0.0.1:8740", "cluster", "000000000000cd01", "state",
 		"follower", "leader", "00000000000000ef", "leader_address",
@@ -211,7 +220,8 @@ static void the_json_has_every_field(void **state)
 		"lag", 20, "voters", 5, "voters_reachable", 3, "quorum", 1,
 		"disk_full", 0, "pending", 4, "db_bytes", 1001, "log_bytes",
 		1002, "free_bytes", (json_int_t)BIG, "version",
-		HUFFLERAFT_VERSION, "request_timeout_ms", 10000, "trouble", "");
+		HUFFLERAFT_VERSION, "request_timeout_ms", 10000, "trouble", "",
+		"read_mode", "lease", "lease", "held", "leases_used", 1);
 	json_t *only_in_json = json_pack(
 		"{s:i, s:i, s:s, s:n, s:n, s:n, s:i, s:i, s:i, s:i, s:i, s:i}",
 		"cluster_version", 0, "newest_version", CLUSTER_VERSION_NEWEST,

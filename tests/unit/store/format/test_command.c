@@ -216,7 +216,7 @@ enum {
 	FIELDS_AT = AT + 25,
 };
 
-enum { NEXT_TYPE = COMMAND_RAISE_VERSION + 1 };
+enum { NEXT_TYPE = COMMAND_USE_LEASES + 1 };
 
 static size_t encode(const struct command *cmds, uint32_t n, uint8_t **out)
 {

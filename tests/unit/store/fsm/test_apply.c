@@ -190,10 +190,8 @@ static void a_newer_command_stops_the_whole_entry(void **state)
 	assert_refused_whole(f, entry, -EOPNOTSUPP);
 }
 
-static int raise_version(struct store_fixture *f, unsigned version)
+static int apply_without_session(struct store_fixture *f, struct command cmd)
 {
-	const struct command cmd = {.type = COMMAND_RAISE_VERSION,
-				    .count = version};
 	const size_t len = COMMAND_HEADER + command_size(&cmd);
 	struct entry *entry = entry_new(ENTRY_COMMAND, (uint32_t)len);
 	struct command_batch batch;
@@ -204,6 +202,30 @@ static int raise_version(struct store_fixture *f, unsigned version)
 	entry->index = ++f->index;
 	entry->term = 1;
 	return fixture_apply(f, entry);
+}
+
+static int raise_version(struct store_fixture *f, unsigned version)
+{
+	return apply_without_session(
+		f, (struct command){.type = COMMAND_RAISE_VERSION,
+				    .count = version});
+}
+
+static void the_lease_mark_needs_version_3_and_is_stored(void **state)
+{
+	const struct command mark = {.type = COMMAND_USE_LEASES};
+	struct store_fixture *f = *state;
+
+	assert_int_equal(apply_without_session(f, mark), 0);
+	assert_int_equal(raise_version(f, CLUSTER_VERSION_LEASES), 0);
+	assert_false(store_uses_leases(f->store));
+	assert_int_equal(apply_without_session(f, mark), 0);
+	assert_true(store_uses_leases(f->store));
+	fixture_assert_record(f, "meta 6c6561736573 01");
+	fixture_close(f);
+	fixture_open(f);
+	assert_true(store_uses_leases(f->store));
+	store_check(f->store);
 }
 
 static void the_cluster_version_only_rises_and_is_stored(void **state)
@@ -513,7 +535,7 @@ static void random_entries_reach_every_rule(void **state)
 	}
 	assert_int_equal(seen, (1U << ARRAY_SIZE(codes)) - 1);
 	types |= 1U << 2; /* That number is reserved. */
-	assert_int_equal(types, (1U << (COMMAND_RAISE_VERSION + 1)) - 2);
+	assert_int_equal(types, (1U << (COMMAND_USE_LEASES + 1)) - 2);
 	assert_true(duplicates > 20);
 	assert_true(grants > 10);
 	assert_true(orphan > 10);
@@ -599,6 +621,7 @@ int main(void)
 		TEST(a_replayed_entry_changes_nothing),
 		TEST(a_newer_command_stops_the_whole_entry),
 		TEST(the_cluster_version_only_rises_and_is_stored),
+		TEST(the_lease_mark_needs_version_3_and_is_stored),
 		TEST(a_newer_cluster_version_stops_applying),
 		TEST(a_newer_batch_version_changes_nothing),
 		TEST(a_newer_entry_type_changes_nothing),

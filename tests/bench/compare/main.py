@@ -75,9 +75,10 @@ def parse_arguments():
     add("--inside", type=Path, help=argparse.SUPPRESS)
     settings = parser.parse_args()
     settings.programs = settings.build.resolve() / "tests/bench"
-    settings.slice_ms = 100
     if settings.systems is None:
         settings.systems = [name for name in SYSTEMS if not missing_programs(name)]
+    if set(settings.systems) == {"floor"}:
+        parser.error("the floor needs another system to compare with")
     for name in settings.systems:
         if missing := missing_programs(name):
             parser.error(f"{name} needs {', '.join(missing)}: see .ci/install bench")
@@ -111,7 +112,7 @@ def create_systems(settings):
 
 def measure_row(row, systems, settings, network):
     """Returns each system's median. An election voids it, because the roles may change."""
-    turns = max(1, round(settings.seconds * 1000 / settings.slice_ms))
+    turns = max(1, round(settings.seconds * 1000 / row.slice_ms))
     times = {system: [] for system in systems}
     terms = {system: system.find_roles() for system in systems}
     with ThreadPoolExecutor(len(systems)) as pool:

@@ -155,7 +155,13 @@ class Etcd(System):
     PROGRAMS = ("etcd", "etcdctl", "h2load")
     KEY = b"key"
     VALUE = KEY.ljust(VALUE_LEN, b"v")
-    METHODS = {"read": ["Range"], "overwrite": ["Put"], "mix": ["Put"] + 9 * ["Range"]}
+    # The counterparts of bench_mount's operations.
+    METHODS = {
+        "read": ["Range"],
+        "overwrite": ["Put"],
+        "write": ["Put"],
+        "mix": ["Put"] + 9 * ["Range"],
+    }
 
     def url(self, machine, port=2379):
         return f"http://{address(machine)}:{port}"
@@ -222,13 +228,13 @@ class Etcd(System):
         data_len, durations = self.h2load(
             machine, operation, "--clients", clients, "--duration", f"{milliseconds}ms"
         )
-        if not durations:  # The first call takes longer than the slice.
+        if not durations and milliseconds < 10000:  # No call has ended within the slice.
             return self.repeat(machine, operation, 2 * milliseconds, clients)
         # A failed call also has HTTP status 200, but it has no data.
         methods = self.METHODS[operation]
         reads = len(durations) * methods.count("Range") // len(methods)
         writes = len(durations) * methods.count("Put") // len(methods)
-        if data_len < reads * VALUE_LEN or self.revision() < revision + writes:
+        if not data_len or data_len < reads * VALUE_LEN or self.revision() < revision + writes:
             raise Failure(f"etcd: calls have failed in {operation}")
         return clients / statistics.mean(durations), statistics.median(durations)
 

@@ -9,6 +9,7 @@ from processes import Failure, run, timed, wait_for
 from systems import VALUE_LEN, Etcd, FileSystem, Floor, Huffleraft
 
 TREE_FILES = 200
+SLICE_MS = 100
 REST_S = 1.1  # Longer than a read lease, and than GlusterFS's cache timeouts.
 
 
@@ -37,6 +38,7 @@ class Workload:
         self.name = name
         self.title = title
         self.round_trip_ms = round_trip_ms
+        self.slice_ms = max(SLICE_MS, 20 * round_trip_ms)
         self.written = {}  # {system: (path in the mount, contents)}
 
     def applies_to(self, system):
@@ -50,7 +52,7 @@ class Workload:
         raise NotImplementedError
 
     def check(self, system):
-        """Checks that the last write has reached another machine."""
+        """Checks that the last write has reached both the leader and the follower."""
         if system in self.written:
             name, contents = self.written[system]
             for machine in (system.leader, system.follower):
@@ -66,9 +68,8 @@ class Loop(Workload):
         self.operation = operation
         self.threads = threads
         # The kernel serialises changes within a directory.
-        self.paths = [f"{name}/{thread}/key" for thread in range(threads)]
-        if threads == 1:
-            self.paths = [path or name]
+        separate = [f"{name}/{thread}/key" for thread in range(threads)]
+        self.paths = separate if threads > 1 else [path or name]
         self.sliced = round_trip_ms == 0
 
     def applies_to(self, system):
@@ -86,9 +87,8 @@ class Loop(Workload):
 
     def measure(self, system, settings, turn):
         if isinstance(system, Etcd):
-            rate, median = system.repeat(
-                system.follower, self.operation, settings.slice_ms, self.threads
-            )
+            machine = self.machine(system)
+            rate, median = system.repeat(machine, self.operation, self.slice_ms, self.threads)
         else:
             rate, median = self.repeat(system, settings, self.paths)
         # The median of a mix would ignore its writes.
@@ -96,7 +96,7 @@ class Loop(Workload):
 
     def repeat(self, system, settings, paths):
         mount = system.mount(self.machine(system))
-        command = [settings.programs / "bench_mount", self.operation, settings.slice_ms]
+        command = [settings.programs / "bench_mount", self.operation, self.slice_ms]
         count, rate, median_ms, *_ = run(*command, *(mount / path for path in paths)).split()
         last = int(count) - 1
         if self.operation == "create":
@@ -120,9 +120,7 @@ class LeaderWrite(Loop):
 
     def measure(self, system, settings, turn):
         if isinstance(system, Floor):
-            return system.repeat(settings.slice_ms)
-        if isinstance(system, Etcd):
-            return system.repeat(system.leader, "overwrite", settings.slice_ms, 1)[1]
+            return system.repeat(self.slice_ms)
         return super().measure(system, settings, turn)
 
 
@@ -143,7 +141,7 @@ class Command(Workload):
             return seconds
         self.run_once(path)
         times = []
-        while sum(times) < settings.slice_ms / 1000:
+        while sum(times) < self.slice_ms / 1000:
             times.append(self.run_once(path))
         return statistics.median(times)
 
@@ -158,7 +156,7 @@ class Cat(Command):
 
     def measure(self, system, settings, turn):
         if isinstance(system, Etcd):
-            return system.repeat(system.follower, "read", settings.slice_ms, 1)[1]
+            return system.repeat(system.follower, "read", self.slice_ms, 1)[1]
         return super().measure(system, settings, turn)
 
     def run_once(self, path):

@@ -67,7 +67,7 @@ def parse_arguments():
     add("-t", dest="seconds", type=seconds, default=1.5,
         help="time for each system in a row of single operations (default: 1.5)")
     add("-n", dest="repeats", type=int, choices=range(1, 100), default=5, metavar="TIMES",
-        help="turns of each system in the other rows (default: 5)")
+        help="turns of each system in the other rows (default: 5; at most 3 in the slowest)")
     add("-i", dest="idle", type=seconds, default=0, metavar="SECONDS",
         help="also measure the cost of idle nodes for this long")
     add("-w", dest="write", type=Path, metavar="FILE.md",
@@ -112,13 +112,12 @@ def create_systems(settings):
 
 def measure_row(row, systems, settings, network):
     """Returns each system's median. An election voids it, because the roles may change."""
-    turns = max(1, round(settings.seconds * 1000 / row.slice_ms))
     times = {system: [] for system in systems}
     terms = {system: system.find_roles() for system in systems}
     with ThreadPoolExecutor(len(systems)) as pool:
         list(pool.map(lambda system: row.prepare(system, settings), systems))
     with network.round_trip(row.round_trip_ms):
-        for turn in range(turns if row.sliced else settings.repeats):
+        for turn in range(row.turns(settings)):
             for system in random.sample(systems, len(systems)):
                 signal.alarm(STEP_LIMIT_S)
                 times[system].append(row.measure(system, settings, turn))

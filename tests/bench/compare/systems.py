@@ -106,13 +106,14 @@ class Gluster(FileSystem):
     STATE = ("/var/lib/glusterd", "/var/log/glusterfs", "/run")
 
     def start_server(self, machine):
-        binds = ""
+        # A client recognises its local brick, which it prefers, by the host name.
+        setup = f"hostname {address(machine)} && "
         for path in self.STATE:
             (self.directory / f"root{machine}{path}").mkdir(parents=True)
-            binds += f'mount -n --bind "$0{path}" {path} && '
+            setup += f'mount -n --bind "$0{path}" {path} && '
         self.servers[machine] = self.spawn_on(
-            machine, "unshare", "--mount", "sh", "-c",
-            binds + "mkdir /run/gluster && exec glusterd --no-daemon",
+            machine, "unshare", "--mount", "--uts", "sh", "-c",
+            setup + "mkdir /run/gluster && exec glusterd --no-daemon",
             self.directory / f"root{machine}",
         )
         socket_file = self.directory / f"root{machine}/run/glusterd.socket"
@@ -135,7 +136,8 @@ class Gluster(FileSystem):
         for machine in (self.leader, self.follower):
             self.mount(machine).mkdir()
             self.spawn_on(
-                machine, "glusterfs", "--no-daemon", "--log-file=/dev/stderr",
+                machine, "nsenter", "--uts", "--target", self.servers[machine].pid,
+                "glusterfs", "--no-daemon", "--log-file=/dev/stderr",
                 f"--volfile-server={address(machine)}", "--volfile-id=bench", self.mount(machine),
             )
             wait_for("a GlusterFS mount", lambda: self.reaches_all_bricks(machine))

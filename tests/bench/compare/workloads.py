@@ -10,6 +10,7 @@ from systems import VALUE_LEN, Etcd, FileSystem, Floor, Huffleraft
 
 TREE_FILES = 200
 SLICE_MS = 100
+SLOW_TURNS = 3  # For rows in which a round of all systems takes ten seconds.
 REST_S = 1.1  # Longer than a read lease, and than GlusterFS's cache timeouts.
 
 
@@ -32,8 +33,6 @@ class Workload:
     """One row. main.py calls prepare() for each system that it applies to, then
     measure() in turns, and then check()."""
 
-    sliced = False  # True for many short slices; False for a few repetitions.
-
     def __init__(self, name, title, round_trip_ms=0):
         self.name = name
         self.title = title
@@ -43,6 +42,9 @@ class Workload:
 
     def applies_to(self, system):
         return isinstance(system, FileSystem)
+
+    def turns(self, settings):
+        return settings.repeats
 
     def prepare(self, system, settings):
         pass
@@ -70,7 +72,9 @@ class Loop(Workload):
         # The kernel serialises changes within a directory.
         separate = [f"{name}/{thread}/key" for thread in range(threads)]
         self.paths = separate if threads > 1 else [path or name]
-        self.sliced = round_trip_ms == 0
+
+    def turns(self, settings):
+        return max(1, round(settings.seconds * 1000 / self.slice_ms))
 
     def applies_to(self, system):
         if isinstance(system, Etcd):
@@ -170,6 +174,9 @@ class List(Command):
         super().__init__(name, title, round_trip_ms)
         self.files = files
 
+    def turns(self, settings):
+        return min(settings.repeats, SLOW_TURNS) if self.round_trip_ms >= 20 else settings.repeats
+
     def fill(self, directory):
         directory.mkdir()
         for number in range(self.files):
@@ -188,10 +195,14 @@ class List(Command):
 class FirstList(List):
     """Lists a directory that another machine has written, once."""
 
+    def turns(self, settings):
+        return min(settings.repeats, SLOW_TURNS)
+
     def prepare(self, system, settings):
         mount = system.mount(system.leader)
+        directories = [mount / f"{self.name}{turn}" for turn in range(self.turns(settings))]
         with ThreadPoolExecutor() as pool:
-            list(pool.map(self.fill, (mount / f"{self.name}{n}" for n in range(settings.repeats))))
+            list(pool.map(self.fill, directories))
 
     def measure(self, system, settings, turn):
         return self.run_once(system.mount(system.follower) / f"{self.name}{turn}")

@@ -195,7 +195,7 @@ bool loop_can_run_after(const struct loop *loop)
 	const struct loop_thread *busy = atomic_load(&loop->busy_thread);
 
 	return self != NULL && self->loop == loop && self->after_cb == NULL &&
-	       (busy == NULL || busy == self);
+	       !loop->offloading && (busy == NULL || busy == self);
 }
 
 void loop_run_after(struct loop *loop, void (*cb)(void *arg), void *arg)
@@ -449,10 +449,12 @@ void loop_offload(struct loop *loop, void (*work_cb)(void *arg),
 	if (thread_start(&thread, "offload", run_offloaded, &waiter) != 0) {
 		work_cb(arg);
 	} else {
+		loop->offloading = true;
 		while (!wait_one_tick(&waiter)) {
 			uv_update_time(&loop->uv);
 			waiting_cb(arg);
 		}
+		loop->offloading = false;
 		CHECK(pthread_join(thread, NULL) == 0);
 	}
 	cond_fini(&waiter.cond);

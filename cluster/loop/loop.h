@@ -48,6 +48,7 @@ struct loop {
 	const struct thread_role *owner_role;
 	uint64_t timer_ms; /* When timer_fd expires; UINT64_MAX: never. */
 	bool stopping;
+	bool offloading; /* The owner may keep the loop for a long time. */
 
 	/* Shared. */
 	struct loop_task stop; /* Posted by loop_close(). */

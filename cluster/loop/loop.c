@@ -195,7 +195,7 @@ bool loop_can_run_after(const struct loop *loop)
 	const struct loop_thread *busy = atomic_load(&loop->busy_thread);
 
 	return self != NULL && self->loop == loop && self->after_cb == NULL &&
-	       !loop->offloading && (busy == NULL || busy == self);
+	       (busy == NULL || busy == self);
 }
 
 void loop_run_after(struct loop *loop, void (*cb)(void *arg), void *arg)
@@ -437,6 +437,37 @@ static bool wait_one_tick(struct loop_waiter *waiter)
 	return done;
 }
 
+static void *run_after_work(void *arg)
+{
+	struct loop_thread *thread = arg;
+
+	thread->moved_cb(thread->after_arg);
+	return NULL;
+}
+
+static void join_after_work(void *arg)
+{
+	(void)arg;
+	CHECK(pthread_join(self->moved_to, NULL) == 0);
+}
+
+/*
+ * Moves the work of loop_run_after() to a new thread, because this thread may
+ * keep the loop for a long time. It then only has to join that thread.
+ */
+static void start_after_work(void)
+{
+	if (self == NULL || self->after_cb == NULL ||
+	    self->after_cb == join_after_work) {
+		return;
+	}
+	self->moved_cb = self->after_cb;
+	if (thread_start(&self->moved_to, "offload", run_after_work, self) ==
+	    0) {
+		self->after_cb = join_after_work;
+	}
+}
+
 /* Uses its own thread: libuv's pool may be blocked on the same disk. */
 void loop_offload(struct loop *loop, void (*work_cb)(void *arg),
 		  void (*waiting_cb)(void *arg), void *arg)
@@ -449,12 +480,12 @@ void loop_offload(struct loop *loop, void (*work_cb)(void *arg),
 	if (thread_start(&thread, "offload", run_offloaded, &waiter) != 0) {
 		work_cb(arg);
 	} else {
-		loop->offloading = true;
+		start_after_work();
 		while (!wait_one_tick(&waiter)) {
 			uv_update_time(&loop->uv);
 			waiting_cb(arg);
+			start_after_work();
 		}
-		loop->offloading = false;
 		CHECK(pthread_join(thread, NULL) == 0);
 	}
 	cond_fini(&waiter.cond);

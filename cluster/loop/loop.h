@@ -31,6 +31,9 @@ struct loop_thread {
 	/* Accessed only by the thread itself; see loop_run_after(). */
 	void (*after_cb)(void *arg);
 	void *after_arg;
+	/* That work, if loop_offload() has moved it to another thread. */
+	void (*moved_cb)(void *arg);
+	pthread_t moved_to;
 };
 
 struct loop {
@@ -48,7 +51,6 @@ struct loop {
 	const struct thread_role *owner_role;
 	uint64_t timer_ms; /* When timer_fd expires; UINT64_MAX: never. */
 	bool stopping;
-	bool offloading; /* The owner may keep the loop for a long time. */
 
 	/* Shared. */
 	struct loop_task stop; /* Posted by loop_close(). */

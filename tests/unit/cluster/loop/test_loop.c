@@ -188,6 +188,7 @@ static void await_sleep(struct loop *loop)
 		(void)poll(NULL, 0, 1);
 		mutex_lock(&loop->lock);
 		sleeps = !loop->occupied && loop->waiting == 0 &&
+			 loop->busy_thread == NULL &&
 			 loop->timer_ms == UINT64_MAX;
 		mutex_unlock(&loop->lock);
 	} while (!sleeps);
@@ -409,6 +410,54 @@ static void only_chosen_tasks_run_during_offloaded_work(void **state)
 	free(f);
 }
 
+static void release_offloaded(void *arg)
+{
+	atomic_store(&((struct offloaded *)arg)->released, true);
+}
+
+static void defer_release(void *arg)
+{
+	struct loop *loop = &((struct offloaded *)arg)->fixture->loop;
+
+	assert_on_loop();
+	if (loop_can_run_after(loop)) {
+		loop_run_after(loop, release_offloaded, arg);
+	}
+}
+
+static void defer_and_offload(void *arg)
+{
+	struct offloaded *o = arg;
+
+	assert_on_loop();
+	defer_release(o);
+	loop_offload(&o->fixture->loop, work_until_released, defer_release, o);
+}
+
+static void offload_and_defer(void *arg)
+{
+	struct offloaded *o = arg;
+
+	assert_on_loop();
+	loop_offload(&o->fixture->loop, work_until_released, defer_release, o);
+}
+
+/* A reply must not wait for a vote that a hung disk cannot save. */
+static void blocking_work_does_not_wait_for_offloaded_work(void **state)
+{
+	struct fixture *f = *state;
+	struct offloaded before = {.fixture = f};
+	struct offloaded during = {.fixture = f};
+
+	loop_call(&f->loop, defer_and_offload, &before);
+	await_sleep(&f->loop);
+	loop_call(&f->loop, offload_and_defer, &during);
+	loop_close(&f->loop);
+	assert_true(atomic_load(&before.released));
+	assert_true(atomic_load(&during.released));
+	free(f);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -424,6 +473,8 @@ int main(void)
 		cmocka_unit_test_setup(a_timer_started_inline_fires, set_up),
 		cmocka_unit_test_setup(
 			tasks_and_timers_run_during_blocking_work, set_up),
+		cmocka_unit_test_setup(
+			blocking_work_does_not_wait_for_offloaded_work, set_up),
 		cmocka_unit_test_setup(a_call_waits_for_completion, set_up),
 		cmocka_unit_test_setup(
 			only_chosen_tasks_run_during_offloaded_work, set_up),

@@ -180,6 +180,7 @@ long_release_tests = {
   'old_members_released': ['cluster/old_members_released', []],
   'upgrade': ['admin/upgrade', []],
   'upgrade_encryption': ['admin/upgrade_encryption', []],
+  'upgrade_leases': ['admin/upgrade_leases', []],
   'version_faults': ['faults/version_faults', []],
 }
 # The suite `kernel` repeats these on the kernels of Debian 12 and 13. {script:

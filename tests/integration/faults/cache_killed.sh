@@ -24,12 +24,8 @@ fi
 start_caching_cluster
 check "a directory is created" limit mkdir "$M1/storm"
 
-# Stops node 2's daemon at a moment when its helper is in a call on the mount.
-catch_helper() {
-	freeze "$DAEMON"
-	HELPER=$(helper_of 2) && is_blocked "$HELPER" && return
-	kill -CONT "$DAEMON"
-	return 1
+has_new_helper() {
+	new=$(helper_of 2) && [ "$new" != "$HELPER" ]
 }
 
 # Fails if the connection has survived, because the call then blocks.
@@ -39,9 +35,9 @@ mount_is_dead() {
 
 # kill_in_storm VICTIM: daemon, helper or both.
 kill_in_storm() {
-	DAEMON=$(pid_of 2)
+	DAEMON=$(pid_of 2) HELPER=$(helper_of 2)
 	begin_storm
-	poll catch_helper || return 1
+	limit python3 "$COHERENT" catch "$DAEMON" "$HELPER" || return 1
 	case $1 in
 	daemon) kill -KILL "$DAEMON" ;;
 	helper) kill -KILL "$HELPER" && kill -CONT "$DAEMON" ;;
@@ -49,7 +45,7 @@ kill_in_storm() {
 	esac
 	poll has_ended "$HELPER" || return 1
 	if [ "$1" = helper ]; then
-		await_entries 20 && end_storm
+		poll has_new_helper && await_entries 20 && end_storm
 		return
 	fi
 	NODE_PID=$DAEMON

@@ -17,28 +17,24 @@ start_caching_cluster() {
 	check "node 2's kernel caches it" load_into_cache "$M2/probe"
 }
 
-# is_blocked PID: succeeds if the process waits for a reply of a daemon, or for
-# a directory's lock.
-is_blocked() {
-	grep -qE 'request_wait|fuse|rwsem|lookup_slow|walk_comp|filename_create' \
-		"/proc/$1/wchan"
-}
-
+# Succeeds if the process has ended, or waits for a daemon or a directory's lock.
 has_ended_or_blocked() {
-	has_ended "$1" || is_blocked "$1"
+	has_ended "$1" ||
+		grep -qE 'request_wait|fuse|rwsem|lookup_slow|walk_component' \
+			"/proc/$1/wchan"
 }
 
 # is_cached PATH: succeeds if stat(2) returns while node 2's daemon is stopped.
-is_cached() {
+# It is a subshell, because it polls inside another poll.
+is_cached() (
 	freeze "$(pid_of 2)"
 	stat "$1" >/dev/null &
 	probe=$!
-	# A subshell, because this runs inside another poll.
-	(poll has_ended_or_blocked "$probe") && has_ended "$probe"
+	poll has_ended_or_blocked "$probe" && has_ended "$probe"
 	rv=$?
 	kill -CONT "$(pid_of 2)"
 	wait "$probe" && return "$rv"
-}
+)
 
 # load_into_cache PATH: waits until node 2's kernel has cached the path.
 load_into_cache() {

@@ -8,11 +8,15 @@ coherent.py deep DIR1 DIR2 SECONDS check that DIR2 shows a rename in a very deep
                                    directory of DIR1 within SECONDS
 coherent.py change DIR SEED        change names and files until killed
 coherent.py stat DIR               stat all names until killed
+coherent.py catch DAEMON HELPER    stop the process DAEMON at a moment when
+                                   HELPER waits in a call on the mount
 coherent.py equal SECONDS DIR...   check that all DIRs agree within SECONDS
 """
 
 import os
 import random
+import re
+import signal
 import sys
 import time
 
@@ -158,6 +162,17 @@ def stat_forever(directory):
         time.sleep(0.001)  # Let other processes run.
 
 
+def catch(daemon, helper):
+    while True:
+        os.kill(daemon, signal.SIGSTOP)
+        time.sleep(0.01)
+        with open(f"/proc/{helper}/wchan") as file:
+            if re.search("request_wait|rwsem|filename_create", file.read()):
+                return
+        os.kill(daemon, signal.SIGCONT)
+        time.sleep(0.01)
+
+
 def equal(seconds, directories):
     """Polls with plain stat(2), which does not refresh the kernel cache."""
     deadline = time.monotonic() + seconds
@@ -186,6 +201,8 @@ def main():
         change(arguments[0], int(arguments[1]))
     elif what == "stat":
         stat_forever(arguments[0])
+    elif what == "catch":
+        catch(int(arguments[0]), int(arguments[1]))
     elif what == "equal":
         equal(float(arguments[0]), arguments[1:])
     else:

@@ -148,6 +148,12 @@ static void evict_put_cb(void *ctx, const char *key, size_t key_len,
 	evict_cb(ctx, key, key_len);
 }
 
+static void set_missing_cb(void *ctx, const char *key, size_t key_len)
+	REQUIRES(((struct record_cache *)ctx)->lock)
+{
+	set(ctx, key, key_len, NULL);
+}
+
 static void set_cb(void *ctx, const char *key, size_t key_len,
 		   const char *bytes, size_t len)
 	REQUIRES(((struct record_cache *)ctx)->lock)
@@ -178,7 +184,8 @@ void record_cache_end_write(struct record_cache *cache,
 	mutex_lock(&cache->lock);
 	cache->version++;
 	if (batch != NULL) {
-		rocksdb_writebatch_iterate(batch, cache, set_cb, evict_cb);
+		rocksdb_writebatch_iterate(batch, cache, set_cb,
+					   set_missing_cb);
 	}
 	mutex_unlock(&cache->lock);
 }

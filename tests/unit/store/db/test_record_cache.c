@@ -204,8 +204,8 @@ static void the_last_change_of_a_batch_counts(void **state)
 	write_batch(batch);
 	expect(NULL, "a", large);
 	expect(NULL, "a", large);
-	assert_int_equal(f.gets, 2); /* It is too large for the cache. */
 	expect(NULL, "b", NULL);
+	assert_int_equal(f.gets, 2); /* Only the large value is not cached. */
 }
 
 static void a_range_deletion_leaves_no_old_value(void **state)

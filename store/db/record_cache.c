@@ -46,6 +46,8 @@ static void shrink(struct record_cache *cache, size_t bytes)
 	REQUIRES(cache->lock)
 {
 	while (cache->bytes > bytes) {
+		/* The analyser misses that HASH_DEL advances the head. */
+		/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
 		evict(cache, cache->records);
 	}
 }

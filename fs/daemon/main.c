@@ -56,6 +56,7 @@ enum {
 	STDERR_TIMEOUT_MS = 1000,
 	MMAP_THRESHOLD_BYTES = 32 * 1024 * 1024,
 	TRIM_THRESHOLD_BYTES = 128 * 1024 * 1024,
+	MALLOC_ARENAS = 2,
 };
 
 struct app {
@@ -631,13 +632,17 @@ static int print_error(const struct app *a, const struct err *err)
  * Makes malloc keep freed memory. Large values allocate and free their buffers
  * about a hundred times a second, and returning that memory to the kernel each
  * time costs more than all the copying of the data.
- * Source: mallopt(3); measured by tests/bench/run_large.sh.
+ *
+ * Also limits the arenas. With one for each thread, memory that the caches free
+ * is of no use to other threads, and malloc reserves over 1 GiB of addresses.
+ * Source: mallopt(3); measured by tests/bench/run_large.sh and run_scale.sh.
  */
 static void tune_malloc(void)
 {
 	/* These fail harmlessly with a sanitizer's malloc(). */
 	(void)mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD_BYTES);
 	(void)mallopt(M_TRIM_THRESHOLD, TRIM_THRESHOLD_BYTES);
+	(void)mallopt(M_ARENA_MAX, MALLOC_ARENAS);
 }
 
 int main(int argc, char **argv)

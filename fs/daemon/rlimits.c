@@ -14,7 +14,6 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <malloc.h>
 #include <stdint.h>
 #include <sys/resource.h>
 
@@ -24,7 +23,7 @@
 #define KIB (UINT64_C(1) << 10)
 #define MIB (UINT64_C(1) << 20)
 
-enum { THREADS_NEEDED = 32, LIMITED_ARENAS = 2 };
+enum { THREADS_NEEDED = 32 };
 
 struct requirement {
 	int resource;
@@ -114,10 +113,6 @@ int rlimits_check(struct err *err)
 				req->unit, req->name);
 			return -ENOMEM;
 		}
-	}
-	if (get_limit(RLIMIT_AS) != RLIM_INFINITY) {
-		/* One arena per thread would reserve more than 1 GiB. */
-		(void)mallopt(M_ARENA_MAX, LIMITED_ARENAS);
 	}
 	return check_threads(err);
 }

@@ -25,6 +25,14 @@ bench_library = executable(
   dependencies: [threads_dep, huffleraft_dep],
 )
 
+bench_scale = executable(
+  'bench_scale',
+  'bench_scale.c',
+  include_directories: root,
+  link_with: [bench_lib, tool_lib],
+  dependencies: [threads_dep, huffleraft_dep],
+)
+
 test(
   'bench_smoke',
   isolated,
@@ -32,7 +40,7 @@ test(
   suite: 'long',
   protocol: 'tap',
   is_parallel: false,
-  depends: [bench_floor, bench_library, bench_mount, huffleraft],
+  depends: [bench_floor, bench_library, bench_mount, bench_scale, huffleraft],
   env: integration_env + {'REAL_DISK': 'true', 'TEST_TIMEOUT': '1490'},
   timeout: 1500,
 )

@@ -73,6 +73,8 @@ check "run_learners.sh" prints '^read +8 +[1-9]' run_learners.sh -b "$BUILD" -t 
 check "run_encryption.sh" prints '^follower +16 +[1-9]' run_encryption.sh \
 	"$BUILD" 1 1
 check "run_catchup.sh" prints 'MB/s$' run_catchup.sh -b "$BUILD" -m 200 -t 3
+check "run_scale.sh" prints '^2000 files found' run_scale.sh -b "$BUILD" \
+	-n 2000 -r 20
 check "no file is left behind" rmdir "$TMPDIR"
 
 finish

@@ -214,22 +214,38 @@ static bool has_bit(const char *status, const char *key, unsigned bit)
 	return value != NULL && (strtoull(value, NULL, 16) & 1ULL << bit) != 0;
 }
 
-/* Returns true if the thread's namespace `name`, such as "ns/user", is ours. */
-static bool shares_namespace(pid_t tid, const char *name)
+/* Returns the number of a namespace of the thread, such as "ns/user", or 0. */
+static uint64_t namespace_of(pid_t tid, const char *name)
 {
 	char path[PROC_PATH_MAX];
-	struct stat ours;
-	struct stat theirs;
+	char text[PROC_PATH_MAX] = "";
+	const char *number;
 
-	return proc_path(tid, name, path) && stat(path, &theirs) == 0 &&
-	       proc_path(getpid(), name, path) && stat(path, &ours) == 0 &&
-	       theirs.st_ino == ours.st_ino;
+	/* "user:[4026531837]". */
+	if (!proc_path(tid, name, path) ||
+	    readlink(path, text, sizeof(text) - 1) < 0) {
+		return 0;
+	}
+	number = strchr(text, '[');
+	return number == NULL ? 0 : strtoull(number + 1, NULL, 10);
+}
+
+/* *ours caches the daemon's namespace, which never changes. */
+static bool shares_namespace(pid_t tid, const char *name,
+			     _Atomic uint64_t *ours)
+{
+	if (*ours == 0) {
+		*ours = namespace_of(getpid(), name);
+	}
+	return *ours != 0 && namespace_of(tid, name) == *ours;
 }
 
 /* Capabilities held in another user namespace do not apply in the daemon's. */
 static bool is_in_our_user_namespace(pid_t tid)
 {
-	return shares_namespace(tid, "ns/user");
+	static _Atomic uint64_t ours;
+
+	return shares_namespace(tid, "ns/user", &ours);
 }
 
 /*
@@ -478,7 +494,9 @@ bool caller_get_syscall(pid_t tid, struct caller_syscall *out)
 
 bool caller_shares_mounts(pid_t tid)
 {
-	return walks_hold_no_lock() && shares_namespace(tid, "ns/mnt");
+	static _Atomic uint64_t ours;
+
+	return walks_hold_no_lock() && shares_namespace(tid, "ns/mnt", &ours);
 }
 
 bool caller_is_modifying(pid_t tid)

@@ -41,6 +41,7 @@ struct read_view {
 	struct handle *owner; /* NULL if no handle keeps the view. */
 	struct store_view *state;
 	unsigned refs;
+	uint64_t reads_n; /* The owner's READs that returned data. */
 	uint64_t opened_ms;
 	uint64_t stat_size; /* Largest size reported since it opened. */
 };
@@ -80,6 +81,7 @@ struct handle {
 	struct read_view *view;
 	unsigned view_epoch;  /* Incremented when reading starts afresh. */
 	bool view_read_start; /* A READ has asked for offset 0. */
+	bool view_ended;      /* Only a backward READ continues the view. */
 	uint64_t view_size;   /* File size in the view; UINT64_MAX: unknown. */
 	bool view_released;   /* The next view must continue the last one. */
 	uint64_t view_end;    /* inode.size in the released view. */

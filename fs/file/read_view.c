@@ -71,6 +71,7 @@ static struct read_view *reset(struct files *files, struct handle *handle)
 {
 	handle->view_epoch++;
 	handle->view_read_start = false;
+	handle->view_ended = false;
 	handle->view_released = false;
 	return handle_drop_view(files, handle);
 }
@@ -208,6 +209,9 @@ static enum read_source read_at_end(struct files *files, struct handle *handle,
 	if (handle->view == view && has_grown) {
 		handle->view_epoch++;
 		dropped = release(files, handle, &before);
+	} else if (handle->view == view && view->reads_n == 1 &&
+		   atomic_load(&handle->last_from) > 0) {
+		handle->view_ended = true; /* tac has read the last block. */
 	} else if (handle->view == view) {
 		dropped = reset(files, handle);
 	}
@@ -239,12 +243,12 @@ enum read_source read_view_begin(struct files *files, struct handle *handle,
 	bool at_end;
 
 	mutex_lock(&files->lock);
-	if (handle->keeps_view && offset == 0) {
-		if (handle->view_read_start) {
-			dropped = reset(files, handle);
-		}
-		handle->view_read_start = true;
+	if ((offset == 0 && handle->view_read_start) ||
+	    (handle->view_ended && offset >= atomic_load(&handle->last_from))) {
+		dropped = reset(files, handle);
 	}
+	handle->view_read_start |= handle->keeps_view && offset == 0;
+	handle->view_ended = false;
 	source = source_of(handle);
 	if (source == READ_AFTER_BARRIER && handle->view != NULL) {
 		view = handle->view;
@@ -357,6 +361,7 @@ void read_view_end(struct files *files, struct handle *handle, unsigned epoch,
 		dropped = reset(files, handle);
 	} else if (handle->view == view && n > 0) {
 		handle->view_size = size;
+		view->reads_n++;
 	}
 	mutex_unlock(&files->lock);
 	read_view_put(files, dropped);

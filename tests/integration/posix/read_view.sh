@@ -97,6 +97,30 @@ for offset in size - 1, 0, 5, 4, 9:
 		"$MNT/key" "$SIZE" "$1" "$ELSEWHERE/key"
 }
 
+# If the size is a multiple of its block size, tac reads the last block, then
+# end of file, and only then the earlier blocks.
+read_like_tac() {
+	limit python3 -c 'import os, sys
+block = 8192
+
+def replace(letter):
+    with open(sys.argv[2], "wb") as f:
+        f.write(letter * 3 * block)
+
+def read_block(n):
+    os.lseek(fd, n * block, os.SEEK_SET)
+    return os.read(fd, block)[:1]
+
+for blocks, expected in (((3, 2, 3, 1, 0), b"bbb"), ((2, 3, 2), b"ac"),
+                         ((1, 2, 3, 1), b"aad"), ((2, 3, 3, 1), b"ad")):
+    fd = os.open(sys.argv[1], os.O_RDONLY)
+    seen = b""
+    for n, letter in zip(blocks, b"abcde"):
+        replace(bytes([letter]))
+        seen += read_block(n)
+    assert seen == expected, (blocks, seen)' "$MNT/key" "$ELSEWHERE/key"
+}
+
 # bash reads a block for each line and then seeks back to the end of the line.
 lines_come_from_one_version() {
 	limit seq 100 >"$MNT/key"
@@ -164,6 +188,7 @@ for order in forwards backwards; do
 	check "blocks read $order come from one version" \
 		sequential_reads_see_one_version "$order"
 done
+check "a check for end of file does not end a backward read" read_like_tac
 check "lines that bash reads come from one version" lines_come_from_one_version
 check "a loop over a file opened read-write sees what it appends" \
 	is 12345 work_list

@@ -351,6 +351,27 @@ static void get_raft(struct bytes_reader *r, struct wire_message *m)
 	}
 }
 
+static void get_read_index(struct bytes_reader *r, struct wire_message *m)
+{
+	switch (m->type) {
+	case WIRE_READ_REQUEST:
+		m->read_request.id = bytes_get_u64(r);
+		m->read_request.term = bytes_get_u64(r);
+		break;
+	case WIRE_READ_ANSWER:
+		m->read.id = bytes_get_u64(r);
+		m->read.index = bytes_get_u64(r);
+		break;
+	case WIRE_PING:
+	case WIRE_PONG:
+		m->ping.term = bytes_get_u64(r);
+		m->ping.id = bytes_get_u64(r);
+		break;
+	default:
+		UNREACHABLE("not a ReadIndex message");
+	}
+}
+
 static void get_fields(struct bytes_reader *r, struct wire_message *m)
 {
 	switch (m->type) {
@@ -382,17 +403,10 @@ static void get_fields(struct bytes_reader *r, struct wire_message *m)
 		m->forward_refused.error = bytes_get_u32(r);
 		break;
 	case WIRE_READ_REQUEST:
-		m->read_request.id = bytes_get_u64(r);
-		m->read_request.term = bytes_get_u64(r);
-		break;
 	case WIRE_READ_ANSWER:
-		m->read.id = bytes_get_u64(r);
-		m->read.index = bytes_get_u64(r);
-		break;
 	case WIRE_PING:
 	case WIRE_PONG:
-		m->ping.term = bytes_get_u64(r);
-		m->ping.id = bytes_get_u64(r);
+		get_read_index(r, m);
 		break;
 	case WIRE_LEASE_REQUEST:
 	case WIRE_LEASE_GRANT:

@@ -431,6 +431,11 @@ const struct clients_count *clients_count(void)
 	return &count;
 }
 
+uint64_t clients_acknowledged_index(void)
+{
+	return acknowledged_index;
+}
+
 /* ---- Outcomes ----------------------------------------------------------- */
 
 /* Whether the client's host has crashed, so that the result never arrives. */

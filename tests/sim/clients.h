@@ -47,6 +47,8 @@ void clients_stop(void);
 /* Whether no operation is in flight and no file is open. */
 bool clients_idle(void);
 const struct clients_count *clients_count(void);
+/* Returns the log index of the latest acknowledged write. */
+uint64_t clients_acknowledged_index(void);
 
 /* Whether the node has no orphan inodes. */
 bool clients_no_orphans(struct node *node);

@@ -19,6 +19,9 @@ enum {
 	/* Clock rates; see sim_host.clock_rate. */
 	CLOCK_SLOW = 333,
 	CLOCK_FAST = 3000,
+	/* Their ratio is just below that of LEASE_WAIT_MS to LEASE_HOLD_MS. */
+	CLOCK_LEASE_SLOW = 850,
+	CLOCK_LEASE_FAST = 1175,
 	CLOCK_USUAL = 900,
 	CLOCK_USUAL_SPREAD = 201,
 };
@@ -26,6 +29,8 @@ enum {
 #define HOUR_NS INT64_C(3600000000000)
 
 static uint64_t every_max_us;
+static uint64_t slow_rate;
+static uint64_t fast_rate;
 static uint64_t count;
 static struct sim_event fault_event;
 static struct sim_event heal_event;
@@ -180,7 +185,7 @@ static void disturb_clock(struct machine *m)
 			HOUR_NS;
 	} else {
 		sim_set_clock_rate(m->host,
-				   sim_chance(500) ? CLOCK_SLOW : CLOCK_FAST);
+				   sim_chance(500) ? slow_rate : fast_rate);
 		heal_later();
 	}
 }
@@ -256,8 +261,10 @@ static void fault(struct sim_event *event)
 	inject(m);
 }
 
-void faults_begin(uint64_t max_us)
+void faults_begin(uint64_t max_us, bool limits_drift)
 {
+	slow_rate = limits_drift ? CLOCK_LEASE_SLOW : CLOCK_SLOW;
+	fast_rate = limits_drift ? CLOCK_LEASE_FAST : CLOCK_FAST;
 	every_max_us = max_us;
 	count = 0;
 	memset(&fault_event, 0, sizeof(fault_event));

@@ -8,8 +8,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Starts random faults, at most every_max_us apart; 0: none. */
-void faults_begin(uint64_t every_max_us);
+/*
+ * Starts random faults, at most every_max_us apart; 0: none. With
+ * `limits_drift`, clocks differ only as much as read leases allow.
+ */
+void faults_begin(uint64_t every_max_us, bool limits_drift);
 /* Stops the faults and heals those that are active. */
 void faults_end(void);
 uint64_t faults_count(void);

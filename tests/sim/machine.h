@@ -35,6 +35,7 @@ struct machines_config {
 	uint64_t flush_interval_bytes;
 	bool first_keeps_log; /* Machine 0 uses the default flush interval. */
 	unsigned guards_off;
+	unsigned lease_hosts; /* Bit i: host i is in lease mode. */
 	/* Power cuts per 1,000 starts. */
 	unsigned crash_at_start;
 };

@@ -9,6 +9,8 @@ sim_lib = static_library(
   'guard_scenarios.c',
   'history.c',
   'invariants.c',
+  'lease_reads.c',
+  'lease_rules.c',
   'machine.c',
   'members.c',
   'open_files.c',
@@ -28,10 +30,24 @@ sim_lib = static_library(
   include_directories: root,
   dependencies: [cmocka_dep, cluster_dep, raft_dep, uv_dep, xxhash_dep],
 )
+# core_hooks.c records messages for replay, and lease_rules.c weakens rules.
+sim_link_args = []
+foreach name : [
+  'consensus_read_index',
+  'consensus_receive',
+  'lease_holder_accept',
+  'lease_holder_covers',
+  'lease_holder_set_term',
+  'lease_leader_begin',
+  'lease_leader_grant',
+  'lease_leader_release',
+  'rpc_send',
+]
+  sim_link_args += '-Wl,--wrap=' + name
+endforeach
 sim_dep = declare_dependency(
   link_whole: sim_lib,
-  # Records messages for replay; see core_hooks.c.
-  link_args: '-Wl,--wrap=consensus_receive',
+  link_args: sim_link_args,
   dependencies: [
     cmocka_dep,
     cluster_dep,
@@ -44,7 +60,7 @@ sim_dep = declare_dependency(
 )
 
 sim_tests = {}
-foreach name : ['random', 'guards', 'failover']
+foreach name : ['random', 'guards', 'failover', 'leases']
   sim_tests += {
     name: executable(
       'test_' + name,
@@ -57,11 +73,28 @@ foreach name : ['random', 'guards', 'failover']
   test('sim_' + name, sim_tests[name], suite: 'sim', protocol: 'tap', timeout: 900)
 endforeach
 
+test(
+  'sim_random_leases',
+  sim_tests['random'],
+  args: ['--leases', '--lives', '12'],
+  suite: 'sim',
+  protocol: 'tap',
+  timeout: 900,
+)
+
 # New seeds for a fixed time; run by tests/run.sh --long.
 test(
   'seeds',
   sim_tests['random'],
   args: ['--seed', 'now', '--seconds', '90'],
+  suite: 'seeds',
+  protocol: 'tap',
+  timeout: 900,
+)
+test(
+  'seeds_leases',
+  sim_tests['random'],
+  args: ['--leases', '--seed', 'now', '--seconds', '90'],
   suite: 'seeds',
   protocol: 'tap',
   timeout: 900,

@@ -21,6 +21,8 @@
 #include "tests/sim/clients.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/invariants.h"
+#include "tests/sim/lease_reads.h"
+#include "tests/sim/lease_rules.h"
 #include "tests/sim/machine.h"
 #include "tests/sim/members.h"
 #include "tests/sim/scenario.h"
@@ -49,6 +51,9 @@ static void stepped(struct sim_host *host)
 	uint64_t now[] = {sim.now_us, host->number, fingerprint};
 
 	fingerprint = XXH3_64bits(now, sizeof(now));
+	if (config->lease_hosts != 0) {
+		lease_reads_check();
+	}
 	if (machine_is_up(m) && m->node->quarantine.active && !m->restored) {
 		invariant_violated(
 			"host %u is intact, but quarantined (cause %d)",
@@ -232,6 +237,7 @@ static void heal(void)
 	members_end();
 	sim_cancel(&replay_event);
 	clients_stop();
+	lease_reads_stop();
 	if (!poll_until(is_converged, HEAL_LIMIT_US)) {
 		machines_describe();
 		invariant_violated(
@@ -275,6 +281,7 @@ static void set_up(const struct simulation_config *c, const char *dir)
 		.flush_interval_bytes = c->flush_interval_bytes,
 		.first_keeps_log = c->scenario != NULL,
 		.guards_off = c->guards_off,
+		.lease_hosts = c->lease_hosts,
 		.crash_at_start = c->fault_max_us > 0 ? CRASH_AT_START : 0,
 	};
 
@@ -289,6 +296,8 @@ static void set_up(const struct simulation_config *c, const char *dir)
 	core_clear_recorded();
 	machines_init(&machines_config);
 	members_begin();
+	lease_reads_init();
+	lease_rule_off = c->lease_rule_off;
 }
 
 static void run_phases(void)
@@ -302,13 +311,18 @@ static void run_phases(void)
 	clients_init(&clients);
 	memset(&replay_event, 0, sizeof(replay_event));
 	sim_schedule(&replay_event, REPLAY_MAX_US, replay, NULL);
-	faults_begin(config->fault_max_us);
+	faults_begin(config->fault_max_us, config->lease_hosts != 0);
 	if (config->membership) {
 		members_start_random();
 	}
 	if (config->scenario != NULL) {
 		scenario_run(config->scenario);
+	} else if (config->script != NULL) {
+		config->script();
 	} else {
+		if (config->lease_hosts != 0) {
+			lease_reads_start_random();
+		}
 		(void)simulation_wait(NULL, config->duration_us);
 	}
 	heal();
@@ -340,6 +354,7 @@ void simulation_run(const struct simulation_config *c,
 		.changes = members_changes(),
 		.operations = clients_count()->done,
 		.reads = clients_count()->reads,
+		.lease_reads = lease_reads_count(),
 		.unknown = clients_count()->unknown,
 		.states = invariants_states_compared(),
 		.orphan_reads = clients_count()->orphan_reads,

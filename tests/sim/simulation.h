@@ -23,8 +23,11 @@ struct simulation_config {
 	uint64_t duration_us;
 	/* Replaces the random phase, or NULL; see scenario.h. */
 	const struct scenario *scenario;
-	unsigned guards_off; /* enum consensus_guard */
-	bool verbose;        /* Print the nodes' logs to stderr. */
+	void (*script)(void);    /* Likewise, but it assigns its own roles. */
+	unsigned guards_off;     /* enum consensus_guard */
+	unsigned lease_hosts;    /* Bit i: host i is in lease mode. */
+	unsigned lease_rule_off; /* See lease_rules.h. */
+	bool verbose;            /* Print the nodes' logs to stderr. */
 };
 
 struct simulation_result {
@@ -36,6 +39,7 @@ struct simulation_result {
 	uint64_t changes; /* Membership changes and transfers. */
 	uint64_t operations;
 	uint64_t reads;
+	uint64_t lease_reads; /* Of lease_reads.h. */
 	uint64_t unknown;
 	uint64_t states;       /* Whole states that were compared. */
 	uint64_t orphan_reads; /* Reads of open files after their removal. */

@@ -3,12 +3,14 @@
  * simulation.h.
  *
  *   test_random [--seed S|now] [--lives N] [--seconds N] [--guards-off MASK]
- *               [--list] [--verbose]
+ *               [--leases] [--rule-off N] [--list] [--verbose]
  *
  *   --seed        the first seed; `now` takes it from the clock
  *   --lives       the number of runs, with consecutive seeds
  *   --seconds     run for this long instead
  *   --guards-off  disable these guards (enum consensus_guard)
+ *   --leases      put all or some nodes into lease mode
+ *   --rule-off    disable this rule of the lease protocol (lease_rules.h)
  *   --list        print a line for each run
  *   --verbose     print the nodes' logs
  *
@@ -24,6 +26,7 @@
 
 #include "store/base/check.h"
 #include "tests/sim/runner.h"
+#include "tests/sim/sim.h"
 
 #define SECOND_US UINT64_C(1000000)
 
@@ -39,6 +42,8 @@ struct arguments {
 	uint64_t runs;
 	uint64_t seconds;
 	unsigned guards_off;
+	bool leases;
+	unsigned rule_off;
 	bool list;
 	bool verbose;
 };
@@ -49,6 +54,19 @@ struct totals {
 	double cpu_s;
 	struct simulation_result sum;
 };
+
+/* Leases are short, so these runs are shorter and busier. */
+static struct simulation_config with_leases(struct simulation_config config)
+{
+	const unsigned all = (1U << SIM_HOSTS_MAX) - 1;
+	const unsigned some = (unsigned)(config.seed * 37 % all) | 2;
+
+	config.lease_hosts = config.seed % 7 < 4 ? all : some;
+	config.think_max_us /= 8;
+	config.fault_max_us /= 3;
+	config.duration_us /= 10;
+	return config;
+}
 
 /* Derives the workload from the seed: short runs have more frequent faults. */
 static struct simulation_config config_of(uint64_t seed,
@@ -65,8 +83,7 @@ static struct simulation_config config_of(uint64_t seed,
 		{30 * SECOND_US, 900 * SECOND_US, 0},
 	};
 	uint64_t kind = seed % ARRAY_SIZE(kinds);
-
-	return (struct simulation_config){
+	const struct simulation_config config = {
 		.seed = seed,
 		.voters = seed % 3 == 0 ? 5 : 3,
 		.clients = 4,
@@ -76,8 +93,11 @@ static struct simulation_config config_of(uint64_t seed,
 		.flush_interval_bytes = kinds[kind].flush_interval_bytes,
 		.duration_us = kinds[kind].duration_us,
 		.guards_off = a->guards_off,
+		.lease_rule_off = a->rule_off,
 		.verbose = a->verbose,
 	};
+
+	return a->leases ? with_leases(config) : config;
 }
 
 static void add(struct simulation_result *sum,
@@ -86,6 +106,7 @@ static void add(struct simulation_result *sum,
 	sum->simulated_us += r->simulated_us;
 	sum->operations += r->operations;
 	sum->reads += r->reads;
+	sum->lease_reads += r->lease_reads;
 	sum->unknown += r->unknown;
 	sum->faults += r->faults;
 	sum->crashes += r->crashes;
@@ -148,6 +169,8 @@ static void parse(int argc, char **argv, struct arguments *out)
 		{"lives", required_argument, NULL, 'n'},
 		{"seconds", required_argument, NULL, 't'},
 		{"guards-off", required_argument, NULL, 'g'},
+		{"leases", no_argument, NULL, 'L'},
+		{"rule-off", required_argument, NULL, 'r'},
 		{"list", no_argument, NULL, 'l'},
 		{"verbose", no_argument, NULL, 'v'},
 		{NULL, 0, NULL, 0},
@@ -170,6 +193,12 @@ static void parse(int argc, char **argv, struct arguments *out)
 		case 'g':
 			out->guards_off = (unsigned)strtoul(optarg, NULL, 0);
 			break;
+		case 'L':
+			out->leases = true;
+			break;
+		case 'r':
+			out->rule_off = (unsigned)strtoul(optarg, NULL, 10);
+			break;
 		case 'l':
 			out->list = true;
 			break;
@@ -190,14 +219,15 @@ static void print_totals(const struct arguments *a, const struct totals *t,
 	printf("# %llu runs from seed %llu: %.0f simulated seconds in %.1f, "
 	       "%llu operations, %llu reads, %llu unknown, %llu faults, "
 	       "%llu crashes, %llu membership changes, %llu states compared, "
-	       "%llu reads of removed files\n",
+	       "%llu reads of removed files, %llu under a lease\n",
 	       (unsigned long long)t->runs, (unsigned long long)a->seed,
 	       (double)s->simulated_us / 1e6, took_s,
 	       (unsigned long long)s->operations, (unsigned long long)s->reads,
 	       (unsigned long long)s->unknown, (unsigned long long)s->faults,
 	       (unsigned long long)s->crashes, (unsigned long long)s->changes,
 	       (unsigned long long)s->states,
-	       (unsigned long long)s->orphan_reads);
+	       (unsigned long long)s->orphan_reads,
+	       (unsigned long long)s->lease_reads);
 	printf("# %.0f times as fast as real time, by CPU time\n",
 	       (double)s->simulated_us / 1e6 / t->cpu_s);
 }
@@ -225,7 +255,10 @@ int main(int argc, char **argv)
 	runner_fini();
 	printf("1..2\n%s 1 - all runs keep the invariants\n"
 	       "%s 2 - a seed reproduces its run\n",
-	       t.failed == 0 && t.sum.operations > 0 ? "ok" : "not ok",
+	       t.failed == 0 && t.sum.operations > 0 &&
+			       (t.sum.lease_reads > 0) == a.leases
+		       ? "ok"
+		       : "not ok",
 	       repeated ? "ok" : "not ok");
 	return t.failed == 0 && repeated ? 0 : 1;
 }

@@ -408,6 +408,7 @@ static void scenario_no_timer_spin(void)
 {
 	members_request(leader, NODE_ADD, spare);
 	if (simulation_wait(members_idle, LATER_US) && members_status() == 0) {
+		partition("aaaab"); /* A reply would renew the timer. */
 		(void)machine_call(leader, core_make_spare, spare);
 	}
 	run_for(LATER_US);

@@ -319,9 +319,11 @@ void request_record_barrier(struct request *r, const struct inode *found)
 	}
 }
 
+/* Reusing a barrier costs a read of /proc, which is more than a lease check. */
 void request_record_create(struct request *r)
 {
-	if (r->requests->reuses_barriers) {
+	if (r->requests->reuses_barriers &&
+	    !atomic_load(&r->requests->reads_locally)) {
 		barrier_reuse_record_create(&r->requests->barrier_reuse, r->tid,
 					    r->inode.ino);
 	}
@@ -360,12 +362,22 @@ static void request_barrier_cb(struct read_barrier *barrier, int status)
 	}
 }
 
+static bool passes_at_once(struct request *r)
+{
+	struct requests *requests = r->requests;
+	const bool passes = node_read_barrier(requests->node, &r->barrier);
+
+	atomic_store_explicit(&requests->reads_locally, passes,
+			      memory_order_relaxed);
+	return passes;
+}
+
 void request_read_barrier(struct request *r, request_step step)
 {
 	park_on_node(r, step);
 	r->barrier.cb = request_barrier_cb;
 	r->barrier.awaits_uninitialised = true;
-	if (r->confirmed || node_read_barrier(r->requests->node, &r->barrier)) {
+	if (r->confirmed || passes_at_once(r)) {
 		step(r, 0);
 		return;
 	}

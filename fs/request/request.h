@@ -46,6 +46,8 @@ struct requests {
 
 	struct workqueue workqueue;
 	struct barrier_reuse barrier_reuse;
+	/* The last read barrier passed at once, as under a read lease. */
+	atomic_bool reads_locally;
 	_Atomic uint64_t in_flight; /* Allocated and not yet freed. */
 
 	struct mutex lock;

@@ -540,7 +540,7 @@ int db_get(struct db *db, const struct db_snapshot *at, const void *key,
 		return -ENOENT;
 	}
 	version->refs++;
-	*out = (struct db_value){version->value, version->len, version};
+	*out = (struct db_value){version->value, version->len, version, NULL};
 	return 0;
 }
 

@@ -22,7 +22,7 @@ import report
 from network import Network
 from processes import Failure, run
 from systems import Etcd, Floor, Gluster, Huffleraft
-from workloads import EXTRA_ROWS, ROWS, Failover
+from workloads import EXTRA_ROWS, REST_S, ROWS, Failover
 
 TOP = Path(__file__).resolve().parents[3]
 RELEASE = "3ab7e81"
@@ -116,6 +116,8 @@ def measure_row(row, systems, settings, network):
     terms = {system: system.find_roles() for system in systems}
     with ThreadPoolExecutor(len(systems)) as pool:
         list(pool.map(lambda system: row.prepare(system, settings), systems))
+    if row.round_trip_ms > 0:
+        time.sleep(REST_S)  # The preparation may have left a lease.
     with network.round_trip(row.round_trip_ms):
         for turn in range(row.turns(settings)):
             for system in random.sample(systems, len(systems)):

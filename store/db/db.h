@@ -50,7 +50,7 @@ enum db_mode {
 struct db_config {
 	const char *dir; /* At most DB_DIR_MAX bytes. */
 	enum db_mode mode;
-	size_t cache_bytes;  /* For blocks. Records get an eighth more. */
+	size_t cache_bytes;  /* Block cache. The record cache adds 1/8. */
 	size_t buffer_bytes; /* Memtable size. */
 	bool rewrite_tables; /* Convert other table formats; may take 20 s. */
 	const struct logger *logger; /* NULL disables logging. */

@@ -63,7 +63,7 @@ void record_cache_add(struct record_cache *cache, uint64_t version,
 /* A NULL `batch` stands for changes to unknown keys, and empties the cache. */
 void record_cache_begin_write(struct record_cache *cache,
 			      rocksdb_writebatch_t *batch);
-/* `batch` is that of record_cache_begin_write(), or NULL if the write failed.
- */
+
+/* Takes the same `batch`, or NULL if the write failed. */
 void record_cache_end_write(struct record_cache *cache,
 			    rocksdb_writebatch_t *batch);

@@ -49,7 +49,6 @@ enum {
 	/* Writes stop this many level-0 files after they begin to slow. */
 	STOP_FILES = 16,
 	BOTTOM_FORCE_OPTIMIZED = 3, /* The C API has no name for it. */
-	PERF_DISABLED = 1,          /* RocksDB's PerfLevel::kDisable. */
 	/* RocksDB has rechecked the free space by then. */
 	RECOVERY_MS = 7000,
 };
@@ -472,7 +471,7 @@ int db_remove(const char *dir)
 /* By default, RocksDB counts every key comparison. The level is per thread. */
 static void disable_perf_counters(void)
 {
-	rocksdb_set_perf_level(PERF_DISABLED);
+	rocksdb_set_perf_level(rocksdb_disable);
 }
 
 struct db_snapshot *db_snapshot_open(struct db *db)

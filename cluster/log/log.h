@@ -1,10 +1,12 @@
 /*
- * The Raft log on disk: a sequence of checksummed segment files, appended to by
- * a writer thread with group commit.
+ * The Raft log on disk: a sequence of checksummed segment files, appended to
+ * with group commit.
  *
- *    loop            log_append()   queues entries and returns at once
- *    writer thread   group commit   writes everything queued and syncs once
- *    writer thread   durable_cb     reports the entries as durable
+ *    loop     log_append()   queues entries and returns at once
+ *    writer   group commit   writes everything queued and syncs once
+ *    writer   durable_cb     reports the entries as durable
+ *
+ * The writer is the log's own thread, or a thread that called log_claim().
  *
  * An entry that was reported durable is never lost silently. After a crash,
  * log_open() discards a torn tail only if it cannot have been reported. Any
@@ -55,25 +57,27 @@ struct log_config {
 	 * Reports that all appends up to number `job` are durable, and that the
 	 * last of them ended at `index`. A later append may already have
 	 * replaced some of these entries; the caller can detect that from
-	 * `job`. Called once per group commit, on the writer thread.
+	 * `job`. Called once per group commit, by the writer.
 	 */
 	void (*durable_cb)(void *ctx, uint64_t job, uint64_t index);
 	/*
 	 * Optional. Called after each group commit and its durable_cb, on the
-	 * same thread but with no lock held, so it may call into the log.
+	 * same thread but with no lock held, so it may call into the log. No
+	 * I/O follows it in log_run_claimed(), so work that it leaves to the
+	 * calling thread does not wait for the disk.
 	 */
 	void (*after_durable_cb)(void *ctx);
 	/*
 	 * Reports that the disk has become full, or has space again. Queued
 	 * entries wait while they cannot be written. The log allocates a
 	 * segment ahead of need, so this normally comes while small entries
-	 * still fit. Called on the writer or the preparer thread.
+	 * still fit. Called by the writer or the preparer.
 	 */
 	void (*full_cb)(void *ctx, bool full);
 	/*
 	 * Reports that the log has failed and will report nothing as durable
-	 * again. `err` names the file. Called at most once, on the writer or
-	 * the preparer thread or from log_read().
+	 * again. `err` names the file. Called at most once, by the writer, the
+	 * preparer or log_read().
 	 */
 	void (*fault_cb)(void *ctx, const struct err *err);
 };
@@ -141,9 +145,10 @@ uint64_t log_append(struct log *log, struct entry *const *entries,
 
 /*
  * Reserves the role of the writer for the calling thread, which saves waking
- * the writer thread. Returns false if another thread has the role. After true,
- * the caller must call log_run_claimed() soon and unconditionally. That
- * performs one group commit, with its callbacks, and may block for any time.
+ * the writer thread. Returns false if that thread has work or another has the
+ * role. After true, the caller must call log_run_claimed() soon and
+ * unconditionally, because log_close() waits for it. That performs one group
+ * commit, with its callbacks, and may block for any time.
  */
 bool log_claim(struct log *log) ANY_THREAD;
 void log_run_claimed(struct log *log) OFF_LOOP;

@@ -588,11 +588,6 @@ static int write_group(struct log *log) ON_LOG_WRITER
 		update_index(log, &group);
 		(void)atomic_fetch_sub(&log->queued_bytes, group.bytes);
 		report_durable(log, &group);
-		if (log->config.after_durable_cb != NULL) {
-			log->config.after_durable_cb(log->config.ctx);
-		}
-		log_free_work(log->batch);
-		log->batch = NULL;
 		if (group.compacted != 0) {
 			log->compacted = group.compacted;
 		}
@@ -600,6 +595,11 @@ static int write_group(struct log *log) ON_LOG_WRITER
 		if (group.compacted != 0 || log->segments.current != before) {
 			rv = remove_compacted(log);
 		}
+		if (log->config.after_durable_cb != NULL) {
+			log->config.after_durable_cb(log->config.ctx);
+		}
+		log_free_work(log->batch);
+		log->batch = NULL;
 	}
 	free(group.locations);
 	return rv;

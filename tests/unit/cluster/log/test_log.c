@@ -499,10 +499,6 @@ static void random_operations_lose_no_durable_entry(void **state)
 	}
 }
 
-#define TEST(name)                                                             \
-	cmocka_unit_test_setup_teardown(name, logs_set_up_synced,              \
-					logs_tear_down)
-
 /* Claims the writer's role, once the writer thread has written its MARK. */
 static void claim_when_marked(struct log_fixture *f)
 {
@@ -555,6 +551,42 @@ static void a_failed_claimed_write_ends_all_writing(void **state)
 	assert_int_equal(f->durable_job, 0);
 }
 
+static bool had_first_segment;
+
+static void look_for_first_segment(void *fixture)
+{
+	char path[SEGMENT_PATH_MAX];
+
+	had_first_segment = logs_find_segment(fixture, 1, path) != 0;
+}
+
+static void compact(struct log_fixture *f, uint64_t index)
+{
+	assert_on_loop();
+	log_compact(f->log, index);
+}
+
+/* Work that the callback leaves to its thread must not wait for a hung disk. */
+static void no_io_follows_the_last_callback_of_a_group(void **state)
+{
+	struct log_fixture *f = *state;
+
+	f->config.after_durable_cb = look_for_first_segment;
+	logs_open(f);
+	for (uint64_t index = 1; index <= 300; index += 50) {
+		logs_put(f, index, 1, 50, 1000);
+	}
+	claim_when_marked(f);
+	assert_true(had_first_segment);
+	compact(f, 290);
+	log_run_claimed(f->log);
+	assert_false(had_first_segment);
+}
+
+#define TEST(name)                                                             \
+	cmocka_unit_test_setup_teardown(name, logs_set_up_synced,              \
+					logs_tear_down)
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -568,6 +600,7 @@ int main(void)
 		TEST(an_io_error_fails_the_log),
 		TEST(a_claiming_thread_writes_the_log),
 		TEST(a_failed_claimed_write_ends_all_writing),
+		TEST(no_io_follows_the_last_callback_of_a_group),
 		TEST(a_full_disk_is_reported_early_and_waited_for),
 		TEST(an_exceeded_quota_is_a_full_disk),
 		TEST(compaction_frees_space_on_a_full_disk),

@@ -261,8 +261,11 @@ static bool replaces(const struct raft_message *newer,
 
 /*
  * Returns whether `m` only repeats the success that the leader has just been
- * told of, as the reply to a new commit index does. The leader still gets a
- * reply in each heartbeat interval. Otherwise records `m` for the next call.
+ * told of, as the reply to a new commit index does. If not, records `m` for the
+ * next call.
+ *
+ * Replies are then up to 1.25 heartbeat intervals apart. That suffices, because
+ * the leader checks its quorum over at least 1.5 intervals.
  */
 static bool repeats_result(const struct consensus *c,
 			   struct consensus_peer *peer,

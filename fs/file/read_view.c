@@ -22,6 +22,7 @@ enum {
 	EXPIRED_PER_TICK_MAX = 64,
 	/* A younger view ignores appends, or cat would chase a busy writer. */
 	READ_VIEW_YOUNG_MS = 100,
+	TAC_BLOCK_BYTES = 8192,
 };
 
 void read_view_put(struct files *files, struct read_view *view)
@@ -187,6 +188,15 @@ void read_view_extend(struct files *files, struct handle *handle, uint64_t end)
 	read_view_put(files, old);
 }
 
+/* tac checks for end of file if its first READ has returned a whole block. */
+static bool has_read_like_tac(const struct handle *handle)
+{
+	uint64_t from = atomic_load(&handle->last_from);
+
+	return handle->view->reads_n == 1 && from > 0 &&
+	       atomic_load(&handle->last_to) - from == TAC_BLOCK_BYTES;
+}
+
 /*
  * Handles a READ at the end of the view. It checks only the local state for
  * appended bytes, since a read barrier would cost every reader a round trip.
@@ -209,9 +219,8 @@ static enum read_source read_at_end(struct files *files, struct handle *handle,
 	if (handle->view == view && has_grown) {
 		handle->view_epoch++;
 		dropped = release(files, handle, &before);
-	} else if (handle->view == view && view->reads_n == 1 &&
-		   atomic_load(&handle->last_from) > 0) {
-		handle->view_ended = true; /* tac has read the last block. */
+	} else if (handle->view == view && has_read_like_tac(handle)) {
+		handle->view_ended = true;
 	} else if (handle->view == view) {
 		dropped = reset(files, handle);
 	}

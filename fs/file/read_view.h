@@ -19,7 +19,7 @@
  *
  *   - a second READ of offset 0;
  *   - the READ after one that returned end of file, as in `tail -f`, unless the
- *     reader has read only the last block and now goes backwards, as tac does;
+ *     reader has read only the last 8 KiB and now goes backwards, as tac does;
  *   - the first READ after a lock was granted, and all READs under the lock.
  *
  * Appending does not make a new version: a reader at the end of its view goes

@@ -24,12 +24,13 @@ void surplus_receive_end(struct surplus *surplus)
 void surplus_note_caller(struct surplus *surplus, pid_t tid)
 {
 	if (tid == 0) {
-		return;
-	}
-	if (surplus->caller != tid) {
+		if (surplus->run > 0) {
+			surplus->run--;
+		}
+	} else if (surplus->caller != tid) {
 		surplus->caller = tid;
 		surplus->run = 1;
-	} else if (surplus->run < SURPLUS_RUN_MIN) {
+	} else if (surplus->run < SURPLUS_RUN_MAX) {
 		surplus->run++;
 	}
 }

@@ -20,18 +20,23 @@
 
 enum {
 	SURPLUS_RUN_MIN = 16, /* Requests from one thread. */
+	SURPLUS_RUN_MAX = 2 * SURPLUS_RUN_MIN,
 	SURPLUS_PAUSE_MS = 4,
 };
 
 struct surplus {
 	atomic_uint receiving_n; /* Workers that wait for a request. */
 	_Atomic pid_t caller;    /* The thread that sent the last requests. */
-	atomic_uint run;         /* Their number, up to SURPLUS_RUN_MIN. */
+	atomic_int run;          /* Their number, up to SURPLUS_RUN_MAX. */
 };
 
 /* Bracket a worker's wait for a request. The first function may pause. */
 void surplus_receive_begin(struct surplus *surplus);
 void surplus_receive_end(struct surplus *surplus);
 
-/* Notes the caller of a request. The kernel's own requests have `tid` 0. */
+/*
+ * Notes the caller of a request. `tid` 0 shortens the run: it stands for the
+ * kernel's own few requests, but also for all threads outside the daemon's PID
+ * namespace.
+ */
 void surplus_note_caller(struct surplus *surplus, pid_t tid);

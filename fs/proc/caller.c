@@ -392,8 +392,7 @@ static void read_syscall(pid_t tid, char text[SYSCALL_TEXT_MAX])
 	ssize_t n = -1;
 	int fd = (int)(uint32_t)file;
 
-	/* This fails if the thread has exited, even if its ID is in use again.
-	 */
+	/* This fails if the thread has exited, even if its ID was reused. */
 	if (file >> 32 == (uint64_t)tid) {
 		n = pread(fd, text, SYSCALL_TEXT_MAX - 1, 0);
 	}
@@ -443,13 +442,14 @@ static void syscall_job(void *data, const atomic_bool *expired)
 		read_syscall(q->tid, text);
 	}
 	/* "number argument ... stack instruction" */
-	q->found = isdigit((unsigned char)text[0]);
 	q->call.number = strtol(text, &at, 10);
 	for (size_t i = 0; i < ARRAY_SIZE(q->call.args); i++) {
 		q->call.args[i] = strtoul(at, &at, 16);
 	}
 	q->call.stack = strtoul(at, &at, 16);
 	q->call.instruction = strtoul(at, &at, 16);
+	/* An io_uring thread shows the call that created it, at address 0. */
+	q->found = isdigit((unsigned char)text[0]) && q->call.instruction != 0;
 }
 
 static bool find_syscall(pid_t tid, bool retry, struct caller_syscall *out)

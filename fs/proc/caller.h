@@ -71,8 +71,8 @@ bool caller_may_use_offset(pid_t tid);
 
 /*
  * The next three functions are only for a thread whose LOOKUP or GETATTR is
- * still unanswered. Reading /proc cannot block then, so they need no thread
- * switch.
+ * still unanswered. Reading /proc then waits at most for that thread to fall
+ * asleep, so they need no thread switch.
  */
 
 /*

@@ -10,6 +10,7 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <unistd.h>
 
 #include "fs/proc/caller.h"
 #include "store/base/check.h"
@@ -79,11 +80,20 @@ static bool open_checks(unsigned long flags, bool is_dir)
 	return (flags & O_PATH) == 0 && !(is_dir && (flags & writes) != 0);
 }
 
+/* On a read-only file system, W_OK fails before permissions are checked. */
+static bool access_checks(unsigned long mode, bool is_dir)
+{
+	return !(is_dir && (mode & W_OK) != 0);
+}
+
 /*
  * Returns true if the system call sends a GETATTR for the inode that its LOOKUP
- * found, even at the end of its path. Such a call can fail before that GETATTR
- * only if every identical call would fail too. Otherwise the GETATTR might
- * belong to a later call that has another path in the same buffer.
+ * found, even at the end of its path. Otherwise the GETATTR might belong to a
+ * later call that has another path in the same buffer.
+ *
+ * No call sends one for a file in the middle of its path, or for a link that it
+ * follows. But a later call begins at such an inode only through a descriptor
+ * or a bind mount; docs/consistency.md lists that exception.
  */
 static bool getattr_follows(const struct caller_syscall *call, bool is_dir)
 {
@@ -93,11 +103,13 @@ static bool getattr_follows(const struct caller_syscall *call, bool is_dir)
 		return open_checks(call->args[1], is_dir);
 	case SYS_stat:
 	case SYS_lstat:
+		return true;
 	case SYS_access:
+		return access_checks(call->args[1], is_dir);
 #endif
 	case SYS_faccessat:
 	case SYS_faccessat2:
-		return true;
+		return access_checks(call->args[2], is_dir);
 	case SYS_newfstatat:
 		return (call->args[3] & AT_STATX_DONT_SYNC) == 0;
 	case SYS_statx:

@@ -57,9 +57,26 @@ static void a_second_worker_pauses_while_one_thread_calls(void **state)
 	for (unsigned i = 0; i < SURPLUS_RUN_MIN; i++) {
 		assert_false(receive(&surplus, TID));
 	}
+	assert_true(receive(&surplus, TID));
 	assert_true(receive(&surplus, 0)); /* A RELEASE continues the run. */
 	assert_true(receive(&surplus, TID + 1));
 	assert_false(receive(&surplus, TID));
+}
+
+/* Any number of threads in another PID namespace may be behind ID 0. */
+static void unknown_callers_end_the_run(void **state)
+{
+	struct surplus surplus = {0};
+
+	(void)state;
+	surplus_receive_begin(&surplus);
+	for (unsigned i = 0; i < 10 * SURPLUS_RUN_MIN; i++) {
+		(void)receive(&surplus, TID);
+	}
+	for (unsigned i = 0; i < 2 * SURPLUS_RUN_MIN; i++) {
+		(void)receive(&surplus, 0);
+	}
+	assert_false(receive(&surplus, 0));
 }
 
 int main(void)
@@ -67,6 +84,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_only_free_worker_never_pauses),
 		cmocka_unit_test(a_second_worker_pauses_while_one_thread_calls),
+		cmocka_unit_test(unknown_callers_end_the_run),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

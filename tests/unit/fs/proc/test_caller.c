@@ -12,14 +12,17 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <grp.h>
 #include <linux/capability.h>
+#include <linux/io_uring.h>
 #include <pthread.h>
 #include <semaphore.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/ptrace.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -352,6 +355,54 @@ static void an_open_call_is_seen(void **state)
 	tempdir_remove(dir);
 }
 
+/* Returns the ID of a sleeping io_uring thread of this process, or 0. */
+static pid_t find_io_thread(void)
+{
+	pid_t tid = 0;
+	glob_t paths;
+
+	assert_int_equal(glob("/proc/self/task/*/stat", 0, NULL, &paths), 0);
+	for (size_t i = 0; tid == 0 && i < paths.gl_pathc; i++) {
+		FILE *file = fopen(paths.gl_pathv[i], "re");
+		char line[64];
+
+		if (file == NULL) {
+			continue; /* The thread has exited. */
+		}
+		if (fgets(line, sizeof(line), file) != NULL &&
+		    strstr(line, "(iou-") != NULL &&
+		    strstr(line, ") S") != NULL) {
+			tid = (pid_t)strtol(line, NULL, 10);
+		}
+		(void)fclose(file);
+	}
+	globfree(&paths);
+	return tid;
+}
+
+/* All operations of such a thread would look like one system call. */
+static void an_io_uring_thread_is_in_no_call(void **state)
+{
+	const struct timespec pause = {.tv_nsec = 1000000};
+	struct io_uring_params params = {.flags = IORING_SETUP_SQPOLL,
+					 .sq_thread_idle = 1};
+	int ring = (int)syscall(SYS_io_uring_setup, 1, &params);
+	struct caller_syscall call;
+	unsigned tries = 0;
+	pid_t tid;
+
+	(void)state;
+	if (ring < 0 || (params.features & IORING_FEAT_NATIVE_WORKERS) == 0) {
+		skip();
+	}
+	while ((tid = find_io_thread()) == 0) {
+		assert_true(tries++ < 10000);
+		(void)nanosleep(&pause, NULL);
+	}
+	assert_false(caller_get_syscall(tid, &call));
+	assert_int_equal(close(ring), 0);
+}
+
 /*
  * Traces a child that calls pread(2) or read(2), and inspects it at each system
  * call. Returns true if it was ever seen reading at the file position.
@@ -461,6 +512,7 @@ int main(void)
 		cmocka_unit_test(no_descriptor_left_means_last_close),
 		cmocka_unit_test(only_writable_descriptors_count),
 		cmocka_unit_test(an_open_call_is_seen),
+		cmocka_unit_test(an_io_uring_thread_is_in_no_call),
 		cmocka_unit_test(only_the_opener_makes_the_last_close),
 		cmocka_unit_test(only_a_visible_read_is_sequential),
 		cmocka_unit_test(blocked_jobs_time_out_and_the_pool_recovers),

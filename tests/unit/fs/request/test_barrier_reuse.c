@@ -8,6 +8,7 @@
 #include <stdint.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -172,6 +173,10 @@ static void calls_that_can_end_at_a_directory_do_not_reuse_it(void **state)
 		in.args[2] = flags[i];
 		assert_false(getattr_reuses_dir_lookup(*state));
 	}
+	in = (struct caller_syscall){.number = SYS_faccessat2};
+	assert_true(getattr_reuses_dir_lookup(*state));
+	in.args[2] = W_OK;
+	assert_false(getattr_reuses_dir_lookup(*state));
 	in = (struct caller_syscall){.number = SYS_statx};
 	assert_false(getattr_reuses_dir_lookup(*state));
 	in.args[3] = STATX_MODE;

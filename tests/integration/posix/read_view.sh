@@ -121,6 +121,23 @@ for blocks, expected in (((3, 2, 3, 1, 0), b"bbb"), ((2, 3, 2), b"ac"),
     assert seen == expected, (blocks, seen)' "$MNT/key" "$ELSEWHERE/key"
 }
 
+# Unlike tac, this reader has finished when it reaches the end of the file.
+skip_header_and_rewind() {
+	limit python3 -c 'import sys
+
+def replace(value):
+    with open(sys.argv[2], "wb") as f:
+        f.write(value)
+
+replace(b"head old")
+with open(sys.argv[1], "rb", buffering=0) as f:
+    f.seek(4)
+    f.read()
+    replace(b"head new")
+    f.seek(0)
+    print(f.read().decode())' "$MNT/key" "$ELSEWHERE/key"
+}
+
 # bash reads a block for each line and then seeks back to the end of the line.
 lines_come_from_one_version() {
 	limit seq 100 >"$MNT/key"
@@ -189,6 +206,8 @@ for order in forwards backwards; do
 		sequential_reads_see_one_version "$order"
 done
 check "a check for end of file does not end a backward read" read_like_tac
+check "another reader that rewinds after end of file sees the new value" \
+	is "head new" skip_header_and_rewind
 check "lines that bash reads come from one version" lines_come_from_one_version
 check "a loop over a file opened read-write sees what it appends" \
 	is 12345 work_list

@@ -18,6 +18,9 @@
 /* An entry that takes longer to reach the disk is confirmed separately. */
 enum { CONFIRM_DELAY_MS = 3 };
 
+/* After this long without progress of its log, a follower stops asking. */
+enum { LOG_STALL_MS = 50 };
+
 static const struct command mark = {.type = COMMAND_USE_LEASES};
 
 static bool version_allows(const struct replica *r)
@@ -226,6 +229,18 @@ static ON_LOOP void send_seen(struct replica *r, enum wire_type type,
 	}
 }
 
+/*
+ * A follower that cannot apply new entries has no use for a lease, and would
+ * delay every write: the leader may send it entries only with heartbeats.
+ */
+static ON_LOOP bool keeps_up(const struct replica *r)
+{
+	const uint64_t busy_ms = atomic_load(&r->log_busy_ms);
+
+	return log_last(r->log) >= r->lease.holder.received &&
+	       (busy_ms == 0 || uv_now(&r->loop->uv) - busy_ms < LOG_STALL_MS);
+}
+
 static void ask_task(struct loop_task *task)
 {
 	struct replica *r = CONTAINER_OF(task, struct replica, lease.ask_task);
@@ -244,8 +259,7 @@ static void ask_task(struct loop_task *task)
 			&(struct wire_lease){.term = atomic_load(&h->term),
 					     .asked_ms = h->asked_ms});
 	} else if (r->read_index.leader.role == READ_INDEX_FOLLOWER &&
-		   log_last(r->log) >= h->received) {
-		/* A node that still catches up would only delay writers. */
+		   keeps_up(r)) {
 		lease_holder_ask(h, clock_boot_ms());
 		send_seen(r, WIRE_LEASE_REQUEST, h->received);
 	}
@@ -284,11 +298,17 @@ void lease_on_append(struct replica *r, const struct wire_append *m)
 	}
 }
 
+/* A result of an earlier term confirms too, so that term's lease must end. */
 void lease_before_result(struct replica *r, const struct wire_append_result *m)
 {
-	if (r->config.reads_by_lease && m->rejected == 0 &&
-	    m->term == consensus_term(r->consensus)) {
-		(void)lease_holder_raise_seen(current_holder(r), m->last_index);
+	struct lease_holder *h;
+
+	if (!r->config.reads_by_lease || m->rejected != 0) {
+		return;
+	}
+	h = current_holder(r);
+	if (m->term == atomic_load(&h->term)) {
+		(void)lease_holder_raise_seen(h, m->last_index);
 	}
 }
 

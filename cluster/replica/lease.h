@@ -67,10 +67,9 @@ struct lease {
 	struct lease_leader leader;
 	/* The log or the database has, or once had, COMMAND_USE_LEASES. */
 	bool may_have_holders;
-	uint64_t
-		marked_term; /* The last term in which this node appended it. */
-	bool has_left;       /* See lease_leave(). */
-	bool warned;         /* The low cluster version has been logged. */
+	uint64_t marked_term; /* When this node last appended it. */
+	bool has_left;        /* See lease_leave(). */
+	bool warned;          /* The low cluster version has been logged. */
 	uv_timer_t confirm_timer;
 	uv_timer_t release_timer;
 
@@ -115,8 +114,7 @@ uint64_t lease_release(void *ctx, uint64_t term, uint64_t commit);
 /* Call it after the core has handled an APPEND. */
 void lease_on_append(struct replica *r, const struct wire_append *m) ON_LOOP;
 
-/* Call them before an APPEND_RESULT is sent, and before the core handles one.
- */
+/* Call them before an APPEND_RESULT is sent or passed to the core. */
 void lease_before_result(struct replica *r,
 			 const struct wire_append_result *m) ON_LOOP;
 void lease_on_result(struct replica *r, const struct peer *peer,

@@ -343,6 +343,45 @@ static void deafen_a_holder(void)
 	expect(total_us < DELAY_MAX_US + PROMPT_US, "writes are delayed once");
 }
 
+/* Programs keep starting to read at the holder, although none can finish. */
+static void write_beside_a_hung_log(void)
+{
+	uint64_t delay_us = 0;
+
+	for (unsigned i = 0; i < 50; i++) {
+		struct sim_host *before = sim_enter(holder->host);
+		uint64_t us;
+
+		(void)lease_covers_read(&holder->node->replica);
+		(void)sim_enter(before);
+		run_for(PROMPT_US);
+		us = write_at(leader);
+		delay_us += us < PROMPT_US ? 0 : us;
+	}
+	expect(delay_us < DELAY_MAX_US, "the delays add up to at most 0.4 s");
+}
+
+static void hang_a_holders_log(void)
+{
+	obtain_lease(holder);
+	holder->host->hung_until_us = sim.now_us + LIMIT_US;
+	write_beside_a_hung_log();
+}
+
+/* Until it acknowledges an entry, it gets entries only with heartbeats. */
+static void return_with_a_hung_log(void)
+{
+	obtain_lease(holder);
+	isolate(holder);
+	run_for(SECOND_US / 2);
+	(void)write_at(leader);
+	run_for(SECOND_US);
+	faults_heal();
+	holder->host->hung_until_us = sim.now_us + LIMIT_US;
+	run_for(SECOND_US);
+	write_beside_a_hung_log();
+}
+
 static void stop_a_holder(void)
 {
 	obtain_lease(holder);
@@ -414,6 +453,10 @@ static const struct lease_scenario {
 	{"a dead holder delays writes once", crash_a_holder, .rule = 0},
 	{"a holder that receives nothing delays writes once", deafen_a_holder,
 	 .rule = 0},
+	{"a holder whose log hangs delays writes once", hang_a_holders_log,
+	 .rule = 0},
+	{"a node that returns with a hung log delays writes once",
+	 return_with_a_hung_log, .rule = 0},
 	{"a holder that stops delays nothing", stop_a_holder, .rule = 0},
 	{"a holder's writes keep its reads local", write_at_holders, .rule = 0},
 	{"an idle node holds no lease", stay_idle, .rule = 0},

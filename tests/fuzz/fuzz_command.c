@@ -127,4 +127,8 @@ void fuzz_make_seeds(void)
 		&batch,
 		&(struct command){.type = COMMAND_RAISE_VERSION, .count = 2});
 	fuzz_seed("version", buf, command_batch_end(&batch, 1000000000));
+	command_batch_begin(&batch, buf, sizeof(buf));
+	command_batch_add(&batch,
+			  &(struct command){.type = COMMAND_USE_LEASES});
+	fuzz_seed("leases", buf, command_batch_end(&batch, 1000000000));
 }

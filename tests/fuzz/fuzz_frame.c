@@ -166,6 +166,19 @@ static void seed_texts(void)
 	fuzz_seed("texts", seed.bytes, seed.used);
 }
 
+static void seed_leases(void)
+{
+	struct seed seed = {{REPAIR}, 1};
+	struct wire_message m = {
+		.lease = {.term = 3, .asked_ms = 1000, .seen = 7}};
+
+	for (m.type = WIRE_LEASE_REQUEST; m.type <= WIRE_LEASE_CONFIRM;
+	     m.type++) {
+		add(&seed, &m, NULL);
+	}
+	fuzz_seed("leases", seed.bytes, seed.used);
+}
+
 void fuzz_make_seeds(void)
 {
 	/* Types that need no text fields. */
@@ -191,4 +204,5 @@ void fuzz_make_seeds(void)
 	fuzz_seed("numbers", seed.bytes, seed.used);
 	seed_append();
 	seed_texts();
+	seed_leases();
 }

@@ -57,6 +57,7 @@ static bool try_hint(struct dir_paths *paths, const struct inode *dir,
 	       found.ino == dir->ino;
 }
 
+/* Lists the whole parent, so that one listing serves a burst of renames. */
 static int search_parent(struct dir_paths *paths, const struct inode *dir,
 			 char name[NAME_BYTES])
 {
@@ -67,18 +68,20 @@ static int search_parent(struct dir_paths *paths, const struct inode *dir,
 	if (rv != 0) {
 		return rv;
 	}
-	do {
-		rv = store_dir_next(parent, &entry);
-	} while (rv > 0 && entry.ino != dir->ino);
-	if (rv > 0) {
-		(void)snprintf(name, NAME_BYTES, "%s", entry.name);
-		dir_path_hint(paths, dir->ino, name);
+	name[0] = '\0';
+	while ((rv = store_dir_next(parent, &entry)) > 0) {
+		if (entry.ino == dir->ino) {
+			(void)snprintf(name, NAME_BYTES, "%s", entry.name);
+		} else if (S_ISDIR(entry.type)) {
+			dir_path_hint(paths, entry.ino, entry.name);
+		}
 	}
 	store_dir_close(parent);
-	if (rv == 0) {
-		return -ENOENT;
+	if (rv != 0 || name[0] == '\0') {
+		return rv != 0 ? rv : -ENOENT;
 	}
-	return rv < 0 ? rv : 0;
+	dir_path_hint(paths, dir->ino, name); /* Last, as slots are shared. */
+	return 0;
 }
 
 /* Puts "/name" before out[*start], and replaces *dir with its parent. */

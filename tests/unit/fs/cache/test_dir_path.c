@@ -64,6 +64,23 @@ static void only_a_directory_whose_path_fits_is_found(void **state)
 	dir_path_fini(&paths);
 }
 
+/* Otherwise a burst of renames would list the parent once for each of them. */
+static void one_listing_finds_all_directories_of_the_parent(void **state)
+{
+	struct fuse_fake *f = *state;
+	uint64_t a = create_dir(f, STORE_ROOT_INO, "a");
+	uint64_t b = create_dir(f, STORE_ROOT_INO, "b");
+	struct dir_paths paths;
+
+	dir_path_init(&paths, f->fs->store);
+	assert_path(&paths, a, "/a");
+	mutex_lock(&paths.lock);
+	assert_non_null(paths.hints[b % DIR_PATH_HINTS_MAX]);
+	assert_string_equal(paths.hints[b % DIR_PATH_HINTS_MAX], "b");
+	mutex_unlock(&paths.lock);
+	dir_path_fini(&paths);
+}
+
 #define TEST(name)                                                             \
 	cmocka_unit_test_setup_teardown(name, fuse_fake_set_up,                \
 					fuse_fake_tear_down)
@@ -73,6 +90,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(a_path_is_found_whatever_the_hints_say),
 		TEST(only_a_directory_whose_path_fits_is_found),
+		TEST(one_listing_finds_all_directories_of_the_parent),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -578,8 +578,9 @@ static void retry_later(struct invalidator *inv, struct cache_record *record,
 	if (record->failures == FAILURES_LOGGED) {
 		logger_event(inv->logger, LOGGER_WARNING, "cache-stale",
 			     "reason=\"%s\" directory=%" PRIu64 " name=%s",
-			     error == 0 ? "its path leads elsewhere"
-					: strerror(-error),
+			     error == 0 || error == -EXDEV
+				     ? "its path leads elsewhere"
+				     : strerror(-error),
 			     record->ino, record->name);
 	}
 	inv->retry_ms =

@@ -1,5 +1,6 @@
 /*
- * Both sides of a revalidation. A request is the absolute path of the name.
+ * Both sides of a revalidation. A request is "DEVICE LENGTH PATH": our mount's
+ * device number, the length of its mount point, and the name's absolute path.
  *
  *   daemon  revalidate_name()  finds the path and sends it
  *   helper  look_up()          walks to the directory and calls link(2)
@@ -9,9 +10,12 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "fs/cache/dir_path.h"
@@ -21,9 +25,20 @@
 struct revalidator {
 	struct helper helper;
 	struct dir_paths paths;
-	size_t mountpoint_len;
-	char path[HELPER_REQUEST_MAX]; /* Always begins with the mount point. */
+	size_t prefix_len; /* Of the request, up to the mount point's end. */
+	char request[HELPER_REQUEST_MAX];
 };
+
+/* Returns 0 after an error. It sends no request to a FUSE daemon. */
+static dev_t device_of(int dir_fd, const char *path)
+{
+	const int flags = AT_EMPTY_PATH | AT_STATX_DONT_SYNC;
+	struct statx st;
+
+	return statx(dir_fd, path, flags, 0, &st) == 0
+		       ? makedev(st.stx_dev_major, st.stx_dev_minor)
+		       : 0;
+}
 
 int revalidate_open(struct revalidator **out, struct store *store,
 		    const char *mountpoint, const struct logger *logger)
@@ -36,8 +51,10 @@ int revalidate_open(struct revalidator **out, struct store *store,
 		return rv;
 	}
 	dir_path_init(&reval->paths, store);
-	(void)snprintf(reval->path, sizeof(reval->path), "%s", mountpoint);
-	reval->mountpoint_len = strlen(reval->path);
+	(void)snprintf(reval->request, sizeof(reval->request), "%ju %zu %s",
+		       (uintmax_t)device_of(AT_FDCWD, mountpoint),
+		       strlen(mountpoint), mountpoint);
+	reval->prefix_len = strlen(reval->request);
 	*out = reval;
 	return 0;
 }
@@ -51,12 +68,12 @@ void revalidate_close(struct revalidator *reval)
 	}
 }
 
-/* Sets reval->path to that of a directory, with space left for a name. */
+/* Puts a directory's path in the request, with space left for a name. */
 static int set_path(struct revalidator *reval, uint64_t ino)
 {
 	return dir_path_find(&reval->paths, ino,
-			     reval->path + reval->mountpoint_len,
-			     sizeof(reval->path) - reval->mountpoint_len -
+			     reval->request + reval->prefix_len,
+			     sizeof(reval->request) - reval->prefix_len -
 				     (1 + COMMAND_NAME_MAX));
 }
 
@@ -68,16 +85,16 @@ int revalidate_name(struct revalidator *reval, uint64_t parent,
 
 	if (cached != 0 && set_path(reval, cached) == 0) {
 		/* After a failure, the directory is merely dropped. */
-		(void)helper_call(&reval->helper, reval->path);
+		(void)helper_call(&reval->helper, reval->request);
 	}
 	rv = set_path(reval, parent);
 	if (rv != 0) {
 		return rv == -ENOENT ? -EIDRM : rv;
 	}
-	len = strlen(reval->path);
-	(void)snprintf(reval->path + len, sizeof(reval->path) - len, "/%s",
-		       name);
-	return helper_call(&reval->helper, reval->path);
+	len = strlen(reval->request);
+	(void)snprintf(reval->request + len, sizeof(reval->request) - len,
+		       "/%s", name);
+	return helper_call(&reval->helper, reval->request);
 }
 
 void revalidate_cancel(struct revalidator *reval)
@@ -101,8 +118,11 @@ bool revalidate_is_helper(const struct revalidator *reval, pid_t tid)
 /*
  * Opens one component at a time, because the path may exceed PATH_MAX, and a
  * user may have replaced a directory with a symbolic link.
+ *
+ * From `mountpoint_end` on, every directory must be on `device`. A call on
+ * another file system, such as a user's own FUSE mount, might never return.
  */
-static int open_directory(char *path)
+static int open_directory(char *path, const char *mountpoint_end, dev_t device)
 {
 	const int flags = O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
 	int fd = open("/", flags);
@@ -119,22 +139,31 @@ static int open_directory(char *path)
 
 		(void)close(fd);
 		fd = rv;
+		if (fd >= 0 && name + strlen(name) >= mountpoint_end &&
+		    device_of(fd, "") != device) {
+			(void)close(fd);
+			fd = -EXDEV;
+		}
 	}
 	return fd;
 }
 
 /* Keeps nothing open afterwards, so that the mount is not busy. */
-static int look_up(char *path)
+static int look_up(char *request)
 {
+	char *path;
+	dev_t device = (dev_t)strtoull(request, &path, 10);
+	size_t mountpoint_len = strtoul(path, &path, 10);
 	char *slash = strrchr(path, '/');
 	int fd;
 	int rv;
 
-	if (slash == NULL) {
+	path += strspn(path, " ");
+	if (slash == NULL || mountpoint_len > strlen(path)) {
 		return -EINVAL;
 	}
 	*slash = '\0';
-	fd = open_directory(path);
+	fd = open_directory(path, path + mountpoint_len, device);
 	if (fd < 0) {
 		return fd;
 	}

@@ -4,7 +4,8 @@
  * Before the kernel creates a name exclusively, it locks the directory and
  * sends a LOOKUP even if the name is cached (Linux 5.11). If the reply differs,
  * it drops the cached name. A helper process provokes that LOOKUP with a
- * link(2) of "/", which always fails and so changes nothing anywhere.
+ * link(2) of "/". That changes nothing anywhere, because the kernel refuses to
+ * link a directory before it asks any file system to.
  *
  * FUSE_NOTIFY_INVAL_ENTRY must not be used instead, by any process. It waits
  * uninterruptibly for the directory's lock, which a program may hold while it
@@ -12,8 +13,9 @@
  * processes were killed then, nothing would end the connection. It also drops a
  * name that is still right, and unmounts whatever is mounted there.
  *
- * The helper reaches the directory by its path. That fails if a mount covers
- * the path, if our mount was moved or detached, or without search permission.
+ * The helper reaches the directory by its path. That fails if another file
+ * system covers the path, if our mount was moved or detached, or without search
+ * permission.
  *
  * Thread: one at a time, unless a prototype says otherwise.
  */
@@ -45,8 +47,8 @@ void revalidate_close(struct revalidator *reval);
  * new name is looked up first. The kernel then moves it, together with the
  * mounts and working directories inside.
  *
- * Errors: -EIDRM if `parent` no longer exists; those of dir_path_find(),
- * helper_call() and the path walk.
+ * Errors: -EIDRM if `parent` no longer exists; -EXDEV if the path leaves our
+ * file system; those of dir_path_find(), helper_call() and the path walk.
  */
 int revalidate_name(struct revalidator *reval, uint64_t parent,
 		    const char *name, uint64_t cached);

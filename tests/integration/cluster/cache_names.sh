@@ -83,8 +83,24 @@ check "node 1 renames the file" limit mv "$M1/e/cwd/hidden" "$M1/e/cwd/other"
 check "node 2 reports the stale name" poll has_logged cache-stale
 check "other names are still invalidated" sees_rename e/key
 check "the helper created nothing in the tmpfs" is "" limit ls -A "$M2/e/cwd"
-check "the directory is uncovered" limit umount "$M2/e/cwd"
+check "the directory is uncovered" poll limit umount "$M2/e/cwd"
 check "the stale name is gone" poll is_gone_for_resident
+
+# Nothing reads this descriptor, so every call on its mount blocks.
+exec 6<>/dev/fuse
+check "another file is cached there" cache_new_file e/cwd/blocked
+check "a file system that never answers covers the directory" \
+	limit mount -ci -t fuse -o fd=6,rootmode=40000,user_id=0,group_id=0 \
+	silent "$M2/e/cwd"
+check "node 1 renames the file" limit mv "$M1/e/cwd/blocked" "$M1/e/cwd/other"
+check "other names are still invalidated" sees_rename e/key
+check "the helper has not waited for it" not has_logged helper-failed
+exec 6<&-
+check "the directory is uncovered" poll limit umount -c "$M2/e/cwd"
+
+check "a directory is bound onto itself" limit mount --bind "$M2/e" "$M2/e"
+check "a rename is seen in it" sees_rename e/bound
+check "the bind mount is removed" poll limit umount "$M2/e"
 kill "$RESIDENT"
 wait "$RESIDENT" 2>/dev/null
 untrack_pid "$RESIDENT"

@@ -313,12 +313,12 @@ void fs_op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 		}
 	} else if (files_get_provisional(&fs->files, ino, &inode)) {
 		reply_attr(r, &inode, 0);
-	} else if (invalidate_is_helper(&fs->invalidator, r->tid)) {
+	} else if (invalidate_is_helper(&fs->invalidator, r->tid) ||
+		   (ino == STORE_ROOT_INO &&
+		    clock_ms() < atomic_load(&fs->root_local_until_ms))) {
 		getattr_reply(r, false);
 	} else if (ino != STORE_ROOT_INO) {
 		fs_begin_read(r, ino, getattr_after_barrier);
-	} else if (clock_ms() < atomic_load(&fs->root_local_until_ms)) {
-		getattr_reply(r, false);
 	} else {
 		r->deadline_ms = clock_ms() + ROOT_TIMEOUT_MS;
 		request_read_barrier(r, getattr_after_barrier);

@@ -18,10 +18,12 @@ for file in $files; do
 		fail "$file: is missing from $database"
 done
 # Check one file per process: clang-tidy 14 reports false va_list errors from
-# the second file on. It does not know gcc's warning flags.
+# the second file on. It does not know gcc's warning flags. Without
+# -fno-caret-diagnostics, its counts of suppressed warnings bury the findings.
 # shellcheck disable=SC2086 # No name contains a space.
 echo $files | tr ' ' '\n' |
 	xargs -r -P "$(nproc)" -n 1 clang-tidy --quiet -p "$build" \
 		--extra-arg=-Wno-unknown-warning-option \
+		--extra-arg=-fno-caret-diagnostics \
 		--extra-arg=-Wthread-safety || failed=1
 exit "$failed"

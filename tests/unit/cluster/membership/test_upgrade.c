@@ -27,7 +27,7 @@ static void an_upgrade_excludes_other_changes_until_it_is_applied(void **state)
 
 	assert_on_loop();
 	request_upgrade(f, &a);
-	assert_int_equal(f->raised, CLUSTER_VERSION_NEWEST);
+	assert_int_equal(f->raised, 2);
 	assert_int_equal(mock_result_of(f, WIRE_MEMBER_ADD, "h4:1"), -EBUSY);
 	assert_int_equal(a.status, NOT_YET);
 	f->identity.cluster_version = f->raised;
@@ -95,7 +95,7 @@ static void an_upgrade_waits_for_an_uncommitted_change(void **state)
 	request_upgrade(f, &a);
 	assert_int_equal(f->raised, 0);
 	mock_commit(f);
-	assert_int_equal(f->raised, CLUSTER_VERSION_NEWEST);
+	assert_int_equal(f->raised, 2);
 }
 
 /* The previous leader has raised the version, and this one applies it late. */

@@ -46,16 +46,23 @@ static void check_round_trip(const struct raft_configuration *c)
 	raft_configuration_close(&again);
 }
 
+/* A misplaced mark of a learner decodes, but is refused in a new address. */
 static void check_readdress(const struct raft_configuration *c)
 {
 	const char *addresses[CONSENSUS_MEMBERS_MAX];
 	struct raft_configuration same;
-	unsigned i;
+	bool has_mark = false;
+	int rv;
 
-	for (i = 0; i < c->n; i++) {
-		addresses[i] = c->servers[i].address;
+	for (unsigned i = 0; i < c->n; i++) {
+		addresses[i] = configuration_address(&c->servers[i]);
+		has_mark |= strstr(c->servers[i].address, "learner@") != NULL;
 	}
-	CHECK(configuration_readdress(c, addresses, &same) == 0);
+	rv = configuration_readdress(c, addresses, &same);
+	if (rv != 0) {
+		CHECK(has_mark && (rv == -EINVAL || rv == -EEXIST));
+		return;
+	}
 	CHECK(!configuration_is_single_step(c, &same));
 	raft_configuration_close(&same);
 }

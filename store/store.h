@@ -33,6 +33,7 @@
 #include "store/base/thread.h"
 #include "store/format/command.h"
 #include "store/format/entry.h"
+#include "store/format/event.h"
 
 enum {
 	STORE_ROOT_INO = 1,
@@ -68,7 +69,14 @@ struct inode {
 	int64_t atime_ns; /* Times since the epoch, by the leader's clock. */
 	int64_t mtime_ns;
 	int64_t ctime_ns;
+	/* Of the inode's last event; 1 if it has had none. */
+	uint64_t revision;
+	/* Who caused that event: a node's ID or 0, and a user. */
+	uint64_t mod_node;
+	uint32_t mod_uid; /* May be STORE_UID_UNKNOWN. */
 };
+
+#define STORE_UID_UNKNOWN UINT32_MAX
 
 /* Permission bits, as in each octal digit of a mode. */
 enum { INODE_READ = 4, INODE_WRITE = 2 };
@@ -131,6 +139,12 @@ struct store_config {
 	 * block.
 	 */
 	void (*changed_cb)(void *ctx, const struct store_change *change);
+	/*
+	 * Optional. Called for each event in order, once reads see its entry.
+	 * `event` is NULL if the whole database was replaced. Runs as
+	 * changed_cb does.
+	 */
+	void (*event_cb)(void *ctx, const struct event *event);
 	/*
 	 * Optional. Returns whether the orphan inode is open on this node. If
 	 * it is not, or the callback is NULL, the orphan is deleted before the
@@ -508,6 +522,16 @@ int store_lock_list(struct store *store,
 		    bool (*cb)(void *ctx, uint64_t ino,
 			       const struct store_lock *lock, bool waiting),
 		    void *ctx) ANY_THREAD;
+
+/*
+ * Reads the fencing number of the last exclusive lock granted on a file, or 0
+ * if there was none. Errors: -ENOENT, -EBADMSG, -EIO.
+ */
+int store_lock_fence(struct store *store, uint64_t ino,
+		     uint64_t *fence) ANY_THREAD;
+
+/* Returns the tree's revision, or 0 below CLUSTER_VERSION_EVENTS. */
+uint64_t store_revision(const struct store *store) ANY_THREAD;
 
 /* Returns the number of held locks, from memory. */
 uint64_t store_locks_held(const struct store *store) ANY_THREAD;

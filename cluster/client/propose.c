@@ -99,6 +99,8 @@ static bool needs_space(const struct command *command)
 	case COMMAND_LINK:
 	case COMMAND_MKNOD:
 	case COMMAND_SETXATTR:
+	case COMMAND_SET_EXPIRY:
+	case COMMAND_TRANSACTION:
 		return true;
 	case COMMAND_SETATTR:
 	case COMMAND_TRUNCATE:
@@ -110,6 +112,7 @@ static bool needs_space(const struct command *command)
 	case COMMAND_LOCK_CANCEL:
 	case COMMAND_RAISE_VERSION:
 	case COMMAND_USE_LEASES:
+	case COMMAND_EXPIRE:
 	case COMMAND_SESSION_OPEN:
 	case COMMAND_SESSION_EXPIRE:
 	case COMMAND_INO_RESERVE:

@@ -13,6 +13,7 @@
 
 #include "cluster/client/propose.h"
 #include "cluster/client/read_index.h"
+#include "cluster/watch/watch.h"
 #include "store/base/err.h"
 #include "store/base/logger.h"
 #include "store/store.h"
@@ -140,6 +141,9 @@ int node_wait_serving(struct node *node, unsigned timeout_ms) OFF_LOOP;
 
 /* Returns the store, for reading only. */
 struct store *node_store(struct node *node) ANY_THREAD;
+
+/* Returns the node's recent events. */
+struct watch *node_watch(struct node *node) ANY_THREAD;
 
 /*
  * Returns 0 if the store holds a past state of the cluster's tree that may be

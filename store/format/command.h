@@ -124,6 +124,24 @@ enum command_type {
 	 * cluster/replica/lease.h. It has no session and no fields.
 	 */
 	COMMAND_USE_LEASES = 21,
+	/*
+	 * Sets or clears a file's TTL, or its binding to the session.
+	 * Fields: ino, target (the TTL in ms, or 1 to bind; 0 clears), uid,
+	 * flags (EPHEMERAL, BY_USER, XATTR_CREATE or XATTR_REPLACE).
+	 */
+	COMMAND_SET_EXPIRY = 22,
+	/*
+	 * Removes a file whose TTL has run out, unless it was renewed.
+	 * Fields: ino, target (the renewal that the leader has timed).
+	 */
+	COMMAND_EXPIRE = 23,
+	/*
+	 * Compares, puts and deletes files atomically.
+	 * Fields: uid and gid (of new files), data (see transaction.h).
+	 * Result: value is the tree's revision afterwards, or the index of the
+	 * step that was refused.
+	 */
+	COMMAND_TRANSACTION = 24,
 };
 
 enum command_flag {
@@ -138,6 +156,7 @@ enum command_flag {
 	COMMAND_LOCK_WAIT = 1 << 8, /* Queue the request on a conflict. */
 	/* With an unlock: also cancel the owner's queued requests. */
 	COMMAND_LOCK_OWNER_GONE = 1 << 9,
+	COMMAND_EPHEMERAL = 1 << 10, /* The binding instead of the TTL. */
 	/* Discard data past the end of the file, for mmap write-back. */
 	COMMAND_NO_EXTEND = 1 << 20,
 	COMMAND_GROW = 1 << 21, /* Never reduce the size. */
@@ -209,6 +228,9 @@ struct command {
 	uint32_t mode;
 	uint32_t uid;
 	uint32_t gid;
+	/* The user behind the command, from CLUSTER_VERSION_EVENTS on. */
+	bool has_caller;
+	uint32_t caller_uid;
 	uint32_t count;
 	uint64_t node_id;
 	uint64_t target;

@@ -11,6 +11,10 @@ enum {
 	CLUSTER_VERSION_ENCRYPTION = 2,
 	CLUSTER_VERSION_LEARNERS = 2,
 	CLUSTER_VERSION_LEASES = 3,
+	/* Revisions, events, fences and the name index. */
+	CLUSTER_VERSION_EVENTS = 4,
+	CLUSTER_VERSION_EXPIRY = 4,
+	CLUSTER_VERSION_TRANSACTIONS = 4,
 	/* The highest version that this program supports. */
-	CLUSTER_VERSION_NEWEST = 3,
+	CLUSTER_VERSION_NEWEST = 4,
 };

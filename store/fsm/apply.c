@@ -55,6 +55,12 @@ static int dispatch(struct txn *txn, struct session *session,
 		return lock_cancel(txn, cmd, out);
 	case COMMAND_TRUNCATE:
 		return tree_truncate(txn, cmd, out);
+	case COMMAND_SET_EXPIRY:
+		return expiry_set(txn, cmd, out);
+	case COMMAND_EXPIRE:
+		return expiry_expire(txn, cmd, out);
+	case COMMAND_TRANSACTION:
+		return transaction_apply(txn, cmd, out);
 	case COMMAND_SESSION_OPEN:
 	case COMMAND_RAISE_VERSION:
 	case COMMAND_USE_LEASES:

@@ -112,6 +112,15 @@ int xattr_remove_all(struct txn *txn, uint64_t ino);
 /* Returns the total size of an inode's attributes. Errors: -EBADMSG, -EIO. */
 int xattr_bytes(struct txn *txn, uint64_t ino, uint64_t *bytes);
 
+/* ---- Expiry and transactions ----------------------------------------- */
+
+int expiry_set(struct txn *txn, const struct command *cmd,
+	       struct command_result *out);
+int expiry_expire(struct txn *txn, const struct command *cmd,
+		  struct command_result *out);
+int transaction_apply(struct txn *txn, const struct command *cmd,
+		      struct command_result *out);
+
 /* ---- Sessions ------------------------------------------------------- */
 
 /* Load and free store->sessions, when the store opens and closes. */

@@ -12,11 +12,11 @@
 . "$(dirname "$0")/lib.sh"
 
 LAYERS='
-fs/daemon fs/mount fs/ops fs/lock fs/cache fs/file fs/request fs/control
+fs/daemon fs/mount fs/ops fs/lock fs/inotify fs/cache fs/file fs/request fs/control
 fs/config fs/proc
 cluster/api cluster cluster/huffctl cluster/node cluster/quarantine
 cluster/membership cluster/snapshot cluster/replica cluster/client cluster/raft
-cluster/net cluster/log cluster/disk cluster/loop
+cluster/watch cluster/net cluster/log cluster/disk cluster/loop
 store/backup store/fsck store store/fsm store/state store/format store/db
 store/base'
 

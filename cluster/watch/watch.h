@@ -1,0 +1,66 @@
+/*
+ * Keeps a node's recent events in a bounded ring, and hands them to watchers.
+ * .watch, the library and the inotify replay all read from here.
+ *
+ * A watcher is only a position in the ring, so it never delays the apply
+ * thread. One that misses events gets a WATCH_GAP in their place.
+ *
+ * Thread: any, unless a prototype says otherwise.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "store/format/event.h"
+
+struct watch; /* From node_watch(). */
+struct watcher;
+
+enum watch_kind {
+	WATCH_EVENT,
+	/* Events up to `event.revision` are lost. Later ones follow. */
+	WATCH_GAP,
+	/*
+	 * This node has lost contact with a quorum, or has regained it. Events
+	 * in between are late, not lost. `event.revision` is the last one read.
+	 */
+	WATCH_OFFLINE,
+	WATCH_ONLINE,
+};
+
+enum watch_gap {
+	WATCH_GAP_SLOW,     /* The ring has overtaken the watcher. */
+	WATCH_GAP_TOO_OLD,  /* The ring did not reach back to `from`. */
+	WATCH_GAP_SNAPSHOT, /* The node has installed a snapshot. */
+};
+
+struct watch_item {
+	enum watch_kind kind;
+	enum watch_gap gap; /* For WATCH_GAP. */
+	struct event event; /* For WATCH_EVENT; its path points to `path`. */
+	char path[EVENT_PATH_MAX + 1];
+};
+
+/*
+ * Opens a watcher whose first event has the revision `from`, or with 0 is the
+ * next one that this node applies. A read barrier before the call makes that
+ * start linearizable.
+ *
+ * After watcher_next() has returned false, ready_cb runs once when there may be
+ * more to read. It runs on the watch's own thread and must not block. It may
+ * call watcher_next().
+ *
+ * Owns: watcher_close() it before node_close().
+ */
+struct watcher *watcher_open(struct watch *watch, uint64_t from,
+			     void (*ready_cb)(void *ctx), void *ctx);
+
+/*
+ * Fills *out with the next item, or returns false if there is none yet. Reads
+ * of this node's store already see the event. Thread: one at a time.
+ */
+bool watcher_next(struct watcher *watcher, struct watch_item *out);
+
+/* Waits for a running ready_cb, unless called from it. None runs later. */
+void watcher_close(struct watcher *watcher);

@@ -1,0 +1,44 @@
+/*
+ * An event reports one change of one path. From CLUSTER_VERSION_EVENTS on,
+ * every change of the tree raises at least one.
+ *
+ * Each event has a revision of its own, one higher than that of the previous
+ * event, and every node derives the same events from the log. The revision of
+ * the tree is that of its last event. Only a restore or a recovery skips
+ * revisions.
+ */
+#pragma once
+
+#include <stddef.h>
+#include <stdint.h>
+
+enum { EVENT_PATH_MAX = 4095 };
+
+enum event_op {
+	EVENT_CREATE = 1, /* A new name, with the file's first contents. */
+	EVENT_MODIFY,     /* The contents or the size. */
+	/* The mode, the owner, the times or an extended attribute. */
+	EVENT_ATTRIB,
+	EVENT_DELETE,
+	EVENT_MOVED_FROM, /* The next event is its EVENT_MOVED_TO. */
+	EVENT_MOVED_TO,   /* May replace a file of that name. */
+};
+
+struct event {
+	uint64_t revision;
+	uint64_t ino;
+	/*
+	 * The session whose system call made this very change, so that its
+	 * kernel knows of it. 0 for transactions and expiry.
+	 */
+	uint64_t origin;
+	enum event_op op;
+	uint32_t type; /* S_IFREG, S_IFDIR, ... */
+	/*
+	 * NUL-terminated and relative to the root, which is ".". A change at a
+	 * path longer than EVENT_PATH_MAX is reported as EVENT_MODIFY of the
+	 * deepest directory that fits.
+	 */
+	const char *path;
+	size_t path_len;
+};

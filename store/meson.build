@@ -19,6 +19,7 @@ store_lib = static_library(
   'db/table_format.c',
   'format/command.c',
   'format/entry.c',
+  'format/event_line.c',
   'format/lockset.c',
   'format/record.c',
   'fsck/dump.c',

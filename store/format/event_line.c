@@ -1,0 +1,192 @@
+/* The text form of events, and the path filter. */
+#include "store/format/event_line.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "store/base/check.h"
+
+enum { ESCAPE_LEN = 5 };
+
+static const char *const op_names[] = {
+	[EVENT_CREATE] = "create",         [EVENT_MODIFY] = "modify",
+	[EVENT_ATTRIB] = "attrib",         [EVENT_DELETE] = "delete",
+	[EVENT_MOVED_FROM] = "moved_from", [EVENT_MOVED_TO] = "moved_to",
+};
+
+/* The code points that are escaped wherever they stand. */
+static const struct {
+	uint32_t first;
+	uint32_t last;
+} escaped[] = {
+	{0x00, 0x1f},           {'\\', '\\'},
+	{0x7f, 0x9f},     /* DEL and the C1 controls. */
+	{0x061c, 0x061c}, /* The Arabic letter mark. */
+	{0x200e, 0x200f}, /* Direction marks. */
+	{0x2028, 0x202e}, /* Line separators and direction overrides. */
+	{0x2066, 0x2069}, /* Direction isolates. */
+	{0xd800, 0xdfff}, /* Surrogates, which are not valid in UTF-8. */
+	{0x110000, UINT32_MAX},
+};
+
+const char *event_op_name(enum event_op op)
+{
+	CHECK(op >= EVENT_CREATE && op <= EVENT_MOVED_TO);
+	return op_names[op];
+}
+
+/* Returns the length of the printable character at `text`, or 0. */
+static size_t printable_len(const uint8_t *text, size_t left)
+{
+	static const uint32_t lowest[] = {0, 0, 0x80, 0x800, 0x10000};
+	uint32_t code = text[0];
+	size_t len = 1;
+
+	if (code >= 0x80) {
+		len = 2 + (size_t)(code >= 0xe0) + (size_t)(code >= 0xf0);
+		if (code < 0xc0 || code >= 0xf8 || len > left) {
+			return 0;
+		}
+		code &= 0x7fU >> len;
+	}
+	for (size_t i = 1; i < len; i++) {
+		if ((text[i] & 0xc0) != 0x80) {
+			return 0;
+		}
+		code = code << 6 | (text[i] & 0x3fU);
+	}
+	for (size_t i = 0; i < sizeof(escaped) / sizeof(escaped[0]); i++) {
+		if (code >= escaped[i].first && code <= escaped[i].last) {
+			return 0;
+		}
+	}
+	return code >= lowest[len] ? len : 0;
+}
+
+size_t event_line_format(char out[EVENT_LINE_MAX], uint64_t revision,
+			 const char *op, const char *path, size_t len)
+{
+	const uint8_t *bytes = (const uint8_t *)path;
+	size_t at;
+
+	CHECK(strlen(op) <= EVENT_LINE_OP_MAX && len <= EVENT_PATH_MAX);
+	at = (size_t)snprintf(out, EVENT_LINE_MAX, "%" PRIu64 " %s ", revision,
+			      op);
+	for (size_t i = 0; i < len;) {
+		size_t n = printable_len(bytes + i, len - i);
+
+		/* The shell's `read` strips spaces from both ends. */
+		if (n == 0 || (path[i] == ' ' && (i == 0 || i == len - 1))) {
+			at += (size_t)snprintf(out + at, EVENT_LINE_MAX - at,
+					       "\\0%03o", bytes[i++]);
+		} else {
+			memcpy(out + at, path + i, n);
+			at += n;
+			i += n;
+		}
+	}
+	out[at++] = '\n';
+	out[at] = '\0';
+	return at;
+}
+
+/* Returns the value of `len` digits, or false if they are not a number. */
+static bool parse_number(const char *text, size_t len, unsigned base,
+			 uint64_t *out)
+{
+	*out = 0;
+	for (size_t i = 0; i < len; i++) {
+		unsigned digit = (unsigned)(text[i] - '0');
+
+		if (digit >= base || *out > (UINT64_MAX - digit) / base) {
+			return false;
+		}
+		*out = *out * base + digit;
+	}
+	return len > 0;
+}
+
+static bool parse_op(const char *text, size_t len, struct event_line *out)
+{
+	if (len == 0 || len > EVENT_LINE_OP_MAX) {
+		return false;
+	}
+	memcpy(out->op, text, len);
+	out->op[len] = '\0';
+	for (enum event_op op = EVENT_CREATE; op <= EVENT_MOVED_TO; op++) {
+		if (strcmp(out->op, op_names[op]) == 0) {
+			out->event.op = op;
+		}
+	}
+	return strspn(out->op, "abcdefghijklmnopqrstuvwxyz_") == len;
+}
+
+static bool parse_path(const char *text, size_t len, struct event_line *out)
+{
+	size_t at = 0;
+
+	for (size_t i = 0; i < len; i++) {
+		uint64_t byte = (uint8_t)text[i];
+
+		if (byte == '\\') {
+			if (len - i < ESCAPE_LEN ||
+			    !parse_number(text + i + 1, ESCAPE_LEN - 1, 8,
+					  &byte)) {
+				return false;
+			}
+			i += ESCAPE_LEN - 1;
+		} else if (byte < ' ') {
+			return false;
+		}
+		if (byte == 0 || byte > UINT8_MAX || at == EVENT_PATH_MAX) {
+			return false;
+		}
+		out->path[at++] = (char)byte;
+	}
+	out->path[at] = '\0';
+	out->event.path_len = at;
+	return at > 0;
+}
+
+int event_line_parse(const char *line, size_t len, struct event_line *out)
+{
+	const char *end;
+	const char *first;
+	const char *second;
+
+	if (len == 0 || line[len - 1] != '\n') {
+		return -EINVAL;
+	}
+	end = line + len - 1;
+	first = memchr(line, ' ', len);
+	second = first == NULL ? NULL
+			       : memchr(first + 1, ' ', (size_t)(end - first));
+	out->event = (struct event){.path = out->path};
+	if (second == NULL ||
+	    !parse_number(line, (size_t)(first - line), 10,
+			  &out->event.revision) ||
+	    !parse_op(first + 1, (size_t)(second - first - 1), out) ||
+	    !parse_path(second + 1, (size_t)(end - second - 1), out)) {
+		return -EINVAL;
+	}
+	return 0;
+}
+
+static bool is_at_or_below(const char *path, size_t len, const char *top,
+			   size_t top_len)
+{
+	return len >= top_len && memcmp(path, top, top_len) == 0 &&
+	       (len == top_len || path[top_len] == '/');
+}
+
+bool event_affects(const struct event *event, const char *path, size_t len)
+{
+	if (len == 0 || (len == 1 && path[0] == '.') ||
+	    is_at_or_below(event->path, event->path_len, path, len)) {
+		return true;
+	}
+	return (event->op == EVENT_MOVED_FROM || event->op == EVENT_MOVED_TO) &&
+	       is_at_or_below(path, len, event->path, event->path_len);
+}

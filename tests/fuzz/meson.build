@@ -15,6 +15,7 @@ fuzz_targets = {
   'control': [fs_dep, cluster_dep],
   'database': [store_dep, fuzz_store_dep],
   'datadir': [cluster_dep],
+  'event_line': [store_dep],
   'frame': [cluster_dep],
   'connection': [cluster_dep],
   'mount_options': [daemon_dep],

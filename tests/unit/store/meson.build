@@ -34,6 +34,7 @@ unit_tests += {
   },
   'store/format/command': {'deps': [store_dep]},
   'store/format/entry': {'deps': [store_dep]},
+  'store/format/event_line': {'deps': [store_dep]},
   'store/format/lockset': {'deps': [store_dep]},
   'store/format/record': {'deps': [store_dep]},
   'store/fsck/dump': {'deps': [store_dep]},

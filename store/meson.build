@@ -22,6 +22,8 @@ store_lib = static_library(
   'format/event_line.c',
   'format/lockset.c',
   'format/record.c',
+  'format/reserved.c',
+  'format/transaction.c',
   'fsck/dump.c',
   'fsck/fsck.c',
   'fsck/scan.c',

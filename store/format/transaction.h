@@ -13,7 +13,11 @@
 
 #include "store/base/err.h"
 
-enum { TRANSACTION_STEPS_MAX = 128 };
+enum {
+	TRANSACTION_STEPS_MAX = 128,
+	/* Components of a path. Bounds the directories that puts create. */
+	TRANSACTION_DEPTH_MAX = 64,
+};
 
 /* The values are part of the disk and wire formats. */
 enum transaction_op {
@@ -43,9 +47,38 @@ struct transaction_step {
 };
 
 /*
- * Validates and encodes the steps.
+ * Validates and encodes the steps, which may be in any order. No path may begin
+ * with a reserved name (reserved.h), and the path of a put or delete may not be
+ * at or below that of another.
  * Errors, with `err` filled: -EINVAL, -ENAMETOOLONG, -EFBIG (too many steps or
  * more than COMMAND_DATA_MAX bytes). Owns: the caller frees *data.
  */
 int transaction_encode(const struct transaction_step *steps, size_t n,
 		       uint8_t **data, size_t *len, struct err *err);
+
+struct transaction {
+	struct transaction_step steps[TRANSACTION_STEPS_MAX];
+	size_t n;
+};
+
+/*
+ * Decodes and validates the steps. Paths and values point into `data`.
+ * Errors: -EINVAL.
+ */
+int transaction_decode(struct transaction *out, const uint8_t *data,
+		       size_t len);
+
+/* Returns whether an encoded transaction contains a put. */
+bool transaction_has_put(const uint8_t *data, size_t len);
+
+static inline bool transaction_is_change(const struct transaction_step *step)
+{
+	return step->op == TRANSACTION_PUT || step->op == TRANSACTION_DELETE;
+}
+
+/* Returns the length of the path's component that begins at offset `at`. */
+size_t transaction_name_len(const struct transaction_step *step, size_t at);
+
+/* Fills `err` with the step's path, which is not escaped, and `why`. */
+void transaction_explain(const struct transaction_step *step, const char *why,
+			 struct err *err);

@@ -15,6 +15,7 @@
 
 #include "cluster/net/address.h"
 #include "store/base/check.h"
+#include "store/format/expiry.h"
 
 /* The characters allowed in node names and host names. */
 static const char name_characters[] = "abcdefghijklmnopqrstuvwxyz"
@@ -293,6 +294,22 @@ int parse_duration(const char *text, bool plain_ms, uint64_t *out_ms)
 		previous = unit;
 		text += count_spaces(text);
 	}
+}
+
+int parse_ttl(const char *text, uint64_t *out_ms)
+{
+	const uint64_t unit_ms = is_integer(text) ? 1000 : 1;
+	uint64_t n = 0;
+	int rv = parse_duration(text, true, &n);
+
+	if (rv != 0) {
+		return rv;
+	}
+	if (n == 0 || n > EXPIRY_TTL_MAX_MS / unit_ms) {
+		return -ERANGE;
+	}
+	*out_ms = n * unit_ms;
+	return 0;
 }
 
 int parse_size(const char *text, uint64_t *out_bytes)

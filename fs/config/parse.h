@@ -41,6 +41,12 @@ int parse_log_level(const char *text, enum logger_level *out);
 int parse_duration(const char *text, bool plain_ms, uint64_t *out_ms);
 
 /*
+ * Parses the TTL of a file: a duration, or an integer number of seconds. A TTL
+ * of 0 or above EXPIRY_TTL_MAX_MS gives -ERANGE.
+ */
+int parse_ttl(const char *text, uint64_t *out_ms);
+
+/*
  * Parses an integer number of bytes, or a number followed by K, M, G or T.
  * These are powers of 1024, and may also be written Ki, KiB and so on, in
  * either case.

@@ -118,6 +118,22 @@ int expiry_set(struct txn *txn, const struct command *cmd,
 	       struct command_result *out);
 int expiry_expire(struct txn *txn, const struct command *cmd,
 		  struct command_result *out);
+/*
+ * Refuses a TTL, or with `ephemeral` a binding, that expiry_put() must not set,
+ * and changes nothing. `inode` is NULL for a file that is yet to be created.
+ * Refuses with -EISDIR or -EINVAL (not a regular file), -EMLINK (several
+ * links), or -EDQUOT (too many expiring files).
+ */
+int expiry_check(const struct txn *txn, const struct inode *inode,
+		 bool ephemeral, struct command_result *out);
+/*
+ * Sets a file's TTL unless `ttl_ms` is 0, and binds the file to `session`
+ * unless that is 0. Reports no event. Errors: -EBADMSG, -EIO.
+ */
+int expiry_put(struct txn *txn, uint64_t ino, uint64_t ttl_ms,
+	       uint64_t session);
+/* Restarts a file's TTL, if it has one. */
+void expiry_renew(struct txn *txn, uint64_t ino);
 int transaction_apply(struct txn *txn, const struct command *cmd,
 		      struct command_result *out);
 

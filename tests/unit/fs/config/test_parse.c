@@ -80,6 +80,24 @@ static void invalid_durations_are_rejected(void **state)
 	assert_int_equal(ms, 7);
 }
 
+static void a_ttl_is_a_duration_or_seconds_within_limits(void **state)
+{
+	uint64_t ms = 0;
+
+	(void)state;
+	assert_int_equal(parse_ttl("30", &ms), 0);
+	assert_int_equal(ms, 30000);
+	assert_int_equal(parse_ttl("3650d", &ms), 0);
+	assert_int_equal(parse_ttl("1.5s", &ms), 0);
+	assert_int_equal(parse_ttl("0", &ms), -ERANGE);
+	assert_int_equal(parse_ttl("0s", &ms), -ERANGE);
+	assert_int_equal(parse_ttl("3650d1ms", &ms), -ERANGE);
+	assert_int_equal(parse_ttl("18446744073709552", &ms), -ERANGE);
+	assert_int_equal(parse_ttl("", &ms), -EINVAL);
+	assert_int_equal(parse_ttl("-1", &ms), -EINVAL);
+	assert_int_equal(ms, 1500);
+}
+
 static void sizes_count_in_powers_of_1024(void **state)
 {
 	(void)state;
@@ -282,6 +300,7 @@ int main(void)
 		cmocka_unit_test(durations_have_units),
 		cmocka_unit_test(a_number_alone_is_a_duration_only_if_allowed),
 		cmocka_unit_test(invalid_durations_are_rejected),
+		cmocka_unit_test(a_ttl_is_a_duration_or_seconds_within_limits),
 		cmocka_unit_test(sizes_count_in_powers_of_1024),
 		cmocka_unit_test(invalid_sizes_are_rejected),
 		cmocka_unit_test(booleans_have_several_spellings),

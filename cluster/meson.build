@@ -84,6 +84,7 @@ cluster_lib = static_library(
   'snapshot/repair.c',
   'snapshot/retention.c',
   'snapshot/send.c',
+  'watch/watch.c',
   link_with: disk_lib,
   include_directories: root,
   dependencies: [store_dep, raft_dep, uv_dep, xxhash_dep, crypto_dep, ssl_dep, threads_dep],

@@ -165,6 +165,7 @@ static int open_storage(struct node *node, const char *join, struct err *err)
 	if (rv != 0) {
 		return rv;
 	}
+	node->watch = watch_open(r->store);
 	applied_file_open(&node->applied_file, &node->datadir, &node->logger);
 	if (!node->repair.needed) {
 		applied_file_replay(&node->applied_file, r->log, r->store);

@@ -17,6 +17,11 @@ struct store *node_store(struct node *node)
 	return node->replica.store;
 }
 
+struct watch *node_watch(struct node *node)
+{
+	return node->watch;
+}
+
 void node_report_corruption(struct node *node)
 {
 	replica_fail_database(&node->replica, -EBADMSG);

@@ -53,6 +53,7 @@ struct node {
 	struct credential_watch credentials;
 	struct peers peers;
 	struct replica replica;
+	struct watch *watch;
 	struct applied_file applied_file;
 	struct cluster_version cluster_version;
 	struct compaction compaction;

@@ -4,7 +4,30 @@
  * it. dispatch.c does the same for the events of the network.
  */
 #include "cluster/node/node_i.h"
+#include "cluster/replica/rpc.h"
 #include "cluster/snapshot/retention.h"
+
+/* ---- Callbacks of the store -------------------------------------------- */
+
+static void store_changed(void *ctx, const struct store_change *change)
+{
+	const struct node_config *config = &((struct node *)ctx)->config;
+
+	config->changed_cb(config->ctx, change);
+}
+
+static void store_event(void *ctx, const struct event *event)
+{
+	watch_add(((struct node *)ctx)->watch, event);
+}
+
+static bool orphan_is_open(void *ctx, uint64_t ino)
+{
+	const struct node_config *config = &((struct node *)ctx)->config;
+
+	return config->is_open_cb != NULL &&
+	       config->is_open_cb(config->ctx, ino);
+}
 
 /* ---- Events of the replica --------------------------------------------- */
 
@@ -25,8 +48,13 @@ static void state_changed(void *ctx)
 
 static void persisted(void *ctx, uint64_t job)
 {
+	struct node *node = ctx;
+
 	assert_on_loop();
-	install_persisted(&((struct node *)ctx)->install, job);
+	install_persisted(&node->install, job);
+	if (watch_watchers(node->watch) > 0) {
+		rpc_await_commits(&node->replica);
+	}
 }
 
 static void committed(void *ctx, const struct entry *entry)
@@ -230,9 +258,12 @@ static struct replica_config replica_config_of(struct node *node)
 			   .inodes_max = config->inodes_max},
 		.store = {.rewrite_tables = true,
 			  .logger = &node->logger,
-			  .changed_cb = config->changed_cb,
-			  .is_open_cb = config->is_open_cb,
-			  .ctx = config->ctx},
+			  .changed_cb = config->changed_cb == NULL
+						? NULL
+						: store_changed,
+			  .event_cb = store_event,
+			  .is_open_cb = orphan_is_open,
+			  .ctx = node},
 		.on = &replica_callbacks,
 		.ctx = node,
 	};
@@ -278,6 +309,7 @@ void wiring_init(struct node *node)
 
 void wiring_fini(struct node *node)
 {
+	watch_close(node->watch);
 	replica_fini(&node->replica);
 	applied_file_close(&node->applied_file);
 	install_fini(&node->install);

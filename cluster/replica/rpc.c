@@ -208,6 +208,20 @@ bool rpc_request_read(void *ctx, uint64_t id)
 	return peers_send(r->peers, r->read_index.leader.id, &m, NULL);
 }
 
+/* No round has the ID 0, so the answer to this request is ignored. */
+void rpc_await_commits(struct replica *r)
+{
+	enum { REPEAT_MS = 500 };
+	const uint64_t now_ms = uv_now(&r->loop->uv);
+
+	if (r->phase == REPLICA_RUNNING &&
+	    r->read_index.leader.role == READ_INDEX_FOLLOWER &&
+	    now_ms - r->awaited_commits_ms >= REPEAT_MS) {
+		r->awaited_commits_ms = now_ms;
+		(void)rpc_request_read(r, 0);
+	}
+}
+
 void rpc_answer_read(void *ctx, const struct read_index_remote *remote,
 		     uint64_t index)
 {

@@ -27,6 +27,12 @@ bool rpc_request_read(void *ctx, uint64_t id);
 void rpc_answer_read(void *ctx, const struct read_index_remote *remote,
 		     uint64_t index);
 
+/*
+ * Makes the leader send this follower each new commit index at once, for about
+ * a second; see consensus_note_request(). Cheap enough for every entry.
+ */
+void rpc_await_commits(struct replica *r) ON_LOOP;
+
 /* The next three need the phase RUNNING. */
 
 /* Errors, not 0: the message is malformed, or of a type for another module. */

@@ -14,6 +14,10 @@
 
 #include "store/format/event.h"
 
+/* The ring holds this many events, or fewer if their paths are long. */
+enum { WATCH_EVENTS_MAX = 65536, WATCH_PATH_BYTES_MAX = 2 * 1024 * 1024 };
+
+struct store;
 struct watch; /* From node_watch(). */
 struct watcher;
 
@@ -45,7 +49,7 @@ struct watch_item {
 /*
  * Opens a watcher whose first event has the revision `from`, or with 0 is the
  * next one that this node applies. A read barrier before the call makes that
- * start linearizable.
+ * start linearizable. A watcher whose `from` is in the future waits for it.
  *
  * After watcher_next() has returned false, ready_cb runs once when there may be
  * more to read. It runs on the watch's own thread and must not block. It may
@@ -64,3 +68,21 @@ bool watcher_next(struct watcher *watcher, struct watch_item *out);
 
 /* Waits for a running ready_cb, unless called from it. None runs later. */
 void watcher_close(struct watcher *watcher);
+
+/* Return the number of open watchers, and of the gaps reported so far. */
+unsigned watch_watchers(const struct watch *watch);
+uint64_t watch_gaps(const struct watch *watch);
+
+/* ---- For the node ------------------------------------------------------ */
+
+/* Starts with an empty ring, at the store's revision. */
+struct watch *watch_open(const struct store *store);
+
+/* All watchers must be closed. Accepts NULL. */
+void watch_close(struct watch *watch);
+
+/* Takes the calls of store_config.event_cb. Wakes at most one thread. */
+void watch_add(struct watch *watch, const struct event *event);
+
+/* Sets whether the node is cut off from new events. */
+void watch_set_offline(struct watch *watch, bool is_offline);

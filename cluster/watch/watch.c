@@ -1,0 +1,383 @@
+/*
+ * The ring of events, and the thread that calls the watchers' callbacks.
+ *
+ * The ring has two parts: slots of a fixed size, which a binary search finds by
+ * revision, and the bytes of their paths. The oldest event gives way when
+ * either part is full. One lock protects everything. It is held for one event
+ * at a time, and never during a callback.
+ */
+#include "cluster/watch/watch.h"
+
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include <utlist.h>
+
+#include "store/base/check.h"
+#include "store/base/thread.h"
+#include "store/store.h"
+
+enum { TYPE_SHIFT = 12 }; /* The position of S_IFMT in a mode. */
+
+__attribute__((weak)) uint64_t store_revision(const struct store *store)
+{
+	(void)store;
+	return 0;
+}
+
+struct slot {
+	uint64_t revision;
+	uint64_t ino;
+	uint64_t origin;
+	uint32_t path_at; /* The offset in `paths`. */
+	uint16_t path_len;
+	uint8_t op;
+	uint8_t type;
+};
+
+struct watcher {
+	struct watch *watch;
+	void (*ready_cb)(void *ctx);
+	void *ctx;
+	uint64_t wanted; /* The lowest revision that it has not read. */
+	bool is_too_old; /* The ring had dropped `wanted` before the open. */
+	bool is_offline; /* As last reported. */
+	bool is_closing;
+	bool is_listed; /* It is in `waiting`. */
+	uint64_t seen;  /* The watch's `changes` when it was listed. */
+	struct watcher *prev;
+	struct watcher *next;
+};
+
+struct watch {
+	const struct store *store;
+	_Atomic unsigned watchers;
+	_Atomic uint64_t gaps;
+
+	struct mutex lock; /* For the rest, and for the watchers. */
+	pthread_t thread;  /* The first watcher starts it. */
+	bool has_thread;
+	struct cond changed;
+	struct cond cb_returned;
+	/* Events `first` to `end` - 1 are in the ring, modulo its size. */
+	uint64_t first;
+	uint64_t end;
+	uint32_t paths_end;
+	uint32_t paths_used;
+	uint64_t revision;  /* The newest, whether in the ring or dropped. */
+	uint64_t dropped;   /* The ring has every event after this revision. */
+	uint64_t installed; /* The revision of the last snapshot. */
+	bool is_offline;
+	bool is_closing;
+	uint64_t changes;        /* Counts the reasons to wake the watchers. */
+	struct watcher *waiting; /* In order of `seen`. */
+	struct watcher *running; /* Its callback is running. */
+	struct slot *slots;
+	char *paths;
+};
+
+/* ---- Waking the watchers ----------------------------------------------- */
+
+static void unlist(struct watch *watch, struct watcher *watcher)
+{
+	if (watcher->is_listed) {
+		DL_DELETE(watch->waiting, watcher);
+		watcher->is_listed = false;
+	}
+}
+
+static void *run_callbacks(void *arg)
+{
+	struct watch *watch = arg;
+
+	mutex_lock(&watch->lock);
+	while (!watch->is_closing) {
+		struct watcher *watcher = watch->waiting;
+
+		if (watcher == NULL || watcher->seen == watch->changes) {
+			cond_wait(&watch->changed, &watch->lock);
+			continue;
+		}
+		unlist(watch, watcher);
+		watch->running = watcher;
+		mutex_unlock(&watch->lock);
+		watcher->ready_cb(watcher->ctx);
+		mutex_lock(&watch->lock);
+		watch->running = NULL;
+		cond_broadcast(&watch->cb_returned);
+	}
+	mutex_unlock(&watch->lock);
+	return NULL;
+}
+
+/* Unlocks first, so that the thread does not wake up to a held lock. */
+static void unlock_and_wake(struct watch *watch)
+	THREAD_ATTRIBUTE(release_capability(watch->lock))
+{
+	const bool has_waiting = watch->waiting != NULL;
+
+	watch->changes++;
+	mutex_unlock(&watch->lock);
+	if (has_waiting) {
+		cond_signal(&watch->changed);
+	}
+}
+
+/* ---- The ring ---------------------------------------------------------- */
+
+static struct slot *slot_at(struct watch *watch, uint64_t n)
+{
+	return &watch->slots[n % WATCH_EVENTS_MAX];
+}
+
+/* Returns how much of the slot's path comes before the ring wraps around. */
+static size_t head_len(const struct slot *slot)
+{
+	return MIN(slot->path_len, WATCH_PATH_BYTES_MAX - slot->path_at);
+}
+
+static void append(struct watch *watch, const struct event *event)
+{
+	struct slot *slot;
+	size_t head;
+
+	CHECK(event->path_len <= EVENT_PATH_MAX);
+	while (watch->end - watch->first == WATCH_EVENTS_MAX ||
+	       watch->paths_used + event->path_len > WATCH_PATH_BYTES_MAX) {
+		slot = slot_at(watch, watch->first++);
+		watch->dropped = slot->revision;
+		watch->paths_used -= slot->path_len;
+	}
+	slot = slot_at(watch, watch->end++);
+	*slot = (struct slot){
+		.revision = event->revision,
+		.ino = event->ino,
+		.origin = event->origin,
+		.path_at = watch->paths_end,
+		.path_len = (uint16_t)event->path_len,
+		.op = (uint8_t)event->op,
+		.type = (uint8_t)(event->type >> TYPE_SHIFT),
+	};
+	head = head_len(slot);
+	memcpy(watch->paths + slot->path_at, event->path, head);
+	memcpy(watch->paths, event->path + head, slot->path_len - head);
+	watch->paths_end =
+		(slot->path_at + slot->path_len) % WATCH_PATH_BYTES_MAX;
+	watch->paths_used += slot->path_len;
+	watch->revision = event->revision;
+}
+
+/* Copies the first event from `revision` on, which must be in the ring. */
+static void copy_event(struct watch *watch, uint64_t revision,
+		       struct watch_item *out)
+{
+	uint64_t low = watch->first;
+	uint64_t high = watch->end - 1;
+	const struct slot *slot;
+	size_t head;
+
+	while (low < high) {
+		const uint64_t middle = low + (high - low) / 2;
+
+		if (slot_at(watch, middle)->revision < revision) {
+			low = middle + 1;
+		} else {
+			high = middle;
+		}
+	}
+	slot = slot_at(watch, low);
+	head = head_len(slot);
+	memcpy(out->path, watch->paths + slot->path_at, head);
+	memcpy(out->path + head, watch->paths, slot->path_len - head);
+	out->path[slot->path_len] = '\0';
+	out->kind = WATCH_EVENT;
+	out->event = (struct event){
+		.revision = slot->revision,
+		.ino = slot->ino,
+		.origin = slot->origin,
+		.op = slot->op,
+		.type = (uint32_t)slot->type << TYPE_SHIFT,
+		.path = out->path,
+		.path_len = slot->path_len,
+	};
+}
+
+/* ---- The node's side --------------------------------------------------- */
+
+struct watch *watch_open(const struct store *store)
+{
+	struct watch *watch = check_calloc(1, sizeof(*watch));
+
+	watch->store = store;
+	watch->slots = check_malloc(WATCH_EVENTS_MAX * sizeof(struct slot));
+	watch->paths = check_malloc(WATCH_PATH_BYTES_MAX);
+	watch->revision = store_revision(store);
+	watch->dropped = watch->revision;
+	mutex_init(&watch->lock);
+	cond_init(&watch->changed);
+	cond_init(&watch->cb_returned);
+	return watch;
+}
+
+void watch_close(struct watch *watch)
+{
+	if (watch == NULL) {
+		return;
+	}
+	CHECK(watch_watchers(watch) == 0);
+	mutex_lock(&watch->lock);
+	watch->is_closing = true;
+	cond_signal(&watch->changed);
+	mutex_unlock(&watch->lock);
+	if (watch->has_thread) {
+		(void)pthread_join(watch->thread, NULL);
+	}
+	cond_fini(&watch->cb_returned);
+	cond_fini(&watch->changed);
+	mutex_fini(&watch->lock);
+	free(watch->paths);
+	free(watch->slots);
+	free(watch);
+}
+
+void watch_add(struct watch *watch, const struct event *event)
+{
+	mutex_lock(&watch->lock);
+	if (event != NULL) {
+		append(watch, event);
+	} else if (store_revision(watch->store) > watch->revision) {
+		watch->first = watch->end;
+		watch->paths_used = 0;
+		watch->revision = store_revision(watch->store);
+		watch->dropped = watch->revision;
+		watch->installed = watch->revision;
+	}
+	unlock_and_wake(watch);
+}
+
+void watch_set_offline(struct watch *watch, bool is_offline)
+{
+	mutex_lock(&watch->lock);
+	if (watch->is_offline == is_offline) {
+		mutex_unlock(&watch->lock);
+		return;
+	}
+	watch->is_offline = is_offline;
+	unlock_and_wake(watch);
+}
+
+unsigned watch_watchers(const struct watch *watch)
+{
+	return atomic_load(&watch->watchers);
+}
+
+uint64_t watch_gaps(const struct watch *watch)
+{
+	return atomic_load(&watch->gaps);
+}
+
+/* ---- Watchers ---------------------------------------------------------- */
+
+struct watcher *watcher_open(struct watch *watch, uint64_t from,
+			     void (*ready_cb)(void *ctx), void *ctx)
+{
+	struct watcher *watcher = check_calloc(1, sizeof(*watcher));
+
+	watcher->watch = watch;
+	watcher->ready_cb = ready_cb;
+	watcher->ctx = ctx;
+	mutex_lock(&watch->lock);
+	if (!watch->has_thread) {
+		watch->has_thread = true;
+		CHECK(thread_start(&watch->thread, "watch", run_callbacks,
+				   watch) == 0);
+	}
+	/* The store may be ahead of the ring, by the entry being applied. */
+	watcher->wanted = from != 0 ? from : store_revision(watch->store) + 1;
+	watcher->is_too_old = watcher->wanted <= watch->dropped;
+	mutex_unlock(&watch->lock);
+	(void)atomic_fetch_add(&watch->watchers, 1);
+	return watcher;
+}
+
+static void fill_notice(const struct watcher *watcher, enum watch_kind kind,
+			struct watch_item *out)
+{
+	out->kind = kind;
+	out->path[0] = '\0';
+	out->event = (struct event){.revision = watcher->wanted - 1,
+				    .path = out->path};
+}
+
+static void skip_dropped(struct watcher *watcher, struct watch_item *out)
+{
+	struct watch *watch = watcher->watch;
+
+	if (watcher->is_too_old) {
+		out->gap = WATCH_GAP_TOO_OLD;
+	} else if (watcher->wanted <= watch->installed) {
+		out->gap = WATCH_GAP_SNAPSHOT;
+	} else {
+		out->gap = WATCH_GAP_SLOW;
+	}
+	watcher->is_too_old = false;
+	watcher->wanted = watch->dropped + 1;
+	fill_notice(watcher, WATCH_GAP, out);
+	(void)atomic_fetch_add(&watch->gaps, 1);
+}
+
+/* WATCH_OFFLINE follows the remaining events; WATCH_ONLINE precedes them. */
+static bool take_item(struct watcher *watcher, struct watch_item *out)
+{
+	struct watch *watch = watcher->watch;
+
+	if (watcher->is_offline && !watch->is_offline) {
+		watcher->is_offline = false;
+		fill_notice(watcher, WATCH_ONLINE, out);
+	} else if (watcher->wanted <= watch->dropped) {
+		skip_dropped(watcher, out);
+	} else if (watcher->wanted <= watch->revision) {
+		copy_event(watch, watcher->wanted, out);
+		watcher->wanted = out->event.revision + 1;
+	} else if (!watcher->is_offline && watch->is_offline) {
+		watcher->is_offline = true;
+		fill_notice(watcher, WATCH_OFFLINE, out);
+	} else {
+		return false;
+	}
+	return true;
+}
+
+bool watcher_next(struct watcher *watcher, struct watch_item *out)
+{
+	struct watch *watch = watcher->watch;
+	bool found;
+
+	mutex_lock(&watch->lock);
+	found = take_item(watcher, out);
+	if (!found && !watcher->is_listed && !watcher->is_closing) {
+		watcher->is_listed = true;
+		watcher->seen = watch->changes;
+		DL_APPEND(watch->waiting, watcher);
+	}
+	mutex_unlock(&watch->lock);
+	return found;
+}
+
+void watcher_close(struct watcher *watcher)
+{
+	struct watch *watch = watcher->watch;
+
+	mutex_lock(&watch->lock);
+	watcher->is_closing = true;
+	unlist(watch, watcher);
+	while (watch->running == watcher &&
+	       !pthread_equal(pthread_self(), watch->thread)) {
+		cond_wait(&watch->cb_returned, &watch->lock);
+	}
+	mutex_unlock(&watch->lock);
+	(void)atomic_fetch_sub(&watch->watchers, 1);
+	free(watcher);
+}

@@ -25,7 +25,7 @@ BASE_PORT=0
 fill_databases() {
 	start_cluster 1 && launch_node 2 --learner --join "$(address_of 1)" &&
 		node_serves 2 && "$TREE" create "$TOP/flushed" &&
-		node_serves 2 && stop_cluster
+		"$TREE" label "$TOP/flushed" && node_serves 2 && stop_cluster
 }
 
 # A killed daemon has not flushed its database, so these changes exist only in
@@ -33,6 +33,7 @@ fill_databases() {
 fill_logs() {
 	launch_node 1 && launch_node 2 && node_serves 1 &&
 		"$TREE" change "$TOP/flushed" && "$TREE" create "$TOP/logged" &&
+		"$TREE" label "$TOP/logged" &&
 		exec 8<"$TOP/flushed/empty" 9<>"$TOP/orphan" &&
 		flock 8 && echo orphan >&9 && rm "$TOP/orphan" &&
 		"$TREE" list "$TOP" >"$WORK/listing" &&

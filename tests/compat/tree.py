@@ -2,6 +2,8 @@
 """Creates and lists a tree with every kind of file that a mount can store.
 
     create DIR   creates DIR and fills it; needs root for owners and attributes
+    label DIR    adds plain attributes named user.huffleraft.*, which only a
+                 cluster below version 4 stores
     change DIR   renames, removes and overwrites parts of such a tree
     list DIR     prints one line for each name, with all that is stored about it
 """
@@ -48,7 +50,15 @@ def create(top):
     os.setxattr("hard", "user.empty", b"")
     os.setxattr("blocks", "user.large", bytes(range(256)) * 200)
     os.setxattr("secret", "trusted.label", b"\0\1\2")
+
+
+def label(top):
+    os.chdir(top)
     os.setxattr("a", "user.huffleraft.rev", b"plain data")
+    write("labelled", b"never expires")
+    for name, value in (("ttl", b"1s"), ("ephemeral", b"1"), ("rev", b"plain data"),
+                        ("mod_by", b"somebody"), ("fence", b"7")):
+        os.setxattr("labelled", "user.huffleraft." + name, value)
 
 
 def change(top):
@@ -90,7 +100,7 @@ def list_tree(top):
 
 
 if __name__ == "__main__":
-    COMMANDS = {"create": create, "change": change, "list": list_tree}
+    COMMANDS = {"create": create, "label": label, "change": change, "list": list_tree}
     if len(sys.argv) != 3 or sys.argv[1] not in COMMANDS:
         sys.exit(__doc__)
     COMMANDS[sys.argv[1]](sys.argv[2])

@@ -128,7 +128,7 @@ check "a missing file 'current' is corruption" \
 	exits_with 4 "$DATA/current: missing" \
 	ctl check --data-dir "$DATA"
 mv "$WORK/current" "$DATA/current"
-sed -i 's/format = 3/format = 1/' "$DATA/identity"
+sed -i 's/^format = .*/format = 1/' "$DATA/identity"
 check "a modified identity is corruption" \
 	exits_with 4 "$DATA/identity: corrupt" \
 	ctl check --data-dir "$DATA"

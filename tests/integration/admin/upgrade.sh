@@ -37,6 +37,7 @@ has_tree() {
 
 create_tree() {
 	limit "$COMPAT/tree.py" create "$WORK/m1/tree" &&
+		limit "$COMPAT/tree.py" label "$WORK/m1/tree" &&
 		limit "$COMPAT/tree.py" list "$WORK/m1/tree" >"$WORK/listing"
 }
 

@@ -67,8 +67,8 @@ static int create_tree(struct store *store)
 	key_format(&key);
 	batch_put_record(batch, FAMILY_META, &key, &version, RECORD_FORMAT_LEN);
 	key_state(&key);
-	record_state_encode(&state, record);
-	batch_put_record(batch, FAMILY_META, &key, record, RECORD_STATE_LEN);
+	batch_put_record(batch, FAMILY_META, &key, record,
+			 record_state_encode(&state, record));
 	key_inode(&key, STORE_ROOT_INO);
 	batch_put_record(batch, FAMILY_INODE, &key, record,
 			 record_inode_encode(&root, record));
@@ -111,7 +111,7 @@ static int check_format(struct store *store, bool *is_new)
 static int read_state(struct store *store, bool may_be_missing,
 		      struct record_state *out)
 {
-	uint8_t record[RECORD_STATE_LEN];
+	uint8_t record[RECORD_STATE_MAX];
 	struct key key;
 	size_t len;
 	int rv;
@@ -159,6 +159,7 @@ static int load_state(struct store *store)
 	}
 	atomic_init(&store->applied_index, store->state.index);
 	atomic_init(&store->applied_term, store->state.term);
+	atomic_init(&store->revision, store->state.revision);
 	atomic_init(&store->usage_bytes, store->state.bytes);
 	atomic_init(&store->usage_inodes, store->state.inodes);
 	rv = store_getattr(store, NULL, STORE_ROOT_INO, &root);
@@ -174,6 +175,7 @@ static int load_state(struct store *store)
 	}
 	if (rv == 0) {
 		lock_count_held(store);
+		rv = names_delete_unfinished(store);
 	}
 	return rv != 0 ? rv : orphan_delete_all(store);
 }
@@ -304,6 +306,7 @@ int store_replace(struct store *store, const char *dir, struct err *err)
 	mutex_unlock(&store->database_lock);
 	store->newest.database = store->database;
 	fresh->database = NULL;
+	atomic_store(&store->revision, store->state.revision);
 	atomic_store(&store->usage_bytes, store->state.bytes);
 	atomic_store(&store->usage_inodes, store->state.inodes);
 	atomic_store(&store->cluster_version, store_cluster_version(fresh));
@@ -317,6 +320,9 @@ int store_replace(struct store *store, const char *dir, struct err *err)
 	store_close(fresh);
 	if (store->config.changed_cb != NULL) {
 		store->config.changed_cb(store->config.ctx, NULL);
+	}
+	if (store->config.event_cb != NULL) {
+		store->config.event_cb(store->config.ctx, NULL);
 	}
 	return 0;
 }

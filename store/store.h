@@ -37,6 +37,7 @@
 
 enum {
 	STORE_ROOT_INO = 1,
+	STORE_FIRST_REVISION = 1, /* No event has it. */
 	STORE_SESSIONS_MAX = 1024,
 	STORE_LINKS_MAX = 65000, /* Hard links per file, as in ext4. */
 	/* Total length of an inode's NUL-terminated attribute names. */
@@ -69,7 +70,10 @@ struct inode {
 	int64_t atime_ns; /* Times since the epoch, by the leader's clock. */
 	int64_t mtime_ns;
 	int64_t ctime_ns;
-	/* Of the inode's last event; 1 if it has had none. */
+	/*
+	 * Of the last event that changed the inode, or STORE_FIRST_REVISION.
+	 * Adding, removing or renaming an entry changes its directory.
+	 */
 	uint64_t revision;
 	/* Who caused that event: a node's ID or 0, and a user. */
 	uint64_t mod_node;

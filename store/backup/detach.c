@@ -8,8 +8,6 @@
 #include "store/backup/meta_i.h"
 #include "store/fsck/fsck.h"
 
-#define INDEX_GAP ((uint64_t)1 << 32)
-
 enum { CACHE_BYTES = 4 * 1024 * 1024 };
 
 static int delete_family(struct store *store, enum family family,
@@ -45,15 +43,26 @@ static void put_meta(struct db_batch *batch, const struct backup_header *header,
 }
 
 /*
- * The low bits always come from the clock, because the index of a cluster that
+ * The low bits always come from the clock, because a counter of a cluster that
  * was itself restored may be ahead of it.
  */
-static uint64_t next_index(uint64_t index)
+static uint64_t skip_ahead(uint64_t counter)
 {
-	const uint64_t now_us = (uint64_t)MAX(clock_realtime_ns(), 0) / 1000;
-	const uint64_t lowest = index + INDEX_GAP;
+	const uint64_t now_us = (uint64_t)MAX(clock_realtime_ns(), 0) / 1000 %
+				COUNTER_START_LIMIT;
+	const uint64_t lowest = counter + RESTORE_GAP;
 
-	return MAX(now_us, lowest + (now_us - lowest) % INDEX_GAP);
+	return MAX(now_us, lowest + (now_us - lowest) % RESTORE_GAP);
+}
+
+static void advance_counters(struct record_state *state)
+{
+	state->index = skip_ahead(state->index);
+	state->term++;
+	if (state->revision != 0) {
+		state->revision = skip_ahead(state->revision);
+		state->fence = skip_ahead(state->fence);
+	}
 }
 
 /* Keeps what a backup would keep. store_open() has deleted the orphans. */
@@ -78,8 +87,7 @@ static int rewrite(struct store *store, const void *members, size_t len,
 		}
 	}
 	if (rv == 0) {
-		header.state.index = next_index(header.state.index);
-		header.state.term++;
+		advance_counters(&header.state);
 		put_meta(batch, &header, members, len);
 		rv = store_note_error(store, db_write(db, batch, &err), &err);
 	}

@@ -14,9 +14,9 @@ struct store_detached {
  * configuration `members`, durably. Then checks it with fsck_run(). The call
  * can be repeated after a crash.
  *
- * The applied index rises by at least 2^32, more than the former cluster can
- * have been ahead. It also depends on the time in microseconds, so that a
- * backup that is restored twice does not repeat indexes either.
+ * The applied index, the revision and the fence rise by at least 2^32, more
+ * than the former cluster can have been ahead. They also depend on the time in
+ * microseconds, so that a backup that is restored twice repeats none of them.
  *
  * Errors, with `err` filled: those of store_open(); -EBADMSG also for a
  * finding.

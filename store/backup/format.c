@@ -28,6 +28,7 @@ bool backup_has_family(enum family family)
 	case FAMILY_DENTRY:
 	case FAMILY_XATTR:
 	case FAMILY_DATA:
+	case FAMILY_NAME:
 		return true;
 	case FAMILY_META:
 	case FAMILY_ORPHAN:
@@ -45,7 +46,7 @@ uint64_t backup_header_encode(const struct backup_header *header,
 			      uint8_t out[BACKUP_HEADER_LEN])
 {
 	struct bytes_writer w = bytes_writer_init(out, BACKUP_HEADER_LEN);
-	uint8_t state[RECORD_STATE_LEN];
+	uint8_t state[RECORD_STATE_MAX];
 	uint64_t checksum;
 
 	bytes_put(&w, MAGIC, MAGIC_LEN);
@@ -53,8 +54,8 @@ uint64_t backup_header_encode(const struct backup_header *header,
 	bytes_put_u32(&w, header->cluster_version);
 	bytes_put_u64(&w, header->cluster_id);
 	bytes_put_u64(&w, (uint64_t)header->time_ns);
-	record_state_encode(&header->state, state);
-	bytes_put(&w, state, sizeof(state));
+	(void)record_state_encode(&header->state, state);
+	bytes_put(&w, state, RECORD_STATE_LEN);
 	checksum = XXH3_64bits(out, SUMMED_LEN);
 	bytes_put_u64(&w, checksum);
 	CHECK(!w.failed && w.left == 0);
@@ -145,17 +146,31 @@ bool backup_chunk_verify(const uint8_t *chunk, size_t len, uint64_t *checksum)
 
 /* ---- Records ---------------------------------------------------------- */
 
+static bool is_state(const struct backup_record *record)
+{
+	struct record_state state;
+	struct key key;
+
+	key_state(&key);
+	return record->key_len == 1 + key.len &&
+	       record->key[0] == FAMILY_META &&
+	       memcmp(record->key + 1, key.bytes, key.len) == 0 &&
+	       record_state_decode(&state, record->value, record->len) == 0 &&
+	       state.revision <= COUNTER_MAX && state.fence <= COUNTER_MAX;
+}
+
 bool backup_record_is_valid(const struct backup_record *record)
 {
 	struct record_dentry dentry;
 	struct record_xattrs xattrs;
 	struct record_inode inode;
+	struct record_name name;
 	const char *rest; /* The key after the inode number. */
 	size_t rest_len;
 
 	if (record->key_len < 1 + INO_LEN ||
 	    record->key_len > ENCODED_KEY_MAX) {
-		return false;
+		return is_state(record);
 	}
 	rest = (const char *)record->key + 1 + INO_LEN;
 	rest_len = record->key_len - 1 - INO_LEN;
@@ -179,6 +194,13 @@ bool backup_record_is_valid(const struct backup_record *record)
 	case FAMILY_DATA:
 		return rest_len == BLOCK_NUMBER_LEN && record->len > 0 &&
 		       record->len <= BLOCK_SIZE;
+	case FAMILY_NAME:
+		if (rest_len == 0) {
+			return record_name_decode(&name, record->value,
+						  record->len) == 0;
+		}
+		return record->len == 0 &&
+		       record_name_decode(&name, rest, rest_len) == 0;
 	default:
 		return false;
 	}

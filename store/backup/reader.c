@@ -12,6 +12,7 @@
 #include <sys/param.h>
 
 #include "store/base/check.h"
+#include "store/format/version.h"
 
 /* The typical size of an inode's record and name, for the progress estimate. */
 enum { INODE_BYTES = 120 };
@@ -98,6 +99,18 @@ static int decode_length(struct backup_reader *reader, struct err *err)
 	return 0;
 }
 
+/* Completes the header with the counters of the record "state". */
+static void take_state(struct backup_reader *reader,
+		       const struct backup_record *record)
+{
+	struct record_state state;
+	int rv = record_state_decode(&state, record->value, record->len);
+
+	CHECK(rv == 0); /* backup_record_decode() has validated it. */
+	reader->header.state.revision = state.revision;
+	reader->header.state.fence = state.fence;
+}
+
 static int take_record(struct backup_reader *reader,
 		       const struct backup_record *record, struct err *err)
 {
@@ -110,6 +123,10 @@ static int take_record(struct backup_reader *reader,
 	}
 	memcpy(reader->last_key, record->key, record->key_len);
 	reader->last_key_len = record->key_len;
+	if (record->key[0] == FAMILY_META) {
+		take_state(reader, record);
+		return 0;
+	}
 	reader->inodes += record->key[0] == FAMILY_INODE ? 1 : 0;
 	return reader->record_cb == NULL
 		       ? 0
@@ -176,6 +193,12 @@ int backup_reader_finish(const struct backup_reader *reader,
 	}
 	if (reader->inodes != reader->header.state.inodes) {
 		return corrupt(reader, "wrong number of inodes", err);
+	}
+	if ((reader->header.state.revision != 0) !=
+	    (reader->header.cluster_version >= CLUSTER_VERSION_EVENTS)) {
+		return corrupt(
+			reader,
+			"the revision does not match the cluster version", err);
 	}
 	*out = reader->header;
 	return 0;

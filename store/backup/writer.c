@@ -9,6 +9,8 @@
 struct backup_writer {
 	struct store *store;
 	struct store_view *view;
+	struct backup_header header;
+	bool needs_state; /* The record "state" is due. */
 	struct id_list orphans;
 	struct walk walk; /* Of the current family. */
 	int failed;
@@ -21,14 +23,16 @@ struct backup_writer {
 
 static int encode_header(struct backup_writer *writer, uint64_t cluster_id)
 {
-	struct backup_header header = {.cluster_id = cluster_id,
-				       .time_ns = clock_realtime_ns()};
-	int rv = backup_meta_get(writer->store, writer->view, &header);
+	struct backup_header *header = &writer->header;
+	int rv = backup_meta_get(writer->store, writer->view, header);
 
 	if (rv != 0) {
 		return rv;
 	}
-	writer->checksum = backup_header_encode(&header, writer->chunk);
+	header->cluster_id = cluster_id;
+	header->time_ns = clock_realtime_ns();
+	writer->needs_state = header->state.revision != 0;
+	writer->checksum = backup_header_encode(header, writer->chunk);
 	writer->len = BACKUP_HEADER_LEN;
 	return 0;
 }
@@ -58,7 +62,9 @@ int backup_writer_open(struct backup_writer **out, struct store *store,
 static bool next_family(struct backup_writer *writer)
 {
 	for (unsigned i = writer->walk.family + 1; i < FAMILY_COUNT; i++) {
-		if (backup_has_family((enum family)i)) {
+		if (backup_has_family((enum family)i) &&
+		    family_is_used((enum family)i,
+				   writer->header.cluster_version)) {
 			walk_end(&writer->walk);
 			walk_begin_uncached(&writer->walk, writer->store,
 					    writer->view, (enum family)i);
@@ -96,12 +102,30 @@ static int encode_record(struct backup_writer *writer, struct bytes_writer *w)
 	return 1;
 }
 
+static void encode_state(const struct record_state *state,
+			 struct bytes_writer *w)
+{
+	uint8_t encoded[ENCODED_KEY_MAX];
+	uint8_t value[RECORD_STATE_MAX];
+	struct backup_record record = {.key = encoded, .value = value};
+	struct key key;
+
+	key_state(&key);
+	record.key_len = key_encode(encoded, FAMILY_META, &key);
+	record.len = record_state_encode(state, value);
+	backup_record_encode(w, &record);
+}
+
 static int encode_chunk(struct backup_writer *writer)
 {
 	struct bytes_writer w = bytes_writer_init(
 		writer->chunk + BACKUP_LENGTH_LEN, BACKUP_RECORDS_MAX);
 	int rv = 1;
 
+	if (writer->needs_state) {
+		encode_state(&writer->header.state, &w);
+		writer->needs_state = false;
+	}
 	while (rv > 0 && w.left >= BACKUP_RECORD_MAX) {
 		rv = encode_record(writer, &w);
 	}

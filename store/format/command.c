@@ -14,6 +14,8 @@ enum {
 	COMMAND_VERSION = 2, /* Also the oldest valid version. */
 	LENGTH_LEN = 4,      /* The length prefix of each command. */
 	COMMON_LEN = 1 + 3 * 8,
+	HAS_CALLER = 0x80, /* In the type: a user ID follows the floor. */
+	CALLER_LEN = 4,
 };
 
 enum field {
@@ -119,7 +121,8 @@ size_t command_size(const struct command *command)
 		{FIELD_NEW_PARENT, 8}, {FIELD_LOCK, 30},
 	};
 	const struct shape *shape = shape_of(command->type);
-	size_t size = LENGTH_LEN + COMMON_LEN;
+	size_t size = LENGTH_LEN + COMMON_LEN +
+		      (command->has_caller ? CALLER_LEN : 0);
 
 	CHECK(shape != NULL);
 	for (size_t i = 0; i < ARRAY_SIZE(lengths); i++) {
@@ -207,10 +210,14 @@ void command_batch_add(struct command_batch *batch,
 	CHECK(batch->n < COMMAND_BATCH_MAX);
 	CHECK(batch->size - batch->used >= size);
 	bytes_put_u32(&w, (uint32_t)(size - LENGTH_LEN));
-	bytes_put_u8(&w, (uint8_t)command->type);
+	bytes_put_u8(&w, (uint8_t)(command->type |
+				   (command->has_caller ? HAS_CALLER : 0)));
 	bytes_put_u64(&w, command->session);
 	bytes_put_u64(&w, command->seq);
 	bytes_put_u64(&w, command->floor);
+	if (command->has_caller) {
+		bytes_put_u32(&w, command->caller_uid);
+	}
 	put_fixed_fields(&w, command, shape->fields);
 	if ((shape->fields & FIELD_NAME) != 0) {
 		bytes_put_u16(&w, command->name_len);
@@ -393,11 +400,12 @@ static bool is_session_valid(const struct command *c)
 /* Decodes one command, which `r` spans exactly, without its length prefix. */
 static int get_command(struct bytes_reader *r, struct command *c)
 {
-	unsigned type = bytes_get_u8(r);
+	unsigned first = bytes_get_u8(r);
+	unsigned type = first & ~(unsigned)HAS_CALLER;
 	const struct shape *shape = shape_of(type);
 	bool is_newer = false;
 
-	if (r->failed || type == 0) {
+	if (r->failed || first == 0) {
 		return -EBADMSG;
 	}
 	if (shape == NULL) {
@@ -408,6 +416,8 @@ static int get_command(struct bytes_reader *r, struct command *c)
 	c->session = bytes_get_u64(r);
 	c->seq = bytes_get_u64(r);
 	c->floor = bytes_get_u64(r);
+	c->has_caller = (first & HAS_CALLER) != 0;
+	c->caller_uid = c->has_caller ? bytes_get_u32(r) : 0;
 	get_fixed_fields(r, c, shape->fields);
 	if ((shape->fields & FIELD_NAME) != 0) {
 		c->name = get_name(r, c->type, &c->name_len);

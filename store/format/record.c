@@ -7,13 +7,21 @@
 #include "store/base/bytes.h"
 #include "store/base/check.h"
 #include "store/format/record.h"
+#include "store/format/version.h"
 
 const char *const family_names[FAMILY_COUNT] = {
 	[FAMILY_META] = "meta",       [FAMILY_INODE] = "inode",
 	[FAMILY_DENTRY] = "dentry",   [FAMILY_ORPHAN] = "nameless",
 	[FAMILY_SESSION] = "session", [FAMILY_XATTR] = "xattr",
 	[FAMILY_LOCK] = "lock",       [FAMILY_DATA] = "data",
+	[FAMILY_NAME] = "name",
 };
+
+bool family_is_used(enum family family, unsigned cluster_version)
+{
+	return family != FAMILY_NAME ||
+	       cluster_version >= CLUSTER_VERSION_EVENTS;
+}
 
 /* ---- Keys ----------------------------------------------------------- */
 
@@ -71,6 +79,33 @@ void key_dentry(struct key *key, uint64_t parent, const char *name,
 		memcpy(key->bytes + 8, name, name_len);
 	}
 	key->len = 8 + name_len;
+}
+
+int record_name_decode(struct record_name *out, const void *buf, size_t len)
+{
+	if (len < 8) {
+		return -EBADMSG;
+	}
+	*out = (struct record_name){bytes_get_be64(buf), (const char *)buf + 8,
+				    len - 8};
+	return command_is_name(out->bytes, out->len) ? 0 : -EBADMSG;
+}
+
+bool record_name_equals(const struct record_name *a,
+			const struct record_name *b)
+{
+	return a->parent == b->parent && a->len == b->len &&
+	       memcmp(a->bytes, b->bytes, a->len) == 0;
+}
+
+void key_further_name(struct key *key, uint64_t ino,
+		      const struct record_name *name)
+{
+	CHECK(name->len <= COMMAND_NAME_MAX);
+	bytes_put_be64(key->bytes, ino);
+	bytes_put_be64(key->bytes + 8, name->parent);
+	memcpy(key->bytes + 16, name->bytes, name->len);
+	key->len = 16 + name->len;
 }
 
 void key_xattr(struct key *key, uint64_t ino, const char *name, size_t name_len)
@@ -150,17 +185,22 @@ static int reader_end(const struct bytes_reader *r)
 	return r->failed || r->left > 0 ? -EBADMSG : 0;
 }
 
-void record_state_encode(const struct record_state *state,
-			 uint8_t out[RECORD_STATE_LEN])
+size_t record_state_encode(const struct record_state *state,
+			   uint8_t out[RECORD_STATE_MAX])
 {
-	struct bytes_writer w = bytes_writer_init(out, RECORD_STATE_LEN);
+	struct bytes_writer w = bytes_writer_init(out, RECORD_STATE_MAX);
 
 	bytes_put_u64(&w, state->index);
 	bytes_put_u64(&w, state->term);
 	bytes_put_u64(&w, state->next_ino);
 	bytes_put_u64(&w, state->bytes);
 	bytes_put_u64(&w, state->inodes);
-	CHECK(!w.failed && w.left == 0);
+	if (state->revision != 0) {
+		bytes_put_u64(&w, state->revision);
+		bytes_put_u64(&w, state->fence);
+	}
+	CHECK(!w.failed);
+	return RECORD_STATE_MAX - w.left;
 }
 
 int record_state_decode(struct record_state *out, const void *buf, size_t len)
@@ -172,7 +212,10 @@ int record_state_decode(struct record_state *out, const void *buf, size_t len)
 	out->next_ino = bytes_get_u64(&r);
 	out->bytes = bytes_get_u64(&r);
 	out->inodes = bytes_get_u64(&r);
-	if (out->next_ino <= STORE_ROOT_INO) {
+	out->revision = len > RECORD_STATE_LEN ? bytes_get_u64(&r) : 0;
+	out->fence = len > RECORD_STATE_LEN ? bytes_get_u64(&r) : 0;
+	if (out->next_ino <= STORE_ROOT_INO ||
+	    (len > RECORD_STATE_LEN && out->revision == 0)) {
 		return -EBADMSG;
 	}
 	return reader_end(&r);
@@ -206,6 +249,25 @@ static bool is_sane(const struct record_inode *inode)
 	return record_type_is_known(attr->mode);
 }
 
+/* Returns whether the record ends with the revision and related fields. */
+static bool has_revision(const struct record_inode *inode)
+{
+	return inode->attr.revision > STORE_FIRST_REVISION || inode->fence != 0;
+}
+
+/* Decodes those fields or sets their defaults. Returns false if invalid. */
+static bool get_revision(struct bytes_reader *r, struct record_inode *out)
+{
+	const bool is_present = r->left > 0;
+	struct inode *attr = &out->attr;
+
+	attr->revision = is_present ? bytes_get_u64(r) : STORE_FIRST_REVISION;
+	attr->mod_node = is_present ? bytes_get_u64(r) : 0;
+	attr->mod_uid = is_present ? bytes_get_u32(r) : STORE_UID_UNKNOWN;
+	out->fence = is_present ? bytes_get_u64(r) : 0;
+	return attr->revision != 0 && has_revision(out) == is_present;
+}
+
 size_t record_inode_encode(const struct record_inode *inode,
 			   uint8_t out[RECORD_INODE_MAX])
 {
@@ -228,6 +290,12 @@ size_t record_inode_encode(const struct record_inode *inode,
 		bytes_put_u64(&w, inode->names);
 	} else if (has_data(attr)) {
 		bytes_put(&w, inode->data, (size_t)attr->size);
+	}
+	if (has_revision(inode)) {
+		bytes_put_u64(&w, attr->revision);
+		bytes_put_u64(&w, attr->mod_node);
+		bytes_put_u32(&w, attr->mod_uid);
+		bytes_put_u64(&w, inode->fence);
 	}
 	CHECK(!w.failed);
 	return RECORD_INODE_MAX - w.left;
@@ -260,7 +328,8 @@ int record_inode_decode(struct record_inode *out, uint64_t ino, const void *buf,
 	} else if (has_data(attr)) {
 		out->data = bytes_get(&r, (size_t)attr->size);
 	}
-	return is_sane(out) ? reader_end(&r) : -EBADMSG;
+	return get_revision(&r, out) && is_sane(out) ? reader_end(&r)
+						     : -EBADMSG;
 }
 
 void record_dentry_encode(const struct record_dentry *dentry,

@@ -14,8 +14,8 @@
 
 /*
  * The kind of a record, stored as the first byte of its key. These are not
- * RocksDB column families. Data blocks come last so that a new file's blocks
- * sort after all existing keys, and compaction rewrites them less often.
+ * RocksDB column families. Data blocks come late so that a new file's blocks
+ * sort after most existing keys, and compaction rewrites them less often.
  */
 enum family {
 	FAMILY_META = 0,
@@ -27,10 +27,14 @@ enum family {
 	FAMILY_XATTR = 5,   /* Extended attributes. */
 	FAMILY_LOCK = 6,    /* See lockset.h. */
 	FAMILY_DATA = 7,
+	FAMILY_NAME = 8, /* The name index; see store/fsm/names.c. */
 	FAMILY_COUNT,
 };
 
 extern const char *const family_names[FAMILY_COUNT];
+
+/* Returns whether the family is part of the state at a cluster version. */
+bool family_is_used(enum family family, unsigned cluster_version);
 
 enum {
 	/* Files up to this size are stored inside the inode record. */
@@ -38,7 +42,8 @@ enum {
 	/* Size of a data block. A stored block may be shorter. */
 	BLOCK_SIZE = 16 * 1024,
 
-	KEY_MAX = 8 + COMMAND_NAME_MAX,
+	DENTRY_KEY_MAX = 8 + COMMAND_NAME_MAX,
+	KEY_MAX = 8 + DENTRY_KEY_MAX,
 	ENCODED_KEY_MAX = 1 + KEY_MAX, /* With the family byte. */
 	/* A session's results are grouped into records by seq / 64. */
 	RESULTS_PER_RECORD = 64,
@@ -47,7 +52,8 @@ enum {
 	/* Reserved ranges of inode numbers that a session keeps. */
 	RANGE_COUNT = 2,
 
-	RECORD_STATE_LEN = 40,
+	RECORD_STATE_LEN = 40, /* Without the revision and the fence. */
+	RECORD_STATE_MAX = RECORD_STATE_LEN + 16,
 	RECORD_FORMAT_LEN = 4,
 	RECORD_DENTRY_LEN = 9,
 	RECORD_SESSION_LEN = 64,
@@ -56,8 +62,16 @@ enum {
 	RECORD_XATTRS_LEN = 16,
 	RECORD_INO_BITMAP_LEN = INOS_PER_BITMAP / 8,
 	RECORD_LOCKS_LEN = 8,
-	RECORD_INODE_MAX = 72 + COMMAND_TARGET_MAX,
+	RECORD_INODE_MAX = 72 + COMMAND_TARGET_MAX + 28,
 };
+
+/*
+ * The least amount by which a restore or a recovery raises the applied index,
+ * the revision and the fence.
+ */
+#define RESTORE_GAP ((uint64_t)1 << 32)
+/* Revisions and fences start below this, so that a double holds them. */
+#define COUNTER_START_LIMIT ((uint64_t)1 << 52)
 
 /* ---- Keys ----------------------------------------------------------- */
 
@@ -83,6 +97,22 @@ void key_inode(struct key *key, uint64_t ino);
 /* An empty name gives the prefix of all entries of the directory. */
 void key_dentry(struct key *key, uint64_t parent, const char *name,
 		size_t name_len);
+
+/* A name in a directory. It is encoded as the key of its directory entry. */
+struct record_name {
+	uint64_t parent;
+	const char *bytes; /* Not NUL-terminated. */
+	size_t len;
+};
+
+/* out->bytes points into buf. */
+int record_name_decode(struct record_name *out, const void *buf, size_t len);
+bool record_name_equals(const struct record_name *a,
+			const struct record_name *b);
+
+/* Builds the FAMILY_NAME key of a link. The primary name has key_inode(). */
+void key_further_name(struct key *key, uint64_t ino,
+		      const struct record_name *name);
 
 void key_block(struct key *key, uint64_t ino, uint32_t block);
 
@@ -137,16 +167,20 @@ struct record_state {
 	uint64_t next_ino; /* Lowest inode number not yet allocated. */
 	uint64_t bytes;    /* Total size of files, symlinks and attributes. */
 	uint64_t inodes;
+	/* Both are 0, and not encoded, below CLUSTER_VERSION_EVENTS. */
+	uint64_t revision; /* Of the last event. */
+	uint64_t fence;    /* Of the last exclusive lock that was granted. */
 };
 
-void record_state_encode(const struct record_state *state,
-			 uint8_t out[RECORD_STATE_LEN]);
+size_t record_state_encode(const struct record_state *state,
+			   uint8_t out[RECORD_STATE_MAX]);
 int record_state_decode(struct record_state *out, const void *buf, size_t len);
 
 /* An inode's attributes and the fields internal to the store. */
 struct record_inode {
 	struct inode attr;
 	uint64_t names; /* Number of entries in a directory. */
+	uint64_t fence; /* See store_lock_fence(). */
 	/* Inline contents (up to INLINE_MAX bytes) or a symlink target. */
 	const uint8_t *data;
 };

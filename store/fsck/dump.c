@@ -56,7 +56,11 @@ int store_dump(struct store *store, int fd)
 	view = store_view_open(store);
 	rv = orphan_list_read(store, view, &orphans);
 	for (int i = 0; rv == 0 && i < FAMILY_COUNT; i++) {
-		rv = dump_family(store, view, &orphans, (enum family)i, file);
+		if (family_is_used((enum family)i,
+				   store_cluster_version(store))) {
+			rv = dump_family(store, view, &orphans, (enum family)i,
+					 file);
+		}
 	}
 	free(orphans.ids);
 	store_view_close(store, view);

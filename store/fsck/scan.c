@@ -11,7 +11,7 @@
 #include "store/fsck/fsck_i.h"
 
 enum {
-	NAME_TEXT_MAX = 4 * COMMAND_NAME_MAX + 64,
+	NAME_TEXT_MAX = 4 * KEY_MAX + 64,
 	PROBLEM_TEXT_MAX = 256,
 };
 

@@ -13,6 +13,7 @@
  */
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "store/base/bytes.h"
 #include "store/format/version.h"
@@ -98,19 +99,47 @@ static int apply_to_orphan(struct txn *txn, struct session *session,
 	return rv;
 }
 
-static void raise_version(struct txn *txn, unsigned version)
+/*
+ * Builds the name index and starts the counters. A restored cluster starts them
+ * at its index, because the cluster that it replaces may have reached
+ * CLUSTER_VERSION_EVENTS after the backup.
+ */
+static int start_events(struct txn *txn, struct command_result *out)
+{
+	if (txn->items != NULL) {
+		/* The index would miss earlier changes of this entry. */
+		return refuse(out, -EINVAL);
+	}
+	if (txn->index >= RESTORE_GAP) {
+		txn->state.fence = MIN(txn->index, COUNTER_START_LIMIT);
+	}
+	txn->state.revision = txn->state.fence + STORE_FIRST_REVISION;
+	return names_build(txn->store);
+}
+
+static int raise_version(struct txn *txn, unsigned version,
+			 struct command_result *out)
 {
 	uint8_t record[RECORD_FORMAT_LEN];
 	struct bytes_writer w = bytes_writer_init(record, sizeof(record));
 	struct key key;
+	int rv;
 
 	if (version <= txn->cluster_version) {
-		return;
+		return 0;
+	}
+	if (txn->cluster_version < CLUSTER_VERSION_EVENTS &&
+	    version >= CLUSTER_VERSION_EVENTS) {
+		rv = start_events(txn, out);
+		if (rv != 0) {
+			return rv;
+		}
 	}
 	txn->cluster_version = version;
 	bytes_put_u32(&w, version);
 	key_format(&key);
 	txn_put(txn, FAMILY_META, &key, record, sizeof(record));
+	return 0;
 }
 
 static void use_leases(struct txn *txn)
@@ -125,12 +154,21 @@ static void use_leases(struct txn *txn)
 	}
 }
 
+/* Sets the source of a command's events. `session` may be NULL. */
+static void set_source(struct txn *txn, const struct session *session,
+		       const struct command *cmd)
+{
+	txn->origin = session != NULL ? session->id : 0;
+	txn->node_id = session != NULL ? session->record.node_id : 0;
+	txn->caller_uid = cmd->has_caller ? cmd->caller_uid : STORE_UID_UNKNOWN;
+}
+
 /* Returns 0, REFUSED, or a fault. */
 static int apply_command(struct txn *txn, const struct command *cmd,
 			 struct command_result *out)
 {
 	static const struct command_result done = {.code = 0};
-	struct session *session;
+	struct session *session = session_find(txn, cmd->session);
 	bool apply;
 	int rv;
 
@@ -138,18 +176,17 @@ static int apply_command(struct txn *txn, const struct command *cmd,
 		.session = cmd->session,
 		.seq = cmd->seq,
 	};
+	set_source(txn, session, cmd);
 	if (cmd->type == COMMAND_SESSION_OPEN) {
 		return session_open(txn, cmd, out);
 	}
 	if (cmd->type == COMMAND_RAISE_VERSION) {
-		raise_version(txn, cmd->count);
-		return 0;
+		return raise_version(txn, cmd->count, out);
 	}
 	if (cmd->type == COMMAND_USE_LEASES) {
 		use_leases(txn);
 		return 0;
 	}
-	session = session_find(txn, cmd->session);
 	if (session == NULL) {
 		out->ended = cmd->session;
 		return refuse(out, -ESTALE);
@@ -251,6 +288,8 @@ static void publish(struct store *store, const struct txn *txn)
 	}
 	atomic_store_explicit(&store->cluster_version, txn->cluster_version,
 			      memory_order_relaxed);
+	atomic_store_explicit(&store->revision, state->revision,
+			      memory_order_release);
 	atomic_store_explicit(&store->usage_bytes, state->bytes,
 			      memory_order_relaxed);
 	atomic_store_explicit(&store->usage_inodes, state->inodes,
@@ -284,6 +323,9 @@ static int apply_entry(struct store *store, const struct entry *entry,
 		publish(store, &txn);
 		if (store->config.changed_cb != NULL) {
 			txn_notify_changes(&txn);
+		}
+		if (store->config.event_cb != NULL) {
+			event_deliver(&txn);
 		}
 	} else {
 		store->failed = rv;

@@ -31,9 +31,9 @@ int links_symlink(struct txn *txn, struct session *session,
 	link.attr.size = cmd->data_len;
 	link.data = cmd->data;
 	txn->state.bytes += cmd->data_len;
-	tree_add_link(txn, cmd, &dir, &link);
+	rv = tree_add_link(txn, cmd, &dir, &link);
 	out->inode = link.attr;
-	return 0;
+	return rv;
 }
 
 /* Reads the inode to link to, checking errors in the same order as Linux. */
@@ -66,9 +66,9 @@ int links_link(struct txn *txn, const struct command *cmd,
 	}
 	inode.attr.nlink++;
 	inode.attr.ctime_ns = txn->time_ns;
-	tree_add_link(txn, cmd, &dir, &inode);
+	rv = tree_add_link(txn, cmd, &dir, &inode);
 	out->inode = inode.attr;
-	return 0;
+	return rv;
 }
 
 int links_mknod(struct txn *txn, struct session *session,
@@ -96,7 +96,7 @@ int links_mknod(struct txn *txn, struct session *session,
 	if (rv != 0) {
 		return rv;
 	}
-	tree_add_link(txn, cmd, &dir, &node);
+	rv = tree_add_link(txn, cmd, &dir, &node);
 	out->inode = node.attr;
-	return 0;
+	return rv;
 }

@@ -15,6 +15,9 @@
  * Linux; otherwise two shared holders that both upgrade would deadlock. A
  * downgrade is atomic.
  *
+ * Each exclusive grant takes the next number of the fence counter and stores it
+ * in the inode, where it outlives the lock.
+ *
  * One record per file holds its lockset. A key per session and file finds the
  * locks when the session ends, and the `meta` record "locks" holds the total
  * weight for STORE_LOCKS_MAX.
@@ -27,14 +30,17 @@
 
 #include "store/base/bytes.h"
 #include "store/format/lockset.h"
+#include "store/format/version.h"
 #include "store/fsm/rules.h"
 
 /* The decoded locks of one file. */
 struct file_locks {
+	struct txn *txn;
 	uint64_t ino;
 	struct lockset set;
-	size_t weight; /* The weight when it was read. */
-	size_t n_held; /* Likewise. */
+	bool needs_fence; /* An exclusive lock was granted. */
+	size_t weight;    /* The weight when it was read. */
+	size_t n_held;    /* Likewise. */
 };
 
 /* ---- Records -------------------------------------------------------- */
@@ -79,7 +85,7 @@ static int file_get(struct txn *txn, uint64_t ino, struct file_locks *file)
 	size_t len;
 	int rv;
 
-	*file = (struct file_locks){.ino = ino};
+	*file = (struct file_locks){.txn = txn, .ino = ino};
 	key_inode(&key, ino);
 	rv = txn_get(txn, FAMILY_LOCK, &key, &value, &len);
 	if (rv != 0) {
@@ -113,7 +119,24 @@ static int check_lock_limits(struct txn *txn, const struct file_locks *file,
 		       : 0;
 }
 
-/* Writes a file's locks, and updates the total and the key of `session`. */
+/* The counter advances whether or not this node still has an orphan. */
+static int raise_fence(struct txn *txn, uint64_t ino)
+{
+	struct record_inode inode;
+	int rv;
+
+	txn->state.fence++;
+	txn->see_orphans = true;
+	rv = txn_get_inode(txn, ino, &inode);
+	txn->see_orphans = false;
+	if (rv == 0) {
+		inode.fence = txn->state.fence;
+		txn_put_inode_quietly(txn, &inode);
+	}
+	return rv == -ENOENT ? 0 : rv;
+}
+
+/* Writes a file's locks and fence, the total, and the key of `session`. */
 static int file_put(struct txn *txn, const struct file_locks *file,
 		    uint64_t session)
 {
@@ -124,6 +147,13 @@ static int file_put(struct txn *txn, const struct file_locks *file,
 	uint64_t total;
 	int rv;
 
+	if (file->needs_fence &&
+	    txn->cluster_version >= CLUSTER_VERSION_EVENTS) {
+		rv = raise_fence(txn, file->ino);
+		if (rv != 0) {
+			return rv;
+		}
+	}
 	if (weight != file->weight) {
 		rv = get_total(txn, &total);
 		if (rv != 0) {
@@ -157,8 +187,10 @@ static int file_put(struct txn *txn, const struct file_locks *file,
 
 static void granted(void *ctx, const struct lockset_waiter *waiter)
 {
-	struct store *store = ctx;
+	struct file_locks *file = ctx;
+	struct store *store = file->txn->store;
 
+	file->needs_fence |= waiter->lock.type == LOCK_TYPE_EXCLUSIVE;
 	check_grow((void **)&store->grants, store->n_grants,
 		   &store->size_grants, sizeof(store->grants[0]));
 	store->grants[store->n_grants++] = (struct store_grant){
@@ -167,9 +199,9 @@ static void granted(void *ctx, const struct lockset_waiter *waiter)
 	};
 }
 
-static void grant(struct txn *txn, struct file_locks *file)
+static void grant(struct file_locks *file)
 {
-	lockset_grant(&file->set, granted, txn->store);
+	lockset_grant(&file->set, granted, file);
 }
 
 const struct store_grant *store_grants(const struct store *store, size_t *n)
@@ -217,12 +249,12 @@ static int unlock(struct txn *txn, struct file_locks *file,
 	/* Unlocking the middle of a range splits it in two. */
 	rv = check_lock_limits(txn, file, lockset_weight(&file->set), out);
 	if (rv == 0 && freed) {
-		grant(txn, file);
+		grant(file);
 	}
 	return rv;
 }
 
-static enum lock_result request_lock(struct txn *txn, struct file_locks *file,
+static enum lock_result request_lock(struct file_locks *file,
 				     const struct command *cmd,
 				     const struct store_lock *want)
 {
@@ -239,13 +271,14 @@ static enum lock_result request_lock(struct txn *txn, struct file_locks *file,
 			release.type = LOCK_TYPE_UNLOCK;
 			/* Returns true: the shared lock is released. */
 			(void)lockset_put(&file->set, &release);
-			grant(txn, file);
+			grant(file);
 		}
 	}
 	if (!lockset_must_wait(&file->set, want, file->set.n_waiting)) {
 		/* A holder's other requests may now skip the queue. */
 		(void)lockset_put(&file->set, want);
-		grant(txn, file);
+		file->needs_fence |= want->type == LOCK_TYPE_EXCLUSIVE;
+		grant(file);
 		return LOCK_GRANTED;
 	}
 	if ((cmd->flags & COMMAND_LOCK_WAIT) == 0) {
@@ -277,7 +310,7 @@ int lock_apply(struct txn *txn, const struct command *cmd,
 		rv = check_lock_limits(
 			txn, &file, file.weight + LOCKSET_WAITING_WEIGHT, out);
 		if (rv == 0) {
-			out->value = request_lock(txn, &file, cmd, &want);
+			out->value = request_lock(&file, cmd, &want);
 		}
 	}
 	if (rv == 0) {
@@ -295,7 +328,7 @@ int lock_cancel(struct txn *txn, const struct command *cmd,
 
 	if (rv == 0 && lockset_cancel(&file.set, cmd->session, cmd->target)) {
 		out->value = 1;
-		grant(txn, &file);
+		grant(&file);
 		rv = file_put(txn, &file, cmd->session);
 	}
 	lockset_fini(&file.set);
@@ -329,7 +362,7 @@ static int release_session_on(struct txn *txn, uint64_t session, uint64_t ino)
 
 	if (rv == 0) {
 		lockset_drop_session(&file.set, session);
-		grant(txn, &file);
+		grant(&file);
 		rv = file_put(txn, &file, session);
 	}
 	lockset_fini(&file.set);

@@ -6,9 +6,7 @@
 
 /* The source or destination of a rename. */
 struct side {
-	uint64_t parent;
-	const char *name;
-	size_t name_len;
+	struct record_name name;
 	struct record_dentry dentry;
 	struct record_inode inode;
 	bool exists;
@@ -18,8 +16,8 @@ struct side {
 static int side_get(struct txn *txn, struct side *side,
 		    struct command_result *out)
 {
-	int rv = tree_get_dentry(txn, side->parent, side->name, side->name_len,
-				 &side->dentry, out);
+	int rv = tree_get_dentry(txn, side->name.parent, side->name.bytes,
+				 side->name.len, &side->dentry, out);
 
 	side->exists = rv == 0;
 	return rv != 0 ? rv : tree_get_child(txn, &side->dentry, &side->inode);
@@ -73,11 +71,12 @@ static int check(struct txn *txn, const struct command *cmd,
 		return refuse(out, -ENOENT);
 	}
 	if (side_is_dir(from)) {
-		rv = check_not_descendant(txn, to->parent, from->inode.attr.ino,
-					  -EINVAL, out);
+		rv = check_not_descendant(txn, to->name.parent,
+					  from->inode.attr.ino, -EINVAL, out);
 	}
 	if (rv == 0 && to->exists && side_is_dir(to) && to->inode.names > 0) {
-		rv = check_not_descendant(txn, from->parent, to->inode.attr.ino,
+		rv = check_not_descendant(txn, from->name.parent,
+					  to->inode.attr.ino,
 					  exchange ? -EINVAL : -ENOTEMPTY, out);
 	}
 	if (rv != 0 || exchange || !to->exists ||
@@ -95,15 +94,15 @@ static int check(struct txn *txn, const struct command *cmd,
 }
 
 /* Links the inode of `moved` under the name of `dest`. */
-static void move(struct txn *txn, struct side *moved, const struct side *dest)
+static int move(struct txn *txn, struct side *moved, const struct side *dest)
 {
 	if (side_is_dir(moved)) {
-		moved->inode.attr.parent = dest->parent;
+		moved->inode.attr.parent = dest->name.parent;
 	}
 	moved->inode.attr.ctime_ns = txn->time_ns;
 	txn_put_inode(txn, &moved->inode);
-	tree_put_dentry(txn, dest->parent, dest->name, dest->name_len,
-			&moved->inode);
+	tree_put_dentry(txn, &dest->name, &moved->inode);
+	return names_move(txn, &moved->inode, &moved->name, &dest->name);
 }
 
 /* Updates a parent's counts. Rereads it, since both parents may be the same. */
@@ -118,41 +117,64 @@ static void adjust_dir(struct txn *txn, uint64_t ino, int names, int dirs)
 	tree_touch_dir(txn, &dir);
 }
 
+static int report_move(struct txn *txn, struct side *from,
+		       const struct side *to)
+{
+	int rv = event_report(txn, EVENT_MOVED_FROM, &from->inode, &from->name);
+
+	return rv != 0 ? rv
+		       : event_report(txn, EVENT_MOVED_TO, &from->inode,
+				      &to->name);
+}
+
 static int do_rename(struct txn *txn, struct side *from, struct side *to)
 {
 	int moved_dirs = side_is_dir(from) ? 1 : 0;
 	int lost_dirs = to->exists && side_is_dir(to) ? 1 : 0;
-	int rv = to->exists ? tree_drop_link(txn, &to->inode) : 0;
+	int rv = report_move(txn, from, to);
 
+	if (rv == 0 && to->exists) {
+		rv = tree_drop_link(txn, &to->inode, &to->name);
+	}
 	if (rv != 0) {
 		return rv;
 	}
-	tree_delete_dentry(txn, from->parent, from->name, from->name_len);
-	move(txn, from, to);
-	adjust_dir(txn, from->parent, -1, -moved_dirs);
-	adjust_dir(txn, to->parent, to->exists ? 0 : 1, moved_dirs - lost_dirs);
-	return 0;
+	tree_delete_dentry(txn, &from->name);
+	adjust_dir(txn, from->name.parent, -1, -moved_dirs);
+	adjust_dir(txn, to->name.parent, to->exists ? 0 : 1,
+		   moved_dirs - lost_dirs);
+	return move(txn, from, to);
 }
 
-static void do_exchange(struct txn *txn, struct side *from, struct side *to)
+/*
+ * Reports a move and a creation. After two moves, a watcher would take the
+ * second name for gone.
+ */
+static int do_exchange(struct txn *txn, struct side *from, struct side *to)
 {
 	int dirs = (side_is_dir(to) ? 1 : 0) - (side_is_dir(from) ? 1 : 0);
+	int rv = report_move(txn, from, to);
 
-	move(txn, from, to);
-	move(txn, to, from);
-	adjust_dir(txn, from->parent, 0, dirs);
-	adjust_dir(txn, to->parent, 0, -dirs);
+	if (rv == 0) {
+		rv = event_report(txn, EVENT_CREATE, &to->inode, &from->name);
+	}
+	if (rv == 0) {
+		rv = move(txn, from, to);
+	}
+	if (rv != 0) {
+		return rv;
+	}
+	adjust_dir(txn, from->name.parent, 0, dirs);
+	adjust_dir(txn, to->name.parent, 0, -dirs);
+	return move(txn, to, from);
 }
 
 int tree_rename(struct txn *txn, const struct command *cmd,
 		struct command_result *out)
 {
-	struct side from = {.parent = cmd->parent,
-			    .name = cmd->name,
-			    .name_len = cmd->name_len};
-	struct side to = {.parent = cmd->new_parent,
-			  .name = cmd->new_name,
-			  .name_len = cmd->new_name_len};
+	struct side from = {.name = {cmd->parent, cmd->name, cmd->name_len}};
+	struct side to = {
+		.name = {cmd->new_parent, cmd->new_name, cmd->new_name_len}};
 	struct record_inode dir;
 	int rv;
 
@@ -160,9 +182,9 @@ int tree_rename(struct txn *txn, const struct command *cmd,
 	    (cmd->flags & COMMAND_EXCHANGE) != 0) {
 		return refuse(out, -EINVAL);
 	}
-	rv = tree_get_dir(txn, from.parent, &dir, out);
+	rv = tree_get_dir(txn, from.name.parent, &dir, out);
 	if (rv == 0) {
-		rv = tree_get_dir(txn, to.parent, &dir, out);
+		rv = tree_get_dir(txn, to.name.parent, &dir, out);
 	}
 	if (rv == 0) {
 		rv = side_get(txn, &from, out);
@@ -185,7 +207,7 @@ int tree_rename(struct txn *txn, const struct command *cmd,
 		return 0;
 	}
 	if ((cmd->flags & COMMAND_EXCHANGE) != 0) {
-		do_exchange(txn, &from, &to);
+		rv = do_exchange(txn, &from, &to);
 	} else {
 		rv = do_rename(txn, &from, &to);
 	}

@@ -62,10 +62,10 @@ int tree_get_dentry(struct txn *txn, uint64_t parent, const char *name,
 /* Reads the inode of a directory entry. A missing inode is corruption. */
 int tree_get_child(struct txn *txn, const struct record_dentry *dentry,
 		   struct record_inode *inode);
-void tree_put_dentry(struct txn *txn, uint64_t parent, const char *name,
-		     size_t name_len, const struct record_inode *inode);
-void tree_delete_dentry(struct txn *txn, uint64_t parent, const char *name,
-			size_t name_len);
+/* These two leave the name index and the events to the caller. */
+void tree_put_dentry(struct txn *txn, const struct record_name *name,
+		     const struct record_inode *inode);
+void tree_delete_dentry(struct txn *txn, const struct record_name *name);
 /* Reads cmd->parent, and refuses with -EEXIST if it contains cmd->name. */
 int tree_prepare_create(struct txn *txn, const struct command *cmd,
 			struct record_inode *dir, struct command_result *out);
@@ -79,13 +79,56 @@ int tree_check_inode_limit(struct txn *txn, struct command_result *out);
 int tree_new_inode(struct txn *txn, const struct session *session,
 		   const struct command *cmd, const struct record_inode *dir,
 		   uint32_t mode, struct record_inode *out);
-/* Links the inode into `dir` as cmd->name, and writes both inodes. */
-void tree_add_link(struct txn *txn, const struct command *cmd,
-		   struct record_inode *dir, struct record_inode *inode);
-/* Updates a directory's mtime and ctime and writes it. */
+/* Links the inode into `dir` as cmd->name, reports it, and writes both. */
+int tree_add_link(struct txn *txn, const struct command *cmd,
+		  struct record_inode *dir, struct record_inode *inode);
+/* Updates a directory's times and revision after an event, and writes it. */
 void tree_touch_dir(struct txn *txn, struct record_inode *dir);
 /* Removes one link from a file, or deletes an empty directory's inode. */
-int tree_drop_link(struct txn *txn, struct record_inode *inode);
+int tree_drop_link(struct txn *txn, struct record_inode *inode,
+		   const struct record_name *name);
+/* Reports a changed inode, writes it, and copies it to out->inode. */
+int tree_put_changed(struct txn *txn, enum event_op op,
+		     struct record_inode *inode, struct command_result *out);
+
+/* ---- Events --------------------------------------------------------- */
+
+/*
+ * Raises an event at `name`, or if that is NULL at the inode's primary name,
+ * and stamps the inode, which the caller then writes. A rule must not refuse
+ * afterwards. Does nothing below CLUSTER_VERSION_EVENTS and for an orphan.
+ * Errors: -EBADMSG, -EIO.
+ */
+int event_report(struct txn *txn, enum event_op op, struct record_inode *inode,
+		 const struct record_name *name);
+/* Gives an inode the revision and the source of the last event. */
+void event_stamp(const struct txn *txn, struct record_inode *inode);
+/* Calls the store's event_cb for each event, once readers see the changes. */
+void event_deliver(const struct txn *txn);
+
+/* ---- The name index ------------------------------------------------- */
+
+/*
+ * Reads the primary name of an inode that exists and is not the root. It needs
+ * CLUSTER_VERSION_EVENTS. out->bytes is valid until the inode gets another
+ * primary name. Errors: -EBADMSG, -EIO.
+ */
+int names_get(struct txn *txn, uint64_t ino, struct record_name *out);
+/*
+ * These follow a change of a directory entry, and do nothing below
+ * CLUSTER_VERSION_EVENTS. The link count of `inode` includes that entry.
+ * Errors: -EBADMSG, -EIO.
+ */
+void names_add(struct txn *txn, const struct record_inode *inode,
+	       const struct record_name *name);
+int names_remove(struct txn *txn, const struct record_inode *inode,
+		 const struct record_name *name);
+int names_move(struct txn *txn, const struct record_inode *inode,
+	       const struct record_name *from, const struct record_name *to);
+/* Indexes the database's directory entries. Errors: as store_apply(). */
+int names_build(struct store *store);
+/* Deletes the records of an interrupted names_build(), when the store opens. */
+int names_delete_unfinished(struct store *store);
 
 /* ---- File contents -------------------------------------------------- */
 

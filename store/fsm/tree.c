@@ -62,8 +62,8 @@ int tree_get_child(struct txn *txn, const struct record_dentry *dentry,
 	return rv;
 }
 
-void tree_put_dentry(struct txn *txn, uint64_t parent, const char *name,
-		     size_t name_len, const struct record_inode *inode)
+void tree_put_dentry(struct txn *txn, const struct record_name *name,
+		     const struct record_inode *inode)
 {
 	const struct record_dentry dentry = {
 		.ino = inode->attr.ino,
@@ -73,16 +73,15 @@ void tree_put_dentry(struct txn *txn, uint64_t parent, const char *name,
 	struct key key;
 
 	record_dentry_encode(&dentry, record);
-	key_dentry(&key, parent, name, name_len);
+	key_dentry(&key, name->parent, name->bytes, name->len);
 	txn_put(txn, FAMILY_DENTRY, &key, record, sizeof(record));
 }
 
-void tree_delete_dentry(struct txn *txn, uint64_t parent, const char *name,
-			size_t name_len)
+void tree_delete_dentry(struct txn *txn, const struct record_name *name)
 {
 	struct key key;
 
-	key_dentry(&key, parent, name, name_len);
+	key_dentry(&key, name->parent, name->bytes, name->len);
 	txn_delete(txn, FAMILY_DENTRY, &key);
 }
 
@@ -90,7 +89,18 @@ void tree_touch_dir(struct txn *txn, struct record_inode *dir)
 {
 	dir->attr.mtime_ns = txn->time_ns;
 	dir->attr.ctime_ns = txn->time_ns;
+	event_stamp(txn, dir);
 	txn_put_inode(txn, dir);
+}
+
+int tree_put_changed(struct txn *txn, enum event_op op,
+		     struct record_inode *inode, struct command_result *out)
+{
+	int rv = event_report(txn, op, inode, NULL);
+
+	txn_put_inode(txn, inode);
+	out->inode = inode->attr;
+	return rv;
 }
 
 static int remove_dir(struct txn *txn, struct record_inode *dir)
@@ -109,8 +119,15 @@ static int remove_dir(struct txn *txn, struct record_inode *dir)
 	return 0;
 }
 
-int tree_drop_link(struct txn *txn, struct record_inode *inode)
+int tree_drop_link(struct txn *txn, struct record_inode *inode,
+		   const struct record_name *name)
 {
+	int rv = names_remove(txn, inode, name);
+
+	if (rv != 0) {
+		return rv;
+	}
+	event_stamp(txn, inode);
 	inode->attr.ctime_ns = txn->time_ns;
 	if (S_ISDIR(inode->attr.mode)) {
 		return remove_dir(txn, inode);
@@ -169,7 +186,9 @@ int tree_new_inode(struct txn *txn, const struct session *session,
 			 .nlink = 1,
 			 .atime_ns = txn->time_ns,
 			 .mtime_ns = txn->time_ns,
-			 .ctime_ns = txn->time_ns},
+			 .ctime_ns = txn->time_ns,
+			 .revision = STORE_FIRST_REVISION,
+			 .mod_uid = STORE_UID_UNKNOWN},
 	};
 	if ((dir->attr.mode & S_ISGID) != 0) {
 		out->attr.gid = dir->attr.gid;
@@ -178,14 +197,19 @@ int tree_new_inode(struct txn *txn, const struct session *session,
 	return 0;
 }
 
-void tree_add_link(struct txn *txn, const struct command *cmd,
-		   struct record_inode *dir, struct record_inode *inode)
+int tree_add_link(struct txn *txn, const struct command *cmd,
+		  struct record_inode *dir, struct record_inode *inode)
 {
+	const struct record_name name = {cmd->parent, cmd->name, cmd->name_len};
+	int rv = event_report(txn, EVENT_CREATE, inode, &name);
+
 	txn_put_inode(txn, inode);
-	tree_put_dentry(txn, cmd->parent, cmd->name, cmd->name_len, inode);
+	tree_put_dentry(txn, &name, inode);
+	names_add(txn, inode, &name);
 	dir->names++;
 	dir->attr.nlink += S_ISDIR(inode->attr.mode) ? 1 : 0;
 	tree_touch_dir(txn, dir);
+	return rv;
 }
 
 /* ---- Creating ------------------------------------------------------- */
@@ -205,15 +229,15 @@ static int check_size(struct txn *txn, uint64_t old_size, uint64_t size,
 }
 
 /* Updates the times and set-ID bits after a write, and writes the inode. */
-static void put_written(struct txn *txn, struct record_inode *inode,
-			const struct command *cmd)
+static int put_written(struct txn *txn, struct record_inode *inode,
+		       const struct command *cmd, struct command_result *out)
 {
 	inode->attr.mtime_ns = txn->time_ns;
 	inode->attr.ctime_ns = txn->time_ns;
 	if ((cmd->flags & COMMAND_KILL_SUID) != 0) {
 		inode_kill_suid(&inode->attr);
 	}
-	txn_put_inode(txn, inode);
+	return tree_put_changed(txn, EVENT_MODIFY, inode, out);
 }
 
 /* Handles a CREATE whose name already exists. */
@@ -243,9 +267,7 @@ static int create_existing(struct txn *txn, const struct command *cmd,
 		return rv;
 	}
 	content_replace(txn, &inode, cmd->data, cmd->data_len);
-	put_written(txn, &inode, cmd);
-	out->inode = inode.attr;
-	return 0;
+	return put_written(txn, &inode, cmd, out);
 }
 
 int tree_create(struct txn *txn, struct session *session,
@@ -283,9 +305,9 @@ int tree_create(struct txn *txn, struct session *session,
 	if (cmd->data_len > 0 && (cmd->flags & COMMAND_KILL_SUID) != 0) {
 		inode_kill_suid(&child.attr);
 	}
-	tree_add_link(txn, cmd, &dir, &child);
+	rv = tree_add_link(txn, cmd, &dir, &child);
 	out->inode = child.attr;
-	return 0;
+	return rv;
 }
 
 int tree_mkdir(struct txn *txn, const struct command *cmd,
@@ -309,9 +331,9 @@ int tree_mkdir(struct txn *txn, const struct command *cmd,
 	}
 	child.attr.parent = cmd->parent;
 	child.attr.nlink = 2;
-	tree_add_link(txn, cmd, &dir, &child);
+	rv = tree_add_link(txn, cmd, &dir, &child);
 	out->inode = child.attr;
-	return 0;
+	return rv;
 }
 
 /* ---- Removing ------------------------------------------------------- */
@@ -319,6 +341,7 @@ int tree_mkdir(struct txn *txn, const struct command *cmd,
 int tree_remove(struct txn *txn, const struct command *cmd,
 		struct command_result *out)
 {
+	const struct record_name name = {cmd->parent, cmd->name, cmd->name_len};
 	const bool is_dir = cmd->type == COMMAND_RMDIR;
 	struct record_dentry dentry;
 	struct record_inode inode;
@@ -342,11 +365,15 @@ int tree_remove(struct txn *txn, const struct command *cmd,
 	if (is_dir && inode.names > 0) {
 		return refuse(out, -ENOTEMPTY);
 	}
-	tree_delete_dentry(txn, cmd->parent, cmd->name, cmd->name_len);
+	rv = event_report(txn, EVENT_DELETE, &inode, &name);
+	if (rv != 0) {
+		return rv;
+	}
+	tree_delete_dentry(txn, &name);
 	dir.names--;
 	dir.attr.nlink -= is_dir ? 1 : 0;
 	tree_touch_dir(txn, &dir);
-	rv = tree_drop_link(txn, &inode);
+	rv = tree_drop_link(txn, &inode, &name);
 	out->inode = inode.attr;
 	return rv;
 }
@@ -418,9 +445,7 @@ int tree_write(struct txn *txn, const struct command *cmd,
 	if (rv != 0) {
 		return rv;
 	}
-	put_written(txn, &inode, cmd);
-	out->inode = inode.attr;
-	return 0;
+	return put_written(txn, &inode, cmd, out);
 }
 
 int tree_truncate(struct txn *txn, const struct command *cmd,
@@ -434,7 +459,7 @@ int tree_truncate(struct txn *txn, const struct command *cmd,
 	}
 	if (inode.attr.written == cmd->target) {
 		content_replace(txn, &inode, cmd->data, cmd->data_len);
-		put_written(txn, &inode, cmd);
+		return put_written(txn, &inode, cmd, out);
 	}
 	out->inode = inode.attr;
 	return 0;
@@ -520,6 +545,7 @@ static bool is_write_equivalent(const struct command *cmd,
 int tree_setattr(struct txn *txn, const struct command *cmd,
 		 struct command_result *out)
 {
+	const bool sets_size = (cmd->set & COMMAND_SET_SIZE) != 0;
 	struct record_inode inode;
 	int rv = tree_get_inode(txn, cmd->ino, &inode, out);
 
@@ -530,7 +556,7 @@ int tree_setattr(struct txn *txn, const struct command *cmd,
 	    !is_write_equivalent(cmd, &inode.attr)) {
 		return refuse(out, -EPERM);
 	}
-	if ((cmd->set & COMMAND_SET_SIZE) != 0) {
+	if (sets_size) {
 		rv = set_size(txn, cmd, &inode, out);
 	}
 	if (rv != 0) {
@@ -539,7 +565,6 @@ int tree_setattr(struct txn *txn, const struct command *cmd,
 	/* Like chown(-1, -1), an empty `set` still changes the ctime. */
 	set_owner_and_mode(cmd, &inode.attr);
 	set_times(txn, cmd, &inode.attr);
-	txn_put_inode(txn, &inode);
-	out->inode = inode.attr;
-	return 0;
+	return tree_put_changed(txn, sets_size ? EVENT_MODIFY : EVENT_ATTRIB,
+				&inode, out);
 }

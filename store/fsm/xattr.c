@@ -174,13 +174,12 @@ static bool exceeds_limits(const struct txn *txn, const struct command *cmd,
 				 (uint64_t)cmd->name_len + cmd->data_len);
 }
 
-static void end_change(struct txn *txn, struct xattr_change *change,
-		       struct command_result *out)
+static int end_change(struct txn *txn, struct xattr_change *change,
+		      struct command_result *out)
 {
 	put_totals(txn, change->inode.attr.ino, &change->totals);
 	change->inode.attr.ctime_ns = txn->time_ns;
-	txn_put_inode(txn, &change->inode);
-	out->inode = change->inode.attr;
+	return tree_put_changed(txn, EVENT_ATTRIB, &change->inode, out);
 }
 
 int xattr_set(struct txn *txn, const struct command *cmd,
@@ -211,8 +210,7 @@ int xattr_set(struct txn *txn, const struct command *cmd,
 	}
 	txn_put_borrowed(txn, FAMILY_XATTR, &change.key, cmd->data,
 			 cmd->data_len);
-	end_change(txn, &change, out);
-	return 0;
+	return end_change(txn, &change, out);
 }
 
 int xattr_remove(struct txn *txn, const struct command *cmd,
@@ -231,8 +229,7 @@ int xattr_remove(struct txn *txn, const struct command *cmd,
 	change.totals.list_len -= cmd->name_len + 1U;
 	count_bytes(txn, &change.totals, 0, cmd->name_len + change.old_len);
 	txn_delete(txn, FAMILY_XATTR, &change.key);
-	end_change(txn, &change, out);
-	return 0;
+	return end_change(txn, &change, out);
 }
 
 int xattr_bytes(struct txn *txn, uint64_t ino, uint64_t *bytes)

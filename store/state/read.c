@@ -113,6 +113,23 @@ int store_getattr(struct store *store, const struct store_view *view,
 	return rv;
 }
 
+int store_lock_fence(struct store *store, uint64_t ino, uint64_t *fence)
+{
+	struct record_inode inode;
+	struct store_view newest;
+	struct db_value value;
+	int rv;
+
+	view_newest(store, &newest);
+	rv = get_inode(store, &newest, ino, &inode, &value);
+	if (rv == 0) {
+		*fence = inode.fence;
+		db_value_free(&value);
+	}
+	view_newest_close(store, &newest);
+	return rv;
+}
+
 static int check_dir(struct store *store, const struct store_view *view,
 		     uint64_t ino)
 {
@@ -367,7 +384,7 @@ int store_dir_next(struct store_dir *dir, struct store_dirent *out)
 	if (rv <= 0) {
 		return rv;
 	}
-	if (walk->key_len <= 8 || walk->key_len > KEY_MAX ||
+	if (walk->key_len <= 8 || walk->key_len > DENTRY_KEY_MAX ||
 	    record_dentry_decode(&dentry, walk->value, walk->len) != 0) {
 		return store_note_corruption(dir->store, FAMILY_DENTRY,
 					     &walk->key);

@@ -95,6 +95,7 @@ struct store {
 	/* Written by the apply thread, read by any. */
 	atomic_uint_fast64_t applied_index;
 	atomic_uint_fast64_t applied_term;
+	atomic_uint_fast64_t revision;
 	atomic_uint cluster_version;
 	atomic_bool uses_leases;
 	atomic_uint_fast64_t usage_bytes;

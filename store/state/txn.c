@@ -34,6 +34,7 @@ enum item_kind {
 
 struct txn_item {
 	enum item_kind kind;
+	bool is_quiet; /* changed_cb need not report the ITEM_PUT. */
 	const uint8_t *value;
 	size_t len;
 	uint8_t *owned;  /* A buffer that `value` may point to, or NULL. */
@@ -102,6 +103,7 @@ void txn_begin(struct txn *txn, struct store *store, uint64_t index)
 	txn->cluster_version = store_cluster_version(store);
 	txn->adds_lease_mark = false;
 	txn->see_orphans = false;
+	txn->events = NULL;
 	txn->items = NULL;
 }
 
@@ -116,6 +118,12 @@ void txn_end(struct txn *txn)
 		next = item->hh.next;
 		free(item->owned);
 		free(item);
+	}
+	while (txn->events != NULL) {
+		struct txn_event *event = txn->events;
+
+		txn->events = event->next;
+		free(event);
 	}
 }
 
@@ -195,6 +203,7 @@ static struct txn_item *item_for_put(struct txn *txn, enum family family,
 		item = item_add(txn, family, key);
 	}
 	item->kind = ITEM_PUT;
+	item->is_quiet = false;
 	return item;
 }
 
@@ -418,6 +427,48 @@ int txn_list(struct txn *txn, const struct key *prefix, uint64_t **ids,
 	return 0;
 }
 
+static int compare_keys(const struct key *a, const struct key *b)
+{
+	int order = memcmp(a->bytes, b->bytes, MIN(a->len, b->len));
+
+	return order != 0 ? order : (int)a->len - (int)b->len;
+}
+
+int txn_next_key(struct txn *txn, enum family family, const struct key *prefix,
+		 const struct key *after, struct key *out)
+{
+	const struct txn_item *item;
+	struct walk walk;
+	struct key key;
+	int rv;
+
+	walk_begin(&walk, txn->store, &txn->store->newest, family, prefix);
+	walk_seek(&walk, after);
+	while ((rv = walk_next(&walk)) > 0) {
+		if (compare_keys(&walk.key, after) > 0 &&
+		    item_find(txn, family, &walk.key) == NULL) {
+			*out = walk.key;
+			break;
+		}
+	}
+	walk_end(&walk);
+	for (item = txn->items; rv >= 0 && item != NULL; item = item->hh.next) {
+		key.len = item->hh.keylen - 1;
+		if (item->key[0] != family || !item_exists(item) ||
+		    key.len < prefix->len ||
+		    memcmp(item->key + 1, prefix->bytes, prefix->len) != 0) {
+			continue;
+		}
+		memcpy(key.bytes, item->key + 1, key.len);
+		if (compare_keys(&key, after) > 0 &&
+		    (rv == 0 || compare_keys(&key, out) < 0)) {
+			*out = key;
+			rv = 1;
+		}
+	}
+	return rv == 0 ? -ENOENT : MIN(rv, 0);
+}
+
 /* ---- Inodes --------------------------------------------------------- */
 
 int txn_get_inode(struct txn *txn, uint64_t ino, struct record_inode *out)
@@ -441,17 +492,32 @@ int txn_get_inode(struct txn *txn, uint64_t ino, struct record_inode *out)
 	return rv == 0 ? 0 : store_note_corruption(txn->store, family, &key);
 }
 
-void txn_put_inode(struct txn *txn, struct record_inode *inode)
+/* Returns the inode's item. */
+static struct txn_item *put_inode(struct txn *txn,
+				  const struct record_inode *inode)
 {
 	uint8_t record[RECORD_INODE_MAX];
+	size_t len = record_inode_encode(inode, record);
+	struct txn_item *item;
 	struct key key;
-	size_t len;
 
-	inode->attr.change = txn->index;
 	key_inode(&key, inode->attr.ino);
-	len = record_inode_encode(inode, record);
-	txn_put(txn, inode->attr.nlink == 0 ? FAMILY_ORPHAN : FAMILY_INODE,
-		&key, record, len);
+	item = item_for_put(
+		txn, inode->attr.nlink == 0 ? FAMILY_ORPHAN : FAMILY_INODE,
+		&key);
+	item_copy(item, record, len);
+	return item;
+}
+
+void txn_put_inode(struct txn *txn, struct record_inode *inode)
+{
+	inode->attr.change = txn->index;
+	(void)put_inode(txn, inode);
+}
+
+void txn_put_inode_quietly(struct txn *txn, const struct record_inode *inode)
+{
+	put_inode(txn, inode)->is_quiet = inode->attr.change != txn->index;
 }
 
 bool txn_exceeds_quota(const struct txn *txn, uint64_t old_size, uint64_t size)
@@ -473,7 +539,8 @@ void txn_notify_changes(const struct txn *txn)
 		const uint8_t *key = item->key + 1;
 		struct store_change change = {0};
 
-		if (item->kind != ITEM_PUT && item->kind != ITEM_DELETED) {
+		if ((item->kind != ITEM_PUT && item->kind != ITEM_DELETED) ||
+		    item->is_quiet) {
 			continue;
 		}
 		if (item->key[0] == FAMILY_DENTRY) {
@@ -515,14 +582,14 @@ int txn_commit(struct txn *txn)
 	struct database *database = txn->store->newest.database;
 	struct db_batch *batch = db_batch_new();
 	const struct txn_item *item;
-	uint8_t state[RECORD_STATE_LEN];
+	uint8_t state[RECORD_STATE_MAX];
 	uint64_t deleted_blocks = 0;
 	struct key key;
 	int rv;
 
-	record_state_encode(&txn->state, state);
 	key_state(&key);
-	txn_put(txn, FAMILY_META, &key, state, sizeof(state));
+	txn_put(txn, FAMILY_META, &key, state,
+		record_state_encode(&txn->state, state));
 	for (item = txn->items; item != NULL; item = item->hh.next) {
 		if (item->kind == ITEM_DROPPED) {
 			batch_drop(batch, item);

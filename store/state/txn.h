@@ -21,6 +21,14 @@
 
 struct txn_item;
 
+/* An event of the entry; see store/fsm/event.c. */
+struct txn_event {
+	struct txn_event *prev;
+	struct txn_event *next;
+	struct event event;
+	char path[];
+};
+
 struct txn {
 	struct store *store;
 	uint64_t index;               /* The entry's log index. */
@@ -32,6 +40,11 @@ struct txn {
 	unsigned cluster_version;
 	bool adds_lease_mark; /* See store_uses_leases(). */
 	bool see_orphans;     /* See txn_get_inode(). */
+	/* The source of the current command's events. A rule may change it. */
+	uint64_t origin;     /* For event.origin. */
+	uint64_t node_id;    /* For inode.mod_node. */
+	uint32_t caller_uid; /* For inode.mod_uid. */
+	struct txn_event *events;
 	struct txn_item *items;
 	/* Scratch space for the inline contents of the current inode. */
 	uint8_t inline_data[INLINE_MAX];
@@ -79,6 +92,13 @@ int txn_list(struct txn *txn, const struct key *prefix, uint64_t **ids,
 	     size_t *n);
 
 /*
+ * Finds the first key with `prefix` that is greater than `after`. It scans the
+ * whole transaction. Errors: -ENOENT, -EBADMSG, -EIO.
+ */
+int txn_next_key(struct txn *txn, enum family family, const struct key *prefix,
+		 const struct key *after, struct key *out);
+
+/*
  * Reads an inode, or returns -ENOENT. Orphans are found only if
  * txn->see_orphans is set, because other nodes may have deleted them. out->data
  * is valid until the inode is changed.
@@ -86,6 +106,8 @@ int txn_list(struct txn *txn, const struct key *prefix, uint64_t **ids,
 int txn_get_inode(struct txn *txn, uint64_t ino, struct record_inode *out);
 /* Writes an inode and sets its `change` to this entry's index. */
 void txn_put_inode(struct txn *txn, struct record_inode *inode);
+/* Writes an inode whose attributes and contents are unchanged. */
+void txn_put_inode_quietly(struct txn *txn, const struct record_inode *inode);
 
 /*
  * Returns whether growing something from `old_size` to `size` bytes would

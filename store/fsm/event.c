@@ -1,0 +1,157 @@
+/*
+ * Derives the events of a log entry and gives each its revision. They wait in
+ * the transaction until its changes are visible.
+ *
+ * A path comes from the name index, one point read for each level, and depends
+ * only on replicated records.
+ */
+#include <string.h>
+
+#include <utlist.h>
+
+#include "store/format/version.h"
+#include "store/fsm/rules.h"
+
+/* A name, and the inode that it refers to. */
+struct position {
+	uint64_t ino;
+	struct record_name name; /* Unused for the root. */
+};
+
+static int go_to(struct txn *txn, struct position *at, uint64_t ino)
+{
+	at->ino = ino;
+	return ino == STORE_ROOT_INO ? 0 : names_get(txn, ino, &at->name);
+}
+
+/* Computes the length of a path with a separator after each name. */
+static int measure(struct txn *txn, struct position at, size_t *size)
+{
+	struct key key;
+	int rv = 0;
+
+	*size = 0;
+	for (uint64_t n = 0; rv == 0 && at.ino != STORE_ROOT_INO; n++) {
+		if (n > txn->state.inodes) { /* A cycle. */
+			key_inode(&key, at.ino);
+			return store_note_corruption(txn->store, FAMILY_NAME,
+						     &key);
+		}
+		*size += at.name.len + 1;
+		rv = go_to(txn, &at, at.name.parent);
+	}
+	return rv;
+}
+
+/* Writes a path of `size` bytes, including the NUL, from its end. */
+static void write_path(struct txn *txn, struct position at, char *path,
+		       size_t size)
+{
+	char separator = '\0';
+	int rv;
+
+	while (at.ino != STORE_ROOT_INO) {
+		path[--size] = separator;
+		separator = '/';
+		size -= at.name.len;
+		memcpy(path + size, at.name.bytes, at.name.len);
+		rv = go_to(txn, &at, at.name.parent);
+		CHECK(rv == 0); /* measure() has read the record. */
+	}
+}
+
+/* Completes `event` with the path of `at`, and appends it. */
+static int append(struct txn *txn, struct event event, struct position at)
+{
+	struct txn_event *item;
+	size_t size;
+	int rv = measure(txn, at, &size);
+
+	while (rv == 0 && size > EVENT_PATH_MAX + 1) {
+		size -= at.name.len + 1;
+		rv = go_to(txn, &at, at.name.parent);
+		event.op = EVENT_MODIFY;
+		event.type = S_IFDIR;
+	}
+	if (rv != 0) {
+		return rv;
+	}
+	item = check_malloc(sizeof(*item) + size);
+	write_path(txn, at, item->path, size);
+	event.ino = at.ino;
+	event.path = size == 0 ? "." : item->path;
+	event.path_len = size == 0 ? 1 : size - 1;
+	item->event = event;
+	DL_APPEND(txn->events, item);
+	return 0;
+}
+
+/* Keeps the two events of a rename paired if only one of its paths fits. */
+static void unpair_move(struct event *from, struct event *to)
+{
+	if (from->op != EVENT_MOVED_FROM && to->op == EVENT_MOVED_TO) {
+		to->op = EVENT_CREATE;
+	} else if (from->op == EVENT_MOVED_FROM && to->op != EVENT_MOVED_TO) {
+		from->op = EVENT_DELETE;
+	}
+}
+
+void event_stamp(const struct txn *txn, struct record_inode *inode)
+{
+	if (txn->cluster_version >= CLUSTER_VERSION_EVENTS) {
+		inode->attr.revision = txn->state.revision;
+		inode->attr.mod_node = txn->node_id;
+		inode->attr.mod_uid = txn->caller_uid;
+	}
+}
+
+int event_report(struct txn *txn, enum event_op op, struct record_inode *inode,
+		 const struct record_name *name)
+{
+	const struct event event = {
+		.revision = txn->state.revision + 1,
+		.origin = txn->origin,
+		.op = op,
+		.type = inode->attr.mode & S_IFMT,
+	};
+	struct position at = {.ino = inode->attr.ino};
+	int rv = 0;
+
+	if (txn->cluster_version < CLUSTER_VERSION_EVENTS || txn->see_orphans) {
+		return 0;
+	}
+	if (name == NULL) {
+		rv = go_to(txn, &at, at.ino);
+	} else {
+		at.name = *name;
+	}
+	if (rv == 0) {
+		rv = append(txn, event, at);
+	}
+	if (rv != 0) {
+		return rv;
+	}
+	if (op == EVENT_MOVED_TO) {
+		struct txn_event *last = txn->events->prev;
+
+		unpair_move(&last->prev->event, &last->event);
+	}
+	txn->state.revision++;
+	event_stamp(txn, inode);
+	return 0;
+}
+
+void event_deliver(const struct txn *txn)
+{
+	const struct store_config *config = &txn->store->config;
+
+	for (const struct txn_event *item = txn->events; item != NULL;
+	     item = item->next) {
+		config->event_cb(config->ctx, &item->event);
+	}
+}
+
+uint64_t store_revision(const struct store *store)
+{
+	return atomic_load(&store->revision);
+}

@@ -1,0 +1,256 @@
+/*
+ * The name index, which maps each inode but the root to its names.
+ *
+ * The record under the inode number alone holds the primary name, under which
+ * changes of the inode are reported. That is its first name, so a new hard link
+ * takes no events from the watchers of a path. Each further link has a key of
+ * its own, and one of them takes over when the primary name is removed.
+ *
+ * names_build() writes the index outside any entry, before the batch that
+ * raises the cluster version. Until that batch the records mean nothing:
+ * backups, dumps and fsck skip them, and store_open() deletes those that a
+ * crash or a snapshot has left. The entry then builds the index again.
+ */
+#include <errno.h>
+
+#include "store/fsm/rules.h"
+
+enum { BUILD_BATCH_NAMES = 1024 };
+
+static bool is_indexed(const struct txn *txn)
+{
+	return family_is_used(FAMILY_NAME, txn->cluster_version);
+}
+
+static bool has_one_name(const struct record_inode *inode)
+{
+	return S_ISDIR(inode->attr.mode) || inode->attr.nlink == 1;
+}
+
+static void put_primary(struct txn *txn, uint64_t ino,
+			const struct record_name *name)
+{
+	struct key value;
+	struct key key;
+
+	key_inode(&key, ino);
+	key_dentry(&value, name->parent, name->bytes, name->len);
+	txn_put(txn, FAMILY_NAME, &key, value.bytes, value.len);
+}
+
+static void put_further(struct txn *txn, uint64_t ino,
+			const struct record_name *name)
+{
+	struct key key;
+
+	key_further_name(&key, ino, name);
+	txn_put(txn, FAMILY_NAME, &key, NULL, 0);
+}
+
+static void delete_further(struct txn *txn, uint64_t ino,
+			   const struct record_name *name)
+{
+	struct key key;
+
+	key_further_name(&key, ino, name);
+	txn_delete(txn, FAMILY_NAME, &key);
+}
+
+int names_get(struct txn *txn, uint64_t ino, struct record_name *out)
+{
+	const uint8_t *value;
+	struct key key;
+	size_t len;
+	int rv;
+
+	key_inode(&key, ino);
+	rv = txn_get(txn, FAMILY_NAME, &key, &value, &len);
+	if (rv == -ENOENT ||
+	    (rv == 0 && record_name_decode(out, value, len) != 0)) {
+		return store_note_corruption(txn->store, FAMILY_NAME, &key);
+	}
+	return rv;
+}
+
+/* Returns 1 if `name` is the inode's primary name, 0 if not, or a fault. */
+static int is_primary(struct txn *txn, const struct record_inode *inode,
+		      const struct record_name *name)
+{
+	struct record_name primary = {0};
+	int rv;
+
+	if (has_one_name(inode)) {
+		return 1;
+	}
+	rv = names_get(txn, inode->attr.ino, &primary);
+	return rv != 0 ? rv : record_name_equals(&primary, name);
+}
+
+/*
+ * Makes the name that follows `old` in key order the primary one, or else the
+ * first. Always taking the first would step over the deleted keys of all
+ * earlier names.
+ */
+static int promote(struct txn *txn, uint64_t ino, const struct record_name *old)
+{
+	struct record_name name;
+	struct key prefix;
+	struct key after;
+	struct key next;
+	int rv;
+
+	key_inode(&prefix, ino);
+	key_further_name(&after, ino, old);
+	rv = txn_next_key(txn, FAMILY_NAME, &prefix, &after, &next);
+	if (rv == -ENOENT) {
+		rv = txn_next_key(txn, FAMILY_NAME, &prefix, &prefix, &next);
+	}
+	if (rv == -ENOENT ||
+	    (rv == 0 && record_name_decode(&name, next.bytes + prefix.len,
+					   next.len - prefix.len) != 0)) {
+		return store_note_corruption(txn->store, FAMILY_NAME, &prefix);
+	}
+	if (rv == 0) {
+		txn_delete(txn, FAMILY_NAME, &next);
+		put_primary(txn, ino, &name);
+	}
+	return rv;
+}
+
+void names_add(struct txn *txn, const struct record_inode *inode,
+	       const struct record_name *name)
+{
+	if (!is_indexed(txn)) {
+		return;
+	}
+	if (has_one_name(inode)) {
+		put_primary(txn, inode->attr.ino, name);
+	} else {
+		put_further(txn, inode->attr.ino, name);
+	}
+}
+
+int names_remove(struct txn *txn, const struct record_inode *inode,
+		 const struct record_name *name)
+{
+	struct key key;
+	int rv;
+
+	if (!is_indexed(txn)) {
+		return 0;
+	}
+	if (has_one_name(inode)) {
+		key_inode(&key, inode->attr.ino);
+		txn_delete(txn, FAMILY_NAME, &key);
+		return 0;
+	}
+	rv = is_primary(txn, inode, name);
+	if (rv == 0) {
+		delete_further(txn, inode->attr.ino, name);
+	}
+	return rv > 0 ? promote(txn, inode->attr.ino, name) : rv;
+}
+
+int names_move(struct txn *txn, const struct record_inode *inode,
+	       const struct record_name *from, const struct record_name *to)
+{
+	int rv;
+
+	if (!is_indexed(txn)) {
+		return 0;
+	}
+	rv = is_primary(txn, inode, from);
+	if (rv > 0) {
+		put_primary(txn, inode->attr.ino, to);
+	} else if (rv == 0) {
+		delete_further(txn, inode->attr.ino, from);
+		put_further(txn, inode->attr.ino, to);
+	}
+	return rv < 0 ? rv : 0;
+}
+
+/* ---- Building the index --------------------------------------------- */
+
+/* Indexes the directory entry at `walk`. */
+static int index_dentry(struct txn *txn, const struct walk *walk)
+{
+	struct record_dentry dentry;
+	struct record_name name;
+	const uint8_t *value;
+	struct key key;
+	size_t len;
+	int rv;
+
+	if (record_name_decode(&name, walk->key.bytes, walk->key.len) != 0 ||
+	    record_dentry_decode(&dentry, walk->value, walk->len) != 0) {
+		return store_note_corruption(txn->store, FAMILY_DENTRY,
+					     &walk->key);
+	}
+	key_inode(&key, dentry.ino);
+	rv = txn_get(txn, FAMILY_NAME, &key, &value, &len);
+	if (rv == -ENOENT) {
+		put_primary(txn, dentry.ino, &name);
+		return 0;
+	}
+	if (rv == 0) {
+		put_further(txn, dentry.ino, &name);
+	}
+	return rv;
+}
+
+/* Returns 1 if more entries may follow, 0 at the end, or an error. */
+static int index_batch(struct store *store, struct walk *walk)
+{
+	struct txn txn;
+	int more = 1;
+	int rv = 0;
+
+	txn_begin(&txn, store, store->state.index);
+	for (int i = 0; rv == 0 && more > 0 && i < BUILD_BATCH_NAMES; i++) {
+		more = walk_next(walk);
+		rv = more > 0 ? index_dentry(&txn, walk) : more;
+	}
+	if (rv == 0) {
+		rv = txn_commit(&txn);
+	}
+	txn_end(&txn);
+	return rv != 0 ? rv : more;
+}
+
+int names_build(struct store *store)
+{
+	struct walk walk;
+	int rv;
+
+	walk_begin_uncached(&walk, store, &store->newest, FAMILY_DENTRY);
+	do {
+		rv = index_batch(store, &walk);
+	} while (rv > 0);
+	walk_end(&walk);
+	return rv;
+}
+
+int names_delete_unfinished(struct store *store)
+{
+	static const uint8_t first = FAMILY_NAME;
+	static const uint8_t end = FAMILY_NAME + 1;
+	struct db_batch *batch;
+	struct walk walk;
+	struct err err;
+	int rv;
+
+	if (family_is_used(FAMILY_NAME, store_cluster_version(store))) {
+		return 0;
+	}
+	walk_begin(&walk, store, &store->newest, FAMILY_NAME, NULL);
+	rv = walk_next(&walk);
+	walk_end(&walk);
+	if (rv <= 0) {
+		return rv;
+	}
+	batch = db_batch_new();
+	db_batch_delete_range(batch, &first, &end, sizeof(first));
+	rv = db_write(store->newest.database->db, batch, &err);
+	db_batch_free(batch);
+	return store_note_error(store, rv, &err);
+}

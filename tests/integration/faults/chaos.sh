@@ -34,11 +34,13 @@ TEST_TIMEOUT=${TEST_TIMEOUT:-$((ROUNDS * (10 + PAUSE_MAX / 10) + 300))}
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 # shellcheck source=tests/integration/lib/net_lib.sh
 . "$(dirname "$0")/../lib/net_lib.sh"
+# shellcheck source=tests/integration/lib/random_lib.sh
+. "$(dirname "$0")/../lib/random_lib.sh"
 
 need_fuse
 need_net "$NODES"
 NODE_OPTIONS="--request-timeout 3s --insecure"
-SEED=${4:-$(od -An -N2 -tu2 /dev/urandom | tr -d ' ')}
+seed_random "${4:-}"
 JOURNAL=$WORK/journal
 HISTORY=$WORK/history
 CALL_LIMIT=$((120 * TIME_FACTOR)) # For one verification.
@@ -52,14 +54,6 @@ CUT_MAX=60
 ALL=$(seq "$NODES")
 LEARNERS=$(seq "$((VOTERS + 1))" "$NODES")
 MAJORITY=$((VOTERS / 2 + 1))
-
-# random LIMIT: sets $random to the seed's next number below LIMIT.
-# Source: the MINSTD generator of Park and Miller (1988).
-STATE=$((SEED + 1))
-random() {
-	STATE=$((STATE * 48271 % 2147483647))
-	random=$((STATE / 7 % $1))
-}
 
 random_node() {
 	random "$NODES"
@@ -88,11 +82,6 @@ signal_all() {
 # event WORD [NODE]: records a fault for clients.py.
 event() {
 	echo "$(date +%s%N) $*" >>"$HISTORY.events"
-}
-
-# pause TENTHS: lets the load run for that many tenths of a second.
-pause() {
-	sleep "$(($1 / 10)).$(($1 % 10))"
 }
 
 fault_kill() {

@@ -25,6 +25,20 @@ print_machine() {
 		"$WORK" | tail -n 1), $(date -u +%F)"
 }
 
+# start_three FIRST [OPTION...]: starts a cluster whose leader is node FIRST.
+# Needs cluster_lib.sh.
+start_three() {
+	first=$1
+	shift
+	launch_node "$first" --bootstrap "$@" && node_becomes "$first" leader ||
+		return 1
+	for node in $((first + 1)) $((first + 2)); do
+		launch_node "$node" --join "$(address_of "$first")" "$@" &&
+			node_serves "$node" || return 1
+	done
+	all_connected "$first" $((first + 1)) $((first + 2))
+}
+
 # print_rates DIR OPERATION,... THREADS,...: prints a table with a row for each
 # operation and thread count, measured for $seconds. Each thread has its own
 # directory, because the kernel serialises changes within a directory.

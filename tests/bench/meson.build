@@ -33,6 +33,14 @@ bench_scale = executable(
   dependencies: [threads_dep, huffleraft_dep],
 )
 
+bench_watch = executable(
+  'bench_watch',
+  'bench_watch.c',
+  include_directories: root,
+  link_with: [bench_lib, tool_lib],
+  dependencies: threads_dep,
+)
+
 test(
   'bench_smoke',
   isolated,
@@ -40,7 +48,7 @@ test(
   suite: 'long',
   protocol: 'tap',
   is_parallel: false,
-  depends: [bench_floor, bench_library, bench_mount, bench_scale, huffleraft],
+  depends: [bench_floor, bench_library, bench_mount, bench_scale, bench_watch, huffleraft],
   env: integration_env + {'REAL_DISK': 'true', 'TEST_TIMEOUT': '1490'},
   timeout: 1500,
 )

@@ -16,20 +16,6 @@ seconds=${3:-2}
 # shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$top/tests/integration/lib/cluster_lib.sh"
 
-# start_three FIRST [OPTION...]: starts a cluster whose leader is node FIRST.
-start_three() {
-	local first=$1 node
-
-	shift
-	launch_node "$first" --bootstrap "$@" && node_becomes "$first" leader ||
-		return 1
-	for node in $((first + 1)) $((first + 2)); do
-		launch_node "$node" --join "$(address_of "$first")" "$@" &&
-			node_serves "$node" || return 1
-	done
-	all_connected "$first" $((first + 1)) $((first + 2))
-}
-
 # measure I THREADS: appends the overwrites per second at node I to a file.
 measure() {
 	print_rates "$WORK/m$1" overwrite "$2" >"$WORK/table"

@@ -26,6 +26,7 @@ store_lib = static_library(
   'format/transaction.c',
   'fsck/dump.c',
   'fsck/fsck.c',
+  'fsck/names.c',
   'fsck/scan.c',
   'fsck/session.c',
   'fsck/tree.c',

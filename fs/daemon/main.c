@@ -45,6 +45,7 @@
 #include "fs/mount/mountpoint.h"
 #include "store/base/check.h"
 #include "store/base/thread.h"
+#include "store/format/version.h"
 
 enum {
 	SERVING_TIMEOUT_MS = 60 * 1000,
@@ -370,6 +371,9 @@ static int chown_root(struct app *a, struct err *err)
 		.command = {.type = COMMAND_SETATTR,
 			    .ino = STORE_ROOT_INO,
 			    .set = COMMAND_SET_UID | COMMAND_SET_GID,
+			    .has_caller = store_cluster_version(store) >=
+					  CLUSTER_VERSION_EVENTS,
+			    .caller_uid = geteuid(),
 			    .uid = geteuid(),
 			    .gid = getegid()},
 		.cb = root_chown_cb,

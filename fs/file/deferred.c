@@ -342,15 +342,17 @@ queue_commit(struct files *files, struct file *file, struct handle *handle,
 	file->refs++;
 	if (file->provisional) {
 		file->creating = true;
+		commit->base.uid = file->attr.uid;
 		fill_create(file, true, c);
 		return commit;
 	}
+	commit->base.uid = handle->truncated_by;
 	commit->base.handle = handle;
 	handle->refs++;
 	handle->committing = true;
 	c->type = COMMAND_TRUNCATE;
 	c->target = handle->seen_written;
-	c->flags = handle->kill_suid ? COMMAND_KILL_SUID : 0;
+	c->flags = handle->truncated_by == 0 ? 0 : COMMAND_KILL_SUID;
 	c->ino = file_real(file)->ino;
 	commit->base.proposal.fence =
 		lock_owner_io_fence_locked(files, handle, 0);
@@ -737,7 +739,7 @@ static int64_t changed_at(struct files *files, uint64_t ino, bool is_dir,
 			if (h->truncate &&
 			    (process == 0 || h->process == process)) {
 				time_ns = MAX(time_ns, h->truncated_ns);
-				*kill_suid |= h->kill_suid;
+				*kill_suid |= h->truncated_by != 0;
 			}
 		}
 	}

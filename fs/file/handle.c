@@ -373,7 +373,7 @@ void file_discard_provisional(struct files *files, struct file *file)
 }
 
 void handle_truncate(struct files *files, struct handle *handle,
-		     uint64_t seen_written, bool kill_suid)
+		     uint64_t seen_written, uid_t uid)
 {
 	pid_t process = caller_pid(handle->tid);
 
@@ -382,7 +382,7 @@ void handle_truncate(struct files *files, struct handle *handle,
 	handle->truncate = true;
 	handle->truncated_ns = clock_realtime_ns();
 	handle->seen_written = seen_written;
-	handle->kill_suid = kill_suid;
+	handle->truncated_by = uid;
 	handle_defer(files, handle);
 	mutex_unlock(&files->lock);
 }

@@ -70,9 +70,9 @@ struct handle {
 	bool truncate;         /* The next WRITE replaces the contents. */
 	int64_t truncated_ns;  /* The time of the truncation. */
 	uint64_t seen_written; /* inode.written at that time; 0: new file. */
-	bool kill_suid;        /* The truncating user is not root. */
-	bool committing;       /* The truncation is in flight. */
-	int unreported_error;  /* For the next FLUSH or FSYNC. */
+	uid_t truncated_by;
+	bool committing;        /* The truncation is in flight. */
+	int unreported_error;   /* For the next FLUSH or FSYNC. */
 	uint64_t reported_size; /* Old size given to another caller, or 0. */
 	bool seeked_end;        /* lseek(2) has asked for the size. */
 	uint64_t due_ms;        /* When the timer commits the create. */
@@ -216,7 +216,7 @@ struct read_view *handle_close(struct files *files, struct handle *handle);
 
 /* Defers a truncation. `seen_written` is the current inode.written. */
 void handle_truncate(struct files *files, struct handle *handle,
-		     uint64_t seen_written, bool kill_suid);
+		     uint64_t seen_written, uid_t uid);
 
 /* Records an lseek(2) to the end. Returns true if a truncation is deferred. */
 bool handle_seek_end(struct files *files, struct handle *handle);

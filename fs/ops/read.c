@@ -457,8 +457,7 @@ static void open_after_barrier(struct request *r, int status)
 		return;
 	}
 	if ((args->open_flags & O_TRUNC) != 0) {
-		handle_truncate(&fs->files, r->handle, inode.written,
-				r->uid != 0);
+		handle_truncate(&fs->files, r->handle, inode.written, r->uid);
 		/* No write can follow, so commit the truncate now. */
 		if ((args->open_flags & O_ACCMODE) == O_RDONLY &&
 		    deferred_commit_wait(&fs->files, r->handle, r,

@@ -19,6 +19,7 @@
 
 #include "fs/proc/caller.h"
 #include "store/base/check.h"
+#include "store/format/version.h"
 
 void requests_init(struct requests *requests, struct last_errors *last_errors,
 		   bool reuses_barriers, void (*tick)(void *ctx), void *ctx)
@@ -428,9 +429,23 @@ static void request_proposal_cb(struct proposal *proposal, int status,
 	arrive_and_run(r);
 }
 
+/* The kernel names no user when it writes back mapped pages. */
+static void set_caller(struct request *r)
+{
+	struct command *c = &r->proposal.command;
+
+	c->caller_uid = r->uid;
+	c->has_caller = c->type != COMMAND_LOCK &&
+			c->type != COMMAND_LOCK_CANCEL &&
+			(c->flags & COMMAND_NO_EXTEND) == 0 &&
+			store_cluster_version(r->requests->store) >=
+				CLUSTER_VERSION_EVENTS;
+}
+
 void request_propose(struct request *r, request_step step)
 {
 	park_on_node(r, step);
+	set_caller(r);
 	r->proposal.cb = request_proposal_cb;
 	node_propose(r->requests->node, &r->proposal);
 	watch(r);

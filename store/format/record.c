@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "store/base/bytes.h"
@@ -31,6 +32,13 @@ size_t key_encode(uint8_t out[ENCODED_KEY_MAX], enum family family,
 	out[0] = (uint8_t)family;
 	memcpy(out + 1, key->bytes, key->len);
 	return 1 + key->len;
+}
+
+int key_compare(const struct key *a, const struct key *b)
+{
+	int order = memcmp(a->bytes, b->bytes, MIN(a->len, b->len));
+
+	return order != 0 ? order : (int)a->len - (int)b->len;
 }
 
 static void key_text(struct key *key, const char *text)

@@ -85,6 +85,9 @@ struct key {
 size_t key_encode(uint8_t out[ENCODED_KEY_MAX], enum family family,
 		  const struct key *key);
 
+/* Compares two keys in the order of the database, as memcmp() does. */
+int key_compare(const struct key *a, const struct key *b);
+
 /* Build the keys of the five `meta` records. */
 void key_state(struct key *key);
 void key_format(struct key *key);

@@ -10,14 +10,14 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "store/base/bytes.h"
+#include "store/format/version.h"
 #include "store/fsck/fsck_i.h"
 
 static bool keys_equal(const struct key *a, const struct key *b)
 {
-	return a->len == b->len && memcmp(a->bytes, b->bytes, a->len) == 0;
+	return key_compare(a, b) == 0;
 }
 
 static void check_lock_total(struct fsck *f, const struct walk *r)
@@ -28,6 +28,20 @@ static void check_lock_total(struct fsck *f, const struct walk *r)
 	if (reader.failed || reader.left > 0) {
 		FSCK_REPORT(f, r, "corrupt");
 		f->has_lock_weight = false;
+	}
+}
+
+static void check_format(struct fsck *f, const struct walk *r)
+{
+	struct bytes_reader reader = bytes_reader_init(r->value, r->len);
+	const uint32_t version = bytes_get_u32(&reader);
+
+	/* store_open() has checked the record itself. */
+	if (f->has_state &&
+	    (version >= CLUSTER_VERSION_EVENTS) != (f->state.revision != 0)) {
+		FSCK_REPORT(f, r,
+			    "version %" PRIu32 ", but the revision is %" PRIu64,
+			    version, f->state.revision);
 	}
 }
 
@@ -67,8 +81,9 @@ static void check_meta(struct fsck *f, const struct walk *r)
 		if (r->len != 1) {
 			FSCK_REPORT(f, r, "corrupt");
 		}
-	} else if (!keys_equal(&r->key, &format)) {
-		/* store_open() has checked "format". */
+	} else if (keys_equal(&r->key, &format)) {
+		check_format(f, r);
+	} else {
 		FSCK_REPORT(f, r, "unknown record");
 	}
 }
@@ -102,6 +117,7 @@ int fsck_run(struct store *store, fsck_found_cb found_cb, void *ctx,
 		fsck_inodes,    /* Builds the table of inodes. */
 		fsck_orphans,   /* Checks each orphan on its own. */
 		fsck_dentries,  /* Counts links and entries in the table. */
+		fsck_names,     /* Compares the name index with the entries. */
 		fsck_blocks,    /* Checks data blocks against the table. */
 		fsck_xattrs,    /* Compares attributes with their totals. */
 		fsck_locks,     /* Collects each session's locked files. */

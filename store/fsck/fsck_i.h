@@ -16,8 +16,10 @@ struct fsck_inode {
 	uint64_t seen_names;
 	uint32_t mode; /* 0 if the record is corrupt. */
 	uint32_t nlink;
-	uint32_t seen_dirs;  /* Subdirectories. */
-	uint32_t seen_links; /* Directory entries that point to it. */
+	uint32_t seen_dirs;    /* Subdirectories. */
+	uint32_t seen_links;   /* Directory entries that point to it. */
+	uint32_t seen_indexed; /* Its records in the name index. */
+	bool has_primary;      /* One of them is its primary name. */
 	/* State of the cycle search. */
 	enum { VISIT_NONE, VISIT_ACTIVE, VISIT_DONE } visit;
 };
@@ -100,6 +102,7 @@ int fsck_sessions(struct fsck *f);
 int fsck_inodes(struct fsck *f);
 int fsck_orphans(struct fsck *f);
 int fsck_dentries(struct fsck *f);
+int fsck_names(struct fsck *f);
 int fsck_blocks(struct fsck *f);
 int fsck_xattrs(struct fsck *f);
 int fsck_locks(struct fsck *f);

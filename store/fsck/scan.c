@@ -122,6 +122,13 @@ static bool label_record(enum family family, const struct key *key,
 		put_text(out, "data %" PRIu64 " block %" PRIu32,
 			 number_at(key, 0), bytes_get_be32(key->bytes + 8));
 		return key->len == 12;
+	case FAMILY_NAME:
+		put_text(out, "name of %" PRIu64, number_at(key, 0));
+		if (key->len > 16) {
+			put_text(out, " at %" PRIu64 "/", number_at(key, 8));
+			put_quoted(out, key->bytes + 16, key->len - 16);
+		}
+		return key->len == 8 || key->len > 16;
 	case FAMILY_ORPHAN:
 		put_text(out, "nameless %" PRIu64, number_at(key, 0));
 		return key->len == 8;

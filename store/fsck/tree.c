@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "store/base/bytes.h"
@@ -89,6 +90,22 @@ static void check_attributes(struct fsck *f, const struct walk *r,
 	}
 }
 
+static void check_revision(struct fsck *f, const struct walk *r,
+			   const struct record_inode *inode)
+{
+	if (inode->attr.revision >
+	    MAX(f->state.revision, (uint64_t)STORE_FIRST_REVISION)) {
+		FSCK_REPORT(f, r,
+			    "revision %" PRIu64 ", but the tree has %" PRIu64,
+			    inode->attr.revision, f->state.revision);
+	}
+	if (inode->fence > f->state.fence) {
+		FSCK_REPORT(f, r,
+			    "fence %" PRIu64 ", but the counter is %" PRIu64,
+			    inode->fence, f->state.fence);
+	}
+}
+
 static void add_inode(struct fsck *f, const struct walk *r)
 {
 	struct fsck_inode *inode;
@@ -116,6 +133,9 @@ static void add_inode(struct fsck *f, const struct walk *r)
 	inode->names = record.names;
 	f->counts.bytes += inode->size;
 	check_attributes(f, r, &record.attr);
+	if (f->has_state) {
+		check_revision(f, r, &record);
+	}
 }
 
 int fsck_inodes(struct fsck *f)

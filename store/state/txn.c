@@ -427,13 +427,6 @@ int txn_list(struct txn *txn, const struct key *prefix, uint64_t **ids,
 	return 0;
 }
 
-static int compare_keys(const struct key *a, const struct key *b)
-{
-	int order = memcmp(a->bytes, b->bytes, MIN(a->len, b->len));
-
-	return order != 0 ? order : (int)a->len - (int)b->len;
-}
-
 int txn_next_key(struct txn *txn, enum family family, const struct key *prefix,
 		 const struct key *after, struct key *out)
 {
@@ -445,7 +438,7 @@ int txn_next_key(struct txn *txn, enum family family, const struct key *prefix,
 	walk_begin(&walk, txn->store, &txn->store->newest, family, prefix);
 	walk_seek(&walk, after);
 	while ((rv = walk_next(&walk)) > 0) {
-		if (compare_keys(&walk.key, after) > 0 &&
+		if (key_compare(&walk.key, after) > 0 &&
 		    item_find(txn, family, &walk.key) == NULL) {
 			*out = walk.key;
 			break;
@@ -460,8 +453,8 @@ int txn_next_key(struct txn *txn, enum family family, const struct key *prefix,
 			continue;
 		}
 		memcpy(key.bytes, item->key + 1, key.len);
-		if (compare_keys(&key, after) > 0 &&
-		    (rv == 0 || compare_keys(&key, out) < 0)) {
+		if (key_compare(&key, after) > 0 &&
+		    (rv == 0 || key_compare(&key, out) < 0)) {
 			*out = key;
 			rv = 1;
 		}

@@ -15,6 +15,7 @@
 #include "cluster/node/metrics.h"
 #include "cluster/node/node.h"
 #include "store/backup/writer.h"
+#include "store/format/version.h"
 #include "store/store.h"
 
 bool node_read_barrier(struct node *node, struct read_barrier *barrier)
@@ -167,6 +168,12 @@ int store_sessions(struct store *store, struct store_session_info *out,
 	(void)out;
 	(void)n;
 	return -EIO;
+}
+
+unsigned store_cluster_version(const struct store *store)
+{
+	(void)store;
+	return CLUSTER_VERSION_NEWEST;
 }
 
 uint64_t store_install_count(const struct store *store)

@@ -24,7 +24,7 @@ static void the_first_write_carries_the_truncation(void **state)
 	struct deferred_fixture *f = *state;
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
 
-	handle_truncate(&f->fs->files, h, SEEN, false);
+	handle_truncate(&f->fs->files, h, SEEN, 0);
 	assert_int_equal(f->proposed_n, 0);
 	deferred_fixture_write(f, h, 0, O_WRONLY);
 	assert_int_equal(deferred_fixture_proposed(f)->type, COMMAND_WRITE);
@@ -46,7 +46,7 @@ static void the_next_write_retries_a_failed_truncation(void **state)
 	struct deferred_fixture *f = *state;
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
 
-	handle_truncate(&f->fs->files, h, SEEN, false);
+	handle_truncate(&f->fs->files, h, SEEN, 0);
 	deferred_fixture_write(f, h, 0, O_WRONLY);
 	deferred_fixture_apply(f, -ENOSPC, INO);
 	assert_int_equal(f->last_status, -ENOSPC);
@@ -63,7 +63,7 @@ static void a_retried_truncation_keeps_a_newer_value(void **state)
 	struct deferred_fixture *f = *state;
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
 
-	handle_truncate(&f->fs->files, h, SEEN, false);
+	handle_truncate(&f->fs->files, h, SEEN, 0);
 	deferred_fixture_write(f, h, 0, O_WRONLY);
 	deferred_fixture_apply(f, -EROFS, INO);
 	f->written = SEEN + 1;
@@ -102,7 +102,7 @@ static void a_retried_truncation_needs_a_read_barrier(void **state)
 	struct deferred_fixture *f = *state;
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
 
-	handle_truncate(&f->fs->files, h, SEEN, false);
+	handle_truncate(&f->fs->files, h, SEEN, 0);
 	deferred_fixture_write(f, h, 0, O_WRONLY);
 	deferred_fixture_apply(f, -EROFS, INO);
 	f->is_partitioned = true;
@@ -122,7 +122,7 @@ static void release_commits_a_truncation_without_a_write(void **state)
 	struct deferred_fixture *f = *state;
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
 
-	handle_truncate(&f->fs->files, h, SEEN, false);
+	handle_truncate(&f->fs->files, h, SEEN, 0);
 	release_handle(f->fs, h);
 	assert_int_equal(deferred_fixture_proposed(f)->type, COMMAND_TRUNCATE);
 	assert_int_equal(deferred_fixture_proposed(f)->flags, 0);
@@ -140,7 +140,7 @@ static void a_truncation_by_non_root_clears_set_user_id(void **state)
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
 	struct inode out;
 
-	handle_truncate(&f->fs->files, h, SEEN, true);
+	handle_truncate(&f->fs->files, h, SEEN, 1000);
 	release_handle(f->fs, h);
 	assert_int_equal(deferred_fixture_proposed(f)->flags,
 			 COMMAND_KILL_SUID);
@@ -161,7 +161,7 @@ static void only_the_truncating_process_sees_size_zero(void **state)
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
 	struct inode inode = {.ino = INO, .mode = S_IFREG | 04755, .size = 5};
 
-	handle_truncate(&f->fs->files, h, SEEN, true);
+	handle_truncate(&f->fs->files, h, SEEN, 1000);
 	assert_false(deferred_overlay(&f->fs->files, INO, getppid(), &inode));
 	assert_int_equal(inode.size, 5);
 	assert_int_equal(inode.mode, S_IFREG | 04755);
@@ -333,7 +333,7 @@ static void a_page_does_not_carry_the_truncation(void **state)
 	struct deferred_fixture *f = *state;
 	struct handle *h = handle_open(&f->fs->files, INO, getpid());
 
-	handle_truncate(&f->fs->files, h, SEEN, false);
+	handle_truncate(&f->fs->files, h, SEEN, 0);
 	write_page(f, h, 0);
 	assert_int_equal(deferred_fixture_proposed(f)->type, COMMAND_TRUNCATE);
 	deferred_fixture_apply(f, 0, INO);
@@ -385,7 +385,7 @@ static void the_timer_commits_no_truncation(void **state)
 	for (unsigned i = 0; i < 2; i++) {
 		struct handle *h = handle_open(&f->fs->files, INO, openers[i]);
 
-		handle_truncate(&f->fs->files, h, SEEN, false);
+		handle_truncate(&f->fs->files, h, SEEN, 0);
 		for (uint64_t ms = DEFERRED_RETRY_MS; ms < year_ms; ms *= 2) {
 			tick_at(f, ms);
 		}

@@ -24,13 +24,12 @@ static void compare(const uint8_t *again, size_t again_len, const uint8_t *buf,
 
 static int on_state(const uint8_t *buf, size_t len)
 {
-	uint8_t again[RECORD_STATE_LEN];
+	uint8_t again[RECORD_STATE_MAX];
 	struct record_state state;
 	int rv = record_state_decode(&state, buf, len);
 
 	if (rv == 0) {
-		record_state_encode(&state, again);
-		compare(again, sizeof(again), buf, len);
+		compare(again, record_state_encode(&state, again), buf, len);
 	}
 	return rv;
 }
@@ -248,8 +247,7 @@ void fuzz_make_seeds(void)
 		.n = 2, .results = {{192, 0, 17, 0}, {193, -2, 0, 5}}};
 	uint8_t out[RECORD_RESULTS_MAX];
 
-	record_state_encode(&state, out);
-	seed("state", 0, out, RECORD_STATE_LEN);
+	seed("state", 0, out, record_state_encode(&state, out));
 	record_dentry_encode(&dentry, out);
 	seed("dentry", 2, out, RECORD_DENTRY_LEN);
 	record_xattrs_encode(&xattrs, out);

@@ -81,6 +81,7 @@ static void the_first_key_byte_is_the_family(void **state)
 		{"dentry", "027374617465"},  {"nameless", "037374617465"},
 		{"session", "047374617465"}, {"xattr", "057374617465"},
 		{"lock", "067374617465"},    {"data", "077374617465"},
+		{"name", "087374617465"},
 	};
 	uint8_t encoded[ENCODED_KEY_MAX];
 	struct key key;
@@ -106,19 +107,30 @@ static const struct record_state a_state = {
 
 static void the_state_matches_the_golden_bytes(void **state)
 {
-	uint8_t buf[RECORD_STATE_LEN];
+	uint8_t buf[RECORD_STATE_MAX];
+	struct record_state counted = a_state;
 	struct record_state got;
 
 	(void)state;
-	record_state_encode(&a_state, buf);
-	assert_hex(buf, sizeof(buf),
+	assert_hex(buf, record_state_encode(&a_state, buf),
 		   "0100000000000000"
 		   "0200000000000000"
 		   "0300000000000000"
 		   "0400000000000000"
 		   "0102030405060708");
-	assert_int_equal(record_state_decode(&got, buf, sizeof(buf)), 0);
+	assert_int_equal(record_state_decode(&got, buf, RECORD_STATE_LEN), 0);
 	assert_memory_equal(&got, &a_state, sizeof(got));
+
+	counted.revision = 6;
+	counted.fence = 7;
+	assert_hex(buf + RECORD_STATE_LEN,
+		   record_state_encode(&counted, buf) - RECORD_STATE_LEN,
+		   "0600000000000000"
+		   "0700000000000000");
+	assert_int_equal(record_state_decode(&got, buf, sizeof(buf)), 0);
+	assert_memory_equal(&got, &counted, sizeof(got));
+	buf[RECORD_STATE_LEN] = 0;
+	assert_int_equal(record_state_decode(&got, buf, sizeof(buf)), -EBADMSG);
 }
 
 static const struct record_inode a_file = {
@@ -133,7 +145,9 @@ static const struct record_inode a_file = {
 		 .rewritten = 4,
 		 .atime_ns = 7,
 		 .mtime_ns = -1,
-		 .ctime_ns = 9},
+		 .ctime_ns = 9,
+		 .revision = STORE_FIRST_REVISION,
+		 .mod_uid = STORE_UID_UNKNOWN},
 	.data = (const uint8_t *)"hello",
 };
 
@@ -155,7 +169,9 @@ static const struct record_inode a_dir = {
 		 .parent = 4,
 		 .mode = S_IFDIR | 0755,
 		 .nlink = 2,
-		 .change = 6},
+		 .change = 6,
+		 .revision = STORE_FIRST_REVISION,
+		 .mod_uid = STORE_UID_UNKNOWN},
 	.names = 0x11,
 };
 
@@ -173,6 +189,13 @@ static const char a_dir_hex[] = "ed410000"
 				"0400000000000000"
 				"1100000000000000";
 
+/* Skips the padding after the last member. */
+static void assert_same_attr(const struct inode *a, const struct inode *b)
+{
+	assert_memory_equal(
+		a, b, offsetof(struct inode, mod_uid) + sizeof(a->mod_uid));
+}
+
 static void inodes_match_the_golden_bytes(void **state)
 {
 	uint8_t buf[RECORD_INODE_MAX];
@@ -183,22 +206,55 @@ static void inodes_match_the_golden_bytes(void **state)
 	len = record_inode_encode(&a_file, buf);
 	assert_hex(buf, len, a_file_hex);
 	assert_int_equal(record_inode_decode(&got, 7, buf, len), 0);
-	assert_memory_equal(&got.attr, &a_file.attr, sizeof(got.attr));
+	assert_same_attr(&got.attr, &a_file.attr);
 	assert_memory_equal(got.data, "hello", 5);
 	assert_true(got.data > buf && got.data < buf + len);
 
 	len = record_inode_encode(&a_dir, buf);
 	assert_hex(buf, len, a_dir_hex);
 	assert_int_equal(record_inode_decode(&got, 7, buf, len), 0);
-	assert_memory_equal(&got.attr, &a_dir.attr, sizeof(got.attr));
+	assert_same_attr(&got.attr, &a_dir.attr);
 	assert_int_equal(got.names, 0x11);
+}
+
+static void a_revision_follows_the_rest_of_an_inode(void **state)
+{
+	uint8_t buf[RECORD_INODE_MAX];
+	const size_t rest = record_inode_encode(&a_file, buf);
+	struct record_inode file = a_file;
+	struct record_inode got;
+	size_t len;
+
+	(void)state;
+	file.attr.revision = 2;
+	file.attr.mod_node = 3;
+	file.attr.mod_uid = 4;
+	file.fence = 5;
+	len = record_inode_encode(&file, buf);
+	assert_hex(buf, rest, a_file_hex);
+	assert_hex(buf + rest, len - rest,
+		   "0200000000000000"
+		   "0300000000000000"
+		   "04000000"
+		   "0500000000000000");
+	assert_int_equal(record_inode_decode(&got, 7, buf, len), 0);
+	assert_same_attr(&got.attr, &file.attr);
+	assert_int_equal(got.fence, 5);
+	assert_int_equal(record_inode_decode(&got, 7, buf, len - 1), -EBADMSG);
+	buf[rest] = 0;
+	assert_int_equal(record_inode_decode(&got, 7, buf, len), -EBADMSG);
 }
 
 static struct record_inode special(uint32_t mode, uint64_t size,
 				   const char *data)
 {
 	return (struct record_inode){
-		.attr = {.ino = 7, .mode = mode, .nlink = 1, .size = size},
+		.attr = {.ino = 7,
+			 .mode = mode,
+			 .nlink = 1,
+			 .size = size,
+			 .revision = STORE_FIRST_REVISION,
+			 .mod_uid = STORE_UID_UNKNOWN},
 		.data = (const uint8_t *)data,
 	};
 }
@@ -226,10 +282,11 @@ static void a_symbolic_link_has_its_target_in_its_record(void **state)
 		   "0000000000000000"
 		   "2e2e2f61");
 	assert_int_equal(record_inode_decode(&got, 7, buf, len), 0);
-	assert_memory_equal(&got.attr, &link.attr, sizeof(got.attr));
+	assert_same_attr(&got.attr, &link.attr);
 	assert_memory_equal(got.data, "../a", 4);
 	memset(longest, 'x', sizeof(longest));
 	link = special(S_IFLNK | 0777, sizeof(longest), longest);
+	link.fence = 1;
 	assert_int_equal(record_inode_encode(&link, buf), RECORD_INODE_MAX);
 	assert_int_equal(record_inode_decode(&got, 7, buf, RECORD_INODE_MAX),
 			 0);
@@ -576,6 +633,7 @@ int main(void)
 		cmocka_unit_test(the_first_key_byte_is_the_family),
 		cmocka_unit_test(the_state_matches_the_golden_bytes),
 		cmocka_unit_test(inodes_match_the_golden_bytes),
+		cmocka_unit_test(a_revision_follows_the_rest_of_an_inode),
 		cmocka_unit_test(a_large_file_has_no_bytes_in_its_record),
 		cmocka_unit_test(a_symbolic_link_has_its_target_in_its_record),
 		cmocka_unit_test(fifos_and_sockets_are_empty),

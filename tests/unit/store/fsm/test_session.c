@@ -327,7 +327,7 @@ static void old_tombstones_are_pruned_incrementally(void **state)
 	/* Spreads the session IDs evenly. */
 	const uint64_t step = UINT64_MAX / 256;
 	struct store_fixture *f = *state;
-	uint8_t record[RECORD_STATE_LEN];
+	uint8_t record[RECORD_STATE_MAX];
 	struct record_state all;
 	struct key key;
 	struct db *db;
@@ -343,8 +343,8 @@ static void old_tombstones_are_pruned_incrementally(void **state)
 	free(old);
 	f->index = 2 << 20;
 	all.index = f->index;
-	record_state_encode(&all, record);
-	records_put(db, FAMILY_META, &key, record, sizeof(record));
+	records_put(db, FAMILY_META, &key, record,
+		    record_state_encode(&all, record));
 	for (i = 1; i <= 200; i++) {
 		put_tombstone(db, i * step, 1);
 	}

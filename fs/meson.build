@@ -39,6 +39,7 @@ fs_lib = static_library(
   'ops/readdir_cookie.c',
   'ops/release.c',
   'ops/reply.c',
+  'ops/watch.c',
   'ops/write.c',
   'ops/xattr.c',
   'proc/caller.c',

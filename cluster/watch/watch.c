@@ -21,12 +21,6 @@
 
 enum { TYPE_SHIFT = 12 }; /* The position of S_IFMT in a mode. */
 
-__attribute__((weak)) uint64_t store_revision(const struct store *store)
-{
-	(void)store;
-	return 0;
-}
-
 struct slot {
 	uint64_t revision;
 	uint64_t ino;

@@ -34,6 +34,8 @@ enum control_file {
 	CONTROL_METRICS,
 	CONTROL_LOCKS,
 	CONTROL_SNAPSHOT,
+	CONTROL_WATCH,
+	CONTROL_REVISION,
 	CONTROL_CTL,
 	CONTROL_CTL_PROMOTE, /* From here on, the entries of .ctl. */
 	CONTROL_CTL_UPGRADE,
@@ -55,6 +57,8 @@ static const char *const control_names[CONTROL_N] = {
 	[CONTROL_METRICS] = ".metrics",
 	[CONTROL_LOCKS] = ".locks",
 	[CONTROL_SNAPSHOT] = ".snapshot",
+	[CONTROL_WATCH] = ".watch",
+	[CONTROL_REVISION] = ".revision",
 	[CONTROL_CTL] = ".ctl",
 	[CONTROL_CTL_PROMOTE] = "promote",
 	[CONTROL_CTL_UPGRADE] = "upgrade",
@@ -62,8 +66,6 @@ static const char *const control_names[CONTROL_N] = {
 
 /* Reserved for later versions. Any further files go under .ctl/. */
 static const char *const future_names[] = {
-	".watch",
-	".revision",
 	".rev",
 	".txn",
 };
@@ -211,6 +213,16 @@ bool control_is_snapshot(uint64_t ino)
 	return ino == CONTROL_INO_MIN + CONTROL_SNAPSHOT;
 }
 
+bool control_is_watch(uint64_t ino)
+{
+	return ino == CONTROL_INO_MIN + CONTROL_WATCH;
+}
+
+bool control_is_revision(uint64_t ino)
+{
+	return ino == CONTROL_INO_MIN + CONTROL_REVISION;
+}
+
 uint64_t control_find(struct control *control, uint64_t parent,
 		      const char *name)
 {
@@ -280,6 +292,8 @@ int control_getattr(struct control *control, uint64_t ino, struct inode *out)
 		mode = S_IFREG | 0644;
 	} else if (control_is_snapshot(ino)) {
 		mode = S_IFREG | 0400;
+	} else if (control_is_watch(ino)) {
+		mode = S_IFREG | 0600;
 	}
 	fill_attributes(ino, mode, out);
 	return 0;
@@ -326,6 +340,8 @@ static char *format_text(struct control *control, uid_t uid,
 	case CONTROL_JOIN:
 	case CONTROL_LOCKS: /* See control_read(). */
 	case CONTROL_SNAPSHOT:
+	case CONTROL_WATCH:
+	case CONTROL_REVISION:
 	case CONTROL_N:
 		break;
 	}

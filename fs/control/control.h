@@ -105,6 +105,10 @@ const char *control_learner_address(const char *name);
  */
 bool control_is_snapshot(uint64_t ino);
 
+/* These two wait for the cluster too; fs/ops/watch.c serves them. */
+bool control_is_watch(uint64_t ino);
+bool control_is_revision(uint64_t ino);
+
 /* Returns the attributes of a member's directory, even before it has joined. */
 void control_member_getattr(struct control *control, const char *address,
 			    struct inode *out);

@@ -24,6 +24,7 @@ static const char *const verb_names[VERB_N] = {
 	[VERB_STAT] = "stat",
 	[VERB_OPEN] = "open",
 	[VERB_READ] = "read",
+	[VERB_RESUME] = "resume",
 	[VERB_LIST] = "list",
 	[VERB_CHANGE] = "change",
 	[VERB_GETXATTR] = "read an attribute of",
@@ -216,6 +217,13 @@ static const struct {
 	{-EHOSTDOWN, VERB_PROMOTE, "the leader cannot reach that learner"},
 	{-EAGAIN, VERB_PROMOTE, "that learner has not caught up; try again"},
 	{-EINVAL, VERB_UPGRADE, "the only valid request is \"finish\""},
+	{-EOPNOTSUPP, VERB_OPEN,
+	 "revisions need cluster version 4; upgrade all members and run "
+	 "huffctl upgrade finish"},
+	{-EINVAL, VERB_RESUME,
+	 "the only valid request is \"from REVISION\", with a revision above "
+	 "0, before the first read"},
+	{-ENFILE, VERB_OPEN, "too many descriptors of this file are open"},
 	{-EHOSTUNREACH, ANY_VERB, "there is no such host, or no route to it"},
 	{-EPROTONOSUPPORT, ANY_VERB,
 	 "that node runs a release that is too old for this cluster"},
@@ -447,7 +455,8 @@ static bool is_reportable(const struct failed_call *call)
 	const int status = call->status;
 
 	if (status == -EOPNOTSUPP) {
-		return call->verb == VERB_JOIN || call->verb == VERB_PROMOTE;
+		return call->verb == VERB_OPEN || call->verb == VERB_JOIN ||
+		       call->verb == VERB_PROMOTE;
 	}
 	return status < 0 && status != -ENOENT && status != -EINTR &&
 	       status != -ENODATA && status != -ERANGE && status != -ENOSYS;

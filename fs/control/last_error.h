@@ -58,6 +58,7 @@ enum verb {
 	VERB_STAT,
 	VERB_OPEN,
 	VERB_READ,
+	VERB_RESUME, /* A write to .watch. */
 	VERB_LIST,
 	VERB_GETXATTR,
 	VERB_LISTXATTR,

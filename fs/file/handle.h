@@ -58,6 +58,7 @@ struct handle {
 	char *text;        /* The contents of a control file. */
 	size_t text_len;
 	struct backup *backup; /* Instead of `text`, for .snapshot. */
+	struct watch_stream *watch_stream; /* Likewise, for .watch. */
 
 	struct handle *prev; /* In file_real(file)->handles. */
 	struct handle *next;

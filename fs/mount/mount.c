@@ -158,6 +158,7 @@ static const struct fuse_lowlevel_ops fs_ops = {
 	.read = fs_op_read,
 	.write = fs_op_write,
 	.copy_file_range = fs_op_copy_file_range,
+	.poll = fs_op_poll,
 	.flush = fs_op_flush,
 	.release = fs_op_release,
 	.fsync = fs_op_fsync,
@@ -371,6 +372,7 @@ void mount_stop(struct mount *mount)
 	invalidate_stop(&mount->fs.invalidator);
 	page_cache_stop(&mount->fs.page_cache);
 	waiters_shutdown(&mount->fs.waiters);
+	watch_streams_shutdown(&mount->fs.watch_streams);
 	requests_shutdown(&mount->fs.requests);
 	cleanups_shutdown(&mount->fs.cleanups);
 	end_workers(mount);

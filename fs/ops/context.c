@@ -66,10 +66,12 @@ void fs_init(struct fs *fs, const struct options *options,
 	sqlite_wal_init(&fs->wal);
 	mutex_init(&fs->listings.lock);
 	mutex_init(&fs->backups.lock);
+	mutex_init(&fs->watch_streams.lock);
 }
 
 void fs_fini(struct fs *fs)
 {
+	mutex_fini(&fs->watch_streams.lock);
 	mutex_fini(&fs->backups.lock);
 	mutex_fini(&fs->listings.lock);
 	sqlite_wal_fini(&fs->wal);

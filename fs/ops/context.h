@@ -19,6 +19,7 @@
 #include "fs/lock/sqlite_wal.h"
 #include "fs/lock/waiter.h"
 #include "fs/ops/backup.h"
+#include "fs/ops/watch.h"
 #include "fs/request/request.h"
 
 /* An open directory that is not read for this long releases its view. */
@@ -50,6 +51,7 @@ struct fs {
 	struct sqlite_wal wal;
 	struct listings listings;
 	struct backups backups;
+	struct watch_streams watch_streams;
 
 	/* Until this time, a GETATTR of the root skips the read barrier. */
 	_Atomic uint64_t root_local_until_ms;

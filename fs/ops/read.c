@@ -507,6 +507,10 @@ void fs_op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	struct fs *fs = fs_of_req(req);
 	struct request *r;
 
+	if (control_is_watch(ino) || control_is_revision(ino)) {
+		watch_op_open(req, ino, fi);
+		return;
+	}
 	if (control_is_snapshot(ino)) {
 		backup_op_open(req, ino, fi);
 		return;
@@ -725,6 +729,10 @@ void fs_op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
 	struct handle *handle = handle_of(fi);
 	struct io_request *io;
 
+	if (handle->watch_stream != NULL) {
+		watch_op_read(req, size, fi);
+		return;
+	}
 	if (handle->backup != NULL) {
 		backup_op_read(req, ino, size, (uint64_t)offset, fi);
 		return;

@@ -210,6 +210,9 @@ void release_handle(struct fs *fs, struct handle *handle)
 {
 	struct lock_identity identity;
 
+	if (handle->watch_stream != NULL) {
+		watch_stream_free(&fs->watch_streams, handle->watch_stream);
+	}
 	if (handle->backup != NULL) {
 		backup_free(&fs->backups, handle->backup);
 	}

@@ -231,6 +231,10 @@ void fs_op_write(fuse_req_t req, fuse_ino_t ino, const char *buf, size_t size,
 	struct io_request *io;
 	struct request *r;
 
+	if (handle->watch_stream != NULL) {
+		watch_op_write(req, ino, buf, size, fi);
+		return;
+	}
 	if (control_write_op(ino) != 0) {
 		membership_op_write(req, ino, buf, size);
 		return;

@@ -200,7 +200,7 @@ static void control_files_are_read_from_the_handle(void **state)
 	assert_true(f->req.len > 100);
 	assert_memory_equal(f->req.bytes, "id: ", 4);
 	assert_int_equal(FAKE(f, fs_op_release, ino, &fi), 0);
-	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, ".watch"), ENOENT);
+	assert_int_equal(FAKE(f, fs_op_lookup, ROOT, ".rev"), ENOENT);
 }
 
 static void statfs_counts_inodes(void **state)

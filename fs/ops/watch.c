@@ -1,0 +1,436 @@
+/* Connects descriptors of .watch to watchers; see watch.h. */
+#include "fs/ops/watch.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include <linux/fuse.h>
+
+#include "fs/ops/handlers.h"
+#include "store/format/event_line.h"
+#include "store/format/version.h"
+
+/* Limits the time for which one READ occupies a thread. */
+enum { REPLY_BYTES_MAX = 32 * 1024 };
+
+struct parked_read {
+	fuse_req_t req;
+	size_t size;
+	struct parked_read *prev;
+	struct parked_read *next;
+};
+
+struct watch_stream {
+	/* Under watch_streams.lock. */
+	struct watch_stream *prev;
+	struct watch_stream *next;
+
+	/* For the rest. Replies are sent with it, to keep them in order. */
+	struct mutex lock;
+	struct watcher *watcher; /* NULL once the mount is stopping. */
+	bool was_read;
+	char *line; /* Taken from the watcher but not fully read; or NULL. */
+	size_t line_len;
+	size_t line_read;
+	struct parked_read *reads;    /* Oldest first. */
+	struct fuse_pollhandle *poll; /* Waits for a notification; or NULL. */
+};
+
+/* ---- Lines ---------------------------------------------------------- */
+
+static size_t format_item(char out[EVENT_LINE_MAX],
+			  const struct watch_item *item)
+{
+	static const char *const gaps[] = {
+		[WATCH_GAP_SLOW] = "slow-reader",
+		[WATCH_GAP_TOO_OLD] = "too-old",
+		[WATCH_GAP_SNAPSHOT] = "snapshot",
+	};
+	const char *op = NULL;
+	const char *text = item->path;
+
+	switch (item->kind) {
+	case WATCH_EVENT:
+		op = event_op_name(item->event.op);
+		break;
+	case WATCH_GAP:
+		op = "gap";
+		text = gaps[item->gap];
+		break;
+	case WATCH_OFFLINE:
+		op = "offline";
+		text = "no-quorum";
+		break;
+	case WATCH_ONLINE:
+		op = "online";
+		text = "quorum";
+		break;
+	}
+	return event_line_format(out, item->event.revision, op, text,
+				 strlen(text));
+}
+
+static void drop_line(struct watch_stream *s)
+{
+	free(s->line);
+	s->line = NULL;
+}
+
+/* Fills s->line if possible. If not, ready_cb() runs when that may change. */
+static bool has_line(struct watch_stream *s) REQUIRES(s->lock)
+{
+	char line[EVENT_LINE_MAX];
+	struct watch_item item;
+
+	if (s->line == NULL && watcher_next(s->watcher, &item)) {
+		s->line_len = format_item(line, &item);
+		s->line_read = 0;
+		s->line = check_strdup(line);
+	}
+	return s->line != NULL;
+}
+
+/* Returns whether a READ would be answered at once. */
+static bool is_readable(struct watch_stream *s) REQUIRES(s->lock)
+{
+	return s->watcher == NULL || has_line(s);
+}
+
+/* Answers a READ of a readable stream. */
+static void reply_lines(struct watch_stream *s, fuse_req_t req, size_t size)
+	REQUIRES(s->lock)
+{
+	char buf[REPLY_BYTES_MAX];
+	size_t used = 0;
+
+	if (s->watcher == NULL) {
+		(void)fuse_reply_err(req, ENOTCONN);
+		return;
+	}
+	size = MIN(size, sizeof(buf));
+	do {
+		const size_t n = MIN(s->line_len - s->line_read, size - used);
+
+		memcpy(buf + used, s->line + s->line_read, n);
+		used += n;
+		s->line_read += n;
+		if (s->line_read == s->line_len) {
+			drop_line(s);
+		}
+	} while (used < size && has_line(s) && s->line_len <= size - used);
+	(void)fuse_reply_buf(req, buf, used);
+}
+
+/* ---- Waiting -------------------------------------------------------- */
+
+static void unpark(struct watch_stream *s, struct parked_read *read)
+	REQUIRES(s->lock)
+{
+	DL_DELETE(s->reads, read);
+	free(read);
+}
+
+static void set_poll(struct watch_stream *s, struct fuse_pollhandle *poll)
+{
+	if (s->poll != NULL) {
+		fuse_pollhandle_destroy(s->poll);
+	}
+	s->poll = poll;
+}
+
+/* Answers the parked READs and notifies poll(2), as far as possible. */
+static void serve(struct watch_stream *s) REQUIRES(s->lock)
+{
+	while (s->reads != NULL && is_readable(s)) {
+		reply_lines(s, s->reads->req, s->reads->size);
+		unpark(s, s->reads);
+	}
+	if (s->poll != NULL && is_readable(s)) {
+		(void)fuse_lowlevel_notify_poll(s->poll);
+		set_poll(s, NULL);
+	}
+}
+
+static void ready_cb(void *ctx)
+{
+	struct watch_stream *s = ctx;
+
+	mutex_lock(&s->lock);
+	serve(s);
+	mutex_unlock(&s->lock);
+}
+
+static void interrupt_read(struct watch_stream *s, fuse_req_t req)
+{
+	struct parked_read *read;
+
+	mutex_lock(&s->lock);
+	DL_SEARCH_SCALAR(s->reads, read, req, req);
+	if (read != NULL) {
+		(void)fuse_reply_err(req, EINTR);
+		unpark(s, read);
+	}
+	mutex_unlock(&s->lock);
+}
+
+/* The READ may have been answered meanwhile, and its stream freed. */
+static void interrupt_cb(fuse_req_t req, void *stream)
+{
+	struct watch_streams *streams = &fs_of_req(req)->watch_streams;
+	struct watch_stream *s;
+
+	mutex_lock(&streams->lock);
+	DL_FOREACH (streams->head, s) {
+		if (s == stream) {
+			interrupt_read(s, req);
+			break;
+		}
+	}
+	mutex_unlock(&streams->lock);
+}
+
+void watch_op_read(fuse_req_t req, size_t size, const struct fuse_file_info *fi)
+{
+	struct watch_stream *s = handle_of(fi)->watch_stream;
+
+	if (fi->lock_owner == 0) { /* A read for the page cache has none. */
+		(void)fuse_reply_err(req, EINVAL);
+		return;
+	}
+	/* Before parking, after which another thread may free the request. */
+	fuse_req_interrupt_func(req, interrupt_cb, s);
+	mutex_lock(&s->lock);
+	s->was_read = true;
+	if (is_readable(s)) {
+		reply_lines(s, req, size);
+	} else if ((fi->flags & O_NONBLOCK) != 0) {
+		(void)fuse_reply_err(req, EAGAIN);
+	} else if (fuse_req_interrupted(req)) {
+		(void)fuse_reply_err(req, EINTR);
+	} else {
+		struct parked_read *read = check_malloc(sizeof(*read));
+
+		read->req = req;
+		read->size = size;
+		DL_APPEND(s->reads, read);
+	}
+	mutex_unlock(&s->lock);
+}
+
+/* ENOSYS for any file would make the kernel stop asking about .watch too. */
+void fs_op_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,
+		struct fuse_pollhandle *poll)
+{
+	struct watch_stream *s = handle_of(fi)->watch_stream;
+	unsigned events = POLLIN | POLLRDNORM | POLLOUT | POLLWRNORM;
+
+	(void)ino;
+	if (s != NULL) {
+		mutex_lock(&s->lock);
+		if (s->watcher == NULL) {
+			events |= POLLERR;
+		} else if (!has_line(s)) {
+			events = POLLOUT | POLLWRNORM;
+		}
+		/* Edge-triggered epoll does not ask again after EAGAIN. */
+		if (poll != NULL && s->watcher != NULL) {
+			set_poll(s, poll);
+			poll = NULL;
+		}
+		mutex_unlock(&s->lock);
+	}
+	if (poll != NULL) {
+		fuse_pollhandle_destroy(poll);
+	}
+	(void)fuse_reply_poll(req, events);
+}
+
+/* ---- Resuming ------------------------------------------------------- */
+
+/* Parses "from REVISION" with an optional newline. Returns 0 if it cannot. */
+static uint64_t parse_from(const char *buf, size_t size)
+{
+	static const char prefix[] = "from ";
+	uint64_t from = 0;
+
+	if (size > 0 && buf[size - 1] == '\n') {
+		size--;
+	}
+	if (size < strlen(prefix) || memcmp(buf, prefix, strlen(prefix)) != 0) {
+		return 0;
+	}
+	for (size_t i = strlen(prefix); i < size; i++) {
+		if (buf[i] < '0' || buf[i] > '9' ||
+		    __builtin_mul_overflow(from, 10, &from) ||
+		    __builtin_add_overflow(from, buf[i] - '0', &from)) {
+			return 0;
+		}
+	}
+	return from;
+}
+
+void watch_op_write(fuse_req_t req, uint64_t ino, const char *buf, size_t size,
+		    const struct fuse_file_info *fi)
+{
+	struct watch *watch = node_watch(fs_of_req(req)->node);
+	struct watch_stream *s = handle_of(fi)->watch_stream;
+	const uint64_t from = parse_from(buf, size);
+	struct watcher *old;
+	int rv = 0;
+
+	mutex_lock(&s->lock);
+	old = s->watcher;
+	if (old == NULL) {
+		rv = -ENOTCONN;
+	} else if (from == 0 || s->was_read) {
+		rv = -EINVAL;
+	} else {
+		s->watcher = watcher_open(watch, from, ready_cb, s);
+		drop_line(s);
+		serve(s);
+	}
+	mutex_unlock(&s->lock);
+	if (rv != 0) {
+		request_reject(req, VERB_RESUME, ino, NULL, rv);
+		return;
+	}
+	watcher_close(old);
+	(void)fuse_reply_write(req, size);
+}
+
+/* ---- Opening and closing -------------------------------------------- */
+
+static int stream_new(struct fs *fs, struct watch_stream **out)
+{
+	struct watch_streams *streams = &fs->watch_streams;
+	struct watch_stream *s;
+	int rv = 0;
+
+	mutex_lock(&streams->lock);
+	if (streams->is_closing) {
+		rv = -ENOTCONN;
+	} else if (streams->n == WATCH_STREAMS_MAX) {
+		rv = -ENFILE;
+	} else {
+		s = check_calloc(1, sizeof(*s));
+		mutex_init(&s->lock);
+		s->watcher = watcher_open(node_watch(fs->node), 0, ready_cb, s);
+		DL_APPEND(streams->head, s);
+		streams->n++;
+		*out = s;
+	}
+	mutex_unlock(&streams->lock);
+	return rv;
+}
+
+static void stream_end(struct watch_stream *s)
+{
+	struct watcher *watcher;
+
+	mutex_lock(&s->lock);
+	watcher = s->watcher;
+	s->watcher = NULL;
+	serve(s);
+	mutex_unlock(&s->lock);
+	if (watcher != NULL) {
+		watcher_close(watcher); /* Waits for ready_cb(), which locks. */
+	}
+}
+
+void watch_stream_free(struct watch_streams *streams,
+		       struct watch_stream *stream)
+{
+	mutex_lock(&streams->lock);
+	DL_DELETE(streams->head, stream);
+	streams->n--;
+	mutex_unlock(&streams->lock);
+	stream_end(stream);
+	drop_line(stream);
+	mutex_fini(&stream->lock);
+	free(stream);
+}
+
+void watch_streams_shutdown(struct watch_streams *streams)
+{
+	struct watch_stream *s;
+
+	mutex_lock(&streams->lock);
+	streams->is_closing = true;
+	DL_FOREACH (streams->head, s) {
+		stream_end(s);
+	}
+	mutex_unlock(&streams->lock);
+}
+
+static struct handle *open_revision(struct fs *fs)
+{
+	char text[24];
+	const int len = snprintf(text, sizeof(text), "%" PRIu64 "\n",
+				 store_revision(fs->store));
+
+	return handle_open_control(&fs->files, check_strdup(text), (size_t)len);
+}
+
+static void open_after_barrier(struct request *r, int status)
+{
+	struct fuse_open_out out = {.open_flags =
+					    FOPEN_DIRECT_IO | FOPEN_NOFLUSH};
+	struct fs *fs = fs_of(r);
+	struct watch_stream *stream = NULL;
+	struct handle *handle;
+
+	if (status == 0 &&
+	    store_cluster_version(fs->store) < CLUSTER_VERSION_EVENTS) {
+		status = -EOPNOTSUPP;
+	}
+	if (status == 0 && control_is_watch(r->ino)) {
+		status = stream_new(fs, &stream);
+	}
+	if (status != 0) {
+		request_reply(r, status);
+		return;
+	}
+	if (stream == NULL) {
+		handle = open_revision(fs);
+	} else {
+		handle = handle_open_control(&fs->files, NULL, 0);
+		handle->watch_stream = stream;
+		out.open_flags |= FOPEN_NONSEEKABLE | FOPEN_STREAM;
+	}
+	out.fh = (uintptr_t)handle;
+	/*
+	 * fuse_reply_open() cannot set FOPEN_STREAM. Without that flag, a
+	 * second reader of one descriptor would wait for the file position's
+	 * lock, where not even SIGKILL reaches it.
+	 */
+	if (fuse_reply_buf(r->req, (const char *)&out, sizeof(out)) != 0) {
+		release_handle(fs, handle); /* It was interrupted. */
+	}
+	request_free(r);
+}
+
+void watch_op_open(fuse_req_t req, uint64_t ino,
+		   const struct fuse_file_info *fi)
+{
+	const uid_t uid = fuse_req_ctx(req)->uid;
+	/* The mode alone would admit a process with CAP_DAC_READ_SEARCH. */
+	const bool is_allowed = control_is_watch(ino)
+					? uid == 0 || uid == geteuid()
+					: open_is_read_only(fi->flags);
+	struct request *r;
+
+	if (!is_allowed) {
+		request_reject(req, VERB_OPEN, ino, NULL, -EACCES);
+		return;
+	}
+	r = request_new(&fs_of_req(req)->requests, req, VERB_OPEN, 0);
+	if (r != NULL) {
+		r->ino = ino;
+		request_read_barrier(r, open_after_barrier);
+	}
+}

@@ -25,6 +25,7 @@
 #include "cluster/client/deadline.h"
 #include "cluster/client/propose.h"
 #include "store/base/check.h"
+#include "store/format/transaction.h"
 
 void propose_init(struct propose *propose, const struct propose_io *io,
 		  uint64_t session, const struct command_limits *limits,
@@ -100,8 +101,9 @@ static bool needs_space(const struct command *command)
 	case COMMAND_MKNOD:
 	case COMMAND_SETXATTR:
 	case COMMAND_SET_EXPIRY:
-	case COMMAND_TRANSACTION:
 		return true;
+	case COMMAND_TRANSACTION:
+		return transaction_has_put(command->data, command->data_len);
 	case COMMAND_SETATTR:
 	case COMMAND_TRUNCATE:
 	case COMMAND_UNLINK:

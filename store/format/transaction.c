@@ -12,6 +12,7 @@
 #include "store/base/check.h"
 #include "store/format/command.h"
 #include "store/format/event.h"
+#include "store/format/expiry.h"
 #include "store/format/reserved.h"
 
 enum { PATH_SHOWN_MAX = 200 }; /* Bytes of a path in an error message. */
@@ -105,6 +106,9 @@ static int check_step(const struct transaction_step *steps, size_t i,
 	}
 	if (step->op == TRANSACTION_PUT && step->mode > 07777) {
 		return reject(step, -EINVAL, "the mode exceeds 07777", err);
+	}
+	if (step->op == TRANSACTION_PUT && step->ttl_ms > EXPIRY_TTL_MAX_MS) {
+		return reject(step, -EINVAL, "the TTL exceeds ten years", err);
 	}
 	for (size_t k = 0; k < i && transaction_is_change(step); k++) {
 		if (transaction_is_change(&steps[k]) &&

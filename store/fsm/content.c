@@ -192,3 +192,43 @@ int content_resize(struct txn *txn, struct record_inode *inode, uint64_t size)
 	set_size(txn, inode, size, size);
 	return 0;
 }
+
+/* Compares `size` bytes with a stored value, whose missing tail is zeros. */
+static bool part_equals(const uint8_t *data, size_t size, const uint8_t *stored,
+			size_t len)
+{
+	while (size > len && data[size - 1] == 0) {
+		size--;
+	}
+	return size == len && (len == 0 || memcmp(data, stored, len) == 0);
+}
+
+int content_equals(struct txn *txn, uint64_t ino, const uint8_t *data,
+		   bool *equal)
+{
+	struct record_inode inode;
+	struct key key;
+	size_t size;
+	int rv = txn_get_inode(txn, ino, &inode);
+
+	if (rv != 0) {
+		return rv;
+	}
+	size = (size_t)inode.attr.size;
+	*equal = size > INLINE_MAX || part_equals(data, size, inode.data, size);
+	for (uint32_t i = 0; *equal && i < block_count(size); i++) {
+		const size_t at = (size_t)i * BLOCK_SIZE;
+		const uint8_t *block = NULL;
+		size_t len = 0;
+
+		key_block(&key, ino, i);
+		rv = txn_get(txn, FAMILY_DATA, &key, &block, &len);
+		if (rv != 0 && rv != -ENOENT) {
+			return rv;
+		}
+		*equal = part_equals(data + at,
+				     MIN(size - at, (size_t)BLOCK_SIZE), block,
+				     len);
+	}
+	return 0;
+}

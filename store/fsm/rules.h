@@ -144,6 +144,13 @@ int content_write(struct txn *txn, struct record_inode *inode, uint64_t offset,
 		  const uint8_t *data, size_t len);
 int content_resize(struct txn *txn, struct record_inode *inode, uint64_t size);
 
+/*
+ * Compares an existing file's contents with `data`, which is as long as the
+ * file. Errors: -EBADMSG, -EIO.
+ */
+int content_equals(struct txn *txn, uint64_t ino, const uint8_t *data,
+		   bool *equal);
+
 /* ---- Extended attributes -------------------------------------------- */
 
 int xattr_set(struct txn *txn, const struct command *cmd,

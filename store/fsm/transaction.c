@@ -1,12 +1,406 @@
-/* The rule for COMMAND_TRANSACTION. */
-#include <errno.h>
+/*
+ * The rule for COMMAND_TRANSACTION.
+ *
+ *   resolve()       finds each path in the tree
+ *   compare()       evaluates each comparison
+ *   check_change()  checks each put and delete, and adds up their usage
+ *   check_usage()   checks the quota and the inode limit
+ *   change()        runs the rules for MKDIR, CREATE, WRITE and UNLINK
+ *
+ * A struct txn cannot roll back, so only the last stage changes anything, and
+ * the earlier ones rule out every refusal in it. That relies on the decoder: no
+ * changed path is at or below another.
+ */
+#include "store/format/transaction.h"
 
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+
+#include "store/format/version.h"
 #include "store/fsm/rules.h"
+
+enum { PARENT_MODE = 0755 };
+
+/* Where a step's path leads before the transaction. */
+struct place {
+	uint64_t dir;       /* The deepest existing directory above the file. */
+	size_t at;          /* The offset in the path of the name in `dir`. */
+	bool blocked;       /* That name is a file, but the path goes on. */
+	struct inode inode; /* All zeros if the file does not exist. */
+};
+
+struct plan {
+	struct txn *txn;
+	const struct command *cmd;
+	struct transaction transaction;
+	struct place places[TRANSACTION_STEPS_MAX];
+	/* The usage of the tree after the changes that were checked. */
+	uint64_t bytes;
+	uint64_t inodes;
+};
+
+static bool is_last_name(const struct transaction_step *step, size_t at)
+{
+	return at + transaction_name_len(step, at) == step->path_len;
+}
+
+/* Reads the entry for the name at offset `at`. Its ino is 0 if none exists. */
+static int find_name(struct txn *txn, const struct transaction_step *step,
+		     uint64_t dir, size_t at, struct record_dentry *dentry)
+{
+	struct command_result ignored;
+	int rv = tree_get_dentry(txn, dir, step->path + at,
+				 transaction_name_len(step, at), dentry,
+				 &ignored);
+
+	if (rv != 0) {
+		*dentry = (struct record_dentry){0};
+	}
+	return rv == REFUSED ? 0 : rv;
+}
+
+static int resolve(struct plan *plan, size_t i, struct command_result *out)
+{
+	const struct transaction_step *step = &plan->transaction.steps[i];
+	struct place *place = &plan->places[i];
+	struct record_dentry dentry;
+	struct record_inode inode;
+	int rv;
+
+	*place = (struct place){.dir = STORE_ROOT_INO};
+	for (;;) {
+		rv = find_name(plan->txn, step, place->dir, place->at, &dentry);
+		if (rv != 0 || dentry.ino == 0) {
+			return rv;
+		}
+		if (is_last_name(step, place->at)) {
+			break;
+		}
+		if (dentry.type == S_IFLNK) {
+			/* In a mount the path may exist, so it is not absent.
+			 */
+			return refuse(out, -ELOOP);
+		}
+		if (dentry.type != S_IFDIR) {
+			place->blocked = true;
+			return 0;
+		}
+		place->dir = dentry.ino;
+		place->at += transaction_name_len(step, place->at) + 1;
+	}
+	rv = tree_get_child(plan->txn, &dentry, &inode);
+	if (rv == 0) {
+		place->inode = inode.attr;
+	}
+	return rv;
+}
+
+/* ---- Comparisons ------------------------------------------------------ */
+
+static int compare(struct plan *plan, size_t i, struct command_result *out)
+{
+	const struct transaction_step *step = &plan->transaction.steps[i];
+	const struct inode *inode = &plan->places[i].inode;
+	bool holds = true;
+	int rv = 0;
+
+	switch (step->op) {
+	case TRANSACTION_IF_REVISION:
+		holds = inode->revision == step->revision;
+		break;
+	case TRANSACTION_IF_VALUE:
+		holds = S_ISREG(inode->mode) && inode->size == step->value_len;
+		if (holds) {
+			rv = content_equals(plan->txn, inode->ino, step->value,
+					    &holds);
+		}
+		break;
+	case TRANSACTION_IF_EXISTS:
+		holds = inode->ino != 0;
+		break;
+	case TRANSACTION_IF_ABSENT:
+		holds = inode->ino == 0;
+		break;
+	case TRANSACTION_PUT:
+	case TRANSACTION_DELETE:
+		break;
+	}
+	return rv != 0 || holds ? rv : refuse(out, -ECANCELED);
+}
+
+/* ---- Checking the changes --------------------------------------------- */
+
+/* Counts the steps before step i that do the same to another of its links. */
+static unsigned count_same_file(const struct plan *plan, size_t i)
+{
+	const struct transaction_step *steps = plan->transaction.steps;
+	unsigned n = 0;
+
+	for (size_t k = 0; k < i; k++) {
+		if (steps[k].op == steps[i].op &&
+		    plan->places[k].inode.ino == plan->places[i].inode.ino) {
+			n++;
+		}
+	}
+	return n;
+}
+
+/* Counts the file of a put and the parents that no earlier put creates. */
+static unsigned count_new_inodes(const struct plan *plan, size_t i)
+{
+	const struct transaction_step *steps = plan->transaction.steps;
+	size_t from = plan->places[i].at;
+	unsigned n = 1;
+
+	for (size_t k = 0; k < i; k++) {
+		const size_t len = MIN(steps[k].path_len, steps[i].path_len);
+		size_t same = 0;
+
+		while (same < len &&
+		       steps[k].path[same] == steps[i].path[same]) {
+			same++;
+		}
+		if (steps[k].op == TRANSACTION_PUT) {
+			from = MAX(from, same);
+		}
+	}
+	for (size_t at = from; at < steps[i].path_len; at++) {
+		n += steps[i].path[at] == '/' ? 1 : 0;
+	}
+	return n;
+}
+
+static int check_put(struct plan *plan, size_t i, struct command_result *out)
+{
+	const struct transaction_step *step = &plan->transaction.steps[i];
+	const struct inode *inode = &plan->places[i].inode;
+	const struct inode *old = inode->ino != 0 ? inode : NULL;
+	int rv = 0;
+
+	if (plan->places[i].blocked) {
+		return refuse(out, -ENOTDIR);
+	}
+	if (old != NULL && !S_ISREG(old->mode)) {
+		return refuse(out, S_ISLNK(old->mode) ? -ELOOP : -EEXIST);
+	}
+	if (old != NULL && count_same_file(plan, i) > 0) {
+		return refuse(out, -EINVAL);
+	}
+	if (step->value_len > MAX(inode->size, plan->txn->limits.value_max)) {
+		return refuse(out, -EFBIG);
+	}
+	if (step->ttl_ms != 0) {
+		rv = expiry_check(plan->txn, old, false, out);
+	}
+	if (rv == 0 && step->ephemeral) {
+		rv = expiry_check(plan->txn, old, true, out);
+	}
+	plan->bytes = plan->bytes - inode->size + step->value_len;
+	plan->inodes += old == NULL ? count_new_inodes(plan, i) : 0;
+	return rv;
+}
+
+/* Only the delete of a file's last link frees anything. */
+static int count_delete(struct plan *plan, size_t i)
+{
+	const struct inode *inode = &plan->places[i].inode;
+	uint64_t bytes = 0;
+	int rv = 0;
+
+	if (inode->ino != 0 && count_same_file(plan, i) + 1 == inode->nlink) {
+		rv = xattr_bytes(plan->txn, inode->ino, &bytes);
+		plan->bytes -= inode->size + bytes;
+		plan->inodes--;
+	}
+	return rv;
+}
+
+static int check_change(struct plan *plan, size_t i, struct command_result *out)
+{
+	const struct transaction_step *step = &plan->transaction.steps[i];
+
+	if (!transaction_is_change(step)) {
+		return 0;
+	}
+	if (S_ISDIR(plan->places[i].inode.mode)) {
+		return refuse(out, -EISDIR);
+	}
+	return step->op == TRANSACTION_PUT ? check_put(plan, i, out)
+					   : count_delete(plan, i);
+}
+
+/* Only the net effect counts, and only growth is refused. */
+static int check_usage(const struct plan *plan, struct command_result *out)
+{
+	const struct txn *txn = plan->txn;
+
+	if (plan->bytes > MAX(txn->state.bytes, txn->limits.bytes_max) ||
+	    plan->inodes > MAX(txn->state.inodes, txn->limits.inodes_max)) {
+		out->value = plan->transaction.n;
+		return refuse(out, -ENOSPC);
+	}
+	return 0;
+}
+
+/* ---- Changing --------------------------------------------------------- */
+
+/* Returns a command for the name at offset `at` of the step's path. */
+static struct command name_command(const struct plan *plan,
+				   const struct transaction_step *step,
+				   uint64_t dir, size_t at)
+{
+	return (struct command){
+		.parent = dir,
+		.name = step->path + at,
+		.name_len = (uint16_t)transaction_name_len(step, at),
+		.uid = plan->cmd->uid,
+		.gid = plan->cmd->gid,
+	};
+}
+
+/* Advances `place` to the last name. Earlier puts may have created parents. */
+static int create_parents(struct plan *plan,
+			  const struct transaction_step *step,
+			  struct place *place)
+{
+	while (!is_last_name(step, place->at)) {
+		struct command cmd =
+			name_command(plan, step, place->dir, place->at);
+		struct command_result result = {0};
+		struct record_dentry dentry;
+		int rv = find_name(plan->txn, step, place->dir, place->at,
+				   &dentry);
+
+		if (rv == 0 && dentry.ino == 0) {
+			cmd.type = COMMAND_MKDIR;
+			cmd.mode = PARENT_MODE;
+			rv = tree_mkdir(plan->txn, &cmd, &result);
+			dentry.ino = result.inode.ino;
+		}
+		if (rv != 0) {
+			return rv;
+		}
+		place->dir = dentry.ino;
+		place->at += cmd.name_len + 1U;
+	}
+	return 0;
+}
+
+static int put(struct plan *plan, const struct transaction_step *step,
+	       struct place *place)
+{
+	struct command_result result = {0};
+	struct command cmd;
+	int rv = create_parents(plan, step, place);
+
+	if (rv != 0) {
+		return rv;
+	}
+	cmd = name_command(plan, step, place->dir, place->at);
+	cmd.data = step->value;
+	cmd.data_len = (uint32_t)step->value_len;
+	if (place->inode.ino != 0) {
+		cmd.type = COMMAND_WRITE;
+		cmd.flags = COMMAND_REPLACE;
+		cmd.ino = place->inode.ino;
+		rv = tree_write(plan->txn, &cmd, &result);
+	} else {
+		cmd.type = COMMAND_CREATE;
+		cmd.mode = step->mode;
+		rv = tree_create(plan->txn, NULL, &cmd, &result);
+	}
+	if (rv == 0 && (step->ttl_ms != 0 || step->ephemeral)) {
+		rv = expiry_put(plan->txn, result.inode.ino, step->ttl_ms,
+				step->ephemeral ? plan->cmd->session : 0);
+	}
+	return rv;
+}
+
+static int change(struct plan *plan, size_t i, struct command_result *out)
+{
+	const struct transaction_step *step = &plan->transaction.steps[i];
+	struct place *place = &plan->places[i];
+	struct command_result result = {0};
+	struct command cmd;
+	int rv = 0;
+
+	(void)out;
+	if (step->op == TRANSACTION_PUT) {
+		rv = put(plan, step, place);
+	} else if (step->op == TRANSACTION_DELETE && place->inode.ino != 0) {
+		cmd = name_command(plan, step, place->dir, place->at);
+		cmd.type = COMMAND_UNLINK;
+		rv = tree_remove(plan->txn, &cmd, &result);
+	}
+	CHECK(rv != REFUSED);
+	return rv;
+}
+
+/* ---- The rule --------------------------------------------------------- */
+
+/* Runs a stage on each step. Leaves the index of a refused one in the result.
+ */
+static int run_stage(struct plan *plan,
+		     int (*stage)(struct plan *plan, size_t i,
+				  struct command_result *out),
+		     struct command_result *out)
+{
+	int rv = 0;
+
+	for (size_t i = 0; rv == 0 && i < plan->transaction.n; i++) {
+		out->value = i;
+		rv = stage(plan, i, out);
+	}
+	return rv;
+}
+
+static int run_plan(struct plan *plan, struct command_result *out)
+{
+	struct txn *txn = plan->txn;
+	const struct command_limits limits = txn->limits;
+	int rv = run_stage(plan, resolve, out);
+
+	if (rv == 0) {
+		rv = run_stage(plan, compare, out);
+	}
+	if (rv == 0) {
+		rv = run_stage(plan, check_change, out);
+	}
+	if (rv == 0) {
+		rv = check_usage(plan, out);
+	}
+	if (rv != 0) {
+		return rv;
+	}
+	txn->origin = 0; /* No kernel knows of the changes. */
+	/* The usage may exceed the limits between two steps. */
+	txn->limits.bytes_max = UINT64_MAX;
+	txn->limits.inodes_max = UINT64_MAX;
+	rv = run_stage(plan, change, out);
+	txn->limits = limits;
+	out->value = txn->state.revision;
+	return rv;
+}
 
 int transaction_apply(struct txn *txn, const struct command *cmd,
 		      struct command_result *out)
 {
-	(void)txn;
-	(void)cmd;
-	return refuse(out, -EOPNOTSUPP);
+	struct plan *plan;
+	int rv;
+
+	if (txn->cluster_version < CLUSTER_VERSION_TRANSACTIONS) {
+		return refuse(out, -EOPNOTSUPP);
+	}
+	plan = check_malloc(sizeof(*plan));
+	plan->txn = txn;
+	plan->cmd = cmd;
+	plan->bytes = txn->state.bytes;
+	plan->inodes = txn->state.inodes;
+	rv = transaction_decode(&plan->transaction, cmd->data, cmd->data_len);
+	rv = rv == 0 ? run_plan(plan, out) : refuse(out, rv);
+	free(plan);
+	return rv;
 }

@@ -25,7 +25,7 @@
  *
  * Errors
  *
- * Functions return 0 or a negative errno value. Set, get and delete can return
+ * Functions return 0 or a negative errno value. All reads and writes can return
  * these errors in addition to their own:
  *
  *   -EROFS      The call had no effect and never will: there was no leader or
@@ -37,9 +37,12 @@
  *               reached. Deleting still works.
  *   -EIO        This node's copy of the data is corrupt or unreadable.
  *
- * Each of these calls ends within about request_timeout_ms. For a write of a
- * key with a slash, that limit applies to each step: looking up the parent,
- * creating a missing directory, and the write itself.
+ * Revisions, watchers, transactions and TTLs need cluster version 4. Below it,
+ * their calls fail with -EOPNOTSUPP; see huffle_finish_upgrade().
+ *
+ * Each read or write ends within about request_timeout_ms. If a write has to
+ * look its key up, that limit applies to each step: the lookup, creating a
+ * missing directory, and the write itself.
  *
  * A node that has failed returns -EROFS or -ETIMEDOUT, as a node without a
  * quorum does. huffle_wait() distinguishes the two cases. Close a node that has
@@ -49,13 +52,12 @@
  *
  * Any number of threads may use a node at the same time. Callbacks run on the
  * node's own threads. They must not block, and may call only the _async
- * functions and huffle_status().
+ * functions, huffle_status() and the functions of a watcher.
  *
  * Compatibility
  *
- * Later versions add fields to the end of struct huffle_config and struct
- * huffle_status. Compiled programs keep working, because huffle_open() and
- * huffle_status() are macros that pass the size of the caller's struct.
+ * Later versions add fields to the end of the structs. Compiled programs keep
+ * working, because a call that takes a struct is a macro that passes its size.
  */
 #pragma once
 
@@ -72,6 +74,8 @@ enum {
 	HUFFLE_KEY_MAX = 4095,          /* Maximum key length, in bytes. */
 	HUFFLE_VALUE_MAX = 1024 * 1024, /* Maximum value size, in bytes. */
 	HUFFLE_ERROR_MAX = 512,         /* Size of an error message buffer. */
+	HUFFLE_LIST_MAX = 1000,         /* Maximum entries of one listing. */
+	HUFFLE_STEPS_MAX = 128,         /* Maximum steps of a transaction. */
 };
 
 /* An open node. The type is opaque. */
@@ -266,6 +270,9 @@ HUFFLE_EXPORT int huffle_wait(struct huffle_node *node, unsigned timeout_ms);
  * leader then transfers leadership. Returns after the last callback has run and
  * the node's state is on disk.
  *
+ * It stops the node's watchers, as huffle_watch_stop() does. Other threads may
+ * be using them, and each still needs huffle_watch_close().
+ *
  * The node remains a member of its cluster; see huffle_remove().
  *
  * Owns: frees `node`, which may be NULL. Other threads must not start calls on
@@ -299,6 +306,9 @@ typedef void (*huffle_get_cb)(void *ctx, int status, const void *value,
  * fails. In a mount, new files and directories belong to root and have the
  * modes 0644 and 0755. The library ignores the owners and modes of existing
  * files.
+ *
+ * A key that has a TTL keeps it, and the TTL starts again. An ephemeral key
+ * stays ephemeral.
  *
  * @key    a path without a leading slash, of 1 to HUFFLE_KEY_MAX bytes. Each
  *         component has 1 to 255 bytes, and is neither "." nor "..".
@@ -367,6 +377,311 @@ HUFFLE_EXPORT int huffle_get_async(struct huffle_node *node, const char *key,
 HUFFLE_EXPORT int huffle_delete(struct huffle_node *node, const char *key);
 HUFFLE_EXPORT int huffle_delete_async(struct huffle_node *node, const char *key,
 				      huffle_cb cb, void *ctx);
+
+/* ---- Listing ---------------------------------------------------------- */
+
+enum huffle_type {
+	HUFFLE_TYPE_VALUE = 1, /* A regular file. */
+	HUFFLE_TYPE_DIRECTORY = 2,
+	HUFFLE_TYPE_OTHER = 3, /* A symbolic link or another special file. */
+};
+
+/* An entry of a directory. Follow `next`: the struct's size may grow. */
+struct huffle_entry {
+	struct huffle_entry *next; /* NULL for the last one. */
+	uint64_t revision;         /* 0 below cluster version 4. */
+	enum huffle_type type;
+	char name[256]; /* One component of a key. */
+};
+
+/*
+ * Receives the result of huffle_list_async(). On error, `entries` is NULL.
+ * Owns: the entries are valid only until the callback returns.
+ */
+typedef void (*huffle_list_cb)(void *ctx, int status,
+			       const struct huffle_entry *entries);
+
+/*
+ * huffle_list - lists a directory, in the byte order of the names.
+ *
+ * Each call is one linearizable read. If it returns `limit` entries, there may
+ * be more: call it again with the last name as `after`.
+ *
+ * @directory  a key, or "" for the root.
+ * @after      only greater names are listed; NULL starts at the first.
+ * @limit      the maximum number of entries, 1 to HUFFLE_LIST_MAX.
+ * @entries    receives the first entry, or NULL if there is none; unchanged on
+ *             failure.
+ *
+ * Errors, in addition to the common ones:
+ *   -ENOENT        The directory does not exist.
+ *   -ENOTDIR       It or one of its parents is not a directory.
+ *   -EINVAL        The key is malformed, or `limit` is out of range.
+ *   -ENAMETOOLONG  The key, one of its components or `after` is too long.
+ *
+ * Owns: one free(3) of *entries frees all entries.
+ * Thread: any; only the _async form from a callback.
+ */
+HUFFLE_EXPORT int huffle_list(struct huffle_node *node, const char *directory,
+			      const char *after, unsigned limit,
+			      struct huffle_entry **entries);
+HUFFLE_EXPORT int huffle_list_async(struct huffle_node *node,
+				    const char *directory, const char *after,
+				    unsigned limit, huffle_list_cb cb,
+				    void *ctx);
+
+/* ---- Revisions -------------------------------------------------------- */
+
+/* Receive the results of the two calls below. On error, `revision` is 0. */
+typedef void (*huffle_revision_cb)(void *ctx, int status, uint64_t revision);
+typedef void (*huffle_get_rev_cb)(void *ctx, int status, const void *value,
+				  size_t len, uint64_t revision);
+
+/*
+ * huffle_revision - reads the revision of the tree. The read is linearizable.
+ *
+ * Each change has a higher revision than the one before, the same on all nodes.
+ * The revision of the tree or of a key is that of its last change.
+ *
+ * Thread: any; only the _async form from a callback.
+ */
+HUFFLE_EXPORT int huffle_revision(struct huffle_node *node, uint64_t *revision);
+HUFFLE_EXPORT int huffle_revision_async(struct huffle_node *node,
+					huffle_revision_cb cb, void *ctx);
+
+/*
+ * huffle_get_rev - reads the value of a key and its revision, atomically.
+ *
+ * Otherwise this is like huffle_get(). The revision is never 0.
+ */
+HUFFLE_EXPORT int huffle_get_rev(struct huffle_node *node, const char *key,
+				 void **value, size_t *len, uint64_t *revision);
+HUFFLE_EXPORT int huffle_get_rev_async(struct huffle_node *node,
+				       const char *key, huffle_get_rev_cb cb,
+				       void *ctx);
+
+/* ---- Transactions and TTLs -------------------------------------------- */
+
+enum huffle_step_op {
+	/* The key has `revision`. 0 stands for a key that does not exist. */
+	HUFFLE_IF_REVISION = 1,
+	HUFFLE_IF_VALUE = 2, /* The key exists and holds `value`. */
+	HUFFLE_IF_EXISTS = 3,
+	HUFFLE_IF_ABSENT = 4,
+	HUFFLE_PUT = 5,    /* Sets the key and creates its missing parents. */
+	HUFFLE_DELETE = 6, /* Deletes the key if it exists. */
+};
+
+/* A step of a transaction. Initialise the fields that it does not use to 0. */
+struct huffle_step {
+	enum huffle_step_op op;
+	/*
+	 * For a put. If nonzero, the key is deleted when this node loses its
+	 * session: it is reopened or removed, or is silent for 10 seconds.
+	 */
+	int ephemeral;
+	const char *key; /* As for huffle_set(), of up to 64 components. */
+	const void *value;
+	size_t len;
+	uint64_t revision;
+	/* For a put; see huffle_set_ttl(). With 0 the key keeps its TTL. */
+	uint64_t ttl_ms;
+};
+
+/*
+ * Receives the result of huffle_txn_async(). `revision` is valid if `status` is
+ * 0, and `failed` if it is -ECANCELED.
+ */
+typedef void (*huffle_txn_cb)(void *ctx, int status, uint64_t revision,
+			      size_t failed);
+
+/*
+ * huffle_txn - puts and deletes keys atomically, if all comparisons hold.
+ *
+ *   int huffle_txn(node, steps, n, revision, failed);
+ *   int huffle_txn_async(node, steps, n, cb, ctx);
+ *
+ * Comparisons see the state before the transaction, wherever they are among the
+ * steps. After any error except -ETIMEDOUT, nothing has changed.
+ *
+ * @steps     an array of `n` steps.
+ * @revision  receives the revision of the tree afterwards; may be NULL.
+ * @failed    with -ECANCELED, receives the index in `steps` of the first
+ *            comparison that failed; may be NULL.
+ *
+ * Errors, in addition to the common ones:
+ *   -ECANCELED  A comparison failed.
+ *   -EINVAL     A step is malformed, or its key is the name of a mount's
+ * control file. Or two changes have the same key, or one key is below the
+ *               other.
+ *   -EFBIG      There are more than HUFFLE_STEPS_MAX steps, or they exceed 1
+ * MiB with their keys, or a value exceeds value_max_bytes. -E2BIG      A step
+ * sets a field that this version of the library lacks. Others as for
+ * huffle_set() and huffle_set_ttl().
+ *
+ * Owns: the steps, keys and values are copied before the call returns.
+ * Thread: any; only the _async form from a callback.
+ */
+HUFFLE_EXPORT int huffle_txn_sized(size_t step_size, struct huffle_node *node,
+				   const struct huffle_step *steps, size_t n,
+				   uint64_t *revision, size_t *failed);
+HUFFLE_EXPORT int huffle_txn_async_sized(size_t step_size,
+					 struct huffle_node *node,
+					 const struct huffle_step *steps,
+					 size_t n, huffle_txn_cb cb, void *ctx);
+/* NOLINTBEGIN(readability-identifier-naming) */
+#define huffle_txn(...)                                                        \
+	huffle_txn_sized(sizeof(struct huffle_step), __VA_ARGS__)
+#define huffle_txn_async(...)                                                  \
+	huffle_txn_async_sized(sizeof(struct huffle_step), __VA_ARGS__)
+/* NOLINTEND(readability-identifier-naming) */
+
+/*
+ * huffle_set_ttl - sets, renews or removes the TTL of an existing key.
+ *
+ * The cluster deletes the key once `ttl_ms` have passed since this call or the
+ * key's last write. A change of leader can delay that, but never hastens it.
+ * The call changes the key's revision. To set a value and its TTL atomically,
+ * use a put of huffle_txn().
+ *
+ * @ttl_ms  at most 3650 days; 0 removes the TTL.
+ *
+ * Errors, in addition to the common ones:
+ *   -ENOENT        The key does not exist, perhaps because it has expired.
+ *   -EINVAL        The key is malformed, or `ttl_ms` is too large.
+ *   -ENAMETOOLONG, -ENOTDIR  As for huffle_get().
+ *
+ * Thread: any; only the _async form from a callback.
+ */
+HUFFLE_EXPORT int huffle_set_ttl(struct huffle_node *node, const char *key,
+				 uint64_t ttl_ms);
+HUFFLE_EXPORT int huffle_set_ttl_async(struct huffle_node *node,
+				       const char *key, uint64_t ttl_ms,
+				       huffle_cb cb, void *ctx);
+
+/* ---- Watching --------------------------------------------------------- */
+
+/* A stream of events. The type is opaque. */
+struct huffle_watcher;
+
+enum huffle_event_op {
+	HUFFLE_EVENT_CREATE = 1,
+	HUFFLE_EVENT_MODIFY = 2,
+	/* The TTL, mode, owner, times or extended attributes. */
+	HUFFLE_EVENT_ATTRIB = 3,
+	HUFFLE_EVENT_DELETE = 4, /* Also an expiry. */
+	/* A rename in a mount. A directory's entries get no events. */
+	HUFFLE_EVENT_MOVED_FROM = 5,
+	HUFFLE_EVENT_MOVED_TO = 6,
+	/*
+	 * Events up to `revision` are lost, so read the keys again. The watcher
+	 * was too slow, `from` was too old, or the node installed a snapshot.
+	 */
+	HUFFLE_EVENT_GAP = 7,
+	/*
+	 * This node has lost contact with a quorum, or has regained it. Events
+	 * in between are late, not lost.
+	 */
+	HUFFLE_EVENT_OFFLINE = 8,
+	HUFFLE_EVENT_ONLINE = 9,
+};
+
+struct huffle_event {
+	/* A new watcher resumes after this event with `revision + 1`. */
+	uint64_t revision;
+	enum huffle_event_op op;
+	/* These two are 0 and "" for a gap, offline and online. */
+	enum huffle_type type;
+	char key[HUFFLE_KEY_MAX + 1]; /* The whole key; "" is the root. */
+};
+
+/*
+ * Receives the result of huffle_watch_async(). On error, `watcher` is NULL.
+ * Owns: the receiver closes `watcher`.
+ */
+typedef void (*huffle_watch_cb)(void *ctx, int status,
+				struct huffle_watcher *watcher);
+
+/*
+ * huffle_watch - starts to watch a key and everything below it.
+ *
+ * Events arrive in the order of their revisions. The rename of a parent of the
+ * key is an event too. The node keeps only recent events, in memory, and never
+ * waits for a watcher: one that falls too far behind gets HUFFLE_EVENT_GAP.
+ *
+ * @key   a key, which need not exist, or "" for the whole tree.
+ * @from  the first revision to report. With 0 the start is linearizable: the
+ *        watcher reports every write that begins after this call has completed,
+ *        and none that completed before it began.
+ * @out   receives the watcher; unchanged on failure.
+ *
+ * Errors, in addition to the common ones:
+ *   -EINVAL, -ENAMETOOLONG  The key is malformed or too long.
+ *
+ * Owns: the caller closes *out with huffle_watch_close().
+ * Thread: any; only the _async form from a callback.
+ */
+HUFFLE_EXPORT int huffle_watch(struct huffle_node *node, const char *key,
+			       uint64_t from, struct huffle_watcher **out);
+HUFFLE_EXPORT int huffle_watch_async(struct huffle_node *node, const char *key,
+				     uint64_t from, huffle_watch_cb cb,
+				     void *ctx);
+
+/*
+ * huffle_watch_next - takes the next event.
+ *
+ *   int huffle_watch_next(watcher, timeout_ms, event);
+ *
+ * @timeout_ms  the maximum time to wait; 0 checks without waiting.
+ * @event       receives the event; unchanged on failure.
+ *
+ * Errors:
+ *   -ETIMEDOUT  There is no event yet.
+ *   -ECANCELED  The watcher was stopped, or its node was closed.
+ *
+ * Thread: any; each event goes to one caller. From a callback, only with a
+ * timeout of 0.
+ */
+HUFFLE_EXPORT int huffle_watch_next_sized(size_t event_size,
+					  struct huffle_watcher *watcher,
+					  unsigned timeout_ms,
+					  struct huffle_event *event);
+/* NOLINTNEXTLINE(readability-identifier-naming) */
+#define huffle_watch_next(...)                                                 \
+	huffle_watch_next_sized(sizeof(struct huffle_event), __VA_ARGS__)
+
+/*
+ * huffle_watch_fd - returns a descriptor for poll(2) or an event loop.
+ *
+ * Whenever it is readable, call huffle_watch_next() with a timeout of 0 until
+ * that fails. The descriptor can be readable although there is no event.
+ *
+ * Errors: those of eventfd(2), such as -EMFILE.
+ * Owns: the watcher. Do not read or close the descriptor.
+ * Thread: any.
+ */
+HUFFLE_EXPORT int huffle_watch_fd(struct huffle_watcher *watcher);
+
+/*
+ * huffle_watch_stop - makes huffle_watch_next() fail with -ECANCELED.
+ *
+ * That applies to waiting and later calls, so it ends another thread's loop.
+ *
+ * Thread: any.
+ */
+HUFFLE_EXPORT void huffle_watch_stop(struct huffle_watcher *watcher);
+
+/*
+ * huffle_watch_close - stops a watcher and frees it, before or after its node
+ * is closed.
+ *
+ * Calls that are already waiting return -ECANCELED first.
+ *
+ * Owns: frees `watcher`, which may be NULL. Other threads must not start calls
+ * on it during or after this call; use huffle_watch_stop() to end them.
+ * Thread: any.
+ */
+HUFFLE_EXPORT void huffle_watch_close(struct huffle_watcher *watcher);
 
 /* ---- Membership ------------------------------------------------------- */
 

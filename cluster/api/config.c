@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cluster/api/sized.h"
 #include "cluster/net/address.h"
 
 enum {
@@ -161,23 +162,20 @@ static const char *check_config(const struct node_config *c, bool insecure)
 int config_translate(const struct huffle_config *config, size_t size,
 		     struct node_config *out, struct err *err)
 {
-	struct huffle_config known = {0};
+	struct huffle_config known;
 	const char *problem;
 
 	if (size < CONFIG_FIRST_SIZE) {
 		err_set(err, ERR_EXIT_USAGE, "config_size is too small");
 		return -EINVAL;
 	}
-	for (size_t i = sizeof(known); i < size; i++) {
-		if (((const uint8_t *)config)[i] != 0) {
-			err_set(err, ERR_EXIT_USAGE,
-				"the configuration sets a field that version "
-				"%s of the library lacks",
-				HUFFLERAFT_VERSION);
-			return -E2BIG;
-		}
+	if (!sized_copy(&known, sizeof(known), config, size)) {
+		err_set(err, ERR_EXIT_USAGE,
+			"the configuration sets a field that version %s of the "
+			"library lacks",
+			HUFFLERAFT_VERSION);
+		return -E2BIG;
 	}
-	memcpy(&known, config, size < sizeof(known) ? size : sizeof(known));
 	*out = build_node_config(&known);
 	problem = known.read_mode > HUFFLE_READ_LEASE
 			  ? "read_mode is not an enum huffle_read_mode"

@@ -1,0 +1,149 @@
+/* The worker thread, and the steps that all calls share. */
+#include "cluster/api/call.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include <utlist.h>
+
+#include "cluster/api/handle_i.h"
+#include "store/base/check.h"
+#include "store/format/version.h"
+
+static struct call *next_call(struct huffle_node *h)
+{
+	struct call *call;
+
+	mutex_lock(&h->lock);
+	while (h->queue == NULL && !h->stop_worker) {
+		cond_wait(&h->cond, &h->lock);
+	}
+	call = h->queue;
+	if (call != NULL) {
+		DL_DELETE(h->queue, call);
+	}
+	mutex_unlock(&h->lock);
+	return call;
+}
+
+static void *worker_main(void *arg)
+{
+	struct huffle_node *h = arg;
+	struct call *call;
+
+	while ((call = next_call(h)) != NULL) {
+		if (call->status == 0 && !call_is_supported(call)) {
+			call->status = -EOPNOTSUPP;
+		}
+		call->run(call, call->status);
+	}
+	return NULL;
+}
+
+int call_start_worker(struct huffle_node *h)
+{
+	return thread_start(&h->worker, "api-worker", worker_main, h);
+}
+
+void call_stop_worker(struct huffle_node *h)
+{
+	mutex_lock(&h->lock);
+	while (h->in_flight > 0) {
+		cond_wait(&h->cond, &h->lock);
+	}
+	h->stop_worker = true;
+	cond_broadcast(&h->cond);
+	mutex_unlock(&h->lock);
+	CHECK(pthread_join(h->worker, NULL) == 0);
+}
+
+int call_begin(struct huffle_node *h, struct call *call)
+{
+	int rv = -EROFS;
+
+	call->h = h;
+	mutex_lock(&h->lock);
+	if (!h->closing) {
+		h->in_flight++;
+		rv = 0;
+	}
+	mutex_unlock(&h->lock);
+	if (rv != 0) {
+		free(call);
+	}
+	return rv;
+}
+
+void call_end(struct call *call)
+{
+	struct huffle_node *h = call->h;
+
+	free(call);
+	mutex_lock(&h->lock);
+	h->in_flight--;
+	cond_broadcast(&h->cond);
+	mutex_unlock(&h->lock);
+}
+
+static void barrier_cb(struct read_barrier *barrier, int status)
+{
+	struct call *call = CONTAINER_OF(barrier, struct call, barrier);
+	struct huffle_node *h = call->h;
+
+	call->status = status;
+	mutex_lock(&h->lock);
+	DL_APPEND(h->queue, call);
+	cond_broadcast(&h->cond);
+	mutex_unlock(&h->lock);
+}
+
+/*
+ * The worker runs the call even if the barrier passes at once, because this
+ * may be the apply thread.
+ */
+void call_barrier(struct call *call)
+{
+	call->barrier = (struct read_barrier){.cb = barrier_cb};
+	if (node_read_barrier(call->h->node, &call->barrier)) {
+		barrier_cb(&call->barrier, 0);
+	}
+}
+
+int call_begin_read(struct huffle_node *h, struct call *call)
+{
+	int rv = call_begin(h, call);
+
+	if (rv == 0) {
+		call_barrier(call);
+	}
+	return rv;
+}
+
+bool call_is_supported(const struct call *call)
+{
+	return store_cluster_version(call->h->store) >= call->min_version;
+}
+
+void call_propose(struct call *call, struct proposal *p,
+		  const struct command *command, proposal_cb cb)
+{
+	*p = (struct proposal){.command = *command, .cb = cb};
+	p->command.has_caller =
+		store_cluster_version(call->h->store) >= CLUSTER_VERSION_EVENTS;
+	node_propose(call->h->node, p);
+}
+
+int call_read_error(struct call *call, int rv)
+{
+	if (rv == -EBADMSG) {
+		node_report_corruption(call->h->node);
+		return -EIO;
+	}
+	return rv;
+}
+
+int call_write_error(struct call *call, int rv)
+{
+	/* A timeout leaves no doubt about the outcome. */
+	return rv == -ETIMEDOUT ? -EROFS : call_read_error(call, rv);
+}

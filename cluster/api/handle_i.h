@@ -1,0 +1,39 @@
+/* The state behind the library's handle of a node. */
+#pragma once
+
+#include <stdatomic.h>
+#include <stdbool.h>
+
+#include "cluster/huffleraft.h"
+#include "cluster/node/node.h"
+
+struct huffle_node {
+	/* Constant while the node is open. */
+	struct node *node;
+	struct store *store;
+	struct logger logger;
+	pthread_t worker;
+
+	struct mutex lock;
+	struct cond cond;
+	struct call *queue GUARDED_BY(lock);             /* For the worker. */
+	struct pending_change *changes GUARDED_BY(lock); /* For cancellation. */
+	unsigned in_flight GUARDED_BY(lock); /* Calls not yet completed. */
+	bool closing GUARDED_BY(lock);       /* New calls are rejected. */
+	bool stop_worker GUARDED_BY(lock);
+
+	/* Not `lock`, which the loop and the apply thread wait for. */
+	struct mutex watchers_lock;
+	struct huffle_watcher *watchers GUARDED_BY(watchers_lock);
+	/* One for the open node and one per watcher, which may outlive it. */
+	atomic_uint references;
+};
+
+/* Drops a reference. The last one frees the handle. Thread: any. */
+void handle_release(struct huffle_node *h);
+
+/* Cancels the pending membership changes. The caller holds h->lock. */
+void handle_cancel_changes(struct huffle_node *h);
+
+/* Stops all watchers, so that none of them uses h->node any more. */
+void handle_stop_watchers(struct huffle_node *h);

@@ -1,0 +1,211 @@
+/*
+ * The library's calls that set and delete a key.
+ *
+ *    start_write()           caller   proposes a top-level key at once, and
+ *                                     starts a read barrier for any other key
+ *    resolve_and_propose()   worker   looks up the parent directory; proposes
+ *                                     the change, or a missing directory
+ *    mkdir_done_cb()         apply    starts again with a new read barrier
+ *    change_done_cb()        apply    completes, or starts again if the parent
+ *                                     was removed in the meantime
+ *
+ * A write needs the read barrier because commands identify the parent directory
+ * by inode number. A lookup that missed a completed rename would find the wrong
+ * directory.
+ *
+ * Thread: any, except as shown above.
+ */
+#include <errno.h>
+#include <string.h>
+
+#include "cluster/api/call.h"
+#include "cluster/api/handle_i.h"
+#include "cluster/api/key_path.h"
+#include "cluster/api/waiter.h"
+#include "store/base/check.h"
+
+/* Bounds the retries when parent directories keep being removed. */
+enum { ATTEMPTS_MAX = 16 };
+
+struct write_call {
+	struct call call;
+	struct proposal proposal;
+	huffle_cb cb;
+	enum command_type type; /* CREATE: set; UNLINK: delete. */
+	unsigned attempts;      /* Retries since `deepest` last grew. */
+	size_t deepest; /* The largest value that position.at has had. */
+	struct key_position position;
+	size_t value_len;
+	uint8_t *value; /* Stored after the key, in the same allocation. */
+	char key[];
+};
+
+static void complete(struct write_call *w, int status)
+{
+	w->cb(w->call.ctx, status);
+	call_end(&w->call);
+}
+
+static void propose(struct write_call *w, enum command_type type, uint32_t mode,
+		    proposal_cb cb)
+{
+	const char *name = w->key + w->position.at;
+	struct command command = {
+		.type = type,
+		.parent = w->position.directory,
+		.name = name,
+		.name_len = (uint16_t)key_path_name_len(name),
+		.mode = mode,
+	};
+
+	if (type == COMMAND_CREATE) {
+		command.data = w->value;
+		command.data_len = (uint32_t)w->value_len;
+	}
+	call_propose(&w->call, &w->proposal, &command, cb);
+}
+
+/*
+ * Completes a set or delete. If the parent directory was removed after the
+ * lookup, a set starts again and recreates it. For a delete, -ENOENT is the
+ * correct result.
+ */
+static void change_done_cb(struct proposal *p, int status,
+			   const struct command_result *result)
+{
+	struct write_call *w = CONTAINER_OF(p, struct write_call, proposal);
+
+	status = status == 0 ? result->code : status;
+	if (status == -ENOENT && w->type == COMMAND_CREATE &&
+	    w->position.at > 0 && ++w->attempts < ATTEMPTS_MAX) {
+		call_barrier(&w->call);
+		return;
+	}
+	complete(w, status);
+}
+
+static void mkdir_done_cb(struct proposal *p, int status,
+			  const struct command_result *result)
+{
+	struct write_call *w = CONTAINER_OF(p, struct write_call, proposal);
+
+	status = status == 0 ? result->code : status;
+	if (status == 0 || status == -EEXIST ||
+	    (status == -ENOENT && w->attempts < ATTEMPTS_MAX)) {
+		call_barrier(&w->call);
+		return;
+	}
+	complete(w, status);
+}
+
+/* Proposes the change, or else the creation of the first missing directory. */
+static void resolve_and_propose(struct call *call, int rv)
+{
+	struct write_call *w = CONTAINER_OF(call, struct write_call, call);
+	struct store *store = call->h->store;
+	struct inode inode;
+
+	if (rv == 0) {
+		rv = key_path_parent(store, NULL, w->key, &w->position);
+	}
+	/* Deleting a missing key should not cost a log entry. */
+	if (rv == 0 && w->type == COMMAND_UNLINK) {
+		const char *name = w->key + w->position.at;
+
+		rv = store_lookup(store, NULL, w->position.directory, name,
+				  strlen(name), &inode);
+	}
+	if (w->position.at > w->deepest) {
+		w->deepest = w->position.at;
+		w->attempts = 0;
+	}
+	if (rv == 0) {
+		propose(w, w->type, KEY_FILE_MODE, change_done_cb);
+	} else if (rv == -ENOENT && w->type == COMMAND_CREATE &&
+		   w->attempts < ATTEMPTS_MAX) {
+		w->attempts++;
+		propose(w, COMMAND_MKDIR, KEY_DIRECTORY_MODE, mkdir_done_cb);
+	} else {
+		complete(w, call_write_error(call, rv));
+	}
+}
+
+/* Copies the key and the value, which the caller has checked. */
+static struct write_call *new_write(enum command_type type, const char *key,
+				    const void *value, size_t len)
+{
+	size_t key_size = strlen(key) + 1;
+	struct write_call *w = check_calloc(1, sizeof(*w) + key_size + len);
+
+	w->type = type;
+	w->position.directory = STORE_ROOT_INO;
+	memcpy(w->key, key, key_size);
+	w->value = (uint8_t *)w->key + key_size;
+	w->value_len = len;
+	if (len > 0) {
+		memcpy(w->value, value, len);
+	}
+	return w;
+}
+
+static int start_write(struct huffle_node *h, struct write_call *w,
+		       huffle_cb cb, void *ctx)
+{
+	int rv;
+
+	w->call = (struct call){.run = resolve_and_propose, .ctx = ctx};
+	w->cb = cb;
+	if (strchr(w->key, '/') != NULL) {
+		return call_begin_read(h, &w->call);
+	}
+	rv = call_begin(h, &w->call);
+	if (rv == 0) {
+		propose(w, w->type, KEY_FILE_MODE, change_done_cb);
+	}
+	return rv;
+}
+
+int huffle_set_async(struct huffle_node *node, const char *key,
+		     const void *value, size_t len, huffle_cb cb, void *ctx)
+{
+	int rv = key_path_check(key);
+
+	if (rv != 0) {
+		return rv;
+	}
+	if (len > HUFFLE_VALUE_MAX) {
+		return -EFBIG;
+	}
+	return start_write(node, new_write(COMMAND_CREATE, key, value, len), cb,
+			   ctx);
+}
+
+int huffle_delete_async(struct huffle_node *node, const char *key, huffle_cb cb,
+			void *ctx)
+{
+	int rv = key_path_check(key);
+
+	if (rv != 0) {
+		return rv;
+	}
+	return start_write(node, new_write(COMMAND_UNLINK, key, NULL, 0), cb,
+			   ctx);
+}
+
+int huffle_set(struct huffle_node *node, const char *key, const void *value,
+	       size_t len)
+{
+	struct waiter w;
+
+	waiter_init(&w);
+	return waiter_wait(
+		&w, huffle_set_async(node, key, value, len, waiter_wake, &w));
+}
+
+int huffle_delete(struct huffle_node *node, const char *key)
+{
+	struct waiter w;
+
+	waiter_init(&w);
+	return waiter_wait(&w, huffle_delete_async(node, key, waiter_wake, &w));
+}

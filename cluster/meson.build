@@ -136,8 +136,18 @@ api_dependencies = [raft_dep, uv_dep, rocksdb_dep, xxhash_dep, ssl_dep, crypto_d
 
 huffleraft_lib = static_library(
   'huffleraft',
+  'api/call.c',
   'api/config.c',
   'api/huffleraft.c',
+  'api/key_path.c',
+  'api/list.c',
+  'api/members.c',
+  'api/read.c',
+  'api/transaction.c',
+  'api/ttl.c',
+  'api/waiter.c',
+  'api/watcher.c',
+  'api/write.c',
   include_directories: root,
   dependencies: [store_dep, uv_dep, threads_dep],
   link_whole: [cluster_lib, disk_lib, store_lib],

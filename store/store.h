@@ -486,6 +486,9 @@ struct store_dirent {
 /* Opens an iterator, which holds its own read view until it is closed. */
 int store_dir_open(struct store *store, uint64_t ino,
 		   struct store_dir **out) ANY_THREAD;
+/* Opens an iterator over `view`, which must stay open as long as it does. */
+int store_dir_open_in(struct store *store, const struct store_view *view,
+		      uint64_t ino, struct store_dir **out) ANY_THREAD;
 /* Returns 1 and fills *out, 0 at the end, or -EBADMSG or -EIO. */
 int store_dir_next(struct store_dir *dir, struct store_dirent *out) ANY_THREAD;
 /* Moves to the position after the first `n` names. */

@@ -16,7 +16,7 @@
 
 struct store_dir {
 	struct store *store;
-	struct store_view view;
+	struct store_view *own_view; /* NULL if the view is the caller's. */
 	struct walk walk;
 	uint64_t position; /* Number of names before the next one. */
 	struct key first;  /* Key prefix; sorts before the first name. */
@@ -356,22 +356,33 @@ int store_extents(struct store *store, const struct inode *inode,
 
 /* ---- Directories ---------------------------------------------------- */
 
-int store_dir_open(struct store *store, uint64_t ino, struct store_dir **out)
+int store_dir_open_in(struct store *store, const struct store_view *view,
+		      uint64_t ino, struct store_dir **out)
 {
-	struct store_dir *dir = check_calloc(1, sizeof(*dir));
-	int rv;
+	struct store_dir *dir;
+	int rv = check_dir(store, view, ino);
 
-	dir->store = store;
-	view_open(store, &dir->view);
-	rv = check_dir(store, &dir->view, ino);
 	if (rv != 0) {
-		view_close(store, &dir->view);
-		free(dir);
 		return rv;
 	}
+	dir = check_calloc(1, sizeof(*dir));
+	dir->store = store;
 	key_dentry(&dir->first, ino, NULL, 0);
-	walk_begin(&dir->walk, store, &dir->view, FAMILY_DENTRY, &dir->first);
+	walk_begin(&dir->walk, store, view, FAMILY_DENTRY, &dir->first);
 	*out = dir;
+	return 0;
+}
+
+int store_dir_open(struct store *store, uint64_t ino, struct store_dir **out)
+{
+	struct store_view *view = store_view_open(store);
+	int rv = store_dir_open_in(store, view, ino, out);
+
+	if (rv != 0) {
+		store_view_close(store, view);
+		return rv;
+	}
+	(*out)->own_view = view;
 	return 0;
 }
 
@@ -437,7 +448,9 @@ void store_dir_close(struct store_dir *dir)
 		return;
 	}
 	walk_end(&dir->walk);
-	view_close(dir->store, &dir->view);
+	if (dir->own_view != NULL) {
+		store_view_close(dir->store, dir->own_view);
+	}
 	free(dir);
 }
 

@@ -107,10 +107,15 @@ void reconcile(struct node *node)
 		status_publish_state(node);
 	}
 	superseded_update(&node->superseded);
-	/* Like the log, watchers are not notified of an ordinary election. */
-	watch_set_offline(node->watch,
-			  !node_state_may_serve(node_state(node)) ||
-				  node->events.quorum_lost_ms != 0);
+	/* A full disk is reported while the node opens, before it has a watch.
+	 */
+	if (node->stage >= OPENED_MODULES) {
+		/* Like the log, watchers are not notified of an ordinary
+		 * election. */
+		watch_set_offline(node->watch,
+				  !node_state_may_serve(node_state(node)) ||
+					  node->events.quorum_lost_ms != 0);
+	}
 	if (node->replica.removed && !node->removal_notified) {
 		node->removal_notified = true;
 		if (node->config.removed_cb != NULL) {

@@ -315,6 +315,7 @@ int record_inode_decode(struct record_inode *out, uint64_t ino, const void *buf,
 	struct bytes_reader r = bytes_reader_init(buf, len);
 	struct inode *attr = &out->attr;
 
+	memset(out, 0, sizeof(*out));
 	attr->ino = ino;
 	attr->mode = bytes_get_u32(&r);
 	attr->uid = bytes_get_u32(&r);
@@ -327,9 +328,6 @@ int record_inode_decode(struct record_inode *out, uint64_t ino, const void *buf,
 	attr->atime_ns = (int64_t)bytes_get_u64(&r);
 	attr->mtime_ns = (int64_t)bytes_get_u64(&r);
 	attr->ctime_ns = (int64_t)bytes_get_u64(&r);
-	attr->parent = 0;
-	out->names = 0;
-	out->data = NULL;
 	if (S_ISDIR(attr->mode)) {
 		attr->parent = bytes_get_u64(&r);
 		out->names = bytes_get_u64(&r);

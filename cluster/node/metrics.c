@@ -15,6 +15,8 @@ void node_metrics(struct node *node, struct node_metrics *out)
 		.lease_reads = atomic_load(&r->lease.reads),
 		.sessions_lost = atomic_load(&r->sessions_lost),
 		.locks_held = store_locks_held(r->store),
+		.watchers = watch_watchers(node->watch),
+		.watch_gaps = watch_gaps(node->watch),
 		.log_syncs = histogram_read(log_sync_durations(r->log)),
 		.applies = histogram_read(&r->apply_durations),
 		.snapshots_sent = histogram_read(&node->sender.durations),

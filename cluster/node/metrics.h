@@ -1,6 +1,6 @@
 /*
  * The counters and histograms of a node's modules. All count from the opening
- * of the node, except `locks_held`.
+ * of the node, except `locks_held` and `watchers`.
  */
 #pragma once
 
@@ -15,6 +15,8 @@ struct node_metrics {
 	uint64_t lease_reads; /* Read barriers that a lease has saved. */
 	uint64_t sessions_lost;
 	uint64_t locks_held; /* Now, in the whole cluster. */
+	uint64_t watchers;   /* Now, at this node. */
+	uint64_t watch_gaps;
 	struct histogram_totals log_syncs;
 	struct histogram_totals applies;
 	struct histogram_totals snapshots_sent;

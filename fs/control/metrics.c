@@ -211,6 +211,9 @@ static void put_consensus(struct output *out, const struct node_status *s,
 		  "The file locks that are held in the cluster.");
 	put_counter(out, "lock_leases_lost_total", m->sessions_lost,
 		    "Expiries of this node's session, which end its locks.");
+	put_gauge(out, "watchers", m->watchers, "This node's open watchers.");
+	put_counter(out, "watch_gaps_total", m->watch_gaps,
+		    "Gaps that this node has reported to its watchers.");
 }
 
 static uint64_t count_slow(const struct histogram_totals *applies)

@@ -57,6 +57,7 @@ quick_tests = {
   'cluster/stale': [],
   'posix/read_view': [],
   'posix/syscalls': [],
+  'cluster/watch': [],
   'posix/write_forms': [],
 }
 
@@ -166,6 +167,7 @@ long_serial_tests = {
   'tools_long': ['posix/tools', ['3', 'long'], 1200],
   'tools_one': ['posix/tools', ['1'], 300],
   'upgrade_three_releases': ['admin/upgrade_three_releases', [], 1200],
+  'watch_notices': ['faults/watch_notices', [], 300],
   'write_forms_no_ptrace': ['posix/write_forms', ['3', 'ptrace'], 600],
   'write_forms_pid_namespace': ['posix/write_forms', ['3', 'pid'], 600],
   'write_forms_three': ['posix/write_forms', ['3'], 600],
@@ -194,6 +196,7 @@ kernel_tests = {
   'posix/rename': [],
   'posix/read_view': [],
   'posix/syscalls': [],
+  'cluster/watch': [],
 }
 
 sanitizer = get_option('b_sanitize').split(',')[0]

@@ -282,4 +282,5 @@ unit_tests += {
       'uv_now',
     ],
   },
+  'cluster/watch/watch': {'deps': [cluster_dep], 'wrap': ['store_revision']},
 }

@@ -18,6 +18,7 @@ disk_lib = static_library(
 
 cluster_lib = static_library(
   'cluster',
+  'client/file_expiry.c',
   'client/lease_holder.c',
   'client/lease_leader.c',
   'client/propose.c',

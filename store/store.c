@@ -174,6 +174,9 @@ static int load_state(struct store *store)
 		rv = session_load(store);
 	}
 	if (rv == 0) {
+		rv = expiry_load(store);
+	}
+	if (rv == 0) {
 		lock_count_held(store);
 		rv = names_delete_unfinished(store);
 	}
@@ -240,6 +243,7 @@ static struct store *new_store(const struct store_config *config)
 	store->config = *config;
 	store->config.dir = NULL; /* Only borrowed. */
 	atomic_init(&store->cluster_version, CLUSTER_VERSION_FIRST);
+	expiry_table_init(&store->expiring);
 	mutex_init(&store->fault_lock);
 	mutex_init(&store->database_lock);
 	mutex_init(&store->compact_lock);
@@ -296,6 +300,7 @@ int store_replace(struct store *store, const char *dir, struct err *err)
 	sessions = store->sessions;
 	store->sessions = fresh->sessions;
 	fresh->sessions = sessions;
+	expiry_table_swap(&store->expiring, &fresh->expiring);
 	store->state = fresh->state;
 	orphan_unload(store); /* Descriptors of old orphans now get ESTALE. */
 	atomic_store(&store->orphan_bytes, 0);
@@ -361,6 +366,7 @@ void store_close(struct store *store)
 	}
 	session_unload(store);
 	orphan_unload(store);
+	expiry_table_fini(&store->expiring);
 	free(store->grants);
 	mutex_fini(&store->compact_lock);
 	mutex_fini(&store->database_lock);

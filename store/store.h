@@ -34,6 +34,7 @@
 #include "store/format/command.h"
 #include "store/format/entry.h"
 #include "store/format/event.h"
+#include "store/format/expiry.h"
 
 enum {
 	STORE_ROOT_INO = 1,
@@ -539,6 +540,21 @@ int store_lock_fence(struct store *store, uint64_t ino,
 
 /* Returns the tree's revision, or 0 below CLUSTER_VERSION_EVENTS. */
 uint64_t store_revision(const struct store *store) ANY_THREAD;
+
+/* Reads how a file expires, or zeros if it does not. Errors: -EBADMSG, -EIO. */
+int store_expiry(struct store *store, uint64_t ino,
+		 struct record_expiry *out) ANY_THREAD;
+
+/*
+ * Lists files whose TTL has run out at `now_ms` of clock_ms(), and returns
+ * their number. None of them was renewed in time by an entry up to *index. A
+ * TTL starts when this node applies a renewal, opens or replaces the database,
+ * or calls store_expiry_restart(). Both functions work in memory.
+ */
+size_t store_expiry_due(struct store *store, uint64_t now_ms,
+			uint64_t inos[EXPIRY_BATCH_MAX],
+			uint64_t *index) ANY_THREAD;
+void store_expiry_restart(struct store *store, uint64_t now_ms) ANY_THREAD;
 
 /* Returns the number of held locks, from memory. */
 uint64_t store_locks_held(const struct store *store) ANY_THREAD;

@@ -569,6 +569,7 @@ void replica_set_leader(struct replica *r, const struct consensus_view *view)
 	read_index_set_leader(&r->read_index, &leader, voters, n_voters);
 	session_expiry_set_leading(&r->session_expiry,
 				   leads && view->established);
+	file_expiry_set_leading(&r->file_expiry, leads && view->established);
 }
 
 void replica_allow_local_reads(struct replica *r, bool allowed)
@@ -684,6 +685,7 @@ void replica_attach(struct replica *r)
 	lease_attach(r);
 	session_init(&r->session, &session);
 	session_expiry_init(&r->session_expiry, &expiry);
+	file_expiry_init(&r->file_expiry, r->loop, r->store, &r->propose);
 }
 
 static void append_bootstrap_entry(void *arg)
@@ -796,6 +798,7 @@ void replica_stop(struct replica *r)
 	CHECK(r->phase == REPLICA_CLOSING);
 	session_stop(&r->session);
 	session_expiry_stop(&r->session_expiry);
+	file_expiry_stop(&r->file_expiry);
 	abort_requests(r);
 	lease_stop(r);
 	uv_close((uv_handle_t *)&r->raft_timer, NULL);

@@ -23,6 +23,7 @@
 
 #include <stdatomic.h>
 
+#include "cluster/client/file_expiry.h"
 #include "cluster/client/propose.h"
 #include "cluster/client/read_index.h"
 #include "cluster/client/session.h"
@@ -122,6 +123,7 @@ struct replica {
 	struct lease lease;
 	struct session session;
 	struct session_expiry session_expiry;
+	struct file_expiry file_expiry;
 	struct apply_throttle throttle;
 	uv_timer_t raft_timer;
 	uv_timer_t expire_timer;

@@ -29,6 +29,7 @@ bool backup_has_family(enum family family)
 	case FAMILY_XATTR:
 	case FAMILY_DATA:
 	case FAMILY_NAME:
+	case FAMILY_EXPIRY:
 		return true;
 	case FAMILY_META:
 	case FAMILY_ORPHAN:
@@ -163,6 +164,7 @@ bool backup_record_is_valid(const struct backup_record *record)
 {
 	struct record_dentry dentry;
 	struct record_xattrs xattrs;
+	struct record_expiry expiry;
 	struct record_inode inode;
 	struct record_name name;
 	const char *rest; /* The key after the inode number. */
@@ -201,6 +203,10 @@ bool backup_record_is_valid(const struct backup_record *record)
 		}
 		return record->len == 0 &&
 		       record_name_decode(&name, rest, rest_len) == 0;
+	case FAMILY_EXPIRY:
+		return rest_len == 0 &&
+		       record_expiry_decode(&expiry, record->value,
+					    record->len) == 0;
 	default:
 		return false;
 	}

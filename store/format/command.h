@@ -132,8 +132,9 @@ enum command_type {
 	 */
 	COMMAND_SET_EXPIRY = 22,
 	/*
-	 * Removes a file whose TTL has run out, unless it was renewed.
-	 * Fields: ino, target (the renewal that the leader has timed).
+	 * Removes files whose TTL has run out, except those that were renewed
+	 * after the entry `target`.
+	 * Fields: target, data (up to EXPIRY_BATCH_MAX inode numbers).
 	 */
 	COMMAND_EXPIRE = 23,
 	/*

@@ -11,3 +11,31 @@
 
 /* Ten years. */
 #define EXPIRY_TTL_MAX_MS (UINT64_C(3650) * 24 * 60 * 60 * 1000)
+
+enum {
+	/* Files that have a TTL or are ephemeral. Each takes memory. */
+	EXPIRY_FILES_MAX = 65536,
+	/* Ephemeral files, all of which a single entry may have to remove. */
+	EXPIRY_EPHEMERAL_MAX = 4096,
+	/* Files in one COMMAND_EXPIRE. */
+	EXPIRY_BATCH_MAX = 256,
+
+	RECORD_EXPIRY_LEN = 24,
+};
+
+/* The attributes through which users set the first two fields of the record. */
+#define EXPIRY_TTL_XATTR       "user.huffleraft.ttl"
+#define EXPIRY_EPHEMERAL_XATTR "user.huffleraft.ephemeral"
+
+/* A file that has neither a TTL nor a session has no record. */
+struct record_expiry {
+	uint64_t ttl_ms;  /* Or 0. */
+	uint64_t session; /* The file is removed when it ends. Or 0. */
+	uint64_t renewed; /* Index of the entry that last restarted the TTL. */
+};
+
+void record_expiry_encode(const struct record_expiry *expiry,
+			  uint8_t out[RECORD_EXPIRY_LEN]);
+/* Errors: -EBADMSG. */
+int record_expiry_decode(struct record_expiry *out, const void *buf,
+			 size_t len);

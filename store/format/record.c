@@ -15,7 +15,7 @@ const char *const family_names[FAMILY_COUNT] = {
 	[FAMILY_DENTRY] = "dentry",   [FAMILY_ORPHAN] = "nameless",
 	[FAMILY_SESSION] = "session", [FAMILY_XATTR] = "xattr",
 	[FAMILY_LOCK] = "lock",       [FAMILY_DATA] = "data",
-	[FAMILY_NAME] = "name",
+	[FAMILY_NAME] = "name",       [FAMILY_EXPIRY] = "expiry",
 };
 
 bool family_is_used(enum family family, unsigned cluster_version)

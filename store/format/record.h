@@ -27,7 +27,8 @@ enum family {
 	FAMILY_XATTR = 5,   /* Extended attributes. */
 	FAMILY_LOCK = 6,    /* See lockset.h. */
 	FAMILY_DATA = 7,
-	FAMILY_NAME = 8, /* The name index; see store/fsm/names.c. */
+	FAMILY_NAME = 8,   /* The name index; see store/fsm/names.c. */
+	FAMILY_EXPIRY = 9, /* See expiry.h. */
 	FAMILY_COUNT,
 };
 

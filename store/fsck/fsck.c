@@ -120,6 +120,7 @@ int fsck_run(struct store *store, fsck_found_cb found_cb, void *ctx,
 		fsck_names,     /* Compares the name index with the entries. */
 		fsck_blocks,    /* Checks data blocks against the table. */
 		fsck_xattrs,    /* Compares attributes with their totals. */
+		fsck_expiry,    /* Checks expiring files against the table. */
 		fsck_locks,     /* Collects each session's locked files. */
 		fsck_session_records, /* Checks the other session records. */
 		fsck_locks_end, /* Finds locks without a session or key. */

@@ -105,6 +105,7 @@ int fsck_dentries(struct fsck *f);
 int fsck_names(struct fsck *f);
 int fsck_blocks(struct fsck *f);
 int fsck_xattrs(struct fsck *f);
+int fsck_expiry(struct fsck *f);
 int fsck_locks(struct fsck *f);
 int fsck_session_records(struct fsck *f);
 int fsck_locks_end(struct fsck *f);

@@ -132,6 +132,9 @@ static bool label_record(enum family family, const struct key *key,
 	case FAMILY_ORPHAN:
 		put_text(out, "nameless %" PRIu64, number_at(key, 0));
 		return key->len == 8;
+	case FAMILY_EXPIRY:
+		put_text(out, "expiry of %" PRIu64, number_at(key, 0));
+		return key->len == 8;
 	case FAMILY_LOCK:
 		put_text(out, "locks on %" PRIu64, number_at(key, 0));
 		return key->len == 8;

@@ -45,7 +45,7 @@ static int get_linkable(struct txn *txn, uint64_t ino,
 	if (rv != 0) {
 		return rv;
 	}
-	if (S_ISDIR(inode->attr.mode)) {
+	if (S_ISDIR(inode->attr.mode) || expiry_is_set(txn, ino)) {
 		return refuse(out, -EPERM);
 	}
 	return inode->attr.nlink >= STORE_LINKS_MAX ? refuse(out, -EMLINK) : 0;

@@ -157,6 +157,10 @@ int xattr_set(struct txn *txn, const struct command *cmd,
 	      struct command_result *out);
 int xattr_remove(struct txn *txn, const struct command *cmd,
 		 struct command_result *out);
+/* Returns 1 if the inode has the attribute, 0 if not, or a fault. */
+int xattr_exists(struct txn *txn, uint64_t ino, const char *name);
+/* Deletes an attribute if it exists. Errors: -EBADMSG, -EIO. */
+int xattr_discard(struct txn *txn, uint64_t ino, const char *name);
 /* Deletes all attributes of an inode. Errors: -EBADMSG, -EIO. */
 int xattr_remove_all(struct txn *txn, uint64_t ino);
 /* Returns the total size of an inode's attributes. Errors: -EBADMSG, -EIO. */
@@ -184,6 +188,18 @@ int expiry_put(struct txn *txn, uint64_t ino, uint64_t ttl_ms,
 	       uint64_t session);
 /* Restarts a file's TTL, if it has one. */
 void expiry_renew(struct txn *txn, uint64_t ino);
+/* Returns whether a file has a TTL or is ephemeral. */
+bool expiry_is_set(const struct txn *txn, uint64_t ino);
+/* Deletes a file's expiry record, if it has one. */
+void expiry_forget(struct txn *txn, uint64_t ino);
+/*
+ * Removes the ephemeral files whose session does not exist, because it has just
+ * ended or belonged to the cluster before a restore. Errors: -EBADMSG, -EIO.
+ */
+int expiry_remove_abandoned(struct txn *txn);
+/* Fills store->expiring, when the store opens. */
+int expiry_load(struct store *store);
+
 int transaction_apply(struct txn *txn, const struct command *cmd,
 		      struct command_result *out);
 

@@ -440,19 +440,22 @@ int session_open(struct txn *txn, const struct command *cmd,
 	session->record.node_id = cmd->node_id;
 	session->record.opened = txn->index;
 	session->record.floor = cmd->floor;
-	return session_store_result(txn, session, cmd, out);
+	rv = expiry_remove_abandoned(txn);
+	return rv != 0 ? rv : session_store_result(txn, session, cmd, out);
 }
 
 int session_expire(struct txn *txn, const struct command *cmd,
 		   struct command_result *out)
 {
 	struct session *target = session_find(txn, cmd->target);
+	int rv;
 
 	if (target == NULL) {
 		return refuse(out, -ESTALE);
 	}
 	out->ended = cmd->target;
-	return session_end(txn, target);
+	rv = session_end(txn, target);
+	return rv != 0 ? rv : expiry_remove_abandoned(txn);
 }
 
 /* ---- Inode numbers -------------------------------------------------- */

@@ -98,6 +98,9 @@ int tree_put_changed(struct txn *txn, enum event_op op,
 {
 	int rv = event_report(txn, op, inode, NULL);
 
+	if (op == EVENT_MODIFY) {
+		expiry_renew(txn, inode->attr.ino);
+	}
 	txn_put_inode(txn, inode);
 	out->inode = inode->attr;
 	return rv;
@@ -134,6 +137,7 @@ int tree_drop_link(struct txn *txn, struct record_inode *inode,
 	}
 	inode->attr.nlink--;
 	if (inode->attr.nlink == 0) {
+		expiry_forget(txn, inode->attr.ino);
 		return orphan_add(txn, inode);
 	}
 	txn_put_inode(txn, inode);
@@ -565,6 +569,10 @@ int tree_setattr(struct txn *txn, const struct command *cmd,
 	/* Like chown(-1, -1), an empty `set` still changes the ctime. */
 	set_owner_and_mode(cmd, &inode.attr);
 	set_times(txn, cmd, &inode.attr);
+	if ((cmd->set & (COMMAND_SET_MTIME | COMMAND_SET_MTIME_NOW |
+			 COMMAND_SET_ATIME | COMMAND_SET_ATIME_NOW)) != 0) {
+		expiry_renew(txn, cmd->ino);
+	}
 	return tree_put_changed(txn, sets_size ? EVENT_MODIFY : EVENT_ATTRIB,
 				&inode, out);
 }

@@ -213,6 +213,15 @@ int xattr_set(struct txn *txn, const struct command *cmd,
 	return end_change(txn, &change, out);
 }
 
+static void delete_attribute(struct txn *txn, const struct command *cmd,
+			     struct xattr_change *change)
+{
+	change->totals.n--;
+	change->totals.list_len -= cmd->name_len + 1U;
+	count_bytes(txn, &change->totals, 0, cmd->name_len + change->old_len);
+	txn_delete(txn, FAMILY_XATTR, &change->key);
+}
+
 int xattr_remove(struct txn *txn, const struct command *cmd,
 		 struct command_result *out)
 {
@@ -225,11 +234,34 @@ int xattr_remove(struct txn *txn, const struct command *cmd,
 	if (!change.exists) {
 		return refuse(out, -ENODATA);
 	}
-	change.totals.n--;
-	change.totals.list_len -= cmd->name_len + 1U;
-	count_bytes(txn, &change.totals, 0, cmd->name_len + change.old_len);
-	txn_delete(txn, FAMILY_XATTR, &change.key);
+	delete_attribute(txn, cmd, &change);
 	return end_change(txn, &change, out);
+}
+
+int xattr_exists(struct txn *txn, uint64_t ino, const char *name)
+{
+	const uint8_t *value;
+	struct key key;
+	size_t len;
+	int rv;
+
+	key_xattr(&key, ino, name, strlen(name));
+	rv = txn_get(txn, FAMILY_XATTR, &key, &value, &len);
+	return rv < 0 && rv != -ENOENT ? rv : rv == 0;
+}
+
+int xattr_discard(struct txn *txn, uint64_t ino, const char *name)
+{
+	const struct command cmd = {
+		.ino = ino, .name = name, .name_len = (uint16_t)strlen(name)};
+	struct xattr_change change;
+	int rv = find_attribute(txn, &cmd, &change);
+
+	if (rv == 0 && change.exists) {
+		delete_attribute(txn, &cmd, &change);
+		put_totals(txn, ino, &change.totals);
+	}
+	return rv;
 }
 
 int xattr_bytes(struct txn *txn, uint64_t ino, uint64_t *bytes)

@@ -12,6 +12,7 @@
 #include "store/base/check.h"
 #include "store/db/db.h"
 #include "store/format/record.h"
+#include "store/state/expiry_table.h"
 #include "store/store.h"
 
 enum {
@@ -91,6 +92,8 @@ struct store {
 	size_t n_grants;
 	size_t size_grants;
 	struct orphan *orphans; /* Sweep queue, earliest due first. */
+
+	struct expiry_table expiring; /* Has its own lock. */
 
 	/* Written by the apply thread, read by any. */
 	atomic_uint_fast64_t applied_index;

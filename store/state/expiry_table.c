@@ -1,0 +1,189 @@
+/* A hash table and a binary heap of the expiring files; see expiry_table.h. */
+#include "store/state/expiry_table.h"
+
+#include <stdlib.h>
+
+#include "store/base/check.h"
+
+/* ---- The heap ------------------------------------------------------- */
+
+static void place(struct expiry_table *table, struct expiring_file *file,
+		  size_t position)
+{
+	table->heap[position] = file;
+	file->position = position;
+}
+
+static void sift_up(struct expiry_table *table, struct expiring_file *file)
+{
+	size_t at = file->position;
+
+	while (at > 0 && table->heap[(at - 1) / 2]->due_ms > file->due_ms) {
+		place(table, table->heap[(at - 1) / 2], at);
+		at = (at - 1) / 2;
+	}
+	place(table, file, at);
+}
+
+static void sift_down(struct expiry_table *table, struct expiring_file *file)
+{
+	struct expiring_file **heap = table->heap;
+	size_t at = file->position;
+
+	for (size_t child = 2 * at + 1; child < table->n; child = 2 * at + 1) {
+		if (child + 1 < table->n &&
+		    heap[child + 1]->due_ms < heap[child]->due_ms) {
+			child++;
+		}
+		if (heap[child]->due_ms >= file->due_ms) {
+			break;
+		}
+		place(table, heap[child], at);
+		at = child;
+	}
+	place(table, file, at);
+}
+
+/* The clock is rounded down, so a TTL takes one more millisecond. */
+static void start_ttl(struct expiring_file *file, uint64_t now_ms)
+{
+	const uint64_t ttl_ms = file->record.ttl_ms;
+
+	file->due_ms = ttl_ms == 0 ? UINT64_MAX : now_ms + ttl_ms + 1;
+}
+
+void expiry_table_restart(struct expiry_table *table, uint64_t now_ms)
+{
+	mutex_lock(&table->lock);
+	for (size_t i = 0; i < table->n; i++) {
+		start_ttl(table->heap[i], now_ms);
+		sift_up(table, table->heap[i]);
+	}
+	mutex_unlock(&table->lock);
+}
+
+size_t expiry_table_due(struct expiry_table *table, uint64_t now_ms,
+			uint64_t inos[EXPIRY_BATCH_MAX])
+{
+	/* The root, and the children of each due file, breadth first. */
+	size_t queue[1 + 2 * EXPIRY_BATCH_MAX];
+	size_t queued = 1;
+	size_t n = 0;
+
+	queue[0] = 0;
+	mutex_lock(&table->lock);
+	for (size_t i = 0; i < queued && n < EXPIRY_BATCH_MAX; i++) {
+		const size_t at = queue[i];
+
+		if (at < table->n && table->heap[at]->due_ms <= now_ms) {
+			inos[n++] = table->heap[at]->ino;
+			queue[queued++] = 2 * at + 1;
+			queue[queued++] = 2 * at + 2;
+		}
+	}
+	mutex_unlock(&table->lock);
+	return n;
+}
+
+/* ---- The records ---------------------------------------------------- */
+
+static struct expiring_file *find(const struct expiry_table *table,
+				  uint64_t ino)
+{
+	struct expiring_file *file = NULL;
+
+	HASH_FIND(hh, table->files, &ino, sizeof(ino), file);
+	return file;
+}
+
+struct record_expiry expiry_table_get(const struct expiry_table *table,
+				      uint64_t ino)
+{
+	const struct expiring_file *file = find(table, ino);
+
+	return file != NULL ? file->record : (struct record_expiry){0};
+}
+
+void expiry_table_put(struct expiry_table *table, uint64_t ino,
+		      const struct record_expiry *record, uint64_t now_ms)
+{
+	struct expiring_file *file = find(table, ino);
+
+	mutex_lock(&table->lock);
+	if (file == NULL) {
+		file = check_calloc(1, sizeof(*file));
+		file->ino = ino;
+		HASH_ADD(hh, table->files, ino, sizeof(file->ino), file);
+		check_grow((void **)&table->heap, table->n, &table->size,
+			   sizeof(struct expiring_file *));
+		place(table, file, table->n++);
+	}
+	table->n_ephemeral -= file->record.session != 0 ? 1 : 0;
+	table->n_ephemeral += record->session != 0 ? 1 : 0;
+	file->record = *record;
+	start_ttl(file, now_ms);
+	sift_up(table, file);
+	sift_down(table, file);
+	mutex_unlock(&table->lock);
+}
+
+bool expiry_table_remove(struct expiry_table *table, uint64_t ino)
+{
+	struct expiring_file *file = find(table, ino);
+	struct expiring_file *last;
+
+	if (file == NULL) {
+		return false;
+	}
+	mutex_lock(&table->lock);
+	last = table->heap[--table->n];
+	if (last != file) {
+		place(table, last, file->position);
+		sift_up(table, last);
+		sift_down(table, last);
+	}
+	mutex_unlock(&table->lock);
+	table->n_ephemeral -= file->record.session != 0 ? 1 : 0;
+	HASH_DEL(table->files, file);
+	free(file);
+	return true;
+}
+
+/* ---- The table as a whole ------------------------------------------- */
+
+void expiry_table_init(struct expiry_table *table)
+{
+	*table = (struct expiry_table){.files = NULL};
+	mutex_init(&table->lock);
+}
+
+void expiry_table_fini(struct expiry_table *table)
+{
+	HASH_CLEAR(hh, table->files);
+	for (size_t i = 0; i < table->n; i++) {
+		free(table->heap[i]);
+	}
+	free(table->heap);
+	mutex_fini(&table->lock);
+}
+
+static void copy_contents(struct expiry_table *to,
+			  const struct expiry_table *from)
+{
+	to->files = from->files;
+	to->n_ephemeral = from->n_ephemeral;
+	to->heap = from->heap;
+	to->n = from->n;
+	to->size = from->size;
+}
+
+void expiry_table_swap(struct expiry_table *table, struct expiry_table *other)
+{
+	struct expiry_table old;
+
+	mutex_lock(&table->lock);
+	copy_contents(&old, table);
+	copy_contents(table, other);
+	mutex_unlock(&table->lock);
+	copy_contents(other, &old);
+}

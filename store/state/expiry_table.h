@@ -1,0 +1,61 @@
+/*
+ * The in-memory copy of all expiry records, and the time at which each TTL runs
+ * out on this node's monotonic clock.
+ *
+ * The copy spares every write a read of the database. The times are not
+ * replicated, and no rule reads them: they only tell the leader what to
+ * propose. A binary heap orders them, so finding the due files costs no scan.
+ *
+ * Thread: apply, unless a prototype says otherwise.
+ */
+#pragma once
+
+#include <uthash.h>
+
+#include "store/base/thread.h"
+#include "store/format/expiry.h"
+
+struct expiring_file {
+	uint64_t ino;
+	/* The apply thread writes these three under the table's lock. */
+	struct record_expiry record;
+	uint64_t due_ms; /* UINT64_MAX without a TTL. */
+	size_t position; /* In the heap. */
+	UT_hash_handle hh;
+};
+
+struct expiry_table {
+	struct expiring_file *files; /* By inode number. */
+	size_t n_ephemeral;
+
+	/* The apply thread takes the lock only to change these. */
+	struct mutex lock;
+	struct expiring_file **heap; /* All files; the earliest is first. */
+	size_t n;
+	size_t size;
+};
+
+void expiry_table_init(struct expiry_table *table);
+void expiry_table_fini(struct expiry_table *table);
+
+/* Exchanges the contents with those of `other`, which no other thread uses. */
+void expiry_table_swap(struct expiry_table *table, struct expiry_table *other);
+
+/* Returns a copy of the file's record, or zeros if it has none. */
+struct record_expiry expiry_table_get(const struct expiry_table *table,
+				      uint64_t ino);
+
+/* Adds or replaces a record, and starts its TTL at `now_ms`. */
+void expiry_table_put(struct expiry_table *table, uint64_t ino,
+		      const struct record_expiry *record, uint64_t now_ms);
+
+/* Returns whether the file had a record. */
+bool expiry_table_remove(struct expiry_table *table, uint64_t ino);
+
+/* Starts every TTL again at `now_ms`. */
+void expiry_table_restart(struct expiry_table *table,
+			  uint64_t now_ms) ANY_THREAD;
+
+/* Lists files whose TTL has run out at `now_ms`, and returns their number. */
+size_t expiry_table_due(struct expiry_table *table, uint64_t now_ms,
+			uint64_t inos[EXPIRY_BATCH_MAX]) ANY_THREAD;

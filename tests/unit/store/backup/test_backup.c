@@ -9,6 +9,8 @@
 
 #include <cmocka.h>
 
+#include "store/backup/detach.h"
+#include "store/backup/loader.h"
 #include "store/backup/reader.h"
 #include "store/backup/writer.h"
 #include "store/format/version.h"
@@ -230,10 +232,93 @@ static void valid_checksums_do_not_excuse_invalid_contents(void **state)
 	all[0].len--;
 	assert_int_equal(verify_built(&h, all, 1), -EBADMSG);
 	all[0].len++;
+	h.cluster_version = CLUSTER_VERSION_EVENTS; /* Needs "state". */
+	assert_int_equal(verify_built(&h, all, 1), -EBADMSG);
 	h.state.index = UINT64_MAX;
 	assert_int_equal(verify_built(&h, all, 1), -EBADMSG);
 	h.cluster_version = CLUSTER_VERSION_NEWEST + 1;
 	assert_int_equal(verify_built(&h, all, 1), -EOPNOTSUPP);
+}
+
+/* Replaces the fixture's store by one restored from a backup of it. */
+static void restore(struct store_fixture *f)
+{
+	const struct command open = {.type = COMMAND_SESSION_OPEN,
+				     .node_id = 1};
+	struct store_detached detached;
+	struct backup_loader *loader;
+	struct backup_reader *reader;
+	struct err err;
+
+	drain(open_writer(f), &backup, 65536);
+	fixture_close(f);
+	tempdir_remove(f->db);
+	assert_int_equal(backup_loader_open(&loader, f->db, &err), 0);
+	reader = backup_reader_new("b", backup_loader_put, loader);
+	assert_int_equal(
+		backup_reader_feed(reader, backup.bytes, backup.len, &err), 0);
+	assert_int_equal(backup_reader_finish(reader, &header, &err), 0);
+	assert_int_equal(backup_loader_finish(loader, &header, &err), 0);
+	backup_reader_free(reader);
+	backup_loader_close(loader);
+	assert_int_equal(store_detach(f->db, "", 0, &detached, &err), 0);
+	fixture_open(f);
+	f->index = detached.index;
+	assert_int_equal(fixture_run(f, open), 0);
+}
+
+static uint64_t next_fence(struct store_fixture *f, uint64_t ino)
+{
+	const struct command cmd = {
+		.type = COMMAND_LOCK,
+		.ino = ino,
+		.lock = {.kind = LOCK_KIND_POSIX, .type = LOCK_TYPE_EXCLUSIVE}};
+	uint64_t fence;
+
+	assert_int_equal(fixture_run(f, cmd), 0);
+	assert_int_equal(store_lock_fence(f->store, ino, &fence), 0);
+	return fence;
+}
+
+static void assert_far_above(uint64_t counter, uint64_t old)
+{
+	assert_in_range(counter, old + RESTORE_GAP, UINT64_C(1) << 53);
+}
+
+static void a_restore_keeps_revisions_and_skips_the_counters_ahead(void **state)
+{
+	struct store_fixture *f = *state;
+	struct inode before;
+	struct inode after;
+	uint64_t ino;
+
+	fixture_raise_version(f, CLUSTER_VERSION_EVENTS);
+	ino = fixture_create(f, STORE_ROOT_INO, "a", "");
+	assert_int_equal(fixture_link(f, ino, STORE_ROOT_INO, "b"), 0);
+	before = fixture_getattr(f, ino);
+	for (int i = 0; i < 2; i++) {
+		const uint64_t revision = store_revision(f->store);
+		const uint64_t fence = next_fence(f, ino);
+
+		restore(f);
+		after = fixture_getattr(f, ino);
+		assert_memory_equal(&after, &before, sizeof(after));
+		assert_far_above(store_revision(f->store), revision);
+		assert_far_above(next_fence(f, ino), fence);
+	}
+}
+
+/* The former cluster may have been upgraded after the backup. */
+static void counters_start_high_after_restoring_an_older_version(void **state)
+{
+	struct store_fixture *f = *state;
+	const uint64_t ino = fixture_create(f, STORE_ROOT_INO, "a", "");
+
+	restore(f);
+	assert_int_equal(store_revision(f->store), 0);
+	fixture_raise_version(f, CLUSTER_VERSION_EVENTS);
+	assert_far_above(store_revision(f->store), 0);
+	assert_far_above(next_fence(f, ino), 0);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -244,6 +329,8 @@ int main(void)
 		TEST(a_backup_has_the_tree_without_orphans),
 		TEST(later_writes_and_a_snapshot_do_not_show),
 		TEST(every_cut_and_every_flipped_bit_is_refused),
+		TEST(a_restore_keeps_revisions_and_skips_the_counters_ahead),
+		TEST(counters_start_high_after_restoring_an_older_version),
 		TEST(a_missing_or_moved_chunk_is_refused),
 		cmocka_unit_test(
 			valid_checksums_do_not_excuse_invalid_contents),

@@ -216,7 +216,7 @@ enum {
 	FIELDS_AT = AT + 25,
 };
 
-enum { NEXT_TYPE = COMMAND_USE_LEASES + 1 };
+enum { NEXT_TYPE = COMMAND_TRANSACTION + 1 };
 
 static size_t encode(const struct command *cmds, uint32_t n, uint8_t **out)
 {
@@ -650,11 +650,39 @@ static void the_version_command_has_no_session(void **state)
 	free(buf);
 }
 
+static void the_caller_follows_the_floor(void **state)
+{
+	const struct command cmd = {.type = COMMAND_INO_RESERVE,
+				    .session = 1,
+				    .seq = 2,
+				    .has_caller = true,
+				    .caller_uid = 7,
+				    .count = 9};
+	const uint8_t golden[37] = {33, 0,        0,        0,       0x84,
+				    1,  [13] = 2, [29] = 7, [33] = 9};
+	struct command_reader reader;
+	struct command got;
+	uint8_t *buf;
+	size_t len = encode(&cmd, 1, &buf);
+
+	(void)state;
+	assert_int_equal(len, COMMAND_HEADER + sizeof(golden));
+	assert_memory_equal(buf + COMMAND_HEADER, golden, sizeof(golden));
+	assert_int_equal(command_reader_init(&reader, buf, len), 0);
+	assert_int_equal(command_reader_next(&reader, &got), 0);
+	assert_int_equal(got.type, cmd.type);
+	assert_true(got.has_caller);
+	assert_int_equal(got.caller_uid, 7);
+	assert_int_equal(got.count, 9);
+	free(buf);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(commands_match_the_golden_bytes),
 		cmocka_unit_test(the_version_command_has_no_session),
+		cmocka_unit_test(the_caller_follows_the_floor),
 		cmocka_unit_test(a_batch_holds_many_commands),
 		cmocka_unit_test(a_batch_may_be_empty),
 		cmocka_unit_test(a_truncated_batch_is_refused),

@@ -15,6 +15,7 @@
 
 #include "store/base/check.h"
 #include "store/format/lockset.h"
+#include "store/format/version.h"
 #include "tests/lib/fixtures/store_check.h"
 #include "tests/lib/fixtures/store_fixture.h"
 
@@ -718,6 +719,95 @@ static void the_total_number_of_locks_is_limited(void **state)
 	expire(f, &(struct party){.session = f->session});
 }
 
+/* ---- Fences ---------------------------------------------------------- */
+
+static uint64_t fence_of(struct store_fixture *f, uint64_t ino)
+{
+	uint64_t fence;
+
+	assert_int_equal(store_lock_fence(f->store, ino, &fence), 0);
+	return fence;
+}
+
+static void each_exclusive_grant_raises_the_fence(void **state)
+{
+	struct store_fixture *f = *state;
+	const uint64_t ino = fixture_create(f, ROOT, "a", "");
+	const uint64_t other = fixture_create(f, ROOT, "b", "");
+	struct party p[3];
+
+	open_three(f, p);
+	(void)flock_it(f, &p[0], ino, EXCLUSIVE, 0);
+	fixture_raise_version(f, CLUSTER_VERSION_EVENTS);
+	(void)flock_it(f, &p[0], ino, SHARED, 0);
+	assert_int_equal(fence_of(f, ino), 0);
+	(void)flock_it(f, &p[0], ino, EXCLUSIVE, 0);
+	assert_int_equal(flock_it(f, &p[1], ino, EXCLUSIVE, 0), LOCK_BUSY);
+	assert_int_equal(flock_it(f, &p[1], ino, EXCLUSIVE, WAIT), LOCK_QUEUED);
+	assert_int_equal(flock_it(f, &p[2], ino, EXCLUSIVE, WAIT), LOCK_QUEUED);
+	assert_int_equal(fence_of(f, ino), 1);
+	(void)flock_it(f, &p[0], ino, UNLOCK, 0);
+	assert_int_equal(fence_of(f, ino), 2);
+	assert_int_equal(
+		fixture_run(f, (struct command){.type = COMMAND_SESSION_EXPIRE,
+						.target = p[1].session}),
+		0);
+	(void)flock_it(f, &p[2], ino, UNLOCK, 0);
+	assert_int_equal(fixture_write(f, ino, 0, "x", 1, 0), 0);
+	fixture_close(f);
+	fixture_open(f);
+	(void)lock_range(f, &p[0], other, range(EXCLUSIVE, 1, 2), 0);
+	assert_int_equal(fence_of(f, ino), 3);
+	assert_int_equal(fence_of(f, other), 4);
+}
+
+static void count_changes_cb(void *ctx, const struct store_change *change)
+{
+	(void)change;
+	++*(unsigned *)ctx;
+}
+
+static void a_grant_changes_nothing_but_the_fence(void **state)
+{
+	struct store_fixture *f = *state;
+	const uint64_t ino = fixture_create(f, ROOT, "a", "value");
+	const struct inode before = fixture_getattr(f, ino);
+	static unsigned changes;
+	struct inode after;
+	struct party p[3];
+
+	fixture_close(f);
+	f->config.changed_cb = count_changes_cb;
+	f->config.ctx = &changes;
+	fixture_open(f);
+	fixture_raise_version(f, CLUSTER_VERSION_EVENTS);
+	open_three(f, p);
+	(void)flock_it(f, &p[0], ino, EXCLUSIVE, 0);
+	after = fixture_getattr(f, ino);
+	assert_memory_equal(&after, &before, sizeof(after));
+	fixture_assert_contents(f, ino, "value", 5);
+	assert_int_equal(store_revision(f->store), STORE_FIRST_REVISION);
+	assert_int_equal(changes, 0);
+}
+
+static void an_orphan_has_a_fence_while_it_lasts(void **state)
+{
+	struct store_fixture *f = *state;
+	const uint64_t ino = fixture_create(f, ROOT, "a", "");
+	const uint64_t other = fixture_create(f, ROOT, "b", "");
+	struct party p[3];
+
+	fixture_raise_version(f, CLUSTER_VERSION_EVENTS);
+	open_three(f, p);
+	assert_int_equal(fixture_unlink(f, ROOT, "a"), 0);
+	(void)flock_it(f, &p[0], ino, EXCLUSIVE, 0);
+	assert_int_equal(fence_of(f, ino), 1);
+	fixture_sweep(f);
+	(void)lock_range(f, &p[0], ino, range(EXCLUSIVE, 1, 2), 0);
+	(void)flock_it(f, &p[0], other, EXCLUSIVE, 0);
+	assert_int_equal(fence_of(f, other), 3);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -742,6 +832,9 @@ int main(void)
 		TEST(ranges_per_file_are_limited),
 		TEST(splitting_a_range_counts_against_the_limit),
 		TEST(the_total_number_of_locks_is_limited),
+		TEST(each_exclusive_grant_raises_the_fence),
+		TEST(a_grant_changes_nothing_but_the_fence),
+		TEST(an_orphan_has_a_fence_while_it_lasts),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,3 +1,11 @@
+# Parses the values of options, and the TTL of a file.
+parse_lib = static_library(
+  'parse',
+  'config/parse.c',
+  include_directories: root,
+  dependencies: [store_dep, uv_dep],
+)
+
 # The file system is a library, so that the daemon and the tests link the same
 # objects. Each must also link a node, real or fake.
 fs_lib = static_library(
@@ -16,6 +24,7 @@ fs_lib = static_library(
   'control/op_stats.c',
   'control/paths.c',
   'control/status.c',
+  'control/txn_document.c',
   'file/deferred.c',
   'file/handle.c',
   'file/lock_owner.c',
@@ -39,6 +48,7 @@ fs_lib = static_library(
   'ops/readdir_cookie.c',
   'ops/release.c',
   'ops/reply.c',
+  'ops/txn_file.c',
   'ops/watch.c',
   'ops/write.c',
   'ops/xattr.c',
@@ -53,7 +63,7 @@ fs_lib = static_library(
 )
 
 fs_dep = declare_dependency(
-  link_with: fs_lib,
+  link_with: [fs_lib, parse_lib],
   include_directories: root,
   dependencies: [store_dep, fuse_dep, jansson_dep, uv_dep, threads_dep],
 )
@@ -67,7 +77,6 @@ daemon_lib = static_library(
   'config/mount_options.c',
   'config/option_table.c',
   'config/options.c',
-  'config/parse.c',
   'daemon/daemonize.c',
   'daemon/log_sink.c',
   'daemon/rlimits.c',
@@ -77,7 +86,7 @@ daemon_lib = static_library(
 )
 
 daemon_dep = declare_dependency(
-  link_with: daemon_lib,
+  link_with: [daemon_lib, parse_lib],
   include_directories: root,
   dependencies: [cluster_dep, store_dep, systemd_dep],
 )

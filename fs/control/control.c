@@ -19,9 +19,9 @@
 #include "fs/control/last_error.h"
 #include "fs/control/locks.h"
 #include "fs/control/metrics.h"
-#include "fs/control/stale.h"
 #include "fs/control/status.h"
 #include "store/base/check.h"
+#include "store/format/reserved.h"
 
 enum control_file {
 	CONTROL_STATUS,
@@ -36,6 +36,7 @@ enum control_file {
 	CONTROL_SNAPSHOT,
 	CONTROL_WATCH,
 	CONTROL_REVISION,
+	CONTROL_TXN,
 	CONTROL_CTL,
 	CONTROL_CTL_PROMOTE, /* From here on, the entries of .ctl. */
 	CONTROL_CTL_UPGRADE,
@@ -59,15 +60,10 @@ static const char *const control_names[CONTROL_N] = {
 	[CONTROL_SNAPSHOT] = ".snapshot",
 	[CONTROL_WATCH] = ".watch",
 	[CONTROL_REVISION] = ".revision",
+	[CONTROL_TXN] = ".txn",
 	[CONTROL_CTL] = ".ctl",
 	[CONTROL_CTL_PROMOTE] = "promote",
 	[CONTROL_CTL_UPGRADE] = "upgrade",
-};
-
-/* Reserved for later versions. Any further files go under .ctl/. */
-static const char *const future_names[] = {
-	".rev",
-	".txn",
 };
 
 /* Returns the index of `name` in `names`, or -1. */
@@ -83,10 +79,7 @@ static int index_of(const char *name, const char *const *names, size_t n)
 
 bool control_is_reserved(uint64_t parent, const char *name)
 {
-	return parent == STORE_ROOT_INO && name[0] == '.' &&
-	       (stale_is_root_name(parent, name) ||
-		index_of(name, control_names, CONTROL_N) >= 0 ||
-		index_of(name, future_names, ARRAY_SIZE(future_names)) >= 0);
+	return parent == STORE_ROOT_INO && reserved_in_root(name, strlen(name));
 }
 
 void control_init(struct control *control, struct last_errors *last_errors)
@@ -223,6 +216,11 @@ bool control_is_revision(uint64_t ino)
 	return ino == CONTROL_INO_MIN + CONTROL_REVISION;
 }
 
+bool control_is_txn(uint64_t ino)
+{
+	return ino == CONTROL_INO_MIN + CONTROL_TXN;
+}
+
 uint64_t control_find(struct control *control, uint64_t parent,
 		      const char *name)
 {
@@ -294,6 +292,8 @@ int control_getattr(struct control *control, uint64_t ino, struct inode *out)
 		mode = S_IFREG | 0400;
 	} else if (control_is_watch(ino)) {
 		mode = S_IFREG | 0600;
+	} else if (control_is_txn(ino)) {
+		mode = S_IFREG | 0200;
 	}
 	fill_attributes(ino, mode, out);
 	return 0;
@@ -342,6 +342,7 @@ static char *format_text(struct control *control, uid_t uid,
 	case CONTROL_SNAPSHOT:
 	case CONTROL_WATCH:
 	case CONTROL_REVISION:
+	case CONTROL_TXN:
 	case CONTROL_N:
 		break;
 	}

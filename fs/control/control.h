@@ -109,6 +109,9 @@ bool control_is_snapshot(uint64_t ino);
 bool control_is_watch(uint64_t ino);
 bool control_is_revision(uint64_t ino);
 
+/* .txn can only be written; fs/ops/txn_file.c serves it. */
+bool control_is_txn(uint64_t ino);
+
 /* Returns the attributes of a member's directory, even before it has joined. */
 void control_member_getattr(struct control *control, const char *address,
 			    struct inode *out);

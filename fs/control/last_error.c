@@ -386,7 +386,9 @@ static void put_reason(FILE *f, const struct failed_call *call,
 	const char *special = special_reason(call);
 	int rv = call->status;
 
-	if (special != NULL) {
+	if (call->reason != NULL) {
+		put_name(f, call->reason);
+	} else if (special != NULL) {
 		(void)fputs(special, f);
 	} else if (rv == -EROFS) {
 		(void)fputs("not applied: ", f);
@@ -454,6 +456,9 @@ static bool is_reportable(const struct failed_call *call)
 {
 	const int status = call->status;
 
+	if (call->reason != NULL) {
+		return true;
+	}
 	if (status == -EOPNOTSUPP) {
 		return call->verb == VERB_OPEN || call->verb == VERB_JOIN ||
 		       call->verb == VERB_PROMOTE;

@@ -91,6 +91,8 @@ struct failed_call {
 	uint64_t ino;     /* The file, or the directory that contains `name`. */
 	const char *name; /* Or NULL. A member, to transfer or promote. */
 	int status;       /* Negative errno. */
+	/* The cause, if the caller knows it, or NULL. It will be escaped. */
+	const char *reason;
 };
 
 /*

@@ -33,6 +33,7 @@ enum {
 
 struct backup;
 struct caller_ancestry;
+struct txn_file;
 
 /* A reference-counted, unchanging view of the store; see read_view.h. */
 struct read_view {
@@ -58,6 +59,7 @@ struct handle {
 	char *text;        /* The contents of a control file. */
 	size_t text_len;
 	struct backup *backup; /* Instead of `text`, for .snapshot. */
+	struct txn_file *txn;  /* For .txn. */
 	struct watch_stream *watch_stream; /* Likewise, for .watch. */
 
 	struct handle *prev; /* In file_real(file)->handles. */

@@ -19,6 +19,7 @@
 #include "fs/lock/sqlite_wal.h"
 #include "fs/lock/waiter.h"
 #include "fs/ops/backup.h"
+#include "fs/ops/txn_file.h"
 #include "fs/ops/watch.h"
 #include "fs/request/request.h"
 
@@ -52,6 +53,7 @@ struct fs {
 	struct listings listings;
 	struct backups backups;
 	struct watch_streams watch_streams;
+	_Atomic size_t txn_bytes; /* The buffers of all descriptors of .txn. */
 
 	/* Until this time, a GETATTR of the root skips the read barrier. */
 	_Atomic uint64_t root_local_until_ms;

@@ -511,6 +511,10 @@ void fs_op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 		watch_op_open(req, ino, fi);
 		return;
 	}
+	if (control_is_txn(ino)) {
+		txn_file_op_open(req, ino, fi);
+		return;
+	}
 	if (control_is_snapshot(ino)) {
 		backup_op_open(req, ino, fi);
 		return;

@@ -152,6 +152,10 @@ void fs_op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	bool pending = handle->file != NULL &&
 		       deferred_is_pending(&fs->files, handle, &flush);
 
+	if (handle->txn != NULL) {
+		txn_file_op_flush(req, ino, handle->txn);
+		return;
+	}
 	if (handle->file == NULL ||
 	    (!pending && !lock_owner_any_on_file(&fs->files, handle))) {
 		(void)fuse_reply_err(req, 0);
@@ -181,6 +185,10 @@ void fs_op_fsync(fuse_req_t req, fuse_ino_t ino, int datasync,
 	struct request *r;
 
 	(void)datasync; /* Every WRITE is already durable. */
+	if (handle->txn != NULL) {
+		txn_file_op_flush(req, ino, handle->txn);
+		return;
+	}
 	if (handle->file == NULL) {
 		(void)fuse_reply_err(req, 0);
 		return;
@@ -212,6 +220,9 @@ void release_handle(struct fs *fs, struct handle *handle)
 
 	if (handle->watch_stream != NULL) {
 		watch_stream_free(&fs->watch_streams, handle->watch_stream);
+	}
+	if (handle->txn != NULL) {
+		txn_file_free(fs, handle->txn);
 	}
 	if (handle->backup != NULL) {
 		backup_free(&fs->backups, handle->backup);

@@ -235,6 +235,10 @@ void fs_op_write(fuse_req_t req, fuse_ino_t ino, const char *buf, size_t size,
 		watch_op_write(req, ino, buf, size, fi);
 		return;
 	}
+	if (handle->txn != NULL) {
+		txn_file_op_write(req, ino, buf, size, handle);
+		return;
+	}
 	if (control_write_op(ino) != 0) {
 		membership_op_write(req, ino, buf, size);
 		return;

@@ -72,13 +72,13 @@ for name in .config .log .history .version .alarm .checksum; do
 		'mkdir "$1" && echo v >"$1/key" && rm -r "$1"' "$MNT/$name"
 done
 check "a reserved name is refused" \
-	fails_with "Operation not permitted" limit mkdir "$MNT/.txn"
+	fails_with "Operation not permitted" limit mkdir "$MNT/.rev"
 check ".error says why" \
-	error_matches "mkdir /.txn: not applied: this name is reserved"
+	error_matches "mkdir /.rev: not applied: this name is reserved"
 check "a rename to a reserved name is refused" \
-	fails_with "Operation not permitted" limit mv "$MNT/key" "$MNT/.watch"
+	fails_with "Operation not permitted" limit mv "$MNT/key" "$MNT/.rev"
 check ".error says why" \
-	error_matches "/.watch: not applied: this name is reserved"
+	error_matches "/.rev: not applied: this name is reserved"
 check "a control file keeps its mode" \
 	fails_with "Operation not permitted" limit chmod 600 "$MNT/.status"
 check ".error says why" \

@@ -1,0 +1,378 @@
+/* Finds the end of a .txn document, and parses it. */
+#include "fs/control/txn_document.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include <jansson.h>
+
+#include "fs/config/parse.h"
+#include "store/base/check.h"
+#include "store/format/transaction.h"
+
+enum {
+	DEPTH_MAX = 64, /* The bits in txn_scan.arrays. */
+	/* Bounds Jansson's memory. A valid step has at most 6 items. */
+	ITEMS_MAX = 32 * TRANSACTION_STEPS_MAX,
+	DEFAULT_MODE = 0644,
+};
+
+/* ---- Finding the end -------------------------------------------------- */
+
+static bool is_space(char c)
+{
+	return c == ' ' || c == '\t' || c == '\n' || c == '\r';
+}
+
+bool txn_document_is_blank(const char *buf, size_t len)
+{
+	while (len > 0 && is_space(buf[len - 1])) {
+		len--;
+	}
+	return len == 0;
+}
+
+static void scan_byte(struct txn_scan *s, char c)
+{
+	if (s->in_string) {
+		s->in_string = s->escaped || c != '"';
+		s->escaped = !s->escaped && c == '\\';
+		s->ended = (unsigned char)c < ' ';
+	} else if (s->depth == 0 && c != '{') {
+		s->ended = !is_space(c);
+	} else if (c == '{' || c == '[') {
+		s->arrays = s->arrays << 1 | (c == '[' ? 1 : 0);
+		s->items++;
+		s->ended = ++s->depth > DEPTH_MAX;
+	} else if (c == '}' || c == ']') {
+		s->ended =
+			--s->depth == 0 || (c == ']') != (s->arrays % 2 == 1);
+		s->arrays >>= 1;
+	} else {
+		s->in_string = c == '"';
+		s->items += c == ',' ? 1 : 0;
+	}
+}
+
+int txn_document_append(struct txn_document *document, const char *buf,
+			size_t len, struct err *err)
+{
+	struct txn_scan *s = &document->scan;
+
+	if (len > TXN_DOCUMENT_MAX - s->len) {
+		err_set(err, ERR_EXIT_USAGE,
+			"the document is larger than 2 MiB");
+		return -EFBIG;
+	}
+	for (size_t i = 0; i < len && !s->ended; i++) {
+		scan_byte(s, buf[i]);
+	}
+	if (s->items > ITEMS_MAX) {
+		err_set(err, ERR_EXIT_USAGE,
+			"a transaction may have %d comparisons, puts and "
+			"deletes in total",
+			TRANSACTION_STEPS_MAX);
+		return -EFBIG;
+	}
+	if (s->len + len >= document->capacity) {
+		document->capacity =
+			MIN(2 * (s->len + len), (size_t)TXN_DOCUMENT_MAX) + 1;
+		document->text =
+			check_realloc(document->text, document->capacity);
+	}
+	memcpy(document->text + s->len, buf, len);
+	s->len += len;
+	return 0;
+}
+
+void txn_document_clear(struct txn_document *document)
+{
+	free(document->text);
+	*document = (struct txn_document){0};
+}
+
+/* ---- Parsing ---------------------------------------------------------- */
+
+/* The steps point into the JSON values, and into `binary`. */
+struct parser {
+	struct transaction_step *steps;
+	size_t n;
+	uint8_t *binary; /* Decoded base64, which is shorter than the text. */
+	size_t binary_len;
+	/* The element that is being parsed. */
+	const char *list;
+	size_t index;
+	struct err *err;
+};
+
+static int invalid(const struct parser *p, const char *why)
+{
+	err_set(p->err, ERR_EXIT_USAGE, "%s[%zu]: %s", p->list, p->index, why);
+	return -EINVAL;
+}
+
+/* Returns a key of the object that is not in the NULL-terminated list. */
+static const char *find_unknown_key(json_t *object, const char *const *known)
+{
+	for (void *at = json_object_iter(object); at != NULL;
+	     at = json_object_iter_next(object, at)) {
+		const char *key = json_object_iter_key(at);
+		size_t i = 0;
+
+		while (known[i] != NULL && strcmp(known[i], key) != 0) {
+			i++;
+		}
+		if (known[i] == NULL) {
+			return key;
+		}
+	}
+	return NULL;
+}
+
+/* Returns the value of a string without NUL bytes, or else "". */
+static const char *text_of(const json_t *value)
+{
+	const char *text = json_string_value(value);
+
+	return text != NULL && strlen(text) == json_string_length(value) ? text
+									 : "";
+}
+
+/* Accepts padded base64 (RFC 4648), and the newlines that base64(1) adds. */
+static bool decode_base64(struct parser *p, const char *text, size_t len)
+{
+	static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+				     "abcdefghijklmnopqrstuvwxyz0123456789+/";
+	unsigned padding = 0;
+	unsigned bits_n = 0;
+	uint32_t bits = 0;
+
+	for (size_t i = 0; i < len; i++) {
+		const char *digit = memchr(digits, text[i], sizeof(digits) - 1);
+
+		if (text[i] == '=') {
+			padding++;
+		} else if (digit != NULL && padding == 0) {
+			bits = bits << 6 | (uint32_t)(digit - digits);
+			bits_n += 6;
+		} else if (text[i] != '\n') {
+			return false;
+		}
+		if (bits_n >= 8) {
+			bits_n -= 8;
+			p->binary[p->binary_len++] = (uint8_t)(bits >> bits_n);
+		}
+	}
+	return padding <= 2 && bits_n == 2 * padding;
+}
+
+static int parse_value(struct parser *p, const json_t *object,
+		       struct transaction_step *step)
+{
+	const json_t *plain = json_object_get(object, "value");
+	const json_t *base64 = json_object_get(object, "value_base64");
+	const json_t *value = plain != NULL ? plain : base64;
+	const size_t start = p->binary_len;
+
+	if ((plain == NULL) == (base64 == NULL) || !json_is_string(value)) {
+		return invalid(p, "either \"value\" or \"value_base64\" must "
+				  "be a string");
+	}
+	if (plain != NULL) {
+		step->value = (const uint8_t *)json_string_value(value);
+		step->value_len = json_string_length(value);
+		return 0;
+	}
+	if (!decode_base64(p, json_string_value(value),
+			   json_string_length(value))) {
+		return invalid(p, "\"value_base64\" is not valid base64");
+	}
+	step->value = p->binary + start;
+	step->value_len = p->binary_len - start;
+	return 0;
+}
+
+static int parse_step_path(struct parser *p, const json_t *path,
+			   struct transaction_step *step)
+{
+	step->path = json_string_value(path);
+	step->path_len = json_string_length(path);
+	return step->path != NULL ? 0 : invalid(p, "the path must be a string");
+}
+
+/* Checks the keys of a comparison or a put, and parses its path. */
+static int parse_object(struct parser *p, json_t *object,
+			const char *const *keys, struct transaction_step *step)
+{
+	char why[ERR_TEXT_MAX];
+	const char *unknown;
+
+	if (!json_is_object(object)) {
+		return invalid(p, "the element must be an object");
+	}
+	unknown = find_unknown_key(object, keys);
+	if (unknown != NULL) {
+		(void)snprintf(why, sizeof(why), "unknown key \"%.64s\"",
+			       unknown);
+		return invalid(p, why);
+	}
+	return parse_step_path(p, json_object_get(object, "path"), step);
+}
+
+static int parse_compare(struct parser *p, json_t *object,
+			 struct transaction_step *step)
+{
+	static const char *const keys[] = {
+		"path", "rev", "value", "value_base64", "exists", NULL,
+	};
+	const json_t *rev = json_object_get(object, "rev");
+	const json_t *exists = json_object_get(object, "exists");
+	int rv = parse_object(p, object, keys, step);
+
+	if (rv != 0) {
+		return rv;
+	}
+	if (json_object_size(object) != 2) {
+		return invalid(p, "a comparison needs exactly one of \"rev\", "
+				  "\"value\", \"value_base64\" and \"exists\"");
+	}
+	if (rev != NULL) {
+		step->op = TRANSACTION_IF_REVISION;
+		step->revision = (uint64_t)json_integer_value(rev);
+		return json_is_integer(rev) && json_integer_value(rev) >= 0
+			       ? 0
+			       : invalid(p, "\"rev\" must be an integer of at "
+					    "least 0");
+	}
+	if (exists != NULL) {
+		step->op = json_is_true(exists) ? TRANSACTION_IF_EXISTS
+						: TRANSACTION_IF_ABSENT;
+		return json_is_boolean(exists)
+			       ? 0
+			       : invalid(p, "\"exists\" must be true or false");
+	}
+	step->op = TRANSACTION_IF_VALUE;
+	return parse_value(p, object, step);
+}
+
+static bool parse_mode(const char *text, uint32_t *out)
+{
+	const size_t len = strlen(text);
+
+	*out = (uint32_t)strtoul(text, NULL, 8);
+	return len >= 3 && len <= 4 && strspn(text, "01234567") == len;
+}
+
+static int parse_put(struct parser *p, json_t *object,
+		     struct transaction_step *step)
+{
+	static const char *const keys[] = {
+		"path", "value",     "value_base64", "mode",
+		"ttl",  "ephemeral", NULL,
+	};
+	const json_t *mode = json_object_get(object, "mode");
+	const json_t *ttl = json_object_get(object, "ttl");
+	const json_t *ephemeral = json_object_get(object, "ephemeral");
+	int rv = parse_object(p, object, keys, step);
+
+	if (rv != 0) {
+		return rv;
+	}
+	step->op = TRANSACTION_PUT;
+	step->mode = DEFAULT_MODE;
+	step->ephemeral = json_is_true(ephemeral);
+	if (mode != NULL && !parse_mode(text_of(mode), &step->mode)) {
+		return invalid(p, "\"mode\" must be a string of 3 or 4 octal "
+				  "digits, such as \"0600\"");
+	}
+	if (ttl != NULL && parse_ttl(text_of(ttl), &step->ttl_ms) != 0) {
+		return invalid(p, "\"ttl\" must be a string with a duration "
+				  "from \"1ms\" to \"3650d\"");
+	}
+	if (ephemeral != NULL && !json_is_boolean(ephemeral)) {
+		return invalid(p, "\"ephemeral\" must be true or false");
+	}
+	return parse_value(p, object, step);
+}
+
+static int parse_delete(struct parser *p, json_t *path,
+			struct transaction_step *step)
+{
+	step->op = TRANSACTION_DELETE;
+	return parse_step_path(p, path, step);
+}
+
+static int parse_root(struct parser *p, json_t *root)
+{
+	static const char *const lists[] = {"compare", "put", "delete", NULL};
+	static int (*const parsers[])(struct parser *, json_t *,
+				      struct transaction_step *) = {
+		parse_compare,
+		parse_put,
+		parse_delete,
+	};
+	const char *unknown = find_unknown_key(root, lists);
+	int rv = 0;
+
+	if (unknown != NULL) {
+		err_set(p->err, ERR_EXIT_USAGE,
+			"unknown key \"%.64s\"; the keys are \"compare\", "
+			"\"put\" and \"delete\"",
+			unknown);
+		return -EINVAL;
+	}
+	for (size_t i = 0; rv == 0 && lists[i] != NULL; i++) {
+		const json_t *list = json_object_get(root, lists[i]);
+
+		p->list = lists[i];
+		if (list != NULL && !json_is_array(list)) {
+			err_set(p->err, ERR_EXIT_USAGE,
+				"\"%s\" must be an array", p->list);
+			return -EINVAL;
+		}
+		for (p->index = 0; rv == 0 && p->index < json_array_size(list);
+		     p->index++) {
+			rv = parsers[i](p, json_array_get(list, p->index),
+					&p->steps[p->n++]);
+		}
+	}
+	return rv;
+}
+
+int txn_document_encode(const struct txn_document *document, uint8_t **data,
+			size_t *len, struct err *err)
+{
+	const struct txn_scan *s = &document->scan;
+	struct parser p = {.err = err};
+	json_error_t error;
+	json_t *root;
+	int rv;
+
+	if (s->items == 0) {
+		err_set(err, ERR_EXIT_USAGE,
+			"the document must be a JSON object");
+		return -EINVAL;
+	}
+	root = json_loadb(document->text, s->len,
+			  JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, &error);
+	if (root == NULL) {
+		err_set(err, ERR_EXIT_USAGE,
+			"invalid JSON at line %d, column %d: %s", error.line,
+			error.column, error.text);
+		return -EINVAL;
+	}
+	/* A bracket or a comma precedes each element. */
+	p.steps = check_calloc(s->items, sizeof(*p.steps));
+	p.binary = check_malloc(s->len);
+	rv = parse_root(&p, root);
+	if (rv == 0) {
+		rv = transaction_encode(p.steps, p.n, data, len, err);
+	}
+	free(p.binary);
+	free(p.steps);
+	json_decref(root);
+	return rv;
+}

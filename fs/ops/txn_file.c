@@ -1,0 +1,357 @@
+/* Serves .txn; txn_file.h describes the steps. */
+#include "fs/ops/txn_file.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "fs/control/txn_document.h"
+#include "fs/file/deferred.h"
+#include "fs/ops/handlers.h"
+#include "fs/ops/reply.h"
+#include "store/format/transaction.h"
+#include "store/format/version.h"
+
+/* The memory for the documents of all descriptors. */
+enum { BUFFERED_BYTES_MAX = 32 * TXN_DOCUMENT_MAX };
+
+struct txn_file {
+	struct mutex lock;
+	bool ended GUARDED_BY(lock); /* The document is submitted or refused. */
+	struct txn_document document GUARDED_BY(lock);
+	int result GUARDED_BY(lock); /* Or 0 while there is none. */
+};
+
+struct txn_request {
+	struct request base;
+	size_t write_size;
+	struct txn_scan before; /* The document without this WRITE. */
+	struct transaction transaction;
+	size_t next_step; /* For await_deferred(). */
+};
+
+static struct txn_request *txn_request_of(struct request *r)
+{
+	return CONTAINER_OF(r, struct txn_request, base);
+}
+
+/* Fails a request, and gives `why` as its cause in .error. */
+static void reject(fuse_req_t req, enum verb verb, uint64_t ino, int status,
+		   const char *why)
+{
+	struct fs *fs = fs_of_req(req);
+	char reason[ERR_TEXT_MAX + sizeof("not applied: ")];
+	const struct failed_call call = {
+		.verb = verb,
+		.uid = fuse_req_ctx(req)->uid,
+		.ino = ino,
+		.status = status,
+		.reason = reason,
+	};
+
+	(void)snprintf(reason, sizeof(reason), "not applied: %s", why);
+	last_error_record(&fs->last_errors, fs->node, &call);
+	(void)fuse_reply_err(req, -status);
+}
+
+static void finish(struct fs *fs, struct txn_file *file, int result)
+	REQUIRES(file->lock)
+{
+	fs->txn_bytes -= file->document.capacity;
+	txn_document_clear(&file->document);
+	file->ended = true;
+	file->result = result;
+}
+
+void txn_file_op_open(fuse_req_t req, uint64_t ino, struct fuse_file_info *fi)
+{
+	struct fs *fs = fs_of_req(req);
+	const uid_t uid = fuse_req_ctx(req)->uid;
+	struct handle *handle;
+
+	if ((uid != 0 && uid != geteuid()) ||
+	    (fi->flags & O_ACCMODE) != O_WRONLY) {
+		request_reject(req, VERB_OPEN, ino, NULL, -EACCES);
+		return;
+	}
+	handle = handle_open_control(&fs->files, NULL, 0);
+	handle->txn = check_calloc(1, sizeof(*handle->txn));
+	mutex_init(&handle->txn->lock);
+	fi->fh = (uintptr_t)handle;
+	fi->direct_io = 1;
+	fi->nonseekable = 1;
+	if (fuse_reply_open(req, fi) != 0) {
+		release_handle(fs, handle); /* It was interrupted. */
+	}
+}
+
+void txn_file_op_flush(fuse_req_t req, uint64_t ino, struct txn_file *file)
+{
+	bool incomplete;
+
+	mutex_lock(&file->lock);
+	incomplete = !file->ended && file->document.scan.len > 0;
+	mutex_unlock(&file->lock);
+	if (incomplete) {
+		reject(req, VERB_CLOSE, ino, -EINVAL,
+		       "the document is incomplete");
+	} else {
+		(void)fuse_reply_err(req, 0);
+	}
+}
+
+void txn_file_free(struct fs *fs, struct txn_file *file)
+{
+	mutex_lock(&file->lock);
+	finish(fs, file, 0);
+	mutex_unlock(&file->lock);
+	mutex_fini(&file->lock);
+	free(file);
+}
+
+/* ---- Applying --------------------------------------------------------- */
+
+/* Returns why the state machine has refused a step. */
+static const char *refusal_text(const struct transaction_step *step, int code)
+{
+	switch (code) {
+	case -ECANCELED:
+		return step->op == TRANSACTION_IF_REVISION
+			       ? "the comparison of the revision failed"
+		       : step->op == TRANSACTION_IF_VALUE
+			       ? "the comparison of the value failed"
+			       : "the comparison of the existence failed";
+	case -ENOTDIR:
+		return "a parent is not a directory";
+	case -EISDIR:
+		return "a transaction cannot replace or delete a directory";
+	case -ELOOP:
+		return "a transaction does not follow symbolic links";
+	case -EEXIST:
+		return "a put cannot replace a FIFO or a socket";
+	case -EINVAL:
+		return "another put writes the same file through a hard link";
+	case -EFBIG:
+		return "the file would be larger than --max-value-bytes";
+	case -EMLINK:
+		return "a file with several links cannot expire";
+	case -EDQUOT:
+		return "the limit on the number of expiring files is reached";
+	default:
+		return NULL;
+	}
+}
+
+/* Replies to the WRITE that has completed the document, and frees r. */
+static void reply_result(struct request *r, int status, const char *why)
+{
+	struct txn_request *t = txn_request_of(r);
+	struct txn_file *file = r->handle->txn;
+
+	mutex_lock(&file->lock);
+	if (status == -EINTR) {
+		file->ended = false;
+		file->document.scan = t->before;
+	} else {
+		finish(fs_of(r), file, status);
+	}
+	mutex_unlock(&file->lock);
+	if (why == NULL) {
+		reply_written(r, status, t->write_size);
+	} else {
+		reject(r->req, VERB_WRITE, r->ino, status, why);
+		request_free(r);
+	}
+}
+
+static void proposed(struct request *r, int status)
+{
+	const struct transaction *transaction = &txn_request_of(r)->transaction;
+	const char *why = NULL;
+	struct err err;
+
+	if (r->rejected && r->value < transaction->n) {
+		why = refusal_text(&transaction->steps[r->value], status);
+	}
+	if (why != NULL) {
+		transaction_explain(&transaction->steps[r->value], why, &err);
+		why = err.text;
+	}
+	reply_result(r, status, why);
+}
+
+static void await_deferred(struct request *r, int status);
+
+/*
+ * Does for a step's path what LOOKUP and OPEN would: waits for a provisional
+ * file on it, and commits the caller's own truncation. Returns true if r is
+ * parked.
+ */
+static bool await_path(struct txn_request *t,
+		       const struct transaction_step *step)
+{
+	struct request *r = &t->base;
+	struct fs *fs = fs_of(r);
+	struct command *c = &r->proposal.command;
+	struct inode inode = {.ino = STORE_ROOT_INO};
+
+	for (size_t at = 0; at < step->path_len; at += c->name_len + 1U) {
+		c->parent = inode.ino;
+		c->name = step->path + at;
+		c->name_len = (uint16_t)transaction_name_len(step, at);
+		if (deferred_await_name(&fs->files, r, await_deferred)) {
+			return true;
+		}
+		if (store_lookup(fs->store, NULL, c->parent, c->name,
+				 c->name_len, &inode) != 0) {
+			return false;
+		}
+	}
+	return deferred_resolve(&fs->files, inode.ino, DEFERRED_OF_CALLER, r,
+				await_deferred);
+}
+
+/* A deferred change that fails to commit is not an error of the transaction. */
+static void await_deferred(struct request *r, int status)
+{
+	struct txn_request *t = txn_request_of(r);
+
+	for (; status == 0 && t->next_step < t->transaction.n; t->next_step++) {
+		if (await_path(t, &t->transaction.steps[t->next_step])) {
+			return;
+		}
+	}
+	r->proposal.command = (struct command){
+		.type = COMMAND_TRANSACTION,
+		.uid = r->uid,
+		.gid = r->gid,
+		.data = r->bytes,
+		.data_len = (uint32_t)r->used,
+	};
+	if (status == -EINTR) {
+		reply_result(r, status, NULL);
+	} else {
+		request_propose(r, proposed);
+	}
+}
+
+static bool is_supported(struct fs *fs)
+{
+	return store_cluster_version(fs->store) >= CLUSTER_VERSION_TRANSACTIONS;
+}
+
+/* Follows a read barrier, since this node may not have applied the upgrade. */
+static void recheck_version(struct request *r, int status)
+{
+	if (status != 0) {
+		/* Nothing was proposed. */
+		reply_result(r, status == -EINTR ? status : -EROFS, NULL);
+	} else if (is_supported(fs_of(r))) {
+		await_deferred(r, 0);
+	} else {
+		reply_result(r, -EOPNOTSUPP,
+			     "transactions need cluster version 4; upgrade all "
+			     "members and run huffctl upgrade finish");
+	}
+}
+
+static void start(struct txn_request *t, const uint8_t *data, size_t len)
+{
+	struct request *r = &t->base;
+	int rv = transaction_decode(&t->transaction, request_copy(r, data, len),
+				    len);
+
+	CHECK(rv == 0);
+	rv = fs_check_writable(fs_of(r));
+	if (rv != 0) {
+		reply_result(r, rv, NULL);
+	} else if (is_supported(fs_of(r))) {
+		await_deferred(r, 0);
+	} else {
+		request_read_barrier(r, recheck_version);
+	}
+}
+
+/* ---- Collecting ------------------------------------------------------- */
+
+/* What a WRITE has led to. */
+struct collected {
+	struct txn_scan before;
+	uint8_t *data; /* The transaction, if the WRITE has completed it. */
+	size_t len;
+	struct err err; /* Empty if .error has the cause already. */
+};
+
+static int collect(struct fs *fs, struct txn_file *file, const char *buf,
+		   size_t size, struct collected *out) REQUIRES(file->lock)
+{
+	struct txn_document *document = &file->document;
+	const size_t capacity = document->capacity;
+	int rv;
+
+	out->before = document->scan;
+	rv = txn_document_append(document, buf, size, &out->err);
+	fs->txn_bytes += document->capacity - capacity;
+	if (rv == 0 && fs->txn_bytes > BUFFERED_BYTES_MAX) {
+		err_set(&out->err, ERR_EXIT_FAILURE,
+			"too many incomplete documents are open on this node");
+		rv = -ENOBUFS;
+	}
+	if (rv == 0 && document->scan.ended) {
+		file->ended = true;
+		rv = txn_document_encode(document, &out->data, &out->len,
+					 &out->err);
+	}
+	if (rv != 0) {
+		finish(fs, file, rv);
+	}
+	return rv;
+}
+
+static int take_bytes(struct fs *fs, struct txn_file *file, const char *buf,
+		      size_t size, struct collected *out) REQUIRES(file->lock)
+{
+	if (!file->ended) {
+		return collect(fs, file, buf, size, out);
+	}
+	if (file->result != 0 || txn_document_is_blank(buf, size)) {
+		return file->result;
+	}
+	err_set(&out->err, ERR_EXIT_USAGE,
+		"text follows a document that has been submitted; open the "
+		"file once for each transaction");
+	return -EINVAL;
+}
+
+void txn_file_op_write(fuse_req_t req, uint64_t ino, const char *buf,
+		       size_t size, struct handle *handle)
+{
+	struct fs *fs = fs_of_req(req);
+	struct txn_file *file = handle->txn;
+	struct collected c = {0};
+	struct txn_request *t;
+	int rv;
+
+	mutex_lock(&file->lock);
+	rv = take_bytes(fs, file, buf, size, &c);
+	mutex_unlock(&file->lock);
+	if (rv != 0 && c.err.text[0] != '\0') {
+		reject(req, VERB_WRITE, ino, rv, c.err.text);
+	} else if (rv != 0) {
+		(void)fuse_reply_err(req, -rv);
+	} else if (c.data == NULL) {
+		(void)fuse_reply_write(req, size);
+	} else {
+		t = request_new_embedded(&fs->requests, req, VERB_WRITE,
+					 sizeof(*t), c.len);
+		if (t != NULL) {
+			t->base.ino = ino;
+			t->base.handle = handle;
+			t->write_size = size;
+			t->before = c.before;
+			start(t, c.data, c.len);
+		}
+		free(c.data);
+	}
+}

@@ -79,6 +79,7 @@ struct inode {
 	/* Who caused that event: a node's ID or 0, and a user. */
 	uint64_t mod_node;
 	uint32_t mod_uid; /* May be STORE_UID_UNKNOWN. */
+	uint32_t unused;  /* 0. Without padding, memcmp() can compare inodes. */
 };
 
 #define STORE_UID_UNKNOWN UINT32_MAX

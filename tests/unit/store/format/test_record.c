@@ -189,13 +189,6 @@ static const char a_dir_hex[] = "ed410000"
 				"0400000000000000"
 				"1100000000000000";
 
-/* Skips the padding after the last member. */
-static void assert_same_attr(const struct inode *a, const struct inode *b)
-{
-	assert_memory_equal(
-		a, b, offsetof(struct inode, mod_uid) + sizeof(a->mod_uid));
-}
-
 static void inodes_match_the_golden_bytes(void **state)
 {
 	uint8_t buf[RECORD_INODE_MAX];
@@ -206,14 +199,14 @@ static void inodes_match_the_golden_bytes(void **state)
 	len = record_inode_encode(&a_file, buf);
 	assert_hex(buf, len, a_file_hex);
 	assert_int_equal(record_inode_decode(&got, 7, buf, len), 0);
-	assert_same_attr(&got.attr, &a_file.attr);
+	assert_memory_equal(&got.attr, &a_file.attr, sizeof(got.attr));
 	assert_memory_equal(got.data, "hello", 5);
 	assert_true(got.data > buf && got.data < buf + len);
 
 	len = record_inode_encode(&a_dir, buf);
 	assert_hex(buf, len, a_dir_hex);
 	assert_int_equal(record_inode_decode(&got, 7, buf, len), 0);
-	assert_same_attr(&got.attr, &a_dir.attr);
+	assert_memory_equal(&got.attr, &a_dir.attr, sizeof(got.attr));
 	assert_int_equal(got.names, 0x11);
 }
 
@@ -238,7 +231,7 @@ static void a_revision_follows_the_rest_of_an_inode(void **state)
 		   "04000000"
 		   "0500000000000000");
 	assert_int_equal(record_inode_decode(&got, 7, buf, len), 0);
-	assert_same_attr(&got.attr, &file.attr);
+	assert_memory_equal(&got.attr, &file.attr, sizeof(got.attr));
 	assert_int_equal(got.fence, 5);
 	assert_int_equal(record_inode_decode(&got, 7, buf, len - 1), -EBADMSG);
 	buf[rest] = 0;
@@ -282,7 +275,7 @@ static void a_symbolic_link_has_its_target_in_its_record(void **state)
 		   "0000000000000000"
 		   "2e2e2f61");
 	assert_int_equal(record_inode_decode(&got, 7, buf, len), 0);
-	assert_same_attr(&got.attr, &link.attr);
+	assert_memory_equal(&got.attr, &link.attr, sizeof(got.attr));
 	assert_memory_equal(got.data, "../a", 4);
 	memset(longest, 'x', sizeof(longest));
 	link = special(S_IFLNK | 0777, sizeof(longest), longest);

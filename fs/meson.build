@@ -38,6 +38,7 @@ fs_lib = static_library(
   'mount/mountpoint.c',
   'mount/surplus.c',
   'ops/backup.c',
+  'ops/builtin_xattr.c',
   'ops/context.c',
   'ops/copy.c',
   'ops/lock.c',

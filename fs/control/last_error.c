@@ -200,6 +200,9 @@ static const struct {
 	{-EBUSY, ANY_VERB,
 	 "another membership change is in progress, or the remaining members "
 	 "would have no quorum"},
+	{-EPERM, VERB_LINK,
+	 "not applied: a file that has a TTL or is ephemeral cannot have a "
+	 "second link"},
 	{-EINVAL, VERB_LEAVE, NO_SUCH_VOTER},
 	{-EINVAL, VERB_TRANSFER, NO_SUCH_VOTER},
 	{-EAGAIN, VERB_TRANSFER,

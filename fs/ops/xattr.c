@@ -17,14 +17,15 @@
 #include <sys/xattr.h>
 
 #include "fs/file/deferred.h"
+#include "fs/ops/builtin_xattr.h"
 #include "fs/ops/handlers.h"
 #include "fs/proc/caller.h"
 #include "store/base/check.h"
 
-/* A GETXATTR or a LISTXATTR. */
 struct xattr_request {
 	struct request base;
-	size_t size; /* Of the caller's buffer. */
+	size_t size; /* Of the caller's buffer, for GETXATTR and LISTXATTR. */
+	enum builtin_xattr builtin;
 };
 
 static struct xattr_request *xattr_of(struct request *r)
@@ -32,7 +33,7 @@ static struct xattr_request *xattr_of(struct request *r)
 	return CONTAINER_OF(r, struct xattr_request, base);
 }
 
-/* Control files and files whose create is deferred have no attributes. */
+/* Control files and files whose create is deferred store no attributes. */
 static bool has_no_xattrs(struct fs *fs, uint64_t ino)
 {
 	struct inode inode;
@@ -63,17 +64,41 @@ static void reply_bytes(struct request *r, const char *bytes, ssize_t len)
 static void getxattr_after_barrier(struct request *r, int status)
 {
 	struct fs *fs = fs_of(r);
+	const uint64_t ino = files_real_ino(&fs->files, r->ino);
 	size_t value_max = MIN(xattr_of(r)->size, COMMAND_XATTR_MAX);
-	char *buf = malloc(value_max > 0 ? value_max : 1);
+	char *buf = malloc(MAX(value_max, BUILTIN_VALUE_MAX));
 	ssize_t n = buf == NULL ? -ENOMEM : request_read_status(r, status);
 
 	if (n == 0) {
-		n = store_getxattr(fs->store, NULL,
-				   files_real_ino(&fs->files, r->ino),
+		n = store_getxattr(fs->store, NULL, ino,
 				   r->proposal.command.name, buf, value_max);
+	}
+	if (n == -ENODATA) {
+		n = builtin_xattr_get(fs, xattr_of(r)->builtin, ino, buf);
 	}
 	reply_bytes(r, buf, n);
 	free(buf);
+}
+
+/*
+ * Commits the deferred change that a computed value depends on. A fence does
+ * not depend on a truncation, which can thus stay atomic with the next write.
+ */
+static void getxattr_start(struct request *r, int status)
+{
+	struct fs *fs = fs_of(r);
+	const enum builtin_xattr builtin = xattr_of(r)->builtin;
+	const enum deferred_scope scope = builtin == BUILTIN_FENCE
+						  ? DEFERRED_CREATE_ONLY
+						  : DEFERRED_OF_CALLER;
+
+	if (status != 0) {
+		reply_bytes(r, NULL, status);
+	} else if (!builtin_xattr_always_exists(fs, builtin) ||
+		   !deferred_resolve(&fs->files, r->ino, scope, r,
+				     getxattr_start)) {
+		fs_begin_read(r, r->ino, getxattr_after_barrier);
+	}
 }
 
 void fs_op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
@@ -81,10 +106,13 @@ void fs_op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
 {
 	struct fs *fs = fs_of_req(req);
 	size_t len = strlen(name);
+	const enum builtin_xattr builtin = builtin_xattr_find(name);
 	int rv = store_xattr_check(name, len);
 	struct request *r;
 
-	if (rv == 0 && has_no_xattrs(fs, ino)) {
+	if (rv == 0 && has_no_xattrs(fs, ino) &&
+	    (ino >= CONTROL_INO_MIN ||
+	     !builtin_xattr_always_exists(fs, builtin))) {
 		rv = -ENODATA;
 	}
 	if (rv != 0) {
@@ -98,8 +126,9 @@ void fs_op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
 	}
 	r->ino = ino;
 	xattr_of(r)->size = size;
+	xattr_of(r)->builtin = builtin;
 	r->proposal.command.name = request_copy(r, name, len + 1);
-	fs_begin_read(r, ino, getxattr_after_barrier);
+	getxattr_start(r, 0);
 }
 
 /* Removes `trusted` names for unprivileged callers. Returns the new length. */
@@ -181,8 +210,10 @@ static struct request *change_new(fuse_req_t req, uint64_t ino,
 		request_reject(req, verb, ino, NULL, rv);
 		return NULL;
 	}
-	r = request_new(&fs->requests, req, verb, len + value_max);
+	r = request_new_embedded(&fs->requests, req, verb,
+				 sizeof(struct xattr_request), len + value_max);
 	if (r != NULL) {
+		xattr_of(r)->builtin = builtin_xattr_find(name);
 		r->ino = ino;
 		r->proposal.command.name = request_copy(r, name, len);
 		r->proposal.command.name_len = (uint16_t)len;
@@ -192,6 +223,7 @@ static struct request *change_new(fuse_req_t req, uint64_t ino,
 
 static void change_done(struct request *r, int status)
 {
+	status = builtin_xattr_status(r, xattr_of(r)->builtin, status);
 	request_reply(r, request_ino_status(status));
 }
 
@@ -200,7 +232,7 @@ static void change_start(struct request *r, int status)
 	struct fs *fs = fs_of(r);
 
 	if (status != 0) {
-		change_done(r, status);
+		request_reply(r, request_ino_status(status));
 	} else if (!deferred_resolve(&fs->files, r->ino, DEFERRED_CREATE_ONLY,
 				     r, change_start)) {
 		r->proposal.command.ino = files_real_ino(&fs->files, r->ino);
@@ -223,7 +255,7 @@ void fs_op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
 	c->data_len = (uint32_t)size;
 	c->flags = (flags & XATTR_CREATE) != 0 ? COMMAND_XATTR_CREATE : 0;
 	c->flags |= (flags & XATTR_REPLACE) != 0 ? COMMAND_XATTR_REPLACE : 0;
-	change_start(r, 0);
+	change_start(r, builtin_xattr_rewrite(r, xattr_of(r)->builtin));
 }
 
 void fs_op_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name)
@@ -232,6 +264,6 @@ void fs_op_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name)
 
 	if (r != NULL) {
 		r->proposal.command.type = COMMAND_REMOVEXATTR;
-		change_start(r, 0);
+		change_start(r, builtin_xattr_rewrite(r, xattr_of(r)->builtin));
 	}
 }

@@ -534,6 +534,7 @@ static void record_error(struct request *r, int status)
 		.uid = r->uid,
 		.ino = r->ino,
 		.status = status,
+		.reason = r->reason,
 	};
 
 	if (status == -EROFS && r->verb < VERB_CHANGE) {

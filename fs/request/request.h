@@ -86,8 +86,9 @@ struct request {
 	 */
 	void (*result_cb)(struct request *r);
 	int status;
-	bool confirmed; /* Covered by a read barrier. */
-	bool rejected;  /* By the state machine; a retry would fail too. */
+	const char *reason; /* Optional: the cause of an error, for .error. */
+	bool confirmed;     /* Covered by a read barrier. */
+	bool rejected;      /* By the state machine; a retry would fail too. */
 	_Atomic int arrivals_left; /* The step runs when this reaches 0. */
 
 	/* Cancellation; guarded by requests->lock while is_watched. */

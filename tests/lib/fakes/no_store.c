@@ -177,6 +177,22 @@ unsigned store_cluster_version(const struct store *store)
 	return CLUSTER_VERSION_NEWEST;
 }
 
+int store_lock_fence(struct store *store, uint64_t ino, uint64_t *fence)
+{
+	(void)store;
+	(void)ino;
+	*fence = 0;
+	return -EIO;
+}
+
+int store_expiry(struct store *store, uint64_t ino, struct record_expiry *out)
+{
+	(void)store;
+	(void)ino;
+	(void)out;
+	return -EIO;
+}
+
 uint64_t store_install_count(const struct store *store)
 {
 	(void)store;

@@ -1,0 +1,249 @@
+/* Reads and sets the attributes user.huffleraft.*; see builtin_xattr.h. */
+#include "fs/ops/builtin_xattr.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "fs/config/parse.h"
+#include "store/base/check.h"
+#include "store/format/version.h"
+
+#define PREFIX "user.huffleraft."
+
+enum { SETTING_MAX = 64 }; /* Bytes in a value that is set, with a NUL. */
+
+static const char *const names[BUILTIN_UNKNOWN] = {
+	[BUILTIN_REV] = PREFIX "rev",
+	[BUILTIN_MOD_BY] = PREFIX "mod_by",
+	[BUILTIN_FENCE] = PREFIX "fence",
+	[BUILTIN_TTL] = EXPIRY_TTL_XATTR,
+	[BUILTIN_EPHEMERAL] = EXPIRY_EPHEMERAL_XATTR,
+};
+
+enum builtin_xattr builtin_xattr_find(const char *name)
+{
+	if (strncmp(name, PREFIX, strlen(PREFIX)) != 0) {
+		return BUILTIN_NONE;
+	}
+	for (int i = BUILTIN_NONE + 1; i < BUILTIN_UNKNOWN; i++) {
+		if (strcmp(name, names[i]) == 0) {
+			return (enum builtin_xattr)i;
+		}
+	}
+	return BUILTIN_UNKNOWN;
+}
+
+static bool is_expiry(enum builtin_xattr xattr)
+{
+	return xattr == BUILTIN_TTL || xattr == BUILTIN_EPHEMERAL;
+}
+
+bool builtin_xattr_always_exists(struct fs *fs, enum builtin_xattr xattr)
+{
+	return (xattr == BUILTIN_REV || xattr == BUILTIN_MOD_BY ||
+		xattr == BUILTIN_FENCE) &&
+	       store_cluster_version(fs->store) >= CLUSTER_VERSION_EVENTS;
+}
+
+/* ---- Reading -------------------------------------------------------- */
+
+static int format_number(char out[BUILTIN_VALUE_MAX], uint64_t number,
+			 const char *unit)
+{
+	return snprintf(out, BUILTIN_VALUE_MAX, "%" PRIu64 "%s", number, unit);
+}
+
+/* Writes a member's name, or the ID of a node whose name is not known. */
+static void format_node(struct node *node, uint64_t id, char out[NODE_NAME_MAX])
+{
+	struct node_member members[NODE_MEMBERS_MAX];
+	const unsigned n = node_members(node, members);
+
+	(void)snprintf(out, NODE_NAME_MAX, "%016" PRIx64, id);
+	for (unsigned i = 0; i < n; i++) {
+		if (members[i].id == id && members[i].name[0] != '\0') {
+			memcpy(out, members[i].name, NODE_NAME_MAX);
+		}
+	}
+}
+
+static int format_mod_by(struct fs *fs, const struct inode *inode,
+			 char out[BUILTIN_VALUE_MAX])
+{
+	char node[NODE_NAME_MAX] = "unknown";
+	char uid[sizeof("4294967295")] = "unknown";
+
+	if (inode->mod_node != 0) {
+		format_node(fs->node, inode->mod_node, node);
+	}
+	if (inode->mod_uid != STORE_UID_UNKNOWN) {
+		(void)snprintf(uid, sizeof(uid), "%" PRIu32, inode->mod_uid);
+	}
+	return snprintf(out, BUILTIN_VALUE_MAX, "node=%s uid=%s", node, uid);
+}
+
+static int get_expiry(struct fs *fs, enum builtin_xattr xattr, uint64_t ino,
+		      char out[BUILTIN_VALUE_MAX])
+{
+	struct record_expiry expiry;
+	int rv = store_expiry(fs->store, ino, &expiry);
+
+	if (rv != 0) {
+		return rv;
+	}
+	if (xattr == BUILTIN_EPHEMERAL) {
+		return expiry.session != 0 ? format_number(out, 1, "")
+					   : -ENODATA;
+	}
+	if (expiry.ttl_ms == 0) {
+		return -ENODATA;
+	}
+	return expiry.ttl_ms % 1000 == 0
+		       ? format_number(out, expiry.ttl_ms / 1000, "s")
+		       : format_number(out, expiry.ttl_ms, "ms");
+}
+
+ssize_t builtin_xattr_get(struct fs *fs, enum builtin_xattr xattr, uint64_t ino,
+			  char out[BUILTIN_VALUE_MAX])
+{
+	struct inode inode;
+	uint64_t fence;
+	int rv;
+
+	if (is_expiry(xattr)) {
+		return get_expiry(fs, xattr, ino, out);
+	}
+	if (!builtin_xattr_always_exists(fs, xattr)) {
+		return -ENODATA;
+	}
+	if (xattr == BUILTIN_FENCE) {
+		rv = store_lock_fence(fs->store, ino, &fence);
+		return rv != 0 ? rv : format_number(out, fence, "");
+	}
+	rv = store_getattr(fs->store, NULL, ino, &inode);
+	if (rv != 0) {
+		return rv;
+	}
+	return xattr == BUILTIN_REV ? format_number(out, inode.revision, "")
+				    : format_mod_by(fs, &inode, out);
+}
+
+/* ---- Changing ------------------------------------------------------- */
+
+static int explain(struct request *r, int status, const char *reason)
+{
+	r->reason = reason;
+	return status;
+}
+
+/* Parses the value of a SETXATTR into the `target` of a SET_EXPIRY. */
+static bool parse_setting(const struct command *c, enum builtin_xattr xattr,
+			  uint64_t *target)
+{
+	char buf[SETTING_MAX] = "";
+	const char *text;
+	bool binds = true; /* For setfattr(1) without a value. */
+
+	if (c->data_len >= sizeof(buf) ||
+	    memchr(c->data, '\0', c->data_len) != NULL) {
+		return false;
+	}
+	memcpy(buf, c->data, c->data_len);
+	text = parse_trim(buf);
+	if (xattr == BUILTIN_TTL) {
+		return parse_ttl(text, target) == 0;
+	}
+	if (text[0] != '\0' && parse_bool(text, &binds) != 0) {
+		return false;
+	}
+	*target = binds ? 1 : 0;
+	return true;
+}
+
+static int rewrite_expiry(struct request *r, enum builtin_xattr xattr)
+{
+	struct command *c = &r->proposal.command;
+
+	if (c->type == COMMAND_REMOVEXATTR) {
+		c->flags = COMMAND_XATTR_REPLACE;
+	} else if (!parse_setting(c, xattr, &c->target)) {
+		return explain(
+			r, -EINVAL,
+			xattr == BUILTIN_TTL
+				? "not applied: a TTL is a duration from "
+				  "1ms to 3650d, such as 30s or 5m"
+				: "not applied: the value must be 1 or 0");
+	}
+	c->type = COMMAND_SET_EXPIRY;
+	c->uid = r->uid;
+	c->flags |= r->uid != 0 ? COMMAND_BY_USER : 0;
+	c->flags |= xattr == BUILTIN_EPHEMERAL ? COMMAND_EPHEMERAL : 0;
+	return 0;
+}
+
+int builtin_xattr_rewrite(struct request *r, enum builtin_xattr xattr)
+{
+	struct command *c = &r->proposal.command;
+	const bool sets = c->type == COMMAND_SETXATTR;
+
+	if (xattr == BUILTIN_NONE) {
+		return 0;
+	}
+	if (store_cluster_version(fs_of(r)->store) < CLUSTER_VERSION_EXPIRY) {
+		return sets && is_expiry(xattr)
+			       ? explain(r, -EOPNOTSUPP,
+					 "not applied: expiring files need "
+					 "cluster version 4; upgrade all members "
+					 "and run huffctl upgrade finish")
+			       : 0;
+	}
+	if (is_expiry(xattr)) {
+		return rewrite_expiry(r, xattr);
+	}
+	/* Only an attribute that is stored as plain data can be changed. */
+	c->flags |= sets ? COMMAND_XATTR_REPLACE : 0;
+	return 0;
+}
+
+static const char *expiry_reason(int status)
+{
+	switch (status) {
+	case -EPERM:
+		return "not applied: only the owner or root may change how a "
+		       "file expires";
+	case -EISDIR:
+		return "not applied: only regular files can expire";
+	case -EMLINK:
+		return "not applied: a file with several links cannot expire";
+	case -EDQUOT:
+		return "not applied: at most 65536 files can expire, and at "
+		       "most 4096 of them can be ephemeral";
+	default:
+		return NULL;
+	}
+}
+
+int builtin_xattr_status(struct request *r, enum builtin_xattr xattr,
+			 int status)
+{
+	const struct command *c = &r->proposal.command;
+	struct fs *fs = fs_of(r);
+
+	if (c->type == COMMAND_SET_EXPIRY) {
+		return explain(r, status, expiry_reason(status));
+	}
+	if (status == -ENODATA && builtin_xattr_always_exists(fs, xattr)) {
+		return explain(r, -EPERM,
+			       "not applied: this attribute is read-only");
+	}
+	if (status == -ENODATA && xattr == BUILTIN_UNKNOWN &&
+	    c->type == COMMAND_SETXATTR &&
+	    store_cluster_version(fs->store) >= CLUSTER_VERSION_EVENTS) {
+		return explain(r, -EINVAL,
+			       "not applied: unknown name; of " PREFIX
+			       "*, only ttl and ephemeral can be set");
+	}
+	return status;
+}

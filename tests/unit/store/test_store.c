@@ -56,7 +56,9 @@ static void a_new_store_has_a_root(void **state)
 	const struct inode want = {.ino = ROOT,
 				   .parent = ROOT,
 				   .mode = S_IFDIR | 0755,
-				   .nlink = 2};
+				   .nlink = 2,
+				   .revision = STORE_FIRST_REVISION,
+				   .mod_uid = STORE_UID_UNKNOWN};
 	struct store_usage usage;
 	struct inode got;
 

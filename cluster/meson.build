@@ -101,12 +101,13 @@ report_lib = static_library(
   'huffctl/report.c',
   'huffctl/table.c',
   include_directories: root,
-  dependencies: jansson_dep,
+  dependencies: [store_dep, jansson_dep],
 )
-report_dep = declare_dependency(link_with: report_lib, dependencies: jansson_dep)
+report_dep = declare_dependency(link_with: report_lib, dependencies: [store_dep, jansson_dep])
 
 huffctl = executable(
   'huffctl',
+  'huffctl/child.c',
   'huffctl/control.c',
   'huffctl/export.c',
   'huffctl/inspect.c',
@@ -114,12 +115,16 @@ huffctl = executable(
   'huffctl/member.c',
   'huffctl/mount.c',
   'huffctl/new_cluster.c',
+  'huffctl/path.c',
   'huffctl/progress.c',
   'huffctl/recover.c',
   'huffctl/replay.c',
   'huffctl/snapshot.c',
   'huffctl/status.c',
+  'huffctl/stream.c',
   'huffctl/tar.c',
+  'huffctl/transaction.c',
+  'huffctl/watch.c',
   include_directories: root,
   link_with: disk_lib,
   dependencies: [store_dep, xxhash_dep, archive_dep, report_dep],

@@ -2,12 +2,19 @@
 #pragma once
 
 #include <stdbool.h>
+#include <stdint.h>
 
 struct arguments {
-	const char *operand;  /* NULL if there is none. */
+	/* NULL if there is none. A PATH is relative to the root of `mount`. */
+	const char *operand;
 	const char *data_dir; /* Set if the command accepts --data-dir. */
 	/* If the command accepts --mount: the root of a mount that answers. */
 	const char *mount;
+	char *const *command; /* The words after "--", or NULL. */
+	const char *ttl;      /* Or NULL. */
+	int64_t from;         /* Both revisions are -1 if they are not given. */
+	int64_t if_rev;
+	bool ephemeral;
 	bool yes;
 	bool json;
 	bool watch;

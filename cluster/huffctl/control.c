@@ -29,6 +29,7 @@ struct changing {
 	uint64_t deadline_ms;
 	int rv;
 	bool is_read_only; /* The mount; otherwise -EROFS means no quorum. */
+	bool is_missing; /* The control file; otherwise -ENOENT is a result. */
 };
 
 static int make_path(char out[PATH_MAX], const char *mount, const char *file,
@@ -40,7 +41,7 @@ static int make_path(char out[PATH_MAX], const char *mount, const char *file,
 	return len < PATH_MAX ? 0 : -ENAMETOOLONG;
 }
 
-static int open_file(const char *mount, const char *file, int flags)
+int control_open(const char *mount, const char *file, int flags)
 {
 	char path[PATH_MAX];
 	int rv = make_path(path, mount, file, "");
@@ -57,7 +58,7 @@ static int open_file(const char *mount, const char *file, int flags)
 static void run_read(void *data)
 {
 	struct reading *r = data;
-	int fd = open_file(r->mount, r->name, O_RDONLY);
+	int fd = control_open(r->mount, r->name, O_RDONLY);
 	size_t len = 0;
 	ssize_t n = 1;
 
@@ -124,12 +125,14 @@ int control_report(const char *mount, struct report *out, json_t **json,
 
 /* ---- Changing ---------------------------------------------------------- */
 
-static int write_file(const char *mount, const char *file, const char *text)
+static int write_file(struct changing *c)
 {
-	int fd = open_file(mount, file, O_WRONLY);
+	const char *text = c->change->argument;
+	int fd = control_open(c->mount, c->change->file, O_WRONLY);
 	int rv;
 
 	if (fd < 0) {
+		c->is_missing = fd == -ENOENT;
 		return fd;
 	}
 	rv = write(fd, text, strlen(text)) < 0 ? -errno : 0;
@@ -155,8 +158,7 @@ static void run_change(void *data)
 	struct statvfs st;
 
 	c->rv = c->change->action == CONTROL_WRITE
-			? write_file(c->mount, c->change->file,
-				     c->change->argument)
+			? write_file(c)
 			: change_entry(c->mount, c->change);
 	c->is_read_only = c->rv == -EROFS && statvfs(c->mount, &st) == 0 &&
 			  (st.f_flag & ST_RDONLY) != 0;
@@ -189,17 +191,62 @@ static enum err_exit exit_status_of(int rv)
 	case -EPERM:
 	case -EKEYREJECTED:
 		return ERR_EXIT_DENIED;
+	case -ECANCELED:
+		return ERR_EXIT_COMPARISON;
 	default:
 		return ERR_EXIT_FAILURE;
 	}
+}
+
+/* Takes the reason from .error, if that describes the call on `subject`. */
+static void quote_daemon(const char *mount, const char *subject, int rv,
+			 time_t start, struct err *err)
+{
+	const char *reason = NULL;
+	struct reading error;
+
+	if (read_file(mount, ".error", &error, NULL) == 0) {
+		reason = reason_find(error.text, subject, start);
+	}
+	if (reason == NULL) {
+		reason = strerror(-rv);
+	}
+	err_set(err, exit_status_of(rv), "%.*s", (int)strcspn(reason, "\n"),
+		reason);
+}
+
+static void explain_missing(const char *mount, const char *file,
+			    struct err *err)
+{
+	err_set(err, ERR_EXIT_MISMATCH,
+		"the daemon of %s is of an older release, which has no %s; "
+		"restart it with the new version",
+		mount, file);
+}
+
+int control_explain_read(const char *mount, const char *file, int rv,
+			 time_t start, struct err *err)
+{
+	if (rv == -ENOENT) {
+		explain_missing(mount, file, err);
+	} else if (rv == -EACCES || rv == -EPERM) {
+		err_set(err, ERR_EXIT_DENIED,
+			"only root and the daemon's user can read %s", file);
+	} else if (rv == -ENOTCONN || rv == -ECONNABORTED) {
+		(void)mount_explain(mount, file, rv, err);
+	} else {
+		quote_daemon(mount, file, rv, start, err);
+		if (err->exit_status == ERR_EXIT_UNKNOWN) {
+			err->exit_status = ERR_EXIT_UNAVAILABLE;
+		}
+	}
+	return rv;
 }
 
 static void explain(const struct changing *c, time_t start, struct err *err)
 {
 	const char *subject = c->change->subject != NULL ? c->change->subject
 							 : c->change->argument;
-	const char *reason = NULL;
-	struct reading error;
 
 	if (c->is_read_only) {
 		err_set(err, ERR_EXIT_FAILURE,
@@ -212,14 +259,11 @@ static void explain(const struct changing *c, time_t start, struct err *err)
 			"cluster");
 		return;
 	}
-	if (read_file(c->mount, ".error", &error, NULL) == 0) {
-		reason = reason_find(error.text, subject, start);
+	if (c->is_missing) {
+		explain_missing(c->mount, c->change->file, err);
+		return;
 	}
-	if (reason == NULL) {
-		reason = strerror(-c->rv);
-	}
-	err_set(err, exit_status_of(c->rv), "%.*s", (int)strcspn(reason, "\n"),
-		reason);
+	quote_daemon(c->mount, subject, c->rv, start, err);
 }
 
 int control_apply(const char *mount, const struct control_change *change,

@@ -1,6 +1,8 @@
 /* Reads and changes the control files of a mount, within time limits. */
 #pragma once
 
+#include <time.h>
+
 #include "cluster/huffctl/report.h"
 #include "store/base/err.h"
 
@@ -10,6 +12,16 @@
  */
 int control_report(const char *mount, struct report *out, json_t **json,
 		   struct err *err);
+
+/* Opens a control file, without a time limit. Returns a negative errno. */
+int control_open(const char *mount, const char *file, int flags);
+
+/*
+ * Explains the error `rv` of opening or reading a control file that depends on
+ * the cluster, in a call that began at `start`. Returns `rv`.
+ */
+int control_explain_read(const char *mount, const char *file, int rv,
+			 time_t start, struct err *err);
 
 enum control_action {
 	CONTROL_MKDIR, /* Of `file`/`argument`. */

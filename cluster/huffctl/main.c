@@ -7,8 +7,10 @@
  * cannot run. An error prints one line on stderr and exits with a status from
  * enum err_exit.
  */
+#include <errno.h>
 #include <getopt.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "cluster/huffctl/arguments.h"
@@ -17,9 +19,12 @@
 #include "cluster/huffctl/member.h"
 #include "cluster/huffctl/mount.h"
 #include "cluster/huffctl/output.h"
+#include "cluster/huffctl/path.h"
 #include "cluster/huffctl/recover.h"
 #include "cluster/huffctl/snapshot.h"
 #include "cluster/huffctl/status.h"
+#include "cluster/huffctl/transaction.h"
+#include "cluster/huffctl/watch.h"
 #include "store/base/check.h"
 
 /* Bits, above the characters that getopt_long() returns. */
@@ -30,6 +35,12 @@ enum {
 	OPTION_LEARNER = 1 << 11,
 	OPTION_WATCH = 1 << 12,
 	OPTION_YES = 1 << 13,
+	OPTION_FROM = 1 << 14,
+	OPTION_IF_REV = 1 << 15,
+	OPTION_TTL = 1 << 16,
+	OPTION_EPHEMERAL = 1 << 17,
+	OPTION_COMMAND = 1 << 18, /* The words after "--" are a program. */
+	OPTION_PATH = 1 << 19,    /* The operand may select the mount. */
 	OPTION_PLACES = OPTION_DATA_DIR | OPTION_MOUNT,
 };
 
@@ -42,6 +53,10 @@ static const struct option options[] = {
 	{"learner", no_argument, NULL, OPTION_LEARNER},
 	{"watch", no_argument, NULL, OPTION_WATCH},
 	{"yes", no_argument, NULL, OPTION_YES},
+	{"from", required_argument, NULL, OPTION_FROM},
+	{"if-rev", required_argument, NULL, OPTION_IF_REV},
+	{"ttl", required_argument, NULL, OPTION_TTL},
+	{"ephemeral", no_argument, NULL, OPTION_EPHEMERAL},
 	{"help", no_argument, NULL, 'h'},
 	{"version", no_argument, NULL, 'V'},
 	{NULL, 0, NULL, 0},
@@ -70,6 +85,16 @@ static const struct subcommand {
 	 "show the leader, or transfer leadership"},
 	{"upgrade finish", NULL, OPTION_MOUNT, member_finish_upgrade,
 	 "raise the cluster version, irreversibly"},
+	{"watch", "[PATH]",
+	 OPTION_MOUNT | OPTION_PATH | OPTION_JSON | OPTION_FROM |
+		 OPTION_COMMAND,
+	 watch_run, "print changes, and run COMMAND after them"},
+	{"put", "PATH",
+	 OPTION_MOUNT | OPTION_PATH | OPTION_IF_REV | OPTION_TTL |
+		 OPTION_EPHEMERAL,
+	 transaction_put, "store stdin in a file, atomically"},
+	{"txn", NULL, OPTION_MOUNT, transaction_run,
+	 "apply the JSON transaction on stdin"},
 	{"check", NULL, OPTION_DATA_DIR, inspect_check,
 	 "check that the database is consistent"},
 	{"dump", NULL, OPTION_DATA_DIR, inspect_dump,
@@ -97,21 +122,34 @@ struct command_line {
 
 /* ---- Help, which the bash completion parses ---------------------------- */
 
+static const char *value_name(const struct option *o)
+{
+	if (o->has_arg == no_argument) {
+		return "";
+	}
+	return o->val == OPTION_TTL ? " TIME" : " REVISION";
+}
+
 static void print_subcommand(const struct subcommand *c)
 {
 	int len = printf("  %s", c->name);
 
 	for (const struct option *o = options; o->name != NULL; o++) {
 		if ((o->val & c->options & ~OPTION_PLACES) != 0) {
-			len += printf(" [--%s]", o->name);
+			len += printf(" [--%s%s]", o->name, value_name(o));
 		}
 	}
 	if (c->operand != NULL) {
 		len += printf(" %s", c->operand);
 	}
-	(void)printf("%*s  %s\n",
-		     len < SYNOPSIS_WIDTH ? SYNOPSIS_WIDTH - len : 0, "",
-		     c->summary);
+	if ((c->options & OPTION_COMMAND) != 0) {
+		len += printf(" [-- COMMAND...]");
+	}
+	if (len > SYNOPSIS_WIDTH) {
+		(void)putchar('\n');
+		len = 0;
+	}
+	(void)printf("%*s  %s\n", SYNOPSIS_WIDTH - len, "", c->summary);
 }
 
 static void print_group(const char *heading, int place)
@@ -136,21 +174,28 @@ static int print_help(void)
 	(void)printf(
 		"\n"
 		"Options:\n"
-		"      --data-dir DIR  the node's data directory\n"
-		"      --mount DIR     the node's mount point, if there are "
+		"      --data-dir DIR     the node's data directory\n"
+		"      --mount DIR        the node's mount point, if there are "
 		"several\n"
-		"      --json          print JSON\n"
-		"      --learner       add a member that does not vote\n"
-		"      --watch         print the status every second\n"
-		"      --yes           do not ask for confirmation\n"
-		"  -h, --help          show this help\n"
-		"  -V, --version       show the version\n"
+		"      --json             print JSON\n"
+		"      --learner          add a member that does not vote\n"
+		"      --watch            print the status every second\n"
+		"      --yes              do not ask for confirmation\n"
+		"      --from REVISION    start with the event of this revision\n"
+		"      --if-rev REVISION  only if the file has this revision "
+		"(0: does not exist)\n"
+		"      --ttl TIME         remove the file after this time, such "
+		"as 30s\n"
+		"      --ephemeral        remove the file when this node's "
+		"session ends\n"
+		"  -h, --help             show this help\n"
+		"  -V, --version          show the version\n"
 		"\n"
 		"Exit status: 0 no problem found, 1 failure, 2 usage error, "
 		"4 corrupt data,\n"
 		"5 incompatible version, 6 the node is running, "
-		"75 not applied, try again,\n"
-		"76 outcome unknown, 77 permission denied.\n");
+		"7 a comparison failed,\n"
+		"75 not applied, try again, 76 outcome unknown, 77 permission denied.\n");
 	return 0;
 }
 
@@ -208,19 +253,26 @@ static int run_subcommand(const struct subcommand *c,
 {
 	struct arguments args = line->args;
 	struct err err = {.text = ""};
-	char mount[PATH_MAX];
+	struct path path;
 	int status = check_usage(c, line, line->words_n - name_words);
 
 	if (status != 0) {
 		return status;
 	}
-	if ((c->options & OPTION_MOUNT) != 0) {
-		if (mount_find(args.mount, mount, &err) != 0) {
+	args.operand = line->words[name_words];
+	if ((c->options & OPTION_PATH) != 0) {
+		if (path_resolve(args.mount, args.operand, &path, &err) != 0) {
 			return output_error(&err);
 		}
-		args.mount = mount;
+		args.mount = path.mount;
+		args.operand = path.relative;
+	} else if ((c->options & OPTION_MOUNT) != 0) {
+		if (mount_find(args.mount, path.mount, &err) != 0) {
+			return output_error(&err);
+		}
+		args.mount = path.mount;
 	}
-	args.operand = line->words[name_words];
+	args.ephemeral = (line->options & OPTION_EPHEMERAL) != 0;
 	args.json = (line->options & OPTION_JSON) != 0;
 	args.learner = (line->options & OPTION_LEARNER) != 0;
 	args.watch = (line->options & OPTION_WATCH) != 0;
@@ -263,9 +315,56 @@ static void add_word(struct command_line *line, const char *word)
 	}
 }
 
+/* Takes the words after "--". */
+static void add_rest(struct command_line *line, char *const *words)
+{
+	for (size_t i = 0; line->words_n > 0 && i < ARRAY_SIZE(subcommands);
+	     i++) {
+		if ((subcommands[i].options & OPTION_COMMAND) != 0 &&
+		    match(subcommands[i].name, line) != 0) {
+			line->args.command = words[0] == NULL ? NULL : words;
+			return;
+		}
+	}
+	while (*words != NULL) {
+		add_word(line, *words++);
+	}
+}
+
+static bool parse_revision(const char *text, int64_t *out)
+{
+	char *end;
+
+	errno = 0;
+	*out = strtoll(text, &end, 10);
+	return text[0] >= '0' && text[0] <= '9' && *end == '\0' && errno == 0;
+}
+
+/* Stores an option's value. Returns false if a revision is malformed. */
+static bool set_value(struct arguments *args, int option, const char *value)
+{
+	switch (option) {
+	case OPTION_DATA_DIR:
+		args->data_dir = value;
+		return true;
+	case OPTION_MOUNT:
+		args->mount = value;
+		return true;
+	case OPTION_TTL:
+		args->ttl = value;
+		return true;
+	case OPTION_FROM:
+		return parse_revision(value, &args->from);
+	case OPTION_IF_REV:
+		return parse_revision(value, &args->if_rev);
+	default:
+		return true;
+	}
+}
+
 int main(int argc, char **argv)
 {
-	struct command_line line = {0};
+	struct command_line line = {.args = {.from = -1, .if_rev = -1}};
 	int option;
 
 	opterr = 0;
@@ -287,19 +386,15 @@ int main(int argc, char **argv)
 		case '?':
 			return output_fail(ERR_EXIT_USAGE, "unknown option %s",
 					   argv[optind - 1]);
-		case OPTION_DATA_DIR:
-			line.args.data_dir = optarg;
-			break;
-		case OPTION_MOUNT:
-			line.args.mount = optarg;
-			break;
 		default:
 			break;
 		}
+		if (!set_value(&line.args, option, optarg)) {
+			return output_fail(ERR_EXIT_USAGE,
+					   "\"%s\" is not a revision", optarg);
+		}
 		line.options |= option;
 	}
-	while (optind < argc) { /* The words after "--". */
-		add_word(&line, argv[optind++]);
-	}
+	add_rest(&line, argv + optind);
 	return run(&line);
 }

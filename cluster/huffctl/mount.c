@@ -7,7 +7,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <mntent.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -215,6 +214,21 @@ int mount_find(const char *given, char out[PATH_MAX], struct err *err)
 	}
 	memcpy(out, s.path, PATH_MAX);
 	return 0;
+}
+
+bool mount_is_listed(const char *path)
+{
+	FILE *table = setmntent(MOUNT_TABLE, "re");
+	const struct mntent *entry;
+
+	if (table == NULL) {
+		return false;
+	}
+	do {
+		entry = next_mount(table);
+	} while (entry != NULL && strcmp(entry->mnt_dir, path) != 0);
+	(void)endmntent(table);
+	return entry != NULL;
 }
 
 int mount_explain(const char *mount, const char *name, int rv, struct err *err)

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <limits.h>
+#include <stdbool.h>
 
 #include "store/base/err.h"
 
@@ -14,6 +15,9 @@ enum { MOUNT_TIMEOUT_MS = 10 * 1000 };
  * system that root or the calling user has mounted.
  */
 int mount_find(const char *given, char out[PATH_MAX], struct err *err);
+
+/* Returns whether the mount table has a huffleraft mount at exactly `path`. */
+bool mount_is_listed(const char *path);
 
 /*
  * Explains the error `rv` of a call on the control file `name`, or of

@@ -3,10 +3,12 @@
 
 #include <errno.h>
 #include <stdarg.h>
+#include <stdint.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
-#include <jansson.h>
+#include "store/base/check.h"
 
 void output_sanitise(char *text)
 {
@@ -39,6 +41,45 @@ int output_fail(enum err_exit status, const char *format, ...)
 	output_sanitise(text);
 	(void)fprintf(stderr, "huffctl: %s\n", text);
 	return (int)status;
+}
+
+void output_json(const json_t *json)
+{
+	char *text = json_dumps(json, JSON_COMPACT | JSON_ENSURE_ASCII);
+
+	CHECK(text != NULL);
+	for (const char *c = text; *c != '\0'; c++) {
+		/* Jansson does not escape DEL. */
+		(void)(*c == 0x7f ? fputs("\\u007F", stdout) : putchar(*c));
+	}
+	(void)putchar('\n');
+	free(text);
+}
+
+json_t *output_base64(const void *data, size_t len)
+{
+	static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+				     "abcdefghijklmnopqrstuvwxyz0123456789+/=";
+	char *text = check_calloc(1, (len + 2) / 3 * 4 + 1);
+	const uint8_t *bytes = data;
+	size_t at = 0;
+	json_t *json;
+
+	for (size_t i = 0; i < len; i += 3) {
+		uint32_t group = 0;
+
+		for (size_t k = i; k < i + 3; k++) {
+			group = group << 8 | (k < len ? bytes[k] : 0U);
+		}
+		for (size_t k = 0; k < 4; k++) {
+			uint32_t digit = (group >> (18 - 6 * k)) & 63;
+
+			text[at++] = digits[i + k <= len ? digit : 64];
+		}
+	}
+	json = json_string(text);
+	free(text);
+	return json;
 }
 
 int output_flush(int status)

@@ -1,6 +1,10 @@
 /* Error messages, and text that is safe for a terminal. */
 #pragma once
 
+#include <stddef.h>
+
+#include <jansson.h>
+
 #include "store/base/err.h"
 
 /*
@@ -15,6 +19,12 @@ int output_error(const struct err *err);
 /* Does the same for a formatted message. */
 int output_fail(enum err_exit status, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
+
+/* Prints one line of ASCII, so that a series is a stream for jq. */
+void output_json(const json_t *json);
+
+/* Returns the bytes as a base64 string. Owns: the caller releases it. */
+json_t *output_base64(const void *data, size_t len);
 
 /* Flushes stdout. Returns `status`, or a failure if output was lost. */
 int output_flush(int status);

@@ -1,7 +1,6 @@
 /* The commands status, member list and doctor. They need no quorum. */
 #include "cluster/huffctl/status.h"
 
-#include <stdlib.h>
 #include <sys/utsname.h>
 #include <time.h>
 #include <unistd.h>
@@ -13,27 +12,12 @@
 
 #define CLEAR_SCREEN "\033[H\033[J"
 
-/* Prints one line, so that --watch yields a stream that jq can follow. */
-static int print_json(const json_t *json)
-{
-	char *text = json_dumps(json, JSON_COMPACT | JSON_ENSURE_ASCII);
-
-	if (text == NULL) {
-		return output_fail(ERR_EXIT_FAILURE, "out of memory");
-	}
-	output_sanitise(text); /* JSON does not escape DEL. */
-	(void)puts(text);
-	free(text);
-	return 0;
-}
-
 static int print_status(const struct arguments *args)
 {
 	struct err err = {.text = ""};
 	struct report report;
 	json_t *json = NULL;
 	int rv = control_report(args->mount, &report, &json, &err);
-	int status = 0;
 
 	if (args->watch && !args->json) {
 		(void)fputs(isatty(STDOUT_FILENO) ? CLEAR_SCREEN : "\n",
@@ -44,12 +28,12 @@ static int print_status(const struct arguments *args)
 		return output_error(&err);
 	}
 	if (args->json) {
-		status = print_json(json);
+		output_json(json);
 	} else {
 		table_print_status(stdout, &report);
 	}
 	json_decref(json);
-	return status;
+	return 0;
 }
 
 int status_show(const struct arguments *args)
@@ -69,18 +53,17 @@ int status_list_members(const struct arguments *args)
 	struct err err = {.text = ""};
 	struct report report;
 	json_t *json;
-	int status = 0;
 
 	if (control_report(args->mount, &report, &json, &err) != 0) {
 		return output_error(&err);
 	}
 	if (args->json) {
-		status = print_json(json_object_get(json, "members"));
+		output_json(json_object_get(json, "members"));
 	} else {
 		table_print_members(stdout, &report);
 	}
 	json_decref(json);
-	return status;
+	return 0;
 }
 
 int status_doctor(const struct arguments *args)

@@ -1,0 +1,21 @@
+/* Turns the PATH of a command into a mount and a path below its root. */
+#pragma once
+
+#include <limits.h>
+
+#include "store/base/err.h"
+
+struct path {
+	char mount[PATH_MAX];    /* Absolute. Its daemon has answered. */
+	char relative[PATH_MAX]; /* In the form of an event's path. */
+};
+
+/*
+ * `text` selects its mount if it is absolute, or if the working directory is
+ * inside a mount. Otherwise it is relative to the root of mount_find()'s
+ * result, which NULL stands for. `mount` is the value of --mount, or NULL.
+ *
+ * The path need not exist. Symbolic links are followed only outside the mount.
+ */
+int path_resolve(const char *mount, const char *text, struct path *out,
+		 struct err *err);

@@ -1,0 +1,158 @@
+/*
+ * The commands txn and put. Each writes one document to .txn, and leaves its
+ * validation to the daemon.
+ */
+#include "cluster/huffctl/transaction.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+
+#include "cluster/huffctl/control.h"
+#include "cluster/huffctl/output.h"
+#include "store/base/check.h"
+#include "store/format/command.h"
+
+enum {
+	/* The kernel never splits a write of this size, however aligned. */
+	DOCUMENT_MAX = COMMAND_DATA_MAX - 4096,
+	/* Beyond --request-timeout, for a daemon with a blocked event loop. */
+	TXN_TIMEOUT_MS = 60 * 1000,
+};
+
+/* These helpers print their error, and return 0 or the exit status. */
+
+static int fail_too_large(void)
+{
+	return output_fail(ERR_EXIT_FAILURE,
+			   "the input is too large: a transaction has at most "
+			   "%d KiB of JSON",
+			   DOCUMENT_MAX / 1024);
+}
+
+/* Reads standard input, and appends a NUL. Owns: the caller frees *data. */
+static int read_input(char **data, size_t *len)
+{
+	*data = check_calloc(1, DOCUMENT_MAX + 1);
+	*len = fread(*data, 1, DOCUMENT_MAX + 1, stdin);
+	if (ferror(stdin)) {
+		return output_fail(ERR_EXIT_FAILURE, "standard input: %s",
+				   strerror(errno));
+	}
+	return *len > DOCUMENT_MAX ? fail_too_large() : 0;
+}
+
+static int commit(const char *mount, const char *document)
+{
+	struct control_change change = {
+		.action = CONTROL_WRITE,
+		.file = ".txn",
+		.argument = document,
+		.subject = ".txn",
+	};
+	struct err err = {.text = ""};
+	struct report report;
+
+	if (control_report(mount, &report, NULL, &err) != 0) {
+		return output_error(&err);
+	}
+	change.timeout_ms = MAX(report.request_timeout_ms, 0) + TXN_TIMEOUT_MS;
+	if (control_apply(mount, &change, &err) != 0) {
+		return output_error(&err);
+	}
+	return 0;
+}
+
+int transaction_run(const struct arguments *args)
+{
+	char *document;
+	size_t len;
+	int status = read_input(&document, &len);
+
+	/* The daemon would see an empty write never, and a NUL as the end. */
+	if (status == 0 && (len == 0 || strlen(document) != len)) {
+		status = output_fail(ERR_EXIT_FAILURE,
+				     "standard input is not a JSON document");
+	}
+	if (status == 0) {
+		status = commit(args->mount, document);
+	}
+	free(document);
+	return status;
+}
+
+/* Text is sent as text unless its escapes make it longer than base64. */
+static void set_value(json_t *put, const char *value, size_t len)
+{
+	json_t *text =
+		memchr(value, '\0', len) == NULL ? json_string(value) : NULL;
+
+	if (text != NULL &&
+	    json_dumpb(text, NULL, 0, JSON_ENCODE_ANY) <= len + len / 3) {
+		CHECK(json_object_set(put, "value", text) == 0);
+	} else {
+		CHECK(json_object_set_new(put, "value_base64",
+					  output_base64(value, len)) == 0);
+	}
+	json_decref(text);
+}
+
+/* Returns NULL if the path or the TTL is not UTF-8. */
+static json_t *put_document(const struct arguments *args, const char *value,
+			    size_t len)
+{
+	const mode_t mask = umask(0);
+	json_t *put;
+
+	(void)umask(mask);
+	put = json_pack("{s:s, s:o, s:s*, s:o*}", "path", args->operand, "mode",
+			json_sprintf("%04o", 0666 & ~mask), "ttl", args->ttl,
+			"ephemeral", args->ephemeral ? json_true() : NULL);
+	if (put == NULL) {
+		return NULL;
+	}
+	set_value(put, value, len);
+	if (args->if_rev < 0) {
+		return json_pack("{s:[o]}", "put", put);
+	}
+	return json_pack("{s:[{s:s, s:I}], s:[o]}", "compare", "path",
+			 args->operand, "rev", (json_int_t)args->if_rev, "put",
+			 put);
+}
+
+static int put_value(const struct arguments *args, const char *value,
+		     size_t len)
+{
+	json_t *json = put_document(args, value, len);
+	char *document;
+	int status;
+
+	if (json == NULL) {
+		return output_fail(ERR_EXIT_USAGE,
+				   "PATH and TIME must be valid UTF-8");
+	}
+	document = json_dumps(json, JSON_COMPACT);
+	CHECK(document != NULL);
+	json_decref(json);
+	status = strlen(document) > DOCUMENT_MAX
+			 ? fail_too_large()
+			 : commit(args->mount, document);
+	free(document);
+	return status;
+}
+
+int transaction_put(const struct arguments *args)
+{
+	char *value;
+	size_t len;
+	int status = read_input(&value, &len);
+
+	if (status == 0) {
+		status = put_value(args, value, len);
+	}
+	free(value);
+	return status;
+}

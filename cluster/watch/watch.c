@@ -24,6 +24,8 @@ enum { TYPE_SHIFT = 12 }; /* The position of S_IFMT in a mode. */
 struct slot {
 	uint64_t revision;
 	uint64_t ino;
+	uint64_t parent;
+	uint64_t replaced;
 	uint64_t origin;
 	uint32_t path_at; /* The offset in `paths`. */
 	uint16_t path_len;
@@ -148,6 +150,8 @@ static void append(struct watch *watch, const struct event *event)
 	*slot = (struct slot){
 		.revision = event->revision,
 		.ino = event->ino,
+		.parent = event->parent,
+		.replaced = event->replaced,
 		.origin = event->origin,
 		.path_at = watch->paths_end,
 		.path_len = (uint16_t)event->path_len,
@@ -190,6 +194,8 @@ static void copy_event(struct watch *watch, uint64_t revision,
 	out->event = (struct event){
 		.revision = slot->revision,
 		.ino = slot->ino,
+		.parent = slot->parent,
+		.replaced = slot->replaced,
 		.origin = slot->origin,
 		.op = slot->op,
 		.type = (uint32_t)slot->type << TYPE_SHIFT,

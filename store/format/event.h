@@ -27,6 +27,8 @@ enum event_op {
 struct event {
 	uint64_t revision;
 	uint64_t ino;
+	uint64_t parent;   /* The directory of `path`; 0 for the root. */
+	uint64_t replaced; /* The inode that a rename unlinked there, or 0. */
 	/*
 	 * The session whose system call made this very change, so that its
 	 * kernel knows of it. 0 for transactions and expiry.

@@ -79,6 +79,7 @@ static int append(struct txn *txn, struct event event, struct position at)
 	item = check_malloc(sizeof(*item) + size);
 	write_path(txn, at, item->path, size);
 	event.ino = at.ino;
+	event.parent = size == 0 ? 0 : at.name.parent;
 	event.path = size == 0 ? "." : item->path;
 	event.path_len = size == 0 ? 1 : size - 1;
 	item->event = event;

@@ -134,6 +134,9 @@ static int do_rename(struct txn *txn, struct side *from, struct side *to)
 	int rv = report_move(txn, from, to);
 
 	if (rv == 0 && to->exists) {
+		if (txn->events != NULL) {
+			txn->events->prev->event.replaced = to->inode.attr.ino;
+		}
 		rv = tree_drop_link(txn, &to->inode, &to->name);
 	}
 	if (rv != 0) {

@@ -13,6 +13,7 @@
 
 #include "cluster/raft/configuration.h"
 #include "cluster/raft/consensus.h"
+#include "cluster/watch/watch.h"
 #include "store/base/check.h"
 #include "store/state/store_i.h"
 #include "tests/lib/fakes/db_map.h"
@@ -21,6 +22,7 @@
 #include "tests/sim/sim.h"
 #include "tests/sim/sim_apply.h"
 #include "tests/sim/sim_disk.h"
+#include "tests/sim/transactions.h"
 
 enum { STATE_EVERY = 40 }; /* The mean interval, in entries. */
 
@@ -50,6 +52,8 @@ static size_t members_n;  /* The array's capacity; an id of 0 ends it. */
 static uint64_t current_members[CONSENSUS_MEMBERS_MAX];
 static unsigned current_members_n;
 static uint64_t current_members_index;
+static uint64_t *event_hashes; /* By revision. 0: no node has reported it. */
+static size_t event_hashes_n;
 static uint64_t seed;
 static uint64_t states;
 
@@ -245,6 +249,7 @@ static void applied(struct sim_host *host, struct store *store,
 			results[i].inode.ino,
 			results[i].inode.size,
 			results[i].inode.change,
+			results[i].inode.revision,
 			(uint64_t)results[i].inode.mtime_ns,
 		};
 
@@ -266,6 +271,48 @@ static void applied(struct sim_host *host, struct store *store,
 		invariants_check_state(host, store);
 	}
 }
+
+/* ---- Events ------------------------------------------------------------- */
+
+static void check_event(const struct sim_host *host, const struct event *event)
+{
+	const uint64_t revision = event->revision;
+	const uint64_t fields[] = {event->ino,      event->parent,
+				   event->replaced, event->origin,
+				   event->op,       event->type};
+	const uint64_t hash =
+		XXH3_64bits_withSeed(event->path, event->path_len,
+				     XXH3_64bits(fields, sizeof(fields))) |
+		1;
+
+	event_hashes = grow_to(event_hashes, &event_hashes_n, revision,
+			       sizeof(*event_hashes));
+	if (revision > STORE_FIRST_REVISION + 1 &&
+	    event_hashes[revision - 1] == 0) {
+		invariant_violated("host %u skips the revision before %llu",
+				   host->number, (unsigned long long)revision);
+	}
+	if (event_hashes[revision] != 0 && event_hashes[revision] != hash) {
+		invariant_violated(
+			"host %u has a different event at revision %llu",
+			host->number, (unsigned long long)revision);
+	}
+	event_hashes[revision] = hash;
+	transactions_check_event(event);
+}
+
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+void __wrap_watch_add(struct watch *watch, const struct event *event);
+void __real_watch_add(struct watch *watch, const struct event *event);
+
+void __wrap_watch_add(struct watch *watch, const struct event *event)
+{
+	if (event != NULL && !sim.host->powered_off) {
+		check_event(sim.host, event);
+	}
+	__real_watch_add(watch, event);
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
 /* ---- States ------------------------------------------------------------- */
 
@@ -364,10 +411,13 @@ void invariants_fini(void)
 		}
 	}
 	free(records);
+	free(event_hashes);
 	free(leaders);
 	free(members);
 	records = NULL;
 	records_n = 0;
+	event_hashes = NULL;
+	event_hashes_n = 0;
 	leaders = NULL;
 	leaders_n = 0;
 	members = NULL;

@@ -1,7 +1,7 @@
 /*
  * Checks Raft's safety properties throughout a simulated run. Every append,
  * commit, applied entry and leader is compared with all that came before, on
- * any host.
+ * any host. So is the event of each revision.
  *
  * Source: Ongaro, Ousterhout, "In Search of an Understandable Consensus
  * Algorithm" (2014), figure 3: election safety, log matching, leader

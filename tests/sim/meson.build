@@ -24,13 +24,15 @@ sim_lib = static_library(
   'sim_net.c',
   'sim_uv.c',
   'simulation.c',
+  'transactions.c',
   '../lib/fixtures/store_check.c',
   '../lib/fixtures/store_fixture.c',
   '../lib/fixtures/tempdir.c',
   include_directories: root,
   dependencies: [cmocka_dep, cluster_dep, raft_dep, uv_dep, xxhash_dep],
 )
-# core_hooks.c records messages for replay, and lease_rules.c weakens rules.
+# core_hooks.c records messages for replay, lease_rules.c weakens rules, and
+# invariants.c compares events.
 sim_link_args = []
 foreach name : [
   'consensus_read_index',
@@ -42,6 +44,7 @@ foreach name : [
   'lease_leader_grant',
   'lease_leader_release',
   'rpc_send',
+  'watch_add',
 ]
   sim_link_args += '-Wl,--wrap=' + name
 endforeach

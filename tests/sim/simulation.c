@@ -27,6 +27,7 @@
 #include "tests/sim/members.h"
 #include "tests/sim/scenario.h"
 #include "tests/sim/simulation.h"
+#include "tests/sim/transactions.h"
 
 enum {
 	SECOND_US = 1000 * 1000,
@@ -208,7 +209,8 @@ static bool is_converged(void)
 	struct consensus_view other;
 	unsigned i;
 
-	if (leader == NULL || !clients_idle() || !members_idle()) {
+	if (leader == NULL || !clients_idle() || !transactions_idle() ||
+	    !members_idle()) {
 		return false;
 	}
 	(void)machine_view(leader, &view);
@@ -237,12 +239,14 @@ static void heal(void)
 	members_end();
 	sim_cancel(&replay_event);
 	clients_stop();
+	transactions_stop();
 	lease_reads_stop();
 	if (!poll_until(is_converged, HEAL_LIMIT_US)) {
 		machines_describe();
 		invariant_violated(
 			"the cluster does not converge%s%s",
-			!clients_idle()   ? ": a client is waiting"
+			!clients_idle() || !transactions_idle()
+				? ": a client is waiting"
 			: !members_idle() ? ": a membership change is pending"
 					  : "",
 			machine_leader() != NULL &&
@@ -323,6 +327,7 @@ static void run_phases(void)
 		if (config->lease_hosts != 0) {
 			lease_reads_start_random();
 		}
+		transactions_start(config->think_max_us);
 		(void)simulation_wait(NULL, config->duration_us);
 	}
 	heal();
@@ -358,6 +363,8 @@ void simulation_run(const struct simulation_config *c,
 		.unknown = clients_count()->unknown,
 		.states = invariants_states_compared(),
 		.orphan_reads = clients_count()->orphan_reads,
+		.transfers = transactions_count()->transfers,
+		.expired = transactions_count()->expired,
 	};
 	tear_down();
 	tempdir_remove(dir);

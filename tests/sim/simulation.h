@@ -43,6 +43,8 @@ struct simulation_result {
 	uint64_t unknown;
 	uint64_t states;       /* Whole states that were compared. */
 	uint64_t orphan_reads; /* Reads of open files after their removal. */
+	uint64_t transfers;    /* Of transactions.h. */
+	uint64_t expired;
 };
 
 void simulation_run(const struct simulation_config *config,

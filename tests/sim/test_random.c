@@ -113,6 +113,8 @@ static void add(struct simulation_result *sum,
 	sum->changes += r->changes;
 	sum->states += r->states;
 	sum->orphan_reads += r->orphan_reads;
+	sum->transfers += r->transfers;
+	sum->expired += r->expired;
 }
 
 static void run_seed(uint64_t seed, const struct arguments *a, struct totals *t)
@@ -219,7 +221,8 @@ static void print_totals(const struct arguments *a, const struct totals *t,
 	printf("# %llu runs from seed %llu: %.0f simulated seconds in %.1f, "
 	       "%llu operations, %llu reads, %llu unknown, %llu faults, "
 	       "%llu crashes, %llu membership changes, %llu states compared, "
-	       "%llu reads of removed files, %llu under a lease\n",
+	       "%llu reads of removed files, %llu under a lease, "
+	       "%llu transfers, %llu expiries\n",
 	       (unsigned long long)t->runs, (unsigned long long)a->seed,
 	       (double)s->simulated_us / 1e6, took_s,
 	       (unsigned long long)s->operations, (unsigned long long)s->reads,
@@ -227,7 +230,9 @@ static void print_totals(const struct arguments *a, const struct totals *t,
 	       (unsigned long long)s->crashes, (unsigned long long)s->changes,
 	       (unsigned long long)s->states,
 	       (unsigned long long)s->orphan_reads,
-	       (unsigned long long)s->lease_reads);
+	       (unsigned long long)s->lease_reads,
+	       (unsigned long long)s->transfers,
+	       (unsigned long long)s->expired);
 	printf("# %.0f times as fast as real time, by CPU time\n",
 	       (double)s->simulated_us / 1e6 / t->cpu_s);
 }
@@ -255,7 +260,8 @@ int main(int argc, char **argv)
 	runner_fini();
 	printf("1..2\n%s 1 - all runs keep the invariants\n"
 	       "%s 2 - a seed reproduces its run\n",
-	       t.failed == 0 && t.sum.operations > 0 &&
+	       t.failed == 0 && t.sum.operations > 0 && t.sum.transfers > 0 &&
+			       t.sum.expired > 0 &&
 			       (t.sum.lease_reads > 0) == a.leases
 		       ? "ok"
 		       : "not ok",

@@ -150,7 +150,7 @@ static bool take_item(struct huffle_watcher *w, struct watch_item *item)
 	eventfd_t count;
 
 	while (watcher_next(w->position, item)) {
-		if (item->kind != WATCH_EVENT || key_len == 0 ||
+		if (item->kind != WATCH_EVENT ||
 		    event_affects(&item->event, w->key, key_len)) {
 			return true;
 		}

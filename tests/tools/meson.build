@@ -88,6 +88,13 @@ overwrite = executable(
   dependencies: threads_dep,
 )
 
+library_node = executable(
+  'library_node',
+  'library_node.c',
+  link_with: tool_lib,
+  dependencies: huffleraft_dep,
+)
+
 corrupt_nlink = executable(
   'corrupt_nlink',
   'corrupt_nlink.c',

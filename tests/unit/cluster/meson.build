@@ -23,6 +23,11 @@ foreach name : ['connection', 'membership', 'node', 'peer', 'propose', 'dispatch
   }
 endforeach
 
+library_dep = declare_dependency(
+  sources: files('../../lib/fixtures/library_fixture.c'),
+  dependencies: huffleraft_dep,
+)
+
 certificates_dep = declare_dependency(
   sources: files('../../lib/fixtures/certificates.c'),
   dependencies: cluster_dep,
@@ -102,12 +107,15 @@ membership_wrapped = [
 ]
 
 unit_tests += {
-  'cluster/api/cluster': {'deps': [huffleraft_dep], 'wrap': ['node_open']},
+  'cluster/api/cluster': {'deps': [library_dep]},
   'cluster/api/config': {'deps': [huffleraft_dep, certificates_dep]},
   'cluster/api/huffleraft': {
     'deps': [huffleraft_dep],
     'wrap': ['node_wait_serving', 'thread_start'],
   },
+  'cluster/api/list': {'deps': [library_dep]},
+  'cluster/api/transaction': {'deps': [library_dep]},
+  'cluster/api/watcher': {'deps': [library_dep], 'wrap': ['watcher_next']},
   'cluster/client/propose': {'deps': [fixture_deps['propose']]},
   'cluster/client/propose_session': {'deps': [fixture_deps['propose']]},
   'cluster/client/read_index': {'deps': [cluster_dep]},

@@ -15,129 +15,12 @@
 
 #include <cmocka.h>
 
+#include "cluster/api/handle_i.h"
 #include "cluster/huffleraft.h"
 #include "cluster/node/node.h"
 #include "store/base/check.h"
 #include "store/base/thread.h"
-#include "tests/lib/fixtures/loopback.h"
-#include "tests/lib/fixtures/tempdir.h"
-
-enum {
-	NODES = 3,
-	NODES_MAX = 10,
-	READY_MS = 60000,
-	/* A busy machine can stall a node for a second. */
-	ELECTION_MS = 3000,
-	HEARTBEAT_MS = 300,
-};
-
-#define TOKEN "the same for all of them"
-
-struct fixture {
-	char dir[TEMPDIR_MAX];
-	char listen[NODES_MAX][LOOPBACK_MAX];
-	struct huffle_node *nodes[NODES_MAX];
-	struct node
-		*inner[NODES_MAX]; /* Behind the handles, to inject faults. */
-};
-
-static struct node *last_opened;
-
-/* Intercepts node_open() through the linker's --wrap. */
-/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
-int __real_node_open(struct node **out, const struct node_config *config,
-		     struct err *err);
-int __wrap_node_open(struct node **out, const struct node_config *config,
-		     struct err *err);
-
-int __wrap_node_open(struct node **out, const struct node_config *config,
-		     struct err *err)
-{
-	int rv = __real_node_open(out, config, err);
-
-	last_opened = rv == 0 ? *out : NULL;
-	return rv;
-}
-/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
-
-static int open_node(struct fixture *f, int i)
-{
-	char error[HUFFLE_ERROR_MAX] = "";
-	char data_dir[TEMPDIR_MAX + 32];
-	char name[32];
-	const struct huffle_config config = {
-		.data_dir = data_dir,
-		.name = name,
-		.listen = f->listen[i],
-		.bootstrap = i == 0,
-		.token = TOKEN,
-		.token_len = sizeof(TOKEN) - 1,
-		.request_timeout_ms = READY_MS,
-		.election_timeout_ms = ELECTION_MS,
-		.heartbeat_ms = HEARTBEAT_MS,
-	};
-	int rv;
-
-	(void)snprintf(data_dir, sizeof(data_dir), "%s/d%d", f->dir, i);
-	(void)snprintf(name, sizeof(name), "n%d", i + 1);
-	rv = huffle_open(&f->nodes[i], &config, error);
-	f->inner[i] = last_opened;
-	return rv;
-}
-
-/* Opens node `i` on a free port. */
-static void open_on_free_port(struct fixture *f, int i)
-{
-	loopback_next(f->listen[i]);
-	assert_int_equal(open_node(f, i), 0);
-}
-
-static int set_up(void **state)
-{
-	struct fixture *f = check_calloc(1, sizeof(*f));
-	int i;
-
-	tempdir_create(f->dir);
-	for (i = 0; i < NODES; i++) {
-		open_on_free_port(f, i);
-	}
-	assert_int_equal(huffle_wait(f->nodes[0], READY_MS), 0);
-	assert_int_equal(huffle_join(f->nodes[0], f->listen[1]), 0);
-	assert_int_equal(huffle_wait(f->nodes[1], READY_MS), 0);
-	assert_int_equal(huffle_join(f->nodes[1], f->listen[2]), 0);
-	assert_int_equal(huffle_wait(f->nodes[2], READY_MS), 0);
-	*state = f;
-	return 0;
-}
-
-static int tear_down(void **state)
-{
-	struct fixture *f = *state;
-	int i;
-
-	for (i = 0; i < NODES_MAX; i++) {
-		huffle_close(f->nodes[i]);
-	}
-	tempdir_remove(f->dir);
-	free(f);
-	return 0;
-}
-
-static void set(struct fixture *f, int i, const char *key, const char *value)
-{
-	assert_int_equal(huffle_set(f->nodes[i], key, value, strlen(value)), 0);
-}
-
-static void assert_value(struct fixture *f, int i, const char *key,
-			 const char *value)
-{
-	void *found = NULL;
-	size_t len = 0;
-
-	assert_int_equal(huffle_get(f->nodes[i], key, &found, &len), 0);
-	assert_string_equal(found, value);
-	free(found);
-}
+#include "tests/lib/fixtures/library_fixture.h"
 
 static void writes_are_visible_on_all_nodes(void **state)
 {
@@ -165,8 +48,7 @@ static void entries_from_before_a_restart_are_replicated(void **state)
 	char key[16];
 	int i;
 
-	huffle_close(f->nodes[2]);
-	f->nodes[2] = NULL;
+	close_node(f, 2);
 	for (i = 0; i < 40; i++) {
 		(void)snprintf(key, sizeof(key), "k%d", i);
 		set(f, i % 2, key, key);
@@ -230,7 +112,7 @@ static void two_nodes_continue_when_the_leader_fails(void **state)
 	struct fixture *f = *state;
 	int leader = leader_of(f);
 
-	node_report_corruption(f->inner[leader]);
+	node_report_corruption(f->nodes[leader]->node);
 	assert_int_equal(huffle_remove(f->nodes[leader], "n2"), -EROFS);
 	set(f, (leader + 1) % NODES, "k", "without");
 	assert_value(f, (leader + 2) % NODES, "k", "without");
@@ -363,10 +245,8 @@ static void closing_cancels_a_membership_change(void **state)
 
 	mutex_init(&w.lock);
 	cond_init(&w.cond);
-	huffle_close(f->nodes[0]);
-	huffle_close(f->nodes[1]);
-	f->nodes[0] = NULL;
-	f->nodes[1] = NULL;
+	close_node(f, 0);
+	close_node(f, 1);
 	deadline_ms = clock_ms() + READY_MS;
 	loopback_next(f->listen[NODES]); /* Nothing listens there. */
 	do {                             /* It may have been the last leader. */
@@ -378,8 +258,7 @@ static void closing_cancels_a_membership_change(void **state)
 	assert_int_equal(
 		huffle_join_async(f->nodes[2], f->listen[NODES], complete, &w),
 		0);
-	huffle_close(f->nodes[2]);
-	f->nodes[2] = NULL;
+	close_node(f, 2);
 	assert_int_equal(wait_for(&w), -EINTR);
 	cond_fini(&w.cond);
 	mutex_fini(&w.lock);
@@ -528,7 +407,8 @@ static void writes_follow_completed_renames(void **state)
 	close_renamer(&r);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+#define TEST(name)                                                             \
+	cmocka_unit_test_setup_teardown(name, set_up_cluster, tear_down)
 
 int main(void)
 {

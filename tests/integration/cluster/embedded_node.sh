@@ -1,0 +1,93 @@
+#!/bin/sh
+#
+# Checks a cluster of a daemon and a node of the library: each sees the other's
+# changes, revisions and TTLs. It starts from the data of release 0.3.0, where
+# the library can list but has none of the features of cluster version 4.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/release_lib.sh
+. "$(dirname "$0")/../lib/release_lib.sh"
+
+need_fuse
+select_release 55ae1f3
+M=$WORK/m1
+
+# call WORD...: makes a call on the embedded node; see tools/library_node.c.
+call() {
+	echo "$*" >&7
+	in_shell sh 'read -r line && echo "$line"' <&8
+}
+
+start_embedded_node() {
+	mkfifo "$WORK/calls" "$WORK/results"
+	exec 7<>"$WORK/calls" 8<>"$WORK/results"
+	"$TOOLS/library_node" "$WORK/d2" "$(address_of 2)" "$(address_of 1)" \
+		<&7 >&8 2>"$WORK/n2.log" &
+	EMBEDDED=$!
+	track_pid "$EMBEDDED"
+	is ok call wait && poll is_connected 1 2
+}
+
+stop_embedded_node() {
+	echo quit >&7
+	poll has_ended "$EMBEDDED" && untrack_pid "$EMBEDDED" && wait "$EMBEDDED"
+}
+
+# attribute NAME PATH: prints user.huffleraft.NAME as the daemon sees it.
+attribute() {
+	limit getfattr --absolute-names --only-values -n "user.huffleraft.$1" "$M/$2"
+}
+
+# reports EVENT...: expects these events next.
+reports() {
+	for event in "$@"; do
+		is "$event ok" call next || return 1
+	done
+}
+
+# in_mount SCRIPT: runs a script in the daemon's mount.
+in_mount() {
+	in_shell sh "cd \"\$1\" && $1" "$M"
+}
+
+check "the daemon starts on released data" start_released_node
+check "the embedded node joins" start_embedded_node
+check "the daemon creates files" in_mount 'mkdir app app/dir && ln -s dir app/link'
+check "the library sets a key" is ok call set app/key old
+check "and lists without revisions" \
+	is "dir:directory:0 key:value:0 link:other:0 ok" call list app
+for words in revision "get app/key" "watch ." "ttl app/key 1" "put new v 0 0"; do
+	check "'$words' needs the upgrade" is "Operation not supported" call "$words"
+done
+
+check "the upgrade is finished" finish_upgrade 1
+check "a transaction works at once" is ok call put app/new v 3600000 0
+check "the daemon reads its value" holds "$M/app/new" v
+check "and its TTL" is 1h attribute ttl app/new
+check "the library sets the key again" is ok call set app/key new
+check "the daemon names the writer" is "node=embedded uid=0" attribute mod_by app/key
+REVISION=$(attribute rev app/key)
+check "both have the key's revision" is "new:$REVISION ok" call get app/key
+check "and the tree's" is "$(limit cat "$M/.revision") ok" call revision
+check "a link is not followed" is "Not a directory" call list app/link
+check "the daemon writes the key" in_mount 'echo more >>app/key'
+check "which fails a comparison" is "Operation canceled" call put app/key v 0 "$REVISION"
+
+check "the library watches a key" is ok call watch app/key
+check "the daemon changes it, and renames its parent" \
+	in_mount 'chmod 600 app/new app/key && mv app moved'
+check "the watcher reports both" reports attrib:value:app/key moved_from:directory:app
+check "the library watches the root" is ok call watch .
+check "the daemon changes the root" in_mount 'chmod 750 .'
+check "the library shortens a TTL" is ok call ttl moved/new 1
+check "the watcher reports both, and the expiry" \
+	reports attrib:directory: attrib:value:moved/new delete:value:moved/new
+check "the daemon has removed the file" not limit test -e "$M/moved/new"
+
+check "the embedded node stops" stop_embedded_node
+check "the daemon stops" stop_cluster
+
+finish

@@ -25,6 +25,8 @@ fuzz_targets = {
   'report': [report_dep, fs_dep, cluster_dep],
   'segment': [cluster_dep],
   'token': [cluster_dep],
+  'transaction': [store_dep],
+  'txn_document': [fs_dep, cluster_dep],
   'value': [daemon_dep],
   'vote': [cluster_dep],
 }

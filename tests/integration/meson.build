@@ -56,6 +56,7 @@ quick_tests = {
   'faults/sizeless_disk': [],
   'admin/snapshot_file': [],
   'cluster/stale': [],
+  'cluster/txn': [],
   'posix/read_view': [],
   'posix/syscalls': [],
   'cluster/watch': [],

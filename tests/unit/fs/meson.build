@@ -66,6 +66,7 @@ unit_tests += {
   'fs/control/op_stats': {'deps': [fs_dep]},
   'fs/control/paths': {'deps': [fs_dep]},
   'fs/control/status': {'deps': [fs_dep, cluster_dep]},
+  'fs/control/txn_document': {'deps': [fs_dep, cluster_dep]},
   'fs/daemon/daemonize': {'deps': [daemon_dep]},
   'fs/daemon/log_sink': {'deps': [daemon_dep]},
   'fs/daemon/main': {

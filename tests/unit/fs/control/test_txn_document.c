@@ -1,0 +1,200 @@
+/* Tests the JSON documents of .txn. Here, ' stands for " in a document. */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "fs/control/txn_document.h"
+#include "store/base/check.h"
+#include "store/format/transaction.h"
+
+struct parsed {
+	struct txn_document document;
+	struct transaction transaction;
+	uint8_t *data;
+	struct err err;
+};
+
+static void clear(struct parsed *p)
+{
+	txn_document_clear(&p->document);
+	free(p->data);
+	*p = (struct parsed){0};
+}
+
+/* Appends one byte at a time. Returns -EAGAIN if the document has not ended. */
+static int parse(struct parsed *p, const char *text)
+{
+	size_t len;
+	int rv = 0;
+
+	for (const char *at = text; rv == 0 && *at != '\0'; at++) {
+		rv = txn_document_append(&p->document, *at == '\'' ? "\"" : at,
+					 1, &p->err);
+	}
+	if (rv != 0 || !p->document.scan.ended) {
+		return rv != 0 ? rv : -EAGAIN;
+	}
+	rv = txn_document_encode(&p->document, &p->data, &len, &p->err);
+	return rv != 0 ? rv : transaction_decode(&p->transaction, p->data, len);
+}
+
+static void every_key_reaches_its_step(void **state)
+{
+	struct parsed p = {0};
+	const struct transaction_step *s = p.transaction.steps;
+
+	(void)state;
+	assert_int_equal(
+		parse(&p,
+		      "\n{'delete':['f'],'put':[{'path':'d','value':'\\u0000"
+		      "}','ttl':'2m','ephemeral':true,'mode':'0600'},"
+		      "{'path':'e','value':''}],'compare':[{'path':'a',"
+		      "'rev':9007199254740993},{'path':'b','exists':true},"
+		      "{'path':'c','exists':false}]}\n"),
+		0);
+	assert_int_equal(p.transaction.n, 6);
+	assert_int_equal(s[0].revision, 9007199254740993);
+	assert_int_equal(s[1].op, TRANSACTION_IF_EXISTS);
+	assert_int_equal(s[2].op, TRANSACTION_IF_ABSENT);
+	assert_int_equal(s[3].value_len, 2);
+	assert_memory_equal(s[3].value, "\0}", 2);
+	assert_int_equal(s[3].ttl_ms, 120000);
+	assert_int_equal(s[3].mode, 0600);
+	assert_true(s[3].ephemeral);
+	assert_int_equal(s[4].mode, 0644);
+	assert_false(s[4].ephemeral);
+	assert_int_equal(s[5].op, TRANSACTION_DELETE);
+	clear(&p);
+}
+
+static void base64_must_be_padded_and_may_have_newlines(void **state)
+{
+	static const char *const cases[][2] = {
+		{"", ""},
+		{"YQ==", "a"},
+		{"YWI=", "ab"},
+		{"+/+/", "\373\377\277"},
+		{"YW\\nJj\\n", "abc"},
+		{"YQ", NULL},
+		{"YQ=", NULL},
+		{"Y===", NULL},
+		{"YWJj=", NULL},
+		{"YQ==YQ==", NULL},
+		{"YW-j", NULL},
+		{"YWJ\\u0000", NULL},
+	};
+	struct parsed p = {0};
+	const struct transaction_step *s = p.transaction.steps;
+	char text[128];
+
+	(void)state;
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		const char *value = cases[i][1];
+
+		(void)snprintf(text, sizeof(text),
+			       "{'compare':[{'path':'a','value_base64':'%s'}]}",
+			       cases[i][0]);
+		assert_int_equal(parse(&p, text), value != NULL ? 0 : -EINVAL);
+		if (value != NULL) {
+			assert_int_equal(s->value_len, strlen(value));
+			assert_memory_equal(s->value, value, s->value_len);
+		}
+		clear(&p);
+	}
+}
+
+static void an_invalid_document_ends_and_names_its_cause(void **state)
+{
+	static const char *const cases[][2] = {
+		{"[", "must be a JSON object"},
+		{"{'put':[}", "invalid JSON at line 1, column 9"},
+		{"{'put':[{'path':'a}]}\n", "invalid JSON"},
+		{"{}{}", "end of file expected"},
+		{"{'put':[],'put':[]}", "duplicate"},
+		{"{'put\\u0000':[]}", "NUL"},
+		{"{'get':[]}", "unknown key \"get\""},
+		{"{'put':{}}", "\"put\" must be an array"},
+		{"{'put':['a']}", "put[0]: the element must be an object"},
+		{"{'delete':['a',1]}", "delete[1]: the path must be a string"},
+		{"{'delete':['/a']}", "must be relative"},
+		{"{'compare':[{'path':'a'}]}", "exactly one"},
+		{"{'compare':[{'path':'a','rev':1,'value':''}]}",
+		 "exactly one"},
+		{"{'compare':[{'path':'a','rev':-1}]}", "\"rev\""},
+		{"{'compare':[{'path':'a','rev':1.0}]}", "\"rev\""},
+		{"{'compare':[{'path':'a','exists':0}]}", "\"exists\""},
+		{"{'put':[{'path':'a','rev':1}]}", "unknown key \"rev\""},
+		{"{'put':[{'path':'a'}]}", "either"},
+		{"{'put':[{'path':'a','value':1}]}", "either"},
+		{"{'put':[{'path':'a','value':'','value_base64':''}]}",
+		 "either"},
+		{"{'put':[{'path':'a','value':'','mode':600}]}", "\"mode\""},
+		{"{'put':[{'path':'a','value':'','mode':'680'}]}", "\"mode\""},
+		{"{'put':[{'path':'a','value':'','ttl':'0'}]}", "\"ttl\""},
+		{"{'put':[{'path':'a','value':'','ttl':'1\\u0000'}]}",
+		 "\"ttl\""},
+		{"{'put':[{'path':'a','value':'','ephemeral':1}]}", "true or"},
+	};
+	struct parsed p = {0};
+
+	(void)state;
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		if (parse(&p, cases[i][0]) != -EINVAL ||
+		    strstr(p.err.text, cases[i][1]) == NULL) {
+			fail_msg("%s: %s", cases[i][0], p.err.text);
+		}
+		clear(&p);
+	}
+}
+
+static void brackets_in_strings_do_not_end_a_document(void **state)
+{
+	struct parsed p = {0};
+
+	(void)state;
+	assert_int_equal(parse(&p, "{'delete':['\\']}','\\\\']"), -EAGAIN);
+	assert_int_equal(parse(&p, "}"), 0);
+	clear(&p);
+}
+
+/* Repeats `text` after `start` until that has a result. */
+static int repeat(const char *start, const char *text)
+{
+	struct parsed p = {0};
+	int rv = parse(&p, start);
+
+	while (rv == -EAGAIN) {
+		rv = parse(&p, text);
+	}
+	assert_true(p.document.capacity <= TXN_DOCUMENT_MAX + 1);
+	clear(&p);
+	return rv;
+}
+
+static void an_endless_document_is_refused(void **state)
+{
+	(void)state;
+	assert_int_equal(repeat("", " "), -EFBIG);
+	assert_int_equal(repeat("{'put':[", "{},"), -EFBIG);
+	assert_int_equal(repeat("{'put':", "["), -EINVAL);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(every_key_reaches_its_step),
+		cmocka_unit_test(base64_must_be_padded_and_may_have_newlines),
+		cmocka_unit_test(an_invalid_document_ends_and_names_its_cause),
+		cmocka_unit_test(brackets_in_strings_do_not_end_a_document),
+		cmocka_unit_test(an_endless_document_is_refused),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,181 @@
+/* Tests the encoding and validation of transactions. */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "store/base/check.h"
+#include "store/format/command.h"
+#include "store/format/expiry.h"
+#include "store/format/transaction.h"
+
+static struct transaction_step step(enum transaction_op op, const char *path)
+{
+	return (struct transaction_step){
+		.op = op,
+		.path = path,
+		.path_len = strlen(path),
+	};
+}
+
+static int encode(const struct transaction_step *steps, size_t n)
+{
+	struct err err = {.text = ""};
+	uint8_t *data = NULL;
+	size_t len;
+	int rv = transaction_encode(steps, n, &data, &len, &err);
+
+	assert_int_equal(rv != 0, err.text[0] != '\0');
+	free(data);
+	return rv;
+}
+
+static int encode_path(const char *path)
+{
+	const struct transaction_step one = step(TRANSACTION_PUT, path);
+
+	return encode(&one, 1);
+}
+
+static void the_encoding_is_the_documented_one(void **state)
+{
+	static const uint8_t expected[] =
+		"\1\1\0a\14\0\0\0\0\0\0\0"
+		"\2\1\0b\1\0\0\0x"
+		"\3\1\0c"
+		"\4\1\0d"
+		"\5\1\0e\200\1\1\2\1\0\0\0\0\0\0\1\0\0\0x"
+		"\6\1\0f";
+	static const char *const paths[] = {"a", "b", "c", "d", "e", "f"};
+	struct transaction_step steps[ARRAY_SIZE(paths)];
+	struct transaction decoded;
+	uint8_t *data;
+	size_t len;
+
+	(void)state;
+	for (unsigned i = 0; i < ARRAY_SIZE(steps); i++) {
+		steps[i] = step(TRANSACTION_IF_REVISION + i, paths[i]);
+		steps[i].revision = 12;
+		steps[i].value = (const uint8_t *)"x";
+		steps[i].value_len = 1;
+		steps[i].mode = 0600;
+		steps[i].ttl_ms = 258;
+		steps[i].ephemeral = true;
+	}
+	assert_int_equal(transaction_encode(steps, 6, &data, &len, NULL), 0);
+	assert_int_equal(len, sizeof(expected) - 1);
+	assert_memory_equal(data, expected, len);
+	assert_int_equal(transaction_decode(&decoded, data, len), 0);
+	assert_int_equal(decoded.n, 6);
+	assert_int_equal(decoded.steps[0].revision, 12);
+	assert_int_equal(decoded.steps[4].mode, 0600);
+	assert_int_equal(decoded.steps[4].ttl_ms, 258);
+	assert_true(decoded.steps[4].ephemeral);
+	assert_int_equal(transaction_decode(&decoded, data, len - 1), -EINVAL);
+	free(data);
+}
+
+static void paths_are_plain_and_not_reserved(void **state)
+{
+	static const char *const invalid[] = {
+		"",   "/a",     "a/",   "a//b",     ".",
+		"..", "a/../b", ".txn", ".stale/a", ".rev",
+	};
+	struct transaction_step nul = step(TRANSACTION_IF_ABSENT, "a");
+
+	(void)state;
+	for (size_t i = 0; i < ARRAY_SIZE(invalid); i++) {
+		assert_int_equal(encode_path(invalid[i]), -EINVAL);
+	}
+	nul.path_len++;
+	assert_int_equal(encode(&nul, 1), -EINVAL);
+	assert_int_equal(encode_path("a/.txn"), 0);
+	assert_int_equal(encode_path(".txn2/..."), 0);
+}
+
+/* Encodes a path of `n` components with `len` bytes each. */
+static int encode_components(size_t n, size_t len)
+{
+	char path[8192];
+
+	memset(path, 'x', sizeof(path));
+	for (size_t i = 1; i <= n; i++) {
+		path[i * (len + 1) - 1] = i < n ? '/' : '\0';
+	}
+	return encode_path(path);
+}
+
+static void paths_have_limits(void **state)
+{
+	(void)state;
+	assert_int_equal(encode_components(16, 255), 0);
+	assert_int_equal(encode_components(17, 240), -ENAMETOOLONG);
+	assert_int_equal(encode_components(1, 256), -ENAMETOOLONG);
+	assert_int_equal(encode_components(TRANSACTION_DEPTH_MAX, 1), 0);
+	assert_int_equal(encode_components(TRANSACTION_DEPTH_MAX + 1, 1),
+			 -ENAMETOOLONG);
+}
+
+static int encode_two(const char *put, enum transaction_op op, const char *path)
+{
+	const struct transaction_step steps[] = {step(TRANSACTION_PUT, put),
+						 step(op, path)};
+
+	return encode(steps, 2);
+}
+
+static void changes_must_not_overlap(void **state)
+{
+	(void)state;
+	assert_int_equal(encode_two("a", TRANSACTION_PUT, "a"), -EINVAL);
+	assert_int_equal(encode_two("a", TRANSACTION_PUT, "a/b"), -EINVAL);
+	assert_int_equal(encode_two("a/b", TRANSACTION_DELETE, "a"), -EINVAL);
+	assert_int_equal(encode_two("a", TRANSACTION_PUT, "ab"), 0);
+	assert_int_equal(encode_two("a", TRANSACTION_IF_ABSENT, "a"), 0);
+}
+
+static void steps_and_their_fields_have_limits(void **state)
+{
+	struct transaction_step steps[TRANSACTION_STEPS_MAX + 1];
+	struct transaction_step put = step(TRANSACTION_PUT, "a");
+	uint8_t *value = check_calloc(1, COMMAND_DATA_MAX);
+
+	(void)state;
+	for (size_t i = 0; i < ARRAY_SIZE(steps); i++) {
+		steps[i] = step(TRANSACTION_IF_ABSENT, "a");
+	}
+	assert_int_equal(encode(steps, TRANSACTION_STEPS_MAX), 0);
+	assert_int_equal(encode(steps, TRANSACTION_STEPS_MAX + 1), -EFBIG);
+	put.value = value;
+	put.value_len = COMMAND_DATA_MAX - 19;
+	assert_int_equal(encode(&put, 1), 0);
+	put.value_len++;
+	assert_int_equal(encode(&put, 1), -EFBIG);
+	put.value_len = SIZE_MAX;
+	assert_int_equal(encode(&put, 1), -EFBIG);
+	put.value_len = 0;
+	put.ttl_ms = EXPIRY_TTL_MAX_MS + 1;
+	assert_int_equal(encode(&put, 1), -EINVAL);
+	put.ttl_ms = 0;
+	put.mode = 010000;
+	assert_int_equal(encode(&put, 1), -EINVAL);
+	free(value);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(the_encoding_is_the_documented_one),
+		cmocka_unit_test(paths_are_plain_and_not_reserved),
+		cmocka_unit_test(paths_have_limits),
+		cmocka_unit_test(changes_must_not_overlap),
+		cmocka_unit_test(steps_and_their_fields_have_limits),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,376 @@
+/* Tests the TRANSACTION command. */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include <cmocka.h>
+
+#include "store/base/check.h"
+#include "store/format/expiry.h"
+#include "store/format/transaction.h"
+#include "store/format/version.h"
+#include "tests/lib/fixtures/store_check.h"
+#include "tests/lib/fixtures/store_fixture.h"
+
+enum { ROOT = STORE_ROOT_INO, USER = 1000, GROUP = 100 };
+
+static uint64_t last_origin;
+
+static void event_cb(void *ctx, const struct event *event)
+{
+	(void)ctx;
+	last_origin = event->origin;
+}
+
+static int set_up(void **state)
+{
+	struct store_fixture *f = fixture_new();
+
+	fixture_close(f);
+	f->config.event_cb = event_cb;
+	fixture_open(f);
+	fixture_raise_version(f, CLUSTER_VERSION_TRANSACTIONS);
+	*state = f;
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	store_check(((struct store_fixture *)*state)->store);
+	fixture_free(*state);
+	return 0;
+}
+
+static struct transaction_step step(enum transaction_op op, const char *path,
+				    const char *value)
+{
+	return (struct transaction_step){
+		.op = op,
+		.path = path,
+		.path_len = strlen(path),
+		.value = (const uint8_t *)value,
+		.value_len = strlen(value),
+		.mode = 0600,
+	};
+}
+
+#define PUT(path, value)      step(TRANSACTION_PUT, path, value)
+#define DELETE(path)          step(TRANSACTION_DELETE, path, "")
+#define IF_VALUE(path, value) step(TRANSACTION_IF_VALUE, path, value)
+#define IF_EXISTS(path)       step(TRANSACTION_IF_EXISTS, path, "")
+#define IF_ABSENT(path)       step(TRANSACTION_IF_ABSENT, path, "")
+
+static struct transaction_step if_revision(const char *path, uint64_t revision)
+{
+	struct transaction_step s = step(TRANSACTION_IF_REVISION, path, "");
+
+	s.revision = revision;
+	return s;
+}
+
+static struct transaction_step expiring(const char *path, uint64_t ttl_ms,
+					bool ephemeral)
+{
+	struct transaction_step s = PUT(path, "");
+
+	s.ttl_ms = ttl_ms;
+	s.ephemeral = ephemeral;
+	return s;
+}
+
+/* Runs the steps as `cmd`, and checks that a refusal changes nothing. */
+static int run_as(struct store_fixture *f, struct command cmd,
+		  const struct transaction_step *steps, size_t n)
+{
+	const uint64_t revision = store_revision(f->store);
+	uint8_t *data;
+	size_t len;
+	int code;
+
+	assert_int_equal(transaction_encode(steps, n, &data, &len, NULL), 0);
+	cmd.type = COMMAND_TRANSACTION;
+	cmd.uid = USER;
+	cmd.gid = GROUP;
+	cmd.data = data;
+	cmd.data_len = (uint32_t)len;
+	code = fixture_run(f, cmd);
+	free(data);
+	if (code != 0 || f->results[0].duplicate) {
+		assert_int_equal(store_revision(f->store), revision);
+	} else {
+		assert_int_equal(store_revision(f->store), f->results[0].value);
+	}
+	return code;
+}
+
+#define RUN_AS(f, cmd, ...)                                                    \
+	run_as(f, cmd, (struct transaction_step[]){__VA_ARGS__},               \
+	       ARRAY_SIZE(((struct transaction_step[]){__VA_ARGS__})))
+#define RUN(f, ...) RUN_AS(f, (struct command){0}, __VA_ARGS__)
+
+/* Expects that `last` is refused, and prevents a put and a delete of "old". */
+static void assert_refused(struct store_fixture *f,
+			   struct transaction_step last, int code)
+{
+	assert_int_equal(RUN(f, PUT("new/file", ""), DELETE("old"), last),
+			 code);
+	assert_int_equal(f->results[0].value, 2);
+	assert_int_equal(fixture_lookup(f, ROOT, "new"), 0);
+	assert_int_not_equal(fixture_lookup(f, ROOT, "old"), 0);
+}
+
+static void puts_create_files_and_shared_parents(void **state)
+{
+	struct store_fixture *f = *state;
+	const uint64_t before = store_revision(f->store);
+	struct inode dir;
+	struct inode file;
+
+	last_origin = FIXTURE_SESSION;
+	assert_int_equal(RUN(f, PUT("d/e/a", "1"), PUT("d/b", "2")), 0);
+	assert_int_equal(store_revision(f->store), before + 4);
+	assert_int_equal(last_origin, 0);
+	dir = fixture_getattr(f, fixture_lookup(f, ROOT, "d"));
+	file = fixture_getattr(f, fixture_lookup(f, dir.ino, "b"));
+	assert_int_equal(dir.mode, S_IFDIR | 0755);
+	assert_int_equal(dir.uid, USER);
+	assert_int_equal(file.mode, S_IFREG | 0600);
+	assert_int_equal(file.uid, USER);
+	assert_int_equal(file.gid, GROUP);
+	fixture_assert_contents(f, file.ino, "2", 1);
+}
+
+static void a_put_keeps_the_inode_owner_and_mode(void **state)
+{
+	struct store_fixture *f = *state;
+	const uint64_t ino = fixture_create(f, ROOT, "a", "longer");
+
+	assert_int_equal(RUN(f, PUT("a", "new")), 0);
+	fixture_assert_contents(f, ino, "new", 3);
+	assert_int_equal(fixture_getattr(f, ino).mode, S_IFREG | 0644);
+	assert_int_equal(fixture_getattr(f, ino).uid, 0);
+}
+
+static void comparisons_see_the_state_before_the_changes(void **state)
+{
+	struct store_fixture *f = *state;
+	const uint64_t ino = fixture_create(f, ROOT, "a", "1");
+	const uint64_t revision = fixture_getattr(f, ino).revision;
+
+	assert_int_equal(RUN(f, DELETE("a"), PUT("b", "2"), IF_VALUE("a", "1"),
+			     if_revision("a", revision), IF_EXISTS("a"),
+			     IF_ABSENT("a/x"), IF_ABSENT("b"),
+			     if_revision("b", 0), DELETE("missing/file")),
+			 0);
+	assert_int_equal(fixture_lookup(f, ROOT, "a"), 0);
+	assert_int_not_equal(fixture_lookup(f, ROOT, "b"), 0);
+}
+
+static void a_failed_comparison_changes_nothing(void **state)
+{
+	struct store_fixture *f = *state;
+	const uint64_t ino = fixture_create(f, ROOT, "old", "12");
+	const uint64_t revision = fixture_getattr(f, ino).revision;
+
+	(void)fixture_mkdir(f, ROOT, "dir");
+	(void)fixture_symlink(f, ROOT, "link", "12");
+	assert_refused(f, if_revision("old", revision + 1), -ECANCELED);
+	assert_refused(f, if_revision("old", 0), -ECANCELED);
+	assert_refused(f, if_revision("missing", revision), -ECANCELED);
+	assert_refused(f, IF_VALUE("old", "1"), -ECANCELED);
+	assert_refused(f, IF_VALUE("old", "13"), -ECANCELED);
+	assert_refused(f, IF_VALUE("missing", ""), -ECANCELED);
+	assert_refused(f, IF_VALUE("dir", ""), -ECANCELED);
+	assert_refused(f, IF_VALUE("link", "12"), -ECANCELED);
+	assert_refused(f, IF_EXISTS("missing"), -ECANCELED);
+	assert_refused(f, IF_ABSENT("dir"), -ECANCELED);
+}
+
+static void values_are_compared_across_blocks_and_holes(void **state)
+{
+	static uint8_t value[100000];
+	struct store_fixture *f = *state;
+	const uint64_t ino = fixture_create(f, ROOT, "a", "x");
+	struct transaction_step same = IF_VALUE("a", "");
+
+	assert_int_equal(fixture_write(f, ino, 50000, "y", 1, 0), 0);
+	assert_int_equal(fixture_resize(f, ino, sizeof(value)), 0);
+	value[0] = 'x';
+	value[50000] = 'y';
+	same.value = value;
+	same.value_len = sizeof(value);
+	assert_int_equal(RUN(f, same), 0);
+	for (size_t at = 0; at < sizeof(value); at += 10000) {
+		value[at] ^= 1;
+		assert_int_equal(RUN(f, same), -ECANCELED);
+		value[at] ^= 1;
+	}
+}
+
+static void a_refused_change_changes_nothing(void **state)
+{
+	struct store_fixture *f = *state;
+	const uint64_t ino = fixture_create(f, ROOT, "file", "");
+
+	(void)fixture_create(f, ROOT, "old", "");
+	(void)fixture_mkdir(f, ROOT, "dir");
+	(void)fixture_symlink(f, ROOT, "link", "dir");
+	assert_int_equal(fixture_link(f, ino, ROOT, "twin"), 0);
+	assert_int_equal(fixture_run(f, (struct command){.type = COMMAND_MKNOD,
+							 .parent = ROOT,
+							 .name = "fifo",
+							 .name_len = 4,
+							 .mode = S_IFIFO}),
+			 0);
+	f->limits.value_max = 3;
+	assert_refused(f, PUT("file/x", ""), -ENOTDIR);
+	assert_refused(f, PUT("dir", ""), -EISDIR);
+	assert_refused(f, DELETE("dir"), -EISDIR);
+	assert_refused(f, PUT("link", ""), -ELOOP);
+	assert_refused(f, PUT("link/x", ""), -ELOOP);
+	assert_refused(f, IF_ABSENT("link/x"), -ELOOP);
+	assert_refused(f, PUT("fifo", ""), -EEXIST);
+	assert_refused(f, PUT("file", "1234"), -EFBIG);
+	assert_refused(f, expiring("file", 1000, false), -EMLINK);
+	assert_int_equal(RUN(f, PUT("file", "1"), PUT("twin", "2")), -EINVAL);
+	assert_int_equal(RUN(f, DELETE("link"), DELETE("fifo")), 0);
+}
+
+static void the_quota_applies_to_the_net_effect(void **state)
+{
+	struct store_fixture *f = *state;
+	const uint64_t ino = fixture_create(f, ROOT, "a", "1234");
+
+	assert_int_equal(fixture_link(f, ino, ROOT, "b"), 0);
+	f->limits.bytes_max = 6;
+	assert_int_equal(RUN(f, PUT("c", "12"), PUT("d", "1")), -ENOSPC);
+	assert_int_equal(f->results[0].value, 2);
+	assert_int_equal(RUN(f, PUT("c", "123"), DELETE("a")), -ENOSPC);
+	assert_int_equal(RUN(f, PUT("c", "123456"), DELETE("a"), DELETE("b")),
+			 0);
+	f->limits.bytes_max = 1; /* Only growth is refused. */
+	assert_int_equal(RUN(f, PUT("d", "123"), PUT("c", "123")), 0);
+}
+
+static void the_inode_limit_counts_each_new_parent_once(void **state)
+{
+	struct store_fixture *f = *state;
+
+	for (int missing = 1; missing >= 0; missing--) {
+		/* The root, d, d/e, d/ee and four files. */
+		f->limits.inodes_max = 8 - (uint64_t)missing;
+		assert_int_equal(RUN(f, IF_ABSENT("d/e/a"), PUT("d/e/a", ""),
+				     PUT("d/ee/a", ""), PUT("d/e/b", ""),
+				     PUT("d/a", "")),
+				 missing > 0 ? -ENOSPC : 0);
+	}
+	assert_int_equal(RUN(f, PUT("d/b", ""), DELETE("d/a")), 0);
+}
+
+static void a_put_sets_or_keeps_the_expiry(void **state)
+{
+	struct store_fixture *f = *state;
+	struct record_expiry expiry;
+
+	assert_int_equal(RUN(f, expiring("a", 5000, true)), 0);
+	assert_int_equal(RUN(f, PUT("a", "renewed")), 0);
+	assert_int_equal(
+		store_expiry(f->store, fixture_lookup(f, ROOT, "a"), &expiry),
+		0);
+	assert_int_equal(expiry.ttl_ms, 5000);
+	assert_int_equal(expiry.session, FIXTURE_SESSION);
+	assert_int_equal(expiry.renewed, f->index);
+}
+
+static void the_limit_on_ephemeral_files_counts_all_puts(void **state)
+{
+	enum { BATCH = 65 };
+	struct store_fixture *f = *state;
+	struct transaction_step steps[BATCH];
+	char names[BATCH][16];
+
+	_Static_assert((EXPIRY_EPHEMERAL_MAX - 1) % BATCH == 0, "one is left");
+	for (unsigned n = 0; n < EXPIRY_EPHEMERAL_MAX - 1; n += BATCH) {
+		for (unsigned i = 0; i < BATCH; i++) {
+			(void)snprintf(names[i], sizeof(names[i]), "%u", n + i);
+			steps[i] = expiring(names[i], 0, true);
+		}
+		assert_int_equal(run_as(f, (struct command){0}, steps, BATCH),
+				 0);
+	}
+	assert_int_equal(RUN(f, expiring("a", 0, true), expiring("b", 0, true)),
+			 -EDQUOT);
+	assert_int_equal(RUN(f, expiring("a", 0, true), expiring("0", 0, true)),
+			 0);
+}
+
+static void a_retry_gets_the_first_result(void **state)
+{
+	struct store_fixture *f = *state;
+	const struct command first = {.session = f->session, .seq = 10};
+	const struct command second = {.session = f->session, .seq = 11};
+	uint64_t revision;
+
+	assert_int_equal(RUN_AS(f, first, PUT("b", ""), IF_EXISTS("a")),
+			 -ECANCELED);
+	assert_int_equal(RUN_AS(f, second, IF_ABSENT("a"), PUT("a", "")), 0);
+	revision = f->results[0].value;
+	fixture_close(f);
+	fixture_open(f);
+	assert_int_equal(RUN_AS(f, first, PUT("b", ""), IF_EXISTS("a")),
+			 -ECANCELED);
+	assert_int_equal(f->results[0].value, 1);
+	assert_int_equal(RUN_AS(f, second, IF_ABSENT("a"), PUT("a", "")), 0);
+	assert_true(f->results[0].duplicate);
+	assert_int_equal(f->results[0].value, revision);
+}
+
+static void malformed_data_is_refused(void **state)
+{
+	const struct command cmd = {
+		.type = COMMAND_TRANSACTION,
+		.data = (const uint8_t *)"\6\2\0..",
+		.data_len = 5,
+	};
+
+	assert_int_equal(fixture_run(*state, cmd), -EINVAL);
+}
+
+static void an_older_cluster_refuses_transactions(void **state)
+{
+	struct store_fixture *f = fixture_new();
+
+	(void)state;
+	fixture_raise_version(f, CLUSTER_VERSION_TRANSACTIONS - 1);
+	assert_int_equal(RUN(f, PUT("a", "")), -EOPNOTSUPP);
+	fixture_free(f);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(puts_create_files_and_shared_parents),
+		TEST(a_put_keeps_the_inode_owner_and_mode),
+		TEST(comparisons_see_the_state_before_the_changes),
+		TEST(a_failed_comparison_changes_nothing),
+		TEST(values_are_compared_across_blocks_and_holes),
+		TEST(a_refused_change_changes_nothing),
+		TEST(the_quota_applies_to_the_net_effect),
+		TEST(the_inode_limit_counts_each_new_parent_once),
+		TEST(a_put_sets_or_keeps_the_expiry),
+		TEST(the_limit_on_ephemeral_files_counts_all_puts),
+		TEST(a_retry_gets_the_first_result),
+		TEST(malformed_data_is_refused),
+		cmocka_unit_test(an_older_cluster_refuses_transactions),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

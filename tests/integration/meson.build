@@ -50,6 +50,7 @@ quick_tests = {
   'cluster/leases': [],
   'posix/rename': [],
   'admin/restart': [],
+  'admin/revisions': [],
   'admin/rotation': ['token'],
   'cluster/round_trips': [],
   'cluster/same_configuration': [],

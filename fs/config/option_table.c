@@ -230,6 +230,10 @@ const struct option_spec option_table[] = {
 	 .argument = "OPT[,OPT]",
 	 .help = "mount options such as ro or cache=SECONDS, and\n"
 		 "daemon options such as data-dir=DIR"},
+	{.name = "inotify",
+	 .kind = KIND_SWITCH,
+	 .offset = OFFSET(inotify),
+	 .help = "raise inotify events for other nodes' changes"},
 	{.name = "foreground",
 	 .letter = 'f',
 	 .kind = KIND_SWITCH,

@@ -613,6 +613,9 @@ static int finish(struct parser *p)
 	o->cache_s = p->mount.cache_s;
 	mount_options_format(p->mount.flags, o->mount_options,
 			     sizeof(o->mount_options));
+	if (o->inotify && (o->mount_flags & MOUNT_READ_ONLY) != 0) {
+		return fail(p, "--inotify: cannot be combined with -o ro");
+	}
 	rv = finish_names(p);
 	if (rv == 0) {
 		rv = check_timeouts(p);

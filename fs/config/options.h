@@ -38,6 +38,7 @@ struct options {
 	bool insecure;
 	bool bootstrap;
 	bool exit_on_remove;
+	bool inotify;
 	bool foreground;
 	bool debug;
 	unsigned mount_flags;  /* enum mount_flag, from -o. */

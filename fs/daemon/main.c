@@ -41,6 +41,7 @@
 #include "fs/daemon/http.h"
 #include "fs/daemon/log_sink.h"
 #include "fs/daemon/rlimits.h"
+#include "fs/inotify/calls.h"
 #include "fs/mount/mount.h"
 #include "fs/mount/mountpoint.h"
 #include "store/base/check.h"
@@ -656,6 +657,9 @@ int main(int argc, char **argv)
 
 	if (strcmp(argv[0], REVALIDATE_HELPER_NAME) == 0) {
 		return revalidate_main();
+	}
+	if (strcmp(argv[0], CALLS_HELPER_NAME) == 0) {
+		return calls_main();
 	}
 	tune_malloc();
 	daemonize_prepare(&app.daemon);

@@ -207,6 +207,33 @@ bool files_opened_by(struct files *files, uint64_t ino, pid_t tid)
 	return handle != NULL;
 }
 
+bool files_have_handle(struct files *files, uint64_t ino, bool for_exec)
+{
+	const struct handle *handle;
+	struct file *file;
+
+	mutex_lock(&files->lock);
+	file = file_find_real(files, ino);
+	handle = file == NULL ? NULL : file->handles;
+	while (handle != NULL && for_exec && !handle->for_exec) {
+		handle = handle->next;
+	}
+	mutex_unlock(&files->lock);
+	return handle != NULL;
+}
+
+bool files_is_creating(struct files *files, uint64_t parent, const char *name)
+{
+	struct file_name key = {.parent = parent};
+	bool found;
+
+	memcpy(key.bytes, name, strnlen(name, COMMAND_NAME_MAX));
+	mutex_lock(&files->lock);
+	found = file_find_named(files, &key) != NULL;
+	mutex_unlock(&files->lock);
+	return found;
+}
+
 void files_note_lookup(struct files *files, const struct inode *inode)
 {
 	struct file *file;

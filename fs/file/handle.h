@@ -31,6 +31,9 @@ enum {
 	DEFERRED_RETRY_FULL_MS = 10 * 1000, /* After -ENOSPC. */
 };
 
+/* st_blksize. It makes cp(1) and others write up to 1 MiB in one call. */
+enum { FILE_BLOCK_BYTES = 1024 * 1024 };
+
 struct backup;
 struct caller_ancestry;
 struct txn_file;
@@ -61,6 +64,8 @@ struct handle {
 	struct backup *backup; /* Instead of `text`, for .snapshot. */
 	struct txn_file *txn;  /* For .txn. */
 	struct watch_stream *watch_stream; /* Likewise, for .watch. */
+
+	atomic_bool for_exec; /* Opened by execve(2). */
 
 	struct handle *prev; /* In file_real(file)->handles. */
 	struct handle *next;
@@ -241,6 +246,12 @@ bool files_lookup_provisional(struct files *files, const struct file_name *name,
 
 /* Returns true if thread `tid` has opened the file and not closed it. */
 bool files_opened_by(struct files *files, uint64_t ino, pid_t tid);
+
+/* Returns true if the file has a handle, or one that is `for_exec`. */
+bool files_have_handle(struct files *files, uint64_t ino, bool for_exec);
+
+/* Returns true if a provisional file has that name. */
+bool files_is_creating(struct files *files, uint64_t parent, const char *name);
 
 /* ---- Private to fs/file/ -------------------------------------------- */
 

@@ -217,6 +217,10 @@ static void serve(struct mount *mount, struct fuse_buf *buf)
 		if (n <= 0) {
 			break;
 		}
+		if (inotify_is_helper(mount->fs.inotify, buf->mem, (size_t)n)) {
+			inotify_answer(mount->fs.inotify, buf->mem, (size_t)n);
+			continue;
+		}
 		node_defer_wakeup(mount->fs.node);
 		fuse_session_process_buf(mount->session, buf);
 		node_run_inline(mount->fs.node);
@@ -366,6 +370,7 @@ void mount_stop(struct mount *mount)
 	/* If no worker was started, the mount must still be removed. */
 	ended = mount->workers_n > 0 && mount->running == 0;
 	mutex_unlock(&mount->lock);
+	inotify_stop(mount->fs.inotify); /* Its helper keeps the mount busy. */
 	if (!ended && !is_disconnected(mount)) {
 		mountpoint_unmount(mount->mountpoint, false);
 	}
@@ -433,7 +438,8 @@ static ssize_t session_read(int fd, void *buf, size_t len, void *userdata)
 	const struct fuse_in_header *header = buf;
 	ssize_t n = read(fd, buf, len);
 
-	if (n >= (ssize_t)sizeof(*header)) {
+	if (n >= (ssize_t)sizeof(*header) &&
+	    !inotify_is_helper(mount->fs.inotify, buf, (size_t)n)) {
 		init_flags_inspect(&mount->init_flags, buf, (size_t)n);
 		op_stats_request(mount_op_stats(mount), buf, (size_t)n);
 		surplus_note_caller(&mount->surplus, (pid_t)header->pid);
@@ -474,6 +480,21 @@ static int mount_session(struct mount *mount, struct err *err)
 	return 0;
 }
 
+static int start_inotify(struct mount *mount)
+{
+	struct fs *fs = &mount->fs;
+	const struct inotify_config config = {
+		.session = mount->session,
+		.mountpoint = fs->options->mountpoint,
+		.device = fs->device,
+		.files = &fs->files,
+		.generations = &fs->generations,
+		.logger = &fs->logger,
+	};
+
+	return fs->options->inotify ? inotify_start(&fs->inotify, &config) : 0;
+}
+
 int mount_start(struct mount *mount, struct node *node,
 		struct mountpoint *mountpoint, struct err *err)
 {
@@ -502,6 +523,9 @@ int mount_start(struct mount *mount, struct node *node,
 	}
 	if (rv == 0) {
 		rv = workqueue_start(&mount->fs.requests.workqueue);
+	}
+	if (rv == 0) {
+		rv = start_inotify(mount);
 	}
 	if (rv == 0) {
 		rv = start_workers(mount);

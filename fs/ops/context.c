@@ -71,6 +71,7 @@ void fs_init(struct fs *fs, const struct options *options,
 
 void fs_fini(struct fs *fs)
 {
+	inotify_free(fs->inotify);
 	mutex_fini(&fs->watch_streams.lock);
 	mutex_fini(&fs->backups.lock);
 	mutex_fini(&fs->listings.lock);

@@ -15,6 +15,7 @@
 #include "fs/control/last_error.h"
 #include "fs/control/stale.h"
 #include "fs/file/handle.h"
+#include "fs/inotify/inotify.h"
 #include "fs/lock/cleanup.h"
 #include "fs/lock/sqlite_wal.h"
 #include "fs/lock/waiter.h"
@@ -38,7 +39,8 @@ struct fs {
 	struct logger logger;
 	struct node *node;
 	struct store *store;
-	dev_t device; /* st_dev of the files in the mount. */
+	dev_t device;            /* st_dev of the files in the mount. */
+	struct inotify *inotify; /* NULL without -o inotify. */
 
 	struct last_errors last_errors;
 	struct control control;

@@ -35,6 +35,7 @@ enum {
 	/* After such a timeout, the root skips the barrier for this long. */
 	ROOT_LOCAL_MS = 2000,
 	STATFS_BLOCK_BYTES = 4096,
+	OPEN_FOR_EXEC = 040, /* The kernel's __FMODE_EXEC. */
 };
 
 /* ---- LOOKUP --------------------------------------------------------- */
@@ -154,8 +155,7 @@ static void lookup_after_barrier(struct request *r, int status)
 	sqlite_wal_lookup(&fs->wal, inode.ino, c->name);
 	/* The result is unused: a LOOKUP's attributes are never cached. */
 	(void)deferred_overlay(&fs->files, inode.ino, r->tid, &inode);
-	reply_entry(fs, r->req, &inode, cache_s);
-	request_free(r);
+	reply_lookup(r, &inode, cache_s);
 }
 
 /* A deferred create that failed to commit is not an error of this LOOKUP. */
@@ -207,6 +207,7 @@ void fs_op_forget_multi(fuse_req_t req, size_t n,
 
 	for (size_t i = 0; i < n; i++) {
 		files_forget(&fs->files, forgets[i].ino, forgets[i].nlookup);
+		inotify_forget(fs->inotify, forgets[i].ino, forgets[i].nlookup);
 		sqlite_wal_forget(&fs->wal, forgets[i].ino, forgets[i].nlookup);
 	}
 	fuse_reply_none(req);
@@ -472,6 +473,18 @@ static void open_after_barrier(struct request *r, int status)
 	open_reply(r, noflush);
 }
 
+static void open_with_handle(struct request *r, int status)
+{
+	struct fs *fs = fs_of(r);
+
+	if (fs->options->cache_s == 0) {
+		/* Its LOOKUP passed the barrier. */
+		open_after_barrier(r, status);
+	} else {
+		fs_begin_read(r, r->ino, open_after_barrier);
+	}
+}
+
 static void open_start(struct request *r, int status)
 {
 	struct fs *fs = fs_of(r);
@@ -487,10 +500,11 @@ static void open_start(struct request *r, int status)
 		return;
 	}
 	r->handle = handle_open(&fs->files, r->ino, r->tid);
-	if (fs->options->cache_s == 0) {
-		open_after_barrier(r, 0); /* Its LOOKUP passed the barrier. */
-	} else {
-		fs_begin_read(r, r->ino, open_after_barrier);
+	r->handle->for_exec =
+		(open_request_of(r)->open_flags & OPEN_FOR_EXEC) != 0;
+	if (!r->handle->for_exec ||
+	    !inotify_delay_exec(fs->inotify, r, open_with_handle)) {
+		open_with_handle(r, 0);
 	}
 }
 

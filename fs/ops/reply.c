@@ -6,8 +6,6 @@
 #include <sys/stat.h>
 
 #include "fs/file/deferred.h"
-/* st_blksize. It makes cp(1) and others write up to 1 MiB in one call. */
-enum { BLOCK_BYTES = 1024 * 1024 };
 
 static struct timespec to_timespec(int64_t time_ns)
 {
@@ -33,7 +31,7 @@ static void fill_stat(struct stat *out, const struct inode *inode)
 		.st_uid = inode->uid,
 		.st_gid = inode->gid,
 		.st_size = (off_t)inode->size,
-		.st_blksize = BLOCK_BYTES,
+		.st_blksize = FILE_BLOCK_BYTES,
 		.st_blocks = (blkcnt_t)((inode->size + 511) / 512),
 		.st_atim = to_timespec(inode->atime_ns),
 		.st_mtim = to_timespec(inode->mtime_ns),
@@ -50,8 +48,8 @@ void reply_fill_entry(struct fuse_entry_param *out, const struct inode *inode)
 	fill_stat(&out->attr, inode);
 }
 
-void reply_entry(struct fs *fs, fuse_req_t req, const struct inode *inode,
-		 double cache_s)
+static void send_entry(struct fs *fs, fuse_req_t req, const struct inode *inode,
+		       double cache_s)
 {
 	struct fuse_entry_param entry;
 
@@ -62,7 +60,28 @@ void reply_entry(struct fs *fs, fuse_req_t req, const struct inode *inode,
 	if (fuse_reply_entry(req, &entry) != 0) {
 		/* It was interrupted. */
 		files_forget(&fs->files, inode->ino, 1);
+		inotify_forget(fs->inotify, inode->ino, 1);
 	}
+}
+
+void reply_entry(struct fs *fs, fuse_req_t req, const struct inode *inode,
+		 double cache_s)
+{
+	inotify_note_entry(fs->inotify, inode);
+	send_entry(fs, req, inode, cache_s);
+}
+
+void reply_lookup(struct request *r, const struct inode *inode, double cache_s)
+{
+	struct fs *fs = fs_of(r);
+	int rv = inotify_note_lookup(fs->inotify, r, inode, &cache_s);
+
+	if (rv != 0) {
+		request_reply(r, rv);
+		return;
+	}
+	send_entry(fs, r->req, inode, cache_s);
+	request_free(r);
 }
 
 void reply_attr(struct request *r, const struct inode *inode, double cache_s)

@@ -40,10 +40,12 @@ static void reply_create(struct request *r, struct handle *handle,
 	reply_fill_entry(&entry, inode);
 	fi.fh = (uintptr_t)handle;
 	page_cache_open(&fs->page_cache, inode->ino, flags);
+	inotify_note_entry(fs->inotify, inode);
 	if (fuse_reply_create(r->req, &entry, &fi) != 0) {
 		/* It was interrupted, so the kernel holds no reference. */
 		page_cache_release(&fs->page_cache, inode->ino, flags);
 		files_forget(&fs->files, inode->ino, 1);
+		inotify_forget(fs->inotify, inode->ino, 1);
 		release_handle(fs, handle);
 	}
 	request_free(r);

@@ -521,6 +521,35 @@ bool caller_is_opening(pid_t tid)
 	return call.number == SYS_openat || call.number == SYS_openat2;
 }
 
+bool caller_may_hold_path(pid_t tid)
+{
+	static const long passing_calls[] = {
+#ifdef SYS_stat
+		SYS_stat,       SYS_lstat,      SYS_access,
+		SYS_readlink,
+#endif
+#ifdef SYS_newfstatat
+		SYS_newfstatat,
+#endif
+		SYS_statx,      SYS_faccessat,  SYS_faccessat2,
+		SYS_readlinkat, SYS_getxattr,   SYS_lgetxattr,
+		SYS_listxattr,  SYS_llistxattr, SYS_inotify_add_watch,
+	};
+	struct caller_syscall call;
+
+	if (!caller_get_syscall(tid, &call) &&
+	    !find_syscall(tid, true, &call)) {
+		return true;
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(passing_calls); i++) {
+		if (call.number == passing_calls[i]) {
+			return false;
+		}
+	}
+	return call.number != SYS_openat ||
+	       (call.args[2] & (O_PATH | O_DIRECTORY)) != 0;
+}
+
 bool caller_may_use_offset(pid_t tid)
 {
 	struct caller_syscall call;

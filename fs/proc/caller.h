@@ -70,7 +70,7 @@ bool caller_is_modifying(pid_t tid);
 bool caller_may_use_offset(pid_t tid);
 
 /*
- * The next three functions are only for a thread whose LOOKUP or GETATTR is
+ * The next four functions are only for a thread whose LOOKUP or GETATTR is
  * still unanswered. Reading /proc then waits at most for that thread to fall
  * asleep, so they need no thread switch.
  */
@@ -83,6 +83,14 @@ bool caller_get_syscall(pid_t tid, struct caller_syscall *out);
 
 /* Returns true if the thread is visibly blocked in open(2) or a variant. */
 bool caller_is_opening(pid_t tid);
+
+/*
+ * Returns false only if the thread is seen in a call such as stat(2), after
+ * which the kernel uses the path for at most a file that the daemon has opened.
+ * Other calls may leave a working directory or a mount there. Unlike its
+ * neighbours, this waits for a thread that is still running.
+ */
+bool caller_may_hold_path(pid_t tid);
 
 /* Returns true if the thread is visibly in the daemon's mount namespace. */
 bool caller_shares_mounts(pid_t tid);

@@ -422,6 +422,10 @@ static void request_proposal_cb(struct proposal *proposal, int status,
 		r->status = result->code;
 		r->inode = result->inode;
 		r->value = result->value;
+		atomic_store(&r->requests->applied_id, r->id);
+	} else if ((status == -ETIMEDOUT || status == -EINTR) &&
+		   r->id > atomic_load(&r->requests->unknown_id)) {
+		atomic_store(&r->requests->unknown_id, r->id);
 	}
 	if (r->result_cb != NULL) {
 		r->result_cb(r);

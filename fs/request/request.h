@@ -49,6 +49,9 @@ struct requests {
 	/* The last read barrier passed at once, as under a read lease. */
 	atomic_bool reads_locally;
 	_Atomic uint64_t in_flight; /* Allocated and not yet freed. */
+	/* The newest proposal with an unknown outcome, and the last applied. */
+	_Atomic uint64_t unknown_id;
+	_Atomic uint64_t applied_id;
 
 	struct mutex lock;
 	/* The requests that are waiting and can be interrupted, by ID. */

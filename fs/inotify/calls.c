@@ -1,0 +1,215 @@
+/*
+ * Both sides of a call. A request is the numbers of enum field, then the mount
+ * point, the path and the name.
+ */
+#include "fs/inotify/calls.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <linux/openat2.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <sys/sysmacros.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#include "store/base/check.h"
+
+enum field {
+	FIELD_ACTION,
+	FIELD_DEVICE,
+	FIELD_TARGET,
+	FIELD_TARGET_TYPE,
+	FIELD_TYPE,
+	FIELD_MOUNTPOINT_LEN,
+	FIELD_PATH_LEN,
+	FIELDS,
+};
+
+enum { SHORT_PATH_MAX = 32 };
+
+int calls_make(struct helper *helper, const char *mountpoint, dev_t device,
+	       const struct call *call)
+{
+	char *request;
+	int rv;
+
+	CHECK(asprintf(&request, "%d %ju %" PRIu64 " %u %u %zu %zu %s %s %s",
+		       call->action, (uintmax_t)device, call->target,
+		       call->target_type, call->type, strlen(mountpoint),
+		       strlen(call->path), mountpoint, call->path,
+		       call->name) > 0);
+	rv = helper_call(helper, request);
+	free(request);
+	return rv < 0 ? -EPIPE : -rv; /* The helper's errors are positive. */
+}
+
+/* ---- The helper process ----------------------------------------------- */
+
+static int checked(long result)
+{
+	return result < 0 ? -errno : (int)result;
+}
+
+static void close_if_open(int fd)
+{
+	if (fd >= 0) {
+		(void)close(fd);
+	}
+}
+
+/* Leaves neither the mount of `dir_fd` nor that directory. */
+static int open_beneath(int dir_fd, const char *path)
+{
+	const struct open_how how = {
+		.flags = O_PATH | O_NOFOLLOW,
+		.resolve =
+			RESOLVE_BENEATH | RESOLVE_NO_SYMLINKS | RESOLVE_NO_XDEV,
+	};
+
+	return checked(syscall(SYS_openat2, dir_fd, path, &how, sizeof(how)));
+}
+
+/* Sends no request to a FUSE daemon. Returns zeros after an error. */
+static struct statx identify(int fd)
+{
+	struct statx st;
+
+	return statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, 0, &st) == 0
+		       ? st
+		       : (struct statx){0};
+}
+
+/*
+ * Only this helper's own daemon answers the lookup, and only in its root. So
+ * success proves that all further requests go to answer.h. The device number
+ * alone would not: a restarted daemon may get the same.
+ */
+static int open_scratch(int root_fd, dev_t device)
+{
+	const struct statx st = identify(root_fd);
+	char name[CALLS_SCRATCH_NAME_LEN + 1] = "";
+
+	if (makedev(st.stx_dev_major, st.stx_dev_minor) != device) {
+		return -ENODEV;
+	}
+	memset(name, '.', CALLS_SCRATCH_NAME_LEN);
+	return open_beneath(root_fd, name);
+}
+
+static int remove_name(int dir_fd, const char *name, uint32_t type)
+{
+	return checked(
+		unlinkat(dir_fd, name, S_ISDIR(type) ? AT_REMOVEDIR : 0));
+}
+
+/*
+ * Removes the scratch name at once, so that no program sees it in a path. The
+ * daemon answers ENOENT, which only drops the name, unless this removal is the
+ * CALL_DELETE_SELF.
+ */
+static int open_by_number(int scratch_fd, const struct call *call)
+{
+	char name[SHORT_PATH_MAX];
+	int fd;
+
+	(void)snprintf(name, sizeof(name), "%" PRIu64, call->target);
+	fd = open_beneath(scratch_fd, name);
+	if (fd >= 0) {
+		(void)remove_name(scratch_fd, name, call->target_type);
+	}
+	return fd;
+}
+
+static int modify(const char *path)
+{
+	int fd = checked(open(path, O_WRONLY | O_NONBLOCK));
+
+	if (fd < 0) {
+		return fd;
+	}
+	/* This fails if the kernel wants to clear a set-user-ID bit first. */
+	(void)fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, 1);
+	return checked(close(fd));
+}
+
+static int act(int fd, const struct call *call)
+{
+	char self[SHORT_PATH_MAX];
+
+	if (identify(fd).stx_ino != call->target) {
+		return -ESTALE;
+	}
+	(void)snprintf(self, sizeof(self), "/proc/self/fd/%d", fd);
+	switch (call->action) {
+	case CALL_CREATE:
+		return checked(S_ISDIR(call->type)
+				       ? mkdirat(fd, call->name, 0)
+				       : mknodat(fd, call->name, S_IFREG, 0));
+	case CALL_DELETE:
+		return remove_name(fd, call->name, call->type);
+	case CALL_MODIFY:
+		return modify(self);
+	case CALL_ATTRIB:
+		/* The kernel checks no permission in this namespace. */
+		return checked(removexattr(self, "system.huffleraft"));
+	default:
+		return 0; /* Closing `fd` raises IN_DELETE_SELF. */
+	}
+}
+
+/* Keeps nothing open afterwards, so that the mount is not busy. */
+static int run(const char *mountpoint, dev_t device, const struct call *call)
+{
+	int root_fd = open(mountpoint, O_PATH | O_DIRECTORY | O_NOFOLLOW);
+	int scratch_fd = root_fd < 0 ? -1 : open_scratch(root_fd, device);
+	int fd = -ENODEV;
+	int rv;
+
+	if (scratch_fd >= 0) {
+		fd = call->path[0] == '\0' ? open_by_number(scratch_fd, call)
+					   : open_beneath(root_fd, call->path);
+	}
+	rv = fd < 0 ? fd : act(fd, call);
+	close_if_open(fd);
+	close_if_open(scratch_fd);
+	close_if_open(root_fd);
+	return rv;
+}
+
+static int serve(char *request)
+{
+	uint64_t fields[FIELDS];
+	char *mountpoint;
+	char *path;
+	char *name;
+
+	for (size_t i = 0; i < FIELDS; i++) {
+		fields[i] = strtoull(request, &request, 10);
+	}
+	CHECK(fields[FIELD_MOUNTPOINT_LEN] + fields[FIELD_PATH_LEN] + 3 <=
+	      strlen(request));
+	mountpoint = request + 1;
+	path = mountpoint + fields[FIELD_MOUNTPOINT_LEN] + 1;
+	name = path + fields[FIELD_PATH_LEN] + 1;
+	path[-1] = '\0';
+	name[-1] = '\0';
+	return -run(mountpoint, (dev_t)fields[FIELD_DEVICE],
+		    &(struct call){
+			    .action = (enum call_action)fields[FIELD_ACTION],
+			    .target = fields[FIELD_TARGET],
+			    .target_type = (uint32_t)fields[FIELD_TARGET_TYPE],
+			    .path = path,
+			    .name = name,
+			    .type = (uint32_t)fields[FIELD_TYPE],
+		    });
+}
+
+int calls_main(void)
+{
+	return helper_serve(CALLS_HELPER_NAME, serve);
+}

@@ -1,0 +1,59 @@
+/*
+ * The system calls with which the helper process makes the kernel raise inotify
+ * events. None of them reaches the store: answer.h supplies their replies.
+ *
+ * The calls are those whose replies carry no attributes of a live file. The
+ * kernel takes the size in a reply to SETATTR unchecked, and truncates its
+ * pages to it.
+ *
+ * The scratch directory lets the helper reach an inode by its number. It is in
+ * the root, under a name that is too long for any other program.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include "fs/cache/helper.h"
+#include "store/format/command.h"
+
+/* The helper's argv[0]. */
+#define CALLS_HELPER_NAME "huffle-inotify"
+
+enum { CALLS_SCRATCH_NAME_LEN = COMMAND_NAME_MAX + 1 };
+
+enum call_action {
+	/* On a name in the target, which is a directory. */
+	CALL_CREATE, /* mknod or mkdir: IN_CREATE */
+	CALL_DELETE, /* unlink or rmdir: IN_DELETE */
+	/* On the target itself. */
+	CALL_MODIFY, /* open, fallocate, close: IN_MODIFY, IN_CLOSE_WRITE */
+	CALL_ATTRIB, /* removexattr: IN_ATTRIB */
+	CALL_DELETE_SELF, /* unlink or rmdir in the scratch directory */
+};
+
+struct call {
+	enum call_action action;
+	uint64_t target;
+	uint32_t target_type;
+	const char *path; /* Of the target, as in "./a"; empty: by number. */
+
+	/* For CALL_CREATE and CALL_DELETE; otherwise the name is empty. */
+	const char *name;
+	uint32_t type;
+	uint64_t ino;      /* The inode that gained or lost the name, */
+	uint64_t revision; /* and when. */
+};
+
+/*
+ * Has the helper make the call on the mount of `device`. Errors: -ENODEV if
+ * that is not at `mountpoint`; -EXDEV if another mount covers the path; -ESTALE
+ * if the path leads to another inode; -EPIPE if the helper has failed; those of
+ * the system calls.
+ */
+int calls_make(struct helper *helper, const char *mountpoint, dev_t device,
+	       const struct call *call);
+
+/* The helper's main(). */
+int calls_main(void);

@@ -1,0 +1,415 @@
+/*
+ * The thread that reads events and replays them. It holds one batch; the rest
+ * waits in the node's ring. If the ring overtakes it, or a snapshot replaces
+ * the events, it compares revisions to find out what has changed.
+ */
+#include "fs/inotify/inotify.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+
+#include <linux/fuse.h>
+
+#include "cluster/watch/watch.h"
+#include "fs/control/control.h"
+#include "fs/control/stale.h"
+#include "fs/inotify/replay.h"
+#include "fs/proc/caller.h"
+#include "store/base/check.h"
+#include "store/format/version.h"
+
+enum {
+	BATCH_MAX = 256,
+	BATCH_READS_MAX = 16 * 1024,
+	/* Between the starts of two batches, so that bursts are merged. */
+	BATCH_INTERVAL_MS = 5,
+};
+
+struct inotify {
+	struct replay replay;
+	struct requests *requests; /* Constant. */
+
+	/* Owned by the thread that starts and stops. */
+	pthread_t thread;
+	bool has_thread;
+	struct watcher *watcher; /* NULL once stopped. */
+
+	/* Owned by the thread. */
+	uint64_t revision; /* Of the last item read. */
+	/* Local events up to here are replayed; see is_unreported(). */
+	uint64_t unreported_until;
+	uint64_t settled_id;
+	struct change batch[BATCH_MAX];
+	unsigned batch_n;
+
+	struct mutex lock;
+	struct cond cond;
+	bool is_ready GUARDED_BY(lock); /* The watcher may have more. */
+};
+
+static bool is_stopping(const struct inotify *inotify)
+{
+	return atomic_load(&inotify->replay.cancelled);
+}
+
+/* ---- Batches ---------------------------------------------------------- */
+
+/* Returns true if replaying `earlier` raises the events of `later` too. */
+static bool covers(const struct change *earlier, const struct change *later)
+{
+	const bool is_created =
+		earlier->op == EVENT_CREATE || earlier->op == EVENT_MOVED_TO;
+
+	return earlier->ino == later->ino && earlier->parent == later->parent &&
+	       (later->op == EVENT_MODIFY || later->op == EVENT_ATTRIB) &&
+	       (earlier->op == later->op ||
+		(is_created && later->op == EVENT_MODIFY &&
+		 S_ISREG(later->type))) &&
+	       strcmp(earlier->name, later->name) == 0;
+}
+
+static void add_change(struct inotify *inotify, const struct event *event,
+		       uint64_t parent, bool is_local)
+{
+	const char *slash = strrchr(event->path, '/');
+	const char *name = slash == NULL ? event->path : slash + 1;
+	struct change *change = &inotify->batch[inotify->batch_n];
+
+	*change = (struct change){
+		.op = event->op,
+		.type = event->type,
+		.ino = event->ino,
+		.parent = parent,
+		.replaced = event->replaced,
+		.revision = event->revision,
+		.read_ms = clock_ms(),
+		.is_local = is_local,
+	};
+	memcpy(change->name, name, strnlen(name, COMMAND_NAME_MAX));
+	for (unsigned i = 0; i < inotify->batch_n; i++) {
+		if (covers(&inotify->batch[i], change)) {
+			return;
+		}
+	}
+	inotify->batch_n++;
+}
+
+/*
+ * Directories that were renamed come first. The helper must not use a new name
+ * in a path before it has raised its IN_CREATE; see known.h.
+ */
+static void replay_batch(struct inotify *inotify)
+{
+	for (int pass = 0; pass < 2; pass++) {
+		for (unsigned i = 0; i < inotify->batch_n; i++) {
+			const struct change *change = &inotify->batch[i];
+			const bool is_first = change->op == EVENT_MOVED_TO &&
+					      S_ISDIR(change->type);
+
+			if (is_first == (pass == 0)) {
+				replay_change(&inotify->replay, change);
+			}
+		}
+	}
+	inotify->batch_n = 0;
+}
+
+/* ---- Gaps ------------------------------------------------------------- */
+
+/* An entry that the kernel does not know is reported as new. */
+static void add_if_changed(struct inotify *inotify, uint64_t dir,
+			   const struct store_dirent *entry)
+{
+	struct event event = {.revision = inotify->revision + 1,
+			      .ino = entry->ino,
+			      .op = EVENT_CREATE,
+			      .type = entry->type,
+			      .path = entry->name};
+	struct inode inode;
+
+	if (store_getattr(inotify->requests->store, NULL, entry->ino, &inode) ==
+		    0 &&
+	    inode.revision > inotify->revision) {
+		if (known_type(&inotify->replay.known, entry->ino) != 0) {
+			event.op = EVENT_MODIFY;
+		}
+		add_change(inotify, &event, dir, false);
+	}
+}
+
+/* Keeps no view of the store while the helper works. */
+static void rescan_entries(struct inotify *inotify, uint64_t ino)
+{
+	char last[COMMAND_NAME_MAX + 1] = "";
+	struct store_dirent entry;
+	struct store_dir *dir;
+	bool is_full = true;
+
+	while (is_full && !is_stopping(inotify) &&
+	       store_dir_open(inotify->requests->store, ino, &dir) == 0) {
+		int rv = last[0] == '\0' ? 0
+					 : store_dir_seek_name(dir, last,
+							       strlen(last), 0);
+
+		is_full = false;
+		while (rv == 0 && !is_full && store_dir_next(dir, &entry) > 0) {
+			add_if_changed(inotify, ino, &entry);
+			memcpy(last, entry.name, entry.name_len + 1);
+			is_full = inotify->batch_n == BATCH_MAX;
+		}
+		store_dir_close(dir);
+		replay_batch(inotify);
+	}
+}
+
+/* Reports what has changed since inotify->revision and may have a watch. */
+static void rescan(struct inotify *inotify)
+{
+	uint64_t *inos;
+	size_t n = known_list(&inotify->replay.known, &inos);
+
+	logger_event(inotify->replay.logger, LOGGER_WARNING, "inotify-gap",
+		     "revision=%" PRIu64, inotify->revision);
+	for (size_t i = 0; i < n && !is_stopping(inotify); i++) {
+		struct inode inode;
+
+		if (store_getattr(inotify->requests->store, NULL, inos[i],
+				  &inode) != 0 ||
+		    inode.nlink == 0) {
+			replay_unlinked(&inotify->replay, inos[i]);
+			continue;
+		}
+		if (S_ISDIR(inode.mode)) {
+			rescan_entries(inotify, inode.ino);
+		}
+		if (inode.revision > inotify->revision) {
+			replay_change(
+				&inotify->replay,
+				&(struct change){.op = EVENT_MODIFY,
+						 .type = inode.mode & S_IFMT,
+						 .ino = inode.ino});
+		}
+	}
+	free(inos);
+}
+
+/* ---- The thread ------------------------------------------------------- */
+
+/*
+ * Returns true if a local event may belong to a call that has failed with an
+ * unknown outcome, so that the kernel raised nothing. Proposals keep their
+ * order, so that ends once a later one has been applied.
+ */
+static bool is_unreported(struct inotify *inotify, const struct event *event)
+{
+	struct requests *requests = inotify->requests;
+	const uint64_t unknown_id = atomic_load(&requests->unknown_id);
+
+	if (unknown_id != inotify->settled_id) {
+		if (atomic_load(&requests->applied_id) < unknown_id) {
+			return true;
+		}
+		inotify->settled_id = unknown_id;
+		inotify->unreported_until = store_revision(requests->store);
+	}
+	return event->revision <= inotify->unreported_until;
+}
+
+/* Returns false if the watcher has run out of items. */
+static bool read_batch(struct inotify *inotify)
+{
+	struct watch_item item;
+	const struct event *event = &item.event;
+
+	for (unsigned n = 0;
+	     n < BATCH_READS_MAX && inotify->batch_n < BATCH_MAX; n++) {
+		if (!watcher_next(inotify->watcher, &item)) {
+			return false;
+		}
+		if (item.kind == WATCH_GAP) {
+			replay_batch(inotify);
+			rescan(inotify);
+		} else if (item.kind == WATCH_EVENT) {
+			const bool is_local =
+				event->origin != 0 &&
+				node_is_own_session(inotify->requests->node,
+						    event->origin);
+
+			if (!is_local || is_unreported(inotify, event)) {
+				add_change(inotify, event, event->parent,
+					   is_local);
+			}
+		}
+		inotify->revision = MAX(inotify->revision, event->revision);
+	}
+	return true;
+}
+
+static void ready_cb(void *ctx)
+{
+	struct inotify *inotify = ctx;
+
+	mutex_lock(&inotify->lock);
+	inotify->is_ready = true;
+	mutex_unlock(&inotify->lock);
+	cond_signal(&inotify->cond);
+}
+
+static void wait_for_events(struct inotify *inotify, uint64_t not_before_ms)
+{
+	mutex_lock(&inotify->lock);
+	while (clock_ms() < not_before_ms) {
+		(void)cond_wait_until(&inotify->cond, &inotify->lock,
+				      not_before_ms);
+	}
+	while (!inotify->is_ready) {
+		cond_wait(&inotify->cond, &inotify->lock);
+	}
+	inotify->is_ready = false;
+	mutex_unlock(&inotify->lock);
+}
+
+static void *inotify_main(void *arg)
+{
+	struct inotify *inotify = arg;
+
+	while (!is_stopping(inotify)) {
+		const bool has_more = read_batch(inotify);
+		const uint64_t next_ms =
+			inotify->batch_n > 0 ? clock_ms() + BATCH_INTERVAL_MS
+					     : 0;
+
+		replay_batch(inotify);
+		atomic_store(&inotify->replay.known.replayed,
+			     inotify->revision);
+		if (!has_more) {
+			wait_for_events(inotify, next_ms);
+		}
+	}
+	return NULL;
+}
+
+/* ---- Starting and stopping -------------------------------------------- */
+
+int inotify_start(struct inotify **out, const struct inotify_config *config)
+{
+	struct inotify *inotify = check_calloc(1, sizeof(*inotify));
+	struct replay *replay = &inotify->replay;
+	struct store *store = config->files->store;
+	int rv;
+
+	*out = inotify;
+	inotify->requests = config->files->requests;
+	mutex_init(&inotify->lock);
+	cond_init(&inotify->cond);
+	replay->session = config->session;
+	replay->mountpoint = config->mountpoint;
+	replay->device = config->device;
+	replay->logger = config->logger;
+	replay->answers.fuse_fd = fuse_session_fd(config->session);
+	replay->answers.files = config->files;
+	replay->answers.generations = config->generations;
+	rv = replay_init(replay);
+	if (rv != 0) {
+		return rv;
+	}
+	if (store_cluster_version(store) < CLUSTER_VERSION_EVENTS) {
+		logger_event(config->logger, LOGGER_WARNING, "inotify-waiting",
+			     "reason=\"%s\"",
+			     "events begin after huffctl upgrade finish");
+	}
+	inotify->revision = MAX(store_revision(store), STORE_FIRST_REVISION);
+	atomic_store(&replay->known.replayed, inotify->revision);
+	inotify->watcher = watcher_open(node_watch(inotify->requests->node), 0,
+					ready_cb, inotify);
+	rv = thread_start(&inotify->thread, "fs-inotify", inotify_main,
+			  inotify);
+	inotify->has_thread = rv == 0;
+	return rv;
+}
+
+void inotify_stop(struct inotify *inotify)
+{
+	if (inotify == NULL || inotify->watcher == NULL) {
+		return;
+	}
+	replay_cancel(&inotify->replay);
+	ready_cb(inotify);
+	if (inotify->has_thread) {
+		(void)pthread_join(inotify->thread, NULL);
+	}
+	watcher_close(inotify->watcher);
+	inotify->watcher = NULL;
+	helper_close(&inotify->replay.helper);
+}
+
+void inotify_free(struct inotify *inotify)
+{
+	if (inotify != NULL) {
+		replay_fini(&inotify->replay);
+		cond_fini(&inotify->cond);
+		mutex_fini(&inotify->lock);
+		free(inotify);
+	}
+}
+
+/* ---- Requests --------------------------------------------------------- */
+
+bool inotify_is_helper(const struct inotify *inotify, const void *message,
+		       size_t len)
+{
+	return inotify != NULL && len >= sizeof(struct fuse_in_header) &&
+	       answers_is_wanted(&inotify->replay.answers, message, len);
+}
+
+void inotify_answer(struct inotify *inotify, const void *message, size_t len)
+{
+	answers_reply(&inotify->replay.answers, message, len);
+}
+
+static bool is_tracked(const struct inotify *inotify, const struct inode *inode)
+{
+	return inotify != NULL && inode->ino != STORE_ROOT_INO &&
+	       inode->ino < CONTROL_INO_MIN && !stale_contains(inode->ino);
+}
+
+void inotify_note_entry(struct inotify *inotify, const struct inode *inode)
+{
+	if (is_tracked(inotify, inode)) {
+		(void)known_add(&inotify->replay.known, inode,
+				(struct known_use){.held = true});
+	}
+}
+
+int inotify_note_lookup(struct inotify *inotify, const struct request *r,
+			const struct inode *inode, double *cache_s)
+{
+	struct known_use use = {.parent = r->proposal.command.parent,
+				.tid = r->tid};
+
+	if (!is_tracked(inotify, inode)) {
+		return 0;
+	}
+	if (known_is_recent(&inotify->replay.known, inode)) {
+		use.held = caller_may_hold_path(r->tid);
+		*cache_s = 0; /* Each use of the name must be seen. */
+	}
+	return known_add(&inotify->replay.known, inode, use) ? 0 : -ESTALE;
+}
+
+void inotify_forget(struct inotify *inotify, uint64_t ino, uint64_t lookups)
+{
+	if (inotify != NULL) {
+		known_forget(&inotify->replay.known, ino, lookups);
+	}
+}
+
+bool inotify_delay_exec(struct inotify *inotify, struct request *r,
+			request_step step)
+{
+	return inotify != NULL && replay_delay_exec(&inotify->replay, r, step);
+}

@@ -1,0 +1,71 @@
+/*
+ * Raises inotify events for changes that did not pass through this mount's
+ * kernel (-o inotify).
+ *
+ * FUSE has no notification for that. A helper process therefore repeats each
+ * change with system calls on the mount, and the daemon answers them without
+ * changing anything:
+ *
+ *   inotify.c  reads the node's events in batches, and merges repeated ones
+ *   replay.c   chooses the calls for each change
+ *   calls.c    makes them, in the helper process
+ *   answer.c   answers their FUSE requests
+ *   known.c    tracks the kernel's inodes, and which names are in use
+ *
+ * `inotify` is NULL without the option, and every function accepts that.
+ *
+ * Thread: any, unless a prototype says otherwise.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "fs/cache/generation.h"
+#include "fs/file/handle.h"
+
+struct inotify;
+
+struct inotify_config {
+	struct fuse_session *session;
+	const char *mountpoint;
+	dev_t device;
+	struct files *files;
+	struct generations *generations;
+	const struct logger *logger;
+};
+
+/*
+ * Starts the helper and the thread, before the first request is served.
+ * Errors: as helper_open() and thread_start(). Owns: inotify_free().
+ */
+int inotify_start(struct inotify **out, const struct inotify_config *config);
+/* Ends both. Requests must still be served meanwhile. Thread: one at a time. */
+void inotify_stop(struct inotify *inotify);
+void inotify_free(struct inotify *inotify);
+
+/*
+ * Returns true if the message from /dev/fuse is a request of the helper. Such a
+ * message must go to inotify_answer() and nowhere else.
+ */
+bool inotify_is_helper(const struct inotify *inotify, const void *message,
+		       size_t len);
+void inotify_answer(struct inotify *inotify, const void *message, size_t len);
+
+/* Counts a kernel reference before the inode is sent in a reply. */
+void inotify_note_entry(struct inotify *inotify, const struct inode *inode);
+
+/*
+ * The same for a LOOKUP of a name in the store. May reduce *cache_s, and reads
+ * /proc. Errors: -ESTALE, with which the LOOKUP must fail; see known_add().
+ */
+int inotify_note_lookup(struct inotify *inotify, const struct request *r,
+			const struct inode *inode, double *cache_s);
+
+/* Drops kernel references, for FORGET. */
+void inotify_forget(struct inotify *inotify, uint64_t ino, uint64_t lookups);
+
+/* As replay_delay_exec(). */
+bool inotify_delay_exec(struct inotify *inotify, struct request *r,
+			request_step step);

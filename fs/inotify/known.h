@@ -1,0 +1,80 @@
+/*
+ * Tracks the inodes that the kernel knows, from the reply that names one to its
+ * FORGET. Only those can have an inotify watch. A record is a tenth of the size
+ * of the kernel's inode, and lives as long.
+ *
+ * The kernel raises IN_CREATE only for a name that it takes to be absent. If a
+ * program has already looked the new name up, the helper must hide it: answer
+ * its own LOOKUP with ENOENT, so that the kernel drops the cached name. That
+ * would detach mounts at or below the name, and mark working directories and
+ * open files as deleted. So the records also say how recent names were used.
+ *
+ * Thread: any.
+ */
+#pragma once
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include "store/base/thread.h"
+#include "store/store.h"
+
+/* By then, an open(2) that has looked a name up has sent its OPEN. */
+enum { KNOWN_QUIET_MS = 10 };
+
+struct known_inode;
+
+struct known {
+	/* No event up to this revision needs a name hidden any more. */
+	_Atomic uint64_t replayed;
+
+	struct mutex lock;
+	struct known_inode *by_ino GUARDED_BY(lock);
+	/* The last revision at which a LOOKUP moved a cached directory. */
+	uint64_t moved GUARDED_BY(lock);
+	/* The cached name that is being dropped; `ino` is 0 if none is. */
+	struct {
+		uint64_t parent;
+		uint64_t ino;
+		pid_t repeated_tid;
+	} hidden GUARDED_BY(lock);
+};
+
+/* The use of a name in a reply. */
+struct known_use {
+	uint64_t parent; /* Of a program's LOOKUP; 0 for other requests. */
+	pid_t tid;
+	bool held; /* The kernel may keep the name in use after the call. */
+};
+
+void known_init(struct known *known);
+void known_fini(struct known *known);
+
+/* Returns true if an event of the inode may still have to be replayed. */
+bool known_is_recent(const struct known *known, const struct inode *inode);
+
+/*
+ * Counts a kernel reference, before the reply. Returns false instead if the
+ * LOOKUP would confirm the name that is being dropped. It must then fail with
+ * ESTALE, and the kernel repeats it when the helper has unlocked the directory.
+ */
+bool known_add(struct known *known, const struct inode *inode,
+	       struct known_use use);
+void known_forget(struct known *known, uint64_t ino, uint64_t lookups);
+
+/* Returns the inode's type, or 0 if the kernel does not know it. */
+uint32_t known_type(struct known *known, uint64_t ino);
+
+/* Lists the known inodes, including the root. Owns: free(*out). */
+size_t known_list(struct known *known, uint64_t **out);
+
+/*
+ * Begins to hide the name that `ino` got in `parent` at `revision`. The helper
+ * must hold the directory's lock, so that no program can newly cache the name.
+ * Errors: -EEXIST if the name may be in use; -EBUSY if it is in use for now.
+ */
+int known_hide(struct known *known, uint64_t parent, uint64_t ino,
+	       uint64_t revision, bool is_open);
+void known_unhide(struct known *known);

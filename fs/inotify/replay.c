@@ -1,0 +1,331 @@
+/*
+ * Turns changes into calls. A watch on a directory needs a call on the name in
+ * it, and a watch on a file needs a call on that inode.
+ */
+#include "fs/inotify/replay.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include <utlist.h>
+
+enum {
+	BUSY_PAUSE_MS = 4,
+	/* The pause doubles after each failure, up to about half a second. */
+	FAILURES_MAX = 10,
+};
+
+int replay_init(struct replay *replay)
+{
+	mutex_init(&replay->lock);
+	mutex_init(&replay->answers.lock);
+	known_init(&replay->known);
+	dir_path_init(&replay->paths, replay->answers.files->store);
+	replay->answers.helper = &replay->helper;
+	replay->answers.known = &replay->known;
+	return helper_open(&replay->helper, CALLS_HELPER_NAME, replay->logger);
+}
+
+void replay_fini(struct replay *replay)
+{
+	dir_path_fini(&replay->paths);
+	known_fini(&replay->known);
+	mutex_fini(&replay->answers.lock);
+	mutex_fini(&replay->lock);
+}
+
+void replay_cancel(struct replay *replay)
+{
+	atomic_store(&replay->cancelled, true);
+	helper_cancel(&replay->helper);
+}
+
+/* ---- Programs that are being executed --------------------------------- */
+
+bool replay_delay_exec(struct replay *replay, struct request *r,
+		       request_step step)
+{
+	bool delays;
+
+	mutex_lock(&replay->lock);
+	delays = replay->writing == r->ino;
+	if (delays) {
+		r->resume = step;
+		LL_PREPEND(replay->delayed, &r->work);
+	}
+	mutex_unlock(&replay->lock);
+	return delays;
+}
+
+/* With 0, resumes the OPENs that have waited. */
+static void set_writing(struct replay *replay, uint64_t ino)
+{
+	struct work *delayed;
+	struct work *work;
+	struct work *tmp;
+
+	mutex_lock(&replay->lock);
+	replay->writing = ino;
+	delayed = replay->delayed;
+	replay->delayed = NULL;
+	mutex_unlock(&replay->lock);
+	LL_FOREACH_SAFE(delayed, work, tmp)
+	{
+		struct request *r = CONTAINER_OF(work, struct request, work);
+
+		request_post(r, r->resume, 0);
+	}
+}
+
+/* ---- One call --------------------------------------------------------- */
+
+/* Returns true if the name does not lead to `ino`, or with 0 to nothing. */
+static bool has_changed(struct replay *replay, const struct change *change,
+			uint64_t ino)
+{
+	struct inode inode;
+	int rv = answers_look_up(&replay->answers, change->parent, change->name,
+				 &inode);
+
+	return ino == 0 ? rv != -ENOENT : rv != 0 || inode.ino != ino;
+}
+
+/* Sets replay->path to a directory, or to a `name` in it. */
+static int find_path(struct replay *replay, uint64_t dir, const char *name)
+{
+	char *path = replay->path;
+	int rv = dir_path_find(&replay->paths, dir, path + 1, PATH_MAX - 1);
+	size_t len;
+
+	path[0] = '.';
+	if (rv != 0 || name == NULL) {
+		return rv;
+	}
+	len = strlen(path);
+	return (size_t)snprintf(path + len, PATH_MAX - len, "/%s", name) <
+			       PATH_MAX - len
+		       ? 0
+		       : -ENAMETOOLONG;
+}
+
+/* Sets the call's target and its path. Errors: -EALREADY if it is obsolete. */
+static int locate(struct replay *replay, const struct change *change,
+		  struct call *call)
+{
+	int rv;
+
+	replay->path[0] = '\0';
+	if (call->action == CALL_CREATE || call->action == CALL_DELETE) {
+		if (has_changed(replay, change, 0) &&
+		    (call->action == CALL_DELETE ||
+		     has_changed(replay, change, change->ino))) {
+			return -EALREADY;
+		}
+		call->target = change->parent;
+		call->target_type = S_IFDIR;
+		call->name = change->name;
+		rv = find_path(replay, change->parent, NULL);
+		if (rv == -ENOENT) { /* The directory was deleted too. */
+			replay->path[0] = '\0';
+			return 0;
+		}
+		return rv;
+	}
+	if (change->parent != 0) {
+		return has_changed(replay, change, change->ino)
+			       ? -EALREADY
+			       : find_path(replay, change->parent,
+					   change->name);
+	}
+	if (call->action == CALL_ATTRIB && S_ISDIR(change->type)) {
+		rv = find_path(replay, change->ino, NULL);
+		return rv == -ENOENT ? -EALREADY : rv;
+	}
+	return 0;
+}
+
+static int attempt(struct replay *replay, const struct change *change,
+		   enum call_action action)
+{
+	struct call call = {
+		.action = action,
+		.target = change->ino,
+		.target_type = change->type,
+		.path = replay->path,
+		.name = "",
+		.type = change->type,
+		.ino = change->ino,
+		.revision = change->revision,
+	};
+	int rv = locate(replay, change, &call);
+	int refusal;
+
+	if (rv != 0) {
+		return rv;
+	}
+	/* An OPEN marks its handle and then checks, so one sees the other. */
+	set_writing(replay, action == CALL_MODIFY ? call.target : 0);
+	answers_begin(&replay->answers, &call);
+	rv = action == CALL_MODIFY && files_have_handle(replay->answers.files,
+							call.target, true)
+		     ? -EBUSY
+		     : calls_make(&replay->helper, replay->mountpoint,
+				  replay->device, &call);
+	refusal = answers_end(&replay->answers);
+	set_writing(replay, 0);
+	return rv == -EEXIST && refusal == -EBUSY ? -EBUSY : rv;
+}
+
+/* Returns true if the helper has failed, or its path was out of date. */
+static bool is_transient(int error)
+{
+	return error == -EPIPE || error == -EAGAIN || error == -ESTALE ||
+	       error == -ENOENT || error == -ENOTDIR || error == -EISDIR ||
+	       error == -ELOOP || error == -ENOMEM;
+}
+
+/* Returns false if the event is due but could not be raised. */
+static bool raise_event(struct replay *replay, const struct change *change,
+			enum call_action action)
+{
+	struct pollfd cancel = {.fd = replay->helper.cancel_fd,
+				.events = POLLIN};
+	unsigned failures = 0;
+	int rv = 0;
+
+	while (!atomic_load(&replay->cancelled)) {
+		rv = attempt(replay, change, action);
+		if (rv == -EBUSY &&
+		    clock_ms() < change->read_ms + REPLAY_BUSY_MS) {
+			(void)poll(&cancel, 1, BUSY_PAUSE_MS);
+		} else if (is_transient(rv) && failures < FAILURES_MAX) {
+			(void)poll(&cancel, 1, (1 << failures++) / 2);
+		} else {
+			break;
+		}
+	}
+	if (rv == 0 || rv == -EALREADY || rv == -EXDEV ||
+	    atomic_load(&replay->cancelled)) {
+		return true;
+	}
+	/* The callers fall back on CALL_ATTRIB. */
+	if (action == CALL_ATTRIB || action == CALL_DELETE_SELF) {
+		logger_event(replay->logger, LOGGER_WARNING, "inotify-lost",
+			     "reason=\"%s\" inode=%" PRIu64,
+			     rv == -ENODEV ? "the mount was moved or covered"
+					   : strerror(-rv),
+			     change->ino);
+	}
+	return false;
+}
+
+/* ---- Changes ---------------------------------------------------------- */
+
+/* Also invalidates the inode's cached attributes, which never blocks. */
+static bool may_be_watched(struct replay *replay, uint64_t ino)
+{
+	if (known_type(&replay->known, ino) == 0) {
+		return false;
+	}
+	(void)fuse_lowlevel_notify_inval_inode(replay->session, ino, -1, 0);
+	return true;
+}
+
+void replay_unlinked(struct replay *replay, uint64_t ino)
+{
+	struct files *files = replay->answers.files;
+	const struct change change = {.ino = ino,
+				      .type = known_type(&replay->known, ino)};
+	struct inode inode;
+	int rv;
+
+	if (change.type == 0 || files_get_provisional(files, ino, &inode)) {
+		return;
+	}
+	rv = store_getattr(files->store, NULL, ino, &inode);
+	if (rv == 0 && inode.nlink > 0) {
+		(void)raise_event(replay, &change, CALL_ATTRIB);
+	} else if (rv == 0 ||
+		   (rv == -ENOENT && !files_have_handle(files, ino, false))) {
+		(void)raise_event(replay, &change, CALL_DELETE_SELF);
+	}
+}
+
+static void replay_written(struct replay *replay, const struct change *change)
+{
+	if (!S_ISREG(change->type) ||
+	    !raise_event(replay, change, CALL_MODIFY)) {
+		(void)raise_event(replay, change, CALL_ATTRIB);
+	}
+}
+
+static void replay_created(struct replay *replay, const struct change *change)
+{
+	/* The records do not show how a local call uses the name. */
+	const bool may_hide = !change->is_local ||
+			      known_type(&replay->known, change->ino) == 0;
+
+	if (!may_hide || !raise_event(replay, change, CALL_CREATE) ||
+	    S_ISREG(change->type)) {
+		replay_written(replay, change);
+	}
+}
+
+/*
+ * A renamed directory comes first. The kernel moves it when the helper looks up
+ * its new name, and would otherwise drop it with the old one.
+ */
+static void replay_deleted(struct replay *replay, const struct change *change,
+			   bool in_parent)
+{
+	const bool moved =
+		S_ISDIR(change->type) && change->op == EVENT_MOVED_FROM;
+	const struct change parent = {.ino = change->parent, .type = S_IFDIR};
+
+	if (moved) {
+		replay_unlinked(replay, change->ino);
+	}
+	if (in_parent && !raise_event(replay, change, CALL_DELETE)) {
+		(void)raise_event(replay, &parent, CALL_ATTRIB);
+	}
+	if (!moved) {
+		replay_unlinked(replay, change->ino);
+	}
+}
+
+void replay_change(struct replay *replay, const struct change *change)
+{
+	const bool in_parent = may_be_watched(replay, change->parent);
+	const bool on_self = may_be_watched(replay, change->ino);
+
+	if (S_ISDIR(change->type) && change->parent != 0) {
+		dir_path_hint(&replay->paths, change->ino, change->name);
+	}
+	switch (change->op) {
+	case EVENT_CREATE:
+	case EVENT_MOVED_TO:
+		if (in_parent) {
+			replay_created(replay, change);
+		}
+		/* Last, so that the kernel no longer has it under the name. */
+		replay_unlinked(replay, change->replaced);
+		break;
+	case EVENT_DELETE:
+	case EVENT_MOVED_FROM:
+		replay_deleted(replay, change, in_parent);
+		break;
+	case EVENT_MODIFY:
+		if (in_parent || on_self) {
+			replay_written(replay, change);
+		}
+		break;
+	default:
+		if (in_parent || on_self) {
+			(void)raise_event(replay, change, CALL_ATTRIB);
+		}
+	}
+}

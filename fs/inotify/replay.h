@@ -1,0 +1,75 @@
+/*
+ * Replays one change: chooses the helper's calls for it, and repeats those that
+ * fail.
+ *
+ * The store may have changed again since the event. A call that no longer fits
+ * is left out, because the later change raises an event for the same path.
+ *
+ * Thread: one at a time, unless a prototype says otherwise.
+ */
+#pragma once
+
+#include <limits.h>
+
+#include "fs/cache/dir_path.h"
+#include "fs/inotify/answer.h"
+#include "store/format/event.h"
+
+/* How long a change waits for programs to finish with its file. */
+enum { REPLAY_BUSY_MS = 100 };
+
+/* An event, with a name instead of its path. */
+struct change {
+	enum event_op op;
+	uint32_t type;
+	uint64_t ino;
+	uint64_t parent; /* 0: the inode itself, under no particular name. */
+	uint64_t replaced;
+	uint64_t revision;
+	uint64_t read_ms;
+	bool is_local; /* The kernel may have made the change itself. */
+	char name[COMMAND_NAME_MAX + 1];
+};
+
+struct replay {
+	/* Constant while requests are served. */
+	struct fuse_session *session;
+	const char *mountpoint;
+	dev_t device;
+	const struct logger *logger;
+
+	struct helper helper;
+	struct known known;
+	struct answers answers;
+	struct dir_paths paths;
+	char path[PATH_MAX];
+	atomic_bool cancelled;
+
+	struct mutex lock;
+	/* The file that the helper opens for writing, and OPENs that wait. */
+	uint64_t writing GUARDED_BY(lock);
+	struct work *delayed GUARDED_BY(lock);
+};
+
+/*
+ * Starts the helper. The caller has set the constant fields of `replay` and of
+ * its `answers`. Errors: as helper_open(). Owns: replay_fini(), in any case.
+ */
+int replay_init(struct replay *replay);
+void replay_fini(struct replay *replay);
+
+void replay_change(struct replay *replay, const struct change *change);
+
+/* Tells the watchers of an inode that it has lost a name, or its last one. */
+void replay_unlinked(struct replay *replay, uint64_t ino);
+
+/* Ends the current replay, and makes later ones do nothing. Thread: any. */
+void replay_cancel(struct replay *replay);
+
+/*
+ * execve(2) fails with ETXTBSY while the helper has the file open for writing.
+ * In that case, returns true, and step(r, 0) follows on the work queue. The
+ * request's handle must already be marked `for_exec`. Thread: any.
+ */
+bool replay_delay_exec(struct replay *replay, struct request *r,
+		       request_step step);

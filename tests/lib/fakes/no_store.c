@@ -15,6 +15,7 @@
 #include "cluster/net/address.h"
 #include "cluster/node/metrics.h"
 #include "cluster/node/node.h"
+#include "cluster/watch/watch.h"
 #include "store/backup/writer.h"
 #include "store/format/version.h"
 #include "store/store.h"
@@ -112,6 +113,34 @@ bool node_is_own_session(struct node *node, uint64_t session)
 	(void)node;
 	(void)session;
 	return true;
+}
+
+struct watch *node_watch(struct node *node)
+{
+	(void)node;
+	return NULL;
+}
+
+struct watcher *watcher_open(struct watch *watch, uint64_t from,
+			     void (*ready_cb)(void *ctx), void *ctx)
+{
+	(void)watch;
+	(void)from;
+	(void)ready_cb;
+	(void)ctx;
+	return NULL;
+}
+
+bool watcher_next(struct watcher *watcher, struct watch_item *out)
+{
+	(void)watcher;
+	(void)out;
+	return false;
+}
+
+void watcher_close(struct watcher *watcher)
+{
+	(void)watcher;
 }
 
 int store_session(struct store *store, uint64_t session, uint64_t *last_seq)

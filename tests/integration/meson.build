@@ -60,6 +60,7 @@ quick_tests = {
   'cluster/txn': [],
   'posix/read_view': [],
   'posix/syscalls': [],
+  'faults/transfers': ['1', '1'], # Rounds and a seed.
   'cluster/watch': [],
   'posix/write_forms': [],
 }
@@ -169,6 +170,7 @@ long_serial_tests = {
   'storm_one': ['cluster/storm', ['12', '1', '1'], 180],
   'tools_long': ['posix/tools', ['3', 'long'], 1200],
   'tools_one': ['posix/tools', ['1'], 300],
+  'transfers_faults': ['faults/transfers', ['12'], 600],
   'upgrade_three_releases': ['admin/upgrade_three_releases', [], 1200],
   'watch_notices': ['faults/watch_notices', [], 300],
   'write_forms_no_ptrace': ['posix/write_forms', ['3', 'ptrace'], 600],

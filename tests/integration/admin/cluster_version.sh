@@ -11,6 +11,8 @@
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 # shellcheck source=tests/integration/lib/release_lib.sh
 . "$(dirname "$0")/../lib/release_lib.sh"
+# shellcheck source=tests/integration/lib/upgrade_events_lib.sh
+. "$(dirname "$0")/../lib/upgrade_events_lib.sh"
 # shellcheck source=tests/integration/lib/docs_lib.sh
 . "$(dirname "$0")/../lib/docs_lib.sh"
 
@@ -20,6 +22,17 @@ select_release "${1:?a commit}"
 
 reminds() {
 	status_field "$1" cluster-version | grep -q 'upgrade finish'
+}
+
+# Changes an old file on n1 once inotifywait is watching it on n3.
+raises_inotify_event() {
+	limit inotifywait -e close_write "$WORK/m3/flushed" 2>&1 |
+		while read -r line; do
+			case $line in
+			*established*) in_shell sh 'echo new >"$1"' "$WORK/m1/flushed/empty" ;;
+			*) echo "$line" ;;
+			esac
+		done | grep "CLOSE_WRITE.* empty$"
 }
 
 check "released data opens" start_released_node
@@ -44,6 +57,10 @@ if ! release_has 2; then
 	check "and stops" stop_node_of 4
 fi
 
+check "the tree is the released one" has_listed_tree "$WORK/m2"
+check_events_refused 2
+limit "$COMPAT/tree.py" list "$WORK/m2" >"$WORK/listing" # The root has new times.
+
 check "an unknown request is refused" fails_with "Invalid argument" \
 	in_shell bash 'echo start >"$1/.ctl/upgrade"' "$WORK/m2"
 check "n3 stops" stop_node_of 3
@@ -51,7 +68,7 @@ check "the status no longer reminds" poll not reminds 2
 check "the upgrade needs all members" \
 	fails_with "Host is down" finish_upgrade 2
 check "and names the missing one" explains 2 "n3 is not connected"
-launch_node 3
+launch_node 3 -o inotify
 check "n3 returns" all_connected 1 2 3
 check "the version has not changed" has_version 1 "$RELEASE_VERSION"
 
@@ -67,6 +84,8 @@ launch_node 4 --learner --join "$(address_of 2)"
 check "a learner joins" node_serves 4
 check "and saves the version" poll has_version 4 "$NEWEST"
 check "it has the released tree" has_listed_tree "$WORK/m4"
+check_old_files flushed 2 1 3 4
+check "-o inotify takes effect without a restart" raises_inotify_event
 check "all stop" stop_cluster
 check "the records are consistent" limit "$HUFFCTL" check --data-dir "$WORK/d1"
 

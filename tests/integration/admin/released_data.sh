@@ -13,6 +13,8 @@
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 # shellcheck source=tests/integration/lib/release_lib.sh
 . "$(dirname "$0")/../lib/release_lib.sh"
+# shellcheck source=tests/integration/lib/upgrade_events_lib.sh
+. "$(dirname "$0")/../lib/upgrade_events_lib.sh"
 
 need_fuse
 [ "$(id -u)" = 0 ] || skip_all "only root can read all files of the fixture"
@@ -80,6 +82,8 @@ check "the node restarts" eval 'stop_node_of 1 && starts'
 check "the tree is still the same" has_listed_tree "$MNT"
 ! release_has 2 || check_learner_follows
 check "the killed daemon's lock is free" limit flock "$MNT/flushed/empty" true
+check "the upgrade is finished" poll finish_upgrade 1
+check_old_files logged 1
 check "old files can be changed" limit "$COMPAT/tree.py" change "$MNT/logged"
 check "new files can be created" limit "$COMPAT/tree.py" create "$MNT/new"
 check "the node stops" stop_node_of 1
@@ -93,6 +97,9 @@ check "an old backup is restored" \
 	limit "$HUFFCTL" snapshot restore "$WORK/backup" --data-dir "$DATA"
 check "the node starts on it" starts
 check "it has the same tree" has_listed_tree "$MNT"
+check "its upgrade is finished" poll finish_upgrade 1
+check_old_files flushed 1
 check "the node stops" stop_node_of 1
+check "the records are consistent" ctl check
 
 finish

@@ -15,6 +15,8 @@
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 # shellcheck source=tests/integration/lib/release_lib.sh
 . "$(dirname "$0")/../lib/release_lib.sh"
+# shellcheck source=tests/integration/lib/upgrade_events_lib.sh
+. "$(dirname "$0")/../lib/upgrade_events_lib.sh"
 # shellcheck source=tests/integration/lib/rolling_lib.sh
 . "$(dirname "$0")/../lib/rolling_lib.sh"
 
@@ -33,12 +35,6 @@ NODE_OPTIONS="$NODE_OPTIONS --cluster-token-file $WORK/token"
 
 has_tree() {
 	has_listed_tree "$WORK/m$1/tree"
-}
-
-create_tree() {
-	limit "$COMPAT/tree.py" create "$WORK/m1/tree" &&
-		limit "$COMPAT/tree.py" label "$WORK/m1/tree" &&
-		limit "$COMPAT/tree.py" list "$WORK/m1/tree" >"$WORK/listing"
 }
 
 # lock_excludes I J: while node I holds a lock, node J does not get it.
@@ -100,10 +96,29 @@ refuses_new_features() {
 		fails_with "Protocol not supported" finish_upgrade 1
 	check "the old members are named" \
 		explains 1 "n2 runs an older release, n3 runs an older release"
+	check_events_refused 1
 	release_has 2 && return
 	check "a learner is refused" fails_with "not supported" \
 		limit mkdir "$WORK/m1/.join/learner@$(address_of 4)"
 	check "with the reason" explains 1 "learners need cluster version 2"
+}
+
+# Stops the cluster, in which only n1 is upgraded, and starts it again.
+versions_store_same_records() {
+	for i in 1 2 3; do
+		node_serves "$i" || return 1
+	done
+	stop_cluster || return 1
+	for i in 1 2; do
+		limit "$HUFFCTL" dump --data-dir "$WORK/d$i" |
+			grep -E '^(inode|dentry|data|xattr) ' >"$WORK/dump$i" || return 1
+	done
+	HUFFLERAFT=$NEW
+	launch_node 1
+	HUFFLERAFT=$OLD
+	launch_node 2
+	launch_node 3
+	all_connected 1 2 3 && cmp "$WORK/dump1" "$WORK/dump2"
 }
 
 # The release mounts once its request timeout has passed.
@@ -150,12 +165,14 @@ check_finishing() {
 	HUFFLERAFT=$NEW
 	launch_node 2
 	check "the new version starts on it" node_serves 2
+	check "the tree is unchanged" has_tree 2
+	check_old_files tree 1 2 3
 }
 
 check "the release is built" build_release
 HUFFLERAFT=$OLD
 check "three nodes of the release" start_cluster 3
-check "a tree with every kind of file" create_tree
+check "a tree with every kind of file" create_old_tree 1
 [ "$FAILED" = 0 ] || finish
 
 replace 1 "$NEW" upgrade
@@ -163,6 +180,7 @@ refuses_new_features 1
 refuses_new_features 2
 leads_mixed_cluster 1 "$NEW"
 leads_mixed_cluster 2 "$OLD"
+check "both versions have stored the same records" versions_store_same_records
 check "the new version installs a snapshot of the release" \
 	gets_snapshot 1 "$NEW" 2
 check "the release installs a snapshot of the new version" \

@@ -14,8 +14,11 @@
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 # shellcheck source=tests/integration/lib/release_lib.sh
 . "$(dirname "$0")/../lib/release_lib.sh"
+# shellcheck source=tests/integration/lib/upgrade_events_lib.sh
+. "$(dirname "$0")/../lib/upgrade_events_lib.sh"
 
 need_fuse
+[ "$(id -u)" = 0 ] || skip_all "only root can create all files of the tree"
 select_release "${1:?a commit}"
 
 # starts DAEMON: starts a stand-alone node that has the value.
@@ -28,7 +31,7 @@ create_released_node() {
 	HUFFLERAFT=$OLD
 	rm -rf "$WORK/d1"
 	start_cluster 1 && in_shell sh 'echo value >"$1/key"' "$MNT" &&
-		stop_node_of 1
+		create_old_tree 1 && stop_node_of 1
 }
 
 # A directory in the place of the temporary file makes each save fail.
@@ -55,6 +58,8 @@ check_upgrade_ends() {
 	check "the release refuses the identity file" release_refuses
 	check "this version starts again" starts "$NEW"
 	check "at that cluster version" is "$NEWEST" status_field 1 cluster-version
+	check "the tree is unchanged" has_listed_tree "$MNT/tree"
+	check_old_files tree 1
 	check "it stops" stop_node_of 1
 	check "the records are consistent" \
 		limit "$HUFFCTL" check --data-dir "$DATA"
@@ -64,6 +69,7 @@ check "the release is built" build_release
 check "it creates a stand-alone node" create_released_node
 [ "$FAILED" = 0 ] || finish
 check "this version opens it" starts "$NEW"
+check_events_refused 1
 check "and stops" stop_node_of 1
 check "the release still opens it" starts "$OLD"
 check "and stops" stop_node_of 1

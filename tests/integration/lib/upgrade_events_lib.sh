@@ -1,0 +1,90 @@
+# shellcheck shell=sh
+# Checks of revisions, events, expiry and transactions on both sides of cluster
+# version 4; source after release_lib.sh.
+
+# create_old_tree I: creates the directory "tree" on node I, below cluster
+# version 4, and lists it in $WORK/listing.
+create_old_tree() {
+	limit "$COMPAT/tree.py" create "$WORK/m$1/tree" &&
+		limit "$COMPAT/tree.py" label "$WORK/m$1/tree" &&
+		limit "$COMPAT/tree.py" list "$WORK/m$1/tree" >"$WORK/listing"
+}
+
+# needs_upgrade I COMMAND...: expects EOPNOTSUPP, and that node I adds the remedy
+# to .error.
+needs_upgrade() {
+	asked=$1
+	shift
+	limit cat "$WORK/m$asked/.error" >"$WORK/errors" &&
+		fails_with "not supported" "$@" &&
+		limit diff "$WORK/errors" "$WORK/m$asked/.error" |
+		grep "^>.*huffctl upgrade finish"
+}
+
+# ctl_needs_upgrade I ARGUMENT...: the same for huffctl.
+ctl_needs_upgrade() {
+	asked=$1
+	shift
+	echo '{"put":[{"path":"refused","value":"1"}]}' |
+		exits_with 5 "huffctl upgrade finish" \
+			limit "$HUFFCTL" "$@" --mount "$WORK/m$asked"
+}
+
+# check_events_refused I: node I runs this version, below cluster version 4.
+check_events_refused() {
+	! release_has 4 || return 0
+	root=$WORK/m$1
+	check "a file is written and locked" \
+		in_shell sh 'echo 1 >"$1" && flock "$1" true' "$root/plain"
+	for file in .revision .watch; do
+		check "$file needs the upgrade" needs_upgrade "$1" limit cat "$root/$file"
+	done
+	check ".txn needs the upgrade" needs_upgrade "$1" \
+		in_shell bash 'echo "{\"delete\":[\"plain\"]}" >"$1/.txn"' "$root"
+	check "a TTL needs the upgrade" needs_upgrade "$1" \
+		limit setfattr -n user.huffleraft.ttl -v 1ms "$root/plain"
+	check "an ephemeral file needs the upgrade" needs_upgrade "$1" \
+		limit setfattr -n user.huffleraft.ephemeral -v 1 "$root/plain"
+	for attribute in rev mod_by fence ttl ephemeral; do
+		check "the file has no $attribute" fails_with "No such attribute" \
+			limit getfattr -n "user.huffleraft.$attribute" "$root/plain"
+	done
+	check "huffctl watch needs the upgrade" ctl_needs_upgrade "$1" watch
+	check "so does huffctl txn" ctl_needs_upgrade "$1" txn
+	check "and huffctl put" ctl_needs_upgrade "$1" put refused
+	check "nothing was created" not limit test -e "$root/refused"
+	check "or removed" limit rm "$root/plain"
+}
+
+# expires_new_file I: lets a TTL run out that is longer than that of tree.py.
+expires_new_file() {
+	limit touch "$WORK/m$1/expiring" &&
+		limit setfattr -n user.huffleraft.ttl -v 1100ms "$WORK/m$1/expiring" &&
+		poll limit test ! -e "$WORK/m$1/expiring"
+}
+
+# keeps_labels FILE: checks the file that `tree.py label` has written.
+keeps_labels() {
+	holds "$1" "never expires" &&
+		is "1s" limit getfattr --only-values -n user.huffleraft.ttl "$1" &&
+		is "plain data" limit getfattr --only-values -n user.huffleraft.rev "$1"
+}
+
+# check_old_files DIR I...: DIR is a tree of tree.py from before cluster version
+# 4, relative to the root. Touches its files, and watches on these nodes.
+check_old_files() {
+	tree=$1
+	first=$2
+	shift
+	for node in "$@"; do
+		set -- "$@" "$WORK/m$node"
+		shift
+	done
+	check "the files in $tree have revisions, and events with their paths" \
+		limit python3 "$COMPAT/../integration/lib/old_files.py" "$tree" "$@"
+	# The fixtures of releases before 0.3.0 have no such file.
+	grep -q "/labelled'" "$WORK/listing" || return 0
+	check "a new TTL removes its file" expires_new_file "$first"
+	check "old attributes remain plain data, and expire nothing" \
+		keeps_labels "$1/$tree/labelled"
+}

@@ -22,6 +22,7 @@ quick_tests = {
   'admin/environment': [],
   'posix/errors': [],
   'posix/exec_unwritten': [],
+  'cluster/expiry': [],
   'admin/export': [],
   'cluster/failover': ['2'], # Rounds.
   'admin/fstab': [],
@@ -83,6 +84,7 @@ long_tests = {
   'faults/corrupt': 240,
   'posix/stale_directory': 180,
   'cluster/deferred_cluster': 120,
+  'faults/expiry_faults': 400,
   'faults/full_cluster': 120,
   'cluster/grow': 240,
   'faults/huffctl_faults': 240,
@@ -216,6 +218,7 @@ integration_env = sanitizer_env + {
 # Sanitizers slow the daemon down.
 time_factor = sanitizer == 'none' ? 1 : 3
 integration_depends = [
+  clockjump,
   compare,
   corrupt_nlink,
   countops,

@@ -121,6 +121,13 @@ slowreply = shared_module(
   dependencies: cc.find_library('dl', required: false),
 )
 
+clockjump = shared_module(
+  'clockjump',
+  '../lib/preload/clockjump.c',
+  name_prefix: '',
+  override_options: ['b_sanitize=none'],
+)
+
 countops = shared_module(
   'countops',
   '../lib/preload/countops.c',

@@ -128,6 +128,7 @@ unit_tests += {
   },
   'fs/ops/readdir_cookie': {'deps': [fs_dep]},
   'fs/ops/write': {'deps': [fake_dep, fs_dep, cluster_dep]},
+  'fs/ops/builtin_xattr': {'deps': [fake_dep, fs_dep, cluster_dep]},
   'fs/ops/xattr': {'deps': [fake_dep, fs_dep, cluster_dep]},
   'fs/proc/caller': {
     'deps': [fs_dep],

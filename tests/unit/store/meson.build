@@ -39,6 +39,7 @@ unit_tests += {
   'store/format/record': {'deps': [store_dep]},
   'store/format/transaction': {'deps': [store_dep]},
   'store/fsck/dump': {'deps': [store_dep]},
+  'store/fsck/expiry': {'deps': [store_dep]},
   'store/fsck/fsck': {'deps': [store_dep]},
   'store/fsck/names': {'deps': [store_dep]},
   'store/fsck/session': {'deps': [store_dep]},
@@ -49,6 +50,10 @@ unit_tests += {
   'store/fsm/apply': {'deps': [store_dep]},
   'store/fsm/content': {'deps': [store_dep]},
   'store/fsm/event': {'deps': [store_dep]},
+  'store/fsm/expiry': {
+    'deps': [store_dep],
+    'wrap': ['clock_ms'],
+  },
   'store/fsm/links': {'deps': [store_dep]},
   'store/fsm/lock': {'deps': [store_dep]},
   'store/fsm/names': {
@@ -72,6 +77,7 @@ unit_tests += {
       'disk_free_bytes',
     ],
   },
+  'store/state/expiry_table': {'deps': [store_dep]},
   'store/state/read': {'deps': [store_dep]},
   'store/state/txn': {
     'deps': [store_dep],

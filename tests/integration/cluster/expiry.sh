@@ -1,0 +1,92 @@
+#!/bin/sh
+#
+# Tests the attributes user.huffleraft.* and expiring files on two nodes, one of
+# them with -o cache. faults/expiry_faults.sh tests when files expire.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/expiry_lib.sh
+. "$(dirname "$0")/../lib/expiry_lib.sh"
+
+as_nobody() {
+	limit setpriv --reuid 65534 --regid 65534 --clear-groups "$@"
+}
+
+# grows FILE NAME COMMAND...: expects the command to raise the attribute.
+grows() {
+	file=$1 name=$2
+	shift 2
+	before=$(attribute "$file" "$name") && "$@" &&
+		[ "$(attribute "$file" "$name")" -gt "$before" ]
+}
+
+explained() {
+	limit grep "$1" "$M1/.error"
+}
+
+check "a node starts" start_cluster 1
+check "an empty file gets a TTL" in_shell sh \
+	'touch "$1" && setfattr -n user.huffleraft.ttl -v 50ms "$1"' "$M1/alone"
+check "it expires in a cluster of one" poll is_gone "$M1/alone"
+check "a node with -o cache joins" join_node 2 -o cache=600
+[ "$FAILED" = 0 ] || finish
+chmod 711 "$WORK"
+limit chmod 777 "$M1"
+
+# ---- Computed attributes ----------------------------------------------
+
+check "a user writes a file" as_nobody sh -c 'echo 1 >"$0"' "$M2/a"
+check "mod_by names the node and the user" \
+	is "node=n2 uid=65534" attribute "$M1/a" mod_by
+check "rev is the tree's revision" \
+	is "$(limit cat "$M1/.revision")" attribute "$M2/a" rev
+check "a write raises it at once on the caching node" \
+	grows "$M2/a" rev in_shell sh 'echo 2 >"$1"' "$M1/a"
+check "it is readable under .stale" \
+	is "$(attribute "$M1/a" rev)" attribute "$M1/.stale/a" rev
+check "a lock raises the fence" grows "$M1/a" fence limit flock "$M2/a" true
+check "rev is read-only" fails_with "not permitted" set_attribute "$M1/a" rev 1
+
+# ---- Who may set what -------------------------------------------------
+
+check "the owner sets a TTL" \
+	as_nobody setfattr -n user.huffleraft.ttl -v 1h "$M2/a"
+check "another node shows it" is 3600s attribute "$M1/a" ttl
+check "a second link is refused" fails_with "not permitted" limit ln "$M1/a" "$M1/b"
+check "with the reason" explained "cannot have a second link"
+check "cp -a copies the file" limit cp -a "$M1/a" "$M1/copy"
+check "the copy has no TTL" fails_with "No such attribute" attribute "$M1/copy" ttl
+check "no attribute is listed" is "" limit getfattr -d -m - "$M1/a" "$M1/copy"
+check "root has a file that all may write" in_shell sh 'umask 0; : >"$1"' "$M1/root"
+check "another user cannot make it expire" fails_with "not permitted" \
+	as_nobody setfattr -n user.huffleraft.ephemeral "$M1/root"
+check "with the reason" as_nobody grep "only the owner or root" "$M1/.error"
+check "the file gets a second link" limit ln "$M1/root" "$M1/link"
+check "it cannot expire" fails_with "Too many links" set_attribute "$M1/link" ttl 1
+check "with the reason" explained "several links"
+check "a directory cannot expire" fails_with "Is a directory" set_attribute "$M1" ttl 1
+
+# ---- Expiry -----------------------------------------------------------
+
+check "the file is renamed" limit mv "$M2/a" "$M2/renamed"
+exec 3<"$M2/renamed"
+first=$(($(limit cat "$M1/.revision") + 2))
+check "the caching node shortens the TTL" set_attribute "$M2/renamed" ttl 50ms
+check "the file goes from its cache" poll is_gone "$M2/renamed"
+check "an open descriptor still reads it" is 2 in_shell sh 'cat <&3'
+exec 3<&-
+check "the expiry is a delete event" is "$first delete renamed" in_shell bash \
+	'exec 3<>"$1/.watch"; echo "from $2" >&3; head -n 1 <&3' "$M1" "$first"
+
+check "node 1 has an ephemeral file" create_with "$M1/one" ephemeral 1
+check "node 2 has another" create_with "$M2/two" ephemeral 1
+check "node 2 is killed" kill_node_of 2
+launch_node 2
+check "its restart removes its file" poll is_gone "$M1/two"
+check "the other file remains" holds "$M1/one" value
+check "the nodes stop" stop_cluster
+check "the records are consistent" limit "$HUFFCTL" check --data-dir "$WORK/d2"
+
+finish

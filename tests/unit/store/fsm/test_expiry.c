@@ -1,0 +1,433 @@
+/* Tests TTLs and ephemeral files, on a clock that the tests set. */
+#include <endian.h>
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "store/backup/detach.h"
+#include "store/base/check.h"
+#include "store/format/version.h"
+#include "tests/lib/fixtures/store_check.h"
+#include "tests/lib/fixtures/store_fixture.h"
+
+enum { ROOT = STORE_ROOT_INO, TTL_MS = 5000, OTHER = 0x07e4, USER = 1000 };
+
+static uint64_t now_ms;
+static char deleted[256]; /* The paths of delete events with origin 0. */
+
+uint64_t __wrap_clock_ms(void);
+uint64_t __wrap_clock_ms(void)
+{
+	return now_ms;
+}
+
+static void event_cb(void *ctx, const struct event *event)
+{
+	const size_t used = strlen(deleted);
+
+	(void)ctx;
+	if (event != NULL && event->op == EVENT_DELETE && event->origin == 0) {
+		(void)snprintf(deleted + used, sizeof(deleted) - used, "%s ",
+			       event->path);
+	}
+}
+
+static int set_up_old(void **state)
+{
+	struct store_fixture *f = fixture_new();
+
+	now_ms = 1000;
+	deleted[0] = '\0';
+	fixture_close(f);
+	f->config.event_cb = event_cb;
+	fixture_open(f);
+	*state = f;
+	return 0;
+}
+
+static int set_up(void **state)
+{
+	(void)set_up_old(state);
+	fixture_raise_version(*state, CLUSTER_VERSION_EXPIRY);
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	store_check(((struct store_fixture *)*state)->store);
+	fixture_free(*state);
+	return 0;
+}
+
+static struct command setting(uint64_t ino, uint64_t target, uint32_t flags)
+{
+	return (struct command){.type = COMMAND_SET_EXPIRY,
+				.ino = ino,
+				.target = target,
+				.uid = USER,
+				.flags = flags};
+}
+
+static int set(struct store_fixture *f, uint64_t ino, uint64_t target,
+	       uint32_t flags)
+{
+	return fixture_run(f, setting(ino, target, flags));
+}
+
+static uint64_t create_with(struct store_fixture *f, const char *name,
+			    uint64_t target, uint32_t flags)
+{
+	const uint64_t ino = fixture_create(f, ROOT, name, "v");
+
+	assert_int_equal(set(f, ino, target, flags), 0);
+	return ino;
+}
+
+static struct record_expiry expiry_of(struct store_fixture *f, uint64_t ino)
+{
+	struct record_expiry expiry;
+
+	assert_int_equal(store_expiry(f->store, ino, &expiry), 0);
+	return expiry;
+}
+
+/* Advances the clock, and returns the EXPIRE that a leader would propose. */
+static struct command due_after(struct store_fixture *f, uint64_t ms)
+{
+	static uint64_t inos[EXPIRY_BATCH_MAX];
+	struct command cmd = {.type = COMMAND_EXPIRE,
+			      .data = (const uint8_t *)inos};
+	size_t n;
+
+	now_ms += ms;
+	n = store_expiry_due(f->store, now_ms, inos, &cmd.target);
+	for (size_t i = 0; i < n; i++) {
+		inos[i] = htole64(inos[i]);
+	}
+	cmd.data_len = (uint32_t)(n * sizeof(inos[0]));
+	return cmd;
+}
+
+static void pass(struct store_fixture *f, uint64_t ms)
+{
+	assert_int_equal(fixture_run(f, due_after(f, ms)), 0);
+}
+
+/* Makes a new session of this node the fixture's. */
+static void open_session(struct store_fixture *f, uint64_t id, uint64_t node)
+{
+	f->session = id;
+	f->seq = 0;
+	assert_int_equal(
+		fixture_run(f, (struct command){.type = COMMAND_SESSION_OPEN,
+						.node_id = node}),
+		0);
+}
+
+static void a_file_expires_under_its_current_name(void **state)
+{
+	struct store_fixture *f = *state;
+	const uint64_t dir = fixture_mkdir(f, ROOT, "d");
+	const uint64_t ino = create_with(f, "a", TTL_MS, 0);
+
+	assert_int_equal(expiry_of(f, ino).ttl_ms, TTL_MS);
+	pass(f, TTL_MS);
+	assert_int_equal(fixture_rename(f, ROOT, "a", dir, "b", 0), 0);
+	(void)fixture_create(f, ROOT, "a", "other");
+	pass(f, 1);
+	assert_string_equal(deleted, "d/b ");
+	assert_int_equal(fixture_lookup(f, dir, "b"), 0);
+	assert_int_not_equal(fixture_lookup(f, ROOT, "a"), 0);
+	assert_int_equal(due_after(f, TTL_MS).data_len, 0);
+	/* It is an orphan, as after unlink(2). */
+	assert_int_equal(fixture_write(f, ino, 1, "w", 1, 0), 0);
+	fixture_assert_contents(f, ino, "vw", 2);
+	assert_int_equal(set(f, ino, TTL_MS, 0), -ENOENT);
+}
+
+static void a_renewal_defeats_an_expire_in_flight(void **state)
+{
+	struct store_fixture *f = *state;
+	const uint64_t ino = create_with(f, "a", TTL_MS, 0);
+	const uint8_t *x = (const uint8_t *)"x";
+	struct command renewals[] = {
+		{.type = COMMAND_TRUNCATE,
+		 .target = fixture_getattr(f, ino).written},
+		{.type = COMMAND_WRITE, .data = x, .data_len = 1},
+		{.type = COMMAND_SETATTR, .set = COMMAND_SET_SIZE},
+		{.type = COMMAND_SETATTR, .set = COMMAND_SET_MTIME_NOW},
+		{.type = COMMAND_SETATTR, .set = COMMAND_SET_ATIME},
+		{.type = COMMAND_CREATE,
+		 .parent = ROOT,
+		 .name = "a",
+		 .name_len = 1},
+		setting(ino, TTL_MS, 0),
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(renewals); i++) {
+		const struct command expire = due_after(f, TTL_MS + 1);
+
+		assert_int_equal(expire.data_len, sizeof(ino));
+		renewals[i].ino = ino;
+		assert_int_equal(fixture_run(f, renewals[i]), 0);
+		assert_int_equal(fixture_run(f, expire), 0);
+		pass(f, TTL_MS);
+		assert_string_equal(deleted, "");
+	}
+}
+
+static void other_changes_do_not_renew(void **state)
+{
+	struct store_fixture *f = *state;
+	const uint64_t ino = create_with(f, "a", TTL_MS, 0);
+	const struct command chmod = {
+		.type = COMMAND_SETATTR, .ino = ino, .set = COMMAND_SET_MODE};
+
+	pass(f, TTL_MS);
+	assert_int_equal(fixture_run(f, chmod), 0);
+	assert_int_equal(fixture_setxattr(f, ino, "user.a", "", 0, 0), 0);
+	pass(f, 1);
+	assert_string_equal(deleted, "a ");
+}
+
+static void clearing_removing_and_replacing_end_a_ttl(void **state)
+{
+	struct store_fixture *f = *state;
+	const uint64_t a = create_with(f, "a", TTL_MS, 0);
+	struct command expire;
+
+	(void)create_with(f, "b", TTL_MS, 0);
+	(void)create_with(f, "c", TTL_MS, 0);
+	(void)fixture_create(f, ROOT, "new", "");
+	expire = due_after(f, TTL_MS + 1);
+	assert_int_equal(set(f, a, 1, COMMAND_XATTR_CREATE), -EEXIST);
+	assert_int_equal(set(f, a, 0, COMMAND_XATTR_REPLACE), 0);
+	assert_int_equal(set(f, a, 0, COMMAND_XATTR_REPLACE), -ENODATA);
+	assert_int_equal(fixture_unlink(f, ROOT, "b"), 0);
+	assert_int_equal(fixture_rename(f, ROOT, "new", ROOT, "c", 0), 0);
+	assert_int_equal(fixture_run(f, expire), 0);
+	assert_string_equal(deleted, "");
+	assert_int_equal(due_after(f, TTL_MS).data_len, 0);
+}
+
+static void only_an_owned_regular_file_with_one_link_expires(void **state)
+{
+	struct store_fixture *f = *state;
+	const uint64_t ino = fixture_create(f, ROOT, "a", "");
+	const struct command chown = {.type = COMMAND_SETATTR,
+				      .ino = ino,
+				      .set = COMMAND_SET_UID,
+				      .uid = USER};
+
+	assert_int_equal(set(f, ROOT, 1, 0), -EISDIR);
+	assert_int_equal(set(f, fixture_symlink(f, ROOT, "s", "a"), 1, 0),
+			 -EINVAL);
+	assert_int_equal(set(f, ino, EXPIRY_TTL_MAX_MS + 1, 0), -EINVAL);
+	assert_int_equal(fixture_link(f, ino, ROOT, "b"), 0);
+	assert_int_equal(set(f, ino, 1, COMMAND_EPHEMERAL), -EMLINK);
+	assert_int_equal(fixture_unlink(f, ROOT, "a"), 0);
+	assert_int_equal(set(f, ino, 1, COMMAND_BY_USER), -EPERM);
+	assert_int_equal(set(f, ino, 1, 0), 0);
+	assert_int_equal(set(f, ino, 0, COMMAND_BY_USER), -EPERM);
+	assert_int_equal(fixture_link(f, ino, ROOT, "c"), -EPERM);
+	assert_int_equal(fixture_run(f, chown), 0);
+	assert_int_equal(set(f, ino, 2, COMMAND_BY_USER), 0);
+	pass(f, 3);
+	assert_string_equal(deleted, "b ");
+}
+
+static void ephemeral_files_go_with_the_session_that_set_them(void **state)
+{
+	struct store_fixture *f = *state;
+	const uint64_t first = fixture_create(f, ROOT, "first", "");
+	const uint64_t moved = create_with(f, "moved", 1, COMMAND_EPHEMERAL);
+	const uint64_t kept = create_with(f, "kept", 1, COMMAND_EPHEMERAL);
+	const struct command end = {.type = COMMAND_SESSION_EXPIRE,
+				    .target = FIXTURE_SESSION};
+
+	(void)create_with(f, "second", 1, COMMAND_EPHEMERAL);
+	assert_int_equal(set(f, first, 1, COMMAND_EPHEMERAL), 0);
+	assert_int_equal(set(f, kept, 0, COMMAND_EPHEMERAL), 0);
+	open_session(f, OTHER, OTHER);
+	assert_int_equal(set(f, moved, 1, COMMAND_EPHEMERAL), 0);
+	pass(f, EXPIRY_TTL_MAX_MS);
+	assert_int_equal(fixture_run(f, end), 0);
+	assert_string_equal(deleted, "first second ");
+	open_session(f, OTHER + 1, OTHER); /* The node has restarted. */
+	assert_string_equal(deleted, "first second moved ");
+}
+
+static void reopening_and_restarting_begin_each_ttl_in_full(void **state)
+{
+	struct store_fixture *f = *state;
+
+	(void)create_with(f, "a", TTL_MS, 0);
+	pass(f, TTL_MS);
+	fixture_close(f);
+	fixture_open(f);
+	pass(f, TTL_MS);
+	store_expiry_restart(f->store, now_ms);
+	pass(f, TTL_MS);
+	assert_string_equal(deleted, "");
+	pass(f, 1);
+	assert_string_equal(deleted, "a ");
+}
+
+static void a_snapshot_replaces_the_expiring_files(void **state)
+{
+	struct store_fixture *f = *state;
+	struct store_fixture *leader = fixture_new();
+	struct err err;
+
+	(void)create_with(f, "old", 1, 0);
+	fixture_raise_version(leader, CLUSTER_VERSION_EXPIRY);
+	(void)fixture_create(leader, ROOT, "kept", "");
+	(void)create_with(leader, "new", TTL_MS, 0);
+	fixture_close(leader);
+	now_ms += TTL_MS;
+	assert_int_equal(store_replace(f->store, leader->db, &err), 0);
+	f->index = leader->index;
+	f->seq = leader->seq;
+	pass(f, TTL_MS);
+	assert_string_equal(deleted, "");
+	pass(f, 1);
+	assert_string_equal(deleted, "new ");
+	fixture_close(f);
+	fixture_free(leader);
+	fixture_open(f);
+}
+
+static void a_recovered_tree_keeps_ttls_and_loses_ephemeral_files(void **state)
+{
+	struct store_fixture *f = *state;
+	struct store_detached detached;
+	struct err err;
+
+	(void)create_with(f, "ttl", TTL_MS, 0);
+	(void)create_with(f, "ephemeral", 1, COMMAND_EPHEMERAL);
+	fixture_close(f);
+	assert_int_equal(store_detach(f->db, "m", 1, &detached, &err), 0);
+	fixture_open(f);
+	f->index = detached.index;
+	open_session(f, OTHER, OTHER);
+	pass(f, TTL_MS);
+	assert_string_equal(deleted, "ephemeral ");
+	pass(f, 1);
+	assert_string_equal(deleted, "ephemeral ttl ");
+}
+
+/* Creates `n` files with a setting, COMMAND_BATCH_MAX in each entry. */
+static void fill(struct store_fixture *f, unsigned n, uint32_t flags)
+{
+	struct command *cmds = check_calloc(COMMAND_BATCH_MAX, sizeof(*cmds));
+	static char names[COMMAND_BATCH_MAX][32];
+
+	for (; n > 0; n -= COMMAND_BATCH_MAX) {
+		for (unsigned i = 0; i < COMMAND_BATCH_MAX; i++) {
+			int len = snprintf(names[i], sizeof(names[i]), "%u.%u",
+					   flags, n - i);
+
+			cmds[i] = (struct command){.type = COMMAND_CREATE,
+						   .parent = ROOT,
+						   .name = names[i],
+						   .name_len = (uint16_t)len};
+		}
+		assert_int_equal(
+			fixture_apply(
+				f, fixture_entry(f, cmds, COMMAND_BATCH_MAX)),
+			0);
+		for (unsigned i = 0; i < COMMAND_BATCH_MAX; i++) {
+			cmds[i] = setting(f->results[i].inode.ino, 1, flags);
+		}
+		assert_int_equal(
+			fixture_apply(
+				f, fixture_entry(f, cmds, COMMAND_BATCH_MAX)),
+			0);
+		assert_int_equal(f->results[COMMAND_BATCH_MAX - 1].code, 0);
+	}
+	free(cmds);
+}
+
+static void the_number_of_files_and_each_batch_are_limited(void **state)
+{
+	static const uint8_t zeros[8 * (EXPIRY_BATCH_MAX + 1)];
+	struct store_fixture *f = *state;
+	const uint64_t ino = fixture_create(f, ROOT, "a", "");
+	struct command expire = {.type = COMMAND_EXPIRE,
+				 .data = zeros,
+				 .data_len = sizeof(zeros)};
+
+	assert_int_equal(fixture_run(f, expire), -EINVAL);
+	expire.data_len = 7;
+	assert_int_equal(fixture_run(f, expire), -EINVAL);
+	fill(f, EXPIRY_EPHEMERAL_MAX, COMMAND_EPHEMERAL);
+	assert_int_equal(set(f, ino, 1, COMMAND_EPHEMERAL), -EDQUOT);
+	assert_int_equal(set(f, ino + 1, 1, COMMAND_EPHEMERAL), 0);
+	fill(f, EXPIRY_FILES_MAX - EXPIRY_EPHEMERAL_MAX, 0);
+	assert_int_equal(set(f, ino, 1, 0), -EDQUOT);
+	assert_int_equal(set(f, ino + 1, TTL_MS, 0), 0);
+	assert_int_equal(due_after(f, 2).data_len, 8 * EXPIRY_BATCH_MAX);
+	pass(f, 0);
+	assert_int_equal(set(f, ino, 1, 0), 0);
+	open_session(f, OTHER, FIXTURE_NODE);
+	assert_int_equal(set(f, ino, 1, COMMAND_EPHEMERAL), 0);
+}
+
+static void an_attribute_from_an_older_version_is_plain_data(void **state)
+{
+	struct store_fixture *f = *state;
+	const uint64_t ino = fixture_create(f, ROOT, "a", "");
+
+	assert_int_equal(set(f, ino, 1, 0), -EOPNOTSUPP);
+	assert_int_equal(fixture_run(f, due_after(f, 0)), -EOPNOTSUPP);
+	assert_int_equal(fixture_setxattr(f, ino, EXPIRY_TTL_XATTR, "1", 1, 0),
+			 0);
+	assert_int_equal(
+		fixture_setxattr(f, ino, EXPIRY_EPHEMERAL_XATTR, "1", 1, 0), 0);
+	fixture_raise_version(f, CLUSTER_VERSION_EXPIRY);
+	open_session(f, OTHER, FIXTURE_NODE);
+	pass(f, EXPIRY_TTL_MAX_MS);
+	assert_string_equal(deleted, "");
+	/* Any writer can remove it, and a real setting replaces it. */
+	assert_int_equal(set(f, ino, 0,
+			     COMMAND_EPHEMERAL | COMMAND_XATTR_REPLACE |
+				     COMMAND_BY_USER),
+			 0);
+	assert_int_equal(set(f, ino, TTL_MS, 0), 0);
+	assert_int_equal(
+		store_getxattr(f->store, NULL, ino, EXPIRY_TTL_XATTR, NULL, 0),
+		-ENODATA);
+	assert_int_equal(store_getxattr(f->store, NULL, ino,
+					EXPIRY_EPHEMERAL_XATTR, NULL, 0),
+			 -ENODATA);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(a_file_expires_under_its_current_name),
+		TEST(a_renewal_defeats_an_expire_in_flight),
+		TEST(other_changes_do_not_renew),
+		TEST(clearing_removing_and_replacing_end_a_ttl),
+		TEST(only_an_owned_regular_file_with_one_link_expires),
+		TEST(ephemeral_files_go_with_the_session_that_set_them),
+		TEST(reopening_and_restarting_begin_each_ttl_in_full),
+		TEST(a_snapshot_replaces_the_expiring_files),
+		TEST(a_recovered_tree_keeps_ttls_and_loses_ephemeral_files),
+		TEST(the_number_of_files_and_each_batch_are_limited),
+		cmocka_unit_test_setup_teardown(
+			an_attribute_from_an_older_version_is_plain_data,
+			set_up_old, tear_down),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,10 +1,10 @@
 /*
  * The ring of events, and the thread that calls the watchers' callbacks.
  *
- * The ring has two parts: slots of a fixed size, which a binary search finds by
- * revision, and the bytes of their paths. The oldest event gives way when
- * either part is full. One lock protects everything. It is held for one event
- * at a time, and never during a callback.
+ * The ring has two parts: slots of a fixed size, indexed by revision, and the
+ * bytes of their paths. The oldest event is dropped when either part is full.
+ * One lock protects everything. It is held for one event at a time, and never
+ * during a callback.
  */
 #include "cluster/watch/watch.h"
 
@@ -22,7 +22,6 @@
 enum { TYPE_SHIFT = 12 }; /* The position of S_IFMT in a mode. */
 
 struct slot {
-	uint64_t revision;
 	uint64_t ino;
 	uint64_t parent;
 	uint64_t replaced;
@@ -57,14 +56,12 @@ struct watch {
 	bool has_thread;
 	struct cond changed;
 	struct cond cb_returned;
-	/* Events `first` to `end` - 1 are in the ring, modulo its size. */
-	uint64_t first;
-	uint64_t end;
 	uint32_t paths_end;
 	uint32_t paths_used;
-	uint64_t revision;  /* The newest, whether in the ring or dropped. */
-	uint64_t dropped;   /* The ring has every event after this revision. */
-	uint64_t installed; /* The revision of the last snapshot. */
+	uint64_t revision;   /* The newest, whether in the ring or dropped. */
+	uint64_t dropped;    /* The ring has every event after this revision. */
+	uint64_t skipped_to; /* See skip_to(). */
+	enum watch_gap skip_cause;
 	bool is_offline;
 	bool is_closing;
 	uint64_t changes;        /* Counts the reasons to wake the watchers. */
@@ -123,9 +120,9 @@ static void unlock_and_wake(struct watch *watch)
 
 /* ---- The ring ---------------------------------------------------------- */
 
-static struct slot *slot_at(struct watch *watch, uint64_t n)
+static struct slot *slot_at(struct watch *watch, uint64_t revision)
 {
-	return &watch->slots[n % WATCH_EVENTS_MAX];
+	return &watch->slots[revision % WATCH_EVENTS_MAX];
 }
 
 /* Returns how much of the slot's path comes before the ring wraps around. */
@@ -134,21 +131,32 @@ static size_t head_len(const struct slot *slot)
 	return MIN(slot->path_len, WATCH_PATH_BYTES_MAX - slot->path_at);
 }
 
+/* Empties the ring, because it will never get the events up to `revision`. */
+static void skip_to(struct watch *watch, uint64_t revision,
+		    enum watch_gap cause)
+{
+	if (revision > watch->revision) {
+		watch->paths_used = 0;
+		watch->revision = revision;
+		watch->dropped = revision;
+		watch->skipped_to = revision;
+		watch->skip_cause = cause;
+	}
+}
+
 static void append(struct watch *watch, const struct event *event)
 {
 	struct slot *slot;
 	size_t head;
 
+	CHECK(event->revision == watch->revision + 1);
 	CHECK(event->path_len <= EVENT_PATH_MAX);
-	while (watch->end - watch->first == WATCH_EVENTS_MAX ||
+	while (watch->revision - watch->dropped == WATCH_EVENTS_MAX ||
 	       watch->paths_used + event->path_len > WATCH_PATH_BYTES_MAX) {
-		slot = slot_at(watch, watch->first++);
-		watch->dropped = slot->revision;
-		watch->paths_used -= slot->path_len;
+		watch->paths_used -= slot_at(watch, ++watch->dropped)->path_len;
 	}
-	slot = slot_at(watch, watch->end++);
+	slot = slot_at(watch, ++watch->revision);
 	*slot = (struct slot){
-		.revision = event->revision,
 		.ino = event->ino,
 		.parent = event->parent,
 		.replaced = event->replaced,
@@ -164,35 +172,20 @@ static void append(struct watch *watch, const struct event *event)
 	watch->paths_end =
 		(slot->path_at + slot->path_len) % WATCH_PATH_BYTES_MAX;
 	watch->paths_used += slot->path_len;
-	watch->revision = event->revision;
 }
 
-/* Copies the first event from `revision` on, which must be in the ring. */
 static void copy_event(struct watch *watch, uint64_t revision,
 		       struct watch_item *out)
 {
-	uint64_t low = watch->first;
-	uint64_t high = watch->end - 1;
-	const struct slot *slot;
-	size_t head;
+	const struct slot *slot = slot_at(watch, revision);
+	const size_t head = head_len(slot);
 
-	while (low < high) {
-		const uint64_t middle = low + (high - low) / 2;
-
-		if (slot_at(watch, middle)->revision < revision) {
-			low = middle + 1;
-		} else {
-			high = middle;
-		}
-	}
-	slot = slot_at(watch, low);
-	head = head_len(slot);
 	memcpy(out->path, watch->paths + slot->path_at, head);
 	memcpy(out->path + head, watch->paths, slot->path_len - head);
 	out->path[slot->path_len] = '\0';
 	out->kind = WATCH_EVENT;
 	out->event = (struct event){
-		.revision = slot->revision,
+		.revision = revision,
 		.ino = slot->ino,
 		.parent = slot->parent,
 		.replaced = slot->replaced,
@@ -213,7 +206,7 @@ struct watch *watch_open(const struct store *store)
 	watch->store = store;
 	watch->slots = check_malloc(WATCH_EVENTS_MAX * sizeof(struct slot));
 	watch->paths = check_malloc(WATCH_PATH_BYTES_MAX);
-	watch->revision = store_revision(store);
+	watch->revision = MAX(store_revision(store), STORE_FIRST_REVISION);
 	watch->dropped = watch->revision;
 	mutex_init(&watch->lock);
 	cond_init(&watch->changed);
@@ -246,13 +239,12 @@ void watch_add(struct watch *watch, const struct event *event)
 {
 	mutex_lock(&watch->lock);
 	if (event != NULL) {
+		/* The upgrade of a restored cluster skips revisions. */
+		skip_to(watch, event->revision - 1, WATCH_GAP_TOO_OLD);
 		append(watch, event);
-	} else if (store_revision(watch->store) > watch->revision) {
-		watch->first = watch->end;
-		watch->paths_used = 0;
-		watch->revision = store_revision(watch->store);
-		watch->dropped = watch->revision;
-		watch->installed = watch->revision;
+	} else {
+		skip_to(watch, store_revision(watch->store),
+			WATCH_GAP_SNAPSHOT);
 	}
 	unlock_and_wake(watch);
 }
@@ -296,6 +288,7 @@ struct watcher *watcher_open(struct watch *watch, uint64_t from,
 	}
 	/* The store may be ahead of the ring, by the entry being applied. */
 	watcher->wanted = from != 0 ? from : store_revision(watch->store) + 1;
+	watcher->wanted = MAX(watcher->wanted, STORE_FIRST_REVISION + 1);
 	watcher->is_too_old = watcher->wanted <= watch->dropped;
 	mutex_unlock(&watch->lock);
 	(void)atomic_fetch_add(&watch->watchers, 1);
@@ -317,8 +310,8 @@ static void skip_dropped(struct watcher *watcher, struct watch_item *out)
 
 	if (watcher->is_too_old) {
 		out->gap = WATCH_GAP_TOO_OLD;
-	} else if (watcher->wanted <= watch->installed) {
-		out->gap = WATCH_GAP_SNAPSHOT;
+	} else if (watcher->wanted <= watch->skipped_to) {
+		out->gap = watch->skip_cause;
 	} else {
 		out->gap = WATCH_GAP_SLOW;
 	}
@@ -339,8 +332,7 @@ static bool take_item(struct watcher *watcher, struct watch_item *out)
 	} else if (watcher->wanted <= watch->dropped) {
 		skip_dropped(watcher, out);
 	} else if (watcher->wanted <= watch->revision) {
-		copy_event(watch, watcher->wanted, out);
-		watcher->wanted = out->event.revision + 1;
+		copy_event(watch, watcher->wanted++, out);
 	} else if (!watcher->is_offline && watch->is_offline) {
 		watcher->is_offline = true;
 		fill_notice(watcher, WATCH_OFFLINE, out);

@@ -252,34 +252,12 @@ void fs_op_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,
 
 /* ---- Resuming ------------------------------------------------------- */
 
-/* Parses "from REVISION" with an optional newline. Returns 0 if it cannot. */
-static uint64_t parse_from(const char *buf, size_t size)
-{
-	static const char prefix[] = "from ";
-	uint64_t from = 0;
-
-	if (size > 0 && buf[size - 1] == '\n') {
-		size--;
-	}
-	if (size < strlen(prefix) || memcmp(buf, prefix, strlen(prefix)) != 0) {
-		return 0;
-	}
-	for (size_t i = strlen(prefix); i < size; i++) {
-		if (buf[i] < '0' || buf[i] > '9' ||
-		    __builtin_mul_overflow(from, 10, &from) ||
-		    __builtin_add_overflow(from, buf[i] - '0', &from)) {
-			return 0;
-		}
-	}
-	return from;
-}
-
 void watch_op_write(fuse_req_t req, uint64_t ino, const char *buf, size_t size,
 		    const struct fuse_file_info *fi)
 {
 	struct watch *watch = node_watch(fs_of_req(req)->node);
 	struct watch_stream *s = handle_of(fi)->watch_stream;
-	const uint64_t from = parse_from(buf, size);
+	const uint64_t from = event_line_parse_from(buf, size);
 	struct watcher *old;
 	int rv = 0;
 

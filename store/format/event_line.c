@@ -174,6 +174,22 @@ int event_line_parse(const char *line, size_t len, struct event_line *out)
 	return 0;
 }
 
+uint64_t event_line_parse_from(const char *line, size_t len)
+{
+	static const char prefix[] = "from ";
+	const size_t skip = sizeof(prefix) - 1;
+	uint64_t from;
+
+	if (len > 0 && line[len - 1] == '\n') {
+		len--;
+	}
+	if (len < skip || memcmp(line, prefix, skip) != 0 ||
+	    !parse_number(line + skip, len - skip, 10, &from)) {
+		return 0;
+	}
+	return from;
+}
+
 static bool is_at_or_below(const char *path, size_t len, const char *top,
 			   size_t top_len)
 {

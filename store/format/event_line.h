@@ -46,6 +46,12 @@ size_t event_line_format(char out[EVENT_LINE_MAX], uint64_t revision,
 int event_line_parse(const char *line, size_t len, struct event_line *out);
 
 /*
+ * Parses the request "from REVISION", with or without a newline. Returns the
+ * revision, or 0 if the request is malformed.
+ */
+uint64_t event_line_parse_from(const char *line, size_t len);
+
+/*
  * Returns whether the event is at or below `path`, or moves an ancestor of it.
  * `path` has the form of an event's path. "" stands for the root, like ".".
  */

@@ -1,5 +1,5 @@
 /*
- * Fuzzes event_line_parse() and event_line_format(). The input is one line. An
+ * Fuzzes the parsers and the formatter of .watch. The input is one line. An
  * accepted line must format to a line without control bytes that parses to the
  * same event.
  */
@@ -16,6 +16,11 @@ void fuzz_one(const uint8_t *data, size_t size)
 	char text[EVENT_LINE_MAX];
 	size_t len;
 
+	if (event_line_parse_from((const char *)data, size) != 0) {
+		CHECK(memcmp(data, "from ", 5) == 0);
+		CHECK(memchr(data, '\n', size - 1) == NULL);
+		fuzz_accept();
+	}
 	if (event_line_parse((const char *)data, size, &first) != 0) {
 		return;
 	}
@@ -40,6 +45,7 @@ void fuzz_make_seeds(void)
 	fuzz_seed("event", text,
 		  event_line_format(text, 12, "moved_to", path,
 				    sizeof(path) - 1));
+	fuzz_seed("from", "from 12\n", 8);
 	fuzz_seed("notice", text,
 		  event_line_format(text, 0, "gap", "too-old", 7));
 }

@@ -52,12 +52,14 @@ expected_lines "$(revision_at 1)" >"$WORK/expected"
 check "cat reads at node 1" follow 1
 check "a shell loop reads at node 2" follow 2 sh -c \
 	'while read -r line; do printf "%s\n" "$line"; done'
+LOOP=$READER
 check "cat reads at node 3" follow 3
 AT_THREE=$READER
 check "every node makes changes" change_everywhere
 for i in 1 2 3; do
 	check "node $i reports them in order" has_expected_lines "$i"
 done
+check "the shell loop is ended" kill "$LOOP"
 check "the metrics count the watcher" \
 	limit grep -qx "huffleraft_watchers 1" "$M1/.metrics"
 check "neither file is listed" not in_shell sh \

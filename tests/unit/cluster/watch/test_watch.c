@@ -88,9 +88,17 @@ static void add(unsigned n, size_t path_len)
 
 	for (unsigned i = 0; i < n; i++) {
 		const uint64_t next = ++revision;
-		const struct event event = {next,           next + 1, next + 2,
-					    EVENT_MOVED_TO, S_IFSOCK, path,
-					    path_len};
+		const struct event event = {
+			.revision = next,
+			.ino = next + 1,
+			.origin = next + 2,
+			.parent = next + 3,
+			.replaced = next + 4,
+			.op = EVENT_MOVED_TO,
+			.type = S_IFSOCK,
+			.path = path,
+			.path_len = path_len,
+		};
 
 		fill_path(path, next, path_len);
 		watch_add(watch, &event);
@@ -114,6 +122,8 @@ static void expect_events(uint64_t first, uint64_t last, size_t path_len)
 		assert_int_equal(item.event.revision, i);
 		assert_int_equal(item.event.ino, i + 1);
 		assert_int_equal(item.event.origin, i + 2);
+		assert_int_equal(item.event.parent, i + 3);
+		assert_int_equal(item.event.replaced, i + 4);
 		assert_int_equal(item.event.op, EVENT_MOVED_TO);
 		assert_int_equal(item.event.type, S_IFSOCK);
 		assert_int_equal(item.event.path_len, path_len);
@@ -213,6 +223,36 @@ static void a_snapshot_is_a_gap_unless_it_skips_no_event(void **state)
 	add(1, 5);
 	expect_gap(WATCH_GAP_SNAPSHOT, START + 50);
 	expect_events(START + 51, START + 51, 5);
+}
+
+static void restart_before_the_upgrade(uint64_t from)
+{
+	watcher_close(watcher);
+	watch_close(watch);
+	revision = 0;
+	watch = watch_open(NULL);
+	watcher = watcher_open(watch, from, count_call, NULL);
+}
+
+static void an_upgrade_is_no_gap(void **state)
+{
+	(void)state;
+	for (uint64_t from = 0; from <= STORE_FIRST_REVISION; from++) {
+		restart_before_the_upgrade(from);
+		revision = STORE_FIRST_REVISION;
+		add(1, 5);
+		expect_events(revision, revision, 5);
+	}
+}
+
+static void revisions_that_a_restore_skips_are_too_old(void **state)
+{
+	(void)state;
+	restart_before_the_upgrade(50);
+	revision = START;
+	add(1, 5);
+	expect_gap(WATCH_GAP_TOO_OLD, START);
+	expect_events(START + 1, START + 1, 5);
 }
 
 static void the_offline_notice_follows_the_events_and_comes_once(void **state)
@@ -315,6 +355,8 @@ int main(void)
 		TEST(a_full_ring_loses_nothing_until_the_next_event),
 		TEST(long_paths_wrap_around_and_displace_events),
 		TEST(a_snapshot_is_a_gap_unless_it_skips_no_event),
+		TEST(an_upgrade_is_no_gap),
+		TEST(revisions_that_a_restore_skips_are_too_old),
 		TEST(the_offline_notice_follows_the_events_and_comes_once),
 		TEST(a_stuck_callback_delays_the_close_but_no_event),
 		TEST(a_callback_may_close_its_watcher),

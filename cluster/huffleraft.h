@@ -477,7 +477,8 @@ struct huffle_step {
 	enum huffle_step_op op;
 	/*
 	 * For a put. If nonzero, the key is deleted when this node loses its
-	 * session: it is reopened or removed, or is silent for 10 seconds.
+	 * session: when it is reopened, or has been closed or unreachable for
+	 * the leader's session timeout, by default 10 seconds.
 	 */
 	int ephemeral;
 	const char *key; /* As for huffle_set(), of up to 64 components. */
@@ -511,13 +512,13 @@ typedef void (*huffle_txn_cb)(void *ctx, int status, uint64_t revision,
  *
  * Errors, in addition to the common ones:
  *   -ECANCELED  A comparison failed.
- *   -EINVAL     A step is malformed, or its key is the name of a mount's
- * control file. Or two changes have the same key, or one key is below the
- *               other.
- *   -EFBIG      There are more than HUFFLE_STEPS_MAX steps, or they exceed 1
- * MiB with their keys, or a value exceeds value_max_bytes. -E2BIG      A step
- * sets a field that this version of the library lacks. Others as for
- * huffle_set() and huffle_set_ttl().
+ *   -EINVAL     A step is malformed, or names a control file of the mounts. Or
+ *               the key of one change is at or below that of another.
+ *   -EFBIG      There are more than HUFFLE_STEPS_MAX steps, they exceed 1 MiB
+ *               with their keys, or a value exceeds value_max_bytes.
+ *   -E2BIG      A step sets a field that this version of the library lacks.
+ *   -ELOOP      A parent of a key, or the key of a put, is a symbolic link.
+ *   Others as for huffle_set() and huffle_set_ttl().
  *
  * Owns: the steps, keys and values are copied before the call returns.
  * Thread: any; only the _async form from a callback.
@@ -547,8 +548,13 @@ HUFFLE_EXPORT int huffle_txn_async_sized(size_t step_size,
  * @ttl_ms  at most 3650 days; 0 removes the TTL.
  *
  * Errors, in addition to the common ones:
- *   -ENOENT        The key does not exist, perhaps because it has expired.
- *   -EINVAL        The key is malformed, or `ttl_ms` is too large.
+ *   -ENOENT        The key does not exist, perhaps because it has expired, or
+ *                  it was replaced by another file during the call.
+ *   -EINVAL        The key is malformed or a special file, or `ttl_ms` is too
+ *                  large.
+ *   -EISDIR        The key is a directory.
+ *   -EMLINK        The key has several hard links.
+ *   -EDQUOT        65536 keys already expire, or 4096 are ephemeral.
  *   -ENAMETOOLONG, -ENOTDIR  As for huffle_get().
  *
  * Thread: any; only the _async form from a callback.

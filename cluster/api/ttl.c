@@ -5,7 +5,6 @@
  *
  * Thread: any.
  */
-#include <errno.h>
 #include <string.h>
 
 #include "cluster/api/call.h"
@@ -32,11 +31,8 @@ static void complete(struct ttl_call *t, int status)
 static void done_cb(struct proposal *p, int status,
 		    const struct command_result *result)
 {
-	if (status == 0) {
-		/* An orphan has expired or was deleted after the lookup. */
-		status = result->orphan ? -ENOENT : result->code;
-	}
-	complete(CONTAINER_OF(p, struct ttl_call, proposal), status);
+	complete(CONTAINER_OF(p, struct ttl_call, proposal),
+		 status == 0 ? result->code : status);
 }
 
 static void look_up_and_propose(struct call *call, int rv)

@@ -107,11 +107,11 @@ void reconcile(struct node *node)
 		status_publish_state(node);
 	}
 	superseded_update(&node->superseded);
-	/* A full disk is reported while the node opens, before it has a watch.
+	/*
+	 * Like the log, watchers are not notified of an ordinary election. A
+	 * full disk leads here while the node opens, before the ring exists.
 	 */
 	if (node->stage >= OPENED_MODULES) {
-		/* Like the log, watchers are not notified of an ordinary
-		 * election. */
 		watch_set_offline(node->watch,
 				  !node_state_may_serve(node_state(node)) ||
 					  node->events.quorum_lost_ms != 0);

@@ -46,6 +46,13 @@ builds() {
 		$(config --cflags --libs))
 }
 
+builds_manual() {
+	sed -n '/^```c$/,/^```$/{/^```/!p}' "$SOURCE/docs/library.md" >"$WORK/hello.c"
+	# shellcheck disable=SC2046 # A list of words.
+	compile -Wall -Wextra -Werror -o "$WORK/hello" "$WORK/hello.c" \
+		$(config --cflags --libs)
+}
+
 FIRST=$(free_port 10)
 runs() {
 	mkdir -p "$WORK/data"
@@ -115,7 +122,8 @@ check "a program is built against it" builds
 check "it runs" runs
 cp "$OUTPUT" "$WORK/printed"
 check "five nodes agree" grep -qxF "n5: get name = huffleraft" "$WORK/printed"
-check "it uses the shared library" needs_shared_library "$WORK/program"
+check "the examples of the manual are built too" builds_manual
+check "the program uses the shared library" needs_shared_library "$WORK/program"
 check "that exports only what the header declares" \
 	is "$(declared "$SOURCE/cluster/huffleraft.h")" exported
 for commit in $(releases); do

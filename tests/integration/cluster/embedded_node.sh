@@ -10,6 +10,8 @@
 . "$(dirname "$0")/../lib/cluster_lib.sh"
 # shellcheck source=tests/integration/lib/release_lib.sh
 . "$(dirname "$0")/../lib/release_lib.sh"
+# shellcheck source=tests/integration/lib/xattr_lib.sh
+. "$(dirname "$0")/../lib/xattr_lib.sh"
 
 need_fuse
 select_release 55ae1f3
@@ -38,7 +40,7 @@ stop_embedded_node() {
 
 # attribute NAME PATH: prints user.huffleraft.NAME as the daemon sees it.
 attribute() {
-	limit getfattr --absolute-names --only-values -n "user.huffleraft.$1" "$M/$2"
+	x get "$M/$2" "user.huffleraft.$1"
 }
 
 # reports EVENT...: expects these events next.
@@ -66,7 +68,7 @@ done
 check "the upgrade is finished" finish_upgrade 1
 check "a transaction works at once" is ok call put app/new v 3600000 0
 check "the daemon reads its value" holds "$M/app/new" v
-check "and its TTL" is 1h attribute ttl app/new
+check "and its TTL" is 3600s attribute ttl app/new
 check "the library sets the key again" is ok call set app/key new
 check "the daemon names the writer" is "node=embedded uid=0" attribute mod_by app/key
 REVISION=$(attribute rev app/key)

@@ -96,7 +96,8 @@ int expiry_load(struct store *store)
 /* ---- Setting -------------------------------------------------------- */
 
 int expiry_check(const struct txn *txn, const struct inode *inode,
-		 bool ephemeral, struct command_result *out)
+		 bool ephemeral, struct expiry_added *added,
+		 struct command_result *out)
 {
 	const struct expiry_table *table = &txn->store->expiring;
 	const uint64_t ino = inode != NULL ? inode->ino : 0;
@@ -107,9 +108,11 @@ int expiry_check(const struct txn *txn, const struct inode *inode,
 	if (inode != NULL && inode->nlink > 1) {
 		return refuse(out, -EMLINK);
 	}
-	if ((table->n >= EXPIRY_FILES_MAX && !expiry_is_set(txn, ino)) ||
-	    (ephemeral && table->n_ephemeral >= EXPIRY_EPHEMERAL_MAX &&
-	     get_record(txn, ino).session == 0)) {
+	added->files += expiry_is_set(txn, ino) ? 0 : 1;
+	added->ephemeral +=
+		ephemeral && get_record(txn, ino).session == 0 ? 1 : 0;
+	if (table->n + added->files > EXPIRY_FILES_MAX ||
+	    table->n_ephemeral + added->ephemeral > EXPIRY_EPHEMERAL_MAX) {
 		return refuse(out, -EDQUOT);
 	}
 	return 0;
@@ -153,6 +156,7 @@ static int check_request(struct txn *txn, const struct command *cmd,
 		(sets_session(cmd) ? expiry.session : expiry.ttl_ms) != 0;
 	int stored = xattr_exists(txn, cmd->ino, xattr_of(cmd));
 	const bool exists = is_set || stored > 0;
+	struct expiry_added added = {0};
 
 	if (stored < 0) {
 		return stored;
@@ -167,9 +171,9 @@ static int check_request(struct txn *txn, const struct command *cmd,
 	if (!exists && (cmd->flags & COMMAND_XATTR_REPLACE) != 0) {
 		return refuse(out, -ENODATA);
 	}
-	return cmd->target != 0
-		       ? expiry_check(txn, inode, sets_session(cmd), out)
-		       : 0;
+	return cmd->target != 0 ? expiry_check(txn, inode, sets_session(cmd),
+					       &added, out)
+				: 0;
 }
 
 static int clear(struct txn *txn, const struct command *cmd)

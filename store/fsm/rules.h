@@ -172,6 +172,11 @@ int expiry_set(struct txn *txn, const struct command *cmd,
 	       struct command_result *out);
 int expiry_expire(struct txn *txn, const struct command *cmd,
 		  struct command_result *out);
+/* What a command's earlier expiry_check() calls have admitted. */
+struct expiry_added {
+	size_t files;
+	size_t ephemeral;
+};
 /*
  * Refuses a TTL, or with `ephemeral` a binding, that expiry_put() must not set,
  * and changes nothing. `inode` is NULL for a file that is yet to be created.
@@ -179,7 +184,8 @@ int expiry_expire(struct txn *txn, const struct command *cmd,
  * links), or -EDQUOT (too many expiring files).
  */
 int expiry_check(const struct txn *txn, const struct inode *inode,
-		 bool ephemeral, struct command_result *out);
+		 bool ephemeral, struct expiry_added *added,
+		 struct command_result *out);
 /*
  * Sets a file's TTL unless `ttl_ms` is 0, and binds the file to `session`
  * unless that is 0. Reports no event. Errors: -EBADMSG, -EIO.

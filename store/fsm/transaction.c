@@ -40,6 +40,7 @@ struct plan {
 	/* The usage of the tree after the changes that were checked. */
 	uint64_t bytes;
 	uint64_t inodes;
+	struct expiry_added expiring;
 };
 
 static bool is_last_name(const struct transaction_step *step, size_t at)
@@ -192,11 +193,9 @@ static int check_put(struct plan *plan, size_t i, struct command_result *out)
 	if (step->value_len > MAX(inode->size, plan->txn->limits.value_max)) {
 		return refuse(out, -EFBIG);
 	}
-	if (step->ttl_ms != 0) {
-		rv = expiry_check(plan->txn, old, false, out);
-	}
-	if (rv == 0 && step->ephemeral) {
-		rv = expiry_check(plan->txn, old, true, out);
+	if (step->ttl_ms != 0 || step->ephemeral) {
+		rv = expiry_check(plan->txn, old, step->ephemeral,
+				  &plan->expiring, out);
 	}
 	plan->bytes = plan->bytes - inode->size + step->value_len;
 	plan->inodes += old == NULL ? count_new_inodes(plan, i) : 0;
@@ -394,7 +393,7 @@ int transaction_apply(struct txn *txn, const struct command *cmd,
 	if (txn->cluster_version < CLUSTER_VERSION_TRANSACTIONS) {
 		return refuse(out, -EOPNOTSUPP);
 	}
-	plan = check_malloc(sizeof(*plan));
+	plan = check_calloc(1, sizeof(*plan));
 	plan->txn = txn;
 	plan->cmd = cmd;
 	plan->bytes = txn->state.bytes;

@@ -13,6 +13,7 @@
 #include <cmocka.h>
 
 #include "store/base/check.h"
+#include "store/format/transaction.h"
 #include "tests/lib/fixtures/propose_fixture.h"
 
 static void queued_commands_share_an_entry(void **state)
@@ -148,6 +149,41 @@ static void a_full_disk_lets_files_be_removed(void **state)
 	propose_fixture_apply(f, 0, 0);
 	assert_int_equal(rm.status, 0);
 	propose_close(&f->propose); /* The proposals are on the stack. */
+}
+
+static void a_full_disk_refuses_only_transactions_with_puts(void **state)
+{
+	static const enum transaction_op ops[] = {TRANSACTION_PUT,
+						  TRANSACTION_DELETE};
+	struct transaction_step steps[] = {
+		{.op = TRANSACTION_IF_VALUE, .path = "a", .path_len = 1},
+		{.path = "a", .path_len = 1},
+	};
+	struct propose_fixture *f = *state;
+	struct tracked_proposal a[2];
+	uint8_t *data[2];
+	size_t len;
+
+	thread_become_loop();
+	propose_set_disk_full(&f->propose, true);
+	for (size_t i = 0; i < 2; i++) {
+		steps[1].op = ops[i];
+		assert_int_equal(
+			transaction_encode(steps, 2, &data[i], &len, NULL), 0);
+		a[i] = (struct tracked_proposal){
+			.status = NOT_YET,
+			.proposal = {.cb = propose_fixture_done,
+				     .command = {.type = COMMAND_TRANSACTION,
+						 .data = data[i],
+						 .data_len = (uint32_t)len}},
+		};
+		propose_add(&f->propose, &a[i].proposal, 1000);
+	}
+	assert_int_equal(a[0].status, -ENOSPC);
+	assert_int_equal(a[1].status, NOT_YET);
+	propose_close(&f->propose); /* The proposals are on the stack. */
+	free(data[0]);
+	free(data[1]);
 }
 
 static void commands_wait_for_the_session_to_open(void **state)
@@ -512,6 +548,7 @@ int main(void)
 		PROPOSE_TEST(timeout_status_depends_on_submission),
 		PROPOSE_TEST(cancel_needs_abandon_once_submitted),
 		PROPOSE_TEST(a_full_disk_lets_files_be_removed),
+		PROPOSE_TEST(a_full_disk_refuses_only_transactions_with_puts),
 		PROPOSE_TEST(commands_wait_for_the_session_to_open),
 		PROPOSE_TEST(a_large_command_has_an_entry_of_its_own),
 		PROPOSE_TEST(bytes_in_flight_are_limited),

@@ -19,7 +19,7 @@ _huffleraft_offer() {
 _huffleraft_paths() {
 	case $1 in
 	DIR) compopt -o dirnames ;;
-	FILE) compopt -o default ;;
+	FILE | PATH) compopt -o default ;;
 	esac
 }
 
@@ -44,6 +44,9 @@ _huffleraft_scan() {
 		elif [[ $option ]]; then
 			[[ $option != --mount ]] || mount=$word
 			option=
+		elif [[ $word == -- ]]; then
+			expected=FILE # No options follow.
+			return
 		elif [[ $word != -* ]]; then
 			words+=("$word")
 		elif [[ ${kinds[$word]:--} != - ]]; then
@@ -80,11 +83,12 @@ _huffctl_members() {
 # words so far in one command. PLACE is the option that its group accepts.
 _huffctl_command() {
 	local parts part names=() options=(--help ${4:+"$4"}) operand=''
-	read -ra parts <<<"${3//[][]/}"
+	local synopsis=${3% \[-- *}
+	read -ra parts <<<"${synopsis//[][]/}"
 	for part in "${parts[@]}"; do
 		case $part in
 		--*) options+=("$part") ;;
-		[[:upper:]]*) operand=$part ;;
+		[[:upper:]]*) operand=$part ;; # The last, after any option's value.
 		*) names+=("$part") ;;
 		esac
 	done

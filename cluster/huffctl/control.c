@@ -129,15 +129,26 @@ static int write_file(struct changing *c)
 {
 	const char *text = c->change->argument;
 	int fd = control_open(c->mount, c->change->file, O_WRONLY);
-	int rv;
+	size_t left = strlen(text);
+	int rv = 0;
 
 	if (fd < 0) {
 		c->is_missing = fd == -ENOENT;
 		return fd;
 	}
-	rv = write(fd, text, strlen(text)) < 0 ? -errno : 0;
-	(void)close(fd); /* The write has reported the result. */
-	return rv;
+	/* After a short write, the next one reports the error. */
+	while (rv == 0 && left > 0) {
+		ssize_t n = write(fd, text, left);
+
+		if (n < 0) {
+			rv = -errno;
+		} else {
+			text += n;
+			left -= (size_t)n;
+		}
+	}
+	/* Only close() can report that a document for .txn is incomplete. */
+	return close(fd) != 0 && rv == 0 ? -errno : rv;
 }
 
 static int change_entry(const char *mount, const struct control_change *change)

@@ -17,32 +17,28 @@
 #include "store/format/command.h"
 
 enum {
-	/* The kernel never splits a write of this size, however aligned. */
-	DOCUMENT_MAX = COMMAND_DATA_MAX - 4096,
+	INPUT_MAX = 2 * COMMAND_DATA_MAX, /* The daemon accepts no more. */
 	/* Beyond --request-timeout, for a daemon with a blocked event loop. */
 	TXN_TIMEOUT_MS = 60 * 1000,
 };
 
 /* These helpers print their error, and return 0 or the exit status. */
 
-static int fail_too_large(void)
-{
-	return output_fail(ERR_EXIT_FAILURE,
-			   "the input is too large: a transaction has at most "
-			   "%d KiB of JSON",
-			   DOCUMENT_MAX / 1024);
-}
-
 /* Reads standard input, and appends a NUL. Owns: the caller frees *data. */
 static int read_input(char **data, size_t *len)
 {
-	*data = check_calloc(1, DOCUMENT_MAX + 1);
-	*len = fread(*data, 1, DOCUMENT_MAX + 1, stdin);
+	*data = check_calloc(1, INPUT_MAX + 1);
+	*len = fread(*data, 1, INPUT_MAX + 1, stdin);
 	if (ferror(stdin)) {
 		return output_fail(ERR_EXIT_FAILURE, "standard input: %s",
 				   strerror(errno));
 	}
-	return *len > DOCUMENT_MAX ? fail_too_large() : 0;
+	if (*len > INPUT_MAX) {
+		return output_fail(
+			ERR_EXIT_FAILURE,
+			"standard input is too large for a transaction");
+	}
+	return 0;
 }
 
 static int commit(const char *mount, const char *document)
@@ -72,8 +68,9 @@ int transaction_run(const struct arguments *args)
 	size_t len;
 	int status = read_input(&document, &len);
 
-	/* The daemon would see an empty write never, and a NUL as the end. */
-	if (status == 0 && (len == 0 || strlen(document) != len)) {
+	/* The daemon ignores white space, and would not see beyond a NUL. */
+	if (status == 0 &&
+	    (strspn(document, " \t\r\n") == len || strlen(document) != len)) {
 		status = output_fail(ERR_EXIT_FAILURE,
 				     "standard input is not a JSON document");
 	}
@@ -84,22 +81,6 @@ int transaction_run(const struct arguments *args)
 	return status;
 }
 
-/* Text is sent as text unless its escapes make it longer than base64. */
-static void set_value(json_t *put, const char *value, size_t len)
-{
-	json_t *text =
-		memchr(value, '\0', len) == NULL ? json_string(value) : NULL;
-
-	if (text != NULL &&
-	    json_dumpb(text, NULL, 0, JSON_ENCODE_ANY) <= len + len / 3) {
-		CHECK(json_object_set(put, "value", text) == 0);
-	} else {
-		CHECK(json_object_set_new(put, "value_base64",
-					  output_base64(value, len)) == 0);
-	}
-	json_decref(text);
-}
-
 /* Returns NULL if the path or the TTL is not UTF-8. */
 static json_t *put_document(const struct arguments *args, const char *value,
 			    size_t len)
@@ -108,13 +89,13 @@ static json_t *put_document(const struct arguments *args, const char *value,
 	json_t *put;
 
 	(void)umask(mask);
-	put = json_pack("{s:s, s:o, s:s*, s:o*}", "path", args->operand, "mode",
+	put = json_pack("{s:s, s:o, s:o, s:s*, s:o*}", "path", args->operand,
+			"value_base64", output_base64(value, len), "mode",
 			json_sprintf("%04o", 0666 & ~mask), "ttl", args->ttl,
 			"ephemeral", args->ephemeral ? json_true() : NULL);
 	if (put == NULL) {
 		return NULL;
 	}
-	set_value(put, value, len);
 	if (args->if_rev < 0) {
 		return json_pack("{s:[o]}", "put", put);
 	}
@@ -137,9 +118,7 @@ static int put_value(const struct arguments *args, const char *value,
 	document = json_dumps(json, JSON_COMPACT);
 	CHECK(document != NULL);
 	json_decref(json);
-	status = strlen(document) > DOCUMENT_MAX
-			 ? fail_too_large()
-			 : commit(args->mount, document);
+	status = commit(args->mount, document);
 	free(document);
 	return status;
 }

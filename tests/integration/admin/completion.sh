@@ -52,6 +52,11 @@ check "only the command's options" is "--help --learner --mount" \
 	offers "$HUFFCTL" member add -
 check "those of a stopped node" is "--data-dir --help" offers "$HUFFCTL" check -
 check "the value of --mount" is "<dirnames>" offers "$HUFFCTL" status --mount ""
+check "options with values" is "--from --help --json --mount" \
+	offers "$HUFFCTL" watch -
+check "a path after them" is "<default>" offers "$HUFFCTL" watch --from 7 ""
+check "but not as their value" is "" offers "$HUFFCTL" put --ttl ""
+check "no options in a COMMAND" is "<default>" offers "$HUFFCTL" watch -- ls -
 check "nothing after a complete command" is "" offers "$HUFFCTL" status ""
 
 check "a node starts" start_node

@@ -34,6 +34,13 @@ add() {
 		ctl member add "$(address_of "$1")" ${2:+"$2"}
 }
 
+# refuses_events TEXT: expects the commands of cluster version 4 to fail.
+refuses_events() {
+	release_has 4 || {
+		exits_with 5 "$1" ctl watch && exits_with 5 "$1" ctl put key </dev/null
+	}
+}
+
 restart() {
 	stop_node_of "$1" && launch_node "$1" && all_connected 1 2
 }
@@ -63,6 +70,7 @@ if [ "${2:-}" = program ]; then
 	check "doctor" exits_with 1 "2 of 2 voters" ctl doctor
 	check "the daemon's reason" exits_with 1 "huffctl: connection refused" \
 		ctl member add "$(address_of 9)"
+	check "watch and put name the release" refuses_events "older release"
 	if release_has 2; then
 		manage_release
 	else
@@ -88,6 +96,7 @@ check "and so does doctor" exits_with 1 "huffctl upgrade finish" ctl doctor
 release_has 2 ||
 	check "a learner is refused" exits_with 5 "learners need cluster version 2" \
 		ctl member add --learner "$(address_of 3)"
+check "watch and put name the remedy" refuses_events "huffctl upgrade finish"
 check "n3 joins" add 3
 check "and stops" stop_node_of 3
 check "status names it" poll status_shows "waits for n3 \(unreachable\)"

@@ -1,0 +1,35 @@
+#!/bin/sh
+#
+# Lists an instance of a service in a registry for as long as it is healthy. The
+# entry is a file with a TTL, so it also disappears if the check hangs, this
+# script is killed, or the machine fails.
+#
+# Usage: [TTL=SECONDS] register-service.sh FILE ADDRESS CHECK...
+#
+#   register-service.sh "/mnt/kv/services/web/$(hostname)" 10.0.0.1:80 \
+#       curl -fsS -m 2 -o /dev/null http://10.0.0.1/
+#
+# On any node, list the live instances, or follow them as they come and go:
+#
+#   grep -rsh '' /mnt/kv/services/web
+#   huffctl watch /mnt/kv/services/web | grep -E '^[0-9]+ (create|delete|gap) '
+
+set -u
+
+: "${3:?usage: register-service.sh FILE ADDRESS CHECK...}"
+file=$1
+address=$2
+ttl=${TTL:-10}
+shift 2
+
+trap 'rm -f -- "$file"; exit 0' INT TERM
+
+while :; do
+	if "$@"; then
+		# Creates the entry or renews it. The next round repeats a failure.
+		printf '%s\n' "$address" | huffctl put --ttl "${ttl}s" -- "$file"
+	else
+		rm -f -- "$file"
+	fi
+	sleep "$((ttl / 3)).$((ttl * 10 / 3 % 10))"
+done

@@ -1,0 +1,40 @@
+#!/bin/sh
+#
+# Runs a cron job on only one machine, at most once in each period.
+#
+# Usage: run-once.sh LOCK_FILE PERIOD_SECONDS COMMAND...
+#
+# Put the same line in the crontab of every machine, all in one time zone:
+#
+#   17 * * * * root /usr/local/bin/run-once.sh /mnt/kv/cron/report 3600 report
+#
+# The lock file records the last period that ran, so a machine that starts late
+# does not repeat the job. A period is skipped while an earlier job still runs,
+# and a job that fails is not retried.
+#
+# A machine that is paused or cut off loses the lock while its job continues.
+# The job therefore gets a fencing number in $FENCE, higher than that of any
+# earlier job. Send it with each write to another system, and let that system
+# refuse a number below the highest that it has seen.
+
+set -eu
+
+: "${3:?usage: run-once.sh LOCK_FILE PERIOD_SECONDS COMMAND...}"
+file=$1
+period=$(($(date +%s) / $2 * $2))
+shift 2
+
+exec 9<>"$file"
+flock --nonblock --conflict-exit-code 100 9 || exit $(($? == 100 ? 0 : 1))
+
+# This fails if nothing is mounted, and the file is therefore a local one.
+FENCE=$(getfattr --absolute-names --only-values -n user.huffleraft.fence "$file")
+last=$(cat "$file")
+[ "${last:-0}" -lt "$period" ] || exit 0
+
+# A write through the locked descriptor fails once the lock is lost. So its
+# success proves that $FENCE is this holder's number, and not a successor's.
+echo "$period" >&9
+
+export FENCE
+exec "$@" # It inherits the descriptor, and holds the lock until it exits.

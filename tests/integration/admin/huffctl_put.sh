@@ -1,0 +1,115 @@
+#!/bin/sh
+#
+# Tests huffctl put and txn, and how a PATH selects its mount.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+
+need_fuse
+M1=$WORK/m1
+M2=$WORK/m2
+
+# put VALUE ARGUMENT...: runs huffctl put in the directory $FROM.
+put() {
+	value=$1
+	shift
+	printf %s "$value" | limit env -C "$FROM" "$HUFFCTL" put "$@"
+}
+
+# stores FILE ARGUMENT...: expects a put to write FILE, as node 2 sees it.
+stores() {
+	file=$1
+	shift
+	put "v$COUNT" "$@" && holds "$M2/$file" "v$COUNT"
+}
+
+txn() {
+	printf %b "$1" | limit "$HUFFCTL" txn --mount "$M1"
+}
+
+attribute() {
+	limit getfattr --absolute-names --only-values -n "user.huffleraft.$1" "$2"
+}
+
+put_bytes() {
+	head -c "$1" /dev/urandom >"$WORK/bytes" &&
+		limit "$HUFFCTL" put "$M1/bytes" <"$WORK/bytes" &&
+		limit cmp "$WORK/bytes" "$M2/bytes"
+}
+
+FROM=$WORK
+check "two nodes start" start_cluster 2
+
+check "an absolute path selects its mount" stores a/b/c "$M1/a/b/c"
+check "it is normalised" stores a/c "$WORK//m2/../m1/./a/none/../c"
+ln -s m1/a "$WORK/link"
+ln -s "$WORK/link/b" "$WORK/absolute"
+ln -s loop "$WORK/loop"
+check "links into the mount are followed" stores a/b/d "$WORK/absolute/d"
+check "a loop is refused" exits_with 2 "Too many levels" put x "$WORK/loop/a"
+check "other paths start at the root" stores a/e --mount m1 a/e
+check "and may need --mount" exits_with 2 "several mounts" put x a/e
+check "a path outside is refused" exits_with 2 "is not inside" put x "$WORK/m1x"
+check "and one that leaves the mount" exits_with 2 "is not inside $M1" \
+	put x --mount "$M1" ../a
+check "and one in another mount" exits_with 2 "is not inside $M1" \
+	put x --mount "$M1" "$M2/a/e"
+check "and an empty one" exits_with 2 "is not inside" put x --mount "$M1" ""
+check "and one that is not UTF-8" exits_with 2 "UTF-8" \
+	put x "$M1/$(printf '\377')"
+FROM=$M1/a
+check "a working directory selects its mount" stores a/f f
+check "with its parents" stores g ../g
+check "unless --mount names another" stores h --mount "$M2" h
+check "a name may look like an option or JSON" stores 'a/-"\' -- '-"\'
+
+for size in 0 1 2 3 1000000; do
+	check "$size random bytes are stored" put_bytes "$size"
+done
+check "too many are refused" exits_with 1 "huffctl: not applied" put_bytes 1500000
+check "and endless input" exits_with 1 "too large" \
+	in_shell sh 'yes | "$1" put "$2"' "$HUFFCTL" "$M1/bytes"
+check "the mode follows the umask" is 640 in_shell sh \
+	'umask 027 && echo | "$1" put "$2" && stat -c %a "$2"' "$HUFFCTL" "$M1/mode"
+check "an existing file keeps its mode" is 640 in_shell sh \
+	'umask 0 && echo | "$1" put "$2" && stat -c %a "$2"' "$HUFFCTL" "$M1/mode"
+
+check "--if-rev 0 creates a file" stores a/key --if-rev 0 key
+check "only once" exits_with 7 "comparison of the revision failed" \
+	put x --if-rev 0 key
+rev=$(attribute rev "$M2/a/key")
+check "the current revision replaces it" put new --if-rev "$rev" key
+check "an old one does not" exits_with 7 "a/key" put x --if-rev "$rev" key
+check "and changes nothing" holds "$M2/a/key" new
+for bad in "" -1 1x 9223372036854775808; do
+	check "'$bad' is no revision" exits_with 2 "not a revision" \
+		put x --if-rev "$bad" key
+done
+
+check "--ttl is accepted" put x --ttl 1s brief
+check "and the file expires" poll limit test ! -e "$M2/a/brief"
+check "a bad TTL is explained" exits_with 1 ttl put x --ttl soon brief
+check "--ephemeral is accepted" put x --ephemeral bound
+check "and marks the file" attribute ephemeral "$M2/a/bound"
+
+MOVE='{"compare": [{"path": "a/key", "value": "new"}],
+	"put": [{"path": "moved", "value": "new"}], "delete": ["a/key"]}\n'
+check "a transaction is applied" txn "$MOVE"
+check "completely" eval 'holds "$M2/moved" new && limit test ! -e "$M2/a/key"'
+check "a failed comparison has its status" exits_with 7 "a/key" txn "$MOVE"
+check "a malformed document shows the cause" exits_with 1 "putt" \
+	txn '{"putt": []}'
+check "an incomplete one fails" exits_with 1 "incomplete" txn '{"put": ['
+check "and a blank one" exits_with 1 "not a JSON document" txn ' \n'
+check "and one with a NUL" exits_with 1 "not a JSON document" \
+	txn '{"delete": ["moved"]}\0000x'
+check "none has changed anything" holds "$M2/moved" new
+
+check "the nodes stop" stop_cluster
+FROM=$WORK
+check "a put does not write to the bare mount point" \
+	exits_with 2 "running node" put x "$M1/late"
+
+finish

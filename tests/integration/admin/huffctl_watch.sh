@@ -1,0 +1,199 @@
+#!/bin/sh
+#
+# Tests huffctl watch: its filter, its output, its COMMAND, and how it resumes.
+#
+# Usage: huffctl_watch.sh [no_quorum]
+#
+# With "no_quorum", it also waits for a node to notice the loss of its quorum.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/background_lib.sh
+. "$(dirname "$0")/../lib/background_lib.sh"
+
+need_fuse
+M1=$WORK/m1
+M2=$WORK/m2
+ODD=$(printf ' a\n\033\\b\177\303\251 ')
+BINARY=$(printf 'x\377')
+
+revision() {
+	limit cat "$M1/.revision"
+}
+
+# watch NAME ARGUMENT...: watches from the next revision, however late it starts.
+watch() {
+	watcher=$1
+	shift
+	background "$watcher" "$HUFFCTL" watch --from "$(($(revision) + 1))" "$@"
+}
+
+# change SCRIPT [ARGUMENT...]: runs a script in the root of node 1.
+change() {
+	commands=$1
+	shift
+	in_shell sh "cd \"\$1\" && shift && $commands" "$M1" "$@"
+}
+
+# lines NAME: prints the output without revisions, on one line.
+lines() {
+	grep -v 'quorum$' "$WORK/$1.out" | cut -d ' ' -f 2- | paste -sd ,
+}
+
+restores_names() {
+	while read -r _ _ path; do
+		printf '%b/' "$path"
+	done <"$WORK/odd.out"
+}
+
+json_is_exact() {
+	python3 -c 'import base64, json, sys
+a, b = [json.loads(line) for line in open(sys.argv[1], encoding="ascii")]
+assert a == {"revision": b["revision"] - 1, "op": "create", "path": "odd/" + sys.argv[2]}, a
+assert base64.b64decode(b["path_base64"]) == b"odd/x\xff", b' "$WORK/json.out" "$ODD"
+}
+
+runs() {
+	grep -c '^run ' "$WORK/$1.out"
+}
+
+has_run_again() {
+	[ "$(runs "$1")" -ge 2 ]
+}
+
+test_no_quorum() {
+	check "node 2 gets a short timeout" eval \
+		'stop_node_of 2 && launch_node 2 --request-timeout 3s && node_serves 2'
+	background cut "$HUFFCTL" watch "$M2/cut" -- sh -c "$GATED" "$WORK/gate2"
+	watch witness "$M2/cut"
+	check "COMMAND is running" prints cut "^run"
+	change 'mkdir cut'
+	check "a change arrives" prints witness "create cut"
+	check "the quorum is lost" stop_node_of 1
+	check "a notice passes the filter" prints witness "offline no-quorum"
+	rmdir "$WORK/gate2"
+	check "the other watcher has it too" prints cut "offline no-quorum"
+	check "a new watcher fails" exits_with 75 "voters reachable" \
+		limit "$HUFFCTL" watch "$M2"
+	check "and so does a put" exits_with 75 "not applied" \
+		limit "$HUFFCTL" put "$M2/key" </dev/null
+	check "COMMAND waits" is 1 runs cut
+	launch_node 1
+	check "until the quorum is back" poll has_run_again cut
+	check "node 1 serves" node_serves 1
+}
+
+check "two nodes start" start_cluster 2
+
+# ---- Output -----------------------------------------------------------
+
+first=$(($(revision) + 1))
+watch filter "$M2/app/conf"
+change 'mkdir app app/conf app/conf2 app/conf/a && mv app old'
+check "a path that does not exist yet is watched" prints filter moved_from
+check "with its subtree and moved parents" \
+	is "create app/conf,create app/conf/a,moved_from app" lines filter
+check "SIGINT ends it" ends_on filter INT 130
+check "--from is inclusive, and a closed pipe ends huffctl" is "$first create app" \
+	in_shell sh '"$1" watch --mount "$2" --from "$3" | head -n 1' \
+	"$HUFFCTL" "$M2" "$first"
+check "lost output is an error" exits_with 1 "standard output" \
+	in_shell sh '"$1" watch "$2" --from 0 >/dev/full' "$HUFFCTL" "$M2"
+
+change 'mkdir odd'
+watch odd "$M2/odd"
+watch json --json "$M2/odd"
+change 'mkdir "odd/$1" "odd/$2"' "$ODD" "$BINARY"
+check "odd names arrive" eval 'prints odd odd/x && prints json base64'
+check "read and printf restore them" is "odd/$ODD/odd/$BINARY/" restores_names
+check "JSON has them exactly" json_is_exact
+
+background future "$HUFFCTL" watch --json --from 999999999 "$M2/none"
+check "a revision of another cluster is a gap" \
+	prints future "^\{\"revision\":$(revision),\"op\":\"gap\",\"reason\":\"other-history\"\}$"
+
+# ---- COMMAND ----------------------------------------------------------
+
+# Each run waits until the test removes its file, and fails if it overlaps.
+GATED='mkdir "$0" || echo overlap
+	ls -l /proc/$$/fd | grep "\.watch"
+	echo "run $HUFFLERAFT_REVISION"
+	while [ -e "$0" ]; do sleep 0.02; done'
+change 'mkdir hook'
+start=$(revision)
+background hook "$HUFFCTL" watch "$M2/hook" -- sh -c "$GATED" "$WORK/gate"
+check "COMMAND runs at the start" prints hook "^run $start$"
+watch burst "$M2/hook"
+change 'mkdir hook/1 hook/2 hook/3'
+check "node 2 has a burst of changes" prints burst hook/3
+rmdir "$WORK/gate"
+check "COMMAND runs again after them" prints hook "^run $(revision)$"
+check "once" is 2 runs hook
+check "alone, and without .watch" not grep -E 'overlap|\.watch' "$WORK/hook.out"
+check "SIGTERM ends huffctl" ends_on hook TERM 143
+check "and COMMAND" not pgrep -f "$WORK/gate"
+
+background slow "$HUFFCTL" watch "$M2" -- sh -c \
+	'trap "echo signalled" TERM; echo ready; while [ ! -e "$0" ]; do sleep 0.02; done' \
+	"$WORK/release"
+check "COMMAND may handle the signal" \
+	eval 'prints slow ready && send slow TERM && prints slow signalled'
+check "huffctl waits for it" not has_ended "$(cat "$WORK/slow.job")"
+check "until a second signal" ends_on slow TERM 143
+: >"$WORK/release"
+
+watch words "$M2/words" -- printf 'run %s|' '$HOME; *' --json
+change 'mkdir words'
+check "COMMAND gets its words unchanged" prints words '^run \$HOME; \*\|run --json\|$'
+check "with --from it does not run at the start" is 1 runs words
+check "a missing COMMAND is an error" exits_with 1 "cannot run $WORK/none" \
+	limit "$HUFFCTL" watch "$M2" -- "$WORK/none"
+
+# ---- Restarts ---------------------------------------------------------
+
+change 'mkdir live && echo 1 >live/value'
+watch resumed "$M2/live"
+background reader env -C "$M2/live" "$HUFFCTL" watch value -- sed 's/^/value /' value
+background failing "$HUFFCTL" watch "$M2/none" -- sh -c 'echo "run "; exit 3'
+check "COMMAND runs in the working directory" prints reader "^value 1$"
+check "a failure is reported" prints failing "sh exited with status 3"
+change 'mkdir live/1'
+check "a watcher is running" prints resumed "create live/1"
+
+check "a watched daemon stops" stop_node_of 2
+check "and unmounts" not is_mounted "$M2"
+check "the watcher says so" prints resumed "offline no-daemon"
+check "the daemon returns" eval 'launch_node 2 && node_serves 2'
+check "the watcher too" prints resumed "online daemon"
+check "a failed COMMAND is repeated" poll has_run_again failing
+change 'echo 2 >live/value && mkdir live/2'
+check "the working directory is in the new mount" prints reader "^value 2$"
+check "events continue" prints resumed "create live/2"
+check "without a gap or a repeat" \
+	is "create live/1,offline no-daemon,online daemon,modify live/value,create live/2" \
+	lines resumed
+
+# The next daemon's ring starts after these changes, unless it replays them.
+watch behind "$M2/missed" -- echo "run "
+change 'mkdir missed'
+check "a watcher is paused" \
+	eval 'prints behind "^run" && freeze "$(cat "$WORK/behind.job")"'
+change 'mkdir missed/1'
+check "its daemon is killed and returns" \
+	eval 'kill_node_of 2 && launch_node 2 && node_serves 2'
+send behind CONT
+check "a missed event is delivered or is a gap" \
+	prints behind "create missed/1|gap too-old"
+check "and COMMAND runs" poll has_run_again behind
+
+[ "${1:-}" != no_quorum ] || test_no_quorum
+
+check "the daemon freezes" freeze "$(pid_of 2)"
+check "a signal still ends a watcher" ends_on resumed TERM 143
+kill -CONT "$(pid_of 2)"
+check "the nodes stop" stop_cluster
+check "a signal ends an offline watcher" ends_on reader HUP 129
+
+finish

@@ -1,0 +1,190 @@
+#!/bin/sh
+#
+# Runs the recipes of examples/ on three nodes.
+#
+# Usage: recipes.sh [lost_lock]
+#
+# With "lost_lock", it also pauses a node until its session expires.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/background_lib.sh
+. "$(dirname "$0")/../lib/background_lib.sh"
+
+need_fuse
+EXAMPLES=$(cd "$(dirname "$0")/../../../examples" && pwd)
+PATH=$(dirname "$HUFFCTL"):$PATH:/usr/sbin
+
+on_all() {
+	"$@" 1 && "$@" 2 && "$@" 3
+}
+
+# ---- reload-nginx.sh --------------------------------------------------
+
+# edit_site I TEXT: replaces the shared configuration through node I.
+edit_site() {
+	in_shell sh 'mkdir -p "$1" && echo "$2" >"$1/site.conf"' \
+		"$WORK/m$1/nginx" "$2"
+}
+
+start_nginx() {
+	prefix=$WORK/nginx$1
+	mkdir "$prefix"
+	cat >"$prefix/nginx.conf" <<-END
+		pid nginx.pid;
+		events {}
+		http {
+			access_log off;
+			$(printf '%s_temp_path temp; ' client_body proxy fastcgi scgi uwsgi)
+			server {
+				listen 127.0.0.1:$((BASE_PORT + 5 + $1));
+				include $WORK/m$1/nginx/site.conf;
+			}
+		}
+	END
+	background "nginx$1" nginx -p "$prefix" -c nginx.conf -e stderr \
+		-g 'daemon off;'
+	poll test -s "$prefix/nginx.pid" || return 1
+	background "reload$1" "$EXAMPLES/reload-nginx.sh" "$WORK/m$1/nginx" \
+		-p "$prefix" -c nginx.conf -e stderr
+	prints "reload$1" "^reloaded nginx at revision [0-9]+$"
+}
+
+# serves TEXT I
+serves() {
+	poll is "$1" limit curl -s --noproxy '*' \
+		"http://127.0.0.1:$((BASE_PORT + 5 + $2))/"
+}
+
+refuses_edit() {
+	prints "reload$1" "test failed" && serves two "$1"
+}
+
+stop_nginx() {
+	ends_on "reload$1" TERM 143 && ends_on "nginx$1" TERM 0
+}
+
+test_nginx() {
+	check "a site is configured" edit_site 1 'return 200 one;'
+	check "nginx starts on each node" on_all start_nginx
+	check "and serves it" on_all serves one
+	check "it is edited on one node" limit sed -i s/one/two/ "$WORK/m2/nginx/site.conf"
+	check "each nginx is reloaded" on_all serves two
+	check "a mistake is made" edit_site 3 'return 200 three'
+	check "each nginx keeps its configuration" on_all refuses_edit
+	check "it is corrected" edit_site 3 'return 200 three;'
+	check "each nginx follows" on_all serves three
+	check "all stop" on_all stop_nginx
+}
+
+# ---- register-service.sh ----------------------------------------------
+
+register() {
+	: >"$WORK/healthy$1"
+	background "service$1" env TTL=2 "$EXAMPLES/register-service.sh" \
+		"$WORK/m$1/services/web/n$1" "web$1:80" test -e "$WORK/healthy$1"
+}
+
+instances() {
+	limit grep -rsh '' "$WORK/m1/services/web" | sort | paste -sd ' '
+}
+
+has_renewed() {
+	[ "$(grep -c 'modify services/web/n1$' "$WORK/registry.out")" -ge 4 ]
+}
+
+test_registry() {
+	background registry huffctl watch --from 0 "$WORK/m2/services/web"
+	on_all register
+	check "three instances register" poll is "web1:80 web2:80 web3:80" instances
+	rm "$WORK/healthy2"
+	check "an unhealthy one is removed" poll is "web1:80 web3:80" instances
+	: >"$WORK/healthy2"
+	check "and returns" poll is "web1:80 web2:80 web3:80" instances
+	check "one is killed" ends_on service3 KILL 137
+	check "its entry expires" poll is "web1:80 web2:80" instances
+	check "a watcher sees that" prints registry "delete services/web/n3$"
+	check "the others renew theirs" poll has_renewed
+	check "and stop" eval 'ends_on service1 TERM 0 && ends_on service2 TERM 0'
+	check "without leaving entries" is "" instances
+	check "the watcher stops" ends_on registry TERM 143
+}
+
+# ---- run-once.sh ------------------------------------------------------
+
+JOB='echo "$FENCE" >>"$0/fences"; while [ -e "$0/busy" ]; do sleep 0.02; done'
+
+# cron PERIOD I: starts the job on node I, as its cron would.
+cron() {
+	background "cron$2" "$EXAMPLES/run-once.sh" "$WORK/m$2/job" "$1" \
+		sh -c "$JOB" "$WORK"
+}
+
+succeeds() {
+	exits "cron$1" 0
+}
+
+# has_run N: expects N jobs so far, with increasing fencing numbers.
+has_run() {
+	is "$1" grep -c '^[0-9][0-9]*$' "$WORK/fences" && sort -ncu "$WORK/fences"
+}
+
+# A period this long does not end during the test.
+LONG=$(($(date +%s) - 86400))
+
+test_cron() {
+	on_all cron "$LONG"
+	check "three machines start a job at once" on_all succeeds
+	check "one runs it" has_run 1
+	cron "$LONG" 2
+	check "a late machine does not repeat it" eval 'succeeds 2 && has_run 1'
+	: >"$WORK/busy"
+	cron "$((LONG + 1))" 3
+	check "the next period has a higher fence" poll has_run 2
+	cron "$((LONG + 2))" 1
+	check "jobs do not overlap" eval 'succeeds 1 && has_run 2'
+	rm "$WORK/busy"
+	check "the job ends" succeeds 3
+	check "the job's exit status is the script's" exits_with 3 failed \
+		limit "$EXAMPLES/run-once.sh" "$WORK/m1/job" "$((LONG + 2))" \
+		sh -c 'echo failed; exit 3'
+	check "a local lock file runs nothing" exits_with 1 user.huffleraft.fence \
+		limit "$EXAMPLES/run-once.sh" "$WORK/local" 60 true
+}
+
+# Delays the script between flock and getfattr, until it has a successor.
+test_lost_lock() {
+	mkdir "$WORK/bin"
+	cat >"$WORK/bin/getfattr" <<-END
+		#!/bin/sh
+		echo locked >&2
+		while [ ! -e "$WORK/continue" ]; do sleep 0.02; done
+		exec $(command -v getfattr) "\$@"
+	END
+	chmod +x "$WORK/bin/getfattr"
+	PATH=$WORK/bin:$PATH
+	cron "$((LONG + 3))" 3
+	check "a machine holds the lock" prints cron3 locked
+	check "and is paused" freeze "$(pid_of 3)"
+	check "another gets the lock" limit flock "$WORK/m1/job" true
+	kill -CONT "$(pid_of 3)"
+	check "the first returns" node_serves 3
+	: >"$WORK/continue"
+	check "its script fails" eval 'exits cron3 1 && prints cron3 "echo: "'
+	check "and runs no job with its successor's fence" has_run 2
+}
+
+check "three nodes start" start_cluster 3
+if command -v nginx >/dev/null; then
+	test_nginx
+else
+	skip "reload-nginx.sh" "nginx is not installed"
+fi
+test_registry
+test_cron
+[ "${1:-}" != lost_lock ] || test_lost_lock
+check "the nodes stop" stop_cluster
+
+finish

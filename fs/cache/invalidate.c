@@ -599,6 +599,9 @@ static void run_helper(struct invalidator *inv, struct cache_record *record)
 
 	inv->revalidated = false;
 	mutex_unlock(&inv->lock);
+	if (inv->delay_cb != NULL) {
+		inv->delay_cb(inv->ctx, cached);
+	}
 	rv = revalidate_name(inv->revalidator, record->ino, record->name,
 			     cached);
 	mutex_lock(&inv->lock);

@@ -57,6 +57,9 @@ struct cache_queue {
 
 struct invalidator {
 	unsigned cache_s; /* Constant. 0 disables caching and the threads. */
+	/* Optional, constant. May delay the helper's lookups of an inode. */
+	void (*delay_cb)(void *ctx, uint64_t ino);
+	void *ctx;
 
 	/* Constant between invalidate_start() and invalidate_fini(). */
 	struct fuse_session *session;

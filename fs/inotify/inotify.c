@@ -73,7 +73,7 @@ static bool covers(const struct change *earlier, const struct change *later)
 }
 
 static void add_change(struct inotify *inotify, const struct event *event,
-		       uint64_t parent, bool is_local)
+		       bool is_local)
 {
 	const char *slash = strrchr(event->path, '/');
 	const char *name = slash == NULL ? event->path : slash + 1;
@@ -83,7 +83,7 @@ static void add_change(struct inotify *inotify, const struct event *event,
 		.op = event->op,
 		.type = event->type,
 		.ino = event->ino,
-		.parent = parent,
+		.parent = event->parent,
 		.replaced = event->replaced,
 		.revision = event->revision,
 		.read_ms = clock_ms(),
@@ -126,6 +126,7 @@ static void add_if_changed(struct inotify *inotify, uint64_t dir,
 {
 	struct event event = {.revision = inotify->revision + 1,
 			      .ino = entry->ino,
+			      .parent = dir,
 			      .op = EVENT_CREATE,
 			      .type = entry->type,
 			      .path = entry->name};
@@ -137,7 +138,7 @@ static void add_if_changed(struct inotify *inotify, uint64_t dir,
 		if (known_type(&inotify->replay.known, entry->ino) != 0) {
 			event.op = EVENT_MODIFY;
 		}
-		add_change(inotify, &event, dir, false);
+		add_change(inotify, &event, false);
 	}
 }
 
@@ -219,36 +220,6 @@ static bool is_unreported(struct inotify *inotify, const struct event *event)
 	return event->revision <= inotify->unreported_until;
 }
 
-/* Returns false if the watcher has run out of items. */
-static bool read_batch(struct inotify *inotify)
-{
-	struct watch_item item;
-	const struct event *event = &item.event;
-
-	for (unsigned n = 0;
-	     n < BATCH_READS_MAX && inotify->batch_n < BATCH_MAX; n++) {
-		if (!watcher_next(inotify->watcher, &item)) {
-			return false;
-		}
-		if (item.kind == WATCH_GAP) {
-			replay_batch(inotify);
-			rescan(inotify);
-		} else if (item.kind == WATCH_EVENT) {
-			const bool is_local =
-				event->origin != 0 &&
-				node_is_own_session(inotify->requests->node,
-						    event->origin);
-
-			if (!is_local || is_unreported(inotify, event)) {
-				add_change(inotify, event, event->parent,
-					   is_local);
-			}
-		}
-		inotify->revision = MAX(inotify->revision, event->revision);
-	}
-	return true;
-}
-
 static void ready_cb(void *ctx)
 {
 	struct inotify *inotify = ctx;
@@ -266,11 +237,56 @@ static void wait_for_events(struct inotify *inotify, uint64_t not_before_ms)
 		(void)cond_wait_until(&inotify->cond, &inotify->lock,
 				      not_before_ms);
 	}
-	while (!inotify->is_ready) {
+	while (!inotify->is_ready && !is_stopping(inotify)) {
 		cond_wait(&inotify->cond, &inotify->lock);
 	}
 	inotify->is_ready = false;
 	mutex_unlock(&inotify->lock);
+}
+
+static void take_item(struct inotify *inotify, const struct watch_item *item)
+{
+	const struct event *event = &item->event;
+
+	if (item->kind == WATCH_GAP) {
+		replay_batch(inotify);
+		rescan(inotify);
+	} else if (item->kind == WATCH_EVENT) {
+		const bool is_local =
+			event->origin != 0 &&
+			node_is_own_session(inotify->requests->node,
+					    event->origin);
+
+		if (!is_local || is_unreported(inotify, event)) {
+			add_change(inotify, event, is_local);
+		}
+	}
+	inotify->revision = MAX(inotify->revision, event->revision);
+}
+
+/*
+ * Keeps the two events of a rename together. Returns false if the watcher has
+ * run out of items.
+ */
+static bool read_batch(struct inotify *inotify)
+{
+	struct watch_item item;
+	bool is_half = false;
+	unsigned reads = 0;
+
+	while (is_half ||
+	       (reads < BATCH_READS_MAX && inotify->batch_n < BATCH_MAX - 1)) {
+		if (watcher_next(inotify->watcher, &item)) {
+			take_item(inotify, &item);
+			is_half = item.event.op == EVENT_MOVED_FROM;
+			reads++;
+		} else if (is_half && !is_stopping(inotify)) {
+			wait_for_events(inotify, 0);
+		} else {
+			return false;
+		}
+	}
+	return true;
 }
 
 static void *inotify_main(void *arg)
@@ -405,6 +421,23 @@ void inotify_forget(struct inotify *inotify, uint64_t ino, uint64_t lookups)
 {
 	if (inotify != NULL) {
 		known_forget(&inotify->replay.known, ino, lookups);
+	}
+}
+
+void inotify_await_move(struct inotify *inotify, uint64_t ino)
+{
+	const struct timespec pause = {.tv_nsec = 1000000};
+	const uint64_t deadline_ms = clock_ms() + REPLAY_BUSY_MS;
+	struct inode inode;
+
+	if (inotify == NULL ||
+	    known_type(&inotify->replay.known, ino) != S_IFDIR ||
+	    store_getattr(inotify->requests->store, NULL, ino, &inode) != 0) {
+		return;
+	}
+	while (known_is_recent(&inotify->replay.known, &inode) &&
+	       clock_ms() < deadline_ms) {
+		(void)nanosleep(&pause, NULL);
 	}
 }
 

@@ -66,6 +66,12 @@ int inotify_note_lookup(struct inotify *inotify, const struct request *r,
 /* Drops kernel references, for FORGET. */
 void inotify_forget(struct inotify *inotify, uint64_t ino, uint64_t lookups);
 
+/*
+ * If `ino` is a directory that was just renamed, waits up to REPLAY_BUSY_MS for
+ * its IN_CREATE. A lookup of the new name would prevent that; see known.h.
+ */
+void inotify_await_move(struct inotify *inotify, uint64_t ino);
+
 /* As replay_delay_exec(). */
 bool inotify_delay_exec(struct inotify *inotify, struct request *r,
 			request_step step);

@@ -48,6 +48,13 @@ static void cancelled_cb(void *waiters, uint64_t id, int status, bool waited)
 	waiters_cancelled(waiters, id, status, waited);
 }
 
+static void delay_cb(void *ctx, uint64_t ino)
+{
+	struct fs *fs = ctx;
+
+	inotify_await_move(fs->inotify, ino);
+}
+
 void fs_init(struct fs *fs, const struct options *options,
 	     const struct logger *logger)
 {
@@ -59,6 +66,8 @@ void fs_init(struct fs *fs, const struct options *options,
 		      fs_tick, fs);
 	files_init(&fs->files, &fs->requests);
 	invalidate_init(&fs->invalidator, options->cache_s);
+	fs->invalidator.delay_cb = delay_cb;
+	fs->invalidator.ctx = fs;
 	page_cache_init(&fs->page_cache, &fs->files);
 	generation_init(&fs->generations);
 	cleanups_init(&fs->cleanups, &fs->requests, cancelled_cb, &fs->waiters);

@@ -1,0 +1,131 @@
+#!/bin/sh
+#
+# Tests the events that -o inotify raises for another node's changes, with
+# inotifywait and entr.
+#
+# Usage: inotify.sh [OPTIONS]    further mount options, such as cache=600
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+# shellcheck source=tests/integration/lib/cluster_lib.sh
+. "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/inotify_lib.sh
+. "$(dirname "$0")/../lib/inotify_lib.sh"
+
+[ "$(id -u)" = 0 ] || skip_all "mounting a tmpfs needs root"
+check "a read-only mount is refused" exits_with 2 "cannot be combined" \
+	"$HUFFLERAFT" --data-dir "$WORK/d1" -o inotify,ro "$WORK"
+check "two nodes start" start_cluster 2 -o "inotify,${1:-}"
+[ "$FAILED" = 0 ] || finish
+
+# written PATH: prints the events of a write.
+written() {
+	echo "MODIFY $1;CLOSE_WRITE $1"
+}
+
+# ---- A watch on a directory ---------------------------------------------
+
+check "a directory is created" limit mkdir "$M1/d"
+check "it is watched" watch_paths d
+check "create" raises 'echo 1 >d/f' "CREATE d/f;$(written d/f)"
+check "the file is readable" holds "$M2/d/f" 1
+check "overwrite" raises 'echo 2 >d/f' "$(written d/f)"
+check "chmod" raises 'chmod 4755 d/f' "ATTRIB d/f"
+check "a write to a set-user-ID file" raises 'echo 3 >>d/f' "$(written d/f)"
+check "which keeps its mode" is 4755 limit stat -c %a "$M2/d/f"
+check "rename" raises 'mv d/f "d/g h"' \
+	"DELETE d/f;CREATE d/g h;$(written "d/g h")"
+check "delete" raises 'rm "d/g h"' "DELETE d/g h"
+check "symlink" raises 'ln -s /etc d/link' "CREATE d/link"
+check "its owner" raises 'chown -h 1 d/link' "ATTRIB d/link"
+check "FIFO" raises 'mkfifo d/fifo' "CREATE d/fifo"
+check "mkdir" raises 'mkdir d/sub' "CREATE,ISDIR d/sub"
+check "rmdir" raises 'rmdir d/sub' "DELETE,ISDIR d/sub"
+check "the directory itself" raises 'chmod 700 d' "ATTRIB,ISDIR d/"
+check "a local change is made" on_node 2 'mkdir d/local'
+check "it raises one event" is "CREATE,ISDIR d/local" take_events
+check "a local transaction is made" on_node 2 \
+	'echo "{\"put\":[{\"path\":\"d/t\",\"value\":\"1\"}]}" >.txn'
+check "it raises events" is "CREATE d/t;$(written d/t)" take_events
+check "a file that is already gone" raises_late 'echo >d/tmp; rm d/tmp' : \
+	"CREATE d/tmp;DELETE d/tmp"
+check "it leaves no name behind" not limit stat "$M2/d/tmp"
+check "a burst of writes is made" before_replay \
+	'for i in $(seq 20); do echo $i >d/t; done'
+check "it is merged into one or two" eval \
+	'take_events | grep -xE "($(written d/t);?){1,2}"'
+check "a directory that is already gone" raises_late \
+	'rm d/link d/fifo d/t; rmdir d/local d' : \
+	"DELETE d/link;DELETE d/fifo;DELETE d/t;DELETE,ISDIR d/local;DELETE_SELF d/"
+
+# ---- A watch on a file --------------------------------------------------
+
+check "files are created" on_node 1 'touch a b c && ln c c2'
+check "they are watched" watch_paths a b c
+check "overwrite" raises 'echo 1 >a' "$(written a)"
+check "rename does not delete" raises 'mv a a2' "ATTRIB a;$(written a)"
+check "delete" raises 'rm a2' "ATTRIB a;DELETE_SELF a"
+check "replace" raises 'echo 2 >new; mv new b' "ATTRIB b;DELETE_SELF b"
+check "delete one of two links" raises 'rm c2' "ATTRIB c"
+
+entr_prints() {
+	on_node 1 "$1" && poll grep -qx "$2" "$WORK/entr"
+}
+check "a script is created" on_node 1 'echo "echo one" >s; chmod +x s'
+check "node 2 has replayed that" take_events
+echo "$M2/s" >"$WORK/list"
+in_background sh -c 'exec entr -an sh -c "$1" <"$2" >"$3" 2>&1' sh "$M2/s" \
+	"$WORK/list" "$WORK/entr"
+check "entr runs it" entr_prints : one
+check "again after a write" entr_prints 'echo "echo two" >s' two
+check "and after sed -i" entr_prints 'sed -i s/two/three/ s' three
+end_process "$BACKGROUND"
+
+# ---- Names that are in use ----------------------------------------------
+
+resides_in() {
+	[ "$(readlink "/proc/$BACKGROUND/cwd")" = "$M2/$1" ]
+}
+
+settle_in() {
+	limit mount -t tmpfs tmpfs "$M2/$1/mnt" && limit touch "$M2/$1/mnt/in" &&
+		in_background sh -c 'cd "$1" && exec sleep 1000' sh "$M2/$1" &&
+		poll resides_in "$1"
+}
+
+check "another directory is created" limit mkdir "$M1/e"
+check "it is watched" watch_paths e
+check "a new name that is already in use is not dropped" raises_late \
+	'mkdir -p e/x/mnt' 'settle_in e/x' "ATTRIB,ISDIR e/x"
+check "the working directory keeps its path" resides_in e/x
+check "that directory is renamed" raises 'mv e/x e/y' \
+	"CREATE,ISDIR e/y;ATTRIB,ISDIR e/y;DELETE,ISDIR e/x"
+check "the working directory follows" resides_in e/y
+check "a file is created under the tmpfs" raises 'touch e/y/mnt/covered' ""
+check "the tmpfs is mounted and unchanged" is in limit ls -A "$M2/e/y/mnt"
+check "it is unmounted" limit umount "$M2/e/y/mnt"
+end_process "$BACKGROUND"
+
+check "an open file is not dropped" raises_late 'echo 1 >e/f' \
+	'exec 5<"$M2/e/f"' "$(written e/f)"
+check "it keeps its path" is "$M2/e/f" readlink "/proc/$$/fd/5"
+check "it is deleted" raises 'rm e/f' "DELETE e/f"
+check "it stays readable" is 1 limit cat "/proc/$$/fd/5"
+exec 5<&-
+
+# ---- The helper ---------------------------------------------------------
+
+kill -KILL "$(inotify_helper)"
+check "a killed helper loses no event" raises 'mkdir e/z' "CREATE,ISDIR e/z"
+check "no event was lost" not has_logged inotify-lost
+
+check "a tmpfs covers the mount" limit mount -t tmpfs tmpfs "$M2"
+check "it has the same directory" limit mkdir "$M2/e"
+check "node 1 creates a file" limit touch "$M1/e/hidden"
+check "node 2 reports the loss" poll has_logged inotify-lost
+check "the helper created nothing in the tmpfs" is "" limit ls -A "$M2/e"
+check "the mount is uncovered" poll limit umount "$M2"
+
+end_watcher
+check "the nodes stop" stop_cluster
+finish

@@ -89,7 +89,7 @@ check "they cannot be removed" \
 	fails_with "Operation not permitted" limit rm -f "$MNT/.status"
 check "they are still there" is leader status_of state
 check "a reserved name cannot be created" \
-	fails_with "Operation not permitted" limit mkdir "$MNT/.watch"
+	fails_with "Operation not permitted" limit mkdir "$MNT/.rev"
 check "other names with a dot can be created" \
 	in_shell sh 'echo v >"$1"' "$MNT/.bashrc"
 check "reserved names are allowed in subdirectories" \

@@ -68,14 +68,15 @@ check ".revision cannot be written" \
 	fails_with "Permission denied" in_shell sh 'echo 1 >"$1"' "$M1/.revision"
 
 for name in open_is_linearizable polls is_a_stream signal_interrupts \
-	readers_share_a_descriptor resumes; do
+	readers_share_a_descriptor; do
 	check "$name" watch_case "$name" 2 1
 done
+check "a reader resumes" watch_case resumes 2 2
 check ".error explains a bad request" \
 	limit grep 'resume /.watch: the only valid request' "$M2/.error"
 check "Ctrl-C ends a reader" reader_ends_by INT 130
 check "kill -9 ends a reader" reader_ends_by KILL 137
-check "a slow reader gets a gap" watch_case slow_reader_gets_a_gap 2 1
+check "a slow reader gets a gap" watch_case slow_reader_gets_a_gap 2 2
 check "the metrics count the gaps" \
 	limit grep -qx "huffleraft_watch_gaps_total 2" "$M2/.metrics"
 

@@ -111,12 +111,14 @@ def is_a_stream():
 
 def signal_interrupts():
     def handler(*_):
-        raise TimeoutError
+        if pending:
+            raise pending.pop()
 
-    fd = watch()
+    fd, pending = watch(), []
     signal.signal(signal.SIGALRM, handler)
     for delay in [0.05] + [n / 1e6 for n in range(1, 200)]:
         try:
+            pending.append(TimeoutError)
             signal.setitimer(signal.ITIMER_REAL, delay, 0.2)
             raise AssertionError(os.read(fd, 4096))
         except TimeoutError:

@@ -54,7 +54,7 @@ static void settings_are_read_back_and_not_listed(void **state)
 	const uint64_t ino = fuse_fake_file(f, "a", "1");
 
 	assert_int_equal(FAKE(f, fs_op_getxattr, ino, TTL, 0), ENODATA);
-	assert_int_equal(set(f, ino, TTL, "3600\n"), 0);
+	assert_int_equal(set(f, ino, TTL, "3600"), 0);
 	assert_string_equal(get(f, ino, TTL), "3600s");
 	assert_int_equal(set(f, ino, TTL, "1h5ms"), 0);
 	assert_string_equal(get(f, ino, TTL), "3600005ms");

@@ -46,8 +46,12 @@ survives_jump() {
 
 # set_many TTL: gives the TTL to MANY files in the directory `many`.
 set_many() {
-	in_shell sh 'mkdir -p "$1" && cd "$1" && seq "$2" | xargs touch &&
-		setfattr -n user.huffleraft.ttl -v "$3" ./*' "$M2/many" "$MANY" "$1"
+	limit python3 -c 'import json, sys
+for first in range(0, int(sys.argv[2]), 100):
+    puts = [{"path": f"many/{first + i}", "value": "", "ttl": sys.argv[3]}
+            for i in range(100)]
+    with open(sys.argv[1], "wb", buffering=0) as txn:
+        txn.write(json.dumps({"put": puts}).encode())' "$M2/.txn" "$MANY" "$1"
 }
 
 log_is_quiet() {

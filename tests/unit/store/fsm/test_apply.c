@@ -535,8 +535,7 @@ static void random_entries_reach_every_rule(void **state)
 	}
 	assert_int_equal(seen, (1U << ARRAY_SIZE(codes)) - 1);
 	types |= 1U << 2; /* That number is reserved. */
-	assert_int_equal(types, (1U << (COMMAND_USE_LEASES + 1)) - 2 +
-					(1U << COMMAND_TRANSACTION));
+	assert_int_equal(types, (1U << (COMMAND_TRANSACTION + 1)) - 2);
 	assert_true(duplicates > 20);
 	assert_true(grants > 10);
 	assert_true(orphan > 10);

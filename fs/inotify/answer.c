@@ -327,8 +327,10 @@ static int dispatch(struct answers *answers, const struct fuse_in_header *in,
 	}
 	switch (in->opcode) {
 	case FUSE_LOOKUP:
+		known_await_getattr(answers->known, answers->call->ino);
 		return look_up(answers, in, name_of(in, len, 0), out);
 	case FUSE_GETATTR:
+		known_await_getattr(answers->known, in->nodeid);
 		return get_attributes(answers, in, out);
 	case FUSE_MKNOD:
 		return create(answers, in,

@@ -39,11 +39,12 @@ struct call {
 	uint32_t target_type;
 	const char *path; /* Of the target, as in "./a"; empty: by number. */
 
-	/* For CALL_CREATE and CALL_DELETE; otherwise the name is empty. */
-	const char *name;
+	const char *name; /* For CALL_CREATE and CALL_DELETE; else empty. */
+
+	/* The inode that has changed, and when. */
 	uint32_t type;
-	uint64_t ino;      /* The inode that gained or lost the name, */
-	uint64_t revision; /* and when. */
+	uint64_t ino;
+	uint64_t revision;
 };
 
 /*

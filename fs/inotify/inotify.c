@@ -324,6 +324,7 @@ int inotify_start(struct inotify **out, const struct inotify_config *config)
 	cond_init(&inotify->cond);
 	replay->session = config->session;
 	replay->mountpoint = config->mountpoint;
+	replay->caches = config->caches;
 	replay->device = config->device;
 	replay->logger = config->logger;
 	replay->answers.fuse_fd = fuse_session_fd(config->session);
@@ -415,6 +416,14 @@ int inotify_note_lookup(struct inotify *inotify, const struct request *r,
 		*cache_s = 0; /* Each use of the name must be seen. */
 	}
 	return known_add(&inotify->replay.known, inode, use) ? 0 : -ESTALE;
+}
+
+void inotify_note_getattr(struct inotify *inotify, uint64_t ino,
+			  bool is_answered)
+{
+	if (inotify != NULL) {
+		known_note_getattr(&inotify->replay.known, ino, is_answered);
+	}
 }
 
 void inotify_forget(struct inotify *inotify, uint64_t ino, uint64_t lookups)

@@ -31,6 +31,7 @@ struct inotify_config {
 	struct fuse_session *session;
 	const char *mountpoint;
 	dev_t device;
+	bool caches; /* -o cache */
 	struct files *files;
 	struct generations *generations;
 	const struct logger *logger;
@@ -62,6 +63,10 @@ void inotify_note_entry(struct inotify *inotify, const struct inode *inode);
  */
 int inotify_note_lookup(struct inotify *inotify, const struct request *r,
 			const struct inode *inode, double *cache_s);
+
+/* As known_note_getattr(). */
+void inotify_note_getattr(struct inotify *inotify, uint64_t ino,
+			  bool is_answered);
 
 /* Drops kernel references, for FORGET. */
 void inotify_forget(struct inotify *inotify, uint64_t ino, uint64_t lookups);

@@ -24,12 +24,15 @@ struct known_inode {
 	uint64_t last;
 	uint64_t held;
 	uint64_t looked_up_ms; /* By a program. */
+	uint64_t getattr_ms;   /* The arrival of an unanswered one, or 0. */
+	unsigned getattrs;     /* Counts the answered ones. */
 	uint32_t type;
 };
 
 void known_init(struct known *known)
 {
 	mutex_init(&known->lock);
+	cond_init(&known->getattr_ended);
 }
 
 static struct known_inode *find(struct known *known, uint64_t ino)
@@ -56,6 +59,7 @@ void known_fini(struct known *known)
 		discard(known, known->by_ino);
 	}
 	mutex_unlock(&known->lock);
+	cond_fini(&known->getattr_ended);
 	mutex_fini(&known->lock);
 }
 
@@ -118,6 +122,39 @@ void known_forget(struct known *known, uint64_t ino, uint64_t lookups)
 		record->lookups -= lookups;
 	} else if (record != NULL) {
 		discard(known, record);
+	}
+	mutex_unlock(&known->lock);
+}
+
+void known_note_getattr(struct known *known, uint64_t ino, bool is_answered)
+{
+	struct known_inode *record;
+
+	mutex_lock(&known->lock);
+	record = find(known, ino);
+	if (record != NULL && S_ISREG(record->type)) {
+		record->getattr_ms = is_answered ? 0 : clock_ms();
+		record->getattrs += is_answered ? 1 : 0;
+		cond_signal(&known->getattr_ended);
+	}
+	mutex_unlock(&known->lock);
+}
+
+void known_await_getattr(struct known *known, uint64_t ino)
+{
+	const struct known_inode *record;
+
+	mutex_lock(&known->lock);
+	record = find(known, ino);
+	if (record != NULL && record->getattr_ms != 0) {
+		const uint64_t until_ms = record->getattr_ms + KNOWN_GETATTR_MS;
+		const unsigned getattrs = record->getattrs;
+
+		while (record != NULL && record->getattrs == getattrs &&
+		       cond_wait_until(&known->getattr_ended, &known->lock,
+				       until_ms) == 0) {
+			record = find(known, ino);
+		}
 	}
 	mutex_unlock(&known->lock);
 }

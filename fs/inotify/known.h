@@ -21,8 +21,11 @@
 #include "store/base/thread.h"
 #include "store/store.h"
 
-/* By then, an open(2) that has looked a name up has sent its OPEN. */
-enum { KNOWN_QUIET_MS = 10 };
+enum {
+	/* By then, an open(2) that has looked a name up has sent its OPEN. */
+	KNOWN_QUIET_MS = 10,
+	KNOWN_GETATTR_MS = 50,
+};
 
 struct known_inode;
 
@@ -31,6 +34,7 @@ struct known {
 	_Atomic uint64_t replayed;
 
 	struct mutex lock;
+	struct cond getattr_ended;
 	struct known_inode *by_ino GUARDED_BY(lock);
 	/* The last revision at which a LOOKUP moved a cached directory. */
 	uint64_t moved GUARDED_BY(lock);
@@ -63,6 +67,16 @@ bool known_is_recent(const struct known *known, const struct inode *inode);
 bool known_add(struct known *known, const struct inode *inode,
 	       struct known_use use);
 void known_forget(struct known *known, uint64_t ino, uint64_t lookups);
+
+/* Records that a program's GETATTR has arrived, or has been answered. */
+void known_note_getattr(struct known *known, uint64_t ino, bool is_answered);
+
+/*
+ * Waits until a program's GETATTR of a regular file is answered or is
+ * KNOWN_GETATTR_MS old. Of two overlapping replies the kernel keeps the first.
+ * If that were the helper's, the program could map more than the kernel's size.
+ */
+void known_await_getattr(struct known *known, uint64_t ino);
 
 /* Returns the inode's type, or 0 if the kernel does not know it. */
 uint32_t known_type(struct known *known, uint64_t ino);

@@ -231,7 +231,10 @@ static bool may_be_watched(struct replay *replay, uint64_t ino)
 	if (known_type(&replay->known, ino) == 0) {
 		return false;
 	}
-	(void)fuse_lowlevel_notify_inval_inode(replay->session, ino, -1, 0);
+	if (replay->caches) {
+		(void)fuse_lowlevel_notify_inval_inode(replay->session, ino, -1,
+						       0);
+	}
 	return true;
 }
 

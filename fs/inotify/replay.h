@@ -34,6 +34,7 @@ struct change {
 struct replay {
 	/* Constant while requests are served. */
 	struct fuse_session *session;
+	bool caches; /* -o cache */
 	const char *mountpoint;
 	dev_t device;
 	const struct logger *logger;

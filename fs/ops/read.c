@@ -272,7 +272,9 @@ static void getattr_reply(struct request *r, bool confirmed)
 		read_view_note_size(&fs->files, ino, inode.size);
 		page_cache_getattr_end(&fs->page_cache, r->ino, inode.size);
 	}
+	ino = r->ino;
 	reply_attr(r, &inode, cache_s);
+	inotify_note_getattr(fs->inotify, ino, true);
 }
 
 static void getattr_after_barrier(struct request *r, int status)
@@ -303,6 +305,7 @@ void fs_op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	r->handle = fi == NULL ? NULL : handle_of(fi);
 	r->ino = ino;
 	page_cache_getattr_begin(&fs->page_cache, ino);
+	inotify_note_getattr(fs->inotify, ino, false);
 	request_reuse_barrier(r, ino);
 	if (ino >= CONTROL_INO_MIN) {
 		int rv = control_getattr(&fs->control, ino, &inode);

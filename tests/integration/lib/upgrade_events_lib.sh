@@ -10,15 +10,14 @@ create_old_tree() {
 		limit "$COMPAT/tree.py" list "$WORK/m$1/tree" >"$WORK/listing"
 }
 
-# needs_upgrade I COMMAND...: expects EOPNOTSUPP, and that node I adds the remedy
-# to .error.
+# needs_upgrade I FILE COMMAND...: expects EOPNOTSUPP from the command, which
+# gets node I's FILE as its last argument, and the remedy in .error.
 needs_upgrade() {
 	asked=$1
-	shift
-	limit cat "$WORK/m$asked/.error" >"$WORK/errors" &&
-		fails_with "not supported" "$@" &&
-		limit diff "$WORK/errors" "$WORK/m$asked/.error" |
-		grep "^>.*huffctl upgrade finish"
+	subject=$2
+	shift 2
+	fails_with "not supported" "$@" "$WORK/m$asked/$subject" &&
+		explains "$asked" "/$subject: .*huffctl upgrade finish"
 }
 
 # ctl_needs_upgrade I ARGUMENT...: the same for huffctl.
@@ -34,26 +33,26 @@ ctl_needs_upgrade() {
 check_events_refused() {
 	! release_has 4 || return 0
 	root=$WORK/m$1
-	check "a file is written and locked" \
-		in_shell sh 'echo 1 >"$1" && flock "$1" true' "$root/plain"
+	check "files are written and locked" \
+		in_shell sh 'cd "$1" && echo 1 >ttl && flock ephemeral true' "$root"
 	for file in .revision .watch; do
-		check "$file needs the upgrade" needs_upgrade "$1" limit cat "$root/$file"
+		check "$file needs the upgrade" needs_upgrade "$1" "$file" limit cat
 	done
-	check ".txn needs the upgrade" needs_upgrade "$1" \
-		in_shell bash 'echo "{\"delete\":[\"plain\"]}" >"$1/.txn"' "$root"
-	check "a TTL needs the upgrade" needs_upgrade "$1" \
-		limit setfattr -n user.huffleraft.ttl -v 1ms "$root/plain"
-	check "an ephemeral file needs the upgrade" needs_upgrade "$1" \
-		limit setfattr -n user.huffleraft.ephemeral -v 1 "$root/plain"
+	check ".txn needs the upgrade" needs_upgrade "$1" .txn \
+		in_shell bash 'echo "{\"delete\":[\"ttl\"]}" >"$1"'
+	check "a TTL needs the upgrade" needs_upgrade "$1" ttl \
+		limit setfattr -n user.huffleraft.ttl -v 1ms
+	check "an ephemeral file needs the upgrade" needs_upgrade "$1" ephemeral \
+		limit setfattr -n user.huffleraft.ephemeral -v 1
 	for attribute in rev mod_by fence ttl ephemeral; do
-		check "the file has no $attribute" fails_with "No such attribute" \
-			limit getfattr -n "user.huffleraft.$attribute" "$root/plain"
+		check "a file has no $attribute" fails_with "No such attribute" \
+			limit getfattr -n "user.huffleraft.$attribute" "$root/ephemeral"
 	done
 	check "huffctl watch needs the upgrade" ctl_needs_upgrade "$1" watch
 	check "so does huffctl txn" ctl_needs_upgrade "$1" txn
 	check "and huffctl put" ctl_needs_upgrade "$1" put refused
 	check "nothing was created" not limit test -e "$root/refused"
-	check "or removed" limit rm "$root/plain"
+	check "or removed" limit rm "$root/ttl" "$root/ephemeral"
 }
 
 # expires_new_file I: lets a TTL run out that is longer than that of tree.py.

@@ -40,8 +40,11 @@ limit chmod 777 "$M1"
 check "a user writes a file" as_nobody sh -c 'echo 1 >"$0"' "$M2/a"
 check "mod_by names the node and the user" \
 	is "node=n2 uid=65534" attribute "$M1/a" mod_by
+check "the user creates an empty file" as_nobody sh -c ': >"$0"' "$M1/empty"
+check "mod_by names the user of the deferred create" \
+	is "node=n1 uid=65534" attribute "$M2/empty" mod_by
 check "rev is the tree's revision" \
-	is "$(limit cat "$M1/.revision")" attribute "$M2/a" rev
+	is "$(limit cat "$M1/.revision")" attribute "$M2/empty" rev
 check "a write raises it at once on the caching node" \
 	grows "$M2/a" rev in_shell sh 'echo 2 >"$1"' "$M1/a"
 check "it is readable under .stale" \

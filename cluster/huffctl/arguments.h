@@ -5,11 +5,12 @@
 #include <stdint.h>
 
 struct arguments {
-	/* NULL if there is none. A PATH is relative to the root of `mount`. */
-	const char *operand;
+	const char *operand;  /* NULL if there is none. */
 	const char *data_dir; /* Set if the command accepts --data-dir. */
 	/* If the command accepts --mount: the root of a mount that answers. */
 	const char *mount;
+	/* An operand PATH, relative to the root of `mount`. */
+	const char *path;
 	char *const *command; /* The words after "--", or NULL. */
 	const char *ttl;      /* Or NULL. */
 	int64_t from;         /* Both revisions are -1 if they are not given. */

@@ -265,7 +265,7 @@ static int run_subcommand(const struct subcommand *c,
 			return output_error(&err);
 		}
 		args.mount = path.mount;
-		args.operand = path.relative;
+		args.path = path.relative;
 	} else if ((c->options & OPTION_MOUNT) != 0) {
 		if (mount_find(args.mount, path.mount, &err) != 0) {
 			return output_error(&err);

@@ -89,7 +89,7 @@ static json_t *put_document(const struct arguments *args, const char *value,
 	json_t *put;
 
 	(void)umask(mask);
-	put = json_pack("{s:s, s:o, s:o, s:s*, s:o*}", "path", args->operand,
+	put = json_pack("{s:s, s:o, s:o, s:s*, s:o*}", "path", args->path,
 			"value_base64", output_base64(value, len), "mode",
 			json_sprintf("%04o", 0666 & ~mask), "ttl", args->ttl,
 			"ephemeral", args->ephemeral ? json_true() : NULL);
@@ -100,7 +100,7 @@ static json_t *put_document(const struct arguments *args, const char *value,
 		return json_pack("{s:[o]}", "put", put);
 	}
 	return json_pack("{s:[{s:s, s:I}], s:[o]}", "compare", "path",
-			 args->operand, "rev", (json_int_t)args->if_rev, "put",
+			 args->path, "rev", (json_int_t)args->if_rev, "put",
 			 put);
 }
 
@@ -127,8 +127,14 @@ int transaction_put(const struct arguments *args)
 {
 	char *value;
 	size_t len;
-	int status = read_input(&value, &len);
+	int status;
 
+	if (args->operand[strlen(args->operand) - 1] == '/' ||
+	    strcmp(args->path, ".") == 0) {
+		return output_fail(ERR_EXIT_USAGE, "%s names a directory",
+				   args->operand);
+	}
+	status = read_input(&value, &len);
 	if (status == 0) {
 		status = put_value(args, value, len);
 	}

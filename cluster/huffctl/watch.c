@@ -76,7 +76,7 @@ static void schedule(struct watching *w)
 
 static void handle(struct watching *w, const struct event_line *line)
 {
-	const char *path = w->args->operand;
+	const char *path = w->args->path;
 
 	if (line->event.op != 0 &&
 	    !event_affects(&line->event, path, strlen(path))) {

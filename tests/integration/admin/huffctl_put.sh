@@ -59,11 +59,12 @@ check "and one in another mount" exits_with 2 "is not inside $M1" \
 check "and an empty one" exits_with 2 "is not inside" put x --mount "$M1" ""
 check "and one that is not UTF-8" exits_with 2 "UTF-8" \
 	put x "$M1/$(printf '\377')"
+check "and a directory" exits_with 2 "names a directory" put x "$M1/new/"
 FROM=$M1/a
 check "a working directory selects its mount" stores a/f f
 check "with its parents" stores g ../g
 check "unless --mount names another" stores h --mount "$M2" h
-check "a name may look like an option or JSON" stores 'a/-"\' -- '-"\'
+check "a name may look like an option or JSON" stores 'a/-\"' -- '-\"'
 
 for size in 0 1 2 3 1000000; do
 	check "$size random bytes are stored" put_bytes "$size"

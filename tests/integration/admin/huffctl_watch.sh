@@ -175,6 +175,10 @@ check "without a gap or a repeat" \
 	is "create live/1,offline no-daemon,online daemon,modify live/value,create live/2" \
 	lines resumed
 
+background old "$HUFFCTL" watch --from "$first" "$M2/none" -- echo "run "
+check "an older revision gives a gap" prints old "^[0-9]+ gap too-old$"
+check "which runs COMMAND" prints old "^run"
+
 # The next daemon's ring starts after these changes, unless it replays them.
 watch behind "$M2/missed" -- echo "run "
 change 'mkdir missed'

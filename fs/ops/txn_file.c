@@ -171,6 +171,9 @@ static void proposed(struct request *r, int status)
 	const char *why = NULL;
 	struct err err;
 
+	if (status == -EINTR && r->proposal.submitted) {
+		status = -ETIMEDOUT; /* Its writer was killed; it may apply. */
+	}
 	if (r->rejected && r->value < transaction->n) {
 		why = refusal_text(&transaction->steps[r->value], status);
 	}

@@ -1,9 +1,9 @@
 /*
  * The control file .txn, which takes one transaction per open(2).
  *
- *   FUSE worker        txn_file_op_write()  collects the document
- *   FUSE worker, work  await_deferred()     commits deferred changes of its
- * paths apply, loop        proposed()           replies with the result
+ *   FUSE worker         txn_file_op_write()  collects the document
+ *   worker, work queue  await_deferred()     commits deferred changes
+ *   apply, loop         proposed()           replies with the result
  *
  * The WRITE that completes the document applies it and reports the result.
  * After an error every further WRITE fails in the same way, because it may be

@@ -313,6 +313,8 @@ void replay_change(struct replay *replay, const struct change *change)
 	case EVENT_MOVED_TO:
 		if (in_parent) {
 			replay_created(replay, change);
+		} else if (on_self && S_ISREG(change->type)) {
+			replay_written(replay, change);
 		}
 		/* Last, so that the kernel no longer has it under the name. */
 		replay_unlinked(replay, change->replaced);

@@ -1,0 +1,54 @@
+#!/bin/sh
+#
+# Tests that a systemd path unit fires for another machine's changes, and so that
+# the sandbox of the installed unit allows the system calls of -o inotify.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../integration/lib/lib.sh"
+# shellcheck source=tests/package/machine_lib.sh
+. "$(dirname "$0")/machine_lib.sh"
+
+FILE=/mnt/kv/app/config
+
+# start I LINE: boots machine I, and starts its node with that further setting.
+start() {
+	create_machine "$1" &&
+		printf '%s\n' "listen = 10.0.0.$1:8740" "insecure = true" \
+			"inotify = true" "$2" |
+		write_file "$1" /etc/huffleraft/huffleraft.conf &&
+		on "$1" systemctl start huffleraft
+}
+
+# The service copies the file, as a stand-in for a reload.
+add_units() {
+	OPERATIONS=$SOURCE/docs/changes.md documented inotify 2 |
+		write_file 2 /etc/systemd/system/reload-app.path &&
+		printf '%s\n' '[Unit]' StartLimitIntervalSec=0 '[Service]' \
+			Type=oneshot \
+			"ExecStart=sh -c 'cat $FILE >/opt/seen || echo gone >/opt/seen'" |
+		write_file 2 /etc/systemd/system/reload-app.service &&
+		on 2 systemctl start reload-app.path
+}
+
+# fires SCRIPT VALUE: runs the script on machine 1, once the unit is waiting.
+fires() {
+	poll is waiting on 2 systemctl show --value -p SubState reload-app.path &&
+		on 1 sh -ec "$1" && poll holds "$WORK/root2/opt/seen" "$2"
+}
+
+check "machine 1 starts a cluster" start 1 "bootstrap = true"
+check "machine 2 joins" start 2 "join = 10.0.0.1:8740"
+check "another user has a private file in a sticky directory" on 1 sh -ec \
+	"mkdir -m 1777 ${FILE%/*}; echo 0 >$FILE; chmod 400 $FILE
+	chown -R 1000:1000 ${FILE%/*}"
+check "machine 2 sees it" poll is 0 on 2 cat "$FILE"
+check "a path unit watches it there" add_units
+check "it fires for a write" fires "echo 1 >$FILE" 1
+check "for a replacement" fires "sed -i s/1/2/ $FILE" 2
+check "for a write to the new file" fires "echo 3 >$FILE" 3
+check "for a removal" fires "rm $FILE" gone
+check "for a creation" fires "echo 4 >$FILE" 4
+check "the helper has not failed" not on 2 sh -c \
+	'journalctl --unit huffleraft | grep -E "inotify-lost|helper-failed"'
+
+finish

@@ -1,0 +1,150 @@
+/*
+ * Tests which names may be hidden, and the wait for a program's GETATTR.
+ */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include <cmocka.h>
+
+#include "fs/inotify/known.h"
+#include "store/base/check.h"
+
+enum { PARENT = 5, INO = 100, EVENT = 40, TID = 7 };
+
+static uint64_t now_ms;
+static unsigned waits;
+
+uint64_t __wrap_clock_ms(void);
+uint64_t __wrap_clock_ms(void)
+{
+	return now_ms;
+}
+
+int __wrap_cond_wait_until(struct cond *cond, struct mutex *mutex, uint64_t ms);
+int __wrap_cond_wait_until(struct cond *cond, struct mutex *mutex, uint64_t ms)
+{
+	(void)cond;
+	(void)mutex;
+	now_ms = ms;
+	waits++;
+	return -ETIMEDOUT;
+}
+
+static int set_up(void **state)
+{
+	*state = check_calloc(1, sizeof(struct known));
+	known_init(*state);
+	now_ms = 1000;
+	waits = 0;
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	known_fini(*state);
+	free(*state);
+	return 0;
+}
+
+static bool look_up(struct known *known, uint32_t type, uint64_t revision,
+		    bool held)
+{
+	const struct inode inode = {
+		.ino = INO, .mode = type, .revision = revision};
+
+	return known_add(known, &inode, (struct known_use){PARENT, TID, held});
+}
+
+static int hide_later(struct known *known)
+{
+	now_ms += KNOWN_QUIET_MS;
+	return known_hide(known, PARENT, INO, EVENT, false);
+}
+
+static void an_inode_is_known_until_its_last_forget(void **state)
+{
+	assert_true(look_up(*state, S_IFLNK, EVENT, true));
+	assert_true(look_up(*state, S_IFLNK, EVENT, false));
+	known_forget(*state, INO, 1);
+	assert_int_equal(known_type(*state, INO), S_IFLNK);
+	assert_int_equal(hide_later(*state), -EEXIST);
+	known_forget(*state, INO, 1);
+	assert_int_equal(known_type(*state, INO), 0);
+	assert_int_equal(hide_later(*state), 0);
+}
+
+static void a_name_is_busy_while_it_may_be_open(void **state)
+{
+	assert_true(look_up(*state, S_IFREG, EVENT, false));
+	assert_int_equal(known_hide(*state, PARENT, INO, EVENT, false), -EBUSY);
+	assert_int_equal(hide_later(*state), 0);
+	assert_int_equal(known_hide(*state, PARENT, INO, EVENT, true), -EBUSY);
+}
+
+static void only_a_directory_brings_its_use_to_a_new_name(void **state)
+{
+	assert_true(look_up(*state, S_IFREG, EVENT - 1, true));
+	assert_true(look_up(*state, S_IFREG, EVENT, false));
+	assert_int_equal(hide_later(*state), 0);
+	known_unhide(*state);
+	known_forget(*state, INO, 2);
+
+	assert_true(look_up(*state, S_IFDIR, EVENT - 1, false));
+	assert_int_equal(hide_later(*state), 0);
+	assert_true(look_up(*state, S_IFDIR, EVENT, false));
+	assert_int_equal(hide_later(*state), -EEXIST);
+}
+
+static void a_directory_is_in_use_once_another_has_moved(void **state)
+{
+	struct inode other = {.ino = INO + 1, .mode = S_IFDIR, .revision = 1};
+
+	assert_true(known_add(*state, &other, (struct known_use){0}));
+	assert_true(look_up(*state, S_IFDIR, EVENT, false));
+	other.parent = INO;
+	other.revision = EVENT + 1;
+	assert_true(known_add(*state, &other, (struct known_use){0}));
+	assert_int_equal(hide_later(*state), -EEXIST);
+}
+
+static void a_lookup_of_a_hidden_name_is_repeated_once(void **state)
+{
+	assert_true(look_up(*state, S_IFDIR, EVENT, false));
+	assert_int_equal(hide_later(*state), 0);
+	assert_false(look_up(*state, S_IFDIR, EVENT, true));
+	assert_true(look_up(*state, S_IFDIR, EVENT, true));
+}
+
+static void the_helper_waits_for_a_getattr_but_not_for_long(void **state)
+{
+	const uint64_t start_ms = now_ms;
+
+	assert_true(look_up(*state, S_IFREG, EVENT, false));
+	known_note_getattr(*state, INO, false);
+	known_await_getattr(*state, INO);
+	assert_int_equal(now_ms, start_ms + KNOWN_GETATTR_MS);
+	known_note_getattr(*state, INO, true);
+	known_await_getattr(*state, INO);
+	assert_int_equal(waits, 1);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(an_inode_is_known_until_its_last_forget),
+		TEST(a_name_is_busy_while_it_may_be_open),
+		TEST(only_a_directory_brings_its_use_to_a_new_name),
+		TEST(a_directory_is_in_use_once_another_has_moved),
+		TEST(a_lookup_of_a_hidden_name_is_repeated_once),
+		TEST(the_helper_waits_for_a_getattr_but_not_for_long),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

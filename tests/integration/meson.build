@@ -36,6 +36,7 @@ quick_tests = {
   'admin/huffctl_put': [],
   'admin/huffctl_watch': [],
   'admin/completion': [],
+  'cluster/inotify': [],
   'faults/last_byte': [],
   'admin/lock_list': [],
   'faults/lost_log': [],
@@ -159,6 +160,9 @@ long_serial_tests = {
   'full_flush_long': ['faults/full_flush', ['35'], 150],
   'huffctl_watch_no_quorum': ['admin/huffctl_watch', ['no_quorum'], 240],
   'hung_disk': ['faults/hung_disk', [], 150],
+  'inotify_races': ['faults/inotify_races', ['plain'], 400],
+  'inotify_races_cache': ['faults/inotify_races', ['cache'], 400],
+  'inotify_races_user': ['faults/inotify_races', ['user'], 400],
   'interrupts_three': ['posix/interrupts', ['3'], 120],
   'leases_timed': ['cluster/leases', ['timed'], 120],
   'lock_list_limits': ['admin/lock_list', ['limits'], 240],
@@ -205,6 +209,7 @@ kernel_tests = {
   'faults/cache_killed': ['1'],
   'faults/dead_mount': ['2', 'native'],
   'posix/exec_unwritten': [],
+  'cluster/inotify': [],
   'posix/rename': [],
   'posix/read_view': [],
   'posix/syscalls': [],
@@ -244,7 +249,8 @@ integration_depends = [
 isolated = files('lib/isolated.sh')
 integration_timeout = 900 * time_factor # Seconds; most tests need about 10.
 
-quick_runs = {} # {name: [script, arguments]}
+# {name: [script, arguments]}
+quick_runs = {'inotify_cache': ['cluster/inotify', ['cache=600']]}
 foreach script, arguments : quick_tests
   quick_runs += {paths.name(script): [script, arguments]}
 endforeach

@@ -89,6 +89,7 @@ unit_tests += {
     'deps': [fake_dep, fs_dep, cluster_dep],
     'wrap': ['clock_ms', 'caller_may_use_offset'],
   },
+  'fs/inotify/known': {'deps': [fs_dep], 'wrap': ['clock_ms', 'cond_wait_until']},
   'fs/lock/cleanup': {
     'deps': [requests_dep, fs_dep, no_store_dep],
     'wrap': requests_wrapped + ['waiters_cancelled'],

@@ -172,7 +172,8 @@ static void proposed(struct request *r, int status)
 	struct err err;
 
 	if (status == -EINTR && r->proposal.submitted) {
-		status = -ETIMEDOUT; /* Its writer was killed; it may apply. */
+		r->reason = "outcome unknown: the writer was killed";
+		status = -ETIMEDOUT;
 	}
 	if (r->rejected && r->value < transaction->n) {
 		why = refusal_text(&transaction->steps[r->value], status);

@@ -116,8 +116,8 @@ enum command_type {
 	/*
 	 * Raises the cluster version (version.h), unless it is that high
 	 * already. It has no session: session, seq and floor are 0.
-	 * Fields: count (the version). The step to CLUSTER_VERSION_EVENTS is
-	 * refused unless it is the first command of its entry.
+	 * Fields: count (the version). The step to CLUSTER_VERSION_EVENTS must
+	 * be the first command of its entry.
 	 */
 	COMMAND_RAISE_VERSION = 20,
 	/*

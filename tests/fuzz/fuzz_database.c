@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 
 #include "store/base/check.h"
+#include "store/format/version.h"
 #include "store/fsck/fsck.h"
 #include "store/store.h"
 #include "tests/fuzz/fuzz.h"
@@ -45,6 +46,7 @@ static void open_fixture(void)
 	}
 	CHECK(setenv("TMPDIR", fuzz_dir(), 1) == 0);
 	fixture = fixture_new();
+	fixture_raise_version(fixture, CLUSTER_VERSION_NEWEST);
 	ino = fixture_create(fixture, STORE_ROOT_INO, "a", "contents");
 	(void)fixture_mkdir(fixture, STORE_ROOT_INO, "b");
 	(void)fixture_symlink(fixture, STORE_ROOT_INO, "c", "a");
@@ -79,7 +81,7 @@ static void make_key(struct fuzz_input *in, struct record *r)
 	case FAMILY_XATTR:
 		key_xattr(&r->key, ino, "user.a", what % 2 == 0 ? 0 : 6);
 		break;
-	default: /* FAMILY_INODE, _LOCK and _ORPHAN. */
+	default: /* The key is an inode number. */
 		key_inode(&r->key, ino);
 		break;
 	}

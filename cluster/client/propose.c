@@ -473,6 +473,46 @@ static void resend_submitted(struct propose *propose)
 	free(buf);
 }
 
+/* Returns the first proposal of a list that rests on the leader's timers. */
+static struct proposal *find_expiry(struct proposal *p)
+{
+	while (p != NULL && p->command.type != COMMAND_SESSION_EXPIRE &&
+	       p->command.type != COMMAND_EXPIRE) {
+		p = p->next;
+	}
+	return p;
+}
+
+static struct proposal *take_submitted_expiry(struct propose *propose)
+{
+	struct proposal *p;
+
+	mutex_lock(&propose->lock);
+	p = find_expiry(propose->submitted);
+	if (p != NULL) {
+		DL_DELETE(propose->submitted, p);
+	}
+	mutex_unlock(&propose->lock);
+	return p;
+}
+
+/*
+ * A leader that was paused or cut off takes live nodes for disconnected, so its
+ * expiries must not reach the log through its successor.
+ */
+static void drop_expiries(struct propose *propose)
+{
+	struct proposal *p;
+
+	while ((p = take_submitted_expiry(propose)) != NULL) {
+		complete(propose, p, -ETIMEDOUT, NULL);
+	}
+	while ((p = find_expiry(propose->queue)) != NULL) {
+		DL_DELETE(propose->queue, p);
+		complete(propose, p, -EROFS, NULL);
+	}
+}
+
 void propose_set_target(struct propose *propose, enum propose_target target,
 			uint64_t term, uint64_t leader, uint64_t epoch)
 {
@@ -487,6 +527,7 @@ void propose_set_target(struct propose *propose, enum propose_target target,
 	propose->target_epoch = epoch;
 	propose->uncommitted_n = 0;
 	drop_forwarded(propose);
+	drop_expiries(propose);
 	if (target != PROPOSE_NO_LEADER) {
 		resend_submitted(propose);
 	}

@@ -187,7 +187,8 @@ void propose_add(struct propose *propose, struct proposal *p,
 /*
  * Sets where commands go. If any argument has changed, resends the commands in
  * flight and drops the forwarded ones, which their own nodes will resend to the
- * new leader.
+ * new leader. COMMAND_SESSION_EXPIRE and COMMAND_EXPIRE fail instead, as on a
+ * timeout.
  */
 void propose_set_target(struct propose *propose, enum propose_target target,
 			uint64_t term, uint64_t leader, uint64_t epoch) ON_LOOP;

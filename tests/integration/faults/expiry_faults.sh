@@ -116,6 +116,23 @@ kill -CONT "$(pid_of "$other")"
 check "after resuming, it can register again" \
 	poll create_with "$WORK/m$other/again" ephemeral 1
 
+# When it resumes, it still leads, and has not seen the others for a long time.
+leader=$(leader_number 1 2 3)
+first=$((leader % 3 + 1))
+second=$((first % 3 + 1))
+for i in 1 2 3; do
+	check "node $i has an ephemeral file" create_with "$WORK/m$i/of$i" ephemeral 1
+done
+check "the leader is paused" freeze "$(pid_of "$leader")"
+check "its file goes" poll is_gone "$WORK/m$first/of$leader"
+sleep 3
+kill -CONT "$(pid_of "$leader")"
+check "the former leader registers again" \
+	poll create_with "$WORK/m$leader/again" ephemeral 1
+for i in "$first" "$second"; do
+	check "node $i keeps its file" holds "$WORK/m$leader/of$i" value
+done
+
 check "a TTL starts" start_ttl "$M1/key"
 check "a backup is taken" limit cp "$M1/.snapshot" "$WORK/backup"
 for i in 1 2 3; do

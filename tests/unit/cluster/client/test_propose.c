@@ -423,6 +423,28 @@ static void commands_in_flight_are_resent_to_a_new_leader(void **state)
 	assert_int_equal(a[1].status, 0);
 }
 
+static void a_former_leader_drops_its_expiries(void **state)
+{
+	struct propose_fixture *f = *state;
+	struct tracked_proposal sent;
+	struct tracked_proposal queued;
+	struct tracked_proposal other;
+
+	thread_become_loop();
+	propose_fixture_add(f, &sent, COMMAND_SESSION_EXPIRE, 1000);
+	propose_fixture_add(f, &other, COMMAND_MKDIR, 1000);
+	propose_flush(&f->propose, 42);
+	propose_fixture_add(f, &queued, COMMAND_EXPIRE, 1000);
+	propose_set_target(&f->propose, PROPOSE_FORWARD, 2, 9, 1);
+	propose_flush(&f->propose, 42);
+	assert_int_equal(sent.status, -ETIMEDOUT);
+	assert_int_equal(queued.status, -EROFS);
+	assert_int_equal(other.status, NOT_YET);
+	assert_int_equal(f->n_sent, 1);
+	assert_int_equal(sent_command(f, 0, 0).type, COMMAND_MKDIR);
+	propose_close(&f->propose); /* The proposals are on the stack. */
+}
+
 static void forwarded_commands_go_into_the_entry(void **state)
 {
 	struct propose_fixture *f = *state;
@@ -557,6 +579,7 @@ int main(void)
 		PROPOSE_TEST(a_follower_sends_to_the_leader),
 		PROPOSE_TEST(unsent_commands_time_out_as_not_applied),
 		PROPOSE_TEST(commands_in_flight_are_resent_to_a_new_leader),
+		PROPOSE_TEST(a_former_leader_drops_its_expiries),
 		PROPOSE_TEST(forwarded_commands_go_into_the_entry),
 		PROPOSE_TEST(local_and_forwarded_commands_take_turns),
 		PROPOSE_TEST(resent_commands_are_not_overtaken),

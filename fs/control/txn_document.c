@@ -356,6 +356,12 @@ int txn_document_encode(const struct txn_document *document, uint8_t **data,
 			"the document must be a JSON object");
 		return -EINVAL;
 	}
+	if (s->depth > DEPTH_MAX) {
+		/* The text may be valid JSON with more items than counted. */
+		err_set(err, ERR_EXIT_USAGE,
+			"the document is nested too deeply");
+		return -EINVAL;
+	}
 	root = json_loadb(document->text, s->len,
 			  JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, &error);
 	if (root == NULL) {

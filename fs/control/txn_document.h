@@ -22,8 +22,7 @@ enum { TXN_DOCUMENT_MAX = 2 * 1024 * 1024 };
 /* The state of the scan after `len` bytes. */
 struct txn_scan {
 	size_t len;
-	uint64_t
-		arrays; /* One bit per open bracket, innermost first: is '['. */
+	uint64_t arrays; /* Bit 0: the innermost bracket is '['; and so on. */
 	unsigned depth;
 	unsigned items; /* Opening brackets and commas. */
 	bool in_string;

@@ -186,6 +186,33 @@ static void an_endless_document_is_refused(void **state)
 	assert_int_equal(repeat("{'put':", "["), -EINVAL);
 }
 
+static void append(struct parsed *p, const char *text)
+{
+	assert_int_equal(
+		txn_document_append(&p->document, text, strlen(text), &p->err),
+		0);
+}
+
+/* The scan ends at the nesting, and so does not count the comparisons. */
+static void valid_json_that_is_nested_too_deeply_is_refused(void **state)
+{
+	enum { DEPTH = 64, COMPARISONS = 1000 };
+	struct parsed p = {0};
+
+	(void)state;
+	assert_int_equal(parse(&p, "{'delete':"), -EAGAIN);
+	for (int i = 0; i < 2 * DEPTH; i++) {
+		append(&p, i < DEPTH ? "[" : "]");
+	}
+	append(&p, ",\"compare\":[");
+	for (int i = 0; i < COMPARISONS; i++) {
+		append(&p, "{\"path\":\"a\",\"rev\":1},");
+	}
+	assert_int_equal(parse(&p, "{'path':'a','rev':1}]}"), -EINVAL);
+	assert_non_null(strstr(p.err.text, "nested too deeply"));
+	clear(&p);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -194,6 +221,8 @@ int main(void)
 		cmocka_unit_test(an_invalid_document_ends_and_names_its_cause),
 		cmocka_unit_test(brackets_in_strings_do_not_end_a_document),
 		cmocka_unit_test(an_endless_document_is_refused),
+		cmocka_unit_test(
+			valid_json_that_is_nested_too_deeply_is_refused),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -100,8 +100,9 @@ static bool needs_space(const struct command *command)
 	case COMMAND_LINK:
 	case COMMAND_MKNOD:
 	case COMMAND_SETXATTR:
-	case COMMAND_SET_EXPIRY:
 		return true;
+	case COMMAND_SET_EXPIRY:
+		return command->target != 0;
 	case COMMAND_TRANSACTION:
 		return transaction_has_put(command->data, command->data_len);
 	case COMMAND_SETATTR:

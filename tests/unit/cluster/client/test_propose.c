@@ -151,6 +151,26 @@ static void a_full_disk_lets_files_be_removed(void **state)
 	propose_close(&f->propose); /* The proposals are on the stack. */
 }
 
+static void a_full_disk_lets_a_ttl_be_cleared(void **state)
+{
+	struct propose_fixture *f = *state;
+	struct tracked_proposal set = {
+		.proposal = {.cb = propose_fixture_done,
+			     .command = {.type = COMMAND_SET_EXPIRY,
+					 .target = 1000}},
+		.status = NOT_YET,
+	};
+	struct tracked_proposal clear;
+
+	thread_become_loop();
+	propose_set_disk_full(&f->propose, true);
+	propose_add(&f->propose, &set.proposal, 1000);
+	propose_fixture_add(f, &clear, COMMAND_SET_EXPIRY, 1000);
+	assert_int_equal(set.status, -ENOSPC);
+	assert_int_equal(clear.status, NOT_YET);
+	propose_close(&f->propose); /* The proposals are on the stack. */
+}
+
 static void a_full_disk_refuses_only_transactions_with_puts(void **state)
 {
 	static const enum transaction_op ops[] = {TRANSACTION_PUT,
@@ -570,6 +590,7 @@ int main(void)
 		PROPOSE_TEST(timeout_status_depends_on_submission),
 		PROPOSE_TEST(cancel_needs_abandon_once_submitted),
 		PROPOSE_TEST(a_full_disk_lets_files_be_removed),
+		PROPOSE_TEST(a_full_disk_lets_a_ttl_be_cleared),
 		PROPOSE_TEST(a_full_disk_refuses_only_transactions_with_puts),
 		PROPOSE_TEST(commands_wait_for_the_session_to_open),
 		PROPOSE_TEST(a_large_command_has_an_entry_of_its_own),

@@ -33,8 +33,7 @@ static int check_dentry(struct fsck *f, const struct walk *r, uint64_t ino,
 	return 0;
 }
 
-/* `primary` holds the last primary name, in the form of a further name's key.
- */
+/* `primary` holds the last primary name, encoded as a further name's key. */
 static int check_record(struct fsck *f, const struct walk *r,
 			struct key *primary)
 {

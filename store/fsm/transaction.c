@@ -81,8 +81,7 @@ static int resolve(struct plan *plan, size_t i, struct command_result *out)
 			break;
 		}
 		if (dentry.type == S_IFLNK) {
-			/* In a mount the path may exist, so it is not absent.
-			 */
+			/* In a mount, the path may lead to a file. */
 			return refuse(out, -ELOOP);
 		}
 		if (dentry.type != S_IFDIR) {
@@ -340,8 +339,7 @@ static int change(struct plan *plan, size_t i, struct command_result *out)
 
 /* ---- The rule --------------------------------------------------------- */
 
-/* Runs a stage on each step. Leaves the index of a refused one in the result.
- */
+/* Runs a stage on each step. The result gets the index of a refused one. */
 static int run_stage(struct plan *plan,
 		     int (*stage)(struct plan *plan, size_t i,
 				  struct command_result *out),

@@ -1,7 +1,8 @@
 #!/bin/sh
 #
 # Checks who a change is attributed to, and that revisions and fences continue
-# far above their old values after a restore and a recovery.
+# far above their old values after a restore and a recovery. Both keep a TTL and
+# remove an ephemeral file.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -43,6 +44,9 @@ check_continues() {
 	check "the revision is far ahead" \
 		is_far_above "$(limit cat "$WORK/m1/.revision")" "$revision"
 	check "so is the next fence" is_far_above "$(next_fence "$FILE")" 2
+	check "a TTL is kept" is 3600s attribute ttl "$WORK/m1/lease"
+	check "an ephemeral file is removed" \
+		fails_with "No such file" limit stat "$WORK/m1/alive"
 	check "the node stops" stop_node_of 1
 	check "the records are consistent" ctl check --data-dir "$WORK/d1"
 }
@@ -61,6 +65,9 @@ revision=$(attribute rev "$FILE")
 check "the first lock has fence 1" is 1 next_fence "$FILE"
 check "one on the other node has 2" is 2 next_fence "$WORK/m2/shared/file"
 check "locks keep the revision" holds "$WORK/m1/.revision" "$revision"
+check "two files expire" in_shell sh 'cd "$1" && touch lease alive &&
+	setfattr -n user.huffleraft.ttl -v 1h lease &&
+	setfattr -n user.huffleraft.ephemeral alive' "$WORK/m1"
 check "a backup is saved" save_output "$WORK/backup" limit cat "$WORK/m1/.snapshot"
 check "the nodes stop" stop_cluster
 

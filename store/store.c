@@ -15,11 +15,15 @@ enum { ROOT_MODE = 0755 };
 static int get_meta(struct store *store, const struct key *key, void *buf,
 		    size_t size, size_t *len)
 {
+	struct store_view newest;
 	struct db_value value;
-	int rv = store_get(store, &store->newest, FAMILY_META, key, &value);
+	int rv;
 
 	*len = 0;
+	view_newest(store, &newest);
+	rv = store_get(store, &newest, FAMILY_META, key, &value);
 	if (rv != 0) {
+		view_newest_close(store, &newest);
 		return rv == -ENOENT ? 0 : rv;
 	}
 	if (value.len > 0 && value.len <= size) {
@@ -29,6 +33,7 @@ static int get_meta(struct store *store, const struct key *key, void *buf,
 		rv = store_note_corruption(store, FAMILY_META, key);
 	}
 	db_value_free(&value);
+	view_newest_close(store, &newest);
 	return rv;
 }
 
@@ -132,6 +137,15 @@ int store_read_applied_index(struct store *store, uint64_t *out)
 	int rv = read_state(store, true, &state);
 
 	*out = rv == 0 ? state.index : 0;
+	return rv;
+}
+
+int store_read_revision(struct store *store, uint64_t *out)
+{
+	struct record_state state;
+	int rv = read_state(store, false, &state);
+
+	*out = rv == 0 ? state.revision : 0;
 	return rv;
 }
 

@@ -539,8 +539,14 @@ int store_lock_list(struct store *store,
 int store_lock_fence(struct store *store, uint64_t ino,
 		     uint64_t *fence) ANY_THREAD;
 
-/* Returns the tree's revision, or 0 below CLUSTER_VERSION_EVENTS. */
+/*
+ * Returns the tree's revision, or 0 below CLUSTER_VERSION_EVENTS, from memory.
+ * Reads of the database can be ahead of it, by the entry being applied.
+ */
 uint64_t store_revision(const struct store *store) ANY_THREAD;
+
+/* Reads it from the database. Errors, with *out set to 0: -EBADMSG, -EIO. */
+int store_read_revision(struct store *store, uint64_t *out) ANY_THREAD;
 
 /* Reads how a file expires, or zeros if it does not. Errors: -EBADMSG, -EIO. */
 int store_expiry(struct store *store, uint64_t ino,

@@ -186,9 +186,12 @@ static void run_revision(struct call *call, int status)
 {
 	struct revision_call *r =
 		CONTAINER_OF(call, struct revision_call, call);
+	uint64_t revision = 0;
 
-	r->cb(call->ctx, status,
-	      status == 0 ? store_revision(call->h->store) : 0);
+	if (status == 0) {
+		status = store_read_revision(call->h->store, &revision);
+	}
+	r->cb(call->ctx, call_read_error(call, status), revision);
 	call_end(call);
 }
 

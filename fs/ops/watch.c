@@ -283,10 +283,10 @@ void watch_op_write(fuse_req_t req, uint64_t ino, const char *buf, size_t size,
 
 /* ---- Opening and closing -------------------------------------------- */
 
-static int stream_new(struct fs *fs, struct watch_stream **out)
+static int open_stream(struct fs *fs, struct handle **out)
 {
 	struct watch_streams *streams = &fs->watch_streams;
-	struct watch_stream *s;
+	struct watch_stream *s = NULL;
 	int rv = 0;
 
 	mutex_lock(&streams->lock);
@@ -300,9 +300,12 @@ static int stream_new(struct fs *fs, struct watch_stream **out)
 		s->watcher = watcher_open(node_watch(fs->node), 0, ready_cb, s);
 		DL_APPEND(streams->head, s);
 		streams->n++;
-		*out = s;
 	}
 	mutex_unlock(&streams->lock);
+	if (rv == 0) {
+		*out = handle_open_control(&fs->files, NULL, 0);
+		(*out)->watch_stream = s;
+	}
 	return rv;
 }
 
@@ -345,13 +348,18 @@ void watch_streams_shutdown(struct watch_streams *streams)
 	mutex_unlock(&streams->lock);
 }
 
-static struct handle *open_revision(struct fs *fs)
+static int open_revision(struct fs *fs, struct handle **out)
 {
+	uint64_t revision;
 	char text[24];
-	const int len = snprintf(text, sizeof(text), "%" PRIu64 "\n",
-				 store_revision(fs->store));
+	int rv = store_read_revision(fs->store, &revision);
 
-	return handle_open_control(&fs->files, check_strdup(text), (size_t)len);
+	if (rv == 0) {
+		(void)snprintf(text, sizeof(text), "%" PRIu64 "\n", revision);
+		*out = handle_open_control(&fs->files, check_strdup(text),
+					   strlen(text));
+	}
+	return rv;
 }
 
 static void open_after_barrier(struct request *r, int status)
@@ -359,26 +367,21 @@ static void open_after_barrier(struct request *r, int status)
 	struct fuse_open_out out = {.open_flags =
 					    FOPEN_DIRECT_IO | FOPEN_NOFLUSH};
 	struct fs *fs = fs_of(r);
-	struct watch_stream *stream = NULL;
-	struct handle *handle;
+	struct handle *handle = NULL;
 
 	if (status == 0 &&
 	    store_cluster_version(fs->store) < CLUSTER_VERSION_EVENTS) {
 		status = -EOPNOTSUPP;
 	}
 	if (status == 0 && control_is_watch(r->ino)) {
-		status = stream_new(fs, &stream);
+		status = open_stream(fs, &handle);
+		out.open_flags |= FOPEN_NONSEEKABLE | FOPEN_STREAM;
+	} else if (status == 0) {
+		status = open_revision(fs, &handle);
 	}
 	if (status != 0) {
 		request_reply(r, status);
 		return;
-	}
-	if (stream == NULL) {
-		handle = open_revision(fs);
-	} else {
-		handle = handle_open_control(&fs->files, NULL, 0);
-		handle->watch_stream = stream;
-		out.open_flags |= FOPEN_NONSEEKABLE | FOPEN_STREAM;
 	}
 	out.fh = (uintptr_t)handle;
 	/*

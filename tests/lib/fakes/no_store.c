@@ -200,6 +200,13 @@ int store_sessions(struct store *store, struct store_session_info *out,
 	return -EIO;
 }
 
+int store_read_revision(struct store *store, uint64_t *out)
+{
+	(void)store;
+	*out = 0;
+	return 0;
+}
+
 unsigned store_cluster_version(const struct store *store)
 {
 	(void)store;

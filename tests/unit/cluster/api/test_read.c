@@ -1,0 +1,75 @@
+/* Tests the library's reads while a write is being applied. */
+#include <semaphore.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdatomic.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "cluster/api/waiter.h"
+#include "store/db/db.h"
+#include "tests/lib/fixtures/library_fixture.h"
+
+static atomic_bool pauses;
+static sem_t written;
+static sem_t resumed;
+
+/* Pauses the apply thread after a write, through the linker's --wrap. */
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+int __real_db_write(struct db *db, const struct db_batch *batch,
+		    struct err *err);
+int __wrap_db_write(struct db *db, const struct db_batch *batch,
+		    struct err *err);
+
+int __wrap_db_write(struct db *db, const struct db_batch *batch,
+		    struct err *err)
+{
+	const int rv = __real_db_write(db, batch, err);
+
+	if (atomic_exchange(&pauses, false)) {
+		(void)sem_post(&written);
+		(void)sem_wait(&resumed);
+	}
+	return rv;
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+/* The read barrier of a single voter does not wait for the apply thread. */
+static void the_revision_never_trails_that_of_a_key(void **state)
+{
+	struct fixture *f = *state;
+	uint64_t before;
+	uint64_t of_key;
+	uint64_t of_tree;
+	struct waiter w;
+	int rv;
+
+	set(f, 0, "k", "v");
+	before = tree_revision(f, 0);
+	assert_int_equal(sem_init(&written, 0, 0), 0);
+	assert_int_equal(sem_init(&resumed, 0, 0), 0);
+	waiter_init(&w);
+	atomic_store(&pauses, true);
+	rv = huffle_set_async(f->nodes[0], "k", "w", 1, waiter_wake, &w);
+	assert_int_equal(rv, 0);
+	assert_int_equal(sem_wait(&written), 0);
+	of_key = key_revision(f, 0, "k");
+	of_tree = tree_revision(f, 0);
+	assert_int_equal(sem_post(&resumed), 0);
+	assert_int_equal(waiter_wait(&w, rv), 0);
+	assert_int_equal(of_key, before + 1);
+	assert_int_equal(of_tree, of_key);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(
+			the_revision_never_trails_that_of_a_key, set_up_one,
+			tear_down),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

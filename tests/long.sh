@@ -23,13 +23,15 @@ FUZZ_SECONDS=${1:-60}
 # library cannot run under a sanitizer. Under TSan, `cluster` fails because a
 # node that has just rejoined takes more than the allowed 3 s for a read.
 ASAN_TESTS=(
-	backup bootstrap_expect cache_names cluster crash crud embed encryption
-	export failover huffctl_cluster learner leases lock_list metrics old_members
-	port recover rotation snapshot_file stale status write_forms
+	backup bootstrap_expect cache_names cluster crash crud embed embedded_node
+	encryption export failover huffctl_cluster learner leases lock_list metrics
+	old_members port recover rotation snapshot_file stale status watch
+	write_forms
 )
 TSAN_TESTS=(
-	bootstrap_expect cache_names cluster_version_0.1.0 crash failover leases
-	metrics orphan rename restart read_view rotation snapshot_file stale
+	bootstrap_expect cache_names cluster_version_0.1.0 crash embedded_node
+	failover leases metrics orphan read_view rename restart rotation
+	snapshot_file stale watch
 )
 
 status=0

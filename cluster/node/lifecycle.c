@@ -165,7 +165,12 @@ static int open_storage(struct node *node, const char *join, struct err *err)
 	if (rv != 0) {
 		return rv;
 	}
-	node->watch = watch_open(r->store);
+	rv = watch_open(&node->watch, r->store);
+	if (rv != 0) {
+		err_set(err, ERR_EXIT_FAILURE, "cannot start a thread: %s",
+			strerror(-rv));
+		return rv;
+	}
 	applied_file_open(&node->applied_file, &node->datadir, &node->logger);
 	if (!node->repair.needed) {
 		applied_file_replay(&node->applied_file, r->log, r->store);

@@ -48,12 +48,11 @@ struct watcher {
 
 struct watch {
 	const struct store *store;
+	pthread_t thread;
 	_Atomic unsigned watchers;
 	_Atomic uint64_t gaps;
 
 	struct mutex lock; /* For the rest, and for the watchers. */
-	pthread_t thread;  /* The first watcher starts it. */
-	bool has_thread;
 	struct cond changed;
 	struct cond cb_returned;
 	uint32_t paths_end;
@@ -199,9 +198,20 @@ static void copy_event(struct watch *watch, uint64_t revision,
 
 /* ---- The node's side --------------------------------------------------- */
 
-struct watch *watch_open(const struct store *store)
+static void watch_free(struct watch *watch)
+{
+	cond_fini(&watch->cb_returned);
+	cond_fini(&watch->changed);
+	mutex_fini(&watch->lock);
+	free(watch->paths);
+	free(watch->slots);
+	free(watch);
+}
+
+int watch_open(struct watch **out, const struct store *store)
 {
 	struct watch *watch = check_calloc(1, sizeof(*watch));
+	int rv;
 
 	watch->store = store;
 	watch->slots = check_malloc(WATCH_EVENTS_MAX * sizeof(struct slot));
@@ -211,7 +221,13 @@ struct watch *watch_open(const struct store *store)
 	mutex_init(&watch->lock);
 	cond_init(&watch->changed);
 	cond_init(&watch->cb_returned);
-	return watch;
+	rv = thread_start(&watch->thread, "watch", run_callbacks, watch);
+	if (rv != 0) {
+		watch_free(watch);
+		return rv;
+	}
+	*out = watch;
+	return 0;
 }
 
 void watch_close(struct watch *watch)
@@ -224,15 +240,8 @@ void watch_close(struct watch *watch)
 	watch->is_closing = true;
 	cond_signal(&watch->changed);
 	mutex_unlock(&watch->lock);
-	if (watch->has_thread) {
-		(void)pthread_join(watch->thread, NULL);
-	}
-	cond_fini(&watch->cb_returned);
-	cond_fini(&watch->changed);
-	mutex_fini(&watch->lock);
-	free(watch->paths);
-	free(watch->slots);
-	free(watch);
+	(void)pthread_join(watch->thread, NULL);
+	watch_free(watch);
 }
 
 void watch_add(struct watch *watch, const struct event *event)
@@ -281,11 +290,6 @@ struct watcher *watcher_open(struct watch *watch, uint64_t from,
 	watcher->ready_cb = ready_cb;
 	watcher->ctx = ctx;
 	mutex_lock(&watch->lock);
-	if (!watch->has_thread) {
-		watch->has_thread = true;
-		CHECK(thread_start(&watch->thread, "watch", run_callbacks,
-				   watch) == 0);
-	}
 	/* The store may be ahead of the ring, by the entry being applied. */
 	watcher->wanted = from != 0 ? from : store_revision(watch->store) + 1;
 	watcher->wanted = MAX(watcher->wanted, STORE_FIRST_REVISION + 1);

@@ -75,8 +75,11 @@ uint64_t watch_gaps(const struct watch *watch);
 
 /* ---- For the node ------------------------------------------------------ */
 
-/* Starts with an empty ring, at the store's revision. */
-struct watch *watch_open(const struct store *store);
+/*
+ * Starts with an empty ring, at the store's revision.
+ * Errors: -EAGAIN the thread cannot be started.
+ */
+int watch_open(struct watch **out, const struct store *store);
 
 /* All watchers must be closed. Accepts NULL. */
 void watch_close(struct watch *watch);

@@ -149,6 +149,7 @@ long_serial_tests = {
   'compare_many': ['posix/compare', ['2000', '3600', '1', '397'], 900],
   'compare_three': ['posix/compare', ['300', '250', '1', '397', '3'], 700],
   'crash_seeds': ['faults/crash', ['10'], 300],
+  'embedded_snapshot': ['faults/embedded_snapshot', [], 300],
   'fairness': ['cluster/fairness', [], 400],
   'cycles_many': ['admin/cycles', ['100'], 400],
   'cycles_three': ['admin/cycles', ['100', '3'], 400],

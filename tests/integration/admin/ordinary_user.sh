@@ -33,6 +33,12 @@ check "the user may request a join" \
 	fails_with "Connection refused" limit mkdir "$MNT/.join/127.0.0.1:1"
 check "the user may transfer leadership" \
 	in_shell sh 'echo n1 >"$1"' "$MNT/.leader"
+NEXT=$(($(limit cat "$MNT/.revision") + 1))
+check "the user may write a transaction" \
+	write "$MNT/.txn" '{"put": [{"path": "dir/new", "value": "v"}]}'
+check "its file is the user's" is "$OWNER" owner_of "$MNT/dir/new"
+check "the user may watch" is "$NEXT create dir/new" in_shell sh \
+	'exec 3<>"$1" && echo "from $2" >&3 && head -n 1 <&3' "$MNT/.watch" "$NEXT"
 check "the node is killed" kill_node
 if ! grep -q '^user_allow_other' /etc/fuse.conf; then
 	check "fusermount3 refuses an option" refuses 1 "refused" -o allow_other

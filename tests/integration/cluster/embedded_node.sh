@@ -8,6 +8,8 @@
 . "$(dirname "$0")/../lib/lib.sh"
 # shellcheck source=tests/integration/lib/cluster_lib.sh
 . "$(dirname "$0")/../lib/cluster_lib.sh"
+# shellcheck source=tests/integration/lib/embedded_lib.sh
+. "$(dirname "$0")/../lib/embedded_lib.sh"
 # shellcheck source=tests/integration/lib/release_lib.sh
 . "$(dirname "$0")/../lib/release_lib.sh"
 # shellcheck source=tests/integration/lib/xattr_lib.sh
@@ -16,27 +18,6 @@
 need_fuse
 select_release 55ae1f3
 M=$WORK/m1
-
-# call WORD...: makes a call on the embedded node; see tools/library_node.c.
-call() {
-	echo "$*" >&7
-	in_shell sh 'read -r line && echo "$line"' <&8
-}
-
-start_embedded_node() {
-	mkfifo "$WORK/calls" "$WORK/results"
-	exec 7<>"$WORK/calls" 8<>"$WORK/results"
-	"$TOOLS/library_node" "$WORK/d2" "$(address_of 2)" "$(address_of 1)" \
-		<&7 >&8 2>"$WORK/n2.log" &
-	EMBEDDED=$!
-	track_pid "$EMBEDDED"
-	is ok call wait && poll is_connected 1 2
-}
-
-stop_embedded_node() {
-	echo quit >&7
-	poll has_ended "$EMBEDDED" && untrack_pid "$EMBEDDED" && wait "$EMBEDDED"
-}
 
 # attribute NAME PATH: prints user.huffleraft.NAME as the daemon sees it.
 attribute() {
@@ -56,7 +37,7 @@ in_mount() {
 }
 
 check "the daemon starts on released data" start_released_node
-check "the embedded node joins" start_embedded_node
+check "the embedded node joins" start_embedded_node 2
 check "the daemon creates files" in_mount 'mkdir app app/dir && ln -s dir app/link'
 check "the library sets a key" is ok call set app/key old
 check "and lists without revisions" \

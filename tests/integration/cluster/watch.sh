@@ -12,6 +12,11 @@
 need_fuse
 M1=$WORK/m1 M2=$WORK/m2 M3=$WORK/m3
 
+# Node 3 stops with a descriptor open, and a daemon does not free those at exit.
+prefix_of() {
+	[ "$1" != 3 ] || echo env LSAN_OPTIONS=detect_leaks=0
+}
+
 change_everywhere() {
 	in_shell sh 'mkdir "$1/etc" && echo 1 >"$2/etc/a" && echo 2 >"$3/etc/a" &&
 		chmod 600 "$1/etc/a" && mv "$2/etc/a" "$2/b c" && rm "$3/b c" &&
@@ -50,6 +55,7 @@ check "three nodes start" start_cluster 3
 [ "$FAILED" = 0 ] || finish
 expected_lines "$(revision_at 1)" >"$WORK/expected"
 check "cat reads at node 1" follow 1
+AT_ONE=$READER
 check "a shell loop reads at node 2" follow 2 sh -c \
 	'while read -r line; do printf "%s\n" "$line"; done'
 LOOP=$READER
@@ -62,6 +68,9 @@ done
 check "the shell loop is ended" kill "$LOOP"
 check "the metrics count the watcher" \
 	limit grep -qx "huffleraft_watchers 1" "$M1/.metrics"
+check "it is ended" kill "$AT_ONE"
+check "and no longer counted" \
+	poll limit grep -qx "huffleraft_watchers 0" "$M1/.metrics"
 check "neither file is listed" not in_shell sh \
 	'ls -a "$1" | grep -e watch -e revision' "$M1"
 check ".revision cannot be written" \

@@ -28,12 +28,6 @@ transfer_to() {
 		node_becomes "$1" leader
 }
 
-outrun_the_log() {
-	head -c 1M /dev/urandom >"$WORK/value" &&
-		in_shell sh 'for _ in $(seq 200); do cp "$1" "$2" || exit; done' \
-			"$WORK/value" "$M1/large"
-}
-
 # umount(8) itself fails if the reader has not closed its descriptor yet.
 unmount_by_force() {
 	limit umount -f -c "$M1"
@@ -59,14 +53,18 @@ if [ -z "$SANITIZER" ]; then
 	sed 's/^/# /' "$OUTPUT"
 fi
 
+check "a file is created" limit touch "$M1/file"
 check "node 3 is watched" follow 3
 check "leadership moves away" transfer_to 2
 check "and back" transfer_to 1
 check "a change arrives" change_reaches 3
 check "without any notice" is "$LAST attrib ." cat "$WORK/lines3"
 
+exec 5<"$WORK/m3/file"
 check "node 3 is cut off" alone 3
 check "it reports that" reports 3 "$LAST offline no-quorum"
+check "poll of a file needs no quorum" watch_case descriptor_is_ready 3 1 5
+exec 5<&-
 check "its .revision is unreadable" \
 	fails_with "timed out" limit cat "$WORK/m3/.revision"
 check "its .watch cannot be opened" \

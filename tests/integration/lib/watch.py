@@ -99,6 +99,12 @@ def polls():
         assert select.select([other], [other], [], 0) == ([other], [other], [])
 
 
+def descriptor_is_ready(fd):
+    poll = select.poll()
+    poll.register(int(fd))
+    assert poll.poll(0) == [(int(fd), select.POLLIN | select.POLLOUT)]
+
+
 def is_a_stream():
     fd = watch()
     expect(errno.ESPIPE, os.lseek, fd, 0, os.SEEK_SET)

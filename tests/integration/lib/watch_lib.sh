@@ -41,3 +41,10 @@ first_line_from() {
 	in_shell sh 'exec 3<>"$1/.watch" && echo "from $2" >&3 &&
 		read -r line <&3 && printf "%s\n" "$line"' "$WORK/m$1" "$2"
 }
+
+# Writes so much at node 1 that an absent node needs a snapshot.
+outrun_the_log() {
+	head -c 1M /dev/urandom >"$WORK/value" &&
+		in_shell sh 'for _ in $(seq 200); do cp "$1" "$2" || exit; done' \
+			"$WORK/value" "$WORK/m1/large"
+}

@@ -50,7 +50,7 @@ static struct {
 /* The node behind the handle that huffle_wait() was last called for. */
 static struct node *inner_node;
 
-static bool worker_fails;
+static const char *failing_thread = "";
 
 /* Replaces node_wait_serving() and thread_start() through the linker's --wrap.
  */
@@ -76,7 +76,7 @@ int __wrap_thread_start(pthread_t *thread, const char *name,
 int __wrap_thread_start(pthread_t *thread, const char *name,
 			void *(*run)(void *), void *arg)
 {
-	return strcmp(name, "api-worker") == 0 && worker_fails
+	return strcmp(name, failing_thread) == 0
 		       ? -EAGAIN
 		       : __real_thread_start(thread, name, run, arg);
 }
@@ -576,15 +576,18 @@ static void structs_of_a_later_version_work(void **state)
 
 static void a_thread_that_cannot_start_is_explained(void **state)
 {
+	static const char *const names[] = {"api-worker", "watch"};
 	struct fixture *f = *state;
 	char error[HUFFLE_ERROR_MAX] = "";
 
 	huffle_close(f->node);
 	f->node = NULL;
-	worker_fails = true;
-	assert_int_equal(try_open(f, &f->node, error), -EAGAIN);
-	worker_fails = false;
-	assert_non_null(strstr(error, "cannot start a thread"));
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
+		failing_thread = names[i];
+		assert_int_equal(try_open(f, &f->node, error), -EAGAIN);
+		failing_thread = "";
+		assert_non_null(strstr(error, "cannot start a thread"));
+	}
 	assert_int_equal(try_open(f, &f->node, error), 0);
 }
 

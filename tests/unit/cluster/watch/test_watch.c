@@ -52,7 +52,7 @@ static int set_up(void **state)
 	(void)state;
 	revision = START;
 	has_returned = false;
-	watch = watch_open(NULL);
+	assert_int_equal(watch_open(&watch, NULL), 0);
 	watcher = watcher_open(watch, 0, count_call, NULL);
 	return sem_init(&called, 0, 0) | sem_init(&resumed, 0, 0);
 }
@@ -230,7 +230,7 @@ static void restart_before_the_upgrade(uint64_t from)
 	watcher_close(watcher);
 	watch_close(watch);
 	revision = 0;
-	watch = watch_open(NULL);
+	assert_int_equal(watch_open(&watch, NULL), 0);
 	watcher = watcher_open(watch, from, count_call, NULL);
 }
 

@@ -1,0 +1,24 @@
+# shellcheck shell=sh
+# Runs one node of the library; source after cluster_lib.sh.
+
+# call WORD...: makes a call on the embedded node; see tools/library_node.c.
+call() {
+	echo "$*" >&7
+	in_shell sh 'read -r line && echo "$line"' <&8
+}
+
+# start_embedded_node I: adds it as the last of I voters, through node 1.
+start_embedded_node() {
+	mkfifo "$WORK/calls" "$WORK/results"
+	exec 7<>"$WORK/calls" 8<>"$WORK/results"
+	"$TOOLS/library_node" "$WORK/d$1" "$(address_of "$1")" "$(address_of 1)" \
+		<&7 >&8 2>"$WORK/n$1.log" &
+	EMBEDDED=$!
+	track_pid "$EMBEDDED"
+	is ok call wait && poll is_connected 1 "$1"
+}
+
+stop_embedded_node() {
+	echo quit >&7
+	poll has_ended "$EMBEDDED" && untrack_pid "$EMBEDDED" && wait "$EMBEDDED"
+}

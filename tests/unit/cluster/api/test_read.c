@@ -9,26 +9,23 @@
 #include <cmocka.h>
 
 #include "cluster/api/waiter.h"
-#include "store/db/db.h"
+#include "store/state/txn.h"
 #include "tests/lib/fixtures/library_fixture.h"
 
 static atomic_bool pauses;
 static sem_t written;
 static sem_t resumed;
 
-/* Pauses the apply thread after a write, through the linker's --wrap. */
+/* Pauses the apply thread after a change, through the linker's --wrap. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
-int __real_db_write(struct db *db, const struct db_batch *batch,
-		    struct err *err);
-int __wrap_db_write(struct db *db, const struct db_batch *batch,
-		    struct err *err);
+int __real_txn_commit(struct txn *txn);
+int __wrap_txn_commit(struct txn *txn);
 
-int __wrap_db_write(struct db *db, const struct db_batch *batch,
-		    struct err *err)
+int __wrap_txn_commit(struct txn *txn)
 {
-	const int rv = __real_db_write(db, batch, err);
+	const int rv = __real_txn_commit(txn);
 
-	if (atomic_exchange(&pauses, false)) {
+	if (txn->events != NULL && atomic_exchange(&pauses, false)) {
 		(void)sem_post(&written);
 		(void)sem_wait(&resumed);
 	}

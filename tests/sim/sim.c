@@ -400,14 +400,15 @@ NOT_ANALYSED void assert_on_apply(void)
 	CHECK(current_role == &thread_role_apply);
 }
 
+/* The simulator has one thread. It has no watchers, so theirs need not run. */
 int thread_start(pthread_t *out, const char *name, void *(*fn)(void *),
 		 void *arg)
 {
-	(void)out;
-	(void)name;
 	(void)fn;
 	(void)arg;
-	UNREACHABLE("the simulator has only one thread");
+	CHECK(strcmp(name, "watch") == 0);
+	*out = pthread_self(); /* Joining it fails at once. */
+	return 0;
 }
 
 /* Tracks the mutex's state: locking it twice would be a deadlock. */

@@ -58,9 +58,12 @@ static int create_tree(struct store *store)
 		.inodes = 1,
 	};
 	const struct record_inode root = {
-		.attr = {.mode = S_IFDIR | ROOT_MODE,
+		.attr = {.ino = STORE_ROOT_INO,
+			 .mode = S_IFDIR | ROOT_MODE,
 			 .nlink = 2,
-			 .parent = STORE_ROOT_INO},
+			 .parent = STORE_ROOT_INO,
+			 .revision = STORE_ROOT_INO,
+			 .mod_uid = STORE_UID_UNKNOWN},
 	};
 	const uint32_t version = htole32(CLUSTER_VERSION_FIRST);
 	struct db_batch *batch = db_batch_new();

@@ -72,8 +72,9 @@ struct inode {
 	int64_t mtime_ns;
 	int64_t ctime_ns;
 	/*
-	 * Of the last event that changed the inode, or STORE_FIRST_REVISION.
-	 * Adding, removing or renaming an entry changes its directory.
+	 * Of the last event that changed the inode. Adding, removing or
+	 * renaming an entry changes its directory. Without any event it is the
+	 * inode number, so that a comparison can tell two old files apart.
 	 */
 	uint64_t revision;
 	/* Who caused that event: a node's ID or 0, and a user. */

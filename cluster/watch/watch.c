@@ -248,7 +248,7 @@ void watch_add(struct watch *watch, const struct event *event)
 {
 	mutex_lock(&watch->lock);
 	if (event != NULL) {
-		/* The upgrade of a restored cluster skips revisions. */
+		/* The upgrade of a cluster with files skips revisions. */
 		skip_to(watch, event->revision - 1, WATCH_GAP_TOO_OLD);
 		append(watch, event);
 	} else {

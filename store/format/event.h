@@ -4,8 +4,8 @@
  *
  * Each event has a revision of its own, one higher than that of the previous
  * event, and every node derives the same events from the log. The revision of
- * the tree is that of its last event. Only a restore or a recovery skips
- * revisions.
+ * the tree is that of its last event. Only the upgrade, a restore or a recovery
+ * skips revisions.
  */
 #pragma once
 

@@ -260,7 +260,10 @@ static bool is_sane(const struct record_inode *inode)
 /* Returns whether the record ends with the revision and related fields. */
 static bool has_revision(const struct record_inode *inode)
 {
-	return inode->attr.revision > STORE_FIRST_REVISION || inode->fence != 0;
+	const struct inode *attr = &inode->attr;
+
+	return attr->revision != attr->ino || attr->mod_node != 0 ||
+	       attr->mod_uid != STORE_UID_UNKNOWN || inode->fence != 0;
 }
 
 /* Decodes those fields or sets their defaults. Returns false if invalid. */
@@ -269,7 +272,7 @@ static bool get_revision(struct bytes_reader *r, struct record_inode *out)
 	const bool is_present = r->left > 0;
 	struct inode *attr = &out->attr;
 
-	attr->revision = is_present ? bytes_get_u64(r) : STORE_FIRST_REVISION;
+	attr->revision = is_present ? bytes_get_u64(r) : attr->ino;
 	attr->mod_node = is_present ? bytes_get_u64(r) : 0;
 	attr->mod_uid = is_present ? bytes_get_u32(r) : STORE_UID_UNKNOWN;
 	out->fence = is_present ? bytes_get_u64(r) : 0;

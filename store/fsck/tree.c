@@ -93,8 +93,7 @@ static void check_attributes(struct fsck *f, const struct walk *r,
 static void check_revision(struct fsck *f, const struct walk *r,
 			   const struct record_inode *inode)
 {
-	if (inode->attr.revision >
-	    MAX(f->state.revision, (uint64_t)STORE_FIRST_REVISION)) {
+	if (inode->attr.revision > MAX(f->state.revision, inode->attr.ino)) {
 		FSCK_REPORT(f, r,
 			    "revision %" PRIu64 ", but the tree has %" PRIu64,
 			    inode->attr.revision, f->state.revision);

@@ -114,6 +114,10 @@ static int start_events(struct txn *txn, struct command_result *out)
 		txn->state.fence = MIN(txn->index, COUNTER_START_LIMIT);
 	}
 	txn->state.revision = txn->state.fence + STORE_FIRST_REVISION;
+	if (txn->state.inodes > 1) { /* Their revisions are their numbers. */
+		txn->state.revision =
+			MAX(txn->state.revision, txn->state.next_ino);
+	}
 	return names_build(txn->store);
 }
 

@@ -191,9 +191,9 @@ int tree_new_inode(struct txn *txn, const struct session *session,
 			 .atime_ns = txn->time_ns,
 			 .mtime_ns = txn->time_ns,
 			 .ctime_ns = txn->time_ns,
-			 .revision = STORE_FIRST_REVISION,
 			 .mod_uid = STORE_UID_UNKNOWN},
 	};
+	out->attr.revision = out->attr.ino;
 	if ((dir->attr.mode & S_ISGID) != 0) {
 		out->attr.gid = dir->attr.gid;
 	}

@@ -98,7 +98,11 @@ void fuzz_make_seeds(void)
 		.cluster_version = CLUSTER_VERSION_FIRST,
 		.state = {.index = 5, .term = 1, .next_ino = 3, .inodes = 1},
 	};
-	const struct record_inode root = {.attr = {.mode = S_IFDIR}};
+	const struct record_inode root = {
+		.attr = {.ino = STORE_ROOT_INO,
+			 .mode = S_IFDIR,
+			 .revision = STORE_ROOT_INO,
+			 .mod_uid = STORE_UID_UNKNOWN}};
 	const struct record_dentry dentry = {2, S_IFREG};
 	const struct record_xattrs xattrs = {1, 7, 7};
 	uint8_t value[RECORD_INODE_MAX];

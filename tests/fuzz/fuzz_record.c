@@ -218,10 +218,13 @@ static void seed_inodes(void)
 
 	for (i = 0; i < ARRAY_SIZE(kinds); i++) {
 		struct record_inode inode = {
-			.attr = {.mode = kinds[i].mode,
+			.attr = {.ino = 7,
+				 .mode = kinds[i].mode,
 				 .nlink = 1,
 				 .size = kinds[i].size,
-				 .change = 9},
+				 .change = 9,
+				 .revision = 7,
+				 .mod_uid = STORE_UID_UNKNOWN},
 			.data = (const uint8_t *)"where",
 		};
 

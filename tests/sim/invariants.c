@@ -54,6 +54,7 @@ static unsigned current_members_n;
 static uint64_t current_members_index;
 static uint64_t *event_hashes; /* By revision. 0: no node has reported it. */
 static size_t event_hashes_n;
+static uint64_t first_revision; /* Of the first event on any node. */
 static uint64_t seed;
 static uint64_t states;
 
@@ -285,10 +286,12 @@ static void check_event(const struct sim_host *host, const struct event *event)
 				     XXH3_64bits(fields, sizeof(fields))) |
 		1;
 
+	if (event_hashes == NULL) {
+		first_revision = revision;
+	}
 	event_hashes = grow_to(event_hashes, &event_hashes_n, revision,
 			       sizeof(*event_hashes));
-	if (revision > STORE_FIRST_REVISION + 1 &&
-	    event_hashes[revision - 1] == 0) {
+	if (revision != first_revision && event_hashes[revision - 1] == 0) {
 		invariant_violated("host %u skips the revision before %llu",
 				   host->number, (unsigned long long)revision);
 	}

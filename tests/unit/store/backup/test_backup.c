@@ -210,7 +210,11 @@ static void valid_checksums_do_not_excuse_invalid_contents(void **state)
 {
 	static const uint8_t root_key[] = {FAMILY_INODE, [8] = 1};
 	static const uint8_t lock_key[] = {FAMILY_LOCK, [8] = 1};
-	const struct record_inode root = {.attr = {.mode = S_IFDIR}};
+	const struct record_inode root = {
+		.attr = {.ino = STORE_ROOT_INO,
+			 .mode = S_IFDIR,
+			 .revision = STORE_ROOT_INO,
+			 .mod_uid = STORE_UID_UNKNOWN}};
 	uint8_t value[RECORD_INODE_MAX];
 	const size_t len = record_inode_encode(&root, value);
 	struct backup_record all[2] = {{root_key, 9, value, len},

@@ -146,7 +146,7 @@ static const struct record_inode a_file = {
 		 .atime_ns = 7,
 		 .mtime_ns = -1,
 		 .ctime_ns = 9,
-		 .revision = STORE_FIRST_REVISION,
+		 .revision = 7,
 		 .mod_uid = STORE_UID_UNKNOWN},
 	.data = (const uint8_t *)"hello",
 };
@@ -170,7 +170,7 @@ static const struct record_inode a_dir = {
 		 .mode = S_IFDIR | 0755,
 		 .nlink = 2,
 		 .change = 6,
-		 .revision = STORE_FIRST_REVISION,
+		 .revision = 7,
 		 .mod_uid = STORE_UID_UNKNOWN},
 	.names = 0x11,
 };
@@ -246,7 +246,7 @@ static struct record_inode special(uint32_t mode, uint64_t size,
 			 .mode = mode,
 			 .nlink = 1,
 			 .size = size,
-			 .revision = STORE_FIRST_REVISION,
+			 .revision = 7,
 			 .mod_uid = STORE_UID_UNKNOWN},
 		.data = (const uint8_t *)data,
 	};

@@ -78,20 +78,25 @@ static void wrong_counters_are_found(void **state)
 	struct corruption *c = *state;
 	struct raw_record record;
 	struct record_inode inode = corruption_get_inode(c, c->large, &record);
+	const uint64_t revision = store_revision(c->f->store);
 	struct key key;
 
-	inode.attr.revision = 3;
+	inode.attr.revision = revision + 1;
 	inode.fence = 1;
 	corruption_replace_inode(
 		c, &inode,
-		corruption_text("inode %llu: revision 3, but the tree has 2\n"
-				"inode %llu: fence 1, but the counter is 0\n",
-				U(c->large), U(c->large)));
+		corruption_text(
+			"inode %llu: revision %llu, but the tree has %llu\n"
+			"inode %llu: fence 1, but the counter is 0\n",
+			U(c->large), U(revision + 1), U(revision),
+			U(c->large)));
 	key_format(&key);
 	record = (struct raw_record){.len = RECORD_FORMAT_LEN, .bytes = {3}};
 	corruption_replace(
 		c, FAMILY_META, &key, &record,
-		"meta \"format\": version 3, but the revision is 2\n");
+		corruption_text(
+			"meta \"format\": version 3, but the revision is %llu\n",
+			U(revision)));
 }
 
 #define TEST(name)                                                             \

@@ -172,7 +172,7 @@ static void unallocated_inode_numbers_are_found(void **state)
 
 	key_inode(&key, c->range + 1);
 	inode = corruption_get_inode(c, c->small, &record);
-	inode.attr.ino = c->range + 1;
+	inode.attr.ino = inode.attr.revision = c->range + 1;
 	corruption_replace_inode(
 		c, &inode,
 		corruption_text(
@@ -182,7 +182,7 @@ static void unallocated_inode_numbers_are_found(void **state)
 			"meta \"state\": says 7 inodes, there are 8\n",
 			U(c->range + 1), U(c->range + 1), LARGE_FILE_BYTES + 3,
 			LARGE_FILE_BYTES + 6));
-	inode.attr.ino = next;
+	inode.attr.ino = inode.attr.revision = next;
 	inode.attr.nlink = 0;
 	corruption_replace_inode(
 		c, &inode,

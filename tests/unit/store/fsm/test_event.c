@@ -111,12 +111,17 @@ static void events_begin_with_their_cluster_version(void **state)
 	struct store_fixture *f = r->f;
 	const uint64_t ino =
 		fixture_create(f, fixture_mkdir(f, ROOT, "d"), "old", "1");
+	const uint64_t other = fixture_create(f, ROOT, "other", "2");
+	uint64_t first;
 
 	assert_int_equal(store_revision(f->store), 0);
 	fixture_raise_version(f, CLUSTER_VERSION_EVENTS);
 	expect(r, "");
-	assert_int_equal(store_revision(f->store), 1);
-	assert_int_equal(revision_of(f, ino), 1);
+	first = store_revision(f->store);
+	assert_in_range(revision_of(f, ino), 1, first);
+	assert_in_range(revision_of(f, other), 1, first);
+	/* Or a comparison would miss that a path leads to the other file. */
+	assert_int_not_equal(revision_of(f, ino), revision_of(f, other));
 	assert_int_equal(fixture_getattr(f, ino).mod_node, 0);
 	assert_int_equal(fixture_getattr(f, ino).mod_uid, STORE_UID_UNKNOWN);
 	append(f, ino);
@@ -124,8 +129,8 @@ static void events_begin_with_their_cluster_version(void **state)
 	fixture_raise_version(f, CLUSTER_VERSION_EVENTS);
 	fixture_close(f);
 	fixture_open(f);
-	assert_int_equal(store_revision(f->store), 2);
-	assert_int_equal(revision_of(f, ino), 2);
+	assert_int_equal(store_revision(f->store), first + 1);
+	assert_int_equal(revision_of(f, ino), first + 1);
 }
 
 static void new_and_removed_names_are_reported(void **state)

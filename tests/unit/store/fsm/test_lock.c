@@ -775,18 +775,20 @@ static void a_grant_changes_nothing_but_the_fence(void **state)
 	static unsigned changes;
 	struct inode after;
 	struct party p[3];
+	uint64_t revision;
 
 	fixture_close(f);
 	f->config.changed_cb = count_changes_cb;
 	f->config.ctx = &changes;
 	fixture_open(f);
 	fixture_raise_version(f, CLUSTER_VERSION_EVENTS);
+	revision = store_revision(f->store);
 	open_three(f, p);
 	(void)flock_it(f, &p[0], ino, EXCLUSIVE, 0);
 	after = fixture_getattr(f, ino);
 	assert_memory_equal(&after, &before, sizeof(after));
 	fixture_assert_contents(f, ino, "value", 5);
-	assert_int_equal(store_revision(f->store), STORE_FIRST_REVISION);
+	assert_int_equal(store_revision(f->store), revision);
 	assert_int_equal(changes, 0);
 }
 

@@ -361,7 +361,8 @@ static void writing_an_inode_sets_its_change_index(void **state)
 		.attr = {.ino = INO,
 			 .mode = S_IFREG | 0644,
 			 .nlink = 1,
-			 .size = 3},
+			 .size = 3,
+			 .revision = INO},
 		.data = (const uint8_t *)"abc",
 	};
 	struct record_inode got;

@@ -56,6 +56,7 @@ void known_fini(struct known *known)
 {
 	mutex_lock(&known->lock);
 	while (known->by_ino != NULL) {
+		/* NOLINTNEXTLINE(*-analyzer-*): the head has advanced. */
 		discard(known, known->by_ino);
 	}
 	mutex_unlock(&known->lock);

@@ -27,6 +27,7 @@ enum {
 	BATCH_READS_MAX = 16 * 1024,
 	/* Between the starts of two batches, so that bursts are merged. */
 	BATCH_INTERVAL_MS = 5,
+	SERVING_POLL_MS = 20,
 };
 
 struct inotify {
@@ -289,10 +290,33 @@ static bool read_batch(struct inotify *inotify)
 	return true;
 }
 
+/* A node that joins knows the cluster's version only once it serves. */
+static void warn_if_too_old(struct inotify *inotify)
+{
+	struct requests *requests = inotify->requests;
+	const struct timespec pause = {.tv_nsec = SERVING_POLL_MS * 1000000L};
+	bool serves = false;
+
+	while (!is_stopping(inotify) && store_cluster_version(requests->store) <
+						CLUSTER_VERSION_EVENTS) {
+		if (serves) {
+			logger_event(
+				inotify->replay.logger, LOGGER_WARNING,
+				"inotify-waiting", "reason=\"%s\"",
+				"events begin after huffctl upgrade finish");
+			return;
+		}
+		(void)nanosleep(&pause, NULL);
+		serves = node_state_may_serve(node_state(requests->node)) &&
+			 node_wait_serving(requests->node, 0) == 0;
+	}
+}
+
 static void *inotify_main(void *arg)
 {
 	struct inotify *inotify = arg;
 
+	warn_if_too_old(inotify);
 	while (!is_stopping(inotify)) {
 		const bool has_more = read_batch(inotify);
 		const uint64_t next_ms =
@@ -333,11 +357,6 @@ int inotify_start(struct inotify **out, const struct inotify_config *config)
 	rv = replay_init(replay);
 	if (rv != 0) {
 		return rv;
-	}
-	if (store_cluster_version(store) < CLUSTER_VERSION_EVENTS) {
-		logger_event(config->logger, LOGGER_WARNING, "inotify-waiting",
-			     "reason=\"%s\"",
-			     "events begin after huffctl upgrade finish");
 	}
 	inotify->revision = MAX(store_revision(store), STORE_FIRST_REVISION);
 	atomic_store(&replay->known.replayed, inotify->revision);

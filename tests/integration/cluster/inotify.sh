@@ -118,6 +118,7 @@ exec 5<&-
 kill -KILL "$(inotify_helper)"
 check "a killed helper loses no event" raises 'mkdir e/z' "CREATE,ISDIR e/z"
 check "no event was lost" not has_logged inotify-lost
+check "the new cluster has needed no upgrade" not has_logged inotify-waiting
 
 check "a tmpfs covers the mount" limit mount -t tmpfs tmpfs "$M2"
 check "it has the same directory" limit mkdir "$M2/e"

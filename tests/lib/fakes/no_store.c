@@ -115,6 +115,13 @@ bool node_is_own_session(struct node *node, uint64_t session)
 	return true;
 }
 
+int node_wait_serving(struct node *node, unsigned timeout_ms)
+{
+	(void)node;
+	(void)timeout_ms;
+	return 0;
+}
+
 struct watch *node_watch(struct node *node)
 {
 	(void)node;

@@ -161,7 +161,10 @@ static int fill_entry(struct answers *answers, const struct fuse_in_header *in,
 		      const struct inode *inode, union answer *out)
 {
 	if (inode->ino < SCRATCH_INO) {
-		(void)known_add(answers->known, inode, (struct known_use){0});
+		const struct known_use use = {.by_number = in->nodeid ==
+							   SCRATCH_INO};
+
+		(void)known_add(answers->known, inode, use);
 		files_note_lookup(answers->files, inode);
 	}
 	out->entry.nodeid = inode->ino;
@@ -179,7 +182,10 @@ static bool is_for(const struct call *call, enum call_action action,
 	       strcmp(name, call->name) == 0;
 }
 
-/* A lookup there would move a live directory out of its place. */
+/*
+ * Only the call's target is in the scratch directory. A live directory is not,
+ * because the kernel would move it there.
+ */
 static int look_up_scratch(struct answers *answers, const char *name,
 			   struct inode *out) REQUIRES(answers->lock)
 {

@@ -43,7 +43,7 @@ struct inotify {
 	uint64_t revision; /* Of the last item read. */
 	/* Local events up to here are replayed; see is_unreported(). */
 	uint64_t unreported_until;
-	uint64_t settled_id;
+	uint64_t settled_id; /* The requests.unknown_id that this covers. */
 	struct change batch[BATCH_MAX];
 	unsigned batch_n;
 
@@ -99,23 +99,9 @@ static void add_change(struct inotify *inotify, const struct event *event,
 	inotify->batch_n++;
 }
 
-/*
- * Directories that were renamed come first. The helper must not use a new name
- * in a path before it has raised its IN_CREATE; see known.h.
- */
 static void replay_batch(struct inotify *inotify)
 {
-	for (int pass = 0; pass < 2; pass++) {
-		for (unsigned i = 0; i < inotify->batch_n; i++) {
-			const struct change *change = &inotify->batch[i];
-			const bool is_first = change->op == EVENT_MOVED_TO &&
-					      S_ISDIR(change->type);
-
-			if (is_first == (pass == 0)) {
-				replay_change(&inotify->replay, change);
-			}
-		}
-	}
+	replay_changes(&inotify->replay, inotify->batch, inotify->batch_n);
 	inotify->batch_n = 0;
 }
 
@@ -189,11 +175,12 @@ static void rescan(struct inotify *inotify)
 			rescan_entries(inotify, inode.ino);
 		}
 		if (inode.revision > inotify->revision) {
-			replay_change(
-				&inotify->replay,
-				&(struct change){.op = EVENT_MODIFY,
-						 .type = inode.mode & S_IFMT,
-						 .ino = inode.ino});
+			const struct change change = {.op = EVENT_MODIFY,
+						      .type = inode.mode &
+							      S_IFMT,
+						      .ino = inode.ino};
+
+			replay_changes(&inotify->replay, &change, 1);
 		}
 	}
 	free(inos);

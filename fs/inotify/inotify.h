@@ -12,6 +12,11 @@
  *   answer.c   answers their FUSE requests
  *   known.c    tracks the kernel's inodes, and which names are in use
  *
+ * For example, after another node has deleted d/f, the helper calls unlink() on
+ * d/f. Its LOOKUP gets a made-up inode and its UNLINK succeeds, so the kernel
+ * raises IN_DELETE in d. A second unlink() reaches f's real inode by its
+ * number, and raises IN_DELETE_SELF.
+ *
  * `inotify` is NULL without the option, and every function accepts that.
  *
  * Thread: any, unless a prototype says otherwise.

@@ -85,7 +85,9 @@ static void add(struct known *known, const struct inode *inode,
 	}
 	record->lookups++;
 	record->parent = inode->parent;
-	record->last = MAX(record->last, inode->revision);
+	if (!use.by_number) {
+		record->last = MAX(record->last, inode->revision);
+	}
 	if (use.held) {
 		record->held = record->last;
 	}
@@ -123,6 +125,19 @@ void known_forget(struct known *known, uint64_t ino, uint64_t lookups)
 		record->lookups -= lookups;
 	} else if (record != NULL) {
 		discard(known, record);
+	}
+	mutex_unlock(&known->lock);
+}
+
+void known_hold(struct known *known, const struct inode *inode)
+{
+	struct known_inode *record;
+
+	mutex_lock(&known->lock);
+	record = find(known, inode->ino);
+	if (record != NULL) {
+		record->last = MAX(record->last, inode->revision);
+		record->held = record->last;
 	}
 	mutex_unlock(&known->lock);
 }

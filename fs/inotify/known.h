@@ -24,7 +24,7 @@
 enum {
 	/* By then, an open(2) that has looked a name up has sent its OPEN. */
 	KNOWN_QUIET_MS = 10,
-	KNOWN_GETATTR_MS = 50,
+	KNOWN_GETATTR_MS = 50, /* See known_await_getattr(). */
 };
 
 struct known_inode;
@@ -51,6 +51,7 @@ struct known_use {
 	uint64_t parent; /* Of a program's LOOKUP; 0 for other requests. */
 	pid_t tid;
 	bool held; /* The kernel may keep the name in use after the call. */
+	bool by_number; /* The name is one in the scratch directory. */
 };
 
 void known_init(struct known *known);
@@ -67,6 +68,9 @@ bool known_is_recent(const struct known *known, const struct inode *inode);
 bool known_add(struct known *known, const struct inode *inode,
 	       struct known_use use);
 void known_forget(struct known *known, uint64_t ino, uint64_t lookups);
+
+/* Keeps known_hide() from hiding any name that the inode has got so far. */
+void known_hold(struct known *known, const struct inode *inode);
 
 /* Records that a program's GETATTR has arrived, or has been answered. */
 void known_note_getattr(struct known *known, uint64_t ino, bool is_answered);

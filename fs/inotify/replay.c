@@ -83,15 +83,18 @@ static void set_writing(struct replay *replay, uint64_t ino)
 
 /* ---- One call --------------------------------------------------------- */
 
-/* Returns true if the name does not lead to `ino`, or with 0 to nothing. */
-static bool has_changed(struct replay *replay, const struct change *change,
-			uint64_t ino)
+/* Returns true if a later change raises an event for the name instead. */
+static bool is_obsolete(struct replay *replay, const struct change *change,
+			enum call_action action)
 {
 	struct inode inode;
 	int rv = answers_look_up(&replay->answers, change->parent, change->name,
 				 &inode);
 
-	return ino == 0 ? rv != -ENOENT : rv != 0 || inode.ino != ino;
+	if (rv == -ENOENT) {
+		return action != CALL_CREATE && action != CALL_DELETE;
+	}
+	return rv != 0 || inode.ino != change->ino || action == CALL_DELETE;
 }
 
 /* Sets replay->path to a directory, or to a `name` in it. */
@@ -112,19 +115,20 @@ static int find_path(struct replay *replay, uint64_t dir, const char *name)
 		       : -ENAMETOOLONG;
 }
 
-/* Sets the call's target and its path. Errors: -EALREADY if it is obsolete. */
+/*
+ * Sets the call's target and its path, which stays empty for a target that is
+ * reached by its number. Errors: -EALREADY if the call is obsolete.
+ */
 static int locate(struct replay *replay, const struct change *change,
 		  struct call *call)
 {
 	int rv;
 
 	replay->path[0] = '\0';
+	if (change->parent != 0 && is_obsolete(replay, change, call->action)) {
+		return -EALREADY;
+	}
 	if (call->action == CALL_CREATE || call->action == CALL_DELETE) {
-		if (has_changed(replay, change, 0) &&
-		    (call->action == CALL_DELETE ||
-		     has_changed(replay, change, change->ino))) {
-			return -EALREADY;
-		}
 		call->target = change->parent;
 		call->target_type = S_IFDIR;
 		call->name = change->name;
@@ -136,10 +140,7 @@ static int locate(struct replay *replay, const struct change *change,
 		return rv;
 	}
 	if (change->parent != 0) {
-		return has_changed(replay, change, change->ino)
-			       ? -EALREADY
-			       : find_path(replay, change->parent,
-					   change->name);
+		return find_path(replay, change->parent, change->name);
 	}
 	if (call->action == CALL_ATTRIB && S_ISDIR(change->type)) {
 		rv = find_path(replay, change->ino, NULL);
@@ -212,7 +213,7 @@ static bool raise_event(struct replay *replay, const struct change *change,
 	    atomic_load(&replay->cancelled)) {
 		return true;
 	}
-	/* The callers fall back on CALL_ATTRIB. */
+	/* After the other actions, the callers fall back on CALL_ATTRIB. */
 	if (action == CALL_ATTRIB || action == CALL_DELETE_SELF) {
 		logger_event(replay->logger, LOGGER_WARNING, "inotify-lost",
 			     "reason=\"%s\" inode=%" PRIu64,
@@ -225,7 +226,10 @@ static bool raise_event(struct replay *replay, const struct change *change,
 
 /* ---- Changes ---------------------------------------------------------- */
 
-/* Also invalidates the inode's cached attributes, which never blocks. */
+/*
+ * Returns true if the kernel knows the inode. With -o cache, also invalidates
+ * its attributes, so that they are current at the event. That never blocks.
+ */
 static bool may_be_watched(struct replay *replay, uint64_t ino)
 {
 	if (known_type(&replay->known, ino) == 0) {
@@ -279,14 +283,33 @@ static void replay_created(struct replay *replay, const struct change *change)
 }
 
 /*
+ * If the inode has got its old name back, the kernel may have cached that name
+ * all along, with mounts and open files. The later creation must not hide it.
+ */
+static void hold_if_back(struct replay *replay, const struct change *change)
+{
+	struct inode inode;
+
+	if (answers_look_up(&replay->answers, change->parent, change->name,
+			    &inode) == 0 &&
+	    inode.ino == change->ino) {
+		known_hold(&replay->known, &inode);
+	}
+}
+
+static bool moves_directory(const struct change *change, enum event_op op)
+{
+	return change->op == op && S_ISDIR(change->type);
+}
+
+/*
  * A renamed directory comes first. The kernel moves it when the helper looks up
  * its new name, and would otherwise drop it with the old one.
  */
 static void replay_deleted(struct replay *replay, const struct change *change,
 			   bool in_parent)
 {
-	const bool moved =
-		S_ISDIR(change->type) && change->op == EVENT_MOVED_FROM;
+	const bool moved = moves_directory(change, EVENT_MOVED_FROM);
 	const struct change parent = {.ino = change->parent, .type = S_IFDIR};
 
 	if (moved) {
@@ -298,9 +321,10 @@ static void replay_deleted(struct replay *replay, const struct change *change,
 	if (!moved) {
 		replay_unlinked(replay, change->ino);
 	}
+	hold_if_back(replay, change);
 }
 
-void replay_change(struct replay *replay, const struct change *change)
+static void replay_change(struct replay *replay, const struct change *change)
 {
 	const bool in_parent = may_be_watched(replay, change->parent);
 	const bool on_self = may_be_watched(replay, change->ino);
@@ -331,6 +355,43 @@ void replay_change(struct replay *replay, const struct change *change)
 	default:
 		if (in_parent || on_self) {
 			(void)raise_event(replay, change, CALL_ATTRIB);
+		}
+	}
+}
+
+/*
+ * changes[i] is about to overtake the earlier changes. Any directory that they
+ * move away from its name would be dropped with that name, so it goes first.
+ */
+static void vacate_name(struct replay *replay, const struct change *changes,
+			size_t i)
+{
+	for (const struct change *c = changes; c < &changes[i]; c++) {
+		if (moves_directory(c, EVENT_MOVED_FROM) &&
+		    c->parent == changes[i].parent &&
+		    strcmp(c->name, changes[i].name) == 0) {
+			replay_unlinked(replay, c->ino);
+			hold_if_back(replay, c);
+		}
+	}
+}
+
+/*
+ * The new names of directories come first. The helper must not use one in a
+ * path before it has raised its IN_CREATE; see known.h.
+ */
+void replay_changes(struct replay *replay, const struct change *changes,
+		    size_t n)
+{
+	for (size_t i = 0; i < n; i++) {
+		if (moves_directory(&changes[i], EVENT_MOVED_TO)) {
+			vacate_name(replay, changes, i);
+			replay_change(replay, &changes[i]);
+		}
+	}
+	for (size_t i = 0; i < n; i++) {
+		if (!moves_directory(&changes[i], EVENT_MOVED_TO)) {
+			replay_change(replay, &changes[i]);
 		}
 	}
 }

@@ -1,6 +1,5 @@
 /*
- * Replays one change: chooses the helper's calls for it, and repeats those that
- * fail.
+ * Chooses the helper's calls for each change, and repeats those that fail.
  *
  * The store may have changed again since the event. A call that no longer fits
  * is left out, because the later change raises an event for the same path.
@@ -26,8 +25,8 @@ struct change {
 	uint64_t parent; /* 0: the inode itself, under no particular name. */
 	uint64_t replaced;
 	uint64_t revision;
-	uint64_t read_ms;
-	bool is_local; /* The kernel may have made the change itself. */
+	uint64_t read_ms; /* When the event was taken from the ring. */
+	bool is_local;    /* The kernel may have made the change itself. */
 	char name[COMMAND_NAME_MAX + 1];
 };
 
@@ -59,7 +58,9 @@ struct replay {
 int replay_init(struct replay *replay);
 void replay_fini(struct replay *replay);
 
-void replay_change(struct replay *replay, const struct change *change);
+/* Replays changes that are given in the order of their revisions. */
+void replay_changes(struct replay *replay, const struct change *changes,
+		    size_t n);
 
 /* Tells the watchers of an inode that it has lost a name, or its last one. */
 void replay_unlinked(struct replay *replay, uint64_t ino);

@@ -106,10 +106,31 @@ check "the tmpfs is mounted and unchanged" is in limit ls -A "$M2/e/y/mnt"
 check "it is unmounted" limit umount "$M2/e/y/mnt"
 end_process "$BACKGROUND"
 
+# in_one_batch SCRIPT: the stopped helper is given another change first.
+in_one_batch() {
+	before_replay "chmod 755 e && cat '$M2/.revision' && $1" && take_events
+}
+
+# The helper of -o cache looks names up between the two renames.
+if [ -z "${1:-}" ]; then
+	check "the tmpfs is mounted again" limit mount -t tmpfs tmpfs "$M2/e/y/mnt"
+	check "its parent is renamed and renamed back" in_one_batch \
+		'mv e/y e/x; mv e/x e/y'
+	check "the tmpfs stays" is_mounted "$M2/e/y/mnt"
+	check "another directory takes that name" in_one_batch \
+		'mkdir n; mv e/y old; mv n e/y'
+	check "the tmpfs follows" limit umount "$M2/old/mnt"
+	check "a file is mounted over another" limit mount --bind "$WORK/list" "$M2/s"
+	check "that is renamed and renamed back" in_one_batch 'mv s t; mv t s'
+	check "the mount stays" limit umount "$M2/s"
+fi
+
 check "an open file is not dropped" raises_late 'echo 1 >e/f' \
 	'exec 5<"$M2/e/f"' "$(written e/f)"
 check "it keeps its path" is "$M2/e/f" readlink "/proc/$$/fd/5"
-check "it is deleted" raises 'rm e/f' "DELETE e/f"
+check "its new name is not in use" raises 'mv e/f e/g' \
+	"DELETE e/f;CREATE e/g;$(written e/g)"
+check "it is deleted" raises 'rm e/g' "DELETE e/g"
 check "it stays readable" is 1 limit cat "/proc/$$/fd/5"
 exec 5<&-
 

@@ -57,7 +57,9 @@ static bool look_up(struct known *known, uint32_t type, uint64_t revision,
 	const struct inode inode = {
 		.ino = INO, .mode = type, .revision = revision};
 
-	return known_add(known, &inode, (struct known_use){PARENT, TID, held});
+	return known_add(
+		known, &inode,
+		(struct known_use){.parent = PARENT, .tid = TID, .held = held});
 }
 
 static int hide_later(struct known *known)

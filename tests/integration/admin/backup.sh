@@ -58,7 +58,8 @@ xxh3 = lib.XXH3_64bits_withSeed
 xxh3.argtypes = [ctypes.c_char_p, ctypes.c_size_t, ctypes.c_uint64]
 xxh3.restype = ctypes.c_uint64
 data = bytearray(open(sys.argv[1], "rb").read())
-data[80 + 4 + 6 + 9 + 12] += 1
+root_key = bytes([1, 0, 0, 0, 0, 0, 0, 0, 1])
+data[data.index(root_key, 80) + len(root_key) + 12] += 1
 at = 80
 while at < len(data):
     seed, length = struct.unpack_from("<QI", data, at - 8)

@@ -209,6 +209,30 @@ static enum err_exit exit_status_of(int rv)
 	}
 }
 
+/* Describes an error whose line in .error a concurrent call has replaced. */
+static const char *default_reason(int rv)
+{
+	switch (rv) {
+	case -EROFS:
+		return "not applied: this node has no leader or quorum";
+	case -ETIMEDOUT:
+		return "no answer in time; a change may still take effect";
+	case -ECANCELED:
+		return "not applied: a comparison failed";
+	default:
+		return strerror(-rv);
+	}
+}
+
+/* Such a reason belongs to a concurrent call on the same file. */
+static bool contradicts(const char *reason, int rv)
+{
+	const char *opposite =
+		rv == -ETIMEDOUT ? "not applied" : "outcome unknown";
+
+	return strncmp(reason, opposite, strlen(opposite)) == 0;
+}
+
 /* Takes the reason from .error, if that describes the call on `subject`. */
 static void quote_daemon(const char *mount, const char *subject, int rv,
 			 time_t start, struct err *err)
@@ -219,8 +243,8 @@ static void quote_daemon(const char *mount, const char *subject, int rv,
 	if (read_file(mount, ".error", &error, NULL) == 0) {
 		reason = reason_find(error.text, subject, start);
 	}
-	if (reason == NULL) {
-		reason = strerror(-rv);
+	if (reason == NULL || contradicts(reason, rv)) {
+		reason = default_reason(rv);
 	}
 	err_set(err, exit_status_of(rv), "%.*s", (int)strcspn(reason, "\n"),
 		reason);

@@ -40,7 +40,7 @@ enum {
 	OPTION_TTL = 1 << 16,
 	OPTION_EPHEMERAL = 1 << 17,
 	OPTION_COMMAND = 1 << 18, /* The words after "--" are a program. */
-	OPTION_PATH = 1 << 19,    /* The operand may select the mount. */
+	OPTION_PATH = 1 << 19,    /* path_resolve() selects the mount. */
 	OPTION_PLACES = OPTION_DATA_DIR | OPTION_MOUNT,
 };
 
@@ -93,7 +93,7 @@ static const struct subcommand {
 	 OPTION_MOUNT | OPTION_PATH | OPTION_IF_REV | OPTION_TTL |
 		 OPTION_EPHEMERAL,
 	 transaction_put, "store stdin in a file, atomically"},
-	{"txn", NULL, OPTION_MOUNT, transaction_run,
+	{"txn", NULL, OPTION_MOUNT | OPTION_PATH, transaction_run,
 	 "apply the JSON transaction on stdin"},
 	{"check", NULL, OPTION_DATA_DIR, inspect_check,
 	 "check that the database is consistent"},
@@ -235,6 +235,9 @@ static int check_usage(const struct subcommand *c,
 	if (operands_n == 0 && c->operand != NULL && c->operand[0] != '[') {
 		return output_fail(ERR_EXIT_USAGE, "%s is missing", c->operand);
 	}
+	if (line->args.command != NULL && line->args.command[0] == NULL) {
+		return output_fail(ERR_EXIT_USAGE, "COMMAND is missing");
+	}
 	for (const struct option *o = options; o->name != NULL; o++) {
 		if ((o->val & line->options & ~c->options) != 0) {
 			return output_fail(ERR_EXIT_USAGE,
@@ -322,7 +325,7 @@ static void add_rest(struct command_line *line, char *const *words)
 	     i++) {
 		if ((subcommands[i].options & OPTION_COMMAND) != 0 &&
 		    match(subcommands[i].name, line) != 0) {
-			line->args.command = words[0] == NULL ? NULL : words;
+			line->args.command = words;
 			return;
 		}
 	}
@@ -395,6 +398,8 @@ int main(int argc, char **argv)
 		}
 		line.options |= option;
 	}
-	add_rest(&line, argv + optind);
+	if (optind < argc || strcmp(argv[argc - 1], "--") == 0) {
+		add_rest(&line, argv + optind);
+	}
 	return run(&line);
 }

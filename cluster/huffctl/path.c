@@ -137,6 +137,53 @@ static bool is_inside(const struct walk *w, const struct walk *root)
 		 memcmp(root->path, w->path, root->len) == 0));
 }
 
+/* Returns false for a path that starts with "/", "." or "..". */
+static bool may_start_at_root(const char *text)
+{
+	const size_t len = strcspn(text, "/");
+
+	return len > 2 || strspn(text, ".") < len;
+}
+
+/* Walks from the root of --mount, or else of the only mount. */
+static int walk_from_root(struct walk *w, struct walk *root, const char *text,
+			  struct err *err)
+{
+	int rv = root->len == 0 ? walk_to_mount(root, NULL, err) : 0;
+
+	*w = *root;
+	return rv == 0 ? walk_from(w, text, err) : rv;
+}
+
+/* Walks to the root of the mount, for a command without a PATH. */
+static int walk_to_root(struct walk *w, struct walk *root, struct err *err)
+{
+	if (walk_to_start(w, ".", &(struct err){0}) != 0 ||
+	    !is_inside(w, root)) {
+		return walk_from_root(w, root, ".", err);
+	}
+	w->len = w->mount_len;
+	return 0;
+}
+
+/* Prefers the file that any other program would take `text` to mean. */
+static int walk_to_path(struct walk *w, struct walk *root, const char *text,
+			struct err *err)
+{
+	bool starts_in_mount;
+	int rv = walk_to_start(w, text, err);
+
+	if (rv != 0 || is_inside(w, root) || !may_start_at_root(text)) {
+		return rv == 0 ? walk_from(w, text, err) : rv;
+	}
+	starts_in_mount = w->mount_len > 0; /* In another than --mount. */
+	rv = walk_from(w, text, err);
+	if (rv == 0 && (starts_in_mount || w->mount_len == 0)) {
+		rv = walk_from_root(w, root, text, err);
+	}
+	return rv;
+}
+
 int path_resolve(const char *mount, const char *text, struct path *out,
 		 struct err *err)
 {
@@ -144,21 +191,14 @@ int path_resolve(const char *mount, const char *text, struct path *out,
 	struct walk w = {0};
 	int rv = mount == NULL ? 0 : walk_to_mount(&root, mount, err);
 
-	if (rv == 0 && text != NULL) {
-		rv = walk_to_start(&w, text, err);
-	}
-	if (rv == 0 && (text == NULL || text[0] != '/') &&
-	    !is_inside(&w, &root)) {
-		rv = mount == NULL ? walk_to_mount(&root, NULL, err) : 0;
-		w = root;
-	}
-	text = text == NULL ? "." : text;
 	if (rv == 0) {
-		rv = walk_from(&w, text, err);
+		rv = text == NULL ? walk_to_root(&w, &root, err)
+				  : walk_to_path(&w, &root, text, err);
 	}
 	if (rv != 0) {
 		return rv;
 	}
+	text = text == NULL ? "." : text;
 	if (text[0] == '\0' || !is_inside(&w, &root)) {
 		err_set(err, ERR_EXIT_USAGE, "\"%s\" is not inside %s", text,
 			root.len > 0 ? root.path

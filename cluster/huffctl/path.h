@@ -11,9 +11,10 @@ struct path {
 };
 
 /*
- * `text` selects its mount if it is absolute, or if the working directory is
- * inside a mount. Otherwise it is relative to the root of mount_find()'s
- * result, which NULL stands for. `mount` is the value of --mount, or NULL.
+ * Takes `text` as an ordinary path if that leads into a mount. Otherwise a path
+ * that starts with a name is relative to the root of mount_find()'s result.
+ * NULL stands for the root of the working directory's mount, or else for that
+ * root. `mount` is the value of --mount, or NULL.
  *
  * The path need not exist. Symbolic links are followed only outside the mount.
  */

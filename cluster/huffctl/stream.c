@@ -59,31 +59,54 @@ static int open_watch(const char *mount, uint64_t from)
 	return fd;
 }
 
+/*
+ * A read-only mount does not take the request to resume. Reads the revision
+ * after the open, so that all later events follow.
+ */
+static int open_read_only(const char *mount, uint64_t *current)
+{
+	int fd = control_open(mount, ".watch", O_RDONLY | O_NONBLOCK);
+	int rv = fd < 0 ? fd : read_revision(mount, current);
+
+	if (rv != 0 && fd >= 0) {
+		(void)close(fd); /* Nothing was written. */
+	}
+	return rv != 0 ? rv : fd;
+}
+
 /* Opens .watch after s->revision, or else after the current revision. */
 static int attach(struct stream *s, bool resumes, struct err *err)
 {
 	const time_t start = time(NULL);
 	uint64_t current = 0;
+	bool is_read_only;
 	int rv = read_revision(s->mount, &current);
 
 	if (rv != 0) {
 		return control_explain_read(s->mount, ".revision", rv, start,
 					    err);
 	}
-	if (!resumes) {
-		s->revision = current;
+	rv = open_watch(s->mount,
+			(resumes ? MIN(s->revision, current) : current) + 1);
+	is_read_only = rv == -EROFS;
+	if (is_read_only) {
+		rv = open_read_only(s->mount, &current);
 	}
-	rv = open_watch(s->mount, MIN(s->revision, current) + 1);
 	if (rv < 0) {
 		return control_explain_read(s->mount, ".watch", rv, start, err);
 	}
 	s->fd = rv;
+	if (!resumes) {
+		s->revision = current;
+	}
 	if (!s->is_online) {
 		add_notice(s, s->revision, "online", "daemon");
 	}
 	/* Revisions never decrease, so this one came from another cluster. */
 	if (s->revision > current) {
 		add_notice(s, current, "gap", "other-history");
+	} else if (s->revision < current && is_read_only) {
+		add_notice(s, current, "gap", "read-only");
 	}
 	return 0;
 }
@@ -163,7 +186,8 @@ int stream_wait(struct stream *stream, int timeout_ms, struct err *err)
 	return 0;
 }
 
-int stream_next(struct stream *stream, struct event_line *out, struct err *err)
+static int parse_next(struct stream *stream, struct event_line *out,
+		      struct err *err)
 {
 	const char *line = stream->buffer + stream->used;
 	const size_t left = stream->len - stream->used;
@@ -179,6 +203,21 @@ int stream_next(struct stream *stream, struct event_line *out, struct err *err)
 		return -EINVAL;
 	}
 	stream->used += (size_t)(end + 1 - line);
+	return 1;
+}
+
+int stream_next(struct stream *stream, struct event_line *out, struct err *err)
+{
+	int rv;
+
+	/* After open_read_only(), the first events may be too early. */
+	do {
+		rv = parse_next(stream, out, err);
+	} while (rv > 0 && out->event.op != 0 &&
+		 out->event.revision <= stream->revision);
+	if (rv <= 0) {
+		return rv;
+	}
 	if (strcmp(out->op, "offline") == 0) {
 		stream->is_online = false;
 	} else if (strcmp(out->op, "online") == 0) {

@@ -1,7 +1,6 @@
 /*
  * Reads the lines of a mount's .watch, and resumes after a restart of the
- * daemon. It adds the notices "offline no-daemon" and "online daemon" for that,
- * and "gap other-history" if the cluster has not reached the stream's revision.
+ * daemon. It adds notices of its own, which huffctl(1) lists.
  */
 #pragma once
 
@@ -16,9 +15,9 @@ struct stream {
 	/* The caller may read these. */
 	uint64_t revision; /* The next event has a higher one. */
 	bool is_online;
+	int fd; /* -1 while there is no daemon. */
 
 	const char *mount;
-	int fd;      /* -1 while there is no daemon. */
 	size_t used; /* The bytes of `buffer` that were returned as lines. */
 	size_t len;
 	char buffer[4 * EVENT_LINE_MAX];

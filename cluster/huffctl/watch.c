@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "cluster/huffctl/child.h"
@@ -34,7 +35,7 @@ struct watching {
 	uint64_t burst_start_ms;
 	uint64_t due_ms;
 	bool has_started; /* COMMAND, at least once. */
-	bool has_failed;  /* Its last run. */
+	bool is_in_doubt; /* Its last run failed, or may have seen no mount. */
 };
 
 static void print_line(const struct event_line *line, bool json)
@@ -83,9 +84,9 @@ static void handle(struct watching *w, const struct event_line *line)
 		return;
 	}
 	print_line(line, w->args->json);
-	/* The outage may have caused a failure, so "online" repeats the run. */
+	/* "online" repeats a run that the outage may have spoiled. */
 	if (strcmp(line->op, "online") == 0
-		    ? w->has_failed
+		    ? w->is_in_doubt
 		    : strcmp(line->op, "offline") != 0) {
 		schedule(w);
 	}
@@ -102,21 +103,49 @@ static int time_to_run_ms(const struct watching *w)
 	return w->due_ms > now_ms ? (int)(w->due_ms - now_ms) : 0;
 }
 
-/* Returns false if COMMAND has never started, which suggests a typing error. */
-static bool run_command(struct watching *w)
+/* Errors: those of stream_wait(), and -ENOEXEC if COMMAND has never started. */
+static int run_command(struct watching *w, struct err *err)
 {
 	char revision[sizeof("18446744073709551615")];
+	int result;
 	int rv;
 
 	(void)snprintf(revision, sizeof(revision), "%" PRIu64,
 		       w->stream.revision);
 	CHECK(setenv("HUFFLERAFT_REVISION", revision, 1) == 0);
-	rv = child_run(w->args->command,
-		       w->directory[0] == '\0' ? NULL : w->directory);
+	result = child_run(w->args->command,
+			   w->directory[0] == '\0' ? NULL : w->directory);
 	w->is_due = false;
-	w->has_failed = rv != 0;
-	w->has_started |= rv >= 0;
-	return w->has_started;
+	w->has_started |= result >= 0;
+	if (!w->has_started) {
+		return -ENOEXEC;
+	}
+	/* If the daemon has stopped, COMMAND may have read a local directory.
+	 */
+	rv = stream_wait(&w->stream, 0, err);
+	w->is_in_doubt = result != 0 || w->stream.fd < 0;
+	return rv;
+}
+
+/* Events name a link's target, so the filter would drop them silently. */
+static void warn_of_link(const struct arguments *args)
+{
+	char path[2 * PATH_MAX];
+	char *slash;
+	struct stat st;
+
+	(void)snprintf(path, sizeof(path), "%s/%s", args->mount, args->path);
+	while (strlen(path) > strlen(args->mount) &&
+	       (slash = strrchr(path, '/')) != NULL) {
+		if (lstat(path, &st) == 0 && S_ISLNK(st.st_mode)) {
+			(void)output_fail(ERR_EXIT_FAILURE,
+					  "warning: %s is a symbolic link; to "
+					  "see changes of its target, watch "
+					  "the target",
+					  path);
+		}
+		*slash = '\0';
+	}
 }
 
 /* A working directory in the mount would go stale when the daemon restarts. */
@@ -139,10 +168,15 @@ int watch_run(const struct arguments *args)
 	struct event_line line;
 	int rv = stream_open(&w.stream, args->mount, args->from, &err);
 
+	if (rv == 0) {
+		warn_of_link(args);
+	}
 	leave_mount(&w);
 	/* Without --from, any change so far may be new to COMMAND. */
 	w.is_due = args->command != NULL && args->from < 0;
 	while (rv == 0) {
+		int wait_ms;
+
 		while ((rv = stream_next(&w.stream, &line, &err)) > 0) {
 			handle(&w, &line);
 		}
@@ -150,11 +184,15 @@ int watch_run(const struct arguments *args)
 			break;
 		}
 		/* The caller reports an error of standard output. */
-		if (fflush(stdout) != 0 || ferror(stdout) ||
-		    (time_to_run_ms(&w) == 0 && !run_command(&w))) {
+		if (fflush(stdout) != 0 || ferror(stdout)) {
 			return ERR_EXIT_FAILURE;
 		}
-		rv = stream_wait(&w.stream, time_to_run_ms(&w), &err);
+		wait_ms = time_to_run_ms(&w);
+		rv = wait_ms == 0 ? run_command(&w, &err)
+				  : stream_wait(&w.stream, wait_ms, &err);
+	}
+	if (rv == -ENOEXEC) {
+		return ERR_EXIT_FAILURE; /* child_run() has reported it. */
 	}
 	if (rv == -EPIPE) {
 		(void)raise(SIGPIPE); /* As the next write would. */

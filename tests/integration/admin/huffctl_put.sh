@@ -49,13 +49,19 @@ ln -s "$WORK/link/b" "$WORK/absolute"
 ln -s loop "$WORK/loop"
 check "links into the mount are followed" stores a/b/d "$WORK/absolute/d"
 check "a loop is refused" exits_with 2 "Too many levels" put x "$WORK/loop/a"
+check "a relative path may lead into a mount" stores a/r m1/a/r
+check "also with --mount" stores a/r --mount m1 link/r
 check "other paths start at the root" stores a/e --mount m1 a/e
 check "and may need --mount" exits_with 2 "several mounts" put x a/e
+check "but not those that start with a dot" exits_with 2 "is not inside $M1" \
+	put x --mount m1 ./a/e
 check "a path outside is refused" exits_with 2 "is not inside" put x "$WORK/m1x"
 check "and one that leaves the mount" exits_with 2 "is not inside $M1" \
 	put x --mount "$M1" ../a
 check "and one in another mount" exits_with 2 "is not inside $M1" \
 	put x --mount "$M1" "$M2/a/e"
+check "also a relative one" exits_with 2 "is not inside $M1" \
+	put x --mount "$M1" m2/a/e
 check "and an empty one" exits_with 2 "is not inside" put x --mount "$M1" ""
 check "and one that is not UTF-8" exits_with 2 "UTF-8" \
 	put x "$M1/$(printf '\377')"
@@ -64,6 +70,9 @@ FROM=$M1/a
 check "a working directory selects its mount" stores a/f f
 check "with its parents" stores g ../g
 check "unless --mount names another" stores h --mount "$M2" h
+check "it selects the mount of txn too" in_shell sh \
+	'cd "$2" && echo "$3" | "$1" txn' "$HUFFCTL" "$FROM" '{"delete": ["g"]}'
+check "whose paths start at the root" limit test ! -e "$M2/g"
 check "a name may look like an option or JSON" stores 'a/-\"' -- '-\"'
 
 for size in 0 1 2 3 1000000; do
@@ -107,6 +116,18 @@ check "and a blank one" exits_with 1 "not a JSON document" txn ' \n'
 check "and one with a NUL" exits_with 1 "not a JSON document" \
 	txn '{"delete": ["moved"]}\0000x'
 check "none has changed anything" holds "$M2/moved" new
+
+# The calls of one user overwrite each other's line in .error.
+compete() {
+	for _ in 1 2 3 4 5 6 7 8; do
+		put x --if-rev 1 key 2>&1
+		limit setfattr -n user.huffleraft.rev "$M1/moved" 2>/dev/null
+	done
+}
+(compete >"$WORK/first" & compete >"$WORK/second"; wait)
+check "concurrent failures each state their outcome" is 16 \
+	in_shell sh 'cat "$@" | grep -c "not applied: .*comparison"' \
+	"$WORK/first" "$WORK/second"
 
 check "the nodes stop" stop_cluster
 FROM=$WORK

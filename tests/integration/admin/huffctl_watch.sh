@@ -114,6 +114,11 @@ background future "$HUFFCTL" watch --json --from 999999999 "$M2/none"
 check "a revision of another cluster is a gap" \
 	prints future "^\{\"revision\":$(revision),\"op\":\"gap\",\"reason\":\"other-history\"\}$"
 
+change 'ln -s odd link'
+background link "$HUFFCTL" watch "$M2/link/file"
+check "a symbolic link in PATH causes a warning" \
+	prints link "$M2/link is a symbolic link"
+
 # ---- COMMAND ----------------------------------------------------------
 
 # Each run waits until the test removes its file, and fails if it overlaps.
@@ -150,6 +155,8 @@ check "COMMAND gets its words unchanged" prints words '^run \$HOME; \*\|run --js
 check "with --from it does not run at the start" is 1 runs words
 check "a missing COMMAND is an error" exits_with 1 "cannot run $WORK/none" \
 	limit "$HUFFCTL" watch "$M2" -- "$WORK/none"
+check "and so is an empty one" exits_with 2 "COMMAND is missing" \
+	limit "$HUFFCTL" watch "$M2" --
 
 # ---- Restarts ---------------------------------------------------------
 
@@ -161,6 +168,8 @@ check "COMMAND runs in the working directory" prints reader "^value 1$"
 check "a failure is reported" prints failing "sh exited with status 3"
 change 'mkdir live/1'
 check "a watcher is running" prints resumed "create live/1"
+background overlapping "$HUFFCTL" watch "$M2/none" -- sh -c "$GATED" "$WORK/gate3"
+check "a run is in progress" prints overlapping "^run"
 
 check "a watched daemon stops" stop_node_of 2
 check "and unmounts" not is_mounted "$M2"
@@ -168,6 +177,8 @@ check "the watcher says so" prints resumed "offline no-daemon"
 check "the daemon returns" eval 'launch_node 2 && node_serves 2'
 check "the watcher too" prints resumed "online daemon"
 check "a failed COMMAND is repeated" poll has_run_again failing
+rmdir "$WORK/gate3"
+check "and so is one that may have seen no mount" poll has_run_again overlapping
 change 'echo 2 >live/value && mkdir live/2'
 check "the working directory is in the new mount" prints reader "^value 2$"
 check "events continue" prints resumed "create live/2"
@@ -192,12 +203,23 @@ check "a missed event is delivered or is a gap" \
 	prints behind "create missed/1|gap too-old"
 check "and COMMAND runs" poll has_run_again behind
 
+check "node 2 becomes read-only" \
+	eval 'stop_node_of 2 && launch_node 2 -o ro && node_serves 2'
+background ro "$HUFFCTL" watch "$M2/ro" -- echo "run "
+check "a watcher starts there" prints ro "^run"
+change 'mkdir ro'
+check "and gets events" prints ro "create ro$"
+check "without a gap" not grep gap "$WORK/ro.out"
+background ro_from "$HUFFCTL" watch --from "$(revision)" "$M2/ro"
+check "resuming there gives a gap" prints ro_from "^$(revision) gap read-only$"
+
 [ "${1:-}" != no_quorum ] || test_no_quorum
 
 check "the daemon freezes" freeze "$(pid_of 2)"
 check "a signal still ends a watcher" ends_on resumed TERM 143
 kill -CONT "$(pid_of 2)"
-check "the nodes stop" stop_cluster
+# Node 2 goes first: a reconnecting watcher's open would wait there for a quorum.
+check "the nodes stop" eval 'stop_node_of 2 && stop_node_of 1'
 check "a signal ends an offline watcher" ends_on reader HUP 129
 
 finish

@@ -11,8 +11,8 @@
 #
 # On any node, list the live instances, or follow them as they come and go:
 #
-#   grep -rsh '' /mnt/kv/services/web
-#   huffctl watch /mnt/kv/services/web | grep -E '^[0-9]+ (create|delete|gap) '
+#   grep -rh '' /mnt/kv/services/web
+#   huffctl watch /mnt/kv/services/web | grep -Ev '^[0-9]+ (modify|attrib) '
 
 set -u
 
@@ -21,6 +21,19 @@ file=$1
 address=$2
 ttl=${TTL:-10}
 shift 2
+
+refuse() {
+	echo "register-service.sh: $1" >&2
+	exit 2
+}
+
+# huffctl and rm could take a relative path to mean different files.
+case $file in
+[!/]*) refuse "FILE must be an absolute path" ;;
+esac
+case $ttl in
+0* | *[!0-9]*) refuse "TTL must be a positive number of seconds" ;;
+esac
 
 trap 'rm -f -- "$file"; exit 0' INT TERM
 

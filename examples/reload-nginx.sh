@@ -10,6 +10,7 @@
 #
 #   include /mnt/kv/nginx/sites.conf;
 #
+# nginx cannot start without that file, so order it after huffleraft.service.
 # Then run the script on each machine, for example as a systemd service:
 #
 #   [Unit]

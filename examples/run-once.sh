@@ -4,7 +4,8 @@
 #
 # Usage: run-once.sh LOCK_FILE PERIOD_SECONDS COMMAND...
 #
-# Put the same line in the crontab of every machine, all in one time zone:
+# Create the lock file's directory in the mount. Then put the same line in
+# /etc/crontab on every machine, all in one time zone:
 #
 #   17 * * * * root /usr/local/bin/run-once.sh /mnt/kv/cron/report 3600 report
 #
@@ -24,13 +25,23 @@ file=$1
 period=$(($(date +%s) / $2 * $2))
 shift 2
 
+fail() {
+	echo "run-once.sh: $1" >&2
+	exit 1
+}
+
+directory=$(dirname -- "$file")
+findmnt --types fuse.huffleraft --target "$directory" >/dev/null ||
+	fail "cannot use $directory: it must exist in a mounted huffleraft with a quorum"
+
 exec 9<>"$file"
 flock --nonblock --conflict-exit-code 100 9 || exit $(($? == 100 ? 0 : 1))
 
-# This fails if nothing is mounted, and the file is therefore a local one.
 FENCE=$(getfattr --absolute-names --only-values -n user.huffleraft.fence "$file")
 last=$(cat "$file")
-[ "${last:-0}" -lt "$period" ] || exit 0
+[ "$last" != "$period" ] || exit 0
+[ "${last:-0}" -lt "$period" ] ||
+	fail "$file records no earlier period; check the clocks, or empty it"
 
 # A write through the locked descriptor fails once the lock is lost. So its
 # success proves that $FENCE is this holder's number, and not a successor's.

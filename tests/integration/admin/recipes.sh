@@ -88,7 +88,7 @@ register() {
 }
 
 instances() {
-	limit grep -rsh '' "$WORK/m1/services/web" | sort | paste -sd ' '
+	limit grep -rh '' "$WORK/m1/services/web" | sort | paste -sd ' '
 }
 
 has_renewed() {
@@ -110,6 +110,13 @@ test_registry() {
 	check "and stop" eval 'ends_on service1 TERM 0 && ends_on service2 TERM 0'
 	check "without leaving entries" is "" instances
 	check "the watcher stops" ends_on registry TERM 143
+	check "a relative FILE is refused" exits_with 2 "absolute" \
+		limit env -C "$WORK" "$EXAMPLES/register-service.sh" healthy1 web1:80 false
+	check "and not removed" test -e "$WORK/healthy1"
+	for bad in 0 30s; do
+		check "TTL=$bad is refused" exits_with 2 "number of seconds" limit env \
+			TTL="$bad" "$EXAMPLES/register-service.sh" "$WORK/m1/entry" web1:80 true
+	done
 }
 
 # ---- run-once.sh ------------------------------------------------------
@@ -150,8 +157,14 @@ test_cron() {
 	check "the job's exit status is the script's" exits_with 3 failed \
 		limit "$EXAMPLES/run-once.sh" "$WORK/m1/job" "$((LONG + 2))" \
 		sh -c 'echo failed; exit 3'
-	check "a local lock file runs nothing" exits_with 1 user.huffleraft.fence \
+	check "a local lock file runs nothing" exits_with 1 "mounted" \
 		limit "$EXAMPLES/run-once.sh" "$WORK/local" 60 true
+	check "and is not created" test ! -e "$WORK/local"
+	for last in 99999999999 text; do
+		echo "$last" | limit huffctl put "$WORK/m1/odd"
+		check "a last period of $last is an error" exits_with 1 "check the clocks" \
+			limit "$EXAMPLES/run-once.sh" "$WORK/m1/odd" 60 true
+	done
 }
 
 # Delays the script between flock and getfattr, until it has a successor.

@@ -15,7 +15,8 @@
 
 enum {
 	BUSY_PAUSE_MS = 4,
-	/* The pause doubles after each failure, up to about half a second. */
+	RESTART_PAUSE_MS = 50,
+	/* The pauses between these failures double, and add up to 0.5 s. */
 	FAILURES_MAX = 10,
 };
 
@@ -181,12 +182,12 @@ static int attempt(struct replay *replay, const struct change *change,
 	return rv == -EEXIST && refusal == -EBUSY ? -EBUSY : rv;
 }
 
-/* Returns true if the helper has failed, or its path was out of date. */
+/* Returns true if the call's path may have been out of date. */
 static bool is_transient(int error)
 {
-	return error == -EPIPE || error == -EAGAIN || error == -ESTALE ||
-	       error == -ENOENT || error == -ENOTDIR || error == -EISDIR ||
-	       error == -ELOOP || error == -ENOMEM;
+	return error == -EAGAIN || error == -ESTALE || error == -ENOENT ||
+	       error == -ENOTDIR || error == -EISDIR || error == -ELOOP ||
+	       error == -ENOMEM;
 }
 
 /* Returns false if the event is due but could not be raised. */
@@ -203,6 +204,9 @@ static bool raise_event(struct replay *replay, const struct change *change,
 		if (rv == -EBUSY &&
 		    clock_ms() < change->read_ms + REPLAY_BUSY_MS) {
 			(void)poll(&cancel, 1, BUSY_PAUSE_MS);
+		} else if (rv == -EPIPE) {
+			/* No other event can be raised meanwhile either. */
+			(void)poll(&cancel, 1, RESTART_PAUSE_MS);
 		} else if (is_transient(rv) && failures < FAILURES_MAX) {
 			(void)poll(&cancel, 1, (1 << failures++) / 2);
 		} else {

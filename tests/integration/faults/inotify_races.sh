@@ -84,6 +84,18 @@ check "the watchers learn of the changes" has_events "MODIFY g/changed" \
 	"ATTRIB other/gone"
 check "but not of an unchanged file" not eval '{ take_events; take_events; } | grep same'
 
+# A new helper inherits the daemon's limit, and cannot start with such a stack.
+change_without_helper() {
+	stack=$(prlimit --pid "$(pid_of 2)" --stack --noheadings --raw --output SOFT) &&
+		prlimit --pid "$(pid_of 2)" --stack=4096: &&
+		kill -KILL "$(inotify_helper)" && on_node 1 'mkdir g/patient' &&
+		sleep 3 && not grep patient "$EVENTS"
+	rv=$?
+	prlimit --pid "$(pid_of 2)" --stack="$stack:" && return "$rv"
+}
+check "a change is made while no helper can start" change_without_helper
+check "its event is raised later" has_events "CREATE,ISDIR g/patient"
+
 # The kernel raises no event for a write that has failed.
 kill_writer_early() {
 	exec 5>>"$M2/g/same"

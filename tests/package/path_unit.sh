@@ -19,15 +19,15 @@ start() {
 		on "$1" systemctl start huffleraft
 }
 
-# The service copies the file, as a stand-in for a reload.
+# Installs and enables the documented units. As a stand-in for a reload, the
+# service copies the file.
 add_units() {
-	OPERATIONS=$SOURCE/docs/changes.md documented inotify 2 |
-		write_file 2 /etc/systemd/system/reload-app.path &&
-		printf '%s\n' '[Unit]' StartLimitIntervalSec=0 '[Service]' \
-			Type=oneshot \
-			"ExecStart=sh -c 'cat $FILE >/opt/seen || echo gone >/opt/seen'" |
-		write_file 2 /etc/systemd/system/reload-app.service &&
-		on 2 systemctl start reload-app.path
+	OPERATIONS=$SOURCE/docs/changes.md
+	documented inotify 2 | write_file 2 /etc/systemd/system/reload-app.path &&
+		documented inotify 3 |
+		sed "s#^ExecStart=.*#ExecStart=sh -c '(cat $FILE || echo gone) >/opt/seen'#" |
+			write_file 2 /etc/systemd/system/reload-app.service &&
+		on 2 systemctl enable --now reload-app.path
 }
 
 # fires SCRIPT VALUE: runs the script on machine 1, once the unit is waiting.
@@ -48,6 +48,15 @@ check "for a replacement" fires "sed -i s/1/2/ $FILE" 2
 check "for a write to the new file" fires "echo 3 >$FILE" 3
 check "for a removal" fires "rm $FILE" gone
 check "for a creation" fires "echo 4 >$FILE" 4
+check "the daemon is stopped and started" on 2 sh -ec \
+	'systemctl stop huffleraft; systemctl start huffleraft'
+check "the unit fires again" fires "echo 5 >$FILE" 5
+check "the daemon is killed" on 2 sh -c \
+	'kill -KILL "$(systemctl show --value -p MainPID huffleraft)"'
+check "systemd restarts it" poll is 1 on 2 \
+	systemctl show --value -p NRestarts huffleraft
+check "it is ready" poll on 2 systemctl is-active huffleraft
+check "the unit fires again" fires "echo 6 >$FILE" 6
 check "the helper has not failed" not on 2 sh -c \
 	'journalctl --unit huffleraft | grep -E "inotify-lost|helper-failed"'
 

@@ -183,8 +183,12 @@ static int attempt(struct replay *replay, const struct change *change,
 }
 
 /* Returns true if the call's path may have been out of date. */
-static bool is_transient(int error)
+static bool is_transient(enum call_action action, int error)
 {
+	if (action == CALL_DELETE && error == -EPERM) {
+		/* Another user's file is still cached in a sticky directory. */
+		return true;
+	}
 	return error == -EAGAIN || error == -ESTALE || error == -ENOENT ||
 	       error == -ENOTDIR || error == -EISDIR || error == -ELOOP ||
 	       error == -ENOMEM;
@@ -207,7 +211,8 @@ static bool raise_event(struct replay *replay, const struct change *change,
 		} else if (rv == -EPIPE) {
 			/* No other event can be raised meanwhile either. */
 			(void)poll(&cancel, 1, RESTART_PAUSE_MS);
-		} else if (is_transient(rv) && failures < FAILURES_MAX) {
+		} else if (is_transient(action, rv) &&
+			   failures < FAILURES_MAX) {
 			(void)poll(&cancel, 1, (1 << failures++) / 2);
 		} else {
 			break;

@@ -137,7 +137,7 @@ exec 5<&-
 # ---- The helper ---------------------------------------------------------
 
 check "its scratch directory is closed to programs" fails_with "too long" \
-	limit stat "$M2/$(printf %256s | tr ' ' .)"
+	limit stat "$M2/$(printf %256s '' | tr ' ' .)"
 kill -KILL "$(inotify_helper)"
 check "a killed helper loses no event" raises 'mkdir e/z' "CREATE,ISDIR e/z"
 check "no event was lost" not has_logged inotify-lost

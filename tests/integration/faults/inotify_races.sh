@@ -141,15 +141,25 @@ check "the restarted node is watched" watch_paths g
 check "it raises events" raises 'mkdir g/again' "CREATE,ISDIR g/again"
 end_watcher
 
+delete_foreign_files() {
+	for _ in $(seq 50); do
+		on_node 1 'echo 1 >g/f; chown 2 g/f' && take_events &&
+			holds "$M2/g/f" 1 && raises 'rm g/f' "DELETE g/f" || return 1
+	done
+}
+
 if [ "$(id -u)" = 0 ]; then
 	check "node 2 stops" stop_node_of 2
+	# The systemd unit does not grant CAP_FOWNER either.
 	prefix_of() {
-		echo unshare --pid --fork --kill-child
+		echo setpriv --bounding-set -fowner unshare --pid --fork --kill-child
 	}
 	launch_node 2 -o "$OPTIONS"
 	check "it starts in a pid namespace" node_serves 2
 	check "it is watched" watch_paths g
 	check "it raises events" raises 'rmdir g/again' "DELETE,ISDIR g/again"
+	check "the directory becomes sticky" on_node 1 'chmod 1777 g; chown 1 g'
+	check "other users' files are reported when they are deleted" delete_foreign_files
 	end_watcher
 	check "it is killed" kill_node_of 2
 fi

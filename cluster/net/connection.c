@@ -113,6 +113,7 @@ void connection_close(struct connection *c, uint32_t refused)
 		tcp_close(c->stream);
 	}
 	c->stream = NULL;
+	CHECK(uv_timer_stop(&c->timer) == 0);
 	if (c->looking_up) {
 		(void)uv_cancel((uv_req_t *)&c->lookup);
 	}

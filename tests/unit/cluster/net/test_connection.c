@@ -164,6 +164,21 @@ static void the_fallback_replaces_a_failed_lookup(void **state)
 	connection_fixture_until_up(f);
 }
 
+/* It lives until the lookup ends, and its timer would dial the fallback. */
+static void closing_during_a_lookup_stops_the_timer(void **state)
+{
+	struct connection_fixture *f = *state;
+	struct connection *c;
+
+	thread_become_loop();
+	dial_several(f, NULL, 0);
+	c = f->dialling.connection;
+	f->dialling.connection = NULL;
+	assert_true(c->looking_up);
+	connection_close(c, 0);
+	assert_false(uv_is_active((uv_handle_t *)&c->timer));
+}
+
 static void a_numeric_address_is_not_looked_up(void **state)
 {
 	struct connection_fixture *f = *state;
@@ -247,6 +262,7 @@ int main(void)
 		CONNECTION_TEST(dialling_fails_when_every_address_fails),
 		CONNECTION_TEST(a_failed_lookup_has_its_own_error),
 		CONNECTION_TEST(the_fallback_replaces_a_failed_lookup),
+		CONNECTION_TEST(closing_during_a_lookup_stops_the_timer),
 		CONNECTION_TEST(a_numeric_address_is_not_looked_up),
 		CONNECTION_TEST(an_address_that_does_not_answer_costs_a_second),
 		CONNECTION_TEST(a_remote_close_is_reported),

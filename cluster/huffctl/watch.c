@@ -120,8 +120,7 @@ static int run_command(struct watching *w, struct err *err)
 	if (!w->has_started) {
 		return -ENOEXEC;
 	}
-	/* If the daemon has stopped, COMMAND may have read a local directory.
-	 */
+	/* Without the daemon, COMMAND may have read a local directory. */
 	rv = stream_wait(&w->stream, 0, err);
 	w->is_in_doubt = result != 0 || w->stream.fd < 0;
 	return rv;

@@ -7,8 +7,9 @@
  *   .join/HOST:PORT/{id,role,state,match,last_contact}
  *
  * They can be looked up but are not listed in the root. They have size 0, like
- * the files in /proc, and never wait for the cluster. .snapshot differs in both
- * (fs/ops/backup.h), and .stale has inode numbers of its own (stale.h).
+ * the files in /proc, and never wait for the cluster. .snapshot, .watch,
+ * .revision and .txn do wait, and fs/ops/ serves them. .stale has inode numbers
+ * of its own (stale.h).
  * Thread: any.
  */
 #pragma once
@@ -75,7 +76,8 @@ int control_getattr(struct control *control, uint64_t ino, struct inode *out);
 bool control_may_open(uint64_t ino, uid_t uid, size_t open_bytes);
 
 /*
- * Returns the file's current contents, as the user `uid` sees them.
+ * Returns the file's current contents, as the user `uid` sees them. Not for
+ * .snapshot, .watch, .revision and .txn, which have handlers of their own.
  * Errors: -ENOENT, -EISDIR, -EIO, -ENOMEM. Owns: the caller frees *text.
  */
 int control_read(struct control *control, uint64_t ino, uid_t uid, char **text,

@@ -115,8 +115,9 @@ static void read_one(struct control *control, uint64_t ino, bool is_json)
 		CHECK(control_read(control, ino, 0, &text, &len) == -ENOENT);
 		return;
 	}
-	if (control_is_snapshot(ino)) {
-		return; /* It has no text. */
+	if (control_is_snapshot(ino) || control_is_watch(ino) ||
+	    control_is_revision(ino) || control_is_txn(ino)) {
+		return; /* These have handlers of their own. */
 	}
 	CHECK(inode.ino == ino && inode.size == 0);
 	rv = control_read(control, ino, 0, &text, &len);

@@ -101,7 +101,7 @@ report_lib = static_library(
   'huffctl/report.c',
   'huffctl/table.c',
   include_directories: root,
-  dependencies: [store_dep, jansson_dep],
+  dependencies: [store_dep, jansson_dep, crypto_dep],
 )
 report_dep = declare_dependency(link_with: report_lib, dependencies: [store_dep, jansson_dep])
 

@@ -2,11 +2,14 @@
 #include "cluster/huffctl/output.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <stdarg.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include <openssl/evp.h>
 
 #include "store/base/check.h"
 
@@ -58,25 +61,11 @@ void output_json(const json_t *json)
 
 json_t *output_base64(const void *data, size_t len)
 {
-	static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
-				     "abcdefghijklmnopqrstuvwxyz0123456789+/=";
-	char *text = check_calloc(1, (len + 2) / 3 * 4 + 1);
-	const uint8_t *bytes = data;
-	size_t at = 0;
+	char *text = check_malloc((len + 2) / 3 * 4 + 1);
 	json_t *json;
 
-	for (size_t i = 0; i < len; i += 3) {
-		uint32_t group = 0;
-
-		for (size_t k = i; k < i + 3; k++) {
-			group = group << 8 | (k < len ? bytes[k] : 0U);
-		}
-		for (size_t k = 0; k < 4; k++) {
-			uint32_t digit = (group >> (18 - 6 * k)) & 63;
-
-			text[at++] = digits[i + k <= len ? digit : 64];
-		}
-	}
+	CHECK(len <= INT_MAX);
+	(void)EVP_EncodeBlock((uint8_t *)text, data, (int)len);
 	json = json_string(text);
 	free(text);
 	return json;

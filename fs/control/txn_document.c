@@ -141,7 +141,10 @@ static const char *text_of(const json_t *value)
 									 : "";
 }
 
-/* Accepts padded base64 (RFC 4648), and the newlines that base64(1) adds. */
+/*
+ * Accepts padded base64 (RFC 4648), and the newlines that base64(1) adds.
+ * OpenSSL's decoder would cut a value short at a '-', without an error.
+ */
 static bool decode_base64(struct parser *p, const char *text, size_t len)
 {
 	static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"

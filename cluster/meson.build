@@ -169,7 +169,7 @@ huffleraft_dep = declare_dependency(
 huffleraft_shared = shared_library(
   'huffleraft',
   'api/libraft_pic.c',
-  version: '0.4.0',
+  version: '0.5.0',
   link_whole: huffleraft_lib,
   link_args: ['-Wl,--exclude-libs,libraft.a', '-Wl,--wrap=stderr,--wrap=__progname'],
   dependencies: api_dependencies,

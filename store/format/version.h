@@ -16,5 +16,5 @@ enum {
 	CLUSTER_VERSION_EXPIRY = 4,
 	CLUSTER_VERSION_TRANSACTIONS = 4,
 	/* The highest version that this program supports. */
-	CLUSTER_VERSION_NEWEST = 4,
+	CLUSTER_VERSION_NEWEST = 5,
 };

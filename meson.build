@@ -50,7 +50,6 @@ ssl_dep = dependency('libssl', version: '>=3.0')
 archive_dep = dependency('libarchive', version: '>=3.4')
 microhttpd_dep = dependency('libmicrohttpd', version: '>=0.9.71')
 jansson_dep = dependency('jansson')
-systemd_dep = dependency('libsystemd', required: false)
 # -Dauto_features=disabled leaves the tests out.
 cmocka_dep = dependency('cmocka', version: '>=1.1.5', required: get_option('auto_features'))
 threads_dep = dependency('threads')

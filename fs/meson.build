@@ -73,9 +73,8 @@ fs_dep = declare_dependency(
   include_directories: root,
   dependencies: [store_dep, fuse_dep, jansson_dep, uv_dep, threads_dep],
 )
-# The daemon without main() and the file system, for unit tests to link.
-daemon_args = systemd_dep.found() ? ['-DHAVE_SYSTEMD'] : []
 
+# The daemon without main() and the file system, for unit tests to link.
 daemon_lib = static_library(
   'daemon',
   'config/config_file.c',
@@ -87,14 +86,13 @@ daemon_lib = static_library(
   'daemon/log_sink.c',
   'daemon/rlimits.c',
   include_directories: root,
-  c_args: daemon_args,
-  dependencies: [cluster_dep, store_dep, systemd_dep],
+  dependencies: [cluster_dep, store_dep],
 )
 
 daemon_dep = declare_dependency(
   link_with: [daemon_lib, parse_lib],
   include_directories: root,
-  dependencies: [cluster_dep, store_dep, systemd_dep],
+  dependencies: [cluster_dep, store_dep],
 )
 
 huffleraft = executable(

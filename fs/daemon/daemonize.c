@@ -23,20 +23,21 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <signal.h>
+#include <stddef.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
-#ifdef HAVE_SYSTEMD
-#include <systemd/sd-daemon.h>
-#endif
 
 #include "fs/config/mount_helper.h"
 #include "store/base/check.h"
 
-enum { DESCRIPTORS_MAX = 65536 };
+enum { DESCRIPTORS_MAX = 65536, NOTIFY_TIMEOUT_S = 2 };
 
 struct report {
 	int status;
@@ -191,11 +192,45 @@ static int send_report(struct daemon *daemon, int status, const char *text)
 	return n == (ssize_t)sizeof(report) ? 0 : -EPIPE;
 }
 
+/*
+ * Sends `message` to the supervisor's socket, if there is one. A leading "@"
+ * denotes the abstract namespace. The daemon runs on if the message is lost.
+ * Source: sd_notify(3).
+ */
+static void notify_supervisor(const char *message)
+{
+	const struct timeval timeout = {.tv_sec = NOTIFY_TIMEOUT_S};
+	struct sockaddr_un address = {.sun_family = AF_UNIX};
+	const char *name = getenv("NOTIFY_SOCKET");
+	size_t len = name == NULL ? 0 : strlen(name);
+	int fd;
+
+	if (len == 0 || len > sizeof(address.sun_path)) {
+		return;
+	}
+	memcpy(address.sun_path, name, len);
+	if (name[0] == '@') {
+		address.sun_path[0] = '\0';
+	}
+	fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+	if (fd < 0) {
+		return;
+	}
+	(void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout,
+			 sizeof(timeout));
+	(void)sendto(fd, message, strlen(message), 0,
+		     (const struct sockaddr *)&address,
+		     (socklen_t)(offsetof(struct sockaddr_un, sun_path) + len));
+	(void)close(fd);
+}
+
 int daemonize_notify_ready(struct daemon *daemon, int stderr_fd)
 {
-#ifdef HAVE_SYSTEMD
-	(void)sd_notifyf(0, "READY=1\nMAINPID=%ld", (long)getpid());
-#endif
+	char message[64];
+
+	(void)snprintf(message, sizeof(message), "READY=1\nMAINPID=%ld",
+		       (long)getpid());
+	notify_supervisor(message);
 	if (daemon->report_fd < 0) {
 		return 0;
 	}
@@ -209,9 +244,12 @@ int daemonize_notify_ready(struct daemon *daemon, int stderr_fd)
 
 void daemonize_notify_failed(struct daemon *daemon, const struct err *err)
 {
-#ifdef HAVE_SYSTEMD
-	(void)sd_notifyf(0, "STATUS=%s", err->text);
-#endif
+	char message[sizeof("STATUS=") + ERR_TEXT_MAX];
+
+	/* A second line would be read as another assignment. */
+	(void)snprintf(message, sizeof(message), "STATUS=%.*s",
+		       (int)strcspn(err->text, "\n"), err->text);
+	notify_supervisor(message);
 	if (daemon->report_fd >= 0) {
 		(void)send_report(daemon, (int)err->exit_status, err->text);
 	}
@@ -219,7 +257,5 @@ void daemonize_notify_failed(struct daemon *daemon, const struct err *err)
 
 void daemonize_notify_stopping(void)
 {
-#ifdef HAVE_SYSTEMD
-	(void)sd_notify(0, "STOPPING=1");
-#endif
+	notify_supervisor("STOPPING=1");
 }

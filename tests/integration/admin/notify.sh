@@ -9,18 +9,19 @@
 
 need_fuse
 [ "$ORDINARY" = false ] || skip_all "needs a daemon"
-ldd "$HUFFLERAFT" | grep -q libsystemd ||
-	skip_all "the daemon was built without libsystemd"
 
 NOTIFICATIONS=$WORK/notifications
 
-# Starts a supervisor that records each line that it receives, and whether the
-# directory was mounted at that moment.
+# supervise SOCKET: starts a supervisor that records each line that it receives,
+# and whether the directory was mounted at that moment.
 supervise() {
+	export NOTIFY_SOCKET="$1"
+	rm -f "$NOTIFICATIONS"
 	python3 -c 'import os, socket, sys
 path, output, mount = sys.argv[1:]
 with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as s:
-    s.bind(path)
+    s.bind("\0" + path[1:] if path[0] == "@" else path)
+    open(output, "w", encoding="utf-8").close()
     while True:
         lines = s.recv(4096).decode().splitlines()
         with open("/proc/self/mountinfo", encoding="utf-8") as f:
@@ -28,10 +29,9 @@ with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as s:
         with open(output, "a", encoding="utf-8") as f:
             for line in lines:
                 f.write(line + (" mounted\n" if is_mounted else "\n"))' \
-		"$WORK/notify" "$NOTIFICATIONS" "$MNT" &
-	SUPERVISOR=$!
-	track_pid "$SUPERVISOR"
-	poll test -S "$WORK/notify"
+		"$1" "$NOTIFICATIONS" "$MNT" &
+	track_pid "$!"
+	poll test -e "$NOTIFICATIONS"
 }
 
 has_received() {
@@ -41,10 +41,7 @@ has_received() {
 	}
 }
 
-: >"$NOTIFICATIONS"
-check "there is a supervisor" supervise
-NOTIFY_SOCKET=$WORK/notify
-export NOTIFY_SOCKET
+check "there is a supervisor" supervise "$WORK/notify"
 check "the node starts" start_node
 check "READY arrives after the mount" has_received "READY=1 mounted"
 check "MAINPID names the daemon" has_received "MAINPID=$NODE_PID mounted"
@@ -60,5 +57,11 @@ check "a node that cannot start says why" \
 check "STATUS carries the reason" \
 	poll grep -q "^STATUS=.*data2: not a data directory" "$NOTIFICATIONS"
 check "READY does not arrive" not grep -q READY "$NOTIFICATIONS"
+
+check "a supervisor has an abstract socket" supervise "@$WORK/abstract"
+check "the node starts again" start_node
+check "READY arrives there" has_received "READY=1 mounted"
+NOTIFY_SOCKET=$WORK/absent
+check "the node starts although the socket is missing" restart_node
 
 finish

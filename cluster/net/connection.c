@@ -361,6 +361,11 @@ struct connection *connection_accept(const struct connection_config *config,
 	return c;
 }
 
+struct in6_addr connection_remote_host(const struct connection *c)
+{
+	return tcp_remote_host(c->stream);
+}
+
 /* ---- Handshake -------------------------------------------------------- */
 
 static void send_hello(struct connection *c) ON_LOOP

@@ -128,6 +128,7 @@ struct connection {
 	bool opened;             /* Dialled, and TCP has connected. */
 	struct sockaddr_storage target; /* The address dialled last. */
 	uint64_t deadline_ms;           /* The handshake must finish by then. */
+	enum wire_type expected;        /* The next frame of the handshake. */
 	/* The remote program, valid from up_cb on. */
 	bool negotiates;         /* It is newer than release 0.1.0. */
 	unsigned newest_version; /* The highest cluster version it supports. */
@@ -149,7 +150,6 @@ struct connection {
 	bool closed;
 	bool delivering; /* Frames are being delivered, so do not free it. */
 	struct wire_hello own;
-	enum wire_type expected; /* The next frame of the handshake. */
 	struct handshake handshake;
 	uint8_t *buf; /* Holds an incomplete frame. */
 	size_t len;
@@ -175,6 +175,9 @@ void connection_set_fallback(struct connection *c,
 /* Accepts a pending connection, or returns NULL if there is none. */
 struct connection *connection_accept(const struct connection_config *config,
 				     uv_stream_t *listener) ON_LOOP;
+
+/* Returns tcp_remote_host() of a connection that has just been accepted. */
+struct in6_addr connection_remote_host(const struct connection *c) ON_LOOP;
 
 /*
  * Refuses an established connection that this node would no longer accept,

@@ -299,19 +299,48 @@ static void count_drop(struct peers *peers, const char *why) ON_LOOP
 	log_drops(peers);
 }
 
-/* Closes the oldest inbound connection, preferring an unauthenticated one. */
-static void evict_inbound(struct peers *peers) ON_LOOP
+/*
+ * Counts the inbound connections that have come exactly as far in the handshake
+ * as this one. One from the same host outweighs all from other hosts.
+ */
+static unsigned count_alike(const struct peers *peers,
+			    const struct inbound *inbound)
 {
-	struct inbound *inbound;
+	const struct connection *c = inbound->connection;
+	const struct inbound *other;
+	unsigned n = 0;
 
-	DL_FOREACH (peers->inbound, inbound) {
-		if (!inbound->connection->is_up) {
-			break;
+	DL_FOREACH (peers->inbound, other) {
+		if (other->connection->expected == c->expected &&
+		    other->connection->is_up == c->is_up) {
+			n += IN6_ARE_ADDR_EQUAL(&other->host, &inbound->host)
+				     ? PEERS_INBOUND_MAX
+				     : 1;
 		}
 	}
-	inbound = inbound == NULL ? peers->inbound : inbound;
-	connection_close(inbound->connection, 0);
-	remove_inbound(peers, inbound);
+	return n;
+}
+
+/*
+ * Closes the oldest connection of the most common kind. Closing the oldest of
+ * all would let a flood end every handshake that takes a few round trips.
+ */
+static void evict_inbound(struct peers *peers) ON_LOOP
+{
+	struct inbound *victim = peers->inbound;
+	struct inbound *inbound;
+	unsigned most = 0;
+
+	DL_FOREACH (peers->inbound, inbound) {
+		const unsigned n = count_alike(peers, inbound);
+
+		if (n > most) {
+			most = n;
+			victim = inbound;
+		}
+	}
+	connection_close(victim->connection, 0);
+	remove_inbound(peers, victim);
 	count_drop(peers, "too many non-peer connections");
 }
 
@@ -334,6 +363,7 @@ static void accept_cb(uv_stream_t *listener, int status)
 	}
 	inbound = check_calloc(1, sizeof(*inbound));
 	inbound->connection = c;
+	inbound->host = connection_remote_host(c);
 	DL_APPEND(peers->inbound, inbound);
 	peers->inbound_n++;
 }

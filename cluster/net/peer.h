@@ -16,7 +16,7 @@
  *
  * The module also handles connections that do not belong to a peer: handshakes
  * in progress, invitations to join a cluster, and clients with a membership
- * request. Their number is limited.
+ * request. Their number is limited, and a flood of them evicts its own kind.
  */
 #pragma once
 
@@ -45,7 +45,7 @@ enum {
 	PEERS_RETRY_MS = 100, /* Delay before redialling; doubles each time. */
 	PEERS_RETRY_MAX_MS = 1000,
 	PEERS_DIAL_DELAY_MS = 500, /* The higher id waits this long to dial. */
-	PEERS_INBOUND_MAX = 64,    /* Beyond this, the oldest is evicted. */
+	PEERS_INBOUND_MAX = 64,    /* Beyond this, one is evicted. */
 	PEERS_CLIENT_IDLE_MS = 120000,
 	PEERS_DROP_LOG_MS = 1000, /* Rate limit for logging drops. */
 };
@@ -153,6 +153,7 @@ typedef void (*peers_answer_cb)(void *ctx, int error);
 /* An accepted connection that does not belong to a peer, or not yet. */
 struct inbound {
 	struct connection *connection;
+	struct in6_addr host; /* Where it comes from. */
 	uint64_t client;  /* The id of an authenticated client, otherwise 0. */
 	bool has_request; /* Its request has not been answered yet. */
 	bool adopting;    /* An invitation that waits for peers_adopted(). */

@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdlib.h>
 
@@ -31,7 +32,11 @@ struct tcp_stream {
 	unsigned open_handles;
 	bool full;    /* drain_cb is due. */
 	bool closing; /* Callbacks are suppressed. */
+	bool lingering;
 };
+
+/* Counted for the whole process, because its descriptors are limited. */
+static atomic_uint lingering_n;
 
 struct write_request {
 	uv_write_t request;
@@ -215,6 +220,24 @@ size_t tcp_queued_bytes(const struct tcp_stream *stream)
 		(const uv_stream_t *)&stream->tcp);
 }
 
+struct in6_addr tcp_remote_host(const struct tcp_stream *stream)
+{
+	union {
+		struct sockaddr any;
+		struct sockaddr_in v4;
+		struct sockaddr_in6 v6;
+	} address = {.v6 = {0}};
+	struct in6_addr host = {0};
+	int len = sizeof(address);
+
+	(void)uv_tcp_getpeername(&stream->tcp, &address.any, &len);
+	if (address.any.sa_family == AF_INET6) {
+		return address.v6.sin6_addr;
+	}
+	host.s6_addr32[3] = address.v4.sin_addr.s_addr;
+	return host;
+}
+
 static void handle_closed_cb(uv_handle_t *handle)
 {
 	struct tcp_stream *stream = handle->data;
@@ -227,6 +250,7 @@ static void handle_closed_cb(uv_handle_t *handle)
 static void close_handles(struct tcp_stream *stream)
 {
 	if (!uv_is_closing((uv_handle_t *)&stream->tcp)) {
+		atomic_fetch_sub(&lingering_n, stream->lingering ? 1 : 0);
 		uv_close((uv_handle_t *)&stream->tcp, handle_closed_cb);
 		uv_close((uv_handle_t *)&stream->linger, handle_closed_cb);
 	}
@@ -255,10 +279,13 @@ void tcp_close_linger(struct tcp_stream *stream, unsigned linger_ms)
 {
 	/*
 	 * Keep reading: unread bytes would make the kernel reset the
-	 * connection, and the last frame that was sent would be lost. The
-	 * number of lingering streams is not limited, so each one reads into a
-	 * small buffer.
+	 * connection, and the last frame that was sent could be lost.
 	 */
 	stop_callbacks(stream);
+	stream->lingering = true;
+	if (atomic_fetch_add(&lingering_n, 1) >= TCP_LINGERING_MAX) {
+		close_handles(stream);
+		return;
+	}
 	CHECK(uv_timer_start(&stream->linger, linger_cb, linger_ms, 0) == 0);
 }

@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include <netinet/in.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/socket.h>
@@ -15,6 +16,7 @@
 enum {
 	/* Senders that can wait should pause once this much is queued. */
 	TCP_FULL_BYTES = 4 * 1024 * 1024,
+	TCP_LINGERING_MAX = 64,
 };
 
 struct tcp_stream;
@@ -58,7 +60,13 @@ void tcp_write(struct tcp_stream *stream, uint8_t *bytes, size_t len) ON_LOOP;
 /* Returns the number of bytes that the kernel has not accepted yet. */
 size_t tcp_queued_bytes(const struct tcp_stream *stream) ON_LOOP;
 
+/* Returns the remote IP address, for comparisons; all zero if it is unknown. */
+struct in6_addr tcp_remote_host(const struct tcp_stream *stream) ON_LOOP;
+
 /* Closes the stream and discards queued bytes. No callback runs afterwards. */
 void tcp_close(struct tcp_stream *stream) ON_LOOP;
-/* Like tcp_close(), but keeps sending queued bytes for linger_ms. */
+/*
+ * Like tcp_close(), but keeps sending queued bytes for linger_ms, unless
+ * TCP_LINGERING_MAX streams of this process do so already.
+ */
 void tcp_close_linger(struct tcp_stream *stream, unsigned linger_ms) ON_LOOP;

@@ -2,8 +2,11 @@
  * Checks the resource limits of the process at start-up. The thresholds are
  * based on what a member of a three-node cluster uses:
  *
- *   descriptors    30 when idle; up to 256 table files per open database, and
- *                  about 100 connections
+ *   descriptors    40 when idle, and 30 more for snapshots and /proc; 256 table
+ *                  files, and during a snapshot transfer as many again for a
+ *                  second database or for log segments; 70 connections of
+ *                  peers; 64 each of other callers, of refused ones and of HTTP
+ *                  clients
  *   threads        about 20
  *   memory         170 MiB of stacks and heap when idle, 300 MiB with large
  *                  writes; malloc reserves another 64 MiB of address space for
@@ -36,8 +39,8 @@ struct requirement {
 };
 
 static const struct requirement requirements[] = {
-	{RLIMIT_NOFILE, "LimitNOFILE", "open files (ulimit -n)", "", 1, 64,
-	 1024},
+	{RLIMIT_NOFILE, "LimitNOFILE", "open files (ulimit -n)", "", 1, 1024,
+	 4096},
 	{RLIMIT_FSIZE, "LimitFSIZE", "file size (ulimit -f)", " MiB", MIB, 64,
 	 1024},
 	{RLIMIT_AS, "LimitAS", "address space (ulimit -v)", " MiB", MIB, 512,

@@ -63,10 +63,10 @@ refuses_limit() {
 }
 
 check "too few descriptors" \
-	refuses_limit --nofile=20 "open files (ulimit -n) is 20, but at least 64"
+	refuses_limit --nofile=64 "open files (ulimit -n) is 64, but at least 1024"
 check "files too small" \
 	refuses_limit --fsize=1048576 "file size (ulimit -f) is 1 MiB"
-LOWEST="--nofile=16:64 --fsize=$((64 << 20))"
+LOWEST="--nofile=16:1024 --fsize=$((64 << 20))"
 # Sanitizers need more memory and stack than the daemon.
 if [ -z "$SANITIZER" ]; then
 	check "too little address space" \
@@ -80,7 +80,7 @@ fi
 NODE_PREFIX="prlimit $LOWEST"
 check "the node starts with the lowest limits" start_node
 check "it warns of them" poll grep \
-	"warning low-resource-limit limit=LimitNOFILE value=64 " "$NODE_LOG"
+	"warning low-resource-limit limit=LimitNOFILE value=1024 " "$NODE_LOG"
 check "it serves" write v3
 
 finish

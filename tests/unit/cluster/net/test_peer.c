@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -575,6 +576,72 @@ static void inbound_connections_are_limited(void **state)
 	}
 }
 
+static void a_flood_does_not_evict_a_handshake(void **state)
+{
+	const struct wire_message hello = {
+		.type = WIRE_HELLO,
+		.hello = {.version = WIRE_VERSION,
+			  .purpose = WIRE_CLIENT,
+			  .node_id = 9},
+	};
+	struct peer_fixture *f = *state;
+	int fds[2 * PEERS_INBOUND_MAX];
+	struct peers *peers = &f->a.peers;
+	int fd;
+
+	thread_become_loop();
+	fd = peer_fixture_raw_socket(&f->a);
+	while (peers->inbound_n == 0) {
+		(void)uv_run(&f->uv, UV_RUN_ONCE);
+	}
+	write_frame(fd, &hello);
+	while (peers->inbound->connection->expected == WIRE_HELLO) {
+		(void)uv_run(&f->uv, UV_RUN_ONCE);
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(fds); i++) {
+		fds[i] = peer_fixture_raw_socket(&f->a);
+		(void)uv_run(&f->uv, UV_RUN_NOWAIT);
+	}
+	peer_fixture_until_closed(f, fds[0]);
+	assert_int_equal(peers->inbound->connection->hello.node_id, 9);
+	for (size_t i = 1; i < ARRAY_SIZE(fds); i++) {
+		(void)close(fds[i]);
+	}
+	(void)close(fd);
+}
+
+static unsigned count_descriptors(void)
+{
+	unsigned n = 0;
+
+	for (int fd = 0; fd < 1024; fd++) {
+		n += fcntl(fd, F_GETFD) >= 0;
+	}
+	return n;
+}
+
+static void refused_connections_keep_few_descriptors(void **state)
+{
+	const struct wire_message unexpected = {.type = WIRE_AUTH};
+	struct peer_fixture *f = *state;
+	const unsigned before = count_descriptors();
+
+	thread_become_loop();
+	for (int i = 0; i < 3 * TCP_LINGERING_MAX; i++) {
+		const int fd = peer_fixture_raw_socket(&f->a);
+
+		while (f->a.peers.inbound_n == 0) {
+			(void)uv_run(&f->uv, UV_RUN_ONCE);
+		}
+		write_frame(fd, &unexpected);
+		while (f->a.peers.inbound_n > 0) {
+			(void)uv_run(&f->uv, UV_RUN_ONCE);
+		}
+		(void)close(fd);
+	}
+	assert_true(count_descriptors() <= before + TCP_LINGERING_MAX);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -600,6 +667,8 @@ int main(void)
 		PEER_TEST(a_client_must_read_its_answers),
 		PEER_TEST(handshake_timeouts_are_counted_in_the_log),
 		PEER_TEST(inbound_connections_are_limited),
+		PEER_TEST(a_flood_does_not_evict_a_handshake),
+		PEER_TEST(refused_connections_keep_few_descriptors),
 	};
 
 	cmocka_set_message_output(CM_OUTPUT_TAP);

@@ -63,6 +63,7 @@ fs_lib = static_library(
   'proc/submounts.c',
   'request/barrier_reuse.c',
   'request/request.c',
+  'request/share.c',
   'request/workqueue.c',
   include_directories: root,
   dependencies: [store_dep, fuse_dep, jansson_dep, uv_dep, threads_dep],

@@ -499,6 +499,11 @@ int store_dir_seek(struct store_dir *dir, uint64_t n) ANY_THREAD;
 /* Moves to the first name greater than `name`, which becomes position `n`. */
 int store_dir_seek_name(struct store_dir *dir, const char *name,
 			size_t name_len, uint64_t n) ANY_THREAD;
+/*
+ * Keeps only the view and the position until the next call. Otherwise the
+ * iterator also pins the database's write buffers, blocks and files.
+ */
+void store_dir_pause(struct store_dir *dir) ANY_THREAD;
 void store_dir_close(struct store_dir *dir) ANY_THREAD;
 
 /*

@@ -62,6 +62,7 @@ void fs_init(struct fs *fs, const struct options *options,
 	fs->logger = *logger;
 	last_error_init(&fs->last_errors);
 	control_init(&fs->control, &fs->last_errors);
+	shares_init(&fs->shares);
 	requests_init(&fs->requests, &fs->last_errors, options->cache_s == 0,
 		      fs_tick, fs);
 	files_init(&fs->files, &fs->requests);
@@ -92,6 +93,7 @@ void fs_fini(struct fs *fs)
 	invalidate_fini(&fs->invalidator);
 	files_fini(&fs->files);
 	requests_fini(&fs->requests);
+	shares_fini(&fs->shares);
 	control_fini(&fs->control);
 	last_error_fini(&fs->last_errors);
 }

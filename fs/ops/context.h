@@ -23,9 +23,15 @@
 #include "fs/ops/txn_file.h"
 #include "fs/ops/watch.h"
 #include "fs/request/request.h"
+#include "fs/request/share.h"
 
-/* An open directory that is not read for this long releases its view. */
-enum { LISTING_IDLE_MS = READ_VIEW_AGE_MAX_MS };
+enum {
+	/* An open directory that is not read for this long releases its view.
+	 */
+	LISTING_IDLE_MS = READ_VIEW_AGE_MAX_MS,
+	/* One that is being read does so after this many times as long. */
+	LISTING_AGE_FACTOR = 10,
+};
 
 /* The open directories. Private to readdir.c. */
 struct listings {
@@ -44,6 +50,7 @@ struct fs {
 
 	struct last_errors last_errors;
 	struct control control;
+	struct shares shares;
 	struct requests requests;
 	struct files files;
 	struct invalidator invalidator;

@@ -40,7 +40,10 @@ void fs_op_releasedir(fuse_req_t req, fuse_ino_t ino,
 void fs_op_fsyncdir(fuse_req_t req, fuse_ino_t ino, int datasync,
 		    struct fuse_file_info *fi);
 
-/* Releases the views of directories idle for `idle_ms`. Called periodically. */
+/*
+ * Releases the views that have been idle for `idle_ms`, or are
+ * LISTING_AGE_FACTOR times as old. Called periodically.
+ */
 void readdir_unpin_idle(struct fs *fs, uint64_t idle_ms);
 
 /* Closes the directories that programs still had open at the unmount. */

@@ -7,19 +7,21 @@
  * "..", and n + 2 follows the name with number n. While the view is pinned, the
  * n-th name has number n, and telldir(3) and seekdir(3) are exact.
  *
- * A directory may stay open for days, so its view is released after
- * LISTING_IDLE_MS without a read. Reading resumes in a new view after the last
- * name returned, so a name that existed throughout is returned once, as POSIX
- * requires. From then on, numbers only increase and are no longer positions. A
- * seek to an older number resumes after the name recorded for it (see
- * readdir_cookie.h); in a large directory it may repeat names, but skips none.
+ * A directory may stay open for days, and a view keeps old data on the disk, so
+ * readdir_unpin_idle() releases it. Reading resumes in a new view after the
+ * last name returned, so a name that existed throughout is returned once, as
+ * POSIX requires. From then on, numbers only increase and are no longer
+ * positions. A seek to an older number resumes after the name recorded for it
+ * (see readdir_cookie.h); in a large directory it may repeat names, but skips
+ * none.
  *
- * Errors: -ETIMEDOUT from the read barrier.
+ * Errors: -ETIMEDOUT from the read barrier; -ENFILE the user's share is used.
  * Thread: FUSE workers and the work queue.
  */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "fs/file/deferred.h"
@@ -28,7 +30,10 @@
 #include "fs/ops/reply.h"
 #include "store/base/check.h"
 
-enum { DOTS_N = 2 };
+enum {
+	DOTS_N = 2,
+	LISTING_HANDLES = 2, /* It takes the memory of two open files. */
+};
 
 struct listing {
 	/* Under listings.lock. */
@@ -40,8 +45,10 @@ struct listing {
 	uint64_t ino;               /* As the kernel knows it, like `parent`. */
 	struct control_name *names; /* NULL unless it is a control directory. */
 	unsigned names_n;
+	struct charge charge;
 
-	_Atomic uint64_t used_ms; /* The time of the last READDIR. */
+	_Atomic uint64_t used_ms;   /* The time of the last READDIR. */
+	_Atomic uint64_t pinned_ms; /* When its last view was pinned. */
 	struct mutex lock;
 	uint64_t parent GUARDED_BY(lock);       /* 0: ".." is `ino` itself. */
 	struct store_dir *dir GUARDED_BY(lock); /* NULL: no view is pinned. */
@@ -92,6 +99,7 @@ static void listing_free(struct fs *fs, struct listing *l)
 	readdir_cookie_clear(&l->cookies);
 	mutex_unlock(&l->lock);
 	mutex_fini(&l->lock);
+	charge_clear(&l->charge);
 	free(l->names);
 	free(l);
 }
@@ -103,9 +111,13 @@ void readdir_unpin_idle(struct fs *fs, uint64_t idle_ms)
 
 	mutex_lock(&fs->listings.lock);
 	DL_FOREACH (fs->listings.head, l) {
+		const uint64_t due_ms =
+			MIN(atomic_load(&l->used_ms) + idle_ms,
+			    atomic_load(&l->pinned_ms) +
+				    LISTING_AGE_FACTOR * idle_ms);
+
 		/* Do not wait for a reader's disk I/O under listings.lock. */
-		if (atomic_load(&l->used_ms) + idle_ms > now_ms ||
-		    !mutex_trylock(&l->lock)) {
+		if (due_ms > now_ms || !mutex_trylock(&l->lock)) {
 			continue;
 		}
 		store_dir_close(l->dir);
@@ -192,6 +204,7 @@ static int listing_pin(struct fs *fs, struct listing *l) REQUIRES(l->lock)
 	}
 	store_dir_close(l->dir);
 	l->dir = dir;
+	atomic_store(&l->pinned_ms, clock_ms());
 	l->parent = stale_parent_to_kernel(self.parent, l->ino);
 	l->position = 0;
 	l->has_pending = false;
@@ -212,12 +225,23 @@ static int listing_rewind(struct fs *fs, struct listing *l) REQUIRES(l->lock)
 	return rv;
 }
 
-static struct listing *listing_new(struct fs *fs, uint64_t ino)
+/* Returns NULL if the user may not hold `handles` more. */
+static struct listing *listing_new(struct fs *fs, uint64_t ino, uid_t uid,
+				   size_t handles)
 {
-	struct listing *l = check_calloc(1, sizeof(*l));
+	struct charge charge = charge_new(&fs->shares, uid, SHARE_HANDLES);
+	struct listing *l;
 
+	if (!charge_add(&charge, handles)) {
+		return NULL;
+	}
+	l = check_calloc(1, sizeof(*l));
 	mutex_init(&l->lock);
 	l->ino = ino;
+	l->charge = charge;
+	mutex_lock(&l->lock);
+	l->cookies.charge = charge_new(&fs->shares, uid, SHARE_COOKIES);
+	mutex_unlock(&l->lock);
 	atomic_init(&l->used_ms, clock_ms());
 	mutex_lock(&fs->listings.lock);
 	DL_APPEND(fs->listings.head, l);
@@ -233,6 +257,7 @@ static void reply_listing(struct fs *fs, fuse_req_t req, struct listing *l)
 		listing_free(fs, l); /* It was interrupted. */
 	}
 }
+
 static void open_control_dir(struct fs *fs, fuse_req_t req, uint64_t ino)
 {
 	struct control_name names[CONTROL_NAMES_MAX];
@@ -243,7 +268,12 @@ static void open_control_dir(struct fs *fs, fuse_req_t req, uint64_t ino)
 		(void)fuse_reply_err(req, -n);
 		return;
 	}
-	l = listing_new(fs, ino);
+	l = listing_new(fs, ino, fuse_req_ctx(req)->uid,
+			LISTING_HANDLES + (size_t)n);
+	if (l == NULL) {
+		request_reject(req, VERB_LIST, ino, NULL, -ENFILE);
+		return;
+	}
 	l->names = check_calloc((size_t)n + 1, sizeof(l->names[0]));
 	memcpy(l->names, names, (size_t)n * sizeof(l->names[0]));
 	l->names_n = (unsigned)n;
@@ -264,7 +294,11 @@ static void opendir_after_barrier(struct request *r, int status)
 		request_reply(r, rv);
 		return;
 	}
-	l = listing_new(fs, r->ino);
+	l = listing_new(fs, r->ino, r->uid, LISTING_HANDLES);
+	if (l == NULL) {
+		request_reply(r, -ENFILE);
+		return;
+	}
 	mutex_lock(&fs->listings.lock);
 	l->attr = self;
 	mutex_unlock(&fs->listings.lock);
@@ -449,6 +483,9 @@ static void list_reply(struct request *r)
 	atomic_store(&l->used_ms, clock_ms());
 	mutex_lock(&l->lock);
 	rv = list_fill(fs_of(r), l, &b, args->offset);
+	if (l->dir != NULL) {
+		store_dir_pause(l->dir);
+	}
 	mutex_unlock(&l->lock);
 	reply_data(r, rv < 0 && b.used == 0 ? rv : 0, b.bytes, b.used);
 	free(b.bytes);

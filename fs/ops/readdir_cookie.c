@@ -8,6 +8,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "store/base/check.h"
 
@@ -32,9 +33,14 @@ static size_t cookie_size(const struct cookie *cookie)
 	return sizeof(*cookie) + cookie->len;
 }
 
-/* Drops every second number, and then the oldest until a quarter is free. */
-static void thin_out(struct readdir_cookies *cookies)
+/*
+ * Drops every second number, and then the oldest until a quarter is free, and
+ * at least `needed` bytes.
+ */
+static void thin_out(struct readdir_cookies *cookies, size_t needed)
 {
+	const size_t kept_max =
+		cookies->capacity - MAX(cookies->capacity / 4, needed);
 	size_t used = cookies->used;
 	size_t from = 0;
 	size_t to = 0;
@@ -50,13 +56,26 @@ static void thin_out(struct readdir_cookies *cookies)
 			to += size;
 		}
 	}
-	while (to - from > READDIR_COOKIE_BYTES_MAX * 3 / 4) {
+	while (to - from > kept_max) {
 		struct cookie cookie = cookie_at(cookies, from);
 
 		from += cookie_size(&cookie);
 	}
 	memmove(cookies->bytes, cookies->bytes + from, to - from);
 	cookies->used = to - from;
+}
+
+/* Doubles the buffer if it may. The first one is not charged. */
+static bool grow(struct readdir_cookies *cookies)
+{
+	if (cookies->capacity == READDIR_COOKIE_BYTES_MAX ||
+	    !charge_add(&cookies->charge, cookies->capacity)) {
+		return false;
+	}
+	cookies->capacity =
+		MAX(cookies->capacity * 2, READDIR_COOKIE_BYTES_MIN);
+	cookies->bytes = check_realloc(cookies->bytes, cookies->capacity);
+	return true;
 }
 
 void readdir_cookie_add(struct readdir_cookies *cookies, uint64_t number,
@@ -69,15 +88,8 @@ void readdir_cookie_add(struct readdir_cookies *cookies, uint64_t number,
 	if (!restarts && (number & cookies->skip) != 0) {
 		return;
 	}
-	if (cookies->used + size > READDIR_COOKIE_BYTES_MAX) {
-		thin_out(cookies);
-	}
-	if (cookies->used + size > cookies->capacity) {
-		cookies->capacity = cookies->capacity == 0
-					    ? READDIR_COOKIE_BYTES_MIN
-					    : cookies->capacity * 2;
-		cookies->bytes =
-			check_realloc(cookies->bytes, cookies->capacity);
+	if (cookies->used + size > cookies->capacity && !grow(cookies)) {
+		thin_out(cookies, size);
 	}
 	memcpy(cookies->bytes + cookies->used, &cookie, sizeof(cookie));
 	memcpy(cookies->bytes + cookies->used + sizeof(cookie), name, len);
@@ -110,5 +122,6 @@ void readdir_cookie_find(const struct readdir_cookies *cookies, uint64_t number,
 void readdir_cookie_clear(struct readdir_cookies *cookies)
 {
 	free(cookies->bytes);
-	*cookies = (struct readdir_cookies){0};
+	charge_clear(&cookies->charge);
+	*cookies = (struct readdir_cookies){.charge = cookies->charge};
 }

@@ -1,8 +1,8 @@
 /*
  * Maps the numbers behind readdir offsets to names, so that seekdir(3) works
  * after a directory's view is released. To stay within
- * READDIR_COOKIE_BYTES_MAX, it keeps only every second, fourth, ... name of a
- * large directory.
+ * READDIR_COOKIE_BYTES_MAX and the user's share, it keeps only every second,
+ * fourth, ... name of a large directory.
  *
  * Thread: any, one at a time.
  */
@@ -12,13 +12,16 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "fs/request/share.h"
+
 enum { READDIR_COOKIE_BYTES_MAX = 64 * 1024 };
 
 struct readdir_cookies {
 	char *bytes;
 	size_t used;
 	size_t capacity;
-	uint64_t skip; /* Numbers with any of these bits are not kept. */
+	uint64_t skip;        /* Numbers with any of these bits are not kept. */
+	struct charge charge; /* For the growth of `bytes`. */
 };
 
 /*

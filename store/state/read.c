@@ -16,11 +16,13 @@
 
 struct store_dir {
 	struct store *store;
+	const struct store_view *view;
 	struct store_view *own_view; /* NULL if the view is the caller's. */
-	struct walk walk;
+	uint64_t ino;
+	struct walk *walk; /* NULL while paused. */
 	uint64_t position; /* Number of names before the next one. */
-	struct key first;  /* Key prefix; sorts before the first name. */
-	char name[COMMAND_NAME_MAX + 1];
+	uint16_t name_len;
+	char name[COMMAND_NAME_MAX + 1]; /* The next name is greater. */
 };
 
 /* ---- Views ---------------------------------------------------------- */
@@ -367,8 +369,8 @@ int store_dir_open_in(struct store *store, const struct store_view *view,
 	}
 	dir = check_calloc(1, sizeof(*dir));
 	dir->store = store;
-	key_dentry(&dir->first, ino, NULL, 0);
-	walk_begin(&dir->walk, store, view, FAMILY_DENTRY, &dir->first);
+	dir->view = view;
+	dir->ino = ino;
 	*out = dir;
 	return 0;
 }
@@ -386,12 +388,40 @@ int store_dir_open(struct store *store, uint64_t ino, struct store_dir **out)
 	return 0;
 }
 
+static void dir_resume(struct store_dir *dir)
+{
+	struct key key;
+
+	dir->walk = check_malloc(sizeof(*dir->walk));
+	key_dentry(&key, dir->ino, NULL, 0);
+	walk_begin(dir->walk, dir->store, dir->view, FAMILY_DENTRY, &key);
+	if (dir->name_len > 0) {
+		key_dentry(&key, dir->ino, dir->name, dir->name_len);
+		key.bytes[key.len++] = '\0'; /* The least greater key. */
+		walk_seek(dir->walk, &key);
+	}
+}
+
+void store_dir_pause(struct store_dir *dir)
+{
+	if (dir->walk != NULL) {
+		walk_end(dir->walk);
+		free(dir->walk);
+		dir->walk = NULL;
+	}
+}
+
 int store_dir_next(struct store_dir *dir, struct store_dirent *out)
 {
-	struct walk *walk = &dir->walk;
 	struct record_dentry dentry;
-	int rv = walk_next(walk);
+	struct walk *walk;
+	int rv;
 
+	if (dir->walk == NULL) {
+		dir_resume(dir);
+	}
+	walk = dir->walk;
+	rv = walk_next(walk);
 	if (rv <= 0) {
 		return rv;
 	}
@@ -400,27 +430,27 @@ int store_dir_next(struct store_dir *dir, struct store_dirent *out)
 		return store_note_corruption(dir->store, FAMILY_DENTRY,
 					     &walk->key);
 	}
-	out->name_len = (uint16_t)(walk->key.len - 8);
-	memcpy(dir->name, walk->key.bytes + 8, out->name_len);
-	dir->name[out->name_len] = '\0';
-	out->ino = dentry.ino;
-	out->type = dentry.type;
-	out->name = dir->name;
+	dir->name_len = (uint16_t)(walk->key.len - 8);
+	memcpy(dir->name, walk->key.bytes + 8, dir->name_len);
+	dir->name[dir->name_len] = '\0';
 	dir->position++;
+	*out = (struct store_dirent){dentry.ino, dentry.type, dir->name,
+				     dir->name_len};
 	return 1;
 }
 
 int store_dir_seek(struct store_dir *dir, uint64_t n)
 {
+	struct store_dirent skipped;
 	int rv = 1;
 
 	if (n < dir->position) {
-		walk_seek(&dir->walk, &dir->first);
+		store_dir_pause(dir);
+		dir->name_len = 0;
 		dir->position = 0;
 	}
 	while (rv > 0 && dir->position < n) {
-		rv = walk_next(&dir->walk);
-		dir->position += rv > 0 ? 1 : 0;
+		rv = store_dir_next(dir, &skipped);
 	}
 	return rv < 0 ? rv : 0;
 }
@@ -428,18 +458,14 @@ int store_dir_seek(struct store_dir *dir, uint64_t n)
 int store_dir_seek_name(struct store_dir *dir, const char *name,
 			size_t name_len, uint64_t n)
 {
-	struct key key;
-	int rv;
-
-	key_dentry(&key, bytes_get_be64(dir->first.bytes), name, name_len);
-	walk_seek(&dir->walk, &key);
-	dir->position = n;
-	rv = walk_next(&dir->walk);
-	if (rv > 0 && (dir->walk.key_len != key.len ||
-		       memcmp(dir->walk.key.bytes, key.bytes, key.len) != 0)) {
-		walk_seek(&dir->walk, &key); /* Do not skip a greater name. */
+	if (name_len > COMMAND_NAME_MAX) {
+		return -ENAMETOOLONG;
 	}
-	return rv < 0 ? rv : 0;
+	store_dir_pause(dir);
+	memmove(dir->name, name, name_len);
+	dir->name_len = (uint16_t)name_len;
+	dir->position = n;
+	return 0;
 }
 
 void store_dir_close(struct store_dir *dir)
@@ -447,7 +473,7 @@ void store_dir_close(struct store_dir *dir)
 	if (dir == NULL) {
 		return;
 	}
-	walk_end(&dir->walk);
+	store_dir_pause(dir);
 	if (dir->own_view != NULL) {
 		store_view_close(dir->store, dir->own_view);
 	}

@@ -333,6 +333,11 @@ int store_dir_seek_name(struct store_dir *dir, const char *name,
 	return 0;
 }
 
+void store_dir_pause(struct store_dir *dir)
+{
+	(void)dir;
+}
+
 void store_dir_close(struct store_dir *dir)
 {
 	(void)dir;

@@ -148,5 +148,6 @@ unit_tests += {
     'deps': [requests_dep, fs_dep, no_store_dep],
     'wrap': requests_wrapped,
   },
+  'fs/request/share': {'deps': [fs_dep]},
   'fs/request/workqueue': {'deps': [fs_dep]},
 }

@@ -249,6 +249,25 @@ static void an_idle_listing_resumes_after_the_last_name(void **state)
 	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &fi), 0);
 }
 
+static void a_listing_that_is_being_read_releases_an_old_view(void **state)
+{
+	const uint64_t deadline_ms = clock_ms() + UINT64_C(1000) * DEADLINE_S;
+	struct fuse_fake *f = *state;
+	struct fuse_file_info fi = open_dir(f, ROOT);
+	char names[NAMES_MAX] = "";
+	off_t next = 0;
+
+	list(f, &fi, ROOT, 4096, &next, names);
+	(void)fuse_fake_file(f, "new", "1");
+	while (strstr(names, "new") == NULL) {
+		assert_true(clock_ms() < deadline_ms);
+		list(f, &fi, ROOT, 4096, &next, names);
+		readdir_unpin_idle(f->fs, 20);
+	}
+	assert_string_equal(names, ".\n..\nnew\n");
+	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &fi), 0);
+}
+
 /*
  * seekdir(3) to offsets of a released view, while names are added and removed.
  */
@@ -438,6 +457,7 @@ int main(void)
 		TEST(an_idle_listing_resumes_after_the_last_name),
 		TEST(an_idle_listing_seeks_to_earlier_offsets),
 		TEST(dropped_cookies_skip_no_name),
+		TEST(a_listing_that_is_being_read_releases_an_old_view),
 		TEST(unpinning_skips_a_listing_that_is_being_read),
 		TEST(control_directories_are_listed),
 	};

@@ -92,12 +92,38 @@ static void a_search_never_falls_back_past_a_restart(void **state)
 	readdir_cookie_clear(&cookies);
 }
 
+static void a_user_without_a_share_left_keeps_fewer_names(void **state)
+{
+	struct readdir_cookies cookies = {0};
+	struct shares shares;
+	struct charge rest;
+
+	(void)state;
+	shares_init(&shares);
+	rest = charge_new(&shares, 1, SHARE_COOKIES);
+	cookies.charge = rest;
+	while (charge_add(&rest, 256)) {
+	}
+	for (uint64_t i = 1; i <= 1000; i++) {
+		add(&cookies, i, i, false);
+	}
+	assert_true(cookies.capacity <= 512);
+	for (uint64_t i = 1; i <= 1000; i++) {
+		assert_true(find(&cookies, i) <= i);
+	}
+	assert_true(find(&cookies, 1000) > 0);
+	readdir_cookie_clear(&cookies);
+	charge_clear(&rest);
+	shares_fini(&shares);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_small_directory_keeps_every_name),
 		cmocka_unit_test(a_large_directory_finds_an_earlier_name),
 		cmocka_unit_test(a_search_never_falls_back_past_a_restart),
+		cmocka_unit_test(a_user_without_a_share_left_keeps_fewer_names),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

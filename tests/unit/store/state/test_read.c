@@ -165,6 +165,10 @@ static void a_directory_is_walked_in_order(void **state)
 	 */
 	assert_int_equal(store_dir_seek_name(dir, "a", 1, 1), 0);
 	assert_next(dir, "aa", aa, S_IFDIR);
+	store_dir_pause(dir);
+	assert_next(dir, "\xc3\xa9", c, S_IFREG);
+	store_dir_pause(dir);
+	assert_end(dir);
 	assert_int_equal(store_dir_seek_name(dir, "ab", 2, 7), 0);
 	assert_next(dir, "\xc3\xa9", c, S_IFREG);
 	assert_end(dir);

@@ -15,6 +15,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "cluster/membership/bootstrap.h"
 #include "cluster/membership/own_address.h"
@@ -30,6 +31,9 @@
  * and no event announces their change.
  */
 enum { RECONCILE_PERIOD_MS = 1000 };
+
+/* A stop must fit a supervisor's limit, however long the timeouts are. */
+enum { HAND_OVER_MAX_MS = 4000, LEAVE_GRACE_MS = 3000 };
 
 /* The argument and result of a function that loop_call() runs. */
 struct call {
@@ -414,22 +418,37 @@ static void transfer_on_loop(void *arg)
 	call->rv = replica_transfer_leadership(&call->node->replica, 0);
 }
 
-void node_leave(struct node *node)
+static void hand_over(struct node *node)
 {
 	const uint64_t began_ms = clock_ms();
-	const uint64_t timeout_ms = node->config.election_timeout_ms;
+	const uint64_t timeout_ms = MIN(2 * node->config.election_timeout_ms,
+					(unsigned)HAND_OVER_MAX_MS);
 	int rv;
 
-	datadir_mark_stopping(&node->datadir);
-	store_stop_waiting(node->replica.store);
 	if (call_on_loop(node, transfer_on_loop, NULL) != 0) {
 		return; /* Not the leader, or no voter is connected. */
 	}
-	rv = status_wait_stepped_down(node, began_ms + 2 * timeout_ms);
+	rv = status_wait_stepped_down(node, began_ms + timeout_ms);
 	logger_event(&node->logger, LOGGER_INFO, "handed-over",
 		     "ms=%llu result=\"%s\"",
 		     (unsigned long long)(clock_ms() - began_ms),
 		     rv == 0 ? "done" : strerror(-rv));
+}
+
+static void begin_grace(void *arg)
+{
+	struct node *node = arg;
+
+	assert_on_loop();
+	node->give_up_ms = uv_now(&node->loop.uv) + LEAVE_GRACE_MS;
+}
+
+void node_leave(struct node *node)
+{
+	datadir_mark_stopping(&node->datadir);
+	store_stop_waiting(node->replica.store);
+	hand_over(node);
+	loop_call(&node->loop, begin_grace, node);
 }
 
 static void stop_modules(void *arg)

@@ -77,6 +77,7 @@ struct node {
 	pthread_t creator; /* Creates the cluster for `formation`. */
 	bool has_creator;
 	bool removal_notified;
+	uint64_t give_up_ms; /* When all requests fail; see node_leave(). */
 	_Atomic uint64_t next_request_id;
 	_Atomic uint64_t read_barriers; /* See struct node_metrics. */
 	/* For local_tree.c. */

@@ -106,6 +106,11 @@ void reconcile(struct node *node)
 	} else {
 		status_publish_state(node);
 	}
+	if (node->give_up_ms != 0 &&
+	    uv_now(&node->loop.uv) >= node->give_up_ms) {
+		propose_close(&node->replica.propose);
+		read_index_refuse(&node->replica.read_index, -ETIMEDOUT);
+	}
 	superseded_update(&node->superseded);
 	/*
 	 * Like the log, watchers are not notified of an ordinary election. A

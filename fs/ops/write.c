@@ -94,7 +94,8 @@ static void await_inode_number(struct request *r)
 	if (r->wait_started_ms == 0) {
 		r->wait_started_ms = now_ms;
 	}
-	if (now_ms >= r->wait_started_ms + fs->options->request_timeout_ms) {
+	if (now_ms >= r->wait_started_ms + fs->options->request_timeout_ms ||
+	    atomic_load(&fs->requests.closing)) {
 		request_reply(r, -EROFS);
 	} else if (r->interrupted_ms != 0 && caller_is_dying(r->tid)) {
 		request_reply(r, -EINTR);

@@ -172,11 +172,12 @@ struct overdue {
 	bool grace_over; /* INTERRUPT_GRACE_MS has passed. */
 };
 
-/* The node's request timeout limits every wait except these. */
+/* The node limits every wait except these. */
 static bool has_no_timeout(const struct request *r)
 {
 	return r->verb == VERB_JOIN || r->verb == VERB_LEAVE ||
-	       r->verb == VERB_TRANSFER;
+	       r->verb == VERB_TRANSFER || r->verb == VERB_PROMOTE ||
+	       r->verb == VERB_UPGRADE;
 }
 
 /* Lists the interrupted and expired requests. The caller frees *out. */
@@ -192,7 +193,7 @@ static unsigned collect_overdue(struct requests *requests, struct overdue **out)
 	HASH_ITER (hh, requests->watched, r, tmp) {
 		bool expired =
 			(r->deadline_ms != 0 && now_ms >= r->deadline_ms) ||
-			(requests->closing && has_no_timeout(r));
+			(atomic_load(&requests->closing) && has_no_timeout(r));
 
 		if (r->interrupted_ms != 0 || expired) {
 			(*out)[n++] = (struct overdue){
@@ -229,9 +230,7 @@ void requests_tick(struct requests *requests)
 
 void requests_shutdown(struct requests *requests)
 {
-	mutex_lock(&requests->lock);
-	requests->closing = true;
-	mutex_unlock(&requests->lock);
+	atomic_store(&requests->closing, true);
 }
 
 /* ---- Waiting -------------------------------------------------------- */
@@ -456,8 +455,14 @@ void request_propose(struct request *r, request_step step)
 	arrive_and_run(r);
 }
 
-static void request_change_cb(void *r, int status)
+static void request_change_cb(void *ctx, int status)
 {
+	struct request *r = ctx;
+
+	/* The leader may still make a change that the shutdown cancelled. */
+	if (status == -EINTR && atomic_load(&r->requests->closing)) {
+		status = -ETIMEDOUT;
+	}
 	request_wake(r, status);
 }
 

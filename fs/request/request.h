@@ -52,11 +52,11 @@ struct requests {
 	/* The newest proposal with an unknown outcome, and the last applied. */
 	_Atomic uint64_t unknown_id;
 	_Atomic uint64_t applied_id;
+	atomic_bool closing; /* See requests_shutdown(). */
 
 	struct mutex lock;
 	/* The requests that are waiting and can be interrupted, by ID. */
 	struct request *watched GUARDED_BY(lock);
-	bool closing GUARDED_BY(lock); /* See requests_shutdown(). */
 };
 
 /* A step of a handler. `status` is 0 or a negative errno. */
@@ -234,7 +234,8 @@ void request_reply(struct request *r, int status);
 void requests_tick(struct requests *requests);
 
 /*
- * Makes the tick cancel the requests that wait for a membership change, so that
- * the mount can stop. The change itself continues.
+ * Makes the tick end the waits for a membership change with -ETIMEDOUT, so that
+ * the mount can stop. The change itself continues. node_leave() limits the
+ * waits of reads and writes.
  */
 void requests_shutdown(struct requests *requests);

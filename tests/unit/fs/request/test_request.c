@@ -343,7 +343,7 @@ static void a_deadline_cancels_the_request(void **state)
 	request_fixture_end(f, -ETIMEDOUT);
 }
 
-/* All other requests end by their timeout. */
+/* The node ends all other requests. */
 static void shutdown_cancels_membership_waits(void **state)
 {
 	struct request_fixture *f = *state;

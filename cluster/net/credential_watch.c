@@ -86,7 +86,7 @@ static void polled_cb(struct job *job, int rv)
 		OPENSSL_cleanse(&watch->next, sizeof(watch->next));
 		logger_event(watch->logger, LOGGER_INFO, "credentials-loaded",
 			     "tokens=%u certificate=%d",
-			     watch->current.n_tokens,
+			     watch->current.n_secrets,
 			     watch->current.certificate_context != NULL);
 	} else if (rv != NOT_DUE) {
 		logger_event(watch->logger, LOGGER_ERROR, "credentials-kept",

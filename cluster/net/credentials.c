@@ -41,6 +41,18 @@ static const char *find_conflict(const struct credentials_source *source)
 	return NULL;
 }
 
+static void add_trimmed_tokens(struct credentials *c)
+{
+	c->n_secrets = c->n_tokens;
+	for (unsigned i = 0; i < c->n_secrets; i++) {
+		struct token *trimmed = &c->tokens[c->n_tokens];
+
+		*trimmed = c->tokens[i];
+		c->n_tokens += token_trim(trimmed) && trimmed->len > 0 ? 1 : 0;
+		token_fingerprint(trimmed, c->fingerprints[i]);
+	}
+}
+
 static int load_tokens(struct credentials *c,
 		       const struct credentials_source *source, struct err *err)
 {
@@ -61,6 +73,7 @@ static int load_tokens(struct credentials *c,
 				&c->tokens[1], err);
 		c->n_tokens += rv == 0 ? 1 : 0;
 	}
+	add_trimmed_tokens(c);
 	return rv == -ENOENT || rv == -ENODATA ? 0 : rv;
 }
 

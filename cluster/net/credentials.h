@@ -12,7 +12,10 @@
 #include "cluster/net/token.h"
 #include "store/base/logger.h"
 
-enum { CREDENTIALS_TOKENS_MAX = 2 };
+enum {
+	CREDENTIALS_SECRETS_MAX = 2, /* The token and the accepted token. */
+	CREDENTIALS_TOKENS_MAX = 2 * CREDENTIALS_SECRETS_MAX,
+};
 
 enum credentials_path {
 	CREDENTIALS_TOKEN,
@@ -30,9 +33,14 @@ struct credentials_source {
 
 /* All zero means none. */
 struct credentials {
-	/* Only the first is used with release 0.1.0. */
+	/*
+	 * Each secret as it was given, and behind those the trimmed forms that
+	 * differ. Only the first is used with release 0.1.0.
+	 */
 	struct token tokens[CREDENTIALS_TOKENS_MAX];
 	unsigned n_tokens;
+	unsigned n_secrets;
+	char fingerprints[CREDENTIALS_SECRETS_MAX][TOKEN_FINGERPRINT];
 	SSL_CTX *token_context;       /* NULL without a token. */
 	SSL_CTX *certificate_context; /* NULL without a certificate. */
 	/* In seconds since the epoch; for the CA that expires first. */

@@ -28,6 +28,9 @@ _Static_assert(
 	CLUSTER_VERSION_ENCRYPTION == CLUSTER_VERSION_FIRST + 1,
 	"only the versions that release 0.1.0 supports allow plain text");
 
+_Static_assert(CREDENTIALS_TOKENS_MAX == 2 * WIRE_TOKEN_IDS_MAX,
+	       "an OFFER has room for all token ids");
+
 /* The labels of token_derive(). */
 enum { LABEL_ID = 'i', LABEL_KEY = 'k' };
 
@@ -174,21 +177,31 @@ int handshake_take_no_offer(struct connection *c)
 
 /*
  * An id allows guessing its token offline, so the acceptor only repeats one: a
- * caller learns nothing that it did not know.
+ * caller learns nothing that it did not know. Ids that do not fit into the list
+ * follow as the OFFER's data, which releases before 0.5.0 ignore.
  */
-static void list_tokens(const struct connection *c, struct wire_offer *offer)
+static void list_tokens(struct connection *c, struct wire_message *out)
 {
 	const struct credentials *own = credentials_of(c);
+	struct wire_offer *offer = &out->offer;
+	struct handshake *h = &c->handshake;
 
-	if (c->dialled) {
-		offer->n_token_ids = (uint8_t)own->n_tokens;
-		for (unsigned i = 0; i < own->n_tokens; i++) {
-			token_derive(&own->tokens[i], LABEL_ID,
-				     c->handshake.hellos, offer->token_ids[i]);
+	if (!c->dialled) {
+		offer->n_token_ids = h->method == HANDSHAKE_TOKEN ? 1 : 0;
+		memcpy(offer->token_ids[0], h->token_id, WIRE_MAC);
+		return;
+	}
+	for (unsigned i = 0; i < own->n_tokens; i++) {
+		uint8_t *id;
+
+		if (i < WIRE_TOKEN_IDS_MAX) {
+			id = offer->token_ids[offer->n_token_ids++];
+		} else {
+			id = h->more_token_ids[i - WIRE_TOKEN_IDS_MAX];
+			out->data = (const uint8_t *)h->more_token_ids;
+			out->data_len = sizeof(h->more_token_ids);
 		}
-	} else if (c->handshake.method == HANDSHAKE_TOKEN) {
-		offer->n_token_ids = 1;
-		memcpy(offer->token_ids[0], c->handshake.token_id, WIRE_MAC);
+		token_derive(&own->tokens[i], LABEL_ID, h->hellos, id);
 	}
 }
 
@@ -208,24 +221,37 @@ void handshake_make_offer(struct connection *c, struct wire_message *out)
 			  .has_token = own->n_tokens > 0,
 			  .has_certificate = own->certificate_context != NULL},
 	};
-	list_tokens(c, &out->offer);
+	list_tokens(c, out);
 	record(c, out);
 }
 
+/* Selects the first of `n` token ids whose token this node has, if any. */
+static bool select_token(struct connection *c, const uint8_t *ids, size_t n)
+{
+	for (size_t i = 0; i < n; i++) {
+		if (find_token(c, ids + i * WIRE_MAC) != NULL) {
+			c->handshake.method = HANDSHAKE_TOKEN;
+			memcpy(c->handshake.token_id, ids + i * WIRE_MAC,
+			       WIRE_MAC);
+			return true;
+		}
+	}
+	return false;
+}
+
 /* Selects a token that both sides have, or else their certificates. */
-static int select_method(struct connection *c, const struct wire_offer *offer)
+static int select_method(struct connection *c, const struct wire_message *m)
 {
 	const struct credentials *own = credentials_of(c);
+	const struct wire_offer *offer = &m->offer;
 	const char *why = "one node has only a token and the other only a "
 			  "certificate";
 
-	for (uint8_t i = 0; i < offer->n_token_ids; i++) {
-		if (find_token(c, offer->token_ids[i]) != NULL) {
-			c->handshake.method = HANDSHAKE_TOKEN;
-			memcpy(c->handshake.token_id, offer->token_ids[i],
-			       WIRE_MAC);
-			return 0;
-		}
+	if (select_token(c, (const uint8_t *)offer->token_ids,
+			 offer->n_token_ids) ||
+	    (m->data_len >= sizeof(c->handshake.more_token_ids) &&
+	     select_token(c, m->data, WIRE_TOKEN_IDS_MAX))) {
+		return 0;
 	}
 	if (offer->has_certificate && own->certificate_context != NULL) {
 		c->handshake.method = HANDSHAKE_CERTIFICATE;
@@ -262,7 +288,7 @@ int handshake_take_offer(struct connection *c, const struct wire_message *m)
 			      HUFFLERAFT_VERSION, offer->cluster_version);
 	}
 	error = check_remote_version(c);
-	return error == 0 ? select_method(c, offer) : error;
+	return error == 0 ? select_method(c, m) : error;
 }
 
 struct tls *handshake_new_tls(const struct connection *c)

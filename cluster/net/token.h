@@ -1,6 +1,7 @@
 /* The cluster token, a secret with which nodes authenticate. */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -10,6 +11,7 @@ enum {
 	TOKEN_MIN = 16, /* Bytes; these two equal NODE_TOKEN_MIN and _MAX. */
 	TOKEN_MAX = 4096,
 	TOKEN_DERIVED = 32, /* Bytes of a derived value, and of its context. */
+	TOKEN_FINGERPRINT = 9, /* Hexadecimal digits and a NUL. */
 };
 
 struct token {
@@ -19,16 +21,24 @@ struct token {
 
 /*
  * Reads the token from `path`. The token is the file's content without a final
- * LF, and must have TOKEN_MIN to TOKEN_MAX bytes.
- *
- * The CR of a final CRLF is kept, because release 0.1.0 uses it as part of the
- * key. The handshake treats tokens with and without a final CR as equal.
+ * LF, and must have TOKEN_MIN to TOKEN_MAX bytes. It is trimmed only if it is
+ * too long otherwise, because releases before 0.5.0 know only this form.
  *
  * Errors, with `err` filled: those of credential_file_read(); -ENODATA if the
- * file is empty; -EINVAL if the token has another wrong length.
+ * file is empty or blank; -EINVAL if the token has another wrong length.
  * Thread: any but the loop.
  */
 int token_read(const char *path, struct token *out, struct err *err);
+
+/*
+ * Removes what an editor may have added or changed: UTF-16, byte order marks,
+ * blank lines, white space around each line, and the kind of line ending.
+ * Returns whether the token has changed.
+ */
+bool token_trim(struct token *token);
+
+/* Tells trimmed tokens apart. It allows testing guesses, so keep it private. */
+void token_fingerprint(const struct token *token, char out[TOKEN_FINGERPRINT]);
 
 /* Derives a value for one purpose, `label`, and one connection, `context`. */
 void token_derive(const struct token *token, char label,

@@ -1,6 +1,7 @@
 /*
  * Fuzzes token_read(). The input is the token file. An accepted token must have
- * a valid length and equal the file without its final newline.
+ * a valid length, and equal the file without its final newline if that fits.
+ * Trimming must leave some of it.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -25,8 +26,11 @@ void fuzz_one(const uint8_t *data, size_t size)
 	CHECK(rv == 0 || rv == -EINVAL || rv == -ENODATA);
 	if (rv == 0) {
 		CHECK(len >= TOKEN_MIN && len <= TOKEN_MAX);
-		CHECK(len == size || (len + 1 == size && data[len] == '\n'));
-		CHECK(memcmp(token->bytes, data, len) == 0);
+		size -= data[size - 1] == '\n' ? 1 : 0;
+		CHECK(size > TOKEN_MAX ||
+		      (len == size && memcmp(token->bytes, data, len) == 0));
+		(void)token_trim(token);
+		CHECK(token->len > 0 && token->len <= len);
 		fuzz_accept();
 	} else {
 		CHECK(err.text[0] != '\0' && len == 0);

@@ -105,6 +105,27 @@ static void the_accepted_token_may_be_absent_or_empty(void **state)
 	assert_refused(f, "token: the token must be");
 }
 
+/* Releases before 0.5.0 know only those, and see only the first two. */
+static void the_tokens_come_first_as_they_were_given(void **state)
+{
+	struct fixture *f = *state;
+	const struct credentials *c = &f->loaded;
+	char clean[TOKEN_FINGERPRINT];
+
+	assert_int_equal(load(f), 0);
+	memcpy(clean, c->fingerprints[0], sizeof(clean));
+	write_text("token", "w", "0123456789abcdef \n");
+	write_text("accepted", "w", "\n fedcba9876543210\n");
+	assert_int_equal(load(f), 0);
+	assert_int_equal(c->n_tokens, 4);
+	assert_int_equal(c->tokens[0].len, 17);
+	assert_int_equal(c->tokens[1].len, 18);
+	assert_int_equal(c->tokens[2].len, 16);
+	assert_int_equal(c->tokens[3].len, 16);
+	assert_string_equal(c->fingerprints[0], clean);
+	assert_string_not_equal(c->fingerprints[1], clean);
+}
+
 static void the_files_must_go_together(void **state)
 {
 	struct fixture *f = *state;
@@ -151,6 +172,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(the_expiry_dates_are_known),
 		TEST(the_accepted_token_may_be_absent_or_empty),
+		TEST(the_tokens_come_first_as_they_were_given),
 		TEST(the_files_must_go_together),
 		TEST(the_key_must_be_private_and_match),
 		TEST(a_half_written_ca_file_is_refused),

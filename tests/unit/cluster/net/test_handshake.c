@@ -220,6 +220,19 @@ static void one_common_token_suffices(void **state)
 	assert_connects(f, HANDSHAKE_TOKEN);
 }
 
+static void the_last_of_four_tokens_suffices(void **state)
+{
+	struct connection_fixture *f = *state;
+
+	thread_become_loop();
+	add_token(&f->dialling, OTHER " ");
+	add_token(&f->dialling, OURS " ");
+	add_token(&f->dialling, OTHER);
+	add_token(&f->dialling, OURS);
+	add_token(&f->accepting, OURS);
+	assert_connects(f, HANDSHAKE_TOKEN);
+}
+
 static void a_wrong_token_is_refused(void **state)
 {
 	struct connection_fixture *f = *state;
@@ -525,6 +538,7 @@ int main(void)
 		CONNECTION_TEST(frames_of_any_size_pass_through_tls),
 		CONNECTION_TEST(a_final_cr_does_not_matter),
 		CONNECTION_TEST(one_common_token_suffices),
+		CONNECTION_TEST(the_last_of_four_tokens_suffices),
 		CONNECTION_TEST(a_wrong_token_is_refused),
 		CONNECTION_TEST(a_dialler_without_credentials_is_refused),
 		CONNECTION_TEST(an_acceptor_without_credentials_is_refused),

@@ -1,6 +1,6 @@
 /*
- * Tests reading the cluster token: its length, and the file's type and
- * permissions.
+ * Tests reading the cluster token: its length, its trimmed form, and the file's
+ * type and permissions.
  */
 #include <errno.h>
 #include <setjmp.h>
@@ -123,6 +123,60 @@ static void a_missing_file_or_a_directory_is_rejected(void **state)
 	assert_int_equal(read_token(f), -EINVAL);
 }
 
+/* Expects the file to yield `expected` when it is trimmed. */
+#define assert_trimmed(f, text, expected)                                      \
+	check_trimmed(f, text, sizeof(text) - 1, expected)
+
+static void check_trimmed(struct fixture *f, const char *text, size_t len,
+			  const char *expected)
+{
+	write_file(f, text, len, 0600);
+	assert_int_equal(read_token(f), 0);
+	assert_memory_equal(f->token.bytes, text, len - 1);
+	assert_true(token_trim(&f->token));
+	assert_int_equal(f->token.len, strlen(expected));
+	assert_memory_equal(f->token.bytes, expected, f->token.len);
+	assert_false(token_trim(&f->token));
+}
+
+static void trimming_removes_what_editors_add(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_trimmed(f, "the  secret token\n\n", "the  secret token");
+	assert_trimmed(f, "\xef\xbb\xbfthe secret token\r\n\x1a",
+		       "the secret token");
+	assert_trimmed(f, " \r\n\tthe secret token\xc2\xa0 \t\r\n \r\n",
+		       "the secret token");
+	assert_trimmed(f, "two lines \r\n\r\n  of a token\r\n",
+		       "two lines\nof a token");
+	assert_trimmed(f, "two lines\rof a token", "two lines\nof a token");
+	assert_trimmed(f, "\xff\xfes\0e\0c\0r\0e\0t\0\r\0\n\0", "secret");
+	assert_trimmed(f, "\xfe\xff\0s\0e\0c\0r\0e\0t\0\r\0\n", "secret");
+	assert_trimmed(f, "\xff\xfe is not UTF-16 ", "\xff\xfe is not UTF-16");
+}
+
+static void white_space_does_not_make_a_token_too_long(void **state)
+{
+	struct fixture *f = *state;
+	char text[TOKEN_MAX + 8];
+
+	memset(text, '\n', sizeof(text));
+	memset(text + 1, 'x', TOKEN_MAX);
+	write_file(f, text, sizeof(text), 0600);
+	assert_int_equal(read_token(f), 0);
+	assert_int_equal(f->token.len, TOKEN_MAX);
+	assert_memory_equal(f->token.bytes, text + 1, TOKEN_MAX);
+}
+
+static void a_blank_file_is_empty(void **state)
+{
+	struct fixture *f = *state;
+
+	write_file(f, "\xef\xbb\xbf              \r\n", 19, 0600);
+	assert_int_equal(read_token(f), -ENODATA);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -133,6 +187,9 @@ int main(void)
 		TEST(a_systemd_credential_may_be_group_readable),
 		TEST(the_length_is_limited),
 		TEST(a_missing_file_or_a_directory_is_rejected),
+		TEST(trimming_removes_what_editors_add),
+		TEST(white_space_does_not_make_a_token_too_long),
+		TEST(a_blank_file_is_empty),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -76,57 +76,6 @@ static bool takes_part(const struct report *r)
 
 /* ---- Health and quorum ------------------------------------------------- */
 
-static const char *health_remedy(const char *problem)
-{
-	static const char reconnect[] =
-		"Start or reconnect the unreachable voters.";
-	static const char replace[] =
-		"Remove this node, empty its data directory and add it again.";
-	static const char disks[] =
-		"Check the disks and the load of the members.";
-	static const char space[] =
-		"Free disk space, or remove files from the mount.";
-	static const char wait[] =
-		"Wait; if this lasts, read the daemon's log.";
-	static const struct {
-		const char *keyword;
-		const char *remedy;
-	} remedies[] = {
-		{"no-leader:", reconnect},
-		{"no-quorum:", reconnect},
-		{"rolled-back:", replace},
-		{"diverged:", replace},
-		{"stalled:", disks},
-		{"slow-disk:", disks},
-		{"blocked:", disks},
-		{"disk-full:", space},
-		{"cluster-full:", space},
-		{"starting:", wait},
-		{"catching-up:", wait},
-		{"repairing:", wait},
-		{"no-session:", wait},
-		{"quota:", "Remove files, or raise the limit on all nodes."},
-		{"unjoined:",
-		 "Start the nodes that it waits for. If there are none, start it "
-		 "with --join, or run \"huffctl member add\" on a member."},
-		{"superseded:",
-		 "Stop this node, move its data directory aside and start it again."},
-		{"removed:",
-		 "To add this node again, empty its data directory."},
-		{"upgrade-required:",
-		 "Install the version that the other members run."},
-		{"duplicate-id:",
-		 "Stop the copy and empty its data directory."},
-	};
-
-	for (size_t i = 0; i < ARRAY_SIZE(remedies); i++) {
-		if (starts_with(problem, remedies[i].keyword)) {
-			return remedies[i].remedy;
-		}
-	}
-	return "Read the daemon's log, and see .health in huffleraft(8).";
-}
-
 static void examine_health(struct diagnosis *d)
 {
 	const struct report *r = d->report;
@@ -135,8 +84,8 @@ static void examine_health(struct diagnosis *d)
 		put(d, FINDING_OK, NULL, "this node reports no problem");
 	}
 	for (unsigned i = 0; i < r->problems_n; i++) {
-		put(d, FINDING_ERROR, health_remedy(r->problems[i]), "%s",
-		    r->problems[i]);
+		put(d, FINDING_ERROR, r->problems[i].remedy, "%s",
+		    r->problems[i].text);
 	}
 }
 
@@ -334,13 +283,13 @@ static void examine_kernel(struct diagnosis *d)
 		const char *without;
 		const char *remedy;
 	} features[] = {
+		{5, 11, "cannot cache names for -o cache",
+		 "Use Linux 5.11 if you mount with that option."},
 		{6, 5, "may keep a dead mount below its replacement",
 		 "After a crash, unmount twice, or use Linux 6.5."},
 		{6, 6, "refuses shared mappings of these files",
 		 "Use Linux 6.6 if programs need MAP_SHARED, as SQLite's WAL "
 		 "mode does."},
-		{6, 16, "cannot cache names for -o cache",
-		 "Use Linux 6.16 if you mount with that option."},
 	};
 	const char *kernel = d->machine->kernel;
 	char *rest;

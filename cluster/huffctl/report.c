@@ -1,12 +1,14 @@
 /* Parses the control files; fs/control/status.c writes them. */
 #include "cluster/huffctl/report.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "cluster/huffctl/output.h"
+#include "store/base/problem.h"
 
 #define NUMBER_MAX                 (1LL << 53)
 
@@ -126,22 +128,65 @@ static void parse_member(const json_t *json, struct report *report)
 	}
 }
 
+static void add_problem(struct report *report, const char *text,
+			const char *remedy)
+{
+	struct report_problem *out = &report->problems[report->problems_n++];
+
+	(void)snprintf(out->text, sizeof(out->text), "%s", text);
+	(void)snprintf(out->remedy, sizeof(out->remedy), "%s.", remedy);
+	out->remedy[0] = (char)toupper((unsigned char)out->remedy[0]);
+	output_sanitise(out->text);
+	output_sanitise(out->remedy);
+}
+
+static void parse_problem(const json_t *json, struct report *report)
+{
+	char kind[REPORT_WORD_MAX];
+	char text[REPORT_LINE_MAX];
+	struct problem p;
+
+	GET_TEXT(json, "kind", kind);
+	GET_TEXT(json, "detail", p.detail);
+	GET_TEXT(json, "remedy", p.advice);
+	(void)snprintf(text, sizeof(text), "%s: %s", kind, p.detail);
+	add_problem(report, text, p.advice);
+}
+
+/* Before release 0.5.0, the problems are only in .health. */
+static void parse_health_line(const char *line, struct report *report)
+{
+	const struct problem p = {.kind = problem_kind_of(line)};
+
+	add_problem(report, line, problem_remedy(&p));
+}
+
 void report_parse(const json_t *json, struct report *out)
 {
 	const json_t *members = json_object_get(json, "members");
 	const json_t *health = json_object_get(json, "health");
+	const json_t *status = json_object_get(json, "status");
+	const json_t *problems = json_object_get(status, "problems");
 
 	memset(out, 0, sizeof(*out));
-	parse_status(json_object_get(json, "status"), out);
+	parse_status(status, out);
 	for (size_t i = 0; i < json_array_size(members); i++) {
 		parse_member(json_array_get(members, i), out);
+	}
+	for (size_t i = 0;
+	     i < MIN(json_array_size(problems), REPORT_PROBLEMS_MAX); i++) {
+		parse_problem(json_array_get(problems, i), out);
 	}
 	for (size_t i = 0; i < json_array_size(health); i++) {
 		const char *line = json_string_value(json_array_get(health, i));
 
-		if (strcmp(line, "ok") != 0) {
-			(void)snprintf(out->problems[out->problems_n++],
-				       REPORT_LINE_MAX, "%s", line);
+		if (strcmp(line, "ok") == 0) {
+			continue;
+		}
+		(void)snprintf(out->health[out->health_n++], REPORT_LINE_MAX,
+			       "%s", line);
+		if (problems == NULL) {
+			parse_health_line(line, out);
 		}
 	}
 }

@@ -13,7 +13,7 @@
 enum {
 	REPORT_FILE_MAX = 64 * 1024, /* Bytes, including the NUL. */
 	REPORT_MEMBERS_MAX = 64,
-	REPORT_PROBLEMS_MAX = 16, /* Further lines of .health are dropped. */
+	REPORT_PROBLEMS_MAX = 16, /* Further ones are dropped. */
 	REPORT_WORD_MAX = 64,
 	REPORT_ADDRESS_MAX = 256,
 	REPORT_LINE_MAX = 1024,
@@ -41,6 +41,11 @@ struct report_member {
 	int64_t newest_version;
 	int64_t round_trip_us;
 	int64_t clock_offset_ms; /* Known only if round_trip_us is. */
+};
+
+struct report_problem {
+	char text[REPORT_LINE_MAX];   /* "KEYWORD: DETAIL" */
+	char remedy[REPORT_LINE_MAX]; /* A sentence. */
 };
 
 struct report {
@@ -71,7 +76,10 @@ struct report {
 
 	struct report_member members[REPORT_MEMBERS_MAX];
 	unsigned members_n;
-	char problems[REPORT_PROBLEMS_MAX][REPORT_LINE_MAX]; /* Of .health. */
+	char health[REPORT_PROBLEMS_MAX]
+		   [REPORT_LINE_MAX]; /* Lines, without "ok". */
+	unsigned health_n;
+	struct report_problem problems[REPORT_PROBLEMS_MAX];
 	unsigned problems_n;
 };
 

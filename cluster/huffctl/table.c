@@ -36,10 +36,10 @@ static void set_health(struct row *row, const struct report *report,
 	char *cell = row->cells[HEALTH];
 	const size_t size = sizeof(row->cells[HEALTH]);
 
-	if (member->is_self && report->problems_n > 0) {
+	if (member->is_self && report->health_n > 0) {
 		(void)snprintf(cell, size, "%.*s",
-			       (int)strcspn(report->problems[0], ":"),
-			       report->problems[0]);
+			       (int)strcspn(report->health[0], ":"),
+			       report->health[0]);
 		output_sanitise(cell); /* It may end inside a character. */
 	} else if (!member->online && member->error[0] != '\0') {
 		(void)snprintf(cell, size, "unreachable (%s)", member->error);
@@ -128,11 +128,11 @@ void table_print_status(FILE *f, const struct report *report)
 	if (has_cluster) {
 		print_cluster(f, report);
 	}
-	if (report->problems_n == 0) {
+	if (report->health_n == 0) {
 		(void)fputs("Health:  ok\n", f);
 	}
-	for (unsigned i = 0; i < report->problems_n; i++) {
-		(void)fprintf(f, "Health:  %s\n", report->problems[i]);
+	for (unsigned i = 0; i < report->health_n; i++) {
+		(void)fprintf(f, "Health:  %s\n", report->health[i]);
 	}
 	if (has_cluster) {
 		(void)fputc('\n', f);

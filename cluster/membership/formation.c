@@ -7,7 +7,6 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -285,63 +284,81 @@ bool formation_is_incomplete(struct formation *f,
 
 /* ---- The explanation in .health ---------------------------------------- */
 
-static void __attribute__((format(printf, 3, 4)))
-append(char *out, size_t size, const char *format, ...)
-{
-	size_t len = strlen(out);
-	va_list args;
+struct obstacle_text {
+	const char *cause;
+	const char *remedy; /* "": the usual one of PROBLEM_UNJOINED. */
+};
 
-	va_start(args, format);
-	(void)vsnprintf(out + len, size - len, format, args);
-	va_end(args);
+static struct obstacle_text describe(int error)
+{
+	static const struct {
+		int error;
+		struct obstacle_text text;
+	} known[] = {
+		{-EINPROGRESS, {"no answer yet", ""}},
+		{-EAGAIN, {"it is starting", ""}},
+		{-ENOTEMPTY, {"it has a cluster", ""}},
+		{-EXDEV,
+		 {"its --join or --bootstrap-expect differs",
+		  "give all nodes the same values"}},
+		{-EEXIST,
+		 {"an existing cluster lists it as a member",
+		  "add a member of that cluster to --join, and leave out "
+		  "--bootstrap-expect"}},
+		{-ENOTUNIQ,
+		 {"it has the node ID of another entry",
+		  "list each machine once, and copy no data directory"}},
+		{-EREMCHG,
+		 {"it advertises another address",
+		  "make its --advertise and its entry in --join the same"}},
+		{-EKEYREJECTED,
+		 {"its token or certificate is not accepted",
+		  JOIN_CREDENTIALS_REMEDY}},
+		{-EPROTO, {"it speaks another protocol", "correct --join"}},
+		{-CONNECTION_LOOKUP_FAILED,
+		 {"the name lookup failed", "correct --join or the DNS"}},
+		{-ECONNREFUSED, {"Connection refused", ""}},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(known); i++) {
+		if (known[i].error == error) {
+			return known[i].text;
+		}
+	}
+	return (struct obstacle_text){strerror(-error), JOIN_FIREWALL_REMEDY};
 }
 
-static const char *describe(int error)
+/* The remedy is that of the first obstacle that has one. */
+static void append_obstacle(struct problem *out, const char *separator,
+			    const char *node, int error)
 {
-	switch (error) {
-	case -EINPROGRESS:
-		return "no answer yet";
-	case -EAGAIN:
-		return "it is starting";
-	case -ENOTEMPTY:
-		return "it has a cluster";
-	case -EXDEV:
-		return "its --join or --bootstrap-expect differs";
-	case -EEXIST:
-		return "an existing cluster lists it as a member";
-	case -ENOTUNIQ:
-		return "it has the node ID of another entry";
-	case -EREMCHG:
-		return "it advertises another address";
-	case -EKEYREJECTED:
-		return "its token or certificate is not accepted";
-	case -EPROTO:
-		return "it speaks another protocol";
-	case -CONNECTION_LOOKUP_FAILED:
-		return "the name lookup failed";
-	default:
-		return strerror(-error);
+	const struct obstacle_text text = describe(error);
+
+	problem_append(out, "%s%s (%s)", separator, node, text.cause);
+	if (out->advice[0] == '\0' && text.remedy[0] != '\0') {
+		problem_advise(out, "for %s, %s", node, text.remedy);
 	}
 }
 
-static ON_LOOP void explain_round(const struct formation *f, char *out,
-				  size_t size)
+static ON_LOOP void explain_round(const struct formation *f,
+				  struct problem *out)
 {
 	const int own = formation_answer(f, f->digest);
 	const char *separator = "";
 
-	append(out, size, "--bootstrap-expect %u is waiting for ", f->expected);
+	problem_set(out, PROBLEM_UNJOINED,
+		    "--bootstrap-expect %u is waiting for ", f->expected);
 	for (unsigned i = 0; i < f->n_others; i++) {
 		if (obstacle(f, i) != 0) {
-			append(out, size, "%s%s (%s)", separator,
-			       f->others[i].address, describe(obstacle(f, i)));
+			append_obstacle(out, separator, f->others[i].address,
+					obstacle(f, i));
 			separator = ", ";
 		}
 	}
 	if (own != 0) {
-		append(out, size, "%sthis node (%s)", separator, describe(own));
+		append_obstacle(out, separator, "this node", own);
 	} else if (separator[0] == '\0') {
-		append(out, size, "%s to create the cluster", creator(f));
+		problem_append(out, "%s to create the cluster", creator(f));
 	}
 }
 
@@ -361,25 +378,24 @@ static ON_LOOP bool is_connected_voter(const struct formation *f,
 }
 
 bool formation_explain(struct formation *f, const struct consensus_view *view,
-		       char *out, size_t size)
+		       struct problem *out)
 {
 	const char *separator = "; it is waiting for ";
 
-	out[0] = '\0';
 	if (f->join->paused) {
-		explain_round(f, out, size);
+		explain_round(f, out);
 		return true;
 	}
 	if (!formation_is_incomplete(f, view) ||
 	    join_is_second_cluster(f->join, view)) {
 		return false;
 	}
-	append(out, size, "the new cluster serves once %u nodes vote",
-	       f->expected);
+	problem_set(out, PROBLEM_UNJOINED,
+		    "the new cluster serves once %u nodes vote", f->expected);
 	for (unsigned i = 0; i < f->n_others; i++) {
 		if (!is_connected_voter(f, view, f->others[i].address)) {
-			append(out, size, "%s%s", separator,
-			       f->others[i].address);
+			problem_append(out, "%s%s", separator,
+				       f->others[i].address);
 			separator = ", ";
 		}
 	}

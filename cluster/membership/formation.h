@@ -68,4 +68,4 @@ bool formation_is_incomplete(struct formation *f,
 
 /* Names the nodes that this one waits for. Returns false if there are none. */
 bool formation_explain(struct formation *f, const struct consensus_view *view,
-		       char *out, size_t size) ON_LOOP;
+		       struct problem *out) ON_LOOP;

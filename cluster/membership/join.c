@@ -143,40 +143,48 @@ static bool is_network_error(int error)
 	       error == -ECONNRESET;
 }
 
-static const char *join_remedy(int error)
+struct failure {
+	int error;
+	const char *cause;
+	const char *remedy;
+};
+
+static struct failure describe(int error)
 {
-	switch (error) {
-	case -EEXIST:
-		return "another member has this address: remove that first, "
-		       "with rmdir in .join on a member";
-	case -EKEYREJECTED:
-		return "the cluster token differs, or a certificate was "
-		       "rejected: see connection-refused in the log";
-	case -EROFS:
-		return "that node has no leader or is in no cluster: see its "
-		       ".health";
-	case -ENOTEMPTY:
-		return "this node's data is of another cluster: empty its data "
-		       "directory, or correct --join";
-	case -EMLINK:
-		return "the cluster has the maximum number of members: remove "
-		       "one first";
-	case -EOPNOTSUPP:
-		return "learners need cluster version 2: upgrade all members "
-		       "and run huffctl upgrade finish";
-	case -EBUSY:
-	case -EAGAIN:
-		return "that node is starting, or another membership change is "
-		       "in progress: the request is repeated";
-	case -CONNECTION_TOO_OLD:
-		return "this release is too old for that cluster: upgrade it";
-	case -EPROTO:
-		return "that address speaks another protocol: correct --join";
-	default:
-		return "no answer: check that the member is running, that "
-		       "--join is right, and that the leader can reach this "
-		       "node's advertised address";
+	static const struct failure known[] = {
+		{-EEXIST, "another member has this address",
+		 "remove that first, with huffctl member remove or rmdir in "
+		 ".join on a member"},
+		{-EKEYREJECTED,
+		 "the cluster token differs, or a certificate was rejected",
+		 JOIN_CREDENTIALS_REMEDY},
+		{-EROFS, "that node has no leader or is in no cluster",
+		 "run huffctl doctor there"},
+		{-ENOTEMPTY, "this node's data is of another cluster",
+		 "empty its data directory, or correct --join"},
+		{-EMLINK, "the cluster has the maximum number of members",
+		 "remove one first"},
+		{-EOPNOTSUPP, "learners need cluster version 2",
+		 "upgrade all members and run huffctl upgrade finish"},
+		{-EBUSY, "another membership change is in progress",
+		 "wait: the request is repeated"},
+		{-EAGAIN, "that node is starting",
+		 "wait: the request is repeated"},
+		{-CONNECTION_TOO_OLD,
+		 "this release is too old for that cluster", "upgrade it"},
+		{-EPROTO, "that address speaks another protocol",
+		 "correct --join"},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(known); i++) {
+		if (known[i].error == error) {
+			return known[i];
+		}
 	}
+	return (struct failure){
+		error, "no answer",
+		"check that the member is running, that --join is right, and "
+		"that the leader can reach this node's advertised address"};
 }
 
 /*
@@ -209,10 +217,11 @@ static void answer_cb(void *ctx, int error)
 	memcpy(join->error_address, join->address, sizeof(join->error_address));
 	replica_mark_changed(join->replica);
 	if (error != 0) {
-		logger_event(
-			join->replica->logger, LOGGER_WARNING, "join-failed",
-			"reason=\"%s\" error=\"%s\" address=%s",
-			join_remedy(error), strerror(-error), join->address);
+		logger_event(join->replica->logger, LOGGER_WARNING,
+			     "join-failed",
+			     "reason=\"%s: %s\" error=\"%s\" address=%s",
+			     describe(error).cause, describe(error).remedy,
+			     strerror(-error), join->address);
 	}
 }
 
@@ -376,47 +385,60 @@ bool join_is_second_cluster(const struct join *join,
 
 static ON_LOOP void explain_unjoined(const struct join *join,
 				     const struct consensus_view *view,
-				     char *out, size_t size)
+				     struct problem *out)
 {
+	const char *own = join->identity->address;
+
+	problem_set(out, PROBLEM_UNJOINED, "%s", "");
 	if (peers_is_up(join->replica->peers, view->leader)) {
-		(void)snprintf(out, size, "it is catching up with the leader");
+		problem_append(out, "it is catching up with the leader");
+		problem_advise(out, "wait");
 	} else if (join->error != 0) {
-		(void)snprintf(out, size, "joining through %s failed (%s): %s",
-			       join->error_address, strerror(-join->error),
-			       join_remedy(join->error));
+		problem_append(out, "joining through %s failed: %s",
+			       join->error_address,
+			       describe(join->error).cause);
+		problem_advise(out, "%s", describe(join->error).remedy);
 	} else if (join->addresses != NULL) {
-		(void)snprintf(out, size,
-			       "it is waiting for an answer from the members "
-			       "in --join");
+		problem_append(out, "it is waiting for an answer from the "
+				    "members in --join");
 	} else if (join->identity->cluster_id != 0) {
-		(void)snprintf(out, size,
-			       "a cluster has begun to add it: if that does "
-			       "not finish, run mkdir .join/%s on a member",
-			       join->identity->address);
+		problem_append(out, "a cluster has begun to add it");
+		problem_advise(out,
+			       "if that does not finish, run mkdir .join/%s on "
+			       "a member",
+			       own);
 	} else if (join->replica->peers->foreign_ms != 0) {
-		(void)snprintf(out, size,
+		problem_append(out,
 			       "%s lists a member at this address, but this "
-			       "node has no data: check that its disk is "
-			       "mounted, or run rmdir and then mkdir .join/%s "
-			       "on a member",
-			       join->replica->peers->foreign_address,
-			       join->identity->address);
+			       "node has no data",
+			       join->replica->peers->foreign_address);
+		problem_advise(out,
+			       "check that its disk is mounted, or run rmdir "
+			       "and then mkdir .join/%s on a member",
+			       own);
+	} else {
+		problem_append(out, "it has no --join");
+		problem_advise(out, "run huffctl member add %s on a member",
+			       own);
 	}
 }
 
 void join_explain(const struct join *join, const struct consensus_view *view,
-		  char *out, size_t size)
+		  struct problem *out)
 {
-	out[0] = '\0';
 	if (view->role == CONSENSUS_IDLE) {
-		explain_unjoined(join, view, out, size);
+		explain_unjoined(join, view, out);
 	} else if (is_listed_elsewhere(join, view)) {
-		(void)snprintf(out, size,
-			       "%s lists this address as a member of another "
-			       "cluster; if this node has lost its data, "
-			       "--bootstrap has created a second cluster: stop "
-			       "the node, move its data directory away and "
-			       "start it with --join",
-			       join->replica->peers->foreign_address);
+		problem_set(out, PROBLEM_OTHER_CLUSTER,
+			    "%s lists this address as a member of another "
+			    "cluster",
+			    join->replica->peers->foreign_address);
+		problem_advise(
+			out,
+			"if this node has lost its data, --bootstrap has "
+			"created a second cluster: stop the node, move "
+			"its data directory away and start it with --join");
+	} else {
+		*out = (struct problem){.kind = PROBLEM_NONE};
 	}
 }

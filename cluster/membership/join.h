@@ -12,6 +12,11 @@
 #include "cluster/loop/job.h"
 #include "cluster/membership/inquiry.h"
 #include "cluster/replica/replica.h"
+#include "store/base/problem.h"
+
+#define JOIN_CREDENTIALS_REMEDY                                                \
+	"give all nodes the same token file, or certificates of one CA"
+#define JOIN_FIREWALL_REMEDY "open the port in the firewalls on the way"
 
 struct join {
 	/* Constant; the caller sets them. */
@@ -89,6 +94,6 @@ void join_check_other_cluster(struct join *join,
 bool join_is_second_cluster(const struct join *join,
 			    const struct consensus_view *view) ON_LOOP;
 
-/* Describes a problem with joining and its remedy; "" if there is none. */
+/* Describes a problem with joining; PROBLEM_NONE if there is none. */
 void join_explain(const struct join *join, const struct consensus_view *view,
-		  char *out, size_t size) ON_LOOP;
+		  struct problem *out) ON_LOOP;

@@ -16,6 +16,7 @@
 #include "cluster/watch/watch.h"
 #include "store/base/err.h"
 #include "store/base/logger.h"
+#include "store/base/problem.h"
 #include "store/store.h"
 
 enum {
@@ -23,7 +24,6 @@ enum {
 	NODE_ADDRESS_MAX = 256,
 	NODE_TOKEN_MIN = 16, /* Bytes; a shorter token can be guessed. */
 	NODE_TOKEN_MAX = 4096,
-	NODE_ADMISSION_MAX = 768,
 	NODE_RELEASE_MAX = 32,
 };
 
@@ -334,8 +334,9 @@ struct node_status {
 	 * Only then is its empty tree true without a read barrier.
 	 */
 	bool uninitialised;
-	/* A problem with joining a cluster, and its remedy; or "". */
-	char admission[NODE_ADMISSION_MAX];
+	/* Why the node is unjoined or quarantined, or another cluster exists.
+	 */
+	struct problem membership;
 	unsigned cluster_version; /* See version.h; 0 without a cluster. */
 	/* The highest version that all members are known to support. */
 	unsigned supported_version;

@@ -36,7 +36,8 @@ static ON_LOOP void set_state(struct node *node, enum node_state role)
 		out->state = NODE_FAILED;
 	} else if (node->quarantine.active) {
 		out->state = NODE_QUARANTINED;
-		set_reason(out, quarantine_reason(&node->quarantine));
+		quarantine_explain(&node->quarantine, &out->membership);
+		set_reason(out, node->quarantine.reason);
 	} else if (atomic_load(&r->upgrade_required)) {
 		out->state = NODE_UPGRADE_REQUIRED;
 	} else if (r->removed) {
@@ -210,10 +211,8 @@ void status_publish(struct node *node, const struct consensus_view *view,
 	status->reads_locally =
 		read_index_is_linearizable(&node->replica.read_index);
 	out->uninitialised = uninitialised;
-	if (!formation_explain(&node->formation, view, out->admission,
-			       sizeof(out->admission))) {
-		join_explain(&node->join, view, out->admission,
-			     sizeof(out->admission));
+	if (!formation_explain(&node->formation, view, &out->membership)) {
+		join_explain(&node->join, view, &out->membership);
 	}
 	out->leader_id = view->leader;
 	out->term = view->term;
@@ -297,7 +296,7 @@ static bool is_out_of_service(struct node *node)
 {
 	return !node_state_may_serve(node_state(node)) ||
 	       (node->join.addresses != NULL &&
-		node->status.published.admission[0] != '\0');
+		node->status.published.membership.kind != PROBLEM_NONE);
 }
 
 int node_wait_serving(struct node *node, unsigned timeout_ms)

@@ -8,35 +8,41 @@
 #include "cluster/disk/file.h"
 
 #define MARKER "/quarantine"
-#define DUPLICATE_REASON                                                       \
-	"duplicate-id: another running node has the id of this node, so this " \
-	"data directory is a copy; stop this node, empty its data directory "  \
-	"and add it as a new member"
+#define DUPLICATE                                                              \
+	{                                                                      \
+		PROBLEM_DUPLICATE_ID,                                          \
+			"another running node has the id of this node, so "    \
+			"this data directory is a copy",                       \
+			"stop this node, empty its data directory and add it " \
+			"as a new member"                                      \
+	}
 
-enum { REASON_MAX = 256, MARKER_PATH_MAX = DATADIR_PATH_MAX + sizeof(MARKER) };
+enum { MARKER_PATH_MAX = DATADIR_PATH_MAX + sizeof(MARKER) };
 
-/* The first word of each is the reason in .health. */
-static const char *const reasons[] = {
+static const struct problem problems[] = {
 	[QUARANTINE_ROLLED_BACK] =
-		"rolled-back: this data directory lacks entries that this node "
-		"has acknowledged, so it is an old copy; remove this node "
-		"(rmdir .join/ADDRESS on another member), empty its data "
-		"directory and add it again",
-	[QUARANTINE_CLONE] = DUPLICATE_REASON,
-	[QUARANTINE_DUPLICATE] = DUPLICATE_REASON,
+		{PROBLEM_ROLLED_BACK,
+		 "this data directory lacks entries that this node has "
+		 "acknowledged, so it is an old copy",
+		 "remove this node (rmdir .join/ADDRESS on another member), "
+		 "empty its data directory and add it again"},
+	[QUARANTINE_CLONE] = DUPLICATE,
+	[QUARANTINE_DUPLICATE] = DUPLICATE,
 	[QUARANTINE_DIVERGED] =
-		"diverged: the leader lacks committed entries that this node "
-		"has, so another member was restored from an old copy; see "
-		"\"Copied and restored data directories\" in operations.md",
+		{PROBLEM_DIVERGED,
+		 "the leader lacks committed entries that this node has, so "
+		 "another member was restored from an old copy",
+		 "see \"Copied and restored data directories\" in operations.md"},
 	[QUARANTINE_SUPERSEDED] =
-		"superseded: huffctl recover has replaced this node's cluster "
-		"with a new one; stop this node, move its data directory aside "
-		"and start it again with --join to join the new cluster",
+		{PROBLEM_SUPERSEDED,
+		 "huffctl recover has replaced this node's cluster with a new one",
+		 "stop this node, move its data directory aside and start it "
+		 "again with --join to join the new cluster"},
 };
 
-const char *quarantine_reason(const struct quarantine *q)
+void quarantine_explain(const struct quarantine *q, struct problem *out)
 {
-	return reasons[q->cause];
+	*out = problems[q->cause];
 }
 
 static void marker_path(const struct quarantine *q, char path[MARKER_PATH_MAX])
@@ -48,10 +54,14 @@ static void marker_path(const struct quarantine *q, char path[MARKER_PATH_MAX])
 /* `cause` must be set. */
 static ON_LOOP void isolate(struct quarantine *q, const char *evidence)
 {
+	const struct problem *p = &problems[q->cause];
+
 	q->active = true;
+	CHECK(snprintf(q->reason, sizeof(q->reason), "%s: %s; %s",
+		       problem_keyword(p->kind), p->detail,
+		       p->advice) < QUARANTINE_REASON_MAX);
 	logger_event(q->replica->logger, LOGGER_ERROR, "quarantined",
-		     "evidence=\"%s\" reason=\"%s\"", evidence,
-		     quarantine_reason(q));
+		     "evidence=\"%s\" reason=\"%s\"", evidence, q->reason);
 	q->entered_cb(q->ctx);
 	peers_isolate(q->replica->peers, q->cause == QUARANTINE_ROLLED_BACK
 						 ? PEERS_ROLLED_BACK
@@ -63,10 +73,10 @@ static int save_work(struct job *job)
 {
 	struct quarantine *q = CONTAINER_OF(job, struct quarantine, save_job);
 	char path[MARKER_PATH_MAX];
-	char text[REASON_MAX + 1];
+	char text[QUARANTINE_REASON_MAX + 1];
 
 	marker_path(q, path);
-	(void)snprintf(text, sizeof(text), "%s\n", quarantine_reason(q));
+	(void)snprintf(text, sizeof(text), "%s\n", q->reason);
 	return file_replace(path, text, strlen(text));
 }
 
@@ -101,15 +111,10 @@ static void restore(void *arg)
 	isolate(arg, "the data directory contains the file 'quarantine'");
 }
 
-static bool names_cause(const char *text, enum quarantine_cause cause)
-{
-	return strncmp(text, reasons[cause], strcspn(reasons[cause], " ")) == 0;
-}
-
 void quarantine_load(struct quarantine *q)
 {
 	char path[MARKER_PATH_MAX];
-	char text[REASON_MAX + 1];
+	char text[QUARANTINE_REASON_MAX + 1];
 	int rv;
 
 	marker_path(q, path);
@@ -117,9 +122,9 @@ void quarantine_load(struct quarantine *q)
 	if (rv == -ENOENT) {
 		return;
 	}
-	if (rv == 0 && names_cause(text, QUARANTINE_CLONE)) {
+	if (rv == 0 && problem_kind_of(text) == PROBLEM_DUPLICATE_ID) {
 		q->cause = QUARANTINE_CLONE;
-	} else if (rv == 0 && names_cause(text, QUARANTINE_SUPERSEDED)) {
+	} else if (rv == 0 && problem_kind_of(text) == PROBLEM_SUPERSEDED) {
 		q->cause = QUARANTINE_SUPERSEDED;
 	} else {
 		q->cause = QUARANTINE_ROLLED_BACK;

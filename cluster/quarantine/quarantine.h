@@ -14,6 +14,9 @@
 
 #include "cluster/loop/job.h"
 #include "cluster/replica/replica.h"
+#include "store/base/problem.h"
+
+enum { QUARANTINE_REASON_MAX = 256 };
 
 enum quarantine_cause {
 	QUARANTINE_ROLLED_BACK, /* Permanent. */
@@ -32,6 +35,7 @@ struct quarantine {
 
 	bool active;
 	enum quarantine_cause cause;
+	char reason[QUARANTINE_REASON_MAX]; /* The problem as one line. */
 	struct job save_job;
 };
 
@@ -45,5 +49,5 @@ void quarantine_load(struct quarantine *q) OFF_LOOP;
 void quarantine_enter(struct quarantine *q, enum quarantine_cause cause,
 		      const char *evidence) ON_LOOP;
 
-/* Returns the cause and its remedy, as text for the status. */
-const char *quarantine_reason(const struct quarantine *q);
+/* Describes the cause of an active quarantine, and its remedy. */
+void quarantine_explain(const struct quarantine *q, struct problem *out);

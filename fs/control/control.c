@@ -15,7 +15,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "fs/control/health.h"
 #include "fs/control/last_error.h"
 #include "fs/control/locks.h"
 #include "fs/control/metrics.h"
@@ -312,6 +311,7 @@ static char *format_text(struct control *control, uid_t uid,
 {
 	struct node_member members[NODE_MEMBERS_MAX];
 	struct node_status status;
+	struct health health;
 
 	switch (file) {
 	case CONTROL_STATUS:
@@ -319,7 +319,8 @@ static char *format_text(struct control *control, uid_t uid,
 		return status_text(&status);
 	case CONTROL_STATUS_JSON:
 		node_status(control->node, &status);
-		return status_json(&status);
+		health_examine(&status, &control->mount, &health);
+		return status_json(&status, &health);
 	case CONTROL_MEMBERS:
 		return status_members(members,
 				      node_members(control->node, members));
@@ -330,9 +331,11 @@ static char *format_text(struct control *control, uid_t uid,
 		return last_error_text(control->last_errors, uid);
 	case CONTROL_HEALTH:
 		node_status(control->node, &status);
-		return health_text(&status);
+		health_examine(&status, &control->mount, &health);
+		return health_text(&health);
 	case CONTROL_METRICS:
-		return metrics_text(control->node, &control->op_stats);
+		return metrics_text(control->node, &control->op_stats,
+				    &control->mount);
 	case CONTROL_CTL_PROMOTE:
 	case CONTROL_CTL_UPGRADE:
 		return strdup("");

@@ -19,6 +19,7 @@
 #include <stdint.h>
 
 #include "cluster/node/node.h"
+#include "fs/control/health.h"
 #include "fs/control/op_stats.h"
 #include "store/base/thread.h"
 #include "store/store.h"
@@ -45,7 +46,9 @@ struct control {
 	struct node *node;
 	struct last_errors *last_errors;
 
-	struct op_stats op_stats; /* The mount feeds it. */
+	/* The mount feeds these. */
+	struct op_stats op_stats;
+	struct health_mount mount;
 
 	struct mutex lock;
 	/* A ring. An address's slot determines its member's inode numbers. */

@@ -1,67 +1,86 @@
 /*
- * Diagnoses a node's problems for the .health control file. It uses only the
- * status that the node last published, so reading .health never blocks, even
- * when the node's event loop does.
+ * Diagnoses a node's problems; see health.h. It uses the status that the node
+ * last published, so it does not block when the node's event loop does.
  */
 #include "fs/control/health.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <sys/sysmacros.h>
 
 #include "fs/control/status.h"
+#include "store/base/check.h"
 
 static double seconds(uint64_t ms)
 {
 	return (double)ms / 1000.0;
 }
 
-/* Ends a line with `prefix` and `text`. The text may contain any bytes. */
-static void put_detail(FILE *f, const char *prefix, const char *text)
+/* Appends a problem, which the caller fills. */
+static struct problem *add(struct health *h)
 {
-	char clean[NODE_ADMISSION_MAX];
+	CHECK(h->n < HEALTH_PROBLEMS_MAX);
+	return &h->problems[h->n++];
+}
 
-	(void)snprintf(clean, sizeof(clean), "%s", text);
-	status_sanitise(clean);
-	(void)fprintf(f, "%s%s\n", prefix, clean);
+/* Gives advice for the problem that was added last. */
+static void advise(struct health *h, const char *advice)
+{
+	problem_advise(&h->problems[h->n - 1], "%s", advice);
+}
+
+/* Appends what a module of the node has reported, if anything. */
+static void add_reported(struct health *h, const struct problem *problem)
+{
+	if (problem->kind != PROBLEM_NONE) {
+		*add(h) = *problem;
+	}
 }
 
 /*
  * Reports a state in which the node cannot serve even if the cluster has a
  * leader. Returns true if the node is in such a state.
  */
-static bool put_state(FILE *f, const struct node_status *s)
+static bool examine_state(struct health *h, const struct node_status *s)
 {
 	switch (s->state) {
 	case NODE_FAILED:
-		put_detail(f, s->corrupt ? "damaged: " : "failed: ", s->reason);
+		problem_set(add(h),
+			    s->corrupt ? PROBLEM_DAMAGED : PROBLEM_FAILED, "%s",
+			    s->reason);
 		return true;
 	case NODE_UNJOINED:
-		(void)fputs("unjoined: this node is not a member of a cluster "
-			    "yet",
-			    f);
-		put_detail(f, s->admission[0] == '\0' ? "" : "; ",
-			   s->admission);
+		problem_set(add(h), PROBLEM_UNJOINED,
+			    "this node is not a member of a cluster yet%s%s",
+			    s->membership.kind == PROBLEM_NONE ? "" : "; ",
+			    s->membership.detail);
+		advise(h, s->membership.advice);
 		return true;
 	case NODE_REMOVED:
-		(void)fputs("removed: the cluster has removed this node\n", f);
+		problem_set(add(h), PROBLEM_REMOVED,
+			    "the cluster has removed this node");
 		return true;
 	case NODE_UPGRADE_REQUIRED:
-		(void)fputs(
-			"upgrade-required: the log has an entry that only a "
-			"newer version can apply; upgrade this node\n",
-			f);
+		problem_set(add(h), PROBLEM_UPGRADE_REQUIRED,
+			    "the log has an entry that only a newer version "
+			    "can apply");
+		advise(h, "upgrade this node");
 		return true;
 	case NODE_REPAIRING:
-		put_detail(f, "repairing: ", s->reason);
+		problem_set(add(h), PROBLEM_REPAIRING, "%s", s->reason);
 		return true;
-	case NODE_QUARANTINED: /* The text starts with its own keyword. */
-		(void)fprintf(f, "%s\n", s->reason);
+	case NODE_QUARANTINED:
+		add_reported(h, &s->membership);
 		return true;
 	case NODE_STARTING:
-		(void)fputs("starting: this node is reading its log\n", f);
+		problem_set(add(h), PROBLEM_STARTING,
+			    "this node is reading its log");
 		return true;
 	case NODE_FOLLOWER:
 	case NODE_CANDIDATE:
@@ -71,97 +90,162 @@ static bool put_state(FILE *f, const struct node_status *s)
 	return false;
 }
 
-static void put_quorum(FILE *f, const struct node_status *s)
+static void add_lost_quorum(struct health *h, const struct node_status *s)
 {
+	struct problem *p = add(h);
+
 	if (s->leader_id == 0) {
-		(void)fprintf(f,
-			      "no-leader: no contact with a leader for %.1fs",
-			      seconds(s->no_quorum_ms));
+		problem_set(p, PROBLEM_NO_LEADER, "no contact with a leader");
 	} else {
-		(void)fprintf(
-			f, "no-quorum: the leader has had no quorum for %.1fs",
-			seconds(s->no_quorum_ms));
+		problem_set(p, PROBLEM_NO_QUORUM,
+			    "the leader has had no quorum");
 	}
-	(void)fprintf(f, "; %u of %u voters reachable\n", s->voters_reachable,
-		      s->voters);
+	problem_append(p, " for %.1fs; %u of %u voters reachable",
+		       seconds(s->no_quorum_ms), s->voters_reachable,
+		       s->voters);
 }
 
 /*
  * Reports why requests are delayed although there is a quorum. Each condition
  * can cause those after it, so only the first one that holds is reported.
  */
-static void put_delay(FILE *f, const struct node_status *s)
+static void examine_delays(struct health *h, const struct node_status *s)
 {
 	const struct node_delays *d = &s->delays;
 
 	if (s->in_snapshot) {
-		(void)fputs("catching-up: a snapshot from the leader is being "
-			    "received or installed\n",
-			    f);
+		problem_set(add(h), PROBLEM_CATCHING_UP,
+			    "a snapshot from the leader is being received or "
+			    "installed");
 	} else if (d->read_ms != 0) {
-		(void)fprintf(f,
-			      "stalled: this node is behind and has applied "
-			      "nothing for %.1fs\n",
-			      seconds(d->read_ms));
+		problem_set(add(h), PROBLEM_STALLED,
+			    "this node is behind and has applied nothing for "
+			    "%.1fs",
+			    seconds(d->read_ms));
 	} else if (d->leader_log_ms != 0) {
-		(void)fprintf(f,
-			      "stalled: the leader's disk has completed no log "
-			      "write for %.1fs\n",
-			      seconds(d->leader_log_ms));
+		problem_set(add(h), PROBLEM_STALLED,
+			    "the leader's disk has completed no log write for "
+			    "%.1fs",
+			    seconds(d->leader_log_ms));
 	} else if (d->write_ms != 0) {
-		(void)fprintf(f,
-			      "stalled: no change has been committed for "
-			      "%.1fs; check the disks of all members\n",
-			      seconds(d->write_ms));
+		problem_set(add(h), PROBLEM_STALLED,
+			    "no change has been committed for %.1fs",
+			    seconds(d->write_ms));
+		advise(h, "check the disks of all members");
 	} else if (d->lag_ms != 0) {
-		(void)fprintf(f,
-			      "catching-up: this node has been behind for "
-			      "%.1fs, and has applied entry %" PRIu64 "\n",
-			      seconds(d->lag_ms), s->applied);
+		problem_set(add(h), PROBLEM_CATCHING_UP,
+			    "this node has been behind for %.1fs, and has "
+			    "applied entry %" PRIu64,
+			    seconds(d->lag_ms), s->applied);
 	} else if (d->session_ms != 0) {
-		(void)fprintf(f,
-			      "no-session: changes have waited %.1fs for this "
-			      "node's session to open\n",
-			      seconds(d->session_ms));
+		problem_set(add(h), PROBLEM_NO_SESSION,
+			    "changes have waited %.1fs for this node's session "
+			    "to open",
+			    seconds(d->session_ms));
 	}
 }
 
-static void put_quota(FILE *f, const struct node_quota *q)
+static void examine_quota(struct health *h, const struct node_quota *q)
 {
 	if (q->bytes_exhausted) {
-		(void)fprintf(f,
-			      "quota: %" PRIu64 " of %" PRIu64 " bytes are "
-			      "used; remove files or raise --quota-bytes\n",
-			      q->bytes, q->bytes_max);
+		problem_set(add(h), PROBLEM_QUOTA,
+			    "%" PRIu64 " of %" PRIu64 " bytes are used",
+			    q->bytes, q->bytes_max);
+		advise(h, "remove files or raise --quota-bytes");
 	}
 	if (q->inodes_exhausted) {
-		(void)fprintf(f,
-			      "quota: %" PRIu64 " of %" PRIu64 " inodes are "
-			      "used; remove files or raise --max-inodes\n",
-			      q->inodes, q->inodes_max);
+		problem_set(add(h), PROBLEM_QUOTA,
+			    "%" PRIu64 " of %" PRIu64 " inodes are used",
+			    q->inodes, q->inodes_max);
+		advise(h, "remove files or raise --max-inodes");
 	}
 }
 
 /* Reports the problems of a running member that involve the cluster. */
-static void put_member(FILE *f, const struct node_status *s)
+static void examine_member(struct health *h, const struct node_status *s)
 {
 	if (s->has_quorum) {
-		put_delay(f, s);
+		examine_delays(h, s);
 	} else {
-		put_quorum(f, s);
+		add_lost_quorum(h, s);
 	}
-	if (s->admission[0] != '\0') {
-		put_detail(f, "other-cluster: ", s->admission);
-	}
+	add_reported(h, &s->membership);
 	if (s->cluster_full) {
-		(void)fputs("cluster-full: the leader or a majority of the "
-			    "voters is out of disk space\n",
-			    f);
+		problem_set(add(h), PROBLEM_CLUSTER_FULL,
+			    "the leader or a majority of the voters is out of "
+			    "disk space");
 	}
-	put_quota(f, &s->quota);
+	examine_quota(h, &s->quota);
 }
 
-char *health_text(const struct node_status *s)
+static void examine_disk(struct health *h, const struct node_status *s)
+{
+	if (s->disk_full) {
+		problem_set(add(h), PROBLEM_DISK_FULL,
+			    "this node's disk has only %" PRIu64 " bytes free",
+			    s->disk_free_bytes);
+		advise(h, "remove files or add space");
+	} else if (s->log_stall_ms >= HEALTH_SLOW_DISK_MS) {
+		problem_set(add(h), PROBLEM_SLOW_DISK,
+			    "a log write has been waiting for this node's disk "
+			    "for %.1fs",
+			    seconds(s->log_stall_ms));
+	}
+}
+
+static void examine_loop(struct health *h, const struct node_status *s)
+{
+	const bool is_stuck =
+		s->loop_idle_ms >= HEALTH_STUCK_MS && !s->saving_vote;
+
+	if (s->state != NODE_FAILED && s->loop_idle_ms >= HEALTH_BLOCKED_MS) {
+		problem_set(add(h), is_stuck ? PROBLEM_STUCK : PROBLEM_BLOCKED,
+			    "the event loop has not run for %.1fs",
+			    seconds(s->loop_idle_ms));
+		advise(h, "check this node's disk");
+	}
+}
+
+/*
+ * The kernel does not report a lazy unmount while programs use the mount. This
+ * statx(2) asks for no attribute, so it sends the daemon no request.
+ */
+static void examine_mount(struct health *h, const struct health_mount *mount)
+{
+	const dev_t device = atomic_load(&mount->device);
+	const int flags = AT_STATX_DONT_SYNC | AT_NO_AUTOMOUNT;
+	struct statx st;
+
+	if (device == 0) {
+		return;
+	}
+	if (statx(AT_FDCWD, mount->path, flags, 0, &st) == 0
+		    ? makedev(st.stx_dev_major, st.stx_dev_minor) != device
+		    : errno == ENOENT) {
+		problem_set(add(h), PROBLEM_UNMOUNTED,
+			    "%s does not lead to this daemon's mount any more",
+			    mount->path);
+		advise(h, "restart the daemon");
+	}
+}
+
+void health_examine(const struct node_status *s,
+		    const struct health_mount *mount, struct health *out)
+{
+	out->n = 0;
+	if (!examine_state(out, s)) {
+		examine_member(out, s);
+	}
+	examine_disk(out, s);
+	examine_loop(out, s);
+	examine_mount(out, mount);
+	for (unsigned i = 0; i < out->n; i++) {
+		status_sanitise(out->problems[i].detail);
+		status_sanitise(out->problems[i].advice);
+	}
+}
+
+char *health_text(const struct health *health)
 {
 	char *text = NULL;
 	size_t len = 0;
@@ -170,30 +254,15 @@ char *health_text(const struct node_status *s)
 	if (f == NULL) {
 		return NULL;
 	}
-	if (!put_state(f, s)) {
-		put_member(f, s);
-	}
-	if (s->disk_full) {
-		(void)fprintf(f,
-			      "disk-full: this node's disk has only %" PRIu64
-			      " bytes free; remove files or add space\n",
-			      s->disk_free_bytes);
-	}
-	if (!s->disk_full && s->log_stall_ms >= HEALTH_SLOW_DISK_MS) {
-		(void)fprintf(
-			f,
-			"slow-disk: a log write has been waiting for this "
-			"node's disk for %.1fs\n",
-			seconds(s->log_stall_ms));
-	}
-	if (s->state != NODE_FAILED && s->loop_idle_ms >= HEALTH_BLOCKED_MS) {
-		(void)fprintf(f,
-			      "blocked: the event loop has not run for %.1fs; "
-			      "check this node's disk\n",
-			      seconds(s->loop_idle_ms));
-	}
-	if (ftell(f) == 0) {
+	if (health->n == 0) {
 		(void)fputs("ok\n", f);
+	}
+	for (unsigned i = 0; i < health->n; i++) {
+		const struct problem *p = &health->problems[i];
+
+		(void)fprintf(f, "%s: %s%s%s\n", problem_keyword(p->kind),
+			      p->detail, p->advice[0] == '\0' ? "" : "; ",
+			      p->advice);
 	}
 	if (fclose(f) != 0) {
 		free(text);
@@ -202,39 +271,20 @@ char *health_text(const struct node_status *s)
 	return text;
 }
 
-int health_keywords(const struct node_status *s, char out[HEALTH_KEYWORDS_MAX])
+unsigned health_keywords(const struct health *health,
+			 enum problem_impact impact,
+			 const char *out[HEALTH_PROBLEMS_MAX])
 {
-	char *text = health_text(s);
-	const char *previous = "ok";
-	char *rest = NULL;
+	unsigned n = 0;
 
-	out[0] = '\0';
-	if (text == NULL) {
-		return -ENOMEM;
-	}
-	for (char *line = strtok_r(text, "\n", &rest); line != NULL;
-	     line = strtok_r(NULL, "\n", &rest)) {
-		const size_t used = strlen(out);
+	for (unsigned i = 0; i < health->n; i++) {
+		const enum problem_kind kind = health->problems[i].kind;
+		const char *keyword = problem_keyword(kind);
 
-		line[strcspn(line, ":")] = '\0';
-		/* Lines with the same keyword are adjacent. */
-		if (strcmp(line, previous) != 0) {
-			(void)snprintf(out + used, HEALTH_KEYWORDS_MAX - used,
-				       "%s\n", line);
+		if (problem_impact(kind) >= impact &&
+		    (n == 0 || strcmp(out[n - 1], keyword) != 0)) {
+			out[n++] = keyword;
 		}
-		previous = line;
 	}
-	free(text);
-	return 0;
-}
-
-const char *health_restart_reason(const struct node_status *s)
-{
-	if (s->state == NODE_FAILED) {
-		return s->corrupt ? "damaged\n" : "failed\n";
-	}
-	if (s->loop_idle_ms >= HEALTH_STUCK_MS && !s->saving_vote) {
-		return "blocked\n";
-	}
-	return NULL;
+	return n;
 }

@@ -1,16 +1,18 @@
 /*
- * Produces the .health control file, which lists the problems that this node
- * knows of.
+ * Lists the problems that this node knows of. .health, .status.json, the probes
+ * and the metrics all print this list, and huffctl reads it from .status.json.
  *
- * The file holds "ok", or one line per problem in the form "KEYWORD:
- * explanation". The keyword is for programs and stays the same between
- * versions. The explanation is for people and may change.
+ * To add a problem, give it a kind in store/base/problem.h, put it on the list
+ * in health.c, and describe it under .health in huffleraft(8).
  *
  * Thread: any.
  */
 #pragma once
 
+#include <sys/types.h>
+
 #include "cluster/node/node.h"
+#include "store/base/problem.h"
 
 enum {
 	/* A log write that takes this long is not just due to a busy disk. */
@@ -19,21 +21,35 @@ enum {
 	HEALTH_BLOCKED_MS = 2000,
 	/* A loop that is blocked this long, but not by the disk, is stuck. */
 	HEALTH_STUCK_MS = 60 * 1000,
-	HEALTH_KEYWORDS_MAX = 256,
+	HEALTH_PROBLEMS_MAX = 16,
 };
 
-/* Returns the contents of .health (caller frees), or NULL without memory. */
-char *health_text(const struct node_status *s);
+/* Where programs expect the mount. */
+struct health_mount {
+	const char *path;
+	_Atomic dev_t device; /* 0 until it is mounted. Set `path` first. */
+};
+
+/* The texts are printable UTF-8. Problems with one keyword are adjacent. */
+struct health {
+	struct problem problems[HEALTH_PROBLEMS_MAX];
+	unsigned n;
+};
+
+/* Waits neither for the cluster nor for the node's event loop. */
+void health_examine(const struct node_status *s,
+		    const struct health_mount *mount, struct health *out);
 
 /*
- * Writes one line for each distinct keyword of .health, or "" if there is no
- * problem. Unlike the explanations, the keywords name no file.
- * Errors: -ENOMEM, with "" in `out`.
+ * Returns the contents of .health: "ok", or a line "KEYWORD: DETAIL[; ADVICE]"
+ * for each problem. Owns: free() it. Returns NULL without memory.
  */
-int health_keywords(const struct node_status *s, char out[HEALTH_KEYWORDS_MAX]);
+char *health_text(const struct health *health);
 
 /*
- * Returns the line with the keyword of a problem that restarting the daemon
- * would solve, or NULL. A restart mends neither a quorum nor a disk.
+ * Stores the distinct keywords of the problems that have at least that impact,
+ * and returns their number. Unlike the details, the keywords name no file.
  */
-const char *health_restart_reason(const struct node_status *s);
+unsigned health_keywords(const struct health *health,
+			 enum problem_impact impact,
+			 const char *out[HEALTH_PROBLEMS_MAX]);

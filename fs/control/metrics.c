@@ -14,7 +14,6 @@
 #include <sys/param.h>
 
 #include "cluster/node/metrics.h"
-#include "fs/control/health.h"
 #include "store/format/version.h"
 
 #define PREFIX "huffleraft_"
@@ -161,18 +160,21 @@ static void put_identity(struct output *out, const struct node_status *s)
 		  "The highest cluster version that this program supports.");
 }
 
-/* Overwrites `keywords`, the result of health_keywords(). */
-static void put_health(struct output *out, char *keywords)
+static void put_health(struct output *out, const struct node_status *s,
+		       const struct health_mount *mount)
 {
-	char *rest = NULL;
+	const char *keywords[HEALTH_PROBLEMS_MAX];
+	struct health health;
+	unsigned n;
 
-	put_gauge(out, "server_healthy", keywords[0] == '\0',
+	health_examine(s, mount, &health);
+	n = health_keywords(&health, PROBLEM_REPORTED, keywords);
+	put_gauge(out, "server_healthy", n == 0,
 		  "Whether this node has no problem.");
 	declare(out, "server_problem", "gauge",
 		"The problems that .health reports.");
-	for (const char *keyword = strtok_r(keywords, "\n", &rest);
-	     keyword != NULL; keyword = strtok_r(NULL, "\n", &rest)) {
-		put_sample(out, "", label("problem", keyword), 1);
+	for (unsigned i = 0; i < n; i++) {
+		put_sample(out, "", label("problem", keywords[i]), 1);
 	}
 }
 
@@ -377,24 +379,22 @@ static void put_operations(struct output *out, const struct op_stats *ops)
 	}
 }
 
-char *metrics_text(struct node *node, const struct op_stats *ops)
+char *metrics_text(struct node *node, const struct op_stats *ops,
+		   const struct health_mount *mount)
 {
-	char keywords[HEALTH_KEYWORDS_MAX];
 	struct node_status status;
 	struct node_metrics metrics;
 	char *text = NULL;
 	size_t len = 0;
 	struct output out = {.file = open_memstream(&text, &len)};
-	int rv;
 
 	if (out.file == NULL) {
 		return NULL;
 	}
 	node_status(node, &status);
 	node_metrics(node, &metrics);
-	rv = health_keywords(&status, keywords);
 	put_identity(&out, &status);
-	put_health(&out, keywords);
+	put_health(&out, &status, mount);
 	put_consensus(&out, &status, &metrics);
 	put_durations(&out, &metrics);
 	put_space(&out, &status);
@@ -402,7 +402,7 @@ char *metrics_text(struct node *node, const struct op_stats *ops)
 	put_peers(&out, node, status.id);
 	put_certificates(&out, &status);
 	put_operations(&out, ops);
-	if (fclose(out.file) != 0 || rv != 0) {
+	if (fclose(out.file) != 0) {
 		free(text);
 		return NULL;
 	}

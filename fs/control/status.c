@@ -126,7 +126,26 @@ static json_t *limits_json(const struct node_status *s)
 			 (json_int_t)s->quota.inodes_max);
 }
 
-char *status_json(const struct node_status *s)
+static json_t *problems_json(const struct health *health)
+{
+	json_t *list = json_array();
+
+	for (unsigned i = 0; i < health->n; i++) {
+		const struct problem *p = &health->problems[i];
+		json_t *item = json_pack(
+			"{s:s, s:s, s:s}", "kind", problem_keyword(p->kind),
+			"detail", p->detail, "remedy", problem_remedy(p));
+
+		/* This consumes the reference even when it fails. */
+		if (json_array_append_new(list, item) != 0) {
+			json_decref(list);
+			return NULL;
+		}
+	}
+	return json_pack("{s:o}", "problems", list);
+}
+
+char *status_json(const struct node_status *s, const struct health *health)
 {
 	char reason[sizeof(s->reason)];
 	char id[17];
@@ -156,7 +175,8 @@ char *status_json(const struct node_status *s)
 		"request_timeout_ms", (int)s->request_timeout_ms, "trouble",
 		reason);
 	json = merge(merge(json, setup_json(s)), limits_json(s));
-	return dump_json(merge(json, lease_json(s)));
+	json = merge(merge(json, lease_json(s)), problems_json(health));
+	return dump_json(json);
 }
 
 static void put_identity(FILE *f, const struct node_status *s)

@@ -9,10 +9,11 @@
 #pragma once
 
 #include "cluster/node/node.h"
+#include "fs/control/health.h"
 
 /* Return the contents of .status and of .status.json. */
 char *status_text(const struct node_status *s);
-char *status_json(const struct node_status *s);
+char *status_json(const struct node_status *s, const struct health *health);
 
 /*
  * Turns `text` into one line of valid UTF-8, by replacing bytes with '?' in

@@ -7,6 +7,7 @@
 #include "fs/daemon/http.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -22,6 +23,7 @@ enum {
 	CLIENT_CONNECTIONS_MAX = 16, /* From one IP address. */
 	CONNECTION_BYTES_MAX = 16 * 1024,
 	IDLE_TIMEOUT_S = 10,
+	PROBE_BODY_MAX = 32 * HEALTH_PROBLEMS_MAX,
 };
 
 struct answer {
@@ -39,50 +41,59 @@ static struct answer answer_metrics(struct http *http, struct node *node)
 	if (node == NULL) {
 		return plain(MHD_HTTP_SERVICE_UNAVAILABLE, "starting\n");
 	}
-	return (struct answer){MHD_HTTP_OK, metrics_text(node, http->ops)};
+	return (struct answer){MHD_HTTP_OK,
+			       metrics_text(node, &http->control->op_stats,
+					    &http->control->mount)};
+}
+
+/* Fails with the keywords of the problems that have at least that impact. */
+static struct answer answer_probe(struct http *http, struct node *node,
+				  enum problem_impact impact)
+{
+	const char *keywords[HEALTH_PROBLEMS_MAX];
+	char body[PROBE_BODY_MAX] = "";
+	struct node_status status;
+	struct health health;
+	unsigned n;
+
+	node_status(node, &status);
+	health_examine(&status, &http->control->mount, &health);
+	n = health_keywords(&health, impact, keywords);
+	for (unsigned i = 0; i < n; i++) {
+		const size_t len = strlen(body);
+
+		(void)snprintf(body + len, sizeof(body) - len, "%s\n",
+			       keywords[i]);
+	}
+	return n == 0 ? plain(MHD_HTTP_OK, "ok\n")
+		      : plain(MHD_HTTP_SERVICE_UNAVAILABLE, body);
 }
 
 static struct answer answer_livez(struct http *http, struct node *node)
 {
-	struct node_status status;
-	const char *reason = NULL;
-
 	/* A shutdown has its own watchdog. */
-	if (node != NULL && atomic_load(&http->phase) != HTTP_STOPPING) {
-		node_status(node, &status);
-		reason = health_restart_reason(&status);
-	}
-	return reason == NULL ? plain(MHD_HTTP_OK, "ok\n")
-			      : plain(MHD_HTTP_SERVICE_UNAVAILABLE, reason);
+	return node == NULL || atomic_load(&http->phase) == HTTP_STOPPING
+		       ? plain(MHD_HTTP_OK, "ok\n")
+		       : answer_probe(http, node, PROBLEM_RESTART);
 }
 
 static struct answer answer_readyz(struct http *http, struct node *node)
 {
 	const enum http_phase phase = atomic_load(&http->phase);
-	char keywords[HEALTH_KEYWORDS_MAX];
-	struct node_status status;
 
 	if (phase == HTTP_STOPPING) {
 		return plain(MHD_HTTP_SERVICE_UNAVAILABLE, "stopping\n");
 	}
 	if (node != NULL) {
-		node_status(node, &status);
-		/*
-		 * A full cluster still serves reads and removals. All its nodes
-		 * would report it, and a load balancer would drop them all.
-		 */
-		status.cluster_full = false;
-		status.quota = (struct node_quota){0};
-		if (health_keywords(&status, keywords) != 0) {
-			return (struct answer){.body = NULL};
+		const struct answer answer =
+			answer_probe(http, node, PROBLEM_UNREADY);
+
+		if (answer.code != MHD_HTTP_OK || phase == HTTP_MOUNTED) {
+			return answer;
 		}
-		if (keywords[0] != '\0') {
-			return plain(MHD_HTTP_SERVICE_UNAVAILABLE, keywords);
-		}
+		free(answer.body);
 	}
-	return node != NULL && phase == HTTP_MOUNTED
-		       ? plain(MHD_HTTP_OK, "ok\n")
-		       : plain(MHD_HTTP_SERVICE_UNAVAILABLE, "starting\n");
+	return plain(MHD_HTTP_SERVICE_UNAVAILABLE, "starting\n");
 }
 
 static struct answer route(struct http *http, const char *method,
@@ -166,7 +177,7 @@ static int open_socket(const struct sockaddr_storage *address)
 }
 
 int http_open(struct http *http, const char *address,
-	      const struct op_stats *ops, struct err *err)
+	      const struct control *control, struct err *err)
 {
 	struct sockaddr_storage resolved = {0};
 	int fd;
@@ -187,7 +198,7 @@ int http_open(struct http *http, const char *address,
 			strerror(-fd));
 		return fd;
 	}
-	http->ops = ops;
+	http->control = control;
 	http->server = MHD_start_daemon(
 		MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_ITC, 0, NULL, NULL,
 		request_cb, http, MHD_OPTION_LISTEN_SOCKET, fd,

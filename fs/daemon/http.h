@@ -8,7 +8,7 @@
 #pragma once
 
 #include "cluster/node/node.h"
-#include "fs/control/op_stats.h"
+#include "fs/control/control.h"
 
 enum http_phase {
 	HTTP_STARTING, /* Not mounted yet. */
@@ -18,7 +18,7 @@ enum http_phase {
 
 struct http {
 	struct MHD_Daemon *server;
-	const struct op_stats *ops;
+	const struct control *control;
 
 	/* Shared with the server's thread. */
 	_Atomic(struct node *) node; /* NULL while the node is being opened. */
@@ -27,11 +27,11 @@ struct http {
 
 /*
  * Listens on HOST:PORT and starts the thread, so call it after the fork. Does
- * nothing if `address` is "". `ops` must stay valid until http_close().
+ * nothing if `address` is "". `control` must stay valid until http_close().
  * Errors: `err` is filled, with ERR_EXIT_IN_USE if the address is in use.
  */
 int http_open(struct http *http, const char *address,
-	      const struct op_stats *ops, struct err *err);
+	      const struct control *control, struct err *err);
 
 /* Sets the node, which must stay open until http_close(). */
 void http_attach(struct http *http, struct node *node);

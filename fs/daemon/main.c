@@ -406,7 +406,7 @@ static int start(struct app *a, struct err *err)
 		     o->name, o->data_dir);
 	rlimits_warn(logger);
 	a->mount = mount_new(o, logger);
-	rv = http_open(&a->http, o->metrics_listen, mount_op_stats(a->mount),
+	rv = http_open(&a->http, o->metrics_listen, mount_control(a->mount),
 		       err);
 	if (rv == 0) {
 		rv = open_node(a, err);

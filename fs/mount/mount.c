@@ -90,9 +90,9 @@ void mount_free(struct mount *mount)
 	free(mount);
 }
 
-struct op_stats *mount_op_stats(struct mount *mount)
+struct control *mount_control(struct mount *mount)
 {
-	return &mount->fs.control.op_stats;
+	return &mount->fs.control;
 }
 
 bool mount_is_open(struct mount *mount, uint64_t ino)
@@ -441,7 +441,7 @@ static ssize_t session_read(int fd, void *buf, size_t len, void *userdata)
 	if (n >= (ssize_t)sizeof(*header) &&
 	    !inotify_is_helper(mount->fs.inotify, buf, (size_t)n)) {
 		init_flags_inspect(&mount->init_flags, buf, (size_t)n);
-		op_stats_request(mount_op_stats(mount), buf, (size_t)n);
+		op_stats_request(&mount->fs.control.op_stats, buf, (size_t)n);
 		surplus_note_caller(&mount->surplus, (pid_t)header->pid);
 	}
 	return n;
@@ -450,8 +450,8 @@ static ssize_t session_read(int fd, void *buf, size_t len, void *userdata)
 static ssize_t session_writev(int fd, struct iovec *iov, int n, void *userdata)
 {
 	init_flags_amend(&mount_of(userdata)->init_flags, iov, n);
-	op_stats_reply(mount_op_stats(mount_of(userdata)), iov[0].iov_base,
-		       iov[0].iov_len);
+	op_stats_reply(&mount_of(userdata)->fs.control.op_stats,
+		       iov[0].iov_base, iov[0].iov_len);
 	return writev(fd, iov, n);
 }
 
@@ -468,6 +468,8 @@ static int mount_session(struct mount *mount, struct err *err)
 		return rv;
 	}
 	mount->fs.device = mount->mountpoint->device;
+	mount->fs.control.mount.path = path;
+	atomic_store(&mount->fs.control.mount.device, mount->fs.device);
 	submounts_watch(&mount->fs.requests.barrier_reuse.submounts,
 			mount->fs.device);
 	if (fuse_session_custom_io(mount->session, &io,

@@ -14,9 +14,9 @@ enum {
 	MOUNT_BACKGROUND_MAX = 256,
 };
 
+struct control;
 struct mount;
 struct mountpoint;
-struct op_stats;
 
 /*
  * Creates a mount that is ready for the node's callbacks. Owns: mount_free().
@@ -25,8 +25,8 @@ struct mount *mount_new(const struct options *options,
 			const struct logger *logger);
 void mount_free(struct mount *mount);
 
-/* Returns the counters of its operations, valid until mount_free(). */
-struct op_stats *mount_op_stats(struct mount *mount);
+/* Returns its counters and health, valid until mount_free(). */
+struct control *mount_control(struct mount *mount);
 
 /* Implement node_config's is_open_cb, grant_cb and changed_cb. */
 bool mount_is_open(struct mount *mount, uint64_t ino);

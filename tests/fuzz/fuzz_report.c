@@ -61,13 +61,23 @@ void fuzz_one(const uint8_t *data, size_t size)
 	free(error);
 }
 
+static struct health health_of(const struct node_status *status)
+{
+	static const struct health_mount not_mounted;
+	struct health health;
+
+	health_examine(status, &not_mounted, &health);
+	return health;
+}
+
 static void seed(const char *name, const struct node_status *status,
 		 const struct node_member *members, unsigned n)
 {
+	const struct health health = health_of(status);
 	char *texts[] = {
-		status_json(status),
+		status_json(status, &health),
 		status_members(members, n),
-		health_text(status),
+		health_text(&health),
 	};
 	char *input;
 	int len = asprintf(&input, "%s%c%s%c%s%c%s", texts[0], 0, texts[1], 0,

@@ -66,6 +66,7 @@ quick_tests = {
   'posix/read_view': [],
   'posix/syscalls': [],
   'faults/transfers': ['1', '1'], # Rounds and a seed.
+  'admin/unmounted': [],
   'cluster/watch': [],
   'posix/write_forms': [],
 }

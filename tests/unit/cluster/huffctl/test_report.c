@@ -158,7 +158,7 @@ static void control_characters_are_replaced(void **state)
 		      "{'name':'\\u009b\\n\\u00e9'}", "failed: \a\xff\n");
 	assert_string_equal(report.name, "a?[2J?");
 	assert_string_equal(report.members[2].name, "???\xc3\xa9");
-	assert_string_equal(report.problems[0], "failed: ??");
+	assert_string_equal(report.problems[0].text, "failed: ??");
 }
 
 static void members_are_found_by_address_id_or_unique_name(void **state)
@@ -327,17 +327,30 @@ static void each_line_of_health_is_an_error_with_a_remedy(void **state)
 	assert_printed("unheard-of: b\n                      Read the");
 }
 
+static void the_daemon_supplies_the_remedy_of_a_problem(void **state)
+{
+	(void)state;
+	parse_changed("{\"problems\": [{\"kind\": \"unjoined\", \"detail\": "
+		      "\"a\\u001b\", \"remedy\": \"copy the token\"}]}",
+		      "{}", "unjoined: a?; copy the token\n");
+	assert_int_equal(report.problems_n, 1);
+	assert_int_equal(run_doctor("6.16.0"), FINDING_ERROR);
+	assert_printed("error    health       unjoined: a?\n"
+		       "                      Copy the token.\n");
+}
+
 static void old_kernels_get_notes(void **state)
 {
 	(void)state;
 	parse_changed("{}", "{}", "ok\n");
 	assert_int_equal(run_doctor("7.0.1"), FINDING_OK);
-	assert_int_equal(run_doctor("6.6.0-amd64"), FINDING_NOTE);
+	assert_int_equal(run_doctor("6.12.0-amd64"), FINDING_OK);
+	assert_int_equal(run_doctor("5.10.0-amd64"), FINDING_NOTE);
 	assert_printed("cannot cache names");
-	assert_null(strstr(output, "shared mappings"));
 	assert_int_equal(run_doctor("5.19.0"), FINDING_NOTE);
 	assert_printed("Linux 5.19 refuses shared mappings");
 	assert_printed("dead mount");
+	assert_null(strstr(output, "cannot cache names"));
 }
 
 static void a_daemon_of_0_1_0_is_understood(void **state)
@@ -368,6 +381,7 @@ int main(void)
 		cmocka_unit_test(rows_and_reminders_follow_the_state),
 		cmocka_unit_test(each_finding_has_its_level),
 		cmocka_unit_test(each_line_of_health_is_an_error_with_a_remedy),
+		cmocka_unit_test(the_daemon_supplies_the_remedy_of_a_problem),
 		cmocka_unit_test(old_kernels_get_notes),
 		cmocka_unit_test(a_daemon_of_0_1_0_is_understood),
 	};

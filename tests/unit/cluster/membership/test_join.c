@@ -60,19 +60,20 @@ static void join_with_result(struct dispatch_fixture *f, int error)
 static void an_answer_is_reported_while_another_member_is_down(void **state)
 {
 	struct dispatch_fixture *f = *state;
-	char text[NODE_ADMISSION_MAX];
+	struct problem problem;
 
 	thread_become_loop();
 	f->view.role = CONSENSUS_IDLE;
 	join_with_result(f, -ECONNREFUSED);
 	join_with_result(f, -EEXIST);
 	join_with_result(f, -ETIMEDOUT);
-	join_explain(&f->node.join, &f->view, text, sizeof(text));
-	assert_non_null(strstr(text, "through h3:3"));
-	assert_non_null(strstr(text, "another member has this address"));
+	join_explain(&f->node.join, &f->view, &problem);
+	assert_non_null(strstr(problem.detail, "through h3:3"));
+	assert_non_null(
+		strstr(problem.detail, "another member has this address"));
 	join_with_result(f, -ECONNREFUSED);
-	join_explain(&f->node.join, &f->view, text, sizeof(text));
-	assert_non_null(strstr(text, "no answer"));
+	join_explain(&f->node.join, &f->view, &problem);
+	assert_non_null(strstr(problem.detail, "no answer"));
 }
 
 static void only_a_node_without_a_cluster_is_uninitialised(void **state)

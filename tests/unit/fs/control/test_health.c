@@ -27,9 +27,35 @@ static struct node_status healthy_status(enum node_state state)
 	};
 }
 
+static const struct health *examine(const struct node_status *s)
+{
+	static const struct health_mount not_mounted;
+	static struct health health;
+
+	health_examine(s, &not_mounted, &health);
+	return &health;
+}
+
+/* Returns the keywords with at least that impact, each followed by a space. */
+static const char *keywords_of(const struct node_status *s,
+			       enum problem_impact impact)
+{
+	static char text[256];
+	const char *keywords[HEALTH_PROBLEMS_MAX];
+	const unsigned n = health_keywords(examine(s), impact, keywords);
+	size_t len = 0;
+
+	text[0] = '\0';
+	for (unsigned i = 0; i < n; i++) {
+		len += (size_t)snprintf(text + len, sizeof(text) - len, "%s ",
+					keywords[i]);
+	}
+	return text;
+}
+
 static void assert_health(const struct node_status *s, const char *expected)
 {
-	char *text = health_text(s);
+	char *text = health_text(examine(s));
 
 	assert_non_null(text);
 	assert_string_equal(text, expected);
@@ -86,7 +112,7 @@ static void a_state_that_cannot_serve_is_the_only_reason(void **state)
 		char *text;
 
 		s.has_quorum = false;
-		text = health_text(&s);
+		text = health_text(examine(&s));
 		assert_non_null(text);
 		assert_memory_equal(text, states[i].word,
 				    strlen(states[i].word));
@@ -148,7 +174,7 @@ static void several_reasons_are_several_lines(void **state)
 
 static void assert_reason(const struct node_status *s, const char *start)
 {
-	char *text = health_text(s);
+	char *text = health_text(examine(s));
 
 	assert_non_null(text);
 	assert_int_equal(strncmp(text, start, strlen(start)), 0);
@@ -194,7 +220,7 @@ static void the_admission_text_stays_on_one_line(void **state)
 	struct node_status s = healthy_status(NODE_UNJOINED);
 
 	(void)state;
-	(void)snprintf(s.admission, sizeof(s.admission), "h\nok");
+	problem_set(&s.membership, PROBLEM_UNJOINED, "h\nok");
 	assert_health(&s, "unjoined: this node is not a member of a cluster "
 			  "yet; h?ok\n");
 }
@@ -202,20 +228,19 @@ static void the_admission_text_stays_on_one_line(void **state)
 static void keywords_are_distinct_and_name_no_file(void **state)
 {
 	struct node_status s = healthy_status(NODE_LEADER);
-	char keywords[HEALTH_KEYWORDS_MAX];
 
 	(void)state;
-	assert_int_equal(health_keywords(&s, keywords), 0);
-	assert_string_equal(keywords, "");
+	assert_string_equal(keywords_of(&s, PROBLEM_REPORTED), "");
 	s.quota.bytes_exhausted = true;
 	s.quota.inodes_exhausted = true;
 	s.disk_full = true;
-	assert_int_equal(health_keywords(&s, keywords), 0);
-	assert_string_equal(keywords, "quota\ndisk-full\n");
+	assert_string_equal(keywords_of(&s, PROBLEM_REPORTED),
+			    "quota disk-full ");
+	assert_string_equal(keywords_of(&s, PROBLEM_UNREADY), "disk-full ");
 	s.state = NODE_FAILED;
 	(void)snprintf(s.reason, sizeof(s.reason), "a\nfile: is unreadable");
-	assert_int_equal(health_keywords(&s, keywords), 0);
-	assert_string_equal(keywords, "failed\ndisk-full\n");
+	assert_string_equal(keywords_of(&s, PROBLEM_REPORTED),
+			    "failed disk-full ");
 }
 
 static void a_restart_mends_neither_quorum_nor_disk(void **state)
@@ -227,13 +252,27 @@ static void a_restart_mends_neither_quorum_nor_disk(void **state)
 	s.disk_full = true;
 	s.log_stall_ms = HEALTH_STUCK_MS;
 	s.loop_idle_ms = HEALTH_STUCK_MS - 1;
-	assert_null(health_restart_reason(&s));
+	assert_string_equal(keywords_of(&s, PROBLEM_RESTART), "");
 	s.loop_idle_ms++;
-	assert_string_equal(health_restart_reason(&s), "blocked\n");
+	assert_string_equal(keywords_of(&s, PROBLEM_RESTART), "blocked ");
 	s.saving_vote = true;
-	assert_null(health_restart_reason(&s));
+	assert_string_equal(keywords_of(&s, PROBLEM_RESTART), "");
 	s.state = NODE_FAILED;
-	assert_string_equal(health_restart_reason(&s), "failed\n");
+	assert_string_equal(keywords_of(&s, PROBLEM_RESTART), "failed ");
+}
+
+static void every_kind_has_a_keyword_and_a_remedy(void **state)
+{
+	(void)state;
+	for (unsigned kind = PROBLEM_NONE + 1; kind < PROBLEM_KINDS; kind++) {
+		const struct problem p = {.kind = (enum problem_kind)kind};
+		const char *keyword = problem_keyword(p.kind);
+
+		assert_non_null(keyword);
+		assert_non_null(problem_remedy(&p));
+		assert_string_equal(problem_keyword(problem_kind_of(keyword)),
+				    keyword);
+	}
 }
 
 int main(void)
@@ -251,6 +290,7 @@ int main(void)
 		cmocka_unit_test(the_admission_text_stays_on_one_line),
 		cmocka_unit_test(keywords_are_distinct_and_name_no_file),
 		cmocka_unit_test(a_restart_mends_neither_quorum_nor_disk),
+		cmocka_unit_test(every_kind_has_a_keyword_and_a_remedy),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -206,6 +206,8 @@ static void a_lag_is_never_negative(void **state)
 
 /* ---- .status.json ----------------------------------------------------- */
 
+static const struct health no_problems;
+
 static void the_json_has_every_field(void **state)
 {
 	struct node_status s = follower_status();
@@ -234,7 +236,9 @@ static void the_json_has_every_field(void **state)
 	s.quota = (struct node_quota){
 		.bytes = 1, .bytes_max = 2, .inodes = 3, .inodes_max = 4};
 	assert_int_equal(json_object_update_new(expected, only_in_json), 0);
-	assert_json(load(status_json(&s)), expected);
+	assert_int_equal(
+		json_object_set_new(expected, "problems", json_array()), 0);
+	assert_json(load(status_json(&s, &no_problems)), expected);
 }
 
 static void an_unknown_leader_is_empty_in_json(void **state)
@@ -244,7 +248,7 @@ static void an_unknown_leader_is_empty_in_json(void **state)
 
 	(void)state;
 	s.disk_full = true;
-	json = load(status_json(&s));
+	json = load(status_json(&s, &no_problems));
 	assert_string_equal(json_string_value(json_object_get(json, "leader")),
 			    "");
 	assert_true(json_is_false(json_object_get(json, "quorum")));
@@ -287,7 +291,7 @@ static void the_trouble_field_is_sanitised(void **state)
 		text = status_text(&s);
 		assert_non_null(strstr(text, line));
 		free(text);
-		json = load(status_json(&s));
+		json = load(status_json(&s, &no_problems));
 		assert_string_equal(
 			json_string_value(json_object_get(json, "trouble")),
 			reasons[i].shown);

@@ -1,0 +1,116 @@
+/* The kinds of problems; see problem.h. huffleraft(8) lists the keywords. */
+#include "store/base/problem.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#define READ_LOG  "read the daemon's log, and see .health in huffleraft(8)"
+#define WAIT      "wait; if this lasts, read the daemon's log"
+#define RECONNECT "start or reconnect the unreachable voters"
+#define REPLACE   "remove this node, empty its data directory and add it again"
+#define DISKS     "check the disks and the load of the members"
+#define SPACE     "free disk space, or remove files from the mount"
+
+static const struct {
+	const char *keyword;
+	enum problem_impact impact;
+	const char *remedy;
+} kinds[PROBLEM_KINDS] = {
+	[PROBLEM_NONE] = {"", PROBLEM_REPORTED, READ_LOG},
+	[PROBLEM_STARTING] = {"starting", PROBLEM_UNREADY, WAIT},
+	[PROBLEM_UNJOINED] =
+		{"unjoined", PROBLEM_UNREADY,
+		 "start the nodes that it waits for, if they are not running"},
+	[PROBLEM_REMOVED] =
+		{"removed", PROBLEM_UNREADY,
+		 "to add this node again, empty its data directory"},
+	[PROBLEM_UPGRADE_REQUIRED] =
+		{"upgrade-required", PROBLEM_UNREADY,
+		 "install the version that the other members run"},
+	[PROBLEM_REPAIRING] = {"repairing", PROBLEM_UNREADY, WAIT},
+	[PROBLEM_FAILED] = {"failed", PROBLEM_RESTART, READ_LOG},
+	[PROBLEM_DAMAGED] = {"damaged", PROBLEM_RESTART, READ_LOG},
+	[PROBLEM_ROLLED_BACK] = {"rolled-back", PROBLEM_UNREADY, REPLACE},
+	[PROBLEM_DUPLICATE_ID] = {"duplicate-id", PROBLEM_UNREADY,
+				  "stop the copy and empty its data directory"},
+	[PROBLEM_DIVERGED] = {"diverged", PROBLEM_UNREADY, REPLACE},
+	[PROBLEM_SUPERSEDED] = {"superseded", PROBLEM_UNREADY,
+				"stop this node, move its data directory aside "
+				"and start it again"},
+	[PROBLEM_OTHER_CLUSTER] = {"other-cluster", PROBLEM_UNREADY, READ_LOG},
+	[PROBLEM_NO_LEADER] = {"no-leader", PROBLEM_UNREADY, RECONNECT},
+	[PROBLEM_NO_QUORUM] = {"no-quorum", PROBLEM_UNREADY, RECONNECT},
+	[PROBLEM_CATCHING_UP] = {"catching-up", PROBLEM_UNREADY, WAIT},
+	[PROBLEM_STALLED] = {"stalled", PROBLEM_UNREADY, DISKS},
+	[PROBLEM_NO_SESSION] = {"no-session", PROBLEM_UNREADY, WAIT},
+	/* All nodes report these two, and still serve reads and removals. */
+	[PROBLEM_CLUSTER_FULL] = {"cluster-full", PROBLEM_REPORTED, SPACE},
+	[PROBLEM_QUOTA] = {"quota", PROBLEM_REPORTED,
+			   "remove files, or raise the limit on all nodes"},
+	[PROBLEM_DISK_FULL] = {"disk-full", PROBLEM_UNREADY, SPACE},
+	[PROBLEM_SLOW_DISK] = {"slow-disk", PROBLEM_UNREADY, DISKS},
+	[PROBLEM_BLOCKED] = {"blocked", PROBLEM_UNREADY, DISKS},
+	[PROBLEM_STUCK] = {"blocked", PROBLEM_RESTART, "restart the daemon"},
+	[PROBLEM_UNMOUNTED] = {"unmounted", PROBLEM_RESTART,
+			       "restart the daemon"},
+};
+
+void problem_set(struct problem *p, enum problem_kind kind, const char *format,
+		 ...)
+{
+	va_list args;
+
+	p->kind = kind;
+	p->advice[0] = '\0';
+	va_start(args, format);
+	(void)vsnprintf(p->detail, sizeof(p->detail), format, args);
+	va_end(args);
+}
+
+void problem_append(struct problem *p, const char *format, ...)
+{
+	const size_t len = strlen(p->detail);
+	va_list args;
+
+	va_start(args, format);
+	(void)vsnprintf(p->detail + len, sizeof(p->detail) - len, format, args);
+	va_end(args);
+}
+
+void problem_advise(struct problem *p, const char *format, ...)
+{
+	va_list args;
+
+	va_start(args, format);
+	(void)vsnprintf(p->advice, sizeof(p->advice), format, args);
+	va_end(args);
+}
+
+const char *problem_keyword(enum problem_kind kind)
+{
+	return kinds[kind].keyword;
+}
+
+enum problem_impact problem_impact(enum problem_kind kind)
+{
+	return kinds[kind].impact;
+}
+
+const char *problem_remedy(const struct problem *p)
+{
+	return p->advice[0] != '\0' ? p->advice : kinds[p->kind].remedy;
+}
+
+enum problem_kind problem_kind_of(const char *line)
+{
+	const size_t len = strcspn(line, ":");
+
+	for (unsigned kind = 0; kind < PROBLEM_KINDS; kind++) {
+		if (strlen(kinds[kind].keyword) == len &&
+		    memcmp(kinds[kind].keyword, line, len) == 0) {
+			return (enum problem_kind)kind;
+		}
+	}
+	return PROBLEM_NONE;
+}

@@ -1,0 +1,76 @@
+/*
+ * A problem of a running node. The module that detects one describes it in a
+ * struct problem, and fs/control/health.c collects them in the one list that
+ * .health, the probes, the metrics and huffctl doctor print.
+ *
+ * Thread: any.
+ */
+#pragma once
+
+/* problem.c has the keyword, the impact and the usual remedy of each. */
+enum problem_kind {
+	PROBLEM_NONE,
+	PROBLEM_STARTING,
+	PROBLEM_UNJOINED,
+	PROBLEM_REMOVED,
+	PROBLEM_UPGRADE_REQUIRED,
+	PROBLEM_REPAIRING,
+	PROBLEM_FAILED,
+	PROBLEM_DAMAGED,
+	PROBLEM_ROLLED_BACK,
+	PROBLEM_DUPLICATE_ID,
+	PROBLEM_DIVERGED,
+	PROBLEM_SUPERSEDED,
+	PROBLEM_OTHER_CLUSTER,
+	PROBLEM_NO_LEADER,
+	PROBLEM_NO_QUORUM,
+	PROBLEM_CATCHING_UP,
+	PROBLEM_STALLED,
+	PROBLEM_NO_SESSION,
+	PROBLEM_CLUSTER_FULL,
+	PROBLEM_QUOTA,
+	PROBLEM_DISK_FULL,
+	PROBLEM_SLOW_DISK,
+	PROBLEM_BLOCKED,
+	PROBLEM_STUCK, /* Blocked for long, and not by the disk. */
+	PROBLEM_UNMOUNTED,
+	PROBLEM_KINDS,
+};
+
+/* Each includes the ones before it. */
+enum problem_impact {
+	PROBLEM_REPORTED, /* Another node would serve no better. */
+	PROBLEM_UNREADY,  /* /readyz fails: use another node. */
+	PROBLEM_RESTART,  /* /livez fails: a restart would help. */
+};
+
+enum { PROBLEM_DETAIL_MAX = 640, PROBLEM_ADVICE_MAX = 384 };
+
+/* The texts are phrases in lower case, and may contain any bytes. */
+struct problem {
+	enum problem_kind kind;
+	char detail[PROBLEM_DETAIL_MAX]; /* One cause. */
+	char advice[PROBLEM_ADVICE_MAX]; /* "": the kind's usual remedy. */
+};
+
+/* Fills `p`, without advice. Long texts are truncated. */
+void problem_set(struct problem *p, enum problem_kind kind, const char *format,
+		 ...) __attribute__((format(printf, 3, 4)));
+
+/* Appends to the detail. */
+void problem_append(struct problem *p, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
+
+void problem_advise(struct problem *p, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
+
+/* Programs rely on the keywords, so they stay the same between releases. */
+const char *problem_keyword(enum problem_kind kind);
+
+enum problem_impact problem_impact(enum problem_kind kind);
+
+/* Returns the problem's advice, or else the usual remedy of its kind. */
+const char *problem_remedy(const struct problem *p);
+
+/* Returns the kind that a line of .health begins with, or PROBLEM_NONE. */
+enum problem_kind problem_kind_of(const char *line);

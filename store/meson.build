@@ -15,6 +15,7 @@ store_lib = static_library(
   'base/random.c',
   'base/thread.c',
   'db/clone.c',
+  'db/manifest.c',
   'db/record_cache.c',
   'db/rocksdb.c',
   'db/table_format.c',

@@ -61,6 +61,7 @@ enum { DB_DIR_MAX = 4000 };
 /*
  * Opens a database. Errors, in addition: -EBUSY (already open), -EOPNOTSUPP
  * (written by a newer program or a newer RocksDB), -ENAMETOOLONG.
+ * Reading a database of a newer RocksDB may need a small clone in $TMPDIR.
  * Owns: the caller, until db_close().
  */
 int db_open(struct db **out, const struct db_config *config, struct err *err);

@@ -1,4 +1,4 @@
-/* struct db and the functions that rocksdb.c and table_format.c share. */
+/* struct db and the functions that the files of store/db/ share. */
 #pragma once
 
 #include <limits.h>
@@ -11,6 +11,7 @@
 
 struct db {
 	char *dir;
+	char *clone; /* A temporary clone that is open instead, or NULL. */
 	enum db_mode mode;
 	rocksdb_t *db;
 	rocksdb_options_t *options;
@@ -32,6 +33,14 @@ struct db {
  * the database was opened, and logs those that are new.
  */
 uint64_t db_log_failures(struct db *db);
+
+/* ---- manifest.c ------------------------------------------------------ */
+
+/*
+ * Makes the manifest of the closed database in `dir` readable by RocksDB 7.8,
+ * atomically. Errors, with `err` filled: -ENOSPC, -EIO.
+ */
+int db_manifest_convert(const char *dir, struct err *err);
 
 /* ---- table_format.c -------------------------------------------------- */
 

@@ -22,6 +22,7 @@
 #include "store/base/bytes.h"
 #include "store/base/check.h"
 #include "store/base/disk.h"
+#include "store/base/random.h"
 #include "store/base/thread.h"
 #include "store/db/db_i.h"
 
@@ -295,15 +296,33 @@ static void set_table_options(struct db *db, const struct db_config *config)
 
 static char *open_rocksdb(struct db *db)
 {
+	const char *dir = db->clone != NULL ? db->clone : db->dir;
 	char *message = NULL;
-	rocksdb_t *opened =
-		db->mode == DB_READ_WRITE
-			? rocksdb_open(db->options, db->dir, &message)
-			: rocksdb_open_for_read_only(db->options, db->dir, 0,
-						     &message);
+	rocksdb_t *opened = db->mode == DB_READ_WRITE
+				    ? rocksdb_open(db->options, dir, &message)
+				    : rocksdb_open_for_read_only(
+					      db->options, dir, 0, &message);
 
 	db->db = message == NULL ? opened : NULL;
 	return message;
+}
+
+/* Converts the manifest, or that of a clone if the database is read-only. */
+static int convert_manifest(struct db *db, struct err *err)
+{
+	const char *parent = secure_getenv("TMPDIR");
+	char path[DB_DIR_MAX];
+	int rv;
+
+	if (db->mode == DB_READ_WRITE) {
+		return db_manifest_convert(db->dir, err);
+	}
+	(void)snprintf(path, sizeof(path), "%s/huffleraft-%016" PRIx64,
+		       parent == NULL || parent[0] == '\0' ? "/tmp" : parent,
+		       random_id());
+	db->clone = check_strdup(path);
+	rv = db_clone(db->dir, db->clone, true, err);
+	return rv == 0 ? db_manifest_convert(db->clone, err) : -EIO;
 }
 
 /* Matches only the start, because the path in the message may hold any text. */
@@ -348,6 +367,32 @@ static int open_failed(struct db *db, char *message, struct err *err)
 	return rv;
 }
 
+static int open_files(struct db *db, struct err *err)
+{
+	char *message = open_rocksdb(db);
+	int rv;
+
+	/* RocksDB may have been built without LZ4. */
+	if (message != NULL && strstr(message, "not linked") != NULL) {
+		rocksdb_free(message);
+		rocksdb_options_set_compression(db->options,
+						rocksdb_no_compression);
+		message = open_rocksdb(db);
+	}
+	if (message != NULL && strstr(message, "new-file4 entry") != NULL) {
+		rocksdb_free(message);
+		rv = convert_manifest(db, err);
+		if (rv != 0) {
+			return rv;
+		}
+		message = open_rocksdb(db);
+	}
+	if (message == NULL) {
+		message = db_table_check_readable(db);
+	}
+	return message == NULL ? 0 : open_failed(db, message, err);
+}
+
 static rocksdb_readoptions_t *new_readoptions(const struct db *db)
 {
 	rocksdb_readoptions_t *options = rocksdb_readoptions_create();
@@ -366,7 +411,6 @@ static rocksdb_readoptions_t *new_readoptions(const struct db *db)
 int db_open(struct db **out, const struct db_config *config, struct err *err)
 {
 	struct db *db;
-	char *message;
 	int rv;
 
 	if (strlen(config->dir) > DB_DIR_MAX) {
@@ -388,18 +432,7 @@ int db_open(struct db **out, const struct db_config *config, struct err *err)
 	set_table_options(db, config);
 	rv = check_current(db, err);
 	if (rv == 0) {
-		message = open_rocksdb(db);
-		/* RocksDB may have been built without LZ4. */
-		if (message != NULL && strstr(message, "not linked") != NULL) {
-			rocksdb_free(message);
-			rocksdb_options_set_compression(db->options,
-							rocksdb_no_compression);
-			message = open_rocksdb(db);
-		}
-		if (message == NULL) {
-			message = db_table_check_readable(db);
-		}
-		rv = message == NULL ? 0 : open_failed(db, message, err);
+		rv = open_files(db, err);
 	}
 	if (rv != 0) {
 		db_close(db);
@@ -423,12 +456,16 @@ void db_close(struct db *db)
 	if (db->db != NULL) {
 		rocksdb_close(db->db);
 	}
+	if (db->clone != NULL) {
+		(void)db_remove(db->clone);
+	}
 	rocksdb_writeoptions_destroy(db->no_wal);
 	rocksdb_readoptions_destroy(db->newest);
 	rocksdb_options_destroy(db->options);
 	rocksdb_block_based_options_destroy(db->table_options);
 	rocksdb_cache_destroy(db->cache);
 	record_cache_fini(&db->records);
+	free(db->clone);
 	free(db->dir);
 	free(db);
 }
@@ -705,7 +742,9 @@ int db_checkpoint(struct db *db, const char *dir, struct err *err)
 		rocksdb_checkpoint_create(checkpoint, dir, 0, &message);
 		rocksdb_checkpoint_object_destroy(checkpoint);
 	}
-	return convert_error(db, message, err);
+	/* The receiver may be a release that cannot convert it. */
+	return message == NULL ? db_manifest_convert(dir, err)
+			       : convert_error(db, message, err);
 }
 
 uint64_t db_disk_bytes(struct db *db)

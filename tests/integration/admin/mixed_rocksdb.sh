@@ -1,7 +1,7 @@
 #!/bin/sh
 #
 # Checks that nodes with the RocksDB of Debian 12 and of Debian 13 can install
-# each other's snapshots.
+# each other's snapshots, and that the older one opens the newer one's data.
 #
 # RocksDB's C interface is the same in both versions, so this machine's daemon
 # runs with the loader and the libraries of Debian 13, unpacked in $TRIXIE_ROOT.
@@ -26,9 +26,9 @@ mkdir "$WORK/lib"
 ln -s "$LIBS/librocksdb.so.9.10" "$WORK/lib/librocksdb.so.7.8"
 LOADER=$(echo "$LIBS"/ld-linux-*.so.*)
 
-# n1 and n3 have RocksDB 9.10.
+OLDER=2 # The node with RocksDB 7.8. The others have 9.10.
 prefix_of() {
-	[ "$1" = 2 ] || echo "$LOADER --library-path $WORK/lib:$LIBS"
+	[ "$1" = "$OLDER" ] || echo "$LOADER --library-path $WORK/lib:$LIBS"
 }
 
 has_version() {
@@ -45,6 +45,29 @@ write_until_compacted() {
 	return 1
 }
 
+# Succeeds if a table of data blocks in n1's manifest begins with a key of type
+# 26, which RocksDB 7.8 does not know.
+has_newer_boundary() {
+	LC_ALL=C grep -qaP '\x15\x07\x00{6}..\x00\x00..\x1a' \
+		"$WORK"/d1/db-*/MANIFEST-*
+}
+
+# Each overwrite deletes a range of blocks. About 100 are needed.
+write_until_newer_boundary() {
+	head -c 40M /dev/urandom >"$WORK/large" || return 1
+	for n in $(seq 600); do
+		limit cp "$WORK/large" "$WORK/m1/large$((n % 8))" || return 1
+		! has_newer_boundary || return 0
+	done
+	return 1
+}
+
+has_large_files() {
+	for n in $(seq 0 7); do
+		limit cmp "$WORK/large" "$WORK/m$1/large$n" || return 1
+	done
+}
+
 has_snapshot() {
 	grep -q 'checkpoint-installed.*done' "$WORK/n$1.log" &&
 		limit cmp "$WORK/value" "$WORK/m$1/value"
@@ -53,9 +76,30 @@ has_snapshot() {
 check "n1 starts" start_cluster 1
 check "it has RocksDB 9.10" has_version 1 9.10
 check "it compacts its log" write_until_compacted 1
+check "it writes a table boundary that 7.8 rejects" write_until_newer_boundary
+check "n1 stops" stop_node_of 1
+cp -a "$WORK/d1" "$WORK/original"
+for command in verify check; do
+	check "7.8 can $command its data directory" \
+		limit "$HUFFCTL" "$command" --data-dir "$WORK/d1"
+done
+check "that modifies nothing" diff -r "$WORK/d1" "$WORK/original"
+OLDER=1
+launch_node 1
+check "it starts with 7.8" node_serves 1
+check "it has the files" has_large_files 1
+check "it stops" stop_node_of 1
+
+rm -r "$WORK/d1"
+mv "$WORK/original" "$WORK/d1"
+OLDER=2
+launch_node 1
+check "it starts with 9.10 and its original data" node_serves 1
+check "it still has the boundary" has_newer_boundary
 check "n2 joins" join_node 2
 check "it has RocksDB 7.8" has_version 2 7.8
 check "it has installed the snapshot of 9.10" has_snapshot 2
+check "it has the files" has_large_files 2
 check "n2 writes tables of its own" write_until_compacted 2
 check "n1 is removed" limit rmdir "$WORK/m2/.join/$(address_of 1)"
 check "n2 leads" node_becomes 2 leader

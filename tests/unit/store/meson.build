@@ -24,6 +24,7 @@ unit_tests += {
     'wrap': ['clock_ms'],
   },
   'store/db/db_map': {'deps': [db_map_dep, store_dep]},
+  'store/db/manifest': {'deps': [store_dep, rocksdb_dep]},
   'store/db/record_cache': {
     'deps': [store_dep, rocksdb_dep],
     'wrap': ['rocksdb_create_snapshot', 'rocksdb_get_pinned', 'rocksdb_write'],

@@ -319,6 +319,8 @@ int store_replace(struct store *store, const char *dir, struct err *err)
 	fresh->sessions = sessions;
 	expiry_table_swap(&store->expiring, &fresh->expiring);
 	store->state = fresh->state;
+	free(store->ancestors);
+	store->ancestors = NULL;
 	orphan_unload(store); /* Descriptors of old orphans now get ESTALE. */
 	atomic_store(&store->orphan_bytes, 0);
 	atomic_store(&store->orphan_inodes, 0);
@@ -385,6 +387,7 @@ void store_close(struct store *store)
 	orphan_unload(store);
 	expiry_table_fini(&store->expiring);
 	free(store->grants);
+	free(store->ancestors);
 	mutex_fini(&store->compact_lock);
 	mutex_fini(&store->database_lock);
 	mutex_fini(&store->fault_lock);

@@ -12,7 +12,16 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { EVENT_PATH_MAX = 4095 };
+enum {
+	EVENT_PATH_MAX = 4095,
+	/*
+	 * As many levels of directories as such a path can name. From
+	 * CLUSTER_VERSION_DEPTH_LIMIT on, no rule walks further up, and none
+	 * puts a directory deeper. A rename can still take subdirectories
+	 * there.
+	 */
+	TREE_DEPTH_MAX = 2048,
+};
 
 enum event_op {
 	EVENT_CREATE = 1, /* A new name, with the file's first contents. */
@@ -39,7 +48,8 @@ struct event {
 	/*
 	 * NUL-terminated and relative to the root, which is ".". A change at a
 	 * path longer than EVENT_PATH_MAX is reported as EVENT_MODIFY of the
-	 * deepest directory that fits.
+	 * deepest directory that fits, or of the root if the parent is deeper
+	 * than TREE_DEPTH_MAX.
 	 */
 	const char *path;
 	size_t path_len;

@@ -203,6 +203,9 @@ bool event_affects(const struct event *event, const char *path, size_t len)
 	    is_at_or_below(event->path, event->path_len, path, len)) {
 		return true;
 	}
+	if (event->op == EVENT_MODIFY) {
+		return event->path_len == 1 && event->path[0] == '.';
+	}
 	return (event->op == EVENT_MOVED_FROM || event->op == EVENT_MOVED_TO) &&
 	       is_at_or_below(path, len, event->path, event->path_len);
 }

@@ -52,7 +52,8 @@ int event_line_parse(const char *line, size_t len, struct event_line *out);
 uint64_t event_line_parse_from(const char *line, size_t len);
 
 /*
- * Returns whether the event is at or below `path`, or moves an ancestor of it.
+ * Returns whether the event is at or below `path`, moves an ancestor of it, or
+ * modifies the root, which stands for a change at an unknown path.
  * `path` has the form of an event's path. "" stands for the root, like ".".
  */
 bool event_affects(const struct event *event, const char *path, size_t len);

@@ -15,6 +15,7 @@ enum {
 	CLUSTER_VERSION_EVENTS = 4,
 	CLUSTER_VERSION_EXPIRY = 4,
 	CLUSTER_VERSION_TRANSACTIONS = 4,
+	CLUSTER_VERSION_DEPTH_LIMIT = 5, /* See TREE_DEPTH_MAX. */
 	/* The highest version that this program supports. */
 	CLUSTER_VERSION_NEWEST = 5,
 };

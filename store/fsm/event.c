@@ -2,8 +2,8 @@
  * Derives the events of a log entry and gives each its revision. They wait in
  * the transaction until its changes are visible.
  *
- * A path comes from the name index, one point read for each level, and depends
- * only on replicated records.
+ * A path comes from the name index, one step for each level, and depends only
+ * on replicated records.
  */
 #include <string.h>
 
@@ -18,15 +18,22 @@ struct position {
 	struct record_name name; /* Unused for the root. */
 };
 
-static int go_to(struct txn *txn, struct position *at, uint64_t ino)
+static int go_up(struct txn *txn, struct position *at)
 {
-	at->ino = ino;
-	return ino == STORE_ROOT_INO ? 0 : names_get(txn, ino, &at->name);
+	at->ino = at->name.parent;
+	return at->ino == STORE_ROOT_INO
+		       ? 0
+		       : names_get_ancestor(txn, at->ino, &at->name);
 }
 
-/* Computes the length of a path with a separator after each name. */
+/*
+ * Computes the length of a path with a separator after each name. Returns 1 if
+ * the parent is too deep for that.
+ */
 static int measure(struct txn *txn, struct position at, size_t *size)
 {
+	const bool is_limited =
+		txn->cluster_version >= CLUSTER_VERSION_DEPTH_LIMIT;
 	struct key key;
 	int rv = 0;
 
@@ -37,54 +44,67 @@ static int measure(struct txn *txn, struct position at, size_t *size)
 			return store_note_corruption(txn->store, FAMILY_NAME,
 						     &key);
 		}
+		if (is_limited && n > TREE_DEPTH_MAX) {
+			return 1;
+		}
 		*size += at.name.len + 1;
-		rv = go_to(txn, &at, at.name.parent);
+		rv = go_up(txn, &at);
 	}
 	return rv;
 }
 
 /* Writes a path of `size` bytes, including the NUL, from its end. */
-static void write_path(struct txn *txn, struct position at, char *path,
-		       size_t size)
+static int write_path(struct txn *txn, struct position at, char *path,
+		      size_t size)
 {
 	char separator = '\0';
-	int rv;
+	int rv = 0;
 
-	while (at.ino != STORE_ROOT_INO) {
+	while (rv == 0 && at.ino != STORE_ROOT_INO) {
+		if (at.name.bytes == NULL) {
+			rv = names_get(txn, at.ino, &at.name);
+			continue;
+		}
 		path[--size] = separator;
 		separator = '/';
 		size -= at.name.len;
 		memcpy(path + size, at.name.bytes, at.name.len);
-		rv = go_to(txn, &at, at.name.parent);
-		CHECK(rv == 0); /* measure() has read the record. */
+		rv = go_up(txn, &at);
 	}
+	return rv;
 }
 
 /* Completes `event` with the path of `at`, and appends it. */
 static int append(struct txn *txn, struct event event, struct position at)
 {
+	const uint64_t changed = at.ino;
 	struct txn_event *item;
 	size_t size;
 	int rv = measure(txn, at, &size);
 
+	if (rv > 0) {
+		at.ino = STORE_ROOT_INO;
+		size = 0;
+	}
 	while (rv == 0 && size > EVENT_PATH_MAX + 1) {
 		size -= at.name.len + 1;
-		rv = go_to(txn, &at, at.name.parent);
+		rv = go_up(txn, &at);
+	}
+	if (rv < 0) {
+		return rv;
+	}
+	if (at.ino != changed) {
 		event.op = EVENT_MODIFY;
 		event.type = S_IFDIR;
 	}
-	if (rv != 0) {
-		return rv;
-	}
 	item = check_malloc(sizeof(*item) + size);
-	write_path(txn, at, item->path, size);
 	event.ino = at.ino;
 	event.parent = size == 0 ? 0 : at.name.parent;
 	event.path = size == 0 ? "." : item->path;
 	event.path_len = size == 0 ? 1 : size - 1;
 	item->event = event;
 	DL_APPEND(txn->events, item);
-	return 0;
+	return write_path(txn, at, item->path, size);
 }
 
 /* Keeps the two events of a rename paired if only one of its paths fits. */
@@ -121,10 +141,10 @@ int event_report(struct txn *txn, enum event_op op, struct record_inode *inode,
 	if (txn->cluster_version < CLUSTER_VERSION_EVENTS || txn->see_orphans) {
 		return 0;
 	}
-	if (name == NULL) {
-		rv = go_to(txn, &at, at.ino);
-	} else {
+	if (name != NULL) {
 		at.name = *name;
+	} else if (at.ino != STORE_ROOT_INO) {
+		rv = names_get(txn, at.ino, &at.name);
 	}
 	if (rv == 0) {
 		rv = append(txn, event, at);

@@ -10,12 +10,34 @@
  * raises the cluster version. Until that batch the records mean nothing:
  * backups, dumps and fsck skip them, and store_open() deletes those that a
  * crash or a snapshot has left. The entry then builds the index again.
+ *
+ * Each event walks up to the root, so the primary names of directories are also
+ * cached in a table of fixed size, in which the inode number selects the slot.
  */
 #include <errno.h>
+#include <string.h>
+#include <sys/param.h>
 
 #include "store/fsm/rules.h"
 
-enum { BUILD_BATCH_NAMES = 1024 };
+enum { BUILD_BATCH_NAMES = 1024, ANCESTOR_SLOTS = 128 * 1024 };
+
+struct ancestor {
+	uint64_t ino; /* 0 in an empty slot. */
+	uint64_t parent;
+	uint8_t len;
+	char bytes[15]; /* Unused for a longer name. A path holds few of those.
+			 */
+};
+
+static struct ancestor *slot_of(struct store *store, uint64_t ino)
+{
+	if (store->ancestors == NULL) {
+		store->ancestors =
+			check_calloc(ANCESTOR_SLOTS, sizeof(struct ancestor));
+	}
+	return &store->ancestors[ino % ANCESTOR_SLOTS];
+}
 
 static bool is_indexed(const struct txn *txn)
 {
@@ -30,9 +52,13 @@ static bool has_one_name(const struct record_inode *inode)
 static void put_primary(struct txn *txn, uint64_t ino,
 			const struct record_name *name)
 {
+	struct ancestor *slot = slot_of(txn->store, ino);
 	struct key value;
 	struct key key;
 
+	if (slot->ino == ino) {
+		slot->ino = 0;
+	}
 	key_inode(&key, ino);
 	key_dentry(&value, name->parent, name->bytes, name->len);
 	txn_put(txn, FAMILY_NAME, &key, value.bytes, value.len);
@@ -68,6 +94,29 @@ int names_get(struct txn *txn, uint64_t ino, struct record_name *out)
 	if (rv == -ENOENT ||
 	    (rv == 0 && record_name_decode(out, value, len) != 0)) {
 		return store_note_corruption(txn->store, FAMILY_NAME, &key);
+	}
+	return rv;
+}
+
+int names_get_ancestor(struct txn *txn, uint64_t ino, struct record_name *out)
+{
+	struct ancestor *slot = slot_of(txn->store, ino);
+	int rv;
+
+	if (slot->ino == ino) {
+		out->parent = slot->parent;
+		out->len = slot->len;
+		out->bytes =
+			out->len <= sizeof(slot->bytes) ? slot->bytes : NULL;
+		return 0;
+	}
+	rv = names_get(txn, ino, out);
+	if (rv == 0) {
+		*slot = (struct ancestor){.ino = ino,
+					  .parent = out->parent,
+					  .len = (uint8_t)out->len};
+		memcpy(slot->bytes, out->bytes,
+		       MIN(out->len, sizeof(slot->bytes)));
 	}
 	return rv;
 }

@@ -28,40 +28,13 @@ static bool side_is_dir(const struct side *side)
 	return S_ISDIR(side->inode.attr.mode);
 }
 
-/* Refuses with `code` if `dir` is `ino` or one of its descendants. */
-static int check_not_descendant(struct txn *txn, uint64_t dir, uint64_t ino,
-				int code, struct command_result *out)
-{
-	struct record_inode inode;
-	struct key key;
-	uint64_t steps = 0;
-	int rv;
-
-	while (dir != ino) {
-		if (dir == STORE_ROOT_INO) {
-			return 0;
-		}
-		rv = txn_get_inode(txn, dir, &inode);
-		if (rv == -ENOENT || steps++ > txn->state.inodes ||
-		    (rv == 0 && !S_ISDIR(inode.attr.mode))) {
-			key_inode(&key, dir);
-			return store_note_corruption(txn->store, FAMILY_INODE,
-						     &key);
-		}
-		if (rv != 0) {
-			return rv;
-		}
-		dir = inode.attr.parent;
-	}
-	return refuse(out, code);
-}
-
 /* Validates the rename, checking errors in the same order as Linux. */
 static int check(struct txn *txn, const struct command *cmd,
 		 const struct side *from, const struct side *to,
 		 struct command_result *out)
 {
 	bool exchange = (cmd->flags & COMMAND_EXCHANGE) != 0;
+	bool changes_parent = from->name.parent != to->name.parent;
 	int rv = 0;
 
 	if (to->exists && (cmd->flags & COMMAND_NOREPLACE) != 0) {
@@ -70,12 +43,13 @@ static int check(struct txn *txn, const struct command *cmd,
 	if (!to->exists && exchange) {
 		return refuse(out, -ENOENT);
 	}
-	if (side_is_dir(from)) {
-		rv = check_not_descendant(txn, to->name.parent,
+	if (changes_parent && side_is_dir(from)) {
+		rv = tree_check_ancestors(txn, to->name.parent,
 					  from->inode.attr.ino, -EINVAL, out);
 	}
-	if (rv == 0 && to->exists && side_is_dir(to) && to->inode.names > 0) {
-		rv = check_not_descendant(txn, from->name.parent,
+	if (rv == 0 && changes_parent && to->exists && side_is_dir(to) &&
+	    to->inode.names > 0) {
+		rv = tree_check_ancestors(txn, from->name.parent,
 					  to->inode.attr.ino,
 					  exchange ? -EINVAL : -ENOTEMPTY, out);
 	}

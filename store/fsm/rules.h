@@ -69,6 +69,13 @@ void tree_delete_dentry(struct txn *txn, const struct record_name *name);
 /* Reads cmd->parent, and refuses with -EEXIST if it contains cmd->name. */
 int tree_prepare_create(struct txn *txn, const struct command *cmd,
 			struct record_inode *dir, struct command_result *out);
+/*
+ * Checks that the directory `ino`, or a new one if that is 0, may be put into
+ * `dir`. Refuses with `code` if `dir` is `ino` or below it, and with
+ * -ENAMETOOLONG if `dir` is too deep (TREE_DEPTH_MAX).
+ */
+int tree_check_ancestors(struct txn *txn, uint64_t dir, uint64_t ino, int code,
+			 struct command_result *out);
 /* Refuses with -ENOSPC if the inode limit is reached. */
 int tree_check_inode_limit(struct txn *txn, struct command_result *out);
 /*
@@ -114,6 +121,11 @@ void event_deliver(const struct txn *txn);
  * primary name. Errors: -EBADMSG, -EIO.
  */
 int names_get(struct txn *txn, uint64_t ino, struct record_name *out);
+/*
+ * Like names_get(), but faster, for a walk up the tree. out->bytes is valid
+ * until the next call, and may be NULL for a long name.
+ */
+int names_get_ancestor(struct txn *txn, uint64_t ino, struct record_name *out);
 /*
  * These follow a change of a directory entry, and do nothing below
  * CLUSTER_VERSION_EVENTS. The link count of `inode` includes that entry.

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <sys/stat.h>
 
+#include "store/format/version.h"
 #include "store/fsm/rules.h"
 
 /* ---- Shared helpers ------------------------------------------------- */
@@ -160,6 +161,55 @@ int tree_prepare_create(struct txn *txn, const struct command *cmd,
 		return 0;
 	}
 	return rv < 0 ? rv : refuse(out, -EEXIST);
+}
+
+/* Replaces *dir with its parent. Returns -ENOENT if it is no directory. */
+static int go_to_parent(struct txn *txn, uint64_t *dir)
+{
+	struct record_inode inode;
+	struct record_name name;
+	int rv;
+
+	if (txn->cluster_version >= CLUSTER_VERSION_EVENTS) {
+		rv = names_get_ancestor(txn, *dir, &name);
+		*dir = rv == 0 ? name.parent : *dir;
+		return rv;
+	}
+	rv = txn_get_inode(txn, *dir, &inode);
+	if (rv != 0 || !S_ISDIR(inode.attr.mode)) {
+		return rv != 0 ? rv : -ENOENT;
+	}
+	*dir = inode.attr.parent;
+	return 0;
+}
+
+int tree_check_ancestors(struct txn *txn, uint64_t dir, uint64_t ino, int code,
+			 struct command_result *out)
+{
+	const bool is_limited =
+		txn->cluster_version >= CLUSTER_VERSION_DEPTH_LIMIT;
+	struct key key;
+
+	for (uint64_t depth = 1; dir != ino; depth++) {
+		int rv;
+
+		if (dir == STORE_ROOT_INO) {
+			return 0;
+		}
+		if (is_limited && depth == TREE_DEPTH_MAX) {
+			return refuse(out, -ENAMETOOLONG);
+		}
+		rv = go_to_parent(txn, &dir);
+		if (rv == -ENOENT || depth > txn->state.inodes) {
+			key_inode(&key, dir);
+			return store_note_corruption(txn->store, FAMILY_INODE,
+						     &key);
+		}
+		if (rv != 0) {
+			return rv;
+		}
+	}
+	return refuse(out, code);
 }
 
 int tree_check_inode_limit(struct txn *txn, struct command_result *out)
@@ -321,6 +371,9 @@ int tree_mkdir(struct txn *txn, const struct command *cmd,
 	struct record_inode dir;
 	int rv = tree_prepare_create(txn, cmd, &dir, out);
 
+	if (rv == 0 && txn->cluster_version >= CLUSTER_VERSION_DEPTH_LIMIT) {
+		rv = tree_check_ancestors(txn, cmd->parent, 0, 0, out);
+	}
 	if (rv == 0) {
 		rv = tree_check_inode_limit(txn, out);
 	}

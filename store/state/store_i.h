@@ -91,7 +91,8 @@ struct store {
 	struct store_grant *grants; /* Locks granted by the last entry. */
 	size_t n_grants;
 	size_t size_grants;
-	struct orphan *orphans; /* Sweep queue, earliest due first. */
+	struct orphan *orphans;     /* Sweep queue, earliest due first. */
+	struct ancestor *ancestors; /* A cache; see store/fsm/names.c. */
 
 	struct expiry_table expiring; /* Has its own lock. */
 

@@ -133,6 +133,7 @@ static void the_filter_passes_a_subtree_and_moved_ancestors(void **state)
 	assert_true(affects(EVENT_MODIFY, "a/b", "a/b"));
 	assert_true(affects(EVENT_MOVED_FROM, "a", "a/b/c"));
 	assert_true(affects(EVENT_MOVED_TO, "a/b", "a/b/c"));
+	assert_true(affects(EVENT_MODIFY, ".", "a/b"));
 	assert_false(affects(EVENT_MODIFY, "ab", "a"));
 	assert_false(affects(EVENT_MOVED_TO, "a", "ab/c"));
 	assert_false(affects(EVENT_ATTRIB, "a", "a/b"));

@@ -309,15 +309,70 @@ static void a_path_that_is_too_long_is_reported_at_an_ancestor(void **state)
 	assert_memory_equal(r->text, "delete d\nmodify x", 17);
 }
 
+/* Creates a chain of directories below `dir`, and returns the deepest. */
+static uint64_t nest(struct recorder *r, uint64_t dir, const char *name,
+		     int levels)
+{
+	for (int i = 0; i < levels; i++) {
+		dir = fixture_mkdir(r->f, dir, name);
+		forget(r);
+	}
+	return dir;
+}
+
+static void the_depth_limit_begins_with_its_cluster_version(void **state)
+{
+	struct recorder *r = *state;
+	struct store_fixture *f = r->f;
+	const uint64_t last = nest(r, ROOT, "d", TREE_DEPTH_MAX);
+	const uint64_t beyond = nest(r, last, "d", 1);
+	const uint64_t within = fixture_create(f, last, "a", "");
+	const uint64_t deep = fixture_create(f, beyond, "a", "");
+
+	assert_int_equal(r->last.ino, last);
+	assert_int_equal(r->last.path_len, EVENT_PATH_MAX);
+	fixture_raise_version(f, CLUSTER_VERSION_DEPTH_LIMIT);
+	append(f, within);
+	assert_int_equal(r->last.ino, last);
+	forget(r);
+	append(f, deep);
+	assert_int_equal(revision_of(f, deep), r->last.revision);
+	assert_int_equal(r->last.type, S_IFDIR);
+	assert_int_equal(fixture_rename(f, beyond, "a", ROOT, "a", 0), 0);
+	expect(r, "modify .\nmodify .\ncreate a\n");
+	assert_int_equal(fixture_rmdir(f, last, "d"), 0);
+}
+
+static void paths_follow_renamed_ancestors(void **state)
+{
+	struct recorder *r = *state;
+	struct store_fixture *f = r->f;
+	const uint64_t top = nest(r, ROOT, "fifteen_letters", 1);
+	const uint64_t ino =
+		fixture_create(f, nest(r, top, "sixteen__letters", 1), "a", "");
+
+	forget(r);
+	append(f, ino);
+	expect(r, "modify fifteen_letters/sixteen__letters/a\n");
+	assert_int_equal(
+		fixture_rename(f, top, "sixteen__letters", ROOT, "b", 0), 0);
+	forget(r);
+	append(f, ino);
+	expect(r, "modify b/a\n");
+}
+
 static void a_snapshot_is_reported_and_brings_its_revision(void **state)
 {
 	struct recorder *r = *state;
 	struct store_fixture *other = fixture_new();
 	char copy[TEMPDIR_MAX + 8];
 	struct err err;
+	uint64_t dir;
 
 	fixture_raise_version(other, CLUSTER_VERSION_EVENTS);
-	(void)fixture_mkdir(other, ROOT, "d");
+	dir = fixture_mkdir(other, ROOT, "d");
+	assert_int_equal(nest(r, ROOT, "old", 1), dir);
+	(void)nest(r, dir, "old", 1);
 	assert_int_equal(store_flush(other->store, &other->index), 0);
 	fixture_close(other);
 	(void)snprintf(copy, sizeof(copy), "%s/copy", r->f->dir);
@@ -325,6 +380,10 @@ static void a_snapshot_is_reported_and_brings_its_revision(void **state)
 	assert_int_equal(store_replace(r->f->store, copy, &err), 0);
 	expect(r, "replaced\n");
 	assert_int_equal(store_revision(r->f->store), 2);
+	r->f->index = other->index;
+	r->last.revision = 0;
+	(void)fixture_mkdir(r->f, dir, "e");
+	expect(r, "create d/e\n");
 	fixture_free(other);
 }
 
@@ -381,6 +440,8 @@ int main(void)
 		TEST(renames_report_both_paths),
 		TEST(a_linked_file_is_reported_under_its_first_name),
 		TEST(a_path_that_is_too_long_is_reported_at_an_ancestor),
+		TEST(the_depth_limit_begins_with_its_cluster_version),
+		TEST(paths_follow_renamed_ancestors),
 		TEST(a_snapshot_is_reported_and_brings_its_revision),
 		cmocka_unit_test(
 			restarts_and_sweeps_do_not_change_random_events),

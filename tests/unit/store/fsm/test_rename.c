@@ -11,6 +11,7 @@
 
 #include <cmocka.h>
 
+#include "store/format/version.h"
 #include "tests/lib/fixtures/store_check.h"
 #include "tests/lib/fixtures/store_fixture.h"
 
@@ -217,6 +218,39 @@ static void a_directory_does_not_move_below_itself(void **state)
 		-EINVAL);
 }
 
+static void no_directory_is_put_below_the_depth_limit(void **state)
+{
+	struct tree *t = *state;
+	struct store_fixture *f = t->f;
+	struct command mkdir = {
+		.type = COMMAND_MKDIR, .name = "new", .name_len = 3};
+	uint64_t dir = t->d;
+	uint64_t inner;
+
+	fixture_raise_version(f, CLUSTER_VERSION_DEPTH_LIMIT);
+	for (int depth = 2; depth < TREE_DEPTH_MAX; depth++) {
+		dir = fixture_mkdir(f, dir, "d");
+	}
+	assert_int_equal(fixture_rename(f, ROOT, "d", dir, "x", 0), -EINVAL);
+	mkdir.parent = fixture_mkdir(f, dir, "d");
+	assert_int_equal(fixture_run(f, mkdir), -ENAMETOOLONG);
+	assert_int_equal(fixture_rename(f, ROOT, "e", mkdir.parent, "e", 0),
+			 -ENAMETOOLONG);
+	assert_int_equal(fixture_rename(f, ROOT, "a", mkdir.parent, "a", 0), 0);
+	assert_int_equal(fixture_rename(f, mkdir.parent, "a", ROOT, "e",
+					COMMAND_EXCHANGE),
+			 -ENAMETOOLONG);
+
+	/* Subdirectories move along. A cycle remains impossible there. */
+	inner = fixture_mkdir(f, t->e, "inner");
+	assert_int_equal(fixture_rename(f, ROOT, "e", dir, "e", 0), 0);
+	assert_int_equal(fixture_rename(f, ROOT, "d", inner, "x", 0),
+			 -ENAMETOOLONG);
+	assert_int_equal(fixture_rename(f, t->e, "inner", t->e, "x", 0), 0);
+	assert_int_equal(fixture_rename(f, t->e, "x", ROOT, "x", 0), 0);
+	(void)fixture_mkdir(f, inner, "new");
+}
+
 static void the_same_name_is_left_alone(void **state)
 {
 	struct tree *t = *state;
@@ -284,6 +318,7 @@ int main(void)
 		TEST(symbolic_links_are_renamed_themselves),
 		TEST(a_missing_source_or_parent_is_refused),
 		TEST(a_directory_does_not_move_below_itself),
+		TEST(no_directory_is_put_below_the_depth_limit),
 		TEST(the_same_name_is_left_alone),
 		TEST(noreplace_replaces_nothing),
 		TEST(exchange_swaps_inodes_of_any_type),

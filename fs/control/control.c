@@ -200,6 +200,11 @@ const char *control_learner_address(const char *name)
 		       : NULL;
 }
 
+bool control_is_error(uint64_t ino)
+{
+	return ino == CONTROL_INO_MIN + CONTROL_ERROR;
+}
+
 bool control_is_snapshot(uint64_t ino)
 {
 	return ino == CONTROL_INO_MIN + CONTROL_SNAPSHOT;
@@ -350,16 +355,6 @@ static char *format_text(struct control *control, uid_t uid,
 		break;
 	}
 	UNREACHABLE("this control file has no text");
-}
-
-bool control_may_open(uint64_t ino, uid_t uid, size_t open_bytes)
-{
-	enum { OPEN_BYTES_MAX = 16 * 1024 * 1024 };
-	const bool is_large = ino == CONTROL_INO_MIN + CONTROL_METRICS ||
-			      ino == CONTROL_INO_MIN + CONTROL_LOCKS;
-
-	return !is_large || open_bytes <= OPEN_BYTES_MAX || uid == 0 ||
-	       uid == geteuid();
 }
 
 int control_read(struct control *control, uint64_t ino, uid_t uid, char **text,

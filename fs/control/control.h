@@ -73,12 +73,6 @@ uint64_t control_find(struct control *control, uint64_t parent,
 int control_getattr(struct control *control, uint64_t ino, struct inode *out);
 
 /*
- * Each open control file keeps its text, `open_bytes` in all. Returns false if
- * the user could fill the daemon's memory by opening more of this one.
- */
-bool control_may_open(uint64_t ino, uid_t uid, size_t open_bytes);
-
-/*
  * Returns the file's current contents, as the user `uid` sees them. Not for
  * .snapshot, .watch, .revision and .txn, which have handlers of their own.
  * Errors: -ENOENT, -EISDIR, -EIO, -ENOMEM. Owns: the caller frees *text.
@@ -96,6 +90,8 @@ struct control_name {
 /* Lists a directory and returns the count. Errors: -ENOENT, -ENOTDIR. */
 int control_list(struct control *control, uint64_t ino,
 		 struct control_name out[CONTROL_NAMES_MAX]);
+
+bool control_is_error(uint64_t ino);
 
 /* mkdir and rmdir in .join change the members. */
 bool control_is_join(uint64_t ino);

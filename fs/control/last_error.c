@@ -226,7 +226,11 @@ static const struct {
 	{-EINVAL, VERB_RESUME,
 	 "the only valid request is \"from REVISION\", with a revision above "
 	 "0, before the first read"},
-	{-ENFILE, VERB_OPEN, "too many descriptors of this file are open"},
+	{-ENFILE, ANY_VERB,
+	 "this user has too many files and directories open on this mount"},
+	{-ENOBUFS, ANY_VERB,
+	 "not applied: too many changes of this user are in progress on this "
+	 "node; use fewer writers at a time"},
 	{-EHOSTUNREACH, ANY_VERB, "there is no such host, or no route to it"},
 	{-EPROTONOSUPPORT, ANY_VERB,
 	 "that node runs a release that is too old for this cluster"},
@@ -360,7 +364,7 @@ static void put_fixed_reason(FILE *f, const struct failed_call *call)
 	put_error(f, call->status);
 }
 
-/* Returns the reason if it is peculiar to .stale or .snapshot, or else NULL. */
+/* Returns the reason if it is peculiar to .stale or a control file. */
 static const char *special_reason(const struct failed_call *call)
 {
 	int rv = call->status;
@@ -368,6 +372,10 @@ static const char *special_reason(const struct failed_call *call)
 	if (stale_contains(call->ino) && (rv == -EROFS || rv == -ENOLCK)) {
 		return "not applied: files under .stale cannot be changed or "
 		       "locked";
+	}
+	if (call->ino >= CONTROL_INO_MIN && rv == -ENFILE &&
+	    call->verb == VERB_OPEN) {
+		return "too many descriptors of control files are open";
 	}
 	switch (control_is_snapshot(call->ino) ? rv : 0) {
 	case -EBUSY:

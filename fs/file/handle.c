@@ -243,7 +243,9 @@ void files_note_lookup(struct files *files, const struct inode *inode)
 	}
 	mutex_lock(&files->lock);
 	file = file_get(files, inode->ino);
-	add_lookup(files, file);
+	if (file->lookups > 0 || files->looked_up_n < FILES_LOOKED_UP_MAX) {
+		add_lookup(files, file);
+	}
 	file_put(files, file);
 	mutex_unlock(&files->lock);
 }
@@ -396,6 +398,10 @@ void file_discard_provisional(struct files *files, struct file *file)
 	if (file->provisional && !file->creating && file->opens == 0) {
 		HASH_DELETE(hh_name, files->by_name, file);
 		file->provisional = false;
+		if (file->lookups > 0) {
+			file_drop_lookups(
+				files, file); /* The caller keeps it alive. */
+		}
 	}
 }
 
@@ -431,6 +437,7 @@ void handle_put(struct files *files, struct handle *handle)
 	handle->refs--;
 	if (handle->refs == 0) {
 		file_put(files, handle->file);
+		charge_clear(&handle->charge);
 		free(handle);
 	}
 }
@@ -442,7 +449,6 @@ struct handle *handle_open_control(struct files *files, char *text,
 
 	handle->text = text;
 	handle->text_len = text_len;
-	files->control_bytes += text_len;
 	mutex_lock(&files->lock);
 	DL_APPEND(files->control_handles, handle);
 	mutex_unlock(&files->lock);
@@ -471,7 +477,7 @@ struct read_view *handle_close(struct files *files, struct handle *handle)
 		mutex_lock(&files->lock);
 		DL_DELETE(files->control_handles, handle);
 		mutex_unlock(&files->lock);
-		files->control_bytes -= handle->text_len;
+		charge_clear(&handle->charge);
 		free(handle->text);
 		free(handle);
 		return NULL;

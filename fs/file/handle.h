@@ -34,6 +34,8 @@ enum {
 /* st_blksize. It makes cp(1) and others write up to 1 MiB in one call. */
 enum { FILE_BLOCK_BYTES = 1024 * 1024 };
 
+enum { FILES_LOOKED_UP_MAX = 16384 }; /* See files_note_lookup(). */
+
 struct backup;
 struct caller_ancestry;
 struct txn_file;
@@ -64,6 +66,7 @@ struct handle {
 	struct backup *backup; /* Instead of `text`, for .snapshot. */
 	struct txn_file *txn;  /* For .txn. */
 	struct watch_stream *watch_stream; /* Likewise, for .watch. */
+	struct charge charge; /* To its user; set before the reply. */
 
 	atomic_bool for_exec; /* Opened by execve(2). */
 
@@ -138,7 +141,6 @@ struct files {
 	struct handle *deferred GUARDED_BY(lock);
 	struct read_view *views GUARDED_BY(lock);
 	struct handle *control_handles GUARDED_BY(lock);
-	_Atomic size_t control_bytes;         /* The length of their texts. */
 	struct work *parked GUARDED_BY(lock); /* See deferred.c. */
 	uint64_t last_park_id GUARDED_BY(lock);
 	/* The orphan inode that the store is deleting, or deleted last. */
@@ -189,7 +191,8 @@ bool files_are_open(struct files *files, uint64_t ino);
 /*
  * Counts a kernel reference before the inode is sent in a reply. The kernel
  * opens FIFOs and sockets without a request, so they count as open for as long
- * as it knows them.
+ * as it knows them, up to FILES_LOOKED_UP_MAX. A further one that is removed
+ * while it is open keeps working, but has no attributes.
  */
 void files_note_lookup(struct files *files, const struct inode *inode);
 
@@ -276,7 +279,7 @@ void file_put(struct files *files, struct file *file) REQUIRES(files->lock);
 /* Drops all kernel references. There must be at least one. */
 void file_drop_lookups(struct files *files, struct file *file)
 	REQUIRES(files->lock);
-/* Removes the name of a provisional file that is neither open nor in flight. */
+/* Forgets a provisional file that is neither open nor in flight. */
 void file_discard_provisional(struct files *files, struct file *file)
 	REQUIRES(files->lock);
 void handle_put(struct files *files, struct handle *handle)

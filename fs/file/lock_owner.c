@@ -22,38 +22,86 @@ static struct lock_owner *find(const struct files *files, struct file *file,
 	return NULL;
 }
 
-static void add_ref(struct handle *handle, struct lock_owner *owner)
+/*
+ * Frees a reference, and its owner if that has no other reference and no
+ * request. Returns true in that case.
+ */
+static bool drop_ref(struct handle *handle, struct lock_owner_ref **link)
 {
-	struct lock_owner_ref *ref;
+	struct lock_owner_ref *ref = *link;
+	struct lock_owner *owner = ref->owner;
 
-	LL_SEARCH_SCALAR(handle->owner_refs, ref, owner, owner);
-	if (ref != NULL) {
-		return;
+	*link = ref->next;
+	charge_clear(&ref->charge);
+	free(ref);
+	if (--owner->handles > 0) {
+		return false;
 	}
-	ref = check_calloc(1, sizeof(*ref));
-	ref->owner = owner;
-	LL_PREPEND(handle->owner_refs, ref);
-	owner->handles++;
+	DL_DELETE(file_real(handle->file)->lock_owners, owner);
+	if (owner->requests > 0) {
+		return false;
+	}
+	free(owner);
+	return true;
+}
+
+/* Drops the references to owners that hold nothing. */
+static void drop_idle_refs(struct handle *handle)
+{
+	struct lock_owner_ref **link = &handle->owner_refs;
+
+	while (*link != NULL) {
+		const struct lock_owner *owner = (*link)->owner;
+
+		if (owner->session == 0 && owner->requests == 0) {
+			(void)drop_ref(handle, link);
+		} else {
+			link = &(*link)->next;
+		}
+	}
+}
+
+static struct lock_owner *add_owner(struct files *files, struct file *file,
+				    uint64_t kernel_id, uint8_t kind)
+	REQUIRES(files->lock)
+{
+	struct lock_owner *owner = check_calloc(1, sizeof(*owner));
+
+	owner->kernel_id = kernel_id;
+	owner->id = ++files->last_owner_id;
+	owner->ino = file->ino;
+	owner->kind = kind;
+	DL_APPEND(file->lock_owners, owner);
+	return owner;
 }
 
 struct lock_owner *lock_owner_begin(struct files *files, struct handle *handle,
 				    uint64_t kernel_id, uint8_t kind)
 {
+	struct charge charge = charge_new(
+		handle->charge.shares, handle->charge.uid, SHARE_LOCK_OWNERS);
+	struct lock_owner_ref *ref;
 	struct lock_owner *owner;
 
 	mutex_lock(&files->lock);
 	owner = find(files, handle->file, kernel_id, kind);
-	if (owner == NULL) {
-		struct file *file = file_real(handle->file);
-
-		owner = check_calloc(1, sizeof(*owner));
-		owner->kernel_id = kernel_id;
-		owner->id = ++files->last_owner_id;
-		owner->ino = file->ino;
-		owner->kind = kind;
-		DL_APPEND(file->lock_owners, owner);
+	LL_SEARCH_SCALAR(handle->owner_refs, ref, owner, owner);
+	if (ref == NULL) {
+		drop_idle_refs(handle);
+		if (!charge_add(&charge, 1)) {
+			mutex_unlock(&files->lock);
+			return NULL;
+		}
+		if (owner == NULL) {
+			owner = add_owner(files, file_real(handle->file),
+					  kernel_id, kind);
+		}
+		ref = check_malloc(sizeof(*ref));
+		*ref = (struct lock_owner_ref){.owner = owner,
+					       .charge = charge};
+		LL_PREPEND(handle->owner_refs, ref);
+		owner->handles++;
 	}
-	add_ref(handle, owner);
 	owner->requests++;
 	mutex_unlock(&files->lock);
 	return owner;
@@ -271,27 +319,19 @@ bool lock_owner_any_on_file(struct files *files, const struct handle *handle)
 bool lock_owner_detach(struct files *files, struct handle *handle,
 		       struct lock_identity *identity)
 {
-	struct lock_owner_ref *ref;
-	struct lock_owner *unused = NULL;
+	bool found;
 
 	*identity = (struct lock_identity){0};
 	mutex_lock(&files->lock);
-	ref = handle->owner_refs;
-	if (ref != NULL) {
-		struct lock_owner *owner = ref->owner;
+	found = handle->owner_refs != NULL;
+	if (found) {
+		const struct lock_identity last =
+			identity_of(handle->owner_refs->owner);
 
-		handle->owner_refs = ref->next;
-		owner->handles--;
-		if (owner->handles == 0) {
-			DL_DELETE(file_real(handle->file)->lock_owners, owner);
-			if (owner->requests == 0) {
-				*identity = identity_of(owner);
-				unused = owner;
-			}
+		if (drop_ref(handle, &handle->owner_refs)) {
+			*identity = last;
 		}
 	}
 	mutex_unlock(&files->lock);
-	free(unused);
-	free(ref);
-	return ref != NULL;
+	return found;
 }

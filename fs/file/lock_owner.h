@@ -9,7 +9,9 @@
  *
  * An owner lives until the last handle that it used is closed, which releases
  * its locks. This applies to every kind of lock, because the kernel neither
- * distinguishes OFD locks from POSIX locks nor sends an unlock for them.
+ * distinguishes OFD locks from POSIX locks nor sends an unlock for them. Any
+ * number of processes may inherit a handle, so it also forgets the owners that
+ * hold nothing when a new one uses it.
  *
  * Locks belong to the node's session and are lost when it expires. A "fence" is
  * the session that an operation depends on, or 0 for none. A write is applied
@@ -39,6 +41,7 @@ struct lock_owner {
 struct lock_owner_ref {
 	struct lock_owner_ref *next;
 	struct lock_owner *owner;
+	struct charge charge; /* To the user who opened the handle. */
 };
 
 /* Identifies an owner to the cluster. Session 0: it holds no locks. */
@@ -49,7 +52,10 @@ struct lock_identity {
 	uint8_t kind;
 };
 
-/* Begins a request, adding the owner if needed. lock_owner_end() follows. */
+/*
+ * Begins a request, adding the owner if needed. lock_owner_end() follows.
+ * Returns NULL if the handle's user has no share of lock owners left.
+ */
 struct lock_owner *lock_owner_begin(struct files *files, struct handle *handle,
 				    uint64_t kernel_id, uint8_t kind);
 /* Begins an unlock. Returns NULL if the owner has no locks or requests. */

@@ -11,6 +11,8 @@
 #include "fs/file/deferred.h"
 #include "fs/ops/handlers.h"
 
+enum { ORPHAN_BYTES_ALLOWED = 1 << 30 }; /* Whatever the quota. */
+
 /* Returns false if the node may be missing changes without knowing it. */
 static bool has_contact(struct fs *fs)
 {
@@ -130,6 +132,42 @@ int fs_check_name(uint64_t parent, const char *name)
 int fs_check_writable(struct fs *fs)
 {
 	return node_state_may_serve(node_state(fs->node)) ? 0 : -EROFS;
+}
+
+int fs_charge(struct request *r, enum share_kind kind, size_t amount)
+{
+	r->charge = charge_new(&fs_of(r)->shares, r->uid, kind);
+	if (charge_add(&r->charge, amount)) {
+		return 0;
+	}
+	return kind == SHARE_HANDLES ? -ENFILE : -ENOBUFS;
+}
+
+/*
+ * The quota does not count orphan inodes, so they could fill the disk. Every
+ * removed file is an orphan for a moment, which needs a generous limit.
+ */
+static bool has_too_many_orphans(struct fs *fs)
+{
+	const uint64_t quota = fs->options->quota_bytes;
+	struct store_usage usage;
+
+	store_usage(fs->store, &usage);
+	return quota != 0 && usage.orphan_bytes / 2 > quota &&
+	       usage.orphan_bytes > ORPHAN_BYTES_ALLOWED;
+}
+
+int fs_admit_data(struct request *r)
+{
+	struct fs *fs = fs_of(r);
+
+	if (!shares_is_privileged(&fs->shares, r->uid) &&
+	    has_too_many_orphans(fs)) {
+		r->reason = "not applied: removed files that are still open on "
+			    "this node hold more than twice --quota-bytes";
+		return -ENOSPC;
+	}
+	return fs_charge(r, SHARE_CHANGES, sizeof(*r) + r->capacity);
 }
 
 void fs_begin_read(struct request *r, uint64_t ino, request_step step)

@@ -129,6 +129,18 @@ int fs_check_name(uint64_t parent, const char *name);
 int fs_check_writable(struct fs *fs);
 
 /*
+ * Charges the request's user, once for each request.
+ * Errors: -ENFILE for SHARE_HANDLES, or else -ENOBUFS.
+ */
+int fs_charge(struct request *r, enum share_kind kind, size_t amount);
+
+/*
+ * Admits a change that may need space, and charges for its buffer.
+ * Errors: -ENOBUFS; -ENOSPC removed files that are open take too much space.
+ */
+int fs_admit_data(struct request *r);
+
+/*
  * Runs the step once the store may be read for the kernel's inode `ino`: after
  * the read barrier, or at once under .stale. There the step gets the result of
  * node_check_local_tree().

@@ -277,5 +277,5 @@ void fs_op_copy_file_range(fuse_req_t req, fuse_ino_t ino_in, off_t off_in,
 	c->io.base.ino = ino_out;
 	c->io.base.handle = source;
 	c->io.offset = (uint64_t)off_out;
-	copy_start(&c->io.base, 0);
+	copy_start(&c->io.base, fs_admit_data(&c->io.base));
 }

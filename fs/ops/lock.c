@@ -288,6 +288,12 @@ static void lock_start(struct request *r, int status)
 	}
 	lock->owner = lock_owner_begin(&fs->files, r->handle, c->lock.owner,
 				       c->lock.kind);
+	if (lock->owner == NULL) {
+		r->reason = "too many processes lock files that this user has "
+			    "open on this mount";
+		request_reply(r, -ENOLCK);
+		return;
+	}
 	r->proposal.fence =
 		lock_owner_lock_fence(&fs->files, r->handle, lock->owner);
 	c->ino = lock->owner->ino;

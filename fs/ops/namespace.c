@@ -78,8 +78,14 @@ static struct request *new_name_request(fuse_req_t req, uint64_t parent,
 	if (r == NULL) {
 		return NULL;
 	}
-	commit_name(fs, parent, name);
 	request_set_name(r, parent, name);
+	rv = fs_charge(r, SHARE_CHANGES,
+		       sizeof(struct name_request) + NAMES_BYTES);
+	if (rv != 0) {
+		request_reply(r, rv);
+		return NULL;
+	}
+	commit_name(fs, parent, name);
 	r->proposal.command.type = type;
 	r->proposal.command.uid = r->uid;
 	r->proposal.command.gid = r->gid;
@@ -514,7 +520,7 @@ void fs_op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr,
 	r->ino = ino;
 	r->handle = fi == NULL ? NULL : handle_of(fi);
 	setattr_fill(&r->proposal.command, attr, to_set);
-	setattr_start(r, 0);
+	setattr_start(r, r->proposal.command.size > 0 ? fs_admit_data(r) : 0);
 }
 
 /*
@@ -541,5 +547,5 @@ void fs_op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset,
 	r->proposal.command.flags = COMMAND_GROW;
 	r->proposal.command.set = COMMAND_SET_SIZE;
 	r->proposal.command.size = (uint64_t)offset + (uint64_t)length;
-	setattr_start(r, 0);
+	setattr_start(r, fs_admit_data(r));
 }

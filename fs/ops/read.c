@@ -365,6 +365,9 @@ static void open_control(struct fs *fs, fuse_req_t req, uint64_t ino,
 			 struct fuse_file_info *fi)
 {
 	const uid_t uid = fuse_req_ctx(req)->uid;
+	struct charge charge =
+		charge_new(&fs->shares, uid,
+			   control_is_error(ino) ? SHARE_ERROR : SHARE_CONTROL);
 	struct handle *handle;
 	size_t len;
 	char *text;
@@ -374,16 +377,20 @@ static void open_control(struct fs *fs, fuse_req_t req, uint64_t ino,
 		request_reject(req, VERB_OPEN, ino, NULL, -EACCES);
 		return;
 	}
-	if (!control_may_open(ino, uid, fs->files.control_bytes)) {
-		request_reject(req, VERB_OPEN, ino, NULL, -ENFILE);
-		return;
-	}
 	rv = control_read(&fs->control, ino, uid, &text, &len);
 	if (rv != 0) {
 		(void)fuse_reply_err(req, -rv);
 		return;
 	}
-	handle = handle_open_control(&fs->files, text, len);
+	if (!charge_add(&charge, sizeof(*handle) + len)) {
+		free(text);
+		request_reject(req, VERB_OPEN, ino, NULL, -ENFILE);
+		return;
+	}
+	/* A text may come in a much larger buffer. */
+	handle = handle_open_control(&fs->files, check_realloc(text, len + 1),
+				     len);
+	handle->charge = charge;
 	fi->fh = (uintptr_t)handle;
 	fi->direct_io = 1;
 	fi->noflush = 1;
@@ -503,6 +510,7 @@ static void open_start(struct request *r, int status)
 		return;
 	}
 	r->handle = handle_open(&fs->files, r->ino, r->tid);
+	r->handle->charge = charge_move(&r->charge);
 	r->handle->for_exec =
 		(open_request_of(r)->open_flags & OPEN_FOR_EXEC) != 0;
 	if (!r->handle->for_exec ||
@@ -549,7 +557,7 @@ void fs_op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	if (r != NULL) {
 		r->ino = ino;
 		open_request_of(r)->open_flags = fi->flags;
-		open_start(r, 0);
+		open_start(r, fs_charge(r, SHARE_HANDLES, 1));
 	}
 }
 

@@ -8,9 +8,9 @@
  * errors of write(2) but not of close(2). A create or an O_TRUNC is usually
  * deferred and commits with the first WRITE (see deferred.h).
  *
- * Errors: -EROFS and -ENOSPC nothing was changed; -ETIMEDOUT outcome unknown;
- * -EINTR cancelled; and the result codes of the store.
- * Thread: FUSE workers, the work queue, the loop and the apply thread.
+ * Errors: -EROFS, -ENOSPC and -ENOBUFS nothing was changed; -ETIMEDOUT outcome
+ * unknown; -EINTR cancelled; and the result codes of the store. Thread: FUSE
+ * workers, the work queue, the loop and the apply thread.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -36,6 +36,7 @@ static void reply_create(struct request *r, struct handle *handle,
 	struct fuse_entry_param entry;
 
 	sqlite_wal_lookup(&fs->wal, inode->ino, r->proposal.command.name);
+	handle->charge = charge_move(&r->charge);
 	handle->keeps_view = open_is_read_only(flags);
 	reply_fill_entry(&entry, inode);
 	fi.fh = (uintptr_t)handle;
@@ -190,6 +191,11 @@ void fs_op_create(fuse_req_t req, fuse_ino_t parent, const char *name,
 	}
 	open_request_of(r)->open_flags = fi->flags;
 	request_set_name(r, parent, name);
+	rv = fs_charge(r, SHARE_HANDLES, 1);
+	if (rv != 0) {
+		request_reply(r, rv);
+		return;
+	}
 	c = &r->proposal.command;
 	c->type = COMMAND_CREATE;
 	c->mode = mode & 07777;
@@ -265,5 +271,5 @@ void fs_op_write(fuse_req_t req, fuse_ino_t ino, const char *buf, size_t size,
 	io->lock_owner = fi->lock_owner;
 	r->proposal.command.data = request_copy(r, buf, size);
 	r->proposal.command.data_len = (uint32_t)size;
-	write_start(r, 0);
+	write_start(r, fs_admit_data(r));
 }

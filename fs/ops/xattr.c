@@ -245,6 +245,7 @@ void fs_op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
 {
 	struct request *r = change_new(req, ino, name, size, VERB_SETXATTR);
 	struct command *c;
+	int rv;
 
 	if (r == NULL) {
 		return;
@@ -255,7 +256,10 @@ void fs_op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
 	c->data_len = (uint32_t)size;
 	c->flags = (flags & XATTR_CREATE) != 0 ? COMMAND_XATTR_CREATE : 0;
 	c->flags |= (flags & XATTR_REPLACE) != 0 ? COMMAND_XATTR_REPLACE : 0;
-	change_start(r, builtin_xattr_rewrite(r, xattr_of(r)->builtin));
+	rv = fs_admit_data(r);
+	change_start(r,
+		     rv != 0 ? rv
+			     : builtin_xattr_rewrite(r, xattr_of(r)->builtin));
 }
 
 void fs_op_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name)

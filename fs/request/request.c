@@ -83,6 +83,7 @@ void request_free(struct request *r)
 {
 	struct requests *requests = r->requests;
 
+	charge_clear(&r->charge);
 	free(r);
 	atomic_fetch_sub(&requests->in_flight, 1);
 }
@@ -438,8 +439,7 @@ static void set_caller(struct request *r)
 	struct command *c = &r->proposal.command;
 
 	c->caller_uid = r->uid;
-	c->has_caller = c->type != COMMAND_LOCK &&
-			c->type != COMMAND_LOCK_CANCEL &&
+	c->has_caller = c->type != COMMAND_LOCK_CANCEL &&
 			(c->flags & COMMAND_NO_EXTEND) == 0 &&
 			store_cluster_version(r->requests->store) >=
 				CLUSTER_VERSION_EVENTS;

@@ -26,6 +26,7 @@
 #include "cluster/node/node.h"
 #include "fs/control/last_error.h"
 #include "fs/request/barrier_reuse.h"
+#include "fs/request/share.h"
 #include "fs/request/workqueue.h"
 
 enum { INTERRUPT_GRACE_MS = 1000 };
@@ -111,6 +112,8 @@ struct request {
 	/* The inode as the kernel knows it; 0 for a call on a name. */
 	uint64_t ino;
 	struct handle *handle; /* The open file, or NULL. Opaque here. */
+
+	struct charge charge; /* Cleared when the request is freed. */
 
 	/* The result of the proposal. */
 	struct inode inode;

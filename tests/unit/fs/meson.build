@@ -128,6 +128,7 @@ unit_tests += {
     'wrap': ['store_dir_next'],
   },
   'fs/ops/readdir_cookie': {'deps': [fs_dep]},
+  'fs/ops/shares': {'deps': [fake_dep, fs_dep, cluster_dep]},
   'fs/ops/write': {'deps': [fake_dep, fs_dep, cluster_dep]},
   'fs/ops/builtin_xattr': {'deps': [fake_dep, fs_dep, cluster_dep]},
   'fs/ops/xattr': {'deps': [fake_dep, fs_dep, cluster_dep]},

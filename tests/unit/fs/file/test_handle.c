@@ -72,6 +72,35 @@ static void a_fifo_is_open_while_the_kernel_knows_it(void **state)
 	assert_false(files_are_open(&f->fs->files, INO));
 }
 
+static void the_known_fifos_are_limited(void **state)
+{
+	struct deferred_fixture *f = *state;
+	struct inode inode = {.ino = INO, .mode = S_IFIFO};
+
+	for (; inode.ino <= INO + FILES_LOOKED_UP_MAX; inode.ino++) {
+		files_note_lookup(&f->fs->files, &inode);
+	}
+	assert_true(files_are_open(&f->fs->files, inode.ino - 2));
+	assert_false(files_are_open(&f->fs->files, inode.ino - 1));
+	release_all(f->fs);
+}
+
+/* The kernel may cache the name of each failed create indefinitely. */
+static void a_discarded_create_leaves_nothing_behind(void **state)
+{
+	struct deferred_fixture *f = *state;
+	struct files *files = &f->fs->files;
+	struct handle *h = deferred_fixture_create(f, true);
+	const struct file *file;
+
+	deferred_suspend(files, h);
+	release_handle(f->fs, h);
+	mutex_lock(&files->lock);
+	file = file_find(files, INO);
+	mutex_unlock(&files->lock);
+	assert_null(file);
+}
+
 static void a_lookup_does_not_open_a_regular_file(void **state)
 {
 	struct deferred_fixture *f = *state;
@@ -99,6 +128,8 @@ int main(void)
 		DEFERRED_TEST(a_file_is_open_until_its_last_handle_is_closed),
 		DEFERRED_TEST(an_open_during_deletion_is_marked_late),
 		DEFERRED_TEST(a_fifo_is_open_while_the_kernel_knows_it),
+		DEFERRED_TEST(the_known_fifos_are_limited),
+		DEFERRED_TEST(a_discarded_create_leaves_nothing_behind),
 		DEFERRED_TEST(a_lookup_does_not_open_a_regular_file),
 		DEFERRED_TEST(a_create_in_flight_does_not_keep_a_file_open),
 	};

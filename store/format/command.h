@@ -164,7 +164,8 @@ enum command_flag {
 	COMMAND_GROW = 1 << 21, /* Never reduce the size. */
 	/*
 	 * `uid` is an unprivileged caller. Unless it owns the file, the command
-	 * may change only what a write would, or it fails with -EPERM.
+	 * may change only what a write would, or it fails with -EPERM. In a
+	 * LOCK, `caller_uid` is one, and is limited to its share of the locks.
 	 */
 	COMMAND_BY_USER = 1 << 22,
 };
@@ -205,6 +206,9 @@ struct store_lock {
 	uint64_t start;
 	uint64_t end; /* Inclusive. */
 	uint32_t pid; /* Process ID on the session's node. */
+	/* Not in a command, whose caller applies. Older locks have none. */
+	uint32_t uid;
+	bool has_uid;
 	uint8_t kind;
 	uint8_t type;
 };

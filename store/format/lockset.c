@@ -45,6 +45,37 @@ static void put_lock(struct bytes_writer *w, const struct store_lock *lock)
 	bytes_put_u8(w, lock->type);
 }
 
+/* Numbers the held locks and then the waiting requests. */
+static struct store_lock *lock_at(const struct lockset *set, size_t i)
+{
+	return i < set->n_held ? &set->held[i]
+			       : &set->waiting[i - set->n_held].lock;
+}
+
+/* Returns the number of user IDs in the encoding: all or none. */
+static size_t count_uids(const struct lockset *set)
+{
+	const size_t n = set->n_held + set->n_waiting;
+
+	for (size_t i = 0; i < n; i++) {
+		if (lock_at(set, i)->has_uid) {
+			return n;
+		}
+	}
+	return 0;
+}
+
+static void get_uids(struct bytes_reader *r, struct lockset *set)
+{
+	for (size_t i = 0; i < set->n_held + set->n_waiting; i++) {
+		struct store_lock *lock = lock_at(set, i);
+
+		lock->uid = bytes_get_u32(r);
+		lock->has_uid = lock->uid != STORE_UID_UNKNOWN;
+	}
+	r->failed |= count_uids(set) == 0;
+}
+
 static int compare(uint64_t a, uint64_t b)
 {
 	return a < b ? -1 : a > b;
@@ -96,6 +127,9 @@ int lockset_decode(struct lockset *out, const void *buf, size_t len)
 	}
 	out->n_held = n_held;
 	out->n_waiting = n_waiting;
+	if (r.left > 0) {
+		get_uids(&r, out);
+	}
 	return r.failed || r.left > 0 ? -EBADMSG : 0;
 }
 
@@ -105,7 +139,8 @@ size_t lockset_len(const struct lockset *set)
 		return 0;
 	}
 	return LOCKSET_HEADER_LEN + set->n_held * LOCKSET_HELD_LEN +
-	       set->n_waiting * LOCKSET_WAITING_LEN;
+	       set->n_waiting * LOCKSET_WAITING_LEN +
+	       count_uids(set) * LOCKSET_UID_LEN;
 }
 
 void lockset_encode(const struct lockset *set, uint8_t *out)
@@ -121,7 +156,13 @@ void lockset_encode(const struct lockset *set, uint8_t *out)
 		put_lock(&w, &set->waiting[i].lock);
 		bytes_put_u64(&w, set->waiting[i].seq);
 	}
-	CHECK(!w.failed && w.left == 0);
+	for (size_t i = 0; w.left > 0; i++) {
+		const struct store_lock *lock = lock_at(set, i);
+
+		bytes_put_u32(&w,
+			      lock->has_uid ? lock->uid : STORE_UID_UNKNOWN);
+	}
+	CHECK(!w.failed);
 }
 
 /* ---- Queries -------------------------------------------------------- */
@@ -203,6 +244,55 @@ bool lockset_is_waiting(const struct lockset *set, uint64_t session,
 	return false;
 }
 
+/* ---- Users ---------------------------------------------------------- */
+
+void lock_tally_add(struct lock_tally *tally, uint32_t uid, int64_t weight)
+{
+	if (tally->n == 0 || tally->at[tally->n - 1].uid != uid) {
+		check_grow((void **)&tally->at, tally->n, &tally->size,
+			   sizeof(tally->at[0]));
+		tally->at[tally->n++] = (struct lock_user){.uid = uid};
+	}
+	tally->at[tally->n - 1].weight += weight;
+}
+
+void lock_tally_add_set(struct lock_tally *tally, const struct lockset *set,
+			int sign)
+{
+	for (size_t i = 0; i < set->n_held + set->n_waiting; i++) {
+		const struct store_lock *lock = lock_at(set, i);
+		const int64_t weight =
+			i < set->n_held ? 1 : LOCKSET_WAITING_WEIGHT;
+
+		if (lock->has_uid) {
+			lock_tally_add(tally, lock->uid, sign * weight);
+		}
+	}
+}
+
+static int compare_users(const void *a, const void *b)
+{
+	return compare(((const struct lock_user *)a)->uid,
+		       ((const struct lock_user *)b)->uid);
+}
+
+void lock_tally_sum(struct lock_tally *tally)
+{
+	const size_t n = tally->n;
+
+	if (n > 1) {
+		qsort(tally->at, n, sizeof(tally->at[0]), compare_users);
+	}
+	tally->n = 0;
+	for (size_t i = 0; i < n; i++) {
+		if (i + 1 < n && tally->at[i + 1].uid == tally->at[i].uid) {
+			tally->at[i + 1].weight += tally->at[i].weight;
+		} else if (tally->at[i].weight != 0) {
+			tally->at[tally->n++] = tally->at[i];
+		}
+	}
+}
+
 /* ---- Changing ------------------------------------------------------- */
 
 /* Appends a range, or extends the last one if adjacent and of equal type. */
@@ -215,6 +305,8 @@ static void add_range(struct store_lock *ranges, size_t *n,
 	    last->end + 1 == range->start) {
 		last->end = range->end;
 		last->pid = range->pid;
+		last->uid = range->uid;
+		last->has_uid = range->has_uid;
 	} else {
 		ranges[(*n)++] = *range;
 	}

@@ -22,6 +22,7 @@ enum {
 	LOCKSET_HEADER_LEN = 8,
 	LOCKSET_HELD_LEN = 38,
 	LOCKSET_WAITING_LEN = 46,
+	LOCKSET_UID_LEN = 4, /* For each lock, at the end, if any has a user. */
 	/* Granting a request can split a range, which adds up to two locks. */
 	LOCKSET_WAITING_WEIGHT = 3,
 	LOCKSET_WEIGHT_MAX = 4096,
@@ -58,6 +59,23 @@ void lockset_encode(const struct lockset *set, uint8_t *out);
  * a stored set. Granting never raises it, and lockset_put() adds at most two.
  */
 size_t lockset_weight(const struct lockset *set);
+
+/* A list of weights by user. The owner zeroes it, and frees `at`. */
+struct lock_tally {
+	struct lock_user {
+		uint32_t uid;
+		int64_t weight;
+	} * at;
+	size_t n;
+	size_t size;
+};
+
+void lock_tally_add(struct lock_tally *tally, uint32_t uid, int64_t weight);
+/* Adds the locks that have a user, with `sign` 1 or -1. */
+void lock_tally_add_set(struct lock_tally *tally, const struct lockset *set,
+			int sign);
+/* Leaves one entry for each user whose sum is not 0, in order of user ID. */
+void lock_tally_sum(struct lock_tally *tally);
 
 /* Returns another owner's lock that conflicts with `want`, or NULL. */
 const struct store_lock *lockset_conflict(const struct lockset *set,

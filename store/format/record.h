@@ -131,11 +131,13 @@ enum key_kind {
 	KEY_INO_BITMAP = 'n', /* Used inode numbers of a reserved range. */
 	KEY_RESULTS = 'r',    /* Stored results, for retried commands. */
 	KEY_SESSION = 's',    /* The session itself. */
+	KEY_LOCK_USER = 'u',  /* The weight of a user's locks. */
 };
 
 /* Builds the prefix of all keys of a kind. */
 void key_kind(struct key *key, enum key_kind kind);
-/* Builds a full key for KEY_ENDED and KEY_SESSION, a prefix for other kinds. */
+/* Builds a full key for KEY_ENDED, KEY_SESSION and KEY_LOCK_USER, a prefix for
+ * other kinds. */
 void key_of(struct key *key, enum key_kind kind, uint64_t id);
 /* Builds a full key of the other kinds. */
 void key_pair(struct key *key, enum key_kind kind, uint64_t id, uint64_t part);

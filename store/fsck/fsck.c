@@ -146,6 +146,7 @@ int fsck_run(struct store *store, fsck_found_cb found_cb, void *ctx,
 	free(f.sessions.ids);
 	free(f.ranges);
 	free(f.locked);
+	free(f.lock_users.at);
 	f.counts.index = f.state.index;
 	*out = f.counts;
 	return rv;

@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include "store/format/lockset.h"
 #include "store/fsck/fsck.h"
 #include "store/state/store_i.h"
 
@@ -65,9 +66,11 @@ struct fsck {
 	size_t ranges_size;
 	struct fsck_xattrs xattrs;
 	struct id_list orphans;
-	bool has_lock_weight;       /* The next two fields are valid. */
-	uint64_t lock_total;        /* As recorded in `meta`. */
-	uint64_t lock_weight;       /* Summed over all locksets. */
+	bool has_lock_weight; /* The next two fields are valid. */
+	uint64_t lock_total;  /* As recorded in `meta`. */
+	uint64_t lock_weight; /* Summed over all locksets. */
+	struct lock_tally
+		lock_users;         /* The locksets, less the users' records. */
 	struct fsck_locked *locked; /* Sorted by inode, then session. */
 	size_t locked_n;
 	size_t locked_size;

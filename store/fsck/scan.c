@@ -79,6 +79,9 @@ static bool label_session_record(const struct key *key, struct text *out)
 		put_text(out, "locks on %" PRIu64 " of session %016" PRIx64,
 			 part, id);
 		return true;
+	case KEY_LOCK_USER:
+		put_text(out, "locks of user %" PRIu64, id);
+		return true;
 	case KEY_INO_BITMAP:
 		put_text(out, "bitmap of inodes from %" PRIu64,
 			 id + part * INOS_PER_BITMAP);

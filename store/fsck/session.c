@@ -123,6 +123,7 @@ static void add_set(struct fsck *f, const struct lockset *set, uint64_t ino)
 		add_locked(f, set->waiting[i].lock.session, ino);
 	}
 	f->lock_weight += lockset_weight(set);
+	lock_tally_add_set(&f->lock_users, set, 1);
 }
 
 /* Checks that held locks do not conflict and no request waits needlessly. */
@@ -245,10 +246,32 @@ static void check_lock_key(struct fsck *f, const struct walk *r)
 	}
 }
 
+static void check_lock_user(struct fsck *f, const struct walk *r)
+{
+	struct bytes_reader reader = bytes_reader_init(r->value, r->len);
+	const uint64_t uid = bytes_get_be64(r->key.bytes + 1);
+	const uint64_t weight = bytes_get_u64(&reader);
+
+	if (r->len != RECORD_LOCKS_LEN || uid >= STORE_UID_UNKNOWN ||
+	    weight == 0 || weight > STORE_LOCKS_MAX) {
+		FSCK_REPORT(f, r, "corrupt");
+		f->has_lock_weight = false;
+	} else {
+		lock_tally_add(&f->lock_users, (uint32_t)uid, -(int64_t)weight);
+	}
+}
+
 int fsck_locks_end(struct fsck *f)
 {
 	struct key key;
 
+	lock_tally_sum(&f->lock_users);
+	for (size_t i = 0; f->has_lock_weight && i < f->lock_users.n; i++) {
+		key_of(&key, KEY_LOCK_USER, f->lock_users.at[i].uid);
+		fsck_report(f, FAMILY_SESSION, &key,
+			    "differs from the user's locks by %" PRId64,
+			    -f->lock_users.at[i].weight);
+	}
 	for (size_t i = 0; i < f->locked_n; i++) {
 		const struct fsck_locked *locked = &f->locked[i];
 
@@ -342,6 +365,9 @@ static void check_session_record(struct fsck *f, const struct walk *r)
 		break;
 	case KEY_LOCKED:
 		check_lock_key(f, r);
+		break;
+	case KEY_LOCK_USER:
+		check_lock_user(f, r);
 		break;
 	case KEY_ENDED:
 		check_tombstone(f, r);

@@ -13,6 +13,7 @@ store_lib = static_library(
   'base/logger.c',
   'base/problem.c',
   'base/random.c',
+  'base/text.c',
   'base/thread.c',
   'db/clone.c',
   'db/manifest.c',

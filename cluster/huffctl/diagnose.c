@@ -11,8 +11,8 @@
 #include <sys/param.h>
 #include <time.h>
 
-#include "cluster/huffctl/output.h"
 #include "store/base/check.h"
+#include "store/base/text.h"
 
 enum {
 	/* A timeout should be this many times a round trip or a sync. */
@@ -399,7 +399,9 @@ static void append(struct finding *finding, const char *text)
 
 	(void)snprintf(finding->text + len, sizeof(finding->text) - len, "%s",
 		       text);
-	output_sanitise(finding->text); /* It may end inside a character. */
+	text_escape_in_place(
+		finding->text,
+		sizeof(finding->text)); /* It may end inside a character. */
 }
 
 bool diagnose_upgrade(const struct report *r, struct finding *out)

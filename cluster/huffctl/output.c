@@ -12,21 +12,7 @@
 #include <openssl/evp.h>
 
 #include "store/base/check.h"
-
-void output_sanitise(char *text)
-{
-	json_t *valid = json_string(text); /* NULL unless it is UTF-8. */
-
-	for (unsigned char *c = (unsigned char *)text; *c != '\0'; c++) {
-		if (*c < ' ' || *c == 0x7f || (*c > 0x7f && valid == NULL)) {
-			*c = '?';
-		} else if (c[0] == 0xc2 && c[1] < 0xa0) {
-			/* The C1 control characters, U+0080 to U+009F. */
-			c[0] = c[1] = '?';
-		}
-	}
-	json_decref(valid);
-}
+#include "store/base/text.h"
 
 int output_error(const struct err *err)
 {
@@ -41,7 +27,7 @@ int output_fail(enum err_exit status, const char *format, ...)
 	va_start(ap, format);
 	(void)vsnprintf(text, sizeof(text), format, ap);
 	va_end(ap);
-	output_sanitise(text);
+	text_escape_in_place(text, sizeof(text));
 	(void)fprintf(stderr, "huffctl: %s\n", text);
 	return (int)status;
 }

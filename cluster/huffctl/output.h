@@ -7,12 +7,6 @@
 
 #include "store/base/err.h"
 
-/*
- * Replaces control characters and bytes that are not valid UTF-8 with '?', in
- * place.
- */
-void output_sanitise(char *text);
-
 /* Prints the error as one line on stderr, and returns its exit status. */
 int output_error(const struct err *err);
 

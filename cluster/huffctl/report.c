@@ -7,8 +7,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "cluster/huffctl/output.h"
 #include "store/base/problem.h"
+#include "store/base/text.h"
 
 #define NUMBER_MAX                 (1LL << 53)
 
@@ -23,7 +23,7 @@ static json_t *split_lines(const char *text)
 		char line[REPORT_LINE_MAX];
 
 		(void)snprintf(line, sizeof(line), "%.*s", (int)len, text);
-		output_sanitise(line);
+		text_escape_in_place(line, sizeof(line));
 		if (json_array_append_new(lines, json_string(line)) != 0) {
 			json_decref(lines);
 			return NULL;
@@ -56,7 +56,7 @@ static void get_text(const json_t *json, const char *key, char *out,
 	const char *text = json_string_value(json_object_get(json, key));
 
 	(void)snprintf(out, size, "%s", text == NULL ? "" : text);
-	output_sanitise(out);
+	text_escape_in_place(out, size);
 }
 
 static int64_t get_number(const json_t *json, const char *key)
@@ -136,8 +136,8 @@ static void add_problem(struct report *report, const char *text,
 	(void)snprintf(out->text, sizeof(out->text), "%s", text);
 	(void)snprintf(out->remedy, sizeof(out->remedy), "%s.", remedy);
 	out->remedy[0] = (char)toupper((unsigned char)out->remedy[0]);
-	output_sanitise(out->text);
-	output_sanitise(out->remedy);
+	text_escape_in_place(out->text, sizeof(out->text));
+	text_escape_in_place(out->remedy, sizeof(out->remedy));
 }
 
 static void parse_problem(const json_t *json, struct report *report)

@@ -6,7 +6,7 @@
 #include <sys/param.h>
 
 #include "cluster/huffctl/diagnose.h"
-#include "cluster/huffctl/output.h"
+#include "store/base/text.h"
 
 enum { NAME, ADDRESS, ID, ROLE, LAG, VERSION, HEALTH, COLUMNS };
 
@@ -40,7 +40,8 @@ static void set_health(struct row *row, const struct report *report,
 		(void)snprintf(cell, size, "%.*s",
 			       (int)strcspn(report->health[0], ":"),
 			       report->health[0]);
-		output_sanitise(cell); /* It may end inside a character. */
+		text_escape_in_place(cell,
+				     size); /* It may end inside a character. */
 	} else if (!member->online && member->error[0] != '\0') {
 		(void)snprintf(cell, size, "unreachable (%s)", member->error);
 	} else if (!member->online) {

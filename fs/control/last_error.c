@@ -15,6 +15,7 @@
 #include "fs/control/control.h"
 #include "fs/control/stale.h"
 #include "store/base/check.h"
+#include "store/base/text.h"
 #include "store/format/version.h"
 
 enum { PATH_TEXT_MAX = 4096 };
@@ -79,18 +80,14 @@ void last_error_note_name(struct last_errors *last_errors, uint64_t ino,
 	mutex_unlock(&last_errors->lock);
 }
 
-/* Escapes control characters and backslashes as /proc/mounts does: \012. */
+/* Writes a name, or a reason that may contain names. */
 static void put_name(FILE *f, const char *name)
 {
-	for (const char *at = name; *at != '\0'; at++) {
-		unsigned char c = (unsigned char)*at;
+	char escaped[TEXT_ESCAPE_LEN * ERR_TEXT_MAX];
 
-		if (c < ' ' || c == 0x7f || c == '\\') {
-			(void)fprintf(f, "\\%03o", c);
-		} else {
-			(void)fputc(c, f);
-		}
-	}
+	(void)text_escape(escaped, sizeof(escaped), name, strlen(name),
+			  TEXT_NAME);
+	(void)fputs(escaped, f);
 }
 
 /* Writes the path of `ino`, as far as it is known. */
@@ -154,7 +151,9 @@ static char *path_of(struct last_errors *last_errors,
 		return NULL;
 	}
 	if (len > PATH_TEXT_MAX) {
-		memcpy(text + PATH_TEXT_MAX - 3, "...", sizeof("..."));
+		text_escape_in_place(text, PATH_TEXT_MAX -
+						   2); /* Cuts no character. */
+		memcpy(text + strlen(text), "...", sizeof("..."));
 	}
 	return text;
 }

@@ -3,15 +3,17 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include <jansson.h>
 
 #include "fs/control/paths.h"
-#include "fs/control/status.h"
 #include "store/base/check.h"
+#include "store/base/text.h"
 
 /* The search for paths occupies a FUSE worker. */
 enum { SEARCHED_NAMES_MAX = 100 * 1000 };
@@ -92,14 +94,17 @@ static json_t *node_json(const struct lock_list *list, uint64_t session)
 	return id == 0 ? json_null() : json_sprintf("%016" PRIx64, id);
 }
 
-/* JSON cannot hold invalid UTF-8, so such a path is sanitised in place. */
-static json_t *path_json(char *path)
+/* JSON cannot hold invalid UTF-8, so such a path is escaped as in .watch. */
+static json_t *path_json(const char *path)
 {
 	json_t *json = path == NULL ? json_null() : json_string(path);
 
 	if (json == NULL && path != NULL) {
-		status_sanitise(path);
-		json = json_string(path);
+		char escaped[TEXT_ESCAPE_LEN * PATH_MAX];
+
+		(void)text_escape(escaped, sizeof(escaped), path, strlen(path),
+				  TEXT_NAME);
+		json = json_string(escaped);
 	}
 	return json;
 }
@@ -122,24 +127,40 @@ static json_t *lock_json(const struct lock_list *list,
 		(json_int_t)lock->pid, "waiting", listed->waiting);
 }
 
+/* Jansson does not escape DEL. */
+static int put_json(const char *json, size_t len, void *f)
+{
+	for (size_t i = 0; i < len; i++) {
+		if ((json[i] == 0x7f ? fputs("\\u007F", f)
+				     : fputc(json[i], f)) == EOF) {
+			return -1;
+		}
+	}
+	return 0;
+}
+
 static int format(const struct lock_list *list, char **text)
 {
 	json_t *locks = json_array();
 	json_t *json = json_pack("{s:o, s:b}", "locks", locks, "truncated",
 				 list->truncated);
-	char *dumped = NULL;
-	bool ok = json != NULL;
+	size_t len;
+	FILE *f = open_memstream(text, &len);
+	bool ok = json != NULL && f != NULL;
 
 	for (size_t i = 0; ok && i < list->locks_n; i++) {
 		ok = json_array_append_new(
 			     locks, lock_json(list, &list->locks[i])) == 0;
 	}
-	if (ok) {
-		/* ASCII keeps the control codes of names off a terminal. */
-		dumped = json_dumps(json, JSON_INDENT(2) | JSON_ENSURE_ASCII);
+	/* ASCII keeps the control codes of names off a terminal. */
+	ok = ok &&
+	     json_dump_callback(json, put_json, f,
+				JSON_INDENT(2) | JSON_ENSURE_ASCII) == 0 &&
+	     fputc('\n', f) != EOF;
+	if (f != NULL && (fclose(f) != 0 || !ok)) {
+		free(*text);
+		ok = false;
 	}
-	ok = dumped != NULL && asprintf(text, "%s\n", dumped) >= 0;
-	free(dumped);
 	json_decref(json);
 	return ok ? 0 : -ENOMEM;
 }

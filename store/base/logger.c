@@ -16,6 +16,7 @@
 
 #include "store/base/check.h"
 #include "store/base/logger.h"
+#include "store/base/text.h"
 #include "store/base/thread.h"
 
 enum { LINE_MAX_BYTES = 1024, EVENT_MAX_BYTES = 48, LIMITS_MAX = 256 };
@@ -67,18 +68,12 @@ static void write_line(int fd, enum logger_level level, const char *event,
 	ssize_t written;
 	int n;
 
-	n = snprintf(line + len, LINE_MAX_BYTES - len, "%s %s %s",
-		     level_names[level], event, text);
+	n = snprintf(line + len, LINE_MAX_BYTES - len, "%s %.*s ",
+		     level_names[level], EVENT_MAX_BYTES, event);
 	CHECK(n > 0);
 	len += (size_t)n;
-	if (len > LINE_MAX_BYTES - 1) {
-		len = LINE_MAX_BYTES - 1;
-	}
-	for (size_t i = 0; i < len; i++) {
-		if ((unsigned char)line[i] < ' ' || line[i] == 0x7f) {
-			line[i] = '?';
-		}
-	}
+	len += text_escape(line + len, LINE_MAX_BYTES - len, text, strlen(text),
+			   TEXT_MESSAGE);
 	line[len++] = '\n';
 	/* A full or closed log must not stop the node. */
 	written = write(fd, line, len);

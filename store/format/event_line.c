@@ -7,28 +7,12 @@
 #include <string.h>
 
 #include "store/base/check.h"
-
-enum { ESCAPE_LEN = 5 };
+#include "store/base/text.h"
 
 static const char *const op_names[] = {
 	[EVENT_CREATE] = "create",         [EVENT_MODIFY] = "modify",
 	[EVENT_ATTRIB] = "attrib",         [EVENT_DELETE] = "delete",
 	[EVENT_MOVED_FROM] = "moved_from", [EVENT_MOVED_TO] = "moved_to",
-};
-
-/* The code points that are escaped wherever they stand. */
-static const struct {
-	uint32_t first;
-	uint32_t last;
-} escaped[] = {
-	{0x00, 0x1f},           {'\\', '\\'},
-	{0x7f, 0x9f},     /* DEL and the C1 controls. */
-	{0x061c, 0x061c}, /* The Arabic letter mark. */
-	{0x200e, 0x200f}, /* Direction marks. */
-	{0x2028, 0x202e}, /* Line separators and direction overrides. */
-	{0x2066, 0x2069}, /* Direction isolates. */
-	{0xd800, 0xdfff}, /* Surrogates, which are not valid in UTF-8. */
-	{0x110000, UINT32_MAX},
 };
 
 const char *event_op_name(enum event_op op)
@@ -37,56 +21,15 @@ const char *event_op_name(enum event_op op)
 	return op_names[op];
 }
 
-/* Returns the length of the printable character at `text`, or 0. */
-static size_t printable_len(const uint8_t *text, size_t left)
-{
-	static const uint32_t lowest[] = {0, 0, 0x80, 0x800, 0x10000};
-	uint32_t code = text[0];
-	size_t len = 1;
-
-	if (code >= 0x80) {
-		len = 2 + (size_t)(code >= 0xe0) + (size_t)(code >= 0xf0);
-		if (code < 0xc0 || code >= 0xf8 || len > left) {
-			return 0;
-		}
-		code &= 0x7fU >> len;
-	}
-	for (size_t i = 1; i < len; i++) {
-		if ((text[i] & 0xc0) != 0x80) {
-			return 0;
-		}
-		code = code << 6 | (text[i] & 0x3fU);
-	}
-	for (size_t i = 0; i < sizeof(escaped) / sizeof(escaped[0]); i++) {
-		if (code >= escaped[i].first && code <= escaped[i].last) {
-			return 0;
-		}
-	}
-	return code >= lowest[len] ? len : 0;
-}
-
 size_t event_line_format(char out[EVENT_LINE_MAX], uint64_t revision,
 			 const char *op, const char *path, size_t len)
 {
-	const uint8_t *bytes = (const uint8_t *)path;
 	size_t at;
 
 	CHECK(strlen(op) <= EVENT_LINE_OP_MAX && len <= EVENT_PATH_MAX);
 	at = (size_t)snprintf(out, EVENT_LINE_MAX, "%" PRIu64 " %s ", revision,
 			      op);
-	for (size_t i = 0; i < len;) {
-		size_t n = printable_len(bytes + i, len - i);
-
-		/* The shell's `read` strips spaces from both ends. */
-		if (n == 0 || (path[i] == ' ' && (i == 0 || i == len - 1))) {
-			at += (size_t)snprintf(out + at, EVENT_LINE_MAX - at,
-					       "\\0%03o", bytes[i++]);
-		} else {
-			memcpy(out + at, path + i, n);
-			at += n;
-			i += n;
-		}
-	}
+	at += text_escape(out + at, EVENT_LINE_MAX - at, path, len, TEXT_NAME);
 	out[at++] = '\n';
 	out[at] = '\0';
 	return at;
@@ -131,12 +74,12 @@ static bool parse_path(const char *text, size_t len, struct event_line *out)
 		uint64_t byte = (uint8_t)text[i];
 
 		if (byte == '\\') {
-			if (len - i < ESCAPE_LEN ||
-			    !parse_number(text + i + 1, ESCAPE_LEN - 1, 8,
+			if (len - i < TEXT_ESCAPE_LEN ||
+			    !parse_number(text + i + 1, TEXT_ESCAPE_LEN - 1, 8,
 					  &byte)) {
 				return false;
 			}
-			i += ESCAPE_LEN - 1;
+			i += TEXT_ESCAPE_LEN - 1;
 		} else if (byte < ' ') {
 			return false;
 		}

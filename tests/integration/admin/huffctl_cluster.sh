@@ -77,7 +77,7 @@ check "a directory of the user" limit mkdir "$WORK/m1/a:1"
 check "add cannot leave .join" exits_with 2 "not HOST:PORT" ctl member add ../b:1
 check "nor can remove" exits_with 1 "no member has" ctl member remove ../a:1
 check "the tree is unchanged" is "a:1" limit ls "$WORK/m1"
-check "errors have no control characters" exits_with 1 '"?[2J"' \
+check "errors have no control characters" exits_with 1 '"\0033[2J"' \
 	ctl leader "$(printf '\033[2J')"
 
 # ---- Leadership -------------------------------------------------------

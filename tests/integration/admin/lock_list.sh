@@ -44,7 +44,9 @@ shows() {
 	# shellcheck disable=SC2086 # A list of words.
 	limit $READER cat "$1/.locks" >"$WORK/locks" &&
 		python3 -c 'import json, sys
-whole = json.load(open(sys.argv[1], encoding="ascii"))
+text = open(sys.argv[1], encoding="ascii").read()
+assert text.replace("\n", "").isprintable()
+whole = json.loads(text)
 locks = whole["locks"]
 print(locks[:3])
 sys.exit(not eval(sys.argv[2]))' "$WORK/locks" "$2"
@@ -81,7 +83,8 @@ check "two nodes start" start_cluster 2 --session-timeout 600s
 check "there is no lock" shows "$M1" "whole == {'locks': [], 'truncated': False}"
 check "a newline, a quote and UTF-8 stay in the path" \
 	finds_path "$(printf 'a\n"\\\033\303\251')" "'/a\\n\"\\\\\\x1b\\xe9'"
-check "invalid UTF-8 is replaced" finds_path "$(printf 'b\377')" "'/b?'"
+check "invalid UTF-8 is escaped" finds_path "$(printf 'b\377')" "r'/b\\0377'"
+check "DEL stays in the path" finds_path "$(printf 'c\177')" "'/c\\x7f'"
 
 check "a private file is created" \
 	in_shell sh 'mkdir -m 700 "$1/secret" && : >"$1/secret/f"' "$M1"

@@ -18,6 +18,7 @@ unit_tests += {
     'deps': [store_dep],
     'wrap': ['pthread_create'],
   },
+  'store/base/text': {'deps': [store_dep]},
   'store/base/histogram': {'deps': [store_dep]},
   'store/base/logger': {
     'deps': [store_dep],

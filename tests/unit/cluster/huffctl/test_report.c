@@ -151,14 +151,15 @@ static void malformed_files_are_refused(void **state)
 	assert_null(report_combine(status, many, "ok\n"));
 }
 
-static void control_characters_are_replaced(void **state)
+static void control_characters_are_escaped(void **state)
 {
 	(void)state;
 	parse_changed("{'name':'a\\u001b[2J\\u007f'}",
 		      "{'name':'\\u009b\\n\\u00e9'}", "failed: \a\xff\n");
-	assert_string_equal(report.name, "a?[2J?");
-	assert_string_equal(report.members[2].name, "???\xc3\xa9");
-	assert_string_equal(report.problems[0].text, "failed: ??");
+	assert_string_equal(report.name, "a\\0033[2J\\0177");
+	assert_string_equal(report.members[2].name,
+			    "\\0302\\0233\\0012\xc3\xa9");
+	assert_string_equal(report.problems[0].text, "failed: \\0007\\0377");
 }
 
 static void members_are_found_by_address_id_or_unique_name(void **state)
@@ -335,7 +336,7 @@ static void the_daemon_supplies_the_remedy_of_a_problem(void **state)
 		      "{}", "unjoined: a?; copy the token\n");
 	assert_int_equal(report.problems_n, 1);
 	assert_int_equal(run_doctor("6.16.0"), FINDING_ERROR);
-	assert_printed("error    health       unjoined: a?\n"
+	assert_printed("error    health       unjoined: a\\0033\n"
 		       "                      Copy the token.\n");
 }
 
@@ -373,7 +374,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(malformed_files_are_refused),
-		cmocka_unit_test(control_characters_are_replaced),
+		cmocka_unit_test(control_characters_are_escaped),
 		cmocka_unit_test(
 			members_are_found_by_address_id_or_unique_name),
 		cmocka_unit_test(only_the_reason_of_this_call_is_used),

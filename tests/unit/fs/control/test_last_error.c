@@ -252,9 +252,14 @@ static void paths_are_shown_as_far_as_they_are_known(void **state)
 	last_error_note_name(r, 11, 10, "a\n\\b");
 	record_failure(f, 0, 11, "new");
 	assert_matches(last_error_text(r, 0),
-		       "mkdir /etc/a\\\\012\\\\134b/new: ");
+		       "mkdir /etc/a\\\\0012\\\\0134b/new: ");
 	record_failure(f, 0, 11, NULL);
-	assert_matches(last_error_text(r, 0), "mkdir /etc/a\\\\012\\\\134b: ");
+	assert_matches(last_error_text(r, 0),
+		       "mkdir /etc/a\\\\0012\\\\0134b: ");
+	record_failure(f, 0, ROOT, "\xc2\x9b\xe2\x80\xae\xff\xc3\xa9");
+	assert_matches(
+		last_error_text(r, 0),
+		"mkdir /\\\\0302\\\\0233\\\\0342\\\\0200\\\\0256\\\\0377\xc3\xa9: ");
 	record_failure(f, 0, ROOT, NULL);
 	assert_matches(last_error_text(r, 0), "mkdir /: ");
 	/* Another inode takes the directory's slot in the name cache. */

@@ -105,11 +105,13 @@ static void a_log_line_has_no_control_characters(void **state)
 	logger.fd = fds[1];
 	logger_event(&logger, LOGGER_DEBUG, "left-out", "%s", "");
 	logger_event(&logger, LOGGER_INFO, "node-started", "name=%s",
-		     "a\nb\033c");
+		     "a\nb\033c\xc2\x9b");
 	n = read(fds[0], line, sizeof(line) - 1);
 	assert_true(n > 0);
 	line[n] = '\0';
-	assert_non_null(strstr(line, "Z info node-started name=a?b?c\n"));
+	assert_non_null(strstr(
+		line,
+		"Z info node-started name=a\\0012b\\0033c\\0302\\0233\n"));
 	assert_int_equal(strcspn(line, "\n"), (size_t)n - 1);
 	(void)close(fds[0]);
 	(void)close(fds[1]);

@@ -64,6 +64,7 @@ struct db_iter {
 	struct db *db;
 	rocksdb_readoptions_t *options;
 	rocksdb_iterator_t *it;
+	bool positioned;
 	bool on_record; /* The current record was already returned. */
 	size_t prefix_len;
 	uint8_t *end;     /* Upper bound of the keys with the prefix. */
@@ -606,7 +607,6 @@ static struct db_iter *open_iter(struct db *db, rocksdb_readoptions_t *options,
 	}
 	disable_perf_counters();
 	iter->it = rocksdb_create_iterator(db->db, iter->options);
-	db_iter_seek(iter, iter->prefix, prefix_len);
 	return iter;
 }
 
@@ -639,6 +639,7 @@ void db_iter_close(struct db_iter *iter)
 void db_iter_seek(struct db_iter *iter, const void *key, size_t key_len)
 {
 	rocksdb_iter_seek(iter->it, key, key_len);
+	iter->positioned = true;
 	iter->on_record = false;
 }
 
@@ -646,7 +647,10 @@ int db_iter_next(struct db_iter *iter, struct db_record *out, struct err *err)
 {
 	char *message = NULL;
 
-	if (iter->on_record) {
+	/* A seek may skip many tombstones, so none is made in advance. */
+	if (!iter->positioned) {
+		db_iter_seek(iter, iter->prefix, iter->prefix_len);
+	} else if (iter->on_record) {
 		rocksdb_iter_next(iter->it);
 	}
 	iter->on_record = rocksdb_iter_valid(iter->it);

@@ -77,6 +77,7 @@ cluster_lib = static_library(
   'replica/lease.c',
   'replica/replica.c',
   'replica/rpc.c',
+  'replica/service_time.c',
   'replica/stored_state.c',
   'replica/throttle.c',
   'snapshot/compaction.c',

@@ -561,13 +561,15 @@ int store_expiry(struct store *store, uint64_t ino,
 /*
  * Lists files whose TTL has run out at `now_ms` of clock_ms(), and returns
  * their number. None of them was renewed in time by an entry up to *index. A
- * TTL starts when this node applies a renewal, opens or replaces the database,
- * or calls store_expiry_restart(). Both functions work in memory.
+ * TTL starts when this node applies a renewal, or opens or replaces the
+ * database. store_expiry_postpone() takes a gap out of the time that each has
+ * run. Both functions work in memory.
  */
 size_t store_expiry_due(struct store *store, uint64_t now_ms,
 			uint64_t inos[EXPIRY_BATCH_MAX],
 			uint64_t *index) ANY_THREAD;
-void store_expiry_restart(struct store *store, uint64_t now_ms) ANY_THREAD;
+void store_expiry_postpone(struct store *store,
+			   struct expiry_gap gap) ANY_THREAD;
 
 /* Returns the number of held locks, from memory. */
 uint64_t store_locks_held(const struct store *store) ANY_THREAD;

@@ -11,12 +11,10 @@
 
 #include "store/base/check.h"
 
-static void propose_due(struct file_expiry *expiry) ON_LOOP;
-
 static void next_batch_cb(struct loop_task *task)
 {
 	assert_on_loop();
-	propose_due(CONTAINER_OF(task, struct file_expiry, next_batch));
+	file_expiry_check(CONTAINER_OF(task, struct file_expiry, next_batch));
 }
 
 static void proposal_done(struct proposal *p, int status,
@@ -31,7 +29,7 @@ static void proposal_done(struct proposal *p, int status,
 	}
 }
 
-static void propose_due(struct file_expiry *expiry)
+void file_expiry_check(struct file_expiry *expiry)
 {
 	struct proposal *p = &expiry->proposal;
 	uint64_t index;
@@ -40,7 +38,8 @@ static void propose_due(struct file_expiry *expiry)
 	if (!expiry->leading || atomic_load(&expiry->busy)) {
 		return;
 	}
-	n = store_expiry_due(expiry->store, clock_ms(), expiry->inos, &index);
+	n = store_expiry_due(expiry->store, *expiry->served_ms, expiry->inos,
+			     &index);
 	if (n == 0) {
 		return;
 	}
@@ -58,42 +57,19 @@ static void propose_due(struct file_expiry *expiry)
 	propose_add(expiry->propose, p, uv_now(&expiry->loop->uv));
 }
 
-static void timer_cb(uv_timer_t *timer)
-{
-	assert_on_loop();
-	propose_due(CONTAINER_OF(timer, struct file_expiry, timer));
-}
-
 void file_expiry_set_leading(struct file_expiry *expiry, bool leading)
 {
-	if (expiry->leading == leading || expiry->closing) {
-		return;
-	}
 	expiry->leading = leading;
-	if (leading) {
-		store_expiry_restart(expiry->store, clock_ms());
-		CHECK(uv_timer_start(&expiry->timer, timer_cb,
-				     FILE_EXPIRY_TICK_MS,
-				     FILE_EXPIRY_TICK_MS) == 0);
-	} else {
-		CHECK(uv_timer_stop(&expiry->timer) == 0);
-	}
 }
 
 void file_expiry_init(struct file_expiry *expiry, struct loop *loop,
-		      struct store *store, struct propose *propose)
+		      struct store *store, struct propose *propose,
+		      const uint64_t *served_ms)
 {
 	*expiry = (struct file_expiry){
 		.loop = loop,
 		.store = store,
 		.propose = propose,
+		.served_ms = served_ms,
 	};
-	CHECK(uv_timer_init(&loop->uv, &expiry->timer) == 0);
-}
-
-void file_expiry_stop(struct file_expiry *expiry)
-{
-	expiry->closing = true;
-	expiry->leading = false;
-	uv_close((uv_handle_t *)&expiry->timer, NULL);
 }

@@ -1,10 +1,9 @@
 /*
  * On the leader, proposes the removal of files whose TTL has run out.
  *
- * A TTL starts on the leader's monotonic clock when the leader applies the
- * entry that sets or renews it, which is after the program made its call. A new
- * leader starts every TTL in full, because programs may have been unable to
- * renew theirs while there was none. The command names the index that the
+ * Each node starts a TTL on its monotonic clock when it applies the entry that
+ * sets or renews it, which is after the program made its call. Outages postpone
+ * it (cluster/replica/service_time.h). The command names the index that the
  * leader had applied, and spares a file that a later entry has renewed, so a
  * delayed command never removes a file early either.
  *
@@ -15,18 +14,15 @@
 #include "cluster/client/propose.h"
 #include "cluster/loop/loop.h"
 
-enum { FILE_EXPIRY_TICK_MS = 100 };
-
 struct file_expiry {
 	/* Constant. */
 	struct loop *loop;
 	struct store *store;
 	struct propose *propose;
+	const uint64_t *served_ms; /* TTLs have run until this time. */
 
 	/* Owned by the loop. */
-	uv_timer_t timer;
 	bool leading;
-	bool closing;
 	struct proposal proposal;        /* COMMAND_EXPIRE. */
 	uint64_t inos[EXPIRY_BATCH_MAX]; /* Its data. */
 
@@ -36,8 +32,10 @@ struct file_expiry {
 };
 
 void file_expiry_init(struct file_expiry *expiry, struct loop *loop,
-		      struct store *store, struct propose *propose) ON_LOOP;
-void file_expiry_stop(struct file_expiry *expiry) ON_LOOP;
+		      struct store *store, struct propose *propose,
+		      const uint64_t *served_ms) ON_LOOP;
 
-/* Starts or stops timing when this node's leadership changes. */
 void file_expiry_set_leading(struct file_expiry *expiry, bool leading) ON_LOOP;
+
+/* On the leader, proposes what is due. Call it periodically. */
+void file_expiry_check(struct file_expiry *expiry) ON_LOOP;

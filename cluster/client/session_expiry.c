@@ -94,8 +94,9 @@ static void list_done(struct job *job, int rv)
 	refresh_nodes(expiry, now_ms);
 	for (size_t i = 0;
 	     i < expiry->n_sessions && !atomic_load(&expiry->busy); i++) {
-		if (now_ms - expiry->nodes[i].seen_ms >
-		    expiry->config.session_timeout_ms) {
+		if (*expiry->config.served_ms >
+		    expiry->nodes[i].seen_ms +
+			    expiry->config.session_timeout_ms) {
 			expire(expiry, expiry->sessions[i].session);
 		}
 	}
@@ -125,6 +126,15 @@ void session_expiry_set_leading(struct session_expiry *expiry, bool leading)
 				     SESSION_EXPIRY_TICK_MS) == 0);
 	} else {
 		CHECK(uv_timer_stop(&expiry->timer) == 0);
+	}
+}
+
+void session_expiry_postpone(struct session_expiry *expiry,
+			     struct expiry_gap gap)
+{
+	for (size_t i = 0; i < expiry->n_nodes; i++) {
+		expiry->nodes[i].seen_ms +=
+			expiry_gap_since(gap, expiry->nodes[i].seen_ms);
 	}
 }
 

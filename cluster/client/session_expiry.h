@@ -5,7 +5,9 @@
  * A live connection is enough to keep a session, so no log entries are written
  * while all nodes are up. A new leader does not know how long a node has been
  * disconnected, and gives each one the full timeout. The expiry itself is a
- * command in the log, so that all replicas agree on it.
+ * command in the log, so that all replicas agree on it. Time in which the
+ * leader is paused or has no quorum does not count; see
+ * cluster/replica/service_time.h.
  *
  * Source: Ongaro, "Consensus: Bridging Theory and Practice" (2014), section
  * 6.3.
@@ -32,6 +34,7 @@ struct session_expiry_config {
 	const struct logger *logger;
 	uint64_t node_id;
 	unsigned session_timeout_ms;
+	const uint64_t *served_ms; /* Timeouts have run until this time. */
 };
 
 /* A node that has a session, and when it was last seen connected. */
@@ -69,3 +72,7 @@ void session_expiry_stop(struct session_expiry *expiry) ON_LOOP;
 /* Starts or stops the periodic check when this node's leadership changes. */
 void session_expiry_set_leading(struct session_expiry *expiry,
 				bool leading) ON_LOOP;
+
+/* Takes a gap out of the time for which each node has been disconnected. */
+void session_expiry_postpone(struct session_expiry *expiry,
+			     struct expiry_gap gap) ON_LOOP;

@@ -567,6 +567,7 @@ void replica_set_leader(struct replica *r, const struct consensus_view *view)
 		r->throttle = (struct apply_throttle){0};
 	}
 	read_index_set_leader(&r->read_index, &leader, voters, n_voters);
+	service_time_update(r, view);
 	session_expiry_set_leading(&r->session_expiry,
 				   leads && view->established);
 	file_expiry_set_leading(&r->file_expiry, leads && view->established);
@@ -677,6 +678,7 @@ void replica_attach(struct replica *r)
 		.logger = r->logger,
 		.node_id = r->datadir->node_id,
 		.session_timeout_ms = r->config.session_timeout_ms,
+		.served_ms = &r->service_time.served_ms,
 	};
 
 	CHECK(uv_timer_init(&r->loop->uv, &r->raft_timer) == 0);
@@ -685,7 +687,9 @@ void replica_attach(struct replica *r)
 	lease_attach(r);
 	session_init(&r->session, &session);
 	session_expiry_init(&r->session_expiry, &expiry);
-	file_expiry_init(&r->file_expiry, r->loop, r->store, &r->propose);
+	file_expiry_init(&r->file_expiry, r->loop, r->store, &r->propose,
+			 &r->service_time.served_ms);
+	service_time_attach(r);
 }
 
 static void append_bootstrap_entry(void *arg)
@@ -798,7 +802,8 @@ void replica_stop(struct replica *r)
 	CHECK(r->phase == REPLICA_CLOSING);
 	session_stop(&r->session);
 	session_expiry_stop(&r->session_expiry);
-	file_expiry_stop(&r->file_expiry);
+	file_expiry_set_leading(&r->file_expiry, false);
+	service_time_stop(r);
 	abort_requests(r);
 	lease_stop(r);
 	uv_close((uv_handle_t *)&r->raft_timer, NULL);

@@ -35,6 +35,7 @@
 #include "cluster/net/peer.h"
 #include "cluster/raft/consensus.h"
 #include "cluster/replica/lease.h"
+#include "cluster/replica/service_time.h"
 #include "cluster/replica/throttle.h"
 #include "store/base/check.h"
 #include "store/fsm/applier.h"
@@ -122,6 +123,7 @@ struct replica {
 	struct read_index read_index;
 	struct lease lease;
 	struct session session;
+	struct service_time service_time;
 	struct session_expiry session_expiry;
 	struct file_expiry file_expiry;
 	struct apply_throttle throttle;

@@ -8,6 +8,7 @@
 
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/param.h>
 
 /* Ten years. */
 #define EXPIRY_TTL_MAX_MS (UINT64_C(3650) * 24 * 60 * 60 * 1000)
@@ -33,6 +34,21 @@ struct record_expiry {
 	uint64_t session; /* The file is removed when it ends. Or 0. */
 	uint64_t renewed; /* Index of the entry that last restarted the TTL. */
 };
+
+/* A time on one node's clock that does not count against timeouts. */
+struct expiry_gap {
+	uint64_t from_ms;
+	uint64_t to_ms;
+};
+
+/* Returns how much of the gap comes after `start_ms`. */
+static inline uint64_t expiry_gap_since(struct expiry_gap gap,
+					uint64_t start_ms)
+{
+	const uint64_t from_ms = MAX(start_ms, gap.from_ms);
+
+	return gap.to_ms - MIN(from_ms, gap.to_ms);
+}
 
 void record_expiry_encode(const struct record_expiry *expiry,
 			  uint8_t out[RECORD_EXPIRY_LEN]);

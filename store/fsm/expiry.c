@@ -322,9 +322,9 @@ int store_expiry(struct store *store, uint64_t ino, struct record_expiry *out)
 	return rv == -ENOENT ? 0 : rv;
 }
 
-void store_expiry_restart(struct store *store, uint64_t now_ms)
+void store_expiry_postpone(struct store *store, struct expiry_gap gap)
 {
-	expiry_table_restart(&store->expiring, now_ms);
+	expiry_table_postpone(&store->expiring, gap);
 }
 
 size_t store_expiry_due(struct store *store, uint64_t now_ms,

@@ -45,19 +45,23 @@ static void sift_down(struct expiry_table *table, struct expiring_file *file)
 }
 
 /* The clock is rounded down, so a TTL takes one more millisecond. */
-static void start_ttl(struct expiring_file *file, uint64_t now_ms)
+static uint64_t duration_ms(const struct expiring_file *file)
 {
-	const uint64_t ttl_ms = file->record.ttl_ms;
-
-	file->due_ms = ttl_ms == 0 ? UINT64_MAX : now_ms + ttl_ms + 1;
+	return file->record.ttl_ms + 1;
 }
 
-void expiry_table_restart(struct expiry_table *table, uint64_t now_ms)
+/* Sifting up each file in turn builds the heap again. */
+void expiry_table_postpone(struct expiry_table *table, struct expiry_gap gap)
 {
 	mutex_lock(&table->lock);
 	for (size_t i = 0; i < table->n; i++) {
-		start_ttl(table->heap[i], now_ms);
-		sift_up(table, table->heap[i]);
+		struct expiring_file *file = table->heap[i];
+
+		if (file->record.ttl_ms != 0) {
+			file->due_ms += expiry_gap_since(
+				gap, file->due_ms - duration_ms(file));
+		}
+		sift_up(table, file);
 	}
 	mutex_unlock(&table->lock);
 }
@@ -121,7 +125,8 @@ void expiry_table_put(struct expiry_table *table, uint64_t ino,
 	table->n_ephemeral -= file->record.session != 0 ? 1 : 0;
 	table->n_ephemeral += record->session != 0 ? 1 : 0;
 	file->record = *record;
-	start_ttl(file, now_ms);
+	file->due_ms =
+		record->ttl_ms == 0 ? UINT64_MAX : now_ms + duration_ms(file);
 	sift_up(table, file);
 	sift_down(table, file);
 	mutex_unlock(&table->lock);

@@ -17,7 +17,7 @@
 
 struct expiring_file {
 	uint64_t ino;
-	/* The apply thread writes these three under the table's lock. */
+	/* These three are written under the table's lock. */
 	struct record_expiry record;
 	uint64_t due_ms; /* UINT64_MAX without a TTL. */
 	size_t position; /* In the heap. */
@@ -52,9 +52,9 @@ void expiry_table_put(struct expiry_table *table, uint64_t ino,
 /* Returns whether the file had a record. */
 bool expiry_table_remove(struct expiry_table *table, uint64_t ino);
 
-/* Starts every TTL again at `now_ms`. */
-void expiry_table_restart(struct expiry_table *table,
-			  uint64_t now_ms) ANY_THREAD;
+/* Takes a gap out of the time for which each TTL has run. */
+void expiry_table_postpone(struct expiry_table *table,
+			   struct expiry_gap gap) ANY_THREAD;
 
 /* Lists files whose TTL has run out at `now_ms`, and returns their number. */
 size_t expiry_table_due(struct expiry_table *table, uint64_t now_ms,

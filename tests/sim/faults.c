@@ -11,6 +11,7 @@
 enum {
 	SECOND_US = 1000 * 1000,
 	DURATION_MAX_US = 15 * SECOND_US,
+	PAUSE_MAX_US = 30 * SECOND_US, /* Longer than the session timeout. */
 	BUSY_RETRY_US = 1000,
 	SLOW_DISK_US = SECOND_US / 2,
 	SLOW_APPLY_US = SECOND_US / 10,
@@ -161,10 +162,21 @@ static void crash_some(void)
 	}
 }
 
-static void pause_host(struct machine *m)
+/* Pauses one machine, or several together as when their VM host stalls. */
+static void pause_some(const struct machine *m)
 {
-	m->host->paused = true;
-	m->host->resume_us = sim.now_us + 1 + sim_random_below(DURATION_MAX_US);
+	const uint64_t resume_us =
+		sim.now_us + 1 + sim_random_below(PAUSE_MAX_US);
+	const unsigned others_in_1000 = 500 * (unsigned)sim_random_below(3);
+
+	for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
+		if (machine_is_up(&machines[i]) &&
+		    (&machines[i] == m || sim_chance(others_in_1000))) {
+			sim.hosts[i].paused = true;
+			sim.hosts[i].resume_us =
+				resume_us + sim_random_below(SECOND_US);
+		}
+	}
 }
 
 static void wake_paused(void)
@@ -224,7 +236,7 @@ static void inject(struct machine *m)
 		crash_some();
 		break;
 	case 4:
-		pause_host(m);
+		pause_some(m);
 		break;
 	case 5:
 		reset_randomly(m);

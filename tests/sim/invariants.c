@@ -17,6 +17,7 @@
 #include "store/base/check.h"
 #include "store/state/store_i.h"
 #include "tests/lib/fakes/db_map.h"
+#include "tests/sim/absences.h"
 #include "tests/sim/core_hooks.h"
 #include "tests/sim/invariants.h"
 #include "tests/sim/sim.h"
@@ -239,6 +240,11 @@ static void applied(struct sim_host *host, struct store *store,
 	uint64_t hash = db_map_written() ^ n;
 	uint32_t i;
 
+	for (i = 0; i < n; i++) {
+		if (results[i].code == 0 && results[i].ended != 0) {
+			absences_check_expiry(results[i].ended);
+		}
+	}
 	/* Each node handles its orphan inodes itself, so batches may differ. */
 	for (i = 0; i < n; i++) {
 		hash = results[i].orphan ? n : hash;

@@ -164,7 +164,7 @@ static int open_node(struct machine *m, struct err *err)
 		.request_timeout_ms = 5000,
 		.election_timeout_ms = 1000,
 		.heartbeat_ms = 100,
-		.session_timeout_ms = 10000,
+		.session_timeout_ms = MACHINE_SESSION_TIMEOUT_MS,
 		.value_max_bytes = 1 << 30,
 		.disk_reserve_bytes = 1,
 		.logger = config.logger,

@@ -13,6 +13,8 @@
 #include "tests/sim/core_hooks.h"
 #include "tests/sim/sim.h"
 
+enum { MACHINE_SESSION_TIMEOUT_MS = 10000 };
+
 enum machine_state { MACHINE_OFF, MACHINE_BUSY, MACHINE_UP };
 
 struct machine {

@@ -3,6 +3,7 @@
 # ones.
 sim_lib = static_library(
   'sim',
+  'absences.c',
   'clients.c',
   'core_hooks.c',
   'faults.c',
@@ -63,7 +64,7 @@ sim_dep = declare_dependency(
 )
 
 sim_tests = {}
-foreach name : ['random', 'guards', 'failover', 'leases']
+foreach name : ['random', 'guards', 'failover', 'leases', 'timeouts']
   sim_tests += {
     name: executable(
       'test_' + name,

@@ -18,6 +18,7 @@
 #include "store/format/version.h"
 #include "tests/lib/fixtures/store_check.h"
 #include "tests/lib/fixtures/tempdir.h"
+#include "tests/sim/absences.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/invariants.h"
@@ -299,6 +300,7 @@ static void set_up(const struct simulation_config *c, const char *dir)
 	invariants_init(c->seed);
 	core_clear_recorded();
 	machines_init(&machines_config);
+	absences_start();
 	members_begin();
 	lease_reads_init();
 	lease_rule_off = c->lease_rule_off;
@@ -337,6 +339,7 @@ static void run_phases(void)
 static void tear_down(void)
 {
 	machines_fini();
+	absences_stop();
 	clients_fini();
 	invariants_fini();
 	sim_fini();

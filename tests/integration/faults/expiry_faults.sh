@@ -1,7 +1,7 @@
 #!/bin/sh
 #
-# Tests that files expire on time and never early: with renewals, jumps of the
-# wall clock, leader changes, crashes, and after a restore.
+# Tests that files and sessions expire on time and never early: with renewals,
+# jumps of the wall clock, leader changes, pauses, crashes, and after a restore.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -70,6 +70,52 @@ transfer_to() {
 	in_shell bash 'echo "n$2" >"$1/.leader"' "$M1" "$1" && node_becomes "$1" leader
 }
 
+# Changes the leader four times in a TTL, until the file is gone.
+expires_between_leaders() {
+	for i in 2 3 1 2 3 1 2 3; do
+		is_gone "$1" && return
+		transfer_to "$i" && sleep "$((TTL_MS / 4))e-3" || return 1
+	done
+	return 1
+}
+
+# pause_nodes I...: pauses them for longer than the silence that closes a
+# connection plus the session timeout.
+pause_nodes() {
+	for i; do
+		freeze "$(pid_of "$i")" || return 1
+	done
+	sleep 9
+	for i; do
+		kill -CONT "$(pid_of "$i")"
+	done
+}
+
+is_locked() {
+	limit flock -n -E 9 "$1" true
+	[ $? = 9 ]
+}
+
+# check_pause HOLDER OTHER I...: pauses the nodes I, and expects that HOLDER
+# keeps its lock and its files.
+check_pause() {
+	here=$WORK/m$1 there=$WORK/m$2
+	shift 2
+	flock --no-fork "$here/lock" sleep infinity &
+	holder=$!
+	track_pid "$holder"
+	check "a program holds a lock" poll is_locked "$there/lock"
+	check "its node has an ephemeral file" create_with "$here/live" ephemeral 1
+	check "a TTL starts" start_ttl "$here/key"
+	check "nodes $* are paused and resume" pause_nodes "$@"
+	RENEWED=$((RENEWED + 8500))
+	check "the pause does not count towards the TTL" lasts_ttl "$there/key"
+	check "the ephemeral file remains" holds "$there/live" value
+	check "the lock is still held" is_locked "$there/lock"
+	kill "$holder"
+	untrack_pid "$holder"
+}
+
 check "three nodes start" start_cluster 3
 [ "$FAILED" = 0 ] || finish
 
@@ -82,12 +128,15 @@ if [ -z "$SANITIZER" ]; then
 	rm "$CLOCKJUMP"
 fi
 
+check "a TTL starts" start_ttl "$M1/key"
+check "changes of leader do not prolong it" expires_between_leaders "$M1/key"
+check "nor do they shorten it" lasts_ttl "$M1/key"
+
 # ---- Many files -------------------------------------------------------
 
 check "many files get a long TTL" set_many 1h
 check "they cause no log entries" poll log_is_quiet
 check "they get a short TTL" set_many $((3 * TTL_MS))ms
-check "a new leader starts all TTLs together" transfer_to 2
 check "the files still exist" is "$MANY" count_many
 check "the first one expires" poll has_fewer_than "$MANY"
 check "the others follow promptly" \
@@ -101,14 +150,17 @@ check "the leader has an ephemeral file" create_with "$WORK/m$leader/lost" ephem
 check "a follower has another" create_with "$WORK/m$other/kept" ephemeral 1
 check "a TTL starts" start_ttl "$WORK/m$other/key"
 sleep $((TTL_MS / 2000))
-RENEWED=$(now_ms)
 check "the leader is killed" kill_node_of "$leader"
-check "the new leader waits for the full TTL" lasts_ttl "$WORK/m$other/key"
+check "the new leader continues the TTL" lasts_ttl "$WORK/m$other/key"
 check "the killed node's file goes" poll is_gone "$WORK/m$other/lost"
 check "the follower's file remains" holds "$WORK/m$other/kept" value
+second=$(leader_number "$other" $((other % 3 + 1)))
+check_pause $((6 - leader - second)) "$second" "$second"
 launch_node "$leader"
 check "the killed node returns" all_connected 1 2 3
 check "it has lost the file too" poll is_gone "$WORK/m$leader/key"
+
+check_pause "$other" "$leader" 1 2 3
 
 check "a node is paused" freeze "$(pid_of "$other")"
 check "its file goes with its session" poll is_gone "$WORK/m$leader/kept"

@@ -129,6 +129,7 @@ static int set_up(void **state)
 		.logger = &f->logger,
 		.node_id = SELF,
 		.session_timeout_ms = TIMEOUT_MS,
+		.served_ms = &f->clock_ms,
 	};
 	session_expiry_init(&f->expiry, &config);
 	*state = f;
@@ -257,6 +258,22 @@ static void reconnecting_restarts_the_timeout(void **state)
 	connect_peer(f, 2, true);
 	tick_after(f, 1);
 	connect_peer(f, 2, false);
+	tick_after(f, TIMEOUT_MS);
+	assert_int_equal(f->n_proposed, 0);
+	tick_after(f, 1);
+	assert_int_equal(f->n_proposed, 1);
+}
+
+static void a_gap_does_not_count(void **state)
+{
+	struct fixture *f = *state;
+	const struct expiry_gap gap = {BEGIN_MS + 1, BEGIN_MS + 1 + 60000};
+
+	assert_on_loop();
+	lead(f);
+	connect_peer(f, 2, false);
+	session_expiry_postpone(&f->expiry, gap);
+	tick_after(f, 60000);
 	tick_after(f, TIMEOUT_MS);
 	assert_int_equal(f->n_proposed, 0);
 	tick_after(f, 1);
@@ -451,6 +468,7 @@ int main(void)
 		TEST(a_connected_node_keeps_its_session),
 		TEST(a_disconnected_node_loses_its_session),
 		TEST(reconnecting_restarts_the_timeout),
+		TEST(a_gap_does_not_count),
 		TEST(an_unknown_node_counts_as_disconnected),
 		TEST(scans_are_periodic_and_do_not_overlap),
 		TEST(a_new_leader_restarts_all_timeouts),

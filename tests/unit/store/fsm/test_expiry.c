@@ -264,7 +264,7 @@ static void ephemeral_files_go_with_the_session_that_set_them(void **state)
 	assert_string_equal(deleted, "first second moved ");
 }
 
-static void reopening_and_restarting_begin_each_ttl_in_full(void **state)
+static void reopening_begins_a_ttl_in_full_and_a_gap_postpones_it(void **state)
 {
 	struct store_fixture *f = *state;
 
@@ -273,8 +273,9 @@ static void reopening_and_restarting_begin_each_ttl_in_full(void **state)
 	fixture_close(f);
 	fixture_open(f);
 	pass(f, TTL_MS);
-	store_expiry_restart(f->store, now_ms);
-	pass(f, TTL_MS);
+	store_expiry_postpone(f->store,
+			      (struct expiry_gap){now_ms - 100, now_ms + 200});
+	pass(f, 300);
 	assert_string_equal(deleted, "");
 	pass(f, 1);
 	assert_string_equal(deleted, "a ");
@@ -420,7 +421,7 @@ int main(void)
 		TEST(clearing_removing_and_replacing_end_a_ttl),
 		TEST(only_an_owned_regular_file_with_one_link_expires),
 		TEST(ephemeral_files_go_with_the_session_that_set_them),
-		TEST(reopening_and_restarting_begin_each_ttl_in_full),
+		TEST(reopening_begins_a_ttl_in_full_and_a_gap_postpones_it),
 		TEST(a_snapshot_replaces_the_expiring_files),
 		TEST(a_recovered_tree_keeps_ttls_and_loses_ephemeral_files),
 		TEST(the_number_of_files_and_each_batch_are_limited),

@@ -31,14 +31,17 @@ static void assert_due(struct expiry_table *table, const uint64_t *due_ms,
 	}
 }
 
-static void restart(struct expiry_table *table, uint64_t *due_ms,
-		    uint64_t now_ms)
+/* Postpones by each millisecond of the gap in which the TTL has started. */
+static void postpone(struct expiry_table *table, uint64_t *due_ms,
+		     struct expiry_gap gap)
 {
-	expiry_table_restart(table, now_ms);
+	expiry_table_postpone(table, gap);
 	for (uint64_t ino = 0; ino < FILES; ino++) {
-		if (due_ms[ino] != 0) {
-			due_ms[ino] = now_ms + 1 +
-				      expiry_table_get(table, ino).ttl_ms;
+		const uint64_t start_ms =
+			due_ms[ino] - 1 - expiry_table_get(table, ino).ttl_ms;
+
+		for (uint64_t ms = gap.from_ms; ms < gap.to_ms; ms++) {
+			due_ms[ino] += due_ms[ino] != 0 && ms >= start_ms;
 		}
 	}
 }
@@ -72,7 +75,9 @@ static void exactly_the_due_files_are_listed(void **state)
 			due_ms[ino] = now_ms + ttl_ms + 1;
 		}
 		if (what == 0) {
-			restart(&table, due_ms, now_ms);
+			postpone(&table, due_ms,
+				 (struct expiry_gap){now_ms - MIN(now_ms, 500),
+						     now_ms + 200});
 		}
 		assert_due(&table, due_ms, now_ms + random_below(&r, 2000));
 	}

@@ -3,15 +3,25 @@
  *
  * It polls with stat(2), which also notices a replaced symbolic link or
  * directory. The files are read once none has changed for a whole period, so
- * that a certificate and its key can be replaced one after the other. If they
- * cannot be loaded, the old credentials stay until the files change again.
+ * that a certificate and its key can be replaced one after the other.
+ *
+ * The old credentials stay if the files cannot be loaded, or if their
+ * certificate has a flaw that the one in use does not have. The files are then
+ * tried again and again, because a certificate may become valid later.
+ *
+ * At the start there is nothing to keep, so a flawed certificate is used: the
+ * clock may be wrong, or the node may work with its token.
  */
 #pragma once
 
 #include "cluster/loop/job.h"
 #include "cluster/net/credentials.h"
+#include "store/base/logger.h"
 
-enum { CREDENTIAL_WATCH_MS = 500 };
+enum {
+	CREDENTIAL_WATCH_MS = 500,
+	CREDENTIAL_WATCH_RETRY_MS = 2000,
+};
 
 /* Changes whenever one of the files does. */
 struct credential_stamp {
@@ -25,7 +35,9 @@ struct credential_stamp {
 };
 
 struct credential_watch {
-	struct credentials current; /* The loop's, once started. */
+	/* Once started, only the loop changes these, and not during the job. */
+	struct credentials current;
+	char kept[ERR_TEXT_MAX]; /* Why the files are not in use, or "". */
 
 	/* Private. */
 	struct credentials_source source; /* Its paths are copies. */
@@ -34,9 +46,12 @@ struct credential_watch {
 	struct loop *loop;
 	uv_timer_t timer;
 	struct job job;
+	uint64_t examined_ms; /* When the job last did more than polling. */
 	/* These belong to the job while it runs. */
 	struct credential_stamp seen;  /* At the last poll. */
 	struct credential_stamp tried; /* At the last attempt to load. */
+	bool is_retry; /* It must work even if no file has changed. */
+	struct tls_verdict verdict; /* The new one on `current`. */
 	struct credentials next;
 	struct err err;
 };

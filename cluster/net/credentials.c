@@ -7,10 +7,8 @@
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/ssl.h>
-#include <openssl/x509v3.h>
 
 #include "cluster/net/credential_file.h"
-#include "cluster/net/tls.h"
 #include "store/base/check.h"
 
 enum { PEM_MAX = 256 * 1024 };
@@ -196,26 +194,12 @@ static int trust(SSL_CTX *context, const char *path, STACK_OF(X509) * cas,
 	return rv;
 }
 
-/* Returns why a node with the same CAs would reject the chain, or NULL. */
-static const char *find_flaw(SSL_CTX *context, STACK_OF(X509) * chain)
-{
-	X509 *own = sk_X509_value(chain, 0);
-	int64_t until_s;
-
-	if (X509_check_purpose(own, X509_PURPOSE_SSL_CLIENT, 0) != 1 ||
-	    X509_check_purpose(own, X509_PURPOSE_SSL_SERVER, 0) != 1) {
-		return "it is not valid for both clients and servers";
-	}
-	return tls_verify(context, own, chain, &until_s);
-}
-
 static int load_certificate(struct credentials *c, const char *const *paths,
-			    const struct logger *logger, struct err *err)
+			    struct err *err)
 {
 	STACK_OF(X509) *chain = sk_X509_new_null();
 	STACK_OF(X509) *cas = sk_X509_new_null();
 	SSL_CTX *context = tls_context_new();
-	const char *why = NULL;
 	int rv;
 
 	CHECK(chain != NULL && cas != NULL);
@@ -228,14 +212,7 @@ static int load_certificate(struct credentials *c, const char *const *paths,
 		rv = trust(context, paths[CREDENTIALS_CA], cas, err);
 	}
 	if (rv == 0) {
-		c->cert_expiry_s = tls_first_expiry_s(chain);
-		c->ca_expiry_s = tls_first_expiry_s(cas);
-		why = find_flaw(context, chain);
-	}
-	if (why != NULL) {
-		logger_event(logger, LOGGER_WARNING, "certificate-invalid",
-			     "file=%s reason=\"%s\"", paths[CREDENTIALS_CERT],
-			     why);
+		c->verdict = tls_examine(context);
 	}
 	sk_X509_pop_free(chain, X509_free);
 	sk_X509_pop_free(cas, X509_free);
@@ -244,8 +221,7 @@ static int load_certificate(struct credentials *c, const char *const *paths,
 }
 
 int credentials_load(struct credentials *out,
-		     const struct credentials_source *source,
-		     const struct logger *logger, struct err *err)
+		     const struct credentials_source *source, struct err *err)
 {
 	const char *conflict = find_conflict(source);
 	struct credentials loaded = {0};
@@ -257,7 +233,7 @@ int credentials_load(struct credentials *out,
 	}
 	rv = load_tokens(&loaded, source, err);
 	if (rv == 0 && has(source, CREDENTIALS_CERT)) {
-		rv = load_certificate(&loaded, source->paths, logger, err);
+		rv = load_certificate(&loaded, source->paths, err);
 	}
 	if (rv != 0) {
 		credentials_fini(&loaded);

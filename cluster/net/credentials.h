@@ -7,10 +7,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <openssl/types.h>
-
+#include "cluster/net/tls.h"
 #include "cluster/net/token.h"
-#include "store/base/logger.h"
 
 enum {
 	CREDENTIALS_SECRETS_MAX = 2, /* The token and the accepted token. */
@@ -43,16 +41,14 @@ struct credentials {
 	char fingerprints[CREDENTIALS_SECRETS_MAX][TOKEN_FINGERPRINT];
 	SSL_CTX *token_context;       /* NULL without a token. */
 	SSL_CTX *certificate_context; /* NULL without a certificate. */
-	/* In seconds since the epoch; for the CA that expires first. */
-	int64_t cert_expiry_s;
-	int64_t ca_expiry_s;
+	struct tls_verdict verdict;   /* On the certificate. */
 	/* Whoever replaces the contents increases this. */
 	uint64_t generation;
 };
 
 /*
- * Reads the files. A certificate that has expired or that the node's own CAs
- * reject only causes a warning, because the node may work without it.
+ * Reads the files. A certificate that other nodes would reject is no error, but
+ * has a flaw in its verdict.
  *
  * Errors, with `err` filled (ERR_EXIT_USAGE): those of token_read() and
  * credential_file_read(); -EINVAL if a file is malformed or the files do not
@@ -61,8 +57,7 @@ struct credentials {
  * Thread: any but the loop.
  */
 int credentials_load(struct credentials *out,
-		     const struct credentials_source *source,
-		     const struct logger *logger, struct err *err);
+		     const struct credentials_source *source, struct err *err);
 
 /* Erases the credentials. Connections that were made with them keep working. */
 void credentials_fini(struct credentials *credentials);

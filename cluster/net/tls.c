@@ -34,6 +34,7 @@ struct tls {
 	bool established;
 	unsigned writes;           /* With the current traffic key. */
 	char failure[FAILURE_MAX]; /* "" until the session fails. */
+	const char *reason;        /* The static part of `failure`, or NULL. */
 };
 
 SSL_CTX *tls_context_new(void)
@@ -158,6 +159,7 @@ static void fail(struct tls *tls)
 	}
 	(void)snprintf(tls->failure, sizeof(tls->failure), "%s: %s", prefix,
 		       reason);
+	tls->reason = reason;
 	tls->established = false;
 	ERR_clear_error();
 }
@@ -232,13 +234,14 @@ uint8_t *tls_take_output(struct tls *tls, size_t *len)
 
 /* ---- Certificates ----------------------------------------------------- */
 
-int64_t tls_first_expiry_s(const STACK_OF(X509) * certificates)
+/* Returns when the first of chain[from] to chain[to - 1] expires. */
+static int64_t first_expiry_s(const STACK_OF(X509) * chain, int from, int to)
 {
 	int64_t first_s = INT64_MAX;
 	struct tm end;
 
-	for (int i = 0; i < sk_X509_num(certificates); i++) {
-		const X509 *certificate = sk_X509_value(certificates, i);
+	for (int i = from; i < to; i++) {
+		const X509 *certificate = sk_X509_value(chain, i);
 		int64_t end_s = 0; /* A malformed time counts as expired. */
 
 		if (ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &end) ==
@@ -250,28 +253,87 @@ int64_t tls_first_expiry_s(const STACK_OF(X509) * certificates)
 	return first_s;
 }
 
-const char *tls_verify(SSL_CTX *context, X509 *certificate,
-		       STACK_OF(X509) * chain, int64_t *until_s)
+/* Checks `certificate`; `others` may lead from it to a CA of `context`. */
+static struct tls_verdict verify(SSL_CTX *context, X509 *certificate,
+				 STACK_OF(X509) * others)
 {
 	X509_STORE_CTX *check = X509_STORE_CTX_new();
-	const char *why = NULL;
+	struct tls_verdict verdict = {0};
+	const STACK_OF(X509) * chain;
+	int first_ca;
+	int n;
 
 	CHECK(check != NULL &&
 	      X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(context),
-				  certificate, chain) == 1);
-	if (X509_verify_cert(check) == 1) {
-		*until_s = tls_first_expiry_s(X509_STORE_CTX_get0_chain(check));
-	} else {
-		why = X509_verify_cert_error_string(
+				  certificate, others) == 1);
+	if (X509_verify_cert(check) != 1) {
+		verdict.flaw = X509_verify_cert_error_string(
 			X509_STORE_CTX_get_error(check));
 	}
+	/* The last one stands in for the CA if the chain reaches none. */
+	chain = X509_STORE_CTX_get0_chain(check);
+	n = sk_X509_num(chain);
+	if (n > 0) {
+		first_ca = MIN(X509_STORE_CTX_get_num_untrusted(check), n - 1);
+		verdict.cert_expiry_s =
+			first_expiry_s(chain, 0, MAX(first_ca, 1));
+		verdict.ca_expiry_s = first_expiry_s(chain, first_ca, n);
+	}
 	X509_STORE_CTX_free(check);
-	return why;
+	return verdict;
 }
 
 const char *tls_verify_remote(const struct tls *tls, SSL_CTX *context,
 			      int64_t *until_s)
 {
-	return tls_verify(context, SSL_get0_peer_certificate(tls->ssl),
-			  SSL_get_peer_cert_chain(tls->ssl), until_s);
+	const struct tls_verdict verdict =
+		verify(context, SSL_get0_peer_certificate(tls->ssl),
+		       SSL_get_peer_cert_chain(tls->ssl));
+
+	*until_s = MIN(verdict.cert_expiry_s, verdict.ca_expiry_s);
+	return verdict.flaw;
+}
+
+/* Returns why a handshake of `context` with itself fails, or NULL. */
+static const char *try_handshake(SSL_CTX *context)
+{
+	struct tls *ends[] = {tls_new(context, true, NULL),
+			      tls_new(context, false, NULL)};
+	const char *reason = NULL;
+	size_t len = 1;
+
+	for (unsigned turn = 0; reason == NULL && len > 0; turn = 1 - turn) {
+		uint8_t *bytes;
+		uint8_t byte;
+
+		(void)tls_read(ends[turn], &byte, 1);
+		reason =
+			SSL_get_verify_result(ends[turn]->ssl) ==
+					X509_V_ERR_INVALID_PURPOSE
+				? "it is not valid for both clients and servers"
+				: ends[turn]->reason;
+		bytes = tls_take_output(ends[turn], &len);
+		if (bytes != NULL) {
+			tls_feed(ends[1 - turn], bytes, len);
+		}
+		free(bytes);
+	}
+	tls_free(ends[0]);
+	tls_free(ends[1]);
+	return reason;
+}
+
+struct tls_verdict tls_examine(SSL_CTX *context)
+{
+	STACK_OF(X509) *others = NULL;
+	struct tls_verdict verdict;
+
+	CHECK(SSL_CTX_get0_chain_certs(context, &others) == 1);
+	verdict = verify(context, SSL_CTX_get0_certificate(context), others);
+	/* This adds the purposes, and the algorithms that TLS allows. */
+	if (verdict.flaw == NULL) {
+		verdict.flaw = try_handshake(context);
+	}
+	ERR_clear_error();
+	return verdict;
 }

@@ -24,6 +24,15 @@ enum {
 
 struct tls;
 
+/* What a node can find out about its own certificate. */
+struct tls_verdict {
+	/* Why a node with the same CAs would reject it, or NULL. Static. */
+	const char *flaw;
+	/* In seconds since the epoch. Only what its chain needs counts. */
+	int64_t cert_expiry_s;
+	int64_t ca_expiry_s;
+};
+
 /* Returns a context that trusts no certificate. Owns: SSL_CTX_free(). */
 SSL_CTX *tls_context_new(void);
 
@@ -62,18 +71,19 @@ void tls_write(struct tls *tls, const uint8_t *bytes, size_t len);
 uint8_t *tls_take_output(struct tls *tls, size_t *len);
 
 /*
- * Checks a certificate against the CAs of `context`; `chain` may lead to one of
- * them. Returns NULL and the time until which that holds, or else the reason.
+ * Checks the remote end of a session with certificates against the CAs of
+ * `context`. Returns NULL and the time until which that holds, or else the
+ * reason.
  */
-const char *tls_verify(SSL_CTX *context, X509 *certificate,
-		       STACK_OF(X509) * chain, int64_t *until_s);
-
-/* Like tls_verify(), for the remote end of a session with certificates. */
 const char *tls_verify_remote(const struct tls *tls, SSL_CTX *context,
 			      int64_t *until_s);
 
-/* Returns when the first of them expires, in seconds since the epoch. */
-int64_t tls_first_expiry_s(const STACK_OF(X509) * certificates);
+/*
+ * Examines the certificate of `context` with a handshake between two of its
+ * sessions, which takes milliseconds. Other threads may use `context`
+ * meanwhile.
+ */
+struct tls_verdict tls_examine(SSL_CTX *context);
 
 /* Returns OpenSSL's text for its last error in this thread. */
 const char *tls_last_reason(void);

@@ -24,6 +24,7 @@ enum {
 	NODE_ADDRESS_MAX = 256,
 	NODE_TOKEN_MIN = 16, /* Bytes; a shorter token can be guessed. */
 	NODE_TOKEN_MAX = 4096,
+	NODE_FINGERPRINT_MAX = 9,
 	NODE_RELEASE_MAX = 32,
 };
 
@@ -350,6 +351,11 @@ struct node_status {
 	/* In seconds since the epoch; 0 without a certificate. */
 	int64_t cert_expiry_s;
 	int64_t ca_expiry_s;
+	const char *cert_flaw; /* Why others reject the certificate, or NULL. */
+	/* Why changed files with credentials are not in use, or "". */
+	char credentials_kept[ERR_TEXT_MAX];
+	/* Of the token and the accepted token, or "". Not for other users. */
+	char token_fingerprints[2][NODE_FINGERPRINT_MAX];
 	uint64_t sync_us; /* Typical time of recent log syncs; 0: unknown. */
 	uint64_t disk_reserve_bytes;
 };

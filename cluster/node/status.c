@@ -16,12 +16,21 @@ static void set_reason(struct node_status *out, const char *reason)
 }
 
 static void set_credentials(struct node_status *out,
-			    const struct credentials *credentials)
+			    const struct credential_watch *watch)
 {
+	const struct credentials *credentials = &watch->current;
+
+	_Static_assert(sizeof(out->token_fingerprints) ==
+			       sizeof(credentials->fingerprints),
+		       "the fingerprints fit");
 	out->has_token = credentials->n_tokens > 0;
 	out->has_certificate = credentials->certificate_context != NULL;
-	out->cert_expiry_s = credentials->cert_expiry_s;
-	out->ca_expiry_s = credentials->ca_expiry_s;
+	out->cert_expiry_s = credentials->verdict.cert_expiry_s;
+	out->ca_expiry_s = credentials->verdict.ca_expiry_s;
+	out->cert_flaw = credentials->verdict.flaw;
+	memcpy(out->credentials_kept, watch->kept, sizeof(watch->kept));
+	memcpy(out->token_fingerprints, credentials->fingerprints,
+	       sizeof(credentials->fingerprints));
 }
 
 /* Publishes `role` unless a condition overrides it. Call it with the lock. */
@@ -48,7 +57,7 @@ static ON_LOOP void set_state(struct node *node, enum node_state role)
 	out->cluster_id = node->identity.cluster_id;
 	out->cluster_version =
 		out->cluster_id == 0 ? 0 : node->identity.cluster_version;
-	set_credentials(out, &node->credentials.current);
+	set_credentials(out, &node->credentials);
 	atomic_store(&node->status.state, out->state);
 	cond_broadcast(&node->status.changed);
 }

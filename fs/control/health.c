@@ -193,6 +193,19 @@ static void examine_disk(struct health *h, const struct node_status *s)
 	}
 }
 
+static void examine_credentials(struct health *h, const struct node_status *s)
+{
+	if (s->cert_flaw != NULL) {
+		problem_set(add(h), PROBLEM_CERTIFICATE_INVALID,
+			    "the certificate in use is not acceptable: %s",
+			    s->cert_flaw);
+	}
+	if (s->credentials_kept[0] != '\0') {
+		problem_set(add(h), PROBLEM_CREDENTIALS_KEPT, "%s",
+			    s->credentials_kept);
+	}
+}
+
 static void examine_loop(struct health *h, const struct node_status *s)
 {
 	const bool is_stuck =
@@ -238,6 +251,7 @@ void health_examine(const struct node_status *s,
 	}
 	examine_disk(out, s);
 	examine_loop(out, s);
+	examine_credentials(out, s);
 	examine_mount(out, mount);
 	for (unsigned i = 0; i < out->n; i++) {
 		status_sanitise(out->problems[i].detail);

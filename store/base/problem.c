@@ -54,6 +54,15 @@ static const struct {
 	[PROBLEM_STUCK] = {"blocked", PROBLEM_RESTART, "restart the daemon"},
 	[PROBLEM_UNMOUNTED] = {"unmounted", PROBLEM_RESTART,
 			       "restart the daemon"},
+	/* A node that cannot connect for these reasons also has no leader. */
+	[PROBLEM_CREDENTIALS_KEPT] =
+		{"credentials-kept", PROBLEM_REPORTED,
+		 "correct the file before the daemon restarts; until then it "
+		 "uses its previous credentials"},
+	[PROBLEM_CERTIFICATE_INVALID] =
+		{"certificate-invalid", PROBLEM_REPORTED,
+		 "check the clock, and install a valid certificate for clients "
+		 "and servers whose CA is in --trusted-ca-file"},
 };
 
 void problem_set(struct problem *p, enum problem_kind kind, const char *format,

@@ -34,6 +34,8 @@ enum problem_kind {
 	PROBLEM_BLOCKED,
 	PROBLEM_STUCK, /* Blocked for long, and not by the disk. */
 	PROBLEM_UNMOUNTED,
+	PROBLEM_CREDENTIALS_KEPT,
+	PROBLEM_CERTIFICATE_INVALID,
 	PROBLEM_KINDS,
 };
 

@@ -63,10 +63,8 @@ static int tear_down(void **state)
 
 static int load(struct fixture *f)
 {
-	static const struct logger silent = {.fd = -1};
-
 	credentials_fini(&f->loaded);
-	return credentials_load(&f->loaded, &f->source, &silent, &f->err);
+	return credentials_load(&f->loaded, &f->source, &f->err);
 }
 
 static void assert_refused(struct fixture *f, const char *text)
@@ -82,8 +80,9 @@ static void the_expiry_dates_are_known(void **state)
 	struct fixture *f = *state;
 
 	assert_int_equal(load(f), 0);
-	assert_in_range(f->loaded.cert_expiry_s - time(NULL), DAY_S / 2, DAY_S);
-	assert_in_range(f->loaded.ca_expiry_s - time(NULL), DAY_S + 1,
+	assert_in_range(f->loaded.verdict.cert_expiry_s - time(NULL), DAY_S / 2,
+			DAY_S);
+	assert_in_range(f->loaded.verdict.ca_expiry_s - time(NULL), DAY_S + 1,
 			2 * DAY_S);
 }
 

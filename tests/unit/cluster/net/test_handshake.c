@@ -55,7 +55,6 @@ static int remove_certificates(void **state)
 /* Replaces all credentials of an end with a certificate. */
 static void set_certificate(struct end *end, const char *name, const char *ca)
 {
-	static const struct logger silent = {.fd = -1};
 	const uint64_t generation = end->credentials.generation;
 	char paths[3][TEMPDIR_MAX + 32];
 	const struct credentials_source source = {
@@ -68,8 +67,7 @@ static void set_certificate(struct end *end, const char *name, const char *ca)
 	(void)snprintf(paths[1], sizeof(paths[1]), "%s/%s.key", dir, name);
 	(void)snprintf(paths[2], sizeof(paths[2]), "%s/%s.crt", dir, ca);
 	credentials_fini(&end->credentials);
-	assert_int_equal(
-		credentials_load(&end->credentials, &source, &silent, NULL), 0);
+	assert_int_equal(credentials_load(&end->credentials, &source, NULL), 0);
 	end->credentials.generation = generation + 1;
 }
 

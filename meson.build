@@ -36,10 +36,16 @@ add_project_arguments(
 root = include_directories('.')
 
 # The driver in cluster/raft/consensus.c is written for this one version: others
-# own the memory of events differently.
+# own the memory of events differently. Its main branch has the same number.
 raft_dep = cc.find_library('raft', static: true, has_headers: 'raft.h')
 if not dependency('raft', version: '=0.22.1').found()
   error('libraft 0.22.1 is required: run .ci/install')
+endif
+if meson.can_run_host_binaries()
+  raft_probe = cc.run(files('cluster/raft/probe.c'), dependencies: raft_dep, name: 'libraft release')
+  if not raft_probe.compiled() or raft_probe.returncode() != 0
+    error('this libraft is not the release 0.22.1: build the tag v0.22.1, not the main branch')
+  endif
 endif
 fuse_dep = dependency('fuse3', version: '>=3.14', include_type: 'system')
 uv_dep = dependency('libuv', version: '>=1.44')

@@ -95,8 +95,17 @@ static void append_barrier(struct consensus *c, uint64_t index)
 	entry_unref(entry);
 }
 
+/* Returns the number of entries in a RAFT_SUBMIT or an AppendEntries. */
+static unsigned count_entries(const struct raft_event *event)
+{
+	return event->type == RAFT_SUBMIT
+		       ? event->submit.n
+		       : event->receive.message->append_entries.n_entries;
+}
+
 /* Appends the entries of an update. Returns true if they are the caller's. */
-static bool take_entries(struct consensus *c, const struct raft_update *update,
+static bool take_entries(struct consensus *c, const struct raft_event *event,
+			 const struct raft_update *update,
 			 struct entry *const *entries,
 			 const struct raft_entry *raft_entries)
 {
@@ -110,7 +119,12 @@ static bool take_entries(struct consensus *c, const struct raft_update *update,
 		return false;
 	}
 	/* libraft skips the entries it has, so `batch` is a suffix of ours. */
-	CHECK(entries != NULL && batch >= raft_entries);
+	if (entries == NULL ||
+	    batch + update->entries.n != raft_entries + count_entries(event)) {
+		UNREACHABLE("libraft copies entries, so it is not the release "
+			    "0.22.1; build with the tag v0.22.1, not with the "
+			    "main branch");
+	}
 	append(c, update->entries.index, entries + (batch - raft_entries),
 	       update->entries.n);
 	return true;
@@ -175,7 +189,7 @@ int consensus_step(struct consensus *c, struct raft_event *event,
 	if (rv != 0) {
 		return rv;
 	}
-	*took = take_entries(c, &update, entries, raft_entries);
+	*took = take_entries(c, event, &update, entries, raft_entries);
 	update_released(c);
 	for (unsigned i = 0; i < update.messages.n; i++) {
 		send_message(c, &update.messages.batch[i]);

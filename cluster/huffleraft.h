@@ -8,6 +8,15 @@
  * Any member accepts any call; followers forward writes to the leader. A
  * process may open several nodes.
  *
+ * Mounts reserve these names in the root for their control files:
+ *
+ *   .ctl  .error  .health  .join  .leader  .locks  .members  .metrics  .rev
+ *   .revision  .snapshot  .stale  .status  .status.json  .txn  .watch
+ *
+ * A key with such a name, and all keys below it, are invisible to mounts, which
+ * neither list nor change them. huffle_txn() refuses these keys; all other calls
+ * treat them like any key.
+ *
  * Consistency
  *
  * Reads and writes are linearizable. A write that returned 0 is on the disks of

@@ -407,6 +407,12 @@ static int list_seek(struct fs *fs, struct listing *l, uint64_t offset)
 	return store_dir_seek(l->dir, n);
 }
 
+/* The library can store a key that a control file hides from the mount. */
+static bool is_hidden(const struct listing *l, const struct store_dirent *entry)
+{
+	return control_is_reserved(stale_to_store(l->ino), entry->name);
+}
+
 /* Appends the names from the current position until the buffer is full. */
 static int list_add_names(struct listing *l, struct list_buf *b)
 	REQUIRES(l->lock)
@@ -418,8 +424,11 @@ static int list_add_names(struct listing *l, struct list_buf *b)
 			if (rv <= 0) {
 				return rv;
 			}
-			l->has_pending = true;
 			l->position++;
+			if (is_hidden(l, &l->pending)) {
+				continue;
+			}
+			l->has_pending = true;
 		}
 		if (!list_add(b, l->pending.name,
 			      stale_to_kernel(l->pending.ino, l->ino),

@@ -59,6 +59,17 @@ check "a link is not followed" is "Not a directory" call list app/link
 check "the daemon writes the key" in_mount 'echo more >>app/key'
 check "which fails a comparison" is "Operation canceled" call put app/key v 0 "$REVISION"
 
+for name in .status .rev .join/key .stale/key; do
+	check "the library sets the reserved key $name" is ok call set "$name" mine
+	check "and reads it" eval 'call get "$name" | grep "^mine:"'
+done
+check "and a key that follows them" is ok call set .z last
+for directory in . .stale; do
+	check "$directory lists only the last" is .z in_mount "ls -A $directory | grep '^[.]'"
+done
+check "the control file still works" limit grep "^state: " "$M/.status"
+check ".stale can still read a hidden key" holds "$M/.stale/.status" mine
+
 check "the library watches a key" is ok call watch app/key
 check "the daemon changes it, and renames its parent" \
 	in_mount 'chmod 600 app/new app/key && mv app moved'

@@ -28,6 +28,7 @@ store_lib = static_library(
   'format/record.c',
   'format/reserved.c',
   'format/transaction.c',
+  'format/value.c',
   'fsck/dump.c',
   'fsck/expiry.c',
   'fsck/fsck.c',

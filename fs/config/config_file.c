@@ -11,17 +11,21 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
+#include "fs/config/option_table.h"
 #include "fs/config/parse.h"
 #include "store/base/check.h"
 
-#define UTF8_BOM "\xef\xbb\xbf"
+#define ONE_LINE                                                               \
+	"join cannot continue on another line; put all addresses on one"
 
 enum { FILE_MAX_BYTES = 1024 * 1024, ORIGIN_MAX = PATH_MAX + 128 };
 
 struct reader {
 	const char *path;
-	unsigned line; /* 0: the error concerns the whole file. */
+	unsigned line;     /* 0: the error concerns the whole file. */
+	bool follows_join; /* The last setting was that list. */
 	config_file_cb cb;
 	void *ctx;
 	struct err *err;
@@ -36,12 +40,6 @@ static int fail(const struct reader *r, const char *message)
 			message);
 	}
 	return -EINVAL;
-}
-
-static bool is_utf16(const char *text, size_t len)
-{
-	return len >= 2 && (memcmp(text, "\xff\xfe", 2) == 0 ||
-			    memcmp(text, "\xfe\xff", 2) == 0);
 }
 
 /* Replaces *text by a UTF-8 string. Returns false for invalid UTF-16. */
@@ -67,19 +65,37 @@ static bool convert_utf16(char **text, size_t *len)
 	return rv != (size_t)-1;
 }
 
-static int read_line(const struct reader *r, char *line)
+/* Returns true if `line` lists addresses, and is no setting such as "key:1". */
+static bool lists_addresses(const char *line)
+{
+	char *key = check_strdup(line);
+	char *list = check_strdup(line);
+	bool result;
+
+	key[strcspn(key, "=: \t")] = '\0';
+	result = option_table_find(key) == NULL &&
+		 parse_unquote(list) == NULL &&
+		 parse_addresses(list, list, strlen(line) + 1) == 0;
+	free(list);
+	free(key);
+	return result;
+}
+
+static int read_line(struct reader *r, char *line)
 {
 	char origin[ORIGIN_MAX];
 	const char *message;
 	char *value;
 	char *key;
 
-	if (strncmp(line, UTF8_BOM, strlen(UTF8_BOM)) == 0) {
-		line += strlen(UTF8_BOM); /* Concatenated files have several. */
-	}
+	/* Concatenated files have several byte order marks. */
+	line += parse_bom(line, strlen(line));
 	line = parse_trim(line);
 	if (line[0] == '\0' || line[0] == '#' || line[0] == ';') {
 		return 0;
+	}
+	if (r->follows_join && lists_addresses(line)) {
+		return fail(r, ONE_LINE);
 	}
 	if (line[0] == '[') {
 		return fail(r, "[sections] are not supported");
@@ -101,6 +117,10 @@ static int read_line(const struct reader *r, char *line)
 	if (message != NULL) {
 		err_set(r->err, ERR_EXIT_USAGE, "%s: %s", origin, message);
 		return -EINVAL;
+	}
+	r->follows_join = strcasecmp(key, "join") == 0;
+	if (r->follows_join && strchr(value, '\\') != NULL) {
+		return fail(r, ONE_LINE);
 	}
 	return r->cb(r->ctx, key, value, origin);
 }
@@ -139,7 +159,7 @@ int config_file_read(FILE *file, const char *path, config_file_cb cb, void *ctx,
 		rv = fail(&r, "cannot be read");
 	} else if (len > FILE_MAX_BYTES) {
 		rv = fail(&r, "larger than 1 MiB");
-	} else if (is_utf16(text, len) && !convert_utf16(&text, &len)) {
+	} else if (parse_is_utf16(text, len) && !convert_utf16(&text, &len)) {
 		rv = fail(&r, "not a text file; save it as UTF-8");
 	} else {
 		rv = read_lines(&r, text, len);

@@ -9,9 +9,9 @@
 
 #include <jansson.h>
 
-#include "fs/config/parse.h"
 #include "store/base/check.h"
 #include "store/format/transaction.h"
+#include "store/format/value.h"
 
 enum {
 	DEPTH_MAX = 64, /* The bits in txn_scan.arrays. */
@@ -68,7 +68,11 @@ int txn_document_append(struct txn_document *document, const char *buf,
 		return -EFBIG;
 	}
 	for (size_t i = 0; i < len && !s->ended; i++) {
-		scan_byte(s, buf[i]);
+		const size_t at = s->len + i;
+
+		if (at >= strlen(UTF8_BOM) || buf[i] != UTF8_BOM[at]) {
+			scan_byte(s, buf[i]);
+		}
 	}
 	if (s->items > ITEMS_MAX) {
 		err_set(err, ERR_EXIT_USAGE,
@@ -349,11 +353,17 @@ int txn_document_encode(const struct txn_document *document, uint8_t **data,
 			size_t *len, struct err *err)
 {
 	const struct txn_scan *s = &document->scan;
+	const size_t start = parse_bom(document->text, s->len);
 	struct parser p = {.err = err};
 	json_error_t error;
 	json_t *root;
 	int rv;
 
+	if (parse_is_utf16(document->text, s->len)) {
+		err_set(err, ERR_EXIT_USAGE,
+			"the document is in UTF-16; save it as UTF-8");
+		return -EINVAL;
+	}
 	if (s->items == 0) {
 		err_set(err, ERR_EXIT_USAGE,
 			"the document must be a JSON object");
@@ -365,7 +375,7 @@ int txn_document_encode(const struct txn_document *document, uint8_t **data,
 			"the document is nested too deeply");
 		return -EINVAL;
 	}
-	root = json_loadb(document->text, s->len,
+	root = json_loadb(document->text + start, s->len - start,
 			  JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, &error);
 	if (root == NULL) {
 		err_set(err, ERR_EXIT_USAGE,

@@ -588,6 +588,8 @@ static void assert_file_rejected(struct fixture *f, const char *text,
 	ASSERT_REJECTED(f, want, "--config=c", "--name=n", "m");
 }
 
+#define SPLIT "join cannot continue on another line; put all addresses on one"
+
 static void file_errors_name_the_line(void **state)
 {
 	struct fixture *f = *state;
@@ -620,6 +622,12 @@ static void file_errors_name_the_line(void **state)
 			     ":1: expected 'key = value'");
 	assert_file_rejected(f, "\xef\xbb\xbf[node]\nname=a\n",
 			     ":1: [sections] are not supported");
+	assert_file_rejected(f, "join = a:1,\n  127.0.0.1:2 # b\n",
+			     ":2: " SPLIT);
+	assert_file_rejected(f, "join = a:1\n\n, [::1]:2\n", ":3: " SPLIT);
+	assert_file_rejected(f, "Join = a:1, \\\n  b:2\n", ":1: " SPLIT);
+	assert_file_rejected(f, "join = a:1\nelection-timeout:500\nb:2\n",
+			     ":3: b: unknown key");
 	assert_file_rejected(f, "join = ,\n",
 			     ":1: join: ',' is not an address list such as "
 			     "10.0.0.5:8740,10.0.0.6:8740");

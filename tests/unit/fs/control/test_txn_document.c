@@ -110,10 +110,23 @@ static void base64_must_be_padded_and_may_have_newlines(void **state)
 	}
 }
 
+static void a_byte_order_mark_is_skipped(void **state)
+{
+	struct parsed p = {0};
+
+	(void)state;
+	assert_int_equal(parse(&p, "\xef\xbb\xbf{'delete':['a']}\r\n"), 0);
+	assert_int_equal(p.transaction.n, 1);
+	clear(&p);
+}
+
 static void an_invalid_document_ends_and_names_its_cause(void **state)
 {
 	static const char *const cases[][2] = {
 		{"[", "must be a JSON object"},
+		{"\xef\xbb\xbf[", "must be a JSON object"},
+		{"\xef\xbb{}", "invalid JSON"},
+		{"\xff\xfe{", "save it as UTF-8"},
 		{"{'put':[}", "invalid JSON at line 1, column 9"},
 		{"{'put':[{'path':'a}]}\n", "invalid JSON"},
 		{"{}{}", "end of file expected"},
@@ -218,6 +231,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(every_key_reaches_its_step),
 		cmocka_unit_test(base64_must_be_padded_and_may_have_newlines),
+		cmocka_unit_test(a_byte_order_mark_is_skipped),
 		cmocka_unit_test(an_invalid_document_ends_and_names_its_cause),
 		cmocka_unit_test(brackets_in_strings_do_not_end_a_document),
 		cmocka_unit_test(an_endless_document_is_refused),

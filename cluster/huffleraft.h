@@ -14,8 +14,8 @@
  *   .revision  .snapshot  .stale  .status  .status.json  .txn  .watch
  *
  * A key with such a name, and all keys below it, are invisible to mounts, which
- * neither list nor change them. huffle_txn() refuses these keys; all other calls
- * treat them like any key.
+ * neither list nor change them. huffle_txn() refuses these keys; all other
+ * calls treat them like any key.
  *
  * Consistency
  *

@@ -119,6 +119,7 @@ huffctl = executable(
   'huffctl/path.c',
   'huffctl/progress.c',
   'huffctl/recover.c',
+  'huffctl/replacement.c',
   'huffctl/replay.c',
   'huffctl/snapshot.c',
   'huffctl/status.c',

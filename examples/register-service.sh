@@ -2,7 +2,8 @@
 #
 # Lists an instance of a service in a registry for as long as it is healthy. The
 # entry is a file with a TTL, so it also disappears if the check hangs, this
-# script is killed, or the machine fails.
+# script is killed, or the machine fails. Run the script as the service's user,
+# who must be able to write to the directory of FILE.
 #
 # Usage: [TTL=SECONDS] register-service.sh FILE ADDRESS CHECK...
 #
@@ -11,8 +12,9 @@
 #
 # On any node, list the live instances, or follow them as they come and go:
 #
-#   grep -rh '' /mnt/kv/services/web
-#   huffctl watch /mnt/kv/services/web | grep -Ev '^[0-9]+ (modify|attrib) '
+#   cat /mnt/kv/services/web/*
+#   huffctl watch --wait /mnt/kv/services/web |
+#       grep -Ev '^[0-9]+ (modify|attrib) |/\.huffctl-put-'
 
 set -u
 

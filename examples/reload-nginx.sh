@@ -29,6 +29,6 @@ shift
 
 # huffctl also runs the command at the start, for changes that nginx has missed.
 # shellcheck disable=SC2016 # The inner shell expands it.
-exec huffctl watch "$path" -- sh -c '
+exec huffctl watch --wait "$path" -- sh -c '
 	nginx -t -q "$@" && nginx -s reload "$@" &&
 		echo "reloaded nginx at revision $HUFFLERAFT_REVISION"' sh "$@"

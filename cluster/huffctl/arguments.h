@@ -12,12 +12,13 @@ struct arguments {
 	/* An operand PATH, relative to the root of `mount`. */
 	const char *path;
 	char *const *command; /* The words after "--", or NULL. */
-	const char *ttl;      /* Or NULL. */
+	const char *ttl;      /* Valid, or NULL. */
 	int64_t from;         /* Both revisions are -1 if they are not given. */
 	int64_t if_rev;
 	bool ephemeral;
 	bool yes;
 	bool json;
+	bool wait;
 	bool watch;
 	bool learner;
 };

@@ -28,6 +28,7 @@ struct changing {
 	const struct control_change *change;
 	uint64_t deadline_ms;
 	int rv;
+	struct err err;    /* Of CONTROL_CALL; may be empty. */
 	bool is_read_only; /* The mount; otherwise -EROFS means no quorum. */
 	bool is_missing; /* The control file; otherwise -ENOENT is a result. */
 };
@@ -125,6 +126,22 @@ int control_report(const char *mount, struct report *out, json_t **json,
 
 /* ---- Changing ---------------------------------------------------------- */
 
+static void run_open(void *data)
+{
+	struct reading *r = data;
+
+	r->rv = control_open(r->mount, r->name, O_WRONLY); /* Exit closes it. */
+}
+
+bool control_is_denied(const char *mount, const char *file)
+{
+	struct reading r = {.mount = mount, .name = file};
+
+	return deadline_run(run_open, NULL, &r, sizeof(r), MOUNT_TIMEOUT_MS) ==
+		       0 &&
+	       r.rv == -EACCES;
+}
+
 static int write_file(struct changing *c)
 {
 	const char *text = c->change->argument;
@@ -168,9 +185,13 @@ static void run_change(void *data)
 	struct changing *c = data;
 	struct statvfs st;
 
-	c->rv = c->change->action == CONTROL_WRITE
-			? write_file(c)
-			: change_entry(c->mount, c->change);
+	if (c->change->action == CONTROL_CALL) {
+		c->rv = c->change->call(c->change->ctx, &c->err);
+	} else if (c->change->action == CONTROL_WRITE) {
+		c->rv = write_file(c);
+	} else {
+		c->rv = change_entry(c->mount, c->change);
+	}
 	c->is_read_only = c->rv == -EROFS && statvfs(c->mount, &st) == 0 &&
 			  (st.f_flag & ST_RDONLY) != 0;
 }
@@ -288,10 +309,16 @@ static void explain(const struct changing *c, time_t start, struct err *err)
 			"%s is mounted read-only; use another mount", c->mount);
 		return;
 	}
+	if (c->err.text[0] != '\0') {
+		*err = c->err;
+		return;
+	}
 	if (c->rv == -EACCES) {
 		err_set(err, ERR_EXIT_DENIED,
-			"only root and the daemon's user can change the "
-			"cluster");
+			"only root and the daemon's user can %s",
+			strcmp(c->change->file, ".txn") == 0
+				? "use txn and put --if-rev"
+				: "change the cluster");
 		return;
 	}
 	if (c->is_missing) {

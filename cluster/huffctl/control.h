@@ -16,6 +16,9 @@ int control_report(const char *mount, struct report *out, json_t **json,
 /* Opens a control file, without a time limit. Returns a negative errno. */
 int control_open(const char *mount, const char *file, int flags);
 
+/* Returns true if this user may not write the control file. */
+bool control_is_denied(const char *mount, const char *file);
+
 /*
  * Explains the error `rv` of opening or reading a control file that depends on
  * the cluster, in a call that began at `start`. Returns `rv`.
@@ -27,6 +30,7 @@ enum control_action {
 	CONTROL_MKDIR, /* Of `file`/`argument`. */
 	CONTROL_RMDIR,
 	CONTROL_WRITE, /* Of `argument` to `file`. */
+	CONTROL_CALL,  /* Of `call`, which changes the ordinary file `file`. */
 };
 
 struct control_change {
@@ -35,6 +39,12 @@ struct control_change {
 	const char *argument;
 	const char *subject; /* How .error names it, if not by `argument`. */
 	int64_t timeout_ms;  /* Applies while the daemon still answers. */
+	/*
+	 * Runs in a child process, and returns 0 or a negative errno. It fills
+	 * `err` if it knows the reason better than .error does.
+	 */
+	int (*call)(const void *ctx, struct err *err);
+	const void *ctx;
 };
 
 /* Makes the change. On failure, `err` has the daemon's reason, if any. */

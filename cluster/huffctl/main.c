@@ -26,6 +26,7 @@
 #include "cluster/huffctl/transaction.h"
 #include "cluster/huffctl/watch.h"
 #include "store/base/check.h"
+#include "store/format/value.h"
 
 /* Bits, above the characters that getopt_long() returns. */
 enum {
@@ -41,6 +42,7 @@ enum {
 	OPTION_EPHEMERAL = 1 << 17,
 	OPTION_COMMAND = 1 << 18, /* The words after "--" are a program. */
 	OPTION_PATH = 1 << 19,    /* path_resolve() selects the mount. */
+	OPTION_WAIT = 1 << 20,
 	OPTION_PLACES = OPTION_DATA_DIR | OPTION_MOUNT,
 };
 
@@ -53,6 +55,7 @@ static const struct option options[] = {
 	{"learner", no_argument, NULL, OPTION_LEARNER},
 	{"watch", no_argument, NULL, OPTION_WATCH},
 	{"yes", no_argument, NULL, OPTION_YES},
+	{"wait", no_argument, NULL, OPTION_WAIT},
 	{"from", required_argument, NULL, OPTION_FROM},
 	{"if-rev", required_argument, NULL, OPTION_IF_REV},
 	{"ttl", required_argument, NULL, OPTION_TTL},
@@ -86,7 +89,7 @@ static const struct subcommand {
 	{"upgrade finish", NULL, OPTION_MOUNT, member_finish_upgrade,
 	 "raise the cluster version, irreversibly"},
 	{"watch", "[PATH]",
-	 OPTION_MOUNT | OPTION_PATH | OPTION_JSON | OPTION_FROM |
+	 OPTION_MOUNT | OPTION_PATH | OPTION_JSON | OPTION_WAIT | OPTION_FROM |
 		 OPTION_COMMAND,
 	 watch_run, "print changes, and run COMMAND after them"},
 	{"put", "PATH",
@@ -181,6 +184,8 @@ static int print_help(void)
 		"      --learner          add a member that does not vote\n"
 		"      --watch            print the status every second\n"
 		"      --yes              do not ask for confirmation\n"
+		"      --wait             wait for the daemon and a quorum at the "
+		"start\n"
 		"      --from REVISION    start with the event of this revision\n"
 		"      --if-rev REVISION  only if the file has this revision "
 		"(0: does not exist)\n"
@@ -251,6 +256,22 @@ static int check_usage(const struct subcommand *c,
 	return 0;
 }
 
+/* With --wait, tries again for as long as the mount is missing or dead. */
+static int resolve(const struct arguments *args, struct path *out,
+		   struct err *err)
+{
+	bool is_reported = false;
+
+	for (;;) {
+		int rv = path_resolve(args->mount, args->operand, out, err);
+
+		if (!args->wait || !mount_may_appear(rv)) {
+			return rv;
+		}
+		watch_pause(err, &is_reported);
+	}
+}
+
 static int run_subcommand(const struct subcommand *c,
 			  const struct command_line *line, unsigned name_words)
 {
@@ -263,8 +284,9 @@ static int run_subcommand(const struct subcommand *c,
 		return status;
 	}
 	args.operand = line->words[name_words];
+	args.wait = (line->options & OPTION_WAIT) != 0;
 	if ((c->options & OPTION_PATH) != 0) {
-		if (path_resolve(args.mount, args.operand, &path, &err) != 0) {
+		if (resolve(&args, &path, &err) != 0) {
 			return output_error(&err);
 		}
 		args.mount = path.mount;
@@ -334,34 +356,51 @@ static void add_rest(struct command_line *line, char *const *words)
 	}
 }
 
-static bool parse_revision(const char *text, int64_t *out)
+static int parse_revision(const char *text, int64_t *out)
 {
 	char *end;
 
 	errno = 0;
 	*out = strtoll(text, &end, 10);
-	return text[0] >= '0' && text[0] <= '9' && *end == '\0' && errno == 0;
+	if (text[0] < '0' || text[0] > '9' || *end != '\0' || errno != 0) {
+		return output_fail(ERR_EXIT_USAGE, "\"%s\" is not a revision",
+				   text);
+	}
+	return 0;
 }
 
-/* Stores an option's value. Returns false if a revision is malformed. */
-static bool set_value(struct arguments *args, int option, const char *value)
+static int check_ttl(const char *text)
+{
+	uint64_t ms;
+
+	if (parse_ttl(text, &ms) != 0) {
+		return output_fail(ERR_EXIT_USAGE,
+				   "--ttl: \"%s\" is not a time from 1ms to "
+				   "3650d; the units are ms, s, m, h and d",
+				   text);
+	}
+	return 0;
+}
+
+/* Stores an option's value. Returns 0 or the exit status. */
+static int set_value(struct arguments *args, int option, const char *value)
 {
 	switch (option) {
 	case OPTION_DATA_DIR:
 		args->data_dir = value;
-		return true;
+		return 0;
 	case OPTION_MOUNT:
 		args->mount = value;
-		return true;
+		return 0;
 	case OPTION_TTL:
 		args->ttl = value;
-		return true;
+		return check_ttl(value);
 	case OPTION_FROM:
 		return parse_revision(value, &args->from);
 	case OPTION_IF_REV:
 		return parse_revision(value, &args->if_rev);
 	default:
-		return true;
+		return 0;
 	}
 }
 
@@ -392,9 +431,8 @@ int main(int argc, char **argv)
 		default:
 			break;
 		}
-		if (!set_value(&line.args, option, optarg)) {
-			return output_fail(ERR_EXIT_USAGE,
-					   "\"%s\" is not a revision", optarg);
+		if (set_value(&line.args, option, optarg) != 0) {
+			return ERR_EXIT_USAGE;
 		}
 		line.options |= option;
 	}

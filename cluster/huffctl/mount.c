@@ -119,7 +119,9 @@ static int discover(struct search *s, FILE *table)
 		err_set(&s->err, ERR_EXIT_USAGE,
 			"there are several mounts; choose one with --mount: %s",
 			trusted.paths);
-	} else if (foreign.paths[0] != '\0') {
+		return -ENOTUNIQ;
+	}
+	if (foreign.paths[0] != '\0') {
 		err_set(&s->err, ERR_EXIT_USAGE,
 			"only other users have mounts; choose one with "
 			"--mount: %s",
@@ -128,7 +130,7 @@ static int discover(struct search *s, FILE *table)
 		err_set(&s->err, ERR_EXIT_FAILURE,
 			"no huffleraft file system is mounted; start the node");
 	}
-	return -ENOENT;
+	return -ENODEV;
 }
 
 static int check_given(struct search *s, FILE *table)
@@ -143,7 +145,7 @@ static int check_given(struct search *s, FILE *table)
 		err_set(&s->err,
 			rv == -EACCES ? ERR_EXIT_DENIED : ERR_EXIT_USAGE,
 			"%s: %s", s->path, strerror(-rv));
-		return rv;
+		return rv == -ENOENT ? -ENODEV : rv;
 	}
 	while (is_root && (entry = next_mount(table)) != NULL) {
 		bool ignored;
@@ -156,7 +158,7 @@ static int check_given(struct search *s, FILE *table)
 	err_set(&s->err, ERR_EXIT_USAGE,
 		"%s is not the root of a huffleraft mount; is the node running?",
 		s->path);
-	return -EINVAL;
+	return -ENODEV;
 }
 
 static int check_alive(struct search *s)
@@ -214,6 +216,12 @@ int mount_find(const char *given, char out[PATH_MAX], struct err *err)
 	}
 	memcpy(out, s.path, PATH_MAX);
 	return 0;
+}
+
+bool mount_may_appear(int rv)
+{
+	return rv == -ENODEV || rv == -ENOTCONN || rv == -ECONNABORTED ||
+	       rv == -ETIMEDOUT;
 }
 
 bool mount_is_listed(const char *path)

@@ -13,8 +13,12 @@ enum { MOUNT_TIMEOUT_MS = 10 * 1000 };
  * Checks that `given` is the root of a huffleraft mount whose daemon answers,
  * and copies it to `out`. If `given` is NULL, takes the only huffleraft file
  * system that root or the calling user has mounted.
+ * Errors: -ENODEV there is no such mount, and others.
  */
 int mount_find(const char *given, char out[PATH_MAX], struct err *err);
+
+/* Returns whether a daemon that starts or resumes can end the error `rv`. */
+bool mount_may_appear(int rv);
 
 /* Returns whether the mount table has a huffleraft mount at exactly `path`. */
 bool mount_is_listed(const char *path);

@@ -203,7 +203,7 @@ int path_resolve(const char *mount, const char *text, struct path *out,
 		err_set(err, ERR_EXIT_USAGE, "\"%s\" is not inside %s", text,
 			root.len > 0 ? root.path
 				     : "the mount of a running node");
-		return -EINVAL;
+		return text[0] != '\0' && root.len == 0 ? -ENODEV : -EINVAL;
 	}
 	(void)snprintf(out->relative, sizeof(out->relative), "%s",
 		       w.len > w.mount_len ? w.path + w.mount_len + 1 : ".");

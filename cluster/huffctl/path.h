@@ -17,6 +17,7 @@ struct path {
  * root. `mount` is the value of --mount, or NULL.
  *
  * The path need not exist. Symbolic links are followed only outside the mount.
+ * Errors: -ENODEV the path is in no mount; those of mount_find(), and others.
  */
 int path_resolve(const char *mount, const char *text, struct path *out,
 		 struct err *err);

@@ -19,7 +19,7 @@
 #include "cluster/huffctl/mount.h"
 #include "store/base/check.h"
 
-enum { RECONNECT_INTERVAL_MS = 250, NUMBER_MAX = 32 };
+enum { NUMBER_MAX = 32 };
 
 static void add_notice(struct stream *s, uint64_t revision, const char *op,
 		       const char *reason)
@@ -111,6 +111,31 @@ static int attach(struct stream *s, bool resumes, struct err *err)
 	return 0;
 }
 
+/* Returns true if waiting for the daemon or a quorum cannot end the error. */
+static bool is_lasting(const struct stream *s, const struct err *err)
+{
+	char mount[PATH_MAX];
+
+	/* A daemon that stops meanwhile causes these errors too. */
+	return (err->exit_status == ERR_EXIT_MISMATCH ||
+		err->exit_status == ERR_EXIT_DENIED) &&
+	       mount_find(s->mount, mount, &(struct err){0}) == 0;
+}
+
+/* Errors: -EAGAIN try again later; those of attach() that will last. */
+static int try_attach(struct stream *s, bool resumes, struct err *err)
+{
+	char mount[PATH_MAX];
+	int rv;
+
+	/* Without a daemon, the path names an ordinary local directory. */
+	if (mount_find(s->mount, mount, err) != 0) {
+		return -EAGAIN;
+	}
+	rv = attach(s, resumes, err);
+	return rv == 0 || is_lasting(s, err) ? rv : -EAGAIN;
+}
+
 int stream_open(struct stream *stream, const char *mount, int64_t from,
 		struct err *err)
 {
@@ -120,27 +145,7 @@ int stream_open(struct stream *stream, const char *mount, int64_t from,
 		.mount = mount,
 		.fd = -1,
 	};
-	return attach(stream, from >= 0, err);
-}
-
-static int reconnect(struct stream *s, struct err *err)
-{
-	char mount[PATH_MAX];
-	int rv;
-
-	/* Without a daemon, the path names an ordinary local directory. */
-	if (mount_find(s->mount, mount, err) != 0) {
-		return 0;
-	}
-	rv = attach(s, true, err);
-	if (rv != 0 && err->exit_status != ERR_EXIT_MISMATCH &&
-	    err->exit_status != ERR_EXIT_DENIED) {
-		return 0;
-	}
-	/* A daemon that stops meanwhile causes these errors too. */
-	return rv != 0 && mount_find(s->mount, mount, &(struct err){0}) == 0
-		       ? rv
-		       : 0;
+	return try_attach(stream, from >= 0, err);
 }
 
 static void receive(struct stream *s)
@@ -168,8 +173,8 @@ int stream_wait(struct stream *stream, int timeout_ms, struct err *err)
 	memmove(stream->buffer, stream->buffer + stream->used, stream->len);
 	stream->used = 0;
 	if (stream->fd < 0 &&
-	    (timeout_ms < 0 || timeout_ms > RECONNECT_INTERVAL_MS)) {
-		timeout_ms = RECONNECT_INTERVAL_MS;
+	    (timeout_ms < 0 || timeout_ms > STREAM_RETRY_MS)) {
+		timeout_ms = STREAM_RETRY_MS;
 	}
 	/* An interrupted poll() reports nothing, and the caller repeats it. */
 	(void)poll(fds, ARRAY_SIZE(fds), timeout_ms);
@@ -178,7 +183,9 @@ int stream_wait(struct stream *stream, int timeout_ms, struct err *err)
 		return -EPIPE;
 	}
 	if (stream->fd < 0) {
-		return reconnect(stream, err);
+		int rv = try_attach(stream, true, err);
+
+		return rv == -EAGAIN ? 0 : rv;
 	}
 	if (fds[0].revents != 0) {
 		receive(stream);

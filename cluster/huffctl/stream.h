@@ -11,6 +11,8 @@
 #include "store/base/err.h"
 #include "store/format/event_line.h"
 
+enum { STREAM_RETRY_MS = 250 }; /* Between attempts to reach the daemon. */
+
 struct stream {
 	/* The caller may read these. */
 	uint64_t revision; /* The next event has a higher one. */
@@ -25,7 +27,8 @@ struct stream {
 
 /*
  * Starts at the revision `from`, or after the current one if it is negative.
- * Needs a quorum. The stream stays open until the process exits.
+ * The stream stays open until the process exits.
+ * Errors: -EAGAIN there is no daemon or no quorum now, and lasting ones.
  */
 int stream_open(struct stream *stream, const char *mount, int64_t from,
 		struct err *err);

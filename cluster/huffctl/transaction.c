@@ -1,6 +1,6 @@
 /*
  * The commands txn and put. Each writes one document to .txn, and leaves its
- * validation to the daemon.
+ * validation to the daemon. For a user who may not do that, put renames a file.
  */
 #include "cluster/huffctl/transaction.h"
 
@@ -13,8 +13,10 @@
 
 #include "cluster/huffctl/control.h"
 #include "cluster/huffctl/output.h"
+#include "cluster/huffctl/replacement.h"
 #include "store/base/check.h"
 #include "store/format/command.h"
+#include "store/format/value.h"
 
 enum {
 	INPUT_MAX = 2 * COMMAND_DATA_MAX, /* The daemon accepts no more. */
@@ -41,14 +43,8 @@ static int read_input(char **data, size_t *len)
 	return 0;
 }
 
-static int commit(const char *mount, const char *document)
+static int apply(const char *mount, struct control_change change)
 {
-	struct control_change change = {
-		.action = CONTROL_WRITE,
-		.file = ".txn",
-		.argument = document,
-		.subject = ".txn",
-	};
 	struct err err = {.text = ""};
 	struct report report;
 
@@ -62,12 +58,27 @@ static int commit(const char *mount, const char *document)
 	return 0;
 }
 
+static int commit(const char *mount, const char *document)
+{
+	return apply(mount, (struct control_change){
+				    .action = CONTROL_WRITE,
+				    .file = ".txn",
+				    .argument = document,
+				    .subject = ".txn",
+			    });
+}
+
 int transaction_run(const struct arguments *args)
 {
 	char *document;
 	size_t len;
 	int status = read_input(&document, &len);
 
+	if (status == 0 && parse_is_utf16(document, len)) {
+		status = output_fail(ERR_EXIT_FAILURE,
+				     "standard input is in UTF-16; save it as "
+				     "UTF-8");
+	}
 	/* The daemon ignores white space, and would not see beyond a NUL. */
 	if (status == 0 &&
 	    (strspn(document, " \t\r\n") == len || strlen(document) != len)) {
@@ -81,7 +92,7 @@ int transaction_run(const struct arguments *args)
 	return status;
 }
 
-/* Returns NULL if the path or the TTL is not UTF-8. */
+/* Returns NULL if the path is not UTF-8. */
 static json_t *put_document(const struct arguments *args, const char *value,
 			    size_t len)
 {
@@ -112,8 +123,7 @@ static int put_value(const struct arguments *args, const char *value,
 	int status;
 
 	if (json == NULL) {
-		return output_fail(ERR_EXIT_USAGE,
-				   "PATH and TIME must be valid UTF-8");
+		return output_fail(ERR_EXIT_USAGE, "PATH must be valid UTF-8");
 	}
 	document = json_dumps(json, JSON_COMPACT);
 	CHECK(document != NULL);
@@ -121,6 +131,21 @@ static int put_value(const struct arguments *args, const char *value,
 	status = commit(args->mount, document);
 	free(document);
 	return status;
+}
+
+static int put_by_rename(const struct arguments *args, const char *value,
+			 size_t len)
+{
+	struct replacement replacement;
+
+	replacement_init(&replacement, args, value, len);
+	return apply(args->mount, (struct control_change){
+					  .action = CONTROL_CALL,
+					  .file = args->path,
+					  .subject = replacement.temporary,
+					  .call = replacement_run,
+					  .ctx = &replacement,
+				  });
 }
 
 int transaction_put(const struct arguments *args)
@@ -136,7 +161,10 @@ int transaction_put(const struct arguments *args)
 	}
 	status = read_input(&value, &len);
 	if (status == 0) {
-		status = put_value(args, value, len);
+		status = args->if_rev < 0 &&
+					 control_is_denied(args->mount, ".txn")
+				 ? put_by_rename(args, value, len)
+				 : put_value(args, value, len);
 	}
 	free(value);
 	return status;

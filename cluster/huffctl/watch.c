@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -160,17 +161,43 @@ static void leave_mount(struct watching *w)
 	}
 }
 
+void watch_pause(const struct err *cause, bool *is_reported)
+{
+	if (!*is_reported) {
+		(void)output_fail(ERR_EXIT_UNAVAILABLE, "waiting: %s",
+				  cause->text);
+		*is_reported = true;
+	}
+	(void)poll(NULL, 0, STREAM_RETRY_MS);
+}
+
+static int open_stream(struct watching *w, struct err *err)
+{
+	const struct arguments *args = w->args;
+	bool is_reported = false;
+
+	for (;;) {
+		int rv = stream_open(&w->stream, args->mount, args->from, err);
+
+		if (rv != -EAGAIN || !args->wait) {
+			return rv;
+		}
+		watch_pause(err, &is_reported);
+	}
+}
+
 int watch_run(const struct arguments *args)
 {
 	struct watching w = {.args = args};
 	struct err err = {.text = ""};
 	struct event_line line;
-	int rv = stream_open(&w.stream, args->mount, args->from, &err);
+	int rv;
 
+	leave_mount(&w);
+	rv = open_stream(&w, &err);
 	if (rv == 0) {
 		warn_of_link(args);
 	}
-	leave_mount(&w);
 	/* Without --from, any change so far may be new to COMMAND. */
 	w.is_due = args->command != NULL && args->from < 0;
 	while (rv == 0) {

@@ -52,7 +52,7 @@ check "only the command's options" is "--help --learner --mount" \
 	offers "$HUFFCTL" member add -
 check "those of a stopped node" is "--data-dir --help" offers "$HUFFCTL" check -
 check "the value of --mount" is "<dirnames>" offers "$HUFFCTL" status --mount ""
-check "options with values" is "--from --help --json --mount" \
+check "options with values" is "--from --help --json --mount --wait" \
 	offers "$HUFFCTL" watch -
 check "a path after them" is "<default>" offers "$HUFFCTL" watch --from 7 ""
 check "but not as their value" is "" offers "$HUFFCTL" put --ttl ""

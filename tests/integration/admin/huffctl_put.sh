@@ -100,7 +100,10 @@ done
 
 check "--ttl is accepted" put x --ttl 1s brief
 check "and the file expires" poll limit test ! -e "$M2/a/brief"
-check "a bad TTL is explained" exits_with 1 ttl put x --ttl soon brief
+for bad in soon 1w 0 ""; do
+	check "'$bad' is no TTL" exits_with 2 "--ttl: \"$bad\" is not a time" \
+		put x --ttl "$bad" brief
+done
 check "--ephemeral is accepted" put x --ephemeral bound
 check "and marks the file" attribute ephemeral "$M2/a/bound"
 
@@ -115,7 +118,10 @@ check "an incomplete one fails" exits_with 1 "incomplete" txn '{"put": ['
 check "and a blank one" exits_with 1 "not a JSON document" txn ' \n'
 check "and one with a NUL" exits_with 1 "not a JSON document" \
 	txn '{"delete": ["moved"]}\0000x'
+check "and one in UTF-16" exits_with 1 "save it as UTF-8" txn '\0377\0376{\0}\0'
 check "none has changed anything" holds "$M2/moved" new
+check "a byte order mark is skipped" txn '\0357\0273\0277{"delete": ["mode"]}\r\n'
+check "and the document applied" limit test ! -e "$M2/mode"
 
 # The calls of one user overwrite each other's line in .error.
 compete() {

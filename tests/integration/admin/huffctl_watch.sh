@@ -77,15 +77,26 @@ test_no_quorum() {
 	check "the other watcher has it too" prints cut "offline no-quorum"
 	check "a new watcher fails" exits_with 75 "voters reachable" \
 		limit "$HUFFCTL" watch "$M2"
-	check "and so does a put" exits_with 75 "not applied" \
+	background waiting "$HUFFCTL" watch --wait "$M2" -- echo "run "
+	check "unless it is told to wait" prints waiting "waiting: .*voters reachable"
+	check "a put fails" exits_with 75 "not applied" \
 		limit "$HUFFCTL" put "$M2/key" </dev/null
 	check "COMMAND waits" is 1 runs cut
 	launch_node 1
 	check "until the quorum is back" poll has_run_again cut
+	check "then the new watcher starts" prints waiting "^run"
 	check "node 1 serves" node_serves 1
 }
 
+background early "$HUFFCTL" watch --wait "$M2/early" -- echo "run "
+check "--wait waits for the mount" prints early "^huffctl: waiting: .*not inside"
+check "but not after a usage error" exits_with 2 "needs a value" \
+	limit "$HUFFCTL" watch --wait --mount ""
 check "two nodes start" start_cluster 2
+check "the watcher starts once its node has joined" prints early "^run"
+change 'mkdir early'
+check "and reports changes" prints early "create early$"
+check "until it is stopped" ends_on early TERM 143
 
 # ---- Output -----------------------------------------------------------
 

@@ -88,7 +88,7 @@ register() {
 }
 
 instances() {
-	limit grep -rh '' "$WORK/m1/services/web" | sort | paste -sd ' '
+	limit grep -rh '' --exclude='.*' "$WORK/m1/services/web" | sort | paste -sd ' '
 }
 
 has_renewed() {

@@ -10,6 +10,7 @@ parse_lib = static_library(
 # objects. Each must also link a node, real or fake.
 fs_lib = static_library(
   'fs',
+  'cache/backlog.c',
   'cache/dir_path.c',
   'cache/generation.c',
   'cache/helper.c',

@@ -330,6 +330,9 @@ int store_replace(struct store *store, const char *dir, struct err *err)
 	mutex_unlock(&store->database_lock);
 	store->newest.database = store->database;
 	fresh->database = NULL;
+	if (store->config.changed_cb != NULL) {
+		store->config.changed_cb(store->config.ctx, NULL);
+	}
 	atomic_store(&store->revision, store->state.revision);
 	atomic_store(&store->usage_bytes, store->state.bytes);
 	atomic_store(&store->usage_inodes, store->state.inodes);
@@ -342,9 +345,6 @@ int store_replace(struct store *store, const char *dir, struct err *err)
 	(void)atomic_fetch_add(&store->installs, 1);
 	database_unref(store, old);
 	store_close(fresh);
-	if (store->config.changed_cb != NULL) {
-		store->config.changed_cb(store->config.ctx, NULL);
-	}
 	if (store->config.event_cb != NULL) {
 		store->config.event_cb(store->config.ctx, NULL);
 	}

@@ -141,7 +141,8 @@ struct store_config {
 
 	/*
 	 * Optional. Called for each changed inode or directory entry, once
-	 * reads see the change. `change` is NULL if the whole database was
+	 * reads see the change, but before store_revision() and the applied
+	 * index include it. `change` is NULL if the whole database was
 	 * replaced. Runs inside store_apply() or store_replace() and must not
 	 * block.
 	 */
@@ -513,6 +514,11 @@ void store_dir_close(struct store_dir *dir) ANY_THREAD;
 int store_lock_test(struct store *store, uint64_t ino,
 		    const struct store_lock *want,
 		    struct store_lock *out) ANY_THREAD;
+
+/* The same for a lock of want's own owner that overlaps it. */
+int store_lock_find_own(struct store *store, uint64_t ino,
+			const struct store_lock *want,
+			struct store_lock *out) ANY_THREAD;
 
 /*
  * Returns 1 if a session other than range->session holds a lock of the same

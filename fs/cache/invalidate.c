@@ -43,12 +43,13 @@ struct cache_record {
 	struct cache_record **queue; /* The list that it waits in, or NULL. */
 	struct cache_record *queue_prev;
 	struct cache_record *queue_next;
+	/* NULL unless the store has changed since the reply. */
+	struct backlog_entry *changed;
 	uint64_t until_ms; /* The kernel's copy has expired by then. */
 	uint64_t target;   /* The inode in the last reply; 0: none cached. */
 	unsigned replies;  /* Replies in flight. */
 	unsigned changes;  /* This mount's changes in flight. */
 	bool ambiguous;    /* The kernel may have cached another target. */
-	bool changed;      /* The store has changed since the reply. */
 	uint8_t failures;  /* Of the helper, in a row. */
 	uint16_t name_len; /* 0 for a record of attributes. */
 	/* The hash key, which must be contiguous. */
@@ -63,6 +64,7 @@ _Static_assert(offsetof(struct cache_record, name) ==
 void invalidate_init(struct invalidator *inv, unsigned cache_s)
 {
 	inv->cache_s = cache_s;
+	backlog_init(&inv->backlog);
 	mutex_init(&inv->lock);
 	cond_init(&inv->attributes.cond);
 	cond_init(&inv->names.cond);
@@ -101,6 +103,7 @@ static void record_free(struct invalidator *inv, struct cache_record *record)
 	HASH_DELETE(hh, inv->by_key, record);
 	DL_DELETE(inv->by_age, record);
 	dequeue(record);
+	backlog_remove(&inv->backlog, record->changed);
 	free(record);
 	inv->records_n--;
 }
@@ -171,7 +174,8 @@ static void enqueue_if_changed(struct invalidator *inv,
 	struct cache_queue *queue =
 		record->name_len > 0 ? &inv->names : &inv->attributes;
 
-	if (record->changed && record->changes == 0 && record->queue == NULL) {
+	if (record->changed != NULL && record->changes == 0 &&
+	    record->queue == NULL) {
 		append(&queue->head, record);
 		cond_signal(&queue->cond);
 	}
@@ -180,8 +184,20 @@ static void enqueue_if_changed(struct invalidator *inv,
 static void mark_changed(struct invalidator *inv, struct cache_record *record)
 	REQUIRES(inv->lock)
 {
-	record->changed = true;
+	if (record->changed == NULL) {
+		record->changed =
+			backlog_add(&inv->backlog, store_revision(inv->store));
+	}
 	enqueue_if_changed(inv, record);
+}
+
+/* Begins an invalidation. A change from now on needs another one. */
+static struct backlog_entry *take_change(struct cache_record *record)
+{
+	struct backlog_entry *change = record->changed;
+
+	record->changed = NULL;
+	return change;
 }
 
 /* Marks the record as used now. */
@@ -216,6 +232,7 @@ void invalidate_fini(struct invalidator *inv)
 	cond_fini(&inv->names.cond);
 	cond_fini(&inv->attributes.cond);
 	mutex_fini(&inv->lock);
+	backlog_fini(&inv->backlog);
 }
 
 /* ---- Replies -------------------------------------------------------- */
@@ -394,7 +411,9 @@ static void end_change(struct invalidator *inv, struct cache_record *record,
 		record->target = target;
 		/* The kernel may see concurrent replies in either order. */
 		record->ambiguous = !is_certain || is_in_flight(record);
-		record->changed = record->changed || !is_certain;
+		if (!is_certain) {
+			mark_changed(inv, record);
+		}
 	}
 	update(inv, record);
 }
@@ -518,16 +537,17 @@ static void invalidate_attributes(struct invalidator *inv,
 				  struct cache_record *record)
 	REQUIRES(inv->lock)
 {
+	struct backlog_entry *change = take_change(record);
 	uint64_t ino = record->ino;
 
 	dequeue(record);
-	record->changed = false;
 	if (!is_in_flight(record)) {
 		record_free(inv, record);
 	}
 	mutex_unlock(&inv->lock);
 	/* -1: no pages. It fails only if nothing is cached. */
 	(void)fuse_lowlevel_notify_inval_inode(inv->session, ino, -1, 0);
+	backlog_remove(&inv->backlog, change);
 	mutex_lock(&inv->lock);
 }
 
@@ -585,13 +605,12 @@ static void retry_later(struct invalidator *inv, struct cache_record *record,
 	}
 	inv->retry_ms =
 		inv->retries == NULL ? due_ms : MIN(inv->retry_ms, due_ms);
-	record->changed = true;
 	dequeue(record);
 	append(&inv->retries, record);
 }
 
-/* Unlocks meanwhile. */
-static void run_helper(struct invalidator *inv, struct cache_record *record)
+/* Returns false if the kernel may still have the old name. Unlocks. */
+static bool run_helper(struct invalidator *inv, struct cache_record *record)
 	REQUIRES(inv->lock)
 {
 	uint64_t cached = record->target;
@@ -608,17 +627,22 @@ static void run_helper(struct invalidator *inv, struct cache_record *record)
 	if (rv == -EIDRM) {
 		/* The kernel drops the name together with its directory. */
 		(void)supersede_replies(record, NULL);
-	} else if (inv->revalidated) {
+		return true;
+	}
+	if (inv->revalidated) {
 		record->failures = 0;
 	} else if (!inv->stopping) {
 		retry_later(inv, record, rv);
 	}
+	return inv->revalidated;
 }
 
 /* Unlocks meanwhile. */
 static void invalidate_name(struct invalidator *inv,
 			    struct cache_record *record) REQUIRES(inv->lock)
 {
+	struct backlog_entry *change;
+
 	dequeue(record);
 	if (record->changes > 0) {
 		return; /* It is queued again when the changes end. */
@@ -627,10 +651,14 @@ static void invalidate_name(struct invalidator *inv,
 		record_free(inv, record);
 		return;
 	}
-	record->changed = false;
+	change = take_change(record);
 	inv->current = record;
-	if (is_stale(inv, record)) {
-		run_helper(inv, record);
+	if (!is_stale(inv, record) || run_helper(inv, record)) {
+		backlog_remove(&inv->backlog, change);
+	} else {
+		/* The retry covers a later change too. */
+		backlog_remove(&inv->backlog, record->changed);
+		record->changed = change;
 	}
 	inv->current = NULL;
 	update(inv, record);
@@ -709,6 +737,7 @@ void invalidate_stop(struct invalidator *inv)
 	inv->has_contact = false;
 	inv->stopping = true;
 	mutex_unlock(&inv->lock);
+	backlog_shutdown(&inv->backlog);
 	cond_signal(&inv->attributes.cond);
 	cond_signal(&inv->names.cond);
 	if (inv->revalidator != NULL) {

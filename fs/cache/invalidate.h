@@ -24,6 +24,9 @@
  * see one whose outcome was unknown. The exceptions are successful removals and
  * renames, which the kernel applies to its own cache.
  *
+ * A change is in the backlog from its report until the kernel has dropped the
+ * stale copy.
+ *
  * Thread: any.
  */
 #pragma once
@@ -32,6 +35,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "fs/cache/backlog.h"
 #include "store/base/logger.h"
 #include "store/base/thread.h"
 #include "store/store.h"
@@ -60,6 +64,7 @@ struct invalidator {
 	/* Optional, constant. May delay the helper's lookups of an inode. */
 	void (*delay_cb)(void *ctx, uint64_t ino);
 	void *ctx;
+	struct backlog backlog; /* Its lock is taken after `lock`. */
 
 	/* Constant between invalidate_start() and invalidate_fini(). */
 	struct fuse_session *session;

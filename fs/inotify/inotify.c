@@ -27,12 +27,17 @@ enum {
 	BATCH_READS_MAX = 16 * 1024,
 	/* Between the starts of two batches, so that bursts are merged. */
 	BATCH_INTERVAL_MS = 5,
+	BACKLOG_POLL_US = 500,
 	SERVING_POLL_MS = 20,
 };
 
 struct inotify {
 	struct replay replay;
-	struct requests *requests; /* Constant. */
+	/* Constant. */
+	struct requests *requests;
+	struct invalidator *invalidator;
+	/* Directories renamed up to this revision have had their IN_CREATE. */
+	_Atomic uint64_t moves_replayed;
 
 	/* Owned by the thread that starts and stops. */
 	pthread_t thread;
@@ -99,8 +104,28 @@ static void add_change(struct inotify *inotify, const struct event *event,
 	inotify->batch_n++;
 }
 
+/*
+ * With -o cache, waits until the changes up to `revision` are invalidated. Its
+ * helper waits in turn in inotify_await_move(), so that is released first.
+ */
+static void await_invalidation(struct inotify *inotify, uint64_t revision)
+{
+	const struct timespec pause = {.tv_nsec = BACKLOG_POLL_US * 1000L};
+
+	if (revision > atomic_load(&inotify->moves_replayed)) {
+		atomic_store(&inotify->moves_replayed, revision);
+	}
+	while (!backlog_has_passed(&inotify->invalidator->backlog, revision) &&
+	       !is_stopping(inotify)) {
+		(void)nanosleep(&pause, NULL);
+	}
+}
+
 static void replay_batch(struct inotify *inotify)
 {
+	replay_directory_moves(&inotify->replay, inotify->batch,
+			       inotify->batch_n);
+	await_invalidation(inotify, inotify->revision);
 	replay_changes(&inotify->replay, inotify->batch, inotify->batch_n);
 	inotify->batch_n = 0;
 }
@@ -238,6 +263,7 @@ static void take_item(struct inotify *inotify, const struct watch_item *item)
 
 	if (item->kind == WATCH_GAP) {
 		replay_batch(inotify);
+		await_invalidation(inotify, event->revision);
 		rescan(inotify);
 	} else if (item->kind == WATCH_EVENT) {
 		const bool is_local =
@@ -331,11 +357,12 @@ int inotify_start(struct inotify **out, const struct inotify_config *config)
 
 	*out = inotify;
 	inotify->requests = config->files->requests;
+	inotify->invalidator = config->invalidator;
 	mutex_init(&inotify->lock);
 	cond_init(&inotify->cond);
 	replay->session = config->session;
 	replay->mountpoint = config->mountpoint;
-	replay->caches = config->caches;
+	replay->caches = config->invalidator->cache_s > 0;
 	replay->device = config->device;
 	replay->logger = config->logger;
 	replay->answers.fuse_fd = fuse_session_fd(config->session);
@@ -347,6 +374,7 @@ int inotify_start(struct inotify **out, const struct inotify_config *config)
 	}
 	inotify->revision = MAX(store_revision(store), STORE_FIRST_REVISION);
 	atomic_store(&replay->known.replayed, inotify->revision);
+	atomic_store(&inotify->moves_replayed, inotify->revision);
 	inotify->watcher = watcher_open(node_watch(inotify->requests->node), 0,
 					ready_cb, inotify);
 	rv = thread_start(&inotify->thread, "fs-inotify", inotify_main,
@@ -450,7 +478,7 @@ void inotify_await_move(struct inotify *inotify, uint64_t ino)
 	    store_getattr(inotify->requests->store, NULL, ino, &inode) != 0) {
 		return;
 	}
-	while (known_is_recent(&inotify->replay.known, &inode) &&
+	while (inode.revision > atomic_load(&inotify->moves_replayed) &&
 	       clock_ms() < deadline_ms) {
 		(void)nanosleep(&pause, NULL);
 	}

@@ -28,6 +28,7 @@
 #include <stdint.h>
 
 #include "fs/cache/generation.h"
+#include "fs/cache/invalidate.h"
 #include "fs/file/handle.h"
 
 struct inotify;
@@ -36,7 +37,7 @@ struct inotify_config {
 	struct fuse_session *session;
 	const char *mountpoint;
 	dev_t device;
-	bool caches; /* -o cache */
+	struct invalidator *invalidator;
 	struct files *files;
 	struct generations *generations;
 	const struct logger *logger;

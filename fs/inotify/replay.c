@@ -385,12 +385,8 @@ static void vacate_name(struct replay *replay, const struct change *changes,
 	}
 }
 
-/*
- * The new names of directories come first. The helper must not use one in a
- * path before it has raised its IN_CREATE; see known.h.
- */
-void replay_changes(struct replay *replay, const struct change *changes,
-		    size_t n)
+void replay_directory_moves(struct replay *replay, const struct change *changes,
+			    size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
 		if (moves_directory(&changes[i], EVENT_MOVED_TO)) {
@@ -398,6 +394,11 @@ void replay_changes(struct replay *replay, const struct change *changes,
 			replay_change(replay, &changes[i]);
 		}
 	}
+}
+
+void replay_changes(struct replay *replay, const struct change *changes,
+		    size_t n)
+{
 	for (size_t i = 0; i < n; i++) {
 		if (!moves_directory(&changes[i], EVENT_MOVED_TO)) {
 			replay_change(replay, &changes[i]);

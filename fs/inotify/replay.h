@@ -58,7 +58,13 @@ struct replay {
 int replay_init(struct replay *replay);
 void replay_fini(struct replay *replay);
 
-/* Replays changes that are given in the order of their revisions. */
+/*
+ * Together, these replay changes that are given in the order of their
+ * revisions. The first takes the new names of directories: no helper may use
+ * one in a path before its IN_CREATE (known.h). The second takes the rest.
+ */
+void replay_directory_moves(struct replay *replay, const struct change *changes,
+			    size_t n);
 void replay_changes(struct replay *replay, const struct change *changes,
 		    size_t n);
 

@@ -489,7 +489,7 @@ static int start_inotify(struct mount *mount)
 		.session = mount->session,
 		.mountpoint = fs->options->mountpoint,
 		.device = fs->device,
-		.caches = fs->options->cache_s > 0,
+		.invalidator = &fs->invalidator,
 		.files = &fs->files,
 		.generations = &fs->generations,
 		.logger = &fs->logger,

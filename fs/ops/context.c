@@ -36,6 +36,7 @@ static void fs_tick(void *ctx)
 
 	invalidate_set_contact(&fs->invalidator, contact);
 	page_cache_set_contact(&fs->page_cache, contact);
+	backlog_tick(&fs->invalidator.backlog);
 	requests_tick(&fs->requests);
 	deferred_tick(&fs->files);
 	read_view_tick(&fs->files);
@@ -57,6 +58,18 @@ static void delay_cb(void *ctx, uint64_t ino)
 	inotify_await_move(fs->inotify, ino);
 }
 
+static void backlog_wake_cb(void *r, int status)
+{
+	request_wake(r, status);
+}
+
+static void backlog_ready_cb(void *ctx)
+{
+	struct fs *fs = ctx;
+
+	watch_streams_resume(&fs->watch_streams, &fs->requests.workqueue);
+}
+
 void fs_init(struct fs *fs, const struct options *options,
 	     const struct logger *logger)
 {
@@ -71,6 +84,10 @@ void fs_init(struct fs *fs, const struct options *options,
 	invalidate_init(&fs->invalidator, options->cache_s);
 	fs->invalidator.delay_cb = delay_cb;
 	fs->invalidator.ctx = fs;
+	fs->invalidator.backlog.timeout_ms = options->request_timeout_ms;
+	fs->invalidator.backlog.wake_cb = backlog_wake_cb;
+	fs->invalidator.backlog.ready_cb = backlog_ready_cb;
+	fs->invalidator.backlog.ctx = fs;
 	page_cache_init(&fs->page_cache, &fs->files);
 	generation_init(&fs->generations);
 	cleanups_init(&fs->cleanups, &fs->requests, cancelled_cb, &fs->waiters);
@@ -176,6 +193,44 @@ void fs_begin_read(struct request *r, uint64_t ino, request_step step)
 		step(r, node_check_local_tree(fs_of(r)->node));
 	} else {
 		request_read_barrier(r, step);
+	}
+}
+
+static void cancel_in_backlog(void *backlog, uint64_t id, bool abandon)
+{
+	(void)abandon;
+	backlog_cancel(backlog, id);
+}
+
+static void invalidation_done(struct request *r, int status)
+{
+	if (status != 0 &&
+	    (r->interrupted_ms == 0 || clock_ms() >= r->deadline_ms)) {
+		status = -ETIMEDOUT;
+		r->reason = "the kernel's cache of names (-o cache) is out of "
+			    "date; see cache-stale or helper-failed in the log";
+	}
+	r->deadline_ms = 0;
+	r->resume(r, status);
+}
+
+void fs_await_invalidation(struct request *r, request_step step)
+{
+	struct fs *fs = fs_of(r);
+	struct backlog *backlog = &fs->invalidator.backlog;
+
+	if (fs->options->cache_s == 0) {
+		step(r, 0);
+		return;
+	}
+	r->resume = step;
+	r->deadline_ms = clock_ms() + fs->options->request_timeout_ms;
+	request_park(r, invalidation_done, node_new_request_id(fs->node),
+		     (struct request_cancel){cancel_in_backlog, backlog});
+	if (backlog_wait(backlog, r->id, r)) {
+		request_watch(r);
+	} else {
+		invalidation_done(r, 0);
 	}
 }
 

@@ -148,6 +148,13 @@ int fs_admit_data(struct request *r);
 void fs_begin_read(struct request *r, uint64_t ino, request_step step);
 
 /*
+ * Runs the step, at once or on the work queue, when the kernel's cache of names
+ * and attributes reflects every change that this node has applied so far. The
+ * step gets -ETIMEDOUT after the request timeout, or -EINTR. See backlog.h.
+ */
+void fs_await_invalidation(struct request *r, request_step step);
+
+/*
  * Reads the newest attributes of the kernel's inode `ino`, which must not be an
  * alias. Errors: those of store_getattr().
  */

@@ -5,7 +5,7 @@
  *   FUSE worker  fs_op_setlk()    or fs_op_flock(): decodes the request
  *   any          lock_start()     commits deferred changes, then proposes
  *   apply, loop  lock_proposed()  granted, busy or queued (waiter.h)
- *   any          lock_end()       replies
+ *   any          lock_end()       updates the kernel's caches, and replies
  *
  * Errors: -EROFS not locked; -ETIMEDOUT outcome unknown, so unlock or close;
  * -ESTALE the session expired, and the handle's locks with it; -EAGAIN; -EINTR;
@@ -27,7 +27,8 @@ struct lock_request {
 	struct request base;
 	struct lock_owner *owner;
 	struct waiter waiter; /* Used only with COMMAND_LOCK_WAIT. */
-	int wal_status;       /* The error that wal_unlocked() reports. */
+	uint8_t prior_type;   /* With -o cache; see find_prior_type(). */
+	int undo_status;      /* The error that lock_undone() reports. */
 };
 
 static struct lock_request *lock_of(struct request *r)
@@ -178,22 +179,53 @@ static void reply_granted(struct request *r, int status)
 	lock_reply(r, LOCK_OUTCOME_HELD, status);
 }
 
-/* Drops cached data, so that reads under the lock see all earlier writes. */
-static void lock_granted(struct request *r)
+/* If this has failed too, closing the file releases the lock. */
+static void lock_undone(struct request *r, int status)
+{
+	(void)status;
+	lock_reply(r, LOCK_OUTCOME_UNKNOWN, lock_of(r)->undo_status);
+}
+
+/* Sets the range of a granted lock back to `type`, and fails with `status`. */
+static void lock_undo(struct request *r, uint8_t type, int status)
+{
+	struct command *c = &r->proposal.command;
+
+	lock_of(r)->undo_status = status;
+	r->result_cb = NULL;
+	r->uninterruptible = true;
+	r->proposal.fence = c->session;
+	c->flags = 0;
+	c->lock.type = type;
+	request_propose(r, lock_undone);
+}
+
+static void sync_contents(struct request *r, int status)
 {
 	struct fs *fs = fs_of(r);
 
+	if (status != 0) {
+		lock_undo(r, lock_of(r)->prior_type, status);
+		return;
+	}
 	read_view_reset(&fs->files, r->handle);
 	if (!page_cache_sync(&fs->page_cache, r, r->ino, reply_granted)) {
 		reply_granted(r, 0);
 	}
 }
 
-/* If the unlock has failed, closing the file repeats it. */
-static void wal_unlocked(struct request *r, int status)
+/*
+ * Drops cached names, attributes and data, so that reads under the lock see all
+ * earlier writes. A downgrade follows no other holder, and cannot be undone.
+ */
+static void lock_granted(struct request *r)
 {
-	(void)status;
-	lock_reply(r, LOCK_OUTCOME_UNKNOWN, lock_of(r)->wal_status);
+	if (lock_of(r)->prior_type == LOCK_TYPE_EXCLUSIVE &&
+	    r->proposal.command.lock.type == LOCK_TYPE_SHARED) {
+		sync_contents(r, 0);
+	} else {
+		fs_await_invalidation(r, sync_contents);
+	}
 }
 
 /*
@@ -213,15 +245,9 @@ static void wal_granted(struct request *r, int status)
 		fs->store, handle_ino(&fs->files, r->handle), &range);
 	if (rv == 0) {
 		lock_granted(r);
-		return;
+	} else {
+		lock_undo(r, LOCK_TYPE_UNLOCK, rv == 1 ? -EBUSY : rv);
 	}
-	lock_of(r)->wal_status = rv == 1 ? -EBUSY : rv;
-	r->result_cb = NULL;
-	r->uninterruptible = true;
-	r->proposal.fence = c->session;
-	c->flags = 0;
-	c->lock.type = LOCK_TYPE_UNLOCK;
-	request_propose(r, wal_unlocked);
 }
 
 /*
@@ -272,6 +298,29 @@ static void lock_proposed(struct request *r, int status)
 	lock_end(r, status);
 }
 
+/*
+ * Returns the type that undoes the request without releasing an earlier lock of
+ * its owner. If that is no single type, the requested lock has to stay.
+ */
+static uint8_t find_prior_type(struct request *r, uint64_t session)
+{
+	const struct command *c = &r->proposal.command;
+	struct store_lock want = c->lock;
+	struct store_lock held;
+	int rv;
+
+	want.session = session;
+	rv = session == 0 ? 0
+			  : store_lock_find_own(fs_of(r)->store, c->ino, &want,
+						&held);
+	if (rv == 0) {
+		return LOCK_TYPE_UNLOCK;
+	}
+	return rv == 1 && held.start <= want.start && held.end >= want.end
+		       ? held.type
+		       : want.type;
+}
+
 static void lock_start(struct request *r, int status)
 {
 	struct fs *fs = fs_of(r);
@@ -298,6 +347,9 @@ static void lock_start(struct request *r, int status)
 		lock_owner_lock_fence(&fs->files, r->handle, lock->owner);
 	c->ino = lock->owner->ino;
 	c->lock.owner = lock->owner->id;
+	if (fs->options->cache_s > 0) {
+		lock->prior_type = find_prior_type(r, r->proposal.fence);
+	}
 	request_propose(r, lock_proposed);
 }
 

@@ -29,6 +29,7 @@ struct txn_request {
 	struct txn_scan before; /* The document without this WRITE. */
 	struct transaction transaction;
 	size_t next_step; /* For await_deferred(). */
+	int result;       /* Of the proposal. */
 };
 
 static struct txn_request *txn_request_of(struct request *r)
@@ -165,24 +166,39 @@ static void reply_result(struct request *r, int status, const char *why)
 	}
 }
 
-static void proposed(struct request *r, int status)
+/* The result stands even if the kernel's cache is still stale. */
+static void reply_applied(struct request *r, int status)
 {
-	const struct transaction *transaction = &txn_request_of(r)->transaction;
+	const struct txn_request *t = txn_request_of(r);
+	const struct transaction *transaction = &t->transaction;
 	const char *why = NULL;
 	struct err err;
 
-	if (status == -EINTR && r->proposal.submitted) {
-		r->reason = "outcome unknown: the writer was killed";
-		status = -ETIMEDOUT;
-	}
+	(void)status;
+	r->reason = NULL;
 	if (r->rejected && r->value < transaction->n) {
-		why = refusal_text(&transaction->steps[r->value], status);
+		why = refusal_text(&transaction->steps[r->value], t->result);
 	}
 	if (why != NULL) {
 		transaction_explain(&transaction->steps[r->value], why, &err);
 		why = err.text;
 	}
-	reply_result(r, status, why);
+	reply_result(r, t->result, why);
+}
+
+/* The writer reads its changes next, or the values that failed a comparison. */
+static void proposed(struct request *r, int status)
+{
+	if (status == 0 || r->rejected) {
+		txn_request_of(r)->result = status;
+		fs_await_invalidation(r, reply_applied);
+		return;
+	}
+	if (status == -EINTR && r->proposal.submitted) {
+		r->reason = "outcome unknown: the writer was killed";
+		status = -ETIMEDOUT;
+	}
+	reply_result(r, status, NULL);
 }
 
 static void await_deferred(struct request *r, int status);

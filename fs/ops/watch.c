@@ -26,6 +26,8 @@ struct parked_read {
 };
 
 struct watch_stream {
+	struct backlog *backlog; /* Constant. */
+
 	/* Under watch_streams.lock. */
 	struct watch_stream *prev;
 	struct watch_stream *next;
@@ -35,6 +37,7 @@ struct watch_stream {
 	struct watcher *watcher; /* NULL once the mount is stopping. */
 	bool was_read;
 	char *line; /* Taken from the watcher but not fully read; or NULL. */
+	uint64_t line_revision;
 	size_t line_len;
 	size_t line_read;
 	struct parked_read *reads;    /* Oldest first. */
@@ -81,7 +84,10 @@ static void drop_line(struct watch_stream *s)
 	s->line = NULL;
 }
 
-/* Fills s->line if possible. If not, ready_cb() runs when that may change. */
+/*
+ * Returns true if s->line is filled and may be read. If not, ready_cb() runs
+ * when that may change.
+ */
 static bool has_line(struct watch_stream *s) REQUIRES(s->lock)
 {
 	char line[EVENT_LINE_MAX];
@@ -89,10 +95,12 @@ static bool has_line(struct watch_stream *s) REQUIRES(s->lock)
 
 	if (s->line == NULL && watcher_next(s->watcher, &item)) {
 		s->line_len = format_item(line, &item);
+		s->line_revision = item.event.revision;
 		s->line_read = 0;
 		s->line = check_strdup(line);
 	}
-	return s->line != NULL;
+	return s->line != NULL &&
+	       backlog_has_passed(s->backlog, s->line_revision);
 }
 
 /* Returns whether a READ would be answered at once. */
@@ -163,6 +171,29 @@ static void ready_cb(void *ctx)
 	mutex_lock(&s->lock);
 	serve(s);
 	mutex_unlock(&s->lock);
+}
+
+static void resume_all(struct work *work)
+{
+	struct watch_streams *streams =
+		CONTAINER_OF(work, struct watch_streams, resume);
+	struct watch_stream *s;
+
+	atomic_store(&streams->is_resume_posted, false);
+	mutex_lock(&streams->lock);
+	DL_FOREACH (streams->head, s) {
+		ready_cb(s);
+	}
+	mutex_unlock(&streams->lock);
+}
+
+void watch_streams_resume(struct watch_streams *streams,
+			  struct workqueue *queue)
+{
+	if (!atomic_exchange(&streams->is_resume_posted, true)) {
+		streams->resume.run = resume_all;
+		workqueue_post(queue, &streams->resume);
+	}
 }
 
 static void interrupt_read(struct watch_stream *s, fuse_req_t req)
@@ -296,6 +327,7 @@ static int open_stream(struct fs *fs, struct handle **out)
 		rv = -ENFILE;
 	} else {
 		s = check_calloc(1, sizeof(*s));
+		s->backlog = &fs->invalidator.backlog;
 		mutex_init(&s->lock);
 		s->watcher = watcher_open(node_watch(fs->node), 0, ready_cb, s);
 		DL_APPEND(streams->head, s);
@@ -350,9 +382,12 @@ void watch_streams_shutdown(struct watch_streams *streams)
 
 static int open_revision(struct fs *fs, struct handle **out)
 {
-	uint64_t revision;
+	uint64_t revision = store_revision(fs->store);
 	char text[24];
-	int rv = store_read_revision(fs->store, &revision);
+	/* The database can have a change that is not in the backlog yet. */
+	int rv = fs->options->cache_s > 0
+			 ? 0
+			 : store_read_revision(fs->store, &revision);
 
 	if (rv == 0) {
 		(void)snprintf(text, sizeof(text), "%" PRIu64 "\n", revision);
@@ -362,37 +397,51 @@ static int open_revision(struct fs *fs, struct handle **out)
 	return rv;
 }
 
-static void open_after_barrier(struct request *r, int status)
+static void open_reply(struct request *r, int status)
 {
-	struct fuse_open_out out = {.open_flags =
-					    FOPEN_DIRECT_IO | FOPEN_NOFLUSH};
+	struct fuse_open_out out = {
+		.fh = (uintptr_t)r->handle,
+		.open_flags = FOPEN_DIRECT_IO | FOPEN_NOFLUSH,
+	};
 	struct fs *fs = fs_of(r);
-	struct handle *handle = NULL;
 
-	if (status == 0 &&
-	    store_cluster_version(fs->store) < CLUSTER_VERSION_EVENTS) {
-		status = -EOPNOTSUPP;
-	}
-	if (status == 0 && control_is_watch(r->ino)) {
-		status = open_stream(fs, &handle);
-		out.open_flags |= FOPEN_NONSEEKABLE | FOPEN_STREAM;
-	} else if (status == 0) {
-		status = open_revision(fs, &handle);
-	}
 	if (status != 0) {
+		release_handle(fs, r->handle);
 		request_reply(r, status);
 		return;
 	}
-	out.fh = (uintptr_t)handle;
+	if (control_is_watch(r->ino)) {
+		out.open_flags |= FOPEN_NONSEEKABLE | FOPEN_STREAM;
+	}
 	/*
 	 * fuse_reply_open() cannot set FOPEN_STREAM. Without that flag, a
 	 * second reader of one descriptor would wait for the file position's
 	 * lock, where not even SIGKILL reaches it.
 	 */
 	if (fuse_reply_buf(r->req, (const char *)&out, sizeof(out)) != 0) {
-		release_handle(fs, handle); /* It was interrupted. */
+		release_handle(fs, r->handle); /* It was interrupted. */
 	}
 	request_free(r);
+}
+
+static void open_after_barrier(struct request *r, int status)
+{
+	struct fs *fs = fs_of(r);
+
+	if (status == 0 &&
+	    store_cluster_version(fs->store) < CLUSTER_VERSION_EVENTS) {
+		status = -EOPNOTSUPP;
+	}
+	if (status == 0) {
+		status = control_is_watch(r->ino)
+				 ? open_stream(fs, &r->handle)
+				 : open_revision(fs, &r->handle);
+	}
+	if (status != 0) {
+		request_reply(r, status);
+	} else {
+		fs_await_invalidation(r, open_reply);
+	}
 }
 
 void watch_op_open(fuse_req_t req, uint64_t ino,

@@ -5,6 +5,9 @@
  * its own. A READ that finds nothing is parked, and the watch's thread answers
  * it later. As on a pipe, any signal ends the wait with EINTR.
  *
+ * With -o cache, the OPEN and each line wait for the invalidation of the
+ * changes up to their revision (backlog.h).
+ *
  * Thread: FUSE workers, the work queue and the watch's thread.
  */
 #pragma once
@@ -19,6 +22,9 @@ struct watch_streams {
 	struct watch_stream *head GUARDED_BY(lock);
 	unsigned n GUARDED_BY(lock);
 	bool is_closing GUARDED_BY(lock);
+
+	struct work resume; /* See watch_streams_resume(). */
+	atomic_bool is_resume_posted;
 };
 
 /*
@@ -46,6 +52,10 @@ void watch_op_write(fuse_req_t req, uint64_t ino, const char *buf, size_t size,
 /* Frees the stream of a handle that is being closed. */
 void watch_stream_free(struct watch_streams *streams,
 		       struct watch_stream *stream);
+
+/* Has the work queue pass on the lines that waited for the backlog. */
+void watch_streams_resume(struct watch_streams *streams,
+			  struct workqueue *queue);
 
 /* Fails all present and future READs, and closes the watchers. */
 void watch_streams_shutdown(struct watch_streams *streams);

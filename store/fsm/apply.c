@@ -324,10 +324,10 @@ static int apply_entry(struct store *store, const struct entry *entry,
 		rv = txn_commit(&txn);
 	}
 	if (rv == 0) {
-		publish(store, &txn);
 		if (store->config.changed_cb != NULL) {
 			txn_notify_changes(&txn);
 		}
+		publish(store, &txn);
 		if (store->config.event_cb != NULL) {
 			event_deliver(&txn);
 		}

@@ -8,6 +8,7 @@ quick_tests = {
   'admin/backup': [],
   'faults/blocked_proc': [],
   'cluster/bootstrap_expect': [],
+  'cluster/cache_locks': [],
   'cluster/cache_names': [],
   'cluster/cluster': [],
   'posix/compare': ['150', '3600', '1', '397'], # Sequences, seconds, seed, step.
@@ -131,6 +132,8 @@ long_tests = {
 long_serial_tests = {
   'blocked_proc_timed': ['faults/blocked_proc', ['timed'], 120],
   'bootstrap_expect_all': ['cluster/bootstrap_expect', ['slow'], 300],
+  'cache_locks_leases': ['cluster/cache_locks', ['500', '--read-mode', 'lease', '--inotify'], 600],
+  'cache_locks_long': ['cluster/cache_locks', ['500'], 600],
   'cache_killed_user': ['faults/cache_killed', ['10', 'user'], 600],
   'chaos_all': ['faults/chaos', ['all', '10'], 400],
   'chaos_crash': ['faults/chaos', ['crash', '20'], 400],
@@ -207,6 +210,7 @@ long_release_tests = {
 # arguments}
 kernel_tests = {
   'cluster/cache_cluster': [],
+  'cluster/cache_locks': [],
   'cluster/cache_names': [],
   'faults/cache_killed': ['1'],
   'faults/dead_mount': ['2', 'native'],

@@ -11,14 +11,21 @@ coherent.py stat DIR               stat all names until killed
 coherent.py catch DAEMON HELPER    stop the process DAEMON at a moment when
                                    HELPER waits in a call on the mount
 coherent.py equal SECONDS DIR...   check that all DIRs agree within SECONDS
+coherent.py count KIND N DIR...    check that N updates in each DIR, under
+                                   locks of that KIND, are all counted
+coherent.py refused DIR1 DIR2      check that lock requests in DIR2 time out and
+                                   leave the locks as they were
 """
 
+import errno
+import fcntl
 import os
 import random
 import re
 import signal
 import sys
 import time
+from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 
 NAMES = [f"n{i}" for i in range(8)] + ["n0/a", "n1/a", "n0/a/b", "n1/a/b"]
 
@@ -189,6 +196,89 @@ def equal(seconds, directories):
         time.sleep(0.02)
 
 
+def try_lock(lock, fd, how):
+    try:
+        lock(fd, how | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return False
+    return True
+
+
+def increment(kind, rounds, directory):
+    """Replaces "serial" and appends to "log", whose size must match it."""
+    lock = fcntl.flock if "flock" in kind else fcntl.lockf
+    fd = os.open(directory + "/lock", os.O_RDWR)
+    for _ in range(rounds):
+        if kind.startswith("try_"):
+            while not try_lock(lock, fd, fcntl.LOCK_EX):
+                pass
+        else:
+            lock(fd, fcntl.LOCK_EX)
+        with open(directory + "/serial") as file:
+            serial = int(file.read())
+        assert os.stat(directory + "/log").st_size == serial
+        with open(directory + "/new", "w") as file:
+            file.write(str(serial + 1))
+        with open(directory + "/log", "a") as file:
+            file.write("x")
+        os.rename(directory + "/new", directory + "/serial")
+        lock(fd, fcntl.LOCK_UN)
+
+
+def count(kind, rounds, directories):
+    for name, text in ("lock", ""), ("log", ""), ("serial", "0"):
+        with open(f"{directories[0]}/{name}", "w") as file:
+            file.write(text)
+    with ProcessPoolExecutor(len(directories)) as pool:
+        for job in [pool.submit(increment, kind, rounds, directory)
+                    for directory in directories]:
+            job.result()
+    with open(directories[0] + "/lock") as lock:
+        fcntl.flock(lock, fcntl.LOCK_SH)
+        with open(directories[0] + "/serial") as file:
+            assert int(file.read()) == rounds * len(directories)
+
+
+def refused(there, here):
+    """Takes some locks, and requests more after SIGUSR1."""
+    shared, exclusive = fcntl.LOCK_SH, fcntl.LOCK_EX
+    flock, lockf = fcntl.flock, fcntl.lockf
+    # The call, the lock before it, the request, and the lock afterwards.
+    cases = [
+        (flock, None, exclusive, None),
+        (flock, None, shared | fcntl.LOCK_NB, None),
+        (flock, shared, exclusive, shared),
+        (flock, exclusive, exclusive, exclusive),
+        (flock, exclusive, shared, shared),
+        (lockf, None, exclusive | fcntl.LOCK_NB, None),
+        (lockf, shared, exclusive, shared),
+        (lockf, exclusive, shared, shared),
+    ]
+
+    def request(fd, other, case):
+        lock, before, wanted, after = case
+        try:
+            lock(fd, wanted)
+            assert (before, wanted) == (exclusive, shared), case
+        except OSError as error:
+            assert error.errno == errno.ETIMEDOUT, (case, error)
+            assert (before, wanted) != (exclusive, shared), case
+        assert try_lock(lock, other, shared) == (after != exclusive), case
+        assert try_lock(lock, other, exclusive) == (after is None), case
+
+    fds, others = [], []
+    for i, (lock, before, _, _) in enumerate(cases):
+        others.append(os.open(f"{there}/lock{i}", os.O_RDWR | os.O_CREAT))
+        os.fsync(others[i])
+        fds.append(os.open(f"{here}/lock{i}", os.O_RDWR))
+        if before is not None:
+            lock(fds[i], before)
+    print("ready", flush=True)
+    signal.sigwait([signal.SIGUSR1])
+    with ThreadPoolExecutor(len(cases)) as pool:
+        list(pool.map(request, fds, others, cases))
+
+
 def main():
     what, *arguments = sys.argv[1:]
     if what == "own":
@@ -205,6 +295,11 @@ def main():
         catch(int(arguments[0]), int(arguments[1]))
     elif what == "equal":
         equal(float(arguments[0]), arguments[1:])
+    elif what == "count":
+        count(arguments[0], int(arguments[1]), arguments[2:])
+    elif what == "refused":
+        signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+        refused(arguments[0], arguments[1])
     else:
         sys.exit(f"unknown: {what}")
 

@@ -28,6 +28,7 @@ enum {
 	HELPER_TID = 40,
 	PROGRAM_TID = 41,
 	DEADLINE_MS = 60000,
+	REVISION = 50,
 	PARENT = 7,
 	INO = 100,
 	OTHER_INO = 200,
@@ -91,6 +92,12 @@ int store_lookup(struct store *store, const struct store_view *view,
 	rv = current->target == 0 || name[0] == 'm' ? -ENOENT : 0;
 	mutex_unlock(&current->lock);
 	return rv;
+}
+
+uint64_t store_revision(const struct store *store)
+{
+	(void)store;
+	return REVISION;
 }
 
 int revalidate_open(struct revalidator **out, struct store *store,

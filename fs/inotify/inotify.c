@@ -445,7 +445,8 @@ int inotify_note_lookup(struct inotify *inotify, const struct request *r,
 	if (!is_tracked(inotify, inode)) {
 		return 0;
 	}
-	if (known_is_recent(&inotify->replay.known, inode)) {
+	use.by_helper = invalidate_is_helper(inotify->invalidator, r->tid);
+	if (!use.by_helper && known_is_recent(&inotify->replay.known, inode)) {
 		use.held = caller_may_hold_path(r->tid);
 		*cache_s = 0; /* Each use of the name must be seen. */
 	}

@@ -91,7 +91,7 @@ static void add(struct known *known, const struct inode *inode,
 	if (use.held) {
 		record->held = record->last;
 	}
-	if (use.parent != 0) {
+	if (use.parent != 0 && !use.by_helper) {
 		record->looked_up_ms = clock_ms();
 	}
 }

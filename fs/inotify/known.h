@@ -51,6 +51,7 @@ struct known_use {
 	uint64_t parent; /* Of a program's LOOKUP; 0 for other requests. */
 	pid_t tid;
 	bool held; /* The kernel may keep the name in use after the call. */
+	bool by_helper; /* That of -o cache, which never opens the name. */
 	bool by_number; /* The name is one in the scratch directory. */
 };
 

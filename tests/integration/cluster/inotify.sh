@@ -35,6 +35,10 @@ check "a write to a set-user-ID file" raises 'echo 3 >>d/f' "$(written d/f)"
 check "which keeps its mode" is 4755 limit stat -c %a "$M2/d/f"
 check "rename" raises 'mv d/f "d/g h"' \
 	"DELETE d/f;CREATE d/g h;$(written "d/g h")"
+check "a name is in use" holds "$M2/d/g h" "$(printf '2\n3')"
+check "another file is created" raises 'echo 4 >d/f' "CREATE d/f;$(written d/f)"
+check "a rename replaces that name" raises_late 'mv d/f "d/g h"' : \
+	"DELETE d/f;CREATE d/g h;$(written "d/g h")"
 check "delete" raises 'rm "d/g h"' "DELETE d/g h"
 check "symlink" raises 'ln -s /etc d/link' "CREATE d/link"
 check "its owner" raises 'chown -h 1 d/link' "ATTRIB d/link"

@@ -119,9 +119,10 @@ int node_open(struct node **out, const struct node_config *config,
 /*
  * Prepares a stop. If this node leads, it transfers leadership to a connected
  * voter, so that the cluster needs no election timeout. Returns when that is
- * done, or after two election timeouts. The node keeps running and may lead
- * again, but it holds no read lease, and requests no longer wait for free disk
- * space.
+ * done, or after two election timeouts but at most four seconds. The node keeps
+ * running and may lead again, but it holds no read lease, and requests no
+ * longer wait for free disk space. About three seconds later, all proposals and
+ * read barriers fail as after a timeout.
  */
 void node_leave(struct node *node) OFF_LOOP;
 

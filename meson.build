@@ -54,7 +54,7 @@ xxhash_dep = dependency('libxxhash', version: '>=0.8')
 crypto_dep = dependency('libcrypto', version: '>=3.0')
 ssl_dep = dependency('libssl', version: '>=3.0')
 archive_dep = dependency('libarchive', version: '>=3.4')
-microhttpd_dep = dependency('libmicrohttpd', version: '>=0.9.71')
+microhttpd_dep = dependency('libmicrohttpd', version: '>=0.9.73')
 jansson_dep = dependency('jansson')
 # -Dauto_features=disabled leaves the tests out.
 cmocka_dep = dependency('cmocka', version: '>=1.1.5', required: get_option('auto_features'))

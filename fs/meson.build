@@ -100,6 +100,7 @@ daemon_dep = declare_dependency(
 huffleraft = executable(
   'huffleraft',
   'daemon/http.c',
+  'daemon/http_server.c',
   'daemon/main.c',
   include_directories: root,
   dependencies: [daemon_dep, fs_dep, cluster_dep, microhttpd_dep],

@@ -9,6 +9,7 @@
 
 #include "cluster/node/node.h"
 #include "fs/control/control.h"
+#include "fs/daemon/http_server.h"
 
 enum http_phase {
 	HTTP_STARTING, /* Not mounted yet. */
@@ -17,7 +18,7 @@ enum http_phase {
 };
 
 struct http {
-	struct MHD_Daemon *server;
+	struct http_server server;
 	const struct control *control;
 
 	/* Shared with the server's thread. */

@@ -33,7 +33,8 @@ end_floods() {
 }
 
 prefix_of() {
-	echo "prlimit --nofile=1024"
+	echo "prlimit --nofile=1024" \
+		"env HUFFLERAFT_METRICS_LISTEN=$(http_address_of "$1")"
 }
 
 fills_segments() {
@@ -62,6 +63,26 @@ while True:
 	FLOODS="$FLOODS $!"
 }
 
+# Expects the server to close an idle connection, and one that keeps sending.
+ends_slow_requests() {
+	limit python3 -c 'import select, socket, sys
+idle, slow = (socket.create_connection(("127.0.0.1", int(sys.argv[1])), 5)
+              for _ in range(2))
+slow.send(b"GET /livez HTTP/1.0\r\nA: ")
+for _ in range(20):
+    if select.select([slow], [], [], 1)[0]:
+        sys.exit(idle.recv(1) != b"")
+    slow.send(b"a")
+sys.exit("the request is still open")' "$HTTP_PORT"
+}
+
+probes_pass() {
+	for _ in $(seq 20); do
+		within 3000 answers 1 /livez "ok 200" || return 1
+	done
+	metric_is 1 server_healthy "== 1"
+}
+
 check "two nodes start" start_cluster 2
 [ "$FAILED" = 0 ] || finish
 
@@ -79,6 +100,15 @@ launch_node 3 --join "$(address_of 1)"
 check "a third node joins" all_connected 1 2 3
 check "the log gets new segments" fills_segments
 check "those floods end" end_floods
+
+check "a slow HTTP request has a deadline" ends_slow_requests
+GET=47455420
+for count in 16 64 1000; do
+	check "$count slow HTTP clients connect" flood "$HTTP_PORT" "$count" "$GET"
+	check "the probes pass" probes_pass
+	check "the clients take few descriptors" holds_few_descriptors
+	check "they end" end_floods
+done
 
 check "all stop" stop_cluster
 finish

@@ -2,7 +2,7 @@
 #
 # Checks that the metrics and probes answer promptly while a disk or the event
 # loop hangs, that faults move their counters, and that the HTTP server works in
-# the background and drops idle connections.
+# the background.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -38,19 +38,6 @@ find_blocked() {
 	return 1
 }
 
-# Opens more connections than one client may have, and expects the server to
-# answer another client and then to close them all.
-drops_idle_connections() {
-	limit python3 -c 'import socket, sys
-host, port = sys.argv[1].split(":")
-idle = [socket.create_connection((host, int(port))) for _ in range(40)]
-other = socket.create_connection((host, int(port)), 5, ("127.0.0.2", 0))
-other.sendall(b"GET /livez HTTP/1.0\r\n\r\n")
-assert other.recv(12).endswith(b"200")
-for connection in idle:
-    assert connection.recv(1) == b""' "$(http_address_of 1)"
-}
-
 starts_in_background() {
 	select_node 4
 	track_mount "$MNT"
@@ -64,7 +51,6 @@ check "it is unmounted" unmount "$MNT"
 check "its port closes" poll answers 4 /livez 000
 
 check "three nodes start" start_cluster 3
-check "idle connections are limited and dropped" drops_idle_connections
 
 check "a follower is frozen" freeze "$(pid_of 3)"
 check "its session expires" poll grep session-expired "$WORK/n1.log"

@@ -1,0 +1,200 @@
+/*
+ * Runs libmicrohttpd on a thread of its own; see http_server.h. The library's
+ * timeout restarts with every byte, so the deadlines are kept here. shutdown(2)
+ * makes the library see the end of a connection and close it.
+ */
+#include "fs/daemon/http_server.h"
+
+#include <errno.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include <microhttpd.h>
+
+#include "store/base/thread.h"
+
+enum {
+	CONNECTION_BYTES_MAX = 16 * 1024,
+	DEADLINE_MS = 10000,
+	/* The deadline of the oldest connection while all slots are taken. */
+	CROWDED_DEADLINE_MS = 20,
+	WAIT_MS_MAX = 100, /* Then the thread checks whether to stop. */
+};
+
+/* ---- Deadlines -------------------------------------------------------- */
+
+static void forget_client(struct http_server *server, int fd)
+{
+	unsigned kept = 0;
+
+	for (unsigned i = 0; i < server->clients_n; i++) {
+		if (server->clients[i].fd != fd) {
+			server->clients[kept++] = server->clients[i];
+		}
+	}
+	server->clients_n = kept;
+}
+
+/* The library reports the end of a connection before it closes the socket. */
+static void connection_cb(void *ctx, struct MHD_Connection *connection,
+			  void **connection_ctx,
+			  enum MHD_ConnectionNotificationCode code)
+{
+	const int fd = MHD_get_connection_info(
+			       connection, MHD_CONNECTION_INFO_CONNECTION_FD)
+			       ->connect_fd;
+	struct http_server *server = ctx;
+
+	(void)connection_ctx;
+	if (code == MHD_CONNECTION_NOTIFY_CLOSED) {
+		forget_client(server, fd);
+	} else if (server->clients_n < HTTP_CONNECTIONS_MAX) {
+		server->clients[server->clients_n++] =
+			(struct http_client){fd, clock_ms()};
+	}
+}
+
+/* Ends the overdue connections. Returns the time until the next one is due. */
+static uint64_t end_overdue(struct http_server *server)
+{
+	const uint64_t now_ms = clock_ms();
+
+	while (server->clients_n > 0) {
+		const struct http_client *oldest = &server->clients[0];
+		const uint64_t due_ms =
+			oldest->accepted_ms +
+			(server->clients_n == HTTP_CONNECTIONS_MAX
+				 ? CROWDED_DEADLINE_MS
+				 : DEADLINE_MS);
+
+		if (now_ms < due_ms) {
+			return due_ms - now_ms;
+		}
+		(void)shutdown(oldest->fd, SHUT_RDWR);
+		forget_client(server, oldest->fd);
+	}
+	return DEADLINE_MS;
+}
+
+static void *serve(void *arg)
+{
+	struct http_server *server = arg;
+
+	while (!atomic_load(&server->stopping)) {
+		const uint64_t wait_ms = end_overdue(server);
+
+		(void)MHD_run_wait(server->daemon,
+				   (int32_t)MIN(wait_ms, WAIT_MS_MAX));
+	}
+	return NULL;
+}
+
+/* ---- Requests --------------------------------------------------------- */
+
+/*
+ * Answers as soon as the headers have arrived. The library then reads no
+ * request body, and closes the connection after the answer. MHD_NO closes it at
+ * once. The signature is the library's.
+ */
+/* NOLINTNEXTLINE(readability-function-size) */
+static enum MHD_Result request_cb(void *ctx, struct MHD_Connection *connection,
+				  const char *path, const char *method,
+				  const char *version, const char *upload,
+				  size_t *upload_len, void **request_ctx)
+{
+	const struct http_server *server = ctx;
+	const struct http_answer answer =
+		server->route_cb(server->ctx, method, path);
+	struct MHD_Response *response = NULL;
+	enum MHD_Result result = MHD_NO;
+
+	(void)version;
+	(void)upload;
+	(void)upload_len;
+	(void)request_ctx;
+	if (answer.body != NULL) {
+		response = MHD_create_response_from_buffer(
+			strlen(answer.body), answer.body,
+			MHD_RESPMEM_MUST_FREE);
+	}
+	if (response == NULL) {
+		free(answer.body);
+		return MHD_NO;
+	}
+	if (MHD_add_response_header(
+		    response, "Content-Type",
+		    "text/plain; version=0.0.4; charset=utf-8") == MHD_YES &&
+	    MHD_add_response_header(response, "Allow", "GET, HEAD") ==
+		    MHD_YES) {
+		result = MHD_queue_response(connection, answer.code, response);
+	}
+	MHD_destroy_response(response);
+	return result;
+}
+
+/* ---- Opening and closing ---------------------------------------------- */
+
+/* Returns a listening socket. The library would not report why it has none. */
+static int open_socket(const struct sockaddr_storage *address)
+{
+	const int on = 1;
+	const int fd = socket(address->ss_family,
+			      SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	int rv;
+
+	if (fd < 0) {
+		return -errno;
+	}
+	if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) != 0 ||
+	    bind(fd, (const struct sockaddr *)address, sizeof(*address)) != 0 ||
+	    listen(fd, SOMAXCONN) != 0) {
+		rv = -errno;
+		(void)close(fd);
+		return rv;
+	}
+	return fd;
+}
+
+int http_server_open(struct http_server *server,
+		     const struct sockaddr_storage *address,
+		     http_route_cb route_cb, void *ctx)
+{
+	const int fd = open_socket(address);
+	int rv;
+
+	if (fd < 0) {
+		return fd;
+	}
+	server->route_cb = route_cb;
+	server->ctx = ctx;
+	server->daemon = MHD_start_daemon(
+		MHD_USE_EPOLL, 0, NULL, NULL, request_cb, server,
+		MHD_OPTION_LISTEN_SOCKET, fd, MHD_OPTION_CONNECTION_LIMIT,
+		(unsigned)HTTP_CONNECTIONS_MAX,
+		MHD_OPTION_CONNECTION_MEMORY_LIMIT,
+		(size_t)CONNECTION_BYTES_MAX, MHD_OPTION_NOTIFY_CONNECTION,
+		connection_cb, server, MHD_OPTION_END);
+	if (server->daemon == NULL) {
+		/* The library may have closed `fd`, and the process exits. */
+		return -EAGAIN;
+	}
+	rv = thread_start(&server->thread, "http", serve, server);
+	if (rv != 0) {
+		MHD_stop_daemon(server->daemon);
+		server->daemon = NULL;
+	}
+	return rv;
+}
+
+void http_server_close(struct http_server *server)
+{
+	if (server->daemon != NULL) {
+		atomic_store(&server->stopping, true);
+		(void)pthread_join(server->thread, NULL);
+		MHD_stop_daemon(server->daemon);
+		server->daemon = NULL;
+	}
+}

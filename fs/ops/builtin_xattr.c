@@ -207,19 +207,38 @@ int builtin_xattr_rewrite(struct request *r, enum builtin_xattr xattr)
 	return 0;
 }
 
-static const char *expiry_reason(int status)
+static const char *limit_reason(uint64_t limit)
+{
+	switch (limit) {
+	case EXPIRY_LIMIT_USER:
+		return "not applied: a user other than root can have at most "
+		       "32768 files that expire, of which 2048 ephemeral";
+	case EXPIRY_LIMIT_USERS:
+		return "not applied: all users other than root can together "
+		       "have at most 49152 files that expire, of which 3072 "
+		       "ephemeral";
+	default:
+		return "not applied: at most 65536 files can expire, and at "
+		       "most 4096 of them can be ephemeral";
+	}
+}
+
+static const char *expiry_reason(const struct request *r, int status)
 {
 	switch (status) {
 	case -EPERM:
 		return "not applied: only the owner or root may change how a "
 		       "file expires";
+	case -EACCES:
+		return "not applied: only root may make a file expire in "
+		       "another user's directory that only its owner can write "
+		       "to";
 	case -EISDIR:
 		return "not applied: only regular files can expire";
 	case -EMLINK:
 		return "not applied: a file with several links cannot expire";
 	case -EDQUOT:
-		return "not applied: at most 65536 files can expire, and at "
-		       "most 4096 of them can be ephemeral";
+		return limit_reason(r->value);
 	default:
 		return NULL;
 	}
@@ -232,7 +251,7 @@ int builtin_xattr_status(struct request *r, enum builtin_xattr xattr,
 	struct fs *fs = fs_of(r);
 
 	if (c->type == COMMAND_SET_EXPIRY) {
-		return explain(r, status, expiry_reason(status));
+		return explain(r, status, expiry_reason(r, status));
 	}
 	if (status == -ENODATA && builtin_xattr_always_exists(fs, xattr)) {
 		return explain(r, -EPERM,

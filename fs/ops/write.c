@@ -210,6 +210,9 @@ static void write_done(struct request *r, int status)
 {
 	struct io_request *io = io_request_of(r);
 
+	if (status == 0 && r->inode.ino == 0) {
+		status = -ESTALE; /* An orphan that a snapshot has replaced. */
+	}
 	if (deferred_write_end(&fs_of(r)->files, io, status, write_start)) {
 		reply_written(r, request_ino_status(status), io->size);
 	}

@@ -129,6 +129,7 @@ enum command_type {
 	 * Sets or clears a file's TTL, or its binding to the session.
 	 * Fields: ino, target (the TTL in ms, or 1 to bind; 0 clears), uid,
 	 * flags (EPHEMERAL, BY_USER, XATTR_CREATE or XATTR_REPLACE).
+	 * Result: with -EDQUOT, value is an enum expiry_limit.
 	 */
 	COMMAND_SET_EXPIRY = 22,
 	/*

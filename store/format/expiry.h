@@ -21,7 +21,14 @@ enum {
 	/* Files in one COMMAND_EXPIRE. */
 	EXPIRY_BATCH_MAX = 256,
 
-	RECORD_EXPIRY_LEN = 24,
+	RECORD_EXPIRY_MAX = 28,
+};
+
+/* The result value of a SET_EXPIRY that is refused with -EDQUOT. */
+enum expiry_limit {
+	EXPIRY_LIMIT_CLUSTER,
+	EXPIRY_LIMIT_USER,  /* A user other than root may use half of each. */
+	EXPIRY_LIMIT_USERS, /* Together they may use three quarters. */
 };
 
 /* The attributes through which users set the first two fields of the record. */
@@ -33,6 +40,8 @@ struct record_expiry {
 	uint64_t ttl_ms;  /* Or 0. */
 	uint64_t session; /* The file is removed when it ends. Or 0. */
 	uint64_t renewed; /* Index of the entry that last restarted the TTL. */
+	/* Who last set either; 0 below CLUSTER_VERSION_USER_EXPIRY. */
+	uint32_t uid;
 };
 
 /* A time on one node's clock that does not count against timeouts. */
@@ -50,8 +59,9 @@ static inline uint64_t expiry_gap_since(struct expiry_gap gap,
 	return gap.to_ms - MIN(from_ms, gap.to_ms);
 }
 
-void record_expiry_encode(const struct record_expiry *expiry,
-			  uint8_t out[RECORD_EXPIRY_LEN]);
+/* Returns the length of the record. */
+size_t record_expiry_encode(const struct record_expiry *expiry,
+			    uint8_t out[RECORD_EXPIRY_MAX]);
 /* Errors: -EBADMSG. */
 int record_expiry_decode(struct record_expiry *out, const void *buf,
 			 size_t len);

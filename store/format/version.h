@@ -16,6 +16,8 @@ enum {
 	CLUSTER_VERSION_EXPIRY = 4,
 	CLUSTER_VERSION_TRANSACTIONS = 4,
 	CLUSTER_VERSION_DEPTH_LIMIT = 5, /* See TREE_DEPTH_MAX. */
+	/* Directory permissions and limits for the files that users expire. */
+	CLUSTER_VERSION_USER_EXPIRY = 5,
 	/* The highest version that this program supports. */
 	CLUSTER_VERSION_NEWEST = 5,
 };

@@ -89,8 +89,11 @@ static int apply_to_orphan(struct txn *txn, struct session *session,
 	const struct record_state before = txn->state;
 	int rv;
 
-	out->code = 0;
 	out->orphan = true;
+	if (orphan_has_expired(txn->store, cmd->ino)) {
+		return REFUSED; /* Success would pass for a renewal. */
+	}
+	out->code = 0;
 	txn->see_orphans = true;
 	rv = dispatch(txn, session, cmd, out);
 	txn->see_orphans = false;

@@ -6,6 +6,10 @@
  * expiry follows renames. It has exactly one link, whose name the name index
  * supplies. The rules read the records from store->expiring, and write both.
  *
+ * An expiry unlinks the file for the user who asked for it. That user's right
+ * to do so is checked when the setting is made and again when it takes effect,
+ * because the file may have moved and its directory may have changed.
+ *
  * No rule looks at a clock. The leader decides when a TTL has run out; see
  * cluster/client/file_expiry.h.
  *
@@ -40,7 +44,7 @@ void expiry_forget(struct txn *txn, uint64_t ino)
 static void put_record(struct txn *txn, uint64_t ino,
 		       struct record_expiry expiry)
 {
-	uint8_t record[RECORD_EXPIRY_LEN];
+	uint8_t record[RECORD_EXPIRY_MAX];
 	struct key key;
 
 	if (expiry.ttl_ms == 0 && expiry.session == 0) {
@@ -49,9 +53,9 @@ static void put_record(struct txn *txn, uint64_t ino,
 	}
 	expiry.renewed = txn->index;
 	expiry_table_put(&txn->store->expiring, ino, &expiry, clock_ms());
-	record_expiry_encode(&expiry, record);
 	key_inode(&key, ino);
-	txn_put(txn, FAMILY_EXPIRY, &key, record, sizeof(record));
+	txn_put(txn, FAMILY_EXPIRY, &key, record,
+		record_expiry_encode(&expiry, record));
 }
 
 bool expiry_is_set(const struct txn *txn, uint64_t ino)
@@ -67,6 +71,13 @@ void expiry_renew(struct txn *txn, uint64_t ino)
 
 	if (expiry.ttl_ms != 0) {
 		put_record(txn, ino, expiry);
+	}
+}
+
+void expiry_disown(struct txn *txn, uint64_t ino, uint32_t owner)
+{
+	if (owner != 0 && txn->cluster_version >= CLUSTER_VERSION_USER_EXPIRY) {
+		expiry_forget(txn, ino);
 	}
 }
 
@@ -93,10 +104,63 @@ int expiry_load(struct store *store)
 	return rv;
 }
 
+/* ---- Users other than root ------------------------------------------ */
+
+/*
+ * Refuses with -EACCES unless the file's directory is the user's or is writable
+ * by its group or others. The user's groups are not known here. A sticky bit
+ * does not matter, because the user owns the file.
+ */
+static int check_directory(struct txn *txn, uint64_t ino, uint32_t uid,
+			   struct command_result *out)
+{
+	struct record_name name;
+	struct record_inode dir;
+	int rv = names_get(txn, ino, &name);
+
+	if (rv == 0) {
+		rv = tree_get_dir(txn, name.parent, &dir, out);
+	}
+	if (rv == 0 && dir.attr.uid != uid &&
+	    (dir.attr.mode & (S_IWGRP | S_IWOTH)) == 0) {
+		return refuse(out, -EACCES);
+	}
+	return rv;
+}
+
+/* Returns whether `added` takes `used` beyond some quarters of the limits. */
+static bool exceeds(struct expiry_count used, struct expiry_count added,
+		    size_t quarters)
+{
+	return (added.files > 0 &&
+		used.files + added.files > EXPIRY_FILES_MAX * quarters / 4) ||
+	       (added.ephemeral > 0 &&
+		used.ephemeral + added.ephemeral >
+			EXPIRY_EPHEMERAL_MAX * quarters / 4);
+}
+
+static int check_share(const struct txn *txn, uint32_t uid,
+		       struct expiry_count added, struct command_result *out)
+{
+	const struct expiry_table *table = &txn->store->expiring;
+	const struct expiry_count root = expiry_table_count(table, 0);
+	const struct expiry_count users = {table->n - root.files,
+					   table->n_ephemeral - root.ephemeral};
+
+	if (exceeds(expiry_table_count(table, uid), added, 2)) {
+		out->value = EXPIRY_LIMIT_USER;
+	} else if (exceeds(users, added, 3)) {
+		out->value = EXPIRY_LIMIT_USERS;
+	} else {
+		return 0;
+	}
+	return refuse(out, -EDQUOT);
+}
+
 /* ---- Setting -------------------------------------------------------- */
 
 int expiry_check(const struct txn *txn, const struct inode *inode,
-		 bool ephemeral, struct expiry_added *added,
+		 bool ephemeral, struct expiry_count *added,
 		 struct command_result *out)
 {
 	const struct expiry_table *table = &txn->store->expiring;
@@ -119,18 +183,19 @@ int expiry_check(const struct txn *txn, const struct inode *inode,
 }
 
 /* A stored attribute of the same name would hide the setting, so it goes. */
-int expiry_put(struct txn *txn, uint64_t ino, uint64_t ttl_ms, uint64_t session)
+int expiry_put(struct txn *txn, uint64_t ino, struct record_expiry setting)
 {
 	struct record_expiry expiry = get_record(txn, ino);
 	int rv = 0;
 
-	CHECK(ttl_ms <= EXPIRY_TTL_MAX_MS);
-	if (ttl_ms != 0) {
-		expiry.ttl_ms = ttl_ms;
+	CHECK(setting.ttl_ms <= EXPIRY_TTL_MAX_MS);
+	expiry.uid = setting.uid;
+	if (setting.ttl_ms != 0) {
+		expiry.ttl_ms = setting.ttl_ms;
 		rv = xattr_discard(txn, ino, EXPIRY_TTL_XATTR);
 	}
-	if (rv == 0 && session != 0) {
-		expiry.session = session;
+	if (rv == 0 && setting.session != 0) {
+		expiry.session = setting.session;
 		rv = xattr_discard(txn, ino, EXPIRY_EPHEMERAL_XATTR);
 	}
 	put_record(txn, ino, expiry);
@@ -147,6 +212,30 @@ static const char *xattr_of(const struct command *cmd)
 	return sets_session(cmd) ? EXPIRY_EPHEMERAL_XATTR : EXPIRY_TTL_XATTR;
 }
 
+/* Returns the user whose rights and share a SET_EXPIRY uses, or 0 for root. */
+static uint32_t user_of(const struct txn *txn, const struct command *cmd)
+{
+	return (cmd->flags & COMMAND_BY_USER) != 0 &&
+			       txn->cluster_version >=
+				       CLUSTER_VERSION_USER_EXPIRY
+		       ? cmd->uid
+		       : 0;
+}
+
+static int check_setting(struct txn *txn, const struct command *cmd,
+			 const struct inode *inode, struct command_result *out)
+{
+	const uint32_t uid = user_of(txn, cmd);
+	struct expiry_count added = {0};
+	int rv = expiry_check(txn, inode, sets_session(cmd), &added, out);
+
+	if (rv != 0 || uid == 0) {
+		return rv;
+	}
+	rv = check_directory(txn, cmd->ino, uid, out);
+	return rv != 0 ? rv : check_share(txn, uid, added, out);
+}
+
 /* Checks the caller and the flags, which also count a stored attribute. */
 static int check_request(struct txn *txn, const struct command *cmd,
 			 const struct inode *inode, struct command_result *out)
@@ -156,7 +245,6 @@ static int check_request(struct txn *txn, const struct command *cmd,
 		(sets_session(cmd) ? expiry.session : expiry.ttl_ms) != 0;
 	int stored = xattr_exists(txn, cmd->ino, xattr_of(cmd));
 	const bool exists = is_set || stored > 0;
-	struct expiry_added added = {0};
 
 	if (stored < 0) {
 		return stored;
@@ -171,9 +259,7 @@ static int check_request(struct txn *txn, const struct command *cmd,
 	if (!exists && (cmd->flags & COMMAND_XATTR_REPLACE) != 0) {
 		return refuse(out, -ENODATA);
 	}
-	return cmd->target != 0 ? expiry_check(txn, inode, sets_session(cmd),
-					       &added, out)
-				: 0;
+	return cmd->target != 0 ? check_setting(txn, cmd, inode, out) : 0;
 }
 
 static int clear(struct txn *txn, const struct command *cmd)
@@ -210,10 +296,14 @@ int expiry_set(struct txn *txn, const struct command *cmd,
 	}
 	if (cmd->target == 0) {
 		rv = clear(txn, cmd);
-	} else if (sets_session(cmd)) {
-		rv = expiry_put(txn, cmd->ino, 0, cmd->session);
 	} else {
-		rv = expiry_put(txn, cmd->ino, cmd->target, 0);
+		const struct record_expiry setting = {
+			.ttl_ms = sets_session(cmd) ? 0 : cmd->target,
+			.session = sets_session(cmd) ? cmd->session : 0,
+			.uid = user_of(txn, cmd),
+		};
+
+		rv = expiry_put(txn, cmd->ino, setting);
 	}
 	inode.attr.ctime_ns = txn->time_ns;
 	return rv != 0 ? rv : tree_put_changed(txn, EVENT_ATTRIB, &inode, out);
@@ -221,14 +311,13 @@ int expiry_set(struct txn *txn, const struct command *cmd,
 
 /* ---- Removing ------------------------------------------------------- */
 
-/* Unlinks a file that has a record. Errors: -EBADMSG, -EIO. */
-static int remove_file(struct txn *txn, uint64_t ino)
+static int unlink_file(struct txn *txn, uint64_t ino,
+		       struct command_result *out)
 {
+	const bool has_ttl = get_record(txn, ino).ttl_ms != 0;
 	struct command cmd = {.type = COMMAND_UNLINK};
-	struct command_result result = {.code = 0};
 	char bytes[COMMAND_NAME_MAX];
 	struct record_name name;
-	struct key key;
 	int rv = names_get(txn, ino, &name);
 
 	if (rv != 0) {
@@ -237,10 +326,43 @@ static int remove_file(struct txn *txn, uint64_t ino)
 	cmd.parent = name.parent;
 	cmd.name = memcpy(bytes, name.bytes, name.len);
 	cmd.name_len = (uint16_t)name.len;
+	rv = tree_remove(txn, &cmd, out);
+	if (rv == 0 && has_ttl && !expiry_is_set(txn, ino)) {
+		orphan_mark_expired(txn->store, ino);
+	}
+	return rv;
+}
+
+/* Deletes the record and keeps the file. */
+static int spare_file(struct txn *txn, uint64_t ino, struct command_result *out)
+{
+	struct record_inode inode;
+	int rv = tree_get_inode(txn, ino, &inode, out);
+
+	if (rv != 0) {
+		return rv;
+	}
+	expiry_forget(txn, ino);
+	inode.attr.ctime_ns = txn->time_ns;
+	return tree_put_changed(txn, EVENT_ATTRIB, &inode, out);
+}
+
+/* Unlinks a file that has a record, if its user may. Errors: -EBADMSG, -EIO. */
+static int remove_file(struct txn *txn, uint64_t ino)
+{
+	const uint32_t uid = get_record(txn, ino).uid;
+	struct command_result result = {.code = 0};
+	struct key key;
+	int rv = uid != 0 ? check_directory(txn, ino, uid, &result) : 0;
+
 	txn->origin = 0;
 	txn->node_id = 0;
 	txn->caller_uid = STORE_UID_UNKNOWN;
-	rv = tree_remove(txn, &cmd, &result);
+	if (rv == 0) {
+		rv = unlink_file(txn, ino, &result);
+	} else if (result.code == -EACCES) {
+		rv = spare_file(txn, ino, &result);
+	}
 	if (rv >= 0 && expiry_is_set(txn, ino)) {
 		key_inode(&key, ino);
 		return store_note_corruption(txn->store, FAMILY_EXPIRY, &key);

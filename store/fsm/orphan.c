@@ -4,7 +4,8 @@
  *
  *   orphan_add()         moves the inode record to FAMILY_ORPHAN; the data
  *                        blocks and extended attributes stay in place
- *   store_apply()        applies commands to it if this node still has it
+ *   store_apply()        applies commands to it if this node still has it,
+ *                        unless it has expired
  *   store_sweep()        checks every STORE_ORPHAN_GRACE_MS whether it is
  *                        open, and deletes it if not
  *   orphan_delete_all()  runs in store_open(), when no file can be open
@@ -58,6 +59,31 @@ int orphan_add(struct txn *txn, struct record_inode *inode)
 	orphan_count_bytes(store, bytes, 0);
 	(void)atomic_fetch_add(&store->orphan_inodes, 1);
 	return 0;
+}
+
+void orphan_mark_expired(struct store *store, uint64_t ino)
+{
+	struct orphan *orphan = store->orphans->prev;
+
+	CHECK(orphan->ino == ino);
+	orphan->expired = true;
+	HASH_ADD(hh, store->expired_orphans, ino, sizeof(ino), orphan);
+}
+
+bool orphan_has_expired(const struct store *store, uint64_t ino)
+{
+	struct orphan *orphan = NULL;
+
+	HASH_FIND(hh, store->expired_orphans, &ino, sizeof(ino), orphan);
+	return orphan != NULL;
+}
+
+static void orphan_free(struct store *store, struct orphan *orphan)
+{
+	if (orphan->expired) {
+		HASH_DEL(store->expired_orphans, orphan);
+	}
+	free(orphan);
 }
 
 /* ---- Deleting ------------------------------------------------------- */
@@ -143,7 +169,7 @@ static int sweep(struct store *store, uint64_t now_ms)
 		}
 		rv = delete_orphan(store, first->ino);
 		(void)atomic_fetch_sub(&store->orphan_inodes, 1);
-		free(first);
+		orphan_free(store, first);
 	}
 	return rv;
 }
@@ -187,6 +213,6 @@ void orphan_unload(struct store *store)
 
 	while ((orphan = store->orphans) != NULL) {
 		DL_DELETE(store->orphans, orphan);
-		free(orphan);
+		orphan_free(store, orphan);
 	}
 }

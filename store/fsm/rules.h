@@ -184,30 +184,27 @@ int expiry_set(struct txn *txn, const struct command *cmd,
 	       struct command_result *out);
 int expiry_expire(struct txn *txn, const struct command *cmd,
 		  struct command_result *out);
-/* What a command's earlier expiry_check() calls have admitted. */
-struct expiry_added {
-	size_t files;
-	size_t ephemeral;
-};
 /*
  * Refuses a TTL, or with `ephemeral` a binding, that expiry_put() must not set,
  * and changes nothing. `inode` is NULL for a file that is yet to be created.
+ * `added` accumulates what the calls for one command have admitted.
  * Refuses with -EISDIR or -EINVAL (not a regular file), -EMLINK (several
  * links), or -EDQUOT (too many expiring files).
  */
 int expiry_check(const struct txn *txn, const struct inode *inode,
-		 bool ephemeral, struct expiry_added *added,
+		 bool ephemeral, struct expiry_count *added,
 		 struct command_result *out);
 /*
- * Sets a file's TTL unless `ttl_ms` is 0, and binds the file to `session`
- * unless that is 0. Reports no event. Errors: -EBADMSG, -EIO.
+ * Sets a file's TTL, and binds the file to a session, as far as those fields of
+ * `setting` are not 0. Reports no event. Errors: -EBADMSG, -EIO.
  */
-int expiry_put(struct txn *txn, uint64_t ino, uint64_t ttl_ms,
-	       uint64_t session);
+int expiry_put(struct txn *txn, uint64_t ino, struct record_expiry setting);
 /* Restarts a file's TTL, if it has one. */
 void expiry_renew(struct txn *txn, uint64_t ino);
 /* Returns whether a file has a TTL or is ephemeral. */
 bool expiry_is_set(const struct txn *txn, uint64_t ino);
+/* Call it when a file gets a new owner, with the previous one. */
+void expiry_disown(struct txn *txn, uint64_t ino, uint32_t owner);
 /* Deletes a file's expiry record, if it has one. */
 void expiry_forget(struct txn *txn, uint64_t ino);
 /*
@@ -267,6 +264,9 @@ int session_claim_ino(struct txn *txn, const struct session *session,
  * the replicated usage counters. Errors: -EBADMSG, -EIO.
  */
 int orphan_add(struct txn *txn, struct record_inode *inode);
+/* Notes that the newest orphan had a TTL and has expired. */
+void orphan_mark_expired(struct store *store, uint64_t ino);
+bool orphan_has_expired(const struct store *store, uint64_t ino);
 /* Adds `more` to the total size of orphans and subtracts `less`. */
 void orphan_count_bytes(struct store *store, uint64_t more, uint64_t less);
 /* Deletes all orphans from the database, when the store opens. */

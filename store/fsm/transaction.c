@@ -40,7 +40,7 @@ struct plan {
 	/* The usage of the tree after the changes that were checked. */
 	uint64_t bytes;
 	uint64_t inodes;
-	struct expiry_added expiring;
+	struct expiry_count expiring;
 };
 
 static bool is_last_name(const struct transaction_step *step, size_t at)
@@ -311,8 +311,12 @@ static int put(struct plan *plan, const struct transaction_step *step,
 		rv = tree_create(plan->txn, NULL, &cmd, &result);
 	}
 	if (rv == 0 && (step->ttl_ms != 0 || step->ephemeral)) {
-		rv = expiry_put(plan->txn, result.inode.ino, step->ttl_ms,
-				step->ephemeral ? plan->cmd->session : 0);
+		const struct record_expiry setting = {
+			.ttl_ms = step->ttl_ms,
+			.session = step->ephemeral ? plan->cmd->session : 0,
+		};
+
+		rv = expiry_put(plan->txn, result.inode.ino, setting);
 	}
 	return rv;
 }

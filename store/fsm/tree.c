@@ -619,6 +619,9 @@ int tree_setattr(struct txn *txn, const struct command *cmd,
 	if (rv != 0) {
 		return rv;
 	}
+	if ((cmd->set & COMMAND_SET_UID) != 0 && cmd->uid != inode.attr.uid) {
+		expiry_disown(txn, cmd->ino, inode.attr.uid);
+	}
 	/* Like chown(-1, -1), an empty `set` still changes the ctime. */
 	set_owner_and_mode(cmd, &inode.attr);
 	set_times(txn, cmd, &inode.attr);

@@ -89,6 +89,54 @@ size_t expiry_table_due(struct expiry_table *table, uint64_t now_ms,
 	return n;
 }
 
+/* ---- The counts ----------------------------------------------------- */
+
+static struct expiry_user *find_user(const struct expiry_table *table,
+				     uint32_t uid)
+{
+	struct expiry_user *user = NULL;
+
+	HASH_FIND(hh, table->users, &uid, sizeof(uid), user);
+	return user;
+}
+
+struct expiry_count expiry_table_count(const struct expiry_table *table,
+				       uint32_t uid)
+{
+	const struct expiry_user *user = find_user(table, uid);
+
+	return user != NULL ? user->count : (struct expiry_count){0};
+}
+
+static void count(struct expiry_table *table,
+		  const struct record_expiry *record)
+{
+	struct expiry_user *user = find_user(table, record->uid);
+
+	if (user == NULL) {
+		user = check_calloc(1, sizeof(*user));
+		user->uid = record->uid;
+		HASH_ADD(hh, table->users, uid, sizeof(user->uid), user);
+	}
+	table->n_ephemeral += record->session != 0 ? 1 : 0;
+	user->count.ephemeral += record->session != 0 ? 1 : 0;
+	user->count.files++;
+}
+
+static void uncount(struct expiry_table *table,
+		    const struct record_expiry *record)
+{
+	struct expiry_user *user = find_user(table, record->uid);
+
+	CHECK(user != NULL);
+	table->n_ephemeral -= record->session != 0 ? 1 : 0;
+	user->count.ephemeral -= record->session != 0 ? 1 : 0;
+	if (--user->count.files == 0) {
+		HASH_DEL(table->users, user);
+		free(user);
+	}
+}
+
 /* ---- The records ---------------------------------------------------- */
 
 static struct expiring_file *find(const struct expiry_table *table,
@@ -113,6 +161,7 @@ void expiry_table_put(struct expiry_table *table, uint64_t ino,
 {
 	struct expiring_file *file = find(table, ino);
 
+	count(table, record);
 	mutex_lock(&table->lock);
 	if (file == NULL) {
 		file = check_calloc(1, sizeof(*file));
@@ -121,9 +170,9 @@ void expiry_table_put(struct expiry_table *table, uint64_t ino,
 		check_grow((void **)&table->heap, table->n, &table->size,
 			   sizeof(struct expiring_file *));
 		place(table, file, table->n++);
+	} else {
+		uncount(table, &file->record);
 	}
-	table->n_ephemeral -= file->record.session != 0 ? 1 : 0;
-	table->n_ephemeral += record->session != 0 ? 1 : 0;
 	file->record = *record;
 	file->due_ms =
 		record->ttl_ms == 0 ? UINT64_MAX : now_ms + duration_ms(file);
@@ -148,7 +197,7 @@ bool expiry_table_remove(struct expiry_table *table, uint64_t ino)
 		sift_down(table, last);
 	}
 	mutex_unlock(&table->lock);
-	table->n_ephemeral -= file->record.session != 0 ? 1 : 0;
+	uncount(table, &file->record);
 	HASH_DEL(table->files, file);
 	free(file);
 	return true;
@@ -166,6 +215,7 @@ void expiry_table_fini(struct expiry_table *table)
 {
 	HASH_CLEAR(hh, table->files);
 	for (size_t i = 0; i < table->n; i++) {
+		uncount(table, &table->heap[i]->record);
 		free(table->heap[i]);
 	}
 	free(table->heap);
@@ -176,6 +226,7 @@ static void copy_contents(struct expiry_table *to,
 			  const struct expiry_table *from)
 {
 	to->files = from->files;
+	to->users = from->users;
 	to->n_ephemeral = from->n_ephemeral;
 	to->heap = from->heap;
 	to->n = from->n;

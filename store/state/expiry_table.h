@@ -24,8 +24,21 @@ struct expiring_file {
 	UT_hash_handle hh;
 };
 
+struct expiry_count {
+	size_t files;
+	size_t ephemeral; /* Of those files. */
+};
+
+/* Exists while a record has this uid. */
+struct expiry_user {
+	uint32_t uid;
+	struct expiry_count count;
+	UT_hash_handle hh;
+};
+
 struct expiry_table {
 	struct expiring_file *files; /* By inode number. */
+	struct expiry_user *users;
 	size_t n_ephemeral;
 
 	/* The apply thread takes the lock only to change these. */
@@ -44,6 +57,10 @@ void expiry_table_swap(struct expiry_table *table, struct expiry_table *other);
 /* Returns a copy of the file's record, or zeros if it has none. */
 struct record_expiry expiry_table_get(const struct expiry_table *table,
 				      uint64_t ino);
+
+/* Counts the records that have this uid. */
+struct expiry_count expiry_table_count(const struct expiry_table *table,
+				       uint32_t uid);
 
 /* Adds or replaces a record, and starts its TTL at `now_ms`. */
 void expiry_table_put(struct expiry_table *table, uint64_t ino,

@@ -74,6 +74,8 @@ struct orphan {
 	uint64_t due_ms; /* When to check whether it is open; 0 until set. */
 	struct orphan *prev;
 	struct orphan *next;
+	bool expired; /* It is also in the table `expired_orphans`. */
+	UT_hash_handle hh;
 };
 
 struct store {
@@ -91,8 +93,9 @@ struct store {
 	struct store_grant *grants; /* Locks granted by the last entry. */
 	size_t n_grants;
 	size_t size_grants;
-	struct orphan *orphans;     /* Sweep queue, earliest due first. */
-	struct ancestor *ancestors; /* A cache; see store/fsm/names.c. */
+	struct orphan *orphans;         /* Sweep queue, earliest due first. */
+	struct orphan *expired_orphans; /* By inode number. */
+	struct ancestor *ancestors;     /* A cache; see store/fsm/names.c. */
 
 	struct expiry_table expiring; /* Has its own lock. */
 

@@ -78,13 +78,12 @@ static int on_xattrs(const uint8_t *buf, size_t len)
 
 static int on_expiry(const uint8_t *buf, size_t len)
 {
-	uint8_t again[RECORD_EXPIRY_LEN];
+	uint8_t again[RECORD_EXPIRY_MAX];
 	struct record_expiry expiry;
 	int rv = record_expiry_decode(&expiry, buf, len);
 
 	if (rv == 0) {
-		record_expiry_encode(&expiry, again);
-		compare(again, sizeof(again), buf, len);
+		compare(again, record_expiry_encode(&expiry, again), buf, len);
 	}
 	return rv;
 }
@@ -255,7 +254,7 @@ static void seed_lockset(void)
 void fuzz_make_seeds(void)
 {
 	const struct record_state state = {1, 1, 17, 100, 3, 9, 2};
-	const struct record_expiry expiry = {30000, 4, 1};
+	const struct record_expiry expiry = {30000, 4, 1, 1000};
 	const struct record_dentry dentry = {17, S_IFREG};
 	const struct record_xattrs xattrs = {1, 7, 16};
 	const struct record_session session = {
@@ -272,8 +271,7 @@ void fuzz_make_seeds(void)
 	record_session_encode(&session, out);
 	seed("session", 4, out, RECORD_SESSION_LEN);
 	seed("results", 5, out, record_results_encode(&results, out));
-	record_expiry_encode(&expiry, out);
-	seed("expiry", 7, out, RECORD_EXPIRY_LEN);
+	seed("expiry", 7, out, record_expiry_encode(&expiry, out));
 	seed_inodes();
 	seed_lockset();
 }

@@ -71,15 +71,35 @@ check "it cannot expire" fails_with "Too many links" set_attribute "$M1/link" tt
 check "with the reason" explained "several links"
 check "a directory cannot expire" fails_with "Is a directory" set_attribute "$M1" ttl 1
 
+check "the user has files in root's directories" in_shell sh 'cd "$1" &&
+	mkdir -m 755 closed && mkdir -m 1777 open && touch closed/a open/b open/c &&
+	chown 65534 closed/a open/b open/c' "$M1"
+check "a TTL cannot remove what rm cannot" fails_with "Permission denied" \
+	as_nobody setfattr -n user.huffleraft.ttl -v 1ms "$M2/closed/a"
+check "with the reason" as_nobody grep "another user's directory" "$M2/.error"
+check "in a sticky directory the user sets both" as_nobody sh -c \
+	'setfattr -n user.huffleraft.ttl -v 1h "$0/b" &&
+	setfattr -n user.huffleraft.ephemeral "$0/c"' "$M2/open"
+check "root takes one file" limit chown 0 "$M1/open/b"
+check "it has lost its TTL" fails_with "No such attribute" attribute "$M2/open/b" ttl
+check "root moves the other to a safe place" limit mv "$M1/open/c" "$M1/closed"
+
+check "the user reaches the limit on ephemeral files" fails_with "quota" \
+	as_nobody sh -c 'cd "$0" && touch $(seq 2048) &&
+		setfattr -n user.huffleraft.ephemeral $(seq 2048)' "$M1/open"
+check "with the reason" as_nobody grep "a user other than root" "$M1/.error"
+
 # ---- Expiry -----------------------------------------------------------
 
 check "the file is renamed" limit mv "$M2/a" "$M2/renamed"
-exec 3<"$M2/renamed"
+exec 3<"$M2/renamed" 4>>"$M2/renamed"
 first=$(($(limit cat "$M1/.revision") + 2))
 check "the caching node shortens the TTL" set_attribute "$M2/renamed" ttl 50ms
 check "the file goes from its cache" poll is_gone "$M2/renamed"
 check "an open descriptor still reads it" is 2 in_shell sh 'cat <&3'
-exec 3<&-
+check "touch does not pretend to renew it" fails_with "Stale" in_shell sh 'touch - >&4'
+check "nor does a write" fails_with "Stale" in_shell bash 'echo 3 >&4'
+exec 3<&- 4>&-
 check "the expiry is a delete event" is "$first delete renamed" in_shell bash \
 	'exec 3<>"$1/.watch"; echo "from $2" >&3; head -n 1 <&3' "$M1" "$first"
 
@@ -88,6 +108,7 @@ check "node 2 has another" create_with "$M2/two" ephemeral 1
 check "node 2 is killed" kill_node_of 2
 launch_node 2
 check "its restart removes its file" poll is_gone "$M1/two"
+check "the file in the safe place remains" limit test -e "$M1/closed/c"
 check "the other file remains" holds "$M1/one" value
 check "the nodes stop" stop_cluster
 check "the records are consistent" limit "$HUFFCTL" check --data-dir "$WORK/d2"

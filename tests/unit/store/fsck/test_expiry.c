@@ -12,11 +12,11 @@
 static void expect(struct corruption *c, uint64_t ino,
 		   struct record_expiry expiry, const char *problem)
 {
-	struct raw_record record = {.exists = true, .len = RECORD_EXPIRY_LEN};
+	struct raw_record record = {.exists = true};
 	struct key key;
 
 	key_inode(&key, ino);
-	record_expiry_encode(&expiry, record.bytes);
+	record.len = record_expiry_encode(&expiry, record.bytes);
 	corruption_put(c, FAMILY_EXPIRY, &key, record.bytes, record.len);
 	corruption_expect(c, problem == NULL
 				     ? ""
@@ -28,7 +28,7 @@ static void expect(struct corruption *c, uint64_t ino,
 static void a_record_needs_a_regular_file_and_its_session(void **state)
 {
 	struct corruption *c = *state;
-	const struct record_expiry valid = {1000, FIXTURE_SESSION, 1};
+	const struct record_expiry valid = {1000, FIXTURE_SESSION, 1, 0};
 
 	expect(c, c->small, valid, NULL);
 	expect(c, c->dir, valid, "not a regular file with one link");

@@ -59,6 +59,13 @@ static int set_up(void **state)
 	return 0;
 }
 
+static int set_up_users(void **state)
+{
+	(void)set_up_old(state);
+	fixture_raise_version(*state, CLUSTER_VERSION_USER_EXPIRY);
+	return 0;
+}
+
 static int tear_down(void **state)
 {
 	store_check(((struct store_fixture *)*state)->store);
@@ -146,10 +153,30 @@ static void a_file_expires_under_its_current_name(void **state)
 	assert_int_equal(fixture_lookup(f, dir, "b"), 0);
 	assert_int_not_equal(fixture_lookup(f, ROOT, "a"), 0);
 	assert_int_equal(due_after(f, TTL_MS).data_len, 0);
-	/* It is an orphan, as after unlink(2). */
-	assert_int_equal(fixture_write(f, ino, 1, "w", 1, 0), 0);
-	fixture_assert_contents(f, ino, "vw", 2);
-	assert_int_equal(set(f, ino, TTL_MS, 0), -ENOENT);
+}
+
+static void an_expired_file_can_be_read_but_not_renewed(void **state)
+{
+	struct store_fixture *f = *state;
+	const uint64_t ino = create_with(f, "a", TTL_MS, 0);
+	const uint64_t unlinked = create_with(f, "b", TTL_MS, 0);
+	struct command renewals[] = {
+		{.type = COMMAND_TRUNCATE,
+		 .target = fixture_getattr(f, ino).written},
+		{.type = COMMAND_WRITE, .flags = COMMAND_REPLACE},
+		{.type = COMMAND_SETATTR, .set = COMMAND_SET_SIZE},
+		{.type = COMMAND_SETATTR, .set = COMMAND_SET_MTIME_NOW},
+		setting(ino, TTL_MS, 0),
+	};
+
+	assert_int_equal(fixture_unlink(f, ROOT, "b"), 0);
+	pass(f, TTL_MS + 1);
+	for (size_t i = 0; i < ARRAY_SIZE(renewals); i++) {
+		renewals[i].ino = ino;
+		assert_int_equal(fixture_run(f, renewals[i]), -ENOENT);
+	}
+	fixture_assert_contents(f, ino, "v", 1);
+	assert_int_equal(fixture_write(f, unlinked, 1, "w", 1, 0), 0);
 }
 
 static void a_renewal_defeats_an_expire_in_flight(void **state)
@@ -324,34 +351,36 @@ static void a_recovered_tree_keeps_ttls_and_loses_ephemeral_files(void **state)
 	assert_string_equal(deleted, "ephemeral ttl ");
 }
 
-/* Creates `n` files with a setting, COMMAND_BATCH_MAX in each entry. */
-static void fill(struct store_fixture *f, unsigned n, uint32_t flags)
+/* Creates `n` files of a user in the root, and gives them a setting. */
+static void fill(struct store_fixture *f, unsigned n, uint32_t flags,
+		 uint32_t uid)
 {
-	struct command *cmds = check_calloc(COMMAND_BATCH_MAX, sizeof(*cmds));
-	static char names[COMMAND_BATCH_MAX][32];
+	enum { BATCH = 1024 };
+	struct command *cmds = check_calloc(BATCH, sizeof(*cmds));
+	static char names[BATCH][48];
 
-	for (; n > 0; n -= COMMAND_BATCH_MAX) {
-		for (unsigned i = 0; i < COMMAND_BATCH_MAX; i++) {
-			int len = snprintf(names[i], sizeof(names[i]), "%u.%u",
-					   flags, n - i);
+	for (; n > 0; n -= BATCH) {
+		for (unsigned i = 0; i < BATCH; i++) {
+			int len = snprintf(names[i], sizeof(names[i]),
+					   "%u.%u.%u", uid, flags, n - i);
 
 			cmds[i] = (struct command){.type = COMMAND_CREATE,
 						   .parent = ROOT,
+						   .uid = uid,
 						   .name = names[i],
 						   .name_len = (uint16_t)len};
 		}
 		assert_int_equal(
-			fixture_apply(
-				f, fixture_entry(f, cmds, COMMAND_BATCH_MAX)),
-			0);
-		for (unsigned i = 0; i < COMMAND_BATCH_MAX; i++) {
-			cmds[i] = setting(f->results[i].inode.ino, 1, flags);
+			fixture_apply(f, fixture_entry(f, cmds, BATCH)), 0);
+		for (unsigned i = 0; i < BATCH; i++) {
+			cmds[i] = setting(
+				f->results[i].inode.ino, 1,
+				flags | (uid != 0 ? COMMAND_BY_USER : 0));
+			cmds[i].uid = uid;
 		}
 		assert_int_equal(
-			fixture_apply(
-				f, fixture_entry(f, cmds, COMMAND_BATCH_MAX)),
-			0);
-		assert_int_equal(f->results[COMMAND_BATCH_MAX - 1].code, 0);
+			fixture_apply(f, fixture_entry(f, cmds, BATCH)), 0);
+		assert_int_equal(f->results[BATCH - 1].code, 0);
 	}
 	free(cmds);
 }
@@ -368,10 +397,10 @@ static void the_number_of_files_and_each_batch_are_limited(void **state)
 	assert_int_equal(fixture_run(f, expire), -EINVAL);
 	expire.data_len = 7;
 	assert_int_equal(fixture_run(f, expire), -EINVAL);
-	fill(f, EXPIRY_EPHEMERAL_MAX, COMMAND_EPHEMERAL);
+	fill(f, EXPIRY_EPHEMERAL_MAX, COMMAND_EPHEMERAL, 0);
 	assert_int_equal(set(f, ino, 1, COMMAND_EPHEMERAL), -EDQUOT);
 	assert_int_equal(set(f, ino + 1, 1, COMMAND_EPHEMERAL), 0);
-	fill(f, EXPIRY_FILES_MAX - EXPIRY_EPHEMERAL_MAX, 0);
+	fill(f, EXPIRY_FILES_MAX - EXPIRY_EPHEMERAL_MAX, 0, 0);
 	assert_int_equal(set(f, ino, 1, 0), -EDQUOT);
 	assert_int_equal(set(f, ino + 1, TTL_MS, 0), 0);
 	assert_int_equal(due_after(f, 2).data_len, 8 * EXPIRY_BATCH_MAX);
@@ -410,12 +439,149 @@ static void an_attribute_from_an_older_version_is_plain_data(void **state)
 			 -ENODATA);
 }
 
+/* ---- Users other than root ------------------------------------------ */
+
+static void set_owner(struct store_fixture *f, uint64_t ino, uint32_t uid,
+		      uint32_t mode)
+{
+	const struct command cmd = {.type = COMMAND_SETATTR,
+				    .ino = ino,
+				    .set = COMMAND_SET_UID | COMMAND_SET_MODE,
+				    .uid = uid,
+				    .mode = mode};
+
+	assert_int_equal(fixture_run(f, cmd), 0);
+}
+
+static uint64_t create_for_user(struct store_fixture *f, uint64_t dir,
+				const char *name)
+{
+	const uint64_t ino = fixture_create(f, dir, name, "v");
+
+	set_owner(f, ino, USER, 0644);
+	return ino;
+}
+
+static void a_user_needs_a_writable_directory(void **state)
+{
+	static const struct {
+		uint32_t uid;
+		uint32_t mode;
+		int code;
+	} dirs[] = {
+		{0, 0755, -EACCES}, {OTHER, 01755, -EACCES}, {USER, 0700, 0},
+		{0, 0770, 0},       {0, 01757, 0},
+	};
+	struct store_fixture *f = *state;
+	const uint64_t dir = fixture_mkdir(f, ROOT, "d");
+	const uint64_t ino = create_for_user(f, dir, "a");
+
+	for (size_t i = 0; i < ARRAY_SIZE(dirs); i++) {
+		set_owner(f, dir, dirs[i].uid, dirs[i].mode);
+		assert_int_equal(set(f, ino, 1, COMMAND_BY_USER), dirs[i].code);
+		assert_int_equal(
+			set(f, ino, 1, COMMAND_BY_USER | COMMAND_EPHEMERAL),
+			dirs[i].code);
+	}
+	pass(f, 2);
+	assert_string_equal(deleted, "d/a ");
+}
+
+static void a_file_that_has_become_protected_stays(void **state)
+{
+	struct store_fixture *f = *state;
+	const uint64_t open = fixture_mkdir(f, ROOT, "open");
+	const uint64_t closed = fixture_mkdir(f, ROOT, "closed");
+	const uint64_t moved = create_for_user(f, open, "moved");
+	const uint64_t bound = create_for_user(f, closed, "bound");
+	const uint64_t of_root = create_for_user(f, closed, "of_root");
+
+	set_owner(f, open, 0, 0777);
+	set_owner(f, closed, USER, 0755);
+	assert_int_equal(set(f, moved, 1, COMMAND_BY_USER), 0);
+	assert_int_equal(set(f, bound, 1, COMMAND_BY_USER | COMMAND_EPHEMERAL),
+			 0);
+	assert_int_equal(set(f, of_root, 1, 0), 0);
+	set_owner(f, closed, 0, 0755);
+	assert_int_equal(fixture_rename(f, open, "moved", closed, "moved", 0),
+			 0);
+	fixture_close(f);
+	fixture_open(f);
+	pass(f, 2);
+	open_session(f, OTHER, FIXTURE_NODE);
+	assert_string_equal(deleted, "closed/of_root ");
+	assert_int_equal(expiry_of(f, moved).ttl_ms, 0);
+	assert_int_equal(expiry_of(f, bound).session, 0);
+}
+
+static void a_chown_clears_the_settings_unless_root_was_the_owner(void **state)
+{
+	struct store_fixture *f = *state;
+	const uint64_t ino = create_with(f, "a", TTL_MS, 0);
+
+	assert_int_equal(set(f, ino, 1, COMMAND_EPHEMERAL), 0);
+	set_owner(f, ino, USER, 0644);
+	set_owner(f, ino, USER, 0600);
+	assert_int_equal(expiry_of(f, ino).ttl_ms, TTL_MS);
+	set_owner(f, ino, 0, 0600);
+	assert_int_equal(expiry_of(f, ino).ttl_ms, 0);
+	assert_int_equal(expiry_of(f, ino).session, 0);
+}
+
+static void version_4_ignores_directories_and_chown(void **state)
+{
+	struct store_fixture *f = *state;
+	const uint64_t ino = create_for_user(f, ROOT, "a");
+
+	set_owner(f, ROOT, 0, 0755);
+	assert_int_equal(set(f, ino, 1, COMMAND_BY_USER), 0);
+	set_owner(f, ino, 0, 0644);
+	pass(f, 2);
+	assert_string_equal(deleted, "a ");
+}
+
+static void assert_refused(struct store_fixture *f, uint64_t ino, uint32_t uid,
+			   uint32_t flags, enum expiry_limit limit)
+{
+	struct command cmd = setting(ino, 1, flags | COMMAND_BY_USER);
+
+	cmd.uid = uid;
+	set_owner(f, ino, uid, 0644);
+	assert_int_equal(fixture_run(f, cmd), -EDQUOT);
+	assert_int_equal(f->results[0].value, limit);
+}
+
+static void users_leave_room_for_each_other_and_for_root(void **state)
+{
+	struct store_fixture *f = *state;
+	const uint64_t ino = fixture_create(f, ROOT, "a", "");
+
+	set_owner(f, ROOT, 0, 0777);
+	fill(f, EXPIRY_EPHEMERAL_MAX / 2, COMMAND_EPHEMERAL, USER);
+	assert_refused(f, ino, USER, COMMAND_EPHEMERAL, EXPIRY_LIMIT_USER);
+	fill(f, EXPIRY_EPHEMERAL_MAX / 4, COMMAND_EPHEMERAL, OTHER);
+	fixture_close(f);
+	fixture_open(f);
+	assert_refused(f, ino, OTHER, COMMAND_EPHEMERAL, EXPIRY_LIMIT_USERS);
+	fill(f, EXPIRY_EPHEMERAL_MAX / 4, COMMAND_EPHEMERAL, 0);
+	fill(f, (EXPIRY_FILES_MAX - EXPIRY_EPHEMERAL_MAX) / 2, 0, USER);
+	assert_refused(f, ino, USER, 0, EXPIRY_LIMIT_USER);
+	/* A file that is counted already can be renewed, and frees its place.
+	 */
+	assert_int_equal(set(f, ino + 1, TTL_MS, COMMAND_BY_USER), 0);
+	pass(f, 2);
+	assert_int_equal(set(f, ino, 1, COMMAND_BY_USER), 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+#define USER_TEST(name)                                                        \
+	cmocka_unit_test_setup_teardown(name, set_up_users, tear_down)
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(a_file_expires_under_its_current_name),
+		TEST(an_expired_file_can_be_read_but_not_renewed),
 		TEST(a_renewal_defeats_an_expire_in_flight),
 		TEST(other_changes_do_not_renew),
 		TEST(clearing_removing_and_replacing_end_a_ttl),
@@ -428,6 +594,12 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			an_attribute_from_an_older_version_is_plain_data,
 			set_up_old, tear_down),
+		USER_TEST(a_user_needs_a_writable_directory),
+		USER_TEST(a_file_that_has_become_protected_stays),
+		USER_TEST(
+			a_chown_clears_the_settings_unless_root_was_the_owner),
+		TEST(version_4_ignores_directories_and_chown),
+		USER_TEST(users_leave_room_for_each_other_and_for_root),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -4,6 +4,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include <uthash.h>
@@ -14,8 +15,8 @@
 #define MIB ((size_t)1 << 20)
 
 /*
- * The pools of ordinary and of privileged users. The ordinary ones, all full,
- * must fit into the least memory that rlimits.c accepts.
+ * The pools of ordinary and of privileged users. The ordinary ones, halved and
+ * all full, must fit into the least memory that rlimits.c accepts.
  */
 static const size_t pools[SHARE_KINDS][2] = {
 	[SHARE_HANDLES] = {64 * KIB, 128 * KIB},
@@ -33,9 +34,20 @@ struct share_user {
 	UT_hash_handle hh;
 };
 
+/* Returns true if the limit is below what rlimits.c recommends. */
+static bool is_low(unsigned resource)
+{
+	struct rlimit limit;
+
+	return getrlimit(resource, &limit) == 0 && limit.rlim_cur < 1024 * MIB;
+}
+
 void shares_init(struct shares *shares)
 {
-	*shares = (struct shares){.daemon_uid = geteuid()};
+	*shares = (struct shares){
+		.daemon_uid = geteuid(),
+		.divisor = is_low(RLIMIT_DATA) || is_low(RLIMIT_AS) ? 2 : 1,
+	};
 	mutex_init(&shares->lock);
 }
 
@@ -75,7 +87,7 @@ bool charge_add(struct charge *charge, size_t amount)
 	user = find_user(shares, charge->uid);
 	held = (user == NULL ? 0 : user->used[kind]) + amount;
 	fits = shares->used[privileged][kind] + amount + held <=
-	       pools[kind][privileged];
+	       pools[kind][privileged] / shares->divisor;
 	if (fits && user == NULL) {
 		user = check_calloc(1, sizeof(*user));
 		user->uid = charge->uid;

@@ -33,7 +33,9 @@ enum share_kind {
 struct share_user;
 
 struct shares {
-	uid_t daemon_uid; /* Constant. */
+	/* Constant. */
+	uid_t daemon_uid;
+	size_t divisor; /* Of the pools' sizes: 2 if memory is limited. */
 
 	struct mutex lock;
 	struct share_user *users GUARDED_BY(lock);    /* Those who hold any. */

@@ -18,6 +18,7 @@ static int set_up(void **state)
 
 	shares_init(&shares);
 	shares.daemon_uid = DAEMON;
+	shares.divisor = 1;
 	*state = &shares;
 	return 0;
 }

@@ -35,6 +35,7 @@ cluster_lib = static_library(
   'membership/formation.c',
   'membership/inquiry.c',
   'membership/join.c',
+  'membership/other_cluster.c',
   'membership/own_address.c',
   'net/address.c',
   'net/connection.c',

@@ -386,8 +386,7 @@ bool formation_explain(struct formation *f, const struct consensus_view *view,
 		explain_round(f, out);
 		return true;
 	}
-	if (!formation_is_incomplete(f, view) ||
-	    join_is_second_cluster(f->join, view)) {
+	if (!formation_is_incomplete(f, view)) {
 		return false;
 	}
 	problem_set(out, PROBLEM_UNJOINED,

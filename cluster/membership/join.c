@@ -135,12 +135,11 @@ static ON_LOOP bool has_leader(const struct replica *r)
 	return view.leader != 0;
 }
 
-/* The error comes from the network, and is no answer of a member. */
 static bool is_network_error(int error)
 {
 	return error == -ECONNREFUSED || error == -EHOSTUNREACH ||
 	       error == -ENETUNREACH || error == -ETIMEDOUT ||
-	       error == -ECONNRESET;
+	       error == -ECONNRESET || error == -CONNECTION_LOOKUP_FAILED;
 }
 
 struct failure {
@@ -149,7 +148,7 @@ struct failure {
 	const char *remedy;
 };
 
-static struct failure describe(int error)
+static struct failure describe(const struct join *join)
 {
 	static const struct failure known[] = {
 		{-EEXIST, "another member has this address",
@@ -174,33 +173,46 @@ static struct failure describe(int error)
 		 "this release is too old for that cluster", "upgrade it"},
 		{-EPROTO, "that address speaks another protocol",
 		 "correct --join"},
+		{-CONNECTION_LOOKUP_FAILED, "the name lookup failed",
+		 "correct --join or the DNS"},
+		{-ECONNREFUSED, "no answer, because nothing listens there",
+		 "start that member, or correct --join"},
 	};
+	const int error = join->error;
 
+	if (join->was_answered && is_network_error(error)) {
+		return (struct failure){
+			error,
+			"the leader cannot reach this node's advertised address",
+			"open this node's port in the firewalls on the way, or "
+			"correct --advertise"};
+	}
 	for (size_t i = 0; i < ARRAY_SIZE(known); i++) {
 		if (known[i].error == error) {
 			return known[i];
 		}
 	}
 	return (struct failure){
-		error, "no answer",
-		"check that the member is running, that --join is right, and "
-		"that the leader can reach this node's advertised address"};
+		error, is_network_error(error) ? "no answer" : strerror(-error),
+		"check that the machine is up, and " JOIN_FIREWALL_REMEDY};
 }
 
 /*
  * The addresses of --join are tried in turn. The answer of one member is kept
  * while another is down, so that the reported reason does not alternate.
  */
-static bool replaces_error(const struct join *join, int error)
+static bool replaces_error(const struct join *join, int error, bool is_answer)
 {
 	return join->error == 0 || error == 0 ||
 	       strcmp(join->address, join->error_address) == 0 ||
-	       (is_network_error(join->error) && !is_network_error(error));
+	       (!join->was_answered && is_network_error(join->error) &&
+		(is_answer || !is_network_error(error)));
 }
 
 static void answer_cb(void *ctx, int error)
 {
 	struct join *join = ctx;
+	const bool is_answer = join->replica->peers->client_was_answered;
 
 	assert_on_loop();
 	if (has_leader(join->replica)) {
@@ -210,17 +222,19 @@ static void answer_cb(void *ctx, int error)
 	if (error == -EINVAL && join->as_learner) {
 		error = -EOPNOTSUPP; /* Release 0.1.0 lacks the request. */
 	}
-	if (error == join->error || !replaces_error(join, error)) {
+	if ((error == join->error && is_answer == join->was_answered) ||
+	    !replaces_error(join, error, is_answer)) {
 		return;
 	}
 	join->error = error;
+	join->was_answered = is_answer;
 	memcpy(join->error_address, join->address, sizeof(join->error_address));
 	replica_mark_changed(join->replica);
 	if (error != 0) {
 		logger_event(join->replica->logger, LOGGER_WARNING,
 			     "join-failed",
 			     "reason=\"%s: %s\" error=\"%s\" address=%s",
-			     describe(error).cause, describe(error).remedy,
+			     describe(join).cause, describe(join).remedy,
 			     strerror(-error), join->address);
 	}
 }
@@ -284,7 +298,6 @@ void join_resume_at(struct join *join, const char *address)
 
 void join_stop(struct join *join)
 {
-	inquiry_cancel(&join->inquiry);
 	uv_close((uv_handle_t *)&join->timer, NULL);
 }
 
@@ -316,76 +329,8 @@ bool join_is_uninitialised(const struct join *join)
 	return join_looks_new(join) && join_has_waited_for_dial(join);
 }
 
-/* huffctl creates a cluster on purpose, often at a former member's address. */
-static ON_LOOP bool is_listed_elsewhere(const struct join *join,
-					const struct consensus_view *view)
-{
-	return view->alone &&
-	       join->replica->datadir->origin == DATADIR_ORIGIN_NONE &&
-	       join_is_dialled_by_other_cluster(join);
-}
-
-/* The handshake tells all that is needed, so no question follows. */
-static int screen_cb(struct inquiry *inquiry)
-{
-	struct join *join = inquiry->ctx;
-
-	if (inquiry->hello.cluster_id != 0 &&
-	    inquiry->hello.cluster_id != join->identity->cluster_id) {
-		join->confirmed_ms = now_ms(join);
-	}
-	return -ECANCELED;
-}
-
-static void inquired_cb(struct inquiry *inquiry, int answer)
-{
-	assert_on_loop();
-	(void)answer;
-	replica_mark_changed(((struct join *)inquiry->ctx)->replica);
-}
-
-static bool has_credentials(const struct join *join)
-{
-	return join->identity->credentials != NULL &&
-	       credentials_exist(join->identity->credentials);
-}
-
-void join_check_other_cluster(struct join *join,
-			      const struct consensus_view *view)
-{
-	const char *caller = join->replica->peers->foreign_address;
-
-	if (join->addresses == NULL || !has_credentials(join) ||
-	    !is_listed_elsewhere(join, view) ||
-	    join->inquiry.connection != NULL ||
-	    now_ms(join) - join->inquired_ms < JOIN_RETRY_MS) {
-		return;
-	}
-	join->inquired_ms = now_ms(join);
-	join->inquiry = (struct inquiry){.replica = join->replica,
-					 .screen_cb = screen_cb,
-					 .done_cb = inquired_cb,
-					 .ctx = join};
-	inquiry_start(&join->inquiry, join_has(join->addresses, caller)
-					      ? caller
-					      : next_address(join));
-}
-
-/*
- * The dialling node is not authenticated, so it must not be able to stop a
- * stand-alone node, nor one with credentials. A node with --join is not meant
- * to be stand-alone.
- */
-bool join_is_second_cluster(const struct join *join,
-			    const struct consensus_view *view)
-{
-	return join->addresses != NULL && is_listed_elsewhere(join, view) &&
-	       (!has_credentials(join) || is_recent(join, join->confirmed_ms));
-}
-
-static ON_LOOP void explain_unjoined(const struct join *join,
-				     const struct consensus_view *view,
-				     struct problem *out)
+void join_explain(const struct join *join, const struct consensus_view *view,
+		  struct problem *out)
 {
 	const char *own = join->identity->address;
 
@@ -395,9 +340,8 @@ static ON_LOOP void explain_unjoined(const struct join *join,
 		problem_advise(out, "wait");
 	} else if (join->error != 0) {
 		problem_append(out, "joining through %s failed: %s",
-			       join->error_address,
-			       describe(join->error).cause);
-		problem_advise(out, "%s", describe(join->error).remedy);
+			       join->error_address, describe(join).cause);
+		problem_advise(out, "%s", describe(join).remedy);
 	} else if (join->addresses != NULL) {
 		problem_append(out, "it is waiting for an answer from the "
 				    "members in --join");
@@ -420,25 +364,5 @@ static ON_LOOP void explain_unjoined(const struct join *join,
 		problem_append(out, "it has no --join");
 		problem_advise(out, "run huffctl member add %s on a member",
 			       own);
-	}
-}
-
-void join_explain(const struct join *join, const struct consensus_view *view,
-		  struct problem *out)
-{
-	if (view->role == CONSENSUS_IDLE) {
-		explain_unjoined(join, view, out);
-	} else if (is_listed_elsewhere(join, view)) {
-		problem_set(out, PROBLEM_OTHER_CLUSTER,
-			    "%s lists this address as a member of another "
-			    "cluster",
-			    join->replica->peers->foreign_address);
-		problem_advise(
-			out,
-			"if this node has lost its data, --bootstrap has "
-			"created a second cluster: stop the node, move "
-			"its data directory away and start it with --join");
-	} else {
-		*out = (struct problem){.kind = PROBLEM_NONE};
 	}
 }

@@ -10,7 +10,6 @@
 #pragma once
 
 #include "cluster/loop/job.h"
-#include "cluster/membership/inquiry.h"
 #include "cluster/replica/replica.h"
 #include "store/base/problem.h"
 
@@ -35,11 +34,7 @@ struct join {
 	const char *next;        /* The rest of `addresses`. */
 	int error;               /* The most informative failure, or 0. */
 	char error_address[WIRE_TEXT];
-
-	/* See join_check_other_cluster(). */
-	struct inquiry inquiry;
-	uint64_t inquired_ms;
-	uint64_t confirmed_ms;
+	bool was_answered; /* `error` is that member's answer. */
 
 	struct job adopt_job;
 	struct datadir datadir; /* A copy that adopt_job may change. */
@@ -83,17 +78,6 @@ bool join_looks_new(const struct join *join) ON_LOOP;
  */
 bool join_is_uninitialised(const struct join *join) ON_LOOP;
 
-/*
- * If another cluster seems to list this lone node, checks that a node in --join
- * can authenticate and has another cluster. Call it after each change.
- */
-void join_check_other_cluster(struct join *join,
-			      const struct consensus_view *view) ON_LOOP;
-
-/* --bootstrap has created a cluster while those in --join were unreachable. */
-bool join_is_second_cluster(const struct join *join,
-			    const struct consensus_view *view) ON_LOOP;
-
-/* Describes a problem with joining; PROBLEM_NONE if there is none. */
+/* Says why a node that is no member has not joined. */
 void join_explain(const struct join *join, const struct consensus_view *view,
 		  struct problem *out) ON_LOOP;

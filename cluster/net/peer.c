@@ -386,20 +386,31 @@ static void on_client_request(struct peers *peers, struct inbound *inbound,
 	peers->config.client_cb(peers->config.ctx, inbound->client, request);
 }
 
+static struct inbound *find_client(struct peers *peers, uint64_t client)
+{
+	struct inbound *inbound;
+
+	DL_SEARCH_SCALAR(peers->inbound, inbound, client, client);
+	return inbound;
+}
+
+const struct wire_hello *peers_client_hello(struct peers *peers,
+					    uint64_t client)
+{
+	return &find_client(peers, client)->connection->hello;
+}
+
 void peers_answer_client(struct peers *peers, uint64_t client, uint64_t id,
 			 int error)
 {
 	struct wire_message m = {.type = WIRE_MEMBER_ANSWER};
-	struct inbound *inbound;
+	struct inbound *inbound = find_client(peers, client);
 
 	m.member.id = id;
 	m.member.error = (uint32_t)-error;
-	DL_FOREACH (peers->inbound, inbound) {
-		if (inbound->client == client) {
-			inbound->has_request = false;
-			connection_send(inbound->connection, &m, NULL);
-			return;
-		}
+	if (inbound != NULL) {
+		inbound->has_request = false;
+		connection_send(inbound->connection, &m, NULL);
 	}
 }
 
@@ -591,6 +602,7 @@ static void on_message(void *ctx, struct connection *c,
 		peers->invited_cb(peers->invited_ctx, 0, &hello);
 	} else if (c == peers->client && m->type == WIRE_MEMBER_ANSWER) {
 		close_and_clear(&peers->client);
+		peers->client_was_answered = true;
 		peers->answer_cb(peers->answer_ctx,
 				 -(int)(m->member.error & 0xfff));
 	} else if (inbound != NULL && inbound->client != 0 &&
@@ -968,6 +980,7 @@ int peers_request(struct peers *peers, const char *address,
 		return -EBUSY;
 	}
 	peers->request = *request;
+	peers->client_was_answered = false;
 	peers->answer_cb = cb;
 	peers->answer_ctx = ctx;
 	peers->client = connection_dial(&peers->connection_config, address,

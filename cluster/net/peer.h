@@ -190,6 +190,7 @@ struct peers {
 	void *invited_ctx;
 	struct connection *probe;  /* To an address whose node id is unknown. */
 	struct connection *client; /* Opened by peers_request(). */
+	bool client_was_answered;  /* By its node, and not by the network. */
 	struct wire_member request;
 	peers_answer_cb answer_cb;
 	void *answer_ctx;
@@ -278,6 +279,9 @@ void peers_cancel_invite(struct peers *peers) ON_LOOP;
 int peers_request(struct peers *peers, const char *address,
 		  const struct wire_member *request, peers_answer_cb cb,
 		  void *ctx) ON_LOOP;
+/* Returns the HELLO of a client; only during its client_cb. */
+const struct wire_hello *peers_client_hello(struct peers *peers,
+					    uint64_t client) ON_LOOP;
 /* Answers request `id` of a client with 0 or a negative errno. */
 void peers_answer_client(struct peers *peers, uint64_t client, uint64_t id,
 			 int error) ON_LOOP;

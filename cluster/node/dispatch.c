@@ -257,6 +257,20 @@ static void client_done_cb(struct membership_request *request, int status)
 	free(c);
 }
 
+/* Only a node whose cluster lists this node's address asks that. */
+static ON_LOOP int answer_superseded(struct node *node, uint64_t client,
+				     const char *cluster)
+{
+	const int rv = superseded_answer(&node->superseded, cluster);
+
+	if (rv != 0) {
+		other_cluster_note_caller(
+			&node->other_cluster,
+			peers_client_hello(&node->peers, client));
+	}
+	return rv;
+}
+
 static void client_cb(void *ctx, uint64_t client,
 		      const struct wire_member *message)
 {
@@ -276,10 +290,13 @@ static void client_cb(void *ctx, uint64_t client,
 			&c->request,
 			formation_answer(&node->formation, message->argument));
 	} else if (message->op == WIRE_MEMBER_SUPERSEDED) {
-		client_done_cb(&c->request,
-			       superseded_answer(&node->superseded,
-						 message->argument));
-	} else if (node->identity.cluster_id == 0) {
+		client_done_cb(
+			&c->request,
+			answer_superseded(node, client, message->argument));
+	} else if (!other_cluster_is_settled(&node->other_cluster)) {
+		client_done_cb(&c->request, -EAGAIN);
+	} else if (node->identity.cluster_id == 0 ||
+		   atomic_load(&node->is_second_cluster)) {
 		client_done_cb(&c->request,
 			       -EROFS); /* It should ask another. */
 	} else if (message->op == WIRE_MEMBER_MOVE) {

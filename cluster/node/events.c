@@ -119,6 +119,18 @@ static void log_quota(struct node *node)
 	}
 }
 
+static void log_other_cluster(struct node *node)
+{
+	const struct problem *p = &node->status.published.membership;
+	const bool found = p->kind != PROBLEM_NONE;
+
+	if (found && !node->events.other_cluster) {
+		logger_event(&node->logger, LOGGER_ERROR, "other-cluster",
+			     "reason=\"%s\"", p->detail);
+	}
+	node->events.other_cluster = found;
+}
+
 void events_log(struct node *node, const struct consensus_view *view)
 {
 	enum node_state state = node->status.published.state;
@@ -132,4 +144,5 @@ void events_log(struct node *node, const struct consensus_view *view)
 	log_members(node, view);
 	log_stall(node, view);
 	log_quota(node);
+	log_other_cluster(node);
 }

@@ -1,7 +1,7 @@
 /*
- * Logs changes of the node's state: elections, leaders, quorum, members, stalls
- * and the quota. Only changes are logged, so a node that stays alone for hours
- * writes a few lines in all.
+ * Logs changes of the node's state: elections, leaders, quorum, members,
+ * stalls, the quota and other clusters. Only changes are logged, so a node that
+ * stays alone for hours writes a few lines in all.
  *
  * Thread: loop.
  */
@@ -21,6 +21,7 @@ struct events {
 	bool had_quorum;
 	bool stalled;
 	bool quota;
+	bool other_cluster;
 
 	_Atomic uint64_t leader_changes; /* Any thread may read it. */
 };

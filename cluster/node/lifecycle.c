@@ -30,7 +30,7 @@
  * Ages in the status, the uninitialised state and compaction depend on time,
  * and no event announces their change.
  */
-enum { RECONCILE_PERIOD_MS = 1000 };
+enum { RECONCILE_PERIOD_MS = 1000, SETTLED_POLL_MS = 50 };
 
 /* A stop must fit a supervisor's limit, however long the timeouts are. */
 enum { HAND_OVER_MAX_MS = 4000, LEAVE_GRACE_MS = 3000 };
@@ -350,6 +350,30 @@ static void create_cb(void *ctx)
 	}
 }
 
+static void is_settled(void *arg)
+{
+	struct call *call = arg;
+	struct node *node = call->node;
+
+	assert_on_loop();
+	if (!other_cluster_is_settled(&node->other_cluster)) {
+		reconcile(node);
+	}
+	call->rv = other_cluster_is_settled(&node->other_cluster) ||
+		   node->replica.phase != REPLICA_RUNNING;
+}
+
+/* Keeps requests away from a restored node while it looks for other clusters.
+ */
+static void wait_settled(struct node *node)
+{
+	const struct timespec pause = {.tv_nsec = SETTLED_POLL_MS * 1000000L};
+
+	while (!call_on_loop(node, is_settled, NULL)) {
+		(void)nanosleep(&pause, NULL);
+	}
+}
+
 static int open_all(struct node *node, const char *join, struct err *err)
 {
 	int rv = open_credentials(node, err);
@@ -375,7 +399,13 @@ static int open_all(struct node *node, const char *join, struct err *err)
 		       node->config.bootstrap && has_no_state(node) &&
 			       bootstrap_is_allowed(&node->join),
 		       err);
-	return rv == 0 ? start_replica(node, err) : rv;
+	if (rv == 0) {
+		rv = start_replica(node, err);
+	}
+	if (rv == 0) {
+		wait_settled(node);
+	}
+	return rv;
 }
 
 int node_open(struct node **out, const struct node_config *config,
@@ -470,6 +500,7 @@ static void stop_modules(void *arg)
 		credential_watch_stop(&node->credentials);
 		join_stop(&node->join);
 		formation_stop(&node->formation);
+		other_cluster_stop(&node->other_cluster);
 		superseded_stop(&node->superseded);
 		uv_close((uv_handle_t *)&node->reconcile_timer, NULL);
 	}

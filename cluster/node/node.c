@@ -146,7 +146,7 @@ static ON_LOOP bool may_change_members(const struct node *node)
 	struct consensus_view view;
 
 	if (r->saving_vote || r->removed || node->quarantine.active ||
-	    atomic_load(&r->faulted)) {
+	    atomic_load(&r->faulted) || atomic_load(&node->is_second_cluster)) {
 		return false;
 	}
 	if (r->phase != REPLICA_RUNNING) {

@@ -9,6 +9,7 @@
 #include "cluster/membership/change.h"
 #include "cluster/membership/formation.h"
 #include "cluster/membership/join.h"
+#include "cluster/membership/other_cluster.h"
 #include "cluster/net/credential_watch.h"
 #include "cluster/node/applied_file.h"
 #include "cluster/node/disk_full.h"
@@ -64,6 +65,7 @@ struct node {
 	struct membership membership;
 	struct join join;
 	struct formation formation;
+	struct other_cluster other_cluster;
 	struct address_change address_change;
 	struct quarantine quarantine;
 	struct rollback rollback;
@@ -82,7 +84,7 @@ struct node {
 	_Atomic uint64_t read_barriers; /* See struct node_metrics. */
 	/* For local_tree.c. */
 	atomic_bool has_caught_up;
-	atomic_bool is_second_cluster; /* See join_is_second_cluster(). */
+	atomic_bool is_second_cluster; /* See other_cluster_refuses(). */
 };
 
 /* wiring.c, in the order of use. The data directory must be open. */

@@ -55,7 +55,7 @@ static ON_LOOP bool is_untrusted(struct node *node,
 				 const struct consensus_view *view)
 {
 	return node->quarantine.active || replica_is_halted(&node->replica) ||
-	       join_is_second_cluster(&node->join, view) ||
+	       other_cluster_refuses(&node->other_cluster, view) ||
 	       formation_is_incomplete(&node->formation, view);
 }
 
@@ -72,7 +72,7 @@ static ON_LOOP void reconcile_running(struct node *node)
 	}
 	connect_members(node, &view);
 	exclude_non_members(node, &view);
-	join_check_other_cluster(&node->join, &view);
+	other_cluster_update(&node->other_cluster, &view);
 	replica_allow_local_reads(r, view.alone && view.established &&
 					     !is_untrusted(node, &view));
 	cluster_version_update(&node->cluster_version, &view);
@@ -82,7 +82,7 @@ static ON_LOOP void reconcile_running(struct node *node)
 			     disk_full_here(&node->disk_full));
 
 	atomic_store(&node->is_second_cluster,
-		     join_is_second_cluster(&node->join, &view));
+		     other_cluster_refuses(&node->other_cluster, &view));
 	uninitialised = join_is_uninitialised(&node->join);
 	stopped = r->removed || is_untrusted(node, &view);
 	status_publish(node, &view, uninitialised && !stopped);

@@ -204,6 +204,21 @@ static ON_LOOP void fill_members(struct node *node,
 	}
 }
 
+static ON_LOOP void explain_membership(struct node *node,
+				       const struct consensus_view *view,
+				       struct problem *out)
+{
+	if (other_cluster_explain(&node->other_cluster, view, out) ||
+	    formation_explain(&node->formation, view, out)) {
+		return;
+	}
+	if (view->role == CONSENSUS_IDLE) {
+		join_explain(&node->join, view, out);
+	} else {
+		*out = (struct problem){.kind = PROBLEM_NONE};
+	}
+}
+
 void status_publish(struct node *node, const struct consensus_view *view,
 		    bool uninitialised)
 {
@@ -220,9 +235,7 @@ void status_publish(struct node *node, const struct consensus_view *view,
 	status->reads_locally =
 		read_index_is_linearizable(&node->replica.read_index);
 	out->uninitialised = uninitialised;
-	if (!formation_explain(&node->formation, view, &out->membership)) {
-		join_explain(&node->join, view, &out->membership);
-	}
+	explain_membership(node, view, &out->membership);
 	out->leader_id = view->leader;
 	out->term = view->term;
 	out->disk_full = disk_full_here(&node->disk_full);
@@ -304,8 +317,7 @@ static bool is_serving(const struct status *status) REQUIRES(status->lock)
 static bool is_out_of_service(struct node *node)
 {
 	return !node_state_may_serve(node_state(node)) ||
-	       (node->join.addresses != NULL &&
-		node->status.published.membership.kind != PROBLEM_NONE);
+	       atomic_load(&node->is_second_cluster);
 }
 
 int node_wait_serving(struct node *node, unsigned timeout_ms)

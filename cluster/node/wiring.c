@@ -291,6 +291,7 @@ void wiring_init(struct node *node)
 	node->join.as_learner = node->config.learner;
 	node->join.adopted_cb = cluster_adopted;
 	node->join.ctx = node;
+	node->other_cluster.join = &node->join;
 	node->address_change.replica = r;
 	node->address_change.membership = &node->membership;
 	node->quarantine.replica = r;

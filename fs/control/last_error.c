@@ -311,6 +311,10 @@ static void put_unavailable(FILE *f, const struct node_status *status,
 	case NODE_LEADER:
 		break;
 	}
+	if (status->membership.kind == PROBLEM_OTHER_CLUSTER) {
+		(void)fprintf(f, "%s; see .health", status->membership.detail);
+		return;
+	}
 	if (status->has_quorum) {
 		(void)fprintf(f, "no quorum responded within %.1fs",
 			      status->request_timeout_ms / 1000.0);

@@ -39,6 +39,8 @@ static const struct {
 				"stop this node, move its data directory aside "
 				"and start it again"},
 	[PROBLEM_OTHER_CLUSTER] = {"other-cluster", PROBLEM_UNREADY, READ_LOG},
+	[PROBLEM_OTHER_CLUSTER_SEEN] = {"other-cluster", PROBLEM_REPORTED,
+					READ_LOG},
 	[PROBLEM_NO_LEADER] = {"no-leader", PROBLEM_UNREADY, RECONNECT},
 	[PROBLEM_NO_QUORUM] = {"no-quorum", PROBLEM_UNREADY, RECONNECT},
 	[PROBLEM_CATCHING_UP] = {"catching-up", PROBLEM_UNREADY, WAIT},

@@ -70,6 +70,7 @@ quick_tests = {
   'admin/unmounted': [],
   'cluster/watch': [],
   'posix/write_forms': [],
+  'cluster/wrong_restore': [],
 }
 
 # The suite `long` has the tests that use new seeds, assert time bounds or are
@@ -192,6 +193,7 @@ long_serial_tests = {
   'write_forms_no_ptrace': ['posix/write_forms', ['3', 'ptrace'], 600],
   'write_forms_pid_namespace': ['posix/write_forms', ['3', 'pid'], 600],
   'write_forms_three': ['posix/write_forms', ['3'], 600],
+  'wrong_restore_all': ['cluster/wrong_restore', ['slow'], 300],
   'xattr_cost_three': ['posix/xattr_cost', ['3'], 180],
 }
 # These run once for each release in tests/compat/releases, as NAME_RELEASE, with

@@ -2,8 +2,8 @@
 #
 # Checks what happens when nodes 2 and 3 return after the data of node 1 has
 # become a new cluster at the same address. After `huffctl recover` they must
-# stop serving. After a restore both sides serve, and after --bootstrap node 1
-# must stop. A node that cannot authenticate stops nobody.
+# stop serving. After a restore or --bootstrap, node 1 must stop
+# instead. A node that cannot authenticate stops nobody.
 #
 # Usage: old_members.sh [slow]
 #
@@ -79,12 +79,14 @@ check_bootstrapped_node() {
 check_restored_node() {
 	check "the backup is restored" \
 		limit "$HUFFCTL" snapshot restore "$WORK/backup" --data-dir "$WORK/d1"
-	check "the restored node starts" start_new
+	select_node 1 && mark_log
+	configured 1
 	check "it refuses the old members" has_refused "not empty"
-	check "it keeps serving" serves 1 restored
+	check "it reports them" health_says 1 '^other-cluster: '
+	check "it serves nothing" serves_nothing 1
 	check "an old member stops" stop_node_of 2
 	configured 2
-	check "it serves again after a restart" serves 2 old
+	check "it serves again after a restart" eval 'node_serves 2 && write_key 2 old'
 	check "the restored node stops" stop_node_of 1
 }
 

@@ -124,6 +124,15 @@ int control_report(const char *mount, struct report *out, json_t **json,
 	return 0;
 }
 
+void control_add_fingerprints(const char *mount, struct report *report)
+{
+	struct reading file;
+
+	if (read_file(mount, ".ctl/fingerprints", &file, NULL) == 0) {
+		report_add_fingerprints(report, file.text);
+	}
+}
+
 /* ---- Changing ---------------------------------------------------------- */
 
 static void run_open(void *data)

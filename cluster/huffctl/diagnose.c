@@ -362,6 +362,21 @@ static void examine_encryption(struct diagnosis *d)
 	}
 }
 
+static void examine_tokens(struct diagnosis *d)
+{
+	const struct report *r = d->report;
+
+	if (r->token[0] != '\0') {
+		put(d, FINDING_OK, NULL, "the token has the fingerprint %s",
+		    r->token);
+	}
+	if (r->accepted_token[0] != '\0') {
+		put(d, FINDING_OK, NULL,
+		    "the accepted token has the fingerprint %s",
+		    r->accepted_token);
+	}
+}
+
 static void examine_expiry(struct diagnosis *d, const char *what,
 			   int64_t expiry_s, const char *remedy)
 {
@@ -386,7 +401,7 @@ static void examine_certificates(struct diagnosis *d)
 {
 	examine_expiry(d, "this node's certificate", d->report->cert_expiry_s,
 		       "Replace the files of --cert-file and --key-file.");
-	examine_expiry(d, "a trusted CA", d->report->ca_expiry_s,
+	examine_expiry(d, "its CA", d->report->ca_expiry_s,
 		       "Change to a new CA, then remove the old one from "
 		       "--trusted-ca-file.");
 }
@@ -475,6 +490,7 @@ enum finding_level diagnose(FILE *f, const struct report *report,
 		{"quota", examine_quota},
 		{"kernel", examine_kernel},
 		{"encryption", examine_encryption},
+		{"token", examine_tokens},
 		{"certificate", examine_certificates},
 		{"upgrade", examine_upgrade},
 	};

@@ -191,6 +191,15 @@ void report_parse(const json_t *json, struct report *out)
 	}
 }
 
+void report_add_fingerprints(struct report *report, const char *text)
+{
+	json_t *json = json_loads(text, 0, NULL);
+
+	GET_TEXT(json, "token", report->token);
+	GET_TEXT(json, "accepted_token", report->accepted_token);
+	json_decref(json);
+}
+
 const char *report_label(const struct report_member *member)
 {
 	return member->name[0] != '\0' ? member->name : member->address;

@@ -73,6 +73,9 @@ struct report {
 	int64_t max_inodes;
 	int64_t cert_expiry_s;
 	int64_t ca_expiry_s;
+	/* From report_add_fingerprints(). */
+	char token[REPORT_WORD_MAX];
+	char accepted_token[REPORT_WORD_MAX];
 
 	struct report_member members[REPORT_MEMBERS_MAX];
 	unsigned members_n;
@@ -93,6 +96,9 @@ json_t *report_combine(const char *status, const char *members,
 
 /* Fills `out` from a result of report_combine(). */
 void report_parse(const json_t *json, struct report *out);
+
+/* Adds what the text of .ctl/fingerprints holds, unless it is malformed. */
+void report_add_fingerprints(struct report *report, const char *text);
 
 /* Returns the member's name, or its address until the name is known. */
 const char *report_label(const struct report_member *member);

@@ -79,6 +79,7 @@ int status_doctor(const struct arguments *args)
 	if (control_report(args->mount, &report, NULL, &err) != 0) {
 		return output_error(&err);
 	}
+	control_add_fingerprints(args->mount, &report);
 	(void)uname(&system); /* It fails only for an invalid pointer. */
 	return diagnose(stdout, &report, &machine) >= FINDING_WARNING
 		       ? ERR_EXIT_FAILURE

@@ -39,6 +39,7 @@ enum control_file {
 	CONTROL_CTL,
 	CONTROL_CTL_PROMOTE, /* From here on, the entries of .ctl. */
 	CONTROL_CTL_UPGRADE,
+	CONTROL_CTL_FINGERPRINTS,
 	CONTROL_N,
 };
 
@@ -63,6 +64,7 @@ static const char *const control_names[CONTROL_N] = {
 	[CONTROL_CTL] = ".ctl",
 	[CONTROL_CTL_PROMOTE] = "promote",
 	[CONTROL_CTL_UPGRADE] = "upgrade",
+	[CONTROL_CTL_FINGERPRINTS] = "fingerprints",
 };
 
 /* Returns the index of `name` in `names`, or -1. */
@@ -292,7 +294,8 @@ int control_getattr(struct control *control, uint64_t ino, struct inode *out)
 		mode = S_IFDIR | 0555;
 	} else if (control_write_op(ino) != 0) {
 		mode = S_IFREG | 0644;
-	} else if (control_is_snapshot(ino)) {
+	} else if (control_is_snapshot(ino) ||
+		   ino == CONTROL_INO_MIN + CONTROL_CTL_FINGERPRINTS) {
 		mode = S_IFREG | 0400;
 	} else if (control_is_watch(ino)) {
 		mode = S_IFREG | 0600;
@@ -344,6 +347,9 @@ static char *format_text(struct control *control, uid_t uid,
 	case CONTROL_CTL_PROMOTE:
 	case CONTROL_CTL_UPGRADE:
 		return strdup("");
+	case CONTROL_CTL_FINGERPRINTS:
+		node_status(control->node, &status);
+		return status_fingerprints(&status);
 	case CONTROL_CTL:
 	case CONTROL_JOIN:
 	case CONTROL_LOCKS: /* See control_read(). */

@@ -1,6 +1,7 @@
 /*
- * Formats .status, .status.json, .members, .leader and the files under .join.
- * Programs parse these files, so their field names and values must stay stable.
+ * Formats .status, .status.json, .members, .leader, .ctl/fingerprints and the
+ * files under .join. Programs parse these files, so their field names and
+ * values must stay stable.
  */
 #include "fs/control/status.h"
 
@@ -251,6 +252,13 @@ char *status_text(const struct node_status *s)
 		return NULL;
 	}
 	return text;
+}
+
+char *status_fingerprints(const struct node_status *s)
+{
+	return dump_json(json_pack("{s:s, s:s}", "token",
+				   s->token_fingerprints[0], "accepted_token",
+				   s->token_fingerprints[1]));
 }
 
 static const char *role_of(const struct node_member *member)

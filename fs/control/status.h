@@ -22,6 +22,9 @@ char *status_json(const struct node_status *s, const struct health *health);
  */
 void status_sanitise(char *text);
 
+/* Returns the contents of .ctl/fingerprints, a JSON object. */
+char *status_fingerprints(const struct node_status *s);
+
 /* Returns the contents of .members, a JSON array. */
 char *status_members(const struct node_member *members, unsigned n);
 

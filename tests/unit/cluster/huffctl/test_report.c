@@ -298,7 +298,7 @@ static const struct {
 	 "certificate expires on 2027-02-14 08:00 UTC"},
 	{"{'cert_expiry':1802591999}", "{}", FINDING_WARNING, "--cert-file"},
 	{"{'ca_expiry':1800000000}", "{}", FINDING_ERROR,
-	 "CA expired on 2027-01-15"},
+	 "its CA expired on 2027-01-15"},
 	{"{'cluster_version':1}", "{}", FINDING_WARNING, "upgrade finish"},
 };
 

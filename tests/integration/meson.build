@@ -55,6 +55,7 @@ quick_tests = {
   'cluster/leases': [],
   'posix/rename': [],
   'admin/recipes': [],
+  'admin/renewal': [],
   'admin/restart': [],
   'admin/revisions': [],
   'admin/rotation': ['token'],
@@ -93,6 +94,7 @@ long_tests = {
   'cluster/deferred_cluster': 120,
   'faults/embedded_snapshot': 300,
   'faults/expiry_faults': 400,
+  'faults/floods': 240,
   'faults/full_cluster': 120,
   'cluster/grow': 240,
   'faults/huffctl_faults': 240,
@@ -188,6 +190,7 @@ long_serial_tests = {
   'tools_long': ['posix/tools', ['3', 'long'], 1200],
   'tools_one': ['posix/tools', ['1'], 300],
   'transfers_faults': ['faults/transfers', ['12'], 600],
+  'renewal_all': ['admin/renewal', ['all'], 300],
   'upgrade_three_releases': ['admin/upgrade_three_releases', [], 1200],
   'watch_notices': ['faults/watch_notices', [], 300],
   'write_forms_no_ptrace': ['posix/write_forms', ['3', 'ptrace'], 600],
@@ -206,6 +209,7 @@ long_release_tests = {
   'upgrade': ['admin/upgrade', []],
   'upgrade_encryption': ['admin/upgrade_encryption', []],
   'upgrade_leases': ['admin/upgrade_leases', []],
+  'upgrade_tokens': ['admin/upgrade_tokens', []],
   'version_faults': ['faults/version_faults', []],
 }
 # The suite `kernel` repeats these on the kernels of Debian 12 and 13. {script:

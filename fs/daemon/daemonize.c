@@ -22,6 +22,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <poll.h>
 #include <signal.h>
 #include <stddef.h>
 #include <stdio.h>
@@ -228,8 +229,8 @@ int daemonize_notify_ready(struct daemon *daemon, int stderr_fd)
 {
 	char message[64];
 
-	(void)snprintf(message, sizeof(message), "READY=1\nMAINPID=%ld",
-		       (long)getpid());
+	(void)snprintf(message, sizeof(message),
+		       "READY=1\nSTATUS=\nMAINPID=%ld", (long)getpid());
 	notify_supervisor(message);
 	if (daemon->report_fd < 0) {
 		return 0;
@@ -240,6 +241,19 @@ int daemonize_notify_ready(struct daemon *daemon, int stderr_fd)
 		redirect_to_null(STDERR_FILENO);
 	}
 	return send_report(daemon, 0, "");
+}
+
+void daemonize_notify_progress(const struct daemon *daemon, const char *text)
+{
+	struct pollfd writable = {.fd = STDERR_FILENO, .events = POLLOUT};
+	char message[ERR_TEXT_MAX];
+
+	(void)snprintf(message, sizeof(message),
+		       "EXTEND_TIMEOUT_USEC=60000000\nSTATUS=%s", text);
+	notify_supervisor(message);
+	if (daemon->report_fd >= 0 && poll(&writable, 1, 0) == 1) {
+		(void)dprintf(STDERR_FILENO, "huffleraft: %s\n", text);
+	}
 }
 
 void daemonize_notify_failed(struct daemon *daemon, const struct err *err)

@@ -46,6 +46,12 @@ int daemonize_detach(struct daemon *daemon, struct err *err);
  */
 int daemonize_notify_ready(struct daemon *daemon, int stderr_fd);
 
+/*
+ * Tells systemd, and the user if a parent is waiting, why the start takes long.
+ * systemd then waits for at least another minute.
+ */
+void daemonize_notify_progress(const struct daemon *daemon, const char *text);
+
 /* Reports `err` to systemd, and to the parent if it is still waiting. */
 void daemonize_notify_failed(struct daemon *daemon, const struct err *err);
 

@@ -19,10 +19,14 @@
  * with it the programs that use the mount. A watchdog thread then ends the
  * process, again as a crash would.
  *
- * Thread: main and the watchdog. The callbacks run on threads of the node and
- * the mount.
+ * A start can take minutes after a crash. Another thread therefore opens the
+ * node, while the main thread reports the delay and watches for signals.
+ *
+ * Thread: main, the opener and the watchdog. The callbacks run on threads of
+ * the node and the mount.
  */
 #include <errno.h>
+#include <inttypes.h>
 #include <malloc.h>
 #include <poll.h>
 #include <signal.h>
@@ -51,6 +55,9 @@
 enum {
 	SERVING_TIMEOUT_MS = 60 * 1000,
 	SERVING_POLL_MS = 100, /* Between checks for signals at start-up. */
+	/* A slow start is reported after this time, and then periodically. */
+	SLOW_START_MS = 3000,
+	SLOW_START_PERIOD_MS = 15 * 1000,
 	STOP_TIMEOUT_MS = 20 * 1000,
 	FAULT_STOP_TIMEOUT_MS = 5 * 1000, /* A failed node has little to do. */
 	FAULT_CALLBACK_MS = 1000,
@@ -61,6 +68,8 @@ enum {
 	MALLOC_ARENAS = 2,
 };
 
+#define NOT_READY "stopped by a signal before it was ready"
+
 struct app {
 	struct options options;
 	struct daemon daemon;
@@ -70,6 +79,11 @@ struct app {
 	struct mount *mount;
 	struct http http;
 	struct proposal root_chown;
+	uint64_t started_ms;
+	uint64_t next_report_ms; /* Of a slow start. */
+	/* The opener's result. */
+	int open_status;
+	struct err open_err;
 	int signal_fd;
 	int wake_fd; /* An eventfd; callbacks use it to wake the main thread. */
 	bool is_mounted;
@@ -79,7 +93,9 @@ struct app {
 
 	/* Protected by the mutex. */
 	struct mutex mutex;
-	struct cond cond; /* Signals has_stopped and root_chown_done. */
+	struct cond
+		cond; /* Signals has_opened, has_stopped and root_chown_done. */
+	bool has_opened;
 	bool has_fault;
 	struct err fault;
 	bool has_stopped;
@@ -228,8 +244,9 @@ static int next_signal(struct app *a)
 	return (int)info.ssi_signo;
 }
 
-static int open_node(struct app *a, struct err *err)
+static void *opener_thread(void *arg)
 {
+	struct app *a = arg;
 	const struct options *o = &a->options;
 	struct node_config config = {
 		.data_dir = o->data_dir,
@@ -264,7 +281,101 @@ static int open_node(struct app *a, struct err *err)
 		.fault_cb = node_fault_cb,
 	};
 
-	return node_open(&a->node, &config, err);
+	a->open_status = node_open(&a->node, &config, &a->open_err);
+	mutex_lock(&a->mutex);
+	a->has_opened = true;
+	cond_signal(&a->cond);
+	mutex_unlock(&a->mutex);
+	return NULL;
+}
+
+static bool await_opener(struct app *a, unsigned timeout_ms)
+{
+	bool has_opened;
+
+	mutex_lock(&a->mutex);
+	if (!a->has_opened) {
+		(void)cond_wait_until(&a->cond, &a->mutex,
+				      clock_ms() + timeout_ms);
+	}
+	has_opened = a->has_opened;
+	mutex_unlock(&a->mutex);
+	return has_opened;
+}
+
+/* Says what a slow start is doing, if a report is due. */
+static void report_delay(struct app *a, const char *activity)
+{
+	const uint64_t now_ms = clock_ms();
+	const unsigned seconds = (unsigned)((now_ms - a->started_ms) / 1000);
+	char text[ERR_TEXT_MAX];
+
+	if (now_ms < a->next_report_ms) {
+		return;
+	}
+	a->next_report_ms = now_ms + SLOW_START_PERIOD_MS;
+	logger_event(&a->sink.logger, LOGGER_WARNING, "still-starting",
+		     "seconds=%u activity=\"%s\"", seconds, activity);
+	(void)snprintf(text, sizeof(text), "still starting after %u s: %s",
+		       seconds, activity);
+	daemonize_notify_progress(&a->daemon, text);
+}
+
+/*
+ * Exits if the start is slow and a signal is pending. Its work cannot be
+ * interrupted, but is as safe to abandon as in a crash, and nothing is mounted.
+ */
+static void abandon_start_on_signal(struct app *a)
+{
+	struct err err;
+
+	if (clock_ms() - a->started_ms < SLOW_START_MS || next_signal(a) == 0) {
+		return;
+	}
+	err_set(&err, a->options.foreground ? 0 : ERR_EXIT_FAILURE, NOT_READY);
+	logger_event(&a->sink.logger, LOGGER_INFO, "stopped", "exit-status=%d",
+		     (int)err.exit_status);
+	log_sink_close(&a->sink);
+	daemonize_notify_failed(&a->daemon, &err);
+	_exit((int)err.exit_status);
+}
+
+static int open_node(struct app *a, struct err *err)
+{
+	pthread_t opener;
+	int rv = thread_start(&opener, "opener", opener_thread, a);
+
+	if (rv != 0) {
+		err_set(err, ERR_EXIT_FAILURE, "cannot start a thread: %s",
+			strerror(-rv));
+		return rv;
+	}
+	while (!await_opener(a, SERVING_POLL_MS)) {
+		report_delay(a, "opening the database and replaying the log");
+		abandon_start_on_signal(a);
+	}
+	(void)pthread_join(opener, NULL);
+	*err = a->open_err;
+	return a->open_status;
+}
+
+/* Returns true, and reports it, if committed entries remain to be applied. */
+static bool report_replay(struct app *a)
+{
+	struct node_status status;
+	char activity[128];
+
+	node_status(a->node, &status);
+	if (status.applied >= status.commit) {
+		return false;
+	}
+	(void)snprintf(activity, sizeof(activity),
+		       "replaying the log, at entry %" PRIu64 " of %" PRIu64
+		       "%s",
+		       status.applied + 1, status.commit,
+		       status.disk_full ? "; the disk is full" : "");
+	report_delay(a, activity);
+	return true;
 }
 
 /*
@@ -301,14 +412,15 @@ static bool may_mount_without_quorum(struct app *a, uint64_t waited_ms)
 
 /*
  * Waits until the node can serve requests, or may mount without a quorum.
+ * The timeout does not run while the node replays its log.
  * Errors: -EINTR after a termination signal; -ETIMEDOUT; -EIO if the node
  * failed.
  */
 static int wait_serving(struct app *a, struct err *err)
 {
-	uint64_t start_ms = clock_ms();
+	const uint64_t start_ms = clock_ms();
+	uint64_t busy_ms = start_ms;
 	struct node_status status;
-	uint64_t waited_ms;
 	int rv;
 
 	do {
@@ -316,20 +428,21 @@ static int wait_serving(struct app *a, struct err *err)
 		if (rv != -ETIMEDOUT) {
 			return rv == 0 ? 0 : collect_fault(a, err);
 		}
-		waited_ms = clock_ms() - start_ms;
-		if (may_mount_without_quorum(a, waited_ms)) {
+		if (may_mount_without_quorum(a, clock_ms() - start_ms)) {
 			logger_event(&a->sink.logger, LOGGER_WARNING,
 				     "no-quorum", "%s",
 				     "mounting anyway; file operations "
 				     "fail until there is a quorum");
 			return 0;
 		}
-		if (next_signal(a) != 0) {
-			err_set(err, ERR_EXIT_FAILURE,
-				"stopped by a signal before it was ready");
+		if (report_replay(a)) {
+			abandon_start_on_signal(a);
+			busy_ms = clock_ms();
+		} else if (next_signal(a) != 0) {
+			err_set(err, ERR_EXIT_FAILURE, NOT_READY);
 			return -EINTR;
 		}
-	} while (waited_ms < SERVING_TIMEOUT_MS);
+	} while (clock_ms() - busy_ms < SERVING_TIMEOUT_MS);
 	node_status(a->node, &status);
 	err_set(err, ERR_EXIT_FAILURE, "not ready after %d s: state %s%s%s",
 		SERVING_TIMEOUT_MS / 1000, node_state_name(status.state),
@@ -404,6 +517,8 @@ static int start(struct app *a, struct err *err)
 	logger_event(logger, LOGGER_INFO, "starting",
 		     "version=%s name=%s data-dir=%s", HUFFLERAFT_VERSION,
 		     o->name, o->data_dir);
+	a->started_ms = clock_ms();
+	a->next_report_ms = a->started_ms + SLOW_START_MS;
 	rlimits_warn(logger);
 	a->mount = mount_new(o, logger);
 	rv = http_open(&a->http, o->metrics_listen, mount_control(a->mount),

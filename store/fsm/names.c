@@ -266,16 +266,30 @@ static int index_batch(struct store *store, struct walk *walk)
 	return rv != 0 ? rv : more;
 }
 
+/* A new cluster also builds the index, but of an empty tree. */
+static void log_build(const struct store *store, const char *event)
+{
+	if (store->config.logger != NULL && store->state.inodes > 1) {
+		logger_event(store->config.logger, LOGGER_INFO, event,
+			     "inodes=%llu",
+			     (unsigned long long)store->state.inodes);
+	}
+}
+
 int names_build(struct store *store)
 {
 	struct walk walk;
 	int rv;
 
+	log_build(store, "name-index-begun");
 	walk_begin_uncached(&walk, store, &store->newest, FAMILY_DENTRY);
 	do {
 		rv = index_batch(store, &walk);
 	} while (rv > 0);
 	walk_end(&walk);
+	if (rv == 0) {
+		log_build(store, "name-index-built");
+	}
 	return rv;
 }
 

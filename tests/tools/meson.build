@@ -113,6 +113,14 @@ slowsync = shared_module(
   dependencies: cc.find_library('dl', required: false),
 )
 
+slowapply = shared_module(
+  'slowapply',
+  '../lib/preload/slowapply.c',
+  name_prefix: '',
+  override_options: ['b_sanitize=none'],
+  dependencies: cc.find_library('dl', required: false),
+)
+
 slowreply = shared_module(
   'slowreply',
   '../lib/preload/slowreply.c',

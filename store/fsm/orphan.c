@@ -81,6 +81,7 @@ bool orphan_has_expired(const struct store *store, uint64_t ino)
 static void orphan_free(struct store *store, struct orphan *orphan)
 {
 	if (orphan->expired) {
+		CHECK(store->expired_orphans != NULL);
 		HASH_DEL(store->expired_orphans, orphan);
 	}
 	free(orphan);

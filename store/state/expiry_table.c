@@ -128,7 +128,7 @@ static void uncount(struct expiry_table *table,
 {
 	struct expiry_user *user = find_user(table, record->uid);
 
-	CHECK(user != NULL);
+	CHECK(user != NULL && table->users != NULL);
 	table->n_ephemeral -= record->session != 0 ? 1 : 0;
 	user->count.ephemeral -= record->session != 0 ? 1 : 0;
 	if (--user->count.files == 0) {

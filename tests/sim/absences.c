@@ -73,7 +73,17 @@ static bool serves(const struct machine *leader)
 	return heard > voters / 2;
 }
 
-static void sample_at(const struct machine *leader) ON_LOOP
+static bool is_connected(struct node *node, uint64_t id)
+{
+	for (unsigned i = 0; i < PEERS_MAX; i++) {
+		if (node->peers.slots[i].id == id) {
+			return node->peers.slots[i].connection != NULL;
+		}
+	}
+	return id == node->datadir.node_id;
+}
+
+static void sample_at(const struct machine *leader)
 {
 	const uint64_t ms = SAMPLE_MS * leader->host->clock_rate / 1000;
 	struct store_session_info sessions[STORE_SESSIONS_MAX];
@@ -84,8 +94,7 @@ static void sample_at(const struct machine *leader) ON_LOOP
 	for (size_t i = 0; i < n; i++) {
 		struct absence *a = absence_of(sessions[i].session);
 
-		if (sessions[i].node_id == node->datadir.node_id ||
-		    peers_is_up(&node->peers, sessions[i].node_id)) {
+		if (is_connected(node, sessions[i].node_id)) {
 			a->present_ms += ms;
 		} else {
 			a->present_ms = 0;
@@ -99,7 +108,6 @@ static void sample_at(const struct machine *leader) ON_LOOP
 static void sample(struct sim_event *event)
 {
 	sim_schedule(event, SAMPLE_MS * UINT64_C(1000), sample, NULL);
-	thread_become_loop();
 	for (unsigned i = 0; i < SIM_HOSTS_MAX; i++) {
 		if (serves(&machines[i])) {
 			sample_at(&machines[i]);

@@ -217,7 +217,7 @@ static void cut_off_follower(void)
 	require(file_is_gone, "the file expires");
 	expect_ms(TTL_MS, TTL_MS + SLACK_MS);
 	require(a_session_is_gone, "the node loses its session");
-	expect_ms(ms - SLACK_MS, ms + 2 * SLACK_MS);
+	expect_ms(ms - SLACK_MS, ms + SLACK_MS + SESSION_EXPIRY_TICK_MS);
 }
 
 static void repeated_pauses(void)

@@ -273,6 +273,43 @@ static void examine_quota(struct diagnosis *d)
 	examine_limit(d, "--max-inodes", r->used_inodes, r->max_inodes);
 }
 
+/* ---- Settings ---------------------------------------------------------- */
+
+static void compare_settings(struct diagnosis *d,
+			     const struct report_member *self,
+			     const struct report_member *other)
+{
+	for (size_t i = 0; i < REPORT_SETTINGS; i++) {
+		const struct report_setting *s = &report_settings[i];
+
+		if (self->settings[i] >= 0 && other->settings[i] >= 0 &&
+		    self->settings[i] != other->settings[i]) {
+			put(d, FINDING_WARNING,
+			    "Give all members the same value, and restart them "
+			    "one at a time.",
+			    "%s is %" PRId64 "%s on %s, but %" PRId64
+			    "%s on this node",
+			    s->option, other->settings[i], s->unit,
+			    report_label(other), self->settings[i], s->unit);
+		}
+	}
+}
+
+static void examine_settings(struct diagnosis *d)
+{
+	const struct report *r = d->report;
+	const struct report_member *self;
+
+	if (report_find(r, r->id, &self) != 0) {
+		return;
+	}
+	for (unsigned i = 0; i < r->members_n; i++) {
+		if (r->members[i].online) {
+			compare_settings(d, self, &r->members[i]);
+		}
+	}
+}
+
 /* ---- Kernel ------------------------------------------------------------ */
 
 static void examine_kernel(struct diagnosis *d)
@@ -488,6 +525,7 @@ enum finding_level diagnose(FILE *f, const struct report *report,
 		{"clock", examine_clocks},
 		{"disk", examine_disks},
 		{"quota", examine_quota},
+		{"settings", examine_settings},
 		{"kernel", examine_kernel},
 		{"encryption", examine_encryption},
 		{"token", examine_tokens},

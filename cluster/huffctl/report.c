@@ -14,6 +14,13 @@
 
 #define GET_TEXT(json, key, field) get_text(json, key, field, sizeof(field))
 
+const struct report_setting report_settings[REPORT_SETTINGS] = {
+	{"election_timeout_ms", "--election-timeout", "ms"},
+	{"max_value_bytes", "--max-value-bytes", ""},
+	{"quota_bytes", "--quota-bytes", ""},
+	{"max_inodes", "--max-inodes", ""},
+};
+
 static json_t *split_lines(const char *text)
 {
 	json_t *lines = json_array();
@@ -123,6 +130,10 @@ static void parse_member(const json_t *json, struct report *report)
 	out->newest_version = get_number(json, "newest_version");
 	out->round_trip_us = get_number(json, "round_trip_us");
 	out->clock_offset_ms = get_number(json, "clock_offset_ms");
+	for (size_t i = 0; i < REPORT_SETTINGS; i++) {
+		out->settings[i] = get_number(json_object_get(json, "settings"),
+					      report_settings[i].key);
+	}
 	if (out->is_self) { /* In 0.1.0, .members has no versions. */
 		memcpy(out->version, report->version, sizeof(out->version));
 	}

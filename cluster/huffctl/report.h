@@ -20,6 +20,14 @@ enum {
 	REPORT_UNKNOWN = -1,
 };
 
+/* The settings that must be equal on all members. */
+enum { REPORT_SETTINGS = 4 };
+extern const struct report_setting {
+	const char *key; /* In .members. */
+	const char *option;
+	const char *unit;
+} report_settings[REPORT_SETTINGS];
+
 /*
  * In both structs a missing number is REPORT_UNKNOWN and a missing text is "".
  * Numbers lie within +-2^53, so small multiples of them do not overflow. Texts
@@ -41,6 +49,7 @@ struct report_member {
 	int64_t newest_version;
 	int64_t round_trip_us;
 	int64_t clock_offset_ms; /* Known only if round_trip_us is. */
+	int64_t settings[REPORT_SETTINGS];
 };
 
 struct report_problem {

@@ -60,6 +60,7 @@ struct connection_identity {
 	char address[WIRE_TEXT];
 	char name[WIRE_TEXT];
 	const struct credentials *credentials; /* May be NULL. */
+	struct wire_settings settings;
 };
 
 struct connection_config {

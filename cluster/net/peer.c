@@ -21,6 +21,7 @@
 
 #include "cluster/net/peer.h"
 #include "store/base/check.h"
+#include "store/format/version.h"
 
 enum { BACKLOG = 128 };
 
@@ -193,6 +194,19 @@ static void describe_peer(struct peer *peer, const struct connection *c)
 	peer->round_trip_us = 0;
 }
 
+static void send_settings(const struct peers *peers,
+			  struct connection *c) ON_LOOP
+{
+	const struct wire_message m = {
+		.type = WIRE_SETTINGS,
+		.settings = peers->config.identity->settings,
+	};
+
+	if (c->newest_version >= CLUSTER_VERSION_SETTINGS) {
+		connection_send(c, &m, NULL);
+	}
+}
+
 /* Makes an authenticated connection the peer's connection, or refuses it. */
 static void become_peer(struct peers *peers, struct connection *c) ON_LOOP
 {
@@ -232,6 +246,7 @@ static void become_peer(struct peers *peers, struct connection *c) ON_LOOP
 	peer->term = 0;
 	peer->disk_full = false;
 	peer->has_status = false;
+	peer->has_settings = false;
 	peer->contested_ms = 0;
 	describe_peer(peer, c);
 	logger_event(peers->config.logger, LOGGER_INFO, "peer-connected",
@@ -239,6 +254,7 @@ static void become_peer(struct peers *peers, struct connection *c) ON_LOOP
 		     (unsigned long long)peer->id, peer->name, peer->address,
 		     c->dialled);
 	peers->config.up_cb(peers->config.ctx, peer);
+	send_settings(peers, c);
 	peers->status_ms = 0; /* Send STATUS at the next tick. */
 }
 
@@ -587,6 +603,24 @@ void peers_adopted(struct peers *peers, int rv)
 	}
 }
 
+static void on_peer_message(struct peers *peers, struct peer *peer,
+			    struct wire_message *m) ON_LOOP
+{
+	if (m->type == WIRE_STATUS) {
+		peer->disk_full = m->status.disk_full;
+		peer->has_status = true;
+		peers->config.status_cb(peers->config.ctx, peer, &m->status);
+	} else if (m->type == WIRE_SETTINGS) {
+		peer->settings = m->settings;
+		peer->has_settings = true;
+	} else if (m->type == WIRE_CLOCK) {
+		on_clock(peer, &m->clock);
+	} else {
+		peer->term = m->type == WIRE_PING ? m->ping.term : peer->term;
+		peers->config.message_cb(peers->config.ctx, peer, m);
+	}
+}
+
 static void on_message(void *ctx, struct connection *c,
 		       struct wire_message *m) ON_LOOP
 {
@@ -608,17 +642,8 @@ static void on_message(void *ctx, struct connection *c,
 	} else if (inbound != NULL && inbound->client != 0 &&
 		   m->type == WIRE_MEMBER_REQUEST) {
 		on_client_request(peers, inbound, &m->member);
-	} else if (peer != NULL && peer->connection == c &&
-		   m->type == WIRE_STATUS) {
-		peer->disk_full = m->status.disk_full;
-		peer->has_status = true;
-		peers->config.status_cb(peers->config.ctx, peer, &m->status);
-	} else if (peer != NULL && peer->connection == c &&
-		   m->type == WIRE_CLOCK) {
-		on_clock(peer, &m->clock);
 	} else if (peer != NULL && peer->connection == c) {
-		peer->term = m->type == WIRE_PING ? m->ping.term : peer->term;
-		peers->config.message_cb(peers->config.ctx, peer, m);
+		on_peer_message(peers, peer, m);
 	}
 }
 

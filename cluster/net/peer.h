@@ -92,7 +92,9 @@ struct peer {
 	int error;            /* Negative errno of the last failure, or 0. */
 	/* The term of its last PING on this connection, or 0. */
 	uint64_t term;
-	bool has_status; /* STATUS has arrived on this connection. */
+	bool has_status;   /* STATUS has arrived on this connection. */
+	bool has_settings; /* SETTINGS has, too. */
+	struct wire_settings settings;
 	/* When a second connection first competed with this one, or 0. */
 	uint64_t contested_ms;
 	char contender[WIRE_TEXT]; /* The address of that connection's node. */

@@ -136,6 +136,22 @@ static void get_clock(struct bytes_reader *r, struct wire_clock *m)
 	m->wall_ms = bytes_get_u64(r);
 }
 
+static void put_settings(struct bytes_writer *w, const struct wire_settings *m)
+{
+	bytes_put_u64(w, m->election_timeout_ms);
+	bytes_put_u64(w, m->value_max_bytes);
+	bytes_put_u64(w, m->quota_bytes);
+	bytes_put_u64(w, m->inodes_max);
+}
+
+static void get_settings(struct bytes_reader *r, struct wire_settings *m)
+{
+	m->election_timeout_ms = bytes_get_u64(r);
+	m->value_max_bytes = bytes_get_u64(r);
+	m->quota_bytes = bytes_get_u64(r);
+	m->inodes_max = bytes_get_u64(r);
+}
+
 static void put_lease(struct bytes_writer *w, const struct wire_lease *m)
 {
 	bytes_put_u64(w, m->term);
@@ -302,6 +318,9 @@ static void put_fields(struct bytes_writer *w, const struct wire_message *m)
 	case WIRE_CLOCK:
 		put_clock(w, &m->clock);
 		break;
+	case WIRE_SETTINGS:
+		put_settings(w, &m->settings);
+		break;
 	case WIRE_SNAPSHOT_BEGIN:
 	case WIRE_SNAPSHOT_FILE:
 	case WIRE_SNAPSHOT_END:
@@ -423,6 +442,9 @@ static void get_fields(struct bytes_reader *r, struct wire_message *m)
 	case WIRE_CLOCK:
 		get_clock(r, &m->clock);
 		break;
+	case WIRE_SETTINGS:
+		get_settings(r, &m->settings);
+		break;
 	case WIRE_SNAPSHOT_CHUNK:
 		r->failed = r->failed || r->left > WIRE_CHUNK_MAX;
 		break;
@@ -443,7 +465,8 @@ static void get_fields(struct bytes_reader *r, struct wire_message *m)
 static bool has_data(enum wire_type type)
 {
 	return type == WIRE_APPEND || type == WIRE_FORWARD ||
-	       type == WIRE_SNAPSHOT_CHUNK || type == WIRE_OFFER;
+	       type == WIRE_SNAPSHOT_CHUNK || type == WIRE_OFFER ||
+	       type == WIRE_SETTINGS;
 }
 
 /* Seeds the hash with length and type, so that it covers them too. */

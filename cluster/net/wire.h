@@ -80,6 +80,8 @@ enum wire_type {
 	/* Heartbeat between any two peers. */
 	WIRE_STATUS = 56,
 	WIRE_CLOCK = 57, /* Only between nodes that negotiate. */
+	WIRE_SETTINGS =
+		58, /* Only to peers that support CLUSTER_VERSION_SETTINGS. */
 	/* Snapshot transfer. */
 	WIRE_SNAPSHOT_BEGIN = 64,
 	WIRE_SNAPSHOT_FILE = 65,
@@ -220,6 +222,14 @@ struct wire_clock {
 	uint64_t wall_ms;  /* The sender's time since the epoch. */
 };
 
+/* The settings that members should share. Later releases may append more. */
+struct wire_settings {
+	uint64_t election_timeout_ms;
+	uint64_t value_max_bytes;
+	uint64_t quota_bytes;
+	uint64_t inodes_max;
+};
+
 /*
  * Special values of `size` in a SNAPSHOT_ACK. END means that the snapshot was
  * installed or declined, CORRUPT that it failed verification.
@@ -259,6 +269,7 @@ struct wire_message {
 		struct wire_member member;
 		struct wire_status status;
 		struct wire_clock clock;
+		struct wire_settings settings;
 		struct wire_snapshot snapshot;
 	};
 	/* The rest of the body: commands, a snapshot chunk, or log entries. */

@@ -13,6 +13,7 @@
 
 #include "cluster/client/propose.h"
 #include "cluster/client/read_index.h"
+#include "cluster/net/wire.h"
 #include "cluster/watch/watch.h"
 #include "store/base/err.h"
 #include "store/base/logger.h"
@@ -383,6 +384,8 @@ struct node_member {
 	int64_t clock_offset_ms; /* Its wall clock minus this node's. */
 	uint64_t sent_bytes;     /* Since this node started. */
 	uint64_t received_bytes;
+	bool has_settings; /* Releases before 0.5.0 do not report them. */
+	struct wire_settings settings;
 };
 
 /* Copies the members, at most a second old, and returns their number. */

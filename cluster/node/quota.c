@@ -54,6 +54,17 @@ void quota_applied(struct quota *quota, const struct entry *entry,
 	}
 }
 
+void quota_set_leader(struct quota *quota, const struct wire_settings *settings)
+{
+	if (settings != NULL) {
+		atomic_store(&quota->announced_bytes_max,
+			     settings->quota_bytes);
+		atomic_store(&quota->announced_inodes_max,
+			     settings->inodes_max);
+	}
+	atomic_store(&quota->is_announced, settings != NULL);
+}
+
 struct node_quota quota_status(const struct quota *quota,
 			       const struct store_usage *usage)
 {
@@ -65,6 +76,14 @@ struct node_quota quota_status(const struct quota *quota,
 		.inodes_max = atomic_load(&quota->inodes_max),
 	};
 
+	if (atomic_load(&quota->is_announced)) {
+		const uint64_t bytes_max =
+			atomic_load(&quota->announced_bytes_max);
+
+		refused_bytes = bytes_max == out.bytes_max ? refused_bytes : 0;
+		out.bytes_max = bytes_max;
+		out.inodes_max = atomic_load(&quota->announced_inodes_max);
+	}
 	out.bytes_exhausted =
 		is_reached(out.bytes, out.bytes_max) ||
 		(refused_bytes != 0 && refused_bytes == out.bytes);

@@ -118,6 +118,8 @@ static void fill_from_peer(const struct peer *peer, struct node_member *out)
 	out->clock_offset_ms = peer->clock_offset_ms;
 	out->sent_bytes = peer->sent_bytes;
 	out->received_bytes = peer->received_bytes;
+	out->has_settings = peer->has_settings;
+	out->settings = peer->settings;
 	out->last_contact_ms = peer->connection != NULL
 				       ? (int64_t)peer->connection->received_ms
 				       : (int64_t)peer->received_ms;
@@ -149,6 +151,8 @@ static ON_LOOP void fill_member(struct node *node,
 		out->newest_version = CLUSTER_VERSION_NEWEST;
 		out->encrypted = credentials_exist(&node->credentials.current);
 		out->disk_full = disk_full_here(&node->disk_full);
+		out->has_settings = true;
+		out->settings = node->identity.settings;
 		out->match = view->stored;
 		out->last_contact_ms = (int64_t)uv_now(&node->loop.uv);
 	} else if (peer != NULL) {
@@ -189,6 +193,10 @@ static ON_LOOP void fill_members(struct node *node,
 		if (member->leader) {
 			memcpy(out->leader_address, member->address,
 			       sizeof(out->leader_address));
+			quota_set_leader(&node->quota,
+					 member->has_settings
+						 ? &member->settings
+						 : NULL);
 		}
 	}
 	/* A node that is being added has a leader before it is a member. */

@@ -302,6 +302,12 @@ void wiring_init(struct node *node)
 	node->superseded.quarantine = &node->quarantine;
 	node->disk_full.replica = r;
 	node->disk_full.space = &node->space;
+	node->identity.settings = (struct wire_settings){
+		.election_timeout_ms = node->config.election_timeout_ms,
+		.value_max_bytes = node->config.value_max_bytes,
+		.quota_bytes = node->config.quota_bytes,
+		.inodes_max = node->config.inodes_max,
+	};
 	node->quota.bytes_max = node->config.quota_bytes;
 	node->quota.inodes_max = node->config.inodes_max;
 	mutex_init(&node->status.lock);

@@ -241,6 +241,10 @@ char *status_text(const struct node_status *s)
 	(void)fprintf(f, "log-bytes: %" PRIu64 "\n", s->log_bytes);
 	(void)fprintf(f, "free-bytes: %" PRIu64 "%s\n", s->disk_free_bytes,
 		      s->disk_full ? " (full)" : "");
+	(void)fprintf(f, "used-bytes: %" PRIu64 "\n", s->quota.bytes);
+	(void)fprintf(f, "quota-bytes: %" PRIu64 "\n", s->quota.bytes_max);
+	(void)fprintf(f, "used-inodes: %" PRIu64 "\n", s->quota.inodes);
+	(void)fprintf(f, "max-inodes: %" PRIu64 "\n", s->quota.inodes_max);
 	put_versions(f, s);
 	(void)fprintf(f, "request-timeout: %ums\n", s->request_timeout_ms);
 	(void)fprintf(f, "read-mode: %s\n", read_mode_of(s));
@@ -293,6 +297,21 @@ static json_t *connection_json(const struct node_member *member)
 		member->error == 0 ? "" : strerror(-member->error));
 }
 
+static json_t *settings_json(const struct node_member *member)
+{
+	const struct wire_settings *s = &member->settings;
+
+	if (!member->has_settings) {
+		return json_pack("{s:n}", "settings");
+	}
+	return json_pack("{s:{s:I, s:I, s:I, s:I}}", "settings",
+			 "election_timeout_ms",
+			 (json_int_t)s->election_timeout_ms, "max_value_bytes",
+			 (json_int_t)s->value_max_bytes, "quota_bytes",
+			 (json_int_t)s->quota_bytes, "max_inodes",
+			 (json_int_t)s->inodes_max);
+}
+
 static json_t *member_json(const struct node_member *member)
 {
 	char id[17];
@@ -305,7 +324,8 @@ static json_t *member_json(const struct node_member *member)
 			 "online", (int)member->reachable, "match",
 			 (json_int_t)member->match, "last_contact_ms",
 			 (json_int_t)member->last_contact_ms);
-	return merge(json, connection_json(member));
+	return merge(merge(json, connection_json(member)),
+		     settings_json(member));
 }
 
 char *status_members(const struct node_member *members, unsigned n)

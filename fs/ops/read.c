@@ -815,13 +815,14 @@ void fs_op_statfs(fuse_req_t req, fuse_ino_t ino)
 	bytes = usage.bytes + usage.orphan_bytes;
 	inodes = usage.inodes + usage.orphan_inodes;
 	disk_free = remaining(status.disk_free_bytes, o->disk_reserve_bytes);
-	quota = o->quota_bytes != 0 ? o->quota_bytes : bytes + disk_free;
+	quota = status.quota.bytes_max != 0 ? status.quota.bytes_max
+					    : bytes + disk_free;
 	out.f_blocks = quota / STATFS_BLOCK_BYTES;
 	out.f_bfree = remaining(quota, bytes) / STATFS_BLOCK_BYTES;
 	out.f_bavail = MIN(disk_free / STATFS_BLOCK_BYTES, out.f_bfree);
 	/* Without a limit, report one free inode for each available block. */
-	out.f_files =
-		o->inodes_max != 0 ? o->inodes_max : inodes + out.f_bavail;
+	out.f_files = status.quota.inodes_max != 0 ? status.quota.inodes_max
+						   : inodes + out.f_bavail;
 	out.f_ffree = remaining(out.f_files, inodes);
 	out.f_favail = out.f_ffree;
 	(void)fuse_reply_statfs(req, &out);

@@ -18,6 +18,7 @@ enum {
 	CLUSTER_VERSION_DEPTH_LIMIT = 5, /* See TREE_DEPTH_MAX. */
 	/* Directory permissions and limits for the files that users expire. */
 	CLUSTER_VERSION_USER_EXPIRY = 5,
+	CLUSTER_VERSION_SETTINGS = 5, /* Peers tell each other theirs. */
 	/* The highest version that this program supports. */
 	CLUSTER_VERSION_NEWEST = 5,
 };

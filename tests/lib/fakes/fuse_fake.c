@@ -247,7 +247,7 @@ static void fini_request(struct fuse_req *req)
 	mutex_fini(&req->lock);
 }
 
-static int set_up(void **state, unsigned cache_s)
+static int set_up(void **state, unsigned cache_s, bool has_quota)
 {
 	struct fuse_fake *f = check_calloc(1, sizeof(*f));
 	struct node_config config;
@@ -264,6 +264,8 @@ static int set_up(void **state, unsigned cache_s)
 		.advertise = "127.0.0.1:8740",
 		.bootstrap = true,
 		.value_max_bytes = f->options.value_max_bytes,
+		.quota_bytes = has_quota ? FAKE_QUOTA_BYTES : 0,
+		.inodes_max = has_quota ? FAKE_INODES_MAX : 0,
 		.request_timeout_ms = DEADLINE_MS,
 		.election_timeout_ms = 1000,
 		.heartbeat_ms = 100,
@@ -293,12 +295,17 @@ static int set_up(void **state, unsigned cache_s)
 
 int fuse_fake_set_up(void **state)
 {
-	return set_up(state, 0);
+	return set_up(state, 0, false);
 }
 
 int fuse_fake_set_up_caching(void **state)
 {
-	return set_up(state, FAKE_CACHE_S);
+	return set_up(state, FAKE_CACHE_S, false);
+}
+
+int fuse_fake_set_up_with_quota(void **state)
+{
+	return set_up(state, 0, true);
 }
 
 int fuse_fake_tear_down(void **state)

@@ -59,6 +59,9 @@ int fuse_fake_set_up(void **state);
 int fuse_fake_tear_down(void **state);
 /* Like fuse_fake_set_up(), with -o cache=FAKE_CACHE_S. */
 int fuse_fake_set_up_caching(void **state);
+/* Like fuse_fake_set_up(), with these limits. */
+enum { FAKE_QUOTA_BYTES = 1 << 20, FAKE_INODES_MAX = 100 };
+int fuse_fake_set_up_with_quota(void **state);
 
 /* Returns the total number of inode invalidations sent to the kernel. */
 unsigned fuse_fake_invalidations(void);

@@ -40,7 +40,8 @@ static const char new_status[] =
 	"'quota_bytes':100,'used_inodes':5,'max_inodes':0}";
 static const char new_member[] =
 	"{'version':'0.2.0','newest_version':2,'encrypted':true,"
-	"'round_trip_us':300,'clock_offset_ms':-1,'error':''}";
+	"'round_trip_us':300,'clock_offset_ms':-1,'error':'',"
+	"'settings':{'election_timeout_ms':1000,'quota_bytes':100}}";
 
 static struct report report;
 static char output[16384];
@@ -292,6 +293,11 @@ static const struct {
 	{"{}", "{'disk_full':true}", FINDING_WARNING, "disk of n3 is full"},
 	{"{'used_bytes':80}", "{}", FINDING_WARNING, "80% of --quota-bytes"},
 	{"{'max_inodes':5}", "{}", FINDING_WARNING, "100% of --max-inodes"},
+	{"{}", "{'settings':{'election_timeout_ms':500}}", FINDING_WARNING,
+	 "--election-timeout is 500ms on n3, but 1000ms on this node"},
+	{"{}", "{'settings':{'quota_bytes':0}}", FINDING_WARNING,
+	 "--quota-bytes is 0 on n3, but 100 on this node"},
+	{"{}", "{'settings':null}", FINDING_OK, "is used\nok       kernel"},
 	{"{'encryption':'none'}", "{}", FINDING_WARNING, "does not encrypt\n"},
 	{"{}", "{'encrypted':false}", FINDING_WARNING, "n3 is not encrypted"},
 	{"{'cert_expiry':1802592000}", "{}", FINDING_OK,

@@ -84,6 +84,22 @@ static void a_refused_inode_does_not_count_against_the_bytes(void **state)
 	assert_false(status.bytes_exhausted);
 }
 
+static void a_new_leader_counts_before_its_first_entry(void **state)
+{
+	const struct wire_settings leader = {.quota_bytes = LIMIT + 9000};
+	const struct store_usage usage = {.bytes = LIMIT - 5};
+	struct quota quota = {0};
+
+	(void)state;
+	assert_true(exhausted(&quota, usage.bytes, -ENOSPC));
+	quota_set_leader(&quota, &leader);
+	assert_int_equal(quota_status(&quota, &usage).bytes_max, LIMIT + 9000);
+	assert_int_equal(quota_status(&quota, &usage).inodes_max, 0);
+	assert_false(quota_status(&quota, &usage).bytes_exhausted);
+	quota_set_leader(&quota, NULL);
+	assert_int_equal(quota_status(&quota, &usage).bytes_max, LIMIT);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -93,6 +109,7 @@ int main(void)
 		cmocka_unit_test(a_new_limit_ends_the_exhaustion),
 		cmocka_unit_test(
 			a_refused_inode_does_not_count_against_the_bytes),
+		cmocka_unit_test(a_new_leader_counts_before_its_first_entry),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

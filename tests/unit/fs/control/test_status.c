@@ -40,6 +40,10 @@ static struct node_status follower_status(void)
 		.db_bytes = 1001,
 		.log_bytes = 1002,
 		.disk_free_bytes = BIG,
+		.quota = {.bytes = 11,
+			  .bytes_max = 12,
+			  .inodes = 13,
+			  .inodes_max = 14},
 		.pending = 4,
 		.request_timeout_ms = 10000,
 		.read_mode = NODE_READ_LEASE,
@@ -119,6 +123,10 @@ static void the_text_has_every_field(void **state)
 			"db-bytes: 1001\n"
 			"log-bytes: 1002\n"
 			"free-bytes: 4611686018427387903\n"
+			"used-bytes: 11\n"
+			"quota-bytes: 12\n"
+			"used-inodes: 13\n"
+			"max-inodes: 14\n"
 			"version: " HUFFLERAFT_VERSION "\n"
 			"cluster-version: none\n"
 			"request-timeout: 10000ms\n"
@@ -151,6 +159,10 @@ static void unknown_values_are_shown_as_none(void **state)
 			"db-bytes: 0\n"
 			"log-bytes: 0\n"
 			"free-bytes: 0 (full)\n"
+			"used-bytes: 0\n"
+			"quota-bytes: 0\n"
+			"used-inodes: 0\n"
+			"max-inodes: 0\n"
 			"version: " HUFFLERAFT_VERSION "\n"
 			"cluster-version: none\n"
 			"request-timeout: 0ms\n"
@@ -324,13 +336,13 @@ static json_t *member(const char *words[5], int online, json_int_t match,
 		      json_int_t last_contact_ms)
 {
 	return json_pack("{s:s, s:s, s:s, s:s, s:s, s:b, s:I, s:I,"
-			 " s:s, s:i, s:b, s:b, s:n, s:n, s:s}",
+			 " s:s, s:i, s:b, s:b, s:n, s:n, s:s, s:n}",
 			 "id", words[0], "name", words[1], "address", words[2],
 			 "role", words[3], "state", words[4], "online", online,
 			 "match", match, "last_contact_ms", last_contact_ms,
 			 "version", "", "newest_version", 0, "encrypted", 0,
 			 "disk_full", 0, "round_trip_us", "clock_offset_ms",
-			 "error", "");
+			 "error", "", "settings");
 }
 
 static void members_are_a_list_in_json(void **state)

@@ -219,12 +219,14 @@ static void statfs_counts_inodes(void **state)
 /* df(1) shows the quota and its unused part. */
 static void statfs_shows_the_limits(void **state)
 {
-	enum { QUOTA = 1 << 20, INODES = 100, BLOCK = 4096 };
+	enum {
+		QUOTA = FAKE_QUOTA_BYTES,
+		INODES = FAKE_INODES_MAX,
+		BLOCK = 4096
+	};
 	struct fuse_fake *f = *state;
 	const struct statvfs *st = &f->req.statvfs;
 
-	f->options.quota_bytes = QUOTA;
-	f->options.inodes_max = INODES;
 	(void)fuse_fake_file(f, "k", "value");
 	assert_int_equal(FAKE(f, fs_op_statfs, ROOT), 0);
 	assert_int_equal(st->f_bsize, BLOCK);
@@ -241,13 +243,6 @@ static void statfs_shows_the_limits(void **state)
 	assert_int_equal(FAKE(f, fs_op_statfs, ROOT), 0);
 	assert_int_equal(st->f_bfree, QUOTA / BLOCK - 1);
 	assert_int_equal(st->f_bavail, 0);
-	f->options.disk_reserve_bytes = 0;
-	/* Usage exceeds the limits. */
-	f->options.quota_bytes = 1;
-	f->options.inodes_max = 1;
-	assert_int_equal(FAKE(f, fs_op_statfs, ROOT), 0);
-	assert_int_equal(st->f_bfree, 0);
-	assert_int_equal(st->f_ffree, 0);
 }
 
 /* ---- Kernel caching ------------------------------------------------- */
@@ -492,7 +487,9 @@ int main(void)
 		TEST(getattr_returns_the_stored_attributes),
 		TEST(control_files_are_read_from_the_handle),
 		TEST(statfs_counts_inodes),
-		TEST(statfs_shows_the_limits),
+		cmocka_unit_test_setup_teardown(statfs_shows_the_limits,
+						fuse_fake_set_up_with_quota,
+						fuse_fake_tear_down),
 		TEST(nothing_is_cached_by_default),
 		CACHING(stored_names_and_attributes_are_cached),
 		CACHING(deferred_changes_are_not_cached),

@@ -14,8 +14,8 @@
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 
-#include "fs/control/status.h"
 #include "store/base/check.h"
+#include "store/base/text.h"
 
 static double seconds(uint64_t ms)
 {
@@ -254,8 +254,10 @@ void health_examine(const struct node_status *s,
 	examine_credentials(out, s);
 	examine_mount(out, mount);
 	for (unsigned i = 0; i < out->n; i++) {
-		status_sanitise(out->problems[i].detail);
-		status_sanitise(out->problems[i].advice);
+		text_escape_in_place(out->problems[i].detail,
+				     sizeof(out->problems[i].detail));
+		text_escape_in_place(out->problems[i].advice,
+				     sizeof(out->problems[i].advice));
 	}
 }
 

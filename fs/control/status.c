@@ -13,6 +13,7 @@
 #include <jansson.h>
 
 #include "store/base/check.h"
+#include "store/base/text.h"
 #include "store/format/version.h"
 
 const char *const status_field_names[STATUS_FIELDS] = {
@@ -26,21 +27,6 @@ const char *const status_field_names[STATUS_FIELDS] = {
 static uint64_t lag(const struct node_status *s)
 {
 	return s->commit > s->applied ? s->commit - s->applied : 0;
-}
-
-void status_sanitise(char *text)
-{
-	json_t *valid = json_string(text);
-
-	for (char *c = text; *c != '\0'; c++) {
-		unsigned char byte = (unsigned char)*c;
-
-		if (byte < ' ' || byte == 0x7f ||
-		    (byte > 0x7f && valid == NULL)) {
-			*c = '?';
-		}
-	}
-	json_decref(valid);
 }
 
 /* Serialises and releases `json`. Returns NULL if `json` is NULL. */
@@ -158,7 +144,7 @@ char *status_json(const struct node_status *s, const struct health *health)
 	(void)snprintf(cluster, sizeof(cluster), "%016" PRIx64, s->cluster_id);
 	(void)snprintf(leader, sizeof(leader), "%016" PRIx64, s->leader_id);
 	memcpy(reason, s->reason, sizeof(reason));
-	status_sanitise(reason);
+	text_escape_in_place(reason, sizeof(reason));
 	json = json_pack(
 		"{s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:I, s:I, s:I, s:I,"
 		" s:i, s:i, s:b, s:b, s:I, s:I, s:I, s:I, s:s, s:i, s:s}",
@@ -226,7 +212,7 @@ char *status_text(const struct node_status *s)
 		return NULL;
 	}
 	memcpy(reason, s->reason, sizeof(reason));
-	status_sanitise(reason);
+	text_escape_in_place(reason, sizeof(reason));
 	put_identity(f, s);
 	(void)fprintf(f, "term: %" PRIu64 "\n", s->term);
 	(void)fprintf(f, "commit: %" PRIu64 "\n", s->commit);

@@ -15,13 +15,6 @@
 char *status_text(const struct node_status *s);
 char *status_json(const struct node_status *s, const struct health *health);
 
-/*
- * Turns `text` into one line of valid UTF-8, by replacing bytes with '?' in
- * place. Error messages need this: they contain file names, which can hold any
- * bytes, and may be truncated in the middle of a character.
- */
-void status_sanitise(char *text);
-
 /* Returns the contents of .ctl/fingerprints, a JSON object. */
 char *status_fingerprints(const struct node_status *s);
 

@@ -128,9 +128,9 @@ static void corruption_differs_from_other_failures(void **state)
 
 	(void)state;
 	(void)snprintf(s.reason, sizeof(s.reason), "/d/log/1: no\nok");
-	assert_health(&s, "failed: /d/log/1: no?ok\n");
+	assert_health(&s, "failed: /d/log/1: no\\0012ok\n");
 	s.corrupt = true;
-	assert_health(&s, "damaged: /d/log/1: no?ok\n");
+	assert_health(&s, "damaged: /d/log/1: no\\0012ok\n");
 }
 
 static void a_disk_is_slow_after_a_second(void **state)
@@ -222,7 +222,7 @@ static void the_admission_text_stays_on_one_line(void **state)
 	(void)state;
 	problem_set(&s.membership, PROBLEM_UNJOINED, "h\nok");
 	assert_health(&s, "unjoined: this node is not a member of a cluster "
-			  "yet; h?ok\n");
+			  "yet; h\\0012ok\n");
 }
 
 static void keywords_are_distinct_and_name_no_file(void **state)

@@ -282,10 +282,11 @@ static void the_trouble_field_is_sanitised(void **state)
 	} reasons[] = {
 		{"/a \"b\"/c\\d: full", "/a \"b\"/c\\d: full"},
 		{"/caf\xc3\xa9/log: full", "/caf\xc3\xa9/log: full"},
-		{"/caf\xe9/log: full", "/caf?/log: full"},
-		{"/caf\xc3", "/caf?"}, /* Truncated. */
-		{"/a\nstate: leader", "/a?state: leader"},
-		{"\x1b[2J\x7f", "?[2J?"},
+		{"/caf\xe9/log: full", "/caf\\0351/log: full"},
+		{"/caf\xc3", "/caf\\0303"}, /* Truncated. */
+		{"/a\nstate: leader", "/a\\0012state: leader"},
+		{"\x1b[2J\x7f", "\\0033[2J\\0177"},
+		{"\xc2\x9b\xe2\x80\xae", "\\0302\\0233\\0342\\0200\\0256"},
 	};
 	char line[64];
 	size_t i;

@@ -157,7 +157,7 @@ int fs_charge(struct request *r, enum share_kind kind, size_t amount)
 	if (charge_add(&r->charge, amount)) {
 		return 0;
 	}
-	return kind == SHARE_HANDLES ? -ENFILE : -ENOBUFS;
+	return kind == SHARE_CHANGES ? -ENOBUFS : -ENFILE;
 }
 
 /*

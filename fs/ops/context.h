@@ -130,7 +130,7 @@ int fs_check_writable(struct fs *fs);
 
 /*
  * Charges the request's user, once for each request.
- * Errors: -ENFILE for SHARE_HANDLES, or else -ENOBUFS.
+ * Errors: -ENOBUFS for SHARE_CHANGES, or else -ENFILE.
  */
 int fs_charge(struct request *r, enum share_kind kind, size_t amount);
 

@@ -433,6 +433,9 @@ static void open_after_barrier(struct request *r, int status)
 		status = -EOPNOTSUPP;
 	}
 	if (status == 0) {
+		status = fs_charge(r, SHARE_CONTROL, sizeof(*r->handle));
+	}
+	if (status == 0) {
 		status = control_is_watch(r->ino)
 				 ? open_stream(fs, &r->handle)
 				 : open_revision(fs, &r->handle);
@@ -440,6 +443,7 @@ static void open_after_barrier(struct request *r, int status)
 	if (status != 0) {
 		request_reply(r, status);
 	} else {
+		r->handle->charge = charge_move(&r->charge);
 		fs_await_invalidation(r, open_reply);
 	}
 }

@@ -121,6 +121,9 @@ static void open_control_files_are_limited(void **state)
 		assert_int_equal(AS(f, USER, fs_op_open, ino, &fi), ENFILE);
 		assert_reason(f, "too many descriptors of control files");
 	}
+	assert_int_equal(AS(f, USER, fs_op_open, control_ino(f, ".revision"),
+			    &(struct fuse_file_info){0}),
+			 ENFILE);
 	charge_clear(&used);
 }
 

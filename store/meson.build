@@ -45,6 +45,7 @@ store_lib = static_library(
   'fsm/expiry.c',
   'fsm/links.c',
   'fsm/lock.c',
+  'fsm/lock_limit.c',
   'fsm/names.c',
   'fsm/orphan.c',
   'fsm/rename.c',

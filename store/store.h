@@ -219,6 +219,10 @@ enum lock_result {
 	LOCK_QUEUED = 1,  /* Waiting; see store_grants(). */
 	/* A conflicting lock exists. A failed flock upgrade loses its lock. */
 	LOCK_BUSY = 2,
+	/* The limit behind -ENOLCK, from CLUSTER_VERSION_LOCK_USERS on. */
+	LOCK_FILE_FULL = 3,
+	LOCK_CLUSTER_FULL = 4,
+	LOCK_SHARE_USED = 5,
 };
 
 /*
@@ -543,6 +547,24 @@ int store_lock_list(struct store *store,
 		    bool (*cb)(void *ctx, uint64_t ino,
 			       const struct store_lock *lock, bool waiting),
 		    void *ctx) ANY_THREAD;
+
+/* Counts of locks, as for STORE_LOCKS_MAX. */
+struct store_lock_usage {
+	uint64_t used;
+	uint32_t top_uid; /* The user with the most, or STORE_UID_UNKNOWN. */
+	uint64_t top_used;
+};
+
+int store_lock_usage(struct store *store,
+		     struct store_lock_usage *out) ANY_THREAD;
+
+/*
+ * Returns LOCK_FILE_FULL or LOCK_CLUSTER_FULL if the request could take locks
+ * that are reserved for privileged callers, or else 0. It stands in for the
+ * rule below CLUSTER_VERSION_LOCK_USERS, but sees no request in flight.
+ */
+int store_lock_check_reserve(struct store *store, uint64_t ino,
+			     const struct store_lock *want) ANY_THREAD;
 
 /*
  * Reads the fencing number of the last exclusive lock granted on a file, or 0

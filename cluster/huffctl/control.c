@@ -133,6 +133,42 @@ void control_add_fingerprints(const char *mount, struct report *report)
 	}
 }
 
+struct counting {
+	const char *mount;
+	struct report_locks locks;
+};
+
+static json_int_t get_count(const json_t *json, const char *key)
+{
+	return json_integer_value(json_object_get(json, key));
+}
+
+/* The file is too large for a struct reading. */
+static void run_count(void *data)
+{
+	struct counting *c = data;
+	int fd = control_open(c->mount, ".locks", O_RDONLY);
+	FILE *f = fd < 0 ? NULL : fdopen(fd, "r"); /* Exit closes it. */
+	json_t *json = f == NULL ? NULL : json_loadf(f, 0, NULL);
+
+	c->locks = (struct report_locks){
+		.used = get_count(json, "used"),
+		.top_uid = get_count(json, "top_uid"),
+		.top_used = get_count(json, "top_used"),
+	};
+	json_decref(json);
+}
+
+void control_add_locks(const char *mount, struct report *report)
+{
+	struct counting c = {.mount = mount};
+
+	if (deadline_run(run_count, NULL, &c, sizeof(c), MOUNT_TIMEOUT_MS) ==
+	    0) {
+		report->locks = c.locks;
+	}
+}
+
 /* ---- Changing ---------------------------------------------------------- */
 
 static void run_open(void *data)

@@ -16,6 +16,9 @@ int control_report(const char *mount, struct report *out, json_t **json,
 /* Adds the tokens' fingerprints, if the daemon shows them to this user. */
 void control_add_fingerprints(const char *mount, struct report *report);
 
+/* Adds the counts of .locks, if the daemon has them. */
+void control_add_locks(const char *mount, struct report *report);
+
 /* Opens a control file, without a time limit. Returns a negative errno. */
 int control_open(const char *mount, const char *file, int flags);
 

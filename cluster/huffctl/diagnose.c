@@ -13,6 +13,7 @@
 
 #include "store/base/check.h"
 #include "store/base/text.h"
+#include "store/store.h"
 
 enum {
 	/* A timeout should be this many times a round trip or a sync. */
@@ -310,6 +311,27 @@ static void examine_settings(struct diagnosis *d)
 	}
 }
 
+/* ---- Locks ------------------------------------------------------------- */
+
+/* One user is refused when less than half of the locks are in use. */
+static void examine_locks(struct diagnosis *d)
+{
+	const struct report_locks *locks = &d->report->locks;
+	char top[64] = "";
+
+	if (locks->used < STORE_LOCKS_MAX / 4) {
+		return;
+	}
+	if (locks->top_used > 0) {
+		(void)snprintf(top, sizeof(top), "; user %lld has %lld",
+			       locks->top_uid, locks->top_used);
+	}
+	put(d, FINDING_WARNING,
+	    "Find the programs in .locks, and stop those that need no locks.",
+	    "%lld of the cluster's %d locks are in use%s", locks->used,
+	    STORE_LOCKS_MAX, top);
+}
+
 /* ---- Kernel ------------------------------------------------------------ */
 
 static void examine_kernel(struct diagnosis *d)
@@ -525,6 +547,7 @@ enum finding_level diagnose(FILE *f, const struct report *report,
 		{"clock", examine_clocks},
 		{"disk", examine_disks},
 		{"quota", examine_quota},
+		{"locks", examine_locks},
 		{"settings", examine_settings},
 		{"kernel", examine_kernel},
 		{"encryption", examine_encryption},

@@ -57,6 +57,13 @@ struct report_problem {
 	char remedy[REPORT_LINE_MAX]; /* A sentence. */
 };
 
+/* From .locks. Zero if it is unknown. */
+struct report_locks {
+	json_int_t used;
+	json_int_t top_uid;
+	json_int_t top_used;
+};
+
 struct report {
 	char id[REPORT_WORD_MAX];
 	char name[REPORT_WORD_MAX];
@@ -85,6 +92,7 @@ struct report {
 	/* From report_add_fingerprints(). */
 	char token[REPORT_WORD_MAX];
 	char accepted_token[REPORT_WORD_MAX];
+	struct report_locks locks; /* From control_add_locks(). */
 
 	struct report_member members[REPORT_MEMBERS_MAX];
 	unsigned members_n;

@@ -80,6 +80,7 @@ int status_doctor(const struct arguments *args)
 		return output_error(&err);
 	}
 	control_add_fingerprints(args->mount, &report);
+	control_add_locks(args->mount, &report);
 	(void)uname(&system); /* It fails only for an invalid pointer. */
 	return diagnose(stdout, &report, &machine) >= FINDING_WARNING
 		       ? ERR_EXIT_FAILURE

@@ -28,6 +28,7 @@ struct lock_list {
 	struct listed_lock locks[LOCKS_LISTED_MAX];
 	size_t locks_n;
 	bool truncated;
+	struct store_lock_usage usage;
 	struct wanted_path files[LOCKS_LISTED_MAX];
 	size_t files_n;
 	struct store_session_info sessions[STORE_SESSIONS_MAX];
@@ -58,6 +59,9 @@ static int collect(struct node *node, bool with_paths, struct lock_list *list)
 	struct store *store = node_store(node);
 	int rv = store_lock_list(store, add_lock, list);
 
+	if (rv == 0) {
+		rv = store_lock_usage(store, &list->usage);
+	}
 	if (rv == 0) {
 		rv = store_sessions(store, list->sessions, &list->sessions_n);
 	}
@@ -109,13 +113,18 @@ static json_t *path_json(const char *path)
 	return json;
 }
 
+static json_t *uid_json(uint32_t uid)
+{
+	return uid == STORE_UID_UNKNOWN ? json_null() : json_integer(uid);
+}
+
 static json_t *lock_json(const struct lock_list *list,
 			 const struct listed_lock *listed)
 {
 	const struct store_lock *lock = &listed->lock;
 
 	return json_pack(
-		"{s:o, s:I, s:s, s:s, s:I, s:o, s:o, s:I, s:b}", "path",
+		"{s:o, s:I, s:s, s:s, s:I, s:o, s:o, s:I, s:o, s:b}", "path",
 		path_json(listed->file->path), "inode",
 		(json_int_t)listed->file->ino, "kind",
 		lock->kind == LOCK_KIND_FLOCK ? "flock" : "fcntl", "type",
@@ -124,7 +133,9 @@ static json_t *lock_json(const struct lock_list *list,
 		lock->end == LOCK_END_MAX ? json_null()
 					  : json_integer((json_int_t)lock->end),
 		"node", node_json(list, lock->session), "pid",
-		(json_int_t)lock->pid, "waiting", listed->waiting);
+		(json_int_t)lock->pid, "uid",
+		uid_json(lock->has_uid ? lock->uid : STORE_UID_UNKNOWN),
+		"waiting", listed->waiting);
 }
 
 /* Jansson does not escape DEL. */
@@ -142,8 +153,11 @@ static int put_json(const char *json, size_t len, void *f)
 static int format(const struct lock_list *list, char **text)
 {
 	json_t *locks = json_array();
-	json_t *json = json_pack("{s:o, s:b}", "locks", locks, "truncated",
-				 list->truncated);
+	json_t *json = json_pack("{s:o, s:b, s:I, s:o, s:I}", "locks", locks,
+				 "truncated", list->truncated, "used",
+				 (json_int_t)list->usage.used, "top_uid",
+				 uid_json(list->usage.top_uid), "top_used",
+				 (json_int_t)list->usage.top_used);
 	size_t len;
 	FILE *f = open_memstream(text, &len);
 	bool ok = json != NULL && f != NULL;

@@ -22,6 +22,7 @@
 #include "fs/file/read_view.h"
 #include "fs/ops/handlers.h"
 #include "store/base/check.h"
+#include "store/format/version.h"
 
 struct lock_request {
 	struct request base;
@@ -99,6 +100,22 @@ static struct request *new_posix_request(fuse_req_t req, fuse_ino_t ino,
 	return new_lock_request(req, ino, fi, &lock);
 }
 
+/* Returns the reason for .error if `result` names a limit, or else NULL. */
+static const char *limit_reason(uint64_t result)
+{
+	switch (result) {
+	case LOCK_FILE_FULL:
+		return "this file has too many locks and waiters; see .locks";
+	case LOCK_CLUSTER_FULL:
+		return "the cluster has too many locks and waiters; see .locks";
+	case LOCK_SHARE_USED:
+		return "this user has too many locks and waiters in the "
+		       "cluster; see .locks";
+	default:
+		return NULL;
+	}
+}
+
 /* Replies. If the owner's handles were all closed meanwhile, unlocks first. */
 static void lock_reply(struct request *r, enum lock_outcome outcome, int status)
 {
@@ -108,6 +125,9 @@ static void lock_reply(struct request *r, enum lock_outcome outcome, int status)
 	if (lock_owner_end(&fs->files, lock_of(r)->owner, outcome,
 			   r->proposal.command.session, &identity)) {
 		cleanup_unlock(&fs->cleanups, &identity, true);
+	}
+	if (status == -ENOLCK) {
+		r->reason = limit_reason(r->value);
 	}
 	request_reply(r, request_ino_status(status));
 }
@@ -353,6 +373,38 @@ static void lock_start(struct request *r, int status)
 	request_propose(r, lock_proposed);
 }
 
+/*
+ * Keeps an ordinary user to its share of the locks. In an older cluster, this
+ * node can only keep it out of the reserve. Unlocking may split a range, and so
+ * is limited too. Errors: -ENOLCK, and those of the store.
+ */
+static int limit_user(struct request *r)
+{
+	struct fs *fs = fs_of(r);
+	struct store_lock want = r->proposal.command.lock;
+	struct lock_identity self;
+	int rv;
+
+	if (shares_is_privileged(&fs->shares, r->uid)) {
+		return 0;
+	}
+	if (store_cluster_version(fs->store) >= CLUSTER_VERSION_LOCK_USERS) {
+		r->proposal.command.flags |= COMMAND_BY_USER;
+		return 0;
+	}
+	self = lock_owner_identity(&fs->files, r->handle, want.owner,
+				   want.kind);
+	want.session = self.session;
+	want.owner = self.id;
+	rv = store_lock_check_reserve(fs->store,
+				      handle_ino(&fs->files, r->handle), &want);
+	if (rv > 0) {
+		r->reason = limit_reason((uint64_t)rv);
+		return -ENOLCK;
+	}
+	return rv;
+}
+
 /* Starts to lock or unlock. Accepts NULL. */
 static void set_lock(struct request *r, bool may_wait)
 {
@@ -360,7 +412,7 @@ static void set_lock(struct request *r, bool may_wait)
 		return;
 	}
 	if (r->proposal.command.lock.type == LOCK_TYPE_UNLOCK) {
-		unlock_start(r, 0);
+		unlock_start(r, limit_user(r));
 		return;
 	}
 	if (may_wait) {
@@ -368,7 +420,7 @@ static void set_lock(struct request *r, bool may_wait)
 		r->result_cb = lock_applied;
 		waiter_prepare(&lock_of(r)->waiter, r, lock_end);
 	}
-	lock_start(r, 0);
+	lock_start(r, limit_user(r));
 }
 
 void fs_op_flock(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,

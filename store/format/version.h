@@ -19,6 +19,7 @@ enum {
 	/* Directory permissions and limits for the files that users expire. */
 	CLUSTER_VERSION_USER_EXPIRY = 5,
 	CLUSTER_VERSION_SETTINGS = 5, /* Peers tell each other theirs. */
+	CLUSTER_VERSION_LOCK_USERS = 5,
 	/* The highest version that this program supports. */
 	CLUSTER_VERSION_NEWEST = 5,
 };

@@ -19,8 +19,7 @@
  * in the inode, where it outlives the lock.
  *
  * One record per file holds its lockset. A key per session and file finds the
- * locks when the session ends, and the `meta` record "locks" holds the total
- * weight for STORE_LOCKS_MAX.
+ * locks when the session ends. lock_limit.c counts and limits them.
  *
  * Thread: apply; the store_lock_*() queries run on any thread.
  */
@@ -31,6 +30,7 @@
 #include "store/base/bytes.h"
 #include "store/format/lockset.h"
 #include "store/format/version.h"
+#include "store/fsm/lock_limit.h"
 #include "store/fsm/rules.h"
 
 /* The decoded locks of one file. */
@@ -38,46 +38,15 @@ struct file_locks {
 	struct txn *txn;
 	uint64_t ino;
 	struct lockset set;
-	bool needs_fence; /* An exclusive lock was granted. */
-	size_t weight;    /* The weight when it was read. */
-	size_t n_held;    /* Likewise. */
+	bool needs_fence;        /* An exclusive lock was granted. */
+	size_t weight;           /* The weight when it was read. */
+	size_t n_held;           /* Likewise. */
+	struct lock_tally users; /* Begins with their negated weights. */
 };
 
 /* ---- Records -------------------------------------------------------- */
 
-static int get_total(struct txn *txn, uint64_t *total)
-{
-	struct bytes_reader r;
-	const uint8_t *value;
-	struct key key;
-	size_t len;
-	int rv;
-
-	*total = 0;
-	key_locks(&key);
-	rv = txn_get(txn, FAMILY_META, &key, &value, &len);
-	if (rv != 0) {
-		return rv == -ENOENT ? 0 : rv;
-	}
-	r = bytes_reader_init(value, len);
-	*total = bytes_get_u64(&r);
-	return r.failed || r.left > 0
-		       ? store_note_corruption(txn->store, FAMILY_META, &key)
-		       : 0;
-}
-
-static void put_total(struct txn *txn, uint64_t total)
-{
-	uint8_t record[RECORD_LOCKS_LEN];
-	struct bytes_writer w = bytes_writer_init(record, sizeof(record));
-	struct key key;
-
-	bytes_put_u64(&w, total);
-	key_locks(&key);
-	txn_put(txn, FAMILY_META, &key, record, sizeof(record));
-}
-
-/* Reads a file's locks. Call lockset_fini() on file->set even on error. */
+/* Reads a file's locks. Call file_fini() even on error. */
 static int file_get(struct txn *txn, uint64_t ino, struct file_locks *file)
 {
 	const uint8_t *value;
@@ -96,27 +65,14 @@ static int file_get(struct txn *txn, uint64_t ino, struct file_locks *file)
 	}
 	file->weight = lockset_weight(&file->set);
 	file->n_held = file->set.n_held;
+	lock_tally_add_set(&file->users, &file->set, -1);
 	return 0;
 }
 
-/* Refuses with -ENOLCK if growing to `weight` would exceed a lock limit. */
-static int check_lock_limits(struct txn *txn, const struct file_locks *file,
-			     size_t weight, struct command_result *out)
+static void file_fini(struct file_locks *file)
 {
-	uint64_t total;
-	int rv;
-
-	if (weight <= file->weight) {
-		return 0;
-	}
-	rv = get_total(txn, &total);
-	if (rv != 0) {
-		return rv;
-	}
-	return weight > LOCKSET_WEIGHT_MAX ||
-			       total + (weight - file->weight) > STORE_LOCKS_MAX
-		       ? refuse(out, -ENOLCK)
-		       : 0;
+	lockset_fini(&file->set);
+	free(file->users.at);
 }
 
 /* The counter advances whether or not this node still has an orphan. */
@@ -136,15 +92,13 @@ static int raise_fence(struct txn *txn, uint64_t ino)
 	return rv == -ENOENT ? 0 : rv;
 }
 
-/* Writes a file's locks and fence, the total, and the key of `session`. */
-static int file_put(struct txn *txn, const struct file_locks *file,
-		    uint64_t session)
+/* Writes a file's locks and fence, the counts, and the key of `session`. */
+static int file_put(struct txn *txn, struct file_locks *file, uint64_t session)
 {
 	size_t weight = lockset_weight(&file->set);
 	size_t len = lockset_len(&file->set);
 	uint8_t *record;
 	struct key key;
-	uint64_t total;
 	int rv;
 
 	if (file->needs_fence &&
@@ -154,12 +108,11 @@ static int file_put(struct txn *txn, const struct file_locks *file,
 			return rv;
 		}
 	}
-	if (weight != file->weight) {
-		rv = get_total(txn, &total);
-		if (rv != 0) {
-			return rv;
-		}
-		put_total(txn, total - file->weight + weight);
+	lock_tally_add_set(&file->users, &file->set, 1);
+	rv = lock_limit_count(txn, (int64_t)weight - (int64_t)file->weight,
+			      &file->users);
+	if (rv != 0) {
+		return rv;
 	}
 	atomic_store_explicit(&txn->store->locks_held,
 			      store_locks_held(txn->store) - file->n_held +
@@ -247,7 +200,8 @@ static int unlock(struct txn *txn, struct file_locks *file,
 		freed = true;
 	}
 	/* Unlocking the middle of a range splits it in two. */
-	rv = check_lock_limits(txn, file, lockset_weight(&file->set), out);
+	rv = lock_limit_check(txn, cmd, file->weight,
+			      lockset_weight(&file->set), out);
 	if (rv == 0 && freed) {
 		grant(file);
 	}
@@ -296,6 +250,10 @@ int lock_apply(struct txn *txn, const struct command *cmd,
 	int rv = 0;
 
 	want.session = cmd->session;
+	if (txn->cluster_version >= CLUSTER_VERSION_LOCK_USERS) {
+		want.has_uid = txn->caller_uid != STORE_UID_UNKNOWN;
+		want.uid = txn->caller_uid;
+	}
 	if (want.type != LOCK_TYPE_UNLOCK) {
 		rv = check_inode(txn, cmd->ino, out);
 	}
@@ -307,8 +265,9 @@ int lock_apply(struct txn *txn, const struct command *cmd,
 		rv = unlock(txn, &file, cmd, &want, out);
 	} else if (rv == 0) {
 		/* Check the worst case first: a request cannot be undone. */
-		rv = check_lock_limits(
-			txn, &file, file.weight + LOCKSET_WAITING_WEIGHT, out);
+		rv = lock_limit_check(txn, cmd, file.weight,
+				      file.weight + LOCKSET_WAITING_WEIGHT,
+				      out);
 		if (rv == 0) {
 			out->value = request_lock(&file, cmd, &want);
 		}
@@ -316,7 +275,7 @@ int lock_apply(struct txn *txn, const struct command *cmd,
 	if (rv == 0) {
 		rv = file_put(txn, &file, cmd->session);
 	}
-	lockset_fini(&file.set);
+	file_fini(&file);
 	return rv;
 }
 
@@ -331,7 +290,7 @@ int lock_cancel(struct txn *txn, const struct command *cmd,
 		grant(&file);
 		rv = file_put(txn, &file, cmd->session);
 	}
-	lockset_fini(&file.set);
+	file_fini(&file);
 	return rv;
 }
 
@@ -349,7 +308,7 @@ int lock_refresh_result(struct txn *txn, const struct command *cmd,
 	if (rv == 0 && !lockset_is_waiting(&file.set, cmd->session, cmd->seq)) {
 		out->value = LOCK_GRANTED;
 	}
-	lockset_fini(&file.set);
+	file_fini(&file);
 	return rv;
 }
 
@@ -365,7 +324,7 @@ static int release_session_on(struct txn *txn, uint64_t session, uint64_t ino)
 		grant(&file);
 		rv = file_put(txn, &file, session);
 	}
-	lockset_fini(&file.set);
+	file_fini(&file);
 	return rv;
 }
 
@@ -390,8 +349,7 @@ int lock_release_session(struct txn *txn, uint64_t session)
 
 /* ---- Reading -------------------------------------------------------- */
 
-/* Reads a file's latest locks. Call lockset_fini() even on error. */
-static int read_set(struct store *store, uint64_t ino, struct lockset *out)
+int lock_read_set(struct store *store, uint64_t ino, struct lockset *out)
 {
 	struct store_view newest;
 	struct db_value value;
@@ -417,7 +375,7 @@ int store_lock_test(struct store *store, uint64_t ino,
 		    const struct store_lock *want, struct store_lock *out)
 {
 	struct lockset set;
-	int rv = read_set(store, ino, &set);
+	int rv = lock_read_set(store, ino, &set);
 	const struct store_lock *found =
 		rv == 0 ? lockset_conflict(&set, want) : NULL;
 
@@ -433,7 +391,7 @@ int store_lock_find_own(struct store *store, uint64_t ino,
 			const struct store_lock *want, struct store_lock *out)
 {
 	struct lockset set;
-	int rv = read_set(store, ino, &set);
+	int rv = lock_read_set(store, ino, &set);
 
 	for (size_t i = 0; rv == 0 && i < set.n_held; i++) {
 		*out = set.held[i];
@@ -449,7 +407,7 @@ int store_lock_held_by_others(struct store *store, uint64_t ino,
 			      const struct store_lock *range)
 {
 	struct lockset set;
-	int rv = read_set(store, ino, &set);
+	int rv = lock_read_set(store, ino, &set);
 
 	for (size_t i = 0; rv == 0 && i < set.n_held; i++) {
 		const struct store_lock *held = &set.held[i];
@@ -466,7 +424,7 @@ int store_lock_is_waiting(struct store *store, uint64_t ino, uint64_t session,
 			  uint64_t seq)
 {
 	struct lockset set;
-	int rv = read_set(store, ino, &set);
+	int rv = lock_read_set(store, ino, &set);
 
 	if (rv == 0) {
 		rv = lockset_is_waiting(&set, session, seq) ? 1 : 0;

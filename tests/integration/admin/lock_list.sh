@@ -80,7 +80,8 @@ open(".locks").close()' "$M1" &&
 }
 
 check "two nodes start" start_cluster 2 --session-timeout 600s
-check "there is no lock" shows "$M1" "whole == {'locks': [], 'truncated': False}"
+check "there is no lock" shows "$M1" "whole == dict(
+	locks=[], truncated=False, used=0, top_uid=None, top_used=0)"
 check "a newline, a quote and UTF-8 stay in the path" \
 	finds_path "$(printf 'a\n"\\\033\303\251')" "'/a\\n\"\\\\\\x1b\\xe9'"
 check "invalid UTF-8 is escaped" finds_path "$(printf 'b\377')" "r'/b\\0377'"
@@ -93,12 +94,14 @@ hold "$M1/secret/f" "flock(f, LOCK_EX)"
 FIRST=$HOLDER
 check "the other node shows the holder" poll shows "$M2" "locks == [dict(
 	path='/secret/f', inode=$INODE, kind='flock', type='exclusive', start=0,
-	end=None, node='n1', pid=$FIRST, waiting=False)]"
+	end=None, node='n1', pid=$FIRST, uid=$(id -u), waiting=False)]"
 hold "$M2/secret/f" "lockf(f, LOCK_EX, 5, 10); flock(f, LOCK_SH)"
 SECOND=$HOLDER
 check "a range and a waiter follow" poll shows "$M1" "locks[1:] == [
 	dict(locks[0], kind='fcntl', start=10, end=14, node='n2', pid=$SECOND),
 	dict(locks[0], type='shared', node='n2', pid=$SECOND, waiting=True)]"
+check "they count for their user" shows "$M1" \
+	"(whole['used'], whole['top_uid'], whole['top_used']) == (5, $(id -u), 5)"
 check "the metric counts the held ones" poll metric_is 1 locks_held "== 2"
 check "the documented command shows them" run_documented Locks
 

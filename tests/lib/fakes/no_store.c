@@ -193,6 +193,22 @@ int store_lock_is_waiting(struct store *store, uint64_t ino, uint64_t session,
 	return 0;
 }
 
+int store_lock_usage(struct store *store, struct store_lock_usage *out)
+{
+	(void)store;
+	(void)out;
+	return -EIO;
+}
+
+int store_lock_check_reserve(struct store *store, uint64_t ino,
+			     const struct store_lock *want)
+{
+	(void)store;
+	(void)ino;
+	(void)want;
+	return 0;
+}
+
 int store_lock_list(struct store *store,
 		    bool (*cb)(void *ctx, uint64_t ino,
 			       const struct store_lock *lock, bool waiting),

@@ -346,6 +346,19 @@ static void the_daemon_supplies_the_remedy_of_a_problem(void **state)
 		       "                      Copy the token.\n");
 }
 
+static void many_locks_get_a_warning_with_their_user(void **state)
+{
+	(void)state;
+	parse_changed("{}", "{}", "ok\n");
+	report.locks = (struct report_locks){16383, 1000, 16000};
+	assert_int_equal(run_doctor("6.16.0"), FINDING_OK);
+	report.locks.used++;
+	assert_int_equal(run_doctor("6.16.0"), FINDING_WARNING);
+	assert_printed(
+		"warning  locks        16384 of the cluster's 65536 locks "
+		"are in use; user 1000 has 16000\n");
+}
+
 static void old_kernels_get_notes(void **state)
 {
 	(void)state;
@@ -389,6 +402,7 @@ int main(void)
 		cmocka_unit_test(each_finding_has_its_level),
 		cmocka_unit_test(each_line_of_health_is_an_error_with_a_remedy),
 		cmocka_unit_test(the_daemon_supplies_the_remedy_of_a_problem),
+		cmocka_unit_test(many_locks_get_a_warning_with_their_user),
 		cmocka_unit_test(old_kernels_get_notes),
 		cmocka_unit_test(a_daemon_of_0_1_0_is_understood),
 	};

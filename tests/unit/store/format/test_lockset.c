@@ -441,6 +441,31 @@ static int decode(const uint8_t *bytes, size_t len)
 	return rv;
 }
 
+static void user_ids_follow_the_locks(void **state)
+{
+	static const uint8_t uids[] = {255, 255, 255, 255, 0x14, 0x13, 0, 0};
+	uint8_t bytes[sizeof(golden) + sizeof(uids)];
+	struct lockset set;
+
+	(void)state;
+	assert_int_equal(lockset_decode(&set, golden, sizeof(golden)), 0);
+	set.waiting[0].lock.has_uid = true;
+	set.waiting[0].lock.uid = 0x1314;
+	assert_int_equal(lockset_len(&set), sizeof(bytes));
+	lockset_encode(&set, bytes);
+	lockset_fini(&set);
+	assert_memory_equal(bytes, golden, sizeof(golden));
+	assert_memory_equal(bytes + sizeof(golden), uids, sizeof(uids));
+	assert_int_equal(lockset_decode(&set, bytes, sizeof(bytes)), 0);
+	assert_false(set.held[0].has_uid);
+	assert_true(set.waiting[0].lock.has_uid);
+	assert_int_equal(set.waiting[0].lock.uid, 0x1314);
+	lockset_fini(&set);
+	assert_int_equal(decode(bytes, sizeof(bytes) - 4), -EBADMSG);
+	memset(bytes + sizeof(golden), 255, sizeof(uids));
+	assert_int_equal(decode(bytes, sizeof(bytes)), -EBADMSG);
+}
+
 static void corrupt_locksets_are_refused(void **state)
 {
 	static const struct {
@@ -515,6 +540,7 @@ int main(void)
 		cmocka_unit_test(cancelling_unblocks_later_requests),
 		cmocka_unit_test(random_ranges_match_a_per_byte_model),
 		cmocka_unit_test(a_lockset_matches_the_golden_bytes),
+		cmocka_unit_test(user_ids_follow_the_locks),
 		cmocka_unit_test(corrupt_locksets_are_refused),
 		cmocka_unit_test(unsorted_or_overlapping_locks_are_refused),
 	};

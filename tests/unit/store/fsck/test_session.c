@@ -381,6 +381,27 @@ static void a_wrong_lock_total_is_found(void **state)
 			   "meta \"locks\": says 6, the locks count 5\n");
 }
 
+static void a_wrong_count_of_a_user_is_found(void **state)
+{
+	struct corruption *c = *state;
+	struct lockset set = get_set(c);
+	struct raw_record record = {.len = RECORD_LOCKS_LEN, .bytes = {2}};
+	struct key key;
+
+	set.waiting[0].lock.has_uid = true;
+	set.waiting[0].lock.uid = 7;
+	replace_set(c, &set,
+		    "locks of user 7: differs from the user's locks by -3\n");
+	key_of(&key, KEY_LOCK_USER, 7);
+	corruption_put(c, FAMILY_SESSION, &key, record.bytes, record.len);
+	corruption_expect(
+		c, "locks of user 7: differs from the user's locks by 2\n");
+	record.len--;
+	corruption_put(c, FAMILY_SESSION, &key, record.bytes, record.len);
+	corruption_expect(c, "locks of user 7: corrupt\n");
+	corruption_delete(c, FAMILY_SESSION, &key);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -393,6 +414,7 @@ int main(void)
 		LOCK_TEST(locks_without_a_session_or_key_are_found),
 		LOCK_TEST(stray_lock_keys_are_found),
 		LOCK_TEST(a_wrong_lock_total_is_found),
+		LOCK_TEST(a_wrong_count_of_a_user_is_found),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

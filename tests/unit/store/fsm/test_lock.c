@@ -719,6 +719,132 @@ static void the_total_number_of_locks_is_limited(void **state)
 	expire(f, &(struct party){.session = f->session});
 }
 
+/* ---- Users ----------------------------------------------------------- */
+
+enum { ALICE = 1000, BOB = 1001, PER_FILE = 128, RESERVE = 8192 };
+
+static struct command command_of(uint32_t uid, uint64_t ino,
+				 struct store_lock lock)
+{
+	lock.owner = uid + 1;
+	return (struct command){.type = COMMAND_LOCK,
+				.ino = ino,
+				.flags = uid == 0 ? 0 : COMMAND_BY_USER,
+				.has_caller = true,
+				.caller_uid = uid,
+				.lock = lock};
+}
+
+/* Takes up to `n` locks on a file. Returns the result of the last request. */
+static uint64_t fill_file(struct store_fixture *f, uint32_t uid, uint64_t ino,
+			  uint32_t n)
+{
+	static struct command cmds[COMMAND_BATCH_MAX];
+
+	for (uint64_t i = 0; i < n; i++) {
+		cmds[i] = command_of(uid, ino, range(SHARED, 2 * i, 2 * i));
+	}
+	assert_int_equal(fixture_apply(f, fixture_entry(f, cmds, n)), 0);
+	return f->results[n - 1].value;
+}
+
+/* Locks new files until the user is refused. Returns the limit that it met. */
+static uint64_t take_all(struct store_fixture *f, uint32_t uid)
+{
+	uint64_t result = LOCK_GRANTED;
+	char name[32];
+
+	for (unsigned i = 0; result == LOCK_GRANTED; i++) {
+		(void)snprintf(name, sizeof(name), "%u-%u", uid, i);
+		result = fill_file(f, uid, fixture_create(f, ROOT, name, ""),
+				   PER_FILE);
+	}
+	return result;
+}
+
+static void assert_usage(struct store_fixture *f, uint64_t used,
+			 uint32_t top_uid, uint64_t top_used)
+{
+	struct store_lock_usage usage;
+
+	assert_int_equal(store_lock_usage(f->store, &usage), 0);
+	assert_int_equal(usage.used, used);
+	assert_int_equal(usage.top_uid, top_uid);
+	assert_int_equal(usage.top_used, top_used);
+}
+
+static void users_leave_locks_for_each_other_and_for_root(void **state)
+{
+	struct store_fixture *f = *state;
+	const uint64_t ino = fixture_create(f, ROOT, "k", "");
+	const uint64_t half = (STORE_LOCKS_MAX - RESERVE) / 2 - 2;
+	struct store_lock_usage usage;
+	uint32_t uid = BOB;
+
+	fixture_raise_version(f, CLUSTER_VERSION_LOCK_USERS);
+	assert_int_equal(
+		fixture_run(f, command_of(ALICE, ino, range(SHARED, 0, 99))),
+		0);
+	assert_int_equal(take_all(f, ALICE), LOCK_SHARE_USED);
+	assert_usage(f, half, ALICE, half);
+	/* Splitting a range takes a lock too. Releasing one always works. */
+	for (uint64_t at = 10; at <= 30; at += 10) {
+		assert_int_equal(
+			fixture_run(f, command_of(ALICE, ino,
+						  range(UNLOCK, at, at))),
+			at < 30 ? 0 : -ENOLCK);
+	}
+	assert_int_equal(
+		fixture_run(f, command_of(ALICE, ino, range(UNLOCK, 0, 99))),
+		0);
+	assert_int_equal(fill_file(f, BOB, ino, PER_FILE), LOCK_GRANTED);
+	while (uid < BOB + 30) {
+		assert_int_not_equal(take_all(f, uid++), LOCK_GRANTED);
+	}
+	assert_int_equal(store_lock_usage(f->store, &usage), 0);
+	assert_in_range(usage.used, STORE_LOCKS_MAX - RESERVE - 6,
+			STORE_LOCKS_MAX - RESERVE);
+	assert_int_equal(fill_file(f, 0, ino, PER_FILE), LOCK_GRANTED);
+	assert_int_equal(
+		store_lock_check_reserve(f->store, ino,
+					 &(struct store_lock){.type = SHARED}),
+		LOCK_CLUSTER_FULL);
+	store_check(f->store);
+	expire(f, &(struct party){.session = f->session});
+	assert_usage(f, 0, STORE_UID_UNKNOWN, 0);
+}
+
+static void users_leave_locks_on_a_file_for_root(void **state)
+{
+	struct store_fixture *f = *state;
+	const uint64_t ino = fixture_create(f, ROOT, "k", "");
+
+	fixture_raise_version(f, CLUSTER_VERSION_LOCK_USERS);
+	assert_int_equal(fill_file(f, ALICE, ino, 3900), LOCK_FILE_FULL);
+	assert_usage(f, 3838, ALICE, 3838);
+	assert_int_equal(fill_file(f, BOB, ino, 1), LOCK_FILE_FULL);
+	assert_int_equal(fill_file(f, 0, ino, 250), LOCK_GRANTED);
+}
+
+static void a_waiter_counts_for_its_user_until_it_is_granted(void **state)
+{
+	struct store_fixture *f = *state;
+	const uint64_t ino = fixture_create(f, ROOT, "k", "");
+	struct command wait = command_of(BOB, ino, range(EXCLUSIVE, 0, 0));
+
+	/* An older lock has no user. */
+	fixture_raise_version(f, CLUSTER_VERSION_LOCK_USERS - 1);
+	assert_int_equal(fill_file(f, ALICE, ino, 1), LOCK_GRANTED);
+	assert_usage(f, 1, STORE_UID_UNKNOWN, 0);
+	fixture_raise_version(f, CLUSTER_VERSION_LOCK_USERS);
+	wait.flags |= WAIT;
+	assert_int_equal(fixture_run(f, wait), 0);
+	assert_usage(f, 4, BOB, 3);
+	assert_int_equal(
+		fixture_run(f, command_of(ALICE, ino, range(UNLOCK, 0, 0))), 0);
+	assert_usage(f, 1, BOB, 1);
+}
+
 /* ---- Fences ---------------------------------------------------------- */
 
 static uint64_t fence_of(struct store_fixture *f, uint64_t ino)
@@ -834,6 +960,9 @@ int main(void)
 		TEST(ranges_per_file_are_limited),
 		TEST(splitting_a_range_counts_against_the_limit),
 		TEST(the_total_number_of_locks_is_limited),
+		TEST(users_leave_locks_for_each_other_and_for_root),
+		TEST(users_leave_locks_on_a_file_for_root),
+		TEST(a_waiter_counts_for_its_user_until_it_is_granted),
 		TEST(each_exclusive_grant_raises_the_fence),
 		TEST(a_grant_changes_nothing_but_the_fence),
 		TEST(an_orphan_has_a_fence_while_it_lasts),

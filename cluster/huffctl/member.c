@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -30,13 +31,20 @@ enum {
 static bool is_address(const char *text)
 {
 	const char *colon = strrchr(text, ':');
+	char *end;
+	long port;
 
 	for (const char *c = text; *c != '\0'; c++) {
 		if (!isgraph((unsigned char)*c) || strchr("/\\@", *c) != NULL) {
 			return false;
 		}
 	}
-	return colon != NULL && isdigit((unsigned char)colon[1]) &&
+	if (colon == NULL || colon == text ||
+	    !isdigit((unsigned char)colon[1])) {
+		return false;
+	}
+	port = strtol(colon + 1, &end, 10);
+	return *end == '\0' && port >= 1 && port <= UINT16_MAX &&
 	       strlen(text) < REPORT_ADDRESS_MAX;
 }
 
@@ -97,10 +105,14 @@ static int apply(const struct arguments *args, const struct report *report,
 
 	change.timeout_ms +=
 		MAX(report->request_timeout_ms, 0) + CHANGE_TIMEOUT_MS;
-	if (control_apply(args->mount, &change, &err) != 0) {
-		return output_error(&err);
+	if (control_apply(args->mount, &change, &err) == 0) {
+		return 0;
 	}
-	return 0;
+	/* The daemon's reason calls a new member "that node". */
+	return change.action == CONTROL_MKDIR
+		       ? output_fail(err.exit_status, "cannot add %s: %s",
+				     args->operand, err.text)
+		       : output_error(&err);
 }
 
 /* ---- Commands ---------------------------------------------------------- */

@@ -318,7 +318,8 @@ static void end_workers(struct mount *mount)
 {
 	bool ended = wait_workers(mount, clock_ms() + DETACH_WAIT_MS);
 
-	wait_replies(mount);
+	/* Programs that keep calling must not use up node_leave()'s time. */
+	mount_drain(mount, DETACH_WAIT_MS);
 	if (!ended) {
 		fuse_session_exit(mount->session);
 		for (unsigned i = 0; i < mount->workers_n; i++) {
@@ -328,9 +329,7 @@ static void end_workers(struct mount *mount)
 	while (mount->workers_n > 0) {
 		(void)pthread_join(mount->workers[--mount->workers_n], NULL);
 	}
-	if (!ended) {
-		wait_replies(mount); /* For requests begun meanwhile. */
-	}
+	wait_replies(mount);
 }
 
 /*
@@ -370,6 +369,7 @@ void mount_stop(struct mount *mount)
 	/* If no worker was started, the mount must still be removed. */
 	ended = mount->workers_n > 0 && mount->running == 0;
 	mutex_unlock(&mount->lock);
+	requests_shutdown(&mount->fs.requests);
 	inotify_stop(mount->fs.inotify); /* Its helper keeps the mount busy. */
 	if (!ended && !is_disconnected(mount)) {
 		mountpoint_unmount(mount->mountpoint, false);
@@ -378,7 +378,6 @@ void mount_stop(struct mount *mount)
 	page_cache_stop(&mount->fs.page_cache);
 	waiters_shutdown(&mount->fs.waiters);
 	watch_streams_shutdown(&mount->fs.watch_streams);
-	requests_shutdown(&mount->fs.requests);
 	cleanups_shutdown(&mount->fs.cleanups);
 	end_workers(mount);
 	disconnect(mount);

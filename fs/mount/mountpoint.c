@@ -29,12 +29,14 @@
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
 #define FUSE_USE_VERSION 314
 #include <fuse_lowlevel.h>
+#include <linux/capability.h>
 
 #include "fs/config/mount_options.h"
 #include "fs/mount/mountinfo.h"
@@ -453,6 +455,48 @@ static void restore_dead_mount(const char *path)
 	}
 }
 
+static bool has_sys_admin(void)
+{
+	struct __user_cap_header_struct header = {
+		.version = _LINUX_CAPABILITY_VERSION_3};
+	struct __user_cap_data_struct data[_LINUX_CAPABILITY_U32S_3];
+
+	return syscall(SYS_capget, &header, data) == 0 &&
+	       (data[0].effective & CAP_TO_MASK(CAP_SYS_ADMIN)) != 0;
+}
+
+/* Returns why this process may not mount with these options. */
+static const char *why_refused(const struct options *o)
+{
+	if (has_sys_admin()) {
+		return "a security policy forbids it; check the AppArmor, "
+		       "SELinux or seccomp profile of this process";
+	}
+	if (geteuid() == 0) {
+		return "this process is root but lacks CAP_SYS_ADMIN; grant "
+		       "it, in a container with --cap-add SYS_ADMIN";
+	}
+	if (needs_privileges(o)) {
+		return "nosymfollow and SELinux contexts need root";
+	}
+	if (access(o->mountpoint, W_OK) != 0 && errno == EACCES) {
+		return "this user may not write to the directory; change its "
+		       "owner";
+	}
+	return (o->mount_flags & MOUNT_ALLOW_OTHER) != 0
+		       ? "fusermount3 refused it; allow_other needs "
+			 "user_allow_other in /etc/fuse.conf"
+		       : "fusermount3 refused it; it must be installed and "
+			 "set-user-ID root";
+}
+
+static int fail_refused(const struct options *o, struct err *err)
+{
+	err_set(err, ERR_EXIT_FAILURE, "cannot mount on %s: %s", o->mountpoint,
+		why_refused(o));
+	return -EPERM;
+}
+
 /*
  * Mounts through fusermount3. If it has to detach a dead mount first, it opens
  * the uncovered directory as *below.
@@ -462,6 +506,7 @@ static int mount_unprivileged(const struct mountpoint *mp,
 			      DIR **below, struct err *err)
 {
 	const char *path = mp->options->mountpoint;
+	int rv;
 
 	if (dead != 0) {
 		logger_event(mp->logger, LOGGER_WARNING, "mountpoint-uncovered",
@@ -473,14 +518,11 @@ static int mount_unprivileged(const struct mountpoint *mp,
 	if (fuse_session_mount(session, path) == 0) {
 		return 0;
 	}
+	rv = fail_refused(mp->options, err);
 	if (dead != 0) {
 		restore_dead_mount(path);
 	}
-	err_set(err, ERR_EXIT_FAILURE,
-		"cannot mount on %s: permission refused; check that this user "
-		"may write to the directory and use these mount options",
-		path);
-	return -EPERM;
+	return rv;
 }
 
 /* ---- Mounting --------------------------------------------------------- */
@@ -541,10 +583,7 @@ int mountpoint_mount(struct mountpoint *mp, struct fuse_session *session,
 	    !needs_privileges(mp->options)) {
 		rv = mount_unprivileged(mp, session, dead, &below, err);
 	} else if (rv == -EPERM) {
-		err_set(err, ERR_EXIT_FAILURE,
-			"cannot mount on %s: nosymfollow and SELinux contexts "
-			"need root",
-			path);
+		rv = fail_refused(mp->options, err);
 	}
 	if (rv == 0) {
 		mp->device = mountinfo_device(path);

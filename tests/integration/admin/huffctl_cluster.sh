@@ -68,11 +68,14 @@ check "the file is removed" limit rm "$WORK/m1/big"
 # ---- Errors -----------------------------------------------------------
 
 check "a failure shows the daemon's reason" \
-	exits_with 1 "huffctl: connection refused" ctl member add "$(address_of 9)"
+	exits_with 1 "huffctl: cannot add $(address_of 9): connection refused" \
+	ctl member add "$(address_of 9)"
 check "the next failure has its own" exits_with 1 "is already a voter" \
 	ctl member add "$(address_of 2)"
 check "an unknown member" exits_with 1 'no member has' ctl member remove n9
-check "an invalid port" exits_with 2 "not HOST:PORT" ctl member add host:port
+for bad in host:port host:0 host:65536 host:1x :1; do
+	check "$bad is no address" exits_with 2 "not HOST:PORT" ctl member add "$bad"
+done
 check "a directory of the user" limit mkdir "$WORK/m1/a:1"
 check "add cannot leave .join" exits_with 2 "not HOST:PORT" ctl member add ../b:1
 check "nor can remove" exits_with 1 "no member has" ctl member remove ../a:1

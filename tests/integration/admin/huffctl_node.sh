@@ -115,4 +115,8 @@ check "it reports TLS" exits_with 1 "use TLS (certificate)" \
 	ctl doctor --mount "$MNT"
 check "node 1 stops again" stop_cluster
 
+NODE_PREFIX="setpriv --bounding-set -sys_admin"
+check "root without the capability to mount is told so" \
+	refuses 1 "lacks CAP_SYS_ADMIN" --bootstrap
+
 finish

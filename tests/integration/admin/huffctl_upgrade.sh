@@ -68,7 +68,7 @@ if [ "${2:-}" = program ]; then
 	check "n3 stops" eval 'stop_node_of 3 && rm -r "$WORK/d3"'
 	check "leader" poll ctl leader n2
 	check "doctor" exits_with 1 "2 of 2 voters" ctl doctor
-	check "the daemon's reason" exits_with 1 "huffctl: connection refused" \
+	check "the daemon's reason" exits_with 1 ": connection refused" \
 		ctl member add "$(address_of 9)"
 	check "watch and put name the release" refuses_events "older release"
 	if release_has 2; then

@@ -41,7 +41,8 @@ check "the user may watch" is "$NEXT create dir/new" in_shell sh \
 	'exec 3<>"$1" && echo "from $2" >&3 && head -n 1 <&3' "$MNT/.watch" "$NEXT"
 check "the node is killed" kill_node
 if ! grep -q '^user_allow_other' /etc/fuse.conf; then
-	check "fusermount3 refuses an option" refuses 1 "refused" -o allow_other
+	check "fusermount3 refuses an option" \
+		refuses 1 "needs user_allow_other" -o allow_other
 	check "the directory is covered by a dead mount again" \
 		fails_with "Transport endpoint is not connected" limit ls "$MNT"
 fi

@@ -460,7 +460,7 @@ static void examine_certificates(struct diagnosis *d)
 {
 	examine_expiry(d, "this node's certificate", d->report->cert_expiry_s,
 		       "Replace the files of --cert-file and --key-file.");
-	examine_expiry(d, "its CA", d->report->ca_expiry_s,
+	examine_expiry(d, "a trusted CA", d->report->ca_expiry_s,
 		       "Change to a new CA, then remove the old one from "
 		       "--trusted-ca-file.");
 }

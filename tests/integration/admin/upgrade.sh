@@ -28,9 +28,9 @@ SNAPSHOT_MIB=160 # More than the leader's log retains for an absent follower.
 TOO_OLD="too old for cluster version $NEWEST"
 release_has 2 || TOO_OLD="another version of the protocol"
 
-# Release 0.1.0 treats a carriage return as part of the token. Later releases
-# use the token for TLS.
-(umask 077 && printf 'a token of a released cluster\r\n' >"$WORK/token")
+# Release 0.1.0 treats a carriage return as part of the token, and releases
+# before 0.5.0 all other white space. From 0.2.0 on the token is used for TLS.
+(umask 077 && printf 'a token of a released cluster \r\n\r\n' >"$WORK/token")
 NODE_OPTIONS="$NODE_OPTIONS --cluster-token-file $WORK/token"
 
 has_tree() {

@@ -304,7 +304,7 @@ static const struct {
 	 "certificate expires on 2027-02-14 08:00 UTC"},
 	{"{'cert_expiry':1802591999}", "{}", FINDING_WARNING, "--cert-file"},
 	{"{'ca_expiry':1800000000}", "{}", FINDING_ERROR,
-	 "its CA expired on 2027-01-15"},
+	 "CA expired on 2027-01-15"},
 	{"{'cluster_version':1}", "{}", FINDING_WARNING, "upgrade finish"},
 };
 

@@ -24,16 +24,17 @@ static void proposal_done(struct proposal *p, int status,
 	atomic_store(&expiry->busy, false);
 }
 
-/* Returns when a node was last seen connected. A new node is seen now. */
+/* Returns when a session's node was last seen connected; now for a new one. */
 static uint64_t last_seen_ms(const struct session_expiry *expiry,
-			     uint64_t node_id, uint64_t now_ms) ON_LOOP
+			     const struct store_session_info *info,
+			     uint64_t now_ms) ON_LOOP
 {
-	if (node_id == expiry->config.node_id ||
-	    peers_is_up(expiry->config.peers, node_id)) {
+	if (info->node_id == expiry->config.node_id ||
+	    peers_is_up(expiry->config.peers, info->node_id)) {
 		return now_ms;
 	}
 	for (size_t i = 0; i < expiry->n_nodes; i++) {
-		if (expiry->nodes[i].node_id == node_id) {
+		if (expiry->nodes[i].session == info->session) {
 			return expiry->nodes[i].seen_ms;
 		}
 	}
@@ -47,9 +48,10 @@ static void refresh_nodes(struct session_expiry *expiry,
 	struct session_expiry_node nodes[STORE_SESSIONS_MAX];
 
 	for (size_t i = 0; i < expiry->n_sessions; i++) {
+		nodes[i].session = expiry->sessions[i].session;
 		nodes[i].node_id = expiry->sessions[i].node_id;
 		nodes[i].seen_ms =
-			last_seen_ms(expiry, nodes[i].node_id, now_ms);
+			last_seen_ms(expiry, &expiry->sessions[i], now_ms);
 	}
 	expiry->n_nodes = expiry->n_sessions;
 	memcpy(expiry->nodes, nodes, expiry->n_nodes * sizeof(nodes[0]));
@@ -126,6 +128,16 @@ void session_expiry_set_leading(struct session_expiry *expiry, bool leading)
 				     SESSION_EXPIRY_TICK_MS) == 0);
 	} else {
 		CHECK(uv_timer_stop(&expiry->timer) == 0);
+	}
+}
+
+void session_expiry_renew(struct session_expiry *expiry, uint64_t node_id)
+{
+	for (size_t i = 0; i < expiry->n_nodes; i++) {
+		if (expiry->nodes[i].node_id == node_id) {
+			expiry->nodes[i].seen_ms =
+				uv_now(&expiry->config.loop->uv);
+		}
 	}
 }
 

@@ -37,8 +37,9 @@ struct session_expiry_config {
 	const uint64_t *served_ms; /* Timeouts have run until this time. */
 };
 
-/* A node that has a session, and when it was last seen connected. */
+/* A session, its node, and when that was last seen connected. */
 struct session_expiry_node {
+	uint64_t session;
 	uint64_t node_id;
 	uint64_t seen_ms;
 };
@@ -72,6 +73,13 @@ void session_expiry_stop(struct session_expiry *expiry) ON_LOOP;
 /* Starts or stops the periodic check when this node's leadership changes. */
 void session_expiry_set_leading(struct session_expiry *expiry,
 				bool leading) ON_LOOP;
+
+/*
+ * Restarts the timeout of a node that has forwarded commands. Its connection
+ * may be too short for the periodic check to see, and yet grant it a lock.
+ */
+void session_expiry_renew(struct session_expiry *expiry,
+			  uint64_t node_id) ON_LOOP;
 
 /* Takes a gap out of the time for which each node has been disconnected. */
 void session_expiry_postpone(struct session_expiry *expiry,

@@ -354,6 +354,7 @@ static ON_LOOP int receive_forward(struct replica *r, uint64_t peer,
 	/* The sender may know of an election that was won in this round. */
 	replica_flush_changes(r);
 	consensus_note_request(r->consensus, peer, uv_now(&r->loop->uv));
+	session_expiry_renew(&r->session_expiry, peer);
 	return propose_forwarded(&r->propose, peer, m->data, m->data_len);
 }
 

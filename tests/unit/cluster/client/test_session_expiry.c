@@ -264,6 +264,25 @@ static void reconnecting_restarts_the_timeout(void **state)
 	assert_int_equal(f->n_proposed, 1);
 }
 
+/* The node connects twice between ticks, the second time after a restart. */
+static void a_brief_connection_restarts_the_timeout(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_on_loop();
+	lead(f);
+	connect_peer(f, 2, false);
+	tick_after(f, TIMEOUT_MS);
+	session_expiry_renew(&f->expiry, 2);
+	tick_after(f, TIMEOUT_MS);
+	f->sessions[1].session = 0x23;
+	tick_after(f, 1);
+	tick_after(f, TIMEOUT_MS);
+	assert_int_equal(f->n_proposed, 0);
+	tick_after(f, 1);
+	assert_int_equal(complete_proposal(f, 0, true), 0x23);
+}
+
 static void a_gap_does_not_count(void **state)
 {
 	struct fixture *f = *state;
@@ -468,6 +487,7 @@ int main(void)
 		TEST(a_connected_node_keeps_its_session),
 		TEST(a_disconnected_node_loses_its_session),
 		TEST(reconnecting_restarts_the_timeout),
+		TEST(a_brief_connection_restarts_the_timeout),
 		TEST(a_gap_does_not_count),
 		TEST(an_unknown_node_counts_as_disconnected),
 		TEST(scans_are_periodic_and_do_not_overlap),

@@ -2,8 +2,8 @@
 """Creates and lists a tree with every kind of file that a mount can store.
 
     create DIR   creates DIR and fills it; needs root for owners and attributes
-    label DIR    adds plain attributes named user.huffleraft.*, which only a
-                 cluster below version 4 stores
+    label DIR    adds attributes named user.huffleraft.*: plain data below cluster
+                 version 4, and TTLs at that version
     change DIR   renames, removes and overwrites parts of such a tree
     list DIR     prints one line for each name, with all that is stored about it
 """
@@ -52,8 +52,29 @@ def create(top):
     os.setxattr("secret", "trusted.label", b"\0\1\2")
 
 
+def has_revisions():
+    try:
+        return bool(os.getxattr(".", "user.huffleraft.rev"))
+    except OSError:
+        return False
+
+
+def add_ttls():
+    """Later versions refuse the user's TTLs, and clear one at the chown."""
+    for name, owner in (("ttl_root", 0), ("ttl_user", 1234), ("ttl_chown", 1234)):
+        write(name, b"expires in 20 days")
+        os.chown(name, owner, 0)
+        os.seteuid(owner)
+        os.setxattr(name, "user.huffleraft.ttl", b"480h")
+        os.seteuid(0)
+    os.chown("ttl_chown", 0, 0)
+
+
 def label(top):
     os.chdir(top)
+    if has_revisions():
+        add_ttls()
+        return
     os.setxattr("a", "user.huffleraft.rev", b"plain data")
     write("labelled", b"never expires")
     for name, value in (("ttl", b"1s"), ("ephemeral", b"1"), ("rev", b"plain data"),

@@ -70,7 +70,8 @@ check "the upgrade needs all members" \
 check "and names the missing one" explains 2 "n3 is not connected"
 launch_node 3 -o inotify
 check "n3 returns" all_connected 1 2 3
-check "it logs that -o inotify waits" poll grep -q inotify-waiting "$WORK/n3.log"
+release_has 4 ||
+	check "it logs that -o inotify waits" poll grep -q inotify-waiting "$WORK/n3.log"
 check "the version has not changed" has_version 1 "$RELEASE_VERSION"
 
 select_node 2

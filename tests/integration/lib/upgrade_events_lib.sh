@@ -2,8 +2,8 @@
 # Checks of revisions, events, expiry and transactions on both sides of cluster
 # version 4; source after release_lib.sh.
 
-# create_old_tree I: creates the directory "tree" on node I, below cluster
-# version 4, and lists it in $WORK/listing.
+# create_old_tree I: creates the directory "tree" on node I, at a release's
+# cluster version, and lists it in $WORK/listing.
 create_old_tree() {
 	limit "$COMPAT/tree.py" create "$WORK/m$1/tree" &&
 		limit "$COMPAT/tree.py" label "$WORK/m$1/tree" &&
@@ -69,8 +69,14 @@ keeps_labels() {
 		is "plain data" limit getfattr --only-values -n user.huffleraft.rev "$1"
 }
 
-# check_old_files DIR I...: DIR is a tree of tree.py from before cluster version
-# 4, relative to the root. Touches its files, and watches on these nodes.
+keeps_ttls() {
+	for name in ttl_root ttl_user ttl_chown; do
+		limit getfattr -n user.huffleraft.ttl "$1/$name" || return 1
+	done
+}
+
+# check_old_files DIR I...: DIR is a tree of tree.py that a release has stored,
+# relative to the root. Touches its files, and watches on these nodes.
 check_old_files() {
 	tree=$1
 	first=$2
@@ -81,7 +87,9 @@ check_old_files() {
 	done
 	check "the files in $tree have revisions, and events with their paths" \
 		limit python3 "$COMPAT/../integration/lib/old_files.py" "$tree" "$@"
-	# The fixtures of releases before 0.3.0 have no such file.
+	! grep -q "/ttl_root'" "$WORK/listing" ||
+		check "old files keep their TTLs" keeps_ttls "$1/$tree"
+	# Only release 0.3.0 has stored such a file in its fixture.
 	grep -q "/labelled'" "$WORK/listing" || return 0
 	check "a new TTL removes its file" expires_new_file "$first"
 	check "old attributes remain plain data, and expire nothing" \

@@ -721,6 +721,7 @@ HUFFLE_EXPORT void huffle_watch_close(struct huffle_watcher *watcher);
  *   -EPROTO        The node uses an incompatible protocol version.
  *   -EPROTONOSUPPORT  The node's program is too old for the cluster version.
  *   -EAGAIN        The node is listening, but still starting.
+ *   -EADDRNOTAVAIL The node has a loopback address, and a member has another.
  *   -EMLINK        The cluster already has 9 voters, or 15 members.
  *   -EBUSY         Another membership change is in progress.
  *   -EROFS         There is no leader. The change had no effect.

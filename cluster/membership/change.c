@@ -233,6 +233,23 @@ static bool has_room_for_voter(const struct consensus_view *view)
 	return n < CONSENSUS_VOTERS_MAX;
 }
 
+/* Members on other machines could never reach a node at such an address. */
+static bool is_out_of_reach(const struct consensus_view *view,
+			    const char *address)
+{
+	if (!address_is_loopback(address) && !address_is_wildcard(address)) {
+		return false;
+	}
+	for (unsigned i = 0; i < view->n_members; i++) {
+		/* A restored node has no address in its first moments. */
+		if (address_is_valid(view->members[i].address) &&
+		    !address_is_loopback(view->members[i].address)) {
+			return true;
+		}
+	}
+	return false;
+}
+
 /* Returns whether an addition may go on with a node that is a member. */
 static bool may_resume_add(struct membership *m,
 			   const struct consensus_member *member) ON_LOOP
@@ -292,6 +309,10 @@ static void start_add(struct membership *m,
 	}
 	if (!address_is_valid(m->operation.argument)) {
 		finish(m, -EINVAL);
+		return;
+	}
+	if (is_out_of_reach(view, m->operation.argument)) {
+		finish(m, -EADDRNOTAVAIL);
 		return;
 	}
 	if (view->n_members >= CONSENSUS_MEMBERS_MAX ||

@@ -60,6 +60,7 @@ struct membership_request;
  *   -EINVAL     the argument is invalid, or several members have that name
  *   -EAGAIN     the target of a leadership transfer or promotion lags
  *   -EMLINK     there would be too many voters or members
+ *   -EADDRNOTAVAIL  the new node is on loopback, and a member is not
  *   -EROFS      no leader received the request, so it had no effect
  *   -ETIMEDOUT  the outcome is unknown
  *   -EINTR      the request was cancelled

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/net/address.h"
+
 enum {
 	JOIN_RETRY_MS = 1000,
 	/* A running cluster dials each absent member within this time. */
@@ -180,6 +182,14 @@ static struct failure describe(const struct join *join)
 	};
 	const int error = join->error;
 
+	if (join->was_answered && error == -EADDRNOTAVAIL &&
+	    address_is_loopback(join->identity->address)) {
+		return (struct failure){
+			error,
+			"this node has a loopback address, which that "
+			"cluster's other machines cannot reach",
+			"give --listen this machine's address, or remove --join"};
+	}
 	if (join->was_answered && is_network_error(error)) {
 		return (struct failure){
 			error,

@@ -632,6 +632,17 @@ static int finish(struct parser *p)
 	return rv;
 }
 
+void options_name_file(const struct options *o, struct err *err)
+{
+	const size_t len = strlen(err->text);
+
+	if (o->config[0] != '\0' && strcmp(o->config, "/dev/null") != 0) {
+		(void)snprintf(err->text + len, sizeof(err->text) - len,
+			       " (options were also read from %.*s)",
+			       ERR_TEXT_MAX / 2, o->config);
+	}
+}
+
 static int parse(struct parser *p, int argc, char **argv)
 {
 	int rv = read_arguments(p, argc, argv, set_early_option);
@@ -652,7 +663,13 @@ static int parse(struct parser *p, int argc, char **argv)
 	if (rv == 0) {
 		rv = read_arguments(p, argc, argv, set_option);
 	}
-	return rv != 0 ? rv : finish(p);
+	if (rv == 0) {
+		rv = finish(p);
+		if (rv != 0) {
+			options_name_file(&p->options, p->err);
+		}
+	}
+	return rv;
 }
 
 /* Translates the arguments from mount(8) into a command line, and parses it. */

@@ -78,5 +78,11 @@ struct options {
  */
 int options_parse(struct options *out, int argc, char **argv, struct err *err);
 
+/*
+ * Appends the configuration file, if there is one, to an error at start-up. It
+ * may be the source of an option that the user never typed.
+ */
+void options_name_file(const struct options *o, struct err *err);
+
 /* Prints the --help text on stdout. */
 void options_print_help(void);

@@ -209,6 +209,9 @@ static const struct {
 	{-EAGAIN, VERB_JOIN, "that node is still starting; try again"},
 	{-ENOTEMPTY, VERB_JOIN,
 	 "that node belongs to another cluster, or was removed from this one"},
+	{-EADDRNOTAVAIL, VERB_JOIN,
+	 "not all members can reach that address, as with one on loopback; "
+	 "give the node's address in their network"},
 	{-EMLINK, VERB_JOIN, TOO_MANY_MEMBERS},
 	{-EOPNOTSUPP, VERB_JOIN, NO_LEARNERS_YET},
 	{-EMLINK, VERB_PROMOTE, TOO_MANY_MEMBERS},

@@ -515,8 +515,9 @@ static int start(struct app *a, struct err *err)
 	int rv;
 
 	logger_event(logger, LOGGER_INFO, "starting",
-		     "version=%s name=%s data-dir=%s", HUFFLERAFT_VERSION,
-		     o->name, o->data_dir);
+		     "version=%s name=%s data-dir=%s config=%s",
+		     HUFFLERAFT_VERSION, o->name, o->data_dir,
+		     o->config[0] == '\0' ? "none" : o->config);
 	a->started_ms = clock_ms();
 	a->next_report_ms = a->started_ms + SLOW_START_MS;
 	rlimits_warn(logger);
@@ -719,6 +720,7 @@ static int run(struct app *a)
 	} else if (rv != -EINTR || !o->foreground) {
 		/* A signal during a foreground start is no error. */
 		a->exit_reason = err;
+		options_name_file(o, &a->exit_reason);
 	}
 	if (a->exit_reason.exit_status != 0) {
 		log_failure(a);

@@ -23,11 +23,14 @@ extract_example() {
 	[ -s "$WORK/commands" ] && [ -s "$WORK/expected" ]
 }
 
-# The commands start in the root of a checkout that has been built.
+# The commands start in the root of a checkout that has been built, on a machine
+# that is configured for another cluster.
 run_example() {
+	printf 'join = 127.0.0.1:1,127.0.0.1:2\nbootstrap-expect = 2\n' >"$WORK/other.conf"
 	mkdir -p "$WORK/checkout/build/fs" "$WORK/tmp"
 	ln -s "$HUFFLERAFT" "$WORK/checkout/build/fs/huffleraft"
-	(cd "$WORK/checkout" && TMPDIR=$WORK/tmp limit bash -e "$WORK/commands") \
+	(cd "$WORK/checkout" && TMPDIR=$WORK/tmp limit env HUFFLERAFT_CONFIG="$WORK/other.conf" \
+		bash -e "$WORK/commands") \
 		>"$WORK/printed" 2>&1
 	result=$?
 	cat "$WORK/printed"

@@ -366,6 +366,11 @@ uint64_t store_install_count(const struct store *store)
 	return atomic_load(&store->installs);
 }
 
+bool store_waits_for_space(const struct store *store)
+{
+	return atomic_load(&store->waits_for_space);
+}
+
 void store_stop_waiting(struct store *store)
 {
 	atomic_store(&store->closing, true);

@@ -255,6 +255,9 @@ int store_apply(struct store *store, const struct entry *entry,
  */
 void store_stop_waiting(struct store *store) ANY_THREAD;
 
+/* Whether store_apply() is waiting for free disk space. */
+bool store_waits_for_space(const struct store *store) ANY_THREAD;
+
 /*
  * Deletes a limited number of orphan inodes that are older than
  * STORE_ORPHAN_GRACE_MS and not open on this node. Call it after each entry,

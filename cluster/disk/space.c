@@ -1,8 +1,7 @@
 /*
- * Monitors free disk space by calling statvfs(3) in the thread pool. A check
- * runs at the first write after a pause, after SPACE_CHECK_BYTES were written,
- * and every SPACE_PERIOD_MS while the node writes or the disk is full. An idle
- * node does not check.
+ * Monitors free disk space by calling statvfs(3) in the thread pool, every
+ * SPACE_PERIOD_MS and after SPACE_CHECK_BYTES were written. An idle node checks
+ * too, because other programs can fill its disk.
  *
  *    check_done_cb()         space is low and the ballast is reserved
  *      release_work()        releases it
@@ -39,22 +38,11 @@ static void timer_cb(uv_timer_t *timer)
 	start_check(timer->data);
 }
 
-static void schedule_check(struct space *space) ON_LOOP
-{
-	if (!uv_is_active((uv_handle_t *)&space->timer)) {
-		CHECK(uv_timer_start(&space->timer, timer_cb, SPACE_PERIOD_MS,
-				     0) == 0);
-	}
-}
-
 static void report(struct space *space, bool full) ON_LOOP
 {
 	if (full || space->full || space->log_full) {
 		space->full = full;
 		space->config.checked_cb(space->config.ctx);
-	}
-	if (full || space->log_full) {
-		schedule_check(space);
 	}
 }
 
@@ -164,8 +152,6 @@ static void start_check(struct space *space)
 		return;
 	}
 	space->written_bytes = 0;
-	space->checked_ms = uv_now(&space->config.loop->uv);
-	(void)uv_timer_stop(&space->timer);
 	job_start(&space->job, space->config.loop, check_work, check_done_cb);
 }
 
@@ -174,6 +160,8 @@ void space_init(struct space *space, const struct space_config *config)
 	*space = (struct space){.config = *config};
 	CHECK(uv_timer_init(&space->config.loop->uv, &space->timer) == 0);
 	space->timer.data = space;
+	CHECK(uv_timer_start(&space->timer, timer_cb, SPACE_PERIOD_MS,
+			     SPACE_PERIOD_MS) == 0);
 	/* A released ballast means that the disk was full. */
 	space->full = config->ballast->state == BALLAST_RELEASED;
 	start_check(space);
@@ -182,12 +170,8 @@ void space_init(struct space *space, const struct space_config *config)
 void space_add_written(struct space *space, size_t bytes)
 {
 	space->written_bytes += bytes;
-	if (space->written_bytes >= SPACE_CHECK_BYTES ||
-	    uv_now(&space->config.loop->uv) >=
-		    space->checked_ms + SPACE_PERIOD_MS) {
+	if (space->written_bytes >= SPACE_CHECK_BYTES) {
 		start_check(space);
-	} else if (!space->job.running && !space->closing) {
-		schedule_check(space);
 	}
 }
 

@@ -46,7 +46,6 @@ struct space {
 	bool full;
 	bool log_full;
 	uint64_t written_bytes; /* Written since the last check. */
-	uint64_t checked_ms;    /* When the last check started. */
 
 	/* Owned by the pool thread while the job is running. */
 	uint64_t measured_bytes;
@@ -58,7 +57,7 @@ struct space {
 /* Initialises the monitor and starts the first check. */
 void space_init(struct space *space, const struct space_config *config) ON_LOOP;
 
-/* Accounts for bytes that are about to be written, and schedules a check. */
+/* Accounts for bytes that are about to be written. */
 void space_add_written(struct space *space, size_t bytes) ON_LOOP;
 
 /*

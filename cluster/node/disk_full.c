@@ -6,7 +6,10 @@ enum { ATTEMPT_TIMEOUTS = 30 };
 
 bool disk_full_here(const struct disk_full *d)
 {
-	return d->replica->log_full || d->space->full;
+	return d->replica->log_full || d->space->full ||
+	       (d->replica->phase == REPLICA_RUNNING &&
+		store_waits_for_space(d->replica->store)) ||
+	       snapshot_receiver_lacks_space(d->receiver);
 }
 
 static ON_LOOP bool peer_is_full(const struct disk_full *d, uint64_t id)

@@ -12,17 +12,22 @@
 
 #include "cluster/disk/space.h"
 #include "cluster/replica/replica.h"
+#include "cluster/snapshot/receive.h"
 
 struct disk_full {
 	/* Constant; the caller sets them. */
 	struct replica *replica;
 	struct space *space;
+	const struct snapshot_receiver *receiver;
 
 	bool announced;       /* The state that the log and the peers know. */
 	uint64_t transfer_ms; /* The last leadership transfer; or 0. */
 };
 
-/* Whether this node's own disk is full. */
+/*
+ * Whether this node's own disk is full. A failed write counts too, because its
+ * partial file is removed, and the disk then seems to have room.
+ */
 bool disk_full_here(const struct disk_full *d) ON_LOOP;
 
 /* Whether the disks of other members make the leader refuse writes. */

@@ -302,6 +302,7 @@ void wiring_init(struct node *node)
 	node->superseded.quarantine = &node->quarantine;
 	node->disk_full.replica = r;
 	node->disk_full.space = &node->space;
+	node->disk_full.receiver = &node->receiver;
 	node->identity.settings = (struct wire_settings){
 		.election_timeout_ms = node->config.election_timeout_ms,
 		.value_max_bytes = node->config.value_max_bytes,

@@ -22,6 +22,7 @@
 #include "cluster/disk/file.h"
 #include "cluster/snapshot/receive.h"
 #include "store/base/check.h"
+#include "store/base/disk.h"
 
 enum {
 	QUEUE_BYTES_MAX = 4 * WIRE_SNAPSHOT_WINDOW_BYTES,
@@ -237,6 +238,10 @@ static void abandon(struct snapshot_receiver *r, int rv) ON_LOOP
 	if (r->job.running || r->installing) {
 		return; /* The files are in use. */
 	}
+	if (disk_is_full(rv)) {
+		r->unfit_index = r->index;
+		r->unfit_bytes = r->written;
+	}
 	logger_event(r->config.logger, LOGGER_WARNING, "checkpoint-abandoned",
 		     "peer=%016llx reason=\"%s\"", (unsigned long long)r->peer,
 		     strerror(-rv));
@@ -281,6 +286,9 @@ static void write_done_cb(struct job *job, int rv) ON_LOOP
 	} else if (r->complete) {
 		job_start(&r->job, r->config.loop, verify_work, verify_done_cb);
 	} else {
+		if (r->written > r->unfit_bytes + WIRE_SNAPSHOT_WINDOW_BYTES) {
+			r->unfit_index = 0; /* There is more space now. */
+		}
 		send_ack(r, r->written);
 		start_writing(r);
 	}
@@ -345,6 +353,7 @@ static void on_begin(struct snapshot_receiver *r, const struct peer *peer,
 		send_ack(r, WIRE_ACK_END);
 		return;
 	}
+	r->index = m->snapshot.index;
 	r->active = true;
 	r->aborted = false;
 	r->ended = false;
@@ -389,6 +398,12 @@ void snapshot_receiver_peer_lost(struct snapshot_receiver *r, uint64_t peer)
 	if (r->active && r->peer == peer && !r->ended) {
 		abandon(r, -ECONNRESET);
 	}
+}
+
+bool snapshot_receiver_lacks_space(const struct snapshot_receiver *r)
+{
+	return r->unfit_index != 0 &&
+	       r->config.wanted_cb(r->config.ctx, r->unfit_index);
 }
 
 void snapshot_receiver_init(struct snapshot_receiver *r,

@@ -42,11 +42,16 @@ struct snapshot_receiver {
 	struct snapshot_receiver_config config;
 	bool closing;
 
+	/* The last snapshot that filled the disk, and after how many bytes. */
+	uint64_t unfit_index; /* 0: none. */
+	uint64_t unfit_bytes;
+
 	/* The current transfer, from BEGIN until installed or removed. */
 	bool active;
 	uint64_t peer;
 	uint64_t epoch;
 	uint64_t stream;
+	uint64_t index;
 	struct snapshot_frame *queue; /* Frames that wait for the worker. */
 	size_t queue_bytes;
 	struct job job;
@@ -91,3 +96,6 @@ void snapshot_receiver_peer_lost(struct snapshot_receiver *r,
 
 /* Completes received_cb. On a negative errno, the snapshot is removed. */
 void snapshot_receiver_installed(struct snapshot_receiver *r, int rv) ON_LOOP;
+
+/* Whether this node needs a snapshot, and the last one did not fit its disk. */
+bool snapshot_receiver_lacks_space(const struct snapshot_receiver *r) ON_LOOP;

@@ -111,6 +111,7 @@ struct store {
 	atomic_uint_fast64_t orphan_bytes;
 	atomic_uint_fast64_t orphan_inodes;
 	atomic_uint_fast64_t sweeps; /* Orphans deleted so far. */
+	atomic_bool waits_for_space;
 
 	atomic_uint_fast64_t installs; /* Written by store_replace(). */
 	atomic_uint views;             /* Open views and directories. */

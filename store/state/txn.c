@@ -560,6 +560,7 @@ static int write_batch(struct store *store, const struct db_batch *batch)
 
 	for (;;) {
 		rv = db_write(store->newest.database->db, batch, &err);
+		atomic_store(&store->waits_for_space, rv == -ENOSPC);
 		if (rv != -ENOSPC) {
 			return store_note_error(store, rv, &err);
 		}

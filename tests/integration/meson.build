@@ -26,9 +26,11 @@ quick_tests = {
   'cluster/expiry': [],
   'admin/export': [],
   'cluster/failover': ['2'], # Rounds.
+  'admin/foreign_config': [],
   'admin/fstab': [],
   'faults/full_disk': [],
   'faults/full_flush': [],
+  'faults/full_idle': [],
   'admin/health': [],
   'posix/hidden_callers': [],
   'admin/huffctl': [],

@@ -510,8 +510,7 @@ need_bad_disk() {
 
 # fill_disk_leaving MEBIBYTES: grows an unrelated file until $DISK has only that
 # much free space. Succeeds once the node has released its ballast and that
-# space is taken too. Call it repeatedly: the node checks its free space only
-# when it is written to.
+# space is taken too. Call it repeatedly, until the node has done that.
 fill_disk_leaving() {
 	given=$(find "$DATA/ballast" -empty)
 	free=$(df --output=avail -m "$DISK" | tail -n 1)

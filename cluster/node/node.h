@@ -330,8 +330,9 @@ struct node_status {
 	bool saving_vote;      /* The event loop waits for the disk. */
 	struct node_delays delays;
 	struct node_quota quota;
-	bool in_snapshot;  /* It receives or installs a snapshot. */
-	bool cluster_full; /* The disks of other members block writes. */
+	bool in_snapshot;    /* It receives or installs a snapshot. */
+	bool snapshot_unfit; /* That is why `disk_full` is set. */
+	bool cluster_full;   /* The disks of other members block writes. */
 	/*
 	 * The node has no data, and nothing indicates that it should have any.
 	 * Only then is its empty tree true without a read barrier.

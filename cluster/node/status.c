@@ -54,6 +54,8 @@ static ON_LOOP void set_state(struct node *node, enum node_state role)
 	} else {
 		out->state = repairing ? NODE_REPAIRING : role;
 	}
+	out->disk_full = disk_full_here(&node->disk_full);
+	out->snapshot_unfit = snapshot_receiver_lacks_space(&node->receiver);
 	out->cluster_id = node->identity.cluster_id;
 	out->cluster_version =
 		out->cluster_id == 0 ? 0 : node->identity.cluster_version;
@@ -246,7 +248,6 @@ void status_publish(struct node *node, const struct consensus_view *view,
 	explain_membership(node, view, &out->membership);
 	out->leader_id = view->leader;
 	out->term = view->term;
-	out->disk_full = disk_full_here(&node->disk_full);
 	out->cluster_full = disk_full_elsewhere(&node->disk_full, view);
 	out->in_snapshot =
 		node->receiver.active && leader_stored(node) > view->last;

@@ -180,7 +180,13 @@ static void examine_member(struct health *h, const struct node_status *s)
 
 static void examine_disk(struct health *h, const struct node_status *s)
 {
-	if (s->disk_full) {
+	if (s->snapshot_unfit) {
+		problem_set(
+			add(h), PROBLEM_DISK_FULL,
+			"a snapshot that this node needs does not fit its disk");
+		advise(h,
+		       "free more space than db-bytes in the leader's .status");
+	} else if (s->disk_full) {
 		problem_set(add(h), PROBLEM_DISK_FULL,
 			    "this node's disk has only %" PRIu64 " bytes free",
 			    s->disk_free_bytes);

@@ -83,9 +83,13 @@ int revalidate_name(struct revalidator *reval, uint64_t parent,
 	size_t len;
 	int rv;
 
-	if (cached != 0 && set_path(reval, cached) == 0) {
-		/* After a failure, the directory is merely dropped. */
-		(void)helper_call(&reval->helper, reval->request);
+	/*
+	 * The kernel cannot move the directory during another rename. After any
+	 * other failure, the directory is merely dropped.
+	 */
+	if (cached != 0 && set_path(reval, cached) == 0 &&
+	    helper_call(&reval->helper, reval->request) == -ESTALE) {
+		return -ESTALE;
 	}
 	rv = set_path(reval, parent);
 	if (rv != 0) {

@@ -48,7 +48,8 @@ void revalidate_close(struct revalidator *reval);
  * mounts and working directories inside.
  *
  * Errors: -EIDRM if `parent` no longer exists; -EXDEV if the path leaves our
- * file system; those of dir_path_find(), helper_call() and the path walk.
+ * file system; -ESTALE if the kernel cannot move the directory now; those of
+ * dir_path_find(), helper_call() and the path walk.
  */
 int revalidate_name(struct revalidator *reval, uint64_t parent,
 		    const char *name, uint64_t cached);

@@ -183,17 +183,22 @@ static bool is_for(const struct call *call, enum call_action action,
 }
 
 /*
- * Only the call's target is in the scratch directory. A live directory is not,
- * because the kernel would move it there.
+ * The scratch directory has only the call's target, and the placeholder for a
+ * rename. It has no live directory, because the kernel would move that there.
  */
 static int look_up_scratch(struct answers *answers, const char *name,
 			   struct inode *out) REQUIRES(answers->lock)
 {
 	const struct call *call = answers->call;
-	int rv = strtoull(name, NULL, 10) == call->target
-			 ? get_inode(answers, call->target, out)
-			 : -ENOENT;
+	int rv = -ENOENT;
 
+	if (call->action == CALL_MOVE && strcmp(name, CALLS_MOVED_NAME) == 0) {
+		*out = new_placeholder(answers);
+		return 0;
+	}
+	if (strtoull(name, NULL, 10) == call->target) {
+		rv = get_inode(answers, call->target, out);
+	}
 	return rv == 0 && S_ISDIR(out->mode) && out->parent != 0 ? -ENOENT : rv;
 }
 
@@ -209,7 +214,8 @@ static int look_up_to_create(struct answers *answers, struct inode *out)
 	if (rv == 0 && out->ino == call->ino) {
 		answers->refusal = known_hide(
 			answers->known, call->target, call->ino, call->revision,
-			files_have_handle(answers->files, call->ino, false));
+			files_have_handle(answers->files, call->ino, false),
+			call->insists);
 		rv = answers->refusal == 0 ? -ENOENT : 0;
 	}
 	answers->prepared = rv == -ENOENT;
@@ -227,7 +233,8 @@ static int look_up(struct answers *answers, const struct fuse_in_header *in,
 		rv = get_inode(answers, SCRATCH_INO, &inode);
 	} else if (in->nodeid == SCRATCH_INO) {
 		rv = look_up_scratch(answers, name, &inode);
-	} else if (is_for(answers->call, CALL_CREATE, in, name)) {
+	} else if (is_for(answers->call, CALL_CREATE, in, name) ||
+		   is_for(answers->call, CALL_MOVE, in, name)) {
 		rv = look_up_to_create(answers, &inode);
 	} else {
 		rv = answers_look_up(answers, in->nodeid, name, &inode);
@@ -266,6 +273,19 @@ static int create(struct answers *answers, const struct fuse_in_header *in,
 		inode = new_placeholder(answers);
 	}
 	return fill_entry(answers, in, &inode, out);
+}
+
+static int rename_placeholder(struct answers *answers,
+			      const struct fuse_in_header *in)
+	REQUIRES(answers->lock)
+{
+	if (answers->call->action != CALL_MOVE || in->nodeid != SCRATCH_INO ||
+	    !answers->prepared) {
+		return -EPERM;
+	}
+	answers->prepared = false;
+	known_unhide(answers->known);
+	return 0;
 }
 
 /*
@@ -346,6 +366,8 @@ static int dispatch(struct answers *answers, const struct fuse_in_header *in,
 		return create(answers, in,
 			      name_of(in, len, sizeof(struct fuse_mkdir_in)),
 			      out);
+	case FUSE_RENAME2:
+		return rename_placeholder(answers, in);
 	case FUSE_UNLINK:
 	case FUSE_RMDIR:
 		return remove_name(answers, in, name_of(in, len, 0));

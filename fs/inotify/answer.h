@@ -6,8 +6,8 @@
  * Replies describe the local store, with three exceptions:
  *
  *   - a new name is hidden if known.h allows it, so that it can be "created";
- *   - a name is created and deleted as a placeholder, an inode that exists only
- *     for that call, so that the kernel changes no real inode;
+ *   - a name is created, renamed and deleted as a placeholder, an inode that
+ *     exists only for that call, so that the kernel changes no real inode;
  *   - a deleted inode gets made-up attributes, unless it is still open.
  *
  * All timeouts are 0, so the kernel asks again before another program can use

@@ -137,7 +137,7 @@ static int modify(const char *path)
 	return checked(close(fd));
 }
 
-static int act(int fd, const struct call *call)
+static int act(int fd, int scratch_fd, const struct call *call)
 {
 	char self[SHORT_PATH_MAX];
 
@@ -150,6 +150,9 @@ static int act(int fd, const struct call *call)
 		return checked(S_ISDIR(call->type)
 				       ? mkdirat(fd, call->name, 0)
 				       : mknodat(fd, call->name, S_IFREG, 0));
+	case CALL_MOVE:
+		return checked(renameat2(scratch_fd, CALLS_MOVED_NAME, fd,
+					 call->name, RENAME_NOREPLACE));
 	case CALL_DELETE:
 		return remove_name(fd, call->name, call->type);
 	case CALL_MODIFY:
@@ -174,7 +177,7 @@ static int run(const char *mountpoint, dev_t device, const struct call *call)
 		fd = call->path[0] == '\0' ? open_by_number(scratch_fd, call)
 					   : open_beneath(root_fd, call->path);
 	}
-	rv = fd < 0 ? fd : act(fd, call);
+	rv = fd < 0 ? fd : act(fd, scratch_fd, call);
 	close_if_open(fd);
 	close_if_open(scratch_fd);
 	close_if_open(root_fd);

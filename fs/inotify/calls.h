@@ -21,11 +21,15 @@
 /* The helper's argv[0]. */
 #define CALLS_HELPER_NAME "huffle-inotify"
 
+/* The name in the scratch directory that CALL_MOVE renames. */
+#define CALLS_MOVED_NAME "moved"
+
 enum { CALLS_SCRATCH_NAME_LEN = COMMAND_NAME_MAX + 1 };
 
 enum call_action {
 	/* On a name in the target, which is a directory. */
 	CALL_CREATE, /* mknod or mkdir: IN_CREATE */
+	CALL_MOVE,   /* rename out of the scratch directory: IN_MOVED_TO */
 	CALL_DELETE, /* unlink or rmdir: IN_DELETE */
 	/* On the target itself. */
 	CALL_MODIFY, /* open, fallocate, close: IN_MODIFY, IN_CLOSE_WRITE */
@@ -39,13 +43,20 @@ struct call {
 	uint32_t target_type;
 	const char *path; /* Of the target, as in "./a"; empty: by number. */
 
-	const char *name; /* For CALL_CREATE and CALL_DELETE; else empty. */
+	const char *name; /* For a call on a name; else empty. */
+	bool insists;     /* See known_hide(). */
 
 	/* The inode that has changed, and when. */
 	uint32_t type;
 	uint64_t ino;
 	uint64_t revision;
 };
+
+/* Returns true if the call needs the kernel to take its name for absent. */
+static inline bool calls_adds_name(enum call_action action)
+{
+	return action == CALL_CREATE || action == CALL_MOVE;
+}
 
 /*
  * Has the helper make the call on the mount of `device`. Errors: -ENODEV if

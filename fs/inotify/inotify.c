@@ -447,7 +447,7 @@ int inotify_note_lookup(struct inotify *inotify, const struct request *r,
 	}
 	use.by_helper = invalidate_is_helper(inotify->invalidator, r->tid);
 	if (!use.by_helper && known_is_recent(&inotify->replay.known, inode)) {
-		use.held = caller_may_hold_path(r->tid);
+		use.held = caller_may_hold_path(r->tid, S_ISLNK(inode->mode));
 		*cache_s = 0; /* Each use of the name must be seen. */
 	}
 	return known_add(&inotify->replay.known, inode, use) ? 0 : -ESTALE;

@@ -214,8 +214,20 @@ static bool is_held(const struct known *known, const struct known_inode *record,
 		(record->first < revision || known->moved >= revision));
 }
 
+/* A program opens the target of a symbolic link, not the link. */
+static bool is_busy(const struct known_inode *record, bool is_open,
+		    bool insists)
+{
+	const uint64_t quiet_ms = clock_ms() - record->looked_up_ms;
+
+	if (S_ISLNK(record->type) || (insists && quiet_ms < KNOWN_POLLED_MS)) {
+		return false;
+	}
+	return is_open || quiet_ms < KNOWN_QUIET_MS;
+}
+
 int known_hide(struct known *known, uint64_t parent, uint64_t ino,
-	       uint64_t revision, bool is_open)
+	       uint64_t revision, bool is_open, bool insists)
 {
 	const struct known_inode *record;
 	int rv = 0;
@@ -225,8 +237,7 @@ int known_hide(struct known *known, uint64_t parent, uint64_t ino,
 	if (record != NULL && record->last >= revision) {
 		if (is_held(known, record, revision)) {
 			rv = -EEXIST;
-		} else if (is_open ||
-			   clock_ms() < record->looked_up_ms + KNOWN_QUIET_MS) {
+		} else if (is_busy(record, is_open, insists)) {
 			rv = -EBUSY;
 		} else {
 			known->hidden.parent = parent;

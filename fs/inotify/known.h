@@ -3,11 +3,12 @@
  * FORGET. Only those can have an inotify watch. A record is a tenth of the size
  * of the kernel's inode, and lives as long.
  *
- * The kernel raises IN_CREATE only for a name that it takes to be absent. If a
- * program has already looked the new name up, the helper must hide it: answer
- * its own LOOKUP with ENOENT, so that the kernel drops the cached name. That
- * would detach mounts at or below the name, and mark working directories and
- * open files as deleted. So the records also say how recent names were used.
+ * The helper can raise IN_CREATE and IN_MOVED_TO only for a name that the
+ * kernel takes to be absent. If a program has already looked the new name up,
+ * the helper must hide it: answer its own LOOKUP with ENOENT, so that the
+ * kernel drops the cached name. That would detach mounts at or below the name,
+ * and mark working directories and open files as deleted. So the records also
+ * say how recent names were used.
  *
  * Thread: any.
  */
@@ -24,6 +25,7 @@
 enum {
 	/* By then, an open(2) that has looked a name up has sent its OPEN. */
 	KNOWN_QUIET_MS = 10,
+	KNOWN_POLLED_MS = 40,  /* See known_hide(). */
 	KNOWN_GETATTR_MS = 50, /* See known_await_getattr(). */
 };
 
@@ -92,8 +94,13 @@ size_t known_list(struct known *known, uint64_t **out);
 /*
  * Begins to hide the name that `ino` got in `parent` at `revision`. The helper
  * must hold the directory's lock, so that no program can newly cache the name.
+ *
+ * A file that programs keep opening is never quiet. A caller that has tried for
+ * KNOWN_POLLED_MS `insists`, and the name is then hidden if it was looked up in
+ * that time. /proc shows the descriptors that are open just then as deleted.
+ *
  * Errors: -EEXIST if the name may be in use; -EBUSY if it is in use for now.
  */
 int known_hide(struct known *known, uint64_t parent, uint64_t ino,
-	       uint64_t revision, bool is_open);
+	       uint64_t revision, bool is_open, bool insists);
 void known_unhide(struct known *known);

@@ -93,7 +93,7 @@ static bool is_obsolete(struct replay *replay, const struct change *change,
 				 &inode);
 
 	if (rv == -ENOENT) {
-		return action != CALL_CREATE && action != CALL_DELETE;
+		return !calls_adds_name(action) && action != CALL_DELETE;
 	}
 	return rv != 0 || inode.ino != change->ino || action == CALL_DELETE;
 }
@@ -129,7 +129,7 @@ static int locate(struct replay *replay, const struct change *change,
 	if (change->parent != 0 && is_obsolete(replay, change, call->action)) {
 		return -EALREADY;
 	}
-	if (call->action == CALL_CREATE || call->action == CALL_DELETE) {
+	if (calls_adds_name(call->action) || call->action == CALL_DELETE) {
 		call->target = change->parent;
 		call->target_type = S_IFDIR;
 		call->name = change->name;
@@ -151,7 +151,7 @@ static int locate(struct replay *replay, const struct change *change,
 }
 
 static int attempt(struct replay *replay, const struct change *change,
-		   enum call_action action)
+		   enum call_action action, bool insists)
 {
 	struct call call = {
 		.action = action,
@@ -159,6 +159,7 @@ static int attempt(struct replay *replay, const struct change *change,
 		.target_type = change->type,
 		.path = replay->path,
 		.name = "",
+		.insists = insists,
 		.type = change->type,
 		.ino = change->ino,
 		.revision = change->revision,
@@ -194,20 +195,32 @@ static bool is_transient(enum call_action action, int error)
 	       error == -ENOMEM;
 }
 
+/* Returns true for the new name of a renamed file, link, FIFO or socket. */
+static bool moves_file(const struct change *change)
+{
+	return change->op == EVENT_MOVED_TO && !S_ISDIR(change->type);
+}
+
 /* Returns false if the event is due but could not be raised. */
 static bool raise_event(struct replay *replay, const struct change *change,
 			enum call_action action)
 {
 	struct pollfd cancel = {.fd = replay->helper.cancel_fd,
 				.events = POLLIN};
+	const bool may_insist = moves_file(change) && calls_adds_name(action);
+	unsigned busy_ms = 0;
 	unsigned failures = 0;
 	int rv = 0;
 
 	while (!atomic_load(&replay->cancelled)) {
-		rv = attempt(replay, change, action);
+		const bool insists = may_insist && busy_ms >= KNOWN_POLLED_MS;
+
+		rv = attempt(replay, change, action, insists);
 		if (rv == -EBUSY &&
-		    clock_ms() < change->read_ms + REPLAY_BUSY_MS) {
+		    ((may_insist && !insists) ||
+		     clock_ms() < change->read_ms + REPLAY_BUSY_MS)) {
 			(void)poll(&cancel, 1, BUSY_PAUSE_MS);
+			busy_ms += BUSY_PAUSE_MS;
 		} else if (rv == -EPIPE) {
 			/* No other event can be raised meanwhile either. */
 			(void)poll(&cancel, 1, RESTART_PAUSE_MS);
@@ -285,6 +298,10 @@ static void replay_created(struct replay *replay, const struct change *change)
 	const bool may_hide = !change->is_local ||
 			      known_type(&replay->known, change->ino) == 0;
 
+	/* First, because a program that reacts to one can prevent the other. */
+	if (may_hide && moves_file(change)) {
+		(void)raise_event(replay, change, CALL_MOVE);
+	}
 	if (!may_hide || !raise_event(replay, change, CALL_CREATE) ||
 	    S_ISREG(change->type)) {
 		replay_written(replay, change);

@@ -521,7 +521,21 @@ bool caller_is_opening(pid_t tid)
 	return call.number == SYS_openat || call.number == SYS_openat2;
 }
 
-bool caller_may_hold_path(pid_t tid)
+/* Returns true if the call is open(2) or openat(2), and sets *flags. */
+static bool get_open_flags(const struct caller_syscall *call,
+			   unsigned long *flags)
+{
+#ifdef SYS_open
+	if (call->number == SYS_open) {
+		*flags = call->args[1];
+		return true;
+	}
+#endif
+	*flags = call->args[2];
+	return call->number == SYS_openat;
+}
+
+bool caller_may_hold_path(pid_t tid, bool is_link)
 {
 	static const long passing_calls[] = {
 #ifdef SYS_stat
@@ -536,18 +550,28 @@ bool caller_may_hold_path(pid_t tid)
 		SYS_listxattr,  SYS_llistxattr, SYS_inotify_add_watch,
 	};
 	struct caller_syscall call;
+	unsigned long flags;
 
 	if (!caller_get_syscall(tid, &call) &&
 	    !find_syscall(tid, true, &call)) {
 		return true;
+	}
+	if (get_open_flags(&call, &flags)) {
+		return is_link ? (flags & O_PATH) != 0 &&
+					 (flags & O_NOFOLLOW) != 0
+			       : (flags & (O_PATH | O_DIRECTORY)) != 0;
+	}
+	if (is_link) {
+		return call.number == SYS_openat2 ||
+		       call.number == SYS_open_tree ||
+		       call.number == SYS_move_mount;
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(passing_calls); i++) {
 		if (call.number == passing_calls[i]) {
 			return false;
 		}
 	}
-	return call.number != SYS_openat ||
-	       (call.args[2] & (O_PATH | O_DIRECTORY)) != 0;
+	return true;
 }
 
 bool caller_may_use_offset(pid_t tid)

@@ -89,8 +89,10 @@ bool caller_is_opening(pid_t tid);
  * which the kernel uses the path for at most a file that the daemon has opened.
  * Other calls may leave a working directory or a mount there. Unlike its
  * neighbours, this waits for a thread that is still running.
+ *
+ * If the path `is_link`, only calls that can stop at a symbolic link count.
  */
-bool caller_may_hold_path(pid_t tid);
+bool caller_may_hold_path(pid_t tid, bool is_link);
 
 /* Returns true if the thread is visibly in the daemon's mount namespace. */
 bool caller_shares_mounts(pid_t tid);

@@ -23,6 +23,11 @@ written() {
 	echo "MODIFY $1;CLOSE_WRITE $1"
 }
 
+# renamed PATH: prints the events of a regular file's new name.
+renamed() {
+	echo "MOVED_TO $1;CREATE $1;$(written "$1")"
+}
+
 # ---- A watch on a directory ---------------------------------------------
 
 check "a directory is created" limit mkdir "$M1/d"
@@ -34,14 +39,18 @@ check "chmod" raises 'chmod 4755 d/f' "ATTRIB d/f"
 check "a write to a set-user-ID file" raises 'echo 3 >>d/f' "$(written d/f)"
 check "which keeps its mode" is 4755 limit stat -c %a "$M2/d/f"
 check "rename" raises 'mv d/f "d/g h"' \
-	"DELETE d/f;CREATE d/g h;$(written "d/g h")"
+	"DELETE d/f;$(renamed "d/g h")"
 check "a name is in use" holds "$M2/d/g h" "$(printf '2\n3')"
 check "another file is created" raises 'echo 4 >d/f' "CREATE d/f;$(written d/f)"
 check "a rename replaces that name" raises_late 'mv d/f "d/g h"' : \
-	"DELETE d/f;CREATE d/g h;$(written "d/g h")"
+	"DELETE d/f;$(renamed "d/g h")"
 check "delete" raises 'rm "d/g h"' "DELETE d/g h"
 check "symlink" raises 'ln -s /etc d/link' "CREATE d/link"
 check "its owner" raises 'chown -h 1 d/link' "ATTRIB d/link"
+check "a link is renamed, and read at once" raises_late 'mv d/link d/link2' \
+	'limit ls "$M2/d/link2/" >/dev/null' "DELETE d/link;MOVED_TO d/link2;CREATE d/link2"
+check "it is moved out" raises 'mv d/link2 link' "DELETE d/link2"
+check "it is moved in" raises 'mv link d' "MOVED_TO d/link;CREATE d/link"
 check "FIFO" raises 'mkfifo d/fifo' "CREATE d/fifo"
 check "mkdir" raises 'mkdir d/sub' "CREATE,ISDIR d/sub"
 check "rmdir" raises 'rmdir d/sub' "DELETE,ISDIR d/sub"
@@ -59,8 +68,8 @@ check "a burst of writes is made" before_replay \
 check "it is merged into one or two" eval \
 	'take_events | grep -xE "($(written d/t);?){1,2}"'
 check "a directory that is already gone" raises_late \
-	'rm d/link d/fifo d/t; rmdir d/local d' : \
-	"DELETE d/link;DELETE d/fifo;DELETE d/t;DELETE,ISDIR d/local;DELETE_SELF d/"
+	'mv d/t d/u; rm d/link d/fifo d/u; rmdir d/local d' : \
+	"DELETE d/t;MOVED_TO d/u;CREATE d/u;DELETE d/link;DELETE d/fifo;DELETE d/u;DELETE,ISDIR d/local;DELETE_SELF d/"
 
 # ---- A watch on a file --------------------------------------------------
 
@@ -133,9 +142,18 @@ check "an open file is not dropped" raises_late 'echo 1 >e/f' \
 	'exec 5<"$M2/e/f"' "$(written e/f)"
 check "it keeps its path" is "$M2/e/f" readlink "/proc/$$/fd/5"
 check "its new name is not in use" raises 'mv e/f e/g' \
-	"DELETE e/f;CREATE e/g;$(written e/g)"
+	"DELETE e/f;$(renamed e/g)"
 check "it is deleted" raises 'rm e/g' "DELETE e/g"
 check "it stays readable" is 1 limit cat "/proc/$$/fd/5"
+exec 5<&-
+
+check "a file to rename is created" raises 'echo 2 >file' ""
+check "a mount on its new name is not dropped" raises_late 'mv file e/m' \
+	'limit mount --bind "$WORK/list" "$M2/e/m"' ""
+check "that mount stays" limit umount "$M2/e/m"
+check "nor is a renamed file that stays open" raises_late 'mv e/m e/n' \
+	'exec 5<"$M2/e/n"' "DELETE e/m;$(written e/n)"
+check "it keeps its new path" is "$M2/e/n" readlink "/proc/$$/fd/5"
 exec 5<&-
 
 # ---- The helper ---------------------------------------------------------

@@ -46,6 +46,13 @@ if [ -z "$SANITIZER" ]; then
 	sed 's/^/# /' "$OUTPUT"
 	check "a reader does not prevent IN_CREATE" run_case read_first
 fi
+for kind in link file; do
+	for readers in 1 4; do
+		check "$readers busy readers of a $kind prevent no event of a rename" \
+			run_case busy_readers "$kind" "$readers"
+		sed 's/^/# /' "$OUTPUT"
+	done
+done
 check "names are right while both nodes change them" \
 	run_case names 20 "$SEED" "$CACHES"
 sed 's/^/# /' "$OUTPUT"

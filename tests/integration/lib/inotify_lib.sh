@@ -30,7 +30,7 @@ watch_paths() {
 	limit mkdir -p "$M1/marks" && limit ls "$M2/marks" >/dev/null || return 1
 	: >"$WORK/watcher"
 	(cd "$M2" && exec inotifywait --monitor --format '%e %w%f' \
-		-e create,modify,close_write,attrib,delete,delete_self \
+		-e create,moved_to,moved_from,modify,close_write,attrib,delete,delete_self \
 		marks "$@") >>"$EVENTS" 2>>"$WORK/watcher" &
 	WATCHER=$!
 	track_pid "$WATCHER"

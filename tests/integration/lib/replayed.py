@@ -7,6 +7,7 @@ node with the option, and THERE is the same directory on another node.
 import ctypes
 import errno
 import fcntl
+import itertools
 import mmap
 import os
 import random
@@ -21,7 +22,7 @@ import time
 
 HERE, THERE = sys.argv[2:4]
 MODIFY, ATTRIB, CLOSE_WRITE, MOVED = 0x2, 0x4, 0x8, 0xC0
-CREATE, DELETE, DELETE_SELF = 0x100, 0x200, 0x400
+MOVED_TO, CREATE, DELETE, DELETE_SELF = 0x80, 0x100, 0x200, 0x400
 CHANGES = MODIFY | ATTRIB | CLOSE_WRITE | MOVED | CREATE | DELETE
 NAMES = ["a", "b", "c"]
 WAIT_SECONDS = 30
@@ -238,6 +239,37 @@ def read_first():
         write(f"{THERE}/f{i}", b"x")
         assert state_of(f"{HERE}/d{i}/f") and state_of(f"{HERE}/f{i}")
         watcher.expect([f"d{i}", f"f{i}"])
+
+
+def busy_readers(kind, readers):
+    """Readers of a name do not prevent the events of a rename over it."""
+    def publish(i):
+        if kind == "link":
+            os.mkdir(f"{THERE}/v{i}")
+            write(f"{THERE}/v{i}/key", b"value")
+            os.symlink(f"v{i}", f"{THERE}/new")
+        else:
+            write(f"{THERE}/new", b"value")
+        os.rename(f"{THERE}/new", f"{THERE}/data")
+
+    def read():
+        with open(path, "rb") as f:
+            assert f.read() == b"value"
+        if kind == "link":
+            assert os.listdir(f"{HERE}/data") == ["key"]
+
+    def replace():
+        publish(next(versions))
+        for watcher, mask in watchers:
+            watcher.expect(["data"], mask)
+
+    path = f"{HERE}/data/key" if kind == "link" else f"{HERE}/data"
+    versions = itertools.count()
+    watchers = [(Watcher(), mask) for mask in (MOVED_TO, CREATE)]
+    for watcher, mask in watchers:
+        watcher.add(HERE, mask)
+    replace()
+    run_threads(3, replace, *[read] * int(readers))
 
 
 def delay(limit_ms):

@@ -65,7 +65,7 @@ static bool look_up(struct known *known, uint32_t type, uint64_t revision,
 static int hide_later(struct known *known)
 {
 	now_ms += KNOWN_QUIET_MS;
-	return known_hide(known, PARENT, INO, EVENT, false);
+	return known_hide(known, PARENT, INO, EVENT, false, false);
 }
 
 static void an_inode_is_known_until_its_last_forget(void **state)
@@ -83,9 +83,31 @@ static void an_inode_is_known_until_its_last_forget(void **state)
 static void a_name_is_busy_while_it_may_be_open(void **state)
 {
 	assert_true(look_up(*state, S_IFREG, EVENT, false));
-	assert_int_equal(known_hide(*state, PARENT, INO, EVENT, false), -EBUSY);
+	assert_int_equal(known_hide(*state, PARENT, INO, EVENT, false, false),
+			 -EBUSY);
 	assert_int_equal(hide_later(*state), 0);
-	assert_int_equal(known_hide(*state, PARENT, INO, EVENT, true), -EBUSY);
+	assert_int_equal(known_hide(*state, PARENT, INO, EVENT, true, false),
+			 -EBUSY);
+}
+
+static void insisting_hides_a_polled_name_but_no_other_in_use(void **state)
+{
+	assert_true(look_up(*state, S_IFREG, EVENT, false));
+	assert_int_equal(known_hide(*state, PARENT, INO, EVENT, true, true), 0);
+	known_unhide(*state);
+	now_ms += KNOWN_POLLED_MS;
+	assert_int_equal(known_hide(*state, PARENT, INO, EVENT, true, true),
+			 -EBUSY);
+	assert_true(look_up(*state, S_IFREG, EVENT, true));
+	assert_int_equal(known_hide(*state, PARENT, INO, EVENT, true, true),
+			 -EEXIST);
+}
+
+static void a_link_is_never_busy(void **state)
+{
+	assert_true(look_up(*state, S_IFLNK, EVENT, false));
+	assert_int_equal(known_hide(*state, PARENT, INO, EVENT, false, false),
+			 0);
 }
 
 static void only_a_directory_brings_its_use_to_a_new_name(void **state)
@@ -142,6 +164,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(an_inode_is_known_until_its_last_forget),
 		TEST(a_name_is_busy_while_it_may_be_open),
+		TEST(insisting_hides_a_polled_name_but_no_other_in_use),
+		TEST(a_link_is_never_busy),
 		TEST(only_a_directory_brings_its_use_to_a_new_name),
 		TEST(a_directory_is_in_use_once_another_has_moved),
 		TEST(a_lookup_of_a_hidden_name_is_repeated_once),

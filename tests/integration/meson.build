@@ -172,6 +172,7 @@ long_serial_tests = {
   'full_flush_long': ['faults/full_flush', ['35'], 150],
   'huffctl_watch_no_quorum': ['admin/huffctl_watch', ['no_quorum'], 240],
   'hung_disk': ['faults/hung_disk', [], 150],
+  'inotify_programs': ['cluster/inotify_programs', [], 240],
   'inotify_races': ['faults/inotify_races', ['plain'], 400],
   'inotify_races_cache': ['faults/inotify_races', ['cache'], 400],
   'inotify_races_user': ['faults/inotify_races', ['user'], 400],

@@ -17,6 +17,7 @@ fs_lib = static_library(
   'cache/invalidate.c',
   'cache/page_cache.c',
   'cache/revalidate.c',
+  'control/cause.c',
   'control/control.c',
   'control/health.c',
   'control/last_error.c',

@@ -4,6 +4,7 @@
  */
 #include "cluster/huffctl/diagnose.h"
 
+#include <ctype.h>
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -115,6 +116,24 @@ static void examine_margin(struct diagnosis *d)
 	}
 }
 
+/* The daemon's text for the error may end in "; " and a remedy. */
+static void put_unreachable(struct diagnosis *d, const struct report_member *m)
+{
+	const int len = (int)strcspn(m->error, ";");
+	const char *own = strstr(m->error, "; ");
+	char remedy[2 * REPORT_WORD_MAX];
+
+	(void)snprintf(remedy, sizeof(remedy), "%s.",
+		       own != NULL ? own + strlen("; ")
+		       : d->report->has_quorum
+			       ? "start it, check the network, or run "
+				 "\"huffctl member remove\""
+			       : "start it, or check the network");
+	remedy[0] = (char)toupper((unsigned char)remedy[0]);
+	put(d, FINDING_WARNING, remedy, "the %s %s is unreachable%s%.*s",
+	    m->role, report_label(m), len == 0 ? "" : ": ", len, m->error);
+}
+
 static void examine_quorum(struct diagnosis *d)
 {
 	const struct report *r = d->report;
@@ -133,14 +152,7 @@ static void examine_quorum(struct diagnosis *d)
 		const struct report_member *m = &r->members[i];
 
 		if (!m->online) {
-			put(d, FINDING_WARNING,
-			    r->has_quorum
-				    ? "Start it, check the network, or run "
-				      "\"huffctl member remove\"."
-				    : "Start it, or check the network.",
-			    "the %s %s is unreachable%s%s", m->role,
-			    report_label(m), m->error[0] == '\0' ? "" : ": ",
-			    m->error);
+			put_unreachable(d, m);
 		} else if (report_lag(r, m) >= REPORT_LAG_BEHIND) {
 			put(d, FINDING_WARNING,
 			    "If this lasts, run \"huffctl doctor\" on that "

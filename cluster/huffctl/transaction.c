@@ -16,6 +16,7 @@
 #include "cluster/huffctl/replacement.h"
 #include "store/base/check.h"
 #include "store/format/command.h"
+#include "store/format/reserved.h"
 #include "store/format/value.h"
 
 enum {
@@ -138,6 +139,12 @@ static int put_by_rename(const struct arguments *args, const char *value,
 {
 	struct replacement replacement;
 
+	if (reserved_in_root(args->path, strcspn(args->path, "/"))) {
+		return output_fail(ERR_EXIT_FAILURE,
+				   "not applied: \"%s\": this name is reserved "
+				   "for control files",
+				   args->path);
+	}
 	replacement_init(&replacement, args, value, len);
 	return apply(args->mount, (struct control_change){
 					  .action = CONTROL_CALL,

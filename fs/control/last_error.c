@@ -12,6 +12,7 @@
 #include <time.h>
 
 #include "cluster/node/node.h"
+#include "fs/control/cause.h"
 #include "fs/control/control.h"
 #include "fs/control/stale.h"
 #include "store/base/check.h"
@@ -160,12 +161,7 @@ static char *path_of(struct last_errors *last_errors,
 
 /* ---- Reasons ---------------------------------------------------------- */
 
-#define ANY_VERB VERB_N
-#define LOST_FILE_OR_LOCKS                                                     \
-	"the file no longer exists, or this node was disconnected for longer " \
-	"than --session-timeout and has lost its locks"
-#define NO_SUCH_VOTER                                                          \
-	"no voter has this name, or several members have it; use the address"
+#define ANY_VERB         VERB_N
 #define TOO_MANY_MEMBERS "a cluster has at most 9 voters and 15 members"
 #define NO_LEARNERS_YET                                                         \
 	"learners need cluster version 2; upgrade all members and run huffctl " \
@@ -177,47 +173,39 @@ static const struct {
 	enum verb verb;
 	const char *text;
 } fixed_reasons[] = {
-	{-ENOSPC, VERB_SETXATTR,
-	 "not applied: the file has too many extended attributes, "
-	 "--quota-bytes is reached, or other members' disks are full"},
-	{-ENOSPC, ANY_VERB,
-	 "not applied: --quota-bytes or --max-inodes is reached, or other "
-	 "members' disks are full"},
 	{-EFBIG, ANY_VERB,
 	 "not applied: the file would be larger than --max-value-bytes"},
-	{-ESTALE, VERB_WRITE,
-	 LOST_FILE_OR_LOCKS ", or the first write after O_TRUNC used the "
-			    "file's old size as its offset"},
-	{-ESTALE, ANY_VERB, LOST_FILE_OR_LOCKS},
+	{-ESTALE, ANY_VERB,
+	 "this node was disconnected for longer than --session-timeout and has "
+	 "lost its locks and its removed files; open the file again"},
 	{-ENOMEDIUM, ANY_VERB,
-	 "this node has no copy of the cluster's files: it has not received "
-	 "them yet, has lost them, or was removed; see .health"},
+	 "this node has no copy of the cluster's files; see .health"},
 	{-ENOLCK, ANY_VERB, "the limit on the number of locks is reached"},
 	{-EBUSY, VERB_LOCK,
 	 "another node has this SQLite database open in WAL mode, which works "
 	 "on one node at a time; use journal_mode=DELETE"},
 	{-EBUSY, ANY_VERB,
-	 "another membership change is in progress, or the remaining members "
-	 "would have no quorum"},
+	 "not applied: another membership change is in progress; try again"},
 	{-EPERM, VERB_LINK,
 	 "not applied: a file that has a TTL or is ephemeral cannot have a "
 	 "second link"},
-	{-EINVAL, VERB_LEAVE, NO_SUCH_VOTER},
-	{-EINVAL, VERB_TRANSFER, NO_SUCH_VOTER},
 	{-EAGAIN, VERB_TRANSFER,
-	 "that member did not become leader: it is behind or unreachable"},
+	 "that member did not become leader: it is behind; try again"},
+	{-EINVAL, VERB_JOIN, "the name is not HOST:PORT"},
+	{-EEXIST, VERB_JOIN,
+	 "that node is a member already; see huffctl member list"},
+	{-ECONNREFUSED, VERB_JOIN,
+	 "connection refused; start huffleraft there, and check its --listen"},
+	{-EPROTO, VERB_JOIN,
+	 "the program there speaks another protocol; check the port"},
 	{-EAGAIN, VERB_JOIN, "that node is still starting; try again"},
 	{-ENOTEMPTY, VERB_JOIN,
-	 "that node belongs to another cluster, or was removed from this one"},
-	{-EADDRNOTAVAIL, VERB_JOIN,
-	 "not all members can reach that address, as with one on loopback; "
-	 "give the node's address in their network"},
+	 "that node has the data of a cluster; add it with an empty data "
+	 "directory"},
 	{-EMLINK, VERB_JOIN, TOO_MANY_MEMBERS},
 	{-EOPNOTSUPP, VERB_JOIN, NO_LEARNERS_YET},
 	{-EMLINK, VERB_PROMOTE, TOO_MANY_MEMBERS},
 	{-EOPNOTSUPP, VERB_PROMOTE, NO_LEARNERS_YET},
-	{-EINVAL, VERB_PROMOTE,
-	 "no member has this name, or several have it; use the address"},
 	{-EEXIST, VERB_PROMOTE, "that member is a voter already"},
 	{-EHOSTDOWN, VERB_PROMOTE, "the leader cannot reach that learner"},
 	{-EAGAIN, VERB_PROMOTE, "that learner has not caught up; try again"},
@@ -233,21 +221,20 @@ static const struct {
 	{-ENOBUFS, ANY_VERB,
 	 "not applied: too many changes of this user are in progress on this "
 	 "node; use fewer writers at a time"},
-	{-EHOSTUNREACH, ANY_VERB, "there is no such host, or no route to it"},
+	{-EHOSTUNREACH, ANY_VERB,
+	 "that host cannot be found; check its name and the route to it"},
 	{-EPROTONOSUPPORT, ANY_VERB,
 	 "that node runs a release that is too old for this cluster"},
 	{-EKEYREJECTED, ANY_VERB,
-	 "that node has a different cluster token, or a certificate was "
-	 "rejected; see connection-refused in the log"},
+	 "the nodes do not accept each other's credentials; see "
+	 "connection-refused in the log"},
 };
 
-/* Writes strerror() with a lower-case initial. */
-static void put_error(FILE *f, int status)
+/* Writes an error's text up to its remedy, with a lower-case initial. */
+static void put_error(FILE *f, const char *text)
 {
-	const char *text = strerror(-status);
-
-	(void)fputc(tolower((unsigned char)text[0]), f);
-	(void)fputs(text + 1, f);
+	(void)fprintf(f, "%c%.*s", tolower((unsigned char)text[0]),
+		      (int)strcspn(text + 1, ";"), text + 1);
 }
 
 static void put_voters(FILE *f, const struct node_status *status,
@@ -268,12 +255,8 @@ static void put_voters(FILE *f, const struct node_status *status,
 		(void)fputc(' ', f);
 		if (m->reachable) {
 			(void)fputs("ok", f);
-		} else if (m->error == -ENXIO) {
-			(void)fputs("name lookup failed", f);
-		} else if (m->error == -ENOTRECOVERABLE) {
-			(void)fputs("rolled back", f);
 		} else if (m->error != 0) {
-			put_error(f, m->error);
+			put_error(f, cause_of_member_error(m->error));
 		} else {
 			(void)fputs("not connected", f);
 		}
@@ -367,7 +350,7 @@ static void put_fixed_reason(FILE *f, const struct failed_call *call)
 			return;
 		}
 	}
-	put_error(f, call->status);
+	put_error(f, strerror(-call->status));
 }
 
 /* Returns the reason if it is peculiar to .stale or a control file. */
@@ -401,18 +384,18 @@ static void put_reason(FILE *f, const struct failed_call *call,
 		       const struct node_member *members, unsigned n)
 {
 	const char *special = special_reason(call);
+	char cause[CAUSE_MAX];
 	int rv = call->status;
 
 	if (call->reason != NULL) {
 		put_name(f, call->reason);
 	} else if (special != NULL) {
 		(void)fputs(special, f);
+	} else if (cause_find(call, status, members, n, cause)) {
+		put_name(f, cause);
 	} else if (rv == -EROFS) {
 		(void)fputs("not applied: ", f);
 		put_unavailable(f, status, members, n);
-	} else if (rv == -ETIMEDOUT && call->verb == VERB_JOIN &&
-		   status->has_quorum) {
-		(void)fputs("that node did not respond or did not catch up", f);
 	} else if (rv == -ETIMEDOUT) {
 		(void)fputs(call->verb >= VERB_CHANGE
 				    ? "outcome unknown: "
@@ -422,8 +405,6 @@ static void put_reason(FILE *f, const struct failed_call *call,
 	} else if (call->verb == VERB_UPGRADE &&
 		   (rv == -EHOSTDOWN || rv == -EPROTONOSUPPORT)) {
 		put_not_upgradable(f, members, n);
-	} else if (rv == -ENOSPC && status->disk_full) {
-		(void)fputs("not applied: this node's disk is full", f);
 	} else if (rv == -EIO || rv == -EBADMSG) {
 		(void)fprintf(f, "local storage: %s",
 			      status->reason[0] != '\0'

@@ -12,6 +12,7 @@
 
 #include <jansson.h>
 
+#include "fs/control/cause.h"
 #include "store/base/check.h"
 #include "store/base/text.h"
 #include "store/format/version.h"
@@ -280,7 +281,7 @@ static json_t *connection_json(const struct node_member *member)
 		integer_or_null(measured, (int64_t)member->round_trip_us),
 		"clock_offset_ms",
 		integer_or_null(measured, member->clock_offset_ms), "error",
-		member->error == 0 ? "" : strerror(-member->error));
+		member->error == 0 ? "" : cause_of_member_error(member->error));
 }
 
 static json_t *settings_json(const struct node_member *member)

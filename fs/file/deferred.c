@@ -911,6 +911,9 @@ bool deferred_write_begin(struct files *files, struct io_request *io,
 	enum write_action action;
 
 	if (follows_old_size(files, io)) {
+		r->reason =
+			"not applied: the first write after O_TRUNC used the "
+			"file's old size as its offset; use O_APPEND";
 		request_post(r, step, -ESTALE);
 		return false;
 	}

@@ -689,6 +689,10 @@ static void read_after_barrier(struct request *r, int status)
 		rv = read_view_acquire(&fs_of(r)->files, r->handle, io->offset,
 				       io->view_epoch, &view);
 	}
+	if (rv == -ESTALE) {
+		r->reason = "the file changed during a read that took over a "
+			    "minute; read it again from its start";
+	}
 	if (rv == 0) {
 		read_reply(r, view);
 	} else {

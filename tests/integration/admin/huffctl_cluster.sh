@@ -63,6 +63,9 @@ for topic in health quorum sync network clock disk quota encryption upgrade; do
 		"ctl doctor | grep -E '^(ok|note) +$topic '"
 done
 check "the quota fills" limit dd if=/dev/urandom of="$WORK/m1/big" bs=900K count=1
+check "a put beyond it gets the figures" exits_with 1 \
+	"--quota-bytes would be exceeded, with 921600 of 1048576 bytes in use" \
+	in_shell sh 'head -c 200000 /dev/zero | "$1" put "$2"' "$HUFFCTL" "$WORK/m2/more"
 check "doctor warns of it" exits_with 1 "87% of --quota-bytes" ctl doctor
 check "the file is removed" limit rm "$WORK/m1/big"
 
@@ -113,8 +116,14 @@ check "Troubleshoot" poll run_documented Troubleshoot
 check "a follower dies" kill_node_of 2
 check "the table shows it" poll row_is n2 "voter .* unreachable.*"
 check "doctor names it" poll exits_with 1 "the voter n2 is unreachable" ctl doctor
-check "a removal that would cost the quorum" exits_with 75 "no quorum" \
+check "a removal that would cost the quorum" exits_with 75 \
+	"without n5 there would be no quorum, with 1 of 2 voters reachable; first start n2" \
 	ctl member remove n5
+rm -r "$WORK/d2"
+check "the follower is reinstalled" start_empty 2
+select_node 1
+check "the table says so" poll row_is n2 ".*no data of this cluster; run huffctl member remove)"
+check "and doctor has the remedy" exits_with 1 "Run huffctl member remove." ctl doctor
 check "member remove, by name" is "n2 was removed" ctl member remove n2
 check "node 1 restarts alone" eval 'stop_cluster &&
 	launch_node 1 --request-timeout 300ms --election-timeout 300ms \

@@ -92,6 +92,7 @@ limit install -d -m 1777 "$MNT/sticky"
 limit touch "$MNT/sticky/key"
 check "and so is root's file in a sticky one" exits_with 77 "may not replace" \
 	put x "$MNT/sticky/key"
+check "a reserved name is refused" exits_with 1 "reserved" put x "$MNT/.stale/key"
 check "--if-rev still needs .txn" exits_with 77 "put --if-rev" \
 	put x --if-rev 0 "$OWN/new"
 check "no temporary file remains" is "" temporaries

@@ -78,7 +78,7 @@ check "a node of another cluster starts" other_cluster
 check "it cannot be added" fails_with "Directory not empty" \
 	limit mkdir "$M1/.join/$(address_of 7)"
 check ".error says why" limit grep -q \
-	"join /.join/$(address_of 7): that node belongs to another cluster" "$M1/.error"
+	"join /.join/$(address_of 7): that node has the data of a cluster" "$M1/.error"
 check "the other cluster still works" in_shell sh 'echo x >"$1/x"' "$WORK/m7"
 check "it stops" stop_node_of 7
 check "no file can be created in .join" fails_with "not permitted" \
@@ -175,7 +175,7 @@ check "a transfer to the stopped node fails" \
 	fails_with "Resource temporarily unavailable" \
 	in_shell bash 'echo n3 >"$1/.leader"' "$M1"
 check ".error says why" limit grep -q \
-	"transfer leadership to n3: that member did not become leader: it is behind or unreachable" "$M1/.error"
+	"transfer leadership to n3: that member did not become leader: it is unreachable" "$M1/.error"
 start_again() {
 	launch_node "$@" && node_serves "$1"
 }

@@ -149,24 +149,20 @@ static void states_and_errors_are_explained(void **state)
 		{VERB_CREATE, -EROFS, NODE_FAILED, "has failed: disk on fire"},
 		{VERB_CREATE, -EROFS, NODE_UPGRADE_REQUIRED, "too old"},
 		{VERB_CREATE, -EROFS, NODE_REPAIRING, "is corrupt"},
-		{VERB_WRITE, -ENOSPC, NODE_LEADER, "disks are full"},
-		{VERB_MKDIR, -ENOSPC, NODE_LEADER, "--max-inodes is reached"},
 		{VERB_WRITE, -EFBIG, NODE_LEADER, "--max-value-bytes"},
 		{VERB_READ, -EIO, NODE_LEADER, "local storage: disk on fire"},
-		{VERB_JOIN, -ENOTEMPTY, NODE_LEADER, "to another cluster"},
+		{VERB_JOIN, -ENOTEMPTY, NODE_LEADER, "data of a cluster"},
 		{VERB_RMDIR, -ENOTEMPTY, NODE_LEADER, "directory not empty"},
-		{VERB_LEAVE, -EBUSY, NODE_LEADER, "would have no quorum"},
+		{VERB_LEAVE, -EBUSY, NODE_LEADER, "is in progress"},
 		{VERB_LOCK, -EBUSY, NODE_LEADER, "WAL mode"},
-		{VERB_SETXATTR, -ENOSPC, NODE_LEADER, "extended attributes"},
-		{VERB_WRITE, -ESTALE, NODE_LEADER, "its locks, or .* O_TRUNC"},
-		{VERB_READ, -ESTALE, NODE_LEADER, "has lost its locks\n$"},
-		{VERB_LEAVE, -EINVAL, NODE_LEADER, "several members"},
-		{VERB_TRANSFER, -EINVAL, NODE_LEADER, "several members"},
-		{VERB_TRANSFER, -EAGAIN, NODE_LEADER, "behind or unreachable"},
+		{VERB_READ, -ESTALE, NODE_LEADER, "has lost its locks"},
+		{VERB_LEAVE, -EINVAL, NODE_LEADER, "no member has"},
+		{VERB_TRANSFER, -EINVAL, NODE_LEADER, "no member has"},
+		{VERB_TRANSFER, -EAGAIN, NODE_LEADER, "it is behind"},
 		{VERB_JOIN, -EAGAIN, NODE_LEADER, "still starting"},
-		{VERB_JOIN, -EINVAL, NODE_LEADER, "invalid argument"},
+		{VERB_JOIN, -EINVAL, NODE_LEADER, "not HOST:PORT"},
 		{VERB_JOIN, -EKEYREJECTED, NODE_LEADER, "cluster token"},
-		{VERB_JOIN, -EHOSTUNREACH, NODE_LEADER, "no such host"},
+		{VERB_JOIN, -EHOSTUNREACH, NODE_LEADER, "cannot be found"},
 		{VERB_JOIN, -EMLINK, NODE_LEADER, "at most 9 voters"},
 		{VERB_LINK, -EMLINK, NODE_LEADER, "too many links"},
 		{VERB_MKDIR, -EEXIST, NODE_LEADER, "file exists"},
@@ -182,6 +178,72 @@ static void states_and_errors_are_explained(void **state)
 		assert_matches(last_error_format("/k", &call, &status, NULL, 0),
 			       cases[i].text);
 	}
+}
+
+static void enospc_names_one_limit(void **state)
+{
+	struct failed_call call = {.verb = VERB_WRITE, .status = -ENOSPC};
+	struct node_member full = {.name = "n2", .voter = true};
+	struct node_status status = {.quota = {.bytes = 900,
+					       .bytes_max = 1000,
+					       .inodes = 5,
+					       .inodes_max = 5,
+					       .inodes_exhausted = true}};
+
+	(void)state;
+	assert_matches(last_error_format("/k", &call, &status, &full, 1),
+		       "--quota-bytes .* 900 of 1000 bytes");
+	call.name = "k";
+	assert_matches(last_error_format("/k", &call, &status, &full, 1),
+		       "--max-inodes .* 5 of 5");
+	call = (struct failed_call){.verb = VERB_SETXATTR, .status = -ENOSPC};
+	assert_matches(last_error_format("/k", &call, &status, &full, 1),
+		       "--quota-bytes");
+	status.quota.bytes_max = 0;
+	assert_matches(last_error_format("/k", &call, &status, &full, 1),
+		       "extended attributes would exceed 65536");
+	status.cluster_full = true;
+	full.disk_full = true;
+	assert_matches(last_error_format("/k", &call, &status, &full, 1),
+		       "the disk of n2 is full");
+}
+
+static void a_refused_change_names_one_cause(void **state)
+{
+	static const struct {
+		enum verb verb;
+		int status;
+		const char *name;
+		const char *text;
+	} cases[] = {
+		{VERB_LEAVE, -EBUSY, "b:1", "without n1 .* 1 of 2 .* start n3"},
+		{VERB_LEAVE, -EBUSY, "c:1", "another membership change"},
+		{VERB_TRANSFER, -EAGAIN, "n3", "it is unreachable"},
+		{VERB_TRANSFER, -EINVAL, "n1", "several members"},
+		{VERB_TRANSFER, -EINVAL, "n4", "n4 does not vote"},
+	};
+	const struct node_status status = {.state = NODE_LEADER};
+	const struct node_member members[] = {
+		{.name = "n1", .address = "a:1", .voter = 1, .reachable = 1},
+		{.name = "n1", .address = "b:1", .voter = 1, .reachable = 1},
+		{.name = "n3", .address = "c:1", .voter = 1},
+		{.name = "n4", .address = "d:1", .reachable = 1},
+	};
+	struct failed_call call;
+
+	(void)state;
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		call = (struct failed_call){.verb = cases[i].verb,
+					    .status = cases[i].status,
+					    .name = cases[i].name};
+		assert_matches(last_error_format("/k", &call, &status, members,
+						 ARRAY_SIZE(members)),
+			       cases[i].text);
+	}
+	call = (struct failed_call){
+		.verb = VERB_LEAVE, .status = -EBUSY, .name = "a:1"};
+	assert_matches(last_error_format("/k", &call, &status, members, 1),
+		       "n1 is the only voter");
 }
 
 static void join_timeout_names_the_new_node_given_a_quorum(void **state)
@@ -308,6 +370,8 @@ int main(void)
 		cmocka_unit_test(unreachable_voters_are_named),
 		cmocka_unit_test(timeouts_state_the_outcome_and_cause),
 		cmocka_unit_test(states_and_errors_are_explained),
+		cmocka_unit_test(enospc_names_one_limit),
+		cmocka_unit_test(a_refused_change_names_one_cause),
 		cmocka_unit_test(
 			join_timeout_names_the_new_node_given_a_quorum),
 		cmocka_unit_test_setup_teardown(

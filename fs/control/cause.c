@@ -1,0 +1,280 @@
+/*
+ * The leader refuses a request with a bare error number. This node's view of
+ * the members and the limits tells the causes apart.
+ */
+#include "fs/control/cause.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "fs/control/control.h"
+#include "store/base/check.h"
+
+struct search {
+	const struct failed_call *call;
+	const struct node_status *status;
+	const struct node_member *members;
+	unsigned n;
+	char *out;
+};
+
+/* The protocol borrows error numbers; see huffleraft-protocol(7). */
+const char *cause_of_member_error(int error)
+{
+	switch (-error) {
+	case ENOTEMPTY:
+		return "Has no data of this cluster; run huffctl member remove";
+	case ESTALE:
+		return "Another node has its address; run huffctl member remove";
+	case ENOTRECOVERABLE:
+		return "Rolled back; run huffctl member remove";
+	case EHOSTDOWN:
+		return "Quarantined; run huffctl doctor there";
+	case EKEYREJECTED:
+		return "Credentials rejected; compare huffctl doctor there";
+	case EPROTONOSUPPORT:
+		return "Incompatible release; upgrade the older node";
+	case EPROTO:
+		return "Speaks another protocol; check its address";
+	case ENOTUNIQ:
+	case EADDRINUSE:
+		return "Knows a clone of this node; stop the clone";
+	case EIDRM:
+		return "Says that this node was removed";
+	case EAGAIN:
+		return "Starting";
+	case EALREADY:
+		return "Connecting";
+	case ENXIO:
+		return "Name lookup failed";
+	default:
+		return strerror(-error);
+	}
+}
+
+static __attribute__((format(printf, 2, 3))) bool say(const struct search *s,
+						      const char *format, ...)
+{
+	va_list args;
+
+	va_start(args, format);
+	(void)vsnprintf(s->out, CAUSE_MAX, format, args);
+	va_end(args);
+	return true;
+}
+
+static const char *label(const struct node_member *member)
+{
+	return member->name[0] == '\0' ? member->address : member->name;
+}
+
+/* ---- Space ------------------------------------------------------------ */
+
+static bool may_exceed(const struct node_quota *quota, uint64_t bytes)
+{
+	return quota->bytes_max != 0 && quota->bytes + bytes > quota->bytes_max;
+}
+
+static bool is_out_of_inodes(const struct search *s)
+{
+	const struct node_quota *quota = &s->status->quota;
+	const struct failed_call *call = s->call;
+
+	/* A transaction may need many inodes. */
+	if (call->ino >= CONTROL_INO_MIN) {
+		return quota->inodes_max != 0 &&
+		       (quota->inodes_exhausted ||
+			!may_exceed(quota, COMMAND_DATA_MAX));
+	}
+	return quota->inodes_exhausted &&
+	       (quota->bytes_max == 0 || call->name != NULL ||
+		call->verb == VERB_CLOSE);
+}
+
+/* Prefers the leader, whose full disk alone blocks writes. */
+static const struct node_member *find_full(const struct search *s)
+{
+	const struct node_member *found = NULL;
+
+	for (unsigned i = 0; i < s->n; i++) {
+		const struct node_member *m = &s->members[i];
+
+		if (m->voter && m->disk_full && (found == NULL || m->leader)) {
+			found = m;
+		}
+	}
+	return found;
+}
+
+static bool explain_space(const struct search *s)
+{
+	const struct node_quota *quota = &s->status->quota;
+	const struct node_member *full = find_full(s);
+
+	if (s->status->disk_full) {
+		return say(
+			s,
+			"not applied: this node's disk is full, with %" PRIu64
+			" bytes free; free space on it",
+			s->status->disk_free_bytes);
+	}
+	if (s->status->cluster_full && full != NULL) {
+		return say(s,
+			   "not applied: the disk of %s is full; free space "
+			   "there",
+			   label(full));
+	}
+	if (s->call->verb == VERB_SETXATTR &&
+	    !may_exceed(quota, COMMAND_XATTR_MAX + COMMAND_NAME_MAX)) {
+		return say(s,
+			   "not applied: the names of the file's extended "
+			   "attributes would exceed %d bytes; remove some",
+			   STORE_XATTR_LIST_MAX);
+	}
+	if (s->call->verb != VERB_SETXATTR && is_out_of_inodes(s)) {
+		return say(s,
+			   "not applied: --max-inodes would be exceeded, with "
+			   "%" PRIu64 " of %" PRIu64
+			   " in use; remove files, or "
+			   "raise it on all nodes",
+			   quota->inodes, quota->inodes_max);
+	}
+	if (quota->bytes_max != 0) {
+		return say(s,
+			   "not applied: --quota-bytes would be exceeded, with "
+			   "%" PRIu64 " of %" PRIu64 " bytes in use; remove "
+			   "files, or raise it on all nodes",
+			   quota->bytes, quota->bytes_max);
+	}
+	return say(s, "not applied: another member's disk is full; see huffctl "
+		      "member list");
+}
+
+/* ---- Members ---------------------------------------------------------- */
+
+/* Counts the members that the call names, and sets *out to the last one. */
+static unsigned find_target(const struct search *s,
+			    const struct node_member **out)
+{
+	const char *name = s->call->name != NULL ? s->call->name : "";
+	const char *learner = control_learner_address(name);
+	unsigned found = 0;
+
+	name = learner != NULL ? learner : name;
+	*out = NULL;
+	for (unsigned i = 0; name[0] != '\0' && i < s->n; i++) {
+		const struct node_member *m = &s->members[i];
+		char id[17];
+
+		(void)snprintf(id, sizeof(id), "%016" PRIx64, m->id);
+		if (strcmp(name, m->address) == 0 ||
+		    strcmp(name, m->name) == 0 || strcmp(name, id) == 0) {
+			*out = m;
+			found++;
+		}
+	}
+	return found;
+}
+
+static bool explain_refused_removal(const struct search *s,
+				    const struct node_member *target)
+{
+	const struct node_member *down = NULL;
+	unsigned reachable = 0;
+	unsigned voters = 0;
+
+	for (unsigned i = 0; i < s->n; i++) {
+		const struct node_member *m = &s->members[i];
+
+		if (m->voter && m != target) {
+			voters++;
+			reachable += m->reachable ? 1 : 0;
+			down = m->reachable ? down : m;
+		}
+	}
+	if (voters == 0) {
+		return say(s,
+			   "not applied: %s is the only voter; add another "
+			   "one first",
+			   label(target));
+	}
+	if (down != NULL && reachable <= voters / 2) {
+		return say(s,
+			   "not applied: without %s there would be no quorum, "
+			   "with %u of %u voters reachable; first start %s, or "
+			   "run huffctl member remove %s",
+			   label(target), reachable, voters, label(down),
+			   label(down));
+	}
+	return target->leader &&
+	       say(s, "not applied: the leader could not step down; try again");
+}
+
+static bool explain_bad_target(const struct search *s, unsigned found,
+			       const struct node_member *target)
+{
+	if (found > 1) {
+		return say(s,
+			   "several members have this name; use the address");
+	}
+	if (target == NULL) {
+		return say(s,
+			   "no member has this name; see huffctl member list");
+	}
+	return s->call->verb == VERB_TRANSFER && !target->voter &&
+	       say(s, "%s does not vote; only a voter can lead", label(target));
+}
+
+static bool explain_change(const struct search *s)
+{
+	const enum verb verb = s->call->verb;
+	const int rv = s->call->status;
+	const struct node_member *target;
+	const unsigned found = find_target(s, &target);
+
+	if (rv == -EINVAL) {
+		return explain_bad_target(s, found, target);
+	}
+	if (target == NULL) {
+		return false;
+	}
+	if (verb == VERB_LEAVE && rv == -EBUSY) {
+		return explain_refused_removal(s, target);
+	}
+	return verb == VERB_TRANSFER && rv == -EAGAIN && !target->reachable &&
+	       say(s, "that member did not become leader: it is unreachable; "
+		      "see huffctl member list");
+}
+
+bool cause_find(const struct failed_call *call,
+		const struct node_status *status,
+		const struct node_member *members, unsigned n,
+		char out[CAUSE_MAX])
+{
+	const struct search s = {call, status, members, n, out};
+
+	if (call->status == -ENOSPC) {
+		return explain_space(&s);
+	}
+	if (call->status == -ETIMEDOUT && call->verb == VERB_JOIN &&
+	    status->has_quorum) {
+		return say(&s, "that node did not respond in time; check the "
+			       "firewall and its log");
+	}
+	if (call->status == -EKEYREJECTED && !status->has_certificate) {
+		return say(&s,
+			   "that node does not share the cluster token; give "
+			   "both nodes the same --token-file");
+	}
+	if (call->status == -ENOMEDIUM && status->state == NODE_REMOVED) {
+		return say(&s,
+			   "this node has no copy of the cluster's files: it "
+			   "was removed from the cluster");
+	}
+	return (call->verb == VERB_LEAVE || call->verb == VERB_TRANSFER ||
+		call->verb == VERB_PROMOTE) &&
+	       explain_change(&s);
+}

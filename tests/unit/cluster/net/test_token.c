@@ -124,7 +124,7 @@ static void a_missing_file_or_a_directory_is_rejected(void **state)
 }
 
 /* Expects the file to yield `expected` when it is trimmed. */
-#define assert_trimmed(f, text, expected)                                      \
+#define ASSERT_TRIMMED(f, text, expected)                                      \
 	check_trimmed(f, text, sizeof(text) - 1, expected)
 
 static void check_trimmed(struct fixture *f, const char *text, size_t len,
@@ -143,17 +143,17 @@ static void trimming_removes_what_editors_add(void **state)
 {
 	struct fixture *f = *state;
 
-	assert_trimmed(f, "the  secret token\n\n", "the  secret token");
-	assert_trimmed(f, "\xef\xbb\xbfthe secret token\r\n\x1a",
+	ASSERT_TRIMMED(f, "the  secret token\n\n", "the  secret token");
+	ASSERT_TRIMMED(f, "\xef\xbb\xbfthe secret token\r\n\x1a",
 		       "the secret token");
-	assert_trimmed(f, " \r\n\tthe secret token\xc2\xa0 \t\r\n \r\n",
+	ASSERT_TRIMMED(f, " \r\n\t the secret token\xc2\xa0 \t\r\n \r\n",
 		       "the secret token");
-	assert_trimmed(f, "two lines \r\n\r\n  of a token\r\n",
+	ASSERT_TRIMMED(f, "two lines \r\n\r\n  of a token\r\n",
 		       "two lines\nof a token");
-	assert_trimmed(f, "two lines\rof a token", "two lines\nof a token");
-	assert_trimmed(f, "\xff\xfes\0e\0c\0r\0e\0t\0\r\0\n\0", "secret");
-	assert_trimmed(f, "\xfe\xff\0s\0e\0c\0r\0e\0t\0\r\0\n", "secret");
-	assert_trimmed(f, "\xff\xfe is not UTF-16 ", "\xff\xfe is not UTF-16");
+	ASSERT_TRIMMED(f, "two lines\rof a token", "two lines\nof a token");
+	ASSERT_TRIMMED(f, "\xff\xfes\0e\0c\0r\0e\0t\0\r\0\n\0", "secret");
+	ASSERT_TRIMMED(f, "\xfe\xff\0s\0e\0c\0r\0e\0t\0\r\0\n", "secret");
+	ASSERT_TRIMMED(f, "\xff\xfe is not UTF-16 ", "\xff\xfe is not UTF-16");
 }
 
 static void white_space_does_not_make_a_token_too_long(void **state)

@@ -561,6 +561,9 @@ struct store_lock_usage {
 int store_lock_usage(struct store *store,
 		     struct store_lock_usage *out) ANY_THREAD;
 
+/* Returns the number of a file's locks, counted likewise. */
+int store_lock_weight(struct store *store, uint64_t ino) ANY_THREAD;
+
 /*
  * Returns LOCK_FILE_FULL or LOCK_CLUSTER_FULL if the request could take locks
  * that are reserved for privileged callers, or else 0. It stands in for the

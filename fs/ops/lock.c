@@ -132,12 +132,17 @@ static void lock_reply(struct request *r, enum lock_outcome outcome, int status)
 	request_reply(r, request_ino_status(status));
 }
 
+static bool is_whole_file(const struct store_lock *lock)
+{
+	return lock->start == 0 && lock->end == LOCK_END_MAX;
+}
+
 /* On ESTALE the lock was already lost. The unlock reports that and ends it. */
 static void unlock_done(struct request *r, int status)
 {
 	const struct store_lock *lock = &r->proposal.command.lock;
-	bool released = (status == 0 || status == -ESTALE) &&
-			lock->start == 0 && lock->end == LOCK_END_MAX;
+	bool released =
+		(status == 0 || status == -ESTALE) && is_whole_file(lock);
 
 	lock_reply(r, released ? LOCK_OUTCOME_RELEASED : LOCK_OUTCOME_UNCHANGED,
 		   status);
@@ -301,6 +306,7 @@ static void lock_proposed(struct request *r, int status)
 	struct fs *fs = fs_of(r);
 	const struct command *c = &r->proposal.command;
 
+	charge_clear(&r->charge);
 	if (status == 0 && r->value == LOCK_QUEUED) {
 		fuse_req_interrupt_func(r->req, lock_interrupt_cb,
 					pointer_from_u64(r->id));
@@ -374,6 +380,33 @@ static void lock_start(struct request *r, int status)
 }
 
 /*
+ * Every node's work for a request grows with the square of the file's locks, so
+ * it is charged like a large write until it is applied. Unlocking everything is
+ * never refused. Errors: -ENOLCK, and those of the store.
+ */
+static int charge_work(struct request *r)
+{
+	struct fs *fs = fs_of(r);
+	const struct store_lock *lock = &r->proposal.command.lock;
+	int weight;
+
+	if (lock->type == LOCK_TYPE_UNLOCK && is_whole_file(lock)) {
+		return 0;
+	}
+	weight =
+		store_lock_weight(fs->store, handle_ino(&fs->files, r->handle));
+	if (weight < 0) {
+		return weight;
+	}
+	if (fs_charge(r, SHARE_CHANGES, (size_t)(weight * weight / 8)) != 0) {
+		r->reason = "too many changes of this user are in progress on "
+			    "this node, and this file has many locks";
+		return -ENOLCK;
+	}
+	return 0;
+}
+
+/*
  * Keeps an ordinary user to its share of the locks. In an older cluster, this
  * node can only keep it out of the reserve. Unlocking may split a range, and so
  * is limited too. Errors: -ENOLCK, and those of the store.
@@ -387,6 +420,10 @@ static int limit_user(struct request *r)
 
 	if (shares_is_privileged(&fs->shares, r->uid)) {
 		return 0;
+	}
+	rv = charge_work(r);
+	if (rv != 0) {
+		return rv;
 	}
 	if (store_cluster_version(fs->store) >= CLUSTER_VERSION_LOCK_USERS) {
 		r->proposal.command.flags |= COMMAND_BY_USER;

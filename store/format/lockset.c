@@ -99,6 +99,17 @@ static bool is_in_order(const struct store_lock *a, const struct store_lock *b)
 	return order < 0 || (order == 0 && a->end < b->start);
 }
 
+int lockset_decode_weight(const void *buf, size_t len)
+{
+	struct bytes_reader r = bytes_reader_init(buf, len);
+	uint64_t weight = bytes_get_u32(&r);
+
+	weight += (uint64_t)bytes_get_u32(&r) * LOCKSET_WAITING_WEIGHT;
+	return r.failed || weight == 0 || weight > LOCKSET_WEIGHT_MAX
+		       ? -EBADMSG
+		       : (int)weight;
+}
+
 int lockset_decode(struct lockset *out, const void *buf, size_t len)
 {
 	struct bytes_reader r = bytes_reader_init(buf, len);
@@ -106,9 +117,7 @@ int lockset_decode(struct lockset *out, const void *buf, size_t len)
 	size_t n_waiting = bytes_get_u32(&r);
 
 	memset(out, 0, sizeof(*out));
-	if (r.failed ||
-	    n_held + n_waiting * LOCKSET_WAITING_WEIGHT > LOCKSET_WEIGHT_MAX ||
-	    n_held + n_waiting == 0) {
+	if (lockset_decode_weight(buf, len) < 0) {
 		return -EBADMSG;
 	}
 	out->held = check_calloc(n_held + 1, sizeof(out->held[0]));

@@ -50,6 +50,8 @@ void lockset_fini(struct lockset *set);
  * empty set has no encoding; its lockset_len() is 0.
  */
 int lockset_decode(struct lockset *out, const void *buf, size_t len);
+/* Returns lockset_weight() from the header alone, or -EBADMSG. */
+int lockset_decode_weight(const void *buf, size_t len);
 size_t lockset_len(const struct lockset *set);
 /* Writes lockset_len() bytes. */
 void lockset_encode(const struct lockset *set, uint8_t *out);

@@ -194,6 +194,27 @@ int store_lock_usage(struct store *store, struct store_lock_usage *out)
 	return rv;
 }
 
+int store_lock_weight(struct store *store, uint64_t ino)
+{
+	struct store_view view;
+	struct db_value value;
+	struct key key;
+	int rv;
+
+	key_inode(&key, ino);
+	view_newest(store, &view);
+	rv = store_get(store, &view, FAMILY_LOCK, &key, &value);
+	if (rv == 0) {
+		rv = lockset_decode_weight(value.bytes, value.len);
+		db_value_free(&value);
+		if (rv < 0) {
+			rv = store_note_corruption(store, FAMILY_LOCK, &key);
+		}
+	}
+	view_newest_close(store, &view);
+	return rv == -ENOENT ? 0 : rv;
+}
+
 int store_lock_check_reserve(struct store *store, uint64_t ino,
 			     const struct store_lock *want)
 {

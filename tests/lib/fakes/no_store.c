@@ -200,6 +200,13 @@ int store_lock_usage(struct store *store, struct store_lock_usage *out)
 	return -EIO;
 }
 
+int store_lock_weight(struct store *store, uint64_t ino)
+{
+	(void)store;
+	(void)ino;
+	return 0;
+}
+
 int store_lock_check_reserve(struct store *store, uint64_t ino,
 			     const struct store_lock *want)
 {

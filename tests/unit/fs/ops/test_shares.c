@@ -176,6 +176,23 @@ static void only_owners_with_locks_count(void **state)
 	charge_clear(&used);
 }
 
+static void a_request_is_charged_for_the_locks_of_its_file(void **state)
+{
+	struct fuse_fake *f = *state;
+	const uint64_t ino = fuse_fake_file(f, "k", "");
+	struct charge used = use_share(f, SHARE_CHANGES, 10);
+	struct fuse_file_info fi = open_as(f, USER, ino, O_RDONLY);
+
+	for (uint64_t owner = 1; owner <= 10; owner++) {
+		assert_int_equal(lock_as(f, ino, fi, owner, F_RDLCK), 0);
+	}
+	assert_int_equal(lock_as(f, ino, fi, 11, F_RDLCK), ENOLCK);
+	assert_reason(f, "this file has many locks");
+	assert_int_equal(lock_as(f, ino, fi, 1, F_UNLCK), 0);
+	release(f, ino, &fi);
+	charge_clear(&used);
+}
+
 #define TEST(name)                                                             \
 	cmocka_unit_test_setup_teardown(name, fuse_fake_set_up,                \
 					fuse_fake_tear_down)
@@ -187,6 +204,7 @@ int main(void)
 		TEST(open_control_files_are_limited),
 		TEST(a_refused_write_keeps_the_old_value),
 		TEST(only_owners_with_locks_count),
+		TEST(a_request_is_charged_for_the_locks_of_its_file),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

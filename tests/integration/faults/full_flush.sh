@@ -76,4 +76,17 @@ check "it starts, with the disk still full" start_node
 check "rm works" in_shell bash 'rm -f "$1"/fill-*' "$MNT"
 check "the key has survived" holds "$MNT/key" v2
 
+# A large table, such as the name index, may not fit although the reserve does.
+rm "$DISK/else"
+check "the node recovers" poll holds "$MNT/.health" ok
+check "the disk fills up a third time" fail_flush
+check "rm waits a third time" begin_rm
+rm "$DISK/else"
+check "the reserve and the ballast fit again" poll test -s "$DATA/ballast"
+check "the waiting database still counts as a full disk" \
+	poll limit grep "^disk-full: " "$MNT/.health"
+rm "$SLOWSYNC"
+check "rm succeeds" wait "$RM"
+check ".health is ok at the end" poll holds "$MNT/.health" ok
+
 finish

@@ -44,7 +44,7 @@ check "it notices the free space" poll answers 2 /readyz "ok 200"
 
 check "the learner stops" stop_node_of 2
 check "it misses more than its disk can hold" poll log_is_compacted
-launch_node 2 --disk-reserve 1MiB
+launch_node 2 --disk-reserve 1MiB --request-timeout 1s --election-timeout 1s
 check "it reports the snapshot that does not fit" \
 	health_says 2 "^disk-full: a snapshot"
 check "the leader sees that" poll limit grep '"disk_full": true' "$WORK/m1/.members"

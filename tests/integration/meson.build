@@ -73,6 +73,7 @@ quick_tests = {
   'posix/syscalls': [],
   'faults/transfers': ['1', '1'], # Rounds and a seed.
   'admin/unmounted': [],
+  'admin/user_limits': [],
   'cluster/watch': [],
   'posix/write_forms': [],
   'cluster/wrong_restore': [],
@@ -197,6 +198,8 @@ long_serial_tests = {
   'transfers_faults': ['faults/transfers', ['12'], 600],
   'renewal_all': ['admin/renewal', ['all'], 300],
   'upgrade_three_releases': ['admin/upgrade_three_releases', [], 1200],
+  'user_limits_all': ['admin/user_limits', ['all'], 600],
+  'user_limits_released': ['admin/user_limits', ['released', '55ae1f3'], 300],
   'watch_notices': ['faults/watch_notices', [], 300],
   'write_forms_no_ptrace': ['posix/write_forms', ['3', 'ptrace'], 600],
   'write_forms_pid_namespace': ['posix/write_forms', ['3', 'pid'], 600],

@@ -20,6 +20,7 @@
 #include "fs/inotify/replay.h"
 #include "fs/proc/caller.h"
 #include "store/base/check.h"
+#include "store/format/reserved.h"
 #include "store/format/version.h"
 
 enum {
@@ -257,6 +258,12 @@ static void wait_for_events(struct inotify *inotify, uint64_t not_before_ms)
 	mutex_unlock(&inotify->lock);
 }
 
+/* The library can change a key that a control file hides from the mount. */
+static bool is_hidden(const struct event *event)
+{
+	return reserved_in_root(event->path, strcspn(event->path, "/"));
+}
+
 static void take_item(struct inotify *inotify, const struct watch_item *item)
 {
 	const struct event *event = &item->event;
@@ -265,7 +272,7 @@ static void take_item(struct inotify *inotify, const struct watch_item *item)
 		replay_batch(inotify);
 		await_invalidation(inotify, event->revision);
 		rescan(inotify);
-	} else if (item->kind == WATCH_EVENT) {
+	} else if (item->kind == WATCH_EVENT && !is_hidden(event)) {
 		const bool is_local =
 			event->origin != 0 &&
 			node_is_own_session(inotify->requests->node,

@@ -14,10 +14,13 @@
 . "$(dirname "$0")/../lib/release_lib.sh"
 # shellcheck source=tests/integration/lib/xattr_lib.sh
 . "$(dirname "$0")/../lib/xattr_lib.sh"
+# shellcheck source=tests/integration/lib/background_lib.sh
+. "$(dirname "$0")/../lib/background_lib.sh"
 
 need_fuse
 select_release 55ae1f3
 M=$WORK/m1
+NODE_OPTIONS="$NODE_OPTIONS -o inotify"
 
 # attribute NAME PATH: prints user.huffleraft.NAME as the daemon sees it.
 attribute() {
@@ -59,11 +62,14 @@ check "a link is not followed" is "Not a directory" call list app/link
 check "the daemon writes the key" in_mount 'echo more >>app/key'
 check "which fails a comparison" is "Operation canceled" call put app/key v 0 "$REVISION"
 
+background created inotifywait -e create --format %f "$M"
+check "a program waits for a new name" prints created established
 for name in .status .rev .join/key .stale/key; do
 	check "the library sets the reserved key $name" is ok call set "$name" mine
 	check "and reads it" eval 'call get "$name" | grep "^mine:"'
 done
 check "and a key that follows them" is ok call set .z last
+check "inotify reports only the last" eval 'exits created 0 && prints created "^.z$"'
 for directory in . .stale; do
 	check "$directory lists only the last" is .z in_mount "ls -A $directory | grep '^[.]'"
 done

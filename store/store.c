@@ -133,13 +133,14 @@ static int read_state(struct store *store, bool may_be_missing,
 	return rv == 0 ? 0 : store_note_corruption(store, FAMILY_META, &key);
 }
 
-int store_read_applied_index(struct store *store, uint64_t *out)
+int store_read_applied(struct store *store, uint64_t *index, uint64_t *term)
 {
 	struct record_state state = {0};
 	/* A database that was never flushed has no records. */
 	int rv = read_state(store, true, &state);
 
-	*out = rv == 0 ? state.index : 0;
+	*index = state.index;
+	*term = state.term;
 	return rv;
 }
 

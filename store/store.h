@@ -293,10 +293,10 @@ unsigned store_cluster_version(const struct store *store) ANY_THREAD;
 bool store_uses_leases(const struct store *store) ANY_THREAD;
 
 /*
- * Reads the applied index from the database, for a store opened `read_only`.
+ * Reads the applied index and term from the database, for a `read_only` store.
  * Errors: -EBADMSG, -EIO; see store_fault().
  */
-int store_read_applied_index(struct store *store, uint64_t *out);
+int store_read_applied(struct store *store, uint64_t *index, uint64_t *term);
 
 /*
  * Returns the index and the encoded Raft configuration of the last applied

@@ -438,25 +438,25 @@ static int load_current(struct datadir *d, struct err *err)
 
 /* ---- Address ---------------------------------------------------------- */
 
-static int load_address(struct datadir *d, struct err *err)
+int datadir_read_address(struct datadir *datadir, struct err *err)
 {
 	char path[DATADIR_PATH_MAX];
 	char text[TEXT_MAX];
 	size_t len;
 	int rv;
 
-	join_path(path, d, ADDRESS);
+	join_path(path, datadir, ADDRESS);
 	rv = file_read_checksummed(path, text, TEXT_MAX);
 	if (rv != 0) {
 		return rv == -ENOENT ? 0 : file_error(err, path, rv);
 	}
 	len = strcspn(text, "\n");
-	if (len == 0 || len >= sizeof(d->address) ||
+	if (len == 0 || len >= sizeof(datadir->address) ||
 	    strcmp(text + len, "\n") != 0) {
 		return file_error(err, path, -EBADMSG);
 	}
-	memcpy(d->address, text, len);
-	d->address[len] = '\0';
+	memcpy(datadir->address, text, len);
+	datadir->address[len] = '\0';
 	return 0;
 }
 
@@ -615,7 +615,7 @@ static int open_locked(struct datadir *d, struct err *err)
 	}
 	if (rv == 0) {
 		load_origin(d);
-		rv = load_address(d, err);
+		rv = datadir_read_address(d, err);
 	}
 	if (rv == 0) {
 		rv = check_vote_exists(d, err);
@@ -818,7 +818,7 @@ int datadir_open_to_recover(struct datadir *out, const char *path,
 		return rv;
 	}
 	load_origin(&d);
-	(void)load_address(&d, NULL); /* The recovery replaces it. */
+	(void)datadir_read_address(&d, NULL); /* The recovery replaces it. */
 	*out = d;
 	return 0;
 }

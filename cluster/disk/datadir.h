@@ -87,7 +87,7 @@ int datadir_open(struct datadir *out, const char *path,
 /*
  * Opens an existing data directory without modifying it. A shared lock excludes
  * nodes but admits other readers. The only valid operations on the result are
- * datadir_check_state() and datadir_close().
+ * datadir_read_address(), datadir_check_state() and datadir_close().
  *
  * Errors, with `err` filled: those of datadir_open(); -ENOENT it is not a data
  * directory, or has no database yet (ERR_EXIT_USAGE).
@@ -133,6 +133,13 @@ int datadir_set_cluster(struct datadir *datadir, uint64_t cluster_id,
  */
 int datadir_set_cluster_version(struct datadir *datadir, unsigned version,
 				struct err *err) OFF_LOOP;
+
+/*
+ * Reads the address, if one was recorded. Only datadir_open() does that itself,
+ * so that a corrupt address does not keep huffctl from the data.
+ * Errors, with `err` filled: -EBADMSG (ERR_EXIT_CORRUPT), -EIO, -EACCES...
+ */
+int datadir_read_address(struct datadir *datadir, struct err *err) OFF_LOOP;
 
 /*
  * Records this node's advertised address durably. The address has 1 to

@@ -4,11 +4,14 @@
  */
 #include "cluster/huffctl/inspect.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "cluster/disk/datadir.h"
+#include "cluster/disk/file.h"
 #include "cluster/disk/vote.h"
 #include "cluster/huffctl/output.h"
 #include "cluster/log/log.h"
@@ -83,56 +86,70 @@ static int run_dump(const struct datadir *datadir)
 	return status;
 }
 
-static int verify_vote(const struct datadir *datadir,
-		       struct datadir_state *state)
+/* What verify has read so far. */
+struct parts {
+	struct datadir datadir;
+	struct datadir_state state;
+	struct log *log;
+	uint64_t applied_term;
+};
+
+static int verify_address(struct parts *parts, struct err *err)
 {
-	struct err err = {.text = ""};
+	return datadir_read_address(&parts->datadir, err);
+}
+
+static int verify_vote(struct parts *parts, struct err *err)
+{
+	const char *path = parts->datadir.vote;
 	struct vote *vote;
 	bool torn;
-
-	if (vote_open_read_only(&vote, datadir->vote, &torn, &err) != 0) {
-		return output_error(&err);
-	}
-	(void)printf("%s: term %" PRIu64 ", vote for %016" PRIx64 "%s\n",
-		     datadir->vote, vote_term(vote), vote_voted_for(vote),
-		     torn ? "; the next start repairs one of its two copies"
-			  : "");
-	state->vote_term = vote_term(vote);
-	vote_close(vote);
-	return 0;
-}
-
-static int verify_log(const struct datadir *datadir,
-		      struct datadir_state *state)
-{
-	const struct log_config config = {
-		.dir = datadir->log,
-		.synced = datadir->synced,
-	};
-	struct err err = {.text = ""};
-	struct log_range range;
-
-	if (log_verify(&config, &range, &err) != 0) {
-		return output_error(&err);
-	}
-	state->log.first = range.first;
-	state->log.last = range.last;
-	state->log.last_term = range.last_term;
-	(void)printf("%s: entries %" PRIu64 " to %" PRIu64 "\n", datadir->log,
-		     range.first, range.last);
-	return 0;
-}
-
-static int read_applied_index(const struct datadir *datadir, uint64_t *out,
-			      struct err *err)
-{
-	struct store *store;
-	int rv = open_store(&store, datadir, err);
+	int rv = vote_open_read_only(&vote, path, &torn, err);
 
 	if (rv != 0) {
 		return rv;
 	}
-	rv = store_read_applied_index(store, out);
+	(void)printf("%s: term %" PRIu64 ", vote for %016" PRIx64 "%s\n", path,
+		     vote_term(vote), vote_voted_for(vote),
+		     torn ? "; the next start repairs one of its two copies"
+			  : "");
+	parts->state.vote_term = vote_term(vote);
+	vote_close(vote);
+	return 0;
+}
+
+static int verify_log(struct parts *parts, struct err *err)
+{
+	const struct log_config config = {
+		.dir = parts->datadir.log,
+		.synced = parts->datadir.synced,
+	};
+	struct datadir_state *state = &parts->state;
+	enum entry_type type;
+	int rv = log_open_read_only(&parts->log, &config, err);
+
+	if (rv != 0) {
+		return rv;
+	}
+	state->log.first = log_first(parts->log);
+	state->log.last = log_last(parts->log);
+	(void)log_entry_info(parts->log, state->log.last, &state->log.last_term,
+			     &type);
+	(void)printf("%s: entries %" PRIu64 " to %" PRIu64 "\n", config.dir,
+		     state->log.first, state->log.last);
+	return 0;
+}
+
+static int read_applied(struct parts *parts, struct err *err)
+{
+	struct store *store;
+	int rv = open_store(&store, &parts->datadir, err);
+
+	if (rv != 0) {
+		return rv;
+	}
+	rv = store_read_applied(store, &parts->state.applied_index,
+				&parts->applied_term);
 	if (rv != 0) {
 		store_fault(store, err);
 	}
@@ -140,53 +157,94 @@ static int read_applied_index(const struct datadir *datadir, uint64_t *out,
 	return rv;
 }
 
-static int verify_database(const struct datadir *datadir,
-			   struct datadir_state *state)
+static int verify_database(struct parts *parts, struct err *err)
 {
-	struct err err = {.text = ""};
 	struct store_verify *verify;
-	int rv = store_verify_open(&verify, datadir->db, &err);
+	int rv = store_verify_open(&verify, parts->datadir.db, err);
 
 	if (rv != 0) {
-		return output_error(&err);
+		return rv;
 	}
 	do {
-		rv = store_verify_step(verify, VERIFY_STEP_BYTES, &err);
+		rv = store_verify_step(verify, VERIFY_STEP_BYTES, err);
 	} while (rv > 0);
 	store_verify_close(verify);
 	if (rv == 0) {
-		rv = read_applied_index(datadir, &state->applied_index, &err);
+		rv = read_applied(parts, err);
 	}
-	if (rv != 0) {
-		return output_error(&err);
+	if (rv == 0) {
+		(void)printf("%s: all records were read\n", parts->datadir.db);
 	}
-	(void)printf("%s: all records were read\n", datadir->db);
-	return 0;
+	return rv;
 }
 
-/* Verifies the vote, the log and the database, continuing after an error. */
+/* The daemon starts with this file, whatever it holds, but serves nothing. */
+static int verify_not_quarantined(struct parts *parts, struct err *err)
+{
+	char path[DATADIR_PATH_MAX + sizeof("/quarantine")];
+	char text[ERR_TEXT_MAX];
+	const char *reason;
+	int rv;
+
+	(void)snprintf(path, sizeof(path), "%s/quarantine",
+		       parts->datadir.path);
+	rv = file_read_text(path, text, sizeof(text));
+	if (rv == -ENOENT) {
+		return 0;
+	}
+	reason = rv == 0 ? text : strerror(-rv);
+	err_set(err, ERR_EXIT_CORRUPT, "%s: this node will not serve: %.*s",
+		path, (int)strcspn(reason, "\n"), reason);
+	return -EBADMSG;
+}
+
+/* Checks the vote, the log and the database against each other. */
+static int verify_together(const struct parts *parts, struct err *err)
+{
+	const struct datadir *d = &parts->datadir;
+	const uint64_t index = parts->state.applied_index;
+	enum entry_type type;
+	uint64_t term;
+
+	/* The next start resets a log that is not aligned with a snapshot. */
+	if ((d->base_index == 0 || d->log_aligned) &&
+	    log_entry_info(parts->log, index, &term, &type) == 0 &&
+	    term != parts->applied_term) {
+		err_set(err, ERR_EXIT_CORRUPT,
+			"%s: does not belong to %s: they differ in entry %" PRIu64,
+			d->db, d->log, index);
+		return -EBADMSG;
+	}
+	return datadir_check_state(d, &parts->state, err);
+}
+
+/* Verifies each part with the daemon's own reader, continuing after an error.
+ */
 static int run_verify(const struct datadir *datadir)
 {
-	static int (*const verify[])(const struct datadir *datadir,
-				     struct datadir_state *state) = {
+	static int (*const verify[])(struct parts * parts, struct err * err) = {
+		verify_address,
 		verify_vote,
 		verify_log,
 		verify_database,
+		verify_not_quarantined,
 	};
-	struct datadir_state state = {0};
+	struct parts parts = {.datadir = *datadir};
 	struct err err = {.text = ""};
 	int status = 0;
 
 	(void)printf("%s: node %016" PRIx64 " of cluster %016" PRIx64 "\n",
 		     datadir->path, datadir->node_id, datadir->cluster_id);
 	for (size_t i = 0; i < ARRAY_SIZE(verify); i++) {
-		int next = verify[i](datadir, &state);
+		int next =
+			verify[i](&parts, &err) == 0 ? 0 : output_error(&err);
 
 		status = status == 0 ? next : status;
 	}
-	if (status == 0 && datadir_check_state(datadir, &state, &err) != 0) {
+	if (status == 0 && verify_together(&parts, &err) != 0) {
 		status = output_error(&err);
 	}
+	log_close(parts.log);
 	return status;
 }
 

@@ -146,21 +146,6 @@ int log_open_read_only(struct log **out, const struct log_config *config,
 	return log_recover(*out, err);
 }
 
-int log_verify(const struct log_config *config, struct log_range *out,
-	       struct err *err)
-{
-	enum entry_type type;
-	struct log *log;
-	int rv = log_open_read_only(&log, config, err);
-
-	if (rv == 0) {
-		*out = (struct log_range){log_first(log), log_last(log), 0};
-		(void)log_entry_info(log, out->last, &out->last_term, &type);
-	}
-	log_close(log);
-	return rv;
-}
-
 void log_close(struct log *log)
 {
 	struct segment *segment;

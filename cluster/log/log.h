@@ -98,27 +98,15 @@ int log_open(struct log **out, const struct log_config *config,
 int log_create(const struct log_config *config, struct err *err) OFF_LOOP;
 
 /*
- * Opens a log as log_verify() does, for log_read(). Sets *out even after an
- * error: to a log of the entries before the corruption, or to NULL.
+ * Checks a closed log as log_open() does, and opens it for log_read(). Modifies
+ * nothing, not even a torn tail. Uses only `dir`, `synced` and `segment_bytes`
+ * of the configuration. Sets *out even after an error: to a log of the entries
+ * before the corruption, or to NULL.
+ * Errors: those of log_open() with `must_exist`.
  * Owns: the caller must call log_close().
  */
 int log_open_read_only(struct log **out, const struct log_config *config,
 		       struct err *err) OFF_LOOP;
-
-/* The entries that a log holds. */
-struct log_range {
-	uint64_t first;     /* As log_first(). */
-	uint64_t last;      /* As log_last(). */
-	uint64_t last_term; /* 0: the log is empty. */
-};
-
-/*
- * Checks a closed log as log_open() does, but modifies nothing, not even a torn
- * tail. Uses only `dir`, `synced` and `segment_bytes` of the configuration.
- * Errors: those of log_open() with `must_exist`.
- */
-int log_verify(const struct log_config *config, struct log_range *out,
-	       struct err *err) OFF_LOOP;
 
 /* Writes and syncs the queued entries, then frees the log. Accepts NULL. */
 void log_close(struct log *log) OFF_LOOP;

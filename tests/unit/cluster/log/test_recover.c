@@ -162,11 +162,21 @@ static void one_flipped_bit_is_corruption(void **state)
 static void assert_verified(struct log_fixture *f, uint64_t first,
 			    uint64_t last)
 {
-	struct log_range range;
+	struct log *log;
 
-	assert_int_equal(log_verify(&f->config, &range, &f->err), 0);
-	assert_int_equal(range.first, first);
-	assert_int_equal(range.last, last);
+	assert_int_equal(log_open_read_only(&log, &f->config, &f->err), 0);
+	assert_int_equal(log_first(log), first);
+	assert_int_equal(log_last(log), last);
+	log_close(log);
+}
+
+static void assert_not_verified(struct log_fixture *f)
+{
+	struct log *log;
+
+	assert_int_equal(log_open_read_only(&log, &f->config, &f->err),
+			 -EBADMSG);
+	log_close(log);
 }
 
 static uint64_t sum_of(const char *path)
@@ -180,7 +190,8 @@ static uint64_t sum_of(const char *path)
 	return XXH3_64bits(bytes, sizeof(bytes));
 }
 
-/* log_verify() finds the same entries as log_open(), but repairs nothing. */
+/* A read-only log has the entries that log_open() finds, and is not repaired.
+ */
 static void verifying_changes_nothing(void **state)
 {
 	struct log_fixture *f = *state;
@@ -188,9 +199,8 @@ static void verifying_changes_nothing(void **state)
 	char path[SEGMENT_PATH_MAX];
 	char spare[SEGMENT_PATH_MAX];
 	uint64_t before;
-	struct log_range none;
 
-	assert_int_equal(log_verify(&f->config, &none, &f->err), -EBADMSG);
+	assert_not_verified(f);
 	logs_open(f);
 	logs_put(f, 1, 1, 2, 20);
 	logs_put(f, 3, 1, 2, 20);
@@ -215,7 +225,7 @@ static void verifying_changes_nothing(void **state)
 	assert_verified(f, 1, 2);
 
 	logs_poke(path, SEGMENT_HEADER + 3, 1);
-	assert_int_equal(log_verify(&f->config, &none, &f->err), -EBADMSG);
+	assert_not_verified(f);
 	assert_int_equal(f->err.exit_status, ERR_EXIT_CORRUPT);
 	assert_non_null(strstr(f->err.text, path));
 	logs_poke(path, SEGMENT_HEADER + 3, 1);
@@ -225,10 +235,9 @@ static void verifying_changes_nothing(void **state)
 static void a_log_without_segments_is_corrupt(void **state)
 {
 	struct log_fixture *f = *state;
-	struct log_range none;
 
 	assert_int_equal(mkdir(f->log_dir, 0700), 0);
-	assert_int_equal(log_verify(&f->config, &none, &f->err), -EBADMSG);
+	assert_not_verified(f);
 	assert_int_equal(f->err.exit_status, ERR_EXIT_CORRUPT);
 	logs_open(f);
 	logs_close(f);
@@ -275,9 +284,7 @@ static void corruption_at_the_end_of_a_segment_is_found(void **state)
 /* Asserts that both opening and verifying fail, and name the file. */
 static void assert_refused(struct log_fixture *f, const char *path)
 {
-	struct log_range range;
-
-	assert_int_equal(log_verify(&f->config, &range, &f->err), -EBADMSG);
+	assert_not_verified(f);
 	assert_non_null(strstr(f->err.text, path));
 	f->err = (struct err){0};
 	assert_int_equal(logs_try_open(f), -EBADMSG);

@@ -1,0 +1,89 @@
+#!/bin/sh
+#
+# Corrupts each file of a stopped one-node cluster, and compares the verdict of
+# huffctl verify with that of the daemon.
+#
+# Usage: verify.sh [MUTATION...]
+#   MUTATION  flip, zero, cut, empty, remove, append, old (an earlier copy) or
+#             foreign (from another cluster); the default is all
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+
+need_fuse
+[ $# != 0 ] || set -- flip zero cut empty remove append old foreign
+
+# save NAME WRITES: writes, stops the node and copies its data to $WORK/NAME.
+save() {
+	start_node && in_shell sh 'for i in $(seq "$2"); do
+		echo value >"$1/key" || exit 1
+	done' "$MNT" "$2" && stop_node && rm -rf "${WORK:?}/$1" &&
+		cp -a --sparse=always "$DATA" "$WORK/$1"
+}
+
+# mutate MUTATION FILE: fails if the mutation does not apply to that file.
+mutate() {
+	case $1 in
+	old | foreign)
+		[ -e "$WORK/$1/$2" ] && rm -r "${DATA:?}/$2" &&
+			cp -a --sparse=always "$WORK/$1/$2" "$DATA/$2"
+		;;
+	remove) rm -r "${DATA:?}/$2" ;;
+	append) [ -f "$DATA/$2" ] && echo "more bytes" >>"$DATA/$2" ;;
+	*)
+		[ -f "$DATA/$2" ] && grep -qaP '[^\0]' "$DATA/$2" &&
+			python3 "$(dirname "$0")/../lib/corrupt_file.py" \
+				1 "$1" "$DATA/$2" 0 50 >"$OUTPUT"
+		;;
+	esac
+}
+
+# Leaves the daemon's exit status in NODE_STATUS. It is 0 if it has served.
+run_daemon() {
+	launch
+	poll has_state_or_ended leader
+	! holds "$MNT/key" value || kill -TERM "$NODE_PID"
+	poll has_ended "$NODE_PID" || kill -KILL "$NODE_PID"
+	collect_node
+}
+
+verdicts_agree() {
+	limit "$HUFFCTL" verify --data-dir "$DATA"
+	verified=$?
+	mark_log
+	run_daemon
+	new_log | tail -n 3
+	echo "verify: $verified, daemon: $NODE_STATUS"
+	[ "$verified" = "$NODE_STATUS" ]
+}
+
+restore() {
+	rm -rf "$DATA"
+	cp -a --sparse=always "$WORK/good" "$DATA"
+}
+
+check "another cluster has data" save foreign 20
+rm -r "$DATA"
+check "this one has old data" save old 1
+check "it has new data" save good 40
+
+for mutation in "$@"; do
+	for file in $(cd "$WORK/good" && find . -mindepth 1 -printf '%P\n'); do
+		case $file:$mutation in
+		# Only verify objects: the daemon creates these again.
+		LOCK:remove | db-1:remove) continue ;;
+		# This is intact, and looks like that of a removed member.
+		identity:foreign) continue ;;
+		esac
+		restore
+		! mutate "$mutation" "$file" ||
+			check "$file: $mutation" verdicts_agree
+	done
+done
+
+restore
+echo "rolled-back: an old copy" >"$DATA/quarantine"
+check "verify reports a quarantine" exits_with 4 "will not serve: rolled-back" \
+	limit "$HUFFCTL" verify --data-dir "$DATA"
+
+finish

@@ -162,6 +162,7 @@ static char *path_of(struct last_errors *last_errors,
 /* ---- Reasons ---------------------------------------------------------- */
 
 #define ANY_VERB         VERB_N
+#define TOO_DEEP         "not applied: directories can be nested only 2048 levels deep"
 #define TOO_MANY_MEMBERS "a cluster has at most 9 voters and 15 members"
 #define NO_LEARNERS_YET                                                         \
 	"learners need cluster version 2; upgrade all members and run huffctl " \
@@ -173,6 +174,8 @@ static const struct {
 	enum verb verb;
 	const char *text;
 } fixed_reasons[] = {
+	{-ENAMETOOLONG, VERB_MKDIR, TOO_DEEP},
+	{-ENAMETOOLONG, VERB_RENAME, TOO_DEEP},
 	{-EFBIG, ANY_VERB,
 	 "not applied: the file would be larger than --max-value-bytes"},
 	{-ESTALE, ANY_VERB,

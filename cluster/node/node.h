@@ -341,6 +341,7 @@ struct node_status {
 	/* Why the node is unjoined or quarantined, or another cluster exists.
 	 */
 	struct problem membership;
+	struct problem snapshot;  /* Why it rejects snapshots repeatedly. */
 	unsigned cluster_version; /* See version.h; 0 without a cluster. */
 	/* The highest version that all members are known to support. */
 	unsigned supported_version;

@@ -56,6 +56,7 @@ static ON_LOOP void set_state(struct node *node, enum node_state role)
 	}
 	out->disk_full = disk_full_here(&node->disk_full);
 	out->snapshot_unfit = snapshot_receiver_lacks_space(&node->receiver);
+	snapshot_receiver_explain(&node->receiver, &out->snapshot);
 	out->cluster_id = node->identity.cluster_id;
 	out->cluster_version =
 		out->cluster_id == 0 ? 0 : node->identity.cluster_version;

@@ -248,6 +248,50 @@ static void abandon(struct snapshot_receiver *r, int rv) ON_LOOP
 	job_start(&r->job, r->config.loop, abandon_work, abandon_done_cb);
 }
 
+static bool is_rejecting(const struct snapshot_receiver *r) ON_LOOP
+{
+	return r->rejections > 0 &&
+	       r->config.wanted_cb(r->config.ctx, r->rejected_index);
+}
+
+/* Counts an error, unless it is transient or is reported as a full disk. */
+static void note_rejection(struct snapshot_receiver *r, int rv,
+			   const char *reason) ON_LOOP
+{
+	if (rv == 0 || rv == -ECANCELED || rv == -EAGAIN || rv == -EALREADY ||
+	    disk_is_full(rv)) {
+		return;
+	}
+	r->rejections = is_rejecting(r) ? r->rejections + 1 : 1;
+	r->rejected_index = r->index;
+	problem_set(&r->rejection, PROBLEM_SNAPSHOT_REJECTED,
+		    "this node has rejected %u snapshots, the last from node "
+		    "%016llx: %s",
+		    r->rejections, (unsigned long long)r->peer, reason);
+	if (rv == -EOPNOTSUPP) {
+		problem_advise(&r->rejection,
+			       "run the newest huffleraft on both nodes, and "
+			       "restart the sender to convert its tables");
+	} else if (rv == -EBADMSG) {
+		problem_advise(&r->rejection,
+			       "check this node's disk; or transfer leadership "
+			       "with huffctl leader, and run huffctl verify on "
+			       "the sender");
+	} else {
+		problem_advise(&r->rejection,
+			       "check this node's disk and data directory");
+	}
+}
+
+void snapshot_receiver_explain(const struct snapshot_receiver *r,
+			       struct problem *out)
+{
+	out->kind = PROBLEM_NONE;
+	if (r->rejections > 1 && is_rejecting(r)) {
+		*out = r->rejection;
+	}
+}
+
 static void fail_transfer(struct snapshot_receiver *r, uint64_t ack_size,
 			  int rv) ON_LOOP
 {
@@ -259,6 +303,7 @@ static void verify_done_cb(struct job *job, int rv) ON_LOOP
 {
 	struct snapshot_receiver *r = receiver_of(job);
 
+	note_rejection(r, rv, r->err.text);
 	if (rv == -EBADMSG || rv == -EOPNOTSUPP) {
 		logger_event(r->config.logger, LOGGER_ERROR,
 			     rv == -EBADMSG ? "checkpoint-damaged"
@@ -281,6 +326,7 @@ static void write_done_cb(struct job *job, int rv) ON_LOOP
 {
 	struct snapshot_receiver *r = receiver_of(job);
 
+	note_rejection(r, rv, strerror(-rv));
 	if (r->aborted || r->closing || rv != 0) {
 		fail_transfer(r, WIRE_ACK_END, rv);
 	} else if (r->complete) {
@@ -308,6 +354,7 @@ static void start_writing(struct snapshot_receiver *r)
 void snapshot_receiver_installed(struct snapshot_receiver *r, int rv)
 {
 	r->installing = false;
+	note_rejection(r, rv, strerror(-rv));
 	send_ack(r, WIRE_ACK_END);
 	if (rv != 0) {
 		abandon(r, rv);

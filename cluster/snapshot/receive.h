@@ -19,6 +19,7 @@
 #include "cluster/loop/job.h"
 #include "cluster/net/peer.h"
 #include "store/base/logger.h"
+#include "store/base/problem.h"
 #include "store/fsck/verify.h"
 
 struct snapshot_receiver_config {
@@ -45,6 +46,11 @@ struct snapshot_receiver {
 	/* The last snapshot that filled the disk, and after how many bytes. */
 	uint64_t unfit_index; /* 0: none. */
 	uint64_t unfit_bytes;
+
+	/* The snapshots that failed here since this node fell behind. */
+	unsigned rejections;
+	uint64_t rejected_index; /* Of the last one. */
+	struct problem rejection;
 
 	/* The current transfer, from BEGIN until installed or removed. */
 	bool active;
@@ -99,3 +105,10 @@ void snapshot_receiver_installed(struct snapshot_receiver *r, int rv) ON_LOOP;
 
 /* Whether this node needs a snapshot, and the last one did not fit its disk. */
 bool snapshot_receiver_lacks_space(const struct snapshot_receiver *r) ON_LOOP;
+
+/*
+ * Describes why snapshots are rejected repeatedly, while this node still needs
+ * one. Otherwise sets out->kind to PROBLEM_NONE.
+ */
+void snapshot_receiver_explain(const struct snapshot_receiver *r,
+			       struct problem *out) ON_LOOP;

@@ -113,6 +113,9 @@ static void examine_delays(struct health *h, const struct node_status *s)
 {
 	const struct node_delays *d = &s->delays;
 
+	if (s->snapshot.kind != PROBLEM_NONE) {
+		return; /* It is reported in every state. */
+	}
 	if (s->in_snapshot) {
 		problem_set(add(h), PROBLEM_CATCHING_UP,
 			    "a snapshot from the leader is being received or "
@@ -255,6 +258,7 @@ void health_examine(const struct node_status *s,
 	if (!examine_state(out, s)) {
 		examine_member(out, s);
 	}
+	add_reported(out, &s->snapshot);
 	examine_disk(out, s);
 	examine_loop(out, s);
 	examine_credentials(out, s);

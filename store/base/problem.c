@@ -44,6 +44,8 @@ static const struct {
 	[PROBLEM_NO_LEADER] = {"no-leader", PROBLEM_UNREADY, RECONNECT},
 	[PROBLEM_NO_QUORUM] = {"no-quorum", PROBLEM_UNREADY, RECONNECT},
 	[PROBLEM_CATCHING_UP] = {"catching-up", PROBLEM_UNREADY, WAIT},
+	[PROBLEM_SNAPSHOT_REJECTED] = {"snapshot-rejected", PROBLEM_UNREADY,
+				       READ_LOG},
 	[PROBLEM_STALLED] = {"stalled", PROBLEM_UNREADY, DISKS},
 	[PROBLEM_NO_SESSION] = {"no-session", PROBLEM_UNREADY, WAIT},
 	/* All nodes report these two, and still serve reads and removals. */

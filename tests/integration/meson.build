@@ -16,6 +16,7 @@ quick_tests = {
   'faults/crash': ['3', '1'], # Rounds and a seed.
   'posix/crud': [],
   'admin/cycles': ['16'],
+  'posix/deep': [],
   'faults/dead_mount': ['1', 'native', 'old_kernel', 'failed_starts', 'directory_below'],
   'cluster/embedded_node': [],
   'cluster/empty_node': [],
@@ -125,6 +126,7 @@ long_tests = {
   'faults/corruption_matrix': 600,
   'admin/rolling': 180,
   'admin/slow_start': 240,
+  'faults/snapshot_rejected': 240,
   'faults/stale_faults': 300,
   'faults/stale_restart': 300,
   'cluster/start_without_quorum': 240,
@@ -168,6 +170,7 @@ long_serial_tests = {
   'cycles_many': ['admin/cycles', ['100'], 400],
   'cycles_three': ['admin/cycles', ['100', '3'], 400],
   'dead_mount_long': ['faults/dead_mount', ['20', 'native', 'old_kernel', 'orphaned_start'], 400],
+  'deep_timed': ['posix/deep', ['timed'], 400],
   'failover_gaps': ['cluster/failover', ['20'], 600],
   'failover_time': ['cluster/failover_time', ['3', 'plain'], 300],
   'failover_time_five': ['cluster/failover_time', ['5', 'tls'], 300],

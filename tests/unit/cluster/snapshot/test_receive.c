@@ -477,6 +477,37 @@ static void a_corrupt_snapshot_is_not_installed(void **state)
 	assert_receives(f, 9);
 }
 
+static struct problem explain(struct fixture *f)
+{
+	struct problem problem;
+
+	assert_on_loop();
+	settle(f);
+	snapshot_receiver_explain(&f->receiver, &problem);
+	return problem;
+}
+
+static void repeated_rejections_are_a_problem(void **state)
+{
+	struct fixture *f = *state;
+	struct problem problem;
+
+	assert_on_loop();
+	send_all(f, 1, FLIPPED_BIT);
+	assert_int_equal(explain(f).kind, PROBLEM_NONE);
+	assert_int_equal(begin(f, 2), 0);
+	snapshot_receiver_peer_lost(&f->receiver, PEER);
+	assert_int_equal(explain(f).kind, PROBLEM_NONE);
+	send_all(f, 3, FLIPPED_BIT);
+	problem = explain(f);
+	assert_int_equal(problem.kind, PROBLEM_SNAPSHOT_REJECTED);
+	assert_non_null(strstr(problem.detail, "2 snapshots"));
+	assert_non_null(strstr(problem.detail, ".sst"));
+	assert_non_null(strstr(problem.advice, "huffctl verify"));
+	f->wanted = false; /* The node has caught up. */
+	assert_int_equal(explain(f).kind, PROBLEM_NONE);
+}
+
 static void an_empty_snapshot_is_not_installed(void **state)
 {
 	struct fixture *f = *state;
@@ -780,6 +811,7 @@ int main(void)
 		TEST(a_stale_directory_is_removed),
 		TEST(a_failed_installation_removes_the_snapshot),
 		TEST(a_corrupt_snapshot_is_not_installed),
+		TEST(repeated_rejections_are_a_problem),
 		TEST(an_empty_snapshot_is_not_installed),
 		TEST(an_fsync_failure_aborts_the_transfer),
 		TEST(invalid_file_names_are_refused),

@@ -199,6 +199,9 @@ static void a_delay_is_reported_by_its_cause(void **state)
 	assert_reason(&s, "stalled: this node");
 	s.in_snapshot = true;
 	assert_reason(&s, "catching-up: a snapshot");
+	problem_set(&s.snapshot, PROBLEM_SNAPSHOT_REJECTED, "twice");
+	assert_health(&s, "snapshot-rejected: twice\n");
+	s.snapshot.kind = PROBLEM_NONE;
 	s.has_quorum = false;
 	assert_reason(&s, "no-quorum: ");
 }

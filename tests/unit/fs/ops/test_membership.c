@@ -51,7 +51,7 @@ static void assert_error_names(struct fuse_fake *f, const char *member)
 	char wanted[128];
 
 	(void)snprintf(wanted, sizeof(wanted),
-		       " transfer leadership to %s: no voter has this name",
+		       " transfer leadership to %s: no member has this name",
 		       member);
 	assert_non_null(text);
 	assert_non_null(strstr(text, wanted));

@@ -77,7 +77,7 @@ check "an unknown key is refused" refused "Invalid argument" \
 	'unknown key "compares"' '{"compares": [], "delete": ["a"]}'
 check "a control name is refused" refused "Invalid argument" \
 	'".status": this name is reserved' '{"delete": ["a", ".status"]}'
-check ".error escapes a path" refused "Operation canceled" '"x\012y"' \
+check ".error escapes a path" refused "Operation canceled" '"x\0012y"' \
 	'{"compare": [{"path": "x\ny", "exists": true}], "delete": ["a"]}'
 check "none of them has changed anything" holds "$M1/a" 1
 

@@ -431,6 +431,22 @@ static void answer_hello(struct connection *c) ON_LOOP
 	send_hello(c);
 }
 
+/* Explains the errors of hello_cb whose usual texts are about files. */
+static const char *describe_refusal(int error)
+{
+	switch (error) {
+	case ENOTEMPTY:
+		return "the two nodes are not members of one cluster";
+	case ESTALE:
+		return "another node has taken over that member's address";
+	case EEXIST:
+	case EINVAL:
+		return "it has this node's ID";
+	default:
+		return strerror(error);
+	}
+}
+
 static void on_hello(struct connection *c,
 		     const struct wire_hello *hello) ON_LOOP
 {
@@ -449,7 +465,7 @@ static void on_hello(struct connection *c,
 		return;
 	}
 	if (error != 0) {
-		connection_refuse(c, error, strerror(error));
+		connection_refuse(c, error, describe_refusal(error));
 		return;
 	}
 	if (!c->dialled) {

@@ -81,7 +81,7 @@ check_restored_node() {
 		limit "$HUFFCTL" snapshot restore "$WORK/backup" --data-dir "$WORK/d1"
 	select_node 1 && mark_log
 	configured 1
-	check "it refuses the old members" has_refused "not empty"
+	check "it refuses the old members" has_refused "not members of one cluster"
 	check "it reports them" health_says 1 '^other-cluster: '
 	check "it serves nothing" serves_nothing 1
 	check "an old member stops" stop_node_of 2

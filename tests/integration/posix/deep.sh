@@ -16,7 +16,7 @@ need_fuse
 NODES=1 CHAINS=1 LEVELS=10
 if [ "${1:-}" = timed ]; then
 	NODES=2 CHAINS=7 LEVELS=2000
-	NODE_OPTIONS="$NODE_OPTIONS -o cache,inotify"
+	NODE_OPTIONS="$NODE_OPTIONS -o cache=60,inotify"
 fi
 
 deep() {

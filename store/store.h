@@ -522,7 +522,7 @@ int store_lock_test(struct store *store, uint64_t ino,
 		    const struct store_lock *want,
 		    struct store_lock *out) ANY_THREAD;
 
-/* The same for a lock of want's own owner that overlaps it. */
+/* The same for an overlapping lock of the same owner. */
 int store_lock_find_own(struct store *store, uint64_t ino,
 			const struct store_lock *want,
 			struct store_lock *out) ANY_THREAD;

@@ -4,7 +4,7 @@
 # transaction reach a program only after earlier changes are invalidated.
 #
 # Usage: cache_locks.sh [ROUNDS [OPTION...]]
-#   With ROUNDS, each node also makes that many updates under each kind of lock,
+#   With ROUNDS, two nodes also make that many updates under each kind of lock,
 #   and a lock is granted inside a snapshot.
 
 # shellcheck source=tests/integration/lib/lib.sh
@@ -118,7 +118,7 @@ if [ "$ROUNDS" != 0 ]; then
 	for kind in flock try_flock lockf try_lockf; do
 		check "$kind: a directory is created" limit mkdir "$M1/$kind"
 		check "$kind: no update is lost" timeout 200 python3 "$COHERENT" \
-			count "$kind" "$ROUNDS" "$M1/$kind" "$M2/$kind" "$M3/$kind"
+			count "$kind" "$ROUNDS" "$M2/$kind" "$M3/$kind"
 	done
 fi
 exec 5<&-

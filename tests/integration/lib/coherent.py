@@ -207,22 +207,22 @@ def try_lock(lock, fd, how):
 def increment(kind, rounds, directory):
     """Replaces "serial" and appends to "log", whose size must match it."""
     lock = fcntl.flock if "flock" in kind else fcntl.lockf
-    fd = os.open(directory + "/lock", os.O_RDWR)
-    for _ in range(rounds):
-        if kind.startswith("try_"):
-            while not try_lock(lock, fd, fcntl.LOCK_EX):
-                pass
-        else:
-            lock(fd, fcntl.LOCK_EX)
-        with open(directory + "/serial") as file:
-            serial = int(file.read())
-        assert os.stat(directory + "/log").st_size == serial
-        with open(directory + "/new", "w") as file:
-            file.write(str(serial + 1))
-        with open(directory + "/log", "a") as file:
-            file.write("x")
-        os.rename(directory + "/new", directory + "/serial")
-        lock(fd, fcntl.LOCK_UN)
+    with open(directory + "/lock", "r+") as fd:
+        for _ in range(rounds):
+            if kind.startswith("try_"):
+                while not try_lock(lock, fd, fcntl.LOCK_EX):
+                    time.sleep(0.001)
+            else:
+                lock(fd, fcntl.LOCK_EX)
+            with open(directory + "/serial") as file:
+                serial = int(file.read())
+            assert os.stat(directory + "/log").st_size == serial
+            with open(directory + "/new", "w") as file:
+                file.write(str(serial + 1))
+            with open(directory + "/log", "a") as file:
+                file.write("x")
+            os.rename(directory + "/new", directory + "/serial")
+            lock(fd, fcntl.LOCK_UN)
 
 
 def count(kind, rounds, directories):

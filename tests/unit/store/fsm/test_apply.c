@@ -547,7 +547,8 @@ static void random_entries_reach_every_rule(void **state)
 
 struct changes {
 	struct store_fixture *f;
-	char text[256]; /* " 2" for an inode, " 1/k" for a name. */
+	char text[256];  /* " 2" for an inode, " 1/k" for a name. */
+	int link_status; /* Of a lookup of "l" after its change. */
 };
 
 /* struct store_config's changed_cb. */
@@ -560,9 +561,16 @@ static void note_change(void *ctx, const struct store_change *change)
 		       " %llu%s%.*s", (unsigned long long)change->ino,
 		       change->name == NULL ? "" : "/", (int)change->name_len,
 		       change->name == NULL ? "" : change->name);
-	/* The change is already visible. */
+	/* Reads see the change before the applied index includes it. */
 	assert_int_equal(store_applied_index(changes->f->store),
-			 changes->f->index);
+			 changes->f->index - 1);
+	if (change->name_len == 1 && change->name[0] == 'l') {
+		struct inode inode;
+
+		assert_int_equal(store_lookup(changes->f->store, NULL,
+					      change->ino, "l", 1, &inode),
+				 changes->link_status);
+	}
 }
 
 static void assert_changes(struct changes *changes, const char *text)
@@ -602,6 +610,7 @@ static void changed_inodes_and_names_are_reported(void **state)
 	assert_non_null(strstr(changes.text, " 1/l"));
 	assert_non_null(strstr(changes.text, " 2"));
 	changes.text[0] = '\0';
+	changes.link_status = -ENOENT;
 	assert_int_equal(fixture_unlink(f, STORE_ROOT_INO, "l"), 0);
 	assert_non_null(strstr(changes.text, " 1/l"));
 	assert_non_null(strstr(changes.text, " 2"));

@@ -305,6 +305,21 @@ bool invalidate_is_helper(const struct invalidator *inv, pid_t tid)
 	       revalidate_is_helper(inv->revalidator, tid);
 }
 
+/* Returns true if `ino` is a directory more than `levels` below the root. */
+static bool is_deeper(const struct invalidator *inv, uint64_t ino,
+		      unsigned levels)
+{
+	struct inode dir = {.parent = ino};
+
+	for (unsigned depth = 0; depth <= levels; depth++) {
+		if (dir.parent == 0 || dir.parent == STORE_ROOT_INO ||
+		    store_getattr(inv->store, NULL, dir.parent, &dir) != 0) {
+			return false;
+		}
+	}
+	return true;
+}
+
 void invalidate_lookup_begin(struct invalidator *inv, struct cache_ref *ref,
 			     uint64_t parent, const char *name, pid_t tid,
 			     uid_t uid)
@@ -316,6 +331,8 @@ void invalidate_lookup_begin(struct invalidator *inv, struct cache_ref *ref,
 	if (inv->revalidator == NULL) {
 		return;
 	}
+	is_reachable = is_reachable &&
+		       !is_deeper(inv, parent, INVALIDATE_CACHED_DEPTH_MAX);
 	mutex_lock(&inv->lock);
 	begin_reply(inv, ref, parent, name, inv->caches_names && is_reachable);
 	if (invalidate_is_helper(inv, tid)) {
@@ -609,7 +626,7 @@ static void retry_later(struct invalidator *inv, struct cache_record *record,
 	append(&inv->retries, record);
 }
 
-/* Returns false if the kernel may still have the old name. Unlocks. */
+/* Returns false if the helper must try again. Unlocks. */
 static bool run_helper(struct invalidator *inv, struct cache_record *record)
 	REQUIRES(inv->lock)
 {
@@ -620,6 +637,13 @@ static bool run_helper(struct invalidator *inv, struct cache_record *record)
 	mutex_unlock(&inv->lock);
 	if (inv->delay_cb != NULL) {
 		inv->delay_cb(inv->ctx, cached);
+	}
+	if (is_deeper(inv, record->ino, INVALIDATE_HELPER_DEPTH_MAX)) {
+		mutex_lock(&inv->lock);
+		return true;
+	}
+	if (is_deeper(inv, cached, INVALIDATE_HELPER_DEPTH_MAX)) {
+		cached = 0; /* The kernel drops it instead of moving it. */
 	}
 	rv = revalidate_name(inv->revalidator, record->ino, record->name,
 			     cached);

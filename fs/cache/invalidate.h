@@ -43,6 +43,13 @@
 enum {
 	/* About 200 bytes each with a typical name. */
 	INVALIDATE_RECORDS_MAX = 64 * 1024,
+	/*
+	 * The helper's work for a name grows with its depth, and locks wait for
+	 * it. So names are cached down to one depth, and are left to expire if
+	 * a rename takes them below the other.
+	 */
+	INVALIDATE_CACHED_DEPTH_MAX = 32,
+	INVALIDATE_HELPER_DEPTH_MAX = 64,
 	/* The longest expected delay until the kernel consumes a reply. */
 	INVALIDATE_LATE_MS = 30 * 1000,
 	/* The first delay after the helper has failed. It doubles each time. */

@@ -6,7 +6,11 @@ Usage: deep.py nest DIR LEVELS    creates DIR and LEVELS directories in it
        deep.py write DIR TEXT     writes the file f in the deepest one
        deep.py read DIR           prints that file
        deep.py cost DIR SHALLOW   compares writes to it and to the file SHALLOW
+       deep.py lock DIR OTHER     replaces files there, and bounds the time
+                                  that a lock then takes in OTHER, the same
+                                  directory on another node with a cache
 """
+import fcntl
 import os
 import statistics
 import sys
@@ -60,5 +64,30 @@ def cost(top, shallow):
     sys.exit(deep_ms > shallow_ms + 2)
 
 
-COMMANDS = {f.__name__: f for f in (nest, graft, write, read, cost)}
+def lock(top, other):
+    names = [str(i) for i in range(300)]
+    os.mkdir(top + "/moved")
+    for name in names:
+        os.mknod(top + "/moved/" + name)
+        os.stat(other + "/moved/" + name)
+    descend(other)
+    there = os.open(".", os.O_PATH)
+    descend(top)
+    os.rename(top + "/moved", "moved")
+    for name in names:
+        os.mknod(name)
+        os.stat(name, dir_fd=there)
+    for name in names:
+        os.rename("moved/" + name, name)
+    began = time.monotonic()
+    fcntl.flock(os.open(other + "/lock", os.O_WRONLY | os.O_CREAT),
+                fcntl.LOCK_EX)
+    seconds = time.monotonic() - began
+    print("the lock took %.2f s" % seconds)
+    assert seconds < 2
+    for name in names:
+        assert os.stat(name, dir_fd=there).st_ino == os.stat(name).st_ino
+
+
+COMMANDS = {f.__name__: f for f in (nest, graft, write, read, cost, lock)}
 COMMANDS[sys.argv[1]](*sys.argv[2:])

@@ -5,7 +5,7 @@
 #
 # Usage: deep.sh [timed]
 #   timed  uses two nodes with -o cache,inotify and 16,000 levels, and bounds
-#          the cost of a write there
+#          the time of writes and locks
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -15,7 +15,7 @@
 need_fuse
 NODES=1 CHAINS=1 LEVELS=10
 if [ "${1:-}" = timed ]; then
-	NODES=2 CHAINS=7 LEVELS=2000
+	NODES=2 CHAINS=7 LEVELS=2000 CALL_LIMIT=$((CALL_LIMIT * 3))
 	NODE_OPTIONS="$NODE_OPTIONS -o cache=60,inotify"
 fi
 
@@ -51,6 +51,9 @@ check "it can be read" poll is second deep read "$ELSEWHERE/top"
 if [ "${1:-}" = timed ]; then
 	check "a write costs little more there" deep cost "$MNT/top" "$MNT/f"
 	sed 's/^/# /' "$OUTPUT"
+	deep nest "$MNT/cached" 2000
+	check "deep changes do not delay locks on a node with a cache" \
+		deep lock "$MNT/cached" "$ELSEWHERE/cached"
 fi
 check "a backup is saved" \
 	limit "$HUFFCTL" snapshot save --mount "$MNT" "$WORK/backup"

@@ -200,7 +200,7 @@ static struct backlog_entry *take_change(struct cache_record *record)
 	return change;
 }
 
-/* Marks the record as used now. */
+/* Notes that the kernel may cache the record from now on. */
 static void touch(struct invalidator *inv, struct cache_record *record,
 		  uint64_t now_ms) REQUIRES(inv->lock)
 {
@@ -252,9 +252,14 @@ static void begin_reply(struct invalidator *inv, struct cache_ref *ref,
 	    inv->records_n < INVALIDATE_RECORDS_MAX) {
 		ref->record = record_new(inv, ino, name, name_len);
 	}
-	if (ref->record != NULL) {
+	if (ref->record == NULL) {
+		return;
+	}
+	ref->record->replies++;
+	/* A name that the helper cannot reach must expire: locks wait. */
+	ref->may_cache = ref->may_cache && ref->record->failures == 0;
+	if (ref->may_cache) {
 		touch(inv, ref->record, now_ms);
-		ref->record->replies++;
 	}
 }
 
@@ -386,7 +391,7 @@ double invalidate_lookup_end(struct invalidator *inv, struct cache_ref *ref,
 /* ---- Local changes -------------------------------------------------- */
 
 void invalidate_change_begin(struct invalidator *inv, struct cache_ref *ref,
-			     uint64_t parent, const char *name, bool may_cache)
+			     uint64_t parent, const char *name, bool is_rename)
 {
 	size_t name_len = strlen(name);
 	struct cache_record *record;
@@ -397,14 +402,13 @@ void invalidate_change_begin(struct invalidator *inv, struct cache_ref *ref,
 	}
 	mutex_lock(&inv->lock);
 	record = record_find(inv, parent, name, name_len);
-	if (record == NULL && may_cache && inv->caches_names) {
+	if (record == NULL && is_rename) {
 		/* Even in a full table; see invalidate_rename_end(). */
 		record = record_new(inv, parent, name, name_len);
 	}
 	if (record != NULL) {
 		ref->target = record->target;
 		ref->ambiguous = record->ambiguous || record->replies > 0;
-		touch(inv, record, clock_ms());
 		record->changes++;
 	}
 	mutex_unlock(&inv->lock);
@@ -456,19 +460,28 @@ static bool resolves_only_to(const struct cache_record *record, uint64_t target)
 		(record->target == 0 || record->target == target));
 }
 
+static bool is_unexpired(const struct cache_record *record, uint64_t now_ms)
+{
+	return record != NULL && now_ms < record->until_ms;
+}
+
 void invalidate_rename_end(struct invalidator *inv, struct cache_ref *old_name,
 			   struct cache_ref *new_name,
 			   enum invalidate_rename how, uint64_t target)
 {
 	bool succeeded = how != INVALIDATE_RENAME_FAILED;
 	bool moved = how == INVALIDATE_RENAME_MOVED;
+	const uint64_t now_ms = clock_ms();
 	bool is_certain;
 
 	mutex_lock(&inv->lock);
 	is_certain = moved && resolves_only_to(old_name->record, target);
-	if (old_name->record == NULL &&
-	    inv->records_n > INVALIDATE_RECORDS_MAX) {
-		/* The kernel had not cached it, so the table need not grow. */
+	/* The kernel moves a cached name together with its timeout. */
+	if (is_unexpired(old_name->record, now_ms) ||
+	    is_unexpired(new_name->record, now_ms)) {
+		touch(inv, old_name->record, now_ms);
+		touch(inv, new_name->record, now_ms);
+	} else {
 		target = 0;
 	}
 	end_change(inv, old_name->record, succeeded, 0, moved);

@@ -165,12 +165,9 @@ void invalidate_lookup_begin(struct invalidator *inv, struct cache_ref *ref,
 double invalidate_lookup_end(struct invalidator *inv, struct cache_ref *ref,
 			     const struct inode *found);
 
-/*
- * Begins a removal or rename through this mount. `may_cache` is true if the
- * kernel may have the name cached afterwards.
- */
+/* Begins a removal through this mount, or a rename for one of its names. */
 void invalidate_change_begin(struct invalidator *inv, struct cache_ref *ref,
-			     uint64_t parent, const char *name, bool may_cache);
+			     uint64_t parent, const char *name, bool is_rename);
 
 /* Ends a removal, before its reply. `removed` is true if that is a success. */
 void invalidate_removal_end(struct invalidator *inv, struct cache_ref *ref,

@@ -281,7 +281,7 @@ void fs_op_rename(fuse_req_t req, fuse_ino_t parent, const char *name,
 	c->flags = (flags & RENAME_NOREPLACE) != 0 ? COMMAND_NOREPLACE : 0;
 	c->flags |= (flags & RENAME_EXCHANGE) != 0 ? COMMAND_EXCHANGE : 0;
 	invalidate_change_begin(&fs->invalidator, &names->ref, c->parent,
-				c->name, (flags & RENAME_EXCHANGE) != 0);
+				c->name, true);
 	invalidate_change_begin(&fs->invalidator, &names->new_ref,
 				c->new_parent, c->new_name, true);
 	/* The kernel always looks up the name that a rename replaces. */

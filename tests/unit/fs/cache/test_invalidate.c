@@ -363,11 +363,9 @@ struct rename_refs {
 	struct cache_ref to;
 };
 
-static void begin_rename(struct fixture *f, struct rename_refs *m,
-			 bool exchange)
+static void begin_rename(struct fixture *f, struct rename_refs *m)
 {
-	invalidate_change_begin(&f->invalidator, &m->from, PARENT, "b",
-				exchange);
+	invalidate_change_begin(&f->invalidator, &m->from, PARENT, "b", true);
 	invalidate_change_begin(&f->invalidator, &m->to, PARENT, "a", true);
 }
 
@@ -485,7 +483,7 @@ static void a_rename_is_tracked_in_a_full_table(void **state)
 	for (unsigned i = 1; i < INVALIDATE_RECORDS_MAX; i++) {
 		assert_true(cache_attributes(f, FAR_INO + i) > 0);
 	}
-	begin_rename(f, &m, false);
+	begin_rename(f, &m);
 	invalidate_rename_end(&f->invalidator, &m.from, &m.to,
 			      INVALIDATE_RENAME_MOVED, INO);
 	change_name(f, "a"); /* Another node removes it. */
@@ -500,7 +498,7 @@ static void renaming_uncached_names_does_not_grow_a_full_table(void **state)
 	for (unsigned i = 0; i < INVALIDATE_RECORDS_MAX; i++) {
 		assert_true(cache_attributes(f, FAR_INO + i) > 0);
 	}
-	begin_rename(f, &m, false);
+	begin_rename(f, &m);
 	invalidate_rename_end(&f->invalidator, &m.from, &m.to,
 			      INVALIDATE_RENAME_MOVED, INO);
 	assert_true(cache_name(f, "a", INO) <= 0); /* It has no record. */
@@ -578,6 +576,20 @@ static void a_failure_of_the_helper_is_logged_and_retried(void **state)
 	change_name(f, "a");
 	await_count(f, &f->revalidations, 1);
 	assert_logged(f, " warning cache-stale ");
+}
+
+/* Otherwise a program that polls the name would keep all locks waiting. */
+static void a_name_that_the_helper_cannot_reach_is_not_renewed(void **state)
+{
+	struct fixture *f = *state;
+
+	mutex_lock(&f->lock);
+	f->failures_left = UINT32_MAX;
+	mutex_unlock(&f->lock);
+	assert_true(cache_name(f, "a", INO) > 0);
+	change_name(f, "a");
+	settle(f);
+	assert_true(cache_name(f, "a", OTHER_INO) <= 0);
 }
 
 static void an_old_kernel_caches_no_names(void **state)
@@ -693,7 +705,7 @@ static void a_renamed_name_stays_cached_and_tracked(void **state)
 
 	assert_true(cache_name(f, "a", INO) > 0);
 	assert_true(cache_name(f, "b", OTHER_INO) > 0);
-	begin_rename(f, &m, false);
+	begin_rename(f, &m);
 	end_rename(f, &m, INVALIDATE_RENAME_MOVED, OTHER_INO);
 	assert_int_equal(revalidations(f), 0);
 	set_target(f, INO); /* Another node changes it. */
@@ -701,14 +713,31 @@ static void a_renamed_name_stays_cached_and_tracked(void **state)
 	settle(f);
 	assert_int_equal(revalidations(f), 1);
 
-	/* Neither name is cached now. */
-	begin_rename(f, &m, false);
+	/* Neither name is cached, until a lookup overlaps the rename. */
+	begin_rename(f, &m);
+	assert_true(cache_name(f, "b", OTHER_INO) > 0);
 	end_rename(f, &m, INVALIDATE_RENAME_MOVED, OTHER_INO);
-	assert_int_equal(revalidations(f), 0);
+	assert_int_equal(revalidations(f), 1);
 	set_target(f, INO);
 	change_name(f, "a");
 	settle(f);
 	assert_int_equal(revalidations(f), 1);
+}
+
+/* As in a user's directory that an unprivileged daemon may not search. */
+static void a_rename_of_uncached_names_needs_no_helper(void **state)
+{
+	struct fixture *f = *state;
+	struct rename_refs m;
+
+	begin_rename(f, &m);
+	end_rename(f, &m, INVALIDATE_RENAME_MOVED, OTHER_INO);
+	set_target(f, INO);
+	change_name(f, "a");
+	settle(f);
+	begin_rename(f, &m);
+	end_rename(f, &m, INVALIDATE_RENAME_EXCHANGED, OTHER_INO);
+	assert_int_equal(revalidations(f), 0);
 }
 
 static void a_rename_that_failed_changes_nothing(void **state)
@@ -718,7 +747,7 @@ static void a_rename_that_failed_changes_nothing(void **state)
 
 	set_target(f, INO);
 	assert_true(cache_name(f, "a", INO) > 0);
-	begin_rename(f, &m, false);
+	begin_rename(f, &m);
 	end_rename(f, &m, INVALIDATE_RENAME_FAILED, 0);
 	change_name(f, "a");
 	settle(f);
@@ -734,7 +763,8 @@ static void a_remote_change_during_a_rename_is_not_lost(void **state)
 	struct fixture *f = *state;
 	struct rename_refs m;
 
-	begin_rename(f, &m, false);
+	assert_true(cache_name(f, "b", OTHER_INO) > 0);
+	begin_rename(f, &m);
 	change_name(f, "b"); /* The local rename is applied. */
 	change_name(f, "a");
 	set_target(f, INO);
@@ -752,7 +782,7 @@ static void rename_to_the_same_name_shares_one_record(void **state)
 	struct rename_refs m;
 
 	assert_true(cache_name(f, "a", INO) > 0);
-	invalidate_change_begin(&f->invalidator, &m.from, PARENT, "a", false);
+	invalidate_change_begin(&f->invalidator, &m.from, PARENT, "a", true);
 	invalidate_change_begin(&f->invalidator, &m.to, PARENT, "a", true);
 	end_rename(f, &m, INVALIDATE_RENAME_MOVED, INO);
 	assert_int_equal(revalidations(f), 0);
@@ -770,14 +800,14 @@ static void an_uncertain_rename_is_revalidated(void **state)
 	struct cache_ref lookup;
 
 	assert_true(cache_name(f, "b", INO) > 0);
-	begin_rename(f, &m, false);
+	begin_rename(f, &m);
 	change_name(f, "b"); /* A remote change. */
 	end_rename(f, &m, INVALIDATE_RENAME_MOVED, OTHER_INO);
 	assert_int_equal(revalidations(f), 1);
 
 	/* Renaming onto a hard link of the same file changes nothing. */
 	assert_true(cache_name(f, "b", INO) > 0);
-	begin_rename(f, &m, false);
+	begin_rename(f, &m);
 	set_target(f, OTHER_INO);
 	invalidate_rename_end(&f->invalidator, &m.from, &m.to,
 			      INVALIDATE_RENAME_MOVED, OTHER_INO);
@@ -786,13 +816,13 @@ static void an_uncertain_rename_is_revalidated(void **state)
 
 	/* A reply for the old name is in flight. */
 	begin_lookup(f, &lookup, "b");
-	begin_rename(f, &m, false);
+	begin_rename(f, &m);
 	end_rename(f, &m, INVALIDATE_RENAME_MOVED, OTHER_INO);
 	assert_int_equal(revalidations(f), 2);
 	(void)end_lookup(f, &lookup, INO);
 	settle(f);
 
-	begin_rename(f, &m, true);
+	begin_rename(f, &m);
 	end_rename(f, &m, INVALIDATE_RENAME_EXCHANGED, OTHER_INO);
 	assert_int_equal(revalidations(f), 2);
 }
@@ -883,6 +913,7 @@ int main(void)
 		TEST(an_ambiguous_name_is_invalidated),
 		TEST(a_name_that_was_right_stays_tracked),
 		TEST(a_failure_of_the_helper_is_logged_and_retried),
+		TEST(a_name_that_the_helper_cannot_reach_is_not_renewed),
 		TEST(an_old_kernel_caches_no_names),
 		TEST(no_names_are_cached_without_a_helper),
 		TEST(an_unprivileged_daemon_caches_only_its_users_names),
@@ -890,6 +921,7 @@ int main(void)
 		TEST(a_removal_reports_the_cached_target),
 		TEST(a_removal_applied_late_is_revalidated),
 		TEST(a_renamed_name_stays_cached_and_tracked),
+		TEST(a_rename_of_uncached_names_needs_no_helper),
 		TEST(a_rename_that_failed_changes_nothing),
 		TEST(rename_to_the_same_name_shares_one_record),
 		TEST(an_uncertain_rename_is_revalidated),

@@ -65,6 +65,7 @@ fs_lib = static_library(
   'proc/submounts.c',
   'request/barrier_reuse.c',
   'request/request.c',
+  'request/retries.c',
   'request/share.c',
   'request/workqueue.c',
   include_directories: root,

@@ -143,6 +143,7 @@ static void lookup_after_barrier(struct request *r, int status)
 					rv == 0 ? &inode : NULL);
 	request_record_barrier(r, rv == 0 ? &inode : NULL);
 	if (rv != 0) {
+		(void)retries_end(&fs->requests.retries, r->tid);
 		request_reply(r, request_name_status(
 					 r, stale_to_store(c->parent), rv));
 		return;
@@ -399,6 +400,20 @@ static void open_control(struct fs *fs, fuse_req_t req, uint64_t ino,
 	}
 }
 
+/*
+ * With -o cache, a removed or replaced file may be reached through a name that
+ * is not invalidated yet. A program that has just created a lock file must not
+ * read it, and that call cannot wait for the invalidation (backlog.h).
+ */
+static bool needs_new_lookup(struct request *r, const struct inode *inode)
+{
+	struct retries *retries = &r->requests->retries;
+
+	return fs_of(r)->options->cache_s > 0 &&
+	       !retries_end(retries, r->tid) && inode->nlink == 0 &&
+	       retries_begin(retries, r->tid);
+}
+
 static int open_check(struct request *r, struct inode *inode)
 {
 	struct fs *fs = fs_of(r);
@@ -413,6 +428,9 @@ static int open_check(struct request *r, struct inode *inode)
 	 * ESTALE only once, so fail only if the orphan is being deleted.
 	 */
 	if (rv == 0 && inode->nlink == 0 && r->handle->opened_late) {
+		return -ESTALE;
+	}
+	if (rv == 0 && needs_new_lookup(r, inode)) {
 		return -ESTALE;
 	}
 	return request_ino_status(rv);

@@ -28,12 +28,14 @@ void requests_init(struct requests *requests, struct last_errors *last_errors,
 	requests->reuses_barriers = reuses_barriers;
 	workqueue_init(&requests->workqueue, tick, ctx);
 	barrier_reuse_init(&requests->barrier_reuse);
+	retries_init(&requests->retries);
 	mutex_init(&requests->lock);
 }
 
 void requests_fini(struct requests *requests)
 {
 	mutex_fini(&requests->lock);
+	retries_fini(&requests->retries);
 	barrier_reuse_fini(&requests->barrier_reuse);
 	workqueue_fini(&requests->workqueue);
 }
@@ -522,6 +524,8 @@ void request_reject(fuse_req_t req, enum verb verb, uint64_t ino,
 
 	if (call.status != -ESTALE) { /* See kernel_retries(). */
 		last_error_record(requests->last_errors, requests->node, &call);
+	} else {
+		(void)retries_begin(&requests->retries, fuse_req_ctx(req)->pid);
 	}
 	(void)fuse_reply_err(req, -call.status);
 }
@@ -562,7 +566,9 @@ void request_reply(struct request *r, int status)
 {
 	status = report_corruption(r->requests, status);
 	if (r->req != NULL) {
-		if (status != 0 && !kernel_retries(r, status)) {
+		if (kernel_retries(r, status)) {
+			(void)retries_begin(&r->requests->retries, r->tid);
+		} else if (status != 0) {
 			record_error(r, status);
 		}
 		(void)fuse_reply_err(r->req, -status);

@@ -26,6 +26,7 @@
 #include "cluster/node/node.h"
 #include "fs/control/last_error.h"
 #include "fs/request/barrier_reuse.h"
+#include "fs/request/retries.h"
 #include "fs/request/share.h"
 #include "fs/request/workqueue.h"
 
@@ -47,6 +48,7 @@ struct requests {
 
 	struct workqueue workqueue;
 	struct barrier_reuse barrier_reuse;
+	struct retries retries;
 	/* The last read barrier passed at once, as under a read lease. */
 	atomic_bool reads_locally;
 	_Atomic uint64_t in_flight; /* Allocated and not yet freed. */

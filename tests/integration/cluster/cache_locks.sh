@@ -97,6 +97,18 @@ for name in $READERS; do
 	check "$name: the reader gets the new value" reads "$name" 1
 done
 
+check "another file is created" in_shell sh 'echo 0 >"$1"' "$M1/d/serial"
+check "it is cached" poll load_into_cache "$M2/d/serial"
+exec 6<"$M2/d/serial"
+freeze "$(helper_of 2)"
+check "it is replaced, and has no name left" \
+	in_shell sh 'cd "$1" && echo 1 >new && mv new serial' "$M1/d"
+check "the owner of a lock file gets the new value" \
+	is 1 in_shell sh 'mkdir "$1/owned" && cat "$1/serial"' "$M2/d"
+check "the old file can be reopened through its descriptor" holds /dev/fd/6 0
+kill -CONT "$(helper_of 2)"
+exec 6<&-
+
 # ---- A snapshot, and contention -----------------------------------------
 
 if [ "$ROUNDS" != 0 ]; then
@@ -115,7 +127,7 @@ if [ "$ROUNDS" != 0 ]; then
 	kill -CONT "$(helper_of 2)"
 	check "the reader gets the new value" reads snapshot 2
 
-	for kind in flock try_flock lockf try_lockf; do
+	for kind in flock try_flock lockf try_lockf mkdir excl link; do
 		check "$kind: a directory is created" limit mkdir "$M1/$kind"
 		check "$kind: no update is lost" timeout 200 python3 "$COHERENT" \
 			count "$kind" "$ROUNDS" "$M2/$kind" "$M3/$kind"

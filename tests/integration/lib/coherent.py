@@ -225,18 +225,43 @@ def increment(kind, rounds, directory):
             lock(fd, fcntl.LOCK_UN)
 
 
+def increment_under_lock_file(kind, rounds, directory):
+    """Replaces "serial" while it owns a name, as git and many scripts do."""
+    owned = directory + "/owned"
+    create, remove = {
+        "mkdir": (os.mkdir, os.rmdir),
+        "excl": (lambda path: open(path, "x").close(), os.unlink),
+        "link": (lambda path: os.link(directory + "/lock", path), os.unlink),
+    }[kind]
+    for _ in range(rounds):
+        while True:
+            try:
+                create(owned)
+                break
+            except FileExistsError:
+                time.sleep(0.001)
+        with open(directory + "/serial") as file:
+            serial = int(file.read())
+        with open(directory + "/new", "w") as file:
+            file.write(str(serial + 1))
+        os.rename(directory + "/new", directory + "/serial")
+        remove(owned)
+
+
 def count(kind, rounds, directories):
+    work = increment if "lock" in kind else increment_under_lock_file
     for name, text in ("lock", ""), ("log", ""), ("serial", "0"):
         with open(f"{directories[0]}/{name}", "w") as file:
             file.write(text)
     with ProcessPoolExecutor(len(directories)) as pool:
-        for job in [pool.submit(increment, kind, rounds, directory)
+        for job in [pool.submit(work, kind, rounds, directory)
                     for directory in directories]:
             job.result()
     with open(directories[0] + "/lock") as lock:
         fcntl.flock(lock, fcntl.LOCK_SH)
         with open(directories[0] + "/serial") as file:
-            assert int(file.read()) == rounds * len(directories)
+            serial = int(file.read())
+            assert serial == rounds * len(directories), serial
 
 
 def refused(there, here):

@@ -1,0 +1,58 @@
+/* A list of threads; see retries.h. It is nearly always empty. */
+#include "fs/request/retries.h"
+
+void retries_init(struct retries *retries)
+{
+	mutex_init(&retries->lock);
+}
+
+void retries_fini(struct retries *retries)
+{
+	mutex_fini(&retries->lock);
+}
+
+/* Also removes the threads whose repeated call ended unnoticed. */
+static bool forget(struct retries *retries, pid_t tid) REQUIRES(retries->lock)
+{
+	const uint64_t now_ms = clock_ms();
+	bool found = false;
+	unsigned kept = 0;
+
+	for (unsigned i = 0; i < retries->n; i++) {
+		const struct retry retry = retries->threads[i];
+
+		if (retry.tid == tid) {
+			found = true;
+		} else if (now_ms < retry.noted_ms + RETRIES_FORGET_MS) {
+			retries->threads[kept++] = retry;
+		}
+	}
+	retries->n = kept;
+	return found;
+}
+
+bool retries_begin(struct retries *retries, pid_t tid)
+{
+	bool fits;
+
+	mutex_lock(&retries->lock);
+	(void)forget(retries, tid);
+	/* All threads outside the daemon's PID namespace have the ID 0. */
+	fits = tid != 0 && retries->n < RETRIES_MAX;
+	if (fits) {
+		retries->threads[retries->n++] =
+			(struct retry){tid, clock_ms()};
+	}
+	mutex_unlock(&retries->lock);
+	return fits;
+}
+
+bool retries_end(struct retries *retries, pid_t tid)
+{
+	bool found;
+
+	mutex_lock(&retries->lock);
+	found = forget(retries, tid);
+	mutex_unlock(&retries->lock);
+	return found;
+}

@@ -35,6 +35,9 @@ static void reply_create(struct request *r, struct handle *handle,
 	struct fuse_file_info fi = {.flags = flags, .direct_io = 1};
 	struct fuse_entry_param entry;
 
+	last_error_note_name(&fs->last_errors, inode->ino,
+			     r->proposal.command.parent,
+			     r->proposal.command.name);
 	sqlite_wal_lookup(&fs->wal, inode->ino, r->proposal.command.name);
 	handle->charge = charge_move(&r->charge);
 	handle->keeps_view = open_is_read_only(flags);
@@ -126,8 +129,6 @@ static bool create_deferred(struct request *r, const struct file_name *name)
 	if (handle == NULL) {
 		return false;
 	}
-	last_error_note_name(&fs->last_errors, attr.ino, name->parent,
-			     name->bytes);
 	reply_create(r, handle, &attr);
 	return true;
 }

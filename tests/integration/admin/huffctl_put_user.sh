@@ -58,7 +58,7 @@ os.killpg(put.pid, signal.SIGKILL)
 put.wait()' "$MNT" $AS_USER huffctl put "$OWN/killed"
 }
 
-check "the node starts" start_node
+check "the node starts" start_node --quota-bytes 1M
 check "the user gets a directory" limit install -d -o 65534 -g 65534 "$OWN"
 
 umask 027
@@ -95,6 +95,8 @@ check "and so is root's file in a sticky one" exits_with 77 "may not replace" \
 check "a reserved name is refused" exits_with 1 "reserved" put x "$MNT/.stale/key"
 check "--if-rev still needs .txn" exits_with 77 "put --if-rev" \
 	put x --if-rev 0 "$OWN/new"
+check "the daemon's reason is quoted" exits_with 1 "quota-bytes would be exceeded" \
+	put "$(printf %1500000s '')" "$OWN/large"
 check "no temporary file remains" is "" temporaries
 
 for round in 1 2 3; do

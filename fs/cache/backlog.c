@@ -117,6 +117,16 @@ bool backlog_has_passed(struct backlog *backlog, uint64_t revision)
 	return passed;
 }
 
+bool backlog_is_overdue(struct backlog *backlog)
+{
+	bool is_overdue;
+
+	mutex_lock(&backlog->lock);
+	is_overdue = backlog->entries != backlog->recent;
+	mutex_unlock(&backlog->lock);
+	return is_overdue;
+}
+
 void backlog_tick(struct backlog *backlog)
 {
 	const uint64_t now_ms = clock_ms();

@@ -69,5 +69,8 @@ void backlog_shutdown(struct backlog *backlog);
  */
 bool backlog_has_passed(struct backlog *backlog, uint64_t revision);
 
+/* Returns true if an entry had timed out at the last tick, and remains. */
+bool backlog_is_overdue(struct backlog *backlog);
+
 /* Calls ready_cb if entries have timed out. Call it periodically. */
 void backlog_tick(struct backlog *backlog);

@@ -238,6 +238,11 @@ static void examine_mount(struct health *h, const struct health_mount *mount)
 	const int flags = AT_STATX_DONT_SYNC | AT_NO_AUTOMOUNT;
 	struct statx st;
 
+	if (atomic_load(&mount->is_cache_stale)) {
+		problem_set(add(h), PROBLEM_CACHE_STALE,
+			    "a changed name is still in the kernel's cache, so "
+			    "lock requests on this node time out");
+	}
 	if (device == 0) {
 		return;
 	}

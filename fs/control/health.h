@@ -24,10 +24,11 @@ enum {
 	HEALTH_PROBLEMS_MAX = 16,
 };
 
-/* Where programs expect the mount. */
+/* Where programs expect the mount, and what it reports. */
 struct health_mount {
 	const char *path;
 	_Atomic dev_t device; /* 0 until it is mounted. Set `path` first. */
+	_Atomic bool is_cache_stale; /* An invalidation is overdue. */
 };
 
 /* The texts are printable UTF-8. Problems with one keyword are adjacent. */

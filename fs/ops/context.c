@@ -37,6 +37,8 @@ static void fs_tick(void *ctx)
 	invalidate_set_contact(&fs->invalidator, contact);
 	page_cache_set_contact(&fs->page_cache, contact);
 	backlog_tick(&fs->invalidator.backlog);
+	atomic_store(&fs->control.mount.is_cache_stale,
+		     backlog_is_overdue(&fs->invalidator.backlog));
 	requests_tick(&fs->requests);
 	deferred_tick(&fs->files);
 	read_view_tick(&fs->files);

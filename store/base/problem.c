@@ -58,6 +58,7 @@ static const struct {
 	[PROBLEM_STUCK] = {"blocked", PROBLEM_RESTART, "restart the daemon"},
 	[PROBLEM_UNMOUNTED] = {"unmounted", PROBLEM_RESTART,
 			       "restart the daemon"},
+	[PROBLEM_CACHE_STALE] = {"cache-stale", PROBLEM_UNREADY, READ_LOG},
 	/* A node that cannot connect for these reasons also has no leader. */
 	[PROBLEM_CREDENTIALS_KEPT] =
 		{"credentials-kept", PROBLEM_REPORTED,

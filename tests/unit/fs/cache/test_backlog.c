@@ -105,7 +105,9 @@ static void an_entry_that_has_timed_out_delays_no_event(void **state)
 	struct backlog_entry *later;
 
 	assert_false(backlog_has_passed(*state, REVISION + 1));
+	assert_false(backlog_is_overdue(*state));
 	backlog_tick(*state);
+	assert_true(backlog_is_overdue(*state));
 	assert_int_equal(ready_calls, 1);
 	later = backlog_add(*state, REVISION + 1);
 	assert_true(backlog_has_passed(*state, REVISION + 1));
@@ -113,6 +115,7 @@ static void an_entry_that_has_timed_out_delays_no_event(void **state)
 	backlog_remove(*state, later);
 	assert_true(backlog_has_passed(*state, REVISION + 2));
 	backlog_remove(*state, stuck);
+	assert_false(backlog_is_overdue(*state));
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)

@@ -205,6 +205,9 @@ static const struct {
 	{-ENOTEMPTY, VERB_JOIN,
 	 "that node has the data of a cluster; add it with an empty data "
 	 "directory"},
+	{-EADDRNOTAVAIL, VERB_JOIN,
+	 "the members cannot all reach that address; use that machine's "
+	 "network address, not a loopback or wildcard address"},
 	{-EMLINK, VERB_JOIN, TOO_MANY_MEMBERS},
 	{-EOPNOTSUPP, VERB_JOIN, NO_LEARNERS_YET},
 	{-EMLINK, VERB_PROMOTE, TOO_MANY_MEMBERS},

@@ -163,6 +163,7 @@ static void states_and_errors_are_explained(void **state)
 		{VERB_JOIN, -EINVAL, NODE_LEADER, "not HOST:PORT"},
 		{VERB_JOIN, -EKEYREJECTED, NODE_LEADER, "cluster token"},
 		{VERB_JOIN, -EHOSTUNREACH, NODE_LEADER, "cannot be found"},
+		{VERB_JOIN, -EADDRNOTAVAIL, NODE_LEADER, "loopback"},
 		{VERB_JOIN, -EMLINK, NODE_LEADER, "at most 9 voters"},
 		{VERB_LINK, -EMLINK, NODE_LEADER, "too many links"},
 		{VERB_MKDIR, -EEXIST, NODE_LEADER, "file exists"},

@@ -485,9 +485,8 @@ static void append(struct finding *finding, const char *text)
 
 	(void)snprintf(finding->text + len, sizeof(finding->text) - len, "%s",
 		       text);
-	text_escape_in_place(
-		finding->text,
-		sizeof(finding->text)); /* It may end inside a character. */
+	/* It may end inside a character. */
+	text_escape_in_place(finding->text, sizeof(finding->text));
 }
 
 bool diagnose_upgrade(const struct report *r, struct finding *out)

@@ -106,8 +106,8 @@ struct handshake {
 	uint8_t transcript[WIRE_MAC]; /* Also covers the OFFERs so far. */
 	enum handshake_method method;
 	uint8_t token_id[WIRE_MAC]; /* Of the selected token. */
-	uint8_t more_token_ids[WIRE_TOKEN_IDS_MAX]
-			      [WIRE_MAC]; /* For the OFFER. */
+	/* The data of this node's OFFER. */
+	uint8_t more_token_ids[WIRE_TOKEN_IDS_MAX][WIRE_MAC];
 	bool toggles_cr; /* AUTH adds or drops a CR at the end of the token. */
 	/* The last review holds for these credentials, until this time. */
 	uint64_t reviewed_generation;

@@ -3,8 +3,8 @@
  *
  *   loop   timer_cb()    starts the job
  *   pool   poll_work()   compares the stamps; if due, examines the certificate
- * in use and loads the files loop   polled_cb()   replaces the credentials, or
- * logs why not
+ *                        in use and loads the files
+ *   loop   polled_cb()   replaces the credentials, or logs why not
  */
 #include "cluster/net/credential_watch.h"
 

@@ -80,8 +80,8 @@ enum wire_type {
 	/* Heartbeat between any two peers. */
 	WIRE_STATUS = 56,
 	WIRE_CLOCK = 57, /* Only between nodes that negotiate. */
-	WIRE_SETTINGS =
-		58, /* Only to peers that support CLUSTER_VERSION_SETTINGS. */
+	/* Only to peers that support CLUSTER_VERSION_SETTINGS. */
+	WIRE_SETTINGS = 58,
 	/* Snapshot transfer. */
 	WIRE_SNAPSHOT_BEGIN = 64,
 	WIRE_SNAPSHOT_FILE = 65,

@@ -363,8 +363,7 @@ static void is_settled(void *arg)
 		   node->replica.phase != REPLICA_RUNNING;
 }
 
-/* Keeps requests away from a restored node while it looks for other clusters.
- */
+/* A restored node gets no requests while it looks for other clusters. */
 static void wait_settled(struct node *node)
 {
 	const struct timespec pause = {.tv_nsec = SETTLED_POLL_MS * 1000000L};

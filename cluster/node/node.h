@@ -338,8 +338,7 @@ struct node_status {
 	 * Only then is its empty tree true without a read barrier.
 	 */
 	bool uninitialised;
-	/* Why the node is unjoined or quarantined, or another cluster exists.
-	 */
+	/* Why it is unjoined or quarantined, or which other cluster exists. */
 	struct problem membership;
 	struct problem snapshot;  /* Why it rejects snapshots repeatedly. */
 	unsigned cluster_version; /* See version.h; 0 without a cluster. */

@@ -78,8 +78,7 @@ void service_time_update(struct replica *r, const struct consensus_view *view)
 	if (proof_ms > service->served_ms + SERVICE_OUTAGE_MS) {
 		postpone(r, SERVICE_TICK_MS, proof_ms + SERVICE_GRACE_MS);
 	} else {
-		/* libraft may skip a heartbeat, and a tick may find no proof.
-		 */
+		/* libraft may skip a heartbeat, and a tick may lack proof. */
 		postpone(r, 2 * r->config.heartbeat_ms + 3 * SERVICE_TICK_MS,
 			 proof_ms);
 	}

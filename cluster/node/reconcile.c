@@ -117,9 +117,11 @@ void reconcile(struct node *node)
 	 * full disk leads here while the node opens, before the ring exists.
 	 */
 	if (node->stage >= OPENED_MODULES) {
-		watch_set_offline(node->watch,
-				  !node_state_may_serve(node_state(node)) ||
-					  node->events.quorum_lost_ms != 0);
+		watch_set_offline(
+			node->watch,
+			!node_state_may_serve(node_state(node)) ||
+				atomic_load(&node->is_second_cluster) ||
+				node->events.quorum_lost_ms != 0);
 	}
 	if (node->replica.removed && !node->removal_notified) {
 		node->removal_notified = true;

@@ -89,9 +89,12 @@ if [ "$SLOW" ]; then
 	configured 3
 	check "the restored node serves while they are down" \
 		eval 'node_serves 3 && write_key 3 saved'
-	configured 1
-	configured 2
+	exec 3<"$WORK/m3/.watch"
+	configured 1 3<&-
+	configured 2 3<&-
 	check "it stops when they return" stops_serving 3
+	check "a watcher is told" limit grep -q offline <&3
+	exec 3<&-
 fi
 
 check "the old members stop" eval 'stop_node_of 1 && stop_node_of 2'

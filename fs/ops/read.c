@@ -148,6 +148,7 @@ static void lookup_after_barrier(struct request *r, int status)
 					 r, stale_to_store(c->parent), rv));
 		return;
 	}
+	retries_found(&fs->requests.retries, r->tid, inode.ino);
 	if (S_ISDIR(inode.mode)) {
 		generation_lookup_end(&fs->generations, r->tid, c->parent,
 				      c->name, inode.ino);
@@ -410,8 +411,8 @@ static bool needs_new_lookup(struct request *r, const struct inode *inode)
 	struct retries *retries = &r->requests->retries;
 
 	return fs_of(r)->options->cache_s > 0 &&
-	       !retries_end(retries, r->tid) && inode->nlink == 0 &&
-	       retries_begin(retries, r->tid);
+	       retries_end(retries, r->tid) != r->ino && inode->nlink == 0 &&
+	       retries_begin(retries, r->tid, r->ino);
 }
 
 static int open_check(struct request *r, struct inode *inode)

@@ -525,7 +525,8 @@ void request_reject(fuse_req_t req, enum verb verb, uint64_t ino,
 	if (call.status != -ESTALE) { /* See kernel_retries(). */
 		last_error_record(requests->last_errors, requests->node, &call);
 	} else {
-		(void)retries_begin(&requests->retries, fuse_req_ctx(req)->pid);
+		(void)retries_begin(&requests->retries, fuse_req_ctx(req)->pid,
+				    ino);
 	}
 	(void)fuse_reply_err(req, -call.status);
 }
@@ -567,7 +568,8 @@ void request_reply(struct request *r, int status)
 	status = report_corruption(r->requests, status);
 	if (r->req != NULL) {
 		if (kernel_retries(r, status)) {
-			(void)retries_begin(&r->requests->retries, r->tid);
+			(void)retries_begin(&r->requests->retries, r->tid,
+					    r->ino);
 		} else if (status != 0) {
 			record_error(r, status);
 		}

@@ -12,17 +12,18 @@ void retries_fini(struct retries *retries)
 }
 
 /* Also removes the threads whose repeated call ended unnoticed. */
-static bool forget(struct retries *retries, pid_t tid) REQUIRES(retries->lock)
+static uint64_t forget(struct retries *retries, pid_t tid)
+	REQUIRES(retries->lock)
 {
 	const uint64_t now_ms = clock_ms();
-	bool found = false;
+	uint64_t found = 0;
 	unsigned kept = 0;
 
 	for (unsigned i = 0; i < retries->n; i++) {
 		const struct retry retry = retries->threads[i];
 
 		if (retry.tid == tid) {
-			found = true;
+			found = retry.ino;
 		} else if (now_ms < retry.noted_ms + RETRIES_FORGET_MS) {
 			retries->threads[kept++] = retry;
 		}
@@ -31,7 +32,7 @@ static bool forget(struct retries *retries, pid_t tid) REQUIRES(retries->lock)
 	return found;
 }
 
-bool retries_begin(struct retries *retries, pid_t tid)
+bool retries_begin(struct retries *retries, pid_t tid, uint64_t ino)
 {
 	bool fits;
 
@@ -41,15 +42,26 @@ bool retries_begin(struct retries *retries, pid_t tid)
 	fits = tid != 0 && retries->n < RETRIES_MAX;
 	if (fits) {
 		retries->threads[retries->n++] =
-			(struct retry){tid, clock_ms()};
+			(struct retry){tid, ino, clock_ms()};
 	}
 	mutex_unlock(&retries->lock);
 	return fits;
 }
 
-bool retries_end(struct retries *retries, pid_t tid)
+void retries_found(struct retries *retries, pid_t tid, uint64_t ino)
 {
-	bool found;
+	mutex_lock(&retries->lock);
+	for (unsigned i = 0; i < retries->n; i++) {
+		if (retries->threads[i].tid == tid) {
+			retries->threads[i].ino = ino;
+		}
+	}
+	mutex_unlock(&retries->lock);
+}
+
+uint64_t retries_end(struct retries *retries, pid_t tid)
+{
+	uint64_t found;
 
 	mutex_lock(&retries->lock);
 	found = forget(retries, tid);

@@ -5,6 +5,9 @@
  * call, but only once. The daemon can therefore use ESTALE to refresh a cached
  * name only if the thread has not just had one. Requests do not say so.
  *
+ * A repeated stat(2) ends unnoticed, so each note also has the inode that the
+ * repeated call has reached. An OPEN of another one belongs to a new call.
+ *
  * Thread: any. The lock is a leaf.
  */
 #pragma once
@@ -21,6 +24,7 @@ struct retries {
 	struct mutex lock;
 	struct retry {
 		pid_t tid;
+		uint64_t ino;
 		uint64_t noted_ms;
 	} threads[RETRIES_MAX] GUARDED_BY(lock);
 	unsigned n GUARDED_BY(lock);
@@ -29,8 +33,11 @@ struct retries {
 void retries_init(struct retries *retries);
 void retries_fini(struct retries *retries);
 
-/* Notes that the thread gets ESTALE. Returns false if that is not possible. */
-bool retries_begin(struct retries *retries, pid_t tid);
+/* Notes that the thread gets ESTALE for `ino`. Returns false if it cannot. */
+bool retries_begin(struct retries *retries, pid_t tid, uint64_t ino);
 
-/* Forgets the thread, and returns whether it was noted. */
-bool retries_end(struct retries *retries, pid_t tid);
+/* If the thread is noted, records the inode that its LOOKUP has found. */
+void retries_found(struct retries *retries, pid_t tid, uint64_t ino);
+
+/* Forgets the thread. Returns the inode that it was noted with, or 0. */
+uint64_t retries_end(struct retries *retries, pid_t tid);

@@ -99,12 +99,17 @@ done
 
 check "another file is created" in_shell sh 'echo 0 >"$1"' "$M1/d/serial"
 check "it is cached" poll load_into_cache "$M2/d/serial"
+check "and so is a directory" poll load_into_cache "$M2/signal/done"
 exec 6<"$M2/d/serial"
 freeze "$(helper_of 2)"
 check "it is replaced, and has no name left" \
 	in_shell sh 'cd "$1" && echo 1 >new && mv new serial' "$M1/d"
-check "the owner of a lock file gets the new value" \
-	is 1 in_shell sh 'mkdir "$1/owned" && cat "$1/serial"' "$M2/d"
+check "the directory is replaced" \
+	in_shell sh 'rmdir "$1" && mkdir "$1"' "$M1/signal/done"
+check "node 2 applies that" catch_up
+check "the owner of a lock file gets the new value, also after a repeated stat" \
+	is 1 in_shell sh 'cd "$1" && mkdir owned && [ -d ../signal/done ] &&
+		read -r value <serial && echo "$value"' "$M2/d"
 check "the old file can be reopened through its descriptor" holds /dev/fd/6 0
 kill -CONT "$(helper_of 2)"
 exec 6<&-

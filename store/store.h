@@ -502,11 +502,9 @@ int store_dir_open_in(struct store *store, const struct store_view *view,
 		      uint64_t ino, struct store_dir **out) ANY_THREAD;
 /* Returns 1 and fills *out, 0 at the end, or -EBADMSG or -EIO. */
 int store_dir_next(struct store_dir *dir, struct store_dirent *out) ANY_THREAD;
-/* Moves to the position after the first `n` names. */
-int store_dir_seek(struct store_dir *dir, uint64_t n) ANY_THREAD;
-/* Moves to the first name greater than `name`, which becomes position `n`. */
+/* Moves to the first name greater than `name`. */
 int store_dir_seek_name(struct store_dir *dir, const char *name,
-			size_t name_len, uint64_t n) ANY_THREAD;
+			size_t name_len) ANY_THREAD;
 /*
  * Keeps only the view and the position until the next call. Otherwise the
  * iterator also pins the database's write buffers, blocks and files.

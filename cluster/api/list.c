@@ -65,8 +65,7 @@ static int read_page(const struct list_call *list,
 		rv = store_dir_open_in(store, view, inode.ino, &dir);
 	}
 	if (rv == 0) {
-		rv = store_dir_seek_name(dir, list->after, strlen(list->after),
-					 0);
+		rv = store_dir_seek_name(dir, list->after, strlen(list->after));
 	}
 	while (rv == 0 && page->n < list->limit &&
 	       (rv = store_dir_next(dir, &dirent)) > 0) {

@@ -284,7 +284,7 @@ static int write_names(struct tar *tar, uint64_t *ino, const char *after)
 	int rv = 0;
 
 	if (listed == 0) {
-		listed = store_dir_seek_name(dir, after, strlen(after), 0);
+		listed = store_dir_seek_name(dir, after, strlen(after));
 	}
 	while (rv == 0 && listed >= 0 &&
 	       (listed = store_dir_next(dir, &name)) > 0) {

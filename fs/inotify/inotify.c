@@ -165,9 +165,9 @@ static void rescan_entries(struct inotify *inotify, uint64_t ino)
 
 	while (is_full && !is_stopping(inotify) &&
 	       store_dir_open(inotify->requests->store, ino, &dir) == 0) {
-		int rv = last[0] == '\0' ? 0
-					 : store_dir_seek_name(dir, last,
-							       strlen(last), 0);
+		int rv = last[0] == '\0'
+				 ? 0
+				 : store_dir_seek_name(dir, last, strlen(last));
 
 		is_full = false;
 		while (rv == 0 && !is_full && store_dir_next(dir, &entry) > 0) {

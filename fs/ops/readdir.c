@@ -11,9 +11,11 @@
  * readdir_unpin_idle() releases it. Reading resumes in a new view after the
  * last name returned, so a name that existed throughout is returned once, as
  * POSIX requires. From then on, numbers only increase and are no longer
- * positions. A seek to an older number resumes after the name recorded for it
- * (see readdir_cookie.h); in a large directory it may repeat names, but skips
- * none.
+ * positions. A seek to a number from before that view resumes after the name
+ * recorded for it (see readdir_cookie.h); in a large directory it may repeat
+ * names, but skips none. Any other seek counts on from the closest recorded
+ * name. That is common: a caller with a small buffer takes only part of each
+ * reply, and the kernel asks for the rest again.
  *
  * Errors: -ETIMEDOUT from the read barrier; -ENFILE the user's share is used.
  * Thread: FUSE workers and the work queue.
@@ -33,6 +35,9 @@
 enum {
 	DOTS_N = 2,
 	LISTING_HANDLES = 2, /* It takes the memory of two open files. */
+	/* These bound the time for which a READDIR keeps others waiting. */
+	REPLY_BYTES_MAX = 16 * 1024,
+	SKIPPED_NAMES_MAX = 512,
 };
 
 struct listing {
@@ -52,7 +57,7 @@ struct listing {
 	struct mutex lock;
 	uint64_t parent GUARDED_BY(lock);       /* 0: ".." is `ino` itself. */
 	struct store_dir *dir GUARDED_BY(lock); /* NULL: no view is pinned. */
-	bool exact GUARDED_BY(lock);        /* Numbers are positions in dir. */
+	uint64_t first GUARDED_BY(lock);    /* From it on, numbers count dir. */
 	uint64_t position GUARDED_BY(lock); /* The last number read from dir. */
 	uint64_t highest GUARDED_BY(lock);  /* The highest number assigned. */
 	struct readdir_cookies cookies GUARDED_BY(lock);
@@ -217,7 +222,7 @@ static int listing_rewind(struct fs *fs, struct listing *l) REQUIRES(l->lock)
 	int rv = listing_pin(fs, l);
 
 	if (rv == 0) {
-		l->exact = true;
+		l->first = 0;
 		l->last_number = 0;
 		l->highest = 0;
 		readdir_cookie_clear(&l->cookies);
@@ -362,49 +367,73 @@ static bool list_add(struct list_buf *b, const char *name, uint64_t ino,
 	return true;
 }
 
-/* Seeks past the name that had number `n`, when numbers are not positions. */
-static int list_seek_name(struct listing *l, uint64_t n) REQUIRES(l->lock)
+/* Begins a new run of numbers after `name`, which stands for number `n`. */
+static int list_restart(struct listing *l, uint64_t n, const char *name,
+			size_t len) REQUIRES(l->lock)
 {
-	char name[COMMAND_NAME_MAX];
-	size_t len = 0;
-
-	if (n > 0 && n == l->last_number) {
-		len = l->last_len;
-		memcpy(name, l->last_name, len);
-	} else if (n > 0) {
-		readdir_cookie_find(&l->cookies, n, name, &len);
-	}
 	if (n != l->highest) {
 		l->highest++;
 		readdir_cookie_add(&l->cookies, l->highest, name, len, true);
 	}
+	l->first = l->highest;
 	l->position = l->highest;
-	return store_dir_seek_name(l->dir, name, len, l->position);
+	return store_dir_seek_name(l->dir, name, len);
 }
 
-/* Seeks to the kernel's offset. Pins a new view if there is none. */
+/* Skips names up to number `n`. Returns -EAGAIN after SKIPPED_NAMES_MAX. */
+static int list_skip(struct listing *l, uint64_t n) REQUIRES(l->lock)
+{
+	for (unsigned i = 0; l->position < n; i++) {
+		int rv = i < SKIPPED_NAMES_MAX
+				 ? store_dir_next(l->dir, &l->pending)
+				 : -EAGAIN;
+
+		if (rv <= 0) {
+			return rv;
+		}
+		l->position++;
+	}
+	return 0;
+}
+
+/*
+ * Seeks to the kernel's offset. Pins a new view if there is none. Returns
+ * -EAGAIN if it has to be called again.
+ */
 static int list_seek(struct fs *fs, struct listing *l, uint64_t offset)
 	REQUIRES(l->lock)
 {
-	uint64_t n = offset <= DOTS_N ? 0 : offset - DOTS_N;
-	uint64_t at = l->position - (l->has_pending ? 1 : 0);
+	const uint64_t n = offset <= DOTS_N ? 0 : offset - DOTS_N;
+	char name[COMMAND_NAME_MAX];
+	uint64_t found;
+	size_t len;
+	int rv = 0;
 
 	if (l->dir == NULL) {
-		int rv = listing_pin(fs, l);
-
+		rv = listing_pin(fs, l);
 		if (rv != 0) {
 			return rv;
 		}
-		l->exact = l->highest == 0;
-	} else if (at == n) {
+		l->first = l->highest == 0 ? 0 : UINT64_MAX;
+	} else if (n == l->position - (l->has_pending ? 1 : 0)) {
 		return 0;
 	}
 	l->has_pending = false;
-	if (!l->exact) {
-		return list_seek_name(l, n);
+	if (n > 0 && n == l->last_number) {
+		found = n;
+		len = l->last_len;
+		memcpy(name, l->last_name, len);
+	} else {
+		found = readdir_cookie_find(&l->cookies, n, name, &len);
 	}
-	l->position = n;
-	return store_dir_seek(l->dir, n);
+	if (found < l->first) {
+		return list_restart(l, n, name, len);
+	}
+	if (n < l->position || found > l->position) {
+		l->position = found;
+		rv = store_dir_seek_name(l->dir, name, len);
+	}
+	return rv != 0 ? rv : list_skip(l, n);
 }
 
 /* The library can store a key that a control file hides from the mount. */
@@ -477,13 +506,15 @@ static int list_fill(struct fs *fs, struct listing *l, struct list_buf *b,
 	return 0;
 }
 
-static void list_reply(struct request *r)
+/* A far seek takes turns with other requests on the work queue. */
+static void list_reply(struct request *r, int status)
 {
 	struct readdir_request *args = readdir_of(r);
 	struct listing *l = args->listing;
 	struct list_buf b = {.req = r->req, .size = args->size};
 	int rv;
 
+	(void)status;
 	b.bytes = malloc(args->size);
 	if (b.bytes == NULL) {
 		request_reply(r, -ENOMEM);
@@ -496,7 +527,11 @@ static void list_reply(struct request *r)
 		store_dir_pause(l->dir);
 	}
 	mutex_unlock(&l->lock);
-	reply_data(r, rv < 0 && b.used == 0 ? rv : 0, b.bytes, b.used);
+	if (rv == -EAGAIN && !atomic_load(&r->requests->closing)) {
+		request_post(r, list_reply, 0);
+	} else {
+		reply_data(r, rv < 0 && b.used == 0 ? rv : 0, b.bytes, b.used);
+	}
 	free(b.bytes);
 }
 
@@ -516,7 +551,7 @@ static void readdir_after_barrier(struct request *r, int status)
 		request_reply(r, rv);
 		return;
 	}
-	list_reply(r);
+	list_reply(r, 0);
 }
 
 /* A deferred create that failed to commit is not an error of this READDIR. */
@@ -543,13 +578,13 @@ void fs_op_readdir(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
 		return;
 	}
 	args->listing = l;
-	args->size = size;
+	args->size = MIN(size, REPLY_BYTES_MAX);
 	args->offset = (uint64_t)offset;
 	mutex_lock(&l->lock);
 	pinned = l->names != NULL || (offset != 0 && l->dir != NULL);
 	mutex_unlock(&l->lock);
 	if (pinned) {
-		list_reply(&args->base);
+		list_reply(&args->base, 0);
 	} else {
 		readdir_start(&args->base, 0);
 	}

@@ -96,8 +96,8 @@ void readdir_cookie_add(struct readdir_cookies *cookies, uint64_t number,
 	cookies->used += size;
 }
 
-void readdir_cookie_find(const struct readdir_cookies *cookies, uint64_t number,
-			 char *name, size_t *len)
+uint64_t readdir_cookie_find(const struct readdir_cookies *cookies,
+			     uint64_t number, char *name, size_t *len)
 {
 	struct cookie found = {0};
 	size_t from = 0;
@@ -117,6 +117,7 @@ void readdir_cookie_find(const struct readdir_cookies *cookies, uint64_t number,
 	if (found.len > 0) {
 		memcpy(name, cookies->bytes + from, found.len);
 	}
+	return found.number;
 }
 
 void readdir_cookie_clear(struct readdir_cookies *cookies)

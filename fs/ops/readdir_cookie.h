@@ -33,9 +33,10 @@ void readdir_cookie_add(struct readdir_cookies *cookies, uint64_t number,
 
 /*
  * Copies the name with this number, or the closest earlier one that was kept,
- * to `name` (COMMAND_NAME_MAX bytes). Sets *len to 0 if there is none.
+ * to `name` (COMMAND_NAME_MAX bytes). Returns its number. That and *len are 0
+ * if there is none.
  */
-void readdir_cookie_find(const struct readdir_cookies *cookies, uint64_t number,
-			 char *name, size_t *len);
+uint64_t readdir_cookie_find(const struct readdir_cookies *cookies,
+			     uint64_t number, char *name, size_t *len);
 
 void readdir_cookie_clear(struct readdir_cookies *cookies);

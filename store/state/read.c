@@ -20,7 +20,6 @@ struct store_dir {
 	struct store_view *own_view; /* NULL if the view is the caller's. */
 	uint64_t ino;
 	struct walk *walk; /* NULL while paused. */
-	uint64_t position; /* Number of names before the next one. */
 	uint16_t name_len;
 	char name[COMMAND_NAME_MAX + 1]; /* The next name is greater. */
 };
@@ -433,30 +432,13 @@ int store_dir_next(struct store_dir *dir, struct store_dirent *out)
 	dir->name_len = (uint16_t)(walk->key.len - 8);
 	memcpy(dir->name, walk->key.bytes + 8, dir->name_len);
 	dir->name[dir->name_len] = '\0';
-	dir->position++;
 	*out = (struct store_dirent){dentry.ino, dentry.type, dir->name,
 				     dir->name_len};
 	return 1;
 }
 
-int store_dir_seek(struct store_dir *dir, uint64_t n)
-{
-	struct store_dirent skipped;
-	int rv = 1;
-
-	if (n < dir->position) {
-		store_dir_pause(dir);
-		dir->name_len = 0;
-		dir->position = 0;
-	}
-	while (rv > 0 && dir->position < n) {
-		rv = store_dir_next(dir, &skipped);
-	}
-	return rv < 0 ? rv : 0;
-}
-
 int store_dir_seek_name(struct store_dir *dir, const char *name,
-			size_t name_len, uint64_t n)
+			size_t name_len)
 {
 	if (name_len > COMMAND_NAME_MAX) {
 		return -ENAMETOOLONG;
@@ -464,7 +446,6 @@ int store_dir_seek_name(struct store_dir *dir, const char *name,
 	store_dir_pause(dir);
 	memmove(dir->name, name, name_len);
 	dir->name_len = (uint16_t)name_len;
-	dir->position = n;
 	return 0;
 }
 

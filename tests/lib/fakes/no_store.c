@@ -345,20 +345,12 @@ int store_dir_next(struct store_dir *dir, struct store_dirent *out)
 	return 0;
 }
 
-int store_dir_seek(struct store_dir *dir, uint64_t n)
-{
-	(void)dir;
-	(void)n;
-	return 0;
-}
-
 int store_dir_seek_name(struct store_dir *dir, const char *name,
-			size_t name_len, uint64_t n)
+			size_t name_len)
 {
 	(void)dir;
 	(void)name;
 	(void)name_len;
-	(void)n;
 	return 0;
 }
 

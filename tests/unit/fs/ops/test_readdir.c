@@ -24,6 +24,7 @@ enum {
 	ROOT = STORE_ROOT_INO,
 	NAMES_MAX = 300,
 	OFFSETS = 1000,
+	LARGE_NAMES = 520,
 	DEADLINE_S = 60,
 };
 
@@ -366,6 +367,57 @@ static void dropped_cookies_skip_no_name(void **state)
 	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &fi), 0);
 }
 
+/* ---- A large directory ---------------------------------------------- */
+
+/* Its names are their numbers, and too many to have a cookie each. */
+static struct fuse_file_info open_large_dir(struct fuse_fake *f)
+{
+	char name[COMMAND_NAME_MAX + 1];
+
+	for (int i = 0; i < LARGE_NAMES; i++) {
+		(void)snprintf(name, sizeof(name), "%0250d", i);
+		(void)fuse_fake_file(f, name, "1");
+	}
+	return open_dir(f, ROOT);
+}
+
+/* Takes only the first name of a reply, as for a caller with a small buffer. */
+static long take_first(struct fuse_fake *f, struct fuse_file_info *fi,
+		       off_t *next)
+{
+	assert_int_equal(FAKE(f, fs_op_readdir, ROOT, 1024, *next, fi), 0);
+	assert_true(f->req.len > 0);
+	memcpy(next, f->req.bytes + 8, sizeof(*next));
+	return strtol((const char *)f->req.bytes + 24, NULL, 10);
+}
+
+static void seeks_in_a_large_directory_are_exact(void **state)
+{
+	static const off_t positions[] = {LARGE_NAMES - 1, 1, 515, 514, 0};
+	struct fuse_fake *f = *state;
+	struct fuse_file_info fi = open_large_dir(f);
+	off_t next;
+
+	for (size_t i = 0; i < ARRAY_SIZE(positions); i++) {
+		assert_int_equal(
+			FAKE(f, fs_op_readdir, ROOT, 1024, INT64_MAX, &fi), 0);
+		assert_int_equal(f->req.len, 0);
+		next = positions[i] + 2;
+		assert_int_equal(take_first(f, &fi, &next), positions[i]);
+	}
+	/* A small buffer also gets each name once in a later view. */
+	next = 0;
+	(void)take_first(f, &fi, &next);
+	next = 2;
+	for (long i = 0; i < LARGE_NAMES; i++) {
+		assert_int_equal(take_first(f, &fi, &next), i);
+		if (i == 0) {
+			readdir_unpin_idle(f->fs, 0);
+		}
+	}
+	assert_int_equal(FAKE(f, fs_op_releasedir, ROOT, &fi), 0);
+}
+
 /* ---- A hanging disk ------------------------------------------------- */
 
 static atomic_bool hangs;
@@ -457,6 +509,7 @@ int main(void)
 		TEST(an_idle_listing_resumes_after_the_last_name),
 		TEST(an_idle_listing_seeks_to_earlier_offsets),
 		TEST(dropped_cookies_skip_no_name),
+		TEST(seeks_in_a_large_directory_are_exact),
 		TEST(a_listing_that_is_being_read_releases_an_old_view),
 		TEST(unpinning_skips_a_listing_that_is_being_read),
 		TEST(control_directories_are_listed),

@@ -37,7 +37,7 @@ static unsigned long long find(const struct readdir_cookies *cookies,
 	char name[COMMAND_NAME_MAX + 1];
 	size_t len;
 
-	readdir_cookie_find(cookies, number, name, &len);
+	(void)readdir_cookie_find(cookies, number, name, &len);
 	name[len] = '\0';
 	return strtoull(name, NULL, 10);
 }

@@ -152,31 +152,21 @@ static void a_directory_is_walked_in_order(void **state)
 	assert_next(dir, "aa", aa, S_IFDIR);
 	assert_next(dir, "\xc3\xa9", c, S_IFREG);
 	assert_end(dir);
-	assert_int_equal(store_dir_seek(dir, 1), 0);
-	assert_next(dir, "aa", aa, S_IFDIR);
-	assert_int_equal(store_dir_seek(dir, 0), 0);
-	assert_next(dir, "a", a, S_IFREG);
-	assert_int_equal(store_dir_seek(dir, 2), 0);
-	assert_next(dir, "\xc3\xa9", c, S_IFREG);
-	assert_int_equal(store_dir_seek(dir, 1000), 0);
-	assert_end(dir);
-	/*
-	 * Seek to names that exist and that do not; positions continue from n.
-	 */
-	assert_int_equal(store_dir_seek_name(dir, "a", 1, 1), 0);
+	/* Seek to names that exist and that do not. */
+	assert_int_equal(store_dir_seek_name(dir, "a", 1), 0);
 	assert_next(dir, "aa", aa, S_IFDIR);
 	store_dir_pause(dir);
 	assert_next(dir, "\xc3\xa9", c, S_IFREG);
 	store_dir_pause(dir);
 	assert_end(dir);
-	assert_int_equal(store_dir_seek_name(dir, "ab", 2, 7), 0);
+	assert_int_equal(store_dir_seek_name(dir, "ab", 2), 0);
 	assert_next(dir, "\xc3\xa9", c, S_IFREG);
 	assert_end(dir);
-	assert_int_equal(store_dir_seek_name(dir, "", 0, 0), 0);
+	assert_int_equal(store_dir_seek_name(dir, "", 0), 0);
 	assert_next(dir, "a", a, S_IFREG);
-	assert_int_equal(store_dir_seek_name(dir, "\xff", 1, 3), 0);
+	assert_int_equal(store_dir_seek_name(dir, "\xff", 1), 0);
 	assert_end(dir);
-	assert_int_equal(store_dir_seek(dir, 1), 0);
+	assert_int_equal(store_dir_seek_name(dir, "a", 1), 0);
 	assert_next(dir, "aa", aa, S_IFDIR);
 	store_dir_close(dir);
 }
@@ -206,7 +196,7 @@ static void a_directory_iterator_ignores_later_changes(void **state)
 	(void)fixture_create(f, ROOT, "aa", "");
 	assert_next(dir, "b", b, S_IFREG);
 	assert_end(dir);
-	assert_int_equal(store_dir_seek(dir, 0), 0);
+	assert_int_equal(store_dir_seek_name(dir, "", 0), 0);
 	assert_next(dir, "a", a, S_IFREG);
 	assert_next(dir, "b", b, S_IFREG);
 	store_dir_close(dir);

@@ -61,12 +61,15 @@ void sqlite_wal_lookup(struct sqlite_wal *wal, uint64_t ino, const char *name)
 	}
 	mutex_lock(&wal->lock);
 	index = find(wal, ino);
-	if (index == NULL) {
-		index = check_calloc(1, sizeof(*index));
-		index->ino = ino;
+	if (index != NULL) {
+		index->lookups++;
+	} else if (HASH_COUNT(wal->by_ino) < SQLITE_WAL_INDEXES_MAX) {
+		index = check_malloc(sizeof(*index));
+		*index = (struct wal_index){.ino = ino, .lookups = 1};
 		HASH_ADD(hh, wal->by_ino, ino, sizeof(ino), index);
+	} else {
+		wal->overflowed = true;
 	}
-	index->lookups++;
 	mutex_unlock(&wal->lock);
 }
 
@@ -94,7 +97,7 @@ bool sqlite_wal_is_user_lock(struct sqlite_wal *wal, uint64_t ino,
 		return false;
 	}
 	mutex_lock(&wal->lock);
-	found = find(wal, ino) != NULL;
+	found = wal->overflowed || find(wal, ino) != NULL;
 	mutex_unlock(&wal->lock);
 	return found;
 }

@@ -10,6 +10,7 @@
  *
  * A lock request carries no name. This table therefore holds the inodes that
  * the kernel has looked up under such a name, until the kernel forgets them.
+ * Once the table has overflowed, every file is taken for an index.
  *
  * Thread: any.
  */
@@ -21,9 +22,12 @@
 #include "store/base/thread.h"
 #include "store/store.h"
 
+enum { SQLITE_WAL_INDEXES_MAX = 65536 };
+
 struct sqlite_wal {
 	struct mutex lock;
 	struct wal_index *by_ino GUARDED_BY(lock);
+	bool overflowed GUARDED_BY(lock);
 };
 
 void sqlite_wal_init(struct sqlite_wal *wal);

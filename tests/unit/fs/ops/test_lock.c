@@ -678,6 +678,24 @@ static void a_wal_index_is_known_until_it_is_forgotten(void **state)
 	assert_false(sqlite_wal_is_user_lock(&f->fs->wal, ino, &lock));
 }
 
+static void too_many_wal_indexes_make_every_file_one(void **state)
+{
+	struct sqlite_wal *wal = &((struct fuse_fake *)*state)->fs->wal;
+	struct store_lock lock = {
+		.start = 128, .end = 128, .kind = LOCK_KIND_POSIX};
+	uint64_t ino = 100;
+
+	for (int i = 0; i < SQLITE_WAL_INDEXES_MAX; i++) {
+		sqlite_wal_lookup(wal, ino++, "db-shm");
+	}
+	assert_false(sqlite_wal_is_user_lock(wal, ino, &lock));
+	sqlite_wal_lookup(wal, ino, "db-shm");
+	assert_true(sqlite_wal_is_user_lock(wal, ino, &lock));
+	assert_true(sqlite_wal_is_user_lock(wal, ino + 1, &lock));
+	lock.end = 129;
+	assert_false(sqlite_wal_is_user_lock(wal, ino, &lock));
+}
+
 #define TEST(name)                                                             \
 	cmocka_unit_test_setup_teardown(name, fuse_fake_set_up,                \
 					fuse_fake_tear_down)
@@ -706,6 +724,7 @@ int main(void)
 		TEST(shutdown_ends_all_waits),
 		TEST(a_lock_granted_during_shutdown_is_released),
 		TEST(a_wal_index_is_known_until_it_is_forgotten),
+		TEST(too_many_wal_indexes_make_every_file_one),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

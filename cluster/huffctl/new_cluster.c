@@ -106,12 +106,13 @@ int new_cluster_create(struct datadir *datadir, enum datadir_origin command,
 	}
 	progress_erase();
 	if (rv == 0) {
-		(void)printf("Created cluster %016" PRIx64
-			     ", which continues at index %" PRIu64 ".\n"
-			     "Do this on no other machine. Stop the old members, "
-			     "start this node, then add the others with empty "
-			     "data directories.\n",
-			     datadir->cluster_id, base.index);
+		(void)printf(
+			"Created cluster %016" PRIx64
+			", which continues at index %" PRIu64 ".\n"
+			"Do this on no other machine. Stop the old members, "
+			"start this node, then add the others with empty "
+			"data directories.\n",
+			datadir->cluster_id, base.index);
 	}
 	return rv;
 }

@@ -237,7 +237,13 @@ static bool has_room_for_voter(const struct consensus_view *view)
 static bool is_out_of_reach(const struct consensus_view *view,
 			    const char *address)
 {
-	if (!address_is_loopback(address) && !address_is_wildcard(address)) {
+	struct sockaddr_storage parsed;
+	const struct sockaddr *numeric = (const struct sockaddr *)&parsed;
+
+	if (address_parse(address, &parsed)
+		    ? !address_resolved_is_loopback(numeric) &&
+			      !address_resolved_is_wildcard(numeric)
+		    : !address_is_loopback(address)) {
 		return false;
 	}
 	for (unsigned i = 0; i < view->n_members; i++) {

@@ -212,6 +212,7 @@ void other_cluster_update(struct other_cluster *o,
 			  const struct consensus_view *view)
 {
 	if (view->role == CONSENSUS_IDLE || o->join->replica->removed) {
+		o->is_settled = true; /* It serves nothing in any case. */
 		return;
 	}
 	o->is_sticky = is_restored_alone(o, view);

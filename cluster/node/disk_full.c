@@ -6,9 +6,7 @@ enum { ATTEMPT_TIMEOUTS = 30 };
 
 bool disk_full_here(const struct disk_full *d)
 {
-	return d->replica->log_full || d->space->full ||
-	       (d->replica->phase == REPLICA_RUNNING &&
-		store_waits_for_space(d->replica->store)) ||
+	return d->replica->log_full || d->space->full || d->store_waits ||
 	       snapshot_receiver_lacks_space(d->receiver);
 }
 
@@ -91,9 +89,11 @@ static ON_LOOP bool transfer_leadership(struct disk_full *d,
 void disk_full_update(struct disk_full *d, const struct consensus_view *view)
 {
 	struct replica *r = d->replica;
-	const bool full = disk_full_here(d);
 	const bool leads = r->propose.target == PROPOSE_LOCAL;
+	bool full;
 
+	d->store_waits = store_waits_for_space(r->store);
+	full = disk_full_here(d);
 	if (full != d->announced) {
 		d->announced = full;
 		logger_event(

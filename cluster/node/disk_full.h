@@ -20,6 +20,7 @@ struct disk_full {
 	struct space *space;
 	const struct snapshot_receiver *receiver;
 
+	bool store_waits;     /* For space, as of the last update. */
 	bool announced;       /* The state that the log and the peers know. */
 	uint64_t transfer_ms; /* The last leadership transfer; or 0. */
 };

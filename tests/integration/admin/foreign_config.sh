@@ -26,7 +26,7 @@ launch_node 2 --config "$CONFIG"
 check "a node on loopback is refused" \
 	health_says 2 "^unjoined: .*has a loopback address.*; give --listen"
 check "its log names the file" grep "info starting .* config=$CONFIG" "$WORK/n2.log"
-check "it is not added by hand either" exits_with 1 "on loopback" \
+check "it is not added by hand either" exits_with 1 "not a loopback" \
 	limit "$HUFFCTL" member add "$(address_of 2)" --mount "$WORK/m1"
 check "the cluster is unchanged" is "$REAL" limit ls "$WORK/m1/.join"
 check "all stop" stop_cluster

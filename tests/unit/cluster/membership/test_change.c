@@ -75,7 +75,7 @@ static void invalid_additions_are_refused(void **state)
 	mock_submit(f, &a, WIRE_MEMBER_ADD, "other:1");
 	mock_invited(f, 0, 2);
 	assert_int_equal(a.status, -EEXIST);
-	assert_int_equal(mock_result_of(f, WIRE_MEMBER_ADD, "127.0.0.1:1"),
+	assert_int_equal(mock_result_of(f, WIRE_MEMBER_ADD, "127.1:1"),
 			 -EADDRNOTAVAIL);
 	assert_int_equal(mock_result_of(f, WIRE_MEMBER_ADD, "localhost:1"),
 			 -EADDRNOTAVAIL);

@@ -218,8 +218,7 @@ static int verify_together(const struct parts *parts, struct err *err)
 	return datadir_check_state(d, &parts->state, err);
 }
 
-/* Verifies each part with the daemon's own reader, continuing after an error.
- */
+/* Verifies each part with the daemon's reader, continuing after an error. */
 static int run_verify(const struct datadir *datadir)
 {
 	static int (*const verify[])(struct parts * parts, struct err * err) = {

@@ -399,8 +399,8 @@ void file_discard_provisional(struct files *files, struct file *file)
 		HASH_DELETE(hh_name, files->by_name, file);
 		file->provisional = false;
 		if (file->lookups > 0) {
-			file_drop_lookups(
-				files, file); /* The caller keeps it alive. */
+			/* The caller keeps it alive. */
+			file_drop_lookups(files, file);
 		}
 	}
 }

@@ -26,8 +26,7 @@
 #include "fs/request/share.h"
 
 enum {
-	/* An open directory that is not read for this long releases its view.
-	 */
+	/* An open directory releases its view when idle for this long. */
 	LISTING_IDLE_MS = READ_VIEW_AGE_MAX_MS,
 	/* One that is being read does so after this many times as long. */
 	LISTING_AGE_FACTOR = 10,

@@ -9,8 +9,8 @@
  * deferred and commits with the first WRITE (see deferred.h).
  *
  * Errors: -EROFS, -ENOSPC and -ENOBUFS nothing was changed; -ETIMEDOUT outcome
- * unknown; -EINTR cancelled; and the result codes of the store. Thread: FUSE
- * workers, the work queue, the loop and the apply thread.
+ * unknown; -EINTR cancelled; and the result codes of the store.
+ * Thread: FUSE workers, the work queue, the loop and the apply thread.
  */
 #include <errno.h>
 #include <fcntl.h>

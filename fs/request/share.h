@@ -64,8 +64,7 @@ static inline struct charge charge_new(struct shares *shares, uid_t uid,
 	return (struct charge){.shares = shares, .uid = uid, .kind = kind};
 }
 
-/* Adds to the charge. Returns false instead if that exceeds the user's share.
- */
+/* Adds to the charge, or returns false if that exceeds the user's share. */
 bool charge_add(struct charge *charge, size_t amount);
 
 /* Returns the whole amount to the pool. The charge can be used again. */

@@ -136,8 +136,10 @@ enum key_kind {
 
 /* Builds the prefix of all keys of a kind. */
 void key_kind(struct key *key, enum key_kind kind);
-/* Builds a full key for KEY_ENDED, KEY_SESSION and KEY_LOCK_USER, a prefix for
- * other kinds. */
+/*
+ * Builds a full key for KEY_ENDED, KEY_SESSION and KEY_LOCK_USER, and a prefix
+ * for other kinds.
+ */
 void key_of(struct key *key, enum key_kind kind, uint64_t id);
 /* Builds a full key of the other kinds. */
 void key_pair(struct key *key, enum key_kind kind, uint64_t id, uint64_t part);

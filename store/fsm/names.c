@@ -26,8 +26,8 @@ struct ancestor {
 	uint64_t ino; /* 0 in an empty slot. */
 	uint64_t parent;
 	uint8_t len;
-	char bytes[15]; /* Unused for a longer name. A path holds few of those.
-			 */
+	/* Unused for a longer name. A path holds few of those. */
+	char bytes[15];
 };
 
 static struct ancestor *slot_of(struct store *store, uint64_t ino)

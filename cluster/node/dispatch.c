@@ -271,11 +271,36 @@ static ON_LOOP int answer_superseded(struct node *node, uint64_t client,
 	return rv;
 }
 
+/* Returns this node's answer, or 1 if the request is for the leader. */
+static ON_LOOP int answer_locally(struct node *node, uint64_t client,
+				  const struct wire_member *message)
+{
+	if (node->replica.phase != REPLICA_RUNNING || node->quarantine.active) {
+		return -EAGAIN;
+	}
+	if (message->op == WIRE_MEMBER_EXPECT) {
+		return formation_answer(&node->formation, message->argument);
+	}
+	if (message->op == WIRE_MEMBER_SUPERSEDED) {
+		return answer_superseded(node, client, message->argument);
+	}
+	if (!other_cluster_is_settled(&node->other_cluster)) {
+		return -EAGAIN;
+	}
+	if (node->identity.cluster_id == 0 ||
+	    atomic_load(&node->is_second_cluster)) {
+		return -EROFS; /* It should ask another. */
+	}
+	/* Only members move. */
+	return message->op == WIRE_MEMBER_MOVE ? -EINVAL : 1;
+}
+
 static void client_cb(void *ctx, uint64_t client,
 		      const struct wire_member *message)
 {
 	struct node *node = ctx;
 	struct client_request *c = check_calloc(1, sizeof(*c));
+	int rv;
 
 	assert_on_loop();
 	c->node = node;
@@ -283,24 +308,9 @@ static void client_cb(void *ctx, uint64_t client,
 	c->id = message->id;
 	c->request.message = *message;
 	c->request.cb = client_done_cb;
-	if (node->replica.phase != REPLICA_RUNNING || node->quarantine.active) {
-		client_done_cb(&c->request, -EAGAIN);
-	} else if (message->op == WIRE_MEMBER_EXPECT) {
-		client_done_cb(
-			&c->request,
-			formation_answer(&node->formation, message->argument));
-	} else if (message->op == WIRE_MEMBER_SUPERSEDED) {
-		client_done_cb(
-			&c->request,
-			answer_superseded(node, client, message->argument));
-	} else if (!other_cluster_is_settled(&node->other_cluster)) {
-		client_done_cb(&c->request, -EAGAIN);
-	} else if (node->identity.cluster_id == 0 ||
-		   atomic_load(&node->is_second_cluster)) {
-		client_done_cb(&c->request,
-			       -EROFS); /* It should ask another. */
-	} else if (message->op == WIRE_MEMBER_MOVE) {
-		client_done_cb(&c->request, -EINVAL); /* Only members move. */
+	rv = answer_locally(node, client, message);
+	if (rv <= 0) {
+		client_done_cb(&c->request, rv);
 	} else {
 		membership_submit(&node->membership, &c->request);
 	}

@@ -564,7 +564,8 @@ static void note_change(void *ctx, const struct store_change *change)
 	/* Reads see the change before the applied index includes it. */
 	assert_int_equal(store_applied_index(changes->f->store),
 			 changes->f->index - 1);
-	if (change->name_len == 1 && change->name[0] == 'l') {
+	if (change->name != NULL && change->name_len == 1 &&
+	    change->name[0] == 'l') {
 		struct inode inode;
 
 		assert_int_equal(store_lookup(changes->f->store, NULL,

@@ -42,3 +42,10 @@ test(
   suite: 'tidy',
   timeout: 1200,
 )
+
+# Meson has run this program when configuring. As a target, it is also linted.
+test(
+  'libraft_release',
+  executable('raft_probe', '../../cluster/raft/probe.c', dependencies: raft_dep),
+  suite: 'lint',
+)

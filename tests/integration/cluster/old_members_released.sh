@@ -1,7 +1,8 @@
 #!/bin/sh
 #
 # Recovers one node of a released cluster. Old members that still run the
-# release are merely refused. Once upgraded, they stop serving.
+# release stop serving. Those of release 0.1.0 go on until they are upgraded,
+# and the recovered node reports them.
 #
 # Usage: old_members_released.sh COMMIT
 #
@@ -30,13 +31,21 @@ check "it is recovered" limit "$HUFFCTL" recover --yes --data-dir "$WORK/d1"
 
 HUFFLERAFT=$NEW
 launch_node 1 --join "$(list_of 1 2 3)"
-check "it starts" health_says 1 '^ok$'
+check "it starts" node_serves 1
 for i in 2 3; do
 	check "it refuses node $i" poll grep \
 		"connection-refused .*address=$(address_of "$i")" "$WORK/n1.log"
 done
-check "the old members write" write_key 2 old
-check "the recovered node does not see that" holds "$WORK/m1/key" v1
+if release_has 2; then
+	for i in 2 3; do
+		check "node $i stops serving" health_says "$i" '^superseded: '
+	done
+	check "the recovered node is healthy" health_says 1 '^ok$'
+else
+	check "the old members write" write_key 2 old
+	check "the recovered node reports them" health_says 1 '^other-cluster: '
+fi
+check "the recovered node has its own data" holds "$WORK/m1/key" v1
 check "it accepts a write" write_key 1 recovered
 
 for i in 2 3; do

@@ -177,6 +177,7 @@ void other_cluster_note_caller(struct other_cluster *o,
 					  : NULL;
 
 	if (node != NULL) {
+		peers_note_foreign(o->join->replica->peers, caller->address);
 		node->cluster_id = caller->cluster_id;
 		node->alias_of = 0;
 		node->is_idle = false;

@@ -410,6 +410,12 @@ static struct inbound *find_client(struct peers *peers, uint64_t client)
 	return inbound;
 }
 
+void peers_note_foreign(struct peers *peers, const char address[WIRE_TEXT])
+{
+	copy_text(peers->foreign_address, address);
+	peers->foreign_ms = now_ms(peers);
+}
+
 const struct wire_hello *peers_client_hello(struct peers *peers,
 					    uint64_t client)
 {
@@ -514,9 +520,7 @@ static int on_hello(void *ctx, struct connection *c) ON_LOOP
 		if (hello->cluster_id != self->cluster_id ||
 		    self->cluster_id == 0) {
 			if (!c->dialled) {
-				copy_text(peers->foreign_address,
-					  hello->address);
-				peers->foreign_ms = now_ms(peers);
+				peers_note_foreign(peers, hello->address);
 			}
 			return ENOTEMPTY;
 		}

@@ -183,7 +183,7 @@ struct peers {
 	unsigned drops; /* Dropped inbound connections not yet logged. */
 	const char *drop_reason;  /* The reason for the latest drop. */
 	uint64_t drops_logged_ms; /* When drops were last logged. */
-	/* The last caller from another cluster. It was not authenticated. */
+	/* The last caller from another cluster. It may be unauthenticated. */
 	char foreign_address[WIRE_TEXT];
 	uint64_t foreign_ms; /* Time of that call, or 0. */
 
@@ -281,6 +281,10 @@ void peers_cancel_invite(struct peers *peers) ON_LOOP;
 int peers_request(struct peers *peers, const char *address,
 		  const struct wire_member *request, peers_answer_cb cb,
 		  void *ctx) ON_LOOP;
+/* Records that another cluster has called this node as one of its members. */
+void peers_note_foreign(struct peers *peers,
+			const char address[WIRE_TEXT]) ON_LOOP;
+
 /* Returns the HELLO of a client; only during its client_cb. */
 const struct wire_hello *peers_client_hello(struct peers *peers,
 					    uint64_t client) ON_LOOP;

@@ -226,6 +226,14 @@ check "resuming there gives a gap" prints ro_from "^$(revision) gap read-only$"
 
 [ "${1:-}" != no_quorum ] || test_no_quorum
 
+# No signal ends a request that the daemon has accepted, as during a reconnect.
+has_reconnected() {
+	limit touch "$M1/live/value" && grep "attrib live/value" "$WORK/resumed.out"
+}
+check "an earlier watcher has reconnected" poll has_reconnected
+change 'mkdir live/last'
+check "it has read all events" prints resumed "create live/last"
+check "and waits for more" poll grep poll "/proc/$(cat "$WORK/resumed.job")/wchan"
 check "the daemon freezes" freeze "$(pid_of 2)"
 check "a signal still ends a watcher" ends_on resumed TERM 143
 kill -CONT "$(pid_of 2)"

@@ -11,6 +11,7 @@ store_lib = static_library(
   'base/err.c',
   'base/histogram.c',
   'base/logger.c',
+  'base/mount_table.c',
   'base/problem.c',
   'base/random.c',
   'base/text.c',

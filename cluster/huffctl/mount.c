@@ -6,18 +6,15 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <mntent.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "cluster/huffctl/deadline.h"
+#include "store/base/mount_table.h"
 #include "store/store.h"
-
-#define MOUNT_TABLE "/proc/self/mounts"
 
 enum { CANDIDATES_MAX = 64 };
 
@@ -34,18 +31,6 @@ struct candidates {
 	char paths[PATH_MAX]; /* Separated by ", ". */
 };
 
-/* Returns the next huffleraft mount, or NULL. */
-static const struct mntent *next_mount(FILE *table)
-{
-	const struct mntent *entry;
-
-	do {
-		entry = getmntent(table);
-	} while (entry != NULL &&
-		 strcmp(entry->mnt_type, "fuse.huffleraft") != 0);
-	return entry;
-}
-
 /* FUSE answers this from its cache, even if the daemon is stopped or gone. */
 static int identify(const char *path, dev_t *device, bool *is_root)
 {
@@ -57,18 +42,6 @@ static int identify(const char *path, dev_t *device, bool *is_root)
 	*device = makedev(st.stx_dev_major, st.stx_dev_minor);
 	*is_root = st.stx_ino == STORE_ROOT_INO;
 	return 0;
-}
-
-static bool is_trusted(const struct mntent *entry)
-{
-	const char *option = hasmntopt(entry, "user_id");
-	unsigned long uid;
-
-	if (option == NULL) {
-		return false;
-	}
-	uid = strtoul(option + strlen("user_id="), NULL, 10);
-	return uid == 0 || uid == geteuid();
 }
 
 static void add_path(struct candidates *c, const char *path)
@@ -98,17 +71,21 @@ static void add_candidate(struct candidates *c, const char *path)
 	add_path(c, path);
 }
 
-static int discover(struct search *s, FILE *table)
+static int discover(struct search *s, const struct mount_table *table)
 {
 	struct candidates trusted = {0};
 	struct candidates foreign = {0};
-	const struct mntent *entry;
 
-	while ((entry = next_mount(table)) != NULL) {
-		if (is_trusted(entry)) {
-			add_candidate(&trusted, entry->mnt_dir);
+	for (size_t i = 0; i < table->n; i++) {
+		const struct mount_row *row = &table->rows[i];
+
+		if (!row->is_huffleraft) {
+			continue;
+		}
+		if (row->owner == 0 || row->owner == geteuid()) {
+			add_candidate(&trusted, row->point);
 		} else {
-			add_path(&foreign, entry->mnt_dir);
+			add_path(&foreign, row->point);
 		}
 	}
 	if (trusted.n == 1) {
@@ -133,13 +110,11 @@ static int discover(struct search *s, FILE *table)
 	return -ENODEV;
 }
 
-static int check_given(struct search *s, FILE *table)
+static int check_given(struct search *s, const struct mount_table *table)
 {
-	const struct mntent *entry;
 	bool is_root = false;
-	dev_t wanted = 0;
 	dev_t device = 0;
-	int rv = identify(s->path, &wanted, &is_root);
+	int rv = identify(s->path, &device, &is_root);
 
 	if (rv != 0) {
 		err_set(&s->err,
@@ -147,11 +122,9 @@ static int check_given(struct search *s, FILE *table)
 			"%s: %s", s->path, strerror(-rv));
 		return rv == -ENOENT ? -ENODEV : rv;
 	}
-	while (is_root && (entry = next_mount(table)) != NULL) {
-		bool ignored;
-
-		if (identify(entry->mnt_dir, &device, &ignored) == 0 &&
-		    device == wanted) {
+	for (size_t i = 0; is_root && i < table->n; i++) {
+		if (table->rows[i].is_huffleraft &&
+		    table->rows[i].device == device) {
 			return 0;
 		}
 	}
@@ -178,16 +151,18 @@ static int check_alive(struct search *s)
 static void run_search(void *data)
 {
 	struct search *s = data;
-	FILE *table = setmntent(MOUNT_TABLE, "re");
+	struct mount_table table;
 
-	if (table == NULL) {
-		s->rv = -errno;
-		err_set(&s->err, ERR_EXIT_FAILURE, MOUNT_TABLE ": %s",
-			strerror(errno));
-		return;
+	s->rv = mount_table_read(&table);
+	if (s->rv != 0) {
+		err_set(&s->err, ERR_EXIT_FAILURE, MOUNT_TABLE_PATH ": %s",
+			strerror(-s->rv));
+	} else if (s->path[0] == '\0') {
+		s->rv = discover(s, &table);
+	} else {
+		s->rv = check_given(s, &table);
 	}
-	s->rv = s->path[0] == '\0' ? discover(s, table) : check_given(s, table);
-	(void)endmntent(table);
+	mount_table_free(&table);
 	if (s->rv == 0) {
 		s->rv = check_alive(s);
 	}
@@ -226,17 +201,16 @@ bool mount_may_appear(int rv)
 
 bool mount_is_listed(const char *path)
 {
-	FILE *table = setmntent(MOUNT_TABLE, "re");
-	const struct mntent *entry;
+	struct mount_table table;
+	bool found = false;
 
-	if (table == NULL) {
-		return false;
+	(void)mount_table_read(&table);
+	for (size_t i = 0; !found && i < table.n; i++) {
+		found = table.rows[i].is_huffleraft &&
+			strcmp(table.rows[i].point, path) == 0;
 	}
-	do {
-		entry = next_mount(table);
-	} while (entry != NULL && strcmp(entry->mnt_dir, path) != 0);
-	(void)endmntent(table);
-	return entry != NULL;
+	mount_table_free(&table);
+	return found;
 }
 
 int mount_explain(const char *mount, const char *name, int rv, struct err *err)

@@ -1,29 +1,13 @@
-/*
- * Looks up a mount in /proc/self/mountinfo, whose format is described in
- * proc_pid_mountinfo(5). No request reaches the mounted file system, so this
- * also works on dead and hung mounts.
- */
+/* Finds a mount and its parent in the mount table. */
 #include "fs/mount/mountinfo.h"
 
 #include <fcntl.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 
 #include "fs/config/mount_options.h"
-
-/* One parsed line. The strings point into the line. */
-struct row {
-	unsigned long id;
-	unsigned long parent_id;
-	const char *device;
-	const char *point;
-	char *options;
-	bool is_shared;
-	bool is_huffleraft;
-};
+#include "store/base/mount_table.h"
 
 dev_t mountinfo_device(const char *path)
 {
@@ -36,56 +20,6 @@ dev_t mountinfo_device(const char *path)
 		return 0;
 	}
 	return makedev(st.stx_dev_major, st.stx_dev_minor);
-}
-
-/* Decodes the octal escapes of a path in place. */
-static char *unescape(char *path)
-{
-	const char *in = path;
-	char *out = path;
-
-	while (*in != '\0') {
-		if (in[0] == '\\' && strspn(in + 1, "01234567") >= 3) {
-			*out++ = (char)((in[1] - '0') * 64 + (in[2] - '0') * 8 +
-					(in[3] - '0'));
-			in += 4;
-		} else {
-			*out++ = *in++;
-		}
-	}
-	*out = '\0';
-	return path;
-}
-
-static bool parse_row(char *line, struct row *out)
-{
-	enum { ID, PARENT_ID, DEVICE, ROOT, POINT, OPTIONS, FIXED_FIELDS };
-	char *fields[FIXED_FIELDS];
-	const char *field;
-
-	for (int i = 0; i < FIXED_FIELDS; i++) {
-		fields[i] = strsep(&line, " ");
-		if (fields[i] == NULL) {
-			return false;
-		}
-	}
-	*out = (struct row){
-		.id = strtoul(fields[ID], NULL, 10),
-		.parent_id = strtoul(fields[PARENT_ID], NULL, 10),
-		.device = fields[DEVICE],
-		.point = unescape(fields[POINT]),
-		.options = fields[OPTIONS],
-	};
-	while ((field = strsep(&line, " ")) != NULL &&
-	       strcmp(field, "-") != 0) {
-		if (strncmp(field, "shared:", strlen("shared:")) == 0) {
-			out->is_shared = true;
-		}
-	}
-	field = strsep(&line, " ");
-	out->is_huffleraft =
-		field != NULL && strcmp(field, "fuse." MOUNT_SUBTYPE) == 0;
-	return true;
 }
 
 static unsigned parse_flags(char *options)
@@ -105,40 +39,31 @@ static unsigned parse_flags(char *options)
 
 struct mountinfo mountinfo_at(const char *path)
 {
-	FILE *file = fopen("/proc/self/mountinfo", "re");
-	dev_t top = mountinfo_device(path);
+	const dev_t device = mountinfo_device(path);
+	const struct mount_row *top = NULL;
 	struct mountinfo info = {0};
-	unsigned long parent_id = 0;
-	bool found = false;
-	char device[32];
-	char *line = NULL;
-	size_t size = 0;
-	struct row row;
+	struct mount_table table;
 
-	if (file == NULL) {
-		return info;
-	}
-	/* Match by device: line order does not show which mount is on top. */
-	(void)snprintf(device, sizeof(device), "%u:%u", major(top), minor(top));
-	while (getline(&line, &size, file) > 0) {
-		if (parse_row(line, &row) && strcmp(row.point, path) == 0 &&
-		    strcmp(row.device, device) == 0) {
-			found = true;
-			parent_id = row.parent_id;
-			info.flags = parse_flags(row.options);
-			info.is_huffleraft = row.is_huffleraft;
+	(void)mount_table_read(&table);
+	for (size_t i = 0; i < table.n; i++) {
+		const struct mount_row *row = &table.rows[i];
+
+		if (row->device == device && strcmp(row->point, path) == 0) {
+			top = row;
+			info.flags = parse_flags(row->options);
+			info.is_huffleraft = row->is_huffleraft;
 		}
 	}
-	found = found && fseek(file, 0, SEEK_SET) == 0;
-	while (found && getline(&line, &size, file) > 0) {
-		if (parse_row(line, &row) && row.id == parent_id) {
-			info.parent_is_shared = row.is_shared;
-			info.is_stacked = strcmp(row.point, path) == 0;
+	for (size_t i = 0; top != NULL && i < table.n; i++) {
+		const struct mount_row *row = &table.rows[i];
+
+		if (row->id == top->parent_id) {
+			info.parent_is_shared = row->is_shared;
+			info.is_stacked = strcmp(row->point, path) == 0;
 			info.is_on_huffleraft =
-				info.is_stacked && row.is_huffleraft;
+				info.is_stacked && row->is_huffleraft;
 		}
 	}
-	free(line);
-	(void)fclose(file); /* Nothing was written. */
+	mount_table_free(&table);
 	return info;
 }

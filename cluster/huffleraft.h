@@ -22,7 +22,8 @@
  * Reads and writes are linearizable. A write that returned 0 is on the disks of
  * a quorum, that is, a majority of the voters. A read reflects every write that
  * completed on any node before the read began. If the node cannot guarantee
- * that, the read fails; it never returns stale data.
+ * that, the read fails instead of returning stale data. By default this relies
+ * on no clock; HUFFLE_READ_LEASE does, and states its exception.
  *
  * Blocking and asynchronous calls
  *

@@ -191,11 +191,3 @@ import('pkgconfig').generate(
   # By name alone, so that only static linking needs their development files.
   libraries_private: ['-l:libraft.a', '-luv', '-lrocksdb', '-lxxhash', '-lssl', '-lcrypto'],
 )
-
-# Every option is in the manual, and nothing else.
-test(
-  'options_manual_ctl',
-  files('../tests/lint/options.sh'),
-  args: [huffctl, files('../docs/man/huffctl.1')],
-  suite: 'lint',
-)

@@ -118,11 +118,3 @@ foreach type : ['huffleraft', 'fuse.huffleraft']
     install_dir: '/sbin',
   )
 endforeach
-
-# Checks that the manual lists exactly the options of the program.
-test(
-  'options_manual',
-  files('../tests/lint/options.sh'),
-  args: [huffleraft, files('../docs/man/huffleraft.8')],
-  suite: 'lint',
-)

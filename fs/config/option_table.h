@@ -4,8 +4,6 @@
  *
  * To add an option, add a field to struct options and a row to the table, raise
  * OPTION_TABLE_LEN, and describe the option in docs/man/huffleraft.8.
- * tests/lint/options.sh checks that the manual and --help list the same
- * options.
  *
  * Thread: main, before other threads exist.
  */

@@ -45,6 +45,7 @@ quick_tests = {
   'faults/last_byte': [],
   'admin/lock_list': [],
   'faults/lost_log': [],
+  'admin/manual': [],
   'cluster/membership': [],
   'admin/metrics': [],
   'posix/names': ['1500'],

@@ -22,8 +22,7 @@ mkdir -p "${2:?a directory}/archives/partial"
 cd "$2"
 
 # The part of the tree that the packages are made from.
-SOURCES=(LICENSE README.md cluster debian docs examples fs meson.build
-	store tests/lint/options.sh)
+SOURCES=(LICENSE README.md cluster debian docs examples fs meson.build store)
 
 # inside ROOT SCRIPT: runs a shell script in ROOT. Its mounts and processes end
 # with it.

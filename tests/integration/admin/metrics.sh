@@ -1,7 +1,7 @@
 #!/bin/sh
 #
-# Checks the values in .metrics and /metrics, that the manual lists exactly the
-# metrics that exist, and the HTTP server with and without a quorum.
+# Checks the values in .metrics and /metrics, and the HTTP server with and
+# without a quorum.
 
 # shellcheck source=tests/integration/lib/lib.sh
 . "$(dirname "$0")/../lib/lib.sh"
@@ -15,18 +15,9 @@
 need_fuse
 M1=$WORK/m1
 
-# declared < METRICS: prints "NAME TYPE" for each metric.
-declared() {
-	sed -n 's/^# TYPE huffleraft_//p' | sort
-}
-
-manual_lists_the_metrics() {
-	sed -n 's/^\.It Li \([a-z_]*\).* Pq \([a-z]*\)$/\1 \2/p' \
-		"$(dirname "$OPERATIONS")/man/huffleraft-metrics.7" |
-		sort >"$WORK/manual"
-	[ -s "$WORK/manual" ] &&
-		limit cat "$M1/.metrics" | declared | diff "$WORK/manual" - &&
-		fetch 1 /metrics | declared | diff "$WORK/manual" -
+both_have_the_same_metrics() {
+	limit grep '^# TYPE' "$M1/.metrics" >"$WORK/types" &&
+		fetch 1 /metrics | grep '^# TYPE' | diff "$WORK/types" -
 }
 
 # Each sample is well-formed and unique, and the buckets accumulate.
@@ -97,7 +88,7 @@ check "it becomes ready" poll answers 1 /readyz "ok 200"
 check "it is live" answers 1 "/livez?query" "ok 200"
 check "the documented health check passes" poll run_documented Monitor
 check "the documented probe passes" poll run_http_example
-check "the manual lists exactly the metrics" manual_lists_the_metrics
+check "/metrics has the metrics of .metrics" both_have_the_same_metrics
 
 check "files are created" in_shell sh 'cd "$1" && mkdir a b secret-name &&
 	! rmdir . secret-name/none && printf secret-value >secret-name/f &&

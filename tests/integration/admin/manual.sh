@@ -1,0 +1,108 @@
+#!/bin/sh
+#
+# Checks that the man pages list exactly the options, commands, control files,
+# fields, problems, log events and metrics that exist. The names come from the
+# programs, or from the sources where no program can list them.
+
+# shellcheck source=tests/integration/lib/lib.sh
+. "$(dirname "$0")/../lib/lib.sh"
+
+need_fuse
+SOURCE=$(cd "$(dirname "$0")/../../.." && pwd)
+DAEMON_PAGE=$SOURCE/docs/man/huffleraft.8
+CTL_PAGE=$SOURCE/docs/man/huffctl.1
+METRICS_PAGE=$SOURCE/docs/man/huffleraft-metrics.7
+
+# agree ACTUAL MANUAL: expects the two lists to have the same lines, in any
+# order. An empty list fails, because its pattern has stopped matching.
+agree() {
+	echo "$1" | sort -u >"$WORK/actual"
+	echo "$2" | sort -u >"$WORK/manual"
+	comm -23 "$WORK/actual" "$WORK/manual" | sed 's/^/not in the manual: /'
+	comm -13 "$WORK/actual" "$WORK/manual" | sed 's/^/only in the manual: /'
+	[ -n "$1" ] && cmp -s "$WORK/actual" "$WORK/manual"
+}
+
+# section HEADING: prints huffleraft(8) from that heading to the next.
+section() {
+	awk -v wanted="$1" 'sub(/^\.S[hs] /, "") { inside = $0 == wanted }
+		inside' "$DAEMON_PAGE"
+}
+
+# arguments MACROS: prints a and b for an input line ".MACROS a , b Ar c".
+arguments() {
+	sed -nE "s/^\.$1 //p" | sed -E 's/ [A-Z][a-z]( .*|$)//' | tr ' ' '\n' |
+		grep '[A-Za-z]'
+}
+
+# items HEADING: prints the names in that section's lists.
+items() {
+	section "$1" | arguments 'It (Li|Pa)'
+}
+
+# ---- Command lines ----------------------------------------------------
+
+options_agree() {
+	agree "$("$1" --help | grep -oP '^  (-.,|   ) --\K[a-z-]+')" \
+		"$(grep '^\.It Fl ' "$2" | grep -oP ' -\K[a-z-]+')"
+}
+
+# Reduces a synopsis to the command and its own options: "status json watch".
+synopsis_words() {
+	sed -E 's/-(mount|data-dir)//; s/[A-Z][A-Za-z]*//g; s/[^a-z]+/ /g
+		s/^ | $//g'
+}
+
+check "the daemon's options" options_agree "$HUFFLERAFT" "$DAEMON_PAGE"
+check "huffctl's options" options_agree "$HUFFCTL" "$CTL_PAGE"
+check "huffctl's commands, each with its options" agree \
+	"$("$HUFFCTL" --help | grep -oP '^  \K[a-z].*?(?=  |$)' | synopsis_words)" \
+	"$(grep '^\.It Cm ' "$CTL_PAGE" | synopsis_words)"
+
+# ---- Sources ----------------------------------------------------------
+
+# Prints the first string of each call that logs an event, and its alternative
+# in `condition ? "a" : "b"`. A wrapper of logger_event() shows up with its
+# format as an undocumented event, until it is handled like log_build().
+log_events() {
+	call='\b(logger_event|log_build|write_line)\([^)]'
+	find "$SOURCE/fs" "$SOURCE/cluster" "$SOURCE/store" -name '*.c' \
+		-exec grep -hzoP "$call"'[^;"{]*\K"[^"]*"(\s*:\s*"[^"]*")?' {} + |
+		tr '\0' '\n' | grep -oP '"[^"]*"' | tr -d '"' | grep -vx 'inodes=%llu'
+}
+
+check "mount options" agree \
+	"$(grep -oP '"\K[A-Za-z_]+-?(?==?")' "$SOURCE/fs/config/mount_options.c")" \
+	"$(section "MOUNT OPTIONS" | arguments '(It )?Cm' | tr -d '=*')"
+check "control files and reserved names" agree \
+	"$(grep -oP '"\K\.[a-z.]+(?=")' "$SOURCE/store/format/reserved.c")" \
+	"$(sed -n 's/^\.Ss \././p' "$DAEMON_PAGE" && items "Reserved names")"
+check "problems" agree \
+	"$(grep -zoP '\[PROBLEM_\w+\] =\s*\{"\K[^"]+' "$SOURCE/store/base/problem.c" |
+		tr '\0' '\n')" \
+	"$(items .health)"
+check "log events" agree "$(log_events)" "$(items "LOG EVENTS")"
+
+# ---- A running node ---------------------------------------------------
+
+# keys FILE: prints the keys of a JSON file in the mount, at any depth.
+keys() {
+	limit python3 -c 'import json, sys
+json.load(open(sys.argv[1]), object_hook=lambda o: print(*o, sep="\n"))' "$MNT/$1"
+}
+
+# The root directory uses up this limit, so that .status.json has a problem.
+check "a node starts" start_node --max-inodes 1
+check "it has a problem" poll limit grep -q ^quota: "$MNT/.health"
+
+check "the fields of .status" agree \
+	"$(limit cut -d : -f 1 "$MNT/.status")" "$(items .status)"
+check "the fields of .status.json" agree "$(keys .status.json)" \
+	"$(items .status | grep -vx request-timeout | tr - _ && items .status.json)"
+check "the fields of .members" agree "$(keys .members)" "$(items .members)"
+check "the files in .ctl" agree "$(limit ls "$MNT/.ctl")" "$(items .ctl)"
+check "metrics and their types" agree \
+	"$(limit sed -n 's/^# TYPE huffleraft_//p' "$MNT/.metrics")" \
+	"$(sed -nE 's/^\.It Li ([a-z_]+).* Pq ([a-z]+)$/\1 \2/p' "$METRICS_PAGE")"
+
+finish

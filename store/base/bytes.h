@@ -21,7 +21,7 @@ struct bytes_reader {
 };
 
 struct bytes_writer {
-	uint8_t *at;
+	uint8_t *at; /* NULL to count the bytes without storing them. */
 	size_t left;
 	bool failed;
 };
@@ -57,10 +57,10 @@ static inline void bytes_put(struct bytes_writer *w, const void *src,
 		w->failed = true;
 		return;
 	}
-	if (len > 0) {
+	if (len > 0 && w->at != NULL) {
 		memcpy(w->at, src, len);
+		w->at += len;
 	}
-	w->at += len;
 	w->left -= len;
 }
 

@@ -5,8 +5,8 @@
 #include <errno.h>
 #include <string.h>
 
-#include "store/base/bytes.h"
 #include "store/base/check.h"
+#include "store/base/codec.h"
 #include "store/format/command.h"
 #include "store/format/version.h"
 
@@ -15,7 +15,6 @@ enum {
 	LENGTH_LEN = 4,      /* The length prefix of each command. */
 	COMMON_LEN = 1 + 3 * 8,
 	HAS_CALLER = 0x80, /* In the type: a user ID follows the floor. */
-	CALLER_LEN = 4,
 };
 
 enum field {
@@ -109,38 +108,104 @@ bool lock_is_valid(const struct store_lock *lock)
 		lock->end == LOCK_END_MAX);
 }
 
-size_t command_size(const struct command *command)
+static void code_fixed_fields(struct codec *c, struct command *command,
+			      unsigned fields)
 {
-	static const struct {
-		unsigned field;
-		size_t len;
-	} lengths[] = {
-		{FIELD_FLAGS, 4},      {FIELD_NODE_ID, 8},  {FIELD_TARGET, 8},
-		{FIELD_COUNT, 4},      {FIELD_INO, 8},      {FIELD_PARENT, 8},
-		{FIELD_OFFSET, 8},     {FIELD_OWNER, 12},   {FIELD_SET, 28},
-		{FIELD_NAME, 2},       {FIELD_NEW_NAME, 2}, {FIELD_DATA, 4},
-		{FIELD_NEW_PARENT, 8}, {FIELD_LOCK, 30},
-	};
+	if ((fields & FIELD_FLAGS) != 0) {
+		codec_u32(c, &command->flags);
+	}
+	if ((fields & FIELD_NODE_ID) != 0) {
+		codec_u64(c, &command->node_id);
+	}
+	if ((fields & FIELD_TARGET) != 0) {
+		codec_u64(c, &command->target);
+	}
+	if ((fields & FIELD_COUNT) != 0) {
+		codec_u32(c, &command->count);
+	}
+	if ((fields & FIELD_INO) != 0) {
+		codec_u64(c, &command->ino);
+	}
+	if ((fields & FIELD_PARENT) != 0) {
+		codec_u64(c, &command->parent);
+	}
+	if ((fields & FIELD_NEW_PARENT) != 0) {
+		codec_u64(c, &command->new_parent);
+	}
+	if ((fields & FIELD_OFFSET) != 0) {
+		codec_u64(c, &command->offset);
+	}
+	if ((fields & FIELD_OWNER) != 0) {
+		codec_u32(c, &command->mode);
+		codec_u32(c, &command->uid);
+		codec_u32(c, &command->gid);
+	}
+	if ((fields & FIELD_SET) != 0) {
+		codec_u32(c, &command->set);
+		codec_u64(c, &command->size);
+		codec_i64(c, &command->atime_ns);
+		codec_i64(c, &command->mtime_ns);
+	}
+}
+
+static void code_name(struct codec *c, const char **name, uint16_t *len)
+{
+	codec_u16(c, len);
+	if (c->decodes) {
+		*name = (const char *)bytes_get(&c->in, *len);
+	} else {
+		bytes_put(&c->out, *name, *len);
+	}
+}
+
+/* Codes all that follows the type. */
+static void code_command(struct codec *c, struct command *command,
+			 unsigned fields)
+{
+	codec_u64(c, &command->session);
+	codec_u64(c, &command->seq);
+	codec_u64(c, &command->floor);
+	if (command->has_caller) {
+		codec_u32(c, &command->caller_uid);
+	}
+	code_fixed_fields(c, command, fields);
+	if ((fields & FIELD_NAME) != 0) {
+		code_name(c, &command->name, &command->name_len);
+	}
+	if ((fields & FIELD_NEW_NAME) != 0) {
+		code_name(c, &command->new_name, &command->new_name_len);
+	}
+	if ((fields & FIELD_DATA) != 0) {
+		codec_u32(c, &command->data_len);
+		codec_span(c, &command->data, command->data_len);
+	}
+	if ((fields & FIELD_LOCK) != 0) {
+		codec_u8(c, &command->lock.kind);
+		codec_u8(c, &command->lock.type);
+		codec_u64(c, &command->lock.owner);
+		codec_u64(c, &command->lock.start);
+		codec_u64(c, &command->lock.end);
+		codec_u32(c, &command->lock.pid);
+	}
+}
+
+/* Encodes a command without its length prefix, and returns the length. */
+static size_t put_command(const struct command *command, uint8_t *out,
+			  size_t size)
+{
 	const struct shape *shape = shape_of(command->type);
-	size_t size = LENGTH_LEN + COMMON_LEN +
-		      (command->has_caller ? CALLER_LEN : 0);
+	struct codec c = codec_encoder(out, size);
 
 	CHECK(shape != NULL);
-	for (size_t i = 0; i < ARRAY_SIZE(lengths); i++) {
-		if ((shape->fields & lengths[i].field) != 0) {
-			size += lengths[i].len;
-		}
-	}
-	if ((shape->fields & FIELD_NAME) != 0) {
-		size += command->name_len;
-	}
-	if ((shape->fields & FIELD_NEW_NAME) != 0) {
-		size += command->new_name_len;
-	}
-	if ((shape->fields & FIELD_DATA) != 0) {
-		size += command->data_len;
-	}
-	return size;
+	bytes_put_u8(&c.out, (uint8_t)(command->type |
+				       (command->has_caller ? HAS_CALLER : 0)));
+	code_command(&c, (struct command *)command, shape->fields);
+	return codec_encoded(&c, size);
+}
+
+size_t command_size(const struct command *command)
+{
+	return LENGTH_LEN + put_command(command, NULL, SIZE_MAX);
 }
 
 void command_batch_begin(struct command_batch *batch, uint8_t *buf, size_t size)
@@ -150,93 +215,18 @@ void command_batch_begin(struct command_batch *batch, uint8_t *buf, size_t size)
 		.buf = buf, .size = size, .used = COMMAND_HEADER};
 }
 
-static void put_fixed_fields(struct bytes_writer *w, const struct command *c,
-			     unsigned fields)
-{
-	if ((fields & FIELD_FLAGS) != 0) {
-		bytes_put_u32(w, c->flags);
-	}
-	if ((fields & FIELD_NODE_ID) != 0) {
-		bytes_put_u64(w, c->node_id);
-	}
-	if ((fields & FIELD_TARGET) != 0) {
-		bytes_put_u64(w, c->target);
-	}
-	if ((fields & FIELD_COUNT) != 0) {
-		bytes_put_u32(w, c->count);
-	}
-	if ((fields & FIELD_INO) != 0) {
-		bytes_put_u64(w, c->ino);
-	}
-	if ((fields & FIELD_PARENT) != 0) {
-		bytes_put_u64(w, c->parent);
-	}
-	if ((fields & FIELD_NEW_PARENT) != 0) {
-		bytes_put_u64(w, c->new_parent);
-	}
-	if ((fields & FIELD_OFFSET) != 0) {
-		bytes_put_u64(w, c->offset);
-	}
-	if ((fields & FIELD_OWNER) != 0) {
-		bytes_put_u32(w, c->mode);
-		bytes_put_u32(w, c->uid);
-		bytes_put_u32(w, c->gid);
-	}
-	if ((fields & FIELD_SET) != 0) {
-		bytes_put_u32(w, c->set);
-		bytes_put_u64(w, c->size);
-		bytes_put_u64(w, (uint64_t)c->atime_ns);
-		bytes_put_u64(w, (uint64_t)c->mtime_ns);
-	}
-}
-
-static void put_lock(struct bytes_writer *w, const struct store_lock *lock)
-{
-	bytes_put_u8(w, lock->kind);
-	bytes_put_u8(w, lock->type);
-	bytes_put_u64(w, lock->owner);
-	bytes_put_u64(w, lock->start);
-	bytes_put_u64(w, lock->end);
-	bytes_put_u32(w, lock->pid);
-}
-
 void command_batch_add(struct command_batch *batch,
 		       const struct command *command)
 {
-	const struct shape *shape = shape_of(command->type);
-	size_t size = command_size(command);
-	struct bytes_writer w =
-		bytes_writer_init(batch->buf + batch->used, size);
+	struct bytes_writer w = bytes_writer_init(batch->buf + batch->used,
+						  batch->size - batch->used);
+	size_t len;
 
 	CHECK(batch->n < COMMAND_BATCH_MAX);
-	CHECK(batch->size - batch->used >= size);
-	bytes_put_u32(&w, (uint32_t)(size - LENGTH_LEN));
-	bytes_put_u8(&w, (uint8_t)(command->type |
-				   (command->has_caller ? HAS_CALLER : 0)));
-	bytes_put_u64(&w, command->session);
-	bytes_put_u64(&w, command->seq);
-	bytes_put_u64(&w, command->floor);
-	if (command->has_caller) {
-		bytes_put_u32(&w, command->caller_uid);
-	}
-	put_fixed_fields(&w, command, shape->fields);
-	if ((shape->fields & FIELD_NAME) != 0) {
-		bytes_put_u16(&w, command->name_len);
-		bytes_put(&w, command->name, command->name_len);
-	}
-	if ((shape->fields & FIELD_NEW_NAME) != 0) {
-		bytes_put_u16(&w, command->new_name_len);
-		bytes_put(&w, command->new_name, command->new_name_len);
-	}
-	if ((shape->fields & FIELD_DATA) != 0) {
-		bytes_put_u32(&w, command->data_len);
-		bytes_put(&w, command->data, command->data_len);
-	}
-	if ((shape->fields & FIELD_LOCK) != 0) {
-		put_lock(&w, &command->lock);
-	}
-	CHECK(!w.failed && w.left == 0);
-	batch->used += size;
+	CHECK(w.left >= LENGTH_LEN);
+	len = put_command(command, w.at + LENGTH_LEN, w.left - LENGTH_LEN);
+	bytes_put_u32(&w, (uint32_t)len);
+	batch->used += LENGTH_LEN + len;
 	batch->n++;
 }
 
@@ -287,46 +277,6 @@ int command_reader_init(struct command_reader *reader, const void *buf,
 	return 0;
 }
 
-static void get_fixed_fields(struct bytes_reader *r, struct command *c,
-			     unsigned fields)
-{
-	if ((fields & FIELD_FLAGS) != 0) {
-		c->flags = bytes_get_u32(r);
-	}
-	if ((fields & FIELD_NODE_ID) != 0) {
-		c->node_id = bytes_get_u64(r);
-	}
-	if ((fields & FIELD_TARGET) != 0) {
-		c->target = bytes_get_u64(r);
-	}
-	if ((fields & FIELD_COUNT) != 0) {
-		c->count = bytes_get_u32(r);
-	}
-	if ((fields & FIELD_INO) != 0) {
-		c->ino = bytes_get_u64(r);
-	}
-	if ((fields & FIELD_PARENT) != 0) {
-		c->parent = bytes_get_u64(r);
-	}
-	if ((fields & FIELD_NEW_PARENT) != 0) {
-		c->new_parent = bytes_get_u64(r);
-	}
-	if ((fields & FIELD_OFFSET) != 0) {
-		c->offset = bytes_get_u64(r);
-	}
-	if ((fields & FIELD_OWNER) != 0) {
-		c->mode = bytes_get_u32(r);
-		c->uid = bytes_get_u32(r);
-		c->gid = bytes_get_u32(r);
-	}
-	if ((fields & FIELD_SET) != 0) {
-		c->set = bytes_get_u32(r);
-		c->size = bytes_get_u64(r);
-		c->atime_ns = (int64_t)bytes_get_u64(r);
-		c->mtime_ns = (int64_t)bytes_get_u64(r);
-	}
-}
-
 static bool is_text(const char *name, size_t len)
 {
 	return len > 0 && len <= COMMAND_NAME_MAX &&
@@ -340,20 +290,11 @@ bool command_is_name(const char *name, size_t len)
 	       !(len == 2 && name[0] == '.' && name[1] == '.');
 }
 
-static const char *get_name(struct bytes_reader *r, enum command_type type,
-			    uint16_t *len)
+static bool is_name(enum command_type type, const char *name, size_t len)
 {
 	bool is_xattr = type == COMMAND_SETXATTR || type == COMMAND_REMOVEXATTR;
-	const char *name;
 
-	*len = bytes_get_u16(r);
-	name = (const char *)bytes_get(r, *len);
-	if (name == NULL ||
-	    !(is_xattr ? is_text(name, *len) : command_is_name(name, *len))) {
-		r->failed = true;
-		return NULL;
-	}
-	return name;
+	return is_xattr ? is_text(name, len) : command_is_name(name, len);
 }
 
 static bool is_target(const uint8_t *data, size_t len)
@@ -362,32 +303,9 @@ static bool is_target(const uint8_t *data, size_t len)
 	       memchr(data, '\0', len) == NULL;
 }
 
-static void get_data(struct bytes_reader *r, struct command *c)
+static bool is_lock_newer(const struct store_lock *lock)
 {
-	c->data_len = bytes_get_u32(r);
-	c->data = bytes_get(r, c->data_len);
-	if (c->data_len > COMMAND_DATA_MAX ||
-	    (c->type == COMMAND_SYMLINK && !is_target(c->data, c->data_len))) {
-		r->failed = true;
-	}
-}
-
-/* Decodes a lock. Returns false if its kind or type is from a newer version. */
-static bool get_lock(struct bytes_reader *r, struct store_lock *lock)
-{
-	lock->kind = bytes_get_u8(r);
-	lock->type = bytes_get_u8(r);
-	lock->owner = bytes_get_u64(r);
-	lock->start = bytes_get_u64(r);
-	lock->end = bytes_get_u64(r);
-	lock->pid = bytes_get_u32(r);
-	if (lock->kind > LOCK_KIND_POSIX || lock->type > LOCK_TYPE_UNLOCK) {
-		return false;
-	}
-	if (!lock_is_valid(lock)) {
-		r->failed = true;
-	}
-	return true;
+	return lock->kind > LOCK_KIND_POSIX || lock->type > LOCK_TYPE_UNLOCK;
 }
 
 static bool is_session_valid(const struct command *c)
@@ -398,59 +316,62 @@ static bool is_session_valid(const struct command *c)
 	return c->session != 0 && c->seq != 0 && c->floor <= c->seq;
 }
 
-/* Decodes one command, which `r` spans exactly, without its length prefix. */
-static int get_command(struct bytes_reader *r, struct command *c)
+/* Checks a decoded command. The fields that its type lacks are zero. */
+static bool is_valid(const struct command *c, unsigned fields)
 {
-	unsigned first = bytes_get_u8(r);
+	if (((fields & FIELD_NAME) != 0 &&
+	     !is_name(c->type, c->name, c->name_len)) ||
+	    ((fields & FIELD_NEW_NAME) != 0 &&
+	     !is_name(c->type, c->new_name, c->new_name_len))) {
+		return false;
+	}
+	if (c->type == COMMAND_SYMLINK && !is_target(c->data, c->data_len)) {
+		return false;
+	}
+	if ((fields & FIELD_LOCK) != 0 && !is_lock_newer(&c->lock) &&
+	    !lock_is_valid(&c->lock)) {
+		return false;
+	}
+	return is_session_valid(c) && c->data_len <= COMMAND_DATA_MAX &&
+	       c->count <= COMMAND_RESERVE_MAX;
+}
+
+/* An unknown flag may change the command's meaning, so it counts too. */
+static bool is_newer(const struct command *c, const struct shape *shape)
+{
+	return (c->flags & ~shape->flags) != 0 || (c->set & ~known_set) != 0 ||
+	       is_lock_newer(&c->lock) ||
+	       (c->type == COMMAND_RAISE_VERSION &&
+		c->count > CLUSTER_VERSION_NEWEST);
+}
+
+/* Decodes one command, which `buf` holds exactly, without its length prefix. */
+static int get_command(struct command *out, const uint8_t *buf, size_t len)
+{
+	struct codec c = codec_decoder(buf, len);
+	unsigned first = bytes_get_u8(&c.in);
 	unsigned type = first & ~(unsigned)HAS_CALLER;
 	const struct shape *shape = shape_of(type);
-	bool is_newer = false;
 
-	if (r->failed || first == 0) {
+	if (c.in.failed || first == 0) {
 		return -EBADMSG;
 	}
 	if (shape == NULL) {
 		return -EOPNOTSUPP;
 	}
-	memset(c, 0, sizeof(*c));
-	c->type = (enum command_type)type;
-	c->session = bytes_get_u64(r);
-	c->seq = bytes_get_u64(r);
-	c->floor = bytes_get_u64(r);
-	c->has_caller = (first & HAS_CALLER) != 0;
-	c->caller_uid = c->has_caller ? bytes_get_u32(r) : 0;
-	get_fixed_fields(r, c, shape->fields);
-	if ((shape->fields & FIELD_NAME) != 0) {
-		c->name = get_name(r, c->type, &c->name_len);
-	}
-	if ((shape->fields & FIELD_NEW_NAME) != 0) {
-		c->new_name = get_name(r, c->type, &c->new_name_len);
-	}
-	if ((shape->fields & FIELD_DATA) != 0) {
-		get_data(r, c);
-	}
-	if ((shape->fields & FIELD_LOCK) != 0) {
-		is_newer = !get_lock(r, &c->lock);
-	}
-	if (c->type == COMMAND_RAISE_VERSION) {
-		is_newer = c->count > CLUSTER_VERSION_NEWEST;
-	}
-	if (r->failed || r->left > 0 || !is_session_valid(c) ||
-	    c->count > COMMAND_RESERVE_MAX) {
+	memset(out, 0, sizeof(*out));
+	out->type = (enum command_type)type;
+	out->has_caller = (first & HAS_CALLER) != 0;
+	code_command(&c, out, shape->fields);
+	if (c.in.failed || c.in.left > 0 || !is_valid(out, shape->fields)) {
 		return -EBADMSG;
 	}
-	/* An unknown flag may change the command's meaning. */
-	if ((c->flags & ~shape->flags) != 0 || (c->set & ~known_set) != 0 ||
-	    is_newer) {
-		return -EOPNOTSUPP;
-	}
-	return 0;
+	return is_newer(out, shape) ? -EOPNOTSUPP : 0;
 }
 
 int command_reader_next(struct command_reader *reader, struct command *out)
 {
 	struct bytes_reader r = bytes_reader_init(reader->at, reader->left);
-	struct bytes_reader body;
 	struct command c;
 	uint32_t len = bytes_get_u32(&r);
 	const uint8_t *at = bytes_get(&r, len);
@@ -460,8 +381,7 @@ int command_reader_next(struct command_reader *reader, struct command *out)
 	if (at == NULL) {
 		return -EBADMSG;
 	}
-	body = bytes_reader_init(at, len);
-	rv = get_command(&body, &c);
+	rv = get_command(&c, at, len);
 	if (rv != 0) {
 		return rv;
 	}

@@ -5,8 +5,8 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
-#include "store/base/bytes.h"
 #include "store/base/check.h"
+#include "store/base/codec.h"
 #include "store/format/record.h"
 #include "store/format/version.h"
 
@@ -193,40 +193,37 @@ static int reader_end(const struct bytes_reader *r)
 	return r->failed || r->left > 0 ? -EBADMSG : 0;
 }
 
+static void code_state(struct codec *c, struct record_state *state)
+{
+	codec_u64(c, &state->index);
+	codec_u64(c, &state->term);
+	codec_u64(c, &state->next_ino);
+	codec_u64(c, &state->bytes);
+	codec_u64(c, &state->inodes);
+	if (c->decodes ? c->in.left > 0 : state->revision != 0) {
+		codec_u64(c, &state->revision);
+		codec_u64(c, &state->fence);
+		codec_require(c, state->revision != 0);
+	}
+	codec_require(c, state->next_ino > STORE_ROOT_INO);
+}
+
 size_t record_state_encode(const struct record_state *state,
 			   uint8_t out[RECORD_STATE_MAX])
 {
-	struct bytes_writer w = bytes_writer_init(out, RECORD_STATE_MAX);
+	struct codec c = codec_encoder(out, RECORD_STATE_MAX);
 
-	bytes_put_u64(&w, state->index);
-	bytes_put_u64(&w, state->term);
-	bytes_put_u64(&w, state->next_ino);
-	bytes_put_u64(&w, state->bytes);
-	bytes_put_u64(&w, state->inodes);
-	if (state->revision != 0) {
-		bytes_put_u64(&w, state->revision);
-		bytes_put_u64(&w, state->fence);
-	}
-	CHECK(!w.failed);
-	return RECORD_STATE_MAX - w.left;
+	code_state(&c, (struct record_state *)state);
+	return codec_encoded(&c, RECORD_STATE_MAX);
 }
 
 int record_state_decode(struct record_state *out, const void *buf, size_t len)
 {
-	struct bytes_reader r = bytes_reader_init(buf, len);
+	struct codec c = codec_decoder(buf, len);
 
-	out->index = bytes_get_u64(&r);
-	out->term = bytes_get_u64(&r);
-	out->next_ino = bytes_get_u64(&r);
-	out->bytes = bytes_get_u64(&r);
-	out->inodes = bytes_get_u64(&r);
-	out->revision = len > RECORD_STATE_LEN ? bytes_get_u64(&r) : 0;
-	out->fence = len > RECORD_STATE_LEN ? bytes_get_u64(&r) : 0;
-	if (out->next_ino <= STORE_ROOT_INO ||
-	    (len > RECORD_STATE_LEN && out->revision == 0)) {
-		return -EBADMSG;
-	}
-	return reader_end(&r);
+	memset(out, 0, sizeof(*out));
+	code_state(&c, out);
+	return reader_end(&c.in);
 }
 
 bool record_type_is_known(uint32_t mode)
@@ -266,79 +263,58 @@ static bool has_revision(const struct record_inode *inode)
 	       attr->mod_uid != STORE_UID_UNKNOWN || inode->fence != 0;
 }
 
-/* Decodes those fields or sets their defaults. Returns false if invalid. */
-static bool get_revision(struct bytes_reader *r, struct record_inode *out)
+static void code_inode(struct codec *c, struct record_inode *inode)
 {
-	const bool is_present = r->left > 0;
-	struct inode *attr = &out->attr;
+	struct inode *attr = &inode->attr;
 
-	attr->revision = is_present ? bytes_get_u64(r) : attr->ino;
-	attr->mod_node = is_present ? bytes_get_u64(r) : 0;
-	attr->mod_uid = is_present ? bytes_get_u32(r) : STORE_UID_UNKNOWN;
-	out->fence = is_present ? bytes_get_u64(r) : 0;
-	return attr->revision != 0 && has_revision(out) == is_present;
+	codec_u32(c, &attr->mode);
+	codec_u32(c, &attr->uid);
+	codec_u32(c, &attr->gid);
+	codec_u32(c, &attr->nlink);
+	codec_u64(c, &attr->size);
+	codec_u64(c, &attr->change);
+	codec_u64(c, &attr->written);
+	codec_u64(c, &attr->rewritten);
+	codec_i64(c, &attr->atime_ns);
+	codec_i64(c, &attr->mtime_ns);
+	codec_i64(c, &attr->ctime_ns);
+	if (S_ISDIR(attr->mode)) {
+		codec_u64(c, &attr->parent);
+		codec_u64(c, &inode->names);
+	} else if (has_data(attr)) {
+		codec_span(c, &inode->data, (size_t)attr->size);
+	}
+	if (c->decodes ? c->in.left > 0 : has_revision(inode)) {
+		codec_u64(c, &attr->revision);
+		codec_u64(c, &attr->mod_node);
+		codec_u32(c, &attr->mod_uid);
+		codec_u64(c, &inode->fence);
+		codec_require(c, has_revision(inode));
+	}
 }
 
 size_t record_inode_encode(const struct record_inode *inode,
 			   uint8_t out[RECORD_INODE_MAX])
 {
-	const struct inode *attr = &inode->attr;
-	struct bytes_writer w = bytes_writer_init(out, RECORD_INODE_MAX);
+	struct codec c = codec_encoder(out, RECORD_INODE_MAX);
 
-	bytes_put_u32(&w, attr->mode);
-	bytes_put_u32(&w, attr->uid);
-	bytes_put_u32(&w, attr->gid);
-	bytes_put_u32(&w, attr->nlink);
-	bytes_put_u64(&w, attr->size);
-	bytes_put_u64(&w, attr->change);
-	bytes_put_u64(&w, attr->written);
-	bytes_put_u64(&w, attr->rewritten);
-	bytes_put_u64(&w, (uint64_t)attr->atime_ns);
-	bytes_put_u64(&w, (uint64_t)attr->mtime_ns);
-	bytes_put_u64(&w, (uint64_t)attr->ctime_ns);
-	if (S_ISDIR(attr->mode)) {
-		bytes_put_u64(&w, attr->parent);
-		bytes_put_u64(&w, inode->names);
-	} else if (has_data(attr)) {
-		bytes_put(&w, inode->data, (size_t)attr->size);
-	}
-	if (has_revision(inode)) {
-		bytes_put_u64(&w, attr->revision);
-		bytes_put_u64(&w, attr->mod_node);
-		bytes_put_u32(&w, attr->mod_uid);
-		bytes_put_u64(&w, inode->fence);
-	}
-	CHECK(!w.failed);
-	return RECORD_INODE_MAX - w.left;
+	code_inode(&c, (struct record_inode *)inode);
+	return codec_encoded(&c, RECORD_INODE_MAX);
 }
 
 int record_inode_decode(struct record_inode *out, uint64_t ino, const void *buf,
 			size_t len)
 {
-	struct bytes_reader r = bytes_reader_init(buf, len);
-	struct inode *attr = &out->attr;
+	struct codec c = codec_decoder(buf, len);
 
 	memset(out, 0, sizeof(*out));
-	attr->ino = ino;
-	attr->mode = bytes_get_u32(&r);
-	attr->uid = bytes_get_u32(&r);
-	attr->gid = bytes_get_u32(&r);
-	attr->nlink = bytes_get_u32(&r);
-	attr->size = bytes_get_u64(&r);
-	attr->change = bytes_get_u64(&r);
-	attr->written = bytes_get_u64(&r);
-	attr->rewritten = bytes_get_u64(&r);
-	attr->atime_ns = (int64_t)bytes_get_u64(&r);
-	attr->mtime_ns = (int64_t)bytes_get_u64(&r);
-	attr->ctime_ns = (int64_t)bytes_get_u64(&r);
-	if (S_ISDIR(attr->mode)) {
-		attr->parent = bytes_get_u64(&r);
-		out->names = bytes_get_u64(&r);
-	} else if (has_data(attr)) {
-		out->data = bytes_get(&r, (size_t)attr->size);
-	}
-	return get_revision(&r, out) && is_sane(out) ? reader_end(&r)
-						     : -EBADMSG;
+	out->attr.ino = ino;
+	/* The defaults for a record without a revision. */
+	out->attr.revision = ino;
+	out->attr.mod_uid = STORE_UID_UNKNOWN;
+	code_inode(&c, out);
+	codec_require(&c, out->attr.revision != 0 && is_sane(out));
+	return reader_end(&c.in);
 }
 
 void record_dentry_encode(const struct record_dentry *dentry,
@@ -392,39 +368,37 @@ int record_xattrs_decode(struct record_xattrs *out, const void *buf, size_t len)
 	return reader_end(&r);
 }
 
+static void code_session(struct codec *c, struct record_session *session)
+{
+	codec_u64(c, &session->node_id);
+	codec_u64(c, &session->last_seq);
+	codec_u64(c, &session->floor);
+	codec_u64(c, &session->opened);
+	for (int i = 0; i < RANGE_COUNT; i++) {
+		struct record_range *range = &session->ranges[i];
+
+		codec_u64(c, &range->first);
+		codec_u64(c, &range->count);
+		codec_require(c, range->count <= COMMAND_RESERVE_MAX);
+	}
+}
+
 void record_session_encode(const struct record_session *session,
 			   uint8_t out[RECORD_SESSION_LEN])
 {
-	struct bytes_writer w = bytes_writer_init(out, RECORD_SESSION_LEN);
+	struct codec c = codec_encoder(out, RECORD_SESSION_LEN);
 
-	bytes_put_u64(&w, session->node_id);
-	bytes_put_u64(&w, session->last_seq);
-	bytes_put_u64(&w, session->floor);
-	bytes_put_u64(&w, session->opened);
-	for (int i = 0; i < RANGE_COUNT; i++) {
-		bytes_put_u64(&w, session->ranges[i].first);
-		bytes_put_u64(&w, session->ranges[i].count);
-	}
-	CHECK(!w.failed && w.left == 0);
+	code_session(&c, (struct record_session *)session);
+	CHECK(codec_encoded(&c, RECORD_SESSION_LEN) == RECORD_SESSION_LEN);
 }
 
 int record_session_decode(struct record_session *out, const void *buf,
 			  size_t len)
 {
-	struct bytes_reader r = bytes_reader_init(buf, len);
+	struct codec c = codec_decoder(buf, len);
 
-	out->node_id = bytes_get_u64(&r);
-	out->last_seq = bytes_get_u64(&r);
-	out->floor = bytes_get_u64(&r);
-	out->opened = bytes_get_u64(&r);
-	for (int i = 0; i < RANGE_COUNT; i++) {
-		out->ranges[i].first = bytes_get_u64(&r);
-		out->ranges[i].count = bytes_get_u64(&r);
-		if (out->ranges[i].count > COMMAND_RESERVE_MAX) {
-			return -EBADMSG;
-		}
-	}
-	return reader_end(&r);
+	code_session(&c, out);
+	return reader_end(&c.in);
 }
 
 void record_result_encode(const struct record_result *result,
